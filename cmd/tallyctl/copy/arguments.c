@@ -202,6 +202,8 @@ static int publish_copy(struct ctl *ctl)
 			"--confirm needs a copy with --edits keep");
 		status = CTL_REFUSED;
 	}
+	if (!o->dry_run)
+		copy_note_manual_run(&c);
 	/* Unlock first: --wait also waits for this machine's service, which needs the lock. */
 	copy_close(&c);
 	if (status == CTL_DONE && !o->dry_run)

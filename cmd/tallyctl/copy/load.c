@@ -4,15 +4,26 @@
 
 #include "base/clock.h"
 #include "cmd/tallyctl/child.h"
+#include "cmd/tallyctl/copy/policy.h"
 #include "cmd/tallyctl/service/service.h"
 
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 #include <wordexp.h>
 
 #define UNIT_SETTLE_MS 3000
+/* The longest wait for a unit that is starting or stopping. systemd allows 90 s by default. */
+#define UNIT_CHANGE_NS (100 * NS_PER_S)
 #define READ_TIMEOUT_NS INT64_C(5000000000)
 #define READ_RETRY_MS 200
+
+/* A unit that is being reloaded. */
+struct reload {
+	const char *unit;
+	char invocation[SERVICE_VALUE_BYTES]; /* Its InvocationID before the reload. */
+	bool failed;                          /* True if systemctl has failed. */
+};
 
 static bool run(const struct copy_runner *r, const char *what, const char *const argv[],
 		struct error *why)
@@ -77,12 +88,27 @@ void copy_drop_standby_units(struct writer *units)
 	*units = kept;
 }
 
+/* Gets the unit's ActiveState. If it is stopping, waits to see whether that is a restart. */
+static bool get_state_after_stop(const char *unit, int64_t limit_ns,
+				 char state[SERVICE_VALUE_BYTES], struct error *why)
+{
+	const int64_t end_ns = clock_mono_ns() + MIN(limit_ns, UNIT_CHANGE_NS);
+
+	while (get_unit_property(unit, "ActiveState", state, why)) {
+		if (strcmp(state, "deactivating") != 0 || ctl_interrupted() ||
+		    clock_mono_ns() >= end_ns)
+			return true;
+		ctl_pause(READ_RETRY_MS);
+	}
+	return false;
+}
+
 bool copy_select_units(const struct copy_options *o, struct writer *units, struct error *why)
 {
 	char state[SERVICE_VALUE_BYTES];
 
 	for (const char *const *unit = o->reloads; *unit; unit++) {
-		if (!get_unit_property(*unit, "ActiveState", state, why))
+		if (!get_state_after_stop(*unit, o->max_time_ns, state, why))
 			return false;
 		if (strcmp(state, "failed") == 0 && unit_is_disabled(*unit))
 			continue;
@@ -92,62 +118,98 @@ bool copy_select_units(const struct copy_options *o, struct writer *units, struc
 	return true;
 }
 
-static bool reload_unit(const struct copy_runner *r, const char *unit, struct error *why)
+/* Returns true if the unit is down, and its last job was a stop. Only the journal tells that from a
+ * daemon that has exited with 0, because systemd unloads a disabled unit once it is inactive. */
+static bool was_stopped(const char *unit, const char *state)
+{
+	static const char script[] = "journalctl -b -n 1 -o export _PID=1 UNIT=\"$0\" "
+				     "JOB_TYPE=start JOB_TYPE=stop | grep -qx JOB_TYPE=stop";
+	char id[SERVICE_VALUE_BYTES];
+
+	return (strcmp(state, "inactive") == 0 || strcmp(state, "failed") == 0) &&
+	       service_property(unit, "Id", id) &&
+	       program_succeeds((const char *[]){"/bin/sh", "-c", script, id, NULL});
+}
+
+static enum unit_state get_unit_state(const struct reload *u, struct error *why)
+{
+	enum { ACTIVE, SUB, JOB, INVOCATION, RESTARTS, COUNT };
+	static const char *const names[] = {"ActiveState", "SubState", "Job", "InvocationID",
+					    "NRestarts"};
+	char values[COUNT][SERVICE_VALUE_BYTES], again[SERVICE_VALUE_BYTES];
+
+	for (int i = 0; i < COUNT; i++)
+		if (!get_unit_property(u->unit, names[i], values[i], why))
+			return UNIT_FAILED;
+	const struct unit_facts facts = {.active_state = values[ACTIVE],
+					 .sub_state = values[SUB],
+					 .has_job = values[JOB][0] > '0',
+					 .stop_requested = was_stopped(u->unit, values[ACTIVE]),
+					 .reload_failed = u->failed,
+					 .new_invocation =
+						 strcmp(values[INVOCATION], u->invocation) != 0,
+					 .auto_restarted = values[RESTARTS][0] > '0'};
+	/* The facts belong together only if the unit has not moved on meanwhile. */
+	if (!get_unit_property(u->unit, "ActiveState", again, why))
+		return UNIT_FAILED;
+	return strcmp(again, values[ACTIVE]) == 0 ? policy_unit_state(&facts) : UNIT_CHANGING;
+}
+
+/* Waits while the unit is starting or stopping. Sets `why` only if systemd does not answer. */
+static bool unit_has_survived(const struct copy_runner *r, const struct reload *u,
+			      struct error *why)
+{
+	const int64_t end_ns = clock_mono_ns() + MIN(r->limit_ns, UNIT_CHANGE_NS);
+	enum unit_state state;
+
+	while ((state = get_unit_state(u, why)) == UNIT_CHANGING && !ctl_interrupted() &&
+	       clock_mono_ns() < end_ns)
+		ctl_pause(UNIT_SETTLE_MS);
+	return state == UNIT_RUNNING || state == UNIT_STOPPED;
+}
+
+static bool reload_unit(const struct copy_runner *r, struct reload *u, struct error *why)
 {
 	char state[SERVICE_VALUE_BYTES], what[320];
 
-	if (!get_unit_property(unit, "ActiveState", state, why))
+	if (!get_unit_property(u->unit, "InvocationID", u->invocation, why) ||
+	    !get_state_after_stop(u->unit, r->limit_ns, state, why))
 		return false;
+	if (was_stopped(u->unit, state))
+		return true;
 	/* A unit that is starting may have read the old files, and can't be reloaded yet. */
 	const char *verb = strcmp(state, "activating") == 0 ? "restart" : "reload-or-restart";
-	/* Reset the start rate limit, which could block a rollback. Errors are ignored. */
-	run(r, "", (const char *[]){"systemctl", "reset-failed", "--", unit, NULL}, NULL);
-	snprintf(what, sizeof(what), "systemctl %s %s", verb, unit);
-	return run(r, what, (const char *[]){"systemctl", verb, "--", unit, NULL}, why);
-}
-
-/* Returns true if the unit is still running as `invocation`. A new invocation ID means that it has
- * restarted since its reload, perhaps after a crash. */
-static bool unit_has_survived(const char *unit, const char *invocation, struct error *why)
-{
-	char state[SERVICE_VALUE_BYTES], now[SERVICE_VALUE_BYTES];
-
-	if (!get_unit_property(unit, "ActiveState", state, why) ||
-	    !get_unit_property(unit, "InvocationID", now, why))
-		return false;
-	if ((strcmp(state, "active") == 0 || strcmp(state, "reloading") == 0) &&
-	    strcmp(now, invocation) == 0)
-		return true;
-	return error_fail(why, false,
-			  "%s stopped or restarted after its reload: see journalctl -u %s", unit,
-			  unit);
+	/* Reset NRestarts, and the start rate limit, which could block a rollback. */
+	run(r, "", (const char *[]){"systemctl", "reset-failed", "--", u->unit, NULL}, NULL);
+	snprintf(what, sizeof(what), "systemctl %s %s", verb, u->unit);
+	u->failed = !run(r, what, (const char *[]){"systemctl", verb, "--", u->unit, NULL}, why);
+	return !u->failed || unit_has_survived(r, u, why);
 }
 
 bool copy_load(const struct copy_runner *r, const struct writer *units, struct error *why)
 {
-	char invocations[CTL_RELOADS_MAX][SERVICE_VALUE_BYTES];
-	const char *names[CTL_RELOADS_MAX];
+	struct reload reloads[CTL_RELOADS_MAX] = {0};
 	size_t count = 0;
 	bool loaded = run_command(r, why);
 
 	if (!loaded)
 		return false;
-	for (size_t at = 0; at < units->size && count < CTL_RELOADS_MAX; count++) {
-		names[count] = (const char *)units->data + at;
-		at += strlen(names[count]) + 1;
-	}
 	/* A failure does not skip the other units, because a rollback must reach them all. */
-	for (size_t i = 0; i < count; i++)
-		loaded &= reload_unit(r, names[i], why);
-	for (size_t i = 0; i < count && loaded; i++)
-		loaded = get_unit_property(names[i], "InvocationID", invocations[i], why);
+	for (size_t at = 0; at < units->size && count < CTL_RELOADS_MAX; count++) {
+		reloads[count].unit = (const char *)units->data + at;
+		at += strlen(reloads[count].unit) + 1;
+		loaded &= reload_unit(r, &reloads[count], why);
+	}
 	if (count == 0 || !loaded)
 		return loaded;
 	ctl_pause(UNIT_SETTLE_MS);
 	if (ctl_interrupted())
 		return error_fail(why, false, "the reload was interrupted by a signal");
-	for (size_t i = 0; i < count && loaded; i++)
-		loaded = unit_has_survived(names[i], invocations[i], why);
+	for (const struct reload *u = reloads; u < reloads + count && loaded; u++) {
+		error_set(why, "%s did not keep running after its reload: see journalctl -u %s",
+			  u->unit, u->unit);
+		loaded = unit_has_survived(r, u, why);
+	}
 	return loaded;
 }
 

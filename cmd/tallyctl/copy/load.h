@@ -23,8 +23,9 @@ bool copy_select_units(const struct copy_options *o, struct writer *units, struc
 /* Removes the disabled, inactive units from a list that was made before a crash, because the
  * machine may have come back as the standby. */
 void copy_drop_standby_units(struct writer *units);
-/* Runs COMMAND, and reloads or restarts `units`. Three seconds later, the same invocation of each
- * must be active, because a daemon such as sshd accepts a reload and only then exits. */
+/* Runs COMMAND, and reloads or restarts `units`. None may crash in the next three seconds,
+ * because a daemon such as sshd accepts a reload and only then exits. A restart or stop by someone
+ * else is no failure, and a unit that someone has stopped stays stopped. */
 bool copy_load(const struct copy_runner *r, const struct writer *units, struct error *why);
 /* Returns true if a linearizable read succeeds within `within_ns`. It tries at least once. */
 bool copy_reaches_cluster(const struct ctl *ctl, int64_t within_ns);

@@ -3,6 +3,7 @@
 #include "cmd/tallyctl/copy/local.h"
 
 #include "base/alloc.h"
+#include "base/clock.h"
 #include "base/crc32c.h"
 #include "cmd/tallyctl/copy/names.h"
 #include "cmd/tallyctl/tree/local_walk.h"
@@ -208,6 +209,8 @@ struct scan {
 	const struct copy_options *options; /* NULL if no name is excluded. */
 	struct copy_files *files;           /* NULL if no content is to be read. */
 	uint64_t fingerprint;
+	char *newest; /* NULL, or a buffer for the path with the latest ctime. */
+	uint64_t newest_ns;
 	size_t count;
 	struct local_walk walk;
 };
@@ -228,13 +231,15 @@ static int scan_visit(void *ctx, const char *path, int fd, const struct stat *st
 {
 	struct scan *s = ctx;
 	const bool timed = copy_has_content(st->st_mode);
-	const uint64_t stamp[] = {st->st_ino,
-				  st->st_mode,
-				  (uint64_t)st->st_uid << 32 | st->st_gid,
-				  timed ? (uint64_t)st->st_size : 0,
-				  timed ? (uint64_t)st->st_ctim.tv_sec : 0,
-				  timed ? (uint64_t)st->st_ctim.tv_nsec : 0};
+	const uint64_t changed_ns =
+		timed ? (uint64_t)st->st_ctim.tv_sec * NS_PER_S + (uint64_t)st->st_ctim.tv_nsec : 0;
+	const uint64_t stamp[] = {st->st_ino, st->st_mode, (uint64_t)st->st_uid << 32 | st->st_gid,
+				  timed ? (uint64_t)st->st_size : 0, changed_ns};
 
+	if (s->newest && changed_ns >= s->newest_ns) {
+		s->newest_ns = changed_ns;
+		snprintf(s->newest, PATH_MAX, "%s", path);
+	}
 	s->count++;
 	s->fingerprint += crc32c(crc32c(0, path, strlen(path)), stamp, sizeof(stamp));
 	return s->files ? local_describe(fd, st, copy_files_add(s->files, path, NULL), NULL) : 0;
@@ -306,9 +311,9 @@ int copy_local_scan(const struct copy_options *o, const struct copy_files *expec
 	return error;
 }
 
-uint64_t copy_local_fingerprint(const struct copy_options *o)
+uint64_t copy_local_fingerprint(const struct copy_options *o, char newest[PATH_MAX])
 {
-	struct scan s = {.options = o};
+	struct scan s = {.options = o, .newest = newest};
 
 	for (const char *const *top = o->paths; *top; top++)
 		scan_tree(&s, *top, NULL);

@@ -16,8 +16,8 @@ int copy_local_scan_all(const char *top, struct copy_files *out, struct error *w
 /* Sets each item of `files` to the local file at its path. */
 int copy_local_look(struct copy_files *files, struct error *why);
 /* Returns a number that changes whenever a file of the copy does. It reads no content, so it is
- * cheap enough to be called every few seconds. */
-uint64_t copy_local_fingerprint(const struct copy_options *o);
+ * cheap enough to be called every few seconds. `newest` becomes the file that changed last. */
+uint64_t copy_local_fingerprint(const struct copy_options *o, char newest[PATH_MAX]);
 
 /* Appends the content of a file, or the target of a link. Returns -ESTALE if the local file differs
  * from `f`. */

@@ -12,6 +12,7 @@
 #include "cmd/tallyctl/copy/load.h"
 #include "cmd/tallyctl/copy/local.h"
 #include "cmd/tallyctl/copy/plan.h"
+#include "cmd/tallyctl/copy/policy.h"
 #include "cmd/tallyctl/copy/replaced.h"
 #include "cmd/tallyctl/copy/view.h"
 #include "cmd/tallyctl/tree/diff.h"
@@ -36,10 +37,8 @@ struct pass {
 	struct copy_runner runner;
 	struct writer units; /* The units to reload. A rescue inherits them. */
 	bool checks_cluster; /* True if the cluster must still be reachable after the commands. */
-	bool rejects;        /* True if the new files themselves have caused the failure. */
-	bool cut_off;        /* True if the failure is that the cluster was not reachable. */
-	bool ran;            /* True if the commands have run, and were rolled back. */
-	bool reloaded;       /* True if they have then succeeded with the old files. */
+	enum copy_step step; /* The last step that has begun. */
+	bool old_files_load; /* False if the reload of a rollback has failed. */
 	int read_status;     /* The enum ctl_exit of the last request to the node. */
 };
 
@@ -120,28 +119,27 @@ static int restore_old(const struct copy *c, bool *ran, bool *restored, struct w
 	return error;
 }
 
-/* Undoes an unfinished install, if any. If it had begun the reload (*ran), reloads the old files,
- * and sets *loaded on success. The journal stays after an error or a signal, for a retry.
+/* Undoes an unfinished install, if any. If it had begun the reload, reloads the old files,
+ * and clears *loaded if that fails. The journal stays after an error or a signal, for a retry.
  * `recovers` is true if the install is that of an earlier pass. */
-static int roll_back(const struct ctl_options *o, struct copy *c, bool recovers, bool *ran,
-		     bool *loaded)
+static int roll_back(const struct ctl_options *o, struct copy *c, bool recovers, bool *loaded)
 {
 	struct writer units = {0};
 	struct error why;
-	bool restored;
-	const int error = restore_old(c, ran, &restored, &units);
+	bool ran = false, restored;
+	const int error = restore_old(c, &ran, &restored, &units);
 
 	if (recovers)
 		copy_drop_standby_units(&units);
 	/* Reload even if syncing the old files has failed, so that no bad change stays loaded. */
-	if (restored && *ran)
+	if (restored && ran)
 		*loaded = load_old(o, c, &units, &why);
 	writer_free(&units);
 	if (error)
 		return error == -ENOENT ? CTL_DONE : CTL_REFUSED;
-	if (*ran && !*loaded && ctl_interrupted())
+	if (!*loaded && ctl_interrupted())
 		return CTL_REFUSED;
-	if (*ran && !*loaded)
+	if (!*loaded)
 		ctl_message("even with the previous files, %s", why.text);
 	if (c->good.count > 0)
 		copy_files_assign(&c->base, &c->good);
@@ -155,7 +153,7 @@ static int roll_back(const struct ctl_options *o, struct copy *c, bool recovers,
 
 int copy_recover(const struct ctl_options *o, struct copy *c)
 {
-	return roll_back(o, c, true, &(bool){false}, &(bool){false});
+	return roll_back(o, c, true, &(bool){true});
 }
 
 int copy_repair(const struct copy *c)
@@ -221,7 +219,7 @@ static void pass_choose_force(struct pass *p)
 	const struct copy *c = p->copy;
 	const struct copy_pass *r = p->result;
 	const bool reverts = c->options.edits == EDITS_REVERT && c->origin;
-	const bool keeps = r->keeps_edits || c->self_edits >= COPY_SELF_EDITS_MAX;
+	const bool keeps = r->keeps_edits;
 
 	p->plan.force = r->only_revert || (reverts && (!keeps || r->has_changes)) ? "/" : r->force;
 	p->plan.limits_kept = r->only_revert;
@@ -346,12 +344,9 @@ static bool pass_should_proceed(struct pass *p)
 	if (edits->count == 0)
 		return true;
 	r->outcome = COPY_DRIFT;
-	const bool built = c->self_edits >= COPY_SELF_EDITS_MAX;
-	snprintf(r->message, sizeof(r->message), "%.250s%s unpublished edits%s%.100s",
-		 edits->items[0].path, edits->count > 1 ? " and others have" : " has",
-		 built ? ", probably made by the copy's own commands: exclude generated files"
-		       : "; see tallyctl diff ",
-		 built ? "" : c->options.paths[0]);
+	snprintf(r->message, sizeof(r->message),
+		 "%.250s%s unpublished edits; see tallyctl diff %.100s", edits->items[0].path,
+		 edits->count > 1 ? " and others have" : " has", c->options.paths[0]);
 	if (!r->quiet)
 		copy_files_report(edits, "edited here, and not published");
 	return true;
@@ -449,15 +444,17 @@ static bool pass_load(struct pass *p)
 {
 	const struct copy *c = p->copy;
 	struct error why;
-	bool loaded = p->units.size > 0 || copy_select_units(&c->options, &p->units, &why) ||
-		      pass_end(p, COPY_FAILED, "%s", why.text);
 
-	if (loaded && (c->options.command || p->units.size > 0))
-		loaded = pass_check_state_write(p, copy_journal_note_commands(c, &p->units)) &&
-			 (copy_load(&p->runner, &p->units, &why) || pass_command_failed(p, &why));
-	else
+	if (p->units.size == 0 && !copy_select_units(&c->options, &p->units, &why))
+		return pass_end(p, COPY_FAILED, "%s", why.text);
+	if (!c->options.command && p->units.size == 0) {
 		p->checks_cluster = false;
-	return loaded;
+		return true;
+	}
+	if (!pass_check_state_write(p, copy_journal_note_commands(c, &p->units)))
+		return false;
+	p->step = STEP_LOAD;
+	return copy_load(&p->runner, &p->units, &why) || pass_command_failed(p, &why);
 }
 
 /* Runs --verify, and checks that the reload has not cut this machine off from the cluster, as a bad
@@ -466,19 +463,16 @@ static bool pass_verify(struct pass *p)
 {
 	struct error why;
 
-	if (!copy_run_script(&p->runner, "the verification", p->copy->options.verify, &why)) {
-		p->rejects = !ctl_interrupted();
+	p->step = STEP_VERIFY;
+	if (!copy_run_script(&p->runner, "the verification", p->copy->options.verify, &why))
 		return pass_command_failed(p, &why);
-	}
-	p->cut_off = p->checks_cluster && !copy_reaches_cluster(p->ctl, RECONNECT_NS);
-	return !p->cut_off ||
+	p->step = STEP_RECONNECT;
+	return !p->checks_cluster || copy_reaches_cluster(p->ctl, RECONNECT_NS) ||
 	       pass_end(p, COPY_FAILED,
 			"after the reload, this machine could no longer reach the cluster");
 }
 
-/* Installs, tests, loads and verifies the files. self_edits counts consecutive passes whose own
- * commands modified the copy, as postmap does. At the limit, only a successful pass without local
- * edits resets it. */
+/* Installs, tests, loads and verifies the files. */
 static bool pass_install(struct pass *p)
 {
 	struct copy *c = p->copy;
@@ -489,15 +483,7 @@ static bool pass_install(struct pass *p)
 		error = copy_install_sync(&p->plan.changes, false, &why);
 	if (error)
 		return pass_end(p, error == -ESTALE ? COPY_CONFLICT : COPY_FAILED, "%s", why.text);
-	const uint64_t installed = copy_local_fingerprint(&c->options);
-	const bool good = pass_test(p) && pass_load(p) && pass_verify(p);
-	const bool self_edited = copy_local_fingerprint(&c->options) != installed;
-	if (self_edited && c->self_edits < COPY_SELF_EDITS_MAX)
-		c->self_edits++;
-	else if (!self_edited &&
-		 (c->self_edits < COPY_SELF_EDITS_MAX || (good && p->plan.edits.count == 0)))
-		c->self_edits = 0;
-	return good;
+	return pass_test(p) && pass_load(p) && pass_verify(p);
 }
 
 /* Saves the shared files as the last good ones. Incrementing `installs` marks the journal as
@@ -506,29 +492,38 @@ static bool pass_commit(struct pass *p)
 {
 	struct copy *c = p->copy;
 
+	p->step = STEP_COMMIT;
 	copy_files_assign(&c->good, &p->source.files);
 	copy_files_assign(&c->base, &p->source.files);
 	if (!p->result->only_revert)
 		copy_files_free(&c->sent);
 	c->origin = p->source.origin;
 	c->installs += p->plan.runs;
-	if (!p->plan.runs && p->plan.edits.count == 0)
-		c->self_edits = 0;
 	return pass_save(p);
 }
 
-/* Rolls a failed install back. If the new files are to blame, records them as rejected, so that the
- * service does not retry them. Returns false if the rollback is incomplete. */
-static bool pass_fail(struct pass *p)
+/* Records the failure of new shared files, so that it outlasts this process. */
+static void pass_note_failure(struct pass *p)
 {
 	struct copy_pass *r = p->result;
-	const bool interrupted = ctl_interrupted();
-	const int status = roll_back(p->ctl->options, p->copy, false, &p->ran, &p->reloaded);
 
-	/* If the commands fail with the old files too, the new ones may not be at fault. */
-	if (!interrupted && r->has_changes && !r->only_revert &&
-	    (p->rejects || p->cut_off || p->reloaded))
-		r->wants_retry = !copy_reject(p->copy, &p->source.files, p->cut_off, r->message);
+	/* Without the record, each failure would look like the first, and be retried forever. */
+	if (r->retry != RETRY_LATER && r->has_changes && !r->only_revert &&
+	    !copy_note_failure(p->copy, &p->source.files, r->retry == RETRY_NEVER, r->message))
+		r->retry = RETRY_NEVER;
+}
+
+/* Rolls a failed install back, and decides on a retry. Returns false if that is incomplete. */
+static bool pass_fail(struct pass *p)
+{
+	/* Only new shared files get a second chance, because only their failure is recorded. */
+	const bool failed_before =
+		!p->result->has_changes || copy_has_failed(p->copy, &p->source.files);
+
+	p->result->retry = policy_retry(p->step, ctl_interrupted(), failed_before);
+	p->old_files_load = true;
+	const int status = roll_back(p->ctl->options, p->copy, false, &p->old_files_load);
+	pass_note_failure(p);
 	return status == CTL_DONE;
 }
 
@@ -555,6 +550,7 @@ static void pass_execute_plan(struct pass *p)
 	struct copy *c = p->copy;
 	struct copy_pass *r = p->result;
 
+	r->overwrites = p->plan.replaced.count > 0;
 	if (!pass_store_contents(p) ||
 	    (p->plan.runs ? !pass_prepare(p) : !c->origin && !pass_test(p))) {
 		copy_journal_remove(c);
@@ -594,39 +590,59 @@ static void pass_free(struct pass *p)
 	writer_free(&p->units);
 }
 
-/* Returns true if the reload, the verification or the connection to the cluster still fails after
- * the rollback. Updates p->cut_off. */
-static bool pass_left_broken(struct pass *p)
-{
-	p->cut_off = p->ran && p->checks_cluster && !copy_reaches_cluster(p->ctl, RECONNECT_NS);
-	return (p->ran && !p->reloaded) || p->cut_off ||
-	       (p->rejects && !copy_run_script(&p->runner, "", p->copy->options.verify, NULL));
-}
-
 /* If the machine is still broken after a rollback, tries the last good files without the local
  * edits. A reload also loads those edits and a rollback keeps them, so an unpublished edit could
  * keep sshd down or the firewall closed. If this attempt fails too, the edits are put back. */
-static void pass_rescue(struct pass *p)
+static bool pass_rescue(struct pass *p, bool cut_off)
 {
 	struct copy *c = p->copy;
 	struct copy_pass *r = p->result, result = {.only_revert = true, .revision = r->revision};
-
-	if (c->good.count == 0 || p->plan.edits.count + p->plan.replaced.count == 0 ||
-	    !pass_left_broken(p))
-		return;
 	struct pass rescue = {
-		.ctl = p->ctl, .copy = c, .result = &result, .checks_cluster = p->cut_off};
+		.ctl = p->ctl, .copy = c, .result = &result, .checks_cluster = cut_off};
+
 	writer_raw(&rescue.units, p->units.data, p->units.size);
 	pass_run(&rescue);
 	pass_free(&rescue);
-	if (result.installed == 0 || c->options.edits == EDITS_REVERT)
+	if (result.installed == 0)
+		return false;
+	if (c->options.edits != EDITS_REVERT) {
+		/* Still report a failure, so that the author learns that the edits were removed. */
+		pass_end(
+			p, COPY_FAILED,
+			"local edits broke the reload, and were moved to %s/replaced; to continue: "
+			"tallyctl pull %s",
+			c->directory, c->options.paths[0]);
+		r->retry = RETRY_NEVER;
+		pass_note_failure(p);
+	} else if (p->plan.edits.count > 0) {
+		/* The shared files have not been tried without those edits yet. */
+		r->retry = RETRY_LATER;
+		copy_forget_rejection(c);
+	}
+	return true;
+}
+
+/* Checks that the machine works again after a rollback. If not, rescues it or reports that. Signals
+ * must wait for a rescue, because a machine that is left cut off could not repeat it. */
+static void pass_check_rollback(struct pass *p)
+{
+	struct copy_pass *r = p->result;
+	const bool can_rescue = p->plan.edits.count + p->plan.replaced.count > 0;
+	char cause[sizeof(r->message)];
+
+	if (!can_rescue && ctl_interrupted())
 		return;
-	/* Still report a failure, so that the author learns that the edits were removed. */
-	pass_end(p, COPY_FAILED,
-		 "local edits broke the reload, and were moved to %s/replaced; to continue: "
-		 "tallyctl pull %s",
-		 c->directory, c->options.paths[0]);
-	r->wants_retry = !copy_reject(c, &p->source.files, false, r->message);
+	ctl_defer_interrupts(can_rescue);
+	const bool cut_off = p->checks_cluster && !copy_reaches_cluster(p->ctl, RECONNECT_NS);
+	const bool works = p->old_files_load && !cut_off &&
+			   (p->step != STEP_VERIFY || r->retry == RETRY_LATER ||
+			    copy_run_script(&p->runner, "", p->copy->options.verify, NULL));
+	if (!works && !(can_rescue && pass_rescue(p, cut_off)) && !ctl_interrupted()) {
+		memcpy(cause, r->message, sizeof(cause));
+		pass_end(p, COPY_FAILED, "the rollback did not help: %s", cause);
+		pass_note_failure(p);
+	}
+	ctl_defer_interrupts(false);
 }
 
 int copy_pass(struct ctl *ctl, struct copy *c, struct copy_pass *result)
@@ -634,12 +650,9 @@ int copy_pass(struct ctl *ctl, struct copy *c, struct copy_pass *result)
 	struct pass p = {.ctl = ctl, .copy = c, .result = result};
 
 	pass_run(&p);
-	/* The rescue reverts local edits that have broken the machine. Signals must wait, because a
-	 * machine that is left cut off from the cluster could not repeat it. */
-	ctl_defer_interrupts(true);
-	if (!result->only_revert)
-		pass_rescue(&p);
-	ctl_defer_interrupts(false);
+	if (p.step != STEP_INSTALL && p.step != STEP_COMMIT && c->good.count > 0 &&
+	    !result->only_revert)
+		pass_check_rollback(&p);
 	pass_free(&p);
 	if (result->outcome == COPY_UNREAD)
 		return p.read_status;

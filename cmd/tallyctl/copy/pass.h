@@ -15,6 +15,15 @@ enum copy_outcome {
 	COPY_UNREAD    /* The node has not delivered the shared files. */
 };
 
+/* The steps of a pass. STEP_INSTALL includes the tests. */
+enum copy_step { STEP_INSTALL, STEP_LOAD, STEP_VERIFY, STEP_RECONNECT, STEP_COMMIT };
+
+enum copy_retry {
+	RETRY_LATER, /* After a minute. */
+	RETRY_SOON,  /* When the cluster answers. */
+	RETRY_NEVER  /* Not until `pull` or the next change. */
+};
+
 struct copy_pass {
 	/* The caller sets these fields, and zeroes the others. */
 	const char *force; /* The path at and below which the shared files win, or NULL. */
@@ -22,17 +31,18 @@ struct copy_pass {
 	bool keeps_edits;
 	/* Only return to the last good files. The pass then reads nothing from the cluster. */
 	bool only_revert;
-	bool skips_rejected; /* Do not try files again that were rejected (copy_reject). */
+	bool skips_rejected; /* Do not try files again that were rejected (state.h). */
 	bool only_look;      /* Stop with COPY_PENDING before any command or install. */
 	bool quiet;          /* Do not print the outcome. */
 	uint64_t revision; /* The revision to install, or 0 for the newest. The pass fills it in. */
 
 	enum copy_outcome outcome;
-	bool wants_retry;  /* True if the failure may have been an outage, and is to be retried. */
-	bool has_changes;  /* False if the shared files are known to be the last good ones. */
-	bool has_edits;    /* True if there are local edits that `publish` could send. */
-	size_t installed;  /* The number of local files that have changed. */
-	char message[512]; /* The reason for the outcome, or the failed command's output. */
+	enum copy_retry retry; /* When the service tries again after a failure. */
+	bool overwrites;       /* True if the pass has tried to overwrite local edits. */
+	bool has_changes;      /* False if the shared files are known to be the last good ones. */
+	bool has_edits;        /* True if there are local edits that `publish` could send. */
+	size_t installed;      /* The number of local files that have changed. */
+	char message[512];     /* The reason for the outcome, or the failed command's output. */
 };
 
 /* Makes one pass, and saves the state after a success. It begins with copy_recover. Returns an enum

@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "cmd/tallyctl/copy/local.h"
+#include "cmd/tallyctl/copy/policy.h"
 #include "cmd/tallyctl/copy/send.h"
 #include "cmd/tallyctl/on_change/loop.h"
 
@@ -14,8 +15,6 @@
 #include <string.h>
 #include <sys/param.h>
 
-/* Edits are published or reverted only after the files have been unchanged for this long. */
-#define REST_NS (2 * NS_PER_S)
 /* Fingerprints take at most 1/SCAN_SHARE of the time, however large the copy is. */
 #define SCAN_SHARE 20
 /* The intervals of looks while files keep changing or a conflict lasts, and otherwise. A failure
@@ -23,6 +22,7 @@
 #define LOOK_SOON_NS (10 * NS_PER_S)
 #define LOOK_NS (60 * NS_PER_S)
 #define UNREAD_RETRY_MS 1000
+#define NO_FINGERPRINT UINT64_MAX
 
 struct pull_service {
 	struct change_loop loop;
@@ -30,14 +30,15 @@ struct pull_service {
 	struct copy_options options; /* The last valid options, for use without the lock. */
 	const char *force;
 	struct copy_pass pass; /* The last outcome. */
+	struct copy_pace pace;
 	uint64_t fingerprint;
+	uint64_t failed_revert; /* The fingerprint after a revert that is not to be retried. */
+	char newest[PATH_MAX];  /* The local file that has changed last. */
 	uint64_t state_stamp;
-	bool dirty;         /* True if something has changed since the last look at rest. */
-	int64_t changed_ns; /* When the fingerprint was first seen. */
-	int64_t scan_ns; /* The times of the next fingerprint, look, retry and separate revert. */
+	bool dirty;      /* True if something has changed since the last look at rest. */
+	int64_t scan_ns; /* The times of the next fingerprint, look and retry. */
 	int64_t look_ns;
 	int64_t retry_ns;
-	int64_t revert_ns;
 };
 
 void copy_print_pass(const struct copy_pass *p)
@@ -91,24 +92,54 @@ static bool follow_key_matters(const struct change_loop *l, struct span key)
 
 static void follow_note_change(struct pull_service *f)
 {
+	const int64_t now_ns = clock_mono_ns();
+	/* The copy must not look healthy at the start of a long rest. */
+	const bool urgent = !f->pace.waiting_ns && policy_is_slowed(&f->pace, now_ns);
+
 	f->dirty = true;
-	f->look_ns = MIN(f->look_ns, clock_mono_ns() + LOOK_SOON_NS);
+	f->look_ns = MIN(f->look_ns, now_ns + (urgent ? 0 : LOOK_SOON_NS));
 }
 
-/* Takes a fingerprint. Returns true if nobody seems to be in the middle of changing the files. */
-static bool follow_edits_have_settled(struct pull_service *f)
+/* Takes a fingerprint. Returns true if the files have changed since the last one. */
+static bool follow_scan(struct pull_service *f)
 {
 	const int64_t began_ns = clock_mono_ns();
-	const uint64_t fingerprint = copy_local_fingerprint(&f->options);
+	const uint64_t fingerprint = copy_local_fingerprint(&f->options, f->newest);
 	const int64_t now_ns = clock_mono_ns();
 
 	f->scan_ns = now_ns + MAX(NS_PER_S, SCAN_SHARE * (now_ns - began_ns));
-	if (fingerprint != f->fingerprint) {
-		f->fingerprint = fingerprint;
-		f->changed_ns = now_ns;
-		follow_note_change(f);
+	if (fingerprint == f->fingerprint)
+		return false;
+	f->fingerprint = fingerprint;
+	f->pace.changed_ns = now_ns;
+	follow_note_change(f);
+	return true;
+}
+
+/* Returns true if nobody seems to be in the middle of changing the files. */
+static bool follow_is_at_rest(struct pull_service *f)
+{
+	if (copy_take_manual_run(f->loop.copy_id))
+		f->pace.actions = 0;
+	follow_scan(f);
+	return policy_is_at_rest(&f->pace, f->options.edits, clock_mono_ns()) &&
+	       !copy_local_packages_are_changing();
+}
+
+/* Makes a pass, and counts it if it reverts edits. */
+static void follow_run_pass(struct pull_service *f, struct copy *c, struct copy_pass *p)
+{
+	const int64_t began_ns = clock_mono_ns();
+
+	copy_pass(f->loop.ctl, c, p);
+	if (p->overwrites)
+		policy_note_action(&f->pace, began_ns);
+	if (!p->only_look)
+		f->pace.acted_ns += clock_mono_ns() - began_ns; /* A reload is no quiet time. */
+	if (p->retry == RETRY_NEVER && !p->has_changes) {
+		follow_scan(f);
+		f->failed_revert = f->fingerprint;
 	}
-	return now_ns - f->changed_ns >= REST_NS && !copy_local_packages_are_changing();
 }
 
 /* Ends the pass `p` as refused, because the copy's options or state are unusable or gone. */
@@ -129,11 +160,9 @@ static void follow_publish(struct pull_service *f, struct copy *c, struct copy_p
 	const int status = copy_send(f->loop.ctl, c, &request);
 
 	json_decref(request.list);
-	/* Count a test that modifies the copy, or it would trigger itself forever. */
-	if (status == CTL_REFUSED && copy_local_fingerprint(&c->options) != f->fingerprint) {
-		c->self_edits++;
-		copy_save(c);
-	}
+	/* A test that modifies the copy counts too, because it triggers the next attempt. */
+	if (request.count > 0 || (status == CTL_REFUSED && follow_scan(f)))
+		policy_note_action(&f->pace, clock_mono_ns());
 	if (status == CTL_REFUSED && look->outcome == COPY_DRIFT)
 		snprintf(look->message, sizeof(look->message), "not published: %.490s",
 			 request.message[0] ? request.message
@@ -145,25 +174,47 @@ static void follow_publish(struct pull_service *f, struct copy *c, struct copy_p
 		f->state_stamp = copy_state_stamp(f->loop.copy_id);
 	/* After an outage, the next look tries again. A node that refuses is usually full. */
 	f->dirty |= status == CTL_NO_ANSWER;
-	look->wants_retry = status == CTL_REFUSED && !request.message[0];
+	if (status == CTL_REFUSED && !request.message[0])
+		look->retry = RETRY_SOON;
 }
 
-/* For `--edits revert`: restores the last good files if ordinary passes are stalled. It skips edits
- * that the copy's own commands keep making (self_edits), and backs off after a failure. */
+/* For `--edits revert`: restores the last good files while ordinary passes can't. */
 static void follow_revert(struct pull_service *f, struct copy *c)
 {
 	struct copy_pass pass = {.only_revert = true, .revision = f->pass.revision};
-	const bool stalled = f->pass.outcome >= COPY_REFUSED || f->loop.unanswered ||
-			     change_loop_is_paused(&f->loop);
 
-	if (!stalled || c->good.count == 0 || c->self_edits >= COPY_SELF_EDITS_MAX ||
-	    clock_mono_ns() < f->revert_ns)
+	if (c->good.count == 0 || f->fingerprint == f->failed_revert)
 		return;
-	if (copy_pass(f->loop.ctl, c, &pass) == CTL_DONE)
+	follow_run_pass(f, c, &pass);
+	if (pass.outcome <= COPY_DRIFT)
 		return;
-	f->revert_ns = clock_mono_ns() + LOOK_NS;
-	/* In an outage, nothing else would cause the retry. */
+	/* Try again after a longer rest. In an outage, nothing else would cause that. */
+	if (!pass.overwrites)
+		policy_note_action(&f->pace, clock_mono_ns());
 	f->dirty |= f->loop.unanswered;
+}
+
+/* Publishes or reverts the local edits that `p` has found, or reports why they have to wait. */
+static void follow_treat_edits(struct pull_service *f, struct copy *c, struct copy_pass *p)
+{
+	const bool blocked = f->loop.unanswered || change_loop_is_paused(&f->loop);
+	const enum copy_action action = policy_action(c->options.edits, f->pass.outcome, blocked);
+	const bool acts = p->only_look && !p->keeps_edits;
+	const bool waits = !acts && p->has_edits && c->options.edits != EDITS_KEEP;
+
+	if (acts && action == ACTION_PUBLISH && p->has_edits)
+		follow_publish(f, c, p);
+	else if (acts && action == ACTION_REVERT)
+		follow_revert(f, c);
+	/* A revert that is pending must still find its series of actions unbroken. */
+	if (p->outcome != COPY_PENDING)
+		policy_note_waiting(&f->pace, waits, clock_mono_ns());
+	if (waits && p->outcome == COPY_DRIFT && policy_is_slowed(&f->pace, clock_mono_ns()) &&
+	    !copy_local_packages_are_changing())
+		snprintf(p->message, sizeof(p->message),
+			 "%.300s keeps changing, so local edits are %s later; if a program writes "
+			 "it, use adopt --exclude",
+			 f->newest, action == ACTION_PUBLISH ? "published" : "reverted");
 }
 
 /* Reverts local edits while the cluster is unreachable, when no looks are made. A cluster of two is
@@ -172,13 +223,15 @@ static void follow_revert_in_outage(struct pull_service *f)
 {
 	struct copy c;
 
-	if (clock_mono_ns() < MAX(f->scan_ns, f->revert_ns) || !follow_edits_have_settled(f) ||
-	    !f->dirty)
+	if (clock_mono_ns() < f->scan_ns)
 		return;
-	f->dirty = false;
-	if (copy_lock(f->loop.copy_id, &c) && !c.options.problem[0])
-		follow_revert(f, &c);
-	copy_close(&c);
+	if (follow_is_at_rest(f) && f->dirty) {
+		f->dirty = false;
+		if (copy_lock(f->loop.copy_id, &c) && !c.options.problem[0])
+			follow_revert(f, &c);
+		copy_close(&c);
+	}
+	policy_note_waiting(&f->pace, f->dirty, clock_mono_ns());
 }
 
 /* Makes a pass at the newest revision, and after a look publishes or reverts local edits as
@@ -199,15 +252,12 @@ static bool follow_pass(struct pull_service *f, struct copy_pass *p)
 	if (settled && c.options.problem[0]) {
 		refuse_for_problem(&c, p);
 	} else if (settled) {
-		const bool at_rest = l->once || follow_edits_have_settled(f);
-		p->keeps_edits = !at_rest;
+		const bool at_rest = l->once || follow_is_at_rest(f);
+		/* The edits of a failed revert must not pass for ordinary ones. */
+		p->keeps_edits = !at_rest && f->fingerprint != f->failed_revert;
 		f->dirty &= !(at_rest && p->only_look);
-		copy_pass(l->ctl, &c, p);
-		const bool acts = p->only_look && at_rest && c.self_edits < COPY_SELF_EDITS_MAX;
-		if (acts && c.options.edits == EDITS_PUBLISH && p->has_edits)
-			follow_publish(f, &c, p);
-		else if (acts && c.options.edits == EDITS_REVERT)
-			follow_revert(f, &c);
+		follow_run_pass(f, &c, p);
+		follow_treat_edits(f, &c, p);
 	}
 	copy_close(&c);
 	return settled;
@@ -235,8 +285,8 @@ static void follow_handle(struct change_loop *l)
 		copy_print_pass(&pass);
 	l->fresh = false;
 	/* The loop calls again as soon as the cluster answers. */
-	l->rolling.retries = pass.wants_retry;
-	if (!pass.wants_retry || l->once)
+	l->rolling.retries = pass.retry == RETRY_SOON;
+	if (pass.retry != RETRY_SOON || l->once)
 		l->changed = 0;
 	f->retry_ns = clock_mono_ns() + LOOK_NS;
 	f->look_ns = MIN(f->look_ns, clock_mono_ns() + LOOK_SOON_NS);
@@ -255,16 +305,18 @@ static void follow_idle(struct change_loop *l)
 	if (stamp != f->state_stamp)
 		follow_note_change(f);
 	f->state_stamp = stamp;
-	const bool at_rest = follow_edits_have_settled(f);
+	const bool at_rest = follow_is_at_rest(f);
 	if ((!(at_rest && f->dirty) && clock_mono_ns() < f->look_ns) || !follow_pass(f, &look))
 		return;
 	const bool held = look.outcome == COPY_CONFLICT || look.outcome == COPY_REFUSED;
-	f->look_ns =
-		clock_mono_ns() + (f->dirty || held || look.wants_retry ? LOOK_SOON_NS : LOOK_NS);
+	f->look_ns = clock_mono_ns() +
+		     (f->dirty || held || look.retry == RETRY_SOON ? LOOK_SOON_NS : LOOK_NS);
 	if (look.outcome == COPY_UNREAD || l->changed)
 		return;
 	if (look.outcome == COPY_PENDING) {
-		if (f->pass.outcome != COPY_FAILED || (!l->rolls && clock_mono_ns() >= f->retry_ns))
+		const bool retries = !l->rolls && clock_mono_ns() >= f->retry_ns &&
+				     (look.has_changes || f->fingerprint != f->failed_revert);
+		if (f->pass.outcome != COPY_FAILED || retries)
 			change_loop_request(l);
 	} else if (look.outcome != f->pass.outcome || strcmp(look.message, f->pass.message) != 0) {
 		ctl_message("%s", look.message[0] ? look.message : "the copy is in sync again");
@@ -289,6 +341,7 @@ static void follow_poll(struct change_loop *l)
 					 writer_span(&f->options.text, 0, f->options.text.size))) {
 		follow_note_change(f);
 		f->retry_ns = 0;
+		f->failed_revert = NO_FINGERPRINT;
 	}
 	if (now.problem[0]) {
 		copy_options_free(&now);
@@ -315,6 +368,7 @@ static int follow_run(struct pull_service *f, struct ctl *ctl, const char *id)
 	copy_options_read(id, &f->options);
 	if (copy_options_refuse(&f->first) == CTL_DONE &&
 	    copy_options_refuse(&f->options) == CTL_DONE) {
+		f->failed_revert = NO_FINGERPRINT;
 		f->loop.ctl = ctl;
 		f->loop.ctx = f;
 		f->loop.key = span_of_string(f->first.name);
@@ -368,6 +422,7 @@ int copy_pull(struct ctl *ctl, const char *id, struct copy_pass *pass)
 	if (c.options.problem[0]) {
 		refuse_for_problem(&c, pass);
 	} else {
+		copy_note_manual_run(&c);
 		outcome_register_copy(c.options.node, id, c.options.name);
 		pass->only_look = c.options.rolling;
 		status = copy_pass(ctl, &c, pass);

@@ -204,15 +204,16 @@ int send_check_edits(const struct sending *s)
 	return status == CTL_DONE ? check_hidden_tops(s) : status;
 }
 
-/* Returns true if the cluster has also changed the file. This machine's own publish is no conflict,
- * so that a correction can follow a rollback. */
+/* Returns true if the cluster has also changed the file. After a rollback, the local file lacks
+ * what this machine has sent. Only a person may publish over that, because it erases the change. */
 static bool conflicts(const struct sending *s, const struct copy_file *edit)
 {
 	const struct copy_file *there = copy_files_find(&s->source.files, edit->path);
 	const struct copy_file *sent = copy_files_find(&s->copy->sent, edit->path);
 
 	return !copy_file_same(there, copy_files_find(&s->base, edit->path)) &&
-	       !copy_file_same(there, edit) && !(sent && copy_file_same(there, sent));
+	       !copy_file_same(there, edit) &&
+	       (s->request->unattended || !sent || !copy_file_same(there, sent));
 }
 
 static bool lacks_parent(const struct sending *s, const struct copy_file *edit)

@@ -6,7 +6,7 @@
  *	u32    a checksum of the PATHs and the name
  *	u64    origin, installs, in_doubt_lease
  *	u8     in_doubt_confirms
- *	u32    self_edits
+ *	u32    unused; 0.7.0 has a counter here
  *	list   good, base, sent, in_doubt (files.c)
  *
  * "rejected" has a u32 checksum of the files that have last failed, a u8 that is 1 if they must not
@@ -33,6 +33,7 @@
 #define INDEX_VERSION 4
 #define INDEX_FILE "index"
 #define REJECTED_FILE "rejected"
+#define MANUAL_RUN_FILE "manual-run" /* An empty file. */
 #define NEW_FILE "new"
 #define LOCK_WAIT_NS INT64_C(600000000000)
 #define LOCK_POLL_MS 20
@@ -99,7 +100,7 @@ static int index_load(struct copy *c)
 	c->installs = reader_u64(&r);
 	c->in_doubt_lease = reader_u64(&r);
 	c->in_doubt_confirms = reader_u8(&r);
-	c->self_edits = reader_u32(&r);
+	reader_u32(&r);
 	copy_files_decode(&r, &c->good);
 	copy_files_decode(&r, &c->base);
 	copy_files_decode(&r, &c->sent);
@@ -124,7 +125,7 @@ int copy_write_index(struct copy *c)
 	writer_u64(&w, c->installs);
 	writer_u64(&w, c->in_doubt_lease);
 	writer_u8(&w, c->in_doubt_confirms);
-	writer_u32(&w, c->self_edits);
+	writer_u32(&w, 0);
 	copy_files_encode(&w, &c->good);
 	copy_files_encode(&w, &c->base);
 	copy_files_encode(&w, &c->sent);
@@ -157,6 +158,19 @@ int copy_clear_in_doubt(struct copy *c)
 	return copy_save(c);
 }
 
+void copy_note_manual_run(const struct copy *c)
+{
+	mknodat(c->fd, MANUAL_RUN_FILE, S_IFREG | 0600, 0);
+}
+
+bool copy_take_manual_run(const char *id)
+{
+	char directory[COPY_FILE_BYTES], file[COPY_FILE_BYTES + sizeof(MANUAL_RUN_FILE)];
+
+	snprintf(file, sizeof(file), "%s/" MANUAL_RUN_FILE, copy_state_directory(id, directory));
+	return unlink(file) == 0;
+}
+
 /* --- rejected files --- */
 
 /* Identifies an install by its files and options, so that a change of either allows a retry. */
@@ -185,10 +199,14 @@ static bool failed_before(const struct copy *c, const struct copy_files *files, 
 	return failed;
 }
 
-bool copy_reject(const struct copy *c, const struct copy_files *files, bool may_retry,
-		 const char *message)
+bool copy_has_failed(const struct copy *c, const struct copy_files *files)
 {
-	const bool final = !may_retry || failed_before(c, files, &(bool){false}, NULL, 0);
+	return failed_before(c, files, &(bool){false}, NULL, 0);
+}
+
+bool copy_note_failure(const struct copy *c, const struct copy_files *files, bool final,
+		       const char *message)
+{
 	struct writer w = {0};
 
 	writer_u32(&w, attempt_checksum(c, files));
@@ -196,8 +214,7 @@ bool copy_reject(const struct copy *c, const struct copy_files *files, bool may_
 	writer_string(&w, message);
 	const int error = copy_record_write(c, REJECTED_FILE, &w);
 	writer_free(&w);
-	/* If the failure can't be recorded, treat it as final, or it would be retried forever. */
-	return final || error;
+	return !error;
 }
 
 bool copy_is_rejected(const struct copy *c, const struct copy_files *files, char *message,
@@ -346,6 +363,7 @@ void copy_close(struct copy *c)
 		unlinkat(c->fd, COPY_JOURNAL_UNITS, 0);
 		copy_content_prune(c);
 		unlinkat(c->fd, NEW_FILE, 0);
+		unlinkat(c->fd, MANUAL_RUN_FILE, 0);
 		copy_forget_rejection(c);
 		rmdir(c->directory);
 	}

@@ -8,10 +8,6 @@
 #include "cmd/tallyctl/copy/files.h"
 #include "cmd/tallyctl/copy/names.h"
 
-/* If a copy has changed during its own commands in this many passes in a row, they probably build
- * its files, as postmap does. Publishing or reverting those would then never stop. */
-#define COPY_SELF_EDITS_MAX 3
-
 /* The files of rollback_journal.c in the state directory. */
 #define COPY_JOURNAL "journal"
 #define COPY_JOURNAL_RAN "journal-ran"
@@ -35,7 +31,6 @@ struct copy {
 	struct copy_files in_doubt;
 	uint64_t in_doubt_lease;
 	bool in_doubt_confirms; /* True if that publish had --confirm. */
-	uint32_t self_edits;    /* See COPY_SELF_EDITS_MAX. */
 	/* The remaining fields are private to this folder. */
 	uint64_t installs; /* The number of finished installs. It tells if a journal is stale. */
 	int fd;            /* The open state directory, or -1. */
@@ -65,11 +60,16 @@ int copy_remove(struct copy *c);
 /* Unlocks and frees. A copy that is not recorded leaves nothing behind. */
 void copy_close(struct copy *c);
 
-/* Records that loading `files` has failed, so that the service does not disturb the machine with
- * them again. With `may_retry`, only a second such failure has that effect. Returns true if the
- * files now count as rejected. */
-bool copy_reject(const struct copy *c, const struct copy_files *files, bool may_retry,
-		 const char *message);
+/* Leaves word for the service that a person has run a command on this locked copy. */
+void copy_note_manual_run(const struct copy *c);
+/* Returns true once after each copy_note_manual_run. It needs no lock. */
+bool copy_take_manual_run(const char *id);
+
+/* Records that loading `files` has failed. If that is `final`, they count as rejected, and the
+ * service does not disturb the machine with them again. Returns false if it can't be recorded. */
+bool copy_note_failure(const struct copy *c, const struct copy_files *files, bool final,
+		       const char *message);
+bool copy_has_failed(const struct copy *c, const struct copy_files *files);
 /* Returns true and the message if these files were rejected with the present options. */
 bool copy_is_rejected(const struct copy *c, const struct copy_files *files, char *message,
 		      size_t size);

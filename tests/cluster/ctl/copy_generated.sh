@@ -2,29 +2,39 @@
 # The scripts of test_copy_generated.c. copy.sh explains their variables and helpers.
 . "$OLDPWD/tests/cluster/ctl/copy.sh"
 
-# The reload writes a different table.db each time, as postmap does, and adds a line to "runs". This
-# returns when the service has noticed the loop.
+has_run() { [ $(wc -l <runs) -ge $1 ]; }
+
+expect_last_rest_of() {
+	set -- $1 $(tail -n 2 runs)
+	[ $(($3 - $2)) -ge $1 ] || wrong "the runs were at $(cat runs)"
+}
+
+# The reload writes a different table.db each time, as postmap does, and adds the time to "runs".
+# This returns when the service has noticed the loop.
 run_service_that_generates_a_file() {
 	mkdir $m1/app
 	echo 1 >$m1/app/table
-	start_service "$@" -- sh -c "date +%N >$copy/table.db; echo run >>$PWD/runs"
-	eventually grep -qs 'own commands' log
+	start_service "$@" -- sh -c "date +%N >$copy/table.db; date +%s >>$PWD/runs"
+	eventually grep -qs 'table.db keeps changing' log
 }
 
-generated_file_is_published_at_most_three_times() {
+generated_file_is_published_less_and_less_often() {
 	run_service_that_generates_a_file --edits publish
-	expect_equal 3 $(wc -l <runs)
+	eventually has_run 6
+	expect_last_rest_of 8
 }
 
-generated_file_is_reverted_at_most_three_times() {
+generated_file_is_reverted_less_and_less_often() {
 	run_service_that_generates_a_file --edits revert
-	expect_equal 3 $(wc -l <runs)
+	eventually has_run 6
+	expect_last_rest_of 8
 }
 
-test_command_that_writes_to_the_copy_runs_only_three_times() {
+test_command_that_writes_to_the_copy_runs_less_and_less_often() {
 	install_good_conf_and_other
 	echo new >$copy/conf
-	start_service --edits publish --test "date +%N >$copy/cache; echo run >>runs"
-	eventually grep -qs 'own commands' log
-	expect_equal 3 $(wc -l <runs)
+	start_service --edits publish --test "date +%N >$copy/cache; date +%s >>runs"
+	eventually grep -qs 'cache keeps changing' log
+	eventually has_run 5
+	expect_last_rest_of 8
 }

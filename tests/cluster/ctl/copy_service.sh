@@ -93,7 +93,7 @@ unadopt_stops_the_service_and_leaves_no_state() {
 	expect_output '' find state $d1/watchers -mindepth 1 ! -name copies
 }
 
-service_publishes_a_bad_edit_and_then_its_correction() {
+only_a_person_publishes_over_a_rollback() {
 	echo 1 >$m1/app
 	start_service --edits publish --verify "! grep bad $copy"
 	eventually file_is $copy 1
@@ -103,7 +103,20 @@ service_publishes_a_bad_edit_and_then_its_correction() {
 	expect_file $copy 1
 	expect_file $m1/app bad
 	echo 2 >$copy
+	eventually eval 'grep -q "held back by a conflict" log || file_is $m1/app 2'
+	expect_file $m1/app bad
+	ctl1 publish $copy >said
 	eventually file_is $m1/app 2
+}
+
+reload_that_also_fails_with_the_old_files_is_not_retried() {
+	install_good_conf_and_other
+	echo new >$m1/app/conf
+	set -- -- sh -c "cat $copy/conf >>seen; false"
+	expect_pull_fails "$@"
+	start_service "$@"
+	eventually eval "ctl1 status | grep -q 'the rollback did not help'"
+	expect_words 'new good' cat seen
 }
 
 # The node refuses an edit that is larger than its quota.

@@ -38,7 +38,7 @@ static void unadopt_stops_the_service_and_leaves_no_state(void **state)
 	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
 }
 
-static void service_publishes_a_bad_edit_and_then_its_correction(void **state)
+static void only_a_person_publishes_over_a_rollback(void **state)
 {
 	(void)state;
 	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
@@ -48,6 +48,12 @@ static void status_reports_an_edit_that_the_node_has_refused(void **state)
 {
 	(void)state;
 	SCRIPT_OF_THIS_TEST(cluster_up(1, "quota=1M"));
+}
+
+static void reload_that_also_fails_with_the_old_files_is_not_retried(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
 }
 
 int main(void)
@@ -60,7 +66,8 @@ int main(void)
 		TEST(service_does_not_publish_a_conflict_of_the_first_pull),
 		TEST(service_does_not_revert_a_conflict_of_the_first_pull),
 		TEST(unadopt_stops_the_service_and_leaves_no_state),
-		TEST(service_publishes_a_bad_edit_and_then_its_correction),
+		TEST(only_a_person_publishes_over_a_rollback),
+		TEST(reload_that_also_fails_with_the_old_files_is_not_retried),
 		TEST(status_reports_an_edit_that_the_node_has_refused),
 	};
 
