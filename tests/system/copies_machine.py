@@ -148,7 +148,8 @@ class Machine:
     def snapshot(self):
         with self.locked():
             displaced = {file.read_text() for folder in ("replaced", "reverted")
-                         for file in self.state.glob(f"{folder}/*") if self.unsaved}
+                         for file in self.state.glob(f"{folder}/**/*")
+                         if self.unsaved and file.is_file()}
             return Snapshot(read_tree(self.etc), self.is_installing(), displaced,
                             read_tree(self.loaded))
 

@@ -199,9 +199,9 @@ static const struct ctl_option pull_options[] = {
 };
 static const struct ctl_command pull_command = {
 	.name = "pull",
-	.arguments = "PATH",
+	.arguments = "PATH...",
 	.arguments_min = 1,
-	.arguments_max = 1,
+	.arguments_max = INT_MAX,
 	.options = pull_options,
 	.begin = ctl_pull_begin,
 	.run = ctl_pull,

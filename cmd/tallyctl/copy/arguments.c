@@ -133,6 +133,10 @@ int ctl_pull_begin(struct ctl *ctl)
 {
 	const struct ctl_options *o = ctl->options;
 
+	if (ctl->args_count > 1 && !o->force) {
+		ctl_message("pull takes several paths only with --force: give one");
+		return CTL_USAGE;
+	}
 	if (o->force + o->follow + o->repair <= 1)
 		return recover_first(ctl);
 	ctl_message("give only one of --force, --follow and --repair; to discard all future edits, "
@@ -140,18 +144,43 @@ int ctl_pull_begin(struct ctl *ctl)
 	return CTL_USAGE;
 }
 
+/* Lists the arguments of `pull --force`. An adopted directory by itself means the whole copy. */
+static int list_forced(const struct ctl *ctl, const char *id, struct copy_files *out)
+{
+	struct copy_argument a;
+	struct copy c;
+	int status = copy_open_to_read(id, &c);
+
+	for (int i = 0; i < ctl->args_count && status == CTL_DONE; i++) {
+		if ((status = copy_find_argument(ctl->args[i], &a)) != CTL_DONE)
+			break;
+		if (strcmp(a.id, id) != 0) {
+			ctl_message("%s is in another copy: pull it separately", a.path);
+			status = CTL_USAGE;
+		}
+		const struct copy_file *f = copy_files_find(&c.good, a.path);
+		const bool whole = ctl->args_count == 1 && !a.is_part && (!f || S_ISDIR(f->mode));
+		copy_files_add(out, whole ? "/" : a.path, NULL);
+	}
+	copy_close(&c);
+	return status;
+}
+
 int ctl_pull(struct ctl *ctl)
 {
 	struct copy_argument argument;
-	struct copy_pass pass = {0};
+	struct copy_files forced = {0};
+	struct copy_pass pass = {.force = ctl->options->force ? &forced : NULL};
 
 	if (copy_find_argument(ctl->args[0], &argument) != CTL_DONE)
 		return CTL_REFUSED;
 	if (ctl->options->follow)
 		return copy_follow(ctl, argument.id);
-	if (ctl->options->force)
-		pass.force = argument.is_part ? argument.path : "/";
-	const int status = copy_pull(ctl, argument.id, &pass);
+	const int listed = pass.force ? list_forced(ctl, argument.id, &forced) : CTL_DONE;
+	const int status = listed == CTL_DONE ? copy_pull(ctl, argument.id, &pass) : listed;
+	copy_files_free(&forced);
+	if (listed != CTL_DONE)
+		return status;
 	if (ctl->options->json)
 		copy_print_pass(&pass);
 	else if (status == CTL_DONE && pass.outcome == COPY_DRIFT)

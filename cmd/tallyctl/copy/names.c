@@ -91,6 +91,8 @@ bool copy_excludes_name(const struct copy_options *o, const char *name)
 		/* Editors and package managers leave these. vim creates "4913" to learn whether it
 		 * may write to a directory. */
 		"*~", "4913", "*.dpkg-*", "*.ucf-*", "*.rpmnew", "*.rpmsave",
+		/* Even `git status` writes to the repository. */
+		".git",
 		/* Each machine needs its own host keys, and its own set of tallyfs's units. */
 		"ssh_host_*", "tallyfs*@*",
 		/* This holds at any depth, because another machine may adopt a user's subdirectory,

@@ -7,6 +7,7 @@
 
 #include "cmd/tallyctl/child.h"
 #include "cmd/tallyctl/copy/content.h"
+#include "cmd/tallyctl/copy/hold.h"
 #include "cmd/tallyctl/copy/install.h"
 #include "cmd/tallyctl/copy/rollback_journal.h"
 #include "cmd/tallyctl/copy/load.h"
@@ -26,6 +27,8 @@
 
 /* After its commands, a machine must reach the cluster again within this time. */
 #define RECONNECT_NS INT64_C(15000000000)
+/* The paths in a suggested command take about this much. The next pass names the others. */
+#define ADVICE_BYTES 400
 
 /* A function that takes this and returns false has ended the pass, and has set its outcome. */
 struct pass {
@@ -192,6 +195,8 @@ static bool pass_fetch(struct pass *p)
 	if (!pass_read(p, copy_source_fetch_settled(p->ctl, p->copy, r->revision, &p->source)))
 		return false;
 	r->revision = p->source.revision;
+	/* The edits may be the remedy, such as deleting the files of a deleted user. */
+	r->has_edits = p->source.only_lacks_account && c->origin == p->source.origin;
 	return !p->source.refusal[0] || pass_end(p, COPY_REFUSED, "%s", p->source.refusal);
 }
 
@@ -216,12 +221,14 @@ static bool pass_shared_files_changed(const struct pass *p)
  * then reverted later. */
 static void pass_choose_force(struct pass *p)
 {
+	static struct copy_file root = {.path = (char *)"/"};
+	static const struct copy_files all = {.items = &root, .count = 1};
 	const struct copy *c = p->copy;
 	const struct copy_pass *r = p->result;
 	const bool reverts = c->options.edits == EDITS_REVERT && c->origin;
 	const bool keeps = r->keeps_edits;
 
-	p->plan.force = r->only_revert || (reverts && (!keeps || r->has_changes)) ? "/" : r->force;
+	p->plan.force = r->only_revert || (reverts && (!keeps || r->has_changes)) ? &all : r->force;
 	p->plan.limits_kept = r->only_revert;
 	p->plan.keeps_edits = keeps && !r->only_revert && !r->force;
 }
@@ -296,6 +303,21 @@ static void pass_print_conflicts(const struct pass *p)
 	copy_files_free(&lists[1]);
 }
 
+/* Prints a command that forces the first `count` files, or as many as fit into a line. */
+static void advise_force(const char *advice, const struct copy_file *files, size_t count)
+{
+	struct writer words = {0};
+
+	for (size_t i = 0; i < count; i++) {
+		if (i > 0 && words.size + strlen(files[i].path) > ADVICE_BYTES)
+			break;
+		copy_quote_words((const char *[]){files[i].path, NULL}, &words);
+		words.data[words.size - 1] = ' ';
+	}
+	ctl_message("%s %.*s--force", advice, (int)words.size, (const char *)words.data);
+	writer_free(&words);
+}
+
 /* Ends the pass because of a conflict, and prints the commands that can resolve it. */
 static bool pass_end_in_conflict(struct pass *p)
 {
@@ -308,9 +330,17 @@ static bool pass_end_in_conflict(struct pass *p)
 		 first->path, top);
 	if (p->result->quiet)
 		return false;
-	ctl_message("to take the shared files: tallyctl pull %s --force", top);
+	/* Without a common base, each edit is a conflict, and only the whole copy can be sent. */
+	const bool related = p->copy->origin == p->source.origin;
+	const struct copy_file whole = {.path = (char *)top}, *named = related ? first : &whole;
+	advise_force("to take the shared files: tallyctl pull", named,
+		     related ? p->plan.conflicts.count : 1);
+	/* If the edit has removed a directory above the file, that is the path to publish. */
+	for (const struct copy_file *up;
+	     (up = copy_files_parent(&p->plan.have, named->path)) && !S_ISDIR(up->mode);)
+		named = up;
 	if (!p->source.mirror)
-		ctl_message("to send yours to all machines: tallyctl publish %s --force", top);
+		advise_force("to send yours to all machines: tallyctl publish", named, 1);
 	if (strcmp(top, first->path) != 0)
 		ctl_message("to exclude a file: tallyctl adopt %s --exclude NAME", top);
 	return false;
@@ -324,8 +354,12 @@ static bool pass_should_proceed(struct pass *p)
 	struct copy_pass *r = p->result;
 	const struct copy_files *edits = &p->plan.edits;
 	char rejection[sizeof(r->message)];
+	struct copy_files held = {0};
+	struct error hold = {0};
 
-	r->has_edits = edits->count > 0 && c->origin == p->source.origin;
+	copy_hold_find(c, &p->source.files, edits, &held, &hold);
+	r->has_edits = edits->count > held.count && c->origin == p->source.origin;
+	copy_files_free(&held);
 	if (p->plan.conflicts.count > 0)
 		return pass_end_in_conflict(p);
 	if (r->skips_rejected && p->plan.runs &&
@@ -349,6 +383,8 @@ static bool pass_should_proceed(struct pass *p)
 		 edits->count > 1 ? " and others have" : " has", c->options.paths[0]);
 	if (!r->quiet)
 		copy_files_report(edits, "edited here, and not published");
+	if (hold.text[0])
+		pass_end(p, COPY_DRIFT, "not published: %s", hold.text);
 	return true;
 }
 
@@ -430,7 +466,7 @@ static bool pass_prepare(struct pass *p)
 	const bool automatic = c->options.edits == EDITS_REVERT && !p->result->force;
 	if (automatic)
 		copy_replaced_limit(c);
-	if (!pass_check_state_write(p, copy_replaced_keep(c, &p->plan.replaced, automatic)) ||
+	if (!pass_check_state_write(p, copy_replaced_keep(c, &p->plan, automatic)) ||
 	    !pass_save(p) ||
 	    !pass_check_state_write(p, copy_journal_write(c, &p->plan.before, &p->plan.after)))
 		return false;
@@ -472,18 +508,21 @@ static bool pass_verify(struct pass *p)
 			"after the reload, this machine could no longer reach the cluster");
 }
 
+static bool pass_write_files(struct pass *p)
+{
+	struct error why;
+	int error = copy_install(p->copy, &p->plan.changes, &p->plan.have, false, &why);
+
+	if (!error)
+		error = copy_install_sync(&p->plan.changes, false, &why);
+	return !error ||
+	       pass_end(p, error == -ESTALE ? COPY_CONFLICT : COPY_FAILED, "%s", why.text);
+}
+
 /* Installs, tests, loads and verifies the files. */
 static bool pass_install(struct pass *p)
 {
-	struct copy *c = p->copy;
-	struct error why;
-
-	int error = copy_install(c, &p->plan.changes, &p->plan.have, false, &why);
-	if (!error)
-		error = copy_install_sync(&p->plan.changes, false, &why);
-	if (error)
-		return pass_end(p, error == -ESTALE ? COPY_CONFLICT : COPY_FAILED, "%s", why.text);
-	return pass_test(p) && pass_load(p) && pass_verify(p);
+	return pass_write_files(p) && pass_test(p) && pass_load(p) && pass_verify(p);
 }
 
 /* Saves the shared files as the last good ones. Incrementing `installs` marks the journal as
@@ -527,11 +566,26 @@ static bool pass_fail(struct pass *p)
 	return status == CTL_DONE;
 }
 
+static void pass_list_changes(const struct pass *p)
+{
+	struct copy_files installed = {0}, removed = {0};
+
+	for (size_t i = 0; i < p->plan.changes.count; i++) {
+		const struct copy_file *f = &p->plan.changes.items[i];
+		copy_files_add(f->mode ? &installed : &removed, f->path, NULL);
+	}
+	copy_files_report(&installed, "installed");
+	copy_files_report(&removed, "removed");
+	copy_files_free(&installed);
+	copy_files_free(&removed);
+}
+
 static void pass_print_installed(const struct pass *p)
 {
 	const struct copy_pass *r = p->result;
 	const char *const *paths = p->copy->options.paths;
 
+	pass_list_changes(p);
 	if (r->only_revert)
 		ctl_message("reverted the local edits in %s", paths[0]);
 	else if (r->installed == 0)
@@ -569,6 +623,34 @@ static void pass_execute_plan(struct pass *p)
 	copy_content_prune(c);
 }
 
+/* Tests and installs the forced files, if conflicts in others hold the revision back. The service
+ * must not load a part of a revision, so like published files, they wait for the next full pass. */
+static bool pass_settle_forced(struct pass *p)
+{
+	struct copy *c = p->copy;
+
+	if (!p->result->force || p->plan.conflicts.count == 0 || !copy_plan_keep_forced(&p->plan))
+		return true;
+	if (!pass_store_contents(p) || !pass_prepare(p)) {
+		copy_journal_remove(c);
+		return false;
+	}
+	if (!pass_write_files(p) || !pass_test(p)) {
+		copy_recover(p->ctl->options, c);
+		return false;
+	}
+	copy_files_update(&c->base, &p->plan.changes);
+	if (c->good.count == 0)
+		copy_files_merge(&c->sent, &p->plan.changes); /* Makes the first pass reload. */
+	c->installs++;
+	if (!pass_save(p))
+		return false;
+	copy_journal_remove(c);
+	p->result->installed = p->plan.changes.count;
+	pass_list_changes(p);
+	return true;
+}
+
 static void pass_run(struct pass *p)
 {
 	const struct copy_options *o = &p->copy->options;
@@ -579,7 +661,7 @@ static void pass_run(struct pass *p)
 		pass_end(p, COPY_FAILED,
 			 "the rollback in %s can't be finished: check for a full disk",
 			 o->paths[0]);
-	else if (pass_plan(p) && pass_should_proceed(p))
+	else if (pass_plan(p) && pass_settle_forced(p) && pass_should_proceed(p))
 		pass_execute_plan(p);
 }
 
@@ -649,10 +731,12 @@ int copy_pass(struct ctl *ctl, struct copy *c, struct copy_pass *result)
 {
 	struct pass p = {.ctl = ctl, .copy = c, .result = result};
 
+	copy_hold_update(c);
 	pass_run(&p);
 	if (p.step != STEP_INSTALL && p.step != STEP_COMMIT && c->good.count > 0 &&
 	    !result->only_revert)
 		pass_check_rollback(&p);
+	copy_hold_update(c);
 	pass_free(&p);
 	if (result->outcome == COPY_UNREAD)
 		return p.read_status;

@@ -26,7 +26,7 @@ enum copy_retry {
 
 struct copy_pass {
 	/* The caller sets these fields, and zeroes the others. */
-	const char *force; /* The path at and below which the shared files win, or NULL. */
+	const struct copy_files *force; /* The shared files win at and below these, if any. */
 	/* With `--edits revert`, leave local edits alone unless the shared files have changed. */
 	bool keeps_edits;
 	/* Only return to the last good files. The pass then reads nothing from the cluster. */
@@ -40,7 +40,7 @@ struct copy_pass {
 	enum copy_retry retry; /* When the service tries again after a failure. */
 	bool overwrites;       /* True if the pass has tried to overwrite local edits. */
 	bool has_changes;      /* False if the shared files are known to be the last good ones. */
-	bool has_edits;        /* True if there are local edits that `publish` could send. */
+	bool has_edits;        /* True if there may be local edits to publish automatically. */
 	size_t installed;      /* The number of local files that have changed. */
 	char message[512];     /* The reason for the outcome, or the failed command's output. */
 };

@@ -23,19 +23,21 @@ struct planner {
 
 /* Returns true if the shared file is forced over a local edit. That includes missing directories
  * above the forced path, which must be created first. */
-static bool shared_wins(const struct planner *n, const struct copy_file *have)
+static bool is_forced(const struct copy_plan *p, const struct copy_file *have)
 {
-	const char *force = n->plan->force;
-
-	return force &&
-	       (path_below(force, have->path) || (!have->mode && path_below(have->path, force)));
+	for (size_t i = 0; p->force && i < p->force->count; i++) {
+		const char *force = p->force->items[i].path;
+		if (path_below(force, have->path) || (!have->mode && path_below(have->path, force)))
+			return true;
+	}
+	return false;
 }
 
 /* Returns true if `want` applies: it is forced, differs from `base`, or no valid base exists. */
 static bool should_install_shared(const struct planner *n, const struct copy_file *have,
 				  const struct copy_file *want)
 {
-	return !n->related || shared_wins(n, have) ||
+	return !n->related || is_forced(n->plan, have) ||
 	       !copy_file_same(want, copy_files_find(&n->copy->base, have->path));
 }
 
@@ -82,7 +84,7 @@ static void plan_path(const struct planner *n, const struct copy_file *have)
 	const bool stays = !in_the_way && copy_files_find(&n->exempt, path);
 	const bool changes =
 		differs && !stays && (in_the_way || should_install_shared(n, have, want));
-	const bool wins = !stays && shared_wins(n, have);
+	const bool wins = !stays && is_forced(p, have);
 	/* Published but never loaded here. It may be faulty, so a rollback restores `good`. */
 	const bool published =
 		c->good.count > 0 && !copy_file_same(have, good) && (!differs || unedited);
@@ -219,6 +221,35 @@ int copy_plan_make(const struct copy *c, const struct copy_source *s, struct cop
 	p->runs |= c->good.count == 0 && c->sent.count > 0;
 	copy_files_free(&n.exempt);
 	return error;
+}
+
+static void drop_unforced(const struct copy_plan *p, struct copy_files *l)
+{
+	struct copy_files all = *l;
+
+	*l = (struct copy_files){0};
+	for (size_t i = 0; i < all.count; i++)
+		if (is_forced(p, copy_files_find(&p->have, all.items[i].path)))
+			copy_files_add(l, all.items[i].path, &all.items[i]);
+	copy_files_free(&all);
+}
+
+bool copy_plan_keep_forced(struct copy_plan *p)
+{
+	for (size_t i = 0; i < p->changes.count; i++) {
+		const struct copy_file *f = &p->changes.items[i];
+		const bool forced = is_forced(p, copy_files_find(&p->have, f->path));
+		if (forced && copy_files_find(&p->conflicts, f->path))
+			return false;
+		/* The new mode of a directory may be all that keeps a forced file private. */
+		if (!forced && f->mode && is_forced(p, &(struct copy_file){.path = f->path}))
+			return false;
+	}
+	drop_unforced(p, &p->changes);
+	drop_unforced(p, &p->replaced);
+	drop_unforced(p, &p->before);
+	drop_unforced(p, &p->after);
+	return p->changes.count > 0;
 }
 
 void copy_plan_free(struct copy_plan *p)

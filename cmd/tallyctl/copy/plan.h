@@ -7,9 +7,9 @@
 
 struct copy_plan {
 	/* The caller sets these four fields, and zeroes the others. */
-	const char *force; /* The path at and below which the shared files win, or NULL. */
-	bool keeps_edits;  /* True to leave the edits of files that the cluster has not changed. */
-	bool limits_kept;  /* True to displace no more than 64 MiB of files that are not shared. */
+	const struct copy_files *force; /* The shared files win at and below these, if any. */
+	bool keeps_edits; /* True to leave the edits of files that the cluster has not changed. */
+	bool limits_kept; /* True to displace no more than 64 MiB of files that are not shared. */
 	/* The local files from copy_source_compare. The plan adds each missing one. */
 	struct copy_files have;
 
@@ -28,6 +28,9 @@ struct copy_plan {
 /* Fills the plan. Returns 0 or a negative errno. */
 int copy_plan_make(const struct copy *c, const struct copy_source *s, struct copy_plan *p,
 		   struct error *why);
+/* Reduces a plan with conflicts to its forced changes. Returns false if there are none, or if they
+ * depend on the others. */
+bool copy_plan_keep_forced(struct copy_plan *p);
 void copy_plan_free(struct copy_plan *p);
 
 #endif

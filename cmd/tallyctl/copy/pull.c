@@ -28,7 +28,7 @@ struct pull_service {
 	struct change_loop loop;
 	struct copy_options first;   /* The options at the start, which the watch relies on. */
 	struct copy_options options; /* The last valid options, for use without the lock. */
-	const char *force;
+	const struct copy_files *force;
 	struct copy_pass pass; /* The last outcome. */
 	struct copy_pace pace;
 	uint64_t fingerprint;

@@ -1,12 +1,16 @@
-/* Backs up the local edits that an update of a copy overwrites, in the copy's state directory. */
+/* Backs up the local edits that an update of a copy overwrites, in the copy's state directory.
+ * Each update gets a directory, in which the files have their full paths and their modes. */
 #include "cmd/tallyctl/copy/replaced.h"
 
 #include "base/alloc.h"
+#include "base/clock.h"
 #include "cmd/tallyctl/copy/content.h"
+#include "cmd/tallyctl/tree/local_walk.h"
 
-#include <dirent.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -15,45 +19,89 @@
 #define REPLACED "replaced"
 #define REVERTED "reverted"
 #define KEPT_FILES_MAX 100
+/* A longer path loses its directories, or a user's deep tree could make the backup fail. */
+#define KEPT_PATH_MAX 512
 
-/* Saves `f` in `folder`. The name includes part of the digest, so a retry adds no second file. */
-static int keep_file(const struct copy *c, const struct copy_file *f, const char *folder, bool sync)
+/* Creates the directories above `name`. Its end, `local`, is the path that gives their modes. */
+static void make_parents(const struct copy *c, const struct copy_files *have, char *name,
+			 const char *local)
 {
-	char path[PATH_MAX + 256];
-	struct writer bytes = {0};
-	struct reader digest = reader_over(f->digest, sizeof(f->digest));
+	for (char *slash = name; (slash = strchr(slash, '/')); *slash++ = '/') {
+		*slash = '\0';
+		const struct copy_file *like = slash > local ? copy_files_find(have, local) : NULL;
+		if (mkdirat(c->fd, name, 0700) == 0 && like)
+			fchmodat(c->fd, name, (like->mode & ALLPERMS) | S_IRWXU, 0);
+	}
+}
 
-	snprintf(path, sizeof(path), "%s/%s/%.200s.%016" PRIx64, c->directory, folder,
-		 strrchr(f->path, '/') + 1, reader_u64(&digest));
-	mkdirat(c->fd, folder, 0700);
+/* Saves `f` below `folder`, and adds it to `kept`. A link becomes a file that holds its target. */
+static int keep_file(const struct copy *c, const struct copy_plan *p, const struct copy_file *f,
+		     const char *folder, struct copy_files *kept)
+{
+	char name[PATH_MAX];
+	struct writer bytes = {0};
+
+	if (strlen(f->path) <= KEPT_PATH_MAX)
+		snprintf(name, sizeof(name), "%s%s", folder, f->path);
+	else
+		snprintf(name, sizeof(name), "%s%.200s.%zu", folder, strrchr(f->path, '/'),
+			 kept->count);
+	make_parents(c, &p->have, name, name + strlen(folder));
+	fchmodat(c->fd, name, 0600, 0); /* A retry may find it read-only. */
 	int error = copy_content_get(c, f, &bytes);
 	if (!error)
-		error = copy_write_file(AT_FDCWD, path, &bytes, sync);
+		error = copy_write_file(c->fd, name, &bytes,
+					p->replaced.count <= COPY_SINGLE_SYNCS_MAX);
+	if (!error && S_ISREG(f->mode) && fchmodat(c->fd, name, f->mode & ACCESSPERMS, 0) < 0)
+		error = -errno;
 	if (!error)
-		ctl_message("your %.300s is kept as %s", f->path, path);
+		ctl_message("your %.300s is kept as %s/%s", f->path, c->directory, name);
+	copy_files_add(kept, name, NULL);
 	writer_free(&bytes);
 	return error;
 }
 
-int copy_replaced_keep(const struct copy *c, const struct copy_files *files, bool automatic)
+/* Removes the last name of a relative path. Returns false if it has only one. */
+static bool go_up(char *path)
 {
-	const char *folder = automatic ? REVERTED : REPLACED;
-	const bool many = files->count > COPY_SINGLE_SYNCS_MAX;
-	bool kept = false;
+	char *slash = strrchr(path, '/');
 
-	for (size_t i = 0; i < files->count; i++) {
-		if (!copy_has_content(files->items[i].mode))
-			continue;
-		const int error = keep_file(c, &files->items[i], folder, !many);
-		if (error)
-			return error;
-		kept = true;
+	if (slash)
+		*slash = '\0';
+	return slash;
+}
+
+int copy_replaced_keep(const struct copy *c, const struct copy_plan *p, bool automatic)
+{
+	const bool many = p->replaced.count > COPY_SINGLE_SYNCS_MAX;
+	struct copy_files kept = {0};
+	struct writer list = {0};
+	uint64_t hash[2];
+	char folder[32];
+	int error = 0;
+
+	/* The name depends only on the files, so a retry adds no second directory. */
+	copy_files_encode(&list, &p->replaced);
+	crypto_generichash((uint8_t *)hash, sizeof(hash), list.data, list.size, NULL, 0);
+	writer_free(&list);
+	snprintf(folder, sizeof(folder), "%s/%016" PRIx64, automatic ? REVERTED : REPLACED,
+		 hash[0]);
+	for (size_t i = 0; i < p->replaced.count && !error; i++)
+		if (copy_has_content(p->replaced.items[i].mode))
+			error = keep_file(c, p, &p->replaced.items[i], folder, &kept);
+	if (!error && many && kept.count > 0)
+		error = copy_sync_directory(c->fd, true);
+	for (size_t i = 0; i < kept.count && !error; i++) {
+		error = copy_check_written(c->fd, kept.items[i].path);
+		while (!error && !many && go_up(kept.items[i].path))
+			error = copy_sync_folder(c, kept.items[i].path, false);
 	}
-	return kept ? copy_sync_folder(c, folder, many) : 0;
+	copy_files_free(&kept);
+	return error;
 }
 
 struct kept_file {
-	char name[NAME_MAX + 1];
+	char *name;
 	int64_t time_ns;
 	int64_t size;
 };
@@ -65,29 +113,37 @@ static int newest_first(const void *x, const void *y)
 	return (a->time_ns < b->time_ns) - (a->time_ns > b->time_ns);
 }
 
+static int list_kept_file(void *list, const char *path, int fd, const struct stat *st)
+{
+	(void)fd;
+	if (S_ISREG(st->st_mode)) {
+		const struct kept_file f = {xstrdup(path),
+					    st->st_mtim.tv_sec * NS_PER_S + st->st_mtim.tv_nsec,
+					    st->st_size};
+		writer_raw(list, &f, sizeof(f));
+	}
+	return 0;
+}
+
 void copy_replaced_limit(const struct copy *c)
 {
-	DIR *dir = fdopendir(openat(c->fd, REVERTED, O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-	struct kept_file *files = NULL;
-	size_t count = 0, capacity = 0;
+	struct writer list = {0};
+	struct local_walk walk = {
+		.visit = list_kept_file, .ctx = &list, .only_stat = true, .path = REVERTED};
 	int64_t bytes = 0;
-	struct stat st;
 
-	if (!dir)
-		return;
-	for (const struct dirent *d; (d = readdir(dir));) {
-		if (fstatat(dirfd(dir), d->d_name, &st, 0) < 0 || !S_ISREG(st.st_mode))
-			continue;
-		ARRAY_RESERVE(files, capacity, count + 1);
-		stpcpy(files[count].name, d->d_name);
-		files[count].time_ns = (int64_t)st.st_mtim.tv_sec * 1000000000 + st.st_mtim.tv_nsec;
-		files[count++].size = st.st_size;
-	}
+	local_walk(&walk, c->fd, REVERTED);
+	struct kept_file *files = (void *)list.data;
+	const size_t count = list.size / sizeof(*files);
 	if (count > 0)
 		qsort(files, count, sizeof(*files), newest_first);
-	for (size_t i = 0; i < count; i++)
-		if ((bytes += files[i].size) > COPY_KEPT_BYTES_MAX || i >= KEPT_FILES_MAX)
-			unlinkat(dirfd(dir), files[i].name, 0);
-	free(files);
-	closedir(dir);
+	for (size_t i = 0; i < count; i++) {
+		if ((bytes += files[i].size) > COPY_KEPT_BYTES_MAX || i >= KEPT_FILES_MAX) {
+			unlinkat(c->fd, files[i].name, 0);
+			while (go_up(files[i].name))
+				unlinkat(c->fd, files[i].name, AT_REMOVEDIR);
+		}
+		free(files[i].name);
+	}
+	writer_free(&list);
 }

@@ -4,14 +4,14 @@
 #ifndef TALLY_CMD_TALLYCTL_COPY_REPLACED_H
 #define TALLY_CMD_TALLYCTL_COPY_REPLACED_H
 
-#include "cmd/tallyctl/copy/state.h"
+#include "cmd/tallyctl/copy/plan.h"
 
 /* The limit for files that are displaced without a command from the operator. */
 #define COPY_KEPT_BYTES_MAX (INT64_C(64) << 20)
 
-/* Durably saves the contents of `files` (content.h), and prints where. `automatic` means `--edits
- * revert` rather than --force. Returns 0 or a negative errno. */
-int copy_replaced_keep(const struct copy *c, const struct copy_files *files, bool automatic);
+/* Durably saves p->replaced from its stored contents (content.h), and prints where. `automatic`
+ * means `--edits revert` rather than --force. Returns 0 or a negative errno. */
+int copy_replaced_keep(const struct copy *c, const struct copy_plan *p, bool automatic);
 /* Deletes all but the newest files in "reverted". Without a limit, a user who can write a directory
  * of the copy could fill the disk of the state. */
 void copy_replaced_limit(const struct copy *c);

@@ -8,6 +8,7 @@
 #include "base/random.h"
 #include "cmd/tallyctl/copy/content.h"
 #include "cmd/tallyctl/copy/diff.h"
+#include "cmd/tallyctl/copy/hold.h"
 #include "cmd/tallyctl/copy/load.h"
 #include "cmd/tallyctl/copy/local.h"
 #include "cmd/tallyctl/locate/mount_table.h"
@@ -150,6 +151,19 @@ static void send_add_parents(struct sending *s)
 	copy_files_free(&parents);
 }
 
+static void send_drop_held(struct sending *s)
+{
+	struct copy_files held = {0}, all = s->edits;
+
+	copy_hold_find(s->copy, &s->source.files, &all, &held, NULL);
+	s->edits = (struct copy_files){0};
+	for (size_t i = 0; i < all.count; i++)
+		if (!copy_files_find(&held, all.items[i].path))
+			copy_files_add(&s->edits, all.items[i].path, &all.items[i]);
+	copy_files_free(&held);
+	copy_files_free(&all);
+}
+
 static int send_find_edits(struct sending *s)
 {
 	int status = send_check_origin(s);
@@ -165,6 +179,8 @@ static int send_find_edits(struct sending *s)
 		if (!copy_files_find(&s->local, s->base.items[i].path))
 			send_consider(s, s->base.items[i].path, NULL);
 	copy_files_sort(&s->edits);
+	if (s->request->unattended)
+		send_drop_held(s);
 	send_add_parents(s);
 	status = send_check_edits(s);
 	return status == CTL_DONE ? send_check_conflicts(s) : status;
@@ -290,6 +306,7 @@ static int send_record(struct sending *s)
 	const int status = copy_clear_in_doubt(c);
 	if (status != CTL_DONE)
 		ctl_message("the edits were published, but this machine could not record that");
+	copy_hold_update(c);
 	return status;
 }
 

@@ -136,6 +136,18 @@ static void transfer_stale_lines(struct sending *s, const struct copy_file *edit
 	}
 }
 
+/* Returns true if this machine lacks the file's recorded account, and the edit is no chown. The
+ * line must then stay, because the local number may be another user's on the other machines. */
+static bool keeps_unknown_owner(struct sending *s, const struct copy_file *edit)
+{
+	const struct copy_file *was = copy_files_find(&s->copy->base, edit->path);
+	char key[COPY_KEY_BYTES];
+
+	return was && was->uid == edit->uid && was->gid == edit->gid &&
+	       copy_owners_apply(&s->source.owners, send_line_name(s, edit, key),
+				 &(struct copy_file){0});
+}
+
 /* Adds the updated record of owners to `wanted`. Lines are never deleted, so a file that `undo`
  * brings back has its owner again. The record has mode 0600, because it lists private names. */
 static void add_owners(struct sending *s, const struct listing *shared, struct listing *wanted)
@@ -147,7 +159,7 @@ static void add_owners(struct sending *s, const struct listing *shared, struct l
 		transfer_stale_lines(s, &s->edits.items[i]);
 	for (size_t i = 0; i < s->edits.count; i++) {
 		const struct copy_file *edit = &s->edits.items[i];
-		if (edit->mode)
+		if (edit->mode && !keeps_unknown_owner(s, edit))
 			copy_owners_set(&s->source.owners, send_line_name(s, edit, key), edit);
 	}
 	writer_clear(&s->owners);

@@ -25,6 +25,7 @@ static void source_refuse(const struct copy_options *o, struct copy_source *s, s
 {
 	char shown[COPY_KEY_BYTES];
 
+	s->only_lacks_account = false;
 	if (!s->refusal[0])
 		snprintf(s->refusal, sizeof(s->refusal), "%.200s: %.300s",
 			 copy_shown_key(o, key, shown), why);
@@ -204,7 +205,10 @@ static void source_find_owner(const struct copy_options *o, struct copy_source *
 		 "its owner is %.100s, but that user or group does not exist on this machine: "
 		 "create it",
 		 unknown);
+	if (s->refusal[0])
+		return;
 	source_refuse(o, s, key, why);
+	s->only_lacks_account = true;
 }
 
 /* Validates an entry, and adds it to s->files, or to `variants` if it is this node's variant.

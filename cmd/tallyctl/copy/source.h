@@ -23,8 +23,9 @@ struct copy_source {
 	struct listing listing;
 	struct listing beside; /* This node's variant of a single file. */
 	struct copy_owners owners;
-	char refusal[512]; /* Why a pass must not install these files, or an empty string. */
-	bool unsafe;       /* True if that is also a reason to publish nothing there. */
+	char refusal[512];       /* Why a pass must not install these files, or an empty string. */
+	bool unsafe;             /* True if that is also a reason to publish nothing there. */
+	bool only_lacks_account; /* True if unknown owners are the only reason. */
 };
 
 /* Reads the shared files at `revision`, where 0 means now. Returns an enum ctl_exit, and has

@@ -31,7 +31,6 @@
 #include <unistd.h>
 
 #define INDEX_VERSION 4
-#define INDEX_FILE "index"
 #define REJECTED_FILE "rejected"
 #define MANUAL_RUN_FILE "manual-run" /* An empty file. */
 #define NEW_FILE "new"
@@ -47,10 +46,10 @@ const char *copy_state_directory(const char *id, char out[COPY_FILE_BYTES])
 
 uint64_t copy_state_stamp(const char *id)
 {
-	char directory[COPY_FILE_BYTES], index[COPY_FILE_BYTES + sizeof(INDEX_FILE)];
+	char directory[COPY_FILE_BYTES], index[COPY_FILE_BYTES + sizeof(COPY_INDEX)];
 	struct stat st;
 
-	snprintf(index, sizeof(index), "%s/" INDEX_FILE, copy_state_directory(id, directory));
+	snprintf(index, sizeof(index), "%s/" COPY_INDEX, copy_state_directory(id, directory));
 	if (stat(index, &st) < 0)
 		return 0;
 	return (uint64_t)st.st_ctim.tv_sec * NS_PER_S + (uint64_t)st.st_ctim.tv_nsec + st.st_ino;
@@ -90,7 +89,7 @@ static uint32_t identity_checksum(const struct copy_options *o)
 static int index_load(struct copy *c)
 {
 	char file[COPY_FILE_BYTES];
-	const int error = copy_record_read(c, INDEX_FILE, &c->saved);
+	const int error = copy_record_read(c, COPY_INDEX, &c->saved);
 	struct reader r = reader_over(c->saved.data, c->saved.size);
 
 	if (error || reader_u32(&r) != INDEX_VERSION)
@@ -131,7 +130,7 @@ int copy_write_index(struct copy *c)
 	copy_files_encode(&w, &c->sent);
 	copy_files_encode(&w, &c->in_doubt);
 	if (!error && (w.size != c->saved.size || memcmp(w.data, c->saved.data, w.size) != 0))
-		error = copy_record_write(c, INDEX_FILE, &w);
+		error = copy_record_write(c, COPY_INDEX, &w);
 	if (error) {
 		writer_free(&w);
 		return error;
@@ -339,7 +338,7 @@ int copy_remove(struct copy *c)
 	int error = 0;
 
 	copy_options_file(c->options.id, file);
-	if ((unlinkat(c->fd, INDEX_FILE, 0) < 0 && errno != ENOENT) || fsync(c->fd) < 0)
+	if ((unlinkat(c->fd, COPY_INDEX, 0) < 0 && errno != ENOENT) || fsync(c->fd) < 0)
 		error = -errno;
 	if (!error)
 		error = unlink(file) < 0 ? -errno : dir_sync_parent(file);
@@ -364,6 +363,7 @@ void copy_close(struct copy *c)
 		copy_content_prune(c);
 		unlinkat(c->fd, NEW_FILE, 0);
 		unlinkat(c->fd, MANUAL_RUN_FILE, 0);
+		unlinkat(c->fd, COPY_DIRECTORIES, 0);
 		copy_forget_rejection(c);
 		rmdir(c->directory);
 	}

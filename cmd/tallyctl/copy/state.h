@@ -8,6 +8,8 @@
 #include "cmd/tallyctl/copy/files.h"
 #include "cmd/tallyctl/copy/names.h"
 
+#define COPY_INDEX "index"
+#define COPY_DIRECTORIES "directories" /* See hold.c. */
 /* The files of rollback_journal.c in the state directory. */
 #define COPY_JOURNAL "journal"
 #define COPY_JOURNAL_RAN "journal-ran"

@@ -25,7 +25,7 @@ second_adopt_keeps_differing_files_until_a_forced_pull() {
 	expect_file b/web/conf two
 	quietly on2 pull b/web --force
 	expect_file b/web/conf one
-	expect_output mine cat state2/*/replaced/local.*
+	expect_output mine cat state2/*/replaced/*$PWD/b/web/local
 	# A missing path is created. Nothing but the first adopt has made a revision.
 	on2 unadopt b/web >said
 	quietly on2 adopt missing --name web

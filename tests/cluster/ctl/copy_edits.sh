@@ -10,7 +10,7 @@ pull_keeps_local_edits_and_refuses_unsafe_shared_files() {
 	grep -q "$copy/a" said
 	expect_file $copy/y old
 	pull --force
-	expect_file state/*/replaced/* mine
+	expect_file state/*/replaced/*$copy/a mine
 	# Any other edit stays. Of the new names, only this node's variant of b is installed.
 	echo mine >$copy/a
 	echo own | tee "$m1/app/b##n1" "$m1/app/c##n2" "$m1/app/..##n1" >$m1/app/d.dpkg-new
@@ -38,7 +38,7 @@ no_local_file_is_lost_when_its_directory_becomes_a_link() {
 	expect_file $copy/x/mine mine
 	pull --force
 	copy_equals new
-	expect_words 'backup mine' cat state/*/replaced/*
+	expect_words 'backup mine' cat $(sed -n 's/.* is kept as //p' said)
 }
 
 # Pauses a pull of the files a and b after $renames renames, and writes "mine" to b. The pull must

@@ -15,8 +15,8 @@ revert_skips_a_huge_file_and_keeps_only_100_backups() {
 	echo 1 >$m1/app/f
 	pull --edits revert
 	expect_words 'f huge' ls $copy
-	expect_equal 110 $(ls state/*/replaced | wc -l)
-	expect_equal 100 $(ls state/*/reverted | wc -l)
+	expect_equal 110 $(find state/*/replaced -type f | wc -l)
+	expect_equal 100 $(find state/*/reverted -type f | wc -l)
 }
 
 # A revert must not load what this machine has published while the shared files are held back.

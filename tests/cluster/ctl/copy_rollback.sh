@@ -98,7 +98,7 @@ local_edit_that_breaks_the_reload_is_moved_aside() {
 	expect_pull_fails -- sh load
 	expect_good_files_loaded
 	expect_said 'tallyctl pull'
-	grep -qx bad-draft state/*/replaced/*
+	grep -rqx bad-draft state/*/replaced
 	pull -- sh load
 	expect_words 'good news' cat loaded
 }

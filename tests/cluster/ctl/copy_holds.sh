@@ -1,0 +1,134 @@
+# shellcheck shell=sh
+# The scripts of test_copy_holds.c. copy.sh explains their variables and helpers.
+. "$OLDPWD/tests/cluster/ctl/copy.sh"
+
+status_says() { ctl1 status | grep -q "$1"; }
+
+reinstall() {
+	rm -r $copy
+	mkdir $copy
+	echo default >$copy/conf
+}
+
+# Checks that an edit is held only after a reinstall.
+expect_hold_only_after_reinstall() {
+	echo mine >$copy/conf
+	pull --edits publish
+	! grep 'removed or replaced' said || wrong "an ordinary edit is held"
+	reinstall
+	pull --edits publish
+	expect_said "$copy was removed or replaced"
+}
+
+emptied_file_holds_back_only_itself() {
+	install_good_conf_and_other
+	: >$copy/conf
+	: >$copy/new
+	echo mine >$copy/other
+	start_service --edits publish
+	eventually file_is $m1/app/other mine
+	expect_words good cat $m1/app/conf $m1/app/new
+	eventually status_says 'conf is now empty'
+	quietly ctl1 publish $copy/conf
+	expect_file $m1/app/conf ''
+}
+
+replaced_directory_is_not_published_until_it_is_settled() {
+	install_good_conf_and_other --edits publish
+	reinstall
+	echo theirs >$m1/app/incoming
+	pull --edits publish
+	expect_said 'removed or replaced.*pull .* --force.*publish'
+	expect_file $copy/incoming theirs
+	start_service --edits publish
+	eventually status_says 'removed or replaced'
+	pull --force --edits publish
+	expect_words 'good theirs good' cat $copy/*
+	echo mine >$copy/conf
+	eventually file_is $m1/app/conf mine
+	reinstall
+	quietly ctl1 publish $copy --yes
+	echo again >$copy/conf
+	eventually file_is $m1/app/conf again
+}
+
+reinstall_is_noticed_without_a_record_of_the_directories() {
+	install_good_conf_and_other
+	touch -d '1 minute ago' state/*/index
+	reinstall
+	pull --edits publish
+	expect_said "$copy was removed or replaced"
+}
+
+reinstall_is_noticed_without_birth_times() {
+	truncate -s 8M image
+	quietly mkfs.ext4 -I 128 image
+	mount -o loop image etc
+	mounts=etc
+	install_good_conf_and_other --edits publish
+	expect_hold_only_after_reinstall
+}
+
+overlay_copy_up_and_remount_are_no_reinstall() {
+	install_good_conf_and_other
+	mkdir layers
+	mount -t tmpfs tmpfs layers
+	mounts='etc layers'
+	mkdir layers/upper layers/work
+	set -- -t overlay -o lowerdir=etc,upperdir=layers/upper,workdir=layers/work overlay etc
+	mount "$@"
+	pull --edits publish
+	umount etc
+	mount "$@"
+	expect_hold_only_after_reinstall
+}
+
+forced_pull_settles_its_files_although_others_conflict() {
+	install_old_abc_and_publish_new
+	echo mine | tee $copy/a $copy/b $copy/c >$copy/draft
+	expect_pull_fails -- touch loaded
+	expect_said "tallyctl pull $copy/a $copy/b $copy/c --force"
+	expect_refusal "pull $copy/b $copy/c --force" ctl1 pull $copy/a --force
+	expect_words 'new mine mine mine' cat $copy/*
+	[ ! -e loaded ] || wrong "a part of a revision was loaded"
+	echo newer >$m1/app/a
+	quietly ctl1 pull $copy/b $copy/c --force
+	expect_words 'newer new new mine' cat $copy/* loaded
+}
+
+displaced_files_keep_their_directories_and_modes() {
+	install_good_conf_and_other
+	mkdir -m 750 $copy/d
+	install -m 741 $copy/conf $copy/d/script
+	pull --force
+	set -- state/*/replaced/*$copy/d
+	expect_words '750 741' stat -c %a $1 $1/script
+}
+
+missing_account_does_not_stop_publishing() {
+	install_good_conf_and_other
+	echo '/conf no-such-user:root' >$m1/app/.tallyfs-owners~
+	echo mine >$copy/conf
+	start_service --edits publish
+	eventually file_is $m1/app/conf mine
+	expect_file $m1/app/.tallyfs-owners~ '/conf no-such-user:root'
+}
+
+pass_lists_at_most_twenty_installed_files() {
+	install_good_conf_and_other
+	(cd $m1/app && rm other && touch $(seq 25))
+	pull
+	expect_said "$copy/1: installed"
+	expect_said 'and 5 more: installed'
+	expect_said "$copy/other: removed"
+}
+
+git_directory_is_left_alone_on_both_sides() {
+	install_good_conf_and_other
+	mkdir $m1/app/.git $copy/.git
+	echo theirs >$m1/app/.git/index
+	echo mine | tee $copy/conf >$copy/.git/index
+	quietly ctl1 publish $copy --force
+	pull --force
+	expect_words 'theirs mine' cat $m1/app/.git/index $copy/.git/index
+}

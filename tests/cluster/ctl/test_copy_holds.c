@@ -1,0 +1,83 @@
+/* Tests what a copy holds back after an accident or a conflict, and what it lets through. Each test
+ * runs the function of its name in copy_holds.sh. */
+#include "tests/lib/script.h"
+
+static void emptied_file_holds_back_only_itself(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void replaced_directory_is_not_published_until_it_is_settled(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void reinstall_is_noticed_without_a_record_of_the_directories(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void reinstall_is_noticed_without_birth_times(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void overlay_copy_up_and_remount_are_no_reinstall(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void forced_pull_settles_its_files_although_others_conflict(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void displaced_files_keep_their_directories_and_modes(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void missing_account_does_not_stop_publishing(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void pass_lists_at_most_twenty_installed_files(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void git_directory_is_left_alone_on_both_sides(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
+	const struct CMUnitTest tests[] = {
+		TEST(emptied_file_holds_back_only_itself),
+		TEST(replaced_directory_is_not_published_until_it_is_settled),
+		TEST(reinstall_is_noticed_without_a_record_of_the_directories),
+		TEST(reinstall_is_noticed_without_birth_times),
+		TEST(overlay_copy_up_and_remount_are_no_reinstall),
+		TEST(forced_pull_settles_its_files_although_others_conflict),
+		TEST(displaced_files_keep_their_directories_and_modes),
+		TEST(missing_account_does_not_stop_publishing),
+		TEST(pass_lists_at_most_twenty_installed_files),
+		TEST(git_directory_is_left_alone_on_both_sides),
+	};
+
+	script_use("tests/cluster/ctl/copy_holds.sh");
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
