@@ -214,7 +214,8 @@ static int send_test(struct sending *s)
 
 	ctl_catch_interrupts();
 	copy_files_free(&s->local);
-	if (!copy_run_script(&runner, "the test", s->options->test, &why) ||
+	s->request->test_failed = !copy_run_script(&runner, "the test", s->options->test, &why);
+	if (s->request->test_failed ||
 	    copy_local_scan(s->options, &s->source.files, &s->local, &why) < 0)
 		return send_refuse(s, "%s", why.text);
 	return send_check(s, is_outdated, "edited during the test",

@@ -17,6 +17,7 @@ struct copy_send {
 	struct published result; /* Its path is `key`. */
 	char key[COPY_KEY_BYTES];
 	char message[512]; /* The reason for a refusal, or an empty string. */
+	bool test_failed;  /* True if that reason is the test of the copy. */
 };
 
 /* Lists and tests the edits of a locked copy, and sends them as one revision. It honours --force,

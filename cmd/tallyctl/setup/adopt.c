@@ -358,6 +358,10 @@ static int import_paths(struct adoption *a)
 	struct copy_send request = {.import = true};
 	const int status = a->copy.origin ? CTL_DONE : copy_send(a->ctl, &a->copy, &request);
 
+	if (request.test_failed && a->recipes.count > 0 && !a->ctl->options->test)
+		ctl_message("the recipe's test rejects the present files (%.200s); correct them, "
+			    "give your own --test, or use --recipe none",
+			    child_last_output());
 	a->changed |= request.count > 0;
 	if (request.count > 0)
 		setup_print(a->ctl, "Imported the local files as revision %" PRIu64 ".",
