@@ -13,7 +13,7 @@ WORK, TREE, CGROUP = Path(sys.argv[1]), sys.argv[2], sys.argv[3]
 DROP_IN = "/etc/nginx/conf.d"
 SITE = DROP_IN + "/site"  # nginx reads it through the link site.conf.
 SHARED_SITE = "/etc/shared/nginx/conf.d/site"
-ADOPT = "tallyctl adopt /etc/nginx --test 'nginx -t' --reload nginx"
+ADOPT = "tallyctl adopt /etc/nginx"
 n = {}  # the machines that run, by their numbers
 
 

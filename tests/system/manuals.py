@@ -167,7 +167,7 @@ def check_help():
     same("help fits one screen", short.count("\n") < 24, True)
     same("tallyctl without arguments", run("tallyctl").stderr, short)
     texts = {"help": short, "help all": HELP, "topics": listed, "tallyfs": MOUNT_HELP,
-             **COMMANDS}
+             "recipes": run("tallyctl", "help", "recipes").stdout, **COMMANDS}
     for name in set(COMMANDS) - {"on-change"}:
         texts["usage of " + name] = run("tallyctl", name, *"123456789").stderr
     for name, text in texts.items():
@@ -181,7 +181,7 @@ def check_help():
         for topic in find(r"tallyctl help ([a-z][a-z/-]*)", text):
             # The exit status would prove nothing, because a search succeeds too.
             same(f"{name}: help {topic} exists",
-                 topic in topics | set(COMMANDS) | {"all", "topics"}
+                 topic in topics | set(COMMANDS) | {"all", "topics", "recipes/"}
                  or os.path.exists(f"docs/{topic}.md"), True)
         same(f"{name}: write tallyctl help TOPIC", find(r"docs/tasks/\S+", text), set())
 

@@ -66,7 +66,7 @@ def mirror_token():
 
 def set_up_nginx(machine):
     """Port 8080 comes from the copy of a directory, and port 8081 from that of a package's file."""
-    adopt = example("tasks/adopt.md", "tallyctl adopt /etc/nginx --test")
+    adopt = example("tasks/adopt.md", "tallyctl adopt /etc/nginx$")
     rolling = " --rolling" if machine in members.values() else ""
     for path, options in ("conf.d", "nginx" + rolling), ("nginx.conf", "web/nginx.conf"):
         # The first pass reports the package's own files as a conflict.

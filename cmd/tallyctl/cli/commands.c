@@ -184,7 +184,7 @@ static const struct ctl_command adopt_command = {
 		"run adopt again. Without PATH, adopt lists the copies on this machine.\n"
 		"See also diff, publish, pull and unadopt.\n",
 	.example = "  tallyctl adopt /etc/nginx\n"
-		   "  tallyctl adopt /etc/app --test 'app --check' --reload app\n"
+		   "  tallyctl adopt /etc/app --test 'app -t' --reload app\n"
 		   "  tallyctl adopt /etc/nginx /etc/letsencrypt --name web --private\n",
 };
 

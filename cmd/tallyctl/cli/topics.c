@@ -34,6 +34,8 @@ const char *topic_name(const struct topic *t)
 
 	if (ctl_command_find(t->path))
 		return t->long_path;
+	if (strcmp(name, "recipes") == 0) /* That word selects topics_list_recipes. */
+		return t->path;
 	return ctl_command_find(name) || topic_find(name) != t ? t->path : name;
 }
 

@@ -130,7 +130,7 @@ int adopt_recipes(const char *const *names, struct copy *c, struct copy_options 
 	}
 	for (size_t i = 0; i < set->count; i++)
 		announce(&set->uses[i], typed);
-	if (c->recorded && is_listed(names, "none"))
+	if (is_listed(names, "none") && c->options.test && !typed->test)
 		ctl_message("this copy keeps its commands; to drop them, first run: tallyctl "
 			    "unadopt %s",
 			    c->options.paths[0]);

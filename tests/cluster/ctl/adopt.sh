@@ -1,11 +1,65 @@
 # shellcheck shell=sh
 # The scripts of test_adopt.c.
 . "$OLDPWD/tests/cluster/ctl/expect.sh"
+guard=$OLDPWD/cmd/tallyctl/setup/foreign_tables.sh
 chmod 755 .
 
 # These run tallyctl as the machine of node 1 or 2. Each has its own state directory.
 on1() (TALLYCTL_STATE=$PWD/state1 && ctl1 "$@")
 on2() (TALLYCTL_STATE=$PWD/state2 && ctl2 "$@")
+
+# Installs a systemctl that answers with the file UNIT.PROPERTY. Without it, units are inactive.
+fake_systemctl() {
+	mkdir bin
+	cat >bin/systemctl <<-'END'
+		#!/bin/sh
+		[ $1 = show ] && { cat "$6.$4" 2>/dev/null || echo inactive; }
+	END
+	chmod +x bin/systemctl
+	PATH=$PWD/bin:$PATH
+}
+
+adopt_describes_units_that_do_not_simply_reload() {
+	fake_systemctl
+	echo one >vpn
+	echo no >vpn.CanReload
+	echo '{ path=/bin/true ; argv[]=/bin/true }' >vpn.ExecStart
+	echo vpn@site.service >vpn.ConsistsOf
+	quietly on1 adopt vpn --name vpn --reload vpn --reload plain
+	expect_said 'vpn is not running'
+	expect_said 'vpn only groups others .vpn@site'
+	expect_said "vpn can't reload"
+	expect_output 1 grep -c 'unit plain' said
+}
+
+recipe_that_cannot_apply_changes_nothing() {
+	fake_systemctl
+	echo one >rules
+	expect_failure 2 'help recipes' on1 adopt rules --name rules --recipe ngnix
+	echo not-found >nftables.LoadState
+	expect_refusal 'lacks.*--recipe none' on1 adopt rules --name rules --recipe nftables
+	rm nftables.LoadState
+	ln -s /bin/false bin/nft
+	expect_refusal 'rejects.*--recipe none' on1 adopt rules --name rules --recipe nftables
+	[ ! -e $m1/rules ]
+	expect_output '[]' on1 adopt --json
+}
+
+nftables_guard_detects_tables_and_chains_of_other_programs() {
+	mkdir bin
+	printf '#!/bin/sh\ncat loaded\n' >bin/nft
+	chmod +x bin/nft
+	printf 'table inet filter {\n chain input {}\n}\ninclude "*.nft" # table ip old\n' >conf
+	echo 'table nat{}' >more.nft
+	for row in '0 inet filter input' '0 ip nat input' '1 ip filter input' '1 ip old input' \
+		'1 ip nat DOCKER' '1 inet f2b-table input'; do
+		set -- $row
+		printf 'table %s %s {\n\tchain %s {\n\t}\n}\n' $2 $3 $4 >loaded
+		status=0
+		PATH=$PWD/bin:$PATH "$guard" $PWD/conf || status=$?
+		expect_output "$row" echo $status $2 $3 $4
+	done
+}
 
 second_adopt_keeps_differing_files_until_a_forced_pull() {
 	mkdir -p a/web b

@@ -52,6 +52,24 @@ static void adopt_refuses_unsafe_paths_and_uploads_nothing(void **state)
 	script_says(c, path("key=%s; %s", key, __func__), "");
 }
 
+static void adopt_describes_units_that_do_not_simply_reload(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, OPTIONS));
+}
+
+static void recipe_that_cannot_apply_changes_nothing(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, OPTIONS));
+}
+
+static void nftables_guard_detects_tables_and_chains_of_other_programs(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, OPTIONS));
+}
+
 static void mount_warns_if_it_hides_files(void **state)
 {
 	(void)state;
@@ -80,6 +98,9 @@ int main(void)
 		TEST(pull_repair_rolls_back_a_crash_without_a_node_or_a_reload),
 		TEST(unadopt_and_leave_keep_the_local_files),
 		TEST(adopt_refuses_unsafe_paths_and_uploads_nothing),
+		TEST(adopt_describes_units_that_do_not_simply_reload),
+		TEST(recipe_that_cannot_apply_changes_nothing),
+		TEST(nftables_guard_detects_tables_and_chains_of_other_programs),
 		TEST(mount_warns_if_it_hides_files),
 		TEST(join_prints_no_private_content_of_the_files_that_it_hides),
 	};

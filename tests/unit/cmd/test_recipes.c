@@ -1,0 +1,158 @@
+/* Tests the built-in recipes of `tallyctl adopt`, and how they combine with typed options. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <cmocka.h>
+
+#include "cmd/tallyctl/setup/recipe.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <wordexp.h>
+
+#define COUNT(rows) (sizeof(rows) / sizeof(*(rows)))
+
+static void built_in_recipes_are_valid_and_sorted(void **state)
+{
+	const char *previous = "";
+	wordexp_t words;
+
+	(void)state;
+	assert_non_null(recipe_find("nginx"));
+	for (const struct recipe *r = recipe_list(); r->name; previous = r++->name) {
+		struct copy_options o = *r->options;
+		o.name = o.node = "any";
+		if (!copy_options_check(&o))
+			fail_msg("%s: %s", r->name, o.problem);
+		assert_true(strcmp(previous, r->name) < 0);
+		assert_int_equal(wordexp(o.command ? o.command : "true", &words, WRDE_NOCMD), 0);
+		wordfree(&words);
+	}
+}
+
+static void recipe_accepts_only_its_own_keys(void **state)
+{
+	static const char *const rows[][2] = {
+		{"path=/a\nneeds=/b\nneeds=/c\ntest=t\ncommand=c\nreload=u\nverify=v\nexclude=x",
+		 ""},
+		{"reload = a\nreload = b", "line 2: this key appears too many times"},
+		{"private = yes", "line 1: unknown key"},
+		{"edits = publish", "line 1: unknown key"},
+		{"rolling = yes", "line 1: unknown key"},
+		{"name = a", "line 1: unknown key"},
+		{"max-time = 1s", "line 1: unknown key"},
+		{"node = /a", "line 1: unknown key"},
+	};
+	struct copy_options o;
+
+	(void)state;
+	for (size_t i = 0; i < COUNT(rows); i++) {
+		copy_options_parse_recipe(rows[i][0], &o);
+		assert_string_equal(o.problem, rows[i][1]);
+		copy_options_free(&o);
+	}
+}
+
+static void recipe_matches_paths_at_or_below_its_own(void **state)
+{
+	static const struct {
+		const char *name, *first, *second;
+		bool matches;
+	} rows[] = {
+		{"nginx", "/etc/nginx", NULL, true},
+		{"nginx", "/etc/nginx/conf.d/a", NULL, true},
+		{"nginx", "/etc/certs", "/etc/nginx", true},
+		{"nginx", "/etc/nginx2", NULL, false},
+		{"nginx", "/etc", NULL, false},
+		{"sudo", "/etc/sudoers.d", NULL, true},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < COUNT(rows); i++) {
+		const struct copy_options o = {.paths = {rows[i].first, rows[i].second}};
+		assert_int_equal(recipe_matches(recipe_find(rows[i].name), &o), rows[i].matches);
+	}
+}
+
+static void typed_options_replace_those_of_a_recipe(void **state)
+{
+	static const struct {
+		struct copy_options typed;
+		bool names_unit;
+		const char *expected;
+	} rows[] = {
+		{{.test = NULL}, false, "test = t\ncommand = c\nreload = u\nverify = v\n"},
+		{{.test = "T"}, false, "test = T\ncommand = c\nreload = u\nverify = v\n"},
+		{{.verify = "V"}, false, "test = t\ncommand = c\nreload = u\nverify = V\n"},
+		{{.command = "C"}, false, "test = t\ncommand = C\n"},
+		{{.reloads = {"other"}}, false, "test = t\nreload = other\n"},
+		{{.reloads = {"U"}}, true, "test = t\ncommand = c\nreload = U\nverify = v\n"},
+		{{.command = "C", .reloads = {"U"}}, true, "test = t\ncommand = C\nreload = U\n"},
+	};
+	struct copy_options own = {.test = "t", .command = "c", .reloads = {"u"}, .verify = "v"};
+	const struct recipe r = {.options = &own};
+
+	(void)state;
+	for (size_t i = 0; i < COUNT(rows); i++) {
+		struct copy_options o = rows[i].typed;
+		const unsigned replaced = recipe_replaced_parts(&o, rows[i].names_unit);
+		struct recipe_set set = {.uses = {{&r, replaced}}, .count = 1};
+		struct writer text = {0};
+		recipe_set_apply(&set, &o);
+		copy_options_encode(&o, &text);
+		*(char *)memmem(text.data, text.size, "private", strlen("private")) = '\0';
+		assert_string_equal((char *)text.data, rows[i].expected);
+		writer_free(&text);
+		recipe_set_free(&set);
+	}
+}
+
+static void joined_scripts_run_until_one_fails(void **state)
+{
+	struct copy_options a = {
+		.test = "exit 3", .command = "sh -c 'exit 0'", .verify = "exit 0 # stopped"};
+	struct copy_options b = {.test = "true", .command = "sh -c 'exit 4'", .verify = "exit 5"};
+	const struct recipe first = {.options = &a}, second = {.options = &b};
+	struct recipe_set set = {.uses = {{&first, 0}, {&second, 0}}, .count = 2};
+	struct copy_options o = {0};
+
+	(void)state;
+	recipe_set_apply(&set, &o);
+	assert_string_equal(o.test, "(exit 3\n) && (true\n)");
+	assert_int_equal(system(o.test), W_EXITCODE(3, 0));
+	assert_int_equal(system(o.command), W_EXITCODE(4, 0));
+	assert_int_equal(system(o.verify), W_EXITCODE(5, 0));
+	recipe_set_free(&set);
+}
+
+static void recipe_is_recognized_among_joined_ones(void **state)
+{
+	const struct copy_options by_hand = {.test = "nginx -t", .reloads = {"nginx"}};
+	struct recipe_set set = {0};
+	struct copy_options o = {0};
+
+	(void)state;
+	for (const struct recipe *r = recipe_list(); r->name; r++)
+		set.uses[set.count++].recipe = r;
+	recipe_set_apply(&set, &o);
+	for (const struct recipe *r = recipe_list(); r->name; r++) {
+		assert_true(recipe_is_in(r, &o));
+		assert_false(recipe_is_in(r, &by_hand));
+	}
+	recipe_set_free(&set);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(built_in_recipes_are_valid_and_sorted),
+		cmocka_unit_test(recipe_accepts_only_its_own_keys),
+		cmocka_unit_test(recipe_matches_paths_at_or_below_its_own),
+		cmocka_unit_test(typed_options_replace_those_of_a_recipe),
+		cmocka_unit_test(joined_scripts_run_until_one_fails),
+		cmocka_unit_test(recipe_is_recognized_among_joined_ones),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
