@@ -8,6 +8,7 @@
 #include "cmd/tallyctl/service/service.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <wordexp.h>
@@ -143,12 +144,12 @@ static enum unit_state get_unit_state(const struct reload *u, struct error *why)
 			return UNIT_FAILED;
 	const struct unit_facts facts = {.active_state = values[ACTIVE],
 					 .sub_state = values[SUB],
-					 .has_job = values[JOB][0] > '0',
+					 .has_job = strtoul(values[JOB], NULL, 10) > 0,
 					 .stop_requested = was_stopped(u->unit, values[ACTIVE]),
 					 .reload_failed = u->failed,
 					 .new_invocation =
 						 strcmp(values[INVOCATION], u->invocation) != 0,
-					 .auto_restarted = values[RESTARTS][0] > '0'};
+					 .auto_restarted = strtoul(values[RESTARTS], NULL, 10) > 0};
 	/* The facts belong together only if the unit has not moved on meanwhile. */
 	if (!get_unit_property(u->unit, "ActiveState", again, why))
 		return UNIT_FAILED;

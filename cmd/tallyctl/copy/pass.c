@@ -183,7 +183,7 @@ static bool pass_fetch(struct pass *p)
 	struct copy_pass *r = p->result;
 
 	/* Use `good`, not `base`: what was published since may be the cause of the failure. */
-	if (r->only_revert) {
+	if (r->mode == PASS_REVERT) {
 		for (size_t i = 0; i < c->good.count; i++) {
 			const struct copy_file *f = &c->good.items[i];
 			if (!copy_excludes(&c->options, f->path))
@@ -228,9 +228,10 @@ static void pass_choose_force(struct pass *p)
 	const bool reverts = c->options.edits == EDITS_REVERT && c->origin;
 	const bool keeps = r->keeps_edits;
 
-	p->plan.force = r->only_revert || (reverts && (!keeps || r->has_changes)) ? &all : r->force;
-	p->plan.limits_kept = r->only_revert;
-	p->plan.keeps_edits = keeps && !r->only_revert && !r->force;
+	p->plan.force =
+		r->mode == PASS_REVERT || (reverts && (!keeps || r->has_changes)) ? &all : r->force;
+	p->plan.limits_kept = r->mode == PASS_REVERT;
+	p->plan.keeps_edits = keeps && r->mode != PASS_REVERT && !r->force;
 }
 
 /* Refuses the pass unless the adopted path `top` exists in the cluster, is no link, has the same
@@ -371,7 +372,7 @@ static bool pass_should_proceed(struct pass *p)
 				    c->options.paths[0]);
 		return false;
 	}
-	if (r->only_look && (p->plan.runs || (!c->origin && c->options.test))) {
+	if (r->mode == PASS_LOOK && (p->plan.runs || (!c->origin && c->options.test))) {
 		r->outcome = COPY_PENDING;
 		return false;
 	}
@@ -421,8 +422,8 @@ static bool pass_store_contents(struct pass *p)
 		if ((changes || same) &&
 		    !pass_check_state_write(p, copy_content_put_local(c, have)))
 			return false;
-		if (!same && want && copy_has_content(want->mode) && !p->result->only_revert &&
-		    !pass_download(p, want))
+		if (!same && want && copy_has_content(want->mode) &&
+		    p->result->mode != PASS_REVERT && !pass_download(p, want))
 			return false;
 	}
 	return pass_check_state_write(p, copy_content_sync(c));
@@ -455,7 +456,7 @@ static bool pass_prepare(struct pass *p)
 
 	/* Require the cluster after the reload only if it is reachable now. On a member, the fetch
 	 * has proved that, but a mirror (a read-only replica) answers on its own. */
-	if (!p->result->only_revert)
+	if (p->result->mode != PASS_REVERT)
 		p->checks_cluster = (c->options.command || c->options.reloads[0]) &&
 				    (!p->source.mirror || copy_reaches_cluster(p->ctl, 0));
 	if (c->options.test && p->plan.changes.count > 0 &&
@@ -534,7 +535,7 @@ static bool pass_commit(struct pass *p)
 	p->step = STEP_COMMIT;
 	copy_files_assign(&c->good, &p->source.files);
 	copy_files_assign(&c->base, &p->source.files);
-	if (!p->result->only_revert)
+	if (p->result->mode != PASS_REVERT)
 		copy_files_free(&c->sent);
 	c->origin = p->source.origin;
 	c->installs += p->plan.runs;
@@ -547,7 +548,7 @@ static void pass_note_failure(struct pass *p)
 	struct copy_pass *r = p->result;
 
 	/* Without the record, each failure would look like the first, and be retried forever. */
-	if (r->retry != RETRY_LATER && r->has_changes && !r->only_revert &&
+	if (r->retry != RETRY_LATER && r->has_changes && r->mode != PASS_REVERT &&
 	    !copy_note_failure(p->copy, &p->source.files, r->retry == RETRY_NEVER, r->message))
 		r->retry = RETRY_NEVER;
 }
@@ -586,7 +587,7 @@ static void pass_print_installed(const struct pass *p)
 	const char *const *paths = p->copy->options.paths;
 
 	pass_list_changes(p);
-	if (r->only_revert)
+	if (r->mode == PASS_REVERT)
 		ctl_message("reverted the local edits in %s", paths[0]);
 	else if (r->installed == 0)
 		ctl_message("revision %" PRIu64 ": loaded what was already installed in %s",
@@ -615,7 +616,7 @@ static void pass_execute_plan(struct pass *p)
 		return;
 	} else {
 		copy_journal_remove(c);
-		if (!r->only_revert)
+		if (r->mode != PASS_REVERT)
 			copy_forget_rejection(c);
 		r->installed = p->plan.changes.count;
 		pass_print_installed(p);
@@ -678,7 +679,7 @@ static void pass_free(struct pass *p)
 static bool pass_rescue(struct pass *p, bool cut_off)
 {
 	struct copy *c = p->copy;
-	struct copy_pass *r = p->result, result = {.only_revert = true, .revision = r->revision};
+	struct copy_pass *r = p->result, result = {.mode = PASS_REVERT, .revision = r->revision};
 	struct pass rescue = {
 		.ctl = p->ctl, .copy = c, .result = &result, .checks_cluster = cut_off};
 
@@ -734,7 +735,7 @@ int copy_pass(struct ctl *ctl, struct copy *c, struct copy_pass *result)
 	copy_hold_update(c);
 	pass_run(&p);
 	if (p.step != STEP_INSTALL && p.step != STEP_COMMIT && c->good.count > 0 &&
-	    !result->only_revert)
+	    result->mode != PASS_REVERT)
 		pass_check_rollback(&p);
 	copy_hold_update(c);
 	pass_free(&p);

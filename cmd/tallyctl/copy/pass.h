@@ -8,11 +8,17 @@
 enum copy_outcome {
 	COPY_OK,       /* The local files have the revision. */
 	COPY_DRIFT,    /* They have the revision, except for local edits. */
-	COPY_PENDING,  /* With `only_look`: there is something to test, install or load. */
+	COPY_PENDING,  /* With PASS_LOOK: there is something to test, install or load. */
 	COPY_CONFLICT, /* A local edit holds back the revision. */
 	COPY_REFUSED,  /* A shared or local file is missing or unfit. Nothing has run. */
 	COPY_FAILED,   /* The install or a command has failed. */
 	COPY_UNREAD    /* The node has not delivered the shared files. */
+};
+
+enum copy_pass_mode {
+	PASS_UPDATE,
+	PASS_LOOK,  /* Stop with COPY_PENDING before any command or install. */
+	PASS_REVERT /* Return to the last good files, and read nothing from the cluster. */
 };
 
 /* The steps of a pass. STEP_INSTALL includes the tests. */
@@ -26,13 +32,11 @@ enum copy_retry {
 
 struct copy_pass {
 	/* The caller sets these fields, and zeroes the others. */
+	enum copy_pass_mode mode;
 	const struct copy_files *force; /* The shared files win at and below these, if any. */
 	/* With `--edits revert`, leave local edits alone unless the shared files have changed. */
 	bool keeps_edits;
-	/* Only return to the last good files. The pass then reads nothing from the cluster. */
-	bool only_revert;
 	bool skips_rejected; /* Do not try files again that were rejected (state.h). */
-	bool only_look;      /* Stop with COPY_PENDING before any command or install. */
 	bool quiet;          /* Do not print the outcome. */
 	uint64_t revision; /* The revision to install, or 0 for the newest. The pass fills it in. */
 

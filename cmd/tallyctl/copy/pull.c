@@ -134,7 +134,7 @@ static void follow_run_pass(struct pull_service *f, struct copy *c, struct copy_
 	copy_pass(f->loop.ctl, c, p);
 	if (p->overwrites)
 		policy_note_action(&f->pace, began_ns);
-	if (!p->only_look)
+	if (p->mode != PASS_LOOK)
 		f->pace.acted_ns += clock_mono_ns() - began_ns; /* A reload is no quiet time. */
 	if (p->retry == RETRY_NEVER && !p->has_changes) {
 		follow_scan(f);
@@ -181,7 +181,7 @@ static void follow_publish(struct pull_service *f, struct copy *c, struct copy_p
 /* For `--edits revert`: restores the last good files while ordinary passes can't. */
 static void follow_revert(struct pull_service *f, struct copy *c)
 {
-	struct copy_pass pass = {.only_revert = true, .revision = f->pass.revision};
+	struct copy_pass pass = {.mode = PASS_REVERT, .revision = f->pass.revision};
 
 	if (c->good.count == 0 || f->fingerprint == f->failed_revert)
 		return;
@@ -199,7 +199,7 @@ static void follow_treat_edits(struct pull_service *f, struct copy *c, struct co
 {
 	const bool blocked = f->loop.unanswered || change_loop_is_paused(&f->loop);
 	const enum copy_action action = policy_action(c->options.edits, f->pass.outcome, blocked);
-	const bool acts = p->only_look && !p->keeps_edits;
+	const bool acts = p->mode == PASS_LOOK && !p->keeps_edits;
 	const bool waits = !acts && p->has_edits && c->options.edits != EDITS_KEEP;
 
 	if (acts && action == ACTION_PUBLISH && p->has_edits)
@@ -246,8 +246,8 @@ static bool follow_pass(struct pull_service *f, struct copy_pass *p)
 	copy_lock(l->copy_id, &c);
 	/* A rollout records a failure in advance, so that a crash stops the other machines. */
 	const bool settled =
-		change_loop_is_quiet(l) &&
-		(!l->rolls || p->only_look || rolling_record_stop(&l->rolling, l->next - 1));
+		change_loop_is_quiet(l) && (!l->rolls || p->mode == PASS_LOOK ||
+					    rolling_record_stop(&l->rolling, l->next - 1));
 	p->revision = l->next - 1;
 	if (settled && c.options.problem[0]) {
 		refuse_for_problem(&c, p);
@@ -255,7 +255,7 @@ static bool follow_pass(struct pull_service *f, struct copy_pass *p)
 		const bool at_rest = l->once || follow_is_at_rest(f);
 		/* The edits of a failed revert must not pass for ordinary ones. */
 		p->keeps_edits = !at_rest && f->fingerprint != f->failed_revert;
-		f->dirty &= !(at_rest && p->only_look);
+		f->dirty &= !(at_rest && p->mode == PASS_LOOK);
 		follow_run_pass(f, &c, p);
 		follow_treat_edits(f, &c, p);
 	}
@@ -297,7 +297,7 @@ static void follow_handle(struct change_loop *l)
 static void follow_idle(struct change_loop *l)
 {
 	struct pull_service *f = l->ctx;
-	struct copy_pass look = {.only_look = true, .quiet = true, .skips_rejected = true};
+	struct copy_pass look = {.mode = PASS_LOOK, .quiet = true, .skips_rejected = true};
 	const uint64_t stamp = copy_state_stamp(l->copy_id);
 
 	if (clock_mono_ns() < f->scan_ns)
@@ -424,7 +424,7 @@ int copy_pull(struct ctl *ctl, const char *id, struct copy_pass *pass)
 	} else {
 		copy_note_manual_run(&c);
 		outcome_register_copy(c.options.node, id, c.options.name);
-		pass->only_look = c.options.rolling;
+		pass->mode = c.options.rolling ? PASS_LOOK : PASS_UPDATE;
 		status = copy_pass(ctl, &c, pass);
 	}
 	copy_close(&c);

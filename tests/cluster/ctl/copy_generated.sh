@@ -22,6 +22,11 @@ generated_file_is_published_less_and_less_often() {
 	run_service_that_generates_a_file --edits publish
 	eventually has_run 6
 	expect_last_rest_of 8
+	# A manual pull resets the rest, which would be 32 seconds before the eighth run.
+	ctl1 pull $copy 2>said
+	eventually has_run 8
+	set -- $(tail -n 2 runs)
+	[ $(($2 - $1)) -lt 32 ] || wrong "the runs were at $(cat runs)"
 }
 
 generated_file_is_reverted_less_and_less_often() {

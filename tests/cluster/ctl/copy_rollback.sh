@@ -41,10 +41,10 @@ rollback_restores_acls_xattrs_and_set_id_bits() {
 	rm -r $m1/app/d
 	echo new >$m1/app/tool
 	$backdate
-	expect_pull_fails --verify "$backdate; stat -c %a $copy/tool >seen; false"
+	expect_pull_fails --verify "$backdate; stat -c %a $copy/tool >>seen; false"
 	[ "$(rights)" = "$before" ] || wrong "$(rights)"
 	python3 -c "import os; os.getxattr('$copy/d/f', 'trusted.mine')"
-	expect_file seen 644 # The new content never had the set-ID bits.
+	expect_words '644 6644' cat seen # Only the old content has the set-ID bits.
 }
 
 # The test demands that the certificate ($1) and the key ($2) are equal.
