@@ -3,7 +3,6 @@
  * options, syncs once (a "pass"), and starts the copy's service. After a crash, a second run
  * finishes the work. */
 #include "base/escape.h"
-#include "cmd/tallyctl/child.h"
 #include "cmd/tallyctl/copy/copies.h"
 #include "cmd/tallyctl/copy/pull.h"
 #include "cmd/tallyctl/copy/send.h"
@@ -359,9 +358,8 @@ static int import_paths(struct adoption *a)
 	const int status = a->copy.origin ? CTL_DONE : copy_send(a->ctl, &a->copy, &request);
 
 	if (request.test_failed && a->recipes.count > 0 && !a->ctl->options->test)
-		ctl_message("the recipe's test rejects the present files (%.200s); correct them, "
-			    "give your own --test, or use --recipe none",
-			    child_last_output());
+		ctl_message("the recipe's test rejects the present files; correct them, "
+			    "give your own --test, or use --recipe none");
 	a->changed |= request.count > 0;
 	if (request.count > 0)
 		setup_print(a->ctl, "Imported the local files as revision %" PRIu64 ".",
