@@ -2,6 +2,9 @@
  * runs the function of its name in copy_holds.sh. */
 #include "tests/lib/script.h"
 
+#include <stdio.h>
+#include <unistd.h>
+
 static void emptied_file_holds_back_only_itself(void **state)
 {
 	(void)state;
@@ -23,6 +26,10 @@ static void reinstall_is_noticed_without_a_record_of_the_directories(void **stat
 static void reinstall_is_noticed_without_birth_times(void **state)
 {
 	(void)state;
+	if (access("/dev/loop-control", W_OK) < 0) {
+		printf("# skip: no loop devices\n");
+		skip();
+	}
 	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
 }
 
