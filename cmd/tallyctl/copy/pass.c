@@ -15,6 +15,7 @@
 #include "cmd/tallyctl/copy/plan.h"
 #include "cmd/tallyctl/copy/policy.h"
 #include "cmd/tallyctl/copy/replaced.h"
+#include "cmd/tallyctl/copy/unconfirmed.h"
 #include "cmd/tallyctl/copy/view.h"
 #include "cmd/tallyctl/tree/diff.h"
 
@@ -29,6 +30,8 @@
 #define RECONNECT_NS INT64_C(15000000000)
 /* The paths in a suggested command take about this much. The next pass names the others. */
 #define ADVICE_BYTES 400
+/* A pass continues after this many rollbacks of --confirm. The next pass loads any others. */
+#define UNDOS_MAX 4
 
 /* A function that takes this and returns false has ended the pass, and has set its outcome. */
 struct pass {
@@ -37,6 +40,8 @@ struct pass {
 	struct copy_pass *result;
 	struct copy_source source;
 	struct copy_plan plan;
+	struct copy_files undone; /* The files that a rollback of --confirm has changed. */
+	bool only_undoes;         /* True if `source` was reduced to `base` with these files. */
 	struct copy_runner runner;
 	struct writer units; /* The units to reload. A rescue inherits them. */
 	bool checks_cluster; /* True if the cluster must still be reachable after the commands. */
@@ -268,8 +273,8 @@ static bool pass_plan(struct pass *p)
 	const struct copy *c = p->copy;
 	struct error why;
 
-	if (!pass_fetch(p))
-		return false;
+	copy_plan_free(&p->plan);
+	p->plan = (struct copy_plan){.undone = &p->undone};
 	if (copy_source_compare(c, &p->source, &p->plan.have, &why) < 0)
 		return pass_end(p, COPY_REFUSED, "%s", why.text);
 	for (const char *const *top = c->options.paths; *top; top++)
@@ -279,6 +284,28 @@ static bool pass_plan(struct pass *p)
 	pass_choose_force(p);
 	return copy_plan_make(c, &p->source, &p->plan, &why) == 0 ||
 	       pass_end(p, COPY_REFUSED, "%s", why.text);
+}
+
+/* Lets the rollback of an unconfirmed publish overcome conflicts, because the operator may be
+ * locked out. If other files still conflict, the pass installs and loads only that rollback. */
+static bool pass_plan_undo(struct pass *p)
+{
+	const struct copy *c = p->copy;
+
+	if (p->plan.conflicts.count == 0 || c->origin != p->source.origin ||
+	    p->result->mode == PASS_REVERT)
+		return true;
+	const uint64_t revision =
+		copy_find_undone(p->ctl, c, &p->source, &p->plan.after, &p->undone);
+	if (revision && !pass_plan(p))
+		return false;
+	if (!revision || p->plan.conflicts.count == 0)
+		return true;
+	p->only_undoes = true;
+	p->source.revision = revision;
+	copy_files_assign(&p->source.files, &c->base);
+	copy_files_update(&p->source.files, &p->undone);
+	return pass_plan(p);
 }
 
 /* Prints the conflicts. Files that only this machine has are listed separately, because `pull
@@ -422,8 +449,11 @@ static bool pass_store_contents(struct pass *p)
 		if ((changes || same) &&
 		    !pass_check_state_write(p, copy_content_put_local(c, have)))
 			return false;
-		if (!same && want && copy_has_content(want->mode) &&
-		    p->result->mode != PASS_REVERT && !pass_download(p, want))
+		/* The state already has the contents of `good` and `base`. */
+		const bool stored = p->result->mode == PASS_REVERT ||
+				    (p->only_undoes && !copy_files_find(&p->undone, have->path));
+		if (!same && want && copy_has_content(want->mode) && !stored &&
+		    !pass_download(p, want))
 			return false;
 	}
 	return pass_check_state_write(p, copy_content_sync(c));
@@ -535,7 +565,7 @@ static bool pass_commit(struct pass *p)
 	p->step = STEP_COMMIT;
 	copy_files_assign(&c->good, &p->source.files);
 	copy_files_assign(&c->base, &p->source.files);
-	if (p->result->mode != PASS_REVERT)
+	if (p->result->mode != PASS_REVERT && !p->only_undoes)
 		copy_files_free(&c->sent);
 	c->origin = p->source.origin;
 	c->installs += p->plan.runs;
@@ -589,6 +619,8 @@ static void pass_print_installed(const struct pass *p)
 	pass_list_changes(p);
 	if (r->mode == PASS_REVERT)
 		ctl_message("reverted the local edits in %s", paths[0]);
+	else if (p->only_undoes)
+		ctl_message("rolled back an unconfirmed change in %s", paths[0]);
 	else if (r->installed == 0)
 		ctl_message("revision %" PRIu64 ": loaded what was already installed in %s",
 			    r->revision, paths[0]);
@@ -662,7 +694,8 @@ static void pass_run(struct pass *p)
 		pass_end(p, COPY_FAILED,
 			 "the rollback in %s can't be finished: check for a full disk",
 			 o->paths[0]);
-	else if (pass_plan(p) && pass_settle_forced(p) && pass_should_proceed(p))
+	else if (pass_fetch(p) && pass_plan(p) && pass_plan_undo(p) && pass_settle_forced(p) &&
+		 pass_should_proceed(p))
 		pass_execute_plan(p);
 }
 
@@ -670,6 +703,7 @@ static void pass_free(struct pass *p)
 {
 	copy_plan_free(&p->plan);
 	copy_source_free(&p->source);
+	copy_files_free(&p->undone);
 	writer_free(&p->units);
 }
 
@@ -734,6 +768,17 @@ int copy_pass(struct ctl *ctl, struct copy *c, struct copy_pass *result)
 
 	copy_hold_update(c);
 	pass_run(&p);
+	/* After a rollback of --confirm alone, continue with the whole revision. */
+	for (int i = 0; i < UNDOS_MAX && p.only_undoes && result->outcome <= COPY_DRIFT; i++) {
+		pass_free(&p);
+		p = (struct pass){.ctl = ctl, .copy = c, .result = result};
+		result->outcome = COPY_OK;
+		result->message[0] = '\0';
+		pass_run(&p);
+	}
+	if (p.only_undoes && result->outcome <= COPY_DRIFT)
+		pass_end(&p, COPY_CONFLICT, "held back by a conflict; see tallyctl diff %s",
+			 c->options.paths[0]);
 	if (p.step != STEP_INSTALL && p.step != STEP_COMMIT && c->good.count > 0 &&
 	    result->mode != PASS_REVERT)
 		pass_check_rollback(&p);

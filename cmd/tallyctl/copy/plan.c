@@ -30,6 +30,14 @@ static bool is_forced(const struct copy_plan *p, const struct copy_file *have)
 		if (path_below(force, have->path) || (!have->mode && path_below(have->path, force)))
 			return true;
 	}
+	for (size_t i = 0; p->undone && i < p->undone->count; i++) {
+		const struct copy_file *f = &p->undone->items[i];
+		const char *below = path_below(f->path, have->path);
+		/* The rollback of a directory's mode must not displace the edits inside it. */
+		if (below ? !below[0] || !S_ISDIR(f->mode)
+			  : f->mode && !S_ISDIR(have->mode) && path_below(have->path, f->path))
+			return true;
+	}
 	return false;
 }
 

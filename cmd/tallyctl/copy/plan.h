@@ -6,8 +6,9 @@
 #include "cmd/tallyctl/copy/source.h"
 
 struct copy_plan {
-	/* The caller sets these four fields, and zeroes the others. */
-	const struct copy_files *force; /* The shared files win at and below these, if any. */
+	/* The caller sets these five fields, and zeroes the others. */
+	const struct copy_files *force;  /* The shared files win at and below these, if any. */
+	const struct copy_files *undone; /* They also win for just these (unconfirmed.h), if any. */
 	bool keeps_edits; /* True to leave the edits of files that the cluster has not changed. */
 	bool limits_kept; /* True to displace no more than 64 MiB of files that are not shared. */
 	/* The local files from copy_source_compare. The plan adds each missing one. */

@@ -3,6 +3,10 @@
 
 #include "store/machine/mvcc/mvcc.h"
 
+#include <string.h>
+
+#define CODE_UNDOES_UNCONFIRMED "\1"
+
 _Static_assert(5 * sizeof(uint32_t) + 1 + 2 * USERS_NAME_BYTES + AUTHOR_NODE_BYTES <=
 		       MVCC_AUTHOR_MAX,
 	       "an author fits into a record");
@@ -16,7 +20,7 @@ void author_encode(struct writer *w, const struct author *a)
 		return;
 	writer_u8(w, a->own_save);
 	writer_u32(w, a->login_uid);
-	writer_string(w, a->login);
+	writer_string(w, a->undoes_unconfirmed ? CODE_UNDOES_UNCONFIRMED : a->login);
 }
 
 void author_decode(struct reader *r, struct author *out)
@@ -35,6 +39,8 @@ void author_decode_details(struct reader *r, struct author *a)
 	a->login_uid = reader_u32(r);
 	if (!reader_text(r, a->login, sizeof(a->login)) || own_save > 1 || !author_has_details(a))
 		reader_fail(r);
+	else if (a->login_uid == 0)
+		a->undoes_unconfirmed = strcmp(a->login, CODE_UNDOES_UNCONFIRMED) == 0;
 }
 
 void author_decode_all(struct reader *r, struct author *out)

@@ -4,7 +4,9 @@
  * u32 uid, bytes user, bytes node
  * optionally the details: u8 own_save, u32 login_uid, bytes login
  *
- * The names must fit their fields, and must not contain a NUL. */
+ * The names must fit their fields, and must not contain a NUL. If login_uid is 0, `login` is no
+ * name, but empty or a code: the byte 1 means undoes_unconfirmed. Version 0.7.0 stores and passes
+ * on that byte without using it, so a code needs no new format. */
 #ifndef TALLY_STORE_MACHINE_COMMAND_AUTHOR_H
 #define TALLY_STORE_MACHINE_COMMAND_AUTHOR_H
 
@@ -24,6 +26,9 @@ struct author {
 	/* True if `tallyctl log` and `undo` must treat the revision on its own, and never group it
 	 * with the same user's adjacent revisions (store/machine/history/save.h). */
 	bool own_save;
+	/* True if the revision is the rollback of a `publish --confirm`. Only the proposing node
+	 * sets it, never a client. It requires own_save, and a login_uid of 0. */
+	bool undoes_unconfirmed;
 	/* If the author is root, the login uid: the user who ran sudo or su. Otherwise 0. That
 	 * user's name may be empty. */
 	uint32_t login_uid;

@@ -704,6 +704,19 @@ uint64_t store_log_last(struct store *s)
 	return atomic_load(&s->loop.log_last);
 }
 
+/* Returns true if `c` ends the timer of a `publish --confirm`, and so rolls that publish back. */
+static bool store_undoes_unconfirmed(struct store *s, const struct command *c)
+{
+	struct drafts drafts;
+	if (!command_may_revoke(c->type))
+		return false;
+	draft_cache_get(apply_drafts(s->apply), &drafts);
+	for (uint32_t i = 0; i < drafts.count; i++)
+		if (drafts.all[i].lease == c->lease.id)
+			return drafts.all[i].undo_ns != 0;
+	return false;
+}
+
 /* Adds what only this node knows to a command: its clock, the format that all members can apply,
  * and, for a command that may change files, the author and the space limits. */
 static void store_stamp(struct store *s, struct command *c, uint64_t disk_limit)
@@ -721,13 +734,16 @@ static void store_stamp(struct store *s, struct command *c, uint64_t disk_limit)
 	if (!a->user[0] && a->uid != AUTHOR_NOBODY)
 		users_name(a->uid, a->user);
 	memcpy(a->node, s->author_node, sizeof(a->node));
+	a->undoes_unconfirmed = store_undoes_unconfirmed(s, c);
 	/* `tallyctl log` and `undo` never group a publish with the user's adjacent revisions. */
-	a->own_save = c->type == COMMAND_DRAFT;
+	a->own_save = c->type == COMMAND_DRAFT || a->undoes_unconfirmed;
 	/* The author's login uid is recorded only for root. An unprivileged process that has no
 	 * login uid yet can set any, and so could blame another user. */
-	if (a->uid != 0)
+	if (a->uid != 0 || a->undoes_unconfirmed)
 		a->login_uid = 0;
-	if (a->login_uid != 0 && !a->login[0])
+	if (a->login_uid == 0)
+		a->login[0] = '\0'; /* A client could otherwise pass a code as this name. */
+	else if (!a->login[0])
 		users_name(a->login_uid, a->login);
 }
 

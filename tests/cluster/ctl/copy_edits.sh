@@ -84,6 +84,52 @@ first_publish_deletes_no_file_that_the_copy_never_had() {
 	expect_words 'mine theirs' cat $copy/*
 }
 
+rollback_of_confirm_replaces_only_drafts_of_its_files() {
+	install_good_conf_and_other
+	echo risky >$copy/conf
+	chmod 750 $copy
+	ctl1 publish $copy --confirm 1s >said
+	eventually file_is $m1/app/conf good
+	echo draft | tee $copy/conf >$copy/other
+	echo later >$m1/app/conf
+	pull -- sh load
+	expect_words 'later draft' cat loaded
+	expect_words draft find state/*/replaced -type f -exec cat {} +
+}
+
+# Loads "risky" in conf, and then ends the timer of its publish.
+load_unconfirmed_change_and_let_it_roll_back() {
+	install_good_conf_and_other
+	echo risky >$copy/conf
+	ctl1 publish $copy --confirm 1h >said
+	pull -- sh load
+	expect_words 'risky good' cat loaded
+	ctl1 lease revoke "$(ctl1 lease list | grep -Eo '[0-9a-f]{16}')" >said
+	expect_file $m1/app/conf good
+}
+
+rollback_of_confirm_is_loaded_despite_another_conflict() {
+	load_unconfirmed_change_and_let_it_roll_back
+	echo mine >$copy/other
+	echo later | tee $m1/app/conf >$m1/app/other
+	expect_pull_fails -- sh load
+	expect_said "conflict in $copy/other"
+	expect_words 'good mine' cat loaded
+	# The rollback wins only once.
+	echo draft >$copy/conf
+	expect_pull_fails -- sh load
+	expect_file $copy/conf draft
+}
+
+earlier_rollback_of_confirm_replaces_no_draft() {
+	load_unconfirmed_change_and_let_it_roll_back
+	echo risky >$m1/app/conf
+	echo draft >$copy/conf
+	ctl1 undo app/conf --yes >said
+	expect_pull_fails -- sh load
+	expect_file $copy/conf draft
+}
+
 diff_without_a_path_finds_the_local_edits() {
 	mkdir $copy
 	echo old >$copy/f

@@ -62,6 +62,24 @@ static void malformed_options_file_gives_one_line_and_changes_nothing(void **sta
 	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
 }
 
+static void rollback_of_confirm_replaces_only_drafts_of_its_files(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void rollback_of_confirm_is_loaded_despite_another_conflict(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void earlier_rollback_of_confirm_replaces_no_draft(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
@@ -71,6 +89,9 @@ int main(void)
 		TEST(edit_during_an_install_is_kept),
 		TEST(edit_during_a_rollback_is_kept),
 		TEST(first_publish_deletes_no_file_that_the_copy_never_had),
+		TEST(rollback_of_confirm_replaces_only_drafts_of_its_files),
+		TEST(rollback_of_confirm_is_loaded_despite_another_conflict),
+		TEST(earlier_rollback_of_confirm_replaces_no_draft),
 		TEST(diff_without_a_path_finds_the_local_edits),
 		TEST(conflict_message_says_what_each_remedy_would_lose),
 		TEST(likely_mistakes_with_publish_and_adopt_are_explained),

@@ -1,0 +1,118 @@
+/* Searches the history for rollbacks of --confirm, so it also finds those that the service has
+ * missed. A first walk, which is cheap, selects the files that any rollback has touched. A second
+ * follows these candidates back to a rollback, or to the version that this machine has. */
+#include "cmd/tallyctl/copy/unconfirmed.h"
+
+#include "base/alloc.h"
+#include "store/machine/history/change.h"
+
+#include <stdlib.h>
+
+/* A page of the log covers up to 8,192 revisions. */
+#define PAGES_MAX 64
+
+struct search {
+	struct ctl *ctl;
+	const struct copy *copy;
+	const struct copy_source *source;
+	const struct copy_files *changes;
+	bool *candidate;  /* For each of `changes`, true while it is undecided. */
+	uint64_t decided; /* The revision that search_decide has last read. */
+	int status;
+	struct copy_files *undone;
+};
+
+/* Returns true if a change of `key` can affect a candidate. With `selects`, each file that it can
+ * affect becomes one. */
+static bool search_matches(struct search *s, struct span key, bool selects)
+{
+	const struct copy *c = s->copy;
+	const struct copy_file *all = s->changes->items, *f;
+	char path[COPY_KEY_BYTES];
+	bool found = false;
+
+	if (!copy_is_owners_key(&c->options, key))
+		return copy_path_of_key(&c->options, key, path, &(const char *){NULL}) &&
+		       (f = copy_files_find(s->changes, path)) &&
+		       (s->candidate[f - all] |= selects);
+	for (f = all; f < all + s->changes->count; f++)
+		if (copy_file_aspects(copy_files_find(&c->base, f->path), f) & ASPECT_OWNER)
+			found |= s->candidate[f - all] |= selects;
+	return found;
+}
+
+/* Decides each candidate that has this machine's version at `revision`, or that a rollback changes
+ * there. It compares whole sources, because variants and owners have keys of their own. */
+static void search_decide(struct search *s, uint64_t revision, bool is_rollback)
+{
+	struct copy_source after, before = {0};
+
+	s->decided = revision;
+	s->status = copy_source_fetch(s->ctl, &s->copy->options, revision, &after);
+	if (s->status == CTL_DONE && is_rollback)
+		s->status = copy_source_fetch(s->ctl, &s->copy->options, revision - 1, &before);
+	for (size_t i = 0; i < s->changes->count && s->status == CTL_DONE; i++) {
+		const char *path = s->changes->items[i].path;
+		const struct copy_file *f = copy_files_find(&after.files, path);
+		if (copy_file_same(f, copy_files_find(&s->copy->base, path)))
+			s->candidate[i] = false;
+		if (s->candidate[i] && is_rollback &&
+		    !copy_file_same(f, copy_files_find(&before.files, path)))
+			copy_files_add(s->undone, path, f);
+	}
+	copy_source_free(&after);
+	copy_source_free(&before);
+}
+
+static void search_visit(struct search *s, const struct kv *event, bool selects)
+{
+	struct reader value = reader_over(event->value.data, event->value.size);
+	const struct span renamed_to = reader_bytes(&value, PROTOCOL_KEY_MAX);
+	struct author author;
+
+	author_decode_all(&value, &author);
+	const bool from = search_matches(s, event->key, selects && author.undoes_unconfirmed);
+	const bool to = search_matches(s, renamed_to, selects && author.undoes_unconfirmed);
+	if ((from || to) && !selects && s->undone->count == 0 && event->mod_revision != s->decided)
+		search_decide(s, event->mod_revision, author.undoes_unconfirmed);
+}
+
+/* Visits the changes at and below `key`, newest first. */
+static void search_walk(struct search *s, struct span key, bool selects)
+{
+	struct rpc_request r = {.type = REQUEST_LOG, .key = key, .rev = s->source->revision};
+	struct writer query = {0};
+
+	writer_u32(&query, 0); /* The offset within a revision. */
+	writer_u64(&query, 0); /* No oldest time, and no oldest revision. */
+	writer_u64(&query, 0);
+	r.value = span_of_writer(&query);
+	for (int page = 0; page < PAGES_MAX && r.rev && s->status == CTL_DONE; page++) {
+		struct client_call call = {.endpoint = CLIENT_ANY};
+		s->status = ctl_call(s->ctl, &call, &r);
+		for (uint32_t i = 0; i < call.response.kvs_count && s->status == CTL_DONE; i++)
+			search_visit(s, &call.response.kvs[i], selects);
+		r.rev = call.response.flags & PROTOCOL_MORE ? call.response.revision : 0;
+		writer_patch_u32(&query, 0, (uint32_t)call.response.next_sub);
+		client_call_done(&call);
+	}
+	writer_free(&query);
+}
+
+uint64_t copy_find_undone(struct ctl *ctl, const struct copy *c, const struct copy_source *source,
+			  const struct copy_files *changes, struct copy_files *out)
+{
+	struct search s = {ctl, c, source, changes, .undone = out};
+	const struct copy_options *o = &c->options;
+	const struct copy_file *top = copy_files_find(&c->base, o->paths[0]);
+	char text[COPY_KEY_BYTES];
+	/* The variant of a single file is next to NAME, and not below it. */
+	const struct span key = top && !o->paths[1] ? copy_source_key(o, source, top, text)
+						    : span_of_string(o->name);
+
+	s.candidate = xcalloc(changes->count, sizeof(*s.candidate));
+	search_walk(&s, key, true);
+	search_walk(&s, key, false);
+	free(s.candidate);
+	return out->count > 0 ? s.decided : 0;
+}
