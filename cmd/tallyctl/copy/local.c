@@ -191,6 +191,18 @@ bool copy_local_is_locked(const struct copy_file *f)
 	return S_ISREG(f->mode) && close_and_test_lock(local_open(f->path, &(struct stat){0}));
 }
 
+bool copy_local_certbot_is_running(const struct copy_options *o)
+{
+	char path[PATH_MAX + 16];
+
+	for (const char *const *top = o->paths; *top; top++) {
+		snprintf(path, sizeof(path), "%s/.certbot.lock", *top);
+		if (close_and_test_lock(local_open(path, &(struct stat){0})))
+			return true;
+	}
+	return false;
+}
+
 bool copy_local_packages_are_changing(void)
 {
 	static const char *const locks[] = {"/var/lib/dpkg/lock-frontend", "/var/lib/dpkg/lock",

@@ -374,6 +374,27 @@ static bool pass_end_in_conflict(struct pass *p)
 	return false;
 }
 
+/* Holds changes back while certbot could undo them, because that would look like a local edit. */
+static bool pass_check_certbot(struct pass *p)
+{
+	return p->plan.changes.count == 0 || p->plan.force ||
+	       !copy_local_certbot_is_running(&p->copy->options) ||
+	       pass_end(p, COPY_CONFLICT, "%s is held back until certbot has finished",
+			p->plan.changes.items[0].path);
+}
+
+/* Ends the pass if its conflicts come from a reinstall, which needs other advice than an edit. */
+static bool pass_check_reinstall(struct pass *p)
+{
+	struct copy_files held = {0};
+	struct error why = {0};
+
+	/* Without the shared files, no file counts as emptied. */
+	copy_hold_find(p->copy, &(struct copy_files){0}, &p->plan.conflicts, &held, &why);
+	copy_files_free(&held);
+	return !why.text[0] || pass_end(p, COPY_CONFLICT, "%s", why.text);
+}
+
 /* Decides whether to carry out the plan. It stops at a conflict, at files that have failed before,
  * and if the caller only wants to look. Local edits without a conflict are reported as drift. */
 static bool pass_should_proceed(struct pass *p)
@@ -388,8 +409,10 @@ static bool pass_should_proceed(struct pass *p)
 	copy_hold_find(c, &p->source.files, edits, &held, &hold);
 	r->has_edits = edits->count > held.count && c->origin == p->source.origin;
 	copy_files_free(&held);
+	if (!pass_check_certbot(p))
+		return false;
 	if (p->plan.conflicts.count > 0)
-		return pass_end_in_conflict(p);
+		return pass_check_reinstall(p) && pass_end_in_conflict(p);
 	if (r->skips_rejected && p->plan.runs &&
 	    copy_is_rejected(c, &p->source.files, rejection, sizeof(rejection))) {
 		pass_end(p, COPY_FAILED, "%s", rejection);
@@ -502,7 +525,7 @@ static bool pass_prepare(struct pass *p)
 	    !pass_check_state_write(p, copy_journal_write(c, &p->plan.before, &p->plan.after)))
 		return false;
 	copy_install_await(&p->plan.changes);
-	return pass_recheck_files(p);
+	return pass_recheck_files(p) && pass_check_certbot(p);
 }
 
 /* Runs the user's command and reloads the units. It first notes in the journal that a rollback must

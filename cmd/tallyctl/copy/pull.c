@@ -123,7 +123,7 @@ static bool follow_is_at_rest(struct pull_service *f)
 		f->pace.actions = 0;
 	follow_scan(f);
 	return policy_is_at_rest(&f->pace, f->options.edits, clock_mono_ns()) &&
-	       !copy_local_packages_are_changing();
+	       !copy_local_packages_are_changing() && !copy_local_certbot_is_running(&f->options);
 }
 
 /* Makes a pass, and counts it if it reverts edits. */
@@ -210,7 +210,7 @@ static void follow_treat_edits(struct pull_service *f, struct copy *c, struct co
 	if (p->outcome != COPY_PENDING)
 		policy_note_waiting(&f->pace, waits, clock_mono_ns());
 	if (waits && p->outcome == COPY_DRIFT && policy_is_slowed(&f->pace, clock_mono_ns()) &&
-	    !copy_local_packages_are_changing())
+	    !copy_local_packages_are_changing() && !copy_local_certbot_is_running(&c->options))
 		snprintf(p->message, sizeof(p->message),
 			 "%.300s keeps changing, so local edits are %s later; if a program writes "
 			 "it, use adopt --exclude",

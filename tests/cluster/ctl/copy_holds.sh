@@ -52,6 +52,37 @@ replaced_directory_is_not_published_until_it_is_settled() {
 	eventually file_is $m1/app/conf again
 }
 
+conflict_after_a_reinstall_advises_to_restore_the_directory() {
+	install_good_conf_and_other --edits publish
+	reinstall
+	echo theirs >$m1/app/other
+	expect_pull_fails --edits publish
+	expect_said "removed or replaced.*pull $copy --force"
+}
+
+certbot_cannot_undo_an_incoming_change() {
+	install_good_conf_and_other --edits publish
+	cat >certbot.py <<-'END'
+		import fcntl, signal, sys
+		lock = open(sys.argv[1] + "/.certbot.lock", "w")
+		fcntl.lockf(lock, fcntl.LOCK_EX)
+		print("challenge", file=open(sys.argv[1] + "/conf", "w"), flush=True)
+		signal.pause()
+	END
+	python3 certbot.py $copy &
+	certbot=$! pids=$!
+	eventually file_is $copy/conf challenge
+	start_service --edits publish
+	pids="$pids $certbot"
+	eventually status_says 'unpublished edits'
+	echo theirs >$m1/app/other
+	eventually status_says 'until certbot has finished'
+	echo good | tee $copy/conf >$copy/other
+	rm $copy/.certbot.lock
+	eventually file_is $copy/other theirs
+	expect_words 'good theirs' cat $m1/app/conf $m1/app/other
+}
+
 reinstall_is_noticed_without_a_record_of_the_directories() {
 	install_good_conf_and_other
 	touch -d '1 minute ago' state/*/index

@@ -69,11 +69,25 @@ static void git_directory_is_left_alone_on_both_sides(void **state)
 	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
 }
 
+static void conflict_after_a_reinstall_advises_to_restore_the_directory(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void certbot_cannot_undo_an_incoming_change(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
 	const struct CMUnitTest tests[] = {
 		TEST(emptied_file_holds_back_only_itself),
+		TEST(certbot_cannot_undo_an_incoming_change),
+		TEST(conflict_after_a_reinstall_advises_to_restore_the_directory),
 		TEST(replaced_directory_is_not_published_until_it_is_settled),
 		TEST(reinstall_is_noticed_without_a_record_of_the_directories),
 		TEST(reinstall_is_noticed_without_birth_times),
