@@ -108,6 +108,9 @@ class Machine:
 
     def power_off(self):
         os.kill(self.pid, 9)
+        self.await_power_off()
+
+    def await_power_off(self):
         self.process.wait(LIMIT_S)
         # The kernel removes the network namespace later, and refuses connections until then.
         subprocess.call(["ip", "link", "delete", f"v{self.pid}"], stderr=subprocess.DEVNULL)
