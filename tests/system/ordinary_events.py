@@ -29,7 +29,7 @@ RECOVERY_S = 150  # A failed test is retried after a minute.
 PORTS = range(8081, 8086)
 LOCAL, SHARED = "/etc/nginx", "/etc/shared/nginx"
 RENEW = "renew --force-renewal --no-random-sleep-on-renew"
-LIVE = "/etc/letsencrypt/live/www.example.com"
+SERIAL = "openssl x509 -noout -serial -in /etc/letsencrypt/live/www.example.com/cert.pem"
 
 
 def start_pebble(machine):
@@ -79,12 +79,17 @@ class Pair:
         """The nginx plugin edits the configuration for the challenge, and then restores it."""
         first = self.machines[0]
         first.run(f"certbot {words} -n --server https://10.0.0.3:14000/dir --no-verify-ssl")
-        self.serial = first.run(f"openssl x509 -noout -serial -in {LIVE}/cert.pem")
+        self.serial = first.run(SERIAL)
 
     def add_line(self, machine, top, ports):
         port = self.random.choice(ports)
         machine.run(f"sed -i '$i add_header X-Edit {self.number};' {site(top, port)}")
         self.edits[port].append(self.number)
+
+    def await_own_edits(self, machine, top):
+        for port in self.owners[machine]:
+            for number in self.edits[port][-1:]:
+                machine.until(f"grep 'X-Edit {number};' {site(top, port)}")
 
     def pause(self):
         time.sleep(self.random.choice(PAUSES_S))
@@ -127,18 +132,20 @@ class Pair:
             renewal.result()
 
     def reboot(self, machine):
+        """A shutdown rolls an unfinished pass back. Until the files return, an edit of one would
+        be a real conflict."""
         machine.attempt("systemctl reboot")  # The shutdown may kill systemctl.
         machine.await_power_off()
         machine.power_on()
+        self.await_own_edits(machine, LOCAL)
+        self.machines[0].until(f"{SERIAL} | grep -x {self.serial}")
 
     def reinstall(self, machine):
         machine.run("dpkg -i /root/nginx*.deb")
 
     def purge_and_install(self, machine):
         """A purge deletes the local files, so the operator first lets their edits be published."""
-        for port in self.owners[machine]:
-            for number in self.edits[port][-1:]:
-                machine.until(f"grep 'X-Edit {number};' {site(SHARED, port)}")
+        self.await_own_edits(machine, SHARED)
         machine.run("dpkg --purge --force-depends nginx nginx-common")
         self.pause()
         self.reinstall(machine)

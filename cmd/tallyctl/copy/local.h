@@ -33,7 +33,7 @@ int copy_local_parent(const char *path, const char **last);
 
 /* Returns true if a process has an fcntl(2) write lock on the file, as visudo does. */
 bool copy_local_is_locked(const struct copy_file *f);
-/* Returns true while certbot has locked one of the PATHs. For a challenge, it edits the web server's
+/* Returns true while certbot has locked one of the PATHs. For a challenge, it edits the server's
  * files, and then restores all of them from its backup, which undoes whatever arrived meanwhile. */
 bool copy_local_certbot_is_running(const struct copy_options *o);
 /* Returns true while dpkg or rpm holds its lock. */

@@ -606,6 +606,44 @@ static void pass_note_failure(struct pass *p)
 		r->retry = RETRY_NEVER;
 }
 
+/* Returns true if the local file exists, and has neither the content of `base` nor the good one. */
+static bool is_edited_again(const struct copy *c, const struct copy_file *base)
+{
+	struct copy_files now = {0};
+	const struct copy_file *f = copy_files_add(&now, base->path, NULL);
+	const bool edited = copy_local_look(&now, NULL) == 0 && f->mode &&
+			    !copy_file_same_content(f, base) &&
+			    !copy_file_same_content(f, copy_files_find(&c->good, f->path));
+
+	copy_files_free(&now);
+	return edited;
+}
+
+/* A rollback leaves a file alone that was edited again after its publish. Such a file keeps its
+ * base, or the second edit would conflict with the first, which it contains. */
+static int pass_roll_back(struct pass *p)
+{
+	struct copy *c = p->copy;
+	struct copy_files bases = {0};
+
+	for (size_t i = 0; i < c->sent.count; i++) {
+		const struct copy_file *base = copy_files_find(&c->base, c->sent.items[i].path);
+		if (base && !copy_files_find(&p->plan.changes, base->path) &&
+		    is_edited_again(c, base))
+			copy_files_add(&bases, base->path, base);
+	}
+	const int status = roll_back(p->ctl->options, c, false, &p->old_files_load);
+	bool keeps = status == CTL_DONE;
+	for (size_t i = 0; i < bases.count && keeps; i++)
+		keeps = is_edited_again(c, &bases.items[i]);
+	if (keeps) {
+		copy_files_update(&c->base, &bases);
+		copy_save(c); /* If this fails, a conflict is reported. */
+	}
+	copy_files_free(&bases);
+	return status;
+}
+
 /* Rolls a failed install back, and decides on a retry. Returns false if that is incomplete. */
 static bool pass_fail(struct pass *p)
 {
@@ -615,7 +653,7 @@ static bool pass_fail(struct pass *p)
 
 	p->result->retry = policy_retry(p->step, ctl_interrupted(), failed_before);
 	p->old_files_load = true;
-	const int status = roll_back(p->ctl->options, p->copy, false, &p->old_files_load);
+	const int status = pass_roll_back(p);
 	pass_note_failure(p);
 	return status == CTL_DONE;
 }

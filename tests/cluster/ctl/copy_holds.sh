@@ -60,6 +60,19 @@ conflict_after_a_reinstall_advises_to_restore_the_directory() {
 	expect_said "removed or replaced.*pull $copy --force"
 }
 
+forced_pull_restores_a_directory_that_was_purged_during_a_pass() {
+	mkdir -p $m1/app/sites
+	echo old >$m1/app/sites/shop
+	pull --edits publish
+	echo new >$m1/app/sites/shop
+	expect_pull_fails --edits publish --verify "rm -r $copy; false"
+	mkdir -p $copy
+	expect_pull_fails --edits publish
+	expect_said "removed or replaced.*pull $copy --force"
+	pull --force --edits publish
+	expect_file $copy/sites/shop new
+}
+
 certbot_cannot_undo_an_incoming_change() {
 	install_good_conf_and_other --edits publish
 	cat >certbot.py <<-'END'

@@ -127,6 +127,19 @@ harmful_edit_is_removed_despite_large_files_and_signals() {
 	expect_bad_edit_is_removed -- sh -c 'grep -q bad loaded && kill $PPID; sleep 0.3; sh load'
 }
 
+# The second edit comes during the reload of the first, and is followed by a shutdown.
+edit_made_before_a_rollback_does_not_conflict_with_its_predecessor() {
+	install_good_conf_and_other
+	echo first | tee $copy/conf >$copy/other
+	quietly ctl1 publish $copy
+	echo "grep second $copy/conf || { echo second >>$copy/conf; kill \$PPID; sleep 30; }" >edit
+	expect_pull_fails -- sh edit
+	expect_words 'first second good' cat $copy/conf $copy/other
+	start_service --edits publish
+	eventually grep -q second $m1/app/conf
+	expect_words 'first first' cat $copy/other $m1/app/other
+}
+
 # Installs a systemctl whose unit has the properties in the files of their names.
 fake_unit() {
 	mkdir -p bin

@@ -81,11 +81,18 @@ static void certbot_cannot_undo_an_incoming_change(void **state)
 	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
 }
 
+static void forced_pull_restores_a_directory_that_was_purged_during_a_pass(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
 	const struct CMUnitTest tests[] = {
 		TEST(emptied_file_holds_back_only_itself),
+		TEST(forced_pull_restores_a_directory_that_was_purged_during_a_pass),
 		TEST(certbot_cannot_undo_an_incoming_change),
 		TEST(conflict_after_a_reinstall_advises_to_restore_the_directory),
 		TEST(replaced_directory_is_not_published_until_it_is_settled),

@@ -62,6 +62,12 @@ static void failed_unit_is_started_unless_it_is_disabled(void **state)
 	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
 }
 
+static void edit_made_before_a_rollback_does_not_conflict_with_its_predecessor(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
@@ -72,6 +78,7 @@ int main(void)
 		TEST(publish_before_the_first_pull_is_loaded_and_verified),
 		TEST(bad_file_is_rolled_back_even_if_it_was_already_here),
 		TEST(local_edit_that_breaks_the_reload_is_moved_aside),
+		TEST(edit_made_before_a_rollback_does_not_conflict_with_its_predecessor),
 		TEST(failed_unit_is_started_unless_it_is_disabled),
 		TEST(recovery_starts_no_disabled_unit),
 		TEST(harmful_edit_is_removed_despite_large_files_and_signals),
