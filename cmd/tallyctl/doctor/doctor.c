@@ -224,6 +224,21 @@ static int doctor_without_root(struct ctl *ctl, struct findings *f, const char *
 	return doctor_finish(ctl, f);
 }
 
+/* Runs the checks that need only the member's answers, and so work from another machine too. */
+static void doctor_check_cluster(struct ctl *ctl, struct findings *f,
+				 const struct overview *overview, const struct node_config *config)
+{
+	doctor_check_refused(ctl, f, overview->node);
+	check_network(f, overview);
+	check_speed(f, overview);
+	check_members(f, overview);
+	check_fleet(f, ctl);
+	check_watchers(f, ctl);
+	check_etcd_auth(f, ctl, overview, config);
+	check_history(f, ctl);
+	doctor_check_losses(ctl, f);
+}
+
 int ctl_doctor(struct ctl *ctl)
 {
 	static struct node_config config;
@@ -247,15 +262,7 @@ int ctl_doctor(struct ctl *ctl)
 	if (answers) {
 		findings_add(&f, FINDING_OK, "node", "%s answers at %s", overview.node,
 			     endpoint.name);
-		doctor_check_refused(ctl, &f, overview.node);
-		check_network(&f, &overview);
-		check_speed(&f, &overview);
-		check_members(&f, &overview);
-		check_fleet(&f, ctl);
-		check_watchers(&f, ctl);
-		check_etcd_auth(&f, ctl, &overview, &config);
-		check_history(&f, ctl);
-		doctor_check_losses(ctl, &f);
+		doctor_check_cluster(ctl, &f, &overview, &config);
 	}
 	findings_skip(&f, "history saves locks", NEEDS_ANSWER);
 	if (local) {

@@ -5,11 +5,11 @@
 #include <stdint.h>
 #include <cmocka.h>
 
+#include "cmd/tallyctl/child.h"
 #include "cmd/tallyctl/setup/recipe.h"
 
 #include <stdlib.h>
 #include <string.h>
-#include <sys/wait.h>
 #include <wordexp.h>
 
 #define COUNT(rows) (sizeof(rows) / sizeof(*(rows)))
@@ -109,6 +109,11 @@ static void typed_options_replace_those_of_a_recipe(void **state)
 	}
 }
 
+static int exit_status_of(const char *script)
+{
+	return child_run((char *[]){"sh", "-c", (char *)script, NULL}, false, 0, 0);
+}
+
 static void joined_scripts_run_until_one_fails(void **state)
 {
 	struct copy_options a = {
@@ -121,9 +126,9 @@ static void joined_scripts_run_until_one_fails(void **state)
 	(void)state;
 	recipe_set_apply(&set, &o);
 	assert_string_equal(o.test, "(exit 3\n) && (true\n)");
-	assert_int_equal(system(o.test), W_EXITCODE(3, 0));
-	assert_int_equal(system(o.command), W_EXITCODE(4, 0));
-	assert_int_equal(system(o.verify), W_EXITCODE(5, 0));
+	assert_int_equal(exit_status_of(o.test), 3);
+	assert_int_equal(exit_status_of(o.command), 4);
+	assert_int_equal(exit_status_of(o.verify), 5);
 	recipe_set_free(&set);
 }
 
