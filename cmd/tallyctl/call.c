@@ -34,16 +34,13 @@ void ctl_message(const char *format, ...)
 
 int ctl_usage(const struct ctl_options *o)
 {
-	ctl_message("%s", o->usage);
-	return CTL_USAGE;
+	return ctl_misuse("%s", o->usage);
 }
 
 int ctl_report_failure(struct ctl *ctl, const struct client_call *call)
 {
-	if (call->error == -EACCES) {
-		ctl_message("%s", call->why);
-		return CTL_REFUSED;
-	}
+	if (call->error == -EACCES)
+		return ctl_refuse("%s", call->why);
 	if (call->error) {
 		ctl_message("no answer within %.3g s: %s%s", (double)ctl->options->timeout_ns / 1e9,
 			    call->why,

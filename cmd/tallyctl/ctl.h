@@ -229,5 +229,8 @@ bool ctl_number_parse(const char *text, uint64_t *out);
 int ctl_usage(const struct ctl_options *o);
 /* Prints one line on stderr, prefixed with "tallyctl: ". Control characters are replaced. */
 void ctl_message(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* These print such a line, and evaluate to an exit status. Like error_fail, they are macros. */
+#define ctl_refuse(...) (ctl_message(__VA_ARGS__), CTL_REFUSED)
+#define ctl_misuse(...) (ctl_message(__VA_ARGS__), CTL_USAGE)
 
 #endif

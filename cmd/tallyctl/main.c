@@ -100,8 +100,7 @@ static int flush_output(int status)
 {
 	if (fflush(stdout) == 0 && !ferror(stdout))
 		return status;
-	ctl_message("standard output: %s", strerror(errno));
-	return CTL_REFUSED;
+	return ctl_refuse("standard output: %s", strerror(errno));
 }
 
 static enum version_use version_use_of(const struct ctl_command *e)
@@ -177,10 +176,8 @@ int main(int argc, char **argv)
 		return print_requested_help(&o);
 	if (o.version)
 		return print_version(&o);
-	if (o.wrong[0]) {
-		ctl_message("%s", o.wrong);
-		return CTL_USAGE;
-	}
+	if (o.wrong[0])
+		return ctl_misuse("%s", o.wrong);
 	if (o.args_count == 0) {
 		ctl_short_help(stderr);
 		return CTL_USAGE;
@@ -192,10 +189,8 @@ int main(int argc, char **argv)
 	const int status = e->begin ? e->begin(&offline) : CTL_CONTINUE;
 	if (status != CTL_CONTINUE)
 		return flush_output(status);
-	if ((e->run == ctl_recover || e->run == ctl_renumber) && access_is_denied(o.args[1])) {
-		ctl_message("%s needs root, or the user who owns %s", o.args[0], o.args[1]);
-		return CTL_REFUSED;
-	}
+	if ((e->run == ctl_recover || e->run == ctl_renumber) && access_is_denied(o.args[1]))
+		return ctl_refuse("%s needs root, or the user who owns %s", o.args[0], o.args[1]);
 	/* These commands write DATA/node, which must be closed to other users. */
 	if (e->run == ctl_recover || e->run == ctl_renumber)
 		umask(077);

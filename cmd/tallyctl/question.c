@@ -31,8 +31,7 @@ int question_ask(const struct ctl *ctl, const char *format, ...)
 		fputc('\n', stderr);
 	else if (strcasecmp(answer, "y\n") == 0 || strcasecmp(answer, "yes\n") == 0)
 		return CTL_DONE;
-	ctl_message("nothing has changed");
-	return CTL_REFUSED;
+	return ctl_refuse("nothing has changed");
 }
 
 void print_undo_hint(const struct ctl *ctl, const char *format, ...)

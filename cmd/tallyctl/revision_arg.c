@@ -31,17 +31,15 @@ int revision_arg_resolve(struct ctl *ctl, const char *text, uint64_t *revision)
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	struct revision_arg w;
 
-	if (!revision_arg_parse(text, &w)) {
-		ctl_message("%s: not a revision or a time: write " REVISION_ARG_EXAMPLES, text);
-		return CTL_USAGE;
-	}
+	if (!revision_arg_parse(text, &w))
+		return ctl_misuse("%s: not a revision or a time: write " REVISION_ARG_EXAMPLES,
+				  text);
 	/* A time in the future probably means that the user gave local time instead of UTC. One
 	 * second is allowed for rounding. */
 	if (w.time_ns > clock_wall_ns() + NS_PER_S) {
 		char now[TIMESTAMP_BYTES];
 		timestamp_format(clock_wall_ns(), w.informal, now);
-		ctl_message("%s is in the future: it is now %s", text, now);
-		return CTL_REFUSED;
+		return ctl_refuse("%s is in the future: it is now %s", text, now);
 	}
 	int status = ctl_call(ctl, &call,
 			      &(struct rpc_request){.type = REQUEST_REVISION,
@@ -80,10 +78,9 @@ int ctl_tree_path(const char *text, struct span *out)
 	if (size == 0 ? text[0] != '\0'
 		      : text[0] != '/' && command_key_valid(*out) && !ctl_key_reserved(*out))
 		return CTL_DONE;
-	ctl_message("\"%.300s\": not a valid key: give the path below the mount point, or / for "
-		    "everything",
-		    text);
-	return CTL_REFUSED;
+	return ctl_refuse("\"%.300s\": not a valid key: give the path below the mount point, or / "
+			  "for everything",
+			  text);
 }
 
 bool ctl_number_parse(const char *text, uint64_t *out)

@@ -23,20 +23,16 @@ int backup_collect(const struct ctl *ctl, const struct client_call *begun, struc
 
 	reader_text(&r, own_file, sizeof(own_file));
 	reader_text(&r, options, sizeof(options));
-	if (!reader_done(&r)) {
-		ctl_message("backup: the node's answer is malformed: check its version");
-		return CTL_REFUSED;
-	}
+	if (!reader_done(&r))
+		return ctl_refuse("backup: the node's answer is malformed: check its version");
 	/* A remote node has answered, which proves that --secret is the cluster's key. A local node
 	 * does not check --secret, so read the key file that it names. */
 	client_stats(ctl->client, (unsigned)begun->endpoint, &node);
 	const char *file = ctl->options->secret && !address_is_local(node.name)
 				   ? ctl->options->secret
 				   : own_file;
-	if (file[0] && secret_file_read(file, &key, &why) != 0) {
-		ctl_message("backup: %s", why.text);
-		return CTL_REFUSED;
-	}
+	if (file[0] && secret_file_read(file, &key, &why) != 0)
+		return ctl_refuse("backup: %s", why.text);
 	writer_bytes(out, key.data, key.size);
 	writer_string(out, options);
 	secret_file_free(key);
@@ -61,15 +57,12 @@ int backup_open(const char *path, struct backup_file **out)
 	already_open = NULL;
 	if (*out)
 		return CTL_DONE;
-	if (backup_path_is_stream(path) && isatty(STDIN_FILENO)) {
-		ctl_message(
+	if (backup_path_is_stream(path) && isatty(STDIN_FILENO))
+		return ctl_misuse(
 			"standard input is a terminal: pipe the backup in, or give its file name");
-		return CTL_USAGE;
-	}
 	if (backup_file_open(path, out, &why) == 0)
 		return CTL_DONE;
-	ctl_message("%s", why.text);
-	return CTL_REFUSED;
+	return ctl_refuse("%s", why.text);
 }
 
 int backup_read(const char *path, struct backup_settings *out)

@@ -24,8 +24,7 @@ int etcd_snapshot_status(const struct ctl *ctl, const char *path)
 	struct error why;
 
 	if (move_in_inspect(&(struct move_in){.file = path, .progress = show_step}, &s, &why)) {
-		ctl_message("%s", why.text);
-		return CTL_REFUSED;
+		return ctl_refuse("%s", why.text);
 	}
 	progress_finish();
 	const char *checksum = s.has_digest ? "ok" : "none";
@@ -52,10 +51,8 @@ static int restore(struct move_in *request, const char *root, const char *quota,
 {
 	struct error why;
 
-	if (quantity_size(quota, &request->quota) != 0) {
-		ctl_message("%s%s: give a size, such as 16G", request->quota_option, quota);
-		return CTL_USAGE;
-	}
+	if (quantity_size(quota, &request->quota) != 0)
+		return ctl_misuse("%s%s: give a size, such as 16G", request->quota_option, quota);
 	request->root = span_of_string(root);
 	request->progress = show_step;
 	/* A limit on the size of files must not kill the process before it has cleaned up. */
@@ -75,16 +72,12 @@ int etcd_snapshot_restore(const struct ctl *ctl, const char *path, const char *d
 	char root[PATH_MAX];
 	struct restored got;
 
-	if (!o->etcd_root) {
-		ctl_message("%s is a snapshot of etcd: give --etcd-root DIR, the directory for its "
-			    "keys",
-			    path);
-		return CTL_USAGE;
-	}
-	if (!etcd_root_resolve(o->etcd_root, "", root)) {
-		ctl_message("--etcd-root %s: " ETCD_ROOT_ADVICE, o->etcd_root);
-		return CTL_USAGE;
-	}
+	if (!o->etcd_root)
+		return ctl_misuse("%s is a snapshot of etcd: give --etcd-root DIR, the directory "
+				  "for its keys",
+				  path);
+	if (!etcd_root_resolve(o->etcd_root, "", root))
+		return ctl_misuse("--etcd-root %s: " ETCD_ROOT_ADVICE, o->etcd_root);
 	ctl_catch_interrupts();
 	const int status = restore(&(struct move_in){.file = path, .quota_option = "--quota "},
 				   root, o->quota ? o->quota : STORE_QUOTA_DEFAULT, data, &got);
@@ -108,16 +101,12 @@ int etcd_snapshot_restore_for(const char *path, const char *data, const char *mo
 	/* Require etcd_root=: its default is the top of the mount, where any user could read
 	 * keys. */
 	if (!option_list_get(mount_options, "etcd", value) ||
-	    !option_list_get(mount_options, "etcd_root", value)) {
-		ctl_message("%s is a snapshot of etcd: give -o "
-			    "etcd=HOST:PORT,etcd_tls=DIR,etcd_root=DIR",
-			    path);
-		return CTL_USAGE;
-	}
-	if (!etcd_root_resolve(value, mountpoint, root)) {
-		ctl_message("etcd_root=%s: " ETCD_ROOT_ADVICE, value);
-		return CTL_USAGE;
-	}
+	    !option_list_get(mount_options, "etcd_root", value))
+		return ctl_misuse("%s is a snapshot of etcd: give -o "
+				  "etcd=HOST:PORT,etcd_tls=DIR,etcd_root=DIR",
+				  path);
+	if (!etcd_root_resolve(value, mountpoint, root))
+		return ctl_misuse("etcd_root=%s: " ETCD_ROOT_ADVICE, value);
 	const bool has_quota = option_list_get(mount_options, "quota", value);
 	return restore(&(struct move_in){.file = path, .quota_option = "-o quota="}, root,
 		       has_quota ? value : STORE_QUOTA_DEFAULT, data, &(struct restored){0});

@@ -42,16 +42,13 @@ int ctl_recover(struct ctl *ctl)
 	const struct mvcc_salvage_events events = {NULL, print_lost_record};
 	const char *typed = ctl->options->address;
 	char address[STORE_ADDRESS_MAX];
-	if (mirror_owns_data(data)) {
-		ctl_message("%s belongs to a mirror, which has no vote and may lack files: recover "
-			    "a member instead, and then run tallyctl mirror reset here",
-			    data);
-		return CTL_REFUSED;
-	}
-	if (typed && host_port_parse_known(typed, HOST_PORT_MEMBER, address, sizeof(address))) {
-		ctl_message("--address: '%s' is not HOST:PORT or a known host", typed);
-		return CTL_USAGE;
-	}
+	if (mirror_owns_data(data))
+		return ctl_refuse(
+			"%s belongs to a mirror, which has no vote and may lack files: recover a "
+			"member instead, and then run tallyctl mirror reset here",
+			data);
+	if (typed && host_port_parse_known(typed, HOST_PORT_MEMBER, address, sizeof(address)))
+		return ctl_misuse("--address: '%s' is not HOST:PORT or a known host", typed);
 	const struct recover_options options = {.address = typed ? address : NULL,
 						.before = ctl->options->before,
 						.dropped = print_dropped_entry,
@@ -71,10 +68,8 @@ int ctl_recover(struct ctl *ctl)
 		rc = store_recover(data, &options, &got, &why);
 	if (rc == -EBUSY)
 		pidfile_describe_owner(data, &why);
-	if (rc < 0) {
-		ctl_message("%s", why.text);
-		return CTL_REFUSED;
-	}
+	if (rc < 0)
+		return ctl_refuse("%s", why.text);
 	ctl_print_restored(ctl, &got);
 	fprintf(stderr,
 		"WARNING: This node is now a cluster of its own.\n"

@@ -31,25 +31,20 @@ int ctl_renumber(struct ctl *ctl)
 	struct error why;
 	int rc, tries = 0;
 
-	if (mirror_owns_data(data)) {
-		ctl_message("%s belongs to a mirror, which knows the members only from its mirror= "
-			    "option: change that option, and restart it",
-			    data);
-		return CTL_REFUSED;
-	}
-	if (cluster_option_parse(ctl->args[1], &list, &why)) {
-		ctl_message("renumber: the member list is not a valid value for %s", why.text);
-		return CTL_USAGE;
-	}
+	if (mirror_owns_data(data))
+		return ctl_refuse("%s belongs to a mirror, which knows the members only from its "
+				  "mirror= option: change that option, and restart it",
+				  data);
+	if (cluster_option_parse(ctl->args[1], &list, &why))
+		return ctl_misuse("renumber: the member list is not a valid value for %s",
+				  why.text);
 	do
 		rc = store_renumber(data, list.members, list.members_count, &why);
 	while (rc == -EBUSY && pidfile_wait_for_exit(&tries));
 	if (rc == -EBUSY)
 		pidfile_describe_owner(data, &why);
-	if (rc < 0) {
-		ctl_message("%s", why.text);
-		return CTL_REFUSED;
-	}
+	if (rc < 0)
+		return ctl_refuse("%s", why.text);
 	print_new_addresses(ctl, &list);
 	return CTL_DONE;
 }

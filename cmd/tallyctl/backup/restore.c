@@ -33,10 +33,8 @@ int ctl_restore(const char *path, const char *data, struct restored *out)
 		return status;
 	const int error = store_restore(file, data, show_restoring, out, &why);
 	backup_file_close(file);
-	if (error < 0) {
-		ctl_message("%s", why.text);
-		return CTL_REFUSED;
-	}
+	if (error < 0)
+		return ctl_refuse("%s", why.text);
 	progress_finish();
 	return CTL_DONE;
 }

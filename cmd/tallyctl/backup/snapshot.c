@@ -56,8 +56,7 @@ struct download {
 
 static int download_failed(struct download *f)
 {
-	ctl_message("%s: %s", f->backup ? "backup" : "snapshot save", f->why.text);
-	return CTL_REFUSED;
+	return ctl_refuse("%s: %s", f->backup ? "backup" : "snapshot save", f->why.text);
 }
 
 /* Sends the current request. A page request is retried after a timeout or -EBUSY, since the node
@@ -154,10 +153,9 @@ static int make_output_private(void)
 	if (fstat(STDOUT_FILENO, &st) < 0 || !S_ISREG(st.st_mode) || !(st.st_mode & 077) ||
 	    fchmod(STDOUT_FILENO, st.st_mode & 0700) == 0)
 		return CTL_DONE;
-	ctl_message("standard output is a file that other users can access, and chmod failed: %s; "
-		    "use umask 077",
-		    strerror(errno));
-	return CTL_REFUSED;
+	return ctl_refuse("standard output is a file that other users can access, and chmod "
+			  "failed: %s; use umask 077",
+			  strerror(errno));
 }
 
 /* Refuses a terminal, or a file in a tallyfs mount. `secret` describes the content for messages. */
@@ -168,8 +166,8 @@ static int check_destination(const struct ctl *ctl, const char *path, const char
 	if (!isatty(STDOUT_FILENO))
 		return outside_require_output(secret) == CTL_DONE ? make_output_private()
 								  : CTL_REFUSED;
-	ctl_message("standard output is a terminal: pipe it into a command, or give a file name");
-	return CTL_USAGE;
+	return ctl_misuse(
+		"standard output is a terminal: pipe it into a command, or give a file name");
 }
 
 /* Downloads a snapshot into `path`. With `backup`, adds the key and the mount options. */
@@ -220,10 +218,8 @@ static int snapshot_status_command(struct ctl *ctl, const char *path)
 				     p->bytes, backup_file_manifest(file)->hash};
 	dump_count_free(count);
 	backup_file_close(file);
-	if (rc < 0) {
-		ctl_message("%s", why.text);
-		return CTL_REFUSED;
-	}
+	if (rc < 0)
+		return ctl_refuse("%s", why.text);
 	print_snapshot_summary(ctl, &d);
 	return CTL_DONE;
 }
@@ -232,11 +228,9 @@ static int snapshot_restore_command(struct ctl *ctl, const char *path, const cha
 {
 	const bool for_etcd = ctl->options->etcd_root || ctl->options->quota;
 	struct restored got;
-	if (for_etcd && backup_path_is_stream(path)) {
-		ctl_message(
+	if (for_etcd && backup_path_is_stream(path))
+		return ctl_misuse(
 			"a snapshot of etcd can't be read from standard input: give its file name");
-		return CTL_USAGE;
-	}
 	if (outside_refuse_dash(data))
 		return CTL_USAGE;
 	if (outside_require(ctl->options, data, STORE_SECRETS))
@@ -262,10 +256,8 @@ int ctl_backup(struct ctl *ctl)
 int ctl_snapshot(struct ctl *ctl)
 {
 	char **a = ctl->args;
-	if ((ctl->options->etcd_root || ctl->options->quota) && strcmp(a[0], "restore") != 0) {
-		ctl_message("only snapshot restore takes --etcd-root and --quota");
-		return CTL_USAGE;
-	}
+	if ((ctl->options->etcd_root || ctl->options->quota) && strcmp(a[0], "restore") != 0)
+		return ctl_misuse("only snapshot restore takes --etcd-root and --quota");
 	if (strcmp(a[0], "save") == 0 && ctl->args_count == 2)
 		return snapshot_save_command(ctl, a[1], false);
 	if (strcmp(a[0], "status") == 0 && ctl->args_count == 2)

@@ -77,10 +77,8 @@ int ctl_etcd_auth(struct ctl *ctl)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
 
-	if (strcmp(ctl->args[0], "disable") != 0) {
-		ctl_message("etcd-auth: expected disable");
-		return CTL_USAGE;
-	}
+	if (strcmp(ctl->args[0], "disable") != 0)
+		return ctl_misuse("etcd-auth: expected disable");
 	int status = ctl_call(ctl, &call, &(struct rpc_request){.type = REQUEST_ETCD_AUTH});
 	if (status == CTL_DONE)
 		status = auth_disable_one(ctl, &call.response);

@@ -96,11 +96,10 @@ static int print_rows(const struct response *response, bool current, bool json)
 	table_end(&t);
 	if (!rows.failed && !(response->flags & PROTOCOL_MORE))
 		return CTL_DONE;
-	ctl_message("locks: %s",
-		    rows.failed
-			    ? "the node's answer is malformed"
+	return ctl_refuse(
+		"locks: %s",
+		rows.failed ? "the node's answer is malformed"
 			    : "the list is too long and was truncated: give a PATH to narrow it");
-	return CTL_REFUSED;
 }
 
 int ctl_locks(struct ctl *ctl)

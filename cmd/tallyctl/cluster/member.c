@@ -112,15 +112,12 @@ static int member_address_command(struct ctl *ctl, uint8_t type, const char *don
 
 	if (ctl->args_count != 3)
 		return ctl_usage(ctl->options);
-	if (!cluster_option_name(ctl->args[1])) {
-		ctl_message("member %s: '%s' is not a valid node name", ctl->args[0], ctl->args[1]);
-		return CTL_USAGE;
-	}
-	if (host_port_parse_known(ctl->args[2], HOST_PORT_MEMBER, address, sizeof(address))) {
-		ctl_message("member %s: '%s' is not HOST:PORT or a known host", ctl->args[0],
-			    ctl->args[2]);
-		return CTL_USAGE;
-	}
+	if (!cluster_option_name(ctl->args[1]))
+		return ctl_misuse("member %s: '%s' is not a valid node name", ctl->args[0],
+				  ctl->args[1]);
+	if (host_port_parse_known(ctl->args[2], HOST_PORT_MEMBER, address, sizeof(address)))
+		return ctl_misuse("member %s: '%s' is not HOST:PORT or a known host", ctl->args[0],
+				  ctl->args[2]);
 	const struct rpc_request r = {.type = type,
 				      .key = span_of_string(ctl->args[1]),
 				      .value = span_of_string(address),

@@ -301,8 +301,7 @@ static int status_report_failure(struct ctl *ctl, const struct client_call *call
 		return CTL_NO_ANSWER;
 	if (call->error || call->response.error)
 		return ctl_report_failure(ctl, call);
-	ctl_message("status: the node's answer is malformed");
-	return CTL_REFUSED;
+	return ctl_refuse("status: the node's answer is malformed");
 }
 
 /* Prints the status, with the mirrors that `endpoint` knows. */
@@ -376,10 +375,8 @@ int ctl_status(struct ctl *ctl)
 {
 	const struct ctl_options *o = ctl->options;
 
-	if (o->watch + o->health + o->hash + o->raw > 1) {
-		ctl_message("status: give only one of --watch, --health, --hash and --raw");
-		return CTL_USAGE;
-	}
+	if (o->watch + o->health + o->hash + o->raw > 1)
+		return ctl_misuse("status: give only one of --watch, --health, --hash and --raw");
 	if (o->health)
 		return status_endpoints(ctl, REQUEST_HEALTH);
 	if (o->hash)

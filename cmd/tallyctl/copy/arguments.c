@@ -133,15 +133,12 @@ int ctl_pull_begin(struct ctl *ctl)
 {
 	const struct ctl_options *o = ctl->options;
 
-	if (ctl->args_count > 1 && !o->force) {
-		ctl_message("pull takes several paths only with --force: give one");
-		return CTL_USAGE;
-	}
+	if (ctl->args_count > 1 && !o->force)
+		return ctl_misuse("pull takes several paths only with --force: give one");
 	if (o->force + o->follow + o->repair <= 1)
 		return recover_first(ctl);
-	ctl_message("give only one of --force, --follow and --repair; to discard all future edits, "
-		    "use adopt --edits revert");
-	return CTL_USAGE;
+	return ctl_misuse("give only one of --force, --follow and --repair; to discard all future "
+			  "edits, use adopt --edits revert");
 }
 
 /* Lists the arguments of `pull --force`. An adopted directory by itself means the whole copy. */

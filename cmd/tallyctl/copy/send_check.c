@@ -21,8 +21,7 @@ int send_refuse(const struct sending *s, const char *format, ...)
 	vsnprintf(s->request->message, sizeof(s->request->message), format, args);
 	va_end(args);
 	fflush(stdout);
-	ctl_message("nothing was published: %s", s->request->message);
-	return CTL_REFUSED;
+	return ctl_refuse("nothing was published: %s", s->request->message);
 }
 
 int send_refuse_files(const struct sending *s, struct copy_files *files, const char *what,

@@ -342,10 +342,9 @@ int copy_remove(struct copy *c)
 		error = -errno;
 	if (!error)
 		error = unlink(file) < 0 ? -errno : dir_sync_parent(file);
-	if (error && error != -ENOENT) {
-		ctl_message("cannot remove %s and %s: %s", file, c->directory, strerror(-error));
-		return CTL_REFUSED;
-	}
+	if (error && error != -ENOENT)
+		return ctl_refuse("cannot remove %s and %s: %s", file, c->directory,
+				  strerror(-error));
 	c->recorded = false;
 	return CTL_DONE;
 }

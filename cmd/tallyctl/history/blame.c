@@ -124,10 +124,8 @@ static int blame_run(struct blame *b)
 	int status = large ? CTL_DONE
 			   : diff_download(b->ctl, b->contents.path, c->revision[NEW], &b->text);
 
-	if (large || (b->text.size > 0 && memchr(b->text.data, 0, b->text.size))) {
-		ctl_message("%s: binary, or larger than 1 MiB", b->ctl->args[0]);
-		return CTL_REFUSED;
-	}
+	if (large || (b->text.size > 0 && memchr(b->text.data, 0, b->text.size)))
+		return ctl_refuse("%s: binary, or larger than 1 MiB", b->ctl->args[0]);
 	blame_split(b);
 	writer_raw(&b->oldest, b->text.data, b->text.size);
 	for (; status == CTL_DONE && b->open > 0 && c + 1 < end &&

@@ -17,10 +17,8 @@ static int changes_decode(struct changes *c)
 
 	c->all = xcalloc((size_t)page->kvs_count + 1, sizeof(*c->all));
 	for (; c->count < page->kvs_count; c->count++) {
-		if (change_decode(page->kvs[c->count].value, &c->all[c->count]) != 0) {
-			ctl_message("the node sent a malformed list of changes");
-			return CTL_REFUSED;
-		}
+		if (change_decode(page->kvs[c->count].value, &c->all[c->count]) != 0)
+			return ctl_refuse("the node sent a malformed list of changes");
 	}
 	c->more = page->flags & PROTOCOL_MORE;
 	c->revision = page->revision;

@@ -15,10 +15,8 @@ static int compact_preview(struct ctl *ctl, uint64_t revision)
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	char date[TIMESTAMP_BYTES] = "";
 
-	if (revision == 0) {
-		ctl_message("compact: there is no revision 0");
-		return CTL_REFUSED;
-	}
+	if (revision == 0)
+		return ctl_refuse("compact: there is no revision 0");
 	int status = ctl_call(ctl, &call,
 			      &(struct rpc_request){.type = REQUEST_REVISION, .rev = revision});
 	client_call_done(&call);

@@ -262,11 +262,9 @@ static int log_follow(struct ctl *ctl, struct changes page)
 {
 	const struct ctl_options *o = ctl->options;
 
-	if (o->all) {
-		ctl_message("-f can't be combined with --all: to follow every revision, run "
-			    "tallyctl watch KEY");
-		return CTL_USAGE;
-	}
+	if (o->all)
+		return ctl_misuse("-f can't be combined with --all: to follow every revision, run "
+				  "tallyctl watch KEY");
 	int status = revision_arg_resolve(ctl, "now", &page.revision);
 	if (status == CTL_DONE && !o->no_lines)
 		status = log_reversed(ctl, page, o->limit || o->since ? o->limit : FOLLOW_LINES);
@@ -358,14 +356,11 @@ static int log_require_last(struct ctl *ctl, const char *path, struct changes *s
 	if (status != CTL_DONE || (status = log_find_last(ctl, save)) != CTL_DONE ||
 	    save->query.since > 0)
 		return status;
-	if (save->path.size == 0) {
-		ctl_message("the history has no changes");
-		return CTL_REFUSED;
-	}
-	ctl_message("%s: not a revision or a time, nor a path that has changed: give a path that "
-		    "tallyctl log lists, or " REVISION_ARG_EXAMPLES,
-		    path);
-	return CTL_USAGE;
+	if (save->path.size == 0)
+		return ctl_refuse("the history has no changes");
+	return ctl_misuse("%s: not a revision or a time, nor a path that has changed: give a path "
+			  "that tallyctl log lists, or " REVISION_ARG_EXAMPLES,
+			  path);
 }
 
 /* Splits the arguments into revisions, which *revisions counts, and a path ("/" by default). A last
@@ -419,12 +414,10 @@ static int diff_resolve(struct ctl *ctl, const char *path, const char *text, uin
 	struct span key;
 
 	if (size > 0 &&
-	    (!typed || strncmp(text, typed, size) != 0 || (typed[size] && typed[size] != '@'))) {
-		ctl_message("%.300s: diff compares versions of one path, as in `tallyctl diff "
-			    "app@-2 app@-1`",
-			    text);
-		return CTL_USAGE;
-	}
+	    (!typed || strncmp(text, typed, size) != 0 || (typed[size] && typed[size] != '@')))
+		return ctl_misuse("%.300s: diff compares versions of one path, as in `tallyctl "
+				  "diff app@-2 app@-1`",
+				  text);
 	const int status = ctl_tree_path(path, &key);
 	return status == CTL_DONE ? version_arg_resolve(ctl, key, text + size, revision) : status;
 }

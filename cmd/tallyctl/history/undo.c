@@ -52,20 +52,17 @@ static int undo_review(struct ctl *ctl, struct changes *plan, struct name_change
 	for (uint32_t i = 0; i < plan->count; i++) {
 		const struct name_change *c = &plan->all[i];
 		undo_display_path(ctl, c->key, shown);
-		if (c->role == ROLE_CONFLICT) {
-			ctl_message("%.300s has changed again since revision %" PRIu64
-				    ": nothing was undone; `tallyctl log -p` shows how",
-				    shown, c->revision[NEW]);
-			return CTL_REFUSED;
-		}
+		if (c->role == ROLE_CONFLICT)
+			return ctl_refuse("%.300s has changed again since revision %" PRIu64
+					  ": nothing was undone; `tallyctl log -p` shows how",
+					  shown, c->revision[NEW]);
 		bool repeated = kept > 0 && span_equal(plan->all[kept - 1].key, c->key);
 		if (c->role == ROLE_REPLACED &&
-		    !(repeated && plan->all[kept - 1].role == ROLE_CHANGED)) {
-			ctl_message("%.300s has been replaced by a directory that other users can "
-				    "access: nothing was undone; move it away first",
-				    shown);
-			return CTL_REFUSED;
-		}
+		    !(repeated && plan->all[kept - 1].role == ROLE_CHANGED))
+			return ctl_refuse(
+				"%.300s has been replaced by a directory that other users can "
+				"access: nothing was undone; move it away first",
+				shown);
 		if (c->role == ROLE_TEMPORARY) {
 			ctl_message("skipped %.300s of revision %" PRIu64 ": it looks temporary",
 				    shown, c->revision[NEW]);
@@ -113,10 +110,9 @@ static int undo_check_link(const struct ctl *ctl, const struct changes *plan,
 		    ? file.st_mtim.tv_nsec <= link.st_ctim.tv_nsec
 		    : file.st_mtim.tv_sec < link.st_ctim.tv_sec)
 		return CTL_DONE;
-	ctl_message("%.300s is a symbolic link to a file that has changed since: nothing was "
-		    "undone; undo %.300s, or delete the link with rm",
-		    path, target);
-	return CTL_REFUSED;
+	return ctl_refuse("%.300s is a symbolic link to a file that has changed since: nothing was "
+			  "undone; undo %.300s, or delete the link with rm",
+			  path, target);
 }
 
 /* Asks on a terminal before an undo that deletes a directory, or whose save lasted unusually long.
@@ -221,10 +217,8 @@ static int undo_run(struct ctl *ctl, struct changes *plan)
 	if (status == CTL_DONE && !ctl->options->dry_run &&
 	    (status = undo_confirm(ctl, plan, &newest)) == CTL_DONE &&
 	    (status = undo_commit(ctl, plan, &done)) == CTL_DONE &&
-	    done.outcome.added + done.outcome.changed + done.outcome.deleted == 0) {
-		ctl_message(ONLY_LEASES);
-		return CTL_REFUSED;
-	}
+	    done.outcome.added + done.outcome.changed + done.outcome.deleted == 0)
+		return ctl_refuse(ONLY_LEASES);
 	if (status == CTL_DONE && ctl->options->json)
 		undo_print_json(plan, &newest, &done);
 	else if (status == CTL_DONE)
@@ -240,10 +234,9 @@ int ctl_undo(struct ctl *ctl)
 
 	if (by_revision && when.revision == 0) {
 		const char *quote = strchr(text, ' ') ? "'" : "";
-		ctl_message("undo reverts one change, not a span of time: to return to that time, "
-			    "run `tallyctl rollback PATH %s%s%s`",
-			    quote, text, quote);
-		return CTL_USAGE;
+		return ctl_misuse("undo reverts one change, not a span of time: to return to that "
+				  "time, run `tallyctl rollback PATH %s%s%s`",
+				  quote, text, quote);
 	}
 	struct changes plan = {.query.question = by_revision ? ASK_UNDO_REVISION : ASK_UNDO_PATH};
 	int status = by_revision ? revision_arg_resolve(ctl, text, &plan.revision)

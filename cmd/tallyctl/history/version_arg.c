@@ -95,9 +95,9 @@ static int count_back(struct ctl *ctl, struct span path, uint64_t steps, uint64_
 	changes_done(&page);
 	if (status != CTL_DONE || found == steps)
 		return status;
-	ctl_message("%.300s: found no version -%" PRIu64 ": choose a revision from `tallyctl log`",
-		    ctl->location->whole_path, steps);
-	return CTL_REFUSED;
+	return ctl_refuse("%.300s: found no version -%" PRIu64
+			  ": choose a revision from `tallyctl log`",
+			  ctl->location->whole_path, steps);
 }
 
 int version_arg_resolve(struct ctl *ctl, struct span path, const char *text, uint64_t *revision)
@@ -201,19 +201,15 @@ static int find_revision(struct ctl *ctl, const struct versioned_path *v, struct
 	char base[sizeof(v->path)];
 	struct span key;
 
-	if (strcmp(o->rev, "0") != 0 || o->follow) {
-		ctl_message("%.300s names a version already: leave out %s", l->typed,
-			    o->follow ? "--follow" : "--rev");
-		return CTL_USAGE;
-	}
+	if (strcmp(o->rev, "0") != 0 || o->follow)
+		return ctl_misuse("%.300s names a version already: leave out %s", l->typed,
+				  o->follow ? "--follow" : "--rev");
 	if (!v->version[0] && strcmp(o->args[0], "log") == 0)
 		return CTL_DONE;
-	if (!v->version[0]) {
-		ctl_message("%.300s: add a version after the @, such as -1 or a revision from "
-			    "`tallyctl log`",
-			    l->typed);
-		return CTL_USAGE;
-	}
+	if (!v->version[0])
+		return ctl_misuse("%.300s: add a version after the @, such as -1 or a revision "
+				  "from `tallyctl log`",
+				  l->typed);
 	snprintf(base, sizeof(base), "%.*s", (int)v->base_size, v->path);
 	const int status = ctl_tree_path(base[0] ? base : "/", &key);
 	return status == CTL_DONE ? version_arg_resolve(ctl, key, v->version, &l->revision)

@@ -26,10 +26,8 @@ static int lease_revoke_command(struct ctl *ctl)
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	uint64_t id;
 
-	if (ctl->args_count != 2 || !lease_parse(ctl->args[1], &id)) {
-		ctl_message("usage: tallyctl lease revoke ID, which is up to 16 hex digits");
-		return CTL_USAGE;
-	}
+	if (ctl->args_count != 2 || !lease_parse(ctl->args[1], &id))
+		return ctl_misuse("usage: tallyctl lease revoke ID, which is up to 16 hex digits");
 	if (question_ask(ctl,
 			 "The lease's holder loses its locks and keys permanently.\n"
 			 "Revoke %016" PRIx64 "?",
@@ -98,6 +96,5 @@ int ctl_lease(struct ctl *ctl)
 		return lease_revoke_command(ctl);
 	if (strcmp(what, "list") == 0 && ctl->args_count == 1)
 		return lease_list_command(ctl);
-	ctl_message("lease: expected list or revoke ID");
-	return CTL_USAGE;
+	return ctl_misuse("lease: expected list or revoke ID");
 }

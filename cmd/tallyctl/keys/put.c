@@ -56,11 +56,9 @@ int ctl_put(struct ctl *ctl)
 				.key = {ctl->args[0], strlen(ctl->args[0])},
 				.value = {value, strlen(value)}};
 
-	if (ctl_key_reserved(r.key)) {
-		ctl_message("%s: this name is reserved for revision and control paths",
-			    ctl->args[0]);
-		return CTL_REFUSED;
-	}
+	if (ctl_key_reserved(r.key))
+		return ctl_refuse("%s: this name is reserved for revision and control paths",
+				  ctl->args[0]);
 	if (strcmp(value, "-") == 0) {
 		int rc = read_stdin(&from_stdin, PROTOCOL_VALUE_MAX);
 		if (rc) {
@@ -106,12 +104,9 @@ int ctl_del(struct ctl *ctl)
 				.flags = recursive ? REQUEST_RECURSIVE : 0,
 				.key = {ctl->args[0], strlen(ctl->args[0])}};
 
-	if (ctl->options->prefix) {
-		ctl_message(
-			"del: there is no --prefix: use --recursive to delete KEY and everything "
-			"below it");
-		return CTL_USAGE;
-	}
+	if (ctl->options->prefix)
+		return ctl_misuse("del: there is no --prefix: use --recursive to delete KEY and "
+				  "everything below it");
 	/* Accept the trailing slash that shell completion appends to a directory name. */
 	if (recursive && r.key.size > 1 && ctl->args[0][r.key.size - 1] == '/')
 		r.key.size--;

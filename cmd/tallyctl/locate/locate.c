@@ -51,22 +51,19 @@ static int resolve(const struct search *s, const char *path, char real[PATH_MAX]
 			    path);
 		return CTL_NO_ANSWER;
 	}
-	if (error) {
-		ctl_message("%.300s: %s", path,
-			    error == -ENOENT ? "the working directory no longer exists"
-					     : strerror(-error));
-		return CTL_REFUSED;
-	}
+	if (error)
+		return ctl_refuse("%.300s: %s", path,
+				  error == -ENOENT ? "the working directory no longer exists"
+						   : strerror(-error));
 	*mount = tallyfs_mount(s, real);
 	return CTL_DONE;
 }
 
 static int refuse_untrusted(const struct mount_entry *m)
 {
-	ctl_message("%s was mounted by user %u, and may be a fake: if you trust that user, give "
-		    "the node's data directory in --endpoints",
-		    m->target, (unsigned)m->owner);
-	return CTL_REFUSED;
+	return ctl_refuse("%s was mounted by user %u, and may be a fake: if you trust that user, "
+			  "give the node's data directory in --endpoints",
+			  m->target, (unsigned)m->owner);
 }
 
 /* Finds the node of a trusted mount. Returns false if its data directory is unknown. */
@@ -89,19 +86,16 @@ static int endpoint_append(struct ctl_location *l, const char *endpoint, bool fi
 
 	if ((size_t)snprintf(l->endpoints + used, room, "%s%s", first ? "" : ",", endpoint) < room)
 		return CTL_DONE;
-	ctl_message("the list of endpoints is too long");
-	return CTL_USAGE;
+	return ctl_misuse("the list of endpoints is too long");
 }
 
 /* Appends the node's data directory, which holds its socket, to the endpoints. */
 static int use_node(struct search *s, const struct local_node *n, bool first)
 {
-	if (!n->data[0]) {
-		ctl_message("%s: a container or fsname= hides the data directory of this mount: "
-			    "give that directory in --endpoints",
-			    n->mountpoint);
-		return CTL_USAGE;
-	}
+	if (!n->data[0])
+		return ctl_misuse("%s: a container or fsname= hides the data directory of this "
+				  "mount: give that directory in --endpoints",
+				  n->mountpoint);
 	if (first)
 		snprintf(s->out->mountpoint, sizeof(s->out->mountpoint), "%s", n->mountpoint);
 	return endpoint_append(s->out, n->data, first);
@@ -371,8 +365,7 @@ static int translate(struct search *s, char **argument, bool is_path)
 	} else if (absolute) {
 		take_key_from_top(s, text);
 	} else {
-		ctl_message("%s is %s, which is not in a tallyfs mount", text, real);
-		return CTL_REFUSED;
+		return ctl_refuse("%s is %s, which is not in a tallyfs mount", text, real);
 	}
 	*argument = s->out->argument;
 	return CTL_DONE;
@@ -483,10 +476,9 @@ static int check_cluster(struct ctl *ctl)
 	client_call_done(&call);
 	if (id == 0 || id == ctl->location->cluster_id)
 		return status;
-	ctl_message("%s is in another cluster, not the one at %s: omit --endpoints and "
-		    "TALLYCTL_ENDPOINTS",
-		    ctl->location->whole_path, ctl->location->endpoints);
-	return CTL_REFUSED;
+	return ctl_refuse("%s is in another cluster, not the one at %s: omit --endpoints and "
+			  "TALLYCTL_ENDPOINTS",
+			  ctl->location->whole_path, ctl->location->endpoints);
 }
 
 int ctl_key_exists(struct ctl *ctl, struct span key, bool *exists)
@@ -516,10 +508,9 @@ static int check_top_directory(struct ctl *ctl)
 
 	if (status != CTL_DONE || exists)
 		return status;
-	ctl_message("/%s is not in a tallyfs mount: give a path below the mount point, or a key "
-		    "without the first slash",
-		    key);
-	return CTL_REFUSED;
+	return ctl_refuse("/%s is not in a tallyfs mount: give a path below the mount point, or a "
+			  "key without the first slash",
+			  key);
 }
 
 /* In /etc, "shared/app" is a path into the mount, but could also be meant as a key. A command that
@@ -534,9 +525,9 @@ static int refuse_ambiguous(struct ctl *ctl)
 
 	if (status != CTL_DONE || !refuses)
 		return status;
-	ctl_message("%.200s can mean %.200s or %.200s/%.200s: give the full path that you mean",
-		    l->typed, l->whole_path, l->mountpoint, l->typed);
-	return CTL_REFUSED;
+	return ctl_refuse(
+		"%.200s can mean %.200s or %.200s/%.200s: give the full path that you mean",
+		l->typed, l->whole_path, l->mountpoint, l->typed);
 }
 
 int ctl_location_check(struct ctl *ctl)

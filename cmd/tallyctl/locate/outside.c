@@ -46,10 +46,9 @@ int outside_require_output(const char *secret)
 {
 	if (!output_is_in_mount())
 		return CTL_DONE;
-	ctl_message("standard output is a file in a mount of tallyfs, which would give %s to other "
-		    "machines: redirect it to a local disk",
-		    secret);
-	return CTL_REFUSED;
+	return ctl_refuse("standard output is a file in a mount of tallyfs, which would give %s to "
+			  "other machines: redirect it to a local disk",
+			  secret);
 }
 
 bool outside_refuse_dash(const char *path)

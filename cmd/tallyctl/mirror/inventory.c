@@ -158,6 +158,5 @@ int inventory_report_failure(struct ctl *ctl, const struct client_call *call)
 {
 	if (call->error || call->response.error)
 		return ctl_report_failure(ctl, call);
-	ctl_message("the node's list of mirrors is malformed");
-	return CTL_REFUSED;
+	return ctl_refuse("the node's list of mirrors is malformed");
 }

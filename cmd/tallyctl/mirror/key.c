@@ -15,10 +15,9 @@ static int check_label(const char *label)
 {
 	if (label_valid(label))
 		return CTL_DONE;
-	ctl_message("\"%.200s\" is not a label: use letters, digits, '.', '_' and '-', in up to %u "
-		    "parts separated by slashes, such as web or web/eu",
-		    label, LABEL_DEPTH_MAX);
-	return CTL_USAGE;
+	return ctl_misuse("\"%.200s\" is not a label: use letters, digits, '.', '_' and '-', in up "
+			  "to %u parts separated by slashes, such as web or web/eu",
+			  label, LABEL_DEPTH_MAX);
 }
 
 /* Tells the user of each path that does not exist, because it may be mistyped. */

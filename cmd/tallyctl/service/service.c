@@ -149,8 +149,7 @@ int service_control(const char *verb, const char *unit)
 	if (run_quietly((const char *[]){"systemctl", verb, unit, NULL}, deadline_has_passed,
 			&deadline_ns, line))
 		return CTL_DONE;
-	ctl_message("cannot %s %s: %s", verb, unit, line);
-	return CTL_REFUSED;
+	return ctl_refuse("cannot %s %s: %s", verb, unit, line);
 }
 
 bool program_succeeds(const char *const argv[])
@@ -273,8 +272,7 @@ int daemon_exec(const struct service_conf *c)
 			      NULL};
 
 	execvp(argv[0], (char *const *)argv);
-	ctl_message("%s: %s", argv[0], strerror(errno));
-	return CTL_REFUSED;
+	return ctl_refuse("%s: %s", argv[0], strerror(errno));
 }
 
 bool daemon_is_detached(const char *data)
@@ -302,9 +300,9 @@ int daemon_check_reachable(const char *data)
 {
 	if (!pidfile_read(data).hidden)
 		return CTL_DONE;
-	ctl_message("the daemon of %s runs in another PID namespace: run this command on the host",
-		    data);
-	return CTL_REFUSED;
+	return ctl_refuse(
+		"the daemon of %s runs in another PID namespace: run this command on the host",
+		data);
 }
 
 int daemon_stop_for_restart(const char *data)

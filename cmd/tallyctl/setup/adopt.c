@@ -110,10 +110,8 @@ static int list_copies(const struct ctl *ctl)
 	struct copy_list all;
 
 	copy_list_read(&all);
-	if (all.count == 0 && access_is_denied(copy_state_root())) {
-		ctl_message("adopt needs root to list the copies on this machine");
-		return CTL_REFUSED;
-	}
+	if (all.count == 0 && access_is_denied(copy_state_root()))
+		return ctl_refuse("adopt needs root to list the copies on this machine");
 	json_t *list = ctl->options->json ? json_array() : NULL;
 	for (size_t i = 0; i < all.count; i++) {
 		if (i > 0 && !list)
@@ -138,21 +136,18 @@ int ctl_adopt_begin(struct ctl *ctl)
 
 	if (ctl->args_count == 0)
 		return o->own_count > 0 || o->command ? ctl_usage(o) : list_copies(ctl);
-	if (ctl->args_count > COPY_PATHS_MAX) {
-		ctl_message("a copy has at most %d PATHs: adopt their directories instead",
-			    COPY_PATHS_MAX);
-		return CTL_USAGE;
-	}
+	if (ctl->args_count > COPY_PATHS_MAX)
+		return ctl_misuse("a copy has at most %d PATHs: adopt their directories instead",
+				  COPY_PATHS_MAX);
 	if (o->edits && !copy_edits_parse(o->edits, &(enum copy_edits){0})) {
-		ctl_message("--edits %s: give keep, publish or revert", o->edits);
-		return CTL_USAGE;
+		return ctl_misuse("--edits %s: give keep, publish or revert", o->edits);
 	}
 	for (const char *const *name = o->recipes; *name; name++) {
 		if (recipe_find(*name) || (strcmp(*name, "none") == 0 && !o->recipes[1]))
 			continue;
-		ctl_message("--recipe %s: give names from `tallyctl help recipes`, or only none",
-			    *name);
-		return CTL_USAGE;
+		return ctl_misuse(
+			"--recipe %s: give names from `tallyctl help recipes`, or only none",
+			*name);
 	}
 	if (ctl->args_count == 1 || o->name)
 		return CTL_CONTINUE;
@@ -163,17 +158,10 @@ int ctl_adopt_begin(struct ctl *ctl)
 		copy_options_free(&existing);
 	if (has_several)
 		return CTL_CONTINUE;
-	ctl_message("several PATHs need --name NAME; to name one PATH, use --name too");
-	return CTL_USAGE;
+	return ctl_misuse("several PATHs need --name NAME; to name one PATH, use --name too");
 }
 
 /* --- adopting --- */
-
-static int refuse(const char *text)
-{
-	ctl_message("%s", text);
-	return CTL_REFUSED;
-}
 
 /* Sets a->node to the endpoint, normally a data directory, and finds that node's mount point. */
 static void find_node(struct adoption *a)
@@ -213,7 +201,8 @@ static int read_arguments(struct adoption *a)
 	if (ctl_tree_path(!below ? name : *below ? below : "/", &key) != CTL_DONE)
 		return CTL_REFUSED;
 	snprintf(a->name, sizeof(a->name), "%.*s", (int)key.size, (const char *)key.data);
-	return key.size > 0 ? CTL_DONE : refuse("adopt needs a NAME below the top of the mount");
+	return key.size > 0 ? CTL_DONE
+			    : ctl_refuse("adopt needs a NAME below the top of the mount");
 }
 
 /* Refuses arguments that would change the PATHs or the name of an existing copy. */
@@ -222,20 +211,19 @@ static int check_same_copy(const struct adoption *a)
 	const struct copy_options *o = &a->copy.options;
 
 	if (o->problem[0])
-		return refuse(o->problem);
+		return ctl_refuse("%s", o->problem);
 	for (int i = 0; i < a->ctl->args_count; i++) {
 		if (copy_is_top(o, a->paths[i]))
 			continue;
-		ctl_message("%s is not a PATH of the copy %s; to change its PATHs, first run: "
-			    "tallyctl unadopt %s",
-			    a->paths[i], o->paths[0], o->paths[0]);
-		return CTL_REFUSED;
+		return ctl_refuse("%s is not a PATH of the copy %s; to change its PATHs, first "
+				  "run: tallyctl unadopt %s",
+				  a->paths[i], o->paths[0], o->paths[0]);
 	}
 	if (!a->name[0] || strcmp(a->name, o->name) == 0)
 		return CTL_DONE;
-	ctl_message("the copy has the name %s; to change that, first run: tallyctl unadopt %s",
-		    o->name, o->paths[0]);
-	return CTL_REFUSED;
+	return ctl_refuse(
+		"the copy has the name %s; to change that, first run: tallyctl unadopt %s", o->name,
+		o->paths[0]);
 }
 
 /* Locks the copy that has the first PATH, or begins a new one. */
@@ -247,13 +235,13 @@ static int open_copy(struct adoption *a)
 	copy_id_of_path(a->paths[0], a->id);
 	if (copy_find(a->paths[0], &existing, real)) {
 		memcpy(a->id, existing.id, sizeof(a->id));
-		const int status = a->id[0] ? CTL_DONE : refuse(existing.problem);
+		const int status = a->id[0] ? CTL_DONE : ctl_refuse("%s", existing.problem);
 		copy_options_free(&existing);
 		if (status != CTL_DONE)
 			return status;
 	}
 	if (!copy_lock(a->id, &a->copy))
-		return refuse(o->problem);
+		return ctl_refuse("%s", o->problem);
 	if (a->copy.recorded)
 		return check_same_copy(a);
 	o->problem[0] = '\0';
@@ -271,7 +259,7 @@ static int add_exclude(struct copy_options *o, const char *pattern)
 	while (o->excludes[i] && strcmp(o->excludes[i], pattern) != 0)
 		i++;
 	if (i == CTL_EXCLUDES_MAX)
-		return refuse("the copy would have too many patterns: edit its options file");
+		return ctl_refuse("the copy would have too many patterns: edit its options file");
 	o->excludes[i] = *pattern ? pattern : NULL;
 	return CTL_DONE;
 }
@@ -325,7 +313,7 @@ static int merge_options(struct adoption *a)
 	for (const char *const *pattern = given->excludes; *pattern; pattern++)
 		if (add_exclude(o, *pattern) != CTL_DONE)
 			return CTL_REFUSED;
-	return copy_options_check(o) ? CTL_DONE : refuse(o->problem);
+	return copy_options_check(o) ? CTL_DONE : ctl_refuse("%s", o->problem);
 }
 
 static int check_options(const struct adoption *a)
@@ -335,16 +323,17 @@ static int check_options(const struct adoption *a)
 	char state[SERVICE_VALUE_BYTES];
 
 	if (mirror && o->rolling)
-		return refuse("a mirror can't take part in a rolling update: leave out --rolling");
+		return ctl_refuse(
+			"a mirror can't take part in a rolling update: leave out --rolling");
 	if (mirror && o->edits == EDITS_PUBLISH)
-		return refuse("a mirror can't write: use --edits keep or --edits revert");
+		return ctl_refuse("a mirror can't write: use --edits keep or --edits revert");
 	for (const char *const *unit = a->ctl->options->reloads; *unit; unit++) {
 		const bool known = service_property(*unit, "LoadState", state);
 		if (known && strcmp(state, "not-found") != 0)
 			continue;
-		ctl_message("--reload %s: %s; for other ways to reload, give a COMMAND after --",
-			    *unit, known ? "systemd has no such unit" : state);
-		return CTL_REFUSED;
+		return ctl_refuse(
+			"--reload %s: %s; for other ways to reload, give a COMMAND after --", *unit,
+			known ? "systemd has no such unit" : state);
 	}
 	adopt_describe_units(o);
 	return a->copy.recorded ? CTL_DONE : adopt_check_new(a->ctl, o);
@@ -384,7 +373,7 @@ static int record_copy(struct adoption *a)
 	    (status = import_paths(a)) != CTL_DONE)
 		return status;
 	if (differs && !copy_options_write(&c->options))
-		return refuse(c->options.problem);
+		return ctl_refuse("%s", c->options.problem);
 	a->changed |= differs;
 	c->recorded = true;
 	return copy_save(c);

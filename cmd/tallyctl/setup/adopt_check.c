@@ -27,10 +27,9 @@ static int refuse_if_contains(const char *directory, const char *path, const cha
 	if (!path[0] || (!path_below(directory, path) &&
 			 (!realpath(path, real) || !path_below(directory, real))))
 		return CTL_DONE;
-	ctl_message(
+	return ctl_refuse(
 		"%s contains %s, the %s that the node needs in order to start: it must stay local",
 		directory, path, what);
-	return CTL_REFUSED;
 }
 
 /* Refuses a directory that is inside the node's data, or contains its data or its key file. */
@@ -102,10 +101,8 @@ static int check_path(const char *path)
 	    overlaps(path, "the state directory", copy_state_root(), "it must stay local"))
 		return CTL_REFUSED;
 	const int dir = copy_local_parent(path, &last);
-	if (dir < 0) {
-		ctl_message("the directory above %s: %s", path, strerror(-dir));
-		return CTL_REFUSED;
-	}
+	if (dir < 0)
+		return ctl_refuse("the directory above %s: %s", path, strerror(-dir));
 	const bool is_link = readlinkat(dir, last, target, sizeof(target) - 1) > 0;
 	close(dir);
 	if (is_link)

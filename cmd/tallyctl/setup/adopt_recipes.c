@@ -121,11 +121,9 @@ int adopt_recipes(const char *const *names, struct copy *c, struct copy_options 
 	for (const struct recipe *r = recipe_list(); r->name; r++) {
 		if (names[0] ? !is_listed(names, r->name) : !is_default(r, c))
 			continue;
-		if (names[0] && !has_requirements(r, &why)) {
-			ctl_message("--recipe %s: %s; install it, or use --recipe none", r->name,
-				    why.text);
-			return CTL_REFUSED;
-		}
+		if (names[0] && !has_requirements(r, &why))
+			return ctl_refuse("--recipe %s: %s; install it, or use --recipe none",
+					  r->name, why.text);
 		set->uses[set->count++] = (struct recipe_use){r, replaced_parts(r, typed)};
 	}
 	for (size_t i = 0; i < set->count; i++)

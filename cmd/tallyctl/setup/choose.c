@@ -43,19 +43,16 @@ int setup_path(const struct setup *s, const char *path, char out[PATH_MAX])
 	int error = *path ? path_walk(&mounts, path, s->options.timeout_ns, LINKS_TRUSTED, out)
 			  : -ENOENT;
 	mount_table_free(&mounts);
-	if (error == -EPERM) {
-		ctl_message("%s goes through a symlink of another user: give the real path", path);
-		return CTL_REFUSED;
-	}
-	if (!error && path_trust_parents(out, &why) != 0) {
-		ctl_message("%s", why.text);
-		return CTL_REFUSED;
-	}
+	if (error == -EPERM)
+		return ctl_refuse("%s goes through a symlink of another user: give the real path",
+				  path);
+	if (!error && path_trust_parents(out, &why) != 0)
+		return ctl_refuse("%s", why.text);
 	if (!error && !strpbrk(out, "',\n"))
 		return CTL_DONE;
-	ctl_message("%s: %s", path,
-		    error ? strerror(-error) : "choose a path without commas, quotes or newlines");
-	return CTL_USAGE;
+	return ctl_misuse("%s: %s", path,
+			  error ? strerror(-error)
+				: "choose a path without commas, quotes or newlines");
 }
 
 /* Finds the first address of a network interface, for a machine without a default route. */
@@ -100,20 +97,16 @@ int setup_choose_address(struct setup *s, const char *member)
 	const char *given = s->options.address;
 	char *address = s->who.address, listen[PATH_MAX];
 
-	if (!given && !default_address(member, address)) {
-		ctl_message("this machine has no network address: give --address");
-		return CTL_REFUSED;
-	}
+	if (!given && !default_address(member, address))
+		return ctl_refuse("this machine has no network address: give --address");
 	if (!given && own_address_choose(address) != CTL_DONE)
 		return CTL_REFUSED;
 	if (given && (host_port_parse(given, HOST_PORT_MEMBER, address, sizeof(s->who.address)) ||
 		      address[0] == '*' || !strncmp(address, "0.0.0.0:", 8) ||
-		      !strncmp(address, "[::]:", 5))) {
-		ctl_message("--address %s: give the HOST[:PORT] at which other members reach this "
-			    "machine",
-			    given);
-		return CTL_USAGE;
-	}
+		      !strncmp(address, "[::]:", 5)))
+		return ctl_misuse("--address %s: give the HOST[:PORT] at which other members reach "
+				  "this machine",
+				  given);
 	if (!option_list_get(s->options.mount_options, "listen", listen) ||
 	    host_port_parse(listen, HOST_PORT_MEMBER, s->listen, sizeof(s->listen)) != 0)
 		snprintf(s->listen, sizeof(s->listen), "%s", address);
@@ -126,10 +119,8 @@ static int choose_name(struct setup *s)
 
 	gethostname(host, sizeof(host) - 1);
 	const char *name = s->options.name ? s->options.name : host;
-	if (!cluster_option_name(name) || strchr(name, '\'')) {
-		ctl_message("'%s' is not a valid node name: give another --name", name);
-		return CTL_USAGE;
-	}
+	if (!cluster_option_name(name) || strchr(name, '\''))
+		return ctl_misuse("'%s' is not a valid node name: give another --name", name);
 	memcpy(s->who.name, name, strlen(name) + 1);
 	return CTL_DONE;
 }
@@ -144,16 +135,13 @@ static int check_mount_options(const char *list)
 	char value[PATH_MAX];
 
 	for (size_t i = 0; i < sizeof(reserved) / sizeof(*reserved); i++) {
-		if (option_list_get(list, reserved[i][0], value)) {
-			ctl_message("-o %s can't be used with this command: %s", reserved[i][0],
-				    reserved[i][1]);
-			return CTL_USAGE;
-		}
+		if (option_list_get(list, reserved[i][0], value))
+			return ctl_misuse("-o %s can't be used with this command: %s",
+					  reserved[i][0], reserved[i][1]);
 	}
 	if (!strpbrk(list, "'\n"))
 		return CTL_DONE;
-	ctl_message("-o: single quotes and newlines are not allowed");
-	return CTL_USAGE;
+	return ctl_misuse("-o: single quotes and newlines are not allowed");
 }
 
 int setup_dir_has_files(const char *path)
@@ -241,9 +229,8 @@ int setup_check_options(const struct setup *s, bool mirror)
 	const int status = check_mount_options(options);
 	if (status != CTL_DONE || mirror || !option_list_get(options, "mirror", value))
 		return status;
-	ctl_message(
+	return ctl_misuse(
 		"-o mirror needs a mirror's token: run tallyctl token --mirror LABEL on a member");
-	return CTL_USAGE;
 }
 
 int setup_choose_mirror(struct setup *s)

@@ -72,12 +72,10 @@ int copy_service_start(struct ctl *ctl, const struct copy_options *o)
 		/* Until its first report, `status` would call the service stopped. */
 		for (int polls = 0; polls < START_POLLS_MAX && !service_is_reporting(o); polls++)
 			ctl_pause(START_POLL_MS);
-		if (!service_is_reporting(o)) {
-			ctl_message("the copy is recorded, but its service does not report; see: "
-				    "journalctl -u '%s'",
-				    unit);
-			return CTL_REFUSED;
-		}
+		if (!service_is_reporting(o))
+			return ctl_refuse("the copy is recorded, but its service does not report; "
+					  "see: journalctl -u '%s'",
+					  unit);
 		setup_print(ctl, "Its service is %s.", unit);
 	} else if (!service_is_reporting(o)) {
 		copy_quote_words(

@@ -30,10 +30,8 @@ int setup_read_environment(struct ctl_options *o)
 		return CTL_DONE;
 	/* The daemon uses an option's last value, so -o overrides TALLYCTL_OPTIONS. */
 	if ((size_t)snprintf(all, sizeof(all), "%s%s%s", options, o->mount_options[0] ? "," : "",
-			     o->mount_options) >= sizeof(all)) {
-		ctl_message("TALLYCTL_OPTIONS is too long");
-		return CTL_USAGE;
-	}
+			     o->mount_options) >= sizeof(all))
+		return ctl_misuse("TALLYCTL_OPTIONS is too long");
 	memcpy(o->mount_options, all, sizeof(all));
 	return CTL_DONE;
 }

@@ -25,10 +25,9 @@ int setup_take_over(const struct setup *s)
 	for (int tries = 0; daemon_runs(data);) {
 		if (ctl_interrupted())
 			return CTL_REFUSED;
-		if (!pidfile_wait_for_exit(&tries)) {
-			ctl_message("another daemon uses %s: stop its service or container", data);
-			return CTL_REFUSED;
-		}
+		if (!pidfile_wait_for_exit(&tries))
+			return ctl_refuse("another daemon uses %s: stop its service or container",
+					  data);
 	}
 	return CTL_DONE;
 }

@@ -147,11 +147,10 @@ static int refuse_restore(const struct setup *s)
 {
 	char conf[NODE_FILE_BYTES], key[NODE_FILE_BYTES];
 
-	ctl_message(
+	return ctl_refuse(
 		"%s is already set up: to restore here, stop the node, and move %s, %s and %s away",
 		s->config.mountpoint, service_conf_path(&s->config, "conf", conf),
 		service_conf_path(&s->config, "key", key), s->config.data);
-	return CTL_REFUSED;
 }
 
 /* Runs `init` on a machine that is set up completely. */
@@ -186,10 +185,9 @@ static int init_or_resume(struct setup *s, const char *mountpoint, bool *founds)
 		service_conf_name(&s->config, mountpoint);
 		return init_new(s);
 	}
-	if (setup_is_mirror(s)) {
-		ctl_message("%s is a mirror of a cluster: run tallyctl leave first", mountpoint);
-		return CTL_REFUSED;
-	}
+	if (setup_is_mirror(s))
+		return ctl_refuse("%s is a mirror of a cluster: run tallyctl leave first",
+				  mountpoint);
 	*founds = option_list_get(s->config.options, SETUP_UNFINISHED, value);
 	if (!*founds && s->options.from && !setup_in_foreground(s))
 		return refuse_restore(s);

@@ -125,10 +125,8 @@ static int choose_mountpoint(struct joining *j, const char *mountpoint)
 	int status = CTL_DONE;
 
 	s->config.mountpoint[0] = '\0';
-	if (!witness && !mountpoint[0]) {
-		ctl_message("the cluster reported no mount point: give one after the token");
-		return CTL_REFUSED;
-	}
+	if (!witness && !mountpoint[0])
+		return ctl_refuse("the cluster reported no mount point: give one after the token");
 	if (!witness)
 		status = setup_path(s, mountpoint, s->config.mountpoint);
 	service_conf_name(&s->config, witness ? mountpoint : s->config.mountpoint);

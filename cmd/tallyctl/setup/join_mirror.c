@@ -104,14 +104,10 @@ static int choose_mountpoint(struct mirror_join *j)
 	char file[NODE_FILE_BYTES], value[PATH_MAX];
 	const bool mounts = !option_list_get(s->options.mount_options, "nomount", value);
 
-	if (!mounts && j->mountpoint[0]) {
-		ctl_message("a mirror with -o nomount has no mount point");
-		return CTL_USAGE;
-	}
-	if (mounts && !mountpoint[0]) {
-		ctl_message("the cluster reported no mount point: give one after the token");
-		return CTL_REFUSED;
-	}
+	if (!mounts && j->mountpoint[0])
+		return ctl_misuse("a mirror with -o nomount has no mount point");
+	if (mounts && !mountpoint[0])
+		return ctl_refuse("the cluster reported no mount point: give one after the token");
 	s->config.mountpoint[0] = '\0';
 	int status = mounts ? setup_path(s, mountpoint, s->config.mountpoint) : CTL_DONE;
 	if (status != CTL_DONE)
@@ -161,10 +157,8 @@ static int renew_key(struct mirror_join *j)
 {
 	struct setup *s = j->setup;
 	int error = service_conf_replace_secret(&s->config, j->reply.secret);
-	if (error) {
-		ctl_message("cannot write to %s: %s", s->config.dir, strerror(-error));
-		return CTL_REFUSED;
-	}
+	if (error)
+		return ctl_refuse("cannot write to %s: %s", s->config.dir, strerror(-error));
 	s->changed = true;
 	const pid_t pid = pidfile_read_pid(s->config.data);
 	if (pid > 0)
@@ -189,16 +183,12 @@ static int switch_upstreams(struct mirror_join *j)
 	const size_t used = strlen(options), left = NODE_OPTIONS_BYTES - used;
 	const bool fits = (size_t)snprintf(options + used, left, ",mirror=%s", wanted) < left;
 	int error = fits && !strpbrk(wanted, "'\n") ? service_conf_replace(&s->config) : -EINVAL;
-	if (error) {
-		ctl_message("cannot write to %s: %s", s->config.dir, strerror(-error));
-		return CTL_REFUSED;
-	}
-	if (s->is_child) {
-		ctl_message("the mirror is not following the cluster and will stop: at its next "
-			    "start it will connect to %s",
-			    wanted);
-		return CTL_REFUSED;
-	}
+	if (error)
+		return ctl_refuse("cannot write to %s: %s", s->config.dir, strerror(-error));
+	if (s->is_child)
+		return ctl_refuse("the mirror is not following the cluster and will stop: at its "
+				  "next start it will connect to %s",
+				  wanted);
 	int status = daemon_stop_for_restart(s->config.data);
 	return status == CTL_DONE ? setup_resume(s) : status;
 }
@@ -244,11 +234,10 @@ static int resume_mirror(struct mirror_join *j, bool *renewed)
 	if (status != CTL_DONE || (status = setup_ensure_running(s)) != CTL_DONE)
 		return status;
 	mirror_poll_until_verdict(&s->ctl, &now);
-	if (now.follows && now.cluster_id != j->reply.cluster_id) {
-		ctl_message("the mirror at %s follows another cluster: run tallyctl leave first",
-			    s->config.mountpoint);
-		return CTL_REFUSED;
-	}
+	if (now.follows && now.cluster_id != j->reply.cluster_id)
+		return ctl_refuse(
+			"the mirror at %s follows another cluster: run tallyctl leave first",
+			s->config.mountpoint);
 	if (*renewed && (status = renew_key(j)) != CTL_DONE)
 		return status;
 	/* A mirror that needs only the new key keeps its upstreams, which may be other mirrors. */
@@ -292,16 +281,14 @@ static int check_arguments(struct mirror_join *j, const char *mountpoint)
 	const struct setup *s = j->setup;
 	int status = s->options.data ? setup_path(s, s->options.data, j->data) : CTL_DONE;
 
-	if (s->options.replace || s->options.witness || s->options.address) {
-		ctl_message("this token creates a mirror, which %s",
-			    s->options.replace ? "replaces no member: leave out --replace"
-			    : s->options.witness
-				    ? "does not vote: leave out --witness; -o nomount makes it "
-				      "mount nothing"
-				    : "needs no address: leave out --address; -o client=HOST:PORT "
-				      "lets it feed other mirrors");
-		return CTL_USAGE;
-	}
+	if (s->options.replace || s->options.witness || s->options.address)
+		return ctl_misuse("this token creates a mirror, which %s",
+				  s->options.replace ? "replaces no member: leave out --replace"
+				  : s->options.witness
+					  ? "does not vote: leave out --witness; -o nomount makes "
+					    "it mount nothing"
+					  : "needs no address: leave out --address; -o "
+					    "client=HOST:PORT lets it feed other mirrors");
 	return status == CTL_DONE && mountpoint ? setup_path(s, mountpoint, j->mountpoint) : status;
 }
 

@@ -70,12 +70,10 @@ static int remove_self(struct ctl *ctl, const struct overview *v, unsigned *vote
 	}
 	if (removed)
 		return CTL_DONE;
-	if (*voters == 0) {
-		ctl_message("%s is the last voter, but has learners: first run tallyctl member "
-			    "promote NAME, or remove them",
-			    v->node);
-		return CTL_REFUSED;
-	}
+	if (*voters == 0)
+		return ctl_refuse("%s is the last voter, but has learners: first run tallyctl "
+				  "member promote NAME, or remove them",
+				  v->node);
 	int error = client_call(ctl->client, &call, &r);
 	removed = !error && (call.response.error == 0 || call.response.error == -ENOENT);
 	int status = removed ? CTL_DONE : ctl_report_failure(ctl, &call);
@@ -107,11 +105,9 @@ static int dismantle(struct ctl *ctl, const char *name, const char *data,
 	if (config && config->mountpoint[0])
 		mountpoint_detach_dead(config->mountpoint);
 	int error = config ? service_conf_delete(config) : 0;
-	if (error) {
-		ctl_message("%s has left, but its files in %s could not be removed: %s", name,
-			    config->dir, strerror(-error));
-		return CTL_REFUSED;
-	}
+	if (error)
+		return ctl_refuse("%s has left, but its files in %s could not be removed: %s", name,
+				  config->dir, strerror(-error));
 	setup_print(ctl, "%s has left the cluster, and its node is stopped.", name);
 	setup_print(ctl, "Its copy of the files is in %s. Delete that when you no longer need it.",
 		    data_set_aside(data, old) == 0 ? old : data);
@@ -206,10 +202,9 @@ static int leave_as_only_member(struct ctl *ctl, const char *data)
 		data);
 	if (status != CTL_DONE)
 		return status;
-	if (question_wanted(ctl) && is_only_member(ctl, data, &why) != 1) {
-		ctl_message("%s may no longer be the only member: run tallyctl leave again", name);
-		return CTL_REFUSED;
-	}
+	if (question_wanted(ctl) && is_only_member(ctl, data, &why) != 1)
+		return ctl_refuse("%s may no longer be the only member: run tallyctl leave again",
+				  name);
 	if (configured && keep_key(&config, data) != CTL_DONE)
 		return CTL_REFUSED;
 	ctl_catch_interrupts();
@@ -230,12 +225,10 @@ int ctl_leave(struct ctl *ctl)
 	/* The endpoint is the path of DATA. This command kills the process that DATA/lock names, so
 	 * it refuses a DATA that another user can change. */
 	int error = path_trust_content(ctl->options->endpoints, &why);
-	if (error == -EPERM) {
-		ctl_message("%s. Or stop the node, and run tallyctl member remove NAME on another "
-			    "member",
-			    why.text);
-		return CTL_REFUSED;
-	}
+	if (error == -EPERM)
+		return ctl_refuse("%s. Or stop the node, and run tallyctl member remove NAME on "
+				  "another member",
+				  why.text);
 	bool local = !error && realpath(ctl->options->endpoints, data);
 	if (local && daemon_check_reachable(data) != CTL_DONE)
 		return CTL_REFUSED;
@@ -244,19 +237,15 @@ int ctl_leave(struct ctl *ctl)
 	int alone = local ? is_only_member(ctl, data, &why) : 0;
 	if (alone == 1)
 		return leave_as_only_member(ctl, data);
-	if (local && !daemon_runs(data) && access(data, W_OK) == 0) {
-		ctl_message("%s: start the node first, or run tallyctl member remove NAME on "
-			    "another member",
-			    alone < 0 ? why.text
-				      : "the node is stopped, and is not the only member");
-		return CTL_REFUSED;
-	}
-	if (!local || !daemon_runs(data) || !setup_overview(ctl, &v)) {
-		ctl_message("%s: leave needs root and a node that runs on this machine; for a dead "
-			    "node, run tallyctl member remove NAME on a member",
-			    ctl->options->endpoints);
-		return CTL_REFUSED;
-	}
+	if (local && !daemon_runs(data) && access(data, W_OK) == 0)
+		return ctl_refuse("%s: start the node first, or run tallyctl member remove NAME on "
+				  "another member",
+				  alone < 0 ? why.text
+					    : "the node is stopped, and is not the only member");
+	if (!local || !daemon_runs(data) || !setup_overview(ctl, &v))
+		return ctl_refuse("%s: leave needs root and a node that runs on this machine; for "
+				  "a dead node, run tallyctl member remove NAME on a member",
+				  ctl->options->endpoints);
 	bool configured = find_config(data, &config);
 	if (ask_to_leave(ctl, v.node) != CTL_DONE)
 		return CTL_REFUSED;

@@ -110,12 +110,10 @@ int setup_choose_move(struct setup *s)
 	if (!listens ||
 	    host_port_parse(listen, HOST_PORT_MEMBER, s->listen, sizeof(s->listen)) != 0)
 		snprintf(s->listen, sizeof(s->listen), "%s", s->who.address);
-	if (is_nonlocal_address(s->listen)) {
-		ctl_message("cannot move %s from %s: this machine does not have the address %s%s; "
-			    "check `ip address`",
-			    s->who.name, old, s->listen, listens ? " given in listen=" : "");
-		return CTL_REFUSED;
-	}
+	if (is_nonlocal_address(s->listen))
+		return ctl_refuse("cannot move %s from %s: this machine does not have the address "
+				  "%s%s; check `ip address`",
+				  s->who.name, old, s->listen, listens ? " given in listen=" : "");
 	update_cluster_option(s);
 	/* A node that has never started takes its address from cluster= alone. */
 	char name[STORE_NAME_MAX];

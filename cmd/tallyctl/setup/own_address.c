@@ -114,12 +114,10 @@ int own_address_choose(char address[HOST_PORT_NUMERIC_BYTES])
 	if (!is_stable_on(chosen, chosen->info.ifa_index))
 		chosen = find_stable(all, count, chosen);
 	for (const struct local_address *a = all; a < end; a++) {
-		if (is_stable_on(a, chosen->info.ifa_index) && may_be_floating_ip(chosen, a)) {
-			ctl_message("this machine could use %s or %s: give --address with one that "
-				    "never moves to another machine",
-				    a->text, chosen->text);
-			return CTL_REFUSED;
-		}
+		if (is_stable_on(a, chosen->info.ifa_index) && may_be_floating_ip(chosen, a))
+			return ctl_refuse("this machine could use %s or %s: give --address with "
+					  "one that never moves to another machine",
+					  a->text, chosen->text);
 	}
 	memcpy(address, chosen->text, sizeof(chosen->text));
 	return CTL_DONE;

@@ -24,8 +24,7 @@ int setup_connect(struct setup *s)
 	s->ctl.client = NULL;
 	if (ctl_connect(&s->ctl, &s->ctl.client, &why) == 0)
 		return CTL_DONE;
-	ctl_message("%s", why.text);
-	return CTL_REFUSED;
+	return ctl_refuse("%s", why.text);
 }
 
 bool setup_overview(struct ctl *ctl, struct overview *out)

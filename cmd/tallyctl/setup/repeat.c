@@ -13,10 +13,9 @@
 
 static int refuse_change(const char *what, const char *is, const char *given)
 {
-	ctl_message("this node is set up with %s %s, which can't be changed to %s: run tallyctl "
-		    "leave first",
-		    what, is, given);
-	return CTL_REFUSED;
+	return ctl_refuse("this node is set up with %s %s, which can't be changed to %s: run "
+			  "tallyctl leave first",
+			  what, is, given);
 }
 
 static int check_same_path(const struct setup *s, const char *what, const char *is,
@@ -44,10 +43,8 @@ static int merge_name(struct setup *s)
 		return given && name[0] && strcmp(given, name) != 0
 			       ? refuse_change("the name", name, given)
 			       : CTL_DONE;
-	if (given && (!cluster_option_name(given) || strchr(given, '\''))) {
-		ctl_message("'%s' is not a valid node name: give another --name", given);
-		return CTL_USAGE;
-	}
+	if (given && (!cluster_option_name(given) || strchr(given, '\'')))
+		return ctl_misuse("'%s' is not a valid node name: give another --name", given);
 	snprintf(option, sizeof(option), "name=%s", given ? given : s->who.name);
 	if (given || (setup_in_foreground(s) && name[0]))
 		option_list_merge(s->config.options, option);
@@ -137,13 +134,10 @@ static int restart(struct setup *s)
 	const bool ran = daemon_runs(data), attached = ran && !daemon_is_detached(data);
 	const bool by_service = attached ? service_possible(&s->config) : setup_wants_service(s);
 
-	if (attached && !by_service) {
-		ctl_message(
-			"the daemon of %s runs in the foreground, so this command can't restart "
-			"it: start that daemon with the new arguments",
-			data);
-		return CTL_REFUSED;
-	}
+	if (attached && !by_service)
+		return ctl_refuse("the daemon of %s runs in the foreground, so this command can't "
+				  "restart it: start that daemon with the new arguments",
+				  data);
 	const bool worked = ran && node_works(s);
 	if (ctl_interrupted())
 		return CTL_REFUSED;

@@ -40,8 +40,7 @@ static int check_trust(int (*check)(const char *path, struct error *why), const 
 
 	if (!error || error == -ENOENT)
 		return CTL_DONE;
-	ctl_message("%s", why.text);
-	return CTL_REFUSED;
+	return ctl_refuse("%s", why.text);
 }
 
 static bool has_given_data(const struct service_conf *c, const void *data)
@@ -122,11 +121,9 @@ static int make_directory(struct setup *s, const char *path, mode_t mode)
 		snprintf(part, sizeof(part), "%.*s", (int)size, path);
 		if (access(part, F_OK) == 0)
 			continue;
-		if (mkdir(part, path[size] ? 0755 : mode) != 0 && errno != EEXIST) {
-			ctl_message("cannot create %s: %s%s", part, strerror(errno),
-				    errno == EACCES ? "; run this command as root" : "");
-			return CTL_REFUSED;
-		}
+		if (mkdir(part, path[size] ? 0755 : mode) != 0 && errno != EEXIST)
+			return ctl_refuse("cannot create %s: %s%s", part, strerror(errno),
+					  errno == EACCES ? "; run this command as root" : "");
 		dir_sync_parent(part);
 		if (s->made_count < SETUP_MADE_MAX && (s->made[s->made_count] = strdup(part)))
 			s->made_count++;
@@ -152,8 +149,7 @@ int setup_name_kept(const struct setup *s, char out[PATH_MAX + 32])
 		if (access(out, F_OK) != 0)
 			return CTL_DONE;
 	}
-	ctl_message("%s: %s", found < 0 ? at : out, strerror(found < 0 ? -found : EEXIST));
-	return CTL_REFUSED;
+	return ctl_refuse("%s: %s", found < 0 ? at : out, strerror(found < 0 ? -found : EEXIST));
 }
 
 static int move_local_files_aside(struct setup *s)
@@ -164,13 +160,11 @@ static int move_local_files_aside(struct setup *s)
 	if (status != CTL_DONE || !kept[0] ||
 	    (status = check_trust(path_trust_parents, s->config.mountpoint)) != CTL_DONE)
 		return status;
-	if (rename(s->config.mountpoint, kept) != 0) {
-		ctl_message("%s: cannot move its files aside: %s", s->config.mountpoint,
-			    errno == EBUSY
-				    ? "it is a volume; empty it, or mount on a directory in it"
-				    : strerror(errno));
-		return CTL_REFUSED;
-	}
+	if (rename(s->config.mountpoint, kept) != 0)
+		return ctl_refuse(
+			"%s: cannot move its files aside: %s", s->config.mountpoint,
+			errno == EBUSY ? "it is a volume; empty it, or mount on a directory in it"
+				       : strerror(errno));
 	memcpy(s->kept, kept, sizeof(kept));
 	return CTL_DONE;
 }
@@ -326,8 +320,8 @@ static int claim_data(const char *data)
 	if (geteuid() != 0 || !getenv("SUDO_UID") || stat(data, &st) != 0 || st.st_uid == 0 ||
 	    chown(data, 0, (gid_t)-1) == 0)
 		return CTL_DONE;
-	ctl_message("cannot chown %s to root (%s): give another --data", data, strerror(errno));
-	return CTL_REFUSED;
+	return ctl_refuse("cannot chown %s to root (%s): give another --data", data,
+			  strerror(errno));
 }
 
 /* Becomes the daemon. The child then applies the changes that had to wait for its start. */

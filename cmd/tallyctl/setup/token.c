@@ -144,14 +144,11 @@ static int token_make(struct ctl *ctl)
 {
 	uint64_t ttl_s = ctl->options->ttl_s ? ctl->options->ttl_s : TOKEN_TTL_S_DEFAULT;
 
-	if (ctl->options->only_count > 0 && !ctl->options->mirror) {
-		ctl_message("--only needs --mirror LABEL: a member has all files");
-		return CTL_USAGE;
-	}
+	if (ctl->options->only_count > 0 && !ctl->options->mirror)
+		return ctl_misuse("--only needs --mirror LABEL: a member has all files");
 	if (ttl_s <= TOKEN_TTL_S_MAX)
 		return setup_print_token(ctl, ttl_s, false);
-	ctl_message("--ttl: a token lasts at most %ud", TOKEN_TTL_S_MAX / 86400);
-	return CTL_USAGE;
+	return ctl_misuse("--ttl: a token lasts at most %ud", TOKEN_TTL_S_MAX / 86400);
 }
 
 int ctl_token(struct ctl *ctl)

@@ -14,10 +14,8 @@ int import_open(struct ctl *ctl, const char *directory, struct span key, struct 
 					.fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC),
 					.path = key.size ? key : (struct span){"", 0},
 					.excludes = ctl->options->excludes}};
-	if (out->tree.fd < 0) {
-		ctl_message("%s: %s", directory, strerror(errno));
-		return CTL_REFUSED;
-	}
+	if (out->tree.fd < 0)
+		return ctl_refuse("%s: %s", directory, strerror(errno));
 	int status = listing_scan(&out->tree, &out->local);
 	return status == CTL_DONE ? listing_fetch(ctl, key, 0, 0, &out->shared) : status;
 }

@@ -90,9 +90,8 @@ int listing_index(struct listing *l)
 		tree_entry_decode(&r, &l->items[l->count].entry);
 		if (r.failed || l->items[l->count].entry.source != TREE_DIGESTS) {
 			const struct span key = l->items[l->count].entry.key;
-			ctl_message("%.*s: tallyfs cannot store a file of this type or size",
-				    (int)key.size, key.size ? (const char *)key.data : "");
-			return CTL_REFUSED;
+			return ctl_refuse("%.*s: tallyfs cannot store a file of this type or size",
+					  (int)key.size, key.size ? (const char *)key.data : "");
 		}
 	}
 	qsort(l->items, l->count, sizeof(*l->items), listing_by_key);

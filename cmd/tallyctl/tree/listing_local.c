@@ -24,8 +24,7 @@ static int local_refuse(const struct local_tree *tree, struct span key, const ch
 	char path[PATH_MAX];
 
 	local_path(tree, key, path);
-	ctl_message("%.200s/%.300s: %s; nothing was published", tree->name, path, why);
-	return CTL_REFUSED;
+	return ctl_refuse("%.200s/%.300s: %s; nothing was published", tree->name, path, why);
 }
 
 /* Prints a negative errno, and returns an exit status. Other results already are exit statuses. */

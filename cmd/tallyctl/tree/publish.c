@@ -100,10 +100,8 @@ static int upload_step(struct upload *u, struct draft_step step)
 		u->lease = u->update ? u->update->lease : random_nonzero();
 		ctl_catch_interrupts();
 	}
-	if (ctl_interrupted()) {
-		ctl_message("interrupted: nothing has changed");
-		return CTL_REFUSED;
-	}
+	if (ctl_interrupted())
+		return ctl_refuse("interrupted: nothing has changed");
 	step.path = u->path;
 	draft_step_encode(&value, &step);
 	int status = upload_call(u, &call,
@@ -231,10 +229,9 @@ int publish_path(const char *text, struct span *out)
 
 	if (status != CTL_DONE || out->size > 0 || text[0] == '/')
 		return status;
-	ctl_message("\"%.300s\": the current directory is not in a mount: give the path below the "
-		    "mount point, or / for everything",
-		    text);
-	return CTL_REFUSED;
+	return ctl_refuse("\"%.300s\": the current directory is not in a mount: give the path "
+			  "below the mount point, or / for everything",
+			  text);
 }
 
 /* Asks before `wanted` replaces `now`, if that deletes any key. A publish (wanted->tree is set)
@@ -556,12 +553,9 @@ int publish_confirm(struct ctl *ctl)
 	struct draft_step step = {.verb = DRAFT_CONFIRM};
 
 	if (ctl->options->own_count || ctl->args_count < 2 ||
-	    !ctl_number_parse(ctl->args[1], &step.revision)) {
-		ctl_message(
-			"usage: tallyctl publish confirm REV; write ./confirm for a directory of "
-			"that name");
-		return CTL_USAGE;
-	}
+	    !ctl_number_parse(ctl->args[1], &step.revision))
+		return ctl_misuse("usage: tallyctl publish confirm REV; write ./confirm for a "
+				  "directory of that name");
 	int status = upload_step(&(struct upload){.ctl = ctl}, step);
 	if (status == CTL_DONE && ctl->options->json)
 		ctl_json_print_line(json_pack("{s:o, s:b}", "revision", ctl_json_u64(step.revision),
@@ -602,10 +596,8 @@ int publish_directory(struct ctl *ctl, struct span path)
 
 	u.tree.path = u.path;
 	u.tree.fd = open(u.tree.name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	if (u.tree.fd < 0) {
-		ctl_message("%s: %s", u.tree.name, strerror(errno));
-		return CTL_REFUSED;
-	}
+	if (u.tree.fd < 0)
+		return ctl_refuse("%s: %s", u.tree.name, strerror(errno));
 	int status = listing_scan(&u.tree, &u.local);
 	if (status == CTL_DONE)
 		status = listing_fetch(ctl, u.path, 0, 0, &u.shared);
