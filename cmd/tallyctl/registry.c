@@ -13,8 +13,7 @@ int ctl_register(struct ctl *ctl, const struct registry_record *change, const ch
 	int status = CTL_DONE;
 
 	if (client_call(ctl->client, &call, &r) == 0 && call.response.error == -ENOENT) {
-		ctl_message("%s", missing);
-		status = CTL_REFUSED;
+		status = ctl_refuse("%s", missing);
 	} else if (call.error || call.response.error) {
 		status = ctl_report_failure(ctl, &call);
 	}

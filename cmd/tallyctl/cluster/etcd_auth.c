@@ -61,9 +61,9 @@ static int auth_disable_one(struct ctl *ctl, const struct response *list)
 		write_root(&names, root);
 	}
 	if (names.size > 0) {
-		ctl_message("etcd-auth: name one of the directories with authentication on:%.*s",
-			    (int)names.size, names.data);
-		status = CTL_USAGE;
+		status = ctl_misuse(
+			"etcd-auth: name one of the directories with authentication on:%.*s",
+			(int)names.size, names.data);
 	} else if (ctl->options->json) {
 		ctl_json_print_line(json_pack("{s:b}", "changed", false));
 	} else {

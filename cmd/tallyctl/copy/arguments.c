@@ -151,10 +151,8 @@ static int list_forced(const struct ctl *ctl, const char *id, struct copy_files 
 	for (int i = 0; i < ctl->args_count && status == CTL_DONE; i++) {
 		if ((status = copy_find_argument(ctl->args[i], &a)) != CTL_DONE)
 			break;
-		if (strcmp(a.id, id) != 0) {
-			ctl_message("%s is in another copy: pull it separately", a.path);
-			status = CTL_USAGE;
-		}
+		if (strcmp(a.id, id) != 0)
+			status = ctl_misuse("%s is in another copy: pull it separately", a.path);
 		const struct copy_file *f = copy_files_find(&c.good, a.path);
 		const bool whole = ctl->args_count == 1 && !a.is_part && (!f || S_ISDIR(f->mode));
 		copy_files_add(out, whole ? "/" : a.path, NULL);
@@ -222,12 +220,9 @@ static int publish_copy(struct ctl *ctl)
 	if (status == CTL_DONE && (status = copy_send(ctl, &c, &request)) == CTL_DONE)
 		copy_shown_key(&c.options, request.result.path, shown);
 	if (status == CTL_DONE && o->confirm_s && request.count == 0 && !o->dry_run &&
-	    c.options.edits == EDITS_PUBLISH) {
-		ctl_message(
-			"no timer was set, because the service has already published all edits; "
-			"--confirm needs a copy with --edits keep");
-		status = CTL_REFUSED;
-	}
+	    c.options.edits == EDITS_PUBLISH)
+		status = ctl_refuse("no timer was set, because the service has already published "
+				    "all edits; --confirm needs a copy with --edits keep");
 	if (!o->dry_run)
 		copy_note_manual_run(&c);
 	/* Unlock first: --wait also waits for this machine's service, which needs the lock. */
@@ -269,9 +264,8 @@ int ctl_publish(struct ctl *ctl)
 	int status = publish_path(ctl->args[1], &path);
 	if (status == CTL_DONE)
 		status = refuse_whole_publish(ctl->args[0], path);
-	if (status == CTL_DONE && ctl->options->force) {
-		ctl_message("--force is only for a copy; to publish one, give only its local path");
-		status = CTL_USAGE;
-	}
+	if (status == CTL_DONE && ctl->options->force)
+		status = ctl_misuse(
+			"--force is only for a copy; to publish one, give only its local path");
 	return status == CTL_DONE ? publish_directory(ctl, path) : status;
 }

@@ -139,10 +139,8 @@ int copy_diff(struct ctl *ctl, const char *path)
 				     : CTL_CONTINUE;
 	if (status == CTL_DONE &&
 	    (c->origin ? copy_local_scan(&c->options, &c->base, &d.local, &why)
-		       : copy_source_compare(c, &d.source, &d.local, &why)) < 0) {
-		ctl_message("%s", why.text);
-		status = CTL_REFUSED;
-	}
+		       : copy_source_compare(c, &d.source, &d.local, &why)) < 0)
+		status = ctl_refuse("%s", why.text);
 	if (status == CTL_DONE && c->origin)
 		warn_of_conflict(&c->options, argument.path);
 	if (status == CTL_DONE && !ctl->client)

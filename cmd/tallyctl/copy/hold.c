@@ -86,10 +86,11 @@ bool copy_hold_is_replaced(const struct copy_files *known, const struct copy_fil
 	       (again >= 2 && 2 * again > all);
 }
 
-void copy_hold_find(const struct copy *c, const struct copy_files *shared,
-		    const struct copy_files *edits, struct copy_files *held, struct error *why)
+size_t copy_hold_find(const struct copy *c, const struct copy_files *shared,
+		      const struct copy_files *edits, struct copy_files *held, struct error *why)
 {
 	struct copy_files known = {0}, now = {0};
+	size_t count = 0;
 
 	list_directories(c, &known, &now);
 	for (size_t i = 0; i < edits->count && c->options.edits == EDITS_PUBLISH; i++) {
@@ -106,10 +107,13 @@ void copy_hold_find(const struct copy *c, const struct copy_files *shared,
 				  f->path, f->path);
 		else
 			continue;
-		copy_files_add(held, f->path, NULL);
+		count++;
+		if (held)
+			copy_files_add(held, f->path, NULL);
 	}
 	copy_files_free(&known);
 	copy_files_free(&now);
+	return count;
 }
 
 /* Returns true if each file of `some` below `top` is the same in `others`. */

@@ -6,10 +6,10 @@
 
 #include "cmd/tallyctl/copy/state.h"
 
-/* Adds the held `edits` to the empty `held`, with mode 0. If there are any, `why` names a path and
- * the remedy. Call it after the scan that has found the edits. */
-void copy_hold_find(const struct copy *c, const struct copy_files *shared,
-		    const struct copy_files *edits, struct copy_files *held, struct error *why);
+/* Counts the held `edits`, and adds them with mode 0 to `held`, unless that is NULL. If there are
+ * any, `why` names a path and the remedy. Call it after the scan that has found the edits. */
+size_t copy_hold_find(const struct copy *c, const struct copy_files *shared,
+		      const struct copy_files *edits, struct copy_files *held, struct error *why);
 /* Records the directories of a locked copy, and releases each PATH that has no edits left. After an
  * error, the holds stay as they were. */
 void copy_hold_update(const struct copy *c);

@@ -126,8 +126,7 @@ static bool target_is_edited(const struct target *t)
 	if (!t->seen)
 		return false;
 	struct copy_file now = {.path = t->seen->path};
-	return copy_local_look(&(struct copy_files){.items = &now, .count = 1}, NULL) < 0 ||
-	       (now.mode && !copy_file_same(&now, t->seen));
+	return copy_local_look(&now, NULL) < 0 || (now.mode && !copy_file_same(&now, t->seen));
 }
 
 /* Removes the existing file if `f` is a deletion (mode 0), or if only one of the two is a

@@ -57,31 +57,19 @@ static bool run_command(const struct copy_runner *r, struct error *why)
 	return ran;
 }
 
-static bool get_unit_property(const char *unit, const char *name, char out[SERVICE_VALUE_BYTES],
-			      struct error *why)
-{
-	return service_property(unit, name, out) ||
-	       error_fail(why, false, "cannot ask systemd about %s: %s", unit, out);
-}
-
 /* Somebody else decides where such a unit runs, for example Pacemaker. */
 static bool unit_is_disabled(const char *unit)
 {
-	char state[SERVICE_VALUE_BYTES];
-
-	return service_property(unit, "UnitFileState", state) &&
-	       (strcmp(state, "disabled") == 0 || strstr(state, "masked"));
+	return service_has(unit, "UnitFileState", "@(disabled|masked*)");
 }
 
 void copy_drop_standby_units(struct writer *units)
 {
-	char state[SERVICE_VALUE_BYTES];
 	struct writer kept = {0};
 
 	for (size_t at = 0; at < units->size;) {
 		const char *unit = (const char *)units->data + at;
-		if (!service_property(unit, "ActiveState", state) ||
-		    strcmp(state, "inactive") != 0 || !unit_is_disabled(unit))
+		if (!service_has(unit, "ActiveState", "inactive") || !unit_is_disabled(unit))
 			writer_raw(&kept, unit, strlen(unit) + 1);
 		at += strlen(unit) + 1;
 	}
@@ -95,7 +83,7 @@ static bool get_state_after_stop(const char *unit, int64_t limit_ns,
 {
 	const int64_t end_ns = clock_mono_ns() + MIN(limit_ns, UNIT_CHANGE_NS);
 
-	while (get_unit_property(unit, "ActiveState", state, why)) {
+	while (service_property(unit, "ActiveState", state, why)) {
 		if (strcmp(state, "deactivating") != 0 || ctl_interrupted() ||
 		    clock_mono_ns() >= end_ns)
 			return true;
@@ -128,7 +116,7 @@ static bool was_stopped(const char *unit, const char *state)
 	char id[SERVICE_VALUE_BYTES];
 
 	return (strcmp(state, "inactive") == 0 || strcmp(state, "failed") == 0) &&
-	       service_property(unit, "Id", id) &&
+	       service_property(unit, "Id", id, NULL) &&
 	       program_succeeds((const char *[]){"/bin/sh", "-c", script, id, NULL});
 }
 
@@ -140,7 +128,7 @@ static enum unit_state get_unit_state(const struct reload *u, struct error *why)
 	char values[COUNT][SERVICE_VALUE_BYTES], again[SERVICE_VALUE_BYTES];
 
 	for (int i = 0; i < COUNT; i++)
-		if (!get_unit_property(u->unit, names[i], values[i], why))
+		if (!service_property(u->unit, names[i], values[i], why))
 			return UNIT_FAILED;
 	const struct unit_facts facts = {.active_state = values[ACTIVE],
 					 .sub_state = values[SUB],
@@ -151,7 +139,7 @@ static enum unit_state get_unit_state(const struct reload *u, struct error *why)
 						 strcmp(values[INVOCATION], u->invocation) != 0,
 					 .auto_restarted = strtoul(values[RESTARTS], NULL, 10) > 0};
 	/* The facts belong together only if the unit has not moved on meanwhile. */
-	if (!get_unit_property(u->unit, "ActiveState", again, why))
+	if (!service_property(u->unit, "ActiveState", again, why))
 		return UNIT_FAILED;
 	return strcmp(again, values[ACTIVE]) == 0 ? policy_unit_state(&facts) : UNIT_CHANGING;
 }
@@ -173,7 +161,7 @@ static bool reload_unit(const struct copy_runner *r, struct reload *u, struct er
 {
 	char state[SERVICE_VALUE_BYTES], what[320];
 
-	if (!get_unit_property(u->unit, "InvocationID", u->invocation, why) ||
+	if (!service_property(u->unit, "InvocationID", u->invocation, why) ||
 	    !get_state_after_stop(u->unit, r->limit_ns, state, why))
 		return false;
 	if (was_stopped(u->unit, state))

@@ -102,14 +102,11 @@ static int local_fail(const char *path, int error, struct error *why)
 					   : strerror(-error));
 }
 
-int copy_local_look(struct copy_files *files, struct error *why)
+int copy_local_look(struct copy_file *f, struct error *why)
 {
-	for (size_t i = 0; i < files->count; i++) {
-		const int error = local_get(&files->items[i], NULL);
-		if (error)
-			return local_fail(files->items[i].path, error, why);
-	}
-	return 0;
+	const int error = local_get(f, NULL);
+
+	return error ? local_fail(f->path, error, why) : 0;
 }
 
 int copy_local_read(const struct copy_file *f, struct writer *out)

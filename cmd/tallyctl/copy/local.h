@@ -13,8 +13,8 @@ int copy_local_scan(const struct copy_options *o, const struct copy_files *expec
 		    struct copy_files *out, struct error *why);
 /* Adds `top` and all below it to `out`, and leaves nothing out. */
 int copy_local_scan_all(const char *top, struct copy_files *out, struct error *why);
-/* Sets each item of `files` to the local file at its path. */
-int copy_local_look(struct copy_files *files, struct error *why);
+/* Sets `f` to the local file at its path. */
+int copy_local_look(struct copy_file *f, struct error *why);
 /* Returns a number that changes whenever a file of the copy does. It reads no content, so it is
  * cheap enough to be called every few seconds. `newest` becomes the file that changed last. */
 uint64_t copy_local_fingerprint(const struct copy_options *o, char newest[PATH_MAX]);

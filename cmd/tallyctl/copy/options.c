@@ -125,9 +125,7 @@ bool copy_options_fail(struct copy_options *o, const char *format, ...)
 
 int copy_options_refuse(const struct copy_options *o)
 {
-	if (o->problem[0])
-		ctl_message("%s", o->problem);
-	return o->problem[0] ? CTL_REFUSED : CTL_DONE;
+	return o->problem[0] ? ctl_refuse("%s", o->problem) : CTL_DONE;
 }
 
 /* --- checking --- */

@@ -117,16 +117,6 @@ static bool load_old(const struct ctl_options *o, const struct copy *c, const st
 	return loaded;
 }
 
-static int restore_old(const struct copy *c, bool *ran, bool *restored, struct writer *units)
-{
-	const int error = copy_journal_undo(c, ran, restored, units);
-
-	if (!error)
-		ctl_message("the previous files are back in %s",
-			    c->options.paths[0] ? c->options.paths[0] : "the copy");
-	return error;
-}
-
 /* Undoes an unfinished install, if any. If it had begun the reload, reloads the old files,
  * and clears *loaded if that fails. The journal stays after an error or a signal, for a retry.
  * `recovers` is true if the install is that of an earlier pass. */
@@ -135,7 +125,7 @@ static int roll_back(const struct ctl_options *o, struct copy *c, bool recovers,
 	struct writer units = {0};
 	struct error why;
 	bool ran = false, restored;
-	const int error = restore_old(c, &ran, &restored, &units);
+	const int error = copy_journal_undo(c, &ran, &restored, &units);
 
 	if (recovers)
 		copy_drop_standby_units(&units);
@@ -167,7 +157,7 @@ int copy_recover(const struct ctl_options *o, struct copy *c)
 int copy_repair(const struct copy *c)
 {
 	struct writer units = {0};
-	const int error = restore_old(c, &(bool){false}, &(bool){false}, &units);
+	const int error = copy_journal_undo(c, &(bool){false}, &(bool){false}, &units);
 
 	writer_free(&units);
 	return !error || error == -ENOENT ? CTL_DONE : CTL_REFUSED;
@@ -308,12 +298,27 @@ static bool pass_plan_undo(struct pass *p)
 	return pass_plan(p);
 }
 
+/* Prints the files that the cluster has with the text `shared`, and then the others. */
+static void pass_report(const struct pass *p, const struct copy_files *files, const char *shared,
+			const char *unshared)
+{
+	struct copy_files lists[2] = {0};
+
+	for (size_t i = 0; i < files->count; i++) {
+		const char *path = files->items[i].path;
+		copy_files_add(&lists[!copy_files_find(&p->source.files, path)], path, NULL);
+	}
+	copy_files_report(&lists[0], shared);
+	copy_files_report(&lists[1], unshared);
+	copy_files_free(&lists[0]);
+	copy_files_free(&lists[1]);
+}
+
 /* Prints the conflicts. Files that only this machine has are listed separately, because `pull
  * --force` would remove them. */
 static void pass_print_conflicts(const struct pass *p)
 {
 	const struct copy *c = p->copy;
-	struct copy_files lists[2] = {0};
 	const char *why = "changed both here and in the cluster";
 
 	if (copy_local_is_locked(&p->plan.conflicts.items[0]))
@@ -321,18 +326,13 @@ static void pass_print_conflicts(const struct pass *p)
 	else if (c->origin != p->source.origin)
 		why = c->origin ? "differs, and the cluster was restored or this node was renamed"
 				: "differs from the shared file";
-	for (size_t i = 0; i < p->plan.conflicts.count; i++) {
-		const char *path = p->plan.conflicts.items[i].path;
-		copy_files_add(&lists[!copy_files_find(&p->source.files, path)], path, NULL);
-	}
-	copy_files_report(&lists[0], why);
-	copy_files_report(&lists[1], "not in the cluster, so pull --force would remove it");
-	copy_files_free(&lists[0]);
-	copy_files_free(&lists[1]);
+	pass_report(p, &p->plan.conflicts, why,
+		    "not in the cluster, so pull --force would remove it");
 }
 
 /* Prints a command that forces the first `count` files, or as many as fit into a line. */
-static void advise_force(const char *advice, const struct copy_file *files, size_t count)
+static void advise_force(const char *purpose, const char *verb, const struct copy_file *files,
+			 size_t count)
 {
 	struct writer words = {0};
 
@@ -342,7 +342,8 @@ static void advise_force(const char *advice, const struct copy_file *files, size
 		copy_quote_words((const char *[]){files[i].path, NULL}, &words);
 		words.data[words.size - 1] = ' ';
 	}
-	ctl_message("%s %.*s--force", advice, (int)words.size, (const char *)words.data);
+	ctl_message("%s: tallyctl %s %.*s--force", purpose, verb, (int)words.size,
+		    (const char *)words.data);
 	writer_free(&words);
 }
 
@@ -351,7 +352,11 @@ static bool pass_end_in_conflict(struct pass *p)
 {
 	const struct copy_file *first = &p->plan.conflicts.items[0];
 	const char *top = copy_top(&p->copy->options, first->path);
+	struct error why;
 
+	/* A reinstall needs other advice. Without the shared files, no file counts as emptied. */
+	if (copy_hold_find(p->copy, &(struct copy_files){0}, &p->plan.conflicts, NULL, &why) > 0)
+		return pass_end(p, COPY_CONFLICT, "%s", why.text);
 	if (!p->result->quiet)
 		pass_print_conflicts(p);
 	pass_end(p, COPY_CONFLICT, "held back by a conflict in %s; see tallyctl diff %s",
@@ -361,14 +366,14 @@ static bool pass_end_in_conflict(struct pass *p)
 	/* Without a common base, each edit is a conflict, and only the whole copy can be sent. */
 	const bool related = p->copy->origin == p->source.origin;
 	const struct copy_file whole = {.path = (char *)top}, *named = related ? first : &whole;
-	advise_force("to take the shared files: tallyctl pull", named,
+	advise_force("to take the shared files", "pull", named,
 		     related ? p->plan.conflicts.count : 1);
 	/* If the edit has removed a directory above the file, that is the path to publish. */
 	for (const struct copy_file *up;
 	     (up = copy_files_parent(&p->plan.have, named->path)) && !S_ISDIR(up->mode);)
 		named = up;
 	if (!p->source.mirror)
-		advise_force("to send yours to all machines: tallyctl publish", named, 1);
+		advise_force("to send yours to all machines", "publish", named, 1);
 	if (strcmp(top, first->path) != 0)
 		ctl_message("to exclude a file: tallyctl adopt %s --exclude NAME", top);
 	return false;
@@ -383,18 +388,6 @@ static bool pass_check_certbot(struct pass *p)
 			p->plan.changes.items[0].path);
 }
 
-/* Ends the pass if its conflicts come from a reinstall, which needs other advice than an edit. */
-static bool pass_check_reinstall(struct pass *p)
-{
-	struct copy_files held = {0};
-	struct error why = {0};
-
-	/* Without the shared files, no file counts as emptied. */
-	copy_hold_find(p->copy, &(struct copy_files){0}, &p->plan.conflicts, &held, &why);
-	copy_files_free(&held);
-	return !why.text[0] || pass_end(p, COPY_CONFLICT, "%s", why.text);
-}
-
 /* Decides whether to carry out the plan. It stops at a conflict, at files that have failed before,
  * and if the caller only wants to look. Local edits without a conflict are reported as drift. */
 static bool pass_should_proceed(struct pass *p)
@@ -402,20 +395,17 @@ static bool pass_should_proceed(struct pass *p)
 	const struct copy *c = p->copy;
 	struct copy_pass *r = p->result;
 	const struct copy_files *edits = &p->plan.edits;
-	char rejection[sizeof(r->message)];
-	struct copy_files held = {0};
-	struct error hold = {0};
+	struct error rejection, hold = {0};
+	const size_t held = copy_hold_find(c, &p->source.files, edits, NULL, &hold);
 
-	copy_hold_find(c, &p->source.files, edits, &held, &hold);
-	r->has_edits = edits->count > held.count && c->origin == p->source.origin;
-	copy_files_free(&held);
+	r->has_edits = edits->count > held && c->origin == p->source.origin;
 	if (!pass_check_certbot(p))
 		return false;
 	if (p->plan.conflicts.count > 0)
-		return pass_check_reinstall(p) && pass_end_in_conflict(p);
+		return pass_end_in_conflict(p);
 	if (r->skips_rejected && p->plan.runs &&
-	    copy_is_rejected(c, &p->source.files, rejection, sizeof(rejection))) {
-		pass_end(p, COPY_FAILED, "%s", rejection);
+	    copy_read_failure(c, &p->source.files, &rejection) == RETRY_NEVER) {
+		pass_end(p, COPY_FAILED, "%s", rejection.text);
 		if (!r->quiet)
 			ctl_message("this failure is from an earlier attempt; to try again: "
 				    "tallyctl pull %s",
@@ -485,20 +475,17 @@ static bool pass_store_contents(struct pass *p)
 /* Checks that the files to replace are still those that the plan has seen. */
 static bool pass_recheck_files(struct pass *p)
 {
-	struct copy_files now = {0};
 	struct error why;
 
-	for (size_t i = 0; i < p->plan.changes.count; i++)
-		copy_files_add(&now, p->plan.changes.items[i].path, NULL);
-	bool same = copy_local_look(&now, &why) == 0 || pass_end(p, COPY_REFUSED, "%s", why.text);
-	for (size_t i = 0; i < now.count && same; i++) {
-		const struct copy_file *f = &now.items[i];
-		if (!copy_file_same(f, copy_files_find(&p->plan.have, f->path)))
-			same = pass_end(p, COPY_CONFLICT, "%s was edited during the update",
-					f->path);
+	for (size_t i = 0; i < p->plan.changes.count; i++) {
+		struct copy_file now = {.path = p->plan.changes.items[i].path};
+		if (copy_local_look(&now, &why) < 0)
+			return pass_end(p, COPY_REFUSED, "%s", why.text);
+		if (!copy_file_same(&now, copy_files_find(&p->plan.have, now.path)))
+			return pass_end(p, COPY_CONFLICT, "%s was edited during the update",
+					now.path);
 	}
-	copy_files_free(&now);
-	return same;
+	return true;
 }
 
 /* Does everything before the first local file changes: tests the new files in a private view, backs
@@ -518,8 +505,6 @@ static bool pass_prepare(struct pass *p)
 		return false;
 	}
 	const bool automatic = c->options.edits == EDITS_REVERT && !p->result->force;
-	if (automatic)
-		copy_replaced_limit(c);
 	if (!pass_check_state_write(p, copy_replaced_keep(c, &p->plan, automatic)) ||
 	    !pass_save(p) ||
 	    !pass_check_state_write(p, copy_journal_write(c, &p->plan.before, &p->plan.after)))
@@ -609,14 +594,11 @@ static void pass_note_failure(struct pass *p)
 /* Returns true if the local file exists, and has neither the content of `base` nor the good one. */
 static bool is_edited_again(const struct copy *c, const struct copy_file *base)
 {
-	struct copy_files now = {0};
-	const struct copy_file *f = copy_files_add(&now, base->path, NULL);
-	const bool edited = copy_local_look(&now, NULL) == 0 && f->mode &&
-			    !copy_file_same_content(f, base) &&
-			    !copy_file_same_content(f, copy_files_find(&c->good, f->path));
+	struct copy_file now = {.path = base->path};
 
-	copy_files_free(&now);
-	return edited;
+	return copy_local_look(&now, NULL) == 0 && now.mode &&
+	       !copy_file_same_content(&now, base) &&
+	       !copy_file_same_content(&now, copy_files_find(&c->good, now.path));
 }
 
 /* A rollback leaves a file alone that was edited again after its publish. Such a file keeps its
@@ -649,7 +631,8 @@ static bool pass_fail(struct pass *p)
 {
 	/* Only new shared files get a second chance, because only their failure is recorded. */
 	const bool failed_before =
-		!p->result->has_changes || copy_has_failed(p->copy, &p->source.files);
+		!p->result->has_changes ||
+		copy_read_failure(p->copy, &p->source.files, NULL) != RETRY_LATER;
 
 	p->result->retry = policy_retry(p->step, ctl_interrupted(), failed_before);
 	p->old_files_load = true;
@@ -658,26 +641,12 @@ static bool pass_fail(struct pass *p)
 	return status == CTL_DONE;
 }
 
-static void pass_list_changes(const struct pass *p)
-{
-	struct copy_files installed = {0}, removed = {0};
-
-	for (size_t i = 0; i < p->plan.changes.count; i++) {
-		const struct copy_file *f = &p->plan.changes.items[i];
-		copy_files_add(f->mode ? &installed : &removed, f->path, NULL);
-	}
-	copy_files_report(&installed, "installed");
-	copy_files_report(&removed, "removed");
-	copy_files_free(&installed);
-	copy_files_free(&removed);
-}
-
 static void pass_print_installed(const struct pass *p)
 {
 	const struct copy_pass *r = p->result;
 	const char *const *paths = p->copy->options.paths;
 
-	pass_list_changes(p);
+	pass_report(p, &p->plan.changes, "installed", "removed");
 	if (r->mode == PASS_REVERT)
 		ctl_message("reverted the local edits in %s", paths[0]);
 	else if (p->only_undoes)
@@ -741,7 +710,7 @@ static bool pass_settle_forced(struct pass *p)
 		return false;
 	copy_journal_remove(c);
 	p->result->installed = p->plan.changes.count;
-	pass_list_changes(p);
+	pass_report(p, &p->plan.changes, "installed", "removed");
 	return true;
 }
 

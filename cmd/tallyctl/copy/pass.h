@@ -24,12 +24,6 @@ enum copy_pass_mode {
 /* The steps of a pass. STEP_INSTALL includes the tests. */
 enum copy_step { STEP_INSTALL, STEP_LOAD, STEP_VERIFY, STEP_RECONNECT, STEP_COMMIT };
 
-enum copy_retry {
-	RETRY_LATER, /* After a minute. */
-	RETRY_SOON,  /* When the cluster answers. */
-	RETRY_NEVER  /* Not until `pull` or the next change. */
-};
-
 struct copy_pass {
 	/* The caller sets these fields, and zeroes the others. */
 	enum copy_pass_mode mode;

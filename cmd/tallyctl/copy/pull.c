@@ -351,8 +351,8 @@ static void follow_poll(struct change_loop *l)
 	f->options = now;
 	l->rolls = now.rolling;
 	if (strcmp(now.name, f->first.name) != 0 || strcmp(now.node, f->first.node) != 0) {
-		ctl_message("the copy's name or node has changed, so this process must restart");
-		l->status = CTL_REFUSED;
+		l->status = ctl_refuse(
+			"the copy's name or node has changed, so this process must restart");
 	} else if (l->unanswered && now.edits == EDITS_REVERT) {
 		follow_revert_in_outage(f);
 	}

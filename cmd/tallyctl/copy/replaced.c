@@ -71,35 +71,6 @@ static bool go_up(char *path)
 	return slash;
 }
 
-int copy_replaced_keep(const struct copy *c, const struct copy_plan *p, bool automatic)
-{
-	const bool many = p->replaced.count > COPY_SINGLE_SYNCS_MAX;
-	struct copy_files kept = {0};
-	struct writer list = {0};
-	uint64_t hash[2];
-	char folder[32];
-	int error = 0;
-
-	/* The name depends only on the files, so a retry adds no second directory. */
-	copy_files_encode(&list, &p->replaced);
-	crypto_generichash((uint8_t *)hash, sizeof(hash), list.data, list.size, NULL, 0);
-	writer_free(&list);
-	snprintf(folder, sizeof(folder), "%s/%016" PRIx64, automatic ? REVERTED : REPLACED,
-		 hash[0]);
-	for (size_t i = 0; i < p->replaced.count && !error; i++)
-		if (copy_has_content(p->replaced.items[i].mode))
-			error = keep_file(c, p, &p->replaced.items[i], folder, &kept);
-	if (!error && many && kept.count > 0)
-		error = copy_sync_directory(c->fd, true);
-	for (size_t i = 0; i < kept.count && !error; i++) {
-		error = copy_check_written(c->fd, kept.items[i].path);
-		while (!error && !many && go_up(kept.items[i].path))
-			error = copy_sync_folder(c, kept.items[i].path, false);
-	}
-	copy_files_free(&kept);
-	return error;
-}
-
 struct kept_file {
 	char *name;
 	int64_t time_ns;
@@ -125,7 +96,9 @@ static int list_kept_file(void *list, const char *path, int fd, const struct sta
 	return 0;
 }
 
-void copy_replaced_limit(const struct copy *c)
+/* Deletes all but the newest files in "reverted". Without a limit, a user who can write a directory
+ * of the copy could fill the disk of the state. */
+static void limit_reverted(const struct copy *c)
 {
 	struct writer list = {0};
 	struct local_walk walk = {
@@ -146,4 +119,35 @@ void copy_replaced_limit(const struct copy *c)
 		free(files[i].name);
 	}
 	writer_free(&list);
+}
+
+int copy_replaced_keep(const struct copy *c, const struct copy_plan *p, bool automatic)
+{
+	const bool many = p->replaced.count > COPY_SINGLE_SYNCS_MAX;
+	struct copy_files kept = {0};
+	struct writer list = {0};
+	uint64_t hash[2];
+	char folder[32];
+	int error = 0;
+
+	if (automatic)
+		limit_reverted(c);
+	/* The name depends only on the files, so a retry adds no second directory. */
+	copy_files_encode(&list, &p->replaced);
+	crypto_generichash((uint8_t *)hash, sizeof(hash), list.data, list.size, NULL, 0);
+	writer_free(&list);
+	snprintf(folder, sizeof(folder), "%s/%016" PRIx64, automatic ? REVERTED : REPLACED,
+		 hash[0]);
+	for (size_t i = 0; i < p->replaced.count && !error; i++)
+		if (copy_has_content(p->replaced.items[i].mode))
+			error = keep_file(c, p, &p->replaced.items[i], folder, &kept);
+	if (!error && many && kept.count > 0)
+		error = copy_sync_directory(c->fd, true);
+	for (size_t i = 0; i < kept.count && !error; i++) {
+		error = copy_check_written(c->fd, kept.items[i].path);
+		while (!error && !many && go_up(kept.items[i].path))
+			error = copy_sync_folder(c, kept.items[i].path, false);
+	}
+	copy_files_free(&kept);
+	return error;
 }

@@ -12,8 +12,5 @@
 /* Durably saves p->replaced from its stored contents (content.h), and prints where. `automatic`
  * means `--edits revert` rather than --force. Returns 0 or a negative errno. */
 int copy_replaced_keep(const struct copy *c, const struct copy_plan *p, bool automatic);
-/* Deletes all but the newest files in "reverted". Without a limit, a user who can write a directory
- * of the copy could fill the disk of the state. */
-void copy_replaced_limit(const struct copy *c);
 
 #endif

@@ -66,9 +66,10 @@ void copy_journal_remove(const struct copy *c)
 static int journal_select(const struct copy_files *before, const struct copy_files *after,
 			  struct copy_files *now, struct copy_files *out, struct error *why)
 {
-	for (size_t i = 0; i < before->count; i++)
-		copy_files_add(now, before->items[i].path, NULL);
-	int error = copy_local_look(now, why);
+	int error = 0;
+
+	for (size_t i = 0; i < before->count && !error; i++)
+		error = copy_local_look(copy_files_add(now, before->items[i].path, NULL), why);
 	for (size_t i = 0; i < now->count && !error; i++) {
 		const struct copy_file *f = &now->items[i];
 		if (!copy_file_same(f, &before->items[i]) &&
@@ -109,6 +110,9 @@ static int journal_restore(const struct copy *c, const struct copy_files *before
 		error = copy_install_sync(before, true, &why);
 	if (error)
 		ctl_message("the rollback is incomplete, and will be retried: %s", why.text);
+	else
+		ctl_message("the previous files are back in %s",
+			    c->options.paths[0] ? c->options.paths[0] : "the copy");
 	return error;
 }
 

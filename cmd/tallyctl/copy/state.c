@@ -184,23 +184,18 @@ static uint32_t attempt_checksum(const struct copy *c, const struct copy_files *
 	return sum;
 }
 
-/* Returns true if these files have failed before. *final tells whether they count as rejected. */
-static bool failed_before(const struct copy *c, const struct copy_files *files, bool *final,
-			  char *message, size_t size)
+enum copy_retry copy_read_failure(const struct copy *c, const struct copy_files *files,
+				  struct error *why)
 {
 	struct writer w = {0};
 	const int error = copy_record_read(c, REJECTED_FILE, &w);
 	struct reader r = reader_over(w.data, w.size);
 	const bool failed = !error && reader_u32(&r) == attempt_checksum(c, files);
+	const bool final =
+		failed && reader_u8(&r) && (!why || reader_text(&r, why->text, sizeof(why->text)));
 
-	*final = failed && reader_u8(&r) && (!message || reader_text(&r, message, size));
 	writer_free(&w);
-	return failed;
-}
-
-bool copy_has_failed(const struct copy *c, const struct copy_files *files)
-{
-	return failed_before(c, files, &(bool){false}, NULL, 0);
+	return final ? RETRY_NEVER : failed ? RETRY_SOON : RETRY_LATER;
 }
 
 bool copy_note_failure(const struct copy *c, const struct copy_files *files, bool final,
@@ -214,15 +209,6 @@ bool copy_note_failure(const struct copy *c, const struct copy_files *files, boo
 	const int error = copy_record_write(c, REJECTED_FILE, &w);
 	writer_free(&w);
 	return !error;
-}
-
-bool copy_is_rejected(const struct copy *c, const struct copy_files *files, char *message,
-		      size_t size)
-{
-	bool final;
-
-	failed_before(c, files, &final, message, size);
-	return final;
 }
 
 void copy_forget_rejection(const struct copy *c)

@@ -67,14 +67,20 @@ void copy_note_manual_run(const struct copy *c);
 /* Returns true once after each copy_note_manual_run. It needs no lock. */
 bool copy_take_manual_run(const char *id);
 
+enum copy_retry {
+	RETRY_LATER, /* After a minute. */
+	RETRY_SOON,  /* When the cluster answers. */
+	RETRY_NEVER  /* Not until `pull` or the next change. */
+};
+
 /* Records that loading `files` has failed. If that is `final`, they count as rejected, and the
  * service does not disturb the machine with them again. Returns false if it can't be recorded. */
 bool copy_note_failure(const struct copy *c, const struct copy_files *files, bool final,
 		       const char *message);
-bool copy_has_failed(const struct copy *c, const struct copy_files *files);
-/* Returns true and the message if these files were rejected with the present options. */
-bool copy_is_rejected(const struct copy *c, const struct copy_files *files, char *message,
-		      size_t size);
+/* Returns RETRY_NEVER and the message if these files were rejected with the present options,
+ * RETRY_SOON if their failure was not final, and RETRY_LATER if none is recorded. */
+enum copy_retry copy_read_failure(const struct copy *c, const struct copy_files *files,
+				  struct error *why);
 void copy_forget_rejection(const struct copy *c);
 
 /* The following functions print no error, and return 0 or a negative errno. */

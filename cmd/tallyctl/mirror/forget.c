@@ -34,19 +34,15 @@ int ctl_mirror_forget(struct ctl *ctl)
 	int status =
 		inventory_fetch(ctl, &call, &c) ? CTL_DONE : inventory_report_failure(ctl, &call);
 
-	if (c.of_mirror) {
-		ctl_message("this machine is a mirror, so it can't forget mirrors: run this on a "
-			    "member, or name one with --endpoints");
-		status = CTL_REFUSED;
-	}
+	if (c.of_mirror)
+		status = ctl_refuse("this machine is a mirror, so it can't forget mirrors: run "
+				    "this on a member, or name one with --endpoints");
 	for (size_t i = 0; i < c.count && status == CTL_DONE; i++)
 		if (name ? strcmp(c.rows[i].sender.name, name) == 0
 			 : fleet_row_is_silent(&c.rows[i]))
 			status = forget_row(ctl, &c.rows[i], names);
-	if (status == CTL_DONE && name && json_array_size(names) == 0) {
-		ctl_message("%s: no such mirror: see tallyctl mirror list", name);
-		status = CTL_REFUSED;
-	}
+	if (status == CTL_DONE && name && json_array_size(names) == 0)
+		status = ctl_refuse("%s: no such mirror: see tallyctl mirror list", name);
 	if (status == CTL_DONE && ctl->options->json)
 		ctl_json_print_line(json_pack("{s:O}", "forgotten", names));
 	json_decref(names);

@@ -133,11 +133,8 @@ int keepalive_start(struct ctl *ctl, uint64_t id, uint64_t ttl_s, struct keepali
 	k->until_ns = clock_mono_ns() + keepalive_ttl_ns(k);
 	k->lease = id;
 	int status = keepalive_grant(ctl, ttl_s, &k->lease);
-	if (status == CTL_DONE &&
-	    (ctl_connect(ctl, &k->client, NULL) || keepalive_start_thread(k))) {
-		ctl_message("the lease cannot be kept alive");
-		status = CTL_REFUSED;
-	}
+	if (status == CTL_DONE && (ctl_connect(ctl, &k->client, NULL) || keepalive_start_thread(k)))
+		status = ctl_refuse("the lease cannot be kept alive");
 	if (status == CTL_DONE)
 		*out = k;
 	else

@@ -8,6 +8,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <poll.h>
 #include <signal.h>
 #include <spawn.h>
@@ -165,7 +166,8 @@ bool service_is_enabled(const char *unit)
 	return program_succeeds((const char *[]){"systemctl", "is-enabled", unit, NULL});
 }
 
-bool service_property(const char *unit, const char *name, char out[SERVICE_VALUE_BYTES])
+bool service_property(const char *unit, const char *name, char out[SERVICE_VALUE_BYTES],
+		      struct error *why)
 {
 	const int64_t deadline_ns = clock_mono_ns() + SYSTEMCTL_NS;
 	const char *const argv[] = {"systemctl", "show", "--value", "-p", name, "--", unit, NULL};
@@ -173,7 +175,15 @@ bool service_property(const char *unit, const char *name, char out[SERVICE_VALUE
 	const bool known = run_quietly(argv, deadline_has_passed, &deadline_ns, line);
 
 	snprintf(out, SERVICE_VALUE_BYTES, "%.*s", SERVICE_VALUE_BYTES - 1, line);
-	return known;
+	return known || error_fail(why, false, "cannot ask systemd about %s: %s", unit, out);
+}
+
+bool service_has(const char *unit, const char *name, const char *pattern)
+{
+	char value[SERVICE_VALUE_BYTES];
+
+	return service_property(unit, name, value, NULL) &&
+	       fnmatch(pattern, value, FNM_EXTMATCH) == 0;
 }
 
 bool daemon_runs(const char *data)

@@ -5,6 +5,7 @@
 #ifndef TALLY_CMD_TALLYCTL_SERVICE_SERVICE_H
 #define TALLY_CMD_TALLYCTL_SERVICE_SERVICE_H
 
+#include "base/error.h"
 #include "cmd/tallyctl/service/service_conf.h"
 
 /* Returns true if systemd runs, by the test of sd_booted(3). */
@@ -22,10 +23,12 @@ int service_control(const char *verb, const char *unit);
 bool service_is_enabled(const char *unit);
 /* Runs a program with a time limit, discards its output, and returns true if it exits with 0. */
 bool program_succeeds(const char *const argv[]);
-/* Asks for a property of any unit, such as "ActiveState". If systemctl fails, returns false and its
- * last line in `out`. Prints nothing. */
+/* Asks for a property of any unit, such as "ActiveState". Prints nothing. */
 #define SERVICE_VALUE_BYTES 128
-bool service_property(const char *unit, const char *name, char out[SERVICE_VALUE_BYTES]);
+bool service_property(const char *unit, const char *name, char out[SERVICE_VALUE_BYTES],
+		      struct error *why);
+/* Returns true if systemd answers, and the property matches a pattern such as "@(a|b*)". */
+bool service_has(const char *unit, const char *name, const char *pattern);
 
 /* Returns true if a daemon holds the lock on this data directory. */
 bool daemon_runs(const char *data);

@@ -328,7 +328,7 @@ static int check_options(const struct adoption *a)
 	if (mirror && o->edits == EDITS_PUBLISH)
 		return ctl_refuse("a mirror can't write: use --edits keep or --edits revert");
 	for (const char *const *unit = a->ctl->options->reloads; *unit; unit++) {
-		const bool known = service_property(*unit, "LoadState", state);
+		const bool known = service_property(*unit, "LoadState", state, NULL);
 		if (known && strcmp(state, "not-found") != 0)
 			continue;
 		return ctl_refuse(

@@ -82,10 +82,9 @@ static int check_mounts(const char *path)
 		if (!mounts.entries[i].tallyfs ||
 		    !copy_paths_overlap(path, mounts.entries[i].target))
 			continue;
-		ctl_message(
+		status = ctl_refuse(
 			"%s overlaps the mount %s: give a local path, and the shared one in --name",
 			path, mounts.entries[i].target);
-		status = CTL_REFUSED;
 	}
 	mount_table_free(&mounts);
 	return status;
@@ -142,29 +141,22 @@ int adopt_check_new(const struct ctl *ctl, const struct copy_options *o)
 	return status;
 }
 
-static bool property_contains(const char *unit, const char *name, const char *text)
-{
-	char value[SERVICE_VALUE_BYTES];
-
-	return service_property(unit, name, value) && strstr(value, text);
-}
-
 static void describe_unit(const struct copy_options *o, const char *unit)
 {
 	char value[SERVICE_VALUE_BYTES], restart[SERVICE_VALUE_BYTES];
 
-	if (service_property(unit, "ActiveState", value) &&
+	if (service_property(unit, "ActiveState", value, NULL) &&
 	    (strcmp(value, "inactive") == 0 || strcmp(value, "failed") == 0))
 		ctl_message("the unit %s is not running (%s); changes are still installed", unit,
 			    value);
 	/* ConsistsOf alone is no sign of a group: fail2ban is a part of nftables. */
-	if ((strstr(unit, ".target") || property_contains(unit, "ExecStart", "/bin/true ;")) &&
-	    service_property(unit, "ConsistsOf", value))
+	if ((strstr(unit, ".target") || service_has(unit, "ExecStart", "*/bin/true ;*")) &&
+	    service_property(unit, "ConsistsOf", value, NULL))
 		ctl_message("the unit %s only groups others (%s)%s", unit,
 			    *value ? value : "none at present",
 			    o->verify ? "" : ", and hides their failure; name them in --reload");
 	snprintf(restart, sizeof(restart), "restart %s", unit);
-	if (service_property(unit, "CanReload", value) && strcmp(value, "no") == 0)
+	if (service_has(unit, "CanReload", "no"))
 		ctl_message("the unit %s can't reload, so it is restarted at each change", unit);
 	else if (o->command && strstr(o->command, restart))
 		ctl_message("the unit %s may be restarted by the command, not only reloaded", unit);

@@ -14,13 +14,11 @@ static const char foreign_tables_script[] =
 static bool has_requirements(const struct recipe *r, struct error *why)
 {
 	const char *unit = r->options->reloads[0];
-	char state[SERVICE_VALUE_BYTES];
 
 	for (const char *const *file = r->options->needs; *file; file++)
 		if (access(*file, F_OK) < 0)
 			return error_fail(why, false, "this machine lacks %s", *file);
-	if (unit &&
-	    (!service_property(unit, "LoadState", state) || strcmp(state, "not-found") == 0))
+	if (unit && !service_has(unit, "LoadState", "!(not-found)"))
 		return error_fail(why, false, "this machine lacks the systemd unit %s", unit);
 	return true;
 }
@@ -71,16 +69,17 @@ static bool is_listed(const char *const *names, const char *name)
 }
 
 /* Units are compared by their Id, because ssh, sshd and ssh.service can all be the same. */
-static unsigned replaced_parts(const struct recipe *r, const struct copy_options *typed)
+static bool replaces_loading(const struct recipe *r, const struct copy_options *typed)
 {
 	const char *own = r->options->reloads[0] ? r->options->reloads[0] : r->name;
 	char own_id[SERVICE_VALUE_BYTES], id[SERVICE_VALUE_BYTES];
 	bool names_unit = false;
 
-	if (typed->reloads[0] && service_property(own, "Id", own_id))
+	if (typed->reloads[0] && service_property(own, "Id", own_id, NULL))
 		for (const char *const *unit = typed->reloads; *unit && !names_unit; unit++)
-			names_unit = service_property(*unit, "Id", id) && strcmp(id, own_id) == 0;
-	return recipe_replaced_parts(typed, names_unit);
+			names_unit =
+				service_property(*unit, "Id", id, NULL) && strcmp(id, own_id) == 0;
+	return recipe_replaces_loading(typed, names_unit);
 }
 
 static void announce(const struct recipe_use *use, const struct copy_options *typed)
@@ -90,11 +89,11 @@ static void announce(const struct recipe_use *use, const struct copy_options *ty
 
 	ctl_message("using the recipe %s; see tallyctl help recipes/%s, or add --recipe none", name,
 		    name);
-	if (use->replaced & RECIPE_TEST && o->test && strcmp(o->test, typed->test) != 0)
+	if (typed->test && o->test && strcmp(o->test, typed->test) != 0)
 		ctl_message("your --test replaces that of the recipe %s", name);
-	if (use->replaced & RECIPE_VERIFY && o->verify)
+	if (typed->verify && !use->only_tests && o->verify)
 		ctl_message("your --verify replaces that of the recipe %s", name);
-	if (use->replaced & RECIPE_LOADING && (o->command || o->reloads[0]))
+	if (use->only_tests && (o->command || o->reloads[0]))
 		ctl_message("your %s replaces the reload and the verification of the recipe %s",
 			    typed->command ? "COMMAND" : "--reload", name);
 }
@@ -104,8 +103,7 @@ static void drop_stale_verify(struct copy_options *recorded, const struct copy_o
 {
 	for (const struct recipe *r = recipe_list(); r->name && !typed->verify; r++) {
 		if (!recipe_mark_is_in(r, recorded->verify) ||
-		    recipe_mark_is_in(r, typed->command) ||
-		    !(replaced_parts(r, typed) & RECIPE_LOADING))
+		    recipe_mark_is_in(r, typed->command) || !replaces_loading(r, typed))
 			continue;
 		ctl_message("dropping the verification, which needs the reload of the recipe %s",
 			    r->name);
@@ -124,7 +122,7 @@ int adopt_recipes(const char *const *names, struct copy *c, struct copy_options 
 		if (names[0] && !has_requirements(r, &why))
 			return ctl_refuse("--recipe %s: %s; install it, or use --recipe none",
 					  r->name, why.text);
-		set->uses[set->count++] = (struct recipe_use){r, replaced_parts(r, typed)};
+		set->uses[set->count++] = (struct recipe_use){r, replaces_loading(r, typed)};
 	}
 	for (size_t i = 0; i < set->count; i++)
 		announce(&set->uses[i], typed);

@@ -73,13 +73,9 @@ bool recipe_mark_is_in(const struct recipe *r, const char *script)
 	return script && strstr(script, mark);
 }
 
-unsigned recipe_replaced_parts(const struct copy_options *typed, bool names_unit)
+bool recipe_replaces_loading(const struct copy_options *typed, bool names_unit)
 {
-	const unsigned test = typed->test ? RECIPE_TEST : 0;
-
-	if (typed->command || (typed->reloads[0] && !names_unit))
-		return test | RECIPE_LOADING;
-	return test | (typed->verify ? RECIPE_VERIFY : 0);
+	return typed->command || (typed->reloads[0] && !names_unit);
 }
 
 /* Returns a script that runs all `scripts`, which end with NULL. Each gets a subshell, so that its
@@ -127,14 +123,14 @@ void recipe_set_apply(struct recipe_set *set, struct copy_options *typed)
 
 	for (const struct recipe_use *use = set->uses; use < set->uses + set->count; use++) {
 		const struct copy_options *o = use->recipe->options;
-		if (!(use->replaced & RECIPE_TEST))
+		if (!typed->test)
 			append(tests, o->test);
-		if (use->replaced & RECIPE_LOADING)
+		if (use->only_tests)
 			continue;
 		append(commands, o->command);
 		if (!has_units)
 			append(typed->reloads, o->reloads[0]);
-		if (!(use->replaced & RECIPE_VERIFY))
+		if (!typed->verify)
 			append(verifies, o->verify);
 	}
 	typed->test = join(tests, &set->test);

@@ -25,19 +25,13 @@ bool recipe_is_in(const struct recipe *r, const struct copy_options *copy);
  * leaves a note for its `verify`. */
 bool recipe_mark_is_in(const struct recipe *r, const char *script);
 
-enum recipe_part {
-	RECIPE_TEST = 1,
-	RECIPE_VERIFY = 2,
-	RECIPE_LOADING = 4 /* The command, the reload and the verification together. */
-};
-
-/* Returns the parts of a recipe that the `typed` options replace. `names_unit` is true if one of
- * their reloads is the recipe's unit. */
-unsigned recipe_replaced_parts(const struct copy_options *typed, bool names_unit);
+/* Returns true if the `typed` options replace a recipe's command, reload and verification together.
+ * `names_unit` is true if one of their reloads is the recipe's unit. */
+bool recipe_replaces_loading(const struct copy_options *typed, bool names_unit);
 
 struct recipe_use {
 	const struct recipe *recipe;
-	unsigned replaced; /* The result of recipe_replaced_parts. */
+	bool only_tests; /* The result of recipe_replaces_loading. */
 };
 
 /* The recipes for one `adopt`. Start with zeros, and fill in `uses`. */

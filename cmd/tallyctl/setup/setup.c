@@ -86,10 +86,9 @@ int setup_begin(struct setup *s, const struct ctl *ctl)
 		status = choose_config_dir(s);
 	/* Otherwise the first symptom would be an existing node's unreadable key file. */
 	if (status == CTL_DONE && !setup_in_foreground(s) && access(s->config.dir, W_OK) != 0 &&
-	    errno == EACCES) {
-		ctl_message("%s needs root to write to %s", s->options.args[0], s->config.dir);
-		status = CTL_REFUSED;
-	}
+	    errno == EACCES)
+		status = ctl_refuse("%s needs root to write to %s", s->options.args[0],
+				    s->config.dir);
 	return status == CTL_DONE ? check_trust(path_trust_content, s->config.dir) : status;
 }
 

@@ -337,11 +337,9 @@ int ctl_diff_between(struct ctl *ctl, const char *path_text, const char *from, c
 		status = revision_arg_resolve(ctl, side == OLD ? from : to, &revisions[side]);
 	for (int side = OLD; side < SIDES && status == CTL_DONE; side++)
 		status = listing_fetch(ctl, path, revisions[side], revisions[!side], &trees[side]);
-	if (status == CTL_DONE && !trees[OLD].exists && !trees[NEW].exists) {
-		ctl_message("%s: no such key at revision %" PRIu64 " or %" PRIu64, path_text,
-			    revisions[OLD], revisions[NEW]);
-		status = CTL_REFUSED;
-	}
+	if (status == CTL_DONE && !trees[OLD].exists && !trees[NEW].exists)
+		status = ctl_refuse("%s: no such key at revision %" PRIu64 " or %" PRIu64,
+				    path_text, revisions[OLD], revisions[NEW]);
 	if (status == CTL_DONE && ctl->options->dry_run)
 		listing_leave_leased(&trees[OLD], &trees[NEW]);
 	if (status == CTL_DONE)

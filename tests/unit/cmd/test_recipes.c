@@ -97,7 +97,7 @@ static void typed_options_replace_those_of_a_recipe(void **state)
 	(void)state;
 	for (size_t i = 0; i < COUNT(rows); i++) {
 		struct copy_options o = rows[i].typed;
-		const unsigned replaced = recipe_replaced_parts(&o, rows[i].names_unit);
+		const bool replaced = recipe_replaces_loading(&o, rows[i].names_unit);
 		struct recipe_set set = {.uses = {{&r, replaced}}, .count = 1};
 		struct writer text = {0};
 		recipe_set_apply(&set, &o);
