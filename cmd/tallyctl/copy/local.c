@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/crc32c.h"
 #include "cmd/tallyctl/copy/names.h"
+#include "cmd/tallyctl/locate/mount_table.h"
 #include "cmd/tallyctl/tree/local_walk.h"
 
 #include <errno.h>
@@ -191,10 +192,12 @@ bool copy_local_is_locked(const struct copy_file *f)
 bool copy_local_certbot_is_running(const struct copy_options *o)
 {
 	char path[PATH_MAX + 16];
+	struct stat st = {0};
 
 	for (const char *const *top = o->paths; *top; top++) {
 		snprintf(path, sizeof(path), "%s/.certbot.lock", *top);
-		if (close_and_test_lock(local_open(path, &(struct stat){0})))
+		/* Another user's lock must not suspend updates and reverts. */
+		if (close_and_test_lock(local_open(path, &st)) && owner_trusted(st.st_uid))
 			return true;
 	}
 	return false;

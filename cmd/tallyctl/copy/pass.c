@@ -41,7 +41,7 @@ struct pass {
 	struct copy_source source;
 	struct copy_plan plan;
 	struct copy_files undone; /* The files that a rollback of --confirm has changed. */
-	bool only_undoes;         /* True if `source` was reduced to `base` with these files. */
+	bool only_undoes;         /* True if `source` is reduced to `base` with these files. */
 	struct copy_runner runner;
 	struct writer units; /* The units to reload. A rescue inherits them. */
 	bool checks_cluster; /* True if the cluster must still be reachable after the commands. */
@@ -49,6 +49,9 @@ struct pass {
 	bool old_files_load; /* False if the reload of a rollback has failed. */
 	int read_status;     /* The enum ctl_exit of the last request to the node. */
 };
+
+static struct copy_file root = {.path = (char *)"/"};
+static const struct copy_files all = {.items = &root, .count = 1};
 
 /* Records the outcome and its message, and prints it unless quiet. Always returns false. */
 static __attribute__((format(printf, 3, 4))) bool
@@ -216,8 +219,6 @@ static bool pass_shared_files_changed(const struct pass *p)
  * then reverted later. */
 static void pass_choose_force(struct pass *p)
 {
-	static struct copy_file root = {.path = (char *)"/"};
-	static const struct copy_files all = {.items = &root, .count = 1};
 	const struct copy *c = p->copy;
 	const struct copy_pass *r = p->result;
 	const bool reverts = c->options.edits == EDITS_REVERT && c->origin;
@@ -258,13 +259,19 @@ static bool pass_check_top(struct pass *p, const char *top)
 	return true;
 }
 
+static bool pass_reload_is_due(const struct pass *p)
+{
+	return p->result->mode != PASS_REVERT &&
+	       faccessat(p->copy->fd, COPY_RELOAD_DUE, F_OK, 0) == 0;
+}
+
 static bool pass_plan(struct pass *p)
 {
 	const struct copy *c = p->copy;
 	struct error why;
 
 	copy_plan_free(&p->plan);
-	p->plan = (struct copy_plan){.undone = &p->undone};
+	p->plan = (struct copy_plan){.undone = &p->undone, .runs = pass_reload_is_due(p)};
 	if (copy_source_compare(c, &p->source, &p->plan.have, &why) < 0)
 		return pass_end(p, COPY_REFUSED, "%s", why.text);
 	for (const char *const *top = c->options.paths; *top; top++)
@@ -282,14 +289,16 @@ static bool pass_plan_undo(struct pass *p)
 {
 	const struct copy *c = p->copy;
 
-	if (p->plan.conflicts.count == 0 || c->origin != p->source.origin ||
+	if ((p->plan.conflicts.count == 0 && !p->only_undoes) || c->origin != p->source.origin ||
 	    p->result->mode == PASS_REVERT)
 		return true;
 	const uint64_t revision =
 		copy_find_undone(p->ctl, c, &p->source, &p->plan.after, &p->undone);
 	if (revision && !pass_plan(p))
 		return false;
-	if (!revision || p->plan.conflicts.count == 0)
+	if (!revision)
+		return !p->only_undoes || pass_end(p, COPY_FAILED, "cannot read the history");
+	if (p->plan.conflicts.count == 0 && !p->only_undoes)
 		return true;
 	p->only_undoes = true;
 	p->source.revision = revision;
@@ -586,7 +595,8 @@ static void pass_note_failure(struct pass *p)
 	struct copy_pass *r = p->result;
 
 	/* Without the record, each failure would look like the first, and be retried forever. */
-	if (r->retry != RETRY_LATER && r->has_changes && r->mode != PASS_REVERT &&
+	if (r->retry != RETRY_LATER && (r->has_changes || pass_reload_is_due(p)) &&
+	    r->mode != PASS_REVERT &&
 	    !copy_note_failure(p->copy, &p->source.files, r->retry == RETRY_NEVER, r->message))
 		r->retry = RETRY_NEVER;
 }
@@ -678,6 +688,7 @@ static void pass_execute_plan(struct pass *p)
 		return;
 	} else {
 		copy_journal_remove(c);
+		unlinkat(c->fd, COPY_RELOAD_DUE, 0);
 		if (r->mode != PASS_REVERT)
 			copy_forget_rejection(c);
 		r->installed = p->plan.changes.count;
@@ -787,9 +798,41 @@ static void pass_check_rollback(struct pass *p)
 	if (!works && !(can_rescue && pass_rescue(p, cut_off)) && !ctl_interrupted()) {
 		memcpy(cause, r->message, sizeof(cause));
 		pass_end(p, COPY_FAILED, "the rollback did not help: %s", cause);
+		if (r->has_changes)
+			mknodat(p->copy->fd, COPY_RELOAD_DUE, S_IFREG | 0600, 0);
 		pass_note_failure(p);
 	}
 	ctl_defer_interrupts(false);
+}
+
+/* If the failed pass `p` included a rollback of --confirm, loads that alone, because a later
+ * revision may be at fault. If that fails too, it also displaces all local edits. */
+static bool pass_insist_on_undo(struct pass *p)
+{
+	struct copy *c = p->copy;
+	bool loaded = false;
+
+	if (p->result->outcome != COPY_FAILED || p->result->mode != PASS_UPDATE ||
+	    p->step >= STEP_RECONNECT || ctl_interrupted() || c->origin != p->source.origin ||
+	    p->plan.after.count == 0 ||
+	    (p->result->skips_rejected && p->step == STEP_INSTALL &&
+	     copy_read_failure(c, &p->source.files, NULL) == RETRY_NEVER))
+		return false;
+	if (p->undone.count == 0 &&
+	    !copy_find_undone(p->ctl, c, &p->source, &p->plan.after, &p->undone))
+		return false;
+	for (int forces = 0; forces <= (p->plan.edits.count > 0) && !loaded; forces++) {
+		struct copy_pass r = {.revision = p->result->revision,
+				      .force = forces ? &all : NULL};
+		struct pass undo = {.ctl = p->ctl, .copy = c, .result = &r, .only_undoes = true};
+		writer_raw(&undo.units, p->units.data, p->units.size);
+		pass_run(&undo);
+		pass_free(&undo);
+		loaded = r.outcome <= COPY_DRIFT;
+	}
+	if (!loaded)
+		pass_note_failure(p); /* These attempts may have replaced its record. */
+	return loaded;
 }
 
 int copy_pass(struct ctl *ctl, struct copy *c, struct copy_pass *result)
@@ -799,10 +842,13 @@ int copy_pass(struct ctl *ctl, struct copy *c, struct copy_pass *result)
 	copy_hold_update(c);
 	pass_run(&p);
 	/* After a rollback of --confirm alone, continue with the whole revision. */
-	for (int i = 0; i < UNDOS_MAX && p.only_undoes && result->outcome <= COPY_DRIFT; i++) {
+	for (int i = 0; i < UNDOS_MAX; i++) {
+		if (!(p.only_undoes && result->outcome <= COPY_DRIFT) && !pass_insist_on_undo(&p))
+			break;
 		pass_free(&p);
 		p = (struct pass){.ctl = ctl, .copy = c, .result = result};
 		result->outcome = COPY_OK;
+		result->retry = RETRY_LATER;
 		result->message[0] = '\0';
 		pass_run(&p);
 	}

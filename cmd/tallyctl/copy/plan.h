@@ -6,7 +6,7 @@
 #include "cmd/tallyctl/copy/source.h"
 
 struct copy_plan {
-	/* The caller sets these five fields, and zeroes the others. */
+	/* The caller sets these five fields, may set `runs`, and zeroes the others. */
 	const struct copy_files *force;  /* The shared files win at and below these, if any. */
 	const struct copy_files *undone; /* They also win for just these (unconfirmed.h), if any. */
 	bool keeps_edits; /* True to leave the edits of files that the cluster has not changed. */

@@ -10,6 +10,8 @@
 
 #define COPY_INDEX "index"
 #define COPY_DIRECTORIES "directories" /* See hold.c. */
+/* An empty file that exists from a rollback that did not help until the next good reload. */
+#define COPY_RELOAD_DUE "reload-due"
 /* The files of rollback_journal.c in the state directory. */
 #define COPY_JOURNAL "journal"
 #define COPY_JOURNAL_RAN "journal-ran"

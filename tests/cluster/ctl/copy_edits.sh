@@ -195,3 +195,18 @@ malformed_options_file_gives_one_line_and_changes_nothing() {
 	$ctl unadopt $copy >said
 	copy_equals old
 }
+
+rollback_of_confirm_displaces_a_draft_that_fails_the_test() {
+	load_unconfirmed_change_and_let_it_roll_back
+	echo bad >$copy/other
+	pull --test "! grep -r bad $copy" -- sh load
+	expect_words 'good good bad' cat loaded state/*/replaced/*$copy/other
+}
+
+rollback_of_confirm_is_loaded_despite_a_bad_later_revision() {
+	load_unconfirmed_change_and_let_it_roll_back
+	echo draft >$copy/other
+	echo bad >$m1/app/conf
+	expect_pull_fails -- sh load
+	expect_words 'good draft' cat loaded
+}

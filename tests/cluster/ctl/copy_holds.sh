@@ -176,3 +176,18 @@ git_directory_is_left_alone_on_both_sides() {
 	pull --force
 	expect_words 'theirs mine' cat $m1/app/.git/index $copy/.git/index
 }
+
+ordinary_user_cannot_pose_as_certbot() {
+	install_good_conf_and_other
+	install -o $user /dev/null $copy/.certbot.lock
+	echo theirs >$m1/app/conf
+	cat >locked.py <<-'END'
+		import fcntl, subprocess, sys
+		lock = open(sys.argv[1], "w")
+		fcntl.lockf(lock, fcntl.LOCK_EX)
+		sys.exit(subprocess.call(sys.argv[2:]))
+	END
+	wrapper="python3 locked.py $copy/.certbot.lock"
+	pull
+	expect_file $copy/conf theirs
+}

@@ -199,3 +199,18 @@ unit_that_a_local_edit_has_stopped_is_restarted() {
 	PATH=$PWD/bin:$PATH
 	expect_bad_edit_is_removed --reload app
 }
+
+undo_reloads_if_the_rollback_did_not_help() {
+	install_good_conf_and_other
+	echo new >$m1/app/conf
+	expect_pull_fails -- false
+	echo good >$m1/app/conf
+	expect_pull_fails -- false
+	start_service -- false
+	eventually grep -q 'from an earlier attempt' log
+	kill $pids
+	wait
+	pull -- rm loaded
+	[ ! -e loaded ] || wrong "nothing was reloaded"
+	pull -- false # The reload is due only until it has succeeded.
+}

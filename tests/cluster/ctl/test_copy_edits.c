@@ -80,6 +80,18 @@ static void earlier_rollback_of_confirm_replaces_no_draft(void **state)
 	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
 }
 
+static void rollback_of_confirm_displaces_a_draft_that_fails_the_test(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void rollback_of_confirm_is_loaded_despite_a_bad_later_revision(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
@@ -97,6 +109,8 @@ int main(void)
 		TEST(likely_mistakes_with_publish_and_adopt_are_explained),
 		TEST(pull_reports_a_missing_node_as_no_answer),
 		TEST(malformed_options_file_gives_one_line_and_changes_nothing),
+		TEST(rollback_of_confirm_displaces_a_draft_that_fails_the_test),
+		TEST(rollback_of_confirm_is_loaded_despite_a_bad_later_revision),
 	};
 
 	script_use("tests/cluster/ctl/copy_edits.sh");

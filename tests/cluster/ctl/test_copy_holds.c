@@ -87,6 +87,12 @@ static void forced_pull_restores_a_directory_that_was_purged_during_a_pass(void 
 	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
 }
 
+static void ordinary_user_cannot_pose_as_certbot(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
@@ -104,6 +110,7 @@ int main(void)
 		TEST(missing_account_does_not_stop_publishing),
 		TEST(pass_lists_at_most_twenty_installed_files),
 		TEST(git_directory_is_left_alone_on_both_sides),
+		TEST(ordinary_user_cannot_pose_as_certbot),
 	};
 
 	script_use("tests/cluster/ctl/copy_holds.sh");
