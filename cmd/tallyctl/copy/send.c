@@ -155,7 +155,7 @@ static void send_drop_held(struct sending *s)
 {
 	struct copy_files held = {0}, all = s->edits;
 
-	copy_hold_find(s->copy, &s->source.files, &all, &held, NULL);
+	copy_hold_find(s->copy, &s->source.files, &all, &held, &s->hold);
 	s->edits = (struct copy_files){0};
 	for (size_t i = 0; i < all.count; i++)
 		if (!copy_files_find(&held, all.items[i].path))
@@ -217,7 +217,7 @@ static int send_test(struct sending *s)
 	s->request->test_failed = !copy_run_script(&runner, "the test", s->options->test, &why);
 	if (s->request->test_failed ||
 	    copy_local_scan(s->options, &s->source.files, &s->local, &why) < 0)
-		return send_refuse(s, "%s", why.text);
+		return send_refuse(s, "%s%s%s", why.text, *s->hold.text ? "; " : "", s->hold.text);
 	return send_check(s, is_outdated, "edited during the test",
 			  "try again, or use adopt --exclude if the test writes it");
 }

@@ -16,6 +16,7 @@ struct sending {
 	struct copy_files base;  /* What counts as unedited. Usually it is the copy's `base`. */
 	struct copy_files edits; /* An item with mode 0 is a deletion. */
 	struct writer owners;    /* The text of the new record of owners. */
+	struct error hold;       /* Why an edit is left to a person (hold.h), or empty. */
 };
 
 /* --- send_check.c --- */

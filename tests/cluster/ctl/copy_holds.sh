@@ -191,3 +191,11 @@ ordinary_user_cannot_pose_as_certbot() {
 	pull
 	expect_file $copy/conf theirs
 }
+
+emptied_file_is_named_if_it_fails_the_test() {
+	install_good_conf_and_other
+	: >$copy/conf
+	echo mine >$copy/other
+	start_service --edits publish --test "test -s $copy/conf"
+	eventually grep -q 'the test failed.*conf is now empty' log
+}

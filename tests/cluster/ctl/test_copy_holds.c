@@ -93,6 +93,12 @@ static void ordinary_user_cannot_pose_as_certbot(void **state)
 	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
 }
 
+static void emptied_file_is_named_if_it_fails_the_test(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
@@ -111,6 +117,7 @@ int main(void)
 		TEST(pass_lists_at_most_twenty_installed_files),
 		TEST(git_directory_is_left_alone_on_both_sides),
 		TEST(ordinary_user_cannot_pose_as_certbot),
+		TEST(emptied_file_is_named_if_it_fails_the_test),
 	};
 
 	script_use("tests/cluster/ctl/copy_holds.sh");
