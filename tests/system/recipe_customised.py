@@ -47,6 +47,8 @@ class NginxCustomised(_WithCertificate, Nginx):
             return text.replace("8080", "192.0.2.1:81")
         assert "nothing was published" in self.publish(9, floating)[1]
         self.machine.run(self.control("stop"))
+        # Any user can give a process this name.
+        self.machine.run("cp /bin/sleep /srv/nginx; systemd-run --uid nobody /srv/nginx 600")
         status, said = self.publish(9, floating)
         assert status == 0, said
 
@@ -122,6 +124,19 @@ class SshCustomised(Ssh):
                 ChrootDirectory /srv/%u
                 ForceCommand internal-sftp"""}
     file = "/etc/ssh/bastion.d/site.conf"
+
+    def steps(self):
+        return [*super().steps(), self.user_cannot_block_a_change_by_logging_an_error]
+
+    def user_cannot_block_a_change_by_logging_an_error(self):
+        """Without pam_systemd, a login stays in the unit of sshd."""
+        self.save("/srv/login", """
+            echo $$ >/sys/fs/cgroup/system.slice/ssh.service/cgroup.procs
+            while sleep 0.2; do echo 'Bind to port 8099 failed: in use'; done |
+                setpriv --reuid nobody logger""")
+        self.machine.run("setsid -f sh /srv/login >/dev/null 2>&1")
+        self.machine.until("journalctl -u ssh | grep 'failed: in use'")
+        self.publish_good(8)
 
 
 class PostfixCustomised(_WithCertificate, Postfix):

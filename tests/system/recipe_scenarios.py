@@ -259,6 +259,15 @@ class Ufw(Scenario):
     typos = [replace("dport", "dprot")]
     unloadable = replace("*filter", "*filter\n-N other")
 
+    def steps(self):
+        return [*super().steps(), self.rules_are_loaded_without_sbin_in_the_path]
+
+    def rules_are_loaded_without_sbin_in_the_path(self):
+        self.machine.run("systemctl stop tallyfs-copy@etc-ufw")
+        self.write(self.shared_file, 8)
+        self.machine.run("PATH=/usr/local/bin:/usr/bin tallyctl pull /etc/ufw")
+        self.machine.run("iptables -t nat -S | grep 9008")
+
     def control(self, verb):
         return {"start": "ufw --force enable", "stop": "ufw disable",
                 "restart": "ufw disable; ufw --force enable",
