@@ -39,7 +39,7 @@ static void report_watcher(struct findings *f, struct watcher_walk *at)
 	findings_add(f, outcome == WATCHER_DRIFT ? FINDING_WARNING : FINDING_FAULT, "reloads", "%s",
 		     watchers_describe(at));
 	if (outcome == WATCHER_FAILED)
-		findings_remedy(f, "correct the files, or revert the change with `tallyctl undo`");
+		findings_remedy(f, "correct the files, or undo that change; see `tallyctl log`");
 	else if (outcome == WATCHER_STOPPED)
 		findings_remedy(f, "on that machine, start the service of the copy or of the "
 				   "on-change command");

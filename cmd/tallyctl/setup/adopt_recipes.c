@@ -54,7 +54,7 @@ static bool is_default(const struct recipe *r, const struct copy *c)
 			    why.text);
 	else if (c->recorded)
 		ctl_message(
-			"this copy keeps its commands; for those of the recipe, add --recipe %s",
+			"to replace this copy's commands, add --recipe %s and its other recipes",
 			r->name);
 	else
 		return true;
