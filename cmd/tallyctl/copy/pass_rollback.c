@@ -1,0 +1,218 @@
+/* What follows a failed or interrupted install: the rollback, the record of the failure, and the
+ * rescue of a machine that is still broken. */
+#include "cmd/tallyctl/copy/pass_internal.h"
+
+#include "cmd/tallyctl/copy/local.h"
+#include "cmd/tallyctl/copy/policy.h"
+#include "cmd/tallyctl/copy/rollback_journal.h"
+#include "cmd/tallyctl/copy/unconfirmed.h"
+
+#include <errno.h>
+#include <string.h>
+#include <sys/stat.h>
+
+/* Loads the old files. After a signal the commands still run, but each only for --timeout. */
+static bool load_old(const struct ctl_options *o, const struct copy *c, const struct writer *units,
+		     struct error *why)
+{
+	const bool stopping = ctl_interrupted();
+	const struct copy_runner runner = {o, &c->options,
+					   stopping ? o->timeout_ns : c->options.max_time_ns};
+
+	if (!stopping)
+		return copy_load(&runner, units, why);
+	ctl_defer_interrupts(true);
+	const bool loaded = copy_load(&runner, units, why);
+	ctl_defer_interrupts(false);
+	return loaded;
+}
+
+/* Undoes an unfinished install, if any. If it had begun the reload, reloads the old files,
+ * and clears *loaded if that fails. The journal stays after an error or a signal, for a retry.
+ * `recovers` is true if the install is that of an earlier pass. */
+static int roll_back(const struct ctl_options *o, struct copy *c, bool recovers, bool *loaded)
+{
+	struct writer units = {0};
+	struct error why;
+	bool ran = false, restored;
+	const int error = copy_journal_undo(c, &ran, &restored, &units);
+
+	if (recovers)
+		copy_drop_standby_units(&units);
+	/* Reload even if syncing the old files has failed, so that no bad change stays loaded. */
+	if (restored && ran)
+		*loaded = load_old(o, c, &units, &why);
+	writer_free(&units);
+	if (error)
+		return error == -ENOENT ? CTL_DONE : CTL_REFUSED;
+	if (!*loaded && ctl_interrupted())
+		return CTL_REFUSED;
+	if (!*loaded)
+		ctl_message("even with the previous files, %s", why.text);
+	if (c->good.count > 0)
+		copy_files_assign(&c->base, &c->good);
+	int status = copy_save(c);
+	if (status == CTL_DONE)
+		copy_journal_remove(c);
+	else
+		copy_journal_note_reloaded(c);
+	return status;
+}
+
+int copy_recover(const struct ctl_options *o, struct copy *c)
+{
+	return roll_back(o, c, true, &(bool){true});
+}
+
+int copy_repair(const struct copy *c)
+{
+	struct writer units = {0};
+	const int error = copy_journal_undo(c, &(bool){false}, &(bool){false}, &units);
+
+	writer_free(&units);
+	return !error || error == -ENOENT ? CTL_DONE : CTL_REFUSED;
+}
+
+/* Records the failure of new shared files, so that it outlasts this process. */
+static void pass_note_failure(struct pass *p)
+{
+	struct copy_pass *r = p->result;
+
+	/* Without the record, each failure would look like the first, and be retried forever. */
+	if (r->retry != RETRY_LATER && (r->has_changes || pass_reload_is_due(p)) &&
+	    r->mode != PASS_REVERT &&
+	    !copy_note_failure(p->copy, &p->source.files, r->retry == RETRY_NEVER, r->message))
+		r->retry = RETRY_NEVER;
+}
+
+/* Returns true if the local file exists, and has neither the content of `base` nor the good one. */
+static bool is_edited_again(const struct copy *c, const struct copy_file *base)
+{
+	struct copy_file now = {.path = base->path};
+
+	return copy_local_look(&now, NULL) == 0 && now.mode &&
+	       !copy_file_same_content(&now, base) &&
+	       !copy_file_same_content(&now, copy_files_find(&c->good, now.path));
+}
+
+/* A rollback leaves a file alone that was edited again after its publish. Such a file keeps its
+ * base, or the second edit would conflict with the first, which it contains. */
+static int pass_roll_back(struct pass *p)
+{
+	struct copy *c = p->copy;
+	struct copy_files bases = {0};
+
+	for (size_t i = 0; i < c->sent.count; i++) {
+		const struct copy_file *base = copy_files_find(&c->base, c->sent.items[i].path);
+		if (base && !copy_files_find(&p->plan.changes, base->path) &&
+		    is_edited_again(c, base))
+			copy_files_add(&bases, base->path, base);
+	}
+	const int status = roll_back(p->ctl->options, c, false, &p->old_files_load);
+	bool keeps = status == CTL_DONE;
+	for (size_t i = 0; i < bases.count && keeps; i++)
+		keeps = is_edited_again(c, &bases.items[i]);
+	if (keeps) {
+		copy_files_update(&c->base, &bases);
+		copy_save(c); /* If this fails, a conflict is reported. */
+	}
+	copy_files_free(&bases);
+	return status;
+}
+
+bool pass_fail(struct pass *p)
+{
+	/* Only new shared files get a second chance, because only their failure is recorded. */
+	const bool failed_before =
+		!p->result->has_changes ||
+		copy_read_failure(p->copy, &p->source.files, NULL) != RETRY_LATER;
+
+	p->result->retry = policy_retry(p->step, ctl_interrupted(), failed_before);
+	p->old_files_load = true;
+	const int status = pass_roll_back(p);
+	pass_note_failure(p);
+	return status == CTL_DONE;
+}
+
+/* If the machine is still broken after a rollback, tries the last good files without the local
+ * edits. A reload also loads those edits and a rollback keeps them, so an unpublished edit could
+ * keep sshd down or the firewall closed. If this attempt fails too, the edits are put back. */
+static bool pass_rescue(struct pass *p, bool cut_off)
+{
+	struct copy *c = p->copy;
+	struct copy_pass *r = p->result, result = {.mode = PASS_REVERT, .revision = r->revision};
+	struct pass rescue = {
+		.ctl = p->ctl, .copy = c, .result = &result, .checks_cluster = cut_off};
+
+	writer_raw(&rescue.units, p->units.data, p->units.size);
+	pass_run(&rescue);
+	pass_free(&rescue);
+	if (result.installed == 0)
+		return false;
+	if (c->options.edits != EDITS_REVERT) {
+		/* Still report a failure, so that the author learns that the edits were removed. */
+		pass_end(
+			p, COPY_FAILED,
+			"local edits broke the reload, and were moved to %s/replaced; to continue: "
+			"tallyctl pull %s",
+			c->directory, c->options.paths[0]);
+		r->retry = RETRY_NEVER;
+		pass_note_failure(p);
+	} else if (p->plan.edits.count > 0) {
+		/* The shared files have not been tried without those edits yet. */
+		r->retry = RETRY_LATER;
+		copy_forget_rejection(c);
+	}
+	return true;
+}
+
+void pass_check_rollback(struct pass *p)
+{
+	struct copy_pass *r = p->result;
+	const bool can_rescue = p->plan.edits.count + p->plan.replaced.count > 0;
+	char cause[sizeof(r->message)];
+
+	if (!can_rescue && ctl_interrupted())
+		return;
+	ctl_defer_interrupts(can_rescue);
+	const bool cut_off = p->checks_cluster && !copy_reaches_cluster(p->ctl, RECONNECT_NS);
+	const bool works = p->old_files_load && !cut_off &&
+			   (p->step != STEP_VERIFY || r->retry == RETRY_LATER ||
+			    copy_run_script(&p->runner, "", p->copy->options.verify, NULL));
+	if (!works && !(can_rescue && pass_rescue(p, cut_off)) && !ctl_interrupted()) {
+		memcpy(cause, r->message, sizeof(cause));
+		pass_end(p, COPY_FAILED, "the rollback did not help: %s", cause);
+		if (r->has_changes)
+			mknodat(p->copy->fd, COPY_RELOAD_DUE, S_IFREG | 0600, 0);
+		pass_note_failure(p);
+	}
+	ctl_defer_interrupts(false);
+}
+
+bool pass_insist_on_undo(struct pass *p)
+{
+	struct copy *c = p->copy;
+	bool loaded = false;
+
+	if (p->result->outcome != COPY_FAILED || p->result->mode != PASS_UPDATE ||
+	    p->step >= STEP_RECONNECT || ctl_interrupted() || c->origin != p->source.origin ||
+	    p->plan.after.count == 0 ||
+	    (p->result->skips_rejected && p->step == STEP_INSTALL &&
+	     copy_read_failure(c, &p->source.files, NULL) == RETRY_NEVER))
+		return false;
+	if (p->undone.count == 0 &&
+	    !copy_find_undone(p->ctl, c, &p->source, &p->plan.after, &p->undone))
+		return false;
+	for (int forces = 0; forces <= (p->plan.edits.count > 0) && !loaded; forces++) {
+		struct copy_pass r = {.revision = p->result->revision,
+				      .force = forces ? &pass_all_files : NULL};
+		struct pass undo = {.ctl = p->ctl, .copy = c, .result = &r, .only_undoes = true};
+		writer_raw(&undo.units, p->units.data, p->units.size);
+		pass_run(&undo);
+		pass_free(&undo);
+		loaded = r.outcome <= COPY_DRIFT;
+	}
+	if (!loaded)
+		pass_note_failure(p); /* These attempts may have replaced its record. */
+	return loaded;
+}
