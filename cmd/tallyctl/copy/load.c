@@ -26,9 +26,22 @@ struct reload {
 	bool failed;                          /* True if systemctl has failed. */
 };
 
+/* The PATH of cron, or of su without a dash, lacks the programs that test and load a service. */
+static void add_sbin_to_path(void)
+{
+	const char *path = getenv("PATH");
+	char *longer;
+
+	if (path && !strstr(path, "/usr/sbin") && asprintf(&longer, "%s:/usr/sbin", path) >= 0) {
+		setenv("PATH", longer, true);
+		free(longer);
+	}
+}
+
 static bool run(const struct copy_runner *r, const char *what, const char *const argv[],
 		struct error *why)
 {
+	add_sbin_to_path();
 	const int status =
 		child_run((char *const *)argv, r->ctl->json, r->limit_ns, r->ctl->timeout_ns);
 

@@ -23,15 +23,17 @@
 #define KEPT_PATH_MAX 512
 
 /* Creates the directories above `name`. Its end, `local`, is the path that gives their modes. */
-static void make_parents(const struct copy *c, const struct copy_files *have, char *name,
-			 const char *local)
+static int make_parents(const struct copy *c, const struct copy_files *have, char *name,
+			const char *local)
 {
 	for (char *slash = name; (slash = strchr(slash, '/')); *slash++ = '/') {
 		*slash = '\0';
 		const struct copy_file *like = slash > local ? copy_files_find(have, local) : NULL;
-		if (mkdirat(c->fd, name, 0700) == 0 && like)
-			fchmodat(c->fd, name, (like->mode & ALLPERMS) | S_IRWXU, 0);
+		if (mkdirat(c->fd, name, 0700) == 0 && like &&
+		    fchmodat(c->fd, name, (like->mode & ALLPERMS) | S_IRWXU, 0) < 0)
+			return -errno;
 	}
+	return 0;
 }
 
 /* Saves `f` below `folder`, and adds it to `kept`. A link becomes a file that holds its target. */
@@ -46,9 +48,12 @@ static int keep_file(const struct copy *c, const struct copy_plan *p, const stru
 	else
 		snprintf(name, sizeof(name), "%s%.200s.%zu", folder, strrchr(f->path, '/'),
 			 kept->count);
-	make_parents(c, &p->have, name, name + strlen(folder));
-	fchmodat(c->fd, name, 0600, 0); /* A retry may find it read-only. */
-	int error = copy_content_get(c, f, &bytes);
+	int error = make_parents(c, &p->have, name, name + strlen(folder));
+	/* A retry may find the file read-only. */
+	if (!error && fchmodat(c->fd, name, 0600, 0) < 0 && errno != ENOENT)
+		error = -errno;
+	if (!error)
+		error = copy_content_get(c, f, &bytes);
 	if (!error)
 		error = copy_write_file(c->fd, name, &bytes,
 					p->replaced.count <= COPY_SINGLE_SYNCS_MAX);
