@@ -14,6 +14,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 /* Returns true if `error`, from a write to the state directory, is 0. Otherwise ends the pass. */
@@ -261,8 +262,7 @@ bool pass_settle_forced(struct pass *p)
 		return false;
 	}
 	copy_files_update(&c->base, &p->plan.changes);
-	if (c->good.count == 0)
-		copy_files_merge(&c->sent, &p->plan.changes); /* Makes the first pass reload. */
+	mknodat(c->fd, COPY_RELOAD_DUE, S_IFREG | 0600, 0);
 	c->installs++;
 	if (!pass_save(p))
 		return false;

@@ -10,7 +10,7 @@
 
 #define COPY_INDEX "index"
 #define COPY_DIRECTORIES "directories" /* See hold.c. */
-/* An empty file that exists from a rollback that did not help until the next good reload. */
+/* An empty file that exists while the services may not use the installed files. See README.md. */
 #define COPY_RELOAD_DUE "reload-due"
 /* The files of rollback_journal.c in the state directory. */
 #define COPY_JOURNAL "journal"

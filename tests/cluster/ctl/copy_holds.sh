@@ -140,6 +140,17 @@ forced_pull_settles_its_files_although_others_conflict() {
 	expect_words 'newer new new mine' cat $copy/* loaded
 }
 
+forced_pull_is_loaded_after_the_other_conflicts_have_gone() {
+	install_old_abc_and_publish_new
+	echo mine | tee $copy/a >$copy/b
+	expect_pull_fails -- touch loaded
+	echo old | tee $m1/app/a >$m1/app/c
+	expect_refusal "pull $copy/b --force" ctl1 pull $copy/a --force
+	echo old | tee $m1/app/b >$copy/b
+	quietly ctl1 pull $copy
+	[ -e loaded ] || wrong "the service may still use the draft of a"
+}
+
 displaced_files_keep_their_directories_and_modes() {
 	install_good_conf_and_other
 	mkdir -m 750 $copy/d

@@ -45,6 +45,12 @@ static void forced_pull_settles_its_files_although_others_conflict(void **state)
 	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
 }
 
+static void forced_pull_is_loaded_after_the_other_conflicts_have_gone(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
 static void displaced_files_keep_their_directories_and_modes(void **state)
 {
 	(void)state;
@@ -112,6 +118,7 @@ int main(void)
 		TEST(reinstall_is_noticed_without_birth_times),
 		TEST(overlay_copy_up_and_remount_are_no_reinstall),
 		TEST(forced_pull_settles_its_files_although_others_conflict),
+		TEST(forced_pull_is_loaded_after_the_other_conflicts_have_gone),
 		TEST(displaced_files_keep_their_directories_and_modes),
 		TEST(missing_account_does_not_stop_publishing),
 		TEST(pass_lists_at_most_twenty_installed_files),
