@@ -34,7 +34,7 @@ int store_open(const struct store_config *config, struct store **out, struct err
 void store_settle(struct store *s);
 /* Transfers leadership, fails all operations in flight with -ESHUTDOWN, and stops the threads.
  * Records that were read earlier stay valid until record_done. No operation may be submitted
- * afterwards. */
+ * afterwards. With `handover`, a member of a pair first gives up its vote, within timeout=. */
 void store_stop(struct store *s);
 /* Stops the store if necessary, then syncs and closes it. All records must have been released. */
 void store_close(struct store *s);

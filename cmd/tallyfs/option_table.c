@@ -379,6 +379,7 @@ const struct option_rule option_table[] = {
 	{"quota", set_size, AT(store.quota), OPTION_INHERITED, STORE_QUOTA_DEFAULT},
 	{"retain", set_retain, .flags = OPTION_INHERITED, "7d"},
 	{"existing", set_true, AT(store.existing)},
+	{"handover", set_true, AT(store.handover), OPTION_INHERITED},
 	{"nomount", set_true, AT(nomount)},
 	{"inotify", set_true, AT(inotify), OPTION_INHERITED},
 	{"ro", set_access, AT(read_only), OPTION_REMOUNTS},

@@ -288,6 +288,9 @@ bool configuration_left_out(const struct raft *r)
 
 static bool caught_up(const struct raft *r, const struct progress *p)
 {
+	/* A member that has just handed its vote over never acknowledges that (raft_leave). */
+	if (core_only_voter(r) && p->match < configuration_index(r))
+		return false;
 	return p->state == PROGRESS_REPLICATE && core_replied_recently(r, p) &&
 	       p->match + RAFT_CAUGHT_UP_ENTRIES >= r->log.last;
 }
@@ -315,7 +318,10 @@ int raft_change(struct raft *r, const struct raft_members *next)
 	    members_same(now, next))
 		return -EINVAL;
 	struct raft_members joined = *next;
-	if (members_voters_changed(now, next) > 1) {
+	/* Before one voter commits alone, the other's disk must say so (raft_may_go_alone). */
+	const bool hands_over =
+		now->voters_count == 2 && now->learners_count == 0 && next->voters_count == 1;
+	if (members_voters_changed(now, next) > 1 || hands_over) {
 		memcpy(joined.outgoing, now->voters, sizeof(joined.outgoing));
 		joined.outgoing_count = now->voters_count; /* Use a joint configuration. */
 	}
@@ -327,4 +333,49 @@ int raft_change(struct raft *r, const struct raft_members *next)
 		return -ENOBUFS;
 	configuration_append(r, &joined);
 	return 0;
+}
+
+/* --- Pairs --- */
+
+bool raft_is_only_voter(const struct raft *r)
+{
+	return core_only_voter(r);
+}
+
+/* Uncommitted configurations may yet be lost, so the last one is not enough. */
+bool raft_may_go_alone(const struct raft *r)
+{
+	uint64_t ids[3 * RAFT_MEMBERS_MAX];
+	for (size_t i = 0; i < r->configurations_count; i++) {
+		const struct raft_members *m = &r->configurations[i].members;
+		if (members_ids(m, ids) != 2 || !members_has_new_voter(m, r->id))
+			return false;
+	}
+	return true;
+}
+
+/* The other member cannot have led in the next term, because that takes this member's vote. An
+ * ordinary election follows, which waits for this entry's sync and for the end of read leases. */
+void raft_go_alone(struct raft *r, const struct raft_members *next)
+{
+	struct writer w = {0};
+	ASSERT(raft_may_go_alone(r));
+	core_become_follower(r, r->term + 1, 0); /* First, as a leader has abandoned nothing. */
+	core_drop_abandoned(r);
+	r->vote = r->id;
+	raft_members_encode(&w, next);
+	log_view_append(&r->log, r->term, RAFT_ENTRY_CONFIG, w.data, (uint32_t)w.size);
+	writer_free(&w);
+	configuration_push(r, r->log.last, next);
+	ASSERT(core_only_voter(r));
+}
+
+void raft_hold(struct raft *r, bool held)
+{
+	r->held = held;
+}
+
+void raft_leave(struct raft *r)
+{
+	r->leaving = true;
 }

@@ -213,6 +213,8 @@ struct raft {
 	uint64_t saved_commit; /* The commit index in the newest write to the log. */
 	bool apply_waits;      /* See raft_apply_waits. */
 	bool hard_changed;
+	bool held;              /* See raft_hold. */
+	bool leaving;           /* See raft_leave. */
 	bool transfer_campaign; /* True if a leadership transfer started the current election. */
 	/* The id of the member to which leadership is being transferred, or 0. */
 	uint64_t transfer_to;
@@ -384,6 +386,8 @@ void core_commit_to(struct raft *r, uint64_t commit);
 /* Starts a term as leader: resets the replication state of all members, and appends a no-op
  * entry. */
 void core_begin_leading(struct raft *r);
+/* Drops the uncommitted commands of a term that this member led more than abandon_ms ago. */
+void core_drop_abandoned(struct raft *r);
 /* Runs the leader's timers, and steps down if it has lost its quorum or its disk hangs. `slept_ms`
  * is the time since the last tick. */
 void core_leader_tick(struct raft *r, uint64_t slept_ms);

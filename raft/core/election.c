@@ -155,7 +155,7 @@ static void campaign(struct raft *r)
 void core_election_tick(struct raft *r)
 {
 	bool immediately = core_only_voter(r) && r->role == RAFT_FOLLOWER;
-	if (!configuration_eligible(r)) {
+	if (!configuration_eligible(r) || r->held) {
 		/* A learner, for example, starts no election. It only forgets a silent leader. */
 		if (r->now_ms >= r->election_due_ms)
 			core_become_follower(r, r->term, 0);
@@ -237,7 +237,8 @@ void core_handle_vote_reply(struct raft *r, struct progress *p, const struct raf
 
 void core_handle_timeout_now(struct raft *r)
 {
-	if ((r->role == RAFT_FOLLOWER || r->role == RAFT_PRECANDIDATE) && configuration_eligible(r))
+	if ((r->role == RAFT_FOLLOWER || r->role == RAFT_PRECANDIDATE) &&
+	    configuration_eligible(r) && !r->held)
 		become_candidate(r, true);
 }
 

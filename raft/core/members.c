@@ -36,6 +36,11 @@ bool members_has_voter(const struct raft_members *m, uint64_t id)
 	return listed(m->voters, m->voters_count, id) || listed(m->outgoing, m->outgoing_count, id);
 }
 
+bool members_has_new_voter(const struct raft_members *m, uint64_t id)
+{
+	return listed(m->voters, m->voters_count, id);
+}
+
 bool members_has_learner(const struct raft_members *m, uint64_t id)
 {
 	return listed(m->learners, m->learners_count, id);

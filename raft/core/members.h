@@ -7,6 +7,8 @@
 /* Returns true if the configuration follows the rules listed at struct raft_members. */
 bool members_valid(const struct raft_members *m);
 bool members_has_voter(const struct raft_members *m, uint64_t id);
+/* Like members_has_voter, but an outgoing voter does not count. */
+bool members_has_new_voter(const struct raft_members *m, uint64_t id);
 bool members_has_learner(const struct raft_members *m, uint64_t id);
 static inline bool members_joint(const struct raft_members *m)
 {

@@ -122,7 +122,7 @@ static uint64_t role_deadline_ms(const struct raft *r)
 					    : r->heartbeat_due_ms;
 		return r->transfer_to ? least(due, r->transfer_due_ms) : due;
 	}
-	if (core_only_voter(r) && r->role == RAFT_FOLLOWER)
+	if (core_only_voter(r) && r->role == RAFT_FOLLOWER && !r->held)
 		return r->now_ms; /* A sole voter campaigns immediately. */
 	due = r->election_due_ms;
 	if (r->role != RAFT_FOLLOWER)
@@ -277,6 +277,9 @@ void raft_step(struct raft *r, const struct raft_message *m)
 {
 	struct progress *p = sender(r, m);
 	if (!message_plausible(r, m))
+		return;
+	/* Another leader has a different history if both members of a pair went alone. */
+	if ((m->type == RAFT_APPEND || m->type == RAFT_HEARTBEAT) && core_only_voter(r))
 		return;
 	if (m->from == 0 || m->from == r->id || m->to != r->id || m->term == 0 ||
 	    (!p && !accepted_from_nonmembers(r, m)) || !adopt_term(r, m))

@@ -51,6 +51,7 @@ int ctl_recover(struct ctl *ctl)
 		return ctl_misuse("--address: '%s' is not HOST:PORT or a known host", typed);
 	const struct recover_options options = {.address = typed ? address : NULL,
 						.before = ctl->options->before,
+						.force = ctl->options->force,
 						.dropped = print_dropped_entry,
 						.salvage = &events};
 	if (question_ask(ctl,

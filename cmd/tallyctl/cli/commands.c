@@ -531,12 +531,13 @@ static const struct ctl_command locks_command = {
 static const struct ctl_option member_options[] = {
 	{"learner", NULL, "the new member does not vote until you promote it", FIELD(learner),
 	 .action = "add"},
+	{"force", NULL, "the other member has not continued alone", FIELD(force), .action = "down"},
 	{0},
 };
 static const struct ctl_command member_command = {
 	.name = "member",
 	.arguments = "list | add NAME HOST[:PORT] | update NAME|ID HOST[:PORT] | promote NAME|ID | "
-		     "remove NAME|ID",
+		     "remove NAME|ID | down NAME|ID",
 	.arguments_min = 1,
 	.arguments_max = 3,
 	.options = member_options,
@@ -652,6 +653,7 @@ static const struct ctl_option recover_options[] = {
 	{"address", "HOST[:PORT]", "this machine's address, if it has changed", FIELD(address)},
 	{"before", "INDEX", "discard this log entry and all later ones, if it crashes the members",
 	 .set = option_set_before},
+	{"force", NULL, "even if the other member of a pair had the only vote", FIELD(force)},
 	{0},
 };
 static const struct ctl_command recover_command = {

@@ -125,6 +125,14 @@ static int member_address_command(struct ctl *ctl, uint8_t type, const char *don
 	return request_member_change(ctl, &r, done);
 }
 
+static int member_down_command(struct ctl *ctl)
+{
+	const struct rpc_request r = {.type = REQUEST_MEMBER_DOWN,
+				      .key = span_of_string(ctl->args[1]),
+				      .force = ctl->options->force};
+	return request_member_change(ctl, &r, "down");
+}
+
 int ctl_member(struct ctl *ctl)
 {
 	static const struct {
@@ -140,6 +148,8 @@ int ctl_member(struct ctl *ctl)
 		return ctl_usage(ctl->options);
 	if (strcmp(what, "update") == 0)
 		return member_address_command(ctl, REQUEST_MEMBER_UPDATE, "updated");
+	if (strcmp(what, "down") == 0 && ctl->args_count == 2)
+		return member_down_command(ctl);
 	if (strcmp(what, "list") == 0 && ctl->args_count == 1)
 		return member_list_command(ctl);
 	for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++) {

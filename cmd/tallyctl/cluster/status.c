@@ -77,7 +77,10 @@ static enum colour status_verdict(const struct overview *v, char *text, size_t s
 		snprintf(text, size, "Down: no majority stores writes, so changes are refused.");
 		return COLOUR_RED;
 	}
-	if (down)
+	if (down && voters == 1)
+		snprintf(text, size, "Degraded: %s works alone, so changes are on one disk only.",
+			 v->node);
+	else if (down)
 		snprintf(text, size, "Degraded: %u of %u members %s down. A majority is up.", down,
 			 v->count, down == 1 ? "is" : "are");
 	else if (unhealthy)

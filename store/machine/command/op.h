@@ -31,6 +31,7 @@ struct store_op {
 	struct store_op *prev;
 	int64_t deadline_ns;
 	int64_t resend_ns;
+	int64_t submitted_ns; /* The time when a membership request was made. */
 	/* After `successor` (below) has taken over a command, the command is not sent from this
 	 * time on. 0 means no limit. */
 	int64_t expires_ns;

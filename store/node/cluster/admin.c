@@ -110,7 +110,8 @@ void membership_handle_request(struct membership *m, uint64_t from, struct reade
 	uint8_t begun = reader_u8(r);
 	uint64_t said = reader_u64(r);
 	uint64_t challenge = membership_challenge(m, from ^ number);
-	if (!m->raft || member_request_decode(r, &q) < 0 || !reader_done(r) || begun > 1)
+	if (!m->raft || member_request_decode(r, &q) < 0 || !reader_done(r) || begun > 1 ||
+	    q.type == MEMBER_DOWN)
 		return;
 	raft_status(m->raft, &status);
 	if (status.role == RAFT_LEADER && said != challenge)
@@ -190,7 +191,11 @@ static void advance_admin_request(struct membership *m, struct store_op *op,
 		finish_admin_request(m, op, -EINVAL, "not a request");
 		return;
 	}
-	if (admin_request_done(m, &q))
+	if (q.type == MEMBER_DOWN)
+		rc = membership_down(m, status, &q, op->submitted_ns, why);
+	else if (q.type == MEMBER_HAND_OVER && !membership_offer_vote(m))
+		rc = membership_hand_over_result(m, status, op->submitted_ns);
+	else if (admin_request_done(m, &q))
 		rc = 0;
 	else if (status->role == RAFT_LEADER)
 		rc = execute_on_leader(m, status, m->identity->id, op->request_id,

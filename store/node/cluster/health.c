@@ -57,6 +57,8 @@ static void member_health(const struct membership *m, char *out, size_t size)
 	else if (m->now.count == 0 && status.leader == 0)
 		snprintf(out, size,
 			 "let in to the cluster; waiting for the leader to send the missing data");
+	else if (membership_pair_health(m, &status, out, size))
+		return;
 	else if (status.leader == 0 && wiped > 0 && voters - wiped < voters / 2 + 1)
 		snprintf(out, size,
 			 "no leader: a majority of the %u voters is needed, but %s lost %s data: "

@@ -89,6 +89,7 @@ struct membership {
 	struct store_member claimant;
 	int64_t claimed_ns;
 	bool removed;
+	bool released; /* This process need not wait for a partner's hello any more (pair.c). */
 	struct member_judge judge;
 	struct store_op *ops;
 	uint64_t number;
@@ -172,6 +173,23 @@ void membership_note_claim(struct membership *m, const struct join_request *a);
 /* Writes a warning if this node and another member belong to different clusters. Otherwise `out`
  * is unchanged. */
 void membership_probe_health(const struct membership *m, char *out, size_t size);
+
+/* --- pair.c --- */
+/* Keeps Raft from starting elections for as long as membership_awaited names a member. */
+void membership_hold(struct membership *m);
+/* Tells Raft that this node stops, and returns true, if a partner can take its vote now. */
+bool membership_offer_vote(struct membership *m);
+/* Decides a hand-over for which membership_offer_vote is false. Returns 0 if this node has no vote,
+ * -ENOENT outside a pair, -EINPROGRESS to wait, or -EHOSTUNREACH if it keeps its vote. */
+int membership_hand_over_result(const struct membership *m, const struct raft_status *status,
+				int64_t submitted_ns);
+/* Advances `member down` on the node that received it. Returns 0 once this node works alone,
+ * -EINPROGRESS, or -EPERM with one line in `why`. */
+int membership_down(struct membership *m, const struct raft_status *status,
+		    const struct member_request *q, int64_t submitted_ns, char *why);
+/* Writes a health message and returns true if this node has no leader for lack of its partner. */
+bool membership_pair_health(const struct membership *m, const struct raft_status *status, char *out,
+			    size_t size);
 
 /* --- health.c --- */
 /* Records that a member has lost its data and asks to rejoin. A new name evicts the oldest. */

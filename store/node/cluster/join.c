@@ -245,6 +245,9 @@ static enum join_verdict readmit_member(struct membership *m, const struct join_
 	bool alive = p && p->recent && (p->match > 0 || p->voter);
 	if (old->id == m->identity->id || alive)
 		return JOIN_ALIVE;
+	/* A voter of a pair loses its vote only with its consent, or by `member down`. */
+	if (m->now.count == 2 && m->now.raft.voters_count == 2)
+		return JOIN_WAIT;
 	if (a->challenge == *challenge &&
 	    members_replace(&m->now, old->id, a->incarnation, a->who.address, &next) == 0)
 		membership_propose(m, &next);

@@ -3,12 +3,12 @@
  *
  * Integers are little-endian, and `bytes` is a u32 length followed by the data.
  *
- *   u8 type, u8 votes (0 or 1), u64 id, bytes target (<= 127),
+ *   u8 type, u8 flags (1 votes, 2 force), u64 id, bytes target (<= 127),
  *   bytes name (<= STORE_NAME_MAX - 1), bytes address (<= 127)
  *
  * A valid request has a known type. MEMBER_ADD needs an id, an address, and a name of printable
  * characters without blanks or any of "=/,:@". The other types need a target.
- * MEMBER_UPDATE also needs an id and an address. */
+ * MEMBER_UPDATE also needs an id and an address. Only MEMBER_DOWN can be forced. */
 #include "store/node/cluster/member_request.h"
 
 #include <errno.h>
@@ -17,10 +17,12 @@
 #include <stdio.h>
 #include <string.h>
 
+enum { FLAG_VOTES = 1, FLAG_FORCE = 2 };
+
 void member_request_encode(const struct member_request *q, struct writer *w)
 {
 	writer_u8(w, q->type);
-	writer_u8(w, q->votes);
+	writer_u8(w, (q->votes ? FLAG_VOTES : 0) | (q->force ? FLAG_FORCE : 0));
 	writer_u64(w, q->id);
 	writer_string(w, q->target);
 	writer_string(w, q->who.name);
@@ -44,22 +46,31 @@ bool member_request_valid(const struct member_request *q)
 		return q->id != 0 && is_word(q->who.name, "=/,:@") && has_address;
 	if (q->type == MEMBER_UPDATE)
 		return q->id != 0 && is_word(q->target, "") && has_address;
-	return q->type >= MEMBER_PROMOTE && q->type <= MEMBER_MOVE_LEADER && is_word(q->target, "");
+	return q->type >= MEMBER_PROMOTE && q->type <= MEMBER_DOWN && is_word(q->target, "");
 }
 
 int member_request_decode(struct reader *r, struct member_request *out)
 {
 	struct member_request q = {.type = reader_u8(r)};
-	uint8_t votes = reader_u8(r);
-	q.votes = votes == 1;
+	const uint8_t flags = reader_u8(r);
+	const uint8_t allowed = q.type == MEMBER_DOWN ? FLAG_FORCE : FLAG_VOTES;
+	q.votes = flags & FLAG_VOTES;
+	q.force = flags & FLAG_FORCE;
 	q.id = reader_u64(r);
 	if (!reader_text(r, q.target, sizeof(q.target)) ||
 	    !reader_text(r, q.who.name, sizeof(q.who.name)) ||
-	    !reader_text(r, q.who.address, sizeof(q.who.address)) || votes > 1 ||
+	    !reader_text(r, q.who.address, sizeof(q.who.address)) || (flags & ~allowed) ||
 	    !member_request_valid(&q))
 		return -EBADMSG;
 	*out = q;
 	return 0;
+}
+
+bool member_request_needs_quorum(struct span bytes)
+{
+	struct reader r = reader_over(bytes.data, bytes.size);
+	struct member_request q;
+	return member_request_decode(&r, &q) < 0 || q.type != MEMBER_DOWN;
 }
 
 static int refuse_change(char *why, int error, const char *format, ...)
@@ -238,7 +249,28 @@ static int execute_remove(struct member_judge *j, const struct member_asked *see
 			       ? -EINPROGRESS
 			       : refuse_change(why, rc, "no other member can take over as leader");
 	}
+	/* In a pair the change is joint (raft_change), so the table must still list both. */
+	if (j->now->count == 2 && j->now->raft.voters_count == 2)
+		next.table[next.count++] = *who;
 	return propose_change(j, &next, who, why);
+}
+
+/* Takes the vote of a stopping member of a pair, once the other votes and can store entries. If it
+ * is a learner already, its promotion may be imminent. One more configuration prevents that,
+ * because the learner does not acknowledge it (raft_leave). */
+static int execute_hand_over(struct member_judge *j, const struct member *who)
+{
+	const bool votes = members_is_voter(j->now, who->id);
+	struct writer context = {0};
+	struct members next;
+	if (j->now->count != 2 || !j->committed ||
+	    (votes && !members_quorum_without(j->now, who->id, &j->usable)))
+		return -EINPROGRESS;
+	members_demote(j->now, who->id, &next);
+	const struct raft_members raft = members_raft(&next, &context);
+	const int rc = raft_change(j->raft, &raft);
+	writer_free(&context);
+	return rc == 0 && !votes ? 0 : -EINPROGRESS;
 }
 
 /* Transfers leadership to `who`. The sender repeats the request until the new leader answers it.
@@ -283,6 +315,8 @@ int member_request_step(struct member_judge *j, uint64_t from, uint64_t number, 
 		rc = refuse_change(why, -ENOENT, "%s: no such member", q->target);
 	else if (q->type == MEMBER_UPDATE)
 		rc = execute_update(j, q, who, why);
+	else if (q->type == MEMBER_HAND_OVER)
+		rc = execute_hand_over(j, who);
 	else if (q->type == MEMBER_PROMOTE)
 		rc = execute_promote(j, seen, begun, who, why);
 	else if (q->type == MEMBER_REMOVE)

@@ -10,13 +10,17 @@
 #include "store/node/cluster/members.h"
 
 #define MEMBER_WHY_BYTES 320
+/* A member of a pair watches its partner for this long, before it decides whether that works. */
+#define MEMBER_WATCH_NS INT64_C(2000000000)
 
 enum member_request_type {
 	MEMBER_ADD = 1,
 	MEMBER_PROMOTE = 2,
 	MEMBER_REMOVE = 3,
 	MEMBER_MOVE_LEADER = 4,
-	MEMBER_UPDATE = 5 /* Changes a member's address. */
+	MEMBER_UPDATE = 5,    /* Changes a member's address. */
+	MEMBER_HAND_OVER = 6, /* A stopping member of a pair gives up its vote. */
+	MEMBER_DOWN = 7       /* This node continues without its partner. It is never forwarded. */
 };
 
 struct member_request {
@@ -24,6 +28,7 @@ struct member_request {
 	/* For MEMBER_ADD: true if the new member, which starts as a learner, is to become a voter
 	 * once it has caught up. */
 	bool votes;
+	bool force; /* For MEMBER_DOWN: the operator knows that the partner does not work alone. */
 	/* For MEMBER_ADD: a random id for the new member, drawn by the sender. For MEMBER_UPDATE: a
 	 * random id for the probe of the address. */
 	uint64_t id;
@@ -37,6 +42,8 @@ void member_request_encode(const struct member_request *q, struct writer *w);
 bool member_request_valid(const struct member_request *q);
 /* Decodes a request, and leaves any following bytes in `r`. Returns 0 or -EBADMSG. */
 int member_request_decode(struct reader *r, struct member_request *out);
+/* Returns false if the encoded request can succeed without a quorum. */
+bool member_request_needs_quorum(struct span bytes);
 
 struct member_asked {
 	uint64_t from;

@@ -101,6 +101,11 @@ int members_decode(const struct raft_members *raft, struct members *out)
 	    !all_listed(&m, m.raft.learners, m.raft.learners_count))
 		return -EBADMSG;
 	*out = m;
+	/* The configuration that ends a joint removal still has the leaver in its table. */
+	out->count = 0;
+	for (uint32_t i = 0; i < m.count; i++)
+		if (raft_members_has(&m.raft, m.table[i].id))
+			out->table[out->count++] = m.table[i];
 	return 0;
 }
 
@@ -260,6 +265,17 @@ int members_remove(const struct members *now, uint64_t id, struct members *next)
 	drop_stale_entries(&m);
 	*next = m;
 	return 0;
+}
+
+void members_demote(const struct members *now, uint64_t id, struct members *next)
+{
+	ASSERT(now->count == 2);
+	*next = *now;
+	next->version++;
+	next->raft = (struct raft_members){.voters = {now->table[now->table[0].id == id].id},
+					   .voters_count = 1,
+					   .learners = {id},
+					   .learners_count = 1};
 }
 
 int members_replace(const struct members *now, uint64_t old, uint64_t id, const char *address,

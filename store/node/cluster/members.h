@@ -70,6 +70,8 @@ int members_add(const struct members *now, uint64_t id, const struct store_membe
 		struct members *next);
 int members_promote(const struct members *now, uint64_t id, struct members *next);
 int members_remove(const struct members *now, uint64_t id, struct members *next);
+/* Makes one member of a pair a learner that is promoted again when it has caught up. */
+void members_demote(const struct members *now, uint64_t id, struct members *next);
 /* Replaces the member `old`, which lost its data, by a member with the new `id`. The new member is
  * a learner until it has caught up. */
 int members_replace(const struct members *now, uint64_t old, uint64_t id, const char *address,

@@ -81,6 +81,7 @@ void membership_start(struct membership *m, struct raft *raft, const struct raft
 	if (members_decode(committed, &t) == 0)
 		m->committed = t;
 	membership_changed(m, raft_members_now(raft));
+	membership_hold(m);
 	membership_learn_addresses(m, &m->committed);
 }
 
@@ -169,6 +170,7 @@ static void tick_leaderless(struct membership *m)
 static void tick_member(struct membership *m)
 {
 	struct raft_status status;
+	membership_hold(m);
 	raft_status(m->raft, &status);
 	if (status.leader != 0) {
 		m->leader_ns = m->now_ns;

@@ -13,6 +13,7 @@
 #include "raft/transport/peer.h"
 #include "store/node/cluster/identity.h"
 #include "store/node/cluster/member_request.h"
+#include "store/node/cluster/rollback_guard.h"
 
 struct membership_callbacks {
 	void *ctx;
@@ -39,6 +40,12 @@ struct membership_callbacks {
 	bool (*is_current_boot)(void *ctx, uint64_t id, uint64_t epoch);
 	/* See monitors_member_is_usable. If this is NULL, every responsive member is usable. */
 	bool (*is_usable)(void *ctx, const struct raft_progress *member, uint64_t commit);
+	/* Returns true if the member was heard from recently. The callback may be NULL. */
+	bool (*answers)(void *ctx, uint64_t id);
+	/* See rollback_guard_greeting. If this is NULL, the result is GREETING_KNOWS_PAIRS. */
+	enum greeting (*greeting)(void *ctx, uint64_t id);
+	/* Reports that `member down` makes this node continue without `name`. It may be NULL. */
+	void (*forced)(void *ctx, const char *name);
 };
 
 struct membership;
@@ -67,7 +74,8 @@ void membership_changed(struct membership *m, const struct raft_members *in_forc
 /* Records a committed configuration, and adopts its addresses. */
 void membership_committed(struct membership *m, const struct raft_members *committed);
 /* Submits a membership change or leadership transfer, which is encoded in op->bytes. op->done is
- * called with result.error, and with one line of text in result.reply. */
+ * called with result.error, and with one line of text in result.reply. The caller sets
+ * op->submitted_ns and op->deadline_ns. */
 void membership_submit(struct membership *m, struct store_op *op);
 /* Returns whether `move-leader` has named this node, and no other member has led since. */
 bool membership_is_chosen_leader(const struct membership *m);
@@ -93,6 +101,8 @@ bool membership_is_committed(const struct membership *m);
 bool membership_may_bootstrap(const struct membership *m);
 /* Returns true if this node was removed from the cluster. It must then not request votes. */
 bool membership_is_removed(const struct membership *m);
+/* Returns the member for whose hello this only voter has waited since its start, or NULL. */
+const struct member *membership_awaited(const struct membership *m);
 /* Returns true if this node was removed, and replaced by a member with a new id but the same name
  * and address. */
 bool membership_is_replaced(const struct membership *m);

@@ -127,7 +127,8 @@ void membership_probe_silent(struct membership *m, const struct raft_status *sta
 	for (uint32_t i = 0; i < status->members_count; i++) {
 		const struct raft_progress *p = &status->members[i];
 		const struct member *one = members_find(&m->now, p->id);
-		if (!one || p->id == m->identity->id || p->recent || p->match > 0)
+		if (!one || p->id == m->identity->id || p->recent ||
+		    (p->match > 0 && !raft_is_only_voter(m->raft)))
 			continue;
 		struct probe *g = probe_of(m, p->id);
 		send_probe(m, g, one->who.address, true);

@@ -4,7 +4,8 @@
  * A hello is the payload of a PEER_JOIN. Integers are little-endian.
  *
  *   u8     JOIN_HELLO
- *   u8     flags: 1 requests an answer, 2 tells the receiver that it is a clone
+ *   u8     flags: 1 requests an answer, 2 tells the receiver that it is a clone, 4 the sender votes
+ *          and the receiver does not, 8 the sender follows the rules for pairs (since 0.8.0)
  *   u64    each field of struct hello from cluster_id to state.commit.index, in order
  *   bytes  address: a u32 length, then the text
  *
@@ -31,13 +32,15 @@
 /* For HURRY_NS after either node starts, an unfinished handshake is retried at this interval. */
 #define HELLO_SOON_NS (25 * MS)
 #define HURRY_NS (2000 * MS)
+/* A split brain is reported for this long after a hello has shown it. */
+#define SPLIT_NS (4 * HELLO_NS)
 #define GRACE_NS_MAX (2000 * MS)
 /* Shortly after its start, this node refuses to vote for a candidate that lacks any log entry that
  * a member has reported, even an uncommitted one. This lasts for this many grace periods. A grace
  * period is one election timeout, at most GRACE_NS_MAX. */
 #define CAUTIOUS_GRACES 4
 
-enum { FLAG_ASKS = 1, FLAG_CLONE = 2 };
+enum { FLAG_ASKS = 1, FLAG_CLONE = 2, FLAG_WITHOUT_YOU = 4, FLAG_KNOWS_PAIRS = 8 };
 
 /* What one member remembers about another, so that it can detect a rollback of that member. */
 struct boot_record {
@@ -66,7 +69,7 @@ struct hello {
 	 * state to detect a rollback. */
 	struct boot_record record;
 	struct rollback_guard_state
-		state; /* The state of the sender's log. The `term` field is not sent. */
+		state; /* The state of the sender's log. `term` and `only_voter` are not sent. */
 	char address[PEER_ADDRESS_BYTES];
 };
 
@@ -78,6 +81,7 @@ struct boot_peer {
 	uint64_t passed_epoch;
 	/* True if the member has said that it accepts messages from this node's current run. */
 	bool accepts_self;
+	enum greeting greeting;
 	int64_t used_ns; /* The time when this entry of the peer table was last used. */
 	int64_t hurry_until_ns;
 	int64_t asked_ns;
@@ -98,6 +102,7 @@ struct rollback_guard {
 	int64_t grace_ns;
 	int64_t due_ns;
 	bool checked;
+	int64_t split_until_ns;
 	struct log_position commit; /* The latest committed entry that any member has reported. */
 	struct log_position last;   /* The latest log entry that any member has reported. */
 	enum rollback_guard_verdict verdict;
@@ -205,7 +210,7 @@ static struct boot_peer *boot_peer_of(struct rollback_guard *b, uint64_t id, int
 static void send_hello(struct rollback_guard *b, const struct boot_peer *p, uint8_t flags)
 {
 	const struct rollback_guard_config *c = &b->config;
-	struct hello h = {.flags = flags,
+	struct hello h = {.flags = flags | FLAG_KNOWS_PAIRS,
 			  .cluster_id = c->cluster_id,
 			  .from = c->self,
 			  .to = p->id,
@@ -218,6 +223,8 @@ static void send_hello(struct rollback_guard *b, const struct boot_peer *p, uint
 	ASSERT(h.from != 0);
 	ASSERT(h.epoch != 0);
 	c->state(c->ctx, &h.state);
+	if (c->works_without && c->works_without(c->ctx, p->id))
+		h.flags |= FLAG_WITHOUT_YOU;
 	snprintf(h.address, sizeof(h.address), "%s", c->address(c->ctx));
 	writer_clear(&b->payload);
 	hello_encode(&h, &b->payload);
@@ -297,6 +304,10 @@ static enum rollback_guard_verdict check_own_record(const struct rollback_guard 
 	if (position_before((struct log_position){now.term, now.last.index}, h->record.acked) ||
 	    now.last.index < h->record.applied)
 		return GUARD_FORGOTTEN;
+	/* The only voter has every committed entry, unless both members of a pair went alone. */
+	if (now.only_voter && !(h->flags & FLAG_WITHOUT_YOU) &&
+	    (b->config.lacks(b->config.ctx, h->state.commit) || h->state.last.term > now.term))
+		return GUARD_FORGOTTEN;
 	return GUARD_OK;
 }
 
@@ -325,12 +336,20 @@ static void accept_checked_boot(struct rollback_guard *b, struct boot_peer *p,
 				const struct hello *h)
 {
 	p->passed_epoch = h->epoch;
+	p->greeting = h->flags & FLAG_KNOWS_PAIRS ? GREETING_KNOWS_PAIRS : GREETING_OLD_VERSION;
 	if (h->passed_epoch == b->config.epoch && !wal_epoch_conflicts(h->epoch, p->record.epoch))
 		p->record.epoch = h->epoch;
 	if (h->epoch != p->record.epoch)
 		return;
 	p->accepts_self = h->record.epoch == b->config.epoch;
 	p->record.applied = MAX(p->record.applied, h->state.applied);
+}
+
+static bool shows_split(const struct rollback_guard *b, const struct hello *h)
+{
+	struct rollback_guard_state now;
+	b->config.state(b->config.ctx, &now);
+	return now.only_voter && (h->flags & FLAG_WITHOUT_YOU);
 }
 
 /* Handles a hello. If it answers this boot, checks this node for a rollback, and stops if so. Then
@@ -344,6 +363,13 @@ static void receive_hello(struct rollback_guard *b, const struct hello *h, int64
 		b->witness = h->from;
 		if (b->verdict != GUARD_OK)
 			return;
+		if (shows_split(b, h)) {
+			b->split_until_ns = now_ns + SPLIT_NS;
+			p->heard_epoch = h->epoch;
+			p->heard_serial = h->serial;
+			p->record.epoch = 0; /* Accept no frames from the other history. */
+			return;
+		}
 		advance_position(&b->commit, h->state.commit);
 		advance_position(&b->last, h->state.last);
 		accept_checked_boot(b, p, h);
@@ -385,6 +411,18 @@ bool rollback_guard_receive(struct rollback_guard *b, struct span payload, int64
 bool rollback_guard_is_checked(const struct rollback_guard *b)
 {
 	return b->checked && b->verdict == GUARD_OK;
+}
+
+enum greeting rollback_guard_greeting(const struct rollback_guard *b, uint64_t id)
+{
+	size_t slot = boot_slot_of(b, id);
+	return b->verdict == GUARD_OK && slot < PEER_MEMBERS_MAX ? b->peers[slot].greeting
+								 : GREETING_NONE;
+}
+
+bool rollback_guard_is_split(const struct rollback_guard *b, int64_t now_ns)
+{
+	return now_ns < b->split_until_ns;
 }
 
 bool rollback_guard_accepts(const struct rollback_guard *b, uint64_t from, uint64_t epoch)

@@ -25,6 +25,7 @@ struct rollback_guard_state {
 	uint64_t applied;           /* The log is durable at least up to this index. */
 	struct log_position last;   /* The last entry of the log. */
 	struct log_position commit; /* The last entry that is known to be committed. */
+	bool only_voter;            /* See raft_is_only_voter. */
 };
 
 enum rollback_guard_verdict {
@@ -40,6 +41,13 @@ enum rollback_guard_verdict {
 	GUARD_CLONE
 };
 
+/* What the hellos of a member have shown since this node started. */
+enum greeting {
+	GREETING_NONE, /* None has arrived, except those that showed a rollback or a split brain. */
+	GREETING_OLD_VERSION, /* The member runs 0.7.0, which must not be left with the only vote. */
+	GREETING_KNOWS_PAIRS
+};
+
 struct rollback_guard_config {
 	uint64_t cluster_id;
 	uint64_t self;
@@ -53,6 +61,10 @@ struct rollback_guard_config {
 	void (*state)(void *ctx, struct rollback_guard_state *out);
 	/* Returns the HOST:PORT at which this process listens, or an empty string. */
 	const char *(*address)(void *ctx);
+	/* Returns true if this node's log lacks that entry, and has not merely trimmed it. */
+	bool (*lacks)(void *ctx, struct log_position entry);
+	/* Returns true if this node votes, and the member `id` does not. It may be NULL. */
+	bool (*works_without)(void *ctx, uint64_t id);
 };
 
 struct rollback_guard;
@@ -84,6 +96,11 @@ void rollback_guard_note(struct rollback_guard *b, const struct raft_message *m)
  * The caller drops such a request, whether this node receives or sends it. */
 bool rollback_guard_allows_vote(const struct rollback_guard *b, const struct raft_message *m,
 				int64_t now_ns);
+
+enum greeting rollback_guard_greeting(const struct rollback_guard *b, uint64_t id);
+/* Returns true if this node is the only voter, and another member has recently said that it votes
+ * without this node. No frames of that member are accepted. */
+bool rollback_guard_is_split(const struct rollback_guard *b, int64_t now_ns);
 
 /* Returns the result of the rollback check for this node. *witness receives the id of the member
  * whose handshake message led to the result. Any result but GUARD_OK is final, and the module then

@@ -30,6 +30,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 struct survivor {
@@ -174,6 +175,28 @@ static int survivor_apply_log(struct survivor *s)
 	return rc < 0 ? survivor_error(s, rc, DATADIR_LOG) : 0;
 }
 
+/* Refuses a node that has handed its vote over, because the other member may still be working. */
+static int survivor_check_vote(const struct survivor *s)
+{
+	const struct span key = {APPLY_MEMBERS, strlen(APPLY_MEMBERS)};
+	struct raft_members raft;
+	struct members m;
+	void *value = NULL;
+	size_t size = 0;
+	const bool known = mvcc_get_meta(s->store, key, &value, &size) == 0 &&
+			   raft_members_decode((struct span){value, size}, &raft) == 0 &&
+			   members_decode(&raft, &m) == 0;
+	free(value);
+	const struct member *me = known ? members_find(&m, s->former_id) : NULL;
+	if (s->options->force || !me || !(me->flags & MEMBER_VOTES) || m.raft.voters_count != 1 ||
+	    m.raft.voters[0] == me->id)
+		return 0;
+	return error_fail(s->why, -EPERM,
+			  "%s had the only vote, and may still be working, with newer files; add "
+			  "--force if it is gone for good",
+			  members_find(&m, m.raft.voters[0])->who.name);
+}
+
 /* Applies a single-member configuration as if it were the next log entry, in a new term. Joining
  * nodes trust the configuration with the highest version, and may also hear from the old
  * cluster. The log index serves as the version, because no old version can exceed it. */
@@ -221,6 +244,8 @@ static int survivor_run(struct survivor *s)
 		rc = survivor_check_before(s);
 	if (rc == 0)
 		rc = survivor_apply_log(s);
+	if (rc == 0)
+		rc = survivor_check_vote(s);
 	if (rc == 0 && (rc = mvcc_leap(s->store, clock_wall_ns())) < 0)
 		survivor_error(s, rc, DATADIR_STORE);
 	if (rc == 0)

@@ -9,6 +9,7 @@
 struct recover_options {
 	const char *address; /* The node's new address (HOST:PORT), or NULL to keep the old one. */
 	uint64_t before;     /* The index of the first log entry to leave out, or 0 for none. */
+	bool force;          /* Recover even if another member has the only vote. */
 	/* Reports each entry that `before` leaves out. `command` is NULL if the entry holds
 	 * none. */
 	void (*dropped)(uint64_t index, const struct command *command);

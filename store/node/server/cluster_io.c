@@ -11,6 +11,8 @@
 #include <string.h>
 
 #define PUBLISH_NS INT64_C(200000000)
+/* The partner in a pair counts as silent after this time, which is below MEMBER_WATCH_NS. */
+#define ANSWERS_NS INT64_C(1500000000)
 /* A replica that found no disk space for its log retries after this time. */
 #define BEGIN_AGAIN_NS NS_PER_S
 
@@ -94,6 +96,26 @@ static bool membership_cb_is_usable(void *ctx, const struct raft_progress *membe
 	return monitors_member_is_usable(&s->monitors, member, commit, clock_mono_ns());
 }
 
+static bool membership_cb_answers(void *ctx, uint64_t id)
+{
+	const struct liveness_table *heard = &((struct store *)ctx)->monitors.liveness.heard;
+	return liveness_ago_ns(heard, id, clock_mono_ns()) < ANSWERS_NS;
+}
+
+static enum greeting membership_cb_greeting(void *ctx, uint64_t id)
+{
+	const struct store *s = ctx;
+	return s->guard ? rollback_guard_greeting(s->guard, id) : GREETING_NONE;
+}
+
+static void membership_cb_forced(void *ctx, const char *name)
+{
+	(void)ctx;
+	log_warn("member down: this node continues without %s, so changes are on one disk only "
+		 "until it returns",
+		 name);
+}
+
 void loop_cluster_open(struct store *s)
 {
 	const struct membership_callbacks callbacks = {s,
@@ -105,7 +127,10 @@ void loop_cluster_open(struct store *s)
 						       membership_cb_listen,
 						       membership_cb_listens_at,
 						       membership_cb_is_current_boot,
-						       membership_cb_is_usable};
+						       membership_cb_is_usable,
+						       membership_cb_answers,
+						       membership_cb_greeting,
+						       membership_cb_forced};
 	/* The seed must differ between nodes and between runs. */
 	uint64_t salt =
 		s->identity.incarnation ^ (uint64_t)clock_wall_ns() ^ (uint64_t)(uintptr_t)s << 20;
@@ -235,6 +260,10 @@ static void publish_cluster_status(struct store *s, int64_t now_ns)
 				     .at_ns = now_ns};
 	memcpy(now.name, s->identity.name, sizeof(now.name));
 	membership_health(s->membership, now.health, sizeof(now.health));
+	if (s->guard && rollback_guard_is_split(s->guard, now_ns))
+		snprintf(now.health, sizeof(now.health),
+			 "split brain: each member has the only vote, and they share no changes; "
+			 "compare the files, then stop one, move its data away, and join it again");
 	liveness_set_members(&s->monitors.liveness.heard, &now.members, s->identity.id, now_ns);
 	liveness_silent(&s->monitors.liveness.heard, &now.members, now_ns, now.silent,
 			sizeof(now.silent));
@@ -259,7 +288,8 @@ static void take_requests(struct store *s)
 	while (list) {
 		struct store_op *op = list;
 		list = op->next;
-		if (s->monitors.liveness.timed_out)
+		if (s->monitors.liveness.timed_out &&
+		    member_request_needs_quorum(span_of_writer(&op->bytes)))
 			op->deadline_ns = s->monitors.liveness.reach.now_ns;
 		membership_submit(s->membership, op);
 	}
@@ -294,20 +324,33 @@ void loop_cluster_close(struct store *s)
 
 /* --- for other threads --- */
 
+static void refuse_request(struct store_op *op, int error, const char *text)
+{
+	op->result = (struct command_result){.error = error};
+	writer_raw(&op->result.reply, text, strlen(text));
+	op->done(op);
+}
+
 void store_member_request(struct store *s, const struct member_request *q, struct store_op *op)
 {
 	if (s->mirror) {
-		const char *text = "this node is a mirror: run this on a member";
-		op->result = (struct command_result){.error = -EROFS};
-		writer_raw(&op->result.reply, text, strlen(text));
-		op->done(op);
+		refuse_request(op, -EROFS, "this node is a mirror: run this on a member");
+		return;
+	}
+	/* The change would take effect when the disk recovers, perhaps after the partner's own. */
+	if (q->type == MEMBER_DOWN &&
+	    (atomic_load(&s->health.disk_error) != 0 || atomic_load(&s->health.disk_stalls))) {
+		refuse_request(op, -EPERM, "this node cannot store changes: see tallyctl status");
 		return;
 	}
 	op->bytes = (struct writer){0};
 	member_request_encode(q, &op->bytes);
 	op->kind = OP_MEMBERS;
 	op->sequence = 0;
-	op->deadline_ns = clock_mono_ns() + s->config.timeout_ns;
+	op->submitted_ns = clock_mono_ns();
+	op->deadline_ns = op->submitted_ns + s->config.timeout_ns;
+	if (q->type == MEMBER_DOWN)
+		op->deadline_ns += MEMBER_WATCH_NS;
 	pthread_mutex_lock(&s->loop.requests_mutex);
 	op->next = s->loop.requests;
 	s->loop.requests = op;

@@ -110,7 +110,7 @@ struct store {
 	/* The following group is set once the node has a member id and starts Raft. */
 	/* True once Raft has started, so other threads may use the fields of this group. */
 	atomic_bool is_started;
-	atomic_bool alone; /* This node was the only voter when its replica started. */
+	atomic_bool alone; /* This node needed no other member when its replica started. */
 	uint64_t epoch;    /* The number that identifies this boot of the node. */
 	struct wal *wal;
 	struct wal_writer *writer;

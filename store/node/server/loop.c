@@ -406,6 +406,7 @@ struct turns {
 	int64_t began_boot_ns;
 	int64_t house_ns;
 	int64_t disk_check_ns;
+	uint64_t disk_check_version; /* The version of the member table at that check. */
 	/* While no majority is reachable, the next batch of writes fails at this time. */
 	int64_t fail_writes_ns;
 	uint64_t applied;      /* The applied index at the last disk measurement. */
@@ -437,6 +438,24 @@ static void take_events(struct store *s, struct turns *t)
 	}
 }
 
+/* Returns the configuration of which this node must hear a majority. An only voter that still waits
+ * for its partner's hello needs that partner as if it voted. */
+static struct raft_members needed_members(struct store *s)
+{
+	struct raft_members needed = *raft_members_now(s->raft);
+	const struct member *awaited = membership_awaited(s->membership);
+	if (awaited)
+		needed.voters[needed.voters_count++] = awaited->id;
+	return needed;
+}
+
+static bool majority_is_lost(struct store *s)
+{
+	const struct raft_members needed = needed_members(s);
+	return quorum_check_lost(&s->monitors.liveness.reach, &needed, s->identity.id,
+				 s->config.election_ms);
+}
+
 /* Returns whether this node has heard from no majority for the duration of timeout=. Until Raft has
  * started, the majority is that of the members in cluster=. */
 static bool majority_timed_out(struct store *s)
@@ -445,8 +464,9 @@ static bool majority_timed_out(struct store *s)
 	if (!s->replica)
 		return quorum_check_timed_out(&s->monitors.liveness.reach, &unknown, 0,
 					      s->identity.first_count / 2, s->config.timeout_ns);
-	return quorum_check_timed_out(&s->monitors.liveness.reach, raft_members_now(s->raft),
-				      s->identity.id, 1, s->config.timeout_ns);
+	const struct raft_members needed = needed_members(s);
+	return quorum_check_timed_out(&s->monitors.liveness.reach, &needed, s->identity.id, 1,
+				      s->config.timeout_ns);
 }
 
 /* Expires the operations in flight, which the next turn then fails. Writes fail in batches, because
@@ -475,9 +495,7 @@ static void handle_lost_quorum(struct store *s, struct turns *t)
 	bool leaderless = t->status.leader == 0;
 	s->monitors.liveness.timed_out = leaderless && majority_timed_out(s);
 	bool lost = t->full_and_behind || s->monitors.liveness.timed_out ||
-		    (leaderless &&
-		     quorum_check_lost(&s->monitors.liveness.reach, raft_members_now(s->raft),
-				       s->identity.id, s->config.election_ms));
+		    (leaderless && majority_is_lost(s));
 
 	/* A follower with a hung disk stays up to date from memory, until the leader pauses. */
 	bool hung_and_behind =
@@ -684,12 +702,16 @@ static void run_replica_turn(struct store *s, struct turns *t, int64_t now_ns)
 		run_each_second(s, &t->status, &t->trimmed);
 		t->house_ns = now_ns;
 	}
-	if (now_ns - t->disk_check_ns >= DISK_CHECK_NS && !t->failed) {
+	/* The free space is that of the voters, so it changes with them, as after `member down`. */
+	const uint64_t version = membership_now(s->membership)->version;
+	if ((now_ns - t->disk_check_ns >= DISK_CHECK_NS || version != t->disk_check_version) &&
+	    !t->failed) {
 		check_disk_space(s, t, now_ns);
 		shorten_log(s, &t->status, &t->trimmed);
 		if (t->status.role == RAFT_LEADER)
 			compactor_tick(&s->compactor);
 		t->disk_check_ns = now_ns;
+		t->disk_check_version = version;
 	}
 	throttle_run(&s->throttle, now_ns);
 	watch_disk(s);

@@ -27,9 +27,27 @@ static void guard_cb_state(void *ctx, struct rollback_guard_state *out)
 	raft_status(s->raft, &raft);
 	*out = (struct rollback_guard_state){
 		.term = raft.term,
+		.only_voter = raft_is_only_voter(s->raft),
 		.applied = mvcc_logged(s->mvcc),
 		.last = {raft_term_at(s->raft, raft.log_last), raft.log_last},
 		.commit = {raft_term_at(s->raft, raft.commit), raft.commit}};
+}
+
+static bool guard_cb_lacks(void *ctx, struct log_position entry)
+{
+	struct store *s = ctx;
+	struct raft_status raft;
+	raft_status(s->raft, &raft);
+	return entry.index >= raft.log_first && raft_term_at(s->raft, entry.index) != entry.term;
+}
+
+static bool guard_cb_works_without(void *ctx, uint64_t id)
+{
+	struct store *s = ctx;
+	const struct members *now = membership_now(s->membership);
+	/* An unfinished hand-over does not count: the other may have lost it, and gone alone. */
+	return now->raft.outgoing_count == 0 && members_is_voter(now, s->identity.id) &&
+	       !members_is_voter(now, id);
 }
 
 static const char *guard_cb_address(void *ctx)
@@ -47,6 +65,8 @@ void loop_guard_open(struct store *s)
 						     .ctx = s,
 						     .send = guard_cb_send,
 						     .state = guard_cb_state,
+						     .lacks = guard_cb_lacks,
+						     .works_without = guard_cb_works_without,
 						     .address = guard_cb_address};
 	if (!s->net)
 		return;

@@ -228,7 +228,8 @@ static int open_log_and_raft(struct store *s, struct error *why)
 	if (rc == 0) {
 		membership_start(s->membership, s->raft, &members);
 		s->alone = members.voters_count == 1 && members.outgoing_count == 0 &&
-			   members.voters[0] == s->identity.id;
+			   members.voters[0] == s->identity.id && raft_is_only_voter(s->raft) &&
+			   !membership_awaited(s->membership);
 	}
 	writer_free(&bytes);
 	return rc;
@@ -543,6 +544,16 @@ static void on_settled(struct store_op *op)
 	pthread_mutex_unlock(&w->mutex);
 }
 
+static void await_settled(struct settling *w)
+{
+	pthread_mutex_lock(&w->mutex);
+	while (!w->done)
+		pthread_cond_wait(&w->over, &w->mutex);
+	pthread_mutex_unlock(&w->mutex);
+	pthread_cond_destroy(&w->over);
+	pthread_mutex_destroy(&w->mutex);
+}
+
 /* Waits until the entries that the log records as committed are applied again. */
 static void await_replay(struct store *s)
 {
@@ -563,12 +574,7 @@ void store_settle(struct store *s)
 		return;
 	}
 	store_barrier(s, &w.op);
-	pthread_mutex_lock(&w.mutex);
-	while (!w.done)
-		pthread_cond_wait(&w.over, &w.mutex);
-	pthread_mutex_unlock(&w.mutex);
-	pthread_cond_destroy(&w.over);
-	pthread_mutex_destroy(&w.mutex);
+	await_settled(&w);
 }
 
 /* A leader that stops transfers its leadership first, to avoid an election. The wait is bounded,
@@ -589,8 +595,30 @@ static void transfer_leadership(struct store *s)
 	pthread_mutex_unlock(&s->status.mutex);
 }
 
+/* A member of a pair gives up its vote, so that the other keeps the quorum. */
+static void hand_over_vote(struct store *s)
+{
+	struct member_request q = {.type = MEMBER_HAND_OVER};
+	struct settling w = {.op.done = on_settled,
+			     .mutex = PTHREAD_MUTEX_INITIALIZER,
+			     .over = PTHREAD_COND_INITIALIZER};
+	if (!s->config.handover || s->mirror || !atomic_load(&s->is_started) ||
+	    store_cannot_follow(s))
+		return;
+	snprintf(q.target, sizeof(q.target), "%s", s->author_node);
+	store_member_request(s, &q, &w.op);
+	await_settled(&w);
+	if (w.op.result.error == 0)
+		log_info("the other member continues alone until this node returns");
+	else if (w.op.result.error != -ENOENT)
+		log_warn("the other member has not taken over, so it may not work without this "
+			 "node");
+	writer_free(&w.op.result.reply);
+}
+
 void store_stop(struct store *s)
 {
+	hand_over_vote(s);
 	transfer_leadership(s);
 	end_threads(s);
 }

@@ -49,6 +49,7 @@ static const struct {
 	[REQUEST_MEMBER_ADD] = {.done = handler_member_done},
 	[REQUEST_MEMBER_PROMOTE] = {.done = handler_member_done},
 	[REQUEST_MEMBER_REMOVE] = {.done = handler_member_done},
+	[REQUEST_MEMBER_DOWN] = {.done = handler_member_done},
 	[REQUEST_MEMBER_UPDATE] = {.done = handler_member_done},
 	[REQUEST_MOVE_LEADER] = {.done = handler_member_done},
 };

@@ -20,11 +20,9 @@ int handler_member_request(const struct rpc_request *r, uint64_t fresh_id, struc
 			   struct answer *out)
 {
 	static const uint8_t types[REQUEST_TYPES] = {
-		[REQUEST_MEMBER_ADD] = MEMBER_ADD,
-		[REQUEST_MEMBER_PROMOTE] = MEMBER_PROMOTE,
-		[REQUEST_MEMBER_REMOVE] = MEMBER_REMOVE,
-		[REQUEST_MEMBER_UPDATE] = MEMBER_UPDATE,
-		[REQUEST_MOVE_LEADER] = MEMBER_MOVE_LEADER,
+		[REQUEST_MEMBER_ADD] = MEMBER_ADD,       [REQUEST_MEMBER_PROMOTE] = MEMBER_PROMOTE,
+		[REQUEST_MEMBER_REMOVE] = MEMBER_REMOVE, [REQUEST_MEMBER_UPDATE] = MEMBER_UPDATE,
+		[REQUEST_MEMBER_DOWN] = MEMBER_DOWN,     [REQUEST_MOVE_LEADER] = MEMBER_MOVE_LEADER,
 	};
 	*q = (struct member_request){.type = types[r->type]};
 	bool fits;
@@ -38,6 +36,7 @@ int handler_member_request(const struct rpc_request *r, uint64_t fresh_id, struc
 		fits = copy_text(r->key, q->target, sizeof(q->target)) &&
 		       copy_text(r->value, q->who.address, sizeof(q->who.address));
 	} else {
+		q->force = q->type == MEMBER_DOWN && r->force != 0;
 		fits = copy_text(r->key, q->target, sizeof(q->target));
 	}
 	if (fits && member_request_valid(q))

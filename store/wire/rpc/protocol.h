@@ -227,13 +227,15 @@ enum request_type {
 	REQUEST_ETCD_AUTH_DISABLE = 38, /* Turns etcd's authentication off for the root `key`. */
 	/* Lists the locks and waiters at or below `key` in `text`, as rows of lock_row.h. The list
 	 * has no pages: PROTOCOL_MORE means that it was truncated. */
-	REQUEST_LOCKS = 39
+	REQUEST_LOCKS = 39,
+	/* Continues without the other member of a pair, named in `key`. It needs `force`. */
+	REQUEST_MEMBER_DOWN = 40
 };
 /*
  * The size of tables that are indexed by request type. Type 0 stands for malformed requests, and
  * some numbers are unassigned.
  */
-#define REQUEST_TYPES 40
+#define REQUEST_TYPES 41
 
 enum request_flag {
 	REQUEST_PREFIX = 1,
@@ -274,6 +276,7 @@ struct rpc_request {
 		uint64_t detail;        /* STATUS: an enum status_detail. */
 		uint64_t wants_report;  /* MEMBER_LIST: 0 or 1. */
 		uint64_t stays_learner; /* MEMBER_ADD: 0 or 1. */
+		uint64_t force;         /* MEMBER_DOWN: 1 for --force. */
 	};
 	struct span key;
 	/*

@@ -70,8 +70,8 @@ static const char *port_address(void *ctx)
 static void boot(size_t process, uint64_t id, uint64_t epoch)
 {
 	struct process *p = &processes[process];
-	const struct rollback_guard_config config = {7, id,        epoch,      ELECTION_MS,
-						     p, port_send, port_state, port_address};
+	const struct rollback_guard_config config = {
+		7, id, epoch, ELECTION_MS, p, port_send, port_state, port_address, NULL, NULL};
 	rollback_guard_free(p->boots);
 	p->members = &members;
 	p->boots = rollback_guard_new(&config, now_ns);

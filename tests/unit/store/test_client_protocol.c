@@ -205,6 +205,7 @@ static void request_writes_is_true_only_for_modifying_requests(void **state)
 		[REQUEST_MEMBER_REMOVE] = true,
 		[REQUEST_MOVE_LEADER] = true,
 		[REQUEST_MEMBER_UPDATE] = true,
+		[REQUEST_MEMBER_DOWN] = true,
 		[REQUEST_COMPACT] = true,
 		[REQUEST_LEASE_GRANT] = true,
 		[REQUEST_LEASE_REVOKE] = true,

@@ -1,0 +1,155 @@
+/* pair.c: lets one member of a cluster of two continue alone. The other becomes a learner, and the
+ * leader promotes it again like any new member. */
+#include "store/node/cluster/internal.h"
+
+#include <errno.h>
+#include <stdio.h>
+
+#define REFUSE(...) (snprintf(why, MEMBER_WHY_BYTES, __VA_ARGS__), -EPERM)
+
+/* Returns the other member if the cluster has exactly two, and both are meant to vote. */
+static const struct member *partner(const struct membership *m)
+{
+	const struct member *t = m->now.table;
+	if (m->now.count != 2 || !(t[0].flags & t[1].flags & MEMBER_VOTES) ||
+	    !members_find(&m->now, m->identity->id))
+		return NULL;
+	return &t[t[0].id == m->identity->id];
+}
+
+static bool answers(const struct membership *m, uint64_t id)
+{
+	return m->callbacks.answers && m->callbacks.answers(m->callbacks.ctx, id);
+}
+
+/* Returns false if the member reports that its disk is full or hangs. */
+static bool can_store(const struct membership *m, uint64_t id)
+{
+	const struct raft_progress behind = {.id = id, .recent = true};
+	return !m->callbacks.is_usable || m->callbacks.is_usable(m->callbacks.ctx, &behind, 1);
+}
+
+static enum greeting greeting(const struct membership *m, uint64_t id)
+{
+	return m->callbacks.greeting ? m->callbacks.greeting(m->callbacks.ctx, id)
+				     : GREETING_KNOWS_PAIRS;
+}
+
+/* This does not use partner(), because a third member may have been added meanwhile. */
+const struct member *membership_awaited(const struct membership *m)
+{
+	if (m->released || !raft_is_only_voter(m->raft))
+		return NULL;
+	for (uint32_t i = 0; i < m->now.count; i++) {
+		const struct member *one = &m->now.table[i];
+		/* Admission changes the id. Founders have none, and `recover` makes the first. */
+		const bool has_joined = one->id != one->added || i == 0 ||
+					one->id == members_initial_id(one->who.name);
+		if (one->id != m->identity->id && (one->flags & MEMBER_VOTES) && has_joined &&
+		    greeting(m, one->id) == GREETING_NONE)
+			return one;
+	}
+	return NULL;
+}
+
+void membership_hold(struct membership *m)
+{
+	m->released = !membership_awaited(m);
+	raft_hold(m->raft, !m->released);
+}
+
+bool membership_offer_vote(struct membership *m)
+{
+	const struct member *other = partner(m);
+	if (!other || !answers(m, other->id) || !can_store(m, other->id) ||
+	    greeting(m, other->id) != GREETING_KNOWS_PAIRS)
+		return false;
+	raft_leave(m->raft);
+	return true;
+}
+
+int membership_hand_over_result(const struct membership *m, const struct raft_status *status,
+				int64_t submitted_ns)
+{
+	const struct member *other = partner(m);
+	if (!other)
+		return -ENOENT;
+	if (answers(m, other->id) && greeting(m, other->id) != GREETING_OLD_VERSION) {
+		/* A partner that has just started or still catches up may soon take the vote. */
+		if (raft_is_only_voter(m->raft) || m->now_ns - submitted_ns < MEMBER_WATCH_NS)
+			return -EINPROGRESS;
+	}
+	return status->learner ? 0 : -EHOSTUNREACH;
+}
+
+/* Makes this node the only voter if it is not yet, and ends its wait for a hello. */
+static void continue_without(struct membership *m, const struct member *other)
+{
+	struct members next;
+	if (m->callbacks.forced)
+		m->callbacks.forced(m->callbacks.ctx, other->who.name);
+	m->released = true;
+	membership_hold(m);
+	if (raft_is_only_voter(m->raft))
+		return;
+	members_demote(&m->now, other->id, &next);
+	const struct raft_members raft = members_raft(&next, &m->context);
+	raft_go_alone(m->raft, &raft);
+}
+
+int membership_down(struct membership *m, const struct raft_status *status,
+		    const struct member_request *q, int64_t submitted_ns, char *why)
+{
+	const struct member *other = partner(m);
+	const struct member *named = members_by_name_or_id(&m->now, q->target);
+	/* A third member may have been added while this node was alone. */
+	if (raft_is_only_voter(m->raft) && named && named->id != m->identity->id &&
+	    (named->flags & MEMBER_VOTES))
+		other = named;
+	if (!other)
+		return REFUSE("this is only for a cluster of two: see tallyctl help lost-majority");
+	const char *name = other->who.name;
+	if (named != other)
+		return REFUSE("this node can only continue without %s", name);
+	if (!q->force)
+		return REFUSE("if %s has continued alone too, the files will differ for good; add "
+			      "--force if you know that it has not",
+			      name);
+	if (raft_is_only_voter(m->raft)) {
+		if (!m->released)
+			continue_without(m, other);
+		const bool commits = status->role == RAFT_LEADER &&
+				     raft_term_at(m->raft, status->commit) == status->term;
+		return commits && membership_is_committed(m) ? 0 : -EINPROGRESS;
+	}
+	/* The partner may have just crashed, or call itself unfit because it has just joined. */
+	if (answers(m, other->id) && m->now_ns - submitted_ns < MEMBER_WATCH_NS)
+		return -EINPROGRESS;
+	if (answers(m, other->id) && can_store(m, other->id))
+		return REFUSE("%s still works: stop it first", name);
+	if (!raft_may_go_alone(m->raft))
+		return REFUSE("%s had the only vote, and may have changes that this node lacks: "
+			      "start it, or see tallyctl help lost-majority",
+			      name);
+	continue_without(m, other);
+	return -EINPROGRESS;
+}
+
+bool membership_pair_health(const struct membership *m, const struct raft_status *status, char *out,
+			    size_t size)
+{
+	const struct member *awaited = membership_awaited(m);
+	const struct member *other = awaited ? awaited : partner(m);
+	if (!awaited &&
+	    (!other || answers(m, other->id) || raft_is_only_voter(m->raft) || status->leader != 0))
+		return false;
+	const char *name = other->who.name;
+	if (awaited || raft_may_go_alone(m->raft))
+		snprintf(out, size,
+			 "no leader: a majority of the 2 members does not answer; start %s, or "
+			 "see: tallyctl member down %s",
+			 name, name);
+	else
+		snprintf(out, size, "no leader: waiting for %s, which may have newer files", name);
+	return true;
+}
