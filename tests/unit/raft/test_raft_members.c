@@ -579,8 +579,12 @@ static void the_last_member_leads_if_the_removed_leader_crashes(void **unused)
 	(void)unused;
 	struct net *n = net_new_led_by_n1(2);
 	assert_int_equal(net_propose_config(n, N1, "2"), 0);
-	net_deliver(n, 0);
-	net_sync_disk(n, N2);
+	while (!raft_is_only_voter(net_raft(n, N2))) {
+		net_sync_disk(n, N1);
+		net_deliver(n, 0);
+		net_sync_disk(n, N2);
+	}
+	assert_true(net_status(n, N2).commit < net_status(n, N2).log_last);
 	net_crash(n, N1);
 	net_run_ms(n, 20);
 	assert_int_equal(net_leader(n), N2);
@@ -588,17 +592,19 @@ static void the_last_member_leads_if_the_removed_leader_crashes(void **unused)
 	net_free(n);
 }
 
-static void of_two_members_the_leader_removes_one_that_is_gone(void **unused)
+static void removal_from_a_pair_waits_until_the_leaver_has_stored_it(void **unused)
 {
 	(void)unused;
 	struct net *n = net_new_led_by_n1(2);
 	net_crash(n, N2);
-	/* The change commits with a majority of the new configuration, which is member 1 alone. */
+	const uint64_t commit = net_status(n, N1).commit;
 	assert_int_equal(net_propose_config(n, N1, "1"), 0);
-	net_settle(n);
-	assert_int_equal(net_status(n, N1).commit, net_status(n, N1).log_last);
 	net_run_ms(n, 3000);
-	assert_int_equal(net_leader(n), N1);
+	assert_int_equal(net_status(n, N1).commit, commit);
+	net_start(n, N2);
+	net_run_ms(n, 3000);
+	assert_string_equal(net_config(n, N1), "1");
+	assert_int_equal(net_status(n, N1).commit, net_status(n, N1).log_last);
 	net_free(n);
 }
 
@@ -609,8 +615,14 @@ static void a_leader_that_removed_itself_is_elected_again_if_nobody_else_can_be(
 	(void)unused;
 	struct net *n = net_new(2);
 	net_elect(n, N2);
-	net_isolate(n, N2);
 	assert_int_equal(net_propose_config(n, N2, "1"), 0);
+	while (net_status(n, N2).joint) {
+		net_sync_disk(n, N1);
+		net_sync_disk(n, N2);
+		net_deliver(n, 0);
+	}
+	net_isolate(n, N2);
+	net_drop_messages(n);
 	net_sync_disk(n, N2);
 	net_restart(n, N2);
 	net_heal(n);
@@ -943,7 +955,7 @@ int main(void)
 		TEST(an_entry_proposed_after_the_leaders_removal_is_replicated),
 		TEST(of_two_members_the_leader_may_remove_itself),
 		TEST(the_last_member_leads_if_the_removed_leader_crashes),
-		TEST(of_two_members_the_leader_removes_one_that_is_gone),
+		TEST(removal_from_a_pair_waits_until_the_leaver_has_stored_it),
 		TEST(a_leader_that_removed_itself_is_elected_again_if_nobody_else_can_be),
 		TEST(a_removed_candidate_does_not_count_its_own_vote),
 		TEST(votes_of_non_members_do_not_count),

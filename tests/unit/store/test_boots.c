@@ -67,11 +67,30 @@ static const char *port_address(void *ctx)
 	return ctx == &processes[CLONE] ? "elsewhere" : "member";
 }
 
+static bool port_lacks(void *ctx, struct log_position entry)
+{
+	return entry.index > ((struct process *)ctx)->state.last.index;
+}
+
+static bool port_works_without(void *ctx, uint64_t id)
+{
+	(void)id;
+	return ((struct process *)ctx)->state.only_voter;
+}
+
 static void boot(size_t process, uint64_t id, uint64_t epoch)
 {
 	struct process *p = &processes[process];
-	const struct rollback_guard_config config = {
-		7, id, epoch, ELECTION_MS, p, port_send, port_state, port_address, NULL, NULL};
+	const struct rollback_guard_config config = {.cluster_id = 7,
+						     .self = id,
+						     .epoch = epoch,
+						     .election_ms = ELECTION_MS,
+						     .ctx = p,
+						     .send = port_send,
+						     .state = port_state,
+						     .address = port_address,
+						     .lacks = port_lacks,
+						     .works_without = port_works_without};
 	rollback_guard_free(p->boots);
 	p->members = &members;
 	p->boots = rollback_guard_new(&config, now_ns);
@@ -146,6 +165,54 @@ static int teardown(void **state)
 	memset(processes, 0, sizeof(processes));
 	writer_free(&recorded);
 	return 0;
+}
+
+static void restart_node_3_as_only_voter(void)
+{
+	processes[NODE_3].state.only_voter = true;
+	boot(NODE_3, NODE_3, NEXT_EPOCH);
+	advance_ms(2);
+}
+
+static void only_voter_is_greeted_by_a_partner_with_nothing_newer(void **state)
+{
+	(void)state;
+	restart_node_3_as_only_voter();
+	assert_int_equal(verdict(NODE_3), GUARD_OK);
+	assert_int_equal(rollback_guard_greeting(processes[NODE_3].boots, NODE_1),
+			 GREETING_KNOWS_PAIRS);
+}
+
+static void only_voter_that_lacks_a_committed_entry_was_rolled_back(void **state)
+{
+	(void)state;
+	processes[NODE_1].state.commit.index = 11;
+	restart_node_3_as_only_voter();
+	assert_int_equal(verdict(NODE_3), GUARD_FORGOTTEN);
+	assert_int_equal(rollback_guard_greeting(processes[NODE_3].boots, NODE_1), GREETING_NONE);
+}
+
+static void only_voter_that_lacks_a_later_term_was_rolled_back(void **state)
+{
+	(void)state;
+	processes[NODE_1].state.last.term = 3;
+	restart_node_3_as_only_voter();
+	assert_int_equal(verdict(NODE_3), GUARD_FORGOTTEN);
+}
+
+static void two_only_voters_report_a_split_and_keep_their_data(void **state)
+{
+	(void)state;
+	processes[NODE_1].state.only_voter = true;
+	processes[NODE_1].state.commit.index = 11;
+	restart_node_3_as_only_voter();
+	assert_int_equal(verdict(NODE_3), GUARD_OK);
+	advance_ms(5000);
+	assert_int_equal(rollback_guard_greeting(processes[NODE_3].boots, NODE_1), GREETING_NONE);
+	assert_true(rollback_guard_is_split(processes[NODE_1].boots, now_ns));
+	assert_true(rollback_guard_is_split(processes[NODE_3].boots, now_ns));
+	assert_false(accepts(NODE_1, NODE_3, NEXT_EPOCH));
+	assert_false(accepts(NODE_3, NODE_1, INITIAL_EPOCH));
 }
 
 static void restart_is_accepted_after_one_handshake_and_replaces_the_old_boot(void **state)
@@ -314,6 +381,10 @@ int main(void)
 		STORY(clone_is_detected_only_while_the_original_is_reachable),
 		STORY(replayed_or_truncated_hello_is_ignored),
 		STORY(a_candidate_needs_the_entries_that_members_have_reported),
+		STORY(only_voter_is_greeted_by_a_partner_with_nothing_newer),
+		STORY(only_voter_that_lacks_a_committed_entry_was_rolled_back),
+		STORY(only_voter_that_lacks_a_later_term_was_rolled_back),
+		STORY(two_only_voters_report_a_split_and_keep_their_data),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
