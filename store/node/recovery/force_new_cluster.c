@@ -40,6 +40,7 @@ struct survivor {
 	struct identity me;
 	uint64_t former_cluster_id;
 	uint64_t former_id;
+	char only_voter[STORE_NAME_MAX]; /* The member that may be working alone, or empty. */
 	struct mvcc *store;
 	/* The Raft log of the old cluster, until the recovery replaces it with an empty log. */
 	struct wal *log;
@@ -137,10 +138,28 @@ static void survivor_drop_entry(const struct survivor *s, const struct raft_entr
 		command_done(&c);
 }
 
+/* Notes whether a configuration gives another member the only vote. Only a committed one undoes
+ * that: the other member may have lost an uncommitted promotion in a crash. */
+static void survivor_note_vote(struct survivor *s, struct span configuration, bool committed)
+{
+	struct raft_members raft;
+	struct members m;
+	if (raft_members_decode(configuration, &raft) < 0 || members_decode(&raft, &m) < 0)
+		return;
+	const struct member *me = members_find(&m, s->former_id);
+	if (me && (me->flags & MEMBER_VOTES) && raft.voters_count == 1 && raft.voters[0] != me->id)
+		memcpy(s->only_voter, members_find(&m, raft.voters[0])->who.name, STORE_NAME_MAX);
+	else if (committed)
+		s->only_voter[0] = '\0';
+}
+
 /* Applies an entry, or reports it as dropped if its index is at or after --before. */
 static int survivor_apply(void *ctx, const struct raft_entry *e)
 {
 	struct survivor *s = ctx;
+	if (e->type == RAFT_ENTRY_CONFIG)
+		survivor_note_vote(s, (struct span){e->data, e->size},
+				   e->index <= wal_hard_state(s->log).commit);
 	if (s->options->before && e->index >= s->options->before) {
 		survivor_drop_entry(s, e);
 		return 0;
@@ -168,6 +187,12 @@ static int survivor_check_before(const struct survivor *s)
 
 static int survivor_apply_log(struct survivor *s)
 {
+	const struct span key = {APPLY_MEMBERS, strlen(APPLY_MEMBERS)};
+	void *applied = NULL;
+	size_t size = 0;
+	if (mvcc_get_meta(s->store, key, &applied, &size) == 0)
+		survivor_note_vote(s, (struct span){applied, size}, /*committed=*/true);
+	free(applied);
 	uint64_t next = mvcc_applied(s->store) + 1;
 	if (next > wal_last(s->log))
 		return 0;
@@ -178,23 +203,12 @@ static int survivor_apply_log(struct survivor *s)
 /* Refuses a node that has handed its vote over, because the other member may still be working. */
 static int survivor_check_vote(const struct survivor *s)
 {
-	const struct span key = {APPLY_MEMBERS, strlen(APPLY_MEMBERS)};
-	struct raft_members raft;
-	struct members m;
-	void *value = NULL;
-	size_t size = 0;
-	const bool known = mvcc_get_meta(s->store, key, &value, &size) == 0 &&
-			   raft_members_decode((struct span){value, size}, &raft) == 0 &&
-			   members_decode(&raft, &m) == 0;
-	free(value);
-	const struct member *me = known ? members_find(&m, s->former_id) : NULL;
-	if (s->options->force || !me || !(me->flags & MEMBER_VOTES) || m.raft.voters_count != 1 ||
-	    m.raft.voters[0] == me->id)
+	if (s->options->force || !s->only_voter[0])
 		return 0;
 	return error_fail(s->why, -EPERM,
 			  "%s had the only vote, and may still be working, with newer files; add "
 			  "--force if it is gone for good",
-			  members_find(&m, m.raft.voters[0])->who.name);
+			  s->only_voter);
 }
 
 /* Applies a single-member configuration as if it were the next log entry, in a new term. Joining

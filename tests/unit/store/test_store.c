@@ -843,6 +843,73 @@ static void recover_creates_a_new_cluster_from_the_survivors_whole_log(void **st
 	store_close(s);
 }
 
+/* Appends to the log of the stopped n1 that it hands its vote over to n2, and is promoted again.
+ * The first `committed` of these two entries are known to be committed. Returns the first index. */
+static uint64_t log_hand_over_and_promotion(uint64_t committed)
+{
+	char dir[256];
+	struct wal *w;
+	struct members pair, steps[2];
+	const struct identity me = identity_now();
+	const struct store_member list[] = {{"n1", "h:1"}, {"n2", "h:2"}};
+	const struct wal_config log = {.dir = dir, .cluster_id = me.cluster_id, .node_id = me.id};
+	snprintf(dir, sizeof(dir), "%s/wal", data);
+	assert_int_equal(wal_open(&log, &w, &why), 0);
+	members_initial(list, 2, &pair);
+	members_demote(&pair, me.id, &steps[0]);
+	assert_int_equal(members_promote(&steps[0], me.id, &steps[1]), 0);
+	const uint64_t last = wal_last(w);
+	struct raft_hard_state hard = wal_hard_state(w);
+	for (size_t i = 0; i < 2; i++) {
+		struct writer context = {0}, bytes = {0};
+		const struct raft_members raft = members_raft(&steps[i], &context);
+		raft_members_encode(&bytes, &raft);
+		const struct raft_entry entry = {.term = hard.term,
+						 .index = last + 1 + i,
+						 .type = RAFT_ENTRY_CONFIG,
+						 .size = (uint32_t)bytes.size,
+						 .data = bytes.data};
+		assert_int_equal(wal_save(w, NULL, &entry, 1), 0);
+		writer_free(&context);
+		writer_free(&bytes);
+	}
+	hard.commit = last + committed;
+	assert_int_equal(wal_save(w, &hard, NULL, 0), 0);
+	wal_close(w);
+	return last + 1;
+}
+
+static void ignore_dropped(uint64_t index, const struct command *command)
+{
+	(void)index;
+	(void)command;
+}
+
+/* n2 may have lost the promotion in a crash, and still work alone. */
+static void recover_needs_force_while_a_promotion_is_uncommitted(void **state)
+{
+	struct restored got;
+	struct recover_options options = {.dropped = ignore_dropped};
+	(void)state;
+	store_close(start());
+	const uint64_t hand_over = log_hand_over_and_promotion(/*committed=*/1);
+	assert_int_equal(store_recover(data, &options, &got, &why), -EPERM);
+	assert_non_null(strstr(why.text, "n2 had the only vote"));
+	options.before = hand_over;
+	assert_int_equal(store_recover(data, &options, &got, &why), -EPERM);
+	options.force = true;
+	assert_int_equal(store_recover(data, &options, &got, &why), 0);
+}
+
+static void recover_needs_no_force_after_a_committed_promotion(void **state)
+{
+	struct restored got;
+	(void)state;
+	store_close(start());
+	log_hand_over_and_promotion(/*committed=*/2);
+	assert_int_equal(store_recover(data, &(struct recover_options){0}, &got, &why), 0);
+}
+
 static bool has_no_leases(void *ctx)
 {
 	return !leases_any(store_leases(ctx));
@@ -920,6 +987,11 @@ int main(void)
 			recover_salvages_the_undamaged_data_of_a_single_node, new_data,
 			remove_data),
 		cmocka_unit_test_setup_teardown(recover_salvages_data_that_startup_moved_aside,
+						new_data, remove_data),
+		cmocka_unit_test_setup_teardown(
+			recover_needs_force_while_a_promotion_is_uncommitted, new_data,
+			remove_data),
+		cmocka_unit_test_setup_teardown(recover_needs_no_force_after_a_committed_promotion,
 						new_data, remove_data),
 		cmocka_unit_test_setup_teardown(a_node_without_any_data_is_not_recovered, new_data,
 						remove_data),
