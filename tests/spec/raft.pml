@@ -20,8 +20,8 @@
 #define entry_of_this_term 4
 /* enter_role(): a new term ends that permission. */
 #define announcement_expires 5
-/* drop_abandoned(): a re-elected leader keeps what it has announced, and what other leaders have
- * written. After a restart it has forgotten its announcements, so it drops nothing. */
+/* core_drop_abandoned(): a re-elected leader keeps what it has announced, and what other leaders
+ * have written. After a restart it has forgotten its announcements, so it drops nothing. */
 #define keep_announced 6
 #define drop_only_own 7
 #define restart_drops_nothing 8

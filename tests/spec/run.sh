@@ -26,7 +26,8 @@ compile() {
 search() {
 	out=search$((passed + failed + 1))
 	# shellcheck disable=SC2086
-	env CRASHES=0 READS=0 $bounds "WITHOUT=$1" "./pan-$model$voters" -n -w24 "-t$out" >$out
+	env CRASHES=0 READS=0 ALONE=0 FAULT=0 $bounds "WITHOUT=$1" \
+		"./pan-$model$voters" -n -w24 "-t$out" >$out
 }
 
 # check BOUNDS RULE... checks the whole model within these bounds, and then removes each RULE.
@@ -63,13 +64,22 @@ check "TERMS=2 COMMANDS=0 READS=2" poll_needs_majority echo_in_same_term
 compile leases 3
 # shellcheck disable=SC2046
 check "" $(rules leases | cut -d' ' -f1)
+compile pairs 2
+check "TERMS=3 ENTRIES=5" leaver_is_silent promote_after_ack joint_hand_over joint_removal \
+	down_in_new_term start_waits joint_is_no_split recover_needs_vote
+check "TERMS=4 ENTRIES=4 ALONE=1" down_checks_all recover_checks_all
+check "TERMS=3 ENTRIES=4 ALONE=1 FAULT=1" start_waits split_keeps_waiting hello_checks_commit \
+	hello_checks_term
+check "TERMS=3 ENTRIES=4 FAULT=1"
+check "TERMS=4 ENTRIES=4 FAULT=2" split_keeps_data ignore_rival
 
 for file in *.pml; do
 	for rule in $(rules "${file%.pml}" | cut -d' ' -f1); do
 		grep -qx "$rule" "${file%.pml}.tried" || fail "$file: no search removes $rule"
 	done
 	for function in $(grep -o '/\*.*' "$file" | grep -oE '[a-z_]+\(\)' | tr -d '()'); do
-		grep -qw "$function" "$top"/raft/core/*.c || fail "$file: $function() is gone"
+		grep -qw "$function" "$top"/raft/core/*.c "$top"/store/node/*/*.c ||
+			fail "$file: $function() is gone"
 	done
 done
 echo "$passed passed, $failed failed"
