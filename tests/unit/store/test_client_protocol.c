@@ -238,7 +238,8 @@ static void request_type_numbers_are_stable(void **state)
 		"lease revoke,lease keepalive,malformed,lease list,watch,compact,hash,member list,"
 		"member add,member promote,member remove,move-leader,snapshot,token,log,tree,"
 		"revision,draft,member-update,saves,mirror reset,mirror issue,mirror key,"
-		"mirror revoke,mirror list,register,registry,etcd-auth,etcd-auth disable,locks,");
+		"mirror revoke,mirror list,register,registry,etcd-auth,etcd-auth disable,locks,"
+		"member down,");
 	writer_free(&names);
 }
 
