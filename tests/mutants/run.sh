@@ -78,14 +78,15 @@ try() {
 	name=$2 test=$(killer "$2")
 	# shellcheck disable=SC2086
 	layer=$(basename "$(grep -l "^$name: " $lists)" .mutants)
+	[ -d "$layer" ] || layer="raft store"
 	if grep -aqF "$test does not pass without" "$scratch/unsound"; then
 		echo "BROKEN $name ($test does not pass without a mutant)"
 		return
 	fi
-	# shellcheck disable=SC2046
+	# shellcheck disable=SC2046,SC2086
 	if ! FROM=$(field "$name" -) TO=$(field "$name" +) awk -f tests/mutants/plant.awk \
-		$(find "$layer" -name '*.c') >"$scratch/planted.$1"; then
-		echo "BROKEN $name (the code that it replaces is not in $layer/ exactly once)"
+		$(find $layer -name '*.c') >"$scratch/planted.$1"; then
+		echo "BROKEN $name (the code that it replaces is not in $layer exactly once)"
 		return
 	fi
 	read -r file <"$scratch/planted.$1"

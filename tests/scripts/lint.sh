@@ -255,7 +255,10 @@ done
 
 # Each planted bug quotes a piece of code that its layer has exactly once, whatever the white space.
 for file in tests/mutants/*.mutants; do
-	find "$(basename "$file" .mutants)" -name '*.c' -exec cat {} + | tr -d ' \t\n' | awk '
+	layers=$(basename "$file" .mutants)
+	[ -d "$layers" ] || layers="raft store"
+	# shellcheck disable=SC2086
+	find $layers -name '*.c' -exec cat {} + | tr -d ' \t\n' | awk '
 	NR == FNR { code = $0; next }
 	/^[a-z0-9-]+: / { name = $1 }
 	/^- / {

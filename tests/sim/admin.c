@@ -111,7 +111,7 @@ static void on_done(struct store_op *op)
 	wake_all(&a->waiter);
 }
 
-static int ask(struct machine *m, const struct member_request *q)
+int admin_ask(struct machine *m, const struct member_request *q)
 {
 	struct asked *a = calloc(1, sizeof(*a));
 	a->op.done = on_done;
@@ -158,7 +158,7 @@ static void add(struct machine *asks, struct machine *m)
 	snprintf(q.who.address, sizeof(q.who.address), "m%u:7701", m->number);
 	m->idle = false;
 	machine_start(m);
-	ask(asks, &q);
+	admin_ask(asks, &q);
 }
 
 /* Switches off a removed machine. This happens after a delay, to test that a removed member does
@@ -180,7 +180,7 @@ static void remove_member(struct machine *asks, struct machine *m)
 	if (!t || t->raft.voters_count < 3)
 		return;
 	name_of(m, q.target, sizeof(q.target));
-	int error = ask(asks, &q);
+	int error = admin_ask(asks, &q);
 	if (error == 0)
 		at(world_now() + draw_between(10, 3000) * MS, take_away, m, 0);
 }
@@ -189,14 +189,14 @@ static void promote(struct machine *asks, struct machine *m)
 {
 	struct member_request q = {.type = MEMBER_PROMOTE};
 	name_of(m, q.target, sizeof(q.target));
-	ask(asks, &q);
+	admin_ask(asks, &q);
 }
 
 static void move_leader(struct machine *asks, struct machine *m)
 {
 	struct member_request q = {.type = MEMBER_MOVE_LEADER};
 	name_of(m, q.target, sizeof(q.target));
-	ask(asks, &q);
+	admin_ask(asks, &q);
 }
 
 /* Gives a member another port. The simulated network delivers by machine, whatever the port. */
@@ -206,7 +206,7 @@ static void update(struct machine *asks, struct machine *m)
 	name_of(m, q.target, sizeof(q.target));
 	snprintf(q.who.address, sizeof(q.who.address), "m%u:%u", m->number,
 		 7701 + (unsigned)draw_below(3));
-	ask(asks, &q);
+	admin_ask(asks, &q);
 }
 
 /* Makes two changes in one step, through a joint configuration: removes one member and promotes

@@ -3,6 +3,7 @@
 #ifndef TALLY_TESTS_SIM_ADMIN_H
 #define TALLY_TESTS_SIM_ADMIN_H
 
+#include "store/node/cluster/member_request.h"
 #include "tests/sim/machine.h"
 
 enum admin_mode {
@@ -17,6 +18,8 @@ bool admin_may_lose(const struct machine *m);
 /* Kills the machine and wipes its data, sometimes except for DATA/node. At its next start, the
  * machine asks to rejoin. Call this outside all simulated threads. */
 void admin_replace(struct machine *m);
+/* Submits a request on a thread of the machine, waits for it, and returns its error. */
+int admin_ask(struct machine *m, const struct member_request *q);
 /* Notes which wiped machines have become voters again. */
 void admin_look(void);
 /* Returns true if the leader lists the machine as a member, with the machine's current id. */

@@ -2,6 +2,7 @@
  * on all machines. */
 #include "tests/sim/checks_view.h"
 #include "tests/sim/heap.h"
+#include "tests/sim/pairs.h"
 
 #include <sys/param.h>
 
@@ -86,6 +87,13 @@ void checks_erase_lost_terms(const struct machine *m)
 		k->erased |= k->term > remembered && !some_log_reaches(k->term);
 }
 
+static bool has_leader(const struct raft *r)
+{
+	struct raft_status status;
+	__real_raft_status(r, &status);
+	return status.leader != 0;
+}
+
 static void note_saved(const struct machine *m, const struct raft *r,
 		       const struct raft_ready *ready)
 {
@@ -95,6 +103,10 @@ static void note_saved(const struct machine *m, const struct raft *r,
 				  : i > 0       ? ready->entries[i - 1].term
 						: raft_term_at(r, e->index - 1);
 		checks_note_entry(m, e, before == 0 && e->index > 1 ? UINT64_MAX : before);
+		/* `member down` appends before its term is durable. If a crash loses both, nobody
+		 * has seen the entry, and the term is used again. */
+		if (e->type == RAFT_ENTRY_CONFIG && raft_is_only_voter(r) && !has_leader(r))
+			slot_of(checks.known, checks.known_slots, e->index, e->term)->erased = true;
 		if (e->type == RAFT_ENTRY_CONFIG)
 			happened(HAPPENED_config, m->number, e->index, 0);
 	}
@@ -208,6 +220,8 @@ const struct raft_ready *__wrap_raft_ready(struct raft *r)
 	/* A kept mount takes a log that ends before this index for an earlier copy of DATA. */
 	if (m->store && !m->damaged && store_index(m->store) > checks_view(m)->last)
 		violated("machine %u claims to have entries that its log lacks", m->number);
+	if (machine_settings.pair)
+		pairs_note_ready(m, r, ready);
 	checks_leases();
 	checks_read_index(m, ready);
 	checks_view(m)->before = *raft_members_now(r);

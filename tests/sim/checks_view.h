@@ -15,7 +15,7 @@ struct known {
 	uint64_t hash;
 	uint64_t term_before; /* The previous entry's term, or UINT64_MAX if unknown. */
 	int64_t logged_ns;    /* The time when the entry was first seen. */
-	bool erased;          /* A rollback has erased the only copy of the entry. */
+	bool erased;          /* The only copy of the entry may have been erased. */
 };
 
 struct committed {

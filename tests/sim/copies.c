@@ -48,6 +48,19 @@ static void copy_disk(struct machine *to, const struct machine *from)
 	checks_copy(to, from);
 }
 
+void copies_take(struct machine *m)
+{
+	copy_disk(SHELF, m);
+	copies.source = m;
+}
+
+void copies_restore(void)
+{
+	machine_die(copies.source, DEATH_KILL);
+	copy_disk(copies.source, SHELF);
+	copies.went_back = true;
+}
+
 static bool is_started(const struct machine *m)
 {
 	return m->store && !m->stopping && atomic_load(&m->store->is_started) &&
@@ -105,9 +118,7 @@ static void roll_back(void *arg, uint64_t tag)
 	(void)arg, (void)tag;
 	happened(HAPPENED_rolled_back, copies.source->number, all, 0);
 	cut_off(copies.lagging, false);
-	machine_die(copies.source, DEATH_KILL);
-	copy_disk(copies.source, SHELF);
-	copies.went_back = true;
+	copies_restore();
 	copies.committed = checks_committed();
 	if (all)
 		checks_erase_lost_terms(copies.source);
@@ -184,10 +195,8 @@ static void next(void *arg, uint64_t tag)
 	if (world_now() > copies.until_ns - LAST_BEFORE_NS)
 		return;
 	if (!copies.source || one_in(3)) {
-		if (is_started(m) && all_have_data() && !m->log_aside && store_complete(m->store)) {
-			copy_disk(SHELF, m);
-			copies.source = m;
-		}
+		if (is_started(m) && all_have_data() && !m->log_aside && store_complete(m->store))
+			copies_take(m);
 		finish();
 	} else if (one_in(4)) {
 		start_clone(NULL, one_in(2));

@@ -12,6 +12,10 @@
 void copies_begin(bool wanted, int64_t until_ns);
 /* Returns true while no other fault may begin. */
 bool copies_need_calm(void);
+/* Takes a snapshot of the machine's disk. */
+void copies_take(struct machine *m);
+/* Kills the machine of the last snapshot, and rolls its disk back. */
+void copies_restore(void);
 /* The store's callback `went_back`; the argument is the machine. */
 void copies_went_back(void *machine);
 

@@ -140,6 +140,7 @@ static void describe(struct machine *m, struct store_config *c)
 		.heartbeat_ms = machine_settings.heartbeat_ms,
 		.election_ms = machine_settings.election_ms,
 		.leased = machine_settings.leased >> (m->number - 1) & 1,
+		.handover = machine_settings.handover,
 		.max_file = 64u << 20,
 		.snapshot_rate = 32u << 20,
 		.retain_revisions = machine_settings.retain_revisions,

@@ -84,6 +84,8 @@ struct machine_settings {
 	uint32_t drift_permille;   /* The maximum clock drift in runs with read leases. */
 	bool commits_often;        /* True if small changes do not wait for a lazy commit. */
 	bool mirrors;              /* True if this run has mirrors. */
+	bool pair;                 /* True if either of two members may continue alone (pairs.h). */
+	bool handover;             /* The option of that name. */
 };
 extern struct machine_settings machine_settings;
 

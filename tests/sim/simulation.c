@@ -14,6 +14,7 @@
 #include "tests/sim/mirror_keys.h"
 #include "tests/sim/mirrors.h"
 #include "tests/sim/network.h"
+#include "tests/sim/pairs.h"
 #include "tests/sim/simulation.h"
 #include "tests/sim/trees.h"
 #include "tests/sim/renewals.h"
@@ -64,6 +65,15 @@ static void begin_leases(void)
 	}
 }
 
+/* Mirrors are left out, because they could not follow the endings. */
+static void choose_pair(void)
+{
+	machine_settings.pair = true;
+	machine_settings.first_members = 2;
+	machine_settings.handover = !one_in(5);
+	machine_settings.mirrors = false;
+}
+
 static void begin_cluster(void)
 {
 	static const uint32_t sizes[] = {3, 3, 3, 3, 5, 5, 2, 1, 4};
@@ -79,6 +89,8 @@ static void begin_cluster(void)
 		.mirrors = always_mirrors || world_seed() % MIRRORS_EVERY == 0,
 	};
 	machine_settings.first_members = sizes[draw_below(sizeof(sizes) / sizeof(sizes[0]))];
+	if (world_seed() / SIMULATION_PAIR_SEEDS == 1)
+		choose_pair();
 	machine_settings.retain_revisions = one_in(2) ? (uint64_t)draw_between(1, 60) : 0;
 	if (drift_given || one_in(3))
 		begin_leases();
@@ -89,7 +101,7 @@ static void begin_cluster(void)
 		machine_settings.retain_ns = 20 * SECOND;
 		machine_settings.retain_revisions = 0;
 	}
-	admin_mode_now = (enum admin_mode)draw_below(3);
+	admin_mode_now = machine_settings.pair ? ADMIN_NOTHING : (enum admin_mode)draw_below(3);
 	uint32_t spares = admin_mode_now == ADMIN_CHANGES ? 1 + (uint32_t)draw_below(2) : 0;
 	machines_begin(machine_settings.first_members + spares);
 	for (uint32_t i = machine_settings.first_members; i < machines_count; i++)
@@ -132,6 +144,8 @@ static bool run(void)
 	copies_begin(!links_alone && admin_mode_now != ADMIN_CHANGES && one_in(2), HEAL_AT);
 	for (uint32_t i = 0; i < machine_settings.first_members; i++)
 		machine_start(&machines[i]);
+	if (machine_settings.pair)
+		pairs_begin(HEAL_AT - SECOND);
 	mirrors_begin();
 	if (!world_run(HEAL_AT))
 		return false;
@@ -158,6 +172,8 @@ static bool run(void)
 	mirrors_check_converged();
 	clients_check_history();
 	trees_check();
+	if (machine_settings.pair)
+		pairs_play_ending();
 	return !world_is_violated();
 }
 

@@ -5,6 +5,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* This many seeds, starting at this one, simulate a pair (pairs.h). */
+#define SIMULATION_PAIR_SEEDS 1000000u
+
 /* Call this once per process. */
 void simulation_setup(void);
 /* Gives all later runs read leases, and clocks that drift by up to `drift_percent` (below 100).

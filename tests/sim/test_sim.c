@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 #define SEEDS 20
+#define PAIRS 40
 
 static void nothing_is_violated_in_any_schedule(void **state)
 {
@@ -42,6 +43,22 @@ static void nothing_is_violated_in_any_schedule(void **state)
 	assert_true(c.counts[HAPPENED_leader] > seeds);
 }
 
+static void a_pair_loses_nothing_when_one_member_continues_alone(void **state)
+{
+	struct campaign c;
+	(void)state;
+	campaign_run(&c, SIMULATION_PAIR_SEEDS, PAIRS, 0);
+	campaign_print(&c, stdout);
+	assert_int_equal(c.failed, 0);
+	assert_int_equal(c.runs, PAIRS);
+	assert_true(c.counts[HAPPENED_write_done] > 20 * PAIRS);
+	assert_true(c.counts[HAPPENED_handed_over] > PAIRS);
+	assert_true(c.counts[HAPPENED_forced] > PAIRS);
+	assert_true(c.counts[HAPPENED_force_refused] > PAIRS);
+	assert_true(c.counts[HAPPENED_change_cut] > PAIRS);
+	assert_true(c.counts[HAPPENED_found_older] > 0);
+}
+
 static void a_seed_replays_exactly(void **state)
 {
 	(void)state;
@@ -60,6 +77,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_seed_replays_exactly),
 		cmocka_unit_test(nothing_is_violated_in_any_schedule),
+		cmocka_unit_test(a_pair_loses_nothing_when_one_member_continues_alone),
 	};
 	simulation_setup();
 	return cmocka_run_group_tests(tests, NULL, NULL);

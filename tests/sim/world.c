@@ -33,6 +33,7 @@ static struct {
 	int64_t now_ns;
 	bool print;
 	bool violated;
+	bool ignores_violations;
 	struct event *heap;
 	size_t heap_count;
 	size_t heap_capacity;
@@ -144,8 +145,10 @@ static void run_threads(void)
 {
 	uint32_t steps = 0;
 	while (!world.violated && fibers_step())
-		if (++steps == STEPS_AT_ONCE_MAX)
+		if (++steps == STEPS_AT_ONCE_MAX) {
+			world.ignores_violations = false;
 			violated("threads run on and on without waiting for anything");
+		}
 }
 
 bool world_run(int64_t until_ns)
@@ -208,7 +211,7 @@ const char *happening_name(enum happening what)
 void violated(const char *format, ...)
 {
 	va_list args;
-	if (world.violated)
+	if (world.violated || world.ignores_violations)
 		return;
 	world.violated = true;
 	uint64_t from = world.noted > LAST_EVENTS ? world.noted - LAST_EVENTS : 0;
@@ -226,4 +229,9 @@ void violated(const char *format, ...)
 bool world_is_violated(void)
 {
 	return world.violated;
+}
+
+void world_ignore_violations(bool ignore)
+{
+	world.ignores_violations = ignore;
 }

@@ -52,5 +52,7 @@ const char *happening_name(enum happening what);
 /* Reports a violated invariant, with the seed and the recent events. This ends the run. */
 void violated(const char *format, ...) __attribute__((format(printf, 1, 2)));
 bool world_is_violated(void);
+/* While `ignore` is true, violated() does nothing. This is for a deliberate split brain. */
+void world_ignore_violations(bool ignore);
 
 #endif
