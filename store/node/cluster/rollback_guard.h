@@ -43,8 +43,8 @@ enum rollback_guard_verdict {
 
 /* What the hellos of a member have shown since this node started. */
 enum greeting {
-	GREETING_NONE, /* None has arrived, except those that showed a rollback or a split brain. */
-	GREETING_OLD_VERSION, /* The member runs 0.7.0, which must not be left with the only vote. */
+	GREETING_NONE,        /* None has arrived, or it showed a rollback or a split brain. */
+	GREETING_OLD_VERSION, /* The member runs 0.7.0, which must not get the only vote. */
 	GREETING_KNOWS_PAIRS
 };
 
