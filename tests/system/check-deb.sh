@@ -21,18 +21,18 @@ fresh=${DEBIAN_CACHE:-$tree}
 [ "$fresh" = "$tree" ] || cp -a "$fresh" "$tree"
 # The machines reach only each other. So all that the tests install waits in the cache of apt.
 # The package's dependencies are installed once for all machines, which saves minutes.
-# The procedures also need ip(8), rsync, openssl and sqlite3.
+# The procedures also need rsync, openssl and sqlite3.
 cp "$package" "$tree"
 quietly chroot "$tree" sh -c 'apt-get update &&
 	apt-get satisfy -y -o Dpkg::Options::=--force-unsafe-io \
-		"$(dpkg-deb -f tallyfs_*.deb Depends)" iproute2 rsync openssl sqlite3'
+		"$(dpkg-deb -f tallyfs_*.deb Depends)" rsync openssl sqlite3'
 # Each group is fetched alone, because apt's choice among alternatives depends on the whole list.
-for group in "nginx procps" vim needrestart "patroni python3-etcd postgresql" \
+for group in nginx vim needrestart "patroni python3-etcd postgresql" \
 	"openssh-server sudo nginx certbot pebble postfix"; do
 	quietly chroot "$tree" sh -c "apt-get install -y --download-only ./tallyfs_*.deb $group"
 done
 mkdir "$work/machines"
-for script in first_use examples kept_mount year; do
+for script in first_use examples kept_mount pair year; do
 	python3 -B "$here/$script.py" "$work/machines" "$tree" "$cgroup"
 done
 python3 -B "$here/operations.py" "$work/machines" --tree "$tree" --cgroup "$cgroup"
