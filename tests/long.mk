@@ -22,7 +22,7 @@ check-long: deps previous
 		MODEL_CALLS=$${MODEL_CALLS:-1000000} \
 		LOCK_OUTAGE_SECONDS=$${LOCK_OUTAGE_SECONDS:-60} \
 		SQLITE_MOVES=$${SQLITE_MOVES:-100} FAULT_PASSES=$${FAULT_PASSES:-5} \
-		KERNEL_SEEDS=$${KERNEL_SEEDS:-1000} \
+		KERNEL_SEEDS=$${KERNEL_SEEDS:-1000} PAIR_OUTAGES=$${PAIR_OUTAGES:-34} \
 		tests/scripts/run.sh $(KERNEL) $(BUILD)/tests/sim/test_sim $(POWER) $(LONG)
 
 # The programs of the last release, for the rolling upgrade. Without that commit, its test skips.

@@ -31,9 +31,13 @@
 
 static struct cluster *live; /* The current cluster, for the signal handler and teardown. */
 static bool shared;          /* True if cluster_shared has started the current cluster. */
+static pid_t owner;          /* The process that has created the current cluster. */
 
 static void end_now(int sig)
 {
+	/* A child has this handler too, until it executes its program. */
+	if (getpid() != owner)
+		live = NULL;
 	for (int i = 0; live && i < live->count; i++) {
 		if (live->nodes[i].pid > 0)
 			kill(live->nodes[i].pid, SIGKILL);
@@ -117,6 +121,7 @@ struct cluster *cluster_new(int count, const char *options)
 	for (int i = 0; i < count; i++)
 		c->nodes[cluster_add_node(c)].port = count > 1 ? free_port() : 0;
 	live = c;
+	owner = getpid();
 	static const int ends[] = {SIGINT, SIGTERM, SIGHUP, SIGABRT};
 	for (size_t i = 0; i < sizeof(ends) / sizeof(ends[0]); i++)
 		signal(ends[i], end_now);

@@ -173,20 +173,20 @@ static bool nodes_equal(void *ctx)
 
 /* --- a round --- */
 
-static void fail_if_broken(const struct fault_run *r, const struct fault *f,
+static void fail_if_broken(const struct fault_run *r, const char *what,
 			   const struct mixed_result *m)
 {
 	if (m->lost + m->stale + m->duplicated + m->serial_broken > 0 || m->first[0])
 		cluster_fail("round %d, %s: lost %" PRIu64 ", stale %" PRIu64
 			     ", duplicated %" PRIu64 ", serial %" PRIu64 "; the first: %s",
-			     r->rounds, f->what, m->lost, m->stale, m->duplicated, m->serial_broken,
+			     r->rounds, what, m->lost, m->stale, m->duplicated, m->serial_broken,
 			     m->first);
 	if (!m->linearizable) {
 		fprintf(stderr, "%s\n", m->report);
-		cluster_fail("round %d, %s: the history is not linearizable", r->rounds, f->what);
+		cluster_fail("round %d, %s: the history is not linearizable", r->rounds, what);
 	}
 	if (m->writes == 0 || m->reads == 0)
-		cluster_fail("round %d, %s: nothing was acknowledged", r->rounds, f->what);
+		cluster_fail("round %d, %s: nothing was acknowledged", r->rounds, what);
 }
 
 static void add_up(struct fault_run *r, const struct mixed_result *m, double convergence)
@@ -259,7 +259,7 @@ void fault_run_round(struct fault_run *r, enum fault_kind kind, uint32_t random)
 	     ", stale %" PRIu64 ", duplicated %" PRIu64 "; equal after %.1f s (%" PRIu64 " keys)",
 	     r->rounds, f.what, lasted, m.writes, during, m.reads, reads, m.unknown,
 	     (double)m.longest_gap_ms / 1e3, m.lost, m.stale, m.duplicated, convergence, e.keys);
-	fail_if_broken(r, &f, &m);
+	fail_if_broken(r, f.what, &m);
 	if (etcd)
 		etcd_load_check(etcd);
 	if (reads == 0 && fault_lets_read(kind))
@@ -268,6 +268,23 @@ void fault_run_round(struct fault_run *r, enum fault_kind kind, uint32_t random)
 		cluster_fail("round %d, %s: the nodes are not equal %.1f s after the healing%s",
 			     r->rounds, f.what, convergence,
 			     e.contents_differ ? ": same hash, another content" : "");
+	add_up(r, &m, convergence);
+	r->rounds++;
+}
+
+void fault_run_check(struct fault_run *r, struct mixed_load *load, const char *what)
+{
+	static struct mixed_result m;
+	struct equality e = {.run = r, .round = r->rounds};
+
+	double healed = now_seconds();
+	bool equal = wait_until(nodes_equal, &e, CONVERGE_MS);
+	double convergence = now_seconds() - healed;
+	mixed_check(load, &m);
+	note("%s: %" PRIu64 " writes, %" PRIu64 " reads", what, m.writes, m.reads);
+	fail_if_broken(r, what, &m);
+	if (!equal)
+		cluster_fail("round %d, %s: the nodes are not equal", r->rounds, what);
 	add_up(r, &m, convergence);
 	r->rounds++;
 }

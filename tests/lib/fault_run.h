@@ -32,5 +32,8 @@ void fault_run_up(struct fault_run *r, int nodes);
  * duplicated line, or a history that is not linearizable. Also fails the test if the nodes do not
  * converge within CONVERGE_MS after healing. */
 void fault_run_round(struct fault_run *r, enum fault_kind kind, uint32_t random);
+/* Makes the same checks for a round whose faults, described by `what`, the caller has injected and
+ * healed. Frees the load, which must have stopped. */
+void fault_run_check(struct fault_run *r, struct mixed_load *load, const char *what);
 
 #endif

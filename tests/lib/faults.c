@@ -12,6 +12,8 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/ioctl.h>
+#include <sys/mount.h>
 #include <sys/statvfs.h>
 #include <sys/xattr.h>
 #include <unistd.h>
@@ -23,6 +25,8 @@
 #define ATTRIBUTES 2000
 #define STILL_ATTRIBUTES 10
 #define MONTH_S 2592000L
+#define EXT4_SHUTDOWN _IOR('X', 125, uint32_t)
+#define EXT4_SHUTDOWN_NO_FLUSH 2
 
 static bool disks;
 
@@ -80,6 +84,27 @@ const char *faults_disks(struct cluster *c, int megabytes)
 	}
 	disks = true;
 	return NULL;
+}
+
+static bool unmounts(void *data)
+{
+	return umount(data) == 0;
+}
+
+void faults_lose_unsynced(struct cluster *c, int node)
+{
+	struct run_result r;
+	char *data = c->nodes[node].data;
+	int fd = open(data, O_RDONLY | O_CLOEXEC);
+	assert_true(disks);
+	assert_int_equal(ioctl(fd, EXT4_SHUTDOWN, &(uint32_t){EXT4_SHUTDOWN_NO_FLUSH}), 0);
+	close(fd);
+	/* The daemon's helper processes may still be exiting. */
+	assert_true(wait_until(unmounts, data, CLUSTER_WAIT_MS));
+	run_shell(&r, "mount -o loop %s.img %s", data, data);
+	if (r.status != 0)
+		cluster_fail("cannot mount %s again: %s", data, r.err);
+	run_done(&r);
 }
 
 const char *fault_missing(const struct cluster *c, enum fault_kind kind)

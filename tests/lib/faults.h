@@ -40,6 +40,9 @@ bool fault_lets_read(enum fault_kind kind);
 /* Mounts an ext4 loop device of `megabytes` on each node's data directory. Call this before
  * starting the nodes. Returns NULL, or the reason for the failure. */
 const char *faults_disks(struct cluster *c, int megabytes);
+/* Discards what such a disk has not synced, as a power cut does, and mounts it again. The node's
+ * daemon and keeper must have ended. */
+void faults_lose_unsynced(struct cluster *c, int node);
 /* Returns NULL, or the reason why this fault cannot be injected here. Call this after netns_up and
  * faults_disks. */
 const char *fault_missing(const struct cluster *c, enum fault_kind kind);

@@ -500,7 +500,7 @@ void *actor_run(void *ctx)
 		if (reader) {
 			begin_burst(a);
 			read_something(a);
-			nap(BURST_NAP_NS);
+			nap(BURST_NAP_NS + a->load->config.burst_pause_ms * INT64_C(1000000));
 			continue;
 		}
 		act(a);

@@ -32,6 +32,7 @@ struct mixed_config {
 	/* If true, the last thread of each node only reads, in one burst. The others wait for
 	 * mixed_start_writers, because no node takes a read lease beside steady writers. */
 	bool bursts;
+	int burst_pause_ms; /* Slows those readers down, by this time per recorded read. */
 };
 
 struct mixed_result {
