@@ -50,6 +50,14 @@ groups:
             {{ $labels.instance }} gets no messages from {{ $labels.peer }}.
             Start or replace that member.
 
+      - alert: TallyfsAlone
+        expr: tallyfs_alone == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} stores changes on one disk only. Start its partner."
+
       - alert: TallyfsMemberBehind
         expr: >-
           tallyfs_raft_commit_index

@@ -239,6 +239,8 @@ struct store_status {
 	uint64_t wal_bytes;
 	uint64_t cluster_id;
 	char health[STORE_HEALTH_BYTES]; /* The text "ok", or a description of the problem. */
+	enum health_code health_code;
+	bool alone; /* This node has the only vote until its partner returns. */
 	uint64_t frames_foreign;
 	uint64_t frames_malformed;
 	uint64_t frames_unsealed;

@@ -96,9 +96,10 @@ $(call cluster_tests,leased clocks copy_in_doubt doctor faults status) $(FAULTS_
 # With TEST_LAG_MS, every program that a test starts loads this, so it must need no sanitizer.
 $(CLUSTER) $(POWER) $(FAULTS_PROGRAM): | $(BUILD)/tests/cluster/lag.so
 $(BUILD)/tests/cluster/lag.so: private override SAN =
-$(call cluster_tests,ways_to_save hung_disk real_etc): | $(BUILD)/tests/cluster/slow_disk.so
 $(call cluster_tests,pair_random): \
 	| $(BUILD)/tests/cluster/slow_disk.so $(BUILD)/tests/bench/compare/wire
+$(call cluster_tests,ways_to_save hung_disk real_etc two_machines): \
+	| $(BUILD)/tests/cluster/slow_disk.so
 $(call cluster_tests,cache): | $(BUILD)/tests/cluster/no_notifications.so
 $(call cluster_tests,slow_pages): | $(BUILD)/tests/cluster/stalled_invalidation.so
 $(call cluster_tests,bind_mounts crash lock_directory losses working_dir writeback_moves): \

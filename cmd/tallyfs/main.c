@@ -68,6 +68,7 @@ static const char usage[] =
 	"  consistency=linearizable|leased|serial\n"
 	"                        how up to date reads must be (linearizable)\n"
 	"  degraded=fail|serial  what reads do without a quorum (fail)\n"
+	"  handover              in a pair, let the other continue when this node stops\n"
 	"  inotify               raise inotify events for changes on other machines\n"
 	"  keep_mount=T          stay mounted across restarts; calls wait up to T (0)\n"
 	"  retain=T or N         how long history is kept, or how many revisions (7d)\n"

@@ -79,6 +79,7 @@ static void write_role_metrics(const struct store_metrics *f, struct writer *out
 			    strcmp(roles[i], f->status.role) == 0);
 	gauge(out, "raft_has_leader", f->has_leader, "1 if this node knows the current leader.");
 	gauge(out, "raft_voter", f->voter, "1 if this node is a voting member.");
+	gauge(out, "alone", f->status.alone, "1 if this member of a pair has the only vote.");
 }
 
 static void write_raft_metrics(const struct store_metrics *f, struct writer *out)

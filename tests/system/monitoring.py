@@ -21,6 +21,7 @@ FAULTS = {
     "TallyfsUnhealthy": ("tallyfs_healthy", "0+0x20"),
     "TallyfsSaveDropped": ('tallyfs_dropped_saves_total{reason="refused"}', "0+0x9 1+0x10"),
     "TallyfsMemberSilent": ("tallyfs_raft_peer_heard", "0+0x20"),
+    "TallyfsAlone": ("tallyfs_alone", "1+0x20"),
     "TallyfsMemberBehind": ("tallyfs_raft_commit_index", "5000+0x20"),
     "TallyfsLeaderChangesOften": ("tallyfs_raft_leader_changes_total", "0+1x20"),
     "TallyfsQuotaNearlyReached": ("tallyfs_store_live_bytes", "8000000000+0x20"),

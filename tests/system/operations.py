@@ -149,6 +149,27 @@ def set_up_with_a_witness_and_leave():
     power_off(*n)
 
 
+def two_machines():
+    boot(1, 2)
+    assert "-o handover" in follow("set-up")
+    n[1].run("echo n1 n2 n3 >/etc/shared/hello")
+    assert "With handover" in follow("two-machines: Reboots")
+    for stops, stays in (1, 2), (2, 1):
+        voters(1, 2)
+        n[stops].run("systemctl stop tallyfs@shared")
+        share(stays)
+        n[stops].run("systemctl start tallyfs@shared")
+    voters(1, 2)
+    n[2].run(KILL.replace("-9", "-STOP"))
+    follow("two-machines: Crashes")
+    share(1)
+    n[1].fails("tallyctl init /etc/shared -o inotify", "n1 works alone")
+    n[2].run(KILL.replace("-9", "-CONT"))
+    voters(1, 2)
+    share(1, 2)
+    power_off(*n)
+
+
 def change_the_key_of_mirrors():
     """n1 is a cluster that `init` has made, and n4 is its mirror."""
     def step(command, count):
@@ -726,7 +747,7 @@ try:
                  change_addresses, set_up_by_hand, restore_by_hand, lost_majority_by_hand, grow,
                  upgrade, mount_from_fstab, replace_a_machine_by_hand, a_witness_by_hand,
                  not_ready_without_a_majority, a_node_alone_with_damaged_data,
-                 from_one_node_to_a_cluster, a_poison_entry):
+                 from_one_node_to_a_cluster, two_machines, a_poison_entry):
         began = time.monotonic()
         step()
         print(f"passed in {time.monotonic() - began:4.1f} s: {step.__name__.replace('_', ' ')}",

@@ -549,7 +549,9 @@ static const struct ctl_command member_command = {
 		"copies the data and then becomes a voter. \"member update\" changes a member's\n"
 		"address, either before or after its machine has moved.\n"
 		"To remove a working machine, run \"tallyctl leave\" on it. For a dead one, run\n"
-		"\"member remove\" on another member, or see \"tallyctl help replace\".\n",
+		"\"member remove\" on another member, or see \"tallyctl help replace\".\n"
+		"\"member down\" continues without the other member of a pair. Never force it on\n"
+		"both in the same outage: see \"tallyctl help two-machines\".\n",
 	.example = "  tallyctl member add n4 10.0.0.4:7701\n",
 };
 

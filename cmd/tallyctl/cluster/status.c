@@ -41,7 +41,7 @@ static bool status_is_unhealthy(const struct overview_member *m)
 /* Writes one sentence about the whole cluster. Red means that it has no working quorum. */
 static enum colour status_verdict(const struct overview *v, char *text, size_t size)
 {
-	const struct overview_member *self = overview_self(v);
+	const struct overview_member *self = overview_self(v), *alone = overview_alone(v);
 	unsigned voters = 0, voters_up = 0, down = 0, unhealthy = 0;
 
 	for (const struct overview_member *m = v->members; m < v->members + v->count; m++) {
@@ -57,6 +57,10 @@ static enum colour status_verdict(const struct overview *v, char *text, size_t s
 			 unhealthy ? "Degraded: this mirror reports a problem."
 				   : "Healthy: this mirror follows its upstream.");
 		return unhealthy ? COLOUR_YELLOW : COLOUR_GREEN;
+	}
+	if (self->report.health_code == HEALTH_SPLIT_BRAIN) {
+		snprintf(text, size, "Down: split brain. The members share no changes.");
+		return COLOUR_RED;
 	}
 	if (voters > 0 && voters_up <= voters / 2) {
 		snprintf(text, size,
@@ -77,9 +81,9 @@ static enum colour status_verdict(const struct overview *v, char *text, size_t s
 		snprintf(text, size, "Down: no majority stores writes, so changes are refused.");
 		return COLOUR_RED;
 	}
-	if (down && voters == 1)
+	if (alone)
 		snprintf(text, size, "Degraded: %s works alone, so changes are on one disk only.",
-			 v->node);
+			 alone->who.name);
 	else if (down)
 		snprintf(text, size, "Degraded: %u of %u members %s down. A majority is up.", down,
 			 v->count, down == 1 ? "is" : "are");
@@ -89,7 +93,7 @@ static enum colour status_verdict(const struct overview *v, char *text, size_t s
 	else
 		snprintf(text, size, "Healthy: %s up.",
 			 v->count == 1 ? "the only member is" : "all members are");
-	return down || unhealthy ? COLOUR_YELLOW : COLOUR_GREEN;
+	return alone || down || unhealthy ? COLOUR_YELLOW : COLOUR_GREEN;
 }
 
 /* Prints the cluster's one-line summary and, on a terminal, which node was asked. */
@@ -101,7 +105,7 @@ static void status_print_verdict(struct ctl *ctl, int endpoint, const struct ove
 	const enum colour colour = status_verdict(v, text, sizeof(text));
 
 	printf("%s%s%s\n", colour_code(colour), text, colour_code(COLOUR_NONE));
-	if (colour == COLOUR_RED)
+	if (colour == COLOUR_RED && overview_self(v)->report.health_code != HEALTH_SPLIT_BRAIN)
 		terminal_print_wrapped(0, SERIAL_READ_ADVICE);
 	if (!isatty(STDOUT_FILENO))
 		return;

@@ -12,6 +12,7 @@
 
 #define DAY_S INT64_C(86400)
 #define CERTIFICATE_WARNING_DAYS 30
+#define PARTNER_ADVICE "bring the other member back, or see tallyctl help two-machines"
 
 /* Doctor reports members whose clocks differ by more than this. NTP keeps clocks within
  * milliseconds, but a loaded machine answers late. */
@@ -20,6 +21,26 @@
 static bool starts_with(const char *text, const char *start)
 {
 	return strncmp(text, start, strlen(start)) == 0;
+}
+
+/* Reports a member that has the only vote of a pair, for which counting the voters says nothing. */
+static void check_alone(struct findings *f, const struct overview *v,
+			const struct overview_member *m)
+{
+	if (m->report.health_code == HEALTH_SPLIT_BRAIN) {
+		findings_add(f, FINDING_FAULT, "majority",
+			     "split brain: each member has continued without the other");
+		findings_remedy(f, "stop changing files, and see tallyctl help two-machines");
+	} else if (v->leader == 0) {
+		findings_add(f, FINDING_FAULT, "majority",
+			     "%s has the only vote, but waits for its partner", m->who.name);
+		findings_remedy(f, PARTNER_ADVICE);
+	} else {
+		findings_add(f, FINDING_WARNING, "majority",
+			     "%s works alone, so changes are on one disk only", m->who.name);
+		findings_remedy(f, PARTNER_ADVICE);
+	}
+	findings_skip(f, "voters", "one member has the only vote");
 }
 
 /* Checks that a majority of voters is up and has disk space, and warns of an even number. */
@@ -39,8 +60,11 @@ static void check_voters(struct findings *f, const struct overview *v)
 		findings_add(f, FINDING_FAULT, "majority",
 			     "no majority: %s is in contact with %u of %u voters, and needs %u",
 			     v->node, up, voters, voters / 2 + 1);
-		findings_remedy(f, "bring the other members back; only if they are lost for good, "
-				   "see tallyctl help lost-majority. " SERIAL_READ_ADVICE);
+		findings_remedy(f, "%s. " SERIAL_READ_ADVICE,
+				v->count == 2
+					? PARTNER_ADVICE
+					: "bring the other members back; only if they are lost "
+					  "for good, see tallyctl help lost-majority");
 	} else if (overview_lacks_space(v)) {
 		findings_add(f, FINDING_FAULT, "majority",
 			     "no majority: too few voters are up and have free disk space");
@@ -189,7 +213,10 @@ void check_members(struct findings *f, const struct overview *v)
 	const struct overview_member *self = overview_self(v);
 	unsigned up = 0;
 
-	check_voters(f, v);
+	if (overview_alone(v) && !self->report.commits_stalled)
+		check_alone(f, v, overview_alone(v));
+	else
+		check_voters(f, v);
 	for (const struct overview_member *m = v->members; m < v->members + v->count; m++) {
 		if (!overview_is_up(m)) {
 			findings_add(f, FINDING_SKIPPED, "members",

@@ -22,16 +22,22 @@ void setup_print(const struct ctl *ctl, const char *format, ...)
 	fflush(stdout);
 }
 
-void setup_advise(const struct ctl *ctl, unsigned voters)
+void setup_advise(const struct ctl *ctl, unsigned voters, const char *options)
 {
+	char value[PATH_MAX];
+
 	if (voters != 2)
 		return;
-	setup_print(
-		ctl,
-		"Two machines stop working when either one fails. With a third, any one may fail.");
-	setup_print(
-		ctl,
-		"The third can be a small machine that mounts nothing: join it with --witness.");
+	if (option_list_get(options, "handover", value)) {
+		setup_print(ctl, "With handover on both machines, either may reboot.");
+	} else {
+		setup_print(ctl, "Two machines stop working while either one is down.");
+		setup_print(ctl, "To work on one disk during a reboot, repeat init and join with "
+				 "-o handover.");
+	}
+	setup_print(ctl, "A crash needs one command: see tallyctl help two-machines.");
+	setup_print(ctl, "With a third machine, any one may fail. A small one can join with "
+			 "--witness.");
 }
 
 void setup_report_kept_files(struct setup *s)

@@ -366,7 +366,7 @@ static void report_joined(struct setup *s, bool again, unsigned voters)
 		warn_of_dead_voters(s);
 	if (!again)
 		warn_of_small_disks(s);
-	setup_advise(&s->ctl, voters);
+	setup_advise(&s->ctl, voters, s->config.options);
 	if (s->options.json)
 		ctl_json_print_line(json_pack(
 			"{s:s, s:s, s:o, s:o, s:b}", "joined", s->who.name, "address",

@@ -214,6 +214,15 @@ static int leave_as_only_member(struct ctl *ctl, const char *data)
 	return status;
 }
 
+static int refuse_while_alone(const struct overview *v)
+{
+	const char *partner = v->members[overview_self(v) == v->members].who.name;
+
+	return ctl_refuse("%s works alone, and has the only current files: let %s catch up first, "
+			  "or give it up with tallyctl member remove %s",
+			  v->node, partner, partner);
+}
+
 int ctl_leave(struct ctl *ctl)
 {
 	struct service_conf config;
@@ -246,6 +255,8 @@ int ctl_leave(struct ctl *ctl)
 		return ctl_refuse("%s: leave needs root and a node that runs on this machine; for "
 				  "a dead node, run tallyctl member remove NAME on a member",
 				  ctl->options->endpoints);
+	if (v.count == 2 && overview_self(&v)->report.alone)
+		return refuse_while_alone(&v);
 	bool configured = find_config(data, &config);
 	if (ask_to_leave(ctl, v.node) != CTL_DONE)
 		return CTL_REFUSED;
@@ -256,7 +267,7 @@ int ctl_leave(struct ctl *ctl)
 	if (status == CTL_DONE)
 		status = dismantle(ctl, v.node, data, configured ? &config : NULL);
 	if (status == CTL_DONE)
-		setup_advise(ctl, voters);
+		setup_advise(ctl, voters, configured ? config.options : "");
 	if (status == CTL_DONE && ctl->options->json)
 		ctl_json_print_line(json_pack("{s:s}", "left", v.node));
 	return status;

@@ -87,6 +87,13 @@ static bool node_works(struct setup *s)
 	return now.follows;
 }
 
+static bool node_is_alone(struct setup *s)
+{
+	struct overview v;
+
+	return setup_overview(&s->ctl, &v) && overview_self(&v)->report.alone;
+}
+
 /* Waits until the restarted node serves reads and, if it is a mirror, follows the cluster. */
 static int await_working(struct setup *s)
 {
@@ -141,6 +148,11 @@ static int restart(struct setup *s)
 	const bool worked = ran && node_works(s);
 	if (ctl_interrupted())
 		return CTL_REFUSED;
+	/* A new address is allowed, because the partner may need it to return. */
+	if (worked && !s->moves && node_is_alone(s))
+		return ctl_refuse("%s works alone, and would wait for its partner after a restart: "
+				  "change its options when both vote",
+				  s->who.name);
 	/* Change the address while the node still runs, because the quorum may need its vote. */
 	const bool told = s->moves && worked && setup_move_running(s);
 	/* A signal must not leave the node stopped. Each remaining step has a time limit. */

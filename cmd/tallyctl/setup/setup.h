@@ -173,9 +173,9 @@ const char *setup_node_state(const struct setup *s);
 void setup_describe_service(const struct setup *s);
 /* Tells the user where the mount point's old files are, and how the cluster's files differ. */
 void setup_report_kept_files(struct setup *s);
-/* If the cluster has exactly two voters, tells the user that it needs a third to survive a
- * failure. */
-void setup_advise(const struct ctl *ctl, unsigned voters);
+/* If the cluster has exactly two voters, tells the user how it can survive a reboot or a crash.
+ * `options` are this node's mount options. */
+void setup_advise(const struct ctl *ctl, unsigned voters, const char *options);
 /* Continues an `init` that was killed. Nothing is undone, because the mount may have been used. */
 int setup_continue_init(struct setup *s);
 /* Runs `tallyctl join` for a mirror, between setup_begin and setup_end. `mountpoint` may be NULL.

@@ -20,6 +20,14 @@ void membership_note_wiped(struct membership *m, const char *name)
 	w->at_ns = m->now_ns;
 }
 
+bool membership_is_wiped(const struct membership *m, const char *name)
+{
+	for (uint32_t i = 0; i < STORE_MEMBERS_MAX; i++)
+		if (strcmp(m->wiped[i].name, name) == 0)
+			return m->now_ns - m->wiped[i].at_ns <= WIPED_NS;
+	return false;
+}
+
 /* Counts and lists the voters that have lost their data, and wait to be admitted again. */
 static uint32_t count_wiped(const struct membership *m, char *names, size_t size)
 {

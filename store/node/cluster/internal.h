@@ -194,6 +194,8 @@ bool membership_pair_health(const struct membership *m, const struct raft_status
 /* --- health.c --- */
 /* Records that a member has lost its data and asks to rejoin. A new name evicts the oldest. */
 void membership_note_wiped(struct membership *m, const char *name);
+/* Returns true if that was recorded recently. */
+bool membership_is_wiped(const struct membership *m, const char *name);
 /* Returns the leader's `status`, with `recent` set only for members that can store new entries. */
 struct raft_status membership_usable(const struct membership *m, const struct raft_status *status);
 

@@ -101,6 +101,8 @@ bool membership_is_committed(const struct membership *m);
 bool membership_may_bootstrap(const struct membership *m);
 /* Returns true if this node was removed from the cluster. It must then not request votes. */
 bool membership_is_removed(const struct membership *m);
+/* Returns true if this node has the only vote, although another member is meant to vote too. */
+bool membership_is_alone(const struct membership *m);
 /* Returns the member for whose hello this only voter has waited since its start, or NULL. */
 const struct member *membership_awaited(const struct membership *m);
 /* Returns true if this node was removed, and replaced by a member with a new id but the same name

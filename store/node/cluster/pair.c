@@ -35,6 +35,23 @@ static enum greeting greeting(const struct membership *m, uint64_t id)
 				     : GREETING_KNOWS_PAIRS;
 }
 
+/* Returns true for another member that is meant to vote, and whose machine has joined. */
+static bool is_due_to_vote(const struct membership *m, const struct member *one)
+{
+	/* Admission changes the id. Founders have none, and `recover` makes the first. */
+	const bool has_joined = one->id != one->added || one == m->now.table ||
+				one->id == members_initial_id(one->who.name);
+	return one->id != m->identity->id && (one->flags & MEMBER_VOTES) && has_joined;
+}
+
+bool membership_is_alone(const struct membership *m)
+{
+	for (uint32_t i = 0; i < m->now.count; i++)
+		if (is_due_to_vote(m, &m->now.table[i]))
+			return m->raft && raft_is_only_voter(m->raft);
+	return false;
+}
+
 /* This does not use partner(), because a third member may have been added meanwhile. */
 const struct member *membership_awaited(const struct membership *m)
 {
@@ -42,11 +59,7 @@ const struct member *membership_awaited(const struct membership *m)
 		return NULL;
 	for (uint32_t i = 0; i < m->now.count; i++) {
 		const struct member *one = &m->now.table[i];
-		/* Admission changes the id. Founders have none, and `recover` makes the first. */
-		const bool has_joined = one->id != one->added || i == 0 ||
-					one->id == members_initial_id(one->who.name);
-		if (one->id != m->identity->id && (one->flags & MEMBER_VOTES) && has_joined &&
-		    greeting(m, one->id) == GREETING_NONE)
+		if (is_due_to_vote(m, one) && greeting(m, one->id) == GREETING_NONE)
 			return one;
 	}
 	return NULL;
@@ -144,7 +157,14 @@ bool membership_pair_health(const struct membership *m, const struct raft_status
 	    (!other || answers(m, other->id) || raft_is_only_voter(m->raft) || status->leader != 0))
 		return false;
 	const char *name = other->who.name;
-	if (awaited || raft_may_go_alone(m->raft))
+	const bool may_continue = awaited || raft_may_go_alone(m->raft);
+	const bool wiped = membership_is_wiped(m, name);
+	if (wiped && !may_continue)
+		return false; /* Only `recover` helps, as in a larger cluster. */
+	if (wiped)
+		snprintf(out, size, "no leader: %s lost its data; see: tallyctl member down %s",
+			 name, name);
+	else if (may_continue)
 		snprintf(out, size,
 			 "no leader: a majority of the 2 members does not answer; start %s, or "
 			 "see: tallyctl member down %s",

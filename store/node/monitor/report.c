@@ -15,7 +15,7 @@
  *	u32    timer_delay_ms, disk_delay_ms, then for each link: u8 lossy, u8 slow
  *	bytes  watchers (store/mirroring/fleet/watcher.c)
  *	u32    majority_us, then for each link: u32 round_trip_us
- *	u8     commits_stalled; version 0.7.0 omits it
+ *	u8     commits_stalled, health_code, alone; version 0.7.0 omits them
  *
  * An overview:
  *
@@ -82,6 +82,8 @@ void member_report_encode(struct writer *w, const struct member_report *r)
 	for (unsigned i = 0; i < r->links_count; i++)
 		writer_u32(w, r->links[i].round_trip_us);
 	writer_u8(w, r->commits_stalled);
+	writer_u8(w, (uint8_t)r->health_code);
+	writer_u8(w, r->alone);
 }
 
 static void decode_round_trips(struct reader *in, struct member_report *r)
@@ -153,7 +155,11 @@ int member_report_decode(struct span bytes, struct member_report *out)
 	decode_delays(&in, &r);
 	decode_watchers(&in, &r.watchers);
 	decode_round_trips(&in, &r);
-	r.commits_stalled = reader_left(&in) > 0 && reader_u8(&in);
+	if (reader_left(&in) > 0) {
+		r.commits_stalled = reader_u8(&in);
+		r.health_code = reader_u8(&in);
+		r.alone = reader_u8(&in);
+	}
 	if (in.failed)
 		return -EBADMSG;
 	*out = r;
@@ -257,6 +263,14 @@ const struct overview_member *overview_self(const struct overview *v)
 		if (strcmp(m->who.name, v->node) == 0)
 			return m;
 	return v->members;
+}
+
+const struct overview_member *overview_alone(const struct overview *v)
+{
+	for (const struct overview_member *m = v->members; m < v->members + v->count; m++)
+		if (m->voter && m->report.alone && overview_is_up(m))
+			return m;
+	return NULL;
 }
 
 const char *overview_down_reason(const struct overview *v, const struct overview_member *m)

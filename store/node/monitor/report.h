@@ -29,6 +29,7 @@ struct member_report {
 	char version[32];
 	char role[16];
 	char health[STORE_HEALTH_BYTES];
+	enum health_code health_code;
 	bool complete; /* The member has caught up with the cluster. */
 	uint64_t revision;
 	uint64_t commit_index;
@@ -57,6 +58,7 @@ struct member_report {
 	struct watchers watchers; /* The reports of `on-change` on its machine. */
 	uint32_t majority_us;     /* Its usual round trip to a majority, or 0 if unknown. */
 	bool commits_stalled;     /* It knows a leader, but nothing commits (STALL_CLUSTER). */
+	bool alone;               /* It has the only vote until its partner returns. */
 };
 
 struct overview_member {
@@ -95,6 +97,8 @@ void member_report_set_options(struct member_report *r, const struct store_confi
 
 /* Returns the entry of the node that has collected the overview. */
 const struct overview_member *overview_self(const struct overview *v);
+/* Returns the running member that has the only vote until its partner returns, or NULL. */
+const struct overview_member *overview_alone(const struct overview *v);
 /* Returns why a member is down, or "" if the member is up or the reason is unknown. */
 const char *overview_down_reason(const struct overview *v, const struct overview_member *m);
 bool overview_is_up(const struct overview_member *m);

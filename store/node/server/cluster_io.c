@@ -257,13 +257,16 @@ static void publish_cluster_status(struct store *s, int64_t now_ns)
 							  : s->identity.incarnation,
 				     .cluster_id = s->identity.cluster_id,
 				     .members = *membership_now(s->membership),
+				     .alone = membership_is_alone(s->membership),
 				     .at_ns = now_ns};
 	memcpy(now.name, s->identity.name, sizeof(now.name));
 	membership_health(s->membership, now.health, sizeof(now.health));
-	if (s->guard && rollback_guard_is_split(s->guard, now_ns))
+	if (s->guard && rollback_guard_is_split(s->guard, now_ns)) {
+		now.health_code = HEALTH_SPLIT_BRAIN;
 		snprintf(now.health, sizeof(now.health),
 			 "split brain: each member has the only vote, and they share no changes; "
 			 "compare the files, then stop one, move its data away, and join it again");
+	}
 	liveness_set_members(&s->monitors.liveness.heard, &now.members, s->identity.id, now_ns);
 	liveness_silent(&s->monitors.liveness.heard, &now.members, now_ns, now.silent,
 			sizeof(now.silent));

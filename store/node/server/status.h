@@ -18,6 +18,8 @@ struct cluster_status {
 	struct members members;
 	/* The text that describes a problem with this node's membership, or an empty string. */
 	char health[STORE_HEALTH_BYTES];
+	enum health_code health_code;
+	bool alone; /* See membership_is_alone. */
 	struct liveness_table heard;
 	/* The names of the members that have gone silent, or "none". */
 	char silent[STORE_HEALTH_BYTES];

@@ -138,6 +138,43 @@ static const char *stall_text(struct store *s)
 	       "refused; tallyctl status shows whether a disk hangs";
 }
 
+static void describe_stalled_disk(struct store_status *out)
+{
+	out->health_code = HEALTH_DISK_STALLED;
+	snprintf(out->health, sizeof(out->health),
+		 "this node's disk has stalled: it has completed no write for over %d s; "
+		 "check the device and its free space",
+		 STORE_STALL_S);
+}
+
+/* Writes a health message and returns true if a pair has stopped because of the other's disk. */
+static bool describe_hung_partner(struct store *s, const struct raft_status *raft,
+				  const struct cluster_status *shown, struct store_status *out)
+{
+	const struct members *m = &shown->members;
+	if (m->count != 2 || m->raft.voters_count != 2 ||
+	    (raft->leader != 0 && !store_is_stalled(s)))
+		return false;
+	const struct member *other = &m->table[m->table[0].id == shown->id];
+	pthread_mutex_lock(&s->status.mutex);
+	const struct reporter *r = report_monitor_find(&s->monitors.reports, other->id);
+	const bool hangs = r && r->report.health_code == HEALTH_DISK_STALLED &&
+			   shown->at_ns - r->at_ns < OVERVIEW_DOWN_NS;
+	pthread_mutex_unlock(&s->status.mutex);
+	if (hangs)
+		snprintf(out->health, sizeof(out->health),
+			 "%s: the disk of %s hangs; repair it, or see: tallyctl member down %s",
+			 raft->leader == 0 ? "no leader" : "commits have stalled", other->who.name,
+			 other->who.name);
+	return hangs;
+}
+
+static void describe_membership(const struct cluster_status *shown, struct store_status *out)
+{
+	out->health_code = shown->health_code;
+	memcpy(out->health, shown->health, sizeof(out->health));
+}
+
 /* Writes the health text for the most serious problem, or "ok". */
 static void describe_health(struct store *s, const struct raft_status *raft,
 			    const struct cluster_status *shown, const struct mvcc_stats *mvcc,
@@ -162,10 +199,9 @@ static void describe_health(struct store *s, const struct raft_status *raft,
 			 strerror(-error));
 	else if (atomic_load(&s->health.disk_stalls) &&
 		 atomic_load(&s->monitors.disks.full_member) != shown->id)
-		snprintf(out->health, sizeof(out->health),
-			 "this node's disk has stalled: it has completed no write for over %d s; "
-			 "check the device and its free space",
-			 STORE_STALL_S);
+		describe_stalled_disk(out);
+	else if (describe_hung_partner(s, raft, shown, out))
+		return;
 	else if (raft->leader == 0 && describe_secrets(s, shown, out))
 		return;
 	else if (shown->unresolved[0])
@@ -173,7 +209,7 @@ static void describe_health(struct store *s, const struct raft_status *raft,
 			 "%sthe host name of the member address %s does not resolve",
 			 raft->leader == 0 ? "no leader: " : "", shown->unresolved);
 	else if (shown->health[0])
-		snprintf(out->health, sizeof(out->health), "%s", shown->health);
+		describe_membership(shown, out);
 	else if (raft->leader == 0)
 		snprintf(out->health, sizeof(out->health),
 			 "no leader: a majority of the %u members does not answer",
@@ -257,6 +293,7 @@ void store_status(struct store *s, struct store_status *out)
 		.deleted_revision = mvcc.compacted,
 		.wal_bytes = wal.bytes,
 		.cluster_id = shown.cluster_id,
+		.alone = shown.alone,
 		.frames_foreign = net.foreign,
 		.frames_malformed = net.malformed,
 		.frames_unsealed = net.unsealed,
@@ -450,6 +487,8 @@ static void build_own_report(struct store *s, struct member_report *r)
 	store_status(s, &status);
 	*r = (struct member_report){.version = TALLYFS_VERSION,
 				    .complete = store_complete(s),
+				    .health_code = status.health_code,
+				    .alone = status.alone,
 				    .revision = status.revision,
 				    .commit_index = status.commit_index > status.applied_index
 							    ? status.commit_index

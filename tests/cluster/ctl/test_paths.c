@@ -219,7 +219,7 @@ static void a_mistyped_command_or_option_gets_a_suggestion(void **state)
 	assert_fails("tallyctl stop", 2, "use systemctl stop");
 	assert_fails("tallyctl lost", 2, "did you mean help lost-majority?");
 	assert_fails("tallyctl member", 2,
-		     "usage: tallyctl member list|add|update|promote|remove;");
+		     "usage: tallyctl member list|add|update|promote|remove|down;");
 	assert_fails("tallyctl snapshot restore", 2, "usage: tallyctl snapshot restore FILE DATA;");
 	assert_fails("tallyctl frobnicate", 2, "try tallyctl help all");
 	assert_fails("${ctl%ctl}fs $d1 $m1 -o alow_other", 1, "did you mean 'allow_other'?");

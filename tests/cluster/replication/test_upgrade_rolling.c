@@ -282,7 +282,7 @@ static bool equal_and_healthy(void *ctx)
 {
 	const struct cluster *c = ctx;
 	char hashes[NODES][32], health[64];
-	for (int i = 0; i < NODES; i++) {
+	for (int i = 0; i < NODES && i < c->count; i++) {
 		struct run_result r;
 		tallyctl(c, i, &r, "status", "--hash", NULL);
 		bool told = r.status == 0 && sscanf(r.out, "%*s %31s", hashes[i]) == 1;
@@ -699,6 +699,33 @@ static struct cluster *mixed_pair(void)
 	return c;
 }
 
+static void restart_with_handover(struct cluster *c, int i)
+{
+	assert_int_equal(node_end(c, i), 0);
+	snprintf(c->nodes[i].options, sizeof(c->nodes[i].options), "handover");
+	start_version(c, i, NEW);
+	script_says(c, path("echo n%d >>$m%d/web/f", i + 1, i + 1), "");
+}
+
+/* An old member would not wait for its partner after a restart, so it must never work alone. */
+static void a_pair_hands_over_only_after_both_members_are_upgraded(void **state)
+{
+	(void)state;
+	struct cluster *c = mixed_pair();
+	restart_with_handover(c, N2);
+	assert_int_equal(node_end(c, N2), 0);
+	node_await_health(c, N1, "no leader: a majority of the 2");
+	start_version(c, N2, NEW);
+
+	restart_with_handover(c, N1);
+	assert_equal_and_healthy(c);
+	assert_int_equal(node_end(c, N2), 0);
+	script_says(c, "echo alone >>$m1/web/f", "");
+	start_version(c, N2, NEW);
+	script_says(c, "cat $m2/web/f", "one\ntwo\nn2\nn1\nalone\n");
+	assert_equal_and_healthy(c);
+}
+
 enum { OLD_LEADER = N1, NEW_LEADER = N2 };
 
 /* Adds a third member of `version` to a mixed pair, and checks that it can write. */
@@ -817,6 +844,7 @@ int main(void)
 		STORY(kept_mounts_keep_open_files_and_locks_across_an_upgrade),
 		STORY(an_upgrade_under_load_replaces_no_mount_and_loses_no_write),
 		STORY(open_logs_locks_watches_and_a_copy_outlast_the_upgrade),
+		STORY(a_pair_hands_over_only_after_both_members_are_upgraded),
 		STORY(a_node_of_this_version_joins_a_leader_of_the_old_one),
 		STORY(a_node_of_the_old_version_joins_a_leader_of_this_one),
 		STORY(mirrors_follow_the_other_version_and_are_upgraded),

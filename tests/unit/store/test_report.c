@@ -16,12 +16,12 @@ static const struct overview cluster = {
 	.count = 4,
 	.members = {{.id = 1,
 		     .voter = true,
-		     .report = {"1", "leader", "ok", true, .commit_index = 8000,
+		     .report = {"1", "leader", "ok", .complete = true, .commit_index = 8000,
 				.applied_index = 8000, .matches_count = 4,
 				.matches = {{1, 8001}, {2, 7990}, {3, 7995}, {4, 0}}}},
 		    {.id = 2,
 		     .voter = true,
-		     .report = {"1", "leader", "ok", true, .commit_index = 2003,
+		     .report = {"1", "leader", "ok", .complete = true, .commit_index = 2003,
 				.applied_index = 2000}},
 		    {.id = 3, .voter = true},
 		    {.id = 4, .heard_ns = OVERVIEW_UNKNOWN}}};
@@ -82,7 +82,7 @@ static void member_report_decode_allows_new_fields_but_not_bad_sizes(void **stat
 	struct free_space room;
 	struct writer w = {0};
 	member_report_encode(&w, &r);
-	w.size--; /* A report of version 0.7.0 ends before commits_stalled. */
+	w.size -= 3; /* A report of version 0.7.0 ends before commits_stalled. */
 	/* The options and the links follow the matches, and then 32 bytes of other fields. */
 	size_t matches_at = w.size - 38, links_at = w.size - 33;
 	assert_int_equal(member_report_decode((struct span){w.data, w.size}, &r), 0);

@@ -1,0 +1,146 @@
+/* Tests what tallyctl, health and the metrics say in each state of a pair, and that each wrong use
+ * of `member down` gets one line and changes nothing. */
+#include "tests/lib/cluster.h"
+#include "tests/lib/disks.h"
+#include "tests/lib/files.h"
+#include "tests/lib/script.h"
+
+#include <stdlib.h>
+
+enum { N1, N2, N3 };
+
+static struct cluster *pair_up(const char *options)
+{
+	struct cluster *c = cluster_up(2, options);
+	script_says(c, "eventually is_whole; ctl1 put f old >/dev/null", "");
+	return c;
+}
+
+/* Runs `member down` on n1, which must refuse, and keep each member's role. */
+static void assert_down_refused(struct cluster *c, const char *arguments, const char *words)
+{
+	script_says(c, "roles >before", "");
+	script_refuses(c, path("ctl1 member down %s", arguments), EXIT_FAILURE, words);
+	script_says(c, "roles | diff before -", "");
+}
+
+static void member_down_is_refused_with_three_members(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(3, NULL);
+	node_kill(c, N2);
+	node_kill(c, N3);
+	assert_down_refused(c, "n2 --force", "only for a cluster of two");
+}
+
+static void member_down_is_refused_while_the_partner_works(void **state)
+{
+	(void)state;
+	struct cluster *c = pair_up(NULL);
+	assert_down_refused(c, "n2 --force", "n2 still works: stop it first");
+	script_says(c, "echo new >$m2/f; cat $m1/f", "new\n");
+}
+
+static void member_down_needs_the_partners_name_and_force(void **state)
+{
+	(void)state;
+	struct cluster *c = pair_up(NULL);
+	node_kill(c, N2);
+	assert_down_refused(c, "n1 --force", "can only continue without n2");
+	assert_down_refused(c, "n7 --force", "can only continue without n2");
+	assert_down_refused(c, "n2", "add --force");
+	node_await_health(c, N1, "start n2, or see: tallyctl member down n2");
+	script_says(c, "eventually says '^Down: no majority' status; expect_no_quorum", "");
+}
+
+static void member_down_is_refused_on_the_member_with_older_data(void **state)
+{
+	(void)state;
+	struct cluster *c = pair_up("handover");
+	assert_int_equal(node_end(c, N1), 0);
+	script_says(c, "echo new >$m2/f", "");
+	node_kill(c, N2);
+	node_start(c, N1);
+	node_await_health(c, N1, "waiting for n2, which may have newer files");
+	assert_down_refused(c, "n2 --force", "n2 had the only vote");
+	node_start(c, N2);
+	script_says(c, "eventually is_whole; cat $m1/f", "new\n");
+}
+
+static void a_member_is_reported_as_alone_until_its_partner_returns(void **state)
+{
+	(void)state;
+	struct cluster *c = pair_up("handover");
+	assert_int_equal(node_end(c, N2), 0);
+	script_says(c, "expect_alone", "");
+	script_refuses(c, "ctl1 leave", EXIT_FAILURE, "tallyctl member remove n2");
+
+	node_kill(c, N1);
+	node_start(c, N1);
+	node_await_health(c, N1, "start n2, or see: tallyctl member down n2");
+	script_says(c, "expect_no_quorum", "");
+	node_start(c, N2);
+	script_says(c, "eventually is_whole", "");
+}
+
+static void a_split_brain_is_reported_as_down_on_both_members(void **state)
+{
+	(void)state;
+	struct cluster *c = pair_up(NULL);
+	node_kill(c, N2);
+	script_says(c, "ctl1 member down n2 --force", NULL);
+	node_stop(c, N1);
+	node_start(c, N2);
+	script_says(c, "ctl2 member down n1 --force", NULL);
+	node_continue(c, N1);
+	node_await_health(c, N1, "split brain");
+	node_await_health(c, N2, "split brain");
+	script_says(c, "expect_split_brain ctl1; expect_split_brain ctl2", "");
+}
+
+static void health_names_a_partner_that_lost_its_data(void **state)
+{
+	(void)state;
+	struct cluster *c = pair_up(NULL);
+	node_kill(c, N2);
+	script_says(c, "rm -r $d2/*", "");
+	node_spawn(c, N2);
+	node_await_health(c, N1, "n2 lost its data; see: tallyctl member down n2");
+	script_says(c, "ctl1 member down n2 --force", NULL);
+	node_wait(c, N2);
+	script_says(c, "eventually is_whole; cat $m2/f", "old");
+}
+
+static void health_names_a_partner_whose_disk_hangs(void **state)
+{
+	(void)state;
+	cluster_require();
+	struct cluster *c = cluster_new(2, "timeout=5s");
+	disks_allow_delays(c);
+	cluster_start(c);
+	script_says(c, "eventually is_whole", "");
+	disk_delay_syncs(c, N2, DISK_HANGS_MS);
+	script_refuses(c, "mkdir $m1/d", EXIT_FAILURE, "timed out");
+	node_await_health(c, N1, "disk of n2 hangs; repair it, or see: tallyctl member down n2");
+	script_says(c, "ctl1 member down n2 --force; expect_alone", NULL);
+	disk_delay_syncs(c, N2, 0);
+	script_says(c, "eventually is_whole", "");
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
+	const struct CMUnitTest tests[] = {
+		TEST(member_down_is_refused_with_three_members),
+		TEST(member_down_is_refused_while_the_partner_works),
+		TEST(member_down_needs_the_partners_name_and_force),
+		TEST(member_down_is_refused_on_the_member_with_older_data),
+		TEST(a_member_is_reported_as_alone_until_its_partner_returns),
+		TEST(a_split_brain_is_reported_as_down_on_both_members),
+		TEST(health_names_a_partner_that_lost_its_data),
+		TEST(health_names_a_partner_whose_disk_hangs),
+	};
+
+	script_use("tests/cluster/ctl/two_machines.sh");
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,27 @@
+# shellcheck shell=sh
+# The scripts of test_two_machines.c. They ask n1, unless they take a node's tallyctl.
+
+roles() { cut -d' ' -f1-4 "$m1/@members"; }
+
+# says PATTERN COMMAND: that command of tallyctl prints a matching line, whatever its status.
+says() { ctl1 "$2" 2>&1 | grep -E "$1" >/dev/null; }
+expect_line() { says "$@" || wrong "no '$1' in: $(ctl1 "$2" 2>&1)"; }
+
+is_whole() { says '^Healthy' status && grep -qx 'tallyfs_alone 0' "$m1/@metrics"; }
+
+expect_alone() {
+	eventually says '^Degraded: n1 works alone, so changes are on one disk only\.$' status
+	expect_output 'tallyfs_alone 1' grep ^tallyfs_alone "$m1/@metrics"
+	expect_line '^warning +majority +n1 works alone' doctor
+}
+
+expect_no_quorum() {
+	expect_failure 3 'member down n2' ctl1 status
+	expect_line '^fault +majority' doctor
+	expect_line 'help two-machines' doctor
+}
+
+expect_split_brain() {
+	expect_failure 3 'Down: split brain' "$1" status
+	expect_failure 1 'each member has continued without the other' "$1" doctor
+}
