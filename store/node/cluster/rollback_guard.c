@@ -103,6 +103,7 @@ struct rollback_guard {
 	int64_t due_ns;
 	bool checked;
 	int64_t split_until_ns;
+	uint64_t shared_serial;     /* The last hello that was sent while another member voted. */
 	struct log_position commit; /* The latest committed entry that any member has reported. */
 	struct log_position last;   /* The latest log entry that any member has reported. */
 	enum rollback_guard_verdict verdict;
@@ -223,6 +224,8 @@ static void send_hello(struct rollback_guard *b, const struct boot_peer *p, uint
 	ASSERT(h.from != 0);
 	ASSERT(h.epoch != 0);
 	c->state(c->ctx, &h.state);
+	if (!h.state.only_voter)
+		b->shared_serial = h.serial;
 	if (c->works_without && c->works_without(c->ctx, p->id))
 		h.flags |= FLAG_WITHOUT_YOU;
 	snprintf(h.address, sizeof(h.address), "%s", c->address(c->ctx));
@@ -364,7 +367,9 @@ static void receive_hello(struct rollback_guard *b, const struct hello *h, int64
 		if (b->verdict != GUARD_OK)
 			return;
 		if (shows_split(b, h)) {
-			b->split_until_ns = now_ns + SPLIT_NS;
+			/* A late hello may date from before its sender handed the vote over. */
+			if (h->heard_serial > b->shared_serial)
+				b->split_until_ns = now_ns + SPLIT_NS;
 			p->heard_epoch = h->epoch;
 			p->heard_serial = h->serial;
 			p->record.epoch = 0; /* Accept no frames from the other history. */

@@ -335,6 +335,17 @@ static void begin_outage(int seed)
 	assert_int_equal(close_range(STDERR_FILENO + 1, ~0u, CLOSE_RANGE_UNSHARE), 0);
 }
 
+static void assert_no_split_reported(int node)
+{
+	size_t size;
+	char *log = file_load(pair.cluster->nodes[node].log, &size);
+	assert_non_null(log);
+	const bool reported = strstr(log, "split brain");
+	free(log);
+	if (reported)
+		cluster_fail("%s: n%d has reported a split brain", pair.story, node + 1);
+}
+
 static void end_outage(void)
 {
 	struct mixed_load *load = pair.load;
@@ -343,6 +354,8 @@ static void end_outage(void)
 	pair.writing = false;
 	mixed_stop(load);
 	fault_run_check(&pair.run, load, pair.story);
+	assert_no_split_reported(N1);
+	assert_no_split_reported(N2);
 }
 
 static void assert_survives_outage(int seed)

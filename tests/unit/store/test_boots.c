@@ -215,6 +215,21 @@ static void two_only_voters_report_a_split_and_keep_their_data(void **state)
 	assert_false(accepts(NODE_3, NODE_1, INITIAL_EPOCH));
 }
 
+static void late_hello_of_the_former_only_voter_reports_no_split(void **state)
+{
+	(void)state;
+	processes[NODE_2].cut = true;
+	processes[NODE_1].state.only_voter = true;
+	advance_ms(1000);
+	processes[NODE_1].state.only_voter = false;
+	processes[NODE_3].state.only_voter = true;
+	struct rollback_guard *guard = processes[NODE_3].boots;
+	assert_true(rollback_guard_receive(guard, span_of_writer(&recorded), now_ns));
+	assert_false(rollback_guard_is_split(guard, now_ns));
+	advance_ms(1000);
+	assert_true(accepts(NODE_3, NODE_1, INITIAL_EPOCH));
+}
+
 static void restart_is_accepted_after_one_handshake_and_replaces_the_old_boot(void **state)
 {
 	(void)state;
@@ -385,6 +400,7 @@ int main(void)
 		STORY(only_voter_that_lacks_a_committed_entry_was_rolled_back),
 		STORY(only_voter_that_lacks_a_later_term_was_rolled_back),
 		STORY(two_only_voters_report_a_split_and_keep_their_data),
+		STORY(late_hello_of_the_former_only_voter_reports_no_split),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
