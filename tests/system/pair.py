@@ -16,7 +16,7 @@ from pathlib import Path
 from machines import Machine, isolate
 
 WORK, TREE, CGROUP = Path(sys.argv[1]), sys.argv[2], sys.argv[3]
-REBOOTS = 5
+OFF_S = 15, 0, 0, 0, 0  # the extra length of each reboot; the first outlasts lock_ttl= and timeout=
 CALL_LIMIT_S, MEMBER_DOWN_LIMIT_S = 2, 5
 PAUSE_S = 0.1  # between two calls of the same kind
 NODE = "tallyfs@shared"
@@ -165,10 +165,11 @@ def reboot_each_machine():
     for stays, goes in itertools.permutations(pair):
         with user_of(stays) as user:
             with no_call_fails(user):
-                for leader in itertools.islice(itertools.cycle((goes, stays)), REBOOTS):
+                for off_s, leader in zip(OFF_S, itertools.cycle((goes, stays))):
                     stays.run(f"tallyctl move-leader {leader.name}")
                     shut_down(goes)
                     stays.until(f"tallyctl status | grep '{stays.name} works alone'")
+                    time.sleep(off_s)
                     goes.power_on()
                     both_vote()
             user.is_seen_by(goes)
