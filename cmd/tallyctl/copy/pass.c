@@ -6,54 +6,16 @@
 #include "cmd/tallyctl/copy/pass_internal.h"
 
 #include "cmd/tallyctl/copy/hold.h"
+#include "cmd/tallyctl/copy/unconfirmed.h"
 
-#include <inttypes.h>
-#include <stdarg.h>
+#include <string.h>
+#include <sys/stat.h>
 
 /* A pass continues after this many rollbacks of --confirm. The next pass loads any others. */
 #define UNDOS_MAX 4
 
-static struct copy_file root = {.path = (char *)"/"};
-const struct copy_files pass_all_files = {.items = &root, .count = 1};
-
-bool pass_end(struct pass *p, enum copy_outcome outcome, const char *format, ...)
-{
-	struct copy_pass *r = p->result;
-	va_list args;
-
-	va_start(args, format);
-	vsnprintf(r->message, sizeof(r->message), format, args);
-	va_end(args);
-	r->outcome = outcome;
-	if (!r->quiet)
-		ctl_message("revision %" PRIu64 ": %s", r->revision, r->message);
-	return false;
-}
-
-bool pass_read(struct pass *p, int status)
-{
-	p->read_status = status;
-	if (status != CTL_DONE)
-		p->result->outcome = COPY_UNREAD;
-	return status == CTL_DONE;
-}
-
-void pass_report(const struct pass *p, const struct copy_files *files, const char *shared,
-		 const char *unshared)
-{
-	struct copy_files lists[2] = {0};
-
-	for (size_t i = 0; i < files->count; i++) {
-		const char *path = files->items[i].path;
-		copy_files_add(&lists[!copy_files_find(&p->source.files, path)], path, NULL);
-	}
-	copy_files_report(&lists[0], shared);
-	copy_files_report(&lists[1], unshared);
-	copy_files_free(&lists[0]);
-	copy_files_free(&lists[1]);
-}
-
-void pass_run(struct pass *p)
+/* Makes a pass, from the recovery of an earlier one to its own commit or rollback. */
+static void pass_run(struct pass *p)
 {
 	const struct copy_options *o = &p->copy->options;
 
@@ -68,12 +30,99 @@ void pass_run(struct pass *p)
 		pass_execute_plan(p);
 }
 
-void pass_free(struct pass *p)
+static void pass_free(struct pass *p)
 {
 	copy_plan_free(&p->plan);
 	copy_source_free(&p->source);
 	copy_files_free(&p->undone);
 	writer_free(&p->units);
+}
+
+/* If the machine is still broken after a rollback, tries the last good files without the local
+ * edits. A reload also loads those edits and a rollback keeps them, so an unpublished edit could
+ * keep sshd down or the firewall closed. If this attempt fails too, the edits are put back. */
+static bool pass_rescue(struct pass *p, bool cut_off)
+{
+	struct copy *c = p->copy;
+	struct copy_pass *r = p->result, result = {.mode = PASS_REVERT, .revision = r->revision};
+	struct pass rescue = {
+		.ctl = p->ctl, .copy = c, .result = &result, .checks_cluster = cut_off};
+
+	writer_raw(&rescue.units, p->units.data, p->units.size);
+	pass_run(&rescue);
+	pass_free(&rescue);
+	if (result.installed == 0)
+		return false;
+	if (c->options.edits != EDITS_REVERT) {
+		/* Still report a failure, so that the author learns that the edits were removed. */
+		pass_end(
+			p, COPY_FAILED,
+			"local edits broke the reload, and were moved to %s/replaced; to continue: "
+			"tallyctl pull %s",
+			c->directory, c->options.paths[0]);
+		r->retry = RETRY_NEVER;
+		pass_note_failure(p);
+	} else if (p->plan.edits.count > 0) {
+		/* The shared files have not been tried without those edits yet. */
+		r->retry = RETRY_LATER;
+		copy_forget_rejection(c);
+	}
+	return true;
+}
+
+/* Checks that the machine works again after a rollback. If not, rescues it or reports that. Signals
+ * must wait for a rescue, because a machine that is left cut off could not repeat it. */
+static void pass_check_rollback(struct pass *p)
+{
+	struct copy_pass *r = p->result;
+	const bool can_rescue = p->plan.edits.count + p->plan.replaced.count > 0;
+	char cause[sizeof(r->message)];
+
+	if (!can_rescue && ctl_interrupted())
+		return;
+	ctl_defer_interrupts(can_rescue);
+	const bool cut_off = p->checks_cluster && !copy_reaches_cluster(p->ctl, RECONNECT_NS);
+	const bool works = p->old_files_load && !cut_off &&
+			   (p->step != STEP_VERIFY || r->retry == RETRY_LATER ||
+			    copy_run_script(&p->runner, "", p->copy->options.verify, NULL));
+	if (!works && !(can_rescue && pass_rescue(p, cut_off)) && !ctl_interrupted()) {
+		memcpy(cause, r->message, sizeof(cause));
+		pass_end(p, COPY_FAILED, "the rollback did not help: %s", cause);
+		if (r->has_changes)
+			mknodat(p->copy->fd, COPY_RELOAD_DUE, S_IFREG | 0600, 0);
+		pass_note_failure(p);
+	}
+	ctl_defer_interrupts(false);
+}
+
+/* If the failed pass `p` included a rollback of --confirm, loads that alone, because a later
+ * revision may be at fault. If that fails too, it also displaces all local edits. */
+static bool pass_insist_on_undo(struct pass *p)
+{
+	struct copy *c = p->copy;
+	bool loaded = false;
+
+	if (p->result->outcome != COPY_FAILED || p->result->mode != PASS_UPDATE ||
+	    p->step >= STEP_RECONNECT || ctl_interrupted() || c->origin != p->source.origin ||
+	    p->plan.after.count == 0 ||
+	    (p->result->skips_rejected && p->step == STEP_INSTALL &&
+	     copy_read_failure(c, &p->source.files, NULL) == RETRY_NEVER))
+		return false;
+	if (p->undone.count == 0 &&
+	    !copy_find_undone(p->ctl, c, &p->source, &p->plan.after, &p->undone))
+		return false;
+	for (int forces = 0; forces <= (p->plan.edits.count > 0) && !loaded; forces++) {
+		struct copy_pass r = {.revision = p->result->revision,
+				      .force = forces ? &pass_all_files : NULL};
+		struct pass undo = {.ctl = p->ctl, .copy = c, .result = &r, .only_undoes = true};
+		writer_raw(&undo.units, p->units.data, p->units.size);
+		pass_run(&undo);
+		pass_free(&undo);
+		loaded = r.outcome <= COPY_DRIFT;
+	}
+	if (!loaded)
+		pass_note_failure(p); /* These attempts may have replaced its record. */
+	return loaded;
 }
 
 int copy_pass(struct ctl *ctl, struct copy *c, struct copy_pass *result)

@@ -1,4 +1,4 @@
-/* pass_internal.h: what the four files of a pass share. pass.c explains the terms. */
+/* pass_internal.h: what the files of a pass share. pass.c explains the terms. */
 #ifndef TALLY_CMD_TALLYCTL_COPY_PASS_INTERNAL_H
 #define TALLY_CMD_TALLYCTL_COPY_PASS_INTERNAL_H
 
@@ -29,7 +29,7 @@ struct pass {
 /* As `force`, this list covers the whole copy. */
 extern const struct copy_files pass_all_files;
 
-/* --- pass.c --- */
+/* --- pass_outcome.c --- */
 
 /* Records the outcome and its message, and prints it unless quiet. Always returns false. */
 bool pass_end(struct pass *p, enum copy_outcome outcome, const char *format, ...)
@@ -39,9 +39,6 @@ bool pass_read(struct pass *p, int status);
 /* Prints the files that the cluster has with the text `shared`, and then the others. */
 void pass_report(const struct pass *p, const struct copy_files *files, const char *shared,
 		 const char *unshared);
-/* Makes a pass, from the recovery of an earlier one to its own commit or rollback. */
-void pass_run(struct pass *p);
-void pass_free(struct pass *p);
 
 /* --- pass_plan.c --- */
 
@@ -73,11 +70,7 @@ bool pass_settle_forced(struct pass *p);
 
 /* Rolls a failed install back, and decides on a retry. Returns false if that is incomplete. */
 bool pass_fail(struct pass *p);
-/* Checks that the machine works again after a rollback. If not, rescues it or reports that. Signals
- * must wait for a rescue, because a machine that is left cut off could not repeat it. */
-void pass_check_rollback(struct pass *p);
-/* If the failed pass `p` included a rollback of --confirm, loads that alone, because a later
- * revision may be at fault. If that fails too, it also displaces all local edits. */
-bool pass_insist_on_undo(struct pass *p);
+/* Records the failure of new shared files, so that it outlasts this process. */
+void pass_note_failure(struct pass *p);
 
 #endif

@@ -13,6 +13,9 @@
 /* The paths in a suggested command take about this much. The next pass names the others. */
 #define ADVICE_BYTES 400
 
+static struct copy_file root = {.path = (char *)"/"};
+const struct copy_files pass_all_files = {.items = &root, .count = 1};
+
 bool pass_fetch(struct pass *p)
 {
 	const struct copy *c = p->copy;

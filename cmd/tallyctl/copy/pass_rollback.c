@@ -1,15 +1,11 @@
-/* What follows a failed or interrupted install: the rollback, the record of the failure, and the
- * rescue of a machine that is still broken. */
+/* What follows a failed or interrupted install: the rollback, and the record of the failure. */
 #include "cmd/tallyctl/copy/pass_internal.h"
 
 #include "cmd/tallyctl/copy/local.h"
 #include "cmd/tallyctl/copy/policy.h"
 #include "cmd/tallyctl/copy/rollback_journal.h"
-#include "cmd/tallyctl/copy/unconfirmed.h"
 
 #include <errno.h>
-#include <string.h>
-#include <sys/stat.h>
 
 /* Loads the old files. After a signal the commands still run, but each only for --timeout. */
 static bool load_old(const struct ctl_options *o, const struct copy *c, const struct writer *units,
@@ -73,8 +69,7 @@ int copy_repair(const struct copy *c)
 	return !error || error == -ENOENT ? CTL_DONE : CTL_REFUSED;
 }
 
-/* Records the failure of new shared files, so that it outlasts this process. */
-static void pass_note_failure(struct pass *p)
+void pass_note_failure(struct pass *p)
 {
 	struct copy_pass *r = p->result;
 
@@ -132,87 +127,4 @@ bool pass_fail(struct pass *p)
 	const int status = pass_roll_back(p);
 	pass_note_failure(p);
 	return status == CTL_DONE;
-}
-
-/* If the machine is still broken after a rollback, tries the last good files without the local
- * edits. A reload also loads those edits and a rollback keeps them, so an unpublished edit could
- * keep sshd down or the firewall closed. If this attempt fails too, the edits are put back. */
-static bool pass_rescue(struct pass *p, bool cut_off)
-{
-	struct copy *c = p->copy;
-	struct copy_pass *r = p->result, result = {.mode = PASS_REVERT, .revision = r->revision};
-	struct pass rescue = {
-		.ctl = p->ctl, .copy = c, .result = &result, .checks_cluster = cut_off};
-
-	writer_raw(&rescue.units, p->units.data, p->units.size);
-	pass_run(&rescue);
-	pass_free(&rescue);
-	if (result.installed == 0)
-		return false;
-	if (c->options.edits != EDITS_REVERT) {
-		/* Still report a failure, so that the author learns that the edits were removed. */
-		pass_end(
-			p, COPY_FAILED,
-			"local edits broke the reload, and were moved to %s/replaced; to continue: "
-			"tallyctl pull %s",
-			c->directory, c->options.paths[0]);
-		r->retry = RETRY_NEVER;
-		pass_note_failure(p);
-	} else if (p->plan.edits.count > 0) {
-		/* The shared files have not been tried without those edits yet. */
-		r->retry = RETRY_LATER;
-		copy_forget_rejection(c);
-	}
-	return true;
-}
-
-void pass_check_rollback(struct pass *p)
-{
-	struct copy_pass *r = p->result;
-	const bool can_rescue = p->plan.edits.count + p->plan.replaced.count > 0;
-	char cause[sizeof(r->message)];
-
-	if (!can_rescue && ctl_interrupted())
-		return;
-	ctl_defer_interrupts(can_rescue);
-	const bool cut_off = p->checks_cluster && !copy_reaches_cluster(p->ctl, RECONNECT_NS);
-	const bool works = p->old_files_load && !cut_off &&
-			   (p->step != STEP_VERIFY || r->retry == RETRY_LATER ||
-			    copy_run_script(&p->runner, "", p->copy->options.verify, NULL));
-	if (!works && !(can_rescue && pass_rescue(p, cut_off)) && !ctl_interrupted()) {
-		memcpy(cause, r->message, sizeof(cause));
-		pass_end(p, COPY_FAILED, "the rollback did not help: %s", cause);
-		if (r->has_changes)
-			mknodat(p->copy->fd, COPY_RELOAD_DUE, S_IFREG | 0600, 0);
-		pass_note_failure(p);
-	}
-	ctl_defer_interrupts(false);
-}
-
-bool pass_insist_on_undo(struct pass *p)
-{
-	struct copy *c = p->copy;
-	bool loaded = false;
-
-	if (p->result->outcome != COPY_FAILED || p->result->mode != PASS_UPDATE ||
-	    p->step >= STEP_RECONNECT || ctl_interrupted() || c->origin != p->source.origin ||
-	    p->plan.after.count == 0 ||
-	    (p->result->skips_rejected && p->step == STEP_INSTALL &&
-	     copy_read_failure(c, &p->source.files, NULL) == RETRY_NEVER))
-		return false;
-	if (p->undone.count == 0 &&
-	    !copy_find_undone(p->ctl, c, &p->source, &p->plan.after, &p->undone))
-		return false;
-	for (int forces = 0; forces <= (p->plan.edits.count > 0) && !loaded; forces++) {
-		struct copy_pass r = {.revision = p->result->revision,
-				      .force = forces ? &pass_all_files : NULL};
-		struct pass undo = {.ctl = p->ctl, .copy = c, .result = &r, .only_undoes = true};
-		writer_raw(&undo.units, p->units.data, p->units.size);
-		pass_run(&undo);
-		pass_free(&undo);
-		loaded = r.outcome <= COPY_DRIFT;
-	}
-	if (!loaded)
-		pass_note_failure(p); /* These attempts may have replaced its record. */
-	return loaded;
 }

@@ -950,66 +950,33 @@ static void a_peer_without_an_id_in_the_node_file_is_refused(void **state)
 
 int main(void)
 {
+#define TEST(name) cmocka_unit_test_setup_teardown(name, new_data, remove_data)
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(
-			a_put_is_readable_after_a_barrier_and_after_a_restart, new_data,
-			remove_data),
-		cmocka_unit_test_setup_teardown(a_value_larger_than_a_log_entry_takes_one_revision,
-						new_data, remove_data),
-		cmocka_unit_test_setup_teardown(small_writes_succeed_during_a_large_write, new_data,
-						remove_data),
-		cmocka_unit_test_setup_teardown(a_value_over_max_file_or_quota_is_refused, new_data,
-						remove_data),
-		cmocka_unit_test_setup_teardown(the_last_twentieth_of_the_quota_is_for_root,
-						new_data, remove_data),
-		cmocka_unit_test_setup_teardown(a_large_write_reserves_only_its_own_size, new_data,
-						remove_data),
-		cmocka_unit_test_setup_teardown(a_refused_large_write_releases_its_reserved_space,
-						new_data, remove_data),
-		cmocka_unit_test_setup_teardown(a_new_disk_measurement_fails_no_write, new_data,
-						remove_data),
-		cmocka_unit_test_setup_teardown(a_second_daemon_on_the_same_data_is_refused,
-						new_data, remove_data),
-		cmocka_unit_test_setup_teardown(
-			a_failed_first_start_leaves_the_data_directory_reusable, new_data,
-			remove_data),
-		cmocka_unit_test_setup_teardown(a_name_that_is_not_a_member_is_refused, new_data,
-						remove_data),
-		cmocka_unit_test_setup_teardown(a_file_that_cannot_be_read_shows_in_health,
-						new_data, remove_data),
-		cmocka_unit_test_setup_teardown(
-			a_snapshot_of_a_damaged_store_fails_and_shows_in_health, new_data,
-			remove_data),
-		cmocka_unit_test_setup_teardown(
-			undecodable_state_fails_startup_and_is_not_moved_aside, new_data,
-			remove_data),
-		cmocka_unit_test_setup_teardown(
-			recover_salvages_the_undamaged_data_of_a_single_node, new_data,
-			remove_data),
-		cmocka_unit_test_setup_teardown(recover_salvages_data_that_startup_moved_aside,
-						new_data, remove_data),
-		cmocka_unit_test_setup_teardown(
-			recover_needs_force_while_a_promotion_is_uncommitted, new_data,
-			remove_data),
-		cmocka_unit_test_setup_teardown(recover_needs_no_force_after_a_committed_promotion,
-						new_data, remove_data),
-		cmocka_unit_test_setup_teardown(a_node_without_any_data_is_not_recovered, new_data,
-						remove_data),
-		cmocka_unit_test_setup_teardown(
-			recover_creates_a_new_cluster_from_the_survivors_whole_log, new_data,
-			remove_data),
-		cmocka_unit_test_setup_teardown(
-			a_single_node_refuses_to_start_if_its_data_is_missing, new_data,
-			remove_data),
-		cmocka_unit_test_setup_teardown(
-			a_restored_node_refuses_to_start_if_its_store_is_missing, new_data,
-			remove_data),
-		cmocka_unit_test_setup_teardown(a_missing_store_is_rebuilt_from_a_complete_log,
-						new_data, remove_data),
-		cmocka_unit_test_setup_teardown(a_leader_watches_leases_without_reading_its_disk,
-						new_data, remove_data),
-		cmocka_unit_test_setup_teardown(a_peer_without_an_id_in_the_node_file_is_refused,
-						new_data, remove_data),
+		TEST(a_put_is_readable_after_a_barrier_and_after_a_restart),
+		TEST(a_value_larger_than_a_log_entry_takes_one_revision),
+		TEST(small_writes_succeed_during_a_large_write),
+		TEST(a_value_over_max_file_or_quota_is_refused),
+		TEST(the_last_twentieth_of_the_quota_is_for_root),
+		TEST(a_large_write_reserves_only_its_own_size),
+		TEST(a_refused_large_write_releases_its_reserved_space),
+		TEST(a_new_disk_measurement_fails_no_write),
+		TEST(a_second_daemon_on_the_same_data_is_refused),
+		TEST(a_failed_first_start_leaves_the_data_directory_reusable),
+		TEST(a_name_that_is_not_a_member_is_refused),
+		TEST(a_file_that_cannot_be_read_shows_in_health),
+		TEST(a_snapshot_of_a_damaged_store_fails_and_shows_in_health),
+		TEST(undecodable_state_fails_startup_and_is_not_moved_aside),
+		TEST(recover_salvages_the_undamaged_data_of_a_single_node),
+		TEST(recover_salvages_data_that_startup_moved_aside),
+		TEST(recover_needs_force_while_a_promotion_is_uncommitted),
+		TEST(recover_needs_no_force_after_a_committed_promotion),
+		TEST(a_node_without_any_data_is_not_recovered),
+		TEST(recover_creates_a_new_cluster_from_the_survivors_whole_log),
+		TEST(a_single_node_refuses_to_start_if_its_data_is_missing),
+		TEST(a_restored_node_refuses_to_start_if_its_store_is_missing),
+		TEST(a_missing_store_is_rebuilt_from_a_complete_log),
+		TEST(a_leader_watches_leases_without_reading_its_disk),
+		TEST(a_peer_without_an_id_in_the_node_file_is_refused),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,42 @@
+/* Records and prints the outcome of a pass. */
+#include "cmd/tallyctl/copy/pass_internal.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+
+bool pass_end(struct pass *p, enum copy_outcome outcome, const char *format, ...)
+{
+	struct copy_pass *r = p->result;
+	va_list args;
+
+	va_start(args, format);
+	vsnprintf(r->message, sizeof(r->message), format, args);
+	va_end(args);
+	r->outcome = outcome;
+	if (!r->quiet)
+		ctl_message("revision %" PRIu64 ": %s", r->revision, r->message);
+	return false;
+}
+
+bool pass_read(struct pass *p, int status)
+{
+	p->read_status = status;
+	if (status != CTL_DONE)
+		p->result->outcome = COPY_UNREAD;
+	return status == CTL_DONE;
+}
+
+void pass_report(const struct pass *p, const struct copy_files *files, const char *shared,
+		 const char *unshared)
+{
+	struct copy_files lists[2] = {0};
+
+	for (size_t i = 0; i < files->count; i++) {
+		const char *path = files->items[i].path;
+		copy_files_add(&lists[!copy_files_find(&p->source.files, path)], path, NULL);
+	}
+	copy_files_report(&lists[0], shared);
+	copy_files_report(&lists[1], unshared);
+	copy_files_free(&lists[0]);
+	copy_files_free(&lists[1]);
+}
