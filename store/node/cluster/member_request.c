@@ -249,9 +249,12 @@ static int execute_remove(struct member_judge *j, const struct member_asked *see
 			       ? -EINPROGRESS
 			       : refuse_change(why, rc, "no other member can take over as leader");
 	}
-	/* In a pair the change is joint (raft_change), so the table must still list both. */
-	if (j->now->count == 2 && j->now->raft.voters_count == 2)
-		next.table[next.count++] = *who;
+	/* In a pair the change is joint (raft_change), so the table must still list both. It keeps
+	 * its order, by which pair.c recognizes a founder. */
+	if (j->now->count == 2 && j->now->raft.voters_count == 2) {
+		memcpy(next.table, j->now->table, sizeof(next.table));
+		next.count = j->now->count;
+	}
 	return propose_change(j, &next, who, why);
 }
 

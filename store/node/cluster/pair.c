@@ -115,10 +115,14 @@ int membership_down(struct membership *m, const struct raft_status *status,
 {
 	const struct member *other = partner(m);
 	const struct member *named = members_by_name_or_id(&m->now, q->target);
+	const struct member *awaited = membership_awaited(m);
+	/* Its own log may still show a pair, but the other member is known to have continued. */
+	if (m->removed)
+		return REFUSE("this node was removed from the cluster: see tallyctl help replace");
 	/* A third member may have been added while this node was alone. */
 	if (raft_is_only_voter(m->raft) && named && named->id != m->identity->id &&
 	    (named->flags & MEMBER_VOTES))
-		other = named;
+		other = awaited ? awaited : named;
 	if (!other)
 		return REFUSE("this is only for a cluster of two: see tallyctl help lost-majority");
 	const char *name = other->who.name;

@@ -67,6 +67,33 @@ static void member_down_is_refused_on_the_member_with_older_data(void **state)
 	script_says(c, "eventually is_whole; cat $m1/f", "new\n");
 }
 
+static void member_down_is_refused_on_a_removed_member(void **state)
+{
+	(void)state;
+	struct cluster *c = pair_up(NULL);
+	node_kill(c, N1);
+	script_says(c, "ctl2 member down n1 --force; ctl2 member remove n1", NULL);
+	/* After a restart, n2 no longer sends the removal, so n1's log still shows a pair. */
+	assert_int_equal(node_end(c, N2), 0);
+	node_start(c, N2);
+	node_start(c, N1);
+	node_await_health(c, N1, "removed from the cluster");
+	assert_down_refused(c, "n2 --force", "this node was removed");
+}
+
+static void member_down_of_a_third_member_does_not_end_the_wait_for_the_partner(void **state)
+{
+	(void)state;
+	struct cluster *c = pair_up("handover");
+	assert_int_equal(node_end(c, N2), 0);
+	script_says(c, "ctl1 member add n3 127.0.0.1:1", NULL);
+	node_kill(c, N1);
+	node_start(c, N1);
+	node_await_health(c, N1, "member down n2");
+	assert_down_refused(c, "n3 --force", "can only continue without n2");
+	script_says(c, "ctl1 member down n2 --force; echo new >$m1/f", NULL);
+}
+
 static void a_member_is_reported_as_alone_until_its_partner_returns(void **state)
 {
 	(void)state;
@@ -135,6 +162,8 @@ int main(void)
 		TEST(member_down_is_refused_while_the_partner_works),
 		TEST(member_down_needs_the_partners_name_and_force),
 		TEST(member_down_is_refused_on_the_member_with_older_data),
+		TEST(member_down_is_refused_on_a_removed_member),
+		TEST(member_down_of_a_third_member_does_not_end_the_wait_for_the_partner),
 		TEST(a_member_is_reported_as_alone_until_its_partner_returns),
 		TEST(a_split_brain_is_reported_as_down_on_both_members),
 		TEST(health_names_a_partner_that_lost_its_data),

@@ -256,6 +256,21 @@ static void removal_from_a_pair_leaves_a_single_node_that_starts_by_itself(void 
 	assert_int_equal(net_leader(net), N1);
 }
 
+static void only_voter_waits_for_a_recovered_founder_whose_removal_failed(void **unused)
+{
+	(void)unused;
+	const struct member_request move = {.type = MEMBER_MOVE_LEADER, .target = "n2"};
+	const struct member_request removal = {.type = MEMBER_REMOVE, .target = "n1"};
+	assert_int_equal(request(N2, move), 0);
+	stop(N1);
+	assert_int_equal(request(N2, removal), -ETIMEDOUT);
+	assert_int_equal(force_down(N2, "n1"), 0);
+	stop(N2);
+	start(N2);
+	run_ms(5000);
+	assert_int_equal(net_leader(net), NOBODY);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -266,6 +281,7 @@ int main(void)
 		STORY(member_down_is_refused_on_the_member_that_handed_over),
 		STORY(restarted_only_voter_waits_for_member_down_or_a_hello),
 		STORY(removal_from_a_pair_leaves_a_single_node_that_starts_by_itself),
+		STORY(only_voter_waits_for_a_recovered_founder_whose_removal_failed),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
