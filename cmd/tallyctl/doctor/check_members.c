@@ -146,13 +146,14 @@ static void check_version(struct findings *f, const struct overview_member *self
 			   "restart one node at a time");
 }
 
-/* Compares two members' mount options. Both lists name the same options in the same order. */
+/* Compares two members' mount options. Both lists name the same options in the same order. The
+ * last is `handover`, which may differ. */
 static void check_options(struct findings *f, const struct overview_member *self,
 			  const struct overview_member *m)
 {
 	const char *ours = self->report.options, *theirs = m->report.options;
 
-	while (*ours && *theirs) {
+	while (*ours && *theirs && !starts_with(ours, "handover=")) {
 		int our_size = (int)strcspn(ours, ","), their_size = (int)strcspn(theirs, ",");
 		if (our_size != their_size || memcmp(ours, theirs, (size_t)our_size) != 0) {
 			findings_add(f, FINDING_FAULT, "options", "%s has %.*s, but %s has %.*s",
@@ -164,6 +165,18 @@ static void check_options(struct findings *f, const struct overview_member *self
 		ours += our_size + (ours[our_size] == ',');
 		theirs += their_size + (theirs[their_size] == ',');
 	}
+}
+
+/* Warns if only the partner of `m` has `handover`. Version 0.7.0 reports neither value. */
+static void check_handover(struct findings *f, const struct overview *v,
+			   const struct overview_member *m)
+{
+	if (v->count != 2 || !strstr(m->report.options, "handover=0") ||
+	    !strstr(v->members[m == v->members].report.options, "handover=1"))
+		return;
+	findings_add(f, FINDING_WARNING, "options",
+		     "%s lacks handover, so its reboot stops both members", m->who.name);
+	findings_remedy(f, "repeat tallyctl init or join there with -o handover");
 }
 
 static void check_small_disk(struct findings *f, const struct overview *v,
@@ -237,6 +250,7 @@ void check_members(struct findings *f, const struct overview *v)
 		check_certificate(f, m);
 		check_version(f, self, m);
 		check_options(f, self, m);
+		check_handover(f, v, m);
 	}
 	findings_pass(f, "health", "the members that are up are healthy");
 	findings_pass(f, "tls",

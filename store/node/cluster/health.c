@@ -77,6 +77,8 @@ static void member_health(const struct membership *m, char *out, size_t size)
 			 "no leader: a majority of the %u voters does not answer; %s lost %s data "
 			 "and cannot count towards the quorum",
 			 voters, names, wiped > 1 ? "their" : "its");
+	else if (status.leader == 0 && voters == 1)
+		snprintf(out, size, "no leader: waiting for the only voter");
 	else if (status.leader == 0)
 		snprintf(out, size, "no leader: a majority of the %u members does not answer",
 			 voters);

@@ -255,6 +255,7 @@ void member_report_set_options(struct member_report *r, const struct store_confi
 		append_option(r, "retain", (uint64_t)config->retain_ns / 1000000, ms);
 	append_option(r, "heartbeat", config->heartbeat_ms, ms);
 	append_option(r, "election", config->election_ms, ms);
+	append_option(r, "handover", config->handover, &(struct unit){1, ""});
 }
 
 const struct overview_member *overview_self(const struct overview *v)

@@ -210,6 +210,8 @@ static void describe_health(struct store *s, const struct raft_status *raft,
 			 raft->leader == 0 ? "no leader: " : "", shown->unresolved);
 	else if (shown->health[0])
 		describe_membership(shown, out);
+	else if (raft->leader == 0 && shown->members.raft.voters_count == 1)
+		snprintf(out->health, sizeof(out->health), "no leader: waiting for the only voter");
 	else if (raft->leader == 0)
 		snprintf(out->health, sizeof(out->health),
 			 "no leader: a majority of the %u members does not answer",
