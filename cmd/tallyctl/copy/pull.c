@@ -325,7 +325,7 @@ static void follow_idle(struct change_loop *l)
 }
 
 /* Rereads the options every few seconds, and exits if the copy is gone or has another name or node.
- * A change or a new problem schedules a look. It also reverts edits during an outage. */
+ * A change, a new problem or an outage schedules a look. It also reverts edits in an outage. */
 static void follow_poll(struct change_loop *l)
 {
 	struct pull_service *f = l->ctx;
@@ -350,6 +350,9 @@ static void follow_poll(struct change_loop *l)
 	copy_options_free(&f->options);
 	f->options = now;
 	l->rolls = now.rolling;
+	/* After a split brain, the node can return with other files at the same revision. */
+	if (l->unanswered)
+		f->look_ns = 0;
 	if (strcmp(now.name, f->first.name) != 0 || strcmp(now.node, f->first.node) != 0) {
 		l->status = ctl_refuse(
 			"the copy's name or node has changed, so this process must restart");

@@ -5,6 +5,7 @@
 #include "tests/lib/files.h"
 #include "tests/lib/script.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 enum { N1, N2, N3 };
@@ -125,6 +126,34 @@ static void a_split_brain_is_reported_as_down_on_both_members(void **state)
 	script_says(c, "expect_split_brain ctl1; expect_split_brain ctl2", "");
 }
 
+static void a_copy_is_compared_again_after_a_split_brain(void **state)
+{
+	(void)state;
+	struct cluster *c = pair_up(NULL);
+	node_kill(c, N2);
+	script_says(c, "ctl1 member down n2 --force; ctl1 put f kept", NULL);
+	node_stop(c, N1);
+	node_start(c, N2);
+	script_says(c, "ctl2 member down n1 --force; ctl2 put f lost; follow_and_edit_f_on_n2",
+		    NULL);
+	node_kill(c, N2);
+	script_says(c, "eventually grep -q waiting log; rm -r $d2/*", "");
+	node_continue(c, N1);
+	node_start(c, N2);
+	script_says(c, "eventually grep -qx kept f; kill $(cat follower)", "");
+}
+
+static void doctor_warns_if_only_one_member_has_handover(void **state)
+{
+	(void)state;
+	cluster_require();
+	struct cluster *c = cluster_new(2, NULL);
+	snprintf(c->nodes[N1].options, sizeof(c->nodes[N1].options), "handover");
+	cluster_start(c);
+	script_says(c, "eventually says '^warning +options +n2 lacks handover' doctor", "");
+	script_says(c, "! says '^fault +options' doctor", "");
+}
+
 static void health_names_a_partner_that_lost_its_data(void **state)
 {
 	(void)state;
@@ -166,6 +195,8 @@ int main(void)
 		TEST(member_down_of_a_third_member_does_not_end_the_wait_for_the_partner),
 		TEST(a_member_is_reported_as_alone_until_its_partner_returns),
 		TEST(a_split_brain_is_reported_as_down_on_both_members),
+		TEST(a_copy_is_compared_again_after_a_split_brain),
+		TEST(doctor_warns_if_only_one_member_has_handover),
 		TEST(health_names_a_partner_that_lost_its_data),
 		TEST(health_names_a_partner_whose_disk_hangs),
 	};

@@ -25,3 +25,19 @@ expect_split_brain() {
 	expect_failure 3 'Down: split brain' "$1" status
 	expect_failure 1 'each member has continued without the other' "$1" doctor
 }
+
+# Returns just after the service has compared the files at rest, which undoing an edit causes.
+# The service ends before its next periodic comparison, a minute later.
+follow_and_edit_f_on_n2() {
+	export TALLYCTL_STATE="$PWD/state"
+	chmod 755 .
+	ctl2 adopt "$PWD/f" --name f >said 2>&1
+	timeout 55 $ctl pull --follow "$PWD/f" >log 2>&1 &
+	echo $! >follower
+	eventually copy_on_n2_is ok
+	echo edited >f
+	eventually copy_on_n2_is drift
+	printf lost >f
+	eventually copy_on_n2_is ok
+}
+copy_on_n2_is() { ctl2 status 2>&1 | grep -E "^f +n2 +$1" >/dev/null; }
