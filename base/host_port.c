@@ -62,8 +62,7 @@ bool host_port_split(const char *text, char host[HOST_BYTES], uint16_t *port)
 	return *port != 0;
 }
 
-/* Writes HOST:PORT, with an IPv6 address in brackets and in canonical form. */
-static int join_host_port(const char *host, uint16_t port, char *out, size_t out_size)
+int host_port_format(const char *host, uint16_t port, char *out, size_t out_size)
 {
 	char canonical[INET6_ADDRSTRLEN];
 	struct in6_addr in6;
@@ -84,7 +83,7 @@ int host_port_parse(const char *text, uint16_t default_port, char *out, size_t o
 	/* A bare IPv6 address gets the default port, unless it ends in four or more digits. In
 	 * fd00::1:7701, the user has probably meant port 7701 and forgotten the brackets. */
 	if (default_port && is_ipv6(text) && strspn(strrchr(text, ':') + 1, DIGITS) < 4)
-		return join_host_port(text, default_port, out, out_size);
+		return host_port_format(text, default_port, out, out_size);
 	const char *rest = take_host(text, host);
 	if (!rest)
 		return -EINVAL;
@@ -93,7 +92,7 @@ int host_port_parse(const char *text, uint16_t default_port, char *out, size_t o
 	 * library would read it as an IPv4 address. */
 	if (port == 0 || !text[strspn(text, DIGITS)])
 		return -EINVAL;
-	return join_host_port(host, port, out, out_size);
+	return host_port_format(host, port, out, out_size);
 }
 
 int host_port_parse_known(const char *text, uint16_t default_port, char *out, size_t out_size)
@@ -143,7 +142,7 @@ static void format_numeric(const void *socket_address, uint16_t port,
 		inet_ntop(AF_INET, &in->sin_addr, host, sizeof(host));
 	else
 		inet_ntop(AF_INET6, &in6->sin6_addr, host, sizeof(host));
-	join_host_port(host, port, numeric, HOST_PORT_NUMERIC_BYTES);
+	host_port_format(host, port, numeric, HOST_PORT_NUMERIC_BYTES);
 }
 
 /* Writes the source address for a connection to `to`. Returns false if there is no route.
@@ -237,8 +236,8 @@ int host_port_resolve_local(const char *text, char numeric[HOST_PORT_NUMERIC_BYT
 	uint16_t port;
 
 	if (host_port_split(text, host, &port) && strcmp(host, "*") == 0)
-		return join_host_port(has_dual_stack() ? "::" : "0.0.0.0", port, numeric,
-				      HOST_PORT_NUMERIC_BYTES);
+		return host_port_format(has_dual_stack() ? "::" : "0.0.0.0", port, numeric,
+					HOST_PORT_NUMERIC_BYTES);
 	return resolve_best(text, rank_local, numeric);
 }
 

@@ -28,6 +28,10 @@ int host_port_parse(const char *text, uint16_t default_port, char *out, size_t o
 /* Like host_port_parse, but a name without a port must resolve. Any mistyped word would otherwise
  * pass as an address. May block on DNS. */
 int host_port_parse_known(const char *text, uint16_t default_port, char *out, size_t out_size);
+/* Writes HOST:PORT, with an IPv6 address in brackets and in canonical form. Use it for a host that
+ * nobody has typed, because host_port_parse takes fd00::1:7701 for a mistake. Returns 0, or -EINVAL
+ * if `out` is too small. */
+int host_port_format(const char *host, uint16_t port, char *out, size_t out_size);
 /* Writes the HOST of `address` with `port`, which is ":PORT". Fails like host_port_parse. */
 int host_port_join(const char *address, const char *port, char *out, size_t out_size);
 /* Returns true if a HOST from host_port_split means all addresses of this machine. */

@@ -262,6 +262,7 @@ def init_and_join_ask_if_the_address_may_float():
     for member, *added in ((1, "192.168.0.7/24", "10.0.0.100/24"),
                            (1, "10.0.0.100/24", f"10.0.0.7/24 {LEASED}"),
                            (5, "fd00::7/64", "fd00::100/64"),
+                           (5, "fd00::7/64", "fd00::1000/64"),  # Its end looks like a port.
                            (5, "fd00::7/64", f"fd00::100/128 {LEASED}"),
                            (5, f"fd00::7/64 {LEASED}", "2001:db8::100/128")):
         set_addresses(7, *added)

@@ -72,7 +72,7 @@ static bool interface_address(int family, char out[HOST_PORT_NUMERIC_BYTES])
 						      : sizeof(struct sockaddr_in6),
 				    host, sizeof(host), NULL, 0, NI_NUMERICHOST) == 0 &&
 			!strchr(host, '%') &&
-			host_port_parse(host, HOST_PORT_MEMBER, out, HOST_PORT_NUMERIC_BYTES) == 0;
+			host_port_format(host, HOST_PORT_MEMBER, out, HOST_PORT_NUMERIC_BYTES) == 0;
 	freeifaddrs(all);
 	return found;
 }

@@ -30,7 +30,7 @@ static bool decode_address(struct nlmsghdr *message, struct local_address *out)
 			inet_ntop(info->ifa_family, RTA_DATA(a), host, sizeof(host));
 	out->info = *info;
 	return inet_pton(info->ifa_family, host, out->bytes) == 1 &&
-	       host_port_parse(host, HOST_PORT_MEMBER, out->text, sizeof(out->text)) == 0;
+	       host_port_format(host, HOST_PORT_MEMBER, out->text, sizeof(out->text)) == 0;
 }
 
 /* Lists this machine's addresses in the kernel's order. Returns their number, or 0 on failure. */
