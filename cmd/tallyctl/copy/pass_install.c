@@ -261,8 +261,10 @@ bool pass_settle_forced(struct pass *p)
 		copy_recover(p->ctl->options, c);
 		return false;
 	}
+	/* After an error the journal stays, so the next pass rolls these files back. */
+	if (mknodat(c->fd, COPY_RELOAD_DUE, S_IFREG | 0600, 0) < 0 && errno != EEXIST)
+		return pass_check_state_write(p, -errno);
 	copy_files_update(&c->base, &p->plan.changes);
-	mknodat(c->fd, COPY_RELOAD_DUE, S_IFREG | 0600, 0);
 	c->installs++;
 	if (!pass_save(p))
 		return false;

@@ -7,6 +7,7 @@
 #include "store/machine/history/change.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 /* A page of the log covers up to 8,192 revisions. */
 #define PAGES_MAX 64
@@ -112,7 +113,8 @@ uint64_t copy_find_undone(struct ctl *ctl, const struct copy *c, const struct co
 
 	s.candidate = xcalloc(changes->count, sizeof(*s.candidate));
 	search_walk(&s, key, true);
-	search_walk(&s, key, false);
+	if (memchr(s.candidate, true, changes->count))
+		search_walk(&s, key, false);
 	free(s.candidate);
 	return out->count > 0 ? s.decided : 0;
 }

@@ -123,7 +123,7 @@ static void rest_doubles_up_to_a_limit_and_is_reset_by_a_quiet_time(void **state
 		{0, 0, NEVER, 2, 2},        /* A single edit. */
 		{2, 0, NEVER, 2, 2},        /* A few saves. */
 		{3, 0, NEVER, 4, 4},        /* A loop begins, */
-		{7, 0, NEVER, 64, 60},      /* goes on, */
+		{7, 0, NEVER, 64, 60},      /* continues, */
 		{1000, 29, NEVER, 600, 60}, /* reaches the limit, */
 		{1000, 30, NEVER, 2, 2},    /* and ends. */
 		{7, 0, 7, 600, 60},         /* A file that changes now and then. */
