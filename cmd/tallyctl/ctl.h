@@ -137,9 +137,9 @@ int ctl_blame(struct ctl *ctl);
 int ctl_undo(struct ctl *ctl);
 int ctl_diff(struct ctl *ctl);
 /* Prints the differences of `path` between two revisions or times, given as the user wrote them.
- * With `content`, also prints the changed lines. */
+ * With `content`, also prints the changed lines. `list` is as in listing_print_changes. */
 int ctl_diff_between(struct ctl *ctl, const char *path, const char *from, const char *to,
-		     bool content);
+		     bool content, json_t *list);
 int ctl_rollback(struct ctl *ctl);
 int ctl_publish(struct ctl *ctl);
 int ctl_adopt(struct ctl *ctl);

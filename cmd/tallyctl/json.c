@@ -3,14 +3,17 @@
 
 #include "base/alloc.h"
 #include "base/assertion.h"
+#include "base/clock.h"
 
 #include <inttypes.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "base/escape.h"
+#include "cmd/tallyctl/fields.h"
 
 void ctl_json_init(void)
 {
@@ -50,6 +53,16 @@ json_t *ctl_json_hex(uint64_t id)
 	return json_sprintf("%016" PRIx64, id);
 }
 
+json_t *ctl_json_time(int64_t time_ns)
+{
+	const int64_t fraction_ns = (time_ns % NS_PER_S + NS_PER_S) % NS_PER_S;
+	const time_t seconds = time_ns / NS_PER_S - (time_ns % NS_PER_S < 0);
+	char text[32];
+
+	strftime(text, sizeof(text), "%FT%T", gmtime_r(&seconds, &(struct tm){0}));
+	return json_sprintf("%s.%09" PRId64 "Z", text, fraction_ns);
+}
+
 void ctl_json_set_bytes(json_t *object, const char *name, struct span bytes)
 {
 	json_t *string = json_stringn(bytes.size > 0 ? bytes.data : "", bytes.size);
@@ -87,9 +100,30 @@ static int print_escaping_controls(const char *text, size_t size, void *ctx)
 	return 0;
 }
 
+/* Returns true if `value` is null or has the type, and all fields within it have theirs. */
+static bool has_type(json_t *value, enum value_type type)
+{
+	for (void *at = json_object_iter(value); at; at = json_object_iter_next(value, at))
+		if (!has_type(json_object_iter_value(at), field_type(json_object_iter_key(at))))
+			return false;
+	for (size_t i = 0; i < json_array_size(value); i++)
+		if (!has_type(json_array_get(value, i), VALUE_UNKNOWN))
+			return false;
+	if (type == VALUE_UNKNOWN || json_is_null(value))
+		return true;
+	return json_is_array(value)     ? type >= VALUE_NUMBERS
+	       : json_is_object(value)  ? type == VALUE_OBJECT
+	       : json_is_number(value)  ? type == VALUE_NUMBER
+	       : json_is_boolean(value) ? type == VALUE_BOOLEAN
+					: type == VALUE_STRING || type == VALUE_TIME;
+}
+
 static void print_with_flags(json_t *value, size_t flags)
 {
 	bool after_c2 = false;
+
+	if (!has_type(value, VALUE_UNKNOWN))
+		abort_because("a JSON field does not have the type that fields.c gives it");
 
 	/* With 15 digits, a rounded number such as 0.1 is printed without binary noise. */
 	flags |= JSON_COMPACT | JSON_REAL_PRECISION(15);
@@ -107,6 +141,14 @@ void ctl_json_print_line(json_t *value)
 {
 	ctl_json_print(value);
 	putchar('\n');
+}
+
+void ctl_json_result(bool changed, json_t *fields)
+{
+	json_t *result = json_pack("{s:b}", "changed", changed);
+
+	json_object_update_new(result, fields);
+	ctl_json_print_line(result);
 }
 
 void ctl_json_list_begin(json_t *head, const char *name)
@@ -135,40 +177,35 @@ void ctl_json_list_end(json_t *tail)
 	putchar('\n');
 }
 
-/* Accepts numbers up to 2^53 without a leading zero, which any JSON parser reads exactly. */
-static bool is_json_integer(struct span s)
+/* Converts text to a type. Blanks separate the items of a list, and "none" is the empty list. Text
+ * that does not fit the type becomes null. */
+static json_t *value_from_text(enum value_type type, struct span text)
 {
-	static const char largest[] = "9007199254740992";
-	const char *p = s.data;
-
-	for (size_t i = 0; i < s.size; i++) {
-		if (p[i] < '0' || p[i] > '9')
-			return false;
+	if (type == VALUE_UNKNOWN || type == VALUE_STRING || type == VALUE_TIME)
+		return ctl_json_string(text);
+	if (type != VALUE_NUMBERS && type != VALUE_STRINGS) {
+		json_t *value = json_loadb(text.data, text.size, JSON_DECODE_ANY, NULL);
+		if (value && has_type(value, type))
+			return value;
+		json_decref(value);
+		return json_null();
 	}
-	if (s.size == 0 || (s.size > 1 && p[0] == '0'))
-		return false;
-	return s.size < strlen(largest) ||
-	       (s.size == strlen(largest) && memcmp(p, largest, s.size) <= 0);
+	const enum value_type item = type == VALUE_NUMBERS ? VALUE_NUMBER : VALUE_STRING;
+	json_t *list = json_array();
+	if (span_equal(text, span_of_string("none")))
+		return list;
+	for (size_t at = 0, size; at < text.size; at += size + 1) {
+		const char *word = (const char *)text.data + at;
+		const char *blank = memchr(word, ' ', text.size - at);
+		size = blank ? (size_t)(blank - word) : text.size - at;
+		json_array_append_new(list, value_from_text(item, (struct span){word, size}));
+	}
+	return list;
 }
 
-/* Returns true for the status fields that are always JSON strings, even with a value like "12". */
-static bool is_string_field(struct span key)
+void ctl_json_set_text(json_t *object, const char *name, struct span text)
 {
-	static const char *const names[] = {"name",    "leader", "id",    "cluster_id",
-					    "version", "health", "label", "paths"};
-
-	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
-		if (key.size == strlen(names[i]) && memcmp(key.data, names[i], key.size) == 0)
-			return true;
-	}
-	return false;
-}
-
-static json_t *status_value_json(struct span key, struct span value)
-{
-	if (is_json_integer(value) && !is_string_field(key))
-		return json_loadb(value.data, value.size, JSON_DECODE_ANY, NULL);
-	return ctl_json_string(value);
+	json_object_set_new(object, name, value_from_text(field_type(name), text));
 }
 
 json_t *ctl_status_json(struct span text)
@@ -185,8 +222,9 @@ json_t *ctl_status_json(struct span text)
 			const char *value =
 				colon + 1 < line_end && colon[1] == ' ' ? colon + 2 : colon + 1;
 			struct span v = {value, (size_t)(line_end - value)};
-			struct span key = {at, (size_t)(colon - at)};
-			json_object_setn_new(status, key.data, key.size, status_value_json(key, v));
+			char name[64];
+			snprintf(name, sizeof(name), "%.*s", (int)(colon - at), at);
+			ctl_json_set_text(status, name, v);
 		}
 		at = line_end + 1;
 	}

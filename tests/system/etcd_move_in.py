@@ -54,8 +54,8 @@ def numbers(server, at=0):
 def history():
     path = as_file(with_digest(HISTORY))
     status = json.loads(run(CTL, "snapshot", "status", path, "--json"))
-    assert [status[k] for k in ("revision", "compact_revision", "changes", "leases", "checksum")] \
-        == [106, 100, 8, 2, "ok"], status
+    fields = "revision", "compact_revision", "changes", "lease_count", "checksum"
+    assert [status[k] for k in fields] == [106, 100, 8, 2, "ok"], status
     s = move_in(BUILD, path)
     assert s.revision() == 106
     assert numbers(s, 100) == [(b64("a"), 3, 50, 7)] and s.pairs(100)[0]["lease"] == "9"

@@ -227,8 +227,8 @@ def a_repeated_command_applies_or_refuses_its_arguments():
     n[1].run("mkdir -p /run/systemd/system")
     init = "tallyctl init /etc/shared"
     first = answer(1, init)
-    assert first["changed"] and first["founded"], first
-    assert answer(1, init) == dict(token=None, expires=None, id=None, changed=False, founded=False)
+    assert first["changed"] and first["created"], first
+    assert answer(1, init) == dict(token=None, expires=None, id=None, changed=False, created=False)
     mount = "grep ' /etc/shared ' /proc/self/mountinfo | cut -d' ' -f1,3"
     n[1].run("echo one >/etc/shared/f; cd /etc/shared; sleep 1000 >/dev/null 2>&1 & "
              "echo $! >/run/user")

@@ -33,9 +33,9 @@ int etcd_snapshot_status(const struct ctl *ctl, const char *path)
 			"{s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:o, s:s}", "format", "etcd",
 			"revision", ctl_json_u64(s.revision), "compact_revision",
 			ctl_json_u64(s.compact_revision), "changes", ctl_json_u64(s.changes),
-			"leases", ctl_json_u64(s.leases), "users", ctl_json_u64(s.users), "roles",
-			ctl_json_u64(s.roles), "auth", s.auth_enabled, "size", ctl_json_u64(s.size),
-			"checksum", checksum));
+			"lease_count", ctl_json_u64(s.leases), "users", ctl_json_u64(s.users),
+			"roles", ctl_json_u64(s.roles), "auth", s.auth_enabled, "size",
+			ctl_json_u64(s.size), "checksum", checksum));
 	else
 		printf("format: etcd\nrevision: %" PRIu64 "\ncompact_revision: %" PRIu64
 		       "\nchanges: %" PRIu64 "\nleases: %" PRIu64 "\nusers: %" PRIu32

@@ -11,17 +11,18 @@
 
 static void print_new_addresses(const struct ctl *ctl, const struct store_config *list)
 {
-	json_t *object = ctl->options->json ? json_object() : NULL;
+	json_t *members = ctl->options->json ? json_array() : NULL;
 
 	for (uint32_t i = 0; i < list->members_count; i++) {
 		const struct store_member *m = &list->members[i];
-		if (object)
-			json_object_set_new(object, m->name, json_string(m->address));
+		if (members)
+			json_array_append_new(members, json_pack("{s:s, s:s}", "name", m->name,
+								 "address", m->address));
 		else
 			printf("%s %s\n", m->name, m->address);
 	}
-	if (object)
-		ctl_json_print_line(object);
+	if (members)
+		ctl_json_result(true, json_pack("{s:o}", "members", members));
 }
 
 int ctl_renumber(struct ctl *ctl)

@@ -27,14 +27,16 @@ struct snapshot_summary {
 	uint64_t hash; /* The hash of all applied changes, as `tallyctl status --hash` prints it. */
 };
 
-static void print_snapshot_summary(const struct ctl *ctl, const struct snapshot_summary *d)
+static void print_snapshot_summary(const struct ctl *ctl, const struct snapshot_summary *d,
+				   bool saved)
 {
 	progress_finish();
 	if (ctl->options->json)
-		ctl_json_print_line(json_pack("{s:o, s:o, s:o, s:o, s:s}", "revision",
-					      ctl_json_u64(d->revision), "keys",
-					      ctl_json_u64(d->keys), "size", ctl_json_u64(d->size),
-					      "hash", ctl_json_hex(d->hash), "checksum", "ok"));
+		ctl_json_result(saved,
+				json_pack("{s:o, s:o, s:o, s:o, s:s}", "revision",
+					  ctl_json_u64(d->revision), "keys", ctl_json_u64(d->keys),
+					  "size", ctl_json_u64(d->size), "hash",
+					  ctl_json_hex(d->hash), "checksum", "ok"));
 	else
 		printf("revision: %" PRIu64 "\nkeys: %" PRIu64 "\nsize: %" PRIu64
 		       "\nhash: %016" PRIx64 "\nchecksum: ok\n",
@@ -196,7 +198,7 @@ static int snapshot_save_command(struct ctl *ctl, const char *path, bool backup)
 	client_call_done(&f.call);
 	dump_count_free(f.count);
 	if (status == CTL_DONE)
-		print_snapshot_summary(ctl, &f.got);
+		print_snapshot_summary(ctl, &f.got, true);
 	return status;
 }
 
@@ -220,7 +222,7 @@ static int snapshot_status_command(struct ctl *ctl, const char *path)
 	backup_file_close(file);
 	if (rc < 0)
 		return ctl_refuse("%s", why.text);
-	print_snapshot_summary(ctl, &d);
+	print_snapshot_summary(ctl, &d, false);
 	return CTL_DONE;
 }
 

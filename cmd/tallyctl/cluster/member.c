@@ -9,23 +9,19 @@
 #include <string.h>
 
 #define FIELDS_MAX 6
-#define NUMBERS_FROM 4
 
 /* Converts a line of @members to JSON. The line is: ID NAME ADDRESS voter|learner HEARD [MATCH]. */
 static json_t *member_json(const char *line, size_t size)
 {
-	static const char *const names[FIELDS_MAX] = {"id",   "name",  "address",
-						      "role", "heard", "match"};
+	static const char *const names[FIELDS_MAX] = {"id",   "name",          "address",
+						      "role", "heard_seconds", "match"};
 	const char *end = line + size;
 	json_t *member = json_object();
 
 	for (int i = 0; i < FIELDS_MAX && line < end; i++) {
 		const char *blank = memchr(line, ' ', (size_t)(end - line));
 		struct span field = {line, (size_t)((blank ? blank : end) - line)};
-		json_t *value = i >= NUMBERS_FROM
-					? json_loadb(field.data, field.size, JSON_DECODE_ANY, NULL)
-					: ctl_json_string(field);
-		json_object_set_new(member, names[i], value);
+		ctl_json_set_text(member, names[i], field);
 		line = blank ? blank + 1 : end;
 	}
 	return member;
@@ -93,13 +89,12 @@ static int request_member_change(struct ctl *ctl, const struct rpc_request *r, c
 	client_call_done(&call);
 	if (rc != CTL_DONE)
 		return rc;
-	if (ctl->options->json) {
-		json_t *object = json_object();
-		ctl_json_set_bytes(object, done, r->key);
-		ctl_json_print_line(object);
-	} else {
+	if (ctl->options->json)
+		ctl_json_result(true, json_pack("{s:o}",
+						r->type == REQUEST_MOVE_LEADER ? "leader" : "name",
+						ctl_json_string(r->key)));
+	else
 		printf("%s %.*s\n", done, (int)r->key.size, (const char *)r->key.data);
-	}
 	if (r->type == REQUEST_MEMBER_ADD)
 		print_undo_hint(ctl, "member remove %s", ctl->args[1]);
 	return CTL_DONE;

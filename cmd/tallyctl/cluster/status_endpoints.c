@@ -79,8 +79,7 @@ static void endpoint_print_json(uint8_t type, const struct client_call *call, co
 		hash_add_json(object, r);
 	} else {
 		if (silent_members(r->text).size > 0)
-			json_object_set_new(object, "silent",
-					    ctl_json_string(silent_members(r->text)));
+			ctl_json_set_text(object, "silent", silent_members(r->text));
 		if (r->next.size > 0)
 			json_object_set_new(object, "warning", ctl_json_string(r->next));
 	}

@@ -227,10 +227,8 @@ static int publish_copy(struct ctl *ctl)
 		copy_note_manual_run(&c);
 	/* Unlock first: --wait also waits for this machine's service, which needs the lock. */
 	copy_close(&c);
-	if (status == CTL_DONE && !o->dry_run)
+	if (status == CTL_DONE)
 		status = publish_report(ctl, &request.result, shown, request.list);
-	else if (status == CTL_DONE && o->json)
-		ctl_json_print_line(json_incref(request.list));
 	json_decref(request.list);
 	return status;
 }

@@ -43,7 +43,7 @@ struct pull_service {
 
 void copy_print_pass(const struct copy_pass *p)
 {
-	static const char *const events[] = {[COPY_OK] = "copied",
+	static const char *const states[] = {[COPY_OK] = "ok",
 					     [COPY_DRIFT] = "drift",
 					     [COPY_CONFLICT] = "conflict",
 					     [COPY_REFUSED] = "refused",
@@ -51,11 +51,12 @@ void copy_print_pass(const struct copy_pass *p)
 
 	if (p->outcome == COPY_PENDING || p->outcome == COPY_UNREAD)
 		return;
-	ctl_json_print_line(json_pack("{s:o, s:s, s:i, s:o, s:o}", "revision",
-				      ctl_json_u64(p->revision), "event", events[p->outcome],
-				      "status", p->outcome > COPY_DRIFT ? CTL_REFUSED : CTL_DONE,
-				      "installed", ctl_json_u64(p->installed), "message",
-				      ctl_json_string_or_null(p->message)));
+	ctl_json_result(p->installed > 0,
+			json_pack("{s:o, s:s, s:i, s:o, s:o}", "revision",
+				  ctl_json_u64(p->revision), "state", states[p->outcome],
+				  "exit_status", p->outcome > COPY_DRIFT ? CTL_REFUSED : CTL_DONE,
+				  "installed", ctl_json_u64(p->installed), "message",
+				  ctl_json_string_or_null(p->message)));
 	fflush(stdout);
 }
 

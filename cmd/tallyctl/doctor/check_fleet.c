@@ -36,7 +36,7 @@ static void report_watcher(struct findings *f, struct watcher_walk *at)
 {
 	const enum watcher_outcome outcome = at->watcher.outcome;
 
-	findings_add(f, outcome == WATCHER_DRIFT ? FINDING_WARNING : FINDING_FAULT, "reloads", "%s",
+	findings_add(f, outcome == WATCHER_DRIFT ? FINDING_WARNING : FINDING_FAULT, "copies", "%s",
 		     watchers_describe(at));
 	if (outcome == WATCHER_FAILED)
 		findings_remedy(f, "correct the files, or undo that change; see `tallyctl log`");
@@ -58,16 +58,16 @@ void check_watchers(struct findings *f, struct ctl *ctl)
 	struct inventory c;
 
 	if (!inventory_fetch(ctl, &call, &c))
-		findings_skip(f, "reloads", "the node did not return the machines' reports");
+		findings_skip(f, "copies", "the node did not return the machines' reports");
 	for (struct watcher_walk at = {.inventory = &c}; watchers_next_problem(&at);)
 		if (reported[at.watcher.outcome]++ < WATCHERS_NAMED_MAX)
 			report_watcher(f, &at);
 		else if (reported[at.watcher.outcome] == WATCHERS_NAMED_MAX + 1)
-			findings_add(f, FINDING_SKIPPED, "reloads",
+			findings_add(f, FINDING_SKIPPED, "copies",
 				     "more are in the state '%s': see `tallyctl mirror list`",
 				     watcher_outcome_name(at.watcher.outcome));
 	if (watchers_next(&(struct watcher_walk){.inventory = &c}))
-		findings_pass(f, "reloads", "no copy or on-change command reports a problem");
+		findings_pass(f, "copies", "no copy or on-change command reports a problem");
 	inventory_done(&c);
 	client_call_done(&call);
 }

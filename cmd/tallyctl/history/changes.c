@@ -115,13 +115,8 @@ json_t *changes_json(uint64_t revision, int64_t time_ns, const struct author *au
 {
 	const struct author a = author_with_names(author);
 	json_t *o = json_pack("{s:o}", "revision", ctl_json_u64(revision));
-	char time[TIMESTAMP_BYTES];
 
-	timestamp_format(time_ns, false, time);
-	json_object_set_new(
-		o, "time",
-		time_ns ? json_sprintf("%.19s.%09" PRId64 "Z", time, time_ns % 1000000000)
-			: json_null());
+	json_object_set_new(o, "time", time_ns ? ctl_json_time(time_ns) : json_null());
 	json_object_set_new(o, "node", ctl_json_string_or_null(a.node));
 	json_object_set_new(o, "user", ctl_json_string_or_null(a.user));
 	json_object_set_new(o, "uid", a.uid != AUTHOR_NOBODY ? json_integer(a.uid) : json_null());

@@ -439,7 +439,7 @@ static int diff_revisions(struct ctl *ctl, const char *path, int count)
 			return status;
 		snprintf(sides[i], sizeof(sides[i]), "%" PRIu64, revision);
 	}
-	return ctl_diff_between(ctl, path, sides[OLD], sides[NEW], !ctl->options->keys_only);
+	return ctl_diff_between(ctl, path, sides[OLD], sides[NEW], !ctl->options->keys_only, NULL);
 }
 
 /* Shows the edits in an adopted local copy, or compares revisions, or else shows the last save. */
@@ -458,5 +458,5 @@ int ctl_diff(struct ctl *ctl)
 		return status;
 	snprintf(from, sizeof(from), "%" PRIu64, save.query.since - 1);
 	snprintf(to, sizeof(to), "%" PRIu64, save.revision);
-	return ctl_diff_between(ctl, path, from, to, content);
+	return ctl_diff_between(ctl, path, from, to, content, NULL);
 }

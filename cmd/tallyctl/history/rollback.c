@@ -1,5 +1,6 @@
 /* tallyctl rollback: finds the revision that the user means, and restores a path to it. */
 #include "cmd/tallyctl/history/version_arg.h"
+#include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/tree/publish.h"
 
 #include <inttypes.h>
@@ -19,5 +20,11 @@ int ctl_rollback(struct ctl *ctl)
 	if (!ctl->options->dry_run)
 		return publish_revision(ctl, path, revision);
 	snprintf(number, sizeof(number), "%" PRIu64, revision);
-	return ctl_diff_between(ctl, ctl->args[0], "now", number, false);
+	json_t *files = ctl->options->json ? json_array() : NULL;
+	status = ctl_diff_between(ctl, ctl->args[0], "now", number, false, files);
+	if (status == CTL_DONE)
+		status = publish_report(ctl, &(struct published){0}, ctl->location->whole_path,
+					files);
+	json_decref(files);
+	return status;
 }

@@ -70,7 +70,7 @@ static int undo_review(struct ctl *ctl, struct changes *plan, struct name_change
 		}
 		if (c->role == ROLE_LEASED) {
 			if (!span_equal(leased, c->key))
-				ctl_message("left %.300s alone because of a lease", shown);
+				ctl_message("skipped %.300s because of a lease", shown);
 			leased = c->key;
 			continue;
 		}
@@ -186,23 +186,20 @@ static void undo_print_text(struct ctl *ctl, const struct changes *plan,
 }
 
 /* Prints the undo as JSON. Entries without `aspects` change nothing, and are skipped. */
-static void undo_print_json(const struct changes *plan, const struct name_change *newest,
-			    const struct published *done)
+static int undo_print_json(struct ctl *ctl, const struct changes *plan,
+			   const struct name_change *newest, const struct published *done)
 {
-	json_t *head = json_pack("{s:o, s:o}", "revision",
-				 done->revision ? ctl_json_u64(done->revision) : json_null(),
-				 "undone", ctl_json_u64(newest->revision[NEW]));
-	bool first = true;
+	json_t *files = json_array();
 
-	ctl_json_list_begin(head, "changes");
 	for (size_t i = 0; i < plan->count; i++) {
 		const struct name_change *c = &plan->all[i];
 		const struct name_change opposite = undo_inverse_change(c);
 		if (c->aspects)
-			ctl_json_list_item(diff_change_json(&opposite), first);
-		first &= !c->aspects;
+			json_array_append_new(files, diff_change_json(&opposite));
 	}
-	ctl_json_list_end(json_object());
+	return publish_print_json(
+		ctl, done, files,
+		json_pack("{s:o}", "undone", ctl_json_u64(newest->revision[NEW])));
 }
 
 /* Checks, commits and prints the plan. A commit changes nothing if all its files have leases. */
@@ -220,7 +217,7 @@ static int undo_run(struct ctl *ctl, struct changes *plan)
 	    done.outcome.added + done.outcome.changed + done.outcome.deleted == 0)
 		return ctl_refuse(ONLY_LEASES);
 	if (status == CTL_DONE && ctl->options->json)
-		undo_print_json(plan, &newest, &done);
+		status = undo_print_json(ctl, plan, &newest, &done);
 	else if (status == CTL_DONE)
 		undo_print_text(ctl, plan, &newest, &done);
 	return status;

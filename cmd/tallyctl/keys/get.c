@@ -3,6 +3,7 @@
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/table.h"
+#include "cmd/tallyctl/tree/diff.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -25,10 +26,10 @@ static json_t *kv_json(const struct kv *kv, bool value)
 	ctl_json_set_bytes(object, "key", kv->key);
 	json_object_set_new(object, "create_revision", ctl_json_u64(kv->create_revision));
 	json_object_set_new(object, "mod_revision", ctl_json_u64(kv->mod_revision));
-	json_object_set_new(object, "version", json_integer(kv->version));
+	json_object_set_new(object, "key_version", json_integer(kv->version));
 	json_object_set_new(object, "size", ctl_json_u64(kv->size));
-	json_object_set_new(object, "mode", json_sprintf("%06o", kv->mode));
-	json_object_set_new(object, "mtime_ns", json_integer(kv->mtime_ns));
+	diff_set_mode(object, kv->mode);
+	json_object_set_new(object, "mtime", ctl_json_time(kv->mtime_ns));
 	if (value)
 		ctl_json_set_bytes(object, "value", kv->value);
 	return object;

@@ -27,8 +27,9 @@ static int read_stdin(struct writer *w, size_t bytes_max)
 static void written_print(const struct ctl *ctl, const char *verb, const struct response *r)
 {
 	if (ctl->options->json)
-		ctl_json_print_line(json_pack("{s:o, s:o}", "revision", ctl_json_u64(r->revision),
-					      verb, ctl_json_u64(r->count)));
+		ctl_json_result(r->count > 0,
+				json_pack("{s:o, s:o}", "revision", ctl_json_u64(r->revision), verb,
+					  ctl_json_u64(r->count)));
 	else if (strcmp(verb, "deleted") == 0)
 		printf("deleted %" PRIu64 " revision %" PRIu64 "\n", r->count, r->revision);
 	else

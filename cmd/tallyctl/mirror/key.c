@@ -77,9 +77,10 @@ int ctl_mirror_key(struct ctl *ctl)
 	if (status == CTL_DONE)
 		outside_warn_of_output("the key");
 	if (status == CTL_DONE && ctl->options->json)
-		ctl_json_print_line(json_pack(
-			"{s:s, s:o}", "label", ctl->args[1], "key",
-			ctl_json_string((struct span){lines.data, lines.size - (lines.size > 0)})));
+		ctl_json_result(true,
+				json_pack("{s:s, s:o}", "label", ctl->args[1], "key",
+					  ctl_json_string((struct span){
+						  lines.data, lines.size - (lines.size > 0)})));
 	else if (status == CTL_DONE)
 		fwrite(lines.data, 1, lines.size, stdout);
 	client_call_done(&call);
@@ -127,7 +128,7 @@ int ctl_mirror_revoke(struct ctl *ctl)
 	else if (error || call.response.error)
 		status = ctl_report_failure(ctl, &call);
 	else if (ctl->options->json)
-		ctl_json_print_line(json_pack("{s:s}", "revoked", label));
+		ctl_json_result(true, json_pack("{s:s}", "revoked", label));
 	else
 		printf("revoked %s\n", label);
 	client_call_done(&call);

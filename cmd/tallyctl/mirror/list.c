@@ -162,8 +162,9 @@ void mirror_summary_set(json_t *object, const struct inventory *c)
 					      ctl_json_string_or_null(c->members[i].name));
 	json_object_set_new(object, "mirrors",
 			    json_pack("{s:o, s:o, s:o, s:o, s:o, s:o}", "count",
-				      ctl_json_u64(n.mirrors), "current",
-				      ctl_json_u64(n.mirrors - n.behind - n.silent), "behind",
-				      ctl_json_u64(n.behind), "silent", ctl_json_u64(n.silent),
-				      "old_key", ctl_json_u64(old_keys), "unanswered", unanswered));
+				      ctl_json_u64(n.mirrors), "current_count",
+				      ctl_json_u64(n.mirrors - n.behind - n.silent), "behind_count",
+				      ctl_json_u64(n.behind), "silent_count",
+				      ctl_json_u64(n.silent), "old_key_count",
+				      ctl_json_u64(old_keys), "unanswered", unanswered));
 }

@@ -89,7 +89,7 @@ int ctl_mirror_reset(struct ctl *ctl)
 	const int status = mirror_reset_and_wait(ctl, &now);
 
 	if (status == CTL_DONE && ctl->options->json)
-		ctl_json_print_line(json_pack("{s:o}", "revision", ctl_json_u64(now.revision)));
+		ctl_json_result(true, json_pack("{s:o}", "revision", ctl_json_u64(now.revision)));
 	else if (status == CTL_DONE)
 		printf("revision %" PRIu64 "\n", now.revision);
 	return status;

@@ -29,7 +29,8 @@ static void mirror_status_table(const json_t *status, const struct inventory *be
 	table_cell(&t, COLOUR_NONE, "%" JSON_INTEGER_FORMAT,
 		   json_integer_value(json_object_get(status, "revision")));
 	if (has_copy)
-		table_cell(&t, COLOUR_NONE, "%ss", field_text(status, "seconds_since_current"));
+		table_cell(&t, COLOUR_NONE, "%.1fs",
+			   json_number_value(json_object_get(status, "seconds_since_current")));
 	else
 		table_cell(&t, COLOUR_NONE, "never");
 	table_cell(&t, COLOUR_NONE, "%s", field_text(status, "version"));
@@ -51,7 +52,7 @@ static void mirror_status_json(const json_t *status, const struct inventory *bel
 {
 	static const char *const names[] = {"id",       "name",   "label",    "paths",
 					    "upstream", "health", "revision", "version"};
-	const double seconds = strtod(field_text(status, "seconds_since_current"), NULL);
+	const double seconds = json_number_value(json_object_get(status, "seconds_since_current"));
 	json_t *mirror = json_object();
 
 	for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++)

@@ -85,8 +85,8 @@ static void wait_print(const struct inventory *c, uint64_t revision, json_t *res
 		json_array_append_new(unanswered, ctl_json_string_or_null(m->name));
 	}
 	json_t *outcome = json_pack("{s:o, s:o, s:o, s:o, s:o}", "count", ctl_json_u64(c->count),
-				    "current", ctl_json_u64(reached), "behind", behind, "silent",
-				    silent, "unanswered", unanswered);
+				    "current_count", ctl_json_u64(reached), "behind", behind,
+				    "silent", silent, "unanswered", unanswered);
 	if (result)
 		json_object_set(result, "mirrors", outcome);
 	else

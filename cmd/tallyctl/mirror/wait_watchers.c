@@ -165,12 +165,10 @@ int watcher_wait_print(struct watcher_wait *w, const struct inventory *c, json_t
 	}
 	const size_t count = handled + json_array_size(others);
 	if (result)
-		json_object_set_new(result, "on_change",
-				    json_pack("{s:o, s:o, s:O}", "count", ctl_json_u64(count),
-					      "handled", ctl_json_u64(handled), "others", others));
+		json_object_update_new(result, json_pack("{s:o, s:O}", "handled",
+							 ctl_json_u64(handled), "copies", others));
 	else
-		printf("%zu of %zu on-change commands and copies have handled it\n", handled,
-		       count);
+		printf("%zu of %zu copies have handled it\n", handled, count);
 	json_decref(others);
 	return status;
 }

@@ -56,9 +56,9 @@ static json_t *watcher_json(struct watcher w)
 {
 	escape_message(w.path);
 	escape_message(w.message);
-	return json_pack("{s:s, s:o, s:s, s:s}", "path", w.path, "revision",
-			 ctl_json_u64(w.revision), "outcome", watcher_outcome_name(w.outcome),
-			 "message", w.message);
+	return json_pack("{s:s, s:o, s:s, s:o}", "path", w.path, "revision",
+			 ctl_json_u64(w.revision), "state", watcher_outcome_name(w.outcome),
+			 "message", ctl_json_string_or_null(w.message));
 }
 
 json_t *watchers_json(const struct watcher_walk *at)
@@ -115,11 +115,9 @@ void watchers_print(const struct inventory *c)
 void watchers_set(json_t *object, struct span watchers)
 {
 	struct watcher w;
-
-	if (watchers.size == 0)
-		return;
 	json_t *list = json_array();
+
 	for (struct reader r = reader_over(watchers.data, watchers.size); watcher_next(&r, &w);)
 		json_array_append_new(list, watcher_json(w));
-	json_object_set_new(object, "on_change", list);
+	json_object_set_new(object, "copies", list);
 }

@@ -29,7 +29,7 @@ json_t *watchers_json(const struct watcher_walk *at);
 
 /* Prints the table of copies by machine, and then their problems, for `tallyctl status`. */
 void watchers_print(const struct inventory *c);
-/* Adds the watchers of one machine to its JSON object, if it has any. */
+/* Adds the watchers of one machine to its JSON object, as "copies". */
 void watchers_set(json_t *object, struct span watchers);
 
 #endif

@@ -254,7 +254,7 @@ static void loop_print_rollout_stop(const struct change_loop *l)
 
 	if (l->ctl->options->json && !l->once) {
 		json_t *event = json_pack("{s:o, s:s, s:i}", "revision", ctl_json_u64(l->changed),
-					  "event", "stopped", "status", CTL_REFUSED);
+					  "event", "stopped", "exit_status", CTL_REFUSED);
 		json_object_set_new(event, "node", ctl_json_string_or_null(r->failed));
 		json_object_set_new(event, "lease", ctl_json_hex(r->stop));
 		ctl_json_print_line(event);

@@ -50,7 +50,7 @@ static int on_change_shell(const struct change_loop *l, const char *script)
 static json_t *on_change_event(const struct change_loop *l, const char *event, int status)
 {
 	return json_pack("{s:o, s:s, s:i}", "revision", ctl_json_u64(l->changed), "event", event,
-			 "status", status);
+			 "exit_status", status);
 }
 
 static void on_change_report(const struct change_loop *l, bool ran, int status)

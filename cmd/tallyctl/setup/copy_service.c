@@ -181,8 +181,8 @@ int ctl_unadopt(struct ctl *ctl)
 	else
 		status = unadopt(ctl, o.id, intact ? o.paths[0] : argument.path);
 	if (status == CTL_DONE && ctl->options->json)
-		ctl_json_print_line(
-			json_pack("{s:o}", "local", ctl_json_string_or_null(argument.path)));
+		ctl_json_result(
+			true, json_pack("{s:o}", "local", ctl_json_string_or_null(argument.path)));
 	copy_options_free(&o);
 	return status;
 }

@@ -368,10 +368,11 @@ static void report_joined(struct setup *s, bool again, unsigned voters)
 		warn_of_small_disks(s);
 	setup_advise(&s->ctl, voters, s->config.options);
 	if (s->options.json)
-		ctl_json_print_line(json_pack(
-			"{s:s, s:s, s:o, s:o, s:b}", "joined", s->who.name, "address",
-			s->who.address, "mountpoint", ctl_json_string_or_null(s->config.mountpoint),
-			"kept", ctl_json_string_or_null(s->kept), "changed", s->changed));
+		ctl_json_result(s->changed,
+				json_pack("{s:s, s:s, s:o, s:o, s:n}", "joined", s->who.name,
+					  "address", s->who.address, "mountpoint",
+					  ctl_json_string_or_null(s->config.mountpoint), "kept",
+					  ctl_json_string_or_null(s->kept), "label"));
 }
 
 /* Resumes the node if it is configured. Otherwise, or if it was removed, joins with the token. */

@@ -269,11 +269,11 @@ static void report_mirror(struct mirror_join *j, bool configured, bool renewed)
 	if (s->kept[0])
 		setup_report_kept_files(s);
 	if (s->options.json)
-		ctl_json_print_line(
-			json_pack("{s:s, s:n, s:o, s:o, s:o, s:b}", "joined", name, "address",
-				  "mountpoint", ctl_json_string_or_null(s->config.mountpoint),
-				  "kept", ctl_json_string_or_null(s->kept), "label",
-				  ctl_json_string_or_null(label), "changed", s->changed));
+		ctl_json_result(s->changed, json_pack("{s:s, s:n, s:o, s:o, s:o}", "joined", name,
+						      "address", "mountpoint",
+						      ctl_json_string_or_null(s->config.mountpoint),
+						      "kept", ctl_json_string_or_null(s->kept),
+						      "label", ctl_json_string_or_null(label)));
 }
 
 static int check_arguments(struct mirror_join *j, const char *mountpoint)

@@ -183,7 +183,7 @@ int setup_continue_init(struct setup *s);
 int setup_join_mirror(struct setup *s, const struct token *token, const char *mountpoint,
 		      bool configured);
 /* Asks the node for a token, and prints the command that joins with it. For `init`, the JSON also
- * has "changed" and "founded". */
+ * has "created". */
 int setup_print_token(struct ctl *ctl, uint64_t ttl_s, bool for_init);
 
 #endif

@@ -52,11 +52,12 @@ int setup_print_token(struct ctl *ctl, uint64_t ttl_s, bool for_init)
 	if (status == CTL_DONE)
 		outside_warn_of_output("the token");
 	if (status == CTL_DONE && ctl->options->json)
-		ctl_json_print_line(json_pack(
-			"{s:o, s:o, s:o, s:o*, s:o*}", "token", ctl_json_string(text), "expires",
-			ctl_json_u64(call.response.expires_s), "id",
-			ctl_json_string_or_null(name + PREFIX_BYTES), "changed",
-			for_init ? json_true() : NULL, "founded", for_init ? json_true() : NULL));
+		ctl_json_result(true, json_pack("{s:o, s:o, s:o, s:o*}", "token",
+						ctl_json_string(text), "expires",
+						ctl_json_time((int64_t)(call.response.expires_s *
+									SECOND_NS)),
+						"id", ctl_json_string_or_null(name + PREFIX_BYTES),
+						"created", for_init ? json_true() : NULL));
 	else if (status == CTL_DONE)
 		printf("tallyctl join %.*s\n", (int)text.size, (const char *)text.data);
 	client_call_done(&call);
@@ -75,11 +76,11 @@ static void token_list_add(const struct registry_record *record, struct table *t
 	snprintf(label, sizeof(label), "%.*s", (int)record->value.size - 1, value + 1);
 	const char *role = label[0] ? "mirror" : "member";
 	if (list) {
-		json_array_append_new(list,
-				      json_pack("{s:o, s:s, s:o, s:b, s:I}", "id",
-						ctl_json_string_or_null(id), "role", role, "label",
-						ctl_json_string_or_null(label), "once",
-						value[0] == 1, "expires", (json_int_t)expires));
+		json_array_append_new(list, json_pack("{s:o, s:s, s:o, s:b, s:o}", "id",
+						      ctl_json_string_or_null(id), "role", role,
+						      "label", ctl_json_string_or_null(label),
+						      "once", value[0] == 1, "expires",
+						      ctl_json_time(expires * SECOND_NS)));
 		return;
 	}
 	timestamp_format(expires * SECOND_NS, terminal_output(), when);
@@ -133,8 +134,8 @@ static int token_revoke(struct ctl *ctl, const char *which)
 		ctl_register(ctl, &(struct registry_record){.name = {name, strlen(name)}},
 			     "no such token: see tallyctl token list");
 	if (status == CTL_DONE && ctl->options->json)
-		ctl_json_print_line(json_pack("{s:o}", "revoked",
-					      ctl_json_string_or_null(name + PREFIX_BYTES)));
+		ctl_json_result(true, json_pack("{s:o}", "revoked",
+						ctl_json_string_or_null(name + PREFIX_BYTES)));
 	else if (status == CTL_DONE)
 		printf("revoked %s\n", name + PREFIX_BYTES);
 	return status;

@@ -187,13 +187,19 @@ static const char *diff_type_name(uint32_t mode)
 	return S_ISLNK(mode) ? "symlink" : "special";
 }
 
+void diff_set_mode(json_t *object, uint32_t mode)
+{
+	json_object_set_new(object, "type", json_string(diff_type_name(mode)));
+	json_object_set_new(object, "mode", json_sprintf("%04o", mode & 07777));
+}
+
 static json_t *diff_side_json(const struct listing_item *item)
 {
 	if (!item)
 		return json_null();
 	const struct tree_entry *e = &item->entry;
-	json_t *side = json_pack("{s:s}", "type", diff_type_name(e->mode));
-	json_object_set_new(side, "mode", json_sprintf("%04o", e->mode & 07777));
+	json_t *side = json_object();
+	diff_set_mode(side, e->mode);
 	json_object_set_new(side, "uid", json_integer(e->uid));
 	json_object_set_new(side, "gid", json_integer(e->gid));
 	json_object_set_new(side, "size", ctl_json_u64(e->size));
@@ -281,9 +287,9 @@ static bool diff_is_private(const struct listing *l, const struct listing_item *
 }
 
 int listing_print_changes(struct ctl *ctl, const struct listing *from, const struct listing *to,
-			  bool content)
+			  bool content, json_t *list)
 {
-	bool json = ctl->options->json;
+	const bool json = ctl->options->json && !list;
 	int status = CTL_DONE;
 
 	if (json)
@@ -308,7 +314,9 @@ int listing_print_changes(struct ctl *ctl, const struct listing *from, const str
 		d.key = d.item[order < 0 ? OLD : NEW]->entry.key;
 		if (d.key.size == 0)
 			d.key = (struct span){"/", 1};
-		if (json)
+		if (list)
+			json_array_append_new(list, diff_json(&d));
+		else if (json)
 			diff_print_json(&d, printed++ == 0);
 		else
 			diff_print_text(&d);
@@ -326,7 +334,7 @@ int listing_print_changes(struct ctl *ctl, const struct listing *from, const str
 }
 
 int ctl_diff_between(struct ctl *ctl, const char *path_text, const char *from, const char *to,
-		     bool content)
+		     bool content, json_t *list)
 {
 	struct listing trees[SIDES] = {0};
 	uint64_t revisions[SIDES];
@@ -343,7 +351,7 @@ int ctl_diff_between(struct ctl *ctl, const char *path_text, const char *from, c
 	if (status == CTL_DONE && ctl->options->dry_run)
 		listing_leave_leased(&trees[OLD], &trees[NEW]);
 	if (status == CTL_DONE)
-		status = listing_print_changes(ctl, &trees[OLD], &trees[NEW], content);
+		status = listing_print_changes(ctl, &trees[OLD], &trees[NEW], content, list);
 	listing_free(&trees[OLD]);
 	listing_free(&trees[NEW]);
 	return status;

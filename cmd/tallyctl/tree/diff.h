@@ -20,6 +20,8 @@ void diff_print_lines(struct span name, const char *const labels[SIDES],
 		      const struct writer texts[SIDES]);
 /* Returns a change as `tallyctl diff` prints it in JSON. */
 json_t *diff_change_json(const struct name_change *c);
+/* Stores a file's st_mode in the fields "type" and "mode" of a JSON object. */
+void diff_set_mode(json_t *object, uint32_t mode);
 /* Appends the content that a file had at a revision to `to`. */
 int diff_download(struct ctl *ctl, struct span key, uint64_t revision, struct writer *to);
 

@@ -76,8 +76,9 @@ void listing_leave_leased(struct listing *now, struct listing *wanted);
 /* --- output (diff.c) --- */
 
 /* Prints the changes that turn `from` into `to`. With `content`, also prints the changed lines. If
- * one side is local, it prints no line of a file that other users may not read. */
+ * one side is local, it prints no line of a file that other users may not read. Unless `list`
+ * is NULL, the changes go into that JSON array instead, and `content` must be false. */
 int listing_print_changes(struct ctl *ctl, const struct listing *from, const struct listing *to,
-			  bool content);
+			  bool content, json_t *list);
 
 #endif

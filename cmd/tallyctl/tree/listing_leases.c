@@ -41,7 +41,7 @@ static struct listing_item *next_marked(struct listing *l, struct reader *keys, 
 
 static void report_skipped(struct span key)
 {
-	ctl_message("would leave %.*s alone because of a lease", (int)MIN(key.size, 300),
+	ctl_message("would skip %.*s because of a lease", (int)MIN(key.size, 300),
 		    (const char *)key.data);
 }
 

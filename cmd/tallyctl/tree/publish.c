@@ -69,12 +69,11 @@ static void upload_report_leased(struct draft_outcome *o)
 		return;
 	for (; reader_left(&keys) > 0 && !keys.failed; named++) {
 		const struct span key = reader_bytes(&keys, MVCC_KEY_MAX);
-		ctl_message("left %.*s alone because of a lease", (int)MIN(key.size, 300),
+		ctl_message("skipped %.*s because of a lease", (int)MIN(key.size, 300),
 			    (const char *)key.data);
 	}
 	if (o->leased > named)
-		ctl_message("left %" PRIu64 " more keys alone because of leases",
-			    o->leased - named);
+		ctl_message("skipped %" PRIu64 " more keys because of leases", o->leased - named);
 }
 
 /* Sends one request. For a conditional commit (u->update), it silently sets u->stale if the tree
@@ -131,6 +130,56 @@ static int publish_wait(struct ctl *ctl, const struct published *p, json_t *resu
 	return ctl->options->wait ? mirror_wait(ctl, &change, result) : CTL_DONE;
 }
 
+/* Returns the changes of a commit as a JSON array, or JSON null if they can't be read. */
+static json_t *fetch_files(struct ctl *ctl, const struct published *p)
+{
+	struct listing before = {0}, after = {0};
+	json_t *files = json_null();
+
+	if (p->outcome.added + p->outcome.changed + p->outcome.deleted == 0)
+		return json_array();
+	if (listing_fetch(ctl, p->path, p->revision - 1, p->revision, &before) == CTL_DONE &&
+	    listing_fetch(ctl, p->path, p->revision, p->revision - 1, &after) == CTL_DONE) {
+		files = json_array();
+		listing_print_changes(ctl, &before, &after, false, files);
+	}
+	listing_free(&before);
+	listing_free(&after);
+	return files;
+}
+
+/* Returns the counts that a commit of the changes in `files` would have. */
+static struct draft_outcome count_files(const json_t *files)
+{
+	struct draft_outcome o = {0};
+
+	for (size_t i = 0; i < json_array_size(files); i++) {
+		o.added += json_is_null(json_object_get(json_array_get(files, i), "old"));
+		o.deleted += json_is_null(json_object_get(json_array_get(files, i), "new"));
+	}
+	o.changed = json_array_size(files) - o.added - o.deleted;
+	return o;
+}
+
+int publish_print_json(struct ctl *ctl, const struct published *p, json_t *files, json_t *own)
+{
+	const bool dry_run = ctl->options->dry_run;
+	const struct draft_outcome o = dry_run ? count_files(files) : p->outcome;
+	const bool changed = o.added + o.changed + o.deleted > 0;
+	json_t *result = json_pack("{s:o?, s:o, s:o, s:o, s:o?, s:o, s:o, s:n, s:n, s:n}",
+				   "revision", dry_run ? NULL : ctl_json_u64(p->revision), "added",
+				   ctl_json_u64(o.added), "modified", ctl_json_u64(o.changed),
+				   "deleted", ctl_json_u64(o.deleted), "skipped",
+				   dry_run ? NULL : ctl_json_u64(o.leased), "confirm_seconds",
+				   ctl_json_u64(changed ? ctl->options->confirm_s : 0), "files",
+				   files, "handled", "copies", "mirrors");
+	const int status = dry_run ? CTL_DONE : publish_wait(ctl, p, result);
+
+	json_object_update_new(own, result);
+	ctl_json_result(changed, own);
+	return status;
+}
+
 int publish_report(struct ctl *ctl, const struct published *p, const char *shown, json_t *files)
 {
 	const struct draft_outcome *o = &p->outcome;
@@ -139,21 +188,13 @@ int publish_report(struct ctl *ctl, const struct published *p, const char *shown
 	const struct span path = {shown, strlen(shown)};
 
 	if (ctl->options->json) {
-		json_t *result = json_pack("{s:o}", "revision", ctl_json_u64(p->revision));
-		json_object_set_new(result, "added", ctl_json_u64(o->added));
-		json_object_set_new(result, "changed", ctl_json_u64(o->changed));
-		json_object_set_new(result, "deleted", ctl_json_u64(o->deleted));
-		if (o->leased > 0)
-			json_object_set_new(result, "left_alone", ctl_json_u64(o->leased));
-		json_object_set_new(result, "confirm_seconds",
-				    json_integer(changed ? confirm_s : 0));
-		ctl_json_set_bytes(result, "path", path);
-		if (files)
-			json_object_set(result, "files", files);
-		const int status = publish_wait(ctl, p, result);
-		ctl_json_print_line(result);
-		return status;
+		json_t *own = json_object();
+		ctl_json_set_bytes(own, "path", path);
+		return publish_print_json(ctl, p, files ? json_incref(files) : fetch_files(ctl, p),
+					  own);
 	}
+	if (ctl->options->dry_run)
+		return CTL_DONE;
 	printf("revision %" PRIu64 "\n", p->revision);
 	if (changed)
 		printf("%" PRIu64 " added, %" PRIu64 " changed, %" PRIu64 " deleted\n", o->added,
@@ -161,7 +202,7 @@ int publish_report(struct ctl *ctl, const struct published *p, const char *shown
 	else
 		printf("nothing to change\n");
 	if (o->leased > 0)
-		printf("%" PRIu64 " left alone because of a lease\n", o->leased);
+		printf("%" PRIu64 " skipped because of a lease\n", o->leased);
 	printf("path ");
 	terminal_print_name(path);
 	putchar('\n');
@@ -449,7 +490,13 @@ static int publish_dry_run(struct upload *u)
 	if (status != CTL_DONE)
 		return status;
 	listing_leave_leased(&u->shared, &u->local);
-	return listing_print_changes(u->ctl, &u->shared, &u->local, false);
+	json_t *files = u->ctl->options->json ? json_array() : NULL;
+	status = listing_print_changes(u->ctl, &u->shared, &u->local, false, files);
+	if (status == CTL_DONE)
+		status = publish_report(u->ctl, &(struct published){0},
+					u->ctl->location->whole_path, files);
+	json_decref(files);
+	return status;
 }
 
 int publish_listing(struct ctl *ctl, const struct listing *local, const struct listing *shared,
@@ -558,8 +605,8 @@ int publish_confirm(struct ctl *ctl)
 				  "directory of that name");
 	int status = upload_step(&(struct upload){.ctl = ctl}, step);
 	if (status == CTL_DONE && ctl->options->json)
-		ctl_json_print_line(json_pack("{s:o, s:b}", "revision", ctl_json_u64(step.revision),
-					      "confirmed", true));
+		ctl_json_result(true, json_pack("{s:o, s:b}", "revision",
+						ctl_json_u64(step.revision), "confirmed", true));
 	else if (status == CTL_DONE)
 		printf("confirmed revision %" PRIu64 "\n", step.revision);
 	return status;

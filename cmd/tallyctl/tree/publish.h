@@ -45,8 +45,11 @@ int publish_if_unchanged(struct ctl *ctl, const struct publish_update *update,
  * any error, and returns an exit status. */
 int publish_cancel(struct ctl *ctl, uint64_t lease, bool confirms);
 /* Prints the result of a commit under the name `shown`, honours --wait, and returns an exit status.
- * Unless `files` is NULL, the JSON output includes that borrowed array. */
+ * `files` is a borrowed JSON array of the changes, or NULL to read them from the history. A dry run
+ * prints only JSON. */
 int publish_report(struct ctl *ctl, const struct published *p, const char *shown, json_t *files);
+/* Does that for --json. It takes over `files`, and `own` with the command's additional fields. */
+int publish_print_json(struct ctl *ctl, const struct published *p, json_t *files, json_t *own);
 
 /* Restores each of the listed paths to an earlier state, all in one revision, for `tallyctl undo`.
  * Prints no result. Returns CTL_DONE, or prints the error and returns an exit status. */

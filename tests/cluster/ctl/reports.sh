@@ -21,7 +21,7 @@ start_on_change() {
 
 watchers_ok() {
 	reports=$(ctl1 status --json; ctl1 mirror list --json)
-	[ $(printf %s "$reports" | grep -o 'outcome":"ok' | wc -l) = $1 ]
+	[ $(printf %s "$reports" | grep -o 'state":"ok' | wc -l) = $1 ]
 }
 
 # publish_and_wait [ARGUMENT...]: prints the exit status and the count of successful watchers.

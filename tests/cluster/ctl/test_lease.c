@@ -92,7 +92,9 @@ static void tallyctl_lists_a_lease_and_revokes_it_with_its_keys(void **state)
 	assert_string_equal(r.out, path("found 1 leases\n%s\n", lease));
 	run_done(&r);
 	tallyctl(c, N1, &r, "--json", "lease", "revoke", lease, NULL);
-	assert_string_equal(r.out, path("{\"id\":\"%s\",\"revision\":3,\"deleted\":1}\n", lease));
+	assert_string_equal(
+		r.out,
+		path("{\"changed\":true,\"id\":\"%s\",\"revision\":3,\"deleted\":1}\n", lease));
 	run_done(&r);
 	assert_true(is_gone((void *)path("%s/k", c->nodes[N1].mount)));
 }

@@ -59,8 +59,8 @@ static long long revision(void)
 
 static void await_run(long long rev, const char *event, int status)
 {
-	await_output(
-		path("{\"revision\":%lld,\"event\":\"%s\",\"status\":%d}\n", rev, event, status));
+	await_output(path("{\"revision\":%lld,\"event\":\"%s\",\"exit_status\":%d}\n", rev, event,
+			  status));
 }
 
 struct options {
@@ -109,7 +109,7 @@ static void terminate_on_change(void)
 	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
 	pid = 0;
 	assert_int_equal(status, 0);
-	assert_false(has_said("\"status\":0"));
+	assert_false(has_said("\"exit_status\":0"));
 }
 
 /* Makes one change and returns its revision, while the command or --test for it waits in BLOCK. */

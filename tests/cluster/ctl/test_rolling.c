@@ -133,9 +133,10 @@ static void await_others_stopped_by(int failed, int revision)
 {
 	for (int i = 0; i < NODES; i++)
 		if (i != failed)
-			await_output(i, path("{\"revision\":%d,\"event\":\"stopped\",\"status\":1,"
-					     "\"node\":\"n%d\"",
-					     revision, failed + 1));
+			await_output(
+				i, path("{\"revision\":%d,\"event\":\"stopped\",\"exit_status\":1,"
+					"\"node\":\"n%d\"",
+					revision, failed + 1));
 }
 
 static void a_failure_stops_the_rollout_and_the_failed_node_retries_first(void **state)
@@ -223,8 +224,8 @@ static void verify_and_max_time_work_without_rolling(void **state)
 	await_event(N1, write_conf("bad"), "verify_failed");
 	block_commands();
 	/* The blocked command exceeds --max-time, and gets the status that timeout(1) uses. */
-	await_output(
-		N1, path("{\"revision\":%d,\"event\":\"ran\",\"status\":124}", write_conf("good")));
+	await_output(N1, path("{\"revision\":%d,\"event\":\"ran\",\"exit_status\":124}",
+			      write_conf("good")));
 }
 
 static void kill_on_change(int i, int signal)

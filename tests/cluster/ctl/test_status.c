@@ -85,7 +85,7 @@ static void status_watch_goes_from_healthy_to_degraded_to_down(void **state)
 		    "\"version\":\"" TALLYFS_VERSION "\","
 		    "\"data_bytes\":[0-9]+,\"disk_free_bytes\":[0-9]+,\"disk_bytes\":[0-9]+,"
 		    "\"heard_ms\":[0-9]+,\"round_trip_us\":[0-9]+,"
-		    "\"majority_round_trip_us\":[0-9]+\\}\\]\\}\r$");
+		    "\"majority_round_trip_us\":[0-9]+,\"copies\":\\[\\]\\}\\]\\}\r$");
 	interrupt(&json);
 	node_kill(c, N3);
 	await_match(&table, "^Degraded: 1 of 3 members is down");

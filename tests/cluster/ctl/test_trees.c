@@ -100,10 +100,9 @@ static void publish_copies_a_tree_exactly_and_rollback_restores_it(void **state)
 	assert_prints("ctl1 publish b etc/t --exclude .git --dry-run", changes);
 	assert_prints(
 		"ls -i $m1/etc/t/medium > inode; ctl1 publish b etc/t --exclude '.g*' --output "
-		"json; "
-		"rmdir b/.git",
-		"{\"revision\":3,\"added\":0,\"changed\":7,\"deleted\":2,\"confirm_seconds\":0,"
-		"\"path\":\"etc/t\"}\n");
+		"json | cut -d, -f1-8; rmdir b/.git",
+		"{\"changed\":true,\"path\":\"etc/t\",\"revision\":3,\"added\":0,\"modified\":7,"
+		"\"deleted\":2,\"skipped\":0,\"confirm_seconds\":0\n");
 	eventually("test -f $m1/etc/t/dir"); /* The kernel had cached it as a directory. */
 	assert_prints("assert_same_tree b/ $m1/etc/t; ls -i $m1/etc/t/medium | cmp inode", "");
 	assert_prints("ctl1 diff 2 --keys-only", changes);
@@ -111,7 +110,7 @@ static void publish_copies_a_tree_exactly_and_rollback_restores_it(void **state)
 		      "changed etc/t/conf (content, mode 0644 -> 0600)\n--- etc/t/conf@2\n+++ "
 		      "etc/t/conf@3\n@@ -1,3 +1,3 @@\n 1\n-2\n+two\n 3\n");
 	assert_prints(
-		"ctl1 rollback etc/t/dir/sub/x 2 --dry-run --output json",
+		"ctl1 rollback etc/t/dir/sub/x 2 --dry-run --output json | grep -o '\\[.*]'",
 		"[{\"what\":\"added\",\"key\":\"etc/t/dir/sub/x\",\"differs\":[],\"old\":null,"
 		"\"new\":{\"type\":\"file\",\"mode\":\"0644\",\"uid\":0,\"gid\":0,\"size\":2}}]\n");
 	assert_prints("echo > $m1/etc/t/added; ctl1 rollback / 2; ctl1 diff 2",
@@ -153,8 +152,8 @@ static void publish_warns_if_an_owner_changes_without_chown(void **state)
 		"ctl1 publish a new --dry-run >out",
 		"owner of new changes from root (0) to no name (4711), and likewise for 7 more");
 	assert_warns("ctl1 publish a new --chown :0 --json >out", "the owner of new changes");
-	assert_prints("cut -d, -f3 out; ctl1 publish a new --chown :0 | grep nothing",
-		      "\"changed\":8\nnothing to change\n");
+	assert_prints("cut -d, -f5 out; ctl1 publish a new --chown :0 | grep nothing",
+		      "\"modified\":8\nnothing to change\n");
 	assert_warns("ctl1 publish a new >out", "the group of new changes");
 	assert_warns("ctl1 publish a / --dry-run >out", "the owner of / changes");
 	assert_warns("chmod u+s a/s; ctl1 publish a new --chown 0 >out",
@@ -424,6 +423,14 @@ static void publish_takes_owner_and_mode_from_the_file_that_it_reads(void **stat
 	SCRIPT_OF_THIS_TEST(c);
 }
 
+static void json_results_have_the_documented_fields_and_types(void **state)
+{
+	(void)state;
+	c = cluster_up(3, MOUNT_OPTIONS);
+	const char *script = realpath("tests/cluster/ctl/json_results.py", (char[PATH_MAX]){0});
+	assert_prints(path("python3 %s $ctl $d1", script), "");
+}
+
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
@@ -441,6 +448,7 @@ int main(void)
 		STORY(publish_raises_inotify_events_for_changed_files),
 		STORY(publish_and_rollback_are_atomic_for_readers_on_all_nodes),
 		STORY(publish_takes_owner_and_mode_from_the_file_that_it_reads),
+		STORY(json_results_have_the_documented_fields_and_types),
 	};
 	script_use("tests/cluster/ctl/trees.sh");
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -78,8 +78,8 @@ etcd_leases_expire_and_file_lock_leases_are_hidden_from_clients() {
 
 undo_and_rollback_skip_leased_keys_and_report_them() {
 	report_of() { ctl1 "$@" 2>&1 | sed "s|$m1/||" | grep 'lease\|changed'; }
-	skipped_beat='tallyctl: left app/beat alone because of a lease'
-	skipped_lock='tallyctl: left app/lock/a alone because of a lease'
+	skipped_beat='tallyctl: skipped app/beat because of a lease'
+	skipped_lock='tallyctl: skipped app/lock/a because of a lease'
 	nothing='tallyctl: nothing was undone: files that belong to a lease stay as they are'
 	id=$(grant_lease 600)
 	put app/setting good
@@ -95,7 +95,7 @@ undo_and_rollback_skip_leased_keys_and_report_them() {
 		output_is "$skipped_beat" "$skipped_lock" 'changed app/setting (content)'
 	ls $m1/app | output_is beat setting
 	report_of rollback app 4 | output_is "$skipped_beat" "$skipped_lock" \
-		'0 added, 1 changed, 0 deleted' '2 left alone because of a lease'
+		'0 added, 1 changed, 0 deleted' '2 skipped because of a lease'
 	ls $m1/app | output_is beat setting
 	expect_output 2 cat $m1/app/beat
 	expect_output bad cat $m1/app/setting
@@ -116,19 +116,19 @@ a_dry_run_skips_the_same_leased_keys_as_the_real_run() {
 	etcd del app/dead/a >out
 	put --lease $id app/living/b 1
 	report_of rollback app 3 --dry-run | output_is \
-		'tallyctl: would leave app/living/b alone because of a lease' \
-		'tallyctl: would leave app/dead/a alone because of a lease' \
+		'tallyctl: would skip app/living/b because of a lease' \
+		'tallyctl: would skip app/dead/a because of a lease' \
 		'changed app/setting (content)'
 	report_of publish copy app --dry-run | output_is \
-		'tallyctl: would leave app/living/b alone because of a lease' \
-		'tallyctl: would leave app/dead/a alone because of a lease' \
+		'tallyctl: would skip app/living/b because of a lease' \
+		'tallyctl: would skip app/dead/a because of a lease' \
 		'added   app/dead' \
 		'changed app/setting (content)'
 	report_of publish copy app | output_is \
-		'tallyctl: left app/living/b alone because of a lease' \
-		'tallyctl: left app/dead/a alone because of a lease' \
+		'tallyctl: skipped app/living/b because of a lease' \
+		'tallyctl: skipped app/dead/a because of a lease' \
 		'1 added, 1 changed, 0 deleted' \
-		'2 left alone because of a lease'
+		'2 skipped because of a lease'
 }
 
 rollback_refuses_to_give_a_leased_key_a_second_path() {

@@ -76,8 +76,9 @@ static void every_member_lists_all_mirrors_of_the_cluster(void **state)
 		    "\"name\":\"n5\",\"label\":\"site/web\",\"state\"\n");
 	script_says(c, "ctl3 status | tail -1; ctl3 status --json | grep -o '\"mirrors\".*'",
 		    "3 mirrors: 3 current, 0 behind, 0 silent\n"
-		    "\"mirrors\":{\"count\":3,\"current\":3,\"behind\":0,\"silent\":0,"
-		    "\"old_key\":0,\"unanswered\":[]}}\n");
+		    "\"mirrors\":{\"count\":3,\"current_count\":3,\"behind_count\":0,\"silent_"
+		    "count\":0,"
+		    "\"old_key_count\":0,\"unanswered\":[]}}\n");
 	script_says(c, "ctl4 status | awk '{ print $1, $2, $3 }' | xargs",
 		    "Healthy: this mirror NAME ROLE LABEL n4 mirror site 1 mirror: 1\n");
 	script_says(c, "grep -h ^tallyfs_fleet_mirrors $m1/@metrics $m4/@metrics | xargs",

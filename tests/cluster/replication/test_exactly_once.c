@@ -101,8 +101,8 @@ static void assert_each_key_put_once(const struct cluster *c, int node,
 				cluster_fail("put %d of writer %d is lost", n, i);
 	}
 	/* Each key has one version, so nothing was applied twice. */
-	assert_int_equal(occurrences(r.out, "\"version\":1,"), keys);
-	assert_int_equal(occurrences(r.out, "\"version\":"), keys);
+	assert_int_equal(occurrences(r.out, "\"key_version\":1,"), keys);
+	assert_int_equal(occurrences(r.out, "\"key_version\":"), keys);
 	run_done(&r);
 }
 

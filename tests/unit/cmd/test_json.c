@@ -1,4 +1,4 @@
-/* Tests which values of a node's status become numbers in JSON. */
+/* Tests the JSON types of a node's status, and the form of times. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -7,29 +7,44 @@
 
 #include "cmd/tallyctl/json.h"
 
-static void exact_numbers_stay_numbers_and_ids_stay_strings(void **state)
+static void assert_converts(const char *text, const char *expected)
 {
-	static const char text[] = "revision: 1798817184021853\n"
-				   "largest: 9007199254740992\n"
-				   "inexact: 9007199254740993\n"
-				   "longer: 10000000000000000\n"
-				   "id: 1798817184021853\n"
-				   "cluster_id: 1798817184021853\n";
-	static const char *const strings[] = {"inexact", "longer", "id", "cluster_id"};
-	json_t *status = ctl_status_json((struct span){text, sizeof(text) - 1});
+	json_t *status = ctl_status_json(span_of_string(text));
+	char json[128] = "";
+
+	json_dumpb(status, json, sizeof(json) - 1, JSON_COMPACT);
+	assert_string_equal(json, expected);
+	json_decref(status);
+}
+
+static void type_of_a_status_field_does_not_depend_on_its_value(void **state)
+{
+	(void)state;
+	assert_converts("revision: 1798817184021853", "{\"revision\":1798817184021853}");
+	assert_converts("revision: 9007199254740993", "{\"revision\":9007199254740993}");
+	assert_converts("revision: true", "{\"revision\":null}");
+	assert_converts("id: 1798817184021853", "{\"id\":\"1798817184021853\"}");
+	assert_converts("name: 123\nfuture: 1\n", "{\"name\":\"123\",\"future\":\"1\"}");
+	assert_converts("unconfirmed: 7", "{\"unconfirmed\":[7]}");
+	assert_converts("unconfirmed: 7 9", "{\"unconfirmed\":[7,9]}");
+	assert_converts("silent: 123", "{\"silent\":[\"123\"]}");
+	assert_converts("silent: none", "{\"silent\":[]}");
+}
+
+static void time_before_1970_has_a_positive_fraction(void **state)
+{
+	json_t *time = ctl_json_time(-1);
 
 	(void)state;
-	assert_int_equal(json_integer_value(json_object_get(status, "revision")), 1798817184021853);
-	assert_int_equal(json_integer_value(json_object_get(status, "largest")), INT64_C(1) << 53);
-	for (size_t i = 0; i < sizeof(strings) / sizeof(strings[0]); i++)
-		assert_true(json_is_string(json_object_get(status, strings[i])));
-	json_decref(status);
+	assert_string_equal(json_string_value(time), "1969-12-31T23:59:59.999999999Z");
+	json_decref(time);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(exact_numbers_stay_numbers_and_ids_stay_strings),
+		cmocka_unit_test(type_of_a_status_field_does_not_depend_on_its_value),
+		cmocka_unit_test(time_before_1970_has_a_positive_fraction),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
