@@ -235,7 +235,7 @@ static const struct ctl_option publish_options[] = {
 	{"confirm", "T", "undo the change after T unless you run publish confirm REV",
 	 .set = option_set_confirm},
 	{"force", NULL, "resolve conflicts in favour of your local edits", FIELD(force)},
-	{"exclude", "NAME", "treat names that match this pattern as absent from DIR",
+	{"exclude", "NAME", "neither send nor delete names that match; may be repeated",
 	 .set = option_set_exclude},
 	{"wait", NULL,
 	 "wait until all mirrors, copies and on-change commands have the change, and name any that "
@@ -259,7 +259,7 @@ static const struct ctl_command publish_command = {
 		"the copy's test, and then lists and sends your edits at or below DIR.\n"
 		"With two arguments, it replaces the shared PATH with the contents of the local\n"
 		"directory DIR in a single revision, including modes, owners and links. Files\n"
-		"that are not in DIR are deleted from PATH.\n",
+		"that are not in DIR are deleted from PATH. Excluded names and .git stay.\n",
 	.example = "  tallyctl publish ./checkout nginx --chown root:root --confirm 10m\n"
 		   "  tallyctl publish confirm 121\n"
 		   "  tallyctl publish /etc/nginx    # your edits of an adopted directory\n",

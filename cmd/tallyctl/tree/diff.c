@@ -349,7 +349,7 @@ int ctl_diff_between(struct ctl *ctl, const char *path_text, const char *from, c
 		status = ctl_refuse("%s: no such key at revision %" PRIu64 " or %" PRIu64,
 				    path_text, revisions[OLD], revisions[NEW]);
 	if (status == CTL_DONE && ctl->options->dry_run)
-		listing_leave_leased(&trees[OLD], &trees[NEW]);
+		listing_leave_leased(&trees[OLD], &trees[NEW], true);
 	if (status == CTL_DONE)
 		status = listing_print_changes(ctl, &trees[OLD], &trees[NEW], content, list);
 	listing_free(&trees[OLD]);

@@ -112,6 +112,16 @@ const struct listing_item *listing_find(const struct listing *l, struct span key
 		       sizeof(*l->items), listing_by_key);
 }
 
+struct listing_item *listing_parent(struct listing *l, const struct listing_item *item)
+{
+	const struct span key = item->entry.key;
+	const char *slash = key.size ? memrchr(key.data, '/', key.size) : NULL;
+	const struct span above = {key.data, slash ? (size_t)(slash - (const char *)key.data) : 0};
+	const struct listing_item *parent = key.size ? listing_find(l, above) : NULL;
+
+	return parent ? &l->items[parent - l->items] : NULL;
+}
+
 bool listing_same_content(const struct listing_item *a, const struct listing_item *b)
 {
 	const struct tree_entry *x = &a->entry, *y = &b->entry;

@@ -17,7 +17,7 @@ struct listing_item {
 	 * the other links. */
 	const struct listing_item *first;
 	const struct listing_item *next;
-	bool left; /* True if --dry-run omits the key, because a commit would leave it alone. */
+	bool left; /* True if a commit leaves the key alone, because it is excluded or leased. */
 };
 
 struct listing {
@@ -46,6 +46,8 @@ void listing_note_marked(struct listing *l, const struct response *response);
 void listing_free(struct listing *l);
 /* Returns the item with this key, or NULL. */
 const struct listing_item *listing_find(const struct listing *l, struct span key);
+/* Returns the item of the directory above `item`, which may be from another listing, or NULL. */
+struct listing_item *listing_parent(struct listing *l, const struct listing_item *item);
 
 bool listing_same_content(const struct listing_item *a, const struct listing_item *b);
 bool listing_same_xattrs(const struct listing_item *a, const struct listing_item *b);
@@ -62,6 +64,9 @@ struct local_tree {
 	const char *const *excludes;
 };
 int listing_scan(const struct local_tree *tree, struct listing *out);
+/* Adds the excluded keys of `shared` and their directories to the scanned listing `local`, so that
+ * a commit keeps them, and sets their `left` in `shared`. Refuses if a local file is in the way. */
+int listing_keep_excluded(struct listing *local, struct listing *shared);
 /* Reads a local file or symlink again after the directory scan, and calls `fn` for each block of
  * MVCC_BLOCK_BYTES. Fails if `fn` fails, or if the content has changed since the scan. */
 int listing_read(const struct local_tree *tree, const struct tree_entry *e,
@@ -70,8 +75,8 @@ int listing_read(const struct local_tree *tree, const struct tree_entry *e,
 /* --- dry runs (listing_leases.c) --- */
 
 /* Sets `left` for the keys that replacing `now` by `wanted` would leave alone because of a lease.
- * Names the files among them on standard error. */
-void listing_leave_leased(struct listing *now, struct listing *wanted);
+ * With `report`, names the files among them on standard error. */
+void listing_leave_leased(struct listing *now, struct listing *wanted, bool report);
 
 /* --- output (diff.c) --- */
 

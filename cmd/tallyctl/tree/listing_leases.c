@@ -1,4 +1,4 @@
-/* Predicts for --dry-run which keys a commit skips because of a lease, and sets `left` for them, as
+/* Predicts which keys a commit skips because of a lease, and sets `left` for them, as
  * store/machine/apply/tree_leases.c would. `now` is the current tree, and `wanted` its replacement.
  * A listing's "marked" keys are its files with a lease, and its implicit directories, which exist
  * only to hold their entries. item->first is a file's first hard link. */
@@ -7,7 +7,6 @@
 #include "base/alloc.h"
 
 #include <stdlib.h>
-#include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 
@@ -16,16 +15,6 @@ static struct listing_item *item_of(struct listing *l, struct span key)
 	const struct listing_item *item = listing_find(l, key);
 
 	return item ? &l->items[item - l->items] : NULL;
-}
-
-static struct listing_item *parent_of(struct listing *l, const struct listing_item *item)
-{
-	const char *key = item->entry.key.data;
-
-	if (item->entry.key.size == 0)
-		return NULL;
-	const char *slash = memrchr(key, '/', item->entry.key.size);
-	return item_of(l, (struct span){key, slash ? (size_t)(slash - key) : 0});
 }
 
 /* Returns the next item in `keys` that is a directory, or a file if !directory, or NULL. */
@@ -47,13 +36,14 @@ static void report_skipped(struct span key)
 
 /* Leaves alone a key that has a lease now, and the directories above it that `wanted` would delete
  * or replace. */
-static void skip_leased_key(struct listing *now, struct listing *wanted, struct listing_item *item)
+static void skip_leased_key(struct listing *now, struct listing *wanted, struct listing_item *item,
+			    bool report)
 {
-	for (; item; item = parent_of(now, item)) {
+	for (; item; item = listing_parent(now, item)) {
 		struct listing_item *other = item_of(wanted, item->entry.key);
 		if (other && S_ISDIR(other->entry.mode) && S_ISDIR(item->entry.mode))
 			return;
-		if (!other && !S_ISDIR(item->entry.mode))
+		if (report && !other && !S_ISDIR(item->entry.mode))
 			report_skipped(item->entry.key);
 		if (other)
 			wanted->items[other->first - wanted->items].left = true;
@@ -70,7 +60,7 @@ static void leave_empty_directories(struct listing *now, struct listing *wanted)
 	for (const struct listing_item *item; (item = next_marked(wanted, &keys, true));)
 		empty[item - wanted->items] = !listing_find(now, item->entry.key);
 	for (size_t i = wanted->count; i-- > 0;) {
-		const struct listing_item *parent = parent_of(wanted, &wanted->items[i]);
+		const struct listing_item *parent = listing_parent(wanted, &wanted->items[i]);
 		wanted->items[i].left |= empty[i];
 		if (parent && !wanted->items[i].left)
 			empty[parent - wanted->items] = false;
@@ -78,20 +68,20 @@ static void leave_empty_directories(struct listing *now, struct listing *wanted)
 	free(empty);
 }
 
-void listing_leave_leased(struct listing *now, struct listing *wanted)
+void listing_leave_leased(struct listing *now, struct listing *wanted, bool report)
 {
 	struct reader keys = reader_over(now->marked.data, now->marked.size);
 	struct listing_item *item;
 
 	while ((item = next_marked(now, &keys, false)))
-		skip_leased_key(now, wanted, item);
+		skip_leased_key(now, wanted, item, report);
 	keys = reader_over(wanted->marked.data, wanted->marked.size);
 	while ((item = next_marked(wanted, &keys, false)))
 		wanted->items[item->first - wanted->items].left = true;
 	for (item = wanted->items; item < wanted->items + wanted->count; item++) {
-		const struct listing_item *parent = parent_of(wanted, item);
+		const struct listing_item *parent = listing_parent(wanted, item);
 		item->left = item->first->left || (parent && parent->left);
-		if (item->left)
+		if (report && item->left)
 			report_skipped(item->entry.key);
 	}
 	leave_empty_directories(now, wanted);

@@ -2,6 +2,7 @@
 #include "cmd/tallyctl/tree/listing.h"
 
 #include "base/assertion.h"
+#include "cmd/tallyctl/copy/names.h"
 #include "cmd/tallyctl/tree/local_walk.h"
 
 #include <errno.h>
@@ -110,4 +111,52 @@ int listing_scan(const struct local_tree *tree, struct listing *out)
 	if (result != 0)
 		return local_status(tree, span_of_string(walk.path), result);
 	return listing_index(out);
+}
+
+/* Sets `left` for the excluded names, for all below them, and for the directories above them that
+ * `local` lacks. A record of owners keeps no directory: copies ignore a missing one, but would
+ * follow an empty one. The first item is the published path, which is never excluded. */
+static void mark_excluded(struct listing *local, struct listing *shared)
+{
+	char path[PATH_MAX];
+
+	for (size_t i = 1; i < shared->count; i++) {
+		struct listing_item *item = &shared->items[i], *up = listing_parent(shared, item);
+		local_path(local->tree, item->entry.key, path);
+		item->left = (up && up->left) || (local_is_excluded(local, basename(path)) &&
+						  strcmp(basename(path), COPY_OWNERS) != 0);
+	}
+	for (size_t i = shared->count; i-- > 1;) {
+		struct listing_item *item = &shared->items[i], *up = listing_parent(shared, item);
+		if (up && item->left && !listing_parent(local, item))
+			up->left = true;
+	}
+}
+
+int listing_keep_excluded(struct listing *local, struct listing *shared)
+{
+	struct listing all = {.tree = local->tree};
+	char path[PATH_MAX];
+	int status = CTL_DONE;
+
+	mark_excluded(local, shared);
+	for (size_t i = 1; i < shared->count && status == CTL_DONE; i++) {
+		struct listing_item *item = &shared->items[i], *up = listing_parent(shared, item);
+		const struct listing_item *here = listing_parent(local, item);
+		local_path(local->tree, item->entry.key, path);
+		item->left |=
+			strcmp(basename(path), COPY_OWNERS) == 0 && (here || (up && up->left));
+		if (item->left && here && !S_ISDIR(here->entry.mode))
+			status = local_refuse(
+				local->tree, here->entry.key,
+				"the shared directory of this name has excluded files: "
+				"delete them first");
+		else if (item->left)
+			tree_entry_encode(&all.bytes, &item->entry);
+	}
+	for (size_t i = 0; i < local->count; i++)
+		tree_entry_encode(&all.bytes, &local->items[i].entry);
+	listing_free(local);
+	*local = all;
+	return status == CTL_DONE ? listing_index(local) : status;
 }

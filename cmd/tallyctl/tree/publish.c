@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/random.h"
+#include "cmd/tallyctl/copy/names.h"
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/mirror/wait.h"
 #include "cmd/tallyctl/progress.h"
@@ -29,6 +30,8 @@
 #define SEND_EVERY_NS NS_PER_S
 /* A question names at most this many keys, so that it fits on a screen. */
 #define SHOWN_KEYS_MAX 10u
+/* How often a publish with excluded names starts again after another writer has overtaken it. */
+#define ATTEMPTS_MAX 30
 
 struct upload {
 	struct ctl *ctl;
@@ -39,9 +42,10 @@ struct upload {
 	bool quiet; /* True if the caller prints the result itself. */
 	/* True if the commit must fail if the target has files (DRAFT_COMMIT_NEW). */
 	bool only_new;
-	const struct publish_update *update; /* NULL unless the commit is conditional. */
-	bool stale;   /* True if a conditional commit must be repeated with a newer listing. */
-	int endpoint; /* The index of the endpoint that answered the last request. */
+	const struct publish_update *update; /* NULL unless a copy is published. */
+	bool conditional; /* True if the commit must fail if the tree has changed. */
+	bool stale;       /* True if a conditional commit must be repeated with a newer listing. */
+	int endpoint;     /* The index of the endpoint that answered the last request. */
 	int64_t sent_ns;
 	/* These two fields hold the cluster's answer to the last request. */
 	uint64_t revision;
@@ -76,14 +80,13 @@ static void upload_report_leased(struct draft_outcome *o)
 		ctl_message("skipped %" PRIu64 " more keys because of leases", o->leased - named);
 }
 
-/* Sends one request. For a conditional commit (u->update), it silently sets u->stale if the tree
- * has changed. */
+/* Sends one request. For a conditional commit, a changed tree silently sets u->stale. */
 static int upload_call(struct upload *u, struct client_call *call, const struct rpc_request *r)
 {
 	if (ctl_call_quietly(u->ctl, call, r) != 0)
 		return ctl_report_failure(u->ctl, call);
 	const int error = call->response.error;
-	u->stale = u->update && (error == -ESTALE || error == -ENODATA);
+	u->stale = u->conditional && (error == -ESTALE || error == -ENODATA);
 	if (u->stale)
 		return CTL_REFUSED;
 	return error ? ctl_report_failure(u->ctl, call) : CTL_DONE;
@@ -220,12 +223,25 @@ static struct published upload_result(const struct upload *u)
 	return (struct published){u->path, u->endpoint, u->revision, u->outcome};
 }
 
+static void upload_name_deleted(struct upload *u)
+{
+	listing_leave_leased(&u->shared, &u->local, false);
+	for (size_t i = 0; i < u->shared.count; i++) {
+		const struct listing_item *item = &u->shared.items[i];
+		if (item->left || listing_find(&u->local, item->entry.key))
+			continue;
+		printf("deleted ");
+		terminal_print_name(item->entry.key);
+		putchar('\n');
+	}
+}
+
 /* Commits the draft, repeating the request while the cluster still copies content into it. */
 static int upload_commit(struct upload *u)
 {
-	const struct draft_step step = {.verb = u->update     ? DRAFT_COMMIT_IF_UNCHANGED
-						: u->only_new ? DRAFT_COMMIT_NEW
-							      : DRAFT_COMMIT,
+	const struct draft_step step = {.verb = u->conditional ? DRAFT_COMMIT_IF_UNCHANGED
+						: u->only_new  ? DRAFT_COMMIT_NEW
+							       : DRAFT_COMMIT,
 					.confirm_s = u->ctl->options->confirm_s};
 	uint64_t total_bytes = 0;
 	int status;
@@ -241,6 +257,8 @@ static int upload_commit(struct upload *u)
 	/* The draft has been committed. So a failure of --wait must not revoke the draft's lease,
 	 * which --confirm still needs. */
 	u->begun = false;
+	if (u->local.tree && !u->quiet && !u->ctl->options->json)
+		upload_name_deleted(u);
 	const struct published result = upload_result(u);
 	return u->quiet ? CTL_DONE
 			: publish_report(u->ctl, &result, u->ctl->location->whole_path, NULL);
@@ -287,7 +305,7 @@ static int upload_confirm(const struct ctl *ctl, const struct listing *now,
 		const struct tree_entry *e = &now->items[i].entry;
 		const struct listing_item *then = listing_find(wanted, e->key);
 		deleted += !then;
-		file_stays |= then && !S_ISDIR(e->mode);
+		file_stays |= then && !S_ISDIR(e->mode) && !now->items[i].left;
 		directory_goes |= S_ISDIR(e->mode) && !(then && S_ISDIR(then->entry.mode));
 	}
 	if (deleted == 0 || (wanted->tree && file_stays && !directory_goes))
@@ -489,7 +507,7 @@ static int publish_dry_run(struct upload *u)
 	}
 	if (status != CTL_DONE)
 		return status;
-	listing_leave_leased(&u->shared, &u->local);
+	listing_leave_leased(&u->shared, &u->local, true);
 	json_t *files = u->ctl->options->json ? json_array() : NULL;
 	status = listing_print_changes(u->ctl, &u->shared, &u->local, false, files);
 	if (status == CTL_DONE)
@@ -524,6 +542,7 @@ int publish_if_unchanged(struct ctl *ctl, const struct publish_update *update,
 			   .path = update->path,
 			   .quiet = true,
 			   .update = update,
+			   .conditional = true,
 			   .local = *update->wanted,
 			   .shared = *update->shared};
 	int status = publish_send(&u);
@@ -612,6 +631,32 @@ int publish_confirm(struct ctl *ctl)
 	return status;
 }
 
+/* Gives the files to root if the target is in an adopted directory, because copies refuse files
+ * that other users can write. The record of owners decides who owns the installed files. */
+static int publish_chown_if_adopted(struct upload *u)
+{
+	const char *path = u->path.data;
+	char key[PATH_MAX];
+	bool adopted = false;
+	int status = CTL_DONE;
+
+	for (size_t end = u->path.size; end > 0 && !adopted && status == CTL_DONE; end--) {
+		struct listing record = {0};
+		if ((end == u->path.size || path[end] == '/') &&
+		    snprintf(key, sizeof(key), "%.*s/" COPY_OWNERS, (int)end, path) < PATH_MAX)
+			status = listing_fetch(u->ctl, span_of_string(key), 0, 0, &record);
+		adopted = record.count == 1 && record.items[0].entry.uid == 0;
+		listing_free(&record);
+	}
+	for (size_t i = 0; i < u->local.count && adopted; i++) {
+		struct tree_entry *e = &u->local.items[i].entry;
+		if (S_ISREG(e->mode) && (e->uid || e->gid))
+			e->mode &= ~(uint32_t)(S_ISUID | S_ISGID);
+		e->uid = e->gid = 0;
+	}
+	return status;
+}
+
 /* Applies --chown and --chmod to the local files, and warns of results that may surprise. */
 static void publish_override(struct upload *u)
 {
@@ -635,12 +680,13 @@ static void publish_override(struct upload *u)
 		owners_warn_changed(&u->local, &u->shared, !o->has_gid);
 }
 
-int publish_directory(struct ctl *ctl, struct span path)
+static int publish_attempt(struct ctl *ctl, struct span path, bool *stale)
 {
-	struct upload u = {.ctl = ctl,
-			   .path = path,
-			   .tree = {.name = ctl->args[0], .excludes = ctl->options->excludes}};
+	const char *excludes[CTL_EXCLUDES_MAX + 3] = {".git", COPY_OWNERS};
+	struct upload u = {
+		.ctl = ctl, .path = path, .tree = {.name = ctl->args[0], .excludes = excludes}};
 
+	memcpy(excludes + 2, ctl->options->excludes, sizeof(ctl->options->excludes));
 	u.tree.path = u.path;
 	u.tree.fd = open(u.tree.name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (u.tree.fd < 0)
@@ -648,12 +694,31 @@ int publish_directory(struct ctl *ctl, struct span path)
 	int status = listing_scan(&u.tree, &u.local);
 	if (status == CTL_DONE)
 		status = listing_fetch(ctl, u.path, 0, 0, &u.shared);
-	if (status == CTL_DONE)
+	if (status == CTL_DONE && !ctl->options->override.has_uid)
+		status = publish_chown_if_adopted(&u);
+	if (status == CTL_DONE) {
+		const size_t scanned = u.local.count;
 		publish_override(&u);
+		status = listing_keep_excluded(&u.local, &u.shared);
+		/* The commit must not revert a write to an excluded name since the listing. */
+		u.conditional = u.local.count > scanned || ctl->options->excludes_count > 0;
+	}
 	if (status == CTL_DONE && !ctl->options->dry_run && question_wanted(ctl))
 		status = upload_confirm(ctl, &u.shared, &u.local);
 	if (status == CTL_DONE)
 		status = ctl->options->dry_run ? publish_dry_run(&u) : publish_send(&u);
 	close(u.tree.fd);
+	*stale = u.stale;
 	return upload_end(&u, status);
+}
+
+int publish_directory(struct ctl *ctl, struct span path)
+{
+	for (int i = 0; i < ATTEMPTS_MAX; i++) {
+		bool stale = false;
+		const int status = publish_attempt(ctl, path, &stale);
+		if (!stale)
+			return status;
+	}
+	return ctl_refuse("the shared files keep changing; `tallyctl log` shows who writes them");
 }

@@ -219,3 +219,34 @@ join_prints_no_private_content_of_the_files_that_it_hides() {
 	expect_output 4 grep -c '^changed.*content' said
 	expect_words "-secret open t +secret open $m1" grep '^.secret' said
 }
+
+publish_leaves_excluded_names_and_recorded_owners_alone() {
+	mkdir -p app/old/deep src/.git
+	for f in conf tls.key old/gone old/deep/a.key; do echo one >app/$f; done
+	chown 1:1 app/conf
+	quietly on1 adopt app --name app
+	for f in conf tls.key new.key .tallyfs-owners~; do echo two >src/$f; done
+	chown -R 2:2 src
+	on1 publish src /app --exclude '*.key' --dry-run >planned
+	quietly on1 publish src /app --exclude '*.key'
+	expect_output 'deleted app/old/gone' grep ^deleted said
+	on1 diff "$(($(sed -n 's/^revision //p' said) - 1))" --keys-only | diff - planned
+	quietly on1 pull app
+	expect_file app/conf two
+	expect_output 1:1 stat -c %u:%g app/conf
+	expect_file app/tls.key one
+	expect_file app/old/deep/a.key one
+	expect_output '' find $m1/app -name .git -o -name new.key
+	echo file >src/old
+	expect_refusal 'has excluded files' on1 publish src /app --exclude '*.key'
+}
+
+publish_keeps_concurrent_writes_to_excluded_names() {
+	mkdir src $m1/app
+	(for i in $(seq 25); do echo $i >$m1/app/$i.key; done; touch finished) &
+	while [ ! -e finished ] && kill -0 $!; do
+		on1 publish src /app --exclude '*.key' >said 2>&1 || expect_said 'keep changing'
+	done
+	wait $!
+	expect_output "$(seq 25)" sort -n $m1/app/*.key
+}
