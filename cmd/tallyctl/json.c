@@ -177,8 +177,8 @@ void ctl_json_list_end(json_t *tail)
 	putchar('\n');
 }
 
-/* Converts text to a type. Blanks separate the items of a list, and "none" is the empty list. Text
- * that does not fit the type becomes null. */
+/* Converts text to a type. Unescaped blanks separate the items of a list. Text that does not fit
+ * the type becomes null. */
 static json_t *value_from_text(enum value_type type, struct span text)
 {
 	if (type == VALUE_UNKNOWN || type == VALUE_STRING || type == VALUE_TIME)
@@ -192,12 +192,10 @@ static json_t *value_from_text(enum value_type type, struct span text)
 	}
 	const enum value_type item = type == VALUE_NUMBERS ? VALUE_NUMBER : VALUE_STRING;
 	json_t *list = json_array();
-	if (span_equal(text, span_of_string("none")))
-		return list;
 	for (size_t at = 0, size; at < text.size; at += size + 1) {
 		const char *word = (const char *)text.data + at;
-		const char *blank = memchr(word, ' ', text.size - at);
-		size = blank ? (size_t)(blank - word) : text.size - at;
+		for (size = 0; at + size < text.size && word[size] != ' '; size++)
+			size += word[size] == '\\' && at + size + 1 < text.size;
 		json_array_append_new(list, value_from_text(item, (struct span){word, size}));
 	}
 	return list;
@@ -205,6 +203,8 @@ static json_t *value_from_text(enum value_type type, struct span text)
 
 void ctl_json_set_text(json_t *object, const char *name, struct span text)
 {
+	if (strcmp(name, "silent") == 0 && span_equal(text, span_of_string("none")))
+		text.size = 0;
 	json_object_set_new(object, name, value_from_text(field_type(name), text));
 }
 

@@ -4,6 +4,7 @@
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/table.h"
 #include "cmd/tallyctl/question.h"
+#include "store/node/monitor/report.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -74,6 +75,29 @@ static int member_list_command(struct ctl *ctl)
 	return rc;
 }
 
+/* Returns true if the node already sees the state that `r` asks for. Such a request succeeds, and
+ * its answer does not say that there was nothing to do. */
+static bool is_in_effect(struct ctl *ctl, const struct rpc_request *r)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	const struct rpc_request list = {.type = REQUEST_MEMBER_LIST, .wants_report = 1};
+	struct overview v;
+	const bool known = client_call(ctl->client, &call, &list) == 0 && !call.response.error &&
+			   overview_decode(call.response.text, &v) == 0 && v.leader != 0;
+	bool found = false;
+
+	for (unsigned i = 0; known && i < v.count; i++) {
+		const struct overview_member *m = &v.members[i];
+		if (span_equal(r->key, span_of_string(m->who.name)))
+			found = (r->type == REQUEST_MOVE_LEADER && m->id == v.leader) ||
+				(r->type == REQUEST_MEMBER_DOWN && !m->voter) ||
+				(r->type == REQUEST_MEMBER_UPDATE &&
+				 span_equal(r->value, span_of_string(m->who.address)));
+	}
+	client_call_done(&call);
+	return found;
+}
+
 /* Sends a membership request for the member that r->key names. On success, prints the verb in
  * `done` and the member's name. */
 static int request_member_change(struct ctl *ctl, const struct rpc_request *r, const char *done)
@@ -85,14 +109,16 @@ static int request_member_change(struct ctl *ctl, const struct rpc_request *r, c
 			 "Remove %s?",
 			 ctl->args[1]) != CTL_DONE)
 		return CTL_REFUSED;
+	const bool changes = ctl->options->json && !is_in_effect(ctl, r);
 	int rc = ctl_call(ctl, &call, r);
 	client_call_done(&call);
 	if (rc != CTL_DONE)
 		return rc;
 	if (ctl->options->json)
-		ctl_json_result(true, json_pack("{s:o}",
-						r->type == REQUEST_MOVE_LEADER ? "leader" : "name",
-						ctl_json_string(r->key)));
+		ctl_json_result(changes,
+				json_pack("{s:o}",
+					  r->type == REQUEST_MOVE_LEADER ? "leader" : "name",
+					  ctl_json_string(r->key)));
 	else
 		printf("%s %.*s\n", done, (int)r->key.size, (const char *)r->key.data);
 	if (r->type == REQUEST_MEMBER_ADD)

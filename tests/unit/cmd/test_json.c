@@ -27,6 +27,8 @@ static void type_of_a_status_field_does_not_depend_on_its_value(void **state)
 	assert_converts("name: 123\nfuture: 1\n", "{\"name\":\"123\",\"future\":\"1\"}");
 	assert_converts("unconfirmed: 7", "{\"unconfirmed\":[7]}");
 	assert_converts("unconfirmed: 7 9", "{\"unconfirmed\":[7,9]}");
+	assert_converts("paths: none", "{\"paths\":[\"none\"]}");
+	assert_converts("paths: a\\ b c", "{\"paths\":[\"a\\\\ b\",\"c\"]}");
 	assert_converts("silent: 123", "{\"silent\":[\"123\"]}");
 	assert_converts("silent: none", "{\"silent\":[]}");
 }
