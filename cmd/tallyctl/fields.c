@@ -21,15 +21,16 @@ static const char *const names[VALUE_TYPES] = {
 		"skipped start term uid undone used_bytes users wal_bytes warnings",
 	[VALUE_STRING] =
 		"address check checksum clock_offsets cluster_id command consistency degraded "
-		"edits endpoint error event format hash health history id joined kept key kind "
-		"label leader lease left line local login max_time message mode mountpoint name "
-		"node path read_lease reason remedy result revoked role state test to token type "
-		"upstream user value verdict verify version warning what",
+		"dropped_reasons edits endpoint error event format hash health history id joined "
+		"kept key kind label leader lease left line local login max_time message mode "
+		"mountpoint name node path read_lease reason remedy result revoked role state "
+		"test to token type upstream user value verdict verify version warning what",
 	[VALUE_TIME] = "expires mtime time",
 	[VALUE_OBJECT] = "mirror mirrors new old status",
 	[VALUE_NUMBERS] = "unconfirmed",
 	[VALUE_STRINGS] =
-		"behind differs exclude expired forgotten leases paths reload silent unanswered",
+		"behind differs exclude expired forgotten leases marked_paths paths reload silent "
+		"unanswered",
 	[VALUE_OBJECTS] = "copies files findings kvs locks members",
 };
 

@@ -168,7 +168,8 @@ int watcher_wait_print(struct watcher_wait *w, const struct inventory *c, json_t
 		json_object_update_new(result, json_pack("{s:o, s:O}", "handled",
 							 ctl_json_u64(handled), "copies", others));
 	else
-		printf("%zu of %zu copies have handled it\n", handled, count);
+		printf("%zu of %zu on-change commands and copies have handled it\n", handled,
+		       count);
 	json_decref(others);
 	return status;
 }
