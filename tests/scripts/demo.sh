@@ -5,7 +5,10 @@
 set -u
 cd "$(dirname "$0")/../.." || exit 2
 PATH="$(realpath "${BUILD:-build}"):$PATH"
-no_mount=$(tests/scripts/can-mount.sh)
+no_mount='' unmount=umount lazily=-l
+if [ $EUID = 0 ]; then no_mount=$(tests/scripts/can-mount.sh)
+else unmount="fusermount3 -u" lazily=-z
+fi
 work=$(mktemp -d --tmpdir tally-demo.XXXXXX) && cd -P "$work" && work=$PWD || exit 2
 # These variables keep tallyctl away from a real node of this machine, and out of /etc and /var/lib.
 export TALLYCTL_ENDPOINTS=$work/data1 TALLYCTL_STATE=$work/state no_proxy='*'
@@ -18,10 +21,10 @@ pid_of() {
 clean_up() {
 	trap '' HUP INT TERM PIPE
 	cd /
-	# The redirection hides the shell's report of a killed job.
-	{ kill -9 $(jobs -rp; pid_of 1; pid_of 2; pid_of 3); wait; } 2>/dev/null
-	for i in 1 2 3; do
-		! grep -qF "/${work##*/}/n$i " /proc/mounts || umount -l "$work/n$i"
+	# The redirection hides the shell's report of a killed job, which `jobs` flushes.
+	{ kill -9 $(jobs -rp; for i in 0 1 2 3; do pid_of $i; done); wait; jobs; } &>/dev/null
+	for i in 0 1 2 3; do
+		! grep -qF "/${work##*/}/n$i " /proc/mounts || $unmount $lazily "$work/n$i"
 		[ ! -e "$work/data$i/lock" ] || flock -w 10 "$work/data$i/lock" true
 	done
 	rm -rf --one-file-system "$work"
@@ -56,6 +59,27 @@ find_leader() { leader=$(field 1 leader) && leader=${leader#n} && [[ $leader == 
 stopped() { [ -z "$(pid_of "$1")" ]; }
 has_color() {
 	[ "$(tallyctl --endpoints "data$1" get config/app --consistency serial 2>&1)" = "color=$2" ]
+}
+# The copy counts as healthy before its first update too, so this waits for its state "ok".
+healthy() {
+	local said
+	said=$(tallyctl status 2>&1)
+	[[ $said == Healthy* && ($no_mount || $said == *web*" ok "*) ]]
+}
+
+# Sets no_mount if this ordinary user can't mount. Only an attempt shows whether fusermount3 works.
+try_user_mount() {
+	local said
+	mkdir n0
+	if ! [ -c /dev/fuse ] || ! (: <>/dev/fuse) 2>/dev/null; then
+		no_mount="you can't open /dev/fuse; try it as root"
+	elif said=$(tallyfs data0 n0 2>&1); then
+		$unmount $lazily n0
+	else
+		no_mount="a trial mount failed: $said"
+	fi
+	await stopped 0
+	rm -rf n0 data0
 }
 
 # Chooses four free ports, and writes the key that encrypts the traffic between the nodes.
@@ -113,13 +137,19 @@ files_and_history() {
 adopted_directory() {
 	mkdir -m 700 web
 	echo port=80 >web/site.conf
-	export check="grep -qx 'port=[0-9]*' $work/web/site.conf"
-	say "Adopt the local directory web. \$check tests that the port is a number, so a" \
+	export test="grep -qx 'port=[0-9]*' $work/web/site.conf"
+	say "Adopt the local directory web. \$test checks that the port is a number, so a" \
 		"broken change is rejected. (On real machines, a service runs the pull.)"
-	run 'tallyctl adopt web --name web --test "$check" --private --no-service >/dev/null'
-	run "echo port=eighty > n2/web/site.conf"
+	run 'tallyctl adopt web --name web --test "$test" --private --no-service >/dev/null'
+	# The shared files of a copy belong to root, so other users can't write them in the mount.
+	if [ $EUID = 0 ]; then run "echo port=eighty > n2/web/site.conf"
+	else run "echo port=eighty | tallyctl --endpoints data2 put web/site.conf"
+	fi
 	expect 1 "tallyctl pull web" "*test*"
 	run "cat web/site.conf" port=80
+	say "Undo the typo, so that the copy is in sync again."
+	run "tallyctl undo n1/web"
+	run "tallyctl pull web"
 }
 
 failures() {
@@ -134,7 +164,7 @@ failures() {
 	crash $second
 	if [ -z "$no_mount" ]; then
 		expect 1 "$(get $last)" "*Connection timed out"
-		run "umount n$last"
+		run "$unmount n$last"
 		await stopped $last
 		start $last ,consistency=serial
 		run "$(get $last)" color=blue
@@ -150,6 +180,7 @@ failures() {
 	run "$(get "$leader")" color=blue
 }
 
+[ $EUID = 0 ] || try_user_mount
 configure
 [ -z "$no_mount" ] || say "The demo runs without mounts, because $no_mount."
 say 'Start three nodes on this machine. $cluster has their addresses and key, and' \
@@ -159,12 +190,14 @@ await find_leader
 files_and_history
 [ -n "$no_mount" ] || adopted_directory
 failures
+# This stands in for the service that keeps an adopted directory in sync.
+[ -n "$no_mount" ] || { tallyctl pull web --follow >pull.log 2>&1 & }
+await healthy
+run "tallyctl status" "Healthy*"
 
 if [ -t 0 ] && [ -t 1 ]; then
 	say "Your turn: the cluster still runs. Try ls, tallyctl status, tallyctl log." \
 		"Type exit to stop the nodes and delete $work."
-	# This stands in for the service that keeps an adopted directory in sync.
-	[ -n "$no_mount" ] || { tallyctl pull web --follow >pull.log 2>&1 & }
 	PS1='demo:\W\$ ' HISTFILE= bash --norc -i
 else
 	say "Every step did what it says. On a terminal, the demo ends in a shell."
