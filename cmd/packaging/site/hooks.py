@@ -1,11 +1,30 @@
 """Adapts the manual, which is written to be read in the source tree, to MkDocs."""
+import fnmatch
 import os
 import re
 from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[3]
-# These folders of docs/ come first in the menu. The others follow in alphabetical order.
-FIRST_FOLDERS = ["tasks", "examples", "reference", "man"]
+# The menu, in reading order. Each word is a pattern for pages, relative to docs/ and without ".md".
+# A page appears where it first matches, and the build fails if it matches nowhere.
+MENU = {
+    "Start here": "../README tutorial README semantics security",
+    "Set up": """tasks/install tasks/set-up tasks/two-machines tasks/adopt tasks/mirrors
+        tasks/services tasks/containers etcd etcd-auth""",
+    "Work with files": """tasks/undo tasks/publish tasks/reload tasks/locks tasks/databases
+        tasks/speed""",
+    "Keep it running": """tasks/monitor tasks/backup tasks/restart tasks/upgrade
+        tasks/change-address tasks/keys tasks/disk-space tasks/uninstall""",
+    "When it breaks": """tasks/find-a-fault tasks/replace tasks/lost-majority tasks/restore
+        tasks/poison-entry""",
+    "Examples": "examples/nginx examples/recipes examples/*",
+    "Reference": """reference/tallyctl reference/options reference/paths reference/copies
+        reference/services reference/mirrors reference/monitoring reference/consistency
+        reference/saves reference/open-files reference/old-versions reference/* security-details""",
+    "Man pages": "man/tally* man/*",
+    "Design": "architecture design/*",
+    "Project": "../CHANGELOG stability ../SECURITY CONTRIBUTING",
+}
 
 
 def on_config(config):
@@ -32,11 +51,15 @@ def on_page_markdown(markdown, page, config, files):
 
 
 def on_env(env, config, files):
-    """Gives the theme its menu: a list of headings, each with the pages of one folder."""
-    folders = {name: [] for name in ["docs", *FIRST_FOLDERS]}
-    for file in files.documentation_pages():
-        folders.setdefault(Path(file.src_path).parent.name or "project", []).append(file.page)
-    env.globals["menu"] = [(name, pages) for name, pages in folders.items() if pages]
+    """Gives the theme its menu: a list of headings, each with its pages."""
+    left = {os.path.relpath(file.src_path, "docs"): file.page
+            for file in files.documentation_pages()}
+    env.globals["menu"] = [
+        (heading, [left.pop(path) for pattern in patterns.split()
+                   for path in fnmatch.filter(sorted(left), pattern + ".md")])
+        for heading, patterns in MENU.items()]
+    if left:
+        raise SystemExit(f"add these pages to MENU in {__file__}: {' '.join(left)}")
 
 
 def on_post_build(config):

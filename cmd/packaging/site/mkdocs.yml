@@ -1,4 +1,4 @@
-# Configures `make site`. There is no list of pages: the menu follows the folders of docs/.
+# Configures `make site`. The menu is in hooks.py.
 site_name: tallyfs
 docs_dir: !ENV SITE_SOURCE
 # Links name their .html file, so the site also works without a web server.
