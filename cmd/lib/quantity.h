@@ -1,12 +1,9 @@
-/* quantity.h: parses the durations and sizes in command-line options. */
+/* quantity.h: parses the sizes in command-line options. */
 #ifndef TALLY_CMD_LIB_QUANTITY_H
 #define TALLY_CMD_LIB_QUANTITY_H
 
 #include <stdint.h>
 
-/* Parses a duration such as 50ms, 5s, 2m, 1h or 7d into nanoseconds. A bare number means seconds.
- * Returns -EINVAL if it is malformed, and -ERANGE beyond 292 years. */
-int quantity_duration(const char *text, int64_t *ns);
 /* Parses a size such as 64M, where K, M and G are powers of 1024. Returns 0, -EINVAL or -ERANGE. */
 int quantity_size(const char *text, uint64_t *bytes);
 /* quantity_size_text returns `text` with a size such as 512B, 64G, or 1.5M (a decimal below 10). */

@@ -2,6 +2,8 @@
  * first argument, and advances the cursor only if it returns true. */
 #include "cmd/lib/timestamp.h"
 
+#include "base/duration.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -33,48 +35,18 @@ static bool take_number(const char **at, size_t digits, int max, int *out)
 	return true;
 }
 
-static bool take_unit(const char **at, int64_t *ns)
-{
-	/* Months and years have the lengths that systemd gives them. */
-	static const struct {
-		const char *names;
-		int64_t seconds;
-	} units[] = {{" s sec second seconds ", 1}, {" m min minute minutes ", 60},
-		     {" h hr hour hours ", 3600},   {" d day days ", 86400},
-		     {" w week weeks ", 604800},    {" month months ", 2629800},
-		     {" y year years ", 31557600}};
-	const int size = (int)strcspn(*at, DIGITS " ");
-	char word[16];
-
-	if (snprintf(word, sizeof(word), " %.*s ", size, *at) >= (int)sizeof(word))
-		return false;
-	for (size_t i = 0; i < sizeof(units) / sizeof(*units); i++) {
-		if (strstr(units[i].names, word)) {
-			*ns = units[i].seconds * SECOND_NS;
-			*at += size;
-			return true;
-		}
-	}
-	return false;
-}
-
-/* Parses a sum of numbers with units, such as "1h30m" or "2 days ago". */
+/* Parses a duration with a unit. "-1h" and "1h ago" mean the same as "1h". */
 static bool timestamp_parse_age(const char *at, int64_t *age_ns)
 {
-	*age_ns = 0;
-	take(&at, "-"); /* "-1h" means the same as "1h". */
-	do {
-		const size_t digits = strspn(at, DIGITS);
-		const uint64_t count = strtoull(at, NULL, 10);
-		int64_t ns;
-		at += digits;
-		take(&at, " ");
-		if (digits == 0 || !take_unit(&at, &ns) || __builtin_mul_overflow(count, ns, &ns) ||
-		    __builtin_add_overflow(*age_ns, ns, age_ns))
-			return false;
-		take(&at, " ");
-	} while (*at && strcmp(at, "ago") != 0);
-	return true;
+	char text[256];
+
+	take(&at, "-");
+	const size_t size = (size_t)snprintf(text, sizeof(text), "%s", at), ago = strlen(" ago");
+	if (size >= sizeof(text))
+		return false;
+	if (size > ago && strcmp(text + size - ago, " ago") == 0)
+		text[size - ago] = '\0';
+	return text[strspn(text, DIGITS)] && duration_parse(text, age_ns) == 0;
 }
 
 static bool take_date(const char **text, struct tm *tm)

@@ -2,10 +2,12 @@
 #include "cmd/tallyctl/revision_arg.h"
 
 #include "base/clock.h"
+#include "base/duration.h"
 #include "cmd/lib/timestamp.h"
 #include "fs/inode/path.h"
 #include "store/machine/command/command.h"
 
+#include <fnmatch.h>
 #include <errno.h>
 #include <fnmatch.h>
 #include <stdlib.h>
@@ -21,6 +23,8 @@ bool revision_arg_parse(const char *text, struct revision_arg *out)
 	out->informal = p.shape == PATH_PLAIN && timestamp_parse(bare, clock_wall_ns(), &p.time_ns);
 	if (out->informal)
 		p.shape = PATH_TIME;
+	else if (duration_parse(bare, &(int64_t){0}) == 0)
+		out->informal = fnmatch("+([0-9])?(ms|[smhd])", bare, FNM_EXTMATCH) != 0;
 	if (p.shape == PATH_TIME && !p.now)
 		out->time_ns = p.time_ns < 1 ? 1 : p.time_ns; /* 0 would mean "now". */
 	return p.shape == PATH_TIME ? !p.no_date : out->revision > 0;

@@ -10,7 +10,7 @@
 struct revision_arg {
 	uint64_t revision; /* The revision that the user gave, or 0 for a time or "now". */
 	int64_t time_ns; /* The wall-clock time that the user gave, or 0 for a revision or "now". */
-	bool informal;   /* True for a form that paths don't take, such as "today". */
+	bool informal;   /* True for a form that may be a file's name, like "today" or "1w". */
 };
 
 /* Parses a revision ("120"), a time ("2026-11-22T10:00:00Z"), a date at 00:00 UTC ("2026-11-22"),

@@ -442,11 +442,16 @@ static void write_metrics(void *ctx, struct writer *out)
 }
 
 /* Starts the metrics server and systemd notifications, which work while the node catches up. */
-static int start_reporting(struct daemon *d)
+static int start_reporting(struct daemon *d, const char *own)
 {
 	const struct options *o = &d->options;
+	char whole[HOST_BYTES];
+	/* As in etcd=, :PORT means the member's address, or else loopback, but never all. */
+	const bool derived =
+		o->metrics[0] == ':' &&
+		host_port_join(own[0] ? own : "127.0.0.1:1", o->metrics, whole, sizeof(whole)) == 0;
 	const struct http_config port = {
-		.address = o->metrics, .pages = &d->pages, .pages_only = true};
+		.address = derived ? whole : o->metrics, .pages = &d->pages, .pages_only = true};
 
 	d->readiness.store = d->store;
 	d->readiness.needs_quorum = !o->store.serial;
@@ -581,7 +586,7 @@ static int daemon_start(struct daemon *d, const sigset_t *signals)
 		error = etcd_options_start(&d->options.etcd, &d->etcd_paths, d->store, d->endpoint,
 					   &d->pages, &d->etcd, &d->why);
 	if (!error)
-		error = start_reporting(d);
+		error = start_reporting(d, own_address(d, own));
 	if (!error && !d->options.nomount)
 		error = catch_up(d->store, &d->background, signals, &d->why);
 	if (!error && !d->options.nomount)

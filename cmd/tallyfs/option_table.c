@@ -4,6 +4,7 @@
 
 #include "base/assertion.h"
 #include "base/clock.h"
+#include "base/duration.h"
 #include "base/host_port.h"
 #include "cmd/lib/cluster_option.h"
 #include "cmd/lib/quantity.h"
@@ -51,7 +52,7 @@ static int parse_duration(int64_t *to, const char *name, const char *value, stru
 {
 	if (require_value(value, name, why))
 		return -EINVAL;
-	if (quantity_duration(value, to) || *to <= 0)
+	if (duration_parse(value, to) || *to <= 0)
 		return error_fail(why, -EINVAL,
 				  "option %s: '%s' is not a time (such as 50ms, 5s, 2m)", name,
 				  value);
@@ -108,12 +109,6 @@ static int set_client_certs(struct options *o, const struct option_rule *r, cons
 	return set_text(o, r, value, why);
 }
 
-static int set_address(struct options *o, const struct option_rule *r, const char *value,
-		       struct error *why)
-{
-	return parse_address((char *)o + r->offset, r->size, r->port, r->name, value, why);
-}
-
 /* Stores a time above 0, in nanoseconds. */
 static int set_duration(struct options *o, const struct option_rule *r, const char *value,
 			struct error *why)
@@ -125,10 +120,9 @@ static int set_duration(struct options *o, const struct option_rule *r, const ch
 static int set_duration_or_off(struct options *o, const struct option_rule *r, const char *value,
 			       struct error *why)
 {
-	if (!value || !value[0] || value[strspn(value, "0")])
-		return set_duration(o, r, value, why);
-	*(int64_t *)field_of(o, r, sizeof(int64_t)) = 0;
-	return 0;
+	if (value && duration_parse(value, field_of(o, r, sizeof(int64_t))) == 0)
+		return 0;
+	return set_duration(o, r, value, why);
 }
 
 /* Parses a Raft timer, from 1ms to 1h, and stores it in milliseconds. */
@@ -242,8 +236,8 @@ static int set_mirror(struct options *o, const struct option_rule *r, const char
 	return error;
 }
 
-static int set_port_or_address(struct options *o, const struct option_rule *r, const char *value,
-			       struct error *why)
+static int set_address(struct options *o, const struct option_rule *r, const char *value,
+		       struct error *why)
 {
 	char whole[STORE_ADDRESS_MAX];
 
@@ -254,7 +248,7 @@ static int set_port_or_address(struct options *o, const struct option_rule *r, c
 		snprintf((char *)o + r->offset, r->size, "%s", strrchr(whole, ':'));
 		return 0;
 	}
-	return set_address(o, r, value, why);
+	return parse_address((char *)o + r->offset, r->size, r->port, r->name, value, why);
 }
 
 /* lock_ttl= must be whole seconds, because that is the unit of a lease's TTL. */
@@ -300,7 +294,7 @@ static int set_retain(struct options *o, const struct option_rule *r, const char
 
 	if (require_value(value, r->name, why))
 		return -EINVAL;
-	int error = value[strspn(value, "0123456789")] ? quantity_duration(value, &ns)
+	int error = value[strspn(value, "0123456789")] ? duration_parse(value, &ns)
 						       : quantity_size(value, &revisions);
 	if (error || (ns <= 0 && revisions == 0))
 		return error_fail(why, -EINVAL,
@@ -361,9 +355,9 @@ const struct option_rule option_table[] = {
 	{"cluster", set_cluster, .size = 0},
 	{"mirror", set_mirror, .port = HOST_PORT_CLIENT},
 	{"listen", set_address, AT(listen), .port = HOST_PORT_MEMBER},
-	{"client", set_port_or_address, AT(client), .port = HOST_PORT_CLIENT},
+	{"client", set_address, AT(client), .port = HOST_PORT_CLIENT},
 	{"metrics", set_address, AT(metrics)},
-	{"etcd", set_port_or_address, AT(etcd.address), .port = ETCD_PORT},
+	{"etcd", set_address, AT(etcd.address), .port = ETCD_PORT},
 	{"etcd_root", set_text, AT(etcd.root)},
 	{"etcd_tls", set_text, AT(etcd.tls), .value = "DIR|off"},
 	{"etcd_client_certs", set_client_certs, AT(etcd.client_certs),

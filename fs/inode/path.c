@@ -2,6 +2,9 @@
  * (a control file). */
 #include "fs/inode/path.h"
 
+#include "base/duration.h"
+
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -124,34 +127,11 @@ struct path_name path_parse(const char *name, bool in_root, char mark)
 	return p;
 }
 
-/* Parses an age such as "10m". An age beyond the range of int64_t is clamped. */
-static bool parse_age(const char *s, int64_t *ns)
-{
-	static const struct {
-		const char *name;
-		int64_t ns;
-	} units[] = {{"ms", 1000000},
-		     {"s", 1000000000},
-		     {"m", 60000000000},
-		     {"h", 3600000000000},
-		     {"d", 86400000000000}};
-	size_t digits = strspn(s, "0123456789");
-
-	for (size_t i = 0; digits > 0 && i < sizeof(units) / sizeof(*units); i++) {
-		if (strcmp(s + digits, units[i].name) != 0)
-			continue;
-		if (__builtin_mul_overflow(strtoull(s, NULL, 10), units[i].ns, ns))
-			*ns = INT64_MAX;
-		return true;
-	}
-	return false;
-}
-
 struct path_name path_parse_revision(const char *text, int64_t now_ns)
 {
 	struct path_name p = {.shape = PATH_TIME};
 	char midnight[sizeof("2026-11-22T00:00:00Z") + 1];
-	int64_t age_ns;
+	int64_t age_ns = INT64_MAX; /* This remains if the age is out of range. */
 
 	/* Try `text` as a date. An 11th character is copied so that longer text fails is_time. */
 	snprintf(midnight, sizeof(midnight), "%.11sT00:00:00Z", text);
@@ -159,7 +139,7 @@ struct path_name path_parse_revision(const char *text, int64_t now_ns)
 		p.shape = PATH_REVISION;
 	else if (is_time(text) || is_time(midnight))
 		read_time(is_time(text) ? text : midnight, &p);
-	else if (parse_age(text, &age_ns))
+	else if (duration_parse(text, &age_ns) != -EINVAL)
 		p.time_ns = now_ns - age_ns;
 	else if (strcmp(text, "now") == 0)
 		p.now = true;

@@ -2,6 +2,7 @@
  * cluster=, durations and sizes. */
 #include "tests/fuzz/fuzz.h"
 
+#include "base/duration.h"
 #include "base/error.h"
 #include "cmd/lib/cluster_option.h"
 #include "cmd/lib/quantity.h"
@@ -33,7 +34,7 @@ static void typed(struct span bytes)
 		 (const char *)bytes.data);
 	FUZZ_CHECK(cluster_option_parse(text, &c, &why) == 0 || why.text[0]);
 	FUZZ_CHECK(c.members_count <= STORE_MEMBERS_MAX);
-	if (quantity_duration(text, &ns) == 0)
+	if (duration_parse(text, &ns) == 0)
 		FUZZ_CHECK(ns >= 0);
 	if (quantity_size(text, &size) == 0)
 		FUZZ_CHECK(size <= INT64_MAX);

@@ -280,7 +280,7 @@ static const struct ctl_option on_change_options[] = {
 	{"max-time", "T",
 	 "kill a command after T, and count it as failed (default with --rolling: 5m)",
 	 FIELD(max_time_ns)},
-	{"ttl", "SECONDS", "how long a rollout waits for a dead machine (default: 15)",
+	{"ttl", "T", "how long a rollout waits for a dead machine (default: 15)",
 	 .set = option_set_ttl},
 	{0},
 };

@@ -2,7 +2,7 @@
  * generic "malformed value" error, or records a more specific message with option_error. */
 #include "cmd/tallyctl/cli/option_values.h"
 
-#include "cmd/lib/quantity.h"
+#include "base/duration.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "store/machine/state/lease.h"
 
@@ -14,7 +14,7 @@
 
 bool option_duration_parse(const char *text, int64_t *out)
 {
-	return quantity_duration(text, out) == 0 && *out > 0 && *out <= TIMEOUT_MAX_NS;
+	return duration_parse(text, out) == 0 && *out > 0 && *out <= TIMEOUT_MAX_NS;
 }
 
 /* Accepts only the words `no` and `yes`, and sets *out to true for `yes`. */
@@ -124,14 +124,14 @@ bool option_set_before(struct ctl_options *o, const char *text)
 
 bool option_set_settle(struct ctl_options *o, const char *text)
 {
-	return quantity_duration(text, &o->settle_ns) == 0 && o->settle_ns <= TIMEOUT_MAX_NS;
+	return duration_parse(text, &o->settle_ns) == 0 && o->settle_ns <= TIMEOUT_MAX_NS;
 }
 
 bool option_set_ttl(struct ctl_options *o, const char *text)
 {
 	int64_t ns = 0;
 
-	if (!ctl_number_parse(text, &o->ttl_s) && quantity_duration(text, &ns) == 0)
+	if (!ctl_number_parse(text, &o->ttl_s) && duration_parse(text, &ns) == 0)
 		o->ttl_s = ns % 1000000000 ? 0 : (uint64_t)ns / 1000000000;
 	return o->ttl_s > 0;
 }
@@ -146,8 +146,7 @@ bool option_set_confirm(struct ctl_options *o, const char *text)
 {
 	int64_t ns;
 
-	if (quantity_duration(text, &ns) != 0 || ns <= 0 ||
-	    ns > LEASE_TTL_S_MAX * INT64_C(1000000000))
+	if (duration_parse(text, &ns) != 0 || ns <= 0 || ns > LEASE_TTL_S_MAX * INT64_C(1000000000))
 		return false;
 	o->confirm_s = (uint32_t)((ns + 999999999) / 1000000000);
 	return true;

@@ -7,8 +7,8 @@
 #include "base/crc32c.h"
 #include "base/dir_sync.h"
 #include "base/durable_file.h"
+#include "base/duration.h"
 #include "base/path_trust.h"
-#include "cmd/lib/quantity.h"
 #include "cmd/tallyctl/copy/names.h"
 #include "cmd/tallyctl/service/service_conf.h"
 #include "store/machine/command/command.h"
@@ -174,7 +174,7 @@ bool copy_options_check(struct copy_options *o)
 	if (!is_valid_key(o->name))
 		return copy_options_fail(o, "\"%s\" is not a valid name below the mount point",
 					 o->name);
-	if (quantity_duration(o->max_time_text, &o->max_time_ns) < 0 || o->max_time_ns <= 0 ||
+	if (duration_parse(o->max_time_text, &o->max_time_ns) < 0 || o->max_time_ns <= 0 ||
 	    o->max_time_ns > INT64_MAX / 2)
 		return copy_options_fail(o, "max-time must be a duration such as 30s, not \"%s\"",
 					 o->max_time_text);

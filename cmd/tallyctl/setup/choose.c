@@ -108,7 +108,8 @@ int setup_choose_address(struct setup *s, const char *member)
 				  "this machine",
 				  given);
 	if (!option_list_get(s->options.mount_options, "listen", listen) ||
-	    host_port_parse(listen, HOST_PORT_MEMBER, s->listen, sizeof(s->listen)) != 0)
+	    (host_port_parse(listen, HOST_PORT_MEMBER, s->listen, sizeof(s->listen)) != 0 &&
+	     host_port_join(address, listen, s->listen, sizeof(s->listen)) != 0))
 		snprintf(s->listen, sizeof(s->listen), "%s", address);
 	return CTL_DONE;
 }

@@ -1,5 +1,7 @@
 /* Tests the parsing of the daemon's options, including durations, sizes and addresses. */
 #include <setjmp.h>
+#include "base/duration.h"
+
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -48,18 +50,33 @@ static void durations_take_units_and_default_to_seconds(void **state)
 	int64_t ns;
 
 	(void)state;
-	assert_int_equal(quantity_duration("50ms", &ns), 0);
+	assert_int_equal(duration_parse("50ms", &ns), 0);
 	assert_true(ns == 50000000);
-	assert_int_equal(quantity_duration("5", &ns), 0);
+	assert_int_equal(duration_parse("5", &ns), 0);
 	assert_true(ns == INT64_C(5000000000));
-	assert_int_equal(quantity_duration("7d", &ns), 0);
+	assert_int_equal(duration_parse("7d", &ns), 0);
 	assert_true(ns == INT64_C(604800000000000));
-	assert_int_equal(quantity_duration("", &ns), -EINVAL);
-	assert_int_equal(quantity_duration("-1s", &ns), -EINVAL);
-	assert_int_equal(quantity_duration("5 s", &ns), -EINVAL);
-	assert_int_equal(quantity_duration("5w", &ns), -EINVAL);
-	assert_int_equal(quantity_duration("999999999d", &ns), -ERANGE);
-	assert_int_equal(quantity_duration("99999999999999999999", &ns), -ERANGE);
+	assert_int_equal(duration_parse("", &ns), -EINVAL);
+	assert_int_equal(duration_parse("-1s", &ns), -EINVAL);
+	assert_int_equal(duration_parse("1h30", &ns), -EINVAL);
+	assert_int_equal(duration_parse("5x", &ns), -EINVAL);
+	assert_int_equal(duration_parse("1w 1h30m5ms", &ns), 0);
+	assert_true(ns == INT64_C(610200005000000));
+	assert_int_equal(duration_parse("200y200y", &ns), -ERANGE);
+	assert_int_equal(duration_parse("999999999d", &ns), -ERANGE);
+	assert_int_equal(duration_parse("99999999999999999999", &ns), -ERANGE);
+}
+
+static void port_without_a_host_passes_the_same_checks(void **state)
+{
+	static struct options o;
+
+	(void)state;
+	assert_int_equal(parse_list("name=a,cluster=a=127.0.0.2,listen=:9,metrics=:8", &o), 0);
+	assert_string_equal(o.listen, "127.0.0.2:9");
+	assert_refused("name=a,cluster=a=192.0.2.1,listen=:9", "listen=: 192.0.2.1:9");
+	assert_refused("listen=:9", "HOST:PORT");
+	assert_refused("metrics=:0", "HOST:PORT");
 }
 
 static void sizes_count_in_powers_of_1024(void **state)
@@ -437,6 +454,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(durations_take_units_and_default_to_seconds),
+		cmocka_unit_test(port_without_a_host_passes_the_same_checks),
 		cmocka_unit_test(sizes_count_in_powers_of_1024),
 		cmocka_unit_test(addresses_are_host_and_port),
 		cmocka_unit_test(is_loopback_accepts_only_loopback_addresses),

@@ -106,6 +106,7 @@ static void dates_and_ages_are_times_but_not_reserved(void **state)
 	assert_true(path_parse_revision("2026-11-22", 0).time_ns == INT64_C(1795305600000000000));
 	assert_true(path_parse_revision("2026-02-30", 0).no_date);
 	assert_true(path_parse_revision("99999999999999999999999d", now_ns).time_ns < 0);
+	assert_true(path_parse_revision("16m40s", now_ns + 1).time_ns == 1);
 	assert_true(path_parse_revision("now", now_ns).now);
 	for (size_t i = 0; i < sizeof(plain) / sizeof(*plain); i++)
 		assert_int_equal(path_parse_unreserved(plain[i], PATH_MARK, 0).shape, PATH_PLAIN);

@@ -1,0 +1,11 @@
+/* duration.h: the parser of all durations, in options, configuration files and paths. */
+#ifndef TALLY_BASE_DURATION_H
+#define TALLY_BASE_DURATION_H
+
+#include <stdint.h>
+
+/* Parses a sum of whole numbers with units, such as 50ms, 1h30m or "2 weeks", into nanoseconds. A
+ * number alone means seconds. Returns 0, -EINVAL if it is malformed, or -ERANGE past 292 years. */
+int duration_parse(const char *text, int64_t *ns);
+
+#endif
