@@ -38,7 +38,7 @@ struct fs_config {
 	uint32_t lock_ttl_s;
 	/* An open file is written back after this time without a write. With 0, only close and
 	 * fsync write it back. */
-	int64_t publish_idle_ns;
+	int64_t writeback_idle_ns;
 	uint32_t max_read; /* The largest READ request in bytes, or 0 for no limit. */
 	bool sync;         /* True if mount_options has `sync`. */
 	/* The value of keep_mount=, or 0. The keeper is the process that holds the mount open

@@ -98,7 +98,7 @@ static const char usage[] =
 	"tuning:\n"
 	"  timeout=T             how long an operation waits for the cluster (5s)\n"
 	"  lock_ttl=T            how long a dead node keeps its locks (10s)\n"
-	"  publish_idle=T        publish an open file after T idle (1s; 0: never)\n"
+	"  writeback_idle=T      save an open file after T idle (1s; 0: never)\n"
 	"  heartbeat=T, election=T\n"
 	"                        Raft heartbeat interval and timeout (50ms, 500ms)\n"
 	"  snapshot_rate=SIZE    snapshot bytes sent per second (128M; 0: no limit)\n"
@@ -394,7 +394,7 @@ static int daemon_mount(struct daemon *d)
 		.debug = o->debug,
 		.max_threads = o->max_threads,
 		.lock_ttl_s = o->lock_ttl_s,
-		.publish_idle_ns = o->publish_idle_ns,
+		.writeback_idle_ns = o->writeback_idle_ns,
 		.max_read = o->max_read,
 		.rev_mark = o->rev_mark,
 		.sync = options_are_synchronous(o),

@@ -367,7 +367,7 @@ const struct option_rule option_table[] = {
 	{"heartbeat", set_timer, AT(store.heartbeat_ms), OPTION_INHERITED, "50ms"},
 	{"election", set_timer, AT(store.election_ms), OPTION_INHERITED, "500ms"},
 	{"lock_ttl", set_lock_ttl, AT(lock_ttl_s), OPTION_INHERITED, "10s"},
-	{"publish_idle", set_duration_or_off, AT(publish_idle_ns), OPTION_INHERITED, "1s"},
+	{"writeback_idle", set_duration_or_off, AT(writeback_idle_ns), OPTION_INHERITED, "1s"},
 	{"max_file", set_size, AT(store.max_file), OPTION_INHERITED, "64M"},
 	{"snapshot_rate", set_snapshot_rate, AT(store.snapshot_rate), OPTION_INHERITED, "128M"},
 	{"quota", set_size, AT(store.quota), OPTION_INHERITED, STORE_QUOTA_DEFAULT},
@@ -400,6 +400,8 @@ const struct option_rule option_table[] = {
 
 const struct option_rule *option_find(const char *name)
 {
+	if (strcmp(name, "publish_idle") == 0) /* Its name up to 0.7.0. */
+		name = "writeback_idle";
 	for (const struct option_rule *r = option_table; r->name; r++)
 		if (strcmp(r->name, name) == 0)
 			return r;

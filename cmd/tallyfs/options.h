@@ -47,7 +47,7 @@ struct options {
 	uint32_t max_threads;
 	uint32_t lock_ttl_s;
 	/* An open file is written back after this time without a write. 0 disables this. */
-	int64_t publish_idle_ns;
+	int64_t writeback_idle_ns;
 	int64_t keep_mount_ns;
 	uint32_t max_read; /* The size limit for a FUSE read request, or 0 for no limit. */
 	char rev_mark;

@@ -10,7 +10,7 @@
 #include <signal.h>
 #include <sys/param.h>
 
-/* After this time plus publish_idle=, each timer has run on the inherited state. */
+/* After this time plus writeback_idle=, each timer has run on the inherited state. */
 #define TIMERS_NS INT64_C(120000000000)
 #define SIGNALS_COUNT (sizeof(signals) / sizeof(*signals))
 
@@ -49,7 +49,7 @@ void kept_crashes_watch(struct fs *fs)
 	watched.state = fs->keep->state;
 	watched.attempts = watched.state->attempts;
 	watched.end_ns =
-		clock_mono_ns() + TIMERS_NS + MIN(fs->config.publish_idle_ns, INT64_MAX / 2);
+		clock_mono_ns() + TIMERS_NS + MIN(fs->config.writeback_idle_ns, INT64_MAX / 2);
 	for (size_t i = 0; i < SIGNALS_COUNT; i++)
 		sigaction(signals[i], &action, &watched.before[i]);
 	watched.state->attempts = 0;

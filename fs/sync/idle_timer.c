@@ -10,11 +10,11 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-/* The idle timer checks dirty files this many times in each publish_idle= period, and at least as
+/* The idle timer checks dirty files this many times in each writeback_idle= period, and at least as
  * often as the age of appends needs. */
 #define CHECKS_PER_IDLE 4
 #define CHECK_MAX_NS INT64_C(250000000)
-/* With publish_idle=0, the timer only retries failed background writebacks, after this delay. */
+/* With writeback_idle=0, the timer only retries failed background writebacks, after this delay. */
 #define WRITEBACK_RETRY_NS NS_PER_S
 /* The reservation of a new file's name is renewed at this age. It expires after 60 seconds. */
 #define RENEW_NS INT64_C(10000000000)
@@ -36,12 +36,12 @@ static void renew_reservation(struct fs *fs, struct inode *n, int64_t now_ns)
 
 static int64_t idle_ns_of(const struct fs *fs)
 {
-	return fs->config.publish_idle_ns ? fs->config.publish_idle_ns : WRITEBACK_RETRY_NS;
+	return fs->config.writeback_idle_ns ? fs->config.writeback_idle_ns : WRITEBACK_RETRY_NS;
 }
 
 static bool is_due(const struct fs *fs, const struct inode *n, int64_t now_ns)
 {
-	return writeback_is_due(n, idle_ns_of(fs), now_ns, !fs->config.publish_idle_ns);
+	return writeback_is_due(n, idle_ns_of(fs), now_ns, !fs->config.writeback_idle_ns);
 }
 
 static bool is_still_due(const struct request *rq)
@@ -63,7 +63,7 @@ static bool write_back_due_files(struct fs *fs, int64_t now_ns)
 		bool due = is_due(fs, n, now_ns);
 		/* The idle timer keeps running even for a file whose writeback has failed. A new
 		 * write to that file would not arm the timer again. */
-		waits = waits || writeback_is_retried(n) || fs->config.publish_idle_ns ||
+		waits = waits || writeback_is_retried(n) || fs->config.writeback_idle_ns ||
 			n->creation.reservation;
 		renew_reservation(fs, n, now_ns);
 		pthread_mutex_unlock(&n->file.lock);

@@ -1,4 +1,4 @@
-/* idle_timer.h: writes back the files that have had no write for publish_idle=.
+/* idle_timer.h: writes back the files that have had no write for writeback_idle=.
  *
  * The timer also retries background writebacks, and renews the reserved names of new files. With
  * keep_mount=, its last run trims the keeper's memory. */

@@ -1,6 +1,6 @@
 /* writeback.h: commits the changes that this mount made to a file as one new revision.
  *
- * A file is written back when it is closed or synced, and after publish_idle= without a write. It
+ * A file is written back when it is closed or synced, and after writeback_idle= without a write. It
  * is also written back before it is renamed, linked or unlocked. One command carries all changes by
  * this mount's programs since the last writeback. A file has at most one writeback in flight.
  * fs/inode/writeback_state.h has the states, and writeback_drop.h the ways to give up. */

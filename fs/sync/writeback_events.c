@@ -20,7 +20,7 @@ static void become_dirty(struct fs *fs, struct inode *n)
 	if (n->writeback.state != WRITEBACK_CLEAN || !file_pending(&n->file))
 		return;
 	writeback_move(&fs->inodes, n, WRITEBACK_DIRTY);
-	if (fs->config.publish_idle_ns || n->creation.reservation)
+	if (fs->config.writeback_idle_ns || n->creation.reservation)
 		idle_timer_arm(fs);
 }
 

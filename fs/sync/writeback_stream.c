@@ -218,7 +218,7 @@ void writeback_tick(struct fs *fs, struct inode *n)
 {
 	struct inode_writeback *w = &n->writeback;
 
-	if (w->state == WRITEBACK_DIRTY && fs->config.publish_idle_ns &&
+	if (w->state == WRITEBACK_DIRTY && fs->config.writeback_idle_ns &&
 	    becomes_stream(n, clock_mono_ns()))
 		writeback_end_replacing(fs, n, writeback_next(n));
 	/* A retry may have become unsafe: its lock expired, or another machine wrote the file. */

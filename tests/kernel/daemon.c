@@ -98,7 +98,7 @@ static void *daemon_main(void *data)
 					.rev_mark = '@',
 					.max_threads = 1,
 					.lock_ttl_s = 15,
-					.publish_idle_ns = SECOND};
+					.writeback_idle_ns = SECOND};
 	struct error why = {0};
 	sigset_t ends;
 

@@ -3,7 +3,7 @@
 #include "tests/lib/files.h"
 #include "tests/lib/script.h"
 
-#define OPTIONS "timeout=30s,publish_idle=0"
+#define OPTIONS "timeout=30s,writeback_idle=0"
 
 static void second_adopt_keeps_differing_files_until_a_forced_pull(void **state)
 {

@@ -2,7 +2,7 @@
  * copy_publish.sh. */
 #include "tests/lib/script.h"
 
-#define OPTIONS "timeout=30s,publish_idle=0"
+#define OPTIONS "timeout=30s,writeback_idle=0"
 
 static void restore_snapshot(struct cluster *c)
 {

@@ -74,7 +74,7 @@ struct options {
  * a link to the watched directory. */
 static void start_on_change(struct options o)
 {
-	c = cluster_up(1, "publish_idle=0");
+	c = cluster_up(1, "writeback_idle=0");
 	run_in_mount("mkdir -p etc/conf && ln -s $PWD/etc/conf %s/conf && touch %s/hold", c->dir,
 		     c->dir);
 	const char *const argv[] = {tallyctl_binary(),
@@ -301,7 +301,7 @@ static void start_as_unit(const char *watched)
 static void the_on_change_service_runs_at_start_and_ignores_temporary_files(void **state)
 {
 	(void)state;
-	c = cluster_up(1, "publish_idle=0");
+	c = cluster_up(1, "writeback_idle=0");
 	run_in_mount("mkdir conf; echo early >conf/a");
 	start_as_unit("conf");
 	await_run(revision(), "ran", EXIT_SUCCESS);

@@ -7,7 +7,7 @@
 
 enum { N1 }; /* Node indexes. */
 
-#define MOUNT_OPTIONS "timeout=30s,publish_idle=0"
+#define MOUNT_OPTIONS "timeout=30s,writeback_idle=0"
 
 static struct cluster *c;
 

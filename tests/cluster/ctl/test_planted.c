@@ -5,7 +5,7 @@
 #include <limits.h>
 #include <stdlib.h>
 
-#define MOUNT_OPTIONS "timeout=30s,publish_idle=0"
+#define MOUNT_OPTIONS "timeout=30s,writeback_idle=0"
 
 static struct cluster *c;
 

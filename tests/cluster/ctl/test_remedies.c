@@ -3,7 +3,7 @@
 #include "tests/lib/files.h"
 #include "tests/lib/script.h"
 
-#define MOUNT_OPTIONS "timeout=30s,publish_idle=0"
+#define MOUNT_OPTIONS "timeout=30s,writeback_idle=0"
 
 static struct cluster *c;
 

@@ -19,7 +19,7 @@ enum { N1, N2, N3 }; /* Node indexes. */
 
 #define FILES 5000
 /* A slow machine must neither fail a write nor split it into two revisions. */
-#define MOUNT_OPTIONS "timeout=30s,publish_idle=0"
+#define MOUNT_OPTIONS "timeout=30s,writeback_idle=0"
 
 static struct cluster *c;
 

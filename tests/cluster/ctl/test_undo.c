@@ -15,7 +15,7 @@
 
 enum { N1, N2 }; /* Node indexes. */
 
-#define MOUNT_OPTIONS "allow_other,timeout=30s,publish_idle=0"
+#define MOUNT_OPTIONS "allow_other,timeout=30s,writeback_idle=0"
 #define STALLS_MAX 8
 
 static struct cluster *c;

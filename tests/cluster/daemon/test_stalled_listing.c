@@ -217,7 +217,7 @@ static void node_restarts_while_a_stalled_listing_blocks_its_old_daemon(void **s
 /* Starts a cluster whose first node replays the changes of the second for inotify. */
 static struct cluster *cluster_with_replay(void)
 {
-	struct cluster *c = cluster_up(2, "inotify,allow_other,publish_idle=0");
+	struct cluster *c = cluster_up(2, "inotify,allow_other,writeback_idle=0");
 
 	assert_int_equal(chmod(c->dir, 0755), 0);
 	assert_int_equal(mkdir(path("%s/stalled0", c->nodes[N1].mount), 0755), 0);

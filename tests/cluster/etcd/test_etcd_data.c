@@ -146,7 +146,7 @@ static void a_put_triggers_on_change_and_progress_notifications(void **state)
 static void a_put_is_ordered_after_a_pending_save_of_a_frozen_node(void **state)
 {
 	(void)state;
-	struct cluster *c = etcd_up(3, "timeout=50s,publish_idle=0");
+	struct cluster *c = etcd_up(3, "timeout=50s,writeback_idle=0");
 	SCRIPT_OF_THIS_TEST(c);
 }
 

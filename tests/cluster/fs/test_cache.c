@@ -550,7 +550,7 @@ static void names_renamed_elsewhere_are_forgotten(void **state)
 static void sticky_bit_applies_before_the_kernel_is_notified(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up_without_notifications(2, "allow_other,publish_idle=0");
+	struct cluster *c = cluster_up_without_notifications(2, "allow_other,writeback_idle=0");
 	SCRIPT_OF_THIS_TEST(c);
 }
 

@@ -20,7 +20,7 @@ enum { N1, N2 }; /* node indexes */
 
 #define EXCLUSIVE (O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC)
 /* Pausing or killing a node can delay the others by an election. */
-#define OPTIONS "timeout=30,publish_idle=0"
+#define OPTIONS "timeout=30,writeback_idle=0"
 #define NAMES 100 /* The number of names that two machines race for in one directory. */
 
 /* --- counting commits --- */

@@ -82,7 +82,7 @@ static int count_versions(const char *name)
 static void fsync_and_flock_by_a_reader_publish_no_unfinished_save(void **state)
 {
 	(void)state;
-	c = cluster_up(2, "timeout=20s,allow_other,publish_idle=0");
+	c = cluster_up(2, "timeout=20s,allow_other,writeback_idle=0");
 	assert_int_equal(chmod(c->dir, 0755), 0);
 	assert_int_equal(file_write(at(N1, "old"), "old\n"), 0);
 	int old = open(at(N1, "old"), O_WRONLY | O_TRUNC | O_CLOEXEC),
@@ -128,7 +128,7 @@ static void a_busy_reader_never_publishes_an_empty_version(void **state)
 	void (*calls[])(int fd) = {sync_as_reader, lock_as_reader};
 
 	(void)state;
-	c = cluster_up(2, "timeout=20s,allow_other,publish_idle=0");
+	c = cluster_up(2, "timeout=20s,allow_other,writeback_idle=0");
 	assert_int_equal(chmod(c->dir, 0755), 0);
 	assert_int_equal(file_write(at(N1, "f"), "old\n"), 0);
 	for (int i = 0; i < 2; i++) {
@@ -144,7 +144,7 @@ static void a_busy_reader_never_publishes_an_empty_version(void **state)
 static void the_idle_timer_publishes_no_unfinished_save(void **state)
 {
 	(void)state;
-	c = cluster_up(2, "timeout=20s,publish_idle=50ms");
+	c = cluster_up(2, "timeout=20s,writeback_idle=50ms");
 	assert_int_equal(file_write(at(N1, "f"), "old\n"), 0);
 	int fd = begin_held_save(N1, "f", "a\n"),
 	    made = open(at(N1, "new"), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
@@ -214,7 +214,7 @@ static void a_held_save_survives_its_daemon(void **state)
 	static char large[700001];
 
 	(void)state;
-	c = cluster_up(3, "timeout=20s,publish_idle=0");
+	c = cluster_up(3, "timeout=20s,writeback_idle=0");
 	memset(large, 'x', sizeof(large) - 1);
 	shell("mkdir $m1/d; echo old > $m1/f; echo old > $m1/unwritten; echo old > $m1/put; : > "
 	      "$m1/empty");
@@ -270,7 +270,7 @@ static void a_single_node_finds_its_save_after_a_crash(void **state)
 static void a_paused_daemon_does_not_republish_its_held_saves(void **state)
 {
 	(void)state;
-	c = cluster_up(3, "timeout=20s,publish_idle=0");
+	c = cluster_up(3, "timeout=20s,writeback_idle=0");
 	assert_int_equal(file_write(at(N1, "resumed"), ""), 0);
 	int done = begin_held_save(N1, "done", "a\n"),
 	    resumed = begin_held_save(N1, "resumed", "a\n"),
@@ -292,7 +292,7 @@ static void a_paused_daemon_does_not_republish_its_held_saves(void **state)
 static void a_held_save_follows_remote_chmod_rename_and_unlink(void **state)
 {
 	(void)state;
-	c = cluster_up(2, "timeout=20s,publish_idle=0");
+	c = cluster_up(2, "timeout=20s,writeback_idle=0");
 	shell("echo old > $m1/f; echo old > $m1/gone");
 	int first = begin_held_save(N1, "f", "a\n"), second = begin_held_save(N2, "f", "1\n"),
 	    gone = begin_held_save(N1, "gone", "a\n");
@@ -311,7 +311,7 @@ static void a_held_save_follows_remote_chmod_rename_and_unlink(void **state)
 static void a_held_save_does_not_overwrite_the_next_lock_holder(void **state)
 {
 	(void)state;
-	c = cluster_up(3, "timeout=20s,publish_idle=0,lock_ttl=3s");
+	c = cluster_up(3, "timeout=20s,writeback_idle=0,lock_ttl=3s");
 	assert_int_equal(file_write(at(N1, "f"), "0"), 0);
 	int lock = open(at(N1, "f"), O_RDONLY | O_CLOEXEC);
 	assert_int_equal(flock(lock, LOCK_EX), 0);
@@ -342,7 +342,7 @@ static bool appends_line(void *ctx)
 static void a_held_save_that_timed_out_does_not_land_late(void **state)
 {
 	(void)state;
-	c = cluster_up(3, "timeout=3s,publish_idle=0");
+	c = cluster_up(3, "timeout=3s,writeback_idle=0");
 	assert_int_equal(file_write(at(N1, "f"), "old"), 0);
 	int fd = begin_held_save(N1, "f", "");
 	assert_int_equal(write(fd, "late", 4), 4);
@@ -362,7 +362,7 @@ static void a_held_save_that_timed_out_does_not_land_late(void **state)
 static void a_delayed_truncation_does_not_undo_a_newer_save(void **state)
 {
 	(void)state;
-	c = cluster_up(3, "timeout=3s,publish_idle=0");
+	c = cluster_up(3, "timeout=3s,writeback_idle=0");
 	assert_int_equal(file_write(at(N1, "f"), "old"), 0);
 	int fd = begin_held_save(N1, "f", "");
 	assert_int_equal(close(dup(fd)), 0);
@@ -380,7 +380,7 @@ static void a_held_save_reserves_its_space_in_the_quota(void **state)
 	static char part[900001];
 
 	(void)state;
-	c = cluster_up(2, "timeout=20s,publish_idle=0,quota=4M");
+	c = cluster_up(2, "timeout=20s,writeback_idle=0,quota=4M");
 	memset(part, 'x', sizeof(part) - 1);
 	int fd = begin_held_save(N1, "f", part), filled = 0;
 	while (file_write(at(N2, path("fill%d", filled)), part + 600000) == 0)
@@ -395,7 +395,7 @@ static void a_held_save_reserves_its_space_in_the_quota(void **state)
 static void held_saves_cannot_exceed_a_users_share_of_the_quota(void **state)
 {
 	(void)state;
-	c = cluster_up(2, "timeout=20s,allow_other,publish_idle=0,quota=64M");
+	c = cluster_up(2, "timeout=20s,allow_other,writeback_idle=0,quota=64M");
 	assert_int_equal(chmod(c->dir, 0755), 0);
 	SCRIPT_OF_THIS_TEST(c);
 }
@@ -435,7 +435,7 @@ static void a_mount_reads_its_closed_save_under_any_name(void **state)
 static void a_user_cannot_displace_a_new_file_through_its_escaped_name(void **state)
 {
 	(void)state;
-	c = cluster_up(2, "timeout=20s,allow_other,publish_idle=0");
+	c = cluster_up(2, "timeout=20s,allow_other,writeback_idle=0");
 	assert_int_equal(chmod(c->dir, 0755), 0);
 	shell("mkdir -m 1777 $m1/t; " AS_USER "touch $m1/t/own $m1/t/%planted=");
 	int fds[] = {open(at(N1, "t/excl"), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644),
@@ -473,7 +473,7 @@ static void assert_held_saves_stay_within_quota(bool links_first)
 	char content[INLINE_BYTES + 1];
 	int fds[SAVES], published = 0, closed = 0, links = LINKS;
 
-	c = cluster_up(2, "timeout=20s,allow_other,publish_idle=0,quota=16M");
+	c = cluster_up(2, "timeout=20s,allow_other,writeback_idle=0,quota=16M");
 	assert_int_equal(chmod(c->dir, 0755), 0);
 	shell("mkdir -m 777 $m1/t; echo 1 > $m1/conf; echo 2 > $m1/conf; " AS_USER "touch $m1/t/f");
 	for (int i = 0; i < SAVES; i++) {
@@ -569,7 +569,7 @@ static void readahead_does_not_queue_requests(void **state)
 
 static void start_with_file_of_user(void)
 {
-	c = cluster_up(2, "timeout=20s,allow_other,publish_idle=50ms");
+	c = cluster_up(2, "timeout=20s,allow_other,writeback_idle=50ms");
 	assert_int_equal(chmod(c->dir, 0755), 0);
 	shell("mkdir -m 777 $m1/t; " AS_USER "sh -c 'echo other > $0/f' $m1/t");
 }
@@ -625,7 +625,7 @@ static void an_mtime_published_by_the_idle_timer_is_attributed_to_its_user(void 
 static void a_write_is_not_attributed_to_the_user_who_renames_the_file(void **state)
 {
 	(void)state;
-	c = cluster_up(2, "timeout=20s,allow_other,publish_idle=0");
+	c = cluster_up(2, "timeout=20s,allow_other,writeback_idle=0");
 	assert_int_equal(chmod(c->dir, 0755), 0);
 	shell("mkdir -m 777 $m1/t; touch $m1/t/f; chmod 4755 $m1/t/f");
 	int fd = open(at(N1, "t/f"), O_WRONLY | O_CLOEXEC);
@@ -640,7 +640,7 @@ static void a_write_is_not_attributed_to_the_user_who_renames_the_file(void **st
 /* Starts two nodes with a quota of 4 MiB, and makes t/f an empty file of a user. */
 static void start_with_small_quota(void)
 {
-	c = cluster_up(2, "timeout=20s,allow_other,publish_idle=0,quota=4M");
+	c = cluster_up(2, "timeout=20s,allow_other,writeback_idle=0,quota=4M");
 	assert_int_equal(chmod(c->dir, 0755), 0);
 	shell("mkdir -m 777 $m1/t; " AS_USER "touch $m1/t/f; sync $m1/t/f");
 }
@@ -686,7 +686,7 @@ static void roots_rewrite_is_not_charged_to_an_earlier_writer(void **state)
 static void the_log_names_a_user_who_fills_a_new_file_of_root(void **state)
 {
 	(void)state;
-	c = cluster_up(2, "timeout=20s,allow_other,publish_idle=0");
+	c = cluster_up(2, "timeout=20s,allow_other,writeback_idle=0");
 	shell("mkdir $m1/t");
 	int fd = open(at(N1, "t/f"), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
 	setfsuid(USER);
@@ -704,7 +704,7 @@ static void a_users_held_save_is_published_after_root_churns_the_quota(void **st
 	static char part[200001];
 
 	(void)state;
-	c = cluster_up(3, "timeout=20s,allow_other,publish_idle=0,quota=4M");
+	c = cluster_up(3, "timeout=20s,allow_other,writeback_idle=0,quota=4M");
 	assert_int_equal(chmod(c->dir, 0755), 0);
 	shell("mkdir -m 777 $m1/t; " AS_USER "touch $m1/t/f");
 	setfsuid(USER);
@@ -736,7 +736,7 @@ static void a_users_held_save_survives_roots_flood(void **state)
 	int fds[FILES], writers[WRITERS], saved = 0, status;
 
 	(void)state;
-	c = cluster_up(3, "timeout=20s,allow_other,publish_idle=0,quota=8M");
+	c = cluster_up(3, "timeout=20s,allow_other,writeback_idle=0,quota=8M");
 	assert_int_equal(chmod(c->dir, 0755), 0);
 	shell("mkdir -m 777 $m1/t");
 	for (int i = 0; i < FILES; i++) {

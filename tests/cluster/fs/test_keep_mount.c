@@ -27,7 +27,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#define OPTIONS "keep_mount=60s,timeout=60s,lock_ttl=60s,publish_idle=0"
+#define OPTIONS "keep_mount=60s,timeout=60s,lock_ttl=60s,writeback_idle=0"
 
 static struct cluster *c;
 static int kept; /* The node that the test restarts. */

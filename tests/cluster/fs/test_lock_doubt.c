@@ -18,7 +18,7 @@ enum { BY_STOP, BY_CRASH };
 enum { VICTIM, OTHER }; /* the nodes of on_victim() and on_other() */
 enum { LINK_DOWN, LINK_UP };
 
-#define FAST "publish_idle=0,heartbeat=40ms,election=200ms"
+#define FAST "writeback_idle=0,heartbeat=40ms,election=200ms"
 #define DROPPED " is dropped, because "
 #define USER 1234
 

@@ -18,7 +18,7 @@
 
 enum { N1, N2 }; /* node indexes */
 
-#define OPTIONS "publish_idle=0,lock_ttl=1h"
+#define OPTIONS "writeback_idle=0,lock_ttl=1h"
 #define USER 1234
 
 static const char *at(const struct cluster *c, int node, const char *name)

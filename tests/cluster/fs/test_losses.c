@@ -17,7 +17,8 @@
 enum { VICTIM, OTHER }; /* the nodes of on_victim() and on_other() */
 
 #define OPTIONS                                                                                    \
-	"keep_mount=60s,timeout=60s,lock_ttl=1h,publish_idle=0,allow_other,max_file=2M,quota=8M,"  \
+	"keep_mount=60s,timeout=60s,lock_ttl=1h,writeback_idle=0,allow_other,max_file=2M,quota="   \
+	"8M,"                                                                                      \
 	"election=200ms,heartbeat=20ms"
 /* The victim has this option only while the cluster can't answer. */
 #define SHORT_TIMEOUT "timeout=300ms"

@@ -670,7 +670,7 @@ static void run_rule(void **state)
 		node = mirror_up(cluster, mirror_key_file(cluster, 0, "all"), "1", mode->options);
 	} else if (!cluster) {
 		cluster_require();
-		cluster = cluster_new(2, "publish_idle=0,timeout=30s");
+		cluster = cluster_new(2, "writeback_idle=0,timeout=30s");
 		node = 1;
 		/* The tests check their results there, so that mount must not lag. */
 		for (int i = mode->lags ? node : 0; i <= node; i++)

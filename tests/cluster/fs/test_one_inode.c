@@ -12,7 +12,7 @@
 
 enum { VICTIM, OTHER }; /* the nodes of on_victim() and on_other() */
 
-#define OPTIONS "timeout=60s,publish_idle=1h"
+#define OPTIONS "timeout=60s,writeback_idle=1h"
 
 enum use { READ, MAPPED, APPENDED, REPLACED, HELD, SYNCING, USES };
 

@@ -77,7 +77,7 @@ static void start_cluster(int count, const char *options)
 
 static void start_with_old_file(void)
 {
-	c = cluster_shared(2, "allow_other,timeout=20s,publish_idle=0");
+	c = cluster_shared(2, "allow_other,timeout=20s,writeback_idle=0");
 	populate();
 }
 
@@ -112,7 +112,7 @@ static void no_close_of_a_child_succeeds_without_a_majority(void **state)
 
 	(void)state;
 	for (int i = 0; i < 3; i++) {
-		start_cluster(2, "timeout=1s,publish_idle=0");
+		start_cluster(2, "timeout=1s,writeback_idle=0");
 		int fd = open_at(N1, "f", O_WRONLY | flags[i]);
 		node_kill(c, N2);
 		assert_int_equal(write_and_close_in_child(fd, "new"), ETIMEDOUT);
@@ -136,7 +136,7 @@ static void a_childs_append_is_visible_remotely_after_its_close(void **state)
 static void an_empty_new_file_survives_its_daemon(void **state)
 {
 	(void)state;
-	start_cluster(3, "timeout=20s,publish_idle=0");
+	start_cluster(3, "timeout=20s,writeback_idle=0");
 	int fds[] = {open_at(N1, "lock", O_WRONLY | O_CREAT | O_EXCL),
 		     open_at(N1, "flag", O_RDONLY | O_CREAT)};
 	assert_int_equal(close(dup(fds[0])) + close(dup(fds[1])), 0);
@@ -151,7 +151,7 @@ static void an_empty_new_file_survives_its_daemon(void **state)
 static void a_page_that_is_written_after_the_close_survives_its_daemon(void **state)
 {
 	(void)state;
-	start_cluster(3, "timeout=20s,publish_idle=0");
+	start_cluster(3, "timeout=20s,writeback_idle=0");
 	int reader = open_at(N1, "f", O_RDONLY), fd = open_at(N1, "f", O_RDWR);
 	char *page = mmap(NULL, 3, PROT_WRITE, MAP_SHARED, fd, 0);
 	assert_int_equal(close(fd), 0);
@@ -220,7 +220,7 @@ static void an_idle_open_file_publishes_no_refused_save(void **state)
 	const char *names[] = {"f", "new"}, *texts[] = {"old+", "+"};
 
 	(void)state;
-	start_cluster(2, "timeout=20s,publish_idle=0,max_file=4096");
+	start_cluster(2, "timeout=20s,writeback_idle=0,max_file=4096");
 	for (int i = 0; i < 2; i++) {
 		int fd = open_at(N1, names[i], O_WRONLY | O_CREAT | O_TRUNC);
 		int idle = open_at(N1, names[i], O_RDWR | O_APPEND);
@@ -349,7 +349,7 @@ static void a_truncation_applies_to_a_save_that_lost_the_create_race(void **stat
 static void a_truncation_applies_to_a_save_that_its_node_has_not_seen(void **state)
 {
 	(void)state;
-	start_cluster(3, "timeout=20s,publish_idle=0");
+	start_cluster(3, "timeout=20s,writeback_idle=0");
 	int other = cluster_leader(c), late = (other + 1) % 3;
 	for (int i = 0; i < 20; i++) {
 		assert_int_equal(file_write(at(late, "f"), "old"), 0);
@@ -370,7 +370,7 @@ static void a_truncation_applies_to_a_save_that_its_node_has_not_seen(void **sta
 static void the_loser_of_a_lock_leaves_the_winners_pid_file(void **state)
 {
 	(void)state;
-	start_cluster(2, "timeout=20s,publish_idle=0");
+	start_cluster(2, "timeout=20s,writeback_idle=0");
 	int loser = open_at(N1, "f", O_WRONLY | O_TRUNC),
 	    winner = open_at(N2, "f", O_WRONLY | O_TRUNC);
 	assert_int_equal(flock(winner, LOCK_EX), 0);
@@ -402,7 +402,7 @@ static void punch_hole_applies_to_a_longer_remote_version(void **state)
 static void a_stop_publishes_closed_files_and_no_open_one(void **state)
 {
 	(void)state;
-	start_cluster(3, "timeout=20s,publish_idle=0");
+	start_cluster(3, "timeout=20s,writeback_idle=0");
 	assert_int_equal(file_write(at(N1, "half"), "old") + file_write(at(N1, "emptied"), "old"),
 			 0);
 	int fds[] = {open_at(N1, "f", O_WRONLY | O_TRUNC), open_at(N1, "half", O_WRONLY | O_TRUNC),
@@ -427,7 +427,7 @@ static void a_stop_does_not_publish_a_save_that_it_interrupted(void **state)
 	struct stat st;
 
 	(void)state;
-	start_cluster(3, "timeout=20s,publish_idle=0");
+	start_cluster(3, "timeout=20s,writeback_idle=0");
 	int fd = open_at(N1, "f", O_WRONLY | O_TRUNC);
 	assert_int_equal(write_and_close_in_child(fd, "a"), 0);
 	assert_int_equal(kill(c->nodes[N1].pid, SIGTERM), 0);
@@ -441,7 +441,7 @@ static void a_stop_does_not_publish_a_save_that_it_interrupted(void **state)
 static void a_forced_unmount_empties_no_file(void **state)
 {
 	(void)state;
-	start_cluster(3, "timeout=20s,publish_idle=0");
+	start_cluster(3, "timeout=20s,writeback_idle=0");
 	int fd = open_at(N1, "f", O_WRONLY | O_TRUNC);
 	assert_int_equal(close(dup(fd)), 0);
 	assert_int_equal(umount2(c->nodes[N1].mount, MNT_FORCE | MNT_DETACH), 0);
@@ -455,7 +455,7 @@ static void a_forced_unmount_empties_no_file(void **state)
 static void a_file_that_is_being_filled_stays_hidden(void **state)
 {
 	(void)state;
-	start_cluster(2, "timeout=20s,publish_idle=50ms");
+	start_cluster(2, "timeout=20s,writeback_idle=50ms");
 	int fds[] = {open_at(N1, "plain", O_WRONLY | O_CREAT),
 		     open_at(N1, "excl", O_WRONLY | O_CREAT | O_EXCL), open_at(N1, "f", O_WRONLY)};
 	assert_int_equal(ftruncate(fds[2], 0), 0);
@@ -472,7 +472,7 @@ static void a_file_that_is_being_filled_stays_hidden(void **state)
 static void an_o_excl_save_continues_after_the_cluster_has_published_it(void **state)
 {
 	(void)state;
-	start_cluster(3, "timeout=20s,publish_idle=0");
+	start_cluster(3, "timeout=20s,writeback_idle=0");
 	int fd = open_at(N1, "excl", O_WRONLY | O_CREAT | O_EXCL);
 	assert_int_equal(write_and_close_in_child(fd, "a"), 0);
 	node_stop(c, N1);
@@ -547,7 +547,7 @@ static void a_second_creator_with_write_permission_shares_the_new_file(void **st
 static void a_name_stays_reserved_while_its_file_is_open(void **state)
 {
 	(void)state;
-	start_cluster(2, "timeout=20s,publish_idle=0");
+	start_cluster(2, "timeout=20s,writeback_idle=0");
 	int fd = open_at(N1, "excl", O_WRONLY | O_CREAT | O_EXCL);
 	for (double end = now_seconds() + 65; now_seconds() < end; poll(NULL, 0, 1000))
 		assert_int_equal(try_open(at(N2, "excl"), O_WRONLY | O_CREAT | O_EXCL), -EEXIST);

@@ -34,7 +34,7 @@ static char bytes[LARGE];
 static const char *on(int node, const char *name)
 {
 	if (!c)
-		c = cluster_up(3, "timeout=60s,lock_ttl=60s,publish_idle=0");
+		c = cluster_up(3, "timeout=60s,lock_ttl=60s,writeback_idle=0");
 	return path("%s/%s", c->nodes[node].mount, name);
 }
 

@@ -9,7 +9,7 @@
 enum { N1, N2 }; /* node indexes */
 
 /* No timer publishes anything, so only the stop can. */
-#define OPTIONS "publish_idle=0,timeout=30s"
+#define OPTIONS "writeback_idle=0,timeout=30s"
 
 static struct cluster *c;
 static int writer;

@@ -16,9 +16,9 @@
 #define OLD_SIZE 3      /* Each test begins with "old" in the file f. */
 enum { VICTIM, OTHER }; /* the nodes of on_victim() and on_other() */
 
-/* With publish_idle=0, the timer only repeats what has failed. */
+/* With writeback_idle=0, the timer only repeats what has failed. */
 #define OPTIONS                                                                                    \
-	"keep_mount=60s,timeout=60s,lock_ttl=1h,publish_idle=0,max_file=2M,quota=4M,"              \
+	"keep_mount=60s,timeout=60s,lock_ttl=1h,writeback_idle=0,max_file=2M,quota=4M,"            \
 	"election=200ms,heartbeat=20ms"
 #define DROPPED " is dropped, because "
 #define LARGE 600000
@@ -237,7 +237,7 @@ static bool appends_until_seen(void *fd)
 static void only_appends_are_published_before_the_file_is_idle(void **state)
 {
 	(void)state;
-	start_cluster(2, ",publish_idle=1h");
+	start_cluster(2, ",writeback_idle=1h");
 	int table = must_open(on_victim("lock"), O_WRONLY);
 	int save = must_open(on_victim("new"), O_WRONLY | O_CREAT | O_TRUNC);
 	int log = must_open(on_victim("f"), O_WRONLY | O_APPEND);

@@ -86,7 +86,7 @@ static int start_others(struct cluster *c, int node)
 static void close_publishes_the_data_of_an_fsync_that_timed_out(void **state)
 {
 	(void)state;
-	struct cluster *c = start_with_old_file("timeout=1s,publish_idle=0");
+	struct cluster *c = start_with_old_file("timeout=1s,writeback_idle=0");
 	int node = follower(c);
 	int fd = open(path("%s/f", c->nodes[node].mount), O_WRONLY | O_CLOEXEC);
 	assert_true(fd >= 0);
@@ -102,13 +102,13 @@ static void close_publishes_the_data_of_an_fsync_that_timed_out(void **state)
 static void the_idle_timer_retries_a_writeback_after_an_outage(void **state)
 {
 	(void)state;
-	struct cluster *c = start_with_old_file("timeout=1s,publish_idle=200ms");
+	struct cluster *c = start_with_old_file("timeout=1s,writeback_idle=200ms");
 	int node = follower(c);
 	int fd = open(path("%s/f", c->nodes[node].mount), O_WRONLY | O_CLOEXEC);
 	assert_true(fd >= 0);
 	kill_others(c, node);
 	assert_int_equal(write(fd, "new", 3), 3);
-	/* The outage is longer than publish_idle= and timeout= together. */
+	/* The outage is longer than writeback_idle= and timeout= together. */
 	const struct timespec outage = {.tv_sec = 3};
 	nanosleep(&outage, NULL);
 	int other = start_others(c, node);
@@ -177,7 +177,7 @@ static void a_truncation_that_timed_out_takes_effect_once(void **state)
 static void a_write_that_timed_out_takes_effect_once(void **state)
 {
 	(void)state;
-	struct cluster *c = start_with_old_file("timeout=1s,publish_idle=0");
+	struct cluster *c = start_with_old_file("timeout=1s,writeback_idle=0");
 	int node = follower(c);
 	int fd = open(path("%s/f", c->nodes[node].mount), O_WRONLY | O_CLOEXEC);
 	assert_true(fd >= 0);
@@ -226,7 +226,7 @@ static int open_replacing(const char *name)
 static void nothing_is_published_between_a_refused_write_and_the_close(void **state)
 {
 	(void)state;
-	struct cluster *c = start_with_old_file("max_file=4096,publish_idle=100ms");
+	struct cluster *c = start_with_old_file("max_file=4096,writeback_idle=100ms");
 	const char *here = c->nodes[0].mount, *there = c->nodes[1].mount;
 	int fd = open_replacing(path("%s/f", here));
 	assert_int_equal(write(fd, "new", 3), 3);
@@ -261,7 +261,7 @@ static void a_save_over_the_quota_leaves_no_empty_file(void **state)
 static void a_directory_with_a_new_file_in_it_is_not_replaced(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, "publish_idle=0");
+	struct cluster *c = cluster_up(1, "writeback_idle=0");
 	const char *a = path("%s/a", c->nodes[0].mount), *b = path("%s/b", c->nodes[0].mount),
 		   *f = path("%s/f", b);
 	assert_int_equal(mkdir(a, 0755), 0);
@@ -298,7 +298,7 @@ static void a_new_file_takes_the_name_of_a_directory_that_was_removed_elsewhere(
 static void a_close_after_ftruncate_publishes_the_empty_file(void **state)
 {
 	(void)state;
-	struct cluster *c = start_with_old_file("publish_idle=0");
+	struct cluster *c = start_with_old_file("writeback_idle=0");
 	int fd = open(path("%s/f", c->nodes[0].mount), O_WRONLY | O_CLOEXEC), duplicate = dup(fd);
 	assert_int_equal(ftruncate(fd, 0), 0);
 	assert_int_equal(close(fd), 0);
@@ -310,7 +310,7 @@ static void a_close_after_ftruncate_publishes_the_empty_file(void **state)
 static void a_late_release_does_not_delay_later_changes(void **state)
 {
 	(void)state;
-	struct cluster *c = start_with_old_file("publish_idle=0,max_file=4096");
+	struct cluster *c = start_with_old_file("writeback_idle=0,max_file=4096");
 	const char *f = path("%s/f", c->nodes[0].mount);
 	int fd = open(f, O_WRONLY | O_CLOEXEC), duplicate = dup(fd);
 	assert_int_equal(write(fd, "new", 3), 3);
@@ -329,7 +329,7 @@ static void a_late_release_does_not_delay_later_changes(void **state)
 static void the_time_of_a_directory_with_a_new_file_does_not_go_back(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, "publish_idle=0");
+	struct cluster *c = cluster_up(1, "writeback_idle=0");
 	const char *d = path("%s/d", c->nodes[0].mount);
 	struct stat before, after;
 	assert_int_equal(mkdir(d, 0755), 0);
@@ -379,7 +379,7 @@ static void write_beyond_max_file(const char *name, int flags)
 static void a_refused_write_does_not_touch_what_others_wrote(void **state)
 {
 	(void)state;
-	struct cluster *c = start_with_old_file("max_file=4096,publish_idle=0");
+	struct cluster *c = start_with_old_file("max_file=4096,writeback_idle=0");
 	const char *f = path("%s/f", c->nodes[0].mount), *there = path("%s/f", c->nodes[1].mount);
 	for (int written = 0; written < 2; written++) {
 		int fd = open(f, O_RDWR | O_CLOEXEC), other = open(f, O_RDONLY | O_CLOEXEC);
@@ -435,7 +435,7 @@ static bool has_command_in_flight(void *ctx)
 static void a_refused_close_drops_what_was_written_during_a_publication(void **state)
 {
 	(void)state;
-	struct cluster *c = start_with_old_file("max_file=4096,publish_idle=100ms");
+	struct cluster *c = start_with_old_file("max_file=4096,writeback_idle=100ms");
 	int node = follower(c);
 	const char *f = path("%s/f", c->nodes[node].mount);
 	/* The save of an empty file has nothing pending before its first write. */
@@ -544,7 +544,7 @@ static void concurrent_closes_without_a_quorum_share_one_timeout(void **state)
 static void a_truncation_during_a_writeback_keeps_later_remote_appends(void **state)
 {
 	(void)state;
-	struct cluster *c = hosts_up("timeout=2s,publish_idle=0");
+	struct cluster *c = hosts_up("timeout=2s,writeback_idle=0");
 	pthread_t thread;
 	int node = follower(c);
 	const char *there = path("%s/f", c->nodes[(node + 1) % NODES].mount);

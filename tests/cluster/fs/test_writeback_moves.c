@@ -16,7 +16,7 @@ enum { CLOSE_AFTER, CLOSE_DURING };
 enum { VICTIM, OTHER }; /* the nodes of on_victim() and on_other() */
 
 /* With these options the idle timer starts no writeback, so only the test moves a file. */
-#define OPTIONS "keep_mount=60s,timeout=60s,publish_idle=1h,max_file=4M"
+#define OPTIONS "keep_mount=60s,timeout=60s,writeback_idle=1h,max_file=4M"
 /* A save of this size takes several log entries. It ends at its timeout, while a small one stays in
  * flight. */
 #define LARGE 1500000
@@ -275,12 +275,12 @@ static void quiet_writebacks_time_out(void)
 	assert_int_equal(munmap(large.map, 1) | close(large.fd), 0);
 }
 
-/* With publish_idle=0, the timer repeats a writeback until the cluster answers in time. */
+/* With writeback_idle=0, the timer repeats a writeback until the cluster answers in time. */
 static void the_timer_retries(void)
 {
 	const struct subject s = mapped_new("retried");
 
-	victim_restart("timeout=300ms,publish_idle=0");
+	victim_restart("timeout=300ms,writeback_idle=0");
 	await_invalidation(&s);
 	breakpoint_set(AT_LOGGING);
 	sends_quietly(&s);

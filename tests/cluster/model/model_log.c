@@ -5,7 +5,7 @@
 #include <math.h>
 #include <stddef.h>
 
-/* The value of publish_idle=, with a margin. */
+/* The value of writeback_idle=, with a margin. */
 #define IDLE_SECONDS 0.9
 
 /* Returns how much of a write's record the first `count` pieces of a read have. */

@@ -35,7 +35,7 @@ static int64_t ctime_ns(const struct stat *st)
 static void writers_close_keeps_attributes_that_others_set_later(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, "publish_idle=0");
+	struct cluster *c = cluster_up(3, "writeback_idle=0");
 	const char *here = path("%s/f", c->nodes[0].mount),
 		   *there = path("%s/f", c->nodes[1].mount);
 	assert_int_equal(file_write(here, "old"), 0);
@@ -68,7 +68,7 @@ static void writers_close_keeps_attributes_that_others_set_later(void **state)
 static void a_close_does_not_bring_back_set_user_id(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(2, "publish_idle=0");
+	struct cluster *c = cluster_up(2, "writeback_idle=0");
 	const char *here = path("%s/f", c->nodes[0].mount),
 		   *there = path("%s/f", c->nodes[1].mount);
 	assert_int_equal(file_write(here, "old"), 0);
@@ -86,7 +86,7 @@ static void a_close_does_not_bring_back_set_user_id(void **state)
 static void a_users_set_user_id_does_not_land_on_a_file_of_root(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(2, "publish_idle=0,allow_other");
+	struct cluster *c = cluster_up(2, "writeback_idle=0,allow_other");
 	const char *here = c->nodes[0].mount, *there = c->nodes[1].mount;
 	assert_int_equal(chmod(c->dir, 0755), 0);
 	assert_int_equal(chmod(here, 0777), 0);

@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 /* With this option no file is written back while it is open, however slow this machine is. */
-#define NO_IDLE_WRITEBACK "publish_idle=0"
+#define NO_IDLE_WRITEBACK "writeback_idle=0"
 
 static const char *mnt(const struct cluster *c)
 {

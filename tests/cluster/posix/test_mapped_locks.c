@@ -16,7 +16,7 @@
 
 enum { N1, N2, N3 }; /* The indexes of the nodes. */
 
-#define OPTIONS "publish_idle=0"
+#define OPTIONS "writeback_idle=0"
 #define PAGE 4096
 #define WORK_MS 120000
 

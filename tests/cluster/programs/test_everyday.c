@@ -27,7 +27,7 @@
 #define WRITERS 16
 #define BUSY_SAVES 60
 #define BUSY_MS 60000
-#define SOON_MS 5000 /* publish_idle= is one second */
+#define SOON_MS 5000 /* writeback_idle= is one second */
 
 static char self[512];
 

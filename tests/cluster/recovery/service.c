@@ -11,7 +11,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define PACE_MS 350 /* A log with this pace is never idle for publish_idle=. */
+#define PACE_MS 350 /* A log with this pace is never idle for writeback_idle=. */
 #define SMALL_BYTES 20
 
 static bool service_send(const struct process *p, const char *request, int number, int size)

@@ -299,7 +299,7 @@ static void no_user_takes_the_whole_quota(void **state)
 static void close_fails_if_two_open_files_together_exceed_the_users_share(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, "quota=8M,allow_other,publish_idle=0");
+	struct cluster *c = cluster_up(1, "quota=8M,allow_other,writeback_idle=0");
 	int fds[2], failed = 0;
 	assert_int_equal(chmod(c->dir, 0755), 0);
 	assert_int_equal(chmod(c->nodes[N1].mount, 0777), 0);

@@ -49,7 +49,7 @@ static void assert_save_writes_each_byte_twice(struct cluster *c, const char *da
 static void new_overwritten_and_held_files_reach_the_store_once(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, "publish_idle=0");
+	struct cluster *c = cluster_up(1, "writeback_idle=0");
 	char *data = malloc(FILE_BYTES);
 	size_t size;
 	for (uint32_t round = 0; round < 3; round++) {

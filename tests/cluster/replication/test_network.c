@@ -95,7 +95,7 @@ static void an_unanswered_unlock_does_not_delay_the_stop(void **state)
 	assert_true(now_seconds() - begin < 3);
 }
 
-#define LATE_OPTIONS "timeout=1s,publish_idle=100ms"
+#define LATE_OPTIONS "timeout=1s,writeback_idle=100ms"
 
 static bool has_come(void *seconds)
 {

@@ -1322,7 +1322,7 @@ static void run_on_two(void **state)
 	const struct posix_rule *rule = *state;
 
 	if (!cluster)
-		cluster = cluster_up(2, path("%sallow_other,publish_idle=0,timeout=30s",
+		cluster = cluster_up(2, path("%sallow_other,writeback_idle=0,timeout=30s",
 					     serial ? "consistency=serial," : ""));
 	posix_start();
 	for (int fd = 0; fd < FDS_MAX; fd++)
