@@ -162,6 +162,7 @@ static const struct ctl_option adopt_options[] = {
 	 FIELD(max_time_ns)},
 	{"no-service", NULL, "print the service's command instead of starting it",
 	 FIELD(no_service)},
+	{"dry-run", NULL, "only list what would change, and run no command", FIELD(dry_run)},
 	{0},
 };
 static const struct ctl_command adopt_command = {
@@ -195,6 +196,7 @@ static const struct ctl_option pull_options[] = {
 	 FIELD(follow)},
 	{"repair", NULL, "only roll back an install that was interrupted by a crash",
 	 FIELD(repair)},
+	{"dry-run", NULL, "only list what would change, and run no command", FIELD(dry_run)},
 	{0},
 };
 static const struct ctl_command pull_command = {

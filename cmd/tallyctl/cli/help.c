@@ -21,7 +21,7 @@
 static void print_form(struct paragraph *p, const struct ctl_option *row,
 		       const struct ctl_form *form, bool first)
 {
-	const char *child = strstr(form->text, " -- ");
+	const char *child = strstr(form->text, strstr(form->text, " [-- ") ? " [-- " : " -- ");
 	char text[COLUMNS];
 
 	paragraph_add(p, form->text, child ? (size_t)(child - form->text) : strlen(form->text));

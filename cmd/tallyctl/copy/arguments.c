@@ -87,7 +87,8 @@ static int recover_first(const struct ctl *ctl)
 
 	if (copy_find_argument(ctl->args[0], &argument) != CTL_DONE)
 		return CTL_REFUSED;
-	const int status = open_recovered(ctl->options, argument.id, &c);
+	const int status = ctl->options->dry_run ? copy_open_to_read(argument.id, &c)
+						 : open_recovered(ctl->options, argument.id, &c);
 	/* The service must start even so, in order to report the failure. */
 	const bool continues = ctl->options->follow ? !c.options.problem[0] : status == CTL_DONE;
 	if (continues && argument.is_part && c.origin && !copy_files_find(&c.base, argument.path) &&
@@ -135,6 +136,8 @@ int ctl_pull_begin(struct ctl *ctl)
 
 	if (ctl->args_count > 1 && !o->force)
 		return ctl_misuse("pull takes several paths only with --force: give one");
+	if (o->dry_run && (o->follow || o->repair))
+		return ctl_misuse("--dry-run can't be used with --follow or --repair");
 	if (o->force + o->follow + o->repair <= 1)
 		return recover_first(ctl);
 	return ctl_misuse("give only one of --force, --follow and --repair; to discard all future "

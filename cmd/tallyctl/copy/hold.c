@@ -61,7 +61,7 @@ static bool list_directories(const struct copy *c, struct copy_files *known, str
 			continue;
 		const struct copy_file *was = copy_files_find(&recorded, path);
 		struct copy_file *f = copy_files_add(now, path, NULL);
-		const bool younger = identify(f, !was) > index.st_mtime;
+		const bool younger = identify(f, !was && c->locked) > index.st_mtime;
 		copy_files_add(known, path, was || younger ? was : f);
 		complete &= was != NULL;
 	}

@@ -10,6 +10,7 @@
 
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 /* A pass continues after this many rollbacks of --confirm. The next pass loads any others. */
 #define UNDOS_MAX 4
@@ -153,4 +154,26 @@ int copy_pass(struct ctl *ctl, struct copy *c, struct copy_pass *result)
 	if (result->outcome == COPY_UNREAD)
 		return p.read_status;
 	return result->outcome <= COPY_PENDING ? CTL_DONE : CTL_REFUSED;
+}
+
+int copy_preview(struct ctl *ctl, struct copy *c, struct copy_pass *result)
+{
+	struct pass p = {.ctl = ctl, .copy = c, .result = result};
+
+	if (faccessat(c->fd, COPY_JOURNAL, F_OK, 0) == 0 || c->in_doubt.count > 0)
+		ctl_message("warning: an install or publish is unfinished; a real run may differ");
+	if (pass_fetch(&p) && pass_plan(&p) && pass_plan_undo(&p)) {
+		const bool settles = result->force && p.plan.conflicts.count > 0 &&
+				     copy_plan_keep_forced(&p.plan);
+		const bool proceeds = pass_should_proceed(&p);
+		result->installed = proceeds || settles ? p.plan.changes.count : 0;
+		if (result->installed > 0)
+			pass_report(&p, &p.plan.changes, "would be installed", "would be removed");
+		if (proceeds && p.plan.runs)
+			ctl_message("would run the test and the reload, if the copy has them");
+	}
+	pass_free(&p);
+	if (result->outcome == COPY_UNREAD)
+		return p.read_status;
+	return result->outcome <= COPY_DRIFT ? CTL_DONE : CTL_REFUSED;
 }

@@ -46,6 +46,8 @@ struct copy_pass {
 /* Makes one pass, and saves the state after a success. It begins with copy_recover. Returns an enum
  * ctl_exit. */
 int copy_pass(struct ctl *ctl, struct copy *c, struct copy_pass *p);
+/* Predicts copy_pass for a copy from copy_read. It writes nothing, and runs no command. */
+int copy_preview(struct ctl *ctl, struct copy *c, struct copy_pass *p);
 /* Restores and loads the last good files if an install did not finish. It needs no node. Returns an
  * enum ctl_exit. */
 int copy_recover(const struct ctl_options *o, struct copy *c);

@@ -421,10 +421,12 @@ int copy_pull(struct ctl *ctl, const char *id, struct copy_pass *pass)
 	struct copy c;
 	int status = CTL_REFUSED;
 
-	copy_lock(id, &c);
+	(ctl->options->dry_run ? copy_read : copy_lock)(id, &c);
 	ctl_catch_interrupts();
 	if (c.options.problem[0]) {
 		refuse_for_problem(&c, pass);
+	} else if (ctl->options->dry_run) {
+		status = copy_preview(ctl, &c, pass);
 	} else {
 		copy_note_manual_run(&c);
 		outcome_register_copy(c.options.node, id, c.options.name);

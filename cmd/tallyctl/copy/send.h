@@ -13,7 +13,7 @@ struct copy_send {
 	bool unattended;   /* Ask no question, and ignore --yes. */
 	json_t *list;      /* If it is not NULL, the files go into this array and not to stdout. */
 
-	size_t count;            /* The number of files that were sent. */
+	size_t count;            /* The number of files that were, or would be, sent. */
 	struct published result; /* Its path is `key`. */
 	char key[COPY_KEY_BYTES];
 	char message[512]; /* The reason for a refusal, or an empty string. */

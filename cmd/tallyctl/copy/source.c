@@ -326,7 +326,7 @@ int copy_source_fetch_settled(struct ctl *ctl, struct copy *c, uint64_t revision
 {
 	struct copy_files arrived = {0};
 
-	if (c->in_doubt.count == 0)
+	if (c->in_doubt.count == 0 || !c->locked)
 		return copy_source_fetch(ctl, &c->options, revision, out);
 	*out = (struct copy_source){0};
 	int status = publish_cancel(ctl, c->in_doubt_lease, c->in_doubt_confirms);

@@ -267,9 +267,9 @@ static bool state_fail(struct copy *c, const char *path, int error)
 		path);
 }
 
-/* Initializes `c`, creates and checks the state root, and sets c->directory. That path is absolute,
+/* Initializes `c`, checks the state root, and sets c->directory. That path is absolute,
  * because the test's thread changes its working directory (view.c). */
-static bool find_directory(const char *id, struct copy *c)
+static bool find_directory(const char *id, bool creates, struct copy *c)
 {
 	char root[PATH_MAX], relative[COPY_FILE_BYTES];
 	struct error why;
@@ -277,6 +277,8 @@ static bool find_directory(const char *id, struct copy *c)
 	*c = (struct copy){.fd = -1};
 	if (sodium_init() < 0)
 		abort_because("cannot initialize libsodium");
+	if (!creates && access(copy_state_root(), F_OK) < 0 && errno == ENOENT)
+		return true;
 	int error =
 		mkdir(copy_state_root(), 0700) < 0 ? -errno : dir_sync_parent(copy_state_root());
 	if ((error && error != -EEXIST) || (error = realpath(copy_state_root(), root) ? 0 : -errno))
@@ -301,18 +303,24 @@ static bool load(const char *id, struct copy *c)
 
 bool copy_lock(const char *id, struct copy *out)
 {
-	if (!find_directory(id, out))
+	if (!find_directory(id, true, out))
 		return false;
 	const int error = copy_lock_directory(out);
 	return error ? state_fail(out, out->directory, error) : load(id, out);
 }
 
+bool copy_read(const char *id, struct copy *out)
+{
+	if (!find_directory(id, false, out))
+		return false;
+	out->fd = open(out->directory, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+	return out->fd < 0 && errno != ENOENT ? state_fail(out, out->directory, -errno)
+					      : load(id, out);
+}
+
 int copy_open_to_read(const char *id, struct copy *out)
 {
-	if (find_directory(id, out)) {
-		out->fd = open(out->directory, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-		load(id, out);
-	}
+	copy_read(id, out);
 	return copy_options_refuse(&out->options);
 }
 

@@ -52,7 +52,9 @@ uint64_t copy_state_stamp(const char *id);
  * Returns false if the state can't be used. Then, and if only the options are wrong, it sets
  * out->options.problem. Call copy_recover (pass.h) next, and always call copy_close. */
 bool copy_lock(const char *id, struct copy *out);
-/* Works like copy_lock, but takes no lock and prints any problem. The caller changes nothing. */
+/* Works like copy_lock, but takes no lock and creates nothing. The caller changes nothing. */
+bool copy_read(const char *id, struct copy *out);
+/* Calls copy_read, and prints any problem. */
 int copy_open_to_read(const char *id, struct copy *out);
 /* Makes the state durable. Writes nothing if it is unchanged. */
 int copy_save(struct copy *c);

@@ -37,7 +37,8 @@ struct adoption {
 	char max_time[32];
 	struct writer command;
 	struct recipe_set recipes;
-	bool changed; /* True if an option or a file has changed. */
+	uint64_t import_revision; /* 0 unless files are imported. */
+	bool changed;             /* True if an option or a file has changed. */
 };
 
 /* --- listing --- */
@@ -240,7 +241,7 @@ static int open_copy(struct adoption *a)
 		if (status != CTL_DONE)
 			return status;
 	}
-	if (!copy_lock(a->id, &a->copy))
+	if (!(a->ctl->options->dry_run ? copy_read : copy_lock)(a->id, &a->copy))
 		return ctl_refuse("%s", o->problem);
 	if (a->copy.recorded)
 		return check_same_copy(a);
@@ -350,7 +351,8 @@ static int import_paths(struct adoption *a)
 		ctl_message("the recipe's test rejects the present files; correct them, "
 			    "give your own --test, or use --recipe none");
 	a->changed |= request.count > 0;
-	if (request.count > 0)
+	a->import_revision = request.count > 0 ? request.result.revision : 0;
+	if (request.count > 0 && !a->ctl->options->dry_run)
 		setup_print(a->ctl, "Imported the local files as revision %" PRIu64 ".",
 			    request.result.revision);
 	return status;
@@ -372,9 +374,11 @@ static int record_copy(struct adoption *a)
 	if (status != CTL_DONE || (status = check_options(a)) != CTL_DONE ||
 	    (status = import_paths(a)) != CTL_DONE)
 		return status;
+	a->changed |= differs;
+	if (a->ctl->options->dry_run)
+		return CTL_DONE;
 	if (differs && !copy_options_write(&c->options))
 		return ctl_refuse("%s", c->options.problem);
-	a->changed |= differs;
 	c->recorded = true;
 	return copy_save(c);
 }
@@ -435,6 +439,21 @@ static int start_copy(const struct adoption *a)
 	return status;
 }
 
+/* Takes the place of start_copy for --dry-run. No pass can be planned before an import. */
+static int preview_copy(struct adoption *a)
+{
+	struct copy_pass pass = {.revision = a->import_revision};
+	const int status = pass.revision ? CTL_DONE : copy_preview(a->ctl, &a->copy, &pass);
+
+	if (a->ctl->options->json) {
+		print_result(a, &a->copy.options, &pass);
+	} else {
+		printf("Would %s these options:\n", a->changed ? "adopt the files with" : "keep");
+		print_options_briefly(a->copy.options);
+	}
+	return status;
+}
+
 int ctl_adopt(struct ctl *ctl)
 {
 	static struct adoption a;
@@ -446,8 +465,10 @@ int ctl_adopt(struct ctl *ctl)
 		status = open_copy(&a);
 	if (status == CTL_DONE)
 		status = record_copy(&a);
+	if (status == CTL_DONE && ctl->options->dry_run)
+		status = preview_copy(&a);
 	copy_close(&a.copy);
 	writer_free(&a.command);
 	recipe_set_free(&a.recipes);
-	return status == CTL_DONE ? start_copy(&a) : status;
+	return status == CTL_DONE && !ctl->options->dry_run ? start_copy(&a) : status;
 }

@@ -250,3 +250,36 @@ publish_keeps_concurrent_writes_to_excluded_names() {
 	wait $!
 	expect_output "$(seq 25)" sort -n $m1/app/*.key
 }
+
+list_traces() {
+	find . -mindepth 1 \( -path './state*' -o -path './app*' -o -name ran \) -printf '%p %C@\n'
+	ctl1 log --all --json
+}
+
+# Checks that a dry run leaves no trace, and that it and the real run report `changed` as $1.
+expect_prediction() {
+	changed=$1 before=$(list_traces)
+	shift
+	quietly "$@" --json --dry-run
+	expect_said "\"changed\":$changed"
+	expect_output "$before" list_traces
+	quietly "$@" --json
+	expect_said "\"changed\":$changed"
+}
+
+dry_runs_of_adopt_and_pull_predict_and_change_nothing() {
+	ctl2() { ctl1 "$@"; }
+	mkdir app
+	echo one >app/conf
+	expect_prediction true on1 adopt app --name app --test "touch $PWD/ran"
+	expect_prediction false on1 adopt app
+	expect_prediction true on1 adopt app --edits publish
+	expect_prediction true on2 adopt app2 --name app
+	echo two >$m1/app/conf
+	expect_prediction true on1 pull app
+	expect_prediction false on1 pull app
+	echo mine >app2/conf
+	expect_failure 1 conflict on2 pull app2 --dry-run
+	expect_prediction true on2 pull app2 --force
+	expect_failure 2 dry-run on1 pull app --repair --dry-run
+}

@@ -29,6 +29,12 @@ static void repeated_adopt_merges_options_and_the_service_uses_them(void **state
 	SCRIPT_OF_THIS_TEST(cluster_up(1, OPTIONS));
 }
 
+static void dry_runs_of_adopt_and_pull_predict_and_change_nothing(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, OPTIONS));
+}
+
 static void publish_keeps_concurrent_writes_to_excluded_names(void **state)
 {
 	(void)state;
@@ -107,6 +113,7 @@ int main(void)
 		TEST(only_one_of_two_concurrent_adopts_uploads_its_files),
 		TEST(adopt_that_ends_in_a_conflict_keeps_its_name_and_options),
 		TEST(repeated_adopt_merges_options_and_the_service_uses_them),
+		TEST(dry_runs_of_adopt_and_pull_predict_and_change_nothing),
 		TEST(publish_keeps_concurrent_writes_to_excluded_names),
 		TEST(publish_leaves_excluded_names_and_recorded_owners_alone),
 		TEST(pull_repair_rolls_back_a_crash_without_a_node_or_a_reload),

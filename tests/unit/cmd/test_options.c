@@ -239,7 +239,7 @@ static void unknown_and_malformed_options_are_refused_by_name(void **state)
 	assert_refused("retain=0s", "retain");
 	assert_refused("retain=-5", "retain");
 	assert_refused("retain=soon", "retain");
-	assert_refused("retain=7w", "retain");
+	assert_refused("retain=7x", "retain");
 	assert_refused("retain=", "retain");
 	assert_refused("retain", "retain");
 	assert_refused("retain=99999999999999999999", "retain");
