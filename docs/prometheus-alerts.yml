@@ -140,14 +140,33 @@ groups:
             A certificate of {{ $labels.instance }} expires within 30 days.
             Renew the files in etcd_tls=.
 
-      - alert: TallyfsOnChangeProblem
-        expr: tallyfs_on_change_problems + tallyfs_fleet_on_change_problems > 0
+      - alert: TallyfsCopyFailed
+        expr: max without (state) (tallyfs_copy_state{state=~"failed|conflict|stopped"}) == 1
         for: 5m
         labels:
           severity: warning
         annotations:
           summary: >-
-            {{ $labels.instance }} or one of its mirrors has not loaded a change,
+            {{ $labels.instance }} does not load changes of {{ $labels.copy }}.
+            tallyctl status shows why.
+
+      - alert: TallyfsCopyEdited
+        expr: tallyfs_copy_state{state="drift"} == 1
+        for: 15m
+        labels:
+          severity: info
+        annotations:
+          summary: >-
+            {{ $labels.copy }} has unpublished edits on {{ $labels.instance }}.
+
+      - alert: TallyfsMirrorCopyProblem
+        expr: tallyfs_mirrors_sync_problems > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            A mirror of {{ $labels.instance }} has not loaded a change,
             or has local edits. tallyctl status tells which, and why.
 
       - alert: TallyfsMirrorStale

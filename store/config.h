@@ -4,6 +4,8 @@
 
 #include "base/secret.h"
 
+#include "store/health.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -16,15 +18,6 @@
 #define STORE_ADDRESS_MAX 128
 #define STORE_URL_MAX (STORE_ADDRESS_MAX + 8)
 #define STORE_HEALTH_BYTES 320
-
-/* Tells programs which problem a health text describes. Status reports carry these numbers, so they
- * never change, and a newer member may send one that is not listed here. */
-enum health_code {
-	HEALTH_UNSPECIFIED = 0,  /* The text has no code, or comes from version 0.7.0. */
-	HEALTH_SPLIT_BRAIN = 1,  /* Both members of a pair have continued alone. */
-	HEALTH_DISK_STALLED = 2, /* The node's own disk completes no write. */
-};
-
 #define STORE_UPSTREAMS_MAX 16
 #define STORE_QUOTA_DEFAULT "8G"
 

@@ -251,16 +251,11 @@ struct store_status {
 	/* The names of the members that are not responding, or "none". */
 	char silent[STORE_HEALTH_BYTES];
 };
-/* A health text that starts with these words is a warning. The node serves as usual. */
-#define STORE_WARNING "ok, but "
-#define STORE_HISTORY_SHORT STORE_WARNING "the history is shorter than retain="
 #define STORE_KEEPER_DEAD STORE_WARNING "the keeper has died, so the mount ends with this daemon"
 /* Makes a healthy node report STORE_KEEPER_DEAD while `is_dead` returns true. The keeper is the
  * process that holds the mount open across restarts of the daemon. `is_dead` may be called on any
  * thread, and must not block. */
 void store_watch_keeper(struct store *s, bool (*is_dead)(void));
-/* Returns true if a health text reports no failure. A warning counts as healthy. */
-bool store_health_is_ok(const char *health);
 /* Returns a recent status of this node, without waiting for the cluster or a write to the disk. */
 void store_status(struct store *s, struct store_status *out);
 struct store_ids {

@@ -5,6 +5,7 @@
 #include "base/error.h"
 #include "cmd/tallyctl/json.h"
 #include "cmd/tallyctl/override.h"
+#include "store/config.h"
 #include "store/wire/client/client.h"
 #include "store/node/recovery/restore.h"
 
@@ -198,6 +199,8 @@ uint64_t ctl_watch_wait_ms(const struct ctl *ctl);
 void ctl_status_field(struct span status, const char *name, char *out, size_t size);
 /* Returns the decimal number at the start of that VALUE, or 0 if there is none. */
 uint64_t ctl_status_number(struct span status, const char *name);
+/* Returns the code that belongs to the health text in the line `name` of a node's status. */
+enum health_code ctl_status_health(struct span status, const char *name);
 /* Returns the cluster ID in the text of a node's status, or 0 if the text has none. */
 uint64_t ctl_status_cluster_id(struct span status);
 /* Returns true if the text of a node's status is that of a mirror. */

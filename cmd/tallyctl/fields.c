@@ -21,17 +21,18 @@ static const char *const names[VALUE_TYPES] = {
 		"skipped start term uid undone used_bytes users wal_bytes warnings",
 	[VALUE_STRING] =
 		"address check checksum clock_offsets cluster_id command consistency degraded "
-		"dropped_reasons edits endpoint error event format hash health history id joined "
+		"dropped_reasons edits endpoint error event format hash health health_code history "
+		"history_code id joined "
 		"kept key kind label leader lease left line local login max_time message mode "
 		"mountpoint name node path read_lease reason remedy result revoked role state "
 		"test to token type upstream user value verdict verify version warning what",
-	[VALUE_TIME] = "expires mtime time",
+	[VALUE_TIME] = "deadline expires mtime time",
 	[VALUE_OBJECT] = "mirror mirrors new old status",
 	[VALUE_NUMBERS] = "unconfirmed",
 	[VALUE_STRINGS] =
 		"behind differs exclude expired forgotten leases marked_paths paths reload silent "
 		"unanswered",
-	[VALUE_OBJECTS] = "copies files findings kvs locks members",
+	[VALUE_OBJECTS] = "copies files findings kvs locks members pending_rollbacks",
 };
 
 /* Returns an object that maps each name to its type, because a listing has millions of fields. */

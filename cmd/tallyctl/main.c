@@ -7,6 +7,7 @@
 #include "cmd/tallyctl/cli/options.h"
 #include "cmd/tallyctl/cli/page.h"
 #include "cmd/tallyctl/cli/search.h"
+#include "cmd/tallyctl/cluster/status.h"
 #include "cmd/tallyctl/copy/arguments.h"
 #include "cmd/tallyctl/doctor/doctor.h"
 #include "cmd/tallyctl/history/reading.h"
@@ -205,7 +206,9 @@ int main(int argc, char **argv)
 	 * stopped, so connect anyway to get the real error. */
 	if (stopped && (e->run == ctl_leave || access_is_denied(stopped)))
 		o.endpoints = stopped;
-	if (!o.endpoints && node_config_report_stopped(stopped))
-		return e->run == ctl_pull ? CTL_NO_ANSWER : CTL_USAGE;
-	return connect_and_run(&o, e);
+	if (o.endpoints || !node_config_report_stopped(stopped))
+		return connect_and_run(&o, e);
+	if (e->run == ctl_status && !o.health && !o.hash && !o.raw)
+		return status_unreachable(&o);
+	return e->run == ctl_pull ? CTL_NO_ANSWER : CTL_USAGE;
 }

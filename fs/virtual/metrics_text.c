@@ -3,6 +3,7 @@
 #include "fs/fuse/counters.h"
 
 #include "base/clock.h"
+#include "base/escape.h"
 #include "fs/cache/jobs.h"
 #include "fs/fuse/mount.h"
 #include "fs/fuse/request.h"
@@ -65,7 +66,7 @@ static void write_node_metrics(const char *consistency, const struct store_metri
 	family(out, "info", "gauge", "Information about this node; always 1.");
 	writer_line(out, "tallyfs_info{name=\"%s\",version=\"%s\",consistency=\"%s\"} 1",
 		    f->status.name, TALLYFS_VERSION, consistency);
-	gauge(out, "healthy", store_health_is_ok(f->status.health),
+	gauge(out, "healthy", health_is_ok(f->status.health_code),
 	      "1 if the health field of @status is ok.");
 }
 
@@ -97,7 +98,7 @@ static void write_raft_metrics(const struct store_metrics *f, struct writer *out
 		"Leader changes seen by this node, counting each new term.");
 	counter(out, "raft_read_rounds_total", f->read_rounds_begun,
 		"Heartbeat rounds that this node started as leader to confirm reads.");
-	counter(out, "raft_read_questions_total", f->read_questions_asked,
+	counter(out, "raft_read_index_requests_total", f->read_index_requests,
 		"ReadIndex requests sent to the leader.");
 	counter(out, "leased_reads_total", f->leased_reads,
 		"Reads served locally under a read lease.");
@@ -149,7 +150,7 @@ static void write_network_metrics(const struct store_metrics *f, struct writer *
 static void write_wal_metrics(const struct store_metrics *f, struct writer *out)
 {
 	gauge(out, "wal_size_bytes", f->status.wal_bytes, "Size of the write-ahead log on disk.");
-	counter(out, "wal_saves_total", f->saves_made, "Writes to the write-ahead log.");
+	counter(out, "wal_writes_total", f->saves_made, "Writes to the write-ahead log.");
 	counter(out, "wal_syncs_total", f->syncs_made, "Syncs of the write-ahead log to disk.");
 	family(out, "wal_sync_duration_seconds", "histogram",
 	       "Time taken to write and sync a batch to the write-ahead log.");
@@ -217,21 +218,63 @@ static void write_mirror_metrics(struct mirror *m, const struct store_metrics *f
 		"Reads that required confirmation from the cluster.");
 }
 
+/* Writes one series for each state that a copy can have. */
+static void write_copy_state(const struct watcher *w, struct writer *out)
+{
+	static const char start[] = "tallyfs_copy_state{copy=\"";
+
+	for (enum watcher_outcome state = WATCHER_OK; state <= WATCHER_FAILED; state++) {
+		writer_raw(out, start, strlen(start));
+		for (const char *c = w->path[0] ? w->path : "/"; *c; c++) {
+			if (*c == '"' || *c == '\\')
+				writer_u8(out, '\\');
+			writer_u8(out, (uint8_t)*c);
+		}
+		writer_line(out, "\",state=\"%s\"} %d", watcher_outcome_name(state),
+			    state == w->outcome);
+	}
+}
+
+/* A series must be unique, so of several watchers of one path, only the first is shown. That is
+ * the one in the worst state. */
+static void write_copy_metrics(const struct watchers *own, struct writer *out)
+{
+	struct watcher w, first;
+
+	family(out, "copy_state", "gauge", "1 for the current state of each copy on this node.");
+	for (struct reader r = reader_over(own->bytes, own->size); watcher_next(&r, &w);) {
+		struct reader search = reader_over(own->bytes, own->size);
+		escape_message(w.path);
+		while (watcher_next(&search, &first)) {
+			escape_message(first.path);
+			if (strcmp(first.path, w.path) == 0)
+				break;
+		}
+		if (reader_left(&search) == reader_left(&r))
+			write_copy_state(&w, out);
+	}
+}
+
 static void write_fleet_metrics(struct store *s, struct writer *out)
 {
 	const struct fleet_counts n = store_fleet_counts(s);
 	struct watchers own;
 
 	fleet_own_watchers(store_fleet(s), &own);
-	gauge(out, "on_change_problems", watchers_count_problems(watchers_span(&own)),
-	      "On-change commands on this node that failed or died, or have a conflict or local "
-	      "edits.");
+	const unsigned problems = watchers_count_problems(watchers_span(&own));
+	write_copy_metrics(&own, out);
+	gauge(out, "sync_problems", problems,
+	      "Copies on this node that failed or stopped, or have a conflict or local edits.");
+	gauge(out, "mirrors_sync_problems", n.watcher_problems,
+	      "Copies with problems on the mirrors served by this node.");
+	/* The alert rules of version 0.7.0 use these two names. */
+	gauge(out, "on_change_problems", problems, "Deprecated name of tallyfs_sync_problems.");
 	gauge(out, "fleet_on_change_problems", n.watcher_problems,
-	      "On-change commands with problems on the mirrors served by this node.");
-	gauge(out, "fleet_mirrors", n.mirrors - n.silent,
+	      "Deprecated name of tallyfs_mirrors_sync_problems.");
+	gauge(out, "mirrors_served", n.mirrors - n.silent,
 	      "Mirrors served by this node, directly or through other mirrors.");
-	gauge(out, "fleet_mirrors_behind", n.behind, "Mirrors that are not up to date.");
-	gauge(out, "fleet_mirrors_silent", n.silent,
+	gauge(out, "mirrors_behind", n.behind, "Mirrors that are not up to date.");
+	gauge(out, "mirrors_silent", n.silent,
 	      "Mirrors that stopped polling this node in the last day; they may have switched to "
 	      "another upstream.");
 }
@@ -332,9 +375,9 @@ static uint64_t count_uncommitted(struct inodes *t)
 static void write_mount_metrics(struct fs *fs, struct writer *out)
 {
 	write_fuse_metrics(metrics_of(fs), out);
-	gauge(out, "fuse_requests_under_way", requests_in_flight(fs),
+	gauge(out, "fuse_requests_in_flight", requests_in_flight(fs),
 	      "Requests from the kernel that are in progress.");
-	gauge(out, "unpublished_files", count_uncommitted(&fs->inodes),
+	gauge(out, "dirty_files", count_uncommitted(&fs->inodes),
 	      "Files with changes that are not yet saved to the cluster.");
 	family(out, "dropped_saves_total", "counter",
 	       "Saves discarded by this mount. The log names each file.");

@@ -75,8 +75,8 @@ WRAP(int, workers_serve, const struct workers_config *config)
 	task_sleep(15 * SECOND);
 	wire_stop();
 	REQUIRE(ids_count == 0, "the daemon keeps %d inodes or handles", ids_count);
-	require_zero("fuse_requests_under_way");
-	require_zero("unpublished_files");
+	require_zero("fuse_requests_in_flight");
+	require_zero("dirty_files");
 	return 0;
 }
 

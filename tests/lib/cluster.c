@@ -526,7 +526,7 @@ static struct progress progress_of(const struct cluster_node *n)
 				 .applied = metric(text, "raft_applied_index"),
 				 .logged = metric(text, "raft_last_index"),
 				 .commands = metric(text, "pending_commands"),
-				 .requests = metric(text, "fuse_requests_under_way")};
+				 .requests = metric(text, "fuse_requests_in_flight")};
 }
 
 static const char *progress_text(const struct cluster_node *n)

@@ -38,7 +38,7 @@ boot 3 "$3"
 join=$(on 1 'tallyctl init /etc/shared' | grep '^tallyctl join ')
 on 2 "$join"
 on 3 "$join"
-on 3 'tallyctl status'
+on 3 'timeout 60 sh -c "until tallyctl status; do sleep 0.2; done"'
 
 on 1 'mkdir /copy; tar -C /etc -c --exclude=./shared . | tar -C /copy -xp --numeric-owner
 	ln /copy/passwd /copy/passwd.link; cp -a /copy /etc/shared/etc'

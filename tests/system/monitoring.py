@@ -14,6 +14,7 @@ RULES = DOCS / "prometheus-alerts.yml"
 # tests/scripts/deps.sh unpacks promtool here.
 os.environ["PATH"] = f"{DOCS.parent}/build-prometheus/usr/bin:{os.environ['PATH']}"
 
+COPY = r'tallyfs_copy_state{copy="a\"b",state="%s"}'
 # For each alert: the series that a fault changes, and their values in the notation of promtool.
 FAULTS = {
     "TallyfsDown": ("up{", "0+0x20"),
@@ -29,12 +30,13 @@ FAULTS = {
     "TallyfsMemberFull": ("tallyfs_member_full", "1+0x20"),
     "TallyfsSlowDisk": ('tallyfs_wal_sync_duration_seconds_bucket{le="+Inf"}', "0+60x20"),
     "TallyfsWrongKey": ('tallyfs_peer_frames_refused_total{reason="forged"}', "0+60x20"),
-    "TallyfsOnChangeProblem": ("tallyfs_fleet_on_change_problems", "1+0x20"),
+    "TallyfsCopyFailed": (COPY % "failed", "1+0x20"),
+    "TallyfsCopyEdited": (COPY % "drift", "1+0x20"),
+    "TallyfsMirrorCopyProblem": ("tallyfs_mirrors_sync_problems", "1+0x20"),
     "TallyfsCertificateExpires": ("tallyfs_certificate_expiry", "2500000+0x20"),
 }
 MIRROR_FAULTS = {
     "TallyfsUnhealthy": ("tallyfs_healthy", "0+0x20"),
-    "TallyfsOnChangeProblem": ("tallyfs_on_change_problems", "1+0x20"),
     "TallyfsMirrorStale": ("tallyfs_mirror_seconds_since_current", "0+60x20"),
 }
 
@@ -46,6 +48,7 @@ dashboard = (DOCS / "grafana-dashboard.json").read_text()
 def read_samples(file):
     subprocess.run(["promtool", "check", "metrics"], input=file.read_bytes(), check=True)
     lines = file.read_text().splitlines() + ['up{job="tallyfs"} 1']
+    assert len(lines) == len(set(lines)), "a series is repeated"
     return dict(line.rsplit(" ", 1) for line in lines if line[0] != "#")
 
 

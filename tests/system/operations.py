@@ -63,6 +63,9 @@ def follow(title, *which, token="", index=""):
         where, commands = take(title, i)
         # The machines reach only each other. check-deb.sh has updated the lists of their tree.
         commands = commands.replace("apt-get update\n", "").replace("INDEX", index)
+        # A member's report can say "catching up" for a moment after its join has returned.
+        if commands == "tallyctl status\n":
+            n[int(where[1:])].until(commands)
         for name in where.split(", "):
             machine = n[int(name[1:])]
             out = machine.run('scp() { echo scp "$@"; }\n' + commands.replace("TOKEN", token))

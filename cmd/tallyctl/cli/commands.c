@@ -491,8 +491,8 @@ static const struct ctl_command status_command = {
 	.help = "Says whether the cluster is healthy, and shows each member's state, role, lag\n"
 		"in log entries, catch-up progress, clock offset, version and disk space. A\n"
 		"final line summarizes the mirrors, if there are any.\n"
-		"Any node can answer, even without a leader. The exit status is 3 if the cluster\n"
-		"has no quorum, or if no node answers.\n",
+		"Any node can answer, even without a leader. The exit status is 0 if the cluster\n"
+		"is healthy, 1 if it is degraded, and 3 if it is down or if no node answers.\n",
 	.example = "  tallyctl status --watch\n",
 };
 

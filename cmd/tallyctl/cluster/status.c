@@ -33,13 +33,25 @@ static const char *status_health(const struct overview_member *m)
 
 static bool status_is_unhealthy(const struct overview_member *m)
 {
-	return *status_health(m) && strcmp(status_health(m), "ok") != 0;
+	return *status_health(m) && m->report.health_code != HEALTH_OK;
 }
 
 /* --- the verdict --- */
 
-/* Writes one sentence about the whole cluster. Red means that it has no working quorum. */
-static enum colour status_verdict(const struct overview *v, char *text, size_t size)
+enum verdict { VERDICT_HEALTHY, VERDICT_DEGRADED, VERDICT_DOWN };
+
+static const struct {
+	const char *name;
+	enum colour colour;
+	int exit_status;
+} verdicts[] = {
+	[VERDICT_HEALTHY] = {"healthy", COLOUR_GREEN, CTL_DONE},
+	[VERDICT_DEGRADED] = {"degraded", COLOUR_YELLOW, CTL_REFUSED},
+	[VERDICT_DOWN] = {"down", COLOUR_RED, CTL_NO_ANSWER},
+};
+
+/* Judges the members, or the mirror that was asked, and writes one sentence about them. */
+static enum verdict status_verdict(const struct overview *v, char *text, size_t size)
 {
 	const struct overview_member *self = overview_self(v), *alone = overview_alone(v);
 	unsigned voters = 0, voters_up = 0, down = 0, unhealthy = 0;
@@ -56,30 +68,30 @@ static enum colour status_verdict(const struct overview *v, char *text, size_t s
 		snprintf(text, size,
 			 unhealthy ? "Degraded: this mirror reports a problem."
 				   : "Healthy: this mirror follows its upstream.");
-		return unhealthy ? COLOUR_YELLOW : COLOUR_GREEN;
+		return unhealthy ? VERDICT_DEGRADED : VERDICT_HEALTHY;
 	}
 	if (self->report.health_code == HEALTH_SPLIT_BRAIN) {
 		snprintf(text, size, "Down: split brain. The members share no changes.");
-		return COLOUR_RED;
+		return VERDICT_DOWN;
 	}
 	if (voters > 0 && voters_up <= voters / 2) {
 		snprintf(text, size,
 			 "Down: no majority. This node reaches %u of %u voters, and needs %u.",
 			 voters_up, voters, voters / 2 + 1);
-		return COLOUR_RED;
+		return VERDICT_DOWN;
 	}
 	if (v->leader == 0) {
 		snprintf(text, size, "Down: this node knows no leader.");
-		return COLOUR_RED;
+		return VERDICT_DOWN;
 	}
 	if (overview_lacks_space(v)) {
 		snprintf(text, size,
 			 "Down: the running voters with free disk space do not form a majority.");
-		return COLOUR_RED;
+		return VERDICT_DOWN;
 	}
 	if (self->report.commits_stalled) {
 		snprintf(text, size, "Down: no majority stores writes, so changes are refused.");
-		return COLOUR_RED;
+		return VERDICT_DOWN;
 	}
 	if (alone)
 		snprintf(text, size, "Degraded: %s works alone, so changes are on one disk only.",
@@ -93,19 +105,20 @@ static enum colour status_verdict(const struct overview *v, char *text, size_t s
 	else
 		snprintf(text, size, "Healthy: %s up.",
 			 v->count == 1 ? "the only member is" : "all members are");
-	return alone || down || unhealthy ? COLOUR_YELLOW : COLOUR_GREEN;
+	return alone || down || unhealthy ? VERDICT_DEGRADED : VERDICT_HEALTHY;
 }
 
 /* Prints the cluster's one-line summary and, on a terminal, which node was asked. */
-static void status_print_verdict(struct ctl *ctl, int endpoint, const struct overview *v)
+static void status_print_verdict(struct ctl *ctl, int endpoint, const struct overview *v,
+				 enum verdict verdict, const char *summary)
 {
 	struct node_config config = {0};
 	struct client_stats asked;
 	char text[PATH_MAX + 128];
-	const enum colour colour = status_verdict(v, text, sizeof(text));
 
-	printf("%s%s%s\n", colour_code(colour), text, colour_code(COLOUR_NONE));
-	if (colour == COLOUR_RED && overview_self(v)->report.health_code != HEALTH_SPLIT_BRAIN)
+	printf("%s%s%s\n", colour_code(verdicts[verdict].colour), summary,
+	       colour_code(COLOUR_NONE));
+	if (verdict == VERDICT_DOWN && overview_self(v)->report.health_code != HEALTH_SPLIT_BRAIN)
 		terminal_print_wrapped(0, SERIAL_READ_ADVICE);
 	if (!isatty(STDOUT_FILENO))
 		return;
@@ -115,7 +128,7 @@ static void status_print_verdict(struct ctl *ctl, int endpoint, const struct ove
 	snprintf(text, sizeof(text), "This is node %s, %s %s.%s", v->node,
 		 config.mounted ? "mounted on" : "at",
 		 config.mounted ? config.mountpoint : asked.name,
-		 colour == COLOUR_GREEN ? "" : " Run `tallyctl doctor` for advice.");
+		 verdict == VERDICT_HEALTHY ? "" : " Run `tallyctl doctor` for advice.");
 	escape_message(text);
 	terminal_print_wrapped(0, text);
 	putchar('\n');
@@ -236,6 +249,8 @@ static json_t *status_member_json(const struct overview *v, const struct overvie
 	status_set_text(object, "state", overview_is_up(m) ? "up" : "down");
 	status_set_text(object, "role", overview_role(v, m));
 	status_set_text(object, "health", status_health(m));
+	status_set_text(object, "health_code",
+			*status_health(m) ? health_name(r->health_code) : "");
 	status_set_number(object, "revision",
 			  r->version[0] ? (int64_t)r->revision : OVERVIEW_UNKNOWN, 1);
 	status_set_number(object, "lag", overview_lag(v, m), 1);
@@ -258,7 +273,7 @@ static json_t *status_member_json(const struct overview *v, const struct overvie
 	return object;
 }
 
-static void status_json(const struct overview *v, const struct inventory *mirrors)
+static json_t *status_json(const struct overview *v, const struct inventory *mirrors)
 {
 	const char *leader = "";
 	json_t *object = json_pack("{s:o}", "cluster_id", ctl_json_hex(v->cluster_id));
@@ -273,7 +288,7 @@ static void status_json(const struct overview *v, const struct inventory *mirror
 		json_array_append_new(members, status_member_json(v, &v->members[i]));
 	json_object_set_new(object, "members", members);
 	mirror_summary_set(object, mirrors);
-	ctl_json_print_line(object);
+	return object;
 }
 
 /* --- fetching the status --- */
@@ -302,6 +317,15 @@ static bool status_fetch(struct ctl *ctl, struct client_call *call, struct overv
 	return answered != CLIENT_ANY;
 }
 
+int status_unreachable(const struct ctl_options *o)
+{
+	if (o->json)
+		ctl_json_print_line(json_pack("{s:s, s:[], s:n, s:n, s:n, s:[]}", "verdict",
+					      verdicts[VERDICT_DOWN].name, "pending_rollbacks",
+					      "cluster_id", "node", "leader", "members"));
+	return verdicts[VERDICT_DOWN].exit_status;
+}
+
 static int status_report_failure(struct ctl *ctl, const struct client_call *call)
 {
 	if (call->error && node_config_report_stopped(ctl->options->endpoints))
@@ -311,29 +335,87 @@ static int status_report_failure(struct ctl *ctl, const struct client_call *call
 	return ctl_refuse("status: the node's answer is malformed");
 }
 
+/* Prints the pending rollback of an unconfirmed revision, or appends it to `list` unless that is
+ * NULL. A node of version 0.7.0 reports neither the path nor the deadline. */
+static void status_rollback(struct span status, uint64_t revision, json_t *list)
+{
+	char name[32], line[512], when[TIMESTAMP_BYTES] = "", *rest;
+
+	snprintf(name, sizeof(name), "rollback_%" PRIu64, revision);
+	ctl_status_field(status, name, line, sizeof(line));
+	escape_message(line);
+	const int64_t deadline_ns = strtoll(line, &rest, 10);
+	const char *path = *rest ? rest + 1 : NULL;
+	if (path)
+		timestamp_format(deadline_ns, terminal_output(), when);
+	if (list)
+		json_array_append_new(list,
+				      json_pack("{s:s?, s:o, s:o}", "path", path, "revision",
+						ctl_json_u64(revision), "deadline",
+						path ? ctl_json_time(deadline_ns) : json_null()));
+	else
+		printf("\n%s%srevision %" PRIu64 " is unconfirmed, and will be rolled back at %s.\n"
+		       "To keep it, run `tallyctl publish confirm %" PRIu64 "`.\n",
+		       !path   ? ""
+		       : *path ? path
+			       : "/",
+		       path ? ": " : "", revision, path ? when : "its deadline", revision);
+}
+
+/* Asks the node for the pending rollbacks of `publish --confirm`, and shows each. */
+static void status_rollbacks(struct ctl *ctl, struct client_call *call, json_t *list)
+{
+	const struct rpc_request r = {.type = REQUEST_STATUS, .detail = STATUS_ROLLBACKS};
+	char revisions[512] = "", *at = revisions;
+
+	client_call_done(call);
+	if (ctl_call_interruptible(ctl, call, &r) == 0 && call->response.error == 0)
+		ctl_status_field(call->response.text, "unconfirmed", revisions, sizeof(revisions));
+	for (uint64_t revision; (revision = strtoull(at, &at, 10)) != 0;)
+		status_rollback(call->response.text, revision, list);
+}
+
 /* Prints the status, with the mirrors that `endpoint` knows. */
 static int status_print(struct ctl *ctl, int endpoint, const struct overview *v)
 {
 	struct client_call call = {.endpoint = endpoint, .no_failover = true};
 	struct inventory mirrors;
-	char verdict[128];
-	const bool down = status_verdict(v, verdict, sizeof(verdict)) == COLOUR_RED;
-	int status = down ? CTL_NO_ANSWER : CTL_DONE;
+	char summary[128];
+	const bool json = ctl->options->json;
+	enum verdict verdict = status_verdict(v, summary, sizeof(summary));
+	int status = CTL_DONE;
 
 	if (!inventory_fetch(ctl, &call, &mirrors))
 		inventory_done(&mirrors); /* Empties the list: the status is printed without it. */
 	client_call_done(&call);
-	if (!ctl->options->json)
-		status_print_verdict(ctl, endpoint, v);
-	else if (down && !ctl->options->watch)
-		ctl_message("%s", verdict);
-	if (strcmp(overview_self(v)->report.role, "mirror") == 0)
-		status = mirror_status_print(ctl, &call, &mirrors);
-	else
-		(ctl->options->json ? status_json : status_table)(v, &mirrors);
+	if (verdict == VERDICT_HEALTHY &&
+	    watchers_next_problem(&(struct watcher_walk){.inventory = &mirrors})) {
+		verdict = VERDICT_DEGRADED;
+		snprintf(summary, sizeof(summary), "Degraded: a copy has a problem.");
+	}
+	json_t *rollbacks = json_array();
+	json_t *object = json_pack("{s:s, s:o}", "verdict", verdicts[verdict].name,
+				   "pending_rollbacks", rollbacks);
+	if (!json)
+		status_print_verdict(ctl, endpoint, v, verdict, summary);
+	else if (verdict != VERDICT_HEALTHY && !ctl->options->watch)
+		ctl_message("%s", summary);
+	if (strcmp(overview_self(v)->report.role, "mirror") == 0) {
+		status = mirror_status_print(ctl, &call, &mirrors, object);
+	} else if (json) {
+		json_object_update_new(object, status_json(v, &mirrors));
+		status_rollbacks(ctl, &call, rollbacks);
+	} else {
+		status_table(v, &mirrors);
+		status_rollbacks(ctl, &call, NULL);
+	}
+	if (json && status == CTL_DONE)
+		ctl_json_print_line(json_incref(object));
+	json_decref(object);
 	inventory_done(&mirrors);
 	client_call_done(&call);
-	return status;
+	return status == CTL_DONE ? verdicts[verdict].exit_status
+				  : status_unreachable(ctl->options);
 }
 
 /* Starts a new screen of `status --watch`. `v` is NULL if no node has answered. */
@@ -370,6 +452,8 @@ static int status_members(struct ctl *ctl)
 			status_title(found ? &v : NULL, first);
 		status = found ? status_print(ctl, call.endpoint, &v)
 			       : status_report_failure(ctl, &call);
+		if (!found && status == CTL_NO_ANSWER)
+			status = status_unreachable(ctl->options);
 		if (!watch || (first && !found) || fflush(stdout) != 0)
 			break;
 		ctl_pause(WATCH_MS);

@@ -38,11 +38,10 @@ static void list_largest_users(struct span status, const char *kind, uint64_t *l
 	}
 }
 
-/* Warns that the history is too short. `health` is STORE_HISTORY_SHORT followed by the cause. */
-static void report_shortage(struct findings *f, struct span status, const char *health)
+/* Warns that the history is too short, because of the quota or else a full disk. */
+static void report_shortage(struct findings *f, struct span status, bool by_quota)
 {
 	char files[LIST_BYTES], directories[LIST_BYTES];
-	const char *cause = health + strlen(STORE_HISTORY_SHORT);
 	uint64_t largest = 0;
 
 	list_largest_users(status, "file", &largest, files);
@@ -50,9 +49,9 @@ static void report_shortage(struct findings *f, struct span status, const char *
 	const uint64_t age_s = ctl_status_number(status, "history_seconds");
 	const uint64_t unit_s = age_s < 120 ? 1 : age_s < 7200 ? 60 : 3600;
 	findings_add(f, FINDING_WARNING, "history",
-		     "the history is shorter than retain=%.*s: it covers %" PRIu64
+		     "the history is shorter than retain= because %s was full: it covers %" PRIu64
 		     " %s; these files use the most space, including old versions: %s%s%s",
-		     (int)strcspn(cause, ";"), cause, age_s / unit_s,
+		     by_quota ? "the quota" : "a member's disk", age_s / unit_s,
 		     unit_s == 1    ? "s"
 		     : unit_s == 60 ? "min"
 				    : "h",
@@ -62,20 +61,18 @@ static void report_shortage(struct findings *f, struct span status, const char *
 			"move busy or large files out of the mount, %s, or lower retain=; after a "
 			"move, the warning can stay for a day or more; see "
 			"tallyctl help disk-space",
-			strstr(cause, "quota") ? "raise quota= on all members"
-					       : "free some disk space");
+			by_quota ? "raise quota= on all members" : "free some disk space");
 }
 
 /* Checks the "history" field of a status. findings_pass does nothing after another result. */
 static void check_answer(struct findings *f, struct span status)
 {
-	char text[STORE_HEALTH_BYTES];
+	const enum health_code code = ctl_status_health(status, "history");
 
-	ctl_status_field(status, "history", text, sizeof(text));
-	if (!text[0])
+	if (code == HEALTH_UNKNOWN)
 		findings_skip(f, "history", "the node runs an older version");
-	else if (strncmp(text, STORE_HISTORY_SHORT, strlen(STORE_HISTORY_SHORT)) == 0)
-		report_shortage(f, status, text);
+	else if (code != HEALTH_OK)
+		report_shortage(f, status, code == HEALTH_HISTORY_QUOTA);
 	findings_pass(f, "history", "the history is not limited by a lack of space");
 }
 

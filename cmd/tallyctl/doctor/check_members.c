@@ -18,11 +18,6 @@
  * milliseconds, but a loaded machine answers late. */
 #define CLOCK_OFFSET_NS_MAX INT64_C(2000000000)
 
-static bool starts_with(const char *text, const char *start)
-{
-	return strncmp(text, start, strlen(start)) == 0;
-}
-
 /* Reports a member that has the only vote of a pair, for which counting the voters says nothing. */
 static void check_alone(struct findings *f, const struct overview *v,
 			const struct overview_member *m)
@@ -74,8 +69,8 @@ static void check_voters(struct findings *f, const struct overview *v)
 			f, FINDING_FAULT, "majority",
 			"no majority: %u of %u voters are up, but too few of them store writes", up,
 			voters);
-		findings_remedy(
-			f, "repair the disk that has stalled, or start any member that is down");
+		findings_remedy(f, "repair any disk that has stalled, start any member that is "
+				   "down, or wait for one that is catching up");
 	} else {
 		findings_add(f, FINDING_OK, "majority", "%u of %u voters are up", up, voters);
 	}
@@ -88,11 +83,11 @@ static void check_voters(struct findings *f, const struct overview *v)
 	findings_pass(f, "voters", "the number of voters is odd");
 }
 
-void check_keeper(struct findings *f, const char *name, const char *health)
+void check_keeper(struct findings *f, const char *name, enum health_code code, const char *health)
 {
-	if (!starts_with(health, STORE_KEEPER_DEAD))
+	if (code != HEALTH_KEEPER_DEAD)
 		return;
-	findings_add(f, FINDING_WARNING, "health", "%s: %s", name, health + strlen(STORE_WARNING));
+	findings_add(f, FINDING_WARNING, "health", "%s: %s", name, health_warning_text(health));
 	findings_remedy(
 		f, "when convenient, restart that node, and then the programs that use its mount");
 }
@@ -101,19 +96,20 @@ void check_keeper(struct findings *f, const char *name, const char *health)
 static void check_health(struct findings *f, const struct overview_member *m)
 {
 	const char *health = m->report.health;
+	const enum health_code code = m->report.health_code;
 
-	check_keeper(f, m->who.name, health);
-	if (!health[0] || store_health_is_ok(health))
+	check_keeper(f, m->who.name, code, health);
+	if (!health[0] || health_is_ok(code))
 		return;
-	bool passes = starts_with(health, "catching up");
+	bool passes = code == HEALTH_CATCHING_UP;
 	findings_add(f, passes ? FINDING_WARNING : FINDING_FAULT, "health", "%s: %s", m->who.name,
 		     health);
 	if (passes)
 		findings_remedy(f, "wait; `tallyctl status --watch` shows the progress");
-	else if (strstr(health, "secret="))
+	else if (code == HEALTH_WRONG_SECRET)
 		findings_remedy(f, "give all members the same key file in secret=, and restart the "
 				   "nodes that you changed");
-	else if (starts_with(health, "no leader: a majority"))
+	else if (code == HEALTH_NO_LEADER)
 		findings_remedy(f,
 				"restore the quorum; the other faults in this list show the cause");
 	else
@@ -153,7 +149,7 @@ static void check_options(struct findings *f, const struct overview_member *self
 {
 	const char *ours = self->report.options, *theirs = m->report.options;
 
-	while (*ours && *theirs && !starts_with(ours, "handover=")) {
+	while (*ours && *theirs && strncmp(ours, "handover=", strlen("handover=")) != 0) {
 		int our_size = (int)strcspn(ours, ","), their_size = (int)strcspn(theirs, ",");
 		if (our_size != their_size || memcmp(ours, theirs, (size_t)our_size) != 0) {
 			findings_add(f, FINDING_FAULT, "options", "%s has %.*s, but %s has %.*s",

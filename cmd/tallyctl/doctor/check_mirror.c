@@ -4,18 +4,16 @@
 #include "cmd/tallyctl/mirror/mirror.h"
 #include "store/store.h"
 
-#include <string.h>
-
-/* Chooses advice for a health message. It matches phrases, because single words would also match
- * host names, paths, and "Connection reset by peer". */
-static const char *health_remedy(const char *health)
+static const char *health_remedy(enum health_code code)
 {
-	if (strstr(health, " is revoked") || strstr(health, "refuses this key"))
+	if (code == HEALTH_KEY_REFUSED)
 		return "run `tallyctl token --mirror LABEL` on a member, then run the command that "
 		       "it prints on this machine";
-	if (strstr(health, "mirror reset"))
+	if (code == HEALTH_OTHER_HISTORY || code == HEALTH_UPSTREAM_BEHIND)
 		return "if the cluster was restored or recovered, run `tallyctl mirror reset`";
-	if (strstr(health, "the disk of "))
+	if (code == HEALTH_DISK_FAILED)
+		return "repair or replace the disk of the data directory, and restart the mirror";
+	if (code == HEALTH_DISK_FULL)
 		return "free some space on the disk of the data directory";
 	return "check that the nodes in mirror= run with client=, and that no firewall blocks that "
 	       "port; if they are gone, run `tallyctl token --mirror LABEL` on a member, then run "
@@ -26,6 +24,7 @@ void check_mirror(struct findings *f, struct span status)
 {
 	char name[STORE_NAME_MAX], health[STORE_HEALTH_BYTES], upstream[STORE_ADDRESS_MAX];
 	char label[STORE_ADDRESS_MAX];
+	const enum health_code code = ctl_status_health(status, "health");
 
 	ctl_status_field(status, "name", name, sizeof(name));
 	ctl_status_field(status, "label", label, sizeof(label));
@@ -33,11 +32,11 @@ void check_mirror(struct findings *f, struct span status)
 	ctl_status_field(status, "upstream", upstream, sizeof(upstream));
 	findings_add(f, FINDING_OK, "node", "%s answers, as a mirror with the label %s", name,
 		     label);
-	check_keeper(f, name, health);
-	if (store_health_is_ok(health)) {
+	check_keeper(f, name, code, health);
+	if (health_is_ok(code)) {
 		findings_add(f, FINDING_OK, "upstream", "the mirror follows %s", upstream);
 	} else {
 		findings_add(f, FINDING_FAULT, "upstream", "%s", health);
-		findings_remedy(f, "%s", health_remedy(health));
+		findings_remedy(f, "%s", health_remedy(code));
 	}
 }

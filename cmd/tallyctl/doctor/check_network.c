@@ -118,6 +118,12 @@ void check_network(struct findings *f, const struct overview *v)
 	const struct overview_member *end = v->members + v->count;
 	bool all_up = true;
 
+	if (overview_self(v)->report.health_code == HEALTH_SPLIT_BRAIN) {
+		findings_skip(f, "keys addresses",
+			      "in a split brain, the members ignore each other");
+		return;
+	}
+
 	for (const struct overview_member *m = v->members; m < end; m++) {
 		all_up &= overview_is_up(m);
 		if (!overview_is_up(m)) {

@@ -37,9 +37,9 @@ void check_port_states(struct findings *f, struct span status);
 /* Tries the addresses in DATA/node, for a local node that is down or knows no members yet. */
 void check_known_addresses(struct findings *f, const struct node_config *c, bool answers);
 
-/* Warns if the health text of the node `name` says that its keeper has died. That is the process
+/* Warns if the health code of the node `name` says that its keeper has died. That is the process
  * that holds the mount open during a restart (keep_mount=). */
-void check_keeper(struct findings *f, const char *name, const char *health);
+void check_keeper(struct findings *f, const char *name, enum health_code code, const char *health);
 /* Checks the majority, and the members' health, clocks, disks, versions and options. */
 void check_members(struct findings *f, const struct overview *v);
 

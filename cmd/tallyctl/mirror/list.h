@@ -12,7 +12,9 @@ void mirror_summary_print(const struct inventory *c);
  * Does nothing if there are no mirrors. */
 void mirror_summary_set(json_t *object, const struct inventory *c);
 /* Prints the whole of `tallyctl status` for the mirror at call->endpoint, and returns the exit
- * status. `below` has the mirrors that it feeds. The caller must call client_call_done. */
-int mirror_status_print(struct ctl *ctl, struct client_call *call, const struct inventory *below);
+ * status. `below` has the mirrors that it feeds. The caller must call client_call_done.
+ * With --json, it prints nothing, and adds its fields to `object`. */
+int mirror_status_print(struct ctl *ctl, struct client_call *call, const struct inventory *below,
+			json_t *object);
 
 #endif

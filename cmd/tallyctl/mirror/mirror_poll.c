@@ -20,7 +20,8 @@ static void read_status(struct span text, struct mirror_poll *out)
 	ctl_status_field(text, "paths", out->paths, sizeof(out->paths));
 	out->received_bytes = ctl_status_number(text, "received_bytes");
 	ctl_status_field(text, "upstream", value, sizeof(value));
-	out->follows = store_health_is_ok(out->health) && strcmp(value, "none") != 0;
+	out->health_code = ctl_status_health(text, "health");
+	out->follows = health_is_ok(out->health_code) && strcmp(value, "none") != 0;
 }
 
 void mirror_poll_once(struct ctl *ctl, struct mirror_poll *out)
@@ -42,7 +43,9 @@ void mirror_poll_until_verdict(struct ctl *ctl, struct mirror_poll *now)
 
 	while (!ctl_interrupted() && clock_mono_ns() < deadline_ns) {
 		mirror_poll_once(ctl, now);
-		if (now->follows || strstr(now->health, "not following"))
+		const enum health_code code = now->health_code;
+		if (now->follows || (!health_is_ok(code) && code != HEALTH_CATCHING_UP &&
+				     code != HEALTH_STALE_READS && code != HEALTH_UNKNOWN))
 			return;
 		ctl_pause(RETRY_MS);
 	}
@@ -50,8 +53,7 @@ void mirror_poll_until_verdict(struct ctl *ctl, struct mirror_poll *now)
 
 bool mirror_poll_has_other_history(const struct mirror_poll *s)
 {
-	return strstr(s->health, "belongs to another cluster") ||
-	       strstr(s->health, "has another history");
+	return s->health_code == HEALTH_OTHER_HISTORY;
 }
 
 static bool has_paths(const struct mirror_poll *s, const struct mirror_paths *paths)

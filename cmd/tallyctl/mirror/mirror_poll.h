@@ -17,6 +17,7 @@ struct mirror_poll {
 	bool has_copy;
 	bool follows; /* True if the mirror is healthy, and has an upstream. */
 	char health[STORE_HEALTH_BYTES];
+	enum health_code health_code;
 	char paths[4 * MIRROR_PATHS_BYTES]; /* The paths of the copy, as paths_print writes them. */
 };
 

@@ -12,15 +12,9 @@
 #define RETRY_MS 20
 /* The command gives up if the mirror makes no progress for this many times --timeout. */
 #define STALL_TIMEOUTS 3
-#define COPYING "catching up"
-
-static bool is_copying(const struct mirror_poll *s)
-{
-	return strncmp(s->health, COPYING, strlen(COPYING)) == 0;
-}
 
 /* Polls the mirror's status into *now until it shows a new mount ID. Gives up if the download
- * stalls, which shows as a health text that no longer changes. */
+ * stalls. */
 static int await_new_mount(struct ctl *ctl, struct mirror_poll *now)
 {
 	const uint64_t old_id = now->mount_id;
@@ -33,7 +27,8 @@ static int await_new_mount(struct ctl *ctl, struct mirror_poll *now)
 		if (now->mount_id != old_id && now->mount_id != PROTOCOL_UNMOUNTED)
 			return CTL_DONE;
 		if (now->mount_id != before.mount_id ||
-		    (is_copying(now) && strcmp(now->health, before.health) != 0))
+		    (now->health_code == HEALTH_CATCHING_UP &&
+		     now->received_bytes != before.received_bytes))
 			progress_ns = clock_mono_ns();
 	}
 	ctl_message("the mirror received no new data from an upstream; its health is: %s",

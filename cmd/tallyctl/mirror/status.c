@@ -36,7 +36,7 @@ static void mirror_status_table(const json_t *status, const struct inventory *be
 	table_cell(&t, COLOUR_NONE, "%s", field_text(status, "version"));
 	table_row(&t);
 	table_end(&t);
-	if (strcmp(field_text(status, "health"), "ok") != 0) {
+	if (health_from_name(field_text(status, "health_code")) != HEALTH_OK) {
 		putchar('\n');
 		table_cell(&notes, COLOUR_YELLOW, "%s: %s", field_text(status, "name"),
 			   field_text(status, "health"));
@@ -48,10 +48,11 @@ static void mirror_status_table(const json_t *status, const struct inventory *be
 }
 
 /* The object has the fields of a member's status too, so one program can read both. */
-static void mirror_status_json(const json_t *status, const struct inventory *below)
+static json_t *mirror_status_json(const json_t *status, const struct inventory *below)
 {
-	static const char *const names[] = {"id",       "name",   "label",    "paths",
-					    "upstream", "health", "revision", "version"};
+	static const char *const names[] = {"id",          "name",     "label",
+					    "paths",       "upstream", "health",
+					    "health_code", "revision", "version"};
 	const double seconds = json_number_value(json_object_get(status, "seconds_since_current"));
 	json_t *mirror = json_object();
 
@@ -63,17 +64,23 @@ static void mirror_status_json(const json_t *status, const struct inventory *bel
 		"{s:s, s:s, s:n, s:[], s:o}", "cluster_id", field_text(status, "cluster_id"),
 		"node", field_text(status, "name"), "leader", "members", "mirror", mirror);
 	mirror_summary_set(object, below);
-	ctl_json_print_line(object);
+	return object;
 }
 
-int mirror_status_print(struct ctl *ctl, struct client_call *call, const struct inventory *below)
+int mirror_status_print(struct ctl *ctl, struct client_call *call, const struct inventory *below,
+			json_t *object)
 {
 	const int result = ctl_call(ctl, call, &(struct rpc_request){.type = REQUEST_STATUS});
 
 	if (result != CTL_DONE)
 		return result;
 	json_t *status = ctl_status_json(call->response.text);
-	(ctl->options->json ? mirror_status_json : mirror_status_table)(status, below);
+	const enum health_code code = ctl_status_health(call->response.text, "health");
+	json_object_set_new(status, "health_code", json_string(health_name(code)));
+	if (ctl->options->json)
+		json_object_update_new(object, mirror_status_json(status, below));
+	else
+		mirror_status_table(status, below);
 	json_decref(status);
 	return CTL_DONE;
 }

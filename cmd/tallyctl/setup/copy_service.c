@@ -44,19 +44,20 @@ static bool service_is_reporting(const struct copy_options *o)
 	return outcome_of_copy(o->node, o->id, &report) && report.outcome != WATCHER_STOPPED;
 }
 
-/* Returns true if the node lists the copy as stopped. It reads the reports only periodically. */
-static bool node_says_stopped(struct ctl *ctl, const struct copy_options *o)
+/* Returns the state in which the node lists the copy, or WATCHER_OK if it does not. The node reads
+ * the reports only periodically. */
+static enum watcher_outcome listed_state(struct ctl *ctl, const struct copy_options *o)
 {
 	struct overview v;
 	struct watcher w;
 
 	if (!setup_overview(ctl, &v))
-		return false;
+		return WATCHER_OK;
 	const struct watchers *own = &overview_self(&v)->report.watchers;
 	for (struct reader r = reader_over(own->bytes, own->size); watcher_next(&r, &w);)
-		if (w.outcome == WATCHER_STOPPED && strcmp(w.path, o->name) == 0)
-			return true;
-	return false;
+		if (strcmp(w.path, o->name) == 0)
+			return w.outcome;
+	return WATCHER_OK;
 }
 
 int copy_service_start(struct ctl *ctl, const struct copy_options *o)
@@ -85,8 +86,8 @@ int copy_service_start(struct ctl *ctl, const struct copy_options *o)
 		setup_print(ctl, "  %s", (char *)line.data);
 		writer_free(&line);
 	}
-	for (int polls = 0;
-	     polls < START_POLLS_MAX && service_is_reporting(o) && node_says_stopped(ctl, o);
+	for (int polls = 0; polls < START_POLLS_MAX && service_is_reporting(o) &&
+			    listed_state(ctl, o) == WATCHER_STOPPED;
 	     polls++)
 		ctl_pause(START_POLL_MS);
 	return CTL_DONE;
@@ -162,6 +163,21 @@ void copy_service_unadopt_all(const struct ctl *ctl, const char *data)
 	copy_list_free(&all);
 }
 
+/* Waits up to a second until `status` on the copy's node no longer counts it as a problem. */
+static void await_unlisted(const struct ctl *ctl, const struct copy_options *o)
+{
+	struct ctl_options options = *ctl->options;
+	struct ctl node = {.options = &options};
+	struct error why;
+
+	options.endpoints = o->node;
+	if (!o->node || !o->name || !daemon_runs(o->node) || ctl_connect(&node, &node.client, &why))
+		return;
+	for (int ms = 0; ms < 1000 && listed_state(&node, o) >= WATCHER_DRIFT; ms += START_POLL_MS)
+		ctl_pause(START_POLL_MS);
+	client_close(node.client);
+}
+
 int ctl_unadopt(struct ctl *ctl)
 {
 	char id[COPY_ID_BYTES];
@@ -180,6 +196,8 @@ int ctl_unadopt(struct ctl *ctl)
 			    argument.path, copy_top(&o, argument.path));
 	else
 		status = unadopt(ctl, o.id, intact ? o.paths[0] : argument.path);
+	if (status == CTL_DONE)
+		await_unlisted(ctl, &o);
 	if (status == CTL_DONE && ctl->options->json)
 		ctl_json_result(
 			true, json_pack("{s:o}", "local", ctl_json_string_or_null(argument.path)));

@@ -66,7 +66,7 @@ static int remove_self(struct ctl *ctl, const struct overview *v, unsigned *vote
 		if (strcmp(m->who.name, v->node) != 0)
 			*voters += m->voter;
 		else
-			removed = setup_health_removed(m->report.health);
+			removed = m->report.health_code == HEALTH_REMOVED;
 	}
 	if (removed)
 		return CTL_DONE;

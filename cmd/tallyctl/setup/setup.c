@@ -104,11 +104,6 @@ int setup_end(struct setup *s, int status)
 	return status;
 }
 
-bool setup_health_removed(const char *health)
-{
-	return strncmp(health, "removed", strlen("removed")) == 0;
-}
-
 /* Creates a directory and its parents, and records them for setup_undo. */
 static int make_directory(struct setup *s, const char *path, mode_t mode)
 {
@@ -195,7 +190,8 @@ static void compose_options(struct setup *s, const char *own, const char *inheri
 	option_list_append(list, given, strlen(given));
 }
 
-/* Returns a number that rises while the node catches up, and copies the node's health. */
+/* Returns a number that rises while the node catches up, copies the node's health, and sets
+ * s->removed. */
 static uint64_t node_progress(struct setup *s, char health[STORE_HEALTH_BYTES])
 {
 	struct overview v;
@@ -205,6 +201,7 @@ static uint64_t node_progress(struct setup *s, char health[STORE_HEALTH_BYTES])
 		if (strcmp(v.members[i].who.name, v.node) != 0)
 			continue;
 		memcpy(health, r->health, STORE_HEALTH_BYTES);
+		s->removed = (!s->launched || s->is_child) && r->health_code == HEALTH_REMOVED;
 		return r->applied_index + r->snapshot_taken_bytes;
 	}
 	return 0;
@@ -242,6 +239,7 @@ static int await_readable(struct setup *s, struct join_progress *bar)
 	int64_t moved_ns = clock_mono_ns();
 	uint64_t progress = 0;
 
+	s->removed = false;
 	if (setup_connect(s) != CTL_DONE)
 		return CTL_REFUSED;
 	/* With --foreground there is no time limit: the child exits with the daemon. */
@@ -249,7 +247,6 @@ static int await_readable(struct setup *s, struct join_progress *bar)
 		uint64_t now;
 		if (node_serves(s, &now, health) || ctl_interrupted())
 			return ctl_interrupted() ? CTL_REFUSED : CTL_DONE;
-		s->removed = (!s->launched || s->is_child) && setup_health_removed(health);
 		if (s->removed)
 			return CTL_REFUSED;
 		moved_ns = now != progress ? clock_mono_ns() : moved_ns;

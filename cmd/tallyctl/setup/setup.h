@@ -160,8 +160,7 @@ void setup_clear_environment(void);
 
 /* Reads the table of members from the node. Prints nothing, and returns false on failure. */
 bool setup_overview(struct ctl *ctl, struct overview *out);
-/* Returns true if this health text of a node says that the node was removed from the cluster. */
-bool setup_health_removed(const char *health);
+
 /* Prints a line for the user. With --json or --foreground, the line goes to stderr. */
 void setup_print(const struct ctl *ctl, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));

@@ -129,6 +129,7 @@ static void set_first_status(struct mirror *m)
 	memcpy(s->label, grant.label.name, sizeof(s->label));
 	snprintf(s->health, sizeof(s->health), "%s",
 		 m->complete ? "ok" : "fetching the first copy");
+	s->health_code = m->complete ? HEALTH_OK : HEALTH_CATCHING_UP;
 	/* Until an upstream answers, the store counts as current as of its last revision. The
 	 * absolute value keeps a clock that is set too early from making the store look fresh. */
 	s->current_ns = clock_mono_ns() - llabs(clock_wall_ns() - mvcc_last_time(m->mvcc));

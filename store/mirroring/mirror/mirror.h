@@ -69,6 +69,7 @@ struct mirror_status {
 	struct mirror_paths paths;        /* The paths that the store holds. */
 	char upstream[STORE_ADDRESS_MAX]; /* The upstream that is being followed, or "none". */
 	char health[STORE_HEALTH_BYTES];  /* The text "ok", or a description of the problem. */
+	enum health_code health_code;
 	/* True if this mirror may serve as an upstream. It is false before the initial sync, and
 	 * during a repair. */
 	bool may_feed;

@@ -78,6 +78,17 @@ static struct reason reason_of(int error, uint8_t status)
 	}
 }
 
+static enum health_code code_of(int error, uint8_t status)
+{
+	if (error)
+		return error == -EACCES ? HEALTH_KEY_REFUSED : HEALTH_NO_UPSTREAM;
+	if (status == FEED_OTHER_CLUSTER || status == FEED_OTHER_HISTORY)
+		return HEALTH_OTHER_HISTORY;
+	if (status == FEED_REVOKED)
+		return HEALTH_KEY_REFUSED;
+	return status == FEED_BEHIND ? HEALTH_UPSTREAM_BEHIND : HEALTH_NO_UPSTREAM;
+}
+
 static const char *upstream_name(const struct source *s)
 {
 	ASSERT(s->index < s->addresses.count);
@@ -216,8 +227,9 @@ void source_sleep(struct source *s, int64_t until_ns, bool yields)
 	}
 }
 
-void source_set_health(struct source *s, bool cut_off, const char *format, ...)
+void source_set_health(struct source *s, enum health_code code, const char *format, ...)
 {
+	const bool cut_off = code != HEALTH_OK && code != HEALTH_CATCHING_UP;
 	struct mirror *m = s->m;
 	char text[STORE_HEALTH_BYTES];
 	va_list arguments;
@@ -228,6 +240,7 @@ void source_set_health(struct source *s, bool cut_off, const char *format, ...)
 	pthread_mutex_lock(&m->lock);
 	const bool is_new = strcmp(text, m->status.health) != 0, was_cut_off = m->status.cut_off;
 	memcpy(m->status.health, text, sizeof(text));
+	m->status.health_code = code;
 	m->status.cut_off = cut_off;
 	pthread_mutex_unlock(&m->lock);
 	if (cut_off != was_cut_off)
@@ -242,7 +255,7 @@ void source_succeeded(struct source *s)
 {
 	s->failures = s->severity = 0;
 	s->pause_ns = 0;
-	source_set_health(s, false, "ok");
+	source_set_health(s, HEALTH_OK, "ok");
 }
 
 void source_failed(struct source *s, int error, uint8_t status)
@@ -250,11 +263,13 @@ void source_failed(struct source *s, int error, uint8_t status)
 	const unsigned count = s->addresses.count;
 	const struct reason reason = reason_of(error, status);
 
-	if (reason.severity > s->severity)
+	if (reason.severity > s->severity) {
 		snprintf(s->problem, sizeof(s->problem), "%s %s%s", upstream_name(s),
 			 reason.text ? reason.text : "does not answer: ",
 			 reason.text ? "" : strerror(-error));
-	s->severity = MAX(s->severity, reason.severity);
+		s->problem_code = code_of(error, status);
+		s->severity = reason.severity;
+	}
 	/* During a rotation of the secret, an upstream may know only one of the two. */
 	if (error == -EACCES)
 		s->second_secrets ^= UINT32_C(1) << s->index;
@@ -269,7 +284,7 @@ void source_failed(struct source *s, int error, uint8_t status)
 	if (++s->failures % count != 0)
 		return;
 	/* All have failed: report being cut off, and back off exponentially, with jitter. */
-	source_set_health(s, true, "not following: %s", s->problem);
+	source_set_health(s, s->problem_code, "not following: %s", s->problem);
 	s->severity = 0;
 	s->pause_ns = MIN(MAX(2 * s->pause_ns, PAUSE_NS_MIN), PAUSE_NS_MAX);
 	const int64_t half_ns = s->pause_ns / 2;

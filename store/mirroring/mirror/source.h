@@ -27,6 +27,7 @@ struct source {
 	int64_t pause_ns;
 	unsigned severity; /* The rank of `problem`, or 0 if this round has had no failure. */
 	char problem[STORE_HEALTH_BYTES];
+	enum health_code problem_code;
 };
 
 void source_open(struct source *s, struct mirror *m);
@@ -53,8 +54,8 @@ void source_succeeded(struct source *s);
  * is stale. */
 void source_failed(struct source *s, int error, uint8_t status);
 
-/* Sets the health text. `cut_off` means that following has stopped; changes to that are logged. */
-void source_set_health(struct source *s, bool cut_off, const char *format, ...)
+/* Sets the health. Any problem but catching up means that following has stopped, and is logged. */
+void source_set_health(struct source *s, enum health_code code, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 /* Sleeps until `until_ns`, unless the mirror stops or is reset. With `yields`, a read barrier that
  * waits for a revision also interrupts the sleep. */

@@ -90,12 +90,12 @@ void subscriber_disk_failed(struct subscriber *f, int error)
 	subscriber_drop_revision(f);
 	source_close(&f->source);
 	if (full)
-		source_set_health(&f->source, true,
+		source_set_health(&f->source, HEALTH_DISK_FULL,
 				  "not following: the disk of %s is full; free some space",
 				  f->m->config->data);
 	else
 		source_set_health(
-			&f->source, true,
+			&f->source, HEALTH_DISK_FAILED,
 			"not following: the disk of %s has failed: %s; repair it, and restart",
 			f->m->config->data, strerror(-error));
 	if (full)

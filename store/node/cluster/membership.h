@@ -112,8 +112,8 @@ bool membership_is_replaced(const struct membership *m);
  * member, or this node is a leader and one of its members belongs to another cluster. */
 bool membership_is_split(const struct membership *m);
 /* Writes one line about what keeps this node from joining, or its cluster from working. The line
- * is empty if all is well. */
-void membership_health(const struct membership *m, char *out, size_t size);
+ * is empty if all is well. Returns its code. */
+enum health_code membership_health(const struct membership *m, char *out, size_t size);
 /* On the leader, returns the usable voter that should lead next, or 0 if there is none. */
 uint64_t membership_successor(const struct membership *m);
 

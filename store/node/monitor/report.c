@@ -159,6 +159,8 @@ int member_report_decode(struct span bytes, struct member_report *out)
 		r.commits_stalled = reader_u8(&in);
 		r.health_code = reader_u8(&in);
 		r.alone = reader_u8(&in);
+	} else {
+		r.health_code = health_from_old_text(r.health);
 	}
 	if (in.failed)
 		return -EBADMSG;
@@ -289,8 +291,7 @@ bool overview_is_up(const struct overview_member *m)
 
 bool overview_lacks_space(const struct overview *v)
 {
-	return strncmp(overview_self(v)->report.health, STORE_NO_QUORUM_WITH_SPACE,
-		       strlen(STORE_NO_QUORUM_WITH_SPACE)) == 0;
+	return overview_self(v)->report.health_code == HEALTH_QUORUM_FULL;
 }
 
 /* This node's view of the leader wins, as a former leader's last report still says "leader". */

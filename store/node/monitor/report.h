@@ -20,8 +20,6 @@
 /* A member counts as down after this time without a frame. */
 #define OVERVIEW_DOWN_NS INT64_C(3000000000)
 #define OVERVIEW_UNKNOWN INT64_MIN
-/* The prefix of the health message when too many voters are full or unreachable for a quorum. */
-#define STORE_NO_QUORUM_WITH_SPACE "no quorum has free space: "
 
 /* The status report that a member sends about itself. */
 struct member_report {

@@ -260,7 +260,7 @@ static void publish_cluster_status(struct store *s, int64_t now_ns)
 				     .alone = membership_is_alone(s->membership),
 				     .at_ns = now_ns};
 	memcpy(now.name, s->identity.name, sizeof(now.name));
-	membership_health(s->membership, now.health, sizeof(now.health));
+	now.health_code = membership_health(s->membership, now.health, sizeof(now.health));
 	if (s->guard && rollback_guard_is_split(s->guard, now_ns)) {
 		now.health_code = HEALTH_SPLIT_BRAIN;
 		snprintf(now.health, sizeof(now.health),

@@ -5,6 +5,7 @@
 #include "base/escape.h"
 #include "store/machine/mvcc/cost.h"
 #include "store/machine/mvcc/leap.h"
+#include "store/machine/state/draft.h"
 #include "store/node/server/internal.h"
 
 #include <inttypes.h>
@@ -26,7 +27,7 @@ int64_t history_age_ns(struct mvcc *m)
 	return commit.time_ns > 0 && commit.time_ns < now_ns ? now_ns - commit.time_ns : 0;
 }
 
-bool history_describe_shortage(struct store *s, char out[STORE_HEALTH_BYTES])
+enum health_code history_health(struct store *s, char out[STORE_HEALTH_BYTES])
 {
 	const struct retention_rules rules = {s->config.retain_ns, s->config.retain_revisions,
 					      s->config.quota};
@@ -35,20 +36,22 @@ bool history_describe_shortage(struct store *s, char out[STORE_HEALTH_BYTES])
 				      .capacity = atomic_load(&s->monitors.disks.capacity),
 				      .wall_ns = clock_wall_ns()};
 
-	if (h.compact_rev == 0 || early_compaction_get(s->mvcc, &h.early) != 0 ||
+	snprintf(out, STORE_HEALTH_BYTES, "ok");
+	if (s->mirror || h.compact_rev == 0 || early_compaction_get(s->mvcc, &h.early) != 0 ||
 	    h.early.revision < h.compact_rev)
-		return false;
+		return HEALTH_OK;
 	h.age_ns = history_age_ns(s->mvcc);
 	/* The rules count revisions, so leave out the numbers that a restore skipped. */
 	h.revision = mvcc_without_gaps(s->mvcc, h.revision);
 	h.compact_rev = mvcc_without_gaps(s->mvcc, h.compact_rev);
 	h.early.revision = mvcc_without_gaps(s->mvcc, h.early.revision);
 	if (!retention_falls_short(&rules, &h))
-		return false;
+		return HEALTH_OK;
 	snprintf(out, STORE_HEALTH_BYTES,
-		 STORE_HISTORY_SHORT " because %s was full; tallyctl doctor names what fills it",
+		 STORE_WARNING "the history is shorter than retain= because %s was full; "
+			       "tallyctl doctor names what fills it",
 		 h.early.limit == h.early.quota ? "the quota" : "a member's disk");
-	return true;
+	return h.early.limit == h.early.quota ? HEALTH_HISTORY_QUOTA : HEALTH_HISTORY_DISK;
 }
 
 struct space_lines {
@@ -75,11 +78,33 @@ static void history_write_share(void *ctx, const struct cost_share *share)
 void history_space_text(struct store *s, struct writer *out)
 {
 	char text[STORE_HEALTH_BYTES];
-	const bool is_short = !s->mirror && history_describe_shortage(s, text);
+	const enum health_code code = history_health(s, text);
 
-	writer_line(out, "history: %s", is_short ? text : "ok");
-	if (!is_short)
+	writer_line(out, "history: %s", text);
+	writer_line(out, "history_code: %s", health_name(code));
+	if (code == HEALTH_OK)
 		return;
 	writer_line(out, "history_seconds: %" PRId64, history_age_ns(s->mvcc) / NS_PER_S);
 	cost_survey(s->mvcc, history_write_share, &(struct space_lines){.out = out});
+}
+
+void history_rollbacks_text(struct store *s, struct writer *out)
+{
+	struct drafts drafts;
+	char path[MVCC_KEY_MAX + 1];
+
+	/* Read the store only if necessary, because status must work while the disk hangs. */
+	if (s->mirror || draft_cache_oldest(apply_drafts(s->apply)) == UINT64_MAX)
+		return;
+	drafts_load(s->mvcc, &drafts); /* After an error, there are none. */
+	for (const struct draft *d = drafts.all; d < drafts.all + drafts.count; d++) {
+		if (d->undo_ns == 0)
+			continue;
+		snprintf(path, sizeof(path), "%.*s", (int)d->path.size,
+			 d->path.size ? (const char *)d->path.data : "");
+		escape_message(path);
+		writer_line(out, "rollback_%" PRIu64 ": %" PRId64 " %s", d->revision + 1,
+			    d->undo_ns, path);
+	}
+	drafts_done(&drafts);
 }

@@ -8,10 +8,12 @@
 
 /* Returns the age of the oldest readable revision, or 0 if the store has no revision. */
 int64_t history_age_ns(struct mvcc *m);
-/* If lack of space keeps a member's history shorter than retain=, writes a health message that
- * starts with STORE_HISTORY_SHORT, and returns true. */
-bool history_describe_shortage(struct store *s, char out[STORE_HEALTH_BYTES]);
+/* Writes a health text, and returns its code. That is a warning if lack of space keeps a member's
+ * history shorter than retain=, and otherwise HEALTH_OK. */
+enum health_code history_health(struct store *s, char out[STORE_HEALTH_BYTES]);
 /* Appends the lines of STATUS_DISK_USAGE (store/wire/rpc/protocol.h). */
 void history_space_text(struct store *s, struct writer *out);
+/* Appends the lines of STATUS_ROLLBACKS. */
+void history_rollbacks_text(struct store *s, struct writer *out);
 
 #endif

@@ -28,7 +28,7 @@ struct store_metrics {
 	uint64_t elections_begun;
 	uint64_t leaders_seen;
 	uint64_t read_rounds_begun;
-	uint64_t read_questions_asked;
+	uint64_t read_index_requests;
 	/* The number of reads that this node answered under its read lease, without asking another
 	 * node. */
 	uint64_t leased_reads;

@@ -126,6 +126,7 @@ void mirror_io_status(struct store *s, struct store_status *out)
 	out->cluster_id = store_complete(s) ? mvcc_cluster_id(s->mvcc) : 0;
 	memcpy(out->name, m.name, sizeof(out->name));
 	memcpy(out->health, m.health, sizeof(out->health));
+	out->health_code = m.health_code;
 	snprintf(out->role, sizeof(out->role), "mirror");
 }
 

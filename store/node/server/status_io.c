@@ -10,12 +10,24 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 /* A frame refused within this time is given as the reason for having no leader. */
 #define REFUSED_LATELY_NS INT64_C(5000000000)
+
+__attribute__((format(printf, 3, 4))) static void
+set_health(struct store_status *out, enum health_code code, const char *format, ...)
+{
+	va_list arguments;
+
+	out->health_code = code;
+	va_start(arguments, format);
+	vsnprintf(out->health, sizeof(out->health), format, arguments);
+	va_end(arguments);
+}
 
 static bool is_recent(const struct cluster_status *shown, int64_t at_ns)
 {
@@ -33,8 +45,8 @@ static bool describe_secrets(const struct store *s, const struct cluster_status 
 		why = s->config.secret ? "this node has a secret=, and they have none"
 				       : "they have a secret=, and this node has none";
 	if (why)
-		snprintf(out->health, sizeof(out->health),
-			 "no leader: other nodes refuse this node's messages: %s", why);
+		set_health(out, HEALTH_WRONG_SECRET,
+			   "no leader: other nodes refuse this node's messages: %s", why);
 	return why;
 }
 
@@ -57,34 +69,36 @@ static bool describe_damage(struct store *s, struct store_status *out)
 	char key[MVCC_DAMAGED_BYTES];
 	bool found = mvcc_damaged(s->mvcc, key);
 	if (found)
-		snprintf(out->health, sizeof(out->health),
-			 "this node's store is damaged: '%s' fails its checks; %s", key,
-			 s->net ? STORE_DAMAGED_ADVICE : "delete or rewrite it");
+		set_health(out, HEALTH_DAMAGED,
+			   "this node's store is damaged: '%s' fails its checks; %s", key,
+			   s->net ? STORE_DAMAGED_ADVICE : "delete or rewrite it");
 	else if (atomic_load(&s->health.damaged))
-		snprintf(out->health, sizeof(out->health),
-			 "this node's store is damaged: part of it fails its checks; %s",
-			 damage_advice(s));
+		set_health(out, HEALTH_DAMAGED,
+			   "this node's store is damaged: part of it fails its checks; %s",
+			   damage_advice(s));
 	return found || atomic_load(&s->health.damaged);
 }
 
 /* Writes a health message and returns true if this node is still catching up, or cannot. */
-static bool catch_up_describe(struct store *s, const struct raft_status *raft, char *out,
-			      size_t size)
+static bool catch_up_describe(struct store *s, const struct raft_status *raft,
+			      struct store_status *out)
 {
 	uint64_t taken = 0, total = 0;
 	if (atomic_load(&s->is_started))
 		snapshots_taken(s->snapshots, &taken, &total);
 	bool stuck = atomic_load(&s->is_started) && snapshots_stuck(s->snapshots);
 	if (total > 0)
-		snprintf(out, size, "catching up: %" PRIu64 " %% of %.1f MB copied",
-			 taken < total ? taken * 100 / total : 100, (double)total / 1e6);
+		set_health(out, HEALTH_CATCHING_UP, "catching up: %" PRIu64 " %% of %.1f MB copied",
+			   taken < total ? taken * 100 / total : 100, (double)total / 1e6);
 	else if (stuck)
-		snprintf(out, size,
-			 "this node cannot catch up: its disk seems full; free space for a second "
-			 "copy of the store");
+		set_health(
+			out, HEALTH_DISK_FULL,
+			"this node cannot catch up: its disk seems full; free space for a second "
+			"copy of the store");
 	else if (!store_complete(s))
-		snprintf(out, size, "catching up: %" PRIu64 " of %" PRIu64 " log entries applied",
-			 mvcc_applied(s->mvcc), raft->log_last);
+		set_health(out, HEALTH_CATCHING_UP,
+			   "catching up: %" PRIu64 " of %" PRIu64 " log entries applied",
+			   mvcc_applied(s->mvcc), raft->log_last);
 	return total > 0 || stuck || !store_complete(s);
 }
 
@@ -96,17 +110,19 @@ static void describe_full_disk(const struct store *s, const struct cluster_statu
 	const struct member *m = members_find(&shown->members, id);
 	const char *other = id == shown->id ? shown->name : "another member";
 	if (atomic_load(&s->monitors.disks.lacks_quorum)) {
-		snprintf(out->health, sizeof(out->health),
-			 STORE_NO_QUORUM_WITH_SPACE
-			 "%s is full, and too few other members answer; free space on its disk, or "
-			 "start the members that are down",
-			 m ? m->who.name : other);
+		set_health(
+			out, HEALTH_QUORUM_FULL,
+			"no quorum has free space: "
+			"%s is full, and too few other members answer; free space on its disk, or "
+			"start the members that are down",
+			m ? m->who.name : other);
 		return;
 	}
-	snprintf(out->health, sizeof(out->health),
-		 "disk is nearly full: %s can store only %" PRIu64
-		 " KiB of new data; free space on its disk, or delete files from this file system",
-		 m ? m->who.name : other, (uint64_t)atomic_load(&s->monitors.disks.left) / 1024);
+	set_health(
+		out, HEALTH_DISK_FULL,
+		"disk is nearly full: %s can store only %" PRIu64
+		" KiB of new data; free space on its disk, or delete files from this file system",
+		m ? m->who.name : other, (uint64_t)atomic_load(&s->monitors.disks.left) / 1024);
 }
 
 /* Describes a member whose disk is full, but does not limit the cluster's writes, because a
@@ -117,34 +133,37 @@ static bool describe_full_member(const struct store *s, const struct cluster_sta
 	const struct member *m =
 		members_find(&shown->members, atomic_load(&s->monitors.disks.full_member));
 	if (m && m->id == shown->id)
-		snprintf(out->health, sizeof(out->health),
-			 "disk is nearly full: %s %s; remove other files from its disk",
-			 m->who.name,
-			 atomic_load(&s->monitors.disks.left_out)
-				 ? "refuses its own saves, but the others continue"
-				 : "is using its reserve");
+		set_health(out, HEALTH_DISK_FULL,
+			   "disk is nearly full: %s %s; remove other files from its disk",
+			   m->who.name,
+			   atomic_load(&s->monitors.disks.left_out)
+				   ? "refuses its own saves, but the others continue"
+				   : "is using its reserve");
 	else if (m)
-		snprintf(out->health, sizeof(out->health),
-			 STORE_WARNING "%s is full: free space on its disk", m->who.name);
+		set_health(out, HEALTH_MEMBER_FULL,
+			   STORE_WARNING "%s is full: free space on its disk", m->who.name);
 	return m;
 }
 
-static const char *stall_text(struct store *s)
+static void describe_stall(struct store *s, struct store_status *out)
 {
 	if (atomic_load(&s->monitors.stall.state) == STALL_NODE)
-		return "this node has fallen behind, so it refuses changes; check its disk and its "
-		       "network";
-	return "commits have stalled: no quorum has stored a write within timeout=, so changes are "
-	       "refused; tallyctl status shows whether a disk hangs";
+		set_health(out, HEALTH_BEHIND,
+			   "this node has fallen behind, so it refuses changes; check its disk and "
+			   "its network");
+	else
+		set_health(out, HEALTH_COMMITS_STALLED,
+			   "commits have stalled: no quorum has stored a write within timeout=, so "
+			   "changes are refused; tallyctl status shows whether a voter is still "
+			   "catching up, or a disk hangs");
 }
 
 static void describe_stalled_disk(struct store_status *out)
 {
-	out->health_code = HEALTH_DISK_STALLED;
-	snprintf(out->health, sizeof(out->health),
-		 "this node's disk has stalled: it has completed no write for over %d s; "
-		 "check the device and its free space",
-		 STORE_STALL_S);
+	set_health(out, HEALTH_DISK_STALLED,
+		   "this node's disk has stalled: it has completed no write for over %d s; "
+		   "check the device and its free space",
+		   STORE_STALL_S);
 }
 
 /* Writes a health message and returns true if a pair has stopped because of the other's disk. */
@@ -162,20 +181,14 @@ static bool describe_hung_partner(struct store *s, const struct raft_status *raf
 			   shown->at_ns - r->at_ns < OVERVIEW_DOWN_NS;
 	pthread_mutex_unlock(&s->status.mutex);
 	if (hangs)
-		snprintf(out->health, sizeof(out->health),
-			 "%s: the disk of %s hangs; repair it, or see: tallyctl member down %s",
-			 raft->leader == 0 ? "no leader" : "commits have stalled", other->who.name,
-			 other->who.name);
+		set_health(out, raft->leader == 0 ? HEALTH_NO_LEADER : HEALTH_COMMITS_STALLED,
+			   "%s: the disk of %s hangs; repair it, or see: tallyctl member down %s",
+			   raft->leader == 0 ? "no leader" : "commits have stalled",
+			   other->who.name, other->who.name);
 	return hangs;
 }
 
-static void describe_membership(const struct cluster_status *shown, struct store_status *out)
-{
-	out->health_code = shown->health_code;
-	memcpy(out->health, shown->health, sizeof(out->health));
-}
-
-/* Writes the health text for the most serious problem, or "ok". */
+/* Sets the health to the most serious problem, or "ok". */
 static void describe_health(struct store *s, const struct raft_status *raft,
 			    const struct cluster_status *shown, const struct mvcc_stats *mvcc,
 			    struct store_status *out)
@@ -183,20 +196,22 @@ static void describe_health(struct store *s, const struct raft_status *raft,
 	int error = atomic_load(&s->health.disk_error);
 	uint64_t diverged = atomic_load(&s->monitors.hashes.diverged);
 	if (loop_guard_health(s, out->health, sizeof(out->health)))
-		return;
-	if (diverged != 0)
-		snprintf(out->health, sizeof(out->health),
-			 "diverged at index %" PRIu64 ": this node's data differs from the "
-			 "majority's; it has stopped participating",
-			 diverged);
+		out->health_code = atomic_load(&s->health.boot_verdict) == GUARD_CLONE
+					   ? HEALTH_REFUSED
+					   : HEALTH_JOINING;
+	else if (diverged != 0)
+		set_health(out, HEALTH_DIVERGED,
+			   "diverged at index %" PRIu64 ": this node's data differs from the "
+			   "majority's; it has stopped participating",
+			   diverged);
 	else if (describe_damage(s, out))
 		return;
 	else if (error == -EPROTONOSUPPORT)
-		snprintf(out->health, sizeof(out->health), STORE_LOG_TOO_OLD);
+		set_health(out, HEALTH_LOG_TOO_OLD, STORE_LOG_TOO_OLD);
 	else if (error < 0)
-		snprintf(out->health, sizeof(out->health),
-			 "this node's disk failed: %s; it has stopped participating",
-			 strerror(-error));
+		set_health(out, HEALTH_DISK_FAILED,
+			   "this node's disk failed: %s; it has stopped participating",
+			   strerror(-error));
 	else if (atomic_load(&s->health.disk_stalls) &&
 		 atomic_load(&s->monitors.disks.full_member) != shown->id)
 		describe_stalled_disk(out);
@@ -205,32 +220,32 @@ static void describe_health(struct store *s, const struct raft_status *raft,
 	else if (raft->leader == 0 && describe_secrets(s, shown, out))
 		return;
 	else if (shown->unresolved[0])
-		snprintf(out->health, sizeof(out->health),
-			 "%sthe host name of the member address %s does not resolve",
-			 raft->leader == 0 ? "no leader: " : "", shown->unresolved);
+		set_health(out, HEALTH_UNRESOLVED,
+			   "%sthe host name of the member address %s does not resolve",
+			   raft->leader == 0 ? "no leader: " : "", shown->unresolved);
 	else if (shown->health[0])
-		describe_membership(shown, out);
+		set_health(out, shown->health_code, "%s", shown->health);
 	else if (raft->leader == 0 && shown->members.raft.voters_count == 1)
-		snprintf(out->health, sizeof(out->health), "no leader: waiting for the only voter");
+		set_health(out, HEALTH_NO_LEADER, "no leader: waiting for the only voter");
 	else if (raft->leader == 0)
-		snprintf(out->health, sizeof(out->health),
-			 "no leader: a majority of the %u members does not answer",
-			 shown->members.raft.voters_count);
-	else if (catch_up_describe(s, raft, out->health, sizeof(out->health)))
+		set_health(out, HEALTH_NO_LEADER,
+			   "no leader: a majority of the %u members does not answer",
+			   shown->members.raft.voters_count);
+	else if (catch_up_describe(s, raft, out))
 		return;
 	else if (clock_monitor_health(&s->monitors.clocks, out->health, sizeof(out->health)))
-		return;
+		out->health_code = HEALTH_WRONG_CLOCK;
 	else if (admission_disk_is_full(&s->admission))
 		describe_full_disk(s, shown, out);
 	else if (admission_check_quorum(&s->admission) == -ETIMEDOUT)
-		snprintf(out->health, sizeof(out->health), "%s", stall_text(s));
+		describe_stall(s, out);
 	else if (quota_is_reached(&s->admission, mvcc))
-		snprintf(out->health, sizeof(out->health),
-			 "quota reached: %" PRIu64 " bytes of live data, quota=%" PRIu64
-			 "; delete files or raise quota=",
-			 mvcc->live_bytes + mvcc->pinned_bytes, s->config.quota);
-	else if (!describe_full_member(s, shown, out) && !history_describe_shortage(s, out->health))
-		snprintf(out->health, sizeof(out->health), "ok");
+		set_health(out, HEALTH_QUOTA_REACHED,
+			   "quota reached: %" PRIu64 " bytes of live data, quota=%" PRIu64
+			   "; delete files or raise quota=",
+			   mvcc->live_bytes + mvcc->pinned_bytes, s->config.quota);
+	else if (!describe_full_member(s, shown, out))
+		out->health_code = history_health(s, out->health);
 }
 
 void store_watch_keeper(struct store *s, bool (*is_dead)(void))
@@ -243,17 +258,20 @@ static void describe_keeper(struct store *s, struct store_status *out)
 {
 	bool (*is_dead)(void) = s->health.keeper_is_dead;
 
-	if (is_dead && store_health_is_ok(out->health) && is_dead())
-		snprintf(out->health, sizeof(out->health), STORE_KEEPER_DEAD);
+	if (is_dead && health_is_ok(out->health_code) && is_dead())
+		set_health(out, HEALTH_KEEPER_DEAD, STORE_KEEPER_DEAD);
 }
 
 /* Appends a warning to any health message while reads may be stale. */
 static void describe_reads(struct store *s, struct store_status *out)
 {
 	size_t used = strlen(out->health);
-	if (s->config.degraded_serial && store_cut_off(s))
-		snprintf(out->health + used, sizeof(out->health) - used,
-			 "; reads are answered from this node's own state, which may be stale");
+	if (!s->config.degraded_serial || !store_cut_off(s))
+		return;
+	if (health_is_ok(out->health_code))
+		out->health_code = HEALTH_STALE_READS;
+	snprintf(out->health + used, sizeof(out->health) - used,
+		 "; reads are answered from this node's own state, which may be stale");
 }
 
 static const char *role_name(const struct raft_status *raft)
@@ -314,12 +332,6 @@ void store_status(struct store *s, struct store_status *out)
 		describe_health(s, &raft, &shown, &mvcc, out);
 	describe_keeper(s, out);
 	describe_reads(s, out);
-}
-
-bool store_health_is_ok(const char *health)
-{
-	return strcmp(health, "ok") == 0 ||
-	       strncmp(health, STORE_WARNING, strlen(STORE_WARNING)) == 0;
 }
 
 struct store_ids store_ids(struct store *s)
@@ -434,6 +446,7 @@ void store_status_text(struct store *s, struct writer *out)
 	writer_line(out, "frames_replayed: %" PRIu64, t.frames_replayed);
 	writer_line(out, "requests_refused: %" PRIu64, t.requests_refused);
 	writer_line(out, "requests_replayed: %" PRIu64, t.requests_replayed);
+	writer_line(out, "health_code: %s", health_name(t.health_code));
 	if (s->config.leased)
 		writer_line(out, "read_lease: %s",
 			    read_lease_is_valid(&s->read_lease, &(uint64_t){0}) ? "held" : "none");
@@ -639,7 +652,7 @@ static void collect_raft_metrics(struct store *s, struct store_metrics *out)
 	out->elections_begun = raft.counters.elections;
 	out->leaders_seen = raft.counters.leader_changes;
 	out->read_rounds_begun = atomic_load(&s->counts.read_rounds);
-	out->read_questions_asked = atomic_load(&s->counts.read_index_requests);
+	out->read_index_requests = atomic_load(&s->counts.read_index_requests);
 	collect_peer_metrics(&raft, &members, out);
 }
 
@@ -677,7 +690,7 @@ void store_metrics(struct store *s, struct store_metrics *out)
 	out->live_bytes = mvcc.live_bytes;
 	out->history_ns = history_age_ns(s->mvcc);
 	out->member_full = atomic_load(&s->monitors.disks.full_member) != 0;
-	out->history_short = !s->mirror && history_describe_shortage(s, text);
+	out->history_short = history_health(s, text) != HEALTH_OK;
 	mvcc_commit_durations(s->mvcc, &out->commits);
 	histogram_read(&s->counts.applies, &out->applies);
 	out->leased_reads = atomic_load(&s->counts.leased_reads);

@@ -328,6 +328,8 @@ static void answer_status(struct endpoint *e, const struct rpc_request *r)
 		port_states_text(&e->answer.text);
 	if (r->detail == STATUS_DISK_USAGE)
 		history_space_text(e->store, &e->answer.text);
+	if (r->detail == STATUS_ROLLBACKS)
+		history_rollbacks_text(e->store, &e->answer.text);
 	e->answer.head.text = span_of_writer(&e->answer.text);
 }
 

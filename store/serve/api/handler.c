@@ -136,7 +136,7 @@ static void refuse_failed_barrier(struct store *s, const struct rpc_request *r, 
 	struct store_status status = {0};
 
 	store_status(s, &status);
-	if (r->type == REQUEST_HEALTH && !store_health_is_ok(status.health))
+	if (r->type == REQUEST_HEALTH && !health_is_ok(status.health_code))
 		answer_refuse(out, error, "%s", status.health);
 	else if (error == -ETIMEDOUT)
 		answer_refuse(out, error, "%s: the cluster did not answer in time (leader: %s)",

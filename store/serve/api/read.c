@@ -177,7 +177,7 @@ void handler_health(struct store *s, const struct rpc_request *r, struct answer 
 
 	(void)r;
 	store_status(s, &status);
-	if (!store_health_is_ok(status.health)) {
+	if (!health_is_ok(status.health_code)) {
 		answer_refuse(out, -EIO, "%s", status.health);
 		return;
 	}
@@ -186,8 +186,8 @@ void handler_health(struct store *s, const struct rpc_request *r, struct answer 
 		writer_raw(&out->text, " ", 1);
 		writer_raw(&out->text, status.silent, strlen(status.silent));
 	}
-	if (strcmp(status.health, "ok") != 0) {
-		const char *warning = status.health + strlen(STORE_WARNING);
+	if (status.health_code != HEALTH_OK) {
+		const char *warning = health_warning_text(status.health);
 		out->head.next =
 			(struct span){memcpy(out->next, warning, strlen(warning)), strlen(warning)};
 	}

@@ -50,7 +50,7 @@ bool readiness_evaluate(struct readiness *r, int probe_error, char why[STORE_HEA
 	const char *otherwise =
 		readiness_started(r) ? "the cluster did not confirm a read in time" : "starting";
 	snprintf(why, STORE_HEALTH_BYTES, "%s",
-		 !store_health_is_ok(status.health) ? status.health : otherwise);
+		 !health_is_ok(status.health_code) ? status.health : otherwise);
 	return false;
 }
 

@@ -117,7 +117,7 @@ void etcd_status(struct etcd_call *call)
 	response.raftappliedindex = status.applied_index;
 	response.islearner = strcmp(status.role, "learner") == 0;
 	response.errors = errors;
-	response.n_errors = !store_health_is_ok(status.health);
+	response.n_errors = !health_is_ok(status.health_code);
 	/* Only the part of the node's health text before the colon is sent. The rest can name a
 	 * damaged file outside etcd_root=, which clients must not see. */
 	status.health[strcspn(status.health, ":")] = '\0';

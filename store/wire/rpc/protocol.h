@@ -40,7 +40,13 @@
 #define PROTOCOL_UNMOUNTED 1u
 
 /* What REQUEST_STATUS adds to its response. The numbers are part of the wire format. */
-enum status_detail { STATUS_BASIC, STATUS_MOUNT_ID, STATUS_LOSSES, STATUS_DISK_USAGE };
+enum status_detail {
+	STATUS_BASIC,
+	STATUS_MOUNT_ID,
+	STATUS_LOSSES,
+	STATUS_DISK_USAGE,
+	STATUS_ROLLBACKS
+};
 
 /* These numbers are part of the wire format, and must never be reused. The numbers 4, 7, 8 and 12
  * are retired. */
@@ -69,7 +75,10 @@ enum request_type {
 	 * With STATUS_DISK_USAGE, a node adds the line history, which is "ok" or the node's
 	 * health warning. After a warning come history_seconds, space_file_0 and so on, and
 	 * space_directory_0 and so on. These have a size in bytes and an escaped path, largest
-	 * first.
+	 * first. The line history_code has the code of the line history.
+	 *
+	 * With STATUS_ROLLBACKS, a member adds rollback_REV for each revision in the line
+	 * unconfirmed. It has the deadline in nanoseconds since 1970, a space, and the path.
 	 */
 	REQUEST_STATUS = 5,
 	/* Checks the health of the node. A known problem is returned immediately as an error.

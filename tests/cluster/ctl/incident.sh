@@ -85,7 +85,7 @@ tallyctl_finds_a_stopped_node_in_fstab_if_it_is_the_only_one() {
 		fails $ctl leave
 
 		sed -i 2d /etc/fstab
-		expect_failure 2 'the node is stopped' $ctl status
+		expect_failure 3 'the node is stopped' $ctl status
 		echo "$printed" >said
 		expect_output 'mount /a' proposed 'the node is stopped.*run `'
 		expect_output '{"changed":true,"left":"a"}' $ctl leave --json 2>out

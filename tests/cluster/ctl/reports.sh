@@ -20,7 +20,7 @@ start_on_change() {
 }
 
 watchers_ok() {
-	reports=$(ctl1 status --json; ctl1 mirror list --json)
+	reports=$(ctl1 status --json 2>&1 || :; ctl1 mirror list --json)
 	[ $(printf %s "$reports" | grep -o 'state":"ok' | wc -l) = $1 ]
 }
 
@@ -51,8 +51,14 @@ a_failed_test_on_a_second_level_mirror_is_reported_everywhere() {
 	done
 	ctl1 mirror list 2>err | cut -d' ' -f1,6 | output_is 'n3 current' 'n4 failed'
 	expect_output 1 grep -c secret err
-	grep -h 'on_change_problems 1' $m2/@metrics $m4/@metrics |
-		output_is 'tallyfs_fleet_on_change_problems 1' 'tallyfs_on_change_problems 1'
+	grep -h 'sync_problems 1' $m2/@metrics $m4/@metrics |
+		output_is 'tallyfs_mirrors_sync_problems 1' 'tallyfs_sync_problems 1'
+	grep -qx 'tallyfs_on_change_problems 1' $m4/@metrics
+	grep -qx 'tallyfs_fleet_on_change_problems 1' $m2/@metrics
+	expect_output 'tallyfs_copy_state{copy="app",state="failed"} 1' \
+		grep '^tallyfs_copy_state.* 1$' $m4/@metrics
+	expect_failure 1 '"verdict":"degraded"' ctl1 status --json
+	expect_failure 1 '"verdict":"degraded"' ctl4 status --json
 	# Every user can read these files, so they must not quote the test's output.
 	expect_failure 1 '' grep 'secret.$' $m4/@metrics $m4/@status
 
@@ -115,6 +121,15 @@ publish_wait_reports_edits_conflicts_and_failed_tests_of_copies() {
 	echo broken >a/f
 	expect_output 'exit 1: 1 of 2 on-change' publish_and_wait $PWD/a
 	expect_output 1 grep -c 'n1: .*failed.*broken' err
+}
+
+status_is_healthy_once_unadopt_has_returned() {
+	is_degraded() { ctl1 status | grep -q '^Degraded'; }
+	chmod 755 .
+	ctl1 adopt a --name app >out 2>&1
+	eventually is_degraded
+	$ctl unadopt a >out
+	ctl1 status >out
 }
 
 status_shows_a_running_service_once_adopt_has_returned() {

@@ -167,7 +167,7 @@ static void await_history_warning(int node, const char *files)
 static void await_history_ok(int node)
 {
 	await_doctor_passes(node, "^ok +history ");
-	script_says(c, path("grep ^health $m%d/@status", node + 1), "health: ok\n");
+	script_says(c, path("grep ^health: $m%d/@status", node + 1), "health: ok\n");
 }
 
 static void doctor_warns_on_each_member_if_the_quota_shortens_the_history(void **state)

@@ -83,6 +83,12 @@ static void publish_waits_for_the_first_report_of_a_member(void **state)
 	node_continue(c, N3);
 }
 
+static void status_is_healthy_once_unadopt_has_returned(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(mirrors_cluster(1, ""));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -97,6 +103,8 @@ int main(void)
 		cmocka_unit_test_teardown(
 			publish_wait_reports_edits_conflicts_and_failed_tests_of_copies,
 			cluster_teardown),
+		cmocka_unit_test_teardown(status_is_healthy_once_unadopt_has_returned,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(status_shows_a_running_service_once_adopt_has_returned,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(status_shows_a_copy_as_waiting_while_there_is_no_quorum,

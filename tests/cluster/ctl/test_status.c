@@ -3,6 +3,7 @@
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
+#include "tests/lib/script.h"
 #include "tests/lib/terminal.h"
 #include "tests/lib/wall_clock.h"
 
@@ -77,10 +78,11 @@ static void status_watch_goes_from_healthy_to_degraded_to_down(void **state)
 		"^n3 +up +(leader|follower) +0 +- +\\+9[45]\\.[0-9]s +" TALLYFS_VERSION SIZE SIZE
 		" +[0-2]s +[0-9.]+ms\r$");
 	await_match(&json,
-		    "^\\{\"cluster_id\":\"[0-9a-f]+\",\"node\":\"n1\",\"leader\":\"n[123]\","
+		    "^\\{\"verdict\":\"healthy\",\"pending_rollbacks\":\\[\\],"
+		    "\"cluster_id\":\"[0-9a-f]+\",\"node\":\"n1\",\"leader\":\"n[123]\","
 		    "\"members\":\\[.*\\},\\{\"id\":\"[0-9a-f]+\","
 		    "\"name\":\"n3\",\"address\":\"[0-9.:]+\",\"state\":\"up\",\"role\":\"[a-z]+"
-		    "\",\"health\":\"ok\",\"revision\":[0-9]+,"
+		    "\",\"health\":\"ok\",\"health_code\":\"ok\",\"revision\":[0-9]+,"
 		    "\"lag\":0,\"catch_up_percent\":null,\"clock_offset_ms\":9[45][0-9]{3},"
 		    "\"version\":\"" TALLYFS_VERSION "\","
 		    "\"data_bytes\":[0-9]+,\"disk_free_bytes\":[0-9]+,\"disk_bytes\":[0-9]+,"
@@ -89,6 +91,7 @@ static void status_watch_goes_from_healthy_to_degraded_to_down(void **state)
 	interrupt(&json);
 	node_kill(c, N3);
 	await_match(&table, "^Degraded: 1 of 3 members is down");
+	script_says(c, "ctl1 status >said || echo $?", "1\n");
 	/* These writes give n3 a lag of two digits. */
 	for (int i = 0; i < 10; i++)
 		assert_int_equal(file_write(path("%s/%d", c->nodes[N1].mount, i), "x"), 0);
@@ -115,6 +118,30 @@ static void status_watch_goes_from_healthy_to_degraded_to_down(void **state)
 	run_done(&r);
 }
 
+static void status_shows_a_pending_rollback_on_another_member(void **state)
+{
+	(void)state;
+	cluster_require();
+	struct cluster *c = cluster_new(2, "timeout=30s");
+	cluster_start(c);
+	script_says(c, "mkdir a; ctl1 publish a 'fire wall' --confirm 1h; ls $m2", NULL);
+	script_says(c, "eventually ctl2 status", NULL);
+	script_says(c, "ctl2 status | grep -c '^fire wall: revision 2 .* at 2.*Z.$'", "1\n");
+	script_says(c, "ctl2 status --json | grep -c 'fire wall\",.revision.:2,.deadline.:.2'",
+		    "1\n");
+	script_says(c, "ctl1 publish confirm 2 >said; ctl1 status | sed -n /confirm/p", "");
+}
+
+static void the_verdict_is_down_if_no_node_answers(void **state)
+{
+	(void)state;
+	cluster_require();
+	script_says(cluster_new(1, ""),
+		    "mkdir -p $d1; $ctl --endpoints $d1 --timeout 100ms status --json "
+		    ">said 2>err || echo $?; cut -d, -f1 said",
+		    "3\n{\"verdict\":\"down\"\n");
+}
+
 static int teardown(void **state)
 {
 	if (table.pid > 0)
@@ -126,7 +153,12 @@ static int teardown(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test_teardown(
-		status_watch_goes_from_healthy_to_degraded_to_down, teardown)};
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(status_watch_goes_from_healthy_to_degraded_to_down,
+					  teardown),
+		cmocka_unit_test_teardown(status_shows_a_pending_rollback_on_another_member,
+					  teardown),
+		cmocka_unit_test_teardown(the_verdict_is_down_if_no_node_answers, teardown),
+	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -24,6 +24,7 @@ expect_no_quorum() {
 expect_split_brain() {
 	expect_failure 3 'Down: split brain' "$1" status
 	expect_failure 1 'each member has continued without the other' "$1" doctor
+	"$1" doctor | grep MTU | output_is
 }
 
 # Returns just after the service has compared the files at rest, which undoing an edit causes.

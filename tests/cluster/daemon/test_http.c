@@ -1,11 +1,15 @@
 /* Tests the HTTP port of metrics=, and the alert rules and the dashboard that use it. */
+#include "store/datadir.h"
+#include "store/mirroring/fleet/watcher.h"
 #include "store/serve/http/server.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mirrors.h"
 #include "tests/lib/run.h"
+#include "tests/lib/script.h"
 
 #include <arpa/inet.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -151,15 +155,35 @@ static const char *save_metrics(const struct cluster *c, int node)
 	return file;
 }
 
+/* Reports a healthy copy, whose name needs quoting, until the returned descriptor is closed. */
+static int report_copy(struct cluster *c, const char *file)
+{
+	uint8_t bytes[WATCHER_FILE_BYTES];
+
+	script_says(c, "mkdir -p $d1/" DATADIR_WATCHERS, "");
+	int fd = open(path("%s/" DATADIR_WATCHERS "/%s", c->nodes[N1].data, file),
+		      O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+	assert_int_equal(fcntl(fd, F_OFD_SETLK, &(struct flock){.l_type = F_WRLCK}), 0);
+	watcher_file_encode(&(struct watcher){.path = "a\"b"}, bytes);
+	assert_int_equal(write(fd, bytes, sizeof(bytes)), sizeof(bytes));
+	return fd;
+}
+
 static void alerts_and_dashboard_fit_the_real_metrics(void **state)
 {
 	(void)state;
 	struct run_result r;
 	struct cluster *c = member_and_mirror();
+	const int one = report_copy(c, "one"), two = report_copy(c, "two");
+	script_says(c,
+		    "both() { [ $(ctl1 status | grep -c '^a.*b .* ok') = 2 ]; }; eventually both",
+		    NULL);
 	run_command(&r,
 		    (const char *[]){"python3", "tests/system/monitoring.py", save_metrics(c, N1),
 				     save_metrics(c, N2), NULL},
 		    NULL, 0, 4 * CLUSTER_WAIT_MS);
+	close(one);
+	close(two);
 	if (r.status != 0)
 		cluster_fail("%s%s", r.err, r.out);
 	run_done(&r);

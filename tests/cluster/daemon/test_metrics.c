@@ -301,8 +301,8 @@ static void linearizable_read_costs_one_barrier_on_leader_and_follower(void **st
 	assert_increase(&a, "tallyfs_fuse_requests_total{op=\"lookup\"}", 10);
 	assert_increase(&a, "tallyfs_read_barriers_total", 10);
 	assert_increase(&a, "tallyfs_raft_read_rounds_total", 0);
-	assert_true(value_of(a.after, "tallyfs_raft_read_questions_total") >=
-		    value_of(a.before, "tallyfs_raft_read_questions_total") + 10);
+	assert_true(value_of(a.after, "tallyfs_raft_read_index_requests_total") >=
+		    value_of(a.before, "tallyfs_raft_read_index_requests_total") + 10);
 	measure_free(&a);
 }
 

@@ -56,7 +56,7 @@ assert_shutdown_waits_for_writer_and_service() {
 	# The writer finishes its save, but now another service is stopping.
 	echo '3 job.service  stop  running' >>list-jobs
 	kill -USR1 $1
-	eventually grep -qx 'tallyfs_unpublished_files 0' $m1/@metrics
+	eventually grep -qx 'tallyfs_dirty_files 0' $m1/@metrics
 	: >calls
 	eventually stop_keeps_polling
 

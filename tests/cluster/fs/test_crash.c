@@ -477,7 +477,7 @@ static int restore_attribute(int way)
 /* The request that reads the metrics counts too. */
 static bool two_calls_wait(void *ctx)
 {
-	const char *name = "\ntallyfs_fuse_requests_under_way ";
+	const char *name = "\ntallyfs_fuse_requests_in_flight ";
 	char *text = file_load(on_victim("@metrics"), &(size_t){0});
 	const char *line = text ? strstr(text, name) : NULL;
 	bool both = line && strtol(line + strlen(name), NULL, 10) >= 3;

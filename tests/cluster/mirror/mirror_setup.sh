@@ -175,7 +175,7 @@ a_repeated_mirror_join_returns_once_the_new_key_is_in_effect() {
 	ctl1 mirror revoke web >out
 	wait_for 'grep revoked web/@status'
 	machine web join $(token --mirror web --only a) >out
-	expect_output 'health: ok' grep health web/@status
+	expect_output 'health: ok' grep health: web/@status
 	token --mirror web --only b >t
 	machine web join $(cat t) >out
 	expect_output b cat web/b/f

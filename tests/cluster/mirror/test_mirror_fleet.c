@@ -81,10 +81,10 @@ static void every_member_lists_all_mirrors_of_the_cluster(void **state)
 		    "\"old_key_count\":0,\"unanswered\":[]}}\n");
 	script_says(c, "ctl4 status | awk '{ print $1, $2, $3 }' | xargs",
 		    "Healthy: this mirror NAME ROLE LABEL n4 mirror site 1 mirror: 1\n");
-	script_says(c, "grep -h ^tallyfs_fleet_mirrors $m1/@metrics $m4/@metrics | xargs",
-		    "tallyfs_fleet_mirrors 2 tallyfs_fleet_mirrors_behind 0 "
-		    "tallyfs_fleet_mirrors_silent 0 tallyfs_fleet_mirrors 1 "
-		    "tallyfs_fleet_mirrors_behind 0 tallyfs_fleet_mirrors_silent 0\n");
+	script_says(c, "grep -Eh '^tallyfs_mirrors_(se|be|si)' $m1/@metrics $m4/@metrics | xargs",
+		    "tallyfs_mirrors_served 2 tallyfs_mirrors_behind 0 "
+		    "tallyfs_mirrors_silent 0 tallyfs_mirrors_served 1 "
+		    "tallyfs_mirrors_behind 0 tallyfs_mirrors_silent 0\n");
 
 	/* A mirror that moves to another member is listed once. */
 	assert_int_equal(node_end(c, N6), 0);

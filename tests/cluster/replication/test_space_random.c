@@ -235,7 +235,7 @@ static void root_works(struct cluster *c, double seconds, struct peaks *most)
 static bool nothing_waits(void *mount)
 {
 	struct run_result r;
-	run_shell(&r, "grep -qx 'tallyfs_unpublished_files 0' %s/@metrics", (const char *)mount);
+	run_shell(&r, "grep -qx 'tallyfs_dirty_files 0' %s/@metrics", (const char *)mount);
 	bool none = r.status == 0;
 	run_done(&r);
 	return none;

@@ -26,7 +26,9 @@ static void a_member_without_a_report_is_not_said_to_agree(void **state)
 		.node = "n1",
 		.count = 2,
 		.members = {
-			{.id = 1, .who.name = "n1", .report = {.version = "0.3.0", .health = "ok"}},
+			{.id = 1,
+			 .who.name = "n1",
+			 .report = {.version = "0.3.0", .health = "ok", .health_code = HEALTH_OK}},
 			{.id = 2, .who.name = "n2"}}};
 
 	(void)state;
@@ -85,6 +87,50 @@ static void mirror_remedy_ignores_keywords_in_host_names_and_paths(void **state)
 	assert_false(proposes(CUT_OFF("a:1 refuses this key: it is wrong"), "firewall"));
 }
 
+#define CODE(name) "health: x\nhealth_code: " name "\n"
+
+static void advice_depends_on_the_health_code_and_not_on_the_text(void **state)
+{
+	static struct overview v = {.node = "n1",
+				    .count = 1,
+				    .members = {{.who.name = "n1",
+						 .voter = true,
+						 .report = {.version = "1", .health = "x"}}}};
+	static const char *const advice[HEALTH_CODES] = {
+		[HEALTH_OK] = "are healthy",
+		[HEALTH_MEMBER_FULL] = "are healthy",
+		[HEALTH_KEEPER_DEAD] = "when convenient",
+		[HEALTH_CATCHING_UP] = "shows the progress",
+		[HEALTH_WRONG_SECRET] = "the same key file",
+		[HEALTH_NO_LEADER] = "restore the quorum",
+		[HEALTH_QUORUM_FULL] = "free space on the full disk",
+		[HEALTH_UNKNOWN] = "help monitoring",
+	};
+
+	(void)state;
+	for (enum health_code code = 0; code < HEALTH_CODES; code++) {
+		v.members[0].report.health_code = code;
+		assert_true(!advice[code] || doctor_says(&v, advice[code]));
+		assert_int_equal(health_from_name(health_name(code)), code);
+	}
+	assert_true(proposes(CODE("disk_full"), "free some space"));
+	assert_true(proposes(CODE("disk_failed"), "replace the disk"));
+	assert_true(proposes(CODE("other_history"), "mirror reset"));
+	assert_false(proposes(CODE("key_refused"), "firewall"));
+	assert_true(proposes(CUT_OFF("a:1 has another history") "health_code: new\n", "firewall"));
+}
+
+static void old_health_texts_call_for_a_reset_only_if_the_history_differs(void **state)
+{
+#define OLD(why) health_from_old_text("not following: " why)
+	(void)state;
+	assert_int_equal(OLD("a:1 belongs to another cluster; if"), HEALTH_OTHER_HISTORY);
+	assert_int_equal(OLD("a:1 has another history, which"), HEALTH_OTHER_HISTORY);
+	assert_int_equal(OLD("a:1 is behind this mirror; if"), HEALTH_UPSTREAM_BEHIND);
+	assert_int_equal(OLD("the disk of /it has another history is full"), HEALTH_DISK_FULL);
+	assert_int_equal(OLD("the disk of /d has failed: Input/output error"), HEALTH_DISK_FAILED);
+}
+
 static unsigned warnings_about_saves(const char *status)
 {
 	struct findings f = {.list = json_array()};
@@ -112,6 +158,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_member_without_a_report_is_not_said_to_agree),
 		cmocka_unit_test(doctor_calls_a_member_slow_only_relative_to_the_others),
+		cmocka_unit_test(advice_depends_on_the_health_code_and_not_on_the_text),
+		cmocka_unit_test(old_health_texts_call_for_a_reset_only_if_the_history_differs),
 		cmocka_unit_test(mirror_remedy_ignores_keywords_in_host_names_and_paths),
 		cmocka_unit_test(
 			doctor_warns_of_dropped_saves_for_a_day_and_of_marked_files_always),
