@@ -59,7 +59,7 @@ static void every_probe_reports_stalled_commits(void **state)
 	script_says(c, etcd_health, "503");
 	resume_commits(c);
 	script_says(c, etcd_health, "200");
-	script_says(c, "eventually ctl1 status", NULL);
+	script_says(c, "until ctl1 status; do sleep 0.1; done", NULL);
 }
 
 static void changes_refused_during_a_stall_never_take_effect(void **state)
