@@ -2,6 +2,7 @@
 #include "base/error.h"
 #include "base/escape.h"
 #include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/progress.h"
 
 #include <errno.h>
@@ -27,7 +28,7 @@ void ctl_message(const char *format, ...)
 	va_start(args, format);
 	vsnprintf(text, sizeof(text), format, args);
 	va_end(args);
-	escape_message(text);
+	escape_message(paste_add_node(text, sizeof(text)));
 	progress_break();
 	fprintf(stderr, "tallyctl: %s\n", text);
 }

@@ -13,6 +13,7 @@
 #include "cmd/tallyctl/history/reading.h"
 #include "cmd/tallyctl/history/version_arg.h"
 #include "cmd/tallyctl/pager.h"
+#include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/service/node_config.h"
 
 #include <errno.h>
@@ -144,6 +145,7 @@ static int connect_and_run(struct ctl_options *o, const struct ctl_command *e)
 		secret_free(ctl.secret);
 		return CTL_USAGE;
 	}
+	paste_set_node(o->endpoints, o->secret);
 	if (e->reads_history)
 		status = reading_begin(&ctl);
 	if (status == CTL_DONE)
@@ -159,6 +161,7 @@ static int connect_and_run(struct ctl_options *o, const struct ctl_command *e)
 		fflush(stdout);
 		ctl_message("this was a dry run, so nothing has changed");
 	}
+	paste_set_node(NULL, NULL);
 	client_close(ctl.client);
 	secret_free(ctl.secret);
 	return flush_output(status);

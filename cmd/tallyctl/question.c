@@ -1,4 +1,5 @@
 /* Asks for confirmation before a change, and prints how to undo it afterwards. */
+#include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/question.h"
 
 #include <stdarg.h>
@@ -45,5 +46,5 @@ void print_undo_hint(const struct ctl *ctl, const char *format, ...)
 	va_start(arguments, format);
 	vfprintf(stderr, format, arguments);
 	va_end(arguments);
-	fputc('\n', stderr);
+	fprintf(stderr, "%s\n", paste_node());
 }

@@ -128,7 +128,7 @@ def check_the_units():
     if args.tree:
         # Not on n1: this runs man(1), whose cache would outlive the purge there.
         n[2].prints("systemd-analyze verify tallyfs@shared.service "
-                    "tallyfs-snapshot@shared.service tallyfs-snapshot@shared.timer", "")
+                    "tallyfs-backup@shared.service tallyfs-backup@shared.timer", "")
         n[1].prints("systemctl is-enabled tallyfs@shared", "enabled")
         assert "tallyfs@" in n[1].run("systemctl show -P Wants multi-user.target")
         assert "tallyfs@" not in n[1].run("systemctl show -P After multi-user.target")
@@ -184,7 +184,7 @@ def change_the_key_of_mirrors():
     boot(1, 4)
     n[1].run("tallyctl init /etc/shared; mkdir /etc/shared/nginx")
     follow("keys: Give mirrors new keys", 0, 1)
-    n[4].attempt("systemctl start tallyfs-snapshot@shared.service")
+    n[4].attempt("systemctl start tallyfs-backup@shared.service")
     n[4].until("journalctl | grep 'is a mirror, so its copy is not a full backup'")
     daemon = n[4].run("cat /var/lib/tallyfs/lock")
     step("head -c 32 /dev/urandom | base64 >>", 1)
@@ -457,12 +457,14 @@ def back_up():
     n[1].prints(there + f"tallyctl snapshot status {kept[-1]} >/dev/null; stat -c %a {kept[-1]}",
                 "600")
     if args.tree:
-        n[1].run("systemctl show -P NextElapseUSecRealtime tallyfs-snapshot@shared.timer | "
+        n[1].run("systemctl show -P NextElapseUSecRealtime tallyfs-backup@shared.timer | "
                  "grep ' 03:'")
     # A snapshot that fails deletes nothing.
     n[1].run("printf 'KEEP=1\nDATA=/missing\n' >>/etc/tallyfs/shared.conf")
-    n[1].fails("systemctl start tallyfs-snapshot@shared", "failed")
+    n[1].fails("systemctl start tallyfs-backup@shared", "failed")
     n[1].run("sed -i '/^KEEP/,$d' /etc/tallyfs/shared.conf")
+    if args.tree:
+        n[1].run("{ tallyctl doctor || :; } | grep '^fault.*the last backup has failed'")
     n[1].prints(there + "ls", "\n".join(kept))
 
 

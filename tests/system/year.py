@@ -231,7 +231,7 @@ def renew_the_key():
 
 def lose_all_members():
     all_is_well("saved")
-    member().run("systemctl start tallyfs-snapshot@shared")
+    member().run("systemctl start tallyfs-backup@shared")
     backup, = member().file("/var/backups/tallyfs/shared").iterdir()
     shutil.copy(backup, WORK / "backup")
     all_is_well("lost")

@@ -14,6 +14,7 @@ reload_units() {
 stop_units() {
 	if [ -d /run/systemd/system ]; then
 		"$1" stop 'tallyfs-snapshot@*.timer' 'tallyfs-snapshot@*.service' \
+			'tallyfs-backup@*.timer' 'tallyfs-backup@*.service' \
 			'tallyfs-copy@*.service' 'tallyfs-copy-repair@*.service' \
 			'tallyfs-on-change@*.service' 'tallyfs@*.service' \
 			'tallyfs-keeper@*.service' || true

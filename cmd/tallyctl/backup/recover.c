@@ -1,6 +1,7 @@
 /* tallyctl recover: makes a new cluster from the data of one node, after a permanent quorum
  * loss. */
 #include "base/error.h"
+#include "base/shell_word.h"
 #include "store/config.h"
 #include "base/host_port.h"
 #include "cmd/lib/pidfile.h"
@@ -12,7 +13,9 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 static void print_lost_record(void *ctx, const char *line)
 {
@@ -72,6 +75,8 @@ int ctl_recover(struct ctl *ctl)
 	if (rc < 0)
 		return ctl_refuse("%s", why.text);
 	ctl_print_restored(ctl, &got);
+	char real[PATH_MAX];
+	const struct shell_word node = shell_word(realpath(data, real) ? real : data);
 	fprintf(stderr,
 		"WARNING: This node is now a cluster of its own.\n"
 		"Changes that had not reached it are lost.\n"
@@ -87,6 +92,6 @@ int ctl_recover(struct ctl *ctl)
 		"Before you start a machine, change its cluster=: it must name that machine and "
 		"this node.\n"
 		"For the details, run: tallyctl help lost-majority\n",
-		data, data);
+		node.text, node.text);
 	return CTL_DONE;
 }

@@ -2,6 +2,7 @@
  * usage line of a command, and its "action" is the subcommand word, such as `add` of `member`. */
 #include "cmd/tallyctl/cli/commands.h"
 
+#include "cmd/tallyctl/backup/nightly.h"
 #include "cmd/tallyctl/cli/option_values.h"
 #include "cmd/tallyctl/doctor/doctor.h"
 #include "cmd/tallyctl/mirror/mirror.h"
@@ -407,7 +408,8 @@ static const struct ctl_command undo_command = {
 	.help = "Reverts the latest change at or below PATH, or the change that \"show REV\"\n"
 		"prints. The result is a new revision, so you can undo it too. undo refuses if\n"
 		"one of the affected files has changed again since. To go further back, find the\n"
-		"revision with \"tallyctl log\", and use \"tallyctl rollback\".\n",
+		"revision with \"tallyctl log\", and use \"tallyctl rollback\".\n"
+		"Without an argument, it only shows the latest change and its command.\n",
 	.example = "  tallyctl undo nginx\n",
 };
 
@@ -510,7 +512,7 @@ static const struct ctl_command doctor_command = {
 	.summary = "check for problems, and explain how to fix them",
 	.help = "Checks the keys, the network in both directions, clocks, disks, versions,\n"
 		"options that differ between members, files hidden below the mount point, the\n"
-		"number of voters, the backup timer, access to etcd's port, and etckeeper.\n"
+		"number of voters, nightly backups, access to etcd's port, and etckeeper.\n"
 		"Run it as root. It also works without a quorum, and while the local node is\n"
 		"stopped. The exit status is 1 if it finds a fault; warnings don't count.\n",
 	.example = "  tallyctl doctor\n",
@@ -612,10 +614,11 @@ static const struct ctl_option backup_options[] = {
 };
 static const struct ctl_command backup_command = {
 	.name = "backup",
-	.arguments = "FILE",
+	.arguments = "FILE | list",
 	.arguments_min = 1,
 	.arguments_max = 1,
 	.options = backup_options,
+	.begin = ctl_backup_begin,
 	.run = ctl_backup,
 	.heading = "Back up and recover",
 	.everyday = true,
@@ -623,7 +626,8 @@ static const struct ctl_command backup_command = {
 	.help = "Writes the files, their history, and the cluster's key and options to FILE, or\n"
 		"to standard output if FILE is -. FILE must be outside any tallyfs mount.\n"
 		"The backup contains the key, so keep it secret. To restore it, run\n"
-		"\"tallyctl init MOUNTPOINT --from FILE\".\n",
+		"\"tallyctl init MOUNTPOINT --from FILE\".\n"
+		"list shows the nightly backups on this machine, oldest first.\n",
 	.example = "  tallyctl backup /var/backups/shared.snap\n",
 };
 

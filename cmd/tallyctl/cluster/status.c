@@ -8,6 +8,7 @@
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/mirror/list.h"
 #include "cmd/tallyctl/mirror/watchers.h"
+#include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/service/node_config.h"
 #include "cmd/tallyctl/table.h"
 #include "store/node/monitor/report.h"
@@ -119,7 +120,8 @@ static void status_print_verdict(struct ctl *ctl, int endpoint, const struct ove
 	printf("%s%s%s\n", colour_code(verdicts[verdict].colour), summary,
 	       colour_code(COLOUR_NONE));
 	if (verdict == VERDICT_DOWN && overview_self(v)->report.health_code != HEALTH_SPLIT_BRAIN)
-		terminal_print_wrapped(0, SERIAL_READ_ADVICE);
+		terminal_print_wrapped(
+			0, paste_add_node((char[PATH_MAX]){SERIAL_READ_ADVICE}, PATH_MAX));
 	if (!isatty(STDOUT_FILENO))
 		return;
 	client_stats(ctl->client, (unsigned)endpoint, &asked);
@@ -129,7 +131,7 @@ static void status_print_verdict(struct ctl *ctl, int endpoint, const struct ove
 		 config.mounted ? "mounted on" : "at",
 		 config.mounted ? config.mountpoint : asked.name,
 		 verdict == VERDICT_HEALTHY ? "" : " Run `tallyctl doctor` for advice.");
-	escape_message(text);
+	escape_message(paste_add_node(text, sizeof(text)));
 	terminal_print_wrapped(0, text);
 	putchar('\n');
 }
@@ -209,10 +211,13 @@ static void status_table(const struct overview *v, const struct inventory *mirro
 		if (first)
 			putchar('\n');
 		first = false;
+		char health[512];
+		snprintf(health, sizeof(health), "%s", m->report.health);
 		if (*reason)
 			table_cell(&notes, COLOUR_RED, "%s: down: %s", m->who.name, reason);
 		else
-			table_cell(&notes, COLOUR_YELLOW, "%s: %s", m->who.name, m->report.health);
+			table_cell(&notes, COLOUR_YELLOW, "%s: %s", m->who.name,
+				   paste_add_node(health, sizeof(health) - STORE_NAME_MAX - 2));
 		table_row(&notes);
 	}
 	table_end(&notes);

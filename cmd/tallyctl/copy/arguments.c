@@ -3,6 +3,7 @@
  * let the command proceed. KEY##NODE is a variant, which replaces KEY on that node only. */
 #include "cmd/tallyctl/copy/arguments.h"
 
+#include "base/shell_word.h"
 #include "cmd/tallyctl/copy/copies.h"
 #include "cmd/tallyctl/copy/diff.h"
 #include "cmd/tallyctl/copy/pull.h"
@@ -107,7 +108,7 @@ static void point_to_local_diff(void)
 	if (all.count > 0 && all.items[0].paths[0])
 		ctl_message("showing the cluster's last change; to see the unpublished edits of a "
 			    "copy, run: tallyctl diff %s",
-			    all.items[0].paths[0]);
+			    shell_word(all.items[0].paths[0]).text);
 	copy_list_free(&all);
 }
 
@@ -203,7 +204,7 @@ static int refuse_whole_publish(const char *directory, struct span path)
 	if (overlaps)
 		ctl_message("publishing the whole directory would delete the variants and newer "
 			    "files of %s; to send the edits of this copy, run: tallyctl publish %s",
-			    o.name, real);
+			    o.name, shell_word(real).text);
 	copy_options_free(&o);
 	return overlaps ? CTL_REFUSED : CTL_DONE;
 }

@@ -3,6 +3,7 @@
  * direct subdirectories. So a hold survives a reboot, and needs no service to witness its cause. */
 #include "cmd/tallyctl/copy/hold.h"
 
+#include "base/shell_word.h"
 #include "cmd/tallyctl/copy/local.h"
 #include "cmd/tallyctl/locate/mount_table.h"
 
@@ -101,10 +102,10 @@ size_t copy_hold_find(const struct copy *c, const struct copy_files *shared,
 			error_set(why,
 				  "%s was removed or replaced; to restore it: tallyctl pull %s "
 				  "--force; to send it to all machines: tallyctl publish %s",
-				  top, top, top);
+				  top, shell_word(top).text, shell_word(top).text);
 		else if (S_ISREG(f->mode) && f->size == 0 && there && there->size > 0)
 			error_set(why, "%s is now empty; if that is intended: tallyctl publish %s",
-				  f->path, f->path);
+				  f->path, shell_word(f->path).text);
 		else
 			continue;
 		count++;

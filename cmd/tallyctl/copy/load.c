@@ -3,6 +3,7 @@
 #include "cmd/tallyctl/copy/load.h"
 
 #include "base/clock.h"
+#include "base/shell_word.h"
 #include "cmd/tallyctl/child.h"
 #include "cmd/tallyctl/copy/policy.h"
 #include "cmd/tallyctl/service/service.h"
@@ -209,7 +210,7 @@ bool copy_load(const struct copy_runner *r, const struct writer *units, struct e
 		return error_fail(why, false, "the reload was interrupted by a signal");
 	for (const struct reload *u = reloads; u < reloads + count && loaded; u++) {
 		error_set(why, "%s did not keep running after its reload: see journalctl -u %s",
-			  u->unit, u->unit);
+			  u->unit, shell_word(u->unit).text);
 		loaded = unit_has_survived(r, u, why);
 	}
 	return loaded;

@@ -5,6 +5,7 @@
  * is 0 until the first successful pass. A step that returns false has ended the pass. */
 #include "cmd/tallyctl/copy/pass_internal.h"
 
+#include "base/shell_word.h"
 #include "cmd/tallyctl/copy/hold.h"
 #include "cmd/tallyctl/copy/unconfirmed.h"
 
@@ -60,7 +61,7 @@ static bool pass_rescue(struct pass *p, bool cut_off)
 			p, COPY_FAILED,
 			"local edits broke the reload, and were moved to %s/replaced; to continue: "
 			"tallyctl pull %s",
-			c->directory, c->options.paths[0]);
+			c->directory, shell_word(c->options.paths[0]).text);
 		r->retry = RETRY_NEVER;
 		pass_note_failure(p);
 	} else if (p->plan.edits.count > 0) {
@@ -145,7 +146,7 @@ int copy_pass(struct ctl *ctl, struct copy *c, struct copy_pass *result)
 	}
 	if (p.only_undoes && result->outcome <= COPY_DRIFT)
 		pass_end(&p, COPY_CONFLICT, "held back by a conflict; see tallyctl diff %s",
-			 c->options.paths[0]);
+			 shell_word(c->options.paths[0]).text);
 	if (p.step != STEP_INSTALL && p.step != STEP_COMMIT && c->good.count > 0 &&
 	    result->mode != PASS_REVERT)
 		pass_check_rollback(&p);

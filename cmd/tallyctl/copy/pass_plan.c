@@ -2,6 +2,7 @@
  * plan, and decides whether to carry it out. */
 #include "cmd/tallyctl/copy/pass_internal.h"
 
+#include "base/shell_word.h"
 #include "cmd/tallyctl/copy/hold.h"
 #include "cmd/tallyctl/copy/local.h"
 #include "cmd/tallyctl/copy/unconfirmed.h"
@@ -193,7 +194,7 @@ static bool pass_end_in_conflict(struct pass *p)
 	if (!p->result->quiet)
 		pass_print_conflicts(p);
 	pass_end(p, COPY_CONFLICT, "held back by a conflict in %s; see tallyctl diff %s",
-		 first->path, top);
+		 first->path, shell_word(top).text);
 	if (p->result->quiet)
 		return false;
 	/* Without a common base, each edit is a conflict, and only the whole copy can be sent. */
@@ -208,7 +209,8 @@ static bool pass_end_in_conflict(struct pass *p)
 	if (!p->source.mirror)
 		advise_force("to send yours to all machines", "publish", named, 1);
 	if (strcmp(top, first->path) != 0)
-		ctl_message("to exclude a file: tallyctl adopt %s --exclude NAME", top);
+		ctl_message("to exclude a file: tallyctl adopt %s --exclude NAME",
+			    shell_word(top).text);
 	return false;
 }
 
@@ -239,7 +241,7 @@ bool pass_should_proceed(struct pass *p)
 		if (!r->quiet)
 			ctl_message("this failure is from an earlier attempt; to try again: "
 				    "tallyctl pull %s",
-				    c->options.paths[0]);
+				    shell_word(c->options.paths[0]).text);
 		return false;
 	}
 	if (r->mode == PASS_LOOK && (p->plan.runs || (!c->origin && c->options.test))) {
@@ -250,8 +252,9 @@ bool pass_should_proceed(struct pass *p)
 		return true;
 	r->outcome = COPY_DRIFT;
 	snprintf(r->message, sizeof(r->message),
-		 "%.250s%s unpublished edits; see tallyctl diff %.100s", edits->items[0].path,
-		 edits->count > 1 ? " and others have" : " has", c->options.paths[0]);
+		 "%.200s%s unpublished edits; see tallyctl diff %.250s", edits->items[0].path,
+		 edits->count > 1 ? " and others have" : " has",
+		 shell_word(c->options.paths[0]).text);
 	if (!r->quiet)
 		copy_files_report(edits, "edited here, and not published");
 	if (hold.text[0])

@@ -6,6 +6,7 @@
 
 #include "base/assertion.h"
 #include "base/random.h"
+#include "base/shell_word.h"
 #include "cmd/tallyctl/copy/content.h"
 #include "cmd/tallyctl/copy/diff.h"
 #include "cmd/tallyctl/copy/hold.h"
@@ -97,7 +98,7 @@ static int send_check_origin(const struct sending *s)
 				      : "the copy has never been in sync";
 	return send_refuse(s,
 			   "%s; to send all local files that differ: tallyctl publish %s --force",
-			   why, top);
+			   why, shell_word(top).text);
 }
 
 /* Chooses the files to compare with. If the origin differs, those are the cluster's, so each

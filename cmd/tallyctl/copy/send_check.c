@@ -3,6 +3,7 @@
 #include "cmd/tallyctl/copy/send_internal.h"
 
 #include "base/path_trust.h"
+#include "base/shell_word.h"
 #include "cmd/tallyctl/copy/local.h"
 #include "cmd/tallyctl/locate/mount_table.h"
 #include "cmd/tallyctl/question.h"
@@ -171,7 +172,7 @@ static int check_hidden_tops(const struct sending *s)
 					   S_ISDIR(f->mode) && !s->options->private
 						   ? "use adopt --private, and first "
 						   : "",
-					   *top);
+					   shell_word(*top).text);
 	}
 	return CTL_DONE;
 }

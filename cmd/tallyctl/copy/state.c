@@ -357,6 +357,7 @@ void copy_close(struct copy *c)
 		unlinkat(c->fd, NEW_FILE, 0);
 		unlinkat(c->fd, MANUAL_RUN_FILE, 0);
 		unlinkat(c->fd, COPY_DIRECTORIES, 0);
+		unlinkat(c->fd, COPY_NO_RECIPE, 0);
 		unlinkat(c->fd, COPY_RELOAD_DUE, 0);
 		copy_forget_rejection(c);
 		rmdir(c->directory);

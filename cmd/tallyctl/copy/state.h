@@ -12,6 +12,7 @@
 #define COPY_DIRECTORIES "directories" /* See hold.c. */
 /* An empty file that exists while the services may not use the installed files. See README.md. */
 #define COPY_RELOAD_DUE "reload-due"
+#define COPY_NO_RECIPE "no-recipe" /* An empty file that exists after --recipe none. */
 /* The files of rollback_journal.c in the state directory. */
 #define COPY_JOURNAL "journal"
 #define COPY_JOURNAL_RAN "journal-ran"

@@ -1,11 +1,14 @@
 /* Checks this machine's copies, the local files that `tallyctl adopt` keeps in sync with shared
  * ones. It reads only local files, so it needs no running node. */
+#include "base/shell_word.h"
 #include "cmd/tallyctl/copy/copies.h"
 #include "cmd/tallyctl/doctor/checks.h"
 #include "cmd/tallyctl/mirror/outcome.h"
+#include "cmd/tallyctl/mirror/watchers.h"
 #include "cmd/tallyctl/setup/adopt_recipes.h"
 
 #include <stdio.h>
+#include <unistd.h>
 
 /* Reports two copies that sync with overlapping shared directories. adopt refuses that, but version
  * 0.6.0 gave the same name to any two directories called conf.d. */
@@ -21,10 +24,10 @@ static void check_names(struct findings *f, const struct copy_options *a,
 }
 
 /* Suggests the recipes to a copy that lacks one. It names all that match, because --recipe replaces
- * the scripts. A COMMAND or --verify shows a deliberate choice, which deserves no warning. */
+ * the scripts. A COMMAND, --verify or --recipe none is deliberate, and deserves no warning. */
 static void check_recipes(struct findings *f, const struct copy_options *o)
 {
-	char options[512] = "";
+	char options[512] = "", state[COPY_FILE_BYTES], declined[COPY_FILE_BYTES + 16];
 	size_t used = 0;
 	bool lacks = false;
 
@@ -35,7 +38,9 @@ static void check_recipes(struct findings *f, const struct copy_options *o)
 		used += (size_t)snprintf(options + used, sizeof(options) - used, " --recipe %s",
 					 r->name);
 	}
-	if (lacks && (o->command || o->verify)) {
+	snprintf(declined, sizeof(declined), "%s/" COPY_NO_RECIPE,
+		 copy_state_directory(o->id, state));
+	if (lacks && (o->command || o->verify || access(declined, F_OK) == 0)) {
 		findings_add(f, FINDING_OK, "copies",
 			     "%s has its own commands, not those of adopt%s", o->paths[0], options);
 	} else if (lacks) {
@@ -43,7 +48,7 @@ static void check_recipes(struct findings *f, const struct copy_options *o)
 			     "%s does not use its recipe, so a bad change may go unnoticed",
 			     o->paths[0]);
 		findings_remedy(f, "to replace its test and reload, run `tallyctl adopt %s%s`",
-				o->paths[0], options);
+				shell_word(o->paths[0]).text, options);
 	}
 }
 
@@ -66,7 +71,8 @@ static void check_copy(struct findings *f, const struct copy_options *o)
 	if (o->node[0] == '/' && !outcome_of_copy(o->node, o->id, &(struct watcher){0})) {
 		findings_add(f, FINDING_FAULT, "copies", "the service of %s is not running",
 			     o->paths[0]);
-		findings_remedy(f, "run `tallyctl adopt %s` to start it", o->paths[0]);
+		findings_remedy(f, "run `tallyctl adopt %s` to start it",
+				shell_word(o->paths[0]).text);
 	}
 }
 
@@ -83,4 +89,16 @@ void check_copies(struct findings *f)
 	if (all.count > 0)
 		findings_pass(f, "copies", "the options of this machine's copies are valid");
 	copy_list_free(&all);
+}
+
+void check_unfollowed(struct findings *f, const struct overview *v)
+{
+	const struct inventory members = {.overview = *v};
+
+	for (struct watcher_walk at = {.inventory = &members}; watchers_next_unfollowed(&at);) {
+		findings_add(f, FINDING_WARNING, "copies",
+			     "%s follows %s, but this machine does not", at.machine,
+			     at.watcher.path);
+		findings_remedy(f, "%s", at.text);
+	}
 }

@@ -1,11 +1,16 @@
 /* Checks the mirrors (read-only nodes) and the watchers (`on-change` commands and local copies).
  * Both come from an inventory, the list of their latest reports that a node returns. */
 #include "cmd/tallyctl/doctor/checks.h"
+#include "cmd/tallyctl/history/changes.h"
 #include "cmd/tallyctl/mirror/watchers.h"
+
+#include <inttypes.h>
+#include <string.h>
 
 #define MIRRORS_NAMED_MAX 10u
 /* Mirrors ask again within this time after their upstream has restarted. */
 #define RECONNECT_MS 3500
+#define CHANGES_MAX 256
 
 static bool has_missing(const struct inventory *c)
 {
@@ -31,14 +36,51 @@ static void report_mirror(struct findings *f, const struct fleet_row *row)
 		findings_remedy(f, "run `tallyctl mirror reset` on %s", name);
 }
 
+static bool is_at_or_below(struct span key, struct span top)
+{
+	return key.size >= top.size && memcmp(key.data, top.data, top.size) == 0 &&
+	       (key.size == top.size || ((const char *)key.data)[top.size] == '/');
+}
+
+/* Returns the only revision that has changed a failed watcher's files since they last worked, if
+ * its undo reverts nothing else. Otherwise returns 0. */
+static uint64_t find_breaking_change(struct ctl *ctl, const struct watcher *w)
+{
+	struct changes log = {.path = span_of_string(w->path),
+			      .query.since = w->good_revision + 1,
+			      .limit = CHANGES_MAX};
+	bool sure = w->good_revision && changes_fetch(ctl, &log) == CTL_DONE && log.count > 0 &&
+		    !log.more;
+	const uint64_t revision = sure ? log.all[0].revision[NEW] : 0;
+	struct changes undo = {.query.question = ASK_UNDO_REVISION, .revision = revision};
+
+	for (uint32_t i = 0; sure && i < log.count; i++)
+		sure = log.all[i].revision[NEW] == revision;
+	sure = sure && revision <= w->revision && changes_fetch(ctl, &undo) == CTL_DONE;
+	for (uint32_t i = 0; sure && i < undo.count; i++)
+		sure = !undo.all[i].aspects || (undo.all[i].revision[OLD] >= w->good_revision &&
+						is_at_or_below(undo.all[i].key, log.path));
+	changes_done(&log);
+	changes_done(&undo);
+	return sure ? revision : 0;
+}
+
 /* Reports a watcher's problem. Drift, which means unpublished local edits, is only a warning. */
-static void report_watcher(struct findings *f, struct watcher_walk *at)
+static void report_watcher(struct findings *f, struct ctl *ctl, struct watcher_walk *at)
 {
 	const enum watcher_outcome outcome = at->watcher.outcome;
+	const bool can_undo =
+		!at->is_mirror && !at->inventory->of_mirror && at->inventory->overview.leader;
+	const uint64_t breaking = can_undo ? find_breaking_change(ctl, &at->watcher) : 0;
 
 	findings_add(f, outcome == WATCHER_DRIFT ? FINDING_WARNING : FINDING_FAULT, "copies", "%s",
 		     watchers_describe(at));
-	if (outcome == WATCHER_FAILED)
+	if (breaking)
+		findings_remedy(f,
+				"correct the files, or revert the only change since they last "
+				"worked, on all machines: `tallyctl undo %" PRIu64 "`",
+				breaking);
+	else if (outcome == WATCHER_FAILED)
 		findings_remedy(f, "correct the files, or undo that change; see `tallyctl log`");
 	else if (outcome == WATCHER_STOPPED)
 		findings_remedy(f, "on that machine, start the service of the copy or of the "
@@ -61,7 +103,7 @@ void check_watchers(struct findings *f, struct ctl *ctl)
 		findings_skip(f, "copies", "the node did not return the machines' reports");
 	for (struct watcher_walk at = {.inventory = &c}; watchers_next_problem(&at);)
 		if (reported[at.watcher.outcome]++ < WATCHERS_NAMED_MAX)
-			report_watcher(f, &at);
+			report_watcher(f, ctl, &at);
 		else if (reported[at.watcher.outcome] == WATCHERS_NAMED_MAX + 1)
 			findings_add(f, FINDING_SKIPPED, "copies",
 				     "more are in the state '%s': see `tallyctl mirror list`",

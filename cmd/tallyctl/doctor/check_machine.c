@@ -1,6 +1,7 @@
 /* The checks of doctor that look at this machine's files, and work while its node is down. */
 #include "base/cow.h"
 #include "base/error.h"
+#include "base/shell_word.h"
 #include "cmd/lib/quantity.h"
 #include "cmd/tallyctl/doctor/checks.h"
 #include "store/datadir.h"
@@ -94,7 +95,7 @@ static void check_hidden_files(struct findings *f, const struct node_config *c)
 	if (!below && !c->mounted && errno == ENOENT) {
 		findings_add(f, FINDING_FAULT, "mount", "the mount point %s is missing",
 			     c->mountpoint);
-		findings_remedy(f, "run `mkdir -p %s`", c->mountpoint);
+		findings_remedy(f, "run `mkdir -p %s`", shell_word(c->mountpoint).text);
 		return;
 	}
 	if (!below) {
@@ -120,7 +121,7 @@ static void check_hidden_files(struct findings *f, const struct node_config *c)
 	findings_remedy(f,
 			"move them away while nothing is mounted there (`%s` unmounts it); `chattr "
 			"+i %s` then keeps new files out",
-			c->unmount, c->mountpoint);
+			c->unmount, shell_word(c->mountpoint).text);
 }
 
 /* Checks the data directory of a node that can't report on its disk itself. */
@@ -169,7 +170,7 @@ static void check_copy_on_write(struct findings *f, const struct node_config *c)
 				"store/data.mdb%s; do cp -p --reflink=never $f node.new && sync "
 				"node.new && mv node.new $f || { rm -f node.new; break; }; done`, "
 				"and start it again",
-				data, c->mirror ? "" : " wal/*.wal");
+				shell_word(data).text, c->mirror ? "" : " wal/*.wal");
 	else if (reason == COW_SHARED)
 		findings_remedy(f, "delete those snapshots or copies, and exclude this directory "
 				   "from new ones; use `tallyctl backup FILE`");

@@ -1,4 +1,6 @@
 /* The checks of doctor for risks in a node's surroundings: missing backups, and etckeeper. */
+#include "base/shell_word.h"
+#include "cmd/tallyctl/backup/nightly.h"
 #include "cmd/tallyctl/doctor/checks.h"
 #include "cmd/tallyctl/locate/mount_table.h"
 #include "cmd/tallyctl/service/etckeeper.h"
@@ -7,25 +9,52 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#define DAY_S 86400
+/* An older backup is a warning at first, because the timer may have been made weekly. */
+#define WARNING_DAYS 2
+#define FAULT_DAYS 8
+
+/* systemd forgets a failure at a reboot, so the files are checked too. */
+static void check_last_backup(struct findings *f, const struct nightly *n, bool enabled)
+{
+	const long days = (time(NULL) - n->newest) / DAY_S;
+
+	if (service_has(n->service, "Result", "!(success|)"))
+		findings_add(f, FINDING_FAULT, "backup", "the last backup has failed");
+	else if (enabled && !n->newest)
+		findings_add(f, FINDING_WARNING, "backup", "no backup was found in %s",
+			     n->directory);
+	else if (enabled && days >= WARNING_DAYS)
+		findings_add(f, days >= FAULT_DAYS ? FINDING_FAULT : FINDING_WARNING, "backup",
+			     "the newest backup in %s is %ld days old", n->directory, days);
+	else
+		return;
+	findings_remedy(f,
+			"`journalctl -u %s` shows any errors; `systemctl start %s` makes a backup",
+			n->service, n->service);
+}
+
 void check_backup_timer(struct findings *f, const struct node_config *c)
 {
-	char timer[sizeof(c->instance) + 32];
+	struct nightly n;
 
 	if (!c->instance[0] || !service_manager_runs()) {
 		findings_skip(f, "backup",
 			      "the node is not a systemd service, so schedule backups yourself");
 		return;
 	}
-	snprintf(timer, sizeof(timer), "tallyfs-snapshot@%s.timer", c->instance);
-	if (!service_is_enabled(timer)) {
-		findings_add(f, FINDING_WARNING, "backup",
-			     "no backup timer is enabled on this machine");
+	nightly_read(c->instance, NULL, &n);
+	const bool enabled = service_is_enabled(n.timer);
+	check_last_backup(f, &n, enabled);
+	if (!enabled || !service_has(n.timer, "ActiveState", "active")) {
+		findings_add(f, FINDING_WARNING, "backup", "no backup timer is %s on this machine",
+			     enabled ? "running" : "enabled");
 		findings_remedy(f,
 				"run `systemctl enable --now %s`, unless backups are made "
 				"elsewhere; see tallyctl help tasks/backup",
-				timer);
+				n.timer);
 	}
-	findings_pass(f, "backup", "the nightly backup timer is enabled");
+	findings_pass(f, "backup", "the timer is enabled, and the newest backup is recent");
 }
 
 void check_etckeeper(struct findings *f, const struct node_config *c)
@@ -43,8 +72,9 @@ void check_etckeeper(struct findings *f, const struct node_config *c)
 		     "the git repository in /etc (etckeeper) includes %s, so a git checkout there "
 		     "would revert the shared files on all machines",
 		     c->mountpoint);
-	findings_remedy(
-		f, "%s%s%srun `git -C /etc rm -rqf --cached --ignore-unmatch '%s'`, and commit",
-		ignored ? "" : "add the line /", ignored ? "" : name,
-		ignored ? "" : " to /etc/.gitignore, ", name);
+	findings_remedy(f,
+			"%s%s%srun `git -C /etc --literal-pathspecs rm -rqf --cached "
+			"--ignore-unmatch -- %s`, and commit",
+			ignored ? "" : "add the line /", ignored ? "" : name,
+			ignored ? "" : " to /etc/.gitignore, ", shell_word(name).text);
 }

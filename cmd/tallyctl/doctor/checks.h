@@ -10,7 +10,7 @@
 /* Checks a local node's key file, disk, backups and mount point. `answers` is true if it runs. A
  * running member reports its own disk space, but a mirror (a read-only node) does not. */
 void check_machine(struct findings *f, const struct node_config *c, bool answers);
-/* Warns if the node is a systemd service whose backup timer is not enabled. */
+/* Checks the backup timer of a systemd service, its last result, and the newest backup. */
 void check_backup_timer(struct findings *f, const struct node_config *c);
 /* Warns if a git repository in /etc, such as etckeeper's, includes the mount. */
 void check_etckeeper(struct findings *f, const struct node_config *c);
@@ -20,6 +20,8 @@ void check_covered(struct findings *f, struct ctl *ctl, const struct node_config
 void check_copy_files(struct findings *f, const struct ctl *ctl, const struct node_config *config);
 /* Checks the options and the services of this machine's copies. It needs no running node. */
 void check_copies(struct findings *f);
+/* Warns of each copy that other members follow, and the local one does not. */
+void check_unfollowed(struct findings *f, const struct overview *v);
 /* Checks that no process watches the mount with inotify(7) while that option is off. The search
  * ends after `timeout_ns` of CPU time. */
 void check_inotify(struct findings *f, const struct node_config *c, int64_t timeout_ns);

@@ -3,6 +3,7 @@
 
 #include "cmd/tallyctl/doctor/checks.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
+#include "cmd/tallyctl/mirror/watchers.h"
 #include "cmd/tallyctl/service/service.h"
 #include "fs/keep/keeper.h"
 #include "store/wire/rpc/address.h"
@@ -114,21 +115,13 @@ static bool doctor_sees_network_fault(const struct overview *v)
 	return trial.faults > 0 || v->leader == 0;
 }
 
-static bool doctor_lacks_report(const struct overview *v)
-{
-	for (const struct overview_member *m = v->members; m < v->members + v->count; m++)
-		if (overview_is_up(m) && !m->report.version[0])
-			return true;
-	return false;
-}
-
 /* Fetches the status of all members. A member that has just started looks unreachable, or has no
  * reports yet. In these cases, the status is fetched once more. */
 static bool doctor_fetch(struct ctl *ctl, struct findings *f, struct overview *out)
 {
 	if (!doctor_ask(ctl, f, out))
 		return false;
-	if (!doctor_sees_network_fault(out) && !doctor_lacks_report(out))
+	if (!doctor_sees_network_fault(out) && !watchers_lack_report(out))
 		return true;
 	ctl_pause(FRESH_REPORTS_MS);
 	return doctor_ask(ctl, f, out);
@@ -234,6 +227,8 @@ static void doctor_check_cluster(struct ctl *ctl, struct findings *f,
 	check_members(f, overview);
 	check_fleet(f, ctl);
 	check_watchers(f, ctl);
+	if (config->mountpoint[0])
+		check_unfollowed(f, overview);
 	check_etcd_auth(f, ctl, overview, config);
 	check_history(f, ctl);
 	doctor_check_losses(ctl, f);

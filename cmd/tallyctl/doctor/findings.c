@@ -2,6 +2,7 @@
 #include "cmd/tallyctl/doctor/findings.h"
 
 #include "base/escape.h"
+#include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/table.h"
 
 #include <stdarg.h>
@@ -20,7 +21,7 @@ __attribute__((format(printf, 1, 0))) static json_t *finding_text(const char *fo
 	char text[2048];
 
 	vsnprintf(text, sizeof(text), format, args);
-	escape_message(text);
+	escape_message(paste_add_node(text, sizeof(text)));
 	return ctl_json_string_or_null(text);
 }
 
@@ -98,9 +99,9 @@ static void findings_print_summary(const struct findings *f)
 	for (size_t i = 0; i < json_array_size(f->list); i++)
 		skipped += strcmp(finding_field(json_array_get(f->list, i), "result"),
 				  level_names[FINDING_SKIPPED]) == 0;
-	printf("%u fault%s, %u warning%s, %zu skipped. `tallyctl doctor -v` shows all checks.\n",
+	printf("%u fault%s, %u warning%s, %zu skipped. `tallyctl doctor -v%s` shows all checks.\n",
 	       f->faults, f->faults == 1 ? "" : "s", f->warnings, f->warnings == 1 ? "" : "s",
-	       skipped);
+	       skipped, paste_node());
 }
 
 void findings_print(struct findings *f, bool json, bool verbose)

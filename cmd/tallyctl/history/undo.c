@@ -2,6 +2,7 @@
  * write and rename. The node lists the changed paths (the "plan"), and tallyctl restores them all
  * in one new revision. */
 #include "base/alloc.h"
+#include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/tree/diff.h"
 #include "cmd/tallyctl/history/changes.h"
 #include "cmd/tallyctl/locate/locate.h"
@@ -181,8 +182,8 @@ static void undo_print_text(struct ctl *ctl, const struct changes *plan,
 			diff_print_change(&opposite, undo_display_path(ctl, c->key, shown));
 	}
 	if (done->revision)
-		printf("revision %" PRIu64 "\nto undo this: tallyctl undo %" PRIu64 "\n",
-		       done->revision, done->revision);
+		printf("revision %" PRIu64 "\nto undo this: tallyctl undo %" PRIu64 "%s\n",
+		       done->revision, done->revision, paste_node());
 }
 
 /* Prints the undo as JSON. Entries without `aspects` change nothing, and are skipped. */
@@ -223,9 +224,37 @@ static int undo_run(struct ctl *ctl, struct changes *plan)
 	return status;
 }
 
+/* Shows the latest change, and its command. It reverts nothing, because that change may be a
+ * colleague's. The second plan is that of the command, which may cover less than a whole save. */
+static int undo_suggest(struct ctl *ctl)
+{
+	struct changes plan = {.query.question = ASK_UNDO_PATH};
+	struct name_change newest = {0};
+	int status = changes_fetch(ctl, &plan);
+
+	if (status == CTL_DONE)
+		status = undo_review(ctl, &plan, &newest);
+	plan.query = (struct change_query){.question = ASK_UNDO_REVISION};
+	plan.revision = newest.revision[NEW];
+	newest = (struct name_change){0};
+	if (status == CTL_DONE && (status = changes_fetch(ctl, &plan)) == CTL_DONE &&
+	    (status = undo_review(ctl, &plan, &newest)) == CTL_DONE) {
+		if (!ctl->options->json)
+			undo_print_text(ctl, &plan, &newest, &(struct published){0});
+		fflush(stdout);
+		status = ctl_misuse("undo needs a PATH or REV; to revert the latest change, run: "
+				    "tallyctl undo %" PRIu64,
+				    newest.revision[NEW]);
+	}
+	changes_done(&plan);
+	return status;
+}
+
 int ctl_undo(struct ctl *ctl)
 {
-	const char *text = ctl->args_count > 0 ? ctl->args[0] : "/";
+	if (ctl->args_count == 0)
+		return undo_suggest(ctl);
+	const char *text = ctl->args[0];
 	struct revision_arg when;
 	bool by_revision = revision_arg_parse(text, &when);
 

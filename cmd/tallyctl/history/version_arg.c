@@ -3,7 +3,9 @@
 #include "cmd/tallyctl/history/version_arg.h"
 
 #include "base/clock.h"
+#include "base/shell_word.h"
 #include "cmd/tallyctl/history/changes.h"
+#include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "fs/inode/path.h"
 #include "store/machine/command/command.h"
@@ -152,9 +154,11 @@ bool version_arg_refuse(const char *command, const char *text)
 
 	if (!split(text, &v))
 		return false;
+	const char *path = v.path[0] ? v.path : "/";
 	ctl_message("%.200s is a name reserved for an old version, which %s does not take: to "
-		    "restore it, run `tallyctl rollback %.200s %s`",
-		    text, command, v.path[0] ? v.path : "/", v.version[0] ? v.version : "REV");
+		    "restore it, run `tallyctl rollback %s %s%s`",
+		    text, command, shell_word(path).text,
+		    shell_word(v.version[0] ? v.version : "REV").text, paste_node());
 	return true;
 }
 
@@ -229,8 +233,8 @@ static int refuse_unless_new(struct ctl *ctl, const char *text, const struct ver
 
 	if (status != CTL_DONE || !is_version || (!v->reserved && probe_content(ctl, base, 0) != 0))
 		return status;
-	/* The version may come from the working directory, and not from what the user typed. */
-	if (!version_arg_refuse(command, ctl->location->typed))
+	/* The whole path makes the advice independent of the working directory. */
+	if (!version_arg_refuse(command, ctl->location->whole_path))
 		version_arg_refuse(command, text);
 	return CTL_REFUSED;
 }

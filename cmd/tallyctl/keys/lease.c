@@ -1,5 +1,6 @@
 /* tallyctl lease: lists and revokes leases. */
 #include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/question.h"
 
 #include <errno.h>
@@ -82,7 +83,9 @@ static int lease_list_command(struct ctl *ctl)
 			       lease_is_among(call.response.next, id) ? " expired" : "");
 		}
 		if (call.response.count > 0 && isatty(STDOUT_FILENO))
-			puts("`tallyctl locks` shows the path, machine and user of each lock.");
+			printf("`tallyctl locks%s` shows the path, machine and user of each "
+			       "lock.\n",
+			       paste_node());
 	}
 	client_call_done(&call);
 	return status;

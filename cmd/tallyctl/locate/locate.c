@@ -4,6 +4,7 @@
 #include "cmd/tallyctl/locate/locate.h"
 
 #include "base/alloc.h"
+#include "base/shell_word.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/locate/path_walk.h"
 #include "cmd/tallyctl/revision_arg.h"
@@ -294,7 +295,8 @@ static int refuse_local_path(struct search *s)
 	if (s->out->copy_path[0] || (s->options->args_count == 1 && take_copy(s, ".")))
 		ctl_message("%s is a local copy: to discard edits there, run `tallyctl pull %s "
 			    "--force`; to change all machines, give %s the shared path %s",
-			    s->copy.local, s->copy.local, command, s->copy.shared);
+			    s->copy.local, shell_word(s->copy.local).text, command,
+			    shell_word(s->copy.shared).text);
 	else if (s->out->also_local)
 		ctl_message("/%s is not in a tallyfs mount: give %s a path below the mount point, "
 			    "or a key without the first slash",

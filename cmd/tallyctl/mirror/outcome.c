@@ -8,6 +8,7 @@
 #include "cmd/tallyctl/mirror/outcome.h"
 
 #include "base/crc32c.h"
+#include "cmd/tallyctl/copy/names.h"
 #include "store/datadir.h"
 #include "store/serve/api/watcher_thread.h"
 #include "store/wire/rpc/address.h"
@@ -27,9 +28,24 @@ static const char *name_of_copy(const char *id, char out[OUTCOME_NAME_BYTES])
 	return out;
 }
 
+static enum watcher_kind kind_of_copy(const char *id)
+{
+	enum watcher_kind kind = WATCHER_COPY_NAMED;
+	struct copy_options o;
+
+	if (!copy_options_read(id, &o))
+		return kind;
+	if (!o.problem[0] && !o.paths[1] && strcmp(copy_default_name(o.paths[0]), o.name) == 0)
+		kind = strcmp(o.paths[0] + 1, o.name) == 0 ? WATCHER_COPY_IN_ROOT
+							   : WATCHER_COPY_IN_ETC;
+	copy_options_free(&o);
+	return kind;
+}
+
 static bool outcome_prepare(struct outcome_file *f, struct span key, const char *copy_id)
 {
 	*f = (struct outcome_file){.copy_id = copy_id};
+	f->written.kind = copy_id ? kind_of_copy(copy_id) : WATCHER_ON_CHANGE;
 	if (key.size >= sizeof(f->written.path))
 		return false;
 	if (key.size > 0)
@@ -116,6 +132,7 @@ static bool outcome_file_still_linked(const struct outcome_file *f)
 void outcome_report(struct outcome_file *f, uint64_t revision, enum watcher_outcome outcome,
 		    const char *message)
 {
+	const size_t size = watcher_message_size(message, WATCHER_MESSAGE_MAX);
 	struct watcher *w = &f->written;
 	uint8_t bytes[WATCHER_FILE_BYTES];
 
@@ -124,11 +141,12 @@ void outcome_report(struct outcome_file *f, uint64_t revision, enum watcher_outc
 	if (!outcome_file_still_linked(f))
 		outcome_close(f);
 	else if (!f->warned && w->revision == revision && w->outcome == outcome &&
-		 strncmp(w->message, message, WATCHER_MESSAGE_MAX) == 0)
+		 span_equal(span_of_string(w->message), (struct span){message, size}))
 		return;
 	w->revision = revision;
 	w->outcome = outcome;
-	snprintf(w->message, sizeof(w->message), "%s", message);
+	w->good_revision = outcome == WATCHER_OK ? revision : w->good_revision;
+	snprintf(w->message, sizeof(w->message), "%.*s", (int)size, message);
 	watcher_file_encode(w, bytes);
 	const bool failed = !(f->is_open || outcome_open(f)) ||
 			    pwrite(f->fd, bytes, sizeof(bytes), 0) != (ssize_t)sizeof(bytes);

@@ -3,6 +3,8 @@
 #include "cmd/tallyctl/mirror/watchers.h"
 
 #include "base/escape.h"
+#include "base/shell_word.h"
+#include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/table.h"
 
 #include <inttypes.h>
@@ -38,6 +40,45 @@ bool watchers_next_problem(struct watcher_walk *at)
 	while (watchers_next(at))
 		if (!at->silent && at->watcher.outcome >= WATCHER_DRIFT)
 			return true;
+	return false;
+}
+
+/* A mirror must not choose what root is told to adopt. */
+static bool may_be_members_copy(const struct watcher_walk *at)
+{
+	return !at->is_mirror && at->watcher.kind != WATCHER_ON_CHANGE && at->watcher.path[0];
+}
+
+static bool is_followed_or_repeated(const struct watcher_walk *copy)
+{
+	for (struct watcher_walk at = {.inventory = copy->inventory}; watchers_next(&at);)
+		if (may_be_members_copy(&at) && strcmp(at.watcher.path, copy->watcher.path) == 0 &&
+		    (at.next_machine < copy->next_machine ||
+		     strcmp(at.machine, at.inventory->overview.node) == 0))
+			return true;
+	return false;
+}
+
+bool watchers_next_unfollowed(struct watcher_walk *at)
+{
+	const struct watcher *w = &at->watcher;
+	char path[sizeof(w->path) + 8];
+
+	while (watchers_next(at)) {
+		if (!may_be_members_copy(at) || is_followed_or_repeated(at))
+			continue;
+		const bool in_etc = w->kind == WATCHER_COPY_IN_ETC;
+		const bool known = in_etc || w->kind == WATCHER_COPY_IN_ROOT;
+		snprintf(path, sizeof(path), "%s/%s", in_etc ? "/etc" : "", w->path);
+		snprintf(at->text, sizeof(at->text),
+			 "unless that is intended, run `tallyctl adopt %s%s%.700s`, adding any "
+			 "options "
+			 "that %.100s was given, such as --test and --reload (adopt lists them "
+			 "there)",
+			 known ? "" : "PATH --name ", shell_word(known ? path : w->path).text,
+			 paste_node(), at->machine);
+		return true;
+	}
 	return false;
 }
 
@@ -109,7 +150,8 @@ void watchers_print(const struct inventory *c)
 			printf("%s%s%s%s\n", count ? "" : "\n", colour_code(COLOUR_YELLOW),
 			       watchers_describe(&at), colour_code(COLOUR_NONE));
 	if (count > WATCHERS_NAMED_MAX)
-		printf("and %u more: see `tallyctl mirror list`\n", count - WATCHERS_NAMED_MAX);
+		printf("and %u more: see `tallyctl mirror list%s`\n", count - WATCHERS_NAMED_MAX,
+		       paste_node());
 }
 
 void watchers_set(json_t *object, struct span watchers)
@@ -120,4 +162,12 @@ void watchers_set(json_t *object, struct span watchers)
 	for (struct reader r = reader_over(watchers.data, watchers.size); watcher_next(&r, &w);)
 		json_array_append_new(list, watcher_json(w));
 	json_object_set_new(object, "copies", list);
+}
+
+bool watchers_lack_report(const struct overview *v)
+{
+	for (const struct overview_member *m = v->members; m < v->members + v->count; m++)
+		if (overview_is_up(m) && !m->report.version[0])
+			return true;
+	return false;
 }

@@ -16,13 +16,18 @@ struct watcher_walk {
 	bool silent; /* The machine does not answer, so the report is old. */
 	size_t next_machine;
 	struct reader rest;
-	char text[1024];
+	char text[2048];
 };
 
+/* Returns true if a member is up, but its first report has not arrived yet. */
+bool watchers_lack_report(const struct overview *v);
 /* Moves to the next watcher. Returns false at the end. */
 bool watchers_next(struct watcher_walk *at);
 /* Moves to the next watcher that has a problem, on a machine that answers. */
 bool watchers_next_problem(struct watcher_walk *at);
+/* Moves to the next copy that another member follows, and the node that was asked does not. Each
+ * name comes once. at->text then says how to adopt it, and must be escaped. */
+bool watchers_next_unfollowed(struct watcher_walk *at);
 /* Returns one printable line about the current watcher. It is valid until the next call. */
 const char *watchers_describe(struct watcher_walk *at);
 json_t *watchers_json(const struct watcher_walk *at);

@@ -9,6 +9,7 @@
 #include "cmd/tallyctl/on_change/loop.h"
 
 #include "base/clock.h"
+#include "cmd/tallyctl/paste.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -263,8 +264,9 @@ static void loop_print_rollout_stop(const struct change_loop *l)
 	}
 	loop_print(l,
 		   "revision %" PRIu64 ": stopped, because the run on %s failed or did not finish; "
-		   "change the files again, or resume with `tallyctl lease revoke %016" PRIx64 "`",
-		   l->changed, r->failed[0] ? r->failed : "another machine", r->stop);
+		   "change the files again, or resume with `tallyctl lease revoke %016" PRIx64
+		   "%s`",
+		   l->changed, r->failed[0] ? r->failed : "another machine", r->stop, paste_node());
 }
 
 /* Stores the last change that the history has in *found, if any. Returns false after a failure. */

@@ -1,6 +1,7 @@
 /* Reads a node's settings from /etc/tallyfs, /etc/fstab, the daemon's arguments and DATA/node. */
 #include "cmd/tallyctl/service/node_config.h"
 
+#include "base/shell_word.h"
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
@@ -80,7 +81,7 @@ static bool find_fstab_line(const char *path, struct node_config *out)
 		*out = (struct node_config){0};
 		snprintf(out->data, sizeof(out->data), "%s", m->mnt_fsname);
 		snprintf(out->mountpoint, sizeof(out->mountpoint), "%s", m->mnt_dir);
-		snprintf(out->start, sizeof(out->start), "mount %s", m->mnt_dir);
+		snprintf(out->start, sizeof(out->start), "mount %s", shell_word(m->mnt_dir).text);
 		read_options(m->mnt_opts, out);
 		found = paths_match(out->data, out->mountpoint, path);
 	}
@@ -187,7 +188,8 @@ void node_config_read(const char *data, struct node_config *out)
 	memcpy(out->data, real, sizeof(out->data));
 	read_running_node(out);
 	if (!out->unmount[0])
-		snprintf(out->unmount, sizeof(out->unmount), "umount -c %s", out->mountpoint);
+		snprintf(out->unmount, sizeof(out->unmount), "umount -c %s",
+			 shell_word(out->mountpoint).text);
 	read_identity(out);
 	out->mirror = mirror_owns_data(real);
 }

@@ -122,8 +122,9 @@ int service_conf_read(struct service_conf *c)
 
 	if (!f)
 		return -errno;
-	c->data[0] = c->mountpoint[0] = c->options[0] = '\0';
+	c->data[0] = c->mountpoint[0] = c->options[0] = c->backups[0] = '\0';
 	while (getline(&line, &size, f) > 0) {
+		read_setting(line, "SNAPSHOTS=", c->backups, sizeof(c->backups));
 		read_setting(line, "DATA=", c->data, sizeof(c->data));
 		read_setting(line, "MOUNTPOINT=", c->mountpoint, sizeof(c->mountpoint));
 		read_setting(line, "OPTIONS=", c->options, sizeof(c->options));

@@ -17,6 +17,7 @@ struct service_conf {
 	/* The node's mount point. It is empty for a witness, which mounts nothing. */
 	char mountpoint[PATH_MAX];
 	char options[NODE_OPTIONS_BYTES];
+	char backups[PATH_MAX]; /* SNAPSHOTS=, or an empty string. It is never written. */
 };
 
 #define NODE_FILE_BYTES (PATH_MAX + 80)

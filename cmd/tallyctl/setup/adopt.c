@@ -3,6 +3,7 @@
  * options, syncs once (a "pass"), and starts the copy's service. After a crash, a second run
  * finishes the work. */
 #include "base/escape.h"
+#include "base/shell_word.h"
 #include "cmd/tallyctl/copy/copies.h"
 #include "cmd/tallyctl/copy/pull.h"
 #include "cmd/tallyctl/copy/send.h"
@@ -218,13 +219,13 @@ static int check_same_copy(const struct adoption *a)
 			continue;
 		return ctl_refuse("%s is not a PATH of the copy %s; to change its PATHs, first "
 				  "run: tallyctl unadopt %s",
-				  a->paths[i], o->paths[0], o->paths[0]);
+				  a->paths[i], o->paths[0], shell_word(o->paths[0]).text);
 	}
 	if (!a->name[0] || strcmp(a->name, o->name) == 0)
 		return CTL_DONE;
 	return ctl_refuse(
 		"the copy has the name %s; to change that, first run: tallyctl unadopt %s", o->name,
-		o->paths[0]);
+		shell_word(o->paths[0]).text);
 }
 
 /* Locks the copy that has the first PATH, or begins a new one. */
@@ -409,7 +410,7 @@ static void print_result(const struct adoption *a, const struct copy_options *o,
 			    o->paths[0]);
 	else
 		setup_print(a->ctl, "Edit %s, or edit %s and run: tallyctl publish %s", shared,
-			    o->paths[0], o->paths[0]);
+			    o->paths[0], shell_word(o->paths[0]).text);
 }
 
 /* Syncs once, and starts the service even if that fails, so that the failure gets reported. */
@@ -432,7 +433,7 @@ static int start_copy(const struct adoption *a)
 		if (pass.outcome == COPY_FAILED && a->recipes.count > 0)
 			ctl_message("if the recipe does not suit this machine, run `tallyctl "
 				    "unadopt %s`, and adopt it with --recipe none",
-				    o.paths[0]);
+				    shell_word(o.paths[0]).text);
 		status = status == CTL_DONE ? started : status;
 	}
 	copy_options_free(&o);

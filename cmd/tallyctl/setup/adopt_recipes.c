@@ -2,9 +2,11 @@
  * existing one only those that --recipe names, so that an upgrade changes no copy. */
 #include "cmd/tallyctl/setup/adopt_recipes.h"
 
+#include "base/shell_word.h"
 #include "cmd/tallyctl/service/service.h"
 
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 static const char foreign_tables_script[] =
@@ -129,7 +131,12 @@ int adopt_recipes(const char *const *names, struct copy *c, struct copy_options 
 	if (is_listed(names, "none") && c->options.test && !typed->test)
 		ctl_message("this copy keeps its commands; to drop them, first run: tallyctl "
 			    "unadopt %s",
-			    c->options.paths[0]);
+			    shell_word(c->options.paths[0]).text);
+	/* This is no key of the options file, because a running 0.7.0 would reject that. */
+	if (is_listed(names, "none"))
+		(void)!mknodat(c->fd, COPY_NO_RECIPE, S_IFREG | 0600, 0);
+	else if (names[0])
+		unlinkat(c->fd, COPY_NO_RECIPE, 0);
 	recipe_set_apply(set, typed);
 	drop_stale_verify(&c->options, typed);
 	return CTL_DONE;

@@ -3,6 +3,7 @@
 #include "base/host_port.h"
 #include "base/listen_port.h"
 #include "base/path_trust.h"
+#include "base/shell_word.h"
 #include "cmd/tallyctl/locate/outside.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/lib/cluster_option.h"
@@ -168,17 +169,18 @@ static int choose_data(struct setup *s)
 	if (used < 0)
 		ctl_message("%s: %s", data, strerror(-used));
 	else if (used && mirror_owns_data(data))
-		ctl_message("%s holds the copy of a mirror with another label, cluster or mount "
-			    "point: run tallyctl leave first, or give another --data",
-			    data);
+		ctl_message(
+			"%s holds the copy of a mirror with another label, cluster or mount "
+			"point: run `tallyctl leave --endpoints %s` first, or give another --data",
+			data, shell_word(data).text);
 	else if (used && setup_in_foreground(s) && datadir_has(data, "node"))
 		ctl_message("%s has a node, but its configuration is not in %s: give the --config "
 			    "that it was set up with",
 			    data, s->config.dir);
 	else if (used)
-		ctl_message("%s is not empty: run tallyctl leave if a node of another cluster uses "
-			    "it, or move it away, or give another --data",
-			    data);
+		ctl_message("%s is not empty: run `tallyctl leave --endpoints %s` if a node of "
+			    "another cluster uses it, or move it away, or give another --data",
+			    data, shell_word(data).text);
 	return used ? CTL_REFUSED : status;
 }
 
@@ -303,8 +305,8 @@ int setup_check_place(const struct setup *s)
 		mountpoint_detach_dead(at);
 	if (access(service_conf_path(c, "conf", file), F_OK) == 0 ||
 	    access(service_conf_path(c, "key", file), F_OK) == 0)
-		ctl_message("%s belongs to another node: run tallyctl leave first, or give another "
-			    "mount point",
+		ctl_message("%s belongs to another node: run `tallyctl leave --endpoints DATA` for "
+			    "that node first, or give another mount point",
 			    file);
 	else if (at[0] && (path_below(at, c->dir) || path_below(at, c->data)))
 		ctl_message("a mount at %s would hide %s: give another mount point", at,

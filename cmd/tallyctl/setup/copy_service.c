@@ -2,6 +2,7 @@
  * directory that `tallyctl adopt` keeps in sync with a shared one. */
 #include "cmd/tallyctl/setup/copy_service.h"
 
+#include "base/shell_word.h"
 #include "cmd/tallyctl/copy/copies.h"
 #include "cmd/tallyctl/copy/pass.h"
 #include "cmd/tallyctl/copy/service.h"
@@ -158,7 +159,7 @@ void copy_service_unadopt_all(const struct ctl *ctl, const char *data)
 		if (o->node && o->paths[0] && same_directory(o->node, data) &&
 		    unadopt(ctl, o->id, o->paths[0]) != CTL_DONE)
 			ctl_message("warning: a copy could not be removed: run tallyctl unadopt %s",
-				    o->paths[0]);
+				    shell_word(o->paths[0]).text);
 	}
 	copy_list_free(&all);
 }

@@ -1,6 +1,7 @@
 /* tallyctl init: makes this machine a new cluster of one, empty or from a backup (--from). Files
  * that are in the mount point already are moved to the directory s->kept. The option
  * SETUP_UNFINISHED stays in the configuration until the end, so that a killed `init` can resume. */
+#include "base/shell_word.h"
 #include "cmd/tallyctl/backup/backup.h"
 #include "cmd/tallyctl/tree/import.h"
 #include "cmd/tallyctl/service/service.h"
@@ -170,7 +171,8 @@ static int init_again(struct setup *s)
 			    s->is_child ? "" : " For a new token, run tallyctl token.");
 	if (s->removed)
 		ctl_message("this node was removed from the cluster: run tallyctl join "
-			    "TOKEN, or tallyctl leave");
+			    "TOKEN, or `tallyctl leave --endpoints %s`",
+			    shell_word(s->config.data).text);
 	return status;
 }
 
@@ -186,8 +188,9 @@ static int init_or_resume(struct setup *s, const char *mountpoint, bool *founds)
 		return init_new(s);
 	}
 	if (setup_is_mirror(s))
-		return ctl_refuse("%s is a mirror of a cluster: run tallyctl leave first",
-				  mountpoint);
+		return ctl_refuse(
+			"%s is a mirror of a cluster: run `tallyctl leave --endpoints %s` first",
+			mountpoint, shell_word(s->config.data).text);
 	*founds = option_list_get(s->config.options, SETUP_UNFINISHED, value);
 	if (!*founds && s->options.from && !setup_in_foreground(s))
 		return refuse_restore(s);

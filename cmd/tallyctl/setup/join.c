@@ -6,6 +6,8 @@
 #include "base/error.h"
 #include "cmd/lib/cluster_option.h"
 #include "cmd/tallyctl/cluster/capacity.h"
+#include "cmd/tallyctl/mirror/watchers.h"
+#include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/service/service.h"
 #include "cmd/tallyctl/setup/setup.h"
 #include "store/node/cluster/identity.h"
@@ -17,6 +19,8 @@
 #include <unistd.h>
 
 #define RETRY_MS 20
+#define REPORT_POLL_MS 100
+#define REPORT_POLLS_MAX 20
 /* The leader refuses to promote a learner that has not caught up. The promotion is retried for this
  * many times --timeout. */
 #define PROMOTE_TIMEOUTS 4
@@ -351,6 +355,25 @@ static void warn_of_small_disks(struct setup *s)
 				    m->who.name);
 }
 
+/* Names the copies of the other members, because a machine that joins adopts nothing by itself. */
+static void name_unfollowed_copies(struct setup *s)
+{
+	struct inventory c = {0};
+
+	for (int polls = 0; polls < REPORT_POLLS_MAX; polls++) {
+		if (ctl_interrupted() || !setup_overview(&s->ctl, &c.overview))
+			return;
+		if (!watchers_lack_report(&c.overview))
+			break;
+		ctl_pause(REPORT_POLL_MS);
+	}
+	paste_set_node(s->config.data, NULL);
+	for (struct watcher_walk at = {.inventory = &c}; watchers_next_unfollowed(&at);)
+		setup_print(&s->ctl, "%s follows %s, but this machine does not: %s.", at.machine,
+			    at.watcher.path, at.text);
+	paste_set_node(NULL, NULL);
+}
+
 /* Prints the result and any warnings. `again` means that the node was already a member. */
 static void report_joined(struct setup *s, bool again, unsigned voters)
 {
@@ -367,6 +390,8 @@ static void report_joined(struct setup *s, bool again, unsigned voters)
 	if (!again)
 		warn_of_small_disks(s);
 	setup_advise(&s->ctl, voters, s->config.options);
+	if (s->config.mountpoint[0] && !s->is_child)
+		name_unfollowed_copies(s);
 	if (s->options.json)
 		ctl_json_result(s->changed,
 				json_pack("{s:s, s:s, s:o, s:o, s:n}", "joined", s->who.name,

@@ -4,6 +4,7 @@
  * (is_child) finishes the join. */
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/shell_word.h"
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyctl/mirror/mirror.h"
 #include "cmd/tallyctl/mirror/mirror_poll.h"
@@ -235,9 +236,9 @@ static int resume_mirror(struct mirror_join *j, bool *renewed)
 		return status;
 	mirror_poll_until_verdict(&s->ctl, &now);
 	if (now.follows && now.cluster_id != j->reply.cluster_id)
-		return ctl_refuse(
-			"the mirror at %s follows another cluster: run tallyctl leave first",
-			s->config.mountpoint);
+		return ctl_refuse("the mirror at %s follows another cluster: run `tallyctl leave "
+				  "--endpoints %s` first",
+				  s->config.mountpoint, shell_word(s->config.data).text);
 	if (*renewed && (status = renew_key(j)) != CTL_DONE)
 		return status;
 	/* A mirror that needs only the new key keeps its upstreams, which may be other mirrors. */

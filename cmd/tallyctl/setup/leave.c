@@ -177,7 +177,7 @@ static int keep_key(const struct service_conf *config, const char *data)
 	secret_file_free(key);
 	if (error)
 		ctl_message("cannot copy the key into %s: %s: move %s to a safe place, and run "
-			    "tallyctl leave again",
+			    "this command again",
 			    data, strerror(-error), file);
 	return error ? CTL_REFUSED : CTL_DONE;
 }
@@ -203,7 +203,7 @@ static int leave_as_only_member(struct ctl *ctl, const char *data)
 	if (status != CTL_DONE)
 		return status;
 	if (question_wanted(ctl) && is_only_member(ctl, data, &why) != 1)
-		return ctl_refuse("%s may no longer be the only member: run tallyctl leave again",
+		return ctl_refuse("%s may no longer be the only member: run this command again",
 				  name);
 	if (configured && keep_key(&config, data) != CTL_DONE)
 		return CTL_REFUSED;

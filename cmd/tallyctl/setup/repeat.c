@@ -1,5 +1,6 @@
 /* Handles `init` or `join` on a node that is already set up. It refuses arguments that can't
  * change, and applies new options by a restart, which is rolled back if they don't work. */
+#include "base/shell_word.h"
 #include "cmd/lib/cluster_option.h"
 #include "cmd/tallyctl/mirror/mirror_poll.h"
 #include "cmd/tallyctl/service/service.h"
@@ -11,11 +12,11 @@
 /* The service gives its daemon this option too (cmd/packaging/system). */
 #define SERVICE_OPTIONS "keep_mount=30s"
 
-static int refuse_change(const char *what, const char *is, const char *given)
+static int refuse_change(const struct setup *s, const char *what, const char *is, const char *given)
 {
 	return ctl_refuse("this node is set up with %s %s, which can't be changed to %s: run "
-			  "tallyctl leave first",
-			  what, is, given);
+			  "`tallyctl leave --endpoints %s` first",
+			  what, is, given, shell_word(s->config.data).text);
 }
 
 static int check_same_path(const struct setup *s, const char *what, const char *is,
@@ -26,7 +27,7 @@ static int check_same_path(const struct setup *s, const char *what, const char *
 
 	if (status != CTL_DONE || !given || strcmp(path, is) == 0)
 		return status;
-	return refuse_change(what, is[0] ? is : "(none)", path);
+	return refuse_change(s, what, is[0] ? is : "(none)", path);
 }
 
 /* Applies --name. A mirror can be renamed, but a member can't, because its name is its identity. A
@@ -41,7 +42,7 @@ static int merge_name(struct setup *s)
 	snprintf(s->who.name, sizeof(s->who.name), "%.*s", STORE_NAME_MAX - 1, name);
 	if (!setup_is_mirror(s))
 		return given && name[0] && strcmp(given, name) != 0
-			       ? refuse_change("the name", name, given)
+			       ? refuse_change(s, "the name", name, given)
 			       : CTL_DONE;
 	if (given && (!cluster_option_name(given) || strchr(given, '\'')))
 		return ctl_misuse("'%s' is not a valid node name: give another --name", given);
@@ -64,7 +65,7 @@ int setup_merge(struct setup *s, const char *mountpoint)
 	if (status == CTL_DONE)
 		status = check_same_path(s, "the mount point", before.mountpoint, mountpoint);
 	if (status == CTL_DONE && unmounted && before.mountpoint[0])
-		status = refuse_change("the mount point", before.mountpoint, "none");
+		status = refuse_change(s, "the mount point", before.mountpoint, "none");
 	if (status == CTL_DONE)
 		status = merge_name(s);
 	if (status != CTL_DONE)

@@ -9,6 +9,7 @@
 #include "cmd/tallyctl/copy/names.h"
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/mirror/wait.h"
+#include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/progress.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/tree/owners.h"
@@ -211,8 +212,8 @@ int publish_report(struct ctl *ctl, const struct published *p, const char *shown
 	putchar('\n');
 	if (changed && confirm_s > 0)
 		printf("the cluster will undo this in %u s, unless you run: "
-		       "tallyctl publish confirm %" PRIu64 "\n",
-		       confirm_s, p->revision);
+		       "tallyctl publish confirm %" PRIu64 "%s\n",
+		       confirm_s, p->revision, paste_node());
 	else if (changed)
 		print_undo_hint(ctl, "undo %" PRIu64, p->revision);
 	return publish_wait(ctl, p, NULL);

@@ -2,6 +2,7 @@
  * varint length followed by that many bytes.
  *
  *   watcher  u8 outcome, varint revision, text path, text message
+ *   path     the key; optionally a zero byte, u8 kind, varint good revision, which 0.7.0 ignores
  *   file     u32 CRC-32C of the rest, a watcher, zeros up to WATCHER_FILE_BYTES
  *
  * In a valid watcher, the outcome is known, the revision is below 2^63, and the texts fit. */
@@ -30,7 +31,8 @@ static void text_encode(struct writer *out, const char *text, size_t size)
 	writer_raw(out, text, size);
 }
 
-static void text_decode(struct reader *r, char *out, size_t capacity)
+/* Returns a reader of what follows a zero byte in the text. */
+static struct reader text_decode(struct reader *r, char *out, size_t capacity)
 {
 	const uint64_t size = reader_varint(r);
 
@@ -40,21 +42,40 @@ static void text_decode(struct reader *r, char *out, size_t capacity)
 	if (text.size > 0)
 		memcpy(out, text.data, text.size);
 	out[text.size] = '\0';
+	const size_t used = strlen(out) + 1;
+	return reader_over(out + used, text.size > used ? text.size - used : 0);
+}
+
+size_t watcher_message_size(const char *message, size_t max)
+{
+	const size_t size = strnlen(message, max);
+	const char *command = memmem(message, size, " tallyctl ", strlen(" tallyctl "));
+
+	return message[size] && command ? (size_t)(command - message) : size;
 }
 
 static void watcher_encode(struct writer *out, const struct watcher *w, size_t message_max)
 {
+	struct writer path = {0};
+
+	writer_raw(&path, w->path, strlen(w->path) + 1);
+	writer_u8(&path, (uint8_t)w->kind);
+	writer_varint(&path, w->outcome == WATCHER_FAILED ? w->good_revision : 0);
+	const bool extended = w->kind != WATCHER_KIND_UNKNOWN && path.size < sizeof(w->path);
 	writer_u8(out, (uint8_t)w->outcome);
 	writer_varint(out, w->revision);
-	text_encode(out, w->path, strlen(w->path));
-	text_encode(out, w->message, strnlen(w->message, message_max));
+	text_encode(out, (const char *)path.data, extended ? path.size : strlen(w->path));
+	text_encode(out, w->message, watcher_message_size(w->message, message_max));
+	writer_free(&path);
 }
 
 bool watcher_next(struct reader *r, struct watcher *out)
 {
 	out->outcome = reader_u8(r);
 	out->revision = reader_varint(r);
-	text_decode(r, out->path, sizeof(out->path));
+	struct reader more = text_decode(r, out->path, sizeof(out->path));
+	out->kind = reader_u8(&more);
+	out->good_revision = reader_varint(&more);
 	text_decode(r, out->message, sizeof(out->message));
 	return !r->failed && out->outcome <= WATCHER_FAILED && out->revision <= INT64_MAX;
 }

@@ -22,11 +22,22 @@ enum watcher_outcome {
 	WATCHER_FAILED,
 };
 
+/* Tells other machines how to adopt the same files. No local path or command is sent. */
+enum watcher_kind {
+	WATCHER_KIND_UNKNOWN, /* The report is from 0.7.0. */
+	WATCHER_ON_CHANGE,
+	WATCHER_COPY_IN_ETC,  /* A copy whose only PATH is /etc/KEY. */
+	WATCHER_COPY_IN_ROOT, /* A copy whose only PATH is /KEY. */
+	WATCHER_COPY_NAMED,   /* Any other copy. */
+};
+
 struct watcher {
 	char path[512];    /* The watched key, which is empty for the whole tree. */
 	uint64_t revision; /* The outcome covers all changes of the path up to this revision. */
 	enum watcher_outcome outcome;
 	char message[WATCHER_MESSAGE_MAX + 1];
+	enum watcher_kind kind;
+	uint64_t good_revision; /* With WATCHER_FAILED: the last revision that worked, or 0. */
 };
 
 /* The encoded watchers of one machine. */
@@ -41,6 +52,9 @@ static inline struct span watchers_span(const struct watchers *all)
 }
 
 const char *watcher_outcome_name(enum watcher_outcome outcome);
+/* Returns how much of a message to keep in `max` bytes. A suggested command is never cut, because
+ * the rest could name a parent directory. */
+size_t watcher_message_size(const char *message, size_t max);
 /* Sorts and encodes a list. If it is too long, messages are truncated. If that is not enough, the
  * healthiest watchers are replaced by one placeholder: a stopped watcher of the whole tree, whose
  * message says that some were omitted. */

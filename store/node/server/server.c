@@ -7,6 +7,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "base/random.h"
+#include "base/shell_word.h"
 #include "store/machine/mvcc/copy.h"
 #include "store/datadir.h"
 #include "store/mirroring/mirror/mirror.h"
@@ -452,7 +453,7 @@ static int open_without_damaged(const struct store_config *config, struct store 
 static void advise_recovery(const char *data, struct error *why)
 {
 	error_append(why, "; if this node is alone, `tallyctl recover %s` saves what can be read",
-		     data);
+		     shell_word(data).text);
 }
 
 void store_note_opening(struct store *s)

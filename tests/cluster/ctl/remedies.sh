@@ -58,7 +58,7 @@ commands_suggested_by_undo_and_publish_work() {
 	fails ctl1 publish src t/x
 	remedy 'keep it with `' >out
 	publish_unconfirmed c
-	undone=$(proposed 'publish confirm ')
+	undone=$(proposed 'publish confirm ' '\b')
 	fails ctl1 publish src t/x
 	remedy 'undo it with `' >out
 	ls $m1/t | output_is a b
@@ -223,4 +223,94 @@ commands_suggested_by_doctor_for_mounts_disks_and_ports_work() {
 			grep -c ":$port1 .*pid=$(cut -d' ' -f1 b.data/lock)," | output_is 1
 		remedy 'disk errors in `' >out
 	END
+}
+
+# paste_in DIRECTORY BEFORE: like `remedy`, but in that directory, and without choosing a node.
+paste_in() {
+	text=$(proposed "$2")
+	env -C "$1" PATH="${ctl%/*}:$PATH" sh -c "$text"
+}
+
+suggested_commands_reach_their_own_cluster_from_another_mount() {
+	mkdir m src
+	tallyfs "it's data" m
+	trap 'umount m; flock it*/lock true' EXIT
+	other() { $ctl --endpoints "it's data" "$@"; }
+	other put f 1 >out
+	other put f 2 >out
+	for value in a b c; do ctl1 put f $value >out; done
+
+	fails other undo
+	expect_output 2 cat m/f
+	paste_in $m1 'run: ' >out
+	expect_output 1 cat m/f
+	mv out said
+	paste_in $m1 'to undo this: ' >out
+	expect_output 2 cat m/f
+
+	touch src/a
+	other publish src t --confirm 1h >said
+	paste_in $m1 'you run: ' >out
+	touch src/b
+	other publish src t --confirm 1h >out
+	fails other publish src t/x
+	paste_in $m1 'undo it with `' >out
+	expect_output a ls m/t
+	expect_output c cat $m1/f
+}
+
+doctor_says_how_to_adopt_a_copy_of_another_member() {
+	chmod 755 .
+	copy="$PWD/it's; a \$dir*"
+	mkdir "$copy"
+	echo 1 >"$copy/f"
+	$ctl --endpoints $d1 on-change watched -- true >log 2>&1 &
+	trap 'kill $!; wait' EXIT
+	wait_for 'ctl2 status | grep watched'
+	export TALLYCTL_STATE=$PWD/state1
+	ctl1 adopt "$copy" >said
+	echo 2 >"$copy/f"
+	paste_in / 'and run: ' >out 2>&1
+	expect_output 2 cat "$m2$copy/f"
+
+	export TALLYCTL_STATE=$PWD/state2
+	rm -r "$copy"
+	wait_for 'ctl2 doctor >said; grep "^warning.*n1 follows" said'
+	expect_output 1 grep -c ' follows ' said
+	paste_in $m1 'intended, run `' >out 2>&1
+	expect_output 2 cat "$copy/f"
+	wait_for '! ctl2 doctor | grep " follows "'
+}
+
+doctor_names_a_revision_only_if_no_other_can_be_the_cause() {
+	ctl1 put app/f good >out
+	$ctl --endpoints $d1 on-change app --settle 0 -- grep good $m1/app/f >log 2>&1 &
+	trap 'kill $!; wait' EXIT
+	wait_for 'ctl1 status | grep "^app.* ok"'
+	ctl1 put app/f typo >out
+	ctl1 put other kept >out
+	wait_for 'ctl1 doctor >said; grep "failed at" said'
+	paste_in / 'all machines: `' >out
+	expect_output goodkept cat $m1/app/f $m1/other
+
+	wait_for 'ctl1 status | grep "^app.* ok"'
+	ctl1 put app/f typo >out
+	innocent=$(ctl1 put app/g innocent)
+	wait_for 'ctl1 doctor >said; grep "failed at $innocent" said'
+	mv said advice
+	fails grep 'tallyctl undo' advice
+}
+
+backup_lists_nightly_files_and_refuses_other_subcommands() {
+	for word in status ls restore verify; do
+		expect_failure 2 "write ./$word" ctl1 backup $word
+		test ! -e $word
+	done
+	mkdir -p etc/tallyfs 'old [1]'
+	printf '%s\n' DATA=/stopped "SNAPSHOTS='$PWD/old [1]'" >etc/tallyfs/a.conf
+	file="$PWD/old [1]/a-2020-01-02T030000Z.snap"
+	echo x | tee "$file" >"$file.tmp"
+	touch -d 2020-01-02T03:00Z "$file"
+	unshare -m sh -c 'mount --bind etc /etc && $ctl backup list' |
+		output_is "2020-01-02T03:00:00Z 2 $file"
 }

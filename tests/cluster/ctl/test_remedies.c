@@ -82,6 +82,34 @@ static void commands_suggested_by_doctor_for_mounts_disks_and_ports_work(void **
 	run_shell_function(__func__);
 }
 
+static void suggested_commands_reach_their_own_cluster_from_another_mount(void **state)
+{
+	(void)state;
+	c = cluster_up(1, MOUNT_OPTIONS);
+	run_shell_function(__func__);
+}
+
+static void doctor_says_how_to_adopt_a_copy_of_another_member(void **state)
+{
+	(void)state;
+	c = cluster_up(2, MOUNT_OPTIONS);
+	run_shell_function(__func__);
+}
+
+static void doctor_names_a_revision_only_if_no_other_can_be_the_cause(void **state)
+{
+	(void)state;
+	c = cluster_up(1, MOUNT_OPTIONS);
+	run_shell_function(__func__);
+}
+
+static void backup_lists_nightly_files_and_refuses_other_subcommands(void **state)
+{
+	(void)state;
+	c = cluster_up(1, MOUNT_OPTIONS);
+	run_shell_function(__func__);
+}
+
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, stop_all)
@@ -94,6 +122,10 @@ int main(void)
 		STORY(commands_suggested_by_startup_errors_work),
 		STORY(the_suggested_member_add_commands_work),
 		STORY(commands_suggested_by_doctor_for_mounts_disks_and_ports_work),
+		STORY(suggested_commands_reach_their_own_cluster_from_another_mount),
+		STORY(doctor_says_how_to_adopt_a_copy_of_another_member),
+		STORY(doctor_names_a_revision_only_if_no_other_can_be_the_cause),
+		STORY(backup_lists_nightly_files_and_refuses_other_subcommands),
 	};
 	script_use("tests/cluster/ctl/remedies.sh");
 	return cmocka_run_group_tests(tests, NULL, NULL);

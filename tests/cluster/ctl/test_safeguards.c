@@ -43,7 +43,7 @@ static void destructive_commands_ask_on_a_terminal_and_print_how_to_undo(void **
 	assert_on_terminal(path("publish %s/empty t", c->dir), CTRL_D, REFUSED,
 			   "nothing has changed");
 	assert_on_terminal("del t/ --recursive", "yesterday\n", REFUSED, "2 file(s) below");
-	assert_on_terminal("undo", "n\n", REFUSED, "deletes the directory");
+	assert_on_terminal("undo /", "n\n", REFUSED, "deletes the directory");
 	assert_on_terminal("compact 0s", "n\n", REFUSED, "before revision 2 of 2");
 	assert_on_terminal("compact 2 --dry-run", NO_PROMPT, DONE, "would erase");
 	assert_on_terminal("rollback t 1 --dry-run", NO_PROMPT, DONE, "nothing has changed");

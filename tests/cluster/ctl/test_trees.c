@@ -224,10 +224,11 @@ static void an_unconfirmed_publish_is_reverted_even_if_the_leader_dies(void **st
 	(void)state;
 	c = cluster_up(3, MOUNT_OPTIONS);
 	assert_prints(
-		"mkdir a b; seq 9000 > a/old; echo > b/new; ctl1 publish a t --confirm 1h",
+		"mkdir a b; seq 9000 > a/old; echo > b/new; ctl1 publish a t --confirm 1h >said; "
+		"sed \"s|$d1|DATA|\" said",
 		"revision 2\n2 added, 0 changed, 0 deleted\npath t\nthe cluster will undo this in "
 		"3600 s, unless "
-		"you run: tallyctl publish confirm 2\n");
+		"you run: tallyctl publish confirm 2 --endpoints DATA\n");
 	assert_fails("ctl2 publish b t/below", 1, "revision 2 is unconfirmed");
 	assert_fails("ctl2 compact 2", 1, "unconfirmed publish");
 	assert_prints("grep unconfirmed $m1/@status", "unconfirmed: 2\n");

@@ -178,7 +178,7 @@ static void member_only_commands_on_a_mirror_say_to_run_them_on_a_member(void **
 {
 	static const char *const commands[] = {"put etc/web/f x",
 					       "del etc/web/f",
-					       "undo",
+					       "undo etc/web/f",
 					       "rollback etc/web/f $(cat first)",
 					       "publish local etc/web",
 					       "lease revoke 5",

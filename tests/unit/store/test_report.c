@@ -125,9 +125,19 @@ static void watchers_encode_puts_failures_first_and_marks_an_overflow(void **sta
 	}
 }
 
+static void a_shortened_message_keeps_no_part_of_a_command(void **state)
+{
+	(void)state;
+	const char *message = "empty: tallyctl publish /etc/app/f";
+
+	assert_int_equal(watcher_message_size(message, strlen(message)), strlen(message));
+	assert_int_equal(watcher_message_size(message, strlen(message) - 2), strlen("empty:"));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_shortened_message_keeps_no_part_of_a_command),
 		cmocka_unit_test(a_stale_report_shows_neither_false_lag_nor_a_second_leader),
 		cmocka_unit_test(catch_up_percent_counts_entries_or_snapshot_bytes),
 		cmocka_unit_test(an_overview_that_is_cut_short_is_refused),

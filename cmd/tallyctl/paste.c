@@ -1,0 +1,65 @@
+/* Adds --endpoints to the commands that messages suggest. */
+#include "cmd/tallyctl/paste.h"
+
+#include "base/shell_word.h"
+#include "cmd/tallyctl/locate/local_nodes.h"
+
+#include <fnmatch.h>
+#include <regex.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* A command whose arguments are options, numbers or placeholders, and then its end. A command with
+ * a path finds its node by that. */
+#define COMMAND                                                                                    \
+	"(tallyctl (status|log|show|undo|compact|backup|locks|get --consistency serial|"           \
+	"publish confirm|(token|mirror) list|mirror reset|doctor|"                                 \
+	"(lease revoke|member (down|promote|remove)|mirror forget) [[:alnum:]._-]+)"               \
+	"( [-0-9A-Z][-[:alnum:]]*)*)([`;,]|$)"
+
+static const char *node_endpoints, *node_secret;
+
+void paste_set_node(const char *endpoints, const char *secret)
+{
+	node_endpoints = endpoints;
+	node_secret = secret;
+}
+
+const char *paste_node(void)
+{
+	static char options[2 * sizeof(struct shell_word) + 32];
+	char data[PATH_MAX], key[PATH_MAX];
+	struct local_node *nodes;
+
+	if (!node_endpoints)
+		return "";
+	const char *node = realpath(node_endpoints, data) ? data : node_endpoints;
+	const bool only = local_nodes_list(&nodes) == 1 && strcmp(nodes->data, node) == 0;
+	const bool has_key = node_secret && realpath(node_secret, key);
+	free(nodes);
+	snprintf(options, sizeof(options), " --endpoints %s%s%s", shell_word(node).text,
+		 has_key ? " --secret " : "", has_key ? shell_word(key).text : "");
+	return only ? "" : options;
+}
+
+char *paste_add_node(char *text, size_t size)
+{
+	regex_t command;
+	regmatch_t found[2];
+
+	if (!strstr(text, "tallyctl ") || regcomp(&command, COMMAND, REG_EXTENDED) != 0)
+		return text;
+	for (char *at = text; regexec(&command, at, 2, found, 0) == 0;) {
+		at += found[1].rm_eo;
+		/* Another machine may have another data directory. */
+		const bool elsewhere = fnmatch("` @(on|there)*", at, FNM_EXTMATCH) == 0;
+		const char *options = elsewhere ? "" : paste_node();
+		if (strlen(text) + strlen(options) >= size)
+			break;
+		memmove(at + strlen(options), at, strlen(at) + 1);
+		at = mempcpy(at, options, strlen(options));
+	}
+	regfree(&command);
+	return text;
+}
