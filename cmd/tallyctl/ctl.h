@@ -82,7 +82,8 @@ struct ctl_options {
 	uint64_t ttl_s;
 	const char *since;
 	const char *user;
-	bool no_lines; /* True after -n 0. A `limit` of 0 means no limit. */
+	struct span message; /* The value of --message, or empty. */
+	bool no_lines;       /* True after -n 0. A `limit` of 0 means no limit. */
 	uint32_t confirm_s;
 	struct override override; /* The values of all --chown and --chmod options. */
 	const char *address;      /* The value of --address as it was typed, or NULL. */

@@ -41,15 +41,25 @@ static void format_time_left(int percent, uint64_t bytes_per_s, char out[16])
 		snprintf(out, 16, "%" PRIu64 ":%02" PRIu64, s / 60, s % 60);
 }
 
+static int progress_columns(void)
+{
+	struct winsize window;
+
+	return ioctl(STDERR_FILENO, TIOCGWINSZ, &window) == 0 && window.ws_col ? window.ws_col : 80;
+}
+
+void progress_line(const char *text)
+{
+	/* Truncate to the terminal's width, because \r cannot overwrite a line that has wrapped. */
+	if (terminal_capable(STDERR_FILENO))
+		fprintf(stderr, "\r%.*s\033[K", progress_columns() - 1, text);
+}
+
 static void progress_draw(int percent)
 {
 	static const char full[] = "########################################";
 	char done[QUANTITY_TEXT_BYTES], rate[QUANTITY_TEXT_BYTES] = "-", left[16], line[256];
-	struct winsize window;
-	int columns = ioctl(STDERR_FILENO, TIOCGWINSZ, &window) == 0 && window.ws_col > 0
-			      ? window.ws_col
-			      : 80;
-	int room = columns - NUMBERS_COLUMNS - (int)strlen(bar.label);
+	int room = progress_columns() - NUMBERS_COLUMNS - (int)strlen(bar.label);
 	int width = room < 0 ? 0 : room < (int)strlen(full) ? room : (int)strlen(full);
 
 	bar.drawn_ns = clock_mono_ns();
@@ -65,8 +75,7 @@ static void progress_draw(int percent)
 	else
 		snprintf(line, sizeof(line), "%s [%-*.*s] %3d%% %5s left %6s %6s/s", bar.label,
 			 width, width * percent / 100, full, percent, left, done, rate);
-	/* Truncate to the terminal's width, because \r cannot overwrite a line that has wrapped. */
-	fprintf(stderr, "\r%.*s\033[K", columns - 1, line);
+	progress_line(line);
 }
 
 void progress_show(const char *label, uint64_t done_bytes, uint64_t total_bytes)

@@ -10,6 +10,8 @@
 /* Draws the bar, at most ten times a second. `total_bytes` may be an estimate, so the bar stays
  * below 100%. If it is 0, only the amount and the rate are shown. `label` must outlive the bar. */
 void progress_show(const char *label, uint64_t done_bytes, uint64_t total_bytes);
+/* Shows a line of printable text in place of the bar. An empty text erases it. */
+void progress_line(const char *text);
 /* Draws the bar at 100% and ends its line. Call this when the work has succeeded. */
 void progress_finish(void);
 /* Ends the line of the progress bar, so that a message can follow. While no bar is shown, this does

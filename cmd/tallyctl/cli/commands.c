@@ -229,6 +229,14 @@ static const struct ctl_command unadopt_command = {
 	.example = "  tallyctl unadopt /etc/nginx\n",
 };
 
+/* clang-format off */
+#define COMMIT_OPTIONS \
+	{"wait", NULL, "wait until all mirrors, copies and on-change commands have the change, " \
+	 "and name any that don't; waits at most 30s, or --timeout", FIELD(wait)}, \
+	{"message", "TEXT", "record why, for log and show: one line of up to 200 bytes", \
+	 .set = option_set_message, .letter = 'm'}
+/* clang-format on */
+
 static const struct ctl_option publish_options[] = {
 	{"chown", "USER[:GROUP]", "set the owner of all files to USER, USER:GROUP or :GROUP",
 	 .set = option_set_chown},
@@ -240,11 +248,7 @@ static const struct ctl_option publish_options[] = {
 	{"force", NULL, "resolve conflicts in favour of your local edits", FIELD(force)},
 	{"exclude", "NAME", "neither send nor delete names that match; may be repeated",
 	 .set = option_set_exclude},
-	{"wait", NULL,
-	 "wait until all mirrors, copies and on-change commands have the change, and name any that "
-	 "don't; waits "
-	 "at most 30s, or --timeout",
-	 FIELD(wait)},
+	COMMIT_OPTIONS,
 	{0},
 };
 static const struct ctl_command publish_command = {
@@ -394,6 +398,7 @@ static const struct ctl_command blame_command = {
 
 static const struct ctl_option undo_options[] = {
 	{"dry-run", NULL, "only list what would change", FIELD(dry_run)},
+	COMMIT_OPTIONS,
 	{0},
 };
 static const struct ctl_command undo_command = {
@@ -438,6 +443,7 @@ static const struct ctl_command diff_command = {
 
 static const struct ctl_option rollback_options[] = {
 	{"dry-run", NULL, "only list what would change", FIELD(dry_run)},
+	COMMIT_OPTIONS,
 	{0},
 };
 static const struct ctl_command rollback_command = {

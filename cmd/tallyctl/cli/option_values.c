@@ -4,6 +4,7 @@
 
 #include "base/duration.h"
 #include "cmd/tallyctl/revision_arg.h"
+#include "store/machine/state/draft.h"
 #include "store/machine/state/lease.h"
 
 #include <stdio.h>
@@ -149,6 +150,14 @@ bool option_set_confirm(struct ctl_options *o, const char *text)
 	if (duration_parse(text, &ns) != 0 || ns <= 0 || ns > LEASE_TTL_S_MAX * INT64_C(1000000000))
 		return false;
 	o->confirm_s = (uint32_t)((ns + 999999999) / 1000000000);
+	return true;
+}
+
+bool option_set_message(struct ctl_options *o, const char *text)
+{
+	o->message = span_of_string(text);
+	if (!draft_message_valid(o->message))
+		option_error(o, "must be one line of 1 to 200 bytes", "--message");
 	return true;
 }
 

@@ -17,8 +17,12 @@ static int changes_decode(struct changes *c)
 
 	c->all = xcalloc((size_t)page->kvs_count + 1, sizeof(*c->all));
 	for (; c->count < page->kvs_count; c->count++) {
-		if (change_decode(page->kvs[c->count].value, &c->all[c->count]) != 0)
+		const struct kv *kv = &page->kvs[c->count];
+		struct name_change *change = &c->all[c->count];
+		if (change_decode(kv->value, change) != 0 || kv->key.size > MVCC_MESSAGE_MAX)
 			return ctl_refuse("the node sent a malformed list of changes");
+		if (change->author.own_save)
+			change->message = kv->key;
 	}
 	c->more = page->flags & PROTOCOL_MORE;
 	c->revision = page->revision;

@@ -56,16 +56,30 @@ static int log_end(struct log_output *out, int status)
 	return status;
 }
 
+/* The rollback of --confirm stores no text, because it must also work next to version 0.7.0. */
+static struct span log_message(const struct name_change *c)
+{
+	if (!c->author.undoes_unconfirmed)
+		return c->message;
+	return span_of_string(
+		c->author.uid == AUTHOR_NOBODY
+			? "rolled back: publish --confirm expired, not confirmed in time"
+			: "rolled back: publish --confirm was cancelled");
+}
+
 /* Prints the row of a change. `to` is the new key of a rename, or empty. `paths` is above 1 if the
  * row stands for a whole save. */
 static void log_print_row(struct log_output *out, const struct name_change *c, const char *what,
 			  struct span to, uint64_t paths)
 {
 	struct table *t = &out->table;
+	const struct span message = log_message(c);
 
 	if (out->ctl->options->json) {
 		json_t *change = changes_json(c->revision[NEW], c->time_ns, &c->author);
 		json_object_set_new(change, "what", json_string(what));
+		json_object_set_new(change, "message",
+				    message.size > 0 ? ctl_json_string(message) : json_null());
 		ctl_json_set_bytes(change, "key", c->key);
 		if (to.size > 0)
 			ctl_json_set_bytes(change, "to", to);
@@ -84,6 +98,8 @@ static void log_print_row(struct log_output *out, const struct name_change *c, c
 		table_name(t, COLOUR_NONE, to);
 	if (paths > 1)
 		table_cell(t, COLOUR_DIM, "(%" PRIu64 " paths)", paths);
+	if (message.size > 0)
+		table_cell(t, COLOUR_CYAN, "%.*s", (int)message.size, (const char *)message.data);
 	table_row(t);
 	out->lines++;
 }
@@ -194,6 +210,7 @@ static int log_print_revision(struct log_output *out, const struct kv *kv)
 				.time_ns = kv->mtime_ns};
 
 	author_decode_all(&r, &c.author);
+	c.message = reader_bytes(&r, MVCC_MESSAGE_MAX); /* Empty if the value ends here. */
 	if (!log_wants(out, &c))
 		return CTL_DONE;
 	log_print_row(out, &c, to.size > 0 ? "rename" : c.aspects ? "delete" : "put", to, 1);

@@ -217,11 +217,12 @@ static int undo_run(struct ctl *ctl, struct changes *plan)
 	    (status = undo_commit(ctl, plan, &done)) == CTL_DONE &&
 	    done.outcome.added + done.outcome.changed + done.outcome.deleted == 0)
 		return ctl_refuse(ONLY_LEASES);
-	if (status == CTL_DONE && ctl->options->json)
-		status = undo_print_json(ctl, plan, &newest, &done);
-	else if (status == CTL_DONE)
-		undo_print_text(ctl, plan, &newest, &done);
-	return status;
+	if (status != CTL_DONE)
+		return status;
+	if (ctl->options->json)
+		return undo_print_json(ctl, plan, &newest, &done);
+	undo_print_text(ctl, plan, &newest, &done);
+	return ctl->options->dry_run ? CTL_DONE : publish_wait(ctl, &done, NULL);
 }
 
 /* Shows the latest change, and its command. It reverts nothing, because that change may be a

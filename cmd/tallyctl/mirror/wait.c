@@ -3,7 +3,9 @@
 #include "cmd/tallyctl/mirror/wait.h"
 
 #include "base/clock.h"
+#include "base/escape.h"
 #include "cmd/tallyctl/mirror/wait_watchers.h"
+#include "cmd/tallyctl/progress.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -17,22 +19,36 @@
 #define WAIT_MIN_NS NS_PER_S
 #define PAUSE_MIN_NS INT64_C(50000000)
 
-/* Returns true if each mirror has the revision or is silent. Each member that is up must have
- * answered, since its mirrors may lack the revision. A mirror that no member lists is awaited for
- * FLEET_SILENT_NS, because its upstream may have just restarted. */
-static bool wait_is_over(const struct inventory *c, uint64_t revision, int64_t waited_ns)
+/* Adds the mirrors that lack the revision and are not silent to `awaited`, as keys. Each member
+ * that is up must have answered, since its mirrors may lack the revision. A mirror that no member
+ * lists is awaited for FLEET_SILENT_NS, because its upstream may have just restarted. */
+static void wait_list(const struct inventory *c, uint64_t revision, int64_t waited_ns,
+		      json_t *awaited)
 {
 	for (unsigned i = 0; i < c->members_count; i++)
 		if (c->members[i].up && !c->members[i].answered)
-			return false;
+			json_object_set_new_nocheck(awaited, c->members[i].name, json_null());
 	for (size_t i = 0; i < c->count; i++) {
 		const struct fleet_row *row = &c->rows[i];
 		if (fleet_row_lag(row, revision) > 0 &&
 		    (roster_is_missing(row) ? waited_ns < FLEET_SILENT_NS
 					    : !fleet_row_is_silent(row)))
-			return false;
+			json_object_set_new_nocheck(awaited, row->sender.name, json_null());
 	}
-	return true;
+}
+
+/* Names the awaited machines on a terminal, as many as fit into one line. */
+static void wait_show(json_t *awaited)
+{
+	char line[256] = "";
+	size_t size = 0;
+
+	for (void *at = json_object_iter(awaited); at && size < sizeof(line);
+	     at = json_object_iter_next(awaited, at))
+		size += (size_t)snprintf(line + size, sizeof(line) - size, "%s %s",
+					 size > 0 ? "," : "waiting for", json_object_iter_key(at));
+	escape_message(line);
+	progress_line(line);
 }
 
 static bool wait_reached_all(const struct inventory *c, uint64_t revision)
@@ -111,9 +127,16 @@ int mirror_wait(struct ctl *ctl, const struct awaited_change *p, json_t *result)
 		const int64_t began_ns = clock_mono_ns();
 		inventory_done(&c);
 		taken = inventory_fetch(ctl, &call, &c);
-		over = taken && wait_is_over(&c, revision, began_ns - start_ns);
+		json_t *awaited = json_object();
+		if (taken)
+			wait_list(&c, revision, began_ns - start_ns, awaited);
+		over = taken && json_object_size(awaited) == 0;
+		if (taken)
+			watcher_wait_list(&watchers, &c, began_ns - start_ns, awaited);
 		const bool handled = over && began_ns - start_ns >= WAIT_MIN_NS &&
-				     watcher_wait_is_over(&watchers, &c, began_ns - start_ns);
+				     json_object_size(awaited) == 0;
+		wait_show(awaited);
+		json_decref(awaited);
 		const int64_t now_ns = clock_mono_ns();
 		if (handled || now_ns >= deadline_ns || ctl_interrupted() ||
 		    (!taken && call.response.error == -EBADMSG))
@@ -123,6 +146,7 @@ int mirror_wait(struct ctl *ctl, const struct awaited_change *p, json_t *result)
 		ctl_pause(MIN(MAX(PAUSE_MIN_NS, now_ns - began_ns), deadline_ns - now_ns) /
 			  1000000);
 	}
+	progress_line("");
 	int status = over && wait_reached_all(&c, revision) ? CTL_DONE : CTL_NO_ANSWER;
 	if (taken) {
 		const int of_watchers = watcher_wait_print(&watchers, &c, result);

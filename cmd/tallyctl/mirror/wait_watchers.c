@@ -112,18 +112,18 @@ static enum verdict classify_watcher(struct watcher_wait *w, const struct watche
 	return x->outcome >= WATCHER_CONFLICT ? REFUSED : HANDLED;
 }
 
-bool watcher_wait_is_over(struct watcher_wait *w, const struct inventory *c, int64_t waited_ns)
+void watcher_wait_list(struct watcher_wait *w, const struct inventory *c, int64_t waited_ns,
+		       json_t *awaited)
 {
 	for (struct watcher_walk at = {.inventory = c}; watchers_next(&at);)
 		if (classify_watcher(w, &at) == LATE)
-			return false;
+			json_object_set_new_nocheck(awaited, at.machine, json_null());
 	for (unsigned i = 0; i < c->overview.count; i++) {
 		const struct overview_member *m = &c->overview.members[i];
 		/* Without a version, the member has not reported yet, and may have watchers. */
 		if (!m->report.version[0] && (overview_is_up(m) || waited_ns < FLEET_SILENT_NS))
-			return false;
+			json_object_set_new_nocheck(awaited, m->who.name, json_null());
 	}
-	return true;
 }
 
 /* Names the members that have not reported since this node started. They may have watchers, so the

@@ -11,9 +11,11 @@ struct watcher_wait {
 	json_t *needed; /* The caller's object, which caches a revision for each watched path. */
 };
 
-/* Returns true if no affected watcher can still report. A member that is down and has never
- * reported is awaited for FLEET_SILENT_NS, because this node may have just restarted. */
-bool watcher_wait_is_over(struct watcher_wait *w, const struct inventory *c, int64_t waited_ns);
+/* Adds the machines whose affected watchers can still report to `awaited`, as keys. A member that
+ * is down and has never reported is awaited for FLEET_SILENT_NS, because this node may have just
+ * restarted. */
+void watcher_wait_list(struct watcher_wait *w, const struct inventory *c, int64_t waited_ns,
+		       json_t *awaited);
 /* Names the watchers that have not handled the change, and returns the exit status. The counts go
  * into `result`, or to stdout if it is NULL. */
 int watcher_wait_print(struct watcher_wait *w, const struct inventory *c, json_t *result);

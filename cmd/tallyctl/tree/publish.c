@@ -87,6 +87,9 @@ static int upload_call(struct upload *u, struct client_call *call, const struct 
 	if (ctl_call_quietly(u->ctl, call, r) != 0)
 		return ctl_report_failure(u->ctl, call);
 	const int error = call->response.error;
+	if (error == -EBADMSG && !u->begun && u->ctl->options->message.size > 0)
+		return ctl_refuse("-m needs version 0.8.0 on all members, but this node is older: "
+				  "upgrade and restart it, or leave out -m");
 	u->stale = u->conditional && (error == -ESTALE || error == -ENODATA);
 	if (u->stale)
 		return CTL_REFUSED;
@@ -106,6 +109,10 @@ static int upload_step(struct upload *u, struct draft_step step)
 	if (ctl_interrupted())
 		return ctl_refuse("interrupted: nothing has changed");
 	step.path = u->path;
+	/* The commit stores the message. The first step has it too, so that a cluster that can't
+	 * store it refuses before any file is sent. */
+	if (step.data.size == 0)
+		step.message = u->ctl->options->message;
 	draft_step_encode(&value, &step);
 	int status = upload_call(u, &call,
 				 &(struct rpc_request){.type = REQUEST_DRAFT,
@@ -124,8 +131,7 @@ static int upload_step(struct upload *u, struct draft_step step)
 	return status;
 }
 
-/* Waits for the mirrors if --wait was given. `result` is the JSON object to extend, or NULL. */
-static int publish_wait(struct ctl *ctl, const struct published *p, json_t *result)
+int publish_wait(struct ctl *ctl, const struct published *p, json_t *result)
 {
 	const struct draft_outcome *o = &p->outcome;
 	const struct awaited_change change = {p->endpoint, p->path, p->revision,

@@ -44,6 +44,8 @@ int publish_if_unchanged(struct ctl *ctl, const struct publish_update *update,
  * will. `confirms` is true if it had --confirm. The timer of such a commit keeps running. Prints
  * any error, and returns an exit status. */
 int publish_cancel(struct ctl *ctl, uint64_t lease, bool confirms);
+/* Honours --wait, and returns an exit status. `result` is the JSON object to extend, or NULL. */
+int publish_wait(struct ctl *ctl, const struct published *p, json_t *result);
 /* Prints the result of a commit under the name `shown`, honours --wait, and returns an exit status.
  * `files` is a borrowed JSON array of the changes, or NULL to read them from the history. A dry run
  * prints only JSON. */

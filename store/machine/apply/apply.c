@@ -6,6 +6,7 @@
 #include "raft/raft.h"
 #include "store/machine/apply/apply.h"
 #include "store/machine/apply/commands.h"
+#include "store/machine/state/draft.h"
 #include "store/machine/state/lock.h"
 #include "store/machine/state/reservation.h"
 
@@ -376,6 +377,9 @@ static void step_commit(struct step *s)
 		mvcc_set_author(a->m, span_of_writer(&a->author_bytes));
 	}
 	if (s->fresh && s->error == 0 && !command_holds(s->c)) {
+		struct draft_step draft;
+		if (s->c->type == COMMAND_DRAFT && draft_step_decode(s->c->value, &draft) == 0)
+			mvcc_set_message(a->m, draft.message);
 		plan_commit_budget(&a->plan, s->planned);
 		plan_commit(&a->plan);
 		commit_numbers(s);

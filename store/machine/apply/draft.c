@@ -283,6 +283,8 @@ int apply_draft(struct plan *p, const struct command *c)
 	/* This step is new in format 7. All members must reject it in a command of format 6. */
 	if (g->step.verb == DRAFT_COMMIT_IF_UNCHANGED && c->format < MVCC_FORMAT_7)
 		return -EBADMSG;
+	if (g->step.message.size > 0 && c->format < MVCC_FORMAT_9)
+		return -EBADMSG;
 	if (g->step.verb == DRAFT_PUBLISH || g->step.verb == DRAFT_ROLLBACK ||
 	    g->step.verb == DRAFT_REVERT)
 		return drafting_begin(p, c, g);

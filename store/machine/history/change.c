@@ -3,7 +3,8 @@
  *
  * query   u8 question, u32 sub, u64 since, i64 since_ns
  * change  bytes key, u8 role, u8 aspects, u64 expected, i64 time_ns, i64 save_duration_ns;
- *         for both sides: u64 revision, u32 mode, u32 uid, u32 gid, u64 size; then the author */
+ *         for both sides: u64 revision, u32 mode, u32 uid, u32 gid, u64 size; then the author;
+ *         only within tallyctl, and unless it is empty: bytes message */
 #include "store/machine/history/change.h"
 
 #include "store/machine/history/content.h"
@@ -134,6 +135,8 @@ void change_encode(struct writer *w, const struct name_change *c)
 		writer_u64(w, c->entry[side].size);
 	}
 	author_encode(w, &c->author);
+	if (c->message.size > 0)
+		writer_bytes(w, c->message.data, c->message.size);
 }
 
 int change_decode(struct span bytes, struct name_change *out)
@@ -155,6 +158,8 @@ int change_decode(struct span bytes, struct name_change *out)
 		c.entry[side].size = reader_u64(&r);
 	}
 	author_decode_all(&r, &c.author);
+	if (reader_left(&r) > 0)
+		c.message = reader_bytes(&r, MVCC_MESSAGE_MAX);
 	if (!reader_done(&r) || c.role > ROLE_LEASED)
 		return -EBADMSG;
 	*out = c;

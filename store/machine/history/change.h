@@ -62,6 +62,7 @@ struct name_change {
 	int64_t time_ns;
 	int64_t save_duration_ns;
 	struct author author;
+	struct span message; /* Borrowed like `key`. It is empty unless author.own_save is set. */
 };
 
 /* Returns the ways in which two file versions differ (bits of enum aspect), or an error of mvcc.h.

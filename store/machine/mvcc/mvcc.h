@@ -58,7 +58,7 @@
 /* The format versions of the LMDB file. A new store has MVCC_FORMAT, until a command of a later
  * format raises it (mvcc_raise_format). */
 #define MVCC_FORMAT 2u
-/* The format of release 0.3.0. The store of a mirror has it too. */
+/* The format of release 0.3.0. The store of a mirror has it too, until it gets a message. */
 #define MVCC_FORMAT_CHECKS 4u
 /* The format of release 0.4.0. Its commands name a directory by its inode number. */
 #define MVCC_FORMAT_INODES 5u
@@ -74,14 +74,17 @@
 /* The format of release 0.7.0. Editors' swap files are hidden from etcd's API, and the history of a
  * member can have gaps (leap.h). */
 #define MVCC_FORMAT_8 8u
+/* The format of release 0.8.0. A revision can have a message. */
+#define MVCC_FORMAT_9 9u
 /* The oldest and the newest format that this release issues. */
 #define MVCC_FORMAT_OLDEST MVCC_FORMAT_7
-#define MVCC_FORMAT_LATEST MVCC_FORMAT_8
+#define MVCC_FORMAT_LATEST MVCC_FORMAT_9
 /* The error text for data in an unsupported old format. Print it after the data's name. */
 #define MVCC_TOO_OLD_TEXT                                                                          \
 	"in the format of tallyfs 0.5.0 or older; upgrade through 0.6.0: run that version on all " \
 	"members, change a file, and continue with 0.7.0"
 #define MVCC_AUTHOR_MAX 255u
+#define MVCC_MESSAGE_MAX 200u
 /* The store remembers the hash of its changes for each recent log index. It remembers the hash for
  * longer at indexes that are multiples of these numbers. */
 #define MVCC_HASH_STEP 256u
@@ -261,6 +264,8 @@ uint64_t mvcc_next_inos(struct mvcc *m, uint32_t count);
 /* Sets the author (the encoded node and user) that is stored with the current command's revision.
  * Call it before the command's first change. The bytes must stay valid until mvcc_end. */
 void mvcc_set_author(struct mvcc *m, struct span author);
+/* Likewise sets the revision's message, which may be empty. A message raises the format to 9. */
+void mvcc_set_message(struct mvcc *m, struct span message);
 /* Raises the store's format version to at least `format`, so that older programs refuse the
  * data. */
 void mvcc_raise_format(struct mvcc *m, uint32_t format);
@@ -364,6 +369,7 @@ struct mvcc_commit {
 	 * was recorded. */
 	uint8_t author_size;
 	uint8_t author[MVCC_AUTHOR_MAX];
+	char message[MVCC_MESSAGE_MAX + 1]; /* Why the change was made, or an empty string. */
 };
 /* Reads when a revision was made, and by which node and user. `revision` must not be above
  * mvcc_revision. A gap in the history (copy.h) has no author, and the time of the next revision. */

@@ -22,7 +22,9 @@
  *   96      8     ctime
  *   104     4     size of the xattrs
  *   108     4     size of the data
- *   112           key, xattrs (unless they are stored in blocks), data, extension, author
+ *   112           key, xattrs (unless they are stored in blocks), data, extension, message, author
+ *
+ * The message exists only with RECORD_MESSAGE. Its text is followed by its size, a u8.
  *
  * The extension exists only with RECORD_EXTENDED. It is a nonzero u64: `implicit_entries` for a
  * directory, and `lease` for other types.
@@ -157,22 +159,51 @@ void record_encode(const struct record *r, void *bytes)
 		put64(p, record_extension(r));
 }
 
-void record_set_author(const struct record *r, void *bytes, struct span author)
+size_t record_commit_bytes(struct span author, struct span message)
 {
-	ASSERT(author.size <= UINT8_MAX);
+	return author.size + (message.size > 0 ? message.size + 1 : 0);
+}
+
+void record_set_commit(const struct record *r, void *bytes, struct span author, struct span message)
+{
+	ASSERT(author.size <= UINT8_MAX && message.size <= MVCC_MESSAGE_MAX);
 	uint8_t *p = bytes;
 	p[1] = (uint8_t)author.size;
-	put_span(p + record_bytes(r), author);
+	uint8_t *end = put_span(p + record_bytes(r), message);
+	if (message.size > 0) {
+		p[0] |= RECORD_MESSAGE;
+		*end++ = (uint8_t)message.size;
+	}
+	put_span(end, author);
+}
+
+/* Finds the author and the message, from the record's end. Returns false if they don't fit. */
+static bool find_commit(struct span bytes, struct span *author, struct span *message)
+{
+	const uint8_t *p = bytes.data;
+	if (bytes.size < HEADER_BYTES || bytes.size - HEADER_BYTES < p[1])
+		return false;
+	const size_t end = bytes.size - p[1];
+	const size_t size = p[0] & RECORD_MESSAGE ? p[end - 1] : 0;
+	if (p[0] & RECORD_MESSAGE &&
+	    (size == 0 || size > MVCC_MESSAGE_MAX || size >= end - HEADER_BYTES))
+		return false;
+	*author = (struct span){p + end, p[1]};
+	*message = (struct span){p + end - 1 - size, size};
+	return true;
 }
 
 int record_commit(struct span bytes, struct mvcc_commit *out)
 {
 	const uint8_t *p = bytes.data;
-	if (bytes.size < HEADER_BYTES || bytes.size - HEADER_BYTES < p[1])
+	struct span author, message;
+	if (!find_commit(bytes, &author, &message))
 		return -EIO;
 	out->time_ns = (int64_t)get64(p + 24);
-	out->author_size = p[1];
-	memcpy(out->author, p + bytes.size - p[1], p[1]);
+	out->author_size = (uint8_t)author.size;
+	memcpy(out->author, author.data, author.size);
+	memcpy(out->message, message.data, message.size);
+	out->message[message.size] = '\0';
 	return 0;
 }
 
@@ -203,10 +234,11 @@ int record_peek(struct span bytes, struct record_outline *out)
 int record_decode(struct span bytes, struct record *out)
 {
 	const uint8_t *p = bytes.data;
-	if (bytes.size < HEADER_BYTES)
+	struct span author, message;
+	if (!find_commit(bytes, &author, &message))
 		return -EIO;
 	struct record r = {
-		.flags = p[0] & (uint8_t)~RECORD_EXTENDED,
+		.flags = p[0] & (uint8_t) ~(RECORD_EXTENDED | RECORD_MESSAGE),
 		.mode = get32(p + 4),
 		.ino = get64(p + 8),
 		.size = get64(p + 16),
@@ -228,7 +260,8 @@ int record_decode(struct span bytes, struct record *out)
 	r.data = (struct span){p + HEADER_BYTES + r.key.size + record_inline_xattrs(&r).size,
 			       get32(p + 108)};
 	size_t extension_bytes = p[0] & RECORD_EXTENDED ? sizeof(uint64_t) : 0;
-	if (!sizes_fit(&r) || record_bytes(&r) + extension_bytes + p[1] != bytes.size)
+	if (!sizes_fit(&r) ||
+	    record_bytes(&r) + extension_bytes + record_commit_bytes(author, message) != bytes.size)
 		return -EIO;
 	uint64_t extension = extension_bytes > 0 ? get64(p + record_bytes(&r)) : 0;
 	if (extension_bytes > 0 && extension == 0)

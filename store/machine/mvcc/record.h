@@ -11,6 +11,8 @@
 #define RECORD_XATTRS_IN_BLOCKS 0x80u
 /* This flag says that an encoded record has the field `lease` or `implicit_entries`. */
 #define RECORD_EXTENDED 0x40u
+/* This flag says that an encoded record has its revision's message. It needs format 9. */
+#define RECORD_MESSAGE 0x20u
 
 /* Returns true if the file's content is stored in its record rather than in blocks. */
 static inline bool record_inline(const struct record *r)
@@ -21,9 +23,11 @@ static inline bool record_inline(const struct record *r)
 size_t record_bytes(const struct record *r);
 /* Encodes a record into record_bytes(r) bytes. The time stays 0 until record_stamp sets it. */
 void record_encode(const struct record *r, void *bytes);
-/* Appends the author (the node and user that made the change) to the encoding of `r`. `bytes` must
- * have space for the author. */
-void record_set_author(const struct record *r, void *bytes, struct span author);
+/* Appends the author (the node and user that made the change) and the message to the encoding of
+ * `r`. `bytes` must have space for another record_commit_bytes. */
+void record_set_commit(const struct record *r, void *bytes, struct span author,
+		       struct span message);
+size_t record_commit_bytes(struct span author, struct span message);
 /* Reads from an encoded record when its revision was made, and by which node and user. Returns -EIO
  * if the record is malformed. */
 int record_commit(struct span bytes, struct mvcc_commit *out);

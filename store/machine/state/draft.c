@@ -1,7 +1,8 @@
 /* draft.c: encodes and stores drafts. A draft is a tree that a publish, rollback or undo prepares
  * in several steps, and then commits atomically. The formats are:
  *
- * step     u8 verb, u32 count, u32 confirm_s, u64 revision, u64 growth, bytes path, bytes data
+ * step     u8 verb, u32 count, u32 confirm_s, u64 revision, u64 growth, bytes path, bytes data;
+ *          unless it is empty: bytes message
  * block    u32 entry, u32 number, bytes data
  * name     bytes key, u64 revision, u64 expected
  * outcome  u64 left_bytes, added, changed, deleted; unless `leased` is 0: u64 leased, bytes keys
@@ -30,6 +31,15 @@ static struct span draft_path_decode(struct reader *r)
 	return path;
 }
 
+bool draft_message_valid(struct span message)
+{
+	const char *text = message.data;
+	for (size_t i = 0; i < message.size; i++)
+		if (text[i] == '\0' || text[i] == '\n' || text[i] == '\r')
+			return false;
+	return message.size > 0 && message.size <= MVCC_MESSAGE_MAX;
+}
+
 void draft_step_encode(struct writer *w, const struct draft_step *s)
 {
 	writer_u8(w, s->verb);
@@ -39,6 +49,8 @@ void draft_step_encode(struct writer *w, const struct draft_step *s)
 	writer_u64(w, s->growth);
 	writer_bytes(w, s->path.data, s->path.size);
 	writer_bytes(w, s->data.data, s->data.size);
+	if (s->message.size > 0)
+		writer_bytes(w, s->message.data, s->message.size);
 }
 
 int draft_step_decode(struct span bytes, struct draft_step *out)
@@ -51,6 +63,8 @@ int draft_step_decode(struct span bytes, struct draft_step *out)
 	s.growth = reader_u64(&r);
 	s.path = draft_path_decode(&r);
 	s.data = reader_bytes(&r, DRAFT_DATA_MAX);
+	if (reader_left(&r) > 0 && !draft_message_valid(s.message = reader_bytes(&r, UINT32_MAX)))
+		reader_fail(&r);
 	if (!reader_done(&r) || s.verb < DRAFT_PUBLISH || s.verb > DRAFT_COMMIT_IF_UNCHANGED ||
 	    s.confirm_s > LEASE_TTL_S_MAX)
 		return -EBADMSG;

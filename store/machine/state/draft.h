@@ -89,7 +89,10 @@ struct draft_step {
 	uint64_t growth; /* The client's estimate of how many bytes of live data the draft adds. */
 	struct span path;
 	struct span data;
+	struct span message; /* For the revision that the step makes, or empty. Needs format 9. */
 };
+/* Returns true for one line of 1 to MVCC_MESSAGE_MAX bytes, without a NUL. */
+bool draft_message_valid(struct span message);
 void draft_step_encode(struct writer *w, const struct draft_step *s);
 /* Decodes a draft step, which borrows from `bytes`. Returns -EBADMSG if the input is malformed. */
 int draft_step_decode(struct span bytes, struct draft_step *out);

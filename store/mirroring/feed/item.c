@@ -7,6 +7,7 @@
  *   ITEM_BLOCK     u32 block, bytes data
  *   ITEM_SAME      bytes key, u32 digest
  *   ITEM_DELTA     u32 block, u64 base_ino, u32 digest, bytes data (base/delta.h)
+ *   ITEM_MESSAGE   bytes message
  *
  *   fields         u64 ino, modified, created, rdev, rewritten, size; i64 atime, mtime, ctime;
  *                  u32 version, mode, uid, gid, nlink; bytes xattrs, bytes data
@@ -75,6 +76,9 @@ void item_encode(struct writer *w, const struct item *i)
 	case ITEM_REVISION:
 		writer_u64(w, i->revision);
 		writer_u64(w, (uint64_t)i->time_ns);
+		writer_bytes(w, i->data.data, i->data.size);
+		break;
+	case ITEM_MESSAGE:
 		writer_bytes(w, i->data.data, i->data.size);
 		break;
 	case ITEM_RECORD:
@@ -170,6 +174,9 @@ bool item_decode(struct reader *r, const struct mirror_paths *paths, struct item
 		out->time_ns = (int64_t)reader_u64(r);
 		out->data = reader_bytes(r, MVCC_AUTHOR_MAX);
 		return !r->failed && out->revision < FEED_NUMBER_MAX && out->time_ns >= 0;
+	case ITEM_MESSAGE:
+		out->data = reader_bytes(r, MVCC_MESSAGE_MAX);
+		return !r->failed && out->data.size > 0;
 	case ITEM_RECORD:
 		return record_item_decode(r, paths, out);
 	case ITEM_BLOCK:

@@ -21,7 +21,8 @@ enum item_type {
 	ITEM_RECORD = 2,   /* A key gets a new record, or a tombstone. */
 	ITEM_BLOCK = 3,    /* A block of the last record. Empty data stands for a hole. */
 	ITEM_SAME = 4,     /* The mirror has this key's record and blocks already. */
-	ITEM_DELTA = 5     /* Takes the place of an ITEM_BLOCK, if the mirror asks (deltas.h). */
+	ITEM_DELTA = 5,    /* Takes the place of an ITEM_BLOCK, if the mirror asks (deltas.h). */
+	ITEM_MESSAGE = 6   /* The message of the current revision, if the mirror asks. */
 };
 
 struct item {
@@ -33,7 +34,7 @@ struct item {
 	uint32_t digest;
 	uint32_t block;
 	uint64_t base_ino; /* The inode number of the file that ITEM_DELTA builds on. */
-	/* The bytes of ITEM_BLOCK or ITEM_DELTA, or the author of ITEM_REVISION. */
+	/* The bytes of ITEM_BLOCK, ITEM_DELTA or ITEM_MESSAGE, or the author of ITEM_REVISION. */
 	struct span data;
 	uint64_t revision;
 	int64_t time_ns;

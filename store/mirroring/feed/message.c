@@ -3,7 +3,7 @@
  * prefix.
  *
  *   request   u8 format, u8 type, sender, position, u64 labels_version, u32 wait_ms,
- *             u8 wishes (1 everything, 2 deltas), cursor, bytes report
+ *             u8 wishes (1 everything, 2 deltas, 4 messages), cursor, bytes report
  *   answer    u8 format, u8 status, u8 flags (1 more, 2 stale, 4 members), position,
  *             u64 compact_revision, u64 needs, i64 current_ns, cursor, bytes labels,
  *             bytes members if their flag is set, items up to the end
@@ -24,6 +24,7 @@
 #define FLAG_MEMBERS 4u
 #define WISH_EVERYTHING 1u
 #define WISH_DELTAS 2u
+#define WISH_MESSAGES 4u
 
 static uint64_t revision_decode(struct reader *r)
 {
@@ -89,7 +90,8 @@ void feed_request_encode(struct writer *w, const struct feed_request *r)
 	position_encode(w, &r->position);
 	writer_u64(w, r->labels_version);
 	writer_u32(w, r->wait_ms);
-	writer_u8(w, (r->everything ? WISH_EVERYTHING : 0) | (r->deltas ? WISH_DELTAS : 0));
+	writer_u8(w, (r->everything ? WISH_EVERYTHING : 0) | (r->deltas ? WISH_DELTAS : 0) |
+			     (r->messages ? WISH_MESSAGES : 0));
 	cursor_encode(w, &r->cursor);
 	writer_bytes(w, r->report.data, r->report.size);
 }
@@ -113,6 +115,7 @@ int feed_request_decode(struct span bytes, struct feed_request *out)
 	const uint8_t wishes = reader_u8(&r);
 	q.everything = wishes & WISH_EVERYTHING;
 	q.deltas = wishes & WISH_DELTAS;
+	q.messages = wishes & WISH_MESSAGES;
 	cursor_decode(&r, &q.cursor);
 	q.report = reader_bytes(&r, FEED_REPORT_BYTES_MAX);
 	if (!reader_done(&r) || q.type < FEED_FOLLOW || q.type > FEED_REPORT)

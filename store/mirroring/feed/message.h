@@ -86,7 +86,8 @@ struct feed_request {
 	uint64_t labels_version; /* The version of the mirror's table of revoked labels. */
 	uint32_t wait_ms;
 	bool everything;
-	bool deltas; /* True if the answer to FEED_FOLLOW may have ITEM_DELTA. */
+	bool deltas;   /* True if the answer to FEED_FOLLOW may have ITEM_DELTA. */
+	bool messages; /* True if it may have ITEM_MESSAGE, which version 0.7.0 rejects. */
 	struct feed_cursor cursor;
 	struct span report; /* The content of a FEED_REPORT. */
 };

@@ -31,7 +31,8 @@ struct reading {
 	uint64_t revision; /* The revision whose records are being read, or 0. */
 	/* True once the ITEM_REVISION that begins `revision` has been written. */
 	bool announced;
-	size_t whole_size; /* The size of the items that belong to earlier revisions. */
+	uint64_t message_of; /* The last revision whose message was looked up for this page. */
+	size_t whole_size;   /* The size of the items that belong to earlier revisions. */
 	/* A tsearch(3) tree of struct first_name for the revision names_of, or NULL. */
 	void *first_names;
 	uint64_t names_of;
@@ -238,6 +239,21 @@ static void announce_revision(struct reading *r)
 	r->announced = true;
 }
 
+/* Adds the current revision's message, once per page. A revision that changes other paths can still
+ * touch a directory above the mirror's. Its message is not for this mirror. */
+static void add_message(struct reading *r, struct span key)
+{
+	struct mvcc_commit c;
+
+	if (r->message_of == r->revision || is_full(r) || paths_place(r->paths, key) != PATH_INSIDE)
+		return;
+	r->message_of = r->revision;
+	r->error = mvcc_commit_of(r->m, r->revision, &c);
+	if (!r->error && c.message[0])
+		item_encode(&r->page->items, &(struct item){.type = ITEM_MESSAGE,
+							    .data = span_of_string(c.message)});
+}
+
 /* Ends a full page after its last whole revision. If the page holds no whole revision, it ends
  * within the current one, and gets a cursor. */
 static void end_within_revision(struct reading *r, struct rev at, uint32_t part)
@@ -263,6 +279,8 @@ static void add_change(struct reading *r, const struct mvcc_event *e)
 	ASSERT(paths_place(r->paths, e->key) != PATH_OUTSIDE);
 	if (!r->announced)
 		announce_revision(r);
+	if (!r->error && r->page->with_messages)
+		add_message(r, e->key);
 	if (r->error || (r->error = mvcc_load(r->m, e->rev, e->rev.main, &stored)))
 		return;
 	if (!S_ISDIR(e->mode) && paths_place(r->paths, e->key) == PATH_ABOVE)

@@ -10,6 +10,7 @@
 #include "store/machine/mvcc/copy.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -222,6 +223,7 @@ static int end_revision(struct batch_replay *r)
 	}
 	mvcc_begin_at(r->m, r->revision);
 	mvcc_set_author(r->m, (struct span){r->commit.author, r->commit.author_size});
+	mvcc_set_message(r->m, span_of_string(r->commit.message));
 	each_record(r, put_record);
 	each_record(r, touch_parent);
 	mvcc_end(r->m, r->commit.time_ns);
@@ -239,6 +241,7 @@ static int read_revision(struct batch_replay *r, const struct item *i)
 
 	r->revision = i->revision;
 	r->commit.time_ns = i->time_ns;
+	r->commit.message[0] = '\0';
 	r->commit.author_size = (uint8_t)i->data.size;
 	if (i->data.size > 0)
 		memcpy(r->commit.author, i->data.data, i->data.size);
@@ -295,6 +298,9 @@ static int read_items(void *ctx, struct span items)
 			error = -EPROTO;
 		else if (i.type == ITEM_REVISION)
 			error = read_revision(r, &i);
+		else if (i.type == ITEM_MESSAGE)
+			snprintf(r->commit.message, sizeof(r->commit.message), "%.*s",
+				 (int)i.data.size, (const char *)i.data.data);
 		else if (i.type == ITEM_RECORD)
 			error = read_record(r, &i);
 		else

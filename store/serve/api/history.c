@@ -44,6 +44,8 @@ static void history_log_event(void *ctx, const struct mvcc_event *e)
 			      .mtime_ns = p->commit.time_ns};
 	writer_bytes(&value, e->to.data, e->to.size);
 	writer_raw(&value, p->commit.author, p->commit.author_size);
+	if (p->commit.message[0])
+		writer_string(&value, p->commit.message);
 	memcpy(kv_encode(&p->out->kvs, &kv, (uint32_t)value.size), value.data, value.size);
 	p->out->head.kvs_count++;
 	writer_free(&value);

@@ -16,16 +16,33 @@
 /* A listing splits a save whose changes exceed this size, which is about 7,000 changes. */
 #define SAVE_BYTES_MAX (1u << 20)
 
-/* Appends a change to the response, as the value of an otherwise empty key-value entry. */
-static void saves_add(void *ctx, const struct name_change *c)
+/* Appends a change to the response, as the value of a key-value entry. The message is the entry's
+ * key, because tallyctl 0.7.0 ignores that, but rejects a longer value. */
+static void saves_append(struct answer *out, const struct name_change *c, const char *message)
 {
-	struct answer *out = ctx;
+	const struct kv kv = {.key = span_of_string(message)};
 	struct writer value = {0};
 
 	change_encode(&value, c);
-	memcpy(kv_encode(&out->kvs, &(struct kv){0}, (uint32_t)value.size), value.data, value.size);
+	memcpy(kv_encode(&out->kvs, &kv, (uint32_t)value.size), value.data, value.size);
 	out->head.kvs_count++;
 	writer_free(&value);
+}
+
+static void saves_add(void *out, const struct name_change *c)
+{
+	saves_append(out, c, "");
+}
+
+/* Only a revision that is a save of its own can have a message. */
+static int saves_add_with_message(struct mvcc *m, const struct name_change *c, struct answer *out)
+{
+	struct mvcc_commit commit = {0};
+	const int error = c->author.own_save ? mvcc_commit_of(m, c->revision[NEW], &commit) : 0;
+
+	if (!error)
+		saves_append(out, c, commit.message);
+	return error;
 }
 
 static bool saves_have_enough(const struct rpc_request *r, const struct answer *out)
@@ -50,7 +67,7 @@ static int saves_log_name(struct save_walk *w, const struct save *s, const struc
 	if (result || change_is_void(&c))
 		return result;
 	if ((result = change_is_temporary(w->m, w->path, n, &c)) == 0)
-		saves_add(out, &c);
+		result = saves_add_with_message(w->m, &c, out);
 	return result < 0 ? result : 0;
 }
 
@@ -83,7 +100,7 @@ static int saves_revision(struct save_walk *w, struct answer *out)
 	for (size_t i = 0; i < s.count && !error; i++)
 		if (!(error = change_in_revision(w->m, &s, s.names[i], &c, &w->work)) &&
 		    !change_is_void(&c))
-			saves_add(out, &c);
+			error = saves_add_with_message(w->m, &c, out);
 	if (s.cut)
 		saves_continue_at(out, w->at);
 	save_done(&s);

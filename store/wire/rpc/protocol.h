@@ -169,7 +169,7 @@ enum request_type {
 	 *
 	 * Each change is a kv with the same flags as for WATCH. Its mtime_ns is the time of the
 	 * revision. Its value is the length-prefixed new key of a rename, followed by the author if
-	 * there is one (store/machine/command/author.h).
+	 * there is one (store/machine/command/author.h), and any length-prefixed message.
 	 *
 	 * With PROTOCOL_MORE, continue at the response's `revision`, with `next_sub` as the offset.
 	 */
@@ -198,7 +198,7 @@ enum request_type {
 	/* Lists past changes at or below `key`, from revision `rev` backwards. Revisions that one
 	 * user made in quick succession are merged into one "save". `value` is a struct
 	 * change_query, and the value of each kv is a struct name_change
-	 * (store/machine/history/change.h). Pages continue as for LOG. */
+	 * (store/machine/history/change.h). Its key is the message. Pages continue as for LOG. */
 	REQUEST_SAVES = 29,
 	/* Makes a mirror accept the history of an upstream that answers within `wait_ms`. The
 	 * response does not wait until the new store has been fetched. */

@@ -11,7 +11,8 @@ assert_log_filters_by_path_and_time() {
 	revisions --since 6 | output_is 6
 	expect_output '[]' ctl2 log --all --since 2100-01-01 --output json
 	ctl2 log --all dx --output json | sed 's/"20[^"]*Z"/T/' | output_is \
-	    '[{"revision":4,"time":T,"node":"n2","user":"root","uid":0,"what":"put","key":"dx"}]'
+	    '[{"revision":4,"time":T,"node":"n2","user":"root","uid":0,"what":"put",'\
+'"message":null,"key":"dx"}]'
 	time_of_4=$(ctl2 log --all dx --output json | cut -d'"' -f6)
 	revisions --since $time_of_4 | output_is 6 5 4
 	expect_output 'added   dx' ctl2 diff 3 $time_of_4 --keys-only

@@ -365,9 +365,6 @@ static void assert_rolling_upgrade_loses_no_write(int leader)
 
 	make_leader(c, leader);
 	restart(c, last, TERMINATE, NEW);
-	/* Both versions have the same format, so a member can be downgraded even now. */
-	restart(c, N2, TERMINATE, OLD);
-	restart(c, N2, TERMINATE, NEW);
 	mirror_sync(c, mirror);
 	assert_int_equal(node_end(c, mirror), 0);
 	start_version(c, mirror, NEW);
@@ -785,6 +782,34 @@ static void mirrors_follow_the_other_version_and_are_upgraded(void **state)
 	assert_mirrors_follow(c, "five");
 }
 
+static void messages_need_all_members_upgraded_and_old_readers_still_work(void **state)
+{
+	(void)state;
+	struct cluster *c = mixed_pair();
+	const char *key = mirror_key_file(c, N1, "web --only web");
+	start_version(c, mirror_add(c, key, "2", NULL), OLD);
+	script_says(c, "expect_message_refused ctl1; expect_message_refused ctl2", "");
+	script_says(c, "ctl2 publish tree web --confirm 1s; eventually grep -qs two $m1/web/f",
+		    NULL);
+
+	/* The old member must be able to return after its partner has worked alone. */
+	node_kill(c, N1);
+	script_says(c, "eventually ctl2 member down n1 --force --yes 2>&1", NULL);
+	script_says(c, "expect_message_refused ctl2; echo alone >$m2/web/f", "");
+	start_version(c, N1, OLD);
+	script_says(c, "cat $m1/web/f", "alone\n");
+
+	assert_int_equal(node_end(c, N1), 0);
+	start_version(c, N1, NEW);
+	script_says(c, "eventually ctl2 publish tree web -m $(printf %0200d 7) 2>&1", NULL);
+	script_says(c, "ctl1 log -n 1 web/f | grep -c 007$", "1\n");
+	script_says(c, path("expect_readable_history '%s'", old_program("tallyctl")), "");
+	start_version(c, mirror_add(c, key, "1", NULL), OLD);
+	mirror_sync(c, N3);
+	mirror_sync(c, N4);
+	script_says(c, "cat $m3/web/f $m4/web/f $m3/web/f@-1", "new\nnew\nalone\n");
+}
+
 /* Kills n3 while it holds a lock, and waits until n1 lists its lease as expired. */
 static void abandon_lock(struct cluster *c)
 {
@@ -848,6 +873,7 @@ int main(void)
 		STORY(a_node_of_this_version_joins_a_leader_of_the_old_one),
 		STORY(a_node_of_the_old_version_joins_a_leader_of_this_one),
 		STORY(mirrors_follow_the_other_version_and_are_upgraded),
+		STORY(messages_need_all_members_upgraded_and_old_readers_still_work),
 		STORY(an_expired_lock_lease_stays_listed_during_and_after_an_upgrade),
 	};
 	script_use(SCRIPTS);

@@ -87,3 +87,18 @@ expect_complete_logs_and_watches() {
 	expect_output 7 grep -c conf watch1.said
 	expect_equal 0 "$(cat log[1-4] | grep -c 'is dropped')"
 }
+
+expect_message_refused() {
+	mkdir -p tree
+	echo new >tree/f
+	expect_failure 1 '-m needs version 0.8.0' "$1" publish tree web -m why
+	grep -q two "$m2/web/f"
+}
+
+# expect_readable_history TALLYCTL
+expect_readable_history() {
+	for command in log 'log --all' show blame 'undo --dry-run'; do
+		# shellcheck disable=SC2086
+		"$1" --endpoints "$d1" $command web/f | head -1 | grep -q ' n2 ' || wrong "$command"
+	done
+}

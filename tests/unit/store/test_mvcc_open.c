@@ -252,9 +252,9 @@ static void a_store_of_another_format_is_refused(void **state)
 {
 	struct fixture *f = *state;
 	mvcc_close(f->m);
-	overwrite_state(f, "\x09\0\0\0whatever format 9 has here", 30);
+	overwrite_state(f, "\x63\0\0\0whatever format 99 has here", 31);
 	assert_open_fails(f, CLUSTER, -EPROTONOSUPPORT,
-			  "in format 9, this tallyfs reads up to format");
+			  "in format 99, this tallyfs reads up to format");
 	overwrite_state(f, "\x02\0\0\x02two bits have flipped here", 30);
 	assert_open_fails(f, CLUSTER, -EBADMSG, "its state is damaged");
 }

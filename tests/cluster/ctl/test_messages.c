@@ -1,0 +1,102 @@
+/* Tests the options --message and --wait, which publish, undo and rollback share. */
+#include "store/machine/state/draft.h"
+#include "tests/lib/files.h"
+#include "tests/lib/intern.h"
+#include "tests/lib/mirrors.h"
+#include "tests/lib/script.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+enum { N1, N2 };
+
+static void publish_undo_and_rollback_record_a_message_until_compaction(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, "timeout=30s"));
+}
+
+static void a_message_is_one_short_line_and_is_printed_escaped(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, "timeout=30s"));
+}
+
+static void an_expired_confirmation_explains_itself(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, "timeout=30s"));
+}
+
+static void undo_and_rollback_wait_for_reloads_and_show_who_is_late(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, "timeout=30s"));
+}
+
+static void a_node_rejects_a_step_with_an_invalid_message(void **state)
+{
+	(void)state;
+	char text[MVCC_MESSAGE_MAX + 1];
+	memset(text, 'x', sizeof(text));
+	const struct span invalid[] = {{"a\nb", 3}, {"a\0b", 3}, {text, sizeof(text)}};
+	for (size_t i = 0; i < sizeof(invalid) / sizeof(*invalid); i++) {
+		struct draft_step step = {.verb = DRAFT_COMMIT, .message = invalid[i]};
+		struct writer w = {0};
+		draft_step_encode(&w, &step);
+		assert_int_equal(draft_step_decode(span_of_writer(&w), &step), -EBADMSG);
+		writer_free(&w);
+	}
+}
+
+static void a_mirror_gets_only_the_messages_of_its_paths(void **state)
+{
+	(void)state;
+	struct cluster *c = mirrors_cluster(1, NULL);
+	script_says(c, "change top/web", "");
+	mirror_up(c, mirror_key_file(c, N1, "web --only top/web"), "1", NULL);
+	script_says(c, "publish_inside_and_next_to_the_mirrored_path", "");
+	mirror_sync(c, N2);
+	assert_int_equal(node_end(c, N2), 0);
+	node_start(c, N2);
+	script_says(c, "stat -c %a $m2/top; messages ctl2 log --all", "751\nvisible\n");
+}
+
+static void messages_survive_a_restore_and_a_catch_up_by_snapshot(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(1, "timeout=30s");
+	struct cluster_node *first = &c->nodes[N1];
+	script_says(c, "change app -m one; change app -m two; ctl1 snapshot save snap", NULL);
+	assert_int_equal(node_end(c, N1), 0);
+	script_says(c, "rm -r $d1; $ctl snapshot restore snap $d1", NULL);
+	first->port = free_port();
+	snprintf(first->options, sizeof(first->options), "listen=127.0.0.1:%d", first->port);
+	node_start(c, N1);
+	script_says(c, "messages ctl1 log", "two\none\n");
+
+	script_says(c, path("eventually grep -q :%d $m1/@members", first->port), "");
+	cluster_add_node(c);
+	c->nodes[N2].port = free_port();
+	script_says(c, path("ctl1 member add n2 127.0.0.1:%d 2>&1", c->nodes[N2].port), NULL);
+	node_start(c, N2);
+	script_says(c, "messages ctl2 log", "two\none\n");
+	script_says(c, path("grep -q 'installed a snapshot' %s", c->nodes[N2].log), "");
+}
+
+int main(void)
+{
+#define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
+	const struct CMUnitTest tests[] = {
+		STORY(publish_undo_and_rollback_record_a_message_until_compaction),
+		STORY(a_message_is_one_short_line_and_is_printed_escaped),
+		STORY(an_expired_confirmation_explains_itself),
+		STORY(undo_and_rollback_wait_for_reloads_and_show_who_is_late),
+		STORY(a_node_rejects_a_step_with_an_invalid_message),
+		STORY(a_mirror_gets_only_the_messages_of_its_paths),
+		STORY(messages_survive_a_restore_and_a_catch_up_by_snapshot),
+	};
+	script_use("tests/cluster/ctl/messages.sh");
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
