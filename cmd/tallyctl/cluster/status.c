@@ -360,11 +360,12 @@ static void status_rollback(struct span status, uint64_t revision, json_t *list)
 						path ? ctl_json_time(deadline_ns) : json_null()));
 	else
 		printf("\n%s%srevision %" PRIu64 " is unconfirmed, and will be rolled back at %s.\n"
-		       "To keep it, run `tallyctl publish confirm %" PRIu64 "`.\n",
+		       "To keep it, run `tallyctl publish confirm %" PRIu64 "%s`.\n",
 		       !path   ? ""
 		       : *path ? path
 			       : "/",
-		       path ? ": " : "", revision, path ? when : "its deadline", revision);
+		       path ? ": " : "", revision, path ? when : "its deadline", revision,
+		       paste_node());
 }
 
 /* Asks the node for the pending rollbacks of `publish --confirm`, and shows each. */
