@@ -109,6 +109,12 @@ void writer_clear(struct writer *w)
 	w->size = 0;
 }
 
+void writer_set(struct writer *w, const void *data, size_t size)
+{
+	writer_clear(w);
+	writer_raw(w, data, size);
+}
+
 void writer_free(struct writer *w)
 {
 	free(w->data);
@@ -183,9 +189,7 @@ bool reader_text(struct reader *r, char *out, size_t size)
 		reader_fail(r);
 	if (r->failed)
 		return false;
-	if (s.size > 0)
-		memcpy(out, s.data, s.size);
-	out[s.size] = '\0';
+	span_copy_string(out, s);
 	return true;
 }
 

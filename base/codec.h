@@ -27,6 +27,25 @@ static inline struct span span_of_string(const char *text)
 	return (struct span){text, strlen(text)};
 }
 
+static inline bool span_is(struct span s, const char *text)
+{
+	return span_equal(s, span_of_string(text));
+}
+
+/* Copies the bytes to `to`. Unlike memcpy, it accepts an empty span whose pointer is NULL. */
+static inline void span_copy(void *to, struct span from)
+{
+	if (from.size > 0)
+		memcpy(to, from.data, from.size);
+}
+
+/* Copies the bytes to `to`, and appends a NUL. `to` needs space for from.size + 1 bytes. */
+static inline void span_copy_string(char *to, struct span from)
+{
+	span_copy(to, from);
+	to[from.size] = '\0';
+}
+
 struct writer {
 	uint8_t *data; /* The writer owns this buffer. It is NULL before the first write. */
 	size_t size;
@@ -63,6 +82,8 @@ struct span writer_span(const struct writer *w, size_t offset, size_t size);
 void writer_patch_u32(struct writer *w, size_t offset, uint32_t v);
 /* Empties the writer, but retains its buffer for reuse. */
 void writer_clear(struct writer *w);
+/* Replaces the writer's content with these bytes, which must be outside its buffer. */
+void writer_set(struct writer *w, const void *data, size_t size);
 void writer_free(struct writer *w);
 /* Overwrites the buffer with zeros, and frees it. Use it for a writer that has held a key. */
 void writer_wipe(struct writer *w);

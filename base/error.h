@@ -26,4 +26,10 @@ void error_append(struct error *why, const char *format, ...) __attribute__((for
  * As a macro, it lets the compiler see the result when it checks for uninitialized variables. */
 #define error_fail(why, code, ...) (error_set(why, __VA_ARGS__), (code))
 
+/* Sets the message "PATH: WHAT", and returns `code`. */
+static inline int error_at_path(struct error *why, int code, const char *path, const char *what)
+{
+	return error_fail(why, code, "%s: %s", path, what);
+}
+
 #endif

@@ -30,17 +30,12 @@ void datadir_path(const char *data, const char *folder, char path[DATADIR_PATH_B
 	snprintf(path, DATADIR_PATH_BYTES, "%s/%s", data, folder);
 }
 
-static int lock_error(struct error *why, int error, const char *path, const char *what)
-{
-	return error_fail(why, error, "%s: %s", path, what);
-}
-
 /* Refuses a DATA of another user, and files that another user has put into DATA. */
 static int check_entries(const char *data, struct error *why)
 {
 	char path[DATADIR_PATH_BYTES];
 	DIR *d = opendir(data);
-	int error = d ? 0 : lock_error(why, -errno, data, strerror(errno));
+	int error = d ? 0 : error_at_path(why, -errno, data, strerror(errno));
 
 	for (struct dirent *e; !error && (e = readdir(d));) {
 		datadir_path(data, e->d_name, path);
@@ -62,7 +57,7 @@ int datadir_protect(const char *data, struct error *why)
 	/* DATA is open to other users, as the top of a new tmpfs is. They can add files until the
 	 * chmod(2), so the entries are checked again. */
 	if (chmod(data, st.st_mode & 07755) != 0)
-		return lock_error(why, -errno, data, strerror(errno));
+		return error_at_path(why, -errno, data, strerror(errno));
 	return check_entries(data, why);
 }
 
@@ -90,14 +85,14 @@ int datadir_lock(const char *data, int *fd, struct error *why)
 				  strerror(-error));
 	}
 	if (stat(data, &st) < 0)
-		return lock_error(why, -errno, data, strerror(errno));
+		return error_at_path(why, -errno, data, strerror(errno));
 	if (!S_ISDIR(st.st_mode))
-		return lock_error(
+		return error_at_path(
 			why, -ENOTDIR, data,
 			"is not a directory; DATA is the directory where this node keeps its "
 			"store");
 	if ((size_t)snprintf(path, sizeof(path), "%s/lock", data) >= sizeof(path))
-		return lock_error(why, -ENAMETOOLONG, data, "the path is too long");
+		return error_at_path(why, -ENAMETOOLONG, data, "the path is too long");
 	int refused = datadir_protect(data, why);
 	if (refused)
 		return refused;
@@ -112,11 +107,11 @@ int datadir_lock(const char *data, int *fd, struct error *why)
 		close(*fd);
 		*fd = -1;
 		if (error == -EWOULDBLOCK)
-			return lock_error(
+			return error_at_path(
 				why, -EBUSY, data,
 				"is in use by another tallyfs daemon; stop that one, or give "
 				"another DATA");
-		return lock_error(why, error, path, strerror(-error));
+		return error_at_path(why, error, path, strerror(-error));
 	}
 	disable_cow(data);
 	return 0;

@@ -118,14 +118,12 @@ static void process_batch(struct event_thread *f)
 static void wait_for_wakeup(struct event_thread *f, int wait_ms)
 {
 	int64_t until_ns = clock_mono_ns() + wait_ms * NS_PER_MS;
-	const struct timespec until = {.tv_sec = until_ns / NS_PER_S,
-				       .tv_nsec = until_ns % NS_PER_S};
 	int error = 0;
 
 	pthread_mutex_lock(&f->lock);
 	while (!f->stop && !f->woken && error != ETIMEDOUT)
 		error = wait_ms < 0 ? pthread_cond_wait(&f->moved, &f->lock)
-				    : pthread_cond_timedwait(&f->moved, &f->lock, &until);
+				    : cond_wait_until(&f->moved, &f->lock, until_ns);
 	f->woken = false;
 	pthread_mutex_unlock(&f->lock);
 }
@@ -160,7 +158,6 @@ int event_thread_start(struct watch_hub *hub, const char *name,
 		       const struct event_callbacks *events, struct event_thread **out)
 {
 	struct event_thread *f = xcalloc(1, sizeof(*f));
-	pthread_condattr_t monotonic;
 
 	f->hub = hub;
 	f->events = *events;
@@ -168,10 +165,7 @@ int event_thread_start(struct watch_hub *hub, const char *name,
 	f->batch = (struct watch_batch){
 		.format = event_encode, .bytes_soft = BATCH_BYTES, .bytes_hard = 16 * BATCH_BYTES};
 	pthread_mutex_init(&f->lock, NULL);
-	pthread_condattr_init(&monotonic);
-	pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
-	pthread_cond_init(&f->moved, &monotonic);
-	pthread_condattr_destroy(&monotonic);
+	cond_init_monotonic(&f->moved);
 	watch_begin(hub, &f->watch, (struct span){"", 0}, true,
 		    events->after ? events->after + 1 : 0);
 	if (events->event)

@@ -14,6 +14,7 @@
 #include "fs/fuse/connection.h"
 #include "fs/stale/stale_dir.h"
 #include "store/mirroring/mirror/mirror.h"
+#include "base/numbers.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -188,23 +189,16 @@ static void missing_on_record(void *ctx, const struct record *r)
 	pthread_mutex_unlock(&t->lock);
 }
 
-static int missing_by_number(const void *a, const void *b)
-{
-	const uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
-
-	return (x > y) - (x < y);
-}
-
 /* Expires the names in the directories of t->leaving, or all names. */
 static void missing_expire_dirs(struct missing_names *t, bool all)
 {
 	const size_t size = sizeof(uint64_t), count = t->leaving.size / size;
 
 	if (count > 0)
-		qsort(t->leaving.data, count, size, missing_by_number);
+		qsort(t->leaving.data, count, size, compare_u64);
 	for (size_t i = 0; (all || count > 0) && i < SLOTS; i++)
-		if (t->slots[i] && (all || bsearch(&t->slots[i]->dir, t->leaving.data, count, size,
-						   missing_by_number)))
+		if (t->slots[i] &&
+		    (all || bsearch(&t->slots[i]->dir, t->leaving.data, count, size, compare_u64)))
 			missing_expire(t, &t->slots[i]);
 	writer_free(&t->leaving);
 }

@@ -223,9 +223,7 @@ static struct inode *past_find(const struct inodes *t, const struct record *r, u
 static void set_key(struct inode *n, struct span key, uint64_t rev)
 {
 	n->virt.key = xmalloc(key.size + 1);
-	if (key.size)
-		memcpy(n->virt.key, key.data, key.size);
-	n->virt.key[key.size] = '\0';
+	span_copy_string(n->virt.key, key);
 	n->virt.key_size = key.size;
 	n->virt.rev = rev;
 }

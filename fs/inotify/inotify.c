@@ -576,8 +576,7 @@ static void replay_rename_event(struct inotify *i, const struct mvcc_event *e)
 	if (e->rev.main == i->renamed_at && is_below_dir(&i->renamed, e->key))
 		return;
 	if (S_ISDIR(e->mode)) {
-		writer_clear(&i->renamed);
-		writer_raw(&i->renamed, e->key.data, e->key.size);
+		writer_set(&i->renamed, e->key.data, e->key.size);
 		i->renamed_at = e->rev.main;
 	}
 	bool first = split_key(i->fs, e->key, e->rev.main - 1, &p);

@@ -77,10 +77,8 @@ void field_writer(struct fields *c, struct writer *w, size_t size_max)
 	struct span bytes = {w->data, w->size};
 
 	field_span(c, &bytes, size_max);
-	if (c->decodes) {
-		writer_clear(w);
-		writer_raw(w, bytes.data, bytes.size);
-	}
+	if (c->decodes)
+		writer_set(w, bytes.data, bytes.size);
 }
 
 void field_string(struct fields *c, char **text, size_t size_max)

@@ -141,8 +141,7 @@ static void table_append(struct shared_table *t, uint32_t kind, uint32_t index, 
 	struct table_entry *e = table_at(t, t->end);
 	e->key = kind * SHARED_TABLE_INDEXES + index;
 	e->size = value.size;
-	if (value.size)
-		memcpy(e->value, value.data, value.size);
+	span_copy(e->value, value);
 	e->crc = entry_crc(e);
 	t->end += entry_bytes(e->size);
 	atomic_store_explicit(t->head, table_head(t), memory_order_release);

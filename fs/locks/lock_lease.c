@@ -65,7 +65,6 @@ static void *lease_thread_main(void *ctx);
 struct lock_lease *lock_lease_new(struct fs *fs, void (*ended)(struct fs *fs))
 {
 	struct lock_lease *s = xcalloc(1, sizeof(*s));
-	pthread_condattr_t monotonic;
 	struct store_status status;
 
 	store_status(fs->store, &status);
@@ -73,10 +72,7 @@ struct lock_lease *lock_lease_new(struct fs *fs, void (*ended)(struct fs *fs))
 	s->fs = fs;
 	s->ended = ended;
 	pthread_mutex_init(&s->lock, NULL);
-	pthread_condattr_init(&monotonic);
-	pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
-	pthread_cond_init(&s->changed, &monotonic);
-	pthread_condattr_destroy(&monotonic);
+	cond_init_monotonic(&s->changed);
 	return s;
 }
 
@@ -356,13 +352,6 @@ static void renew_or_revoke(struct lock_lease *s)
 	s->id = s->renewing ? id : 0;
 }
 
-static void lease_wait_until(struct lock_lease *s, int64_t at_ns)
-{
-	struct timespec at = {at_ns / NS_PER_S, at_ns % NS_PER_S};
-
-	pthread_cond_timedwait(&s->changed, &s->lock, &at);
-}
-
 static void *lease_thread_main(void *ctx)
 {
 	struct lock_lease *s = ctx;
@@ -374,7 +363,7 @@ static void *lease_thread_main(void *ctx)
 		else if (clock_mono_ns() >= s->renew_ns)
 			renew_or_revoke(s);
 		else
-			lease_wait_until(s, s->renew_ns);
+			cond_wait_until(&s->changed, &s->lock, s->renew_ns);
 	}
 	pthread_mutex_unlock(&s->lock);
 	return NULL;

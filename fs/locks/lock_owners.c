@@ -52,14 +52,10 @@ struct lock_owners {
 struct lock_owners *lock_owners_new(struct fs *fs)
 {
 	struct lock_owners *t = xcalloc(1, sizeof(*t));
-	pthread_condattr_t monotonic;
 
 	t->fs = fs;
 	pthread_mutex_init(&t->lock, NULL);
-	pthread_condattr_init(&monotonic);
-	pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
-	pthread_cond_init(&t->changed, &monotonic);
-	pthread_condattr_destroy(&monotonic);
+	cond_init_monotonic(&t->changed);
 	return t;
 }
 
@@ -297,7 +293,6 @@ static void *owners_run(void *ctx)
 
 	pthread_mutex_lock(&t->lock);
 	while (!t->ending || t->granted) {
-		const struct timespec at = {check_ns / NS_PER_S, check_ns % NS_PER_S};
 		if (clock_mono_ns() >= check_ns) {
 			owners_check(t);
 			check_ns = clock_mono_ns() + CHECK_NS;
@@ -306,7 +301,7 @@ static void *owners_run(void *ctx)
 		} else if (LIST_EMPTY(&t->owners)) {
 			pthread_cond_wait(&t->changed, &t->lock);
 		} else {
-			pthread_cond_timedwait(&t->changed, &t->lock, &at);
+			cond_wait_until(&t->changed, &t->lock, check_ns);
 		}
 	}
 	pthread_mutex_unlock(&t->lock);

@@ -40,8 +40,7 @@ static void describe(struct fs *fs, const struct lost_fence *lost, struct writer
 	else
 		snprintf(who, sizeof(who), "a process in another PID namespace");
 	snprintf(who + strlen(who), sizeof(who) - strlen(who), " of user %u", lost->lock.uid);
-	writer_clear(out);
-	writer_raw(out, who, strlen(who));
+	writer_set(out, who, strlen(who));
 	writer_raw(out, " has lost its lock on ", strlen(" has lost its lock on "));
 	write_path(fs, lost, out);
 	writer_u8(out, 0);

@@ -158,12 +158,6 @@ static struct span span_of(const struct writer *w)
 	return (struct span){w->size ? (const void *)w->data : "", w->size};
 }
 
-static void set_text(struct writer *w, const void *data, size_t size)
-{
-	writer_clear(w);
-	writer_raw(w, data, size);
-}
-
 static int by_name(const void *a, const void *b)
 {
 	return strcmp(((const struct mvcc_name *)a)->name, ((const struct mvcc_name *)b)->name);
@@ -214,7 +208,7 @@ static int find_live(struct fs *fs, struct directory *d, struct directory_listin
 	if (!l->rev)
 		l->changed = stored.main < rev ? stored.main : rev;
 	l->rev = rev;
-	set_text(&l->key, key, (size_t)size);
+	writer_set(&l->key, key, (size_t)size);
 	inode_place(&fs->inodes, d->inode, &place);
 	d->parent_ino = place.dir;
 	return 0;
@@ -262,7 +256,7 @@ int directory_fill(struct fs *fs, struct directory *d)
 		error = history_list(fs, n, &d->versions, &d->versions_count);
 	} else if (n->kind == INODE_PAST) {
 		l->rev = n->virt.rev;
-		set_text(&l->key, n->virt.key, n->virt.key_size);
+		writer_set(&l->key, n->virt.key, n->virt.key_size);
 	} else {
 		list_created(fs, d, l);
 		error = find_live(fs, d, l);
@@ -344,7 +338,7 @@ static void emit_versions(struct reading *r)
 static void set_position(struct directory_position *p, const struct directory_position *to)
 {
 	p->index = to->index;
-	set_text(&p->after, to->after.data, to->after.size);
+	writer_set(&p->after, to->after.data, to->after.size);
 }
 
 /* Copies the last name read into the listing, because the batch that holds it will be freed. */
@@ -353,7 +347,7 @@ static void save_position(struct reading *r)
 	struct writer *after = &r->l->end.after;
 
 	if (r->after.data != after->data)
-		set_text(after, r->after.data, r->after.size);
+		writer_set(after, r->after.data, r->after.size);
 	r->after = span_of(after);
 }
 

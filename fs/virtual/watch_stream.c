@@ -98,11 +98,6 @@ struct streams {
 	bool checks_signals; /* True during that check. */
 };
 
-static bool rev_less(struct rev a, struct rev b)
-{
-	return a.main < b.main || (a.main == b.main && a.sub < b.sub);
-}
-
 size_t stream_read_size(const char *lines, size_t left, size_t size)
 {
 	/* The kernel splits a large read(2) into several READ requests. After a full reply it sends

@@ -221,10 +221,8 @@ static bool has_saves(const struct wal_writer *t)
  * caller holds the writer's mutex. */
 static void wal_writer_sleep(struct wal_writer *t)
 {
-	struct timespec until = {.tv_sec = t->retry_ns / NS_PER_S,
-				 .tv_nsec = t->retry_ns % NS_PER_S};
 	if (t->taken.saves > 0)
-		pthread_cond_timedwait(&t->work, &t->lock, &until);
+		cond_wait_until(&t->work, &t->lock, t->retry_ns);
 	else
 		pthread_cond_wait(&t->work, &t->lock);
 }
@@ -305,12 +303,8 @@ int wal_writer_start(struct wal *w, const struct wal_writer_events *events, stru
 	t->wal = w;
 	t->events = *events;
 	t->entries = xcalloc(RAFT_APPEND_ENTRIES_MAX, sizeof(*t->entries));
-	pthread_condattr_t monotonic;
-	pthread_condattr_init(&monotonic);
-	pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
 	pthread_mutex_init(&t->lock, NULL);
-	pthread_cond_init(&t->work, &monotonic);
-	pthread_condattr_destroy(&monotonic);
+	cond_init_monotonic(&t->work);
 	update_wal_metrics(t);
 	int rc = thread_start(&t->thread, "wal", writer_main, t);
 	if (rc != 0) {

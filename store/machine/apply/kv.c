@@ -165,8 +165,7 @@ static int kv_open(struct transaction *t, struct span key, struct change **paren
 		   struct change **at)
 {
 	int err = key.size > MVCC_KEY_MAX ? -ENAMETOOLONG : kv_make_root(t, at);
-	writer_clear(&t->path);
-	writer_raw(&t->path, t->space.root.data, t->space.root.size);
+	writer_set(&t->path, t->space.root.data, t->space.root.size);
 	for (const char *from = key.data, *end = from + key.size; err == 0;) {
 		const char *slash = memchr(from, '/', (size_t)(end - from));
 		uint32_t type = slash ? S_IFDIR : S_IFREG;

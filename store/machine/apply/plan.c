@@ -173,8 +173,7 @@ int plan_at_copy(struct plan *p, struct span key, struct change **out)
 	if ((*out = plan_find(p, key)))
 		return 0;
 	void *copy = xmalloc(key.size + 1);
-	if (key.size > 0)
-		memcpy(copy, key.data, key.size);
+	span_copy(copy, key);
 	writer_raw(&p->copies, &copy, sizeof(copy));
 	return plan_at(p, (struct span){copy, key.size}, out);
 }

@@ -37,8 +37,7 @@ struct span auth_state_keep(struct auth_state *s, struct span bytes)
 	copy->next = s->memory;
 	copy->total = (s->memory ? s->memory->total : 0) + sizeof(uint32_t) + bytes.size;
 	copy->size = bytes.size;
-	if (bytes.size > 0)
-		memcpy(copy->bytes, bytes.data, bytes.size);
+	span_copy(copy->bytes, bytes);
 	s->memory = copy;
 	return (struct span){copy->bytes, bytes.size};
 }

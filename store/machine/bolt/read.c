@@ -227,8 +227,7 @@ static int walk_leaf(struct walk *w, uint64_t id, struct span leaf)
 		const struct span key = {bytes, key_size};
 		if (span_compare(writer_span(&w->last_key, 0, w->last_key.size), key) >= 0)
 			return bolt_damaged(w->b, "page %" PRIu64 " has a key out of order", id);
-		writer_clear(&w->last_key);
-		writer_raw(&w->last_key, key.data, key.size);
+		writer_set(&w->last_key, key.data, key.size);
 		error = w->fn(w->ctx, key, (struct span){bytes + key_size, value_size});
 	}
 	return error;

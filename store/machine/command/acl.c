@@ -20,14 +20,9 @@
 #define TAGS_NEEDED (ACL_USER_OBJ | ACL_GROUP_OBJ | ACL_OTHER)
 #define TAGS_ALL (TAGS_NAMED | TAGS_NEEDED | ACL_MASK)
 
-static bool acl_name_is(struct span name, const char *other)
-{
-	return name.size == strlen(other) && memcmp(name.data, other, name.size) == 0;
-}
-
 bool acl_is_name(struct span name)
 {
-	return acl_name_is(name, ACL_ACCESS) || acl_name_is(name, ACL_DEFAULT);
+	return span_is(name, ACL_ACCESS) || span_is(name, ACL_DEFAULT);
 }
 
 /* Validates the next ACL entry. Tags are single bits that must ascend. Returns `seen` plus the
@@ -150,20 +145,20 @@ int acl_set(struct span xattrs, struct span name, struct span acl, uint32_t *mod
 	bool extended;
 	if (S_ISLNK(*mode))
 		return -EOPNOTSUPP;
-	if (acl_name_is(name, ACL_DEFAULT) && !S_ISDIR(*mode))
+	if (span_is(name, ACL_DEFAULT) && !S_ISDIR(*mode))
 		return -EACCES;
 	int err = acl_check(acl);
 	if (err < 0)
 		return err;
 	uint32_t permissions = acl_mode(acl, &extended);
 	/* As in ext4, an access ACL that the mode bits alone can express is not stored. */
-	if (acl_name_is(name, ACL_DEFAULT) || extended)
+	if (span_is(name, ACL_DEFAULT) || extended)
 		err = xattrs_set(xattrs, name, acl, 0, out);
 	else if ((err = xattrs_remove(xattrs, name, out)) == -ENODATA)
 		writer_raw(out, xattrs.data, xattrs.size);
 	if (err < 0 && err != -ENODATA)
 		return err;
-	if (acl_name_is(name, ACL_ACCESS))
+	if (span_is(name, ACL_ACCESS))
 		*mode = (*mode & ~0777u) | permissions;
 	return 0;
 }

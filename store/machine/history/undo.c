@@ -201,8 +201,7 @@ static int undo_add_ancestors(struct undo *u, const struct name_change *c)
 	for (size_t i = 0; i < c->key.size && !error; i++)
 		if (key[i] == '/' && !tree_has((struct span){key, size = i}, listed))
 			error = undo_add_ancestor(u, c, (struct span){key, i});
-	writer_clear(&u->directory);
-	writer_raw(&u->directory, key, size);
+	writer_set(&u->directory, key, size);
 	u->directory_revision = c->revision[OLD];
 	return error;
 }

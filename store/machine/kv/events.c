@@ -3,6 +3,7 @@
 #include "store/machine/kv/events.h"
 
 #include "base/alloc.h"
+#include "base/numbers.h"
 
 #include <stdlib.h>
 #include <sys/param.h>
@@ -130,15 +131,7 @@ int kv_batch_read(const struct kv_space *s, uint64_t from, struct kv_batch *out)
 /* Returns the number of events whose key is < `key`, or <= `key` if `equal` is true. */
 static size_t batch_count_below(const struct kv_batch *b, struct span key, bool equal)
 {
-	size_t low = 0, high = b->count;
-	while (low < high) {
-		size_t middle = (low + high) / 2;
-		if (span_compare(b->by_key[middle]->key, key) < (int)equal)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return low;
+	return BISECT(i, b->count, span_compare(b->by_key[i]->key, key) < (int)equal);
 }
 
 void kv_batch_find(const struct kv_batch *b, const struct kv_range *range, size_t *first,

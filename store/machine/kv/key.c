@@ -24,11 +24,6 @@ bool kv_range_has(const struct kv_range *r, struct span key)
 	       (kv_range_is_open(r) || span_compare(key, r->end) < 0);
 }
 
-static bool key_is_text(struct span s, const char *text)
-{
-	return span_equal(s, span_of_string(text));
-}
-
 static bool key_has_only(struct span s, const char *allowed)
 {
 	for (size_t i = 0; i < s.size; i++)
@@ -40,8 +35,8 @@ static bool key_has_only(struct span s, const char *allowed)
 bool kv_segment_is_plain(struct span segment)
 {
 	return segment.size > 0 && segment.size <= NAME_MAX && *(const char *)segment.data != '%' &&
-	       !memchr(segment.data, 0, segment.size) && !key_is_text(segment, ".") &&
-	       !key_is_text(segment, "..");
+	       !memchr(segment.data, 0, segment.size) && !span_is(segment, ".") &&
+	       !span_is(segment, "..");
 }
 
 /* Decides which names the mount treats as special, like fs/inode/path.c. All nodes must map keys to
@@ -54,9 +49,9 @@ bool kv_segment_is_reserved(struct span segment)
 		return false;
 	const struct span after = {mark + 1, segment.size - (size_t)(mark + 1 - name)};
 	bool is_time = name[segment.size - 1] == 'Z' && key_has_only(after, "0123456789-T:.Z");
-	return is_time || key_has_only(after, "0123456789-") || key_is_text(after, "watch") ||
-	       key_is_text(segment, "@status") || key_is_text(segment, "@members") ||
-	       key_is_text(segment, "@metrics");
+	return is_time || key_has_only(after, "0123456789-") || span_is(after, "watch") ||
+	       span_is(segment, "@status") || span_is(segment, "@members") ||
+	       span_is(segment, "@metrics");
 }
 
 static bool key_byte_is_escaped(uint8_t byte)

@@ -185,8 +185,7 @@ static void query_note_run(struct kv_query *q)
 	struct kv_bookmark *b = &q->bookmark;
 	if (span_compare(q->scan.key, span_of_writer(&b->last)) <= 0)
 		writer_bytes(&b->runs, q->scan.entry.path.data, q->scan.entry.path.size);
-	writer_clear(&b->last);
-	writer_raw(&b->last, q->scan.key.data, q->scan.key.size);
+	writer_set(&b->last, q->scan.key.data, q->scan.key.size);
 	if (b->runs.size > KV_BOOKMARK_RUNS_BYTES_MAX)
 		q->request.bookmarks = NULL;
 }
@@ -218,10 +217,8 @@ static void query_end_page(struct kv_query *q)
 	r->count = MAX(r->count, q->known_count);
 	b->revision = q->request.revision;
 	b->count = r->count - r->items_count;
-	writer_clear(&b->last);
-	writer_raw(&b->last, last.data, last.size);
-	writer_clear(&b->end);
-	writer_raw(&b->end, end.data, end.size);
+	writer_set(&b->last, last.data, last.size);
+	writer_set(&b->end, end.data, end.size);
 	kv_bookmarks_add(q->request.bookmarks, b);
 }
 

@@ -158,8 +158,7 @@ int kv_find(const struct kv_space *s, struct span key, uint64_t revision, struct
 /* Continues the scan at the path that consists of `head` and `tail`. */
 static void scan_seek(struct kv_scan *scan, struct span head, struct span tail)
 {
-	writer_clear(&scan->path);
-	writer_raw(&scan->path, head.data, head.size);
+	writer_set(&scan->path, head.data, head.size);
 	writer_raw(&scan->path, tail.data, MIN(tail.size, MVCC_KEY_MAX));
 	mvcc_walk_seek(&scan->walk, span_of_writer(&scan->path));
 }

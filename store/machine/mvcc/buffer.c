@@ -6,6 +6,7 @@
 #include "base/assertion.h"
 #include "base/crc32c.h"
 #include "store/machine/mvcc/cost.h"
+#include "base/numbers.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -61,19 +62,12 @@ void *buffer_add_record(struct buffer *b, struct rev rev, size_t size)
 
 bool buffer_find_record(const struct buffer *b, struct rev rev, struct span *out)
 {
-	size_t low = 0, high = b->records_count;
-	if (high == 0 || rev_less(rev, b->records[0].rev))
+	if (b->records_count == 0 || rev_less(rev, b->records[0].rev))
 		return false;
-	while (low < high) {
-		size_t middle = (low + high) / 2;
-		if (rev_less(b->records[middle].rev, rev))
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	if (low == b->records_count || rev_less(rev, b->records[low].rev))
+	size_t at = BISECT(i, b->records_count, rev_less(b->records[i].rev, rev));
+	if (at == b->records_count || rev_less(rev, b->records[at].rev))
 		return false;
-	*out = b->records[low].bytes;
+	*out = b->records[at].bytes;
 	return true;
 }
 
@@ -184,8 +178,7 @@ void buffer_put_meta(struct buffer *b, struct span name, struct span value)
 		b->bytes += value.size - m->capacity;
 		m->capacity = value.size;
 	}
-	if (value.size > 0)
-		memcpy((void *)m->value.data, value.data, value.size);
+	span_copy((void *)m->value.data, value);
 	m->value.size = value.size;
 }
 

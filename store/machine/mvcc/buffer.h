@@ -142,10 +142,4 @@ struct stage_memory *buffer_find_whole_stage(const struct buffer *b, const struc
 
 bool stage_id_equal(const struct stage_id *a, const struct stage_id *b);
 
-/* Returns true if the record at `a` comes before the record at `b`. */
-static inline bool rev_less(struct rev a, struct rev b)
-{
-	return a.main < b.main || (a.main == b.main && a.sub < b.sub);
-}
-
 #endif

@@ -15,6 +15,7 @@
 #include "base/assertion.h"
 #include "store/machine/mvcc/backend/erased.h"
 #include "store/machine/mvcc/internal.h"
+#include "base/numbers.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -216,15 +217,8 @@ static int add_record(void *ctx, struct rev rev, struct span bytes)
 /* Returns the position of `rev` in a key's revision list, or `count` if the list lacks it. */
 static size_t revision_position(const struct mark *marks, size_t count, struct rev rev)
 {
-	size_t low = 0, high = count;
-	while (low < high) {
-		size_t middle = (low + high) / 2;
-		if (rev_less(mark_rev(marks[middle]), rev))
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return low < count && !rev_less(rev, mark_rev(marks[low])) ? low : count;
+	size_t at = BISECT(i, count, rev_less(mark_rev(marks[i]), rev));
+	return at < count && !rev_less(rev, mark_rev(marks[at])) ? at : count;
 }
 
 /* Decides from the in-memory index whether compaction deletes a record. Returns -EIO if the index
@@ -272,12 +266,6 @@ static int note_moved(void *ctx, struct rev rev, struct span bytes)
 	return 0;
 }
 
-static int by_inode_number(const void *a, const void *b)
-{
-	uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
-	return (x > y) - (x < y);
-}
-
 /* Tells a renamed file from a deleted one, when its key has vanished at the revision `main`. Sets
  * *out to true if that revision also stored a record of the inode, other than a tombstone. That
  * revision still has all its records, because compaction deletes in order of revision. */
@@ -294,10 +282,10 @@ static int inode_has_record_at(struct mvcc *m, MDB_txn *txn, uint64_t main, uint
 			return error;
 		}
 		if (c->moved_count > 1)
-			qsort(c->moved, c->moved_count, sizeof *c->moved, by_inode_number);
+			qsort(c->moved, c->moved_count, sizeof *c->moved, compare_u64);
 	}
 	*out = c->moved_count > 0 &&
-	       bsearch(&ino, c->moved, c->moved_count, sizeof ino, by_inode_number);
+	       bsearch(&ino, c->moved, c->moved_count, sizeof ino, compare_u64);
 	return 0;
 }
 

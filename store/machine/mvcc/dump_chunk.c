@@ -58,8 +58,7 @@ void dump_position_decode(struct reader *r, struct dump_position *out)
 	struct span key = reader_raw(r, p.key_size);
 	if (r->failed)
 		return;
-	if (key.size > 0)
-		memcpy(p.key, key.data, key.size);
+	span_copy(p.key, key);
 	*out = p;
 }
 

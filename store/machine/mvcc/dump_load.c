@@ -66,11 +66,6 @@ static void progress_encode(const struct mvcc_load *l, struct writer *w)
 	dump_position_encode(&p->at, w);
 }
 
-static bool span_equals_writer(struct span a, const struct writer *b)
-{
-	return a.size == b->size && (a.size == 0 || memcmp(a.data, b->data, a.size) == 0);
-}
-
 /* Restores from LMDB how far an interrupted snapshot load had come. Returns false if the progress
  * is malformed or belongs to another stream. */
 static bool progress_decode(struct mvcc_load *l, struct span bytes)
@@ -88,8 +83,8 @@ static bool progress_decode(struct mvcc_load *l, struct span bytes)
 		p.entries[i] = reader_u64(&r);
 	p.sum = reader_u32(&r);
 	dump_position_decode(&r, &p.at);
-	if (!reader_done(&r) || !span_equals_writer(name, &l->name) ||
-	    !span_equals_writer(manifest, &l->manifest_bytes))
+	if (!reader_done(&r) || !span_equal(name, span_of_writer(&l->name)) ||
+	    !span_equal(manifest, span_of_writer(&l->manifest_bytes)))
 		return false;
 	l->progress = p;
 	l->complete = complete;

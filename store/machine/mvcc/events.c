@@ -7,6 +7,7 @@
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "store/machine/mvcc/internal.h"
+#include "base/numbers.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -64,17 +65,9 @@ static bool begins_before(const struct buffer *g, struct rev from)
 /* Appends the records of a write buffer (or NULL) from b->from on, until the batch is full. */
 static void batch_add_buffered(struct batch *b, const struct buffer *g)
 {
-	size_t low = 0;
-	size_t high = g ? g->records_count : 0;
-	while (low < high) {
-		size_t middle = (low + high) / 2;
-		if (rev_less(g->records[middle].rev, b->from))
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	for (; g && low < g->records_count && b->count < b->capacity; low++)
-		if (batch_add_record(b, g->records[low].rev, g->records[low].bytes))
+	size_t at = BISECT(i, g ? g->records_count : 0, rev_less(g->records[i].rev, b->from));
+	for (; g && at < g->records_count && b->count < b->capacity; at++)
+		if (batch_add_record(b, g->records[at].rev, g->records[at].bytes))
 			return;
 }
 

@@ -180,13 +180,12 @@ int mvcc_locate_inode(struct mvcc *m, uint64_t ino, struct rev *stored)
 	return n ? 0 : -ENOENT;
 }
 
-int mvcc_locate_hinted(struct mvcc *m, struct span key, uint64_t hint, uint64_t *ino,
-		       struct rev *stored)
+int mvcc_locate(struct mvcc *m, struct span key, uint64_t *ino, struct rev *stored)
 {
 	struct mark one;
 	size_t count = 0;
 	mvcc_lock_shared(m);
-	const struct index_node *n = index_find_hinted(&m->index, key, hint);
+	const struct index_node *n = index_find(&m->index, key);
 	bool live = n && index_node_live(n);
 	if (live) {
 		*stored = mark_rev(index_marks(n, &one, &count)[count - 1]);
@@ -194,11 +193,6 @@ int mvcc_locate_hinted(struct mvcc *m, struct span key, uint64_t hint, uint64_t 
 	}
 	mvcc_unlock_shared(m);
 	return live ? 0 : -ENOENT;
-}
-
-int mvcc_locate(struct mvcc *m, struct span key, uint64_t *ino, struct rev *stored)
-{
-	return mvcc_locate_hinted(m, key, 0, ino, stored);
 }
 
 /* Returns true if the record is still its key's current version at some revision that has not been

@@ -457,8 +457,7 @@ void index_children_after(const struct index *x, struct span dir, struct span af
 	}
 	/* Start the listing past the name `after`, by appending a NUL byte to it. Keys contain no
 	 * NUL, so no key sorts between the two. */
-	if (after.size > 0)
-		memcpy(key + prefix, after.data, after.size);
+	span_copy(key + prefix, after);
 	key[prefix + after.size] = '\0';
 	struct index_cursor c = index_seek(x, (struct span){key, prefix + after.size + 1});
 	struct index_node *n;

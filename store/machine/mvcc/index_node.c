@@ -3,6 +3,7 @@
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "store/machine/mvcc/index.h"
+#include "base/numbers.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -39,15 +40,7 @@ size_t index_marks_until(const struct mark *marks, size_t count, uint64_t bound)
 {
 	if (marks[count - 1].main <= bound)
 		return count;
-	size_t low = 0, high = count;
-	while (low < high) {
-		size_t middle = (low + high) / 2;
-		if (marks[middle].main <= bound)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return low;
+	return BISECT(i, count, marks[i].main <= bound);
 }
 
 bool index_version_at(const struct index_node *n, uint64_t bound, uint64_t floor, struct mark *out)
@@ -171,8 +164,7 @@ static struct index_node *node_new(struct index *x, struct span key)
 	n->size = 0;
 	n->bits = 0;
 	n->key_size = (uint16_t)key.size;
-	if (key.size > 0)
-		memcpy(n->key, key.data, key.size);
+	span_copy(n->key, key);
 	return n;
 }
 

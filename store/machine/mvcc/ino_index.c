@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "store/machine/mvcc/index.h"
+#include "base/numbers.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -110,15 +111,8 @@ static struct names *names_begin(struct index_node *node)
 /* Returns the first position in the array whose key is not less than that of `node`. */
 static size_t names_position(const struct names *names, const struct index_node *node)
 {
-	size_t low = 0, high = names->count;
-	while (low < high) {
-		size_t middle = (low + high) / 2;
-		if (key_compare(index_node_key(names->nodes[middle]), index_node_key(node)) < 0)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return low;
+	return BISECT(i, names->count,
+		      key_compare(index_node_key(names->nodes[i]), index_node_key(node)) < 0);
 }
 
 /* Adds a hard link to an occupied slot, in sorted order, and returns the slot's new value. */

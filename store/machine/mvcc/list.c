@@ -44,8 +44,7 @@ static bool add_child(void *ctx, const struct index_node *n, struct span name)
 	l->unknown += !view.known;
 	l->found[l->count++] = (struct found){view, l->text.size, (uint32_t)name.size};
 	char *copy = writer_reserve(&l->text, name.size + 1);
-	memcpy(copy, name.data, name.size);
-	copy[name.size] = '\0';
+	span_copy_string(copy, name);
 	return l->left == 0;
 }
 

@@ -96,6 +96,12 @@ struct rev {
 	uint32_t sub;
 };
 
+/* Returns true if the record at `a` comes before the record at `b`. */
+static inline bool rev_less(struct rev a, struct rev b)
+{
+	return a.main < b.main || (a.main == b.main && a.sub < b.sub);
+}
+
 enum record_flag {
 	RECORD_TOMBSTONE = 1, /* The key was deleted at this revision. */
 	/* Only a directory's times or link count changed, because a child was added or removed. A
@@ -397,9 +403,6 @@ int mvcc_get_hinted(struct mvcc *m, struct span key, uint64_t ino, uint64_t rev_
 /* Gets the inode number of a key that currently exists, and the revision of its current record.
  * Only the in-memory index is consulted. */
 int mvcc_locate(struct mvcc *m, struct span key, uint64_t *ino, struct rev *stored);
-/* Gives the same result as mvcc_locate, but faster if `hint` is the key's current inode number. */
-int mvcc_locate_hinted(struct mvcc *m, struct span key, uint64_t hint, uint64_t *ino,
-		       struct rev *stored);
 /* Gets the revision of the current record of an inode that currently exists. Only the in-memory
  * index is consulted. */
 int mvcc_locate_inode(struct mvcc *m, uint64_t ino, struct rev *stored);

@@ -86,8 +86,7 @@ static uint64_t get64(const uint8_t *p)
 
 static uint8_t *put_span(uint8_t *p, struct span s)
 {
-	if (s.size > 0)
-		memcpy(p, s.data, s.size);
+	span_copy(p, s);
 	return p + s.size;
 }
 

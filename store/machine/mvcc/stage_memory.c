@@ -31,8 +31,7 @@ struct stage_memory *stage_memory_new(struct span chunk, bool first)
 		.references = 1, .chunks = 1, .mapped = mapped, .data = data, .size = chunk.size};
 	if (mapped)
 		huge_pages_advise(s->data + SMALL_PAGES_BYTES, MAPPED_BYTES - SMALL_PAGES_BYTES);
-	if (chunk.size > 0)
-		memcpy(data, chunk.data, chunk.size);
+	span_copy(data, chunk);
 	return s;
 }
 

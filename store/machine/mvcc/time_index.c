@@ -1,6 +1,8 @@
 /* Maintains and searches the table of sampled revision times. */
 #include "store/machine/mvcc/time_index.h"
 
+#include "base/numbers.h"
+
 #include <string.h>
 
 /* Drops every second sample, and doubles the spacing of future samples. */
@@ -30,15 +32,7 @@ void time_index_add(struct time_index *t, uint64_t revision, int64_t time_ns)
 /* Returns the number of sampled revisions that were made at or before `time_ns`. */
 static size_t count_until(const struct time_index *t, int64_t time_ns)
 {
-	size_t low = 0, high = t->count;
-	while (low < high) {
-		size_t middle = (low + high) / 2;
-		if (t->times_ns[middle] <= time_ns)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return low;
+	return BISECT(i, t->count, t->times_ns[i] <= time_ns);
 }
 
 uint64_t time_index_find(const struct time_index *t, int64_t time_ns)

@@ -2,6 +2,7 @@
 #include "store/machine/mvcc/usage.h"
 
 #include "base/alloc.h"
+#include "base/numbers.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -14,15 +15,7 @@ struct usage_owner {
 /* Returns the first position in the sorted table whose uid is not less than `uid`. */
 static size_t usage_position(const struct usage *u, uint32_t uid)
 {
-	size_t low = 0, high = u->count;
-	while (low < high) {
-		size_t middle = (low + high) / 2;
-		if (u->owners[middle].uid < uid)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return low;
+	return BISECT(i, u->count, u->owners[i].uid < uid);
 }
 
 uint64_t usage_of(const struct usage *u, uint32_t uid)

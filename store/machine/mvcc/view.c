@@ -124,8 +124,7 @@ int mvcc_view_find(const struct mvcc_view *v, struct span path, uint64_t revisio
 
 void mvcc_walk_seek(struct mvcc_walk *w, struct span path)
 {
-	writer_clear(&w->from);
-	writer_raw(&w->from, path.data, path.size);
+	writer_set(&w->from, path.data, path.size);
 	w->offset = w->copied.size;
 	w->stride = 0;
 }
@@ -150,8 +149,7 @@ static int walk_copy(struct mvcc_walk *w)
 	}
 	/* A path plus a zero byte is the smallest greater path. */
 	if (last) {
-		writer_clear(&w->from);
-		writer_raw(&w->from, last->key, last->key_size);
+		writer_set(&w->from, last->key, last->key_size);
 		writer_u8(&w->from, 0);
 	}
 	mvcc_unlock_shared(m);

@@ -10,6 +10,7 @@
 
 #include "base/alloc.h"
 #include "base/assertion.h"
+#include "base/numbers.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -67,16 +68,7 @@ void label_prefix(const char *name, unsigned depth, char out[LABEL_BYTES])
 /* Returns the index of the first revocation whose name does not sort before `name`. */
 static uint32_t labels_position(const struct labels *l, const char *name)
 {
-	uint32_t low = 0, high = l->count;
-
-	while (low < high) {
-		const uint32_t middle = low + (high - low) / 2;
-		if (strcmp(l->revoked[middle].name, name) < 0)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return low;
+	return BISECT(i, l->count, strcmp(l->revoked[i].name, name) < 0);
 }
 
 uint64_t labels_stamp(const struct labels *l, const char *name)

@@ -16,6 +16,7 @@
 #include "base/assertion.h"
 #include "base/hash_table.h"
 #include "store/machine/command/command.h"
+#include "base/numbers.h"
 
 #include <errno.h>
 #include <pthread.h>
@@ -88,16 +89,7 @@ struct leases *leases_new(void)
 /* Returns the index at which the lease is, or would be inserted, in the sorted table. */
 static uint32_t lease_position(const struct leases *l, uint64_t id)
 {
-	uint32_t low = 0;
-	uint32_t high = l->has.count;
-	while (low < high) {
-		uint32_t middle = (low + high) / 2;
-		if (l->has.items[middle]->id < id)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return low;
+	return BISECT(i, l->has.count, l->has.items[i]->id < id);
 }
 
 static struct lease *find_lease(const struct leases *l, uint64_t id)
@@ -194,8 +186,7 @@ static bool name_parse(struct span name, uint64_t *id, int64_t *slot)
 	char *end;
 	if (name.size < PREFIX_BYTES + ID_DIGITS || name.size >= sizeof(text))
 		return false;
-	memcpy(text, name.data, name.size);
-	text[name.size] = '\0';
+	span_copy_string(text, name);
 	errno = 0;
 	*id = strtoull(text + PREFIX_BYTES, &end, 16);
 	*slot = -1;

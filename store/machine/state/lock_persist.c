@@ -9,6 +9,7 @@
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "store/machine/state/lock_internal.h"
+#include "base/numbers.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -20,16 +21,7 @@
 
 static uint32_t file_position(const struct lock_table *t, uint64_t ino)
 {
-	uint32_t low = 0;
-	uint32_t high = t->files_count;
-	while (low < high) {
-		uint32_t middle = (low + high) / 2;
-		if (t->files[middle]->ino < ino)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return low;
+	return BISECT(i, t->files_count, t->files[i]->ino < ino);
 }
 
 struct locked_file *table_file(const struct lock_table *t, uint64_t ino)
@@ -255,8 +247,7 @@ static bool slot_of(struct span name, uint32_t *slot)
 	size_t prefix = strlen(PREFIX);
 	if (name.size == prefix || name.size >= sizeof(text))
 		return false;
-	memcpy(text, name.data, name.size);
-	text[name.size] = '\0';
+	span_copy_string(text, name);
 	char *end;
 	unsigned long number = strtoul(text + prefix, &end, 10);
 	*slot = (uint32_t)number;

@@ -52,8 +52,7 @@ static int load_one(void *ctx, struct span name, struct span value)
 		return 0;
 	if (name.size == prefix || name.size >= sizeof(text))
 		return -EBADMSG;
-	memcpy(text, name.data, name.size);
-	text[name.size] = 0;
+	span_copy_string(text, name);
 	char *end;
 	unsigned long slot = strtoul(text + prefix, &end, 10);
 	struct reader r = reader_over(value.data, value.size);

@@ -4,6 +4,7 @@
 
 #include "base/alloc.h"
 #include "base/assertion.h"
+#include "base/numbers.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -34,11 +35,6 @@ struct watch_hub {
 	size_t count;
 	size_t bytes;
 };
-
-static bool rev_less(struct rev a, struct rev b)
-{
-	return a.main < b.main || (a.main == b.main && a.sub < b.sub);
-}
 
 /* Returns the position after an event. A rename takes two sub-revisions. */
 static struct rev position_after(struct rev rev, uint8_t type)
@@ -82,8 +78,7 @@ static void ring_add(void *ctx, const struct mvcc_event *e)
 	struct kept *k = ring_at(h, h->count++);
 	k->bytes = xmalloc(e->key.size + e->to.size + 1);
 	memcpy(k->bytes, e->key.data, e->key.size);
-	if (e->to.size > 0)
-		memcpy(k->bytes + e->key.size, e->to.data, e->to.size);
+	span_copy(k->bytes + e->key.size, e->to);
 	k->event = *e;
 	k->event.key.data = k->bytes;
 	k->event.to.data = k->bytes + e->key.size;
@@ -152,9 +147,7 @@ void watch_begin(struct watch_hub *h, struct watch *w, struct span key, bool pre
 	*w = (struct watch){.next = {from, 0}, .prefix = prefix, .key_size = key.size, .hub = h};
 	atomic_fetch_add(&h->watches, 1);
 	w->key = xmalloc(key.size + 1);
-	if (key.size > 0)
-		memcpy(w->key, key.data, key.size);
-	w->key[key.size] = '\0';
+	span_copy_string(w->key, key);
 }
 
 void watch_end(struct watch *w)
@@ -259,16 +252,7 @@ static void ring_catch_up(struct watch_hub *h)
 /* Returns the index of the first event in the ring at or after `from`. */
 static size_t ring_find(struct watch_hub *h, struct rev from)
 {
-	size_t low = 0;
-	size_t high = h->count;
-	while (low < high) {
-		size_t middle = (low + high) / 2;
-		if (rev_less(ring_at(h, middle)->event.rev, from))
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return low;
+	return BISECT(i, h->count, rev_less(ring_at(h, i)->event.rev, from));
 }
 
 static bool ring_has(struct watch_hub *h, struct rev from)

@@ -133,8 +133,7 @@ void exchange_seal_answer(const struct exchange *x, struct span head, struct spa
 
 void exchange_deny(struct writer *out)
 {
-	writer_clear(out);
-	writer_raw(out, denial.data, denial.size);
+	writer_set(out, denial.data, denial.size);
 }
 
 int exchange_open_answer(const struct exchange *x, uint8_t *message, size_t size, struct span *body)

@@ -376,8 +376,7 @@ static void end_within_jump(struct reading *r, struct span key, uint32_t part)
 {
 	struct page *p = r->page;
 
-	writer_clear(&p->key);
-	writer_raw(&p->key, key.data, key.size);
+	writer_set(&p->key, key.data, key.size);
 	p->cursor = (struct feed_cursor){
 		.rev = {r->last, 0}, .key = {p->key.data, p->key.size}, .part = part};
 	r->over = p->more = true;

@@ -187,8 +187,7 @@ static int add_record(struct jump *j, struct item *i)
 	if (!is_in_order(j, i) || j->records == RECORDS_MAX ||
 	    (i->record.flags & RECORD_TOMBSTONE) || i->record.stored.main > j->to.revision)
 		return -EPROTO;
-	writer_clear(&j->last_key);
-	writer_raw(&j->last_key, i->record.key.data, i->record.key.size);
+	writer_set(&j->last_key, i->record.key.data, i->record.key.size);
 	if (!j->everything)
 		mvcc_get(j->old, i->record.key, MVCC_NEWEST, &j->before);
 	if (r->ino == 0) /* ITEM_SAME, but the old store lacks the key. */

@@ -243,8 +243,7 @@ static int read_revision(struct batch_replay *r, const struct item *i)
 	r->commit.time_ns = i->time_ns;
 	r->commit.message[0] = '\0';
 	r->commit.author_size = (uint8_t)i->data.size;
-	if (i->data.size > 0)
-		memcpy(r->commit.author, i->data.data, i->data.size);
+	span_copy(r->commit.author, i->data);
 	writer_clear(&r->records);
 	r->records_count = r->blocks = 0;
 	return error;

@@ -20,11 +20,6 @@
 #define NODE_FILE_HEAD "tallyfs-node "
 #define NODE_FILE_FORMAT 2
 
-static int identity_error(struct error *why, int error, const char *path, const char *what)
-{
-	return error_fail(why, error, "%s: %s", path, what);
-}
-
 /* Hashes text with FNV-1a and a final mix. That suffices for cluster and member ids, which need
  * only be equal on all nodes, and differ for different names. */
 static uint64_t hash_text(uint64_t hash, const char *text)
@@ -147,8 +142,8 @@ static int read_node_file(const char *path, struct identity *i, struct error *wh
 	if (rc == 0 && !file_is_whole(i))
 		rc = -EBADMSG;
 	if (rc < 0)
-		identity_error(why, rc, path,
-			       "is damaged or from another version; restore the original file");
+		error_at_path(why, rc, path,
+			      "is damaged or from another version; restore the original file");
 	return rc;
 }
 
@@ -240,7 +235,7 @@ static int describe_restored(const struct store_config *config, struct identity 
 {
 	uint64_t cluster_id = i->cluster_id;
 	if (!datadir_contains(config->data, "store"))
-		return identity_error(
+		return error_at_path(
 			why, -ENODATA, config->data,
 			"was restored from a snapshot, but its store/ is gone: restore it again");
 	describe_new(config, i);
@@ -292,7 +287,7 @@ static int complete_identity(const struct store_config *config, struct identity 
 	*changed = true;
 	i->existing = config->existing;
 	if (i->fresh && config->existing && config->members_count <= 1)
-		return identity_error(
+		return error_at_path(
 			why, -ENODATA, config->data,
 			"has lost its data: mount its disk, or run the line that `tallyctl token` "
 			"prints on a member; to start with no files, remove the option `existing`");
@@ -320,7 +315,7 @@ static int load_or_create_identity(const struct store_config *config, struct ide
 	int rc = read_node_file(path, i, why);
 	if (rc == -ENOENT &&
 	    (datadir_contains(config->data, "wal") || datadir_contains(config->data, "store")))
-		return identity_error(
+		return error_at_path(
 			why, -EBADMSG, path,
 			"is missing although DATA holds a log or a store; put it back, or "
 			"give another DATA");
@@ -336,7 +331,7 @@ static int load_or_create_identity(const struct store_config *config, struct ide
 		return error_fail(why, -EINVAL,
 				  "name=%s is not among the members in cluster=", i->name);
 	rc = changed ? identity_persist(i, config->data) : 0;
-	return rc < 0 ? identity_error(why, rc, path, strerror(-rc)) : 0;
+	return rc < 0 ? error_at_path(why, rc, path, strerror(-rc)) : 0;
 }
 
 int identity_open(const struct store_config *config, struct identity *out, struct error *why)
@@ -345,8 +340,8 @@ int identity_open(const struct store_config *config, struct identity *out, struc
 	int rc = datadir_lock(config->data, &out->lock_fd, why);
 	if (rc == 0 && datadir_has(config->data, DATADIR_MIRROR)) {
 		identity_close(out);
-		return identity_error(why, -EEXIST, config->data,
-				      "holds the copy of a mirror; give mirror=, or another DATA");
+		return error_at_path(why, -EEXIST, config->data,
+				     "holds the copy of a mirror; give mirror=, or another DATA");
 	}
 	if (rc == 0)
 		rc = load_or_create_identity(config, out, why);
@@ -363,7 +358,7 @@ int identity_read(const char *data, struct identity *out, struct error *why)
 	char path[DATADIR_PATH_BYTES];
 	snprintf(path, sizeof(path), "%s/node", data);
 	if (access(path, F_OK) < 0)
-		return identity_error(why, -errno, data, "is not the data directory of a node");
+		return error_at_path(why, -errno, data, "is not the data directory of a node");
 	*out = (struct identity){.lock_fd = -1};
 	int rc = datadir_lock(data, &out->lock_fd, why);
 	if (rc == 0)

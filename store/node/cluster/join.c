@@ -30,16 +30,6 @@ static void request_join_from(struct membership *m, const struct members *t)
 				t->table[i].id);
 }
 
-/* Returns true if a member in the table has this address. A match by name would not do, because a
- * member's address may have changed. */
-static bool lists_address(const struct members *t, const char *address)
-{
-	for (uint32_t i = 0; i < t->count; i++)
-		if (strcmp(t->table[i].who.address, address) == 0)
-			return true;
-	return false;
-}
-
 void membership_ask_all(struct membership *m)
 {
 	const struct identity *me = m->identity;
@@ -61,7 +51,7 @@ void membership_ask_all(struct membership *m)
 	request_join_at(m, m->elsewhere.who.address, m->elsewhere.id);
 	m->elsewhere = (struct identity_peer){0};
 	for (uint32_t i = 0; i < me->first_count; i++)
-		if (!lists_address(known, me->first[i].address))
+		if (!members_has_address(known, me->first[i].address))
 			request_join_at(m, me->first[i].address,
 					members_initial_id(me->first[i].name));
 	for (uint32_t i = 0; known->count == 0 && i < me->peers_count; i++)

@@ -201,7 +201,7 @@ static void drop_stale_entries(struct members *m)
 			entry_drop(m, m->table[i].id);
 }
 
-static bool address_taken(const struct members *m, const char *address)
+bool members_has_address(const struct members *m, const char *address)
 {
 	for (uint32_t i = 0; i < m->count; i++)
 		if (strcmp(m->table[i].who.address, address) == 0)
@@ -217,7 +217,8 @@ int members_add(const struct members *now, uint64_t id, const struct store_membe
 	if (rc < 0)
 		return rc;
 	drop_stale_entries(&m);
-	if (entry_of(&m, id) || members_named(&m, who->name) || address_taken(&m, who->address))
+	if (entry_of(&m, id) || members_named(&m, who->name) ||
+	    members_has_address(&m, who->address))
 		return -EEXIST;
 	if (m.count == STORE_MEMBERS_MAX)
 		return -ENOSPC;
@@ -313,7 +314,7 @@ int members_locate(const struct members *now, uint64_t id, const char *address,
 	for (uint32_t i = 0; i < m.count; i++) {
 		if (m.table[i].id != id)
 			continue;
-		if (m.table[i].who.address[0] || address_taken(&m, address))
+		if (m.table[i].who.address[0] || members_has_address(&m, address))
 			return -EEXIST;
 		snprintf(m.table[i].who.address, sizeof(m.table[i].who.address), "%s", address);
 		*next = m;

@@ -56,6 +56,8 @@ const struct member *members_find(const struct members *m, uint64_t id);
 const struct member *members_named(const struct members *m, const char *name);
 /* Returns a member by its name or by its id in 16 hex digits, or NULL. */
 const struct member *members_by_name_or_id(const struct members *m, const char *text);
+/* Returns true if a member has exactly this address. */
+bool members_has_address(const struct members *m, const char *address);
 bool members_is_voter(const struct members *m, uint64_t id);
 
 /* These functions compute the configuration after adding a learner, promoting one to a voter, or

@@ -39,11 +39,6 @@ struct loading {
 	void (*progress)(uint64_t done_bytes, uint64_t total_bytes);
 };
 
-static int restore_error(const struct restoring *r, int error, const char *path, const char *what)
-{
-	return error_fail(r->why, error, "%s: %s", path, what);
-}
-
 static bool meta_has_prefix(struct span name, const char *prefix)
 {
 	return name.size >= strlen(prefix) && memcmp(name.data, prefix, strlen(prefix)) == 0;
@@ -98,12 +93,12 @@ static int create_temporary_dir(struct restoring *r, const char *data)
 	while (size > 1 && data[size - 1] == '/')
 		size--;
 	if (!path_is_vacant(data))
-		return restore_error(r, -EEXIST, data,
+		return error_at_path(r->why, -EEXIST, data,
 				     "already exists, and is not an empty directory: give the name "
 				     "of a new data directory");
 	if ((size_t)snprintf(r->part, sizeof(r->part), "%.*s" PART, (int)size, data) >=
 	    sizeof(r->part))
-		return restore_error(r, -ENAMETOOLONG, data, "the path is too long");
+		return error_at_path(r->why, -ENAMETOOLONG, data, "the path is too long");
 	snprintf(r->store, sizeof(r->store), "%s/store", r->part);
 	int rc = path_trust_parents(r->part, r->why);
 	if (rc < 0)
@@ -116,7 +111,7 @@ static int create_temporary_dir(struct restoring *r, const char *data)
 		rc = -errno;
 	if (rc == 0)
 		cow_disable(r->part);
-	return rc < 0 ? restore_error(r, rc, r->part, strerror(-rc)) : 0;
+	return rc < 0 ? error_at_path(r->why, rc, r->part, strerror(-rc)) : 0;
 }
 
 static int load_file_chunks(struct loading *r)
@@ -181,7 +176,7 @@ static int rename_into_place(struct restoring *r, const char *data)
 		rc = -errno;
 	if (rc == 0)
 		rc = dir_sync_parent(data);
-	return rc < 0 ? restore_error(r, rc, data, strerror(-rc)) : 0;
+	return rc < 0 ? error_at_path(r->why, rc, data, strerror(-rc)) : 0;
 }
 
 int store_create(const char *data,
@@ -197,7 +192,7 @@ int store_create(const char *data,
 	if (rc == 0) {
 		rc = identity_write_unnamed(r.part, got.cluster_id);
 		if (rc < 0)
-			restore_error(&r, rc, r.part, strerror(-rc));
+			error_at_path(r.why, rc, r.part, strerror(-rc));
 	}
 	if (rc == 0)
 		rc = rename_into_place(&r, data);

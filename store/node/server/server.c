@@ -15,6 +15,7 @@
 #include "store/node/recovery/too_old.h"
 #include "store/node/server/internal.h"
 #include "store/machine/state/lock.h"
+#include "base/thread.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -410,7 +411,6 @@ static void teardown(struct store *s)
 
 static struct store *store_new(const struct store_config *config)
 {
-	pthread_condattr_t attr;
 	struct store *s = xcalloc(1, sizeof(*s));
 	keep_config(s, config);
 	s->identity.lock_fd = -1;
@@ -422,10 +422,7 @@ static struct store *store_new(const struct store_config *config)
 	pthread_mutex_init(&s->loop.fetched_mutex, NULL);
 	pthread_mutex_init(&s->status.mutex, NULL);
 	pthread_mutex_init(&s->loop.requests_mutex, NULL);
-	pthread_condattr_init(&attr);
-	pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
-	pthread_cond_init(&s->status.changed, &attr);
-	pthread_condattr_destroy(&attr);
+	cond_init_monotonic(&s->status.changed);
 	return s;
 }
 
@@ -582,16 +579,13 @@ void store_settle(struct store *s)
  * because the other members may be down. */
 static void transfer_leadership(struct store *s)
 {
-	struct timespec until;
 	int64_t until_ns = clock_mono_ns() + HAND_OVER_NS;
-	until.tv_sec = until_ns / NS_PER_S;
-	until.tv_nsec = until_ns % NS_PER_S;
 	atomic_store(&s->loop.closing, true);
 	waker_wake(&s->waker);
 	pthread_mutex_lock(&s->status.mutex);
 	while (s->status.cluster.members.raft.voters_count > 1 &&
 	       s->status.raft.role == RAFT_LEADER)
-		if (pthread_cond_timedwait(&s->status.changed, &s->status.mutex, &until) != 0)
+		if (cond_wait_until(&s->status.changed, &s->status.mutex, until_ns) != 0)
 			break;
 	pthread_mutex_unlock(&s->status.mutex);
 }

@@ -54,15 +54,10 @@ struct backup_file {
 	bool over;
 };
 
-static int backup_error(struct error *why, int error, const char *path, const char *what)
-{
-	return error_fail(why, error, "%s: %s", path, what);
-}
-
 static int backup_io_error(struct error *why, const char *path)
 {
 	int error = errno ? -errno : -EIO;
-	return backup_error(why, error, path, strerror(-error));
+	return error_at_path(why, error, path, strerror(-error));
 }
 
 static int backup_damaged(const struct backup_file *f, struct error *why, const char *what)
@@ -143,14 +138,14 @@ int backup_file_create(const char *path, struct span manifest, struct span setti
 	struct dump_manifest m;
 	struct stat st;
 	if (strlen(path) >= PATH_MAX)
-		return backup_error(why, -ENAMETOOLONG, "the file", "its name is too long");
+		return error_at_path(why, -ENAMETOOLONG, "the file", "its name is too long");
 	/* The final rename would replace a name such as /dev/null or /dev/stdout. */
 	if (!backup_path_is_stream(path) && lstat(path, &st) == 0 && !S_ISREG(st.st_mode))
-		return backup_error(why, -EINVAL, path,
-				    "not a regular file: give the name of a new file, or - for "
-				    "standard output");
+		return error_at_path(why, -EINVAL, path,
+				     "not a regular file: give the name of a new file, or - for "
+				     "standard output");
 	if (dump_manifest_decode(manifest, &m))
-		return backup_error(why, -EBADMSG, path, "the received data is not a snapshot");
+		return error_at_path(why, -EBADMSG, path, "the received data is not a snapshot");
 	struct backup_file *f = file_new(path, "standard output");
 	writer_raw(&f->manifest_bytes, manifest.data, manifest.size);
 	dump_manifest_decode(span_of_writer(&f->manifest_bytes), &f->manifest);
@@ -169,7 +164,7 @@ int backup_file_add(struct backup_file *f, struct span chunk, struct error *why)
 {
 	struct writer w = {0};
 	if (chunk.size == 0 || dump_chunk_check(&f->manifest, chunk, &f->progress))
-		return backup_error(why, -EBADMSG, f->path, "the received snapshot is damaged");
+		return error_at_path(why, -EBADMSG, f->path, "the received snapshot is damaged");
 	writer_u32(&w, (uint32_t)chunk.size);
 	writer_u32(&w, crc32c(0, chunk.data, chunk.size));
 	bool done = write_exactly(f, w.data, w.size) && write_exactly(f, chunk.data, chunk.size);
@@ -204,7 +199,7 @@ int backup_file_finish(struct backup_file *f, struct error *why)
 {
 	int rc = 0;
 	if (dump_end_check(&f->manifest, &f->progress, f->progress.sum))
-		rc = backup_error(why, -EBADMSG, f->path, "the received snapshot is incomplete");
+		rc = error_at_path(why, -EBADMSG, f->path, "the received snapshot is incomplete");
 	else if (!put_end(f) || fflush(f->stream) != 0 || !make_durable(f))
 		rc = backup_io_error(why, f->path);
 	if (rc < 0)
@@ -270,10 +265,10 @@ static int read_head(struct backup_file *f, struct error *why)
 	uint32_t format = reader_u32(&r);
 	uint32_t size = reader_u32(&r);
 	if (magic != MAGIC)
-		return backup_error(why, -EBADMSG, f->path,
-				    f->is_stream ? "not a tallyfs snapshot; for a snapshot of "
-						   "etcd, give the name of its file"
-						 : "not a tallyfs snapshot");
+		return error_at_path(why, -EBADMSG, f->path,
+				     f->is_stream ? "not a tallyfs snapshot; for a snapshot of "
+						    "etcd, give the name of its file"
+						  : "not a tallyfs snapshot");
 	bool whole =
 		size <= DUMP_MANIFEST_BYTES_MAX && read_exactly(f, bytes + HEAD_BYTES, size + 4);
 	bool ours = whole && head_is_ours(bytes, HEAD_BYTES + size);
@@ -289,7 +284,7 @@ static int read_head(struct backup_file *f, struct error *why)
 	    dump_manifest_decode((struct span){f->manifest_bytes.data, size}, &f->manifest))
 		return backup_damaged(f, why, "its header has a bad checksum");
 	if (mvcc_is_too_old(f->manifest.format, f->manifest.revision))
-		return backup_error(
+		return error_at_path(
 			why, -EPROTONOSUPPORT, f->path,
 			"in the format of tallyfs 0.5.0 or older; upgrade through 0.6.0: "
 			"restore it with that version, change a file, and save it again");

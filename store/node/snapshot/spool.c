@@ -130,11 +130,8 @@ static bool spool_should_give_up(const struct spool *s)
 /* Waits until `due` holds. Returns false if the dump has ended. The caller holds the mutex. */
 static bool spool_await(struct spool *s, bool (*due)(const struct spool *s))
 {
-	while (s->dump && !due(s)) {
-		int64_t ns = clock_mono_ns() + WATCH_NS;
-		const struct timespec until = {.tv_sec = ns / NS_PER_S, .tv_nsec = ns % NS_PER_S};
-		pthread_cond_timedwait(&s->closing, &s->mutex, &until);
-	}
+	while (s->dump && !due(s))
+		cond_wait_until(&s->closing, &s->mutex, clock_mono_ns() + WATCH_NS);
 	return s->dump != NULL;
 }
 
@@ -166,7 +163,6 @@ int spool_open(struct mvcc *m, const char *dir, struct spool **out)
 {
 	struct mvcc_dump *dump;
 	struct dump_manifest manifest = {0};
-	pthread_condattr_t attr;
 	pthread_t thread;
 	int rc = mvcc_dump_open(m, &dump);
 	if (rc < 0)
@@ -176,10 +172,7 @@ int spool_open(struct mvcc *m, const char *dir, struct spool **out)
 	*s = (struct spool){.dir = xstrdup(dir), .bytes = manifest.bytes, .fd = -1, .dump = dump};
 	writer_raw(&s->manifest, mvcc_dump_manifest(dump).data, mvcc_dump_manifest(dump).size);
 	pthread_mutex_init(&s->mutex, NULL);
-	pthread_condattr_init(&attr);
-	pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
-	pthread_cond_init(&s->closing, &attr);
-	pthread_condattr_destroy(&attr);
+	cond_init_monotonic(&s->closing);
 	if (rc == 0)
 		rc = thread_start(&thread, "spool", spool_thread_main, s);
 	if (rc != 0) {

@@ -167,14 +167,12 @@ static int64_t deadline_of(const struct snapshots *t)
 static bool wait_for_input(struct snapshots *t)
 {
 	int64_t deadline_ns = deadline_of(t);
-	struct timespec until = {.tv_sec = deadline_ns / NS_PER_S,
-				 .tv_nsec = deadline_ns % NS_PER_S};
 	while (!t->stop && t->in.count == 0 && t->wanted_count == 0 && t->caught_up_count == 0 &&
 	       !t->lost_lead && !t->settled && clock_mono_ns() < deadline_ns) {
 		if (deadline_ns == INT64_MAX)
 			pthread_cond_wait(&t->work, &t->mutex);
 		else
-			pthread_cond_timedwait(&t->work, &t->mutex, &until);
+			cond_wait_until(&t->work, &t->mutex, deadline_ns);
 	}
 	return !t->stop;
 }
@@ -257,7 +255,6 @@ struct snapshots *snapshots_start(const struct snapshots_config *config)
 	struct receiver_config into = {.data = config->data,
 				       .cluster_id = config->cluster_id,
 				       .segment_bytes = config->segment_bytes};
-	pthread_condattr_t attr;
 	struct snapshots *t = xcalloc(1, sizeof(*t));
 	t->config = *config;
 	sender.ctx = receiver.ctx = t;
@@ -266,10 +263,7 @@ struct snapshots *snapshots_start(const struct snapshots_config *config)
 	t->receiver = receiver_new(&into, &receiver);
 	atomic_store(&t->retain_index, UINT64_MAX);
 	pthread_mutex_init(&t->mutex, NULL);
-	pthread_condattr_init(&attr);
-	pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
-	pthread_cond_init(&t->work, &attr);
-	pthread_condattr_destroy(&attr);
+	cond_init_monotonic(&t->work);
 	if (thread_start(&t->thread, "snapshot", snapshot_thread_main, t) != 0)
 		abort_because("cannot start a thread; raise the process limit (ulimit -u)");
 	return t;

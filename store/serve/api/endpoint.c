@@ -116,9 +116,8 @@ struct endpoint {
 
 static void endpoint_wake(struct endpoint *e)
 {
-	uint64_t one = 1;
 	/* This fails only on overflow, and then the eventfd is already readable. */
-	(void)!write(e->wake_fd, &one, sizeof(one));
+	eventfd_write(e->wake_fd, 1);
 }
 
 /* Runs on a thread of the store. It only queues the finished request for the endpoint thread. */

@@ -242,14 +242,13 @@ static int64_t cpu_ns(void *ctx)
  * barrier to the feed. Returns false if the thread must exit. */
 static bool await_work(struct feed_thread *t, int64_t until_ns, struct writer *messages)
 {
-	const struct timespec until = {until_ns / NS_PER_S, until_ns % NS_PER_S};
 	int timed_out = until_ns <= clock_mono_ns();
 
 	pthread_mutex_lock(&t->lock);
 	t->watching = feed_has_polls(t->feed); /* Only waiting mirrors need new revisions. */
 	while (!timed_out && !t->stopping && t->inbox.size == 0 && !t->barrier_ended &&
 	       !(t->watching && t->revised))
-		timed_out = pthread_cond_timedwait(&t->wake, &t->lock, &until);
+		timed_out = cond_wait_until(&t->wake, &t->lock, until_ns);
 	const struct writer arrived = t->inbox;
 	t->inbox = *messages;
 	*messages = arrived;
@@ -300,7 +299,6 @@ static void *feed_thread_run(void *ctx)
 struct feed_thread *feed_thread_new(struct store *s, struct listener *l)
 {
 	struct feed_thread *t = xcalloc(1, sizeof(*t));
-	pthread_condattr_t monotonic;
 
 	t->store = s;
 	t->listener = l;
@@ -314,10 +312,7 @@ struct feed_thread *feed_thread_new(struct store *s, struct listener *l)
 						.quiet = on_quiet,
 						.cpu_ns = cpu_ns});
 	pthread_mutex_init(&t->lock, NULL);
-	pthread_condattr_init(&monotonic);
-	pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
-	pthread_cond_init(&t->wake, &monotonic);
-	pthread_condattr_destroy(&monotonic);
+	cond_init_monotonic(&t->wake);
 	return t;
 }
 

@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/eventfd.h>
 #include <unistd.h>
 
 /* The events of one revision are split over several responses only if they exceed this size. */
@@ -15,10 +16,9 @@
 static void long_polls_wake(struct watch_listener *l)
 {
 	struct long_polls *ws = (struct long_polls *)l;
-	uint64_t one = 1;
 	/* The write fails only on overflow, and then the eventfd is already readable. */
 	if (atomic_load(&ws->count) > 0 && !atomic_exchange(&ws->wake_pending, true))
-		(void)!write(ws->wake_fd, &one, sizeof(one));
+		eventfd_write(ws->wake_fd, 1);
 }
 
 void long_polls_open(struct long_polls *ws, struct watch_hub *hub, int wake_fd)
@@ -106,8 +106,7 @@ static void format_kv(struct writer *out, const struct mvcc_event *e)
 	else if (e->type == MVCC_EVENT_RENAME)
 		kv.flags = KV_RENAMED;
 	void *room = kv_encode(out, &kv, (uint32_t)e->to.size);
-	if (e->to.size > 0)
-		memcpy(room, e->to.data, e->to.size);
+	span_copy(room, e->to);
 }
 
 static void refuse_long_poll(struct long_polls *ws, struct long_poll *w, int error,

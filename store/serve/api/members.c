@@ -10,9 +10,7 @@ static bool copy_text(struct span from, char *to, size_t to_size)
 {
 	if (from.size >= to_size || (from.size > 0 && memchr(from.data, 0, from.size)))
 		return false;
-	if (from.size > 0)
-		memcpy(to, from.data, from.size);
-	to[from.size] = '\0';
+	span_copy_string(to, from);
 	return true;
 }
 

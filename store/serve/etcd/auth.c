@@ -89,7 +89,8 @@ static void login_answer(struct etcd_call *call, const struct password_result *r
 	Etcd__ResponseHeader header = etcd_current_header(call->service);
 	Etcd__AuthenticateResponse response = ETCD__AUTHENTICATE_RESPONSE__INIT;
 	const struct auth_view *view = guard_view(call->service);
-	const struct span name = etcd_text(((const Etcd__AuthUserRequest *)call->request)->name);
+	const struct span name =
+		span_of_string(((const Etcd__AuthUserRequest *)call->request)->name);
 	struct etcd_auth *a = call->state;
 	const struct auth_user *u =
 		view->enabled ? auth_find_user(&view->realm->state, name) : NULL;
@@ -98,7 +99,8 @@ static void login_answer(struct etcd_call *call, const struct password_result *r
 	/* The password may have been changed while the old hash was checked. */
 	if (!view->enabled) {
 		etcd_call_finish(call, ETCD_AUTH_NOT_ENABLED);
-	} else if (result->error == -EACCES || !u || !span_equal(u->hash, etcd_text(a->secret))) {
+	} else if (result->error == -EACCES || !u ||
+		   !span_equal(u->hash, span_of_string(a->secret))) {
 		etcd_call_finish(call, ETCD_AUTH_FAILED);
 	} else if (result->error) {
 		etcd_call_finish(call, etcd_error_from_errno(result->error));
@@ -118,7 +120,7 @@ static void login_check(struct etcd_call *call)
 	const Etcd__AuthUserRequest *r = (const void *)call->request;
 	const struct auth_view *view = guard_view(call->service);
 	const struct auth_user *u =
-		view->enabled ? auth_find_user(&view->realm->state, etcd_text(r->name)) : NULL;
+		view->enabled ? auth_find_user(&view->realm->state, span_of_string(r->name)) : NULL;
 
 	/* A client with a password in its settings continues without it after "not enabled". */
 	if (!view->enabled) {
@@ -218,7 +220,7 @@ static void change_hashed(struct etcd_call *call, const struct password_result *
 	struct etcd_auth *a = call->state;
 
 	memcpy(a->secret, result->hash, sizeof(a->secret));
-	a->change.secret = etcd_text(a->secret);
+	a->change.secret = span_of_string(a->secret);
 	if (result->error)
 		etcd_call_finish(call, etcd_error_from_errno(result->error));
 	else
@@ -257,7 +259,7 @@ void etcd_user_add(struct etcd_call *call)
 {
 	const Etcd__AuthUserAddRequest *r = (const void *)call->request;
 	const struct auth_change change = {AUTH_USER_ADD, r->options && r->options->no_password,
-					   .user = etcd_text(r->name)};
+					   .user = span_of_string(r->name)};
 
 	if (change.no_password)
 		change_run(call, change);
@@ -269,7 +271,7 @@ void etcd_user_delete(struct etcd_call *call)
 {
 	const Etcd__AuthNameRequest *r = (const void *)call->request;
 
-	change_run(call, (struct auth_change){AUTH_USER_DELETE, .user = etcd_text(r->name)});
+	change_run(call, (struct auth_change){AUTH_USER_DELETE, .user = span_of_string(r->name)});
 }
 
 void etcd_user_password(struct etcd_call *call)
@@ -277,7 +279,7 @@ void etcd_user_password(struct etcd_call *call)
 	const Etcd__AuthUserRequest *r = (const void *)call->request;
 
 	if (change_begin(call,
-			 (struct auth_change){AUTH_USER_PASSWORD, .user = etcd_text(r->name)}))
+			 (struct auth_change){AUTH_USER_PASSWORD, .user = span_of_string(r->name)}))
 		change_hash(call, r->password, r->hashedpassword);
 }
 
@@ -285,36 +287,36 @@ void etcd_user_grant(struct etcd_call *call)
 {
 	const Etcd__AuthUserGrantRoleRequest *r = (const void *)call->request;
 
-	change_run(call, (struct auth_change){AUTH_USER_GRANT, .user = etcd_text(r->user),
-					      .role = etcd_text(r->role)});
+	change_run(call, (struct auth_change){AUTH_USER_GRANT, .user = span_of_string(r->user),
+					      .role = span_of_string(r->role)});
 }
 
 void etcd_user_revoke(struct etcd_call *call)
 {
 	const Etcd__AuthUserRevokeRoleRequest *r = (const void *)call->request;
 
-	change_run(call, (struct auth_change){AUTH_USER_REVOKE, .user = etcd_text(r->name),
-					      .role = etcd_text(r->role)});
+	change_run(call, (struct auth_change){AUTH_USER_REVOKE, .user = span_of_string(r->name),
+					      .role = span_of_string(r->role)});
 }
 
 void etcd_role_add(struct etcd_call *call)
 {
 	const Etcd__AuthNameRequest *r = (const void *)call->request;
 
-	change_run(call, (struct auth_change){AUTH_ROLE_ADD, .role = etcd_text(r->name)});
+	change_run(call, (struct auth_change){AUTH_ROLE_ADD, .role = span_of_string(r->name)});
 }
 
 void etcd_role_delete(struct etcd_call *call)
 {
 	const Etcd__AuthRoleRequest *r = (const void *)call->request;
 
-	change_run(call, (struct auth_change){AUTH_ROLE_DELETE, .role = etcd_text(r->role)});
+	change_run(call, (struct auth_change){AUTH_ROLE_DELETE, .role = span_of_string(r->role)});
 }
 
 void etcd_role_grant(struct etcd_call *call)
 {
 	const Etcd__AuthRoleGrantPermissionRequest *r = (const void *)call->request;
-	struct auth_change change = {AUTH_ROLE_GRANT, .role = etcd_text(r->name)};
+	struct auth_change change = {AUTH_ROLE_GRANT, .role = span_of_string(r->name)};
 
 	if (!r->perm || (unsigned)r->perm->permtype > AUTH_READ_WRITE) {
 		etcd_call_finish(call, r->perm ? ETCD_MALFORMED : ETCD_PERMISSION_NOT_GIVEN);
@@ -329,7 +331,7 @@ void etcd_role_revoke(struct etcd_call *call)
 {
 	const Etcd__AuthRoleRevokePermissionRequest *r = (const void *)call->request;
 
-	change_run(call, (struct auth_change){AUTH_ROLE_REVOKE, .role = etcd_text(r->role),
+	change_run(call, (struct auth_change){AUTH_ROLE_REVOKE, .role = span_of_string(r->role),
 					      .grant.key = etcd_span(r->key),
 					      .grant.end = etcd_span(r->range_end)});
 }

@@ -43,9 +43,4 @@ void etcd_user_list(struct etcd_call *call);
 void etcd_role_get(struct etcd_call *call);
 void etcd_role_list(struct etcd_call *call);
 
-static inline struct span etcd_text(const char *text)
-{
-	return (struct span){text, strlen(text)};
-}
-
 #endif

@@ -68,7 +68,8 @@ static void send_roles(struct etcd_call *call, const void *array, size_t count, 
 /* Sends a user's roles. Only root may ask about other users. */
 static void user_answer(struct etcd_call *call)
 {
-	const struct span name = etcd_text(((const Etcd__AuthNameRequest *)call->request)->name);
+	const struct span name =
+		span_of_string(((const Etcd__AuthNameRequest *)call->request)->name);
 	struct auth_rights rights;
 
 	if (!guard_require_user(call, &rights) ||
@@ -123,7 +124,8 @@ static void send_grants(struct etcd_call *call, const struct auth_grant *grants,
 /* Sends a role's permissions, to root or to a user who has that role. */
 static void role_answer(struct etcd_call *call)
 {
-	const struct span name = etcd_text(((const Etcd__AuthRoleRequest *)call->request)->role);
+	const struct span name =
+		span_of_string(((const Etcd__AuthRoleRequest *)call->request)->role);
 	/* End "\0": all keys. */
 	const struct auth_grant everything = {AUTH_READ_WRITE, .end = {"", 1}};
 	struct auth_rights rights;

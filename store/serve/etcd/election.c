@@ -24,7 +24,7 @@ static void lock_answer(struct etcd_call *call)
 	Etcd__LockResponse response = ETCD__LOCK_RESPONSE__INIT;
 
 	response.header = &header;
-	response.key = etcd_bytes(queue_span(&q->key));
+	response.key = etcd_bytes(span_of_writer(&q->key));
 	etcd_call_send(call, &response.base);
 }
 
@@ -64,7 +64,7 @@ static void campaign_answer(struct etcd_call *call)
 	Etcd__LeaderKey leader = ETCD__LEADER_KEY__INIT;
 
 	leader.name = ((const Etcd__CampaignRequest *)call->request)->name;
-	leader.key = etcd_bytes(queue_span(&q->key));
+	leader.key = etcd_bytes(span_of_writer(&q->key));
 	leader.rev = (int64_t)q->created;
 	leader.lease = q->lease;
 	response.header = &header;

@@ -166,7 +166,7 @@ static void queue_submit(struct etcd_call *call, struct kv_step *steps, uint32_t
 	kv_txn_encode(&bytes, &(struct kv_txn){.steps = steps, .count = count});
 	c.uid = kv_payer(call);
 	c.key = call->service->root;
-	c.value = queue_span(&bytes);
+	c.value = span_of_writer(&bytes);
 	store_submit(call->service->store, &c, op);
 	writer_free(&bytes);
 }
@@ -237,10 +237,11 @@ static int queue_read_created(struct etcd_queue *q, uint64_t *out)
 	struct writer path = {0};
 	struct mvcc_entry entry;
 	struct kv_pair pair = {0};
-	int error = kv_find(&q->space, queue_span(&q->key), q->revision, &path, &entry);
+	int error = kv_find(&q->space, span_of_writer(&q->key), q->revision, &path, &entry);
 
 	if (!error && entry.type != 0)
-		error = kv_pair_load(&q->space, queue_span(&q->key), entry.stored, false, &pair);
+		error = kv_pair_load(&q->space, span_of_writer(&q->key), entry.stored, false,
+				     &pair);
 	*out = pair.create_revision;
 	kv_pair_done(&pair);
 	writer_free(&path);
@@ -296,7 +297,7 @@ void queue_join(struct etcd_call *call, const ProtobufCBinaryData *value,
 	writer_raw(&q->key, id, (size_t)size);
 	q->then = then;
 	const struct kv_step put = {.type = KV_PUT,
-				    .range.key = queue_span(&q->key),
+				    .range.key = span_of_writer(&q->key),
 				    .value = value ? etcd_span(*value) : (struct span){0},
 				    .number = q->lease};
 	/* The put is the failure branch: it is skipped if the key exists and, if `value` is given,
@@ -329,7 +330,7 @@ static void queue_left(struct store_op *op)
 static void queue_leave(struct etcd_call *call)
 {
 	const struct etcd_queue *q = call->state;
-	const struct kv_range own = {.key = queue_span(&q->key)};
+	const struct kv_range own = {.key = span_of_writer(&q->key)};
 	struct kv_step steps[] = {
 		{.type = KV_IF, .success = 2, .failure = 5, .end = 5},
 		compare_created(own, KV_EQUAL, (int64_t)q->created),

@@ -32,14 +32,9 @@ struct etcd_queue {
 	struct kv_result result;
 };
 
-static inline struct span queue_span(const struct writer *w)
-{
-	return (struct span){w->data, w->size};
-}
-
 static inline struct kv_range queue_range(const struct etcd_queue *q)
 {
-	return (struct kv_range){queue_span(&q->prefix), queue_span(&q->prefix_end)};
+	return (struct kv_range){span_of_writer(&q->prefix), span_of_writer(&q->prefix_end)};
 }
 
 /* Sets the queue's key range to NAME/. Returns false if it has finished the call with an error. */

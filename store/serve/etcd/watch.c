@@ -280,8 +280,7 @@ static struct etcd_watcher *stream_add(struct etcd_watch_stream *s, const struct
 	w->range = (struct kv_range){{w->keys, range->key.size},
 				     {w->keys + range->key.size, range->end.size}};
 	memcpy(w->keys, range->key.data, range->key.size);
-	if (range->end.size > 0)
-		memcpy(w->keys + range->key.size, range->end.data, range->end.size);
+	span_copy(w->keys + range->key.size, range->end);
 	if (all->bytes == 0) /* Without watchers no rounds run, so `head` is stale. */
 		all->head = watch_revision(s->call) + 1;
 	all->bytes += watcher_bytes(range);

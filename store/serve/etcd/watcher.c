@@ -184,8 +184,7 @@ static void round_send(struct watch_round *r, struct etcd_call *call, int64_t id
 	for (struct reader cuts = reader_over(r->cuts.data, r->cuts.size);
 	     reader_left(&cuts) > 0;) {
 		size_t end = reader_u64(&cuts);
-		writer_clear(&fragment);
-		writer_raw(&fragment, r->response.data + start, end - start);
+		writer_set(&fragment, r->response.data + start, end - start);
 		round_append(&fragment, &head);
 		etcd_call_send_packed(call, &etcd__watch_response__descriptor,
 				      span_of_writer(&fragment));

@@ -33,8 +33,7 @@ int backend_put_checked(MDB_txn *txn, MDB_dbi dbi, const void *key, size_t key_s
 	int rc = mdb_put(txn, dbi, &k, &v, MDB_RESERVE);
 	if (rc)
 		return rc;
-	if (value.size > 0)
-		memcpy(v.mv_data, value.data, value.size);
+	span_copy(v.mv_data, value);
 	memcpy((uint8_t *)v.mv_data + value.size, &crc, sizeof crc);
 	return 0;
 }

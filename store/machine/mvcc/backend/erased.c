@@ -3,6 +3,7 @@
 #include "store/machine/mvcc/backend/erased.h"
 
 #include "store/machine/mvcc/index.h"
+#include "base/numbers.h"
 
 #include <stdlib.h>
 
@@ -18,12 +19,6 @@ struct erased_scan {
 	bool with_records;
 	struct writer old; /* An array of struct old_record. */
 };
-
-static int order_inodes(const void *a, const void *b)
-{
-	const uint64_t *x = a, *y = b;
-	return (*x > *y) - (*x < *y);
-}
 
 static int order_revisions(const void *a, const void *b)
 {
@@ -86,7 +81,7 @@ int erased_find(struct erased *e, bool with_records)
 	}
 	writer_free(&s.old);
 	array_sort(&e->records, sizeof(struct rev), order_revisions);
-	array_sort(&e->inodes, sizeof(uint64_t), order_inodes);
+	array_sort(&e->inodes, sizeof(uint64_t), compare_u64);
 	return error;
 }
 
@@ -103,7 +98,7 @@ bool erased_has_record(const struct erased *e, struct rev rev)
 
 bool erased_has_inode(const struct erased *e, uint64_t ino)
 {
-	return !array_has(&e->inodes, &ino, sizeof ino, order_inodes);
+	return !array_has(&e->inodes, &ino, sizeof ino, compare_u64);
 }
 
 /* A block from before the compact revision is erased if its file has no records left, or if a newer

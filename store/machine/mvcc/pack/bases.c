@@ -8,6 +8,7 @@
 #include "base/assertion.h"
 #include "store/machine/mvcc/internal.h"
 #include "store/machine/mvcc/pack/entry.h"
+#include "base/numbers.h"
 
 #include <errno.h>
 #include <search.h>
@@ -117,12 +118,6 @@ static int scan_file(struct file_scan *s, uint64_t ino)
 	return result < 0 && result != -EIO ? result : scan_end_version(s, UINT64_MAX);
 }
 
-static int by_inode_number(const void *a, const void *b)
-{
-	const uint64_t *x = a, *y = b;
-	return (*x > *y) - (*x < *y);
-}
-
 int pack_bases_find(struct mvcc *m, uint64_t compact_rev, struct pack_bases *bases)
 {
 	size_t count;
@@ -132,7 +127,7 @@ int pack_bases_find(struct mvcc *m, uint64_t compact_rev, struct pack_bases *bas
 		return error;
 	uint64_t *inodes = pins_before(&m->pins, compact_rev, &count);
 	pack_bases_free(bases);
-	qsort(inodes, count, sizeof *inodes, by_inode_number);
+	qsort(inodes, count, sizeof *inodes, compare_u64);
 	struct file_scan s = {.bases = bases, .m = m, .txn = txn, .compact_rev = compact_rev};
 	for (size_t i = 0, next = 0; i < count && !error; i = next) {
 		while (next < count && inodes[next] == inodes[i])
