@@ -2,8 +2,6 @@
  * use a path that another user could redirect. */
 #include "base/path_trust.h"
 
-#include "base/error.h"
-
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>

@@ -3,7 +3,6 @@
 
 #include "base/alloc.h"
 #include "base/assertion.h"
-#include "base/host_port.h"
 #include "base/thread.h"
 
 #include <errno.h>

@@ -3,7 +3,6 @@
 
 #include "base/alloc.h"
 #include "base/assertion.h"
-#include "base/error.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -6,7 +6,6 @@
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/clock.h"
-#include "base/error.h"
 #include "base/log.h"
 #include "fs/cache/dentry_inval.h"
 #include "fs/cache/event_thread.h"
@@ -38,7 +37,6 @@
 
 #include <errno.h>
 #include <poll.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -5,7 +5,6 @@
 #include "base/cow.h"
 #include "base/dir_sync.h"
 #include "base/durable_file.h"
-#include "base/error.h"
 #include "base/path_trust.h"
 #include "store/machine/mvcc/dump.h"
 

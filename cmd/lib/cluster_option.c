@@ -1,7 +1,6 @@
 /* Parses the list of members in the option cluster=. */
 #include "cmd/lib/cluster_option.h"
 
-#include "base/error.h"
 #include "base/host_port.h"
 
 #include <errno.h>

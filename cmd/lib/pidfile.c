@@ -1,11 +1,9 @@
 /* Writes and reads the process ID of the daemon in DATA/lock. */
 #include "cmd/lib/pidfile.h"
 
-#include "base/error.h"
 #include "fs/fs.h"
 
 #include <fcntl.h>
-#include <limits.h>
 #include <stdio.h>
 #include <sys/sysmacros.h>
 #include <time.h>

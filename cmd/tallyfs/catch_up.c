@@ -2,7 +2,6 @@
 #include "cmd/tallyfs/catch_up.h"
 
 #include "base/clock.h"
-#include "base/error.h"
 
 #include <errno.h>
 #include <stdio.h>

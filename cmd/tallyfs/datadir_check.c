@@ -1,13 +1,11 @@
 /* Checks that a new data directory holds no unrelated files. One with DATA/node is not new. */
 #include "cmd/tallyfs/datadir_check.h"
 
-#include "base/error.h"
 #include "store/datadir.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <limits.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>

@@ -1,7 +1,6 @@
 /* Checks the options of etcd's API, and starts its server. */
 #include "cmd/tallyfs/etcd_options.h"
 
-#include "base/error.h"
 #include "base/host_port.h"
 #include "base/log.h"
 #include "base/path_trust.h"

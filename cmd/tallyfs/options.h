@@ -6,7 +6,6 @@
 #include "base/error.h"
 #include "cmd/tallyfs/etcd_options.h"
 #include "cmd/tallyfs/inherited.h"
-#include "store/store.h"
 
 #include <limits.h>
 

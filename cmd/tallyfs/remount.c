@@ -1,7 +1,6 @@
 /* Implements `mount -o remount` for a running tallyfs mount. */
 #include "cmd/tallyfs/remount.h"
 
-#include "base/error.h"
 #include "base/log.h"
 #include "base/path_trust.h"
 #include "cmd/lib/pidfile.h"

@@ -8,7 +8,6 @@
 #include "base/crc32c.h"
 #include "base/log.h"
 #include "fs/fuse/internal.h"
-#include "fs/fuse/mount.h"
 #include "store/machine/command/author.h"
 #include "store/machine/state/user_share.h"
 

@@ -9,7 +9,6 @@
 #include "base/assertion.h"
 
 #include <fuse_lowlevel.h>
-#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -7,7 +7,6 @@
 #include "base/log.h"
 #include "fs/cache/event_thread.h"
 #include "fs/fuse/connection.h"
-#include "fs/fuse/request.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/sync/held_save.h"
 #include "fs/sync/revalidate.h"

@@ -45,7 +45,6 @@ struct lock_waits {
 };
 
 static void wake_lock_waiters(void *ctx);
-static void parked_interrupted(fuse_req_t req, void *data);
 
 void lock_waits_begin(struct fs *fs)
 {

@@ -9,7 +9,6 @@
 #include "base/clock.h"
 #include "fs/cache/event_thread.h"
 #include "fs/fuse/interrupt.h"
-#include "fs/virtual/history_access.h"
 #include "fs/virtual/watch_index.h"
 #include "store/machine/state/user_share.h"
 

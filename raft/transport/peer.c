@@ -28,7 +28,6 @@
 
 #include "base/alloc.h"
 #include "base/assertion.h"
-#include "base/error.h"
 #include "base/host_port.h"
 #include "base/tcp_url.h"
 #include "base/clock.h"
@@ -45,7 +44,6 @@
 #include <nanomsg/pipeline.h>
 #include <nanomsg/tcp.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

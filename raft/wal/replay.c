@@ -1,6 +1,5 @@
 /* Replays the write-ahead log at startup. The log is a series of segment files, which hold frames:
  * one write and sync each. A frame includes the CRC of the previous one, so gaps are detected. */
-#include "base/error.h"
 #include "raft/wal/internal.h"
 
 #include <errno.h>

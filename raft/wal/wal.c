@@ -60,7 +60,6 @@
  * 3. Otherwise acknowledged data is corrupt, and wal_open fails. */
 #include "base/alloc.h"
 #include "base/assertion.h"
-#include "base/error.h"
 #include "raft/wal/internal.h"
 
 #include <errno.h>

@@ -6,7 +6,6 @@
 #include "store/machine/command/acl.h"
 #include "store/machine/history/content.h"
 
-#include <errno.h>
 #include <sys/stat.h>
 
 /* The limit on the changes that one undo can take back. Each change counts as its key plus 128

@@ -7,7 +7,6 @@
 #include "base/assertion.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #define FANOUT 64u
 /* A leaf or branch with fewer entries is merged with a sibling, or takes entries from it. */

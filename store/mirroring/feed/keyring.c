@@ -3,7 +3,6 @@
 #include "store/mirroring/feed/keyring.h"
 
 #include "base/alloc.h"
-#include "base/error.h"
 
 #include <ctype.h>
 #include <errno.h>

@@ -2,7 +2,6 @@
  * id, so that a cloned data directory is not mistaken for the original. */
 #include "store/mirroring/mirror/identity.h"
 
-#include "base/error.h"
 #include "base/random.h"
 #include "store/datadir.h"
 

@@ -3,7 +3,6 @@
  * cluster=. Notes record which incarnation first used each of their names. */
 #include "store/node/cluster/identity.h"
 
-#include "base/error.h"
 #include "base/random.h"
 #include "store/datadir.h"
 

@@ -28,7 +28,6 @@
 
 #include "base/error.h"
 #include "store/node/cluster/bootstrap.h"
-#include "store/machine/command/op.h"
 #include "store/config.h"
 
 struct identity_peer {

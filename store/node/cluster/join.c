@@ -50,6 +50,7 @@ void membership_ask_all(struct membership *m)
 	request_join_from(m, known);
 	request_join_at(m, m->elsewhere.who.address, m->elsewhere.id);
 	m->elsewhere = (struct identity_peer){0};
+	/* A match by name would not do, because a member's address may have changed. */
 	for (uint32_t i = 0; i < me->first_count; i++)
 		if (!members_has_address(known, me->first[i].address))
 			request_join_at(m, me->first[i].address,

@@ -74,9 +74,6 @@ bool member_request_needs_quorum(struct span bytes)
 }
 
 static int refuse_change(char *why, int error, const char *format, ...)
-	__attribute__((format(printf, 3, 4)));
-
-static int refuse_change(char *why, int error, const char *format, ...)
 {
 	va_list args;
 	va_start(args, format);

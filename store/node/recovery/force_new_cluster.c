@@ -13,7 +13,6 @@
 #include "store/node/recovery/force_new_cluster.h"
 
 #include "base/clock.h"
-#include "base/error.h"
 #include "base/log.h"
 #include "base/random.h"
 #include "store/machine/apply/apply.h"

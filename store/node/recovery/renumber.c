@@ -2,7 +2,6 @@
  * stopped node. It also reads the members of a stopped node for other commands. */
 #include "store/node/recovery/renumber.h"
 
-#include "base/error.h"
 #include "raft/wal/wal.h"
 #include "store/machine/apply/apply.h"
 #include "store/node/cluster/membership.h"

@@ -4,7 +4,6 @@
 #include "base/clock.h"
 #include "base/cow.h"
 #include "base/dir_sync.h"
-#include "base/error.h"
 #include "base/path_trust.h"
 #include "base/random.h"
 #include "store/node/cluster/identity.h"

@@ -2,7 +2,6 @@
 #include "store/node/recovery/salvage.h"
 
 #include "base/alloc.h"
-#include "base/error.h"
 #include "raft/wal/wal.h"
 #include "store/node/cluster/identity.h"
 #include "store/datadir.h"

@@ -2,7 +2,6 @@
  * user. */
 #include "store/node/recovery/startup_check.h"
 
-#include "base/error.h"
 #include "base/log.h"
 #include "store/datadir.h"
 #include "store/machine/mvcc/dump.h"

@@ -1,7 +1,6 @@
 /* cluster_io.c: connects membership.c to the loop thread, starts the replica (which drives Raft)
  * once the node has a member id, and publishes the cluster's status to other threads. */
 #include "base/clock.h"
-#include "base/error.h"
 #include "base/log.h"
 #include "store/node/server/internal.h"
 

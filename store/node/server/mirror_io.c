@@ -1,7 +1,6 @@
 /* mirror_io.c: runs a struct store as a mirror: a read-only copy that follows another node, its
  * upstream (store/mirroring/mirror). Raft, the log and the apply thread are not started. */
 #include "base/clock.h"
-#include "base/error.h"
 #include "base/thread.h"
 #include "store/mirroring/mirror/identity.h"
 #include "store/mirroring/mirror/mirror.h"

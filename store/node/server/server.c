@@ -4,7 +4,6 @@
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/clock.h"
-#include "base/error.h"
 #include "base/log.h"
 #include "base/random.h"
 #include "base/shell_word.h"

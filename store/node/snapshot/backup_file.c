@@ -22,7 +22,6 @@
 #include "base/alloc.h"
 #include "base/crc32c.h"
 #include "base/dir_sync.h"
-#include "base/error.h"
 
 #include <errno.h>
 #include <fcntl.h>

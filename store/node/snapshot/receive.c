@@ -82,9 +82,6 @@ static void send_over(struct receiver *k, uint64_t to, uint64_t id, uint8_t outc
 }
 
 static void receiver_log(struct receiver *k, const char *format, ...)
-	__attribute__((format(printf, 2, 3)));
-
-static void receiver_log(struct receiver *k, const char *format, ...)
 {
 	char line[700];
 	va_list args;

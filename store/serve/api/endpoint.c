@@ -7,7 +7,6 @@
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "base/conn_limit.h"
-#include "base/error.h"
 #include "base/listen_port.h"
 #include "base/log.h"
 #include "base/random.h"

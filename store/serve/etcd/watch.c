@@ -11,7 +11,6 @@
 #include "store/machine/watch/watch.h"
 
 #include <errno.h>
-#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>

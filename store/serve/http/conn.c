@@ -4,7 +4,6 @@
 #include "base/conn_limit.h"
 #include "base/escape.h"
 #include "store/serve/http/internal.h"
-#include "store/serve/http/tls.h"
 
 #include <errno.h>
 #include <netdb.h>

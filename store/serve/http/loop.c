@@ -4,7 +4,6 @@
 #include "base/clock.h"
 #include "store/node/monitor/report.h"
 #include "store/serve/http/internal.h"
-#include "store/serve/http/tls.h"
 
 #include <errno.h>
 #include <netdb.h>

@@ -7,7 +7,6 @@
 #include "store/machine/kv/origin.h"
 #include "store/node/monitor/report.h"
 #include "store/serve/http/internal.h"
-#include "store/serve/http/tls.h"
 
 #include <errno.h>
 #include <sched.h>

@@ -4,7 +4,6 @@
 
 #include "base/alloc.h"
 #include "base/crc32c.h"
-#include "base/error.h"
 #include "base/log.h"
 #include "base/path_trust.h"
 

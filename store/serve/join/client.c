@@ -3,7 +3,6 @@
 #include "store/serve/join/client.h"
 
 #include "base/clock.h"
-#include "base/error.h"
 #include "base/host_port.h"
 
 #include <endian.h>

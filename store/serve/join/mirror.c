@@ -4,7 +4,6 @@
 #include "store/serve/join/mirror.h"
 
 #include "base/clock.h"
-#include "base/error.h"
 #include "base/host_port.h"
 #include "store/mirroring/feed/keyring.h"
 #include "store/serve/join/upstreams.h"

@@ -5,7 +5,6 @@
 #include "base/assertion.h"
 
 #include <errno.h>
-#include <stddef.h>
 #include <string.h>
 
 int balance_policy_parse(const char *text, enum balance_policy *out)

@@ -7,7 +7,6 @@
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/clock.h"
-#include "base/error.h"
 #include "store/wire/client/channel.h"
 #include "base/login_uid.h"
 #include "store/machine/command/author.h"

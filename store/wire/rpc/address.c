@@ -3,7 +3,6 @@
 #include "store/wire/rpc/address.h"
 
 #include "base/alloc.h"
-#include "base/error.h"
 #include "base/host_port.h"
 #include "base/path_trust.h"
 
