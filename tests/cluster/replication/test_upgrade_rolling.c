@@ -440,6 +440,8 @@ static void a_new_member_joins_an_old_leader_with_the_oldest_data(void **state)
 	assert_true(wait_until(has_its_address, old, CLUSTER_WAIT_MS));
 	int added = cluster_add_node(c);
 	c->nodes[added].port = free_port();
+	/* This node may become the leader, and must not compact the old history then. */
+	snprintf(c->nodes[added].options, sizeof(c->nodes[added].options), "retain=1000");
 	script_says(c, path("ctl1 member add n2 127.0.0.1:%d 2>&1", c->nodes[added].port), NULL);
 	start_version(c, added, NEW);
 	script_says(c, "echo one >$m2/f", "");
