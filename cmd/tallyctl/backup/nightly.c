@@ -1,7 +1,6 @@
 /* tallyctl backup list. It asks no node, because backups are needed most when none runs. */
 #include "cmd/tallyctl/backup/nightly.h"
 
-#include "cmd/lib/timestamp.h"
 #include "cmd/tallyctl/service/node_config.h"
 #include "cmd/tallyctl/service/service.h"
 #include "cmd/tallyctl/table.h"
@@ -41,7 +40,7 @@ static void find_settings(const char *instance, struct nightly *n)
 
 void nightly_read(const char *instance, json_t *list, struct nightly *out)
 {
-	char pattern[128], path[2 * PATH_MAX], time[TIMESTAMP_BYTES];
+	char pattern[128], path[2 * PATH_MAX];
 	struct dirent **names = NULL;
 	struct stat file;
 
@@ -56,12 +55,12 @@ void nightly_read(const char *instance, json_t *list, struct nightly *out)
 		    !S_ISREG(file.st_mode) || file.st_size == 0)
 			continue;
 		out->newest = file.st_mtime > out->newest ? file.st_mtime : out->newest;
-		timestamp_format(file.st_mtime * INT64_C(1000000000), false, time);
+		const int64_t time_ns = file.st_mtime * INT64_C(1000000000);
 		if (list)
-			json_array_append_new(list,
-					      json_pack("{s:s, s:I, s:o}", "time", time, "bytes",
-							(json_int_t)file.st_size, "path",
-							ctl_json_string_or_null(path)));
+			json_array_append_new(list, json_pack("{s:o, s:I, s:o}", "time",
+							      ctl_json_time(time_ns), "size",
+							      (json_int_t)file.st_size, "path",
+							      ctl_json_string_or_null(path)));
 	}
 	free(names);
 }
@@ -83,9 +82,10 @@ static void print_backups(const json_t *list)
 
 	for (size_t i = 0; i < json_array_size(list); i++) {
 		const json_t *one = json_array_get(list, i);
-		table_cell(&t, COLOUR_NONE, "%s", json_string_value(json_object_get(one, "time")));
+		table_cell(&t, COLOUR_NONE, "%.19sZ",
+			   json_string_value(json_object_get(one, "time")));
 		table_cell(&t, COLOUR_NONE, "%lld",
-			   json_integer_value(json_object_get(one, "bytes")));
+			   json_integer_value(json_object_get(one, "size")));
 		table_cell(&t, COLOUR_NONE, "%s", json_string_value(json_object_get(one, "path")));
 		table_row(&t);
 	}
