@@ -137,6 +137,9 @@ struct auth_table *store_auth(struct store *s);
 struct locks *store_locks(struct store *s);
 /* Returns the hub that delivers each change to watchers as this node applies it. */
 struct watch_hub *store_watch(struct store *s);
+/* Returns the revision below which a member's history stays only because of retain_extra, or 0.
+ * It advances every ten minutes, because each step costs every mirror a compaction. */
+uint64_t store_extra_history_end(struct store *s);
 /* Returns the settings in effect. The store owns their strings. */
 const struct store_config *store_settings(const struct store *s);
 /* Returns the limit for live data in bytes, or 0 for none. The limit is quota=, or less if a

@@ -303,6 +303,7 @@ static int set_retain(struct options *o, const struct option_rule *r, const char
 				  value);
 	o->store.retain_ns = ns;
 	o->store.retain_revisions = revisions;
+	o->store.retain_extra = false;
 	return 0;
 }
 

@@ -140,6 +140,8 @@ static int blame_run(struct blame *b)
 					      .author.uid = AUTHOR_NOBODY};
 	if (status == CTL_DONE)
 		blame_print(b, &oldest);
+	if (status == CTL_DONE && b->open > 0 && c->time_ns == 0 && !b->ctl->options->json)
+		changes_note_start(b->ctl);
 	return status;
 }
 

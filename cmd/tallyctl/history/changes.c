@@ -57,6 +57,28 @@ void changes_done(struct changes *c)
 	c->more = false;
 }
 
+void changes_note_start(struct ctl *ctl)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	char date[TIMESTAMP_BYTES] = "";
+	uint64_t oldest = 0;
+
+	if (ctl_call_quietly(ctl, &call, &(struct rpc_request){.type = REQUEST_STATUS}) == 0)
+		oldest = ctl_status_number(call.response.text, "compact_revision");
+	client_call_done(&call);
+	if (oldest <= 1)
+		return;
+	const struct rpc_request first = {.type = REQUEST_LOG, .rev = oldest + 1, .limit = 1};
+	call = (struct client_call){.endpoint = CLIENT_ANY};
+	if (ctl_call_quietly(ctl, &call, &first) == 0 && call.response.kvs_count > 0)
+		timestamp_format(call.response.kvs[0].mtime_ns, terminal_output(), date);
+	client_call_done(&call);
+	fflush(stdout);
+	ctl_message("the history begins after revision %" PRIu64
+		    "%s%s: older changes are not kept",
+		    oldest, date[0] ? ", at " : "", date);
+}
+
 /* Looks a missing user name up on this machine. A daemon records only the uid if it has not cached
  * the name yet. */
 static void changes_complete_name(uint32_t uid, char name[USERS_NAME_BYTES])

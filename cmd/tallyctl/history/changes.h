@@ -22,6 +22,8 @@ struct changes {
 /* Fetches the first or the next page, which replaces the previous one. Always call changes_done. */
 int changes_fetch(struct ctl *ctl, struct changes *c);
 void changes_done(struct changes *c);
+/* Says on standard error where the history begins, if older changes were deleted. */
+void changes_note_start(struct ctl *ctl);
 
 /* Returns true if the author, or the person who logged in, has this name or uid. */
 bool changes_made_by(const struct author *a, const char *user);

@@ -10,10 +10,12 @@
 #include "cmd/tallyctl/history/version_arg.h"
 #include "cmd/tallyctl/revision_arg.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #define PATH_BYTES (3 * PATH_MAX)
 #define HEADING ">REV TIME NODE USER WHAT KEY"
@@ -317,7 +319,18 @@ static void log_explain_empty(const struct ctl *ctl)
 			    path, ctl->options->all ? "" : ", and --all adds short-lived files");
 }
 
-/* Runs `tallyctl log`. A path without any history is an error, because it is probably mistyped. */
+/* Returns true if the node answers the request with `error`, and with some text if that is 0. */
+static bool log_probe(struct ctl *ctl, const struct rpc_request *r, int error)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	const bool matches = ctl_call_quietly(ctl, &call, r) == 0 && call.response.error == error &&
+			     (error || call.response.text.size > 0);
+
+	client_call_done(&call);
+	return matches;
+}
+
+/* Runs `tallyctl log`. A missing path without history is an error: it is probably mistyped. */
 int ctl_log(struct ctl *ctl)
 {
 	const struct ctl_options *o = ctl->options;
@@ -341,11 +354,23 @@ int ctl_log(struct ctl *ctl)
 	if (o->no_lines)
 		return log_end(&out, CTL_DONE);
 	status = all ? log_revisions(&out, page.path, &since) : log_saves(&out, &page);
-	if (status == CTL_DONE && out.lines == 0 && page.path.size > 0 && !o->since && !o->user) {
+	if (status != CTL_DONE || (out.limit && out.lines >= out.limit))
+		return log_end(&out, status);
+	const struct rpc_request entry = {
+		.type = REQUEST_TREE, .flags = REQUEST_KEYS_ONLY, .key = page.path};
+	const struct rpc_request start = {.type = REQUEST_REVISION,
+					  .rev = since.time_ns ? 0 : MAX(since.revision, 2) - 1,
+					  .time_ns = (uint64_t)since.time_ns};
+	const bool compacted = log_probe(ctl, &start, -ENODATA);
+	if (out.lines == 0 && page.path.size > 0 && !o->since && !o->user &&
+	    !(compacted && log_probe(ctl, &entry, 0))) {
 		log_explain_empty(ctl);
 		status = CTL_REFUSED;
 	}
-	return log_end(&out, status);
+	log_end(&out, status);
+	if (compacted && !o->json)
+		changes_note_start(ctl);
+	return status;
 }
 
 /* Limits the listing `save`, which has a path, to the last save, or to the last one up to the

@@ -222,7 +222,8 @@ static void reply_page(struct feed *f, struct waiter *w, int error, const struct
 	reply(f, w,
 	      &(struct feed_answer){.more = p->more,
 				    .position = position,
-				    .compact_revision = mvcc_compact_revision(f->m),
+				    .compact_revision =
+					    MAX(mvcc_compact_revision(f->m), f->source.keep_from),
 				    .cursor = p->cursor,
 				    .items = {p->items.data, p->items.size}});
 }

@@ -23,7 +23,8 @@
 
 /* What the node that runs the feed knows about itself. */
 struct feed_source {
-	uint8_t status; /* FEED_OK, or the status with which each request is refused. */
+	uint8_t status;     /* FEED_OK, or the status with which each request is refused. */
+	uint64_t keep_from; /* Mirrors delete older history, even if this node still has it. */
 	/* True on a mirror, which sets the fields below. On a member, the feed learns from read
 	 * barriers whether the store is current. */
 	bool is_mirror;

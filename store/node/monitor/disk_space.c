@@ -225,6 +225,14 @@ bool disk_table_majority_is_full(const struct disk_table *r, const struct raft_m
 	return others <= members->voters_count / 2;
 }
 
+bool disk_table_any_is_short(const struct disk_table *r, int64_t now_ns)
+{
+	for (const struct disk_table_entry *m = r->members; m < r->members + STORE_MEMBERS_MAX; m++)
+		if (is_known(m, now_ns) && m->bytes.left < MIN(m->bytes.size / 4, HELD_MAX))
+			return true;
+	return false;
+}
+
 void disk_space_encode(struct writer *w, struct free_space bytes)
 {
 	writer_u64(w, bytes.left);

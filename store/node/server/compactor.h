@@ -20,7 +20,17 @@ struct compactor {
 	struct submitter submitter;
 };
 
-/* Proposes a compaction if one is due. The leader's loop calls it ten times a second. */
+struct compactor_input {
+	int64_t now_ns;    /* The monotonic time. */
+	int64_t agreed_ns; /* A time that a majority's wall clocks have reached, or 0. */
+	struct mvcc_stats stats;
+	uint64_t limit; /* The limit for live data plus history, or 0 for none. */
+	bool disk_is_short;
+};
+
+/* Proposes a compaction if one is due. None may be in flight. */
+void compactor_step(struct compactor *compactor, const struct compactor_input *in);
+/* Takes a step with the real clocks and disks. The leader's loop calls it ten times a second. */
 void compactor_tick(struct compactor *compactor);
 
 #endif

@@ -27,10 +27,18 @@ int64_t history_age_ns(struct mvcc *m)
 	return commit.time_ns > 0 && commit.time_ns < now_ns ? now_ns - commit.time_ns : 0;
 }
 
+uint64_t store_extra_history_end(struct store *s)
+{
+	const int64_t now_ns = clock_wall_ns() - atomic_load(&s->monitors.clocks.error_ns);
+	const int64_t due_ns = now_ns - now_ns % (600 * NS_PER_S) - s->config.retain_ns;
+
+	return s->config.retain_extra ? mvcc_revision_by(s->mvcc, due_ns) : 0;
+}
+
 enum health_code history_health(struct store *s, char out[STORE_HEALTH_BYTES])
 {
 	const struct retention_rules rules = {s->config.retain_ns, s->config.retain_revisions,
-					      s->config.quota};
+					      s->config.quota, s->config.retain_extra};
 	struct retention_history h = {.compact_rev = mvcc_compact_revision(s->mvcc),
 				      .revision = mvcc_revision(s->mvcc),
 				      .capacity = atomic_load(&s->monitors.disks.capacity),

@@ -1,5 +1,8 @@
 /* retention.h: decides how much history to retain, from retain= and quota=.
  *
+ * Without retain=, history beyond the default week is "extra". It stays for up to a year, but only
+ * while all history is small and space is plentiful, so it never causes a warning or a refusal.
+ *
  * Near the quota, the oldest history is deleted early. This module does no I/O. The leader's
  * compactor calls it ten times a second. */
 #ifndef TALLY_STORE_NODE_SERVER_RETENTION_H
@@ -17,6 +20,7 @@ struct retention_rules {
 	uint64_t retain_revisions;
 	/* The limit for live data plus history in bytes, or 0 for none. */
 	uint64_t quota;
+	bool extra; /* Extra history may be kept. */
 };
 
 /* The current state of the store, as the input for a retention decision. */
@@ -28,6 +32,12 @@ struct retention_view {
 	/* The revision up to which history is older than retain_ns and may be compacted, or 0. */
 	uint64_t by_age;
 	uint64_t used_bytes; /* The size of live data plus history on this node's disk. */
+	/* The remaining fields matter only if extra history may be kept. */
+	bool has_extra;         /* Some history is well beyond retain_ns, and not merely due. */
+	uint64_t by_year;       /* The revision up to which history is older than a year, or 0. */
+	uint64_t history_bytes; /* The part of used_bytes that is history. */
+	uint64_t delete_bytes;  /* The space that deleting all keys would take. */
+	bool disk_is_short;     /* Some member has little free space. */
 };
 
 struct retention {

@@ -125,6 +125,7 @@ static void describe(void *ctx, struct feed_source *out)
 		out->status = FEED_UNAVAILABLE;
 	} else {
 		out->status = FEED_OK;
+		out->keep_from = store_extra_history_end(t->store);
 	}
 }
 

@@ -76,7 +76,7 @@ static void log_shows_node_and_user_also_after_restore_and_compaction(void **sta
 		 c->nodes[N1].port);
 	node_start(c, N1);
 	assert_prints("assert_full_log ctl1", "");
-	assert_prints("ctl1 compact 4 >/dev/null; ctl1 log --all | cut -c1", "6\n5\n");
+	assert_prints("ctl1 compact 4 >/dev/null; ctl1 log --all 2>note | cut -c1", "6\n5\n");
 }
 
 static void publish_copies_a_tree_exactly_and_rollback_restores_it(void **state)

@@ -188,8 +188,8 @@ a_mirror_serves_history_while_its_upstream_is_down() {
 
 	expect_output three ctl2 get etc/web/f
 	expect_output two ctl2 get etc/web/f --rev $gap
-	ctl2 log --all | awk '{print $NF}' | output_is etc/web/f etc/web/f
-	ctl2 log | awk '{print $NF}' | uniq | output_is etc/web/f
+	ctl2 log --all 2>note | awk '{print $NF}' | output_is etc/web/f etc/web/f
+	ctl2 log 2>note | awk '{print $NF}' | uniq | output_is etc/web/f
 	ctl2 show $three | tail -1 | output_is +three
 	ctl2 diff $gap | tail -2 | output_is -two +three
 	expect_output '' ctl2 diff $two $gap
@@ -226,9 +226,10 @@ on_change_runs_on_a_mirror_while_its_upstream_is_frozen() {
 }
 
 log_on_a_mirror_skips_a_million_foreign_revisions_in_one_request() {
-	ctl2 log | awk '{print $NF}' | output_is etc/web/f etc/web/sub/g
-	ctl2 log --all | awk '{print $NF}' | output_is etc/web/f etc/web/sub/g
-	grep -E 'requests_total.*"(log|saves)"' $m2/@metrics | cut -d' ' -f2 | output_is 1 1
+	ctl2 log 2>note | awk '{print $NF}' | output_is etc/web/f etc/web/sub/g
+	ctl2 log --all 2>note | awk '{print $NF}' | output_is etc/web/f etc/web/sub/g
+	# Each command also makes one log request for the time at which the history begins.
+	grep -E 'requests_total.*"(log|saves)"' $m2/@metrics | cut -d' ' -f2 | output_is 3 1
 }
 
 move_top_directory_out_and_back() {

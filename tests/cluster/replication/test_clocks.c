@@ -1,7 +1,9 @@
 /* Tests what a leader with a wrong clock can do, and what the other nodes can do meanwhile. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
+#include "tests/lib/mirrors.h"
 #include "tests/lib/run.h"
+#include "tests/lib/script.h"
 #include "tests/lib/wall_clock.h"
 
 #include <errno.h>
@@ -12,6 +14,8 @@
 #include <time.h>
 
 #define MONTH_S 2592000
+
+enum { N1 };
 
 static const char *at(const struct cluster *c, int node, const char *name)
 {
@@ -84,11 +88,58 @@ static void leader_with_a_wrong_clock_refuses_only_its_own_writes(void **state)
 	assert_true(file_is(at(c, other, "f@-2"), "before"));
 }
 
+/* Starts one member with a clock that the test can set, and writes revisions 2 and 3. */
+static struct cluster *start_with_history(const char *options)
+{
+	struct cluster *c = mirrors_cluster(1, options);
+	assert_int_equal(node_end(c, N1), 0);
+	wall_clocks(c);
+	node_start(c, N1);
+	script_says(c, "ctl1 put f one >out; ctl1 put f two >out", "");
+	return c;
+}
+
+static void by_default_a_member_keeps_a_month_of_history_but_its_mirror_does_not(void **state)
+{
+	(void)state;
+	struct cluster *c = start_with_history(NULL);
+	int mirror = mirror_up(c, mirror_key_file(c, N1, "web"), "1", NULL);
+	script_says(c, "ctl1 put f three >out", "");
+	mirror_sync(c, mirror);
+	wall_clock_set(c, N1, MONTH_S);
+	assert_int_equal(file_write(at(c, N1, "g"), "new"), 0);
+	await_status(c, mirror, "compact_revision", "4");
+	assert_true(file_is(at(c, N1, "f@2"), "one"));
+}
+
+static void log_and_blame_say_where_an_explicit_retention_has_cut_the_history(void **state)
+{
+	(void)state;
+	struct cluster *c = start_with_history("retain=7d");
+	script_says(c, "ctl1 log f 2>&1 >out", "");
+	wall_clock_set(c, N1, MONTH_S);
+	await_status(c, N1, "compact_revision", "3");
+	const char *note =
+		"tallyctl: the history begins after revision 3: older changes are not kept\n";
+	script_says(c, "ctl1 log f 2>&1", note);
+	script_says(c, "ctl1 log --since 3 2>&1", note);
+	script_says(c, "ctl1 blame f 2>&1 >out", note);
+	script_says(c, "ctl1 log --since 4 2>&1", "");
+	script_says(c, "! ctl1 log typo 2>out; grep -c 'no changes to this path' out", "1\n");
+	script_says(c, "ctl1 put g 1 >out; ctl1 log f 2>&1 | grep -c 'revision 3, at 2'", "1\n");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(leader_with_a_wrong_clock_refuses_only_its_own_writes,
 					  cluster_teardown),
+		cmocka_unit_test_teardown(
+			by_default_a_member_keeps_a_month_of_history_but_its_mirror_does_not,
+			cluster_teardown),
+		cmocka_unit_test_teardown(
+			log_and_blame_say_where_an_explicit_retention_has_cut_the_history,
+			cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -173,6 +173,7 @@ static void without_options_the_defaults_hold(void **state)
 	assert_true(o.store.quota == UINT64_C(8) << 30);
 	assert_true(o.store.retain_ns == INT64_C(604800) * 1000000000);
 	assert_true(o.store.retain_revisions == 0);
+	assert_true(o.store.retain_extra);
 	assert_string_equal(o.store.name, o.name);
 }
 
