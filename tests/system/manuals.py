@@ -1,6 +1,8 @@
-"""manuals.py TALLYCTL DATA: checks that the parsers, --help, man pages, completion and docs agree.
+"""manuals.py TALLYCTL DATA MOUNT...: checks that the programs, --help, man pages, completion, docs
+and the promises in docs/interface.txt agree.
 
-Run it from the root of the source. DATA belongs to a running node named n1.
+Run it from the root of the source. DATA belongs to a running node named n1. The mounts are
+those of n1, another member and a mirror.
 Completion is tried in an interactive bash and zsh on a terminal, and in fish.
 """
 import glob
@@ -12,8 +14,9 @@ import shlex
 import signal
 import subprocess
 import sys
+import time
 
-ROOT, DATA = os.getcwd(), sys.argv[2]
+ROOT, DATA, MOUNTS = os.getcwd(), sys.argv[2], sys.argv[3:]
 os.environ.update(PATH=os.path.dirname(os.path.abspath(sys.argv[1])) + ":" + os.environ["PATH"],
                   LC_ALL="C.UTF-8", MANWIDTH="80", TERM="dumb", INPUTRC="/dev/null", HISTFILE="")
 # The examples must never reach a real node of this machine.
@@ -289,6 +292,109 @@ def check_pages():
             same("tallyfs -h", find(r"^-(\w)", "\n".join(MOUNT_FLAGS)), letters)
 
 
+def promised(section, real):
+    """Requires a section of interface.txt to list exactly `real`. Returns the promised lines."""
+    text = read("docs/interface.txt").split(f"[{section}]\n")[1].split("\n[")[0]
+    lines = find(r"^[^#\n].*", text)
+    same(f"interface.txt, [{section}]", {line.lstrip("! ") for line in lines}, real)
+    return {line for line in lines if not line.startswith("!")}
+
+
+def documented(what, names, text):
+    same(f"the documentation of {what}", names & find(r"[\w@-]+", text), names)
+
+
+def first_words(lines):
+    return {line.split()[0] for line in lines}
+
+
+def c_table(source, name):
+    return re.search(rf"\b{name}\[\w*\] = \{{(.*?)\}};", read(source), re.S)[1]
+
+
+def check_promised_commands():
+    """check_tallyctl and check_mount_options compare the same sets with the manual."""
+    promised("commands", set(COMMANDS) | {f"{name} {action}" for name in COMMANDS
+                                          for action in actions(name)})
+    promised("options", {f"* {option}" for option in COMMON}
+             | {f"{name} {option}" for name in COMMANDS for option in long_options(USAGE[name])})
+    promised("mount options", MOUNT_OPTIONS | MOUNT_FLAGS
+             | {f"{name}={value}" for name in CHOICES for value in CHOICES[name]})
+
+
+def check_promised_files():
+    system, options = "cmd/packaging/system/", "cmd/tallyctl/copy/options.c"
+    files = "\n".join(tag + " " + text for page in ("tallyfs.8", "tallyctl.1")
+                      for tag, text in man_entries(page, "FILES").items())
+    units = find(r"tallyfs[a-z-]*@\.\w+", files.replace("@NAME", "@"))
+    same("the units in the man pages", units - {"tallyfs-snapshot@.timer"},  # an old name
+         promised("units", {name for name in os.listdir(system) if "@" in name}))
+    variables = find(r"\$\{?([A-Z_]+)", read(system + "service")) - {"MAINPID"}
+    same("the units' keys in the man pages", find(r"\b([A-Z_]+)=", files),
+         promised("keys of units", variables))
+    same("the copies' keys in the man pages", find(r"([a-z-]+) =", files),
+         promised("keys of copies", find(r'"(.+?)"', c_table(options, "keys"))))
+
+
+def check_promised_health():
+    tables = "".join(find(r"^\| `health_code` .*\n((?:\|.*\n)+)", MANUAL))
+    same("the manual's health codes",
+         find(r"`(\w+)`", " ".join(find(r"^\|(.*?)\|", tables))) | {"ok"},
+         promised("health codes", find(r'"(\w+)"', c_table("store/health.c", "names"))))
+
+
+def read_metrics():
+    """The metrics of all nodes, while an on-change runs so that every family has a sample."""
+    with subprocess.Popen(["tallyctl", "--endpoints", DATA, "on-change", "conf", "--", "true"],
+                          stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as watcher:
+        try:
+            for _ in range(600):
+                text = "".join(read(mount + "/@metrics") for mount in MOUNTS)
+                if "copy_state{" in text and "raft_peer_heard{" in text:
+                    break
+                time.sleep(0.1)
+        finally:
+            watcher.terminate()
+    return text
+
+
+def check_promised_metrics():
+    text, real = read_metrics(), set()
+    for name, kind in find(r"^# TYPE (\w+) (\w+)", text):
+        labels = find(r'(\w+)="', " ".join(find(rf"^{name}(?:_count)?\{{.*", text)))
+        real.add(" ".join([name, kind, *sorted(labels)]))
+    pages = glob.glob("docs/*.*") + glob.glob("docs/man/*")
+    pages.remove("docs/interface.txt")
+    named = find(r"\b(tallyfs_\w+?)(?:_bucket)?\b", MANUAL + "".join(map(read, pages)))
+    # The manual names tallyfs_settled only to warn against it.
+    same("the metrics in the manual, alerts and dashboard", named - {"tallyfs_settled"},
+         first_words(promised("metrics", real)))
+
+
+def check_promised_fields():
+    """tallyctl itself refuses to print a field that differs from the table in fields.c."""
+    types = {name: re.sub(r"^(\w+s)$", r"array of \1", kind.lower())
+             for kind, names in find(r"\[VALUE_(\w+)\] =([^[]+)",
+                                     c_table("cmd/tallyctl/fields.c", "names"))
+             for name in find(r"\w+", names)}
+    real = {f"{name} {kind}" for name, kind in types.items()}
+    promised("JSON fields", real)
+    entries = {tag.removeprefix(".B "): find(r"\w+", text.split("\n.")[0])
+               for tag, text in man_entries("tallyctl.1", "JSON OUTPUT").items()}
+    same("tallyctl.1, types",
+         {f"{name} {kind}" for kind in set(types.values()) for name in entries.pop(kind)}, real)
+    promised("JSON results", {f"{command} .{name}" for tag, names in entries.items()
+                              for command in tag.split(", ") for name in names})
+    status = "".join(read(mount + "/@status") for mount in MOUNTS)
+    for name, value in find(r"^(\w+): (.*)", status):
+        if types.get(name) == "number":
+            same(f"{name} in @status is a number", bool(re.fullmatch(r"[\d.]+", value)), True)
+    # Some fields appear only in certain states.
+    names = find(r"^\w+", status) | find(r'\(out, "(\w+):', read("store/node/server/status_io.c"))
+    fields = promised("status fields", {f"{name} {types.get(name)}" for name in names})
+    documented("status fields", first_words(fields), " ".join(find(r"`(\w+)`", MANUAL)))
+
+
 # In both shells Ctrl-A inserts all matches, and Ctrl-T prints the line and clears it.
 SETUP = {
     "bash --norc": r"""
@@ -370,7 +476,7 @@ def check_completion(shell):
     shell.completes("tallyctl on-change a tallyf", "s")
     shell.completes("tallyctl on-change a --settle 2s -- tallyf", "s")
     # By default, completion gives up after a second, which a loaded machine can take.
-    shell.completes(f"tallyctl --timeout 30s --endpoints {DATA} member remove n", "1")
+    shell.offers(f"tallyctl --timeout 30s --endpoints {DATA} member remove", "n", {"n1", "n2"})
     shell.completes(f"tallyctl --timeout 30s --endpoints {DATA} get c", "onf/")
     shell.completes(f"tallyctl --timeout 30s get --endpoints={DATA} conf/a", r"\ \$\(id\)")
 
@@ -393,6 +499,8 @@ def check_shells():
 
 
 for check in (check_tallyctl, check_commands_in_docs, check_links, check_commands_in_messages,
-              check_help, check_search, check_mount_options, check_pages, check_shells):
+              check_help, check_search, check_mount_options, check_pages, check_shells,
+              check_promised_commands, check_promised_files, check_promised_health,
+              check_promised_metrics, check_promised_fields):
     check()
 sys.exit("\n".join(failures) or 0)

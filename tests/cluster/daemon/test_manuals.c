@@ -1,6 +1,7 @@
 /* Tests that options, help, man pages, completion and docs agree. tests/system/manuals.py does the
  * work. */
 #include "tests/lib/cluster.h"
+#include "tests/lib/mirrors.h"
 #include "tests/lib/run.h"
 
 #include <stdio.h>
@@ -11,10 +12,12 @@ static void help_man_pages_completion_and_docs_agree(void **state)
 {
 	(void)state;
 	struct run_result r;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = mirrors_cluster(2, NULL);
+	mirror_sync(c, mirror_up(c, mirror_key_file(c, 0, "web"), "1", NULL));
 	run_command(&r,
 		    (const char *[]){"python3", "-B", "tests/system/manuals.py", tallyctl_binary(),
-				     c->nodes[0].data, NULL},
+				     c->nodes[0].data, c->nodes[0].mount, c->nodes[1].mount,
+				     c->nodes[2].mount, NULL},
 		    NULL, 0, LIMIT_MS);
 	int status = r.status;
 	printf("%s%s", r.out, r.err);
