@@ -31,11 +31,13 @@ check-etcd:
 	@tests/system/etcd_suite/run.sh $(BUILD)/tallyfs
 
 # The examples for containers and Ansible. IMAGE= names another archive than that of `make dist`.
+# EXAMPLES=ansible needs no image.
 OWN_IMAGE = $(BUILD)/dist/tallyfs-$(VERSION)-$(NATIVE_ARCH).oci.tar
 check-examples:
 	@$(DEPS) examples
 	@$(MAKE) --no-print-directory -j$$(nproc) all
-	@$(if $(IMAGE),:,$(MAKE) --no-print-directory dist)
+	@$(if $(IMAGE)$(if $(filter-out ansible,$(EXAMPLES)),,$(EXAMPLES)),:, \
+		$(MAKE) --no-print-directory dist)
 	@python3 -B tests/system/deployments.py $(BUILD) $(or $(IMAGE),$(OWN_IMAGE)) $(EXAMPLES)
 
 check-static check-static-programs: private CHOSEN = \

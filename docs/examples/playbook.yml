@@ -1,9 +1,18 @@
-# Makes each host of the group `tallyfs` a member. Install tallyfs on the hosts first.
+# Makes each host of the group `tallyfs` a member, and deploys /etc/nginx from git. Install tallyfs,
+# nginx and git on the hosts first.
 #
-#   ansible-playbook -i hosts playbook.yml -e tallyfs_new=true      makes the cluster
-#   ansible-playbook -i hosts playbook.yml                          adds hosts, and applies options
+#   ansible-playbook -i hosts playbook.yml -e tallyfs_new=true    creates the cluster
+#   ansible-playbook -i hosts playbook.yml                        adds or replaces hosts; deploys
+#   ansible-playbook -i hosts playbook.yml -e tallyfs_down=n1     replaces the dead n1 of a pair
 #
-# A reinstalled host joins through any host that is still a member. The playbook makes a cluster
+# Add --check for a preview. The inventory can set these variables:
+#
+#   tallyfs_address   the host's address, unless it is the one on the default route
+#   tallyfs_options   mount options, such as handover for a pair
+#   nginx_repo        a git repository with all of /etc/nginx; without it, nginx is left alone
+#   nginx_version     the branch, tag or commit to deploy (default: HEAD)
+#
+# A reinstalled host joins through any host that is still a member. The playbook creates a cluster
 # only with tallyfs_new, and only if it has seen that no host of the whole group is a member.
 - hosts: tallyfs
   become: true
@@ -15,6 +24,7 @@
     seen: "{{ groups.tallyfs | map('extract', hostvars) | selectattr('conf.stat', 'defined') }}"
     members: "{{ seen | selectattr('conf.stat.exists') | map(attribute='inventory_hostname') }}"
     first: "{{ members | first | default(groups.tallyfs[0]) }}"
+    dry_run: "{{ '--dry-run' if ansible_check_mode else '' }}"
   environment:
     TALLYCTL_NAME: "{{ inventory_hostname }}"
     TALLYCTL_ADDRESS: "{{ tallyfs_address | default('') }}"
@@ -24,32 +34,91 @@
     stat: {path: "{{ config }}"}
     register: conf
 
-  - name: Refuse to make a second cluster
+  - name: Refuse to create a second cluster
     assert:
-      that: members or (tallyfs_new | default(false) | bool
-                        and seen | length == groups.tallyfs | length)
+      that: members | length > 0 or (tallyfs_new | default(false) | bool
+                                     and seen | length == groups.tallyfs | length)
       fail_msg: No host is known as a member. For a new cluster, run on all with tallyfs_new=true.
+      quiet: true
     run_once: true
 
-  - name: Make the cluster
-    command: tallyctl init {{ mount }} --json
-    when: not members and inventory_hostname == first
-    register: init
-    changed_when: init.rc == 0 and (init.stdout | from_json).changed
-    no_log: true # The output has a token.
+  # init and join have no --dry-run, so --check looks at the configuration and the service.
+  - name: Predict whether the node would be set up, started or reconfigured
+    shell: |
+      systemctl is-active tallyfs@{{ mount | basename }} || exit
+      grep -Fw "$TALLYCTL_NAME${TALLYCTL_ADDRESS:+=$TALLYCTL_ADDRESS}" {{ config }} || exit
+      . {{ config }}; IFS=,
+      for option in $TALLYCTL_OPTIONS; do echo ",$OPTIONS," | grep -F ",$option," || exit; done
+    when: ansible_check_mode
+    check_mode: false
+    register: node
+    changed_when: node.rc != 0
+    failed_when: false
 
-  - name: Make a token for a new host
-    command: tallyctl token --once --ttl 10m
+  # Only you can know that the old machine is gone for good: see `tallyctl help two-machines`.
+  - name: Let the survivor of a pair continue alone
+    command: tallyctl member down {{ inventory_hostname }} --force
     delegate_to: "{{ first }}"
-    when: not conf.stat.exists and inventory_hostname != first
-    register: token
-    no_log: true
+    when: not conf.stat.exists and inventory_hostname == tallyfs_down | default('')
 
-  - name: Join, or apply the address and the options
-    command:
-      cmd: tallyctl join {{ '' if token is skipped else '-' }} {{ mount }}
-           --replace {{ inventory_hostname }} --json
-      stdin: "{{ token.stdout | default('') | split | last | default('') }}"
-    throttle: 1 # A new option restarts the node, and the others must keep their majority.
-    register: join
-    changed_when: join.rc == 0 and (join.stdout | from_json).changed
+  # no_log keeps tokens out of the output and the hosts' journals. It hides errors too, so the task
+  # after this block reports them.
+  - when: not ansible_check_mode
+    no_log: true
+    ignore_errors: true
+    block:
+    - name: Create the cluster
+      command: tallyctl init {{ mount }} --json
+      when: not members and inventory_hostname == first
+      register: init
+
+    - name: Create a token for a new host
+      command: tallyctl token --once --ttl 10m
+      delegate_to: "{{ first }}"
+      when: not conf.stat.exists and inventory_hostname != first
+      register: token
+
+    - name: Join, or apply the address and the options
+      command:
+        cmd: tallyctl join {{ '' if token is skipped else '-' }} {{ mount }}
+             --replace {{ inventory_hostname }} --json
+        stdin: "{{ token.stdout | default('') }}"
+      throttle: 1 # A new option restarts the node, and the others must keep their quorum.
+      register: join
+      changed_when: join.rc == 0 and (join.stdout | from_json).changed
+
+  - name: Stop if the setup has failed
+    vars: {errors: "{{ [init, token, join] | select('failed') | list }}"}
+    fail: {msg: "{{ errors[0].stderr | default(errors[0].msg, true) }}"}
+    when: errors | length > 0
+
+  # --check skips these tasks while nodes must change first, because there may be no quorum to ask.
+  - when:
+    - nginx_repo is defined
+    - ansible_play_hosts | map('extract', hostvars, 'node') | select('changed') | list == []
+    check_mode: false
+    block:
+    # All users can read the deployed files, so keep private keys outside /etc/nginx.
+    - name: Deploy from git, and wait until nginx has reloaded everywhere
+      shell: |
+        set -e; checkout=$(mktemp -d); trap 'rm -rf "$checkout"' EXIT; cd "$checkout"
+        git clone --quiet {{ nginx_repo | quote }} .
+        git checkout --quiet {{ nginx_version | default('HEAD') | quote }} --
+        tallyctl publish . {{ mount }}/nginx -m "$(git log -1 --format=%s)" \
+            --chown root:root --chmod D755,F644 --json {{ dry_run or '--wait' }}
+      when: inventory_hostname == first
+      register: deploy
+      changed_when: deploy.rc == 0 and (deploy.stdout | from_json).changed
+
+    # A replaced host needs this step too. It comes after the deployment because it fails while the
+    # shared files are broken, which must not block their fix. Git wins over local edits.
+    - name: Adopt /etc/nginx
+      command: tallyctl adopt /etc/nginx --edits revert --json {{ dry_run }}
+      register: adopt
+      changed_when: adopt.rc != 0 or (adopt.stdout | from_json).changed
+      failed_when: adopt.rc != 0 and not adopt.stdout # A conflict has a result, and is fixed next.
+
+    # The old files are saved below /var/lib/tallyctl. adopt then confirms that nothing else failed.
+    - name: Replace the files that a new host came with
+      shell: tallyctl pull /etc/nginx --force && tallyctl adopt /etc/nginx
+      when: adopt.rc != 0 and not ansible_check_mode

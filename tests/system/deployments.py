@@ -16,6 +16,7 @@ import tempfile
 import time
 from pathlib import Path
 
+import playbook
 from machines import HERE, Machine, install, isolate, shell
 
 BUILD, IMAGE = (Path(name).resolve() for name in sys.argv[1:3])
@@ -244,17 +245,6 @@ def start_kubernetes():
     until("kubectl get serviceaccount default; kubectl wait --for condition=Ready node/node")
 
 
-def machines(*names):
-    for name in names:
-        n[name] = Machine(int(name[1]), "", WORK / "machines", None, None)
-        n[name].run("mkdir -p /run/systemd/system")
-
-
-def prepare_machines():
-    os.mkdir("machines")
-    install(WORK / "machines", BUILD)
-
-
 def kubernetes():
     def pod_reads(text):
         n["n1"].run(f"echo {text} >/etc/shared/motd")
@@ -266,8 +256,10 @@ def kubernetes():
     def app():
         return run("kubectl get pod app -o 'jsonpath={..containerID} {..restartCount}'")
 
-    prepare_machines()
-    machines("n1")
+    os.mkdir("machines")
+    install(WORK / "machines", BUILD)
+    n["n1"] = Machine(1, "", WORK / "machines", None, None)
+    n["n1"].run("mkdir -p /run/systemd/system")
     prepare_containers()
     start_kubernetes()
     n["n1"].run("tallyctl init /etc/shared --address 10.0.0.1")
@@ -297,61 +289,7 @@ def kubernetes():
 
 
 def ansible():
-    def play(arguments=""):
-        """Returns the exit status, the hosts that changed, and the output."""
-        Path("hosts").write_text("[tallyfs]\n" + "".join(
-            f"{name} ansible_host={machine.pid} tallyfs_address=10.0.0.{name[1]}\n"
-            for name, machine in n.items()))
-        result = attempt(f"ansible-playbook -i hosts {EXAMPLES}/playbook.yml {arguments}")
-        changed = re.findall(r"^(n\d) +: ok=\d+ +changed=[1-9]", result.stdout, re.M)
-        return result.returncode, changed, result.stdout + result.stderr
-
-    def changes(hosts, arguments=""):
-        status, changed, output = play(arguments)
-        assert (status, changed) == (0, list(hosts)), output
-
-    def refuses(arguments=""):
-        status, changed, output = play(arguments)
-        assert status != 0 and not changed and "No host" in output, output
-        n["n1"].run("[ ! -e /etc/tallyfs/shared.conf ]")
-
-    def state():
-        return [machine.run("cat /etc/tallyfs/* /var/lib/tallyfs/lock | cksum; "
-                            "tallyctl token list | cut -d' ' -f1") for machine in n.values()]
-
-    prepare_machines()
-    machines(*MEMBERS)
-    # This stand-in for ssh gets the host and the command as its last two arguments.
-    Path("ssh").write_text('#!/bin/sh\nshift $(($# - 2))\n'
-                           'exec nsenter -t "$1" -m -u -i -n -p sh -c "$2"\n')
-    Path("ssh").chmod(0o755)
-    os.environ.update(ANSIBLE_SSH_EXECUTABLE=f"{WORK}/ssh", ANSIBLE_PIPELINING="1",
-                      ANSIBLE_PYTHON_INTERPRETER="/usr/bin/python3",
-                      ANSIBLE_REMOTE_TEMP="/run/ansible", ANSIBLE_REMOTE_USER="root",
-                      LC_ALL="C.UTF-8")
-    refuses()
-    changes(MEMBERS, "-e tallyfs_new=true")
-    n["n1"].run("echo hello >/etc/shared/motd")
-    before = state()
-    changes([], "-e tallyfs_new=true")
-    assert state() == before
-    passed("the second run changes nothing")
-
-    # No task compares the options, so only the JSON can tell Ansible of this change.
-    changes(MEMBERS, "-e tallyfs_options=retain=3d")
-    for machine in n.values():
-        machine.run("grep retain=3d /etc/tallyfs/shared.conf")
-    passed("a run with a new option changes each host")
-
-    n.pop("n1").power_off()
-    machines("n1")
-    n.update({name: n.pop(name) for name in MEMBERS})
-    refuses("--limit n1")
-    refuses("--limit n1 -e tallyfs_new=true")
-    changes(["n1"], "-e tallyfs_options=retain=3d -e tallyfs_new=true")
-    for machine in n.values():
-        machine.prints("cat /etc/shared/motd", "hello")
-    passed("the wiped n1 made no cluster, and joined the old one")
+    playbook.check(n, WORK, BUILD, os.environ["TREE"])
 
 
 def show_logs():
@@ -408,7 +346,11 @@ def main():
             results.append("SKIP")
             print(f"SKIP {name}: not installed: {' '.join(missing)}", flush=True)
             continue
-        results.append("FAIL" if run_in_namespaces(name) else "PASS")
+        # The example can't see the host's WORK, which TMPDIR might name.
+        with tempfile.TemporaryDirectory(dir="/tmp") as scratch:
+            if name == "ansible":
+                os.environ["TREE"] = playbook.bootstrap(os.environ.get("DEBIAN_CACHE") or scratch)
+            results.append("FAIL" if run_in_namespaces(name) else "PASS")
         print(f"{results[-1]} {name:12} {time.monotonic() - began:5.1f} s", flush=True)
     print("{} passed, {} failed, {} skipped".format(*map(results.count, ("PASS", "FAIL", "SKIP"))))
     sys.exit("FAIL" in results)
