@@ -22,7 +22,7 @@ const struct rpc_request ctl_quorum_read = {
 
 void ctl_message(const char *format, ...)
 {
-	char text[CLIENT_WHY_MAX + 256];
+	char text[ERROR_BYTES];
 	va_list args;
 
 	va_start(args, format);

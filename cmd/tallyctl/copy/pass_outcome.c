@@ -1,5 +1,6 @@
 /* Records and prints the outcome of a pass. */
 #include "cmd/tallyctl/copy/pass_internal.h"
+#include "store/mirroring/fleet/watcher.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -7,14 +8,17 @@
 bool pass_end(struct pass *p, enum copy_outcome outcome, const char *format, ...)
 {
 	struct copy_pass *r = p->result;
+	char text[ERROR_BYTES];
 	va_list args;
 
 	va_start(args, format);
-	vsnprintf(r->message, sizeof(r->message), format, args);
+	vsnprintf(text, sizeof(text), format, args);
 	va_end(args);
+	snprintf(r->message, sizeof(r->message), "%.*s",
+		 (int)watcher_message_size(text, sizeof(r->message) - 1), text);
 	r->outcome = outcome;
 	if (!r->quiet)
-		ctl_message("revision %" PRIu64 ": %s", r->revision, r->message);
+		ctl_message("revision %" PRIu64 ": %s", r->revision, text);
 	return false;
 }
 

@@ -165,7 +165,7 @@ static void follow_publish(struct pull_service *f, struct copy *c, struct copy_p
 	if (request.count > 0 || (status == CTL_REFUSED && follow_scan(f)))
 		policy_note_action(&f->pace, clock_mono_ns());
 	if (status == CTL_REFUSED && look->outcome == COPY_DRIFT)
-		snprintf(look->message, sizeof(look->message), "not published: %.490s",
+		snprintf(look->message, sizeof(look->message), "not published: %s",
 			 request.message[0] ? request.message
 					    : "the node refused it; see the service's journal");
 	if (status == CTL_DONE && request.count > 0)

@@ -16,7 +16,7 @@ struct copy_send {
 	size_t count;            /* The number of files that were, or would be, sent. */
 	struct published result; /* Its path is `key`. */
 	char key[COPY_KEY_BYTES];
-	char message[512]; /* The reason for a refusal, or an empty string. */
+	char message[490]; /* The reason for a refusal, or an empty string. */
 	bool test_failed;  /* True if that reason is the test of the copy. */
 };
 

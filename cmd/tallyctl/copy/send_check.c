@@ -8,6 +8,7 @@
 #include "cmd/tallyctl/locate/mount_table.h"
 #include "cmd/tallyctl/question.h"
 #include "cmd/tallyctl/tree/import.h"
+#include "store/mirroring/fleet/watcher.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -16,13 +17,16 @@
 
 int send_refuse(const struct sending *s, const char *format, ...)
 {
+	char text[ERROR_BYTES];
 	va_list args;
 
 	va_start(args, format);
-	vsnprintf(s->request->message, sizeof(s->request->message), format, args);
+	vsnprintf(text, sizeof(text), format, args);
 	va_end(args);
+	snprintf(s->request->message, sizeof(s->request->message), "%.*s",
+		 (int)watcher_message_size(text, sizeof(s->request->message) - 1), text);
 	fflush(stdout);
-	return ctl_refuse("nothing was published: %s", s->request->message);
+	return ctl_refuse("nothing was published: %s", text);
 }
 
 int send_refuse_files(const struct sending *s, struct copy_files *files, const char *what,

@@ -51,6 +51,8 @@ size_t watcher_message_size(const char *message, size_t max)
 	const size_t size = strnlen(message, max);
 	const char *command = memmem(message, size, " tallyctl ", strlen(" tallyctl "));
 
+	if (!command)
+		command = memmem(message, size, " chmod ", strlen(" chmod "));
 	return message[size] && command ? (size_t)(command - message) : size;
 }
 

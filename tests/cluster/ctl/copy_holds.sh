@@ -33,6 +33,17 @@ emptied_file_holds_back_only_itself() {
 	expect_file $m1/app/conf ''
 }
 
+advice_names_a_long_path_in_full() {
+	install_good_conf_and_other
+	long=$(printf %0200d/%0200d 1 2)
+	mkdir -p $m1/app/$long
+	echo good >$m1/app/$long/f
+	pull --edits publish
+	: >$copy/$long/f
+	pull --edits publish
+	expect_said "tallyctl publish $copy/$long/f\$"
+}
+
 replaced_directory_is_not_published_until_it_is_settled() {
 	install_good_conf_and_other --edits publish
 	reinstall

@@ -11,6 +11,12 @@ static void emptied_file_holds_back_only_itself(void **state)
 	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
 }
 
+static void advice_names_a_long_path_in_full(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
 static void replaced_directory_is_not_published_until_it_is_settled(void **state)
 {
 	(void)state;
@@ -110,6 +116,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
 	const struct CMUnitTest tests[] = {
 		TEST(emptied_file_holds_back_only_itself),
+		TEST(advice_names_a_long_path_in_full),
 		TEST(forced_pull_restores_a_directory_that_was_purged_during_a_pass),
 		TEST(certbot_cannot_undo_an_incoming_change),
 		TEST(conflict_after_a_reinstall_advises_to_restore_the_directory),

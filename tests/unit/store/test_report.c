@@ -132,6 +132,7 @@ static void a_shortened_message_keeps_no_part_of_a_command(void **state)
 
 	assert_int_equal(watcher_message_size(message, strlen(message)), strlen(message));
 	assert_int_equal(watcher_message_size(message, strlen(message) - 2), strlen("empty:"));
+	assert_int_equal(watcher_message_size("run: chmod o= /etc/app", 18), strlen("run:"));
 }
 
 int main(void)
