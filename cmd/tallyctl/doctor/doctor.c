@@ -157,7 +157,7 @@ static uint64_t doctor_count_refused(struct ctl *ctl)
 
 /* Warns while refused frames keep arriving. If a reinstalled member has run `init` again, they are
  * its only sign of the old cluster. Anyone can send such frames, so they are not a fault. */
-static void doctor_check_refused(struct ctl *ctl, struct findings *f, const char *node)
+static void doctor_check_refused(struct ctl *ctl, struct findings *f, const struct overview *v)
 {
 	const uint64_t before = doctor_count_refused(ctl);
 
@@ -168,10 +168,11 @@ static void doctor_check_refused(struct ctl *ctl, struct findings *f, const char
 		return;
 	findings_add(f, FINDING_WARNING, "keys",
 		     "%s keeps receiving messages with a wrong key, or from outside its cluster",
-		     node);
-	findings_remedy(
-		f, "`ss -tn` there shows who connects; if it was reinstalled and ran init "
-		   "instead of join, run `tallyctl leave` there, and see tallyctl help replace");
+		     v->node);
+	findings_remedy(f, "`ss -tn` there shows who connects; %s",
+			v->count > 1 ? "this is normal just after join --replace"
+				     : "if it was reinstalled and ran init instead of join, run "
+				       "`tallyctl leave` there, and see tallyctl help replace");
 }
 
 static int doctor_finish(struct ctl *ctl, struct findings *f)
@@ -221,7 +222,7 @@ static int doctor_without_root(struct ctl *ctl, struct findings *f, const char *
 static void doctor_check_cluster(struct ctl *ctl, struct findings *f,
 				 const struct overview *overview, const struct node_config *config)
 {
-	doctor_check_refused(ctl, f, overview->node);
+	doctor_check_refused(ctl, f, overview);
 	check_network(f, overview);
 	check_speed(f, overview);
 	check_members(f, overview);

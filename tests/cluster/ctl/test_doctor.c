@@ -379,6 +379,7 @@ static void doctor_warns_while_a_reinstalled_node_hears_its_old_cluster(void **s
 		snprintf(n2->options, sizeof(n2->options), "secret=%s", keys[i]);
 		node_start(c, N2);
 		await_doctor_passes(N2, "^warning +keys +n2 keeps receiving");
+		assert_true(has_printed("tallyctl leave"));
 	}
 	assert_int_equal(node_end(c, N1), 0);
 	await_doctor_passes(N2, "^skipped +keys +there is no other member");
