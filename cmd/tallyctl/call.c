@@ -4,6 +4,7 @@
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/progress.h"
+#include "store/node/monitor/report.h"
 
 #include <errno.h>
 #include <stdarg.h>
@@ -42,14 +43,12 @@ int ctl_report_failure(struct ctl *ctl, const struct client_call *call)
 {
 	if (call->error == -EACCES)
 		return ctl_refuse("%s", call->why);
-	if (call->error) {
-		ctl_message("no answer within %.3g s: %s%s", (double)ctl->options->timeout_ns / 1e9,
-			    call->why,
-			    call->may_have_applied && !strstr(call->why, "may have been")
-				    ? "; the write may have been applied"
-				    : "");
-		return CTL_NO_ANSWER;
-	}
+	if (call->error)
+		return ctl_give_up("no answer within %.3g s: %s%s",
+				   (double)ctl->options->timeout_ns / 1e9, call->why,
+				   call->may_have_applied && !strstr(call->why, "may have been")
+					   ? "; the write may have been applied"
+					   : "");
 	ctl_message("%.*s%s", (int)call->response.text.size,
 		    call->response.text.data ? (const char *)call->response.text.data : "",
 		    call->response.error == -ETIMEDOUT ? "; see tallyctl status" : "");
@@ -75,6 +74,17 @@ int ctl_call(struct ctl *ctl, struct client_call *call, const struct rpc_request
 	int rc = ctl_call_quietly(ctl, call, r);
 
 	return rc == 0 && call->response.error == 0 ? CTL_DONE : ctl_report_failure(ctl, call);
+}
+
+bool ctl_overview(struct ctl *ctl, struct overview *out)
+{
+	const struct rpc_request r = {.type = REQUEST_MEMBER_LIST, .wants_report = 1};
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	bool read = client_call(ctl->client, &call, &r) == 0 && call.response.error == 0 &&
+		    overview_decode(call.response.text, out) == 0;
+
+	client_call_done(&call);
+	return read;
 }
 
 uint64_t ctl_watch_wait_ms(const struct ctl *ctl)

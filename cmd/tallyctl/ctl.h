@@ -189,6 +189,10 @@ int ctl_call_quietly(struct ctl *ctl, struct client_call *call, const struct rpc
 /* Prints on stderr why a call has timed out or was rejected. Returns the matching exit status. */
 int ctl_report_failure(struct ctl *ctl, const struct client_call *call);
 
+struct overview;
+/* Reads the table of members from the node. Prints nothing, and returns false on failure. */
+bool ctl_overview(struct ctl *ctl, struct overview *out);
+
 /* A read that needs a quorum, even on a mirror that is mounted with consistency=serial. */
 extern const struct rpc_request ctl_quorum_read;
 
@@ -236,5 +240,6 @@ void ctl_message(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* These print such a line, and evaluate to an exit status. Like error_fail, they are macros. */
 #define ctl_refuse(...) (ctl_message(__VA_ARGS__), CTL_REFUSED)
 #define ctl_misuse(...) (ctl_message(__VA_ARGS__), CTL_USAGE)
+#define ctl_give_up(...) (ctl_message(__VA_ARGS__), CTL_NO_ANSWER)
 
 #endif

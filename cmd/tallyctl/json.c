@@ -143,11 +143,14 @@ void ctl_json_print_line(json_t *value)
 	putchar('\n');
 }
 
-void ctl_json_result(bool changed, json_t *fields)
+void ctl_json_result(bool changed, const char *format, ...)
 {
 	json_t *result = json_pack("{s:b}", "changed", changed);
+	va_list fields;
 
-	json_object_update_new(result, fields);
+	va_start(fields, format);
+	json_object_update_new(result, json_vpack_ex(NULL, 0, format, fields));
+	va_end(fields);
 	ctl_json_print_line(result);
 }
 
@@ -203,7 +206,7 @@ static json_t *value_from_text(enum value_type type, struct span text)
 
 void ctl_json_set_text(json_t *object, const char *name, struct span text)
 {
-	if (strcmp(name, "silent") == 0 && span_equal(text, span_of_string("none")))
+	if (strcmp(name, "silent") == 0 && span_is(text, "none"))
 		text.size = 0;
 	json_object_set_new(object, name, value_from_text(field_type(name), text));
 }

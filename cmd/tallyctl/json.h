@@ -33,9 +33,10 @@ void ctl_json_set_bytes(json_t *object, const char *name, struct span bytes);
 void ctl_json_print(json_t *value);
 /* Prints a value and a newline. */
 void ctl_json_print_line(json_t *value);
-/* Prints the result of a command that writes: one object with "changed", and then `fields`. A
- * command must pass the same fields whatever its options are, with null for an unknown value. */
-void ctl_json_result(bool changed, json_t *fields);
+/* Prints the result of a command that writes: one object with "changed", and then the fields of
+ * json_pack(format, ...). A command must pass the same fields whatever its options are, with null
+ * for an unknown value. */
+void ctl_json_result(bool changed, const char *format, ...);
 
 /* These functions print a JSON array of any length item by item, with one item on each line. If
  * `head` is not NULL, the array is the field `name` of an object, after the fields of `head`.

@@ -12,6 +12,7 @@
 #include "cmd/tallyctl/doctor/doctor.h"
 #include "cmd/tallyctl/history/reading.h"
 #include "cmd/tallyctl/history/version_arg.h"
+#include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/pager.h"
 #include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/service/node_config.h"
@@ -129,23 +130,20 @@ static int connect_and_run(struct ctl_options *o, const struct ctl_command *e)
 	/* The only endpoint is a missing directory, as during a restore. For `pull`, that is an
 	 * outage (CTL_NO_ANSWER) and not a usage error. */
 	if (e->run == ctl_pull && strchr(o->endpoints, '/') && !strchr(o->endpoints, ',') &&
-	    access(o->endpoints, F_OK) < 0 && errno == ENOENT) {
-		ctl_message("%s is missing: start or restore its node", o->endpoints);
-		return CTL_NO_ANSWER;
-	}
+	    access(o->endpoints, F_OK) < 0 && errno == ENOENT)
+		return ctl_give_up("%s is missing: start or restore its node", o->endpoints);
 	if (o->secret && secret_load(o->secret, &ctl.secret, &why)) {
 		if (access_is_denied(o->secret))
-			ctl_message("%s needs root to read the key file %s", o->args[0], o->secret);
-		else
-			ctl_message("%s", why.text);
-		return CTL_USAGE;
+			return ctl_misuse("%s needs root to read the key file %s", o->args[0],
+					  o->secret);
+		return ctl_misuse("%s", why.text);
 	}
 	if (ctl_connect(&ctl, &ctl.client, &why)) {
 		ctl_message("%s", why.text);
 		secret_free(ctl.secret);
 		return CTL_USAGE;
 	}
-	paste_set_node(o->endpoints, o->secret);
+	paste_set_node(o->endpoints, o->secret, local_node_is_only);
 	if (e->reads_history)
 		status = reading_begin(&ctl);
 	if (status == CTL_DONE)
@@ -161,7 +159,7 @@ static int connect_and_run(struct ctl_options *o, const struct ctl_command *e)
 		fflush(stdout);
 		ctl_message("this was a dry run, so nothing has changed");
 	}
-	paste_set_node(NULL, NULL);
+	paste_set_node(NULL, NULL, NULL);
 	client_close(ctl.client);
 	secret_free(ctl.secret);
 	return flush_output(status);

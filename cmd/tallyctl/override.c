@@ -22,17 +22,14 @@ static int resolve_user_or_group(const char *name, bool is_group, uint32_t *out,
 	if (!ctl_number_parse(name, &id)) {
 		const struct group *group = is_group ? getgrnam(name) : NULL;
 		const struct passwd *user = is_group ? NULL : getpwnam(name);
-		if (!group && !user) {
-			error_set(why, "found no %s \"%.60s\": give a local name or a number", kind,
-				  name);
-			return -EINVAL;
-		}
+		if (!group && !user)
+			return error_fail(why, -EINVAL,
+					  "found no %s \"%.60s\": give a local name or a number",
+					  kind, name);
 		id = group ? group->gr_gid : user->pw_uid;
 	}
-	if (id >= UINT32_MAX) {
-		error_set(why, "%.60s is too large for a %s ID", name, kind);
-		return -EINVAL;
-	}
+	if (id >= UINT32_MAX)
+		return error_fail(why, -EINVAL, "%.60s is too large for a %s ID", name, kind);
 	*out = (uint32_t)id;
 	return 0;
 }
@@ -44,10 +41,10 @@ int override_add_owner(struct override *o, const char *text, struct error *why)
 	struct override next = *o;
 	char user[WORD_BYTES];
 
-	if (size >= sizeof(user) || strchr(group, ':') || (size == 0 && !*group)) {
-		error_set(why, "malformed value \"%.60s\": write USER, USER:GROUP or :GROUP", text);
-		return -EINVAL;
-	}
+	if (size >= sizeof(user) || strchr(group, ':') || (size == 0 && !*group))
+		return error_fail(why, -EINVAL,
+				  "malformed value \"%.60s\": write USER, USER:GROUP or :GROUP",
+				  text);
 	snprintf(user, sizeof(user), "%.*s", (int)size, text);
 	if ((*user && resolve_user_or_group(user, false, &next.uid, why) < 0) ||
 	    (*group && resolve_user_or_group(group, true, &next.gid, why) < 0))
@@ -118,18 +115,16 @@ int override_add_modes(struct override *o, const char *text, uint32_t umask_bits
 
 	do {
 		const size_t size = strcspn(text, ",");
-		if (count == OVERRIDE_CLAUSES_MAX) {
-			error_set(why, "give at most %d modes", OVERRIDE_CLAUSES_MAX);
-			return -EINVAL;
-		}
+		if (count == OVERRIDE_CLAUSES_MAX)
+			return error_fail(why, -EINVAL, "give at most %d modes",
+					  OVERRIDE_CLAUSES_MAX);
 		snprintf(clause, sizeof(clause), "%.*s", (int)size, text);
 		if (size >= sizeof(clause) ||
-		    !override_parse_clause(clause, umask_bits, &o->clauses[count++])) {
-			error_set(why,
-				  "malformed mode \"%.60s\": write modes like D755,F644 or go-w",
-				  clause);
-			return -EINVAL;
-		}
+		    !override_parse_clause(clause, umask_bits, &o->clauses[count++]))
+			return error_fail(
+				why, -EINVAL,
+				"malformed mode \"%.60s\": write modes like D755,F644 or go-w",
+				clause);
 		text += size;
 	} while (*text++ == ',');
 	o->clauses_count = count;

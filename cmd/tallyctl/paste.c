@@ -2,9 +2,9 @@
 #include "cmd/tallyctl/paste.h"
 
 #include "base/shell_word.h"
-#include "cmd/tallyctl/locate/local_nodes.h"
 
 #include <fnmatch.h>
+#include <limits.h>
 #include <regex.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,28 +19,27 @@
 	"( [-0-9A-Z][-[:alnum:]]*)*)([`;,]|$)"
 
 static const char *node_endpoints, *node_secret;
+static bool (*node_is_only)(const char *data);
 
-void paste_set_node(const char *endpoints, const char *secret)
+void paste_set_node(const char *endpoints, const char *secret, bool (*is_only)(const char *data))
 {
 	node_endpoints = endpoints;
 	node_secret = secret;
+	node_is_only = is_only;
 }
 
 const char *paste_node(void)
 {
 	static char options[2 * sizeof(struct shell_word) + 32];
 	char data[PATH_MAX], key[PATH_MAX];
-	struct local_node *nodes;
 
 	if (!node_endpoints)
 		return "";
 	const char *node = realpath(node_endpoints, data) ? data : node_endpoints;
-	const bool only = local_nodes_list(&nodes) == 1 && strcmp(nodes->data, node) == 0;
 	const bool has_key = node_secret && realpath(node_secret, key);
-	free(nodes);
 	snprintf(options, sizeof(options), " --endpoints %s%s%s", shell_word(node).text,
 		 has_key ? " --secret " : "", has_key ? shell_word(key).text : "");
-	return only ? "" : options;
+	return node_is_only(node) ? "" : options;
 }
 
 char *paste_add_node(char *text, size_t size)

@@ -7,7 +7,6 @@
 #include "fs/inode/path.h"
 #include "store/machine/command/command.h"
 
-#include <fnmatch.h>
 #include <errno.h>
 #include <fnmatch.h>
 #include <stdlib.h>

@@ -66,9 +66,8 @@ int etcd_options_resolve(const struct etcd_options *o, const char *mountpoint,
 		return 0;
 	if (!realpath(o->tls, out->tls_dir)) {
 		int error = errno;
-		error_set(why, "etcd_tls=%s: %s; give a directory, or off", o->tls,
-			  strerror(error));
-		return -error;
+		return error_fail(why, -error, "etcd_tls=%s: %s; give a directory, or off", o->tls,
+				  strerror(error));
 	}
 	if (path_after(out->tls_dir, mountpoint))
 		return error_fail(why, -EINVAL, "etcd_tls=%s: give a directory outside the mount",

@@ -10,7 +10,6 @@
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
-#include <string.h>
 
 static bool show_step(const char *step, uint64_t done_bytes, uint64_t total_bytes)
 {
@@ -23,9 +22,8 @@ int etcd_snapshot_status(const struct ctl *ctl, const char *path)
 	struct move_in_summary s;
 	struct error why;
 
-	if (move_in_inspect(&(struct move_in){.file = path, .progress = show_step}, &s, &why)) {
+	if (move_in_inspect(&(struct move_in){.file = path, .progress = show_step}, &s, &why))
 		return ctl_refuse("%s", why.text);
-	}
 	progress_finish();
 	const char *checksum = s.has_digest ? "ok" : "none";
 	if (ctl->options->json)

@@ -14,8 +14,7 @@
 
 #define SUBCOMMANDS                                                                                \
 	"@(ls|status|show|info|log|help|save|create|new|now|run|start|stop|enable|disable|"        \
-	"restore|"                                                                                 \
-	"verify|check|test|delete|remove|rm|prune)"
+	"restore|verify|check|test|delete|remove|rm|prune)"
 
 /* The timer of 0.7.0 stays in charge while it is enabled. As in the unit, SNAPSHOTS= in the node's
  * file overrides that of a drop-in. */

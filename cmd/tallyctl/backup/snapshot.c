@@ -27,16 +27,22 @@ struct snapshot_summary {
 	uint64_t hash; /* The hash of all applied changes, as `tallyctl status --hash` prints it. */
 };
 
+static struct snapshot_summary summarize(struct backup_file *file, struct dump_count *count)
+{
+	return (struct snapshot_summary){backup_file_manifest(file)->revision,
+					 dump_count_keys(count), backup_file_progress(file)->bytes,
+					 backup_file_manifest(file)->hash};
+}
+
 static void print_snapshot_summary(const struct ctl *ctl, const struct snapshot_summary *d,
 				   bool saved)
 {
 	progress_finish();
 	if (ctl->options->json)
-		ctl_json_result(saved,
-				json_pack("{s:o, s:o, s:o, s:o, s:s}", "revision",
-					  ctl_json_u64(d->revision), "keys", ctl_json_u64(d->keys),
-					  "size", ctl_json_u64(d->size), "hash",
-					  ctl_json_hex(d->hash), "checksum", "ok"));
+		ctl_json_result(saved, "{s:o, s:o, s:o, s:o, s:s}", "revision",
+				ctl_json_u64(d->revision), "keys", ctl_json_u64(d->keys), "size",
+				ctl_json_u64(d->size), "hash", ctl_json_hex(d->hash), "checksum",
+				"ok");
 	else
 		printf("revision: %" PRIu64 "\nkeys: %" PRIu64 "\nsize: %" PRIu64
 		       "\nhash: %016" PRIx64 "\nchecksum: ok\n",
@@ -122,7 +128,7 @@ static int download_store_page(struct download *f, bool *more)
 	dump_count_add(f->count, r->text);
 	progress_show("saving", backup_file_progress(f->file)->bytes,
 		      backup_file_manifest(f->file)->bytes);
-	memcpy(f->from, r->next.data ? r->next.data : "", r->next.size);
+	span_copy(f->from, r->next);
 	f->request.from.size = r->next.size;
 	f->request.page_number++;
 	*more = r->flags & PROTOCOL_MORE;
@@ -186,10 +192,7 @@ static int snapshot_save_command(struct ctl *ctl, const char *path, bool backup)
 	if (status == CTL_DONE)
 		status = download_pages(&f);
 	if (status == CTL_DONE) {
-		const struct load_progress *p = backup_file_progress(f.file);
-		f.got = (struct snapshot_summary){backup_file_manifest(f.file)->revision,
-						  dump_count_keys(f.count), p->bytes,
-						  backup_file_manifest(f.file)->hash};
+		f.got = summarize(f.file, f.count);
 		if (backup_file_finish(f.file, &f.why))
 			status = download_failed(&f);
 		f.file = NULL; /* backup_file_finish has released it. */
@@ -215,9 +218,7 @@ static int snapshot_status_command(struct ctl *ctl, const char *path)
 	struct dump_count *count = dump_count_new();
 	while ((rc = backup_file_next(file, &chunk, &why)) == 1)
 		dump_count_add(count, chunk);
-	const struct load_progress *p = backup_file_progress(file);
-	struct snapshot_summary d = {backup_file_manifest(file)->revision, dump_count_keys(count),
-				     p->bytes, backup_file_manifest(file)->hash};
+	const struct snapshot_summary d = summarize(file, count);
 	dump_count_free(count);
 	backup_file_close(file);
 	if (rc < 0)

@@ -95,7 +95,7 @@ static void complete_value(const struct ctl_options *o, const char *typed, const
 					 .flags = REQUEST_PREFIX | REQUEST_SERIAL |
 						  REQUEST_KEYS_ONLY,
 					 .limit = KEYS_MAX,
-					 .key = {typed, strlen(typed)}};
+					 .key = span_of_string(typed)};
 
 	if ((key && typed[0] == '/') || (path && (typed[0] == '.' || cwd_is_in_tallyfs()))) {
 		completion_begin(typed, "FILE");

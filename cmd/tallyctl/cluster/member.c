@@ -79,23 +79,19 @@ static int member_list_command(struct ctl *ctl)
  * its answer does not say that there was nothing to do. */
 static bool is_in_effect(struct ctl *ctl, const struct rpc_request *r)
 {
-	struct client_call call = {.endpoint = CLIENT_ANY};
-	const struct rpc_request list = {.type = REQUEST_MEMBER_LIST, .wants_report = 1};
 	struct overview v;
-	const bool known = client_call(ctl->client, &call, &list) == 0 && !call.response.error &&
-			   overview_decode(call.response.text, &v) == 0 && v.leader != 0;
-	bool found = false;
 
-	for (unsigned i = 0; known && i < v.count; i++) {
+	if (!ctl_overview(ctl, &v) || v.leader == 0)
+		return false;
+	for (unsigned i = 0; i < v.count; i++) {
 		const struct overview_member *m = &v.members[i];
-		if (span_equal(r->key, span_of_string(m->who.name)))
-			found = (r->type == REQUEST_MOVE_LEADER && m->id == v.leader) ||
-				(r->type == REQUEST_MEMBER_DOWN && !m->voter) ||
-				(r->type == REQUEST_MEMBER_UPDATE &&
-				 span_equal(r->value, span_of_string(m->who.address)));
+		if (span_is(r->key, m->who.name))
+			return (r->type == REQUEST_MOVE_LEADER && m->id == v.leader) ||
+			       (r->type == REQUEST_MEMBER_DOWN && !m->voter) ||
+			       (r->type == REQUEST_MEMBER_UPDATE &&
+				span_is(r->value, m->who.address));
 	}
-	client_call_done(&call);
-	return found;
+	return false;
 }
 
 /* Sends a membership request for the member that r->key names. On success, prints the verb in
@@ -115,10 +111,9 @@ static int request_member_change(struct ctl *ctl, const struct rpc_request *r, c
 	if (rc != CTL_DONE)
 		return rc;
 	if (ctl->options->json)
-		ctl_json_result(changes,
-				json_pack("{s:o}",
-					  r->type == REQUEST_MOVE_LEADER ? "leader" : "name",
-					  ctl_json_string(r->key)));
+		ctl_json_result(changes, "{s:o}",
+				r->type == REQUEST_MOVE_LEADER ? "leader" : "name",
+				ctl_json_string(r->key));
 	else
 		printf("%s %.*s\n", done, (int)r->key.size, (const char *)r->key.data);
 	if (r->type == REQUEST_MEMBER_ADD)
@@ -146,22 +141,17 @@ static int member_address_command(struct ctl *ctl, uint8_t type, const char *don
 	return request_member_change(ctl, &r, done);
 }
 
-static int member_down_command(struct ctl *ctl)
+/* Runs a subcommand that takes only a member's name. */
+static int member_name_command(struct ctl *ctl, uint8_t type, const char *done)
 {
-	const struct rpc_request r = {.type = REQUEST_MEMBER_DOWN,
+	const struct rpc_request r = {.type = type,
 				      .key = span_of_string(ctl->args[1]),
-				      .force = ctl->options->force};
-	return request_member_change(ctl, &r, "down");
+				      .force = type == REQUEST_MEMBER_DOWN && ctl->options->force};
+	return request_member_change(ctl, &r, done);
 }
 
 int ctl_member(struct ctl *ctl)
 {
-	static const struct {
-		const char *name;
-		uint8_t type;
-		const char *done;
-	} changes[] = {{"promote", REQUEST_MEMBER_PROMOTE, "promoted"},
-		       {"remove", REQUEST_MEMBER_REMOVE, "removed"}};
 	const char *what = ctl->args[0];
 	if (strcmp(what, "add") == 0)
 		return member_address_command(ctl, REQUEST_MEMBER_ADD, "added");
@@ -170,17 +160,13 @@ int ctl_member(struct ctl *ctl)
 	if (strcmp(what, "update") == 0)
 		return member_address_command(ctl, REQUEST_MEMBER_UPDATE, "updated");
 	if (strcmp(what, "down") == 0 && ctl->args_count == 2)
-		return member_down_command(ctl);
+		return member_name_command(ctl, REQUEST_MEMBER_DOWN, "down");
+	if (strcmp(what, "promote") == 0 && ctl->args_count == 2)
+		return member_name_command(ctl, REQUEST_MEMBER_PROMOTE, "promoted");
+	if (strcmp(what, "remove") == 0 && ctl->args_count == 2)
+		return member_name_command(ctl, REQUEST_MEMBER_REMOVE, "removed");
 	if (strcmp(what, "list") == 0 && ctl->args_count == 1)
 		return member_list_command(ctl);
-	for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++) {
-		if (strcmp(what, changes[i].name) == 0 && ctl->args_count == 2)
-			return request_member_change(
-				ctl,
-				&(struct rpc_request){.type = changes[i].type,
-						      .key = span_of_string(ctl->args[1])},
-				changes[i].done);
-	}
 	return ctl_usage(ctl->options);
 }
 

@@ -281,16 +281,16 @@ static json_t *status_member_json(const struct overview *v, const struct overvie
 static json_t *status_json(const struct overview *v, const struct inventory *mirrors)
 {
 	const char *leader = "";
-	json_t *object = json_pack("{s:o}", "cluster_id", ctl_json_hex(v->cluster_id));
 	json_t *members = json_array();
 
-	for (unsigned i = 0; i < v->count; i++)
-		if (v->members[i].id == v->leader)
-			leader = v->members[i].who.name;
+	for (const struct overview_member *m = v->members; m < v->members + v->count; m++) {
+		if (m->id == v->leader)
+			leader = m->who.name;
+		json_array_append_new(members, status_member_json(v, m));
+	}
+	json_t *object = json_pack("{s:o}", "cluster_id", ctl_json_hex(v->cluster_id));
 	status_set_text(object, "node", v->node);
 	status_set_text(object, "leader", leader);
-	for (unsigned i = 0; i < v->count; i++)
-		json_array_append_new(members, status_member_json(v, &v->members[i]));
 	json_object_set_new(object, "members", members);
 	mirror_summary_set(object, mirrors);
 	return object;
@@ -344,13 +344,14 @@ static int status_report_failure(struct ctl *ctl, const struct client_call *call
  * NULL. A node of version 0.7.0 reports neither the path nor the deadline. */
 static void status_rollback(struct span status, uint64_t revision, json_t *list)
 {
-	char name[32], line[512], when[TIMESTAMP_BYTES] = "", *rest;
+	char name[32], line[512], when[TIMESTAMP_BYTES] = "its deadline", *rest;
 
 	snprintf(name, sizeof(name), "rollback_%" PRIu64, revision);
 	ctl_status_field(status, name, line, sizeof(line));
 	escape_message(line);
 	const int64_t deadline_ns = strtoll(line, &rest, 10);
 	const char *path = *rest ? rest + 1 : NULL;
+	const char *shown = !path ? "" : *path ? path : "/";
 	if (path)
 		timestamp_format(deadline_ns, terminal_output(), when);
 	if (list)
@@ -361,11 +362,7 @@ static void status_rollback(struct span status, uint64_t revision, json_t *list)
 	else
 		printf("\n%s%srevision %" PRIu64 " is unconfirmed, and will be rolled back at %s.\n"
 		       "To keep it, run `tallyctl publish confirm %" PRIu64 "%s`.\n",
-		       !path   ? ""
-		       : *path ? path
-			       : "/",
-		       path ? ": " : "", revision, path ? when : "its deadline", revision,
-		       paste_node());
+		       shown, path ? ": " : "", revision, when, revision, paste_node());
 }
 
 /* Asks the node for the pending rollbacks of `publish --confirm`, and shows each. */

@@ -55,7 +55,7 @@ int copy_locate_variant(struct ctl *ctl, struct ctl_location *l)
 	ctl_status_field(about.response.text, "name", node, sizeof(node));
 	snprintf(l->argument + end, sizeof(l->argument) - end, COPY_VARIANT "%s", node);
 	const struct rpc_request r = {
-		.type = REQUEST_GET, .flags = REQUEST_KEYS_ONLY, .key = {key, strlen(key)}};
+		.type = REQUEST_GET, .flags = REQUEST_KEYS_ONLY, .key = span_of_string(key)};
 	if (status == CTL_DONE && command_key_valid(r.key) &&
 	    (ctl_call_quietly(ctl, &call, &r) ||
 	     (call.response.error && call.response.error != -ENOENT)))

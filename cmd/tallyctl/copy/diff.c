@@ -30,7 +30,7 @@ static struct tree_entry entry_of(const struct copy_file *f)
 
 void copy_diff_name(const struct copy_file *from, const struct copy_file *to, json_t *list)
 {
-	const struct name_change change = {.key = {to->path, strlen(to->path)},
+	const struct name_change change = {.key = span_of_string(to->path),
 					   .aspects = (uint8_t)copy_file_aspects(from, to),
 					   .entry = {entry_of(from), entry_of(to)}};
 

@@ -137,7 +137,7 @@ void copy_files_decode(struct reader *r, struct copy_files *out)
 		f->gid = reader_u32(r);
 		const struct span digest = reader_raw(r, sizeof(f->digest));
 		if (!r->failed)
-			memcpy(f->digest, digest.data, digest.size);
+			span_copy(f->digest, digest);
 	}
 }
 

@@ -8,17 +8,18 @@
 #define TALLY_CMD_TALLYCTL_COPY_NAMES_H
 
 #include "cmd/tallyctl/copy/options.h"
+#include "cmd/tallyctl/tree/listing.h"
+#include "store/mirroring/fleet/watcher.h"
 
 /* KEY##NODE is the variant of KEY for one node. */
 #define COPY_VARIANT "##"
-/* The file in NAME that records the owners (owners.h). The tilde keeps machines of version 0.6.0
- * from installing or publishing it. */
-#define COPY_OWNERS ".tallyfs-owners~"
 /* A key that is made from a path can be too long to be valid, but fits into this size. */
 #define COPY_KEY_BYTES (2 * PATH_MAX + 128)
 
 /* Returns `path` without its leading "/etc/" or "/". */
 const char *copy_default_name(const char *path);
+/* Returns how the PATH follows from the name, for reports. The options may have a problem. */
+enum watcher_kind copy_kind(const struct copy_options *o);
 /* Returns true if one of two paths, or of two keys, is at or below the other. */
 bool copy_paths_overlap(const char *a, const char *b);
 /* Returns the PATH of the copy that `path` is at or below, or NULL. */

@@ -132,7 +132,7 @@ int copy_options_refuse(const struct copy_options *o)
 
 static bool is_valid_key(const char *text)
 {
-	const struct span key = {text, strlen(text)};
+	const struct span key = span_of_string(text);
 
 	return command_key_valid(key) && !ctl_key_reserved(key) && !strstr(text, COPY_VARIANT);
 }

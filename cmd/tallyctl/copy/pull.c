@@ -51,12 +51,10 @@ void copy_print_pass(const struct copy_pass *p)
 
 	if (p->outcome == COPY_PENDING || p->outcome == COPY_UNREAD)
 		return;
-	ctl_json_result(p->installed > 0,
-			json_pack("{s:o, s:s, s:i, s:o, s:o}", "revision",
-				  ctl_json_u64(p->revision), "state", states[p->outcome],
-				  "exit_status", p->outcome > COPY_DRIFT ? CTL_REFUSED : CTL_DONE,
-				  "installed", ctl_json_u64(p->installed), "message",
-				  ctl_json_string_or_null(p->message)));
+	ctl_json_result(p->installed > 0, "{s:o, s:s, s:i, s:o, s:o}", "revision",
+			ctl_json_u64(p->revision), "state", states[p->outcome], "exit_status",
+			p->outcome > COPY_DRIFT ? CTL_REFUSED : CTL_DONE, "installed",
+			ctl_json_u64(p->installed), "message", ctl_json_string_or_null(p->message));
 	fflush(stdout);
 }
 
@@ -377,6 +375,7 @@ static int follow_run(struct pull_service *f, struct ctl *ctl, const char *id)
 		f->loop.ctx = f;
 		f->loop.key = span_of_string(f->first.name);
 		f->loop.copy_id = id;
+		f->loop.copy_kind = copy_kind(&f->first);
 		f->loop.rolls = f->first.rolling;
 		f->loop.initial = true;
 		status = change_loop_run(&f->loop, copy_shown_key(&f->first, f->loop.key, shown));
@@ -429,7 +428,7 @@ int copy_pull(struct ctl *ctl, const char *id, struct copy_pass *pass)
 		status = copy_preview(ctl, &c, pass);
 	} else {
 		copy_note_manual_run(&c);
-		outcome_register_copy(c.options.node, id, c.options.name);
+		outcome_register_copy(c.options.node, id, c.options.name, copy_kind(&c.options));
 		pass->mode = c.options.rolling ? PASS_LOOK : PASS_UPDATE;
 		status = copy_pass(ctl, &c, pass);
 	}

@@ -267,7 +267,7 @@ int send_warn_of_variants(const struct sending *s)
 		ctl_call(s->ctl, &call,
 			 &(struct rpc_request){.type = REQUEST_GET,
 					       .flags = REQUEST_PREFIX | REQUEST_KEYS_ONLY,
-					       .key = {prefix, strlen(prefix)}});
+					       .key = span_of_string(prefix)});
 	for (uint32_t i = 0; i < call.response.kvs_count; i++)
 		warn_if_missed(s, call.response.kvs[i].key);
 	client_call_done(&call);

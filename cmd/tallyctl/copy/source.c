@@ -14,7 +14,6 @@
 
 #include <sodium.h>
 #include <string.h>
-#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 

@@ -129,7 +129,7 @@ int copy_write_index(struct copy *c)
 	copy_files_encode(&w, &c->base);
 	copy_files_encode(&w, &c->sent);
 	copy_files_encode(&w, &c->in_doubt);
-	if (!error && (w.size != c->saved.size || memcmp(w.data, c->saved.data, w.size) != 0))
+	if (!error && !span_equal(span_of_writer(&w), span_of_writer(&c->saved)))
 		error = copy_record_write(c, COPY_INDEX, &w);
 	if (error) {
 		writer_free(&w);

@@ -39,8 +39,7 @@ struct view {
 
 static bool view_fail(struct view *v, const char *what, int number)
 {
-	error_set(&v->why, "%s: %s", what, strerror(number));
-	return false;
+	return error_fail(&v->why, false, "%s: %s", what, strerror(number));
 }
 
 /* Opens the directory to overlay: `path` if it is one, and otherwise its parent. The trailing slash

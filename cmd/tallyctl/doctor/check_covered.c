@@ -44,7 +44,7 @@ static bool is_shared_file(struct covered_check *c, const char *key)
 	struct client_call call = {.endpoint = 0, .no_failover = true};
 	const struct rpc_request r = {.type = REQUEST_GET,
 				      .flags = REQUEST_SERIAL | REQUEST_KEYS_ONLY,
-				      .key = {key, strlen(key)}};
+				      .key = span_of_string(key)};
 
 	if (!command_key_valid(r.key))
 		return false;

@@ -1,7 +1,6 @@
 /* Checks whether the history is shorter than retain=, and names the files that fill it. */
 #include "cmd/lib/quantity.h"
 #include "cmd/tallyctl/doctor/checks.h"
-#include "store/store.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -4,9 +4,7 @@
 #include "cmd/tallyctl/cluster/capacity.h"
 #include "cmd/tallyctl/cluster/status.h"
 #include "cmd/tallyctl/doctor/checks.h"
-#include "store/store.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 

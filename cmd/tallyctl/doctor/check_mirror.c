@@ -1,7 +1,6 @@
 /* The checks of `tallyctl doctor` on a mirror, a read-only node that follows an upstream node.
  * They replace the checks of the network and the members. */
 #include "cmd/tallyctl/doctor/checks.h"
-#include "cmd/tallyctl/mirror/mirror.h"
 #include "store/store.h"
 
 static const char *health_remedy(enum health_code code)

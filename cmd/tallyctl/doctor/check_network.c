@@ -3,7 +3,6 @@
 #include "cmd/tallyctl/doctor/probe.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <string.h>
 
 /* Says how to fix the link of the member named `from` to the member `to`. */

@@ -6,7 +6,6 @@
 #include "cmd/tallyctl/service/etckeeper.h"
 #include "cmd/tallyctl/service/service.h"
 
-#include <stdio.h>
 #include <unistd.h>
 
 #define DAY_S 86400

@@ -7,7 +7,6 @@
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/revision_arg.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -74,8 +74,7 @@ void changes_note_start(struct ctl *ctl)
 		timestamp_format(call.response.kvs[0].mtime_ns, terminal_output(), date);
 	client_call_done(&call);
 	fflush(stdout);
-	ctl_message("the history begins after revision %" PRIu64
-		    "%s%s: older changes are not kept",
+	ctl_message("the history begins after revision %" PRIu64 "%s%s: older changes are not kept",
 		    oldest, date[0] ? ", at " : "", date);
 }
 

@@ -23,8 +23,8 @@ static int compact_preview(struct ctl *ctl, uint64_t revision)
 	if (status != CTL_DONE)
 		return status;
 	if (ctl->options->json) {
-		ctl_json_result(true, json_pack("{s:n, s:o}", "revision", "compact_revision",
-						ctl_json_u64(revision)));
+		ctl_json_result(true, "{s:n, s:o}", "revision", "compact_revision",
+				ctl_json_u64(revision));
 		return CTL_DONE;
 	}
 	call = (struct client_call){.endpoint = CLIENT_ANY};
@@ -54,9 +54,9 @@ int ctl_compact(struct ctl *ctl)
 		return rc;
 	rc = ctl_call(ctl, &call, &r);
 	if (rc == CTL_DONE && ctl->options->json)
-		ctl_json_result(true, json_pack("{s:o, s:o}", "revision",
-						ctl_json_u64(call.response.revision),
-						"compact_revision", ctl_json_u64(r.rev)));
+		ctl_json_result(true, "{s:o, s:o}", "revision",
+				ctl_json_u64(call.response.revision), "compact_revision",
+				ctl_json_u64(r.rev));
 	else if (rc == CTL_DONE)
 		printf("compacted revision %" PRIu64 "\n", r.rev);
 	client_call_done(&call);

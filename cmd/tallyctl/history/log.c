@@ -334,7 +334,6 @@ static bool log_probe(struct ctl *ctl, const struct rpc_request *r, int error)
 int ctl_log(struct ctl *ctl)
 {
 	const struct ctl_options *o = ctl->options;
-	bool all = o->all;
 	struct revision_arg since = {0};
 	struct changes page = {.revision = ctl->location->revision};
 	int status = ctl_tree_path(ctl->args_count > 0 ? ctl->args[0] : "/", &page.path);
@@ -353,7 +352,7 @@ int ctl_log(struct ctl *ctl)
 	struct log_output out = log_begin(ctl, o->patch);
 	if (o->no_lines)
 		return log_end(&out, CTL_DONE);
-	status = all ? log_revisions(&out, page.path, &since) : log_saves(&out, &page);
+	status = o->all ? log_revisions(&out, page.path, &since) : log_saves(&out, &page);
 	if (status != CTL_DONE || (out.limit && out.lines >= out.limit))
 		return log_end(&out, status);
 	const struct rpc_request entry = {

@@ -84,12 +84,10 @@ static int undo_review(struct ctl *ctl, struct changes *plan, struct name_change
 	if (newest->revision[NEW] != 0)
 		return CTL_DONE;
 	if (leased.size > 0)
-		ctl_message(ONLY_LEASES);
-	else
-		ctl_message("%s: nothing to undo: the history has no change to this path, apart "
-			    "from timestamps",
-			    ctl->args_count > 0 ? ctl->args[0] : "/");
-	return CTL_REFUSED;
+		return ctl_refuse(ONLY_LEASES);
+	return ctl_refuse("%s: nothing to undo: the history has no change to this path, apart "
+			  "from timestamps",
+			  ctl->args_count > 0 ? ctl->args[0] : "/");
 }
 
 /* Refuses to delete the symlink PATH if its target file has been written since. The user has

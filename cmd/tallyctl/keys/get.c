@@ -7,7 +7,6 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
 /* The state of printing a result, which may arrive in several responses (pages). */
 struct get_output {
@@ -108,7 +107,7 @@ int ctl_get(struct ctl *ctl)
 	struct rpc_request r = {.type = REQUEST_GET,
 				.flags = get_flags(o),
 				.limit = o->limit,
-				.key = {ctl->args[0], strlen(ctl->args[0])}};
+				.key = span_of_string(ctl->args[0])};
 	int status = revision_arg_number(ctl, o->rev, &r.rev);
 
 	if (ctl->location->revision)
@@ -134,8 +133,7 @@ int ctl_get(struct ctl *ctl)
 		r.rev = l.revision;
 		r.limit = o->limit ? o->limit - l.count : 0;
 		r.from = (struct span){from, call.response.next.size};
-		memcpy(from, call.response.next.data ? call.response.next.data : "",
-		       call.response.next.size);
+		span_copy(from, call.response.next);
 		client_call_done(&call);
 		if (!l.more || (o->limit && l.count >= o->limit))
 			break;

@@ -27,9 +27,8 @@ static int read_stdin(struct writer *w, size_t bytes_max)
 static void written_print(const struct ctl *ctl, const char *verb, const struct response *r)
 {
 	if (ctl->options->json)
-		ctl_json_result(r->count > 0,
-				json_pack("{s:o, s:o}", "revision", ctl_json_u64(r->revision), verb,
-					  ctl_json_u64(r->count)));
+		ctl_json_result(r->count > 0, "{s:o, s:o}", "revision", ctl_json_u64(r->revision),
+				verb, ctl_json_u64(r->count));
 	else if (strcmp(verb, "deleted") == 0)
 		printf("deleted %" PRIu64 " revision %" PRIu64 "\n", r->count, r->revision);
 	else
@@ -54,8 +53,8 @@ int ctl_put(struct ctl *ctl)
 	struct writer from_stdin = {0};
 	const char *value = ctl->args_count > 1 ? ctl->args[1] : "-";
 	struct rpc_request r = {.type = REQUEST_PUT,
-				.key = {ctl->args[0], strlen(ctl->args[0])},
-				.value = {value, strlen(value)}};
+				.key = span_of_string(ctl->args[0]),
+				.value = span_of_string(value)};
 
 	if (ctl_key_reserved(r.key))
 		return ctl_refuse("%s: this name is reserved for revision and control paths",
@@ -103,7 +102,7 @@ int ctl_del(struct ctl *ctl)
 	bool recursive = ctl->options->recursive;
 	struct rpc_request r = {.type = REQUEST_DELETE,
 				.flags = recursive ? REQUEST_RECURSIVE : 0,
-				.key = {ctl->args[0], strlen(ctl->args[0])}};
+				.key = span_of_string(ctl->args[0])};
 
 	if (ctl->options->prefix)
 		return ctl_misuse("del: there is no --prefix: use --recursive to delete KEY and "

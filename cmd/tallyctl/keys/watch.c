@@ -3,6 +3,7 @@
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "store/machine/command/command.h"
+#include "store/machine/command/tree.h"
 #include "store/machine/watch/watch.h"
 
 #include <errno.h>
@@ -41,10 +42,7 @@ static void event_json(const struct mvcc_event *e)
 /* Returns true if two keys are equal, or one is a directory above the other. */
 static bool keys_nest(struct span a, struct span b)
 {
-	if (a.size > b.size)
-		return keys_nest(b, a);
-	return a.size == 0 || (memcmp(a.data, b.data, a.size) == 0 &&
-			       (a.size == b.size || ((const char *)b.data)[a.size] == '/'));
+	return tree_has(a, b) || tree_has(b, a);
 }
 
 /* Prints the events of a response, and flushes them. Returns false if stdout cannot be written. */
@@ -135,7 +133,7 @@ static int watch_until_interrupted(struct ctl *ctl, struct rpc_request *r, struc
 static void watch_whole_tree(const struct ctl *ctl, struct rpc_request *r)
 {
 	const char *text = strcmp(ctl->args[0], ".") == 0 ? ctl->location->directory : ctl->args[0];
-	struct span key = {text, strlen(text)};
+	struct span key = span_of_string(text);
 
 	while (key.size > 0 && text[key.size - 1] == '/')
 		key.size--;
@@ -152,7 +150,7 @@ int ctl_watch(struct ctl *ctl)
 	struct revision_arg given;
 	struct rpc_request r = {.type = REQUEST_WATCH,
 				.flags = o->prefix ? REQUEST_PREFIX : 0,
-				.key = {ctl->args[0], strlen(ctl->args[0])}};
+				.key = span_of_string(ctl->args[0])};
 	int status = revision_arg_number(ctl, o->rev, &at.rev);
 
 	if (status != CTL_DONE)

@@ -176,3 +176,12 @@ bool mirror_owns_data(const char *data)
 	snprintf(path, sizeof(path), "%s/mirror", data);
 	return access(path, F_OK) == 0;
 }
+
+bool local_node_is_only(const char *data)
+{
+	struct local_node *nodes;
+	const bool only = local_nodes_list(&nodes) == 1 && strcmp(nodes->data, data) == 0;
+
+	free(nodes);
+	return only;
+}

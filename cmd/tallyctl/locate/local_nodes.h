@@ -23,6 +23,8 @@ struct local_node {
  * mount. A node appears once, however many bind mounts it has. Returns the number of nodes. The
  * caller frees *out. */
 size_t local_nodes_list(struct local_node **out);
+/* Returns true if that list has only the node with this data directory. */
+bool local_node_is_only(const char *data);
 
 /* Returns true if a mirror has used this data directory. */
 bool mirror_owns_data(const char *data);

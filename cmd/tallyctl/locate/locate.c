@@ -47,11 +47,10 @@ static int resolve(const struct search *s, const char *path, char real[PATH_MAX]
 		s->out->unresolved = true;
 		error = path_walk(&s->mounts, path, 0, LINKS_LOCAL, real);
 	}
-	if (error == -ETIMEDOUT) {
-		ctl_message("%s: the mount does not answer: cd out of it, and give a key instead",
-			    path);
-		return CTL_NO_ANSWER;
-	}
+	if (error == -ETIMEDOUT)
+		return ctl_give_up(
+			"%s: the mount does not answer: cd out of it, and give a key instead",
+			path);
 	if (error)
 		return ctl_refuse("%.300s: %s", path,
 				  error == -ENOENT ? "the working directory no longer exists"

@@ -44,7 +44,7 @@ int ctl_mirror_forget(struct ctl *ctl)
 	if (status == CTL_DONE && name && json_array_size(names) == 0)
 		status = ctl_refuse("%s: no such mirror: see tallyctl mirror list", name);
 	if (status == CTL_DONE && ctl->options->json)
-		ctl_json_result(json_array_size(names) > 0, json_pack("{s:O}", "forgotten", names));
+		ctl_json_result(json_array_size(names) > 0, "{s:O}", "forgotten", names);
 	json_decref(names);
 	inventory_done(&c);
 	client_call_done(&call);

@@ -77,10 +77,9 @@ int ctl_mirror_key(struct ctl *ctl)
 	if (status == CTL_DONE)
 		outside_warn_of_output("the key");
 	if (status == CTL_DONE && ctl->options->json)
-		ctl_json_result(true,
-				json_pack("{s:s, s:o}", "label", ctl->args[1], "key",
-					  ctl_json_string((struct span){
-						  lines.data, lines.size - (lines.size > 0)})));
+		ctl_json_result(
+			true, "{s:s, s:o}", "label", ctl->args[1], "key",
+			ctl_json_string((struct span){lines.data, lines.size - (lines.size > 0)}));
 	else if (status == CTL_DONE)
 		fwrite(lines.data, 1, lines.size, stdout);
 	client_call_done(&call);
@@ -100,12 +99,11 @@ static int refuse_unknown(const char *label, struct span known)
 		left -= size + 1;
 	}
 	if (s.best)
-		ctl_message("no key was made for the label %s: did you mean %s?", label, s.best);
-	else
-		ctl_message("no key was made for the label %s: see tallyctl mirror list; if a "
-			    "restore has lost the label, run tallyctl mirror key %s first",
-			    label, label);
-	return CTL_REFUSED;
+		return ctl_refuse("no key was made for the label %s: did you mean %s?", label,
+				  s.best);
+	return ctl_refuse("no key was made for the label %s: see tallyctl mirror list; if a "
+			  "restore has lost the label, run tallyctl mirror key %s first",
+			  label, label);
 }
 
 int ctl_mirror_revoke(struct ctl *ctl)
@@ -128,7 +126,7 @@ int ctl_mirror_revoke(struct ctl *ctl)
 	else if (error || call.response.error)
 		status = ctl_report_failure(ctl, &call);
 	else if (ctl->options->json)
-		ctl_json_result(true, json_pack("{s:s}", "revoked", label));
+		ctl_json_result(true, "{s:s}", "revoked", label);
 	else
 		printf("revoked %s\n", label);
 	client_call_done(&call);

@@ -2,7 +2,6 @@
 #include "cmd/tallyctl/mirror/mirror_poll.h"
 
 #include "base/clock.h"
-#include "store/store.h"
 
 #include <string.h>
 
@@ -51,17 +50,12 @@ void mirror_poll_until_verdict(struct ctl *ctl, struct mirror_poll *now)
 	}
 }
 
-bool mirror_poll_has_other_history(const struct mirror_poll *s)
-{
-	return s->health_code == HEALTH_OTHER_HISTORY;
-}
-
 static bool has_paths(const struct mirror_poll *s, const struct mirror_paths *paths)
 {
 	struct writer w = {0};
 
 	paths_print(paths, &w);
-	const bool same = span_equal(span_of_writer(&w), span_of_string(s->paths));
+	const bool same = span_is(span_of_writer(&w), s->paths);
 	writer_free(&w);
 	return same;
 }

@@ -31,7 +31,5 @@ bool mirror_poll_until_following(struct ctl *ctl, const struct mirror_paths *pat
 				 struct mirror_poll *now);
 /* Polls the status into *now until the mirror follows, or says why not, or the time is up. */
 void mirror_poll_until_verdict(struct ctl *ctl, struct mirror_poll *now);
-/* Returns true if an upstream refuses the mirror's copy, so that only a reset helps. */
-bool mirror_poll_has_other_history(const struct mirror_poll *s);
 
 #endif

@@ -8,7 +8,6 @@
 #include "cmd/tallyctl/mirror/outcome.h"
 
 #include "base/crc32c.h"
-#include "cmd/tallyctl/copy/names.h"
 #include "store/datadir.h"
 #include "store/serve/api/watcher_thread.h"
 #include "store/wire/rpc/address.h"
@@ -28,36 +27,22 @@ static const char *name_of_copy(const char *id, char out[OUTCOME_NAME_BYTES])
 	return out;
 }
 
-static enum watcher_kind kind_of_copy(const char *id)
+static bool outcome_prepare(struct outcome_file *f, struct span key, const char *copy_id,
+			    enum watcher_kind kind)
 {
-	enum watcher_kind kind = WATCHER_COPY_NAMED;
-	struct copy_options o;
-
-	if (!copy_options_read(id, &o))
-		return kind;
-	if (!o.problem[0] && !o.paths[1] && strcmp(copy_default_name(o.paths[0]), o.name) == 0)
-		kind = strcmp(o.paths[0] + 1, o.name) == 0 ? WATCHER_COPY_IN_ROOT
-							   : WATCHER_COPY_IN_ETC;
-	copy_options_free(&o);
-	return kind;
-}
-
-static bool outcome_prepare(struct outcome_file *f, struct span key, const char *copy_id)
-{
-	*f = (struct outcome_file){.copy_id = copy_id};
-	f->written.kind = copy_id ? kind_of_copy(copy_id) : WATCHER_ON_CHANGE;
+	*f = (struct outcome_file){.copy_id = copy_id, .written.kind = kind};
 	if (key.size >= sizeof(f->written.path))
 		return false;
-	if (key.size > 0)
-		memcpy(f->written.path, key.data, key.size);
+	span_copy(f->written.path, key);
 	return true;
 }
 
-void outcome_begin(struct outcome_file *f, struct ctl *ctl, struct span key, const char *copy_id)
+void outcome_begin(struct outcome_file *f, struct ctl *ctl, struct span key, const char *copy_id,
+		   enum watcher_kind kind)
 {
 	struct client_stats endpoint;
 
-	if (!outcome_prepare(f, key, copy_id)) {
+	if (!outcome_prepare(f, key, copy_id, kind)) {
 		ctl_message("warning: the path is too long to report outcomes to the cluster");
 		return;
 	}
@@ -141,7 +126,7 @@ void outcome_report(struct outcome_file *f, uint64_t revision, enum watcher_outc
 	if (!outcome_file_still_linked(f))
 		outcome_close(f);
 	else if (!f->warned && w->revision == revision && w->outcome == outcome &&
-		 span_equal(span_of_string(w->message), (struct span){message, size}))
+		 span_is((struct span){message, size}, w->message))
 		return;
 	w->revision = revision;
 	w->outcome = outcome;
@@ -193,12 +178,13 @@ bool outcome_of_copy(const char *data, const char *copy_id, struct watcher *out)
 	return outcome_read(data, name_of_copy(copy_id, name), false, out);
 }
 
-void outcome_register_copy(const char *data, const char *copy_id, const char *key)
+void outcome_register_copy(const char *data, const char *copy_id, const char *key,
+			   enum watcher_kind kind)
 {
 	struct outcome_file f;
 
 	if (data[0] != '/' || outcome_of_copy(data, copy_id, &(struct watcher){0}) ||
-	    !outcome_prepare(&f, span_of_string(key), copy_id))
+	    !outcome_prepare(&f, span_of_string(key), copy_id, kind))
 		return;
 	f.data = data;
 	/* If the service has just locked the file, its own report is as good. */

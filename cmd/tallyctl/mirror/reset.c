@@ -7,7 +7,6 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
 #define RETRY_MS 20
 /* The command gives up if the mirror makes no progress for this many times --timeout. */
@@ -31,9 +30,8 @@ static int await_new_mount(struct ctl *ctl, struct mirror_poll *now)
 		     now->received_bytes != before.received_bytes))
 			progress_ns = clock_mono_ns();
 	}
-	ctl_message("the mirror received no new data from an upstream; its health is: %s",
-		    now->health);
-	return CTL_NO_ANSWER;
+	return ctl_give_up("the mirror received no new data from an upstream; its health is: %s",
+			   now->health);
 }
 
 /* Waits until the reset mirror follows an upstream. This can fail if the upstream is a mirror that
@@ -42,10 +40,10 @@ static int await_following(struct ctl *ctl, struct mirror_poll *now)
 {
 	if (mirror_poll_until_following(ctl, NULL, now))
 		return CTL_DONE;
-	ctl_message("the new data may be out of date (%s); if the upstream is a mirror, reset that "
-		    "one first, and then this one again",
-		    now->health);
-	return CTL_NO_ANSWER;
+	return ctl_give_up(
+		"the new data may be out of date (%s); if the upstream is a mirror, reset that "
+		"one first, and then this one again",
+		now->health);
 }
 
 /* Reports why the node has given no usable status, by sending the status request once more. */
@@ -53,10 +51,10 @@ static int refuse_silent(struct ctl *ctl, struct client_call *call)
 {
 	const int status = ctl_call(ctl, call, &(struct rpc_request){.type = REQUEST_STATUS});
 
-	if (status == CTL_DONE)
-		ctl_message("the node at %s has only just started: try again",
-			    ctl->options->endpoints);
-	return status == CTL_DONE ? CTL_NO_ANSWER : status;
+	if (status != CTL_DONE)
+		return status;
+	return ctl_give_up("the node at %s has only just started: try again",
+			   ctl->options->endpoints);
 }
 
 int mirror_reset_and_wait(struct ctl *ctl, struct mirror_poll *now)
@@ -84,7 +82,7 @@ int ctl_mirror_reset(struct ctl *ctl)
 	const int status = mirror_reset_and_wait(ctl, &now);
 
 	if (status == CTL_DONE && ctl->options->json)
-		ctl_json_result(true, json_pack("{s:o}", "revision", ctl_json_u64(now.revision)));
+		ctl_json_result(true, "{s:o}", "revision", ctl_json_u64(now.revision));
 	else if (status == CTL_DONE)
 		printf("revision %" PRIu64 "\n", now.revision);
 	return status;

@@ -79,7 +79,7 @@ static uint64_t last_change(const struct watcher_wait *w, struct span path)
 static json_int_t needed_revision(struct watcher_wait *w, const char *watched)
 {
 	const struct awaited_change *p = w->published;
-	const struct span path = {watched, strlen(watched)};
+	const struct span path = span_of_string(watched);
 	const json_t *known = json_object_get(w->needed, watched);
 	const bool whole = covers(path, p->path);
 	json_int_t needed = NOT_CONCERNED;

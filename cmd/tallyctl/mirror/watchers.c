@@ -72,9 +72,8 @@ bool watchers_next_unfollowed(struct watcher_walk *at)
 		snprintf(path, sizeof(path), "%s/%s", in_etc ? "/etc" : "", w->path);
 		snprintf(at->text, sizeof(at->text),
 			 "unless that is intended, run `tallyctl adopt %s%s%.700s`, adding any "
-			 "options "
-			 "that %.100s was given, such as --test and --reload (adopt lists them "
-			 "there)",
+			 "options that %.100s was given, such as --test and --reload (adopt lists "
+			 "them there)",
 			 known ? "" : "PATH --name ", shell_word(known ? path : w->path).text,
 			 paste_node(), at->machine);
 		return true;

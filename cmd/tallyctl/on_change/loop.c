@@ -15,7 +15,6 @@
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -313,7 +312,7 @@ static bool loop_search_files(struct change_loop *l, uint64_t *found)
 				*found = MAX(*found, page->kvs[i].mod_revision);
 		if (!(page->flags & PROTOCOL_MORE) || page->next.size == 0)
 			return true;
-		memcpy(from, page->next.data, page->next.size);
+		span_copy(from, page->next);
 		r.from = (struct span){from, page->next.size};
 	}
 	return false;
@@ -399,7 +398,8 @@ static void loop_begin(struct change_loop *l, const char *shown)
 		change_loop_request(l);
 	if (l->once)
 		return;
-	outcome_begin(&l->report, l->ctl, l->key, l->copy_id);
+	outcome_begin(&l->report, l->ctl, l->key, l->copy_id,
+		      l->copy_id ? l->copy_kind : WATCHER_ON_CHANGE);
 	loop_report_outcome(l);
 	loop_print(l, "watching %s", shown);
 }

@@ -395,7 +395,7 @@ static void print_result(const struct adoption *a, const struct copy_options *o,
 		json_object_set_new(object, "local", ctl_json_string_or_null(o->paths[0]));
 		json_object_set_new(object, "path", ctl_json_string_or_null(shared));
 		json_object_set_new(object, "revision", ctl_json_u64(pass->revision));
-		ctl_json_result(a->changed || pass->installed, object);
+		ctl_json_result(a->changed || pass->installed, "o", object);
 		return;
 	}
 	if (!o->test)

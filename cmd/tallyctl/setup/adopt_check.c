@@ -10,7 +10,6 @@
 #include "cmd/tallyctl/service/node_config.h"
 #include "cmd/tallyctl/service/service.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>

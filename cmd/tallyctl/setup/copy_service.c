@@ -52,7 +52,7 @@ static enum watcher_outcome listed_state(struct ctl *ctl, const struct copy_opti
 	struct overview v;
 	struct watcher w;
 
-	if (!setup_overview(ctl, &v))
+	if (!ctl_overview(ctl, &v))
 		return WATCHER_OK;
 	const struct watchers *own = &overview_self(&v)->report.watchers;
 	for (struct reader r = reader_over(own->bytes, own->size); watcher_next(&r, &w);)
@@ -102,7 +102,7 @@ void copy_service_register_all(const char *data)
 	for (size_t i = 0; i < all.count; i++) {
 		const struct copy_options *o = &all.items[i];
 		if (o->node && o->name && same_directory(o->node, data))
-			outcome_register_copy(o->node, o->id, o->name);
+			outcome_register_copy(o->node, o->id, o->name, copy_kind(o));
 	}
 	copy_list_free(&all);
 }
@@ -169,10 +169,9 @@ static void await_unlisted(const struct ctl *ctl, const struct copy_options *o)
 {
 	struct ctl_options options = *ctl->options;
 	struct ctl node = {.options = &options};
-	struct error why;
 
 	options.endpoints = o->node;
-	if (!o->node || !o->name || !daemon_runs(o->node) || ctl_connect(&node, &node.client, &why))
+	if (!o->node || !o->name || !daemon_runs(o->node) || ctl_connect(&node, &node.client, NULL))
 		return;
 	for (int ms = 0; ms < 1000 && listed_state(&node, o) >= WATCHER_DRIFT; ms += START_POLL_MS)
 		ctl_pause(START_POLL_MS);
@@ -200,8 +199,7 @@ int ctl_unadopt(struct ctl *ctl)
 	if (status == CTL_DONE)
 		await_unlisted(ctl, &o);
 	if (status == CTL_DONE && ctl->options->json)
-		ctl_json_result(
-			true, json_pack("{s:o}", "local", ctl_json_string_or_null(argument.path)));
+		ctl_json_result(true, "{s:o}", "local", ctl_json_string_or_null(argument.path));
 	copy_options_free(&o);
 	return status;
 }

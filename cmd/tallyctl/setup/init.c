@@ -216,8 +216,8 @@ int ctl_init(struct ctl *ctl)
 		setup_print(&s.ctl, "Within 24 hours, run this as root on each other machine:");
 		status = setup_print_token(&s.ctl, TOKEN_TTL_S_DEFAULT, true);
 	} else if (status == CTL_DONE && s.options.json) {
-		ctl_json_result(s.changed, json_pack("{s:n, s:n, s:n, s:b}", "token", "expires",
-						     "id", "created", founds));
+		ctl_json_result(s.changed, "{s:n, s:n, s:n, s:b}", "token", "expires", "id",
+				"created", founds);
 	}
 	return setup_end(&s, status);
 }

@@ -6,6 +6,7 @@
 #include "base/error.h"
 #include "cmd/lib/cluster_option.h"
 #include "cmd/tallyctl/cluster/capacity.h"
+#include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/mirror/watchers.h"
 #include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/service/service.h"
@@ -60,7 +61,7 @@ static bool is_this_node(const struct service_conf *c, const void *join)
  * The errno `done_before` counts as success: it shows that the change was already made. */
 static int change_member(struct setup *s, uint8_t type, const char *name, int done_before)
 {
-	const struct rpc_request r = {.type = type, .key = {name, strlen(name)}};
+	const struct rpc_request r = {.type = type, .key = span_of_string(name)};
 	int64_t deadline_ns = clock_mono_ns() + PROMOTE_TIMEOUTS * s->options.timeout_ns;
 
 	for (;; ctl_pause(RETRY_MS)) {
@@ -92,11 +93,9 @@ static int become_voter(struct setup *s, unsigned *voters)
 	bool old_is_there = false;
 
 	*voters = 0;
-	if (!setup_overview(&s->ctl, &v)) {
-		ctl_message("the node in %s does not answer: run this command again",
-			    s->config.data);
-		return CTL_NO_ANSWER;
-	}
+	if (!ctl_overview(&s->ctl, &v))
+		return ctl_give_up("the node in %s does not answer: run this command again",
+				   s->config.data);
 	for (const struct overview_member *m = v.members; m < v.members + v.count; m++) {
 		bool own = strcmp(m->who.name, v.node) == 0;
 		bool replaced = !own && old && strcmp(m->who.name, old) == 0 && !overview_is_up(m);
@@ -166,8 +165,7 @@ static int confirm_admission(struct joining *j)
 {
 	if (join_keep(&j->connection) == 0)
 		return CTL_DONE;
-	ctl_message("the member that admitted this machine is gone: try again");
-	return CTL_NO_ANSWER;
+	return ctl_give_up("the member that admitted this machine is gone: try again");
 }
 
 /* Writes the configuration from the member's reply, starts the node, and confirms the admission. */
@@ -305,12 +303,10 @@ static int check_arguments(const struct joining *j)
 	const struct ctl_options *o = &j->setup.options;
 
 	if (o->witness && j->mountpoint)
-		ctl_message("a witness has no mount point");
-	else if (o->replace && !cluster_option_name(o->replace))
-		ctl_message("--replace: '%s' is not a valid node name", o->replace);
-	else
-		return CTL_DONE;
-	return CTL_USAGE;
+		return ctl_misuse("a witness has no mount point");
+	if (o->replace && !cluster_option_name(o->replace))
+		return ctl_misuse("--replace: '%s' is not a valid node name", o->replace);
+	return CTL_DONE;
 }
 
 /* Warns of voters that are down, because they still count towards the quorum. A new node has not
@@ -320,7 +316,7 @@ static void warn_of_dead_voters(struct setup *s)
 	const int64_t deadline_ns = clock_mono_ns() + OVERVIEW_DOWN_NS;
 	struct overview v;
 
-	for (bool again = true; again && !ctl_interrupted() && setup_overview(&s->ctl, &v);) {
+	for (bool again = true; again && !ctl_interrupted() && ctl_overview(&s->ctl, &v);) {
 		const bool late = clock_mono_ns() >= deadline_ns;
 		again = false;
 		for (const struct overview_member *m = v.members; m < v.members + v.count; m++) {
@@ -329,8 +325,7 @@ static void warn_of_dead_voters(struct setup *s)
 			again = !late;
 			if (late)
 				ctl_message("warning: the voter %s is down; if it is gone for "
-					    "good, run "
-					    "this command again with --replace %s",
+					    "good, run this command again with --replace %s",
 					    m->who.name, m->who.name);
 		}
 		ctl_pause(again ? RETRY_MS : 0);
@@ -343,7 +338,7 @@ static void warn_of_small_disks(struct setup *s)
 {
 	struct overview v;
 
-	if (ctl_interrupted() || !setup_overview(&s->ctl, &v))
+	if (ctl_interrupted() || !ctl_overview(&s->ctl, &v))
 		return;
 	/* This node may not have applied its own promotion yet. */
 	for (struct overview_member *m = v.members; m < v.members + v.count; m++)
@@ -361,17 +356,17 @@ static void name_unfollowed_copies(struct setup *s)
 	struct inventory c = {0};
 
 	for (int polls = 0; polls < REPORT_POLLS_MAX; polls++) {
-		if (ctl_interrupted() || !setup_overview(&s->ctl, &c.overview))
+		if (ctl_interrupted() || !ctl_overview(&s->ctl, &c.overview))
 			return;
 		if (!watchers_lack_report(&c.overview))
 			break;
 		ctl_pause(REPORT_POLL_MS);
 	}
-	paste_set_node(s->config.data, NULL);
+	paste_set_node(s->config.data, NULL, local_node_is_only);
 	for (struct watcher_walk at = {.inventory = &c}; watchers_next_unfollowed(&at);)
 		setup_print(&s->ctl, "%s follows %s, but this machine does not: %s.", at.machine,
 			    at.watcher.path, at.text);
-	paste_set_node(NULL, NULL);
+	paste_set_node(NULL, NULL, NULL);
 }
 
 /* Prints the result and any warnings. `again` means that the node was already a member. */
@@ -393,11 +388,10 @@ static void report_joined(struct setup *s, bool again, unsigned voters)
 	if (s->config.mountpoint[0] && !s->is_child)
 		name_unfollowed_copies(s);
 	if (s->options.json)
-		ctl_json_result(s->changed,
-				json_pack("{s:s, s:s, s:o, s:o, s:n}", "joined", s->who.name,
-					  "address", s->who.address, "mountpoint",
-					  ctl_json_string_or_null(s->config.mountpoint), "kept",
-					  ctl_json_string_or_null(s->kept), "label"));
+		ctl_json_result(s->changed, "{s:s, s:s, s:o, s:o, s:n}", "joined", s->who.name,
+				"address", s->who.address, "mountpoint",
+				ctl_json_string_or_null(s->config.mountpoint), "kept",
+				ctl_json_string_or_null(s->kept), "label");
 }
 
 /* Resumes the node if it is configured. Otherwise, or if it was removed, joins with the token. */

@@ -205,7 +205,8 @@ static int repair_mirror(struct mirror_join *j)
 	if (status != CTL_DONE)
 		return status;
 	mirror_poll_until_verdict(&s->ctl, &now);
-	if (now.cluster_id != j->reply.cluster_id || mirror_poll_has_other_history(&now)) {
+	/* If an upstream refuses the mirror's copy, only a reset helps. */
+	if (now.cluster_id != j->reply.cluster_id || now.health_code == HEALTH_OTHER_HISTORY) {
 		setup_print(
 			&s->ctl,
 			"The cluster has a different history, so the mirror replaces its copy.");
@@ -213,9 +214,9 @@ static int repair_mirror(struct mirror_join *j)
 	}
 	if (mirror_poll_until_following(&s->ctl, &j->key.grant.paths, &now))
 		return CTL_DONE;
-	ctl_message("the mirror is still not following the cluster (%s): see tallyctl doctor",
-		    now.health);
-	return CTL_NO_ANSWER;
+	return ctl_give_up(
+		"the mirror is still not following the cluster (%s): see tallyctl doctor",
+		now.health);
 }
 
 /* Starts a configured mirror. If a member has sent a key, also installs it if it differs
@@ -270,11 +271,10 @@ static void report_mirror(struct mirror_join *j, bool configured, bool renewed)
 	if (s->kept[0])
 		setup_report_kept_files(s);
 	if (s->options.json)
-		ctl_json_result(s->changed, json_pack("{s:s, s:n, s:o, s:o, s:o}", "joined", name,
-						      "address", "mountpoint",
-						      ctl_json_string_or_null(s->config.mountpoint),
-						      "kept", ctl_json_string_or_null(s->kept),
-						      "label", ctl_json_string_or_null(label)));
+		ctl_json_result(s->changed, "{s:s, s:n, s:o, s:o, s:o}", "joined", name, "address",
+				"mountpoint", ctl_json_string_or_null(s->config.mountpoint), "kept",
+				ctl_json_string_or_null(s->kept), "label",
+				ctl_json_string_or_null(label));
 }
 
 static int check_arguments(struct mirror_join *j, const char *mountpoint)
@@ -293,21 +293,16 @@ static int check_arguments(struct mirror_join *j, const char *mountpoint)
 	return status == CTL_DONE && mountpoint ? setup_path(s, mountpoint, j->mountpoint) : status;
 }
 
-static bool reply_matches_mirror(const struct mirror_join *j)
-{
-	char file[NODE_FILE_BYTES];
-
-	return key_file_matches(j, service_conf_path(&j->setup->config, "key", file));
-}
-
 /* Starts a mirror whose configuration was found by path. A bad token only causes a note. */
 static int resume_found(struct mirror_join *j)
 {
+	char file[NODE_FILE_BYTES];
 	struct error why;
 	bool renewed = false;
 	int error = j->token ? fetch_key(j, &why) : 0;
 
-	if (!error && j->token && !reply_matches_mirror(j))
+	if (!error && j->token &&
+	    !key_file_matches(j, service_conf_path(&j->setup->config, "key", file)))
 		error = error_fail(&why, -EPERM, "the token is for another label");
 	if (error && !ctl_interrupted())
 		ctl_message("note: this mirror keeps its key: %s", why.text);

@@ -20,7 +20,7 @@ static void show_member(struct join_progress *p, struct ctl *ctl)
 	uint64_t store_bytes = 0;
 	struct overview v;
 
-	for (unsigned i = 0, count = setup_overview(ctl, &v) ? v.count : 0; i < count; i++) {
+	for (unsigned i = 0, count = ctl_overview(ctl, &v) ? v.count : 0; i < count; i++) {
 		if (strcmp(v.members[i].who.name, v.node) == 0)
 			own = &v.members[i];
 		else if (v.members[i].report.data_bytes > store_bytes)
@@ -52,7 +52,6 @@ void join_progress_poll(void *progress)
 	struct join_progress *p = progress;
 	struct ctl_options options = *p->options;
 	struct ctl ctl = {.options = &options};
-	struct error why;
 
 	if (p->next_ns == 0)
 		p->next_ns = clock_mono_ns() + QUIET_NS;
@@ -61,7 +60,7 @@ void join_progress_poll(void *progress)
 		return;
 	/* If the node does not answer, the bar stays as it is. The caller reports failures. */
 	options.timeout_ns = POLL_NS;
-	if (ctl_connect(&ctl, &ctl.client, &why) == 0) {
+	if (ctl_connect(&ctl, &ctl.client, NULL) == 0) {
 		if (p->mirror)
 			show_mirror(&ctl);
 		else

@@ -58,7 +58,7 @@ static bool find_config(const char *data, struct service_conf *c)
 static int remove_self(struct ctl *ctl, const struct overview *v, unsigned *voters)
 {
 	const struct rpc_request r = {.type = REQUEST_MEMBER_REMOVE,
-				      .key = {v->node, strlen(v->node)}};
+				      .key = span_of_string(v->node)};
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	bool removed = false;
 
@@ -147,7 +147,7 @@ static int leave_as_mirror(struct ctl *ctl, const char *data)
 			    "them: tallyctl mirror forget %s",
 			    name);
 	if (status == CTL_DONE && ctl->options->json)
-		ctl_json_result(true, json_pack("{s:s}", "left", name));
+		ctl_json_result(true, "{s:s}", "left", name);
 	return status;
 }
 
@@ -158,7 +158,7 @@ static int is_only_member(struct ctl *ctl, const char *data, struct error *why)
 
 	if (!daemon_runs(data))
 		return store_is_only_member(data, why);
-	return setup_overview(ctl, &v) && v.count == 1 && v.members[0].voter;
+	return ctl_overview(ctl, &v) && v.count == 1 && v.members[0].voter;
 }
 
 /* Copies the cluster's key into DATA. The only member may have the last copy, and the keys of all
@@ -168,9 +168,8 @@ static int keep_key(const struct service_conf *config, const char *data)
 	struct service_conf copy = *config;
 	char file[NODE_FILE_BYTES];
 	struct span key;
-	struct error why;
 
-	if (secret_file_read(service_conf_path(config, "key", file), &key, &why) != 0)
+	if (secret_file_read(service_conf_path(config, "key", file), &key, NULL) != 0)
 		return CTL_DONE;
 	snprintf(copy.dir, sizeof(copy.dir), "%s", data);
 	const int error = service_conf_replace_secret(&copy, key);
@@ -210,7 +209,7 @@ static int leave_as_only_member(struct ctl *ctl, const char *data)
 	ctl_catch_interrupts();
 	status = dismantle(ctl, name, data, configured ? &config : NULL);
 	if (status == CTL_DONE && ctl->options->json)
-		ctl_json_result(true, json_pack("{s:s}", "left", name));
+		ctl_json_result(true, "{s:s}", "left", name);
 	return status;
 }
 
@@ -251,7 +250,7 @@ int ctl_leave(struct ctl *ctl)
 				  "another member",
 				  alone < 0 ? why.text
 					    : "the node is stopped, and is not the only member");
-	if (!local || !daemon_runs(data) || !setup_overview(ctl, &v))
+	if (!local || !daemon_runs(data) || !ctl_overview(ctl, &v))
 		return ctl_refuse("%s: leave needs root and a node that runs on this machine; for "
 				  "a dead node, run tallyctl member remove NAME on a member",
 				  ctl->options->endpoints);
@@ -269,6 +268,6 @@ int ctl_leave(struct ctl *ctl)
 	if (status == CTL_DONE)
 		setup_advise(ctl, voters, configured ? config.options : "");
 	if (status == CTL_DONE && ctl->options->json)
-		ctl_json_result(true, json_pack("{s:s}", "left", v.node));
+		ctl_json_result(true, "{s:s}", "left", v.node);
 	return status;
 }

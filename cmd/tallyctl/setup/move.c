@@ -131,8 +131,8 @@ static void report_move(struct setup *s)
 bool setup_move_running(struct setup *s)
 {
 	const struct rpc_request r = {.type = REQUEST_MEMBER_UPDATE,
-				      .key = {s->who.name, strlen(s->who.name)},
-				      .value = {s->who.address, strlen(s->who.address)}};
+				      .key = span_of_string(s->who.name),
+				      .value = span_of_string(s->who.address)};
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	const bool done = ctl_call_interruptible(&s->ctl, &call, &r) == 0 && !call.response.error;
 

@@ -27,17 +27,6 @@ int setup_connect(struct setup *s)
 	return ctl_refuse("%s", why.text);
 }
 
-bool setup_overview(struct ctl *ctl, struct overview *out)
-{
-	const struct rpc_request r = {.type = REQUEST_MEMBER_LIST, .wants_report = 1};
-	struct client_call call = {.endpoint = CLIENT_ANY};
-	bool read = client_call(ctl->client, &call, &r) == 0 && call.response.error == 0 &&
-		    overview_decode(call.response.text, out) == 0;
-
-	client_call_done(&call);
-	return read;
-}
-
 /* The probe lists the leases, because that read is small and needs no key to exist. */
 bool setup_member_serves(struct setup *s)
 {

@@ -92,7 +92,7 @@ static bool node_is_alone(struct setup *s)
 {
 	struct overview v;
 
-	return setup_overview(&s->ctl, &v) && overview_self(&v)->report.alone;
+	return ctl_overview(&s->ctl, &v) && overview_self(&v)->report.alone;
 }
 
 /* Waits until the restarted node serves reads and, if it is a mirror, follows the cluster. */

@@ -196,7 +196,7 @@ static uint64_t node_progress(struct setup *s, char health[STORE_HEALTH_BYTES])
 {
 	struct overview v;
 
-	for (unsigned i = 0, count = setup_overview(&s->ctl, &v) ? v.count : 0; i < count; i++) {
+	for (unsigned i = 0, count = ctl_overview(&s->ctl, &v) ? v.count : 0; i < count; i++) {
 		const struct member_report *r = &v.members[i].report;
 		if (strcmp(v.members[i].who.name, v.node) != 0)
 			continue;
@@ -255,8 +255,7 @@ static int await_readable(struct setup *s, struct join_progress *bar)
 		ctl_pause(stalled ? STALLED_RETRY_MS : RETRY_MS);
 		stalled = clock_mono_ns() - moved_ns >= STALL_TIMEOUTS * s->options.timeout_ns;
 	}
-	ctl_message("the node in %s cannot be read: %s", s->config.data, health);
-	return CTL_NO_ANSWER;
+	return ctl_give_up("the node in %s cannot be read: %s", s->config.data, health);
 }
 
 /* Waits until the node can be read, and completes the progress bar, if there is one. */

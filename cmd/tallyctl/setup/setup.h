@@ -158,9 +158,6 @@ int setup_take_token(char *argument, struct token *out, struct error *why);
 /* Removes the variables, so that no other program inherits them. */
 void setup_clear_environment(void);
 
-/* Reads the table of members from the node. Prints nothing, and returns false on failure. */
-bool setup_overview(struct ctl *ctl, struct overview *out);
-
 /* Prints a line for the user. With --json or --foreground, the line goes to stderr. */
 void setup_print(const struct ctl *ctl, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));

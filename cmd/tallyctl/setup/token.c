@@ -52,12 +52,11 @@ int setup_print_token(struct ctl *ctl, uint64_t ttl_s, bool for_init)
 	if (status == CTL_DONE)
 		outside_warn_of_output("the token");
 	if (status == CTL_DONE && ctl->options->json)
-		ctl_json_result(true, json_pack("{s:o, s:o, s:o, s:o*}", "token",
-						ctl_json_string(text), "expires",
-						ctl_json_time((int64_t)(call.response.expires_s *
-									SECOND_NS)),
-						"id", ctl_json_string_or_null(name + PREFIX_BYTES),
-						"created", for_init ? json_true() : NULL));
+		ctl_json_result(true, "{s:o, s:o, s:o, s:o*}", "token", ctl_json_string(text),
+				"expires",
+				ctl_json_time((int64_t)(call.response.expires_s * SECOND_NS)), "id",
+				ctl_json_string_or_null(name + PREFIX_BYTES), "created",
+				for_init ? json_true() : NULL);
 	else if (status == CTL_DONE)
 		printf("tallyctl join %.*s\n", (int)text.size, (const char *)text.data);
 	client_call_done(&call);
@@ -131,11 +130,11 @@ static int token_revoke(struct ctl *ctl, const char *which)
 	else
 		snprintf(name, sizeof(name), REGISTRY_TOKEN_PREFIX "%s", which);
 	const int status =
-		ctl_register(ctl, &(struct registry_record){.name = {name, strlen(name)}},
+		ctl_register(ctl, &(struct registry_record){.name = span_of_string(name)},
 			     "no such token: see tallyctl token list");
 	if (status == CTL_DONE && ctl->options->json)
-		ctl_json_result(true, json_pack("{s:o}", "revoked",
-						ctl_json_string_or_null(name + PREFIX_BYTES)));
+		ctl_json_result(true, "{s:o}", "revoked",
+				ctl_json_string_or_null(name + PREFIX_BYTES));
 	else if (status == CTL_DONE)
 		printf("revoked %s\n", name + PREFIX_BYTES);
 	return status;

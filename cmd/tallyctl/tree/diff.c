@@ -8,7 +8,6 @@
 #include "cmd/tallyctl/table.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 

@@ -34,8 +34,7 @@ int listing_fetch(struct ctl *ctl, struct span path, uint64_t revision, uint64_t
 		out->exists |= page->count > 0;
 		out->revision = r.rev = page->revision; /* Read all pages at one revision. */
 		r.from.size = page->next.size;
-		if (r.from.size > 0)
-			memcpy(next, page->next.data, r.from.size);
+		span_copy(next, page->next);
 		client_call_done(&call);
 	} while (status == CTL_DONE && r.from.size > 0);
 	return status == CTL_DONE ? listing_index(out) : status;

@@ -9,6 +9,10 @@
 #include "cmd/tallyctl/ctl.h"
 #include "store/machine/command/tree.h"
 
+/* The file in a copy's shared directory that records the owners (copy/owners.h). The tilde keeps
+ * machines of version 0.6.0 from installing or publishing it. */
+#define COPY_OWNERS ".tallyfs-owners~"
+
 struct listing_item {
 	/* The attributes of the file. `entry.data` holds the digests of its content and its
 	 * xattrs. */

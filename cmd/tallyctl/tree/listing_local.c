@@ -2,7 +2,6 @@
 #include "cmd/tallyctl/tree/listing.h"
 
 #include "base/assertion.h"
-#include "cmd/tallyctl/copy/names.h"
 #include "cmd/tallyctl/tree/local_walk.h"
 
 #include <errno.h>
@@ -71,7 +70,7 @@ static int local_add(void *ctx, const char *key, int fd, const struct stat *st)
 	struct listing *out = ctx;
 	uint8_t digests[2 * TREE_DIGEST_BYTES] = {0};
 	const struct tree_entry e = {
-		.key = {key, strlen(key)},
+		.key = span_of_string(key),
 		.mode = local_file_mode_without_acl(fd, st->st_mode),
 		.uid = st->st_uid,
 		.gid = st->st_gid,
@@ -106,7 +105,7 @@ int listing_scan(const struct local_tree *tree, struct listing *out)
 	if (sodium_init() < 0)
 		abort_because("cannot initialize libsodium");
 	out->tree = tree;
-	memcpy(walk.path, tree->path.data, tree->path.size);
+	span_copy(walk.path, tree->path);
 	const int result = local_walk(&walk, tree->fd, ".");
 	if (result != 0)
 		return local_status(tree, span_of_string(walk.path), result);

@@ -6,7 +6,6 @@
 
 #include "base/clock.h"
 #include "base/random.h"
-#include "cmd/tallyctl/copy/names.h"
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/mirror/wait.h"
 #include "cmd/tallyctl/paste.h"
@@ -186,7 +185,7 @@ int publish_print_json(struct ctl *ctl, const struct published *p, json_t *files
 	const int status = dry_run ? CTL_DONE : publish_wait(ctl, p, result);
 
 	json_object_update_new(own, result);
-	ctl_json_result(changed, own);
+	ctl_json_result(changed, "o", own);
 	return status;
 }
 
@@ -195,7 +194,7 @@ int publish_report(struct ctl *ctl, const struct published *p, const char *shown
 	const struct draft_outcome *o = &p->outcome;
 	const uint32_t confirm_s = ctl->options->confirm_s;
 	bool changed = o->added + o->changed + o->deleted > 0;
-	const struct span path = {shown, strlen(shown)};
+	const struct span path = span_of_string(shown);
 
 	if (ctl->options->json) {
 		json_t *own = json_object();
@@ -405,7 +404,7 @@ static int publish_read(const struct upload *u, const struct tree_entry *e,
 
 static int publish_keep_inline(void *ctx, struct span content)
 {
-	memcpy(ctx, content.data, content.size);
+	span_copy(ctx, content);
 	return CTL_DONE;
 }
 
@@ -631,8 +630,8 @@ int publish_confirm(struct ctl *ctl)
 				  "directory of that name");
 	int status = upload_step(&(struct upload){.ctl = ctl}, step);
 	if (status == CTL_DONE && ctl->options->json)
-		ctl_json_result(true, json_pack("{s:o, s:b}", "revision",
-						ctl_json_u64(step.revision), "confirmed", true));
+		ctl_json_result(true, "{s:o, s:b}", "revision", ctl_json_u64(step.revision),
+				"confirmed", true);
 	else if (status == CTL_DONE)
 		printf("confirmed revision %" PRIu64 "\n", step.revision);
 	return status;

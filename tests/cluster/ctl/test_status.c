@@ -102,8 +102,7 @@ static void status_watch_goes_from_healthy_to_degraded_to_down(void **state)
 	await_match(&table, "^Down: no majority. This node reaches 1 of 3 voters, and needs 2");
 	assert_int_equal(node_number(c, N1, "frames_malformed"), 0);
 
-	/* A node that has just started reports a member as up only after a message from that
-	 * member. */
+	/* A node that has just started reports a member as up only after hearing from it. */
 	assert_int_equal(node_end(c, N1), 0);
 	node_start(c, N1);
 	await_match(&table, "^n2 +down +voter( +-){8}\r$");

@@ -10,7 +10,7 @@ assert_publish_of_web_reports_n5_behind_then_silent() {
 	ctl3 publish new web --wait --json >out 2>err || status=$?
 	expect_equal 3 $status
 	grep -o '"mirrors".*' out | output_is \
-		'"mirrors":{"count":4,"current_count":3,"behind":[],"silent":["n5"],"unanswered":[]}}'
+	    '"mirrors":{"count":4,"current_count":3,"behind":[],"silent":["n5"],"unanswered":[]}}'
 	expect_output 1 grep -c 'n5 .* has been silent' err
 	ctl1 status | tail -1 | output_is '4 mirrors: 3 current, 0 behind, 1 silent'
 }
