@@ -64,7 +64,8 @@ commands_suggested_by_undo_and_publish_work() {
 	ls $m1/t | output_is a b
 	expect_output 'found 0 leases' ctl1 lease list
 	fails ctl1 publish confirm $undone
-	remedy '`' | grep -c 'root deleted t/c$' | output_is 1
+	remedy '`' | grep -c 'root deleted t/c rolled back: publish --confirm was cancelled$' |
+		output_is 1
 }
 
 the_suggested_command_resumes_a_stopped_rollout() {
