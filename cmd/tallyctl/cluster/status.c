@@ -14,6 +14,7 @@
 #include "store/node/monitor/report.h"
 #include "store/wire/rpc/address.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -379,7 +380,7 @@ static void status_rollbacks(struct ctl *ctl, struct client_call *call, json_t *
 }
 
 /* Prints the status, with the mirrors that `endpoint` knows. */
-static int status_print(struct ctl *ctl, int endpoint, const struct overview *v)
+static int status_print(struct ctl *ctl, int endpoint, struct overview *v)
 {
 	struct client_call call = {.endpoint = endpoint, .no_failover = true};
 	struct inventory mirrors;
@@ -388,6 +389,18 @@ static int status_print(struct ctl *ctl, int endpoint, const struct overview *v)
 	enum verdict verdict = status_verdict(v, summary, sizeof(summary));
 	int status = CTL_DONE;
 
+	/* A dead member counts as up for some seconds, so let a majority confirm a read. */
+	if (verdict == VERDICT_HEALTHY && v->count > 1) {
+		client_call(ctl->client, &call, &(struct rpc_request){.type = REQUEST_HEALTH});
+		const bool late = call.error || call.response.error == -ETIMEDOUT;
+		status_fetch(ctl, &call, v);
+		verdict = status_verdict(v, summary, sizeof(summary));
+		if (late && verdict != VERDICT_DOWN && call.endpoint == endpoint) {
+			verdict = VERDICT_DOWN;
+			snprintf(summary, sizeof(summary), "Down: no majority answered in time.");
+		}
+		endpoint = call.endpoint;
+	}
 	if (!inventory_fetch(ctl, &call, &mirrors))
 		inventory_done(&mirrors); /* Empties the list: the status is printed without it. */
 	client_call_done(&call);

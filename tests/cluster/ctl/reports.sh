@@ -132,6 +132,14 @@ status_is_healthy_once_unadopt_has_returned() {
 	ctl1 status >out
 }
 
+status_is_down_as_soon_as_the_majority_has_stopped() {
+	eventually ctl1 status >out
+	kill -STOP $(daemon_pid $d2)
+	ctl1 status --json >out 2>err || :
+	kill -CONT $(daemon_pid $d2)
+	expect_output '"verdict":"down"' grep -o '"verdict":"[a-z]*"' out
+}
+
 status_shows_a_running_service_once_adopt_has_returned() {
 	status_says_stopped() { ctl1 status | grep -q stopped; }
 	service_runs() { ! ctl1 adopt | grep -q 'state = stopped'; }

@@ -89,6 +89,12 @@ static void status_is_healthy_once_unadopt_has_returned(void **state)
 	SCRIPT_OF_THIS_TEST(mirrors_cluster(1, ""));
 }
 
+static void status_is_down_as_soon_as_the_majority_has_stopped(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(mirrors_cluster(2, ""));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -104,6 +110,8 @@ int main(void)
 			publish_wait_reports_edits_conflicts_and_failed_tests_of_copies,
 			cluster_teardown),
 		cmocka_unit_test_teardown(status_is_healthy_once_unadopt_has_returned,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(status_is_down_as_soon_as_the_majority_has_stopped,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(status_shows_a_running_service_once_adopt_has_returned,
 					  cluster_teardown),
