@@ -133,9 +133,9 @@ int adopt_recipes(const char *const *names, struct copy *c, struct copy_options 
 			    "unadopt %s",
 			    shell_word(c->options.paths[0]).text);
 	/* This is no key of the options file, because a running 0.7.0 would reject that. */
-	if (is_listed(names, "none"))
+	if (c->locked && is_listed(names, "none"))
 		(void)!mknodat(c->fd, COPY_NO_RECIPE, S_IFREG | 0600, 0);
-	else if (names[0])
+	else if (c->locked && names[0])
 		unlinkat(c->fd, COPY_NO_RECIPE, 0);
 	recipe_set_apply(set, typed);
 	drop_stale_verify(&c->options, typed);

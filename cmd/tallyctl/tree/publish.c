@@ -638,7 +638,8 @@ int publish_confirm(struct ctl *ctl)
 }
 
 /* Gives the files to root if the target is in an adopted directory, because copies refuse files
- * that other users can write. The record of owners decides who owns the installed files. */
+ * that other users can write. The record of owners decides who owns the installed files, so a
+ * checkout's g+w would pass to the recorded group. It stays only where it is set already. */
 static int publish_chown_if_adopted(struct upload *u)
 {
 	const char *path = u->path.data;
@@ -656,6 +657,13 @@ static int publish_chown_if_adopted(struct upload *u)
 	}
 	for (size_t i = 0; i < u->local.count && adopted; i++) {
 		struct tree_entry *e = &u->local.items[i].entry;
+		const struct listing_item *was =
+			listing_find(&u->shared, u->local.items[i].first->entry.key);
+		if (!S_ISLNK(e->mode) &&
+		    !(was && !S_ISLNK(was->entry.mode) && was->entry.mode & S_IWGRP))
+			e->mode &= ~(uint32_t)S_IWGRP;
+		if (u->ctl->options->override.has_uid)
+			continue;
 		if (S_ISREG(e->mode) && (e->uid || e->gid))
 			e->mode &= ~(uint32_t)(S_ISUID | S_ISGID);
 		e->uid = e->gid = 0;
@@ -700,7 +708,7 @@ static int publish_attempt(struct ctl *ctl, struct span path, bool *stale)
 	int status = listing_scan(&u.tree, &u.local);
 	if (status == CTL_DONE)
 		status = listing_fetch(ctl, u.path, 0, 0, &u.shared);
-	if (status == CTL_DONE && !ctl->options->override.has_uid)
+	if (status == CTL_DONE)
 		status = publish_chown_if_adopted(&u);
 	if (status == CTL_DONE) {
 		const size_t scanned = u.local.count;

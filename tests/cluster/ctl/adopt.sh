@@ -241,6 +241,22 @@ publish_leaves_excluded_names_and_recorded_owners_alone() {
 	expect_refusal 'has excluded files' on1 publish src /app --exclude '*.key'
 }
 
+publish_gives_a_recorded_group_no_new_write_access() {
+	mkdir app src
+	touch app/conf app/open src/conf src/open
+	chown 0:1 app/conf app/open
+	chown -R 2:2 src
+	chmod 664 app/open src/conf src/open
+	quietly on1 adopt app --name app
+	for option in '' --chown=0:0; do
+		quietly on1 publish src /app $option
+		quietly on1 pull app
+		expect_words '1 644 1 664' stat -c '%g %a' app/conf app/open
+	done
+	quietly on1 publish src /app --chmod Fg+w
+	expect_output 664 stat -c %a $m1/app/conf
+}
+
 publish_keeps_concurrent_writes_to_excluded_names() {
 	mkdir src $m1/app
 	(for i in $(seq 25); do echo $i >$m1/app/$i.key; done; touch finished) &
@@ -273,7 +289,7 @@ dry_runs_of_adopt_and_pull_predict_and_change_nothing() {
 	echo one >app/conf
 	expect_prediction true on1 adopt app --name app --test "touch $PWD/ran"
 	expect_prediction false on1 adopt app
-	expect_prediction true on1 adopt app --edits publish
+	expect_prediction true on1 adopt app --edits publish --recipe none
 	expect_prediction true on2 adopt app2 --name app
 	echo two >$m1/app/conf
 	expect_prediction true on1 pull app

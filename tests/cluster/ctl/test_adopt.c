@@ -35,6 +35,12 @@ static void dry_runs_of_adopt_and_pull_predict_and_change_nothing(void **state)
 	SCRIPT_OF_THIS_TEST(cluster_up(1, OPTIONS));
 }
 
+static void publish_gives_a_recorded_group_no_new_write_access(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, OPTIONS));
+}
+
 static void publish_keeps_concurrent_writes_to_excluded_names(void **state)
 {
 	(void)state;
@@ -114,6 +120,7 @@ int main(void)
 		TEST(adopt_that_ends_in_a_conflict_keeps_its_name_and_options),
 		TEST(repeated_adopt_merges_options_and_the_service_uses_them),
 		TEST(dry_runs_of_adopt_and_pull_predict_and_change_nothing),
+		TEST(publish_gives_a_recorded_group_no_new_write_access),
 		TEST(publish_keeps_concurrent_writes_to_excluded_names),
 		TEST(publish_leaves_excluded_names_and_recorded_owners_alone),
 		TEST(pull_repair_rolls_back_a_crash_without_a_node_or_a_reload),
