@@ -104,7 +104,8 @@
         set -e; checkout=$(mktemp -d); trap 'rm -rf "$checkout"' EXIT; cd "$checkout"
         git clone --quiet {{ nginx_repo | quote }} .
         git checkout --quiet {{ nginx_version | default('HEAD') | quote }} --
-        tallyctl publish . {{ mount }}/nginx -m "$(git log -1 --format=%s)" \
+        subject=$(git log -1 --format=%s | cut -b -200 | iconv -c -f UTF-8 -t UTF-8)
+        tallyctl publish . {{ mount }}/nginx -m "$subject" \
             --chown root:root --chmod D755,F644 --json {{ dry_run or '--wait' }}
       when: inventory_hostname == first
       register: deploy

@@ -3,6 +3,7 @@
 #include "cmd/tallyctl/doctor/checks.h"
 #include "cmd/tallyctl/history/changes.h"
 #include "cmd/tallyctl/mirror/watchers.h"
+#include "store/machine/command/tree.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -36,12 +37,6 @@ static void report_mirror(struct findings *f, const struct fleet_row *row)
 		findings_remedy(f, "run `tallyctl mirror reset` on %s", name);
 }
 
-static bool is_at_or_below(struct span key, struct span top)
-{
-	return key.size >= top.size && memcmp(key.data, top.data, top.size) == 0 &&
-	       (key.size == top.size || ((const char *)key.data)[top.size] == '/');
-}
-
 /* Returns the only revision that has changed a failed watcher's files since they last worked, if
  * its undo reverts nothing else. Otherwise returns 0. */
 static uint64_t find_breaking_change(struct ctl *ctl, const struct watcher *w)
@@ -59,7 +54,7 @@ static uint64_t find_breaking_change(struct ctl *ctl, const struct watcher *w)
 	sure = sure && revision <= w->revision && changes_fetch(ctl, &undo) == CTL_DONE;
 	for (uint32_t i = 0; sure && i < undo.count; i++)
 		sure = !undo.all[i].aspects || (undo.all[i].revision[OLD] >= w->good_revision &&
-						is_at_or_below(undo.all[i].key, log.path));
+						tree_has(log.path, undo.all[i].key));
 	changes_done(&log);
 	changes_done(&undo);
 	return sure ? revision : 0;

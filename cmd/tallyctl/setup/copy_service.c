@@ -56,7 +56,7 @@ static enum watcher_outcome listed_state(struct ctl *ctl, const struct copy_opti
 		return WATCHER_OK;
 	const struct watchers *own = &overview_self(&v)->report.watchers;
 	for (struct reader r = reader_over(own->bytes, own->size); watcher_next(&r, &w);)
-		if (strcmp(w.path, o->name) == 0)
+		if (w.kind != WATCHER_ON_CHANGE && strcmp(w.path, o->name) == 0)
 			return w.outcome;
 	return WATCHER_OK;
 }

@@ -108,7 +108,8 @@ int setup_choose_move(struct setup *s)
 	if ((status = setup_await_name(s)) != CTL_DONE)
 		return status;
 	if (!listens ||
-	    host_port_parse(listen, HOST_PORT_MEMBER, s->listen, sizeof(s->listen)) != 0)
+	    (host_port_parse(listen, HOST_PORT_MEMBER, s->listen, sizeof(s->listen)) != 0 &&
+	     host_port_join(s->who.address, listen, s->listen, sizeof(s->listen)) != 0))
 		snprintf(s->listen, sizeof(s->listen), "%s", s->who.address);
 	if (is_nonlocal_address(s->listen))
 		return ctl_refuse("cannot move %s from %s: this machine does not have the address "

@@ -38,7 +38,7 @@ static const char *get(const char *name)
 
 static void a_new_configuration_has_comments_and_reads_back(void **state)
 {
-	static struct service_conf c = {".", "m", "/data", "/a b", "name=n1"};
+	static struct service_conf c = {".", "m", "/data", "/a b", "name=n1", ""};
 
 	(void)state;
 	assert_int_equal(service_conf_create(&c, (struct span){"key", 3}), 0);
