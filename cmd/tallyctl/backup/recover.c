@@ -48,8 +48,8 @@ int ctl_recover(struct ctl *ctl)
 	if (mirror_owns_data(data))
 		return ctl_refuse(
 			"%s belongs to a mirror, which has no vote and may lack files: recover a "
-			"member instead, and then run tallyctl mirror reset here",
-			data);
+			"member instead, and then run `tallyctl mirror reset --endpoints %s` here",
+			data, shell_word(data).text);
 	if (typed && host_port_parse_known(typed, HOST_PORT_MEMBER, address, sizeof(address)))
 		return ctl_misuse("--address: '%s' is not HOST:PORT or a known host", typed);
 	const struct recover_options options = {.address = typed ? address : NULL,

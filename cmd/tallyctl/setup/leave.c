@@ -143,8 +143,8 @@ static int leave_as_mirror(struct ctl *ctl, const char *data)
 	int status = dismantle(ctl, name, data, configured ? &config : NULL);
 	if (status == CTL_DONE)
 		setup_print(ctl,
-			    "The members will report it as missing until you run this on one of "
-			    "them: tallyctl mirror forget %s",
+			    "The members will report it as missing until you run `tallyctl "
+			    "mirror forget %s` on one of them",
 			    name);
 	if (status == CTL_DONE && ctl->options->json)
 		ctl_json_result(true, "{s:s}", "left", name);

@@ -94,7 +94,7 @@ abandoned_publish_keeps_its_timer_only_if_it_has_committed() {
 	# present another path's revision as theirs.
 	mine=$(sed -n 's/^unconfirmed: //p' $m1/@status)
 	ctl2 publish $copy elsewhere --confirm=1h >said
-	other=$(sed -n 's/.*publish confirm //p' said)
+	other=$(sed -n 's/.*publish confirm \([0-9]*\).*/\1/p' said)
 	eventually grep -q "^unconfirmed:.* $other" $m1/@status
 	ctl1 publish $copy >out 2>said
 	grep -qw $mine said && grep -qw $other said || wrong "a revision is not listed"

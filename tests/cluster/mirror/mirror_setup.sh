@@ -369,11 +369,11 @@ assert_all_messages_suggest_the_same_working_reset() {
 	proposed '-> .*run `' >suggested
 	proposed '^fault .*run `' | cmp - suggested
 	fails ctl1 doctor
-	proposed '-> run `' | cmp - suggested
-	fails $ctl recover web.data
-	proposed 'then run ' ' here' | cmp - suggested
-	at=web.data
-	remedy 'then run ' ' here' >out
+	# A member doesn't know the mirror's data directory.
+	echo "$(proposed '-> run `') --endpoints $PWD/web.data" | cmp - suggested
+	fails $ctl recover $PWD/web.data
+	proposed 'then run `' | cmp - suggested
+	remedy 'then run `' >out
 	expect_output wiped cat web/f
 	ctl_on web doctor >out
 }
@@ -445,10 +445,10 @@ commands_suggested_by_a_failed_mirror_join_work() {
 	}
 	leave_as_suggested() {
 		at=$1.data
-		remedy 'run ' ' first' >left
+		remedy 'run `' >left
 		mv left said
 		at=$d1
-		expect_output "forgot $1 (web)" remedy 'one of them: '
+		expect_output "forgot $1 (web)" remedy 'until you run `'
 	}
 	token --mirror web --ttl 1 >expired
 	made=$(date +%s)
@@ -511,7 +511,7 @@ commands_suggested_by_a_failed_member_join_or_leave_work() {
 	expect_output 1 cat three/f
 	remove_three
 	at=three.data
-	remedy ', or ' >out
+	remedy ', or `' >out
 	[ ! -e three.data ]
 
 	# A stopped member can't leave, so another member must remove it.
