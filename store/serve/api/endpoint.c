@@ -352,7 +352,7 @@ static bool start_read(struct endpoint *e, struct pending_request *incoming)
 				&pending_request_add(e, incoming)->op);
 		return true;
 	}
-	if (handler_needs_barrier(r)) {
+	if (handler_needs_barrier(e->store, r)) {
 		store_barrier(e->store, &pending_request_add(e, incoming)->op);
 		return true;
 	}

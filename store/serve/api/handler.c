@@ -81,12 +81,28 @@ void handler_mirror_consistency(struct store *s, struct rpc_request *r)
 		r->flags |= REQUEST_SERIAL;
 }
 
-bool handler_needs_barrier(const struct rpc_request *r)
+/* Returns true if the request reads only revisions that this member has applied. They never change,
+ * so a barrier would add nothing. A mirror still asks, because only its upstream can tell that its
+ * key is revoked or its history replaced. A plain listing does too: a copy begins each install with
+ * one, and takes the answer as proof of a quorum. */
+static bool reads_stored_revisions(struct store *s, const struct rpc_request *r)
+{
+	if (r->rev == 0 || r->value.size > 0 || store_mirror(s) || !store_complete(s))
+		return false;
+	const uint64_t newest = mvcc_revision(store_mvcc(s));
+	if (r->type == REQUEST_TREE)
+		return r->other_rev != 0 && r->other_rev <= newest && r->rev <= newest;
+	return r->type == REQUEST_GET && r->rev <= newest;
+}
+
+bool handler_needs_barrier(struct store *s, const struct rpc_request *r)
 {
 	const enum request_barrier barrier = request_info(r->type)->barrier;
 
 	/* Only the request that takes a snapshot needs a barrier, and those for its pages don't. */
 	if (r->type == REQUEST_SNAPSHOT && r->snapshot_id != 0)
+		return false;
+	if (reads_stored_revisions(s, r))
 		return false;
 	return barrier == BARRIER_ALWAYS ||
 	       (barrier == BARRIER_UNLESS_SERIAL && !(r->flags & REQUEST_SERIAL));

@@ -37,7 +37,7 @@ bool handler_refuses(struct store *s, const struct rpc_request *r, struct answer
  * by sending a non-empty `value`. */
 void handler_mirror_consistency(struct store *s, struct rpc_request *r);
 /* Returns true if the request must pass a read barrier before handler_read. */
-bool handler_needs_barrier(const struct rpc_request *r);
+bool handler_needs_barrier(struct store *s, const struct rpc_request *r);
 /* Returns true if this node must not serve the read, because it has diverged from the other
  * members, or it has not caught up yet. `out` then holds the error. */
 bool handler_read_blocked(struct store *s, const struct rpc_request *r, struct answer *out);

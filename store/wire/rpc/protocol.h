@@ -53,7 +53,7 @@ enum status_detail {
 enum request_type {
 	/* Reads `key`. With REQUEST_PREFIX, reads all files and links whose key begins with `key`.
 	 * A mirror with consistency=serial passes a read barrier only if `value` is not empty.
-	 * Members ignore `value`. */
+	 * So does a member that has `rev`. Without a barrier, the response's revision may lag. */
 	REQUEST_GET = 1,
 	/* Writes `value` to `key`. A `lease_id` is refused. */
 	REQUEST_PUT = 2,

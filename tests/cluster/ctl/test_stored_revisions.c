@@ -1,0 +1,88 @@
+/* Tests which reads of a fixed revision a node answers without asking a quorum. */
+#include "store/wire/client/client.h"
+#include "tests/lib/cluster.h"
+#include "tests/lib/files.h"
+#include "tests/lib/mirrors.h"
+#include "tests/lib/script.h"
+
+enum { N1, N2 }; /* Node indexes. */
+
+static void a_member_without_a_quorum_serves_only_revisions_that_it_has(void **state)
+{
+	(void)state;
+	static const char *const need_quorum[] = {
+		"get f", "get f --rev 4", "get f --rev 3 --consistency linearizable",
+		"get f --rev 3 --json", /* This also prints the current revision. */
+	};
+	struct cluster *c = cluster_up(2, NULL);
+	script_says(c, "ctl1 put f two; ctl1 put f three", NULL);
+	node_kill(c, N2);
+	script_says(c, "ctl1 get f --rev 2; ctl1 get f --rev 3", "twothree");
+	for (size_t i = 0; i < sizeof(need_quorum) / sizeof(*need_quorum); i++)
+		script_refuses(c, path("$ctl --endpoints $d1 --timeout 200ms %s", need_quorum[i]),
+			       3, "");
+}
+
+static void history_commands_and_adopt_pass_no_barrier_per_file(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void a_linearizable_mirror_needs_its_upstream_for_a_stored_revision(void **state)
+{
+	(void)state;
+	struct cluster *c = mirrors_cluster(1, NULL);
+	mirror_up(c, mirror_key_file(c, N1, "all"), "1", "consistency=linearizable");
+	script_says(c, "ctl1 put f x >said; ctl2 get f", "x");
+	const unsigned long revision = node_number(c, N2, "revision");
+	node_kill(c, N1);
+	script_refuses(c, path("$ctl --endpoints $d2 --timeout 200ms get f --rev %lu", revision), 3,
+		       "");
+}
+
+/* Returns whether n1 passes a barrier for this listing. */
+static bool listing_passes_barrier(struct cluster *c, uint64_t rev, uint64_t other_rev)
+{
+	const struct client_config config = {.endpoints = c->nodes[N1].data,
+					     .timeout_ns = CLUSTER_WAIT_MS * INT64_C(1000000)};
+	const struct rpc_request r = {.type = REQUEST_TREE, .rev = rev, .other_rev = other_rev};
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	struct run_result compared;
+	struct client *client;
+	struct error why;
+
+	script_says(c, "barriers >before", "");
+	assert_int_equal(client_open(&config, &client, &why), 0);
+	assert_int_equal(client_call(client, &call, &r), 0);
+	client_call_done(&call);
+	client_close(client);
+	script_run(c, &compared, "[ $(barriers) -gt $(cat before) ]");
+	return compared.status == 0;
+}
+
+static void a_listing_skips_the_barrier_only_between_two_stored_revisions(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(1, NULL);
+	script_says(c, "ctl1 put f two; ctl1 put f three", NULL);
+	assert_false(listing_passes_barrier(c, 2, 3));
+	assert_false(listing_passes_barrier(c, 3, 2));
+	assert_true(listing_passes_barrier(c, 3, 4));
+	assert_true(listing_passes_barrier(c, 4, 3));
+	assert_true(listing_passes_barrier(c, 0, 3));
+	assert_true(listing_passes_barrier(c, 3, 0));
+}
+
+int main(void)
+{
+#define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
+	const struct CMUnitTest tests[] = {
+		STORY(a_member_without_a_quorum_serves_only_revisions_that_it_has),
+		STORY(history_commands_and_adopt_pass_no_barrier_per_file),
+		STORY(a_linearizable_mirror_needs_its_upstream_for_a_stored_revision),
+		STORY(a_listing_skips_the_barrier_only_between_two_stored_revisions),
+	};
+	script_use("tests/cluster/ctl/stored_revisions.sh");
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
