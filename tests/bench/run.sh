@@ -3,7 +3,7 @@
 #
 # The parts of bench.c measure this build alone. `compare` stands for all parts of the comparison
 # with the last release, which compare/README.md lists. `mirrors` stands for all parts that
-# mirrors/README.md lists. `network` stands for the aims of docs/design/speed.md, and
+# mirrors/README.md lists. `network` stands for the aims about round trips, and
 # `resources` for those of small machines.
 set -u
 cd "$(dirname "$0")/../.." || exit 2
@@ -22,12 +22,12 @@ for part; do
 	compare | mirrors) $part ;;
 	network) compare near five leased loopback loopback-five gets ;;
 	resources)
-		compare wear slow-disk idle-memory install idle loopback leader-crash busy-crash ;;
+		compare wear slow-disk idle-memory install idle loopback busy-crash ;;
 	mirrors-*) mirrors "${part#mirrors-}" ;;
 	trees | walks | near | five | leased | large | join | lock | memory | defaults | \
 		sites | gets | etcd | token | tokenless | million | equal | growth | restart | \
 		kept | packing | loopback | loopback-five | wear | slow-disk | idle-memory | \
-		install | idle | leader-crash | busy-crash)
+		install | idle | busy-crash | live | live-busy | past | crash)
 		compare "$part" ;;
 	*) alone "$part" ;;
 	esac || status=$?

@@ -10,6 +10,7 @@ import urllib.request
 from cluster import BUILD, ports, run, start_relay, wait_for
 
 ETCD = os.environ.get("BENCH_ETCD")
+opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 def grpc(port, operation, clients, amount, token=""):
@@ -18,10 +19,10 @@ def grpc(port, operation, clients, amount, token=""):
                env={**os.environ, "ETCD_TOKEN": token})
 
 
-def post(port, path, **body):
+def post(port, path, timeout=None, **body):
     request = urllib.request.Request(f"http://127.0.0.1:{port}/v3/{path}",
                                      json.dumps(body).encode())
-    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as answer:
+    with opener.open(request, timeout=timeout) as answer:
         return json.load(answer)
 
 
@@ -47,8 +48,8 @@ def is_follower(port):
 
 
 @contextlib.contextmanager
-def etcd_follower(round_trip_ms=0, first_data=None):
-    """Yields the client port of a follower. `first_data` is the first member's data directory."""
+def etcd_members(round_trip_ms=0, first_data=None):
+    """Yields the processes by client port. `first_data` is the first member's data directory."""
     clients, listens = [next(ports) for _ in range(3)], [next(ports) for _ in range(3)]
     peers = [next(ports) for _ in range(3)] if round_trip_ms else listens
     members = ",".join(f"n{i}=http://127.0.0.1:{port}" for i, port in enumerate(peers))
@@ -64,8 +65,15 @@ def etcd_follower(round_trip_ms=0, first_data=None):
                      *(f"--{name}-urls=http://127.0.0.1:{port}" for name, port in urls.items())],
                     stderr=subprocess.DEVNULL))
             wait_for("etcd", lambda: sum(map(is_follower, clients)) == 2)
-            yield next(filter(is_follower, clients))
+            yield dict(zip(clients, processes[-3:]))
         finally:
             for process in processes:
                 process.kill()
                 process.wait()
+
+
+@contextlib.contextmanager
+def etcd_follower(round_trip_ms=0, first_data=None):
+    """Yields the client port of a follower."""
+    with etcd_members(round_trip_ms, first_data) as members:
+        yield next(filter(is_follower, members))

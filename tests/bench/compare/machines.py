@@ -64,13 +64,13 @@ class WiredNode(Node):
 
 
 class WiredCluster(Cluster):
-    """A cluster that has a machine for each node."""
+    """A cluster that has a machine for each node, followed by `spare` empty ones."""
 
-    def __init__(self, build, *options, size=3):
+    def __init__(self, build, *options, size=3, spare=0):
         super().__init__(build, *options, size=size, node_class=WiredNode)
         (self.dir / "secret").touch(0o600)
         (self.dir / "secret").write_text(os.urandom(32).hex())
-        self.network = Network(size)
+        self.network = Network(size + spare)
         self.mounts = [node.mount for node in self.nodes]
         for i, node in enumerate(self.nodes):
             node.address = f"{address(i)}:{node.port}"

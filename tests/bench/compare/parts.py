@@ -20,6 +20,7 @@ from pairs import (AS_FAST, PAIRS, Pairs, counted, expect_less, expect_mean, in_
 from resources import RESOURCE_PARTS
 from runner import scaled
 from scale import SCALE_PARTS, ApiNode, in_txns, put_operation, seconds_of
+from waits import WAIT_PARTS
 
 MOUNT_LOAD = BUILD / "tests/bench/peers/mount_load"
 LOAD_SECONDS = float(os.environ.get("BENCH_SECONDS", 0.15))
@@ -320,26 +321,6 @@ def start_again(node):
     wait_for(f"the restart of {node.name}", node.is_healthy, step_s=0.005)
 
 
-def fail_over(cluster, _):
-    """Kills the leader, and measures a save on a follower."""
-    node = cluster.follower()
-    save(node)
-    cluster.leader.process.kill()
-    seconds = save(node)
-    cluster.leader.kill()
-    start_again(cluster.leader)
-    return {"seconds": seconds}
-
-
-def leader_crash(_):
-    """Election timeouts are random, so the fastest turn is more exact than the median."""
-    with old_and_new() as sides:
-        pairs = Pairs("failover", sides, fail_over, count=3 * PAIRS)
-    fastest = (min(one["seconds"] for one in runs) for runs in (pairs.reference, pairs.subject))
-    expect_less("fastest failover: seconds", *fastest, AS_FAST)
-    pairs.expect_less("seconds", ">= 0.85")
-
-
 def busy_crash(work):
     """Kills a follower that has saved for 30 seconds, and measures the time until it can read."""
     def load_and_kill(cluster):
@@ -365,5 +346,5 @@ def kept(work):
 
 PARTS = {part.__name__.replace("_", "-"): part for part in
          (trees, walks, large, join, lock, memory, defaults, restart, kept, packing,
-          loopback, loopback_five, leader_crash, busy_crash, *RESOURCE_PARTS, *NETWORK_PARTS,
-          *SCALE_PARTS)}
+          loopback, loopback_five, busy_crash, *RESOURCE_PARTS, *NETWORK_PARTS,
+          *SCALE_PARTS, *WAIT_PARTS)}
