@@ -20,7 +20,7 @@ class Route:
     def __init__(self, top):
         self.top, self.source, self.copy = top, top / "source", top / "copy"
         self.command, self.loaded, self.edits = top / "load", top / "loaded", 0
-        self.source.mkdir(parents=True)
+        self.source.mkdir(0o700, parents=True)
         for i in range(FILES):
             (self.source / f"f{i}").write_text("option = on\n" * 200)
         self.loaded.touch()
@@ -71,7 +71,7 @@ def csync2(route):
     (route.top / "key").write_text(os.urandom(32).hex() + "\n")
     (route.top / "csync2.cfg").write_text(f"""nossl * *;
         group all {{
-            host {address(0)} {address(1)}; key {route.top}/key; include %top%;
+            host {address(0)} {address(1)}; key {route.top}/key; include %top%; auto first;
             action {{ pattern %top%; exec "{route.command}"; logfile "/dev/null"; }}
         }}
         prefix top {{ on {address(0)}: {route.source}; on {address(1)}: {route.copy}; }}\n""")

@@ -66,7 +66,7 @@ def start_route(stack, build, top, role):
     route, port = Route(top), next(ports)
     cluster = stack.enter_context(WiredCluster(build, PATIENT, f"client=:{port}", size=2, spare=1))
     cluster.network.set_round_trip(1)
-    follow(stack, cluster.leader, route.source)
+    follow(stack, cluster.leader, route.source, "--private")
     node = cluster.follower()
     if role == "mirror":
         node = WiredMirror(cluster, port)
@@ -135,14 +135,16 @@ def past(work):
     with wired() as sides:
         for cluster in sides.values():
             cluster.publish(work, "app")
+            lines = [f"line {i}\n" for i in range(versions)]
             for i in range(versions):
-                (cluster.leader.mount / "h").write_text("".join(f"line{k}\n" for k in range(i + 1)))
+                lines[i] = f"change {i}\n"
+                (cluster.leader.mount / "h").write_text("".join(lines))
             cluster.network.set_round_trip(10)
         for title, measure in ((f"adopt of {files} files", first_adopt),
                                (f"blame of {versions} versions", blame)):
             Pairs(f"{title} at 10 ms", sides, measure, count=1).expect_less("seconds", ">= 6")
     for text in blamed:
-        if len({row.split()[0] for row in text.splitlines() if "line" in row}) != versions:
+        if len({row.split()[0] for row in text.splitlines() if "change" in row}) != versions:
             raise Unmeasured("blame did not give each line its own revision")
 
 

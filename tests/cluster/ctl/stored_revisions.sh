@@ -10,7 +10,7 @@ history_commands_and_adopt_pass_no_barrier_per_file() {
 		echo $i >$m1/app/f$i
 		seq $i >$m1/h
 	done
-	for command in "blame h" "log -p h" "adopt $PWD/app --name app --no-service"; do
+	for command in "blame h" "log -p app" "adopt $PWD/app --name app --no-service"; do
 		before=$(barriers)
 		ctl1 $command >said 2>&1
 		count=$(($(barriers) - before))
