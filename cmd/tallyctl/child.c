@@ -5,10 +5,10 @@
 #include "cmd/tallyctl/tee.h"
 
 #include <fcntl.h>
-#include <poll.h>
 #include <signal.h>
 #include <spawn.h>
 #include <string.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -46,6 +46,7 @@ static int child_wait(pid_t pid, struct tee *output, int64_t limit_ns, int64_t g
 	bool late = false;
 	int64_t kill_ns = INT64_MAX;
 	int status = 0;
+	const int exit_fd = (int)syscall(SYS_pidfd_open, pid, 0); /* It fails before Linux 5.3. */
 
 	while (waitpid(pid, &status, WNOHANG) == 0) {
 		late = clock_mono_ns() > end_ns;
@@ -55,11 +56,10 @@ static int child_wait(pid_t pid, struct tee *output, int64_t limit_ns, int64_t g
 		}
 		if (clock_mono_ns() > kill_ns)
 			kill(-pid, SIGKILL);
-		if (output)
-			tee_pass(output, CHECK_MS);
-		else
-			poll(NULL, 0, CHECK_MS);
+		tee_pass(output, exit_fd, CHECK_MS);
 	}
+	if (exit_fd >= 0)
+		close(exit_fd);
 	if (late)
 		return -1;
 	return WIFSIGNALED(status) ? BY_SIGNAL + WTERMSIG(status) : WEXITSTATUS(status);

@@ -48,12 +48,14 @@ static void tee_copy(struct tee *t, int stream)
 			return;
 }
 
-void tee_pass(struct tee *t, int ms)
+void tee_pass(struct tee *t, int wake_fd, int ms)
 {
-	if (poll(t->pipes, 2, ms) <= 0)
+	struct pollfd fds[] = {t->pipes[0], t->pipes[1], {.fd = wake_fd, .events = POLLIN}};
+
+	if (poll(fds, 3, ms) <= 0)
 		return;
 	for (int i = 0; i < 2; i++)
-		if (t->pipes[i].revents & POLLIN)
+		if (fds[i].revents & POLLIN)
 			tee_copy(t, i);
 }
 
@@ -76,7 +78,7 @@ static void tee_hand_over(int from, int to)
 
 void tee_close(struct tee *t)
 {
-	tee_pass(t, 0);
+	tee_pass(t, -1, 0);
 	for (int i = 0; i < 2; i++) {
 		struct pollfd *p = &t->pipes[i];
 		if (p->fd < 0)

@@ -17,8 +17,9 @@ struct tee {
 /* Creates pipes to relay stdout to `output`, and stderr. If that fails, the child writes
  * directly. */
 void tee_open(struct tee *t, int output);
-/* Waits at most `ms` milliseconds for output, and passes it on. */
-void tee_pass(struct tee *t, int ms);
+/* Waits at most `ms` milliseconds for output, and passes it on. The wait also ends once `wake_fd`
+ * is readable, which may be -1. */
+void tee_pass(struct tee *t, int wake_fd, int ms);
 /* Forwards the rest and closes the pipes, after the child exits. Its daemons can still print. */
 void tee_close(struct tee *t);
 

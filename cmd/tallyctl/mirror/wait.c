@@ -15,9 +15,11 @@
 /* The default limit of `publish --wait`. Within this time, a mirror that has just died counts as
  * silent, and is no longer waited for. */
 #define WAIT_DEFAULT_NS INT64_C(30000000000)
-/* The first report of an `on-change` that has just started takes up to this long to arrive. */
+/* Unless its node was asked, the first report of a new watcher takes up to this long to arrive. */
 #define WAIT_MIN_NS NS_PER_S
-#define PAUSE_MIN_NS INT64_C(50000000)
+/* The pause between two rounds of questions grows with the wait, which limits their rate. */
+#define PAUSE_SHARE 8
+#define PAUSE_MAX_NS INT64_C(50000000)
 
 /* Adds the mirrors that lack the revision and are not silent to `awaited`, as keys. Each member
  * that is up must have answered, since its mirrors may lack the revision. A mirror that no member
@@ -113,7 +115,7 @@ static void wait_print(const struct inventory *c, uint64_t revision, json_t *res
 int mirror_wait(struct ctl *ctl, const struct awaited_change *p, json_t *result)
 {
 	const uint64_t revision = p->revision;
-	struct watcher_wait watchers = {ctl, p, json_object()};
+	struct watcher_wait watchers = {ctl, p, json_object(), json_object()};
 	const int64_t start_ns = clock_mono_ns();
 	const int64_t deadline_ns =
 		start_ns +
@@ -123,7 +125,9 @@ int mirror_wait(struct ctl *ctl, const struct awaited_change *p, json_t *result)
 	bool taken, over;
 
 	fflush(stdout);
+	inventory_fetch(ctl, &call, &c);
 	for (;;) {
+		watcher_wait_ask(&watchers, &c, call.endpoint);
 		const int64_t began_ns = clock_mono_ns();
 		inventory_done(&c);
 		taken = inventory_fetch(ctl, &call, &c);
@@ -133,18 +137,19 @@ int mirror_wait(struct ctl *ctl, const struct awaited_change *p, json_t *result)
 		over = taken && json_object_size(awaited) == 0;
 		if (taken)
 			watcher_wait_list(&watchers, &c, began_ns - start_ns, awaited);
-		const bool handled = over && began_ns - start_ns >= WAIT_MIN_NS &&
-				     json_object_size(awaited) == 0;
+		const bool handled = over && json_object_size(awaited) == 0 &&
+				     (began_ns - start_ns >= WAIT_MIN_NS ||
+				      watcher_wait_knows_all(&watchers, &c));
 		wait_show(awaited);
 		json_decref(awaited);
 		const int64_t now_ns = clock_mono_ns();
 		if (handled || now_ns >= deadline_ns || ctl_interrupted() ||
 		    (!taken && call.response.error == -EBADMSG))
 			break;
-		/* The pause is as long as fetching the tables took, so polling a large fleet does
-		 * not keep the members busy. */
-		ctl_pause(MIN(MAX(PAUSE_MIN_NS, now_ns - began_ns), deadline_ns - now_ns) /
-			  1000000);
+		const int64_t pause_ns = MIN((now_ns - start_ns) / PAUSE_SHARE, PAUSE_MAX_NS);
+		/* The pause is at least as long as fetching the tables took, so polling a large
+		 * fleet does not keep the members busy. */
+		ctl_pause(MIN(MAX(pause_ns, now_ns - began_ns), deadline_ns - now_ns) / 1000000);
 	}
 	progress_line("");
 	int status = over && wait_reached_all(&c, revision) ? CTL_DONE : CTL_NO_ANSWER;
@@ -157,6 +162,7 @@ int mirror_wait(struct ctl *ctl, const struct awaited_change *p, json_t *result)
 		status = inventory_report_failure(ctl, &call);
 	}
 	json_decref(watchers.needed);
+	json_decref(watchers.answers);
 	inventory_done(&c);
 	client_call_done(&call);
 	return status;

@@ -112,6 +112,75 @@ static enum verdict classify_watcher(struct watcher_wait *w, const struct watche
 	return x->outcome >= WATCHER_CONFLICT ? REFUSED : HANDLED;
 }
 
+void watcher_wait_ask(struct watcher_wait *w, const struct inventory *c, int endpoint)
+{
+	const struct overview *v = &c->overview;
+	struct client_call calls[STORE_MEMBERS_MAX + 1];
+	bool late[STORE_MEMBERS_MAX + 1] = {0}, asked[STORE_MEMBERS_MAX + 1];
+	struct fleet_page page;
+
+	for (struct watcher_walk at = {.inventory = c}; watchers_next(&at) && !at.is_mirror;)
+		late[at.next_machine - 1] |= classify_watcher(w, &at) == LATE;
+	for (unsigned i = 0; i < v->count; i++) {
+		const struct overview_member *m = &v->members[i];
+		const struct rpc_request r = {.type = REQUEST_FLEET,
+					      .member_id = m == overview_self(v) ? 0 : m->id,
+					      .cursor =
+						      late[i] ? fleet_cursor_of(&m->report.watchers)
+							      : FLEET_CURSOR_FRESH};
+		calls[i] = (struct client_call){.endpoint = endpoint, .no_failover = true};
+		asked[i] = overview_is_up(m) && client_submit(w->ctl->client, &calls[i], &r) == 0;
+	}
+	json_object_clear(w->answers);
+	for (unsigned i = 0; i < v->count; i++) {
+		while (asked[i] && !calls[i].finished)
+			client_run(w->ctl->client, w->ctl->options->timeout_ns);
+		if (!calls[i].response.error &&
+		    fleet_page_decode(calls[i].response.text, &page) == 0)
+			json_object_set_new_nocheck(w->answers, v->members[i].who.name,
+						    json_integer(page.next));
+		client_call_done(&calls[i]);
+	}
+}
+
+/* Returns true if a member that is up has not answered, or if its fresh report was lost. */
+static bool owes_report(const struct watcher_wait *w, const struct overview *v,
+			const struct overview_member *m)
+{
+	const json_t *answer = json_object_get(w->answers, m->who.name);
+	const json_int_t cursor = json_integer_value(answer);
+
+	if (!answer)
+		return overview_is_up(m);
+	return cursor && m != overview_self(v) && cursor != fleet_cursor_of(&m->report.watchers);
+}
+
+/* A mirror can't be asked. But a report that names the new revision was made after the publish. */
+static bool mirror_is_fresh(const struct awaited_change *p, struct span watchers)
+{
+	struct watcher x;
+
+	for (struct reader r = reader_over(watchers.data, watchers.size); watcher_next(&r, &x);)
+		if (x.revision == p->revision && x.outcome != WATCHER_STOPPED)
+			return p->changed && x.kind != WATCHER_KIND_UNKNOWN;
+	return false;
+}
+
+bool watcher_wait_knows_all(struct watcher_wait *w, const struct inventory *c)
+{
+	for (unsigned i = 0; i < c->overview.count; i++)
+		if (!json_integer_value(
+			    json_object_get(w->answers, c->overview.members[i].who.name)))
+			return false;
+	for (size_t i = 0; i < c->count; i++)
+		if (!mirror_is_fresh(w->published, c->rows[i].watchers))
+			return false;
+	for (struct watcher_walk at = {.inventory = c}; watchers_next(&at);)
+		if (classify_watcher(w, &at) == LOST)
+			return false;
+	return true;
+}
+
 void watcher_wait_list(struct watcher_wait *w, const struct inventory *c, int64_t waited_ns,
 		       json_t *awaited)
 {
@@ -121,19 +190,20 @@ void watcher_wait_list(struct watcher_wait *w, const struct inventory *c, int64_
 	for (unsigned i = 0; i < c->overview.count; i++) {
 		const struct overview_member *m = &c->overview.members[i];
 		/* Without a version, the member has not reported yet, and may have watchers. */
-		if (!m->report.version[0] && (overview_is_up(m) || waited_ns < FLEET_SILENT_NS))
+		if (owes_report(w, &c->overview, m) ||
+		    (!m->report.version[0] && (overview_is_up(m) || waited_ns < FLEET_SILENT_NS)))
 			json_object_set_new_nocheck(awaited, m->who.name, json_null());
 	}
 }
 
-/* Names the members that have not reported since this node started. They may have watchers, so the
+/* Names the members whose first or fresh report has not arrived. They may have watchers, so the
  * wait must not count as a success. */
-static int name_unknown_members(const struct overview *v)
+static int name_unknown_members(const struct watcher_wait *w, const struct overview *v)
 {
 	int status = CTL_DONE;
 
 	for (const struct overview_member *m = v->members; m < v->members + v->count; m++) {
-		if (m->report.version[0])
+		if (m->report.version[0] && !owes_report(w, v, m))
 			continue;
 		ctl_message("silent: %s: its on-change commands are unknown", m->who.name);
 		status = CTL_NO_ANSWER;
@@ -145,7 +215,7 @@ int watcher_wait_print(struct watcher_wait *w, const struct inventory *c, json_t
 {
 	json_t *others = json_array();
 	size_t handled = 0;
-	int status = name_unknown_members(&c->overview);
+	int status = name_unknown_members(w, &c->overview);
 
 	for (struct watcher_walk at = {.inventory = c}; watchers_next(&at);) {
 		const enum verdict verdict = classify_watcher(w, &at);

@@ -10,6 +10,7 @@
 
 #include "base/clock.h"
 #include "cmd/tallyctl/paste.h"
+#include "store/machine/command/author.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -21,6 +22,11 @@
 #define LOG_PAGE 256
 #define RETRY_MS 100
 #define POLL_MS 2000
+/* A stream of publishes causes one run in this time. The command may restart a unit, and systemd
+ * allows five starts in ten seconds by default. */
+#define PUBLISH_DELAY_MAX_NS (3 * NS_PER_S)
+/* A stream of ordinary writes causes one lookup in the history in this time. */
+#define LOOKUP_PAUSE_NS (100 * NS_PER_MS)
 /* An idle loop with one endpoint checks for a quorum after this many times --timeout. */
 #define QUORUM_CHECK_TIMEOUTS 2
 /* A loop that runs once waits at most this long for its turn. */
@@ -108,6 +114,54 @@ static bool loop_event_triggers_run(const struct change_loop *l, const struct kv
 	return l->handler->counts(l, event->key) || (to.size > 0 && l->handler->counts(l, to));
 }
 
+/* Returns true if the history shows that a publish, rollback or undo has made the revision. */
+static bool loop_is_publish(struct change_loop *l, uint64_t revision)
+{
+	const uint8_t query[20] = {0}; /* No offset, earliest time or earliest revision. */
+	const struct rpc_request r = {.type = REQUEST_LOG,
+				      .flags = REQUEST_SERIAL,
+				      .rev = revision,
+				      .limit = 1,
+				      .value = {query, sizeof(query)}};
+	struct client_call call = {.endpoint = l->call.endpoint};
+	struct author author = {0};
+
+	if (clock_mono_ns() < l->lookup_ns)
+		return false;
+	if (ctl_call_interruptible(l->ctl, &call, &r) == 0 && call.response.kvs_count > 0 &&
+	    call.response.kvs[0].mod_revision == revision) {
+		const struct span value = call.response.kvs[0].value;
+		struct reader in = reader_over(value.data, value.size);
+		reader_bytes(&in, PROTOCOL_KEY_MAX);
+		author_decode_all(&in, &author);
+	}
+	client_call_done(&call);
+	if (!author.own_save)
+		l->lookup_ns = clock_mono_ns() + LOOKUP_PAUSE_NS;
+	return author.own_save;
+}
+
+/* Schedules the run for a change. A publish is complete, so a copy installs it immediately, unless
+ * it closely follows another change. It never shortens the quiet period of ordinary writes. */
+static void loop_note_change(struct change_loop *l, uint64_t revision)
+{
+	const int64_t now_ns = clock_mono_ns();
+
+	if (l->fresh && revision == l->changed)
+		return;
+	if (!l->changed || !l->fresh)
+		l->latest_ns = now_ns + PUBLISH_DELAY_MAX_NS;
+	l->fresh = true;
+	if (!l->copy_id || !loop_is_publish(l, revision)) {
+		loop_mark_pending(l, revision);
+		return;
+	}
+	if (!l->changed && now_ns > MAX(l->calm_ns, l->settled_ns))
+		l->latest_ns = now_ns;
+	l->changed = revision;
+	l->settled_ns = MAX(l->settled_ns, MIN(now_ns + l->settle_ns, l->latest_ns));
+}
+
 /* Reads the next changes from the watch, waiting at most `wait_ms`. l->seen tracks the revision to
  * report to `publish --wait`. On a mirror with only part of the path, every revision counts. */
 static bool loop_read(struct change_loop *l, uint64_t wait_ms)
@@ -122,10 +176,8 @@ static bool loop_read(struct change_loop *l, uint64_t wait_ms)
 	if (!loop_call(l, &r))
 		return false;
 	for (uint32_t i = 0; i < answer->kvs_count; i++)
-		if (loop_event_triggers_run(l, &answer->kvs[i], answer->kvs[i].value)) {
-			loop_mark_pending(l, answer->kvs[i].mod_revision);
-			l->fresh = true;
-		}
+		if (loop_event_triggers_run(l, &answer->kvs[i], answer->kvs[i].value))
+			loop_note_change(l, answer->kvs[i].mod_revision);
 	if (answer->kvs_count > 0)
 		l->seen = answer->kvs[answer->kvs_count - 1].mod_revision;
 	else if (l->next == 0 || l->partial)
@@ -428,8 +480,11 @@ static void loop_step(struct change_loop *l)
 		return;
 	if (!loop_confirm(l))
 		return;
+	const bool has_news = l->changed && l->fresh;
 	if (l->changed)
 		(l->rolls ? loop_act_in_turn : l->handler->handle)(l);
+	if (has_news)
+		l->calm_ns = clock_mono_ns() + l->settle_ns;
 	loop_report_outcome(l);
 	if (l->handler->idle && !ctl_interrupted()) {
 		l->handler->idle(l);

@@ -71,6 +71,9 @@ struct change_loop {
 	uint64_t mount;
 	uint64_t cluster_id; /* The ID of the watched cluster, or 0 while it is unknown. */
 	int64_t settled_ns;
+	int64_t latest_ns; /* Publishes can't postpone the pending run beyond this time. */
+	int64_t calm_ns;   /* The end of the quiet period that follows the last run for a change. */
+	int64_t lookup_ns; /* Until this time, each change is taken for an ordinary write. */
 	int64_t quorum_check_ns; /* When an idle loop makes its next linearizable read. */
 	/* The last result of asking for this machine's turn, and its revision. They keep the same
 	 * message from being printed twice. */
@@ -92,7 +95,7 @@ int change_loop_run(struct change_loop *l, const char *shown);
 /* A handler may call the following functions. */
 
 /* Reads the watch up to the cluster's newest committed revision, which is then l->next - 1. Returns
- * false if there was a new change, or if the cluster has not answered. */
+ * false if a new change has postponed the run, or if the cluster has not answered. */
 bool change_loop_is_quiet(struct change_loop *l);
 /* Asks for a call of `handle`, although the watch has shown no change. */
 void change_loop_request(struct change_loop *l);

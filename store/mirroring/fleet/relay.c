@@ -72,44 +72,6 @@ static void relay_send_question(struct relay *r, const struct relay_question *q)
 	writer_free(&frame);
 }
 
-int64_t relay_run(struct relay *r, int64_t now_ns)
-{
-	struct store_op *overdue[RELAY_QUESTIONS_MAX];
-	unsigned overdue_count = 0;
-	int64_t due_ns = INT64_MAX;
-
-	if (r->count == 0)
-		return due_ns;
-	pthread_mutex_lock(&r->mutex);
-	for (unsigned i = r->count; i-- > 0;) {
-		struct relay_question *q = &r->questions[i];
-		if (now_ns >= q->deadline_ns) {
-			overdue[overdue_count++] = relay_remove(r, i);
-			continue;
-		}
-		if (now_ns >= q->send_ns) {
-			relay_send_question(r, q);
-			q->send_ns = now_ns + REPEAT_NS;
-		}
-		due_ns = MIN(due_ns, MIN(q->send_ns, q->deadline_ns));
-	}
-	pthread_mutex_unlock(&r->mutex);
-	for (unsigned i = 0; i < overdue_count; i++)
-		relay_complete(overdue[i], -ETIMEDOUT, (struct span){0});
-	return due_ns;
-}
-
-static void relay_answer(struct relay *r, uint64_t to, uint64_t id, uint32_t cursor)
-{
-	struct writer frame = {0};
-
-	writer_u8(&frame, RELAY_ANSWER);
-	writer_u64(&frame, id);
-	r->ports.page(r->ports.ctx, cursor, &frame);
-	r->ports.send(r->ports.ctx, to, span_of_writer(&frame));
-	writer_free(&frame);
-}
-
 /* Completes the matching question. A late or duplicate answer matches none, and is ignored. */
 static void relay_handle_answer(struct relay *r, uint64_t from, uint64_t id, struct span page)
 {
@@ -124,16 +86,72 @@ static void relay_handle_answer(struct relay *r, uint64_t from, uint64_t id, str
 		relay_complete(op, 0, page);
 }
 
-void relay_frame(struct relay *r, uint64_t from, struct span payload)
+/* Returns false if the page is not ready yet. */
+static bool relay_answer(struct relay *r, const struct relay_question *q)
+{
+	struct writer frame = {0};
+
+	writer_u8(&frame, RELAY_ANSWER);
+	writer_u64(&frame, q->id);
+	const size_t header = frame.size;
+	r->ports.page(r->ports.ctx, q->cursor, q->send_ns, &frame);
+	const struct span page = {frame.data + header, frame.size - header};
+	if (page.size > 0 && q->member == RELAY_SELF)
+		relay_handle_answer(r, RELAY_SELF, q->id, page);
+	else if (page.size > 0)
+		r->ports.send(r->ports.ctx, q->member, span_of_writer(&frame));
+	writer_free(&frame);
+	return page.size > 0;
+}
+
+/* A question that does not fit is dropped, because its sender repeats it. */
+static void relay_hold(struct relay *r, const struct relay_question *q)
+{
+	if (r->held_count < RELAY_QUESTIONS_MAX)
+		r->held[r->held_count++] = *q;
+}
+
+int64_t relay_run(struct relay *r, int64_t now_ns)
+{
+	struct store_op *overdue[RELAY_QUESTIONS_MAX];
+	unsigned overdue_count = 0;
+	int64_t due_ns = INT64_MAX;
+
+	if (r->count == 0 && r->held_count == 0)
+		return due_ns;
+	pthread_mutex_lock(&r->mutex);
+	for (unsigned i = r->count; i-- > 0;) {
+		struct relay_question *q = &r->questions[i];
+		if (now_ns >= q->deadline_ns) {
+			overdue[overdue_count++] = relay_remove(r, i);
+			continue;
+		}
+		if (now_ns >= q->send_ns) {
+			(q->member == RELAY_SELF ? relay_hold : relay_send_question)(r, q);
+			q->send_ns = now_ns + REPEAT_NS;
+		}
+		due_ns = MIN(due_ns, MIN(q->send_ns, q->deadline_ns));
+	}
+	pthread_mutex_unlock(&r->mutex);
+	for (unsigned i = 0; i < overdue_count; i++)
+		relay_complete(overdue[i], -ETIMEDOUT, (struct span){0});
+	for (unsigned i = r->held_count; i-- > 0;)
+		if (relay_answer(r, &r->held[i]) || now_ns - r->held[i].send_ns > RELAY_TIMEOUT_NS)
+			r->held[i] = r->held[--r->held_count];
+	return due_ns;
+}
+
+void relay_frame(struct relay *r, uint64_t from, struct span payload, int64_t now_ns)
 {
 	struct reader in = reader_over(payload.data, payload.size);
 	const uint8_t type = reader_u8(&in);
 	const uint64_t id = reader_u64(&in);
 
 	if (type == RELAY_QUESTION) {
-		const uint32_t cursor = reader_u32(&in);
-		if (reader_done(&in))
-			relay_answer(r, from, id, cursor);
+		const struct relay_question q = {
+			.id = id, .member = from, .cursor = reader_u32(&in), .send_ns = now_ns};
+		if (reader_done(&in) && !relay_answer(r, &q))
+			relay_hold(r, &q);
 	} else if (type == RELAY_ANSWER && !in.failed) {
 		relay_handle_answer(r, from, id, reader_raw(&in, reader_left(&in)));
 	}

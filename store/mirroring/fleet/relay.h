@@ -13,14 +13,16 @@
 /* The limit on pending questions. It keeps the pages in flight from filling the transport's queue,
  * which Raft uses too. */
 #define RELAY_QUESTIONS_MAX 32u
+#define RELAY_SELF 0 /* As a member's id, this means the node itself. */
 #define RELAY_TIMEOUT_NS INT64_C(1000000000)
 
 /* The loop thread calls these functions. */
 struct relay_ports {
 	void *ctx;
 	void (*send)(void *ctx, uint64_t to, struct span payload);
-	/* Appends the encoded page of this node's table that begins at `cursor`. */
-	void (*page)(void *ctx, uint32_t cursor, struct writer *out);
+	/* Appends the encoded page of this node's table that begins at `cursor`. If it appends
+	 * nothing, each relay_run tries again, with the same time `asked_ns`. */
+	void (*page)(void *ctx, uint32_t cursor, int64_t asked_ns, struct writer *out);
 };
 
 struct relay_question {
@@ -34,7 +36,10 @@ struct relay_question {
 
 struct relay {
 	struct relay_ports ports;
-	pthread_mutex_t mutex; /* This mutex protects the other fields. */
+	/* The questions that this node has yet to answer. Only the loop thread uses them. */
+	struct relay_question held[RELAY_QUESTIONS_MAX];
+	unsigned held_count;
+	pthread_mutex_t mutex; /* This mutex protects the following fields. */
 	uint64_t last_id;
 	atomic_uint count; /* relay_run reads this without the mutex, in each turn of the loop. */
 	struct relay_question questions[RELAY_QUESTIONS_MAX];
@@ -48,10 +53,10 @@ void relay_done(struct relay *r);
  * immediate -EBUSY. Any thread may call this, and must then make the loop call relay_run. */
 void relay_ask(struct relay *r, uint64_t member, uint32_t cursor, struct store_op *op,
 	       int64_t now_ns);
-/* Sends the questions that are due, and fails the overdue ones. Returns when to call it again, or
- * INT64_MAX. */
+/* Sends the questions and answers that are due, and fails the overdue ones. Returns when to call it
+ * again, or INT64_MAX. */
 int64_t relay_run(struct relay *r, int64_t now_ns);
 /* Takes a question or an answer from another member. A malformed frame is ignored. */
-void relay_frame(struct relay *r, uint64_t from, struct span payload);
+void relay_frame(struct relay *r, uint64_t from, struct span payload, int64_t now_ns);
 
 #endif

@@ -13,6 +13,8 @@
  * none is empty. */
 #include "store/mirroring/fleet/row.h"
 
+#include "base/crc32c.h"
+
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -120,6 +122,11 @@ bool fleet_row_next(struct reader *r, struct fleet_row *out)
 	    MAX(out->sender.revision, out->reached) >= FEED_NUMBER_MAX)
 		reader_fail(r);
 	return !r->failed;
+}
+
+uint32_t fleet_cursor_of(const struct watchers *all)
+{
+	return FLEET_CURSOR_FRESH | crc32c(1, all->bytes, all->size) >> 2 | 1;
 }
 
 void fleet_page_encode(struct writer *w, const struct fleet_page *page)

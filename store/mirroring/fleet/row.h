@@ -22,6 +22,10 @@
 /* A cursor with this bit lists the rows that have watchers, with them. Other cursors list all rows
  * without watchers. */
 #define FLEET_CURSOR_WATCHERS 0x80000000u
+/* A cursor with this bit asks a member to read DATA/watchers again, and to send its status report.
+ * The page has no rows, and its `next` is the fleet_cursor_of those watchers, or 0 from 0.7.0. If
+ * the question had that same cursor, the member first waits briefly for a change. */
+#define FLEET_CURSOR_FRESH 0x40000000u
 /* In a FEED_REPORT, a row with this label only carries the watchers of the report's sender. */
 #define FLEET_LABEL_SENDER "*"
 
@@ -67,6 +71,8 @@ struct fleet_page {
 	struct span rows;
 };
 
+/* Returns a checksum of the watchers that has the bit FLEET_CURSOR_FRESH. */
+uint32_t fleet_cursor_of(const struct watchers *all);
 void fleet_page_encode(struct writer *w, const struct fleet_page *page);
 /* Returns -EBADMSG unless the page and all its rows are valid. out->rows points into `bytes`. */
 int fleet_page_decode(struct span bytes, struct fleet_page *out);

@@ -25,6 +25,7 @@ struct fleet_reporter {
 	struct fleet *fleet;
 	pthread_t thread;
 	int stop_fd; /* This eventfd is readable once the thread must end. */
+	int wake_fd; /* The eventfd of reporter_wake. */
 	struct upstream upstream;
 	struct route route;
 	int64_t full_ns;      /* The time from which the next report must hold all rows. */
@@ -65,33 +66,35 @@ static bool reporter_send_table(struct fleet_reporter *r, bool all, uint32_t cur
 
 /* Sends the status of this mirror's own watchers, if it has changed or `all` is set. The row has a
  * special label that means "the sender", and a nonzero sequence to show that it has watchers. */
-static bool reporter_send_own(struct fleet_reporter *r, bool all)
+static bool reporter_send_own(struct fleet_reporter *r, const struct watchers *own, bool all)
 {
 	struct fleet_row row = {
 		.label.name = FLEET_LABEL_SENDER, .level = 1, .watchers_sequence = 1};
 	struct writer rows = {0};
-	struct watchers own;
 
-	fleet_own_watchers(r->fleet, &own);
-	row.watchers = watchers_span(&own);
+	row.watchers = watchers_span(own);
 	if (!all && span_equal(row.watchers, watchers_span(&r->sent)))
 		return true;
-	r->sent = own;
+	r->sent = *own;
 	fleet_row_encode(&rows, &row);
 	const bool sent = reporter_send(r, span_of_writer(&rows));
 	writer_free(&rows);
 	return sent;
 }
 
-/* Sends what has changed, or periodically everything. Watchers go in separate requests. */
+/* Sends what has changed, or periodically everything. Watchers go in separate requests. This
+ * mirror's own go last, because they can end a `publish --wait`, which must know all mirrors. */
 static bool reporter_send_due(struct fleet_reporter *r)
 {
 	const bool all = clock_mono_ns() >= r->full_ns;
+	struct watchers own;
 
+	fleet_own_watchers(r->fleet, &own);
 	if (all)
 		r->full_ns = clock_mono_ns() + FULL_REPORT_NS;
-	return reporter_send_own(r, all) && reporter_send_table(r, all, 0) &&
-	       reporter_send_table(r, all, FLEET_CURSOR_WATCHERS);
+	return reporter_send_table(r, all, 0) &&
+	       reporter_send_table(r, all, FLEET_CURSOR_WATCHERS) &&
+	       reporter_send_own(r, &own, all);
 }
 
 /* Makes the next report a full one, on a new connection. */
@@ -119,9 +122,11 @@ static int reporter_turn(struct fleet_reporter *r)
 static void *reporter_run(void *ctx)
 {
 	struct fleet_reporter *r = ctx;
+	struct pollfd fds[] = {{.fd = r->stop_fd, .events = POLLIN},
+			       {.fd = r->wake_fd, .events = POLLIN}};
 
-	while (poll(&(struct pollfd){.fd = r->stop_fd, .events = POLLIN}, 1, reporter_turn(r)) <= 0)
-		;
+	while (poll(fds, 2, reporter_turn(r)) <= 0 || !fds[0].revents)
+		eventfd_read(r->wake_fd, &(eventfd_t){0});
 	link_close(&r->upstream.link);
 	return NULL;
 }
@@ -131,12 +136,21 @@ struct fleet_reporter *reporter_start(struct mirror *m, struct fleet *fleet)
 	struct fleet_reporter *r = xmalloc(sizeof(*r));
 
 	*r = (struct fleet_reporter){.m = m, .fleet = fleet, .stop_fd = eventfd(0, EFD_CLOEXEC)};
-	if (r->stop_fd >= 0 && thread_start(&r->thread, "report", reporter_run, r) == 0)
+	r->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	if (r->stop_fd >= 0 && r->wake_fd >= 0 &&
+	    thread_start(&r->thread, "report", reporter_run, r) == 0)
 		return r;
 	if (r->stop_fd >= 0)
 		close(r->stop_fd);
+	if (r->wake_fd >= 0)
+		close(r->wake_fd);
 	free(r);
 	return NULL;
+}
+
+void reporter_wake(struct fleet_reporter *r)
+{
+	eventfd_write(r->wake_fd, 1);
 }
 
 void reporter_stop(struct fleet_reporter *r)
@@ -146,5 +160,6 @@ void reporter_stop(struct fleet_reporter *r)
 	(void)!write(r->stop_fd, &(uint64_t){1}, sizeof(uint64_t));
 	pthread_join(r->thread, NULL);
 	close(r->stop_fd);
+	close(r->wake_fd);
 	free(r);
 }

@@ -10,6 +10,8 @@ struct fleet_reporter;
 /* Starts the thread that reports. Both arguments are borrowed until reporter_stop. Returns NULL if
  * the system has no thread or descriptor left. */
 struct fleet_reporter *reporter_start(struct mirror *m, struct fleet *fleet);
+/* Makes the thread report now. The caller limits the rate. */
+void reporter_wake(struct fleet_reporter *r);
 /* Stops the thread, and frees the reporter, which may be NULL. */
 void reporter_stop(struct fleet_reporter *r);
 

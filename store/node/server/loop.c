@@ -272,7 +272,7 @@ static void handle_frames(struct store *s)
 		else if (frame.kind == PEER_LEASE && s->replica)
 			lease_renewal_frame(&s->loop.renewal, frame.from, frame.payload);
 		else if (frame.kind == PEER_FLEET)
-			relay_frame(&s->loop.relay, frame.from, frame.payload);
+			relay_frame(&s->loop.relay, frame.from, frame.payload, clock_mono_ns());
 		else if (!monitors_receive(&s->monitors, &frame) && s->replica)
 			handle_replica_frame(s, &frame);
 		if (frame.known)

@@ -625,6 +625,16 @@ void loop_send_report(struct store *s, int64_t now_ns)
 	report_monitor_send(reports, &own);
 }
 
+uint32_t loop_send_fresh_report(struct store *s)
+{
+	struct member_report own;
+
+	build_own_report(s, &own);
+	if (s->net)
+		report_monitor_send(&s->monitors.reports, &own);
+	return fleet_cursor_of(&own.watchers);
+}
+
 /* --- metrics --- */
 
 static void collect_peer_metrics(const struct raft_status *raft, const struct members *members,

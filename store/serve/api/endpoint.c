@@ -346,7 +346,9 @@ static bool start_read(struct endpoint *e, struct pending_request *incoming)
 		answer_status(e, r);
 		return false;
 	case REQUEST_FLEET:
-		if (r->member_id == 0) /* This node's own table of mirrors is read below. */
+		/* This node's own table of mirrors is read below. */
+		if (r->member_id == 0 &&
+		    (!(r->cursor & FLEET_CURSOR_FRESH) || store_mirror(e->store)))
 			break;
 		store_fleet_ask(e->store, r->member_id, (uint32_t)r->cursor,
 				&pending_request_add(e, incoming)->op);

@@ -1,9 +1,10 @@
-/* Polls DATA/watchers, where each running `tallyctl on-change` (a watcher) keeps a status file, and
+/* Reads DATA/watchers, where each running `tallyctl on-change` (a watcher) keeps a status file, and
  * passes the results to the node's table (store/mirroring/fleet). A watcher locks its file, so a
  * file without a lock belongs to a process that has died. */
 #include "store/serve/api/watcher_thread.h"
 
 #include "base/alloc.h"
+#include "base/clock.h"
 #include "base/thread.h"
 #include "store/datadir.h"
 #include "store/mirroring/mirror/reporter.h"
@@ -17,9 +18,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <sys/inotify.h>
 #include <unistd.h>
 
+/* The poll finds watchers that have died, and all changes if inotify is unavailable. */
 #define PAUSE_MS 250
+/* This many inotify events in a row cause a reading. Each full pause allows one more. */
+#define BURST_MAX 8
 /* A read can overlap a write, and then fails the checksum. */
 #define READS_MAX 3
 
@@ -28,6 +33,8 @@ struct watcher_thread {
 	char directory[DATADIR_PATH_BYTES];
 	pthread_t thread;
 	int stop_fd; /* This eventfd is readable once the thread must end. */
+	int inotify_fd;
+	unsigned burst; /* The events that count against BURST_MAX. */
 };
 
 /* Reads one status file, or returns false. Retries, because a concurrent write can break the
@@ -84,21 +91,54 @@ static bool read_watchers(const struct watcher_thread *t, struct watchers *out)
 	return true;
 }
 
-/* Polls until stopped. On a mirror, also starts reporting upstream once there is something to
+/* Waits for a reason to read the directory again. Returns false if the thread must end. */
+static bool watcher_thread_wait(struct watcher_thread *t)
+{
+	enum { STOP, QUESTION, CHANGE, COUNT };
+	struct pollfd fds[] = {{.fd = t->stop_fd, .events = POLLIN},
+			       {.fd = store_watchers_fd(t->store), .events = POLLIN},
+			       {.fd = t->burst < BURST_MAX ? t->inotify_fd : -1, .events = POLLIN}};
+	char events[4096];
+
+	if (poll(fds, COUNT, PAUSE_MS) == 0 && t->burst > 0)
+		t->burst--;
+	if (fds[CHANGE].revents && read(t->inotify_fd, events, sizeof(events)) > 0)
+		t->burst++;
+	if (fds[QUESTION].revents && eventfd_read(fds[QUESTION].fd, &(eventfd_t){0}) == 0)
+		t->burst = 0;
+	return !fds[STOP].revents;
+}
+
+/* Runs until stopped. On a mirror, also starts reporting upstream once there is something to
  * say. */
 static void *watcher_thread_run(void *ctx)
 {
-	const struct watcher_thread *t = ctx;
+	struct watcher_thread *t = ctx;
 	struct fleet *fleet = store_fleet(t->store);
 	struct fleet_reporter *reporter = NULL;
 	struct watchers own = {0};
 
 	do {
+		const int64_t began_ns = clock_mono_ns();
+		const uint32_t before = fleet_cursor_of(&own);
 		const bool used = read_watchers(t, &own);
-		fleet_set_own_watchers(fleet, &own);
+		const bool changed = fleet_cursor_of(&own) != before;
+		if (used && t->inotify_fd < 0)
+			t->inotify_fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+		if (used)
+			inotify_add_watch(t->inotify_fd, t->directory, IN_MODIFY | IN_DELETE);
+		/* `publish --wait` dates a mirror's list by its newest entry, so the others must
+		 * not be older. */
+		if (changed && store_mirror(t->store))
+			read_watchers(t, &own);
+		store_set_watchers(t->store, &own, began_ns);
+		if (changed && reporter)
+			reporter_wake(reporter);
 		if (!reporter && store_mirror(t->store) && (used || !fleet_is_empty(fleet)))
 			reporter = reporter_start(store_mirror(t->store), fleet);
-	} while (poll(&(struct pollfd){.fd = t->stop_fd, .events = POLLIN}, 1, PAUSE_MS) <= 0);
+	} while (watcher_thread_wait(t));
+	if (t->inotify_fd >= 0)
+		close(t->inotify_fd);
 	reporter_stop(reporter);
 	return NULL;
 }
@@ -108,6 +148,7 @@ int watcher_thread_start(struct store *s, const char *data, struct watcher_threa
 	struct watcher_thread *t = xcalloc(1, sizeof(*t));
 
 	t->store = s;
+	t->inotify_fd = -1;
 	datadir_path(data, DATADIR_WATCHERS, t->directory);
 	t->stop_fd = eventfd(0, EFD_CLOEXEC);
 	const int rc = t->stop_fd < 0 ? -errno

@@ -208,3 +208,34 @@ publish_waits_for_the_first_report_of_a_member() {
 	output_is <result 'exit 0: 0 of 0 on-change'
 	assert_no_problems
 }
+
+# strace holds the node's reading of the reports for longer than the shortest wait of a publish.
+publish_wait_finds_a_watcher_that_its_node_has_not_read_yet() {
+	thread=$(grep -lx watchers /proc/$(daemon_pid $d2)/task/*/comm | cut -d/ -f5)
+	strace -p $thread -e inject=openat:delay_enter=2s:when=1 2>trace &
+	pids=$!
+	eventually grep -qs openat trace
+	start_on_change $d2 $m2/app -- false
+	eventually grep -qs watching log
+	echo 2 >new/f
+	expect_output 'exit 1: 0 of 1 on-change' publish_and_wait
+}
+
+# The stream never pauses for a second, so a copy that lets publishes settle would load nothing.
+a_copy_installs_a_publish_immediately_but_paces_a_stream() {
+	publish_until_loaded_twice() {
+		echo >>new/f
+		ctl1 publish new app >out
+		[ $(wc -l <loads) -ge 2 ]
+	}
+	chmod 755 .
+	ctl2 adopt a --name app -- sh -c "date +%s%3N >>$PWD/loads" >out 2>&1
+	in_background $ctl pull --follow a
+	eventually watchers_ok 1
+	: >loads
+	began=$(date +%s%3N)
+	eventually publish_until_loaded_twice
+	{ read -r first; read -r second; } <loads
+	[ $((first - began)) -lt 3000 ] || wrong 'the first publish had to wait'
+	[ $((second - first)) -ge 1000 ] || wrong 'the stream was not paced'
+}

@@ -95,6 +95,18 @@ static void status_is_down_as_soon_as_the_majority_has_stopped(void **state)
 	SCRIPT_OF_THIS_TEST(mirrors_cluster(2, ""));
 }
 
+static void publish_wait_finds_a_watcher_that_its_node_has_not_read_yet(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(mirrors_cluster(2, ""));
+}
+
+static void a_copy_installs_a_publish_immediately_but_paces_a_stream(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(mirrors_cluster(2, ""));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -124,6 +136,11 @@ int main(void)
 			publish_wait_reports_a_member_that_was_down_before_a_restart,
 			cluster_teardown),
 		cmocka_unit_test_teardown(publish_waits_for_the_first_report_of_a_member,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(
+			publish_wait_finds_a_watcher_that_its_node_has_not_read_yet,
+			cluster_teardown),
+		cmocka_unit_test_teardown(a_copy_installs_a_publish_immediately_but_paces_a_stream,
 					  cluster_teardown),
 	};
 	script_use("tests/cluster/ctl/reports.sh");

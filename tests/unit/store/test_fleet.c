@@ -365,9 +365,10 @@ static void wire_send(void *ctx, uint64_t to, struct span payload)
 	writer_raw(ctx, payload.data, payload.size);
 }
 
-static void wire_page(void *ctx, uint32_t cursor, struct writer *out)
+static void wire_page(void *ctx, uint32_t cursor, int64_t asked_ns, struct writer *out)
 {
 	(void)ctx;
+	(void)asked_ns;
 	writer_u8(out, (uint8_t)cursor);
 }
 
@@ -388,11 +389,11 @@ static void relay_resends_a_lost_query_until_it_times_out(void **state)
 	const int64_t again_ns = relay_run(&r, 0);
 	writer_clear(&wire);
 	relay_run(&r, again_ns);
-	relay_frame(&r, 2, (struct span){wire.data, wire.size});
-	relay_frame(&r, 3, (struct span){wire.data, wire.size});
+	relay_frame(&r, 2, (struct span){wire.data, wire.size}, 0);
+	relay_frame(&r, 3, (struct span){wire.data, wire.size}, 0);
 	assert_int_equal(answered.sequence, 0);
 	for (int copy = 0; copy < 2; copy++)
-		relay_frame(&r, 2, (struct span){wire.data, wire.size});
+		relay_frame(&r, 2, (struct span){wire.data, wire.size}, 0);
 	assert_int_equal(answered.sequence, 1);
 	assert_true(answered.result.reply.size == 1 && answered.result.reply.data[0] == 9);
 
