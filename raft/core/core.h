@@ -191,6 +191,7 @@ struct raft {
 	uint64_t resend_due_ms;
 	/* The time at which a follower last received a message from its leader. */
 	uint64_t heard_ms;
+	bool leader_gone;          /* True from raft_leader_gone until the next pre-vote ends. */
 	uint64_t heartbeat_due_ms; /* The time at which a leader sends its next heartbeats. */
 	uint64_t idle_beats; /* The heartbeat intervals in a row at whose end a leader was idle. */
 	/* After the leader's process was paused, it does not step down for lack of a quorum until
@@ -362,7 +363,7 @@ void core_become_follower(struct raft *r, uint64_t term, uint64_t leader);
 void core_reset_election(struct raft *r);
 void core_election_tick(struct raft *r);
 /* Returns true if this member is the leader or has a live leader. It then ignores vote requests
- * (4.2.3, 6.4.1). */
+ * (4.2.3). Safety must not depend on this: a transfer and raft_leader_gone override it. */
 bool core_hears_leader(const struct raft *r);
 /* Lets a candidate count its own vote, once it is durable and no promise not to vote remains. */
 void core_vote_stored(struct raft *r);

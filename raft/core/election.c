@@ -4,6 +4,9 @@
 
 #include <errno.h>
 
+/* All followers notice a leader's exit together, so they campaign this far apart, ordered by id. */
+#define STAGGER_MS 10
+
 /* Returns the next number of the splitmix64 generator (Steele, Lea, Flood 2014). */
 static uint64_t next_random(struct raft *r)
 {
@@ -25,6 +28,7 @@ static void enter_role(struct raft *r, enum raft_role role, uint64_t leader)
 	ASSERT((role == RAFT_LEADER) == (leader == r->id));
 	if (r->role == RAFT_LEADER)
 		r->deposed_ms = r->now_ms;
+	r->leader_gone &= r->role == RAFT_FOLLOWER && role == RAFT_PRECANDIDATE;
 	r->role = role;
 	r->leader = leader;
 	core_note_leader(r);
@@ -52,7 +56,7 @@ void core_become_follower(struct raft *r, uint64_t term, uint64_t leader)
 bool core_hears_leader(const struct raft *r)
 {
 	return r->role == RAFT_LEADER ||
-	       (r->leader != 0 && r->now_ms - r->heard_ms < r->election_ms);
+	       (r->leader != 0 && !r->leader_gone && r->now_ms - r->heard_ms < r->election_ms);
 }
 
 static bool own_vote_stored(const struct raft *r)
@@ -190,6 +194,14 @@ static bool up_to_date(const struct raft *r, const struct raft_message *m)
 	return m->log_term > last_term || (m->log_term == last_term && m->log_index >= r->log.last);
 }
 
+/* Returns true if this member leaves the early election to the sender of a pre-vote that it grants,
+ * to avoid a split vote. Later elections don't yield, because that sender may be unable to win. */
+static bool yields_to(const struct raft *r, const struct raft_message *m)
+{
+	return r->leader_gone &&
+	       (r->role == RAFT_FOLLOWER || m->log_index > r->log.last || m->from < r->id);
+}
+
 /* Answers a vote request, even if the candidate is unknown or this member is no voter. Either
  * side's configuration may be out of date. The candidate counts only its own voters (4.1), as in
  * etcd-io/raft. */
@@ -212,6 +224,8 @@ void core_handle_vote(struct raft *r, const struct raft_message *m)
 		.reject = !granted,
 		.term = granted ? m->term : r->term,
 	};
+	if (granted && m->type == RAFT_PREVOTE && yields_to(r, m))
+		core_become_follower(r, r->term, 0);
 	if (granted && m->type == RAFT_VOTE) {
 		ASSERT(m->term == r->term);
 		ASSERT(r->vote == 0 || r->vote == m->from);
@@ -286,6 +300,20 @@ void core_retire(struct raft *r)
 	if (p)
 		core_send(r, (struct raft_message){.type = RAFT_TIMEOUT_NOW, .to = p->id});
 	core_become_follower(r, r->term, 0);
+}
+
+void raft_leader_gone(struct raft *r)
+{
+	uint64_t due_ms = r->now_ms;
+
+	if (r->role != RAFT_FOLLOWER || r->leader == 0)
+		return;
+	for (uint32_t i = 0; i < r->members_count; i++)
+		if (r->members[i].voter && r->members[i].id != r->leader &&
+		    r->members[i].id <= r->id)
+			due_ms += STAGGER_MS;
+	r->leader_gone = true;
+	r->election_due_ms = least(r->election_due_ms, due_ms);
 }
 
 void raft_step_down(struct raft *r)

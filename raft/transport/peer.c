@@ -53,7 +53,7 @@
 
 #define NONMEMBERS_MAX 4
 #define LINKS_MAX (PEER_MEMBERS_MAX + NONMEMBERS_MAX)
-/* The limit on inbound connections. Each member needs one or two, and more while it reconnects. */
+/* The limit on inbound connections. Each member needs up to three, and more while it reconnects. */
 #define INBOUND_MAX (4u * PEER_MEMBERS_MAX)
 #define BACKLOG_FRAMES_MAX 512u
 #define BACKLOG_BYTES_MAX (4u << 20)
@@ -140,6 +140,7 @@ struct peer_net {
 	/* Polls the receiving socket, and the sending socket of each peer with queued frames. */
 	int epoll_fd;
 	struct conn_limit inbound;
+	struct exit_watch watch;
 	struct link *links;
 	uint32_t links_count;
 	/* The number of peer connections that have frames in their send queue. */
@@ -433,14 +434,14 @@ static void watch_source(struct peer_net *n, struct link *l, int64_t now)
 
 /* Sets TCP_USER_TIMEOUT on each new connection. If a firewall blocks only this direction, the peer
  * does not seem silent, and TCP would otherwise back off for up to two minutes. */
-static void watch_tcp(struct link *l, int64_t now)
+static void watch_tcp(const struct peer_net *n, struct link *l, int64_t now)
 {
 	if (now - l->tcp_checked_ns < TCP_CHECK_NS)
 		return;
 	l->tcp_checked_ns = now;
 	uint64_t connections = nn_get_statistic(l->socket, NN_STAT_ESTABLISHED_CONNECTIONS);
 	if (connections != l->tcp_connections)
-		l->tcp_fd = outbound_set_timeout(peer_url_address(l->url));
+		l->tcp_fd = outbound_set_timeout(peer_url_address(l->url), n->watch.fd);
 	l->tcp_connections = connections;
 }
 
@@ -460,7 +461,7 @@ static void reconnect_if_silent(struct peer_net *n, struct link *l, size_t bytes
 		l->unanswered_ns = now;
 	l->sent_ns = now;
 	watch_source(n, l, now);
-	watch_tcp(l, now);
+	watch_tcp(n, l, now);
 	/* Wait longer while this node has no cluster yet. Replies then carry member ids that match
 	 * none of its connections, so even a peer that answers seems silent. */
 	int64_t silence_ns = n->cluster_id == 0 ? NEW_SILENCE_NS : SILENCE_NS;
@@ -523,7 +524,7 @@ int peer_net_open(const struct peer_config *config, struct peer_net **out, struc
 	n->other_message = config->other_message;
 	n->other_ctx = config->other_ctx;
 	snprintf(n->listen, sizeof(n->listen), "%s", config->listen);
-	n->socket = n->epoll_fd = -1;
+	n->socket = n->epoll_fd = n->watch.fd = -1;
 	int rc = open_all(n, config, why);
 	if (rc != 0) {
 		peer_net_close(n);
@@ -598,6 +599,7 @@ void peer_net_close(struct peer_net *n)
 		close_link(n, n->links_count - 1);
 	ASSERT(n->backlogs == 0);
 	close_listener(n);
+	peer_net_exited(n, 0);
 	listen_port_close(&n->port);
 	if (n->epoll_fd >= 0)
 		close(n->epoll_fd);
@@ -873,6 +875,14 @@ bool peer_net_link(struct peer_net *n, uint64_t id, struct peer_link *out)
 	if (l && l->tcp_fd >= 0)
 		outbound_measure(l->tcp_fd, peer_url_address(l->url), out);
 	return l != NULL;
+}
+
+bool peer_net_exited(struct peer_net *n, uint64_t id)
+{
+	const struct link *l = find_link(n, id);
+
+	return outbound_exited(&n->watch, l && l->url[0] ? peer_url_address(l->url) : "",
+			       n->epoll_fd);
 }
 
 bool peer_net_busy_since(const struct peer_net *n, int64_t since_ns)

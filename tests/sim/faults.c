@@ -32,6 +32,7 @@ enum fault_kind {
 	FAULT_CLOCK_JUMP,
 	FAULT_CLOCK_RATE,
 	FAULT_WRONG_DATE,
+	FAULT_FALSE_EXIT,
 	FAULTS_COUNT
 };
 
@@ -370,6 +371,18 @@ static void set_date(struct machine *m)
 		machine_set_wall(m, one_in(3) ? -off_ns : off_ns, draw_between(-500, 500));
 }
 
+/* Tells all followers of `m`, or some, that it has exited. If it is also cut off, it does not learn
+ * of its successor, and continues to read under its lease. */
+static void report_false_exit(struct machine *m)
+{
+	const bool all = one_in(2);
+	for (uint32_t to = 1; to <= machines_count; to++)
+		if (all || one_in(2))
+			network_report_exit(m->number, to);
+	if (one_in(2))
+		isolate(m);
+}
+
 static void (*const strikes[FAULTS_COUNT])(struct machine *m) = {
 	[FAULT_KILL] = kill_machine,
 	[FAULT_POWER_CUT] = cut_power,
@@ -392,6 +405,7 @@ static void (*const strikes[FAULTS_COUNT])(struct machine *m) = {
 	[FAULT_CLOCK_RATE] = change_rate,
 	[FAULT_WRONG_DATE] = set_date,
 	[FAULT_LINK] = links_cut_one,
+	[FAULT_FALSE_EXIT] = report_false_exit,
 };
 
 static void next(void *arg, uint64_t tag)

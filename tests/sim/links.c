@@ -20,6 +20,7 @@ static void cut_link(const struct machine *m, uint32_t count)
 		network_cut(m->number, other, true);
 	if (ways & 2)
 		network_cut(other, m->number, true);
+	network_report_exit(m->number, other); /* As with a firewall that rejects. */
 }
 
 static void mend_links(void *arg, uint64_t tag)

@@ -53,6 +53,8 @@ struct link {
 struct inbox {
 	struct packet *first, *last;
 	uint32_t count;
+	uint32_t watched; /* The machine that peer_net_exited watches, or 0. */
+	bool exit_reported;
 };
 
 static struct network_weather weather;
@@ -106,13 +108,28 @@ bool network_is_clear(void)
 
 bool network_has_frames(const struct machine *m)
 {
-	return inboxes[m->number - 1].first;
+	return inboxes[m->number - 1].first || inboxes[m->number - 1].exit_reported;
 }
 
 static void release(struct packet *p)
 {
 	if (--p->references == 0)
 		heap_free(p);
+}
+
+static void deliver_exit(void *watcher, uint64_t exited)
+{
+	struct machine *m = watcher;
+	if (inboxes[m->number - 1].watched != exited)
+		return;
+	inboxes[m->number - 1].exit_reported = true;
+	wake_all(&m->polls);
+}
+
+void network_report_exit(uint32_t exited, uint32_t to)
+{
+	if (inboxes[to - 1].watched == exited)
+		at(world_now() + network_delay(), deliver_exit, &machines[to - 1], exited);
 }
 
 void network_machine_died(struct machine *m)
@@ -123,7 +140,11 @@ void network_machine_died(struct machine *m)
 		in->first = p->next;
 		release(p);
 	}
-	*in = (struct inbox){NULL, NULL, 0};
+	*in = (struct inbox){0};
+	/* Every other end goes unnoticed, as a power cut does. */
+	for (uint32_t to = 1; m->boots % 2 == 1 && to <= machines_count; to++)
+		if (!network_is_cut(m->number, to))
+			network_report_exit(m->number, to);
 }
 
 /* --- between the machines --- */
@@ -394,6 +415,20 @@ bool peer_net_link(struct peer_net *n, uint64_t id, struct peer_link *out)
 	(void)id;
 	*out = (struct peer_link){.connected = true};
 	return true;
+}
+
+bool peer_net_exited(struct peer_net *n, uint64_t id)
+{
+	struct inbox *in = &inboxes[n->machine->number - 1];
+	const uint32_t place = place_of(n, id);
+	const bool exited = in->exit_reported && in->watched == place;
+
+	in->watched = place;
+	in->exit_reported = false;
+	if (exited)
+		happened(machines[place - 1].running ? HAPPENED_false_exit : HAPPENED_exit_noticed,
+			 n->machine->number, place, 0);
+	return exited;
 }
 
 const char *peer_net_address(const struct peer_net *n)

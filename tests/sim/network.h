@@ -34,6 +34,8 @@ bool network_is_clear(void);
 bool network_loses(void);
 int64_t network_delay(void);
 bool network_has_frames(const struct machine *m);
+/* Tells machine `to`, truly or not, that machine `exited` has exited, if that is its leader. */
+void network_report_exit(uint32_t exited, uint32_t to);
 /* Drops the frames in the machine's inbox. */
 void network_machine_died(struct machine *m);
 

@@ -25,6 +25,7 @@
 #define MIRRORS_AUDIT_AT (56 * SECOND)
 #define AUDIT_AT (59 * SECOND)
 #define END_AT (60 * SECOND)
+#define REPLACEMENT_TAKES (15 * SECOND)
 /* A run has mirrors if its seed is a multiple of this number. */
 #define MIRRORS_EVERY 4u
 
@@ -156,6 +157,7 @@ static bool run(void)
 	mirrors_finish();
 	if (!world_run(MIRRORS_AUDIT_AT))
 		return false;
+	const uint64_t disks_failed = world_count(HAPPENED_disk_failed);
 	mirrors_audit();
 	if (!run_to_rest(AUDIT_AT))
 		return false;
@@ -163,9 +165,13 @@ static bool run(void)
 	if (!run_to_rest(END_AT))
 		return false;
 	clients_check_finished();
-	if (checks_audit_met_a_commit()) {
+	/* An audit can be the first to read a flipped bit. That machine then gets a new disk. */
+	const bool replaces = world_count(HAPPENED_disk_failed) != disks_failed;
+	if (replaces && !run_to_rest(END_AT + REPLACEMENT_TAKES))
+		return false;
+	if (replaces || checks_audit_met_a_commit()) {
 		checks_audit();
-		if (!run_to_rest(END_AT + SECOND))
+		if (!run_to_rest(world_now() + SECOND))
 			return false;
 	}
 	checks_converged();

@@ -41,6 +41,8 @@ static void nothing_is_violated_in_any_schedule(void **state)
 	assert_true(c.counts[HAPPENED_mirror_barrier] > 2 * seeds);
 	assert_true(c.counts[HAPPENED_mirror_jump] > 0);
 	assert_true(c.counts[HAPPENED_leader] > seeds);
+	assert_true(c.counts[HAPPENED_exit_noticed] > seeds / 2);
+	assert_true(c.counts[HAPPENED_false_exit] > seeds / 2);
 }
 
 static void a_pair_loses_nothing_when_one_member_continues_alone(void **state)

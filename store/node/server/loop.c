@@ -690,6 +690,8 @@ static void run_replica_turn(struct store *s, struct turns *t, int64_t now_ns)
 	watch_commits(s, t, now_ns);
 	replica_run(s->replica);
 	watch_commits(s, t, now_ns);
+	if (s->net && peer_net_exited(s->net, t->status.leader))
+		raft_leader_gone(s->raft);
 	cluster_version_tick(&s->monitors.version, s->mvcc, store_complete(s), now_ns);
 	snapshots_lead(s->snapshots, t->status.role == RAFT_LEADER);
 	publish_status(s, &t->status);

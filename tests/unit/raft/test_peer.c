@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "raft/transport/frame.h"
+#include "raft/transport/outbound.h"
 #include "raft/transport/peer.h"
 #include "tests/lib/port.h"
 #include "tests/lib/shorthand.h"
@@ -15,6 +16,7 @@
 #include <errno.h>
 #include <nanomsg/nn.h>
 #include <nanomsg/pipeline.h>
+#include <netinet/in.h>
 #include <poll.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -691,6 +693,48 @@ static void a_non_member_may_send_only_join_and_member_list_frames(void **state)
 	assert_false(f.known);
 }
 
+/* Waits for the next event on the watch's connection, and handles it. */
+static bool watch_reports_exit(struct exit_watch *w, const char *address)
+{
+	assert_int_equal(poll(&(struct pollfd){.fd = w->fd, .events = POLLIN}, 1, WAIT_MS), 1);
+	return outbound_exited(w, address, /*epoll_fd=*/-1);
+}
+
+/* Accepts a connection of the watch, exchanges greetings, and returns it. */
+static int greet_watch(int listener, struct exit_watch *w, const char *address)
+{
+	int fd = accept(listener, NULL, NULL);
+	assert_int_equal(write(fd, "greeting", 8), 8);
+	assert_false(watch_reports_exit(w, address));
+	return fd;
+}
+
+static void an_exit_is_reported_once_and_a_reset_connection_never(void **state)
+{
+	const char *address = ((struct pair *)*state)->address[B];
+	const struct sockaddr_in at = {
+		.sin_family = AF_INET,
+		.sin_port = htons((uint16_t)strtoul(strrchr(address, ':') + 1, NULL, 10)),
+		.sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+	struct exit_watch w = {.fd = -1};
+	int listener = socket(AF_INET, SOCK_STREAM, 0);
+	setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int));
+	assert_int_equal(bind(listener, (const struct sockaddr *)&at, sizeof(at)), 0);
+	assert_int_equal(listen(listener, 1), 0);
+	assert_false(outbound_exited(&w, address, /*epoll_fd=*/-1));
+	close(greet_watch(listener, &w, address)); /* Unread data makes this a reset. */
+	assert_false(watch_reports_exit(&w, address));
+
+	int connection = greet_watch(listener, &w, address);
+	close(listener);
+	close(connection);
+	assert_false(watch_reports_exit(&w, address)); /* It connects again first. */
+	assert_true(watch_reports_exit(&w, address));
+	assert_false(watch_reports_exit(&w, address));
+	outbound_exited(&w, "", /*epoll_fd=*/-1);
+	assert_int_equal(w.fd, -1);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -716,6 +760,7 @@ int main(void)
 		TEST(a_link_reconnects_when_the_members_address_changes),
 		TEST(one_invalid_member_address_does_not_block_the_other_links),
 		TEST(a_non_member_may_send_only_join_and_member_list_frames),
+		TEST(an_exit_is_reported_once_and_a_reset_connection_never),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

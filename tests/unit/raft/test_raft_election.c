@@ -699,6 +699,65 @@ static void raft_new_refuses_an_invalid_config(void **unused)
 	assert_int_equal(try_raft_new(c), -EINVAL);
 }
 
+static struct net *cluster_whose_leader_has_exited(uint32_t count)
+{
+	struct net *n = net_new_led_by_n1(count);
+	net_crash(n, N1);
+	for (uint64_t id = N2; id <= count; id++)
+		raft_leader_gone(net_raft(n, id));
+	return n;
+}
+
+static void an_exited_leader_is_replaced_immediately_despite_its_late_messages(void **state)
+{
+	(void)state;
+	for (uint32_t count = 3; count <= 5; count++) {
+		struct net *n = cluster_whose_leader_has_exited(count);
+		uint64_t term = net_status(n, N2).term;
+		net_inject(n, (struct raft_message){
+				      .type = RAFT_HEARTBEAT, .from = N1, .to = N2, .term = term});
+		net_run_ms(n, 10);
+		assert_int_equal(net_leader(n), N2);
+		assert_int_equal(net_status(n, N2).term, term + 1);
+		net_free(n);
+	}
+}
+
+static void simultaneous_prevotes_after_a_leaders_exit_do_not_split_the_vote(void **state)
+{
+	(void)state;
+	for (uint32_t count = 3; count <= 5; count++) {
+		struct net *n = cluster_whose_leader_has_exited(count);
+		n->now_ms += HEARTBEAT_MS;
+		for (uint64_t id = count; id >= N2; id--)
+			net_tick_one(n, id);
+		net_settle(n);
+		assert_int_equal(net_leader(n), N2);
+		net_free(n);
+	}
+}
+
+static void false_reports_of_an_exit_to_a_minority_depose_no_leader(void **state)
+{
+	(void)state;
+	for (uint32_t count = 3; count <= 5; count++) {
+		struct net *n = net_new_led_by_n1(count);
+		uint64_t term = net_status(n, N1).term;
+		/* Each minority in turn, so an earlier report must have been forgotten. */
+		for (uint64_t first = N2; first + count / 2 - 1 <= count; first++) {
+			for (uint64_t id = first; id < first + count / 2; id++)
+				raft_leader_gone(net_raft(n, id));
+			uint64_t read = net_read(n, first);
+			net_settle(n);
+			assert_int_equal(net_at(n, first)->read_id, read);
+			net_run_ms(n, 3 * HEARTBEAT_MS);
+			assert_int_equal(net_status(n, first).leader, N1);
+			assert_int_equal(net_status(n, first).term, term);
+		}
+		net_free(n);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -743,6 +802,10 @@ int main(void)
 		cmocka_unit_test(a_message_with_an_implausibly_high_term_is_ignored),
 		cmocka_unit_test(the_cluster_recovers_from_the_largest_accepted_term_jump),
 		cmocka_unit_test(raft_new_refuses_an_invalid_config),
+		cmocka_unit_test(
+			an_exited_leader_is_replaced_immediately_despite_its_late_messages),
+		cmocka_unit_test(simultaneous_prevotes_after_a_leaders_exit_do_not_split_the_vote),
+		cmocka_unit_test(false_reports_of_an_exit_to_a_minority_depose_no_leader),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -317,6 +317,20 @@ static void a_lease_is_requested_for_read_bursts_unless_writes_are_frequent(void
 	net_free(n);
 }
 
+static void false_reports_of_the_leaders_exit_do_not_cut_its_lease_short(void **state)
+{
+	(void)state;
+	for (uint32_t count = 3; count <= 5; count++) {
+		struct net *n = net_new_led_by_n1(count);
+		uint64_t asked = acquire_lease(n, N1), before = n->committed;
+		net_isolate(n, N1);
+		for (uint64_t id = N2; id <= count; id++)
+			raft_leader_gone(net_raft(n, id));
+		assert_commit_waits_for_lease(n, before, asked, /*slack_ms=*/70);
+		net_free(n);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -337,6 +351,7 @@ int main(void)
 		cmocka_unit_test(a_read_burst_survives_slow_replies_but_not_an_idle_gap),
 		cmocka_unit_test(a_lease_is_requested_for_read_bursts_unless_writes_are_frequent),
 		cmocka_unit_test(lease_requests_back_off_after_repeated_expired_grants),
+		cmocka_unit_test(false_reports_of_the_leaders_exit_do_not_cut_its_lease_short),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
