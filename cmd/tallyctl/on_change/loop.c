@@ -470,6 +470,11 @@ static bool loop_confirm(struct change_loop *l)
 	return loop_is_quiet(l, false);
 }
 
+static bool loop_continues(const struct change_loop *l)
+{
+	return l->status == CTL_DONE && !l->done && !ctl_interrupted();
+}
+
 /* Waits for changes once, and calls the handler if the quiet period is over. */
 static void loop_step(struct change_loop *l)
 {
@@ -478,7 +483,10 @@ static void loop_step(struct change_loop *l)
 	loop_report_outcome(l);
 	if (l->changed && clock_mono_ns() < l->settled_ns)
 		return;
-	if (!loop_confirm(l))
+	/* A publish may get here straight from a long wait, during which the options changed. */
+	if (l->changed && l->handler->poll)
+		l->handler->poll(l);
+	if (!loop_continues(l) || !loop_confirm(l))
 		return;
 	const bool has_news = l->changed && l->fresh;
 	if (l->changed)
@@ -491,11 +499,6 @@ static void loop_step(struct change_loop *l)
 		loop_report_outcome(l);
 	}
 	l->done |= l->once && !l->changed;
-}
-
-static bool loop_continues(const struct change_loop *l)
-{
-	return l->status == CTL_DONE && !l->done && !ctl_interrupted();
 }
 
 int change_loop_run(struct change_loop *l, const char *shown)

@@ -126,3 +126,15 @@ status_reports_an_edit_that_the_node_has_refused() {
 	head -c 2M /dev/zero >$copy/conf
 	eventually eval "ctl1 status | grep -q 'not published: the node'"
 }
+
+# The service is waiting for a change, and last read its options before the second adopt.
+publish_right_after_adopt_rolling_is_rolled_out() {
+	mkdir $m1/app new
+	echo 1 >$m1/app/f
+	echo bad >new/f
+	start_service --verify "! grep bad $copy/f"
+	eventually grep -qs installed log
+	ctl1 adopt $copy --rolling >said 2>&1
+	ctl1 publish new app >said
+	eventually grep -q 'the rollout is paused' log
+}

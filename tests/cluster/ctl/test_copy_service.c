@@ -56,6 +56,12 @@ static void reload_that_also_fails_with_the_old_files_is_not_retried(void **stat
 	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
 }
 
+static void publish_right_after_adopt_rolling_is_rolled_out(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
@@ -69,6 +75,7 @@ int main(void)
 		TEST(only_a_person_publishes_over_a_rollback),
 		TEST(reload_that_also_fails_with_the_old_files_is_not_retried),
 		TEST(status_reports_an_edit_that_the_node_has_refused),
+		TEST(publish_right_after_adopt_rolling_is_rolled_out),
 	};
 
 	script_use("tests/cluster/ctl/copy_service.sh");
