@@ -4,6 +4,8 @@ Three members and a mirror each have an ext4 disk, an adopted directory and the 
 soak_load.py. The run fails on a stale read, a lost write, members that differ, or a cluster that
 does not recover from a fault. It also fails if memory, descriptors or disk use grow in its second
 half. A restart would hide a leak, so only n2 and n3 are ever killed, and they are not measured.
+
+With SOAK_PAIR=1, there are two members with `handover`, and n1 often works alone.
 """
 import collections
 import contextlib
@@ -20,8 +22,11 @@ from machines import HERE, Machine, install, isolate, shell
 
 WORK, BUILD = Path(sys.argv[1]), Path(sys.argv[3])
 MINUTES = int(os.environ.get("SOAK_MINUTES", 120))
+PAIR = os.environ.get("SOAK_PAIR") == "1"
+MEMBERS = (1, 2) if PAIR else (1, 2, 3)
+MACHINES = *MEMBERS, 4
 RESULTS = WORK / "results"
-OPTIONS = "retain=1m,etcd=127.0.0.1:2379,etcd_tls=off,etcd_root=etcd"
+OPTIONS = "retain=1m,etcd=127.0.0.1:2379,etcd_tls=off,etcd_root=etcd" + (",handover" if PAIR else "")
 DAEMON = "read daemon rest </var/lib/tallyfs/lock; "
 # How much a figure may grow from the third quarter of the run to the fourth.
 GROWTH_MAX = {"KiB": 0.03, "fds": 0.1, "disk KiB": 0.1}
@@ -33,7 +38,7 @@ def set_up():
         machine.run(f"truncate -s 1G {machine.disk}/image; mkfs.ext4 -q {machine.disk}/image; "
                     f"mount -o loop {machine.disk}/image /var/lib; mkdir /etc/app")
     join = n[1].run(f"tallyctl init /etc/shared -o {OPTIONS}").splitlines()[-1]
-    for i in 2, 3:
+    for i in MEMBERS[1:]:
         n[i].run(f"{join} -o {OPTIONS}")
         # Without systemd, join starts the daemon itself, but the faults need the service.
         n[i].run(DAEMON + "kill $daemon; flock /var/lib/tallyfs/lock true; "
@@ -47,7 +52,8 @@ def set_up():
 
 def start_load(machine, role):
     return subprocess.Popen(["nsenter", "-t", str(machine.pid), "-m", "-u", "-n", "-p",
-                             sys.executable, "-B", HERE / "soak_load.py", RESULTS, role],
+                             sys.executable, "-B", HERE / "soak_load.py", RESULTS, role,
+                             *(n[i].name for i in MEMBERS)],
                             stdout=subprocess.PIPE)
 
 
@@ -82,13 +88,29 @@ def restarted(machine):
     return between(machine, "systemctl restart tallyfs@shared", "")
 
 
+@contextlib.contextmanager
+def handed_over(machine):
+    with between(machine, "systemctl stop tallyfs@shared", "systemctl start tallyfs@shared"):
+        n[1].run("touch /etc/shared/alone")
+        yield
+
+
+@contextlib.contextmanager
+def forced_down(machine):
+    with killed(machine):
+        n[1].run(f"tallyctl member down {machine.name} --force && touch /etc/shared/alone")
+        yield
+
+
 def made_leader(machine):
     return between(machine, f"tallyctl move-leader {machine.name}", "")
 
 
 FAULTS = [(fault, i) for fault, victims in {
-    cut_off: (1, 2, 3, 4), frozen: (1, 2, 3, 4), full: (1, 2, 3, 4), killed: (2, 3),
-    restarted: (2, 3), made_leader: (1, 2, 3)}.items() for i in victims]
+    cut_off: MACHINES, frozen: MACHINES, full: MACHINES, killed: MEMBERS[1:],
+    restarted: MEMBERS[1:], made_leader: MEMBERS}.items() for i in victims]
+if PAIR:
+    FAULTS += [(handed_over, 2), (forced_down, 2)] * 3
 
 
 def measure():
@@ -153,7 +175,7 @@ def check_growth(samples):
 assert MINUTES >= 4, "SOAK_MINUTES must be at least 4"
 isolate(WORK)
 install(WORK, BUILD)
-n = {i: Machine(i, "", WORK, None, None) for i in (1, 2, 3, 4)}
+n = {i: Machine(i, "", WORK, None, None) for i in MACHINES}
 try:
     set_up()
     loads = [start_load(n[i], "mirror" if i == 4 else "member") for i in n]

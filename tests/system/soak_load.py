@@ -1,4 +1,4 @@
-"""soak_load.py RESULTS member|mirror: the programs that soak.py runs on one machine.
+"""soak_load.py RESULTS member|mirror MEMBER...: the programs that soak.py runs on one machine.
 
 Each function below is one program, which a thread repeats until the file RESULTS/stop exists. Calls
 may fail with an OSError, because the cluster has faults. Any other exception ends the process.
@@ -21,7 +21,7 @@ import time
 from pathlib import Path
 
 RESULTS, SHARED, NAME = Path(sys.argv[1]), Path("/etc/shared"), socket.gethostname()
-MEMBERS = "n1", "n2", "n3"
+MEMBERS = sys.argv[3:]
 OWN = SHARED / NAME
 counts = collections.Counter()
 
