@@ -1,10 +1,11 @@
 /* Checks this machine's copies, the local files that `tallyctl adopt` keeps in sync with shared
- * ones. It reads only local files, so it needs no running node. */
+ * ones. It needs no running node. */
 #include "base/shell_word.h"
 #include "cmd/tallyctl/copy/copies.h"
 #include "cmd/tallyctl/doctor/checks.h"
 #include "cmd/tallyctl/mirror/outcome.h"
 #include "cmd/tallyctl/mirror/watchers.h"
+#include "cmd/tallyctl/service/service.h"
 #include "cmd/tallyctl/setup/adopt_recipes.h"
 
 #include <stdio.h>
@@ -52,6 +53,21 @@ static void check_recipes(struct findings *f, const struct copy_options *o)
 	}
 }
 
+/* A copy looks at its units only during a change, so its report misses one that has ended since.
+ * A unit that is not enabled may be a standby. */
+static void check_unit(struct findings *f, const char *path, const char *unit)
+{
+	if (!service_has(unit, "ActiveState", "@(failed|inactive)") ||
+	    !service_has(unit, "UnitFileState", "enabled"))
+		return;
+	const bool failed = service_has(unit, "ActiveState", "failed");
+	findings_add(f, failed ? FINDING_FAULT : FINDING_WARNING, "copies",
+		     "the unit %s, which uses %s, %s", unit, path,
+		     failed ? "has failed" : "is enabled but not running");
+	findings_remedy(f, "`journalctl -u %s` shows why; `systemctl start %s` starts it",
+			shell_word(unit).text, shell_word(unit).text);
+}
+
 static void check_copy(struct findings *f, const struct copy_options *o)
 {
 	char file[COPY_FILE_BYTES];
@@ -67,6 +83,8 @@ static void check_copy(struct findings *f, const struct copy_options *o)
 				copy_options_file(o->id, file));
 	}
 	check_recipes(f, o);
+	for (const char *const *unit = o->reloads; *unit; unit++)
+		check_unit(f, o->paths[0], *unit);
 	/* If there is a report, check_watchers judges it. A restore removes the reports. */
 	if (o->node[0] == '/' && !outcome_of_copy(o->node, o->id, &(struct watcher){0})) {
 		findings_add(f, FINDING_FAULT, "copies", "the service of %s is not running",

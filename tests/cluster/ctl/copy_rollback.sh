@@ -168,6 +168,19 @@ failed_unit_is_started_unless_it_is_disabled() {
 	done
 }
 
+doctor_reports_an_enabled_unit_that_is_down() {
+	fake_unit enabled active
+	echo first >$m1/app
+	pull --reload app
+	for row in 'enabled failed fault' 'enabled inactive warning' 'enabled active' \
+		'disabled failed' 'disabled inactive'; do
+		set -- $row
+		fake_unit $1 $2
+		$ctl doctor >findings || :
+		expect_words "${3:-}" awk '/the unit app/ { print $1 }' findings
+	done
+}
+
 # A unit is inactive after a reboot. If it has failed, the interrupted reload has broken it.
 recovery_starts_no_disabled_unit() {
 	install_old_abc_and_publish_new

@@ -74,6 +74,12 @@ static void undo_reloads_if_the_rollback_did_not_help(void **state)
 	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
 }
 
+static void doctor_reports_an_enabled_unit_that_is_down(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
@@ -86,6 +92,7 @@ int main(void)
 		TEST(local_edit_that_breaks_the_reload_is_moved_aside),
 		TEST(edit_made_before_a_rollback_does_not_conflict_with_its_predecessor),
 		TEST(failed_unit_is_started_unless_it_is_disabled),
+		TEST(doctor_reports_an_enabled_unit_that_is_down),
 		TEST(recovery_starts_no_disabled_unit),
 		TEST(harmful_edit_is_removed_despite_large_files_and_signals),
 		TEST(unit_that_a_local_edit_has_stopped_is_restarted),
