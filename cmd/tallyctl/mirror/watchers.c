@@ -84,10 +84,13 @@ bool watchers_next_unfollowed(struct watcher_walk *at)
 const char *watchers_describe(struct watcher_walk *at)
 {
 	const struct watcher *w = &at->watcher;
+	/* A shutdown stops the watchers before the node, so their last advice would mislead. */
+	const bool shut_down = at->silent && w->outcome == WATCHER_STOPPED;
+	const char *message = shut_down ? "the machine does not answer" : w->message;
 
 	snprintf(at->text, sizeof(at->text), "%.100s: %s: %s at revision %" PRIu64 "%s%s",
 		 at->machine, w->path[0] ? w->path : "everything", watcher_outcome_name(w->outcome),
-		 w->revision, w->message[0] ? ": " : "", w->message);
+		 w->revision, message[0] ? ": " : "", message);
 	escape_message(at->text);
 	return at->text;
 }

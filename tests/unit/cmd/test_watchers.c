@@ -1,0 +1,27 @@
+/* Tests how tallyctl describes the report of a copy. */
+#include "cmd/tallyctl/mirror/watchers.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <cmocka.h>
+
+static void advice_to_start_a_copy_is_not_given_for_a_machine_that_is_down(void **state)
+{
+	struct watcher_walk at = {
+		.machine = "n2",
+		.watcher = {.path = "app", .outcome = WATCHER_STOPPED, .message = "start it"}};
+
+	(void)state;
+	assert_string_equal(watchers_describe(&at), "n2: app: stopped at revision 0: start it");
+	at.silent = true;
+	assert_string_equal(watchers_describe(&at),
+			    "n2: app: stopped at revision 0: the machine does not answer");
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(advice_to_start_a_copy_is_not_given_for_a_machine_that_is_down),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
