@@ -114,8 +114,8 @@ static bool loop_event_triggers_run(const struct change_loop *l, const struct kv
 	return l->handler->counts(l, event->key) || (to.size > 0 && l->handler->counts(l, to));
 }
 
-/* Returns true if the history shows that a publish, rollback or undo has made the revision. */
-static bool loop_is_publish(struct change_loop *l, uint64_t revision)
+/* Returns the flags of the author of `revision`. They are false if the log does not tell. */
+static struct author loop_read_author(struct change_loop *l, uint64_t revision)
 {
 	const uint8_t query[20] = {0}; /* No offset, earliest time or earliest revision. */
 	const struct rpc_request r = {.type = REQUEST_LOG,
@@ -126,8 +126,6 @@ static bool loop_is_publish(struct change_loop *l, uint64_t revision)
 	struct client_call call = {.endpoint = l->call.endpoint};
 	struct author author = {0};
 
-	if (clock_mono_ns() < l->lookup_ns)
-		return false;
 	if (ctl_call_interruptible(l->ctl, &call, &r) == 0 && call.response.kvs_count > 0 &&
 	    call.response.kvs[0].mod_revision == revision) {
 		const struct span value = call.response.kvs[0].value;
@@ -136,6 +134,16 @@ static bool loop_is_publish(struct change_loop *l, uint64_t revision)
 		author_decode_all(&in, &author);
 	}
 	client_call_done(&call);
+	return (struct author){.own_save = author.own_save,
+			       .undoes_unconfirmed = author.undoes_unconfirmed};
+}
+
+/* Returns true if the history shows that a publish, rollback or undo has made the revision. */
+static bool loop_is_publish(struct change_loop *l, uint64_t revision)
+{
+	if (clock_mono_ns() < l->lookup_ns)
+		return false;
+	const struct author author = loop_read_author(l, revision);
 	if (!author.own_save)
 		l->lookup_ns = clock_mono_ns() + LOOKUP_PAUSE_NS;
 	return author.own_save;
@@ -389,6 +397,10 @@ static void loop_act_in_turn(struct change_loop *l)
 {
 	if (l->missed && !loop_find_last(l))
 		return;
+	/* The rollback of --confirm may end a lockout, in which nobody could resume the rollout. A
+	 * copy can risk it after a failure elsewhere, because it restores its files if need be. */
+	if (l->copy_id && loop_read_author(l, l->changed).undoes_unconfirmed)
+		l->rolling.urgent = l->changed;
 	enum rolling_verdict verdict = rolling_try_turn(&l->rolling, l->cluster_id, l->changed);
 	bool is_new_verdict = verdict != l->told || l->changed != l->told_revision;
 

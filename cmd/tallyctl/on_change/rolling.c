@@ -141,7 +141,7 @@ static enum rolling_verdict rolling_decide(struct rolling *r)
 	if (!rolling_read(r, &state) || state.taken || !rolling_find_names(r, state.suspect, &up))
 		return ROLLING_WAIT;
 	r->stop = state.stop;
-	if (state.stop && !(r->retries && state.suspect == r->suspect))
+	if (state.stop && r->revision != r->urgent && !(r->retries && state.suspect == r->suspect))
 		return ROLLING_STOPPED;
 	if (!up || state.suspect == r->suspect)
 		return ROLLING_GO;

@@ -29,6 +29,7 @@ struct rolling {
 	struct span path; /* The watched key. It is borrowed. */
 	/* If the caller sets this, a stop that this node has caused does not hold it back. */
 	bool retries;
+	uint64_t urgent; /* The caller may set this to a revision that no stop holds back. */
 	/* After ROLLING_STOPPED, the ID of the lease that records the failure. Revoking it lets the
 	 * machines continue. */
 	uint64_t stop;

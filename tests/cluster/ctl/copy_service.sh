@@ -138,3 +138,21 @@ publish_right_after_adopt_rolling_is_rolled_out() {
 	ctl1 publish new app >said
 	eventually grep -q 'the rollout is paused' log
 }
+
+# The service is stopped in its turn, as by a reboot, which leaves the rollout paused.
+paused_rollout_does_not_hold_back_the_rollback_of_confirm() {
+	mkdir $m1/app new
+	echo 1 >$m1/app/f
+	echo 2 >new/f
+	start_service --rolling yes --verify "! rm $PWD/hold || sleep 60"
+	eventually grep -qs installed log
+	ctl1 publish new app --confirm 1h --wait >said
+	touch hold
+	ctl1 lease revoke "$(ctl1 lease list | grep -Eo '[0-9a-f]{16}')" >said
+	eventually test ! -e hold
+	kill $!
+	wait $! || :
+	expect_file $copy/f 2
+	$ctl pull $copy >said 2>&1
+	expect_file $copy/f 1
+}

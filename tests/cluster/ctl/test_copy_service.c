@@ -62,6 +62,12 @@ static void publish_right_after_adopt_rolling_is_rolled_out(void **state)
 	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
 }
 
+static void paused_rollout_does_not_hold_back_the_rollback_of_confirm(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
@@ -76,6 +82,7 @@ int main(void)
 		TEST(reload_that_also_fails_with_the_old_files_is_not_retried),
 		TEST(status_reports_an_edit_that_the_node_has_refused),
 		TEST(publish_right_after_adopt_rolling_is_rolled_out),
+		TEST(paused_rollout_does_not_hold_back_the_rollback_of_confirm),
 	};
 
 	script_use("tests/cluster/ctl/copy_service.sh");
