@@ -54,9 +54,21 @@ check-dist: dist
 	@$(DEPS) check_dist
 	@tests/dist/run.sh $(STATIC) $(BUILD)/dist $(VERSION) $(ARCH) $(DIST_ONLY)
 
-check-deb: deb
+# The last release's package is built by its own makefile, if this checkout has that commit.
+PREVIOUS_DEB = $(BUILD)/previous-$(PREVIOUS_COMMIT).deb
+$(PREVIOUS_DEB): | deb
+	@if git cat-file -e $(PREVIOUS_COMMIT) 2>/dev/null; then \
+		rm -rf $@.source && mkdir -p $@.source && \
+		git archive $(PREVIOUS_COMMIT) | tar -x -C $@.source && \
+		env -u WERROR $(MAKE) -C $@.source BUILD=out deb && \
+		mv $@.source/out/tallyfs_*.deb $@ && rm -r $@.source; \
+	else \
+		echo "this checkout lacks commit $(PREVIOUS_COMMIT), the last release"; \
+	fi
+
+check-deb: deb $(PREVIOUS_DEB)
 	@$(DEPS) systems
-	@tests/system/check-deb.sh $(BUILD)/tallyfs_*.deb
+	@tests/system/check-deb.sh $(BUILD)/tallyfs_*.deb $(PREVIOUS_DEB)
 
 check-recipes:
 	@$(DEPS) systems

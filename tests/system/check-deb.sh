@@ -1,9 +1,10 @@
 #!/bin/sh
-# check-deb.sh PACKAGE: makes a fresh system of this machine's Debian release, and lets
+# check-deb.sh PACKAGE PREVIOUS: makes a fresh system of this machine's Debian release, and lets
 # the scripts below boot it and try the package. The script needs root.
+# PREVIOUS is the last release's package. If that file is missing, the upgrade is not tested.
 # DEBIAN_CACHE  a directory that keeps the bootstrapped system for later runs; by default, none
 set -eu
-package=$1 here=$(dirname "$0")
+package=$1 previous=$2 here=$(dirname "$0")
 hierarchy=$(findmnt -fn -t cgroup2 -o TARGET) ||
 	{ echo "systemd needs a mounted cgroup2 file system"; exit 1; }
 cgroup=$hierarchy$(sed -n 's/^0:://p' /proc/self/cgroup)/tallyfs-check-$$
@@ -35,4 +36,10 @@ mkdir "$work/machines"
 for script in first_use examples kept_mount pair year; do
 	python3 -B "$here/$script.py" "$work/machines" "$tree" "$cgroup"
 done
+if [ -e "$previous" ]; then
+	cp "$previous" "$tree/previous.deb"
+	python3 -B "$here/upgrade.py" "$work/machines" "$tree" "$cgroup"
+else
+	echo "skipped: the upgrade, because the last release's package is missing"
+fi
 python3 -B "$here/operations.py" "$work/machines" --tree "$tree" --cgroup "$cgroup"
