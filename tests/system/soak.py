@@ -26,7 +26,9 @@ PAIR = os.environ.get("SOAK_PAIR") == "1"
 MEMBERS = (1, 2) if PAIR else (1, 2, 3)
 MACHINES = *MEMBERS, 4
 RESULTS = WORK / "results"
-OPTIONS = "retain=1m,etcd=127.0.0.1:2379,etcd_tls=off,etcd_root=etcd" + (",handover" if PAIR else "")
+OPTIONS = "retain=1m,etcd=127.0.0.1:2379,etcd_tls=off,etcd_root=etcd"
+if PAIR:
+    OPTIONS += ",handover"
 DAEMON = "read daemon rest </var/lib/tallyfs/lock; "
 # How much a figure may grow from the third quarter of the run to the fourth.
 GROWTH_MAX = {"KiB": 0.03, "fds": 0.1, "disk KiB": 0.1}
