@@ -108,11 +108,15 @@ def etcd_register(turn):
 
 
 def etcd_watch(turn):
+    """Waits for an event of its own. A longer watch would make successes look rare, because a
+    refusal takes no time."""
+    key = encode(f"services/{NAME}/watched")
     request = {"key": encode("services/"), "range_end": encode("services0")}
-    with etcd_call("watch", create_request=request) as events:
-        for _ in zip(range(100), events):
-            if (RESULTS / "stop").exists():
-                break
+    with etcd_call("watch", create_request=request) as responses:
+        responses.readline()  # The watch has been created.
+        etcd_call("kv/put", key=key, value=encode(str(turn))).read()
+        if not any(key.encode() in response for response in responses):
+            raise OSError("the watch has ended")
 
 
 def administer(turn):
