@@ -16,6 +16,17 @@
 	"@(ls|status|show|info|log|help|save|create|new|now|run|start|stop|enable|disable|"        \
 	"restore|verify|check|test|delete|remove|rm|prune)"
 
+/* systemctl lists the variables as in: KEEP=14 "SNAPSHOTS=/with spaces". */
+static void find_directory(const char *environment, struct nightly *n)
+{
+	for (const char *at = environment; (at = strstr(at, "SNAPSHOTS=")); at++) {
+		if (at == environment || at[-1] == ' ')
+			sscanf(at, "SNAPSHOTS=%127s", n->directory);
+		else if (at[-1] == '"')
+			sscanf(at, "SNAPSHOTS=%127[^\"]", n->directory);
+	}
+}
+
 /* The timer of 0.7.0 stays in charge while it is enabled. As in the unit, SNAPSHOTS= in the node's
  * file overrides that of a drop-in. */
 static void find_settings(const char *instance, struct nightly *n)
@@ -32,9 +43,7 @@ static void find_settings(const char *instance, struct nightly *n)
 	if (service_conf_read(&c) == 0 && c.backups[0])
 		memcpy(n->directory, c.backups, sizeof(n->directory));
 	else if (service_property(n->service, "Environment", environment, NULL))
-		sscanf(environment,
-		       *environment == '"' ? "\"SNAPSHOTS=%127[^\"]" : "SNAPSHOTS=%127s",
-		       n->directory);
+		find_directory(environment, n);
 }
 
 void nightly_read(const char *instance, json_t *list, struct nightly *out)

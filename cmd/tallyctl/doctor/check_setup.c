@@ -6,6 +6,7 @@
 #include "cmd/tallyctl/service/etckeeper.h"
 #include "cmd/tallyctl/service/service.h"
 
+#include <string.h>
 #include <unistd.h>
 
 #define DAY_S 86400
@@ -20,6 +21,9 @@ static void check_last_backup(struct findings *f, const struct nightly *n, bool 
 
 	if (service_has(n->service, "Result", "!(success|)"))
 		findings_add(f, FINDING_FAULT, "backup", "the last backup has failed");
+	else if (enabled && n->error)
+		findings_add(f, FINDING_FAULT, "backup", "cannot list the backups in %s: %s",
+			     n->directory, strerror(-n->error));
 	else if (enabled && !n->newest)
 		findings_add(f, FINDING_WARNING, "backup", "no backup was found in %s",
 			     n->directory);
