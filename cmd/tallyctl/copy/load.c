@@ -77,6 +77,16 @@ static bool unit_is_disabled(const char *unit)
 	return service_has(unit, "UnitFileState", "@(disabled|masked*)");
 }
 
+const char *copy_find_failed_unit(const struct copy_options *o)
+{
+	/* A unit that keeps crashing spends most of its time waiting for the next restart. */
+	for (const char *const *unit = o->reloads; *unit; unit++)
+		if (service_has(*unit, "SubState", "@(failed|*auto-restart*)") &&
+		    !unit_is_disabled(*unit))
+			return *unit;
+	return NULL;
+}
+
 void copy_drop_standby_units(struct writer *units)
 {
 	struct writer kept = {0};

@@ -6,6 +6,8 @@
 #include "cmd/tallyctl/copy/pull.h"
 
 #include "base/clock.h"
+#include "base/shell_word.h"
+#include "cmd/tallyctl/copy/load.h"
 #include "cmd/tallyctl/copy/local.h"
 #include "cmd/tallyctl/copy/policy.h"
 #include "cmd/tallyctl/copy/send.h"
@@ -21,6 +23,8 @@
  * that may be temporary is retried at the second interval. */
 #define LOOK_SOON_NS (10 * NS_PER_S)
 #define LOOK_NS (60 * NS_PER_S)
+/* Asking systemd about a unit takes a few milliseconds of processor time. */
+#define UNITS_CHECK_NS (5 * NS_PER_S)
 #define UNREAD_RETRY_MS 1000
 #define NO_FINGERPRINT UINT64_MAX
 
@@ -36,9 +40,10 @@ struct pull_service {
 	char newest[PATH_MAX];  /* The local file that has changed last. */
 	uint64_t state_stamp;
 	bool dirty;      /* True if something has changed since the last look at rest. */
-	int64_t scan_ns; /* The times of the next fingerprint, look and retry. */
+	int64_t scan_ns; /* The times of the next fingerprint, look, retry and unit check. */
 	int64_t look_ns;
 	int64_t retry_ns;
+	int64_t units_ns;
 };
 
 void copy_print_pass(const struct copy_pass *p)
@@ -69,6 +74,20 @@ static void follow_set_outcome(struct pull_service *f, const struct copy_pass *p
 	f->pass = *p;
 	f->loop.outcome = outcomes[p->outcome];
 	snprintf(f->loop.message, sizeof(f->loop.message), "%s", p->message);
+}
+
+/* A pass watches the units for only three seconds, so this notices one that fails later. The
+ * cause is unknown, so the failure is reported, but nothing is restarted or rolled back. */
+static void follow_check_units(struct pull_service *f)
+{
+	const char *unit = copy_find_failed_unit(&f->options);
+
+	f->units_ns = clock_mono_ns() + UNITS_CHECK_NS;
+	f->loop.fault[0] = '\0';
+	if (unit)
+		snprintf(f->loop.fault, sizeof(f->loop.fault),
+			 "the unit %.60s has failed: see journalctl -u %.100s", unit,
+			 shell_word(unit).text);
 }
 
 /* Returns true if a change of `key` in the cluster can affect the copy. */
@@ -262,8 +281,16 @@ static bool follow_pass(struct pull_service *f, struct copy_pass *p)
 	return settled;
 }
 
-/* Called by the watch loop to update the copy. A failed pass pauses a rollout only if it had new
- * shared files. Leaving l->changed set makes the loop call again. */
+/* Returns true if the pass must pause the rollout, because its new shared files have failed. A
+ * signal, as in a shutdown, says nothing about them, unless they have already failed once. */
+static bool follow_pauses_rollout(const struct change_loop *l, const struct copy_pass *p)
+{
+	const bool stopped = ctl_interrupted() && p->retry == RETRY_LATER && !l->rolling.retries;
+
+	return p->outcome == COPY_FAILED && p->has_changes && !stopped;
+}
+
+/* Called by the watch loop to update the copy. Leaving l->changed set makes the loop call again. */
 static void follow_handle(struct change_loop *l)
 {
 	struct pull_service *f = l->ctx;
@@ -273,13 +300,14 @@ static void follow_handle(struct change_loop *l)
 	if (!follow_pass(f, &pass))
 		return;
 	if (l->rolls)
-		change_loop_end_run(l, pass.outcome != COPY_FAILED || !pass.has_changes);
+		change_loop_end_run(l, !follow_pauses_rollout(l, &pass));
 	if (pass.outcome == COPY_UNREAD) {
 		l->status = l->once ? CTL_NO_ANSWER : CTL_DONE;
 		ctl_pause(UNREAD_RETRY_MS);
 		return;
 	}
 	follow_set_outcome(f, &pass);
+	follow_check_units(f);
 	if (l->ctl->options->json && !l->once)
 		copy_print_pass(&pass);
 	l->fresh = false;
@@ -299,6 +327,8 @@ static void follow_idle(struct change_loop *l)
 	struct copy_pass look = {.mode = PASS_LOOK, .quiet = true, .skips_rejected = true};
 	const uint64_t stamp = copy_state_stamp(l->copy_id);
 
+	if (clock_mono_ns() >= f->units_ns)
+		follow_check_units(f);
 	if (clock_mono_ns() < f->scan_ns)
 		return;
 	if (stamp != f->state_stamp)

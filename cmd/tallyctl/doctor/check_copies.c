@@ -53,8 +53,8 @@ static void check_recipes(struct findings *f, const struct copy_options *o)
 	}
 }
 
-/* A copy looks at its units only during a change, so its report misses one that has ended since.
- * A unit that is not enabled may be a standby. */
+/* A copy's report misses a unit that has been stopped, and is not updated without the node. A unit
+ * that is not enabled may be a standby. */
 static void check_unit(struct findings *f, const char *path, const char *unit)
 {
 	if (!service_has(unit, "ActiveState", "@(failed|inactive)") ||

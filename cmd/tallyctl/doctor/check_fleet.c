@@ -75,6 +75,9 @@ static void report_watcher(struct findings *f, struct ctl *ctl, struct watcher_w
 				"correct the files, or revert the only change since they last "
 				"worked, on all machines: `tallyctl undo %" PRIu64 "`",
 				breaking);
+	else if (at->watcher.good_revision && at->watcher.good_revision == at->watcher.revision)
+		findings_remedy(f, "that revision worked at first, so look for the cause on that "
+				   "machine, and run `tallyctl doctor` there");
 	else if (outcome == WATCHER_FAILED)
 		findings_remedy(f, "correct the files, or undo that change; see `tallyctl log`");
 	else if (outcome == WATCHER_STOPPED)

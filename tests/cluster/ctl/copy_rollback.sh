@@ -146,7 +146,7 @@ fake_unit() {
 	cat >bin/systemctl <<-'END'
 		#!/bin/sh
 		case $* in
-		*ActiveState*) cat ActiveState ;;
+		*ActiveState* | *SubState*) cat ActiveState ;;
 		*UnitFileState*) cat UnitFileState ;;
 		show*) echo 0 ;;
 		*restart*) echo active >ActiveState ;;
@@ -179,6 +179,35 @@ doctor_reports_an_enabled_unit_that_is_down() {
 		$ctl doctor >findings || :
 		expect_words "${3:-}" awk '/the unit app/ { print $1 }' findings
 	done
+}
+
+status_reports_a_unit_that_fails_after_its_reload() {
+	fake_unit enabled active
+	echo first >$m1/app
+	start_service --reload app
+	eventually eval "ctl1 status | grep -q '^app  *n1  *ok'"
+	echo failed >ActiveState
+	eventually eval "ctl1 status | grep -q 'the unit app has failed'"
+	expect_failure 1 '' ctl1 status
+	ctl1 doctor >said || :
+	expect_said 'that revision worked at first'
+	expect_failure 1 '' grep undo said
+	echo active >ActiveState
+	eventually eval 'ctl1 status >said'
+}
+
+# --wait must not take the unit's earlier failure for the result of the publish.
+publish_that_revives_a_failed_unit_succeeds() {
+	fake_unit enabled active
+	mkdir $m1/app new
+	echo first >$m1/app/f
+	start_service --reload app
+	eventually grep -qs installed log
+	echo failed >ActiveState
+	eventually eval "ctl1 status | grep -q 'the unit app has failed'"
+	echo second >new/f
+	quietly ctl1 publish new app --wait --timeout 60s
+	quietly ctl1 status
 }
 
 # A unit is inactive after a reboot. If it has failed, the interrupted reload has broken it.

@@ -139,20 +139,44 @@ publish_right_after_adopt_rolling_is_rolled_out() {
 	eventually grep -q 'the rollout is paused' log
 }
 
-# The service is stopped in its turn, as by a reboot, which leaves the rollout paused.
+# The verification of the rollback fails, which pauses the rollout.
 paused_rollout_does_not_hold_back_the_rollback_of_confirm() {
 	mkdir $m1/app new
 	echo 1 >$m1/app/f
 	echo 2 >new/f
-	start_service --rolling yes --verify "! rm $PWD/hold || sleep 60"
+	start_service --rolling yes --verify "! test -e $PWD/fail"
 	eventually grep -qs installed log
 	ctl1 publish new app --confirm 1h --wait >said
-	touch hold
+	touch fail
 	ctl1 lease revoke "$(ctl1 lease list | grep -Eo '[0-9a-f]{16}')" >said
-	eventually test ! -e hold
+	eventually grep -q 'the rollout is paused' log
 	kill $!
 	wait $! || :
 	expect_file $copy/f 2
+	rm fail
 	$ctl pull $copy >said 2>&1
 	expect_file $copy/f 1
+}
+
+# Sends the signal $1 to the service while it verifies a change from 1 to 2.
+signal_service_in_its_turn() {
+	echo 1 >$m1/app
+	start_service --rolling yes --verify "! rm $PWD/hold || ! kill -$1 \$PPID"
+	eventually grep -qs installed log
+	touch hold
+	echo 2 >$m1/app
+	wait $! 2>/dev/null || :
+}
+
+clean_stop_in_its_turn_does_not_pause_the_rollout() {
+	signal_service_in_its_turn TERM
+	expect_file $copy 1
+	quietly $ctl pull $copy
+	expect_file $copy 2
+}
+
+crash_in_its_turn_pauses_the_rollout() {
+	signal_service_in_its_turn KILL
+	expect_failure 1 '' $ctl pull $copy
+	expect_file $copy 1
 }

@@ -68,6 +68,18 @@ static void paused_rollout_does_not_hold_back_the_rollback_of_confirm(void **sta
 	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
 }
 
+static void clean_stop_in_its_turn_does_not_pause_the_rollout(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void crash_in_its_turn_pauses_the_rollout(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
@@ -83,6 +95,8 @@ int main(void)
 		TEST(status_reports_an_edit_that_the_node_has_refused),
 		TEST(publish_right_after_adopt_rolling_is_rolled_out),
 		TEST(paused_rollout_does_not_hold_back_the_rollback_of_confirm),
+		TEST(clean_stop_in_its_turn_does_not_pause_the_rollout),
+		TEST(crash_in_its_turn_pauses_the_rollout),
 	};
 
 	script_use("tests/cluster/ctl/copy_service.sh");
