@@ -6,6 +6,7 @@
 #include "cmd/lib/timestamp.h"
 #include "cmd/tallyctl/cluster/status_endpoints.h"
 #include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/mirror/fresh_reports.h"
 #include "cmd/tallyctl/mirror/list.h"
 #include "cmd/tallyctl/mirror/watchers.h"
 #include "cmd/tallyctl/paste.h"
@@ -389,7 +390,7 @@ static int status_print(struct ctl *ctl, int endpoint, struct overview *v)
 	enum verdict verdict = status_verdict(v, summary, sizeof(summary));
 	int status = CTL_DONE;
 
-	/* A dead member counts as up for some seconds, so let a majority confirm a read. */
+	/* Members that answer may still be unable to agree, so let a majority confirm a read. */
 	if (verdict == VERDICT_HEALTHY && v->count > 1) {
 		client_call(ctl->client, &call, &(struct rpc_request){.type = REQUEST_HEALTH});
 		const bool late = call.error || call.response.error == -ETIMEDOUT;
@@ -464,6 +465,8 @@ static int status_members(struct ctl *ctl)
 		bool found = status_fetch(ctl, &call, &v);
 		if (ctl_interrupted())
 			break;
+		if (found)
+			fresh_reports_await(ctl, call.endpoint, &v);
 		if (watch && !ctl->options->json && (found || !first))
 			status_title(found ? &v : NULL, first);
 		status = found ? status_print(ctl, call.endpoint, &v)

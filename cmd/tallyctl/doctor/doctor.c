@@ -3,6 +3,7 @@
 
 #include "cmd/tallyctl/doctor/checks.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
+#include "cmd/tallyctl/mirror/fresh_reports.h"
 #include "cmd/tallyctl/mirror/watchers.h"
 #include "cmd/tallyctl/service/service.h"
 #include "fs/keep/keeper.h"
@@ -120,6 +121,7 @@ static bool doctor_fetch(struct ctl *ctl, struct findings *f, struct overview *o
 {
 	if (!doctor_ask(ctl, f, out))
 		return false;
+	fresh_reports_await(ctl, 0, out);
 	if (!doctor_sees_network_fault(out) && !watchers_lack_report(out))
 		return true;
 	ctl_pause(FRESH_REPORTS_MS);

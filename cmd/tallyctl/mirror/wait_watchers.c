@@ -3,6 +3,7 @@
  * that publishing a broken file a second time fails too. */
 #include "cmd/tallyctl/mirror/wait_watchers.h"
 
+#include "cmd/tallyctl/mirror/fresh_reports.h"
 #include "cmd/tallyctl/mirror/watchers.h"
 
 #include <stdio.h>
@@ -115,32 +116,17 @@ static enum verdict classify_watcher(struct watcher_wait *w, const struct watche
 void watcher_wait_ask(struct watcher_wait *w, const struct inventory *c, int endpoint)
 {
 	const struct overview *v = &c->overview;
-	struct client_call calls[STORE_MEMBERS_MAX + 1];
-	bool late[STORE_MEMBERS_MAX + 1] = {0}, asked[STORE_MEMBERS_MAX + 1];
-	struct fleet_page page;
+	bool late[STORE_MEMBERS_MAX + 1] = {0};
+	int64_t answers[STORE_MEMBERS_MAX + 1];
 
 	for (struct watcher_walk at = {.inventory = c}; watchers_next(&at) && !at.is_mirror;)
 		late[at.next_machine - 1] |= classify_watcher(w, &at) == LATE;
-	for (unsigned i = 0; i < v->count; i++) {
-		const struct overview_member *m = &v->members[i];
-		const struct rpc_request r = {.type = REQUEST_FLEET,
-					      .member_id = m == overview_self(v) ? 0 : m->id,
-					      .cursor =
-						      late[i] ? fleet_cursor_of(&m->report.watchers)
-							      : FLEET_CURSOR_FRESH};
-		calls[i] = (struct client_call){.endpoint = endpoint, .no_failover = true};
-		asked[i] = overview_is_up(m) && client_submit(w->ctl->client, &calls[i], &r) == 0;
-	}
+	fresh_reports_ask(w->ctl, endpoint, v, late, answers);
 	json_object_clear(w->answers);
-	for (unsigned i = 0; i < v->count; i++) {
-		while (asked[i] && !calls[i].finished)
-			client_run(w->ctl->client, w->ctl->options->timeout_ns);
-		if (!calls[i].response.error &&
-		    fleet_page_decode(calls[i].response.text, &page) == 0)
+	for (unsigned i = 0; i < v->count; i++)
+		if (answers[i] != FRESH_UNANSWERED)
 			json_object_set_new_nocheck(w->answers, v->members[i].who.name,
-						    json_integer(page.next));
-		client_call_done(&calls[i]);
-	}
+						    json_integer(answers[i]));
 }
 
 /* Returns true if a member that is up has not answered, or if its fresh report was lost. */

@@ -140,6 +140,19 @@ status_is_down_as_soon_as_the_majority_has_stopped() {
 	expect_output '"verdict":"down"' grep -o '"verdict":"[a-z]*"' out
 }
 
+status_and_doctor_notice_a_member_that_has_just_stopped() {
+	for command in status doctor; do
+		eventually ctl1 $command >out
+		follower=$(ctl1 status | awk '$1 != "n1" && $3 == "follower" { print $1; exit }')
+		eval "pid=\$(daemon_pid \$d${follower#n})"
+		kill -STOP $pid
+		status=0
+		ctl1 $command >out || status=$?
+		kill -CONT $pid
+		[ $status = 1 ] || wrong "$command gave $status: $(cat out)"
+	done
+}
+
 status_shows_a_running_service_once_adopt_has_returned() {
 	status_says_stopped() { ctl1 status | grep -q stopped; }
 	service_runs() { ! ctl1 adopt | grep -q 'state = stopped'; }

@@ -95,6 +95,12 @@ static void status_is_down_as_soon_as_the_majority_has_stopped(void **state)
 	SCRIPT_OF_THIS_TEST(mirrors_cluster(2, ""));
 }
 
+static void status_and_doctor_notice_a_member_that_has_just_stopped(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(mirrors_cluster(3, ""));
+}
+
 static void publish_wait_finds_a_watcher_that_its_node_has_not_read_yet(void **state)
 {
 	(void)state;
@@ -124,6 +130,8 @@ int main(void)
 		cmocka_unit_test_teardown(status_is_healthy_once_unadopt_has_returned,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(status_is_down_as_soon_as_the_majority_has_stopped,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(status_and_doctor_notice_a_member_that_has_just_stopped,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(status_shows_a_running_service_once_adopt_has_returned,
 					  cluster_teardown),

@@ -1,0 +1,23 @@
+/* fresh_reports.h: asks the members for status reports that are newer than the question.
+ *
+ * A member's periodic report can be most of a second old, and a dead member counts as up for three.
+ * All requests go to `endpoint`, which relays them. The functions print nothing. */
+#ifndef TALLY_CMD_TALLYCTL_MIRROR_FRESH_REPORTS_H
+#define TALLY_CMD_TALLYCTL_MIRROR_FRESH_REPORTS_H
+
+#include "cmd/tallyctl/ctl.h"
+#include "store/node/monitor/report.h"
+
+#define FRESH_UNANSWERED (-1)
+
+/* Asks each member of `v` that is up, and waits about a second at most. The node's next overview
+ * has the reports. Both arrays have an element for each member. A member that is marked in `holds`
+ * answers once its watchers have changed, or after a fraction of a second. An answer is the
+ * fleet_cursor_of the reported watchers, 0 from version 0.7.0, or FRESH_UNANSWERED. */
+void fresh_reports_ask(struct ctl *ctl, int endpoint, const struct overview *v, const bool holds[],
+		       int64_t answers[]);
+/* Updates `v` once each member has answered or counts as down, or after a few seconds. If the node
+ * itself stops answering, `v` stays as it was. */
+void fresh_reports_await(struct ctl *ctl, int endpoint, struct overview *v);
+
+#endif
