@@ -465,12 +465,15 @@ def back_up():
     n[1].run("sed -i '/^KEEP/,$d' /etc/tallyfs/shared.conf")
     if args.tree:
         n[1].run("{ tallyctl doctor || :; } | grep '^fault.*the last backup has failed'")
+        # A reboot clears the unit's result too.
+        n[1].run("systemctl reset-failed tallyfs-backup@shared")
+        n[1].until("{ tallyctl doctor || :; } | grep '^fault.*the last backup has failed'")
         # A drop-in names a directory that can't be read, after another variable.
         n[1].run("""cd /etc/systemd/system; mkdir tallyfs-backup@.service.d
                     printf '%s\\n' [Service] Environment= \\
                         'Environment=KEEP=3 "SNAPSHOTS=/dev/null/a b"' \\
                         >tallyfs-backup@.service.d/elsewhere.conf
-                    systemctl daemon-reload; systemctl reset-failed tallyfs-backup@shared
+                    systemctl daemon-reload
                     { tallyctl doctor || :; } | grep '^fault.*cannot list .*/dev/null/a b:'
                     rm -r tallyfs-backup@.service.d; systemctl daemon-reload""")
     n[1].prints(there + "ls", "\n".join(kept))

@@ -99,8 +99,7 @@ static void print_backups(const json_t *list)
 	}
 	table_end(&t);
 	if (json_array_size(list) == 0)
-		ctl_message("no node of this machine has nightly backups; see tallyctl help "
-			    "tasks/backup");
+		ctl_message("no nightly backup was found; see tallyctl help tasks/backup");
 }
 
 int ctl_backup_begin(struct ctl *ctl)

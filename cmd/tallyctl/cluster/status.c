@@ -1,6 +1,7 @@
 /* tallyctl status: shows all members in one table, as one node sees them. */
 #include "cmd/tallyctl/cluster/status.h"
 
+#include "base/clock.h"
 #include "base/escape.h"
 #include "cmd/lib/quantity.h"
 #include "cmd/lib/timestamp.h"
@@ -361,6 +362,10 @@ static void status_rollback(struct span status, uint64_t revision, json_t *list)
 				      json_pack("{s:s?, s:o, s:o}", "path", path, "revision",
 						ctl_json_u64(revision), "deadline",
 						path ? ctl_json_time(deadline_ns) : json_null()));
+	else if (path && deadline_ns < clock_wall_ns())
+		printf("\n%s: the rollback of revision %" PRIu64 " has been due since %s.\n"
+		       "It needs a quorum, and free space.\n",
+		       shown, revision, when);
 	else
 		printf("\n%s%srevision %" PRIu64 " is unconfirmed, and will be rolled back at %s.\n"
 		       "To keep it, run `tallyctl publish confirm %" PRIu64 "%s`.\n",

@@ -71,20 +71,17 @@ static bool run_command(const struct copy_runner *r, struct error *why)
 	return ran;
 }
 
-/* Somebody else decides where such a unit runs, for example Pacemaker. */
-static bool unit_is_disabled(const char *unit)
+void copy_await_unit_starts(const struct copy_options *o)
 {
-	return service_has(unit, "UnitFileState", "@(disabled|masked*)");
-}
+	const int64_t end_ns = clock_mono_ns() + UNIT_CHANGE_NS;
 
-const char *copy_find_failed_unit(const struct copy_options *o)
-{
-	/* A unit that keeps crashing spends most of its time waiting for the next restart. */
-	for (const char *const *unit = o->reloads; *unit; unit++)
-		if (service_has(*unit, "SubState", "@(failed|*auto-restart*)") &&
-		    !unit_is_disabled(*unit))
-			return *unit;
-	return NULL;
+	for (const char *const *unit = o->reloads; *unit; unit++) {
+		if (!service_has(*unit, "ActiveState", "inactive"))
+			continue;
+		while (service_has(*unit, "Job", "[1-9]*") && !ctl_interrupted() &&
+		       clock_mono_ns() < end_ns)
+			ctl_pause(READ_RETRY_MS);
+	}
 }
 
 void copy_drop_standby_units(struct writer *units)
@@ -93,7 +90,7 @@ void copy_drop_standby_units(struct writer *units)
 
 	for (size_t at = 0; at < units->size;) {
 		const char *unit = (const char *)units->data + at;
-		if (!service_has(unit, "ActiveState", "inactive") || !unit_is_disabled(unit))
+		if (!service_has(unit, "ActiveState", "inactive") || !service_is_disabled(unit))
 			writer_raw(&kept, unit, strlen(unit) + 1);
 		at += strlen(unit) + 1;
 	}
@@ -123,7 +120,7 @@ bool copy_select_units(const struct copy_options *o, struct writer *units, struc
 	for (const char *const *unit = o->reloads; *unit; unit++) {
 		if (!get_state_after_stop(*unit, o->max_time_ns, state, why))
 			return false;
-		if (strcmp(state, "failed") == 0 && unit_is_disabled(*unit))
+		if (strcmp(state, "failed") == 0 && service_is_disabled(*unit))
 			continue;
 		if (strcmp(state, "inactive") != 0 && strcmp(state, "deactivating") != 0)
 			writer_raw(units, *unit, strlen(*unit) + 1);

@@ -12,6 +12,7 @@
 #include "cmd/tallyctl/copy/policy.h"
 #include "cmd/tallyctl/copy/send.h"
 #include "cmd/tallyctl/on_change/loop.h"
+#include "cmd/tallyctl/service/service.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -63,31 +64,49 @@ void copy_print_pass(const struct copy_pass *p)
 	fflush(stdout);
 }
 
-static void follow_set_outcome(struct pull_service *f, const struct copy_pass *p)
+/* Adds to the report that a unit is down. A pass watches the units for only three seconds, and
+ * skips those that are stopped. The cause is unknown, so nothing is restarted or rolled back. */
+static void follow_report_unit(struct pull_service *f, const char *unit)
+{
+	struct change_loop *l = &f->loop;
+	const enum service_health health = service_health(unit);
+
+	if (health == SERVICE_FAILED) {
+		l->outcome = WATCHER_FAILED;
+		l->failed_later = true;
+		snprintf(l->message, sizeof(l->message),
+			 "the unit %.60s has failed (see journalctl -u %.100s)%s%.300s", unit,
+			 shell_word(unit).text, f->pass.message[0] ? ", and " : "",
+			 f->pass.message);
+	} else if (health == SERVICE_STOPPED && l->outcome == WATCHER_OK) {
+		snprintf(l->message, sizeof(l->message),
+			 "the files are installed, but the unit %.60s is not running", unit);
+	}
+}
+
+/* Sets the loop's report from the last outcome, and from the present state of the units. */
+static void follow_update_report(struct pull_service *f)
 {
 	static const enum watcher_outcome outcomes[COPY_UNREAD + 1] = {
 		[COPY_DRIFT] = WATCHER_DRIFT,
 		[COPY_CONFLICT] = WATCHER_CONFLICT,
 		[COPY_REFUSED] = WATCHER_FAILED,
 		[COPY_FAILED] = WATCHER_FAILED};
+	struct change_loop *l = &f->loop;
 
-	f->pass = *p;
-	f->loop.outcome = outcomes[p->outcome];
-	snprintf(f->loop.message, sizeof(f->loop.message), "%s", p->message);
+	l->outcome = outcomes[f->pass.outcome];
+	l->failed_later = false;
+	snprintf(l->message, sizeof(l->message), "%s", f->pass.message);
+	for (const char *const *unit = f->options.reloads; *unit; unit++)
+		if (l->outcome <= WATCHER_DRIFT && !l->once)
+			follow_report_unit(f, *unit);
+	f->units_ns = clock_mono_ns() + UNITS_CHECK_NS;
 }
 
-/* A pass watches the units for only three seconds, so this notices one that fails later. The
- * cause is unknown, so the failure is reported, but nothing is restarted or rolled back. */
-static void follow_check_units(struct pull_service *f)
+static void follow_set_outcome(struct pull_service *f, const struct copy_pass *p)
 {
-	const char *unit = copy_find_failed_unit(&f->options);
-
-	f->units_ns = clock_mono_ns() + UNITS_CHECK_NS;
-	f->loop.fault[0] = '\0';
-	if (unit)
-		snprintf(f->loop.fault, sizeof(f->loop.fault),
-			 "the unit %.60s has failed: see journalctl -u %.100s", unit,
-			 shell_word(unit).text);
+	f->pass = *p;
+	follow_update_report(f);
 }
 
 /* Returns true if a change of `key` in the cluster can affect the copy. */
@@ -297,6 +316,8 @@ static void follow_handle(struct change_loop *l)
 	/* Retry rejected files after a new change, or in a rollout, where the operator asked. */
 	struct copy_pass pass = {.force = f->force, .skips_rejected = !l->fresh && !l->rolls};
 
+	if (!l->once)
+		copy_await_unit_starts(&f->options);
 	if (!follow_pass(f, &pass))
 		return;
 	if (l->rolls)
@@ -307,7 +328,6 @@ static void follow_handle(struct change_loop *l)
 		return;
 	}
 	follow_set_outcome(f, &pass);
-	follow_check_units(f);
 	if (l->ctl->options->json && !l->once)
 		copy_print_pass(&pass);
 	l->fresh = false;
@@ -328,7 +348,7 @@ static void follow_idle(struct change_loop *l)
 	const uint64_t stamp = copy_state_stamp(l->copy_id);
 
 	if (clock_mono_ns() >= f->units_ns)
-		follow_check_units(f);
+		follow_update_report(f);
 	if (clock_mono_ns() < f->scan_ns)
 		return;
 	if (stamp != f->state_stamp)

@@ -53,14 +53,14 @@ static void check_recipes(struct findings *f, const struct copy_options *o)
 	}
 }
 
-/* A copy's report misses a unit that has been stopped, and is not updated without the node. A unit
- * that is not enabled may be a standby. */
+/* A copy's report has this too, but it needs the node, and lacks the advice. */
 static void check_unit(struct findings *f, const char *path, const char *unit)
 {
-	if (!service_has(unit, "ActiveState", "@(failed|inactive)") ||
-	    !service_has(unit, "UnitFileState", "enabled"))
+	const enum service_health health = service_health(unit);
+	const bool failed = health == SERVICE_FAILED;
+
+	if (health == SERVICE_FINE)
 		return;
-	const bool failed = service_has(unit, "ActiveState", "failed");
 	findings_add(f, failed ? FINDING_FAULT : FINDING_WARNING, "copies",
 		     "the unit %s, which uses %s, %s", unit, path,
 		     failed ? "has failed" : "is enabled but not running");

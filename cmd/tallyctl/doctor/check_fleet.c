@@ -72,14 +72,16 @@ static void report_watcher(struct findings *f, struct ctl *ctl, struct watcher_w
 		     watchers_describe(at));
 	if (breaking)
 		findings_remedy(f,
-				"correct the files, or revert the only change since they last "
-				"worked, on all machines: `tallyctl undo %" PRIu64 "`",
+				"correct the files in the mount, or revert the only change since "
+				"they last worked, on all machines: `tallyctl undo %" PRIu64 "`",
 				breaking);
 	else if (at->watcher.good_revision && at->watcher.good_revision == at->watcher.revision)
-		findings_remedy(f, "that revision worked at first, so look for the cause on that "
-				   "machine, and run `tallyctl doctor` there");
+		findings_remedy(f,
+				"no change is known to have caused this, so run `tallyctl doctor` "
+				"on that machine");
 	else if (outcome == WATCHER_FAILED)
-		findings_remedy(f, "correct the files, or undo that change; see `tallyctl log`");
+		findings_remedy(f, "correct the files in the mount, or undo the bad change, which "
+				   "may be an earlier one; see `tallyctl log`");
 	else if (outcome == WATCHER_STOPPED)
 		findings_remedy(f, "on that machine, start the service of the copy or of the "
 				   "on-change command");

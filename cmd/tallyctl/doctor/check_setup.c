@@ -6,6 +6,7 @@
 #include "cmd/tallyctl/service/etckeeper.h"
 #include "cmd/tallyctl/service/service.h"
 
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -14,16 +15,31 @@
 #define WARNING_DAYS 2
 #define FAULT_DAYS 8
 
-/* systemd forgets a failure at a reboot, so the files are checked too. */
+/* The unit's result is cleared by a reboot, and stays "success" if the node was not running. So
+ * this also asks the journal how the last job since the newest backup has ended. */
+static bool last_backup_has_failed(const struct nightly *n)
+{
+	static const char script[] =
+		"journalctl -n 1 -o export -S \"$1\" _PID=1 UNIT=\"$0.service\" JOB_RESULT=done "
+		"JOB_RESULT=failed JOB_RESULT=dependency | grep -Eqx "
+		"'JOB_RESULT=(failed|dependency)'";
+	char since[32];
+
+	snprintf(since, sizeof(since), "@%lld", (long long)n->newest);
+	return service_has(n->service, "Result", "!(success|)") ||
+	       program_succeeds((const char *[]){"/bin/sh", "-c", script, n->service, since, NULL});
+}
+
+/* A timer that never fires leaves no failure, so the files are checked too. */
 static void check_last_backup(struct findings *f, const struct nightly *n, bool enabled)
 {
 	const long days = (time(NULL) - n->newest) / DAY_S;
 
-	if (service_has(n->service, "Result", "!(success|)"))
-		findings_add(f, FINDING_FAULT, "backup", "the last backup has failed");
-	else if (enabled && n->error)
+	if (enabled && n->error)
 		findings_add(f, FINDING_FAULT, "backup", "cannot list the backups in %s: %s",
 			     n->directory, strerror(-n->error));
+	else if (last_backup_has_failed(n))
+		findings_add(f, FINDING_FAULT, "backup", "the last backup has failed");
 	else if (enabled && !n->newest)
 		findings_add(f, FINDING_WARNING, "backup", "no backup was found in %s",
 			     n->directory);

@@ -1,11 +1,11 @@
 /* Asks the members for fresh reports, for `publish --wait`, `status` and `doctor`. */
 #include "cmd/tallyctl/mirror/fresh_reports.h"
 
+#include "base/clock.h"
 #include "store/mirroring/fleet/relay.h"
 #include "store/mirroring/fleet/row.h"
 
-/* After this many unanswered questions, a dead member counts as down. */
-#define QUESTIONS_MAX (OVERVIEW_DOWN_NS / RELAY_TIMEOUT_NS + 1)
+#define PAUSE_MS 50
 
 void fresh_reports_ask(struct ctl *ctl, int endpoint, const struct overview *v, const bool holds[],
 		       int64_t answers[])
@@ -34,20 +34,46 @@ void fresh_reports_ask(struct ctl *ctl, int endpoint, const struct overview *v, 
 	}
 }
 
+/* A watcher that has just started reports that it waits at revision 0, whatever its problems. */
+static bool has_starting_watcher(const struct overview_member *m)
+{
+	const struct watchers *all = &m->report.watchers;
+	struct watcher w;
+
+	for (struct reader r = reader_over(all->bytes, all->size); watcher_next(&r, &w);)
+		if (w.outcome == WATCHER_WAITING && w.revision == 0)
+			return true;
+	return false;
+}
+
+/* Returns true if the verdict on a member may be about to change. */
+static bool is_unsettled(const struct overview *v, const int64_t answers[])
+{
+	for (unsigned i = 0; i < v->count; i++) {
+		const struct overview_member *m = &v->members[i];
+		if (overview_is_up(m) &&
+		    (answers[i] == FRESH_UNANSWERED || (v->leader && has_starting_watcher(m))))
+			return true;
+	}
+	return false;
+}
+
 void fresh_reports_await(struct ctl *ctl, int endpoint, struct overview *v)
 {
 	const struct rpc_request r = {.type = REQUEST_MEMBER_LIST, .wants_report = 1};
-	int64_t answers[STORE_MEMBERS_MAX + 1];
-	bool again = true;
+	const int64_t end_ns = clock_mono_ns() + OVERVIEW_DOWN_NS;
+	int64_t answers[STORE_MEMBERS_MAX + 1] = {0};
 
-	for (int asked = 0; again && asked < QUESTIONS_MAX && !ctl_interrupted(); asked++) {
+	for (;; ctl_pause(PAUSE_MS)) {
 		struct client_call call = {.endpoint = endpoint, .no_failover = true};
 		fresh_reports_ask(ctl, endpoint, v, (bool[STORE_MEMBERS_MAX + 1]){0}, answers);
-		again = false;
-		for (unsigned i = 0; i < v->count; i++)
-			again |= overview_is_up(&v->members[i]) && answers[i] == FRESH_UNANSWERED;
-		again &= client_call(ctl->client, &call, &r) == 0 && call.response.error == 0 &&
-			 overview_decode(call.response.text, v) == 0;
+		/* By then, a member that had died before the first question counts as down. */
+		const bool is_last = clock_mono_ns() >= end_ns || ctl_interrupted();
+		const bool updated = client_call(ctl->client, &call, &r) == 0 &&
+				     call.response.error == 0 &&
+				     overview_decode(call.response.text, v) == 0;
 		client_call_done(&call);
+		if (!updated || is_last || !is_unsettled(v, answers))
+			return;
 	}
 }

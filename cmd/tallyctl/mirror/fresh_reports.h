@@ -16,8 +16,8 @@
  * fleet_cursor_of the reported watchers, 0 from version 0.7.0, or FRESH_UNANSWERED. */
 void fresh_reports_ask(struct ctl *ctl, int endpoint, const struct overview *v, const bool holds[],
 		       int64_t answers[]);
-/* Updates `v` once each member has answered or counts as down, or after a few seconds. If the node
- * itself stops answering, `v` stays as it was. */
+/* Updates `v` once each member counts as down, or has answered and has no watcher that is only
+ * starting. It waits about four seconds at most. If the node stops answering, `v` is unchanged. */
 void fresh_reports_await(struct ctl *ctl, int endpoint, struct overview *v);
 
 #endif

@@ -141,7 +141,7 @@ void outcome_report(struct outcome_file *f, uint64_t revision, enum watcher_outc
 	f->warned = failed;
 }
 
-void outcome_report_fault(struct outcome_file *f, uint64_t revision, const char *message)
+void outcome_report_later_failure(struct outcome_file *f, uint64_t revision, const char *message)
 {
 	f->written.good_revision = revision;
 	outcome_report(f, revision, WATCHER_FAILED, message);

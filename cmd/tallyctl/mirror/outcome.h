@@ -31,7 +31,7 @@ void outcome_begin(struct outcome_file *f, struct ctl *ctl, struct span key, con
 void outcome_report(struct outcome_file *f, uint64_t revision, enum watcher_outcome outcome,
 		    const char *message);
 /* Reports a failure that came after `revision` had worked, so that nobody is advised to undo it. */
-void outcome_report_fault(struct outcome_file *f, uint64_t revision, const char *message);
+void outcome_report_later_failure(struct outcome_file *f, uint64_t revision, const char *message);
 /* Closes the report file, and deletes it if the exit is `wanted`. A leftover shows as "stopped". */
 void outcome_end(struct outcome_file *f, bool wanted);
 

@@ -206,7 +206,7 @@ int watcher_wait_print(struct watcher_wait *w, const struct inventory *c, json_t
 	for (struct watcher_walk at = {.inventory = c}; watchers_next(&at);) {
 		const enum verdict verdict = classify_watcher(w, &at);
 		handled += verdict == HANDLED;
-		if (verdict == IGNORED || (verdict == HANDLED && at.watcher.outcome == WATCHER_OK))
+		if (verdict == IGNORED || (verdict == HANDLED && !watchers_is_notable(&at)))
 			continue;
 		ctl_message("%s%s",
 			    at.silent         ? "silent: "

@@ -43,6 +43,11 @@ bool watchers_next_problem(struct watcher_walk *at)
 	return false;
 }
 
+bool watchers_is_notable(const struct watcher_walk *at)
+{
+	return at->watcher.outcome >= WATCHER_DRIFT || at->watcher.message[0];
+}
+
 /* A mirror must not choose what root is told to adopt. */
 static bool may_be_members_copy(const struct watcher_walk *at)
 {
@@ -85,8 +90,9 @@ const char *watchers_describe(struct watcher_walk *at)
 {
 	const struct watcher *w = &at->watcher;
 	/* A shutdown stops the watchers before the node, so their last advice would mislead. */
-	const bool shut_down = at->silent && w->outcome == WATCHER_STOPPED;
-	const char *message = shut_down ? "the machine does not answer" : w->message;
+	const bool is_obsolete = w->outcome == WATCHER_STOPPED || w->outcome < WATCHER_DRIFT;
+	const char *message =
+		at->silent && is_obsolete ? "the machine does not answer" : w->message;
 
 	snprintf(at->text, sizeof(at->text), "%.100s: %s: %s at revision %" PRIu64 "%s%s",
 		 at->machine, w->path[0] ? w->path : "everything", watcher_outcome_name(w->outcome),
@@ -147,9 +153,9 @@ void watchers_print(const struct inventory *c)
 	unsigned count = 0;
 
 	watchers_print_table(c);
-	for (struct watcher_walk at = {.inventory = c}; watchers_next_problem(&at); count++)
-		if (count < WATCHERS_NAMED_MAX)
-			printf("%s%s%s%s\n", count ? "" : "\n", colour_code(COLOUR_YELLOW),
+	for (struct watcher_walk at = {.inventory = c}; watchers_next(&at);)
+		if (!at.silent && watchers_is_notable(&at) && ++count <= WATCHERS_NAMED_MAX)
+			printf("%s%s%s%s\n", count > 1 ? "" : "\n", colour_code(COLOUR_YELLOW),
 			       watchers_describe(&at), colour_code(COLOUR_NONE));
 	if (count > WATCHERS_NAMED_MAX)
 		printf("and %u more: see `tallyctl mirror list%s`\n", count - WATCHERS_NAMED_MAX,

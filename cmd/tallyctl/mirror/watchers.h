@@ -25,6 +25,8 @@ bool watchers_lack_report(const struct overview *v);
 bool watchers_next(struct watcher_walk *at);
 /* Moves to the next watcher that has a problem, on a machine that answers. */
 bool watchers_next_problem(struct watcher_walk *at);
+/* Returns true if the current watcher has a problem, or a remark such as that its unit is down. */
+bool watchers_is_notable(const struct watcher_walk *at);
 /* Moves to the next copy that another member follows, and the node that was asked does not. Each
  * name comes once. at->text then says how to adopt it, and must be escaped. */
 bool watchers_next_unfollowed(struct watcher_walk *at);

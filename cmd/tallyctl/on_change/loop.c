@@ -445,8 +445,8 @@ static void loop_report_outcome(struct change_loop *l)
 		snprintf(stop, sizeof(stop), "a failure on %s has paused the rollout",
 			 l->rolling.failed[0] ? l->rolling.failed : "another machine");
 		outcome_report(&l->report, l->seen, WATCHER_FAILED, stop);
-	} else if (l->fault[0] && l->outcome <= WATCHER_DRIFT) {
-		outcome_report_fault(&l->report, l->handled, l->fault);
+	} else if (l->failed_later) {
+		outcome_report_later_failure(&l->report, l->handled, l->message);
 	} else {
 		outcome_report(&l->report, l->handled, waits ? WATCHER_WAITING : l->outcome,
 			       l->message);

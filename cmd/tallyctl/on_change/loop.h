@@ -51,11 +51,9 @@ struct change_loop {
 	uint64_t ran;
 	enum watcher_outcome outcome; /* The outcome to report, and its reason. */
 	char message[512];
-	/* A failure that no run has caused, or an empty string. It is reported instead of an
-	 * outcome that is no failure or conflict. */
-	char fault[WATCHER_MESSAGE_MAX + 1];
-	bool done;  /* Makes the loop return. */
-	int status; /* The loop's result. Any value but CTL_DONE also makes it return. */
+	bool failed_later; /* True if the outcome is a failure that came after a successful run. */
+	bool done;         /* Makes the loop return. */
+	int status;        /* The loop's result. Any value but CTL_DONE also makes it return. */
 	struct rolling rolling;
 	/* The revision at which the watch continues, or 0 before the watch has begun. */
 	uint64_t next;

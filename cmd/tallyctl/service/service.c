@@ -23,6 +23,8 @@
 #define CHECK_MS 10
 #define STOP_NS INT64_C(60000000000)
 #define SYSTEMCTL_NS INT64_C(120000000000)
+/* A unit that systemd has restarted counts as failed for this long, so a crash loop is noticed. */
+#define CRASH_NS (15 * NS_PER_S)
 #define LINE_BYTES 640
 
 /* Starts a program in its own session, out of reach of Ctrl-C. `output` gets all its output. */
@@ -184,6 +186,37 @@ bool service_has(const char *unit, const char *name, const char *pattern)
 
 	return service_property(unit, name, value, NULL) &&
 	       fnmatch(pattern, value, FNM_EXTMATCH) == 0;
+}
+
+bool service_is_disabled(const char *unit)
+{
+	return service_has(unit, "UnitFileState", "@(disabled|masked*)");
+}
+
+/* With Restart=, a unit that crashes is "failed" only if it reaches its start limit. */
+static bool has_just_crashed(const char *unit, bool is_starting)
+{
+	char started_us[SERVICE_VALUE_BYTES];
+
+	if (!service_has(unit, "NRestarts", "[1-9]*"))
+		return is_starting && service_has(unit, "SubState", "*auto-restart*");
+	return is_starting ||
+	       (service_property(unit, "InactiveExitTimestampMonotonic", started_us, NULL) &&
+		clock_mono_ns() - strtoll(started_us, NULL, 10) * 1000 < CRASH_NS);
+}
+
+enum service_health service_health(const char *unit)
+{
+	char state[SERVICE_VALUE_BYTES];
+
+	if (!service_property(unit, "ActiveState", state, NULL))
+		return SERVICE_FINE;
+	if (strcmp(state, "inactive") == 0)
+		return service_has(unit, "UnitFileState", "enabled") ? SERVICE_STOPPED
+								     : SERVICE_FINE;
+	const bool failed = strcmp(state, "failed") == 0 ||
+			    has_just_crashed(unit, strcmp(state, "activating") == 0);
+	return failed && !service_is_disabled(unit) ? SERVICE_FAILED : SERVICE_FINE;
 }
 
 bool daemon_runs(const char *data)

@@ -30,6 +30,16 @@ bool service_property(const char *unit, const char *name, char out[SERVICE_VALUE
 /* Returns true if systemd answers, and the property matches a pattern such as "@(a|b*)". */
 bool service_has(const char *unit, const char *name, const char *pattern);
 
+enum service_health {
+	SERVICE_FINE,    /* It runs, is not meant to run on this machine, or is unknown. */
+	SERVICE_STOPPED, /* It is enabled, but inactive. */
+	SERVICE_FAILED   /* It is not disabled, and has failed, or has crashed seconds ago. */
+};
+
+enum service_health service_health(const char *unit);
+/* Returns true if somebody else decides where the unit runs, for example Pacemaker. */
+bool service_is_disabled(const char *unit);
+
 /* Returns true if a daemon holds the lock on this data directory. */
 bool daemon_runs(const char *data);
 /* Starts the daemon in the background, and waits until it has mounted. The daemon itself gives up

@@ -146,9 +146,7 @@ fake_unit() {
 	cat >bin/systemctl <<-'END'
 		#!/bin/sh
 		case $* in
-		*ActiveState* | *SubState*) cat ActiveState ;;
-		*UnitFileState*) cat UnitFileState ;;
-		show*) echo 0 ;;
+		show*) echo $4 >>asked; cat $4 2>/dev/null || echo 0 ;;
 		*restart*) echo active >ActiveState ;;
 		esac
 	END
@@ -190,10 +188,63 @@ status_reports_a_unit_that_fails_after_its_reload() {
 	eventually eval "ctl1 status | grep -q 'the unit app has failed'"
 	expect_failure 1 '' ctl1 status
 	ctl1 doctor >said || :
-	expect_said 'that revision worked at first'
-	expect_failure 1 '' grep undo said
+	expect_said 'no change is known to have caused this'
+	expect_failure 1 '' grep 'tallyctl undo' said
 	echo active >ActiveState
 	eventually eval 'ctl1 status >said'
+}
+
+# A unit that systemd restarts is never "failed", unless it reaches its start limit.
+doctor_reports_a_unit_that_keeps_crashing() {
+	fake_unit enabled active
+	echo first >$m1/app
+	pull --reload app
+	now=$(python3 -c 'import time; print(int(time.monotonic() + 600) * 10**6)')
+	for row in 'activating start 0 1' 'activating start 3 1 fault' 'active running 3 1' \
+		'activating auto-restart 0 1 fault' "active running 3 $now fault" \
+		"active running 0 $now"; do
+		set -- $row
+		fake_unit enabled $1
+		echo $2 >SubState
+		echo $3 >NRestarts
+		echo $4 >InactiveExitTimestampMonotonic
+		$ctl doctor >findings || :
+		expect_words "${5:-}" awk '/the unit app/ { print $1 }' findings
+	done
+}
+
+wait_and_status_name_an_enabled_unit_that_has_loaded_nothing() {
+	fake_unit enabled inactive
+	mkdir $m1/app new
+	echo first >$m1/app/f
+	start_service --reload app
+	eventually grep -qs installed log
+	echo second >new/f
+	quietly ctl1 publish new app --wait --timeout 60s
+	expect_said 'the unit app is not running'
+	quietly ctl1 status
+	expect_said 'the unit app is not running'
+	fake_unit disabled inactive
+	eventually eval "! ctl1 status | grep -q 'not running'"
+}
+
+# During a boot, the unit is inactive, but has a job that will start it. The verification stands
+# for that of a recipe, which accepts anything while the unit is stopped.
+change_waits_for_a_unit_that_is_about_to_start() {
+	fake_unit enabled inactive
+	echo good >$m1/app
+	set -- --reload app --verify "grep inactive ActiveState || grep good $copy"
+	pull "$@"
+	echo bad >$m1/app
+	echo 7 >Job
+	: >asked
+	start_service "$@"
+	eventually eval '[ "$(grep -c Job asked)" -ge 3 ] || file_is $copy bad'
+	expect_file $copy good
+	echo active >ActiveState
+	echo 0 >Job
+	eventually grep -q 'are back' log
+	expect_file $copy good
 }
 
 # --wait must not take the unit's earlier failure for the result of the publish.

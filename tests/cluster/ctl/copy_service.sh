@@ -180,3 +180,11 @@ crash_in_its_turn_pauses_the_rollout() {
 	expect_failure 1 '' $ctl pull $copy
 	expect_file $copy 1
 }
+
+status_waits_for_the_first_pass_of_a_service() {
+	mkdir $m1/app $copy
+	echo mine >$copy/local
+	start_service
+	eventually grep -q watching log
+	expect_failure 1 'held back by a conflict' ctl1 status
+}

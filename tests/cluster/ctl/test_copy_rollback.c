@@ -92,6 +92,24 @@ static void publish_that_revives_a_failed_unit_succeeds(void **state)
 	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
 }
 
+static void doctor_reports_a_unit_that_keeps_crashing(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void wait_and_status_name_an_enabled_unit_that_has_loaded_nothing(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void change_waits_for_a_unit_that_is_about_to_start(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
@@ -105,8 +123,11 @@ int main(void)
 		TEST(edit_made_before_a_rollback_does_not_conflict_with_its_predecessor),
 		TEST(failed_unit_is_started_unless_it_is_disabled),
 		TEST(doctor_reports_an_enabled_unit_that_is_down),
+		TEST(doctor_reports_a_unit_that_keeps_crashing),
 		TEST(status_reports_a_unit_that_fails_after_its_reload),
 		TEST(publish_that_revives_a_failed_unit_succeeds),
+		TEST(change_waits_for_a_unit_that_is_about_to_start),
+		TEST(wait_and_status_name_an_enabled_unit_that_has_loaded_nothing),
 		TEST(recovery_starts_no_disabled_unit),
 		TEST(harmful_edit_is_removed_despite_large_files_and_signals),
 		TEST(unit_that_a_local_edit_has_stopped_is_restarted),

@@ -80,6 +80,12 @@ static void crash_in_its_turn_pauses_the_rollout(void **state)
 	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
 }
 
+static void status_waits_for_the_first_pass_of_a_service(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
@@ -97,6 +103,7 @@ int main(void)
 		TEST(paused_rollout_does_not_hold_back_the_rollback_of_confirm),
 		TEST(clean_stop_in_its_turn_does_not_pause_the_rollout),
 		TEST(crash_in_its_turn_pauses_the_rollout),
+		TEST(status_waits_for_the_first_pass_of_a_service),
 	};
 
 	script_use("tests/cluster/ctl/copy_service.sh");
