@@ -101,6 +101,12 @@ static void status_and_doctor_notice_a_member_that_has_just_stopped(void **state
 	SCRIPT_OF_THIS_TEST(mirrors_cluster(3, ""));
 }
 
+static void status_says_that_a_rollback_without_a_quorum_is_overdue(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(mirrors_cluster(2, ""));
+}
+
 static void publish_wait_finds_a_watcher_that_its_node_has_not_read_yet(void **state)
 {
 	(void)state;
@@ -132,6 +138,8 @@ int main(void)
 		cmocka_unit_test_teardown(status_is_down_as_soon_as_the_majority_has_stopped,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(status_and_doctor_notice_a_member_that_has_just_stopped,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(status_says_that_a_rollback_without_a_quorum_is_overdue,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(status_shows_a_running_service_once_adopt_has_returned,
 					  cluster_teardown),
