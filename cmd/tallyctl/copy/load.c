@@ -71,16 +71,26 @@ static bool run_command(const struct copy_runner *r, struct error *why)
 	return ran;
 }
 
-void copy_await_unit_starts(const struct copy_options *o)
+const char *copy_find_queued_unit(const struct copy_options *o)
 {
-	const int64_t end_ns = clock_mono_ns() + UNIT_CHANGE_NS;
+	for (const char *const *unit = o->reloads; *unit; unit++)
+		if (service_has(*unit, "ActiveState", "inactive") &&
+		    service_has(*unit, "Job", "[1-9]*"))
+			return *unit;
+	return NULL;
+}
 
-	for (const char *const *unit = o->reloads; *unit; unit++) {
-		if (!service_has(*unit, "ActiveState", "inactive"))
-			continue;
-		while (service_has(*unit, "Job", "[1-9]*") && !ctl_interrupted() &&
-		       clock_mono_ns() < end_ns)
+void copy_await_queued_units(const struct copy_options *o)
+{
+	const int64_t end_ns = clock_mono_ns() + o->max_time_ns;
+
+	for (const char *unit; (unit = copy_find_queued_unit(o));) {
+		ctl_message("waiting for the unit %s to start", unit);
+		while (service_has(unit, "Job", "[1-9]*")) {
+			if (ctl_interrupted() || clock_mono_ns() >= end_ns)
+				return;
 			ctl_pause(READ_RETRY_MS);
+		}
 	}
 }
 

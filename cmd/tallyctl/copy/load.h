@@ -20,10 +20,12 @@ bool copy_run_script(const struct copy_runner *r, const char *what, const char *
 /* Appends the units of --reload that are to be loaded. An inactive unit is left alone, because on a
  * standby machine it must stay stopped. So is a disabled unit that has failed. */
 bool copy_select_units(const struct copy_options *o, struct writer *units, struct error *why);
-/* Waits up to 100 seconds for the units of --reload whose start is queued, as during a boot. A pass
- * would take them for stopped, and accept files that no service has loaded. Hold no copy's lock,
- * because such a unit may be waiting for a `tallyctl pull`. */
-void copy_await_unit_starts(const struct copy_options *o);
+/* Returns a unit of --reload whose start is queued, as during a boot, or NULL. A pass would take it
+ * for stopped, and accept files that no service has loaded. */
+const char *copy_find_queued_unit(const struct copy_options *o);
+/* Waits up to --max-time for such units to start. Hold no copy's lock, because a unit may be
+ * waiting for a `tallyctl pull`. */
+void copy_await_queued_units(const struct copy_options *o);
 /* Removes the disabled, inactive units from a list that was made before a crash, because the
  * machine may have come back as the standby. */
 void copy_drop_standby_units(struct writer *units);

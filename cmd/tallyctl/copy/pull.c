@@ -300,6 +300,22 @@ static bool follow_pass(struct pull_service *f, struct copy_pass *p)
 	return settled;
 }
 
+/* During a boot, lets the units start with the old files, if the pass `next` would change those.
+ * Other outcomes, such as a conflict, are not delayed. Returns false like follow_pass. */
+static bool follow_await_units(struct pull_service *f, const struct copy_pass *next)
+{
+	struct copy_pass look = {
+		.mode = PASS_LOOK, .quiet = true, .skips_rejected = next->skips_rejected};
+
+	if (f->loop.once || !copy_find_queued_unit(&f->options))
+		return true;
+	if (!follow_pass(f, &look))
+		return false;
+	if (look.outcome == COPY_PENDING || look.outcome == COPY_UNREAD)
+		copy_await_queued_units(&f->options);
+	return true;
+}
+
 /* Returns true if the pass must pause the rollout, because its new shared files have failed. A
  * signal, as in a shutdown, says nothing about them, unless they have already failed once. */
 static bool follow_pauses_rollout(const struct change_loop *l, const struct copy_pass *p)
@@ -316,9 +332,7 @@ static void follow_handle(struct change_loop *l)
 	/* Retry rejected files after a new change, or in a rollout, where the operator asked. */
 	struct copy_pass pass = {.force = f->force, .skips_rejected = !l->fresh && !l->rolls};
 
-	if (!l->once)
-		copy_await_unit_starts(&f->options);
-	if (!follow_pass(f, &pass))
+	if (!follow_await_units(f, &pass) || !follow_pass(f, &pass))
 		return;
 	if (l->rolls)
 		change_loop_end_run(l, !follow_pauses_rollout(l, &pass));

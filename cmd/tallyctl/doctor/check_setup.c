@@ -16,13 +16,13 @@
 #define FAULT_DAYS 8
 
 /* The unit's result is cleared by a reboot, and stays "success" if the node was not running. So
- * this also asks the journal how the last job since the newest backup has ended. */
+ * this also asks the journal how the last job since the newest backup has ended. -n would not
+ * do (findings/journalctl-since-takes-first-lines.sh). */
 static bool last_backup_has_failed(const struct nightly *n)
 {
 	static const char script[] =
-		"journalctl -n 1 -o export -S \"$1\" _PID=1 UNIT=\"$0.service\" JOB_RESULT=done "
-		"JOB_RESULT=failed JOB_RESULT=dependency | grep -Eqx "
-		"'JOB_RESULT=(failed|dependency)'";
+		"journalctl -o export -S \"$1\" _PID=1 UNIT=\"$0.service\" JOB_TYPE=start | "
+		"grep -a ^JOB_RESULT= | tail -n 1 | grep -Eq '=(failed|dependency)$'";
 	char since[32];
 
 	snprintf(since, sizeof(since), "@%lld", (long long)n->newest);

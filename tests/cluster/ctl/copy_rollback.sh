@@ -146,7 +146,7 @@ fake_unit() {
 	cat >bin/systemctl <<-'END'
 		#!/bin/sh
 		case $* in
-		show*) echo $4 >>asked; cat $4 2>/dev/null || echo 0 ;;
+		show*) cat $4 2>/dev/null || echo 0 ;;
 		*restart*) echo active >ActiveState ;;
 		esac
 	END
@@ -237,14 +237,24 @@ change_waits_for_a_unit_that_is_about_to_start() {
 	pull "$@"
 	echo bad >$m1/app
 	echo 7 >Job
-	: >asked
 	start_service "$@"
-	eventually eval '[ "$(grep -c Job asked)" -ge 3 ] || file_is $copy bad'
+	eventually eval 'grep -q "waiting for the unit" log || file_is $copy bad'
 	expect_file $copy good
 	echo active >ActiveState
 	echo 0 >Job
 	eventually grep -q 'are back' log
 	expect_file $copy good
+}
+
+conflict_is_reported_while_a_unit_is_about_to_start() {
+	fake_unit enabled inactive
+	echo old >$m1/app
+	pull --reload app
+	echo theirs >$m1/app
+	echo mine >$copy
+	echo 7 >Job
+	start_service --reload app
+	eventually eval "ctl1 status | grep -q 'held back by a conflict'"
 }
 
 # --wait must not take the unit's earlier failure for the result of the publish.

@@ -154,9 +154,9 @@ status_and_doctor_notice_a_member_that_has_just_stopped() {
 }
 
 status_says_that_a_rollback_without_a_quorum_is_overdue() {
-	mkdir new
-	echo 1 >new/f
-	ctl1 publish new app --confirm 10s >out 2>&1
+	mkdir unconfirmed
+	echo 1 >unconfirmed/f
+	ctl1 publish unconfirmed app --confirm 10s >out 2>&1
 	kill -STOP $(daemon_pid $d2)
 	eventually eval "ctl1 status 2>&1 | grep -q 'has been due since'"
 	kill -CONT $(daemon_pid $d2)
