@@ -10,7 +10,7 @@ build=$1 here=$(dirname "$0")
 shift
 packages="systemd-sysv dbus mount procps iproute2 fuse3 curl bind9-dnsutils
 	apache2 bind9 chrony dnsmasq haproxy keepalived nftables nginx openssh-server postfix
-	prometheus promtool rsyslog sudo ufw unbound"
+	prometheus rsyslog sudo ufw unbound"
 
 # This fails for a missing scenario or an unknown word, before minutes are spent on a bootstrap.
 [ "$*" = ordinary-events ] || python3 -B "$here/recipes.py" "$@" >/dev/null
@@ -51,7 +51,8 @@ fi
 status=0
 for suite in ${SUITES:-bookworm trixie}; do
 	echo "$suite:"
-	make_tree recipes "$suite" "$packages"
+	# In Debian 12, promtool is a part of the package prometheus.
+	make_tree recipes "$suite" "$packages$([ "$suite" = bookworm ] || echo ' promtool')"
 	python3 -B "$here/recipes.py" --run "$work/machines" "$build" "$tree" "$cgroup" "$@" ||
 		status=1
 done
