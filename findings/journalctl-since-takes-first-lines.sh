@@ -23,8 +23,8 @@ LD_LIBRARY_PATH=$(echo "$tmp"/usr/lib/*-gnu "$tmp"/usr/lib/*-gnu/systemd | tr ' 
 export LD_LIBRARY_PATH
 
 for n in 1 2 3; do
-	printf '%s\n' "__REALTIME_TIMESTAMP=170000000${n}000000" "__MONOTONIC_TIMESTAMP=${n}000000" \
-		_BOOT_ID=0123456789abcdef0123456789abcdef "MESSAGE=entry $n" ''
+	printf '%s\n' "__REALTIME_TIMESTAMP=170000000${n}000000" "MESSAGE=entry $n" \
+		"__MONOTONIC_TIMESTAMP=${n}000000" _BOOT_ID=0123456789abcdef0123456789abcdef ''
 done | lib/systemd/systemd-journal-remote -o three.journal - 2>/dev/null
 
 for options in '-n 1' '-n 1 --since @1700000000' '-n 1 --since @1700000000 --reverse'; do
