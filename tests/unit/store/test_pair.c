@@ -77,7 +77,7 @@ static void start(uint64_t id)
 	membership_start(n->membership, net_raft(net, id), raft_members_now(net_raft(net, id)));
 }
 
-static void stop(uint64_t id)
+static void stop_member(uint64_t id)
 {
 	membership_free(nodes[id].membership);
 	nodes[id] = (struct node){.greeting = GREETING_NONE};
@@ -169,7 +169,7 @@ static void leader_hands_over_and_votes_again_after_its_restart(void **unused)
 {
 	(void)unused;
 	assert_int_equal(hand_over(N1), 0);
-	stop(N1);
+	stop_member(N1);
 	run_ms(3000);
 	assert_int_equal(net_leader(net), N2);
 	start(N1);
@@ -185,7 +185,7 @@ static void member_keeps_its_vote_if_the_partner_is_old_or_full_or_silent(void *
 	nodes[N2].greeting = GREETING_KNOWS_PAIRS;
 	nodes[N2].full = true;
 	assert_int_equal(hand_over(N1), -EHOSTUNREACH);
-	stop(N2);
+	stop_member(N2);
 	assert_int_equal(hand_over(N1), -EHOSTUNREACH);
 	assert_string_equal(net_config(net, N1), "12");
 }
@@ -207,7 +207,7 @@ static void member_down_refuses_a_working_partner_a_wrong_name_and_no_force(void
 	(void)unused;
 	assert_int_equal(force_down(N1, "n2"), -EPERM);
 	assert_string_equal(reply, "n2 still works: stop it first");
-	stop(N2);
+	stop_member(N2);
 	assert_int_equal(force_down(N1, "n1"), -EPERM);
 	assert_string_equal(reply, "this node can only continue without n2");
 	assert_int_equal(request(N1, (struct member_request){.type = MEMBER_DOWN, .target = "n2"}),
@@ -220,7 +220,7 @@ static void member_down_is_refused_on_the_member_that_handed_over(void **unused)
 {
 	(void)unused;
 	assert_int_equal(hand_over(N2), 0);
-	stop(N1);
+	stop_member(N1);
 	assert_int_equal(force_down(N2, "n1"), -EPERM);
 	assert_non_null(strstr(reply, "n1 had the only vote"));
 }
@@ -228,15 +228,15 @@ static void member_down_is_refused_on_the_member_that_handed_over(void **unused)
 static void restarted_only_voter_waits_for_member_down_or_a_hello(void **unused)
 {
 	(void)unused;
-	stop(N2);
+	stop_member(N2);
 	assert_int_equal(force_down(N1, "n2"), 0);
-	stop(N1);
+	stop_member(N1);
 	start(N1);
 	run_ms(5000);
 	assert_int_equal(net_leader(net), NOBODY);
 	assert_int_equal(force_down(N1, "n2"), 0);
 	assert_int_equal(net_leader(net), N1);
-	stop(N1);
+	stop_member(N1);
 	start(N1);
 	nodes[N2].greeting = GREETING_OLD_VERSION;
 	run_ms(ELECTION_MS);
@@ -249,8 +249,8 @@ static void removal_from_a_pair_leaves_a_single_node_that_starts_by_itself(void 
 	assert_int_equal(
 		request(N1, (struct member_request){.type = MEMBER_REMOVE, .target = "n2"}), 0);
 	assert_int_equal(membership_now(nodes[N1].membership)->count, 1);
-	stop(N2);
-	stop(N1);
+	stop_member(N2);
+	stop_member(N1);
 	start(N1);
 	run_ms(ELECTION_MS);
 	assert_int_equal(net_leader(net), N1);
@@ -262,10 +262,10 @@ static void only_voter_waits_for_a_recovered_founder_whose_removal_failed(void *
 	const struct member_request move = {.type = MEMBER_MOVE_LEADER, .target = "n2"};
 	const struct member_request removal = {.type = MEMBER_REMOVE, .target = "n1"};
 	assert_int_equal(request(N2, move), 0);
-	stop(N1);
+	stop_member(N1);
 	assert_int_equal(request(N2, removal), -ETIMEDOUT);
 	assert_int_equal(force_down(N2, "n1"), 0);
-	stop(N2);
+	stop_member(N2);
 	start(N2);
 	run_ms(5000);
 	assert_int_equal(net_leader(net), NOBODY);
