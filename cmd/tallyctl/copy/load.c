@@ -86,11 +86,11 @@ void copy_await_queued_units(const struct copy_options *o)
 
 	for (const char *unit; (unit = copy_find_queued_unit(o));) {
 		ctl_message("waiting for the unit %s to start", unit);
-		while (service_has(unit, "Job", "[1-9]*")) {
+		do {
 			if (ctl_interrupted() || clock_mono_ns() >= end_ns)
 				return;
 			ctl_pause(READ_RETRY_MS);
-		}
+		} while (service_has(unit, "Job", "[1-9]*"));
 	}
 }
 

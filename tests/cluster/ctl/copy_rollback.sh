@@ -246,6 +246,25 @@ change_waits_for_a_unit_that_is_about_to_start() {
 	expect_file $copy good
 }
 
+# Each job of this unit ends as soon as the copy waits for it, and the next one is queued at once.
+wait_for_a_unit_that_is_queued_again_and_again_ends() {
+	fake_unit enabled inactive
+	echo old >$m1/app
+	pull --reload app
+	echo new >$m1/app
+	echo 0 >waits
+	cat >bin/systemctl <<-'END'
+		#!/bin/sh
+		[ "$4" = Job ] || { cat $4 2>/dev/null || echo 0; exit; }
+		waits=$(grep -c 'waiting for the unit' log)
+		if [ $waits = $(cat waits) ]; then echo 7; else echo 0; fi
+		echo $waits >waits
+	END
+	start_service --reload app --max-time 1s
+	eventually grep -q 'waiting for the unit' log
+	eventually file_is $copy new
+}
+
 conflict_is_reported_while_a_unit_is_about_to_start() {
 	fake_unit enabled inactive
 	echo old >$m1/app

@@ -110,6 +110,12 @@ static void change_waits_for_a_unit_that_is_about_to_start(void **state)
 	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
 }
 
+static void wait_for_a_unit_that_is_queued_again_and_again_ends(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
 static void conflict_is_reported_while_a_unit_is_about_to_start(void **state)
 {
 	(void)state;
@@ -133,6 +139,7 @@ int main(void)
 		TEST(status_reports_a_unit_that_fails_after_its_reload),
 		TEST(publish_that_revives_a_failed_unit_succeeds),
 		TEST(change_waits_for_a_unit_that_is_about_to_start),
+		TEST(wait_for_a_unit_that_is_queued_again_and_again_ends),
 		TEST(conflict_is_reported_while_a_unit_is_about_to_start),
 		TEST(wait_and_status_name_an_enabled_unit_that_has_loaded_nothing),
 		TEST(recovery_starts_no_disabled_unit),
