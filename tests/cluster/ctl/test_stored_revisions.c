@@ -58,7 +58,9 @@ static bool listing_passes_barrier(struct cluster *c, uint64_t rev, uint64_t oth
 	client_call_done(&call);
 	client_close(client);
 	script_run(c, &compared, "[ $(barriers) -gt $(cat before) ]");
-	return compared.status == 0;
+	const bool passed = compared.status == 0;
+	run_done(&compared);
+	return passed;
 }
 
 static void a_listing_skips_the_barrier_only_between_two_stored_revisions(void **state)
