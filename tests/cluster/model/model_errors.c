@@ -45,6 +45,15 @@ static bool may_time_out(const struct call *c)
 	return history_is_harsh && c->machine != PATIENT_MACHINE;
 }
 
+/* All members refuse new changes once a write has waited for the leader's timeout=, until the next
+ * commit (docs/reference/failures.md, "A disk that hangs"). So the end of an outage can reach
+ * PATIENT_MACHINE through a leader with a short timeout=. That costs it no accepted write. */
+static bool may_be_refused(const struct call *c)
+{
+	return (c->op == OP_REPLACE || call_opens_for_writing(c)) &&
+	       model_fault_during(OP_OUTAGE, -1, c->begin - 1, c->end);
+}
+
 static bool may_lack_room(const struct call *open, double end)
 {
 	return model_fault_during(OP_FULL, -1, open->begin, end);
@@ -90,7 +99,7 @@ static bool error_is_expected(const struct call *c)
 	case EIO:
 		return may_lose_lock(c->open) || (c->op == OP_READ && reads_lost_bytes(c));
 	case ETIMEDOUT:
-		return may_time_out(c);
+		return may_time_out(c) || may_be_refused(c);
 	case ENOSPC:
 		return may_lack_room(c->op == OP_REPLACE ? c->source : c->open, c->end);
 	case -UNSEEN:
