@@ -270,5 +270,15 @@ for file in tests/mutants/*.mutants; do
 	END { exit found }' - "$file" || bad=1
 done
 
+# Only a release runs the tests in virtual machines, so a renamed test is noticed here instead.
+while read -r program pattern wanted; do
+	case $program:$pattern in '#'* | : | *:'*') continue ;; esac
+	name=$(echo "$pattern" | sed 's/\*/[a-z0-9_]*/g')
+	count=$(grep -c "^static void $name(void" "tests/$program.c")
+	[ "$count" = "$wanted" ] && continue
+	echo "tests/vm/tests.list: $pattern matches $count tests of $program, not $wanted"
+	bad=1
+done <tests/vm/tests.list
+
 [ $bad -eq 0 ] && echo "lint: $(echo "$sources" | wc -l) files are clean"
 exit $bad

@@ -13,7 +13,7 @@ if [[ demo == *"$word"* ]]; then
 	else echo "FAIL the demo"; tail -n 30 /tmp/demo; failed=1
 	fi
 fi
-while read -r -u 3 program pattern; do
+while read -r -u 3 program pattern _; do
 	[[ $program == [a-z]* && "$program $pattern" == *"$word"* ]] || continue
 	ran=1
 	TEST_ONLY=$pattern tests/scripts/run.sh "$BUILD/tests/$program" 3<&- |
