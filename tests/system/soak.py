@@ -48,6 +48,9 @@ def set_up():
     n[4].run(n[1].run("tallyctl token --mirror site").splitlines()[0] + " -o retain=1m")
     n[1].run("cd /etc/shared; mkdir -p n1 n2 n3 etcd; echo 0 >counter; echo 0 >/etc/app/first")
     for machine in n.values():
+        if machine is n[4]:
+            # A mirror can adopt only a path that it has received, and it lags behind the members.
+            machine.until("[ -e /etc/shared/app/first ]")
         machine.run("tallyctl adopt /etc/app --no-service --test true -- true; "
                     "tallyctl pull --follow /etc/app >>/run/journal 2>&1 & echo $! >/run/copy")
 
