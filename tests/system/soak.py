@@ -166,12 +166,14 @@ def check_data():
 
 
 def check_growth(samples):
-    """Compares means. Disk use alternates by one log segment, so its median would jump."""
+    """Compares means, but peaks for disk use. A store shrinks when faults leave it little history,
+    and the mean would count its return to the old size as growth."""
     quarter, grown = len(samples) // 4, []
     for key in samples[0]:
-        third, fourth = (statistics.mean(sample[key] for sample in part)
+        name, summarize = ("peak", max) if key[1] == "disk KiB" else ("mean", statistics.mean)
+        third, fourth = (summarize(sample[key] for sample in part)
                          for part in (samples[-2 * quarter:-quarter], samples[-quarter:]))
-        print(f"{' '.join(key)}: mean {third:.0f} in the third quarter, {fourth:.0f} in the last")
+        print(*key, f"{name}: {third:.0f} in the third quarter, {fourth:.0f} in the last")
         if fourth > third * (1 + GROWTH_MAX[key[1]]):
             grown.append(key)
     assert not grown, f"still growing: {grown}"
