@@ -163,6 +163,9 @@ def check_data():
     for machine in n.values():
         machine.until(f"{reference}; diff -r -x '.*' /etc/shared/app /etc/app")
     n[1].until("tallyctl status | grep ^Healthy")
+    # A mirror that finds itself wrong fetches a new copy, which the diff above would accept.
+    n[4].prints("grep ^tallyfs_mirror_repairs_total /etc/shared/@metrics",
+                "tallyfs_mirror_repairs_total 0")
 
 
 def check_growth(samples):
