@@ -2,8 +2,9 @@
 
 Three members and a mirror each have an ext4 disk, an adopted directory and the programs of
 soak_load.py. The run fails on a stale read, a lost write, members that differ, or a cluster that
-does not recover from a fault. It also fails if memory, descriptors or disk use grow in its second
-half. A restart would hide a leak, so only n2 and n3 are ever killed, and they are not measured.
+does not recover from a fault. It also fails if memory or descriptors grow in its second half, or if
+deleted files still take disk space at its end. A restart would hide a leak of memory, so only n2
+and n3 are ever killed, and their processes are not measured.
 
 With SOAK_PAIR=1, there are two members with `handover`, and n1 often works alone.
 """
@@ -31,7 +32,11 @@ if PAIR:
     OPTIONS += ",handover"
 DAEMON = "read daemon rest </var/lib/tallyfs/lock; "
 # How much a figure may grow from the third quarter of the run to the fourth.
-GROWTH_MAX = {"KiB": 0.03, "fds": 0.1, "disk KiB": 0.1}
+GROWTH_MAX = {"KiB": 0.03, "fds": 0.1}
+# The limit on disk use under load, which writes over 10 MiB per minute to the log and the database.
+DISK_KIB_MAX = 160 << 10
+# The limit on the database's contents, and on the small files, once the load's files are gone.
+LEFT_KIB_MAX = 512
 
 
 def set_up():
@@ -168,15 +173,26 @@ def check_data():
                 "tallyfs_mirror_repairs_total 0")
 
 
+def check_disks(samples):
+    """Looks for leaks in an emptied store. Under load, disk use depends on how many large files are
+    in the history, and varies by more than a slow leak would add."""
+    peak = max(kib for sample in samples for (_, unit), kib in sample.items() if unit == "disk KiB")
+    assert peak <= DISK_KIB_MAX, f"a disk has had {peak} KiB in use"
+    database = "echo $(($(sed -n 's/^used_bytes: //p' /etc/shared/@status) / 1024))"
+    small_files = "du -sk --exclude=data.mdb --exclude=wal --exclude=reserve /var/lib | cut -f1"
+    n[1].run("rm -r /etc/shared/n?")
+    for machine in n.values():
+        for name, command in ("database", database), ("small files", small_files):
+            machine.until(f"kib=$({command}); echo $kib KiB; [ $kib -le {LEFT_KIB_MAX} ]")
+            print(machine.name, f"{name}: {machine.run(command)} KiB left")
+
+
 def check_growth(samples):
-    """Compares means, but peaks for disk use. A store shrinks when faults leave it little history,
-    and the mean would count its return to the old size as growth."""
     quarter, grown = len(samples) // 4, []
-    for key in samples[0]:
-        name, summarize = ("peak", max) if key[1] == "disk KiB" else ("mean", statistics.mean)
-        third, fourth = (summarize(sample[key] for sample in part)
+    for key in (key for key in samples[0] if key[1] in GROWTH_MAX):
+        third, fourth = (statistics.mean(sample[key] for sample in part)
                          for part in (samples[-2 * quarter:-quarter], samples[-quarter:]))
-        print(*key, f"{name}: {third:.0f} in the third quarter, {fourth:.0f} in the last")
+        print(*key, f"mean: {third:.0f} in the third quarter, {fourth:.0f} in the last")
         if fourth > third * (1 + GROWTH_MAX[key[1]]):
             grown.append(key)
     assert not grown, f"still growing: {grown}"
@@ -196,6 +212,7 @@ try:
         fault, i = FAULTS[minute % len(FAULTS)]
         samples.append(run_minute(minute + 1, fault, n[i]))
     check_data()
+    check_disks(samples)
     check_growth(samples)
 except BaseException:
     for machine in n.values():
