@@ -136,15 +136,24 @@ def measure():
     return figures
 
 
+def measure_until(end):
+    """Returns the lowest value of each figure until the time `end`. A leak raises that too, while a
+    large file that is just passing through a daemon does not."""
+    lowest = measure()
+    while time.monotonic() < end:
+        time.sleep(1)
+        lowest = {key: min(value, lowest[key]) for key, value in measure().items()}
+    return lowest
+
+
 def run_minute(minute, fault, victim):
     end = time.monotonic() + 60
     with fault(victim):
         time.sleep(random.uniform(2, 20))
     for machine in n.values():
         machine.until("tallyctl status --health")
-    time.sleep(max(0, end - time.monotonic()))
+    figures = measure_until(end)
     assert all(load.poll() is None for load in loads), "a program of the load has failed"
-    figures = measure()
     print(f"{minute:3} {victim.name} {fault.__name__:11}",
           *(f"{value:7}" for value in figures.values()), flush=True)
     return figures
@@ -176,8 +185,8 @@ def check_data():
 def check_disks(samples):
     """Looks for leaks in an emptied store. Under load, disk use depends on how many large files are
     in the history, and varies by more than a slow leak would add."""
-    peak = max(kib for sample in samples for (_, unit), kib in sample.items() if unit == "disk KiB")
-    assert peak <= DISK_KIB_MAX, f"a disk has had {peak} KiB in use"
+    most = max(kib for sample in samples for (_, unit), kib in sample.items() if unit == "disk KiB")
+    assert most <= DISK_KIB_MAX, f"a disk has had {most} KiB in use"
     database = "echo $(($(sed -n 's/^used_bytes: //p' /etc/shared/@status) / 1024))"
     small_files = "du -sk --exclude=data.mdb --exclude=wal --exclude=reserve /var/lib | cut -f1"
     n[1].run("rm -r /etc/shared/n?")
