@@ -14,6 +14,14 @@
 #include <signal.h>
 #include <sys/types.h>
 
+/* Who may use the paths of old versions, and @watch (the option history=). File permissions apply
+ * in addition. */
+enum fs_history {
+	FS_HISTORY_USERS, /* Everybody except system accounts, such as that of a web server. */
+	FS_HISTORY_ALL,
+	FS_HISTORY_OFF /* Nobody, not even root. */
+};
+
 struct fs_config {
 	/* The absolute path from mountpoint_check. All strings in this struct are borrowed until
 	 * fs_free. */
@@ -32,6 +40,7 @@ struct fs_config {
 	/* The character that marks special names: the @ in NAME@120 and in @status
 	 * (path_mark_valid). */
 	char rev_mark;
+	enum fs_history history;
 	bool debug; /* True if libfuse prints each request. */
 	uint32_t max_threads;
 	/* How many seconds this mount's file locks survive if the daemon dies. */

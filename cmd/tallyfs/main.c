@@ -110,6 +110,8 @@ static const char usage[] =
 	"                        allow or deny other users (root's mounts allow them)\n"
 	"  allow_suid, allow_dev\n"
 	"                        override the default nosuid and nodev\n"
+	"  history=users|all|off\n"
+	"                        who may open old versions (users: no system accounts)\n"
 	"  noacl                 ignore POSIX ACLs on this mount\n"
 	"  auto_unmount          unmount automatically if the daemon is killed\n"
 	"  rev_mark=C            the character that marks revisions and control files (@)\n"
@@ -398,6 +400,7 @@ static int daemon_mount(struct daemon *d)
 		.writeback_idle_ns = o->writeback_idle_ns,
 		.max_read = o->max_read,
 		.rev_mark = o->rev_mark,
+		.history = o->history,
 		.sync = options_are_synchronous(o),
 		.keep_ns = o->keep_mount_ns,
 		.cancelled = mount_cancelled,

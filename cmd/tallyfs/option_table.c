@@ -198,6 +198,20 @@ static int set_degraded(struct options *o, const struct option_rule *r, const ch
 	return 0;
 }
 
+static int set_history(struct options *o, const struct option_rule *r, const char *value,
+		       struct error *why)
+{
+	if (value && strcmp(value, "users") == 0)
+		o->history = FS_HISTORY_USERS;
+	else if (value && strcmp(value, "all") == 0)
+		o->history = FS_HISTORY_ALL;
+	else if (value && strcmp(value, "off") == 0)
+		o->history = FS_HISTORY_OFF;
+	else
+		return option_reject(why, r->name, "must be users, all or off");
+	return 0;
+}
+
 static int set_name(struct options *o, const struct option_rule *r, const char *value,
 		    struct error *why)
 {
@@ -395,6 +409,7 @@ const struct option_rule option_table[] = {
 	{"fsname", set_text, AT(fsname)},
 	{"max_threads", set_max_threads, AT(max_threads), OPTION_INHERITED, "4"},
 	{"max_read", set_max_read, AT(max_read), OPTION_INHERITED},
+	{"history", set_history, .preset = "users", .value = "users|all|off"},
 	{"rev_mark", set_rev_mark, AT(rev_mark), OPTION_INHERITED},
 	{0},
 };

@@ -6,6 +6,7 @@
 #include "base/error.h"
 #include "cmd/tallyfs/etcd_options.h"
 #include "cmd/tallyfs/inherited.h"
+#include "fs/fs.h"
 
 #include <limits.h>
 
@@ -50,6 +51,7 @@ struct options {
 	int64_t keep_mount_ns;
 	uint32_t max_read; /* The size limit for a FUSE read request, or 0 for no limit. */
 	char rev_mark;
+	enum fs_history history;
 	bool inotify;
 	char data[PATH_MAX];
 	char mountpoint[PATH_MAX]; /* The mount point. It is empty with the option nomount. */

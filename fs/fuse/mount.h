@@ -45,7 +45,7 @@ struct fs {
 	struct fuse_lowlevel_ops plain;
 	struct kernel_features kernel;
 
-	/* These three fields change later. */
+	/* These four fields change later. */
 
 	/* The id of the daemon's own thread that replays remote changes as system calls on this
 	 * mount (fs/inotify), or -1. Its requests never wait for the cluster. */
@@ -55,6 +55,8 @@ struct fs {
 	bool keeps_mountpoint;
 	/* True during shutdown. Writes and closes then fail with ENOTCONN. */
 	atomic_bool ending;
+	/* True once the log has explained why history= refused a caller. */
+	atomic_bool history_refusal_logged;
 
 	/* All folders share the next two fields. Each of the others is private to the folder that
 	 * creates and frees it. */

@@ -118,6 +118,16 @@ static bool may_name_a_time(const struct request *rq)
 	return path_parse_unreserved(rq->name, rq->fs->config.rev_mark, 0).shape != PATH_PLAIN;
 }
 
+/* Looks up such a name once it is known that no file has it. A user whom history= refuses may still
+ * create that file, which needs ENOENT. No negative dentry is cached, since others may succeed. */
+static void lookup_unreserved(struct request *rq)
+{
+	if (history_admits(rq->fs, rq->uid))
+		offload(rq, lookup_revision);
+	else
+		request_reply(rq, -ENOENT);
+}
+
 static void lookup_live(struct request *rq, int error);
 
 /* Finds an ordinary name in local state, checks the caller's permission, and replies. */
@@ -149,7 +159,7 @@ static void lookup_now(struct request *rq, int error)
 	}
 	if (error == -ENOENT && may_name_a_time(rq)) {
 		record_done(&r);
-		offload(rq, lookup_revision);
+		lookup_unreserved(rq);
 		return;
 	}
 	/* A failed walk ends the call, except that link(2) finds its file and then expects the new
@@ -224,12 +234,24 @@ static void lookup_watch(struct request *rq, int error)
 		stale_dir_check(rq, STALE_DIR_SPECIAL, lookup_watch_now);
 }
 
+/* Returns whether the option history= governs names of this shape. */
+static bool shows_history(enum path_shape shape)
+{
+	return shape != PATH_PLAIN && shape != PATH_STATUS && shape != PATH_MEMBERS &&
+	       shape != PATH_METRICS;
+}
+
 /* Dispatches a LOOKUP by the syntax of its name, with a read barrier where one is needed. The
  * offload_ calls move the costly history lookups to a separate thread. */
 static void lookup_in_live(struct request *rq)
 {
 	struct path_name p = entry_parse(rq->fs, rq->inode, rq->name);
+	int error = shows_history(p.shape) ? history_check_user(rq->fs, rq->uid) : 0;
 
+	if (error) {
+		request_reply(rq, error);
+		return;
+	}
 	switch (p.shape) {
 	case PATH_PLAIN:
 		if (!call_has_timed_out(rq))

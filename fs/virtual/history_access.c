@@ -4,6 +4,7 @@
  * access(2). A check that reads too many records denies access. */
 #include "fs/virtual/history_access.h"
 
+#include "base/log.h"
 #include "fs/fuse/caller.h"
 #include "fs/fuse/offload.h"
 
@@ -33,6 +34,33 @@ struct check {
 	char passed[MVCC_KEY_MAX];
 };
 
+/* Distributions give services the user IDs from 1 to 999. The second range has systemd's dynamic
+ * users, and nobody. See https://systemd.io/UIDS-GIDS/. */
+static bool is_system_account(uint32_t uid)
+{
+	return (uid >= 1 && uid <= 999) || (uid >= 61184 && uid <= 65535);
+}
+
+bool history_admits(const struct fs *fs, uint32_t uid)
+{
+	if (fs->config.history == FS_HISTORY_USERS)
+		return !is_system_account(uid) || uid == geteuid();
+	return fs->config.history == FS_HISTORY_ALL;
+}
+
+int history_check_user(struct fs *fs, uint32_t uid)
+{
+	if (history_admits(fs, uid))
+		return 0;
+	/* A web server's clients can cause any number of refusals. */
+	if (fs->config.history == FS_HISTORY_USERS &&
+	    !atomic_exchange(&fs->history_refusal_logged, true))
+		log_warn("user %u is a system account, and was refused an old version or %cwatch; "
+			 "to admit such accounts, set history=all (logged only once)",
+			 uid, fs->config.rev_mark);
+	return -EACCES;
+}
+
 struct past_reader past_reader_of(const struct request *rq)
 {
 	return (struct past_reader){.m = rq->fs->mvcc,
@@ -48,7 +76,11 @@ void past_reader_done(struct past_reader *p)
 
 void past_dispatch(struct request *rq, request_step *next)
 {
-	if (rq->uid == 0)
+	int error = history_check_user(rq->fs, rq->uid);
+
+	if (error)
+		request_reply(rq, error);
+	else if (rq->uid == 0)
 		next(rq, store_readable(rq->fs->store));
 	else
 		offload_read(rq, next);

@@ -1,8 +1,10 @@
 /* history_access.h: decides who may read old revisions.
  *
- * A user may read a key at a revision if the permissions allowed it then, and still allow it now.
- * This applies to the file and to all its ancestors within the mount. "Now" is the newest revision
- * that this node has applied. Root may read everything.
+ * The option history= decides first who may use old revisions and @watch on this mount at all.
+ *
+ * Such a user may read a key at a revision if the permissions allowed it then, and still allow it
+ * now. This applies to the file and to all its ancestors within the mount. "Now" is the newest
+ * revision that this node has applied. Root passes this check for every file.
  *
  * The current permissions of both the path and the inode count:
  *
@@ -25,6 +27,13 @@
  * many records. The limit suffices for the deepest path, even after a rename. */
 #define PAST_READS_MAX 16384u
 
+/* Returns whether the option history= lets the user `uid` use old revisions and @watch. */
+bool history_admits(const struct fs *fs, uint32_t uid);
+/* Returns 0 if history_admits the user, and otherwise -EACCES. The first refusal is logged. Check
+ * each request on such an inode, and not only LOOKUP: a process can reach the inode through a
+ * working directory or a descriptor that it has inherited from another user. */
+int history_check_user(struct fs *fs, uint32_t uid);
+
 /* A user who reads old revisions, for one request or for the life of an open @watch. */
 struct past_reader {
 	struct mvcc *m;
@@ -40,7 +49,7 @@ void past_reader_done(struct past_reader *p);
 
 /* Calls `next` on a thread that may run the permission checks for old revisions. Root needs no
  * check, and continues at once. Other users pass a read barrier, so that remote permission changes
- * count (offload_read). */
+ * count (offload_read). If history= refuses the caller, it replies with EACCES instead. */
 void past_dispatch(struct request *rq, request_step *next);
 /* Does mvcc_get with a permission check, for a reader other than root. `want` has bits as for
  * access(2), or is 0 to read only attributes. Returns -EACCES if access is denied. With `rev` 0

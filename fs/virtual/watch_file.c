@@ -146,8 +146,11 @@ static void open_now(struct request *rq, int error)
 
 void watch_file_open(struct request *rq)
 {
-	if ((rq->file.flags & O_ACCMODE) != O_RDONLY || (rq->file.flags & O_TRUNC))
-		request_reply(rq, -EROFS);
+	bool writes = (rq->file.flags & O_ACCMODE) != O_RDONLY || (rq->file.flags & O_TRUNC);
+	int error = writes ? -EROFS : history_check_user(rq->fs, rq->uid);
+
+	if (error)
+		request_reply(rq, error);
 	else if (rq->inode->virt.rev)
 		past_dispatch(rq, open_now);
 	else

@@ -1,5 +1,5 @@
 /* Tests that reading an old revision also needs today's permissions. A user who has since lost
- * access, in whatever way, cannot reach the old content. */
+ * access, in whatever way, cannot reach the old content. Also tests the option history=. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -20,6 +20,7 @@
 #define ALICE 1001
 #define BOB 1002
 #define TEAM 2000 /* a group that Bob is in */
+#define WWW_DATA 33
 
 enum way { READ, LIST, LOOK, FOLLOW, VALUE, WATCH };
 
@@ -388,6 +389,94 @@ static void access_through_overlayfs_ignores_the_callers_groups(void **state)
 	assert_int_equal(team_error, EACCES);
 }
 
+/* --- the option history= --- */
+
+/* Tries each form of path as `uid`, just after root has tried it and so filled the kernel's caches.
+ * `then` is a revision that has www/page. */
+static void assert_history_paths_give(struct cluster *c, int error, uid_t uid, int then)
+{
+	static const struct {
+		enum way way;
+		const char *name;
+	} uses[] = {{READ, "www/page@-1"},  {READ, "www/page@%d"},     {READ, "www/@%d/page"},
+		    {READ, "www@%d/page"},  {READ, "www/page@/%d"},    {LOOK, "www/page@%d"},
+		    {VALUE, "www/page@%d"}, {LIST, "www/page@"},       {LIST, "@%d"},
+		    {WATCH, "www/@watch"},  {WATCH, "www/page@watch"}, {WATCH, "@%d/@watch"},
+		    {FOLLOW, "www/link@%d"}};
+
+	for (size_t i = 0; i < sizeof(uses) / sizeof(*uses); i++) {
+		try_access(uses[i].way, path("%s/%s", c->nodes[0].mount, path(uses[i].name, then)));
+		assert_access(c, __LINE__, error, uid, uses[i].way, uses[i].name, then);
+	}
+	/* A real file could have this name. */
+	try_access(READ, path("%s/www/page@now", c->nodes[0].mount));
+	assert_access(c, __LINE__, error ? ENOENT : 0, uid, READ, "www/page@now");
+	MAY(uid, READ, "www/page");
+	MAY(uid, READ, "@status");
+}
+
+static int save_two_pages(struct cluster *c)
+{
+	int then = run_as_root(c, "mkdir -m 777 www; ln -s page www/link; echo draft >www/page");
+
+	run_as_root(c, "echo final >www/page");
+	return then;
+}
+
+static void by_default_system_accounts_get_no_old_version_even_on_a_serial_mount(void **state)
+{
+	static const uid_t people[] = {0, 1000, 61183, 65536};
+	static const uid_t services[] = {1, WWW_DATA, 999, 61184, 65534};
+	struct cluster *c = cluster_up(1, "consistency=serial");
+	int then = save_two_pages(c);
+
+	(void)state;
+	for (size_t i = 0; i < sizeof(people) / sizeof(*people); i++)
+		assert_history_paths_give(c, 0, people[i], then);
+	for (size_t i = 0; i < sizeof(services) / sizeof(*services); i++)
+		assert_history_paths_give(c, EACCES, services[i], then);
+	run_as_root(c, path("test $(grep -c 'set history=all' %s) = 1", c->nodes[0].log));
+}
+
+static void history_all_admits_system_accounts(void **state)
+{
+	struct cluster *c = cluster_up(1, "history=all");
+
+	(void)state;
+	assert_history_paths_give(c, 0, WWW_DATA, save_two_pages(c));
+}
+
+static void history_off_refuses_root_and_keeps_the_names_reserved(void **state)
+{
+	struct cluster *c = cluster_up(1, "history=off");
+
+	(void)state;
+	assert_history_paths_give(c, EACCES, 0, save_two_pages(c));
+	run_as_root(c, "! touch www/app@120 && ! mv www/page www/page@7 && touch dump@2026-11-22");
+}
+
+/* A service that drops its privileges keeps the working directory and descriptors of root. */
+static void a_system_account_gets_nothing_through_an_inherited_directory(void **state)
+{
+	struct cluster *c = cluster_up(1, NULL);
+	const char *old = path("%s/www@%d", c->nodes[0].mount, save_two_pages(c));
+	int page = open(path("%s/page", old), O_PATH | O_CLOEXEC);
+	int changes = open(path("%s/@watch", c->nodes[0].mount), O_PATH | O_CLOEXEC);
+
+	(void)state;
+	assert_int_equal(chdir(old), 0);
+	become(WWW_DATA);
+	const int errors[] = {try_access(READ, "page"), try_access(LIST, "."),
+			      try_access(READ, path("/proc/self/fd/%d", page)),
+			      try_access(WATCH, path("/proc/self/fd/%d", changes))};
+	become(0);
+	assert_int_equal(chdir("/"), 0);
+	close(page);
+	close(changes);
+	for (size_t i = 0; i < sizeof(errors) / sizeof(*errors); i++)
+		assert_int_equal(errors[i], EACCES);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -403,6 +492,15 @@ int main(void)
 					  cluster_teardown),
 		cmocka_unit_test_teardown(access_through_overlayfs_ignores_the_callers_groups,
 					  cluster_teardown),
+		cmocka_unit_test_teardown(
+			by_default_system_accounts_get_no_old_version_even_on_a_serial_mount,
+			cluster_teardown),
+		cmocka_unit_test_teardown(history_all_admits_system_accounts, cluster_teardown),
+		cmocka_unit_test_teardown(history_off_refuses_root_and_keeps_the_names_reserved,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(
+			a_system_account_gets_nothing_through_an_inherited_directory,
+			cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -271,6 +271,22 @@ static void rev_mark_must_be_one_punctuation_character(void **state)
 	assert_int_equal(o.rev_mark, '=');
 }
 
+static void history_is_for_users_by_default_and_is_not_inherited(void **state)
+{
+	static struct options o;
+
+	(void)state;
+	assert_int_equal(parse_list("name=a", &o), 0);
+	assert_int_equal(o.history, FS_HISTORY_USERS);
+	assert_int_equal(parse_list("history=off", &o), 0);
+	assert_int_equal(o.history, FS_HISTORY_OFF);
+	assert_int_equal(parse_list("history=all", &o), 0);
+	assert_int_equal(o.history, FS_HISTORY_ALL);
+	assert_null(strstr(o.inherited.list, "history"));
+	assert_refused("history", "option history: must be users, all or off");
+	assert_refused("history=on", "option history: must be users, all or off");
+}
+
 static void inotify_is_off_unless_asked_for(void **state)
 {
 	struct options o;
@@ -475,6 +491,7 @@ int main(void)
 		cmocka_unit_test(invalid_cluster_option_is_refused_with_the_reason),
 		cmocka_unit_test(more_than_sixteen_members_are_refused),
 		cmocka_unit_test(unknown_and_malformed_options_are_refused_by_name),
+		cmocka_unit_test(history_is_for_users_by_default_and_is_not_inherited),
 		cmocka_unit_test(rev_mark_must_be_one_punctuation_character),
 		cmocka_unit_test(inotify_is_off_unless_asked_for),
 		cmocka_unit_test(reserved_options_are_refused_as_not_supported_yet),
