@@ -48,19 +48,23 @@
  * draining it after this many requests. */
 #define QUEUED_MAX (1u << 17)
 
-/* libfuse's last log message, which is its only way to say why a mount failed. */
-static char libfuse_message[256];
+/* libfuse's last log message on this thread, which is its only way to say why a mount failed. */
+static _Thread_local char libfuse_message[512];
+static _Thread_local bool libfuse_message_is_complete;
 
-/* libfuse's log callback. Saves the message, which is the only explanation of a failed mount. */
+/* libfuse's log callback. A message can come in several calls, of which the last has a newline. */
 static void save_libfuse_message(enum fuse_log_level level, const char *format, va_list arguments)
 {
 	if (level >= FUSE_LOG_DEBUG) {
 		vdprintf(STDERR_FILENO, format, arguments);
 		return;
 	}
-	vsnprintf(libfuse_message, sizeof(libfuse_message), format, arguments);
+	size_t used = libfuse_message_is_complete ? 0 : strlen(libfuse_message);
+	vsnprintf(libfuse_message + used, sizeof(libfuse_message) - used, format, arguments);
 	libfuse_message[strcspn(libfuse_message, "\n")] = '\0';
-	log_warn("%s", libfuse_message);
+	libfuse_message_is_complete = strchr(format, '\n') != NULL;
+	if (libfuse_message_is_complete)
+		log_warn("%s", libfuse_message);
 }
 
 static void report_mount_ready(struct fs *fs)
@@ -215,6 +219,18 @@ static void add_option(struct fuse_args *args, const char *option)
 	alloc_check(fuse_opt_add_arg(args, option) == 0);
 }
 
+/* Removes the generic mount options that some versions of libfuse refuse. The first two are the
+ * defaults, and mountpoint_restrict_symlinks applies the third. */
+static void drop_refused_options(struct fuse_args *args)
+{
+	static const struct fuse_opt refused[] = {FUSE_OPT_KEY("atime", FUSE_OPT_KEY_DISCARD),
+						  FUSE_OPT_KEY("symfollow", FUSE_OPT_KEY_DISCARD),
+						  FUSE_OPT_KEY("nosymfollow", FUSE_OPT_KEY_DISCARD),
+						  FUSE_OPT_END};
+
+	alloc_check(fuse_opt_parse(args, NULL, refused, NULL) == 0);
+}
+
 static void build_options(const struct fs_config *c, struct fuse_args *args)
 {
 	char *list = NULL;
@@ -241,6 +257,7 @@ static void build_options(const struct fs_config *c, struct fuse_args *args)
 	add_option(args, "default_permissions");
 	if (c->debug)
 		alloc_check(fuse_opt_add_arg(args, "-d") == 0);
+	drop_refused_options(args);
 }
 
 /* Returns advice for a failed mount. The kernel answers a bad SELinux option only with EINVAL. */
@@ -315,6 +332,8 @@ static int start_mount(struct fs *fs, struct error *why)
 	if (error)
 		error_set(why, "cannot answer the kernel's first FUSE request: %s",
 			  libfuse_message[0] ? libfuse_message : strerror(-error));
+	if (!error && !keep_inherits(fs))
+		error = mountpoint_restrict_symlinks(&fs->config, why);
 	if (!error && fs->keep)
 		error = keep_start(fs, why);
 	if (!error && (error = start_threads(fs)))

@@ -99,7 +99,7 @@ static _Noreturn void abort_helper_main(int daemon, const char *unmount, const c
 	sigfillset(&signals);
 	sigprocmask(SIG_BLOCK, &signals, NULL);
 	/* A SIGKILL to the daemon's process group must not reach the helper either. */
-	setpgid(0, 0);
+	setsid();
 	prctl(PR_SET_PDEATHSIG, parent_death_signal());
 	dup2(daemon, STDIN_FILENO);
 	if (close_range(STDIN_FILENO + 1, ~0u, 0) != 0 || chdir("/") != 0)

@@ -75,7 +75,6 @@ void daemonize_start(struct daemonize *d, bool foreground, void (*last)(const vo
 	}
 	close(ends[0]);
 	d->pipe = ends[1];
-	setsid();
 	if (chdir("/") != 0)
 		daemonize_failed(d, "cannot change directory to /");
 }
@@ -91,6 +90,9 @@ void daemonize_ready(struct daemonize *d)
 {
 	if (d->pipe < 0)
 		return;
+	/* While an automounter waits for this mount, any other process group that touches the mount
+	 * point waits too. So the daemon leaves the caller's group only now. */
+	setsid();
 	int null = open("/dev/null", O_RDWR | O_CLOEXEC);
 	for (int fd = 0; null >= 0 && fd <= 2; fd++)
 		dup2(null, fd);

@@ -17,8 +17,8 @@ void daemonize_start(struct daemonize *d, bool foreground, void (*last)(const vo
 /* Returns true if the parent process still waits for the start. In the foreground it is always
  * true. */
 bool daemonize_parent_waits(const struct daemonize *d);
-/* Tells the parent that the daemon is ready, and redirects the standard streams to /dev/null. Any
- * thread may call this. */
+/* Tells the parent that the daemon is ready, starts a new session, and redirects the standard
+ * streams to /dev/null. Any thread may call this. */
 void daemonize_ready(struct daemonize *d);
 /* Prints "tallyfs: " and `line` for the user who started the daemon. The parent then exits with 1.
  * After daemonize_ready, the line is lost. */

@@ -5,7 +5,6 @@
 
 #include "base/alloc.h"
 #include "base/error.h"
-#include "fs/fs.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -268,30 +267,25 @@ int mountpoint_check(const char *path, char *real, struct error *why)
 	return refuse_request_timeout(why);
 }
 
-static unsigned long flag_of(const char *word)
-{
-	static const struct {
-		const char *word;
-		unsigned long flag;
-	} flags[] = {{"nosuid", MS_NOSUID},   {"nodev", MS_NODEV},      {"noexec", MS_NOEXEC},
-		     {"noatime", MS_NOATIME}, {"sync", MS_SYNCHRONOUS}, {"dirsync", MS_DIRSYNC}};
-
-	for (size_t i = 0; i < sizeof(flags) / sizeof(flags[0]); i++) {
-		if (strcmp(flags[i].word, word) == 0)
-			return flags[i].flag;
-	}
-	return 0;
-}
-
+/* Returns the flags for mount(2) that a list of options sets. A later option overrides an earlier
+ * one. */
 static unsigned long flags_of(const char *words)
 {
-	char *copy = xstrdup(words), *rest = copy;
 	unsigned long flags = 0;
 
-	for (char *word = strsep(&rest, ","); word; word = strsep(&rest, ","))
-		flags |= flag_of(word);
-	free(copy);
+	mnt_optstr_get_flags(words ? words : "", &flags, mnt_get_builtin_optmap(MNT_LINUX_MAP));
 	return flags;
+}
+
+int mountpoint_restrict_symlinks(const struct fs_config *c, struct error *why)
+{
+	unsigned long flags = flags_of(c->mount_options) | (c->read_only ? MS_RDONLY : 0);
+
+	if (!(flags & MS_NOSYMFOLLOW) ||
+	    mount(NULL, c->mountpoint, NULL, MS_REMOUNT | MS_BIND | flags, NULL) == 0)
+		return 0;
+	return error_fail(why, -errno, "cannot mount %s with nosymfollow, which needs root: %s",
+			  c->mountpoint, strerror(errno));
 }
 
 int mountpoint_remount(const char *path, bool read_only, const char *words, struct error *why)

@@ -418,6 +418,57 @@ static void generic_fuse_mount_options_work(void **state)
 	set_child_subreaper(false);
 }
 
+static void nosymfollow_takes_effect_and_symfollow_and_atime_are_accepted(void **state)
+{
+	(void)state;
+	struct cluster *c = new_unstarted_node();
+	const char *data = c->nodes[0].data, *m = c->nodes[0].mount, *link = path("%s/link", m);
+	set_child_subreaper(true);
+	assert_shell(path("tallyfs %s %s -o atime,symfollow; cd %s; echo one > f; ln -s f link",
+			  data, m, m));
+	assert_int_equal(try_open(link, O_RDONLY), 0);
+	assert_shell(path("mount -o remount,nosymfollow %s", m));
+	assert_int_equal(try_open(link, O_RDONLY), -ELOOP);
+	assert_shell(path("umount %s", m));
+	assert_daemons_exit_cleanly();
+	assert_shell(path("tallyfs %s %s -o ro,noexec,nosymfollow", data, m));
+	assert_int_equal(try_open(link, O_RDONLY), -ELOOP);
+	assert_string_equal(assert_shell(path("findmnt -n -o VFS-OPTIONS %s", m)),
+			    "ro,nosuid,nodev,noexec,relatime,nosymfollow\n");
+	assert_shell(path("umount %s", m));
+	assert_daemons_exit_cleanly();
+	set_child_subreaper(false);
+}
+
+static bool daemon_has_opened_its_store(void *cluster)
+{
+	const struct cluster *c = cluster;
+
+	return access(path("%s/ctl", c->nodes[0].data), F_OK) == 0;
+}
+
+/* autofs blocks every process that touches the mount point, unless it is in the automounter's
+ * process group. This daemon can't mount yet, because it waits for a member that never starts. */
+static void daemon_stays_in_the_callers_process_group_until_it_has_mounted(void **state)
+{
+	(void)state;
+	cluster_require();
+	struct cluster *c = cluster_new(2, NULL);
+	const struct cluster_node *n = c->nodes;
+	set_child_subreaper(true);
+	const char *group = assert_shell(
+		path("setsid tallyfs %s %s -o name=n1,existing,timeout=10m,"
+		     "cluster=n1=127.0.0.1:%d/n2=127.0.0.1:%d >/dev/null 2>&1 & echo $!",
+		     n[0].data, n[0].mount, n[0].port, n[1].port));
+	assert_true(wait_until(daemon_has_opened_its_store, c, CLUSTER_WAIT_MS));
+	const char *members = assert_shell(path("pgrep -c -x tallyfs -g %s", group));
+	assert_shell(path("pkill -f '^tallyfs %s '", n[0].data));
+	int failed = 0;
+	assert_true(wait_until(no_child_is_left, &failed, CLUSTER_WAIT_MS));
+	assert_string_equal(members, "2\n"); /* The daemon, and its parent that waits. */
+	set_child_subreaper(false);
+}
+
 /* The daemon's whole process group is killed, as timeout(1) does it. */
 static void auto_unmount_outlives_the_process_group(void **state)
 {
@@ -701,6 +752,8 @@ int main(void)
 		STORY(daemon_with_relative_paths_outlives_its_working_directory),
 		STORY(mount_point_may_have_an_odd_name_be_a_symlink_or_hold_files),
 		STORY(generic_fuse_mount_options_work),
+		STORY(nosymfollow_takes_effect_and_symfollow_and_atime_are_accepted),
+		STORY(daemon_stays_in_the_callers_process_group_until_it_has_mounted),
 		STORY(auto_unmount_outlives_the_process_group),
 		STORY(auto_unmount_follows_no_symlink),
 		STORY(auto_unmount_covers_a_death_at_any_step_of_the_start),
