@@ -191,6 +191,7 @@ void handle_close(struct fs *fs, struct handle *h)
 		n->open.writers -= h->writes;
 		n->open.executors -= h->executes;
 		n->open.direct_handles -= h->direct;
+		n->open.range_lockers -= h->locks_ranges;
 		if (LIST_EMPTY(&n->open.writing))
 			n->mapping.shared_memory = false;
 		if (--n->open.handles == 0) {

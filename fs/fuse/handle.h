@@ -88,6 +88,7 @@ struct handle {
 	atomic_bool locked;
 	struct entry_id opened_as; /* The file was opened by this name. */
 	uint32_t lock_asks;        /* The number of this handle's lock requests in flight. */
+	bool locks_ranges;         /* True if the handle counts in inode->open.range_lockers. */
 
 	bool writable; /* True if the access mode allows writes. This is constant. */
 	bool direct;   /* True if the file was opened with O_DIRECT. This is constant. */

@@ -129,8 +129,11 @@ static void request_op_done(struct store_op *op)
 	pthread_mutex_unlock(&rq->lock);
 	if (rq->req)
 		fuse_req_interrupt_func(rq->req, NULL, NULL);
-	if (op->result.changed && !op->result.error)
+	if (op->result.changed && !op->result.error) {
+		if (rq->inode && rq->fs->config.inotify)
+			inode_note_notified(rq->inode, op->result.revision);
 		own_revisions_add(rq->fs, op->result.revision);
+	}
 	request_resume(rq, op->result.error);
 }
 

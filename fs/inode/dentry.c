@@ -175,3 +175,12 @@ struct inode *inode_parent(struct inodes *t, struct inode *n)
 	pthread_mutex_unlock(&t->lock);
 	return parent;
 }
+
+void inode_note_notified(struct inode *n, uint64_t revision)
+{
+	uint64_t before = n->dentry.notified_revision;
+
+	while (before < revision &&
+	       !atomic_compare_exchange_weak(&n->dentry.notified_revision, &before, revision))
+		;
+}

@@ -9,6 +9,7 @@
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/clock.h"
+#include "fs/inode/aliases.h"
 #include "store/machine/command/acl.h"
 #include "store/machine/mvcc/cost.h"
 
@@ -600,9 +601,13 @@ void file_discard_sent(struct file *f)
 
 void file_switch_to(struct file *f, struct record *r)
 {
+	const uint64_t shown_ino = f->st.st_ino;
+
 	f->version = file_version_of(r);
 	f->stored = r->stored;
 	attr_from_record(r, 0, &f->st);
+	if (st_ino_is_alias(shown_ino))
+		f->st.st_ino = shown_ino;
 	writer_free(&f->inherited);
 	record_done(&f->record);
 	if (f->loaded)
@@ -622,6 +627,7 @@ void file_show_attr(struct file *f, const struct record *r)
 	/* The inode keeps its old content, which must not run with the set-ID bits that were meant
 	 * for the newer version. */
 	now.st_mode = mode_without_privileges(now.st_mode);
+	now.st_ino = f->st.st_ino;
 	now.st_size = f->st.st_size;
 	now.st_blocks = f->st.st_blocks;
 	f->st = now;

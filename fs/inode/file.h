@@ -43,7 +43,8 @@ struct file {
 	 * store yet. Reading it needs no lock. */
 	_Atomic uint64_t version;
 	struct rev stored; /* The position of this version's record in the store. */
-	/* The attributes of the stored version, or the initial attributes of a new file. */
+	/* The attributes of the stored version, or the initial attributes of a new file. st_ino may
+	 * be an alias (aliases.h). */
 	struct stat st;
 	bool loaded; /* True if `record` is valid, which it is while the file is open. */
 	struct record record;

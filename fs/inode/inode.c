@@ -25,6 +25,7 @@ void inodes_init(struct inodes *t, uint64_t dirty_max)
 	node_ids_init(&t->ids);
 	budget_init(&t->budget, INODES_BYTES_MAX);
 	budget_init(&t->dirty_budget, dirty_max);
+	aliases_init(&t->aliases);
 	t->root =
 		(struct inode){.kind = INODE_DIR, .type = S_IFDIR, .ino = MVCC_ROOT_INO, .refs = 1};
 }
@@ -304,6 +305,7 @@ void inodes_done(struct inodes *t)
 	node_ids_done(&t->ids);
 	budget_done(&t->budget);
 	budget_done(&t->dirty_budget);
+	aliases_done(&t->aliases);
 	pthread_mutex_destroy(&t->lock);
 }
 
@@ -496,13 +498,18 @@ struct inode *inode_known(struct inodes *t, uint64_t ino, uint64_t version)
 
 static struct inode *version_create(struct inodes *t, const struct record *r)
 {
+	const struct alias alias = aliases_get(&t->aliases, r->ino);
 	struct inode *n = inode_allocate(t, INODE_FILE, r->mode);
 
 	n->ino = r->ino;
 	n->dentry.named_revision = file_version_of(r);
+	n->dentry.notified_revision = file_version_of(r);
 	n->cached.permissions = permissions_of(r);
 	inode_note_set_id(n, r->mode);
 	file_init(&n->file, r, 0);
+	/* A LOOKUP can find a version just before a later one gets its alias. */
+	n->file.st.st_ino = n->file.version >= alias.since ? alias.st_ino
+							   : alias_of(r->ino, r->rewritten).st_ino;
 	n->file.dirty_budget = &t->dirty_budget;
 	n->file.observer = &t->edits;
 	table_add(t, n);
@@ -788,6 +795,16 @@ size_t inodes_of(struct inodes *t, uint64_t ino, struct inode ***out)
 			add_held(out, &count, n);
 	pthread_mutex_unlock(&t->lock);
 	return count;
+}
+
+bool inode_has_siblings(struct inodes *t, const struct inode *n)
+{
+	pthread_mutex_lock(&t->lock);
+	const struct inode *other = table_first(t, hash_number(n->ino));
+	while (other && (other == n || other->kind != INODE_FILE || other->ino != n->ino))
+		other = HASH_NEXT(other, link);
+	pthread_mutex_unlock(&t->lock);
+	return other != NULL;
 }
 
 size_t inodes_unhashed_of(struct inodes *t, const struct inode *file, struct inode ***out)

@@ -12,6 +12,7 @@
 #define TALLY_FS_INODE_INODE_H
 
 #include "base/hash_table.h"
+#include "fs/inode/aliases.h"
 #include "fs/inode/file.h"
 #include "fs/inode/held_state.h"
 #include "fs/inode/node_ids.h"
@@ -161,6 +162,8 @@ struct inode_open {
 	uint32_t executors;
 	/* The number of handles that were opened with O_DIRECT. */
 	_Atomic uint32_t direct_handles;
+	/* The number of handles that have ever requested a lock on a part of the file. */
+	uint32_t range_lockers;
 	/* The open handles of users other than root. One of these users is charged for keeping the
 	 * file's version from compaction. */
 	LIST_HEAD(, handle) of_users;
@@ -256,6 +259,9 @@ struct inode_dentry {
 	/* The monotonic time when this inode was last looked up by a system call that the
 	 * kernel was retrying after ESTALE. */
 	_Atomic int64_t rewalked_ns;
+	/* The inotify watches on this inode need no event for the file's changes up to this
+	 * revision, because they have had one, or the inode is newer (fs/inotify). */
+	_Atomic uint64_t notified_revision;
 };
 
 /* An inode never changes its kind. The parts that belong to other kinds stay zero. They form no
@@ -350,6 +356,7 @@ struct inodes {
 
 	/* The budget for the dirty data of all files. It has its own lock. */
 	struct budget dirty_budget;
+	struct aliases aliases; /* This has its own lock too. */
 	struct file_observer edits;
 	struct inode root;
 	/* This optional callback runs under the lock, when an inode's lookups, name or cached
@@ -500,6 +507,8 @@ uint64_t inode_name_hash(const struct inode *parent, const char *name);
 struct entry_id entry_id_of(uint64_t dir, struct span name);
 /* Records that the kernel gets the inode as `name` in `parent`. */
 void inode_note_name(struct inode *n, const struct inode *parent, const char *name);
+/* Records that the inode gets the inotify events of `revision` (dentry.notified_revision). */
+void inode_note_notified(struct inode *n, uint64_t revision);
 /* Returns the name under which the kernel last got the inode from this daemon. */
 struct entry_id inode_entry(const struct inode *n);
 /* Like inodes_of, for the inodes that have this dentry.name_hash and a lookup count. It reads the
@@ -509,6 +518,8 @@ size_t inodes_named(struct inodes *t, uint64_t name_hash, struct inode ***out);
 /* Collects references to all in-memory inodes that stand for versions of the file `ino`, in a
  * malloc'ed array *out. Returns their count. A count of 0 allocates nothing. */
 size_t inodes_of(struct inodes *t, uint64_t ino, struct inode ***out);
+/* Returns whether the table has another inode for the file of `n`. */
+bool inode_has_siblings(struct inodes *t, const struct inode *n);
 /* Like inodes_of, for the other inodes of `file` that have writers and are unhashed. */
 size_t inodes_unhashed_of(struct inodes *t, const struct inode *file, struct inode ***out);
 /* Collects references to the inodes of the directory `ino`. The result is as for inodes_of. */

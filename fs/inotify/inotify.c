@@ -18,6 +18,7 @@
 #include "fs/fuse/own_revisions.h"
 #include "fs/inotify/calls.h"
 #include "fs/inotify/private_mount.h"
+#include "fs/sync/revalidate.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -153,9 +154,11 @@ static bool is_open(void *ctx)
 	return opened;
 }
 
+enum call_kind { MAKE, MODIFY, TOUCH, REMOVE, RENAME, LOOK_UP, STATFS, ALLOW_WRITES };
+
 /* The arguments for one function of calls.h or private_mount.h. */
 struct call {
-	enum { MAKE, MODIFY, TOUCH, REMOVE, RENAME, LOOK_UP, STATFS, ALLOW_WRITES } what;
+	enum call_kind what;
 	const struct calls_target *target, *target2;
 	uint32_t mode;
 	bool content;
@@ -559,6 +562,91 @@ static void replay_rename(struct inotify *i, const struct mvcc_event *e, struct 
 	replay_end(i, call_replay(i, (struct call){RENAME, &target, .target2 = &target2}));
 }
 
+/* --- the other inodes of a file --- */
+
+/* Makes the call `what` on one inode of a file, through a name in a scratch directory. The real
+ * name would give the watchers of its directory a second event, and cost the current inode its
+ * dentry. */
+static void replay_on_inode(struct inotify *i, struct inode *n, enum call_kind what)
+{
+	const char scratch[] = {i->fs->config.rev_mark, '\0'};
+	const struct event_replay s = {.name = {.name = "file", .ino = n->ino, .mode = S_IFREG},
+				       .new_name = {.name = "moved"},
+				       .ino = n->ino,
+				       .mode = S_IFREG,
+				       .only = n};
+	struct calls_target file = {i->fs, open_clone(i), scratch, s.name.name}, other = file;
+
+	other.name = s.new_name.name;
+	replay_begin(i, &s);
+	replay_end(i, call_mount(i, (struct call){what, &file, &other, .mode = S_IFREG}));
+	/* This lookup fails, so the kernel drops the scratch names, which would pin the inode. */
+	other.directory = "";
+	other.name = scratch;
+	call_mount(i, (struct call){LOOK_UP, .target = &other});
+}
+
+/* Makes the call `what` on each inode of the file `ino` that has had no event for `revision`. A
+ * watch stays with the inode of the version that it was added to, while a call by name reaches only
+ * one inode. */
+static void replay_on_inodes(struct inotify *i, uint64_t ino, uint64_t revision,
+			     enum call_kind what)
+{
+	struct inodes *t = &i->fs->inodes;
+	struct inode **all;
+	size_t count = inodes_of(t, ino, &all);
+
+	for (size_t k = 0; k < count; k++) {
+		struct inode *n = all[k];
+		if (n->type == S_IFREG && n->dentry.notified_revision < revision &&
+		    inode_lookups(t, n) && !event_thread_stopping(i->event_thread)) {
+			inode_note_notified(n, revision);
+			/* A file that has lost only one of its names gets IN_ATTRIB. */
+			bool survives = what == REMOVE && !revalidate_is_deleted(i->fs, n);
+			replay_on_inode(i, n, survives ? TOUCH : what);
+		}
+		inode_put(t, n);
+	}
+	free(all);
+}
+
+static struct span last_name(struct span key)
+{
+	const char *text = key.data, *slash = memrchr(text, '/', key.size);
+	size_t from = slash ? (size_t)(slash - text) + 1 : 0;
+
+	return (struct span){text + from, key.size - from};
+}
+
+/* Returns whether a renamed file has kept its directory and its name, as the directory has
+ * moved. */
+static bool moved_with_directory(struct fs *fs, const struct mvcc_event *e)
+{
+	return span_equal(last_name(e->key), last_name(e->to)) &&
+	       entry_parent_at(fs, e->key, e->rev.main - 1) ==
+		       entry_parent_at(fs, e->to, e->rev.main);
+}
+
+/* Raises the event on the inodes that the call by name has missed, even if this mount made it. */
+static void replay_on_missed_inodes(struct inotify *i, const struct mvcc_event *e)
+{
+	const uint64_t rev = e->rev.main;
+	const bool renames = e->type == MVCC_EVENT_RENAME;
+	struct record replaced = {0};
+
+	if ((renames || e->created) &&
+	    mvcc_get(i->fs->mvcc, renames ? e->to : e->key, rev - 1, &replaced) == 0 &&
+	    replaced.ino != e->ino)
+		replay_on_inodes(i, replaced.ino, rev, REMOVE);
+	record_done(&replaced);
+	if (e->type == MVCC_EVENT_DELETE)
+		replay_on_inodes(i, e->ino, rev, REMOVE);
+	else if (!renames)
+		replay_on_inodes(i, e->ino, rev, e->created || e->attributes ? TOUCH : MODIFY);
+	else if (!moved_with_directory(i->fs, e))
+		replay_on_inodes(i, e->ino, rev, RENAME);
+}
+
 /* --- events --- */
 
 static bool is_below_dir(const struct writer *directory, struct span key)
@@ -655,15 +743,9 @@ static void postpone_dir_delete(struct inotify *i, const struct mvcc_event *e)
 	i->deleted_dir = d;
 }
 
-/* Replays one event of the store. Changes made through this mount have raised their own events. */
-static void replay_event(void *ctx, const struct mvcc_event *e)
+/* Replays another machine's change as a call on the file's name. */
+static void replay_by_name(struct inotify *i, const struct mvcc_event *e)
 {
-	struct inotify *i = ctx;
-
-	if (i->deleted_dir && i->deleted_dir->event.rev.main != e->rev.main)
-		replay_deleted_dirs(i);
-	if (!i->seen || own_revisions_has(i->fs, e->rev.main))
-		return;
 	if (e->type == MVCC_EVENT_RENAME)
 		replay_rename_event(i, e);
 	else if (e->type == MVCC_EVENT_DELETE && was_known_directory(i->fs, e))
@@ -671,6 +753,20 @@ static void replay_event(void *ctx, const struct mvcc_event *e)
 	else
 		replay_put_or_delete(i, e);
 	dir_mover_run(&i->dir_mover, e->rev.main - 1);
+}
+
+/* Replays one event of the store. A change made through this mount was a call by name already. */
+static void replay_event(void *ctx, const struct mvcc_event *e)
+{
+	struct inotify *i = ctx;
+
+	if (i->deleted_dir && i->deleted_dir->event.rev.main != e->rev.main)
+		replay_deleted_dirs(i);
+	if (!i->seen)
+		return;
+	if (!own_revisions_has(i->fs, e->rev.main))
+		replay_by_name(i, e);
+	replay_on_missed_inodes(i, e);
 }
 
 /* Runs when no event is left. Returns the milliseconds until it must run again, or -1. */
@@ -716,14 +812,17 @@ static void replay_changed_name(void *ctx, const struct mvcc_event *e)
 	if (!i->seen || event_thread_stopping(i->event_thread) ||
 	    !split_key(i->fs, e->key, 0, &p) || !p.known)
 		return;
-	const struct event_replay s = {
-		.name = name_at(i->fs, &p, e->key, 0), .ino = e->ino, .mode = e->mode};
+	const struct event_replay s = {.at = e->rev.main,
+				       .name = name_at(i->fs, &p, e->key, 0),
+				       .ino = e->ino,
+				       .mode = e->mode};
 	struct calls_target target = target_of(i, &p);
 	if (place_parent(i->fs, &p)) {
 		replay_begin(i, &s);
 		replay_end(i, call_replay(i, (struct call){S_ISREG(e->mode) ? MODIFY : TOUCH,
 							   .target = &target}));
 	}
+	replay_on_inodes(i, e->ino, e->rev.main, MODIFY);
 	inode_put(&i->fs->inodes, p.known);
 }
 

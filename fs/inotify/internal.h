@@ -35,6 +35,9 @@ struct event_replay {
 	struct replay_name new_name; /* The target of a rename. */
 	uint64_t ino; /* The inode number of the file that is created, changed or moved. */
 	uint32_t mode;
+	/* The one inode of the file that gets the event, or NULL. If it is set, both names are in a
+	 * scratch directory, whose inode number is 0. */
+	struct inode *only;
 	/* True once the replay thread has opened the changed file. Its handle is a dummy that
 	 * writes nothing. */
 	bool opened;

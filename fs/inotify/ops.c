@@ -306,6 +306,45 @@ static struct found evict(struct fs *fs, struct inode *parent, const char *name,
 	return f;
 }
 
+/* Returns whether this is the name of the scratch directory: a bare @, which is no file's name. */
+static bool is_scratch_name(const struct fs *fs, fuse_ino_t parent, const char *name)
+{
+	return parent == FUSE_ROOT_ID && name[0] == fs->config.rev_mark && !name[1];
+}
+
+/* Answers a LOOKUP of the scratch directory, or of a name in it. The directory exists only for the
+ * replay thread, and only while it replays a change on a single inode (s->only). */
+static void lookup_scratch(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+	struct fs *fs = fs_of(req);
+	struct event_replay *s = inotify_replay_lock(fs->inotify);
+	struct inode *only = s->on ? s->only : NULL;
+	struct found f = {0};
+
+	if (only && parent == FUSE_ROOT_ID) {
+		f.inode = inode_new(&fs->inodes, INODE_VERSIONS, S_IFDIR, span_of_string(""), 0);
+		attr_synthetic(f.inode->number, S_IFDIR | 0700, &f.st);
+		f.st.st_uid = geteuid();
+		f.st.st_gid = getegid();
+	} else if (only && is_replayed_name(fs, &s->name, parent, name)) {
+		s->name.looked_up = true;
+		f.inode = only;
+		inode_remember(&fs->inodes, only);
+		pthread_mutex_lock(&only->file.lock);
+		file_stat(&only->file, &f.st);
+		pthread_mutex_unlock(&only->file.lock);
+		f.st.st_nlink = 1; /* An unlink then raises IN_DELETE_SELF. */
+	} else {
+		s->new_name.looked_up = true;
+	}
+	inotify_replay_unlock(fs->inotify);
+	struct request *rq = request_new(fs, req);
+	if (f.inode)
+		entry_reply(rq, f.inode, &f.st, 0, f.inode == only ? 0 : ATTR_DAY_SECONDS);
+	else
+		request_reply(rq, -ENOENT);
+}
+
 /* Shows the replay its names as they were before the change, or postpones it (must_wait). */
 static void recognise_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
@@ -317,6 +356,10 @@ static void recognise_lookup(fuse_req_t req, fuse_ino_t parent, const char *name
 	}
 	if (inotify_dir_mover(fs->inotify)->calling) {
 		dir_mover_lookup(inotify_dir_mover(fs->inotify), req, parent, name);
+		return;
+	}
+	if (is_scratch_name(fs, parent, name) || inode_of(fs, parent)->kind == INODE_VERSIONS) {
+		lookup_scratch(req, parent, name);
 		return;
 	}
 	struct event_replay *s = inotify_replay_lock(fs->inotify);
@@ -338,6 +381,8 @@ static void recognise_lookup(fuse_req_t req, fuse_ino_t parent, const char *name
 		if (n->ino)
 			f = replay_inode(fs, inode_of(fs, parent), n, s->before, n->ino, n->mode,
 					 s->new_name.name != NULL);
+		if (f.inode)
+			inode_note_notified(f.inode, s->at);
 	} else if (s->on) {
 		f = evict(fs, inode_of(fs, parent), name,
 			  s->name.obstacle ? &s->name : &s->new_name);
@@ -366,8 +411,10 @@ static struct found replay_create(fuse_req_t req, fuse_ino_t parent, const char 
 		return f;
 	if (is_replayed_name(fs, &s->name, parent, name) && !s->name.ino)
 		f = replay_inode(fs, inode_of(fs, parent), &s->name, s->at, s->ino, s->mode, false);
-	if (f.inode)
+	if (f.inode) {
 		s->opened = true;
+		inode_note_notified(f.inode, s->at);
+	}
 	unlock_replay(req);
 	if (!f.inode)
 		request_refuse(req, -ECANCELED);
@@ -431,6 +478,15 @@ static void recognise_create(fuse_req_t req, fuse_ino_t parent, const char *name
 	request_end(rq);
 }
 
+/* Returns whether a call on `n` raises the replay's event, and notes that. With a cached name, no
+ * LOOKUP has chosen this inode. */
+static bool reaches_replayed_file(const struct event_replay *s, struct inode *n)
+{
+	if (n->ino == s->ino)
+		inode_note_notified(n, s->at);
+	return n->ino == s->ino;
+}
+
 /* Lets the replay open only the changed file itself, and gives it a dummy handle. */
 static void recognise_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 {
@@ -443,7 +499,7 @@ static void recognise_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info
 	struct event_replay *s = lock_replay_or_fail(req);
 	if (!s)
 		return;
-	bool is_replayed = inode_of(fs, ino)->ino == s->ino;
+	bool is_replayed = reaches_replayed_file(s, inode_of(fs, ino));
 	s->opened = is_replayed;
 	unlock_replay(req);
 	struct request *rq = request_new(fs, req);
@@ -472,7 +528,7 @@ static void recognise_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr,
 	if (!s)
 		return;
 	struct inode *n = inode_of(fs, ino);
-	bool is_replayed = n->ino == s->ino;
+	bool is_replayed = reaches_replayed_file(s, n);
 	unlock_replay(req);
 	if (is_replayed && n->kind == INODE_DIR) {
 		op_getattr(req, ino, NULL);

@@ -44,6 +44,18 @@ const atomic_uint *mirror_locks_held(const struct fs *fs)
 	return &locks_of_mirror(fs)->held;
 }
 
+bool mirror_locks_exist(struct fs *fs, uint64_t ino)
+{
+	struct mirror_locks *t = locks_of_mirror(fs);
+
+	pthread_mutex_lock(&t->lock);
+	const struct handle *h = LIST_FIRST(&t->holders);
+	while (h && (h->inode->kind != INODE_FILE || h->inode->ino != ino))
+		h = LIST_NEXT(h, mirror_holders);
+	pthread_mutex_unlock(&t->lock);
+	return h != NULL;
+}
+
 /* --- the table; the caller holds t->lock --- */
 
 static bool is_same_file(const struct inode *a, const struct inode *b)

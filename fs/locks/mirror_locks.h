@@ -7,7 +7,7 @@
 #define TALLY_FS_LOCKS_MIRROR_LOCKS_H
 
 #include "fs/fuse/handle.h"
-#include "fs/locks/lock_request.h"
+#include "fs/fuse/request.h"
 
 struct mirror_locks *mirror_locks_new(void);
 void mirror_locks_free(struct mirror_locks *t);
@@ -15,6 +15,8 @@ void mirror_locks_free(struct mirror_locks *t);
 void mirror_locks_end(struct mirror_locks *t);
 /* Returns the counter of the flock(2) locks that are held. */
 const atomic_uint *mirror_locks_held(const struct fs *fs);
+/* Returns whether the file `ino` has a flock(2) lock. On a member, this is always false. */
+bool mirror_locks_exist(struct fs *fs, uint64_t ino);
 
 /* Takes or releases the lock that rq->ask describes, replies, and ends the request. */
 void mirror_locks_serve(struct request *rq, bool unlock);

@@ -297,6 +297,7 @@ static struct directory_listing *listing_of(const struct directory *d, off_t off
 
 /* The state of one call of directory_read. */
 struct reading {
+	struct aliases *aliases;
 	struct directory *d;
 	struct directory_listing *l;
 	size_t index;  /* The index of the next entry to emit, counting "." and "..". */
@@ -316,7 +317,7 @@ struct reading {
 /* Adds an entry to the reply and advances r->index, or sets r->full if it does not fit. */
 static void emit_entry(struct reading *r, const char *name, uint64_t ino, uint64_t rev, mode_t mode)
 {
-	r->st.st_ino = attr_ino(ino, rev);
+	r->st.st_ino = rev ? attr_ino(ino, rev) : aliases_get(r->aliases, ino).st_ino;
 	r->st.st_mode = mode;
 	r->full = !r->take(r->ctx, name, &r->st, offset_of(r->l, r->index + 1));
 	r->index += !r->full;
@@ -456,7 +457,8 @@ int directory_read(struct fs *fs, struct directory *d, off_t offset, directory_t
 		   void *ctx)
 {
 	const struct inode *n = d->inode;
-	struct reading r = {.d = d,
+	struct reading r = {.aliases = &fs->inodes.aliases,
+			    .d = d,
 			    .l = listing_of(d, offset),
 			    .index = index_of(offset),
 			    .take = take,

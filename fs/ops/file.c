@@ -13,6 +13,7 @@
 #include "fs/locks/locks.h"
 #include "fs/sync/direct_read.h"
 #include "fs/sync/held_save.h"
+#include "fs/sync/renumber.h"
 #include "fs/sync/revalidate.h"
 #include "fs/sync/writeback.h"
 #include "fs/sync/writeback_drop.h"
@@ -476,11 +477,17 @@ void op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 {
 	struct fs *fs = fs_of(req);
 	struct handle *h = handle_of(fs, file);
+	struct inode *n = inode_of(fs, ino);
 
-	(void)ino;
-	if (h->inode->kind == INODE_FILE)
+	if (n->kind == INODE_FILE)
 		writeback_release(fs, h);
 	locks_drop_handle(fs, h);
+	inode_hold(&fs->inodes, n);
 	handle_close(fs, h);
+	/* This handle may have kept the file's number from changing. A linearizable mount decides
+	 * that at the next LOOKUP, but a serial one would get none for 10 seconds. */
+	if (!fs->config.linearizable)
+		renumber_if_needed(fs, n);
+	inode_put(&fs->inodes, n);
 	fuse_reply_err(req, 0);
 }

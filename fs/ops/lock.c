@@ -61,6 +61,18 @@ static void set_range(struct lock *to, const struct flock *from)
 	to->pid = (uint32_t)from->l_pid;
 }
 
+/* Notes that the handle locks parts of the file, as a database does. Its file then keeps its inode
+ * number between transactions too (fs/sync/renumber.h). SQLite identifies a file by that number,
+ * and two connections of one process would release each other's locks if they saw different
+ * ones. */
+static void note_range_locker(struct handle *h)
+{
+	pthread_mutex_lock(&h->inode->file.lock);
+	h->inode->open.range_lockers += !h->locks_ranges;
+	h->locks_ranges = true;
+	pthread_mutex_unlock(&h->inode->file.lock);
+}
+
 void op_setlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file, struct flock *lock,
 	      int waits)
 {
@@ -68,6 +80,8 @@ void op_setlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file, struc
 
 	set_range(&rq->ask->lock, lock);
 	rq->ask->waits = waits;
+	if (lock->l_len && rq->inode->kind == INODE_FILE)
+		note_range_locker(rq->handle);
 	lock_or_unlock(rq, lock->l_type == F_UNLCK);
 }
 

@@ -13,6 +13,7 @@
 #include "fs/stale/retry.h"
 #include "fs/stale/stale_dir.h"
 #include "fs/sync/held_save.h"
+#include "fs/sync/renumber.h"
 #include "fs/sync/revalidate.h"
 #include "fs/virtual/control.h"
 #include "fs/virtual/history.h"
@@ -157,6 +158,8 @@ static void lookup_now(struct request *rq, int error)
 		there = revalidate_entry(rq, rq->name, &r, &rq->attr);
 		permission_follow_since(rq->fs, there, revision);
 	}
+	if (!error)
+		renumber_if_needed(rq->fs, there);
 	if (error == -ENOENT && may_name_a_time(rq)) {
 		record_done(&r);
 		lookup_unreserved(rq);

@@ -22,6 +22,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 static struct request *named_request(fuse_req_t req, fuse_ino_t parent, const char *name)
@@ -154,8 +155,10 @@ void op_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, 
 /* Completes a LINK, and gives the file's in-memory inodes the new link count. */
 static void link_done(struct request *rq, int error)
 {
-	if (!error)
+	if (!error) {
+		inode_note_notified(rq->new_parent, rq->op.result.revision);
 		revalidate_made_here(rq->fs, NULL, &rq->op.result.attr);
+	}
 	if (error == -ESTALE && revalidate_is_deleted(rq->fs, rq->new_parent))
 		error = stale_name_refuse_deleted(rq, rq->new_parent);
 	make_name_done(rq, error);
@@ -280,10 +283,34 @@ void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 		check_dirs(rq, false, rmdir_submit); /* The name may be cached: no LOOKUP. */
 }
 
+/* Returns when a program last got a dentry for the inode. */
+static int64_t last_named_ns(const struct inode *n)
+{
+	return MAX(n->dentry.walked_ns, n->dentry.named_ns);
+}
+
+/* The kernel raises the inotify events of an unlink or rename on the inode that it has for the
+ * name, which is the one that it got last. fs/inotify raises them on the file's other inodes. */
+static void note_notified(struct fs *fs, uint64_t ino, uint64_t revision)
+{
+	struct inode **found = NULL, *named = NULL;
+	size_t count = fs->config.inotify ? inodes_of(&fs->inodes, ino, &found) : 0;
+
+	for (size_t i = 0; i < count; i++)
+		if (!named || last_named_ns(found[i]) > last_named_ns(named))
+			named = found[i];
+	if (named)
+		inode_note_notified(named, revision);
+	for (size_t i = 0; i < count; i++)
+		inode_put(&fs->inodes, found[i]);
+	free(found);
+}
+
 /* Updates the in-memory inodes for all versions of the file `ino`, after the request's command has
  * moved or removed one of the file's names. */
 static void name_changed(struct request *rq, uint64_t ino)
 {
+	note_notified(rq->fs, ino, rq->op.result.revision);
 	stale_name_changed_here(rq->fs, ino, rq->op.result.revision);
 	revalidate_names(rq->fs, ino);
 }

@@ -21,6 +21,7 @@
 #include "fs/sync/held_save.h"
 #include "fs/sync/idle_timer.h"
 #include "fs/sync/internal.h"
+#include "fs/sync/renumber.h"
 #include "fs/sync/writeback.h"
 #include "fs/sync/writeback_drop.h"
 
@@ -335,9 +336,12 @@ static void follow_file(struct fs *fs, struct inode *n, uint64_t revision)
 	bool waits = behind && writeback_in_flight(n);
 	if (behind && !waits)
 		follow_now(fs, n);
+	bool keeps_old_content = n->open.handles && n->version.superseded;
 	pthread_mutex_unlock(&n->file.lock);
 	if (waits)
 		follow_after_writeback(fs, n, revision);
+	else if (keeps_old_content)
+		renumber_if_needed(fs, n);
 }
 
 static void follow_again(struct request *rq, int error)

@@ -12,9 +12,10 @@
 #define FIRST_PID 5000000
 
 static const struct scene *const scenes[] = {
-	&scene_files,   &scene_directories, &scene_directories, &scene_saves,      &scene_saves,
-	&scene_appends, &scene_rights,      &scene_locks,       &scene_creates,    &scene_outage,
-	&scene_renames, &scene_labels,      &scene_reopens,     &scene_held_counts};
+	&scene_files,   &scene_directories, &scene_directories, &scene_saves,
+	&scene_saves,   &scene_appends,     &scene_rights,      &scene_locks,
+	&scene_creates, &scene_outage,      &scene_renames,     &scene_labels,
+	&scene_reopens, &scene_held_counts, &scene_numbers,     &scene_stable_numbers};
 
 struct order order;
 

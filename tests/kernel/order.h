@@ -25,7 +25,7 @@ struct scene {
 };
 extern const struct scene scene_files, scene_directories, scene_saves, scene_appends, scene_rights,
 	scene_locks, scene_creates, scene_outage, scene_renames, scene_labels, scene_reopens,
-	scene_held_counts;
+	scene_held_counts, scene_numbers, scene_stable_numbers;
 
 /* The order that is being played. */
 extern struct order {

@@ -62,9 +62,10 @@ BEGIN {
 	home["store/store.h"] = "store/node/server"
 	home["cmd/tallyctl/main.c"] = "cmd/tallyctl/cli"
 	home["fs/fs.h"] = "fs/inode"
-	# Earlier folders of fs/ may ask these four modules.
+	# Earlier folders of fs/ may ask these five modules.
 	home["fs/stale/stale_dir.h"] = "fs/cache"
 	home["fs/locks/fence.h"] = home["fs/locks/lock_lease.h"] = "fs/sync"
+	home["fs/locks/mirror_locks.h"] = "fs/sync"
 	split("errno inttypes limits stdbool stddef stdint stdlib string", pure, " ")
 	for (i in pure) allowed[pure[i] ".h"] = 1
 	mvcc = "store/machine/mvcc"

@@ -318,6 +318,83 @@ static void a_watched_file_gets_move_self_and_delete_self(void **state)
 	close_watch(&x);
 }
 
+/* Gives each of the watches 1 to 3 the inode of another version of d/f. */
+static void watch_three_versions(struct world *x)
+{
+	int kept[3];
+
+	for (int watch = 1; watch <= 3; watch++) {
+		shell(x->there, path("seq %d 9 > d/f", watch));
+		cluster_settle(x->c);
+		/* An open inode keeps its version, so the name gets a new inode. */
+		kept[watch - 1] = open(path("%s/d/f", x->here), O_RDONLY | O_CLOEXEC);
+		watcher_add(&x->w, watch, path("%s/d/f", x->here));
+	}
+	assert_true(x->w.watches[1] != x->w.watches[2] && x->w.watches[2] != x->w.watches[3]);
+	for (int i = 0; i < 3; i++)
+		assert_int_equal(close(kept[i]), 0);
+}
+
+static int occurrences(const char *text, const char *word)
+{
+	int count = 0;
+
+	for (const char *at = strstr(text, word); at; at = strstr(at + 1, word))
+		count++;
+	return count;
+}
+
+/* The script must raise `event` once on each of the watches 1 to 3, and `in_directory` once. */
+static void assert_each_watch_gets(struct world *x, const char *by, const char *script,
+				   const char *event, const char *in_directory)
+{
+	collect_events(x);
+	x->w.size = 0;
+	x->w.seen[0] = '\0';
+	shell(by, script);
+	collect_events(x);
+	for (int watch = 1; watch <= 3; watch++)
+		if (occurrences(x->w.seen, path("%d.%s ", watch, event)) != 1)
+			cluster_fail("%s: watch %d needs one %s: %s", script, watch, event,
+				     x->w.seen);
+	assert_int_equal(occurrences(x->w.seen, in_directory), 1);
+}
+
+static void assert_all_versions_get_events(struct world *x, const char *by)
+{
+	watch_three_versions(x);
+	assert_each_watch_gets(x, by, "echo new > d/f", "close_write", "close_write:f ");
+	assert_each_watch_gets(x, by, "echo more >> d/f", "close_write", "close_write:f ");
+	assert_each_watch_gets(x, by, "chmod 600 d/f", "attrib", "attrib:f ");
+	assert_each_watch_gets(x, by, "mv d/f d/g", "move_self", "moved_to:g ");
+	assert_each_watch_gets(x, by, "rm d/g", "delete_self", "delete:g ");
+	watch_three_versions(x);
+	assert_each_watch_gets(x, by, "sed -i s/9/0/ d/f", "delete_self", "moved_to:f ");
+	assert_true(file_is(path("%s/d/f", x->here), "3\n4\n5\n6\n7\n8\n0\n"));
+}
+
+static void a_watch_on_an_old_version_gets_each_later_event_once(void **state)
+{
+	struct world x;
+
+	(void)state;
+	start_and_watch_d(&x, "inotify");
+	assert_all_versions_get_events(&x, x.there);
+	assert_all_versions_get_events(&x, x.here);
+	close_watch(&x);
+}
+
+static void a_watch_on_an_old_version_gets_events_on_a_serial_kept_mount(void **state)
+{
+	struct world x;
+
+	(void)state;
+	start_and_watch_d(&x, "inotify,consistency=serial,keep_mount=5s");
+	assert_all_versions_get_events(&x, x.there);
+	assert_all_versions_get_events(&x, x.here);
+	close_watch(&x);
+}
+
 /* A watch on a file keeps no directory in the kernel's cache. The prefix "1." marks the events of
  * watch 1. */
 static void a_file_is_watched_without_its_directory(void **state)
@@ -646,6 +723,8 @@ int main(void)
 		TEST(remote_changes_raise_events_on_a_serial_mount),
 		TEST(a_read_only_mount_has_events_and_stays_read_only),
 		TEST(a_watched_file_gets_move_self_and_delete_self),
+		TEST(a_watch_on_an_old_version_gets_each_later_event_once),
+		TEST(a_watch_on_an_old_version_gets_events_on_a_serial_kept_mount),
 		TEST(a_file_is_watched_without_its_directory),
 		TEST(a_watch_follows_a_remote_rename_of_its_parent),
 		TEST(changes_by_tallyctl_raise_events),

@@ -1,0 +1,166 @@
+/* Tests the inode number of a file that another machine rewrites while it is open here. The kernel
+ * model has the races (tests/kernel/scene_numbers.c). These tests cover what it lacks: listings,
+ * fcntl(2) locks, mirrors and restarts. */
+#include "tests/lib/cluster.h"
+#include "tests/lib/files.h"
+#include "tests/lib/mirrors.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum { THERE, HERE }; /* node indexes */
+
+static const char *file_on(const struct cluster *c, int node)
+{
+	return path("%s/f", c->nodes[node].mount);
+}
+
+static void save_there(struct cluster *c, const char *text)
+{
+	assert_int_equal(file_write(file_on(c, THERE), text), 0);
+	cluster_settle(c);
+}
+
+/* Returns the number that the name shows here. stat(2) and readdir(3) must agree. */
+static ino_t number_of_name(struct cluster *c)
+{
+	struct stat st;
+
+	cluster_settle(c);
+	assert_int_equal(stat(file_on(c, HERE), &st), 0);
+	DIR *dir = opendir(c->nodes[HERE].mount);
+	const struct dirent *entry = readdir(dir);
+	while (strcmp(entry->d_name, "f") != 0)
+		entry = readdir(dir);
+	const ino_t listed = entry->d_ino;
+	closedir(dir);
+	assert_int_equal(listed, st.st_ino);
+	return st.st_ino;
+}
+
+static ino_t number_of_descriptor(int fd)
+{
+	struct stat st;
+
+	assert_int_equal(fstat(fd, &st), 0);
+	return st.st_ino;
+}
+
+static int open_here(const struct cluster *c, int flags)
+{
+	int fd = open(file_on(c, HERE), flags | O_CLOEXEC);
+
+	assert_true(fd >= 0);
+	return fd;
+}
+
+static void assert_number_changes_only_for_a_reader_of_old_content(struct cluster *c)
+{
+	save_there(c, "one");
+	const ino_t first = number_of_name(c);
+	save_there(c, "nobody has the file open");
+	assert_int_equal(number_of_name(c), first);
+
+	int reader = open_here(c, O_RDONLY);
+	assert_int_equal(file_append(file_on(c, THERE), ", and an append is followed"), 0);
+	assert_int_equal(number_of_name(c), first);
+	save_there(c, "two");
+	const ino_t second = number_of_name(c);
+	assert_int_not_equal(second, first);
+	assert_int_equal(number_of_descriptor(reader), first);
+	close(reader);
+	save_there(c, "the number does not change back");
+	assert_int_equal(number_of_name(c), second);
+
+	int holder = open_here(c, O_RDONLY);
+	assert_int_equal(flock(holder, LOCK_SH), 0);
+	save_there(c, "three");
+	assert_int_equal(number_of_name(c), second);
+	close(holder);
+}
+
+static void number_changes_only_for_a_reader_of_old_content(void **state)
+{
+	(void)state;
+	assert_number_changes_only_for_a_reader_of_old_content(cluster_up(2, NULL));
+}
+
+static void a_mirror_renumbers_files_as_a_member_does(void **state)
+{
+	(void)state;
+	struct cluster *c = mirrors_cluster(1, NULL);
+	assert_int_equal(mirror_up(c, mirror_key_file(c, THERE, "web"), "1", NULL), HERE);
+	assert_number_changes_only_for_a_reader_of_old_content(c);
+}
+
+static void number_changes_once_the_last_writer_closes_on_a_serial_mount(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(2, "consistency=serial");
+	save_there(c, "one");
+	int reader = open_here(c, O_RDONLY), writer = open_here(c, O_RDWR);
+	save_there(c, "two");
+	assert_int_equal(number_of_name(c), number_of_descriptor(writer));
+	close(writer);
+	assert_int_not_equal(number_of_name(c), number_of_descriptor(reader));
+	close(reader);
+}
+
+/* A read-only connection of SQLite holds no lock between its transactions. */
+static void number_stays_while_a_reader_uses_range_locks(void **state)
+{
+	struct flock range = {.l_type = F_RDLCK, .l_start = 1 << 30, .l_len = 1};
+
+	(void)state;
+	struct cluster *c = cluster_up(2, NULL);
+	save_there(c, "one");
+	int reader = open_here(c, O_RDONLY), database = open_here(c, O_RDONLY);
+	assert_int_equal(fcntl(database, F_SETLK, &range), 0);
+	range.l_type = F_UNLCK;
+	assert_int_equal(fcntl(database, F_SETLK, &range), 0);
+	save_there(c, "two");
+	assert_int_equal(number_of_name(c), number_of_descriptor(database));
+	close(database);
+	assert_int_not_equal(number_of_name(c), number_of_descriptor(reader));
+	close(reader);
+}
+
+static void a_new_number_survives_a_restart_of_the_daemon(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(3, "keep_mount=30s");
+	save_there(c, "one");
+	int first = open_here(c, O_RDONLY);
+	save_there(c, "two");
+	int second = open_here(c, O_RDONLY);
+	const ino_t number = number_of_name(c);
+	close(first);
+	node_kill(c, HERE);
+	node_start(c, HERE);
+	assert_int_equal(number_of_name(c), number);
+
+	node_kill(c, HERE);
+	assert_int_equal(file_write(file_on(c, THERE), "three"), 0);
+	node_start(c, HERE);
+	assert_int_not_equal(number_of_name(c), number);
+	assert_int_equal(number_of_descriptor(second), number);
+	close(second);
+}
+
+#define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(number_changes_only_for_a_reader_of_old_content),
+		TEST(a_mirror_renumbers_files_as_a_member_does),
+		TEST(number_changes_once_the_last_writer_closes_on_a_serial_mount),
+		TEST(number_stays_while_a_reader_uses_range_locks),
+		TEST(a_new_number_survives_a_restart_of_the_daemon),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
