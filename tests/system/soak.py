@@ -208,6 +208,8 @@ def check_growth(samples):
 
 
 assert MINUTES >= 4, "SOAK_MINUTES must be at least 4"
+# The daemons inherit this. glibc's per-thread cache fills so slowly that it looks like a leak.
+os.environ["GLIBC_TUNABLES"] = "glibc.malloc.tcache_count=0"
 isolate(WORK)
 install(WORK, BUILD)
 n = {i: Machine(i, "", WORK, None, None) for i in MACHINES}
