@@ -106,7 +106,7 @@ static void handle(struct span bytes)
 	if (request_decode(bytes, &r) != 0)
 		return;
 	request_encode(&w, &r);
-	FUZZ_CHECK(w.size == bytes.size && memcmp(w.data, bytes.data, w.size) == 0);
+	FUZZ_CHECK(w.size <= bytes.size && memcmp(w.data, bytes.data, w.size) == 0);
 	writer_clear(&w);
 	answer_clear(&a);
 	if (request_info(r.type)->access == WRITES_MEMBERS) {

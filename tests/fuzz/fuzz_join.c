@@ -87,7 +87,8 @@ static void messages(struct span bytes)
 		admit_request_encode(&w, &q);
 	else if (admit_reply_decode(bytes, &a) == 0)
 		admit_reply_encode(&w, &a);
-	FUZZ_CHECK(w.size == 0 || span_equal(bytes, (struct span){w.data, w.size}));
+	FUZZ_CHECK(w.size == 0 ||
+		   (w.size <= bytes.size && memcmp(w.data, bytes.data, w.size) == 0));
 	writer_free(&w);
 }
 

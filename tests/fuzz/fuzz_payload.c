@@ -24,6 +24,12 @@ static void same(const struct writer *w, struct span bytes)
 	FUZZ_CHECK(w->size == bytes.size && memcmp(w->data, bytes.data, w->size) == 0);
 }
 
+/* For a message whose decoder ignores later bytes. */
+static void same_start(const struct writer *w, struct span bytes)
+{
+	FUZZ_CHECK(w->size <= bytes.size && memcmp(w->data, bytes.data, w->size) == 0);
+}
+
 static void join(struct span bytes)
 {
 	struct join_request ask;
@@ -32,12 +38,12 @@ static void join(struct span bytes)
 
 	if (join_request_decode(bytes, &ask) == 0) {
 		join_request_encode(&ask, &w);
-		same(&w, bytes);
+		same_start(&w, bytes);
 	}
 	writer_clear(&w);
 	if (join_answer_decode(bytes, &answer) == 0) {
 		join_answer_encode(&answer, &w);
-		same(&w, bytes);
+		same_start(&w, bytes);
 	}
 	writer_free(&w);
 }

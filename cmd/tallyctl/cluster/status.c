@@ -344,7 +344,7 @@ static int status_report_failure(struct ctl *ctl, const struct client_call *call
 }
 
 /* Prints the pending rollback of an unconfirmed revision, or appends it to `list` unless that is
- * NULL. A node of version 0.7.0 reports neither the path nor the deadline. */
+ * NULL. The path and the deadline are missing if the node could not read its drafts. */
 static void status_rollback(struct span status, uint64_t revision, json_t *list)
 {
 	char name[32], line[512], when[TIMESTAMP_BYTES] = "its deadline", *rest;

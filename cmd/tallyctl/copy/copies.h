@@ -11,8 +11,7 @@ struct copy_list {
 	size_t capacity;
 };
 
-/* Reads the options of all copies that the caller may see, including those that have a problem. A
- * copy of version 0.6.0 has an empty ID. */
+/* Reads the options of all copies that the caller may see, including those that have a problem. */
 void copy_list_read(struct copy_list *out);
 void copy_list_free(struct copy_list *l);
 

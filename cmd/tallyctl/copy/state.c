@@ -6,7 +6,7 @@
  *	u32    a checksum of the PATHs and the name
  *	u64    origin, installs, in_doubt_lease
  *	u8     in_doubt_confirms
- *	u32    unused; 0.7.0 has a counter here
+ *	u32    unused
  *	list   good, base, sent, in_doubt (files.c)
  *
  * "rejected" has a u32 checksum of the files that have last failed, a u8 that is 1 if they must not

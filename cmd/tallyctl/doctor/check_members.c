@@ -161,7 +161,7 @@ static void check_options(struct findings *f, const struct overview_member *self
 	}
 }
 
-/* Warns if only the partner of `m` has `handover`. Version 0.7.0 reports neither value. */
+/* Warns if only the partner of `m` has `handover`. */
 static void check_handover(struct findings *f, const struct overview *v,
 			   const struct overview_member *m)
 {

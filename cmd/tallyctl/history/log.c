@@ -58,7 +58,7 @@ static int log_end(struct log_output *out, int status)
 	return status;
 }
 
-/* The rollback of --confirm stores no text, because it must also work next to version 0.7.0. */
+/* The rollback of --confirm stores no text, but only a code in its author. */
 static struct span log_message(const struct name_change *c)
 {
 	if (!c->author.undoes_unconfirmed)

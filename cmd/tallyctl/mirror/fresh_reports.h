@@ -13,7 +13,7 @@
 /* Asks each member of `v` that is up, and waits about a second at most. The node's next overview
  * has the reports. Both arrays have an element for each member. A member that is marked in `holds`
  * answers once its watchers have changed, or after a fraction of a second. An answer is the
- * fleet_cursor_of the reported watchers, 0 from version 0.7.0, or FRESH_UNANSWERED. */
+ * fleet_cursor_of the reported watchers, or FRESH_UNANSWERED. */
 void fresh_reports_ask(struct ctl *ctl, int endpoint, const struct overview *v, const bool holds[],
 		       int64_t answers[]);
 /* Updates `v` once each member counts as down, or has answered and has no watcher that is only

@@ -138,7 +138,7 @@ static bool owes_report(const struct watcher_wait *w, const struct overview *v,
 
 	if (!answer)
 		return overview_is_up(m);
-	return cursor && m != overview_self(v) && cursor != fleet_cursor_of(&m->report.watchers);
+	return m != overview_self(v) && cursor != fleet_cursor_of(&m->report.watchers);
 }
 
 /* A mirror can't be asked. But a report that names the new revision was made after the publish. */
@@ -155,8 +155,7 @@ static bool mirror_is_fresh(const struct awaited_change *p, struct span watchers
 bool watcher_wait_knows_all(struct watcher_wait *w, const struct inventory *c)
 {
 	for (unsigned i = 0; i < c->overview.count; i++)
-		if (!json_integer_value(
-			    json_object_get(w->answers, c->overview.members[i].who.name)))
+		if (!json_object_get(w->answers, c->overview.members[i].who.name))
 			return false;
 	for (size_t i = 0; i < c->count; i++)
 		if (!mirror_is_fresh(w->published, c->rows[i].watchers))

@@ -237,10 +237,7 @@ static int open_copy(struct adoption *a)
 	copy_id_of_path(a->paths[0], a->id);
 	if (copy_find(a->paths[0], &existing, real)) {
 		memcpy(a->id, existing.id, sizeof(a->id));
-		const int status = a->id[0] ? CTL_DONE : ctl_refuse("%s", existing.problem);
 		copy_options_free(&existing);
-		if (status != CTL_DONE)
-			return status;
 	}
 	if (!(a->ctl->options->dry_run ? copy_read : copy_lock)(a->id, &a->copy))
 		return ctl_refuse("%s", o->problem);

@@ -132,7 +132,7 @@ int adopt_recipes(const char *const *names, struct copy *c, struct copy_options 
 		ctl_message("this copy keeps its commands; to drop them, first run: tallyctl "
 			    "unadopt %s",
 			    shell_word(c->options.paths[0]).text);
-	/* This is no key of the options file, because a running 0.7.0 would reject that. */
+	/* This is no key of the options file, because a running 0.8.0 would reject that. */
 	if (c->locked && is_listed(names, "none"))
 		(void)!mknodat(c->fd, COPY_NO_RECIPE, S_IFREG | 0600, 0);
 	else if (c->locked && names[0])

@@ -286,7 +286,7 @@ static void step_plan(struct step *s)
 	s->window = dedup_table_get(&s->a->dedup, s->c->id.origin);
 	bool seen = dedup_has_seen(s->window, s->c->id.epoch, s->c->id.sequence);
 	/* Preallocated inode numbers survive a node's restart, unless its first command is "bare"
-	 * (has no format mark). Version 0.7.0 drops them then, and all versions must agree. */
+	 * (has no format mark). Version 0.8.0 drops them then, and all versions must agree. */
 	if (s->c->id.epoch > s->window->epoch && s->c->bare)
 		memset(s->window->numbers, 0, sizeof(s->window->numbers));
 	s->fresh = dedup_admit(s->window, &s->c->id, &s->moved);

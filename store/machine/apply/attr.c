@@ -30,12 +30,18 @@ static void set_owner(const struct command *c, uint32_t mask, struct record *r)
 		r->gid = c->set.gid;
 }
 
-/* Applies a chmod to the mode and the ACL. Unless `setgid`, the set-group-ID bit is dropped. */
+/* Returns the mode that a chmod gives `r`. Unless `setgid`, the set-group-ID bit is dropped. */
+static uint32_t mode_after_chmod(const struct command *c, const struct record *r, bool setgid)
+{
+	return (r->mode & S_IFMT) | (c->mode & (setgid ? 07777 : 07777 & ~S_ISGID));
+}
+
+/* Applies a chmod to the mode and the ACL. */
 static void set_mode(const struct command *c, struct change *at, bool setgid)
 {
 	struct record *r = &at->record;
 	struct writer xattrs = {0};
-	r->mode = (r->mode & S_IFMT) | (c->mode & (setgid ? 07777 : 07777 & ~S_ISGID));
+	r->mode = mode_after_chmod(c, r, setgid);
 	if (acl_chmod(r->xattrs, r->mode, &xattrs))
 		plan_set_xattrs(at, &xattrs);
 }
@@ -64,6 +70,33 @@ static int set_size(struct plan *p, const struct command *c, struct change *at, 
 	return err < 0 ? err : content_edit(p, at, &e, resized);
 }
 
+static bool chmod_keeps_acl(const struct record *r)
+{
+	struct writer xattrs = {0};
+	bool same = !acl_chmod(r->xattrs, r->mode, &xattrs) ||
+		    span_equal(span_of_writer(&xattrs), r->xattrs);
+	writer_free(&xattrs);
+	return same;
+}
+
+/* Returns true for a chmod or chown that would leave the owner, the mode and the ACL as they are.
+ * Many containers run these on their whole volume at each start. If that made revisions, on-change
+ * would restart such a container forever. A chown that clears a set-ID bit is a change. */
+static bool changes_nothing(const struct command *c, const struct record *now)
+{
+	const uint32_t mask = c->set.mask;
+	struct record after = *now;
+	if (mask & ~(uint32_t)SET_PERMISSIONS)
+		return false;
+	if (mask == 0)
+		attr_drop_privileges(c, &after);
+	set_owner(c, mask, &after);
+	if (mask & SET_MODE)
+		after.mode = mode_after_chmod(c, now, rights_may_setgid(c, now));
+	return after.uid == now->uid && after.gid == now->gid && after.mode == now->mode &&
+	       (!(mask & SET_MODE) || chmod_keeps_acl(now));
+}
+
 int apply_setattr(struct plan *p, const struct command *c)
 {
 	struct change *at;
@@ -76,6 +109,8 @@ int apply_setattr(struct plan *p, const struct command *c)
 	p->target = at;
 	/* An empty mask is chown(-1, -1), which clears the set-ID bits except on a directory. */
 	if (c->set.mask == 0 && change_is_dir(at))
+		return 0;
+	if (c->format >= MVCC_FORMAT_10 && changes_nothing(c, &at->record))
 		return 0;
 	plan_update(p, at);
 	if (c->set.mask == 0)

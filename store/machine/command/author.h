@@ -5,8 +5,7 @@
  * optionally the details: u8 own_save, u32 login_uid, bytes login
  *
  * The names must fit their fields, and must not contain a NUL. If login_uid is 0, `login` is no
- * name, but empty or a code: the byte 1 means undoes_unconfirmed. Version 0.7.0 stores and passes
- * on that byte without using it, so a code needs no new format. */
+ * name, but empty or a code: the byte 1 means undoes_unconfirmed. */
 #ifndef TALLY_STORE_MACHINE_COMMAND_AUTHOR_H
 #define TALLY_STORE_MACHINE_COMMAND_AUTHOR_H
 

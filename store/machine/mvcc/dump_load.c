@@ -318,7 +318,7 @@ int mvcc_mark_loaded(const char *dir)
 	struct backend b = {0};
 	struct state s;
 	MDB_txn *txn;
-	int error = backend_peek(dir, &s);
+	int error = backend_peek(dir, &s, NULL);
 	if (error)
 		return error;
 	error = backend_open_filling(&b, &(struct backend_config){.dir = dir}, NULL);

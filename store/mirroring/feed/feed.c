@@ -417,17 +417,14 @@ static bool has_no_changes(const struct shared_page *s)
 static const struct shared_page *read_shared(struct feed *f, const struct waiter *w)
 {
 	const bool deltas = w->request.deltas;
-	const uint64_t slot = w->paths_hash + w->scanned + (deltas ? SHARED_PAGES / 2 : 0) +
-			      (w->request.messages ? SHARED_PAGES / 4 : 0);
+	const uint64_t slot = w->paths_hash + w->scanned + (deltas ? SHARED_PAGES / 2 : 0);
 	struct shared_page *s = &f->shared[slot % SHARED_PAGES];
 
 	ASSERT(is_verified(f, w));
 	if (!s->valid || s->after != w->scanned || s->deltas != deltas ||
-	    s->page.with_messages != w->request.messages ||
 	    !paths_equal(&s->paths, &w->grant.paths)) {
 		s->valid = true;
 		s->deltas = deltas;
-		s->page.with_messages = w->request.messages;
 		s->after = w->scanned;
 		s->paths = w->grant.paths;
 		s->error = page_history(f->m, &s->paths, s->after, f->head.revision,
@@ -541,7 +538,6 @@ static void serve_bulk_request(struct feed *f, struct waiter *w)
 		serve_jump(f, w);
 	} else {
 		ASSERT(is_verified(f, w));
-		f->page.with_messages = w->request.messages;
 		int error = page_history(f->m, &w->grant.paths, w->scanned, f->head.revision,
 					 &w->request.cursor, deltas_for(f, w), &f->page);
 		reply_history(f, w, error, &f->page);

@@ -38,7 +38,7 @@ enum feed_status {
 	/* The upstream has no data yet, is overloaded, or could not pass a read barrier. */
 	FEED_UNAVAILABLE,
 	FEED_OTHER_FORMAT,  /* The upstream can't decode the request. */
-	FEED_OLD_MEMBERS,   /* Only an upstream of version 0.3.0 sends this. */
+	FEED_OLD_MEMBERS,   /* No supported version sends this. */
 	FEED_REVOKED,       /* The mirror's secret is revoked. */
 	FEED_OTHER_CLUSTER, /* The position names another cluster, or another birth number. */
 	/* The upstream has another time for the position's revision, so the two histories have
@@ -86,8 +86,7 @@ struct feed_request {
 	uint64_t labels_version; /* The version of the mirror's table of revoked labels. */
 	uint32_t wait_ms;
 	bool everything;
-	bool deltas;   /* True if the answer to FEED_FOLLOW may have ITEM_DELTA. */
-	bool messages; /* True if it may have ITEM_MESSAGE, which version 0.7.0 rejects. */
+	bool deltas; /* True if the answer to FEED_FOLLOW may have ITEM_DELTA. */
 	struct feed_cursor cursor;
 	struct span report; /* The content of a FEED_REPORT. */
 };
@@ -123,7 +122,7 @@ void feed_request_encode(struct writer *w, const struct feed_request *r);
 void feed_answer_encode_head(struct writer *w, const struct feed_answer *a);
 /* Like reader_text, but fails the reader unless the text is printable ASCII without spaces. */
 void feed_word_decode(struct reader *r, char *out, size_t size);
-/* The decoders return -EPROTONOSUPPORT for another FEED_FORMAT, and -EBADMSG if malformed. */
+/* The decoders return -EPROTONOSUPPORT for an unsupported version, and -EBADMSG if malformed. */
 int feed_request_decode(struct span bytes, struct feed_request *out);
 int feed_answer_decode(struct span bytes, struct feed_answer *out);
 

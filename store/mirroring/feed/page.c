@@ -279,7 +279,7 @@ static void add_change(struct reading *r, const struct mvcc_event *e)
 	ASSERT(paths_place(r->paths, e->key) != PATH_OUTSIDE);
 	if (!r->announced)
 		announce_revision(r);
-	if (!r->error && r->page->with_messages)
+	if (!r->error)
 		add_message(r, e->key);
 	if (r->error || (r->error = mvcc_load(r->m, e->rev, e->rev.main, &stored)))
 		return;

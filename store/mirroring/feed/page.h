@@ -12,7 +12,6 @@
 
 /* The result of a call. A zeroed page is ready for use, and a page can be used again. */
 struct page {
-	bool with_messages; /* The caller sets this if page_history may add ITEM_MESSAGE. */
 	struct writer items;
 	/* True if the page ends before what was asked for. */
 	bool more;

@@ -23,7 +23,7 @@
  * without watchers. */
 #define FLEET_CURSOR_WATCHERS 0x80000000u
 /* A cursor with this bit asks a member to read DATA/watchers again, and to send its status report.
- * The page has no rows, and its `next` is the fleet_cursor_of those watchers, or 0 from 0.7.0. If
+ * The page has no rows, and its `next` is the fleet_cursor_of those watchers. If
  * the question had that same cursor, the member first waits briefly for a change. */
 #define FLEET_CURSOR_FRESH 0x40000000u
 /* In a FEED_REPORT, a row with this label only carries the watchers of the report's sender. */

@@ -2,7 +2,7 @@
  * varint length followed by that many bytes.
  *
  *   watcher  u8 outcome, varint revision, text path, text message
- *   path     the key; optionally a zero byte, u8 kind, varint good revision, which 0.7.0 ignores
+ *   path     the key; optionally a zero byte, u8 kind, varint good revision
  *   file     u32 CRC-32C of the rest, a watcher, zeros up to WATCHER_FILE_BYTES
  *
  * In a valid watcher, the outcome is known, the revision is below 2^63, and the texts fit. */

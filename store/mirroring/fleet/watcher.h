@@ -24,7 +24,7 @@ enum watcher_outcome {
 
 /* Tells other machines how to adopt the same files. No local path or command is sent. */
 enum watcher_kind {
-	WATCHER_KIND_UNKNOWN, /* The report is from 0.7.0. */
+	WATCHER_KIND_UNKNOWN, /* The path left no space for the kind. */
 	WATCHER_ON_CHANGE,
 	WATCHER_COPY_IN_ETC,  /* A copy whose only PATH is /etc/KEY. */
 	WATCHER_COPY_IN_ROOT, /* A copy whose only PATH is /KEY. */

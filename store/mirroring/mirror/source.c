@@ -36,7 +36,7 @@ static const struct reason refusals[FEED_STATUSES] = {
 	[FEED_UNAVAILABLE] = {SEVERITY_TRANSIENT, "is busy, or has no current data"},
 	[FEED_OTHER_FORMAT] = {SEVERITY_PERMANENT,
 			       "has another version of tallyfs; upgrade the older of the two"},
-	[FEED_OLD_MEMBERS] = {SEVERITY_PERMANENT, "runs version 0.3.0; upgrade it through 0.6.0"},
+	[FEED_OLD_MEMBERS] = {SEVERITY_PERMANENT, "runs too old a version of tallyfs; upgrade it"},
 	[FEED_REVOKED] =
 		{SEVERITY_PERMANENT,
 		 "says that this key is revoked; get a new one with `tallyctl mirror key LABEL`"},

@@ -1,5 +1,5 @@
 /* admin.c: forwards membership changes and leadership transfers (admin requests, member_request.h)
- * to the leader, and returns their results. */
+ * to the leader, and returns their results. Bytes after the end of a message are ignored. */
 #include "base/assertion.h"
 #include "store/node/cluster/internal.h"
 
@@ -110,7 +110,7 @@ void membership_handle_request(struct membership *m, uint64_t from, struct reade
 	uint8_t begun = reader_u8(r);
 	uint64_t said = reader_u64(r);
 	uint64_t challenge = membership_challenge(m, from ^ number);
-	if (!m->raft || member_request_decode(r, &q) < 0 || !reader_done(r) || begun > 1 ||
+	if (!m->raft || member_request_decode(r, &q) < 0 || r->failed || begun > 1 ||
 	    q.type == MEMBER_DOWN)
 		return;
 	raft_status(m->raft, &status);
@@ -127,7 +127,7 @@ void membership_handle_result(struct membership *m, struct reader *r)
 	uint64_t number = reader_u64(r);
 	int error = (int32_t)reader_u32(r);
 	struct span text = reader_bytes(r, sizeof(why) - 1);
-	if (!reader_done(r) || error > 0)
+	if (r->failed || error > 0)
 		return;
 	snprintf(why, sizeof(why), "%.*s", (int)text.size,
 		 text.size > 0 ? (const char *)text.data : "");
@@ -146,7 +146,7 @@ void membership_handle_challenge(struct membership *m, struct reader *r)
 {
 	uint64_t number = reader_u64(r);
 	uint64_t challenge = reader_u64(r);
-	if (!reader_done(r))
+	if (r->failed)
 		return;
 	for (struct store_op *op = m->ops; op; op = op->next) {
 		if (op->request_id != number || op->challenge == challenge)

@@ -11,7 +11,7 @@
  *            u64 challenge, u8 verdict, bytes name, bytes members
  *
  * In a valid message, the requester's incarnation is not 0, and the name has 1 to STORE_NAME_MAX
- * - 1 bytes. The verdict is known, and no byte is left over. */
+ * - 1 bytes. The verdict is known. Later bytes are ignored. */
 #include "store/node/cluster/bootstrap.h"
 
 #include "base/assertion.h"
@@ -49,7 +49,7 @@ int join_request_decode(struct span bytes, struct join_request *out)
 	if (!reader_text(&r, a.who.name, sizeof(a.who.name)) ||
 	    !reader_text(&r, a.who.address, sizeof(a.who.address)))
 		return -EBADMSG;
-	if (!reader_done(&r) || wants > 1 || a.incarnation == 0 || a.who.name[0] == '\0')
+	if (r.failed || wants > 1 || a.incarnation == 0 || a.who.name[0] == '\0')
 		return -EBADMSG;
 	*out = a;
 	return 0;
@@ -81,7 +81,7 @@ int join_answer_decode(struct span bytes, struct join_answer *out)
 	if (!reader_text(&r, a.name, sizeof(a.name)))
 		return -EBADMSG;
 	a.members = reader_bytes(&r, bytes.size);
-	if (!reader_done(&r) || a.asked == 0 || a.name[0] == '\0' || a.verdict == 0 ||
+	if (r.failed || a.asked == 0 || a.name[0] == '\0' || a.verdict == 0 ||
 	    a.verdict > JOIN_LAST)
 		return -EBADMSG;
 	*out = a;

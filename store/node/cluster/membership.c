@@ -226,6 +226,11 @@ bool membership_may_bootstrap(const struct membership *m)
 	return m->identity->id == 0 && !join_heard_cluster(&m->join);
 }
 
+bool membership_has_founded(const struct membership *m)
+{
+	return identity_is_initial(m->identity) && !join_heard_cluster(&m->join);
+}
+
 bool membership_is_removed(const struct membership *m)
 {
 	return m->removed;

@@ -99,6 +99,9 @@ bool membership_is_committed(const struct membership *m);
 /* Returns true if this node may be founding a cluster: it has no id, and knows of no running
  * one. */
 bool membership_may_bootstrap(const struct membership *m);
+/* For a node that got its id in this run: returns true if it has founded the cluster, because no
+ * node that answered it was a member yet. */
+bool membership_has_founded(const struct membership *m);
 /* Returns true if this node was removed from the cluster. It must then not request votes. */
 bool membership_is_removed(const struct membership *m);
 /* Returns true if this node has the only vote, although another member is meant to vote too. */

@@ -87,7 +87,7 @@ int membership_hand_over_result(const struct membership *m, const struct raft_st
 	const struct member *other = partner(m);
 	if (!other)
 		return -ENOENT;
-	if (answers(m, other->id) && greeting(m, other->id) != GREETING_OLD_VERSION) {
+	if (answers(m, other->id)) {
 		/* A partner that has just started or still catches up may soon take the vote. */
 		if (raft_is_only_voter(m->raft) || m->now_ns - submitted_ns < MEMBER_WATCH_NS)
 			return -EINPROGRESS;

@@ -9,7 +9,7 @@
  *   u64    each field of struct hello from cluster_id to state.commit.index, in order
  *   bytes  address: a u32 length, then the text
  *
- * A hello is valid if `from` and `epoch` are not 0, and no byte is left over.
+ * A hello is valid if `from` and `epoch` are not 0. Later bytes are ignored.
  *
  * A hello can be lost, late or replayed. Each hello carries the sender's record of what the
  * receiver has made durable. The receiver believes this record only if the hello names its present
@@ -141,8 +141,13 @@ static bool hello_decode(struct span bytes, struct hello *h)
 	h->flags = reader_u8(&r);
 	for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++)
 		*numbers[i] = reader_u64(&r);
-	return reader_text(&r, h->address, sizeof(h->address)) && reader_done(&r) && h->from != 0 &&
-	       h->epoch != 0;
+	return reader_text(&r, h->address, sizeof(h->address)) && h->from != 0 && h->epoch != 0;
+}
+
+bool rollback_guard_is_too_old(struct span payload)
+{
+	struct hello h;
+	return hello_decode(payload, &h) && !(h.flags & FLAG_KNOWS_PAIRS);
 }
 
 /* --- the table of peers --- */
@@ -339,7 +344,7 @@ static void accept_checked_boot(struct rollback_guard *b, struct boot_peer *p,
 				const struct hello *h)
 {
 	p->passed_epoch = h->epoch;
-	p->greeting = h->flags & FLAG_KNOWS_PAIRS ? GREETING_KNOWS_PAIRS : GREETING_OLD_VERSION;
+	p->greeting = GREETING_KNOWS_PAIRS;
 	if (h->passed_epoch == b->config.epoch && !wal_epoch_conflicts(h->epoch, p->record.epoch))
 		p->record.epoch = h->epoch;
 	if (h->epoch != p->record.epoch)

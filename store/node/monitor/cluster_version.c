@@ -80,9 +80,27 @@ static uint32_t upgrade_exchange(struct cluster_version *v, bool complete, int64
 	return common;
 }
 
+void cluster_version_open(struct cluster_version *v)
+{
+	upgrade_to(v, MVCC_FORMAT_OLDEST);
+}
+
+bool cluster_version_note_join(struct cluster_version *v, const struct peer_frame *frame)
+{
+	const bool is_older = MVCC_FORMAT + frame->upgrades < MVCC_FORMAT_OLDEST;
+	v->heard_older |= is_older;
+	return !is_older || cluster_version_format(v) == MVCC_FORMAT_OLDEST;
+}
+
+void cluster_version_found(struct cluster_version *v)
+{
+	if (!v->heard_older)
+		upgrade_to(v, MVCC_FORMAT_LATEST);
+}
+
 void cluster_version_start(struct cluster_version *v, uint32_t stored_format)
 {
-	upgrade_to(v, MAX(stored_format, MVCC_FORMAT_OLDEST));
+	upgrade_to(v, stored_format);
 }
 
 void cluster_version_tick(struct cluster_version *v, struct mvcc *m, bool complete, int64_t now_ns)

@@ -23,11 +23,20 @@ struct cluster_version {
 	struct upgrade_offer offers[STORE_MEMBERS_MAX];
 	/* The monotonic time at which this node next announces its newest format. */
 	int64_t offer_ns;
+	bool heard_older; /* A PEER_JOIN frame has come from version 0.8.0 or older. */
 	_Atomic uint32_t format;
 };
 
-/* Sets the initial command format to that of the local store, but at least to MVCC_FORMAT_OLDEST.
- * Call it once the node is a member. Until then its frames have no mark. */
+/* Marks this node's frames with MVCC_FORMAT_OLDEST. Call it before the node sends any. */
+void cluster_version_open(struct cluster_version *v);
+/* Takes note of a PEER_JOIN frame. Version 0.8.0 marks no frames until it is a member, which shows
+ * its age. Returns false if the sender is too old to read this node's answer. */
+bool cluster_version_note_join(struct cluster_version *v, const struct peer_frame *frame);
+/* Switches to the newest format, unless a node of an older version has taken part in founding the
+ * cluster. Call it if this node has just founded one. */
+void cluster_version_found(struct cluster_version *v);
+/* Switches to the format of the local store, if that is newer. Call it once the node is a
+ * member. */
 void cluster_version_start(struct cluster_version *v, uint32_t stored_format);
 /* Adopts the format that a frame's sender already uses (`upgrades` steps above the base format),
  * since all members can then apply it. Also records the frame if it is an offer. */

@@ -93,7 +93,7 @@ struct contacts {
 
 /* Updates the table to list the members in Raft's `status`, except this node. */
 void contacts_set_members(struct contacts *c, const struct raft_status *status);
-/* Records a note, or one of the three parts of a 0.7.0 note. Other lengths are ignored. */
+/* Records a note. A note that is too short is ignored, and so are bytes after its end. */
 void contacts_handle_note(struct contacts *c, uint64_t from, struct span payload);
 /* Encodes the note for the member `to`. Its offer is this node's commit latency as leader, or 0 if
  * it is unhealthy or recently stepped down. A node not `fit` to lead reports 0 contacts. */

@@ -1,5 +1,5 @@
-/* too_old.c: refuses a data directory whose format is too old for this version. It only reads the
- * store, so that an older version can still open it. */
+/* too_old.c: refuses a data directory whose format this version can't read. It only reads the
+ * store, so that the version that wrote it can still open it. */
 #include "store/node/recovery/too_old.h"
 
 #include "store/datadir.h"
@@ -32,22 +32,25 @@ static const char *store_folder(const char *data)
 
 /* A cluster that began with 0.6.0 can still have format 6 under 0.7.0, like a store of 0.5.0. But
  * only versions up to 0.5.0 always leave LMDB's lock file next to the store. */
-static bool member_is_too_old(const char *data)
+static bool member_is_too_old(const char *dir, const struct mvcc_summary *store)
 {
-	char dir[DATADIR_PATH_BYTES];
-	struct mvcc_summary store;
-	datadir_path(data, store_folder(data), dir);
-	if (mvcc_peek(dir, &store) < 0 || !mvcc_is_too_old(store.format, store.revision))
-		return false;
-	return store.format < MVCC_FORMAT_6 || datadir_has(dir, "lock.mdb");
+	return mvcc_is_too_old(store->format, store->revision) &&
+	       (store->format < MVCC_FORMAT_6 || datadir_has(dir, "lock.mdb"));
 }
 
 /* Checks a member or a mirror. Only a mirror of version 0.3.0 lacks `has_machine`. */
 static int check_formats(const char *data, struct error *why)
 {
+	char dir[DATADIR_PATH_BYTES];
+	struct mvcc_summary store;
 	struct mirror_identity mirror;
+	struct error unreadable = {0};
+	datadir_path(data, store_folder(data), dir);
+	int rc = mvcc_peek(dir, &store, &unreadable);
+	if (rc == -EPROTONOSUPPORT)
+		return error_fail(why, rc, "%s", unreadable.text);
 	if (!mirror_identity_read(data, &mirror))
-		return member_is_too_old(data)
+		return rc == 0 && member_is_too_old(dir, &store)
 			       ? error_fail(why, -EPROTONOSUPPORT, "%s: " MVCC_TOO_OLD_TEXT, data)
 			       : 0;
 	if (mirror.has_machine)

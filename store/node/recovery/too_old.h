@@ -7,8 +7,9 @@
 #include "raft/raft.h"
 
 /* Returns -EPROTONOSUPPORT, with the remedy in `why`, if the DATA of a member or a mirror is too
- * old. Changes no file, so call it before anything else opens DATA. The other errors are those of
- * datadir_lock. Missing or damaged data is not an error here. */
+ * old, or was written by a later tallyfs or with another version of LMDB. Changes no file, so call
+ * it before anything else opens DATA. The other errors are those of datadir_lock. Missing or
+ * damaged data is not an error here. */
 int too_old_check(const char *data, struct error *why);
 /* Returns true if the log entry holds a command from before format 6. */
 bool too_old_to_send(const struct raft_entry *entry);

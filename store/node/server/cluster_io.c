@@ -191,6 +191,8 @@ static void start_replica_late(struct store *s, int64_t now_ns)
 {
 	struct error why = {0};
 	mvcc_adopt(s->mvcc, s->identity.cluster_id);
+	if (membership_has_founded(s->membership))
+		cluster_version_found(&s->monitors.version);
 	int rc = store_start_replica(s, &why);
 	if (rc == -ENOSPC && !s->wal) {
 		log_warn("%s; this node will retry", why.text);

@@ -63,6 +63,7 @@ struct loop {
 	atomic_bool closing; /* The node is shutting down, so a leader transfers its leadership. */
 	_Atomic uint64_t log_last; /* The index of the last entry in the log. */
 	atomic_bool stopping;      /* The loop thread must exit. */
+	int64_t log_too_old_ns;    /* No node of too old a version is logged before this time. */
 	/* The id of the last save that the log writer has made durable. */
 	atomic_uint_fast64_t stored;
 	pthread_mutex_t fetched_mutex;

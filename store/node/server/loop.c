@@ -24,6 +24,8 @@
 /* A full member stops waiting for its disk once apply has stood still for this long. */
 #define FULL_WAIT_NS NS_PER_S
 #define FAIL_WRITES_NS 20000000
+/* A node that runs too old a version is logged at most this often. */
+#define TOO_OLD_NS (60 * NS_PER_S)
 
 /* --- the log writer's thread calls these --- */
 
@@ -238,6 +240,34 @@ static void handle_replica_frame(struct store *s, const struct peer_frame *frame
 	disk_monitor_note_received(&s->monitors.disks, frame->payload.size);
 }
 
+/* Returns true for a PEER_JOIN frame from a node whose version can't work with this one. That node
+ * drops this node's frames, so only this node can tell the operator why it gets no answer. */
+static bool refuse_too_old(struct store *s, const struct peer_frame *frame)
+{
+	struct join_request asked;
+	if (frame->kind != PEER_JOIN)
+		return false;
+	const bool is_before_0_8 = rollback_guard_is_too_old(frame->payload);
+	const bool reads_answer = cluster_version_note_join(&s->monitors.version, frame);
+	const bool has_no_id = join_request_decode(frame->payload, &asked) == 0 && asked.id == 0;
+	if (!is_before_0_8 && (reads_answer || !has_no_id))
+		return false;
+	if (clock_mono_ns() < s->loop.log_too_old_ns)
+		return true;
+	s->loop.log_too_old_ns = clock_mono_ns() + TOO_OLD_NS;
+	if (is_before_0_8) {
+		const struct member *one = members_find(membership_now(s->membership), frame->from);
+		log_warn("%s runs tallyfs 0.7.0 or older, which cannot work with this version: "
+			 "upgrade all members to 0.8.0 first",
+			 one ? one->who.name : "a member");
+	} else {
+		log_warn("%s cannot join, because it runs tallyfs 0.8.0 or older and this cluster "
+			 "uses a newer format: upgrade it to " TALLYFS_VERSION,
+			 asked.who.name);
+	}
+	return true;
+}
+
 /* Handles a frame of the handshake that detects rolled-back or cloned machines (rollback_guard.h).
  * The verdict is updated immediately, because it decides whether the next frame is accepted. */
 static bool handle_hello(struct store *s, const struct peer_frame *frame)
@@ -255,7 +285,7 @@ static void handle_frames(struct store *s)
 	struct peer_frame frame;
 	for (int i = 0; s->net && i < FRAMES_AT_ONCE && peer_net_receive(s->net, &frame) == 1;
 	     i++) {
-		if (handle_hello(s, &frame)) {
+		if (refuse_too_old(s, &frame) || handle_hello(s, &frame)) {
 			peer_frame_done(&frame);
 			continue;
 		}

@@ -255,6 +255,7 @@ static void connect_parts(struct store *s)
 
 	monitors_init(m, &s->config, s->mvcc, s->apply, &s->status.mutex);
 	m->peers.net = s->net;
+	cluster_version_open(&m->version);
 	s->admission = (struct admission){.config = &s->config,
 					  .mvcc = s->mvcc,
 					  .apply = s->apply,

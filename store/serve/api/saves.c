@@ -17,7 +17,7 @@
 #define SAVE_BYTES_MAX (1u << 20)
 
 /* Appends a change to the response, as the value of a key-value entry. The message is the entry's
- * key, because tallyctl 0.7.0 ignores that, but rejects a longer value. */
+ * key, where tallyctl 0.8.0 looks for it. */
 static void saves_append(struct answer *out, const struct name_change *c, const char *message)
 {
 	const struct kv kv = {.key = span_of_string(message)};

@@ -145,7 +145,7 @@ enum request_type {
 	REQUEST_MOVE_LEADER = 21,
 	/*
 	 * Downloads a snapshot. With `snapshot_id` 0, the node takes a snapshot, and returns its
-	 * manifest in `text` and its `snapshot_id`. Since 0.4.0, `next` has the path of the node's
+	 * manifest in `text` and its `snapshot_id`. `next` has the path of the node's
 	 * secret file and the mount options that apply to other machines too, each with a length
 	 * prefix.
 	 *

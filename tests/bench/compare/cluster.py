@@ -97,9 +97,8 @@ class Node:
     def counters(self):
         """Returns the FUSE requests, the read index rounds and the log entries so far."""
         text = (self.mount / "@metrics").read_text()
-        # Version 0.7.0 calls the read index requests "questions".
         names = {"requests": "fuse_requests_total",
-                 "rounds": "raft_read_(?:index_requests|questions)_total",
+                 "rounds": "raft_read_index_requests_total",
                  "commits": "raft_commit_index"}
         found = {key: re.findall(rf"^tallyfs_{name}(?:{{.*}})? (\d+)$", text, re.M)
                  for key, name in names.items()}

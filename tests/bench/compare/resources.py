@@ -224,7 +224,7 @@ def start_copies(stack, clusters, tree, *wrapper):
 
 
 def install(work):
-    """Measures the time from a publish to the copy's command. In 0.7.0, a second of it is rest."""
+    """Measures the time from a publish to the copy's command."""
     names = [f"s{i}.conf" for i in range(scaled(100))]
 
     def change(changed, version):

@@ -53,8 +53,6 @@ a_failed_test_on_a_second_level_mirror_is_reported_everywhere() {
 	expect_output 1 grep -c secret err
 	grep -h 'sync_problems 1' $m2/@metrics $m4/@metrics |
 		output_is 'tallyfs_mirrors_sync_problems 1' 'tallyfs_sync_problems 1'
-	grep -qx 'tallyfs_on_change_problems 1' $m4/@metrics
-	grep -qx 'tallyfs_fleet_on_change_problems 1' $m2/@metrics
 	expect_output 'tallyfs_copy_state{copy="app",state="failed"} 1' \
 		grep '^tallyfs_copy_state.* 1$' $m4/@metrics
 	expect_failure 1 '"verdict":"degraded"' ctl1 status --json

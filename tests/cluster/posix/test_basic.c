@@ -51,6 +51,12 @@ static void mkdir_echo_cat_ls_mv_and_rm_work(void **state)
 	SCRIPT_OF_THIS_TEST(cluster_shared(1, NULL));
 }
 
+static void chmod_and_chown_that_change_nothing_make_no_revision(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_shared(1, NULL));
+}
+
 static void each_command_that_writes_makes_exactly_one_revision(void **state)
 {
 	static const char *const scripts[] = {
@@ -769,6 +775,7 @@ int main(void)
 		STORY(writers_of_different_ranges_and_appenders_merge),
 		STORY(truncate_resizes_a_file_and_holes_read_as_zeros),
 		STORY(o_excl_refuses_an_existing_file_and_o_trunc_empties_it),
+		STORY(chmod_and_chown_that_change_nothing_make_no_revision),
 		STORY(each_command_that_writes_makes_exactly_one_revision),
 		STORY(an_exclusive_creation_is_decided_at_open_and_published_at_close),
 		STORY(a_creation_without_a_write_makes_one_empty_file),

@@ -290,6 +290,7 @@ static void assert_old_file(const struct cluster *c, int node)
 	char names[64];
 
 	dir_names(c->nodes[node].mount, names, sizeof(names));
+	assert_int_equal(chmod(file_on(c, node), 0600), 0);
 	assert_int_equal(chmod(file_on(c, node), 0644), 0);
 	assert_true(file_is(file_on(c, node), "old"));
 }

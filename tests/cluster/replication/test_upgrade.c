@@ -1,5 +1,6 @@
-/* Tests that today's programs read the data directories and snapshots of 0.7.0, and can change
- * the files in them. They must refuse data that is too old.
+/* Tests that today's programs read the data directories and snapshots of 0.8.0, and can change
+ * the files in them. They must refuse data that they cannot read. A new cluster must start in the
+ * newest format.
  *
  * tests/fixtures/make.sh made all of them. It did the same work in two directories. In data.tar.gz,
  * "stored" is in the store, and "logged" is only in the log. */
@@ -10,10 +11,13 @@
 #include "tests/lib/run.h"
 #include "tests/lib/script.h"
 
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
+#define FROM_0_8_0 "tests/fixtures/0.8.0"
 #define FROM_0_7_0 "tests/fixtures/0.7.0"
 #define FROM_0_6_0 "tests/fixtures/0.6.0"
 #define FROM_0_5_0 "tests/fixtures/0.5.0"
@@ -22,7 +26,7 @@
 #define OPTIONS "allow_other,retain=1000,timeout=25s"
 #define AS(uid) "setpriv --reuid " #uid " --regid " #uid " --clear-groups "
 
-enum { N1 };
+enum { N1, N2 };
 
 /* What the old programs printed while they made a fixture. */
 struct fixture_facts {
@@ -31,15 +35,17 @@ struct fixture_facts {
 	const char *logged_lease;
 };
 
-static const struct fixture_facts fresh_0_7_0 = {"c6267776d9434b25 51\n", "04a75c35e7a78118",
+static const struct fixture_facts fresh_0_8_0 = {"39767081caf92972 51\n", "780188c048592eb3",
+						 "77aec9e93d8c8596"};
+static const struct fixture_facts since_0_7_0 = {"c13613d962075420 52\n", "04a75c35e7a78118",
 						 "5595fa2628d93604"};
-static const struct fixture_facts since_0_6_0 = {"36ede2aa3cf598db 52\n", "293e196a89dd0ef9",
+static const struct fixture_facts since_0_6_0 = {"f19944e448dbca4c 53\n", "293e196a89dd0ef9",
 						 "1c27c51e9aca8f6d"};
 static const struct fixture_facts since_0_5_0 = {"c8566b8d5cb8341b 53\n", "1a894e5b994a73d5",
 						 "004562ae3802ab7b"};
 static const struct fixture_facts since_0_4_0 = {"a6d68aaf61d92934 53\n", "9dbdbcd9945904f9",
 						 "59277593ab75a30a"};
-static const struct fixture_facts since_0_2_0 = {"be1f6165c3533830 56\n", "22639fa54c85ee32",
+static const struct fixture_facts since_0_2_0 = {"0668618330aaaa83 57\n", "22639fa54c85ee32",
 						 "83bbe053dde7cb27"};
 
 struct expectation {
@@ -151,10 +157,10 @@ static struct cluster *node_with_data(const char *archive)
 	return c;
 }
 
-static void a_data_directory_of_0_7_0_is_readable_and_writable(void **state)
+static void a_data_directory_of_0_8_0_is_readable_and_writable(void **state)
 {
 	(void)state;
-	assert_readable_and_writable(node_with_data(FROM_0_7_0 "/data.tar.gz"), &fresh_0_7_0);
+	assert_readable_and_writable(node_with_data(FROM_0_8_0 "/data.tar.gz"), &fresh_0_8_0);
 }
 
 /* A new cluster of 0.6.0 has the records of 0.5.0 at first, but no lock.mdb. */
@@ -168,16 +174,16 @@ static void a_new_cluster_with_format_6_is_read_and_backed_up(void **state)
 	script_says(c, "ctl1 snapshot save new && $ctl snapshot status new", NULL);
 }
 
-static void data_that_0_7_0_upgraded_from_0_6_0_is_readable_and_writable(void **state)
+static void data_that_0_8_0_upgraded_from_0_7_0_is_readable_and_writable(void **state)
 {
 	(void)state;
-	assert_readable_and_writable(node_with_data(FROM_0_7_0 "/upgraded.tar.gz"), &since_0_6_0);
+	assert_readable_and_writable(node_with_data(FROM_0_8_0 "/upgraded.tar.gz"), &since_0_7_0);
 }
 
 static void data_upgraded_ever_since_0_2_0_is_readable_and_writable(void **state)
 {
 	(void)state;
-	assert_readable_and_writable(node_with_data(FROM_0_7_0 "/oldest.tar.gz"), &since_0_2_0);
+	assert_readable_and_writable(node_with_data(FROM_0_8_0 "/oldest.tar.gz"), &since_0_2_0);
 }
 
 static uint64_t live_bytes(const struct cluster *c)
@@ -189,7 +195,7 @@ static uint64_t live_bytes(const struct cluster *c)
 static void old_attributes_are_converted_even_above_the_quota(void **state)
 {
 	(void)state;
-	struct cluster *c = node_with_data(FROM_0_7_0 "/oldest.tar.gz");
+	struct cluster *c = node_with_data(FROM_0_8_0 "/oldest.tar.gz");
 	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "quota=1M");
 	cluster_start(c);
 	script_refuses(c, "mkdir $m1/full", EXIT_FAILURE, "No space left");
@@ -201,7 +207,7 @@ static void old_attributes_are_converted_even_above_the_quota(void **state)
 		    "921393201 20000\n");
 }
 
-/* This log has the commands of 0.4.0, 0.5.0 and 0.6.0, which 0.7.0 can have left in place.
+/* This log has the commands of 0.4.0, 0.5.0 and 0.6.0, which 0.8.0 can have left in place.
  * Without its store, the node must apply them all again. */
 static void replaying_a_log_of_formats_5_to_7_rebuilds_the_same_store(void **state)
 {
@@ -220,6 +226,14 @@ static void replaying_a_log_of_formats_6_to_8_rebuilds_the_same_store(void **sta
 	assert_readable_and_writable(c, &since_0_5_0);
 }
 
+static void replaying_a_log_of_formats_7_to_9_rebuilds_the_same_store(void **state)
+{
+	(void)state;
+	struct cluster *c = node_with_data(FROM_0_8_0 "/upgraded-twice.tar.gz");
+	shell(path("rm -r %s/store", c->nodes[0].data));
+	assert_readable_and_writable(c, &since_0_6_0);
+}
+
 /* A node that first listens on a network tells its cluster the address a moment after its start. */
 static bool has_its_address(void *ctx)
 {
@@ -233,7 +247,7 @@ static bool has_its_address(void *ctx)
 static void a_new_member_gets_a_snapshot_instead_of_old_commands(void **state)
 {
 	(void)state;
-	struct cluster *c = node_with_data(FROM_0_7_0 "/oldest.tar.gz");
+	struct cluster *c = node_with_data(FROM_0_8_0 "/oldest.tar.gz");
 	struct cluster_node *old = &c->nodes[0];
 	old->port = free_port();
 	snprintf(old->options, sizeof(old->options), "listen=127.0.0.1:%d", old->port);
@@ -247,14 +261,14 @@ static void a_new_member_gets_a_snapshot_instead_of_old_commands(void **state)
 	script_says(c, path("grep -c 'installed a snapshot' %s", c->nodes[added].log), "1\n");
 }
 
-static void a_snapshot_of_0_7_0_is_restored(void **state)
+static void a_snapshot_of_0_8_0_is_restored(void **state)
 {
 	(void)state;
-	struct fixture_facts restored = fresh_0_7_0;
+	struct fixture_facts restored = fresh_0_8_0;
 	cluster_require();
 	struct cluster *c = cluster_new(1, OPTIONS);
 	const char *file = path("%s/snapshot", c->dir);
-	shell(path("gzip -dc " FROM_0_7_0 "/snapshot.gz >%s", file));
+	shell(path("gzip -dc " FROM_0_8_0 "/snapshot.gz >%s", file));
 	assert_string_equal(
 		shell(path("'%s' snapshot status %s | grep ^revision", tallyctl_binary(), file)),
 		"revision: 51\n");
@@ -266,7 +280,8 @@ static void a_snapshot_of_0_7_0_is_restored(void **state)
 }
 
 /* Starts node i with `options`, and expects a refusal that changes nothing in its DATA. */
-static void assert_refused_and_unchanged(const struct cluster *c, int i, const char *options)
+static void assert_refused_and_unchanged(const struct cluster *c, int i, const char *options,
+					 const char *words)
 {
 	const struct cluster_node *n = &c->nodes[i];
 	const char *sums = path(
@@ -274,11 +289,11 @@ static void assert_refused_and_unchanged(const struct cluster *c, int i, const c
 	const char *before = shell(sums);
 	const char *program = shell(path("realpath -z '%s'", tallyfs_binary()));
 	script_refuses(c, path("'%s' %s %s -f -o %s", program, n->data, n->mount, options),
-		       EXIT_FAILURE, REMEDY);
+		       EXIT_FAILURE, words);
 	if (!n->mirror) {
-		script_refuses(c, path("$ctl recover %s", n->data), EXIT_FAILURE, REMEDY);
+		script_refuses(c, path("$ctl recover %s", n->data), EXIT_FAILURE, words);
 		script_refuses(c, path("$ctl renumber %s n1=127.0.0.1:1", n->data), EXIT_FAILURE,
-			       REMEDY);
+			       words);
 	}
 	assert_string_equal(shell(sums), before);
 }
@@ -287,11 +302,12 @@ static void a_data_directory_of_0_5_0_is_refused_and_left_unchanged(void **state
 {
 	(void)state;
 	struct cluster *c = node_with_data(FROM_0_5_0 "/data.tar.gz");
-	assert_refused_and_unchanged(c, N1, "name=n1");
+	assert_refused_and_unchanged(c, N1, "name=n1", REMEDY);
 	/* A node that knows other members would move damaged data aside. */
-	assert_refused_and_unchanged(c, N1, "name=n1,cluster=n1=127.0.0.1:1/n2=127.0.0.1:2");
+	assert_refused_and_unchanged(c, N1, "name=n1,cluster=n1=127.0.0.1:1/n2=127.0.0.1:2",
+				     REMEDY);
 	script_says(c, "mv $d1/wal wal", "");
-	assert_refused_and_unchanged(c, N1, "name=n1");
+	assert_refused_and_unchanged(c, N1, "name=n1", REMEDY);
 }
 
 /* The stores of mirrors are alike in all versions. Only 0.3.0 does not record the machine. */
@@ -305,7 +321,8 @@ static void a_mirror_of_0_3_0_is_refused_until_its_data_is_removed(void **state)
 	script_says(c, "sed -i /^machine/d $d2/mirror", "");
 	assert_refused_and_unchanged(
 		c, mirror,
-		path("name=n2,mirror=127.0.0.1:%d,secret=%s", c->nodes[0].client_port, key));
+		path("name=n2,mirror=127.0.0.1:%d,secret=%s", c->nodes[0].client_port, key),
+		REMEDY);
 	script_says(c, "rm -r $d2/*; echo new >$m1/f", "");
 	node_start(c, mirror);
 	script_says(c, "cat $m2/f", "new\n");
@@ -322,30 +339,74 @@ static void a_snapshot_of_0_5_0_is_refused(void **state)
 	script_says(c, "ls $d1", "");
 }
 
-static void a_copy_of_0_6_0_is_refused_and_left_unchanged(void **state)
+/* Replaces the start of node i's store by that of LMDB 1.0: a page header of 24 bytes with the flag
+ * of a meta page, and then the magic number and the version of the format. */
+static void write_header_of_lmdb_1_0(const struct cluster *c, int i)
+{
+	static const uint8_t header[32] = {[18] = 8, [24] = 0xde, 0xc0, 0xef, 0xbe, 3};
+	int fd = open(path("%s/store/data.mdb", c->nodes[i].data), O_WRONLY | O_CLOEXEC);
+	assert_int_equal(pwrite(fd, header, sizeof(header), 0), sizeof(header));
+	close(fd);
+}
+
+static void a_store_of_lmdb_1_0_is_refused_and_left_unchanged(void **state)
 {
 	(void)state;
-	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+	const char *const refusal = "data.mdb: made by another version of LMDB";
+	struct cluster *c = mirrors_cluster(1, NULL);
+	const char *key = mirror_key_file(c, N1, "all");
+	int mirror = mirror_up(c, key, "1", NULL);
+	assert_int_equal(node_end(c, mirror), 0);
+	assert_int_equal(node_end(c, N1), 0);
+	write_header_of_lmdb_1_0(c, N1);
+	write_header_of_lmdb_1_0(c, mirror);
+	assert_refused_and_unchanged(c, N1, "name=n1", refusal);
+	/* A node that knows other members would move damaged data aside. */
+	assert_refused_and_unchanged(c, N1, "name=n1,cluster=n1=127.0.0.1:1/n2=127.0.0.1:2",
+				     refusal);
+	assert_refused_and_unchanged(c, mirror, path("name=n2,mirror=127.0.0.1:1,secret=%s", key),
+				     refusal);
+}
+
+/* Only in format 10 does a chmod that changes nothing make no revision. */
+static void assert_format_10(const struct cluster *c, int i)
+{
+	const uint64_t revision = node_number(c, i, "revision");
+	script_says(c, path("chmod u+r $m%d", i + 1), "");
+	assert_int_equal(node_number(c, i, "revision"), revision);
+}
+
+static void a_new_cluster_has_the_newest_format_before_its_last_member_starts(void **state)
+{
+	(void)state;
+	cluster_require();
+	struct cluster *c = cluster_new(3, OPTIONS);
+	node_spawn(c, N1);
+	node_start(c, N2);
+	node_wait(c, N1);
+	assert_format_10(c, N1);
+	assert_format_10(c, N2);
 }
 
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(a_data_directory_of_0_7_0_is_readable_and_writable),
-		STORY(data_that_0_7_0_upgraded_from_0_6_0_is_readable_and_writable),
+		STORY(a_data_directory_of_0_8_0_is_readable_and_writable),
+		STORY(data_that_0_8_0_upgraded_from_0_7_0_is_readable_and_writable),
 		STORY(data_upgraded_ever_since_0_2_0_is_readable_and_writable),
 		STORY(old_attributes_are_converted_even_above_the_quota),
 		STORY(replaying_a_log_of_formats_5_to_7_rebuilds_the_same_store),
 		STORY(a_new_member_gets_a_snapshot_instead_of_old_commands),
-		STORY(a_snapshot_of_0_7_0_is_restored),
+		STORY(a_snapshot_of_0_8_0_is_restored),
 		STORY(a_new_cluster_with_format_6_is_read_and_backed_up),
 		STORY(replaying_a_log_of_formats_6_to_8_rebuilds_the_same_store),
+		STORY(replaying_a_log_of_formats_7_to_9_rebuilds_the_same_store),
 		STORY(a_data_directory_of_0_5_0_is_refused_and_left_unchanged),
 		STORY(a_mirror_of_0_3_0_is_refused_until_its_data_is_removed),
 		STORY(a_snapshot_of_0_5_0_is_refused),
-		STORY(a_copy_of_0_6_0_is_refused_and_left_unchanged),
+		STORY(a_store_of_lmdb_1_0_is_refused_and_left_unchanged),
+		STORY(a_new_cluster_has_the_newest_format_before_its_last_member_starts),
 	};
-	script_use("tests/cluster/replication/upgrade.sh");
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

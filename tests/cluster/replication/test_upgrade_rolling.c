@@ -1,4 +1,4 @@
-/* Tests a rolling upgrade of three nodes from version 0.7.0 to today's programs, while clients
+/* Tests a rolling upgrade of three nodes from version 0.8.0 to today's programs, while clients
  * write through the mounts and etcd's API, and a mirror follows. Also tests new clusters, new
  * members and mirrors with both versions.
  *
@@ -31,7 +31,7 @@
 #define NODES 3
 #define SCRIPTS "tests/cluster/replication/upgrade_rolling.sh"
 #define FROM_ALL_MEMBERS "123" /* The upstreams of a mirror. */
-#define OLD_VERSION "0.7.0"
+#define OLD_VERSION "0.8.0"
 /* On a slow machine, no lock may run out, and no idle file may get an extra version. */
 #define OPTIONS "election=1s,timeout=25s,lock_ttl=60s,publish_idle=0"
 
@@ -411,8 +411,59 @@ static void a_cluster_is_upgraded_before_its_last_founder_starts(void **state)
 	start_version(c, N2, NEW);
 	script_says(c, "ctl2 snapshot save new && $ctl snapshot status new", NULL);
 	start_version(c, N3, NEW);
-	script_says(c, "echo two >>$m3/f; echo three >>$m1/f", "");
+	script_says(c, "echo two >>$m3/f; echo three >>$m1/f; expect_format_9 $m2 $m3", "");
 	script_says(c, "cat $m2/f; seq 200000 | cmp - $m3/e/large", "one\ntwo\nthree\n");
+	assert_equal_and_healthy(c);
+}
+
+/* n3 has never started, but may run the old version, like the members that founded the cluster. */
+static void an_old_cluster_keeps_its_format_for_a_member_that_has_not_started(void **state)
+{
+	(void)state;
+	require_old_programs();
+	struct cluster *c = cluster_new(NODES, OPTIONS);
+	spawn_version(c, N1, OLD);
+	start_version(c, N2, OLD);
+	node_wait(c, N1);
+	for (int i = N1; i <= N2; i++) {
+		assert_int_equal(node_end(c, i), 0);
+		start_version(c, i, NEW);
+	}
+	script_says(c, "mkdir tree; echo one >tree/f; ctl1 publish tree web -m why 2>&1", NULL);
+	script_says(c, "expect_format_9 $m1 $m2", "");
+	start_version(c, N3, OLD);
+	script_says(c, "cat $m3/web/f", "one\n");
+	assert_equal_and_healthy(c);
+}
+
+static void a_cluster_that_both_versions_found_has_the_old_format(void **state)
+{
+	(void)state;
+	require_old_programs();
+	struct cluster *c = cluster_new(NODES, OPTIONS);
+	spawn_version(c, N1, NEW);
+	start_version(c, N2, OLD);
+	node_wait(c, N1);
+	start_version(c, N3, NEW);
+	script_says(c, "expect_format_9 $m1 $m2 $m3", "");
+	assert_equal_and_healthy(c);
+}
+
+static void an_old_node_cannot_join_a_new_cluster_until_it_is_upgraded(void **state)
+{
+	(void)state;
+	require_old_programs();
+	struct cluster *c = cluster_new(NODES, OPTIONS);
+	spawn_version(c, N1, NEW);
+	start_version(c, N2, NEW);
+	node_wait(c, N1);
+	spawn_version(c, N3, OLD);
+	script_says(c, "eventually grep -q 'n3 cannot join, because it runs tallyfs 0.8.0' log1",
+		    "");
+	script_says(c, "has_format_10 $m1; echo one >$m1/f; test ! -e $m3/f", "");
+	node_kill(c, N3);
+	start_version(c, N3, NEW);
+	script_says(c, "cat $m3/f", "one\n");
 	assert_equal_and_healthy(c);
 }
 
@@ -433,7 +484,7 @@ static void a_new_member_joins_an_old_leader_with_the_oldest_data(void **state)
 	struct cluster *c = cluster_new(1, OPTIONS);
 	struct cluster_node *old = &c->nodes[0];
 	assert_null(
-		try_shell(path("tar -C %s -xzf tests/fixtures/0.7.0/oldest.tar.gz", old->data)));
+		try_shell(path("tar -C %s -xzf tests/fixtures/0.8.0/oldest.tar.gz", old->data)));
 	old->port = free_port();
 	snprintf(old->options, sizeof(old->options), "retain=1000,listen=127.0.0.1:%d", old->port);
 	start_version(c, N1, OLD);
@@ -698,30 +749,30 @@ static struct cluster *mixed_pair(void)
 	return c;
 }
 
-static void restart_with_handover(struct cluster *c, int i)
+static void restart_with_handover(struct cluster *c, int i, enum version version)
 {
 	assert_int_equal(node_end(c, i), 0);
 	snprintf(c->nodes[i].options, sizeof(c->nodes[i].options), "handover");
-	start_version(c, i, NEW);
+	start_version(c, i, version);
 	script_says(c, path("echo n%d >>$m%d/web/f", i + 1, i + 1), "");
 }
 
-/* An old member would not wait for its partner after a restart, so it must never work alone. */
-static void a_pair_hands_over_only_after_both_members_are_upgraded(void **state)
+static void a_pair_hands_over_in_both_directions_during_its_upgrade(void **state)
 {
 	(void)state;
 	struct cluster *c = mixed_pair();
-	restart_with_handover(c, N2);
-	assert_int_equal(node_end(c, N2), 0);
-	node_await_health(c, N1, "no leader: a majority of the 2");
-	start_version(c, N2, NEW);
-
-	restart_with_handover(c, N1);
+	restart_with_handover(c, N1, OLD);
+	restart_with_handover(c, N2, NEW);
 	assert_equal_and_healthy(c);
 	assert_int_equal(node_end(c, N2), 0);
-	script_says(c, "echo alone >>$m1/web/f", "");
+	script_says(c, "echo old alone >>$m1/web/f", "");
 	start_version(c, N2, NEW);
-	script_says(c, "cat $m2/web/f", "one\ntwo\nn2\nn1\nalone\n");
+	assert_equal_and_healthy(c);
+
+	assert_int_equal(node_end(c, N1), 0);
+	script_says(c, "echo new alone >>$m2/web/f; expect_format_9 $m2", "");
+	start_version(c, N1, OLD);
+	script_says(c, "cat $m1/web/f", "one\ntwo\nn1\nn2\nold alone\nnew alone\n");
 	assert_equal_and_healthy(c);
 }
 
@@ -784,26 +835,27 @@ static void mirrors_follow_the_other_version_and_are_upgraded(void **state)
 	assert_mirrors_follow(c, "five");
 }
 
-static void messages_need_all_members_upgraded_and_old_readers_still_work(void **state)
+static void format_10_needs_all_members_upgraded_and_old_readers_still_work(void **state)
 {
 	(void)state;
 	struct cluster *c = mixed_pair();
 	const char *key = mirror_key_file(c, N1, "web --only web");
 	start_version(c, mirror_add(c, key, "2", NULL), OLD);
-	script_says(c, "expect_message_refused ctl1; expect_message_refused ctl2", "");
+	script_says(c, "mkdir tree; echo new >tree/f; expect_format_9 $m1 $m2", "");
 	script_says(c, "ctl2 publish tree web --confirm 1s; eventually grep -qs two $m1/web/f",
 		    NULL);
 
 	/* The old member must be able to return after its partner has worked alone. */
 	node_kill(c, N1);
 	script_says(c, "eventually ctl2 member down n1 --force --yes 2>&1", NULL);
-	script_says(c, "expect_message_refused ctl2; echo alone >$m2/web/f", "");
+	script_says(c, "expect_format_9 $m2; echo alone >$m2/web/f", "");
 	start_version(c, N1, OLD);
 	script_says(c, "cat $m1/web/f", "alone\n");
 
 	assert_int_equal(node_end(c, N1), 0);
 	start_version(c, N1, NEW);
-	script_says(c, "eventually ctl2 publish tree web -m $(printf %0200d 7) 2>&1", NULL);
+	script_says(c, "eventually has_format_10 $m1; eventually has_format_10 $m2", "");
+	script_says(c, "ctl2 publish tree web -m $(printf %0200d 7) 2>&1", NULL);
 	script_says(c, "ctl1 log -n 1 web/f | grep -c 007$", "1\n");
 	script_says(c, path("expect_readable_history '%s'", old_program("tallyctl")), "");
 	start_version(c, mirror_add(c, key, "1", NULL), OLD);
@@ -835,8 +887,8 @@ static void an_expired_lock_lease_stays_listed_during_and_after_an_upgrade(void 
 	require_old_programs();
 	struct cluster *c = cluster_new(NODES, "election=1s,timeout=25s,lock_ttl=3s");
 	spawn_version(c, N1, NEW);
-	start_version(c, N3, NEW);
 	start_version(c, N2, OLD);
+	start_version(c, N3, NEW);
 	clients[0].node = &c->nodes[0];
 	move_leader(c, N1);
 	abandon_lock(c);
@@ -867,15 +919,18 @@ int main(void)
 		STORY(a_rolling_upgrade_under_an_old_leader_loses_no_write),
 		STORY(a_rolling_upgrade_under_a_new_leader_loses_no_write),
 		STORY(a_cluster_is_upgraded_before_its_last_founder_starts),
+		STORY(an_old_cluster_keeps_its_format_for_a_member_that_has_not_started),
+		STORY(a_cluster_that_both_versions_found_has_the_old_format),
+		STORY(an_old_node_cannot_join_a_new_cluster_until_it_is_upgraded),
 		STORY(a_new_member_joins_an_old_leader_with_the_oldest_data),
 		STORY(kept_mounts_keep_open_files_and_locks_across_an_upgrade),
 		STORY(an_upgrade_under_load_replaces_no_mount_and_loses_no_write),
 		STORY(open_logs_locks_watches_and_a_copy_outlast_the_upgrade),
-		STORY(a_pair_hands_over_only_after_both_members_are_upgraded),
+		STORY(a_pair_hands_over_in_both_directions_during_its_upgrade),
 		STORY(a_node_of_this_version_joins_a_leader_of_the_old_one),
 		STORY(a_node_of_the_old_version_joins_a_leader_of_this_one),
 		STORY(mirrors_follow_the_other_version_and_are_upgraded),
-		STORY(messages_need_all_members_upgraded_and_old_readers_still_work),
+		STORY(format_10_needs_all_members_upgraded_and_old_readers_still_work),
 		STORY(an_expired_lock_lease_stays_listed_during_and_after_an_upgrade),
 	};
 	script_use(SCRIPTS);

@@ -88,11 +88,17 @@ expect_complete_logs_and_watches() {
 	expect_equal 0 "$(cat log[1-4] | grep -c 'is dropped')"
 }
 
-expect_message_refused() {
-	mkdir -p tree
-	echo new >tree/f
-	expect_failure 1 '-m needs version 0.8.0' "$1" publish tree web -m why
-	grep -q two "$m2/web/f"
+# has_format_10 MOUNT: only in that format does a chmod that changes nothing leave the ctime.
+has_format_10() {
+	before=$(stat -c %.9Z "$1")
+	chmod u+r "$1" || wrong "chmod $1"
+	[ "$(stat -c %.9Z "$1")" = "$before" ]
+}
+
+expect_format_9() {
+	for mount; do
+		if has_format_10 "$mount"; then wrong "$mount has format 10"; fi
+	done
 }
 
 # expect_readable_history TALLYCTL

@@ -76,17 +76,6 @@ static bool proposes(const char *status, const char *words)
 }
 
 #define CUT_OFF(why) "health: not following: " why "\n"
-
-static void mirror_remedy_ignores_keywords_in_host_names_and_paths(void **state)
-{
-	(void)state;
-	assert_true(proposes(CUT_OFF("a:1 does not answer: Connection reset by peer"), "firewall"));
-	assert_true(proposes(CUT_OFF("keystone:1 does not resolve"), "firewall"));
-	assert_true(proposes(CUT_OFF("disk1:1 does not resolve"), "firewall"));
-	assert_true(proposes(CUT_OFF("the disk of /srv/keys is full"), "free some space"));
-	assert_false(proposes(CUT_OFF("a:1 refuses this key: it is wrong"), "firewall"));
-}
-
 #define CODE(name) "health: x\nhealth_code: " name "\n"
 
 static void advice_depends_on_the_health_code_and_not_on_the_text(void **state)
@@ -120,17 +109,6 @@ static void advice_depends_on_the_health_code_and_not_on_the_text(void **state)
 	assert_true(proposes(CUT_OFF("a:1 has another history") "health_code: new\n", "firewall"));
 }
 
-static void old_health_texts_call_for_a_reset_only_if_the_history_differs(void **state)
-{
-#define OLD(why) health_from_old_text("not following: " why)
-	(void)state;
-	assert_int_equal(OLD("a:1 belongs to another cluster; if"), HEALTH_OTHER_HISTORY);
-	assert_int_equal(OLD("a:1 has another history, which"), HEALTH_OTHER_HISTORY);
-	assert_int_equal(OLD("a:1 is behind this mirror; if"), HEALTH_UPSTREAM_BEHIND);
-	assert_int_equal(OLD("the disk of /it has another history is full"), HEALTH_DISK_FULL);
-	assert_int_equal(OLD("the disk of /d has failed: Input/output error"), HEALTH_DISK_FAILED);
-}
-
 static unsigned warnings_about_saves(const char *status)
 {
 	struct findings f = {.list = json_array()};
@@ -159,8 +137,6 @@ int main(void)
 		cmocka_unit_test(a_member_without_a_report_is_not_said_to_agree),
 		cmocka_unit_test(doctor_calls_a_member_slow_only_relative_to_the_others),
 		cmocka_unit_test(advice_depends_on_the_health_code_and_not_on_the_text),
-		cmocka_unit_test(old_health_texts_call_for_a_reset_only_if_the_history_differs),
-		cmocka_unit_test(mirror_remedy_ignores_keywords_in_host_names_and_paths),
 		cmocka_unit_test(
 			doctor_warns_of_dropped_saves_for_a_day_and_of_marked_files_always),
 	};

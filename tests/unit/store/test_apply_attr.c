@@ -150,6 +150,62 @@ static void a_change_of_owner_clears_the_set_id_bits(void **state)
 	assert_int_equal(stat_of(w, "f").mode, S_IFREG | 02644);
 }
 
+#define ALL_IDS (SET_UID | SET_GID)
+#define EMPTY_CHOWN 0 /* The mask of chown(-1, -1). */
+
+/* Sets the attributes in `mask` to the values that they have. Returns the number of new
+ * revisions. */
+static uint64_t set_same(struct world *w, const char *key, uint32_t mask, uint32_t format)
+{
+	const struct record before = stat_of(w, key);
+	const uint64_t revision = mvcc_revision(w->m);
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .format = format, .ino = before.ino,
+			     .set.mask = mask, .set.uid = before.uid, .set.gid = before.gid,
+			     .set.mtime_ns = before.mtime_ns, .mode = before.mode & 07777),
+			 0);
+	assert_int_equal(w->out.result.attr.ino, before.ino);
+	assert_int_equal(w->out.result.attr.ctime_ns, stat_of(w, key).ctime_ns);
+	if (mvcc_revision(w->m) == revision)
+		assert_int_equal(stat_of(w, key).ctime_ns, before.ctime_ns);
+	return mvcc_revision(w->m) - revision;
+}
+
+static void unchanged_mode_or_owner_makes_no_revision_from_format_10_on(void **state)
+{
+	static const uint32_t masks[] = {SET_MODE, SET_UID,         SET_GID,
+					 ALL_IDS,  SET_PERMISSIONS, EMPTY_CHOWN};
+	static const char *const keys[] = {"", "file", "link", "symlink", "setgid-dir", "locking"};
+	struct world *w = *state;
+	put(w, "file", "x");
+	RUN(w, .type = COMMAND_LINK, .ino = stat_of(w, "file").ino, .key = text("link"));
+	RUN(w, .type = COMMAND_SYMLINK, .key = text("symlink"), .key2 = text("file"));
+	make_dir(w, "setgid-dir");
+	set_mode(w, "setgid-dir", 06755);
+	put(w, "locking", "x");
+	set_mode(w, "locking", 02644); /* Without the group's x bit, a chown keeps this mode. */
+	assert_int_equal(set_same(w, "file", SET_MODE, MVCC_FORMAT_9), 1);
+	assert_int_equal(set_same(w, "file", ALL_IDS, MVCC_FORMAT_9), 1);
+	assert_int_equal(set_same(w, "file", EMPTY_CHOWN, MVCC_FORMAT_9), 1);
+	for (size_t k = 0; k < sizeof(keys) / sizeof(*keys); k++)
+		for (size_t m = 0; m < sizeof(masks) / sizeof(*masks); m++)
+			assert_int_equal(set_same(w, keys[k], masks[m], MVCC_FORMAT_10), 0);
+	assert_int_equal(set_same(w, "file", SET_MTIME, MVCC_FORMAT_10), 1);
+	assert_int_equal(set_same(w, "file", SET_MODE | SET_MTIME, MVCC_FORMAT_10), 1);
+}
+
+static void chown_to_the_same_owner_still_clears_the_set_id_bits(void **state)
+{
+	static const uint32_t masks[] = {SET_UID, SET_GID, EMPTY_CHOWN};
+	struct world *w = *state;
+	put(w, "f", "x");
+	for (size_t m = 0; m < sizeof(masks) / sizeof(*masks); m++) {
+		set_mode(w, "f", 06755);
+		assert_int_equal(set_same(w, "f", SET_MODE, MVCC_FORMAT_10), 0);
+		assert_int_equal(set_same(w, "f", masks[m], MVCC_FORMAT_10), 1);
+		assert_int_equal(stat_of(w, "f").mode, S_IFREG | 0755);
+	}
+}
+
 static int set_xattr(struct world *w, const char *key, const char *name, const char *value,
 		     uint32_t flags)
 {
@@ -227,6 +283,8 @@ int main(void)
 		STORY(truncated_part_of_a_block_reads_as_zeros_after_extension),
 		STORY(setattr_sets_times_to_a_given_value_or_to_now),
 		STORY(a_change_of_owner_clears_the_set_id_bits),
+		STORY(unchanged_mode_or_owner_makes_no_revision_from_format_10_on),
+		STORY(chown_to_the_same_owner_still_clears_the_set_id_bits),
 		STORY(user_attributes_are_set_replaced_and_removed),
 		STORY(setxattr_limits_name_length_and_total_size),
 	};

@@ -113,6 +113,25 @@ static void chmod_drops_setgid_if_the_files_group_has_changed(void **state)
 	assert_int_equal(stat_of(w, "f").mode, S_IFREG | 0750);
 }
 
+static void chmod_to_the_same_mode_is_still_checked(void **state)
+{
+	struct world *w = *state;
+	const struct command chmod = {.type = COMMAND_SETATTR,
+				      .format = MVCC_FORMAT_10,
+				      .key = text("f"),
+				      .set.mask = SET_MODE,
+				      .mode = 02750};
+
+	assert_int_equal(put(w, "f", "1"), 0);
+	set_owner_and_mode(w, "f", ALICE, ALICE, 0755);
+	const struct rights rights = rights_cached_for(w, "f");
+	set_owner_and_mode(w, "f", BOB, STAFF, 02750);
+	assert_int_equal(as_alice(w, &rights, chmod), -EPERM);
+	set_owner_and_mode(w, "f", ALICE, STAFF, 02750);
+	assert_int_equal(as_alice(w, &rights, chmod), 0);
+	assert_int_equal(stat_of(w, "f").mode, S_IFREG | 0750); /* She is not in the group. */
+}
+
 static void racing_create_merges_unless_that_would_expose_its_content(void **state)
 {
 	static const struct {
@@ -203,6 +222,7 @@ int main(void)
 		STORY(moving_a_directory_to_another_parent_needs_write_access_to_it),
 		STORY(user_cannot_set_setuid_on_a_file_of_root),
 		STORY(chmod_drops_setgid_if_the_files_group_has_changed),
+		STORY(chmod_to_the_same_mode_is_still_checked),
 		STORY(racing_create_merges_unless_that_would_expose_its_content),
 		STORY(a_command_without_checks_stops_apply),
 		STORY(rights_are_decoded_as_they_were_encoded),

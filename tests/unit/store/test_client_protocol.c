@@ -126,7 +126,7 @@ static int decode_first_bytes(const struct writer *w, size_t size, bool response
 	return rc;
 }
 
-static void truncated_or_padded_message_is_refused(void **state)
+static void truncated_message_is_refused_and_later_bytes_are_ignored(void **state)
 {
 	(void)state;
 	struct writer w = {0};
@@ -135,13 +135,13 @@ static void truncated_or_padded_message_is_refused(void **state)
 	for (size_t size = 0; size < w.size; size++)
 		assert_int_equal(decode_first_bytes(&w, size, /*response=*/false), -EBADMSG);
 	writer_u8(&w, 0);
-	assert_int_equal(decode_first_bytes(&w, w.size, /*response=*/false), -EBADMSG);
+	assert_int_equal(decode_first_bytes(&w, w.size, /*response=*/false), 0);
 	writer_clear(&w);
 	sample_response(&w);
 	for (size_t size = 0; size < w.size; size++)
 		assert_int_equal(decode_first_bytes(&w, size, /*response=*/true), -EBADMSG);
 	writer_u8(&w, 0);
-	assert_int_equal(decode_first_bytes(&w, w.size, /*response=*/true), -EBADMSG);
+	assert_int_equal(decode_first_bytes(&w, w.size, /*response=*/true), 0);
 	writer_free(&w);
 }
 
@@ -292,7 +292,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(request_survives_encoding_and_decoding),
 		cmocka_unit_test(response_survives_encoding_and_decoding),
-		cmocka_unit_test(truncated_or_padded_message_is_refused),
+		cmocka_unit_test(truncated_message_is_refused_and_later_bytes_are_ignored),
 		cmocka_unit_test(any_flipped_bit_decodes_or_is_refused_within_bounds),
 		cmocka_unit_test(unknown_formats_types_and_flags_are_refused),
 		cmocka_unit_test(key_count_larger_than_the_message_is_refused),

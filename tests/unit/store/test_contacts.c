@@ -311,15 +311,15 @@ static void a_delay_that_follows_the_leader_does_not_bring_leadership_back(void 
 	assert_int_equal(w.transfers, NODES - 1);
 }
 
-static void a_note_is_understood_whole_and_in_the_parts_of_0_7_0(void **state)
+static void a_note_can_grow_but_not_shrink(void **state)
 {
-	static const uint8_t note[] = {200, 0, 0, 0, 1, 1, 4};
+	static const uint8_t note[] = {200, 0, 0, 0, 1, 1, 4, 99};
 	struct contacts c = {.of = {{.id = 1}, {.id = 2}}};
 	(void)state;
-	contacts_handle_note(&c, 1, (struct span){note, sizeof(note)});
-	contacts_handle_note(&c, 2, (struct span){note + 5, 2});
-	contacts_handle_note(&c, 2, (struct span){note, 4});
-	contacts_handle_note(&c, 2, (struct span){note + 4, 1});
+	contacts_handle_note(&c, 1, (struct span){note, sizeof(note) - 2});
+	assert_int_equal(c.of[0].offer_us, 0);
+	contacts_handle_note(&c, 1, (struct span){note, sizeof(note) - 1});
+	contacts_handle_note(&c, 2, (struct span){note, sizeof(note)});
 	for (const struct contact *member = c.of; member < c.of + 2; member++) {
 		assert_int_equal(member->offer_us, 200);
 		assert_true(member->witness);
@@ -348,7 +348,7 @@ int main(void)
 		cmocka_unit_test(latency_measured_during_bulk_sends_causes_no_transfer),
 		cmocka_unit_test(no_transfer_to_a_nearer_member_that_has_any_fault),
 		cmocka_unit_test(a_delay_that_follows_the_leader_does_not_bring_leadership_back),
-		cmocka_unit_test(a_note_is_understood_whole_and_in_the_parts_of_0_7_0),
+		cmocka_unit_test(a_note_can_grow_but_not_shrink),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -177,12 +177,9 @@ static void leader_hands_over_and_votes_again_after_its_restart(void **unused)
 	assert_false(net_status(net, N1).learner);
 }
 
-static void member_keeps_its_vote_if_the_partner_is_old_or_full_or_silent(void **unused)
+static void member_keeps_its_vote_if_the_partner_is_full_or_silent(void **unused)
 {
 	(void)unused;
-	nodes[N2].greeting = GREETING_OLD_VERSION;
-	assert_int_equal(hand_over(N1), -EHOSTUNREACH);
-	nodes[N2].greeting = GREETING_KNOWS_PAIRS;
 	nodes[N2].full = true;
 	assert_int_equal(hand_over(N1), -EHOSTUNREACH);
 	stop_member(N2);
@@ -238,7 +235,7 @@ static void restarted_only_voter_waits_for_member_down_or_a_hello(void **unused)
 	assert_int_equal(net_leader(net), N1);
 	stop_member(N1);
 	start(N1);
-	nodes[N2].greeting = GREETING_OLD_VERSION;
+	nodes[N2].greeting = GREETING_KNOWS_PAIRS;
 	run_ms(ELECTION_MS);
 	assert_int_equal(net_leader(net), N1);
 }
@@ -275,7 +272,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		STORY(leader_hands_over_and_votes_again_after_its_restart),
-		STORY(member_keeps_its_vote_if_the_partner_is_old_or_full_or_silent),
+		STORY(member_keeps_its_vote_if_the_partner_is_full_or_silent),
 		STORY(learner_that_has_caught_up_is_not_promoted_as_it_exits),
 		STORY(member_down_refuses_a_working_partner_a_wrong_name_and_no_force),
 		STORY(member_down_is_refused_on_the_member_that_handed_over),

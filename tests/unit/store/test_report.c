@@ -82,9 +82,8 @@ static void member_report_decode_allows_new_fields_but_not_bad_sizes(void **stat
 	struct free_space room;
 	struct writer w = {0};
 	member_report_encode(&w, &r);
-	w.size -= 3; /* A report of version 0.7.0 ends before commits_stalled. */
-	/* The options and the links follow the matches, and then 32 bytes of other fields. */
-	size_t matches_at = w.size - 38, links_at = w.size - 33;
+	/* The options and the links follow the matches, and then 35 bytes of other fields. */
+	size_t matches_at = w.size - 41, links_at = w.size - 36;
 	assert_int_equal(member_report_decode((struct span){w.data, w.size}, &r), 0);
 	assert_int_equal(member_report_decode((struct span){w.data, w.size - 1}, &r), -EBADMSG);
 	assert_int_equal(member_report_decode((struct span){w.data, matches_at + 1}, &r), -EBADMSG);

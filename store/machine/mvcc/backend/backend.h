@@ -72,7 +72,7 @@ struct backend_config {
 int backend_open(struct backend *b, const struct backend_config *config, const struct state *fresh,
 		 const struct buffer *first, struct state *out, struct error *why);
 /* Reads the global counters of the store in `dir`, as mvcc_peek describes. */
-int backend_peek(const char *dir, struct state *out);
+int backend_peek(const char *dir, struct state *out, struct error *why);
 /* Closes LMDB. No transaction may be in use. Call it also after backend_open has failed. */
 void backend_close(struct backend *b);
 /* Closes and frees a malloc'ed backend as soon as its last read transaction has ended. No new

@@ -16,6 +16,9 @@
 #define META_PAGES 2u
 #define PAGE_IS_META 8u
 #define NO_PAGE UINT64_MAX
+/* LMDB 1.0 has a transaction id in the header of each page, so its magic number is 8 bytes later.
+ * A file of LMDB 0.9 has `map_address` there, which is 0. */
+#define LMDB_1_MAGIC_OFFSET 24
 
 struct lmdb_tree {
 	uint32_t page_bytes; /* Only the tree of free pages has this value. */
@@ -76,4 +79,16 @@ int backend_empty_file_write(const char *path)
 		error = empty_file_fill(fd);
 	close(fd);
 	return error;
+}
+
+bool backend_file_is_of_lmdb_1(const char *path)
+{
+	uint32_t magic = 0;
+	int fd = open(path, O_RDONLY | O_CLOEXEC);
+
+	if (fd < 0)
+		return false;
+	ssize_t got = pread(fd, &magic, sizeof magic, LMDB_1_MAGIC_OFFSET);
+	close(fd);
+	return got == sizeof magic && magic == LMDB_MAGIC;
 }

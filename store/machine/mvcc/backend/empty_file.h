@@ -6,8 +6,12 @@
 #ifndef TALLY_STORE_MACHINE_MVCC_BACKEND_EMPTY_FILE_H
 #define TALLY_STORE_MACHINE_MVCC_BACKEND_EMPTY_FILE_H
 
+#include <stdbool.h>
+
 /* Writes an LMDB file without databases to `path`, if that file is missing or has no bytes. The
  * file is not synced. Returns 0 or a negative errno. */
 int backend_empty_file_write(const char *path);
+/* Returns true if the file has the header of LMDB 1.0, which LMDB 0.9 takes for damage. */
+bool backend_file_is_of_lmdb_1(const char *path);
 
 #endif

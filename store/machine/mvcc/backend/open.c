@@ -23,6 +23,9 @@
 /* The space to preallocate for lock.mdb, which is more than LMDB's reader table needs. */
 #define LOCK_BYTES 65536
 #define ALIAS_TEMPLATE "/dev/shm/tallyfs-lock.XXXXXX"
+#define OTHER_LMDB_TEXT                                                                            \
+	"made by another version of LMDB than 0.9, which this tallyfs needs; start the tallyfs "   \
+	"that wrote it, make a backup, and restore that backup with this one"
 
 struct opening {
 	const struct backend_config *config;
@@ -60,7 +63,7 @@ static int env_try(struct backend *b, const struct opening *o, uint64_t map_byte
 		mdb_env_close(b->env);
 		b->env = NULL;
 	}
-	return rc;
+	return rc == MDB_INVALID && backend_file_is_of_lmdb_1(o->file) ? MDB_VERSION_MISMATCH : rc;
 }
 
 /* Opens the LMDB environment, and creates its file if needed. If address space is short, as under
@@ -77,9 +80,7 @@ static int env_open(struct backend *b, const struct opening *o)
 		rc = env_try(b, o, map_bytes);
 	}
 	if (rc == MDB_VERSION_MISMATCH)
-		return open_fail(o, -EPROTONOSUPPORT,
-				 "made by another version of LMDB; start the tallyfs that wrote "
-				 "it, or move it away to start empty");
+		return open_fail(o, -EPROTONOSUPPORT, OTHER_LMDB_TEXT);
 	if (rc == MDB_INVALID)
 		return open_fail(o, -EBADMSG,
 				 "not an LMDB file, or its header is damaged; " BACKEND_REMEDY);
@@ -284,14 +285,16 @@ static int begin_opening(struct backend *b, struct opening *o)
 	return check_length(b, o);
 }
 
-int backend_peek(const char *dir, struct state *out)
+int backend_peek(const char *dir, struct state *out, struct error *why)
 {
 	const struct backend_config config = {.dir = dir, .cluster_id = BACKEND_ANY_CLUSTER};
-	struct opening o = {.config = &config, .peeks = true};
+	struct opening o = {.config = &config, .why = why, .peeks = true};
 	struct backend b = {.env = NULL};
 	snprintf(o.file, sizeof o.file, "%s/data.mdb", dir);
 	/* LMDB enlarges this small map to the size of the data. */
 	int rc = env_try(&b, &o, 1);
+	if (rc == MDB_VERSION_MISMATCH)
+		return open_fail(&o, -EPROTONOSUPPORT, OTHER_LMDB_TEXT);
 	if (rc)
 		return rc == ENOENT ? -ENOENT : backend_errno(rc);
 	int error = check_length(&b, &o);
