@@ -291,8 +291,7 @@ static bool caught_up(const struct raft *r, const struct progress *p)
 	/* A member that has just handed its vote over never acknowledges that (raft_leave). */
 	if (core_only_voter(r) && p->match < configuration_index(r))
 		return false;
-	return p->state == PROGRESS_REPLICATE && core_replied_recently(r, p) &&
-	       p->match + RAFT_CAUGHT_UP_ENTRIES >= r->log.last;
+	return catch_up_is_done(r, p);
 }
 
 /* Returns true if the proposed configuration `next` promotes a learner that has not caught up with

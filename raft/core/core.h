@@ -16,6 +16,8 @@
 /* The maximum number of heartbeat rounds or read index requests in flight. Further linearizable
  * reads wait, and share the next round or request. */
 #define READ_ROUNDS_MAX 8
+/* The size of an entry's header in an append message (see message.c). */
+#define ENTRY_HEADER_BYTES 13
 
 enum progress_state {
 	/* The follower's match index is unknown, so the leader sends one append at a time. */
@@ -44,6 +46,15 @@ struct lease_request {
 struct inflight {
 	uint64_t last; /* The index of the last log entry in this unacknowledged append message. */
 	uint64_t bytes;
+};
+
+/* Measures how fast a member receives the log (catch_up.c). */
+struct catch_up_round {
+	uint64_t end_index; /* The round ends when the member has this entry. 0 if none runs. */
+	uint64_t began_ms;
+	uint64_t bytes;      /* What the member has acknowledged in this round. */
+	uint64_t last_bytes; /* The same for the last complete round. */
+	uint64_t slow_count; /* The latest rounds in a row that exceeded the election timeout. */
 };
 
 /* A leader's replication state for one member. A candidate also records the member's vote here. */
@@ -83,6 +94,7 @@ struct progress {
 	uint64_t inflight_bytes;
 	uint32_t inflight_head;
 	uint32_t inflight_count;
+	struct catch_up_round catch_up;
 	/* The leader detects lost appends by a heartbeat that it sends after them: the reply shows
 	 * whether they arrived. This is the round number of that heartbeat, or 0. The appends reach
 	 * up to index sample_sent. */
@@ -458,6 +470,12 @@ uint64_t configuration_reached(const struct raft *r, const uint64_t *values);
 bool configuration_majority_with(const struct raft *r, const struct progress *p);
 /* Returns the outcome of the votes in r->members. A joint configuration needs both halves. */
 enum quorum_outcome configuration_outcome(const struct raft *r);
+
+/* --- catch_up.c --- */
+/* Ends the member's round if it has stored that much, and begins the next if it lacks entries. */
+void catch_up_advance(const struct raft *r, struct progress *p);
+/* Returns true if a commit that needs this member would not have to wait for a transfer. */
+bool catch_up_is_done(const struct raft *r, const struct progress *p);
 
 /* --- snapshot.c --- */
 /* Asks the calling code to send a snapshot to member `p`, which needs entries that were trimmed

@@ -397,6 +397,7 @@ void raft_status(const struct raft *r, struct raft_status *out)
 			.recent = leads && (i == r->self || core_replied_recently(r, p)),
 			.voter = p->voter || p->outgoing,
 			.snapshot = leads && (p->state == PROGRESS_SNAPSHOT || p->snapshot_asked),
+			.caught_up = leads && !p->voter && catch_up_is_done(r, p),
 		};
 	}
 }

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #define DELAY_NS_MIN (MS / 20)
 #define INBOX_MAX 4096u
@@ -46,6 +47,9 @@ struct peer_net {
 struct link {
 	bool cut;
 	uint32_t lost_kinds;
+	int64_t bytes_per_s; /* 0 means no limit. */
+	int64_t latency_ns;
+	int64_t busy_until_ns;
 	struct packet *kept[KEPT];
 	uint64_t kept_count;
 };
@@ -86,6 +90,12 @@ bool network_is_cut(uint32_t from, uint32_t to)
 void network_lose_kinds(uint32_t from, uint32_t to, uint32_t kinds)
 {
 	links[from - 1][to - 1].lost_kinds = kinds;
+}
+
+void network_limit(uint32_t from, uint32_t to, int64_t bytes_per_s, int64_t latency_ns)
+{
+	links[from - 1][to - 1].bytes_per_s = bytes_per_s;
+	links[from - 1][to - 1].latency_ns = latency_ns;
 }
 
 void network_mend(void)
@@ -189,8 +199,15 @@ int64_t network_delay(void)
 
 static void dispatch(struct packet *p)
 {
+	struct link *l = &links[p->from - 1][p->to - 1];
 	p->references++;
-	at(world_now() + network_delay(), deliver, p, 0);
+	if (l->bytes_per_s == 0) {
+		at(world_now() + network_delay(), deliver, p, 0);
+		return;
+	}
+	l->busy_until_ns =
+		MAX(l->busy_until_ns, world_now()) + (int64_t)p->size * SECOND / l->bytes_per_s;
+	at(l->busy_until_ns + l->latency_ns, deliver, p, 0);
 }
 
 static void keep(struct link *l, struct packet *p)

@@ -24,6 +24,8 @@ void network_cut(uint32_t from, uint32_t to, bool cut);
 /* Loses the frames from machine `from` to machine `to`, if their kind (enum peer_kind) has its
  * bit in `kinds`. The sender does not notice. */
 void network_lose_kinds(uint32_t from, uint32_t to, uint32_t kinds);
+/* Makes the link from `from` to `to` a slow one, whose frames queue up and arrive in order. */
+void network_limit(uint32_t from, uint32_t to, int64_t bytes_per_s, int64_t latency_ns);
 /* Restores all links, and ends the loss of kinds of frames. */
 void network_mend(void);
 bool network_is_cut(uint32_t from, uint32_t to);

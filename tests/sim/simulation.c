@@ -15,6 +15,7 @@
 #include "tests/sim/mirrors.h"
 #include "tests/sim/network.h"
 #include "tests/sim/pairs.h"
+#include "tests/sim/promotions.h"
 #include "tests/sim/simulation.h"
 #include "tests/sim/trees.h"
 #include "tests/sim/renewals.h"
@@ -194,6 +195,8 @@ bool simulation_run(uint64_t seed, bool print)
 	feed_links_begin();
 	disks_begin();
 	checks_begin();
+	if (seed / SIMULATION_PAIR_SEEDS == SIMULATION_PROMOTION_SEEDS / SIMULATION_PAIR_SEEDS)
+		return promotions_run();
 	begin_cluster();
 	begin_clients();
 	return run();

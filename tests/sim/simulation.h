@@ -7,6 +7,8 @@
 
 /* This many seeds, starting at this one, simulate a pair (pairs.h). */
 #define SIMULATION_PAIR_SEEDS 1000000u
+/* As many seeds, starting at this one, simulate a promotion over a slow link (promotions.h). */
+#define SIMULATION_PROMOTION_SEEDS 2000000u
 
 /* Call this once per process. */
 void simulation_setup(void);

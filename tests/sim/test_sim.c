@@ -13,6 +13,7 @@
 
 #define SEEDS 20
 #define PAIRS 40
+#define PROMOTIONS 30
 
 static void nothing_is_violated_in_any_schedule(void **state)
 {
@@ -61,6 +62,18 @@ static void a_pair_loses_nothing_when_one_member_continues_alone(void **state)
 	assert_true(c.counts[HAPPENED_found_older] > 0);
 }
 
+static void a_promotion_over_a_slow_link_is_neither_early_nor_starved(void **state)
+{
+	struct campaign c;
+	(void)state;
+	campaign_run(&c, SIMULATION_PROMOTION_SEEDS, PROMOTIONS, 0);
+	campaign_print(&c, stdout);
+	assert_int_equal(c.failed, 0);
+	assert_int_equal(c.counts[HAPPENED_promoted], PROMOTIONS);
+	assert_true(c.counts[HAPPENED_write_done] > 20 * PROMOTIONS);
+	assert_true(c.counts[HAPPENED_installed] > 0);
+}
+
 static void a_seed_replays_exactly(void **state)
 {
 	(void)state;
@@ -78,6 +91,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_seed_replays_exactly),
+		cmocka_unit_test(a_promotion_over_a_slow_link_is_neither_early_nor_starved),
 		cmocka_unit_test(nothing_is_violated_in_any_schedule),
 		cmocka_unit_test(a_pair_loses_nothing_when_one_member_continues_alone),
 	};

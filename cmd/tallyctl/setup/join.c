@@ -25,6 +25,9 @@
 /* The leader refuses to promote a learner that has not caught up. The promotion is retried for this
  * many times --timeout. */
 #define PROMOTE_TIMEOUTS 4
+/* The learner must also fetch what was written while it copied the store. Under a load of 90 % of
+ * the link, that takes this many times as long as the copy. */
+#define PROMOTE_COPY_TIMES 9
 
 struct joining {
 	struct setup setup;
@@ -33,6 +36,7 @@ struct joining {
 	const char *mountpoint;      /* The user's argument, or NULL. */
 	struct join_conn connection; /* The connection to the member that admits this machine. */
 	struct admit_reply reply;
+	int64_t began_ns;
 	bool configured; /* True if this machine had a configuration for the cluster already. */
 };
 
@@ -59,18 +63,18 @@ static bool is_this_node(const struct service_conf *c, const void *join)
 
 /* Promotes or removes a member, and retries while the learner lags (-ESTALE) or the call times out.
  * The errno `done_before` counts as success: it shows that the change was already made. */
-static int change_member(struct setup *s, uint8_t type, const char *name, int done_before)
+static int change_member(struct setup *s, uint8_t type, const char *name, int done_before,
+			 int64_t deadline_ns)
 {
 	const struct rpc_request r = {.type = type, .key = span_of_string(name)};
-	int64_t deadline_ns = clock_mono_ns() + PROMOTE_TIMEOUTS * s->options.timeout_ns;
 
 	for (;; ctl_pause(RETRY_MS)) {
 		struct client_call call = {.endpoint = CLIENT_ANY};
 		int error = client_call(s->ctl.client, &call, &r);
 		error = error ? error : call.response.error;
 		bool done = error == 0 || error == done_before;
-		bool again =
-			(error == -ESTALE || error == -ETIMEDOUT) && clock_mono_ns() < deadline_ns;
+		bool again = (error == -ESTALE || error == -ETIMEDOUT) &&
+			     clock_mono_ns() < deadline_ns && !ctl_interrupted();
 		s->changed |= error == 0;
 		s->removed = !done && error == -ENOENT;
 		if (!done && !again && !s->removed)
@@ -86,8 +90,11 @@ static int change_member(struct setup *s, uint8_t type, const char *name, int do
 }
 
 /* Removes the dead member that --replace names, promotes this node, and counts the voters. */
-static int become_voter(struct setup *s, unsigned *voters)
+static int become_voter(struct joining *j, unsigned *voters)
 {
+	struct setup *s = &j->setup;
+	const int64_t patience_ns = PROMOTE_TIMEOUTS * s->options.timeout_ns,
+		      copy_ns = clock_mono_ns() - j->began_ns;
 	const char *old = s->options.replace;
 	struct overview v;
 	bool old_is_there = false;
@@ -104,10 +111,13 @@ static int become_voter(struct setup *s, unsigned *voters)
 		old_is_there |= replaced;
 		*voters += own || (m->voter && !replaced);
 	}
-	int status =
-		old_is_there ? change_member(s, REQUEST_MEMBER_REMOVE, old, -ENOENT) : CTL_DONE;
-	return status == CTL_DONE ? change_member(s, REQUEST_MEMBER_PROMOTE, v.node, -EEXIST)
-				  : status;
+	const int status = old_is_there ? change_member(s, REQUEST_MEMBER_REMOVE, old, -ENOENT,
+							clock_mono_ns() + patience_ns)
+					: CTL_DONE;
+	if (status != CTL_DONE)
+		return status;
+	return change_member(s, REQUEST_MEMBER_PROMOTE, v.node, -EEXIST,
+			     clock_mono_ns() + patience_ns + PROMOTE_COPY_TIMES * copy_ns);
 }
 
 /* Deletes the key of a join that was killed before it had written the configuration. */
@@ -295,7 +305,7 @@ static int resume(struct joining *j, unsigned *voters)
 		status = setup_continue_init(s);
 	else if (status == CTL_DONE)
 		status = setup_resume(s);
-	return status == CTL_DONE ? become_voter(s, voters) : status;
+	return status == CTL_DONE ? become_voter(j, voters) : status;
 }
 
 static int check_arguments(const struct joining *j)
@@ -403,6 +413,7 @@ static int join_member(struct joining *j)
 
 	if (status != CTL_DONE)
 		return status;
+	j->began_ns = clock_mono_ns();
 	j->configured = j->configured || service_conf_find(&s->config, is_this_node, j);
 	if (j->configured)
 		status = resume(j, &voters);
@@ -412,7 +423,7 @@ static int join_member(struct joining *j)
 	join_conn_close(&j->connection);
 	/* From here on nothing is undone, because the cluster may depend on this node's vote. */
 	if (enters && status == CTL_DONE)
-		status = become_voter(s, &voters);
+		status = become_voter(j, &voters);
 	if (s->removed && (s->is_child || !j->has_token))
 		ctl_message("this node was removed from the cluster: empty its volume, or run "
 			    "tallyctl join TOKEN once without --foreground");

@@ -116,12 +116,18 @@ static const struct member *find_unusable_voter(const struct member_judge *j, ui
 	return NULL;
 }
 
+/* Returns true until again_ns after a request was first seen. */
+static bool is_young(const struct member_judge *j, const struct member_asked *seen)
+{
+	return !seen || j->now_ns < seen->at_ns + j->again_ns;
+}
+
 /* Refuses a request because `who` can't store new entries. It may have just started or recovered,
  * so the sender is told to retry until again_ns after the request was first seen. */
 static int refuse_unusable(const struct member_judge *j, const struct member_asked *seen,
 			   const struct member *who, const char *consequence, char *why)
 {
-	if (!seen || j->now_ns < seen->at_ns + j->again_ns)
+	if (is_young(j, seen))
 		return -EINPROGRESS;
 	return refuse_change(why, -EPERM,
 			     "%s cannot keep up or has a full disk, so %s: see its health",
@@ -212,6 +218,9 @@ static int execute_promote(struct member_judge *j, const struct member_asked *se
 		return j->committed ? 0 : -EINPROGRESS;
 	if (p && p->recent && !is_usable(j, who->id))
 		return refuse_unusable(j, seen, who, "it must not vote", why);
+	/* Under load, a learner that keeps up is still behind at many moments. */
+	if (p && p->recent && !p->caught_up && is_young(j, seen))
+		return -EINPROGRESS;
 	return members_promote(j->now, who->id, &next) < 0 ? -EINPROGRESS
 							   : propose_change(j, &next, who, why);
 }

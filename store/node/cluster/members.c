@@ -386,7 +386,7 @@ bool members_next_promotion(const struct members *m, const struct raft_status *s
 		if (!(one->flags & MEMBER_VOTES) || !p || !p->recent || p->match == 0 ||
 		    p->snapshot)
 			continue;
-		if (status->log_last - p->match <= RAFT_CAUGHT_UP_ENTRIES)
+		if (p->caught_up)
 			return members_promote(m, one->id, next) == 0;
 	}
 	return false;

@@ -479,15 +479,10 @@ static void a_learner_that_lags_is_not_promoted(void **unused)
 	struct net *n = led_by_n1_with_joiner_n4();
 	net_commit_config(n, "123,learners=4");
 	n->cut[N1][N4] = true; /* The leader still receives the learner's replies. */
-	for (uint32_t i = 0; i < RAFT_CAUGHT_UP_ENTRIES; i++) {
-		net_propose(n, N1, "x");
+	for (uint32_t i = 0; i < 1001; i++) {
+		net_propose(n, N1, "These commands are small, but together they exceed 64 KiB.");
 		net_settle(n);
 	}
-	struct raft_progress p = net_status(n, N1).members[3];
-	assert_int_equal(p.id, N4);
-	assert_int_equal(p.match + RAFT_CAUGHT_UP_ENTRIES, net_status(n, N1).log_last);
-	net_propose(n, N1, "x");
-	net_settle(n);
 	assert_int_equal(net_propose_config(n, N1, "1234"), -ESTALE);
 	n->cut[N1][N4] = false;
 	net_run_ms(n, 200);

@@ -226,9 +226,8 @@ static void a_learner_is_promoted_once_it_has_caught_up_and_only_if_it_is_to_vot
 	struct raft_status s = leader_status(&next, /*last=*/5000);
 	struct raft_progress *p = &s.members[3];
 	assert_int_equal(p->id, NEW_ID);
-	p->match = 5000 - RAFT_CAUGHT_UP_ENTRIES - 1;
 	assert_false(members_next_promotion(&next, &s, &due));
-	p->match++;
+	p->caught_up = true;
 	assert_true(members_next_promotion(&next, &s, &due));
 	assert_true(members_is_voter(&due, NEW_ID));
 	p->recent = false;
@@ -240,6 +239,7 @@ static void a_learner_is_promoted_once_it_has_caught_up_and_only_if_it_is_to_vot
 		members_add(&m, NEW_ID, &(struct store_member){"d", "h:4"}, /*votes=*/false, &next),
 		0);
 	s = leader_status(&next, /*last=*/5000);
+	p->caught_up = true;
 	assert_false(members_next_promotion(&next, &s, &due));
 }
 

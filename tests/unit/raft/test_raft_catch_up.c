@@ -1,0 +1,132 @@
+/* Tests when a learner has caught up (catch_up.c). N1 is the only voter. The tests play the learner
+ * N2, and decide when its acknowledgements arrive. */
+#include "tests/unit/fixtures/raft_net_members.h"
+
+enum { KIB = 1024, LARGE_BYTES = 100 * KIB, SLOW_ROUNDS_MAX = 10 };
+
+static struct net *led_by_n1_with_learner_n2(void)
+{
+	struct net *n = net_new_led_by_n1(1);
+	assert_int_equal(net_start_joiner(n), N2);
+	net_commit_config(n, "1,learners=2");
+	net_crash(n, N2);
+	return n;
+}
+
+/* Commits `count` entries, and returns the index of the last. */
+static uint64_t write_entries(struct net *n, uint32_t count, size_t bytes)
+{
+	char *command = calloc(1, bytes + 1);
+	memset(command, 'x', bytes);
+	for (uint32_t i = 0; i < count; i++)
+		assert_int_equal(net_propose(n, N1, command), 0);
+	net_settle(n);
+	free(command);
+	return net_status(n, N1).log_last;
+}
+
+static void acknowledge_after(struct net *n, uint64_t ms, uint64_t index)
+{
+	net_run_ms(n, ms);
+	net_ack_append(n, N2, net_status(n, N1).term, index);
+	net_settle(n);
+}
+
+/* Plays a round in which the learner stores up to `index`, while as much is written again. */
+static uint64_t play_round(struct net *n, uint64_t ms, uint64_t index)
+{
+	const uint64_t last = write_entries(n, 1, LARGE_BYTES);
+	acknowledge_after(n, ms, index);
+	return last;
+}
+
+static int promote(struct net *n)
+{
+	const bool caught_up = net_status(n, N1).members[1].caught_up;
+	const int error = net_propose_config(n, N1, "12");
+	assert_int_equal(caught_up, error == 0);
+	return error;
+}
+
+static void one_large_entry_that_is_sent_but_not_acknowledged_delays_a_promotion(void **unused)
+{
+	(void)unused;
+	struct net *n = led_by_n1_with_learner_n2();
+	const uint64_t last = write_entries(n, 1, LARGE_BYTES);
+	assert_int_equal(promote(n), -ESTALE);
+	acknowledge_after(n, 10 * ELECTION_MS, last);
+	assert_int_equal(promote(n), 0);
+	net_free(n);
+}
+
+static void a_small_backlog_does_not_delay_a_promotion(void **unused)
+{
+	(void)unused;
+	struct net *n = led_by_n1_with_learner_n2();
+	write_entries(n, 50, KIB);
+	assert_int_equal(promote(n), 0);
+	net_free(n);
+}
+
+static void a_backlog_as_large_as_a_quick_round_does_not_delay_a_promotion(void **unused)
+{
+	(void)unused;
+	struct net *n = led_by_n1_with_learner_n2();
+	uint64_t last = write_entries(n, 1, LARGE_BYTES);
+	last = play_round(n, 2 * ELECTION_MS, last);
+	assert_int_equal(promote(n), -ESTALE);
+	play_round(n, ELECTION_MS, last);
+	assert_int_equal(promote(n), 0);
+	net_free(n);
+}
+
+static void a_burst_after_a_quick_round_delays_a_promotion(void **unused)
+{
+	(void)unused;
+	struct net *n = led_by_n1_with_learner_n2();
+	play_round(n, HEARTBEAT_MS, write_entries(n, 1, LARGE_BYTES));
+	write_entries(n, 1, LARGE_BYTES);
+	assert_int_equal(promote(n), -ESTALE);
+	net_free(n);
+}
+
+static void a_learner_that_keeps_up_in_slow_rounds_is_promoted_in_the_end(void **unused)
+{
+	(void)unused;
+	struct net *n = led_by_n1_with_learner_n2();
+	uint64_t last = write_entries(n, 1, LARGE_BYTES);
+	for (int round = 0; round < SLOW_ROUNDS_MAX; round++) {
+		assert_int_equal(promote(n), -ESTALE);
+		last = play_round(n, 2 * ELECTION_MS, last);
+	}
+	assert_int_equal(promote(n), 0);
+	net_free(n);
+}
+
+static void a_learner_that_falls_further_behind_is_never_promoted(void **unused)
+{
+	(void)unused;
+	struct net *n = led_by_n1_with_learner_n2();
+	uint64_t last = write_entries(n, 1, LARGE_BYTES);
+	for (size_t round = 1; round <= 2 * SLOW_ROUNDS_MAX; round++) {
+		const uint64_t next = write_entries(n, 1, LARGE_BYTES + round * KIB);
+		acknowledge_after(n, 2 * ELECTION_MS, last);
+		assert_int_equal(promote(n), -ESTALE);
+		last = next;
+	}
+	net_free(n);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(
+			one_large_entry_that_is_sent_but_not_acknowledged_delays_a_promotion),
+		cmocka_unit_test(a_small_backlog_does_not_delay_a_promotion),
+		cmocka_unit_test(a_backlog_as_large_as_a_quick_round_does_not_delay_a_promotion),
+		cmocka_unit_test(a_burst_after_a_quick_round_delays_a_promotion),
+		cmocka_unit_test(a_learner_that_keeps_up_in_slow_rounds_is_promoted_in_the_end),
+		cmocka_unit_test(a_learner_that_falls_further_behind_is_never_promoted),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
