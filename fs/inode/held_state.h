@@ -34,6 +34,7 @@ struct held_save {
 	const struct handle *by; /* The handle that has begun the save, until its RELEASE. */
 	/* True if the file's pending changes differ from those that were sent last. */
 	bool changed;
+	bool cut_short; /* The rest of the save was dropped, so it must never be committed. */
 
 	/* --- What the cluster has stored. --- */
 	uint32_t parts;    /* Each close can add a part. A mark is no part. */
@@ -67,6 +68,8 @@ bool held_save_is_closed(const struct inode *n);
 const struct handle *held_save_handle(const struct inode *n);
 /* Returns whether the file has a held save that stands for exactly its pending changes. */
 bool held_save_is_current(const struct inode *n);
+/* Returns whether the rest of the save was dropped while a part of it was in flight. */
+bool held_save_is_cut_short(const struct inode *n);
 /* Returns whether the cluster has stored content, which it can commit without this mount. */
 bool held_save_has_parts(const struct inode *n);
 /* Returns the store's revision when it last accepted the save. */

@@ -297,6 +297,18 @@ void held_save_end(struct fs *fs, struct inode *n, enum save_ending how)
 	request_submit(request_new(fs, NULL), &c, request_reply);
 }
 
+/* This can't wait for the outcome of the part, because this node may learn it long after the others
+ * have stored it. But the command can overtake the part, so writeback_drop_copied repeats it. */
+void held_save_cut_short(struct fs *fs, struct inode *n)
+{
+	const struct command drop = {.type = COMMAND_HOLD_END, .hold.id.number = n->held.number};
+
+	if (!held_save_is_storing(n))
+		return;
+	n->held.cut_short = true;
+	request_submit(request_new(fs, NULL), &drop, request_reply);
+}
+
 bool held_save_release(struct inode *n, const struct handle *h)
 {
 	enum held_state state = n->held.state;

@@ -82,6 +82,9 @@ struct command held_save_take(struct fs *fs, struct inode *n, bool commits);
 enum save_ending { SAVE_DISCARD, SAVE_COMMIT };
 /* Submits the command of held_save_take in the background, if the file has a held save. */
 void held_save_end(struct fs *fs, struct inode *n, enum save_ending how);
+/* Call this when the rest of a save is dropped. If a part of it is in flight, the cluster is told
+ * to discard the save, which it would otherwise commit as that of a closed file. */
+void held_save_cut_short(struct fs *fs, struct inode *n);
 
 /* Returns whether any file of the mount has a held save. */
 bool held_save_any(const struct fs *fs);

@@ -183,14 +183,19 @@ static void fail_writers(struct fs *fs, struct inode *n, int error, bool allow_a
 }
 
 /* Drops the changes behind a command in flight, which can't be cancelled and may still commit. The
- * command is never resent, unless it has data from a program that closed the file without error. */
-static void give_up_in_flight(struct fs *fs, struct inode *n)
+ * command is never resent, unless it has data from a program that closed the file without error.
+ * `told` is as in give_up. */
+static void give_up_in_flight(struct fs *fs, struct inode *n, const struct handle *told)
 {
 	struct file *f = &n->file;
+	const bool has_rest = !write_buffer_empty(&f->written);
 
-	drop(fs, n, &f->written, f->attr.mask || !write_buffer_empty(&f->written));
-	if (!writeback_has_orphans(n))
-		writeback_move(&fs->inodes, n, WRITEBACK_ABANDONED);
+	drop(fs, n, &f->written, f->attr.mask || has_rest);
+	if (writeback_has_orphans(n))
+		return;
+	writeback_move(&fs->inodes, n, WRITEBACK_ABANDONED);
+	if (has_rest || (told && told->refused))
+		held_save_cut_short(fs, n);
 }
 
 /* Drops the changes of a file with no command in flight. Its held save is committed if `commits`,
@@ -219,7 +224,7 @@ static void give_up(struct fs *fs, struct inode *n, struct handle *told)
 	if (shared && !(refused && writeback_is_refused(n)))
 		return;
 	if (writeback_in_flight(n))
-		give_up_in_flight(fs, n);
+		give_up_in_flight(fs, n, told);
 	else if (file_pending(f) || is_cut_short)
 		/* close(2) has reported success for a held save, unless a later call has failed. */
 		give_up_idle(fs, n, !told && held_save_is_current(n), shared);
@@ -478,12 +483,14 @@ void writeback_drop_at_unmount(struct fs *fs, struct inode *n, bool connected)
 
 void writeback_drop_copied(struct fs *fs, struct inode *n)
 {
+	const bool commits = !held_save_is_cut_short(n);
+
 	if (handle_others_write(n, NULL) || !file_pending(&n->file)) {
-		held_save_end(fs, n, SAVE_COMMIT);
+		held_save_end(fs, n, commits ? SAVE_COMMIT : SAVE_DISCARD);
 		return;
 	}
 	writeback_note_error(n, -ETIMEDOUT, LOSS_TIMEOUT);
-	give_up_idle(fs, n, true, false);
+	give_up_idle(fs, n, commits, false);
 	writeback_update(fs, n);
 }
 

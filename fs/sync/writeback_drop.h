@@ -43,7 +43,8 @@ void writeback_drop_unwanted(struct fs *fs, struct inode *n);
 /* Drops refused changes whose writers are gone, because they keep an unlock waiting. */
 void writeback_drop_for_unlock(struct fs *fs, struct inode *n);
 /* Call this when the cluster has stored a held save whose close(2) had timed out. It commits the
- * cluster's copy, and drops the local one unless another handle is writing the file. */
+ * cluster's copy unless the rest of the save was dropped, and drops the local one unless another
+ * handle is writing the file. */
 void writeback_drop_copied(struct fs *fs, struct inode *n);
 /* Frees the buffer of a file that is deleted and no longer open. */
 void writeback_drop_deleted(struct fs *fs, struct inode *n);

@@ -91,6 +91,69 @@ static void open_log_loses_no_line_during_a_stall(void **state)
 	script_says(c, "cat $m2/f", "old\nline\n");
 }
 
+/* Begins a save as `{ a; b; } > f` does. The close of `a` times out, and stays in the log. */
+static int begin_save_that_times_out(struct cluster *c, const char *name)
+{
+	const int fd = open(path("%s/%s", c->nodes[N1].mount, name),
+			    O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
+
+	assert_int_equal(close(dup(fd)), 0);
+	assert_int_equal(write(fd, "a\n", 2), 2);
+	disk_delay_syncs(c, N2, DISK_HANGS_MS);
+	assert_int_equal(close(dup(fd)) == 0 ? 0 : errno, ETIMEDOUT);
+	return fd;
+}
+
+static bool has_logged_a_drop(void *cluster)
+{
+	const struct cluster *c = cluster;
+	char *log = file_load(c->nodes[N1].log, &(size_t){0});
+	const bool found = log && strstr(log, "is dropped");
+
+	free(log);
+	return found;
+}
+
+/* Writes the second part, whose close times out too. Lets the first part commit afterwards. */
+static void drop_rest_of_save(struct cluster *c, int fd)
+{
+	assert_int_equal(write(fd, "b\n", 2), 2);
+	assert_int_equal(close(fd) == 0 ? 0 : errno, ETIMEDOUT);
+	assert_true(wait_until(has_logged_a_drop, c, CLUSTER_WAIT_MS));
+	resume_commits(c);
+	cluster_settle(c);
+}
+
+static void first_part_of_a_dropped_save_replaces_no_file_after_a_stall(void **state)
+{
+	(void)state;
+	struct cluster *c = start_cluster(2, "timeout=3s");
+
+	drop_rest_of_save(c, begin_save_that_times_out(c, "f"));
+	script_says(c, "cat $m1/f $m2/f", "old\nold\n");
+}
+
+static void first_part_of_a_dropped_save_creates_no_file_after_a_stall(void **state)
+{
+	(void)state;
+	struct cluster *c = start_cluster(2, "timeout=3s");
+
+	drop_rest_of_save(c, begin_save_that_times_out(c, "new"));
+	script_says(c, "ls $m1; ls $m2", "f\nf\n");
+}
+
+static void complete_save_that_timed_out_is_published_after_a_stall(void **state)
+{
+	(void)state;
+	struct cluster *c = start_cluster(2, "timeout=3s");
+	const int fd = begin_save_that_times_out(c, "f");
+
+	assert_int_equal(close(fd) == 0 ? 0 : errno, ETIMEDOUT);
+	resume_commits(c);
+	cluster_settle(c);
+	script_says(c, "cat $m1/f $m2/f", "a\na\n");
+}
+
 static bool watch_has_printed(const struct cluster *c, const char *words)
 {
 	char *text = file_load(path("%s/watch", c->dir), &(size_t){0});
@@ -141,6 +204,9 @@ int main(void)
 		STORY(every_probe_reports_stalled_commits),
 		STORY(changes_refused_during_a_stall_never_take_effect),
 		STORY(open_log_loses_no_line_during_a_stall),
+		STORY(first_part_of_a_dropped_save_replaces_no_file_after_a_stall),
+		STORY(first_part_of_a_dropped_save_creates_no_file_after_a_stall),
+		STORY(complete_save_that_timed_out_is_published_after_a_stall),
 		STORY(etcd_watch_ends_only_when_its_hung_member_falls_behind),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
