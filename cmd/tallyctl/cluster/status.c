@@ -385,12 +385,31 @@ static void status_rollbacks(struct ctl *ctl, struct client_call *call, json_t *
 		status_rollback(call->response.text, revision, list);
 }
 
+/* Returns true if a copy or a mirror serves wrong files, and then writes one sentence about it. */
+static bool status_find_follower_problem(const struct inventory *c, char *text, size_t size)
+{
+	for (size_t i = 0; i < c->count; i++) {
+		const struct fleet_row *row = &c->rows[i];
+		if (!row->refused || fleet_row_is_silent(row))
+			continue;
+		snprintf(text, size,
+			 "Degraded: the mirror %s has another history; run `tallyctl mirror reset` "
+			 "there.",
+			 row->sender.name);
+		return true;
+	}
+	if (!watchers_next_problem(&(struct watcher_walk){.inventory = c}))
+		return false;
+	snprintf(text, size, "Degraded: a copy has a problem.");
+	return true;
+}
+
 /* Prints the status, with the mirrors that `endpoint` knows. */
 static int status_print(struct ctl *ctl, int endpoint, struct overview *v)
 {
 	struct client_call call = {.endpoint = endpoint, .no_failover = true};
 	struct inventory mirrors;
-	char summary[128];
+	char summary[256];
 	const bool json = ctl->options->json;
 	enum verdict verdict = status_verdict(v, summary, sizeof(summary));
 	int status = CTL_DONE;
@@ -411,10 +430,8 @@ static int status_print(struct ctl *ctl, int endpoint, struct overview *v)
 		inventory_done(&mirrors); /* Empties the list: the status is printed without it. */
 	client_call_done(&call);
 	if (verdict == VERDICT_HEALTHY &&
-	    watchers_next_problem(&(struct watcher_walk){.inventory = &mirrors})) {
+	    status_find_follower_problem(&mirrors, summary, sizeof(summary)))
 		verdict = VERDICT_DEGRADED;
-		snprintf(summary, sizeof(summary), "Degraded: a copy has a problem.");
-	}
 	json_t *rollbacks = json_array();
 	json_t *object = json_pack("{s:s, s:o}", "verdict", verdicts[verdict].name,
 				   "pending_rollbacks", rollbacks);

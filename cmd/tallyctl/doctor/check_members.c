@@ -173,6 +173,27 @@ static void check_handover(struct findings *f, const struct overview *v,
 	findings_remedy(f, "repeat tallyctl init or join there with -o handover");
 }
 
+/* Warns if a learner keeps two voters with `handover` from being a pair. */
+static void check_third_member(struct findings *f, const struct overview *v)
+{
+	const struct overview_member *third = NULL;
+	unsigned voters = 0;
+	bool handover = false;
+
+	for (const struct overview_member *m = v->members; m < v->members + v->count; m++) {
+		voters += m->voter;
+		handover |= m->voter && strstr(m->report.options, "handover=1");
+		third = m->voter ? third : m;
+	}
+	if (voters != 2 || !third || !handover)
+		return;
+	findings_add(f, FINDING_WARNING, "options",
+		     "handover is off, because %s is a third member without a vote",
+		     third->who.name);
+	findings_remedy(f, "start and promote it, or run `tallyctl member remove %s`",
+			third->who.name);
+}
+
 static void check_small_disk(struct findings *f, const struct overview *v,
 			     const struct overview_member *m)
 {
@@ -246,6 +267,7 @@ void check_members(struct findings *f, const struct overview *v)
 		check_options(f, self, m);
 		check_handover(f, v, m);
 	}
+	check_third_member(f, v);
 	findings_pass(f, "health", "the members that are up are healthy");
 	findings_pass(f, "tls",
 		      "no certificate in etcd_tls= expires soon on the members that are up");

@@ -389,6 +389,12 @@ static void admit(struct feed *f, struct waiter *w)
 	const bool admitted = status == FEED_OK || (status == FEED_BEHIND && may_be_ahead);
 	const bool foreign = status == FEED_OTHER_CLUSTER || status == FEED_OTHER_HISTORY;
 
+	/* Only a barrier shows whether this member lags, or the mirror has discarded changes. */
+	if (status == FEED_BEHIND && r->type == FEED_FOLLOW && !polls && !f->source.is_mirror &&
+	    !f->source.stale) {
+		TAILQ_INSERT_TAIL(&f->barriers_next, w, link);
+		return;
+	}
 	if (f->ports.heard && (admitted || foreign))
 		f->ports.heard(f->ports.ctx, r, &w->grant, &w->exchange, foreign, f->now_ns);
 	if (!admitted)
@@ -599,6 +605,22 @@ static void answer_barrier(struct feed *f, struct waiter *w)
 	reply(f, w, &a);
 }
 
+/* After a read barrier, judges a mirror that was ahead of this member. If it still is, it has
+ * revisions that the cluster lacks, as after a restore or a split brain. */
+static void judge_mirror_ahead(struct feed *f, struct waiter *w)
+{
+	const uint8_t status = check_request(f, w);
+
+	if (status == FEED_OK) {
+		TAILQ_INSERT_TAIL(&f->catch_ups, w, link);
+		return;
+	}
+	if (status == FEED_BEHIND && !f->barrier_error && f->ports.heard)
+		f->ports.heard(f->ports.ctx, &w->request, &w->grant, &w->exchange,
+			       /*refused=*/true, f->now_ns);
+	refuse(f, w, status);
+}
+
 static bool is_probing(const struct feed *f)
 {
 	return !f->source.is_mirror && f->heard_ns != 0 && f->now_ns - f->heard_ns < IDLE_NS;
@@ -608,8 +630,12 @@ static void end_barrier(struct feed *f)
 {
 	if (!f->barrier_ended)
 		return;
-	for (struct waiter *w; (w = take_first(&f->barriers_running));)
-		answer_barrier(f, w);
+	for (struct waiter *w; (w = take_first(&f->barriers_running));) {
+		if (w->request.type == FEED_BARRIER)
+			answer_barrier(f, w);
+		else
+			judge_mirror_ahead(f, w);
+	}
 	f->barrier_runs = f->barrier_ended = false;
 }
 

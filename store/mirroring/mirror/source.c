@@ -19,7 +19,7 @@
 #define PAUSE_NS_MIN (100 * MS)
 #define PAUSE_NS_MAX (3000 * MS)
 
-#define RESET_ADVICE "if the cluster was restored, recovered or wiped, run `tallyctl mirror reset`"
+#define RESET_ADVICE "after a restore, recovery, wipe or split brain, run `tallyctl mirror reset`"
 
 _Static_assert(MIRROR_ADDRESSES_MAX <= 32, "source.second_secrets has a bit for each upstream");
 

@@ -250,6 +250,25 @@ static void log_status_changes(const struct cluster_status *was, const struct cl
 			 now->unresolved);
 }
 
+/* Returns the learner that keeps two voters from being a pair (pair.c), or NULL. */
+static const struct member *find_third_member(const struct members *m)
+{
+	const bool has_third = m->raft.voters_count == 2 && m->raft.learners_count > 0;
+	return has_third ? members_find(m, m->raft.learners[0]) : NULL;
+}
+
+static void log_handover_off(const struct members *was, const struct members *now)
+{
+	const struct member *third = find_third_member(now);
+
+	if (third && !find_third_member(was))
+		log_warn(
+			"handover is off, because %s is a third member without a vote, so a reboot "
+			"causes an outage until it votes; start and promote it, or run: tallyctl "
+			"member remove %s",
+			third->who.name, third->who.name);
+}
+
 /* Copies the membership's state to where other threads can read it, and logs what changed. */
 static void publish_cluster_status(struct store *s, int64_t now_ns)
 {
@@ -280,6 +299,8 @@ static void publish_cluster_status(struct store *s, int64_t now_ns)
 	s->status.cluster = now;
 	pthread_mutex_unlock(&s->status.mutex);
 	log_status_changes(&was, &now);
+	if (s->config.handover && members_is_voter(&now.members, now.id))
+		log_handover_off(&was.members, &now.members);
 }
 
 /* Passes queued admin requests to the membership. Without a quorum, they time out immediately. */

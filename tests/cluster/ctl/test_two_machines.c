@@ -3,6 +3,7 @@
 #include "tests/lib/cluster.h"
 #include "tests/lib/disks.h"
 #include "tests/lib/files.h"
+#include "tests/lib/mirrors.h"
 #include "tests/lib/script.h"
 
 #include <stdio.h>
@@ -143,6 +144,61 @@ static void a_copy_is_compared_again_after_a_split_brain(void **state)
 	script_says(c, "eventually grep -qx kept f; kill $(cat follower)", "");
 }
 
+/* Splits a pair, lets each side make some changes, and discards those of n2. The third node is a
+ * mirror that has followed n2. */
+static struct cluster *split_and_repair_with_mirror(int kept_changes, int lost_changes)
+{
+	struct cluster *c = mirrors_cluster(2, NULL);
+	const char *key = mirror_key_file(c, N1, "web");
+
+	node_end(c, mirror_up(c, key, "2", NULL));
+	node_kill(c, N2);
+	script_says(c, path("ctl1 member down n2 --force; put_times ctl1 %d kept", kept_changes),
+		    NULL);
+	node_stop(c, N1);
+	node_start(c, N2);
+	script_says(c, path("ctl2 member down n1 --force; put_times ctl2 %d lost", lost_changes),
+		    NULL);
+	node_start(c, N3);
+	script_says(c, "eventually grep -sqx lost $m3/f", "");
+	mirror_sync(c, N3);
+	node_kill(c, N2);
+	script_says(c, "rm -r $d2/*", "");
+	node_continue(c, N1);
+	node_start(c, N2);
+	return c;
+}
+
+static void status_names_a_mirror_that_has_discarded_changes(void **state)
+{
+	(void)state;
+	struct cluster *c = split_and_repair_with_mirror(/*kept_changes=*/5, /*lost_changes=*/1);
+	script_says(c, "expect_mirror_needs_reset", "");
+	script_says(c, "ctl3 mirror reset >/dev/null; eventually is_whole; cat $m3/f", "kept");
+}
+
+static void status_names_a_mirror_that_is_ahead_of_the_cluster(void **state)
+{
+	(void)state;
+	struct cluster *c = split_and_repair_with_mirror(/*kept_changes=*/1, /*lost_changes=*/5);
+	script_says(c, "expect_mirror_needs_reset", "");
+	script_says(c, "ctl3 mirror reset >/dev/null; eventually is_whole; cat $m3/f", "kept");
+}
+
+static void a_third_member_without_a_vote_is_reported_to_turn_handover_off(void **state)
+{
+	(void)state;
+	struct cluster *c = pair_up("handover");
+	const char *count = path("grep -c 'handover is off.*member remove n3' %s %s | cut -d: -f2",
+				 c->nodes[N1].log, c->nodes[N2].log);
+
+	script_says(c, "ctl1 member add n3 127.0.0.1:1", NULL);
+	script_says(c, "eventually says '^warning +options +handover is off.* n3 ' doctor", "");
+	script_says(c, "ctl1 member update n3 127.0.0.1:2; ctl2 member remove n3", NULL);
+	script_says(c, "eventually is_whole; ! says 'handover is off' doctor", "");
+	script_says(c, count, "1\n1\n");
+}
+
 static void doctor_warns_if_only_one_member_has_handover(void **state)
 {
 	(void)state;
@@ -196,6 +252,9 @@ int main(void)
 		TEST(a_member_is_reported_as_alone_until_its_partner_returns),
 		TEST(a_split_brain_is_reported_as_down_on_both_members),
 		TEST(a_copy_is_compared_again_after_a_split_brain),
+		TEST(status_names_a_mirror_that_has_discarded_changes),
+		TEST(status_names_a_mirror_that_is_ahead_of_the_cluster),
+		TEST(a_third_member_without_a_vote_is_reported_to_turn_handover_off),
 		TEST(doctor_warns_if_only_one_member_has_handover),
 		TEST(health_names_a_partner_that_lost_its_data),
 		TEST(health_names_a_partner_whose_disk_hangs),

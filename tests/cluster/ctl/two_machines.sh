@@ -27,6 +27,16 @@ expect_split_brain() {
 	"$1" doctor | grep MTU | output_is
 }
 
+# put_times TALLYCTL COUNT TEXT
+put_times() { for _ in $(seq "$2"); do "$1" put f "$3"; done; }
+
+expect_mirror_needs_reset() {
+	eventually says '^Degraded: the mirror n3 .*tallyctl mirror reset' status
+	expect_failure 1 'mirror reset' ctl1 status
+	expect_line 'mirror reset.* on n3' doctor
+	expect_failure 1 'mirror reset' ctl3 status
+}
+
 # Returns just after the service has compared the files at rest, which undoing an edit causes.
 # The service ends before its next periodic comparison, a minute later.
 follow_and_edit_f_on_n2() {
