@@ -146,9 +146,10 @@ static void choose(void)
 		.election_ms = election_ms,
 		.heartbeat_ms = election_ms / 10,
 		.timeout_ns = 5 * SECOND,
-		.segment_bytes = 1u << 20,
+		.segment_bytes = 1u << 18,
 		.cache_bytes = 1u << 18,
-		.keep_entries = one_in(3) ? 10 : 10000, /* With 10, it gets a snapshot first. */
+		.keep_entries = one_in(3) ? 1 : 10000, /* With 1, it gets a snapshot first. */
+		.commits_often = true,
 		.handover = run.story == PARTNER_RETURNS,
 	};
 	machines_begin(all[run.story]);
@@ -193,6 +194,7 @@ bool promotions_run(void)
 		return false;
 	fiber_detach(fiber_start(&machines[0], write_main, &machines[0]));
 	await(has_backlog, PATIENCE_NS, "writing the backlog");
+	world_run(world_now() + SECOND); /* The log may be trimmed meanwhile. */
 	start_learner();
 
 	/* The backlog shrinks only by the share of the link that the load leaves. */
