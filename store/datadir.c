@@ -223,10 +223,44 @@ void datadir_drop_aside(const char *data)
 	datadir_remove(data, DATADIR_LOG_ASIDE);
 }
 
+/* Durably renames from_dir/from to to_dir/to. */
+static int folder_move(const char *from_dir, const char *from, const char *to_dir, const char *to)
+{
+	char a[DATADIR_PATH_BYTES], b[DATADIR_PATH_BYTES];
+	datadir_path(from_dir, from, a);
+	datadir_path(to_dir, to, b);
+	int rc = rename(a, b) < 0 ? -errno : dir_sync_entries(to_dir);
+	return rc < 0 ? rc : dir_sync_entries(from_dir);
+}
+
+int datadir_keep_aside(const char *data)
+{
+	char kept[DATADIR_PATH_BYTES], from[DATADIR_PATH_BYTES], to[DATADIR_PATH_BYTES], name[32];
+	const bool has_log = datadir_has(data, DATADIR_LOG_ASIDE),
+		   has_store = datadir_has(data, DATADIR_STORE_ASIDE);
+	unsigned number = 0;
+	if (!has_log && !has_store)
+		return 0;
+	do {
+		snprintf(name, sizeof(name), DATADIR_KEPT_PREFIX "%u", ++number);
+		datadir_path(data, name, kept);
+	} while (datadir_has(kept, DATADIR_STORE) || (has_log && datadir_has(kept, DATADIR_LOG)));
+	int rc = mkdir(kept, 0700) < 0 && errno != EEXIST ? -errno : dir_sync_entries(data);
+	datadir_path(data, "node", from);
+	datadir_path(kept, "node", to);
+	/* DATA/node is only ever replaced, so a link preserves it. */
+	if (rc == 0 && link(from, to) < 0 && errno != EEXIST)
+		rc = -errno;
+	if (rc == 0 && has_log)
+		rc = folder_move(data, DATADIR_LOG_ASIDE, kept, DATADIR_LOG);
+	if (rc == 0 && has_store)
+		rc = folder_move(data, DATADIR_STORE_ASIDE, kept, DATADIR_STORE);
+	return rc;
+}
+
 int datadir_set_aside(const char *data)
 {
 	int rc = 0;
-	datadir_drop_aside(data);
 	if (datadir_has(data, DATADIR_LOG))
 		rc = folder_rename(data, DATADIR_LOG, DATADIR_LOG_ASIDE);
 	if (rc == 0 && datadir_has(data, DATADIR_STORE))

@@ -6,6 +6,7 @@
  *   wal            the Raft log
  *   store.damaged  an unreadable store, set aside until the node has rejoined its cluster
  *   wal.damaged    the log that was set aside with that store
+ *   store.kept.N   node, wal and store that an only voter has set aside; N counts from 1
  *   recovery       the copy of node, wal and store on which `tallyctl recover` works
  *   recovered      that copy when it is finished, until its parts are in their places
  *   watchers       a report of each `tallyctl on-change` (cmd/tallyctl/mirror/outcome.h)
@@ -33,6 +34,7 @@
 #define DATADIR_LOG "wal"
 #define DATADIR_LOG_ASIDE "wal.damaged"
 #define DATADIR_STORE_ASIDE "store.damaged"
+#define DATADIR_KEPT_PREFIX "store.kept."
 #define DATADIR_RECOVERY "recovery"
 #define DATADIR_RECOVERED "recovered"
 #define DATADIR_MIRROR "mirror"
@@ -83,13 +85,17 @@ void datadir_forget_mount(const char *data);
 int datadir_switch(const char *data);
 /* Removes store.old. */
 int datadir_drop_old(const char *data);
-/* Durably renames log and store to *.damaged, and removes older directories of those names. The
- * node then counts as having lost its data. */
+/* Durably renames log and store to *.damaged, which must not exist. The node then counts as having
+ * lost its data. */
 int datadir_set_aside(const char *data);
 /* Durably renames the *.damaged directories back. The node must have no log and an empty store. */
 int datadir_put_back(const char *data);
 /* Removes wal.damaged and store.damaged. */
 void datadir_drop_aside(const char *data);
+/* Durably moves wal.damaged and store.damaged, if they exist, to a new store.kept.N. That is a data
+ * directory with the present DATA/node, and only the operator removes it. After a crash, the next
+ * call completes the move. */
+int datadir_keep_aside(const char *data);
 /* Replaces DATA/node by that of DATA/recovery. This rename is the commit point of the recovery,
  * after which datadir_settle moves the log and the store. After an error, the node has its old
  * data. */

@@ -28,7 +28,7 @@ SIM_WRAP  := malloc calloc realloc reallocarray free strdup strndup mkdtemp mkos
 	clock_gettime read write close poll eventfd getrandom \
 	access rename open fsync unlink rmdir mkdir fstat stat statvfs fstatvfs fallocate \
 	openat renameat unlinkat fopen flock opendir readdir closedir \
-	pread pwrite ftruncate fdatasync \
+	pread pwrite ftruncate fdatasync link \
 	$(addprefix pthread_,create join detach setname_np sigmask \
 	mutex_init mutex_destroy mutex_lock mutex_trylock mutex_unlock \
 	cond_init cond_destroy cond_wait cond_timedwait cond_signal cond_broadcast \

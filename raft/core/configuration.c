@@ -369,6 +369,11 @@ void raft_go_alone(struct raft *r, const struct raft_members *next)
 	ASSERT(core_only_voter(r));
 }
 
+void raft_skip_terms(struct raft *r, uint64_t count)
+{
+	core_become_follower(r, r->term + count, 0);
+}
+
 void raft_hold(struct raft *r, bool held)
 {
 	r->held = held;

@@ -84,8 +84,10 @@ struct checks {
 	/* The values of committed_last when the audit began, and when its last reader ended. */
 	uint64_t audit_began;
 	uint64_t audit_ended;
-	uint64_t *leaders; /* The leader's id, by term. */
-	size_t leaders_capacity;
+	struct leadership {
+		uint64_t term, id;
+	} * leaders; /* One for each term that had a leader. Terms can be far apart. */
+	size_t leaders_count, leaders_capacity;
 	struct view *views[VIEWS_MAX];
 	uint32_t views_count;
 	struct view *of_machine[MACHINES_MAX];

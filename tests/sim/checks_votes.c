@@ -55,12 +55,22 @@ void __wrap_raft_stored(struct raft *r, uint64_t save)
 
 /* --- election safety, leader completeness --- */
 
+/* Returns the place for the id of a term's leader, which is 0 at first. */
+static uint64_t *leader_of(uint64_t term)
+{
+	for (size_t i = 0; i < checks.leaders_count; i++)
+		if (checks.leaders[i].term == term)
+			return &checks.leaders[i].id;
+	checks.leaders = checks_reach(checks.leaders, &checks.leaders_capacity,
+				      checks.leaders_count, sizeof(*checks.leaders));
+	checks.leaders[checks.leaders_count] = (struct leadership){.term = term};
+	return &checks.leaders[checks.leaders_count++].id;
+}
+
 static void note_leader(const struct machine *m, const struct raft *r, const struct raft_status *s)
 {
 	happened(HAPPENED_leader, m->number, s->term, s->log_last);
-	checks.leaders = checks_reach(checks.leaders, &checks.leaders_capacity, s->term,
-				      sizeof(*checks.leaders));
-	uint64_t *leader = &checks.leaders[s->term];
+	uint64_t *leader = leader_of(s->term);
 	if (*leader != 0 && *leader != s->id)
 		violated("election safety: %016llx and %016llx (machine %u) both lead term %llu",
 			 (unsigned long long)*leader, (unsigned long long)s->id, m->number,

@@ -29,6 +29,7 @@ int __real_unlinkat(int dir, const char *path, int flags);
 int __real_fstat(int fd, struct stat *st);
 int __wrap_access(const char *path, int mode);
 int __wrap_rename(const char *from, const char *to);
+int __wrap_link(const char *from, const char *to);
 int __wrap_open(const char *path, int flags, ...);
 int __wrap_openat(int dir, const char *path, int flags, ...);
 int __wrap_renameat(int from_dir, const char *from, int to_dir, const char *to);
@@ -112,11 +113,23 @@ int __wrap_rename(const char *from, const char *to)
 		set_log_aside(m);
 		return 0;
 	}
+	if (is_called(from, "wal.damaged")) {
+		m->log_aside = false;
+		return 0;
+	}
 	if (!store_disk_has(m, from))
 		return result(ENOENT);
 	if (store_disk_has(m, to))
 		return result(ENOTEMPTY);
 	store_disk_rename(m, from, to);
+	return 0;
+}
+
+/* Only the node file of kept data is linked, and nothing here reads it again. */
+int __wrap_link(const char *from, const char *to)
+{
+	(void)from, (void)to;
+	machine_effect(machine_now());
 	return 0;
 }
 

@@ -3,6 +3,7 @@
 #include "tests/sim/admin.h"
 #include "tests/sim/checks.h"
 #include "tests/sim/copies.h"
+#include "tests/sim/disk.h"
 #include "tests/sim/network.h"
 #include "tests/sim/pairs.h"
 
@@ -200,6 +201,9 @@ static void play_rollback(struct machine *m)
 	expect(force_after_silence(other) == 0, other, "continue without an outdated partner");
 	await(is_paired, m, "be admitted again");
 	expect_work(m, "work with its partner's data");
+	expect(store_disk_has(m,
+			      m->number == 1 ? "m1/store.kept.1/store" : "m2/store.kept.1/store"),
+	       m, "keep the data that it had as the only voter");
 }
 
 static bool reports_split(const struct machine *m)
@@ -231,10 +235,73 @@ static void play_split(struct machine *m)
 	expect(checks_leads(m) != restarts, m, restarts ? "still wait" : "ignore its partner");
 }
 
+/* Takes an image of the disk of `m`, and then lets the pair commit what that image lacks. */
+static void outdate_an_image(struct machine *m)
+{
+	const bool is_alone = one_in(2);
+
+	if (is_alone)
+		stop_partner(m);
+	copies_take(m);
+	if (is_alone)
+		start_partner(m);
+	if (one_in(3)) {
+		stop_partner(m);
+		start_partner(m);
+	}
+	if (one_in(3))
+		stop_partner(pairs_partner(m));
+	expect_work(pairs_partner(m), "work after the image was taken");
+	world_run(world_now() + SETTLE_NS); /* Its log now records that commit. */
+}
+
+/* Forces `m`, which then writes so much that its log may be trimmed. Returns true if that works. */
+static bool is_forced_to_work(struct machine *m)
+{
+	bool works = force_after_silence(m) == 0;
+	for (uint64_t left = 1 + draw_below(60); works && left > 0; left--)
+		works = run_on(m, write_and_read) == 0;
+	return works;
+}
+
+/* The disk of `m` goes back, and `m` is forced while its partner is off or cut off. Each then has
+ * changes that the other lacks, so the usual checks must be off. */
+static void play_force_after_rollback(struct machine *m)
+{
+	struct machine *other = pairs_partner(m);
+	const bool restarts = one_in(2);
+	/* Without handover the lost history has forces too, and a second one may hide the fork. */
+	const bool waits = restarts && (!machine_settings.handover || one_in(2));
+
+	outdate_an_image(m);
+	cut_link();
+	if (!one_in(4))
+		power_off(other);
+	world_ignore_violations(true);
+	copies_restore();
+	restart(m);
+	bool works = is_forced_to_work(m);
+	if (restarts)
+		restart(m);
+	if (restarts && !waits)
+		works &= is_forced_to_work(m);
+	network_mend();
+	if (!other->running)
+		restart(other);
+	world_run(world_now() + SETTLE_NS);
+	const bool both_report = reports_split(m) && reports_split(other);
+	works &= (!waits || run_on(m, pairs_force) == 0) && run_on(m, write_and_read) == 0;
+	world_ignore_violations(false);
+	happened(HAPPENED_forced_old_disk, m->number, 0, 0);
+	expect(world_count(HAPPENED_found_older) == 0, m, "keep its data, as should its partner");
+	expect(both_report, m, "report a split brain, as should its partner");
+	expect(works, m, "work once it is forced, also after its partner's return");
+}
+
 void pairs_play_ending(void)
 {
-	static void (*const endings[])(struct machine *) = {play_removal, play_rollback,
-							    play_split};
+	static void (*const endings[])(struct machine *) = {play_removal, play_rollback, play_split,
+							    play_force_after_rollback};
 	struct machine *m = &machines[draw_below(2)];
 
 	expect(is_paired(m), m, "vote with its partner, now that all has been healed");

@@ -11,7 +11,8 @@
 void pairs_begin(int64_t until_ns);
 /* Checks the invariants, and may schedule a power cut if `ready` changes the configuration. */
 void pairs_note_ready(struct machine *m, const struct raft *r, const struct raft_ready *ready);
-/* Plays a reboot, and then a removal, a rollback or a split brain. The run must have converged. */
+/* Plays a reboot, and then a removal, a rollback, a split brain, or a force after a rollback. The
+ * run must have converged. */
 void pairs_play_ending(void);
 
 struct machine *pairs_partner(const struct machine *m);

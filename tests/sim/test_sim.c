@@ -60,6 +60,7 @@ static void a_pair_loses_nothing_when_one_member_continues_alone(void **state)
 	assert_true(c.counts[HAPPENED_force_refused] > PAIRS);
 	assert_true(c.counts[HAPPENED_change_cut] > PAIRS);
 	assert_true(c.counts[HAPPENED_found_older] > 0);
+	assert_true(c.counts[HAPPENED_forced_old_disk] > 0);
 }
 
 static void a_promotion_over_a_slow_link_is_neither_early_nor_starved(void **state)

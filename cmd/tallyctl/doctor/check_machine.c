@@ -179,10 +179,43 @@ static void check_copy_on_write(struct findings *f, const struct node_config *c)
 				   "XFS or btrfs");
 }
 
+/* Names the data that the node has set aside, because it may hold the only copy of some changes. */
+static void check_set_aside(struct findings *f, const struct node_config *c)
+{
+	char path[DATADIR_PATH_BYTES];
+	DIR *data = opendir(c->data);
+
+	for (struct dirent *e; data && (e = readdir(data));) {
+		datadir_path(c->data, e->d_name, path);
+		if (strcmp(e->d_name, DATADIR_STORE_ASIDE) == 0) {
+			findings_add(f, FINDING_WARNING, "disks",
+				     "this node has set damaged or outdated data aside in %s",
+				     path);
+			findings_remedy(
+				f, "keep it until the node has rejoined; if the others have "
+				   "no leader, see \"Damaged data\" in tallyctl help failures");
+		} else if (strncmp(e->d_name, DATADIR_KEPT_PREFIX, strlen(DATADIR_KEPT_PREFIX)) ==
+			   0) {
+			findings_add(f, FINDING_WARNING, "disks",
+				     "this node has set data aside in %s, which may have changes "
+				     "that the cluster lacks",
+				     path);
+			findings_remedy(
+				f,
+				"copy out what you need (see \"Kept data\" in tallyctl help "
+				"failures), and then run `rm -r %s`",
+				shell_word(path).text);
+		}
+	}
+	if (data)
+		closedir(data);
+}
+
 void check_machine(struct findings *f, const struct node_config *c, bool answers)
 {
 	check_key_file(f, c);
 	check_copy_on_write(f, c);
+	check_set_aside(f, c);
 	check_etckeeper(f, c);
 	if (!c->mirror)
 		check_backup_timer(f, c);

@@ -20,11 +20,7 @@
 static void check_alone(struct findings *f, const struct overview *v,
 			const struct overview_member *m)
 {
-	if (m->report.health_code == HEALTH_SPLIT_BRAIN) {
-		findings_add(f, FINDING_FAULT, "majority",
-			     "split brain: each member has continued without the other");
-		findings_remedy(f, "stop changing files, and see tallyctl help two-machines");
-	} else if (v->leader == 0) {
+	if (v->leader == 0) {
 		findings_add(f, FINDING_FAULT, "majority",
 			     "%s has the only vote, but waits for its partner", m->who.name);
 		findings_remedy(f, PARTNER_ADVICE);
@@ -241,10 +237,15 @@ void check_members(struct findings *f, const struct overview *v)
 	const struct overview_member *self = overview_self(v);
 	unsigned up = 0;
 
-	if (overview_alone(v) && !self->report.commits_stalled)
+	if (self->report.health_code == HEALTH_SPLIT_BRAIN) {
+		findings_add(f, FINDING_FAULT, "majority",
+			     "split brain: each member has continued without the other");
+		findings_remedy(f, "stop changing files, and see tallyctl help two-machines");
+	} else if (overview_alone(v) && !self->report.commits_stalled) {
 		check_alone(f, v, overview_alone(v));
-	else
+	} else {
 		check_voters(f, v);
+	}
 	for (const struct overview_member *m = v->members; m < v->members + v->count; m++) {
 		if (!overview_is_up(m)) {
 			findings_add(f, FINDING_SKIPPED, "members",

@@ -19,6 +19,9 @@
 #define NODE_FILE_HEAD "tallyfs-node "
 #define NODE_FILE_FORMAT 2
 
+static const char *const voting_words[] = {
+	[VOTING_UNRECORDED] = "", [VOTING_ALONE] = "only-voter", [VOTING_SHARED] = "shared"};
+
 /* Hashes text with FNV-1a and a final mix. That suffices for cluster and member ids, which need
  * only be equal on all nodes, and differ for different names. */
 static uint64_t hash_text(uint64_t hash, const char *text)
@@ -63,14 +66,25 @@ static int parse_note(struct identity *i, const char *line)
 	return 0;
 }
 
+static bool parse_id(struct identity *i, const char *line)
+{
+	char word[16] = "";
+	if (sscanf(line, "id %" SCNx64 " %15s %" SCNu64 " %" SCNu64, &i->id, word, &i->forced.term,
+		   &i->forced.index) < 1)
+		return false;
+	for (enum identity_voting q = VOTING_UNRECORDED; q <= VOTING_SHARED; q++)
+		if (strcmp(word, voting_words[q]) == 0)
+			i->voting = q;
+	return true;
+}
+
 /* Parses one line of DATA/node into `i`. Returns -EBADMSG for an unknown line. */
 static int parse_line(struct identity *i, const char *line)
 {
 	struct store_member *m = &i->first[i->first_count];
 	struct store_member *r = &i->renumbered[i->renumbered_count];
 	struct identity_peer *p = &i->peers[i->peers_count];
-	if (sscanf(line, "cluster %" SCNx64, &i->cluster_id) == 1 ||
-	    sscanf(line, "id %" SCNx64, &i->id) == 1 ||
+	if (sscanf(line, "cluster %" SCNx64, &i->cluster_id) == 1 || parse_id(i, line) ||
 	    sscanf(line, "admitted %" SCNu64, &i->admitted) == 1 ||
 	    sscanf(line, "name %63s", i->name) == 1 ||
 	    sscanf(line, "incarnation %" SCNx64, &i->incarnation) == 1)
@@ -146,13 +160,23 @@ static int read_node_file(const char *path, struct identity *i, struct error *wh
 	return rc;
 }
 
+static void print_id(struct writer *w, const struct identity *i)
+{
+	const char *word = voting_words[i->voting];
+	if (i->forced.term != 0)
+		writer_line(w, "id %016" PRIx64 " %s %" PRIu64 " %" PRIu64, i->id, word,
+			    i->forced.term, i->forced.index);
+	else
+		writer_line(w, "id %016" PRIx64 "%s%s", i->id, word[0] ? " " : "", word);
+}
+
 static void print_node_file(struct writer *w, const struct identity *i)
 {
 	writer_line(w, NODE_FILE_HEAD "%d", NODE_FILE_FORMAT);
 	if (i->cluster_id != 0)
 		writer_line(w, "cluster %016" PRIx64, i->cluster_id);
 	if (i->id != 0)
-		writer_line(w, "id %016" PRIx64, i->id);
+		print_id(w, i);
 	if (i->name[0])
 		writer_line(w, "name %s\nincarnation %016" PRIx64 "%s", i->name, i->incarnation,
 			    i->unused ? "\nunused" : "");

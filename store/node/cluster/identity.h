@@ -4,35 +4,45 @@
  *
  *   tallyfs-node 2
  *   cluster 5f3a...                cluster id, 16 hex digits; missing until the node has joined
- *   id 81c0...                     member id; missing until the node has joined
+ *   id 81c0... only-voter 7014 52  member id; missing until the node has joined. The word is an
+ *                                  enum identity_voting, and the numbers are a struct force_mark.
+ *                                  Both are optional, and 0.8.0 ignores them.
  *   name n1
  *   incarnation 93ab...            random number, drawn when DATA was new (bootstrap.h)
  *   unused                         present until the log exists: the id has promised nothing
  *   member n1 10.0.0.1:7701        an initial member, from cluster=
  *   address 10.1.0.1:7701          this node's address, if it has changed since
  *   renumbered n2 10.1.0.2:7701    from `tallyctl renumber`, until the configuration has it
- *   peer 77de... n2 10.0.0.2:7701  a member at the time when the leader admitted this node
- *   admitted 7                     the version of the configuration at that time
+ *   peer 77de... n2 10.0.0.2:7701  another member, in the latest configuration
+ *   admitted 7                     the version of the configuration that admitted this node
  *   noted n2 4be1... founder       another node's incarnation; "founder" is optional
  *
  * The initial members are the Raft configuration until the store holds one. They all derive the
  * same cluster id from cluster=, and the same initial ids from the names. A single node draws a
  * random cluster id.
  *
- * The file is rewritten and synced when the node gets its id, and for each new note. A node that
- * has used its id but finds neither log nor store has lost its data (identity_forget). `tallyctl
- * snapshot restore` writes only the cluster id, and the first start adds the rest. Format 1 has
- * no id, incarnation or notes, so the id is derived from the name. */
+ * The file is replaced atomically when the node gets its id, for each new note, and when the
+ * members change. A node that has used its id but finds neither log nor store has lost its data
+ * (identity_forget). `tallyctl snapshot restore` writes only the cluster id, and the first start
+ * adds the rest. Format 1 has no id, incarnation or notes, so the id is derived from the name. */
 #ifndef TALLY_STORE_NODE_CLUSTER_IDENTITY_H
 #define TALLY_STORE_NODE_CLUSTER_IDENTITY_H
 
 #include "base/error.h"
 #include "store/node/cluster/bootstrap.h"
+#include "store/node/cluster/rollback_guard.h"
 #include "store/config.h"
 
 struct identity_peer {
 	uint64_t id;
 	struct store_member who;
+};
+
+/* Whether this node can commit by itself. If so, its data may be the only copy of some changes. */
+enum identity_voting {
+	VOTING_UNRECORDED, /* The node has always been standalone, or 0.8.0 wrote the file. */
+	VOTING_ALONE,      /* "only-voter" */
+	VOTING_SHARED      /* "shared": another member votes. */
 };
 
 struct identity {
@@ -56,6 +66,8 @@ struct identity {
 	uint32_t first_count;
 	struct identity_peer peers[STORE_MEMBERS_MAX];
 	uint32_t peers_count;
+	enum identity_voting voting;
+	struct force_mark forced;
 	/* The version of the configuration when the leader admitted this node; 0 for an initial
 	 * member. */
 	uint64_t admitted;

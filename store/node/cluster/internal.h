@@ -79,6 +79,11 @@ struct membership {
 	struct identity_peer elsewhere;
 	int64_t follow_ns;     /* The time when this node next checks its own address. */
 	bool identity_unsaved; /* True if an address in `identity` is not in DATA/node yet. */
+	/* The members are recorded in DATA/node at this time, or never if it is INT64_MAX. The log
+	 * must be durable up to `record_index` first. */
+	int64_t record_ns;
+	uint64_t record_index;
+	bool roster_unsaved; /* True if the last attempt to record them has failed. */
 	struct departed departed[DEPARTED_MAX];
 	struct wiped wiped[STORE_MEMBERS_MAX];
 	struct probe probes[PROBES_MAX];
@@ -129,6 +134,14 @@ void membership_follow_address(struct membership *m);
  * false if there is nothing to change. Only the leader calls this. */
 bool membership_renumber_due(const struct membership *m, const struct raft_status *status,
 			     struct members *next);
+
+/* --- roster.c --- */
+/* Schedules an update of the members in DATA/node. */
+void membership_roster_changed(struct membership *m);
+/* Writes the members to DATA/node, if that is due and they have changed. */
+void membership_record_roster(struct membership *m, const struct raft_status *status);
+/* Writes a mark of `member down --force` to DATA/node, or keeps trying to. */
+void membership_record_force(struct membership *m, struct force_mark mark);
 
 /* --- join.c --- */
 /* Sends a join request to every known address, including one where a member may have moved. */

@@ -102,6 +102,8 @@ static void become_member(struct membership *m, const struct join_answer *a)
 	/* Only initial members keep notes of who has used each name, and this node has a new id. */
 	wanted.notes = (struct join_notes){0};
 	wanted.admitted = m->gossiped.version;
+	wanted.voting = VOTING_SHARED;
+	wanted.forced = (struct force_mark){0};
 	wanted.peers_count = 0;
 	for (uint32_t i = 0; i < m->gossiped.count; i++) {
 		const struct member *one = &m->gossiped.table[i];

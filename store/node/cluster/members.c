@@ -165,6 +165,13 @@ bool members_is_voter(const struct members *m, uint64_t id)
 	return is_among(id, m->raft.voters, m->raft.voters_count);
 }
 
+bool members_has_joined(const struct members *m, const struct member *one)
+{
+	/* Admission changes the id. Founders have none, and `recover` makes the first. */
+	return one->id != one->added || one == m->table ||
+	       one->id == members_initial_id(one->who.name);
+}
+
 static void list_drop(uint64_t *ids, uint32_t *count, uint64_t id)
 {
 	uint32_t kept = 0;

@@ -59,6 +59,8 @@ const struct member *members_by_name_or_id(const struct members *m, const char *
 /* Returns true if a member has exactly this address. */
 bool members_has_address(const struct members *m, const char *address);
 bool members_is_voter(const struct members *m, uint64_t id);
+/* Returns false for an entry of m->table that was added, but whose machine has never joined. */
+bool members_has_joined(const struct members *m, const struct member *one);
 
 /* These functions compute the configuration after adding a learner, promoting one to a voter, or
  * removing a member. `votes` marks a learner for later promotion. Errors leave *next unchanged.

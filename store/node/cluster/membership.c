@@ -51,7 +51,7 @@ void membership_free(struct membership *m)
 
 void membership_initial(const struct identity *identity, struct members *out)
 {
-	if (identity->id == members_initial_id(identity->name) && identity->peers_count == 0)
+	if (identity->id == members_initial_id(identity->name) && identity->admitted == 0)
 		members_initial(identity->first, identity->first_count, out);
 	else
 		*out = (struct members){0};
@@ -97,6 +97,7 @@ void membership_changed(struct membership *m, const struct raft_members *in_forc
 	m->now = t;
 	m->gossip_ns = m->now_ns;
 	membership_set_links(m);
+	membership_roster_changed(m);
 }
 
 void membership_committed(struct membership *m, const struct raft_members *committed)
@@ -105,6 +106,7 @@ void membership_committed(struct membership *m, const struct raft_members *commi
 	if (members_decode(committed, &t) == 0)
 		m->committed = t;
 	membership_learn_addresses(m, &m->committed);
+	membership_roster_changed(m);
 }
 
 void membership_frame(struct membership *m, const struct peer_frame *f)
@@ -172,6 +174,7 @@ static void tick_member(struct membership *m)
 	struct raft_status status;
 	membership_hold(m);
 	raft_status(m->raft, &status);
+	membership_record_roster(m, &status);
 	if (status.leader != 0) {
 		m->leader_ns = m->now_ns;
 		/* Hearing from a leader shows that this node is a member, so clear the `removed`

@@ -5,6 +5,8 @@
 #include <errno.h>
 #include <stdio.h>
 
+/* Two forces on copies of one disk should not reach similar terms. */
+#define FORCE_SKIP_TERMS_RANGE 1000000u
 #define REFUSE(...) (snprintf(why, MEMBER_WHY_BYTES, __VA_ARGS__), -EPERM)
 
 /* Returns the other member if the cluster has exactly two, and both are meant to vote. */
@@ -38,10 +40,8 @@ static enum greeting greeting(const struct membership *m, uint64_t id)
 /* Returns true for another member that is meant to vote, and whose machine has joined. */
 static bool is_due_to_vote(const struct membership *m, const struct member *one)
 {
-	/* Admission changes the id. Founders have none, and `recover` makes the first. */
-	const bool has_joined = one->id != one->added || one == m->now.table ||
-				one->id == members_initial_id(one->who.name);
-	return one->id != m->identity->id && (one->flags & MEMBER_VOTES) && has_joined;
+	return one->id != m->identity->id && (one->flags & MEMBER_VOTES) &&
+	       members_has_joined(&m->now, one);
 }
 
 bool membership_is_alone(const struct membership *m)
@@ -95,12 +95,35 @@ int membership_hand_over_result(const struct membership *m, const struct raft_st
 	return status->learner ? 0 : -EHOSTUNREACH;
 }
 
+struct force_mark membership_forced(const struct membership *m)
+{
+	struct raft_status status;
+	raft_status(m->raft, &status);
+	const bool has_written = raft_term_at(m->raft, status.log_last) >= m->identity->forced.term;
+	return raft_is_only_voter(m->raft) && has_written ? m->identity->forced
+							  : (struct force_mark){0};
+}
+
+/* Begins a history that the partner cannot mistake for its own, in case this disk is an old copy.
+ * The mark is written before any entry of that history. */
+static void mark_force(struct membership *m)
+{
+	struct raft_status status;
+	const bool is_first = membership_forced(m).term == 0;
+	const uint64_t random = membership_challenge(m, m->identity->id);
+	raft_skip_terms(m->raft, FORCE_SKIP_TERMS_MIN + random % FORCE_SKIP_TERMS_RANGE);
+	raft_status(m->raft, &status);
+	if (is_first)
+		membership_record_force(m, (struct force_mark){status.term, status.log_last});
+}
+
 /* Makes this node the only voter if it is not yet, and ends its wait for a hello. */
 static void continue_without(struct membership *m, const struct member *other)
 {
 	struct members next;
 	if (m->callbacks.forced)
 		m->callbacks.forced(m->callbacks.ctx, other->who.name);
+	mark_force(m);
 	m->released = true;
 	membership_hold(m);
 	if (raft_is_only_voter(m->raft))

@@ -5,7 +5,8 @@
  *
  *   u8     JOIN_HELLO
  *   u8     flags: 1 requests an answer, 2 tells the receiver that it is a clone, 4 the sender votes
- *          and the receiver does not, 8 the sender follows the rules for pairs (since 0.8.0)
+ *          and the receiver does not, 8 the sender follows the rules for pairs (since 0.8.0),
+ *          16 the sender was forced, and lacks changes of the receiver (since 0.9.0)
  *   u64    each field of struct hello from cluster_id to state.commit.index, in order
  *   bytes  address: a u32 length, then the text
  *
@@ -40,7 +41,13 @@
  * period is one election timeout, at most GRACE_NS_MAX. */
 #define CAUTIOUS_GRACES 4
 
-enum { FLAG_ASKS = 1, FLAG_CLONE = 2, FLAG_WITHOUT_YOU = 4, FLAG_KNOWS_PAIRS = 8 };
+enum {
+	FLAG_ASKS = 1,
+	FLAG_CLONE = 2,
+	FLAG_WITHOUT_YOU = 4,
+	FLAG_KNOWS_PAIRS = 8,
+	FLAG_FORKED = 16
+};
 
 /* What one member remembers about another, so that it can detect a rollback of that member. */
 struct boot_record {
@@ -68,8 +75,8 @@ struct hello {
 	/* What the sender remembers about the receiver. The receiver compares this with its own
 	 * state to detect a rollback. */
 	struct boot_record record;
-	struct rollback_guard_state
-		state; /* The state of the sender's log. `term` and `only_voter` are not sent. */
+	/* The state of the sender's log. `term`, `only_voter` and `forced` are not sent. */
+	struct rollback_guard_state state;
 	char address[PEER_ADDRESS_BYTES];
 };
 
@@ -79,6 +86,7 @@ struct boot_peer {
 	uint64_t heard_epoch;
 	uint64_t heard_serial;
 	uint64_t passed_epoch;
+	uint64_t forked_epoch; /* The last boot of the member that has shown a fork, or 0. */
 	/* True if the member has said that it accepts messages from this node's current run. */
 	bool accepts_self;
 	enum greeting greeting;
@@ -233,6 +241,8 @@ static void send_hello(struct rollback_guard *b, const struct boot_peer *p, uint
 		b->shared_serial = h.serial;
 	if (c->works_without && c->works_without(c->ctx, p->id))
 		h.flags |= FLAG_WITHOUT_YOU;
+	if (p->forked_epoch != 0 && p->forked_epoch == h.heard_epoch)
+		h.flags |= FLAG_FORKED;
 	snprintf(h.address, sizeof(h.address), "%s", c->address(c->ctx));
 	writer_clear(&b->payload);
 	hello_encode(&h, &b->payload);
@@ -319,6 +329,26 @@ static enum rollback_guard_verdict check_own_record(const struct rollback_guard 
 	return GUARD_OK;
 }
 
+/* Returns true if this node was forced on an old copy of its data, so that it and the sender each
+ * have changes that the other lacks. `verdict` is the result of check_own_record.
+ *
+ * A disk can also return to a time after a force. The sender's log then continues this node's log,
+ * which its last term shows, and that is an ordinary rollback. */
+static bool shows_fork(const struct rollback_guard *b, const struct hello *h,
+		       enum rollback_guard_verdict verdict)
+{
+	struct rollback_guard_state now;
+	b->config.state(b->config.ctx, &now);
+	const uint64_t its_term = h->state.last.term;
+	if (now.forced.term == 0 || verdict == GUARD_CLONE)
+		return false;
+	if (its_term >= now.last.term && its_term - now.last.term < FORCE_SKIP_TERMS_MIN)
+		return false;
+	/* The mark still shows a missing entry after that part of the log has been trimmed. */
+	return verdict != GUARD_OK ||
+	       (its_term < now.forced.term && h->state.commit.index > now.forced.index);
+}
+
 /* Detects a clone of a member, when two processes have used the same member id. After a normal
  * restart, the first process is gone before the second starts. So the second is a clone if the
  * first still answers a handshake message that was sent after the second appeared. */
@@ -367,13 +397,17 @@ static void receive_hello(struct rollback_guard *b, const struct hello *h, int64
 	struct boot_peer *p = boot_peer_of(b, h->from, now_ns);
 	const struct boot_peer before = *p;
 	if (h->heard_epoch == b->config.epoch) {
-		b->verdict = check_own_record(b, h);
+		const enum rollback_guard_verdict verdict = check_own_record(b, h);
+		if (shows_fork(b, h, verdict))
+			p->forked_epoch = h->epoch;
+		b->verdict = p->forked_epoch == h->epoch ? GUARD_OK : verdict;
 		b->witness = h->from;
 		if (b->verdict != GUARD_OK)
 			return;
-		if (shows_split(b, h)) {
+		const bool forked = p->forked_epoch == h->epoch || (h->flags & FLAG_FORKED);
+		if (forked || shows_split(b, h)) {
 			/* A late hello may date from before its sender handed the vote over. */
-			if (h->heard_serial > b->shared_serial)
+			if (forked || h->heard_serial > b->shared_serial)
 				b->split_until_ns = now_ns + SPLIT_NS;
 			p->heard_epoch = h->epoch;
 			p->heard_serial = h->serial;

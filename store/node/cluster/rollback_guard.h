@@ -19,6 +19,16 @@ struct log_position {
 	uint64_t index;
 };
 
+/* `member down --force` skips a random number of terms, and at least this many. The disk may be an
+ * old copy, and the terms that follow must differ from those that the node has forgotten. */
+#define FORCE_SKIP_TERMS_MIN 100u
+
+/* Where this node's log stood at the first `member down --force` since another member voted. */
+struct force_mark {
+	uint64_t term;  /* The term to which the node skipped, or 0 if it was not forced. */
+	uint64_t index; /* The last entry before that term. */
+};
+
 /* The current state of this node's log. */
 struct rollback_guard_state {
 	uint64_t term;              /* The current Raft term. */
@@ -26,6 +36,7 @@ struct rollback_guard_state {
 	struct log_position last;   /* The last entry of the log. */
 	struct log_position commit; /* The last entry that is known to be committed. */
 	bool only_voter;            /* See raft_is_only_voter. */
+	struct force_mark forced;   /* See membership_forced. */
 };
 
 enum rollback_guard_verdict {
@@ -101,7 +112,8 @@ bool rollback_guard_allows_vote(const struct rollback_guard *b, const struct raf
 
 enum greeting rollback_guard_greeting(const struct rollback_guard *b, uint64_t id);
 /* Returns true if this node is the only voter, and another member has recently said that it votes
- * without this node. No frames of that member are accepted. */
+ * without this node. Also returns true on both members if one was forced on an old copy of its
+ * data. No frames of the other member are accepted. */
 bool rollback_guard_is_split(const struct rollback_guard *b, int64_t now_ns);
 
 /* Returns the result of the rollback check for this node. *witness receives the id of the member

@@ -2,6 +2,7 @@
  * once the node has a member id, and publishes the cluster's status to other threads. */
 #include "base/clock.h"
 #include "base/log.h"
+#include "store/node/recovery/set_aside.h"
 #include "store/node/server/internal.h"
 
 #include <errno.h>
@@ -38,11 +39,13 @@ static void membership_cb_links(void *ctx, const struct peer_member *members, ui
 }
 
 /* Persists the node's identity. This is the loop's only disk write. It happens when the node gets
- * its id, once for each other initial member, and when an address changes. */
+ * its id, once for each other initial member, and when the members or their addresses change. */
 static int persist_identity(void *ctx, const struct identity *identity)
 {
 	struct store *s = ctx;
-	int rc = identity_persist(identity, s->config.data);
+	int rc = s->identity.lost ? set_aside_keep_if_unique(&s->identity, s->config.data) : 0;
+	if (rc == 0)
+		rc = identity_persist(identity, s->config.data);
 	if (rc < 0)
 		log_error("%s/node cannot be written: %s", s->config.data, strerror(-rc));
 	return rc;
@@ -281,10 +284,10 @@ static void publish_cluster_status(struct store *s, int64_t now_ns)
 				     .at_ns = now_ns};
 	memcpy(now.name, s->identity.name, sizeof(now.name));
 	now.health_code = membership_health(s->membership, now.health, sizeof(now.health));
-	if (s->guard && rollback_guard_is_split(s->guard, now_ns)) {
+	if (loop_guard_is_split(s, now_ns)) {
 		now.health_code = HEALTH_SPLIT_BRAIN;
 		snprintf(now.health, sizeof(now.health),
-			 "split brain: each member has the only vote, and they share no changes; "
+			 "split brain: each member has continued without the other; "
 			 "compare the files, then stop one, move its data away, and join it again");
 	}
 	liveness_set_members(&s->monitors.liveness.heard, &now.members, s->identity.id, now_ns);

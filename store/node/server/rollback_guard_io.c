@@ -4,7 +4,7 @@
  * health.disk_error. */
 #include "base/clock.h"
 #include "base/log.h"
-#include "store/datadir.h"
+#include "store/node/recovery/set_aside.h"
 #include "store/node/server/internal.h"
 
 #include <errno.h>
@@ -28,6 +28,7 @@ static void guard_cb_state(void *ctx, struct rollback_guard_state *out)
 	*out = (struct rollback_guard_state){
 		.term = raft.term,
 		.only_voter = raft_is_only_voter(s->raft),
+		.forced = membership_forced(s->membership),
 		.applied = mvcc_logged(s->mvcc),
 		.last = {raft_term_at(s->raft, raft.log_last), raft.log_last},
 		.commit = {raft_term_at(s->raft, raft.commit), raft.commit}};
@@ -138,6 +139,16 @@ void loop_guard_refuse(struct store *s, enum rollback_guard_verdict verdict, con
 		s->config.went_back(s->config.went_back_ctx);
 }
 
+bool loop_guard_is_split(struct store *s, int64_t now_ns)
+{
+	if (!s->guard)
+		return false;
+	/* A forced node may be older than its own id's replacement, and then gets no hello. */
+	return rollback_guard_is_split(s->guard, now_ns) ||
+	       (membership_is_replaced(s->membership) && s->status.raft.role == RAFT_LEADER &&
+		membership_forced(s->membership).term != 0);
+}
+
 void loop_guard_run(struct store *s, int64_t now_ns)
 {
 	uint64_t id;
@@ -148,29 +159,11 @@ void loop_guard_run(struct store *s, int64_t now_ns)
 	if (verdict != GUARD_OK) {
 		const struct member *witness = members_find(membership_now(s->membership), id);
 		loop_guard_refuse(s, verdict, witness ? witness->who.name : "another member");
-	} else if (membership_is_replaced(s->membership)) {
+	} else if (membership_is_replaced(s->membership) && !loop_guard_is_split(s, now_ns)) {
 		loop_guard_refuse(s, GUARD_REPEATED, "the list of members");
 	} else if (rollback_guard_is_checked(s->guard)) {
 		atomic_store(&s->health.boot_unchecked, false);
 	}
-}
-
-/* Saves the current members in the file DATA/node, before the store is moved aside. Until then,
- * that file may list only the initial members. */
-static void remember_members(struct store *s)
-{
-	struct identity *me = &s->identity;
-	const struct members *t = &s->status.cluster.members;
-	if (t->count < 2)
-		return;
-	me->peers_count = 0;
-	for (uint32_t i = 0; i < t->count; i++)
-		if (t->table[i].id != me->id && t->table[i].who.address[0])
-			me->peers[me->peers_count++] =
-				(struct identity_peer){t->table[i].id, t->table[i].who};
-	int rc = identity_persist(me, s->config.data);
-	if (rc < 0)
-		log_warn("%s/node cannot be written: %s", s->config.data, strerror(-rc));
 }
 
 void loop_guard_close(struct store *s)
@@ -179,14 +172,9 @@ void loop_guard_close(struct store *s)
 	rollback_guard_free(s->guard);
 	if (verdict == GUARD_OK || verdict == GUARD_CLONE)
 		return;
-	remember_members(s);
-	int rc = datadir_set_aside(s->config.data);
+	int rc = set_aside_data(&s->identity, s->config.data);
 	if (rc < 0)
 		log_error("%s: cannot set the older data aside: %s; move wal/ and store/ away by "
 			  "hand",
 			  s->config.data, strerror(-rc));
-	else
-		log_warn("the older data is now in %s/" DATADIR_STORE_ASIDE
-			 " and " DATADIR_LOG_ASIDE ", and the other members are asked for a copy",
-			 s->config.data);
 }

@@ -10,6 +10,7 @@
 #include "store/machine/mvcc/copy.h"
 #include "store/datadir.h"
 #include "store/mirroring/mirror/mirror.h"
+#include "store/node/recovery/set_aside.h"
 #include "store/node/recovery/startup_check.h"
 #include "store/node/recovery/too_old.h"
 #include "store/node/server/internal.h"
@@ -333,9 +334,8 @@ int store_start_replica(struct store *s, struct error *why)
 	loop_guard_open(s);
 	loop_make_replica(s);
 	atomic_store(&s->is_started, true);
-	/* A damaged log and store that were moved aside are not needed now, because another member
-	 * leads and has all the data. */
-	datadir_drop_aside(s->config.data);
+	/* A failure leaves the old data where it is, and the next start tries again. */
+	set_aside_clear(&s->identity, s->config.data);
 	return 0;
 }
 
@@ -428,22 +428,22 @@ static struct store *store_new(const struct store_config *config)
 
 static bool knows_other_members(const struct identity *i, const struct store_config *config)
 {
+	/* The members in cluster= may have been removed since. */
+	if (i->voting == VOTING_ALONE)
+		return i->peers_count > 0;
 	return config->members_count > 1 || i->first_count > 1 || i->peers_count > 0;
 }
 
 /* Moves a damaged log and store aside, and reopens the node so that it rejoins under a new id. The
  * old id is unsafe, because the lost data may hold votes or acknowledged entries. */
-static int open_without_damaged(const struct store_config *config, struct store **out,
-				struct error *why)
+static int open_without_damaged(const struct store_config *config, const struct identity *me,
+				struct store **out, struct error *why)
 {
 	log_error("%s", why->text);
-	int rc = datadir_set_aside(config->data);
+	int rc = set_aside_data(me, config->data);
 	if (rc < 0)
 		return error_fail(why, rc, "%s: cannot set the damaged data aside: %s",
 				  config->data, strerror(-rc));
-	log_warn("the damaged data is now in %s/" DATADIR_STORE_ASIDE " and " DATADIR_LOG_ASIDE
-		 ", and the other members are asked for a copy",
-		 config->data);
 	return store_open(config, out, why);
 }
 
@@ -501,7 +501,7 @@ static int open_member(const struct store_config *config, struct store **out, st
 		identity_close(&identity);
 		free(data);
 		if (replaceable)
-			return open_without_damaged(config, out, why);
+			return open_without_damaged(config, &identity, out, why);
 		if (damaged)
 			advise_recovery(config->data, why);
 		return rc;

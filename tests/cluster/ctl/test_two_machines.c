@@ -199,6 +199,65 @@ static void a_third_member_without_a_vote_is_reported_to_turn_handover_off(void 
 	script_says(c, count, "1\n1\n");
 }
 
+/* Leaves f as "work" on n1, which was restored and forced, and as "newer" on n2. */
+static struct cluster *pair_with_a_forced_old_disk(void)
+{
+	struct cluster *c = pair_up(NULL);
+	node_stop(c, N1);
+	script_says(c, "mkdir image; cp -a $d1/node $d1/wal $d1/store image", "");
+	node_continue(c, N1);
+	script_says(c, "ctl2 put f newer", NULL);
+	assert_int_equal(node_end(c, N2), 0);
+	node_kill(c, N1);
+	script_says(c, "rm -r $d1/*; mv image/* $d1", "");
+	node_start(c, N1);
+	script_says(c, "ctl1 member down n2 --force; ctl1 put f work", NULL);
+	node_start(c, N2);
+	node_await_health(c, N1, "split brain");
+	node_await_health(c, N2, "split brain");
+	return c;
+}
+
+static void a_restored_and_forced_member_keeps_its_work(void **state)
+{
+	(void)state;
+	struct cluster *c = pair_with_a_forced_old_disk();
+	script_says(c, "expect_split_brain ctl1; expect_split_brain ctl2; cat $m1/f", "work");
+	node_kill(c, N2);
+	script_says(c, "rm -r $d2/*", "");
+	node_start(c, N2);
+	script_says(c, "eventually is_whole; cat $m2/f", "work");
+}
+
+static void the_partner_of_a_restored_and_forced_member_can_be_kept(void **state)
+{
+	(void)state;
+	struct cluster *c = pair_with_a_forced_old_disk();
+	node_kill(c, N1);
+	script_says(c, "rm -r $d1/*; ctl2 member down n1 --force", NULL);
+	node_start(c, N1);
+	script_says(c, "eventually is_whole; cat $m1/f", "newer");
+}
+
+static void damaged_data_of_an_only_voter_is_kept_and_named_by_doctor(void **state)
+{
+	(void)state;
+	struct cluster *c = pair_up(NULL);
+	node_kill(c, N2);
+	script_says(c, "ctl1 member down n2 --force; ctl1 put f written-alone", NULL);
+	assert_int_equal(node_end(c, N1), 0);
+	script_says(c, "LC_ALL=C sed -i s/tallywal/tallyWal/ $d1/wal/*.wal", "");
+	node_spawn(c, N1);
+	node_start(c, N2);
+	node_await_health(c, N2, "n1 lost its data");
+	script_says(c, "expect_line \"^warning .* $d1/store.damaged\" doctor", "");
+	script_says(c, "ctl2 member down n1 --force", NULL);
+	node_wait(c, N1);
+	script_says(c, "eventually is_whole; expect_line \"^warning .* $d1/store.kept.1\" doctor",
+		    "");
+	script_says(c, "grep -q written-alone $d1/store.kept.1/store/data.mdb", "");
+}
+
 static void doctor_warns_if_only_one_member_has_handover(void **state)
 {
 	(void)state;
@@ -255,6 +314,9 @@ int main(void)
 		TEST(status_names_a_mirror_that_has_discarded_changes),
 		TEST(status_names_a_mirror_that_is_ahead_of_the_cluster),
 		TEST(a_third_member_without_a_vote_is_reported_to_turn_handover_off),
+		TEST(a_restored_and_forced_member_keeps_its_work),
+		TEST(the_partner_of_a_restored_and_forced_member_can_be_kept),
+		TEST(damaged_data_of_an_only_voter_is_kept_and_named_by_doctor),
 		TEST(doctor_warns_if_only_one_member_has_handover),
 		TEST(health_names_a_partner_that_lost_its_data),
 		TEST(health_names_a_partner_whose_disk_hangs),

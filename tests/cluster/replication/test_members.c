@@ -354,6 +354,56 @@ static void node_with_damaged_data_rejoins_with_a_fresh_copy(void **state)
 	await_health(c, lost, "ok");
 }
 
+/* Starts n1 as a cluster of one, as `tallyctl init` does, and lets the other nodes join it. */
+static struct cluster *cluster_grown_to(int count)
+{
+	cluster_require();
+	struct cluster *c = cluster_new(count, NULL);
+	set_cluster_option(c, N1, 1);
+	node_start(c, N1);
+	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "what a bit"), 0);
+	for (int i = N2; i < count; i++) {
+		set_cluster_option(c, i, i + 1);
+		assert_tallyctl(c, N1, SUCCEEDS, "", "member", "add", c->nodes[i].name,
+				address(c, i));
+		node_start(c, i);
+		await_role(c, N1, c->nodes[i].name, "voter");
+	}
+	cluster_settle(c);
+	return c;
+}
+
+static void first_member_replaces_its_damaged_data(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_grown_to(3);
+	assert_int_equal(node_end(c, N1), 0);
+	replace_in_data_files(c, N1, "store/data.mdb", "what a bit", "what A bit");
+	node_start(c, N1);
+	await_role(c, N1, "n1", "voter");
+	assert_true(file_is(path("%s/f", c->nodes[N1].mount), "what a bit"));
+	assert_int_equal(access(path("%s/store.kept.1", c->nodes[N1].data), F_OK), -1);
+}
+
+/* Its cluster= still names n1. */
+static void last_member_leaves_its_damaged_data_in_place(void **state)
+{
+	(void)state;
+	const char *argv[16];
+	struct run_result r;
+	struct cluster *c = cluster_grown_to(2);
+	assert_tallyctl(c, N2, SUCCEEDS, "", "member", "remove", "n1");
+	await_role(c, N2, "n1", "none");
+	assert_int_equal(file_write(path("%s/g", c->nodes[N2].mount), "the only copy"), 0);
+	assert_int_equal(node_end(c, N2), 0);
+	replace_in_data_files(c, N2, "wal/*.wal", "tallywal", "tallyWal");
+	node_argv(c, N2, argv);
+	run_command(&r, argv, NULL, 0, CLUSTER_WAIT_MS);
+	assert_non_null(strstr(r.err, "tallyctl recover"));
+	assert_int_equal(access(path("%s/wal.damaged", c->nodes[N2].data), F_OK), -1);
+	run_done(&r);
+}
+
 struct lost {
 	const struct cluster *c;
 	int lost, keeper;
@@ -678,6 +728,8 @@ int main(void)
 		STORY(member_remove_and_add_replace_a_dead_member),
 		STORY(follower_that_lost_its_data_rejoins_under_a_new_id),
 		STORY(node_with_damaged_data_rejoins_with_a_fresh_copy),
+		STORY(first_member_replaces_its_damaged_data),
+		STORY(last_member_leaves_its_damaged_data_in_place),
 		STORY(a_node_without_its_data_cannot_cause_a_lost_write),
 		STORY(removed_node_reports_its_removal_and_causes_no_election),
 		STORY(leadership_moves_and_a_leader_that_is_removed_hands_over_first),

@@ -230,6 +230,73 @@ static void two_only_voters_report_a_split_and_keep_their_data(void **state)
 	assert_false(accepts(NODE_3, NODE_1, INITIAL_EPOCH));
 }
 
+#define FORCED_TERM 500
+
+/* Node 3 was forced after entry 10, and has written up to entry 20 since. */
+static void restart_node_3_after_a_force(void)
+{
+	processes[NODE_2].cut = true;
+	processes[NODE_3].state = (struct rollback_guard_state){.term = FORCED_TERM,
+								.last = {FORCED_TERM, 20},
+								.commit = {FORCED_TERM, 20},
+								.forced = {FORCED_TERM, 10}};
+	restart_node_3_as_only_voter();
+	advance_ms(1000);
+}
+
+static void forced_member_accepts_a_partner_with_nothing_newer(void **state)
+{
+	(void)state;
+	processes[NODE_1].state.commit.index = 10;
+	restart_node_3_after_a_force();
+	assert_true(accepts(NODE_3, NODE_1, INITIAL_EPOCH));
+	assert_false(rollback_guard_is_split(processes[NODE_3].boots, now_ns));
+}
+
+/* port_lacks does not notice entry 11, as if the log were trimmed. */
+static void commit_beyond_the_force_mark_is_a_split_on_both_members(void **state)
+{
+	(void)state;
+	processes[NODE_1].state.last.index = processes[NODE_1].state.commit.index = 11;
+	restart_node_3_after_a_force();
+	assert_int_equal(verdict(NODE_3), GUARD_OK);
+	assert_true(rollback_guard_is_split(processes[NODE_1].boots, now_ns));
+	assert_true(rollback_guard_is_split(processes[NODE_3].boots, now_ns));
+	assert_false(accepts(NODE_1, NODE_3, NEXT_EPOCH));
+	assert_false(accepts(NODE_3, NODE_1, INITIAL_EPOCH));
+}
+
+static void forced_member_keeps_its_data_if_the_partner_has_a_much_later_term(void **state)
+{
+	(void)state;
+	processes[NODE_1].state.last.term = FORCED_TERM + FORCE_SKIP_TERMS_MIN;
+	restart_node_3_after_a_force();
+	assert_int_equal(verdict(NODE_3), GUARD_OK);
+	assert_true(rollback_guard_is_split(processes[NODE_3].boots, now_ns));
+}
+
+static void split_is_still_reported_after_the_log_is_trimmed(void **state)
+{
+	(void)state;
+	processes[NODE_1].state.last = (struct log_position){FORCED_TERM + 500, 21};
+	processes[NODE_1].state.commit = processes[NODE_1].state.last;
+	restart_node_3_after_a_force();
+	/* A second force, and entries enough that port_lacks no longer notices entry 21. */
+	processes[NODE_3].state.term = FORCED_TERM + 1000;
+	processes[NODE_3].state.last = (struct log_position){FORCED_TERM + 1000, 30};
+	advance_ms(5000);
+	assert_true(rollback_guard_is_split(processes[NODE_3].boots, now_ns));
+}
+
+static void return_to_a_time_after_a_force_is_a_rollback(void **state)
+{
+	(void)state;
+	processes[NODE_1].state.last = (struct log_position){FORCED_TERM, 21};
+	processes[NODE_1].state.commit = processes[NODE_1].state.last;
+	restart_node_3_after_a_force();
+	assert_int_equal(verdict(NODE_3), GUARD_FORGOTTEN);
+}
+
 static void late_hello_of_the_former_only_voter_reports_no_split(void **state)
 {
 	(void)state;
@@ -416,6 +483,11 @@ int main(void)
 		STORY(only_voter_that_lacks_a_committed_entry_was_rolled_back),
 		STORY(only_voter_that_lacks_a_later_term_was_rolled_back),
 		STORY(two_only_voters_report_a_split_and_keep_their_data),
+		STORY(forced_member_accepts_a_partner_with_nothing_newer),
+		STORY(commit_beyond_the_force_mark_is_a_split_on_both_members),
+		STORY(forced_member_keeps_its_data_if_the_partner_has_a_much_later_term),
+		STORY(split_is_still_reported_after_the_log_is_trimmed),
+		STORY(return_to_a_time_after_a_force_is_a_rollback),
 		STORY(late_hello_of_the_former_only_voter_reports_no_split),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

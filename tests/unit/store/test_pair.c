@@ -8,6 +8,7 @@
 static struct net *net;
 static struct node {
 	struct identity identity;
+	struct identity saved; /* The content of DATA/node. */
 	struct membership *membership;
 	enum greeting greeting; /* What this node's hellos have shown to its partner. */
 	bool full;
@@ -37,7 +38,10 @@ static void port_links(void *ctx, const struct peer_member *members, uint32_t co
 
 static int port_keep(void *ctx, const struct identity *identity)
 {
-	(void)ctx, (void)identity;
+	struct node *n = ctx;
+	if (n->full)
+		return -ENOSPC;
+	n->saved = *identity;
 	return 0;
 }
 
@@ -141,7 +145,8 @@ static int force_down(uint64_t id, const char *name)
 static int setup(void **unused)
 {
 	(void)unused;
-	const struct members pair = {.raft = net_members("12"),
+	const struct members pair = {.version = 1,
+				     .raft = net_members("12"),
 				     .table = {{N1, /*added=*/N1, MEMBER_VOTES, {"n1", "h:1"}},
 					       {N2, /*added=*/77, MEMBER_VOTES, {"n2", "h:2"}}},
 				     .count = 2};
@@ -268,6 +273,49 @@ static void only_voter_waits_for_a_recovered_founder_whose_removal_failed(void *
 	assert_int_equal(net_leader(net), NOBODY);
 }
 
+static void node_file_follows_the_members_and_their_votes(void **unused)
+{
+	(void)unused;
+	const struct identity *saved = &nodes[N1].saved;
+	run_ms(100);
+	assert_int_equal(saved->voting, VOTING_SHARED);
+	assert_int_equal(saved->peers_count, 1);
+	assert_string_equal(saved->peers[0].who.address, "h:2");
+	assert_int_equal(hand_over(N2), 0);
+	stop_member(N2);
+	assert_int_equal(saved->voting, VOTING_ALONE);
+	assert_int_equal(saved->peers_count, 1);
+	assert_int_equal(
+		request(N1, (struct member_request){.type = MEMBER_REMOVE, .target = "n2"}), 0);
+	assert_int_equal(saved->peers_count, 0);
+}
+
+static void node_file_is_written_once_the_disk_has_space_again(void **unused)
+{
+	(void)unused;
+	nodes[N1].full = true;
+	run_ms(100);
+	assert_int_equal(nodes[N1].saved.peers_count, 0);
+	nodes[N1].full = false;
+	run_ms(11000);
+	assert_int_equal(nodes[N1].saved.peers_count, 1);
+}
+
+static void force_skips_terms_and_is_marked_until_the_partner_votes(void **unused)
+{
+	(void)unused;
+	const struct raft_status before = net_status(net, N1);
+	const struct force_mark *mark = &nodes[N1].saved.forced;
+	stop_member(N2);
+	assert_int_equal(force_down(N1, "n2"), 0);
+	assert_true(mark->term >= before.term + FORCE_SKIP_TERMS_MIN);
+	assert_int_equal(mark->index, before.log_last);
+	assert_int_equal(membership_forced(nodes[N1].membership).term, mark->term);
+	start(N2);
+	run_ms(1000);
+	assert_int_equal(mark->term, 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -279,6 +327,9 @@ int main(void)
 		STORY(restarted_only_voter_waits_for_member_down_or_a_hello),
 		STORY(removal_from_a_pair_leaves_a_single_node_that_starts_by_itself),
 		STORY(only_voter_waits_for_a_recovered_founder_whose_removal_failed),
+		STORY(node_file_follows_the_members_and_their_votes),
+		STORY(node_file_is_written_once_the_disk_has_space_again),
+		STORY(force_skips_terms_and_is_marked_until_the_partner_votes),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
