@@ -34,6 +34,13 @@
  * its promotion is committed. */
 #define recover_needs_vote 14
 #define recover_checks_all 15
+/* shows_fork(): a forced member that lacks changes of its partner reports a split brain, unless
+ * the partner's log continues its own. mark_force(): a force skips to a term that nobody has used,
+ * and the mark shows missing entries even if the log is trimmed. */
+#define fork_keeps_data 16
+#define fork_is_no_descendant 17
+#define force_skips_terms 18
+#define fork_checks_mark 19
 
 /* --- Bounds and state --- */
 
@@ -41,6 +48,7 @@
 byte TERMS, ENTRIES, ALONE, FAULT, WITHOUT;
 #define ROLLBACK 1   /* FAULT: a disk returns, once, to a time when it had the only vote. */
 #define FORCE_BOTH 2 /* FAULT: the operator forces both members in the same outage. */
+#define FORCE_OLD 3  /* FAULT: a disk returns, once, to any time in the pair, and is forced. */
 #define LOG_SIZE 7   /* Index 0 holds the first configuration. ENTRIES must be smaller. */
 
 /* The kinds of entry. From HANDING_OVER on, they name the member that keeps its vote. */
@@ -61,6 +69,7 @@ typedef Member {
 	byte config;                /* The index of the log's last configuration. */
 	byte stored, stored_commit; /* The values of `last` and `commit` that survive a crash. */
 	byte match;                 /* What the partner has acknowledged to this leader. */
+	byte mark_term, mark_index; /* struct force_mark, which is durable. */
 	bool leads, leaving, waits;
 	bool outdated; /* It was rolled back, and has not passed a hello since. */
 	bool gone      /* It has set its data aside, or become a new cluster. */
@@ -68,7 +77,10 @@ typedef Member {
 Member m[N], backup;
 byte chosen[LOG_SIZE], chosen_last; /* What any member has ever committed. */
 bool rolled_back, recovered;
-hidden byte i, same, bound, kept_vote, rival; /* Temporary values within one step. */
+bool apart;    /* With FORCE_OLD: no hello has passed since the rollback, so no message does. */
+bool diverged; /* Member 0 was forced while it was outdated. */
+byte lost_term; /* The term that member 0 had reached before the rollback. */
+hidden byte i, same, bound, kept_vote, rival, behind; /* Temporary values within one step. */
 
 #define RULE(name, condition) (WITHOUT == name || (condition))
 #define BY_RULE(name, right, wrong) (WITHOUT == name -> (wrong) : (right))
@@ -87,15 +99,18 @@ hidden byte i, same, bound, kept_vote, rival; /* Temporary values within one ste
 #define ACTIVE(n) (!m[n].waits && !m[n].gone)
 #define ROOM (me.last < ENTRIES)
 #define SETTLED (me.leads && me.config <= me.commit && TERM(me.log[me.commit]) == me.term)
-#define FOLLOWED (me.leads && ACTIVE(OTHER) && partner.term <= me.term && \
+#define REACHES (ACTIVE(OTHER) && !apart)
+#define FOLLOWED (me.leads && REACHES && partner.term <= me.term && \
 	RULE(ignore_rival, !ONLY_VOTER(OTHER)))
 
-/* --- The main properties. Forcing both members gives up the first two. --- */
+/* --- The main properties. Forcing both members, or an old disk, gives up the first two. --- */
+
+#define TWO_HISTORIES (FAULT == FORCE_BOTH || FAULT == FORCE_OLD)
 
 /* Members never commit different entries at one index. */
 inline commit_to(n, index) {
 	m[n].commit = MAX(m[n].commit, index);
-	for (i : 1 .. (FAULT == FORCE_BOTH -> 0 : m[n].commit)) {
+	for (i : 1 .. (TWO_HISTORIES -> 0 : m[n].commit)) {
 		assert(i > chosen_last || chosen[i] == m[n].log[i]);
 		chosen[i] = m[n].log[i];
 		chosen_last = MAX(chosen_last, i)
@@ -194,11 +209,27 @@ inline examine_logs() {
 	skip
 }
 
+/* The random skip is modelled as one to the first unused term. Only FORCE_OLD needs it. */
+#define WAS_FORCED (me.mark_term && TERM(me.log[me.last]) >= me.mark_term)
+#define USED_TERM BY_RULE(force_skips_terms, MAX(me.term, MAX(partner.term, lost_term)), me.term)
+#define MAY_SKIP (FAULT != FORCE_OLD || USED_TERM < TERMS)
+inline mark_force() {
+	if
+	:: FAULT == FORCE_OLD ->
+		me.term = USED_TERM;
+		me.mark_index = (WAS_FORCED -> me.mark_index : me.last);
+		me.mark_term = (WAS_FORCED -> me.mark_term : me.term + 1);
+		diverged = diverged || me.outdated
+	:: else
+	fi
+}
+
 inline member_down() {
 	examine_logs();
 	if
 	:: BY_RULE(down_checks_all, kept_vote, KEEPS_VOTE(CONFIG(id), id)) &&
 	   (!rival || FAULT == FORCE_BOTH) ->
+		mark_force();
 		follow(id, me.term + (WITHOUT != down_in_new_term));
 		propose(FORCED, id);
 		sync(id)
@@ -224,30 +255,49 @@ inline check_plain_recover() {
 #define LACKS_COMMIT (TERM(me.log[partner.commit]) != TERM(partner.log[partner.commit]))
 #define BEHIND (BY_RULE(hello_checks_commit, LACKS_COMMIT, false) || \
 	BY_RULE(hello_checks_term, TERM(partner.log[partner.last]) > me.term, false))
+#define DESCENDS BY_RULE(fork_is_no_descendant, \
+	TERM(partner.log[partner.last]) >= TERM(me.log[me.last]), false)
+#define PAST_MARK BY_RULE(fork_checks_mark, \
+	TERM(partner.log[partner.last]) < me.mark_term && partner.commit > me.mark_index, false)
+#define FORKED BY_RULE(fork_keeps_data, \
+	WAS_FORCED && !DESCENDS && (behind || PAST_MARK), false)
+#define WORKED_SINCE (id == 0 && diverged && TERM(me.log[me.last]) > lost_term)
 inline receive_hello() {
 	if
-	:: BEHIND && RULE(split_keeps_data, !WITHOUT_YOU) -> assert(me.outdated); me.gone = true
+	:: FORKED -> assert(diverged || WITHOUT_YOU)
+	:: !FORKED && behind && RULE(split_keeps_data, !WITHOUT_YOU) ->
+		assert(me.outdated && !WORKED_SINCE);
+		me.gone = true
 	:: else ->
 		assert(!WITHOUT_YOU || rolled_back || FAULT == FORCE_BOTH);
+		/* No commit of the partner is overwritten without a word. */
+		assert(FAULT != FORCE_OLD || WITHOUT_YOU || !LACKS_COMMIT);
+		apart = apart && WITHOUT_YOU;
 		me.waits = me.waits && BY_RULE(split_keeps_waiting, WITHOUT_YOU, false);
-		me.outdated = me.outdated && me.waits
+		me.outdated = me.outdated && (me.waits || apart)
 	fi
 }
 
 inline copy_disk(source, target) {
 	for (i : 0 .. LOG_SIZE - 1) { target.log[i] = source.log[i] }
 	target.term = source.term;
+	target.mark_term = source.mark_term;
+	target.mark_index = source.mark_index;
 	target.stored = source.stored;
 	target.stored_commit = source.stored_commit
 }
 
 /* A rollback may lose the entries that neither disk now records as committed, and no others. */
 inline roll_back() {
+	if
+	:: FAULT == FORCE_OLD -> lost_term = me.term; apart = true; restart(OTHER)
+	:: else
+	fi;
 	copy_disk(backup, me);
 	restart(id);
 	me.outdated = true;
 	rolled_back = true;
-	chosen_last = MAX(me.commit, partner.stored_commit);
+	chosen_last = (TWO_HISTORIES -> 0 : MAX(me.commit, partner.stored_commit));
 	for (i : chosen_last + 1 .. LOG_SIZE - 1) { chosen[i] = 0 }
 	skip
 }
@@ -264,14 +314,14 @@ end:	do
 	:: d_step { !me.gone -> sync(id) }
 	:: d_step { !me.gone -> restart(id) }
 	:: d_step { /* adopt_term() */
-		ACTIVE(id) && ACTIVE(OTHER) && partner.term > me.term ->
+		ACTIVE(id) && REACHES && partner.term > me.term ->
 		follow(id, partner.term);
 		sync(id) }
 	:: d_step { /* It elects itself. */
 		MAY_CAMPAIGN && ONLY_VOTER(id) -> lead() }
 	:: d_step { /* It is elected with its partner's vote. */
 		MAY_CAMPAIGN && !ONLY_VOTER(id) && (VOTES(id) || me.config > me.commit) &&
-		ACTIVE(OTHER) && partner.term <= me.term && POSITION(id) >= POSITION(OTHER) ->
+		REACHES && partner.term <= me.term && POSITION(id) >= POSITION(OTHER) ->
 		lead();
 		follow(OTHER, me.term);
 		sync(OTHER) }
@@ -303,13 +353,23 @@ end:	do
 		RULE(promote_after_ack, me.match >= me.config) ->
 		assert(!partner.leaving || rolled_back);
 		propose(BOTH_VOTE, 0) }
-	:: d_step { ONLY_VOTER(id) && !me.gone && !partner.gone -> receive_hello() }
+	:: d_step { ONLY_VOTER(id) && !me.gone && !partner.gone ->
+		behind = BEHIND; receive_hello() }
+	:: d_step { /* After its first force, it has trimmed its log, and can't look an entry up. */
+		ONLY_VOTER(id) && !me.gone && !partner.gone && WORKED_SINCE && !backup.mark_term ->
+		behind = false; receive_hello() }
 
 	:: d_step { /* `member down --force` */
-		!me.gone && !recovered && !ONLY_VOTER(id) && me.term < TERMS && ROOM ->
+		!me.gone && !recovered && !ONLY_VOTER(id) && me.term < TERMS && ROOM && MAY_SKIP ->
 		member_down() }
-	:: d_step { /* The same command ends the wait. Nothing protects an outdated disk from it. */
-		me.waits && !me.outdated && !recovered -> me.waits = false }
+	:: d_step { /* The same command ends the wait. */
+		me.waits && (!me.outdated || FAULT == FORCE_OLD) && !recovered && MAY_SKIP ->
+		mark_force();
+		me.waits = false }
+	:: d_step { /* update_voting() */
+		!ONLY_VOTER(id) && me.config <= me.commit && me.mark_term ->
+		me.mark_term = 0;
+		me.mark_index = 0 }
 	:: d_step { /* `recover` */
 		!FAULT && !recovered && me.stored == me.last -> check_plain_recover() }
 	:: d_step { /* `recover --force` while the partner is off. The partner then starts again. */
@@ -319,8 +379,10 @@ end:	do
 		me.gone = true;
 		recovered = true }
 	:: d_step { /* Member 0's disk is backed up. */
-		FAULT == ROLLBACK && id == 0 && !backup.term && HAS_LEARNER(id) &&
-		me.stored == me.last -> copy_disk(me, backup) }
+		id == 0 && !backup.term && me.stored == me.last &&
+		(FAULT == FORCE_OLD -> KIND(CONFIG(id)) != REMOVED :
+		 (FAULT == ROLLBACK && HAS_LEARNER(id))) ->
+		copy_disk(me, backup) }
 	:: d_step { id == 0 && backup.term && !rolled_back -> roll_back() }
 	od
 }

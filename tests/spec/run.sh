@@ -72,6 +72,8 @@ check "TERMS=3 ENTRIES=4 ALONE=1 FAULT=1" start_waits split_keeps_waiting hello_
 	hello_checks_term
 check "TERMS=3 ENTRIES=4 FAULT=1"
 check "TERMS=4 ENTRIES=4 FAULT=2" split_keeps_data ignore_rival
+check "TERMS=4 ENTRIES=4 FAULT=3" fork_keeps_data force_skips_terms fork_checks_mark \
+	fork_is_no_descendant
 
 for file in *.pml; do
 	for rule in $(rules "${file%.pml}" | cut -d' ' -f1); do
