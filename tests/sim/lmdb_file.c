@@ -10,11 +10,13 @@
 static struct file *files[MACHINES_MAX][FOLDERS_MAX];     /* A removed file has an empty path. */
 static struct renamed renames[MACHINES_MAX][RENAMES_MAX]; /* These renames are not synced yet. */
 static uint32_t renames_count[MACHINES_MAX];
+static uint32_t renames_synced[MACHINES_MAX]; /* The number of renames before those. */
 
 void store_disks_begin(void)
 {
 	memset(files, 0, sizeof(files));
 	memset(renames_count, 0, sizeof(renames_count));
+	memset(renames_synced, 0, sizeof(renames_synced));
 }
 
 /* --- maps --- */
@@ -272,24 +274,7 @@ void store_disk_empty(struct machine *m, const char *path)
 	f->begun = false;
 }
 
-void store_disk_rename(struct machine *m, const char *from, const char *to)
-{
-	struct file *f = find_folder(m, from);
-	if (renames_count[m->number - 1] == RENAMES_MAX)
-		store_disk_names_synced(m, 1);
-	struct renamed *r = &renames[m->number - 1][renames_count[m->number - 1]++];
-	r->file = f;
-	snprintf(r->from, sizeof(r->from), "%s", from);
-	snprintf(f->path, sizeof(f->path), "%s", to);
-	happened(HAPPENED_renamed, m->number, strlen(from), strlen(to));
-}
-
-uint32_t store_disk_name_changes(const struct machine *m)
-{
-	return renames_count[m->number - 1];
-}
-
-void store_disk_names_synced(struct machine *m, uint32_t changes)
+static void sync_renames(struct machine *m, uint32_t changes)
 {
 	uint32_t *count = &renames_count[m->number - 1];
 	struct renamed *r = renames[m->number - 1];
@@ -299,6 +284,31 @@ void store_disk_names_synced(struct machine *m, uint32_t changes)
 				files[m->number - 1][n] = NULL;
 	memmove(r, r + changes, (*count - changes) * sizeof(*r));
 	*count -= changes;
+	renames_synced[m->number - 1] += changes;
+}
+
+void store_disk_rename(struct machine *m, const char *from, const char *to)
+{
+	struct file *f = find_folder(m, from);
+	if (renames_count[m->number - 1] == RENAMES_MAX)
+		sync_renames(m, 1);
+	struct renamed *r = &renames[m->number - 1][renames_count[m->number - 1]++];
+	r->file = f;
+	snprintf(r->from, sizeof(r->from), "%s", from);
+	snprintf(f->path, sizeof(f->path), "%s", to);
+	happened(HAPPENED_renamed, m->number, strlen(from), strlen(to));
+}
+
+uint32_t store_disk_name_changes(const struct machine *m)
+{
+	return renames_synced[m->number - 1] + renames_count[m->number - 1];
+}
+
+/* Another thread's sync may have covered some of these changes meanwhile. */
+void store_disk_names_synced(struct machine *m, uint32_t changes)
+{
+	if (changes > renames_synced[m->number - 1])
+		sync_renames(m, changes - renames_synced[m->number - 1]);
 }
 
 static void lose_renames(struct machine *m)
@@ -311,7 +321,7 @@ static void lose_renames(struct machine *m)
 			*lmdb_file_place(m, r[i].from) = NULL;
 		snprintf(r[i].file->path, sizeof(r[i].file->path), "%s", r[i].from);
 	}
-	store_disk_names_synced(m, kept);
+	sync_renames(m, kept);
 	renames_count[m->number - 1] = 0;
 }
 
