@@ -3,12 +3,11 @@
 #include "fs/inode/aliases.h"
 
 #include "base/alloc.h"
-#include "fs/inode/attr.h"
 
 #include <stdlib.h>
 
-/* The top two bits of an alias are 01. The store's numbers have 00, and attr_ino sets the first. */
-#define ALIAS_SHIFT 62
+/* The store's numbers and the aliases each have half of the 32-bit numbers. */
+#define NARROW_COUNT (UINT64_C(1) << 31)
 
 struct alias_entry {
 	struct hash_link by_ino;
@@ -39,16 +38,18 @@ void aliases_done(struct aliases *t)
 	pthread_mutex_destroy(&t->lock);
 }
 
-struct alias alias_of(uint64_t ino, uint64_t rewritten)
+/* Returns a number that was never used. The caller holds the lock. */
+static uint64_t issue_number(struct aliases *t)
 {
-	const uint64_t mark = UINT64_C(1) << ALIAS_SHIFT;
-
-	return (struct alias){mark | (attr_ino(ino, rewritten) & (mark - 1)), rewritten};
+	if (t->issued >= NARROW_COUNT)
+		t->wide = true;
+	return (t->wide ? INT64_MAX : UINT32_MAX) - t->issued++;
 }
 
-bool st_ino_is_alias(uint64_t st_ino)
+/* Returns how many aliases were issued before this one. */
+static uint64_t serial_of(uint64_t st_ino)
 {
-	return st_ino >> ALIAS_SHIFT == 1;
+	return (st_ino > UINT32_MAX ? INT64_MAX : UINT32_MAX) - st_ino;
 }
 
 static struct alias_entry *find_entry(const struct aliases *t, uint64_t ino)
@@ -65,7 +66,7 @@ struct alias aliases_get(struct aliases *t, uint64_t ino)
 {
 	struct alias alias = {.st_ino = ino};
 
-	if (!t->used)
+	if (!t->issued)
 		return alias;
 	pthread_mutex_lock(&t->lock);
 	const struct alias_entry *e = find_entry(t, ino);
@@ -75,27 +76,52 @@ struct alias aliases_get(struct aliases *t, uint64_t ino)
 	return alias;
 }
 
-static void add_entry(struct aliases *t, uint64_t ino, struct alias alias)
+uint64_t aliases_number_for(struct aliases *t, uint64_t ino, uint64_t version)
+{
+	struct alias alias = aliases_get(t, ino);
+
+	if (ino >= NARROW_COUNT)
+		t->wide = true;
+	/* A LOOKUP can find a version just before a later one gets its alias. */
+	if (version < alias.since) {
+		pthread_mutex_lock(&t->lock);
+		alias.st_ino = issue_number(t);
+		pthread_mutex_unlock(&t->lock);
+	}
+	return alias.st_ino;
+}
+
+/* Replaces the file's entry `old`, which may be NULL. The caller holds the lock. */
+static void put_entry(struct aliases *t, struct alias_entry *old, uint64_t ino, struct alias alias)
 {
 	struct alias_entry *e = xmalloc(sizeof(*e));
 
-	if (t->by_ino.count == ALIASES_MAX)
-		remove_entry(t, TAILQ_FIRST(&t->by_age));
+	if (old || t->by_ino.count == ALIASES_MAX)
+		remove_entry(t, old ? old : TAILQ_FIRST(&t->by_age));
 	*e = (struct alias_entry){.ino = ino, .alias = alias};
 	hash_table_add(&t->by_ino, &e->by_ino, hash_number(ino));
 	TAILQ_INSERT_TAIL(&t->by_age, e, by_age);
-	t->used = true;
 }
 
-void aliases_set(struct aliases *t, uint64_t ino, struct alias alias)
+void aliases_renew(struct aliases *t, uint64_t ino, uint64_t since)
 {
 	pthread_mutex_lock(&t->lock);
 	struct alias_entry *e = find_entry(t, ino);
-	bool replaces = e && (e->alias.st_ino == alias.st_ino ? alias.since < e->alias.since
-							      : alias.since > e->alias.since);
-	if (replaces)
-		remove_entry(t, e);
-	if (replaces || !e)
-		add_entry(t, ino, alias);
+	if (!e || e->alias.since < since)
+		put_entry(t, e, ino, (struct alias){issue_number(t), since});
+	pthread_mutex_unlock(&t->lock);
+}
+
+void aliases_restore(struct aliases *t, uint64_t ino, struct alias shown)
+{
+	const uint64_t serial = serial_of(shown.st_ino);
+
+	pthread_mutex_lock(&t->lock);
+	struct alias_entry *e = find_entry(t, ino);
+	if (!e || serial > serial_of(e->alias.st_ino) ||
+	    (shown.st_ino == e->alias.st_ino && shown.since < e->alias.since))
+		put_entry(t, e, ino, shown);
+	if (serial >= t->issued)
+		t->issued = serial + 1;
 	pthread_mutex_unlock(&t->lock);
 }

@@ -9,7 +9,6 @@
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/clock.h"
-#include "fs/inode/aliases.h"
 #include "store/machine/command/acl.h"
 #include "store/machine/mvcc/cost.h"
 
@@ -601,13 +600,13 @@ void file_discard_sent(struct file *f)
 
 void file_switch_to(struct file *f, struct record *r)
 {
-	const uint64_t shown_ino = f->st.st_ino;
+	/* A stored file may show an alias. A new one may have been merged into another file. */
+	const uint64_t shown_ino = f->version ? f->st.st_ino : r->ino;
 
 	f->version = file_version_of(r);
 	f->stored = r->stored;
 	attr_from_record(r, 0, &f->st);
-	if (st_ino_is_alias(shown_ino))
-		f->st.st_ino = shown_ino;
+	f->st.st_ino = shown_ino;
 	writer_free(&f->inherited);
 	record_done(&f->record);
 	if (f->loaded)

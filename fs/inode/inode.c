@@ -498,7 +498,6 @@ struct inode *inode_known(struct inodes *t, uint64_t ino, uint64_t version)
 
 static struct inode *version_create(struct inodes *t, const struct record *r)
 {
-	const struct alias alias = aliases_get(&t->aliases, r->ino);
 	struct inode *n = inode_allocate(t, INODE_FILE, r->mode);
 
 	n->ino = r->ino;
@@ -507,9 +506,7 @@ static struct inode *version_create(struct inodes *t, const struct record *r)
 	n->cached.permissions = permissions_of(r);
 	inode_note_set_id(n, r->mode);
 	file_init(&n->file, r, 0);
-	/* A LOOKUP can find a version just before a later one gets its alias. */
-	n->file.st.st_ino = n->file.version >= alias.since ? alias.st_ino
-							   : alias_of(r->ino, r->rewritten).st_ino;
+	n->file.st.st_ino = aliases_number_for(&t->aliases, r->ino, n->file.version);
 	n->file.dirty_budget = &t->dirty_budget;
 	n->file.observer = &t->edits;
 	table_add(t, n);

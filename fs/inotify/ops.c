@@ -12,6 +12,7 @@
 #include "fs/cache/entry.h"
 #include "fs/cache/permission.h"
 #include "fs/ops/ops.h"
+#include "fs/sync/revalidate.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -116,6 +117,8 @@ static struct found replay_inode(struct fs *fs, struct inode *parent, const stru
 		pthread_mutex_lock(&f.inode->file.lock);
 		file_stat(&f.inode->file, &f.st);
 		pthread_mutex_unlock(&f.inode->file.lock);
+		/* An old version's count could make an unlink look like that of the last name. */
+		f.st.st_nlink = r.nlink;
 	}
 	record_done(&r);
 	return f;
@@ -333,7 +336,8 @@ static void lookup_scratch(fuse_req_t req, fuse_ino_t parent, const char *name)
 		pthread_mutex_lock(&only->file.lock);
 		file_stat(&only->file, &f.st);
 		pthread_mutex_unlock(&only->file.lock);
-		f.st.st_nlink = 1; /* An unlink then raises IN_DELETE_SELF. */
+		if (revalidate_is_deleted(fs, only))
+			f.st.st_nlink = 1; /* An unlink then raises IN_DELETE_SELF. */
 	} else {
 		s->new_name.looked_up = true;
 	}

@@ -414,8 +414,9 @@ int kept_file_restore(struct fs *fs, struct inode *n, struct fields *c)
 	f->observer = &fs->inodes.edits;
 	budget_count(f->dirty_budget, &f->part, f->part.uid, write_buffer_cost(&f->written));
 	n->version.superseded_ns = clock_mono_ns();
-	if (f->version && st_ino_is_alias(f->st.st_ino))
-		aliases_set(&fs->inodes.aliases, n->ino, (struct alias){f->st.st_ino, f->version});
+	if (n->kind == INODE_FILE && f->version && f->st.st_ino != n->ino)
+		aliases_restore(&fs->inodes.aliases, n->ino,
+				(struct alias){f->st.st_ino, f->version});
 	if (f->version && n->type != S_IFDIR && !version_is_same(fs, n))
 		kept_file_replace_version(fs, n);
 	return 0;

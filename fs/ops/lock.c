@@ -61,10 +61,8 @@ static void set_range(struct lock *to, const struct flock *from)
 	to->pid = (uint32_t)from->l_pid;
 }
 
-/* Notes that the handle locks parts of the file, as a database does. Its file then keeps its inode
- * number between transactions too (fs/sync/renumber.h). SQLite identifies a file by that number,
- * and two connections of one process would release each other's locks if they saw different
- * ones. */
+/* Notes that the handle locks parts of the file, as a database does. The file then keeps its inode
+ * number between transactions too (fs/sync/renumber.h), even if it is encrypted. */
 static void note_range_locker(struct handle *h)
 {
 	pthread_mutex_lock(&h->inode->file.lock);

@@ -8,6 +8,7 @@
 #include "fs/locks/mirror_locks.h"
 
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 /* How the programs on this mount use a file. */
@@ -28,6 +29,19 @@ static void note_usage(struct usage *u, struct inode *n, struct alias current)
 	pthread_mutex_unlock(&n->file.lock);
 }
 
+/* SQLite identifies a file by the number that it has at open(2), long before its first lock. If two
+ * connections of one process saw different numbers, each would release the other's locks, and
+ * updates would be lost. A connection that has not been used yet looks like any other reader, so
+ * only the file's header can tell. */
+static bool is_sqlite_database(struct fs *fs, const struct record *r)
+{
+	static const char magic[] = "SQLite format 3";
+	char head[sizeof(magic)];
+
+	return mvcc_read(fs->mvcc, r, 0, head, sizeof(head)) == sizeof(head) &&
+	       memcmp(head, magic, sizeof(magic)) == 0;
+}
+
 static void renumber_if_rewritten(struct fs *fs, uint64_t ino, struct usage u)
 {
 	struct record r = {0};
@@ -35,8 +49,8 @@ static void renumber_if_rewritten(struct fs *fs, uint64_t ino, struct usage u)
 	if (u.oldest_open == UINT64_MAX || u.needs_stable_number)
 		return;
 	if (file_newest_record(fs->mvcc, ino, &r) == 0 && r.rewritten > u.oldest_open &&
-	    !fence_exists(fs, ino) && !mirror_locks_exist(fs, ino))
-		aliases_set(&fs->inodes.aliases, ino, alias_of(ino, r.rewritten));
+	    !fence_exists(fs, ino) && !mirror_locks_exist(fs, ino) && !is_sqlite_database(fs, &r))
+		aliases_renew(&fs->inodes.aliases, ino, r.rewritten);
 	record_done(&r);
 }
 

@@ -6,8 +6,9 @@
  * see fs/inode/aliases.h), as if the file had been replaced by a rename.
  *
  * The number does not change while the file is open for writing or locked on this mount, because
- * SQLite would take its database for a different file. It changes afterwards. An append needs no
- * new number, because open files follow it. */
+ * SQLite would take its database for a different file. It changes afterwards, unless the file is a
+ * database, whose readers get the newest content with each lock. An append needs no new number,
+ * because open files follow it. */
 #ifndef TALLY_FS_SYNC_RENUMBER_H
 #define TALLY_FS_SYNC_RENUMBER_H
 

@@ -184,8 +184,14 @@ static void offload_as_opener(struct request *rq, request_step *next)
 
 void watch_file_read(struct request *rq, size_t size)
 {
+	/* A kept mount can have a watch that was opened before history= refused its user. */
+	int error = history_check_user(rq->fs, rq->handle->uid);
+
 	rq->size = size;
-	offload_as_opener(rq, read_now);
+	if (error)
+		request_reply(rq, error);
+	else
+		offload_as_opener(rq, read_now);
 }
 
 void watch_file_poll(struct request *rq, struct fuse_pollhandle *poll)

@@ -4,6 +4,7 @@
 #include "base/log.h"
 #include "fs/cache/moved_dirs.h"
 #include "fs/fuse/workers.h"
+#include "fs/inode/aliases.h"
 #include "fs/inode/node_ids.h"
 #include "tests/kernel/cache.h"
 #include "tests/kernel/wrap.h"
@@ -23,6 +24,29 @@ static struct fs *fs;
 static void *shared_result;
 /* The number of the daemon's inodes and handles. */
 static int ids_count;
+
+/* The inode number in the store of each alias, in the order in which they were issued. */
+static uint64_t aliased[1024];
+
+WRAP(uint64_t, aliases_number_for, struct aliases *t, uint64_t ino, uint64_t version)
+{
+	uint64_t st_ino = __real_aliases_number_for(t, ino, version);
+
+	if (st_ino != ino)
+		aliased[(UINT32_MAX - st_ino) % COUNT(aliased)] = ino;
+	return st_ino;
+}
+
+WRAP(void, aliases_renew, struct aliases *t, uint64_t ino, uint64_t since)
+{
+	aliased[t->issued % COUNT(aliased)] = ino;
+	__real_aliases_renew(t, ino, since);
+}
+
+uint64_t daemon_stored_ino(uint64_t st_ino)
+{
+	return st_ino > INT32_MAX ? aliased[(UINT32_MAX - st_ino) % COUNT(aliased)] : st_ino;
+}
 
 WRAP(uint64_t, node_ids_add, struct node_ids *t, void *object)
 {

@@ -22,5 +22,8 @@ extern struct store *store;
 /* Mounts, plays and unmounts in a child process, and copies the child's `result` back. Returns
  * false after a violation. An inode, request or change that the daemon keeps is one. */
 bool daemon_run(const struct setup *s, void *result, size_t size);
+/* Returns the inode number in the store of the file that shows this st_ino, which may be an
+ * alias. */
+uint64_t daemon_stored_ino(uint64_t st_ino);
 
 #endif

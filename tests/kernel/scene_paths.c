@@ -1,5 +1,4 @@
 /* scene_paths.c: a call by path succeeds, and reaches a file that had the path during the call. */
-#include "fs/inode/aliases.h"
 #include "tests/kernel/order.h"
 
 #include <errno.h>
@@ -138,27 +137,13 @@ static void read_file(const struct caller *c)
 	MUST(sys_close(c, &f));
 }
 
-/* Returns the inode number in the store of the file that shows this st_ino, which may be an
- * alias. */
-static uint64_t stored_ino(uint64_t st_ino)
-{
-	for (uint64_t at = order.first_revision; at <= remote_revision(); at++) {
-		uint64_t ino = remote_read(order.file, at).ino;
-		for (uint64_t rewritten = order.first_revision; rewritten <= remote_revision();
-		     rewritten++)
-			if (alias_of(ino, rewritten).st_ino == st_ino)
-				return ino;
-	}
-	return st_ino;
-}
-
 static void stat_file(const struct caller *c)
 {
 	uint64_t since = order_read_floor();
 	struct fuse_attr attr;
 
 	MUST(sys_stat(c, order.file, &attr));
-	attr.ino = stored_ino(attr.ino);
+	attr.ino = daemon_stored_ino(attr.ino);
 	/* The reply to a chmod(2) can give a new mode to the inode of an older version. */
 	const struct version size = {.ino = attr.ino, .size = attr.size};
 	const struct version mode = {.ino = attr.ino, .mode = attr.mode & 0777};

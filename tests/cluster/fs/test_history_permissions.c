@@ -477,6 +477,22 @@ static void a_system_account_gets_nothing_through_an_inherited_directory(void **
 		assert_int_equal(errors[i], EACCES);
 }
 
+static void an_open_watch_ends_when_a_restart_turns_history_off(void **state)
+{
+	struct cluster *c = cluster_up(1, "keep_mount=30s");
+	int changes = open(path("%s/@watch", c->nodes[0].mount), O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+	char line[64];
+
+	(void)state;
+	assert_int_equal(node_end(c, 0), 0);
+	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "history=off");
+	node_start(c, 0);
+	run_as_root(c, "echo new >page");
+	int error = read(changes, line, sizeof(line)) < 0 ? errno : 0;
+	close(changes);
+	assert_int_equal(error, EACCES);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -501,6 +517,8 @@ int main(void)
 		cmocka_unit_test_teardown(
 			a_system_account_gets_nothing_through_an_inherited_directory,
 			cluster_teardown),
+		cmocka_unit_test_teardown(an_open_watch_ends_when_a_restart_turns_history_off,
+					  cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

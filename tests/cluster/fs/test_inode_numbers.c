@@ -71,6 +71,7 @@ static void assert_number_changes_only_for_a_reader_of_old_content(struct cluste
 	save_there(c, "two");
 	const ino_t second = number_of_name(c);
 	assert_int_not_equal(second, first);
+	assert_true(second <= UINT32_MAX);
 	assert_int_equal(number_of_descriptor(reader), first);
 	close(reader);
 	save_there(c, "the number does not change back");
@@ -129,6 +130,21 @@ static void number_stays_while_a_reader_uses_range_locks(void **state)
 	close(reader);
 }
 
+/* SQLite notes the number when it opens a file, and locks it only at the first query. */
+static void an_sqlite_database_keeps_its_number_for_a_reader_without_locks(void **state)
+{
+	char page[8192] = "SQLite format 3";
+
+	(void)state;
+	struct cluster *c = cluster_up(2, NULL);
+	assert_int_equal(file_put(file_on(c, THERE), O_TRUNC, page, sizeof(page)), 0);
+	int reader = open_here(c, O_RDONLY);
+	page[100] = 1;
+	assert_int_equal(file_put(file_on(c, THERE), 0, page, sizeof(page)), 0);
+	assert_int_equal(number_of_name(c), number_of_descriptor(reader));
+	close(reader);
+}
+
 static void a_new_number_survives_a_restart_of_the_daemon(void **state)
 {
 	(void)state;
@@ -160,6 +176,7 @@ int main(void)
 		TEST(a_mirror_renumbers_files_as_a_member_does),
 		TEST(number_changes_once_the_last_writer_closes_on_a_serial_mount),
 		TEST(number_stays_while_a_reader_uses_range_locks),
+		TEST(an_sqlite_database_keeps_its_number_for_a_reader_without_locks),
 		TEST(a_new_number_survives_a_restart_of_the_daemon),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

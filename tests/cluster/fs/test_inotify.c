@@ -367,6 +367,9 @@ static void assert_all_versions_get_events(struct world *x, const char *by)
 	assert_each_watch_gets(x, by, "echo more >> d/f", "close_write", "close_write:f ");
 	assert_each_watch_gets(x, by, "chmod 600 d/f", "attrib", "attrib:f ");
 	assert_each_watch_gets(x, by, "mv d/f d/g", "move_self", "moved_to:g ");
+	shell(by, "ln d/g d/f && rm d/g && mv d/f d/g");
+	collect_events(x);
+	assert_false(contains(&x->w, "delete_self"));
 	assert_each_watch_gets(x, by, "rm d/g", "delete_self", "delete:g ");
 	watch_three_versions(x);
 	assert_each_watch_gets(x, by, "sed -i s/9/0/ d/f", "delete_self", "moved_to:f ");

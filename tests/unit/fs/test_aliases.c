@@ -1,6 +1,5 @@
 /* Tests the table of the inode numbers that rewritten files show. */
 #include "fs/inode/aliases.h"
-#include "fs/inode/attr.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -8,32 +7,52 @@
 
 #define INO 7
 
-static void an_alias_differs_from_the_stored_number_and_from_old_revisions(void **state)
+static void an_alias_fits_32_bits_until_the_store_needs_those_numbers(void **state)
 {
-	const uint64_t alias = alias_of(INO, 120).st_ino;
-
-	(void)state;
-	assert_true(st_ino_is_alias(alias));
-	assert_false(st_ino_is_alias(INO));
-	assert_false(st_ino_is_alias(attr_ino(INO, 120)));
-	assert_int_not_equal(alias, alias_of(INO, 121).st_ino);
-	assert_true(alias <= INT64_MAX); /* Some programs store st_ino as a signed number. */
-}
-
-static void the_latest_alias_wins_and_keeps_its_earliest_version(void **state)
-{
-	const struct alias later = alias_of(INO, 20);
 	struct aliases t;
 
 	(void)state;
 	aliases_init(&t);
 	assert_int_equal(aliases_get(&t, INO).st_ino, INO);
-	aliases_set(&t, INO, (struct alias){later.st_ino, 25});
-	aliases_set(&t, INO, alias_of(INO, 10));
-	aliases_set(&t, INO, later);
-	aliases_set(&t, INO, (struct alias){later.st_ino, 30});
-	assert_int_equal(aliases_get(&t, INO).st_ino, later.st_ino);
+	aliases_renew(&t, INO, 10);
+	assert_int_equal(aliases_get(&t, INO).st_ino, UINT32_MAX);
+	aliases_number_for(&t, UINT64_C(1) << 31, 11);
+	aliases_renew(&t, INO, 12);
+	assert_int_equal(aliases_get(&t, INO).st_ino, INT64_MAX - 1);
+	aliases_done(&t);
+}
+
+static void only_versions_since_the_rewrite_share_its_alias(void **state)
+{
+	struct aliases t;
+
+	(void)state;
+	aliases_init(&t);
+	aliases_renew(&t, INO, 10);
+	const uint64_t alias = aliases_get(&t, INO).st_ino;
+	aliases_renew(&t, INO, 10);
+	assert_int_equal(aliases_number_for(&t, INO, 11), alias);
+	assert_int_not_equal(aliases_number_for(&t, INO, 9), alias);
+	assert_int_not_equal(aliases_number_for(&t, INO, 9), INO);
+	aliases_done(&t);
+}
+
+/* An inode that a lock has moved to version 40 can still show an earlier alias. */
+static void a_restart_keeps_the_latest_alias_from_its_earliest_version(void **state)
+{
+	const uint64_t earlier = UINT32_MAX - 3, later = UINT32_MAX - 5;
+	struct aliases t;
+
+	(void)state;
+	aliases_init(&t);
+	aliases_restore(&t, INO, (struct alias){later, 25});
+	aliases_restore(&t, INO, (struct alias){earlier, 40});
+	aliases_restore(&t, INO, (struct alias){later, 20});
+	aliases_restore(&t, INO, (struct alias){later, 30});
+	assert_int_equal(aliases_get(&t, INO).st_ino, later);
 	assert_int_equal(aliases_get(&t, INO).since, 20);
+	aliases_renew(&t, INO + 1, 50);
+	assert_int_equal(aliases_get(&t, INO + 1).st_ino, later - 1);
 	aliases_done(&t);
 }
 
@@ -44,9 +63,9 @@ static void a_full_table_forgets_the_file_that_was_renumbered_least_recently(voi
 	(void)state;
 	aliases_init(&t);
 	for (uint64_t ino = 1; ino <= ALIASES_MAX; ino++)
-		aliases_set(&t, ino, alias_of(ino, 10));
-	aliases_set(&t, 1, alias_of(1, 11));
-	aliases_set(&t, ALIASES_MAX + 1, alias_of(ALIASES_MAX + 1, 12));
+		aliases_renew(&t, ino, 10);
+	aliases_renew(&t, 1, 11);
+	aliases_renew(&t, ALIASES_MAX + 1, 12);
 	assert_int_equal(aliases_get(&t, 1).since, 11);
 	assert_int_equal(aliases_get(&t, 2).st_ino, 2);
 	assert_int_equal(aliases_get(&t, 3).since, 10);
@@ -56,8 +75,9 @@ static void a_full_table_forgets_the_file_that_was_renumbered_least_recently(voi
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(an_alias_differs_from_the_stored_number_and_from_old_revisions),
-		cmocka_unit_test(the_latest_alias_wins_and_keeps_its_earliest_version),
+		cmocka_unit_test(an_alias_fits_32_bits_until_the_store_needs_those_numbers),
+		cmocka_unit_test(only_versions_since_the_rewrite_share_its_alias),
+		cmocka_unit_test(a_restart_keeps_the_latest_alias_from_its_earliest_version),
 		cmocka_unit_test(a_full_table_forgets_the_file_that_was_renumbered_least_recently),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
