@@ -235,15 +235,14 @@ static int folder_move(const char *from_dir, const char *from, const char *to_di
 
 int datadir_keep_aside(const char *data)
 {
-	char kept[DATADIR_PATH_BYTES], from[DATADIR_PATH_BYTES], to[DATADIR_PATH_BYTES], name[32];
+	char kept[PATH_MAX + 32], from[DATADIR_PATH_BYTES], to[DATADIR_PATH_BYTES];
 	const bool has_log = datadir_has(data, DATADIR_LOG_ASIDE),
 		   has_store = datadir_has(data, DATADIR_STORE_ASIDE);
 	unsigned number = 0;
 	if (!has_log && !has_store)
 		return 0;
 	do {
-		snprintf(name, sizeof(name), DATADIR_KEPT_PREFIX "%u", ++number);
-		datadir_path(data, name, kept);
+		snprintf(kept, sizeof(kept), "%s/" DATADIR_KEPT_PREFIX "%u", data, ++number);
 	} while (datadir_has(kept, DATADIR_STORE) || (has_log && datadir_has(kept, DATADIR_LOG)));
 	int rc = mkdir(kept, 0700) < 0 && errno != EEXIST ? -errno : dir_sync_entries(data);
 	datadir_path(data, "node", from);
