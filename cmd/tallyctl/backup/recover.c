@@ -3,6 +3,7 @@
 #include "base/error.h"
 #include "base/shell_word.h"
 #include "store/config.h"
+#include "store/datadir.h"
 #include "base/host_port.h"
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyctl/ctl.h"
@@ -35,6 +36,34 @@ static void print_dropped_entry(uint64_t index, const struct command *c)
 		    c->author.node[0] ? " on " : "", c->author.node,
 		    (int)(c->key.size ? c->key.size : sizeof(what)),
 		    c->key.size ? (const char *)c->key.data : what);
+}
+
+static void print_next_steps(const char *data)
+{
+	char real[PATH_MAX];
+	const struct shell_word node = shell_word(realpath(data, real) ? real : data);
+	/* The steps for a lost quorum would discard the live cluster next to kept data. */
+	if (strstr(node.text, "/" DATADIR_KEPT_PREFIX)) {
+		fputs("You can now mount this data; see \"Kept data\" in tallyctl help failures.\n",
+		      stderr);
+		return;
+	}
+	fprintf(stderr,
+		"WARNING: This node is now a cluster of its own.\n"
+		"Changes that had not reached it are lost.\n"
+		"Never start another old member with its old data: it could serve the old files.\n"
+		"Next:\n"
+		"  1. On each other member, stop the node and its mount, and move its data away.\n"
+		"  2. Start this node.\n"
+		"  3. Here, run: tallyctl --endpoints %s token\n"
+		"  4. On each other member, run: tallyctl join TOKEN\n"
+		"  5. On each mirror, run: tallyctl mirror reset\n"
+		"A cluster without secret= has no tokens. In place of steps 3 and 4, add each\n"
+		"machine with: tallyctl --endpoints %s member add NAME HOST:PORT\n"
+		"Before you start a machine, change its cluster=: it must name that machine and "
+		"this node.\n"
+		"For the details, run: tallyctl help lost-majority\n",
+		node.text, node.text);
 }
 
 int ctl_recover(struct ctl *ctl)
@@ -75,23 +104,6 @@ int ctl_recover(struct ctl *ctl)
 	if (rc < 0)
 		return ctl_refuse("%s", why.text);
 	ctl_print_restored(ctl, &got);
-	char real[PATH_MAX];
-	const struct shell_word node = shell_word(realpath(data, real) ? real : data);
-	fprintf(stderr,
-		"WARNING: This node is now a cluster of its own.\n"
-		"Changes that had not reached it are lost.\n"
-		"Never start another old member with its old data: it could serve the old files.\n"
-		"Next:\n"
-		"  1. On each other member, stop the node and its mount, and move its data away.\n"
-		"  2. Start this node.\n"
-		"  3. Here, run: tallyctl --endpoints %s token\n"
-		"  4. On each other member, run: tallyctl join TOKEN\n"
-		"  5. On each mirror, run: tallyctl mirror reset\n"
-		"A cluster without secret= has no tokens. In place of steps 3 and 4, add each\n"
-		"machine with: tallyctl --endpoints %s member add NAME HOST:PORT\n"
-		"Before you start a machine, change its cluster=: it must name that machine and "
-		"this node.\n"
-		"For the details, run: tallyctl help lost-majority\n",
-		node.text, node.text);
+	print_next_steps(data);
 	return CTL_DONE;
 }

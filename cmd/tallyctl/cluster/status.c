@@ -393,8 +393,9 @@ static bool status_find_follower_problem(const struct inventory *c, char *text, 
 		if (!row->refused || fleet_row_is_silent(row))
 			continue;
 		snprintf(text, size,
-			 "Degraded: the mirror %s has another history; run `tallyctl mirror reset` "
-			 "there.",
+			 "Degraded: the mirror %s has another history; save any newer files from "
+			 "it, "
+			 "and run `tallyctl mirror reset` there.",
 			 row->sender.name);
 		return true;
 	}

@@ -34,7 +34,8 @@ static void report_mirror(struct findings *f, const struct fleet_row *row)
 				"`tallyctl mirror forget %s`",
 				name, label_valid(name) ? name : "NAME");
 	else
-		findings_remedy(f, "run `tallyctl mirror reset` on %s", name);
+		findings_remedy(f, "save any newer files, and run `tallyctl mirror reset` on %s",
+				name);
 }
 
 /* Returns the only revision that has changed a failed watcher's files since they last worked, if

@@ -9,7 +9,8 @@ static const char *health_remedy(enum health_code code)
 		return "run `tallyctl token --mirror LABEL` on a member, then run the command that "
 		       "it prints on this machine";
 	if (code == HEALTH_OTHER_HISTORY || code == HEALTH_UPSTREAM_BEHIND)
-		return "after a restore, recovery or split brain, run `tallyctl mirror reset`";
+		return "after a restore, recovery or split brain, save any newer files, and run "
+		       "`tallyctl mirror reset`";
 	if (code == HEALTH_DISK_FAILED)
 		return "repair or replace the disk of the data directory, and restart the mirror";
 	if (code == HEALTH_DISK_FULL)

@@ -6,6 +6,7 @@
 #include "cmd/tallyctl/service/service.h"
 #include "cmd/tallyctl/setup/setup.h"
 
+#include <libmount.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -52,6 +53,23 @@ static int merge_name(struct setup *s)
 	return CTL_DONE;
 }
 
+/* Returns true if /etc/fstab mounts this path. Paths are compared as strings, because resolving one
+ * could wait for the mount. */
+static bool is_in_fstab(const char *mountpoint)
+{
+	struct libmnt_table *table = mnt_new_table_from_file(mnt_get_fstab_path());
+	struct libmnt_iter *iter = mnt_new_iter(MNT_ITER_FORWARD);
+	struct libmnt_fs *entry;
+	bool found = false;
+
+	while (table && iter && !found && mnt_table_next_fs(table, iter, &entry) == 0)
+		found = mnt_fs_streq_target(entry, mountpoint) &&
+			mnt_fs_match_fstype(entry, "tallyfs,fuse.tallyfs");
+	mnt_free_iter(iter);
+	mnt_unref_table(table);
+	return found;
+}
+
 int setup_merge(struct setup *s, const char *mountpoint)
 {
 	const struct service_conf before = s->config;
@@ -72,6 +90,11 @@ int setup_merge(struct setup *s, const char *mountpoint)
 		return status;
 	option_list_merge(s->config.options, s->options.mount_options);
 	s->unsaved = strcmp(before.options, s->config.options) != 0;
+	/* The next boot would undo the change, even of an option such as history=off. */
+	if (s->unsaved && is_in_fstab(s->config.mountpoint))
+		return ctl_refuse("%s is mounted from /etc/fstab: change its options there, and "
+				  "then unmount it and mount it again",
+				  s->config.mountpoint);
 	return s->unsaved ? daemon_check_options(&s->config) : CTL_DONE;
 }
 

@@ -75,7 +75,13 @@ static enum health_code member_health(const struct membership *m, char *out, siz
 		membership_probe_health(m, out, size);
 		return membership_is_split(m) ? HEALTH_TWO_CLUSTERS : HEALTH_OK;
 	}
-	if (wiped > 0 && voters - wiped < voters / 2 + 1)
+	/* `recover` on this node would give up the changes that the only voter has set aside. */
+	if (wiped > 0 && voters == 1)
+		snprintf(out, size,
+			 "no leader: %s lost its data, and had the only vote; see \"Damaged data\" "
+			 "in tallyctl help failures",
+			 names);
+	else if (wiped > 0 && voters - wiped < voters / 2 + 1)
 		snprintf(out, size,
 			 "no leader: a majority of the %u voters is needed, but %s lost %s data: "
 			 "restore that data, or create a new cluster with tallyctl recover DATA",

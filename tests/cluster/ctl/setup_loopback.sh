@@ -84,6 +84,15 @@ init_founds_no_second_cluster_after_the_data_is_lost() {
 	expect_failure 1 'has lost its data' set_up a init
 }
 
+options_of_a_node_in_fstab_are_not_changed_elsewhere() {
+	quietly set_up a init
+	echo "$PWD/a/data $PWD/a/shared tallyfs _netdev 0 0" >fstab
+	export LIBMOUNT_FSTAB=$PWD/fstab
+	quietly set_up a init
+	expect_failure 1 'mounted from /etc/fstab' set_up a init -o history=off
+	expect_failure 1 '' grep history= a/conf/shared.conf
+}
+
 join_takes_the_options_of_the_cluster_and_keeps_local_files() {
 	mkdir b/shared
 	echo mine >b/shared/f

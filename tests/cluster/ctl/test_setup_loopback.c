@@ -40,6 +40,12 @@ static void init_founds_no_second_cluster_after_the_data_is_lost(void **state)
 	SCRIPT_OF_THIS_TEST(two_empty_machines());
 }
 
+static void options_of_a_node_in_fstab_are_not_changed_elsewhere(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(two_empty_machines());
+}
+
 static void join_takes_the_options_of_the_cluster_and_keeps_local_files(void **state)
 {
 	(void)state;
@@ -84,6 +90,7 @@ int main(void)
 		TEST(init_imports_the_files_in_the_mount_point_unless_it_fails),
 		TEST(init_gives_each_cluster_its_own_private_key),
 		TEST(init_founds_no_second_cluster_after_the_data_is_lost),
+		TEST(options_of_a_node_in_fstab_are_not_changed_elsewhere),
 		TEST(join_takes_the_options_of_the_cluster_and_keeps_local_files),
 		TEST(failed_join_leaves_no_member_and_no_key),
 		TEST(leave_removes_the_member_and_its_key_and_keeps_its_data),

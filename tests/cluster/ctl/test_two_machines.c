@@ -256,6 +256,9 @@ static void damaged_data_of_an_only_voter_is_kept_and_named_by_doctor(void **sta
 	script_says(c, "eventually is_whole; expect_line \"^warning .* $d1/store.kept.1\" doctor",
 		    "");
 	script_says(c, "grep -q written-alone $d1/store.kept.1/store/data.mdb", "");
+	script_says(c, "$ctl recover $d1/store.kept.1 --yes --address 127.0.0.1:7799 >said 2>&1",
+		    "");
+	script_says(c, "grep -q 'Kept data' said && ! grep 'move its data away' said", "");
 }
 
 static void doctor_warns_if_only_one_member_has_handover(void **state)
