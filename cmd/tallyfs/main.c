@@ -111,7 +111,7 @@ static const char usage[] =
 	"  allow_suid, allow_dev\n"
 	"                        override the default nosuid and nodev\n"
 	"  history=users|all|off\n"
-	"                        who may open old versions (users: no system accounts)\n"
+	"                        who may open old versions (users, i.e. no services)\n"
 	"  noacl                 ignore POSIX ACLs on this mount\n"
 	"  auto_unmount          unmount automatically if the daemon is killed\n"
 	"  rev_mark=C            the character that marks revisions and control files (@)\n"

@@ -9,9 +9,9 @@
 
 /* A backlog of this size needs no measurement. It takes half a second at 1 Mbit/s. */
 #define SMALL_BACKLOG_BYTES (64u << 10)
-/* Rounds get shorter as long as the learner gains on the load. If this many in a row have exceeded
- * the election timeout, the link or the disk is that slow for every write, and waiting longer would
- * not help. */
+/* Rounds get smaller as long as the learner gains on the load. If this many have exceeded the
+ * election timeout without getting smaller, the link or the disk is that slow for every write, and
+ * waiting longer would not help. */
 #define SLOW_ROUNDS_MAX 10
 
 void catch_up_advance(const struct raft *r, struct progress *p)
@@ -20,8 +20,11 @@ void catch_up_advance(const struct raft *r, struct progress *p)
 	if (p->match < c->end_index)
 		return;
 	if (c->end_index != 0) {
+		if (r->now_ms - c->began_ms <= r->election_ms)
+			c->slow_count = 0;
+		else if (c->slow_count == 0 || c->bytes >= c->last_bytes)
+			c->slow_count++;
 		c->last_bytes = c->bytes;
-		c->slow_count = r->now_ms - c->began_ms > r->election_ms ? c->slow_count + 1 : 0;
 	}
 	c->end_index = p->match < r->log.last ? r->log.last : 0;
 	c->began_ms = r->now_ms;

@@ -54,7 +54,9 @@ struct catch_up_round {
 	uint64_t began_ms;
 	uint64_t bytes;      /* What the member has acknowledged in this round. */
 	uint64_t last_bytes; /* The same for the last complete round. */
-	uint64_t slow_count; /* The latest rounds in a row that exceeded the election timeout. */
+	/* Of the latest rounds in a row that exceeded the election timeout, this counts the first,
+	 * and those that were no smaller than the one before. */
+	uint64_t slow_count;
 };
 
 /* A leader's replication state for one member. A candidate also records the member's vote here. */

@@ -69,9 +69,15 @@ static int parse_note(struct identity *i, const char *line)
 static bool parse_id(struct identity *i, const char *line)
 {
 	char word[16] = "";
-	if (sscanf(line, "id %" SCNx64 " %15s %" SCNu64 " %" SCNu64, &i->id, word, &i->forced.term,
-		   &i->forced.index) < 1)
+	int size = 0;
+	if (sscanf(line, "id %" SCNx64 " %15s%n", &i->id, word, &size) < 1)
 		return false;
+	for (struct force_marks *f = &i->forced; f->count < FORCE_MARKS_MAX; f->count++) {
+		struct log_position *mark = &f->at[f->count];
+		line += size;
+		if (sscanf(line, "%" SCNu64 " %" SCNu64 "%n", &mark->term, &mark->index, &size) < 2)
+			break;
+	}
 	for (enum identity_voting q = VOTING_UNRECORDED; q <= VOTING_SHARED; q++)
 		if (strcmp(word, voting_words[q]) == 0)
 			i->voting = q;
@@ -163,11 +169,11 @@ static int read_node_file(const char *path, struct identity *i, struct error *wh
 static void print_id(struct writer *w, const struct identity *i)
 {
 	const char *word = voting_words[i->voting];
-	if (i->forced.term != 0)
-		writer_line(w, "id %016" PRIx64 " %s %" PRIu64 " %" PRIu64, i->id, word,
-			    i->forced.term, i->forced.index);
-	else
-		writer_line(w, "id %016" PRIx64 "%s%s", i->id, word[0] ? " " : "", word);
+	char marks[FORCE_MARKS_MAX * sizeof(" 18446744073709551615 18446744073709551615")] = "";
+	for (uint32_t k = 0; k < i->forced.count; k++)
+		snprintf(marks + strlen(marks), sizeof(marks) - strlen(marks),
+			 " %" PRIu64 " %" PRIu64, i->forced.at[k].term, i->forced.at[k].index);
+	writer_line(w, "id %016" PRIx64 "%s%s%s", i->id, word[0] ? " " : "", word, marks);
 }
 
 static void print_node_file(struct writer *w, const struct identity *i)

@@ -5,7 +5,7 @@
  *   tallyfs-node 2
  *   cluster 5f3a...                cluster id, 16 hex digits; missing until the node has joined
  *   id 81c0... only-voter 7014 52  member id; missing until the node has joined. The word is an
- *                                  enum identity_voting, and the numbers are a struct force_mark.
+ *                                  enum identity_voting, and the numbers are a struct force_marks.
  *                                  Both are optional, and 0.8.0 ignores them.
  *   name n1
  *   incarnation 93ab...            random number, drawn when DATA was new (bootstrap.h)
@@ -67,7 +67,7 @@ struct identity {
 	struct identity_peer peers[STORE_MEMBERS_MAX];
 	uint32_t peers_count;
 	enum identity_voting voting;
-	struct force_mark forced;
+	struct force_marks forced;
 	/* The version of the configuration when the leader admitted this node; 0 for an initial
 	 * member. */
 	uint64_t admitted;

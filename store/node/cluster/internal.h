@@ -140,8 +140,8 @@ bool membership_renumber_due(const struct membership *m, const struct raft_statu
 void membership_roster_changed(struct membership *m);
 /* Writes the members to DATA/node, if that is due and they have changed. */
 void membership_record_roster(struct membership *m, const struct raft_status *status);
-/* Writes a mark of `member down --force` to DATA/node, or keeps trying to. */
-void membership_record_force(struct membership *m, struct force_mark mark);
+/* Adds a mark of `member down --force` to DATA/node, or keeps trying to. */
+void membership_record_force(struct membership *m, struct log_position mark);
 
 /* --- join.c --- */
 /* Sends a join request to every known address, including one where a member may have moved. */

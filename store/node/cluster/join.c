@@ -103,7 +103,7 @@ static void become_member(struct membership *m, const struct join_answer *a)
 	wanted.notes = (struct join_notes){0};
 	wanted.admitted = m->gossiped.version;
 	wanted.voting = VOTING_SHARED;
-	wanted.forced = (struct force_mark){0};
+	wanted.forced = (struct force_marks){0};
 	wanted.peers_count = 0;
 	for (uint32_t i = 0; i < m->gossiped.count; i++) {
 		const struct member *one = &m->gossiped.table[i];

@@ -106,9 +106,8 @@ bool membership_has_founded(const struct membership *m);
 bool membership_is_removed(const struct membership *m);
 /* Returns true if this node has the only vote, although another member is meant to vote too. */
 bool membership_is_alone(const struct membership *m);
-/* Returns the mark of `member down --force` if this node is the only voter, and has written to its
- * log since. Otherwise the term of the result is 0. */
-struct force_mark membership_forced(const struct membership *m);
+/* Returns the marks of `member down --force` after which this node has written to its log. */
+struct force_marks membership_forced(const struct membership *m);
 /* Returns the member for whose hello this only voter has waited since its start, or NULL. */
 const struct member *membership_awaited(const struct membership *m);
 /* Returns true if this node was removed, and replaced by a member with a new id but the same name

@@ -95,13 +95,15 @@ int membership_hand_over_result(const struct membership *m, const struct raft_st
 	return status->learner ? 0 : -EHOSTUNREACH;
 }
 
-struct force_mark membership_forced(const struct membership *m)
+struct force_marks membership_forced(const struct membership *m)
 {
+	struct force_marks marks = m->identity->forced;
 	struct raft_status status;
 	raft_status(m->raft, &status);
-	const bool has_written = raft_term_at(m->raft, status.log_last) >= m->identity->forced.term;
-	return raft_is_only_voter(m->raft) && has_written ? m->identity->forced
-							  : (struct force_mark){0};
+	while (marks.count > 0 &&
+	       raft_term_at(m->raft, status.log_last) < marks.at[marks.count - 1].term)
+		marks.count--;
+	return marks;
 }
 
 /* Begins a history that the partner cannot mistake for its own, in case this disk is an old copy.
@@ -109,12 +111,11 @@ struct force_mark membership_forced(const struct membership *m)
 static void mark_force(struct membership *m)
 {
 	struct raft_status status;
-	const bool is_first = membership_forced(m).term == 0;
 	const uint64_t random = membership_challenge(m, m->identity->id);
 	raft_skip_terms(m->raft, FORCE_SKIP_TERMS_MIN + random % FORCE_SKIP_TERMS_RANGE);
 	raft_status(m->raft, &status);
-	if (is_first)
-		membership_record_force(m, (struct force_mark){status.term, status.log_last});
+	membership_record_force(
+		m, (struct log_position){.term = status.term, .index = status.log_last});
 }
 
 /* Makes this node the only voter if it is not yet, and ends its wait for a hello. */

@@ -340,13 +340,16 @@ static bool shows_fork(const struct rollback_guard *b, const struct hello *h,
 	struct rollback_guard_state now;
 	b->config.state(b->config.ctx, &now);
 	const uint64_t its_term = h->state.last.term;
-	if (now.forced.term == 0 || verdict == GUARD_CLONE)
+	if (now.forced.count == 0 || verdict == GUARD_CLONE)
 		return false;
 	if (its_term >= now.last.term && its_term - now.last.term < FORCE_SKIP_TERMS_MIN)
 		return false;
-	/* The mark still shows a missing entry after that part of the log has been trimmed. */
-	return verdict != GUARD_OK ||
-	       (its_term < now.forced.term && h->state.commit.index > now.forced.index);
+	/* A mark still shows a missing entry after that part of the log has been trimmed. */
+	for (uint32_t i = 0; i < now.forced.count; i++)
+		if (its_term < now.forced.at[i].term &&
+		    h->state.commit.index > now.forced.at[i].index)
+			return true;
+	return now.only_voter && verdict != GUARD_OK;
 }
 
 /* Detects a clone of a member, when two processes have used the same member id. After a normal

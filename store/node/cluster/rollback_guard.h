@@ -23,10 +23,15 @@ struct log_position {
  * old copy, and the terms that follow must differ from those that the node has forgotten. */
 #define FORCE_SKIP_TERMS_MIN 100u
 
-/* Where this node's log stood at the first `member down --force` since another member voted. */
-struct force_mark {
-	uint64_t term;  /* The term to which the node skipped, or 0 if it was not forced. */
-	uint64_t index; /* The last entry before that term. */
+#define FORCE_MARKS_MAX 8u
+
+/* Where this node's log stood at each `member down --force` since all members last voted. Any of
+ * these may have been the first force after a restore. */
+struct force_marks {
+	uint32_t count;
+	/* Each has the term to which the node skipped, and the index of the last entry before that
+	 * term. The oldest comes first. */
+	struct log_position at[FORCE_MARKS_MAX];
 };
 
 /* The current state of this node's log. */
@@ -36,7 +41,7 @@ struct rollback_guard_state {
 	struct log_position last;   /* The last entry of the log. */
 	struct log_position commit; /* The last entry that is known to be committed. */
 	bool only_voter;            /* See raft_is_only_voter. */
-	struct force_mark forced;   /* See membership_forced. */
+	struct force_marks forced;  /* See membership_forced. */
 };
 
 enum rollback_guard_verdict {

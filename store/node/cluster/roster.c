@@ -40,19 +40,21 @@ static bool update_peers(struct membership *m)
 }
 
 /* A node counts as the only voter from the start of a hand-over, until a promotion is committed.
- * Returns true if that has changed. */
+ * The marks of its forces stay until the absent member votes too, even if a third one has joined.
+ * Returns true if either has changed. */
 static bool update_voting(struct membership *m)
 {
 	struct identity *me = m->identity;
 	const struct raft_members *now = raft_members_now(m->raft);
 	const enum identity_voting was = me->voting;
+	const uint32_t marks = me->forced.count;
 	if (now->voters_count == 1 && now->voters[0] == me->id) {
 		me->voting = VOTING_ALONE;
 	} else if (membership_is_committed(m)) {
 		me->voting = VOTING_SHARED;
-		me->forced = (struct force_mark){0};
+		me->forced.count = now->learners_count > 0 ? marks : 0;
 	}
-	return me->voting != was;
+	return me->voting != was || me->forced.count != marks;
 }
 
 void membership_roster_changed(struct membership *m)
@@ -80,9 +82,14 @@ void membership_record_roster(struct membership *m, const struct raft_status *st
 		save_roster(m);
 }
 
-void membership_record_force(struct membership *m, struct force_mark mark)
+void membership_record_force(struct membership *m, struct log_position mark)
 {
+	struct force_marks marks = membership_forced(m);
+	/* A restore is most likely before the first force, or before one of the latest. */
+	if (marks.count == FORCE_MARKS_MAX)
+		memmove(&marks.at[1], &marks.at[2], (--marks.count - 1) * sizeof(*marks.at));
+	marks.at[marks.count++] = mark;
 	m->identity->voting = VOTING_ALONE;
-	m->identity->forced = mark;
+	m->identity->forced = marks;
 	save_roster(m);
 }

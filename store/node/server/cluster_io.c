@@ -284,7 +284,7 @@ static void publish_cluster_status(struct store *s, int64_t now_ns)
 				     .at_ns = now_ns};
 	memcpy(now.name, s->identity.name, sizeof(now.name));
 	now.health_code = membership_health(s->membership, now.health, sizeof(now.health));
-	if (loop_guard_is_split(s, now_ns)) {
+	if (s->guard && rollback_guard_is_split(s->guard, now_ns)) {
 		now.health_code = HEALTH_SPLIT_BRAIN;
 		snprintf(now.health, sizeof(now.health),
 			 "split brain: each member has continued without the other; "

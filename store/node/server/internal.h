@@ -190,8 +190,6 @@ void loop_guard_open(struct store *s);
 /* Runs the handshake that detects a rolled-back or cloned machine, and acts on its verdict. The
  * loop calls it after it has read its frames. */
 void loop_guard_run(struct store *s, int64_t now_ns);
-/* Returns true if this node and another member have both continued without the other. */
-bool loop_guard_is_split(struct store *s, int64_t now_ns);
 /* Filters the transport's frames by the sender's run (`epoch`). A refused node accepts none. */
 bool loop_guard_accepts(void *ctx, uint64_t from, uint64_t epoch);
 /* Filters Raft's messages: drops traffic with a member whose current run has not passed the check

@@ -139,16 +139,6 @@ void loop_guard_refuse(struct store *s, enum rollback_guard_verdict verdict, con
 		s->config.went_back(s->config.went_back_ctx);
 }
 
-bool loop_guard_is_split(struct store *s, int64_t now_ns)
-{
-	if (!s->guard)
-		return false;
-	/* A forced node may be older than its own id's replacement, and then gets no hello. */
-	return rollback_guard_is_split(s->guard, now_ns) ||
-	       (membership_is_replaced(s->membership) && s->status.raft.role == RAFT_LEADER &&
-		membership_forced(s->membership).term != 0);
-}
-
 void loop_guard_run(struct store *s, int64_t now_ns)
 {
 	uint64_t id;
@@ -159,7 +149,7 @@ void loop_guard_run(struct store *s, int64_t now_ns)
 	if (verdict != GUARD_OK) {
 		const struct member *witness = members_find(membership_now(s->membership), id);
 		loop_guard_refuse(s, verdict, witness ? witness->who.name : "another member");
-	} else if (membership_is_replaced(s->membership) && !loop_guard_is_split(s, now_ns)) {
+	} else if (membership_is_replaced(s->membership)) {
 		loop_guard_refuse(s, GUARD_REPEATED, "the list of members");
 	} else if (rollback_guard_is_checked(s->guard)) {
 		atomic_store(&s->health.boot_unchecked, false);

@@ -103,6 +103,20 @@ static void a_learner_that_keeps_up_in_slow_rounds_is_promoted_in_the_end(void *
 	net_free(n);
 }
 
+static void a_learner_that_still_gains_in_slow_rounds_is_not_promoted(void **unused)
+{
+	(void)unused;
+	struct net *n = led_by_n1_with_learner_n2();
+	uint64_t last = write_entries(n, 1, LARGE_BYTES);
+	for (size_t round = 1; round <= 2 * SLOW_ROUNDS_MAX; round++) {
+		const uint64_t next = write_entries(n, 1, LARGE_BYTES - round * KIB);
+		acknowledge_after(n, 2 * ELECTION_MS, last);
+		assert_int_equal(promote(n), -ESTALE);
+		last = next;
+	}
+	net_free(n);
+}
+
 static void a_learner_that_falls_further_behind_is_never_promoted(void **unused)
 {
 	(void)unused;
@@ -126,6 +140,7 @@ int main(void)
 		cmocka_unit_test(a_backlog_as_large_as_a_quick_round_does_not_delay_a_promotion),
 		cmocka_unit_test(a_burst_after_a_quick_round_delays_a_promotion),
 		cmocka_unit_test(a_learner_that_keeps_up_in_slow_rounds_is_promoted_in_the_end),
+		cmocka_unit_test(a_learner_that_still_gains_in_slow_rounds_is_not_promoted),
 		cmocka_unit_test(a_learner_that_falls_further_behind_is_never_promoted),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

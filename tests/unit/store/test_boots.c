@@ -236,10 +236,11 @@ static void two_only_voters_report_a_split_and_keep_their_data(void **state)
 static void restart_node_3_after_a_force(void)
 {
 	processes[NODE_2].cut = true;
-	processes[NODE_3].state = (struct rollback_guard_state){.term = FORCED_TERM,
-								.last = {FORCED_TERM, 20},
-								.commit = {FORCED_TERM, 20},
-								.forced = {FORCED_TERM, 10}};
+	processes[NODE_3].state =
+		(struct rollback_guard_state){.term = FORCED_TERM,
+					      .last = {FORCED_TERM, 20},
+					      .commit = {FORCED_TERM, 20},
+					      .forced = {1, {{.term = FORCED_TERM, .index = 10}}}};
 	restart_node_3_as_only_voter();
 	advance_ms(1000);
 }
@@ -264,6 +265,26 @@ static void commit_beyond_the_force_mark_is_a_split_on_both_members(void **state
 	assert_true(rollback_guard_is_split(processes[NODE_3].boots, now_ns));
 	assert_false(accepts(NODE_1, NODE_3, NEXT_EPOCH));
 	assert_false(accepts(NODE_3, NODE_1, INITIAL_EPOCH));
+}
+
+/* The copy of the disk was taken after an earlier force, at entry 2. A third member votes by
+ * now. */
+static void commit_beyond_a_later_force_mark_is_a_split_even_with_other_voters(void **state)
+{
+	const struct log_position newer = {.term = 300, .index = 11};
+	(void)state;
+	processes[NODE_1].state.last = processes[NODE_1].state.commit = newer;
+	processes[NODE_2].cut = true;
+	processes[NODE_3].state = (struct rollback_guard_state){
+		.term = FORCED_TERM,
+		.last = {FORCED_TERM, 20},
+		.commit = {FORCED_TERM, 20},
+		.forced = {2, {{.term = 300, .index = 2}, {.term = FORCED_TERM, .index = 10}}}};
+	advance_ms(5000);
+	assert_false(processes[NODE_3].state.only_voter);
+	assert_int_equal(verdict(NODE_3), GUARD_OK);
+	assert_true(rollback_guard_is_split(processes[NODE_1].boots, now_ns));
+	assert_true(rollback_guard_is_split(processes[NODE_3].boots, now_ns));
 }
 
 static void forced_member_keeps_its_data_if_the_partner_has_a_much_later_term(void **state)
@@ -485,6 +506,7 @@ int main(void)
 		STORY(two_only_voters_report_a_split_and_keep_their_data),
 		STORY(forced_member_accepts_a_partner_with_nothing_newer),
 		STORY(commit_beyond_the_force_mark_is_a_split_on_both_members),
+		STORY(commit_beyond_a_later_force_mark_is_a_split_even_with_other_voters),
 		STORY(forced_member_keeps_its_data_if_the_partner_has_a_much_later_term),
 		STORY(split_is_still_reported_after_the_log_is_trimmed),
 		STORY(return_to_a_time_after_a_force_is_a_rollback),

@@ -305,15 +305,36 @@ static void force_skips_terms_and_is_marked_until_the_partner_votes(void **unuse
 {
 	(void)unused;
 	const struct raft_status before = net_status(net, N1);
-	const struct force_mark *mark = &nodes[N1].saved.forced;
+	const struct log_position *mark = &nodes[N1].saved.forced.at[0];
 	stop_member(N2);
 	assert_int_equal(force_down(N1, "n2"), 0);
 	assert_true(mark->term >= before.term + FORCE_SKIP_TERMS_MIN);
 	assert_int_equal(mark->index, before.log_last);
-	assert_int_equal(membership_forced(nodes[N1].membership).term, mark->term);
+	assert_int_equal(membership_forced(nodes[N1].membership).at[0].term, mark->term);
 	start(N2);
 	run_ms(1000);
-	assert_int_equal(mark->term, 0);
+	assert_int_equal(nodes[N1].saved.forced.count, 0);
+}
+
+static void many_forces_keep_the_first_mark_and_the_latest_ones(void **unused)
+{
+	(void)unused;
+	const struct force_marks *marks = &nodes[N1].saved.forced;
+	const uint64_t first_index = net_status(net, N1).log_last;
+	uint64_t last_index = 0;
+	stop_member(N2);
+	for (uint32_t i = 0; i < FORCE_MARKS_MAX + 2; i++) {
+		last_index = net_status(net, N1).log_last;
+		assert_int_equal(force_down(N1, "n2"), 0);
+		const struct force_marks on_disk = *marks;
+		stop_member(N1);
+		start(N1);
+		nodes[N1].identity.forced = on_disk;
+		run_ms(1000);
+	}
+	assert_int_equal(marks->count, FORCE_MARKS_MAX);
+	assert_int_equal(marks->at[0].index, first_index);
+	assert_int_equal(marks->at[FORCE_MARKS_MAX - 1].index, last_index);
 }
 
 int main(void)
@@ -330,6 +351,7 @@ int main(void)
 		STORY(node_file_follows_the_members_and_their_votes),
 		STORY(node_file_is_written_once_the_disk_has_space_again),
 		STORY(force_skips_terms_and_is_marked_until_the_partner_votes),
+		STORY(many_forces_keep_the_first_mark_and_the_latest_ones),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
