@@ -175,7 +175,7 @@ static void assert_mappings_on_n2_after_rewrites(const char *options, int writer
 	static const char letters[] = "abcd";
 	const bool local = writer == 1;
 	const char *maps[4];
-	struct stat first, st;
+	struct stat named = {0}, st;
 	struct cluster *c = cluster_shared(2, options);
 	for (int i = 0; i < 4; i++) {
 		assert_int_equal(file_write(at(c, writer, "f"), pages_of(letters[i])), 0);
@@ -191,11 +191,11 @@ static void assert_mappings_on_n2_after_rewrites(const char *options, int writer
 			assert_int_equal(madvise((void *)maps[k], SIZE, MADV_DONTNEED), 0);
 			assert_true(is_filled_with(maps[k], SIZE, letters[local ? i : k]));
 		}
-		if (i == 0)
-			first = st;
-		assert_int_equal(st.st_ino, first.st_ino);
-		assert_int_equal(stat(at(c, N2, "f"), &st), 0);
-		assert_int_equal(st.st_ino, first.st_ino);
+		/* A mapping that keeps old content gives the name a new inode number. */
+		if (i > 0)
+			assert_int_equal(st.st_ino == named.st_ino, local);
+		assert_int_equal(stat(at(c, N2, "f"), &named), 0);
+		assert_int_equal(named.st_ino, st.st_ino);
 	}
 	/* All the versions are still one file. */
 	assert_int_equal(rename(at(c, N2, "f"), at(c, N2, "g")), 0);
