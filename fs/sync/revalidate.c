@@ -336,12 +336,9 @@ static void follow_file(struct fs *fs, struct inode *n, uint64_t revision)
 	bool waits = behind && writeback_in_flight(n);
 	if (behind && !waits)
 		follow_now(fs, n);
-	bool keeps_old_content = n->open.handles && n->version.superseded;
 	pthread_mutex_unlock(&n->file.lock);
 	if (waits)
 		follow_after_writeback(fs, n, revision);
-	else if (keeps_old_content)
-		renumber_if_needed(fs, n);
 }
 
 static void follow_again(struct request *rq, int error)
@@ -358,6 +355,8 @@ static void follow_newest(struct fs *fs, struct inode *n)
 	if (n->file.version && file_newest_record(fs->mvcc, n->ino, &r) == 0)
 		follow_file(fs, n, file_version_of(&r));
 	record_done(&r);
+	if (n->version.superseded)
+		renumber_if_needed(fs, n);
 }
 
 /* Returns true if this mount created the file, and the cluster has since committed its held save
@@ -509,8 +508,11 @@ static void follow_files(struct fs *fs, const struct mvcc_event *e)
 	size_t count = inodes_of(&fs->inodes, e->ino, &found);
 
 	losses_review(fs, e->ino);
-	for (size_t i = 0; i < count; i++) {
+	for (size_t i = 0; i < count; i++)
 		follow_file(fs, found[i], e->rev.main);
+	if (count > 0)
+		renumber_if_needed(fs, found[0]);
+	for (size_t i = 0; i < count; i++) {
 		if (found[i]->version.superseded)
 			prune_superseded(fs, found[i], e->key);
 		inode_put(&fs->inodes, found[i]);
