@@ -200,6 +200,8 @@ struct inode_version {
 	/* True once the inode has been opened. Only the first open asks the store whether a newer
 	 * version exists (fs/sync/revalidate.c). */
 	atomic_bool opened;
+	/* True if the next open must invalidate the kernel's attributes (revalidate_forget). */
+	atomic_bool recreated;
 	/* True once the cached permissions have had a set-ID bit, which the kernel may keep. */
 	atomic_bool had_set_id;
 	/* True if the store has a newer version of the file. */

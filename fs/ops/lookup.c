@@ -339,7 +339,7 @@ void op_forget(fuse_req_t req, fuse_ino_t ino, uint64_t lookups)
 {
 	struct fs *fs = fs_of(req);
 
-	inode_forget(&fs->inodes, inode_of(fs, ino), lookups);
+	revalidate_forget(fs, inode_of(fs, ino), lookups);
 	fuse_reply_none(req);
 }
 
@@ -348,6 +348,6 @@ void op_forget_multi(fuse_req_t req, size_t count, struct fuse_forget_data *forg
 	struct fs *fs = fs_of(req);
 
 	for (size_t i = 0; i < count; i++)
-		inode_forget(&fs->inodes, inode_of(fs, forgets[i].ino), forgets[i].nlookup);
+		revalidate_forget(fs, inode_of(fs, forgets[i].ino), forgets[i].nlookup);
 	fuse_reply_none(req);
 }

@@ -465,6 +465,22 @@ void revalidate_opened(struct fs *fs, struct inode *n)
 {
 	if (!atomic_exchange(&n->version.opened, true) || n->version.superseded)
 		follow_newest(fs, n);
+	if (n->version.recreated && atomic_exchange(&n->version.recreated, false))
+		page_inval_attr(fs, n);
+}
+
+/* If lookups remain, the kernel has evicted the inode while a reply to a LOOKUP was on its way, and
+ * creates it again from that reply. If the file has grown since, the invalidation went to the
+ * evicted inode, and reads would end at the old size. The new inode may not exist yet either, so
+ * the next open repeats the invalidation. */
+void revalidate_forget(struct fs *fs, struct inode *n, uint64_t lookups)
+{
+	if (n->kind == INODE_FILE && n->file.version > n->dentry.named_revision &&
+	    inode_lookups(&fs->inodes, n) > lookups) {
+		n->version.recreated = true;
+		page_inval_attr(fs, n);
+	}
+	inode_forget(&fs->inodes, n, lookups);
 }
 
 /* Marks the in-memory inodes for all versions of a deleted file as unlinked, so that open

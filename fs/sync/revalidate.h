@@ -39,6 +39,9 @@ struct inode *revalidate_entry(struct request *rq, const char *name, const struc
 /* Call this after a file is opened. If bytes were appended to the file since its LOOKUP, the inode
  * switches to the version that has them. */
 void revalidate_opened(struct fs *fs, struct inode *n);
+/* Handles a FORGET: works like inode_forget, and repeats an invalidation that may have been
+ * lost. */
+void revalidate_forget(struct fs *fs, struct inode *n, uint64_t lookups);
 /* Switches an inode to the file's newest version, if it is not open and its version was replaced
  * over a second ago. A bind-mounted file needs this, because the kernel never looks its name up
  * again. Pass `at_once` for a call that is known to have made no LOOKUP. */

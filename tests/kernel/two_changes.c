@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <string.h>
 
 /* No real process has such an id. */
 #define FIRST_PID 5000000
@@ -270,6 +271,44 @@ static void play_locked_page(unsigned number)
 	MUST(sys_close(&holder, &held));
 }
 
+static void append_and_evict(void)
+{
+	if (plan.occasions++ != plan.at[0])
+		return;
+	append();
+	task_sleep(100 * MS);
+	MUST(sys_close(&holder, &held));
+	task_sleep(100 * MS);
+	cache_drop();
+	task_sleep(100 * MS);
+}
+
+/* The kernel evicts an inode that has grown, and creates it again from a late reply with the old
+ * size. The file was open under another name. Returns false if the stat(2) has no such occasion. */
+static bool play_evicted_inode(unsigned occasion, unsigned *count)
+{
+	const unsigned number = ++*count;
+	const struct caller racer = {'a', FIRST_PID + number, 0, append_and_evict, NULL};
+	char text[PAGE_BYTES];
+	struct fuse_attr attr;
+
+	trace_clear();
+	make_directories(number);
+	remote_save(file, "first");
+	MUST(sys_link(&holder, file, spare_file));
+	MUST(sys_open(&holder, spare_file, O_RDONLY, &held));
+	cache_drop();
+	plan = (struct plan){.at = {occasion}};
+	MUST(sys_stat(&racer, file, &attr));
+	if (plan.occasions > occasion) {
+		MUST(sys_open(&holder, file, O_RDONLY, &held));
+		MUST(sys_read(&holder, &held, text));
+		REQUIRE(strcmp(text, "first+") == 0, "b reads %s after an append", text);
+	}
+	MUST(sys_close(&holder, &held));
+	return plan.occasions > occasion;
+}
+
 void two_changes_play(void *count)
 {
 	if (setup.serial)
@@ -281,6 +320,8 @@ void two_changes_play(void *count)
 			for (unsigned second = first + 1; play(race, first, second, count);)
 				second++;
 	for (unsigned occasion = 0; play_blocked_expiry(occasion, count);)
+		occasion++;
+	for (unsigned occasion = 0; play_evicted_inode(occasion, count);)
 		occasion++;
 	unsigned number = *(unsigned *)count;
 	play_overtaken_mode(++number);
