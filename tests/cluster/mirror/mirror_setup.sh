@@ -370,7 +370,7 @@ assert_all_messages_suggest_the_same_working_reset() {
 	proposed '^fault .*run `' | cmp - suggested
 	fails ctl1 doctor
 	# A member doesn't know the mirror's data directory.
-	echo "$(proposed '-> run `') --endpoints $PWD/web.data" | cmp - suggested
+	echo "$(proposed '-> save .*run `') --endpoints $PWD/web.data" | cmp - suggested
 	fails $ctl recover $PWD/web.data
 	proposed 'then run `' | cmp - suggested
 	remedy 'then run `' >out
