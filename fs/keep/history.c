@@ -14,6 +14,7 @@
 
 #include "base/random.h"
 #include "store/datadir.h"
+#include "store/machine/mvcc/cut.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -116,5 +117,8 @@ bool kept_history_is_same(const struct fs *fs)
 	int error = mvcc_revision_at(fs->mvcc, shown_ns, &revision);
 	if (!error)
 		error = mvcc_commit_of(fs->mvcc, revision, &commit);
-	return error ? error == -ENODATA : commit.time_ns == shown_ns;
+	if (error)
+		return error == -ENODATA;
+	/* A cut may have deleted the revision that was shown. */
+	return commit.time_ns == shown_ns || revision < mvcc_whole_revision(fs->mvcc);
 }

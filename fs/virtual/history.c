@@ -6,6 +6,7 @@
 #include "fs/cache/entry.h"
 #include "fs/virtual/history_access.h"
 #include "store/machine/history/content.h"
+#include "store/machine/mvcc/cut.h"
 #include "store/machine/mvcc/leap.h"
 
 #include <errno.h>
@@ -211,11 +212,11 @@ int history_list(struct fs *fs, const struct inode *n, struct mvcc_version **out
 }
 
 /* Returns whether NAME@ lists this revision. As in mvcc_history, the revision must have created a
- * version, or be the compact revision. */
+ * version, or be the oldest that the name has. */
 static bool is_version(struct fs *fs, const struct record *r, uint64_t rev)
 {
 	return (r->stored.main == rev && !(r->flags & RECORD_TOUCH)) ||
-	       rev == mvcc_compact_revision(fs->mvcc);
+	       rev == mvcc_key_floor(fs->mvcc, r->key);
 }
 
 void history_lookup_version(struct request *rq, int error)

@@ -32,6 +32,7 @@ int apply_lease_revoke(struct plan *p, const struct command *c);
 int apply_lease_keepalive(struct plan *p, const struct command *c);
 /* Fails if the revision is in the future, already compacted, or past one that a publish needs. */
 int apply_compact(struct plan *p, const struct command *c);
+int apply_cut(struct plan *p, const struct command *c);
 /* Plans etcd's Compact. Fails for a future revision, or one that is already hidden or deleted. */
 int apply_kv_compact(struct plan *p, const struct command *c);
 /* Decodes one step of a publish, rollback or undo, and calls the function that plans it. */

@@ -104,6 +104,8 @@ const struct wanted *swap_find(const struct swap *s, struct span key);
  * Inode number, blocks and extended attributes are filled in only if the file comes from an old
  * revision (TREE_PAST). */
 int swap_record(struct swap *s, const struct wanted *w, struct record *out);
+/* Works like mvcc_get with plan_check_read, but refuses a record in which nodes may differ. */
+int swap_get(struct swap *s, struct span key, uint64_t revision, struct record *out);
 /* Returns true if a file that `tallyctl publish` replaces keeps the extended attributes of its
  * current record `now`. A user's file or directory does not pass its ACLs on to another owner.
  * The root directory does, because it has no parent to inherit from. */

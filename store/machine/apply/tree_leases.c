@@ -23,7 +23,7 @@ static bool swap_key_exists(const struct swap *s, struct span key, struct rev *s
 static struct record swap_record_at(struct swap *s, struct span key, uint64_t revision)
 {
 	struct record r = {0};
-	plan_check_read(s->p, mvcc_get(s->p->m, key, revision, &r));
+	swap_get(s, key, revision, &r);
 	return r;
 }
 

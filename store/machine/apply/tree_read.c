@@ -2,6 +2,7 @@
  * sorted array swap->wanted. They come from a client, so they are checked to form a valid tree. */
 #include "base/alloc.h"
 #include "store/machine/apply/tree.h"
+#include "store/machine/mvcc/cut.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -89,15 +90,25 @@ int swap_read(struct swap *s)
 	return reader_done(&r) ? swap_join_names(s) : -EINVAL;
 }
 
+int swap_get(struct swap *s, struct span key, uint64_t revision, struct record *out)
+{
+	const int err = plan_check_read(s->p, mvcc_get(s->p->m, key, revision, out));
+	if (err < 0 || !S_ISDIR(out->mode) || revision == MVCC_NEWEST ||
+	    !mvcc_entries_are_cut(s->p->m, key, revision))
+		return err;
+	record_done(out);
+	return -ENODATA;
+}
+
 int swap_record(struct swap *s, const struct wanted *w, struct record *out)
 {
 	const struct tree_entry *e = &w->entry;
 	struct record r = {.size = e->size, .data = e->data, .atime_ns = s->p->clock_ns};
 	if (e->source == TREE_PAST) {
-		int err = plan_check_read(s->p, mvcc_get(s->p->m, e->key, w->revision, &r));
+		int err = swap_get(s, e->key, w->revision, &r);
 		if (err < 0 || ((r.mode ^ e->mode) & S_IFMT) || tree_entry_of(&r).size != e->size) {
 			record_done(&r);
-			return -EINVAL;
+			return err == -ENODATA ? err : -EINVAL;
 		}
 	}
 	r.mode = e->mode;

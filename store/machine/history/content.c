@@ -2,6 +2,8 @@
  * counts the reads of a request, so that its cost can be limited. */
 #include "store/machine/history/content.h"
 
+#include "store/machine/mvcc/cut.h"
+
 #include <errno.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -118,7 +120,7 @@ static int content_walk_was_brief(struct content_walk *w, const struct record *r
 {
 	struct mvcc_commit from, to;
 
-	if (!S_ISREG(r->mode) || r->size > 0 || w->position <= mvcc_compact_revision(w->m))
+	if (!S_ISREG(r->mode) || r->size > 0 || w->position <= mvcc_key_floor(w->m, w->key))
 		return 0;
 	w->work += 2; /* For the two reads below. */
 	int error = mvcc_commit_of(w->m, w->position, &from);

@@ -5,7 +5,9 @@
 
 #include "store/machine/command/acl.h"
 #include "store/machine/history/content.h"
+#include "store/machine/mvcc/cut.h"
 
+#include <sys/param.h>
 #include <sys/stat.h>
 
 /* The limit on the changes that one undo can take back. Each change counts as its key plus 128
@@ -64,14 +66,17 @@ static int change_stop_at_previous_content(struct mvcc *m, struct name_change *c
  * is still known. */
 static int check_beginning(const struct save_walk *w, const struct save *s)
 {
-	const uint64_t compacted = mvcc_compact_revision(w->m);
 	struct mvcc_commit before;
+	uint64_t floor = 0;
 
-	if (!w->ended || s->count == 0 || s->author.own_save || compacted < 2)
+	for (size_t i = 0; i < s->count; i++)
+		floor = MAX(floor, mvcc_key_floor(w->m, s->names[i]->key));
+	const bool is_cut = floor > mvcc_compact_revision(w->m);
+	if ((!w->ended && !is_cut) || s->author.own_save || floor < 2)
 		return 0;
-	const int error = mvcc_commit_of(w->m, compacted, &before);
+	const int error = mvcc_commit_of(w->m, floor, &before);
 	/* The gap that a restore leaves has no author, and belongs to no save. */
-	if (error || before.author_size == 0)
+	if (error || (before.author_size == 0 && !is_cut))
 		return error;
 	const int64_t began_ns = s->names[0]->time_ns - s->duration_ns;
 	return began_ns - before.time_ns < SAVE_PAUSE_NS ? UNDO_START_COMPACTED : 0;
@@ -301,8 +306,8 @@ static int undo_skip_equal_versions(struct undo *u, struct save_walk *w)
 	int aspects = mvcc_get(u->m, w->path, u->now, &now);
 
 	for (uint64_t at = now.modified.main; aspects == 0 && !S_ISDIR(now.mode);) {
-		const bool known =
-			at > mvcc_compact_revision(u->m) && mvcc_commit_of(u->m, at, &commit) == 0;
+		const bool known = at > mvcc_key_floor(u->m, w->path) &&
+				   mvcc_commit_of(u->m, at, &commit) == 0;
 		if (!known || commit.time_ns <= newer_ns - SAVE_PAUSE_NS ||
 		    ++repeats == SAVE_REPEATS_MAX) {
 			w->at.main = at;

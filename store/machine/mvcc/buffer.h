@@ -24,6 +24,14 @@ struct block_id {
 	uint32_t block;
 };
 
+/* Compares in LMDB's order. */
+static inline bool block_id_less(const struct block_id *a, const struct block_id *b)
+{
+	if (a->ino != b->ino)
+		return a->ino < b->ino;
+	return a->block != b->block ? a->block < b->block : a->main < b->main;
+}
+
 struct buffer_block {
 	struct block_id id;
 	/* The array index of the next block in the hash chain, plus 1. 0 ends the chain. */

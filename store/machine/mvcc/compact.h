@@ -44,7 +44,8 @@ struct prunes {
 	size_t capacity;
 };
 
-/* A record that compaction will delete, and its key's node in the in-memory index. */
+/* A record that compaction will delete, and its key's node in the in-memory index. A hollow record
+ * has no node. */
 struct victim {
 	struct rev rev;
 	struct index_node *node;

@@ -98,7 +98,7 @@ struct index_put {
 /* Adds a revision to a key, and inserts the key if it is new. The revision must be later than all
  * others of the key. */
 void index_put(struct index *x, struct span key, struct mark mark, const struct index_put *put);
-/* Adds the record that is stored at the revision `rev` to the index. */
+/* Adds the record that is stored at the revision `rev` to the index, unless it is hollow. */
 void index_put_record(struct index *x, struct rev rev, const struct record_outline *r);
 /* Adds a revision to a key's index node `n`. If `n` is NULL, creates a node that is not in the B+
  * tree yet. Only index.c calls this function. */
@@ -107,9 +107,15 @@ struct index_node *index_node_put(struct index *x, struct index_node *n, struct 
 /* Removes the oldest revision of a key from the index. If that is the key's only revision, it must
  * be a tombstone, and the key's node is freed. */
 void index_remove_oldest(struct index *x, struct index_node *n);
+/* Removes `count` revisions of a key, which are given in ascending order. The time that this takes
+ * depends on the number of revisions before the last of them. The node is freed if none is left. */
+void index_remove_revisions(struct index *x, struct index_node *n, const uint64_t *mains,
+			    size_t count);
 /* Removes the oldest revision of a key, unless it is the only one. In that case it returns true,
- * and the caller frees the node. Only index.c calls this function and the next. */
+ * and the caller frees the node. Only index.c calls this function and the next two. */
 bool index_node_remove_oldest(struct index_node *n);
+/* Moves the other revisions of a key up, so that the first `count` entries can be removed. */
+void index_node_move_to_front(struct index_node *n, const uint64_t *mains, size_t count);
 void index_node_free(struct index *x, struct index_node *n);
 /* Returns the node of a key, even of a deleted one, or NULL if the key has no retained revision. */
 struct index_node *index_find(const struct index *x, struct span key);
@@ -200,6 +206,16 @@ static inline int key_compare(struct span a, struct span b)
 	size_t shared = a.size < b.size ? a.size : b.size;
 	int order = shared > 0 ? memcmp(a.data, b.data, shared) : 0;
 	return order ? order : (a.size > b.size) - (a.size < b.size);
+}
+
+/* Returns the length of the common prefix of two keys. */
+static inline size_t key_shared_bytes(struct span a, struct span b)
+{
+	const char *x = a.data, *y = b.data;
+	size_t size = 0;
+	while (size < a.size && size < b.size && x[size] == y[size])
+		size++;
+	return size;
 }
 
 #endif

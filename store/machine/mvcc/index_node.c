@@ -144,6 +144,21 @@ bool index_node_remove_oldest(struct index_node *n)
 	return false;
 }
 
+void index_node_move_to_front(struct index_node *n, const uint64_t *mains, size_t count)
+{
+	if (!(n->bits & NODE_MANY))
+		return;
+	struct mark *marks = n->many->items + n->many->first;
+	size_t to = index_marks_until(marks, n->many->count, mains[count - 1]);
+	for (size_t i = to; i-- > 0;) {
+		if (count > 0 && marks[i].main == mains[count - 1])
+			count--;
+		else
+			marks[--to] = marks[i];
+	}
+	ASSERT(count == 0);
+}
+
 static size_t node_bytes(size_t key_size)
 {
 	return offsetof(struct index_node, key) + key_size;

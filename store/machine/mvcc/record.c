@@ -269,3 +269,25 @@ int record_decode(struct span bytes, struct record *out)
 	*out = r;
 	return 0;
 }
+
+bool record_has_blocks(const struct record_outline *r)
+{
+	bool content = S_ISREG(r->mode) && r->size > MVCC_INLINE_MAX;
+	return (content || r->xattr_block_bytes > 0) && !(r->flags & RECORD_TOMBSTONE);
+}
+
+int record_make_hollow(struct span bytes, struct writer *out)
+{
+	struct span author, message;
+	struct record r;
+	if (record_decode(bytes, &r) || !find_commit(bytes, &author, &message))
+		return -EIO;
+	r.flags = (r.flags | RECORD_HOLLOW) & (uint8_t)~RECORD_XATTRS_IN_BLOCKS;
+	r.data = r.xattrs = (struct span){0};
+	r.size = 0;
+	void *to = writer_reserve(out, record_bytes(&r) + record_commit_bytes(author, message));
+	record_encode(&r, to);
+	record_set_commit(&r, to, author, message);
+	record_stamp(to, (int64_t)get64((const uint8_t *)bytes.data + 24));
+	return 0;
+}

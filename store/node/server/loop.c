@@ -741,7 +741,9 @@ static void run_replica_turn(struct store *s, struct turns *t, int64_t now_ns)
 		check_disk_space(s, t, now_ns);
 		shorten_log(s, &t->status, &t->trimmed);
 		if (t->status.role == RAFT_LEADER)
-			compactor_tick(&s->compactor);
+			compactor_tick(&s->compactor, store_format(s));
+		else
+			compactor_stop(&s->compactor);
 		t->disk_check_ns = now_ns;
 		t->disk_check_version = version;
 	}

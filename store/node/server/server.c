@@ -364,6 +364,7 @@ static void end_threads(struct store *s)
 	applier_stop(s->applier);
 	if (s->pending) /* The applier's callbacks may have added operations. */
 		inflight_finish(inflight_take_all(s->pending, -ESHUTDOWN));
+	compactor_stop(&s->compactor);
 	throttle_run(&s->throttle, INT64_MAX); /* Releases all delayed writes. */
 	if (s->membership)
 		loop_cluster_close(s);

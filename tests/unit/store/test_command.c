@@ -259,7 +259,7 @@ static void decoding_a_corrupt_command_stays_within_bounds(void **state)
 			random = random * 1664525u + 1013904223u;
 			*byte = (uint8_t)(random >> 24);
 			if (decode(&w, w.size, &c) == 0) {
-				assert_in_range(c.type, 1, COMMAND_COMPACT_EARLY);
+				assert_in_range(c.type, 1, COMMAND_CUT);
 				assert_true(c.key.size <= MVCC_KEY_MAX);
 				command_done(&c);
 			}

@@ -156,6 +156,7 @@ int backend_scan_records(struct backend *b, MDB_txn *txn, struct rev from,
 struct stored_block {
 	struct block_id id;
 	uint32_t crc;
+	uint16_t bytes; /* The size of its value in LMDB. */
 	bool hole;
 };
 /* Describes the newest version of a file block whose revision is at most id->main. */
@@ -233,6 +234,8 @@ int backend_write(struct backend *b, MDB_txn *txn, const struct buffer *changes,
 /* Stores a value, followed by the CRC of its key and value. Returns an LMDB code. */
 int backend_put_checked(MDB_txn *txn, MDB_dbi dbi, const void *key, size_t key_size,
 			struct span value);
+/* Stores an encoded record at any revision, followed by its CRC. Returns an LMDB code. */
+int backend_put_record(struct backend *b, MDB_txn *txn, struct rev rev, struct span bytes);
 /* Verifies a stored record and strips its checksum. Returns -EIO if the checksum is wrong. */
 int backend_check_record(struct span stored, struct span *out);
 /* Verifies a value that backend_put_checked stored, and strips its checksum. Returns -EIO if the

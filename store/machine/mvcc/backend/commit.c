@@ -38,24 +38,36 @@ int backend_put_checked(MDB_txn *txn, MDB_dbi dbi, const void *key, size_t key_s
 	return 0;
 }
 
+static int put_record(struct backend *b, MDB_txn *txn, const struct buffer_record *r,
+		      unsigned lmdb_flags)
+{
+	uint8_t key[RECORD_KEY_BYTES];
+	uint32_t crc = htobe32(r->crc);
+	MDB_val k = {sizeof key, key};
+	MDB_val v = {r->bytes.size + sizeof crc, NULL};
+	backend_record_key(key, r->rev);
+	const int rc = mdb_put(txn, b->records, &k, &v, lmdb_flags | MDB_RESERVE);
+	if (rc == 0) {
+		memcpy(v.mv_data, r->bytes.data, r->bytes.size);
+		memcpy((uint8_t *)v.mv_data + r->bytes.size, &crc, sizeof crc);
+	}
+	return rc;
+}
+
+int backend_put_record(struct backend *b, MDB_txn *txn, struct rev rev, struct span bytes)
+{
+	const struct buffer_record r = {
+		.rev = rev, .bytes = bytes, .crc = crc32c(0, bytes.data, bytes.size)};
+	return put_record(b, txn, &r, 0);
+}
+
 /* Writes the buffered records. Revisions only increase, so MDB_APPEND applies, which is fast and
  * fills pages completely. */
 static int commit_records(struct backend *b, MDB_txn *txn, const struct buffer *changes)
 {
 	int rc = 0;
-	for (size_t i = 0; i < changes->records_count && rc == 0; i++) {
-		const struct buffer_record *r = &changes->records[i];
-		uint8_t key[RECORD_KEY_BYTES];
-		uint32_t crc = htobe32(r->crc);
-		MDB_val k = {sizeof key, key};
-		MDB_val v = {r->bytes.size + sizeof crc, NULL};
-		backend_record_key(key, r->rev);
-		rc = mdb_put(txn, b->records, &k, &v, MDB_APPEND | MDB_RESERVE);
-		if (rc == 0) {
-			memcpy(v.mv_data, r->bytes.data, r->bytes.size);
-			memcpy((uint8_t *)v.mv_data + r->bytes.size, &crc, sizeof crc);
-		}
-	}
+	for (size_t i = 0; i < changes->records_count && rc == 0; i++)
+		rc = put_record(b, txn, &changes->records[i], MDB_APPEND);
 	return rc;
 }
 

@@ -78,7 +78,8 @@ static struct stored_block stored_block_of(const uint8_t *key, size_t value_size
 	const struct block_id id = {.ino = backend_key_u64(key),
 				    .block = backend_key_u32(key + 8),
 				    .main = backend_key_u64(key + 12)};
-	return (struct stored_block){id, backend_key_u32(key + 20), value_size == 0};
+	return (struct stored_block){id, backend_key_u32(key + 20), (uint16_t)value_size,
+				     value_size == 0};
 }
 
 int backend_describe_block(struct backend *b, MDB_txn *txn, const struct block_id *id,

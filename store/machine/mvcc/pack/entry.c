@@ -58,6 +58,18 @@ void entry_encode(const struct packed *p, const uint8_t *key, struct writer *w)
 	writer_raw(w, &crc, sizeof crc);
 }
 
+bool pack_base_of(struct backend *b, MDB_txn *txn, const struct stored_block *block,
+		  struct block_id *out)
+{
+	struct block_entry e;
+	struct packed p;
+	if (block->hole || block->bytes > PACKED_BYTES_MAX(MVCC_BLOCK_BYTES) ||
+	    backend_find_block_entry(b, txn, &block->id, &e) || !entry_decode(&e, &p))
+		return false;
+	*out = p.base;
+	return p.base.main != 0;
+}
+
 int entry_find_base(struct backend *b, MDB_txn *txn, const struct packed *p,
 		    struct block_entry *out)
 {

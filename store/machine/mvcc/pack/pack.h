@@ -6,6 +6,7 @@
  * - A block is packed only after it was replaced, and against a base that was current then. So
  *   compaction has no reason to delete a base while a readable revision needs the packed block.
  * - An open file outlives its revision. Compaction spares the bases that such a file needs.
+ * - A cut can delete a base. Its sweep first unpacks the blocks that need it.
  * - A base is plain when it is chosen, so chains have no cycles.
  *
  * Errors are as in mvcc.h. */
@@ -29,6 +30,10 @@ int pack_read(struct backend *b, MDB_txn *txn, const struct block_id *id, struct
 /* Returns true if an entry of the `blocks` database is a packed block with a correct checksum. */
 bool pack_is_valid(struct span key, struct span value);
 
+/* Returns true if a stored block is a delta, and then gets its base. */
+bool pack_base_of(struct backend *b, MDB_txn *txn, const struct stored_block *block,
+		  struct block_id *out);
+
 /* --- Finding the successors of deleted files. Only the apply thread calls these functions. --- */
 
 /* Notes a large file that `r` deletes or replaces, with its successor. Call it before `r` enters
@@ -46,6 +51,8 @@ int pack_replaced(struct backend *b, const struct buffer *changes);
 /* Stores the blocks of all current files plainly. Salvage needs this, because the loss of a record
  * makes an older version current again. */
 int pack_restore_current(struct backend *b);
+/* Stores these blocks plainly, in one transaction. Returns -EAGAIN if the disk is full. */
+int pack_unpack(struct backend *b, const struct stored_block *blocks, size_t count);
 
 /* The blocks that open files need as bases. A zeroed set is empty. */
 struct pack_bases {

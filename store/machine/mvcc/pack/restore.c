@@ -1,6 +1,6 @@
 /* restore.c: after a salvage has dropped corrupt records, older versions become current again.
  * Their blocks may be deltas ("packed") against blocks of the lost versions, which compaction could
- * delete. So this file rewrites them in full. */
+ * delete. So this file rewrites them in full. A sweep needs the same for the bases that it deletes. */
 #include "store/machine/mvcc/index.h"
 #include "store/machine/mvcc/pack/entry.h"
 
@@ -50,6 +50,19 @@ static int restore_file(struct restorer *r, const struct index_node *n)
 		return backend_fill_commit(txn);
 	backend_fill_abort(txn);
 	return error;
+}
+
+int pack_unpack(struct backend *b, const struct stored_block *blocks, size_t count)
+{
+	struct restorer r = {.b = b};
+	MDB_txn *txn;
+	int error = count > 0 ? backend_fill_begin(b, &txn) : 0;
+	if (error || count == 0)
+		return error;
+	for (size_t i = 0; i < count && !error; i++)
+		error = restore_block(&r, txn, &blocks[i].id);
+	writer_free(&r.memory);
+	return backend_write_end(b, txn, -error);
 }
 
 int pack_restore_current(struct backend *b)

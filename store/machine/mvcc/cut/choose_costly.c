@@ -1,0 +1,216 @@
+/* choose_costly.c: chooses the cuts that bring the history within a budget (cuts_for_goal).
+ *
+ * Each round picks "culprits": the names of the costliest owner that have the costliest prefix,
+ * without the cheap ones that have lasted. It then cuts their oldest versions. No round covers a
+ * name of another owner, so a user can't steer a cut onto other people's files. */
+#include "store/machine/mvcc/cut/catalog.h"
+
+#include "base/alloc.h"
+#include "base/numbers.h"
+#include "store/machine/mvcc/internal.h"
+
+#include <stdlib.h>
+#include <sys/param.h>
+
+/* The search narrows a prefix of names while it still takes this share of the budget. */
+#define CULPRIT_SHARE 16u
+/* A cut frees this share of the budget beyond the excess, so that cuts are rare. */
+#define SLACK_SHARE 8u
+/* What these limits leave over is up to the next search. */
+#define ROUNDS_MAX 32u
+#define LIST_BYTES_MAX (32u << 10)
+
+struct search {
+	struct catalog catalog;
+	struct catalog_version **old; /* The versions with a cost, ordered by their end. */
+	size_t old_count;
+	/* The table is half full. Cuts are then as wide as possible, to absorb earlier ones. */
+	bool crowded;
+};
+
+/* The names of one owner in a range of the catalog. */
+struct culprits {
+	uint32_t uid;
+	struct catalog_name **low, **high;
+};
+
+static uint32_t costliest_owner(const struct catalog *c)
+{
+	struct usage owners = {0};
+	for (size_t i = 0; i < c->names_count; i++)
+		if (c->names[i]->cost > 0)
+			usage_add(&owners, c->names[i]->uid, c->names[i]->cost);
+	const uint32_t user = usage_largest_user(&owners);
+	const uint32_t uid = usage_of(&owners, user) >= usage_of(&owners, 0) ? user : 0;
+	usage_free(&owners);
+	return uid;
+}
+
+/* A name ends in a zero byte here. */
+static int byte_at(const struct catalog_name *n, size_t depth)
+{
+	return depth < n->key.size ? ((const uint8_t *)n->key.data)[depth] : 0;
+}
+
+/* Narrows the range along its costliest byte, as long as what is left costs at least `least`. */
+static void narrow_to_prefix(struct culprits *c, uint64_t least)
+{
+	for (size_t depth = 0; c->high - c->low > 1; depth++) {
+		struct catalog_name **n = c->low, **const end = c->high;
+		uint64_t most = 0;
+		while (n < end) {
+			struct catalog_name **first = n;
+			uint64_t sum = 0;
+			for (; n < end && byte_at(*n, depth) == byte_at(*first, depth); n++)
+				sum += (*n)->uid == c->uid ? (*n)->cost : 0;
+			if (sum < least || sum <= most)
+				continue;
+			most = sum;
+			c->low = first;
+			c->high = n;
+		}
+		if (most == 0)
+			return;
+	}
+}
+
+/* Returns the cost below which a name that has lasted is spared. That is half of the average of
+ * those names. All of them are spared if the temporary names cost more. */
+static uint64_t bystander_limit(const struct culprits *c)
+{
+	uint64_t lasting = 0, temporary = 0, count = 0;
+	for (struct catalog_name **n = c->low; n < c->high; n++) {
+		if ((*n)->uid != c->uid || (*n)->cost == 0)
+			continue;
+		*((*n)->lasted ? &lasting : &temporary) += (*n)->cost;
+		count += (*n)->lasted;
+	}
+	return temporary >= lasting ? UINT64_MAX : lasting / count / 2 + 1;
+}
+
+/* Sets `chosen` for the culprits of one round. */
+static void choose_culprits(struct search *s, uint64_t budget)
+{
+	const struct catalog *all = &s->catalog;
+	struct culprits c = {costliest_owner(all), all->names, all->names + all->names_count};
+	uint64_t limit = 0;
+	/* A user could otherwise fill the table, by putting cheap names between costly ones. */
+	if (!s->crowded || c.uid == 0) {
+		narrow_to_prefix(&c, budget / CULPRIT_SHARE);
+		limit = bystander_limit(&c);
+	}
+	for (struct catalog_name **at = all->names; at < all->names + all->names_count; at++) {
+		struct catalog_name *n = *at;
+		n->chosen = n->uid == c.uid && at >= c.low && at < c.high &&
+			    (!n->lasted || n->cost >= limit);
+		if (n->uid == c.uid && !n->lasted) /* So one cut can cover all sedXXXXXX. */
+			n->until_max = all->horizon;
+	}
+}
+
+/* Cuts the oldest versions of the culprits until `wanted` bytes are freed, and returns the sum. */
+static uint64_t cut_oldest(struct search *s, uint64_t wanted)
+{
+	uint64_t freed = 0, until = 0;
+	for (size_t i = 0; i < s->old_count && (freed < wanted || s->old[i]->end == until); i++) {
+		struct catalog_version *v = s->old[i];
+		if (!v->name->chosen || v->cost == 0)
+			continue;
+		until = v->name->until = v->end;
+		freed += v->cost;
+		v->name->cost -= v->cost;
+		v->cost = 0;
+	}
+	for (size_t i = 0; i < s->catalog.names_count; i++) {
+		struct catalog_name *n = s->catalog.names[i];
+		n->until_max = MAX(n->until_max, n->chosen ? until : 0);
+	}
+	return freed;
+}
+
+/* A file that was written as sedXXXXXX and then renamed keeps its blocks under that name too. So
+ * the temporary names of a file that loses versions go with them. */
+static void cut_temporary_names(struct catalog *c)
+{
+	struct catalog_version *const end = c->versions + c->versions_count;
+	uint64_t *inodes = xcalloc(c->versions_count + 1, sizeof *inodes), until = 0;
+	size_t count = 0;
+	for (const struct catalog_version *v = c->versions; v < end; v++) {
+		if (!v->name->lasted || v->directory || !version_is_cut_by(v, v->name->until))
+			continue;
+		inodes[count++] = v->ino;
+		until = MAX(until, v->end);
+	}
+	qsort(inodes, count, sizeof *inodes, compare_u64);
+	for (const struct catalog_version *v = c->versions; v < end; v++) {
+		const uint64_t since = v->deletion ? 0 : v->main;
+		if (!v->name->lasted && since <= until &&
+		    version_is_cut_by(v, v->name->until_max) &&
+		    bsearch(&v->ino, inodes, count, sizeof *inodes, compare_u64))
+			v->name->until = MAX(v->name->until, v->end);
+	}
+	free(inodes);
+}
+
+static int order_by_end(const void *a, const void *b)
+{
+	const struct catalog_version *x = *(void *const *)a, *y = *(void *const *)b;
+	return compare_u64(&x->end, &y->end);
+}
+
+/* Lists the versions that can go, and returns their total cost. */
+static uint64_t list_old_versions(struct search *s)
+{
+	const struct catalog *c = &s->catalog;
+	uint64_t total = 0;
+	s->old = xcalloc(c->versions_count + 1, sizeof(void *));
+	for (struct catalog_version *v = c->versions; v < c->versions + c->versions_count; v++) {
+		total += v->cost;
+		if (v->cost > 0)
+			s->old[s->old_count++] = v;
+	}
+	qsort(s->old, s->old_count, sizeof(void *), order_by_end);
+	return total;
+}
+
+static void choose_for_goal(struct search *s, const struct cut_goal *goal)
+{
+	uint64_t total = list_old_versions(s);
+	const uint64_t target = goal->shortage > 0
+					? MAX(goal->budget, sub_or_zero(total, goal->shortage))
+					: goal->budget - goal->budget / SLACK_SHARE;
+	/* Once the limit is met, the slack is no reason to take another path's history. */
+	const uint64_t limit = MAX(goal->budget, target + goal->shortage / 2);
+	const uint64_t first_limit = goal->shortage > 0 ? target : limit;
+	for (unsigned round = 0; round < ROUNDS_MAX && total > (round ? limit : first_limit);
+	     round++) {
+		choose_culprits(s, goal->budget);
+		total -= cut_oldest(s, total - target);
+	}
+	cut_temporary_names(&s->catalog);
+}
+
+int cuts_for_goal(struct mvcc *m, const struct cut_goal *goal, struct writer *out)
+{
+	struct search s = {
+		.catalog = {.m = m, .horizon = goal->horizon, .cancelled = goal->cancelled}};
+	struct writer list = {0};
+	mvcc_cuts_below(m, (struct span){0}, &list);
+	s.crowded = list.size > CUTS_BYTES_MAX / 2;
+	writer_clear(&list);
+	const struct cut_style style = {.reason = goal->shortage > 0 ? CUT_SPACE : CUT_BUDGET,
+					.bound_bytes = s.crowded ? 1 : BOUND_BYTES_USUAL,
+					.list_bytes = LIST_BYTES_MAX};
+	int error = catalog_read(&s.catalog);
+	if (!error && !(error = catalog_count_costs(&s.catalog))) {
+		choose_for_goal(&s, goal);
+		catalog_encode(&s.catalog, &style, &list);
+	}
+	if (list.size > 0 && !(error = mvcc_cut_check(m, span_of_writer(&list))))
+		writer_raw(out, list.data, list.size);
+	writer_free(&list);
+	free(s.old);
+	catalog_free(&s.catalog);
+	mvcc_release_pages(m);
+	return error;
+}

@@ -1,0 +1,276 @@
+/* sweep_records.c: the phases of a sweep (sweep.h) that read and delete records.
+ *
+ * A record is "dropped" if its key's cut ends after its lifetime, as if that key alone had been
+ * compacted. A revision goes as a whole or not at all. If one of its records stays, the dropped
+ * ones become "hollow": they lose their content and leave the index, but still tell who changed
+ * which name, and why. */
+#include "store/machine/mvcc/cut/sweep.h"
+
+#include "base/alloc.h"
+#include "base/numbers.h"
+#include "store/machine/mvcc/internal.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+/* A step ends after the revision in which it reaches one of these limits. */
+#define VISITS_MAX 4096u
+#define CHANGES_MAX 1024u
+#define INDEX_REMOVALS_MAX 128u
+
+/* What the index and the table say about a record. */
+struct lifetime {
+	struct index_node *node;
+	uint64_t floor; /* The end of its key's cut, or 0. */
+	uint64_t end;   /* The revision of its key's next record, or UINT64_MAX. */
+	bool dropped;
+};
+
+/* Returns -EIO if the index lacks the record, which shows that LMDB is damaged. */
+static int lifetime_of(struct mvcc *m, const struct sweep_pass *p, struct rev rev,
+		       const struct record_outline *r, struct lifetime *out)
+{
+	struct mark one;
+	size_t count = 0;
+	*out = (struct lifetime){.floor = cuts_floor(&p->table, r->key),
+				 .end = UINT64_MAX,
+				 .dropped = r->flags & RECORD_HOLLOW};
+	if (out->dropped || (rev.main >= out->floor && !(r->flags & RECORD_TOUCH)))
+		return 0;
+	mvcc_lock_shared(m);
+	out->node = index_find(&m->index, r->key);
+	const struct mark *marks = out->node ? index_marks(out->node, &one, &count) : NULL;
+	const size_t at = BISECT(i, count, marks[i].main < rev.main);
+	const bool found = at < count && marks[at].main == rev.main;
+	if (at + 1 < count)
+		out->end = marks[at + 1].main;
+	mvcc_unlock_shared(m);
+	out->dropped = r->flags & RECORD_TOMBSTONE ? rev.main < out->floor : out->end <= out->floor;
+	return found ? 0 : -EIO;
+}
+
+/* The records of the revision that a scan is reading. */
+struct revision {
+	uint64_t main;
+	size_t first;       /* The position of its first record in pass.batch. */
+	bool stays;         /* It has a record that must stay. */
+	uint64_t floor;     /* The earliest end of a cut of its dropped records, or UINT64_MAX. */
+	uint64_t touch_end; /* The latest end of its records with RECORD_TOUCH. */
+};
+
+struct record_scan {
+	struct mvcc *m;
+	struct sweep_pass *p;
+	unsigned visits;
+	struct revision revision;
+};
+
+/* Runs `fn` from pass.record_at on. Returns SCAN_BATCH_FULL if more records follow. */
+static int scan_records(struct record_scan *s, int (*fn)(void *ctx, struct rev rev, struct span))
+{
+	MDB_txn *txn;
+	int result = backend_begin(s->m->backend, &txn);
+	if (result)
+		return result;
+	result = backend_scan_records(s->m->backend, txn, s->p->record_at, fn, s);
+	backend_end(s->m->backend, txn);
+	return result;
+}
+
+/* --- Listing the records that read blocks --- */
+
+static int visit_reader(void *ctx, struct rev rev, struct span bytes)
+{
+	struct record_scan *s = ctx;
+	struct sweep_pass *p = s->p;
+	struct record_outline r;
+	struct lifetime life;
+	p->record_at = rev;
+	if (++s->visits == VISITS_MAX)
+		return SCAN_BATCH_FULL;
+	int error = record_peek(bytes, &r);
+	if (error || !record_has_blocks(&r) || (error = lifetime_of(s->m, p, rev, &r, &life)) ||
+	    life.dropped)
+		return error;
+	ARRAY_RESERVE(p->readers, p->readers_capacity, p->readers_count + 1);
+	p->readers[p->readers_count++] = (struct block_reader){r.ino, rev.main};
+	return SCAN_CONTINUE;
+}
+
+static int order_readers(const void *a, const void *b)
+{
+	const struct block_reader *x = a, *y = b;
+	return x->ino != y->ino ? compare_u64(&x->ino, &y->ino) : compare_u64(&x->main, &y->main);
+}
+
+int sweep_find_readers(struct mvcc *m, struct sweep_pass *p)
+{
+	const int result = scan_records(&(struct record_scan){.m = m, .p = p}, visit_reader);
+	if (result != SCAN_CONTINUE)
+		return MIN(result, 0);
+	if (p->readers_count > 0)
+		qsort(p->readers, p->readers_count, sizeof *p->readers, order_readers);
+	p->record_at = (struct rev){0, 0};
+	p->phase = SWEEP_FIND_BLOCKS;
+	return 0;
+}
+
+/* --- Choosing the records to delete --- */
+
+/* Returns true if the whole revision can go. Otherwise each temporary file would leave two
+ * revisions behind for ever, because of the records that update the times of its directory.
+ *
+ * Such a record can go if it is current only while the directory can't be listed anyway. The first
+ * revision of a cut stays, so that a search by time never ends up before the cut. */
+static bool revision_goes(const struct sweep_pass *p, const struct revision *v)
+{
+	return !v->stays && v->floor != UINT64_MAX && v->touch_end <= v->floor &&
+	       !bsearch(&v->main, p->beginnings, p->table.count, sizeof v->main, compare_u64);
+}
+
+/* Decides on the revision's records in the batch, and removes those that don't change. */
+static void end_revision(struct record_scan *s)
+{
+	struct sweep_pass *p = s->p;
+	const bool goes = revision_goes(p, &s->revision);
+	size_t kept = s->revision.first;
+	for (size_t i = kept; i < p->batch_count; i++) {
+		struct swept_record r = p->batch[i];
+		r.fate = goes ? FATE_GOES : r.fate;
+		if (r.fate != FATE_STAYS)
+			p->batch[kept++] = r;
+	}
+	p->batch_count = kept;
+}
+
+static int add_record(struct record_scan *s, struct rev rev, const struct record_outline *r)
+{
+	const uint64_t compacted = s->m->committer.compaction.done;
+	struct sweep_pass *p = s->p;
+	struct revision *v = &s->revision;
+	struct lifetime life;
+	const int error = lifetime_of(s->m, p, rev, r, &life);
+	if (error)
+		return error;
+	if (life.dropped) {
+		v->floor = MIN(v->floor, life.floor);
+	} else if (r->flags & RECORD_TOUCH && rev.main > MAX(life.floor, compacted)) {
+		v->touch_end = MAX(v->touch_end, life.end);
+	} else {
+		v->stays = true;
+		return 0;
+	}
+	/* Compaction has already taken the revisions before `compacted` apart. */
+	const enum record_fate fate = !life.dropped          ? FATE_STAYS
+				      : rev.main < compacted ? FATE_GOES
+				      : life.node            ? FATE_HOLLOW
+							     : FATE_STAYS;
+	ARRAY_RESERVE(p->batch, p->batch_capacity, p->batch_count + 1);
+	p->batch[p->batch_count++] = (struct swept_record){rev, life.node, fate};
+	return 0;
+}
+
+static int visit_record(void *ctx, struct rev rev, struct span bytes)
+{
+	struct record_scan *s = ctx;
+	struct sweep_pass *p = s->p;
+	struct record_outline r;
+	if (rev.main != s->revision.main) {
+		end_revision(s);
+		s->revision = (struct revision){
+			.main = rev.main, .first = p->batch_count, .floor = UINT64_MAX};
+		p->record_at = rev;
+		if (rev.main >= p->table.until)
+			return SCAN_STOP;
+		if (s->visits >= VISITS_MAX || p->batch_count >= CHANGES_MAX)
+			return SCAN_BATCH_FULL;
+	}
+	s->visits++;
+	const int error = record_peek(bytes, &r);
+	return error ? error : add_record(s, rev, &r);
+}
+
+/* --- Deleting them --- */
+
+static int order_by_node(const void *a, const void *b)
+{
+	const struct swept_record *x = a, *y = b;
+	if (x->node != y->node)
+		return (uintptr_t)x->node < (uintptr_t)y->node ? -1 : 1;
+	return compare_u64(&x->rev.main, &y->rev.main);
+}
+
+/* The index goes first, so that a reader never finds a revision there that LMDB lacks. */
+static void remove_from_index(struct mvcc *m, struct sweep_pass *p)
+{
+	uint64_t mains[INDEX_REMOVALS_MAX];
+	qsort(p->batch, p->batch_count, sizeof *p->batch, order_by_node);
+	for (size_t i = 0; i < p->batch_count;) {
+		struct index_node *node = p->batch[i].node;
+		size_t count = 0;
+		while (i < p->batch_count && p->batch[i].node == node && count < INDEX_REMOVALS_MAX)
+			mains[count++] = p->batch[i++].rev.main;
+		if (!node)
+			continue;
+		pthread_rwlock_wrlock(&m->lock);
+		index_remove_revisions(&m->index, node, mains, count);
+		pthread_rwlock_unlock(&m->lock);
+	}
+}
+
+/* Deletes a record, and stores its hollow form if that is its fate. Deleting first lets LMDB merge
+ * nearly empty pages. Returns an LMDB code. */
+static int change_record(struct backend *b, MDB_txn *txn, const struct swept_record *r,
+			 uint64_t *gap_bytes)
+{
+	uint8_t key[RECORD_KEY_BYTES];
+	struct writer hollow = {0};
+	struct span bytes;
+	if (backend_find_record(b, txn, r->rev, &bytes) ||
+	    (r->fate == FATE_HOLLOW && record_make_hollow(bytes, &hollow)))
+		return EIO;
+	*gap_bytes += bytes.size < COST_PAGE_BYTES / 2 ? bytes.size - hollow.size : 0;
+	backend_record_key(key, r->rev);
+	int rc = mdb_del(txn, b->records, &(MDB_val){sizeof key, key}, NULL);
+	if (rc == 0 && hollow.size > 0)
+		rc = backend_put_record(b, txn, r->rev, span_of_writer(&hollow));
+	writer_free(&hollow);
+	return rc;
+}
+
+static int change_batch(struct mvcc *m, struct sweep_pass *p)
+{
+	uint64_t gap_bytes = 0;
+	MDB_txn *txn;
+	int rc = 0, error = backend_fill_begin(m->backend, &txn);
+	if (error)
+		return error;
+	for (size_t i = 0; i < p->batch_count && rc == 0; i++)
+		rc = change_record(m->backend, txn, &p->batch[i], &gap_bytes);
+	error = backend_write_end(m->backend, txn, rc);
+	if (!error) {
+		m->committer.sweep.gap_bytes += gap_bytes;
+		p->batch_count = 0;
+	}
+	return error;
+}
+
+int sweep_records(struct mvcc *m, struct sweep_pass *p)
+{
+	struct record_scan s = {.m = m, .p = p, .revision.stays = true};
+	if (p->batch_count > 0)
+		return change_batch(m, p);
+	const int result = scan_records(&s, visit_record);
+	if (result < 0)
+		return result;
+	if (result == SCAN_CONTINUE) { /* LMDB has no revision after this one. */
+		end_revision(&s);
+		p->record_at = (struct rev){s.revision.main + 1, 0};
+	}
+	if (p->batch_count > 0)
+		remove_from_index(m, p);
+	else if (result != SCAN_BATCH_FULL)
+		p->phase = SWEEP_DONE;
+	return 0;
+}
