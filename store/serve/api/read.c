@@ -6,28 +6,34 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
-#define LINE_MAX 512
+#define LINE_BYTES 512
+/* The most that a GET with an offset returns of a file. */
+#define PART_BYTES (128u * MVCC_BLOCK_BYTES)
 
 /* Encodes the value for a GET: the content of a file, or the target of a symlink. Other file types
- * have an empty value. */
+ * have an empty value. `offset` is empty for the whole file, or has the start of a part. */
 static int encode_value(struct mvcc *m, const struct record *r, const struct kv *kv,
-			struct writer *w)
+			struct span offset, struct writer *w)
 {
 	if (S_ISLNK(r->mode)) {
 		memcpy(kv_encode(w, kv, (uint32_t)r->data.size), r->data.data, r->data.size);
 		return 0;
 	}
-	if (!S_ISREG(r->mode) || r->size == 0) {
+	struct reader in = reader_over(offset.data, offset.size);
+	const uint64_t start = reader_u64(&in);
+	if (!S_ISREG(r->mode) || start >= r->size) {
 		kv_encode(w, kv, 0);
 		return 0;
 	}
-	if (r->size > PROTOCOL_VALUE_MAX)
+	const uint64_t size = offset.size > 0 ? MIN(r->size - start, PART_BYTES) : r->size;
+	if (size > PROTOCOL_VALUE_MAX)
 		return -EFBIG;
-	char *room = kv_encode(w, kv, (uint32_t)r->size);
-	for (uint64_t at = 0; at < r->size;) {
-		ssize_t n = mvcc_read(m, r, at, room + at, r->size - at);
+	char *room = kv_encode(w, kv, (uint32_t)size);
+	for (uint64_t at = 0; at < size;) {
+		ssize_t n = mvcc_read(m, r, start + at, room + at, size - at);
 		if (n <= 0)
 			return n < 0 ? (int)n : -EIO;
 		at += (uint64_t)n;
@@ -36,7 +42,8 @@ static int encode_value(struct mvcc *m, const struct record *r, const struct kv 
 }
 
 /* Appends a record to a GET response as a key-value pair. After an error, nothing is appended. */
-static int encode_record(struct mvcc *m, const struct record *r, bool keys_only, struct answer *out)
+static int encode_record(struct mvcc *m, const struct record *r, const struct rpc_request *q,
+			 struct answer *out)
 {
 	struct kv kv = {.key = r->key,
 			.create_revision = r->created.main,
@@ -48,10 +55,11 @@ static int encode_record(struct mvcc *m, const struct record *r, bool keys_only,
 	size_t before = out->kvs.size;
 	int rc = 0;
 
-	if (keys_only)
+	if (q->flags & REQUEST_KEYS_ONLY)
 		kv_encode(&out->kvs, &kv, 0);
 	else
-		rc = encode_value(m, r, &kv, &out->kvs);
+		rc = encode_value(m, r, &kv, q->flags & REQUEST_PREFIX ? (struct span){0} : q->from,
+				  &out->kvs);
 	if (rc) {
 		out->kvs.size = before;
 		return rc;
@@ -76,7 +84,7 @@ static void answer_get_key(struct store *s, const struct rpc_request *r, struct 
 		return;
 	}
 	if (rc == 0 && !(r->flags & REQUEST_COUNT_ONLY))
-		rc = encode_record(m, &found, r->flags & REQUEST_KEYS_ONLY, out);
+		rc = encode_record(m, &found, r, out);
 	record_done(&found);
 	if (rc == -ENOENT && (r->flags & REQUEST_COUNT_ONLY) && r->rev <= revision) {
 		out->head.revision = revision;
@@ -120,7 +128,7 @@ static int prefix_page_add(void *ctx, const struct record *r)
 	if (S_ISDIR(r->mode))
 		return 0;
 	if (!(q->flags & REQUEST_COUNT_ONLY))
-		p->error = encode_record(p->m, r, q->flags & REQUEST_KEYS_ONLY, p->out);
+		p->error = encode_record(p->m, r, q, p->out);
 	if (p->error)
 		return 1;
 	p->out->head.count++;
@@ -199,7 +207,7 @@ void handler_health(struct store *s, const struct rpc_request *r, struct answer 
 void handler_hash(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	struct mvcc_hash now;
-	char line[LINE_MAX];
+	char line[LINE_BYTES];
 
 	(void)r;
 	mvcc_hash_now(store_mvcc(s), &now);

@@ -53,7 +53,10 @@ enum status_detail {
 enum request_type {
 	/* Reads `key`. With REQUEST_PREFIX, reads all files and links whose key begins with `key`.
 	 * A mirror with consistency=serial passes a read barrier only if `value` is not empty.
-	 * So does a member that has `rev`. Without a barrier, the response's revision may lag. */
+	 * So does a member that has `rev`. Without a barrier, the response's revision may lag.
+	 *
+	 * For one regular file, `from` may hold an offset as a u64. The value is then a part that
+	 * begins there. Release 0.8.0 ignores the offset, and sends the whole file or -EFBIG. */
 	REQUEST_GET = 1,
 	/* Writes `value` to `key`. A `lease_id` is refused. */
 	REQUEST_PUT = 2,
