@@ -81,7 +81,11 @@ struct ctl_options {
 	bool serial;
 	uint64_t ttl_s;
 	const char *since;
+	const char *until;
 	const char *user;
+	const char *node;
+	const char *grep;
+	const char *search;  /* The text of -S, or NULL. */
 	struct span message; /* The value of --message, or empty. */
 	bool no_lines;       /* True after -n 0. A `limit` of 0 means no limit. */
 	uint32_t confirm_s;

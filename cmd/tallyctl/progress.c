@@ -23,6 +23,7 @@ static struct {
 	int64_t began_ns;
 	int64_t drawn_ns;
 } bar;
+static bool line_shown; /* True while the terminal shows a text of progress_line. */
 
 /* Writes the time left at the average rate so far, such as 1:05 or 2:10:00. */
 static void format_time_left(int percent, uint64_t bytes_per_s, char out[16])
@@ -51,8 +52,10 @@ static int progress_columns(void)
 void progress_line(const char *text)
 {
 	/* Truncate to the terminal's width, because \r cannot overwrite a line that has wrapped. */
-	if (terminal_capable(STDERR_FILENO))
-		fprintf(stderr, "\r%.*s\033[K", progress_columns() - 1, text);
+	if (!terminal_capable(STDERR_FILENO))
+		return;
+	fprintf(stderr, "\r%.*s\033[K", progress_columns() - 1, text);
+	line_shown = !bar.label && *text;
 }
 
 static void progress_draw(int percent)
@@ -105,6 +108,8 @@ void progress_finish(void)
 
 void progress_break(void)
 {
+	if (line_shown)
+		progress_line("");
 	if (!bar.label)
 		return;
 	fputc('\n', stderr);

@@ -14,8 +14,8 @@ void progress_show(const char *label, uint64_t done_bytes, uint64_t total_bytes)
 void progress_line(const char *text);
 /* Draws the bar at 100% and ends its line. Call this when the work has succeeded. */
 void progress_finish(void);
-/* Ends the line of the progress bar, so that a message can follow. While no bar is shown, this does
- * nothing, and any thread may call it. */
+/* Ends the line of the progress bar, or erases a progress_line, so that a message can follow. While
+ * neither is shown, this does nothing, and any thread may call it. */
 void progress_break(void);
 
 #endif

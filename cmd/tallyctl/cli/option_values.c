@@ -143,6 +143,12 @@ bool option_set_since(struct ctl_options *o, const char *text)
 	return option_check_revision(o, "--since", text);
 }
 
+bool option_set_until(struct ctl_options *o, const char *text)
+{
+	o->until = text;
+	return option_check_revision(o, "--until", text);
+}
+
 bool option_set_confirm(struct ctl_options *o, const char *text)
 {
 	int64_t ns;

@@ -23,6 +23,7 @@ bool option_set_settle(struct ctl_options *o, const char *text);
 bool option_set_ttl(struct ctl_options *o, const char *text);
 bool option_set_lines(struct ctl_options *o, const char *text);
 bool option_set_since(struct ctl_options *o, const char *text);
+bool option_set_until(struct ctl_options *o, const char *text);
 bool option_set_confirm(struct ctl_options *o, const char *text);
 bool option_set_message(struct ctl_options *o, const char *text);
 bool option_set_chown(struct ctl_options *o, const char *text);

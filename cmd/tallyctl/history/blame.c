@@ -1,9 +1,9 @@
 /* tallyctl blame: finds the revision that added each line of a file. It compares each version with
- * the previous one, newest first, until all lines are accounted for. */
+ * the previous one, newest first, until all lines are accounted for. It follows renames. */
 #include "base/alloc.h"
 #include "cmd/lib/line_diff.h"
 #include "cmd/tallyctl/tree/diff.h"
-#include "cmd/tallyctl/history/changes.h"
+#include "cmd/tallyctl/history/rename.h"
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/revision_arg.h"
 
@@ -23,7 +23,10 @@ struct blame_line {
 
 struct blame {
 	struct ctl *ctl;
-	struct changes contents;
+	/* The contents of the file, newest first. Each has the name that the file had then, and
+	 * owns that key. */
+	struct name_change *contents;
+	size_t contents_count;
 	struct writer text;
 	struct blame_line *lines;
 	size_t count;
@@ -79,7 +82,7 @@ static void blame_take_diff(struct blame *b, const struct line_diff *d,
 static int blame_step(struct blame *b, const struct name_change *newer)
 {
 	struct writer older = {0};
-	int status = diff_download(b->ctl, b->contents.path, newer[1].revision[NEW], &older);
+	int status = diff_download(b->ctl, newer[1].key, newer[1].revision[NEW], &older);
 	struct line_diff d = line_diff_compare(span_of_writer(&older), span_of_writer(&b->oldest));
 
 	if (status == CTL_DONE)
@@ -118,10 +121,9 @@ static void blame_print(const struct blame *b, const struct name_change *oldest)
 /* Downloads the newest version, steps back through the older text versions, and prints. */
 static int blame_run(struct blame *b)
 {
-	struct name_change *c = b->contents.all, *end = c + b->contents.count;
+	struct name_change *c = b->contents, *end = c + b->contents_count;
 	bool large = c->entry[NEW].size > DIFF_TEXT_BYTES_MAX;
-	int status = large ? CTL_DONE
-			   : diff_download(b->ctl, b->contents.path, c->revision[NEW], &b->text);
+	int status = large ? CTL_DONE : diff_download(b->ctl, c->key, c->revision[NEW], &b->text);
 
 	if (large || (b->text.size > 0 && memchr(b->text.data, 0, b->text.size)))
 		return ctl_refuse("%s: binary, or larger than 1 MiB", b->ctl->args[0]);
@@ -144,21 +146,73 @@ static int blame_run(struct blame *b)
 	return status;
 }
 
+/* Appends the contents that the file had as `path` up to `revision`. If it got that name by a
+ * rename, stops there, and sets *rename as rename_find_last does. */
+static int blame_list_name(struct blame *b, struct span path, uint64_t revision,
+			   struct name_change *rename, char name[MVCC_KEY_MAX])
+{
+	struct changes page = {.path = path,
+			       .query.question = ASK_CONTENTS,
+			       .revision = revision,
+			       .limit = CONTENTS_MAX - b->contents_count};
+	int status = changes_fetch(b->ctl, &page);
+
+	if (status == CTL_DONE && page.count > 0) {
+		const struct changes log = {.path = path,
+					    .query.since = page.all[page.count - 1].revision[NEW],
+					    .revision = revision};
+		status = rename_find_last(b->ctl, log, rename, name);
+	}
+	for (uint32_t i = 0; i < page.count && b->contents_count < CONTENTS_MAX; i++) {
+		struct name_change *c = &b->contents[b->contents_count++];
+		*c = page.all[i];
+		c->key = (struct span){memcpy(xmalloc(path.size + 1), path.data, path.size),
+				       path.size};
+		if (rename->revision[OLD] == 0 || c->revision[NEW] > rename->revision[OLD] + 1)
+			continue;
+		/* What is older belongs to another file that once had this name. */
+		c->revision[OLD] = rename->revision[OLD];
+		c->revision[NEW] = rename->revision[OLD] + 1;
+		c->time_ns = rename->time_ns - rename->save_duration_ns;
+		c->author = rename->author;
+		break;
+	}
+	changes_done(&page);
+	return status;
+}
+
+/* Lists the contents of the file under all of its names. */
+static int blame_list(struct blame *b, struct span path, uint64_t revision)
+{
+	char names[2][MVCC_KEY_MAX]; /* The name that is being listed, and the one before it. */
+	int status = CTL_DONE;
+
+	for (unsigned i = 0; status == CTL_DONE && b->contents_count < CONTENTS_MAX; i++) {
+		struct name_change rename = {0};
+		status = blame_list_name(b, path, revision, &rename, names[i % 2]);
+		if (rename.revision[OLD] == 0)
+			break;
+		path = rename.entry[OLD].key;
+		revision = rename.revision[OLD];
+	}
+	return status;
+}
+
 int ctl_blame(struct ctl *ctl)
 {
-	struct blame b = {.ctl = ctl,
-			  .contents = {.query.question = ASK_CONTENTS,
-				       .revision = ctl->location->revision,
-				       .limit = CONTENTS_MAX}};
-	int status = ctl_tree_path(ctl->args[0], &b.contents.path);
+	struct blame b = {.ctl = ctl, .contents = xcalloc(CONTENTS_MAX, sizeof(*b.contents))};
+	struct span path;
+	int status = ctl_tree_path(ctl->args[0], &path);
 
 	if (status == CTL_DONE)
-		status = changes_fetch(ctl, &b.contents);
-	if (status == CTL_DONE && b.contents.count > 0)
+		status = blame_list(&b, path, ctl->location->revision);
+	if (status == CTL_DONE && b.contents_count > 0)
 		status = blame_run(&b);
 	writer_free(&b.oldest);
 	free(b.lines);
 	writer_free(&b.text);
-	changes_done(&b.contents);
+	for (size_t i = 0; i < b.contents_count; i++)
+		free((void *)b.contents[i].key.data);
+	free(b.contents);
 	return status;
 }

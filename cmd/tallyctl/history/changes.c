@@ -112,6 +112,17 @@ bool changes_made_by(const struct author *author, const char *user)
 	return strcmp(a.user, user) == 0 || strcmp(a.login, user) == 0;
 }
 
+/* The rollback of --confirm stores no text, but only a code in its author. */
+struct span changes_message(const struct name_change *c)
+{
+	if (!c->author.undoes_unconfirmed)
+		return c->message;
+	return span_of_string(
+		c->author.uid == AUTHOR_NOBODY
+			? "rolled back: publish --confirm expired, not confirmed in time"
+			: "rolled back: publish --confirm was cancelled");
+}
+
 static void changes_name_cell(struct table *t, const char *name)
 {
 	table_name(t, COLOUR_NONE, name[0] ? span_of_string(name) : (struct span){"-", 1});

@@ -27,6 +27,8 @@ void changes_note_start(struct ctl *ctl);
 
 /* Returns true if the author, or the person who logged in, has this name or uid. */
 bool changes_made_by(const struct author *a, const char *user);
+/* Returns the message of a change, which may be empty. */
+struct span changes_message(const struct name_change *c);
 /* Adds the cells REV, TIME, NODE and USER. A time of 0 is unknown. */
 void changes_cells(struct table *t, uint64_t revision, int64_t time_ns, const struct author *a);
 /* Returns a JSON object with the revision, time, node and user of a change. */

@@ -2,6 +2,7 @@
  * a single node, which may be stale. */
 #include "cmd/tallyctl/history/reading.h"
 
+#include "cmd/tallyctl/history/search.h"
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/pager.h"
 
@@ -35,7 +36,8 @@ int reading_begin(struct ctl *ctl)
 		ctl->serial = true;
 		ctl->serial_endpoint = local.endpoint;
 	}
-	if (status == CTL_DONE && !o->follow)
+	/* The pager takes over standard error, where a search shows its progress. */
+	if (status == CTL_DONE && !o->follow && !search_requested(o))
 		pager_start(o);
 	if (status == CTL_DONE && no_quorum)
 		ctl_message("warning: no quorum, so changes after this node's revision %" PRIu64

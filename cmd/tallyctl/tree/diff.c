@@ -83,7 +83,7 @@ static int diff_fetch(struct ctl *ctl, const struct difference *d, enum side sid
 		return CTL_DONE;
 	const struct tree_entry *e = &d->item[side]->entry;
 	int status = d->local[side] ? listing_read(d->local[side], e, diff_copy_block, to)
-				    : diff_download(ctl, d->key, d->revision[side], to);
+				    : diff_download(ctl, e->key, d->revision[side], to);
 	if (S_ISLNK(e->mode))
 		writer_u8(to, '\n');
 	return status;

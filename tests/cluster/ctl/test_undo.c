@@ -169,6 +169,34 @@ static void history_commands_accept_git_and_journalctl_style_arguments(void **st
 	script_says(c, "assert_watch_covers_only_its_directory", "");
 }
 
+static void log_filters_combine(void **state)
+{
+	(void)state;
+	c = cluster_up(1, MOUNT_OPTIONS);
+	SCRIPT_OF_THIS_TEST(c);
+}
+
+static void log_finds_the_same_changes_as_git(void **state)
+{
+	(void)state;
+	c = cluster_up(1, MOUNT_OPTIONS);
+	SCRIPT_OF_THIS_TEST(c);
+}
+
+static void log_and_blame_follow_renames(void **state)
+{
+	(void)state;
+	c = cluster_up(1, MOUNT_OPTIONS);
+	SCRIPT_OF_THIS_TEST(c);
+}
+
+static void log_tells_an_ordinary_user_nothing(void **state)
+{
+	(void)state;
+	c = cluster_up(1, MOUNT_OPTIONS);
+	SCRIPT_OF_THIS_TEST(c);
+}
+
 static void a_large_change_is_one_row_of_the_log(void **state)
 {
 	(void)state;
@@ -216,6 +244,10 @@ static void history_commands_work_without_a_quorum_and_warn(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(log_filters_combine, cluster_teardown),
+		cmocka_unit_test_teardown(log_finds_the_same_changes_as_git, cluster_teardown),
+		cmocka_unit_test_teardown(log_and_blame_follow_renames, cluster_teardown),
+		cmocka_unit_test_teardown(log_tells_an_ordinary_user_nothing, cluster_teardown),
 		cmocka_unit_test_teardown(a_large_change_is_one_row_of_the_log, cluster_teardown),
 		cmocka_unit_test_teardown(
 			history_commands_accept_git_and_journalctl_style_arguments,

@@ -260,3 +260,133 @@ history_commands_work_without_a_quorum_and_warn() {
 		expect_output 1 grep -c 'warning: no quorum' $command.err
 	done
 }
+
+# Prints the columns from WHAT on.
+logged() { ctl log "$@" | cut -d' ' -f5-; }
+
+log_filters_combine() {
+	mkdir -p $tmp/app/cache
+	echo host=db1 | tee $tmp/app/conf >$tmp/app/cache/x
+	ctl publish $tmp/app app -m 'ticket 17' >/dev/null
+	first=$(latest_revision)
+	echo host=db2 | ctl put app/conf >/dev/null
+	ctl put later x >/dev/null
+
+	logged app/conf --until $first | output_is 'added app/conf ticket 17'
+	logged app/conf --until "$(ctl log app/conf | sed -n '$s/^[0-9]* \([^ ]*\).*/\1/p')" |
+		grep -q added
+	logged later --until 999999 | output_is 'added later'
+	logged later --until 2100-01-01 | output_is 'added later'
+	expect_output '' ctl log later --until 2001-01-01
+	expect_failure 2 'swap them' ctl log --since 3 --until 2
+	expect_failure 2 'leave out one' ctl log -f --until 2
+	expect_failure 2 'malformed' ctl log -S ''
+
+	logged -S db1 --exclude 'c?che' | output_is 'content app/conf' 'added app/conf ticket 17'
+	logged app/cache -S db1 --exclude cache | output_is 'added app/cache/x ticket 17'
+	logged -S db1 --grep 'et 17' --node n1 --exclude x | output_is 'added app/conf ticket 17'
+	logged --all -S db2 | output_is 'put app/conf'
+	expect_output '[]' ctl log app --node n2 --json
+	expect_output '' ctl log app -S host=db3
+	expect_failure 1 'no changes to this path' ctl log mistyped -S db1
+	logged -S db1 --limit 1 2>$tmp/said | output_is 'content app/conf'
+	grep -q "stopped at revision $((first + 1))" $tmp/said
+
+	# The text spans the first two parts in which the file is read.
+	{ head -c $((128 * 32752 - 3)) /dev/zero && echo needle; } >large
+	logged -S needle | output_is 'added large'
+
+	ctl compact $first >/dev/null
+	ctl log -S db1 --json 2>&1 >/dev/null | grep -q 'the history begins after'
+}
+
+commit_and_publish() {
+	git add -A
+	git -c user.name=a -c user.email=a@b commit -qm $1
+	ctl publish . $m1/app -m $1 >/dev/null
+}
+
+log_finds_the_same_changes_as_git() {
+	git init -q $tmp/src
+	cd $tmp/src
+	{ seq 100 && echo word; } >text
+	echo aaa >overlap
+	commit_and_publish created
+	{ echo word && seq 100; } >text
+	echo aaaa >overlap
+	commit_and_publish moved_line
+	printf '\0word' >binary
+	ln -s word link
+	commit_and_publish binary_and_link
+	mkdir dir
+	mv text binary link dir
+	commit_and_publish renamed
+	mv dir/text edited
+	echo more >>edited
+	commit_and_publish renamed_and_edited
+	echo word word >>edited
+	chmod +x overlap
+	commit_and_publish repeated
+	rm dir/link
+	echo word >dir/link
+	commit_and_publish type
+	rm dir/binary
+	echo 'another file with the word' >other
+	commit_and_publish replaced
+	rm edited
+	commit_and_publish deleted
+	for text in word aa more 'word
+1'; do
+		git log -M -S "$text" --format=%s >$tmp/expected
+		test -s $tmp/expected
+		ctl log $m1/app -S "$text" | sed 's/.* //' | uniq | diff $tmp/expected -
+	done
+	git log --follow --format=%s -- edited >$tmp/expected
+	ctl log $m1/app/edited | sed 's/.* //' | diff $tmp/expected -
+}
+
+log_and_blame_follow_renames() {
+	# A publish is never grouped with the changes that follow it.
+	mkdir $tmp/dir
+	echo 'an earlier file' >$tmp/dir/b
+	ctl publish $tmp/dir dir >/dev/null
+	rm $tmp/dir/b
+	echo one >$tmp/dir/a
+	ctl publish $tmp/dir dir >/dev/null
+	one=$(latest_revision)
+	sed -i '$a two' dir/a
+	two=$(latest_revision)
+	mv dir/a dir/b
+	mv dir moved
+	# This is how vim saves.
+	mv moved/b moved/b~
+	{ cat moved/b~ && echo three; } >$tmp/new
+	cp $tmp/new moved/b
+	three=$(latest_revision)
+	rm moved/b~
+
+	logged moved/b | output_is 'rename,content dir/b moved/b' 'rename dir/a dir/b' \
+		'content dir/a' 'added dir/a'
+	ctl log moved/b -p | grep '^[-+][a-z]' | output_is +three +two +one
+	logged moved/b --until $two | output_is 'content dir/a' 'added dir/a'
+	logged moved/b -S one | output_is 'added dir/a'
+	ctl log moved/b -n 2 --json | grep -q '"to":"dir/b"'
+	ctl blame moved/b | cut -d' ' -f1,5 | output_is "$one one" "$two two" "$three three"
+
+	echo new >f.tmp
+	mv f.tmp f
+	logged f | output_is 'added f'
+}
+
+# The user gets the same answer, whether or not a private file contains the text.
+log_tells_an_ordinary_user_nothing() {
+	(umask 077 && echo hunter2 >private)
+	logged -S hunter2 | output_is 'added private'
+	cp $ctl $tmp/tallyctl
+	for text in hunter2 hunter3; do
+		setpriv --reuid 4711 --regid 4711 --clear-groups $tmp/tallyctl log -S $text \
+			>$tmp/$text 2>&1 && wrong "the search for $text has succeeded"
+	done
+	grep -q root $tmp/hunter2
+	cmp $tmp/hunter2 $tmp/hunter3
+}

@@ -1,0 +1,279 @@
+/* The filters of `tallyctl log`. They run in tallyctl, so a search costs the node only short
+ * requests.
+ *
+ * -S follows `git log -S`: a change matches if the number of occurrences of the text in the file
+ * differs before and after. Binary files and the targets of symlinks are searched too. A deleted
+ * and an added file with the same count cancel out if one is a rename of the other. */
+#include "cmd/tallyctl/history/search.h"
+
+#include "base/alloc.h"
+#include "base/clock.h"
+#include "cmd/tallyctl/history/rename.h"
+#include "cmd/tallyctl/progress.h"
+#include "cmd/tallyctl/revision_arg.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#define PROGRESS_NS (NS_PER_S / 2)
+
+int search_until(struct ctl *ctl, uint64_t *revision)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	struct revision_arg until, since = {0};
+	const struct ctl_options *o = ctl->options;
+
+	if (!o->until || !revision_arg_parse(o->until, &until))
+		return CTL_DONE;
+	/* log prints whole seconds, and a time that is copied from a row must include that row. */
+	if (until.time_ns > 0 && until.time_ns % NS_PER_S == 0)
+		until.time_ns += MIN(NS_PER_S - 1, INT64_MAX - until.time_ns);
+	if (o->since)
+		revision_arg_parse(o->since, &since);
+	if ((until.revision && until.revision < since.revision) ||
+	    (until.time_ns && until.time_ns < since.time_ns))
+		return ctl_misuse("--until %s is before --since %s: swap them", o->until, o->since);
+	const struct rpc_request r = {.type = REQUEST_REVISION, .time_ns = (uint64_t)until.time_ns};
+	const int error = ctl_call_quietly(ctl, &call, &r), refused = call.response.error;
+	/* A time before the history begins gives revision 1, which has no changes. */
+	const bool early = !error && (refused == -ENOENT || refused == -ENODATA);
+	const int status = (error || refused) && !early ? ctl_report_failure(ctl, &call) : CTL_DONE;
+	uint64_t last = early ? 1 : call.response.revision;
+
+	last = until.revision ? MIN(until.revision, last) : last;
+	*revision = *revision ? MIN(*revision, last) : last;
+	client_call_done(&call);
+	return status;
+}
+
+/* Once the search has become slow, prints the rows so far, and shows how far it has come. */
+static void search_progress(struct search *s)
+{
+	const int64_t now_ns = clock_mono_ns();
+	char line[100];
+
+	if (s->progress_ns == 0)
+		s->progress_ns = now_ns + PROGRESS_NS;
+	if (now_ns < s->progress_ns || !s->table || !search_requested(s->ctl->options))
+		return;
+	s->progress_ns = now_ns + PROGRESS_NS;
+	progress_break();
+	table_end(s->table);
+	*s->table = table_begin(NULL);
+	fflush(stdout);
+	/* JSON is one long line, which the progress would overwrite. */
+	if (s->ctl->options->json && terminal_output())
+		return;
+	snprintf(line, sizeof(line),
+		 "searching: %" PRIu64 " changes read, back to revision %" PRIu64, s->seen,
+		 s->revision);
+	progress_line(line);
+}
+
+/* --- the names, authors and messages --- */
+
+/* Returns true if --exclude matches a component of `key` below the path. */
+static bool search_excludes(const struct search *s, struct span key)
+{
+	const struct ctl_options *o = s->ctl->options;
+	char below[PROTOCOL_KEY_MAX + 1], *rest = NULL;
+
+	if (o->excludes_count == 0 || key.size <= s->path.size || !tree_has(s->path, key))
+		return false;
+	snprintf(below, sizeof(below), "%.*s", (int)(key.size - s->path.size),
+		 (const char *)key.data + s->path.size);
+	for (char *name = below; (name = strtok_r(name, "/", &rest)); name = NULL)
+		if (ctl_name_matches(o->excludes, name))
+			return true;
+	return false;
+}
+
+/* Counts a change, and returns true if it passes --user, --node and --grep. */
+static bool search_admits(struct search *s, const struct name_change *c)
+{
+	const struct ctl_options *o = s->ctl->options;
+	const struct span message = changes_message(c);
+
+	s->seen++;
+	s->revision = c->revision[NEW];
+	search_progress(s);
+	return (!o->user || changes_made_by(&c->author, o->user)) &&
+	       (!o->node || strcmp(c->author.node, o->node) == 0) &&
+	       (!o->grep ||
+		(message.size > 0 && memmem(message.data, message.size, o->grep, strlen(o->grep))));
+}
+
+/* --- the content --- */
+
+/* What -S has found in one version of a file. */
+struct scan {
+	int error; /* 0, -ENOENT if there was no file, or -ENODATA if its history was deleted. */
+	uint64_t count;
+	uint8_t digest[crypto_generichash_BYTES_MIN];
+};
+
+/* Counts the occurrences that do not overlap. Keeps only the bytes of `window` in which another
+ * may begin, for the next part to continue. */
+static uint64_t search_count(struct writer *window, const char *text)
+{
+	const size_t size = strlen(text);
+	const uint8_t *at = window->data, *end = at + window->size, *found;
+	uint64_t count = 0;
+
+	for (; (found = memmem(at, (size_t)(end - at), text, size)); at = found + size)
+		count++;
+	window->size = MIN((size_t)(end - at), size - 1);
+	memmove(window->data, end - window->size, window->size);
+	return count;
+}
+
+/* Reads one version of a file part by part, so that its size does not matter. */
+static int search_scan(struct search *s, struct span key, uint64_t revision, struct scan *out)
+{
+	struct rpc_request r = {.type = REQUEST_GET, .key = key, .rev = revision};
+	struct writer window = {0}, from = {0};
+	crypto_generichash_state hash;
+	int status = CTL_DONE;
+	uint64_t offset = 0;
+
+	crypto_generichash_init(&hash, NULL, 0, sizeof(out->digest));
+	for (bool more = true; more; search_progress(s)) {
+		struct client_call call = {.endpoint = CLIENT_ANY};
+		writer_clear(&from);
+		writer_u64(&from, offset);
+		r.from = span_of_writer(&from);
+		const int error = ctl_call_quietly(s->ctl, &call, &r);
+		const struct kv *part = call.response.kvs;
+		out->error = call.response.error == -EISDIR ? -ENOENT : call.response.error;
+		if (error || (out->error && out->error != -ENOENT && out->error != -ENODATA))
+			status = ctl_report_failure(s->ctl, &call);
+		more = !error && call.response.kvs_count == 1 && part->value.size > 0;
+		if (more) {
+			crypto_generichash_update(&hash, part->value.data, part->value.size);
+			writer_raw(&window, part->value.data, part->value.size);
+			out->count += search_count(&window, s->ctl->options->search);
+			offset += part->value.size;
+			more = offset < part->size;
+		}
+		client_call_done(&call);
+	}
+	crypto_generichash_final(&hash, out->digest, sizeof(out->digest));
+	writer_free(&window);
+	writer_free(&from);
+	return status;
+}
+
+/* The result of -S for one change. */
+struct finding {
+	struct scan sides[SIDES];
+	bool matches;
+};
+
+static void search_judge(struct search *s, struct finding *f)
+{
+	if (f->sides[OLD].error == -ENODATA || f->sides[NEW].error == -ENODATA)
+		s->unreadable++;
+	else
+		f->matches = f->sides[OLD].count != f->sides[NEW].count;
+}
+
+static int search_change(struct search *s, const struct name_change *c, struct finding *f)
+{
+	int status = CTL_DONE;
+
+	if (!(c->aspects & (ASPECT_TYPE | ASPECT_CONTENT | ASPECT_ADDED | ASPECT_DELETED)))
+		return CTL_DONE;
+	for (int side = OLD; side < SIDES && status == CTL_DONE; side++)
+		if (c->entry[side].size >= strlen(s->ctl->options->search))
+			status = search_scan(s, c->entry[side].key, c->revision[side],
+					     &f->sides[side]);
+	search_judge(s, f);
+	return status;
+}
+
+/* Cancels each pair of a deleted and an added file that have the same count, and are alike. */
+static int search_cancel_renames(struct search *s, const struct name_change *c, struct finding *f,
+				 uint32_t count, enum likeness wanted)
+{
+	int status = CTL_DONE;
+
+	for (uint32_t i = 0; i < count; i++) {
+		unsigned compared = 0;
+		for (uint32_t j = 0; j < count && f[i].matches && c[i].aspects & ASPECT_ADDED;
+		     j++) {
+			const struct scan *old = &f[j].sides[OLD], *new = &f[i].sides[NEW];
+			enum likeness likeness = LIKENESS_NONE;
+			if (!f[j].matches || !(c[j].aspects & ASPECT_DELETED) ||
+			    old->count != new->count)
+				continue;
+			if (memcmp(old->digest, new->digest, sizeof(old->digest)) == 0)
+				likeness = LIKENESS_SAME;
+			else if (wanted == LIKENESS_SIMILAR && compared++ < RENAME_CANDIDATES_MAX)
+				status = rename_compare(s->ctl, &c[j], &c[i], &likeness);
+			if (status != CTL_DONE)
+				return status;
+			if (likeness >= wanted)
+				f[i].matches = f[j].matches = false;
+		}
+		search_progress(s);
+	}
+	return CTL_DONE;
+}
+
+int search_save(struct search *s, struct name_change *changes, uint32_t *count)
+{
+	uint32_t admitted = 0;
+	int status = CTL_DONE;
+
+	for (uint32_t i = 0; i < *count; i++)
+		if (search_admits(s, &changes[i]) && !search_excludes(s, changes[i].key))
+			changes[admitted++] = changes[i];
+	*count = admitted;
+	if (!s->ctl->options->search || admitted == 0)
+		return CTL_DONE;
+	struct finding *findings = xcalloc(admitted, sizeof(*findings));
+	for (uint32_t i = 0; i < admitted && status == CTL_DONE; i++)
+		status = search_change(s, &changes[i], &findings[i]);
+	if (status == CTL_DONE)
+		status = search_cancel_renames(s, changes, findings, admitted, LIKENESS_SAME);
+	if (status == CTL_DONE)
+		status = search_cancel_renames(s, changes, findings, admitted, LIKENESS_SIMILAR);
+	*count = 0;
+	for (uint32_t i = 0; i < admitted; i++)
+		if (findings[i].matches)
+			changes[(*count)++] = changes[i];
+	free(findings);
+	return status;
+}
+
+int search_revision(struct search *s, const struct name_change *c, struct span to, bool *matches)
+{
+	const struct span key = to.size > 0 ? to : c->key;
+	struct finding f = {0};
+
+	*matches = search_admits(s, c) && !(search_excludes(s, c->key) && search_excludes(s, key));
+	if (!*matches || !s->ctl->options->search)
+		return CTL_DONE;
+	int status = search_scan(s, key, c->revision[NEW] - 1, &f.sides[OLD]);
+	/* A rename changes nothing, unless it replaces another file. */
+	if (status == CTL_DONE && !(to.size > 0 && f.sides[OLD].error == -ENOENT))
+		status = search_scan(s, key, c->revision[NEW], &f.sides[NEW]);
+	search_judge(s, &f);
+	*matches = status == CTL_DONE && f.matches;
+	return status;
+}
+
+void search_report(const struct search *s)
+{
+	if (s->unreadable == 0)
+		return;
+	fflush(stdout);
+	ctl_message("%" PRIu64 " change%s could not be searched, because %s history was deleted",
+		    s->unreadable, s->unreadable > 1 ? "s" : "",
+		    s->unreadable > 1 ? "their" : "its");
+}
