@@ -2,6 +2,7 @@
 #   make check-long       runs more rounds, simulated clusters and power cuts
 #   make check-upgrade    builds the previous release, and tests the upgrade from it
 #   make check-model      checks the models of our Raft rules with Spin
+#   make check-git        compares export and log -S with git, on the history of docs/
 #   make mutants          plants bugs that the tests must notice: MUTANTS="name name"
 #   make stress           runs stress-ng, fio and dbench: STRESS_SECONDS=n STRESS_ONLY="name name"
 #   make locks            kills the holder of a lock a hundred times: LOCK_ROUNDS=n
@@ -61,6 +62,12 @@ power: deps
 check-model:
 	@$(DEPS) model
 	@tests/spec/run.sh
+
+# HISTORY_REPOSITORY=PATH and HISTORY_DIRECTORY=NAME select another git history.
+.PHONY: check-git
+check-git: all
+	@python3 -B tests/system/git_history.py $(BUILD) \
+		"$${HISTORY_REPOSITORY:-.}" "$${HISTORY_DIRECTORY:-docs}"
 
 # Plants one bug at a time, which the test that it names must detect: see tests/mutants/README.md.
 mutants:

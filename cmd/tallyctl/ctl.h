@@ -140,6 +140,7 @@ int ctl_del(struct ctl *ctl);
 int ctl_log(struct ctl *ctl);
 int ctl_show(struct ctl *ctl);
 int ctl_blame(struct ctl *ctl);
+int ctl_export(struct ctl *ctl);
 int ctl_undo(struct ctl *ctl);
 int ctl_diff(struct ctl *ctl);
 /* Prints the differences of `path` between two revisions or times, given as the user wrote them.
@@ -184,6 +185,7 @@ int ctl_adopt_begin(struct ctl *ctl);
 int ctl_pull_begin(struct ctl *ctl);
 int ctl_publish_begin(struct ctl *ctl);
 int ctl_diff_begin(struct ctl *ctl);
+int ctl_export_begin(struct ctl *ctl);
 
 /* Sends a request and waits for the response. Returns CTL_DONE, or prints the error and returns an
  * exit status. The caller must always call client_call_done. */

@@ -109,7 +109,7 @@ def check_command(name, tags):
     same(f"{name} --help", find(r"^  (--[a-z-]+)", text), options)
     same(f"tallyctl.1, {name}", long_options(" ".join(tags)), options)
     same(f"tallyctl.1, {name}", find(r"^\S+ ([a-z]+)", "\n".join(tags)), actions(name))
-    words = shlex.split(example.split("\n")[0].split("tallyctl ", 1)[1])
+    words = shlex.split(example.split("\n")[0].split("tallyctl ", 1)[1].split(" | ")[0])
     same(f"the example of {name}", words[0], name)
     # A valid command line gets as far as the malformed endpoint. These can act without one.
     offline = "init", "join", "recover", "renumber", "pull", "unadopt"

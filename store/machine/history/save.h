@@ -73,6 +73,8 @@ struct save_walk {
 	size_t keys; /* At least this many keys are below the path. Private to save.c. */
 };
 
+/* Returns true if two revisions may be grouped. One marked `own_save` always stands alone. */
+bool save_same_author(const struct author *a, const struct author *b);
 /* Uses the key index to move w->at back to the last revision that may have changed the path. The
  * index search may visit more keys, the more unrelated revisions (w->misses) were read in vain.
  * Returns true if there is no key below the path, so the revision changed the path itself. */

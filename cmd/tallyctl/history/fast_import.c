@@ -1,0 +1,101 @@
+/* Writes the commands of git-fast-import(1), for `tallyctl export`. */
+#include "cmd/tallyctl/history/fast_import.h"
+
+#include "base/clock.h"
+#include "store/machine/mvcc/mvcc.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <strings.h>
+#include <sys/stat.h>
+
+/* Returns true if git takes a name for `reserved`. As in git's path.c, that includes the spellings
+ * which Windows treats as equal. */
+static bool fast_import_name_is(const char *name, const char *reserved)
+{
+	if (strncasecmp(name, reserved, strlen(reserved)) != 0)
+		return false;
+	name += strlen(reserved);
+	name += strspn(name, ". ");
+	return *name == '\0' || *name == ':';
+}
+
+uint32_t fast_import_mode(const char *path, uint32_t mode)
+{
+	char text[MVCC_KEY_MAX + 1], *rest = text;
+
+	snprintf(text, sizeof(text), "%s", path);
+	for (const char *name; (name = strsep(&rest, "/\\"));)
+		if (fast_import_name_is(name, ".git") || fast_import_name_is(name, "git~1") ||
+		    (S_ISLNK(mode) && fast_import_name_is(name, ".gitmodules")))
+			return 0;
+	if (S_ISREG(mode))
+		return S_IFREG | (mode & S_IXUSR ? 0755 : 0644);
+	return S_ISLNK(mode) ? S_IFLNK : 0;
+}
+
+void fast_import_blob(uint64_t mark, uint64_t size)
+{
+	printf("blob\nmark :%" PRIu64 "\ndata %" PRIu64 "\n", mark, size);
+}
+
+/* Prints a name without the characters that would end it in a commit's header. */
+static void fast_import_word(const char *text)
+{
+	for (; *text; text++)
+		putchar(strchr("<>\n", *text) ? '?' : *text);
+}
+
+/* Prints "ROLE USER <USER@NODE> TIME". A name that was not recorded is not looked up, because the
+ * result would depend on the machine. */
+static void fast_import_person(const char *role, const char *name, uint32_t uid, const char *node,
+			       int64_t time_ns)
+{
+	char number[16];
+
+	snprintf(number, sizeof(number), "%" PRIu32, uid);
+	if (!name[0])
+		name = uid == AUTHOR_NOBODY ? "tallyfs" : number;
+	printf("%s ", role);
+	fast_import_word(name);
+	fputs(" <", stdout);
+	fast_import_word(name);
+	putchar('@');
+	fast_import_word(node[0] ? node : "tallyfs");
+	printf("> %" PRId64 " +0000\n", time_ns > 0 ? time_ns / NS_PER_S : 0);
+}
+
+void fast_import_commit(const struct author *a, int64_t time_ns, const char *message,
+			uint64_t revision)
+{
+	char trailer[48];
+
+	snprintf(trailer, sizeof(trailer), "\n\nTallyfs-Revision: %" PRIu64 "\n", revision);
+	puts("commit refs/heads/main");
+	/* After sudo, the person is the author, and root is the committer. */
+	fast_import_person("author", a->login_uid ? a->login : a->user,
+			   a->login_uid ? a->login_uid : a->uid, a->node, time_ns);
+	fast_import_person("committer", a->user, a->uid, a->node, time_ns);
+	printf("data %zu\n%s%s", strlen(message) + strlen(trailer), message, trailer);
+}
+
+/* Prints a path in C's quotes, and ends the line. */
+static void fast_import_path(const char *path)
+{
+	putchar('"');
+	for (const unsigned char *at = (const unsigned char *)path; *at; at++)
+		printf(*at < ' ' || strchr("\"\\", *at) ? "\\%03o" : "%c", *at);
+	puts("\"");
+}
+
+void fast_import_delete(const char *path)
+{
+	fputs("D ", stdout);
+	fast_import_path(path);
+}
+
+void fast_import_file(const char *path, uint32_t mode, uint64_t mark)
+{
+	printf("M %" PRIo32 " :%" PRIu64 " ", mode, mark);
+	fast_import_path(path);
+}
