@@ -57,6 +57,7 @@ fixture = $(patsubst %.c,$(BUILD)/%,$(shell grep -l 'fixtures/$1"' tests/unit/*/
 $(call fixture,lincheck_object.h,lincheck_object)
 $(call fixture,apply_store.h,apply_store)
 $(call fixture,compact.h,compact mvcc)
+$(call fixture,history.h,history apply_store)
 $(call fixture,mirror_store.h,mirror_store apply_store)
 $(call fixture,mvcc.h,mvcc)
 $(call fixture,page_size.h,page_size)

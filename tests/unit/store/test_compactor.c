@@ -1,169 +1,324 @@
-/* Tests the default retention on a real store, with a simulated clock. */
-#include "tests/unit/fixtures/apply_store.h"
+/* Tests which history the leader deletes, on a real store with a simulated clock. */
+#include "tests/unit/fixtures/history.h"
 
 #include "base/clock.h"
-#include "store/node/server/compactor.h"
+#include "tests/lib/shorthand.h"
 
-#include <poll.h>
+#include <malloc.h>
+#include <sys/param.h>
 
-#define DAY (86400 * SECOND)
-#define MIB (UINT64_C(1) << 20)
+#define USER 1000
 
-struct leader {
-	struct world world;
-	struct store_config config;
-	struct compactor compactor;
-	struct compactor_input in;
+/* Saves "conf" twice, and returns the revision of the version "spring". */
+static uint64_t edit_conf(struct leader *l)
+{
+	const uint64_t spring = save_text(l, "conf", "spring");
+	leader_wait(l, DAY);
+	save_text(l, "conf", "summer");
+	return spring;
+}
+
+/* Saves a file once a day, and returns the first revision. */
+static uint64_t save_daily(struct leader *l, const char *key, int days, size_t bytes)
+{
+	const uint64_t first = mvcc_revision(l->world.m) + 1;
+	for (int i = 0; i < days; i++) {
+		save_noise(l, key, bytes, first + (uint64_t)i);
+		leader_wait(l, DAY);
+	}
+	return first;
+}
+
+static void nothing_is_deleted_for_its_age(void **state)
+{
+	struct leader *l = *state;
+	const uint64_t spring = edit_conf(l);
+	leader_wait(l, 9000 * DAY);
+	leader_settle(l);
+	assert_true(has_content(l, "conf", spring, text("spring")));
+}
+
+static void explicit_retain_deletes_for_age(void **state)
+{
+	struct leader *l = *state;
+	l->config.retain_extra = false;
+	const uint64_t first = save_daily(l, "f", 20, 8);
+	leader_settle(l);
+	assert_int_equal(mvcc_compact_revision(l->world.m), first + 13);
+}
+
+static void a_large_file_pays_for_itself_but_keeps_its_week(void **state)
+{
+	struct leader *l = *state;
+	leader_set_quota(l, 16 * MIB);
+	const uint64_t spring = edit_conf(l), first = save_daily(l, "conf.gz", 30, 256 * KIB);
+	leader_settle(l);
+	assert_true(has_content(l, "conf", spring, text("spring")));
+	/* 7/8 of the budget has room for three versions. The week has seven more. */
+	assert_int_equal(mvcc_key_floor(l->world.m, text("conf.gz")), first + 20);
+	assert_in_range(l->in.stats.used_bytes, 10 * 256 * KIB, 11 * 256 * KIB);
+	assert_int_equal(l->cuts, 1);
+}
+
+static void a_file_that_is_renamed_into_place_needs_one_cut(void **state)
+{
+	struct leader *l = *state;
+	char name[32];
+	leader_set_quota(l, 16 * MIB);
+	for (uint64_t i = 0; i < 30; i++) {
+		snprintf(name, sizeof(name), "sed%u", (unsigned)(i * 7 % 30));
+		save_noise(l, name, 256 * KIB, i);
+		DO(l, .type = COMMAND_RENAME, .key = text(name), .key2 = text("list"));
+		leader_wait(l, DAY);
+	}
+	leader_settle(l);
+	assert_in_range(l->in.stats.used_bytes, 10 * 256 * KIB, 11 * 256 * KIB);
+	assert_int_equal(l->cuts, 1);
+}
+
+static void cheap_names_among_costly_ones_are_spared(void **state)
+{
+	struct leader *l = *state;
+	char name[32];
+	leader_set_quota(l, 16 * MIB);
+	const uint64_t spring = edit_conf(l);
+	for (int i = 0; i < 52; i++) { /* No prefix takes a sixteenth of the budget. */
+		snprintf(name, sizeof(name), "%c.gz", (i < 26 ? 'A' : 'a') + i % 26);
+		save_daily(l, name, 2, 40 * KIB);
+	}
+	leader_settle(l);
+	assert_int_equal(get_error(l, "A.gz", spring + 2), -ENODATA);
+	assert_true(has_content(l, "conf", spring, text("spring")));
+}
+
+static void open_root_to_users(struct leader *l)
+{
+	DO(l, .type = COMMAND_SETATTR, .key = text(""), .set.mask = SET_MODE, .mode = 01777);
+}
+
+static void a_user_cannot_steer_a_cut_onto_a_short_lived_file_of_root(void **state)
+{
+	struct leader *l = *state;
+	char name[32];
+	leader_set_quota(l, 16 * MIB);
+	open_root_to_users(l);
+	const uint64_t note = save_text(l, "note50", "root's");
+	DO(l, .type = COMMAND_UNLINK, .key = text("note50"));
+	l->world.uid = USER;
+	for (uint64_t i = 0; i < 10; i++) {
+		snprintf(name, sizeof(name), "note%c1", (char)('0' + i));
+		save_noise(l, name, 256 * KIB, i);
+		DO(l, .type = COMMAND_UNLINK, .key = text(name));
+	}
+	l->world.uid = ROOT_UID;
+	leader_wait(l, 8 * DAY);
+	leader_settle(l);
+	assert_int_equal(get_error(l, "note01", note + 2), -ENODATA);
+	assert_true(has_content(l, "note50", note, text("root's")));
+}
+
+/* The user puts a cheap name between each two costly ones, all with a long common prefix. */
+static void a_user_cannot_fill_the_table_with_long_names(void **state)
+{
+	struct leader *l = *state;
+	struct writer table = {0};
+	char name[256];
+	leader_set_quota(l, 64 * MIB);
+	l->config.quota = 64 * KIB; /* This makes the budget small. */
+	open_root_to_users(l);
+	const uint64_t spring = edit_conf(l);
+	for (int round = 0; round < 16; round++) {
+		l->world.uid = USER;
+		for (int i = 0; i < 120; i++) {
+			snprintf(name, sizeof(name), "u%0250d", round * 1000 + i);
+			save_text(l, name, "x");
+			if (i % 2)
+				DO(l, .type = COMMAND_UNLINK, .key = text(name));
+		}
+		l->world.uid = ROOT_UID;
+		leader_wait(l, 8 * DAY);
+		save_text(l, "tick", "");
+		leader_settle(l);
+		assert_int_equal(l->compactor.search.error, 0);
+	}
+	mvcc_cuts_below(l->world.m, (struct span){0}, &table);
+	assert_in_range(table.size, 1, CUTS_BYTES_MAX / 2);
+	assert_true(has_content(l, "conf", spring, text("spring")));
+	writer_free(&table);
+}
+
+static void a_full_quota_takes_young_history_of_its_cause(void **state)
+{
+	struct leader *l = *state;
+	leader_set_quota(l, 8 * MIB);
+	const uint64_t spring = edit_conf(l);
+	for (uint64_t i = 0; i < 30; i++)
+		save_noise(l, "dump", 256 * KIB, i);
+	leader_settle(l);
+	assert_in_range(l->in.stats.used_bytes, 5 * MIB, 6 * MIB);
+	assert_true(has_content(l, "conf", spring, text("spring")));
+	assert_int_equal(l->compactions, 0);
+}
+
+static void a_store_that_is_full_of_current_files_keeps_its_small_history(void **state)
+{
+	struct leader *l = *state;
+	leader_set_quota(l, 4 * MIB);
+	const uint64_t spring = edit_conf(l);
+	save_noise(l, "large", 4 * MIB - 128 * KIB, 1);
+	leader_settle(l);
+	assert_true(has_content(l, "conf", spring, text("spring")));
+}
+
+static void a_mixed_cluster_makes_no_cuts_and_compacts_only_when_full(void **state)
+{
+	struct leader *l = *state;
+	l->in.format = MVCC_FORMAT_9;
+	leader_set_quota(l, 8 * MIB);
+	save_daily(l, "dump", 20, 256 * KIB);
+	leader_settle(l);
+	assert_int_equal(mvcc_whole_revision(l->world.m), 0);
+	save_daily(l, "dump", 10, 256 * KIB);
+	leader_settle(l);
+	assert_int_equal(l->cuts, 0);
+	assert_in_range(l->in.stats.used_bytes, 5 * MIB, 7 * MIB);
+}
+
+/* --- Three years --- */
+
+#define YEARS 3
+#define DAYS (YEARS * 365)
+#define PERSONS_FILES 20u
+
+struct years {
+	struct leader *l;
+	unsigned scale;
+	uint64_t saved[DAYS];  /* The revision of the person's save on each day. */
+	int64_t slowest_ns[2]; /* The slowest command, without and with a search or sweep. */
 };
 
-/* Applies a compaction, and waits until it has freed its space. */
-static void submit(void *ctx, const struct command *c, struct store_op *op)
+static void timed(struct years *y, struct command c)
 {
-	struct leader *l = ctx;
-	const int64_t end_ns = clock_mono_ns() + 60 * SECOND;
-	struct mvcc_stats stats = {0};
-	struct command stamped = *c;
+	struct leader *l = y->l;
+	const bool cutting = l->compactor.search.running || mvcc_sweep_is_pending(l->world.m);
+	const int64_t began_ns = clock_mono_ns();
+	leader_run(l, c);
+	y->slowest_ns[cutting] = MAX(y->slowest_ns[cutting], clock_mono_ns() - began_ns);
+}
 
-	stamped.format = MVCC_FORMAT_6;
-	assert_int_equal(run(&l->world, stamped), 0);
-	while (stats.compacted < c->compact.revision) {
-		assert_true(clock_mono_ns() < end_ns);
-		mvcc_compact_soon(l->world.m);
-		poll(NULL, 0, 1);
-		mvcc_stats(l->world.m, &stats);
+#define TIMED(y, ...) timed((y), (struct command){__VA_ARGS__})
+
+/* Saves as `sed -i` does. */
+static void save_by_rename(struct years *y, const char *key, struct span content)
+{
+	char name[32];
+	snprintf(name, sizeof(name), "etc/sed%06x",
+		 (unsigned)(y->l->world.index * 40503 % 0xffffff));
+	TIMED(y, .type = COMMAND_PUT, .key = text(name), .value = content);
+	TIMED(y, .type = COMMAND_RENAME, .key = text(name), .key2 = text(key));
+}
+
+static struct span persons_version(unsigned day, char key[32])
+{
+	const size_t size = day % 4 == 0 ? 6000 : 150;
+	uint8_t *bytes = noise(size, day % PERSONS_FILES);
+	snprintf(key, 32, "etc/conf%u", day % PERSONS_FILES);
+	memcpy(bytes, &day, sizeof(day));
+	return (struct span){bytes, size};
+}
+
+static void put_as_etcd_client(struct years *y, unsigned number)
+{
+	struct writer pair = {0};
+	char key[32];
+	snprintf(key, sizeof(key), "service/member%u", number % 3);
+	writer_string(&pair, key);
+	writer_bytes(&pair, noise(200, number), 200);
+	struct writer txn = txn_of_pairs(&pair);
+	TIMED(y, .type = COMMAND_KV, .value = span_of_writer(&txn));
+	writer_free(&txn);
+	writer_free(&pair);
+}
+
+static void pass_day(struct years *y, unsigned day)
+{
+	const size_t list_bytes = y->scale * 8 * KIB;
+	char key[32];
+	const struct span version = persons_version(day, key);
+	save_by_rename(y, key, version);
+	y->saved[day] = mvcc_revision(y->l->world.m);
+	for (unsigned i = 0; i < y->scale * 4; i++) {
+		const unsigned number = day * y->scale * 4 + i;
+		if (i % 64 == 0)
+			save_by_rename(y, "etc/blocklist",
+				       (struct span){noise(list_bytes, number), list_bytes});
+		TIMED(y, .type = COMMAND_PUT, .key = text("etc/cron.log"),
+		      .value = {noise(number % 50 * 30, day), number % 50 * 30});
+		put_as_etcd_client(y, number);
+		leader_wait(y->l, DAY / y->scale / 4);
+		leader_step(y->l);
 	}
-	op->done(op);
 }
 
-static void leader_start(struct leader *l, bool extra)
+/* Restarts the store, prints its figures, and returns the size of its file. */
+static uint64_t measure(struct years *y, unsigned day)
 {
-	*l = (struct leader){.config = {.retain_ns = 7 * DAY, .retain_extra = extra},
-			     .in = {.now_ns = SECOND, .agreed_ns = 20000 * DAY}};
-	world_make(&l->world);
-	l->compactor = (struct compactor){.config = &l->config,
-					  .mvcc = l->world.m,
-					  .apply = l->world.a,
-					  .submitter = {l, submit}};
+	struct leader *l = y->l;
+	leader_settle(l);
+	const uint64_t running_heap = mallinfo2().uordblks + mallinfo2().hblkhd;
+	const int64_t began_ns = clock_mono_ns();
+	leader_restart(l);
+	print_message("day %4u: revision %7u, %3u cuts, file %6u KiB, used %6u KiB, heap %6u KiB, "
+		      "restart %3u ms\n",
+		      day, (unsigned)mvcc_revision(l->world.m), l->cuts,
+		      (unsigned)(l->in.stats.db_bytes / KIB),
+		      (unsigned)(l->in.stats.used_bytes / KIB), (unsigned)(running_heap / KIB),
+		      (unsigned)((clock_mono_ns() - began_ns) / 1000000));
+	return l->in.stats.used_bytes;
 }
 
-/* Runs the compactor until it has nothing more to do. */
-static void settle(struct leader *l)
+/* With FULL_SCALE=1, the list has 2 MiB and changes 16 times a day, and the log and etcd's client
+ * write 1,024 times a day each. That takes minutes. */
+static void three_years_keep_every_edit_and_level_off(void **state)
 {
-	for (uint64_t index = 0; index != l->world.index;) {
-		index = l->world.index;
-		assert_int_equal(mvcc_flush(l->world.m), 0);
-		mvcc_stats(l->world.m, &l->in.stats);
-		compactor_step(&l->compactor, &l->in);
+	struct years y = {.l = *state, .scale = getenv("FULL_SCALE") ? 256 : 1};
+	uint64_t used[YEARS];
+	char key[32];
+	leader_set_quota(y.l, y.scale > 1 ? 512 * MIB : 32 * MIB);
+	DO(y.l, .type = COMMAND_MKDIR, .key = text("etc"), .mode = 0755);
+	for (unsigned day = 0; day < DAYS; day++) {
+		pass_day(&y, day);
+		if (day % 365 == 364 || (y.scale > 1 && day % 73 == 72))
+			used[day / 365] = measure(&y, day + 1);
+		else if (day % 30 == 0)
+			leader_settle(y.l);
 	}
-}
-
-/* Puts random values into one key at even intervals. */
-static void pass_days(struct leader *l, int days, int puts_per_day, size_t bytes)
-{
-	static uint64_t value[8192], seed = 1;
-
-	for (int i = 1; i <= days * puts_per_day; i++) {
-		l->in.now_ns += DAY / puts_per_day;
-		l->in.agreed_ns += DAY / puts_per_day;
-		for (size_t k = 0; k < bytes / sizeof(seed); k++)
-			value[k] = seed = seed * 6364136223846793005u + 1;
-		assert_int_equal(RUN(&l->world, .type = COMMAND_PUT, .key = text("f"),
-				     .value = {value, bytes}, .time_ns = l->in.agreed_ns),
-				 0);
-		if (i % puts_per_day == 0 || i % 3600 == 0)
-			settle(l);
+	print_message("slowest command: %u us, and %u us during a search or sweep\n",
+		      (unsigned)(y.slowest_ns[0] / 1000), (unsigned)(y.slowest_ns[1] / 1000));
+	for (unsigned day = 0; day < DAYS; day++) {
+		const struct span version = persons_version(day, key);
+		assert_true(has_content(y.l, key, y.saved[day], version));
 	}
+	assert_in_range(used[YEARS - 1], 0, used[0] + used[0] / 3);
+	assert_int_equal(y.l->compactions, 0);
 }
 
-static int days_of_history(struct leader *l)
-{
-	const uint64_t oldest = mvcc_compact_revision(l->world.m);
-	struct mvcc_commit commit;
-
-	assert_int_equal(mvcc_commit_of(l->world.m, oldest < 2 ? 2 : oldest, &commit), 0);
-	return (int)((l->in.agreed_ns - commit.time_ns) / DAY);
-}
-
-static void quiet_store_keeps_a_year_of_history(void **state)
-{
-	struct leader l;
-	(void)state;
-	leader_start(&l, true);
-	pass_days(&l, 375, 3, 3200);
-	assert_int_equal(days_of_history(&l), 365);
-	world_end(&l.world);
-}
-
-/* With FULL_SCALE=1, this is a tiny put every second for three weeks, which takes minutes. */
-static void busy_store_takes_at_most_128_mib_more_than_with_a_week_of_history(void **state)
-{
-	const bool full = getenv("FULL_SCALE");
-	struct leader week, year;
-	(void)state;
-	leader_start(&week, false);
-	leader_start(&year, true);
-	pass_days(&week, full ? 21 : 9, full ? 86400 : 40, full ? 8 : 65536);
-	pass_days(&year, full ? 21 : 60, full ? 86400 : 40, full ? 8 : 65536);
-	print_message("%d MiB for a week, %d MiB for %d days\n",
-		      (int)(week.in.stats.db_bytes / MIB), (int)(year.in.stats.db_bytes / MIB),
-		      days_of_history(&year));
-	assert_int_equal(days_of_history(&week), 7);
-	assert_in_range(days_of_history(&year), full ? 7 : 35, 50);
-	assert_in_range(year.in.stats.db_bytes, 0, week.in.stats.db_bytes + 128 * MIB);
-	world_end(&week.world);
-	world_end(&year.world);
-}
-
-static void history_beyond_a_week_shrinks_before_the_quota_is_near(void **state)
-{
-	struct leader l;
-	(void)state;
-	leader_start(&l, true);
-	l.in.limit = 3 * MIB;
-	pass_days(&l, 40, 1, 65536);
-	assert_in_range(l.in.stats.used_bytes, MIB, 2 * MIB);
-	world_end(&l.world);
-}
-
-static void exceeded_quota_spares_the_last_week_if_older_history_frees_enough(void **state)
-{
-	struct leader l;
-	(void)state;
-	leader_start(&l, true);
-	pass_days(&l, 20, 1, 65536);
-	pass_days(&l, 7, 50, 8);
-	l.in.limit = MIB;
-	settle(&l);
-	assert_int_equal(days_of_history(&l), 7);
-	world_end(&l.world);
-}
-
-static void one_short_disk_reduces_the_history_to_a_week(void **state)
-{
-	struct disk_table disks = {0};
-	struct leader l;
-	(void)state;
-	disk_table_record(&disks, 1, (struct free_space){.left = 300 * MIB, .size = 9000 * MIB},
-			  SECOND);
-	assert_false(disk_table_any_is_short(&disks, SECOND));
-	disk_table_record(&disks, 2, (struct free_space){.left = 200 * MIB, .size = 9000 * MIB},
-			  SECOND);
-	leader_start(&l, true);
-	pass_days(&l, 20, 1, 8);
-	l.in.disk_is_short = disk_table_any_is_short(&disks, SECOND);
-	settle(&l);
-	assert_int_equal(days_of_history(&l), 7);
-	world_end(&l.world);
-}
+#define TEST(name) cmocka_unit_test_setup_teardown(name, leader_setup, leader_teardown)
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(quiet_store_keeps_a_year_of_history),
-		cmocka_unit_test(busy_store_takes_at_most_128_mib_more_than_with_a_week_of_history),
-		cmocka_unit_test(history_beyond_a_week_shrinks_before_the_quota_is_near),
-		cmocka_unit_test(exceeded_quota_spares_the_last_week_if_older_history_frees_enough),
-		cmocka_unit_test(one_short_disk_reduces_the_history_to_a_week),
+		TEST(nothing_is_deleted_for_its_age),
+		TEST(explicit_retain_deletes_for_age),
+		TEST(a_large_file_pays_for_itself_but_keeps_its_week),
+		TEST(a_file_that_is_renamed_into_place_needs_one_cut),
+		TEST(cheap_names_among_costly_ones_are_spared),
+		TEST(a_user_cannot_steer_a_cut_onto_a_short_lived_file_of_root),
+		TEST(a_user_cannot_fill_the_table_with_long_names),
+		TEST(a_full_quota_takes_young_history_of_its_cause),
+		TEST(a_store_that_is_full_of_current_files_keeps_its_small_history),
+		TEST(a_mixed_cluster_makes_no_cuts_and_compacts_only_when_full),
+		TEST(three_years_keep_every_edit_and_level_off),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -126,17 +126,15 @@ static void no_compaction_is_due_over_quota_if_no_history_is_left(void **state)
 	assert_int_equal(retention_due(&r, &rules, &v), 9001);
 }
 
-/* Lack of space has cut the history to one day, or 40 revisions. */
-/* Revision 1 is the empty store, which has no time and therefore looks very old. */
-static void a_new_store_has_no_extra_history_to_delete(void **state)
+static void extra_history_is_never_due(void **state)
 {
 	const struct retention_rules rules = {.retain_ns = SECOND, .quota = 800, .extra = true};
-	const struct retention_view v = {
-		.revision = 50, .by_age = 1, .has_extra = true, .used_bytes = 600};
+	const struct retention_view v = {.revision = 50, .by_age = 40, .used_bytes = 600};
 	(void)state;
 	assert_int_equal(retention_due(&(struct retention){0}, &rules, &v), NOT_DUE);
 }
 
+/* Lack of space has cut the history to one day, or 40 revisions. */
 static void retention_shortfall_clears_when_its_cause_is_gone(void **state)
 {
 	const int64_t day = 86400 * SECOND;
@@ -187,7 +185,7 @@ int main(void)
 		cmocka_unit_test(retention_by_age_compacts_older_revisions),
 		cmocka_unit_test(history_is_compacted_in_steps_near_the_quota),
 		cmocka_unit_test(no_compaction_is_due_over_quota_if_no_history_is_left),
-		cmocka_unit_test(a_new_store_has_no_extra_history_to_delete),
+		cmocka_unit_test(extra_history_is_never_due),
 		cmocka_unit_test(retention_shortfall_clears_when_its_cause_is_gone),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

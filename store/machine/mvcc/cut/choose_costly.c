@@ -32,6 +32,7 @@ struct search {
 struct culprits {
 	uint32_t uid;
 	struct catalog_name **low, **high;
+	uint64_t cost;
 };
 
 static uint32_t costliest_owner(const struct catalog *c)
@@ -52,26 +53,24 @@ static int byte_at(const struct catalog_name *n, size_t depth)
 	return depth < n->key.size ? ((const uint8_t *)n->key.data)[depth] : 0;
 }
 
-/* Narrows the range along its costliest byte, as long as what is left costs at least `least`. */
-static void narrow_to_prefix(struct culprits *c, uint64_t least)
+/* Searches the names in `c`, which share `depth` bytes, for the longest prefixes
+ * that cost at least `least`. *best becomes the costliest of those. So a single costly file is
+ * chosen before a directory of cheap ones, even if that takes more in all. */
+static void find_prefix(const struct culprits *c, size_t depth, uint64_t least,
+			struct culprits *best)
 {
-	for (size_t depth = 0; c->high - c->low > 1; depth++) {
-		struct catalog_name **n = c->low, **const end = c->high;
-		uint64_t most = 0;
-		while (n < end) {
-			struct catalog_name **first = n;
-			uint64_t sum = 0;
-			for (; n < end && byte_at(*n, depth) == byte_at(*first, depth); n++)
-				sum += (*n)->uid == c->uid ? (*n)->cost : 0;
-			if (sum < least || sum <= most)
-				continue;
-			most = sum;
-			c->low = first;
-			c->high = n;
-		}
-		if (most == 0)
-			return;
+	bool narrows = false;
+	for (struct catalog_name **n = c->low; n < c->high && c->high - c->low > 1;) {
+		struct culprits part = {.uid = c->uid, .low = n};
+		for (; n < c->high && byte_at(*n, depth) == byte_at(*part.low, depth); n++)
+			part.cost += (*n)->uid == c->uid ? (*n)->cost : 0;
+		part.high = n;
+		narrows |= part.cost >= least;
+		if (part.cost >= least && part.cost > best->cost)
+			find_prefix(&part, depth + 1, least, best);
 	}
+	if (!narrows)
+		*best = *c;
 }
 
 /* Returns the cost below which a name that has lasted is spared. That is half of the average of
@@ -92,11 +91,14 @@ static uint64_t bystander_limit(const struct culprits *c)
 static void choose_culprits(struct search *s, uint64_t budget)
 {
 	const struct catalog *all = &s->catalog;
-	struct culprits c = {costliest_owner(all), all->names, all->names + all->names_count};
+	const struct culprits owned = {.uid = costliest_owner(all),
+				       .low = all->names,
+				       .high = all->names + all->names_count};
+	struct culprits c = owned;
 	uint64_t limit = 0;
 	/* A user could otherwise fill the table, by putting cheap names between costly ones. */
 	if (!s->crowded || c.uid == 0) {
-		narrow_to_prefix(&c, budget / CULPRIT_SHARE);
+		find_prefix(&owned, 0, budget / CULPRIT_SHARE + 1, &c);
 		limit = bystander_limit(&c);
 	}
 	for (struct catalog_name **at = all->names; at < all->names + all->names_count; at++) {

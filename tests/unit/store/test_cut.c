@@ -1,0 +1,351 @@
+/* Tests what cuts hide and delete, and how a path's history is erased. */
+#include "tests/unit/fixtures/history.h"
+
+#include "base/clock.h"
+#include "store/machine/mvcc/copy.h"
+#include "store/machine/mvcc/dump.h"
+#include "store/machine/mvcc/view.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/mman.h>
+
+#define LARGE (3 * MVCC_BLOCK_BYTES)
+#define SECRET "hunter2-hunter2-hunter2"
+
+static int try_cut(struct leader *l, struct cut c)
+{
+	struct writer list = {0};
+	c.reason = c.reason ? c.reason : CUT_BUDGET;
+	cut_encode(&list, &c);
+	const int error = RUN(&l->world, .type = COMMAND_CUT, .format = MVCC_FORMAT_10,
+			      .value = span_of_writer(&list));
+	writer_free(&list);
+	return error;
+}
+
+static void cut(struct leader *l, const char *start, const char *end, uint64_t from, uint64_t until)
+{
+	assert_int_equal(try_cut(l, (struct cut){text(start), text(end), from, until, 0}), 0);
+}
+
+static const char *table_text(struct leader *l)
+{
+	static char out[512];
+	struct writer list = {0};
+	int size = 0;
+	mvcc_cuts_below(l->world.m, (struct span){0}, &list);
+	struct reader r = reader_over(list.data, list.size);
+	out[0] = '\0';
+	for (struct cut c; cut_next(&r, &c);)
+		size += snprintf(out + size, sizeof(out) - (size_t)size, "%.*s-%.*s:%d-%d ",
+				 (int)c.start.size, (const char *)c.start.data, (int)c.end.size,
+				 (const char *)c.end.data, (int)c.from, (int)c.until);
+	writer_free(&list);
+	return out;
+}
+
+static bool file_has(struct leader *l, struct span bytes)
+{
+	char path[512];
+	struct stat st;
+	snprintf(path, sizeof(path), "%s/data.mdb", l->world.dir);
+	const int fd = open(path, O_RDONLY);
+	assert_int_equal(fstat(fd, &st), 0);
+	void *map = mmap(NULL, (size_t)st.st_size, PROT_READ, MAP_PRIVATE, fd, 0);
+	const bool found = memmem(map, (size_t)st.st_size, bytes.data, bytes.size);
+	munmap(map, (size_t)st.st_size);
+	close(fd);
+	return found;
+}
+
+static bool dump_has(struct leader *l, struct span bytes)
+{
+	struct mvcc_dump *d;
+	struct dump_position at = {0};
+	struct writer all = {0};
+	int more;
+	assert_int_equal(mvcc_dump_open(l->world.m, &d), 0);
+	while ((more = mvcc_dump_read(d, &at, &all)) > 0)
+		continue;
+	assert_int_equal(more, 0);
+	const bool found = memmem(all.data, all.size, bytes.data, bytes.size);
+	mvcc_dump_close(d);
+	writer_free(&all);
+	return found;
+}
+
+static void await_erasure(struct leader *l, enum erasure_state state)
+{
+	const int64_t end_ns = clock_mono_ns() + 60 * SECOND;
+	while (mvcc_erasure(l->world.m).state != state) {
+		assert_true(clock_mono_ns() < end_ns);
+		poll(NULL, 0, 1);
+	}
+}
+
+static void rename_key(struct leader *l, const char *from, const char *to)
+{
+	DO(l, .type = COMMAND_RENAME, .key = text(from), .key2 = text(to));
+}
+
+static void a_cut_hides_the_same_before_and_after_its_sweep(void **state)
+{
+	struct leader *l = *state;
+	struct mvcc_view view;
+	DO(l, .type = COMMAND_MKDIR, .key = text("d"), .mode = 0755);
+	const uint64_t before = save_text(l, "d/other", "stays");
+	const uint64_t first = save_text(l, "d/f", "one"), second = save_text(l, "d/f", "two");
+	const uint64_t end = save_text(l, "d/other", "new");
+	mvcc_view_open(l->world.m, &view); /* It holds the sweep back. */
+	cut(l, "d/f", "d/g", first, end);
+	for (int swept = 0; swept < 3; swept++) {
+		assert_int_equal(mvcc_sweep_is_pending(l->world.m), swept == 0);
+		assert_int_equal(get_error(l, "d/f", before), -ENOENT);
+		assert_int_equal(get_error(l, "d/f", first), -ENODATA);
+		assert_int_equal(get_error(l, "d/file", first), -ENODATA);
+		assert_true(has_content(l, "d/f", second, text("two")));
+		assert_true(has_content(l, "d/other", first, text("stays")));
+		assert_int_equal(list_error(l, "d", before), 0);
+		assert_int_equal(list_error(l, "d", second), -ENODATA);
+		assert_int_equal(list_error(l, "d", end), 0);
+		assert_int_equal(list_error(l, "", second), 0);
+		mvcc_view_close(&view);
+		await_reclaimed(l->world.m);
+		if (swept == 1)
+			leader_restart(l);
+	}
+}
+
+static void a_cut_across_two_subdirectories_hides_their_parent(void **state)
+{
+	struct leader *l = *state;
+	const uint64_t first = save_text(l, "f", "one"), second = save_text(l, "f", "two");
+	cut(l, "a/x", "a0", first, second);
+	assert_int_equal(list_error(l, "", first), 0);
+	cut(l, "b/x", "c/y", first, second);
+	assert_int_equal(list_error(l, "", first), -ENODATA);
+}
+
+static void overlapping_cuts_are_joined_and_compacted_ones_forgotten(void **state)
+{
+	struct leader *l = *state;
+	for (int i = 0; i < 9; i++)
+		save_text(l, "z", "x");
+	cut(l, "b", "d", 3, 5);
+	cut(l, "f", "h", 2, 9);
+	cut(l, "c", "g", 4, 7);
+	assert_string_equal(table_text(l), "b-c:3-5 c-f:2-7 f-h:2-9 ");
+	DO(l, .type = COMMAND_COMPACT, .compact.revision = 5);
+	cut(l, "c", "f", 8, 9);
+	assert_string_equal(table_text(l), "c-h:2-9 ");
+}
+
+static void malformed_cuts_are_refused(void **state)
+{
+	struct leader *l = *state;
+	const uint64_t now = save_text(l, "f", "one");
+	assert_int_equal(try_cut(l, (struct cut){text("b"), text("a"), 1, now, 0}), -EINVAL);
+	assert_int_equal(try_cut(l, (struct cut){text(""), text("a"), 1, now, 0}), -EINVAL);
+	assert_int_equal(try_cut(l, (struct cut){text("a"), text("b"), now, 1, 0}), -EINVAL);
+	assert_int_equal(try_cut(l, (struct cut){text("a"), text("b"), 1, now + 1, 0}), -EINVAL);
+	assert_int_equal(try_cut(l, (struct cut){text("a"), text("b"), 1, now, 9}), -EINVAL);
+	assert_string_equal(table_text(l), "");
+}
+
+static void automatic_cuts_leave_room_for_erasures(void **state)
+{
+	struct leader *l = *state;
+	const uint64_t now = save_text(l, "f", "one");
+	char start[4000] = "", end[4000] = "";
+	struct cut c = {{start, sizeof(start)}, {end, sizeof(end)}, 1, now, CUT_BUDGET};
+	int error = 0;
+	for (end[1] = 1; error == 0; error = try_cut(l, c))
+		end[0] = ++start[0];
+	assert_int_equal(error, -E2BIG);
+	c.reason = CUT_ERASE;
+	assert_int_equal(try_cut(l, c), 0);
+}
+
+static void temporary_files_leave_no_revisions_behind(void **state)
+{
+	struct leader *l = *state;
+	char name[32];
+	const uint64_t first = save_text(l, "conf", "one") + 1;
+	for (int i = 0; i < 100; i++) {
+		snprintf(name, sizeof(name), "tmp%d", i);
+		save_text(l, name, "x");
+		DO(l, .type = COMMAND_UNLINK, .key = text(name));
+	}
+	const int64_t deleted_ns = l->in.agreed_ns - 50000000;
+	const uint64_t end = save_text(l, "last", "x");
+	uint64_t by_time;
+	cut(l, "tmp", "tmq", first, end);
+	await_reclaimed(l->world.m);
+	assert_int_equal(mvcc_last_stored(l->world.m, end - 1), first);
+	assert_int_equal(mvcc_revision_at(l->world.m, deleted_ns, &by_time), 0);
+	assert_int_equal(list_error(l, "", by_time), -ENODATA);
+	assert_true(has_content(l, "conf", by_time, text("one")));
+}
+
+static void note_rename(void *ctx, const struct mvcc_event *e)
+{
+	*(bool *)ctx |= e->type == MVCC_EVENT_RENAME && span_is(e->key, "sedA");
+}
+
+static void a_renamed_file_keeps_its_blocks_and_its_rename(void **state)
+{
+	struct leader *l = *state;
+	bool renamed = false;
+	const uint64_t first = save_noise(l, "sedA", LARGE, 1);
+	rename_key(l, "sedA", "f");
+	const uint64_t end = save_noise(l, "f", LARGE, 2);
+	cut(l, "sed", "see", first, end);
+	await_reclaimed(l->world.m);
+	leader_restart(l);
+	assert_true(has_content(l, "f", first + 1, (struct span){noise(LARGE, 1), LARGE}));
+	struct rev from = {first + 1, 0};
+	assert_int_equal(mvcc_events(l->world.m, &from, 9, note_rename, &renamed), -ENODATA);
+	assert_int_equal(mvcc_past_events(l->world.m, &from, 9, note_rename, &renamed), 0);
+	assert_true(renamed);
+}
+
+static void a_delta_is_unpacked_before_its_base_goes(void **state)
+{
+	struct leader *l = *state;
+	uint8_t *bytes = noise(LARGE, 1);
+	const uint64_t first = save_noise(l, "old", LARGE, 1);
+	rename_key(l, "old", "f");
+	for (int i = 0; i < 2; i++) { /* Each version becomes a delta against the next. */
+		assert_int_equal(mvcc_flush(l->world.m), 0);
+		bytes[i]++;
+		DO(l, .type = COMMAND_PUT, .key = text("f"), .value = {bytes, LARGE});
+	}
+	cut(l, "f", "g", first + 1, mvcc_revision(l->world.m));
+	await_reclaimed(l->world.m);
+	assert_true(has_content(l, "old", first, (struct span){noise(LARGE, 1), LARGE}));
+}
+
+static void a_truncated_file_grows_with_zeros_after_a_cut(void **state)
+{
+	static const uint8_t zeros[LARGE];
+	struct leader *l = *state;
+	const uint64_t first = save_noise(l, "old", LARGE, 1);
+	rename_key(l, "old", "f");
+	save_text(l, "f", "");
+	cut(l, "f", "g", first + 1, save_text(l, "other", "x"));
+	await_reclaimed(l->world.m);
+	DO(l, .type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_SIZE, .set.size = LARGE);
+	assert_true(has_content(l, "f", MVCC_NEWEST, (struct span){zeros, LARGE}));
+}
+
+static void note_name(void *ctx, const struct cut_name *n)
+{
+	sprintf(strchr(ctx, '\0'), "%.*s:%d%s ", (int)n->key.size, (const char *)n->key.data,
+		(int)n->versions, n->remains ? "+" : "");
+}
+
+static void erasing_covers_earlier_names_and_editors_copies(void **state)
+{
+	struct leader *l = *state;
+	struct writer cuts = {0};
+	char names[256] = "";
+	const uint64_t first = save_text(l, "envy", "neighbour");
+	save_text(l, "envy", "new");
+	save_text(l, "sedX", SECRET);
+	rename_key(l, "sedX", "env");
+	save_text(l, ".env.swp", SECRET);
+	DO(l, .type = COMMAND_UNLINK, .key = text(".env.swp"));
+	save_text(l, "env~", "harmless");
+	const uint64_t now = save_text(l, "env", "fixed");
+	assert_int_equal(cuts_for_path(l->world.m, text("env"), now, &cuts, note_name, names), 0);
+	assert_string_equal(names, ".env.swp:1 env:1 env~:0+ sedX:1 ");
+	assert_int_equal(cuts_for_path(l->world.m, text("en"), now, &cuts, NULL, NULL), -ENOENT);
+	assert_int_equal(mvcc_flush(l->world.m), 0);
+	assert_true(file_has(l, text(SECRET)));
+	erase_path(l, "env");
+	await_erasure(l, ERASURE_DONE);
+	assert_false(file_has(l, text(SECRET)));
+	assert_true(has_content(l, "envy", first, text("neighbour")));
+	writer_free(&cuts);
+}
+
+static void an_open_file_delays_the_erasure_but_stays_out_of_snapshots(void **state)
+{
+	struct leader *l = *state;
+	uint8_t secret[64], read[64];
+	struct record open;
+	memcpy(secret, noise(LARGE, 1), sizeof(secret));
+	const struct span bytes = {secret, sizeof(secret)};
+	save_noise(l, "key", LARGE, 1);
+	assert_int_equal(mvcc_get(l->world.m, text("key"), MVCC_NEWEST, &open), 0);
+	save_noise(l, "key", LARGE, 2);
+	assert_int_equal(mvcc_flush(l->world.m), 0);
+	assert_true(dump_has(l, bytes));
+	erase_path(l, "key");
+	await_erasure(l, ERASURE_PINNED);
+	assert_int_equal(mvcc_read(l->world.m, &open, 0, read, sizeof(read)), sizeof(read));
+	assert_memory_equal(read, secret, sizeof(read));
+	assert_false(dump_has(l, bytes));
+	record_done(&open);
+	await_erasure(l, ERASURE_DONE);
+	assert_false(file_has(l, bytes));
+}
+
+static void an_erasure_continues_after_a_restart(void **state)
+{
+	struct leader *l = *state;
+	struct mvcc_view view;
+	save_text(l, "env", SECRET);
+	save_text(l, "env", "fixed");
+	mvcc_view_open(l->world.m, &view); /* It holds the sweep back. */
+	erase_path(l, "env");
+	assert_int_equal(mvcc_flush(l->world.m), 0);
+	assert_int_equal(mvcc_erasure(l->world.m).state, ERASURE_SWEEPING);
+	assert_true(file_has(l, text(SECRET)));
+	leader_restart(l);
+	await_erasure(l, ERASURE_DONE);
+	assert_false(file_has(l, text(SECRET)));
+}
+
+static void compaction_frees_the_blocks_of_a_file_whose_last_name_was_cut(void **state)
+{
+	struct leader *l = *state;
+	const int64_t end_ns = clock_mono_ns() + 60 * SECOND;
+	struct mvcc_stats stats;
+	const uint64_t first = save_noise(l, "f", MIB, 1);
+	rename_key(l, "f", "trash");
+	DO(l, .type = COMMAND_UNLINK, .key = text("trash"));
+	const uint64_t end = save_text(l, "other", "x");
+	cut(l, "trash", "trasi", first + 1, end);
+	await_reclaimed(l->world.m);
+	assert_true(has_content(l, "f", first, (struct span){noise(MIB, 1), MIB}));
+	DO(l, .type = COMMAND_COMPACT, .compact.revision = end);
+	do {
+		assert_true(clock_mono_ns() < end_ns);
+		poll(NULL, 0, 1);
+		mvcc_stats(l->world.m, &stats);
+	} while (stats.used_bytes > MIB / 2);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, leader_setup, leader_teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(a_cut_hides_the_same_before_and_after_its_sweep),
+		TEST(a_cut_across_two_subdirectories_hides_their_parent),
+		TEST(overlapping_cuts_are_joined_and_compacted_ones_forgotten),
+		TEST(malformed_cuts_are_refused),
+		TEST(automatic_cuts_leave_room_for_erasures),
+		TEST(temporary_files_leave_no_revisions_behind),
+		TEST(a_renamed_file_keeps_its_blocks_and_its_rename),
+		TEST(a_delta_is_unpacked_before_its_base_goes),
+		TEST(a_truncated_file_grows_with_zeros_after_a_cut),
+		TEST(erasing_covers_earlier_names_and_editors_copies),
+		TEST(an_open_file_delays_the_erasure_but_stays_out_of_snapshots),
+		TEST(an_erasure_continues_after_a_restart),
+		TEST(compaction_frees_the_blocks_of_a_file_whose_last_name_was_cut),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
