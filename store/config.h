@@ -57,7 +57,7 @@ struct store_config {
 	int64_t retain_ns; /* History is retained for this duration. With 0, age sets no limit. */
 	/* This many revisions are retained. With 0, their number sets no limit. */
 	uint64_t retain_revisions;
-	/* History older than retain_ns stays for up to a year, while it is cheap (retention.h). */
+	/* History older than retain_ns stays, within a budget (retention.h). */
 	bool retain_extra;
 	/* The key that encrypts traffic, borrowed until store_close. With NULL, only loopback is
 	 * allowed. */

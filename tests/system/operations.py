@@ -480,9 +480,13 @@ def back_up():
 
 
 def delete_history():
-    n[1].run("echo password >/etc/shared/oops; echo x >/etc/shared/oops")
+    n[1].run("""cd /etc/shared; echo password >oops; echo x >oops
+                mkdir -p app; echo password >app/env; echo x >app/env""")
+    follow("history: Erase a secret")
+    n[2].prints("cat /etc/shared/app/env@/*", "x")
     n[2].prints("cat /etc/shared/oops@-1", "password")
-    follow("disk-space: Delete history now")
+    n[1].run("rm -r /etc/shared/app")
+    follow("history: Delete all history")
     n[2].prints("cat /etc/shared/oops@/*", "x")
     share(1, 2, 3)
 

@@ -42,7 +42,7 @@ static const struct guess command_guesses[] = {
 	{" set write edit ", "save in the mount, or use put KEY VALUE"},
 	{" rm delete ", "use tallyctl del KEY"},
 	{" tail follow ", "use tallyctl watch KEY"},
-	{" gc prune vacuum defrag compaction ", "see tallyctl help disk-space"},
+	{" gc prune vacuum defrag compaction ", "see tallyctl help history"},
 	{" lock unlock elect lslocks ", "use tallyctl locks, or help tasks/locks"},
 	{" uninit deinit unjoin destroy ", "see tallyctl help leave"},
 	{" txn user role auth ", "use etcdctl; see tallyctl help etcd"},

@@ -125,7 +125,11 @@ static uint64_t cut_oldest(struct search *s, uint64_t wanted)
 	}
 	for (size_t i = 0; i < s->catalog.names_count; i++) {
 		struct catalog_name *n = s->catalog.names[i];
-		n->until_max = MAX(n->until_max, n->chosen ? until : 0);
+		if (!n->chosen)
+			continue;
+		n->until_max = MAX(n->until_max, until);
+		if (s->crowded && n->first < until)
+			n->until = MAX(n->until, until);
 	}
 	return freed;
 }
