@@ -485,7 +485,7 @@ def delete_history():
     follow("history: Erase a secret")
     n[2].prints("cat /etc/shared/app/env@/*", "x")
     n[2].prints("cat /etc/shared/oops@-1", "password")
-    n[1].run("rm -r /etc/shared/app")
+    n[1].run("rm /etc/shared/app/env")
     follow("history: Delete all history")
     n[2].prints("cat /etc/shared/oops@/*", "x")
     share(1, 2, 3)

@@ -165,6 +165,11 @@ static bool health_says(struct cluster *c, int node, const char *words)
 	return node_field(c, node, "health", health, sizeof(health)) && strstr(health, words);
 }
 
+static bool version_is_deleted(void *version)
+{
+	return access(version, F_OK) != 0 && errno == ENODATA;
+}
+
 static void quota_compacts_history_and_refuses_only_live_data(void **state)
 {
 	(void)state;
@@ -180,9 +185,10 @@ static void quota_compacts_history_and_refuses_only_live_data(void **state)
 		uint64_t bytes = node_number(c, N1, "db_bytes");
 		most = bytes > most ? bytes : most;
 		if (i >= 12 && i % 4 == 3) {
-			struct revision_wait w = {c, "compact_revision",
-						  node_number(c, N1, "revision") - 8};
-			assert_true(wait_until(field_has_reached_revision, &w, CLUSTER_WAIT_MS));
+			const char *old =
+				path("%s/f@%llu", m,
+				     (unsigned long long)node_number(c, N1, "revision") - 9);
+			assert_true(wait_until(version_is_deleted, (void *)old, CLUSTER_WAIT_MS));
 		}
 	}
 	note("quota=8M, 80M of versions: the store's file is %llu bytes at most",

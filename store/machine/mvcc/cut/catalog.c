@@ -55,6 +55,8 @@ static void follow_name(struct catalog *c, size_t at, const struct record_outlin
 	struct catalog_version *before = n->first != UINT64_MAX ? &c->versions[n->last] : NULL;
 	if (before && !before->deletion)
 		before->end = v->main;
+	if (before && ++c->replaced == c->replaced_max)
+		c->horizon = v->main;
 	if (!before || before->deletion)
 		n->born_ns = r->time_ns;
 	if (!v->deletion)

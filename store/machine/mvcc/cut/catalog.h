@@ -45,6 +45,9 @@ struct catalog {
 	struct mvcc *m;
 	uint64_t horizon;
 	const atomic_bool *cancelled;
+	/* Unless this is 0, the horizon is lowered once so many versions have been replaced. */
+	size_t replaced_max;
+	size_t replaced;
 	struct catalog_name **names; /* They are in the order of their keys. */
 	size_t names_count;
 	struct catalog_version *versions; /* They are in the order of their revisions. */
@@ -53,7 +56,7 @@ struct catalog {
 	struct arena memory;
 };
 
-/* Reads the catalog. The caller sets the first three fields, and always calls catalog_free. */
+/* Reads the catalog. The caller sets the first four fields, and always calls catalog_free. */
 int catalog_read(struct catalog *c);
 /* Adds the blocks to the costs of the versions that read them last, and sums up each name. */
 int catalog_count_costs(struct catalog *c);

@@ -17,6 +17,7 @@
 /* A cut frees this share of the budget beyond the excess, so that cuts are rare. */
 #define SLACK_SHARE 8u
 /* What these limits leave over is up to the next search. */
+#define VERSIONS_MAX (1u << 21) /* They take 160 MB of memory, and twice the largest budget. */
 #define ROUNDS_MAX 32u
 #define LIST_BYTES_MAX (32u << 10)
 
@@ -185,10 +186,9 @@ static void choose_for_goal(struct search *s, const struct cut_goal *goal)
 	const uint64_t target = goal->shortage > 0
 					? MAX(goal->budget, sub_or_zero(total, goal->shortage))
 					: goal->budget - goal->budget / SLACK_SHARE;
-	/* Once the limit is met, the slack is no reason to take another path's history. */
-	const uint64_t limit = MAX(goal->budget, target + goal->shortage / 2);
-	const uint64_t first_limit = goal->shortage > 0 ? target : limit;
-	for (unsigned round = 0; round < ROUNDS_MAX && total > (round ? limit : first_limit);
+	/* The target has some slack, which is no reason to take the history of a further path. */
+	const uint64_t enough = MAX(goal->budget, target + goal->shortage / 2);
+	for (unsigned round = 0; round < ROUNDS_MAX && total > (round ? enough : goal->budget);
 	     round++) {
 		choose_culprits(s, goal->budget);
 		total -= cut_oldest(s, total - target);
@@ -198,8 +198,10 @@ static void choose_for_goal(struct search *s, const struct cut_goal *goal)
 
 int cuts_for_goal(struct mvcc *m, const struct cut_goal *goal, struct writer *out)
 {
-	struct search s = {
-		.catalog = {.m = m, .horizon = goal->horizon, .cancelled = goal->cancelled}};
+	struct search s = {.catalog = {.m = m,
+				       .horizon = goal->horizon,
+				       .cancelled = goal->cancelled,
+				       .replaced_max = VERSIONS_MAX}};
 	struct writer list = {0};
 	mvcc_cuts_below(m, (struct span){0}, &list);
 	s.crowded = list.size > CUTS_BYTES_MAX / 2;
