@@ -1,8 +1,9 @@
 /* view.h: reads of several revisions that compaction cannot interrupt.
  *
  * A view can read every revision from its `floor` on, which is the whole revision (cut.h) at the
- * time of mvcc_view_open. A later compaction or cut deletes nothing until the view is closed, so close views
- * within seconds. Only a snapshot that replaces the store can take revisions away from a view.
+ * time of mvcc_view_open. A later compaction or cut deletes nothing until the view is closed, so
+ * close views within seconds. Only a snapshot that replaces the store can take revisions away from
+ * a view.
  *
  * Revisions here are never 0 and never in the future. Errors are those of mvcc.h. Any thread may
  * use a view, except between mvcc_begin and mvcc_end. */

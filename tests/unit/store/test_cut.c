@@ -241,8 +241,8 @@ static void a_truncated_file_grows_with_zeros_after_a_cut(void **state)
 
 static void note_name(void *ctx, const struct cut_name *n)
 {
-	sprintf(strchr(ctx, '\0'), "%.*s:%d%s ", (int)n->key.size, (const char *)n->key.data,
-		(int)n->versions, n->remains ? "+" : "");
+	snprintf(strchr(ctx, '\0'), 64, "%.*s:%d%s ", (int)n->key.size, (const char *)n->key.data,
+		 (int)n->versions, n->remains ? "+" : "");
 }
 
 static void erasing_covers_earlier_names_and_editors_copies(void **state)

@@ -34,7 +34,8 @@ struct catalog_version {
 	struct catalog_name *name;
 	uint64_t ino;
 	uint64_t main;
-	/* The earliest end of a cut that deletes it, or STILL_CURRENT if that is past the horizon. */
+	/* The earliest end of a cut that deletes it, or STILL_CURRENT if that is past the
+	 * horizon. */
 	uint64_t end;
 	uint64_t cost; /* The bytes that deleting it would free. */
 	bool deletion, directory, has_blocks;

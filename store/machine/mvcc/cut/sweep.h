@@ -60,8 +60,8 @@ struct sweep_pass {
 
 struct sweep {
 	struct sweep_pass pass;
-	/* The serial and the end of the table in the last LMDB commit, and the compact revision when
-	 * that table was committed. */
+	/* The serial and the end of the table in the last LMDB commit, and the compact revision
+	 * when that table was committed. */
 	uint64_t committed_serial;
 	uint64_t committed_until;
 	uint64_t committed_compact_rev;

@@ -1,6 +1,7 @@
 /* restore.c: after a salvage has dropped corrupt records, older versions become current again.
  * Their blocks may be deltas ("packed") against blocks of the lost versions, which compaction could
- * delete. So this file rewrites them in full. A sweep needs the same for the bases that it deletes. */
+ * delete. So this file rewrites them in full. A sweep needs the same for the bases that it
+ * deletes. */
 #include "store/machine/mvcc/index.h"
 #include "store/machine/mvcc/pack/entry.h"
 
