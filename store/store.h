@@ -235,7 +235,8 @@ struct store_status {
 	uint64_t applied_index;
 	uint64_t keys;
 	uint64_t db_bytes;
-	uint64_t used_bytes; /* The part of db_bytes that is in use. The rest is free pages. */
+	uint64_t used_bytes;    /* The part of db_bytes that is in use. The rest is free pages. */
+	uint64_t history_bytes; /* The part in use that current files don't need, roughly. */
 	/* History below this revision has been deleted. The value follows compact_revision with a
 	 * delay. */
 	uint64_t deleted_revision;

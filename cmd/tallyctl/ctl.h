@@ -153,6 +153,8 @@ int ctl_adopt(struct ctl *ctl);
 int ctl_unadopt(struct ctl *ctl);
 int ctl_pull(struct ctl *ctl);
 int ctl_compact(struct ctl *ctl);
+/* Runs the form of `compact` that has a PATH. ctl_compact has resolved its REV. */
+int ctl_compact_path(struct ctl *ctl, uint64_t revision);
 int ctl_backup(struct ctl *ctl);
 int ctl_snapshot(struct ctl *ctl);
 /* Makes the data directory of a new cluster from a snapshot or backup, with a progress bar. */

@@ -122,6 +122,8 @@ static const char *argument_name(const struct ctl_command *c, struct ctl_form *f
 	if (!form->action[0] && (c->path == MARK_PATH_OR_REVISION_LAST ||
 				 (c->path == MARK_PATH_FIRST && position == 1)))
 		return "PATH";
+	if (c->path == MARK_PATH_AFTER_REVISION && position == 2)
+		return "PATH";
 	if (c->path == MARK_COPY)
 		return "FILE";
 	while (position > 0 && (name = strsep(&rest, " ")))

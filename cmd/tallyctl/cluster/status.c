@@ -328,9 +328,10 @@ static bool status_fetch(struct ctl *ctl, struct client_call *call, struct overv
 int status_unreachable(const struct ctl_options *o)
 {
 	if (o->json)
-		ctl_json_print_line(json_pack("{s:s, s:[], s:n, s:n, s:n, s:[]}", "verdict",
+		ctl_json_print_line(json_pack("{s:s, s:[], s:n, s:n, s:n, s:[], s:n}", "verdict",
 					      verdicts[VERDICT_DOWN].name, "pending_rollbacks",
-					      "cluster_id", "node", "leader", "members"));
+					      "cluster_id", "node", "leader", "members",
+					      "history_bytes"));
 	return verdicts[VERDICT_DOWN].exit_status;
 }
 
@@ -383,6 +384,22 @@ static void status_rollbacks(struct ctl *ctl, struct client_call *call, json_t *
 		ctl_status_field(call->response.text, "unconfirmed", revisions, sizeof(revisions));
 	for (uint64_t revision; (revision = strtoull(at, &at, 10)) != 0;)
 		status_rollback(call->response.text, revision, list);
+}
+
+/* Shows the size of the history from the response that status_rollbacks has left, or sets it in
+ * `object` unless that is NULL. Version 0.8.0 does not report it. */
+static void status_history(const struct client_call *call, json_t *object)
+{
+	char digits[24], size[QUANTITY_TEXT_BYTES];
+	uint64_t bytes = 0;
+
+	ctl_status_field(call->response.text, "history_bytes", digits, sizeof(digits));
+	const bool known = ctl_number_parse(digits, &bytes);
+	if (object)
+		json_object_set_new(object, "history_bytes",
+				    known ? ctl_json_u64(bytes) : json_null());
+	else if (known)
+		printf("\nThe history takes about %s.\n", quantity_size_text(bytes, size));
 }
 
 /* Returns true if a copy or a mirror serves wrong files, and then writes one sentence about it. */
@@ -445,9 +462,11 @@ static int status_print(struct ctl *ctl, int endpoint, struct overview *v)
 	} else if (json) {
 		json_object_update_new(object, status_json(v, &mirrors));
 		status_rollbacks(ctl, &call, rollbacks);
+		status_history(&call, object);
 	} else {
 		status_table(v, &mirrors);
 		status_rollbacks(ctl, &call, NULL);
+		status_history(&call, NULL);
 	}
 	if (json && status == CTL_DONE)
 		ctl_json_print_line(json_incref(object));

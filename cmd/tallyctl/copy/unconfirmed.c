@@ -4,6 +4,7 @@
 #include "cmd/tallyctl/copy/unconfirmed.h"
 
 #include "base/alloc.h"
+#include "cmd/tallyctl/tree/cuts.h"
 #include "store/machine/history/change.h"
 
 #include <stdlib.h>
@@ -85,8 +86,9 @@ static void search_walk(struct search *s, struct span key, bool selects)
 	struct writer query = {0};
 
 	writer_u32(&query, 0); /* The offset within a revision. */
-	writer_u64(&query, 0); /* No oldest time, and no oldest revision. */
-	writer_u64(&query, 0);
+	writer_u64(&query, 0); /* No oldest time. */
+	/* Before the end of a cut, the source can't be listed, as after a compaction. */
+	writer_u64(&query, cuts_end_below(s->ctl, key) + 1);
 	r.value = span_of_writer(&query);
 	for (int page = 0; page < PAGES_MAX && r.rev && s->status == CTL_DONE; page++) {
 		struct client_call call = {.endpoint = CLIENT_ANY};

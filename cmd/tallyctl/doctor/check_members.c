@@ -93,6 +93,12 @@ static void check_health(struct findings *f, const struct overview_member *m)
 	const enum health_code code = m->report.health_code;
 
 	check_keeper(f, m->who.name, code, health);
+	if (code == HEALTH_ERASING) {
+		findings_add(f, FINDING_WARNING, "history", "%s: %s", m->who.name,
+			     health_warning_text(health));
+		findings_remedy(f, "restart the programs there that have the file open, or free "
+				   "disk space; the node then finishes by itself");
+	}
 	if (!health[0] || health_is_ok(code))
 		return;
 	bool passes = code == HEALTH_CATCHING_UP;
@@ -136,21 +142,40 @@ static void check_version(struct findings *f, const struct overview_member *self
 			   "restart one node at a time");
 }
 
-/* Compares two members' mount options. Both lists name the same options in the same order. The
- * last is `handover`, which may differ. */
+/* Returns an option of `m` as its user has written it. The default is reported as retain=7d, and
+ * must stay so for a comparison with version 0.8.0, which does not tell the two apart. */
+static struct span option_as_given(struct span option, const struct overview_member *m,
+				   const struct overview_member *other)
+{
+	const bool is_default = span_equal(option, span_of_string("retain=7d")) &&
+				strstr(m->report.options, "retain_extra=1") &&
+				strstr(other->report.options, "retain_extra=");
+
+	return is_default ? span_of_string("no retain=") : option;
+}
+
+/* Compares two members' mount options. Both lists name the same options in the same order. They
+ * are compared up to `handover`, which may differ. */
 static void check_options(struct findings *f, const struct overview_member *self,
 			  const struct overview_member *m)
 {
 	const char *ours = self->report.options, *theirs = m->report.options;
 
 	while (*ours && *theirs && strncmp(ours, "handover=", strlen("handover=")) != 0) {
-		int our_size = (int)strcspn(ours, ","), their_size = (int)strcspn(theirs, ",");
-		if (our_size != their_size || memcmp(ours, theirs, (size_t)our_size) != 0) {
+		const size_t our_size = strcspn(ours, ","), their_size = strcspn(theirs, ",");
+		const struct span our = option_as_given((struct span){ours, our_size}, self, m);
+		const struct span their =
+			option_as_given((struct span){theirs, their_size}, m, self);
+		if (!span_equal(our, their)) {
 			findings_add(f, FINDING_FAULT, "options", "%s has %.*s, but %s has %.*s",
-				     m->who.name, their_size, theirs, self->who.name, our_size,
-				     ours);
-			findings_remedy(f, "set the same value on all members, and restart one "
-					   "node at a time");
+				     m->who.name, (int)their.size, (const char *)their.data,
+				     self->who.name, (int)our.size, (const char *)our.data);
+			findings_remedy(f,
+					"set the same value on all members, and restart one "
+					"node at a time%s",
+					strncmp(ours, "retain=", strlen("retain=")) == 0
+						? "; until then, the longest applies"
+						: "");
 		}
 		ours += our_size + (ours[our_size] == ',');
 		theirs += their_size + (theirs[their_size] == ',');

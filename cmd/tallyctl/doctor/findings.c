@@ -77,11 +77,14 @@ void findings_skip(struct findings *f, const char *checks, const char *why)
 			findings_add(f, FINDING_SKIPPED, check, "%s", why);
 }
 
-static void findings_print_level(const struct findings *f, enum finding_level level)
+/* Prints the findings of one level. Unless all are wanted, only those with a remedy count below
+ * FINDING_WARNING. */
+static void findings_print_level(const struct findings *f, enum finding_level level, bool all)
 {
 	for (size_t i = 0; i < json_array_size(f->list); i++) {
 		const json_t *one = json_array_get(f->list, i);
-		if (strcmp(finding_field(one, "result"), level_names[level]) != 0)
+		if (strcmp(finding_field(one, "result"), level_names[level]) != 0 ||
+		    !(all || level >= FINDING_WARNING || finding_field(one, "remedy")))
 			continue;
 		printf("%s%-7s%s  %-9s  ", colour_code(level_colours[level]), level_names[level],
 		       colour_code(COLOUR_NONE), finding_field(one, "check"));
@@ -113,9 +116,8 @@ void findings_print(struct findings *f, bool json, bool verbose)
 					      "warnings", (int)f->warnings, "findings", f->list));
 		return;
 	}
-	for (enum finding_level level = all ? FINDING_OK : FINDING_WARNING; level <= FINDING_FAULT;
-	     level++)
-		findings_print_level(f, level);
+	for (enum finding_level level = FINDING_OK; level <= FINDING_FAULT; level++)
+		findings_print_level(f, level, all);
 	if (!all)
 		findings_print_summary(f);
 	json_decref(f->list);

@@ -16,7 +16,7 @@ struct findings {
 /* Adds a result. `check` is one word that names its subject, such as "clocks". */
 void findings_add(struct findings *f, enum finding_level level, const char *check,
 		  const char *format, ...) __attribute__((format(printf, 4, 5)));
-/* Says how to fix the fault or warning that was added last. */
+/* Says how to fix the fault or warning that was added last. It turns an "ok" into a notice. */
 void findings_remedy(struct findings *f, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 /* Records that `check` has passed, with the message `text`, unless it already has a result. */
@@ -25,7 +25,7 @@ void findings_pass(struct findings *f, const char *check, const char *text);
  * names in `checks` are separated by spaces. */
 void findings_skip(struct findings *f, const char *checks, const char *why);
 /* Prints the results on stdout. The faults come last, where a terminal still shows them. Without
- * `verbose`, a terminal gets only the warnings, the faults and a summary. */
+ * `verbose`, a terminal gets only the notices, the warnings, the faults and a summary. */
 void findings_print(struct findings *f, bool json, bool verbose);
 
 #endif

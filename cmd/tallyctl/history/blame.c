@@ -3,6 +3,7 @@
 #include "base/alloc.h"
 #include "cmd/lib/line_diff.h"
 #include "cmd/tallyctl/tree/diff.h"
+#include "cmd/tallyctl/tree/cuts.h"
 #include "cmd/tallyctl/history/rename.h"
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/revision_arg.h"
@@ -141,8 +142,10 @@ static int blame_run(struct blame *b)
 					      .author.uid = AUTHOR_NOBODY};
 	if (status == CTL_DONE)
 		blame_print(b, &oldest);
-	if (status == CTL_DONE && b->open > 0 && c->time_ns == 0 && !b->ctl->options->json)
+	if (status == CTL_DONE && b->open > 0 && c->time_ns == 0 && !b->ctl->options->json) {
 		changes_note_start(b->ctl);
+		cuts_note(b->ctl, c->key);
+	}
 	return status;
 }
 

@@ -16,6 +16,7 @@
 #include "base/escape.h"
 #include "base/hash_table.h"
 #include "cmd/tallyctl/history/changes.h"
+#include "cmd/tallyctl/tree/cuts.h"
 #include "cmd/tallyctl/history/fast_import.h"
 #include "cmd/tallyctl/history/replay.h"
 #include "cmd/tallyctl/locate/locate.h"
@@ -388,7 +389,7 @@ static int export_run(struct exporter *x)
 		status = export_saves(x);
 	if (status == CTL_DONE)
 		status = listing_fetch(x->ctl, x->path, x->end, 0, &tree);
-	if (status == CTL_DONE && !tree.exists && !x->names)
+	if (status == CTL_DONE && !tree.exists && !x->names && !cuts_end_below(x->ctl, x->path))
 		status = ctl_refuse(
 			"%s: no such path is in the history: tallyctl log lists all paths",
 			x->ctl->location->typed);
@@ -400,6 +401,7 @@ static int export_run(struct exporter *x)
 	if (ferror(stdout) || puts(FAST_IMPORT_END) == EOF || fflush(stdout) != 0)
 		return CTL_REFUSED; /* main reports the error. */
 	changes_note_start(x->ctl);
+	cuts_note(x->ctl, x->path);
 	ctl_message("git can't hold owners, modes other than the executable bit, extended "
 		    "attributes, hard links, empty directories, devices, or names such as .git");
 	ctl_message("private files are included, so protect the stream and the repository");

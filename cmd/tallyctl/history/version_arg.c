@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "base/shell_word.h"
 #include "cmd/tallyctl/history/changes.h"
+#include "cmd/tallyctl/tree/cuts.h"
 #include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "fs/inode/path.h"
@@ -97,6 +98,7 @@ static int count_back(struct ctl *ctl, struct span path, uint64_t steps, uint64_
 	changes_done(&page);
 	if (status != CTL_DONE || found == steps)
 		return status;
+	cuts_note(ctl, page.path);
 	return ctl_refuse("%.300s: found no version -%" PRIu64
 			  ": choose a revision from `tallyctl log`",
 			  ctl->location->whole_path, steps);

@@ -226,6 +226,8 @@ static char **marked_argument(struct ctl_options *o, enum ctl_path_mark mark, in
 
 	if (mark == MARK_NONE || mark == MARK_COPY || count < (second ? 2 : 1))
 		return NULL;
+	if (mark == MARK_PATH_AFTER_REVISION)
+		return count > 1 ? &o->args[2] : NULL;
 	if (mark == MARK_PATH_AND_REVISION)
 		put_path_first(&o->args[1]);
 	if (second)
@@ -449,13 +451,14 @@ int ctl_locate(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max
 			 below, *below ? "/" : "");
 	}
 	bool is_path = mark != MARK_KEY_FIRST;
-	s.takes_copies =
-		only_reads || mark == MARK_PATH_OR_REVISION_LAST || mark == MARK_PATH_AND_REVISION;
+	s.takes_copies = only_reads || mark == MARK_PATH_OR_REVISION_LAST ||
+			 mark == MARK_PATH_AND_REVISION || mark == MARK_PATH_AFTER_REVISION;
 	int status = argument ? translate(&s, argument, is_path) : translate_all_only(&s);
 	if (mark == MARK_COPY ||
 	    (mark == MARK_PATH_SECOND && !argument && strcmp(o->args[1], "confirm") != 0))
 		take_copy(&s, o->args[1]);
-	if (status == CTL_DONE && s.takes_copies && !only_reads)
+	if (status == CTL_DONE && s.takes_copies && !only_reads &&
+	    (mark != MARK_PATH_AFTER_REVISION || out->also_local))
 		status = refuse_local_path(&s);
 	if (status == CTL_DONE)
 		status = choose_endpoints(&s);

@@ -23,6 +23,8 @@ enum ctl_path_mark {
 	MARK_PATH_OR_REVISION_LAST,
 	/* The two arguments are a PATH and a revision or -N. ctl_locate puts the PATH first. */
 	MARK_PATH_AND_REVISION,
+	/* The second argument, if any, is a PATH. In a copy, it means the shared file. */
+	MARK_PATH_AFTER_REVISION,
 	/* The first argument is a local path, and stays one. Its copy, if any, selects the node. */
 	MARK_COPY,
 };

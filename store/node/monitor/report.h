@@ -92,6 +92,14 @@ uint64_t store_certificate_expiry(struct store *s);
 struct link_report member_report_link(const struct member_report *r, uint64_t id);
 /* Fills r->options from the node's settings. */
 void member_report_set_options(struct member_report *r, const struct store_config *config);
+/* A member's retain=. The fields are those of struct store_config. All 0 means no limit. */
+struct retain_option {
+	int64_t ns;
+	uint64_t revisions;
+	bool extra;
+};
+/* Reads retain= from r->options. Version 0.8.0 reports its default as 7d, so that counts as it. */
+struct retain_option member_report_retain(const struct member_report *r);
 
 /* Returns the entry of the node that has collected the overview. */
 const struct overview_member *overview_self(const struct overview *v);

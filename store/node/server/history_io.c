@@ -3,7 +3,9 @@
 
 #include "base/clock.h"
 #include "base/escape.h"
+#include "base/numbers.h"
 #include "store/machine/mvcc/cost.h"
+#include "store/machine/mvcc/cut.h"
 #include "store/machine/mvcc/leap.h"
 #include "store/machine/state/draft.h"
 #include "store/node/server/internal.h"
@@ -14,6 +16,8 @@
 
 /* writer_line cuts a line at 511 bytes, so a longer path is shortened visibly. */
 #define PATH_BYTES_MAX 440u
+/* An erasure usually takes a few seconds, and is not worth a warning until then. */
+#define ERASURE_PATIENCE_NS (20 * NS_PER_S)
 
 int64_t history_age_ns(struct mvcc *m)
 {
@@ -62,6 +66,47 @@ enum health_code history_health(struct store *s, char out[STORE_HEALTH_BYTES])
 	return h.early.limit == h.early.quota ? HEALTH_HISTORY_QUOTA : HEALTH_HISTORY_DISK;
 }
 
+void history_watch_erasure(struct store *s, int64_t now_ns)
+{
+	const enum erasure_state state = mvcc_erasure(s->mvcc).state;
+
+	if (state == ERASURE_DONE || s->health.erasure_began_ns == 0)
+		s->health.erasure_began_ns = now_ns;
+	const bool overdue = state == ERASURE_PINNED ||
+			     now_ns - s->health.erasure_began_ns > ERASURE_PATIENCE_NS;
+	atomic_store(&s->health.erasure_overdue, overdue ? (int)state : ERASURE_DONE);
+}
+
+void history_describe_erasure(struct store *s, struct store_status *out)
+{
+	const int state = atomic_load(&s->health.erasure_overdue);
+
+	if (state == ERASURE_DONE || out->health_code != HEALTH_OK)
+		return;
+	out->health_code = HEALTH_ERASING;
+	snprintf(out->health, sizeof(out->health),
+		 STORE_WARNING "erased versions are still on this node's disk: %s",
+		 state == ERASURE_PINNED ? "a program has one of them open"
+					 : "removing them takes time, and as much free space as "
+					   "the store uses");
+}
+
+/* Returns the revision after which a cut for lack of space is worth a warning: it has deleted what
+ * retain= asks for, and the store is still large. Such a cut is made near the capacity, so doubling
+ * that ends the warning. */
+static uint64_t history_warning_horizon(struct store *s)
+{
+	const uint64_t capacity = atomic_load(&s->monitors.disks.capacity);
+	struct mvcc_stats stats;
+
+	mvcc_stats(s->mvcc, &stats);
+	if (capacity == 0 || disk_used_by_store(&stats) <= capacity / 2)
+		return mvcc_revision(s->mvcc);
+	if (s->config.retain_revisions > 0)
+		return sub_or_zero(mvcc_revision(s->mvcc), s->config.retain_revisions);
+	return mvcc_revision_by(s->mvcc, clock_wall_ns() - s->config.retain_ns);
+}
+
 struct space_lines {
 	struct writer *out;
 	unsigned files;
@@ -87,7 +132,12 @@ void history_space_text(struct store *s, struct writer *out)
 {
 	char text[STORE_HEALTH_BYTES];
 	const enum health_code code = history_health(s, text);
+	struct early_compaction early;
 
+	if (early_compaction_get(s->mvcc, &early) == 0 &&
+	    early.revision >= mvcc_compact_revision(s->mvcc))
+		writer_line(out, "early_revision: %" PRIu64, early.revision);
+	writer_line(out, "warning_horizon: %" PRIu64, history_warning_horizon(s));
 	writer_line(out, "history: %s", text);
 	writer_line(out, "history_code: %s", health_name(code));
 	if (code == HEALTH_OK)

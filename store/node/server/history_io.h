@@ -11,6 +11,10 @@ int64_t history_age_ns(struct mvcc *m);
 /* Writes a health text, and returns its code. That is a warning if lack of space keeps a member's
  * history shorter than retain=, and otherwise HEALTH_OK. */
 enum health_code history_health(struct store *s, char out[STORE_HEALTH_BYTES]);
+/* Notices an erasure that does not finish. The loop thread calls it regularly. */
+void history_watch_erasure(struct store *s, int64_t now_ns);
+/* Replaces the health "ok" by a warning if history_watch_erasure has found such an erasure. */
+void history_describe_erasure(struct store *s, struct store_status *out);
 /* Appends the lines of STATUS_DISK_USAGE (store/wire/rpc/protocol.h). */
 void history_space_text(struct store *s, struct writer *out);
 /* Appends the lines of STATUS_ROLLBACKS. */

@@ -5,6 +5,7 @@
 #include "base/assertion.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "store/node/server/history_io.h"
 #include "store/node/server/internal.h"
 #include "store/machine/state/lock.h"
 
@@ -740,6 +741,7 @@ static void run_replica_turn(struct store *s, struct turns *t, int64_t now_ns)
 	    !t->failed) {
 		check_disk_space(s, t, now_ns);
 		shorten_log(s, &t->status, &t->trimmed);
+		history_watch_erasure(s, now_ns);
 		if (t->status.role == RAFT_LEADER)
 			compactor_tick(&s->compactor, store_format(s));
 		else

@@ -271,6 +271,8 @@ static void connect_parts(struct store *s)
 					  .apply = s->apply,
 					  .clocks = &m->clocks,
 					  .disks = &m->disks,
+					  .reports = &m->reports,
+					  .started_ns = clock_mono_ns(),
 					  .submitter = submitter};
 	s->expiry = (struct lease_expiry){.leases = s->leases,
 					  .apply = s->apply,

@@ -59,6 +59,8 @@ struct node_health {
 	/* The other members have not yet confirmed that this node's data was not rolled back to an
 	 * earlier state. */
 	atomic_bool boot_unchecked;
+	_Atomic int erasure_overdue; /* An enum erasure_state that has lasted too long, or 0. */
+	int64_t erasure_began_ns;    /* Only history_watch_erasure uses this monotonic time. */
 	atomic_uint_fast64_t certificate_expires_s; /* See struct member_report. */
 };
 

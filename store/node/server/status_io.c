@@ -2,6 +2,7 @@
  * all members. Most describe_* functions write the health text for one kind of problem. */
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/numbers.h"
 #include "store/mirroring/mirror/mirror.h"
 #include "store/node/server/history_io.h"
 #include "store/node/server/internal.h"
@@ -310,6 +311,8 @@ void store_status(struct store *s, struct store_status *out)
 		.keys = mvcc.keys,
 		.db_bytes = mvcc.db_bytes,
 		.used_bytes = mvcc.used_bytes,
+		.history_bytes =
+			sub_or_zero(disk_used_by_store(&mvcc), mvcc.live_bytes + mvcc.pinned_bytes),
 		.deleted_revision = mvcc.compacted,
 		.wal_bytes = wal.bytes,
 		.cluster_id = shown.cluster_id,
@@ -330,6 +333,7 @@ void store_status(struct store *s, struct store_status *out)
 		mirror_io_status(s, out);
 	else
 		describe_health(s, &raft, &shown, &mvcc, out);
+	history_describe_erasure(s, out);
 	describe_keeper(s, out);
 	describe_reads(s, out);
 }
@@ -447,6 +451,7 @@ void store_status_text(struct store *s, struct writer *out)
 	writer_line(out, "requests_refused: %" PRIu64, t.requests_refused);
 	writer_line(out, "requests_replayed: %" PRIu64, t.requests_replayed);
 	writer_line(out, "health_code: %s", health_name(t.health_code));
+	writer_line(out, "history_bytes: %" PRIu64, t.history_bytes);
 	if (s->config.leased)
 		writer_line(out, "read_lease: %s",
 			    read_lease_is_valid(&s->read_lease, &(uint64_t){0}) ? "held" : "none");

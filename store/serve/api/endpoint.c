@@ -328,6 +328,8 @@ static void answer_status(struct endpoint *e, const struct rpc_request *r)
 		history_space_text(e->store, &e->answer.text);
 	if (r->detail == STATUS_ROLLBACKS)
 		history_rollbacks_text(e->store, &e->answer.text);
+	if (r->detail == STATUS_CUTS || r->detail == STATUS_DISK_USAGE)
+		handler_add_cuts(e->store, r->key, &e->answer);
 	e->answer.head.text = span_of_writer(&e->answer.text);
 }
 

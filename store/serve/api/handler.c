@@ -33,6 +33,7 @@ static const struct {
 	[REQUEST_FLEET] = {.read = handler_fleet, .done = handler_fleet_relayed},
 	[REQUEST_REGISTRY] = {.read = handler_registry},
 	[REQUEST_ETCD_AUTH] = {.read = handler_port_auth},
+	[REQUEST_CUT_PLAN] = {.read = handler_cut_plan},
 
 	[REQUEST_PUT] = {NULL, handler_put_command, handler_key_done},
 	[REQUEST_DELETE] = {NULL, handler_delete_command, handler_key_done},
@@ -41,6 +42,7 @@ static const struct {
 	[REQUEST_LEASE_GRANT] = {NULL, handler_grant_command, handler_lease_done},
 	[REQUEST_LEASE_KEEPALIVE] = {NULL, handler_lease_command, handler_lease_done},
 	[REQUEST_COMPACT] = {NULL, handler_compact_command, handler_compact_done},
+	[REQUEST_CUT] = {NULL, handler_cut_command, handler_cut_done},
 	[REQUEST_MIRROR_ISSUE] = {NULL, handler_label_command, handler_label_done},
 	[REQUEST_MIRROR_REVOKE] = {NULL, handler_label_command, handler_label_done},
 	[REQUEST_REGISTER] = {NULL, handler_register_command, handler_label_done},

@@ -43,6 +43,8 @@ bool handler_needs_barrier(struct store *s, const struct rpc_request *r);
 bool handler_read_blocked(struct store *s, const struct rpc_request *r, struct answer *out);
 /* Answers any read request except WATCH. The work is bounded: a response holds at most one page. */
 void handler_read(struct store *s, const struct rpc_request *r, struct answer *out);
+/* Adds the cuts at or below `path` to the response to a STATUS request. */
+void handler_add_cuts(struct store *s, struct span path, struct answer *out);
 /* Builds the command for a request with WRITES_FILES or WRITES_STORE. The spans of the command are
  * borrowed from `r`. On failure, returns a negative errno and puts the reason into `out`. */
 int handler_command(struct store *s, const struct rpc_request *r, struct command *c,
@@ -70,14 +72,15 @@ typedef void handler_done_fn(struct store *s, const struct rpc_request *r,
 
 handler_read_fn handler_get, handler_history, handler_lease_list, handler_locks, handler_status,
 	handler_health, handler_hash, handler_member_list, handler_member_token, handler_mirror_key,
-	handler_mirror_reset, handler_fleet, handler_registry, handler_port_auth;
+	handler_mirror_reset, handler_fleet, handler_registry, handler_port_auth, handler_cut_plan;
 /* The request that starts a snapshot download waits for a disk commit. */
 handler_read_fn handler_snapshot;
 handler_command_fn handler_put_command, handler_delete_command, handler_compact_command,
 	handler_draft_command, handler_grant_command, handler_lease_command, handler_label_command,
-	handler_register_command, handler_port_auth_command;
+	handler_register_command, handler_port_auth_command, handler_cut_command;
 handler_done_fn handler_key_done, handler_compact_done, handler_draft_done, handler_lease_done,
-	handler_label_done, handler_member_done, handler_fleet_relayed, handler_port_auth_done;
+	handler_label_done, handler_member_done, handler_fleet_relayed, handler_port_auth_done,
+	handler_cut_done;
 
 /* --- what several handlers share --- */
 
@@ -93,6 +96,12 @@ int handler_saves(struct mvcc *m, const struct rpc_request *r, struct answer *ou
 const char *handler_error_text(int error);
 /* Returns true if a restore or a recovery has lost `rev`. `out` then holds the error -ENODATA. */
 bool handler_refuses_lost(struct store *s, uint64_t rev, struct answer *out);
+/* Returns true if a running or unconfirmed publish needs history before `revision`. The empty
+ * response `out` then holds the error -EALREADY, and names that publish. */
+bool handler_refuses_draft(struct store *s, uint64_t revision, struct answer *out);
+/* Explains why reading `path` at `rev`, or just before, gave -ENODATA, and returns true. Returns
+ * false if no cut (store/machine/mvcc/cut.h) can be the reason. */
+bool handler_refuses_cut(struct mvcc *m, struct span path, uint64_t rev, struct answer *out);
 /* Builds the error response for a key or revision that the MVCC store could not read. */
 void handler_refuse_read(struct store *s, struct span key, uint64_t rev, int error,
 			 struct answer *out);

@@ -151,7 +151,11 @@ static void answer_get_prefix(struct store *s, const struct rpc_request *r, stru
 	if (rc == 0)
 		rc = page.error;
 	if (rc) {
-		handler_refuse_read(s, r->key, revision, rc, out);
+		/* A prefix is no path, so look for the cut in the directory that contains it. */
+		const char *slash = r->key.size > 0 ? memrchr(r->key.data, '/', r->key.size) : NULL;
+		const struct span dir = {r->key.data,
+					 slash ? (size_t)(slash - (const char *)r->key.data) : 0};
+		handler_refuse_read(s, rc == -ENODATA ? dir : r->key, revision, rc, out);
 		return;
 	}
 	out->head.revision = revision;

@@ -45,7 +45,8 @@ enum status_detail {
 	STATUS_MOUNT_ID,
 	STATUS_LOSSES,
 	STATUS_DISK_USAGE,
-	STATUS_ROLLBACKS
+	STATUS_ROLLBACKS,
+	STATUS_CUTS
 };
 
 /* These numbers are part of the wire format, and must never be reused. The numbers 4, 7, 8 and 12
@@ -78,10 +79,15 @@ enum request_type {
 	 * With STATUS_DISK_USAGE, a node adds the line history, which is "ok" or the node's
 	 * health warning. After a warning come history_seconds, space_file_0 and so on, and
 	 * space_directory_0 and so on. These have a size in bytes and an escaped path, largest
-	 * first. The line history_code has the code of the line history.
+	 * first. The line history_code has the code of the line history. early_revision is the
+	 * compact revision, if lack of space has set it. A cut for lack of space deserves a warning
+	 * if it ends after the revision in warning_horizon.
 	 *
 	 * With STATUS_ROLLBACKS, a member adds rollback_REV for each revision in the line
 	 * unconfirmed. It has the deadline in nanoseconds since 1970, a space, and the path.
+	 *
+	 * With STATUS_CUTS and STATUS_DISK_USAGE, the value of the only kv is the list of cuts
+	 * (store/machine/mvcc/cut.h) at or below `key`. Version 0.8.0 sends no kv.
 	 */
 	REQUEST_STATUS = 5,
 	/* Checks the health of the node. A known problem is returned immediately as an error.
@@ -241,13 +247,21 @@ enum request_type {
 	 * has no pages: PROTOCOL_MORE means that it was truncated. */
 	REQUEST_LOCKS = 39,
 	/* Continues without the other member of a pair, named in `key`. It needs `force`. */
-	REQUEST_MEMBER_DOWN = 40
+	REQUEST_MEMBER_DOWN = 40,
+	/* Returns in `text` the cuts (store/machine/mvcc/cut.h) that delete the history of the path
+	 * `key` before revision `rev`, and changes nothing. `count` is the number of names that
+	 * lose versions. The kvs are the first names: each value has the u64 `versions` and the u8
+	 * `remains` of a struct cut_name. */
+	REQUEST_CUT_PLAN = 41,
+	/* Commits the cuts in `value`, which CUT_PLAN has returned for `key` and `rev`. This is no
+	 * variant of COMPACT, because 0.8.0 would ignore the path, and delete all history. */
+	REQUEST_CUT = 42
 };
 /*
  * The size of tables that are indexed by request type. Type 0 stands for malformed requests, and
  * some numbers are unassigned.
  */
-#define REQUEST_TYPES 41
+#define REQUEST_TYPES 43
 
 enum request_flag {
 	REQUEST_PREFIX = 1,
@@ -267,7 +281,7 @@ struct rpc_request {
 	uint8_t flags;
 	union {
 		/* GET, WATCH, COMPACT, LOG, SAVES, TREE, REVISION: a revision, or 0 for the current
-		 * one. */
+		 * one. CUT_PLAN, CUT: a revision. */
 		uint64_t rev;
 		uint64_t lease_id;     /* LEASE_GRANT, LEASE_REVOKE, LEASE_KEEPALIVE, DRAFT, PUT */
 		uint64_t snapshot_id;  /* SNAPSHOT */

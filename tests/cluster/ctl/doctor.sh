@@ -11,16 +11,6 @@ save_four_files_larger_than_max_file() {
 	expect_failure 1 '' grep marked $m1/@status
 }
 
-assert_healthy_with_short_history() {
-	tallyctl=$1 mount=$2
-	$tallyctl status --health >out
-	grep -q 'healthy.*; warning: the history is shorter' out
-	$tallyctl status --health --json | grep -q '"warning":"the history is'
-	grep -q '^health: ok, but the history is' $mount/@status
-	expect_output 3 grep -cE '^tallyfs_(healthy 1|history_short 1|history_seconds [0-9]+)$' \
-		$mount/@metrics
-}
-
 exceed_quota_with_versions_of_busy_and_spool() {
 	mkdir $m1/spool
 	for i in $(seq 24); do

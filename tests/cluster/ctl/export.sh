@@ -151,6 +151,25 @@ after_a_compaction_the_first_commit_is_the_oldest_tree() {
 	expect_said "the history begins after revision $oldest"
 }
 
+a_cut_file_enters_with_its_oldest_version_and_is_named() {
+	mkdir site
+	echo 1 >site/conf
+	echo secret | tee site/env >site/gone
+	publish site app
+	echo 2 >site/conf
+	publish site app
+	save fixed $m2/app/env
+	fixed=$(sed -n 's/^revision: //p' $m2/@status)
+	rm $m1/app/gone
+	for name in env gone; do ctl compact now app/$name --yes >said 2>&1; done
+	import app repository
+	commits_are repository 'A conf' 'M conf' 'A env'
+	expect_failure 1 '' grep -q secret stream
+	expect_said "the history of app/env begins at revision $fixed"
+	ctl export app/gone >stream 2>said
+	expect_said 'the history of app/gone begins'
+}
+
 git_rejects_a_stream_that_is_incomplete() {
 	mkdir site
 	head -c 1000000 /dev/urandom >site/f

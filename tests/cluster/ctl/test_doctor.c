@@ -159,9 +159,7 @@ static void doctor_counts_dropped_saves_and_names_their_files(void **state)
 
 static void await_history_warning(int node, const char *files)
 {
-	await_doctor_passes(node, path("^warning +history +.* the quota was full: .*%s", files));
-	script_says(c, path("assert_healthy_with_short_history ctl%d $m%d", node + 1, node + 1),
-		    "");
+	await_doctor_passes(node, path("^warning +history +these paths .* nearly full: %s", files));
 }
 
 static void await_history_ok(int node)
@@ -177,12 +175,11 @@ static void doctor_warns_on_each_member_if_the_quota_shortens_the_history(void *
 	script_says(c, "echo 1 >$m1/conf; echo 2 >$m1/conf; ctl1 compact now >out", "");
 	await_history_ok(N1);
 	script_says(c, "exceed_quota_with_versions_of_busy_and_spool", "");
-	const char *files = "versions: busy \\([0-9.]+M\\), spool/[0-9]+ .*by directory: spool \\(";
-	await_history_warning(N1, files);
-	assert_printed("-> move busy .* the warning can stay for a day or more");
+	await_history_warning(N1, "busy");
+	assert_false(has_printed("conf(,|$)|all paths"));
 	assert_int_equal(node_end(c, N2), 0);
 	node_start(c, N2);
-	await_history_warning(N2, files);
+	await_history_warning(N2, "busy");
 	script_says(c, "ctl1 compact now >out", "");
 	await_history_ok(N1);
 	await_history_ok(N2);
@@ -200,7 +197,7 @@ static void the_history_warning_appears_and_clears_as_the_quota_changes(void **s
 	assert_int_equal(node_end(c, N1), 0);
 	snprintf(c->nodes[N1].options, sizeof(c->nodes[N1].options), "quota=2M");
 	node_start(c, N1);
-	await_history_warning(N1, "by directory: keys \\(");
+	await_history_warning(N1, "keys/");
 	assert_int_equal(node_end(c, N1), 0);
 	snprintf(c->nodes[N1].options, sizeof(c->nodes[N1].options), "quota=1G");
 	node_start(c, N1);
@@ -290,7 +287,7 @@ static void doctor_finds_clock_skew_differing_options_and_hidden_files(void **st
 			       "! command -v $1 >/dev/null || $1 --help | grep -q \"^ *$2 BOOL\"",
 			       "");
 	await_doctor_fault(N3, "options +n1 has quota=8G, but n3 has quota=1G$");
-	await_doctor_fault(N3, "options +n2 has retain=7d, but n3 has retain=50$");
+	await_doctor_fault(N3, "options +n2 has no retain=, but n3 has retain=50$");
 	assert_printed("^fault +mount +local files are hidden below .*: lost[^\033]*$");
 	await((struct awaited){
 		.node = N3,

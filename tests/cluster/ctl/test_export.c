@@ -28,6 +28,7 @@ int main(void)
 		SCRIPT_TEST(renames_links_and_changes_of_type_give_the_right_trees),
 		SCRIPT_TEST(files_that_git_cannot_hold_are_left_out_and_named),
 		SCRIPT_TEST(after_a_compaction_the_first_commit_is_the_oldest_tree),
+		SCRIPT_TEST(a_cut_file_enters_with_its_oldest_version_and_is_named),
 		SCRIPT_TEST(git_rejects_a_stream_that_is_incomplete),
 		SCRIPT_TEST(a_history_of_many_pages_is_exported_in_order),
 		SCRIPT_TEST(export_refuses_other_users_and_unknown_paths),

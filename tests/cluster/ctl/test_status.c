@@ -86,8 +86,8 @@ static void status_watch_goes_from_healthy_to_degraded_to_down(void **state)
 		    "\"lag\":0,\"catch_up_percent\":null,\"clock_offset_ms\":9[45][0-9]{3},"
 		    "\"version\":\"" TALLYFS_VERSION "\","
 		    "\"data_bytes\":[0-9]+,\"disk_free_bytes\":[0-9]+,\"disk_bytes\":[0-9]+,"
-		    "\"heard_ms\":[0-9]+,\"round_trip_us\":[0-9]+,"
-		    "\"majority_round_trip_us\":[0-9]+,\"copies\":\\[\\]\\}\\]\\}\r$");
+		    "\"heard_ms\":[0-9]+,\"round_trip_us\":[0-9]+,\"majority_round_trip_us\":"
+		    "[0-9]+,\"copies\":\\[\\]\\}\\],\"history_bytes\":[0-9]+\\}\r$");
 	interrupt(&json);
 	node_kill(c, N3);
 	await_match(&table, "^Degraded: 1 of 3 members is down");

@@ -864,6 +864,25 @@ static void format_10_needs_all_members_upgraded_and_old_readers_still_work(void
 	script_says(c, "cat $m3/web/f $m4/web/f $m3/web/f@-1", "new\nnew\nalone\n");
 }
 
+static void restart_n2_with(struct cluster *c, const char *options)
+{
+	assert_int_equal(node_end(c, N2), 0);
+	snprintf(c->nodes[N2].options, sizeof(c->nodes[N2].options), "%s", options);
+	start_version(c, N2, NEW);
+}
+
+static void a_mixed_cluster_makes_no_cut_and_says_if_all_paths_lose_history(void **state)
+{
+	(void)state;
+	struct cluster *c = mixed_pair();
+	script_says(c, "expect_no_cut_in_a_mixed_cluster", "");
+	script_says(c, "for i in $(seq 20); do head -c 400K /dev/urandom >$m2/web/busy; done", "");
+	restart_n2_with(c, "quota=4M");
+	script_says(c, "expect_warning_that_all_paths_lose_history", "");
+	restart_n2_with(c, "");
+	script_says(c, "eventually doctor_says '^ok +history +all paths have lost their'", "");
+}
+
 /* Kills n3 while it holds a lock, and waits until n1 lists its lease as expired. */
 static void abandon_lock(struct cluster *c)
 {
@@ -931,6 +950,7 @@ int main(void)
 		STORY(a_node_of_the_old_version_joins_a_leader_of_this_one),
 		STORY(mirrors_follow_the_other_version_and_are_upgraded),
 		STORY(format_10_needs_all_members_upgraded_and_old_readers_still_work),
+		STORY(a_mixed_cluster_makes_no_cut_and_says_if_all_paths_lose_history),
 		STORY(an_expired_lock_lease_stays_listed_during_and_after_an_upgrade),
 	};
 	script_use(SCRIPTS);

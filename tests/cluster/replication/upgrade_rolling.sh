@@ -108,3 +108,27 @@ expect_readable_history() {
 		"$1" --endpoints "$d1" $command web/f | head -1 | grep -q ' n2 ' || wrong "$command"
 	done
 }
+
+doctor_says() {
+	ctl2 doctor >said || :
+	grep -qE "$1" said
+}
+
+# n1 runs the old version, which would take a new field of a compaction for a full one.
+expect_no_cut_in_a_mixed_cluster() {
+	expect_failure 1 'upgrade all members' ctl2 compact now web/f
+	expect_failure 1 '0.9.0' ctl1 compact now web/f
+	expect_output one cat "$m1/web/f@-1"
+	eventually doctor_says '^ok +options '
+}
+
+# Without cuts, a full quota shortens the history of all paths.
+expect_warning_that_all_paths_lose_history() {
+	eventually ctl2 move-leader n2 >said
+	eventually doctor_says '^warning +history .* quota was full: for all paths, .*: web/busy \('
+	ctl2 status --health | grep -q 'healthy.*; warning: the history is shorter'
+	ctl2 status --health --json | grep -q '"warning":"the history is'
+	grep -q '^health: ok, but the history is' "$m2/@status"
+	expect_output 3 grep -cE '^tallyfs_(healthy 1|history_short 1|history_seconds [0-9]+)$' \
+		"$m2/@metrics"
+}

@@ -207,6 +207,7 @@ static void request_writes_is_true_only_for_modifying_requests(void **state)
 		[REQUEST_MEMBER_UPDATE] = true,
 		[REQUEST_MEMBER_DOWN] = true,
 		[REQUEST_COMPACT] = true,
+		[REQUEST_CUT] = true,
 		[REQUEST_LEASE_GRANT] = true,
 		[REQUEST_LEASE_REVOKE] = true,
 		[REQUEST_LEASE_KEEPALIVE] = true,
@@ -239,7 +240,7 @@ static void request_type_numbers_are_stable(void **state)
 		"member add,member promote,member remove,move-leader,snapshot,token,log,tree,"
 		"revision,draft,member-update,saves,mirror reset,mirror issue,mirror key,"
 		"mirror revoke,mirror list,register,registry,etcd-auth,etcd-auth disable,locks,"
-		"member down,");
+		"member down,cut plan,cut,");
 	writer_free(&names);
 }
 

@@ -1,0 +1,194 @@
+/* tallyctl compact REV PATH: deletes the history of one file or directory, such as a leaked
+ * password, and says where old versions may survive. */
+#include "cmd/tallyctl/locate/locate.h"
+#include "cmd/tallyctl/mirror/inventory.h"
+#include "cmd/tallyctl/question.h"
+#include "cmd/tallyctl/revision_arg.h"
+#include "cmd/tallyctl/table.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+/* Without --json, longer lists of names and machines are summarized. */
+#define LISTED_MAX 20u
+
+/* One name in the response to REQUEST_CUT_PLAN. */
+struct planned_name {
+	uint64_t versions;
+	bool remains;
+};
+
+static struct planned_name planned_name_of(const struct kv *kv)
+{
+	struct reader r = reader_over(kv->value.data, kv->value.size);
+	const uint64_t versions = reader_u64(&r);
+
+	return (struct planned_name){versions, reader_u8(&r) != 0};
+}
+
+static void print_names(const struct response *plan, const char *verb)
+{
+	uint64_t listed = 0;
+
+	for (uint32_t i = 0; i < plan->kvs_count && listed < LISTED_MAX; i++) {
+		const uint64_t versions = planned_name_of(&plan->kvs[i]).versions;
+		if (versions == 0)
+			continue;
+		printf("%s %" PRIu64 " version%s of ", verb, versions, versions == 1 ? "" : "s");
+		terminal_print_name(plan->kvs[i].key);
+		putchar('\n');
+		listed++;
+	}
+	if (plan->count > listed)
+		printf("%s versions of %" PRIu64 " more names\n", verb, plan->count - listed);
+	if (plan->count == 0)
+		puts("no version from before that revision is left to delete");
+}
+
+static json_t *names_json(const struct response *plan)
+{
+	json_t *files = json_array();
+
+	for (uint32_t i = 0; i < plan->kvs_count; i++) {
+		const struct planned_name n = planned_name_of(&plan->kvs[i]);
+		json_t *file = json_pack("{s:o, s:b}", "deleted", ctl_json_u64(n.versions),
+					 "current", n.remains);
+		ctl_json_set_bytes(file, "key", plan->kvs[i].key);
+		json_array_append_new(files, file);
+	}
+	return files;
+}
+
+static void warn_of_remaining_names(const struct response *plan)
+{
+	unsigned count = 0;
+
+	for (const struct kv *kv = plan->kvs; kv < plan->kvs + plan->kvs_count; kv++)
+		if (planned_name_of(kv).remains && count++ < LISTED_MAX)
+			ctl_message("warning: %.*s is another name or an editor's copy, and keeps "
+				    "its content: delete it, and run `compact now` again",
+				    (int)kv->key.size, (const char *)kv->key.data);
+	if (count > LISTED_MAX)
+		ctl_message("warning: so do %u more names; --json lists them", count - LISTED_MAX);
+}
+
+/* Names a machine that will not erase the versions now, and adds it to `names`. */
+static void warn_of_machine(json_t *names, const char *kind, const char *name, const char *why)
+{
+	json_array_append_new(names, ctl_json_string(span_of_string(name)));
+	if (json_array_size(names) <= LISTED_MAX)
+		ctl_message("warning: the %s %s %s", kind, name, why);
+}
+
+/* Warns of the members and mirrors that keep the versions for now. Returns their names. */
+static json_t *warn_of_machines(struct ctl *ctl)
+{
+	static const char off[] = "is off or unreachable: it erases its data when it returns";
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	json_t *names = json_array();
+	struct inventory c;
+	struct overview v;
+
+	const bool knows_members = ctl_overview(ctl, &v);
+	for (unsigned i = 0; knows_members && i < v.count; i++)
+		if (!overview_is_up(&v.members[i]))
+			warn_of_machine(names, "member", v.members[i].who.name, off);
+	if (!inventory_fetch(ctl, &call, &c) || !knows_members)
+		ctl_message("warning: some machines may be off: see tallyctl status");
+	for (const struct fleet_row *row = c.rows; row < c.rows + c.count; row++) {
+		const char *name = row->sender.name[0] ? row->sender.name : row->label.name;
+		if (row->refused)
+			warn_of_machine(names, "mirror", name,
+					"does not follow, so it keeps its data");
+		else if (fleet_row_is_silent(row))
+			warn_of_machine(names, "mirror", name, off);
+		else if (strcmp(row->sender.version, "0.8.0") == 0)
+			warn_of_machine(names, "mirror", name, "runs 0.8.0, which erases nothing");
+	}
+	if (json_array_size(names) > LISTED_MAX)
+		ctl_message("warning: %zu more machines keep their data: see tallyctl mirror list",
+			    json_array_size(names) - LISTED_MAX);
+	inventory_done(&c);
+	client_call_done(&call);
+	return names;
+}
+
+/* Says what stays, and what else the command costs. Returns the result of warn_of_machines. */
+static json_t *print_limits(struct ctl *ctl, const struct response *plan, uint64_t revision)
+{
+	fflush(stdout);
+	ctl_message("note: the version at revision %" PRIu64 " and later ones stay, so remove a "
+		    "secret from the file first",
+		    revision);
+	ctl_message(
+		"note: etcd's watchers and mirrors also lose the earlier history of other paths");
+	ctl_message("note: this does not reach older backups and exports, data that was set aside "
+		    "(such as store.kept.N), or replaced/ and reverted/ of an adopted copy");
+	warn_of_remaining_names(plan);
+	return warn_of_machines(ctl);
+}
+
+/* Shows the plan, asks, and commits it. `r` is the request that gave the plan. */
+static int run_plan(struct ctl *ctl, const struct client_call *planned, struct rpc_request r)
+{
+	const struct ctl_options *o = ctl->options;
+	const struct response *plan = &planned->response;
+	struct client_call call = {.endpoint = planned->endpoint};
+	const bool previews = o->dry_run || question_wanted(ctl);
+
+	if (previews && !o->json)
+		print_names(plan, "would delete");
+	json_t *silent = previews ? print_limits(ctl, plan, r.rev) : NULL;
+	int status = o->dry_run ? CTL_DONE
+				: question_ask(ctl, "You can't undo this. Erase them everywhere?");
+	r.type = REQUEST_CUT;
+	r.value = plan->text;
+	if (status == CTL_DONE && !o->dry_run && r.value.size > 0)
+		status = ctl_call(ctl, &call, &r);
+	if (status == CTL_DONE && !o->dry_run && !o->json) {
+		if (!previews)
+			print_names(plan, "deleted");
+		printf("compacted revision %" PRIu64 " of ", r.rev);
+		terminal_print_name(r.key);
+		putchar('\n');
+	}
+	if (status == CTL_DONE && !previews)
+		silent = print_limits(ctl, plan, r.rev);
+	if (status == CTL_DONE && o->json)
+		ctl_json_result(plan->count > 0, "{s:o, s:o, s:o, s:o, s:O}", "revision",
+				o->dry_run ? json_null() : ctl_json_u64(call.response.revision),
+				"compact_revision", ctl_json_u64(r.rev), "path",
+				ctl_json_string(span_of_string(ctl->location->whole_path)), "files",
+				names_json(plan), "silent", silent);
+	json_decref(silent);
+	client_call_done(&call);
+	return status;
+}
+
+int ctl_compact_path(struct ctl *ctl, uint64_t revision)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	struct rpc_request r = {.type = REQUEST_CUT_PLAN, .rev = revision};
+	int status = ctl_tree_path(ctl->args[1], &r.key);
+
+	if (status != CTL_DONE)
+		return status;
+	if (r.key.size == 0)
+		return ctl_refuse("to delete the history of all paths, give no PATH: `tallyctl "
+				  "compact %" PRIu64 "`",
+				  revision);
+	if (revision == 0)
+		return ctl_refuse("compact: there is no revision 0");
+	const int error = ctl_call_quietly(ctl, &call, &r);
+	if (!error && call.response.error == -EBADMSG) /* 0.8.0 does not know the request. */
+		status = ctl_refuse("compact: a PATH needs version 0.9.0 on every member: upgrade "
+				    "all members first");
+	else if (error || call.response.error)
+		status = ctl_report_failure(ctl, &call);
+	else
+		status = run_plan(ctl, &call, r);
+	client_call_done(&call);
+	return status;
+}

@@ -1,0 +1,55 @@
+/* Fetches the cuts below a path, and explains them to the reader of `log` and `blame`. */
+#include "cmd/tallyctl/tree/cuts.h"
+
+#include "store/machine/mvcc/cut.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#define NOTES_MAX 10u
+
+struct span cuts_of_status(const struct response *status)
+{
+	return status->kvs_count > 0 ? status->kvs[0].value : (struct span){0};
+}
+
+static struct span cuts_fetch(struct ctl *ctl, struct client_call *call, struct span path)
+{
+	const struct rpc_request r = {.type = REQUEST_STATUS, .detail = STATUS_CUTS, .key = path};
+
+	ctl_call_quietly(ctl, call, &r);
+	return cuts_of_status(&call->response);
+}
+
+uint64_t cuts_end_below(struct ctl *ctl, struct span path)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	const uint64_t end = cuts_until(cuts_fetch(ctl, &call, path));
+
+	client_call_done(&call);
+	return end;
+}
+
+void cuts_note(struct ctl *ctl, struct span path)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	const struct span cuts = cuts_fetch(ctl, &call, path);
+	struct reader r = reader_over(cuts.data, cuts.size);
+	char names[CUT_TEXT_BYTES];
+	unsigned count = 0;
+
+	fflush(stdout);
+	for (struct cut c; cut_next(&r, &c);) {
+		if (c.from >= c.until || count++ >= NOTES_MAX)
+			continue;
+		cut_describe(&c, names);
+		ctl_message("the history of %s begins at revision %" PRIu64 ": older versions %s",
+			    names, c.until,
+			    c.reason == CUT_ERASE ? "were erased on request"
+						  : "took too much space, and were deleted");
+	}
+	if (count > NOTES_MAX)
+		ctl_message("%u more paths have lost history: run tallyctl log on a subdirectory",
+			    count - NOTES_MAX);
+	client_call_done(&call);
+}

@@ -1,0 +1,17 @@
+/* cuts.h: asks a node which paths have lost history (store/machine/mvcc/cut.h).
+ *
+ * The answer only adds detail to a command's result, so a failure counts as "none", and prints
+ * nothing. A node of version 0.8.0 and a mirror have no cuts. */
+#ifndef TALLY_CMD_TALLYCTL_TREE_CUTS_H
+#define TALLY_CMD_TALLYCTL_TREE_CUTS_H
+
+#include "cmd/tallyctl/ctl.h"
+
+/* Returns the list of cuts in a response to STATUS_CUTS or STATUS_DISK_USAGE, borrowed from it. */
+struct span cuts_of_status(const struct response *status);
+/* Returns the revision from which no cut hides anything at or below `path`, or 0 if it has none. */
+uint64_t cuts_end_below(struct ctl *ctl, struct span path);
+/* Says on standard error where the history of `path`, or of names below it, begins after a cut. */
+void cuts_note(struct ctl *ctl, struct span path);
+
+#endif
