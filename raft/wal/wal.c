@@ -292,3 +292,17 @@ int wal_trim(struct wal *w, uint64_t index)
 	w->error = wal_drop_segments(w, keep);
 	return w->error;
 }
+
+int wal_split_after(struct wal *w, uint64_t index)
+{
+	if (w->error != 0 || index > w->last ||
+	    w->segments[first_segment_to_retain(w, UINT64_MAX)].first > index)
+		return w->error;
+	/* Only allocate the segment, because saves would have to wait for its zeros. */
+	if (w->frames_until_zeros == 0)
+		w->frames_until_zeros = 1;
+	int rc = wal_begin_segment(w, 0);
+	if (rc != -ENOSPC)
+		w->error = rc;
+	return rc;
+}

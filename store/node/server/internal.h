@@ -84,6 +84,8 @@ struct loop {
 	int64_t gave_way_ns;
 	/* If a full disk kept Raft from starting, the next attempt waits until this time. */
 	int64_t begin_again_ns;
+	/* Since when the log has had erased content (mvcc_erasure), or 0 if it has none. */
+	int64_t erasing_ns;
 	int listen_error; /* The result of the last attempt to listen at a new address. */
 };
 

@@ -5,6 +5,8 @@
 
 uint64_t trim_point(const struct trim_facts *f)
 {
+	if (f->erasure_is_due)
+		return f->durable;
 	uint64_t kept = f->last > TRIM_KEEP_ENTRIES ? f->last - TRIM_KEEP_ENTRIES : 0;
 	uint64_t point = MAX(f->everywhere, MAX(kept, f->recent));
 	if (f->bytes <= MIN(f->store_bytes + TRIM_HELD_BYTES, TRIM_HELD_BYTES_MAX) && !f->cramped)

@@ -13,6 +13,8 @@
  * If the network is faster than the writes, the log grows by less than the size of the store. */
 #define TRIM_HELD_BYTES (UINT64_C(128) << 20)
 #define TRIM_HELD_BYTES_MAX (UINT64_C(1) << 30)
+/* A log with erased content waits this long for members that lag or are down. */
+#define TRIM_ERASURE_WAIT_NS INT64_C(10000000000)
 
 struct trim_facts {
 	uint64_t last;       /* The index of the last entry in the log. */
@@ -26,6 +28,9 @@ struct trim_facts {
 	uint64_t store_bytes; /* The used part of the store. */
 	/* The log is about to fill this node's disk, so it retains nothing for a snapshot. */
 	bool cramped;
+	/* The log has had erased content for TRIM_ERASURE_WAIT_NS, so it retains nothing for other
+	 * members. */
+	bool erasure_is_due;
 };
 
 /* Returns the index below which log entries may be deleted: those that all members have, or that

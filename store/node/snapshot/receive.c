@@ -43,7 +43,8 @@ struct receiver {
 	uint64_t lacked_bytes;
 	uint32_t attempts;
 	bool gap; /* True if a lost chunk has been requested again, and has not arrived yet. */
-	uint64_t stuck_at; /* See struct receiver_stats. */
+	bool drops_partial; /* See receiver_drop_partial. */
+	uint64_t stuck_at;  /* See struct receiver_stats. */
 	struct error why;
 	struct writer payload; /* A reusable buffer for encoding frames. */
 };
@@ -144,6 +145,9 @@ static void become_idle(struct receiver *k)
 	k->load = NULL;
 	k->state = IDLE;
 	k->id = 0;
+	if (k->drops_partial)
+		mvcc_load_remove(k->dir);
+	k->drops_partial = false;
 }
 
 /* Ends the transfer with this outcome, and deletes the chunks received so far. */
@@ -340,6 +344,13 @@ void receiver_settled(struct receiver *k, bool taken)
 		datadir_drop_old(k->config.data);
 	else
 		mvcc_load_remove(k->dir);
+}
+
+void receiver_drop_partial(struct receiver *k)
+{
+	k->drops_partial = true;
+	if (k->state == IDLE)
+		become_idle(k);
 }
 
 void receiver_run(struct receiver *k, int64_t now_ns)

@@ -74,6 +74,9 @@ void receiver_frame(struct receiver *k, uint64_t from, const struct transfer_fra
 /* Reports whether the store passed to `ready` was installed (`taken`). Informs the sender, and
  * deletes the old store, or else the unused new one, which the caller must have closed. */
 void receiver_settled(struct receiver *k, bool taken);
+/* Deletes the chunks that are retained for resuming, because they may hold erased content. During a
+ * transfer, that waits until it has ended. */
+void receiver_drop_partial(struct receiver *k);
 /* Handles the timer. During a transfer, repeats the request for chunks or gives up. When idle after
  * a full disk, checks the space, and tells the sender once it may offer again. */
 void receiver_run(struct receiver *k, int64_t now_ns);

@@ -53,6 +53,7 @@ struct snapshots {
 	bool damaged;
 	bool leads;
 	bool lost_lead;
+	bool drops_partial;
 	bool settled;
 	struct mvcc *unwanted;
 	struct mvcc *ready;
@@ -151,6 +152,7 @@ struct work {
 	uint64_t caught_up[MEMBERS_MAX];
 	size_t caught_up_count;
 	bool lost_lead;
+	bool drops_partial;
 	bool settled;
 	struct mvcc *unwanted;
 };
@@ -168,7 +170,7 @@ static bool wait_for_input(struct snapshots *t)
 {
 	int64_t deadline_ns = deadline_of(t);
 	while (!t->stop && t->in.count == 0 && t->wanted_count == 0 && t->caught_up_count == 0 &&
-	       !t->lost_lead && !t->settled && clock_mono_ns() < deadline_ns) {
+	       !t->lost_lead && !t->drops_partial && !t->settled && clock_mono_ns() < deadline_ns) {
 		if (deadline_ns == INT64_MAX)
 			pthread_cond_wait(&t->work, &t->mutex);
 		else
@@ -187,10 +189,11 @@ static void dequeue_input(struct snapshots *t, struct work *w)
 	memcpy(w->caught_up, t->caught_up, sizeof(w->caught_up));
 	w->caught_up_count = t->caught_up_count;
 	w->lost_lead = t->lost_lead;
+	w->drops_partial = t->drops_partial;
 	w->settled = t->settled;
 	w->unwanted = t->unwanted;
 	t->wanted_count = t->caught_up_count = 0;
-	t->lost_lead = t->settled = false;
+	t->lost_lead = t->drops_partial = t->settled = false;
 	t->unwanted = NULL;
 }
 
@@ -215,6 +218,8 @@ static void process_input(struct snapshots *t, struct work *w)
 			mvcc_close(w->unwanted);
 		receiver_settled(t->receiver, taken);
 	}
+	if (w->drops_partial)
+		receiver_drop_partial(t->receiver);
 	if (w->lost_lead)
 		sender_lead(t->sender, false);
 	for (size_t i = 0; i < w->caught_up_count; i++)
@@ -319,6 +324,14 @@ void snapshots_caught_up(struct snapshots *t, uint64_t member)
 {
 	pthread_mutex_lock(&t->mutex);
 	add_once(t->caught_up, &t->caught_up_count, member);
+	pthread_cond_signal(&t->work);
+	pthread_mutex_unlock(&t->mutex);
+}
+
+void snapshots_drop_partial(struct snapshots *t)
+{
+	pthread_mutex_lock(&t->mutex);
+	t->drops_partial = true;
 	pthread_cond_signal(&t->work);
 	pthread_mutex_unlock(&t->mutex);
 }

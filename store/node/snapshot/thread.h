@@ -37,6 +37,8 @@ void snapshots_want(struct snapshots *t, uint64_t to);
 /* Reports whether this node is the leader. Losing leadership drops transfers not yet started. */
 void snapshots_lead(struct snapshots *t, bool leads);
 void snapshots_caught_up(struct snapshots *t, uint64_t member);
+/* Asks the thread to call receiver_drop_partial. */
+void snapshots_drop_partial(struct snapshots *t);
 /* Returns the index after which the Raft log must retain all entries for snapshot transfers. It is
  * a recent value of sender_retain_index. */
 uint64_t snapshots_retain_index(const struct snapshots *t);

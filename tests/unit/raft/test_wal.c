@@ -283,6 +283,46 @@ static void trimming_never_loses_the_term_before_a_replaced_tail(void **state)
 	assert_int_equal(wal_base_term(f->wal), 2);
 }
 
+static void a_split_lets_a_trim_remove_the_last_entry(void **state)
+{
+	struct fixture *f = *state;
+	char names[64][64];
+	fixture_must_open(f);
+	for (uint64_t i = 1; i <= 5; i++)
+		save_entry(f, i, /*term=*/2, /*size=*/1000);
+	assert_int_equal(wal_split_after(f->wal, 6), 0);
+	assert_int_equal(fixture_segments(f, names, 64), 1);
+	/* Only the first of these calls starts a segment, even after a restart. */
+	assert_int_equal(wal_split_after(f->wal, 5), 0);
+	fixture_reopen(f);
+	assert_int_equal(wal_split_after(f->wal, 5), 0);
+	assert_int_equal(fixture_segments(f, names, 64), 2);
+	assert_int_equal(wal_trim(f->wal, 6), 0);
+	assert_int_equal(fixture_segments(f, names, 64), 1);
+	fixture_reopen(f);
+	assert_int_equal(wal_first(f->wal), 6);
+	assert_int_equal(wal_base_term(f->wal), 2);
+	save_entry(f, /*index=*/6, /*term=*/2, /*size=*/1000);
+	assert_log_entries(f, /*from=*/6, /*end=*/7, /*term=*/2);
+}
+
+static void a_split_lets_a_trim_remove_replaced_entries(void **state)
+{
+	struct fixture *f = *state;
+	fixture_must_open(f);
+	for (uint64_t i = 1; i <= 50; i++)
+		save_entry(f, i, /*term=*/1, /*size=*/1000);
+	/* The current segment begins after entry 30, but replaces it. */
+	save_entry(f, /*index=*/30, /*term=*/2, /*size=*/10);
+	assert_int_equal(wal_split_after(f->wal, 30), 0);
+	assert_int_equal(wal_trim(f->wal, 31), 0);
+	assert_int_equal(wal_bytes(f->wal), SMALL_SEGMENT);
+	fixture_reopen(f);
+	assert_int_equal(wal_first(f->wal), 31);
+	assert_int_equal(wal_last(f->wal), 30);
+	assert_int_equal(wal_base_term(f->wal), 2);
+}
+
 /* The power is cut in the middle of a trim, which removes segments one by one. */
 static void wal_open_finishes_an_interrupted_trim(void **state)
 {
@@ -446,6 +486,8 @@ int main(void)
 		TEST(wal_first_within_returns_the_index_that_fits_a_byte_limit),
 		TEST(trimming_everything_keeps_the_current_segment),
 		TEST(trimming_never_loses_the_term_before_a_replaced_tail),
+		TEST(a_split_lets_a_trim_remove_the_last_entry),
+		TEST(a_split_lets_a_trim_remove_replaced_entries),
 		TEST(wal_open_finishes_an_interrupted_trim),
 		TEST(wal_read_stops_at_its_byte_limit_or_when_the_callback_asks),
 		TEST(a_prepared_segment_is_used_and_a_partial_one_is_removed),

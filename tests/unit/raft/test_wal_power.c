@@ -84,6 +84,17 @@ static bool trim(uint64_t index)
 	return wal_trim(w, index) == 0;
 }
 
+/* Removes all entries, as after an erasure. A split that failed with ENOSPC is retried. */
+static bool erase(void)
+{
+	int rc;
+	attempted.trimmed = kept.trimmed = kept.last;
+	do
+		rc = wal_split_after(w, kept.last);
+	while (rc == -ENOSPC);
+	return rc == 0 && wal_trim(w, kept.last + 1) == 0;
+}
+
 static int check_entry(void *ctx, const struct raft_entry *e)
 {
 	static uint8_t buffer[1500];
@@ -157,8 +168,8 @@ static void assert_acknowledged_saves_kept(const char *when, uint64_t first, uin
 	close_log();
 }
 
-/* Runs a sample workload: a few segments, replaced tails, votes, a trim and a reset. It stops at
- * the first call that fails. */
+/* Runs a sample workload: a few segments, replaced tails, votes, a trim, an erasure and a reset.
+ * It stops at the first call that fails. */
 static void run_workload(void)
 {
 	bool ok = open_log();
@@ -174,6 +185,8 @@ static void run_workload(void)
 			continue;
 		if (ok && i == 11)
 			ok = trim(kept.last / 2);
+		if (ok && i == 14)
+			ok = erase();
 		if (ok && i == 17)
 			ok = reset(kept.last + 7, term);
 	}

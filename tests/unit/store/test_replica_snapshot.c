@@ -238,6 +238,10 @@ static void trim_point_retains_entries_that_are_still_needed(void **state)
 	f = (struct trim_facts){
 		.last = 500, .durable = 400, .everywhere = 0, .recent = 1, .held = UINT64_MAX};
 	assert_int_equal(trim_point(&f), 1);
+	/* An erasure that is due waits for no member, but still for the store. */
+	f.held = 20;
+	f.erasure_is_due = true;
+	assert_int_equal(trim_point(&f), 400);
 }
 
 #define story(name) cmocka_unit_test_setup_teardown(name, setup, teardown)

@@ -442,6 +442,20 @@ static void a_receiver_times_out_but_keeps_its_chunks_for_resuming(void **state)
 	assert_in_range(w->chunks, 1, 12);
 }
 
+static void an_erasure_drops_the_chunks_once_the_transfer_has_ended(void **state)
+{
+	struct world *w = world_of(state);
+	sender_want(w->sender, RECEIVER);
+	while (w->chunks < 8)
+		run_one_ms(w);
+	w->loss_percent = 100;
+	receiver_drop_partial(w->receiver);
+	assert_true(datadir_has(w->data, DATADIR_NEW));
+	for (int i = 0; i < 20000; i++)
+		run_one_ms(w);
+	assert_false(datadir_has(w->data, DATADIR_NEW));
+}
+
 static void a_sender_abandons_a_receiver_after_a_minute_of_silence(void **state)
 {
 	struct world *w = world_of(state);
@@ -777,6 +791,7 @@ int main(void)
 		story(a_complete_snapshot_is_not_resent_after_a_receiver_restart),
 		story(a_restarted_sender_starts_the_transfer_again),
 		story(a_receiver_times_out_but_keeps_its_chunks_for_resuming),
+		story(an_erasure_drops_the_chunks_once_the_transfer_has_ended),
 		story(a_sender_abandons_a_receiver_after_a_minute_of_silence),
 		story(an_up_to_date_receiver_declines_the_snapshot),
 		story(a_receiver_refuses_a_second_offer_during_a_transfer),
