@@ -1,5 +1,6 @@
 /* tallyctl snapshot and backup: download the store of a running node page by page into a file, and
  * check or restore such a file offline. A backup also has the key and the mount options. */
+#include "base/clock.h"
 #include "base/error.h"
 #include "cmd/tallyctl/backup/backup.h"
 #include "cmd/tallyctl/ctl.h"
@@ -17,6 +18,9 @@
 #include <unistd.h>
 
 #define PAGE_ATTEMPTS 5
+/* How long a download waits for a node that is erasing history, and how often it asks. */
+#define ERASURE_WAIT_NS INT64_C(60000000000)
+#define ERASURE_POLL_MS 200
 #define STORE_SECRETS "all files and the hashes of passwords"
 
 /* The properties of a snapshot file that `tallyctl snapshot save` and `snapshot status` print. */
@@ -67,13 +71,29 @@ static int download_failed(struct download *f)
 	return ctl_refuse("%s: %s", f->backup ? "backup" : "snapshot save", f->why.text);
 }
 
+/* Sends the current request, and repeats it while the node is erasing history that the snapshot
+ * must not contain. Returns true if the node has answered. */
+static bool download_ask(struct download *f)
+{
+	const int64_t until_ns = clock_mono_ns() + ERASURE_WAIT_NS;
+	for (;;) {
+		client_call_done(&f->call);
+		if (ctl_call_quietly(f->ctl, &f->call, &f->request) != 0)
+			return false;
+		if (f->call.response.error != -EINPROGRESS || clock_mono_ns() >= until_ns)
+			return true;
+		progress_line("waiting for the node to erase history");
+		ctl_pause(ERASURE_POLL_MS);
+		progress_line("");
+	}
+}
+
 /* Sends the current request. A page request is retried after a timeout or -EBUSY, since the node
  * can resend its last page. The first request, which has no snapshot_id yet, is not retried. */
 static int download_call(struct download *f)
 {
 	for (int attempt = 1;; attempt++) {
-		client_call_done(&f->call);
-		const bool answered = ctl_call_quietly(f->ctl, &f->call, &f->request) == 0;
+		const bool answered = download_ask(f);
 		if (answered && f->call.response.error == 0)
 			return CTL_DONE;
 		if (attempt == PAGE_ATTEMPTS || f->request.snapshot_id == 0 ||

@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "base/crc32c.h"
+#include "store/machine/mvcc/cut.h"
 #include "store/node/snapshot/spool.h"
 
 #include <errno.h>
@@ -66,6 +67,8 @@ static struct slot *find_export(struct exports *d, uint64_t id)
 int export_begin(struct exports *d, int64_t now_ns, uint64_t *id, struct writer *manifest)
 {
 	struct spool *dump;
+	if (mvcc_erasure(d->mvcc).state == ERASURE_SWEEPING)
+		return -EINPROGRESS;
 	int rc = mvcc_flush(d->mvcc);
 	if (rc < 0)
 		return rc;

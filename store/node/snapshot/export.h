@@ -24,7 +24,7 @@ void export_free(struct exports *d);
 
 /* Opens a snapshot of the applied state for a client to download. Appends the snapshot's
  * description (its manifest) to `manifest`. Waits for an LMDB commit. Returns -EBUSY if EXPORT_MAX
- * exports are open. */
+ * exports are open, and -EINPROGRESS while the snapshot could still have erased content. */
 int export_begin(struct exports *d, int64_t now_ns, uint64_t *id, struct writer *manifest);
 /* Reads page `number` (from 0) of a snapshot. The page begins at *at, and advances *at. *sum is the
  * checksum of all pages so far. Returns 1 if more pages follow, and 0 for the last page. Returns

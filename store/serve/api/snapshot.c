@@ -34,6 +34,13 @@ static void answer_snapshot_begin(struct store *s, struct answer *out)
 			EXPORT_MAX);
 		return;
 	}
+	if (rc == -EINPROGRESS) {
+		answer_refuse(
+			out, rc,
+			"snapshot: this node is still erasing history for `tallyctl compact`: "
+			"try again later, or see tallyctl doctor");
+		return;
+	}
 	if (rc) {
 		answer_refuse(out, rc, "snapshot: %s", strerror(-rc));
 		return;
