@@ -86,7 +86,8 @@ struct feed_request {
 	uint64_t labels_version; /* The version of the mirror's table of revoked labels. */
 	uint32_t wait_ms;
 	bool everything;
-	bool deltas; /* True if the answer to FEED_FOLLOW may have ITEM_DELTA. */
+	bool deltas;   /* True if the answer to FEED_FOLLOW may have ITEM_DELTA. */
+	bool erasures; /* True if the answer may have an erasure_id, which 0.8.0 would reject. */
 	struct feed_cursor cursor;
 	struct span report; /* The content of a FEED_REPORT. */
 };
@@ -102,6 +103,9 @@ struct feed_answer {
 	 * another status than FEED_OK, only the cluster id and the birth number are set. */
 	struct feed_position position;
 	uint64_t compact_revision;
+	/* The id of the upstream's last erasure (store/machine/mvcc/cut.h), or 0. All versions that
+	 * it has erased were replaced by compact_revision. */
+	uint64_t erasure_id;
 	/* After a barrier, the revision that a reader must wait for. No later revision up to
 	 * `position` concerns the mirror's paths. */
 	uint64_t needs;

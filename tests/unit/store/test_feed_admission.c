@@ -1,6 +1,7 @@
 /* Tests which requests the feed answers: by their key, their paths and their position. */
 #include "tests/unit/fixtures/mirror_store.h"
 
+#include "store/machine/mvcc/cut.h"
 #include "store/mirroring/feed/feed.h"
 #include "tests/lib/shorthand.h"
 
@@ -17,6 +18,7 @@ static struct {
 	struct exchange exchange;
 	int64_t now_ns;
 	int status; /* The status of the answer to the last request. */
+	uint64_t erasure_id;
 } t;
 
 static void describe(void *ctx, struct feed_source *out)
@@ -37,6 +39,7 @@ static void take_answer(void *ctx, struct span route, struct span message)
 	assert_int_equal(feed_answer_decode(body, &a), 0);
 	assert_true(a.status == FEED_OK || a.items.size == 0);
 	t.status = a.status;
+	t.erasure_id = a.erasure_id;
 }
 
 static int64_t no_cpu_ns(void *ctx)
@@ -183,6 +186,23 @@ static void feed_refuses_a_position_whose_timestamp_differs(void **state)
 	}
 }
 
+/* A mirror of 0.8.0 does not ask, and would reject the answer. */
+static void only_a_mirror_that_asks_is_told_of_an_erasure(void **state)
+{
+	struct world *w = &t.pair->member;
+	struct feed_request r = request_from_current_revision();
+
+	(void)state;
+	mvcc_begin(w->m, ++w->index, 1);
+	mvcc_erase(w->m, w->index);
+	mvcc_end(w->m, 0);
+	assert_int_equal(status_of_request(r), FEED_OK);
+	assert_int_equal(t.erasure_id, 0);
+	r.erasures = true;
+	assert_int_equal(status_of_request(r), FEED_OK);
+	assert_int_equal(t.erasure_id, w->index);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -191,6 +211,7 @@ int main(void)
 		TEST(feed_refuses_paths_that_its_store_lacks),
 		TEST(a_position_in_a_wiped_cluster_is_refused),
 		TEST(feed_refuses_a_position_whose_timestamp_differs),
+		TEST(only_a_mirror_that_asks_is_told_of_an_erasure),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
