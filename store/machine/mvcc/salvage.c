@@ -14,6 +14,7 @@ struct salvage {
 	const struct mvcc_salvage_events *events;
 	const struct mvcc_stand_in *stand_in;
 	bool needs_stand_in;
+	bool lost_cuts;
 	uint64_t dropped;
 };
 
@@ -57,6 +58,10 @@ static bool salvage_is_corrupt(struct salvage *s, MDB_dbi dbi, const MDB_val *ke
 		return false;
 	const struct span noted = {name + 1, key->mv_size - 1}; /* Without the prefix byte. */
 	salvage_report(s, "the metadata entry ", noted);
+	/* If only its name is corrupt, the table of cuts passes the check under the right name. */
+	s->lost_cuts |=
+		span_equal(noted, span_of_string(CUTS_META)) ||
+		backend_check_keyed("u" CUTS_META, 1 + strlen(CUTS_META), stored, &rest) == 0;
 	rest = (struct span){stored.data, stored.size - MIN(stored.size, sizeof(uint32_t))};
 	s->needs_stand_in |= s->stand_in && s->stand_in->replaces(noted, rest);
 	return true;
@@ -134,5 +139,5 @@ int mvcc_salvage(const struct mvcc_config *config, const struct mvcc_stand_in *s
 			error_set(why, "%s: %s", config->dir, strerror(-error));
 	}
 	backend_close(&s.backend);
-	return error;
+	return !error && s.lost_cuts ? MVCC_LOST_CUTS : error;
 }

@@ -6,7 +6,9 @@
 #include "store/node/cluster/identity.h"
 #include "store/datadir.h"
 #include "store/machine/auth/state.h"
+#include "store/machine/mvcc/cut.h"
 #include "store/machine/mvcc/dump.h"
+#include "store/machine/state/draft.h"
 #include "store/node/recovery/startup_check.h"
 #include "store/node/recovery/too_old.h"
 
@@ -43,6 +45,20 @@ static int salvage_settle(const struct salvage *s)
 	return rc < 0 ? rc : 0;
 }
 
+/* Deletes all history, because only the table of cuts knew which parts of it are missing. Drafts
+ * depend on the history, so they go too. An erasure may have been running, so this starts one. */
+static void salvage_drop_history(struct salvage *s)
+{
+	struct mvcc *m = s->store;
+	mvcc_begin(m, mvcc_applied(m), mvcc_applied_term(m));
+	if (mvcc_revision(m) > mvcc_compact_revision(m))
+		mvcc_compact(m, mvcc_revision(m));
+	drafts_save(m, &(struct drafts){0});
+	mvcc_erase(m, mvcc_applied(m));
+	mvcc_end(m, 0);
+	s->events->lost(s->events->ctx, "the history of all files");
+}
+
 /* Opens the store. If it is damaged, first deletes the records that fail their checksums. Lost
  * authentication settings are replaced by ones that admit nobody (auth_stand_in). */
 static int salvage_open_store(struct salvage *s)
@@ -55,8 +71,14 @@ static int salvage_open_store(struct salvage *s)
 		return rc;
 	char name[AUTH_META_NAME_BYTES];
 	const struct mvcc_stand_in closed = auth_stand_in(name);
-	rc = mvcc_salvage(&config, &closed, s->events, s->why);
-	return rc == 0 ? mvcc_open(&config, &s->store, s->why) : rc;
+	const int salvaged = mvcc_salvage(&config, &closed, s->events, s->why);
+	rc = salvaged < 0 ? salvaged : mvcc_open(&config, &s->store, s->why);
+	if (rc < 0 || salvaged != MVCC_LOST_CUTS)
+		return rc;
+	salvage_drop_history(s);
+	mvcc_stop_waiting(s->store); /* A full disk must fail the salvage, and not make it wait. */
+	rc = mvcc_flush(s->store);
+	return rc < 0 ? error_fail(s->why, rc, "%s: %s", dir, strerror(-rc)) : 0;
 }
 
 static int salvage_check_data(const struct salvage *s)
