@@ -10,6 +10,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 
 /* Without --json, longer lists of names and machines are summarized. */
 #define LISTED_MAX 20u
@@ -68,7 +69,8 @@ static void warn_of_remaining_names(const struct response *plan)
 	for (const struct kv *kv = plan->kvs; kv < plan->kvs + plan->kvs_count; kv++)
 		if (planned_name_of(kv).remains && count++ < LISTED_MAX)
 			ctl_message("warning: %.*s is another name or an editor's copy, and keeps "
-				    "its content: delete it, and run `compact now` again",
+				    "its current content: if that has a secret, fix or delete it, "
+				    "and run `compact now` again",
 				    (int)kv->key.size, (const char *)kv->key.data);
 	if (count > LISTED_MAX)
 		ctl_message("warning: so do %u more names; --json lists them", count - LISTED_MAX);
@@ -122,10 +124,11 @@ static json_t *print_limits(struct ctl *ctl, const struct response *plan, uint64
 	ctl_message("note: the version at revision %" PRIu64 " and later ones stay, so remove a "
 		    "secret from the file first",
 		    revision);
-	ctl_message(
-		"note: etcd's watchers and mirrors also lose the earlier history of other paths");
+	ctl_message("note: the directories above it can't be listed or rolled back at the erased "
+		    "revisions, and etcd's watchers and mirrors lose all earlier history");
 	ctl_message("note: this does not reach older backups and exports, data that was set aside "
-		    "(such as store.kept.N), or replaced/ and reverted/ of an adopted copy");
+		    "(such as store.kept.N), replaced/ and reverted/ of an adopted copy, or a copy "
+		    "that is stopped or in conflict");
 	warn_of_remaining_names(plan);
 	return warn_of_machines(ctl);
 }
@@ -167,6 +170,17 @@ static int run_plan(struct ctl *ctl, const struct client_call *planned, struct r
 	return status;
 }
 
+static bool is_symlink(struct ctl *ctl, struct span key)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	const struct rpc_request r = {.type = REQUEST_GET, .flags = REQUEST_KEYS_ONLY, .key = key};
+	const bool link = ctl_call_quietly(ctl, &call, &r) == 0 && call.response.kvs_count == 1 &&
+			  S_ISLNK(call.response.kvs[0].mode);
+
+	client_call_done(&call);
+	return link;
+}
+
 int ctl_compact_path(struct ctl *ctl, uint64_t revision)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
@@ -176,11 +190,17 @@ int ctl_compact_path(struct ctl *ctl, uint64_t revision)
 	if (status != CTL_DONE)
 		return status;
 	if (r.key.size == 0)
-		return ctl_refuse("to delete the history of all paths, give no PATH: `tallyctl "
-				  "compact %" PRIu64 "`",
+		return ctl_refuse("to erase a secret, name its file; to free space by deleting the "
+				  "history of all paths, give no PATH: `tallyctl compact %" PRIu64
+				  "`",
 				  revision);
 	if (revision == 0)
 		return ctl_refuse("compact: there is no revision 0");
+	if (is_symlink(ctl, r.key))
+		return ctl_refuse(
+			"%.300s is a symbolic link: give the path of its target, or delete "
+			"the link first to erase its own history",
+			ctl->args[1]);
 	const int error = ctl_call_quietly(ctl, &call, &r);
 	if (!error && call.response.error == -EBADMSG) /* 0.8.0 does not know the request. */
 		status = ctl_refuse("compact: a PATH needs version 0.9.0 on every member: upgrade "

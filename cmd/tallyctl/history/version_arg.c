@@ -96,7 +96,9 @@ static int count_back(struct ctl *ctl, struct span path, uint64_t steps, uint64_
 		}
 	} while (status == CTL_DONE && page.more && found < steps);
 	changes_done(&page);
-	if (status != CTL_DONE || found == steps)
+	/* Before the end of a cut, the log lacks edits, so the count would be wrong. */
+	if (status != CTL_DONE ||
+	    (found == steps && (file || *revision >= cuts_end_below(ctl, path))))
 		return status;
 	cuts_note(ctl, page.path);
 	return ctl_refuse("%.300s: found no version -%" PRIu64

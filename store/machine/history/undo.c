@@ -7,7 +7,6 @@
 #include "store/machine/history/content.h"
 #include "store/machine/mvcc/cut.h"
 
-#include <sys/param.h>
 #include <sys/stat.h>
 
 /* The limit on the changes that one undo can take back. Each change counts as its key plus 128
@@ -63,17 +62,17 @@ static int change_stop_at_previous_content(struct mvcc *m, struct name_change *c
 /* Returns UNDO_START_COMPACTED if the save `s`, which `w` has just read, may have begun in
  * compacted revisions. An undo would then restore a state from the middle of the save, such as the
  * moment at which an editor had moved the file away. Only the time of the last compacted revision
- * is still known. */
+ * is still known. The same goes for a save before the end of a cut, which may not be the last. */
 static int check_beginning(const struct save_walk *w, const struct save *s)
 {
-	struct mvcc_commit before;
-	uint64_t floor = 0;
-
-	for (size_t i = 0; i < s->count; i++)
-		floor = MAX(floor, mvcc_key_floor(w->m, s->names[i]->key));
+	const uint64_t floor = mvcc_tree_floor(w->m, w->path);
 	const bool is_cut = floor > mvcc_compact_revision(w->m);
-	if ((!w->ended && !is_cut) || s->author.own_save || floor < 2)
+	struct mvcc_commit before;
+
+	if ((!w->ended && !is_cut) || s->count == 0 || floor < 2)
 		return 0;
+	if (s->author.own_save)
+		return s->first <= floor ? UNDO_START_COMPACTED : 0;
 	const int error = mvcc_commit_of(w->m, floor, &before);
 	/* The gap that a restore leaves has no author, and belongs to no save. */
 	if (error || (before.author_size == 0 && !is_cut))

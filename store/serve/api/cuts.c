@@ -4,6 +4,8 @@
  * user has confirmed is deleted. A plan concerns only past revisions, so it stays valid. */
 #include "store/serve/api/handler.h"
 
+#include "base/escape.h"
+#include "base/log.h"
 #include "store/machine/mvcc/cut.h"
 #include "store/machine/state/draft.h"
 
@@ -59,11 +61,12 @@ bool handler_refuses_cut(struct mvcc *m, struct span path, uint64_t rev, struct 
 			 count > 2 ? "s" : "");
 	if (count > 0) {
 		cut_describe(&last, names);
-		answer_refuse(out, -ENODATA,
-			      "the history of %s before revision %" PRIu64 "%s has been compacted: "
-			      "choose a later revision, or handle its neighbours one by one, as in "
-			      "`tallyctl rollback PATH REV`",
-			      names, last.until, others);
+		answer_refuse(
+			out, -ENODATA,
+			"the history of %s before revision %" PRIu64 "%s has been compacted: "
+			"choose a later revision, or name its neighbours one by one, which can "
+			"still be read and rolled back",
+			names, last.until, others);
 	}
 	writer_free(&cuts);
 	return count > 0;
@@ -175,8 +178,18 @@ int handler_cut_command(struct store *s, const struct rpc_request *r, struct com
 void handler_cut_done(struct store *s, const struct rpc_request *r,
 		      const struct command_result *result, struct answer *out)
 {
-	if (!result->error)
-		out->head.revision = result->revision;
-	else if (result->error != -EALREADY || !handler_refuses_draft(s, cuts_until(r->value), out))
-		refuse_cut(s, r, result->error, out);
+	char path[NAME_BYTES_MAX];
+
+	if (result->error) {
+		if (result->error != -EALREADY ||
+		    !handler_refuses_draft(s, cuts_until(r->value), out))
+			refuse_cut(s, r, result->error, out);
+		return;
+	}
+	out->head.revision = result->revision;
+	snprintf(path, sizeof(path), "%.*s", (int)r->key.size,
+		 r->key.size ? (const char *)r->key.data : "");
+	escape_message(path);
+	log_info("tallyctl compact has erased the history of %s before revision %" PRIu64, path,
+		 r->rev);
 }

@@ -82,13 +82,14 @@ refusals_name_the_cut_path_and_its_neighbours_still_work() {
 	leak_and_fix
 	erase app/env
 	for command in "rollback app $leaked" "rollback app/env $leaked" "rollback / $leaked" \
-		'rollback app -1' "undo $fixed" "undo $leaked" "diff $leaked app" "show $leaked" \
+		"undo $fixed" "undo $leaked" "diff $leaked app" "show $leaked" \
 		"diff $leaked $fixed app/env" "get app/env --rev $leaked" "blame app/env@$leaked" \
 		"get app/ --prefix --rev $leaked" "get ap --prefix --rev $leaked"; do
 		expect_refusal "history of app/env before revision $fixed .* its neighbours" \
 			ctl $command
 	done
-	for command in 'show app/env' 'diff app/env' 'diff app/env@-1' 'rollback app/env -1'; do
+	for command in 'show app/env' 'diff app/env' 'diff app/env@-1' 'rollback app/env -1' \
+		'rollback app -1'; do
 		expect_refusal "the history of app/env begins at revision $fixed" ctl $command
 	done
 	expect_failure 2 'No data available' ls $m1/app@$leaked/
@@ -178,4 +179,21 @@ doctor_warns_while_a_program_has_an_erased_file_open() {
 	eventually doctor_says '^warning .* n1: erased versions .* a program has one of them open'
 	exec 3<&-
 	eventually grep -qx 'health: ok' $m1/@status
+}
+
+counting_back_does_not_skip_erased_saves() {
+	leak_and_fix
+	put app/conf three
+	put app/key hunter2
+	ctl del app/key >/dev/null
+	erase app/key
+	expect_refusal 'found no version -1' ctl rollback app -1 --yes
+	expect_refusal 'history of app/key' ctl undo app --yes
+	expect_output three ctl get app/conf
+}
+
+compact_refuses_a_symbolic_link() {
+	leak_and_fix
+	ln -s env $m1/app/link
+	expect_refusal 'is a symbolic link' ctl compact now app/link --yes
 }

@@ -102,6 +102,18 @@ static void doctor_warns_while_a_program_has_an_erased_file_open(void **state)
 	SCRIPT_OF_THIS_TEST(cluster_up(1, OPTIONS));
 }
 
+static void counting_back_does_not_skip_erased_saves(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, OPTIONS));
+}
+
+static void compact_refuses_a_symbolic_link(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, OPTIONS));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -130,6 +142,9 @@ int main(void)
 					  cluster_teardown),
 		cmocka_unit_test_teardown(doctor_warns_while_a_program_has_an_erased_file_open,
 					  cluster_teardown),
+		cmocka_unit_test_teardown(counting_back_does_not_skip_erased_saves,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(compact_refuses_a_symbolic_link, cluster_teardown),
 	};
 	script_use("tests/cluster/ctl/cuts.sh");
 	return cmocka_run_group_tests_name("cuts", tests, NULL, NULL);

@@ -117,6 +117,27 @@ static void a_user_cannot_steer_a_cut_onto_a_short_lived_file_of_root(void **sta
 	assert_true(has_content(l, "note50", note, text("root's")));
 }
 
+static void a_user_who_renames_a_file_of_root_pays_for_that(void **state)
+{
+	struct leader *l = *state;
+	char from[32] = "home/a", to[32];
+	leader_set_quota(l, 16 * MIB);
+	const uint64_t zone = save_daily(l, "zone", 3, 100 * KIB);
+	DO(l, .type = COMMAND_MKDIR, .key = text("home"), .mode = 0777);
+	save_noise(l, from, 1500, 1);
+	l->world.uid = USER;
+	for (int i = 0; i < 600; i++) { /* Each prefix costs less than the zone. */
+		snprintf(to, sizeof(to), "home/%c%d", 'a' + i % 12, i);
+		DO(l, .type = COMMAND_RENAME, .key = text(from), .key2 = text(to));
+		memcpy(from, to, sizeof(from));
+	}
+	l->world.uid = ROOT_UID;
+	leader_wait(l, 8 * DAY);
+	leader_settle(l);
+	assert_int_not_equal(l->cuts, 0);
+	assert_int_equal(get_error(l, "zone", zone), 0);
+}
+
 /* The user puts a cheap name between each two costly ones, all with a long common prefix. */
 static void a_user_cannot_fill_the_table_with_long_names(void **state)
 {
@@ -145,6 +166,34 @@ static void a_user_cannot_fill_the_table_with_long_names(void **state)
 	assert_in_range(table.size, 1, CUTS_BYTES_MAX / 2);
 	assert_true(has_content(l, "conf", spring, text("spring")));
 	writer_free(&table);
+}
+
+/* The user moves a deep tree from one new directory to the next. */
+static void a_user_cannot_fill_the_table_by_moving_a_tree(void **state)
+{
+	struct leader *l = *state;
+	char key[MVCC_KEY_MAX] = "p0", from[16], to[16];
+	leader_set_quota(l, 8 * MIB);
+	open_root_to_users(l);
+	const uint64_t spring = edit_conf(l);
+	l->world.uid = USER;
+	for (int depth = 0; depth < 14; depth++) {
+		DO(l, .type = COMMAND_MKDIR, .key = text(key), .mode = 0755);
+		snprintf(strchr(key, '\0'), 256, depth ? "/%0250d" : "/%d", 0);
+	}
+	for (int i = 1; i <= 400; i++) {
+		l->world.uid = USER;
+		snprintf(to, sizeof(to), "p%d", i);
+		DO(l, .type = COMMAND_MKDIR, .key = text(to), .mode = 0755);
+		snprintf(from, sizeof(from), "p%d/0", i - 1);
+		snprintf(to, sizeof(to), "p%d/0", i);
+		DO(l, .type = COMMAND_RENAME, .key = text(from), .key2 = text(to));
+		l->world.uid = ROOT_UID;
+		if (i % 10 == 0)
+			leader_settle(l);
+	}
+	assert_int_not_equal(l->cuts, 0);
+	assert_true(has_content(l, "conf", spring, text("spring")));
 }
 
 static void a_full_quota_takes_young_history_of_its_cause(void **state)
@@ -314,7 +363,9 @@ int main(void)
 		TEST(a_file_that_is_renamed_into_place_needs_one_cut),
 		TEST(cheap_names_among_costly_ones_are_spared),
 		TEST(a_user_cannot_steer_a_cut_onto_a_short_lived_file_of_root),
+		TEST(a_user_who_renames_a_file_of_root_pays_for_that),
 		TEST(a_user_cannot_fill_the_table_with_long_names),
+		TEST(a_user_cannot_fill_the_table_by_moving_a_tree),
 		TEST(a_full_quota_takes_young_history_of_its_cause),
 		TEST(a_store_that_is_full_of_current_files_keeps_its_small_history),
 		TEST(a_mixed_cluster_makes_no_cuts_and_compacts_only_when_full),

@@ -270,6 +270,82 @@ static void erasing_covers_earlier_names_and_editors_copies(void **state)
 	writer_free(&cuts);
 }
 
+static void erasing_covers_the_saves_and_swap_files_of_an_earlier_name(void **state)
+{
+	struct leader *l = *state;
+	const uint64_t other = save_text(l, "tmp", "unrelated") + 1;
+	rename_key(l, "tmp", "other");
+	save_text(l, "other", "new");
+	save_text(l, "sedX", SECRET);
+	rename_key(l, "sedX", "env");
+	save_text(l, ".env.swp", SECRET);
+	DO(l, .type = COMMAND_UNLINK, .key = text(".env.swp"));
+	save_text(l, "tmp", "fixed");
+	rename_key(l, "tmp", "env");
+	rename_key(l, "env", "env.conf");
+	erase_path(l, "env.conf");
+	await_erasure(l, ERASURE_DONE);
+	assert_false(file_has(l, text(SECRET)));
+	assert_true(has_content(l, "other", other, text("unrelated")));
+}
+
+static void erasing_covers_the_swap_file_of_a_name_with_a_dot(void **state)
+{
+	struct leader *l = *state;
+	save_text(l, ".env.swp", SECRET);
+	DO(l, .type = COMMAND_UNLINK, .key = text(".env.swp"));
+	save_text(l, ".env", "fixed");
+	erase_path(l, ".env");
+	await_erasure(l, ERASURE_DONE);
+	assert_false(file_has(l, text(SECRET)));
+}
+
+static void count_event(void *ctx, const struct mvcc_event *e)
+{
+	(void)e;
+	++*(int *)ctx;
+}
+
+static void one_remaining_record_keeps_few_hollow_ones(void **state)
+{
+	struct leader *l = *state;
+	char name[32];
+	int events = 0;
+	DO(l, .type = COMMAND_MKDIR, .key = text("a"), .mode = 0755);
+	const uint64_t first = DO(l, .type = COMMAND_MKDIR, .key = text("a/d"), .mode = 0755);
+	for (int i = 0; i < 100; i++) {
+		snprintf(name, sizeof(name), "a/d/%d", i);
+		save_text(l, name, "");
+	}
+	rename_key(l, "a/d", "b"); /* This stays the last change of the directory a. */
+	const uint64_t moved = mvcc_revision(l->world.m);
+	rename_key(l, "b", "c");
+	cut(l, "a/", "c", first, moved + 1);
+	await_reclaimed(l->world.m);
+	assert_int_equal(
+		mvcc_past_events(l->world.m, &(struct rev){moved, 0}, 9, count_event, &events), 0);
+	assert_in_range(events, 1, 2);
+}
+
+static void a_file_that_an_exchange_moved_to_a_cut_name_keeps_its_blocks(void **state)
+{
+	struct leader *l = *state;
+	const uint64_t first = save_noise(l, "cut", LARGE, 1);
+	save_noise(l, "a", LARGE, 2);
+	DO(l, .type = COMMAND_LINK, .ino = stat_of(&l->world, "cut").ino, .key = text("cut0"));
+	DO(l, .type = COMMAND_LINK, .ino = stat_of(&l->world, "cut").ino, .key = text("cut1"));
+	const uint64_t exchanged = DO(l, .type = COMMAND_RENAME, .key = text("cut0"),
+				      .key2 = text("a"), .rename.flags = RENAME_EXCHANGE);
+	rename_key(l, "cut0", "z");
+	DO(l, .type = COMMAND_UNLINK, .key = text("cut1"));
+	const uint64_t end = DO(l, .type = COMMAND_UNLINK, .key = text("z"));
+	cut(l, "cut", "cuu", first, end);
+	await_reclaimed(l->world.m);
+	DO(l, .type = COMMAND_COMPACT, .compact.revision = exchanged);
+	await_reclaimed(l->world.m);
+	assert_true(has_content(l, "z", end - 1, (struct span){noise(LARGE, 2), LARGE}));
+}
+
 static void an_open_file_delays_the_erasure_but_stays_out_of_snapshots(void **state)
 {
 	struct leader *l = *state;
@@ -343,6 +419,10 @@ int main(void)
 		TEST(a_delta_is_unpacked_before_its_base_goes),
 		TEST(a_truncated_file_grows_with_zeros_after_a_cut),
 		TEST(erasing_covers_earlier_names_and_editors_copies),
+		TEST(erasing_covers_the_saves_and_swap_files_of_an_earlier_name),
+		TEST(erasing_covers_the_swap_file_of_a_name_with_a_dot),
+		TEST(one_remaining_record_keeps_few_hollow_ones),
+		TEST(a_file_that_an_exchange_moved_to_a_cut_name_keeps_its_blocks),
 		TEST(an_open_file_delays_the_erasure_but_stays_out_of_snapshots),
 		TEST(an_erasure_continues_after_a_restart),
 		TEST(compaction_frees_the_blocks_of_a_file_whose_last_name_was_cut),

@@ -59,11 +59,24 @@ static void follow_name(struct catalog *c, size_t at, const struct record_outlin
 		c->horizon = v->main;
 	if (!before || before->deletion)
 		n->born_ns = r->time_ns;
-	if (!v->deletion)
-		n->uid = r->uid;
+	n->uid = v->author;
 	n->lasted |= r->time_ns - n->born_ns >= LASTING_NS;
 	n->first = MIN(n->first, v->main);
 	n->last = at;
+}
+
+/* Returns the user who has made the next version. */
+static uint32_t author_of(const struct catalog *c, const struct catalog_name *n,
+			  const struct mvcc_event *e)
+{
+	const struct catalog_version *last = c->versions + c->versions_count;
+	struct mvcc_commit commit;
+	if (c->author_of && c->versions_count > 0 && last[-1].main == e->rev.main)
+		return last[-1].author;
+	if (c->author_of && mvcc_commit_of(c->m, e->rev.main, &commit) == 0 &&
+	    commit.author_size > 0)
+		return c->author_of(&commit);
+	return e->type == MVCC_EVENT_DELETE ? n->uid : e->outline->uid;
 }
 
 static void add_record(void *ctx, const struct mvcc_event *e)
@@ -88,12 +101,15 @@ static void add_record(void *ctx, const struct mvcc_event *e)
 		.main = main,
 		.end = deletion && main < c->horizon ? main + 1 : STILL_CURRENT,
 		.cost = cost,
+		.author = author_of(c, n, e),
 		.deletion = deletion,
 		.directory = S_ISDIR(r->mode),
 		.has_blocks = record_has_blocks(r),
 		.hollow = r->flags & RECORD_HOLLOW};
 	if (!(r->flags & RECORD_HOLLOW))
 		follow_name(c, c->versions_count, r);
+	else if (n->first == UINT64_MAX)
+		n->uid = c->versions[c->versions_count].author;
 	c->versions_count++;
 }
 
@@ -201,6 +217,20 @@ static int charge_batch(struct mvcc *m, struct charging *g)
 	return result;
 }
 
+/* This is Boyer and Moore's majority vote, with a vote for each byte. */
+static void add_cost(struct catalog_name *n, const struct catalog_version *v)
+{
+	n->cost += v->cost;
+	if (v->author == n->uid) {
+		n->votes += v->cost;
+	} else if (v->cost <= n->votes) {
+		n->votes -= v->cost;
+	} else {
+		n->votes = v->cost - n->votes;
+		n->uid = v->author;
+	}
+}
+
 int catalog_count_costs(struct catalog *c)
 {
 	struct charging g = {.readers = xcalloc(c->versions_count + 1, sizeof(void *))};
@@ -215,7 +245,7 @@ int catalog_count_costs(struct catalog *c)
 	free(g.readers);
 	for (struct catalog_version *v = c->versions; v < end; v++) {
 		v->cost = version_is_cut_by(v, c->horizon) ? v->cost : 0;
-		v->name->cost += v->cost;
+		add_cost(v->name, v);
 	}
 	return result;
 }
@@ -280,7 +310,8 @@ bool catalog_encode(const struct catalog *c, const struct cut_style *style, stru
 			MIN(cut.start.size, bound_size(c, first, first - 1, style->bound_bytes));
 		cut.end = bound_after(c->names[last]->key,
 				      bound_size(c, last, last + 1, style->bound_bytes), end);
-		cut_encode(out, &cut);
+		if (cut.from < cut.until)
+			cut_encode(out, &cut);
 		first = last;
 	}
 	return true;

@@ -1,6 +1,6 @@
 /* catalog.h: a list of all names and versions up to one revision, in which cuts are chosen.
  *
- * It is a private copy, so choosing takes no lock. It needs 56 bytes for each version, and about
+ * It is a private copy, so choosing takes no lock. It needs 48 bytes for each version, and about
  * 120 bytes and the key for each name. */
 #ifndef TALLY_STORE_MACHINE_MVCC_CUT_CATALOG_H
 #define TALLY_STORE_MACHINE_MVCC_CUT_CATALOG_H
@@ -17,14 +17,18 @@ struct catalog_name {
 	uint64_t floor;  /* See mvcc_key_floor. */
 	size_t last;     /* The position of its newest version that is not hollow. */
 	int64_t born_ns; /* When it was last created. */
-	uint32_t uid;    /* The owner of its newest version. */
-	bool lasted;     /* It exists at the horizon, or has once existed for a day. */
-	uint64_t cost;   /* The sum of the costs of its versions. */
+	/* The user who has caused most of its cost, or else has made its newest version. */
+	uint32_t uid;
+	uint64_t votes; /* By how much that user leads. */
+	bool lasted;    /* It exists at the horizon, or has once existed for a day. */
+	uint64_t cost;  /* The sum of the costs of its versions. */
 	/* The chooser sets the remaining fields. The name needs a cut that ends at `until`, unless
 	 * that is 0. It may share a cut with its neighbours that ends as late as `until_max`. */
 	uint64_t until;
 	uint64_t until_max;
-	uint64_t versions; /* See cut_name. */
+	uint64_t versions;  /* See cut_name. */
+	uint64_t own_until; /* Its versions up to this revision belong to the erased path. */
+	uint64_t left; /* The revision at which a file of that path last left this name, or 0. */
 	bool remains;
 	bool chosen;
 };
@@ -38,6 +42,7 @@ struct catalog_version {
 	 * horizon. */
 	uint64_t end;
 	uint64_t cost; /* The bytes that deleting it would free. */
+	uint32_t author;
 	bool deletion, directory, has_blocks;
 	bool hollow;
 };
@@ -46,6 +51,7 @@ struct catalog {
 	struct mvcc *m;
 	uint64_t horizon;
 	const atomic_bool *cancelled;
+	uint32_t (*author_of)(const struct mvcc_commit *commit); /* See cut_goal. */
 	/* Unless this is 0, the horizon is lowered once so many versions have been replaced. */
 	size_t replaced_max;
 	size_t replaced;
@@ -57,7 +63,7 @@ struct catalog {
 	struct arena memory;
 };
 
-/* Reads the catalog. The caller sets the first four fields, and always calls catalog_free. */
+/* Reads the catalog. The caller sets the first five fields, and always calls catalog_free. */
 int catalog_read(struct catalog *c);
 /* Adds the blocks to the costs of the versions that read them last, and sums up each name. */
 int catalog_count_costs(struct catalog *c);

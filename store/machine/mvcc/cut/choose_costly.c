@@ -1,8 +1,8 @@
 /* choose_costly.c: chooses the cuts that bring the history within a budget (cuts_for_goal).
  *
- * Each round picks "culprits": the names of the costliest owner that have the costliest prefix,
+ * Each round picks "culprits": the names of the costliest user that have the costliest prefix,
  * without the cheap ones that have lasted. It then cuts their oldest versions. No round covers a
- * name of another owner, so a user can't steer a cut onto other people's files. */
+ * name of another user, so a user can't steer a cut onto other people's files. */
 #include "store/machine/mvcc/cut/catalog.h"
 
 #include "base/alloc.h"
@@ -19,7 +19,7 @@
 /* What these limits leave over is up to the next search. */
 #define VERSIONS_MAX (1u << 21) /* They take 160 MB of memory, and twice the largest budget. */
 #define ROUNDS_MAX 32u
-#define LIST_BYTES_MAX (32u << 10)
+#define LIST_BYTES_MAX (16u << 10)
 
 struct search {
 	struct catalog catalog;
@@ -29,22 +29,22 @@ struct search {
 	bool crowded;
 };
 
-/* The names of one owner in a range of the catalog. */
+/* The names of one user in a range of the catalog. */
 struct culprits {
 	uint32_t uid;
 	struct catalog_name **low, **high;
 	uint64_t cost;
 };
 
-static uint32_t costliest_owner(const struct catalog *c)
+static uint32_t costliest_user(const struct catalog *c)
 {
-	struct usage owners = {0};
+	struct usage users = {0};
 	for (size_t i = 0; i < c->names_count; i++)
 		if (c->names[i]->cost > 0)
-			usage_add(&owners, c->names[i]->uid, c->names[i]->cost);
-	const uint32_t user = usage_largest_user(&owners);
-	const uint32_t uid = usage_of(&owners, user) >= usage_of(&owners, 0) ? user : 0;
-	usage_free(&owners);
+			usage_add(&users, c->names[i]->uid, c->names[i]->cost);
+	const uint32_t user = usage_largest_user(&users);
+	const uint32_t uid = usage_of(&users, user) >= usage_of(&users, 0) ? user : 0;
+	usage_free(&users);
 	return uid;
 }
 
@@ -92,7 +92,7 @@ static uint64_t bystander_limit(const struct culprits *c)
 static void choose_culprits(struct search *s, uint64_t budget)
 {
 	const struct catalog *all = &s->catalog;
-	const struct culprits owned = {.uid = costliest_owner(all),
+	const struct culprits owned = {.uid = costliest_user(all),
 				       .low = all->names,
 				       .high = all->names + all->names_count};
 	struct culprits c = owned;
@@ -128,9 +128,9 @@ static uint64_t cut_oldest(struct search *s, uint64_t wanted)
 		struct catalog_name *n = s->catalog.names[i];
 		if (!n->chosen)
 			continue;
-		n->until_max = MAX(n->until_max, until);
-		if (s->crowded && n->first < until)
-			n->until = MAX(n->until, until);
+		n->until_max = s->crowded ? s->catalog.horizon : MAX(n->until_max, until);
+		if (s->crowded) /* Then no name that is left out can force a long bound. */
+			n->until = MAX(MAX(n->until, until), MIN(n->floor, s->catalog.horizon));
 	}
 	return freed;
 }
@@ -201,6 +201,7 @@ int cuts_for_goal(struct mvcc *m, const struct cut_goal *goal, struct writer *ou
 	struct search s = {.catalog = {.m = m,
 				       .horizon = goal->horizon,
 				       .cancelled = goal->cancelled,
+				       .author_of = goal->author_of,
 				       .replaced_max = VERSIONS_MAX}};
 	struct writer list = {0};
 	mvcc_cuts_below(m, (struct span){0}, &list);

@@ -1,6 +1,6 @@
 /* choose_path.c: chooses the cuts that erase the history of one path (cuts_for_path). The path's
- * "own" names are those at or below it, and editors' copies. An "alias" is any other name that one
- * of their files has had. */
+ * "own" names are those at or below it, the names that its files had earlier, and editors' copies
+ * of all these. An "alias" is any other name that one of their files has had. */
 #include "store/machine/mvcc/cut/catalog.h"
 
 #include "base/alloc.h"
@@ -9,7 +9,7 @@
 #include "store/machine/mvcc/internal.h"
 
 #include <errno.h>
-#include <stdlib.h>
+#include <search.h>
 #include <sys/param.h>
 
 /* If the exact names need a longer list, the cuts also cover the temporary names between them. */
@@ -22,58 +22,115 @@ static bool is_in_path(struct span path, struct span key)
 	       (key.size == path.size || ((const char *)key.data)[path.size] == '/');
 }
 
-/* Returns true for f~, #f#, and .f.swp and its kin, in which editors keep copies of the file f. */
-static bool is_editors_copy(struct span path, struct span key)
+/* How editors name their copies of a file. The last suffix byte of a swap file varies, and vim adds
+ * no second dot to a name that begins with one. */
+static const struct {
+	const char *prefix, *suffix;
+	size_t any_bytes;
+} copy_names[] = {{"", "~", 0}, {"#", "#", 0}, {".", ".sw", 1}, {"", ".sw", 1}};
+
+/* If `key` has the form copy_names[form], returns the key of its original, in `to`. Otherwise
+ * returns an empty span. */
+static struct span original_of(struct span key, size_t form, char to[MVCC_KEY_MAX])
 {
-	const char *text = path.data, *slash = memrchr(text, '/', path.size), *k = key.data;
-	const size_t dir = slash ? (size_t)(slash + 1 - text) : 0;
-	if (key.size <= path.size || memcmp(k, text, dir) != 0)
-		return false;
-	if (key.size == path.size + 1)
-		return memcmp(k, text, path.size) == 0 && k[path.size] == '~';
-	if (memcmp(k + dir + 1, text + dir, path.size - dir) != 0)
-		return false;
-	if (key.size == path.size + 2)
-		return k[dir] == '#' && k[key.size - 1] == '#';
-	return key.size == path.size + 5 && k[dir] == '.' &&
-	       memcmp(k + key.size - 4, ".sw", 3) == 0;
+	const char *prefix = copy_names[form].prefix, *suffix = copy_names[form].suffix;
+	const char *text = key.data, *slash = memrchr(text, '/', key.size);
+	const size_t dir = slash ? (size_t)(slash + 1 - text) : 0, start = dir + strlen(prefix);
+	const size_t end = sub_or_zero(key.size, strlen(suffix) + copy_names[form].any_bytes);
+	if (end <= start || memcmp(text + dir, prefix, strlen(prefix)) != 0 ||
+	    memcmp(text + end, suffix, strlen(suffix)) != 0 ||
+	    (copy_names[form].any_bytes > 0 && text[dir] != '.'))
+		return (struct span){0};
+	memcpy(mempcpy(to, text, dir), text + start, end - start);
+	return (struct span){to, dir + end - start};
 }
 
-/* Sets `chosen` for the path's own names, and returns true if it has any. */
-static bool choose_own_names(struct catalog *c, struct span path)
+/* Returns the revision up to which a name is in the path, or is the copy of one of its names. */
+static uint64_t own_until(const struct catalog *c, struct span path, struct span key)
 {
-	bool some = false;
+	char text[MVCC_KEY_MAX];
+	uint64_t until = is_in_path(path, key) ? c->horizon : 0;
+	for (size_t form = 0; form < sizeof copy_names / sizeof *copy_names; form++) {
+		const struct span original = original_of(key, form, text);
+		if (original.size == 0)
+			continue;
+		const size_t at =
+			BISECT(i, c->names_count, key_compare(c->names[i]->key, original) < 0);
+		if (at < c->names_count && span_equal(c->names[at]->key, original))
+			until = MAX(until, c->names[at]->left);
+		if (span_equal(original, path))
+			until = c->horizon;
+	}
+	return until;
+}
+
+/* Raises `own_until` of all names, and returns true if that has changed anything. */
+static bool find_own_names(struct catalog *c, struct span path)
+{
+	bool changed = false;
 	for (size_t i = 0; i < c->names_count; i++) {
 		struct catalog_name *n = c->names[i];
-		n->chosen = is_in_path(path, n->key) || is_editors_copy(path, n->key);
-		n->until_max = n->chosen ? c->horizon : n->until_max;
-		some |= n->chosen;
+		const uint64_t until = own_until(c, path, n->key);
+		changed |= until > n->own_until;
+		n->own_until = MAX(n->own_until, until);
+		n->until_max = MAX(n->until_max, until);
 	}
-	return some;
+	return changed;
 }
 
-/* Sets `until` for the own names and their aliases. A directory's inode says nothing about the
- * content, which is in its files. */
+/* The set of inodes is a tree of tsearch(3), whose items are versions. */
+static int order_inodes(const void *a, const void *b)
+{
+	return compare_u64(&((const struct catalog_version *)a)->ino,
+			   &((const struct catalog_version *)b)->ino);
+}
+
+/* Adds the inodes of the path's files to the set, going back in time. If a file had another name
+ * before, the files that it replaced there are older versions of it. A directory's inode says
+ * nothing about the content, which is in its files. */
+static void trace_files(struct catalog *c, void **inodes)
+{
+	for (size_t i = c->versions_count; i-- > 0;) {
+		const struct catalog_version *v = &c->versions[i];
+		struct catalog_name *n = v->name;
+		if (v->directory)
+			continue;
+		n->chosen = !v->deletion && (n->chosen || tfind(v, inodes, order_inodes));
+		if (n->chosen && v->end != STILL_CURRENT)
+			n->left = MAX(n->left, v->end);
+		if (n->chosen || v->main <= n->own_until)
+			alloc_check(tsearch(v, inodes, order_inodes));
+	}
+	for (size_t i = 0; i < c->names_count; i++)
+		c->names[i]->chosen = false;
+}
+
+static void keep_version(void *version)
+{
+	(void)version; /* The catalog owns it. */
+}
+
+/* Sets `until` for the own names and their aliases. */
 static void cut_files(struct catalog *c, struct span path)
 {
-	struct catalog_version *const end = c->versions + c->versions_count;
-	uint64_t *inodes = xcalloc(c->versions_count + 1, sizeof *inodes);
-	size_t count = 0;
-	for (const struct catalog_version *v = c->versions; v < end; v++)
-		if (v->name->chosen && !v->directory)
-			inodes[count++] = v->ino;
-	qsort(inodes, count, sizeof *inodes, compare_u64);
-	for (const struct catalog_version *v = c->versions; v < end; v++) {
+	void *inodes = NULL;
+	trace_files(c, &inodes);
+	if (find_own_names(c, path)) { /* The copies of earlier names have files of their own. */
+		tdestroy(inodes, keep_version);
+		inodes = NULL;
+		trace_files(c, &inodes);
+	}
+	for (const struct catalog_version *v = c->versions; v < c->versions + c->versions_count;
+	     v++) {
 		struct catalog_name *n = v->name;
-		if (v->hollow ||
-		    (!n->chosen && !bsearch(&v->ino, inodes, count, sizeof *inodes, compare_u64)))
+		if (v->hollow || (v->main > n->own_until && !tfind(v, &inodes, order_inodes)))
 			continue;
 		if (version_is_cut_by(v, c->horizon))
 			n->until = v->end;
 		n->remains |= v->end == STILL_CURRENT && !v->deletion && !is_in_path(path, n->key);
 		n->until_max = n->lasted ? n->until_max : c->horizon;
 	}
-	free(inodes);
+	tdestroy(inodes, keep_version);
 }
 
 static bool encode_cuts(struct catalog *c, struct writer *list)
@@ -122,7 +179,7 @@ int cuts_for_path(struct mvcc *m, struct span path, uint64_t revision, struct wr
 	struct writer list = {0};
 	int error = catalog_read(&c);
 	mvcc_cuts_below(m, path, &list);
-	if (!error && !choose_own_names(&c, path) && list.size == 0)
+	if (!error && !find_own_names(&c, path) && list.size == 0)
 		error = -ENOENT;
 	writer_clear(&list);
 	if (!error) {

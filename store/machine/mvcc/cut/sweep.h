@@ -37,7 +37,9 @@ enum record_fate { FATE_STAYS, FATE_HOLLOW, FATE_GOES };
 struct swept_record {
 	struct rev rev;
 	struct index_node *node; /* NULL if the record is not in the index any more. */
+	uint64_t ino;
 	enum record_fate fate;
+	bool dropped, deletion, touch;
 };
 
 /* The state of one sweep, which only the backend thread uses. */

@@ -1,9 +1,9 @@
 /* sweep_records.c: the phases of a sweep (sweep.h) that read and delete records.
  *
  * A record is "dropped" if its key's cut ends after its lifetime, as if that key alone had been
- * compacted. A revision goes as a whole or not at all. If one of its records stays, the dropped
- * ones become "hollow": they lose their content and leave the index, but still tell who changed
- * which name, and why. */
+ * compacted. If all records of a revision can go, the revision is simply missing. Otherwise a few
+ * dropped ones stay "hollow": they lose their content and leave the index, but still tell who made
+ * the revision and why, that it is incomplete, and where a file was renamed to or from. */
 #include "store/machine/mvcc/cut/sweep.h"
 
 #include "base/alloc.h"
@@ -54,6 +54,7 @@ static int lifetime_of(struct mvcc *m, const struct sweep_pass *p, struct rev re
 struct revision {
 	uint64_t main;
 	size_t first;       /* The position of its first record in pass.batch. */
+	size_t dropped;     /* The number of its dropped records. */
 	bool stays;         /* It has a record that must stay. */
 	uint64_t floor;     /* The earliest end of a cut of its dropped records, or UINT64_MAX. */
 	uint64_t touch_end; /* The latest end of its records with RECORD_TOUCH. */
@@ -62,6 +63,7 @@ struct revision {
 struct record_scan {
 	struct mvcc *m;
 	struct sweep_pass *p;
+	MDB_txn *txn;
 	unsigned visits;
 	struct revision revision;
 };
@@ -69,12 +71,14 @@ struct record_scan {
 /* Runs `fn` from pass.record_at on. Returns SCAN_BATCH_FULL if more records follow. */
 static int scan_records(struct record_scan *s, int (*fn)(void *ctx, struct rev rev, struct span))
 {
-	MDB_txn *txn;
-	int result = backend_begin(s->m->backend, &txn);
+	int result = backend_begin(s->m->backend, &s->txn);
 	if (result)
 		return result;
-	result = backend_scan_records(s->m->backend, txn, s->p->record_at, fn, s);
-	backend_end(s->m->backend, txn);
+	result = backend_scan_records(s->m->backend, s->txn, s->p->record_at, fn, s);
+	/* LMDB has no further revision, so an empty record ends the last one that was read. */
+	if (result == SCAN_CONTINUE && s->revision.main > 0)
+		result = fn(s, (struct rev){s->revision.main + 1, 0}, (struct span){0});
+	backend_end(s->m->backend, s->txn);
 	return result;
 }
 
@@ -129,11 +133,95 @@ static bool revision_goes(const struct sweep_pass *p, const struct revision *v)
 	       !bsearch(&v->main, p->beginnings, p->table.count, sizeof v->main, compare_u64);
 }
 
+/* A file that a remaining record of a revision has, or replaces under its key. */
+struct linked_file {
+	uint64_t ino;
+	bool has_hollow[2]; /* A hollow record stays for it: [0] a put, and [1] a deletion. */
+};
+
+struct linking {
+	const struct record_scan *s;
+	size_t next; /* The position in pass.batch that the scan of the revision has reached. */
+	struct linked_file *files;
+	size_t count, capacity;
+};
+
+/* Gets the inode number in the key's record before `main`, or 0. */
+static int previous_inode(const struct record_scan *s, struct span key, uint64_t main,
+			  uint64_t *out)
+{
+	struct record_outline r = {0};
+	struct index_view view;
+	struct span bytes;
+	mvcc_lock_shared(s->m);
+	const struct index_node *n = index_find(&s->m->index, key);
+	const bool found = n && index_view_at(n, main - 1, &view);
+	mvcc_unlock_shared(s->m);
+	int error =
+		found ? backend_find_record(s->m->backend, s->txn, mark_rev(view.mark), &bytes) : 0;
+	if (found && !error)
+		error = record_peek(bytes, &r);
+	*out = r.ino;
+	return error;
+}
+
+static int link_record(void *ctx, struct rev rev, struct span bytes)
+{
+	struct linking *l = ctx;
+	const struct sweep_pass *p = l->s->p;
+	struct record_outline r;
+	uint64_t previous;
+	if (rev.main != l->s->revision.main)
+		return SCAN_STOP;
+	if (l->next < p->batch_count && p->batch[l->next].rev.sub == rev.sub) {
+		l->next++;
+		return SCAN_CONTINUE;
+	}
+	int error = record_peek(bytes, &r);
+	if (error || (error = previous_inode(l->s, r.key, rev.main, &previous)))
+		return error;
+	ARRAY_RESERVE(l->files, l->capacity, l->count + 2);
+	l->files[l->count++] = (struct linked_file){.ino = r.ino};
+	l->files[l->count++] = (struct linked_file){.ino = previous};
+	return SCAN_CONTINUE;
+}
+
+/* Lets the dropped records of a revision that stays go, unless they are needed as hollow ones.
+ * Otherwise one remaining record could keep thousands of them for ever. Compaction needs those of
+ * linked files, to tell a renamed file from a deleted one. */
+static int thin_out_revision(const struct record_scan *s)
+{
+	struct sweep_pass *p = s->p;
+	struct linking l = {.s = s, .next = s->revision.first};
+	const int result = backend_scan_records(s->m->backend, s->txn,
+						(struct rev){s->revision.main, 0}, link_record, &l);
+	bool marked = false;
+	if (l.count > 0)
+		qsort(l.files, l.count, sizeof *l.files, compare_u64);
+	for (size_t i = s->revision.first; i < p->batch_count && result >= 0; i++) {
+		struct swept_record *r = &p->batch[i];
+		if (!r->dropped)
+			continue;
+		const size_t at = BISECT(k, l.count, l.files[k].ino < r->ino);
+		bool *has = at < l.count && l.files[at].ino == r->ino
+				    ? &l.files[at].has_hollow[r->deletion]
+				    : NULL;
+		if (r->rev.sub > 0 && (marked || r->touch) && (!has || *has))
+			r->fate = FATE_GOES;
+		if (has)
+			*has = true;
+		marked |= !r->touch;
+	}
+	free(l.files);
+	return MIN(result, 0);
+}
+
 /* Decides on the revision's records in the batch, and removes those that don't change. */
-static void end_revision(struct record_scan *s)
+static int end_revision(struct record_scan *s)
 {
 	struct sweep_pass *p = s->p;
 	const bool goes = revision_goes(p, &s->revision);
+	const int error = !goes && s->revision.dropped > 1 ? thin_out_revision(s) : 0;
 	size_t kept = s->revision.first;
 	for (size_t i = kept; i < p->batch_count; i++) {
 		struct swept_record r = p->batch[i];
@@ -142,6 +230,7 @@ static void end_revision(struct record_scan *s)
 			p->batch[kept++] = r;
 	}
 	p->batch_count = kept;
+	return error;
 }
 
 static int add_record(struct record_scan *s, struct rev rev, const struct record_outline *r)
@@ -154,6 +243,7 @@ static int add_record(struct record_scan *s, struct rev rev, const struct record
 	if (error)
 		return error;
 	if (life.dropped) {
+		v->dropped++;
 		v->floor = MIN(v->floor, life.floor);
 	} else if (r->flags & RECORD_TOUCH && rev.main > MAX(life.floor, compacted)) {
 		v->touch_end = MAX(v->touch_end, life.end);
@@ -167,7 +257,13 @@ static int add_record(struct record_scan *s, struct rev rev, const struct record
 				      : life.node            ? FATE_HOLLOW
 							     : FATE_STAYS;
 	ARRAY_RESERVE(p->batch, p->batch_capacity, p->batch_count + 1);
-	p->batch[p->batch_count++] = (struct swept_record){rev, life.node, fate};
+	p->batch[p->batch_count++] = (struct swept_record){.rev = rev,
+							   .node = life.node,
+							   .ino = r->ino,
+							   .fate = fate,
+							   .dropped = life.dropped,
+							   .deletion = r->flags & RECORD_TOMBSTONE,
+							   .touch = r->flags & RECORD_TOUCH};
 	return 0;
 }
 
@@ -177,11 +273,13 @@ static int visit_record(void *ctx, struct rev rev, struct span bytes)
 	struct sweep_pass *p = s->p;
 	struct record_outline r;
 	if (rev.main != s->revision.main) {
-		end_revision(s);
+		const int error = end_revision(s);
+		if (error)
+			return error;
 		s->revision = (struct revision){
 			.main = rev.main, .first = p->batch_count, .floor = UINT64_MAX};
 		p->record_at = rev;
-		if (rev.main >= p->table.until)
+		if (rev.main >= p->table.until || bytes.size == 0)
 			return SCAN_STOP;
 		if (s->visits >= VISITS_MAX || p->batch_count >= CHANGES_MAX)
 			return SCAN_BATCH_FULL;
@@ -264,10 +362,6 @@ int sweep_records(struct mvcc *m, struct sweep_pass *p)
 	const int result = scan_records(&s, visit_record);
 	if (result < 0)
 		return result;
-	if (result == SCAN_CONTINUE) { /* LMDB has no revision after this one. */
-		end_revision(&s);
-		p->record_at = (struct rev){s.revision.main + 1, 0};
-	}
 	if (p->batch_count > 0)
 		remove_from_index(m, p);
 	else if (result != SCAN_BATCH_FULL)
