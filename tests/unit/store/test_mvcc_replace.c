@@ -3,6 +3,7 @@
 #include "base/error.h"
 #include "tests/unit/fixtures/mvcc.h"
 
+#include "store/machine/mvcc/cut.h"
 #include "store/machine/mvcc/dump.h"
 
 #include <pthread.h>
@@ -247,6 +248,33 @@ static void an_open_file_is_stale_only_if_the_snapshot_lacks_its_version(void **
 	record_done(&changed);
 }
 
+static void a_cut_in_the_snapshot_makes_only_its_own_open_files_stale(void **state)
+{
+	struct pair *p = *state;
+	struct fixture *both[] = {p->behind, &p->ahead};
+	struct record cut = {0}, other = {0};
+	struct writer list = {0};
+	for (int i = 0; i < 2; i++) {
+		put_large(both[i], "cut", /*fill=*/1);
+		put_large(both[i], "other", /*fill=*/2);
+	}
+	assert_int_equal(mvcc_get(p->behind->m, text("cut"), LATEST, &cut), 0);
+	assert_int_equal(mvcc_get(p->behind->m, text("other"), LATEST, &other), 0);
+	put_large(&p->ahead, "other", /*fill=*/12);
+	put_large(&p->ahead, "cut", /*fill=*/11);
+	cut_encode(&list, &(struct cut){text("c"), text("d"), cut.stored.main,
+					mvcc_revision(p->ahead.m), CUT_BUDGET});
+	begin(&p->ahead);
+	mvcc_cut(p->ahead.m, span_of_writer(&list));
+	end(&p->ahead);
+	install_snapshot_of_ahead(p);
+	assert_int_equal(read_all(p->behind, &cut, /*fill=*/1), -ESTALE);
+	assert_int_equal(read_all(p->behind, &other, /*fill=*/2), 0);
+	record_done(&cut);
+	record_done(&other);
+	writer_free(&list);
+}
+
 /* Puts two large files in one command. */
 static void put_two(struct fixture *f, const char *keys[2])
 {
@@ -426,6 +454,7 @@ int main(void)
 		story(a_replaced_store_equals_the_snapshot_and_accepts_writes),
 		story(mvcc_replace_discards_the_old_write_buffer),
 		story(an_open_file_is_stale_only_if_the_snapshot_lacks_its_version),
+		story(a_cut_in_the_snapshot_makes_only_its_own_open_files_stale),
 		story(a_stale_open_file_is_not_confused_with_its_exchange_partner),
 		story(an_open_file_survives_a_snapshot_that_adds_a_hard_link),
 		story(concurrent_readers_see_no_torn_file_during_mvcc_replace),
