@@ -2,6 +2,7 @@
  * entries are applied. */
 #include "store/machine/mvcc/internal.h"
 #include "tests/sim/checks_view.h"
+#include "tests/sim/past_reads.h"
 #include "tests/sim/revisions.h"
 
 uint64_t __real_mvcc_end(struct mvcc *m, int64_t time_ns);
@@ -97,7 +98,10 @@ uint64_t __wrap_mvcc_end(struct mvcc *m, int64_t time_ns)
 	note_applied(machine, m->writing.index, m->writing.term, hash | 1);
 	if (machine_settings.wrong_clock != 0 && !world_is_violated())
 		checks_note_dates(machine, m, time_ns);
-	if (machine_settings.mirrors)
-		revisions_add(m);
-	return __real_mvcc_end(m, time_ns);
+	if (machine_settings.mirrors || machine_settings.cuts)
+		revisions_add(m, time_ns);
+	const uint64_t revision = __real_mvcc_end(m, time_ns);
+	if (machine_settings.cuts && !world_is_violated())
+		past_reads_after_entry(m);
+	return revision;
 }

@@ -24,6 +24,7 @@ struct committed {
 	uint64_t seen_in_term; /* The entry was committed in this term or earlier. */
 	uint64_t applied_hash; /* The hash of the entry's writes, or 0 until it is applied. */
 	uint64_t locks_hash;   /* The hash of the leases and locks after the entry, or 0. */
+	uint64_t past_hash;    /* The hash of some reads of the past after the entry, or 0. */
 	int64_t logged_ns;
 };
 

@@ -4,6 +4,7 @@
 #include "tests/lib/lincheck.h"
 #include "tests/sim/admin.h"
 #include "tests/sim/clients.h"
+#include "tests/sim/cuts.h"
 #include "tests/sim/heap.h"
 #include "tests/sim/trees.h"
 #include "tests/sim/locks.h"
@@ -527,7 +528,9 @@ static bool only_reads(const struct client *c)
 static void act(struct client *c)
 {
 	uint64_t key = draw_below(W->habits.keys);
-	if (machine_settings.mirrors && !only_reads(c) && one_in(6))
+	if (machine_settings.cuts && !one_in(3))
+		(only_reads(c) ? cuts_read : cuts_change)(c->machine);
+	else if (machine_settings.mirrors && !only_reads(c) && one_in(6))
 		uses_change_sparse(c->machine);
 	else if (W->habits.uses_more && one_in(4))
 		uses_act(c->machine);

@@ -312,6 +312,22 @@ static void fill_disk(struct machine *m)
 	at(world_now() + draw_between(500, 6000) * MS, end_full, m, 0);
 }
 
+void faults_strike_sweep(struct machine *m)
+{
+	if (!may_strike())
+		return;
+	if (one_in(4)) {
+		fill_disk(m);
+	} else if (one_in(2)) {
+		m->sweeps_until_ns = world_now() + draw_between(100, 10000) * MS;
+		if (!m->is_mirror && one_in(2)) /* It may then need a snapshot. */
+			isolate(m);
+	} else {
+		m->dies_by = one_in(2) ? DEATH_KILL : DEATH_POWER;
+		m->dies_at_effect = m->effects + 1 + draw_below(6);
+	}
+}
+
 static void flip_bit(struct machine *m)
 {
 	if (!admin_may_lose(m))
@@ -501,7 +517,7 @@ static void heal(struct machine *m)
 {
 	end_full(m, 0);
 	*disk_mood(m) = (struct disk_mood){.sync_ns_max = 2 * MS};
-	m->paused_until_ns = 0;
+	m->paused_until_ns = m->sweeps_until_ns = 0;
 	m->dies_at_effect = 0;
 	m->dies_in_sync = false;
 	machine_set_rate(m, 1000);

@@ -63,6 +63,8 @@ void mdb_env_close(MDB_env *env)
 			violated("machine %u closes a store within a transaction",
 				 env->machine->number);
 		env->file->open = false;
+		if (env->file->replaced)
+			lmdb_free(env->file);
 	}
 	heap_free(env);
 }
@@ -205,8 +207,10 @@ int mdb_txn_commit(MDB_txn *txn)
 	}
 	f->synced = f->last;
 	f->last = txn->sees;
-	for (size_t i = 0; i < txn->touched_count; i++)
+	for (size_t i = 0; i < txn->touched_count; i++) {
+		lmdb_trace(f, txn->touched[i].map, txn->touched[i].cell);
 		lmdb_prune(f, txn->touched[i].cell);
+	}
 	end(txn);
 	happened(HAPPENED_store_commit, machine_now()->number, f->last, 0);
 	machine_effect(machine_now());

@@ -1,5 +1,6 @@
 /* Implements the files of the simulated LMDB. As with MDB_NOMETASYNC, a power cut may undo the last
  * commit unless it was synced. It never undoes an earlier commit. */
+#include "store/machine/mvcc/record.h"
 #include "tests/sim/heap.h"
 #include "tests/sim/lmdb_file.h"
 
@@ -221,8 +222,25 @@ void store_disk_clear(struct machine *m)
 	renames_count[m->number - 1] = 0;
 }
 
-static void copy_map(struct file *to, struct map *copy, const struct map *map, uint64_t txn)
+static bool record_has_content(const struct version *v)
 {
+	const size_t checksum_bytes = sizeof(uint32_t);
+	struct record_outline r;
+	return v->size > checksum_bytes &&
+	       record_peek((struct span){v->data, v->size - checksum_bytes}, &r) == 0 &&
+	       r.inline_bytes > r.key.size;
+}
+
+void lmdb_trace(struct file *f, const struct map *m, const struct cell *c)
+{
+	if (machine_settings.cuts && !c->newest->deleted &&
+	    (strcmp(m->name, "records") != 0 || record_has_content(c->newest)))
+		lmdb_make_cell(&f->traces[m - f->maps], &(MDB_val){c->key_size, (void *)c->key});
+}
+
+static void copy_map(struct file *to, const struct map *map, uint64_t txn)
+{
+	struct map *copy = &to->maps[to->maps_count++];
 	memcpy(copy->name, map->name, sizeof(copy->name));
 	copy->made_by = map->made_by;
 	for (size_t i = 0; i < map->count; i++) {
@@ -233,9 +251,52 @@ static void copy_map(struct file *to, struct map *copy, const struct map *map, u
 		struct version *made =
 			memcpy(world_alloc(sizeof(*v) + v->size), v, sizeof(*v) + v->size);
 		made->older = NULL;
-		lmdb_make_cell(copy, &(MDB_val){c->key_size, c->key})->newest = made;
+		c = lmdb_make_cell(copy, &(MDB_val){c->key_size, c->key});
+		c->newest = made;
+		lmdb_trace(to, copy, c);
 		to->bytes += v->size;
 	}
+}
+
+struct file *lmdb_copy(const struct file *f)
+{
+	struct file *copy = world_zalloc(sizeof(*copy));
+	copy->last = copy->synced = f->last;
+	copy->begun = f->begun;
+	for (uint32_t n = 0; n < f->maps_count && f->maps[n].made_by <= f->last; n++)
+		copy_map(copy, &f->maps[n], f->last);
+	return copy;
+}
+
+void lmdb_replace(struct machine *m, struct file *old, struct file *copy)
+{
+	memcpy(copy->path, old->path, sizeof(copy->path));
+	old->replaced = true;
+	for (uint32_t i = 0; i < FOLDERS_MAX; i++)
+		if (files[m->number - 1][i] == old)
+			files[m->number - 1][i] = copy;
+	for (uint32_t i = 0; i < renames_count[m->number - 1]; i++)
+		if (renames[m->number - 1][i].file == old)
+			renames[m->number - 1][i].file = copy;
+}
+
+static void free_map(struct file *f, struct map *map)
+{
+	for (size_t i = 0; i < map->count; i++) {
+		lmdb_free_versions(f, map->cells[i]->newest);
+		heap_free(map->cells[i]);
+	}
+	heap_free(map->cells);
+	*map = (struct map){0};
+}
+
+void lmdb_free(struct file *f)
+{
+	for (uint32_t i = 0; i < MAPS_MAX; i++) {
+		free_map(f, &f->maps[i]);
+		free_map(f, &f->traces[i]);
+	}
+	heap_free(f);
 }
 
 void store_disk_copy(struct machine *to, const struct machine *from)
@@ -245,12 +306,8 @@ void store_disk_copy(struct machine *to, const struct machine *from)
 		const struct file *f = files[from->number - 1][i];
 		if (!f || !f->path[0])
 			continue;
-		struct file *copy = files[to->number - 1][i] = world_zalloc(sizeof(*copy));
+		struct file *copy = files[to->number - 1][i] = lmdb_copy(f);
 		snprintf(copy->path, sizeof(copy->path), "m%u%s", to->number, strchr(f->path, '/'));
-		copy->last = copy->synced = f->last;
-		copy->begun = f->begun;
-		for (uint32_t n = 0; n < f->maps_count && f->maps[n].made_by <= f->last; n++)
-			copy_map(copy, &copy->maps[copy->maps_count++], &f->maps[n], f->last);
 	}
 }
 
@@ -271,6 +328,8 @@ void store_disk_empty(struct machine *m, const char *path)
 {
 	struct file *f = find_folder(m, path);
 	lmdb_undo(f, 0);
+	for (uint32_t i = 0; i < MAPS_MAX; i++)
+		free_map(f, &f->traces[i]);
 	f->begun = false;
 }
 

@@ -10,7 +10,7 @@
 #define PAGE 4096u
 #define MAPS_MAX 8u
 #define FIRST_DBI 2u
-#define FOLDERS_MAX 16u
+#define FOLDERS_MAX (RENAMES_MAX + 8) /* A removed directory keeps its slot until a sync. */
 #define RENAMES_MAX 16u
 #define NAME_MAX_BYTES 32u
 #define PATH_BYTES 64u
@@ -42,13 +42,17 @@ struct file {
 	char path[PATH_BYTES];
 	struct map maps[MAPS_MAX];
 	uint32_t maps_count;
+	/* For each map, the keys that have ever had content in this file. As in LMDB's free pages,
+	 * their bytes stay until the file is copied. Only runs with cuts keep these traces. */
+	struct map traces[MAPS_MAX];
 	uint64_t last;   /* The last committed transaction. */
 	uint64_t synced; /* The last transaction that survives a power cut: last or last - 1. */
 	uint64_t bytes;
 	struct MDB_txn *readers;
 	bool writing;
 	bool open;
-	bool begun; /* True if data.mdb exists. */
+	bool begun;    /* True if data.mdb exists. */
+	bool replaced; /* A copy has taken its name, so it ends when it is closed. */
 };
 
 struct MDB_env {
@@ -100,6 +104,13 @@ void lmdb_prune(struct file *f, struct cell *c);
 void lmdb_sweep(struct file *f);
 /* Undoes all transactions after `txn`. */
 void lmdb_undo(struct file *f, uint64_t txn);
+/* Notes that the newest version of a cell was committed. */
+void lmdb_trace(struct file *f, const struct map *m, const struct cell *c);
+/* Returns a copy of the file's last commit, which has no name yet. */
+struct file *lmdb_copy(const struct file *f);
+/* Gives the name of `old` to its copy, durably. */
+void lmdb_replace(struct machine *m, struct file *old, struct file *copy);
+void lmdb_free(struct file *f);
 /* Returns the slot of the machine's directory with this path, or a free slot if there is none. */
 struct file **lmdb_file_place(struct machine *m, const char *path);
 

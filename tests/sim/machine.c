@@ -1,5 +1,6 @@
 /* Implements machine.h: a machine's clocks, and the start, stop and crash of its daemon. */
 #include "base/error.h"
+#include "store/machine/mvcc/internal.h"
 #include "tests/sim/checks.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/copies.h"
@@ -231,6 +232,8 @@ void machine_stop(struct machine *m)
 static void bury(struct machine *m)
 {
 	enum death how = m->dying;
+	if (m->store && m->store->mvcc->committer.sweep.pass.phase != SWEEP_IDLE)
+		happened(HAPPENED_sweep_died, m->number, 0, 0);
 	clients_machine_died(m);
 	checks_machine_died(m);
 	mirrors_machine_died(m);

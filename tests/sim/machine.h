@@ -55,6 +55,8 @@ struct machine {
 	int64_t wall_set_ns;
 
 	int64_t paused_until_ns;
+	/* A running sweep makes no progress until then, as in a much larger store. */
+	int64_t sweeps_until_ns;
 	enum death dying;        /* The machine dies this way when its running thread yields. */
 	uint64_t effects;        /* The number of crash points (machine_effect) in this boot. */
 	uint64_t dies_at_effect; /* The crash point to die at, or 0 for none. */
@@ -84,6 +86,7 @@ struct machine_settings {
 	uint32_t drift_permille;   /* The maximum clock drift in runs with read leases. */
 	bool commits_often;        /* True if small changes do not wait for a lazy commit. */
 	bool mirrors;              /* True if this run has mirrors. */
+	bool cuts;                 /* True if clients cut the history of some paths (cuts.h). */
 	bool pair;                 /* True if either of two members may continue alone (pairs.h). */
 	bool handover;             /* The option of that name. */
 };

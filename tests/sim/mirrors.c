@@ -1,4 +1,5 @@
 /* Implements mirrors.h: the configuration of the mirrors, their readers, and their checks. */
+#include "store/machine/mvcc/internal.h"
 #include "store/mirroring/mirror/mirror.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/mirror_keys.h"
@@ -70,7 +71,6 @@ void mirrors_begin(void)
 		return;
 	const struct site_keys *keys =
 		one_in(2) ? &mirror_keys.whole_tree : &mirror_keys.most_paths;
-	revisions_begin();
 	mirrors.leaf_asks_members = one_in(2);
 	begin_mirror(SITE, keys->site);
 	begin_mirror(LEAF, keys->leaf);
@@ -109,6 +109,11 @@ void __wrap_mvcc_replace(struct mvcc *store, struct mvcc *with)
 	if (m->is_mirror && watched(m)->seen_in_boot != 0)
 		happened(HAPPENED_mirror_jump, m->number, mvcc_revision(with),
 			 mvcc_revision(store));
+	if (mvcc_whole_revision(with) >
+	    MAX(mvcc_whole_revision(store), mvcc_compact_revision(with)))
+		happened(HAPPENED_cut_installed, m->number, mvcc_whole_revision(with), 0);
+	if (store->committer.sweep.pass.phase != SWEEP_IDLE)
+		happened(HAPPENED_sweep_replaced, m->number, 0, 0);
 	__real_mvcc_replace(store, with);
 }
 

@@ -11,32 +11,28 @@
 #include <sys/stat.h>
 
 #define READ_BYTES 65536u
-/* These values stand in for the hash of a version. */
-#define ABSENT 0u
-#define UNREADABLE 2u /* The member's disk was damaged, so any content is accepted. */
-
-struct key_version {
-	struct key_version *older;
-	uint64_t revision;
-	uint64_t hash;
-	/* The hash of what a mirror sees if the key is an ancestor directory of its paths, or
-	 * ABSENT. */
-	uint64_t directory_hash;
-};
-
-struct key_history {
-	struct key_history *next; /* The next key in byte order. */
-	struct key_version *newest;
-	struct span key;
-};
 
 static struct key_history *keys;
 static uint64_t newest;
+static int64_t *times; /* The time of each revision. */
+static size_t times_capacity;
 
 void revisions_begin(void)
 {
 	keys = NULL;
 	newest = 1;
+	times = NULL;
+	times_capacity = 0;
+}
+
+const struct key_history *revisions_keys(void)
+{
+	return keys;
+}
+
+int64_t revisions_time(uint64_t revision)
+{
+	return times[revision];
 }
 
 uint64_t revisions_newest(void)
@@ -49,26 +45,32 @@ uint64_t revisions_newest(void)
 static uint64_t hash_directory(const struct record *r)
 {
 	const uint64_t fields[] = {r->ino, r->mode, r->uid, r->gid};
-	return S_ISDIR(r->mode) ? checks_hash(1, fields, sizeof(fields)) | 1 : ABSENT;
+	return S_ISDIR(r->mode) ? checks_hash(1, fields, sizeof(fields)) | 1 : VERSION_ABSENT;
 }
 
-static int hash_file(struct mvcc *store, const struct record *r, uint64_t *out)
+int revisions_describe(struct mvcc *store, const struct record *r, struct key_version *out)
 {
 	const uint64_t fields[] = {
 		r->ino,  r->mode,          r->uid,          r->gid,     r->nlink,
 		r->size, r->modified.main, r->created.main, r->version, (uint64_t)r->mtime_ns};
-	uint64_t hash = checks_hash(1, fields, sizeof(fields));
+	uint64_t content = checks_hash(1, r->data.data, r->data.size);
 	uint8_t bytes[READ_BYTES];
 
-	hash = checks_hash(checks_hash(hash, r->xattrs.data, r->xattrs.size), r->data.data,
-			   r->data.size);
 	for (uint64_t offset = 0; S_ISREG(r->mode) && offset < r->size; offset += READ_BYTES) {
 		ssize_t got = mvcc_read(store, r, offset, bytes, READ_BYTES);
 		if (got < 0)
 			return (int)got;
-		hash = checks_hash(hash, bytes, (size_t)got);
+		content = checks_hash(content, bytes, (size_t)got);
 	}
-	*out = hash | 1;
+	const uint64_t hash = checks_hash(content, r->xattrs.data, r->xattrs.size);
+	*out = (struct key_version){.revision = r->stored.main,
+				    .sub = r->stored.sub,
+				    .mode = r->mode,
+				    .ino = r->ino,
+				    .modified = r->modified.main,
+				    .content_hash = content,
+				    .hash = checks_hash(hash, fields, sizeof(fields)) | 1,
+				    .directory_hash = hash_directory(r)};
 	return 0;
 }
 
@@ -94,10 +96,9 @@ static void add_version(struct mvcc *store, struct span key, uint64_t revision)
 	int error = mvcc_get(store, key, 0, &r);
 
 	if (!error)
-		error = hash_file(store, &r, &v.hash);
-	v.directory_hash = hash_directory(&r);
+		error = revisions_describe(store, &r, &v);
 	if (error && error != -ENOENT)
-		v.hash = v.directory_hash = UNREADABLE;
+		v.hash = v.directory_hash = VERSION_UNREADABLE;
 	record_done(&r);
 	/* Another member may have added this version meanwhile. */
 	struct key_history *h = history_of(key);
@@ -107,7 +108,7 @@ static void add_version(struct mvcc *store, struct span key, uint64_t revision)
 	h->newest = memcpy(world_alloc(sizeof(v)), &v, sizeof(v));
 }
 
-void revisions_add(struct mvcc *store)
+void revisions_add(struct mvcc *store, int64_t time_ns)
 {
 	const uint64_t revision = store->writing.main;
 	const struct buffer *b = store->active;
@@ -118,12 +119,14 @@ void revisions_add(struct mvcc *store)
 	for (size_t i = store->writing.records_first; i < b->records_count; i++)
 		if (record_peek(b->records[i].bytes, &outline) == 0 && outline.key.size > 0)
 			add_version(store, outline.key, revision);
+	times = checks_reach(times, &times_capacity, revision, sizeof(*times));
+	times[revision] = time_ns;
 	newest = MAX(newest, revision);
 }
 
 /* --- comparing --- */
 
-static const struct key_version *version_at(const struct key_history *h, uint64_t revision)
+const struct key_version *revisions_version_at(const struct key_history *h, uint64_t revision)
 {
 	const struct key_version *v = h->newest;
 	while (v && v->revision > revision)
@@ -135,7 +138,7 @@ uint64_t revisions_last_change(const struct mirror_paths *paths, uint64_t revisi
 {
 	uint64_t last = 0;
 	for (const struct key_history *h = keys; h; h = h->next) {
-		const struct key_version *v = version_at(h, revision);
+		const struct key_version *v = revisions_version_at(h, revision);
 		if (v && paths_place(paths, h->key) == PATH_INSIDE)
 			last = MAX(last, v->revision);
 	}
@@ -152,17 +155,17 @@ struct comparison {
 
 static void compare_key(struct comparison *c, const struct key_history *h, uint64_t found)
 {
-	const struct key_version *v = version_at(h, c->revision);
+	const struct key_version *v = revisions_version_at(h, c->revision);
 	const enum path_place place = paths_place(c->paths, h->key);
-	const uint64_t wanted = !v || place == PATH_OUTSIDE ? ABSENT
+	const uint64_t wanted = !v || place == PATH_OUTSIDE ? VERSION_ABSENT
 				: place == PATH_ABOVE       ? v->directory_hash
 							    : v->hash;
 
-	if (found != wanted && wanted != UNREADABLE)
+	if (found != wanted && wanted != VERSION_UNREADABLE)
 		violated("mirror %u %s %.*s at revision %llu", c->machine->number,
-			 found == ABSENT    ? "lacks"
-			 : wanted == ABSENT ? "must not have"
-					    : "has another content of",
+			 found == VERSION_ABSENT    ? "lacks"
+			 : wanted == VERSION_ABSENT ? "must not have"
+						    : "has another content of",
 			 (int)h->key.size, (const char *)h->key.data,
 			 (unsigned long long)c->revision);
 }
@@ -170,19 +173,19 @@ static void compare_key(struct comparison *c, const struct key_history *h, uint6
 static int compare_record(void *ctx, const struct record *r)
 {
 	struct comparison *c = ctx;
-	uint64_t hash = hash_directory(r) | 1;
+	struct key_version found = {.hash = hash_directory(r) | 1};
 
 	if (paths_place(c->paths, r->key) != PATH_ABOVE)
-		c->error = hash_file(store_mvcc(c->machine->store), r, &hash);
+		c->error = revisions_describe(store_mvcc(c->machine->store), r, &found);
 	if (c->error)
 		return 1;
 	for (; c->next && span_compare(c->next->key, r->key) < 0; c->next = c->next->next)
-		compare_key(c, c->next, ABSENT);
+		compare_key(c, c->next, VERSION_ABSENT);
 	if (c->next && span_equal(c->next->key, r->key)) {
-		compare_key(c, c->next, hash);
+		compare_key(c, c->next, found.hash);
 		c->next = c->next->next;
 	} else {
-		compare_key(c, &(struct key_history){.key = r->key}, hash);
+		compare_key(c, &(struct key_history){.key = r->key}, found.hash);
 	}
 	return 0;
 }
@@ -199,7 +202,7 @@ int revisions_compare(struct machine *m, const struct mirror_paths *paths, uint6
 	if (error || c.error)
 		return error ? error : c.error;
 	for (; c.next; c.next = c.next->next)
-		compare_key(&c, c.next, ABSENT);
+		compare_key(&c, c.next, VERSION_ABSENT);
 	happened(HAPPENED_mirror_compared, m->number, revision, 0);
 	return 0;
 }

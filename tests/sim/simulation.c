@@ -4,6 +4,8 @@
 #include "tests/sim/checks.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/copies.h"
+#include "tests/sim/cut_model.h"
+#include "tests/sim/cuts.h"
 #include "tests/sim/disk.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/feed_links.h"
@@ -16,6 +18,8 @@
 #include "tests/sim/network.h"
 #include "tests/sim/pairs.h"
 #include "tests/sim/promotions.h"
+#include "tests/sim/remains.h"
+#include "tests/sim/revisions.h"
 #include "tests/sim/simulation.h"
 #include "tests/sim/trees.h"
 #include "tests/sim/renewals.h"
@@ -76,6 +80,15 @@ static void choose_pair(void)
 	machine_settings.mirrors = false;
 }
 
+/* Cuts need a long history, and are more interesting with snapshots. */
+static void choose_cuts(void)
+{
+	machine_settings.cuts = true;
+	machine_settings.mirrors |= world_seed() % 2 == 0;
+	machine_settings.keep_entries = (uint64_t)draw_between(10, 100);
+	machine_settings.retain_revisions = one_in(4) ? (uint64_t)draw_between(50, 400) : 0;
+}
+
 static void begin_cluster(void)
 {
 	static const uint32_t sizes[] = {3, 3, 3, 3, 5, 5, 2, 1, 4};
@@ -94,6 +107,8 @@ static void begin_cluster(void)
 	if (world_seed() / SIMULATION_PAIR_SEEDS == 1)
 		choose_pair();
 	machine_settings.retain_revisions = one_in(2) ? (uint64_t)draw_between(1, 60) : 0;
+	if (world_seed() / SIMULATION_PAIR_SEEDS == SIMULATION_CUT_SEEDS / SIMULATION_PAIR_SEEDS)
+		choose_cuts();
 	if (drift_given || one_in(3))
 		begin_leases();
 	/* With only two clocks, the cluster could not tell which is wrong. */
@@ -117,7 +132,7 @@ static void begin_clients(void)
 		.keys = (uint32_t)draw_between(2, 8),
 		.pause_ns_max = draw_between(100, 800) * MS,
 		.read_percent = (uint32_t)draw_between(0, 40),
-		.uses_more = one_in(2) || machine_settings.mirrors,
+		.uses_more = one_in(2) || machine_settings.mirrors || machine_settings.cuts,
 		.large_permille = one_in(20) ? 20 : 0,
 	};
 	clients_begin(&habits);
@@ -125,6 +140,9 @@ static void begin_clients(void)
 	renewals_begin();
 	lockers_begin();
 	trees_begin();
+	revisions_begin();
+	cut_model_begin();
+	cuts_begin();
 }
 
 /* Runs until all members have applied everything, or for at most 100 ms past `at`. The leader still
@@ -177,6 +195,8 @@ static bool run(void)
 	}
 	checks_converged();
 	mirrors_check_converged();
+	if (machine_settings.cuts && !remains_audit())
+		return false;
 	clients_check_history();
 	trees_check();
 	if (machine_settings.pair)

@@ -9,6 +9,8 @@
 #define SIMULATION_PAIR_SEEDS 1000000u
 /* As many seeds, starting at this one, simulate a promotion over a slow link (promotions.h). */
 #define SIMULATION_PROMOTION_SEEDS 2000000u
+/* As many seeds, starting at this one, have cuts (cuts.h). Half of them have mirrors. */
+#define SIMULATION_CUT_SEEDS 3000000u
 
 /* Call this once per process. */
 void simulation_setup(void);

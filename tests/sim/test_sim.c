@@ -14,12 +14,19 @@
 #define SEEDS 20
 #define PAIRS 40
 #define PROMOTIONS 30
+#define CUT_SEEDS_MIN 12
+#define SEEDS_PER_CUT_SEED 32
+
+static uint64_t seeds_given(void)
+{
+	const char *given = getenv("SIM_SEEDS");
+	return given ? strtoull(given, NULL, 10) : SEEDS;
+}
 
 static void nothing_is_violated_in_any_schedule(void **state)
 {
 	struct campaign c;
-	const char *given = getenv("SIM_SEEDS");
-	uint64_t seeds = given ? strtoull(given, NULL, 10) : SEEDS;
+	const uint64_t seeds = seeds_given();
 	(void)state;
 	campaign_run(&c, 1, seeds, 0);
 	campaign_print(&c, stdout);
@@ -75,6 +82,32 @@ static void a_promotion_over_a_slow_link_is_neither_early_nor_starved(void **sta
 	assert_true(c.counts[HAPPENED_installed] > 0);
 }
 
+static void the_past_is_right_or_hidden_whatever_meets_a_cut(void **state)
+{
+	struct campaign c;
+	const uint64_t seeds = seeds_given() / SEEDS_PER_CUT_SEED + CUT_SEEDS_MIN;
+	(void)state;
+	campaign_run(&c, SIMULATION_CUT_SEEDS, seeds, 0);
+	campaign_print(&c, stdout);
+	assert_int_equal(c.failed, 0);
+	assert_int_equal(c.runs, seeds);
+	assert_true(c.counts[HAPPENED_history_cut] > 3 * seeds);
+	assert_true(c.counts[HAPPENED_past_hidden] > 50 * seeds);
+	assert_true(c.counts[HAPPENED_past_spared] > 50 * seeds);
+	assert_true(c.counts[HAPPENED_past_restored] > seeds);
+	assert_true(c.counts[HAPPENED_past_open] > 0);
+	assert_true(c.counts[HAPPENED_past_gap] > 0);
+	assert_true(c.counts[HAPPENED_cut_refused] > 0);
+	assert_true(c.counts[HAPPENED_cut_compacted] > 0);
+	assert_true(c.counts[HAPPENED_cut_installed] > 0);
+	assert_true(c.counts[HAPPENED_sweep_unpacked] > 0);
+	assert_true(c.counts[HAPPENED_sweep_died] > 0);
+	assert_true(c.counts[HAPPENED_sweep_full] > 0);
+	assert_true(c.counts[HAPPENED_store_copied] > seeds);
+	assert_true(c.counts[HAPPENED_erased] > seeds);
+	assert_true(c.counts[HAPPENED_mirror_jump] > 0);
+}
+
 static void a_seed_replays_exactly(void **state)
 {
 	(void)state;
@@ -94,6 +127,7 @@ int main(void)
 		cmocka_unit_test(a_seed_replays_exactly),
 		cmocka_unit_test(a_promotion_over_a_slow_link_is_neither_early_nor_starved),
 		cmocka_unit_test(nothing_is_violated_in_any_schedule),
+		cmocka_unit_test(the_past_is_right_or_hidden_whatever_meets_a_cut),
 		cmocka_unit_test(a_pair_loses_nothing_when_one_member_continues_alone),
 	};
 	simulation_setup();

@@ -260,11 +260,12 @@ static void put_leased(struct machine *m)
 static void compact(struct machine *m)
 {
 	uint64_t now = mvcc_revision(store_mvcc(m->store));
+	const uint64_t reach = machine_settings.cuts ? 600 : 60;
 	if (machine_settings.retain_ns > 0)
 		return;
 	submit(m,
 	       &(struct command){.type = COMMAND_COMPACT,
-				 .compact.revision = now - draw_below(now < 60 ? now : 60)},
+				 .compact.revision = now - draw_below(now < reach ? now : reach)},
 	       NULL);
 }
 
