@@ -10,12 +10,16 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
+#include "tests/lib/run.h"
 
 #define SMALL_BYTES_MAX 20000u
 #define EDITED_BYTES_MIN 40000u
 /* The contents of seeds with this bit differ only in 8 of each 512 bytes. */
 #define SEED_SIMILAR (1u << 31)
+#define FIRST_ERASURE 6u
+#define ERASE_EVERY 8u
 #define LARGE_BYTES_MIN (500u << 10)
 #define LARGE_BYTES_MAX (900u << 10)
 
@@ -61,6 +65,7 @@ void load_apply(struct load_state *s, const struct load_op *op)
 		f->there = false;
 		break;
 	case LOAD_APPEND:
+	case LOAD_ERASE:
 		break;
 	}
 }
@@ -108,6 +113,23 @@ static void plan_edits(struct load_worker *w, uint32_t ops)
 						   .size = EDITED_BYTES_MIN + i};
 }
 
+/* Replaces some of the saves in place by erasures. */
+static void plan_erasures(struct load_worker *w)
+{
+	for (uint32_t i = FIRST_ERASURE; i < w->ops_count; i += ERASE_EVERY)
+		w->ops[i] = (struct load_op){.kind = LOAD_ERASE};
+}
+
+static bool erase(const struct load *l, uint32_t worker, uint32_t slot)
+{
+	struct run_result r;
+	run_shell(&r, "%s --endpoints %s compact --yes now w%u/f%u", tallyctl_binary(),
+		  l->erases_through, worker, slot);
+	const bool ok = r.status == 0;
+	run_done(&r);
+	return ok;
+}
+
 static bool put(const char *name, int flags, const void *data, size_t size, bool sync)
 {
 	int fd = open(name, O_WRONLY | O_CREAT | O_CLOEXEC | flags, 0644);
@@ -149,6 +171,8 @@ static bool do_op(const struct load *l, const struct load_worker *w, uint32_t i)
 		load_line(w->number, i, line);
 		return put(path("%s/" LOAD_SHARED, l->mount), O_APPEND, line, LOAD_LINE_BYTES,
 			   false);
+	case LOAD_ERASE:
+		return erase(l, w->number, op->slot);
 	}
 	return false;
 }
@@ -196,6 +220,8 @@ uint32_t load_run(struct load *l, uint32_t count, uint32_t ops)
 			plan_edits(w, ops);
 		else
 			plan(w, ops, l->large_every);
+		if (l->erases_through && w->number % 2 == 1)
+			plan_erasures(w);
 		jobs[i] = (struct job){.load = l, .worker = w, .done = &done};
 		if (pthread_create(&jobs[i].thread, NULL, work, &jobs[i]) != 0)
 			abort();

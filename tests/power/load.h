@@ -28,7 +28,8 @@ enum load_kind {
 	LOAD_CREATE,
 	LOAD_RENAME,
 	LOAD_UNLINK,
-	LOAD_APPEND
+	LOAD_APPEND,
+	LOAD_ERASE /* `tallyctl compact now` of the file. */
 };
 
 struct load_op {
@@ -52,6 +53,9 @@ struct load {
 	/* If true, workers save similar versions of a file, which the store packs. Each version
 	 * in the history is then checked too. */
 	bool edits;
+	/* If not NULL, the editing workers with odd numbers also erase the history of their file,
+	 * through the node with this data directory. */
+	const char *erases_through;
 	struct load_worker *workers[LOAD_WORKERS_MAX];
 	uint32_t workers_count;
 	uint32_t kill_after;    /* The kill happens after this many operations of a run. */

@@ -332,6 +332,55 @@ static void a_power_cut_while_history_is_packed_loses_no_version(void **state)
 	load_free(&r.load);
 }
 
+static bool file_has_first_save(const struct load *l, uint32_t worker)
+{
+	const struct load_file first = {.seed = l->workers[worker]->ops[1].seed};
+	return verify_file_has(l->erases_through, &first);
+}
+
+static bool last_worker_is_erased(void *ctx)
+{
+	const struct load *l = ctx;
+	return !file_has_first_save(l, l->workers_count - 1);
+}
+
+/* Records cuts, their sweeps and the copies of the LMDB file, with a restart in between. Every
+ * second worker erases nothing. */
+static void record_erasures(struct recording *r)
+{
+	r->load.edits = true;
+	r->load.erases_through = r->cluster->nodes[r->node].data;
+	for (int round = 0; round < 2; round++) {
+		start_recorded(r);
+		assert_int_equal(load_run(&r->load, 2, 17), 2 * 17);
+		if (!wait_until(last_worker_is_erased, &r->load, TRIM_WAIT_MS))
+			cluster_fail("the erased save is still in the database file");
+		assert_int_equal(node_end(r->cluster, r->node), 0);
+	}
+	assert_true(file_has_first_save(&r->load, 0)); /* So the search can find an old save. */
+	recording_end(r);
+}
+
+static void a_power_cut_during_an_erasure_loses_no_other_version(void **state)
+{
+	(void)state;
+	cluster_require();
+	struct recording r = {.cluster = cluster_new(1, NULL)};
+	recording_new(&r, "erases");
+	record_erasures(&r);
+	struct trial t = {.journal = &r.journal,
+			  .data = "data",
+			  .start = &(struct progress){.load = &r.load},
+			  .cuts_max = setting("POWER_CUTS", 260) / 4,
+			  .images = setting("POWER_IMAGES", 1),
+			  .seed = setting("POWER_SEED", 1)};
+	run_trial(&t, "an erasure's copy");
+	t.evenly = true;
+	run_trial(&t, "cuts and sweeps");
+	journal_free(&r.journal);
+	load_free(&r.load);
+}
+
 static struct mirror_load followed;
 
 /* Records a first copy, single revisions, a kill, and several revisions at once. Then follow a
@@ -403,6 +452,8 @@ int main(void)
 		cmocka_unit_test_teardown(a_power_cut_while_the_database_file_shrinks_loses_nothing,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_power_cut_while_history_is_packed_loses_no_version,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_power_cut_during_an_erasure_loses_no_other_version,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_power_cut_takes_nothing_back_that_a_mirror_has_shown,
 					  mirror_teardown),

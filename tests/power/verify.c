@@ -1,7 +1,10 @@
 /* Implements verify.h: compares a recovered store with the workload's expected files. */
 #include "base/error.h"
+#include "store/machine/mvcc/cut.h"
 #include "store/mirroring/feed/keyring.h"
 #include "store/store.h"
+#include "tests/lib/files.h"
+#include "tests/lib/run.h"
 #include "tests/power/mirror_load.h"
 #include "tests/power/verify.h"
 
@@ -167,6 +170,137 @@ static bool check_history(const struct progress *p, struct store *s, uint32_t wo
 	return ok;
 }
 
+/* --- erasures --- */
+
+/* The versions that a worker's file 0 has had. */
+struct saves {
+	struct save {
+		struct load_file file;
+		uint32_t made;   /* The operation that made it current. */
+		uint32_t erased; /* The first erasure after its replacement, or UINT32_MAX. */
+		bool readable;
+	} all[LOAD_OPS_MAX];
+	uint32_t count;
+	uint32_t hidden_revisions;
+};
+
+static void list_saves(const struct load_worker *w, uint32_t ops, struct saves *out)
+{
+	struct load_state state = {0};
+	uint32_t erased = 0;
+
+	out->count = out->hidden_revisions = 0;
+	for (uint32_t i = 0; i < ops; i++) {
+		const uint32_t before = state.files[0].seed;
+		load_apply(&state, &w->ops[i]);
+		if (state.files[0].seed != before)
+			out->all[out->count++] =
+				(struct save){state.files[0], i, UINT32_MAX, false};
+		while (w->ops[i].kind == LOAD_ERASE && erased + 1 < out->count)
+			out->all[erased++].erased = i;
+	}
+}
+
+/* Reads the file at each revision. It must be missing, then cut, and then have its saves in order.
+ * Returns false if it is not. */
+static bool read_saves(struct store *s, uint32_t worker, struct saves *saves)
+{
+	struct save *at = NULL;
+	char key[32];
+
+	snprintf(key, sizeof(key), "w%u/f0", worker);
+	for (uint64_t revision = 1; revision <= mvcc_revision(store_mvcc(s)); revision++) {
+		struct record r = {0};
+		const int rc = mvcc_get(store_mvcc(s), span_of_string(key), revision, &r);
+		const bool is_new = r.modified.main == revision;
+		record_done(&r);
+		saves->hidden_revisions += rc == -ENODATA;
+		if (rc != 0 &&
+		    (at || (rc != -ENODATA && (rc != -ENOENT || saves->hidden_revisions))))
+			return false;
+		if (!is_new)
+			continue;
+		for (at = at ? at + 1 : saves->all; at < saves->all + saves->count; at++)
+			if (holds(s, worker, 0, revision, &at->file))
+				break;
+		if (at == saves->all + saves->count)
+			return false;
+		at->readable = true;
+	}
+	return true;
+}
+
+bool verify_file_has(const char *data, const struct load_file *f)
+{
+	uint8_t start[sizeof(uint64_t)]; /* No other save has these bytes. */
+	size_t size;
+	char *bytes = file_load(path("%s/store/data.mdb", data), &size);
+
+	if (!bytes)
+		abort();
+	load_content(f->seed, start, sizeof(start));
+	const bool found = memmem(bytes, size, start, sizeof(start));
+	free(bytes);
+	return found;
+}
+
+/* Returns what is wrong with one save, or NULL. */
+static const char *save_fault(const struct progress *p, struct store *s, uint32_t worker,
+			      const struct save *save)
+{
+	if (save->erased == UINT32_MAX)
+		return save->readable || save->made >= p->done[worker] ? NULL : "is lost";
+	if (save->erased >= p->done[worker])
+		return NULL;
+	if (save->readable)
+		return "can be read after its erasure";
+	const bool done = mvcc_erasure(store_mvcc(s)).state == ERASURE_DONE;
+	return done && verify_file_has(p->data, &save->file) ? "is in data.mdb after its erasure"
+							     : NULL;
+}
+
+/* Checks that exactly the erased saves are gone, and that reads of them give -ENODATA. */
+static bool check_erasures(const struct progress *p, struct store *s, uint32_t worker,
+			   struct error *why)
+{
+	static struct saves saves;
+	uint32_t lost = 0;
+
+	list_saves(p->load->workers[worker], p->begun[worker], &saves);
+	error_set(why, "the history of w%u/f0 has a wrong version, or a wrong error", worker);
+	if (!read_saves(s, worker, &saves))
+		return false;
+	for (const struct save *save = saves.all; save < saves.all + saves.count; save++) {
+		const char *fault = save_fault(p, s, worker, save);
+		if (fault) {
+			error_set(why, "save %u of w%u/f0 %s", save->made, worker, fault);
+			return false;
+		}
+		lost += !save->readable && save->erased != UINT32_MAX;
+	}
+	return lost <= saves.hidden_revisions && (lost > 0 || saves.hidden_revisions == 0);
+}
+
+static bool erasure_is_done(void *store)
+{
+	return mvcc_erasure(store_mvcc(store)).state == ERASURE_DONE;
+}
+
+/* The node must finish an interrupted erasure by itself. */
+static bool check_finished_erasures(const struct progress *p, struct store *s, struct error *why)
+{
+	if (!wait_until(erasure_is_done, s, BARRIER_SECONDS * 1000)) {
+		error_set(why, "the erasure does not finish");
+		return false;
+	}
+	for (uint32_t w = 0; w < p->load->workers_count; w++)
+		if (!check_erasures(p, s, w, why))
+			return false;
+	return true;
+}
+
+/* --- the shared file --- */
+
 /* Parses a line of the shared file. Returns false if no worker could have written the line. */
 static bool parse_line(const struct progress *p, const uint8_t *line, uint32_t *worker,
 		       uint32_t *op)
@@ -235,9 +369,12 @@ static bool check_all(const struct progress *p, struct store *s, struct error *w
 		return false;
 	}
 	for (uint32_t w = 0; w < p->load->workers_count; w++)
-		if (!check_worker(p, s, w, why) || (p->load->edits && !check_history(p, s, w, why)))
+		if (!check_worker(p, s, w, why) ||
+		    (p->load->erases_through ? !check_erasures(p, s, w, why)
+					     : p->load->edits && !check_history(p, s, w, why)))
 			return false;
-	return check_shared(p, s, why);
+	return check_shared(p, s, why) &&
+	       (!p->load->erases_through || check_finished_erasures(p, s, why));
 }
 
 /* --- mirrors --- */
@@ -318,7 +455,7 @@ static bool verify_mirror(const struct progress *p, struct store_config *config,
 	return ok;
 }
 
-bool verify_image(const struct progress *p, const char *data, struct error *why)
+bool verify_image(struct progress *p, const char *data, struct error *why)
 {
 	struct store_config config = {.data = data,
 				      .name = "n1",
@@ -327,6 +464,7 @@ bool verify_image(const struct progress *p, const char *data, struct error *why)
 				      .election_ms = 500,
 				      .max_file = 64u << 20,
 				      .quota = UINT64_C(8) << 30};
+	p->data = data;
 	return p->mirror ? verify_mirror(p, &config, why)
 			 : start_and_check(p, &config, check_all, why);
 }

@@ -14,6 +14,7 @@ struct progress {
 	uint32_t begun[LOAD_WORKERS_MAX];
 	uint32_t done[LOAD_WORKERS_MAX];
 	struct load_state states[LOAD_WORKERS_MAX]; /* The files after the completed operations. */
+	const char *data;                           /* The image that verify_image is checking. */
 	/* For a mirror, these two fields take the place of all others. */
 	const struct mirror_load *mirror;
 	uint64_t seen; /* The last revision that a reader has seen, or 0. */
@@ -22,10 +23,13 @@ struct progress {
 void progress_feed(struct progress *p, const struct event *e);
 
 /* Returns false, with one line in `why`, if the node fails to start on `data`. The same applies if
- * the node has lost a completed operation, or shows data that was never written.
+ * the node has lost a completed operation, or shows data that was never written. Only the
+ * versions that a worker has erased may be missing from its history.
  *
  * A mirror must start without its upstream, and show the files of one revision. No change that a
  * reader has seen may be missing. It must then catch up with the member, which must be running. */
-bool verify_image(const struct progress *p, const char *data, struct error *why);
+bool verify_image(struct progress *p, const char *data, struct error *why);
+/* Returns true if the LMDB file in `data` has the first bytes of this save, even in a free page. */
+bool verify_file_has(const char *data, const struct load_file *f);
 
 #endif
