@@ -2,6 +2,7 @@
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "fs/virtual/history_access.h"
+#include "store/machine/mvcc/cut.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -258,6 +259,34 @@ static void the_cost_of_an_access_check_is_linear_in_depth_and_bounded(void **st
 	assert_in_range(p.reads, PAST_READS_MAX, PAST_READS_MAX + 16);
 }
 
+/* Moves "d/f" to `key`, deletes it there, and cuts that name. Returns the file's last revision as
+ * "d/f". */
+static uint64_t leave_to_a_cut_name(struct world *w, const char *key)
+{
+	struct writer cuts = {0};
+	const uint64_t then = mvcc_revision(w->m);
+	move(w, "d/f", key, 0);
+	delete_key(w, key);
+	const uint64_t until = create_file(w, "d/f");
+	cut_encode(&cuts,
+		   &(struct cut){text(key), {key, strlen(key) + 1}, then + 1, until, CUT_BUDGET});
+	assert_int_equal(RUN(w, .type = COMMAND_CUT, .format = MVCC_FORMAT_10,
+			     .value = span_of_writer(&cuts)),
+			 0);
+	writer_free(&cuts);
+	return then;
+}
+
+/* The file may have been made private under its other name. */
+static void a_move_to_a_cut_name_denies_access_unless_that_is_a_backup(void **state)
+{
+	struct world *w = *state;
+	make_dir(w, "d");
+	create_file(w, "d/f");
+	assert_false(may_read(w, "d/f", leave_to_a_cut_name(w, "d/elsewhere")));
+	assert_true(may_read(w, "d/f", leave_to_a_cut_name(w, "d/f~")));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -268,6 +297,7 @@ int main(void)
 		TEST(a_moved_and_deleted_file_is_judged_by_its_last_permissions),
 		TEST(a_file_deleted_in_a_private_directory_has_private_history),
 		TEST(an_owner_cannot_read_history_moved_to_a_private_directory),
+		TEST(a_move_to_a_cut_name_denies_access_unless_that_is_a_backup),
 		TEST(old_setuid_programs_and_devices_are_unusable_after_chmod),
 		TEST(a_user_with_unknown_groups_is_denied_if_the_group_is_denied),
 		TEST(the_cost_of_an_access_check_is_linear_in_depth_and_bounded),

@@ -9,6 +9,7 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <sys/mman.h>
+#include <sys/sendfile.h>
 
 #define LARGE (3 * MVCC_BLOCK_BYTES)
 #define SECRET "hunter2-hunter2-hunter2"
@@ -368,6 +369,40 @@ static void an_open_file_delays_the_erasure_but_stays_out_of_snapshots(void **st
 	assert_false(file_has(l, bytes));
 }
 
+static void copy_file(const struct world *from, const struct world *to)
+{
+	char path[512];
+	snprintf(path, sizeof(path), "%s/data.mdb", from->dir);
+	const int in = open(path, O_RDONLY);
+	snprintf(path, sizeof(path), "%s/data.mdb", to->dir);
+	const int out = open(path, O_WRONLY | O_TRUNC);
+	assert_in_range(sendfile(out, in, NULL, 64 * MIB), 1, 64 * MIB - 1);
+	close(in);
+	close(out);
+}
+
+/* The copy of the file is what a crash would leave. */
+static void a_crash_while_an_erased_file_is_open_repeats_the_sweep(void **state)
+{
+	struct leader *l = *state, *after;
+	struct record open;
+	save_noise(l, "key", LARGE, 1);
+	assert_int_equal(mvcc_get(l->world.m, text("key"), MVCC_NEWEST, &open), 0);
+	save_noise(l, "key", LARGE, 2);
+	erase_path(l, "key");
+	await_reclaimed(l->world.m);
+	assert_int_equal(mvcc_erasure(l->world.m).state, ERASURE_PINNED);
+	leader_setup((void **)&after);
+	apply_close(after->world.a);
+	mvcc_close(after->world.m);
+	copy_file(&l->world, &after->world);
+	record_done(&open);
+	world_open(&after->world);
+	await_erasure(after, ERASURE_DONE);
+	assert_false(file_has(after, (struct span){noise(LARGE, 1), 64}));
+	leader_teardown((void **)&after);
+}
+
 static void an_erasure_continues_after_a_restart(void **state)
 {
 	struct leader *l = *state;
@@ -424,6 +459,7 @@ int main(void)
 		TEST(one_remaining_record_keeps_few_hollow_ones),
 		TEST(a_file_that_an_exchange_moved_to_a_cut_name_keeps_its_blocks),
 		TEST(an_open_file_delays_the_erasure_but_stays_out_of_snapshots),
+		TEST(a_crash_while_an_erased_file_is_open_repeats_the_sweep),
 		TEST(an_erasure_continues_after_a_restart),
 		TEST(compaction_frees_the_blocks_of_a_file_whose_last_name_was_cut),
 	};
