@@ -1,10 +1,12 @@
 /* Implements cuts.h. The files are similar, so that the store packs their old blocks. */
+#include "base/numbers.h"
 #include "store/machine/apply/plan.h"
 #include "store/machine/state/draft.h"
 #include "tests/sim/checks_view.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/cut_model.h"
 #include "tests/sim/cuts.h"
+#include "tests/sim/heap.h"
 #include "tests/sim/past_reads.h"
 #include "tests/sim/remains.h"
 #include "tests/sim/trees.h"
@@ -176,22 +178,62 @@ static bool is_in_path(struct span path, struct span key)
 		((const char *)key.data)[path.size] == '~');
 }
 
-static bool path_had_inode(struct span path, uint64_t ino)
+struct inodes {
+	uint64_t *all;
+	size_t count, capacity;
+};
+
+static bool inodes_have(const struct inodes *s, uint64_t ino)
 {
-	for (const struct key_history *h = revisions_keys(); h; h = h->next)
-		for (const struct key_version *v = h->newest; v && is_in_path(path, h->key);
-		     v = v->older)
-			if (v->ino == ino)
-				return true;
+	return is_among(ino, s->all, (uint32_t)s->count);
+}
+
+static void inodes_add(struct inodes *s, uint64_t ino)
+{
+	if (inodes_have(s, ino))
+		return;
+	s->all = checks_reach(s->all, &s->capacity, s->count, sizeof(*s->all));
+	s->all[s->count++] = ino;
+}
+
+static bool is_related(const struct inodes *s, const struct key_history *h)
+{
+	for (const struct key_version *v = h->newest; v; v = v->older)
+		if (v->hash == VERSION_UNREADABLE || (v->mode != 0 && inodes_have(s, v->ino)))
+			return true;
 	return false;
 }
 
-static bool is_related(struct span path, const struct key_history *h)
+/* Returns true for f~, if f has had one of the files. */
+static bool is_related_backup(const struct inodes *s, struct span key)
 {
-	for (const struct key_version *v = h->newest; v; v = v->older)
-		if (v->hash == VERSION_UNREADABLE || (v->mode != 0 && path_had_inode(path, v->ino)))
-			return true;
+	if (key.size < 2 || ((const char *)key.data)[key.size - 1] != '~')
+		return false;
+	for (const struct key_history *h = revisions_keys(); h; h = h->next)
+		if (span_equal(h->key, (struct span){key.data, key.size - 1}))
+			return is_related(s, h);
 	return false;
+}
+
+/* Finds the files that an erasure may take: those of the path, those that one of them has directly
+ * replaced under any name, and the backups of such names. */
+static struct inodes find_files(struct span path)
+{
+	struct inodes s = {0};
+	for (size_t before = SIZE_MAX; before != s.count;) {
+		before = s.count;
+		for (const struct key_history *h = revisions_keys(); h; h = h->next) {
+			const bool own = is_in_path(path, h->key) || is_related_backup(&s, h->key);
+			bool replaced = false;
+			for (const struct key_version *v = h->newest; v; v = v->older) {
+				replaced = v->mode != 0 &&
+					   (replaced || own || inodes_have(&s, v->ino));
+				if (replaced)
+					inodes_add(&s, v->ino);
+			}
+		}
+	}
+	return s;
 }
 
 static bool list_deletes(struct span list, struct span key, uint64_t revision, uint64_t end)
@@ -207,9 +249,10 @@ static bool list_deletes(struct span list, struct span key, uint64_t revision, u
 static void check_choice(struct machine *m, struct span path, uint64_t revision, struct span list)
 {
 	const struct position p = position_of(store_mvcc(m->store));
+	const struct inodes taken = find_files(path);
 
 	for (const struct key_history *h = revisions_keys(); h; h = h->next) {
-		const bool inside = is_in_path(path, h->key), related = is_related(path, h);
+		const bool inside = is_in_path(path, h->key), related = is_related(&taken, h);
 		uint64_t end = UINT64_MAX;
 		for (const struct key_version *v = h->newest; v; end = v->revision, v = v->older) {
 			if (!S_ISREG(v->mode) || cut_model_deletes(p, h, v, end))
@@ -224,6 +267,7 @@ static void check_choice(struct machine *m, struct span path, uint64_t revision,
 					(unsigned long long)v->revision);
 		}
 	}
+	heap_free(taken.all);
 }
 
 static struct span any_key(void)

@@ -4,8 +4,10 @@
 #include "cmd/tallyctl/history/rename.h"
 
 #include "base/alloc.h"
+#include "cmd/tallyctl/tree/cuts.h"
 #include "cmd/tallyctl/tree/diff.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -212,6 +214,12 @@ int rename_trace(struct ctl *ctl, struct name_change *c, char name[MVCC_KEY_MAX]
 		status = rename_is_temporary(ctl, c, from, &temporary);
 	if (status == CTL_DONE && !temporary)
 		status = rename_last_change(ctl, from, first, first, &gone);
+	if (status == CTL_DONE && !temporary && gone.entry[OLD].mode == 0 &&
+	    cuts_end_below(ctl, from) >= first)
+		ctl_message("%.*s was renamed from %.*s in revision %" PRIu64
+			    ", but the history of that name has been deleted",
+			    (int)c->key.size, (const char *)c->key.data, (int)from.size,
+			    (const char *)from.data, first);
 	if (status != CTL_DONE || gone.entry[OLD].mode == 0 || S_ISDIR(gone.entry[OLD].mode))
 		return status;
 	/* The save may have continued after the rename. */

@@ -190,6 +190,5 @@ void handler_cut_done(struct store *s, const struct rpc_request *r,
 	snprintf(path, sizeof(path), "%.*s", (int)r->key.size,
 		 r->key.size ? (const char *)r->key.data : "");
 	escape_message(path);
-	log_info("tallyctl compact has erased the history of %s before revision %" PRIu64, path,
-		 r->rev);
+	log_info("erased the history of %s before revision %" PRIu64 " on request", path, r->rev);
 }

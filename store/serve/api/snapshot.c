@@ -35,10 +35,9 @@ static void answer_snapshot_begin(struct store *s, struct answer *out)
 		return;
 	}
 	if (rc == -EINPROGRESS) {
-		answer_refuse(
-			out, rc,
-			"snapshot: this node is still erasing history for `tallyctl compact`: "
-			"try again later, or see tallyctl doctor");
+		answer_refuse(out, rc,
+			      "snapshot: this node is still erasing the history of a path: "
+			      "try again later, or see tallyctl doctor");
 		return;
 	}
 	if (rc) {

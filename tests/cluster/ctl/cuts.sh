@@ -197,3 +197,11 @@ compact_refuses_a_symbolic_link() {
 	ln -s env $m1/app/link
 	expect_refusal 'is a symbolic link' ctl compact now app/link --yes
 }
+
+blame_says_if_an_earlier_name_has_lost_its_history() {
+	leak_and_fix
+	mv $m1/app/env $m1/env
+	erase app/env
+	quietly ctl blame env
+	expect_said 'env was renamed from app/env in revision'
+}

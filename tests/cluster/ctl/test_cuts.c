@@ -114,6 +114,12 @@ static void compact_refuses_a_symbolic_link(void **state)
 	SCRIPT_OF_THIS_TEST(cluster_up(1, OPTIONS));
 }
 
+static void blame_says_if_an_earlier_name_has_lost_its_history(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, OPTIONS));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -145,6 +151,8 @@ int main(void)
 		cmocka_unit_test_teardown(counting_back_does_not_skip_erased_saves,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(compact_refuses_a_symbolic_link, cluster_teardown),
+		cmocka_unit_test_teardown(blame_says_if_an_earlier_name_has_lost_its_history,
+					  cluster_teardown),
 	};
 	script_use("tests/cluster/ctl/cuts.sh");
 	return cmocka_run_group_tests_name("cuts", tests, NULL, NULL);

@@ -2,6 +2,7 @@
 #include "tests/unit/fixtures/history.h"
 
 #include "base/clock.h"
+#include "store/machine/state/draft.h"
 #include "tests/lib/shorthand.h"
 
 #include <malloc.h>
@@ -217,6 +218,57 @@ static void a_store_that_is_full_of_current_files_keeps_its_small_history(void *
 	save_noise(l, "large", 4 * MIB - 128 * KIB, 1);
 	leader_settle(l);
 	assert_true(has_content(l, "conf", spring, text("spring")));
+	/* The searches so far have found nothing, but now there is something. */
+	DO(l, .type = COMMAND_UNLINK, .key = text("large"));
+	leader_settle(l);
+	assert_true(has_content(l, "conf", spring, text("spring")));
+	assert_in_range(l->in.stats.used_bytes, 0, MIB);
+}
+
+static void run_draft_step(struct leader *l, struct draft_step step)
+{
+	struct writer value = {0};
+	draft_step_encode(&value, &step);
+	DO(l, .type = COMMAND_DRAFT, .lease.id = 77, .value = span_of_writer(&value),
+	   .space.room = UINT64_MAX);
+	writer_free(&value);
+}
+
+static void history_that_a_draft_holds_does_not_cost_all_paths_theirs(void **state)
+{
+	struct leader *l = *state;
+	leader_set_quota(l, 8 * MIB);
+	const uint64_t spring = edit_conf(l), now = save_text(l, "other", "");
+	run_draft_step(
+		l, (struct draft_step){
+			   .verb = DRAFT_PUBLISH, .path = text("t"), .revision = now, .count = 1});
+	for (uint64_t i = 0; i < 30; i++)
+		save_noise(l, "dump", 256 * KIB, i);
+	leader_settle(l);
+	assert_int_equal(l->cuts, 0);
+	DO(l, .type = COMMAND_LEASE_REVOKE, .lease.id = 77);
+	leader_settle(l);
+	assert_int_equal(l->cuts, 1);
+	assert_true(has_content(l, "conf", spring, text("spring")));
+}
+
+/* No cut frees the records that have updated a directory for files that still exist. */
+static void all_paths_lose_history_if_no_cut_helps(void **state)
+{
+	struct leader *l = *state;
+	char name[32];
+	leader_set_quota(l, 2 * MIB);
+	DO(l, .type = COMMAND_MKDIR, .key = text("d"), .mode = 0755);
+	DO(l, .type = COMMAND_SETXATTR, .key = text("d"), .key2 = text("user.x"),
+	   .value = {noise(400, 1), 400});
+	for (int i = 0; i < 2900; i++) {
+		snprintf(name, sizeof(name), "d/%d", i);
+		save_text(l, name, "");
+	}
+	leader_settle(l);
+	assert_int_equal(l->cuts, 0);
+	assert_int_not_equal(l->compactions, 0);
+	assert_in_range(l->in.stats.used_bytes, MIB, 2 * MIB / 8 * 7);
 }
 
 static void a_mixed_cluster_makes_no_cuts_and_compacts_only_when_full(void **state)
@@ -368,6 +420,8 @@ int main(void)
 		TEST(a_user_cannot_fill_the_table_by_moving_a_tree),
 		TEST(a_full_quota_takes_young_history_of_its_cause),
 		TEST(a_store_that_is_full_of_current_files_keeps_its_small_history),
+		TEST(history_that_a_draft_holds_does_not_cost_all_paths_theirs),
+		TEST(all_paths_lose_history_if_no_cut_helps),
 		TEST(a_mixed_cluster_makes_no_cuts_and_compacts_only_when_full),
 		TEST(three_years_keep_every_edit_and_level_off),
 	};

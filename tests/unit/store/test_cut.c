@@ -301,6 +301,25 @@ static void erasing_covers_the_swap_file_of_a_name_with_a_dot(void **state)
 	assert_false(file_has(l, text(SECRET)));
 }
 
+static void an_earlier_erasure_does_not_link_two_files_with_one_temporary_name(void **state)
+{
+	struct leader *l = *state;
+	save_text(l, "g", "g0");
+	save_text(l, "tmp", "g1");
+	rename_key(l, "tmp", "g");
+	save_text(l, "other", "");
+	save_text(l, "g", "g2");
+	erase_path(l, "g");
+	await_reclaimed(l->world.m);
+	const uint64_t kept = save_text(l, "g", "g3");
+	save_text(l, "g", "g4");
+	save_text(l, "tmp", "f1");
+	rename_key(l, "tmp", "f");
+	save_text(l, "f", "f2");
+	erase_path(l, "f");
+	assert_true(has_content(l, "g", kept, text("g3")));
+}
+
 static void count_event(void *ctx, const struct mvcc_event *e)
 {
 	(void)e;
@@ -456,6 +475,7 @@ int main(void)
 		TEST(erasing_covers_earlier_names_and_editors_copies),
 		TEST(erasing_covers_the_saves_and_swap_files_of_an_earlier_name),
 		TEST(erasing_covers_the_swap_file_of_a_name_with_a_dot),
+		TEST(an_earlier_erasure_does_not_link_two_files_with_one_temporary_name),
 		TEST(one_remaining_record_keeps_few_hollow_ones),
 		TEST(a_file_that_an_exchange_moved_to_a_cut_name_keeps_its_blocks),
 		TEST(an_open_file_delays_the_erasure_but_stays_out_of_snapshots),

@@ -95,7 +95,9 @@ static void trace_files(struct catalog *c, void **inodes)
 		struct catalog_name *n = v->name;
 		if (v->directory)
 			continue;
-		n->chosen = !v->deletion && (n->chosen || tfind(v, inodes, order_inodes));
+		/* A sweep may have removed a deletion that followed a hollow version. */
+		n->chosen = !v->deletion &&
+			    ((n->chosen && !v->hollow) || tfind(v, inodes, order_inodes));
 		if (n->chosen && v->end != STILL_CURRENT)
 			n->left = MAX(n->left, v->end);
 		if (n->chosen || v->main <= n->own_until)
