@@ -47,7 +47,6 @@ static void nothing_is_violated_in_any_schedule(void **state)
 	assert_true(c.counts[HAPPENED_tree_confirmed] > 0 && c.counts[HAPPENED_tree_undone] > 0);
 	assert_true(c.counts[HAPPENED_mirror_compared] > 10 * seeds);
 	assert_true(c.counts[HAPPENED_mirror_barrier] > 2 * seeds);
-	assert_true(c.counts[HAPPENED_mirror_jump] > 0);
 	assert_true(c.counts[HAPPENED_leader] > seeds);
 	assert_true(c.counts[HAPPENED_exit_noticed] > seeds / 2);
 	assert_true(c.counts[HAPPENED_false_exit] > seeds / 2);

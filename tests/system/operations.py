@@ -481,11 +481,11 @@ def back_up():
 
 def delete_history():
     n[1].run("""cd /etc/shared; echo password >oops; echo x >oops
-                mkdir -p app; echo password >app/env; echo x >app/env""")
+                mkdir -p web; echo password >web/env; echo x >web/env""")
     follow("history: Erase a secret")
-    n[2].prints("cat /etc/shared/app/env@/*", "x")
+    n[2].prints("cat /etc/shared/web/env@/*", "x")
     n[2].prints("cat /etc/shared/oops@-1", "password")
-    n[1].run("rm /etc/shared/app/env")
+    n[1].run("rm /etc/shared/web/env")
     follow("history: Delete all history")
     n[2].prints("cat /etc/shared/oops@/*", "x")
     share(1, 2, 3)

@@ -196,7 +196,7 @@ static void status_row(struct table *t, const struct overview *v, const struct o
 }
 
 /* Prints the members, a note for each with a problem, and then on-change reports and mirrors. */
-static void status_table(const struct overview *v, const struct inventory *mirrors)
+static void status_table(const struct overview *v)
 {
 	struct table t = table_begin(
 		"NAME STATE ROLE >LAG >CATCH-UP >CLOCK VERSION >DATA >FREE >HEARD >RTT");
@@ -224,8 +224,6 @@ static void status_table(const struct overview *v, const struct inventory *mirro
 		table_row(&notes);
 	}
 	table_end(&notes);
-	watchers_print(mirrors);
-	mirror_summary_print(mirrors);
 }
 
 /* --- JSON output: a field is null if its value is unknown; only a down member has "reason" --- */
@@ -373,20 +371,27 @@ static void status_rollback(struct span status, uint64_t revision, json_t *list)
 		       shown, path ? ": " : "", revision, when, revision, paste_node());
 }
 
-/* Asks the node for the pending rollbacks of `publish --confirm`, and shows each. */
-static void status_rollbacks(struct ctl *ctl, struct client_call *call, json_t *list)
+/* Asks the node for its pending rollbacks and the size of its history. After a failure, the text of
+ * the response has neither. */
+static void status_fetch_own(struct ctl *ctl, struct client_call *call)
 {
 	const struct rpc_request r = {.type = REQUEST_STATUS, .detail = STATUS_ROLLBACKS};
-	char revisions[512] = "", *at = revisions;
 
 	client_call_done(call);
-	if (ctl_call_interruptible(ctl, call, &r) == 0 && call->response.error == 0)
-		ctl_status_field(call->response.text, "unconfirmed", revisions, sizeof(revisions));
+	ctl_call_interruptible(ctl, call, &r);
+}
+
+/* Asks the node for the pending rollbacks of `publish --confirm`, and shows each. */
+static void status_rollbacks(const struct client_call *call, json_t *list)
+{
+	char revisions[512] = "", *at = revisions;
+
+	ctl_status_field(call->response.text, "unconfirmed", revisions, sizeof(revisions));
 	for (uint64_t revision; (revision = strtoull(at, &at, 10)) != 0;)
 		status_rollback(call->response.text, revision, list);
 }
 
-/* Shows the size of the history from the response that status_rollbacks has left, or sets it in
+/* Shows the size of the history from the response of status_fetch_own, or sets it in
  * `object` unless that is NULL. Version 0.8.0 does not report it. */
 static void status_history(const struct client_call *call, json_t *object)
 {
@@ -461,12 +466,16 @@ static int status_print(struct ctl *ctl, int endpoint, struct overview *v)
 		status = mirror_status_print(ctl, &call, &mirrors, object);
 	} else if (json) {
 		json_object_update_new(object, status_json(v, &mirrors));
-		status_rollbacks(ctl, &call, rollbacks);
+		status_fetch_own(ctl, &call);
+		status_rollbacks(&call, rollbacks);
 		status_history(&call, object);
 	} else {
-		status_table(v, &mirrors);
-		status_rollbacks(ctl, &call, NULL);
+		status_fetch_own(ctl, &call);
+		status_table(v);
 		status_history(&call, NULL);
+		watchers_print(&mirrors);
+		mirror_summary_print(&mirrors);
+		status_rollbacks(&call, NULL);
 	}
 	if (json && status == CTL_DONE)
 		ctl_json_print_line(json_incref(object));

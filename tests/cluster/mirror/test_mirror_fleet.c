@@ -74,11 +74,11 @@ static void every_member_lists_all_mirrors_of_the_cluster(void **state)
 		    "n5 site/web current\n");
 	script_says(c, "ctl2 mirror list --json | grep -o '\"name\":\"n5\".*\"state\"'",
 		    "\"name\":\"n5\",\"label\":\"site/web\",\"state\"\n");
-	script_says(c, "ctl3 status | tail -1; ctl3 status --json | grep -o '\"mirrors\".*'",
+	script_says(c, "ctl3 status | tail -1; ctl3 status --json | grep -o '\"mirrors\":{[^}]*}'",
 		    "3 mirrors: 3 current, 0 behind, 0 silent\n"
 		    "\"mirrors\":{\"count\":3,\"current_count\":3,\"behind_count\":0,\"silent_"
 		    "count\":0,"
-		    "\"old_key_count\":0,\"unanswered\":[]}}\n");
+		    "\"old_key_count\":0,\"unanswered\":[]}\n");
 	script_says(c, "ctl4 status | awk '{ print $1, $2, $3 }' | xargs",
 		    "Healthy: this mirror NAME ROLE LABEL n4 mirror site 1 mirror: 1\n");
 	script_says(c, "grep -Eh '^tallyfs_mirrors_(se|be|si)' $m1/@metrics $m4/@metrics | xargs",
