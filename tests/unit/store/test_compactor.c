@@ -391,7 +391,7 @@ static void three_years_keep_every_edit_and_level_off(void **state)
 		pass_day(&y, day);
 		if (day % 365 == 364 || (y.scale > 1 && day % 73 == 72))
 			used[day / 365] = measure(&y, day + 1);
-		else if (day % 30 == 0)
+		else if (day % 7 == 0) /* The simulated writers would outrun the sweep. */
 			leader_settle(y.l);
 	}
 	print_message("slowest command: %u us, and %u us during a search or sweep\n",

@@ -189,6 +189,30 @@ static void temporary_files_leave_no_revisions_behind(void **state)
 	assert_true(has_content(l, "conf", by_time, text("one")));
 }
 
+/* After the first sweep, only the name that has the longer cut is left of the revision. */
+static void a_directory_keeps_its_times_wherever_it_can_be_listed(void **state)
+{
+	struct leader *l = *state;
+	struct record before, after;
+	DO(l, .type = COMMAND_MKDIR, .key = text("a"), .mode = 0755);
+	DO(l, .type = COMMAND_MKDIR, .key = text("b"), .mode = 0755);
+	const uint64_t first = save_text(l, "a/f", "x");
+	rename_key(l, "a/f", "b/f");
+	const uint64_t short_end = save_text(l, "b/f", "y");
+	save_text(l, "a/g", "x");
+	const uint64_t long_end = save_text(l, "b/g", "x");
+	assert_int_equal(mvcc_get(l->world.m, text("b"), short_end, &before), 0);
+	cut(l, "a/f", "a/g", first, long_end);
+	for (int i = 0; i < 2; i++) {
+		cut(l, "b/f", "b/g", first, short_end);
+		await_reclaimed(l->world.m);
+	}
+	assert_int_equal(mvcc_get(l->world.m, text("b"), short_end, &after), 0);
+	assert_int_equal(after.mtime_ns, before.mtime_ns);
+	record_done(&before);
+	record_done(&after);
+}
+
 static void note_rename(void *ctx, const struct mvcc_event *e)
 {
 	*(bool *)ctx |= e->type == MVCC_EVENT_RENAME && span_is(e->key, "sedA");
@@ -469,6 +493,7 @@ int main(void)
 		TEST(malformed_cuts_are_refused),
 		TEST(automatic_cuts_leave_room_for_erasures),
 		TEST(temporary_files_leave_no_revisions_behind),
+		TEST(a_directory_keeps_its_times_wherever_it_can_be_listed),
 		TEST(a_renamed_file_keeps_its_blocks_and_its_rename),
 		TEST(a_delta_is_unpacked_before_its_base_goes),
 		TEST(a_truncated_file_grows_with_zeros_after_a_cut),

@@ -53,11 +53,10 @@ static int lifetime_of(struct mvcc *m, const struct sweep_pass *p, struct rev re
 /* The records of the revision that a scan is reading. */
 struct revision {
 	uint64_t main;
-	size_t first;       /* The position of its first record in pass.batch. */
-	size_t dropped;     /* The number of its dropped records. */
-	bool stays;         /* It has a record that must stay. */
-	uint64_t floor;     /* The earliest end of a cut of its dropped records, or UINT64_MAX. */
-	uint64_t touch_end; /* The latest end of its records with RECORD_TOUCH. */
+	size_t first;           /* The position of its first record in pass.batch. */
+	size_t dropped;         /* The number of its dropped records. */
+	bool stays;             /* It has a record that must stay. */
+	bool has_visible_touch; /* One of its records with RECORD_TOUCH must stay. */
 };
 
 struct record_scan {
@@ -129,7 +128,7 @@ int sweep_find_readers(struct mvcc *m, struct sweep_pass *p)
  * revision of a cut stays, so that a search by time never ends up before the cut. */
 static bool revision_goes(const struct sweep_pass *p, const struct revision *v)
 {
-	return !v->stays && v->floor != UINT64_MAX && v->touch_end <= v->floor &&
+	return !v->stays && v->dropped > 0 && !v->has_visible_touch &&
 	       !bsearch(&v->main, p->beginnings, p->table.count, sizeof v->main, compare_u64);
 }
 
@@ -244,9 +243,9 @@ static int add_record(struct record_scan *s, struct rev rev, const struct record
 		return error;
 	if (life.dropped) {
 		v->dropped++;
-		v->floor = MIN(v->floor, life.floor);
 	} else if (r->flags & RECORD_TOUCH && rev.main > MAX(life.floor, compacted)) {
-		v->touch_end = MAX(v->touch_end, life.end);
+		v->has_visible_touch |= v->stays || !cuts_hide_entries_during(&p->table, r->key,
+									      rev.main, life.end);
 	} else {
 		v->stays = true;
 		return 0;
@@ -276,8 +275,7 @@ static int visit_record(void *ctx, struct rev rev, struct span bytes)
 		const int error = end_revision(s);
 		if (error)
 			return error;
-		s->revision = (struct revision){
-			.main = rev.main, .first = p->batch_count, .floor = UINT64_MAX};
+		s->revision = (struct revision){.main = rev.main, .first = p->batch_count};
 		p->record_at = rev;
 		if (rev.main >= p->table.until || bytes.size == 0)
 			return SCAN_STOP;

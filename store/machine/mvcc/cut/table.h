@@ -31,5 +31,7 @@ uint64_t cuts_floor(const struct cuts *t, struct span key);
 bool cuts_hide_key(const struct cuts *t, struct span key, uint64_t revision);
 bool cuts_hide_range(const struct cuts *t, struct span start, struct span end, uint64_t revision);
 bool cuts_hide_entries(const struct cuts *t, struct span dir, uint64_t revision);
+/* Returns true if one cut hides the directory's entries at all revisions in [from, until). */
+bool cuts_hide_entries_during(const struct cuts *t, struct span dir, uint64_t from, uint64_t until);
 
 #endif
