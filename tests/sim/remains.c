@@ -140,7 +140,9 @@ void remains_check_erasure(struct machine *m)
 
 static bool is_settled(struct mvcc *store)
 {
-	return !mvcc_sweep_is_pending(store) && mvcc_erasure(store).state == ERASURE_DONE &&
+	/* A sweep also follows when an old version is closed. */
+	return !mvcc_sweep_is_pending(store) && !sweep_pending(&store->committer.sweep) &&
+	       mvcc_erasure(store).state == ERASURE_DONE &&
 	       atomic_load(&store->compacted) == mvcc_compact_revision(store);
 }
 
