@@ -374,14 +374,14 @@ static void one_remaining_record_keeps_few_hollow_ones(void **state)
 static void a_file_that_an_exchange_moved_to_a_cut_name_keeps_its_blocks(void **state)
 {
 	struct leader *l = *state;
-	const uint64_t first = save_noise(l, "cut", LARGE, 1);
-	save_noise(l, "a", LARGE, 2);
-	DO(l, .type = COMMAND_LINK, .ino = stat_of(&l->world, "cut").ino, .key = text("cut0"));
-	DO(l, .type = COMMAND_LINK, .ino = stat_of(&l->world, "cut").ino, .key = text("cut1"));
-	const uint64_t exchanged = DO(l, .type = COMMAND_RENAME, .key = text("cut0"),
-				      .key2 = text("a"), .rename.flags = RENAME_EXCHANGE);
-	rename_key(l, "cut0", "z");
-	DO(l, .type = COMMAND_UNLINK, .key = text("cut1"));
+	const uint64_t first = save_text(l, "cut/a", "");
+	save_text(l, "cut/x", "");
+	save_text(l, "keep/a", "");
+	save_noise(l, "keep/x", LARGE, 2);
+	const uint64_t exchanged = DO(l, .type = COMMAND_RENAME, .key = text("cut"),
+				      .key2 = text("keep"), .rename.flags = RENAME_EXCHANGE);
+	save_text(l, "cut/a", "new");
+	rename_key(l, "cut/x", "z");
 	const uint64_t end = DO(l, .type = COMMAND_UNLINK, .key = text("z"));
 	cut(l, "cut", "cuu", first, end);
 	await_reclaimed(l->world.m);
