@@ -88,8 +88,8 @@ static uint64_t bystander_limit(const struct culprits *c)
 	return temporary >= lasting ? UINT64_MAX : lasting / count / 2 + 1;
 }
 
-/* Sets `chosen` for the culprits of one round. */
-static void choose_culprits(struct search *s, uint64_t budget)
+/* Sets `chosen` for the culprits of one round, whose prefix costs more than `least`. */
+static void choose_culprits(struct search *s, uint64_t least)
 {
 	const struct catalog *all = &s->catalog;
 	const struct culprits owned = {.uid = costliest_user(all),
@@ -99,7 +99,7 @@ static void choose_culprits(struct search *s, uint64_t budget)
 	uint64_t limit = 0;
 	/* A user could otherwise fill the table, by putting cheap names between costly ones. */
 	if (!s->crowded || c.uid == 0) {
-		find_prefix(&owned, 0, budget / CULPRIT_SHARE + 1, &c);
+		find_prefix(&owned, 0, least + 1, &c);
 		limit = bystander_limit(&c);
 	}
 	for (struct catalog_name **at = all->names; at < all->names + all->names_count; at++) {
@@ -186,11 +186,14 @@ static void choose_for_goal(struct search *s, const struct cut_goal *goal)
 	const uint64_t target = goal->shortage > 0
 					? MAX(goal->budget, sub_or_zero(total, goal->shortage))
 					: goal->budget - goal->budget / SLACK_SHARE;
+	/* Writes are waiting for a shortage. Many small cuts would leave the free space
+	 * scattered. */
+	const uint64_t least = MAX(goal->budget / CULPRIT_SHARE, MIN(goal->shortage, total) / 2);
 	/* The target has some slack, which is no reason to take the history of a further path. */
 	const uint64_t enough = MAX(goal->budget, target + goal->shortage / 2);
 	for (unsigned round = 0; round < ROUNDS_MAX && total > (round ? enough : goal->budget);
 	     round++) {
-		choose_culprits(s, goal->budget);
+		choose_culprits(s, least);
 		total -= cut_oldest(s, total - target);
 	}
 	cut_temporary_names(&s->catalog);
