@@ -30,7 +30,8 @@ struct catalog_name {
 	uint64_t own_until; /* Its versions up to this revision belong to the erased path. */
 	uint64_t left; /* The revision at which a file of that path last left this name, or 0. */
 	bool remains;
-	bool chosen;
+	bool chosen; /* It is a culprit of the current round (choose_costly.c). */
+	bool traced; /* Its earlier versions belong to the erased file (choose_path.c). */
 };
 
 /* A record, apart from those that only update the times of a directory. */

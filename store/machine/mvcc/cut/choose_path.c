@@ -96,15 +96,15 @@ static void trace_files(struct catalog *c, void **inodes)
 		if (v->directory)
 			continue;
 		/* A sweep may have removed a deletion that followed a hollow version. */
-		n->chosen = !v->deletion &&
-			    ((n->chosen && !v->hollow) || tfind(v, inodes, order_inodes));
-		if (n->chosen && v->end != STILL_CURRENT)
+		n->traced = !v->deletion &&
+			    ((n->traced && !v->hollow) || tfind(v, inodes, order_inodes));
+		if (n->traced && v->end != STILL_CURRENT)
 			n->left = MAX(n->left, v->end);
-		if (n->chosen || v->main <= n->own_until)
+		if (n->traced || v->main <= n->own_until)
 			alloc_check(tsearch(v, inodes, order_inodes));
 	}
 	for (size_t i = 0; i < c->names_count; i++)
-		c->names[i]->chosen = false;
+		c->names[i]->traced = false;
 }
 
 static void keep_version(void *version)

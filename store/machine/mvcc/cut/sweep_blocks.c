@@ -56,7 +56,7 @@ static void examine_block(struct block_scan *s, uint64_t end)
 	struct sweep_pass *p = s->p;
 	const struct block_id *id = &s->last.id;
 	/* A block from the whole revision on may have been uploaded ahead of its record. A hole
-	 * must go on hiding an older version, because the file can grow over it again. A note
+	 * must keep hiding an older version, because the file can grow over it again. A note
 	 * describes all blocks of its file. */
 	const bool needed =
 		id->main >= p->whole || (s->last.hole && p->older_stays) ||
