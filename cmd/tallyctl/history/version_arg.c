@@ -98,7 +98,7 @@ static int count_back(struct ctl *ctl, struct span path, uint64_t steps, uint64_
 	changes_done(&page);
 	/* Before the end of a cut, the log lacks edits, so the count would be wrong. */
 	if (status != CTL_DONE ||
-	    (found == steps && (file || *revision >= cuts_end_below(ctl, path))))
+	    (found == steps && (file || cuts_all_end_by(ctl, path, *revision))))
 		return status;
 	cuts_note(ctl, page.path);
 	return ctl_refuse("%.300s: found no version -%" PRIu64

@@ -13,18 +13,29 @@ struct span cuts_of_status(const struct response *status)
 	return status->kvs_count > 0 ? status->kvs[0].value : (struct span){0};
 }
 
-static struct span cuts_fetch(struct ctl *ctl, struct client_call *call, struct span path)
+/* Returns false if no node has answered. */
+static bool cuts_fetch(struct ctl *ctl, struct client_call *call, struct span path)
 {
 	const struct rpc_request r = {.type = REQUEST_STATUS, .detail = STATUS_CUTS, .key = path};
 
-	ctl_call_quietly(ctl, call, &r);
-	return cuts_of_status(&call->response);
+	return ctl_call_quietly(ctl, call, &r) == 0;
+}
+
+bool cuts_all_end_by(struct ctl *ctl, struct span path, uint64_t revision)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	const bool ended = cuts_fetch(ctl, &call, path) &&
+			   cuts_until(cuts_of_status(&call.response)) <= revision;
+
+	client_call_done(&call);
+	return ended;
 }
 
 uint64_t cuts_end_below(struct ctl *ctl, struct span path)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	const uint64_t end = cuts_until(cuts_fetch(ctl, &call, path));
+	cuts_fetch(ctl, &call, path);
+	const uint64_t end = cuts_until(cuts_of_status(&call.response));
 
 	client_call_done(&call);
 	return end;
@@ -33,7 +44,8 @@ uint64_t cuts_end_below(struct ctl *ctl, struct span path)
 void cuts_note(struct ctl *ctl, struct span path)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	const struct span cuts = cuts_fetch(ctl, &call, path);
+	cuts_fetch(ctl, &call, path);
+	const struct span cuts = cuts_of_status(&call.response);
 	struct reader r = reader_over(cuts.data, cuts.size);
 	char names[CUT_TEXT_BYTES];
 	unsigned count = 0;

@@ -11,6 +11,9 @@
 struct span cuts_of_status(const struct response *status);
 /* Returns the revision from which no cut hides anything at or below `path`, or 0 if it has none. */
 uint64_t cuts_end_below(struct ctl *ctl, struct span path);
+/* Returns true if a node confirms that no such cut ends after `revision`. Use this before a change,
+ * because cuts_end_below also returns 0 if no node answers. */
+bool cuts_all_end_by(struct ctl *ctl, struct span path, uint64_t revision);
 /* Says on standard error where the history of `path`, or of names below it, begins after a cut. */
 void cuts_note(struct ctl *ctl, struct span path);
 
