@@ -32,6 +32,12 @@ static inline bool span_is(struct span s, const char *text)
 	return span_equal(s, span_of_string(text));
 }
 
+/* Returns the bytes from `offset` on, which must not exceed the size. */
+static inline struct span span_suffix(struct span s, size_t offset)
+{
+	return (struct span){(const char *)s.data + offset, s.size - offset};
+}
+
 /* Copies the bytes to `to`. Unlike memcpy, it accepts an empty span whose pointer is NULL. */
 static inline void span_copy(void *to, struct span from)
 {

@@ -141,7 +141,8 @@ groups:
             Renew the files in etcd_tls=.
 
       - alert: TallyfsCopyFailed
-        expr: max without (state) (tallyfs_copy_state{state=~"failed|conflict|stopped"}) == 1
+        expr: >-
+          max without (state) (tallyfs_copy_state{state=~"failed|conflict|stopped|missing"}) == 1
         for: 5m
         labels:
           severity: warning
@@ -151,13 +152,13 @@ groups:
             tallyctl status shows why.
 
       - alert: TallyfsCopyEdited
-        expr: tallyfs_copy_state{state="drift"} == 1
+        expr: max without (state) (tallyfs_copy_state{state=~"drift|differs"}) == 1
         for: 15m
         labels:
           severity: info
         annotations:
           summary: >-
-            {{ $labels.copy }} has unpublished edits on {{ $labels.instance }}.
+            {{ $labels.copy }} has unpublished edits or options on {{ $labels.instance }}.
 
       - alert: TallyfsMirrorCopyProblem
         expr: tallyfs_mirrors_sync_problems > 0

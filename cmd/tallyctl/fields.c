@@ -6,7 +6,8 @@
 
 static const char *const names[VALUE_TYPES] = {
 	[VALUE_BOOLEAN] =
-		"auth changed confirmed created current healthy more old_key once private rolling",
+		"adopted auth changed confirmed created current healthy more old_key once private "
+		"rolling",
 	[VALUE_NUMBER] =
 		"added applied_index behind_count catch_up_percent changes checks clock_offset_ms "
 		"commit_index compact_revision confirm_seconds count create_revision "
@@ -25,8 +26,8 @@ static const char *const names[VALUE_TYPES] = {
 		"dropped_reasons edits endpoint error event format hash health health_code history "
 		"history_code id joined "
 		"kept key kind label leader lease left line local login max_time message mode "
-		"mountpoint name node path read_lease reason remedy result revoked role state "
-		"test to token type upstream user value verdict verify version warning what",
+		"mountpoint name node owner path read_lease reason remedy result revoked role "
+		"state test to token type upstream user value verdict verify version warning what",
 	[VALUE_TIME] = "deadline expires mtime time",
 	[VALUE_OBJECT] = "mirror mirrors new old status",
 	[VALUE_NUMBERS] = "unconfirmed",

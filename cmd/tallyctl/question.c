@@ -16,9 +16,20 @@ bool question_wanted(const struct ctl *ctl)
 	       isatty(STDOUT_FILENO) && isatty(STDERR_FILENO);
 }
 
-int question_ask(const struct ctl *ctl, const char *format, ...)
+bool question_is_answered_yes(const char *question)
 {
 	char answer[ANSWER_BYTES];
+
+	fflush(stdout);
+	fprintf(stderr, "%s [y/N] ", question);
+	if (fgets(answer, sizeof(answer), stdin))
+		return strcasecmp(answer, "y\n") == 0 || strcasecmp(answer, "yes\n") == 0;
+	fputc('\n', stderr);
+	return false;
+}
+
+int question_ask(const struct ctl *ctl, const char *format, ...)
+{
 	va_list arguments;
 
 	if (!question_wanted(ctl))
@@ -27,12 +38,7 @@ int question_ask(const struct ctl *ctl, const char *format, ...)
 	va_start(arguments, format);
 	vfprintf(stderr, format, arguments);
 	va_end(arguments);
-	fputs(" [y/N] ", stderr);
-	if (!fgets(answer, sizeof(answer), stdin))
-		fputc('\n', stderr);
-	else if (strcasecmp(answer, "y\n") == 0 || strcasecmp(answer, "yes\n") == 0)
-		return CTL_DONE;
-	return ctl_refuse("nothing has changed");
+	return question_is_answered_yes("") ? CTL_DONE : ctl_refuse("nothing has changed");
 }
 
 void print_undo_hint(const struct ctl *ctl, const char *format, ...)

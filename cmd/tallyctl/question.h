@@ -6,6 +6,8 @@
 
 /* Returns true if all three standard streams are terminals, without --yes and --json. */
 bool question_wanted(const struct ctl *ctl);
+/* Prints the question and " [y/N] ", and reads the answer, whether a question is wanted or not. */
+bool question_is_answered_yes(const char *question);
 /* Prints the text and " [y/N] ", and reads the answer. Returns CTL_DONE after a yes, and
  * immediately if no question is wanted. Otherwise says that nothing has changed, and returns
  * CTL_REFUSED. */

@@ -13,6 +13,7 @@
 #include "fs/cache/permission.h"
 #include "fs/cache/prune.h"
 #include "fs/stale/stale_dir.h"
+#include "store/machine/command/definitions.h"
 #include "store/machine/kv/key.h"
 
 #include <errno.h>
@@ -65,6 +66,15 @@ int entry_check_spelling(struct fs *fs, struct inode *parent, const char *name, 
 		has_other && is_regular_file(fs, (struct span){other.data, other.size - 1}, stored);
 	writer_free(&other);
 	return taken ? -EEXIST : 0;
+}
+
+int entry_check_protected(struct fs *fs, const struct inode *parent, const char *name)
+{
+	char key[INODE_KEY_SIZE];
+	const int size = entry_key(fs, parent, name, key);
+
+	return size > 0 && definitions_hide(fs->mvcc, (struct span){key, (size_t)size}) ? -EPERM
+											: 0;
 }
 
 int entry_key(struct fs *fs, const struct inode *parent, const char *name, char key[INODE_KEY_SIZE])

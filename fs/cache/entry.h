@@ -25,6 +25,9 @@ int entry_admissible(const struct fs *fs, const struct inode *parent, const char
  * With `stored`, regular files in the store count too. Callers that submit a command immediately
  * leave that check to the state machine. */
 int entry_check_spelling(struct fs *fs, struct inode *parent, const char *name, bool stored);
+/* Returns -EPERM if the path is reserved for the definitions of copies. A NULL `name` means
+ * `parent` itself. The state machine refuses only at close(2), whose errors a shell ignores. */
+int entry_check_protected(struct fs *fs, const struct inode *parent, const char *name);
 /* The next three functions find `name` in the directory `parent`, wherever the store has that
  * directory now. A NULL `name` means the directory itself. They return -ENOENT if it was removed.
  *

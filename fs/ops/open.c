@@ -182,6 +182,8 @@ static void open_now(struct request *rq, int error)
 
 	if (!error && rq->inode->kind == INODE_FILE)
 		error = check_access(rq);
+	if (!error && opens_for_writing(rq->file.flags))
+		error = entry_check_protected(rq->fs, rq->inode, NULL);
 	/* Reads pass their barrier during a stall, and a shell ignores an error from close(2). */
 	if (!error && opens_for_writing(rq->file.flags) && store_is_stalled(rq->fs->store))
 		error = store_writable(rq->fs->store);
@@ -599,6 +601,8 @@ void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
 	int error = entry_admissible(fs, rq->inode, name);
 	if (!error)
 		error = store_writable(fs->store);
+	if (!error)
+		error = entry_check_protected(fs, rq->inode, name);
 	if (!error)
 		error = entry_check_spelling(fs, rq->inode, name, true);
 	if (!error && rq->uid && !budget_allows(handles_budget(fs), rq->uid, HANDLE_COST))

@@ -50,11 +50,13 @@ static void encode_key(const struct tree_key *k, uint32_t index, struct writer *
 	bool large = k->size > MVCC_INLINE_MAX;
 	for (size_t i = 0; i < k->size / WORD; i++)
 		words[i] = k->word;
-	tree_entry_encode(entries, &(struct tree_entry){.key = {k->name, strlen(k->name)},
-							.mode = k->mode,
-							.source = large ? TREE_BLOCKS : TREE_INLINE,
-							.size = k->size,
-							.data = {words, large ? 0 : k->size}});
+	tree_entry_encode(entries,
+			  &(struct tree_entry){.key = {k->name, strlen(k->name)},
+					       .mode = k->mode,
+					       .source = large ? TREE_BLOCKS : TREE_INLINE,
+					       .size = k->size,
+					       .owner = span_of_string(k->word % 2 ? "a:a" : "b:b"),
+					       .data = {words, large ? 0 : k->size}});
 	for (uint32_t from = 0; large && from < k->size; from += MVCC_BLOCK_BYTES) {
 		const struct span data = {words, MIN(k->size - from, MVCC_BLOCK_BYTES)};
 		draft_block_encode(blocks,

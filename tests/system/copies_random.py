@@ -72,7 +72,8 @@ class Model:
             self.await_node(machine)
             status, said = self.run(machine, "adopt", *(self.work / "etc" / t for t in self.tops),
                                     "--name", "app" if self.services else "app/one", "--private",
-                                    "--edits", edits, "--no-service", *machine.commands())
+                                    "--edits", edits, "--local", "--no-service",
+                                    *machine.commands())
             assert status == 0, said
         self.first = self.newest = self.revision(self.reverter)
         self.history[self.first] = read_tree(self.shared)

@@ -333,7 +333,8 @@ def check_promised_files():
     same("the units' keys in the man pages", find(r"\b([A-Z_]+)=", files),
          promised("keys of units", variables))
     same("the copies' keys in the man pages", find(r"([a-z-]+) =", files),
-         promised("keys of copies", find(r'"(.+?)"', c_table(options, "keys"))))
+         promised("keys of copies",  # "recipe" is only for definitions.
+                  find(r'"(.+?)"', c_table(options, "file_keys")) - {"recipe"}))
 
 
 def check_promised_health():

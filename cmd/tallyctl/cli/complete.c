@@ -7,7 +7,7 @@
 #include "cmd/tallyctl/cli/options.h"
 #include "cmd/tallyctl/cli/topics.h"
 #include "cmd/tallyctl/locate/mount_table.h"
-#include "cmd/tallyctl/setup/recipe.h"
+#include "cmd/tallyctl/copy/recipe.h"
 
 #include <string.h>
 #include <sys/stat.h>

@@ -15,13 +15,6 @@ const char *copy_default_name(const char *path)
 	return path + (strncmp(path, "/etc/", strlen("/etc/")) == 0 ? strlen("/etc/") : 1);
 }
 
-enum watcher_kind copy_kind(const struct copy_options *o)
-{
-	if (o->problem[0] || o->paths[1] || strcmp(copy_default_name(o->paths[0]), o->name) != 0)
-		return WATCHER_COPY_NAMED;
-	return strcmp(o->paths[0] + 1, o->name) == 0 ? WATCHER_COPY_IN_ROOT : WATCHER_COPY_IN_ETC;
-}
-
 bool copy_paths_overlap(const char *a, const char *b)
 {
 	return path_below(a, b) || path_below(b, a);
@@ -74,14 +67,6 @@ bool copy_path_of_key(const struct copy_options *o, struct span key, char out[CO
 			return true;
 	}
 	return false;
-}
-
-bool copy_is_owners_key(const struct copy_options *o, struct span key)
-{
-	char owners[COPY_KEY_BYTES];
-
-	snprintf(owners, sizeof(owners), "%s/" COPY_OWNERS, o->name);
-	return span_is(key, owners);
 }
 
 const char *copy_shown_key(const struct copy_options *o, struct span key, char out[COPY_KEY_BYTES])

@@ -9,7 +9,6 @@
 
 #include "cmd/tallyctl/copy/options.h"
 #include "cmd/tallyctl/tree/listing.h"
-#include "store/mirroring/fleet/watcher.h"
 
 /* KEY##NODE is the variant of KEY for one node. */
 #define COPY_VARIANT "##"
@@ -18,8 +17,6 @@
 
 /* Returns `path` without its leading "/etc/" or "/". */
 const char *copy_default_name(const char *path);
-/* Returns how the PATH follows from the name, for reports. The options may have a problem. */
-enum watcher_kind copy_kind(const struct copy_options *o);
 /* Returns true if one of two paths, or of two keys, is at or below the other. */
 bool copy_paths_overlap(const char *a, const char *b);
 /* Returns the PATH of the copy that `path` is at or below, or NULL. */
@@ -34,8 +31,6 @@ const char *copy_key(const struct copy_options *o, const char *path, const char 
  * name after "##", which is stored in `out` too, or NULL if the key is not a variant. */
 bool copy_path_of_key(const struct copy_options *o, struct span key, char out[COPY_KEY_BYTES],
 		      const char **node);
-/* Returns true if `key` is that of the copy's record of owners. */
-bool copy_is_owners_key(const struct copy_options *o, struct span key);
 /* Returns `out` with the path of a key for messages, in the mount if that is known. */
 const char *copy_shown_key(const struct copy_options *o, struct span key, char out[COPY_KEY_BYTES]);
 

@@ -177,7 +177,7 @@ static uint32_t attempt_checksum(const struct copy *c, const struct copy_files *
 {
 	struct writer w = {0};
 
-	copy_options_encode(&c->options, &w);
+	copy_options_encode(&c->options, OPTIONS_FILE, &w);
 	copy_files_encode(&w, files);
 	const uint32_t sum = crc32c(0, w.data, w.size);
 	writer_free(&w);

@@ -33,7 +33,7 @@ static bool search_matches(struct search *s, struct span key, bool selects)
 	char path[COPY_KEY_BYTES];
 	bool found = false;
 
-	if (!copy_is_owners_key(&c->options, key))
+	if (!tree_is_owners_record(key))
 		return copy_path_of_key(&c->options, key, path, &(const char *){NULL}) &&
 		       (f = copy_files_find(s->changes, path)) &&
 		       (s->candidate[f - all] |= selects);

@@ -1,7 +1,7 @@
 /* Checks the mirrors (read-only nodes) and the watchers (`on-change` commands and local copies).
  * Both come from an inventory, the list of their latest reports that a node returns. */
 #include "cmd/tallyctl/doctor/checks.h"
-#include "cmd/tallyctl/history/changes.h"
+#include "cmd/tallyctl/tree/changes.h"
 #include "cmd/tallyctl/mirror/watchers.h"
 #include "store/machine/command/tree.h"
 
@@ -61,7 +61,7 @@ static uint64_t find_breaking_change(struct ctl *ctl, const struct watcher *w)
 	return sure ? revision : 0;
 }
 
-/* Reports a watcher's problem. Drift, which means unpublished local edits, is only a warning. */
+/* Reports a watcher's problem. Local edits and differing options are only warnings. */
 static void report_watcher(struct findings *f, struct ctl *ctl, struct watcher_walk *at)
 {
 	const enum watcher_outcome outcome = at->watcher.outcome;
@@ -69,8 +69,8 @@ static void report_watcher(struct findings *f, struct ctl *ctl, struct watcher_w
 		!at->is_mirror && !at->inventory->of_mirror && at->inventory->overview.leader;
 	const uint64_t breaking = can_undo ? find_breaking_change(ctl, &at->watcher) : 0;
 
-	findings_add(f, outcome == WATCHER_DRIFT ? FINDING_WARNING : FINDING_FAULT, "copies", "%s",
-		     watchers_describe(at));
+	findings_add(f, outcome <= WATCHER_DIFFERS ? FINDING_WARNING : FINDING_FAULT, "copies",
+		     "%s", watchers_describe(at));
 	if (breaking)
 		findings_remedy(f,
 				"correct the files in the mount, or revert the only change since "
@@ -83,6 +83,11 @@ static void report_watcher(struct findings *f, struct ctl *ctl, struct watcher_w
 	else if (outcome == WATCHER_FAILED)
 		findings_remedy(f, "correct the files in the mount, or undo the bad change, which "
 				   "may be an earlier one; see `tallyctl log`");
+	else if (outcome == WATCHER_MISSING)
+		findings_remedy(f, "on that machine, repeat `tallyctl join`, or unadopt the path");
+	else if (outcome == WATCHER_DIFFERS)
+		findings_remedy(f, "on that machine, `tallyctl adopt PATH` takes the cluster's "
+				   "options; --local keeps its own, and --all shares them");
 	else if (outcome == WATCHER_STOPPED)
 		findings_remedy(f, "on that machine, start the service of the copy or of the "
 				   "on-change command");

@@ -15,13 +15,14 @@
 #include "base/clock.h"
 #include "base/escape.h"
 #include "base/hash_table.h"
-#include "cmd/tallyctl/history/changes.h"
+#include "cmd/tallyctl/tree/changes.h"
 #include "cmd/tallyctl/tree/cuts.h"
 #include "cmd/tallyctl/history/fast_import.h"
 #include "cmd/tallyctl/history/replay.h"
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/tree/listing.h"
+#include "store/machine/command/definitions.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -89,12 +90,14 @@ static struct export_name *export_find(const struct exporter *x, struct span key
 	return n;
 }
 
-/* Adds a key to the current save, unless it is outside the path. */
+/* Adds a key to the current save, unless it is outside the path. As in a listing, the root lacks
+ * the definitions of copies, whose commands can contain passwords. */
 static void export_touch(struct exporter *x, struct span key)
 {
 	struct export_name *n = export_find(x, key);
 
-	if (key.size == 0 || !tree_has(x->path, key))
+	if (key.size == 0 || !tree_has(x->path, key) ||
+	    (x->path.size == 0 && key_is_definition(key)))
 		return;
 	if (!n) {
 		n = xcalloc(1, sizeof(*n) + key.size + 1);

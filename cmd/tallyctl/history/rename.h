@@ -3,7 +3,7 @@
 #ifndef TALLY_CMD_TALLYCTL_HISTORY_RENAME_H
 #define TALLY_CMD_TALLYCTL_HISTORY_RENAME_H
 
-#include "cmd/tallyctl/history/changes.h"
+#include "cmd/tallyctl/tree/changes.h"
 
 /* A search for a renamed file by its content compares it with at most this many others. */
 #define RENAME_CANDIDATES_MAX 100u

@@ -231,7 +231,8 @@ int search_save(struct search *s, struct name_change *changes, uint32_t *count)
 	int status = CTL_DONE;
 
 	for (uint32_t i = 0; i < *count; i++)
-		if (search_admits(s, &changes[i]) && !search_excludes(s, changes[i].key))
+		if (search_admits(s, &changes[i]) && !search_excludes(s, changes[i].key) &&
+		    !tree_is_owners_record(changes[i].key))
 			changes[admitted++] = changes[i];
 	*count = admitted;
 	if (!s->ctl->options->search || admitted == 0)

@@ -4,7 +4,7 @@
 #ifndef TALLY_CMD_TALLYCTL_HISTORY_SEARCH_H
 #define TALLY_CMD_TALLYCTL_HISTORY_SEARCH_H
 
-#include "cmd/tallyctl/history/changes.h"
+#include "cmd/tallyctl/tree/changes.h"
 
 /* The caller sets the fields up to `table`, and zeroes the rest. */
 struct search {

@@ -4,7 +4,7 @@
 
 #include "base/clock.h"
 #include "base/shell_word.h"
-#include "cmd/tallyctl/history/changes.h"
+#include "cmd/tallyctl/tree/changes.h"
 #include "cmd/tallyctl/tree/cuts.h"
 #include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/revision_arg.h"

@@ -27,22 +27,21 @@ static const char *name_of_copy(const char *id, char out[OUTCOME_NAME_BYTES])
 	return out;
 }
 
-static bool outcome_prepare(struct outcome_file *f, struct span key, const char *copy_id,
-			    enum watcher_kind kind)
+static bool outcome_prepare(struct outcome_file *f, struct span key, const char *copy_id)
 {
-	*f = (struct outcome_file){.copy_id = copy_id, .written.kind = kind};
+	*f = (struct outcome_file){.copy_id = copy_id,
+				   .written.kind = copy_id ? WATCHER_COPY : WATCHER_ON_CHANGE};
 	if (key.size >= sizeof(f->written.path))
 		return false;
 	span_copy(f->written.path, key);
 	return true;
 }
 
-void outcome_begin(struct outcome_file *f, struct ctl *ctl, struct span key, const char *copy_id,
-		   enum watcher_kind kind)
+void outcome_begin(struct outcome_file *f, struct ctl *ctl, struct span key, const char *copy_id)
 {
 	struct client_stats endpoint;
 
-	if (!outcome_prepare(f, key, copy_id, kind)) {
+	if (!outcome_prepare(f, key, copy_id)) {
 		ctl_message("warning: the path is too long to report outcomes to the cluster");
 		return;
 	}
@@ -184,13 +183,12 @@ bool outcome_of_copy(const char *data, const char *copy_id, struct watcher *out)
 	return outcome_read(data, name_of_copy(copy_id, name), false, out);
 }
 
-void outcome_register_copy(const char *data, const char *copy_id, const char *key,
-			   enum watcher_kind kind)
+void outcome_register_copy(const char *data, const char *copy_id, const char *key)
 {
 	struct outcome_file f;
 
 	if (data[0] != '/' || outcome_of_copy(data, copy_id, &(struct watcher){0}) ||
-	    !outcome_prepare(&f, span_of_string(key), copy_id, kind))
+	    !outcome_prepare(&f, span_of_string(key), copy_id))
 		return;
 	f.data = data;
 	/* If the service has just locked the file, its own report is as good. */

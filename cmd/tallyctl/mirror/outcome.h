@@ -24,8 +24,7 @@ struct outcome_file {
 };
 
 /* Prepares the reports about the watched `key`. `copy_id` is borrowed, or NULL. */
-void outcome_begin(struct outcome_file *f, struct ctl *ctl, struct span key, const char *copy_id,
-		   enum watcher_kind kind);
+void outcome_begin(struct outcome_file *f, struct ctl *ctl, struct span key, const char *copy_id);
 /* Reports the outcome of all changes up to `revision`. Writes only if the file does not say so
  * already. A restore removes the file, so call this regularly while the node answers. */
 void outcome_report(struct outcome_file *f, uint64_t revision, enum watcher_outcome outcome,
@@ -39,8 +38,7 @@ void outcome_end(struct outcome_file *f, bool wanted);
 
 /* Creates the report of a copy if it is missing, so that the cluster shows the copy as stopped
  * until its service runs. */
-void outcome_register_copy(const char *data, const char *copy_id, const char *key,
-			   enum watcher_kind kind);
+void outcome_register_copy(const char *data, const char *copy_id, const char *key);
 /* Reads the report of a copy as the node does. Returns false if there is none. */
 bool outcome_of_copy(const char *data, const char *copy_id, struct watcher *out);
 void outcome_forget_copy(const char *data, const char *copy_id);

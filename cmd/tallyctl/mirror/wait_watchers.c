@@ -97,7 +97,7 @@ static json_int_t needed_revision(struct watcher_wait *w, const char *watched)
 	return needed;
 }
 
-/* A watcher is LATE if it may still report, LOST if it has stopped or its machine is silent, and
+/* A watcher is LATE if it may still report, LOST if it is not running or its machine is silent, and
  * REFUSED if it has reported a conflict or a failure. */
 static enum verdict classify_watcher(struct watcher_wait *w, const struct watcher_walk *at)
 {
@@ -106,7 +106,7 @@ static enum verdict classify_watcher(struct watcher_wait *w, const struct watche
 
 	if (needed == NOT_CONCERNED)
 		return IGNORED;
-	if (x->outcome == WATCHER_STOPPED)
+	if (!watcher_is_running(x->outcome))
 		return LOST;
 	if (x->outcome == WATCHER_WAITING || x->revision < (uint64_t)needed)
 		return at->silent ? LOST : LATE;
@@ -147,7 +147,7 @@ static bool mirror_is_fresh(const struct awaited_change *p, struct span watchers
 	struct watcher x;
 
 	for (struct reader r = reader_over(watchers.data, watchers.size); watcher_next(&r, &x);)
-		if (x.revision == p->revision && x.outcome != WATCHER_STOPPED)
+		if (x.revision == p->revision && watcher_is_running(x.outcome))
 			return p->changed && x.kind != WATCHER_KIND_UNKNOWN;
 	return false;
 }

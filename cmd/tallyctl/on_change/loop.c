@@ -464,8 +464,7 @@ static void loop_begin(struct change_loop *l, const char *shown)
 		change_loop_request(l);
 	if (l->once)
 		return;
-	outcome_begin(&l->report, l->ctl, l->key, l->copy_id,
-		      l->copy_id ? l->copy_kind : WATCHER_ON_CHANGE);
+	outcome_begin(&l->report, l->ctl, l->key, l->copy_id);
 	loop_report_outcome(l);
 	loop_print(l, "watching %s", shown);
 }

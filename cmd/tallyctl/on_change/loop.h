@@ -35,10 +35,9 @@ struct change_loop {
 	void *ctx;
 	struct span key;     /* The watched path. An empty key means the whole tree. */
 	const char *copy_id; /* The copy that the reports are about, or NULL. */
-	enum watcher_kind copy_kind;
-	int64_t settle_ns; /* The quiet period. */
-	bool rolls;        /* True to take turns. `poll` may change it. */
-	bool initial;      /* True to call the handler at the start too. */
+	int64_t settle_ns;   /* The quiet period. */
+	bool rolls;          /* True to take turns. `poll` may change it. */
+	bool initial;        /* True to call the handler at the start too. */
 	/* True to return after one handled change, an outage or a stopped rollout. Nothing is
 	 * reported to the node then. */
 	bool once;

@@ -2,7 +2,6 @@
  * existing one only those that --recipe names, so that an upgrade changes no copy. */
 #include "cmd/tallyctl/setup/adopt_recipes.h"
 
-#include "base/shell_word.h"
 #include "cmd/tallyctl/service/service.h"
 
 #include <string.h>
@@ -63,13 +62,6 @@ static bool is_default(const struct recipe *r, const struct copy *c)
 	return false;
 }
 
-static bool is_listed(const char *const *names, const char *name)
-{
-	while (*names && strcmp(*names, name) != 0)
-		names++;
-	return *names;
-}
-
 /* Units are compared by their Id, because ssh, sshd and ssh.service can all be the same. */
 static bool replaces_loading(const struct recipe *r, const struct copy_options *typed)
 {
@@ -84,7 +76,7 @@ static bool replaces_loading(const struct recipe *r, const struct copy_options *
 	return recipe_replaces_loading(typed, names_unit);
 }
 
-static void announce(const struct recipe_use *use, const struct copy_options *typed)
+static void announce(const struct recipe_use *use, const struct ctl_options *typed)
 {
 	const struct copy_options *o = use->recipe->options;
 	const char *name = use->recipe->name;
@@ -98,6 +90,34 @@ static void announce(const struct recipe_use *use, const struct copy_options *ty
 	if (use->only_tests && (o->command || o->reloads[0]))
 		ctl_message("your %s replaces the reload and the verification of the recipe %s",
 			    typed->command ? "COMMAND" : "--reload", name);
+}
+
+void adopt_announce_recipes(const struct recipe_set *set, const struct ctl_options *typed)
+{
+	for (size_t i = 0; i < set->count; i++)
+		announce(&set->uses[i], typed);
+}
+
+void adopt_add_recipe_excludes(const struct recipe_set *set, struct copy_options *o)
+{
+	for (size_t i = 0; i < set->count; i++)
+		copy_options_add_excludes(o, set->uses[i].recipe->options->excludes);
+}
+
+void adopt_stock_options(const struct copy_options *copy, struct copy_options *out)
+{
+	struct copy_options o = {.node = ""};
+	struct recipe_set set = {0};
+
+	copy_options_take(&o, copy, OPTIONS_PLACE);
+	for (const struct recipe *r = recipe_list(); r->name; r++)
+		if (adopt_would_use(r, copy))
+			set.uses[set.count++] = (struct recipe_use){.recipe = r};
+	recipe_set_apply(&set, &o);
+	adopt_add_recipe_excludes(&set, &o);
+	copy_options_check(&o);
+	copy_options_clone(&o, out);
+	recipe_set_free(&set);
 }
 
 /* A recipe's `verify` looks for the effect of its own reload, so it can't judge another one. */
@@ -119,21 +139,17 @@ int adopt_recipes(const char *const *names, struct copy *c, struct copy_options 
 	struct error why;
 
 	for (const struct recipe *r = recipe_list(); r->name; r++) {
-		if (names[0] ? !is_listed(names, r->name) : !is_default(r, c))
+		if (names[0] ? !copy_options_lists(names, r->name) : !is_default(r, c))
 			continue;
 		if (names[0] && !has_requirements(r, &why))
 			return ctl_refuse("--recipe %s: %s; install it, or use --recipe none",
 					  r->name, why.text);
 		set->uses[set->count++] = (struct recipe_use){r, replaces_loading(r, typed)};
 	}
-	for (size_t i = 0; i < set->count; i++)
-		announce(&set->uses[i], typed);
-	if (is_listed(names, "none") && c->options.test && !typed->test)
-		ctl_message("this copy keeps its commands; to drop them, first run: tallyctl "
-			    "unadopt %s",
-			    shell_word(c->options.paths[0]).text);
+	if (copy_options_lists(names, "none") && c->options.test && !typed->test)
+		ctl_message("this copy keeps its commands; to drop them, add --local or --all");
 	/* This is no key of the options file, because a running 0.8.0 would reject that. */
-	if (c->locked && is_listed(names, "none"))
+	if (c->locked && copy_options_lists(names, "none"))
 		(void)!mknodat(c->fd, COPY_NO_RECIPE, S_IFREG | 0600, 0);
 	else if (c->locked && names[0])
 		unlinkat(c->fd, COPY_NO_RECIPE, 0);

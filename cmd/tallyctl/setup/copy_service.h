@@ -11,5 +11,7 @@ int copy_service_start(struct ctl *ctl, const struct copy_options *o);
 void copy_service_register_all(const char *data);
 /* Unadopts each copy of the node with this data directory. The files stay. */
 void copy_service_unadopt_all(const struct ctl *ctl, const char *data);
+/* Returns true if a process keeps the copy in sync, with or without systemd. */
+bool copy_service_is_reporting(const struct copy_options *o);
 
 #endif

@@ -5,7 +5,7 @@
 #include "cmd/tallyctl/backup/backup.h"
 #include "cmd/tallyctl/tree/import.h"
 #include "cmd/tallyctl/service/service.h"
-#include "cmd/tallyctl/setup/setup.h"
+#include "cmd/tallyctl/setup/join_copies.h"
 #include "store/serve/join/token.h"
 
 #include <sodium.h>
@@ -130,6 +130,8 @@ static int init_new(struct setup *s)
 			&s->ctl,
 			"It has the files of %s. If you have mirrors, see tallyctl help restore.",
 			backup_name(s->options.from));
+	if (s->options.from && !s->is_child)
+		join_advise_copies(s);
 	if (s->kept[0] && s->options.from)
 		setup_report_kept_files(s);
 	else if (s->kept[0])

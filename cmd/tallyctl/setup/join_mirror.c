@@ -271,10 +271,11 @@ static void report_mirror(struct mirror_join *j, bool configured, bool renewed)
 	if (s->kept[0])
 		setup_report_kept_files(s);
 	if (s->options.json)
-		ctl_json_result(s->changed, "{s:s, s:n, s:o, s:o, s:o}", "joined", name, "address",
-				"mountpoint", ctl_json_string_or_null(s->config.mountpoint), "kept",
+		ctl_json_result(s->changed, "{s:s, s:n, s:o, s:o, s:o, s:[]}", "joined", name,
+				"address", "mountpoint",
+				ctl_json_string_or_null(s->config.mountpoint), "kept",
 				ctl_json_string_or_null(s->kept), "label",
-				ctl_json_string_or_null(label));
+				ctl_json_string_or_null(label), "copies");
 }
 
 static int check_arguments(struct mirror_join *j, const char *mountpoint)
@@ -282,6 +283,9 @@ static int check_arguments(struct mirror_join *j, const char *mountpoint)
 	const struct setup *s = j->setup;
 	int status = s->options.data ? setup_path(s, s->options.data, j->data) : CTL_DONE;
 
+	if (s->options.like)
+		return ctl_misuse("this token creates a mirror, which can't take over a member's "
+				  "copies: leave out --like, and adopt each path");
 	if (s->options.replace || s->options.witness || s->options.address)
 		return ctl_misuse("this token creates a mirror, which %s",
 				  s->options.replace ? "replaces no member: leave out --replace"

@@ -19,6 +19,7 @@ int listing_fetch(struct ctl *ctl, struct span path, uint64_t revision, uint64_t
 {
 	char next[PROTOCOL_KEY_MAX];
 	struct rpc_request r = {.type = REQUEST_TREE,
+				.flags = REQUEST_OWNERS,
 				.key = path,
 				.rev = revision,
 				.other_rev = other,
@@ -33,6 +34,7 @@ int listing_fetch(struct ctl *ctl, struct span path, uint64_t revision, uint64_t
 		listing_note_marked(out, page);
 		out->exists |= page->count > 0;
 		out->revision = r.rev = page->revision; /* Read all pages at one revision. */
+		out->stores_owners = page->flags & PROTOCOL_STORES_OWNERS;
 		r.from.size = page->next.size;
 		span_copy(next, page->next);
 		client_call_done(&call);

@@ -9,10 +9,6 @@
 #include "cmd/tallyctl/ctl.h"
 #include "store/machine/command/tree.h"
 
-/* The file in a copy's shared directory that records the owners (copy/owners.h). The tilde keeps
- * machines of version 0.6.0 from installing or publishing it. */
-#define COPY_OWNERS ".tallyfs-owners~"
-
 struct listing_item {
 	/* The attributes of the file. `entry.data` holds the digests of its content and its
 	 * xattrs. */
@@ -32,6 +28,9 @@ struct listing {
 	/* True if the listed path exists in the cluster, even if the node has omitted all its
 	 * entries as unchanged. */
 	bool exists;
+	/* True if the cluster can store owners (tree_entry.owner) and definitions, which it can
+	 * once all members run 0.9.0. It is false on a mirror. */
+	bool stores_owners;
 	/* The borrowed directory of a local listing, or NULL for a listing from the cluster. */
 	const struct local_tree *tree;
 	struct writer bytes;

@@ -121,7 +121,9 @@ static int kv_append_segment(struct transaction *t, struct span segment, uint32_
 	uint32_t plain = S_IFMT, escaped;
 	size_t base = t->path.size;
 	int err;
-	if (kv_segment_is_plain(segment)) {
+	/* A client's key "@copies/x" is no definition, so it gets the escaped name. */
+	if (kv_segment_is_plain(segment) &&
+	    !(base == 0 && plan_protects_key(t->p, t->c, segment))) {
 		writer_raw(&t->path, segment.data, segment.size);
 		if ((err = kv_type_at(t, &plain)) == 0 && type == S_IFREG)
 			err = kv_avoid_swap_name(t, &plain);

@@ -33,6 +33,9 @@ static int spelling_check_path(struct plan *p, const struct command *c, struct s
 	    !kv_other_spelling(path, type == S_IFDIR, other))
 		return 0;
 	const struct span key = {other->data, other->size};
+	/* Definitions are no etcd keys, so the escaped name must not block them. */
+	if (plan_protects_key(p, c, path) || plan_protects_key(p, c, key))
+		return 0;
 	uint32_t uid = c->checks.rights.caller.uid;
 	if (uid != 0 && type == S_IFREG && spelling_is_claimed(p, key, uid))
 		return -EEXIST;

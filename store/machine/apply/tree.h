@@ -46,6 +46,7 @@ struct swap {
 	struct plan *p;
 	const struct draft *draft;
 	struct writer entries;
+	bool rewrites_record; /* True if the draft has new content for COPY_OWNERS. */
 	struct wanted *wanted;
 	uint32_t count;
 	/* The keys to delete, because the current tree has them and the new tree does not. Each has
@@ -87,7 +88,7 @@ static inline struct stage_id draft_stage(const struct draft *d)
 }
 
 /* Loads the draft's entries: the old tree for a rollback, or else the uploaded list. */
-int swap_read(struct swap *s);
+int swap_read(struct swap *s, const struct command *c);
 /* Loads the paths that `tallyctl undo` restores, like swap_read. It also checks that none has
  * changed meanwhile, or is in a published tree that awaits confirmation. */
 int swap_read_names(struct swap *s, const struct drafts *drafts);
@@ -106,6 +107,8 @@ const struct wanted *swap_find(const struct swap *s, struct span key);
 int swap_record(struct swap *s, const struct wanted *w, struct record *out);
 /* Works like mvcc_get with plan_check_read, but refuses a record in which nodes may differ. */
 int swap_get(struct swap *s, struct span key, uint64_t revision, struct record *out);
+/* Returns the borrowed TREE_OWNER that a published file gets. `now` is zeroed if it is new. */
+struct span swap_owner(const struct swap *s, const struct wanted *w, const struct record *now);
 /* Returns true if a file that `tallyctl publish` replaces keeps the extended attributes of its
  * current record `now`. A user's file or directory does not pass its ACLs on to another owner.
  * The root directory does, because it has no parent to inherit from. */

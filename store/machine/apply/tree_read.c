@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 static int swap_add_record(void *ctx, const struct record *r)
 {
@@ -68,8 +69,10 @@ int swap_join_names(struct swap *s)
 	return err;
 }
 
-int swap_read(struct swap *s)
+int swap_read(struct swap *s, const struct command *c)
 {
+	/* 0.8.0 takes an entry with an owner for malformed, but has no store of format 10. */
+	const bool has_owners = MAX(c->format, mvcc_format(s->p->m)) >= MVCC_FORMAT_10;
 	const struct draft *d = s->draft;
 	const struct stage_id stage = draft_stage(d);
 	int err = d->restores ? tree_each(s->p->m, d->path, (struct span){0}, d->revision,
@@ -84,8 +87,10 @@ int swap_read(struct swap *s)
 		*w = (struct wanted){.revision = d->revision, .first = s->count, .names = 1};
 		tree_entry_decode(&r, &w->entry);
 		if (r.failed || w->entry.source == TREE_DIGESTS ||
-		    !swap_may_follow(s, w->entry.key))
+		    (w->entry.owner.size > 0 && !has_owners) || !swap_may_follow(s, w->entry.key))
 			return -EINVAL;
+		s->rewrites_record |=
+			tree_is_owners_record(w->entry.key) && w->entry.source != TREE_PAST;
 	}
 	return reader_done(&r) ? swap_join_names(s) : -EINVAL;
 }

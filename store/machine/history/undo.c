@@ -4,6 +4,7 @@
 #include "store/machine/history/undo.h"
 
 #include "store/machine/command/acl.h"
+#include "store/machine/command/definitions.h"
 #include "store/machine/history/content.h"
 #include "store/machine/mvcc/cut.h"
 
@@ -282,8 +283,10 @@ static int undo_add_name(struct undo *u, const struct save_walk *w, const struct
 {
 	const bool single = s->count == 1 && span_equal(w->path, n->key);
 	struct name_change c;
-	int result = change_of(u->m, s, n, &c, &u->work);
 
+	if (w->path.size == 0 && definitions_hide(u->m, n->key))
+		return 0;
+	int result = change_of(u->m, s, n, &c, &u->work);
 	if (!result && single)
 		result = change_stop_at_previous_content(u->m, &c, &u->work);
 	if (!result)

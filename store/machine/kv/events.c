@@ -4,6 +4,7 @@
 
 #include "base/alloc.h"
 #include "base/numbers.h"
+#include "store/machine/command/definitions.h"
 
 #include <stdlib.h>
 #include <sys/param.h>
@@ -50,7 +51,7 @@ static void events_note(struct translation *t, struct span path, struct rev stor
 	const struct kv_event e = {.key.size = kv_key_below(t->space->root, path, key),
 				   .stored = stored,
 				   .deletes = !S_ISREG(type)};
-	if (e.key.size == 0)
+	if (e.key.size == 0 || definitions_hide(t->space->view.m, path))
 		return;
 	if (e.deletes && !(old_type ? S_ISREG(old_type) : events_was_file(t, path, stored.main)))
 		return;

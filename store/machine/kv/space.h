@@ -19,8 +19,8 @@ uint64_t kv_lease_scope(struct span root);
 size_t kv_key_below(struct span root, struct span path, char *key);
 /* Returns true if the last name of a path is like that of an editor's swap file or lock file. */
 bool kv_is_swap_path(struct span path);
-/* Returns 1 if the regular file `path`, whose record is at `stored`, is an editor's swap file and
- * therefore no key. Otherwise returns 0, or a negative errno. */
+/* Returns 1 if the regular file `path`, whose record is at `stored`, is an editor's swap file or
+ * the definition of a copy, and therefore no key. Otherwise returns 0, or a negative errno. */
 int kv_is_hidden(const struct kv_space *s, struct span path, struct rev stored);
 
 /* A key with its value, as etcd's clients see it. `key` and `value` point into `memory`. */

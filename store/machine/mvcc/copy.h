@@ -12,6 +12,7 @@
 
 /* --- Reads. Any thread may call these functions. --- */
 
+bool mvcc_is_sparse(const struct mvcc *m);
 /* Gets the current revision and its time, in one step. */
 void mvcc_now(struct mvcc *m, uint64_t *revision, int64_t *time_ns);
 /* Returns the current revision, unless mvcc_skip has raised it since the store was opened. The

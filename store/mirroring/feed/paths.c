@@ -5,6 +5,7 @@
 #include "base/assertion.h"
 #include "base/escape.h"
 #include "store/machine/command/command.h"
+#include "store/machine/command/definitions.h"
 #include "store/machine/command/tree.h"
 
 #include <errno.h>
@@ -118,14 +119,17 @@ bool paths_range(const struct mirror_paths *p, struct span from, struct key_rang
 
 void paths_print(const struct mirror_paths *p, struct writer *out)
 {
+	const size_t start = out->size;
 	size_t at = 0;
 
 	if (p->size == 0)
 		writer_u8(out, '/');
 	for (const char *path; (path = paths_next(p, &at));) {
-		escape_name(out, span_of_string(path));
-		if (at < p->size)
+		if (strncmp(path, DEFINITIONS_DIR "/", strlen(DEFINITIONS_DIR "/")) == 0)
+			continue;
+		if (out->size > start)
 			writer_u8(out, ' ');
+		escape_name(out, span_of_string(path));
 	}
 }
 

@@ -43,7 +43,8 @@ struct key_range {
  * outside keys follow. `from` has at most MVCC_KEY_MAX + 1 bytes, and must not point into *out. */
 bool paths_range(const struct mirror_paths *p, struct span from, struct key_range *out);
 
-/* Appends the paths as text: escaped, with spaces between them, or "/" for all files. */
+/* Appends the paths as text: escaped, with spaces between them, or "/" for all files. The
+ * definitions of copies are omitted, because the user did not ask for them. */
 void paths_print(const struct mirror_paths *p, struct writer *out);
 
 void paths_encode(struct writer *w, const struct mirror_paths *p);

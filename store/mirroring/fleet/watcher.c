@@ -2,8 +2,11 @@
  * varint length followed by that many bytes.
  *
  *   watcher  u8 outcome, varint revision, text path, text message
- *   path     the key; optionally a zero byte, u8 kind, varint good revision
+ *   path     the key; optionally a zero byte, u8 kind, varint good revision, u8 refinement
  *   file     u32 CRC-32C of the rest, a watcher, zeros up to WATCHER_FILE_BYTES
+ *
+ * The outcome is an index into plain_outcomes, because 0.8.0 rejects other numbers. It ignores the
+ * refinement, which is 1 to turn "drift" into "differs", or "stopped" into "missing".
  *
  * In a valid watcher, the outcome is known, the revision is below 2^63, and the texts fit. */
 #include "store/mirroring/fleet/watcher.h"
@@ -16,11 +19,16 @@
 
 #define CRC_BYTES 4u
 #define OVERFLOW_BYTES 64u
+#define PLAIN_OUTCOMES 6u
+
+static const enum watcher_outcome plain_outcomes[PLAIN_OUTCOMES] = {
+	WATCHER_OK,      WATCHER_WAITING,  WATCHER_DRIFT,
+	WATCHER_STOPPED, WATCHER_CONFLICT, WATCHER_FAILED};
 
 const char *watcher_outcome_name(enum watcher_outcome outcome)
 {
-	static const char *const names[] = {"ok",      "waiting",  "drift",
-					    "stopped", "conflict", "failed"};
+	static const char *const names[] = {"ok",      "waiting", "drift",    "differs",
+					    "stopped", "missing", "conflict", "failed"};
 
 	return names[outcome];
 }
@@ -59,12 +67,16 @@ size_t watcher_message_size(const char *message, size_t max)
 static void watcher_encode(struct writer *out, const struct watcher *w, size_t message_max)
 {
 	struct writer path = {0};
+	uint8_t number = PLAIN_OUTCOMES - 1;
 
 	writer_raw(&path, w->path, strlen(w->path) + 1);
 	writer_u8(&path, (uint8_t)w->kind);
 	writer_varint(&path, w->outcome == WATCHER_FAILED ? w->good_revision : 0);
+	while (plain_outcomes[number] > w->outcome)
+		number--;
+	writer_u8(&path, plain_outcomes[number] != w->outcome);
 	const bool extended = w->kind != WATCHER_KIND_UNKNOWN && path.size < sizeof(w->path);
-	writer_u8(out, (uint8_t)w->outcome);
+	writer_u8(out, number);
 	writer_varint(out, w->revision);
 	text_encode(out, (const char *)path.data, extended ? path.size : strlen(w->path));
 	text_encode(out, w->message, watcher_message_size(w->message, message_max));
@@ -73,13 +85,18 @@ static void watcher_encode(struct writer *out, const struct watcher *w, size_t m
 
 bool watcher_next(struct reader *r, struct watcher *out)
 {
-	out->outcome = reader_u8(r);
+	const uint8_t number = reader_u8(r);
+
 	out->revision = reader_varint(r);
 	struct reader more = text_decode(r, out->path, sizeof(out->path));
 	out->kind = reader_u8(&more);
 	out->good_revision = reader_varint(&more);
+	out->outcome = plain_outcomes[number < PLAIN_OUTCOMES ? number : 0];
+	if (reader_u8(&more) == 1 &&
+	    (out->outcome == WATCHER_DRIFT || out->outcome == WATCHER_STOPPED))
+		out->outcome = out->outcome == WATCHER_DRIFT ? WATCHER_DIFFERS : WATCHER_MISSING;
 	text_decode(r, out->message, sizeof(out->message));
-	return !r->failed && out->outcome <= WATCHER_FAILED && out->revision <= INT64_MAX;
+	return !r->failed && number < PLAIN_OUTCOMES && out->revision <= INT64_MAX;
 }
 
 static int compare_worst_first(const void *x, const void *y)

@@ -17,18 +17,18 @@ enum watcher_outcome {
 	WATCHER_OK,
 	WATCHER_WAITING, /* A change is not handled yet. */
 	WATCHER_DRIFT,   /* The change is installed, but the adopted path has local edits. */
+	WATCHER_DIFFERS, /* The change is installed, but the options are not the definition's. */
 	WATCHER_STOPPED, /* The process has died. */
+	WATCHER_MISSING, /* A definition lists this member, but it has not adopted the copy. */
 	WATCHER_CONFLICT,
 	WATCHER_FAILED,
 };
 
-/* Tells other machines how to adopt the same files. No local path or command is sent. */
+/* These numbers are sent. The copies of version 0.8.0 use 2 to 4. */
 enum watcher_kind {
 	WATCHER_KIND_UNKNOWN, /* The path left no space for the kind. */
 	WATCHER_ON_CHANGE,
-	WATCHER_COPY_IN_ETC,  /* A copy whose only PATH is /etc/KEY. */
-	WATCHER_COPY_IN_ROOT, /* A copy whose only PATH is /KEY. */
-	WATCHER_COPY_NAMED,   /* Any other copy. */
+	WATCHER_COPY = 5,
 };
 
 struct watcher {
@@ -49,6 +49,11 @@ struct watchers {
 static inline struct span watchers_span(const struct watchers *all)
 {
 	return (struct span){all->bytes, all->size};
+}
+
+static inline bool watcher_is_running(enum watcher_outcome outcome)
+{
+	return outcome != WATCHER_STOPPED && outcome != WATCHER_MISSING;
 }
 
 const char *watcher_outcome_name(enum watcher_outcome outcome);

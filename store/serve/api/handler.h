@@ -19,6 +19,7 @@ struct answer {
 	struct writer kvs;
 	struct writer text;
 	char next[PROTOCOL_KEY_MAX];
+	bool with_owners; /* For TREE and SAVES: the request has REQUEST_OWNERS. */
 };
 
 void answer_clear(struct answer *a);

@@ -1,10 +1,13 @@
 /* Answers the requests that make and revoke secret keys for mirrors. Each secret has a label, such
  * as site/web, and a set of permitted paths, and is derived from the secret of the parent label. */
+#include "store/machine/command/definitions.h"
+#include "store/machine/command/tree.h"
 #include "store/serve/api/handler.h"
 #include "store/mirroring/feed/keyring.h"
 
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* The label and the paths that a request names. */
@@ -42,6 +45,42 @@ static int issued_paths(struct mvcc *m, const char *label, struct mirror_paths *
 	return error ? error : reader_done(&in) ? 0 : -EBADMSG;
 }
 
+struct widening {
+	struct mvcc *m;
+	const struct mirror_paths *asked, *parent;
+	struct mirror_paths *paths;
+};
+
+static int allow_if_asked(void *ctx, const struct record *r)
+{
+	const struct widening *w = ctx;
+	char *text = definition_read(w->m, r), name[MVCC_KEY_MAX + 1];
+
+	if (text && definition_value(definition_common_lines(text), "name", name, sizeof(name)) &&
+	    paths_place(w->asked, span_of_string(name)) == PATH_INSIDE &&
+	    paths_place(w->parent, r->key) == PATH_INSIDE)
+		paths_add(w->paths, r->key);
+	free(text);
+	return 0;
+}
+
+/* Adds the definitions of the copies at or below the asked paths, and those that these paths get if
+ * adopted later. A mirror works without them, so skip what the parent lacks, or does not fit. */
+static void allow_own_definitions(struct widening *w)
+{
+	char name[MIRROR_PATHS_BYTES + 1], id[COPY_ID_BYTES], key[2 * COPY_ID_BYTES];
+	size_t at = 0;
+
+	tree_each(w->m, span_of_string(DEFINITIONS_DIR), (struct span){0}, MVCC_NEWEST,
+		  allow_if_asked, w);
+	for (const char *path; (path = paths_next(w->asked, &at));) {
+		snprintf(name, sizeof(name), "/%s", path);
+		snprintf(key, sizeof(key), DEFINITIONS_DIR "/%s", copy_id_of_path(name, id));
+		if (paths_place(w->parent, span_of_string(key)) == PATH_INSIDE)
+			paths_add(w->paths, span_of_string(key));
+	}
+}
+
 /* Replaces *k by the secret of the next label on the way down to the requested one, such as
  * site/web after site. An intermediate label gets the paths of its newest secret. The requested
  * label gets the requested paths, or else inherits its parent's. */
@@ -61,6 +100,8 @@ static int derive_next(struct mvcc *m, const struct labels *revoked, const struc
 			      w->label, name, name);
 		return error;
 	}
+	if (strcmp(name, w->label) == 0 && w->paths.size > 0)
+		allow_own_definitions(&(struct widening){m, &w->paths, &k->grant.paths, &paths});
 	const char *slash = strrchr(name, '/');
 	error = mirror_secret_derive(k, slash ? slash + 1 : name, labels_stamp(revoked, name),
 				     &paths);

@@ -1,4 +1,5 @@
 /* Handles the read requests GET, STATUS, HEALTH, HASH, MEMBER_LIST and MIRROR_RESET. */
+#include "store/machine/command/definitions.h"
 #include "store/serve/api/handler.h"
 #include "store/mirroring/mirror/mirror.h"
 #include "store/node/monitor/report.h"
@@ -116,16 +117,18 @@ static int prefix_page_add(void *ctx, const struct record *r)
 {
 	struct page *p = ctx;
 	const struct rpc_request *q = p->request;
+	/* A listing omits directories, and the definitions of copies unless it asks for them. */
+	const bool omitted =
+		S_ISDIR(r->mode) || (definitions_hide(p->m, r->key) && !key_is_definition(q->key));
 
 	p->seen++;
 	if (p->full) {
-		p->more = !S_ISDIR(r->mode);
+		p->more = !omitted;
 		return p->more;
 	}
 	memcpy(p->out->next, r->key.data, r->key.size);
 	p->last_size = r->key.size;
-	/* A GET of all keys with a prefix omits directories. */
-	if (S_ISDIR(r->mode))
+	if (omitted)
 		return 0;
 	if (!(q->flags & REQUEST_COUNT_ONLY))
 		p->error = encode_record(p->m, r, q, p->out);

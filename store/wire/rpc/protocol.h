@@ -270,7 +270,10 @@ enum request_flag {
 	REQUEST_SERIAL = 2,
 	REQUEST_KEYS_ONLY = 4,
 	REQUEST_COUNT_ONLY = 8,
-	REQUEST_RECURSIVE = 16 /* A delete with this flag also deletes all keys below its key. */
+	REQUEST_RECURSIVE = 16, /* A delete with this flag also deletes all keys below its key. */
+	/* Asks TREE and SAVES for owners (TREE_OWNER). It shares a bit, because 0.8.0 ignores that
+	 * one in these requests, but would refuse a new one. */
+	REQUEST_OWNERS = REQUEST_RECURSIVE
 };
 
 /* On the wire, a request has two general-purpose numbers, and a response has one besides its
@@ -327,7 +330,11 @@ struct kv {
 	struct span value; /* The content of the file. It is empty with REQUEST_KEYS_ONLY. */
 };
 
-enum response_flag { PROTOCOL_MORE = 1 };
+enum response_flag {
+	PROTOCOL_MORE = 1,
+	/* Answers REQUEST_OWNERS: the node is a member, and its cluster can commit owners. */
+	PROTOCOL_STORES_OWNERS = 2
+};
 
 struct response {
 	uint8_t type; /* The type of the request that this response answers. */

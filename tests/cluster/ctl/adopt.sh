@@ -73,18 +73,18 @@ second_adopt_keeps_differing_files_until_a_forced_pull() {
 	expect_output "Edit $m1/web, or edit $PWD/a/web and run: tallyctl publish $PWD/a/web" \
 		tail -n 1 said
 	expect_output web/ ls -AF a
-	diff -r -x .tallyfs-owners~ a/web $m2/web
+	diff -r a/web $m2/web
 	# The second one has a conflict.
 	expect_failure 1 b/web/conf on2 adopt b/web --name web
 	expect_file b/web/conf two
 	quietly on2 pull b/web --force
 	expect_file b/web/conf one
 	expect_output mine cat state2/*/replaced/*$PWD/b/web/local
-	# A missing path is created. Nothing but the first adopt has made a revision.
+	# A missing path is created. Nothing but the first adopt has changed the shared files.
 	on2 unadopt b/web >said
 	quietly on2 adopt missing --name web
 	expect_file missing/link one
-	expect_output 'revision: 2' grep ^revision: $m2/@status
+	ctl2 log --all web | awk '$1 + 0 { print $1 }' | uniq | output_is 2
 }
 
 only_one_of_two_concurrent_adopts_uploads_its_files() {
@@ -290,7 +290,7 @@ dry_runs_of_adopt_and_pull_predict_and_change_nothing() {
 	expect_prediction true on1 adopt app --name app --test "touch $PWD/ran"
 	expect_prediction false on1 adopt app
 	expect_prediction true on1 adopt app --edits publish --recipe none
-	expect_prediction true on2 adopt app2 --name app
+	expect_prediction true on2 adopt app2 --name app --yes
 	echo two >$m1/app/conf
 	expect_prediction true on1 pull app
 	expect_prediction false on1 pull app

@@ -24,6 +24,12 @@ trap clean_up EXIT
 mkdir etc none
 chmod 755 .
 
+# Prints the owner that is stored with a shared file, such as app/conf.
+stored_owner() {
+	ctl1 --json diff 1 now $1 |
+		python3 -c 'import json, sys; print(json.load(sys.stdin)[0]["new"].get("owner"))'
+}
+
 # Writes the options file, as an editor would, from arguments in the form that adopt takes.
 configure() {
 	text=$(printf '%s\n' "path = $copy" "name = $name" "node = $d1"

@@ -177,7 +177,7 @@ missing_account_does_not_stop_publishing() {
 	echo mine >$copy/conf
 	start_service --edits publish
 	eventually file_is $m1/app/conf mine
-	expect_file $m1/app/.tallyfs-owners~ '/conf no-such-user:root'
+	expect_output no-such-user:root stored_owner app/conf
 }
 
 pass_lists_at_most_twenty_installed_files() {

@@ -73,7 +73,7 @@ pull_cancels_an_abandoned_publish() {
 	chown daemon $copy/new
 	abandon_publish
 	ctl1 publish $copy >said
-	expect_output '/new daemon:root' grep /new $m1/app/.tallyfs-owners~
+	expect_output daemon:root stored_owner app/new
 }
 
 # Before the commit, the lease of a publish with --confirm must be revoked like any other. After the

@@ -7,7 +7,7 @@ chmod 755 .
 on1() (TALLYCTL_STATE=$PWD/state1 && ctl1 "$@")
 on2() (TALLYCTL_STATE=$PWD/state2 && ctl2 "$@")
 # adopt_on N NAME
-adopt_on() { quietly on$1 adopt $PWD/etc$1/$2 --name $2 --test "sh $PWD/hook $1"; }
+adopt_on() { quietly on$1 adopt $PWD/etc$1/$2 --name $2 --local --test "sh $PWD/hook $1"; }
 
 revision() {
 	ls $m1 >out # This read brings the node up to date.
@@ -98,7 +98,7 @@ publish_overwrites_a_change_of_another_machine_only_with_force() {
 	rm -r $m1/app
 	expect_failure 1 'missing in' on1 publish etc1/app
 	on1 publish etc1/app --force >said
-	diff -r -x .tallyfs-owners~ etc1/app $m2/app
+	diff -r etc1/app $m2/app
 }
 
 # The variant conf##n2 replaces conf on machine 2.

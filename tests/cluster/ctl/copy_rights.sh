@@ -94,7 +94,9 @@ former_owner_of_a_directory_keeps_no_acl_or_recorded_file() {
 	chown -R $user:$user $copy/kept $copy/gone
 	ctl1 adopt $copy --name app >said
 	setfacl -m u:$user:rx,d:u:$user:r $copy/kept
-	echo /kept 0:0 >>$m1/app/.tallyfs-owners~
+	TALLYCTL_STATE=$PWD/other ctl1 adopt etc/other --name app >said 2>&1
+	chown 0:0 etc/other/kept
+	TALLYCTL_STATE=$PWD/other ctl1 publish etc/other >said
 	ctl1 pull $copy 2>said
 	rm -r $copy/gone
 	ctl1 publish $copy --yes >said
@@ -133,9 +135,80 @@ service_does_not_publish_a_new_reader_of_a_secret() {
 		eventually eval "ctl1 status | grep -q 'not published: .*home/$file'"
 		[ $file = gone ] || install -m 600 $m1/app/home/key $copy/home/key
 	done
-	grep -E 'key|gone' $m1/app/.tallyfs-owners~ | sort >owners
-	expect_words "/home/gone root:root /home/key root:root /tls.key $user:root" cat owners
+	test ! -e $m1/app/home/gone
+	expect_output root:root stored_owner app/home/key
+	expect_output $user:root stored_owner app/tls.key
 	# Root can still publish the change by hand.
 	ctl1 publish $copy >said
-	expect_output "/home/gone $user:root" grep gone $m1/app/.tallyfs-owners~
+	expect_output $user:root stored_owner app/home/gone
+}
+
+# Shares the directory "home" as 0.8.0 did. The record gives it and these names in it to the user.
+adopt_home_with_an_old_record() {
+	mkdir -p $m1/app/home
+	touch $m1/app/home/f
+	for file in '' "$@"; do echo "/home$file $user:$user"; done >$m1/app/.tallyfs-owners~
+	ctl1 adopt $copy --name app >said 2>&1
+}
+
+old_record_counts_again_after_an_undo_and_is_not_rewritten() {
+	adopt_home_with_an_old_record /f
+	record=$(cat $m1/app/.tallyfs-owners~)
+	chown 0:$group $copy/home/f
+	ctl1 publish $copy >said
+	revision=$(sed -n 's/^revision //p' said)
+	touch $copy/later
+	ctl1 publish $copy >said
+	ctl1 pull $copy 2>said
+	expect_output 0:$group stat -c %u:%g $copy/home/f
+	ctl1 undo $revision >said
+	ctl1 pull $copy 2>said
+	expect_output $user:$user stat -c %u:%g $copy/home/f
+	expect_file $m1/app/.tallyfs-owners~ "$record"
+	{ ctl1 log -p app; ctl1 diff 1 now app; } >said
+	expect_output '' sed -n /tallyfs-owners/p said
+}
+
+old_record_gives_the_former_owner_of_a_secret_no_later_file() {
+	adopt_home_with_an_old_record /f
+	chown 0:0 $copy/home/f
+	chmod 600 $copy/home/f
+	ctl1 publish $copy >said
+	(umask 077 && echo secret >$m1/new)
+	ln -f $m1/new $m1/app/home/f
+	ctl1 pull $copy 2>said
+	expect_file $copy/home/f secret
+	expect_output 0 stat -c %u $copy/home/f
+}
+
+old_record_gives_the_former_owner_of_a_directory_no_later_file() {
+	adopt_home_with_an_old_record /f /deleted
+	chown 0:0 $copy/home
+	ctl1 publish $copy >said
+	echo secret >$m1/app/home/deleted
+	ctl1 pull $copy 2>said
+	expect_words "0 $user" stat -c %u $copy/home/deleted $copy/home/f
+}
+
+mount_neither_shows_nor_changes_the_owner() {
+	mkdir $copy
+	echo 1 >$copy/f
+	chown $user:$group $copy/f
+	ctl1 adopt $copy --name app >said
+	expect_output f ls -A $m1/app
+	python3 - $m1/app $m1/app/f $m1/app/f@$(sed -n 's/^revision[: ]*//p' $m1/@status) <<'END'
+import errno, os, sys
+for path in sys.argv[1:]:
+    assert os.listxattr(path) == []
+    for call, *value in (os.getxattr,), (os.setxattr, b"ann:ann"), (os.removexattr,):
+        try:
+            call(path, "trusted.tallyfs.owner", *value)
+            sys.exit(f"{call.__name__} works on {path}")
+        except OSError as e:
+            assert e.errno in (errno.EOPNOTSUPP, errno.EROFS), e
+END
+	cp -a --preserve=xattr $m1/app/f $m1/app/copied
+	expect_output None stored_owner app/copied
+	sed -i s/1/2/ $m1/app/f
+	expect_output $user:$group stored_owner app/f
 }

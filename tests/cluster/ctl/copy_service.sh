@@ -7,7 +7,7 @@ rolling_install_stops_at_a_failure_but_not_at_a_conflict() {
 	for n in 1 2; do
 		eval data=\$d$n
 		TALLYCTL_STATE=$PWD/state$n $ctl --endpoints $data --timeout 30s adopt $copy$n \
-			--name app --rolling --verify "! grep bad $copy$n >>seen" >said 2>&1
+			--name app --local --rolling --verify "! grep bad $copy$n >>seen" >said 2>&1
 		TALLYCTL_STATE=$PWD/state$n $ctl pull --follow $copy$n >log$n 2>&1 &
 		pids="$pids $!"
 		eventually eval "ctl$n status | grep -q '^app  *n$n  *ok'"

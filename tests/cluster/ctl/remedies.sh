@@ -260,27 +260,22 @@ suggested_commands_reach_their_own_cluster_from_another_mount() {
 	expect_output c cat $m1/f
 }
 
-doctor_says_how_to_adopt_a_copy_of_another_member() {
+commands_suggested_by_adopt_work_for_any_path() {
 	chmod 755 .
 	copy="$PWD/it's; a \$dir*"
 	mkdir "$copy"
 	echo 1 >"$copy/f"
-	$ctl --endpoints $d1 on-change watched -- true >log 2>&1 &
-	trap 'kill $!; wait' EXIT
-	wait_for 'ctl2 status | grep watched'
 	export TALLYCTL_STATE=$PWD/state1
 	ctl1 adopt "$copy" >said
 	echo 2 >"$copy/f"
 	paste_in / 'and run: ' >out 2>&1
 	expect_output 2 cat "$m2$copy/f"
 
+	(TALLYCTL_STATE=$PWD/state2 && ctl2 adopt "$copy") >out 2>&1
+	ctl1 adopt "$copy" --exclude cache >said 2>&1
 	export TALLYCTL_STATE=$PWD/state2
-	rm -r "$copy"
-	wait_for 'ctl2 doctor >said; grep "^warning.*n1 follows" said'
-	expect_output 1 grep -c ' follows ' said
-	paste_in $m1 'intended, run `' >out 2>&1
-	expect_output 2 cat "$copy/f"
-	wait_for '! ctl2 doctor | grep " follows "'
+	paste_in / 'other machines run: ' >out 2>&1
+	expect_output 'exclude = cache' grep -h ^exclude state2/copies/*.conf
 }
 
 doctor_names_a_revision_only_if_no_other_can_be_the_cause() {

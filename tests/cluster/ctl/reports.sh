@@ -99,7 +99,7 @@ publish_wait_reports_edits_conflicts_and_failed_tests_of_copies() {
 	}
 	chmod 755 .
 	adopt_and_follow b --test "! grep broken $PWD/b/f"
-	adopt_and_follow a
+	adopt_and_follow a --yes
 	eventually watchers_ok 2
 	echo 2 >new/f
 	expect_output 'exit 0: 2 of 2 on-change' publish_and_wait

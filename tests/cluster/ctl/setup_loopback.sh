@@ -40,7 +40,7 @@ init_join_and_adopt_share_a_file_between_two_machines() {
 	eventually members_are 'a voter b voter'
 	echo one >a/app.conf
 	quietly on a adopt a/app.conf --name app.conf
-	quietly on b adopt b/app.conf --name app.conf --test "! grep bad $PWD/b/app.conf"
+	quietly on b adopt b/app.conf --name app.conf --local --test "! grep bad $PWD/b/app.conf"
 	expect_file b/app.conf one
 	echo two >a/app.conf
 	quietly on a publish a/app.conf

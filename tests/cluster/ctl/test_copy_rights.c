@@ -50,6 +50,30 @@ static void service_does_not_publish_a_new_reader_of_a_secret(void **state)
 	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
 }
 
+static void old_record_counts_again_after_an_undo_and_is_not_rewritten(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void old_record_gives_the_former_owner_of_a_directory_no_later_file(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void old_record_gives_the_former_owner_of_a_secret_no_later_file(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void mount_neither_shows_nor_changes_the_owner(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
@@ -62,6 +86,10 @@ int main(void)
 		TEST(former_owner_of_a_directory_keeps_no_acl_or_recorded_file),
 		TEST(user_cannot_get_a_directory_of_root_by_renaming_it),
 		TEST(service_does_not_publish_a_new_reader_of_a_secret),
+		TEST(old_record_counts_again_after_an_undo_and_is_not_rewritten),
+		TEST(old_record_gives_the_former_owner_of_a_directory_no_later_file),
+		TEST(old_record_gives_the_former_owner_of_a_secret_no_later_file),
+		TEST(mount_neither_shows_nor_changes_the_owner),
 	};
 
 	script_use("tests/cluster/ctl/copy_rights.sh");

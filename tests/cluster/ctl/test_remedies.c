@@ -89,7 +89,7 @@ static void suggested_commands_reach_their_own_cluster_from_another_mount(void *
 	run_shell_function(__func__);
 }
 
-static void doctor_says_how_to_adopt_a_copy_of_another_member(void **state)
+static void commands_suggested_by_adopt_work_for_any_path(void **state)
 {
 	(void)state;
 	c = cluster_up(2, MOUNT_OPTIONS);
@@ -123,7 +123,7 @@ int main(void)
 		STORY(the_suggested_member_add_commands_work),
 		STORY(commands_suggested_by_doctor_for_mounts_disks_and_ports_work),
 		STORY(suggested_commands_reach_their_own_cluster_from_another_mount),
-		STORY(doctor_says_how_to_adopt_a_copy_of_another_member),
+		STORY(commands_suggested_by_adopt_work_for_any_path),
 		STORY(doctor_names_a_revision_only_if_no_other_can_be_the_cause),
 		STORY(backup_lists_nightly_files_and_refuses_other_subcommands),
 	};

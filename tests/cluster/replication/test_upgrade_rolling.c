@@ -393,6 +393,29 @@ static void a_rolling_upgrade_under_a_new_leader_loses_no_write(void **state)
 	assert_rolling_upgrade_loses_no_write(leader);
 }
 
+/* Upgrades the members, and then the mirror. Both versions of tallyctl publish owners meanwhile. */
+static void copies_keep_their_owners_through_an_upgrade(void **state)
+{
+	(void)state;
+	struct cluster *c = old_cluster(OPTIONS);
+	const int mirror = mirror_add(c, mirror_key_file(c, N1, "all"), FROM_ALL_MEMBERS, NULL);
+	const char *old = path("old='%s';", old_program("tallyctl"));
+	start_version(c, mirror, OLD);
+	script_says(c, path("%s adopt_with_both_versions", old), "");
+	for (int i = 0; i < NODES; i++) {
+		script_says(c, path("%s expect_owners_in_the_record 1%d", old, i), "");
+		assert_int_equal(node_end(c, i), 0);
+		start_version(c, i, NEW);
+	}
+	script_says(c, "eventually ctl1 compact now app/f >said 2>&1",
+		    ""); /* It needs format 10. */
+	script_says(c, path("%s expect_owners_in_the_record 20", old), "");
+	assert_int_equal(node_end(c, mirror), 0);
+	start_version(c, mirror, NEW);
+	script_says(c, path("%s expect_owners_in_attributes", old), "");
+	assert_equal_and_healthy(c);
+}
+
 /* n1 and n2 issue commands of format 7 until they have heard n3, which gets those from the log. */
 static void a_cluster_is_upgraded_before_its_last_founder_starts(void **state)
 {
@@ -937,6 +960,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(a_rolling_upgrade_under_an_old_leader_loses_no_write),
 		STORY(a_rolling_upgrade_under_a_new_leader_loses_no_write),
+		STORY(copies_keep_their_owners_through_an_upgrade),
 		STORY(a_cluster_is_upgraded_before_its_last_founder_starts),
 		STORY(an_old_cluster_keeps_its_format_for_a_member_that_has_not_started),
 		STORY(a_cluster_that_both_versions_found_has_the_old_format),

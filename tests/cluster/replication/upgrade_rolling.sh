@@ -132,3 +132,54 @@ expect_warning_that_all_paths_lose_history() {
 	expect_output 3 grep -cE '^tallyfs_(healthy 1|history_short 1|history_seconds [0-9]+)$' \
 		"$m2/@metrics"
 }
+
+# with old|new COMMAND...: runs that version of tallyctl for its own copy of "app", which is the
+# directory of that name. $old is the program of 0.8.0.
+with() {
+	version=$1 program=$ctl
+	shift
+	[ $version = new ] || program=$old
+	TALLYCTL_STATE=$PWD/state-$version $program --timeout 30s --endpoints $d1 \
+		"$@" $PWD/$version >said 2>&1 || wrong "$(cat said)"
+}
+
+adopt_with_both_versions() {
+	chmod 755 .
+	mkdir -m 755 old
+	touch old/f
+	with old adopt --name app --no-service
+	with new adopt --name app --no-service
+}
+
+# expect_chown_arrives FROM TO UID
+expect_chown_arrives() {
+	chown $3 $1/f
+	with $1 publish
+	with $2 pull
+	expect_output $3 stat -c %u $2/f
+}
+
+expect_owners_in_the_record() {
+	expect_chown_arrives old new 50$1
+	expect_chown_arrives new old 60$1
+}
+
+mirror_is_upgraded() {
+	ctl1 mirror list >said && ! grep -q '0\.8\.0' said
+}
+
+expect_owners_in_attributes() {
+	eventually mirror_is_upgraded
+	# The record is still written for a copy that last reported with 0.8.0.
+	expect_chown_arrives new old 6999
+	with old unadopt
+	record=$(cat $m1/app/.tallyfs-owners~)
+	chown 7000 new/f
+	with new publish
+	expect_output "$record" cat $m1/app/.tallyfs-owners~
+	$old --endpoints $d1 log -p app >said
+	# The old version changes only the record, which the attribute must not hide.
+	rm -r old
+	with old adopt --name app --no-service
+	expect_chown_arrives old new 8000
+}

@@ -6,7 +6,7 @@
 #include <cmocka.h>
 
 #include "cmd/tallyctl/child.h"
-#include "cmd/tallyctl/setup/recipe.h"
+#include "cmd/tallyctl/copy/recipe.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -101,7 +101,7 @@ static void typed_options_replace_those_of_a_recipe(void **state)
 		struct recipe_set set = {.uses = {{&r, replaced}}, .count = 1};
 		struct writer text = {0};
 		recipe_set_apply(&set, &o);
-		copy_options_encode(&o, &text);
+		copy_options_encode(&o, OPTIONS_FILE, &text);
 		*(char *)memmem(text.data, text.size, "private", strlen("private")) = '\0';
 		assert_string_equal((char *)text.data, rows[i].expected);
 		writer_free(&text);

@@ -124,6 +124,45 @@ static void watchers_encode_puts_failures_first_and_marks_an_overflow(void **sta
 	}
 }
 
+/* Version 0.8.0 reads only the first byte, and rejects numbers above 5. */
+static void each_outcome_travels_under_a_number_that_0_8_0_knows(void **state)
+{
+	static const uint8_t numbers[] = {
+		[WATCHER_OK] = 0,       [WATCHER_WAITING] = 1, [WATCHER_DRIFT] = 2,
+		[WATCHER_DIFFERS] = 2,  [WATCHER_STOPPED] = 3, [WATCHER_MISSING] = 3,
+		[WATCHER_CONFLICT] = 4, [WATCHER_FAILED] = 5};
+	struct watchers all;
+	struct watcher w;
+
+	(void)state;
+	for (enum watcher_outcome o = WATCHER_OK; o <= WATCHER_FAILED; o++) {
+		w = (struct watcher){.path = "a", .outcome = o, .kind = WATCHER_COPY};
+		watchers_encode(&w, 1, &all);
+		assert_int_equal(all.bytes[0], numbers[o]);
+		struct reader r = reader_over(all.bytes, all.size);
+		assert_true(watcher_next(&r, &w));
+		assert_int_equal(w.outcome, o);
+	}
+}
+
+static void a_report_without_a_known_refinement_keeps_its_plain_outcome(void **state)
+{
+	static const uint8_t of_0_8_0[] = {3, 9, 4, 'a', 0, 2, 0, 0};
+	static const uint8_t later[] = {2, 9, 5, 'a', 0, 4, 0, 2, 0};
+	static const uint8_t unknown[] = {6, 9, 1, 'a', 0};
+	struct reader r = reader_over(of_0_8_0, sizeof(of_0_8_0));
+	struct watcher w;
+
+	(void)state;
+	assert_true(watcher_next(&r, &w));
+	assert_int_equal(w.outcome, WATCHER_STOPPED);
+	r = reader_over(later, sizeof(later));
+	assert_true(watcher_next(&r, &w));
+	assert_int_equal(w.outcome, WATCHER_DRIFT);
+	r = reader_over(unknown, sizeof(unknown));
+	assert_false(watcher_next(&r, &w));
+}
+
 static void a_shortened_message_keeps_no_part_of_a_command(void **state)
 {
 	(void)state;
@@ -137,6 +176,8 @@ static void a_shortened_message_keeps_no_part_of_a_command(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(each_outcome_travels_under_a_number_that_0_8_0_knows),
+		cmocka_unit_test(a_report_without_a_known_refinement_keeps_its_plain_outcome),
 		cmocka_unit_test(a_shortened_message_keeps_no_part_of_a_command),
 		cmocka_unit_test(a_stale_report_shows_neither_false_lag_nor_a_second_leader),
 		cmocka_unit_test(catch_up_percent_counts_entries_or_snapshot_bytes),

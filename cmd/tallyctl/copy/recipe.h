@@ -2,8 +2,8 @@
  * user's. The recipes are the files in cmd/tallyctl/recipes/, which are built into the program.
  *
  * No function here looks at the machine or prints anything. adopt_recipes.h does that. */
-#ifndef TALLY_CMD_TALLYCTL_SETUP_RECIPE_H
-#define TALLY_CMD_TALLYCTL_SETUP_RECIPE_H
+#ifndef TALLY_CMD_TALLYCTL_COPY_RECIPE_H
+#define TALLY_CMD_TALLYCTL_COPY_RECIPE_H
 
 #include "cmd/tallyctl/copy/options.h"
 

@@ -1,5 +1,5 @@
 /* The built-in recipes, and the rules by which they become the options of a copy. */
-#include "cmd/tallyctl/setup/recipe.h"
+#include "cmd/tallyctl/copy/recipe.h"
 
 #include "cmd/tallyctl/locate/mount_table.h"
 

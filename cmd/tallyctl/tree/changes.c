@@ -1,6 +1,6 @@
 /* Fetches pages of changes, and formats their revision, time, node and user. If root made a change,
  * `login_uid` is the user who ran sudo or su. Otherwise it is 0. */
-#include "cmd/tallyctl/history/changes.h"
+#include "cmd/tallyctl/tree/changes.h"
 
 #include "base/alloc.h"
 #include "cmd/lib/timestamp.h"
@@ -38,6 +38,7 @@ int changes_fetch(struct ctl *ctl, struct changes *c)
 	change_query_encode(&value, &c->query);
 	int error = ctl_call_quietly(ctl, &c->call,
 				     &(struct rpc_request){.type = REQUEST_SAVES,
+							   .flags = REQUEST_OWNERS,
 							   .key = c->path,
 							   .rev = c->revision,
 							   .limit = c->limit,

@@ -1,0 +1,146 @@
+/* Tests how the mount, tallyctl, the reports and mirrors treat the definitions of copies. These are
+ * stored with raw drafts, so that the tests do not depend on adopt. */
+#include "store/machine/state/draft.h"
+#include "store/wire/client/client.h"
+#include "tests/lib/mirrors.h"
+#include "tests/lib/script.h"
+
+#include <string.h>
+#include <sys/stat.h>
+
+enum { N1, N2, N3 }; /* Node indexes. */
+
+static uint64_t call(struct client *client, const struct rpc_request *r)
+{
+	struct client_call c = {.endpoint = CLIENT_ANY};
+
+	assert_int_equal(client_call(client, &c, r), 0);
+	assert_int_equal(c.response.error, 0);
+	const uint64_t revision = c.response.revision;
+	client_call_done(&c);
+	return revision;
+}
+
+static void send_step(struct client *client, uint64_t lease, struct draft_step step)
+{
+	struct writer value = {0};
+
+	step.path = span_of_string("@copies");
+	draft_step_encode(&value, &step);
+	call(client, &(struct rpc_request){.type = REQUEST_DRAFT,
+					   .lease_id = lease,
+					   .value = span_of_writer(&value)});
+	writer_free(&value);
+}
+
+static void add_entry(struct writer *entries, const char *key, uint32_t mode, const char *text)
+{
+	tree_entry_encode(entries, &(struct tree_entry){.key = span_of_string(key),
+							.mode = mode,
+							.source = TREE_INLINE,
+							.size = strlen(text),
+							.data = span_of_string(text),
+							.owner = span_of_string("root:root")});
+}
+
+/* Replaces all definitions. `files` has keys and texts in sorted pairs, and ends with NULL. */
+static void define(const struct cluster *c, const char *const *files)
+{
+	const struct client_config config = {.endpoints = c->nodes[N1].data,
+					     .timeout_ns = CLUSTER_WAIT_MS * INT64_C(1000000),
+					     .signs = true};
+	struct client *client;
+	struct writer entries = {0};
+	uint32_t count = 1;
+
+	assert_int_equal(client_open(&config, &client, NULL), 0);
+	add_entry(&entries, "@copies", S_IFDIR | 0700, "");
+	for (; *files; files += 2, count++)
+		add_entry(&entries, files[0], S_IFREG | 0600, files[1]);
+	const uint64_t now = call(client, &(struct rpc_request){.type = REQUEST_REVISION});
+	send_step(client, now,
+		  (struct draft_step){.verb = DRAFT_PUBLISH, .count = count, .revision = now});
+	send_step(client, now,
+		  (struct draft_step){.verb = DRAFT_ENTRIES, .data = span_of_writer(&entries)});
+	send_step(client, now, (struct draft_step){.verb = DRAFT_COMMIT_IF_UNCHANGED});
+	writer_free(&entries);
+	client_close(client);
+}
+#define DEFINE(c, ...) define(c, (const char *[]){__VA_ARGS__, NULL})
+
+/* Revision 2 is a file. The next two revisions change only a definition. */
+static struct cluster *cluster_with_a_definition(void)
+{
+	struct cluster *c = mirrors_cluster(1, "");
+
+	script_says(c, "ctl1 put app/conf v1", "revision 2\n");
+	DEFINE(c, "@copies/app", "name = app\ntest = OLD SECRET\n");
+	DEFINE(c, "@copies/app", "name = app\ntest = SECRET\n");
+	return c;
+}
+
+static void root_cannot_change_definitions_in_the_mount(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_with_a_definition());
+}
+
+static void refusals_of_tallyctl_point_to_adopt(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_with_a_definition());
+}
+
+static void commands_on_everything_skip_definitions(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_with_a_definition());
+}
+
+static void only_root_reads_definitions_and_their_history(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_with_a_definition());
+}
+
+static void a_listed_member_without_the_copy_is_missing(void **state)
+{
+	struct cluster *c = mirrors_cluster(2, "");
+
+	(void)state;
+	DEFINE(c, "@copies/app", "path = /srv/app\nname = app\n[n2]\npath = /opt/app\n[gone]\n");
+	SCRIPT_OF_THIS_TEST(c);
+	DEFINE(c, "@copies/app", "path = /srv/app\nname = app\n[gone]\n");
+	script_says(c, "eventually is_healthy", "");
+}
+
+static void a_limited_mirror_gets_only_its_own_definitions(void **state)
+{
+	struct cluster *c = mirrors_cluster(1, "");
+
+	(void)state;
+	DEFINE(c, "@copies/web-a", "name = web/a\n", "@copies/web2", "name = web2\n#SECRET\n");
+	mirror_up(c, mirror_key_file(c, N1, "site --only web --only later"), "1", NULL);
+	DEFINE(c, "@copies/later", "name = later\n", "@copies/web-a", "name = web/a\n",
+	       "@copies/web2", "name = web2\n#NEW SECRET\n");
+	mirror_sync(c, N2);
+	/* The parent's key lacks the definition of web/b, which must not keep it from working. */
+	mirror_sync(c, mirror_up(c, mirror_key_file(c, N2, "site/b --only web/b"), "2", NULL));
+	mirror_sync(c, mirror_up(c, mirror_key_file(c, N1, "all"), "1", NULL));
+	SCRIPT_OF_THIS_TEST(c);
+}
+
+int main(void)
+{
+#define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
+	const struct CMUnitTest tests[] = {
+		STORY(root_cannot_change_definitions_in_the_mount),
+		STORY(refusals_of_tallyctl_point_to_adopt),
+		STORY(commands_on_everything_skip_definitions),
+		STORY(only_root_reads_definitions_and_their_history),
+		STORY(a_listed_member_without_the_copy_is_missing),
+		STORY(a_limited_mirror_gets_only_its_own_definitions),
+	};
+	script_use("tests/cluster/ctl/reserved_definitions.sh");
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
