@@ -14,6 +14,9 @@
 #
 # A reinstalled host joins through any host that is still a member. The playbook creates a cluster
 # only with tallyfs_new, and only if it has seen that no host of the whole group is a member.
+#
+# Each host adopts the copies of the first member, with `join --yes`. That runs their commands as
+# root without asking, so root on any member can choose what runs as root on the other hosts.
 - hosts: tallyfs
   become: true
   gather_facts: false
@@ -24,7 +27,7 @@
     seen: "{{ groups.tallyfs | map('extract', hostvars) | selectattr('conf.stat', 'defined') }}"
     members: "{{ seen | selectattr('conf.stat.exists') | map(attribute='inventory_hostname') }}"
     first: "{{ members | first | default(groups.tallyfs[0]) }}"
-    dry_run: "{{ '--dry-run' if ansible_check_mode else '' }}"
+    copy: /etc/tallyfs/copies/etc-nginx.conf
   environment:
     TALLYCTL_NAME: "{{ inventory_hostname }}"
     TALLYCTL_ADDRESS: "{{ tallyfs_address | default('') }}"
@@ -47,6 +50,7 @@
     shell: |
       systemctl is-active tallyfs@{{ mount | basename }} || exit
       grep -Fw "$TALLYCTL_NAME${TALLYCTL_ADDRESS:+=$TALLYCTL_ADDRESS}" {{ config }} || exit
+      ls {{ copy if nginx_repo is defined else config }} || exit
       . {{ config }}; IFS=,
       for option in $TALLYCTL_OPTIONS; do echo ",$OPTIONS," | grep -F ",$option," || exit; done
     when: ansible_check_mode
@@ -61,65 +65,55 @@
     delegate_to: "{{ first }}"
     when: not conf.stat.exists and inventory_hostname == tallyfs_down | default('')
 
-  # no_log keeps tokens out of the output and the hosts' journals. It hides errors too, so the task
-  # after this block reports them.
+  - name: Create the cluster
+    shell: tallyctl init {{ mount }} >/dev/null # The output has a token.
+    when: not members and inventory_hostname == first
+
+  # Git wins over local edits.
+  - name: Adopt /etc/nginx
+    command: {cmd: tallyctl adopt /etc/nginx --edits revert, creates: "{{ copy }}"}
+    when: nginx_repo is defined and inventory_hostname == first
+
+  # no_log keeps tokens out of the output and the hosts' journals. The last task reports errors.
   - when: not ansible_check_mode
     no_log: true
     ignore_errors: true
     block:
-    - name: Create the cluster
-      command: tallyctl init {{ mount }} --json
-      when: not members and inventory_hostname == first
-      register: init
-
     - name: Create a token for a new host
       command: tallyctl token --once --ttl 10m
       delegate_to: "{{ first }}"
       when: not conf.stat.exists and inventory_hostname != first
       register: token
 
-    - name: Join, or apply the address and the options
+    - name: Join, apply the address and the options, and adopt the copies
       command:
         cmd: tallyctl join {{ '' if token is skipped else '-' }} {{ mount }}
-             --replace {{ inventory_hostname }} --json
+             --replace {{ inventory_hostname }} --like {{ first }} --yes --json
         stdin: "{{ token.stdout | default('') }}"
       throttle: 1 # A new option restarts the node, and the others must keep their quorum.
       register: join
       changed_when: join.rc == 0 and (join.stdout | from_json).changed
 
-  - name: Stop if the setup has failed
-    vars: {errors: "{{ [init, token, join] | select('failed') | list }}"}
-    fail: {msg: "{{ errors[0].stderr | default(errors[0].msg, true) }}"}
-    when: errors | length > 0
-
-  # --check skips these tasks while nodes must change first, because there may be no quorum to ask.
-  - when:
-    - nginx_repo is defined
-    - ansible_play_hosts | map('extract', hostvars, 'node') | select('changed') | list == []
-    check_mode: false
-    block:
-    # All users can read the deployed files, so keep private keys outside /etc/nginx.
+  # A new host can't adopt broken files. Their fix is deployed anyway, and the next run finishes it.
+  - block:
+    # All users can read the deployed files, so keep private keys outside /etc/nginx. --check skips
+    # this task while nodes must change first, because there may be no quorum to ask.
     - name: Deploy from git, and wait until nginx has reloaded everywhere
       shell: |
         set -e; checkout=$(mktemp -d); trap 'rm -rf "$checkout"' EXIT; cd "$checkout"
         git clone --quiet {{ nginx_repo | quote }} .
         git checkout --quiet {{ nginx_version | default('HEAD') | quote }} --
         subject=$(git log -1 --format=%s | cut -b -200 | iconv -c -f UTF-8 -t UTF-8)
-        tallyctl publish . {{ mount }}/nginx -m "$subject" \
-            --chown root:root --chmod D755,F644 --json {{ dry_run or '--wait' }}
-      when: inventory_hostname == first
+        tallyctl publish . {{ mount }}/nginx -m "$subject" --chown root:root --chmod D755,F644 \
+            --json {{ '--dry-run' if ansible_check_mode else '--wait' }}
+      when:
+      - nginx_repo is defined and inventory_hostname == first
+      - ansible_play_hosts | map('extract', hostvars, 'node') | select('changed') | list == []
+      check_mode: false
       register: deploy
       changed_when: deploy.rc == 0 and (deploy.stdout | from_json).changed
-
-    # A replaced host needs this step too. It comes after the deployment because it fails while the
-    # shared files are broken, which must not block their fix. Git wins over local edits.
-    - name: Adopt /etc/nginx
-      command: tallyctl adopt /etc/nginx --edits revert --json {{ dry_run }}
-      register: adopt
-      changed_when: adopt.rc != 0 or (adopt.stdout | from_json).changed
-      failed_when: adopt.rc != 0 and not adopt.stdout # A conflict has a result, and is fixed next.
-
-    # The old files are saved below /var/lib/tallyctl. adopt then confirms that nothing else failed.
-    - name: Replace the files that a new host came with
-      shell: tallyctl pull /etc/nginx --force && tallyctl adopt /etc/nginx
-      when: adopt.rc != 0 and not ansible_check_mode
+    always:
+    - name: Report a failed join
+      vars: {errors: "{{ [token, join] | select('failed') | list }}"}
+      fail: {msg: "{{ errors[0].stderr | default(errors[0].msg, true) }}"}
+      when: errors | length > 0

@@ -66,7 +66,7 @@ def nginx():
 
     set_up_a_cluster()
     members = dict(n)
-    follow(4)
+    follow(5)
     all_members(f"[ $({status}) = 200 ]")
 
     follow()
@@ -325,6 +325,7 @@ try:
         text = (HERE.parents[1] / f"docs/examples/{page}.md").read_text()
         blocks[:] = re.findall(BLOCK, text, re.M | re.S)
         assert 2 * len(blocks) == text.count("```"), f"a block of {page}.md names no machine"
+        assert not any("\n# on " in block[2] for block in blocks), f"split a block of {page}.md"
         {"nginx": nginx, "patroni": patroni, "recipes": recipes}[page]()
         assert not blocks, f"no test runs these blocks: {blocks}"
         while n:

@@ -13,7 +13,6 @@ WORK, TREE, CGROUP = Path(sys.argv[1]), sys.argv[2], sys.argv[3]
 DROP_IN = "/etc/nginx/conf.d"
 SITE = DROP_IN + "/site"  # nginx reads it through the link site.conf.
 SHARED_SITE = "/etc/shared/nginx/conf.d/site"
-ADOPT = "tallyctl adopt /etc/nginx"
 n = {}  # the machines that run, by their numbers
 
 
@@ -61,10 +60,12 @@ def three_machines_in_three_commands():
 def adopt_nginx():
     n[1].run(f"printf 'server {{\nlisten 8080;\nreturn 200 green;\n}}\n' >{SITE}; "
              f"ln -s site {SITE}.conf")
+    assert "tallyctl publish /etc/nginx" in n[1].run("tallyctl adopt /etc/nginx")
+    n[2].run("tallyctl adopt /etc/nginx")  # The machine's own recipe needs no --yes.
+    n[3].run("tallyctl join --like n1 --yes")
     for machine in n.values():
-        assert "tallyctl publish /etc/nginx" in machine.run(ADOPT)
         machine.run("[ ! -L /etc/nginx ]; systemctl is-active tallyfs-copy@etc-nginx")
-        machine.run("diff -r --no-dereference -x .tallyfs-owners~ /etc/nginx /etc/shared/nginx")
+        machine.run("diff -r --no-dereference /etc/nginx /etc/shared/nginx")
     serves("green", 1, 2, 3)
 
 
@@ -99,9 +100,8 @@ def replace_a_machine():
     n.pop(3).power_off()
     boot((4,), "nginx")
     n[1].until("out=$(tallyctl doctor) || echo \"$out\"; echo $out | grep -qe '--replace n3'")
-    n[4].run(n[1].run("tallyctl token") + " --replace n3")
+    n[4].run(n[1].run("tallyctl token") + " --replace n3 --yes")
     members("n1 10.0.0.1", "n2 10.0.0.2", "n4 10.0.0.4")
-    n[4].run(ADOPT)
     serves("green", 4)
 
 

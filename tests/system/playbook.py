@@ -181,6 +181,19 @@ def replaces_one_of_three_without_creating_a_cluster(site):
     site.serves("white")
 
 
+def broken_commit_does_not_block_its_fix_while_a_host_is_replaced(site):
+    site.commit("Serve black", "retrun 200 black")
+    site.fails("unknown directive")
+    site.boot_fresh("n3")
+    site.commit("Fix the typo", "return 200 black")
+    site.fails("tallyctl join --yes")
+    for name in "n1", "n2":
+        site.n[name].until("curl -fsS http://127.0.0.1 | grep -x black")
+    site.reports("n3", "")
+    site.serves("black")
+    site.only_reports("", "")
+
+
 def check(machines, work, build, tree):
     site = Site(machines, work, build, tree)
     for step in (builds_a_pair_that_serves_the_repository,
@@ -190,6 +203,7 @@ def check(machines, work, build, tree):
                  replaces_half_of_a_pair_only_when_told_that_it_is_down,
                  replacement_follows_the_next_commit,
                  applies_a_new_option_and_adds_a_host,
-                 replaces_one_of_three_without_creating_a_cluster):
+                 replaces_one_of_three_without_creating_a_cluster,
+                 broken_commit_does_not_block_its_fix_while_a_host_is_replaced):
         step(site)
         print(" ", step.__name__.replace("_", " "), flush=True)

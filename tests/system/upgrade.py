@@ -1,6 +1,7 @@
 """Tests the manual's upgrade from the previous release's package, which is /previous.deb in TREE.
 
-A pair and then three members are upgraded, each with a mirror, copies and the backup timer.
+A pair and then three members are upgraded, each with a mirror, copies and the backup timer. The
+copies have files that root does not own, and only the first member's copy has a test.
 See tests/system/README.md.
 """
 import contextlib
@@ -20,7 +21,10 @@ UPGRADE_MEMBER, UPGRADE_MIRROR = re.findall(
     r"^```sh\n([^`]*)```", (HERE.parents[1] / "docs/tasks/upgrade.md").read_text(), re.M)
 OLD_TIMER, NEW_TIMER = "tallyfs-snapshot@shared.timer", "tallyfs-backup@shared.timer"
 PAUSE_S = 0.05  # between two calls of the same kind
+TEST = "test -s /etc/app/conf"
+OPTIONS = "cd /etc/tallyfs/copies; stat -c '%n %i %y' *; cat *"  # A rewrite shows too.
 versions = itertools.count(1)
+owners = itertools.cycle(("daemon:daemon", "nobody:nogroup", "root:root"))
 machines = []  # the members, and then the mirror
 
 
@@ -70,12 +74,48 @@ def no_call_fails():
 
 
 def copies_sync():
-    """Each member publishes, and each machine's service installs that and runs its command."""
+    """Each member publishes, and each machine's service installs that and runs its command.
+
+    Each change gives conf another owner. The owner of data was recorded by the previous release.
+    """
     for member in machines[:-1]:
-        version = next(versions)
-        member.run(f"echo {version} >/etc/app/conf; tallyctl publish /etc/app")
+        version, owner = next(versions), next(owners)
+        member.run(f"echo {version} >/etc/app/conf; chown {owner} /etc/app/conf; "
+                   "tallyctl publish /etc/app")
         for machine in machines:
             machine.until(f"grep -x {version} /run/loaded")
+            machine.prints("stat -c %U:%G /etc/app/conf /etc/app/data", f"{owner}\nwww-data:adm")
+
+
+def options_are(expected):
+    for machine, text in zip(machines, expected):
+        machine.prints(OPTIONS, text)
+
+
+def differ(*members):
+    """Waits until status is degraded, and shows the copies of exactly these members as differs."""
+    names = " ".join(member.name for member in members)
+    machines[0].until(f"""out=$(tallyctl status) && exit 1; echo "$out"
+        [ "$(echo "$out" | grep -w differs | grep -ow 'n[0-9]' | sort -u | xargs)" = '{names}' ]""")
+
+
+def settle_the_options(before):
+    """The options of whichever member was listed first are the definition, until `adopt --all`."""
+    first, *others, _ = machines
+    for member in first, *others:
+        first.until(f"grep -Fx '[{member.name}]' /etc/shared/@copies/app")
+    differ(*(others if TEST in first.run("cat /etc/shared/@copies/app") else [first]))
+    copies_sync()
+    first.run("tallyctl adopt /etc/app --all")
+    differ(*others)
+    for member in others:
+        member.fails("tallyctl adopt /etc/app", "--yes")
+    options_are(before)
+    for member in others:
+        member.run("tallyctl adopt /etc/app --yes")
+        assert TEST in member.run(OPTIONS)
+    first.until("tallyctl status")
+    copies_sync()
 
 
 def pass_a_night(machine, backups):
@@ -104,9 +144,11 @@ def set_up(size):
     for member in others:
         member.run(join)
     mirror.run(first.run("tallyctl token --mirror site").splitlines()[-1])
+    first.run("mkdir /etc/app; install -m 644 -o www-data -g adm /etc/hostname /etc/app/data")
     for machine in machines:
-        machine.run("""mkdir /etc/app; echo 0 >/etc/app/conf
-                       tallyctl adopt /etc/app -- cp /etc/app/conf /run/loaded""")
+        test = f"--test '{TEST}'" if machine is first else ""
+        machine.run(f"""mkdir -p /etc/app; echo 0 >/etc/app/conf
+                        tallyctl adopt /etc/app {test} -- cp /etc/app/conf /run/loaded""")
         mirror.until("[ -e /etc/shared/app/conf ]")
     first.run(f"systemctl enable --now {OLD_TIMER}")
     pass_a_night(first, 1)
@@ -140,11 +182,14 @@ try:
     for size in 2, 3:
         began = time.monotonic()
         set_up(size)
+        options = [machine.run(OPTIONS) for machine in machines]
         with no_call_fails():
             copies_sync()
             for machine in machines:
                 upgrade(machine)
                 copies_sync()
+                options_are(options)
+        settle_the_options(options)
         backups_go_on(machines[0])
         for machine in machines:
             machine.run("tallyctl doctor")

@@ -108,18 +108,18 @@ def remedy(machine, words):
 def set_up():
     members.update(boot(1, 2, 3))
     join = member().run("tallyctl init /etc/shared").splitlines()[-1]
-    members[2].run(join)
-    members[3].run(join)
     server = "server { listen %d; return 200 first; }"
     member().run(f"""echo '{server % 8080}' >/etc/nginx/conf.d/site.conf
                      mkdir /etc/shared/web
                      sed 's/^http {{/& {server % 8081}/' /etc/nginx/nginx.conf """
                  ">/etc/shared/web/nginx.conf")
     set_up_nginx(member())
+    for i in 2, 3:
+        members[i].run(join + " --like n1 --yes")
     mirrors.update(boot(4, 5, 6, 7, 8))
     join = mirror_token()
     at_once(lambda machine: machine.run(join), mirrors.values())
-    at_once(set_up_nginx, everybody()[1:])
+    at_once(set_up_nginx, mirrors.values())
     serves("first", everybody())
 
 
@@ -186,14 +186,13 @@ def replace_all_members():
     new = boot(11, 12, 13)
     members.pop(1).power_off()
     join = remedy(member(), "n1")[0]
-    new[11].run(join.replace("tallyctl join TOKEN", token("--once")))
+    new[11].run(join.replace("tallyctl join TOKEN", token("--once")) + " --yes")
     members[11] = new[11]
     for old in 2, 3:
-        new[old + 10].run(token("--once"))
+        new[old + 10].run(token("--once") + f" --like n{old} --yes")
         members[old + 10] = new[old + 10]
         members[old].run("tallyctl leave")
         members.pop(old).power_off()
-    at_once(set_up_nginx, members.values())
     remedy(member(), "the mirror n7 (web) is missing")
     mirrors[7] = Machine(7, "", WORK, disk, CGROUP)
     mirrors[7].until("tallyctl doctor | tee /dev/stderr | grep -q 'tallyctl token --mirror LABEL'")
@@ -244,9 +243,9 @@ def lose_all_members():
     members.update(boot(21, 22, 23))
     shutil.copy(WORK / "backup", member().file("/var/backups/tallyfs.snap"))
     join = member().run(example("tasks/restore.md", "tallyctl init /etc/shared --from"))
+    member().run("tallyctl join --like n11 --yes")
     for i in 22, 23:
-        members[i].run(join.splitlines()[-1])
-    at_once(set_up_nginx, members.values())
+        members[i].run(join.splitlines()[-1] + " --like n11 --yes")
     remedy(member(), "the mirror n4 (web) is missing")
     join = mirror_token()
     at_once(lambda machine: machine.run(join), mirrors.values())
