@@ -20,8 +20,8 @@ Entry = collections.namedtuple("Entry", "mode text")
 Snapshot = collections.namedtuple("Snapshot", "tree installing displaced loaded")
 
 
-def until(condition, what):
-    end = time.monotonic() + LIMIT_S
+def until(condition, what, limit_s=LIMIT_S):
+    end = time.monotonic() + limit_s
     while not condition():
         assert time.monotonic() < end, f"timed out waiting until {what}"
         time.sleep(0.02)

@@ -342,7 +342,9 @@ class Model:
             machine.forcing = False
             assert self.pull(machine, forced=machine in self.publishers, kill_rate=0) == 0
         self.start_services()
-        until(lambda: self.check_machines() == set(self.machines), "all machines are in sync")
+        # If a local edit of n3 has broken a change, its service tries again only after a minute.
+        until(lambda: self.check_machines() == set(self.machines), "all machines are in sync",
+              LIMIT_S + 60)
 
     def publish_automatically(self):
         """Edits a file on each member, and waits for the services, through a kill or an outage."""
