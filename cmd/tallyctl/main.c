@@ -16,6 +16,7 @@
 #include "cmd/tallyctl/pager.h"
 #include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/service/node_config.h"
+#include "cmd/tallyctl/tree/publish.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -103,7 +104,8 @@ static int flush_output(int status)
 {
 	if (fflush(stdout) == 0 && !ferror(stdout))
 		return status;
-	return ctl_refuse("standard output: %s", strerror(errno));
+	ctl_message("standard output: %s", strerror(errno));
+	return publish_has_committed() ? CTL_INCOMPLETE : CTL_REFUSED;
 }
 
 static enum version_use version_use_of(const struct ctl_command *e)
@@ -180,6 +182,8 @@ int main(int argc, char **argv)
 		return print_version(&o);
 	if (o.wrong[0])
 		return ctl_misuse("%s", o.wrong);
+	if (o.wait && o.no_wait)
+		return ctl_misuse("give only one of --wait and --no-wait");
 	if (o.args_count == 0) {
 		ctl_short_help(stderr);
 		return CTL_USAGE;

@@ -14,7 +14,7 @@
  * a path finds its node by that. */
 #define COMMAND                                                                                    \
 	"(tallyctl (status|log|show|undo|compact|backup|locks|get --consistency serial|"           \
-	"publish confirm|(token|mirror) list|mirror reset|doctor|"                                 \
+	"confirm|(token|mirror) list|mirror reset|doctor|"                                         \
 	"(lease revoke|member (down|promote|remove)|mirror forget) [[:alnum:]._-]+)"               \
 	"( [-0-9A-Z][-[:alnum:]]*)*)([`;,]|$)"
 

@@ -2,6 +2,7 @@
 #include "cmd/tallyfs/hidden_files.h"
 
 #include "base/escape.h"
+#include "base/shell_word.h"
 
 #include <dirent.h>
 #include <stdio.h>
@@ -23,8 +24,8 @@ void hidden_files_warn(const char *mountpoint)
 		fprintf(stderr,
 			"tallyfs: warning: %s is not empty: the mount hides its files, such as %s; "
 			"to share them, unmount, move them away, and use tallyctl publish DIR "
-			"PATH\n",
-			mountpoint, name);
+			"--to %s\n",
+			mountpoint, name, shell_word(mountpoint).text);
 	}
 	closedir(dir);
 }

@@ -104,8 +104,8 @@
         git clone --quiet {{ nginx_repo | quote }} .
         git checkout --quiet {{ nginx_version | default('HEAD') | quote }} --
         subject=$(git log -1 --format=%s | cut -b -200 | iconv -c -f UTF-8 -t UTF-8)
-        tallyctl publish . {{ mount }}/nginx -m "$subject" --chown root:root --chmod D755,F644 \
-            --json {{ '--dry-run' if ansible_check_mode else '--wait' }}
+        tallyctl publish . --to {{ mount }}/nginx -m "$subject" --chown root:root \
+            --chmod D755,F644 --json {{ '--dry-run' if ansible_check_mode else '--wait' }}
       when:
       - nginx_repo is defined and inventory_hostname == first
       - ansible_play_hosts | map('extract', hostvars, 'node') | select('changed') | list == []

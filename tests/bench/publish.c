@@ -57,6 +57,7 @@ static void compare(struct cluster *c, const char *name, const char *floor, int 
 				       c->nodes[0].data,
 				       "publish",
 				       source,
+				       "--to",
 				       "tree",
 				       NULL};
 	const char *const rollback[] = {
@@ -96,7 +97,7 @@ unsigned bench_copy_run(void)
 		if (file_put(path("%s/%d.conf", dir, i), 0, content, sizeof(content)) != 0)
 			cluster_fail("%s cannot be filled", dir);
 	}
-	seconds_of((const char *[]){tallyctl_binary(), "publish", synced, shared, NULL});
+	seconds_of((const char *[]){tallyctl_binary(), "publish", synced, "--to", shared, NULL});
 	seconds_of((const char *[]){"cp", "-a", synced, local, NULL});
 	seconds_of((const char *[]){tallyctl_binary(), "--endpoints", c->nodes[0].data, "adopt",
 				    local, "--name", "many", NULL});

@@ -293,7 +293,7 @@ class Model:
         if self.random.random() < 0.5:
             self.edit(machine, *self.choose_change())
         machine.forcing |= "--force" in options
-        self.run(machine, "publish", self.path, *options, kill=kill)
+        self.run(machine, "publish", self.path, "--no-wait", *options, kill=kill)
         self.read_history()
         machine.forcing &= kill
 

@@ -132,11 +132,11 @@ class World:
             shutil.copytree(f"{self.mount}/app", self.copy)
 
     def publish(self):
-        self.ctl("publish", self.copy, "app")
+        self.ctl("publish", self.copy, "--to", "app")
 
     def publish_without_confirming(self):
         """Clients go on, and then the end of the publish's lease starts the undo."""
-        self.ctl("publish", self.copy, "app", "--confirm", "1h")
+        self.ctl("publish", self.copy, "--to", "app", "--confirm", "1h")
         leases = {int(line, 16) for line in self.ctl("lease", "list").splitlines()[1:]}
         drafts = leases - set(self.sessions)
         if not drafts:

@@ -76,7 +76,7 @@ def replay(tallyctl, work, trees):
     environment = dict(os.environ, GIT_INDEX_FILE=work / "index", GIT_WORK_TREE=site)
     for commit, tree in trees:
         git(REPOSITORY, "read-tree", "-u", "--reset", tree, env=environment)
-        tallyctl("publish", site, "app", "-m", commit)
+        tallyctl("publish", site, "--to", "app", "-m", commit)
     run("diff", "-r", "--no-dereference", site, work / "mount/app")
 
 

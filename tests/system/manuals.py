@@ -171,7 +171,7 @@ def check_help():
     same("tallyctl without arguments", run("tallyctl").stderr, short)
     texts = {"help": short, "help all": HELP, "topics": listed, "tallyfs": MOUNT_HELP,
              "recipes": run("tallyctl", "help", "recipes").stdout, **COMMANDS}
-    for name in set(COMMANDS) - {"on-change"}:
+    for name in set(COMMANDS) - {"on-change", "publish"}:  # These take any number of arguments.
         texts["usage of " + name] = run("tallyctl", name, *"123456789").stderr
     for name, text in texts.items():
         same(f"wide lines in {name}", find(r"^.{81,}", text), set())

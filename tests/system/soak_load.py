@@ -123,8 +123,8 @@ def administer(turn):
     """Changes the adopted directory in both ways, and runs the everyday commands."""
     save(SHARED / "app" / NAME, str(turn))
     Path("/etc/app", f"{NAME}.local").write_text(str(turn))
-    for command in ("publish /etc/app", f"log --limit 5 {NAME}", "status", f"undo app/{NAME}",
-                    "backup -"):
+    for command in ("publish /etc/app --no-wait", f"log --limit 5 {NAME}", "status",
+                    f"undo app/{NAME} --no-wait", "backup -"):
         status = subprocess.call(["tallyctl", *command.split()], stdout=subprocess.DEVNULL,
                                  stderr=subprocess.DEVNULL)
         if command == "status" and status == 1:  # The load's own edits make it "Degraded".

@@ -175,7 +175,7 @@ def clone_a_mirror():
     mirrors.pop(9).power_off()
     forget = remedy(member(), "the mirror n9 (web) is missing")[1]
     member().run("cp -a /etc/shared/web /run/web; echo '#' >>/run/web/nginx.conf")
-    status, out = member().attempt("tallyctl publish /run/web /etc/shared/web --wait")
+    status, out = member().attempt("tallyctl publish /run/web --to /etc/shared/web --wait")
     assert status == 3 and "n9" in out, out
     member().run(forget)
 

@@ -15,7 +15,7 @@ enum ctl_field_type { FIELD_FLAG, FIELD_TEXT, FIELD_NUMBER, FIELD_DURATION };
 #define FIELD(name) \
 	.offset = offsetof(struct ctl_options, name), \
 	.type = _Generic((struct ctl_options){0}.name, bool: FIELD_FLAG, const char *: FIELD_TEXT, \
-			 uint64_t: FIELD_NUMBER, int64_t: FIELD_DURATION)
+			 char *: FIELD_TEXT, uint64_t: FIELD_NUMBER, int64_t: FIELD_DURATION)
 /* clang-format on */
 
 /* One option of a command. A row has either FIELD() or `set`. A row without a name ends a table. */

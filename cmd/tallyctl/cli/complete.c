@@ -124,7 +124,7 @@ static const char *argument_name(const struct ctl_command *c, struct ctl_form *f
 		return "PATH";
 	if (c->path == MARK_PATH_AFTER_REVISION && position == 2)
 		return "PATH";
-	if (c->path == MARK_COPY)
+	if (c->path == MARK_COPY || c->path == MARK_COPY_OR_TO)
 		return "FILE";
 	while (position > 0 && (name = strsep(&rest, " ")))
 		position -= strcmp(name, "[--") != 0 && strcmp(name, "--") != 0;

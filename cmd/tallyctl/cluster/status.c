@@ -367,7 +367,7 @@ static void status_rollback(struct span status, uint64_t revision, json_t *list)
 		       shown, revision, when);
 	else
 		printf("\n%s%srevision %" PRIu64 " is unconfirmed, and will be rolled back at %s.\n"
-		       "To keep it, run `tallyctl publish confirm %" PRIu64 "%s`.\n",
+		       "To keep it, run `tallyctl confirm %" PRIu64 "%s`.\n",
 		       shown, path ? ": " : "", revision, when, revision, paste_node());
 }
 

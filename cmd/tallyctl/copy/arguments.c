@@ -7,7 +7,6 @@
 #include "cmd/tallyctl/copy/copies.h"
 #include "cmd/tallyctl/copy/diff.h"
 #include "cmd/tallyctl/copy/pull.h"
-#include "cmd/tallyctl/copy/send.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "store/machine/command/command.h"
 
@@ -70,8 +69,26 @@ int copy_locate_variant(struct ctl *ctl, struct ctl_location *l)
 	return status;
 }
 
-/* Locks a copy, and rolls back an install that a crash has interrupted. Always call copy_close. */
-static int open_recovered(const struct ctl_options *o, const char *id, struct copy *c)
+int copy_refuse_if_edited(const struct ctl *ctl)
+{
+	const char *path = ctl->location->copy_path;
+	struct copy_argument argument;
+	size_t count = 0;
+
+	if (!path[0])
+		return CTL_DONE;
+	if (copy_find_argument(path, &argument) != CTL_DONE ||
+	    copy_count_edits(argument.id, path, &count) != CTL_DONE)
+		return CTL_REFUSED;
+	if (count == 0)
+		return CTL_DONE;
+	return ctl_refuse("%s has unpublished edits: to discard them, run `tallyctl pull %s "
+			  "--force`; to change all machines anyway, give %s the shared path %s",
+			  path, shell_word(path).text, ctl->options->args[0],
+			  shell_word(ctl->location->whole_path).text);
+}
+
+int copy_open_recovered(const struct ctl_options *o, const char *id, struct copy *c)
 {
 	if (copy_lock(id, c) && o->repair)
 		return copy_repair(c);
@@ -79,17 +96,16 @@ static int open_recovered(const struct ctl_options *o, const char *id, struct co
 	return status == CTL_DONE && !o->dry_run ? copy_recover(o, c) : status;
 }
 
-/* Rolls back an interrupted install before connecting, because the node may be down. Also warns of
- * a path that is neither on disk nor tracked. Returns CTL_CONTINUE or an exit status. */
-static int recover_first(const struct ctl *ctl)
+int copy_recover_first(const struct ctl *ctl, const char *path)
 {
 	struct copy_argument argument;
 	struct copy c;
 
-	if (copy_find_argument(ctl->args[0], &argument) != CTL_DONE)
+	if (copy_find_argument(path, &argument) != CTL_DONE)
 		return CTL_REFUSED;
-	const int status = ctl->options->dry_run ? copy_open_to_read(argument.id, &c)
-						 : open_recovered(ctl->options, argument.id, &c);
+	const int status = ctl->options->dry_run
+				   ? copy_open_to_read(argument.id, &c)
+				   : copy_open_recovered(ctl->options, argument.id, &c);
 	/* The service must start even so, in order to report the failure. */
 	const bool continues = ctl->options->follow ? !c.options.problem[0] : status == CTL_DONE;
 	if (continues && argument.is_part && c.origin && !copy_files_find(&c.base, argument.path) &&
@@ -99,34 +115,23 @@ static int recover_first(const struct ctl *ctl)
 	return continues && !ctl->options->repair ? CTL_CONTINUE : status;
 }
 
-/* Somebody who has copies and types only `diff` probably looks for local edits, as in git. */
-static void point_to_local_diff(void)
-{
-	struct copy_list all;
-
-	copy_list_read(&all);
-	if (all.count > 0 && all.items[0].paths[0])
-		ctl_message("showing the cluster's last change; to see the unpublished edits of a "
-			    "copy, run: tallyctl diff %s",
-			    shell_word(all.items[0].paths[0]).text);
-	copy_list_free(&all);
-}
-
-/* Shows the local edits if the only argument, or else ".", is a path in a copy. */
+/* Shows the local edits of all copies, or those at the only argument if that is in a copy. */
 int ctl_diff_begin(struct ctl *ctl)
 {
-	const char *path = ctl->args_count > 0 ? ctl->args[0] : ".";
+	const char *path = ctl->args[0];
 	struct copy_options o;
+	struct copy_list all;
 	char real[PATH_MAX];
 
-	if (ctl->args_count > 1 || revision_arg_parse(path, &(struct revision_arg){0}) ||
-	    ctl_key_reserved(span_of_string(path)))
-		return CTL_CONTINUE;
-	if (!copy_find(path, &o, real)) {
-		if (ctl->args_count == 0 && !ctl->options->json)
-			point_to_local_diff();
-		return CTL_CONTINUE;
+	if (ctl->args_count == 0) {
+		copy_list_read(&all);
+		const int status = all.count > 0 ? copy_diff_all(ctl, &all) : CTL_CONTINUE;
+		copy_list_free(&all);
+		return status;
 	}
+	if (ctl->args_count > 1 || revision_arg_parse(path, &(struct revision_arg){0}) ||
+	    ctl_key_reserved(span_of_string(path)) || !copy_find(path, &o, real))
+		return CTL_CONTINUE;
 	copy_options_free(&o);
 	return copy_diff(ctl, real);
 }
@@ -135,12 +140,19 @@ int ctl_pull_begin(struct ctl *ctl)
 {
 	const struct ctl_options *o = ctl->options;
 
+	if (ctl->args_count == 0 && (o->force || o->follow || o->repair))
+		return ctl_misuse("pull --%s needs the path of a copy; `tallyctl adopt` lists them",
+				  o->force    ? "force"
+				  : o->follow ? "follow"
+					      : "repair");
+	if (ctl->args_count == 0)
+		return CTL_CONTINUE;
 	if (ctl->args_count > 1 && !o->force)
 		return ctl_misuse("pull takes several paths only with --force: give one");
 	if (o->dry_run && (o->follow || o->repair))
 		return ctl_misuse("--dry-run can't be used with --follow or --repair");
 	if (o->force + o->follow + o->repair <= 1)
-		return recover_first(ctl);
+		return copy_recover_first(ctl, ctl->args[0]);
 	return ctl_misuse("give only one of --force, --follow and --repair; to discard all future "
 			  "edits, use adopt --edits revert");
 }
@@ -165,109 +177,72 @@ static int list_forced(const struct ctl *ctl, const char *id, struct copy_files 
 	return status;
 }
 
+/* Makes one pass of the copy that has `path`, and prints its result. */
+static int pull_copy(struct ctl *ctl, const char *id, const char *path,
+		     const struct copy_files *forced)
+{
+	struct copy_pass pass = {.force = forced};
+	const int status = copy_pull(ctl, id, &pass);
+
+	if (ctl->options->json)
+		copy_print_pass(&pass);
+	else if (status == CTL_DONE && pass.outcome == COPY_DRIFT)
+		ctl_message("to send those edits, run `tallyctl publish %s`; to discard them, run "
+			    "`tallyctl pull %s --force`",
+			    shell_word(path).text, shell_word(path).text);
+	else if (status == CTL_DONE && pass.installed == 0 && isatty(STDOUT_FILENO))
+		printf("%s is in sync at revision %" PRIu64 ".\n", path, pass.revision);
+	return status;
+}
+
+bool copy_uses_node(const struct copy_options *o, const struct ctl *ctl)
+{
+	char real[PATH_MAX];
+	const char *given = ctl->options->endpoints;
+
+	return strcmp(o->node, realpath(given, real) ? real : given) == 0 ||
+	       strcmp(o->node, given) == 0;
+}
+
+/* A failure of one copy does not stop the others, unless the node does not answer. */
+static int pull_all(struct ctl *ctl)
+{
+	struct copy_list all;
+	int status = CTL_DONE;
+
+	copy_list_read(&all);
+	if (all.count == 0)
+		status = ctl_refuse("this machine has no copies; see tallyctl help adopt");
+	for (const struct copy_options *o = all.items;
+	     o < all.items + all.count && status != CTL_NO_ANSWER && !ctl_interrupted(); o++) {
+		int result = copy_options_refuse(o);
+		if (result == CTL_DONE)
+			result = copy_uses_node(o, ctl)
+					 ? pull_copy(ctl, o->id, o->paths[0], NULL)
+					 : ctl_refuse(
+						   "a copy uses another node: run tallyctl pull %s",
+						   shell_word(o->paths[0]).text);
+		status = result == CTL_DONE ? status : result;
+	}
+	copy_list_free(&all);
+	return status;
+}
+
 int ctl_pull(struct ctl *ctl)
 {
 	struct copy_argument argument;
 	struct copy_files forced = {0};
-	struct copy_pass pass = {.force = ctl->options->force ? &forced : NULL};
 
+	if (ctl->args_count == 0)
+		return pull_all(ctl);
 	if (copy_find_argument(ctl->args[0], &argument) != CTL_DONE)
 		return CTL_REFUSED;
 	if (ctl->options->follow)
 		return copy_follow(ctl, argument.id);
-	const int listed = pass.force ? list_forced(ctl, argument.id, &forced) : CTL_DONE;
-	const int status = listed == CTL_DONE ? copy_pull(ctl, argument.id, &pass) : listed;
+	int status = ctl->options->force ? list_forced(ctl, argument.id, &forced) : CTL_DONE;
+	if (status == CTL_DONE)
+		status = pull_copy(ctl, argument.id, argument.path,
+				   ctl->options->force ? &forced : NULL);
 	copy_files_free(&forced);
-	if (listed != CTL_DONE)
-		return status;
-	if (ctl->options->json)
-		copy_print_pass(&pass);
-	else if (status == CTL_DONE && pass.outcome == COPY_DRIFT)
-		ctl_message(
-			"to send those edits, run `tallyctl publish PATH`; to discard them, run "
-			"`tallyctl pull PATH --force`");
-	else if (status == CTL_DONE && pass.installed == 0 && isatty(STDOUT_FILENO))
-		printf("in sync at revision %" PRIu64 "\n", pass.revision);
 	return status;
-}
-
-/* Refuses `publish DIR PATH` if DIR belongs to a copy, and PATH overlaps that copy's source. */
-static int refuse_whole_publish(const char *directory, struct span path)
-{
-	char real[PATH_MAX];
-	struct copy_options o;
-
-	if (!copy_find(directory, &o, real))
-		return CTL_DONE;
-	const struct span key = {o.name, o.name ? strlen(o.name) : 0};
-	const bool overlaps = o.name && (tree_has(key, path) || tree_has(path, key));
-	if (overlaps)
-		ctl_message("publishing the whole directory would delete the variants and newer "
-			    "files of %s; to send the edits of this copy, run: tallyctl publish %s",
-			    o.name, shell_word(real).text);
-	copy_options_free(&o);
-	return overlaps ? CTL_REFUSED : CTL_DONE;
-}
-
-static int publish_copy(struct ctl *ctl)
-{
-	const struct ctl_options *o = ctl->options;
-	char shown[COPY_KEY_BYTES];
-	struct copy_argument argument;
-	struct copy c;
-
-	if (copy_find_argument(ctl->args[0], &argument) != CTL_DONE)
-		return CTL_REFUSED;
-	struct copy_send request = {.below = argument.is_part ? argument.path : NULL,
-				    .list = o->json ? json_array() : NULL};
-	int status = open_recovered(o, argument.id, &c);
-	if (status == CTL_DONE && (status = copy_send(ctl, &c, &request)) == CTL_DONE)
-		copy_shown_key(&c.options, request.result.path, shown);
-	if (status == CTL_DONE && o->confirm_s && request.count == 0 && !o->dry_run &&
-	    c.options.edits == EDITS_PUBLISH)
-		status = ctl_refuse("no timer was set, because the service has already published "
-				    "all edits; --confirm needs a copy with --edits keep");
-	if (!o->dry_run)
-		copy_note_manual_run(&c);
-	/* Unlock first: --wait also waits for this machine's service, which needs the lock. */
-	copy_close(&c);
-	if (status == CTL_DONE)
-		status = publish_report(ctl, &request.result, shown, request.list);
-	json_decref(request.list);
-	return status;
-}
-
-/* For `publish PATH`, rejects the options of `publish DIR PATH`, and runs recover_first. */
-int ctl_publish_begin(struct ctl *ctl)
-{
-	const struct ctl_options *o = ctl->options;
-
-	if (ctl->args_count > 1 || strcmp(ctl->args[0], "confirm") == 0)
-		return CTL_CONTINUE;
-	if (o->excludes_count > 0)
-		ctl_message("--exclude needs DIR and PATH; for a copy, publish only the paths that "
-			    "you want, or run: tallyctl adopt PATH --exclude NAME");
-	else if (o->override.has_uid || o->override.has_gid || o->override.clauses_count > 0)
-		ctl_message("--chown and --chmod need DIR and PATH; for a copy, run chown or chmod "
-			    "on the local files, and publish them");
-	else
-		return recover_first(ctl);
-	return CTL_USAGE;
-}
-
-int ctl_publish(struct ctl *ctl)
-{
-	struct span path;
-
-	if (strcmp(ctl->args[0], "confirm") == 0)
-		return publish_confirm(ctl);
-	if (ctl->args_count == 1)
-		return publish_copy(ctl);
-	int status = publish_path(ctl->args[1], &path);
-	if (status == CTL_DONE)
-		status = refuse_whole_publish(ctl->args[0], path);
-	if (status == CTL_DONE && ctl->options->force)
-		status = ctl_misuse(
-			"--force is only for a copy; to publish one, give only its local path");
-	return status == CTL_DONE ? publish_directory(ctl, path) : status;
 }

@@ -2,6 +2,7 @@
  * (`base`), or with the cluster's if the copy has never been in sync (`origin` is 0). */
 #include "cmd/tallyctl/copy/diff.h"
 
+#include "base/shell_word.h"
 #include "cmd/tallyctl/copy/content.h"
 #include "cmd/tallyctl/copy/copies.h"
 #include "cmd/tallyctl/copy/local.h"
@@ -83,29 +84,38 @@ static void print_lines(const struct comparison *d, const struct copy_file *old,
 	writer_free(&texts[NEW]);
 }
 
-/* Prints each local file at or below `below` that differs from `old`, including deletions. */
-static void print_edits(const struct comparison *d, const struct copy_files *old, const char *below)
+/* Lists the local files at or below `below` that differ from `old`. Mode 0 is a deletion. */
+static void find_edits(const struct comparison *d, const struct copy_files *old, const char *below,
+		       struct copy_files *out)
 {
-	const struct ctl_options *o = d->ctl->options;
-	json_t *list = o->json ? json_array() : NULL;
 	struct copy_files all = {0};
 
 	/* Before the first pass, a file that this machine lacks is not one that it has deleted. */
 	for (size_t i = 0; i < old->count && d->copy.origin; i++)
 		copy_files_add(&all, old->items[i].path, NULL);
 	copy_files_merge(&all, &d->local);
-	for (size_t i = 0; i < all.count; i++) {
-		const struct copy_file *new = &all.items[i], *was = copy_files_find(old, new->path);
-		if (!path_below(below, new->path) || copy_file_same(was, new) ||
-		    copy_excludes(&d->copy.options, new->path))
-			continue;
+	for (const struct copy_file *f = all.items; f < all.items + all.count; f++)
+		if (path_below(below, f->path) &&
+		    !copy_file_same(copy_files_find(old, f->path), f) &&
+		    !copy_excludes(&d->copy.options, f->path))
+			copy_files_add(out, f->path, f);
+	copy_files_free(&all);
+}
+
+/* Prints those edits, or appends them to `list` unless that is NULL. */
+static void print_edits(const struct comparison *d, const struct copy_files *old, const char *below,
+			json_t *list)
+{
+	struct copy_files edits = {0};
+
+	find_edits(d, old, below, &edits);
+	for (const struct copy_file *new = edits.items; new < edits.items + edits.count; new ++) {
+		const struct copy_file *was = copy_files_find(old, new->path);
 		copy_diff_name(was, new, list);
-		if (!list && !o->keys_only && !copy_file_same_content(was, new))
+		if (!list && !d->ctl->options->keys_only && !copy_file_same_content(was, new))
 			print_lines(d, was, new);
 	}
-	if (list)
-		ctl_json_print_line(list);
-	copy_files_free(&all);
+	copy_files_free(&edits);
 }
 
 /* Warns if the copy's service has reported a conflict. The diff shows only the local edits, so the
@@ -123,33 +133,92 @@ static void warn_of_conflict(const struct copy_options *o, const char *path)
 		    copy_shown_key(o, span_of_string(key), shared), path);
 }
 
-/* Takes no lock, because the pager could otherwise keep the service waiting. */
+/* Lists the local files of a copy, and for one that has had no good pass also the shared ones.
+ * Returns CTL_CONTINUE if that needs a node. It takes no lock, because the pager could otherwise
+ * keep the service waiting. Always call comparison_free. */
+static int compare(struct comparison *d, const char *id)
+{
+	const struct copy *c = &d->copy;
+	struct error why;
+	int status = copy_open_to_read(id, &d->copy);
+
+	if (status == CTL_DONE && !c->origin)
+		status = d->ctl && d->ctl->client
+				 ? copy_source_fetch(d->ctl, &c->options, 0, &d->source)
+				 : CTL_CONTINUE;
+	if (status == CTL_DONE &&
+	    (c->origin ? copy_local_scan(&c->options, &c->base, &d->local, &why)
+		       : copy_source_compare(c, &d->source, &d->local, &why)) < 0)
+		status = ctl_refuse("%s", why.text);
+	return status;
+}
+
+static void comparison_free(struct comparison *d)
+{
+	copy_files_free(&d->local);
+	copy_source_free(&d->source);
+	copy_close(&d->copy);
+}
+
 int copy_diff(struct ctl *ctl, const char *path)
 {
 	struct comparison d = {.ctl = ctl};
 	const struct copy *c = &d.copy;
 	struct copy_argument argument;
-	struct error why;
 
 	if (copy_find_argument(path, &argument) != CTL_DONE)
 		return CTL_REFUSED;
-	int status = copy_open_to_read(argument.id, &d.copy);
-	if (status == CTL_DONE && !c->origin)
-		status = ctl->client ? copy_source_fetch(ctl, &c->options, 0, &d.source)
-				     : CTL_CONTINUE;
-	if (status == CTL_DONE &&
-	    (c->origin ? copy_local_scan(&c->options, &c->base, &d.local, &why)
-		       : copy_source_compare(c, &d.source, &d.local, &why)) < 0)
-		status = ctl_refuse("%s", why.text);
+	const int status = compare(&d, argument.id);
 	if (status == CTL_DONE && c->origin)
 		warn_of_conflict(&c->options, argument.path);
 	if (status == CTL_DONE && !ctl->client)
 		pager_start(ctl->options);
+	json_t *list = status == CTL_DONE && ctl->options->json ? json_array() : NULL;
 	if (status == CTL_DONE)
 		print_edits(&d, c->origin ? &c->base : &d.source.files,
-			    argument.is_part ? argument.path : "/");
-	copy_files_free(&d.local);
-	copy_source_free(&d.source);
-	copy_close(&d.copy);
+			    argument.is_part ? argument.path : "/", list);
+	if (list)
+		ctl_json_print_line(list);
+	comparison_free(&d);
 	return status;
+}
+
+int copy_diff_all(struct ctl *ctl, const struct copy_list *all)
+{
+	json_t *list = ctl->options->json ? json_array() : NULL;
+	int status = CTL_DONE;
+
+	pager_start(ctl->options);
+	for (const struct copy_options *o = all->items; o < all->items + all->count; o++) {
+		struct comparison d = {.ctl = ctl};
+		const int compared = compare(&d, o->id);
+		if (compared == CTL_DONE) {
+			warn_of_conflict(o, o->paths[0]);
+			print_edits(&d, &d.copy.base, "/", list);
+		} else if (compared == CTL_CONTINUE) {
+			ctl_message("a copy has never been in sync; to compare it, run: tallyctl "
+				    "diff %s",
+				    shell_word(o->paths[0]).text);
+		} else {
+			status = compared;
+		}
+		comparison_free(&d);
+	}
+	if (list)
+		ctl_json_print_line(list);
+	return status;
+}
+
+int copy_count_edits(const char *id, const char *below, size_t *out)
+{
+	struct comparison d = {0};
+	struct copy_files edits = {0};
+	const int status = compare(&d, id);
+
+	if (status == CTL_DONE)
+		find_edits(&d, &d.copy.base, below, &edits);
+	*out = edits.count;
+	copy_files_free(&edits);
+	comparison_free(&d);
+	return status == CTL_CONTINUE ? CTL_DONE : status;
 }

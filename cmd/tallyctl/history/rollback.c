@@ -1,6 +1,6 @@
 /* tallyctl rollback: finds the revision that the user means, and restores a path to it. */
+#include "cmd/tallyctl/copy/arguments.h"
 #include "cmd/tallyctl/history/version_arg.h"
-#include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/tree/publish.h"
 
 #include <inttypes.h>
@@ -13,6 +13,8 @@ int ctl_rollback(struct ctl *ctl)
 	char number[24];
 	int status = publish_path(ctl->args[0], &path);
 
+	if (status == CTL_DONE)
+		status = copy_refuse_if_edited(ctl);
 	if (status == CTL_DONE)
 		status = version_arg_resolve(ctl, path, ctl->args[1], &revision);
 	if (status != CTL_DONE)

@@ -4,7 +4,6 @@
 #include "cmd/tallyctl/locate/locate.h"
 
 #include "base/alloc.h"
-#include "base/shell_word.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/locate/path_walk.h"
 #include "cmd/tallyctl/revision_arg.h"
@@ -217,21 +216,20 @@ static void put_path_first(char *words[2])
 	}
 }
 
-/* Returns the element of o->args that holds the command's path or key, or NULL if the user gave
+/* Returns the place in `o` that holds the command's path or key, or NULL if the user gave
  * none. `mark` tells which argument that is. */
 static char **marked_argument(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max)
 {
 	int count = o->args_count - 1;
-	bool second = mark == MARK_PATH_SECOND;
 
-	if (mark == MARK_NONE || mark == MARK_COPY || count < (second ? 2 : 1))
+	if (mark == MARK_COPY_OR_TO)
+		return o->to ? &o->to : NULL;
+	if (mark == MARK_NONE || mark == MARK_COPY || count < 1)
 		return NULL;
 	if (mark == MARK_PATH_AFTER_REVISION)
 		return count > 1 ? &o->args[2] : NULL;
 	if (mark == MARK_PATH_AND_REVISION)
 		put_path_first(&o->args[1]);
-	if (second)
-		return strcmp(o->args[1], "confirm") == 0 ? NULL : &o->args[2];
 	if (mark != MARK_PATH_OR_REVISION_LAST)
 		return &o->args[1];
 	bool must_be_path = count > 1 && count == arguments_max;
@@ -285,26 +283,6 @@ static bool take_copy(struct search *s, const char *path)
 	snprintf(l->argument, sizeof(l->argument), "./%s", s->copy.key);
 	snprintf(l->whole_path, sizeof(l->whole_path), "%s", s->copy.shared);
 	return true;
-}
-
-/* Refuses a local path for `undo` and `rollback`. Somebody who names one usually wants to discard a
- * local edit, but these commands would change the files of all machines. */
-static int refuse_local_path(struct search *s)
-{
-	const char *command = s->options->args[0];
-
-	if (s->out->copy_path[0] || (s->options->args_count == 1 && take_copy(s, ".")))
-		ctl_message("%s is a local copy: to discard edits there, run `tallyctl pull %s "
-			    "--force`; to change all machines, give %s the shared path %s",
-			    s->copy.local, shell_word(s->copy.local).text, command,
-			    shell_word(s->copy.shared).text);
-	else if (s->out->also_local)
-		ctl_message("/%s is not in a tallyfs mount: give %s a path below the mount point, "
-			    "or a key without the first slash",
-			    s->out->argument, command);
-	else
-		return CTL_DONE;
-	return CTL_REFUSED;
 }
 
 static bool is_in_copy(const struct search *s, const char *path)
@@ -454,12 +432,12 @@ int ctl_locate(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max
 	s.takes_copies = only_reads || mark == MARK_PATH_OR_REVISION_LAST ||
 			 mark == MARK_PATH_AND_REVISION || mark == MARK_PATH_AFTER_REVISION;
 	int status = argument ? translate(&s, argument, is_path) : translate_all_only(&s);
-	if (mark == MARK_COPY ||
-	    (mark == MARK_PATH_SECOND && !argument && strcmp(o->args[1], "confirm") != 0))
+	if ((mark == MARK_COPY || mark == MARK_COPY_OR_TO) && !argument && o->args_count > 1)
 		take_copy(&s, o->args[1]);
-	if (status == CTL_DONE && s.takes_copies && !only_reads &&
-	    (mark != MARK_PATH_AFTER_REVISION || out->also_local))
-		status = refuse_local_path(&s);
+	if (status == CTL_DONE && s.takes_copies && !only_reads && out->also_local)
+		status = ctl_refuse("/%s is not in a tallyfs mount or a copy: give %s a path below "
+				    "the mount point, or a key without the first slash",
+				    out->argument, o->args[0]);
 	if (status == CTL_DONE)
 		status = choose_endpoints(&s);
 	if (status == CTL_DONE && !s.there && !s.copy.endpoints[0])

@@ -18,7 +18,6 @@ enum ctl_path_mark {
 	MARK_NONE,
 	MARK_KEY_FIRST,
 	MARK_PATH_FIRST,
-	MARK_PATH_SECOND,
 	/* The last argument is a PATH, unless it is a revision or a time, as in `diff 120 130`. */
 	MARK_PATH_OR_REVISION_LAST,
 	/* The two arguments are a PATH and a revision or -N. ctl_locate puts the PATH first. */
@@ -27,6 +26,7 @@ enum ctl_path_mark {
 	MARK_PATH_AFTER_REVISION,
 	/* The first argument is a local path, and stays one. Its copy, if any, selects the node. */
 	MARK_COPY,
+	MARK_COPY_OR_TO, /* The value of --to is a PATH. Without it, this is like MARK_COPY. */
 };
 
 struct ctl_location {

@@ -1,40 +1,43 @@
-/* tallyctl publish --wait: polls the members until each mirror has the revision or has gone silent,
- * and the watchers (`on-change` commands and copies) have handled it. */
+/* Polls the members after a commit, until each mirror has the revision or has gone silent, and the
+ * watchers (`on-change` commands and copies) have handled it. With --wait, the wait is "strict":
+ * it gives absent machines a moment to appear, and fails if they don't. */
 #include "cmd/tallyctl/mirror/wait.h"
 
 #include "base/clock.h"
 #include "base/escape.h"
 #include "cmd/tallyctl/mirror/wait_watchers.h"
 #include "cmd/tallyctl/progress.h"
+#include "cmd/tallyctl/table.h"
 
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <sys/param.h>
 
-/* The default limit of `publish --wait`. Within this time, a mirror that has just died counts as
- * silent, and is no longer waited for. */
-#define WAIT_DEFAULT_NS INT64_C(30000000000)
+/* Without --timeout, the wait ends after this long without progress. Within this time, a mirror
+ * that has just died counts as silent, and is no longer waited for. */
+#define STALL_NS (30 * NS_PER_S)
+/* The same while a watcher is at work. Its command may take this long by default (--max-time). */
+#define STALL_AT_WORK_NS (300 * NS_PER_S + STALL_NS)
 /* Unless its node was asked, the first report of a new watcher takes up to this long to arrive. */
 #define WAIT_MIN_NS NS_PER_S
 /* The pause between two rounds of questions grows with the wait, which limits their rate. */
 #define PAUSE_SHARE 8
 #define PAUSE_MAX_NS INT64_C(50000000)
+/* More machines than this are counted instead of named. */
+#define NAMED_MAX 6u
 
-/* Adds the mirrors that lack the revision and are not silent to `awaited`, as keys. Each member
- * that is up must have answered, since its mirrors may lack the revision. A mirror that no member
- * lists is awaited for FLEET_SILENT_NS, because its upstream may have just restarted. */
-static void wait_list(const struct inventory *c, uint64_t revision, int64_t waited_ns,
-		      json_t *awaited)
+/* Adds the mirrors that lack the revision and can still get it to `awaited`, as keys. Each member
+ * that is up must have answered, since its mirrors may lack the revision. */
+static void wait_list(const struct watcher_wait *w, const struct inventory *c, json_t *awaited)
 {
 	for (unsigned i = 0; i < c->members_count; i++)
 		if (c->members[i].up && !c->members[i].answered)
 			json_object_set_new_nocheck(awaited, c->members[i].name, json_null());
 	for (size_t i = 0; i < c->count; i++) {
 		const struct fleet_row *row = &c->rows[i];
-		if (fleet_row_lag(row, revision) > 0 &&
-		    (roster_is_missing(row) ? waited_ns < FLEET_SILENT_NS
-					    : !fleet_row_is_silent(row)))
+		if (fleet_row_lag(row, w->published->revision) > 0 && !row->refused &&
+		    (roster_is_missing(row) ? w->awaits_absent : !fleet_row_is_silent(row)))
 			json_object_set_new_nocheck(awaited, row->sender.name, json_null());
 	}
 }
@@ -51,14 +54,6 @@ static void wait_show(json_t *awaited)
 					 size > 0 ? "," : "waiting for", json_object_iter_key(at));
 	escape_message(line);
 	progress_line(line);
-}
-
-static bool wait_reached_all(const struct inventory *c, uint64_t revision)
-{
-	for (size_t i = 0; i < c->count; i++)
-		if (fleet_row_lag(&c->rows[i], revision) > 0)
-			return false;
-	return true;
 }
 
 static void wait_report_lagging(const struct fleet_row *row, uint64_t revision)
@@ -78,8 +73,8 @@ static void wait_report_lagging(const struct fleet_row *row, uint64_t revision)
 		    row->label.name, revision, reason);
 }
 
-/* Reports the mirrors that lack `revision`. The totals go into `result`, or to stdout if NULL. */
-static void wait_print(const struct inventory *c, uint64_t revision, json_t *result)
+/* Reports the mirrors that lack `revision`, and returns the totals as a JSON object. */
+static json_t *wait_name_mirrors(const struct inventory *c, uint64_t revision)
 {
 	json_t *behind = json_array(), *silent = json_array(), *unanswered = json_array();
 	size_t reached = 0;
@@ -102,67 +97,147 @@ static void wait_print(const struct inventory *c, uint64_t revision, json_t *res
 			    m->name);
 		json_array_append_new(unanswered, ctl_json_string_or_null(m->name));
 	}
-	json_t *outcome = json_pack("{s:o, s:o, s:o, s:o, s:o}", "count", ctl_json_u64(c->count),
-				    "current_count", ctl_json_u64(reached), "behind", behind,
-				    "silent", silent, "unanswered", unanswered);
+	return json_pack("{s:o, s:o, s:o, s:o, s:o}", "count", ctl_json_u64(c->count),
+			 "current_count", ctl_json_u64(reached), "behind", behind, "silent", silent,
+			 "unanswered", unanswered);
+}
+
+/* Prints, for example, "n1, n2 and n3". */
+static void print_machines(json_t *machines)
+{
+	const size_t count = json_object_size(machines);
+	size_t done = 0;
+
+	if (count > NAMED_MAX)
+		printf("%zu machines", count);
+	for (void *at = json_object_iter(machines); at && count <= NAMED_MAX;
+	     at = json_object_iter_next(machines, at)) {
+		fputs(done == 0 ? "" : done + 1 < count ? ", " : " and ", stdout);
+		terminal_print_name(span_of_string(json_object_iter_key(at)));
+		done++;
+	}
+}
+
+/* Prints the one line that says where the revision is in effect. */
+static void print_summary(const struct awaited_change *p, json_t *loaded, size_t mirrors,
+			  int status)
+{
+	const bool is_loaded = json_object_size(loaded) > 0;
+
+	if (!p->changed) {
+		puts(status == CTL_DONE
+			     ? "Nothing to change."
+			     : "Nothing to change, but the files are not in effect everywhere.");
+		return;
+	}
+	printf("Revision %" PRIu64 " is %s", p->revision, is_loaded ? "loaded on " : "saved");
+	print_machines(loaded);
+	if (mirrors > 0)
+		printf(", and %zu %s up to date", mirrors,
+		       mirrors == 1 ? "mirror is" : "mirrors are");
+	puts(status == CTL_DONE ? "." : ", but it is not in effect everywhere.");
+}
+
+/* Prints the outcome, and returns the exit status. */
+static int wait_print(struct watcher_wait *w, const struct inventory *c, bool is_over,
+		      json_t *result)
+{
+	const struct ctl_options *o = w->ctl->options;
+	const uint64_t revision = w->published->revision;
+	json_t *loaded = json_object();
+	const bool handled = watcher_wait_print(w, c, loaded, result);
+	json_t *mirrors = wait_name_mirrors(c, revision);
+	const size_t reached =
+		(size_t)json_integer_value(json_object_get(mirrors, "current_count"));
+	const int status =
+		is_over && handled && (reached == c->count || !o->wait) ? CTL_DONE : CTL_INCOMPLETE;
+
 	if (result)
-		json_object_set(result, "mirrors", outcome);
-	else
+		json_object_set(result, "mirrors", mirrors);
+	else if (o->verbose)
 		printf("%zu of %zu mirrors have it\n", reached, c->count);
-	json_decref(outcome);
+	else
+		print_summary(w->published, loaded, reached, status);
+	json_decref(mirrors);
+	json_decref(loaded);
+	return status;
+}
+
+/* Returns when the wait gives up. With --confirm, half of the time is left for the user. */
+static int64_t wait_deadline_ns(const struct watcher_wait *w, int64_t start_ns, int64_t progress_ns)
+{
+	const struct ctl_options *o = w->ctl->options;
+	const int64_t limit_ns =
+		o->timeout_given ? start_ns + o->timeout_ns
+				 : progress_ns + (w->is_at_work ? STALL_AT_WORK_NS : STALL_NS);
+
+	if (o->confirm_s == 0 || !w->published->changed)
+		return limit_ns;
+	return MIN(limit_ns, w->published->committed_ns + o->confirm_s * NS_PER_S / 2);
+}
+
+/* Takes inventories until nobody is awaited, and then sets *is_over. Returns false if the last one
+ * has failed. Progress means that fewer machines are awaited than ever before. */
+static bool wait_poll(struct watcher_wait *w, struct client_call *call, struct inventory *c,
+		      bool *is_over)
+{
+	const bool strict = w->ctl->options->wait;
+	const int64_t start_ns = clock_mono_ns();
+	int64_t progress_ns = start_ns;
+	size_t fewest = SIZE_MAX;
+
+	inventory_fetch(w->ctl, call, c);
+	for (;;) {
+		watcher_wait_ask(w, c, call->endpoint);
+		const int64_t began_ns = clock_mono_ns();
+		w->awaits_absent = strict && began_ns - start_ns < FLEET_SILENT_NS;
+		inventory_done(c);
+		const bool taken = inventory_fetch(w->ctl, call, c);
+		json_t *awaited = json_object();
+		if (taken) {
+			wait_list(w, c, awaited);
+			watcher_wait_list(w, c, awaited);
+		}
+		const size_t count = taken ? json_object_size(awaited) : SIZE_MAX;
+		wait_show(awaited);
+		json_decref(awaited);
+		const int64_t now_ns = clock_mono_ns();
+		progress_ns = count < fewest ? now_ns : progress_ns;
+		fewest = MIN(fewest, count);
+		const int64_t left_ns = wait_deadline_ns(w, start_ns, progress_ns) - now_ns;
+		*is_over = count == 0;
+		if ((*is_over && (!strict || began_ns - start_ns >= WAIT_MIN_NS ||
+				  watcher_wait_knows_all(w, c))) ||
+		    left_ns <= 0 || ctl_interrupted() ||
+		    (!taken && call->response.error == -EBADMSG))
+			return taken;
+		const int64_t pause_ns = MIN((now_ns - start_ns) / PAUSE_SHARE, PAUSE_MAX_NS);
+		/* The pause is at least as long as fetching the tables took, so polling a large
+		 * fleet does not keep the members busy. */
+		ctl_pause(MIN(MAX(pause_ns, now_ns - began_ns), left_ns) / NS_PER_MS);
+	}
 }
 
 int mirror_wait(struct ctl *ctl, const struct awaited_change *p, json_t *result)
 {
-	const uint64_t revision = p->revision;
-	struct watcher_wait watchers = {ctl, p, json_object(), json_object()};
-	const int64_t start_ns = clock_mono_ns();
-	const int64_t deadline_ns =
-		start_ns +
-		(ctl->options->timeout_given ? ctl->options->timeout_ns : WAIT_DEFAULT_NS);
+	struct watcher_wait w = {ctl, p, .needed = json_object(), .answers = json_object()};
 	struct client_call call = {.endpoint = p->endpoint};
 	struct inventory c = {0};
-	bool taken, over;
+	bool is_over = false;
 
 	fflush(stdout);
-	inventory_fetch(ctl, &call, &c);
-	for (;;) {
-		watcher_wait_ask(&watchers, &c, call.endpoint);
-		const int64_t began_ns = clock_mono_ns();
-		inventory_done(&c);
-		taken = inventory_fetch(ctl, &call, &c);
-		json_t *awaited = json_object();
-		if (taken)
-			wait_list(&c, revision, began_ns - start_ns, awaited);
-		over = taken && json_object_size(awaited) == 0;
-		if (taken)
-			watcher_wait_list(&watchers, &c, began_ns - start_ns, awaited);
-		const bool handled = over && json_object_size(awaited) == 0 &&
-				     (began_ns - start_ns >= WAIT_MIN_NS ||
-				      watcher_wait_knows_all(&watchers, &c));
-		wait_show(awaited);
-		json_decref(awaited);
-		const int64_t now_ns = clock_mono_ns();
-		if (handled || now_ns >= deadline_ns || ctl_interrupted() ||
-		    (!taken && call.response.error == -EBADMSG))
-			break;
-		const int64_t pause_ns = MIN((now_ns - start_ns) / PAUSE_SHARE, PAUSE_MAX_NS);
-		/* The pause is at least as long as fetching the tables took, so polling a large
-		 * fleet does not keep the members busy. */
-		ctl_pause(MIN(MAX(pause_ns, now_ns - began_ns), deadline_ns - now_ns) / 1000000);
-	}
+	ctl_catch_interrupts();
+	const bool taken = !ctl->options->no_wait && wait_poll(&w, &call, &c, &is_over);
+	int status = ctl->options->no_wait ? CTL_DONE : CTL_INCOMPLETE;
 	progress_line("");
-	int status = over && wait_reached_all(&c, revision) ? CTL_DONE : CTL_NO_ANSWER;
-	if (taken) {
-		const int of_watchers = watcher_wait_print(&watchers, &c, result);
-		wait_print(&c, revision, result);
-		if (of_watchers != CTL_DONE)
-			status = of_watchers;
-	} else {
-		status = inventory_report_failure(ctl, &call);
-	}
-	json_decref(watchers.needed);
-	json_decref(watchers.answers);
+	if (taken)
+		status = wait_print(&w, &c, is_over, result);
+	else if (status != CTL_DONE)
+		inventory_report_failure(ctl, &call);
+	if (!taken && !result && !ctl->options->verbose)
+		print_summary(p, NULL, 0, status);
+	json_decref(w.needed);
+	json_decref(w.answers);
 	inventory_done(&c);
 	client_call_done(&call);
 	return status;

@@ -1,4 +1,4 @@
-/* wait.h: waits until the mirrors have a revision, for `tallyctl publish --wait`. */
+/* wait.h: waits until a change is in effect everywhere, for publish, undo, rollback and edit. */
 #ifndef TALLY_CMD_TALLYCTL_MIRROR_WAIT_H
 #define TALLY_CMD_TALLYCTL_MIRROR_WAIT_H
 
@@ -9,13 +9,16 @@ struct awaited_change {
 	int endpoint;
 	struct span path;
 	uint64_t revision;
-	bool changed; /* If false, `revision` is not the work of this publish. */
+	bool changed;         /* If false, `revision` is not the work of this publish. */
+	int64_t committed_ns; /* If it is true, the monotonic time at which --confirm began. */
 };
 
-/* Waits until each mirror that is not silent has every change up to `revision` in its paths, and
- * each `on-change` that covers a changed name has handled it. The limit is --timeout, or 30 seconds
- * by default. Names the mirrors that lack the revision on stderr, and returns the exit status.
- * Unless `result` is NULL, the outcome is added to that JSON object. */
+/* Waits until each running copy and `on-change` that covers a changed name has handled it, and each
+ * mirror that is not silent has it. With --no-wait, it only prints the revision.
+ *
+ * Names the machines that lack the change on stderr, and prints the outcome, or adds it to the JSON
+ * object `result`. Returns CTL_INCOMPLETE if one of them rejects the change or takes too long, and
+ * with --wait also if it is down or stopped. Otherwise returns CTL_DONE. */
 int mirror_wait(struct ctl *ctl, const struct awaited_change *p, json_t *result);
 
 #endif

@@ -1,4 +1,4 @@
-/* Decides for `publish --wait` whether the watchers (`on-change` commands and copies) have handled
+/* Decides after a commit whether the watchers (`on-change` commands and copies) have handled
  * a change. If the publish changed nothing, they must have handled the last change of its path, so
  * that publishing a broken file a second time fails too. */
 #include "cmd/tallyctl/mirror/wait_watchers.h"
@@ -166,65 +166,78 @@ bool watcher_wait_knows_all(struct watcher_wait *w, const struct inventory *c)
 	return true;
 }
 
-void watcher_wait_list(struct watcher_wait *w, const struct inventory *c, int64_t waited_ns,
-		       json_t *awaited)
+void watcher_wait_list(struct watcher_wait *w, const struct inventory *c, json_t *awaited)
 {
-	for (struct watcher_walk at = {.inventory = c}; watchers_next(&at);)
-		if (classify_watcher(w, &at) == LATE)
-			json_object_set_new_nocheck(awaited, at.machine, json_null());
+	w->is_at_work = false;
+	for (struct watcher_walk at = {.inventory = c}; watchers_next(&at);) {
+		if (classify_watcher(w, &at) != LATE)
+			continue;
+		json_object_set_new_nocheck(awaited, at.machine, json_null());
+		w->is_at_work |= at.watcher.outcome == WATCHER_WAITING;
+	}
 	for (unsigned i = 0; i < c->overview.count; i++) {
 		const struct overview_member *m = &c->overview.members[i];
 		/* Without a version, the member has not reported yet, and may have watchers. */
 		if (owes_report(w, &c->overview, m) ||
-		    (!m->report.version[0] && (overview_is_up(m) || waited_ns < FLEET_SILENT_NS)))
+		    (!m->report.version[0] && (overview_is_up(m) || w->awaits_absent)))
 			json_object_set_new_nocheck(awaited, m->who.name, json_null());
 	}
 }
 
-/* Names the members whose first or fresh report has not arrived. They may have watchers, so the
- * wait must not count as a success. */
-static int name_unknown_members(const struct watcher_wait *w, const struct overview *v)
+/* Names the members whose first or fresh report has not arrived, and returns true if there are any.
+ * They may have watchers. */
+static bool name_unknown_members(const struct watcher_wait *w, const struct overview *v)
 {
-	int status = CTL_DONE;
+	bool found = false;
 
 	for (const struct overview_member *m = v->members; m < v->members + v->count; m++) {
 		if (m->report.version[0] && !owes_report(w, v, m))
 			continue;
-		ctl_message("silent: %s: its on-change commands are unknown", m->who.name);
-		status = CTL_NO_ANSWER;
+		ctl_message("silent: %s: it is unknown whether it follows this path", m->who.name);
+		found = true;
 	}
-	return status;
+	return found;
 }
 
-int watcher_wait_print(struct watcher_wait *w, const struct inventory *c, json_t *result)
+bool watcher_wait_print(struct watcher_wait *w, const struct inventory *c, json_t *loaded,
+			json_t *result)
 {
 	json_t *others = json_array();
+	const bool strict = w->ctl->options->wait;
 	size_t handled = 0;
-	int status = name_unknown_members(w, &c->overview);
+	bool fails = name_unknown_members(w, &c->overview) && strict;
 
 	for (struct watcher_walk at = {.inventory = c}; watchers_next(&at);) {
 		const enum verdict verdict = classify_watcher(w, &at);
+		const bool differs = at.watcher.outcome == WATCHER_DIFFERS;
+		if (verdict == IGNORED)
+			continue;
+		if (verdict != HANDLED || watchers_is_notable(&at))
+			ctl_message("%s%s",
+				    at.silent         ? "silent: "
+				    : verdict == LATE ? "late: "
+						      : "",
+				    watchers_describe(&at));
 		handled += verdict == HANDLED;
-		if (verdict == IGNORED || (verdict == HANDLED && !watchers_is_notable(&at)))
-			continue;
-		ctl_message("%s%s",
-			    at.silent         ? "silent: "
-			    : verdict == LATE ? "late: "
-					      : "",
-			    watchers_describe(&at));
 		if (verdict == HANDLED)
-			continue;
-		json_array_append_new(others, watchers_json(&at));
-		if (status != CTL_REFUSED)
-			status = verdict == REFUSED ? CTL_REFUSED : CTL_NO_ANSWER;
+			json_object_set_new_nocheck(loaded, at.machine, json_null());
+		if (verdict != HANDLED || differs)
+			json_array_append_new(others, watchers_json(&at));
+		fails |= verdict == LATE || verdict == REFUSED ||
+			 (strict && (verdict == LOST || differs));
 	}
-	const size_t count = handled + json_array_size(others);
+	size_t count = handled;
+	for (struct watcher_walk at = {.inventory = c}; watchers_next(&at);)
+		if (classify_watcher(w, &at) > HANDLED) {
+			json_object_del(loaded, at.machine);
+			count++;
+		}
 	if (result)
 		json_object_update_new(result, json_pack("{s:o, s:O}", "handled",
 							 ctl_json_u64(handled), "copies", others));
-	else
+	else if (w->ctl->options->verbose)
 		printf("%zu of %zu on-change commands and copies have handled it\n", handled,
 		       count);
 	json_decref(others);
-	return status;
+	return !fails;
 }

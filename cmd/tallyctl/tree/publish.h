@@ -11,12 +11,11 @@ struct published {
 	int endpoint;     /* The index of the endpoint that has answered. */
 	uint64_t revision;
 	struct draft_outcome outcome;
+	int64_t sent_ns; /* When the commit was answered, on the monotonic clock. */
 };
 
-/* Runs `tallyctl publish DIR PATH`: makes `path` equal to DIR. Returns an exit status. */
+/* Runs `tallyctl publish DIR --to PATH`: makes `path` equal to DIR. Returns an exit status. */
 int publish_directory(struct ctl *ctl, struct span path);
-/* Runs `tallyctl publish confirm REV`, which cancels the automatic undo of --confirm. */
-int publish_confirm(struct ctl *ctl);
 
 /* Copies the scanned local directory `local` to the cluster as one revision. `shared` is the
  * cluster's listing of the target path. Both are borrowed. Unless the target is the root, it must
@@ -44,9 +43,14 @@ int publish_if_unchanged(struct ctl *ctl, const struct publish_update *update,
  * will. `confirms` is true if it had --confirm. The timer of such a commit keeps running. Prints
  * any error, and returns an exit status. */
 int publish_cancel(struct ctl *ctl, uint64_t lease, bool confirms);
-/* Honours --wait, and returns an exit status. `result` is the JSON object to extend, or NULL. */
+/* Returns true once this process has changed files, after which it must not exit with status 1. */
+bool publish_has_committed(void);
+/* Prints the command that keeps a change with --confirm. It must come before any wait. */
+void publish_print_deadline(const struct ctl *ctl, const struct published *p);
+/* Waits for the other machines unless --no-wait was given, and prints where the revision is in
+ * effect, or adds that to the JSON object `result` if it is not NULL. Returns an exit status. */
 int publish_wait(struct ctl *ctl, const struct published *p, json_t *result);
-/* Prints the result of a commit under the name `shown`, honours --wait, and returns an exit status.
+/* Prints the result of a commit under the name `shown`, calls publish_wait, and returns its status.
  * `files` is a borrowed JSON array of the changes, or NULL to read them from the history. A dry run
  * prints only JSON. */
 int publish_report(struct ctl *ctl, const struct published *p, const char *shown, json_t *files);

@@ -85,7 +85,7 @@ bool handler_refuses_draft(struct store *s, uint64_t revision, struct answer *ou
 		if (d->undo_ns != 0)
 			answer_refuse(out, -EALREADY,
 				      "compact: the unconfirmed publish of %.*s needs revision "
-				      "%" PRIu64 ": keep it with `tallyctl publish confirm %" PRIu64
+				      "%" PRIu64 ": keep it with `tallyctl confirm %" PRIu64
 				      "`, or wait for its rollback, and try again",
 				      size, (const char *)path.data, d->revision, d->revision + 1);
 		else

@@ -146,6 +146,10 @@ class Cluster:
         shutil.rmtree(self.dir)
 
     def tallyctl(self, *words, **options):
+        if "publish" in words and self.build == BASELINE:  # It has no --to, and does not wait.
+            words = [word for word in words if word != "--to"]
+        elif "publish" in words and "--wait" not in words:
+            words += ("--no-wait",)
         return run(self.build / "tallyctl", "--endpoints", self.leader.data,
                    "--timeout", f"{WAIT_S}s", *words, **options)
 
@@ -163,7 +167,7 @@ class Cluster:
         return self.nodes[1]
 
     def publish(self, source, key):
-        self.tallyctl("publish", source, key)
+        self.tallyctl("publish", source, "--to", key)
         revision = int(self.leader.status()["revision"])
         wait_for("a publish", lambda: all(node.has_revision(revision) for node in self.nodes))
 

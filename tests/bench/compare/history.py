@@ -35,7 +35,7 @@ def save(cluster, work, way, content):
     file = cluster.leader.mount / "d/hosts"
     if way == "by publish":
         (work / "hosts").write_bytes(content)
-        cluster.tallyctl("publish", work, "d")
+        cluster.tallyctl("publish", work, "--to", "d")
     elif way == "by rename":
         file.with_name("new").write_bytes(content)
         file.with_name("new").rename(file)

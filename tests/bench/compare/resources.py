@@ -234,7 +234,7 @@ def install(work):
     def measure(copy, changed, turn):
         change(changed, f"{len(changed)} {turn}")
         before = copy.disk.counts()
-        copy.cluster.tallyctl("publish", work, "etc")
+        copy.cluster.tallyctl("publish", work, "--to", "etc")
         figures = {"seconds": copy.await_install()} | copy.disk.counts_since(before)
         run("diff", "-r", work, copy.path)
         times = [(copy.path / name).stat().st_ctime for name in changed]

@@ -42,7 +42,7 @@ def as_vim(fleet, source, file):
 
 
 def by_publish(fleet, source, _):
-    fleet.tallyctl("publish", source.parent, "etc")
+    fleet.tallyctl("publish", source.parent, "--to", "etc")
 
 
 def measure(build, size, saves):

@@ -51,7 +51,7 @@ def publish_missed(fleet, tree, mirror, turn):
     if any(name.exists() for name in names):
         raise Unmeasured(f"{key} is not empty")
     began = time.monotonic()
-    fleet.tallyctl("publish", tree, key)
+    fleet.tallyctl("publish", tree, "--to", key)
     revision = fleet.revision()
     wait_for("the publish", lambda: mirror.has_revision(revision), step_s=0.002)
     seconds = time.monotonic() - began

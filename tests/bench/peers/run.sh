@@ -183,7 +183,7 @@ ratio() {
 # listing SYSTEM NODES [AIM]: each node lists the files for its first time.
 listing() {
 	"$build/tallyctl" --endpoints "$scratch/$1/data0" --timeout 60s \
-		publish "$scratch/many" many >/dev/null
+		publish "$scratch/many" --to many >/dev/null
 	for node in $2; do
 		await test -e "$scratch/$1/$node/many/file100000"
 		timed ls -l "$scratch/$1/$node/many"

@@ -113,7 +113,7 @@ adopt_that_ends_in_a_conflict_keeps_its_name_and_options() {
 	expect_file f shared
 	# The other remedy sends the local file.
 	expect_refusal 'publish .* --force' on1 adopt g --name etc/g
-	on1 publish $PWD/g --force >said
+	on1 publish --no-wait $PWD/g --force >said
 	quietly on1 adopt g
 	expect_file $m1/etc/g mine
 }
@@ -227,10 +227,10 @@ publish_leaves_excluded_names_and_recorded_owners_alone() {
 	quietly on1 adopt app --name app
 	for f in conf tls.key new.key .tallyfs-owners~; do echo two >src/$f; done
 	chown -R 2:2 src
-	on1 publish src /app --exclude '*.key' --dry-run >planned
-	quietly on1 publish src /app --exclude '*.key'
+	on1 publish src --to /app --exclude '*.key' --dry-run >planned
+	quietly on1 publish --no-wait src --to /app --exclude '*.key'
 	expect_output 'deleted app/old/gone' grep ^deleted said
-	on1 diff "$(($(sed -n 's/^revision //p' said) - 1))" --keys-only | diff - planned
+	on1 diff "$(($(sed -n 's/^Revision \([0-9]*\).*/\1/p' said) - 1))" --keys-only | diff - planned
 	quietly on1 pull app
 	expect_file app/conf two
 	expect_output 1:1 stat -c %u:%g app/conf
@@ -238,7 +238,7 @@ publish_leaves_excluded_names_and_recorded_owners_alone() {
 	expect_file app/old/deep/a.key one
 	expect_output '' find $m1/app -name .git -o -name new.key
 	echo file >src/old
-	expect_refusal 'has excluded files' on1 publish src /app --exclude '*.key'
+	expect_refusal 'has excluded files' on1 publish src --to /app --exclude '*.key'
 }
 
 publish_gives_a_recorded_group_no_new_write_access() {
@@ -249,11 +249,11 @@ publish_gives_a_recorded_group_no_new_write_access() {
 	chmod 664 app/open src/conf src/open
 	quietly on1 adopt app --name app
 	for option in '' --chown=0:0; do
-		quietly on1 publish src /app $option
+		quietly on1 publish --no-wait src --to /app $option
 		quietly on1 pull app
 		expect_words '1 644 1 664' stat -c '%g %a' app/conf app/open
 	done
-	quietly on1 publish src /app --chmod Fg+w
+	quietly on1 publish --no-wait src --to /app --chmod Fg+w
 	expect_output 664 stat -c %a $m1/app/conf
 }
 
@@ -261,7 +261,7 @@ publish_keeps_concurrent_writes_to_excluded_names() {
 	mkdir src $m1/app
 	(for i in $(seq 25); do echo $i >$m1/app/$i.key; done; touch finished) &
 	while [ ! -e finished ] && kill -0 $!; do
-		on1 publish src /app --exclude '*.key' >said 2>&1 || expect_said 'keep changing'
+		on1 publish --no-wait src --to /app --exclude '*.key' >said 2>&1 || expect_said 'keep changing'
 	done
 	wait $!
 	expect_output "$(seq 25)" sort -n $m1/app/*.key

@@ -54,7 +54,7 @@ expect_pull_fails() {
 	[ $s = 1 ] || wrong "pull $* gave status $s"
 }
 
-publish_tree() { ctl1 publish $1 app --timeout 30s >said; }
+publish_tree() { ctl1 publish --no-wait $1 --to app --timeout 30s >said; }
 
 tree() { (cd $1 && find . -printf '%p %M %l\n' -type f -exec cksum {} + | sort); }
 

@@ -112,7 +112,7 @@ full_state_directory_causes_no_second_reload() {
 	install_good_conf_and_other
 	echo new >$copy/conf
 	configure --verify "cat /dev/zero >state/filler; false" -- sh load
-	ctl1 publish $copy >said
+	ctl1 publish --no-wait $copy >said
 	$ctl pull $copy 2>said || grep -q 'No space' said
 	rm loaded
 	$ctl pull $copy 2>said || grep -q 'No space' said

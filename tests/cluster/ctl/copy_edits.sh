@@ -78,7 +78,7 @@ first_publish_deletes_no_file_that_the_copy_never_had() {
 	echo theirs | tee $m1/app/a >$m1/app/b
 	echo mine >$copy/a
 	expect_pull_fails
-	ctl1 publish $copy --force >said
+	ctl1 publish --no-wait $copy --force >said
 	pull
 	expect_words 'mine theirs' cat $m1/app/*
 	expect_words 'mine theirs' cat $copy/*
@@ -88,7 +88,7 @@ rollback_of_confirm_replaces_only_drafts_of_its_files() {
 	install_good_conf_and_other
 	echo risky >$copy/conf
 	chmod 750 $copy
-	ctl1 publish $copy --confirm 1s >said
+	ctl1 publish --no-wait $copy --confirm 1s >said
 	eventually file_is $m1/app/conf good
 	echo draft | tee $copy/conf >$copy/other
 	echo later >$m1/app/conf
@@ -101,7 +101,7 @@ rollback_of_confirm_replaces_only_drafts_of_its_files() {
 load_unconfirmed_change_and_let_it_roll_back() {
 	install_good_conf_and_other
 	echo risky >$copy/conf
-	ctl1 publish $copy --confirm 1h >said
+	ctl1 publish --no-wait $copy --confirm 1h >said
 	pull -- sh load
 	expect_words 'risky good' cat loaded
 	ctl1 lease revoke "$(ctl1 lease list | grep -Eo '[0-9a-f]{16}')" >said
@@ -125,7 +125,7 @@ earlier_rollback_of_confirm_replaces_no_draft() {
 	load_unconfirmed_change_and_let_it_roll_back
 	echo risky >$m1/app/conf
 	echo draft >$copy/conf
-	ctl1 undo app/conf --yes >said
+	ctl1 undo --no-wait app/conf --yes >said
 	expect_pull_fails -- sh load
 	expect_file $copy/conf draft
 }
@@ -135,10 +135,12 @@ diff_without_a_path_finds_the_local_edits() {
 	echo old >$copy/f
 	ctl1 adopt $copy --name app >said
 	echo new >$copy/f
-	ctl1 diff >said 2>&1 || :
-	expect_said "tallyctl diff $copy"
-	(cd $copy && ctl1 diff || :) >said
-	expect_words '-old +new' tail -n 2 said
+	echo other >etc/other
+	ctl1 adopt etc/other --name other >said
+	ctl1 put plain 1 >said
+	echo edited >etc/other
+	ctl1 diff >said
+	expect_words '-old +new -other +edited' grep '^[-+][a-z]' said
 }
 
 conflict_message_says_what_each_remedy_would_lose() {
@@ -158,7 +160,7 @@ likely_mistakes_with_publish_and_adopt_are_explained() {
 	configure --edits publish --exclude 'secret '
 	touch $copy/secret
 	expect_refusal 'no timer' ctl1 publish $copy --confirm 1m
-	quietly ctl1 publish $copy/typo
+	quietly ctl1 publish --no-wait $copy/typo
 	expect_said 'typo: No such file'
 	# A private file counts as new even if it replaces a shared link.
 	ln -s conf $m1/app/key

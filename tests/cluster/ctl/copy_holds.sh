@@ -29,7 +29,7 @@ emptied_file_holds_back_only_itself() {
 	eventually file_is $m1/app/other mine
 	expect_words good cat $m1/app/conf $m1/app/new
 	eventually status_says 'conf is now empty'
-	quietly ctl1 publish $copy/conf
+	quietly ctl1 publish --no-wait $copy/conf
 	expect_file $m1/app/conf ''
 }
 
@@ -58,7 +58,7 @@ replaced_directory_is_not_published_until_it_is_settled() {
 	echo mine >$copy/conf
 	eventually file_is $m1/app/conf mine
 	reinstall
-	quietly ctl1 publish $copy --yes
+	quietly ctl1 publish --no-wait $copy --yes
 	echo again >$copy/conf
 	eventually file_is $m1/app/conf again
 }
@@ -194,7 +194,7 @@ git_directory_is_left_alone_on_both_sides() {
 	mkdir $m1/app/.git $copy/.git
 	echo theirs >$m1/app/.git/index
 	echo mine | tee $copy/conf >$copy/.git/index
-	quietly ctl1 publish $copy --force
+	quietly ctl1 publish --no-wait $copy --force
 	pull --force
 	expect_words 'theirs mine' cat $m1/app/.git/index $copy/.git/index
 }

@@ -22,7 +22,7 @@ edit_after_an_unrecorded_publish_is_kept() {
 		echo good >$copy/conf
 		pull
 		expect_file $copy/conf good
-		ctl1 publish $copy >said
+		ctl1 publish --no-wait $copy >said
 		expect_file $m1/app/conf good
 	done 2>log
 	expect_equal 1 $unrecorded # One kill came between the commit and its record.
@@ -72,7 +72,7 @@ pull_cancels_an_abandoned_publish() {
 	pull
 	chown daemon $copy/new
 	abandon_publish
-	ctl1 publish $copy >said
+	ctl1 publish --no-wait $copy >said
 	expect_output daemon:root stored_owner app/new
 }
 
@@ -93,16 +93,16 @@ abandoned_publish_keeps_its_timer_only_if_it_has_committed() {
 	# The author has never seen the revision, and repeats the command. The warning must not
 	# present another path's revision as theirs.
 	mine=$(sed -n 's/^unconfirmed: //p' $m1/@status)
-	ctl2 publish $copy elsewhere --confirm=1h >said
-	other=$(sed -n 's/.*publish confirm \([0-9]*\).*/\1/p' said)
+	ctl2 publish --no-wait $copy --to elsewhere --confirm=1h >said
+	other=$(sed -n 's/.*confirm \([0-9]*\).*/\1/p' said)
 	eventually grep -q "^unconfirmed:.* $other" $m1/@status
-	ctl1 publish $copy >out 2>said
+	ctl1 publish --no-wait $copy >out 2>said
 	grep -qw $mine said && grep -qw $other said || wrong "a revision is not listed"
 	! grep -q 'confirm [0-9]' said || wrong "the warning picks a revision"
 	# A copy can have several paths, so the suggested command must not depend on one of them.
 	remedy 'if `' '`' "s/REVISION/$other/" >out
 	grep -q elsewhere out || wrong "the suggested command does not show the revision"
-	ctl1 publish confirm $mine >said
+	ctl1 confirm $mine >said
 	expect_leases 1
 }
 

@@ -33,9 +33,9 @@ publish_sends_only_the_local_edits_in_one_revision() {
 	expect_output "changed $PWD/etc1/app/a (content, owner 0:0 -> 7:7)" \
 		on1 publish etc1/app --dry-run
 	expect_output $before revision
-	on1 publish etc1/app >said
-	on1 publish etc1/app >said
-	expect_output 'nothing to change' grep nothing said
+	on1 publish --no-wait etc1/app >said
+	on1 publish --no-wait etc1/app >said
+	expect_file said 'Nothing to change.'
 	cmp etc1/app/a $m2/app/a
 	expect_output 0:0 stat -c %u:%g $m2/app/a # Shared files always belong to root.
 	expect_file $m2/app/b theirs
@@ -54,13 +54,13 @@ publish_sends_links_and_deletions_but_no_new_private_file() {
 	: >$m2/app/d/late
 	expect_failure 1 d/late on1 publish etc1/app
 	rm $m2/app/d/late
-	on1 publish etc1/app >said
+	on1 publish --no-wait etc1/app >said
 	expect_words 'a b link' ls $m2/app
 	expect_output /etc/shadow readlink $m2/app/link
 	# An edit in the deleted directory needs --force.
 	echo 2 >etc2/app/d/f
 	expect_failure 1 'd: conflict' on2 publish etc2/app
-	on2 publish etc2/app --force >said
+	on2 publish --no-wait etc2/app --force >said
 	expect_file $m1/app/d/f 2
 }
 
@@ -79,7 +79,7 @@ refused_publish_makes_no_revision() {
 	: >'etc1/app/b##x'
 	expect_failure 1 reserved on1 publish etc1/app
 	rm 'etc1/app/b##x'
-	expect_failure 1 variants on1 publish etc1/app $m1/app
+	expect_failure 1 variants on1 publish etc1/app --to $m1/app
 	expect_failure 1 'not in an adopted' on1 publish etc1
 	rm etc1/app/a etc1/app/b
 	expect_failure 1 'only 1 of the 3 files' on1 publish etc1/app
@@ -97,7 +97,7 @@ publish_overwrites_a_change_of_another_machine_only_with_force() {
 	: >hook
 	rm -r $m1/app
 	expect_failure 1 'missing in' on1 publish etc1/app
-	on1 publish etc1/app --force >said
+	on1 publish --no-wait etc1/app --force >said
 	diff -r etc1/app $m2/app
 }
 
@@ -111,12 +111,11 @@ publish_and_undo_on_a_node_with_a_variant_change_only_the_variant() {
 	adopt_on 2 conf
 	echo new-common >etc1/conf
 	echo new-own >etc2/conf
-	on1 publish etc1/conf >out 2>said
+	on1 publish --no-wait etc1/conf >out 2>said
 	expect_said $variant
-	on2 publish etc2/conf >out
+	on2 publish --no-wait etc2/conf >out
 	expect_words 'new-common new-own' cat $m1/conf $m1/$variant
-	expect_failure 1 $m2/conf on2 undo $PWD/etc2/conf
-	on2 undo $m2/$variant >out
+	on2 undo --no-wait $PWD/etc2/conf >out
 	expect_words 'new-common own' cat $m1/conf $m1/$variant
 }
 
@@ -136,25 +135,28 @@ doctor_names_links_into_the_mount_and_outdated_variants() {
 	expect_words 3 grep -c -e 'is older' -e 'is a link' said
 }
 
-log_show_and_blame_accept_adopted_paths_but_undo_refuses_them() {
+history_commands_accept_adopted_paths_unless_edits_are_at_stake() {
 	adopt_app_on_both_machines
 	TALLYCTL_STATE=$PWD/state1
 	echo 2 >etc1/app/a
-	$ctl publish etc1/app/ >out
+	$ctl publish --no-wait etc1/app/ >out
 	for command in log show blame; do
 		$ctl $command $m1/app/a >expected
 		$ctl $command $PWD/etc1/app/a | cmp - expected
 		env -C etc1/app/d $ctl $command ../a | cmp - expected
 		env -C etc1/app $ctl $command a | cmp - expected
 	done
-	# The refusals name the shared path.
+	$ctl undo --no-wait ./etc1/app >out
+	expect_file $m1/app/a 1
+	$ctl rollback --no-wait etc1/app/a -1 >out
+	expect_file $m1/app/a 2
+	# With unpublished edits, the refusals name the shared path.
+	echo 3 >etc1/app/a
 	before=$(revision)
 	expect_refusal 'pull .* --force' $ctl undo ./etc1/app
 	expect_failure 1 $m1/app env -C etc1/app $ctl rollback . 1
-	expect_failure 1 $m1/app env -C etc1/app $ctl undo
 	expect_failure 1 $m1/app env -C etc1 $ctl undo app/a
 	expect_output $before revision
-	echo 3 >etc1/app/a
 	$ctl diff etc1/app | grep '^[-+][0-9]' >changed
 	expect_words '-2 +3' cat changed
 }
@@ -166,8 +168,8 @@ concurrent_publishes_of_different_files_both_succeed() {
 	echo "[ \$1 = 1 ] && : >$PWD/gate || : <$PWD/gate" >hook
 	for i in $(seq 2 6); do
 		echo $i | tee etc1/app/a >etc2/app/b
-		on1 publish etc1/app >out1 &
-		on2 publish etc2/app >out2
+		on1 publish --no-wait etc1/app >out1 &
+		on2 publish --no-wait etc2/app >out2
 		wait $!
 		expect_words "$i $i" cat $m1/app/a $m1/app/b
 	done
@@ -190,7 +192,7 @@ save_snapshot_and_edit() {
 pause_publish_in_its_test() {
 	mkfifo gate
 	echo ": >$PWD/testing; timeout 120 cat $PWD/gate" >hook
-	(set +e; on1 publish etc1/app --force; echo status $?) >said 2>&1 &
+	(set +e; on1 publish --no-wait etc1/app --force; echo status $?) >said 2>&1 &
 	eventually test -e testing
 }
 

@@ -23,7 +23,7 @@ revert_skips_a_huge_file_and_keeps_only_100_backups() {
 revert_loads_only_the_last_good_files() {
 	install_good_conf_and_other --edits revert
 	echo untried >$copy/conf
-	ctl1 publish $copy >said
+	ctl1 publish --no-wait $copy >said
 	chmod o+w $m1/app/other
 	echo intruder >$copy/other
 	start_service --edits revert -- sh load

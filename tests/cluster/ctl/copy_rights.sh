@@ -49,7 +49,7 @@ publish_refuses_a_file_that_only_its_acl_protects() {
 	chmod 640 $m1/app
 	ctl1 pull $copy 2>said
 	echo new >$copy
-	ctl1 publish $copy >said
+	ctl1 publish --no-wait $copy >said
 }
 
 # .tallyfs-owners~ has a line "PATH UID:GID" for each file. A user creates names that look like such
@@ -76,10 +76,10 @@ former_owner_of_a_directory_gets_no_later_file() {
 	chown -R $user:$user $copy/home
 	ctl1 adopt $copy --name app >said
 	rm $copy/home/early
-	ctl1 publish $copy >said
+	ctl1 publish --no-wait $copy >said
 	rm $copy/home/late
 	chown 0:0 $copy/home
-	ctl1 publish $copy >said
+	ctl1 publish --no-wait $copy >said
 	echo secret | tee $m1/app/home/early >$m1/app/home/late
 	ctl1 pull $copy 2>said
 	expect_words '0 0' stat -c %u $copy/home/early $copy/home/late
@@ -96,12 +96,12 @@ former_owner_of_a_directory_keeps_no_acl_or_recorded_file() {
 	setfacl -m u:$user:rx,d:u:$user:r $copy/kept
 	TALLYCTL_STATE=$PWD/other ctl1 adopt etc/other --name app >said 2>&1
 	chown 0:0 etc/other/kept
-	TALLYCTL_STATE=$PWD/other ctl1 publish etc/other >said
+	TALLYCTL_STATE=$PWD/other ctl1 publish --no-wait etc/other >said
 	ctl1 pull $copy 2>said
 	rm -r $copy/gone
-	ctl1 publish $copy --yes >said
+	ctl1 publish --no-wait $copy --yes >said
 	mkdir $copy/gone
-	ctl1 publish $copy >said
+	ctl1 publish --no-wait $copy >said
 	touch $m1/app/gone/hook
 	ctl1 pull $copy 2>said
 	expect_output '' getfacl -ps $copy/kept
@@ -139,7 +139,7 @@ service_does_not_publish_a_new_reader_of_a_secret() {
 	expect_output root:root stored_owner app/home/key
 	expect_output $user:root stored_owner app/tls.key
 	# Root can still publish the change by hand.
-	ctl1 publish $copy >said
+	ctl1 publish --no-wait $copy >said
 	expect_output $user:root stored_owner app/home/gone
 }
 
@@ -155,13 +155,13 @@ old_record_counts_again_after_an_undo_and_is_not_rewritten() {
 	adopt_home_with_an_old_record /f
 	record=$(cat $m1/app/.tallyfs-owners~)
 	chown 0:$group $copy/home/f
-	ctl1 publish $copy >said
-	revision=$(sed -n 's/^revision //p' said)
+	ctl1 publish --no-wait $copy >said
+	revision=$(sed -n 's/^Revision \([0-9]*\).*/\1/p' said)
 	touch $copy/later
-	ctl1 publish $copy >said
+	ctl1 publish --no-wait $copy >said
 	ctl1 pull $copy 2>said
 	expect_output 0:$group stat -c %u:%g $copy/home/f
-	ctl1 undo $revision >said
+	ctl1 undo --no-wait $revision >said
 	ctl1 pull $copy 2>said
 	expect_output $user:$user stat -c %u:%g $copy/home/f
 	expect_file $m1/app/.tallyfs-owners~ "$record"
@@ -173,7 +173,7 @@ old_record_gives_the_former_owner_of_a_secret_no_later_file() {
 	adopt_home_with_an_old_record /f
 	chown 0:0 $copy/home/f
 	chmod 600 $copy/home/f
-	ctl1 publish $copy >said
+	ctl1 publish --no-wait $copy >said
 	(umask 077 && echo secret >$m1/new)
 	ln -f $m1/new $m1/app/home/f
 	ctl1 pull $copy 2>said
@@ -184,7 +184,7 @@ old_record_gives_the_former_owner_of_a_secret_no_later_file() {
 old_record_gives_the_former_owner_of_a_directory_no_later_file() {
 	adopt_home_with_an_old_record /f /deleted
 	chown 0:0 $copy/home
-	ctl1 publish $copy >said
+	ctl1 publish --no-wait $copy >said
 	echo secret >$m1/app/home/deleted
 	ctl1 pull $copy 2>said
 	expect_words "0 $user" stat -c %u $copy/home/deleted $copy/home/f

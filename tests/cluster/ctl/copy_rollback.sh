@@ -65,10 +65,10 @@ publish_before_the_first_pull_is_loaded_and_verified() {
 	echo good >$m1/app
 	echo bad >$copy
 	expect_pull_fails --verify "! grep bad $copy"
-	ctl1 publish $copy --force >said
+	ctl1 publish --no-wait $copy --force >said
 	expect_pull_fails --verify "! grep bad $copy"
 	echo better >$copy
-	ctl1 publish $copy >said
+	ctl1 publish --no-wait $copy >said
 	pull -- cp $copy loaded
 	expect_file loaded better
 }
@@ -131,7 +131,7 @@ harmful_edit_is_removed_despite_large_files_and_signals() {
 edit_made_before_a_rollback_does_not_conflict_with_its_predecessor() {
 	install_good_conf_and_other
 	echo first | tee $copy/conf >$copy/other
-	quietly ctl1 publish $copy
+	quietly ctl1 publish --no-wait $copy
 	echo "grep second $copy/conf || { echo second >>$copy/conf; kill \$PPID; sleep 30; }" >edit
 	expect_pull_fails -- sh edit
 	expect_words 'first second good' cat $copy/conf $copy/other
@@ -220,7 +220,7 @@ wait_and_status_name_an_enabled_unit_that_has_loaded_nothing() {
 	start_service --reload app
 	eventually grep -qs installed log
 	echo second >new/f
-	quietly ctl1 publish new app --wait --timeout 60s
+	quietly ctl1 publish new --to app --wait --timeout 60s
 	expect_said 'the unit app is not running'
 	quietly ctl1 status
 	expect_said 'the unit app is not running'
@@ -286,7 +286,7 @@ publish_that_revives_a_failed_unit_succeeds() {
 	echo failed >ActiveState
 	eventually eval "ctl1 status | grep -q 'the unit app has failed'"
 	echo second >new/f
-	quietly ctl1 publish new app --wait --timeout 60s
+	quietly ctl1 publish new --to app --wait --timeout 60s
 	quietly ctl1 status
 }
 

@@ -105,7 +105,7 @@ only_a_person_publishes_over_a_rollback() {
 	echo 2 >$copy
 	eventually eval 'grep -q "held back by a conflict" log || file_is $m1/app 2'
 	expect_file $m1/app bad
-	ctl1 publish $copy >said
+	ctl1 publish --no-wait $copy >said
 	eventually file_is $m1/app 2
 }
 
@@ -135,7 +135,7 @@ publish_right_after_adopt_rolling_is_rolled_out() {
 	start_service --verify "! grep bad $copy/f"
 	eventually grep -qs installed log
 	ctl1 adopt $copy --rolling >said 2>&1
-	ctl1 publish new app >said
+	ctl1 publish --no-wait new --to app >said
 	eventually grep -q 'the rollout is paused' log
 }
 
@@ -146,7 +146,7 @@ paused_rollout_does_not_hold_back_the_rollback_of_confirm() {
 	echo 2 >new/f
 	start_service --rolling yes --verify "! test -e $PWD/fail"
 	eventually grep -qs installed log
-	ctl1 publish new app --confirm 1h --wait >said
+	ctl1 publish new --to app --confirm 1h --wait >said
 	touch fail
 	ctl1 lease revoke "$(ctl1 lease list | grep -Eo '[0-9a-f]{16}')" >said
 	eventually grep -q 'the rollout is paused' log

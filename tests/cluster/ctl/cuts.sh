@@ -53,10 +53,10 @@ compact_with_a_path_refuses_bad_requests() {
 	expect_refusal 'needs root' setpriv --reuid $user --regid $group --clear-groups \
 		./tallyctl --endpoints ./${d1##*/} compact now app/env
 	echo three >site/env
-	quietly ctl publish site app --confirm 1h
+	quietly ctl publish site --to app --confirm 1h
 	expect_refusal 'unconfirmed publish of app needs' ctl compact now app/env
 	expect_file $m1/app/env@$leaked hunter2
-	quietly ctl publish confirm $(revision)
+	quietly ctl confirm $(revision)
 	erase app/env
 }
 

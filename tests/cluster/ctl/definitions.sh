@@ -153,11 +153,11 @@ replacement_gets_the_copies_and_variants_of_the_dead_member() {
 	expect_failure 1 'has not replaced c' set_up d join $(token) --replace c --like typo
 	cp -a a/shared/app pending
 	touch pending/new
-	quietly on a publish pending app --confirm 10m
-	revision=$(sed -n 's/^revision //p' said)
+	quietly on a publish pending --to app --confirm 10m
+	revision=$(sed -n 's/^Revision \([0-9]*\).*/\1/p' said)
 	expect_failure 1 confirm join_again d --replace c --yes
 	eventually reports app d missing
-	quietly on a publish confirm $revision
+	quietly on a confirm $revision
 	quietly join_again d --replace c --yes --json
 	expect_said '"copies": *\[{"name": *"app", *"adopted": *true}\]'
 	expect_file d/etc/app.loaded special

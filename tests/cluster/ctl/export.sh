@@ -30,7 +30,7 @@ commits_are() {
 a_commit_has_the_author_time_message_and_revision_of_its_save() {
 	mkdir -m 777 site
 	echo 1 >site/f
-	publish site app -m 'the first one'
+	publish site --to app -m 'the first one'
 	first=$(revision)
 	chmod 777 $m1/app
 	(cd $m2/app && echo 2 | setpriv --reuid 4711 dd of=g conv=fsync status=none)
@@ -65,7 +65,7 @@ a_later_export_from_another_member_repeats_the_commits() {
 a_save_that_is_still_being_written_does_not_change_earlier_commits() {
 	mkdir site
 	echo 1 >site/f
-	publish site app
+	publish site --to app
 	# Each name is new, so only a pause can end the save.
 	(while [ ! -e stop ]; do i=$((${i:-0} + 1)); save 1 $m1/app/$i; done) &
 	trap 'touch stop; wait' EXIT
@@ -89,7 +89,7 @@ odd_names_and_large_files_arrive_unchanged() {
 	head -c 9000000 /dev/urandom >site/large
 	ln -s "$(printf 'no\nwhere')" site/link
 	chmod 700 site/-n
-	publish site app
+	publish site --to app
 	import app repository
 	diff -r --no-dereference -x .git site repository
 	(cd repository && find . -name .git -prune -o -type f -perm -100 -print) | output_is ./-n
@@ -104,7 +104,7 @@ odd_names_and_large_files_arrive_unchanged() {
 renames_links_and_changes_of_type_give_the_right_trees() {
 	mkdir -p site/d
 	echo 1 >site/d/f
-	publish site app
+	publish site --to app
 	mv $m1/app/d $m1/app/e
 	ln $m2/app/e/f $m2/app/link
 	save 2 $m1/app/link
@@ -112,10 +112,10 @@ renames_links_and_changes_of_type_give_the_right_trees() {
 	chmod +x $m1/outside/f
 	mkdir -p other/link
 	echo 3 >other/link/f
-	publish other app
+	publish other --to app
 	rm -r other/link
 	ln -s nowhere other/link
-	publish other app
+	publish other --to app
 	import app repository
 	commits_are repository 'A d/f' 'D d/f A e/f' 'A link' 'M e/f M link' 'D e/f' 'M link' \
 		'D link A link/f' 'A link D link/f'
@@ -137,10 +137,10 @@ files_that_git_cannot_hold_are_left_out_and_named() {
 after_a_compaction_the_first_commit_is_the_oldest_tree() {
 	mkdir site
 	for name in stays changes goes; do echo secret >site/$name; done
-	publish site app
+	publish site --to app
 	for name in stays changes goes; do echo 1 >site/$name; done
 	touch -d @1700000000 site/*
-	publish site app
+	publish site --to app
 	oldest=$(revision)
 	save 2 $m1/app/changes
 	mv $m2/app/goes $m2/app/comes
@@ -155,9 +155,9 @@ a_cut_file_enters_with_its_oldest_version_and_is_named() {
 	mkdir site
 	echo 1 >site/conf
 	echo secret | tee site/env >site/gone
-	publish site app
+	publish site --to app
 	echo 2 >site/conf
-	publish site app
+	publish site --to app
 	save fixed $m2/app/env
 	fixed=$(sed -n 's/^revision: //p' $m2/@status)
 	rm $m1/app/gone
@@ -173,9 +173,9 @@ a_cut_file_enters_with_its_oldest_version_and_is_named() {
 git_rejects_a_stream_that_is_incomplete() {
 	mkdir site
 	head -c 1000000 /dev/urandom >site/f
-	publish site app
+	publish site --to app
 	echo 1 >site/f
-	publish site app
+	publish site --to app
 	import app repository
 	git init -q -b main short
 	head -n -1 stream >truncated
@@ -198,7 +198,7 @@ a_history_of_many_pages_is_exported_in_order() {
 	mkdir site
 	for round in 1 2; do
 		for name in $(seq -f %0250.0f 3000); do echo $round >site/$name; done
-		publish site app -m "round $round $(printf %0150d 0)"
+		publish site --to app -m "round $round $(printf %0150d 0)"
 	done
 	import app repository
 	git -C repository log --format='%<(9,trunc)%s' --shortstat | output_is \

@@ -64,14 +64,14 @@ def preview_and_write(command, arguments, changed=True):
 os.environ["TALLYCTL_STATE"] = os.path.abspath("state")
 os.mkdir("src", 0o700)
 Path("src/a").write_text("1")
-first = preview_and_write("publish", "src app")
-preview_and_write("publish", "src app --wait", False)
+first = preview_and_write("publish", "src --to app")
+preview_and_write("publish", "src --to app --wait", False)
 Path("src/b").write_text("2")
-second = write("publish", "src app --confirm 1h")["revision"]
+second = write("publish", "src --to app --confirm 1h")["revision"]
 for reader in "status", "status --raw", "status --health", "status --hash", "member list", \
         "log app", "blame app/a", "get app/a", "locks", "lease list":
     ask(reader)
-write("publish confirm", second)
+write("confirm", second)
 preview_and_write("rollback", f"app {first}")
 preview_and_write("rollback", f"app {first}", False)
 preview_and_write("undo", "app --wait -m why")

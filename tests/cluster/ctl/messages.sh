@@ -5,7 +5,7 @@
 change() {
 	mkdir -p tree
 	echo line >>tree/f
-	ctl1 publish tree "$@" >/dev/null
+	ctl1 publish tree --to "$@" >/dev/null
 }
 
 # messages COMMAND...: prints the distinct messages in the JSON of a log.
@@ -48,10 +48,10 @@ publish_inside_and_next_to_the_mirrored_path() {
 	cp -a "$m1/top" top
 	chmod 751 top
 	echo >top/private
-	ctl1 publish top top -m hidden >/dev/null
+	ctl1 publish top --to top -m hidden >/dev/null
 }
 
-is_watched() { ctl1 publish tree app --wait | grep -q '^1 of 1 on-change'; }
+is_watched() { ctl1 publish tree --to app --verbose | grep -q '^1 of 1 on-change'; }
 
 undo_and_rollback_wait_for_reloads_and_show_who_is_late() {
 	change app
@@ -59,10 +59,10 @@ undo_and_rollback_wait_for_reloads_and_show_who_is_late() {
 	$ctl on-change "$m1/app" -- test ! -e "$PWD/broken" >watched 2>&1 &
 	trap 'kill $!' EXIT
 	eventually is_watched
-	TERM=xterm script -qec "$ctl --endpoints $d1 undo app --wait" shown </dev/null >/dev/null
+	TERM=xterm script -qec "$ctl --endpoints $d1 undo app" shown </dev/null >/dev/null
 	grep -q 'waiting for n1' shown
-	grep -q '1 of 1 on-change' shown
+	grep -q 'is loaded on n1' shown
 	: >broken
-	expect_failure 1 '0 of 1 on-change' ctl1 rollback app 3 --wait
-	expect_failure 1 '"handled":0' ctl1 undo app --wait --json
+	expect_failure 4 '0 of 1 on-change' ctl1 rollback app 3 --verbose
+	expect_failure 4 '"handled":0' ctl1 undo app --json
 }

@@ -35,10 +35,10 @@ copy_device_number() {
 assert_deleted_paths_resolve() {
 	revision=$(tallyctl put web/gone 1 --endpoints $m1 | cut -d' ' -f2)
 	rm $m1/web/gone
-	tallyctl rollback $PWD/dangling $revision | tail -1 | output_is "path $m1/web/gone"
+	tallyctl rollback $PWD/dangling $revision --verbose --no-wait | tail -1 | output_is "path $m1/web/gone"
 	cd $m1/web/conf
 	rm -r ../conf
-	tallyctl rollback . $revision | tail -1 | output_is "path $m1/web/conf"
+	tallyctl rollback . $revision --verbose --no-wait | tail -1 | output_is "path $m1/web/conf"
 	expect_output a ls $m1/web/conf
 }
 
@@ -100,7 +100,7 @@ a_relative_path_can_lead_into_a_mount() {
 	mount=$(basename $m1)
 	mkdir new
 	echo 1 >new/f
-	tallyctl publish new $mount/site >/dev/null
+	tallyctl publish new --to $mount/site >/dev/null
 	expect_output site ls $m1
 	expect_output site/f keys_under $mount/site/f
 	expect_output 1 tallyctl get ./$mount/site/f

@@ -34,8 +34,8 @@ commands_suggested_by_usage_errors_work() {
 	remedy 'see ' '\)' | grep -c '^usage: tallyfs' | output_is 1
 
 	mkdir -p src/.git
-	fails ctl1 publish src t --exclude .git/
-	remedy 'write ' '' 's/^/tallyctl publish src t /' >out
+	fails ctl1 publish src --to t --exclude .git/
+	remedy 'write ' '' 's/^/tallyctl publish src --to t /' >out
 	expect_output '' ls -A $m1/t
 }
 
@@ -48,22 +48,22 @@ commands_suggested_by_undo_and_publish_work() {
 	fails ctl1 undo $second
 	remedy '`' | grep -cx +3 | output_is 1
 	fails ctl1 undo 0s
-	remedy '`' '`' s/PATH/f/ | grep -c 'nothing to change' | output_is 1
+	remedy '`' '`' s/PATH/f/ | grep -c 'Nothing to change' | output_is 1
 
 	mkdir src
-	publish_unconfirmed() { touch src/$1; ctl1 publish src t --confirm 1h >said; }
+	publish_unconfirmed() { touch src/$1; ctl1 publish src --to t --confirm 1h >said; }
 	publish_unconfirmed a
 	remedy 'you run: ' >out
 	publish_unconfirmed b
-	fails ctl1 publish src t/x
+	fails ctl1 publish src --to t/x
 	remedy 'keep it with `' >out
 	publish_unconfirmed c
-	undone=$(proposed 'publish confirm ' '\b')
-	fails ctl1 publish src t/x
+	undone=$(proposed 'confirm ' '\b')
+	fails ctl1 publish src --to t/x
 	remedy 'undo it with `' >out
 	ls $m1/t | output_is a b
 	expect_output 'found 0 leases' ctl1 lease list
-	fails ctl1 publish confirm $undone
+	fails ctl1 confirm $undone
 	remedy '`' | grep -c 'root deleted t/c rolled back: publish --confirm was cancelled$' |
 		output_is 1
 }
@@ -105,7 +105,7 @@ commands_suggested_for_private_and_hidden_files_work() {
 	mkdir m
 	tallyfs a.data m
 	at=a.data
-	remedy 'and use ' '' 's|DIR PATH|away /|' >out
+	remedy 'and use ' '' 's|DIR|away|' >out
 	expect_output hidden cat m/f
 }
 
@@ -243,6 +243,7 @@ suggested_commands_reach_their_own_cluster_from_another_mount() {
 
 	fails other undo
 	expect_output 2 cat m/f
+	sed -i 's/tallyctl undo/& --verbose/' said
 	paste_in $m1 'run: ' >out
 	expect_output 1 cat m/f
 	mv out said
@@ -250,11 +251,11 @@ suggested_commands_reach_their_own_cluster_from_another_mount() {
 	expect_output 2 cat m/f
 
 	touch src/a
-	other publish src t --confirm 1h >said
+	other publish src --to t --confirm 1h >said
 	paste_in $m1 'you run: ' >out
 	touch src/b
-	other publish src t --confirm 1h >out
-	fails other publish src t/x
+	other publish src --to t --confirm 1h >out
+	fails other publish src --to t/x
 	paste_in $m1 'undo it with `' >out
 	expect_output a ls m/t
 	expect_output c cat $m1/f

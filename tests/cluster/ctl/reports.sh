@@ -5,7 +5,7 @@
 trap '[ $? = 0 ] || cat log >&2 || :; kill $pids 2>/dev/null || :; wait' EXIT
 mkdir -p new/sub
 echo 1 >new/f
-ctl1 publish new app >out
+ctl1 publish --no-wait new --to app >out
 
 in_background() { "$@" >>log 2>&1 & pids="$pids $!"; }
 daemon_pid() { cut -d' ' -f1 $1/lock; }
@@ -29,7 +29,7 @@ watchers_ok() {
 # shellcheck disable=SC2048,SC2120
 publish_and_wait() {
 	status=0
-	ctl1 publish ${*:-new app} --wait --timeout 60s >out 2>err || status=$?
+	ctl1 publish ${*:-new --to app} --wait --verbose --timeout 60s >out 2>err || status=$?
 	echo "exit $status:" $(grep -o '.* on-change' out)
 }
 
@@ -42,10 +42,10 @@ a_failed_test_on_a_second_level_mirror_is_reported_everywhere() {
 	eventually watchers_ok 2
 
 	printf 'secret\033\n' >new/f
-	expect_output 'exit 1: 1 of 2 on-change' publish_and_wait
+	expect_output 'exit 4: 1 of 2 on-change' publish_and_wait
 	problems err | output_is 'tallyctl: n4: app: failed: the test failed with status 1: secret?'
 	cmp new/f loaded
-	expect_output 'exit 1: 1 of 2 on-change' publish_and_wait
+	expect_output 'exit 4: 1 of 2 on-change' publish_and_wait
 	for command in 'ctl1 status' 'ctl4 status' 'ctl1 doctor' 'ctl4 doctor'; do
 		$command | grep -c 'n4: app: failed.*secret?' | output_is 1
 	done
@@ -77,7 +77,7 @@ publish_wait_counts_a_killed_on_change_only_if_its_path_changed() {
 	expect_output 'exit 0: 1 of 1 on-change' publish_and_wait
 	assert_no_problems
 	echo 1 >new/sub/g
-	expect_output 'exit 3: 1 of 2 on-change' publish_and_wait
+	expect_output 'exit 4: 1 of 2 on-change' publish_and_wait
 	problems err | cut -d: -f1-4 | output_is 'tallyctl: n1: app/sub: stopped'
 
 	start_on_change $d1 $m1/app/sub -- true
@@ -112,12 +112,12 @@ publish_wait_reports_edits_conflicts_and_failed_tests_of_copies() {
 	expect_output 'exit 0: 2 of 2 on-change' publish_and_wait
 	problems err | cut -d: -f1,4 | output_is 'tallyctl: drift'
 	echo 3 >new/f
-	expect_output 'exit 1: 1 of 2 on-change' publish_and_wait
+	expect_output 'exit 4: 1 of 2 on-change' publish_and_wait
 	problems err | cut -d: -f1,4 | output_is 'tallyctl: conflict'
 
 	echo 2 >b/f
 	echo broken >a/f
-	expect_output 'exit 1: 1 of 2 on-change' publish_and_wait $PWD/a
+	expect_output 'exit 4: 1 of 2 on-change' publish_and_wait $PWD/a
 	expect_output 1 grep -c 'n1: .*failed.*broken' err
 }
 
@@ -154,7 +154,7 @@ status_and_doctor_notice_a_member_that_has_just_stopped() {
 status_says_that_a_rollback_without_a_quorum_is_overdue() {
 	mkdir unconfirmed
 	echo 1 >unconfirmed/f
-	ctl1 publish unconfirmed app --confirm 10s >out 2>&1
+	ctl1 publish --no-wait unconfirmed --to app --confirm 10s >out 2>&1
 	kill -STOP $(daemon_pid $d2)
 	eventually eval "ctl1 status 2>&1 | grep -q 'has been due since'"
 	kill -CONT $(daemon_pid $d2)
@@ -213,7 +213,7 @@ a_background_child_can_still_print_after_on_change_exits() {
 
 publish_wait_reports_a_member_that_was_down_before_a_restart() {
 	echo 2 >new/f
-	expect_output 'exit 3: 0 of 0 on-change' publish_and_wait
+	expect_output 'exit 4: 0 of 0 on-change' publish_and_wait
 	assert_no_problems
 	expect_output 1 grep -c 'silent: n3' err
 }
@@ -239,14 +239,14 @@ publish_wait_finds_a_watcher_that_its_node_has_not_read_yet() {
 	start_on_change $d2 $m2/app -- false
 	eventually grep -qs watching log
 	echo 2 >new/f
-	expect_output 'exit 1: 0 of 1 on-change' publish_and_wait
+	expect_output 'exit 4: 0 of 1 on-change' publish_and_wait
 }
 
 # The stream never pauses for a second, so a copy that lets publishes settle would load nothing.
 a_copy_installs_a_publish_immediately_but_paces_a_stream() {
 	publish_until_loaded_twice() {
 		echo >>new/f
-		ctl1 publish new app >out
+		ctl1 publish --no-wait new --to app >out
 		[ $(wc -l <loads) -ge 2 ]
 	}
 	chmod 755 .

@@ -23,8 +23,8 @@ refusals_of_tallyctl_point_to_adopt() {
 	mkdir -p tree/@copies
 	echo evil >tree/@copies/app
 	for command in 'put @copies/app evil' 'del @copies/app' 'del --recursive @copies' \
-		'publish tree/@copies @copies' 'publish tree/@copies @copies --exclude x' \
-		'publish tree /' 'publish tree / --confirm 1m' 'rollback @copies 3' \
+		'publish tree/@copies --to @copies' 'publish tree/@copies --to @copies --exclude x' \
+		'publish tree --to /' 'publish tree --to / --confirm 1m' 'rollback @copies 3' \
 		'rollback @copies/app 3' 'undo 4' 'undo @copies/app'; do
 		expect_failure 1 'use tallyctl adopt' ctl1 $command
 	done
@@ -45,9 +45,9 @@ commands_on_everything_skip_definitions() {
 	ctl1 rollback / 3 >out
 	mkdir tree
 	echo 1 >tree/new
-	ctl1 publish tree / --confirm 1s >out
+	ctl1 publish tree --to / --confirm 1s >out
 	eventually test -e $m1/app/conf
-	ctl1 publish tree / >out
+	ctl1 publish tree --to / >out
 	rm -r $m1/new
 	assert_unchanged
 }
@@ -80,7 +80,7 @@ a_listed_member_without_the_copy_is_missing() {
 	expect_output 'tallyfs_sync_problems 0' grep '^tallyfs_sync_problems' $m1/@metrics
 	mkdir tree
 	echo 1 >tree/f
-	expect_failure 3 'n2: app: missing' ctl1 publish tree app --wait --timeout 1h
+	expect_failure 4 'n2: app: missing' ctl1 publish tree --to app --wait --timeout 1h
 }
 
 a_limited_mirror_gets_only_its_own_definitions() {

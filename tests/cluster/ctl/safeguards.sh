@@ -7,7 +7,7 @@ publish_three_versions() {
 	mkdir src
 	for version in 1 2 3; do
 		echo $version | tee src/f >src/g
-		ctl1 publish src t >said
+		ctl1 publish src --to t >said
 	done
 }
 
@@ -32,7 +32,7 @@ rollback_with_a_negative_number_counts_versions_back() {
 publish_with_mtime() {
 	echo x | tee -a src/* >said
 	touch -d @$1 src/*
-	ctl1 publish src t $2 >said
+	ctl1 publish src --to t $2 >said
 }
 
 # expect_mtime SECONDS|now: checks all three files. Only a current time has ten digits.

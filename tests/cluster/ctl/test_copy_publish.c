@@ -41,7 +41,7 @@ static void publish_and_undo_on_a_node_with_a_variant_change_only_the_variant(vo
 	SCRIPT_OF_THIS_TEST(cluster_up(2, OPTIONS));
 }
 
-static void log_show_and_blame_accept_adopted_paths_but_undo_refuses_them(void **state)
+static void history_commands_accept_adopted_paths_unless_edits_are_at_stake(void **state)
 {
 	(void)state;
 	SCRIPT_OF_THIS_TEST(cluster_up(2, OPTIONS));
@@ -95,7 +95,7 @@ int main(void)
 		TEST(publish_overwrites_a_change_of_another_machine_only_with_force),
 		TEST(publish_and_undo_on_a_node_with_a_variant_change_only_the_variant),
 		TEST(doctor_names_links_into_the_mount_and_outdated_variants),
-		TEST(log_show_and_blame_accept_adopted_paths_but_undo_refuses_them),
+		TEST(history_commands_accept_adopted_paths_unless_edits_are_at_stake),
 		TEST(concurrent_publishes_of_different_files_both_succeed),
 		TEST(publish_sends_nothing_if_the_cluster_is_restored_during_its_test),
 		TEST(service_publishes_no_edit_from_before_a_restore),

@@ -98,7 +98,7 @@ static void error_messages_hide_control_characters(void **state)
 	assert_int_equal(mkdir(path("%s/tree", c->dir), 0755), 0);
 	assert_int_equal(file_write(path("%s/tree/f\n" CONTROLS "@1", c->dir), "a reserved name"),
 			 0);
-	assert_terminal_shows(c, path("publish %s/tree to", c->dir), "f??[m??m?m?z");
+	assert_terminal_shows(c, path("publish %s/tree --to to", c->dir), "f??[m??m?m?z");
 }
 
 int main(void)

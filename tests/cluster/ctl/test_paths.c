@@ -52,16 +52,17 @@ static void a_relative_path_can_lead_into_a_mount(void **state)
 	c = cluster_up(1, MOUNT_OPTIONS);
 	SCRIPT_OF_THIS_TEST(c);
 	/* Somebody else's link in the working directory does not redirect a key. */
-	assert_prints("ln -s $m1/site link; echo 2 >new/f; tallyctl publish new link >/dev/null; "
-		      "cat $m1/site/f "
-		      "$m1/link/f",
-		      "1\n2\n");
-	assert_fails("tallyctl publish new $(basename $m1)", 1, "give the full path");
+	assert_prints(
+		"ln -s $m1/site link; echo 2 >new/f; tallyctl publish new --to link >/dev/null; "
+		"cat $m1/site/f "
+		"$m1/link/f",
+		"1\n2\n");
+	assert_fails("tallyctl publish new --to $(basename $m1)", 1, "give the full path");
 	/* A bare KEY stays a key, and a PATH that could be one is not written to. */
 	assert_prints("m=$(basename $m1); tallyctl put $m/k 3 >/dev/null; cat $m1/$m/k; tallyctl "
 		      "get $m/k",
 		      "33");
-	assert_fails("tallyctl publish new $(basename $m1)/site", 1, "give the full path");
+	assert_fails("tallyctl publish new --to $(basename $m1)/site", 1, "give the full path");
 	assert_prints("tallyctl put site@2026-11-22 4 >/dev/null; cat $m1/site/f", "1\n");
 }
 

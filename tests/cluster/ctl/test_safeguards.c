@@ -34,20 +34,22 @@ static void destructive_commands_ask_on_a_terminal_and_print_how_to_undo(void **
 {
 	(void)state;
 	c = cluster_up(1, "timeout=30s");
-	script_says(c, "mkdir a empty; echo 1 >a/f; echo 1 >a/g; ctl1 publish a t; rm a/g", NULL);
+	script_says(c, "mkdir a empty; echo 1 >a/f; echo 1 >a/g; ctl1 publish a --to t; rm a/g",
+		    NULL);
 	assert_on_terminal("backup -", NO_PROMPT, USAGE_ERROR, "standard output is a terminal");
 	assert_on_terminal("snapshot status -", NO_PROMPT, USAGE_ERROR,
 			   "standard input is a terminal");
 	assert_on_terminal("rollback t 1", "\n", REFUSED, "would delete t/g");
-	assert_on_terminal(path("publish %s/empty /", c->dir), "n\n", REFUSED, "would delete t/f");
-	assert_on_terminal(path("publish %s/empty t", c->dir), CTRL_D, REFUSED,
+	assert_on_terminal(path("publish %s/empty --to /", c->dir), "n\n", REFUSED,
+			   "would delete t/f");
+	assert_on_terminal(path("publish %s/empty --to t", c->dir), CTRL_D, REFUSED,
 			   "nothing has changed");
 	assert_on_terminal("del t/ --recursive", "yesterday\n", REFUSED, "2 file(s) below");
 	assert_on_terminal("undo /", "n\n", REFUSED, "deletes the directory");
 	assert_on_terminal("compact 0s", "n\n", REFUSED, "before revision 2 of 2");
 	assert_on_terminal("compact 2 --dry-run", NO_PROMPT, DONE, "would erase");
 	assert_on_terminal("rollback t 1 --dry-run", NO_PROMPT, DONE, "nothing has changed");
-	assert_on_terminal(path("publish %s/a t --dry-run", c->dir), NO_PROMPT, DONE,
+	assert_on_terminal(path("publish %s/a --to t --dry-run", c->dir), NO_PROMPT, DONE,
 			   "nothing has changed");
 	assert_on_terminal("compact 9", NO_PROMPT, REFUSED, "does not exist yet");
 	assert_on_terminal("member remove n1", "n\n", REFUSED, "Remove n1?");
@@ -61,7 +63,7 @@ static void destructive_commands_ask_on_a_terminal_and_print_how_to_undo(void **
 	assert_on_terminal("del t --recursive --yes", NO_PROMPT, DONE,
 			   "to undo this: tallyctl undo 5");
 	script_says(c, "ctl1 undo 5 >out; ls $m1/t", "f\ng\n");
-	assert_on_terminal(path("publish %s/a t", c->dir), NO_PROMPT, DONE,
+	assert_on_terminal(path("publish %s/a --to t", c->dir), NO_PROMPT, DONE,
 			   "to undo this: tallyctl undo 7");
 	assert_on_terminal("put k v", NO_PROMPT, DONE, "to undo this: tallyctl undo 8");
 	assert_on_terminal("compact 2 </dev/null", NO_PROMPT, DONE, "compacted");

@@ -123,12 +123,12 @@ static void status_shows_a_pending_rollback_on_another_member(void **state)
 	cluster_require();
 	struct cluster *c = cluster_new(2, "timeout=30s");
 	cluster_start(c);
-	script_says(c, "mkdir a; ctl1 publish a 'fire wall' --confirm 1h; ls $m2", NULL);
+	script_says(c, "mkdir a; ctl1 publish a --to 'fire wall' --confirm 1h; ls $m2", NULL);
 	script_says(c, "until ctl2 status; do sleep 0.1; done", NULL);
 	script_says(c, "ctl2 status | grep -c '^fire wall: revision 2 .* at 2.*Z.$'", "1\n");
 	script_says(c, "ctl2 status --json | grep -c 'fire wall\",.revision.:2,.deadline.:.2'",
 		    "1\n");
-	script_says(c, "ctl1 publish confirm 2 >said; ctl1 status | sed -n /confirm/p", "");
+	script_says(c, "ctl1 confirm 2 >said; ctl1 status | sed -n /confirm/p", "");
 }
 
 static void the_verdict_is_down_if_no_node_answers(void **state)

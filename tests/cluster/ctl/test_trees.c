@@ -84,10 +84,9 @@ static void publish_copies_a_tree_exactly_and_rollback_restores_it(void **state)
 	(void)state;
 	c = cluster_up(1, MOUNT_OPTIONS);
 	assert_prints("create_tree_a_and_edited_copy_b", "");
-	assert_prints("ctl1 publish a etc/t; assert_same_tree -t a/ $m1/etc/t",
-		      "revision 2\n13 added, 0 changed, 0 deleted\npath etc/t\n");
-	assert_prints("touch a/same; ctl1 publish a/ etc/t/",
-		      "revision 2\nnothing to change\npath etc/t\n");
+	assert_prints("ctl1 publish a --to etc/t; assert_same_tree -t a/ $m1/etc/t",
+		      "13 added, 0 changed, 0 deleted\nRevision 2 is saved.\n");
+	assert_prints("touch a/same; ctl1 publish a/ --to etc/t/", "Nothing to change.\n");
 	static const char changes[] = "changed etc/t/conf (content, mode 0644 -> 0600)\n"
 				      "changed etc/t/dir (type)\n"
 				      "deleted etc/t/dir/sub\n"
@@ -97,9 +96,10 @@ static void publish_copies_a_tree_exactly_and_rollback_restores_it(void **state)
 				      "changed etc/t/large (content)\n"
 				      "changed etc/t/link (content)\n"
 				      "changed etc/t/medium (content)\n";
-	assert_prints("ctl1 publish b etc/t --exclude .git --dry-run", changes);
+	assert_prints("ctl1 publish b --to etc/t --exclude .git --dry-run", changes);
 	assert_prints(
-		"ls -i $m1/etc/t/medium > inode; ctl1 publish b etc/t --exclude '.g*' --output "
+		"ls -i $m1/etc/t/medium > inode; ctl1 publish b --to etc/t --exclude '.g*' "
+		"--output "
 		"json | cut -d, -f1-8; rmdir b/.git",
 		"{\"changed\":true,\"path\":\"etc/t\",\"revision\":3,\"added\":0,\"modified\":7,"
 		"\"deleted\":2,\"skipped\":0,\"confirm_seconds\":0\n");
@@ -114,7 +114,7 @@ static void publish_copies_a_tree_exactly_and_rollback_restores_it(void **state)
 		"[{\"what\":\"added\",\"key\":\"etc/t/dir/sub/x\",\"differs\":[],\"old\":null,"
 		"\"new\":{\"type\":\"file\",\"mode\":\"0644\",\"uid\":0,\"gid\":0,\"size\":2}}]\n");
 	assert_prints("echo > $m1/etc/t/added; ctl1 rollback / 2; ctl1 diff 2",
-		      "revision 5\n2 added, 7 changed, 1 deleted\npath /\n");
+		      "2 added, 7 changed, 1 deleted\nRevision 5 is saved.\n");
 	eventually("test -p $m1/etc/t/fifo");
 	/* The unchanged file was written only once. The tree survives compaction and a crash. */
 	assert_prints("ctl1 log --all etc/t/same | cut -c1; ctl1 compact 5 >/dev/null", "2\n");
@@ -129,13 +129,14 @@ static void publish_chown_and_chmod_behave_like_rsync(void **state)
 	(void)state;
 	c = cluster_up(1, MOUNT_OPTIONS);
 	SCRIPT_OF_THIS_TEST(c);
-	assert_fails("ctl1 publish a t --chown no-such-user", 2, "--chown: found no user");
-	assert_fails("ctl1 publish a t --chown 0:no-such-group", 2, "--chown: found no group");
-	assert_fails("ctl1 publish a t --chown 4294967295", 2, "too large");
-	assert_fails("ctl1 publish a t --chown ''", 2, "write USER, USER:GROUP or :GROUP");
-	assert_fails("ctl1 publish a t --chmod D755,F888", 2, "--chmod: malformed mode \"F888\"");
-	assert_fails("ctl1 publish a t --chmod 17777", 2, "malformed mode");
-	assert_fails("ctl1 publish a t --chmod u+r,", 2, "malformed mode");
+	assert_fails("ctl1 publish a --to t --chown no-such-user", 2, "--chown: found no user");
+	assert_fails("ctl1 publish a --to t --chown 0:no-such-group", 2, "--chown: found no group");
+	assert_fails("ctl1 publish a --to t --chown 4294967295", 2, "too large");
+	assert_fails("ctl1 publish a --to t --chown ''", 2, "write USER, USER:GROUP or :GROUP");
+	assert_fails("ctl1 publish a --to t --chmod D755,F888", 2,
+		     "--chmod: malformed mode \"F888\"");
+	assert_fails("ctl1 publish a --to t --chmod 17777", 2, "malformed mode");
+	assert_fails("ctl1 publish a --to t --chmod u+r,", 2, "malformed mode");
 	assert_fails("ctl1 rollback t1 2 --chown 0", 2, "usage");
 }
 
@@ -144,21 +145,21 @@ static void publish_warns_if_an_owner_changes_without_chown(void **state)
 	(void)state;
 	c = cluster_up(1, MOUNT_OPTIONS);
 	assert_prints("create_tree_a_owned_by_4711", "");
-	assert_prints("ctl1 publish a new >/dev/null; ctl1 publish a new --chown 0:0",
-		      "revision 3\n0 added, 8 changed, 0 deleted\npath new\n");
-	assert_prints("ctl1 publish a new --chown 0:0 --chmod Fo+r --dry-run | grep new/x",
+	assert_prints("ctl1 publish a --to new >/dev/null; ctl1 publish a --to new --chown 0:0",
+		      "0 added, 8 changed, 0 deleted\nRevision 3 is saved.\n");
+	assert_prints("ctl1 publish a --to new --chown 0:0 --chmod Fo+r --dry-run | grep new/x",
 		      "changed new/x (mode 0750 -> 0754)\n");
 	assert_warns(
-		"ctl1 publish a new --dry-run >out",
+		"ctl1 publish a --to new --dry-run >out",
 		"owner of new changes from root (0) to no name (4711), and likewise for 7 more");
-	assert_warns("ctl1 publish a new --chown :0 --json >out", "the owner of new changes");
-	assert_prints("cut -d, -f5 out; ctl1 publish a new --chown :0 | grep nothing",
-		      "\"modified\":8\nnothing to change\n");
-	assert_warns("ctl1 publish a new >out", "the group of new changes");
-	assert_warns("ctl1 publish a / --dry-run >out", "the owner of / changes");
-	assert_warns("chmod u+s a/s; ctl1 publish a new --chown 0 >out",
+	assert_warns("ctl1 publish a --to new --chown :0 --json >out", "the owner of new changes");
+	assert_prints("cut -d, -f5 out; ctl1 publish a --to new --chown :0 | grep Nothing",
+		      "\"modified\":8\nNothing to change.\n");
+	assert_warns("ctl1 publish a --to new >out", "the group of new changes");
+	assert_warns("ctl1 publish a --to / --dry-run >out", "the owner of / changes");
+	assert_warns("chmod u+s a/s; ctl1 publish a --to new --chown 0 >out",
 		     "new/s keeps its set-ID bit");
-	assert_prints("ctl1 publish a new --chown 0 --chmod Fug-s | grep added",
+	assert_prints("ctl1 publish a --to new --chown 0 --chmod Fug-s | grep added",
 		      "0 added, 1 changed, 0 deleted\n");
 }
 
@@ -196,21 +197,21 @@ static void a_refused_publish_or_rollback_changes_nothing(void **state)
 	(void)state;
 	c = cluster_up(1, "quota=16M,max_file=1M," MOUNT_OPTIONS);
 	assert_prints("mkdir a; ctl1 put f 1; ctl1 put f 2; ctl1 compact 3", NULL);
-	assert_fails("ctl1 publish missing t", 1, "missing: No such file");
-	assert_fails("ctl1 publish a ''", 1, "not a valid key");
-	assert_fails("ctl1 publish a .", 1, "or / for everything");
+	assert_fails("ctl1 publish missing --to t", 1, "missing: No such file");
+	assert_fails("ctl1 publish a --to ''", 2, "--to: malformed");
+	assert_fails("ctl1 publish a --to .", 1, "or / for everything");
 	assert_fails("ctl1 rollback ./ 3 --dry-run", 1, "or / for everything");
-	assert_fails("ctl1 publish a $PWD/t", 1, "below the mount point");
-	assert_fails("ctl1 publish a f/t", 1, "a parent of the path is a file");
-	assert_fails("touch a/x@1; ctl1 publish a t", 1, "a/x@1: a name reserved");
-	assert_fails("rm a/*; truncate -s 2M a/x; ctl1 publish a t", 1,
+	assert_fails("ctl1 publish a --to $PWD/t", 1, "below the mount point");
+	assert_fails("ctl1 publish a --to f/t", 1, "a parent of the path is a file");
+	assert_fails("touch a/x@1; ctl1 publish a --to t", 1, "a/x@1: a name reserved");
+	assert_fails("rm a/*; truncate -s 2M a/x; ctl1 publish a --to t", 1,
 		     "t/x: larger than max_file=");
-	assert_fails("cd a; truncate -s 1M x $(seq 16); ctl1 publish . t", 1, "quota=");
-	assert_fails("ctl1 publish a t --confirm 0", 2, "--confirm");
-	assert_fails("ctl1 publish a t --exclude .git/", 2, "write --exclude '.git'");
-	assert_fails("ctl1 publish a t --exclude './logs/*.tmp'", 2,
+	assert_fails("cd a; truncate -s 1M x $(seq 16); ctl1 publish . --to t", 1, "quota=");
+	assert_fails("ctl1 publish a --to t --confirm 0", 2, "--confirm");
+	assert_fails("ctl1 publish a --to t --exclude .git/", 2, "write --exclude '.git'");
+	assert_fails("ctl1 publish a --to t --exclude './logs/*.tmp'", 2,
 		     "write a name without a slash");
-	assert_fails("ctl1 publish a t --exclude /", 2, "write a name without a slash");
+	assert_fails("ctl1 publish a --to t --exclude /", 2, "write a name without a slash");
 	assert_fails("ctl1 rollback f 2", 1, "compacted");
 	assert_fails("ctl1 rollback f 4", 1, "does not exist yet");
 	assert_fails("ctl1 rollback g 3", 1, "did not exist");
@@ -224,38 +225,39 @@ static void an_unconfirmed_publish_is_reverted_even_if_the_leader_dies(void **st
 	(void)state;
 	c = cluster_up(3, MOUNT_OPTIONS);
 	assert_prints(
-		"mkdir a b; seq 9000 > a/old; echo > b/new; ctl1 publish a t --confirm 1h >said; "
+		"mkdir a b; seq 9000 > a/old; echo > b/new; ctl1 publish a --to t --confirm 1h "
+		">said; "
 		"sed \"s|$d1|DATA|\" said",
-		"revision 2\n2 added, 0 changed, 0 deleted\npath t\nthe cluster will undo this in "
-		"3600 s, unless "
-		"you run: tallyctl publish confirm 2 --endpoints DATA\n");
-	assert_fails("ctl2 publish b t/below", 1, "revision 2 is unconfirmed");
+		"2 added, 0 changed, 0 deleted\n"
+		"The cluster will undo this in 3600 s, unless you run: "
+		"tallyctl confirm 2 --endpoints DATA\nRevision 2 is saved.\n");
+	assert_fails("ctl2 publish b --to t/below", 1, "revision 2 is unconfirmed");
 	assert_fails("ctl2 compact 2", 1, "unconfirmed publish");
 	assert_prints("grep unconfirmed $m1/@status", "unconfirmed: 2\n");
-	assert_prints("ctl2 publish confirm 2; ctl2 lease list",
-		      "confirmed revision 2\nfound 0 leases\n");
+	assert_prints("ctl2 confirm 2; ctl2 lease list", "confirmed revision 2\nfound 0 leases\n");
 	/* A manual rollback cancels the pending confirmation. */
-	assert_prints(
-		"(ctl1 publish b t --confirm 1h; ctl3 rollback t 2) >/dev/null; ctl3 lease list",
-		"found 0 leases\n");
+	assert_prints("(ctl1 publish b --to t --confirm 1h; ctl3 rollback t 2) >/dev/null; ctl3 "
+		      "lease list",
+		      "found 0 leases\n");
 
 	/* The next publish is revision 5, and its revert is 6. Scripts number the nodes from 1. */
 	int leader = cluster_leader(c), other = (leader + 1) % 3 + 1;
-	assert_prints(path("ctl%d publish b t --confirm 2s", leader + 1), NULL);
+	assert_prints(path("ctl%d publish b --to t --confirm 2s", leader + 1), NULL);
 	node_kill(c, leader);
 	eventually(path("grep -qx 'revision: 6' $m%d/@status", other));
 	assert_prints(
 		path("diff -r a $m%d/t; ctl%d log --all --since 6 | cut -d' ' -f4-", other, other),
 		"- delete t/new rolled back: publish --confirm expired, not confirmed in time\n"
 		"- put t/old rolled back: publish --confirm expired, not confirmed in time\n");
-	assert_fails(path("ctl%d publish confirm 5", other), 1, "awaits no confirmation");
+	assert_fails(path("ctl%d confirm 5", other), 1, "awaits no confirmation");
 }
 
 static void a_restored_cluster_keeps_an_unconfirmed_publish(void **state)
 {
 	(void)state;
 	c = cluster_up(1, MOUNT_OPTIONS);
-	assert_prints("mkdir a; ctl1 publish a t --confirm 1h; ctl1 snapshot save saved", NULL);
+	assert_prints("mkdir a; ctl1 publish a --to t --confirm 1h; ctl1 snapshot save saved",
+		      NULL);
 	assert_int_equal(node_end(c, N1), 0);
 	dir_remove(c->nodes[N1].data);
 	assert_prints(path("$ctl snapshot restore saved %s", c->nodes[N1].data), NULL);
@@ -270,7 +272,7 @@ static void lease_revoke_reports_a_publish_that_cannot_be_reverted(void **state)
 {
 	(void)state;
 	c = cluster_up(1, MOUNT_OPTIONS);
-	assert_prints("mkdir a; ctl1 put d/t/f 1; ctl1 publish a d/t --confirm 1h", NULL);
+	assert_prints("mkdir a; ctl1 put d/t/f 1; ctl1 publish a --to d/t --confirm 1h", NULL);
 	/* The parent becomes a file, so d/t/f can't be restored. */
 	assert_prints("rm -r $m1/d; ctl1 put d 1", NULL);
 	assert_fails("ctl1 lease revoke $(ctl1 lease list | tail -1)", 1,
@@ -288,7 +290,7 @@ static void the_first_write_needs_only_a_majority_after_a_restart(void **state)
 	node_spawn(c, N1);
 	node_start(c, N2);
 	node_wait(c, N1);
-	assert_prints("ctl1 publish a t >/dev/null; ctl2 log --all | cut -d' ' -f3-",
+	assert_prints("ctl1 publish a --to t --no-wait >/dev/null; ctl2 log --all | cut -d' ' -f3-",
 		      "n1 root put t\n");
 }
 
@@ -304,7 +306,7 @@ static void publish_raises_inotify_events_for_changed_files(void **state)
 	struct pollfd watch = {.fd = inotify_init1(IN_CLOEXEC), .events = POLLIN};
 	assert_true(inotify_add_watch(watch.fd, path("%s/t", c->nodes[N1].mount),
 				      IN_CLOSE_WRITE | IN_CREATE | IN_DELETE) >= 0);
-	assert_prints("ctl1 publish a t", NULL);
+	assert_prints("ctl1 publish a --to t", NULL);
 	for (int i = 0; i < 4 && poll(&watch, 1, CLUSTER_WAIT_MS) == 1 &&
 			read(watch.fd, event, sizeof(event)) > 0;
 	     i++)
@@ -407,8 +409,9 @@ static void publish_and_rollback_are_atomic_for_readers_on_all_nodes(void **stat
 		assert_int_equal(file_write(path("%s/%s/%d", c->dir, i % 2 ? "a" : "b", i / 2),
 					    i % 2 ? "a" : "b"),
 				 0);
-	assert_prints("ctl3 publish a t", "revision 2\n5003 added, 0 changed, 0 deleted\npath t\n");
-	assert_readers_switch_atomically("ctl1 publish b t", "a", "b");
+	assert_prints("ctl3 publish a --to t",
+		      "5003 added, 0 changed, 0 deleted\nRevision 2 is saved.\n");
+	assert_readers_switch_atomically("ctl1 publish b --to t", "a", "b");
 	assert_readers_switch_atomically("ctl2 rollback t 2", "b", "a");
 	/* Each change is one revision: 5000 files, two names added and two deleted. */
 	assert_prints(

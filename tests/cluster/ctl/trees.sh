@@ -89,9 +89,9 @@ publish_chown_and_chmod_behave_like_rsync() {
 		--chmod=Fug-s,D-t --chmod=g=u,o+g --chmod=u=rws,g=t; do
 		n=$((n + 1))
 		rsync -aH $options a/ want$n
-		ctl1 publish a t$n $options >/dev/null 2>&1
+		ctl1 publish a --to t$n $options >/dev/null 2>&1
 		assert_same_tree want$n/ $m1/t$n
-		ctl1 publish a t$n $options 2>/dev/null | grep -q 'nothing to change'
+		ctl1 publish a --to t$n $options 2>/dev/null | grep -q 'Nothing to change'
 	done
 }
 
@@ -100,7 +100,7 @@ publish_takes_owner_and_mode_from_the_file_that_it_reads() {
 	publish_with_race() {
 		ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0 \
 			LD_PRELOAD=${ctl%/*}/tests/cluster/exchange_after_stat.so \
-			ctl1 publish $1 $1 >/dev/null
+			ctl1 publish $1 --to $1 >/dev/null
 	}
 	mkdir f d
 	echo public >f/exchanged

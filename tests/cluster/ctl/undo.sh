@@ -57,7 +57,7 @@ undo_restores_every_file_type_and_can_itself_be_undone() {
 	ctl del d/sub --recursive >/dev/null
 	ctl undo d --dry-run | grep -c '^added' | output_is 8
 	expect_output '' ls d
-	ctl undo d >$tmp/said
+	ctl undo d --verbose >$tmp/said
 	describe_tree $m2/d | diff $tmp/before -
 	ctl $(sed -n 's/^to undo this: tallyctl //p' $tmp/said) | grep -c '^deleted' | output_is 8
 	expect_output '' ls d
@@ -82,9 +82,9 @@ a_users_open_descriptor_cannot_write_to_a_restored_file() {
 	n=0
 	for grant_access in 'cp f t; chown 1234 t; mv t f' 'cp f t; chmod 664 t; mv t f' \
 		'chown 1234 f' 'chmod 666 f'; do
-		for restore in 'undo $after' 'rollback . $before' 'publish $tmp/src .'; do
+		for restore in 'undo $after' 'rollback . $before' 'publish $tmp/src --to .'; do
 			n=$((n + 1))
-			ctl publish $tmp/src $m1/d$n >/dev/null
+			ctl publish $tmp/src --to $m1/d$n >/dev/null
 			cd $m1/d$n
 			before=$(latest_revision)
 			eval "$grant_access"
@@ -101,7 +101,7 @@ a_users_open_descriptor_cannot_write_to_a_restored_file() {
 
 # Publishes $tmp/src in a new place, enters it, and replaces d by a directory with MODE and OWNER.
 publish_and_replace_d() {
-	ctl publish $tmp/src $m1/$1-$2/top >/dev/null
+	ctl publish $tmp/src --to $m1/$1-$2/top >/dev/null
 	cd $m1/$1-$2/top
 	ctl del $PWD/d --recursive >/dev/null
 	mkdir -m $1 d
@@ -214,7 +214,7 @@ assert_watch_covers_only_its_directory() {
 a_large_change_is_one_row_of_the_log() {
 	mkdir -p $tmp/t/a
 	(cd $tmp/t/a; seq -f %0250g 3000 | xargs touch)
-	ctl publish $tmp/t top >/dev/null
+	ctl publish $tmp/t --to top >/dev/null
 	mkdir last
 	ctl log | cut -d' ' -f5- | output_is 'added last' 'added top (3002 paths)'
 	ctl log top/a -n 1 | cut -d' ' -f5- | output_is 'added top/a (3001 paths)'
@@ -267,7 +267,7 @@ logged() { ctl log "$@" | cut -d' ' -f5-; }
 log_filters_combine() {
 	mkdir -p $tmp/app/cache
 	echo host=db1 | tee $tmp/app/conf >$tmp/app/cache/x
-	ctl publish $tmp/app app -m 'ticket 17' >/dev/null
+	ctl publish $tmp/app --to app -m 'ticket 17' >/dev/null
 	first=$(latest_revision)
 	echo host=db2 | ctl put app/conf >/dev/null
 	ctl put later x >/dev/null
@@ -303,7 +303,7 @@ log_filters_combine() {
 commit_and_publish() {
 	git add -A
 	git -c user.name=a -c user.email=a@b commit -qm $1
-	ctl publish . $m1/app -m $1 >/dev/null
+	ctl publish . --to $m1/app -m $1 >/dev/null
 }
 
 log_finds_the_same_changes_as_git() {
@@ -349,10 +349,10 @@ log_and_blame_follow_renames() {
 	# A publish is never grouped with the changes that follow it.
 	mkdir $tmp/dir
 	echo 'an earlier file' >$tmp/dir/b
-	ctl publish $tmp/dir dir >/dev/null
+	ctl publish $tmp/dir --to dir >/dev/null
 	rm $tmp/dir/b
 	echo one >$tmp/dir/a
-	ctl publish $tmp/dir dir >/dev/null
+	ctl publish $tmp/dir --to dir >/dev/null
 	one=$(latest_revision)
 	sed -i '$a two' dir/a
 	two=$(latest_revision)

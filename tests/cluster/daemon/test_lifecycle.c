@@ -679,7 +679,8 @@ static void assert_stops_amid_blocked_invalidations(struct cluster *c)
 	run_shell(&r, "cd %s && mkdir many && cd many && seq 5000 | xargs touch", c->dir);
 	assert_int_equal(r.status, 0);
 	run_done(&r);
-	tallyctl(c, N1, &r, "--timeout", "20s", "publish", path("%s/many", c->dir), "d", NULL);
+	tallyctl(c, N1, &r, "--timeout", "20s", "publish", path("%s/many", c->dir), "--to", "d",
+		 NULL);
 	assert_int_equal(r.status, 0);
 	run_done(&r);
 	assert_int_equal(node_end(c, N1), 0);

@@ -94,7 +94,7 @@ undo_and_rollback_skip_leased_keys_and_report_them() {
 	report_of undo app |
 		output_is "$skipped_beat" "$skipped_lock" 'changed app/setting (content)'
 	ls $m1/app | output_is beat setting
-	report_of rollback app 4 | output_is "$skipped_beat" "$skipped_lock" \
+	report_of rollback app 4 --verbose | output_is "$skipped_beat" "$skipped_lock" \
 		'0 added, 1 changed, 0 deleted' '2 skipped because of a lease'
 	ls $m1/app | output_is beat setting
 	expect_output 2 cat $m1/app/beat
@@ -107,7 +107,7 @@ undo_and_rollback_skip_leased_keys_and_report_them() {
 }
 
 a_dry_run_skips_the_same_leased_keys_as_the_real_run() {
-	report_of() { ctl1 "$@" >out 2>err; cat err out | grep -v '^path\|^rev'; }
+	report_of() { ctl1 "$@" --verbose --no-wait >out 2>err; cat err out | grep -v '^path\|^rev'; }
 	id=$(grant_lease 600)
 	put app/setting good
 	put --lease $id app/dead/a 1 # Revision 3.
@@ -119,12 +119,12 @@ a_dry_run_skips_the_same_leased_keys_as_the_real_run() {
 		'tallyctl: would skip app/living/b because of a lease' \
 		'tallyctl: would skip app/dead/a because of a lease' \
 		'changed app/setting (content)'
-	report_of publish copy app --dry-run | output_is \
+	report_of publish copy --to app --dry-run | output_is \
 		'tallyctl: would skip app/living/b because of a lease' \
 		'tallyctl: would skip app/dead/a because of a lease' \
 		'added   app/dead' \
 		'changed app/setting (content)'
-	report_of publish copy app | output_is \
+	report_of publish copy --to app | output_is \
 		'tallyctl: skipped app/living/b because of a lease' \
 		'tallyctl: skipped app/dead/a because of a lease' \
 		'1 added, 1 changed, 0 deleted' \

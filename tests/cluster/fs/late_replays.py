@@ -36,7 +36,7 @@ held = os.open(f"{m2}/many", os.O_PATH)
 sh(f"for d in a b site next; do mount -t tmpfs was-$d {m2}/$d/sub; done")
 # This is RENEWAL_NS of dentry_inval.c: a name that was renewed since is dropped on any mount.
 time.sleep(1.1)
-sh(f"{ctl} --timeout 30s --endpoints {d1} publish tree many >/dev/null")
+sh(f"{ctl} --timeout 30s --endpoints {d1} publish tree --to many >/dev/null")
 os.rename(f"{m1}/a", f"{m1}/a2")
 os.rmdir(f"{m1}/gone")
 for old, new in ("b", "gone"), ("site", "old"), ("next", "site"):

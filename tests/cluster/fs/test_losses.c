@@ -446,16 +446,17 @@ static void change_on(int node, const char *script)
 /* mark_old_file() loses a save of d/t, which blocks its rename. Each way runs on both nodes. */
 static void any_complete_rewrite_allows_rename_after_a_loss(void **state)
 {
-	const char *ways[] = {"echo new > t",
-			      "printf old > t",
-			      "echo new | dd of=t conv=notrunc status=none",
-			      "printf n | dd of=t status=none",
-			      "echo new > u; mv u t",
-			      "rm t; echo new > t",
-			      "cd /; $ctl put d/t new",
-			      "cd /; mkdir -p $local; echo new > $local/t; $ctl publish $local d",
-			      "at=$(cat ../first); cd /; $ctl rollback d/t $at",
-			      "echo new > t; echo more >> t; chmod 600 t"};
+	const char *ways[] = {
+		"echo new > t",
+		"printf old > t",
+		"echo new | dd of=t conv=notrunc status=none",
+		"printf n | dd of=t status=none",
+		"echo new > u; mv u t",
+		"rm t; echo new > t",
+		"cd /; $ctl put d/t new",
+		"cd /; mkdir -p $local; echo new > $local/t; $ctl publish $local --to d",
+		"at=$(cat ../first); cd /; $ctl rollback d/t $at",
+		"echo new > t; echo more >> t; chmod 600 t"};
 
 	start_cluster(2, *state);
 	assert_int_equal(file_write(on_victim("d/t"), "first"), 0);

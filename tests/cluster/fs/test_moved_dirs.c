@@ -595,7 +595,7 @@ static void a_late_inotify_replay_does_not_undo_a_local_rename(void)
 	int watcher = (int)works(inotify_init());
 	works(inotify_add_watch(watcher, here(""), IN_CREATE));
 	works(fchdir(open_dir_here("d")));
-	tallyctl(cluster, 0, &r, "publish", tree, path("%d/d", number), NULL);
+	tallyctl(cluster, 0, &r, "publish", tree, "--to", path("%d/d", number), NULL);
 	equal(r.status, 0);
 	run_done(&r);
 	works(chmod(there("d"), 0750));
@@ -648,7 +648,7 @@ static void publish_and_rollback_keep_a_held_directory(void)
 	make_dir_with_f_there("app/d", "old");
 	int dir = open_dir_here("app/d");
 	long before = (long)node_number(cluster, 0, "revision");
-	tallyctl(cluster, 0, &r, "publish", tree, path("%d/app", number), NULL);
+	tallyctl(cluster, 0, &r, "publish", tree, "--to", path("%d/app", number), NULL);
 	equal(r.status, 0);
 	run_done(&r);
 	await_changes_here();

@@ -458,7 +458,7 @@ static void overflow_event_cache(const struct cluster *c)
 		for (int k = 0; k < 100; k++)
 			assert_int_equal(file_write(path("%s/%d", local, k), path("%d", i)), 0);
 		struct run_result r;
-		tallyctl(c, 0, &r, "publish", local, dirs, NULL);
+		tallyctl(c, 0, &r, "publish", local, "--to", dirs, NULL);
 		if (r.status != 0)
 			cluster_fail("publish: %s%s", r.out, r.err);
 		run_done(&r);

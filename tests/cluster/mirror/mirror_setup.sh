@@ -307,7 +307,7 @@ forget_the_clone_as_doctor_suggests() {
 	expect_output '' ctl1 mirror forget --missing
 	ctl1 doctor >out
 	touch new/g
-	ctl1 publish new a --wait | tail -n 1 | output_is '2 of 2 mirrors have it'
+	ctl1 publish new --to a --wait --verbose | tail -n 1 | output_is '2 of 2 mirrors have it'
 }
 
 start_three_copies_of_a_mirror_and_stop_the_clone() {

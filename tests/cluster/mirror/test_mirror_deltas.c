@@ -12,7 +12,7 @@ static const char *const saves[] = {
 	"sed -i '3s/^/longer /' $f",
 	"rsync -I next $f",
 	"mv $f $f~; cat next >$f; rm $f~",
-	"cp next local/hosts; ctl1 publish local web >/dev/null",
+	"cp next local/hosts; ctl1 publish local --to web >/dev/null",
 };
 
 /* Starts the member n1 with the file web/hosts, its mirror n2, and n3 as a mirror of n2. */
@@ -23,7 +23,7 @@ static struct cluster *chain_with_file(int size)
 	script_says(c,
 		    path("mkdir local; lines() { base64 /dev/urandom 2>&- | head -c $1; };"
 			 "lines %d >local/hosts; lines 50000 >local/a; lines 150000 >local/z;"
-			 "cp local/hosts next; ctl1 publish local web",
+			 "cp local/hosts next; ctl1 publish local --to web",
 			 size),
 		    NULL);
 	const char *key = mirror_key_file(c, N1, "web --only web");

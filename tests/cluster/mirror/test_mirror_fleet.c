@@ -91,7 +91,9 @@ static void every_member_lists_all_mirrors_of_the_cluster(void **state)
 	mirror_configure(c, N6, db_key, "3", NULL);
 	node_start(c, N6);
 	script_says(
-		c, "ctl1 publish new db --wait | tail -1; cat $m6/db/f; ctl2" LIST_MIRROR_STATES,
+		c,
+		"ctl1 publish new --to db --verbose | tail -1; cat $m6/db/f; "
+		"ctl2" LIST_MIRROR_STATES,
 		"3 of 3 mirrors have it\n1\nn6 db current n4 site current n5 site/web current\n");
 
 	node_stop(c, N2);
@@ -112,13 +114,14 @@ static void publish_wait_waits_only_for_mirrors_of_the_changed_path(void **state
 	(void)state;
 	mirror_up(c, mirror_key_file(c, N1, "site/web --only web"), "4", NULL);
 	await_output(c, "ctl3 mirror list | wc -l", "4\n");
-	script_says(c, "ctl3 publish new web --wait | tail -1; cat $m5/web/f $m7/web/f",
+	script_says(c, "ctl3 publish new --to web --verbose | tail -1; cat $m5/web/f $m7/web/f",
 		    "4 of 4 mirrors have it\n1\n1\n");
 
 	/* A frozen mirror sends no new request. So its upstream alone must work out that a change
 	 * outside the mirror's paths causes no lag. */
 	node_stop(c, N5);
-	script_says(c, "ctl3 publish new mail --wait | tail -1", "4 of 4 mirrors have it\n");
+	script_says(c, "ctl3 publish new --to mail --verbose | tail -1",
+		    "4 of 4 mirrors have it\n");
 	script_says(c, "assert_publish_of_web_reports_n5_behind_then_silent", "");
 	node_continue(c, N5);
 	await_output(c, "ctl3 status | tail -1", "4 mirrors: 4 current, 0 behind, 0 silent\n");

@@ -209,7 +209,7 @@ static void create_with_publish_wait(const char *name)
 {
 	script_says(c,
 		    path("rm -rf tree; mkdir -p tree/d; echo x >tree/%s; "
-			 "ctl1 publish tree/d etc/d --wait >/dev/null 2>&1; test -e %s",
+			 "ctl1 publish tree/d --to etc/d --wait >/dev/null 2>&1; test -e %s",
 			 name, on_mirror(name)),
 		    "");
 }

@@ -180,7 +180,7 @@ static void member_only_commands_on_a_mirror_say_to_run_them_on_a_member(void **
 					       "del etc/web/f",
 					       "undo etc/web/f",
 					       "rollback etc/web/f $(cat first)",
-					       "publish local etc/web",
+					       "publish local --to etc/web",
 					       "lease revoke 5",
 					       "lease list",
 					       "compact $(cat first)",

@@ -287,7 +287,8 @@ static void a_cloned_mirror_is_listed_as_missing_until_it_is_forgotten(void **st
 	node_start(c, N1);
 	assert_prints("ctl1 mirror list | grep -c '^clone .* missing'; mkdir new; touch new/f",
 		      "1\n");
-	assert_fails("ctl1 publish new a --wait >/dev/null", 3, "the mirror clone (web) lacks");
+	assert_fails("ctl1 publish new --to a --wait >/dev/null", 4,
+		     "the mirror clone (web) lacks");
 	assert_fails("ctl1 mirror forget nobody", 1, "no such mirror");
 	assert_prints("forget_the_clone_as_doctor_suggests", "");
 }

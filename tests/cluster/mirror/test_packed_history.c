@@ -36,7 +36,7 @@ static void save_versions(int count)
 {
 	static const char *const ways[] = {
 		"cat new/f >$m1/d/f", "cp new/f $m1/d/tmp; mv $m1/d/tmp $m1/d/f",
-		"mv $m1/d/f $m1/d/f~; cp new/f $m1/d/f; rm $m1/d/f~", "ctl1 publish new d"};
+		"mv $m1/d/f $m1/d/f~; cp new/f $m1/d/f; rm $m1/d/f~", "ctl1 publish new --to d"};
 
 	for (; count-- > 0; t.count++) {
 		char *data = t.versions[t.count];

@@ -5,7 +5,7 @@ publish_four_trees() {
 	mkdir t
 	head -c 3800000 /dev/zero | split -b 3800 - t/
 	for i in 1 2 3 4; do
-		ctl1 publish t zones/$i >/dev/null
+		ctl1 publish t --to zones/$i >/dev/null
 	done
 }
 

@@ -198,13 +198,14 @@ static void history_that_an_unconfirmed_publish_keeps_has_a_limit(void **state)
 {
 	(void)state;
 	struct cluster *c = start_node("quota=8M", UNLIMITED_DISK);
-	assert_script_succeeds(c, "mkdir t && echo new > t/f && ctl publish t tree --confirm 10m");
+	assert_script_succeeds(
+		c, "mkdir t && echo new > t/f && ctl publish t --to tree --confirm 10m");
 	uint64_t published = node_number(c, N1, "revision");
 	assert_int_equal(rewrite_as(USER, "f", 100000, 200), -ENOSPC);
 	assert_int_equal(file_write("root", "has a reserve"), 0);
 	assert_int_equal(rewrite_as(ROOT, "root", 100000, 200), -ENOSPC);
 	assert_within_quota(c);
-	assert_script_succeeds(c, path("ctl publish confirm %llu", (unsigned long long)published));
+	assert_script_succeeds(c, path("ctl confirm %llu", (unsigned long long)published));
 	assert_int_equal(rewrite_as(ROOT, "root", 100000, 20), 0);
 }
 

@@ -452,7 +452,8 @@ static void an_old_cluster_keeps_its_format_for_a_member_that_has_not_started(vo
 		assert_int_equal(node_end(c, i), 0);
 		start_version(c, i, NEW);
 	}
-	script_says(c, "mkdir tree; echo one >tree/f; ctl1 publish tree web -m why 2>&1", NULL);
+	script_says(c, "mkdir tree; echo one >tree/f; ctl1 publish tree --to web -m why 2>&1",
+		    NULL);
 	script_says(c, "expect_format_9 $m1 $m2", "");
 	start_version(c, N3, OLD);
 	script_says(c, "cat $m3/web/f", "one\n");
@@ -865,7 +866,7 @@ static void format_10_needs_all_members_upgraded_and_old_readers_still_work(void
 	const char *key = mirror_key_file(c, N1, "web --only web");
 	start_version(c, mirror_add(c, key, "2", NULL), OLD);
 	script_says(c, "mkdir tree; echo new >tree/f; expect_format_9 $m1 $m2", "");
-	script_says(c, "ctl2 publish tree web --confirm 1s; eventually grep -qs two $m1/web/f",
+	script_says(c, "ctl2 publish tree --to web --confirm 1s; eventually grep -qs two $m1/web/f",
 		    NULL);
 
 	/* The old member must be able to return after its partner has worked alone. */
@@ -878,7 +879,7 @@ static void format_10_needs_all_members_upgraded_and_old_readers_still_work(void
 	assert_int_equal(node_end(c, N1), 0);
 	start_version(c, N1, NEW);
 	script_says(c, "eventually has_format_10 $m1; eventually has_format_10 $m2", "");
-	script_says(c, "ctl2 publish tree web -m $(printf %0200d 7) 2>&1", NULL);
+	script_says(c, "ctl2 publish tree --to web -m $(printf %0200d 7) 2>&1", NULL);
 	script_says(c, "ctl1 log -n 1 web/f | grep -c 007$", "1\n");
 	script_says(c, path("expect_readable_history '%s'", old_program("tallyctl")), "");
 	start_version(c, mirror_add(c, key, "1", NULL), OLD);

@@ -1237,7 +1237,7 @@ static void publish(const char *text, mode_t dir_mode, mode_t mode)
 	equal(file_write(path("%s/key", tree), text), 0);
 	works(chmod(path("%s/key", tree), mode));
 	works(chmod(tree, dir_mode));
-	tallyctl(cluster, 0, &r, "publish", tree, path("%d/tls", number), NULL);
+	tallyctl(cluster, 0, &r, "publish", tree, "--to", path("%d/tls", number), NULL);
 	equal(r.status, 0);
 	run_done(&r);
 }
@@ -1311,7 +1311,7 @@ static void publish_gives_a_group_no_rights_that_an_acl_denies_it(void)
 	publish("secret", 0755, 0600);
 	works(setxattr(key, ACCESS, &for_bob, sizeof(for_bob), 0));
 	equal(posix_mode(key), 0770);
-	tallyctl(cluster, 0, &r, "publish", path("%s/tree%d", cluster->dir, number),
+	tallyctl(cluster, 0, &r, "publish", path("%s/tree%d", cluster->dir, number), "--to",
 		 path("%d/tls", number), NULL);
 	run_done(&r);
 	equal(posix_mode(there("tls/key")), 0700);

@@ -1,0 +1,256 @@
+/* tallyctl publish: sends the edits of one or more copies, or with --to a whole directory. Each
+ * copy becomes a revision of its own, but all are tested before the first is committed. */
+#include "base/alloc.h"
+#include "base/shell_word.h"
+#include "cmd/tallyctl/copy/arguments.h"
+#include "cmd/tallyctl/copy/diff.h"
+#include "cmd/tallyctl/copy/send.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+/* --- checking the arguments --- */
+
+/* Runs `publish` without arguments. It sends nothing, because the edits may be a colleague's. */
+static int suggest_paths(const struct ctl_options *options)
+{
+	struct copy_list all;
+	const char **words;
+	size_t found = 0, count;
+	struct writer paths = {0};
+
+	copy_list_read(&all);
+	words = xcalloc(all.count + 1, sizeof(*words));
+	for (const struct copy_options *o = all.items; o < all.items + all.count; o++) {
+		if (copy_count_edits(o->id, "/", &count) != CTL_DONE || count == 0)
+			continue;
+		if (!options->json)
+			printf("%s has %zu unpublished %s.\n", o->paths[0], count,
+			       count == 1 ? "edit" : "edits");
+		words[found++] = o->paths[0];
+	}
+	copy_quote_words(words, &paths);
+	fflush(stdout);
+	if (found > 0)
+		ctl_message("publish needs a path; to send these edits, run: tallyctl publish %s",
+			    (const char *)paths.data);
+	else
+		ctl_message("publish needs a path, and no copy on this machine has edits");
+	writer_free(&paths);
+	free(words);
+	copy_list_free(&all);
+	return CTL_USAGE;
+}
+
+/* Returns true if `path` is in a copy, and is on disk or was there at the last sync. */
+static bool is_file_of_copy(const char *path)
+{
+	char real[PATH_MAX];
+	struct copy_options o;
+	struct copy c;
+
+	if (!copy_find(path, &o, real))
+		return false;
+	copy_read(o.id, &c);
+	const bool known = faccessat(AT_FDCWD, real, F_OK, AT_SYMLINK_NOFOLLOW) == 0 ||
+			   copy_files_find(&c.base, real);
+	copy_close(&c);
+	copy_options_free(&o);
+	return known;
+}
+
+/* Until 0.8.0, these were `publish confirm REV` and `publish DIR PATH`. */
+static int refuse_old_forms(const struct ctl *ctl)
+{
+	char *const *args = ctl->args;
+
+	if (strcmp(args[0], "confirm") == 0 && !is_file_of_copy(args[0]))
+		return ctl_misuse("confirm is now a command of its own: run tallyctl confirm %s",
+				  args[1] ? shell_word(args[1]).text : "");
+	if (ctl->args_count != 2 || (is_file_of_copy(args[0]) && is_file_of_copy(args[1])))
+		return CTL_DONE;
+	return ctl_misuse(
+		"%s is not in an adopted copy; to replace the shared %s with a directory, "
+		"run: tallyctl publish %s --to %s",
+		args[is_file_of_copy(args[0])], args[1], shell_word(args[0]).text,
+		shell_word(args[1]).text);
+}
+
+int ctl_publish_begin(struct ctl *ctl)
+{
+	const struct ctl_options *o = ctl->options;
+	int status = CTL_CONTINUE;
+
+	if (o->to && ctl->args_count != 1)
+		return ctl_misuse("--to needs exactly one local directory");
+	if (o->to && o->force)
+		return ctl_misuse("--force is only for a copy; to publish one, leave out --to");
+	if (o->to)
+		return CTL_CONTINUE;
+	if (ctl->args_count == 0)
+		return suggest_paths(o);
+	if (refuse_old_forms(ctl) != CTL_DONE)
+		return CTL_USAGE;
+	if (o->excludes_count > 0)
+		return ctl_misuse(
+			"--exclude needs --to; for a copy, publish only the paths that you "
+			"want, or run: tallyctl adopt %s --exclude %s",
+			shell_word(ctl->args[0]).text, shell_word(o->excludes[0]).text);
+	if (o->override.has_uid || o->override.has_gid || o->override.clauses_count > 0)
+		return ctl_misuse(
+			"--chown and --chmod need --to; for a copy, run chown or chmod on "
+			"the local files, and publish them");
+	for (int i = 0; i < ctl->args_count && status == CTL_CONTINUE; i++)
+		status = copy_recover_first(ctl, ctl->args[i]);
+	return status;
+}
+
+/* --- copies --- */
+
+/* The arguments that lie in one copy. */
+struct part {
+	char id[COPY_ID_BYTES];
+	bool is_whole; /* True if one of them is a PATH of the copy. */
+	bool is_open;
+	struct copy copy;
+	struct copy_send request;
+	char shown[COPY_KEY_BYTES];
+};
+
+static int by_id(const void *a, const void *b)
+{
+	return strcmp(((const struct part *)a)->id, ((const struct part *)b)->id);
+}
+
+/* Sorts the parts, so that two commands take the copies' locks in the same order. */
+static int group_arguments(const struct ctl *ctl, struct part *parts, size_t *count)
+{
+	struct copy_argument a;
+
+	for (int i = 0; i < ctl->args_count; i++) {
+		if (copy_find_argument(ctl->args[i], &a) != CTL_DONE)
+			return CTL_REFUSED;
+		struct part *p = parts;
+		while (p < parts + *count && strcmp(p->id, a.id) != 0)
+			p++;
+		*count += p == parts + *count;
+		memcpy(p->id, a.id, sizeof(p->id));
+		p->is_whole |= !a.is_part;
+		copy_files_add(&p->request.below, a.path, NULL);
+		if (p->is_whole)
+			copy_files_free(&p->request.below);
+	}
+	qsort(parts, *count, sizeof(*parts), by_id);
+	return CTL_DONE;
+}
+
+static int test_part(struct ctl *ctl, struct part *p, size_t count)
+{
+	const struct copy_options *o = &p->copy.options;
+
+	p->is_open = true;
+	p->request.list = ctl->options->json ? json_array() : NULL;
+	if (copy_open_recovered(ctl->options, p->id, &p->copy) != CTL_DONE)
+		return CTL_REFUSED;
+	if (count > 1 && !copy_uses_node(o, ctl))
+		return ctl_refuse("%s uses another node: publish it separately", o->paths[0]);
+	return copy_send_test(ctl, &p->copy, &p->request);
+}
+
+static int commit_part(const struct ctl_options *o, struct part *p)
+{
+	const int status = copy_send_commit(&p->request);
+
+	copy_shown_key(&p->copy.options, p->request.result.path, p->shown);
+	if (status == CTL_DONE && o->confirm_s && p->request.count == 0 && !o->dry_run &&
+	    p->copy.options.edits == EDITS_PUBLISH)
+		return ctl_refuse("no timer was set, because the service has already published "
+				  "all edits; --confirm needs a copy with --edits keep");
+	return status;
+}
+
+static void close_part(const struct ctl_options *o, struct part *p)
+{
+	copy_send_end(&p->request);
+	if (p->is_open && !o->dry_run)
+		copy_note_manual_run(&p->copy);
+	if (p->is_open)
+		copy_close(&p->copy);
+}
+
+/* Prints the results of the committed parts, and waits for them. `status` is that of the
+ * commits. */
+static int report_parts(struct ctl *ctl, struct part *parts, size_t count, int status)
+{
+	for (size_t i = 0; i < count; i++)
+		publish_print_deadline(ctl, &parts[i].request.result);
+	for (struct part *p = parts; p < parts + count; p++) {
+		const int result =
+			publish_report(ctl, &p->request.result, p->shown, p->request.list);
+		/* Status 1 would say that nothing has changed. */
+		if (status == CTL_REFUSED && p->request.count > 0)
+			status = CTL_INCOMPLETE;
+		status = status == CTL_DONE ? result : status;
+	}
+	return status;
+}
+
+static int publish_copies(struct ctl *ctl)
+{
+	struct part *parts = xcalloc((size_t)ctl->args_count, sizeof(*parts));
+	size_t count = 0, committed = 0;
+	int status = group_arguments(ctl, parts, &count);
+
+	for (size_t i = 0; i < count && status == CTL_DONE; i++)
+		status = test_part(ctl, &parts[i], count);
+	while (committed < count && status == CTL_DONE) {
+		status = commit_part(ctl->options, &parts[committed]);
+		committed += status == CTL_DONE || status == CTL_INCOMPLETE;
+	}
+	/* Unlock first, because the wait includes this machine's services, which need the locks. */
+	for (size_t i = 0; i < count; i++)
+		close_part(ctl->options, &parts[i]);
+	status = report_parts(ctl, parts, committed, status);
+	for (size_t i = 0; i < count; i++) {
+		json_decref(parts[i].request.list);
+		copy_files_free(&parts[i].request.below);
+	}
+	free(parts);
+	return status;
+}
+
+/* --- a directory --- */
+
+/* Refuses `publish DIR --to PATH` if DIR belongs to a copy, and PATH overlaps that copy's
+ * source. */
+static int refuse_whole_publish(const char *directory, struct span path)
+{
+	char real[PATH_MAX];
+	struct copy_options o;
+
+	if (!copy_find(directory, &o, real))
+		return CTL_DONE;
+	const struct span key = {o.name, o.name ? strlen(o.name) : 0};
+	const bool overlaps = o.name && (tree_has(key, path) || tree_has(path, key));
+	if (overlaps)
+		ctl_message("publishing the whole directory would delete the variants and newer "
+			    "files of %s; to send the edits of this copy, run: tallyctl publish %s",
+			    o.name, shell_word(real).text);
+	copy_options_free(&o);
+	return overlaps ? CTL_REFUSED : CTL_DONE;
+}
+
+int ctl_publish(struct ctl *ctl)
+{
+	struct span path;
+
+	if (!ctl->options->to)
+		return publish_copies(ctl);
+	int status = publish_path(ctl->options->to, &path);
+	if (status == CTL_DONE)
+		status = refuse_whole_publish(ctl->args[0], path);
+	return status == CTL_DONE ? publish_directory(ctl, path) : status;
+}
