@@ -192,7 +192,7 @@ int main(int argc, char **argv)
 	if (!e)
 		return CTL_USAGE;
 	struct ctl offline = {.options = &o, .args = o.args + 1, .args_count = o.args_count - 1};
-	const int status = e->begin ? e->begin(&offline) : CTL_CONTINUE;
+	int status = e->begin ? e->begin(&offline) : CTL_CONTINUE;
 	if (status != CTL_CONTINUE)
 		return flush_output(status);
 	if ((e->run == ctl_recover || e->run == ctl_renumber) && access_is_denied(o.args[1]))
@@ -212,8 +212,13 @@ int main(int argc, char **argv)
 	if (stopped && (e->run == ctl_leave || access_is_denied(stopped)))
 		o.endpoints = stopped;
 	if (o.endpoints || !node_config_report_stopped(stopped))
-		return connect_and_run(&o, e);
-	if (e->run == ctl_status && !o.health && !o.hash && !o.raw)
-		return status_unreachable(&o);
-	return e->run == ctl_pull ? CTL_NO_ANSWER : CTL_USAGE;
+		status = connect_and_run(&o, e);
+	else if (e->run == ctl_status && !o.health && !o.hash && !o.raw)
+		status = status_unreachable(&o);
+	else
+		status = e->run == ctl_pull ? CTL_NO_ANSWER : CTL_USAGE;
+	if (status != CTL_NO_ANSWER || e->run != ctl_pull || !o.force || ctl_interrupted())
+		return status;
+	ctl_message("could not reach the cluster, so this machine's last good files are used");
+	return flush_output(ctl_pull(&offline));
 }

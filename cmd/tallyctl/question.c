@@ -7,25 +7,32 @@
 #include <string.h>
 #include <unistd.h>
 
-/* This fits a terminal's longest line, so that no leftover input reaches the shell. */
-#define ANSWER_BYTES 4097
-
 bool question_wanted(const struct ctl *ctl)
 {
 	return !ctl->options->yes && !ctl->options->json && isatty(STDIN_FILENO) &&
 	       isatty(STDOUT_FILENO) && isatty(STDERR_FILENO);
 }
 
+bool question_read_line(const char *prompt, char out[QUESTION_ANSWER_BYTES])
+{
+	fflush(stdout);
+	fputs(prompt, stderr);
+	if (!fgets(out, QUESTION_ANSWER_BYTES, stdin) || !strchr(out, '\n')) {
+		fputc('\n', stderr);
+		return false;
+	}
+	*strchr(out, '\n') = '\0';
+	return true;
+}
+
 bool question_is_answered_yes(const char *question)
 {
-	char answer[ANSWER_BYTES];
+	char answer[QUESTION_ANSWER_BYTES];
 
 	fflush(stdout);
-	fprintf(stderr, "%s [y/N] ", question);
-	if (fgets(answer, sizeof(answer), stdin))
-		return strcasecmp(answer, "y\n") == 0 || strcasecmp(answer, "yes\n") == 0;
-	fputc('\n', stderr);
-	return false;
+	fputs(question, stderr);
+	return question_read_line(" [y/N] ", answer) &&
+	       (strcasecmp(answer, "y") == 0 || strcasecmp(answer, "yes") == 0);
 }
 
 int question_ask(const struct ctl *ctl, const char *format, ...)

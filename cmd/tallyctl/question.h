@@ -4,8 +4,13 @@
 
 #include "cmd/tallyctl/ctl.h"
 
+/* This fits a terminal's longest line, so that no leftover input reaches the shell. */
+#define QUESTION_ANSWER_BYTES 4097
+
 /* Returns true if all three standard streams are terminals, without --yes and --json. */
 bool question_wanted(const struct ctl *ctl);
+/* Prompts for a line, and drops its newline. Returns false after Ctrl-D or a caught signal. */
+bool question_read_line(const char *prompt, char out[QUESTION_ANSWER_BYTES]);
 /* Prints the question and " [y/N] ", and reads the answer, whether a question is wanted or not. */
 bool question_is_answered_yes(const char *question);
 /* Prints the text and " [y/N] ", and reads the answer. Returns CTL_DONE after a yes, and

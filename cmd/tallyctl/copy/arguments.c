@@ -6,6 +6,7 @@
 #include "base/shell_word.h"
 #include "cmd/tallyctl/copy/copies.h"
 #include "cmd/tallyctl/copy/diff.h"
+#include "cmd/tallyctl/copy/load.h"
 #include "cmd/tallyctl/copy/pull.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "store/machine/command/command.h"
@@ -177,11 +178,12 @@ static int list_forced(const struct ctl *ctl, const char *id, struct copy_files 
 	return status;
 }
 
-/* Makes one pass of the copy that has `path`, and prints its result. */
+/* Makes one pass of the copy that has `path`, and prints its result. Without a node, it returns to
+ * the last good files. */
 static int pull_copy(struct ctl *ctl, const char *id, const char *path,
 		     const struct copy_files *forced)
 {
-	struct copy_pass pass = {.force = forced};
+	struct copy_pass pass = {.force = forced, .mode = ctl->client ? PASS_UPDATE : PASS_REVERT};
 	const int status = copy_pull(ctl, id, &pass);
 
 	if (ctl->options->json)
@@ -190,7 +192,7 @@ static int pull_copy(struct ctl *ctl, const char *id, const char *path,
 		ctl_message("to send those edits, run `tallyctl publish %s`; to discard them, run "
 			    "`tallyctl pull %s --force`",
 			    shell_word(path).text, shell_word(path).text);
-	else if (status == CTL_DONE && pass.installed == 0 && isatty(STDOUT_FILENO))
+	else if (status == CTL_DONE && pass.installed == 0 && ctl->client && isatty(STDOUT_FILENO))
 		printf("%s is in sync at revision %" PRIu64 ".\n", path, pass.revision);
 	return status;
 }
@@ -240,6 +242,10 @@ int ctl_pull(struct ctl *ctl)
 	if (ctl->options->follow)
 		return copy_follow(ctl, argument.id);
 	int status = ctl->options->force ? list_forced(ctl, argument.id, &forced) : CTL_DONE;
+	/* The edit may be what has cut this machine off, so don't wait for the whole timeout. */
+	if (status == CTL_DONE && ctl->options->force && ctl->client &&
+	    !copy_reaches_cluster(ctl, 0))
+		status = CTL_NO_ANSWER;
 	if (status == CTL_DONE)
 		status = pull_copy(ctl, argument.id, argument.path,
 				   ctl->options->force ? &forced : NULL);

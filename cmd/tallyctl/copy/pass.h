@@ -18,7 +18,7 @@ enum copy_outcome {
 enum copy_pass_mode {
 	PASS_UPDATE,
 	PASS_LOOK,  /* Stop with COPY_PENDING before any command or install. */
-	PASS_REVERT /* Return to the last good files, and read nothing from the cluster. */
+	PASS_REVERT /* Return to the last good files, or just those of `force`, without a node. */
 };
 
 /* The steps of a pass. STEP_INSTALL includes the tests. */

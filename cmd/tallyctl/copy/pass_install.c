@@ -116,6 +116,7 @@ static bool pass_recheck_files(struct pass *p)
 static bool pass_prepare(struct pass *p)
 {
 	struct copy *c = p->copy;
+	struct error no_view = {0};
 
 	/* Require the cluster after the reload only if it is reachable now. On a member, the fetch
 	 * has proved that, but a mirror (a read-only replica) answers on its own. */
@@ -123,10 +124,14 @@ static bool pass_prepare(struct pass *p)
 		p->checks_cluster = (c->options.command || c->options.reloads[0]) &&
 				    (!p->source.mirror || copy_reaches_cluster(p->ctl, 0));
 	if (c->options.test && p->plan.changes.count > 0 &&
-	    !copy_view_test(c, &p->plan.changes, pass_test, p)) {
+	    !copy_view_test(c, &p->plan.changes, pass_test, p, &no_view)) {
 		ctl_message("nothing was installed in %s", c->options.paths[0]);
 		return false;
 	}
+	if (no_view.text[0])
+		ctl_message("warning: %s can't be tested in a private mount namespace (%s), so the "
+			    "test runs only after the install",
+			    c->options.paths[0], no_view.text);
 	const bool automatic = c->options.edits == EDITS_REVERT && !p->result->force;
 	if (!pass_check_state_write(p, copy_replaced_keep(c, &p->plan, automatic)) ||
 	    !pass_save(p) ||

@@ -65,11 +65,11 @@ static void pass_choose_force(struct pass *p)
 	const struct copy_pass *r = p->result;
 	const bool reverts = c->options.edits == EDITS_REVERT && c->origin;
 	const bool keeps = r->keeps_edits;
+	const bool automatic = r->mode == PASS_REVERT && !r->force;
 
-	p->plan.force = r->mode == PASS_REVERT || (reverts && (!keeps || r->has_changes))
-				? &pass_all_files
-				: r->force;
-	p->plan.limits_kept = r->mode == PASS_REVERT;
+	p->plan.force =
+		automatic || (reverts && (!keeps || r->has_changes)) ? &pass_all_files : r->force;
+	p->plan.limits_kept = automatic;
 	p->plan.keeps_edits = keeps && r->mode != PASS_REVERT && !r->force;
 }
 
@@ -186,6 +186,8 @@ static bool pass_end_in_conflict(struct pass *p)
 {
 	const struct copy_file *first = &p->plan.conflicts.items[0];
 	const char *top = copy_top(&p->copy->options, first->path);
+	const bool related = p->copy->origin == p->source.origin;
+	char other[CHANGES_DESCRIPTION_BYTES];
 	struct error why;
 
 	/* A reinstall needs other advice. Without the shared files, no file counts as emptied. */
@@ -193,12 +195,23 @@ static bool pass_end_in_conflict(struct pass *p)
 		return pass_end(p, COPY_CONFLICT, "%s", why.text);
 	if (!p->result->quiet)
 		pass_print_conflicts(p);
-	pass_end(p, COPY_CONFLICT, "held back by a conflict in %s; see tallyctl diff %s",
-		 first->path, shell_word(top).text);
+	if (related && p->result->mode != PASS_REVERT)
+		pass_end(p, COPY_CONFLICT,
+			 "held back by a conflict in %s with %s, and tallyctl diff %s", first->path,
+			 copy_source_describe_change(p->ctl, p->copy, &p->source, first->path,
+						     other),
+			 shell_word(top).text);
+	else if (p->copy->origin)
+		pass_end(p, COPY_CONFLICT, "held back by a conflict in %s; see tallyctl diff %s",
+			 first->path, shell_word(top).text);
+	else
+		pass_end(p, COPY_CONFLICT,
+			 "held back by a conflict in %s; see tallyctl diff %s, or take the shared "
+			 "files: tallyctl pull %s --force",
+			 first->path, shell_word(top).text, shell_word(top).text);
 	if (p->result->quiet)
 		return false;
 	/* Without a common base, each edit is a conflict, and only the whole copy can be sent. */
-	const bool related = p->copy->origin == p->source.origin;
 	const struct copy_file whole = {.path = (char *)top}, *named = related ? first : &whole;
 	advise_force("to take the shared files", "pull", named,
 		     related ? p->plan.conflicts.count : 1);

@@ -6,7 +6,7 @@
 #include "cmd/tallyctl/copy/pass.h"
 
 /* Makes one pass. With --rolling, it first waits for this machine's turn if anything is new. The
- * caller zeroes `pass`, and may set pass->force. */
+ * caller zeroes `pass`, and may set pass->force, and with it PASS_REVERT. */
 int copy_pull(struct ctl *ctl, const char *id, struct copy_pass *pass);
 /* Keeps the copy in sync, until a signal arrives or the copy is unadopted. */
 int copy_follow(struct ctl *ctl, const char *id);

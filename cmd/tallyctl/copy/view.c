@@ -179,7 +179,7 @@ static void *view_run(void *ctx)
 }
 
 bool copy_view_test(const struct copy *c, const struct copy_files *changes, bool (*test)(void *ctx),
-		    void *ctx)
+		    void *ctx, struct error *no_view)
 {
 	struct view v = {.copy = c, .changes = changes, .test = test, .ctx = ctx, .passed = true};
 	pthread_t thread;
@@ -187,9 +187,6 @@ bool copy_view_test(const struct copy *c, const struct copy_files *changes, bool
 	/* thread_start would block all signals, and the test would inherit that. */
 	alloc_check(pthread_create(&thread, NULL, view_run, &v) == 0);
 	pthread_join(thread, NULL);
-	if (v.why.text[0])
-		ctl_message("warning: %s can't be tested in a private mount namespace (%s), so the "
-			    "test runs only after the install",
-			    c->options.paths[0], v.why.text);
+	*no_view = v.why;
 	return v.passed;
 }

@@ -6,8 +6,8 @@
 #include "cmd/tallyctl/copy/state.h"
 
 /* Calls `test` on a thread that sees the copy with `changes`, and returns its result. The children
- * of that thread see the same. If no view can be made, prints a warning and returns true. */
+ * of that thread see the same. If no view can be made, sets `no_view` and returns true. */
 bool copy_view_test(const struct copy *c, const struct copy_files *changes, bool (*test)(void *ctx),
-		    void *ctx);
+		    void *ctx, struct error *no_view);
 
 #endif

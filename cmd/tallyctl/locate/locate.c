@@ -429,7 +429,7 @@ int ctl_locate(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max
 			 below, *below ? "/" : "");
 	}
 	bool is_path = mark != MARK_KEY_FIRST;
-	s.takes_copies = only_reads || mark == MARK_PATH_OR_REVISION_LAST ||
+	s.takes_copies = only_reads || mark == MARK_FILE || mark == MARK_PATH_OR_REVISION_LAST ||
 			 mark == MARK_PATH_AND_REVISION || mark == MARK_PATH_AFTER_REVISION;
 	int status = argument ? translate(&s, argument, is_path) : translate_all_only(&s);
 	if ((mark == MARK_COPY || mark == MARK_COPY_OR_TO) && !argument && o->args_count > 1)

@@ -18,6 +18,7 @@ enum ctl_path_mark {
 	MARK_NONE,
 	MARK_KEY_FIRST,
 	MARK_PATH_FIRST,
+	MARK_FILE, /* The first argument is a PATH. In a copy, it means the shared file. */
 	/* The last argument is a PATH, unless it is a revision or a time, as in `diff 120 130`. */
 	MARK_PATH_OR_REVISION_LAST,
 	/* The two arguments are a PATH and a revision or -N. ctl_locate puts the PATH first. */

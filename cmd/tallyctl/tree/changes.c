@@ -124,6 +124,31 @@ struct span changes_message(const struct name_change *c)
 			: "rolled back: publish --confirm was cancelled");
 }
 
+const char *changes_describe_last(struct ctl *ctl, struct span key, uint64_t revision,
+				  char out[CHANGES_DESCRIPTION_BYTES])
+{
+	struct changes log = {
+		.path = key, .query.question = ASK_LOG, .revision = revision, .limit = 1};
+
+	while (changes_fetch(ctl, &log) == CTL_DONE && log.count == 0 && log.more)
+		continue;
+	snprintf(out, CHANGES_DESCRIPTION_BYTES, "a change in the cluster");
+	if (log.count > 0) {
+		const struct author a = author_with_names(&log.all->author);
+		const struct span message = changes_message(log.all);
+		const char *user = a.login_uid != 0 && a.login[0] ? a.login : a.user;
+		const uint64_t found = log.all->revision[NEW];
+		snprintf(out, CHANGES_DESCRIPTION_BYTES,
+			 "revision %" PRIu64 "%s%s%s%s%s%.*s%s; see tallyctl show %" PRIu64, found,
+			 user[0] ? " by " : "", user, a.node[0] ? " on " : "", a.node,
+			 message.size ? ", \"" : "", (int)message.size,
+			 message.size ? (const char *)message.data : "", message.size ? "\"" : "",
+			 found);
+	}
+	changes_done(&log);
+	return out;
+}
+
 static void changes_name_cell(struct table *t, const char *name)
 {
 	table_name(t, COLOUR_NONE, name[0] ? span_of_string(name) : (struct span){"-", 1});

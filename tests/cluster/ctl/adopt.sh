@@ -230,7 +230,8 @@ publish_leaves_excluded_names_and_recorded_owners_alone() {
 	on1 publish src --to /app --exclude '*.key' --dry-run >planned
 	quietly on1 publish --no-wait src --to /app --exclude '*.key'
 	expect_output 'deleted app/old/gone' grep ^deleted said
-	on1 diff "$(($(sed -n 's/^Revision \([0-9]*\).*/\1/p' said) - 1))" --keys-only | diff - planned
+	revision=$(sed -n 's/^Revision \([0-9]*\).*/\1/p' said)
+	on1 diff $((revision - 1)) --keys-only | diff - planned
 	quietly on1 pull app
 	expect_file app/conf two
 	expect_output 1:1 stat -c %u:%g app/conf
@@ -261,7 +262,8 @@ publish_keeps_concurrent_writes_to_excluded_names() {
 	mkdir src $m1/app
 	(for i in $(seq 25); do echo $i >$m1/app/$i.key; done; touch finished) &
 	while [ ! -e finished ] && kill -0 $!; do
-		on1 publish --no-wait src --to /app --exclude '*.key' >said 2>&1 || expect_said 'keep changing'
+		on1 publish --no-wait src --to /app --exclude '*.key' >said 2>&1 ||
+			expect_said 'keep changing'
 	done
 	wait $!
 	expect_output "$(seq 25)" sort -n $m1/app/*.key

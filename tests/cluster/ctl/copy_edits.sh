@@ -78,7 +78,7 @@ first_publish_deletes_no_file_that_the_copy_never_had() {
 	echo theirs | tee $m1/app/a >$m1/app/b
 	echo mine >$copy/a
 	expect_pull_fails
-	ctl1 publish --no-wait $copy --force >said
+	quietly ctl1 publish --no-wait $copy --force
 	pull
 	expect_words 'mine theirs' cat $m1/app/*
 	expect_words 'mine theirs' cat $copy/*

@@ -60,7 +60,8 @@ publish_sends_links_and_deletions_but_no_new_private_file() {
 	# An edit in the deleted directory needs --force.
 	echo 2 >etc2/app/d/f
 	expect_failure 1 'd: conflict' on2 publish etc2/app
-	on2 publish --no-wait etc2/app --force >said
+	quietly on2 publish --no-wait etc2/app --force
+	expect_said 'app/d/f: overwrote revision'
 	expect_file $m1/app/d/f 2
 }
 

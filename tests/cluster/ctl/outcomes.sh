@@ -3,6 +3,7 @@
 # Every machine's test rejects "typo", and that of machine 2 also rejects "bad".
 . "$OLDPWD/tests/cluster/ctl/expect.sh"
 chmod 755 .
+export TMPDIR=$PWD # This is where a failed edit leaves its text.
 services=
 daemon_pid() { cut -d' ' -f1 $1/lock; }
 trap 'kill -CONT $(daemon_pid $d2) $(daemon_pid $d3); kill $services 2>/dev/null || :; wait' EXIT
@@ -56,6 +57,7 @@ attempt() {
 		echo $text >tree/f
 		on 1 publish tree --to app "$@"
 		;;
+	edit) VISUAL="echo $text | tee" on 1 edit $PWD/etc1/app/f "$@" ;;
 	undo) on 1 undo $revision "$@" ;;
 	rollback) on 1 rollback app $((revision - 1)) "$@" ;;
 	esac
@@ -86,7 +88,7 @@ expect_row() {
 			wrong "$each $content $*: status $status, after: $(cat said)"
 	done
 }
-COMMANDS='publish publish-to undo rollback'
+COMMANDS='publish publish-to edit undo rollback'
 
 status_says_whether_a_change_is_committed_and_in_effect() {
 	set_up_app
@@ -96,7 +98,7 @@ status_says_whether_a_change_is_committed_and_in_effect() {
 	expect_said 'n2: .*test failed'
 	expect_row 0 1 bad --no-wait
 	expect_row 2 0 fine --wait --no-wait
-	expect_row 0 0 fine --dry-run
+	COMMANDS='publish publish-to undo rollback' expect_row 0 0 fine --dry-run
 
 	kill ${services##* }
 	wait ${services##* } || :
@@ -107,9 +109,9 @@ status_says_whether_a_change_is_committed_and_in_effect() {
 
 status_1_means_that_nothing_has_changed() {
 	set_up_app
-	COMMANDS=publish expect_row 1 0 typo
+	COMMANDS='publish edit' expect_row 1 0 typo
 	# An unconfirmed publish makes the cluster refuse all but a rollback.
-	for each in publish publish-to undo; do
+	for each in publish publish-to edit undo; do
 		prepare fine
 		touch tree/pending
 		quietly ctl1 publish tree --to app --confirm 1h --no-wait

@@ -35,7 +35,8 @@ copy_device_number() {
 assert_deleted_paths_resolve() {
 	revision=$(tallyctl put web/gone 1 --endpoints $m1 | cut -d' ' -f2)
 	rm $m1/web/gone
-	tallyctl rollback $PWD/dangling $revision --verbose --no-wait | tail -1 | output_is "path $m1/web/gone"
+	tallyctl rollback $PWD/dangling $revision --verbose --no-wait | tail -1 |
+		output_is "path $m1/web/gone"
 	cd $m1/web/conf
 	rm -r ../conf
 	tallyctl rollback . $revision --verbose --no-wait | tail -1 | output_is "path $m1/web/conf"

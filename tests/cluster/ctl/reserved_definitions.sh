@@ -23,7 +23,8 @@ refusals_of_tallyctl_point_to_adopt() {
 	mkdir -p tree/@copies
 	echo evil >tree/@copies/app
 	for command in 'put @copies/app evil' 'del @copies/app' 'del --recursive @copies' \
-		'publish tree/@copies --to @copies' 'publish tree/@copies --to @copies --exclude x' \
+		'publish tree/@copies --to @copies' \
+		'publish tree/@copies --to @copies --exclude x' \
 		'publish tree --to /' 'publish tree --to / --confirm 1m' 'rollback @copies 3' \
 		'rollback @copies/app 3' 'undo 4' 'undo @copies/app'; do
 		expect_failure 1 'use tallyctl adopt' ctl1 $command

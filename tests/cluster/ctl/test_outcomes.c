@@ -1,5 +1,5 @@
-/* Tests the exit status of publish, undo, rollback and edit in each outcome, and their grammar. Each
- * test runs the function of its name in outcomes.sh. */
+/* Tests the exit status of publish, undo, rollback and edit in each outcome, and their grammar.
+ * Each test runs the function of its name in outcomes.sh. */
 #include "tests/lib/script.h"
 
 #define OPTIONS "timeout=30s"

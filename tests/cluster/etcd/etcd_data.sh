@@ -107,7 +107,10 @@ undo_and_rollback_skip_leased_keys_and_report_them() {
 }
 
 a_dry_run_skips_the_same_leased_keys_as_the_real_run() {
-	report_of() { ctl1 "$@" --verbose --no-wait >out 2>err; cat err out | grep -v '^path\|^rev'; }
+	report_of() {
+		ctl1 "$@" --verbose --no-wait >out 2>err
+		cat err out | grep -v '^path\|^rev'
+	}
 	id=$(grant_lease 600)
 	put app/setting good
 	put --lease $id app/dead/a 1 # Revision 3.

@@ -1,0 +1,327 @@
+/* tallyctl edit: changes one shared file, as visudo does. The steps are:
+ *
+ * 1. Download the file, and find the copy that installs it on this machine, if there is one.
+ * 2. Run the editor on a private file, and the copy's test in a view (view.h).
+ * 3. Show the diff, and ask for the reason.
+ * 4. Commit just that key, unless it has changed since step 1, and wait for the machines.
+ *
+ * The local file is not written here. A pass installs the revision, as on any other machine, so a
+ * crash leaves nothing half done. The copy is locked only for the test. */
+#include "base/alloc.h"
+#include "base/clock.h"
+#include "base/random.h"
+#include "base/shell_word.h"
+#include "cmd/tallyctl/copy/arguments.h"
+#include "cmd/tallyctl/copy/content.h"
+#include "cmd/tallyctl/copy/diff.h"
+#include "cmd/tallyctl/copy/load.h"
+#include "cmd/tallyctl/copy/pull.h"
+#include "cmd/tallyctl/copy/view.h"
+#include "cmd/tallyctl/question.h"
+#include "cmd/tallyctl/revision_arg.h"
+#include "cmd/tallyctl/tree/changes.h"
+#include "cmd/tallyctl/tree/diff.h"
+#include "cmd/tallyctl/tree/publish.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <signal.h>
+#include <sodium.h>
+#include <spawn.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+struct edit {
+	struct ctl ctl;
+	struct ctl_options options; /* Those of `ctl`. The reason becomes their message. */
+	char reason[QUESTION_ANSWER_BYTES];
+	struct published result;   /* Its path is the file's key. */
+	struct listing shared;     /* That key in step 1. */
+	struct tree_entry entry;   /* Its attributes, or those of a new file. */
+	char id[COPY_ID_BYTES];    /* The copy, or an empty string. */
+	char path[COPY_KEY_BYTES]; /* The file in that copy, or else in the mount. */
+	struct writer texts[SIDES];
+	uint8_t digests[2 * TREE_DIGEST_BYTES]; /* Those of the new text, as in a listing. */
+	/* The private file. Its directory has mode 0700, which also hides swap and backup files. */
+	char directory[PATH_MAX];
+	char file[PATH_MAX + NAME_MAX + 1];
+};
+
+/* --- finding the file --- */
+
+/* Sets e->id and e->path if a copy installs the key here. Another node's variant has none. */
+static int find_copy(struct edit *e)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	const int status = ctl_call(&e->ctl, &call, &(struct rpc_request){.type = REQUEST_STATUS});
+	const char *node, *typed = e->ctl.location->copy_path;
+	char path[COPY_KEY_BYTES], name[STORE_NAME_MAX];
+	struct copy_list all;
+
+	ctl_status_field(call.response.text, "name", name, sizeof(name));
+	const bool is_mirror = ctl_status_is_mirror(call.response.text);
+	client_call_done(&call);
+	if (is_mirror)
+		return ctl_refuse("a mirror can't write: edit the file on a member");
+	copy_list_read(&all);
+	for (const struct copy_options *o = all.items; o < all.items + all.count; o++)
+		if (!o->problem[0] &&
+		    (typed[0] ? !!copy_top(o, typed) : copy_uses_node(o, &e->ctl)) &&
+		    copy_path_of_key(o, e->result.path, path, &node) && !copy_excludes(o, path) &&
+		    (!node || strcmp(node, name) == 0)) {
+			memcpy(e->id, o->id, sizeof(e->id));
+			memcpy(e->path, path, sizeof(e->path));
+		}
+	copy_list_free(&all);
+	if (status == CTL_DONE && typed[0] && !e->id[0])
+		return ctl_refuse("%s is excluded from its copy, so edit it directly", typed);
+	return status;
+}
+
+/* An unpublished edit may be a colleague's, so it is neither sent nor overwritten. */
+static int refuse_if_edited(const struct edit *e)
+{
+	size_t count = 0;
+	const int status = e->id[0] ? copy_count_edits(e->id, e->path, &count) : CTL_DONE;
+
+	if (count == 0)
+		return status;
+	return ctl_refuse("%s has an unpublished edit: send it with `tallyctl publish %s`, or "
+			  "discard it with `tallyctl pull %s --force`",
+			  e->path, shell_word(e->path).text, shell_word(e->path).text);
+}
+
+static int download(struct edit *e)
+{
+	const struct span key = e->result.path;
+	const int status = listing_fetch(&e->ctl, key, 0, 0, &e->shared);
+	const mode_t mask = umask(0); /* The umask can only be read by setting it. */
+	const struct tree_entry new = {
+		.key = key, .mode = S_IFREG | (0644 & ~mask), .uid = geteuid(), .gid = getegid()};
+
+	umask(mask);
+	if (status != CTL_DONE)
+		return status;
+	e->entry = e->shared.count > 0 ? e->shared.items[0].entry : new;
+	e->result.revision = e->shared.revision;
+	if (ctl_key_reserved(key) || !S_ISREG(e->entry.mode))
+		return ctl_refuse("%s is not a regular file; for a link, edit its target", e->path);
+	return e->shared.count > 0 ? diff_download(&e->ctl, key, e->shared.revision, &e->texts[OLD])
+				   : CTL_DONE;
+}
+
+/* --- the editor --- */
+
+static const char *variable_or(const char *name, const char *fallback)
+{
+	const char *value = getenv(name);
+
+	return value && value[0] ? value : fallback;
+}
+
+static int create_private_file(struct edit *e)
+{
+	/* Unlike /tmp, /var/tmp keeps the text across a reboot. */
+	snprintf(e->directory, sizeof(e->directory), "%s/tallyctl-edit.XXXXXX",
+		 variable_or("TMPDIR", "/var/tmp"));
+	int error = mkdtemp(e->directory) ? 0 : -errno;
+	snprintf(e->file, sizeof(e->file), "%s/%.*s", e->directory, NAME_MAX, basename(e->path));
+	if (!error)
+		error = copy_write_file(AT_FDCWD, e->file, &e->texts[OLD], false);
+	return error ? ctl_refuse("%s: %s; try another TMPDIR", e->file, strerror(-error))
+		     : CTL_DONE;
+}
+
+static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *walk)
+{
+	(void)st, (void)type, (void)walk;
+	return remove(path);
+}
+
+/* Runs the editor, and reads its text. Ctrl-C is meant for the editor, so tallyctl ignores it.
+ * Other signals are passed on, which makes vim and nano save what has been typed. */
+static int run_editor(struct edit *e)
+{
+	const char *fallback = access("/usr/bin/editor", X_OK) == 0 ? "editor" : "vi";
+	const char *command = variable_or("VISUAL", variable_or("EDITOR", fallback));
+	char *argv[] = {(char *)"sh", (char *)"-c", NULL, (char *)"sh", e->file, NULL};
+	int status = -1;
+	pid_t pid;
+
+	/* The umask protects the files that an editor is configured to write elsewhere. A simple
+	 * command replaces the shell, so that signals reach the editor itself. */
+	const char *exec = strpbrk(command, "=:;&|(") ? "" : "exec ";
+	alloc_check(asprintf(&argv[2], "umask 077; %s%s \"$@\"", exec, command) >= 0);
+	signal(SIGCHLD, SIG_DFL); /* If it is ignored, the kernel discards the exit status. */
+	ctl_catch_interrupts();
+	const int failed = posix_spawn(&pid, "/bin/sh", NULL, NULL, argv, environ);
+	signal(SIGINT, SIG_IGN);
+	while (!failed && waitpid(pid, &status, 0) < 0 && errno == EINTR)
+		kill(pid, ctl_interrupted());
+	ctl_catch_interrupts();
+	free(argv[2]);
+	if (status != 0 || ctl_interrupted())
+		return ctl_refuse(
+			"the editor (%s) failed or was interrupted; look for its swap file in %s",
+			command, e->directory);
+	writer_clear(&e->texts[NEW]);
+	const int error = copy_read_file(AT_FDCWD, e->file, &e->texts[NEW]);
+	crypto_generichash(e->digests, TREE_DIGEST_BYTES, e->texts[NEW].data, e->texts[NEW].size,
+			   NULL, 0);
+	return error ? ctl_refuse("%s: %s", e->file, strerror(-error)) : CTL_DONE;
+}
+
+static bool is_changed(const struct edit *e)
+{
+	return !span_equal(span_of_writer(&e->texts[OLD]), span_of_writer(&e->texts[NEW]));
+}
+
+/* --- testing and saving --- */
+
+static bool run_test(void *ctx)
+{
+	const struct copy_runner *runner = ctx;
+	struct error why;
+	const bool passed = copy_run_script(runner, "the test", runner->options->test, &why);
+
+	if (!passed)
+		ctl_message("%s", why.text);
+	return passed;
+}
+
+/* Runs the copy's test on the new text. Without a view it refuses, because a test after the install
+ * would come too late for the other machines. */
+static int test_text(struct edit *e)
+{
+	struct copy c;
+	struct error no_view = {0};
+	int status = copy_open_recovered(&e->options, e->id, &c);
+	struct copy_runner runner = {&e->options, &c.options, c.options.max_time_ns};
+	const struct copy_file *was = copy_files_find(&c.base, e->path);
+	struct copy_file f = {.path = e->path,
+			      .mode = copy_mode(e->entry.mode),
+			      .uid = was ? was->uid : geteuid(),
+			      .gid = was ? was->gid : getegid()};
+	const struct copy_files changes = {.items = &f, .count = 1};
+
+	memcpy(f.digest, e->digests, sizeof(f.digest));
+	if (status == CTL_DONE && c.options.test) {
+		const int error = copy_content_put(&c, &f, &e->texts[NEW]);
+		if (error)
+			status = ctl_refuse("%s: %s", c.directory, strerror(-error));
+		else if (!copy_view_test(&c, &changes, run_test, &runner, &no_view))
+			status = CTL_REFUSED;
+	}
+	copy_close(&c);
+	if (no_view.text[0])
+		return ctl_refuse("%s can't be tested in a private mount namespace (%s): change "
+				  "the file itself, and publish it",
+				  e->path, no_view.text);
+	return status;
+}
+
+/* Shows the diff, and on a terminal asks for the reason. That is also the last chance to cancel. */
+static int review(struct edit *e)
+{
+	if (!e->options.json && e->texts[OLD].size + e->texts[NEW].size <= 2 * DIFF_TEXT_BYTES_MAX)
+		diff_print_lines(span_of_string(e->path),
+				 (const char *[]){"\t(shared)", "\t(edited)"}, e->texts);
+	fflush(stdout);
+	if (e->options.message.size > 0 || !question_wanted(&e->ctl))
+		return CTL_DONE;
+	do
+		if (!question_read_line("Reason (up to 200 bytes; Ctrl-C cancels): ", e->reason))
+			return CTL_REFUSED;
+	while (strlen(e->reason) > MVCC_MESSAGE_MAX);
+	e->options.message = span_of_string(e->reason);
+	return CTL_DONE;
+}
+
+static int read_new_text(void *ctx, struct span key, struct writer *out)
+{
+	(void)key;
+	writer_raw(out, ((struct writer *)ctx)->data, ((struct writer *)ctx)->size);
+	return CTL_DONE;
+}
+
+/* Commits the new text. Only its content and time differ from the entry of step 1. */
+static int save(struct edit *e)
+{
+	struct listing wanted = {0};
+	const struct publish_update update = {e->result.path,   &e->shared,    &wanted,
+					      random_nonzero(), read_new_text, &e->texts[NEW]};
+	char other[CHANGES_DESCRIPTION_BYTES];
+	bool stale = false;
+
+	e->entry.source = TREE_DIGESTS;
+	e->entry.data = (struct span){e->digests, sizeof(e->digests)};
+	e->entry.size = e->texts[NEW].size;
+	e->entry.mtime_ns = clock_wall_ns();
+	tree_entry_encode(&wanted.bytes, &e->entry);
+	int status = refuse_if_edited(e);
+	if (status == CTL_DONE && (status = listing_index(&wanted)) == CTL_DONE)
+		status = publish_if_unchanged(&e->ctl, &update, &e->result, &stale);
+	listing_free(&wanted);
+	if (stale)
+		return ctl_refuse("%s: conflict with %s", e->path,
+				  changes_describe_last(&e->ctl, update.path, 0, other));
+	/* The commit skips a key with a lease, and has said so. */
+	return status == CTL_DONE && e->result.outcome.leased > 0 ? CTL_REFUSED : status;
+}
+
+/* Waits like publish, and then makes a pass, because the copy's service may not be running. */
+static int report(struct edit *e)
+{
+	struct copy_pass pass = {.quiet = true, .skips_rejected = true};
+
+	e->options.no_wait |= !is_changed(e);
+	const int status = publish_report(&e->ctl, &e->result, e->ctl.location->whole_path, NULL);
+	fflush(stdout);
+	if (status != CTL_DONE || !e->id[0] || e->options.no_wait ||
+	    copy_pull(&e->ctl, e->id, &pass) == CTL_DONE)
+		return status;
+	ctl_message("%s is not in effect here: %s", e->path,
+		    pass.message[0] ? pass.message : "no answer");
+	return CTL_INCOMPLETE;
+}
+
+/* Runs steps 2 to 4. The private file stays unless its text is in the cluster. */
+static int edit_and_save(struct edit *e)
+{
+	int status;
+
+	while ((status = run_editor(e)) == CTL_DONE && e->id[0] && is_changed(e) &&
+	       (status = test_text(e)) != CTL_DONE)
+		if (ctl_interrupted() || !question_wanted(&e->ctl) ||
+		    !question_is_answered_yes("Edit again?"))
+			break;
+	if (status == CTL_DONE && is_changed(e) && (status = review(e)) == CTL_DONE)
+		status = save(e);
+	if (status != CTL_DONE) {
+		ctl_message("%s; your text is in %s",
+			    status == CTL_REFUSED ? "nothing was saved" : "the outcome is unknown",
+			    e->file);
+		return status;
+	}
+	nftw(e->directory, remove_entry, 1, FTW_DEPTH | FTW_PHYS);
+	return report(e);
+}
+
+int ctl_edit(struct ctl *ctl)
+{
+	struct edit e = {.ctl = *ctl, .options = *ctl->options};
+	int status = ctl_tree_path(ctl->args[0], &e.result.path);
+
+	e.ctl.options = &e.options;
+	snprintf(e.path, sizeof(e.path), "%s", ctl->location->whole_path);
+	if (status == CTL_DONE && (status = find_copy(&e)) == CTL_DONE &&
+	    (status = download(&e)) == CTL_DONE && (status = refuse_if_edited(&e)) == CTL_DONE &&
+	    (status = create_private_file(&e)) == CTL_DONE)
+		status = edit_and_save(&e);
+	listing_free(&e.shared);
+	writer_free(&e.texts[OLD]);
+	writer_free(&e.texts[NEW]);
+	return status;
+}
