@@ -16,5 +16,5 @@ struct shell_word shell_word(const char *name)
 	*end = *quote;
 	struct shell_word shown = word;
 	escape_message(shown.text);
-	return *name || strcmp(shown.text, word.text) != 0 ? (struct shell_word){"PATH"} : word;
+	return *name || strcmp(shown.text, word.text) != 0 ? (struct shell_word){"..."} : word;
 }

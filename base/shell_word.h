@@ -7,7 +7,7 @@ struct shell_word {
 };
 
 /* Quotes `name` if a shell would change it. A name that is too long or unprintable becomes the
- * placeholder PATH. Pass shell_word(name).text as an argument: it lives until the call returns. */
+ * placeholder "...". Pass shell_word(name).text as an argument: it lives until the call returns. */
 struct shell_word shell_word(const char *name);
 
 #endif

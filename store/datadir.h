@@ -11,6 +11,7 @@
  *   recovered      that copy when it is finished, until its parts are in their places
  *   watchers       a report of each `tallyctl on-change` (cmd/tallyctl/mirror/outcome.h)
  *   ctl.reserve    on XFS, space for creating the sockets `ctl` and `keeper` on a full disk
+ *   last_backup    an empty file, whose mtime is when the node last served a backup
  *   kept_mount     the id of the mount that has shown this data (fs/keep/history.c)
  *
  * A mirror has no log, but the files `mirror`, `upstreams`, `journal` and `reserve`
@@ -43,6 +44,7 @@
 #define DATADIR_WATCHERS "watchers"
 #define DATADIR_RESERVE "reserve"
 #define DATADIR_SOCKET_RESERVE "ctl.reserve"
+#define DATADIR_LAST_BACKUP "last_backup"
 #define DATADIR_KEPT_MOUNT "kept_mount"
 /* tallyctl can store the key and configuration here, so that one volume holds the whole node. */
 #define DATADIR_CONFIG "config"

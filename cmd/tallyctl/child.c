@@ -2,6 +2,7 @@
 #include "base/clock.h"
 #include "cmd/tallyctl/child.h"
 #include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/progress.h"
 #include "cmd/tallyctl/tee.h"
 
 #include <fcntl.h>
@@ -42,7 +43,8 @@ static int child_spawn(char *const argv[], int output, int errors, pid_t *pid)
  * and kills it after `grace_ns`. Returns the exit status, or -1 after a timeout. */
 static int child_wait(pid_t pid, struct tee *output, int64_t limit_ns, int64_t grace_ns)
 {
-	int64_t end_ns = limit_ns ? clock_mono_ns() + limit_ns : INT64_MAX;
+	const int64_t began_ns = clock_mono_ns();
+	const int64_t end_ns = limit_ns ? began_ns + limit_ns : INT64_MAX;
 	bool late = false;
 	int64_t kill_ns = INT64_MAX;
 	int status = 0;
@@ -56,8 +58,11 @@ static int child_wait(pid_t pid, struct tee *output, int64_t limit_ns, int64_t g
 		}
 		if (clock_mono_ns() > kill_ns)
 			kill(-pid, SIGKILL);
+		if (!output->mid_line)
+			progress_wait("a command to end", began_ns);
 		tee_pass(output, exit_fd, CHECK_MS);
 	}
+	progress_wait_end();
 	if (exit_fd >= 0)
 		close(exit_fd);
 	if (late)

@@ -1,11 +1,15 @@
 /* Signal handling for the commands that run until the user interrupts them. */
 #include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/progress.h"
 
 #include <errno.h>
 #include <limits.h>
 #include <poll.h>
 #include <signal.h>
 #include <string.h>
+#include <sys/param.h>
+
+#define REDRAW_MS 250
 
 static volatile sig_atomic_t interrupted;
 static bool deferred;
@@ -59,6 +63,15 @@ int ctl_call_interruptible(struct ctl *ctl, struct client_call *call, const stru
 		return call->error;
 	client_cancel(ctl->client, call);
 	return -EINTR;
+}
+
+void ctl_pause_for(const char *what, int64_t since_ns, int64_t ms)
+{
+	for (int64_t left_ms = ms; left_ms > 0; left_ms -= REDRAW_MS) {
+		progress_wait(what, since_ns);
+		ctl_pause(MIN(left_ms, REDRAW_MS));
+	}
+	progress_wait_end();
 }
 
 void ctl_pause(int64_t ms)

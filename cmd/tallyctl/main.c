@@ -159,7 +159,7 @@ static int connect_and_run(struct ctl_options *o, const struct ctl_command *e)
 	/* A dry run prints words such as "deleted" for scripts, which could alarm a person. */
 	if (status == CTL_DONE && o->dry_run && !o->json && isatty(STDERR_FILENO)) {
 		fflush(stdout);
-		ctl_message("this was a dry run, so nothing has changed");
+		ctl_note("this was a dry run, so nothing has changed");
 	}
 	paste_set_node(NULL, NULL, NULL);
 	client_close(ctl.client);

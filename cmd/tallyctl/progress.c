@@ -24,6 +24,7 @@ static struct {
 	int64_t drawn_ns;
 } bar;
 static bool line_shown; /* True while the terminal shows a text of progress_line. */
+static int64_t wait_shown_s; /* The seconds in that text if it is from progress_wait, or 0. */
 
 /* Writes the time left at the average rate so far, such as 1:05 or 2:10:00. */
 static void format_time_left(int percent, uint64_t bytes_per_s, char out[16])
@@ -56,6 +57,26 @@ void progress_line(const char *text)
 		return;
 	fprintf(stderr, "\r%.*s\033[K", progress_columns() - 1, text);
 	line_shown = !bar.label && *text;
+	wait_shown_s = 0;
+}
+
+void progress_wait(const char *what, int64_t since_ns)
+{
+	const int64_t waited_s = (clock_mono_ns() - since_ns) / NS_PER_S;
+	char line[256];
+
+	if (waited_s == 0 || gettid() != getpid() || bar.label || waited_s == wait_shown_s ||
+	    (line_shown && wait_shown_s == 0))
+		return;
+	snprintf(line, sizeof(line), "Waiting for %s (%" PRId64 " s)", what, waited_s);
+	progress_line(line);
+	wait_shown_s = line_shown ? waited_s : 0;
+}
+
+void progress_wait_end(void)
+{
+	if (gettid() == getpid() && wait_shown_s > 0)
+		progress_line("");
 }
 
 static void progress_draw(int percent)

@@ -112,9 +112,8 @@ static void table_create_columns(struct table *t)
 	t->column = 0;
 }
 
-/* Adds a cell with the already escaped `text` to the current row, and frees `text`. If the table is
- * not aligned, the cell is printed immediately. */
-static void table_add(struct table *t, enum colour colour, struct writer *text)
+/* If the table is not aligned, the cell is printed immediately. */
+void table_escaped(struct table *t, enum colour colour, struct writer *text)
 {
 	writer_u8(text, '\0');
 	if (t->aligned && t->heading && !t->columns)
@@ -191,7 +190,7 @@ void table_cell(struct table *t, enum colour colour, const char *format, ...)
 		if (rest)
 			writer_u8(&escaped, ' ');
 	}
-	table_add(t, colour, &escaped);
+	table_escaped(t, colour, &escaped);
 }
 
 void table_content(struct table *t, struct span line)
@@ -205,7 +204,7 @@ void table_content(struct table *t, struct span line)
 	/* libsmartcols would print a tab as an escape sequence. */
 	for (size_t i = 0; t->aligned && i < text.size; i++)
 		text.data[i] = text.data[i] == '\t' ? ' ' : text.data[i];
-	table_add(t, COLOUR_NONE, &text);
+	table_escaped(t, COLOUR_NONE, &text);
 }
 
 void table_name(struct table *t, enum colour colour, struct span name)
@@ -213,7 +212,7 @@ void table_name(struct table *t, enum colour colour, struct span name)
 	struct writer escaped = {0};
 
 	escape_name(&escaped, name);
-	table_add(t, colour, &escaped);
+	table_escaped(t, colour, &escaped);
 }
 
 void table_row(struct table *t)

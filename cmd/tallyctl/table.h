@@ -62,6 +62,8 @@ void table_cell(struct table *t, enum colour colour, const char *format, ...)
 void table_name(struct table *t, enum colour colour, struct span name);
 /* Adds a cell with a line of a file. A terminal gets it escaped, and a pipe its exact bytes. */
 void table_content(struct table *t, struct span line);
+/* Adds a cell with the already escaped `text`, and frees that. A last cell may have newlines. */
+void table_escaped(struct table *t, enum colour colour, struct writer *text);
 /* Ends the current row, which may omit its last cells. A long table is printed in parts, whose
  * column widths may differ. */
 void table_row(struct table *t);

@@ -1,10 +1,10 @@
 /* Reads a child's output from pipes. If both streams go to one file, they share a pipe, which keeps
  * their order. */
+#include "cmd/tallyctl/progress.h"
 #include "cmd/tallyctl/tee.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <stdbool.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -43,6 +43,9 @@ static void tee_copy(struct tee *t, int stream)
 		const bool blank = bytes[i] == '\0' || (bytes[i] >= '\t' && bytes[i] <= '\r');
 		t->text[t->size++] = blank ? ' ' : bytes[i];
 	}
+	if (size > 0)
+		t->mid_line = bytes[size - 1] != '\n';
+	progress_wait_end();
 	for (ssize_t done = 0, n; done < size; done += n)
 		if ((n = write(t->to[stream], bytes + done, (size_t)(size - done))) <= 0)
 			return;

@@ -3,6 +3,7 @@
 #define TALLY_CMD_TALLYCTL_TEE_H
 
 #include <poll.h>
+#include <stdbool.h>
 #include <stddef.h>
 
 /* In each array, the first element is for stdout, and the second for stderr. */
@@ -12,6 +13,7 @@ struct tee {
 	struct pollfd pipes[2];
 	char text[256]; /* The beginning of the output, as one line. */
 	size_t size;
+	bool mid_line; /* The output so far does not end with a newline. */
 };
 
 /* Creates pipes to relay stdout to `output`, and stderr. If that fails, the child writes

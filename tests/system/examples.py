@@ -153,7 +153,7 @@ def reset_during_an_install():
                 "sed -n 's/^Server listening on 0.0.0.0 port //p' | tr -d . | sort | xargs")
     publish((2201, 2202, 2203), "--wait")
     watch = stop_at_next_rename(n["n2"], "tallyfs-copy@etc-ssh", drop_ins)
-    publish((2211, 2212, 2213))
+    publish((2211, 2212, 2213), "--no-wait")
     n["n2"].until(f"grep 2211 {drop_ins}/port0.conf")
     os.close(watch)
     n["n2"].prints(f"cat {drop_ins}/port?.conf | xargs", "Port 2211 Port 2202 Port 2203")

@@ -241,7 +241,7 @@ def messages():
 def check_commands_in_messages():
     """Each command that a message proposes is complete, so it gets as far as its dead endpoint."""
     verbs = "|".join(set().union(*map(actions, COMMANDS)))
-    argument = r"--consistency serial|--?[a-z][a-z-]*|[A-Z][A-Z:]+|%[\w.*]*"
+    argument = r"/|--consistency serial|--?[a-z][a-z-]*|[A-Z][A-Z:]+|%[\w.*]*"
     # These texts only name commands, or describe them. init would also act without an endpoint.
     others = "tallyctl init or join", "tallyctl join, leave and", "usage: tally"
     lines = {(name, line) for name, text in messages() if not any(o in text for o in others)

@@ -84,7 +84,7 @@ class User:
     def publish(self):
         version = next(versions)
         self.machine.run(f"""echo 'server {{ listen 8080; return 200 {version}; }}' >{SITE}
-                             tallyctl publish /etc/nginx""")
+                             tallyctl publish /etc/nginx --no-wait""")
         self.published = version
 
     def await_reload(self, machine):

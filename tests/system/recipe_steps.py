@@ -9,7 +9,7 @@ PREPARE = """
     [ -e /dev/tty ] || mknod -m 666 /dev/tty c 5 0
     systemd-run systemd-socket-activate --accept --listen 8099 true
     tallyctl init /etc/shared --address 10.0.0.1 -o election=2s,timeout=15s"""
-FAILURE_IS_REPORTED = "tallyctl adopt | grep '^state = failed'"
+FAILURE_IS_REPORTED = "tallyctl adopt --verbose | grep '^state = failed'"
 
 
 def replace(old, new):

@@ -108,7 +108,7 @@ def init_makes_the_files_the_first_revision():
     out = n[1].run("mkdir -p /run/systemd/system; tallyctl doctor | grep ^warning; "
                    "rmdir /etc/.git /run/systemd/system")
     assert all(words in out for words in
-               ("(etckeeper)", "no backup timer", "http://10.0.0.1:2379")), out
+               ("(etckeeper)", "no member reports a backup", "http://10.0.0.1:2379")), out
 
 
 def each_failed_join_is_one_line_and_leaves_nothing():

@@ -176,7 +176,7 @@ def clone_a_mirror():
     forget = remedy(member(), "the mirror n9 (web) is missing")[1]
     member().run("cp -a /etc/shared/web /run/web; echo '#' >>/run/web/nginx.conf")
     status, out = member().attempt("tallyctl publish /run/web --to /etc/shared/web --wait")
-    assert status == 3 and "n9" in out, out
+    assert status == 4 and "n9" in out, out
     member().run(forget)
 
 

@@ -165,10 +165,6 @@ static int download_pages(struct download *f)
 		if (status)
 			return status;
 	}
-	/* Here this flag releases the snapshot. If the request fails, it expires after a minute. */
-	f->request.flags = REQUEST_COUNT_ONLY;
-	client_call_done(&f->call);
-	client_call(f->ctl->client, &f->call, &f->request);
 	return CTL_DONE;
 }
 
@@ -217,6 +213,11 @@ static int snapshot_save_command(struct ctl *ctl, const char *path, bool backup)
 			status = download_failed(&f);
 		f.file = NULL; /* backup_file_finish has released it. */
 	}
+	/* This flag releases the snapshot, which counts as a backup. Otherwise it soon expires. */
+	f.request.flags = REQUEST_COUNT_ONLY;
+	client_call_done(&f.call);
+	if (status == CTL_DONE)
+		client_call(ctl->client, &f.call, &f.request);
 	backup_file_abandon(f.file);
 	client_call_done(&f.call);
 	dump_count_free(f.count);

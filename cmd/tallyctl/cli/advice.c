@@ -13,18 +13,18 @@ struct guess {
 };
 
 static const struct guess command_guesses[] = {
-	{" history reflog changes whatchanged audit versions ", "use tallyctl log [PATH]"},
-	{" revert checkout redo ", "use undo, rollback, or pull PATH --force"},
+	{" history reflog changes whatchanged audit versions ", "use tallyctl log"},
+	{" revert checkout redo ", "use undo, rollback, or pull --force"},
 	{" restore ", "for a backup, use init --from FILE MOUNTPOINT; for files, use undo, "
 		      "rollback, or pull --force"},
 	{" reset ", "use undo, rollback, leave, or mirror reset"},
 	{" annotate who ", "use tallyctl blame FILE"},
-	{" commit push apply deploy import ", "save in the mount, or use tallyctl publish PATH"},
-	{" fetch sync ", "use pull PATH for a copy, or see status"},
-	{" copies adopted managed ", "use adopt without a PATH to list the copies"},
+	{" commit push apply deploy import ", "save in the mount, or use tallyctl publish"},
+	{" fetch sync ", "use pull for a copy, or see status"},
+	{" copies adopted managed ", "use adopt without arguments to list the copies"},
 	{" list ", "use adopt for copies, or member, mirror, token or lease list"},
-	{" discard ", "use pull PATH --force"},
-	{" abandon detach disown unmanage unshare ", "use tallyctl unadopt PATH"},
+	{" discard ", "use pull --force with the path of the edits"},
+	{" abandon detach disown unmanage unshare ", "use unadopt"},
 	{" add ", "use adopt for files, token or member add"},
 	{" clone ", "use token on a member, and then join here"},
 	{" start mount up ", "use systemctl start tallyfs@NAME"},
@@ -165,7 +165,8 @@ void advise_option(const struct ctl_command *command, const char *typed, char *o
 		snprintf(out, size, "to see the last changes, run tallyctl log -n %.9s", start);
 	else if (counts)
 		snprintf(out, size,
-			 "to count versions back, read NAME@%.9s, or run tallyctl rollback PATH "
+			 "to count versions back, read NAME@%.9s, or give rollback a path "
+			 "and "
 			 "%.9s",
 			 typed, typed);
 	else if (command)

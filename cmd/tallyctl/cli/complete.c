@@ -6,9 +6,11 @@
 #include "cmd/tallyctl/cli/commands.h"
 #include "cmd/tallyctl/cli/options.h"
 #include "cmd/tallyctl/cli/topics.h"
+#include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/locate/mount_table.h"
 #include "cmd/tallyctl/copy/recipe.h"
 
+#include <glob.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -45,6 +47,23 @@ static void offer_members(const char *typed, const struct response *r)
 	}
 }
 
+/* Offers the names in the mount, for a user who may not ask the node, and so types `sudo`. */
+static void offer_mounted_keys(const char *typed)
+{
+	struct local_node *nodes;
+	char pattern[PATH_MAX];
+	glob_t found = {0};
+
+	alarm(1); /* The mount may have no quorum. */
+	snprintf(pattern, sizeof(pattern), "%s*", typed);
+	if (local_nodes_list(&nodes) == 1 && chdir(nodes->mountpoint) == 0)
+		glob(pattern, GLOB_MARK, NULL, &found);
+	for (size_t i = 0; i < found.gl_pathc; i++)
+		completion_offer(typed, "%s", found.gl_pathv[i]);
+	globfree(&found);
+	free(nodes);
+}
+
 /* Sends `r` to the node with a short default timeout, and passes a good response to `offer`. */
 static void ask_node(struct ctl_options o, const char *typed, const struct rpc_request *r,
 		     void (*offer)(const char *typed, const struct response *r))
@@ -60,6 +79,8 @@ static void ask_node(struct ctl_options o, const char *typed, const struct rpc_r
 	    (!o.secret || secret_load(o.secret, &ctl.secret, &why) == 0) &&
 	    ctl_connect(&ctl, &ctl.client, &why) == 0 && ctl_call(&ctl, &call, r) == CTL_DONE)
 		offer(typed, &call.response);
+	else if (offer == offer_keys && geteuid() != 0)
+		offer_mounted_keys(typed);
 	client_call_done(&call);
 	client_close(ctl.client);
 	secret_free(ctl.secret);

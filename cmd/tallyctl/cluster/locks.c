@@ -99,7 +99,7 @@ static int print_rows(const struct response *response, bool current, bool json)
 	return ctl_refuse(
 		"locks: %s",
 		rows.failed ? "the node's answer is malformed"
-			    : "the list is too long and was truncated: give a PATH to narrow it");
+			    : "the list is too long and was truncated: give a path to narrow it");
 }
 
 int ctl_locks(struct ctl *ctl)

@@ -13,6 +13,7 @@
 #include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/service/node_config.h"
 #include "cmd/tallyctl/table.h"
+#include "cmd/tallyctl/tree/changes.h"
 #include "store/node/monitor/report.h"
 #include "store/wire/rpc/address.h"
 
@@ -21,6 +22,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -112,7 +114,7 @@ static enum verdict status_verdict(const struct overview *v, char *text, size_t 
 	return alone || down || unhealthy ? VERDICT_DEGRADED : VERDICT_HEALTHY;
 }
 
-/* Prints the cluster's one-line summary and, on a terminal, which node was asked. */
+/* Prints the verdict. A terminal also gets the node that was asked, if that may matter. */
 static void status_print_verdict(struct ctl *ctl, int endpoint, const struct overview *v,
 				 enum verdict verdict, const char *summary)
 {
@@ -125,7 +127,7 @@ static void status_print_verdict(struct ctl *ctl, int endpoint, const struct ove
 	if (verdict == VERDICT_DOWN && overview_self(v)->report.health_code != HEALTH_SPLIT_BRAIN)
 		terminal_print_wrapped(
 			0, paste_add_node((char[PATH_MAX]){SERIAL_READ_ADVICE}, PATH_MAX));
-	if (!isatty(STDOUT_FILENO))
+	if (!isatty(STDOUT_FILENO) || (verdict == VERDICT_HEALTHY && !ctl->options->verbose))
 		return;
 	client_stats(ctl->client, (unsigned)endpoint, &asked);
 	if (address_is_local(asked.name))
@@ -170,9 +172,11 @@ static void status_round_trip_cell(struct table *t, enum colour colour, uint32_t
 }
 
 /* Adds a member's row. An empty version means that there is no report from that member. */
-static void status_row(struct table *t, const struct overview *v, const struct overview_member *m)
+static void status_row(struct table *t, const struct overview *v, const struct overview_member *m,
+		       const struct ctl_options *o)
 {
 	const struct member_report *r = &m->report;
+	const bool verbose = o->verbose;
 	bool up = overview_is_up(m);
 	enum colour plain = up ? COLOUR_NONE : COLOUR_DIM;
 	enum colour health = status_is_unhealthy(m) ? COLOUR_YELLOW : COLOUR_GREEN;
@@ -181,39 +185,48 @@ static void status_row(struct table *t, const struct overview *v, const struct o
 	table_cell(t, COLOUR_NONE, "%s", m->who.name);
 	table_cell(t, up ? health : COLOUR_RED, up ? "up" : "down");
 	table_cell(t, up && m->id == v->leader ? COLOUR_BOLD : plain, "%s", overview_role(v, m));
-	status_number_cell(t, plain, overview_lag(v, m), "");
-	status_number_cell(t, COLOUR_YELLOW, overview_catch_up_percent(v, m), "%");
-	status_clock_cell(t, m->clock_ahead_ns);
+	if (verbose) {
+		status_number_cell(t, plain, overview_lag(v, m), "");
+		status_number_cell(t, COLOUR_YELLOW, overview_catch_up_percent(v, m), "%");
+		status_clock_cell(t, m->clock_ahead_ns);
+	} else {
+		table_cell(t, plain, "%s", r->consistency[0] ? r->consistency : "-");
+	}
 	table_cell(t, plain, "%s", r->version[0] ? r->version : "-");
-	table_cell(t, plain, "%s", r->version[0] ? quantity_size_text(r->data_bytes, size) : "-");
+	if (verbose)
+		table_cell(t, plain, "%s",
+			   r->version[0] ? quantity_size_text(r->data_bytes, size) : "-");
 	table_cell(t, r->disk_free_bytes < r->disk_bytes / 10 ? COLOUR_YELLOW : plain, "%s",
 		   r->disk_bytes ? quantity_size_text(r->disk_free_bytes, size) : "-");
-	status_number_cell(
-		t, COLOUR_NONE,
-		m->heard_ns == OVERVIEW_UNKNOWN ? OVERVIEW_UNKNOWN : m->heard_ns / SECOND_NS, "s");
-	status_round_trip_cell(t, plain, r->majority_us);
+	if (verbose) {
+		const int64_t heard_s = m->heard_ns == OVERVIEW_UNKNOWN ? OVERVIEW_UNKNOWN
+									: m->heard_ns / SECOND_NS;
+		status_number_cell(t, COLOUR_NONE, heard_s, "s");
+		status_round_trip_cell(t, plain, r->majority_us);
+	}
 	table_row(t);
 }
 
-/* Prints the members, a note for each with a problem, and then on-change reports and mirrors. */
-static void status_table(const struct overview *v)
+/* Prints the members, and a note for each with a problem. */
+static void status_table(const struct overview *v, const struct ctl_options *o)
 {
 	struct table t = table_begin(
-		"NAME STATE ROLE >LAG >CATCH-UP >CLOCK VERSION >DATA >FREE >HEARD >RTT");
+		o->verbose ? "NAME STATE ROLE >LAG >CATCH-UP >CLOCK VERSION >DATA >FREE >HEARD >RTT"
+			   : "MEMBER STATE ROLE READS VERSION >FREE");
 	struct table notes = table_begin(NULL);
-	bool first = true;
+	bool needs_gap = o->verbose;
 
 	t.aligned = true; /* Even in a pipe. */
 	for (unsigned i = 0; i < v->count; i++)
-		status_row(&t, v, &v->members[i]);
+		status_row(&t, v, &v->members[i], o);
 	table_end(&t);
 	for (const struct overview_member *m = v->members; m < v->members + v->count; m++) {
 		const char *reason = overview_down_reason(v, m);
 		if (!status_is_unhealthy(m) && !*reason)
 			continue;
-		if (first)
+		if (needs_gap)
 			putchar('\n');
-		first = false;
+		needs_gap = false;
 		char health[512];
 		snprintf(health, sizeof(health), "%s", m->report.health);
 		if (*reason)
@@ -245,7 +258,8 @@ static void status_set_round_trip(json_t *object, const char *name, int64_t trip
 }
 
 /* Unknown values become null. An empty version means that there is no report from the member. */
-static json_t *status_member_json(const struct overview *v, const struct overview_member *m)
+static json_t *status_member_json(const struct overview *v, const struct overview_member *m,
+				  const struct inventory *c)
 {
 	const struct member_report *r = &m->report;
 	json_t *object = json_pack("{s:o}", "id", ctl_json_hex(m->id));
@@ -275,7 +289,7 @@ static json_t *status_member_json(const struct overview *v, const struct overvie
 	status_set_round_trip(object, "majority_round_trip_us", r->majority_us);
 	if (!overview_is_up(m))
 		status_set_text(object, "reason", overview_down_reason(v, m));
-	watchers_set(object, watchers_span(&r->watchers));
+	watchers_set(object, c, watchers_span(&r->watchers));
 	return object;
 }
 
@@ -287,7 +301,7 @@ static json_t *status_json(const struct overview *v, const struct inventory *mir
 	for (const struct overview_member *m = v->members; m < v->members + v->count; m++) {
 		if (m->id == v->leader)
 			leader = m->who.name;
-		json_array_append_new(members, status_member_json(v, m));
+		json_array_append_new(members, status_member_json(v, m, mirrors));
 	}
 	json_t *object = json_pack("{s:o}", "cluster_id", ctl_json_hex(v->cluster_id));
 	status_set_text(object, "node", v->node);
@@ -427,6 +441,81 @@ static bool status_find_follower_problem(const struct inventory *c, char *text, 
 	return true;
 }
 
+/* Writes the short verdict of a healthy cluster. A copy that is still updating is not in sync. */
+static void status_count_healthy(const struct inventory *c, const struct overview *v, char *text,
+				 size_t size)
+{
+	json_t *synced = json_object();
+	char copies[64] = "";
+
+	for (struct watcher_walk at = {.inventory = c}; watchers_next(&at);)
+		if (at.watcher.kind != WATCHER_ON_CHANGE)
+			json_object_set_new_nocheck(synced, at.watcher.path, json_true());
+	for (struct watcher_walk at = {.inventory = c}; watchers_next(&at);)
+		if (!at.silent && at.watcher.outcome != WATCHER_OK)
+			json_object_del(synced, at.watcher.path);
+	const size_t count = json_object_size(synced);
+	if (count > 0)
+		snprintf(copies, sizeof(copies), ", and %zu %s in sync", count,
+			 count == 1 ? "copy is" : "copies are");
+	snprintf(text, size, "Healthy: %u %s up%s.", v->count,
+		 v->count == 1 ? "member is" : "members are", copies);
+	json_decref(synced);
+}
+
+/* Prints the start of a sentence such as "Last backup: 7 hours ago". */
+static void status_print_age(const char *what, int64_t time_s)
+{
+	const int64_t age = MAX(clock_wall_ns() / SECOND_NS - time_s, 0);
+	const int64_t n = age / (age < 60 ? 1 : age < 3600 ? 60 : age < 86400 ? 3600 : 86400);
+	const char *unit = age < 60      ? "second"
+			   : age < 3600  ? "minute"
+			   : age < 86400 ? "hour"
+					 : "day";
+
+	printf("Last %s: %" PRId64 " %s%s ago", what, n, unit, n == 1 ? "" : "s");
+}
+
+/* Prints the last change and backup, and the size of the history from the node's `status`. */
+static void status_print_activity(const struct inventory *c, const struct overview *v,
+				  struct span status)
+{
+	const struct overview_member *backup = overview_last_backup(v);
+	const uint64_t bytes = ctl_status_number(status, "history_bytes");
+	struct changes log = {.limit = 1};
+	char text[256];
+
+	if (c->ctl && changes_fetch(c->ctl, &log) == CTL_DONE && log.count > 0) {
+		status_print_age("change", log.all[0].time_ns / SECOND_NS);
+		struct author a = changes_with_names(&log.all[0].author);
+		const char *user = a.login[0] ? a.login : a.user;
+		snprintf(text, sizeof(text), ", by %s on %s. ", *user ? user : "-", a.node);
+		terminal_print_content(span_of_string(text));
+	}
+	changes_done(&log);
+	if (backup->report.backup_s)
+		status_print_age("backup", (int64_t)backup->report.backup_s);
+	printf(backup->report.backup_s ? ", on %s." : "Last backup: none reported.",
+	       backup->who.name);
+	const int digits = (int)strlen(quantity_size_text(bytes, text)) - 1;
+	printf(bytes ? " History: %.*s %s%s.\n" : "\n", digits, text, text + digits,
+	       bytes < 1024 ? "" : "iB");
+}
+
+static void status_print_text(struct ctl *ctl, struct client_call *call, const struct overview *v,
+			      const struct inventory *mirrors)
+{
+	status_fetch_own(ctl, call);
+	status_table(v, ctl->options);
+	if (ctl->options->verbose)
+		status_history(call, NULL);
+	watchers_print(mirrors, ctl->options);
+	if (!ctl->options->verbose)
+		status_print_activity(mirrors, v, call->response.text);
+	mirror_summary_print(mirrors);
+	status_rollbacks(call, NULL);
+}
+
 /* Prints the status, with the mirrors that `endpoint` knows. */
 static int status_print(struct ctl *ctl, int endpoint, struct overview *v)
 {
@@ -452,9 +541,17 @@ static int status_print(struct ctl *ctl, int endpoint, struct overview *v)
 	if (!inventory_fetch(ctl, &call, &mirrors))
 		inventory_done(&mirrors); /* Empties the list: the status is printed without it. */
 	client_call_done(&call);
+	/* The history is read without a quorum, but only from a node that has caught up. */
+	struct ctl serial = *ctl;
+	serial.serial = true;
+	serial.serial_endpoint = call.endpoint;
+	mirrors.ctl = mirrors.revision && overview_self(v)->report.complete ? &serial : NULL;
+	mirrors.changes = json_object();
 	if (verdict == VERDICT_HEALTHY &&
 	    status_find_follower_problem(&mirrors, summary, sizeof(summary)))
 		verdict = VERDICT_DEGRADED;
+	if (verdict == VERDICT_HEALTHY && !ctl->options->verbose && !mirrors.of_mirror)
+		status_count_healthy(&mirrors, v, summary, sizeof(summary));
 	json_t *rollbacks = json_array();
 	json_t *object = json_pack("{s:s, s:o}", "verdict", verdicts[verdict].name,
 				   "pending_rollbacks", rollbacks);
@@ -470,12 +567,7 @@ static int status_print(struct ctl *ctl, int endpoint, struct overview *v)
 		status_rollbacks(&call, rollbacks);
 		status_history(&call, object);
 	} else {
-		status_fetch_own(ctl, &call);
-		status_table(v);
-		status_history(&call, NULL);
-		watchers_print(&mirrors);
-		mirror_summary_print(&mirrors);
-		status_rollbacks(&call, NULL);
+		status_print_text(ctl, &call, v, &mirrors);
 	}
 	if (json && status == CTL_DONE)
 		ctl_json_print_line(json_incref(object));

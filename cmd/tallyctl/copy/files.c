@@ -102,12 +102,12 @@ void copy_files_free(struct copy_files *l)
 	*l = (struct copy_files){0};
 }
 
-void copy_files_report(const struct copy_files *l, const char *what)
+void copy_files_print(const struct copy_files *l, const char *prefix, const char *what)
 {
 	for (size_t i = 0; i < MIN(l->count, TOLD_MAX); i++)
-		ctl_message("%.300s: %s", l->items[i].path, what);
+		ctl_print_line(prefix, "%.300s: %s", l->items[i].path, what);
 	if (l->count > TOLD_MAX)
-		ctl_message("and %zu more: %s", l->count - TOLD_MAX, what);
+		ctl_print_line(prefix, "and %zu more: %s", l->count - TOLD_MAX, what);
 }
 
 void copy_files_encode(struct writer *w, const struct copy_files *l)

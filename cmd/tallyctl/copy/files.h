@@ -43,7 +43,8 @@ void copy_files_assign(struct copy_files *to, const struct copy_files *from);
 /* Leaves the list empty. */
 void copy_files_free(struct copy_files *l);
 /* Prints a line "PATH: what" for each of the first items, and counts the others. */
-void copy_files_report(const struct copy_files *l, const char *what);
+void copy_files_print(const struct copy_files *l, const char *prefix, const char *what);
+#define copy_files_report(l, what) copy_files_print(l, "tallyctl: ", what)
 void copy_files_encode(struct writer *w, const struct copy_files *l);
 void copy_files_decode(struct reader *r, struct copy_files *out);
 

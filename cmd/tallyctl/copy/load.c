@@ -112,13 +112,14 @@ void copy_drop_standby_units(struct writer *units)
 static bool get_state_after_stop(const char *unit, int64_t limit_ns,
 				 char state[SERVICE_VALUE_BYTES], struct error *why)
 {
-	const int64_t end_ns = clock_mono_ns() + MIN(limit_ns, UNIT_CHANGE_NS);
+	const int64_t began_ns = clock_mono_ns();
+	const int64_t end_ns = began_ns + MIN(limit_ns, UNIT_CHANGE_NS);
 
 	while (service_property(unit, "ActiveState", state, why)) {
 		if (strcmp(state, "deactivating") != 0 || ctl_interrupted() ||
 		    clock_mono_ns() >= end_ns)
 			return true;
-		ctl_pause(READ_RETRY_MS);
+		ctl_pause_for(unit, began_ns, READ_RETRY_MS);
 	}
 	return false;
 }
@@ -179,12 +180,13 @@ static enum unit_state get_unit_state(const struct reload *u, struct error *why)
 static bool unit_has_survived(const struct copy_runner *r, const struct reload *u,
 			      struct error *why)
 {
-	const int64_t end_ns = clock_mono_ns() + MIN(r->limit_ns, UNIT_CHANGE_NS);
+	const int64_t began_ns = clock_mono_ns();
+	const int64_t end_ns = began_ns + MIN(r->limit_ns, UNIT_CHANGE_NS);
 	enum unit_state state;
 
 	while ((state = get_unit_state(u, why)) == UNIT_CHANGING && !ctl_interrupted() &&
 	       clock_mono_ns() < end_ns)
-		ctl_pause(UNIT_SETTLE_MS);
+		ctl_pause_for(u->unit, began_ns, UNIT_SETTLE_MS);
 	return state == UNIT_RUNNING || state == UNIT_STOPPED;
 }
 
@@ -222,7 +224,7 @@ bool copy_load(const struct copy_runner *r, const struct writer *units, struct e
 	}
 	if (count == 0 || !loaded)
 		return loaded;
-	ctl_pause(UNIT_SETTLE_MS);
+	ctl_pause_for("the reload to settle", clock_mono_ns(), UNIT_SETTLE_MS);
 	if (ctl_interrupted())
 		return error_fail(why, false, "the reload was interrupted by a signal");
 	for (const struct reload *u = reloads; u < reloads + count && loaded; u++) {
@@ -235,7 +237,7 @@ bool copy_load(const struct copy_runner *r, const struct writer *units, struct e
 
 bool copy_reaches_cluster(const struct ctl *ctl, int64_t within_ns)
 {
-	const int64_t end_ns = clock_mono_ns() + within_ns;
+	const int64_t began_ns = clock_mono_ns(), end_ns = began_ns + within_ns;
 	struct ctl_options options = *ctl->options;
 	struct ctl probe = {.options = &options, .secret = ctl->secret};
 	bool answered;
@@ -250,7 +252,7 @@ bool copy_reaches_cluster(const struct ctl *ctl, int64_t within_ns)
 		client_call_done(&call);
 		if (answered || ctl_interrupted() || clock_mono_ns() >= end_ns)
 			break;
-		ctl_pause(READ_RETRY_MS);
+		ctl_pause_for("the cluster", began_ns, READ_RETRY_MS);
 	}
 	client_close(probe.client);
 	return answered;

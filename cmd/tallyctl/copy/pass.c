@@ -171,7 +171,7 @@ int copy_preview(struct ctl *ctl, struct copy *c, struct copy_pass *result)
 		if (result->installed > 0)
 			pass_report(&p, &p.plan.changes, "would be installed", "would be removed");
 		if (proceeds && p.plan.runs)
-			ctl_message("would run the test and the reload, if the copy has them");
+			ctl_note("would run the test and the reload, if the copy has them");
 	}
 	pass_free(&p);
 	if (result->outcome == COPY_UNREAD)

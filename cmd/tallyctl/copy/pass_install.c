@@ -208,29 +208,32 @@ static bool pass_commit(struct pass *p)
 	return pass_save(p);
 }
 
-static void pass_print_installed(const struct pass *p)
+/* The first pass of a copy lists its files only with --verbose, because it installs them all. */
+static void pass_print_installed(const struct pass *p, bool is_first)
 {
 	const struct copy_pass *r = p->result;
 	const char *const *paths = p->copy->options.paths;
 
-	pass_report(p, &p->plan.changes, "installed", "removed");
+	if (p->ctl->options->verbose || !is_first)
+		pass_report(p, &p->plan.changes, "installed", "removed");
 	if (r->mode == PASS_REVERT)
-		ctl_message("reverted the local edits in %s", paths[0]);
+		ctl_note("reverted the local edits in %s", paths[0]);
 	else if (p->only_undoes)
-		ctl_message("rolled back an unconfirmed change in %s", paths[0]);
+		ctl_note("rolled back an unconfirmed change in %s", paths[0]);
 	else if (r->installed == 0)
-		ctl_message("revision %" PRIu64 ": loaded what was already installed in %s",
-			    r->revision, paths[0]);
+		ctl_note("revision %" PRIu64 ": loaded what was already installed in %s",
+			 r->revision, paths[0]);
 	else
-		ctl_message("revision %" PRIu64 ": installed %zu change%s in %s%s", r->revision,
-			    r->installed, r->installed == 1 ? "" : "s", paths[0],
-			    paths[1] ? " and the copy's other paths" : "");
+		ctl_note("revision %" PRIu64 ": installed %zu change%s in %s%s", r->revision,
+			 r->installed, r->installed == 1 ? "" : "s", paths[0],
+			 paths[1] ? " and the copy's other paths" : "");
 }
 
 void pass_execute_plan(struct pass *p)
 {
 	struct copy *c = p->copy;
 	struct copy_pass *r = p->result;
+	const bool is_first = !c->origin;
 
 	r->overwrites = p->plan.replaced.count > 0;
 	if (!pass_store_contents(p) ||
@@ -247,7 +250,7 @@ void pass_execute_plan(struct pass *p)
 		if (r->mode != PASS_REVERT)
 			copy_forget_rejection(c);
 		r->installed = p->plan.changes.count;
-		pass_print_installed(p);
+		pass_print_installed(p, is_first);
 	}
 	copy_content_prune(c);
 }

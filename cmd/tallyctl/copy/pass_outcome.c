@@ -39,8 +39,8 @@ void pass_report(const struct pass *p, const struct copy_files *files, const cha
 		const char *path = files->items[i].path;
 		copy_files_add(&lists[!copy_files_find(&p->source.files, path)], path, NULL);
 	}
-	copy_files_report(&lists[0], shared);
-	copy_files_report(&lists[1], unshared);
+	copy_files_print(&lists[0], "", shared);
+	copy_files_print(&lists[1], "", unshared);
 	copy_files_free(&lists[0]);
 	copy_files_free(&lists[1]);
 }

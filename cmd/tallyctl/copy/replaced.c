@@ -60,7 +60,7 @@ static int keep_file(const struct copy *c, const struct copy_plan *p, const stru
 	if (!error && S_ISREG(f->mode) && fchmodat(c->fd, name, f->mode & ACCESSPERMS, 0) < 0)
 		error = -errno;
 	if (!error)
-		ctl_message("your %.300s is kept as %s/%s", f->path, c->directory, name);
+		ctl_note("your %.300s is kept as %s/%s", f->path, c->directory, name);
 	copy_files_add(kept, name, NULL);
 	writer_free(&bytes);
 	return error;

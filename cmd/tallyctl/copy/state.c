@@ -247,7 +247,7 @@ static int copy_lock_directory(struct copy *c)
 		if (ctl_interrupted() || clock_mono_ns() > end_ns)
 			return -EBUSY;
 		if (polls == LOCK_QUIET_POLLS)
-			ctl_message("waiting for another process that is working on this copy");
+			ctl_note("waiting for another process that is working on this copy");
 		/* A publish still holds the lock for a moment when its service sees the change. */
 		ctl_pause(polls < LOCK_POLL_MS ? polls + 1 : LOCK_POLL_MS);
 	}

@@ -86,16 +86,17 @@ static void report_watcher(struct findings *f, struct ctl *ctl, struct watcher_w
 	else if (outcome == WATCHER_MISSING)
 		findings_remedy(f, "on that machine, repeat `tallyctl join`, or unadopt the path");
 	else if (outcome == WATCHER_DIFFERS)
-		findings_remedy(f, "on that machine, `tallyctl adopt PATH` takes the cluster's "
+		findings_remedy(f, "on that machine, adopt the copy again to take the cluster's "
 				   "options; --local keeps its own, and --all shares them");
 	else if (outcome == WATCHER_STOPPED)
-		findings_remedy(f, "on that machine, start the service of the copy or of the "
-				   "on-change command");
+		findings_remedy(f, "on that machine, start %s",
+				at->watcher.kind == WATCHER_ON_CHANGE ? "the on-change command"
+								      : "the service of the copy");
 	else
 		findings_remedy(
 			f,
-			"on that machine, `tallyctl pull PATH --force` discards the edits; on a "
-			"member, `tallyctl publish PATH%s` sends them",
+			"on that machine, `tallyctl diff` shows the edits; given their path, pull "
+			"--force discards them, and on a member, publish%s sends them",
 			outcome == WATCHER_CONFLICT ? " --force" : "");
 }
 
@@ -115,7 +116,7 @@ void check_watchers(struct findings *f, struct ctl *ctl)
 				     "more are in the state '%s': see `tallyctl mirror list`",
 				     watcher_outcome_name(at.watcher.outcome));
 	if (watchers_next(&(struct watcher_walk){.inventory = &c}))
-		findings_pass(f, "copies", "no copy or on-change command reports a problem");
+		findings_pass(f, "copies", "no machine reports a problem");
 	inventory_done(&c);
 	client_call_done(&call);
 }

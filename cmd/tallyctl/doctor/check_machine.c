@@ -217,8 +217,6 @@ void check_machine(struct findings *f, const struct node_config *c, bool answers
 	check_copy_on_write(f, c);
 	check_set_aside(f, c);
 	check_etckeeper(f, c);
-	if (!c->mirror)
-		check_backup_timer(f, c);
 	if (!answers || c->mirror)
 		check_data_directory(f, c);
 	if (answers && c->mountpoint[0] && !c->mounted) {

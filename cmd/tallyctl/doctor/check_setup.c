@@ -30,20 +30,20 @@ static bool last_backup_has_failed(const struct nightly *n)
 	       program_succeeds((const char *[]){"/bin/sh", "-c", script, n->service, since, NULL});
 }
 
-/* A timer that never fires leaves no failure, so the files are checked too. */
-static void check_last_backup(struct findings *f, const struct nightly *n, bool enabled)
+/* A timer that never fires leaves no failure, so the files are checked too if `needs_files`. */
+static void check_last_backup(struct findings *f, const struct nightly *n, bool needs_files)
 {
 	const long days = (time(NULL) - n->newest) / DAY_S;
 
-	if (enabled && n->error)
+	if (needs_files && n->error)
 		findings_add(f, FINDING_FAULT, "backup", "cannot list the backups in %s: %s",
 			     n->directory, strerror(-n->error));
 	else if (last_backup_has_failed(n))
 		findings_add(f, FINDING_FAULT, "backup", "the last backup has failed");
-	else if (enabled && !n->newest)
+	else if (needs_files && !n->newest)
 		findings_add(f, FINDING_WARNING, "backup", "no backup was found in %s",
 			     n->directory);
-	else if (enabled && days >= WARNING_DAYS)
+	else if (needs_files && days >= WARNING_DAYS)
 		findings_add(f, days >= FAULT_DAYS ? FINDING_FAULT : FINDING_WARNING, "backup",
 			     "the newest backup in %s is %ld days old", n->directory, days);
 	else
@@ -53,27 +53,30 @@ static void check_last_backup(struct findings *f, const struct nightly *n, bool 
 			n->service, n->service);
 }
 
-void check_backup_timer(struct findings *f, const struct node_config *c)
+void check_backups(struct findings *f, const struct node_config *c, const struct overview *v)
 {
-	struct nightly n;
+	const struct overview_member *last = overview_last_backup(v);
+	const bool recent = last->report.backup_s + WARNING_DAYS * DAY_S > (uint64_t)time(NULL);
+	struct nightly n = {0};
 
-	if (!c->instance[0] || !service_manager_runs()) {
-		findings_skip(f, "backup",
-			      "the node is not a systemd service, so schedule backups yourself");
-		return;
-	}
-	nightly_read(c->instance, NULL, &n);
-	const bool enabled = service_is_enabled(n.timer);
-	check_last_backup(f, &n, enabled);
-	if (!enabled || !service_has(n.timer, "ActiveState", "active")) {
-		findings_add(f, FINDING_WARNING, "backup", "no backup timer is %s on this machine",
-			     enabled ? "running" : "enabled");
-		findings_remedy(f,
-				"run `systemctl enable --now %s`, unless backups are made "
-				"elsewhere; see tallyctl help tasks/backup",
+	if (c->instance[0] && service_manager_runs())
+		nightly_read(c->instance, NULL, &n);
+	/* This machine's timer need not run if another member makes the backups. */
+	const bool uses_timer =
+		n.timer[0] && (!recent || last == overview_self(v)) && service_is_enabled(n.timer);
+	if (n.timer[0])
+		check_last_backup(f, &n, uses_timer);
+	if (uses_timer ? !service_has(n.timer, "ActiveState", "active") : !recent && v->count > 0) {
+		findings_add(f, FINDING_WARNING, "backup", "%s",
+			     uses_timer ? "no backup timer is running on this machine"
+					: "no member reports a backup in the last two days");
+		findings_remedy(f, "%s%s` on a member; see tallyctl help tasks/backup",
+				n.timer[0] ? "run `systemctl enable --now "
+					   : "schedule `tallyctl backup FILE",
 				n.timer);
 	}
-	findings_pass(f, "backup", "the timer is enabled, and the newest backup is recent");
+	if (uses_timer || recent)
+		findings_pass(f, "backup", "the newest backup is recent");
 }
 
 void check_etckeeper(struct findings *f, const struct node_config *c)

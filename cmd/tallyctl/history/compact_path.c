@@ -191,7 +191,7 @@ int ctl_compact_path(struct ctl *ctl, uint64_t revision)
 		return status;
 	if (r.key.size == 0)
 		return ctl_refuse("to erase a secret, name its file; to free space by deleting the "
-				  "history of all paths, give no PATH: `tallyctl compact %" PRIu64
+				  "history of all paths, give no path: `tallyctl compact %" PRIu64
 				  "`",
 				  revision);
 	if (revision == 0)
@@ -203,7 +203,7 @@ int ctl_compact_path(struct ctl *ctl, uint64_t revision)
 			ctl->args[1]);
 	const int error = ctl_call_quietly(ctl, &call, &r);
 	if (!error && call.response.error == -EBADMSG) /* 0.8.0 does not know the request. */
-		status = ctl_refuse("compact: a PATH needs version 0.9.0 on every member: upgrade "
+		status = ctl_refuse("compact: a path needs version 0.9.0 on every member: upgrade "
 				    "all members first");
 	else if (error || call.response.error)
 		status = ctl_report_failure(ctl, &call);

@@ -61,10 +61,10 @@ static bool is_unsettled(const struct overview *v, const int64_t answers[])
 void fresh_reports_await(struct ctl *ctl, int endpoint, struct overview *v)
 {
 	const struct rpc_request r = {.type = REQUEST_MEMBER_LIST, .wants_report = 1};
-	const int64_t end_ns = clock_mono_ns() + OVERVIEW_DOWN_NS;
+	const int64_t began_ns = clock_mono_ns(), end_ns = began_ns + OVERVIEW_DOWN_NS;
 	int64_t answers[STORE_MEMBERS_MAX + 1] = {0};
 
-	for (;; ctl_pause(PAUSE_MS)) {
+	for (;; ctl_pause_for("the other members", began_ns, PAUSE_MS)) {
 		struct client_call call = {.endpoint = endpoint, .no_failover = true};
 		fresh_reports_ask(ctl, endpoint, v, (bool[STORE_MEMBERS_MAX + 1]){0}, answers);
 		/* By then, a member that had died before the first question counts as down. */

@@ -32,6 +32,9 @@ struct inventory {
 	/* Copies of the pages, which hold the bytes of the rows' watchers. */
 	void **pages;
 	size_t pages_count;
+	/* If these are set, a watcher's revision is the last that changed its path (watchers.c). */
+	struct ctl *ctl;
+	json_t *changes;
 };
 
 /* Takes an inventory through call->endpoint, or through another endpoint if that one fails. Returns

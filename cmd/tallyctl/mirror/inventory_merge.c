@@ -147,5 +147,6 @@ void inventory_done(struct inventory *c)
 		free(c->pages[i]);
 	free(c->pages);
 	free(c->rows);
+	json_decref(c->changes);
 	*c = (struct inventory){0};
 }

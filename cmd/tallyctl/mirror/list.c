@@ -77,7 +77,7 @@ static json_t *list_row_json(const struct inventory *c, const struct fleet_row *
 		"state", list_state(c, row).name, "revision", ctl_json_u64(row->sender.revision),
 		"lag", lag, "version", row->sender.version, "heard_ms",
 		(json_int_t)(row->age_ns / 1000000), "level", row->level, "old_key", row->old_key);
-	watchers_set(object, row->watchers);
+	watchers_set(object, c, row->watchers);
 	return object;
 }
 

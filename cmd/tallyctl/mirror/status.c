@@ -14,7 +14,8 @@ static const char *field_text(const json_t *status, const char *name)
 }
 
 /* Prints this mirror's row and any health problem, then the watchers and the mirrors it feeds. */
-static void mirror_status_table(const json_t *status, const struct inventory *below)
+static void mirror_status_table(const json_t *status, const struct inventory *below,
+				const struct ctl_options *o)
 {
 	struct table t = table_begin("NAME ROLE LABEL UPSTREAM >REVISION >CURRENT VERSION");
 	struct table notes = table_begin(NULL);
@@ -42,7 +43,7 @@ static void mirror_status_table(const json_t *status, const struct inventory *be
 		table_row(&notes);
 	}
 	table_end(&notes);
-	watchers_print(below);
+	watchers_print(below, o);
 	mirror_summary_print(below);
 }
 
@@ -58,7 +59,7 @@ static json_t *mirror_status_json(const json_t *status, const struct inventory *
 	for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++)
 		json_object_set(mirror, names[i], json_object_get(status, names[i]));
 	json_object_set_new(mirror, "since_current_ms", json_integer((json_int_t)(seconds * 1000)));
-	watchers_set(mirror, watchers_span(&below->overview.members[0].report.watchers));
+	watchers_set(mirror, below, watchers_span(&below->overview.members[0].report.watchers));
 	json_t *object = json_pack(
 		"{s:s, s:s, s:n, s:[], s:o}", "cluster_id", field_text(status, "cluster_id"),
 		"node", field_text(status, "name"), "leader", "members", "mirror", mirror);
@@ -79,7 +80,7 @@ int mirror_status_print(struct ctl *ctl, struct client_call *call, const struct 
 	if (ctl->options->json)
 		json_object_update_new(object, mirror_status_json(status, below));
 	else
-		mirror_status_table(status, below);
+		mirror_status_table(status, below, ctl->options);
 	json_decref(status);
 	return CTL_DONE;
 }

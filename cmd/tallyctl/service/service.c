@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/progress.h"
 #include "fs/keep/keeper.h"
 
 #include <errno.h>
@@ -68,6 +69,7 @@ static bool run_quietly(const char *const argv[], bool (*give_up)(const void *ct
 			char line[LINE_BYTES])
 {
 	int status = -1, output = memfd_create("output", MFD_CLOEXEC);
+	const int64_t began_ns = clock_mono_ns();
 	pid_t pid = 0;
 	int error = output < 0 ? -errno : spawn(argv, output, &pid);
 
@@ -75,8 +77,10 @@ static bool run_quietly(const char *const argv[], bool (*give_up)(const void *ct
 	while (!error && waitpid(pid, &status, WNOHANG) == 0) {
 		if (give_up(ctx))
 			kill(pid, SIGKILL);
+		progress_wait(basename(argv[0]), began_ns);
 		poll(NULL, 0, CHECK_MS);
 	}
+	progress_wait_end();
 	if (output >= 0) {
 		read_last_line(output, line);
 		close(output);

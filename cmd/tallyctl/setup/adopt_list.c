@@ -5,27 +5,24 @@
 #include "cmd/tallyctl/copy/copies.h"
 #include "cmd/tallyctl/service/node_config.h"
 #include "cmd/tallyctl/mirror/outcome.h"
+#include "cmd/tallyctl/table.h"
 
 #include <stdio.h>
 #include <string.h>
 
 #define SCRIPT_SHOWN_BYTES 96
 
-static void print_escaped(struct span text)
+/* Prints the options, and then the state unless that is NULL. */
+static void print_options(const struct copy_options *o, const char *state, const char *message)
 {
-	struct writer escaped = {0};
-
-	escape_content(&escaped, text);
-	fwrite(escaped.data, 1, escaped.size, stdout);
-	writer_free(&escaped);
-}
-
-static void print_options(const struct copy_options *o)
-{
-	struct writer text = {0};
+	struct writer text = {0}, escaped = {0};
 
 	copy_options_encode(o, OPTIONS_FILE, &text);
-	print_escaped(writer_span(&text, 0, text.size));
+	if (state)
+		writer_line(&text, "state = %s%s%s", state, *message ? ": " : "", message);
+	escape_content(&escaped, span_of_writer(&text));
+	fwrite(escaped.data, 1, escaped.size, stdout);
+	writer_free(&escaped);
 	writer_free(&text);
 }
 
@@ -46,14 +43,29 @@ void adopt_print_options(struct copy_options o)
 	o.test = abbreviate(o.test, shown[0]);
 	o.command = abbreviate(o.command, shown[1]);
 	o.verify = abbreviate(o.verify, shown[2]);
-	print_options(&o);
+	print_options(&o, NULL, NULL);
 }
 
-/* Prints the options and the state of a copy, and returns NULL. With `json`, returns them. */
-static json_t *list_copy(const struct copy_options *o, bool json)
+static void add_row(struct table *t, const struct copy_options *o, const char *state)
+{
+	char recipes[CTL_RECIPES_MAX * 32] = ",-", *end = recipes;
+
+	/* A recipe without a test can't be recognized by its scripts, so its path must match. */
+	for (const struct recipe *r = recipe_list(); r->name; r++)
+		if (recipe_is_in(r, o) && (r->options->test || recipe_matches(r, o)))
+			end += snprintf(end, 32, ",%.30s", r->name);
+	table_name(t, COLOUR_NONE, span_of_string(o->name ? o->name : o->id));
+	table_cell(t, COLOUR_NONE, "%s", state);
+	table_cell(t, COLOUR_NONE, "%s", recipes + 1);
+	for (const char *const *path = o->paths; *path; path++)
+		table_name(t, COLOUR_NONE, span_of_string(*path));
+	table_row(t);
+}
+
+/* Adds a copy to `list`, or else to `rows`. If both are NULL, prints its options. */
+static void list_copy(const struct copy_options *o, json_t *list, struct table *rows)
 {
 	struct watcher report = {.outcome = WATCHER_STOPPED};
-	char line[sizeof(o->problem) + 32];
 
 	if (o->problem[0])
 		report.outcome = WATCHER_FAILED;
@@ -62,20 +74,21 @@ static json_t *list_copy(const struct copy_options *o, bool json)
 					  .message = "its service is not running"};
 	const char *state = watcher_outcome_name(report.outcome);
 	const char *message = o->problem[0] ? o->problem : report.message;
-	if (json) {
+	if (list) {
 		json_t *object = copy_options_json(o);
 		json_object_set_new(object, "state", json_string(state));
 		json_object_set_new(object, "message", ctl_json_string_or_null(message));
-		return object;
+		json_array_append_new(list, object);
+	} else if (rows) {
+		add_row(rows, o, state);
+	} else {
+		print_options(o, state, message);
 	}
-	print_options(o);
-	snprintf(line, sizeof(line), "state = %s%s%s\n", state, *message ? ": " : "", message);
-	print_escaped(span_of_string(line));
-	return NULL;
 }
 
 int adopt_list_copies(const struct ctl *ctl)
 {
+	struct table rows = table_begin("COPY STATE RECIPE PATH");
 	struct copy_list all;
 
 	copy_list_read(&all);
@@ -83,16 +96,15 @@ int adopt_list_copies(const struct ctl *ctl)
 		return ctl_refuse("adopt needs root to list the copies on this machine");
 	json_t *list = ctl->options->json ? json_array() : NULL;
 	for (size_t i = 0; i < all.count; i++) {
-		if (i > 0 && !list)
+		if (i > 0 && !list && ctl->options->verbose)
 			putchar('\n');
-		json_t *object = list_copy(&all.items[i], list);
-		if (list)
-			json_array_append_new(list, object);
+		list_copy(&all.items[i], list, ctl->options->verbose ? NULL : &rows);
 	}
+	table_end(&rows);
 	if (list)
 		ctl_json_print_line(list);
 	else if (all.count == 0)
-		ctl_message("this machine has no copies; see tallyctl help adopt");
+		ctl_note("this machine has no copies; see tallyctl help adopt");
 	copy_list_free(&all);
 	return CTL_DONE;
 }

@@ -46,19 +46,11 @@ static bool is_default(const struct recipe *r, const struct copy *c)
 {
 	struct error why;
 
-	if (!recipe_matches(r, &c->options))
+	if (c->recorded || !recipe_matches(r, &c->options))
 		return false;
-	if (c->recorded && recipe_is_in(r, &c->options))
-		ctl_message("this copy was set up as in the recipe %s", r->name);
-	else if (!has_requirements(r, &why) || !is_harmless(r, &why))
-		ctl_message("skipping the recipe %s, as with --recipe none, because %s", r->name,
-			    why.text);
-	else if (c->recorded)
-		ctl_message(
-			"to replace this copy's commands, add --recipe %s and its other recipes",
-			r->name);
-	else
+	if (has_requirements(r, &why) && is_harmless(r, &why))
 		return true;
+	ctl_message("skipping the recipe %s, as with --recipe none, because %s", r->name, why.text);
 	return false;
 }
 
@@ -81,15 +73,15 @@ static void announce(const struct recipe_use *use, const struct ctl_options *typ
 	const struct copy_options *o = use->recipe->options;
 	const char *name = use->recipe->name;
 
-	ctl_message("using the recipe %s; see tallyctl help recipes/%s, or add --recipe none", name,
-		    name);
+	ctl_note("using the recipe %s; see tallyctl help recipes/%s, or add --recipe none", name,
+		 name);
 	if (typed->test && o->test && strcmp(o->test, typed->test) != 0)
-		ctl_message("your --test replaces that of the recipe %s", name);
+		ctl_note("your --test replaces that of the recipe %s", name);
 	if (typed->verify && !use->only_tests && o->verify)
-		ctl_message("your --verify replaces that of the recipe %s", name);
+		ctl_note("your --verify replaces that of the recipe %s", name);
 	if (use->only_tests && (o->command || o->reloads[0]))
-		ctl_message("your %s replaces the reload and the verification of the recipe %s",
-			    typed->command ? "COMMAND" : "--reload", name);
+		ctl_note("your %s replaces the reload and the verification of the recipe %s",
+			 typed->command ? "COMMAND" : "--reload", name);
 }
 
 void adopt_announce_recipes(const struct recipe_set *set, const struct ctl_options *typed)

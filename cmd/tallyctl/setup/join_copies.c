@@ -281,7 +281,7 @@ static void show_copy(const struct copy_options *o)
 	adopt_stock_options(o, &stock);
 	copy_options_check(&plain);
 	const unsigned known = adopt_stock_commands(o, &stock);
-	ctl_message("this member should follow the copy %s:", o->name);
+	ctl_note("this member should follow the copy %s:", o->name);
 	adopt_show_options(" ", o, copy_options_differ(o, &plain) & ~known & ~OPTION_NAME);
 	if (known)
 		fprintf(stderr, "  %s: as in this machine's recipe\n",

@@ -93,7 +93,7 @@ static void changes_complete_name(uint32_t uid, char name[USERS_NAME_BYTES])
 	memcpy(name, last_name, USERS_NAME_BYTES);
 }
 
-static struct author author_with_names(const struct author *a)
+struct author changes_with_names(const struct author *a)
 {
 	struct author whole = *a;
 
@@ -105,7 +105,7 @@ static struct author author_with_names(const struct author *a)
 
 bool changes_made_by(const struct author *author, const char *user)
 {
-	const struct author a = author_with_names(author);
+	const struct author a = changes_with_names(author);
 	uint64_t uid;
 
 	if (ctl_number_parse(user, &uid))
@@ -134,7 +134,7 @@ const char *changes_describe_last(struct ctl *ctl, struct span key, uint64_t rev
 		continue;
 	snprintf(out, CHANGES_DESCRIPTION_BYTES, "a change in the cluster");
 	if (log.count > 0) {
-		const struct author a = author_with_names(&log.all->author);
+		const struct author a = changes_with_names(&log.all->author);
 		const struct span message = changes_message(log.all);
 		const char *user = a.login_uid != 0 && a.login[0] ? a.login : a.user;
 		const uint64_t found = log.all->revision[NEW];
@@ -156,7 +156,7 @@ static void changes_name_cell(struct table *t, const char *name)
 
 void changes_cells(struct table *t, uint64_t revision, int64_t time_ns, const struct author *author)
 {
-	const struct author a = author_with_names(author);
+	const struct author a = changes_with_names(author);
 	char time[TIMESTAMP_BYTES];
 
 	timestamp_format(time_ns, terminal_output(), time);
@@ -175,7 +175,7 @@ void changes_cells(struct table *t, uint64_t revision, int64_t time_ns, const st
 
 json_t *changes_json(uint64_t revision, int64_t time_ns, const struct author *author)
 {
-	const struct author a = author_with_names(author);
+	const struct author a = changes_with_names(author);
 	json_t *o = json_pack("{s:o}", "revision", ctl_json_u64(revision));
 
 	json_object_set_new(o, "time", time_ns ? ctl_json_time(time_ns) : json_null());

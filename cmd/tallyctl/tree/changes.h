@@ -25,6 +25,8 @@ void changes_done(struct changes *c);
 /* Says on standard error where the history begins, if older changes were deleted. */
 void changes_note_start(struct ctl *ctl);
 
+/* Returns the author, with missing user names looked up on this machine. */
+struct author changes_with_names(const struct author *a);
 /* Returns true if the author, or the person who logged in, has this name or uid. */
 bool changes_made_by(const struct author *a, const char *user);
 /* Returns the message of a change, which may be empty. */

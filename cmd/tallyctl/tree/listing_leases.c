@@ -30,8 +30,8 @@ static struct listing_item *next_marked(struct listing *l, struct reader *keys, 
 
 static void report_skipped(struct span key)
 {
-	ctl_message("would skip %.*s because of a lease", (int)MIN(key.size, 300),
-		    (const char *)key.data);
+	ctl_note("would skip %.*s because of a lease", (int)MIN(key.size, 300),
+		 (const char *)key.data);
 }
 
 /* Leaves alone a key that has a lease now, and the directories above it that `wanted` would delete

@@ -57,6 +57,8 @@ struct member_report {
 	uint32_t majority_us;     /* Its usual round trip to a majority, or 0 if unknown. */
 	bool commits_stalled;     /* It knows a leader, but nothing commits (STALL_CLUSTER). */
 	bool alone;               /* It has the only vote until its partner returns. */
+	uint64_t backup_s;        /* When it last served a backup, in seconds since 1970, or 0. */
+	char consistency[16];     /* The consistency= of its mount. It may be empty. */
 };
 
 struct overview_member {
@@ -87,6 +89,7 @@ void store_overview(struct store *s, struct overview *out);
 /* These functions set and get certificate_expires_s of this node. Any thread may call them. */
 void store_set_certificate_expiry(struct store *s, uint64_t expires_s);
 uint64_t store_certificate_expiry(struct store *s);
+void store_set_backup_time(struct store *s, uint64_t backup_s); /* Likewise for backup_s. */
 
 /* Returns the member's link to the member `id`. The result is zeroed if the report lacks it. */
 struct link_report member_report_link(const struct member_report *r, uint64_t id);
@@ -105,6 +108,8 @@ struct retain_option member_report_retain(const struct member_report *r);
 const struct overview_member *overview_self(const struct overview *v);
 /* Returns the running member that has the only vote until its partner returns, or NULL. */
 const struct overview_member *overview_alone(const struct overview *v);
+/* Returns the member with the newest backup. Its backup_s is 0 if nobody reports one. */
+const struct overview_member *overview_last_backup(const struct overview *v);
 /* Returns why a member is down, or "" if the member is up or the reason is unknown. */
 const char *overview_down_reason(const struct overview *v, const struct overview_member *m);
 bool overview_is_up(const struct overview_member *m);

@@ -62,6 +62,7 @@ struct node_health {
 	_Atomic int erasure_overdue; /* An enum erasure_state that has lasted too long, or 0. */
 	int64_t erasure_began_ns;    /* Only history_watch_erasure uses this monotonic time. */
 	atomic_uint_fast64_t certificate_expires_s; /* See struct member_report. */
+	atomic_uint_fast64_t backup_s;              /* Likewise. */
 };
 
 /* The counters behind @status and @metrics. Any thread may change them. */

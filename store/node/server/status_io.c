@@ -529,6 +529,9 @@ static void build_own_report(struct store *s, struct member_report *r)
 	r->majority_us = s->monitors.contacts.majority_us;
 	r->commits_stalled = atomic_load(&s->monitors.stall.state) == STALL_CLUSTER;
 	r->certificate_expires_s = store_certificate_expiry(s);
+	r->backup_s = atomic_load(&s->health.backup_s);
+	snprintf(r->consistency, sizeof(r->consistency), "%s",
+		 s->config.witness ? "" : store_consistency(&s->config));
 	memcpy(r->client, s->config.client, sizeof(r->client));
 	pthread_mutex_lock(&s->status.mutex);
 	r->links_count = s->monitors.reports.links_count;
@@ -718,6 +721,11 @@ void store_metrics(struct store *s, struct store_metrics *out)
 void store_set_certificate_expiry(struct store *s, uint64_t expires_s)
 {
 	atomic_store(&s->health.certificate_expires_s, expires_s);
+}
+
+void store_set_backup_time(struct store *s, uint64_t backup_s)
+{
+	atomic_store(&s->health.backup_s, backup_s);
 }
 
 uint64_t store_certificate_expiry(struct store *s)

@@ -103,7 +103,7 @@ static bool refuses_mixed_cluster(struct store *s, struct answer *out)
 	if (store_format(s) >= MVCC_FORMAT_10)
 		return false;
 	answer_refuse(out, -EOPNOTSUPP,
-		      "compact: a PATH needs version 0.9.0 on every member: upgrade all members "
+		      "compact: a path needs version 0.9.0 on every member: upgrade all members "
 		      "first");
 	return true;
 }

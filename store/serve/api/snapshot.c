@@ -1,10 +1,13 @@
 /* Handles SNAPSHOT requests, with which a client downloads a snapshot page by page. */
 #include "base/clock.h"
+#include "store/datadir.h"
 #include "store/serve/api/handler.h"
 #include "store/node/snapshot/export.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <string.h>
+#include <sys/stat.h>
 
 _Static_assert(DUMP_CHUNK_BYTES_MAX <= PROTOCOL_PAGE_BYTES &&
 		       DUMP_POSITION_BYTES_MAX <= PROTOCOL_KEY_MAX,
@@ -99,12 +102,23 @@ static void answer_snapshot_page(struct store *s, const struct rpc_request *r, s
 	out->head.flags = rc ? PROTOCOL_MORE : 0;
 }
 
+/* A client releases a snapshot once it has the whole file, so the node then reports a backup. */
+static void answer_snapshot_release(struct store *s, uint64_t id)
+{
+	char stamp[DATADIR_PATH_BYTES];
+
+	export_end(store_dumps(s), id);
+	datadir_path(store_settings(s)->data, DATADIR_LAST_BACKUP, stamp);
+	if (mknod(stamp, S_IFREG | 0600, 0) != 0)
+		utimensat(AT_FDCWD, stamp, NULL, AT_SYMLINK_NOFOLLOW);
+}
+
 void handler_snapshot(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	if (r->snapshot_id == 0)
 		answer_snapshot_begin(s, out);
 	else if (r->flags & REQUEST_COUNT_ONLY) /* Here the flag means "release". */
-		export_end(store_dumps(s), r->snapshot_id);
+		answer_snapshot_release(s, r->snapshot_id);
 	else
 		answer_snapshot_page(s, r, out);
 }

@@ -55,6 +55,7 @@ struct client_endpoint {
 
 struct client {
 	bool signs;
+	void (*waiting)(int64_t since_ns);
 	/* The encoded uid and name of the user who runs this process. Writes carry it as their
 	 * author. It is looked up at the first write. */
 	struct writer author;
@@ -95,6 +96,7 @@ int client_open(const struct client_config *config, struct client **out, struct 
 	c->timeout_ns = config->timeout_ns;
 	c->secret = config->secret;
 	c->signs = config->signs;
+	c->waiting = config->waiting;
 	c->alarm = epoll_create1(EPOLL_CLOEXEC); /* On failure, calls poll for lost connections. */
 	while (rc == 0) {
 		size_t size = strcspn(text, ",");
@@ -577,7 +579,18 @@ unsigned client_run_unblocking(struct client *c, int64_t timeout_ns, const sigse
 
 unsigned client_run(struct client *c, int64_t timeout_ns)
 {
-	return client_run_unblocking(c, timeout_ns, NULL);
+	if (!c->waiting)
+		return client_run_unblocking(c, timeout_ns, NULL);
+
+	const int64_t since_ns = clock_mono_ns();
+	int64_t left_ns = timeout_ns;
+	unsigned done;
+
+	while ((done = client_run_unblocking(c, MIN(left_ns, NS_PER_S), NULL)) == 0 &&
+	       !LIST_EMPTY(&c->calls) && (left_ns = since_ns + timeout_ns - clock_mono_ns()) > 0)
+		c->waiting(since_ns);
+	c->waiting(0);
+	return done;
 }
 
 int client_call(struct client *c, struct client_call *call, const struct rpc_request *r)

@@ -38,6 +38,12 @@ struct client_config {
 	 */
 	uint64_t seed;
 	bool signs; /* If true, each write records the user of this process as its author. */
+	/*
+	 * An optional callback that lets a program show that it is waiting. client_run calls it
+	 * about once a second while no call finishes, with the monotonic time at which the wait
+	 * began, and then with 0 before it returns.
+	 */
+	void (*waiting)(int64_t since_ns);
 };
 
 struct client;

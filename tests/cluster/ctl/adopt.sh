@@ -122,7 +122,7 @@ repeated_adopt_merges_options_and_the_service_uses_them() {
 	echo 1 >f
 	quietly on1 adopt f --name etc/f --test "test 'a' = a" --exclude a -- cp $PWD/f $PWD/loaded
 	quietly on1 adopt f --max-time 1m --exclude '*.db'
-	on1 adopt | grep -E '^(test|exclude|max|command|state)' >listed
+	on1 adopt --verbose | grep -E '^(test|exclude|max|command|state)' >listed
 	diff - listed <<-END
 		test = test 'a' = a
 		command = cp $PWD/f $PWD/loaded

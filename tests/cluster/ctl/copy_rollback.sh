@@ -183,7 +183,7 @@ status_reports_a_unit_that_fails_after_its_reload() {
 	fake_unit enabled active
 	echo first >$m1/app
 	start_service --reload app
-	eventually eval "ctl1 status | grep -q '^app  *n1  *ok'"
+	eventually eval "ctl1 status --verbose | grep -q '^app  *n1  *ok'"
 	echo failed >ActiveState
 	eventually eval "ctl1 status | grep -q 'the unit app has failed'"
 	expect_failure 1 '' ctl1 status

@@ -10,7 +10,7 @@ rolling_install_stops_at_a_failure_but_not_at_a_conflict() {
 			--name app --local --rolling --verify "! grep bad $copy$n >>seen" >said 2>&1
 		TALLYCTL_STATE=$PWD/state$n $ctl pull --follow $copy$n >log$n 2>&1 &
 		pids="$pids $!"
-		eventually eval "ctl$n status | grep -q '^app  *n$n  *ok'"
+		eventually eval "ctl$n status --verbose | grep -q '^app  *n$n  *ok'"
 	done
 	echo bad >$m1/app
 	eventually grep -q 'stopped, because' log1 log2

@@ -156,7 +156,7 @@ status_shows_the_size_of_the_history() {
 		head -c 1000000 /dev/urandom | dd of=$m1/big conv=fsync status=none
 	done
 	eventually eval '[ $(($(history_bytes) / 1000000)) = 4 ]'
-	quietly ctl status
+	quietly ctl status --verbose
 	expect_said '^The history takes about [34]\.[0-9]M\.$'
 }
 

@@ -71,7 +71,7 @@ define() {
 	quietly on a adopt $etc/$1 --name $1 -- cp $etc/$1/conf $etc/$1.loaded
 }
 
-reports() { on a status | grep -q "^$1 *$2 *$3"; }
+reports() { on a status --verbose | grep -q "^$1 *$2 *$3"; }
 is_healthy() { on a status >/dev/null; }
 
 # answer TEXT MACHINE ARGUMENT...: runs tallyctl on a terminal, and types TEXT.

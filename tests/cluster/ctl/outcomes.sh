@@ -189,3 +189,28 @@ old_forms_of_publish_show_the_new_ones() {
 	TALLYCTL_STATE=$OLDPWD/state1 expect_failure 2 '--to released' ctl1 publish . released
 	expect_output app ls $m1
 }
+
+terminal_shows_what_a_command_waits_for() {
+	mkdir etc1 etc1/app
+	echo good >etc1/app/f
+	quietly on 1 adopt $PWD/etc1/app --name app --local \
+		--test "until test ! -e $PWD/held; do sleep 0.05; done"
+	on_terminal() {
+		TALLYCTL_STATE=$PWD/state1 TERM=xterm \
+			script -qefc "$ctl --endpoints $d1 --timeout 60s $2" $1 </dev/null >/dev/null
+	}
+	: >held
+	echo better >etc1/app/f
+	on_terminal testing "publish etc1/app --no-wait" &
+	eventually grep -qs 'Waiting for a command to end' testing
+	rm held
+	wait $!
+	# The line is erased before the result is printed.
+	grep -q "$(printf '\r\033')\\[K[^W]*Revision" testing
+
+	kill -STOP $(daemon_pid $d2) $(daemon_pid $d3)
+	on_terminal reading "get app/f" &
+	eventually grep -qs 'Waiting for an answer' reading
+	kill -CONT $(daemon_pid $d2) $(daemon_pid $d3)
+	wait $!
+}

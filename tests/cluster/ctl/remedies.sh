@@ -48,7 +48,8 @@ commands_suggested_by_undo_and_publish_work() {
 	fails ctl1 undo $second
 	remedy '`' | grep -cx +3 | output_is 1
 	fails ctl1 undo 0s
-	remedy '`' '`' s/PATH/f/ | grep -c 'Nothing to change' | output_is 1
+	remedy 'give ' '' 's/^/tallyctl /; s/a path and/f/' |
+		grep -ci 'nothing to change' | output_is 1
 
 	mkdir src
 	publish_unconfirmed() { touch src/$1; ctl1 publish src --to t --confirm 1h >said; }

@@ -163,7 +163,7 @@ status_says_that_a_rollback_without_a_quorum_is_overdue() {
 
 status_shows_a_running_service_once_adopt_has_returned() {
 	status_says_stopped() { ctl1 status | grep -q stopped; }
-	service_runs() { ! ctl1 adopt | grep -q 'state = stopped'; }
+	service_runs() { ! ctl1 adopt --verbose | grep -q 'state = stopped'; }
 	chmod 755 .
 	ctl1 adopt a --name app >out 2>&1
 	eventually status_says_stopped
@@ -179,7 +179,7 @@ status_shows_a_running_service_once_adopt_has_returned() {
 }
 
 status_shows_a_copy_as_waiting_while_there_is_no_quorum() {
-	copy_is_waiting() { ctl1 status 2>&1 | grep -q '^app  *n1  *waiting'; }
+	copy_is_waiting() { ctl1 status --verbose 2>&1 | grep -q '^app  *n1  *waiting'; }
 	chmod 755 .
 	ctl1 adopt a --name app >out 2>&1
 	in_background $ctl pull --follow a --timeout 1s
@@ -259,4 +259,61 @@ a_copy_installs_a_publish_immediately_but_paces_a_stream() {
 	{ read -r first; read -r second; } <loads
 	[ $((first - began)) -lt 3000 ] || wrong 'the first publish had to wait'
 	[ $((second - first)) -ge 1000 ] || wrong 'the stream was not paced'
+}
+
+short_status_has_one_row_per_copy_and_one_message_per_problem() {
+	rows() { ctl1 status | sed -n '/^COPY/,/^Last/p' | sed '1d; $d' | tr -s ' '; }
+	failed_twice() { [ $(rows | grep -c '^app failed') = 2 ]; }
+	chmod 755 .
+	for n in 1 2; do
+		export TALLYCTL_STATE=$PWD/state$n
+		ctl$n adopt copy$n --name app --test '! test -e '$PWD/reject --yes >out 2>&1
+		eval "in_background \$ctl --endpoints \$d$n pull --follow copy$n"
+	done
+	eventually watchers_ok 2
+	ctl1 adopt | output_is "app ok - $PWD/copy2"
+	ctl1 put other 1 >out
+	rows | output_is 'app ok 2 n1 n2'
+	ctl1 status --json | grep -o '"app","revision":[0-9]*' | uniq |
+		output_is '"app","revision":2'
+	ctl1 status >said
+	expect_output 'Healthy: 2 members are up, and 1 copy is in sync.' head -n 1 said
+	expect_output 2 grep -c '^n[12] .* linearizable ' said
+	expect_output 7 grep -c '' said
+
+	touch reject
+	bad=$(ctl1 put app/f 2 | cut -d' ' -f2)
+	eventually failed_twice
+	rows | output_is "app failed $bad n1" "app failed $bad n2" \
+		"n1 n2: app: failed at revision $bad: the test failed with status 1"
+}
+
+a_backup_on_one_member_satisfies_doctor_on_all() {
+	warns() { ctl$1 doctor | grep -q '^warning  *backup'; }
+	warns 1
+	warns 2
+	ctl1 backup file >out
+	eventually eval '! warns 1 && ! warns 2'
+	touch -d '73 hours ago' $d1/last_backup
+	eventually warns 2
+	ctl2 status >said
+	grep -q '^Last change: .*, by root on n1. Last backup: 3 days ago, on n1. History: ' said
+}
+
+log_prints_a_message_once_and_fits_a_terminal() {
+	touch new/a new/sub/a-name-that-is-much-too-long-for-the-last-column-of-the-table
+	ctl1 publish new --to app -m "first $(seq -s ' ' 60)" >out
+	ctl1 log | grep -c first | output_is 1
+	NO_COLOR=1 script -qec "$ctl --endpoints $d1 log --no-pager" /dev/null </dev/null >said
+	expect_output 1 grep -c first said
+	expect_output '' awk 'length > 101' said
+}
+
+a_first_adopt_prints_at_most_five_lines() {
+	chmod 755 .
+	(cd new && touch $(seq 30))
+	ctl1 publish new --to app >out
+	ctl1 adopt copy --name app >said 2>&1
+	expect_output 4 grep -c '' said
+	expect_output '' sed -n /^tallyctl:/p said
 }

@@ -46,6 +46,12 @@ static void old_forms_of_publish_show_the_new_ones(void **state)
 	SCRIPT_OF_THIS_TEST(cluster_up(3, OPTIONS));
 }
 
+static void terminal_shows_what_a_command_waits_for(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(3, OPTIONS));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
@@ -57,6 +63,7 @@ int main(void)
 		TEST(confirm_command_comes_first_and_the_wait_takes_half_the_time),
 		TEST(publish_of_two_copies_tests_both_before_it_commits),
 		TEST(old_forms_of_publish_show_the_new_ones),
+		TEST(terminal_shows_what_a_command_waits_for),
 	};
 
 	script_use("tests/cluster/ctl/outcomes.sh");

@@ -194,13 +194,13 @@ static void a_mistyped_command_or_option_gets_a_suggestion(void **state)
 		     "did you mean token revoke or mirror revoke or lease revoke?");
 	assert_fails("tallyctl help frobnicate", 2, "not in the manual: try tallyctl help all");
 	assert_prints("tallyctl help status | head -1",
-		      "usage: tallyctl status [--watch] [--health] [--hash] [--raw]\n");
+		      "usage: tallyctl status [--watch] [--health] [--hash] [--raw] [--verbose]\n");
 	assert_prints("${ctl%ctl}fs --help | grep -A1 '^options' | cut -c1-21",
 		      "options in common use\n  consistency=lineari\n");
 	assert_fails("tallyctl rollback a 1 --dryrun", 2,
 		     "--dryrun: unknown option: did you mean --dry-run?");
 	assert_fails("tallyctl log -since=1h", 2, "did you mean --since?");
-	assert_fails("tallyctl undo a -1", 2, "read NAME@-1, or run tallyctl rollback PATH -1");
+	assert_fails("tallyctl undo a -1", 2, "read NAME@-1, or give rollback a path and -1");
 	assert_fails("tallyctl status -o json", 2, "-o: unknown option: did you mean --json?");
 	assert_fails("tallyctl -w json member list", 2, "-w: unknown option: did you mean --json?");
 	assert_fails("tallyctl leave --force", 2, "--force: unknown option: ");

@@ -119,9 +119,42 @@ static void a_copy_installs_a_publish_immediately_but_paces_a_stream(void **stat
 	SCRIPT_OF_THIS_TEST(mirrors_cluster(2, ""));
 }
 
+static void short_status_has_one_row_per_copy_and_one_message_per_problem(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(mirrors_cluster(2, ""));
+}
+
+static void a_backup_on_one_member_satisfies_doctor_on_all(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(mirrors_cluster(2, ""));
+}
+
+static void log_prints_a_message_once_and_fits_a_terminal(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(mirrors_cluster(1, ""));
+}
+
+static void a_first_adopt_prints_at_most_five_lines(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(mirrors_cluster(1, ""));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(
+			short_status_has_one_row_per_copy_and_one_message_per_problem,
+			cluster_teardown),
+		cmocka_unit_test_teardown(a_backup_on_one_member_satisfies_doctor_on_all,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(log_prints_a_message_once_and_fits_a_terminal,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_first_adopt_prints_at_most_five_lines,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(a_background_child_can_still_print_after_on_change_exits,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(

@@ -95,7 +95,7 @@ static void history_commands_explain_a_wrong_revision_argument(void **state)
 	(void)state;
 	c = cluster_up(1, "timeout=30s");
 	script_says(c, "publish_three_versions", "");
-	script_refuses(c, "ctl1 undo 10m", USAGE_ERROR, "tallyctl rollback PATH 10m");
+	script_refuses(c, "ctl1 undo 10m", USAGE_ERROR, "give rollback a path and 10m");
 	script_refuses(c, "ctl1 undo 2026-01-01", USAGE_ERROR, "rollback");
 	script_refuses(c, "ctl1 show ''", USAGE_ERROR, "not a revision");
 	script_refuses(c, "ctl1 diff ''", USAGE_ERROR, "not a revision");

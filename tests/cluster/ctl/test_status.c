@@ -44,7 +44,8 @@ static void start_status_watch(struct cluster *c, struct terminal *t, const char
 {
 	const char *const argv[] = {
 		"env",    "NO_COLOR=1", tallyctl_binary(), "--endpoints", c->nodes[N1].data,
-		"status", "--watch",    "--output",        output,        NULL};
+		"status", "--watch",    "--verbose",       "--output",    output,
+		NULL};
 	assert_int_equal(terminal_start(t, ".", c->dir, argv), 0);
 }
 
@@ -107,7 +108,7 @@ static void status_watch_goes_from_healthy_to_degraded_to_down(void **state)
 	node_start(c, N1);
 	await_match(&table, "^n2 +down +voter( +-){8}\r$");
 	interrupt(&table);
-	tallyctl(c, N1, &r, "status", NULL);
+	tallyctl(c, N1, &r, "status", "--verbose", NULL);
 	assert_int_equal(r.status, 3);
 	assert_non_null(strstr(r.out, "\nn3    down "));
 	assert_ptr_equal(strstr(r.out, "Down: no majority"), r.out);

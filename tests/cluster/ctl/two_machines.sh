@@ -51,4 +51,4 @@ follow_and_edit_f_on_n2() {
 	printf lost >f
 	eventually copy_on_n2_is ok
 }
-copy_on_n2_is() { ctl2 status 2>&1 | grep -E "^f +n2 +$1" >/dev/null; }
+copy_on_n2_is() { ctl2 status --verbose 2>&1 | grep -E "^f +n2 +$1" >/dev/null; }

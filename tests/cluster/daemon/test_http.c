@@ -175,7 +175,9 @@ static void alerts_and_dashboard_fit_the_real_metrics(void **state)
 	struct run_result r;
 	struct cluster *c = member_and_mirror();
 	const int one = report_copy(c, "one"), two = report_copy(c, "two");
-	script_says(c, "until [ $(ctl1 status | grep -c '^a.*b .* ok') = 2 ]; do sleep 0.1; done",
+	script_says(c,
+		    "until [ $(ctl1 status --verbose | grep -c '^a.*b .* ok') = 2 ]; do sleep 0.1; "
+		    "done",
 		    NULL);
 	run_command(&r,
 		    (const char *[]){"python3", "tests/system/monitoring.py", save_metrics(c, N1),

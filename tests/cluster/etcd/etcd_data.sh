@@ -119,12 +119,12 @@ a_dry_run_skips_the_same_leased_keys_as_the_real_run() {
 	etcd del app/dead/a >out
 	put --lease $id app/living/b 1
 	report_of rollback app 3 --dry-run | output_is \
-		'tallyctl: would skip app/living/b because of a lease' \
-		'tallyctl: would skip app/dead/a because of a lease' \
+		'would skip app/living/b because of a lease' \
+		'would skip app/dead/a because of a lease' \
 		'changed app/setting (content)'
 	report_of publish copy --to app --dry-run | output_is \
-		'tallyctl: would skip app/living/b because of a lease' \
-		'tallyctl: would skip app/dead/a because of a lease' \
+		'would skip app/living/b because of a lease' \
+		'would skip app/dead/a because of a lease' \
 		'added   app/dead' \
 		'changed app/setting (content)'
 	report_of publish copy --to app | output_is \

@@ -12,10 +12,10 @@ static void advice_to_start_a_copy_is_not_given_for_a_machine_that_is_down(void 
 		.watcher = {.path = "app", .outcome = WATCHER_STOPPED, .message = "start it"}};
 
 	(void)state;
-	assert_string_equal(watchers_describe(&at), "n2: app: stopped at revision 0: start it");
+	assert_string_equal(watchers_describe(&at), "n2: app: stopped: start it");
 	at.silent = true;
 	assert_string_equal(watchers_describe(&at),
-			    "n2: app: stopped at revision 0: the machine does not answer");
+			    "n2: app: stopped: the machine does not answer");
 	at.watcher = (struct watcher){.path = "app", .outcome = WATCHER_OK, .revision = 5};
 	assert_string_equal(watchers_describe(&at),
 			    "n2: app: ok at revision 5: the machine does not answer");

@@ -78,10 +78,13 @@ static void an_overview_that_is_cut_short_is_refused(void **state)
 static void member_report_decode_allows_new_fields_but_not_bad_sizes(void **state)
 {
 	(void)state;
-	struct member_report r = {0};
+	struct member_report r = {.backup_s = 7};
 	struct free_space room;
 	struct writer w = {0};
 	member_report_encode(&w, &r);
+	assert_int_equal(member_report_decode((struct span){w.data, w.size}, &r), 0);
+	assert_int_equal(r.backup_s, 7);
+	w.size -= 12; /* Version 0.8.0 sends neither backup_s nor consistency. */
 	/* The options and the links follow the matches, and then 35 bytes of other fields. */
 	size_t matches_at = w.size - 41, links_at = w.size - 36;
 	assert_int_equal(member_report_decode((struct span){w.data, w.size}, &r), 0);
