@@ -32,8 +32,8 @@ static const char *const names[VALUE_TYPES] = {
 	[VALUE_OBJECT] = "mirror mirrors new old status",
 	[VALUE_NUMBERS] = "unconfirmed",
 	[VALUE_STRINGS] =
-		"behind differs exclude expired forgotten leases marked_paths paths reload silent "
-		"unanswered",
+		"behind differs exclude expired forgotten leases marked_paths paths reload restart "
+		"silent unanswered",
 	[VALUE_OBJECTS] = "copies files findings kvs locks members pending_rollbacks",
 };
 

@@ -23,7 +23,7 @@ static struct {
 	int64_t began_ns;
 	int64_t drawn_ns;
 } bar;
-static bool line_shown; /* True while the terminal shows a text of progress_line. */
+static bool line_shown;      /* True while the terminal shows a text of progress_line. */
 static int64_t wait_shown_s; /* The seconds in that text if it is from progress_wait, or 0. */
 
 /* Writes the time left at the average rate so far, such as 1:05 or 2:10:00. */

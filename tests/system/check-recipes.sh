@@ -2,15 +2,16 @@
 # check-recipes.sh BUILD [WORD...]: makes Debian systems with the daemons that have a recipe, and
 # runs the scenarios that have one of the words in their name, or all. The script needs root.
 # ordinary_events.py runs after all scenarios, or alone for the word ordinary-events.
-# SUITES        the Debian releases; by default, "bookworm trixie"
+# SUITES        the Debian releases; by default, "bookworm trixie sid". In sid-uutils, the programs
+#               of uutils replace those of GNU coreutils.
 # DEBIAN_CACHE  a directory that keeps the bootstrapped systems for later runs; by default, none
 # MACHINES      how many scenarios run at a time; by default, 6
 set -eu
 build=$1 here=$(dirname "$0")
 shift
 packages="systemd-sysv dbus mount procps iproute2 fuse3 curl bind9-dnsutils
-	apache2 bind9 chrony dnsmasq haproxy keepalived nftables nginx openssh-server postfix
-	prometheus rsyslog sudo ufw unbound"
+	apache2 bind9 chrony cron dnsmasq haproxy keepalived logrotate nftables nginx openssh-server
+	postfix prometheus rsyslog sudo ufw unbound"
 
 # This fails for a missing scenario or an unknown word, before minutes are spent on a bootstrap.
 [ "$*" = ordinary-events ] || python3 -B "$here/recipes.py" "$@" >/dev/null
@@ -29,7 +30,11 @@ make_tree() {
 	[ "$(cat "$tree/packages" 2>/dev/null)" != "$3" ] || return 0
 	rm -rf --one-file-system "$tree"
 	# shellcheck disable=SC2086
-	"$here/bootstrap.sh" "$2" "$tree" $3
+	"$here/bootstrap.sh" "${2%-uutils}" "$tree" $3
+	for program in "$tree"/usr/lib/cargo/bin/coreutils/*; do
+		[ ! -e "$tree/usr/bin/${program##*/}" ] ||
+			ln -sf "${program#"$tree"}" "$tree/usr/bin/"
+	done
 	# The daemons would compete for ports, so each scenario starts its own.
 	rm -f "$tree"/etc/systemd/system/multi-user.target.wants/* \
 		"$tree"/etc/systemd/system/timers.target.wants/*
@@ -49,10 +54,14 @@ if [ "$*" = ordinary-events ]; then
 	exit
 fi
 status=0
-for suite in ${SUITES:-bookworm trixie}; do
+for suite in ${SUITES:-bookworm trixie sid}; do
 	echo "$suite:"
-	# In Debian 12, promtool is a part of the package prometheus.
-	make_tree recipes "$suite" "$packages$([ "$suite" = bookworm ] || echo ' promtool')"
+	case $suite in
+	bookworm) more= ;; # There, promtool is a part of the package prometheus.
+	*-uutils) more=" promtool rust-coreutils" ;;
+	*) more=" promtool" ;;
+	esac
+	make_tree recipes "$suite" "$packages$more"
 	python3 -B "$here/recipes.py" --run "$work/machines" "$build" "$tree" "$cgroup" "$@" ||
 		status=1
 done

@@ -110,6 +110,26 @@ class HaproxyCustomised(_WithCertificate, Haproxy):
     ask = "curl -ksm 5 https://127.0.0.1 | grep v<N>"
 
 
+class HaproxySlow(Haproxy):
+    """On a busy machine, HAProxy still tries to bind when the verification begins.
+
+    To imitate that, its newest process is stopped for six seconds once connections are refused.
+    """
+
+    def steps(self):
+        return [self.service_starts, self.adopt_accepts_the_working_files,
+                self.worker_that_still_tries_to_bind_is_no_proof_of_loading]
+
+    def worker_that_still_tries_to_bind_is_no_proof_of_loading(self):
+        self.save("/srv/delay", """
+            while curl -sm 5 127.0.0.1:8080; do sleep 0.1; done
+            slow=$(pgrep -nx haproxy)
+            kill -STOP $slow; sleep 6; kill -CONT $slow""")
+        self.machine.run("systemd-run sh /srv/delay")
+        self.publish_unloadable(2)
+        self.machine.until(self.serves(1))
+
+
 class SshCustomised(Ssh):
     """SSHD_OPTS names the file. Two of its addresses overlap, and the machine lacks the third."""
     files = {
@@ -152,7 +172,7 @@ class PostfixCustomised(_WithCertificate, Postfix):
     setup = Postfix.setup + """
         cd /etc/postfix
         chmod 600 sasl_passwd sni
-        postalias aliases; postmap sasl_passwd btree:senders; postmap -F sni
+        postalias hash:aliases; postmap hash:sasl_passwd btree:senders; postmap -F hash:sni
         echo '587 inet n - y - - smtpd
           -o {smtpd_sender_restrictions = check_sender_access ${indexed}senders}' >>master.cf"""
     text = Postfix.text + """
@@ -177,9 +197,9 @@ class PostfixCustomised(_WithCertificate, Postfix):
         self.machine.run("cd /etc/postfix; echo new: root >>aliases; echo new.test OK >>senders")
         self.publish_good(7)
         self.machine.run("""
-            postalias -q new /etc/postfix/aliases
+            postalias -q new hash:/etc/postfix/aliases
             postmap -q new.test btree:/etc/postfix/senders
-            postmap -F -q site.test /etc/postfix/sni | grep CERTIFICATE""")
+            postmap -F -q site.test hash:/etc/postfix/sni | grep CERTIFICATE""")
 
     def new_proxied_table_is_accepted(self):
         self.save(self.shared_file, self.machine.run(f"cat {self.file}") +

@@ -69,6 +69,37 @@ class Chrony(Scenario):
     unloadable = append("refclock PPS /dev/pps9")
 
 
+class Cron(Scenario):
+    """cron looks at its files once per minute, and ignores all of one that has a mistake."""
+    recipe = "cron"
+    path = "/etc/cron.d"
+    files = {"/etc/cron.d/old.disabled": "cron skips this name"}
+    file = "/etc/cron.d/site"
+    text = """
+        MAILTO = ""
+        # m h dom mon dow user command
+        */5 1-3,7 * jan mon nobody true
+        @daily nobody true
+        * * * * * root touch /run/v<N>"""
+    ask = "systemctl start cron; timeout 75 sh -c 'until [ -e /run/v<N> ]; do sleep 0.2; done'"
+    typos = [replace("1-3", "1-33"), replace("* * * * *", "* * * *"), replace("root ", ""),
+             replace("daily nobody", "daily nobdy"), staticmethod(str.rstrip)]
+
+    def steps(self):
+        return [*super().steps(), self.writable_file_is_never_installed,
+                self.cron_itself_ignores_each_typo]
+
+    def writable_file_is_never_installed(self):
+        self.assert_never_installed(lambda: self.machine.run(f"chmod g+w {self.shared_file}"))
+
+    def cron_itself_ignores_each_typo(self):
+        for number, typo in enumerate(self.typos):
+            self.write(f"/etc/cron.d/typo{number}", 3, typo)
+        self.machine.run("systemctl restart cron")
+        for number in range(len(self.typos)):
+            self.machine.until(f"journalctl -u cron | grep 'typo{number}.*will be ignored'")
+
+
 class Dnsmasq(Scenario):
     """A reload reads no configuration, and dnsmasq can't start if its port is taken."""
     recipe = units = "dnsmasq"
@@ -98,6 +129,36 @@ class Haproxy(Scenario):
     unloadable = append("bind 192.0.2.1:81")
 
 
+class Hosts(Scenario):
+    """The resolver skips a line without an address."""
+    recipe, package = "hosts", "libc6"
+    path = file = "/etc/hosts"
+    text = """
+        127.0.0.1 localhost
+        ::1 localhost ip6-localhost # a comment
+        fe80::1%lo0 localhost
+        10.0.0.1 n1.test n1
+          2001:db8::<N> six.test
+        192.0.2.<N>\tsite.test"""
+    ask = "getent hosts site.test | grep '^192.0.2.<N> '; getent hosts six.test | grep '::<N> '"
+    typos = [replace("192.0.2", "192.0"), replace("192.0", "192.300"), replace("\t", ""),
+             replace("192.0.2", "192.0.02"), replace("db8::", "db8:")]
+
+    def steps(self):
+        first, *others = super().steps()
+        return [first, self.files_that_identify_the_machine_need_a_yes, *others]
+
+    def files_that_identify_the_machine_need_a_yes(self):
+        self.write(self.file, 1, lambda text: text + "127.0.1.1\tn1\n")
+        for name in ("hosts hostname machine-id fstab passwd shadow group "
+                     "ssh/ssh_host_rsa_key.pub systemd/system").split():
+            self.machine.fails(f"tallyctl adopt /etc/{name}", f"warning: /etc/{name} ")
+        self.machine.prints("ls /etc/shared", "")
+        assert "warning" in self.machine.run("tallyctl adopt /etc/fstab --yes")
+        self.machine.run("cmp /etc/fstab /etc/shared/fstab")
+        self.write(self.file, 1)
+
+
 class Keepalived(Scenario):
     """The script and the long password cause warnings, for which `keepalived -t` fails."""
     recipe = units = "keepalived"
@@ -105,7 +166,7 @@ class Keepalived(Scenario):
     file = "/etc/keepalived/keepalived.conf"
     text = """
         vrrp_script alive {
-            script /usr/bin/true
+            script "/usr/bin/pgrep systemd"
         }
         vrrp_instance site {
             interface eth0
@@ -129,6 +190,33 @@ class Keepalived(Scenario):
 
     def executable_file_is_never_installed(self):
         self.assert_never_installed(lambda: self.machine.run(f"chmod +x {self.shared_file}"))
+
+
+class Logrotate(Scenario):
+    """One log does not exist yet, for which logrotate fails although it rotates the others."""
+    recipe = "logrotate"
+    path = "/etc/logrotate.d"
+    files = {"/etc/logrotate.d/later": "/var/log/later.log {\n    weekly\n    size 1M\n}"}
+    file = "/etc/logrotate.d/site"
+    text = """
+        /var/log/site.log {
+            rotate 1
+            create 644 root adm
+            olddir /var/log/v<N>
+            createolddir
+        }"""
+    ask = """
+        echo probe$$ >/var/log/site.log
+        logrotate --force /etc/logrotate.conf || :
+        grep -x probe$$ /var/log/v<N>/site.log.1"""
+    typos = [replace("rotate", "rotat"), replace("rotate 1", "rotate one"), replace("adm", "amd"),
+             replace("site.log", "later.log"), replace("{", "")]
+
+    def steps(self):
+        return [*super().steps(), self.writable_file_is_never_installed]
+
+    def writable_file_is_never_installed(self):
+        self.assert_never_installed(lambda: self.machine.run(f"chmod g+w {self.shared_file}"))
 
 
 class Nftables(Scenario):
@@ -235,6 +323,94 @@ class Sudo(Scenario):
     text = "nobody ALL = NOPASSWD: /usr/bin/echo v<N>"
     ask = "runuser -u nobody -- sudo -n echo v<N>"
     typos = [replace("NOPASSWD", "NOPASWD")]
+
+
+class Sysctl(Scenario):
+    """Only settings of the machine's own network namespace are writable. One key is obsolete."""
+    recipe, package = "sysctl", "systemd"
+    path = "/etc/sysctl.d"
+    files = {"/etc/sysctl.d/10-old.conf": "net.ipv4.tcp_tw_recycle = 0",
+             "/usr/lib/sysctl.d/10-vendor.conf": "net.ipv4.ip_forward = 0"}
+    setup = """
+        mkdir /run/proc; mount -t proc proc /run/proc
+        mount --bind /run/proc/sys/net/ipv4 /proc/sys/net/ipv4; umount /run/proc
+        sysctl net.ipv4.ip_default_ttl=101 net.ipv4.ip_forward=1 net.ipv4.tcp_syn_retries=6"""
+    file = "/etc/sysctl.d/site.conf"
+    text = """
+        ; a comment
+        -net.later.module = 1
+        net/ipv4/conf/*/log_martians=1
+        net.ipv4.ip_local_port_range = 30000 60000
+        net.ipv4.ip_default_ttl = 10<N>"""
+    ask = "grep -x 10<N> /proc/sys/net/ipv4/ip_default_ttl"
+    typos = [replace("default", "defualt"), replace("ttl =", "ttl")]
+    unloadable = append("net.ipv4.tcp_syn_retries = 3\nnet.ipv4.tcp_keepalive_probes = many")
+
+    def steps(self):
+        return [*super().steps(), self.only_the_keys_of_good_files_have_changed]
+
+    def only_the_keys_of_good_files_have_changed(self):
+        self.machine.prints("cd /proc/sys/net/ipv4; cat conf/eth0/log_martians ip_forward "
+                            "tcp_syn_retries | xargs", "1 1 6")
+
+    def control(self, verb):
+        """There is no daemon to restart."""
+        return "true"
+
+
+class SystemdUnit(Scenario):
+    """The unit works although one of its keys is in the wrong section."""
+    recipe, units = "systemd", "site"
+    path = file = "/etc/systemd/system/site.service"
+    options = "--restart site"
+    text = """
+        [Service]
+        Type=exec
+        StartLimitIntervalSec=0
+        Environment=SITE=v<N>
+        Restart=no
+        ExecStart=/bin/sleep infinity
+        ExecReload=/bin/true"""
+    ask = "grep -z SITE=v<N> /proc/$(systemctl show -P MainPID site)/environ"
+    typos = [replace("Environment", "Enviroment"), replace("=no", "=never"),
+             append("ExecStart=/bin/true")]
+    unloadable = append("User=missing")
+
+    def steps(self):
+        return [*super().steps(), self.old_settings_that_still_work_are_accepted]
+
+    def old_settings_that_still_work_are_accepted(self):
+        old = "StandardOutput=syslog\nPIDFile=/var/run/site.pid\nUser=nobody\nKillMode=none\n"
+        status, said = self.publish(8, lambda text: text + old)
+        assert status == 0, said
+        self.machine.run(self.serves(8))
+
+
+class SystemdDropIn(SystemdUnit):
+    """Without the recipe's command, it is tallyctl that must run daemon-reload."""
+    files = {"/usr/lib/systemd/system/site.service":
+             "[Service]\nType=exec\nExecStart=/bin/sleep infinity\nExecReload=/bin/true"}
+    path = "/etc/systemd/system/site.service.d"
+    options = "--restart site -- true"
+    file = path + "/site.conf"
+    text = """
+        [Service]
+        Environment=SITE=v<N>
+        Restart=no"""
+
+
+class SystemdTimer(Scenario):
+    """Without --restart, systemd still has the new settings."""
+    recipe = "systemd"
+    path = "/etc/systemd/system/site.timer.d"
+    files = {"/etc/systemd/system/site.service": "[Service]\nExecStart=/bin/true",
+             "/etc/systemd/system/site.timer": "[Timer]\nOnBootSec=1d"}
+    file = path + "/site.conf"
+    text = "[Timer]\nOnCalendar=*-*-* 0<N>:00"
+    ask = """
+        systemctl start site.timer
+        systemctl show -P TimersCalendar site.timer | grep ' 0<N>:00:00 ;'"""
+    typos = [replace(":00", ":60")]
 
 
 class Ufw(Scenario):

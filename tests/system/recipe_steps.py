@@ -9,7 +9,7 @@ PREPARE = """
     [ -e /dev/tty ] || mknod -m 666 /dev/tty c 5 0
     systemd-run systemd-socket-activate --accept --listen 8099 true
     tallyctl init /etc/shared --address 10.0.0.1 -o election=2s,timeout=15s"""
-FAILURE_IS_REPORTED = "tallyctl adopt --verbose | grep '^state = failed'"
+FAILURE_IS_REPORTED = '''tallyctl adopt --json | grep '"state": *"failed"' '''
 
 
 def replace(old, new):
@@ -113,13 +113,14 @@ class Scenario:
 
     def publish_unloadable(self, version):
         status, said = self.publish(version, self.unloadable)
-        assert status != 0 and "late:" not in said, f"no failure is reported:\n{said}"
+        expected = 1 if "nothing was published" in said else 4
+        assert status == expected and "late" not in said.replace(":", " ").split(), \
+            f"no failure is reported, status {status}:\n{said}"
 
     def publish(self, version, mistake=None):
         """Returns the exit status and the output. A refused edit is reverted, as a user would."""
         self.write(self.file, version, mistake)
-        status, said = self.machine.attempt(
-            f"tallyctl publish {self.path} --force --wait --timeout 60s")
+        status, said = self.machine.attempt(f"tallyctl publish {self.path} --force --timeout 60s")
         if status == 0:
             self.published = version
         elif "nothing was published" in said:

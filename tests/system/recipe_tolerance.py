@@ -1,5 +1,5 @@
 """Working setups that a service's own test rejects, and that its recipe must accept."""
-from recipe_scenarios import Chrony, Keepalived, Prometheus, Rsyslog, Sudo, Unbound
+from recipe_scenarios import Chrony, Keepalived, Prometheus, Rsyslog, Ssh, Sudo, Unbound
 from recipe_steps import append, replace
 
 
@@ -56,8 +56,24 @@ class PrometheusOtherFile(Prometheus):
 
 
 class RsyslogModuleLoadedTwice(Rsyslog):
-    files = {"/etc/rsyslog.d/other.conf": 'module(load="imtcp")'}
+    files = {"/etc/rsyslog.d/other.conf": 'module(load="imtcp")\nlocal4.* @127.0.0.1:515'}
     typos = [*Rsyslog.typos, append("stpo")]
+
+
+class SshOldRecipe(Ssh):
+    """The definition does not say which recipe the scripts of 0.8.0 came from."""
+
+    def steps(self):
+        return [self.service_starts, self.doctor_offers_the_new_recipe,
+                self.good_change_is_in_effect_when_publish_returns]
+
+    def doctor_offers_the_new_recipe(self):
+        advice = "tallyctl adopt /etc/ssh --recipe ssh --all"
+        self.machine.run("tallyctl adopt /etc/ssh --test 'sshd -t' --reload ssh -- "
+                         "sh -c 'date +@%s.%6N >/run/tallyfs-ssh.mark'")
+        assert advice in self.machine.attempt("tallyctl doctor")[1], "doctor offers nothing"
+        self.machine.run(advice)
+        assert "recipe" not in self.machine.attempt("tallyctl doctor")[1], "doctor still warns"
 
 
 class SudoOtherMode(Sudo):

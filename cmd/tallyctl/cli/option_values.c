@@ -206,6 +206,15 @@ bool option_set_reload(struct ctl_options *o, const char *text)
 	return *text != '\0';
 }
 
+bool option_set_restart(struct ctl_options *o, const char *text)
+{
+	if (o->restarts_count == CTL_RELOADS_MAX)
+		option_error(o, "too many units: restart the others with a COMMAND", "--restart");
+	else
+		o->restarts[o->restarts_count++] = text;
+	return *text != '\0';
+}
+
 bool option_set_recipe(struct ctl_options *o, const char *text)
 {
 	if (o->recipes_count == CTL_RECIPES_MAX)

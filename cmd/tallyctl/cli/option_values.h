@@ -30,6 +30,7 @@ bool option_set_chown(struct ctl_options *o, const char *text);
 bool option_set_chmod(struct ctl_options *o, const char *text);
 bool option_set_exclude(struct ctl_options *o, const char *text);
 bool option_set_reload(struct ctl_options *o, const char *text);
+bool option_set_restart(struct ctl_options *o, const char *text);
 bool option_set_recipe(struct ctl_options *o, const char *text);
 bool option_set_mirror(struct ctl_options *o, const char *text);
 bool option_set_only(struct ctl_options *o, const char *text);

@@ -9,11 +9,14 @@
 #include "cmd/tallyctl/service/service.h"
 
 #include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <wordexp.h>
 
+#define UNITS_MAX (2 * CTL_RELOADS_MAX) /* Those of --reload, and those of --restart. */
 #define UNIT_SETTLE_MS 3000
 /* The longest wait for a unit that is starting or stopping. systemd allows 90 s by default. */
 #define UNIT_CHANGE_NS (100 * NS_PER_S)
@@ -39,10 +42,29 @@ static void add_sbin_to_path(void)
 	}
 }
 
+/* Tells a command the copy's PATHs, one per line, and the time as `journalctl --since` takes it. A
+ * recipe can't use `date +%s.%6N`, because uutils 0.12 drops the leading zeros of the fraction. */
+static void export_variables(const struct copy_options *o)
+{
+	static char now[64]; /* setenv would leak each value. */
+	const int64_t now_us = clock_wall_ns() / 1000;
+	struct writer paths = {0};
+
+	snprintf(now, sizeof(now), "TALLYCTL_NOW=@%" PRId64 ".%06" PRId64, now_us / 1000000,
+		 now_us % 1000000);
+	putenv(now);
+	for (const char *const *path = o->paths; *path; path++)
+		writer_line(&paths, "%s", *path);
+	writer_u8(&paths, '\0');
+	setenv("TALLYCTL_PATHS", (const char *)paths.data, true);
+	writer_free(&paths);
+}
+
 static bool run(const struct copy_runner *r, const char *what, const char *const argv[],
 		struct error *why)
 {
 	add_sbin_to_path();
+	export_variables(r->options);
 	const int status =
 		child_run((char *const *)argv, r->ctl->json, r->limit_ns, r->ctl->timeout_ns);
 
@@ -59,8 +81,6 @@ static bool run_command(const struct copy_runner *r, struct error *why)
 {
 	wordexp_t words;
 
-	if (!r->options->command)
-		return true;
 	if (wordexp(r->options->command, &words, WRDE_NOCMD) != 0)
 		return error_fail(why, false,
 				  "the option \"command\" is not a list of words: quote it, or "
@@ -73,10 +93,12 @@ static bool run_command(const struct copy_runner *r, struct error *why)
 
 const char *copy_find_queued_unit(const struct copy_options *o)
 {
-	for (const char *const *unit = o->reloads; *unit; unit++)
-		if (service_has(*unit, "ActiveState", "inactive") &&
-		    service_has(*unit, "Job", "[1-9]*"))
-			return *unit;
+	const char *unit;
+
+	for (size_t i = 0; (unit = copy_options_unit(o, i)); i++)
+		if (service_has(unit, "ActiveState", "inactive") &&
+		    service_has(unit, "Job", "[1-9]*"))
+			return unit;
 	return NULL;
 }
 
@@ -127,14 +149,15 @@ static bool get_state_after_stop(const char *unit, int64_t limit_ns,
 bool copy_select_units(const struct copy_options *o, struct writer *units, struct error *why)
 {
 	char state[SERVICE_VALUE_BYTES];
+	const char *unit;
 
-	for (const char *const *unit = o->reloads; *unit; unit++) {
-		if (!get_state_after_stop(*unit, o->max_time_ns, state, why))
+	for (size_t i = 0; (unit = copy_options_unit(o, i)); i++) {
+		if (!get_state_after_stop(unit, o->max_time_ns, state, why))
 			return false;
-		if (strcmp(state, "failed") == 0 && service_is_disabled(*unit))
+		if (strcmp(state, "failed") == 0 && service_is_disabled(unit))
 			continue;
 		if (strcmp(state, "inactive") != 0 && strcmp(state, "deactivating") != 0)
-			writer_raw(units, *unit, strlen(*unit) + 1);
+			writer_raw(units, unit, strlen(unit) + 1);
 	}
 	return true;
 }
@@ -200,7 +223,9 @@ static bool reload_unit(const struct copy_runner *r, struct reload *u, struct er
 	if (was_stopped(u->unit, state))
 		return true;
 	/* A unit that is starting may have read the old files, and can't be reloaded yet. */
-	const char *verb = strcmp(state, "activating") == 0 ? "restart" : "reload-or-restart";
+	const bool restarts = strcmp(state, "activating") == 0 ||
+			      copy_options_lists(r->options->restarts, u->unit);
+	const char *verb = restarts ? "restart" : "reload-or-restart";
 	/* Reset NRestarts, and the start rate limit, which could block a rollback. */
 	run(r, "", (const char *[]){"systemctl", "reset-failed", "--", u->unit, NULL}, NULL);
 	snprintf(what, sizeof(what), "systemctl %s %s", verb, u->unit);
@@ -208,16 +233,31 @@ static bool reload_unit(const struct copy_runner *r, struct reload *u, struct er
 	return !u->failed || unit_has_survived(r, u, why);
 }
 
+/* Makes systemd read changed unit files and drop-ins, which neither a reload nor a restart does. A
+ * stopped unit counts too, because it would start with its old settings. */
+static bool reload_manager(const struct copy_runner *r, struct error *why)
+{
+	const char *unit;
+
+	for (size_t i = 0; (unit = copy_options_unit(r->options, i)); i++)
+		if (service_has(unit, "NeedDaemonReload", "yes"))
+			return run(r, "systemctl daemon-reload",
+				   (const char *[]){"systemctl", "daemon-reload", NULL}, why);
+	return true;
+}
+
 bool copy_load(const struct copy_runner *r, const struct writer *units, struct error *why)
 {
-	struct reload reloads[CTL_RELOADS_MAX] = {0};
+	struct reload reloads[UNITS_MAX] = {0};
 	size_t count = 0;
-	bool loaded = run_command(r, why);
+	/* COMMAND may restart a unit or write its files, so ask systemd before and after it. */
+	bool loaded = reload_manager(r, why) &&
+		      (!r->options->command || (run_command(r, why) && reload_manager(r, why)));
 
 	if (!loaded)
 		return false;
 	/* A failure does not skip the other units, because a rollback must reach them all. */
-	for (size_t at = 0; at < units->size && count < CTL_RELOADS_MAX; count++) {
+	for (size_t at = 0; at < units->size && count < UNITS_MAX; count++) {
 		reloads[count].unit = (const char *)units->data + at;
 		at += strlen(reloads[count].unit) + 1;
 		loaded &= reload_unit(r, &reloads[count], why);

@@ -17,10 +17,10 @@ struct copy_runner {
 /* Runs a shell command, unless `script` is NULL. `what` names it in the error. */
 bool copy_run_script(const struct copy_runner *r, const char *what, const char *script,
 		     struct error *why);
-/* Appends the units of --reload that are to be loaded. An inactive unit is left alone, because on a
+/* Appends the units that are to be loaded. An inactive unit is left alone, because on a
  * standby machine it must stay stopped. So is a disabled unit that has failed. */
 bool copy_select_units(const struct copy_options *o, struct writer *units, struct error *why);
-/* Returns a unit of --reload whose start is queued, as during a boot, or NULL. A pass would take it
+/* Returns a unit of the copy whose start is queued, as during a boot, or NULL. A pass would take it
  * for stopped, and accept files that no service has loaded. */
 const char *copy_find_queued_unit(const struct copy_options *o);
 /* Waits up to --max-time for such units to start. Hold no copy's lock, because a unit may be
@@ -29,9 +29,9 @@ void copy_await_queued_units(const struct copy_options *o);
 /* Removes the disabled, inactive units from a list that was made before a crash, because the
  * machine may have come back as the standby. */
 void copy_drop_standby_units(struct writer *units);
-/* Runs COMMAND, and reloads or restarts `units`. None may crash in the next three seconds,
- * because a daemon such as sshd accepts a reload and only then exits. A restart or stop by someone
- * else is no failure, and a unit that someone has stopped stays stopped. */
+/* Runs daemon-reload if needed and COMMAND, and reloads or restarts `units`. None may crash in the
+ * next three seconds, because a daemon such as sshd accepts a reload and only then exits. A restart
+ * or stop by someone else is no failure, and a unit that someone has stopped stays stopped. */
 bool copy_load(const struct copy_runner *r, const struct writer *units, struct error *why);
 /* Returns true if a linearizable read succeeds within `within_ns`. It tries at least once. */
 bool copy_reaches_cluster(const struct ctl *ctl, int64_t within_ns);

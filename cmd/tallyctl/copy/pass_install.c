@@ -121,7 +121,7 @@ static bool pass_prepare(struct pass *p)
 	/* Require the cluster after the reload only if it is reachable now. On a member, the fetch
 	 * has proved that, but a mirror (a read-only replica) answers on its own. */
 	if (p->result->mode != PASS_REVERT)
-		p->checks_cluster = (c->options.command || c->options.reloads[0]) &&
+		p->checks_cluster = (c->options.command || copy_options_unit(&c->options, 0)) &&
 				    (!p->source.mirror || copy_reaches_cluster(p->ctl, 0));
 	if (c->options.test && p->plan.changes.count > 0 &&
 	    !copy_view_test(c, &p->plan.changes, pass_test, p, &no_view)) {
@@ -150,10 +150,9 @@ static bool pass_load(struct pass *p)
 
 	if (p->units.size == 0 && !copy_select_units(&c->options, &p->units, &why))
 		return pass_end(p, COPY_FAILED, "%s", why.text);
-	if (!c->options.command && p->units.size == 0) {
-		p->checks_cluster = false;
+	p->checks_cluster &= c->options.command || p->units.size > 0;
+	if (!c->options.command && !copy_options_unit(&c->options, 0))
 		return true;
-	}
 	if (!pass_check_state_write(p, copy_journal_note_commands(c, &p->units)))
 		return false;
 	p->step = STEP_LOAD;

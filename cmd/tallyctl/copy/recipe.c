@@ -62,7 +62,7 @@ bool recipe_is_in(const struct recipe *r, const struct copy_options *copy)
 	const struct copy_options *o = r->options;
 
 	return has_part(copy->test, o->test) && has_part(copy->command, o->command) &&
-	       has_part(copy->verify, o->verify) && (copy->reloads[0] || !o->reloads[0]);
+	       has_part(copy->verify, o->verify) && (copy_options_unit(copy, 0) || !o->reloads[0]);
 }
 
 bool recipe_mark_is_in(const struct recipe *r, const char *script)
@@ -73,9 +73,17 @@ bool recipe_mark_is_in(const struct recipe *r, const char *script)
 	return script && strstr(script, mark);
 }
 
+bool recipe_is_outdated_in(const struct recipe *r, const struct copy_options *copy)
+{
+	const struct copy_options *o = r->options;
+
+	return (recipe_mark_is_in(r, copy->command) && !has_part(copy->command, o->command)) ||
+	       (recipe_mark_is_in(r, copy->verify) && !has_part(copy->verify, o->verify));
+}
+
 bool recipe_replaces_loading(const struct copy_options *typed, bool names_unit)
 {
-	return typed->command || (typed->reloads[0] && !names_unit);
+	return typed->command || (copy_options_unit(typed, 0) && !names_unit);
 }
 
 /* Returns a script that runs all `scripts`, which end with NULL. Each gets a subshell, so that its
@@ -119,7 +127,7 @@ void recipe_set_apply(struct recipe_set *set, struct copy_options *typed)
 	const char *tests[CTL_RECIPES_MAX + 1] = {typed->test};
 	const char *commands[CTL_RECIPES_MAX + 1] = {typed->command};
 	const char *verifies[CTL_RECIPES_MAX + 1] = {typed->verify};
-	const bool has_units = typed->reloads[0];
+	const bool has_units = copy_options_unit(typed, 0);
 
 	for (const struct recipe_use *use = set->uses; use < set->uses + set->count; use++) {
 		const struct copy_options *o = use->recipe->options;

@@ -24,9 +24,12 @@ bool recipe_is_in(const struct recipe *r, const struct copy_options *copy);
 /* Returns true if `script`, which may be NULL, names the file in which the recipe's `command`
  * leaves a note for its `verify`. */
 bool recipe_mark_is_in(const struct recipe *r, const char *script);
+/* Returns true if a script of the copy names that file, but is from another version of the recipe.
+ * Nothing else shows where the scripts of a copy from 0.8.0 came from. */
+bool recipe_is_outdated_in(const struct recipe *r, const struct copy_options *copy);
 
 /* Returns true if the `typed` options replace a recipe's command, reload and verification together.
- * `names_unit` is true if one of their reloads is the recipe's unit. */
+ * `names_unit` is true if one of their units is the recipe's, or if the recipe has none. */
 bool recipe_replaces_loading(const struct copy_options *typed, bool names_unit);
 
 struct recipe_use {

@@ -1,5 +1,6 @@
 /* Rejects paths that `tallyctl adopt` must not turn into a copy (local files that are kept in sync
- * with shared ones), such as a node's own data or key. Also warns of surprising units. */
+ * with shared ones), such as a node's own data or key. Also warns of files that identify a machine,
+ * and of surprising units. */
 #include "cmd/tallyctl/setup/adopt_check.h"
 
 #include "cmd/tallyctl/copy/copies.h"
@@ -9,8 +10,10 @@
 #include "cmd/tallyctl/locate/outside.h"
 #include "cmd/tallyctl/service/node_config.h"
 #include "cmd/tallyctl/service/service.h"
+#include "cmd/tallyctl/setup/adopt_definition.h"
 
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -123,6 +126,48 @@ static bool refuse_overlapping_copy(const struct copy_options *o, const struct c
 	return true;
 }
 
+/* Debian's installer gives the machine's own name the address 127.0.1.1. */
+static bool names_this_machine(const char *hosts)
+{
+	return program_succeeds(
+		(const char *[]){"grep", "-Eq", "^\\s*127\\.0\\.1\\.1\\s", hosts, NULL});
+}
+
+/* Returns why `path` should differ between machines, or NULL. */
+static const char *why_machine_specific(const char *path)
+{
+	static const struct {
+		const char *pattern, *reason;
+	} rows[] = {
+		{"/etc/@(hostname|machine-id)", "identifies this machine"},
+		{"/etc/ssh/ssh_host_*", "identifies this machine"},
+		{"/etc/fstab", "names this machine's disks, and others may not boot with it"},
+		{"/etc/@(passwd|shadow|group|gshadow)",
+		 "has the accounts that packages create on each machine"},
+		{"/etc/systemd?(/system?(/*.wants))", "says which units this machine enables; "
+						      "adopt single units or drop-in directories"},
+	};
+
+	for (size_t i = 0; i < sizeof(rows) / sizeof(*rows); i++)
+		if (fnmatch(rows[i].pattern, path, FNM_EXTMATCH) == 0)
+			return rows[i].reason;
+	if (strcmp(path, "/etc/hosts") == 0 && names_this_machine(path))
+		return "has a 127.0.1.1 line, which names only this machine; give its real address";
+	return NULL;
+}
+
+static int confirm_machine_specific(const struct ctl *ctl, const char *path)
+{
+	const char *reason = why_machine_specific(path);
+
+	if (!reason)
+		return CTL_DONE;
+	ctl_message("warning: %s %s", path, reason);
+	if (adopt_agrees(ctl, "Make it the same on all machines anyway?"))
+		return CTL_DONE;
+	return ctl_refuse("nothing has changed; to share %s anyway, add --yes", path);
+}
+
 int adopt_check_new(const struct ctl *ctl, const struct copy_options *o)
 {
 	char directory[COPY_FILE_BYTES];
@@ -137,6 +182,8 @@ int adopt_check_new(const struct ctl *ctl, const struct copy_options *o)
 		if (refuse_overlapping_copy(o, &all.items[i]))
 			status = CTL_REFUSED;
 	copy_list_free(&all);
+	for (const char *const *path = o->paths; *path && status == CTL_DONE; path++)
+		status = confirm_machine_specific(ctl, *path);
 	return status;
 }
 
@@ -154,6 +201,8 @@ static void describe_unit(const struct copy_options *o, const char *unit)
 		ctl_message("the unit %s only groups others (%s)%s", unit,
 			    *value ? value : "none at present",
 			    o->verify ? "" : ", and hides their failure; name them in --reload");
+	if (copy_options_lists(o->restarts, unit))
+		return;
 	snprintf(restart, sizeof(restart), "restart %s", unit);
 	if (service_has(unit, "CanReload", "no"))
 		ctl_message("the unit %s can't reload, so it is restarted at each change", unit);
@@ -163,6 +212,8 @@ static void describe_unit(const struct copy_options *o, const char *unit)
 
 void adopt_describe_units(const struct copy_options *o)
 {
-	for (const char *const *unit = o->reloads; *unit; unit++)
-		describe_unit(o, *unit);
+	const char *unit;
+
+	for (size_t i = 0; (unit = copy_options_unit(o, i)); i++)
+		describe_unit(o, unit);
 }

@@ -19,6 +19,17 @@ static bool drops_commands(const struct adoption *a)
 	       (!a->copy.recorded || given->local || given->all);
 }
 
+static void remove_units(const char **list, const char *const *units)
+{
+	const char **kept = list;
+
+	for (; *list; list++)
+		if (!copy_options_lists(units, *list))
+			*kept++ = *list;
+	while (kept < list)
+		*kept++ = NULL;
+}
+
 /* Merges the options that a recipe can supply. Those of a recipe count as if they were typed. */
 static int merge_commands(struct adoption *a)
 {
@@ -27,6 +38,7 @@ static int merge_commands(struct adoption *a)
 	struct copy_options typed = {.test = given->test, .verify = given->verify};
 
 	memcpy(typed.reloads, given->reloads, sizeof(typed.reloads));
+	memcpy(typed.restarts, given->restarts, sizeof(typed.restarts));
 	if (given->command) {
 		copy_quote_words((const char *const *)given->command, &a->command);
 		typed.command = (const char *)a->command.data;
@@ -40,6 +52,11 @@ static int merge_commands(struct adoption *a)
 	o->verify = typed.verify ? typed.verify : o->verify;
 	if (typed.reloads[0])
 		memcpy(o->reloads, typed.reloads, sizeof(o->reloads));
+	/* A unit is either reloaded or restarted, whichever was typed last. */
+	remove_units(o->restarts, given->reloads);
+	if (typed.restarts[0])
+		memcpy(o->restarts, typed.restarts, sizeof(o->restarts));
+	remove_units(o->reloads, o->restarts);
 	adopt_add_recipe_excludes(&a->recipes, o);
 	return CTL_DONE;
 }
@@ -90,7 +107,7 @@ static unsigned typed_keys(const struct adoption *a)
 		(g->reloads[0] ? OPTION_RELOAD : 0) | (g->verify ? OPTION_VERIFY : 0) |
 		(g->edits ? OPTION_EDITS : 0) | (g->excludes[0] ? OPTION_EXCLUDE : 0) |
 		(g->private ? OPTION_PRIVATE : 0) | (g->rolling ? OPTION_ROLLING : 0) |
-		(g->max_time_ns ? OPTION_MAX_TIME : 0);
+		(g->max_time_ns ? OPTION_MAX_TIME : 0) | (g->restarts[0] ? OPTION_RESTART : 0);
 
 	return direct | (names_recipe || drops_commands(a) ? OPTIONS_COMMANDS : 0) |
 	       copy_options_differ(&a->base, &a->asked);

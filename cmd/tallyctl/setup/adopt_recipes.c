@@ -57,14 +57,14 @@ static bool is_default(const struct recipe *r, const struct copy *c)
 /* Units are compared by their Id, because ssh, sshd and ssh.service can all be the same. */
 static bool replaces_loading(const struct recipe *r, const struct copy_options *typed)
 {
-	const char *own = r->options->reloads[0] ? r->options->reloads[0] : r->name;
+	const char *own = r->options->reloads[0], *unit;
 	char own_id[SERVICE_VALUE_BYTES], id[SERVICE_VALUE_BYTES];
-	bool names_unit = false;
+	bool names_unit = !own;
 
-	if (typed->reloads[0] && service_property(own, "Id", own_id, NULL))
-		for (const char *const *unit = typed->reloads; *unit && !names_unit; unit++)
+	if (own && copy_options_unit(typed, 0) && service_property(own, "Id", own_id, NULL))
+		for (size_t i = 0; !names_unit && (unit = copy_options_unit(typed, i)); i++)
 			names_unit =
-				service_property(*unit, "Id", id, NULL) && strcmp(id, own_id) == 0;
+				service_property(unit, "Id", id, NULL) && strcmp(id, own_id) == 0;
 	return recipe_replaces_loading(typed, names_unit);
 }
 
@@ -81,7 +81,10 @@ static void announce(const struct recipe_use *use, const struct ctl_options *typ
 		ctl_note("your --verify replaces that of the recipe %s", name);
 	if (use->only_tests && (o->command || o->reloads[0]))
 		ctl_note("your %s replaces the reload and the verification of the recipe %s",
-			 typed->command ? "COMMAND" : "--reload", name);
+			 typed->command      ? "COMMAND"
+			 : typed->reloads[0] ? "--reload"
+					     : "--restart",
+			 name);
 }
 
 void adopt_announce_recipes(const struct recipe_set *set, const struct ctl_options *typed)

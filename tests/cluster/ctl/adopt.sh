@@ -32,6 +32,17 @@ adopt_describes_units_that_do_not_simply_reload() {
 	expect_output 1 grep -c 'unit plain' said
 }
 
+unit_is_either_reloaded_or_restarted() {
+	fake_systemctl
+	echo one >app
+	quietly on1 adopt app --name app --reload a --reload b
+	expect_failure 1 '' grep restart state1/copies/*.conf # 0.8.0 would reject the key.
+	quietly on1 adopt app --restart a
+	expect_words 'reload = b restart = a' grep -h '^re' state1/copies/*.conf
+	quietly on1 adopt app --reload a
+	expect_words 'reload = a' grep -h '^re' state1/copies/*.conf
+}
+
 recipe_that_cannot_apply_changes_nothing() {
 	fake_systemctl
 	echo one >rules

@@ -166,6 +166,24 @@ failed_unit_is_started_unless_it_is_disabled() {
 	done
 }
 
+daemon_reload_precedes_a_restart_and_its_rollback() {
+	fake_unit enabled active
+	echo '[ $1 = show ] || echo $1 >>calls' >>bin/systemctl
+	echo first >$m1/app
+	pull --restart app
+	expect_words 'reset-failed restart' cat calls
+	rm calls
+	echo yes >NeedDaemonReload
+	echo second >$m1/app
+	expect_pull_fails --restart app --verify "grep first $copy"
+	expect_words 'daemon-reload restart daemon-reload restart' grep -v reset-failed calls
+	rm calls
+	echo inactive >ActiveState
+	echo third >$m1/app
+	pull --restart app --verify true
+	expect_words daemon-reload cat calls
+}
+
 doctor_reports_an_enabled_unit_that_is_down() {
 	fake_unit enabled active
 	echo first >$m1/app

@@ -196,8 +196,8 @@ terminal_shows_what_a_command_waits_for() {
 	quietly on 1 adopt $PWD/etc1/app --name app --local \
 		--test "until test ! -e $PWD/held; do sleep 0.05; done"
 	on_terminal() {
-		TALLYCTL_STATE=$PWD/state1 TERM=xterm \
-			script -qefc "$ctl --endpoints $d1 --timeout 60s $2" $1 </dev/null >/dev/null
+		TALLYCTL_STATE=$PWD/state1 TERM=xterm script -qefc \
+			"$ctl --endpoints $d1 --timeout 60s $2" $1 </dev/null >/dev/null
 	}
 	: >held
 	echo better >etc1/app/f

@@ -82,6 +82,12 @@ static void adopt_describes_units_that_do_not_simply_reload(void **state)
 	SCRIPT_OF_THIS_TEST(cluster_up(1, OPTIONS));
 }
 
+static void unit_is_either_reloaded_or_restarted(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, OPTIONS));
+}
+
 static void recipe_that_cannot_apply_changes_nothing(void **state)
 {
 	(void)state;
@@ -127,6 +133,7 @@ int main(void)
 		TEST(unadopt_and_leave_keep_the_local_files),
 		TEST(adopt_refuses_unsafe_paths_and_uploads_nothing),
 		TEST(adopt_describes_units_that_do_not_simply_reload),
+		TEST(unit_is_either_reloaded_or_restarted),
 		TEST(recipe_that_cannot_apply_changes_nothing),
 		TEST(nftables_guard_detects_tables_and_chains_of_other_programs),
 		TEST(mount_warns_if_it_hides_files),

@@ -68,6 +68,12 @@ static void edit_made_before_a_rollback_does_not_conflict_with_its_predecessor(v
 	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
 }
 
+static void daemon_reload_precedes_a_restart_and_its_rollback(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
 static void undo_reloads_if_the_rollback_did_not_help(void **state)
 {
 	(void)state;
@@ -145,6 +151,7 @@ int main(void)
 		TEST(recovery_starts_no_disabled_unit),
 		TEST(harmful_edit_is_removed_despite_large_files_and_signals),
 		TEST(unit_that_a_local_edit_has_stopped_is_restarted),
+		TEST(daemon_reload_precedes_a_restart_and_its_rollback),
 		TEST(undo_reloads_if_the_rollback_did_not_help),
 	};
 

@@ -136,8 +136,9 @@ static void local_absence_of_commands_outlasts_a_new_common_one(void **state)
 	(void)state;
 	given("test = t\n[n1]", "");
 	merge_first(SCOPE_LOCAL, OPTIONS_COMMANDS);
-	assert_string_equal(stored(),
-			    "test = t\n[n1]\n[n2]\ntest =\ncommand =\nreload =\nverify =\n");
+	assert_string_equal(
+		stored(),
+		"test = t\n[n1]\n[n2]\ntest =\ncommand =\nreload =\nrestart =\nverify =\n");
 
 	given("test = t\ncommand = later\n[n2]\ntest =\ncommand =", "");
 	merge(SCOPE_DEFAULT, 0);

@@ -149,6 +149,19 @@ static void recipe_is_recognized_among_joined_ones(void **state)
 	recipe_set_free(&set);
 }
 
+static void old_script_is_recognized_by_its_mark(void **state)
+{
+	const struct recipe *r = recipe_find("ssh");
+	struct copy_options o = *r->options;
+
+	(void)state;
+	o.test = o.verify = "the user's own";
+	assert_false(recipe_is_outdated_in(r, &o));
+	o.command = "sh -c 'date +@%s.%6N >/run/tallyfs-ssh.mark'";
+	assert_true(recipe_is_outdated_in(r, &o));
+	assert_false(recipe_is_outdated_in(recipe_find("bind"), &o));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -158,6 +171,7 @@ int main(void)
 		cmocka_unit_test(typed_options_replace_those_of_a_recipe),
 		cmocka_unit_test(joined_scripts_run_until_one_fails),
 		cmocka_unit_test(recipe_is_recognized_among_joined_ones),
+		cmocka_unit_test(old_script_is_recognized_by_its_mark),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
