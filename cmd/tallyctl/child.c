@@ -8,6 +8,7 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <spawn.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -26,6 +27,9 @@ static int child_spawn(char *const argv[], int output, int errors, pid_t *pid)
 
 	/* If SIGCHLD is ignored, the kernel discards the exit status of the child. */
 	signal(SIGCHLD, SIG_DFL);
+	/* A publish in the child must not wait for this process, which is waiting for the child. */
+	if (!getenv("TALLYCTL_NO_WAIT"))
+		setenv("TALLYCTL_NO_WAIT", "1", true);
 	posix_spawn_file_actions_init(&files);
 	posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
 	if (output != STDOUT_FILENO)

@@ -182,6 +182,8 @@ int main(int argc, char **argv)
 		return print_version(&o);
 	if (o.wrong[0])
 		return ctl_misuse("%s", o.wrong);
+	const char *no_wait = getenv("TALLYCTL_NO_WAIT");
+	o.no_wait |= !o.wait && no_wait && no_wait[0];
 	if (o.wait && o.no_wait)
 		return ctl_misuse("give only one of --wait and --no-wait");
 	if (o.args_count == 0) {

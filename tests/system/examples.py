@@ -90,7 +90,7 @@ def nginx():
     all_members("curl -fsSI 127.0.0.1:8080 | grep max-age=3600")
     n["n4"].fails("curl -fsSI 127.0.0.1:8080 | grep -c max-age", "0")
     blocks.append(release)
-    assert "1 of 1 mirror" in follow()
+    assert "1 mirror is up to date" in follow()
     n["n4"].until("curl -fsSI 127.0.0.1:8080 | grep max-age=3600")
 
 

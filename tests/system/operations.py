@@ -211,7 +211,7 @@ def a_fleet():
     for i, names in (4, "nginx tls"), (5, "nginx"), (6, "nginx"):
         n[i].prints("ls /etc/shared | xargs", names)
     n[1].until("{ " + take("mirrors: See the fleet", 0)[1] + "} | grep '^3 mirrors: 3 current'")
-    assert "3 of 3 mirrors have it" in follow("mirrors: Wait for the mirrors")
+    assert "3 mirrors are up to date" in follow("mirrors: Wait for the mirrors")
     n[6].prints("cat /etc/shared/nginx/conf", "one")
     assert "the mirror follows 10.0.0.4:7800" in follow("mirrors: See the fleet", 1)
     follow("keys: A mirror was stolen")

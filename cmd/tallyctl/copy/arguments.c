@@ -193,7 +193,7 @@ static int pull_copy(struct ctl *ctl, const char *id, const char *path,
 			    "`tallyctl pull %s --force`",
 			    shell_word(path).text, shell_word(path).text);
 	else if (status == CTL_DONE && pass.installed == 0 && ctl->client && isatty(STDOUT_FILENO))
-		printf("%s is in sync at revision %" PRIu64 ".\n", path, pass.revision);
+		printf("%s is in sync.\n", path);
 	return status;
 }
 

@@ -26,10 +26,12 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
+#include <linux/magic.h>
 #include <signal.h>
 #include <sodium.h>
 #include <spawn.h>
 #include <string.h>
+#include <sys/vfs.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -42,6 +44,7 @@ struct edit {
 	struct tree_entry entry;   /* Its attributes, or those of a new file. */
 	char id[COPY_ID_BYTES];    /* The copy, or an empty string. */
 	char path[COPY_KEY_BYTES]; /* The file in that copy, or else in the mount. */
+	bool refuses_secrets;      /* True in a copy that was adopted without --private. */
 	struct writer texts[SIDES];
 	uint8_t digests[2 * TREE_DIGEST_BYTES]; /* Those of the new text, as in a listing. */
 	/* The private file. Its directory has mode 0700, which also hides swap and backup files. */
@@ -73,6 +76,7 @@ static int find_copy(struct edit *e)
 		    (!node || strcmp(node, name) == 0)) {
 			memcpy(e->id, o->id, sizeof(e->id));
 			memcpy(e->path, path, sizeof(e->path));
+			e->refuses_secrets = !o->private;
 		}
 	copy_list_free(&all);
 	if (status == CTL_DONE && typed[0] && !e->id[0])
@@ -93,6 +97,57 @@ static int refuse_if_edited(const struct edit *e)
 			  e->path, shell_word(e->path).text, shell_word(e->path).text);
 }
 
+/* Returns true if a new file in this directory inherits neither an ACL nor a group. The root and
+ * implicit directories have no item. */
+static bool is_plain_directory(const struct listing_item *item)
+{
+	uint8_t no_xattrs[TREE_DIGEST_BYTES];
+
+	crypto_generichash(no_xattrs, sizeof(no_xattrs), (const uint8_t *)"", 0, NULL, 0);
+	return !item || (S_ISDIR(item->entry.mode) && !(item->entry.mode & S_ISGID) &&
+			 memcmp((const uint8_t *)item->entry.data.data + TREE_DIGEST_BYTES,
+				no_xattrs, sizeof(no_xattrs)) == 0);
+}
+
+/* A new file gets the mode of the umask, and nothing else. That could expose a secret wherever the
+ * file system or `publish` would do more, so such a file must be created with them first. */
+static int check_new_file(struct edit *e)
+{
+	const struct span key = e->result.path;
+	const char *slash = memrchr(key.data, '/', key.size);
+	const struct span parent = {key.data, slash ? (size_t)(slash - (const char *)key.data) : 0};
+	struct listing above = {0};
+	const int status = slash ? listing_fetch(&e->ctl, parent, 0, 0, &above) : CTL_DONE;
+	const char *why = NULL;
+
+	if (slash && !above.exists)
+		why = "its directory is not shared";
+	else if (!is_plain_directory(listing_find(&above, parent)))
+		why = "it would inherit permissions from its directory";
+	else if (memmem(key.data, key.size, "##", 2))
+		why = "a variant needs the permissions of its common file";
+	else if (e->refuses_secrets && !(e->entry.mode & S_IROTH))
+		why = "your umask makes it private, unlike its copy";
+	listing_free(&above);
+	if (status != CTL_DONE || !why)
+		return status;
+	return ctl_refuse("%s does not exist, and %s: create%s it first", e->path, why,
+			  e->id[0] ? " and publish" : "");
+}
+
+/* Outside a mount, a relative name is a key. But in /etc, `edit motd` means the local file. */
+static int refuse_local_file(const struct ctl_location *l)
+{
+	struct statfs fs;
+
+	if (l->copy_path[0] || statfs(l->typed, &fs) != 0 || fs.f_type == FUSE_SUPER_MAGIC)
+		return CTL_DONE;
+	return ctl_refuse(
+		"%s is not in a tallyfs mount or a copy; to share it, run: tallyctl adopt "
+		"%s",
+		l->typed, shell_word(l->typed).text);
+}
+
 static int download(struct edit *e)
 {
 	const struct span key = e->result.path;
@@ -108,8 +163,11 @@ static int download(struct edit *e)
 	e->result.revision = e->shared.revision;
 	if (ctl_key_reserved(key) || !S_ISREG(e->entry.mode))
 		return ctl_refuse("%s is not a regular file; for a link, edit its target", e->path);
+	if (e->entry.file != 0)
+		return ctl_refuse("%s has hard links, which edit would break: change it in place",
+				  e->path);
 	return e->shared.count > 0 ? diff_download(&e->ctl, key, e->shared.revision, &e->texts[OLD])
-				   : CTL_DONE;
+				   : check_new_file(e);
 }
 
 /* --- the editor --- */
@@ -261,6 +319,9 @@ static int save(struct edit *e)
 	e->entry.mtime_ns = clock_wall_ns();
 	tree_entry_encode(&wanted.bytes, &e->entry);
 	int status = refuse_if_edited(e);
+	/* The directory may have changed or gone while the editor was open. */
+	if (status == CTL_DONE && e->shared.count == 0)
+		status = check_new_file(e);
 	if (status == CTL_DONE && (status = listing_index(&wanted)) == CTL_DONE)
 		status = publish_if_unchanged(&e->ctl, &update, &e->result, &stale);
 	listing_free(&wanted);
@@ -316,8 +377,9 @@ int ctl_edit(struct ctl *ctl)
 
 	e.ctl.options = &e.options;
 	snprintf(e.path, sizeof(e.path), "%s", ctl->location->whole_path);
-	if (status == CTL_DONE && (status = find_copy(&e)) == CTL_DONE &&
-	    (status = download(&e)) == CTL_DONE && (status = refuse_if_edited(&e)) == CTL_DONE &&
+	if (status == CTL_DONE && (status = refuse_local_file(ctl->location)) == CTL_DONE &&
+	    (status = find_copy(&e)) == CTL_DONE && (status = download(&e)) == CTL_DONE &&
+	    (status = refuse_if_edited(&e)) == CTL_DONE &&
 	    (status = create_private_file(&e)) == CTL_DONE)
 		status = edit_and_save(&e);
 	listing_free(&e.shared);

@@ -7,9 +7,11 @@
 #include "cmd/tallyctl/copy/send.h"
 
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 /* --- checking the arguments --- */
@@ -66,12 +68,18 @@ static bool is_file_of_copy(const char *path)
 static int refuse_old_forms(const struct ctl *ctl)
 {
 	char *const *args = ctl->args;
+	struct statfs fs;
 
 	if (strcmp(args[0], "confirm") == 0 && !is_file_of_copy(args[0]))
 		return ctl_misuse("confirm is now a command of its own: run tallyctl confirm %s",
 				  args[1] ? shell_word(args[1]).text : "");
 	if (ctl->args_count != 2 || (is_file_of_copy(args[0]) && is_file_of_copy(args[1])))
 		return CTL_DONE;
+	/* Most likely, two copies were meant, and following the advice below would destroy one. */
+	if (is_file_of_copy(args[0]) && statfs(args[1], &fs) == 0 && fs.f_type != FUSE_SUPER_MAGIC)
+		return ctl_misuse("%s is not in an adopted copy; `tallyctl adopt` lists them. "
+				  "Replacing a shared directory now needs --to",
+				  args[1]);
 	return ctl_misuse(
 		"%s is not in an adopted copy; to replace the shared %s with a directory, "
 		"run: tallyctl publish %s --to %s",
@@ -185,8 +193,12 @@ static void close_part(const struct ctl_options *o, struct part *p)
  * commits. */
 static int report_parts(struct ctl *ctl, struct part *parts, size_t count, int status)
 {
-	for (size_t i = 0; i < count; i++)
-		publish_print_deadline(ctl, &parts[i].request.result);
+	for (const struct part *p = parts; p < parts + count; p++) {
+		if (status == CTL_REFUSED && p->request.count > 0 && !ctl->options->dry_run)
+			ctl_message("that does not concern %s, which was published before",
+				    p->shown);
+		publish_print_deadline(ctl, &p->request.result);
+	}
 	for (struct part *p = parts; p < parts + count; p++) {
 		const int result =
 			publish_report(ctl, &p->request.result, p->shown, p->request.list);

@@ -436,8 +436,9 @@ int ctl_locate(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max
 		take_copy(&s, o->args[1]);
 	if (status == CTL_DONE && s.takes_copies && !only_reads && out->also_local)
 		status = ctl_refuse("/%s is not in a tallyfs mount or a copy: give %s a path below "
-				    "the mount point, or a key without the first slash",
-				    out->argument, o->args[0]);
+				    "the mount point, or a key without the first slash%s",
+				    out->argument, o->args[0],
+				    geteuid() != 0 ? "; for an adopted file, use sudo" : "");
 	if (status == CTL_DONE)
 		status = choose_endpoints(&s);
 	if (status == CTL_DONE && !s.there && !s.copy.endpoints[0])

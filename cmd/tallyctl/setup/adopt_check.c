@@ -152,7 +152,8 @@ static const char *why_machine_specific(const char *path)
 		if (fnmatch(rows[i].pattern, path, FNM_EXTMATCH) == 0)
 			return rows[i].reason;
 	if (strcmp(path, "/etc/hosts") == 0 && names_this_machine(path))
-		return "has a 127.0.1.1 line, which names only this machine; give its real address";
+		return "has a 127.0.1.1 line, which names only this machine; list the real "
+		       "addresses of all machines in the shared file instead";
 	return NULL;
 }
 

@@ -124,7 +124,8 @@ adopt_that_ends_in_a_conflict_keeps_its_name_and_options() {
 	expect_file f shared
 	# The other remedy sends the local file.
 	expect_refusal 'publish .* --force' on1 adopt g --name etc/g
-	on1 publish --no-wait $PWD/g --force >said
+	on1 publish --no-wait $PWD/g --force >said 2>&1
+	expect_said 'overwrote revision'
 	quietly on1 adopt g
 	expect_file $m1/etc/g mine
 }

@@ -65,7 +65,7 @@ publish_before_the_first_pull_is_loaded_and_verified() {
 	echo good >$m1/app
 	echo bad >$copy
 	expect_pull_fails --verify "! grep bad $copy"
-	ctl1 publish --no-wait $copy --force >said
+	ctl1 publish --no-wait $copy --force >said 2>&1
 	expect_pull_fails --verify "! grep bad $copy"
 	echo better >$copy
 	ctl1 publish --no-wait $copy >said

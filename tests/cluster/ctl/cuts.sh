@@ -47,7 +47,7 @@ compact_with_a_path_erases_only_that_history() {
 compact_with_a_path_refuses_bad_requests() {
 	leak_and_fix
 	expect_refusal 'app/evn: no such path' ctl compact now app/evn
-	expect_refusal 'give no PATH' ctl compact now /
+	expect_refusal 'give no path' ctl compact now /
 	expect_refusal 'does not exist yet' ctl compact 999 app/env
 	cp $ctl tallyctl
 	expect_refusal 'needs root' setpriv --reuid $user --regid $group --clear-groups \

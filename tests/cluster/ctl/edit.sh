@@ -62,6 +62,32 @@ edit_creates_files_and_follows_variants() {
 	expect_refusal 'excluded from its copy' ctl1 edit etc/app/a~
 }
 
+edit_creates_no_file_that_needs_other_permissions() {
+	adopt_app
+	editor_runs 'echo secret >$1'
+	mkdir -m 700 etc/app/keys
+	expect_refusal 'its directory is not shared' ctl1 edit etc/app/keys/new
+	expect_refusal 'a variant needs' ctl1 edit "$m1/app/a##n2"
+	(umask 077 && expect_refusal 'your umask' ctl1 edit etc/app/new)
+	mkdir $m1/group $m1/acl $m1/closed
+	chmod g+s $m1/group
+	expect_refusal 'would inherit' ctl1 edit $m1/group/new
+	setfacl -d -m o::- $m1/acl
+	expect_refusal 'would inherit' ctl1 edit $m1/acl/new
+	editor_runs "mv $m2/closed $m2/moved; echo secret >\$1"
+	expect_kept secret 'its directory is not shared' $m1/closed/new
+	expect_output '' find $m2 -name new
+}
+
+edit_refuses_local_files_and_hard_links() {
+	editor_runs 'echo 2 >$1'
+	echo 1 | tee motd >$m1/one
+	expect_refusal 'tallyctl adopt motd' ctl1 edit motd
+	ln $m1/one $m1/two
+	expect_refusal 'hard links' ctl1 edit $m1/one
+	expect_words 'one two' ls $m2
+}
+
 failed_edit_changes_nothing_and_keeps_the_text_private() {
 	adopt_app
 	editor_runs 'echo typo >$1'

@@ -6,7 +6,8 @@ chmod 755 .
 export TMPDIR=$PWD # This is where a failed edit leaves its text.
 services=
 daemon_pid() { cut -d' ' -f1 $1/lock; }
-trap 'kill -CONT $(daemon_pid $d2) $(daemon_pid $d3); kill $services 2>/dev/null || :; wait' EXIT
+trap 'kill -CONT $(daemon_pid $d2) $(daemon_pid $d3) $services 2>/dev/null || :
+	kill $services 2>/dev/null || :; wait' EXIT
 
 # become N ARGUMENT...: replaces the shell by tallyctl on that machine.
 become() {
@@ -185,6 +186,8 @@ old_forms_of_publish_show_the_new_ones() {
 	adopt_on 1 app
 	expect_failure 2 'tallyctl publish etc1 --to site' on 1 publish etc1 site
 	expect_failure 2 'tallyctl confirm 7' on 1 publish confirm 7
+	mkdir etc1/other
+	expect_failure 2 'tallyctl adopt` lists them' on 1 publish etc1/app etc1/other
 	cd etc1/app
 	TALLYCTL_STATE=$OLDPWD/state1 expect_failure 2 '--to released' ctl1 publish . released
 	expect_output app ls $m1
@@ -213,4 +216,38 @@ terminal_shows_what_a_command_waits_for() {
 	eventually grep -qs 'Waiting for an answer' reading
 	kill -CONT $(daemon_pid $d2) $(daemon_pid $d3)
 	wait $!
+}
+
+publish_in_a_command_does_not_wait_for_its_own_copy() {
+	mkdir etc1 etc1/app tree
+	echo good | tee tree/f >etc1/app/f
+	adopt_on 1 app -- sh -c "test ! -e $PWD/armed || {
+		$ctl --endpoints $d1 publish $PWD/tree --to app/made && : >$PWD/returned; }"
+	follow 1 app
+	eventually on 1 status >/dev/null
+	: >armed
+	echo better >$m1/app/f
+	eventually test -e returned
+}
+
+status_does_not_call_a_hung_copy_in_sync() {
+	set_up_app
+	kill -STOP $!
+	echo better >$m1/app/f
+	shows_hung_copy() { on 1 status >said && grep -q '^app  *waiting .*n3$' said; }
+	eventually shows_hung_copy
+	expect_said '^Healthy: 3 members are up.$'
+}
+
+status_prints_a_failure_with_different_numbers_once() {
+	mkdir etc1 etc2 etc1/app
+	echo good >etc1/app/f
+	for n in 1 2; do
+		quietly on $n adopt $PWD/etc$n/app --name app --local \
+			--test "! grep -qr typo $PWD/etc$n/app || { echo pid \$\$; false; }"
+		follow $n app
+	done
+	echo typo >$m1/app/f
+	is_shown_once() { { on 1 status || :; } | grep -q '^n1 n2: app: failed.*pid'; }
+	eventually is_shown_once
 }

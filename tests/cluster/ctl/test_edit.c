@@ -16,6 +16,18 @@ static void edit_creates_files_and_follows_variants(void **state)
 	SCRIPT_OF_THIS_TEST(cluster_up(2, OPTIONS));
 }
 
+static void edit_creates_no_file_that_needs_other_permissions(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(2, OPTIONS));
+}
+
+static void edit_refuses_local_files_and_hard_links(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(2, OPTIONS));
+}
+
 static void failed_edit_changes_nothing_and_keeps_the_text_private(void **state)
 {
 	(void)state;
@@ -70,6 +82,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(edit_publishes_only_its_file_and_keeps_mode_and_owner),
 		TEST(edit_creates_files_and_follows_variants),
+		TEST(edit_creates_no_file_that_needs_other_permissions),
+		TEST(edit_refuses_local_files_and_hard_links),
 		TEST(failed_edit_changes_nothing_and_keeps_the_text_private),
 		TEST(edit_conflicts_only_with_a_change_of_the_same_file),
 		TEST(edit_leaves_an_unpublished_edit_alone),

@@ -52,6 +52,24 @@ static void terminal_shows_what_a_command_waits_for(void **state)
 	SCRIPT_OF_THIS_TEST(cluster_up(3, OPTIONS));
 }
 
+static void publish_in_a_command_does_not_wait_for_its_own_copy(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(3, OPTIONS));
+}
+
+static void status_does_not_call_a_hung_copy_in_sync(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(3, OPTIONS));
+}
+
+static void status_prints_a_failure_with_different_numbers_once(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(3, OPTIONS));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
@@ -64,6 +82,9 @@ int main(void)
 		TEST(publish_of_two_copies_tests_both_before_it_commits),
 		TEST(old_forms_of_publish_show_the_new_ones),
 		TEST(terminal_shows_what_a_command_waits_for),
+		TEST(publish_in_a_command_does_not_wait_for_its_own_copy),
+		TEST(status_does_not_call_a_hung_copy_in_sync),
+		TEST(status_prints_a_failure_with_different_numbers_once),
 	};
 
 	script_use("tests/cluster/ctl/outcomes.sh");

@@ -248,7 +248,7 @@ static void an_unconfirmed_publish_is_reverted_even_if_the_leader_dies(void **st
 	assert_prints(
 		path("diff -r a $m%d/t; ctl%d log --all --since 6 | cut -d' ' -f4-", other, other),
 		"- delete t/new rolled back: publish --confirm expired, not confirmed in time\n"
-		"- put t/old rolled back: publish --confirm expired, not confirmed in time\n");
+		"- put t/old\n");
 	assert_fails(path("ctl%d confirm 5", other), 1, "awaits no confirmation");
 }
 

@@ -339,7 +339,8 @@ log_finds_the_same_changes_as_git() {
 1'; do
 		git log -M -S "$text" --format=%s >$tmp/expected
 		test -s $tmp/expected
-		ctl log $m1/app -S "$text" | sed 's/.* //' | uniq | diff $tmp/expected -
+		# The further rows of a save have no message, and so end with their path.
+		ctl log $m1/app -S "$text" | sed 's/.* //; /^app\//d' | diff $tmp/expected -
 	done
 	git log --follow --format=%s -- edited >$tmp/expected
 	ctl log $m1/app/edited | sed 's/.* //' | diff $tmp/expected -
