@@ -300,9 +300,9 @@ class Model:
     def undo(self):
         revision = self.random.randint(self.first, self.newest)
         if revision > self.first and self.random.random() < 0.5:
-            self.run(self.reverter, "undo", revision)
+            self.run(self.reverter, "undo", revision, "--no-wait")
         else:
-            self.run(self.reverter, "rollback", "./app", revision)
+            self.run(self.reverter, "rollback", "./app", revision, "--no-wait")
 
     def remove_bad_changes(self):
         self.trace.append("remove the bad changes")

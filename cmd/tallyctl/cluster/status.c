@@ -183,11 +183,15 @@ static void status_row(struct table *t, const struct overview *v, const struct o
 	char size[QUANTITY_TEXT_BYTES];
 
 	table_cell(t, COLOUR_NONE, "%s", m->who.name);
-	table_cell(t, up ? health : COLOUR_RED, up ? "up" : "down");
+	const int64_t percent = overview_catch_up_percent(v, m);
+	if (up && !verbose && percent != OVERVIEW_UNKNOWN)
+		table_cell(t, COLOUR_YELLOW, "catching up, %" PRId64 "%%", percent);
+	else
+		table_cell(t, up ? health : COLOUR_RED, up ? "up" : "down");
 	table_cell(t, up && m->id == v->leader ? COLOUR_BOLD : plain, "%s", overview_role(v, m));
 	if (verbose) {
 		status_number_cell(t, plain, overview_lag(v, m), "");
-		status_number_cell(t, COLOUR_YELLOW, overview_catch_up_percent(v, m), "%");
+		status_number_cell(t, COLOUR_YELLOW, percent, "%");
 		status_clock_cell(t, m->clock_ahead_ns);
 	} else {
 		table_cell(t, plain, "%s", r->consistency[0] ? r->consistency : "-");
