@@ -43,10 +43,11 @@ static void a_distant_leader_hands_over_and_status_shows_why(void **state)
 	struct run_result r;
 	struct cluster *c = up_with_a_distant_leader();
 	assert_true(wait_until(n1_is_follower, c, CLUSTER_WAIT_MS));
-	run_shell(&r,
-		  "grep -q 'lower latency to a majority' %s && %s --endpoints %s status | "
-		  "grep -E '^n1 .* ([4-9]|[0-9]{2})[0-9]{2}ms$'",
-		  c->nodes[N1].log, tallyctl_binary(), c->nodes[N2].data);
+	run_shell(
+		&r,
+		"grep -q 'lower latency to a majority' %s && %s --endpoints %s status --verbose | "
+		"grep -E '^n1 .* ([4-9]|[0-9]{2})[0-9]{2}ms$'",
+		c->nodes[N1].log, tallyctl_binary(), c->nodes[N2].data);
 	assert_int_equal(r.status, 0);
 	run_done(&r);
 }
