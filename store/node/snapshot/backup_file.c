@@ -3,12 +3,16 @@
  * Integers are little-endian, and each field follows its offset. store/machine/mvcc/dump_chunk.c
  * describes the manifest and the chunks.
  *
- *   head    0 u64 magic "tallysnp"   8 u32 format (1)   12 u32 bytes of the manifest
+ *   head    0 u64 magic "tallysnp"   8 u32 format   12 u32 bytes of the manifest
  *           16 manifest, then u32 CRC32C of all bytes before
- *   chunk   0 u32 bytes, not 0       4 u32 CRC32C of the chunk   8 the chunk
+ *   chunk   0 u32 bytes, not 0       4 u32 CRC32C of those bytes   8 the bytes
  *   ...
  *   end     0 u32 0                  4 u32 CRC32C of all chunks, concatenated
  *           8 u64 bytes of all chunks   16 u64 chunks   24 u32 CRC32C of bytes 0..23
+ *
+ * In FORMAT_COMPRESSED, a chunk whose size has the bit CHUNK_COMPRESSED is stored as a zstd frame.
+ * The end describes the chunks before compression. A stream has FORMAT_PLAIN, because programs such
+ * as restic can deduplicate only what is not compressed. So have all files from before 0.9.0.
  *
  * That is all that `tallyctl snapshot save` writes. `tallyctl backup` adds this before the head:
  *
@@ -21,6 +25,7 @@
 
 #include "base/alloc.h"
 #include "base/crc32c.h"
+#include "base/delta.h"
 #include "base/dir_sync.h"
 
 #include <errno.h>
@@ -35,7 +40,9 @@
 #define MAGIC UINT64_C(0x706e73796c6c6174)        /* The magic number is "tallysnp" in ASCII. */
 #define BACKUP_MAGIC UINT64_C(0x6b6162796c6c6174) /* This is "tallybak". */
 #define SETTINGS_BYTES_MAX (1u << 20)
-#define FORMAT 1u
+#define FORMAT_PLAIN 1u
+#define FORMAT_COMPRESSED 2u
+#define CHUNK_COMPRESSED (1u << 31)
 #define HEAD_BYTES 16u
 #define END_BYTES 28u
 
@@ -49,8 +56,9 @@ struct backup_file {
 	/* The backup's decoded description (manifest), which points into manifest_bytes. */
 	struct dump_manifest manifest;
 	struct load_progress progress;
-	uint8_t *chunk;
 	bool over;
+	uint8_t stored[DUMP_CHUNK_BYTES_MAX];   /* A chunk as it is in the file. */
+	uint8_t expanded[DUMP_CHUNK_BYTES_MAX]; /* A compressed chunk after decompression. */
 };
 
 static int backup_io_error(struct error *why, const char *path)
@@ -88,7 +96,6 @@ void backup_file_close(struct backup_file *f)
 		fclose(f->stream);
 	writer_wipe(&f->settings); /* They hold the secret. */
 	writer_free(&f->manifest_bytes);
-	free(f->chunk);
 	free(f);
 }
 
@@ -113,7 +120,7 @@ static bool put_head(struct backup_file *f)
 {
 	struct writer w = {0};
 	writer_u64(&w, MAGIC);
-	writer_u32(&w, FORMAT);
+	writer_u32(&w, f->is_stream ? FORMAT_PLAIN : FORMAT_COMPRESSED);
 	writer_u32(&w, (uint32_t)f->manifest_bytes.size);
 	writer_raw(&w, f->manifest_bytes.data, f->manifest_bytes.size);
 	writer_u32(&w, crc32c(0, w.data, w.size));
@@ -164,9 +171,13 @@ int backup_file_add(struct backup_file *f, struct span chunk, struct error *why)
 	struct writer w = {0};
 	if (chunk.size == 0 || dump_chunk_check(&f->manifest, chunk, &f->progress))
 		return error_at_path(why, -EBADMSG, f->path, "the received snapshot is damaged");
-	writer_u32(&w, (uint32_t)chunk.size);
-	writer_u32(&w, crc32c(0, chunk.data, chunk.size));
-	bool done = write_exactly(f, w.data, w.size) && write_exactly(f, chunk.data, chunk.size);
+	/* The size is 0 unless compression makes the chunk smaller. */
+	const size_t frame_size =
+		f->is_stream ? 0 : delta_make(chunk, (struct span){0}, f->stored, chunk.size - 1);
+	const struct span stored = frame_size > 0 ? (struct span){f->stored, frame_size} : chunk;
+	writer_u32(&w, (uint32_t)stored.size | (frame_size > 0 ? CHUNK_COMPRESSED : 0));
+	writer_u32(&w, crc32c(0, stored.data, stored.size));
+	bool done = write_exactly(f, w.data, w.size) && write_exactly(f, stored.data, stored.size);
 	writer_free(&w);
 	return done ? 0 : backup_io_error(why, f->temporary);
 }
@@ -223,11 +234,10 @@ static bool read_exactly(struct backup_file *f, void *out, size_t size)
 	return fread(out, 1, size, f->stream) == size;
 }
 
-/* Returns true if the header's checksum, at offset `size`, matches when FORMAT replaces the stored
- * format number (bytes 8 to 11). If that number differs, it is damaged, and not a new format. */
-static bool head_is_ours(const uint8_t *bytes, size_t size)
+/* Returns true if the header's checksum, at offset `size`, matches when `format` replaces the
+ * stored format number (bytes 8 to 11). */
+static bool head_matches_format(const uint8_t *bytes, size_t size, uint32_t format)
 {
-	const uint32_t format = FORMAT;
 	struct reader end = reader_over(bytes + size, 4);
 	return reader_u32(&end) ==
 	       crc32c(crc32c(crc32c(0, bytes, 8), &format, 4), bytes + 12, size - 12);
@@ -270,16 +280,20 @@ static int read_head(struct backup_file *f, struct error *why)
 						  : "not a tallyfs snapshot");
 	bool whole =
 		size <= DUMP_MANIFEST_BYTES_MAX && read_exactly(f, bytes + HEAD_BYTES, size + 4);
-	bool ours = whole && head_is_ours(bytes, HEAD_BYTES + size);
-	if (format != FORMAT && !ours)
+	const bool known = format == FORMAT_PLAIN || format == FORMAT_COMPRESSED;
+	/* If the checksum matches a known format, another number is damage, and no new format. */
+	const bool ours =
+		whole && (head_matches_format(bytes, HEAD_BYTES + size, FORMAT_PLAIN) ||
+			  head_matches_format(bytes, HEAD_BYTES + size, FORMAT_COMPRESSED));
+	if (!known && !ours)
 		return error_fail(why, -EBADMSG,
-				  "%s is in format %u, but this version supports format %u: use "
-				  "the version that wrote it",
-				  f->path, format, FORMAT);
+				  "%s is in format %u, but this version supports formats up to %u: "
+				  "use the version that wrote it",
+				  f->path, format, FORMAT_COMPRESSED);
 	if (!whole)
 		return backup_damaged(f, why, "its header is incomplete");
 	writer_raw(&f->manifest_bytes, bytes + HEAD_BYTES, size);
-	if (format != FORMAT || !ours ||
+	if (!head_matches_format(bytes, HEAD_BYTES + size, format) ||
 	    dump_manifest_decode((struct span){f->manifest_bytes.data, size}, &f->manifest))
 		return backup_damaged(f, why, "its header has a bad checksum");
 	if (mvcc_is_too_old(f->manifest.format, f->manifest.revision))
@@ -296,7 +310,6 @@ int backup_file_open(const char *path, struct backup_file **out, struct error *w
 	f->stream = f->is_stream
 			    ? fdopen(fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1), "r")
 			    : fopen(path, "re");
-	f->chunk = xmalloc(DUMP_CHUNK_BYTES_MAX);
 	int rc = f->stream ? read_head(f, why) : backup_io_error(why, f->path);
 	if (rc < 0) {
 		backup_file_close(f);
@@ -345,6 +358,16 @@ static int read_end(struct backup_file *f, uint8_t bytes[END_BYTES], struct erro
 	return 0;
 }
 
+/* Replaces a zstd frame by its content. Returns false if the frame is malformed or too large. */
+static bool expand_chunk(struct backup_file *f, struct span *chunk)
+{
+	const ssize_t size =
+		delta_apply(*chunk, (struct span){0}, f->expanded, sizeof(f->expanded));
+	if (size > 0)
+		*chunk = (struct span){f->expanded, (size_t)size};
+	return size > 0;
+}
+
 int backup_file_next(struct backup_file *f, struct span *chunk, struct error *why)
 {
 	uint8_t bytes[END_BYTES];
@@ -353,14 +376,15 @@ int backup_file_next(struct backup_file *f, struct span *chunk, struct error *wh
 	if (!read_exactly(f, bytes, 8))
 		return backup_damaged(f, why, "it is truncated");
 	struct reader r = reader_over(bytes, 8);
-	uint32_t size = reader_u32(&r);
-	uint32_t crc = reader_u32(&r);
-	if (size == 0)
+	const uint32_t size_and_flag = reader_u32(&r), crc = reader_u32(&r);
+	const uint32_t size = size_and_flag & ~CHUNK_COMPRESSED;
+	if (size_and_flag == 0)
 		return read_end(f, bytes, why);
-	if (size > DUMP_CHUNK_BYTES_MAX || !read_exactly(f, f->chunk, size))
+	if (size > DUMP_CHUNK_BYTES_MAX || !read_exactly(f, f->stored, size))
 		return backup_damaged(f, why, "a chunk is truncated");
-	*chunk = (struct span){f->chunk, size};
-	if (crc32c(0, f->chunk, size) != crc ||
+	*chunk = (struct span){f->stored, size};
+	if (crc32c(0, f->stored, size) != crc ||
+	    (size_and_flag & CHUNK_COMPRESSED && !expand_chunk(f, chunk)) ||
 	    dump_chunk_check(&f->manifest, *chunk, &f->progress))
 		return backup_damaged(f, why, "a chunk has a bad checksum");
 	return 1;

@@ -60,7 +60,7 @@ an_open_version_is_erased_when_it_is_closed() {
 	eventually grep -q short $m2/web/big # A mirror that lags would jump, and revoke the file.
 	erase_secrets
 	eventually lacks SMALL-SECRET $d1 $d2
-	ctl1 snapshot save snap >/dev/null 2>&1
+	ctl1 snapshot save - >snap 2>/dev/null # A file would be compressed.
 	$ctl snapshot restore snap restored >/dev/null 2>&1
 	is_clean snap restored
 	cmp big - <&3

@@ -102,6 +102,17 @@ static void backup_contains_every_record(void **state)
 	assert_int_equal(p.chunks, 3);
 }
 
+/* The files have 600 KB together, and all the same content. */
+static void backup_file_is_compressed(void **state)
+{
+	struct fixture *f = *state;
+	struct stat st;
+	put_200_files(f);
+	assert_int_equal(save(f, ALL_CHUNKS), 0);
+	assert_int_equal(stat(file_path(f), &st), 0);
+	assert_in_range(st.st_size, 1, 30000);
+}
+
 static void incomplete_backup_leaves_no_file(void **state)
 {
 	struct fixture *f = *state;
@@ -156,11 +167,13 @@ static void any_changed_missing_or_extra_byte_is_detected(void **state)
 	uint8_t *bytes = malloc(size + 1);
 	assert_int_equal(read(fd, bytes, size), size);
 	close(fd);
-	for (size_t i = 0; i < size; i++) {
-		bytes[i] ^= 0x04;
+	/* These masks also turn one known format into the other, and clear CHUNK_COMPRESSED. */
+	static const uint8_t masks[] = {0x03, 0x04, 0x80};
+	for (size_t i = 0; i < size * sizeof masks; i++) {
+		bytes[i % size] ^= masks[i / size];
 		put_bytes(f, bytes, size);
 		assert_int_equal(read_all(f, NULL), -EBADMSG);
-		bytes[i] ^= 0x04;
+		bytes[i % size] ^= masks[i / size];
 	}
 	for (size_t i = 0; i < size; i++) {
 		put_bytes(f, bytes, i);
@@ -198,6 +211,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		story(backup_contains_every_record),
+		story(backup_file_is_compressed),
 		story(incomplete_backup_leaves_no_file),
 		story(failed_backup_keeps_the_previous_file),
 		story(any_changed_missing_or_extra_byte_is_detected),
