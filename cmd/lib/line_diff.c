@@ -2,6 +2,7 @@
 #include "cmd/lib/line_diff.h"
 
 #include "base/alloc.h"
+#include "base/hash_table.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,6 +10,7 @@
 #include <sys/param.h>
 
 #define CONTEXT_LINES 3
+#define NO_LINE (-1)
 /* After this many steps, the parts that are not compared yet count as changed. */
 #define STEPS_MAX 100000000
 
@@ -30,70 +32,92 @@ struct search {
 	int64_t steps;
 };
 
+/* A hash table of the distinct lines of a text, with open addressing. Its hash has a secret key, so
+ * the author of a file can't choose lines that collide. */
+struct line_table {
+	const struct diff_text *text;
+	int *slots; /* Each holds the number of a line's first occurrence, or NO_LINE. */
+	size_t mask;
+};
+
 /* Splits a text into lines, all of which count as changed. */
 static struct diff_text text_split(struct span text)
 {
-	const char *bytes = text.data;
-	size_t room = 2; /* For a last line without a newline, and a sentinel in `changed`. */
+	struct diff_text t = {0};
+	size_t capacity = 0;
 
-	for (size_t i = 0; i < text.size; i++)
-		room += bytes[i] == '\n';
-	struct diff_text t = {xcalloc(room, sizeof(*t.lines)), xcalloc(room, sizeof(bool)), 0};
-	for (size_t i = 0, start = 0; i < text.size; i++) {
-		if (bytes[i] != '\n' && i + 1 < text.size)
-			continue;
-		t.changed[t.count] = true;
-		t.lines[t.count++] = (struct span){bytes + start, i + 1 - start};
-		start = i + 1;
+	for (size_t at = 0; at < text.size;) {
+		const char *line = (const char *)text.data + at;
+		const char *newline = memchr(line, '\n', text.size - at);
+		const size_t size = newline ? (size_t)(newline + 1 - line) : text.size - at;
+		ARRAY_RESERVE(t.lines, capacity, (size_t)t.count + 1);
+		t.lines[t.count++] = (struct span){line, size};
+		at += size;
 	}
+	t.changed = xcalloc((size_t)t.count + 1, sizeof(bool));
+	memset(t.changed, true, (size_t)t.count);
 	return t;
 }
 
-static int line_order(const void *a, const void *b)
+/* Returns an empty table, which the lines of `text` fill at most by half. */
+static struct line_table line_table_new(const struct diff_text *text)
 {
-	return span_compare(*(const struct span *)a, *(const struct span *)b);
+	size_t count = 2;
+
+	while (count < 2 * (size_t)text->count)
+		count *= 2;
+	struct line_table t = {text, xreallocarray(NULL, count, sizeof(int)), count - 1};
+	for (size_t i = 0; i < count; i++)
+		t.slots[i] = NO_LINE;
+	return t;
 }
 
-/* Returns the lines of `t` that occur in `sorted`, the lines common to both texts. The index there
- * serves as ID, so that the search compares integers. All other lines are certainly changed. */
-static struct sequence sequence_of(const struct diff_text *t, const struct span *sorted,
-				   size_t count)
+/* Returns the slot that holds an equal line, or else the empty slot for it. */
+static int *line_table_slot(const struct line_table *t, struct span line)
 {
-	struct sequence s = {xcalloc((size_t)t->count + 1, sizeof(*s.at)), 0};
+	size_t i = hash_bytes(line) & t->mask;
 
-	for (int i = 0; i < t->count; i++) {
-		const struct span *found =
-			bsearch(&t->lines[i], sorted, count, sizeof(*sorted), line_order);
-		if (found)
-			s.at[s.count++] = (struct symbol){(int)(found - sorted), i};
+	while (t->slots[i] != NO_LINE && !span_equal(t->text->lines[t->slots[i]], line))
+		i = (i + 1) & t->mask;
+	return &t->slots[i];
+}
+
+static struct sequence sequence_new(const struct diff_text *t)
+{
+	return (struct sequence){xreallocarray(NULL, (size_t)t->count + 1, sizeof(struct symbol)),
+				 0};
+}
+
+/* Lists the lines that occur in both texts. All others are certainly changed. The ID of a line is
+ * its first position in the old text, so that the search compares integers. */
+static void common_lines(const struct line_diff *d, struct sequence *from, struct sequence *to)
+{
+	const struct line_table table = line_table_new(&d->from);
+	bool *is_common = xcalloc((size_t)d->from.count + 1, sizeof(bool)); /* By ID. */
+
+	*from = sequence_new(&d->from);
+	*to = sequence_new(&d->to);
+	for (int i = 0; i < d->from.count; i++) {
+		int *slot = line_table_slot(&table, d->from.lines[i]);
+		if (*slot == NO_LINE)
+			*slot = i;
+		from->at[i] = (struct symbol){*slot, i};
 	}
-	return s;
-}
-
-static struct span *text_sorted(const struct diff_text *t)
-{
-	struct span *sorted = xcalloc((size_t)t->count + 1, sizeof(*sorted));
-
-	memcpy(sorted, t->lines, (size_t)t->count * sizeof(*sorted));
-	qsort(sorted, (size_t)t->count, sizeof(*sorted), line_order);
-	return sorted;
-}
-
-/* Returns the distinct lines that both texts have, sorted. A hash table could be flooded. */
-static struct span *common_lines(const struct line_diff *d, size_t *count)
-{
-	struct span *a = text_sorted(&d->from), *b = text_sorted(&d->to);
-
-	*count = 0;
-	for (int i = 0, j = 0; i < d->from.count && j < d->to.count;) {
-		const int order = span_compare(a[i], b[j]);
-		if (order == 0 && (*count == 0 || !span_equal(a[*count - 1], a[i])))
-			a[(*count)++] = a[i];
-		i += order <= 0;
-		j += order >= 0;
+	/* Most lines follow the same line as in the old text, and are found without a hash. */
+	for (int i = 0, match = NO_LINE; i < d->to.count; i++) {
+		match++;
+		if (match == d->from.count || !span_equal(d->from.lines[match], d->to.lines[i]))
+			match = *line_table_slot(&table, d->to.lines[i]);
+		if (match == NO_LINE)
+			continue;
+		is_common[from->at[match].id] = true;
+		to->at[to->count++] = (struct symbol){from->at[match].id, i};
 	}
-	free(b);
-	return a;
+	for (int i = 0; i < d->from.count; i++)
+		if (is_common[from->at[i].id])
+			from->at[from->count++] = from->at[i];
+	free(is_common);
+	free(table.slots);
 }
 
 static int sequence_id(struct sequence s, int index, bool backward)
@@ -184,10 +208,9 @@ static void text_slide(struct diff_text *t, const struct diff_text *other)
 struct line_diff line_diff_compare(struct span from, struct span to)
 {
 	struct line_diff d = {text_split(from), text_split(to)};
-	size_t count;
-	struct span *common = common_lines(&d, &count);
-	const struct sequence a = sequence_of(&d.from, common, count);
-	const struct sequence b = sequence_of(&d.to, common, count);
+	struct sequence a, b;
+
+	common_lines(&d, &a, &b);
 	/* Each of the two search directions needs the diagonals from -reach to +reach. */
 	const size_t reach = (size_t)(a.count + b.count) / 2 + 3;
 	int *furthest = xcalloc(4 * reach, sizeof(int));
@@ -198,7 +221,6 @@ struct line_diff line_diff_compare(struct span from, struct span to)
 	free(furthest);
 	free(a.at);
 	free(b.at);
-	free(common);
 	return d;
 }
 

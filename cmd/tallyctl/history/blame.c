@@ -127,7 +127,8 @@ static int blame_run(struct blame *b)
 	int status = large ? CTL_DONE : diff_download(b->ctl, c->key, c->revision[NEW], &b->text);
 
 	if (large || (b->text.size > 0 && memchr(b->text.data, 0, b->text.size)))
-		return ctl_refuse("%s: binary, or larger than 1 MiB", b->ctl->args[0]);
+		return ctl_refuse("%s: binary, or larger than %u MiB", b->ctl->args[0],
+				  DIFF_TEXT_BYTES_MAX >> 20);
 	blame_split(b);
 	writer_raw(&b->oldest, b->text.data, b->text.size);
 	for (; status == CTL_DONE && b->open > 0 && c + 1 < end &&

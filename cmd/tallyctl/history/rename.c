@@ -17,6 +17,8 @@
 /* Contents are compared in chunks that end at a newline or at this size. */
 #define CHUNK_BYTES_MAX 64u
 #define CHUNK_BUCKETS 107927u
+/* Much larger files would fill all buckets evenly, and so would all seem similar. */
+#define COMPARED_BYTES_MAX (1u << 20)
 /* The search for a deleted file reads this many pages of a publish, of about 7,000 changes each. */
 #define PUBLISH_PAGES_MAX 4u
 
@@ -55,7 +57,7 @@ int rename_compare(struct ctl *ctl, const struct name_change *gone, const struct
 	struct writer texts[SIDES] = {0};
 
 	*out = LIKENESS_NONE;
-	if ((a->mode ^ b->mode) & S_IFMT || larger == 0 || larger > DIFF_TEXT_BYTES_MAX ||
+	if ((a->mode ^ b->mode) & S_IFMT || larger == 0 || larger > COMPARED_BYTES_MAX ||
 	    2 * MIN(a->size, b->size) < larger)
 		return CTL_DONE;
 	int status = diff_download(ctl, gone->key, gone->revision[OLD], &texts[OLD]);

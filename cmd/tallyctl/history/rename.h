@@ -29,7 +29,7 @@ int rename_rewind(struct ctl *ctl, struct span *path, uint64_t from, uint64_t to
 
 enum likeness { LIKENESS_NONE, LIKENESS_SIMILAR, LIKENESS_SAME };
 /* Compares the file that `gone` deleted with the file that `added` created. As in git, they are
- * similar if they share half of their bytes. Files above DIFF_TEXT_BYTES_MAX are not compared. */
+ * similar if they share half of their bytes. Files above 1 MiB are not compared. */
 int rename_compare(struct ctl *ctl, const struct name_change *gone, const struct name_change *added,
 		   enum likeness *out);
 

@@ -9,7 +9,7 @@
 #include <stdio.h>
 
 /* Lines are compared only in files up to this size. */
-#define DIFF_TEXT_BYTES_MAX (1u << 20)
+#define DIFF_TEXT_BYTES_MAX (16u << 20)
 
 /* Prints a change as `tallyctl diff` does, but under the name `shown`. */
 void diff_print_change(const struct name_change *c, struct span shown);

@@ -183,6 +183,13 @@ static void log_finds_the_same_changes_as_git(void **state)
 	SCRIPT_OF_THIS_TEST(c);
 }
 
+static void diff_and_blame_show_lines_of_files_up_to_16_mib(void **state)
+{
+	(void)state;
+	c = cluster_up(1, MOUNT_OPTIONS);
+	SCRIPT_OF_THIS_TEST(c);
+}
+
 static void log_and_blame_follow_renames(void **state)
 {
 	(void)state;
@@ -246,6 +253,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(log_filters_combine, cluster_teardown),
 		cmocka_unit_test_teardown(log_finds_the_same_changes_as_git, cluster_teardown),
+		cmocka_unit_test_teardown(diff_and_blame_show_lines_of_files_up_to_16_mib,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(log_and_blame_follow_renames, cluster_teardown),
 		cmocka_unit_test_teardown(log_tells_an_ordinary_user_nothing, cluster_teardown),
 		cmocka_unit_test_teardown(a_large_change_is_one_row_of_the_log, cluster_teardown),

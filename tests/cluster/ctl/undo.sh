@@ -346,6 +346,23 @@ log_finds_the_same_changes_as_git() {
 	ctl log $m1/app/edited | sed 's/.* //' | diff $tmp/expected -
 }
 
+diff_and_blame_show_lines_of_files_up_to_16_mib() {
+	mkdir $tmp/dir
+	# Each line has 256 bytes.
+	seq -f %0255g 65536 >$tmp/dir/list
+	ctl publish $tmp/dir --to dir >/dev/null
+	sed -i '60000s/^0000/edit/' $tmp/dir/list
+	ctl publish $tmp/dir --to dir >/dev/null
+	edited=$(latest_revision)
+	ctl diff dir/list | grep '^[-+][0e]' | cut -c-5 | output_is -0000 +edit
+	ctl blame dir/list | awk "\$1 == $edited { print substr(\$NF, 1, 4) }" | output_is edit
+
+	echo >>$tmp/dir/list
+	ctl publish $tmp/dir --to dir >/dev/null
+	ctl diff dir/list | tail -n 1 | output_is '\ binary or large: 16777216 -> 16777217 bytes'
+	ctl blame dir/list 2>&1 | output_is 'tallyctl: dir/list: binary, or larger than 16 MiB'
+}
+
 log_and_blame_follow_renames() {
 	# A publish is never grouped with the changes that follow it.
 	mkdir $tmp/dir
