@@ -43,7 +43,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	}
 	for (; id.main > 0; id.main--) {
 		struct span content = {0};
-		const int error = pack_read(b, txn, &id, &memory, &content);
+		const int error = pack_read(b, txn, &id, NULL, &memory, &content);
 		FUZZ_CHECK(error == 0 || error == -EIO);
 		FUZZ_CHECK(content.size <= MVCC_BLOCK_BYTES);
 	}

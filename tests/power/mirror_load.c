@@ -54,19 +54,22 @@ static void *load_from_member(void *ctx, const char *key, size_t *size)
 			 size);
 }
 
+void mirror_load_change(struct mirror_load *l, const char *script)
+{
+	/* The last command makes no revision, but waits for all earlier ones. */
+	script_says(l->cluster, path("cd $m1; %s; sync .; ctl1 status --health", script), NULL);
+	const uint64_t newest = node_number(l->cluster, 0, "revision");
+	assert_true(newest < MIRROR_LOAD_REVISIONS_MAX);
+	while (l->revision < newest) {
+		l->revision++;
+		l->checksums[l->revision] = mirror_load_checksum(load_from_member, l);
+	}
+}
+
 void mirror_load_run(struct mirror_load *l, uint32_t count, bool waits)
 {
 	for (uint32_t i = 0; i < count; i++) {
-		const char *step = steps[l->steps++ % (sizeof(steps) / sizeof(steps[0]))];
-		/* The last command makes no revision, but waits for all earlier ones. */
-		script_says(l->cluster, path("cd $m1; %s; sync .; ctl1 status --health", step),
-			    NULL);
-		const uint64_t newest = node_number(l->cluster, 0, "revision");
-		assert_true(newest < MIRROR_LOAD_REVISIONS_MAX);
-		while (l->revision < newest) {
-			l->revision++;
-			l->checksums[l->revision] = mirror_load_checksum(load_from_member, l);
-		}
+		mirror_load_change(l, steps[l->steps++ % (sizeof(steps) / sizeof(steps[0]))]);
 		if (waits)
 			mirror_sync(l->cluster, 1);
 	}

@@ -29,6 +29,8 @@ struct mirror_load {
 
 /* Makes `count` more changes on the member. With `waits`, the mirror gets each before the next. */
 void mirror_load_run(struct mirror_load *l, uint32_t count, bool waits);
+/* Makes one change on the member, with a shell script that runs in its mount. */
+void mirror_load_change(struct mirror_load *l, const char *script);
 /* The reader runs between these two calls. The second does nothing if no reader runs. */
 void mirror_load_start_reader(struct mirror_load *l);
 void mirror_load_end_reader(struct mirror_load *l);

@@ -411,26 +411,58 @@ static void record_mirror_life(struct recording *r, struct mirror_load *l)
 	recording_end(r);
 }
 
-static void a_power_cut_takes_nothing_back_that_a_mirror_has_shown(void **state)
+/* Starts a member, and prepares the recording of its mirror. Returns a trial for the journal. */
+static struct trial mirror_recording_new(struct recording *r, const char *name)
 {
-	(void)state;
+	static const struct progress start = {.mirror = &followed};
 	struct cluster *c = mirrors_cluster(1, "");
 	const char *key_file = mirror_key_file(c, 0, "web --only " MIRROR_LOAD_PATH);
-	struct recording r = {.cluster = c, .node = mirror_add(c, key_file, "1", NULL)};
 
-	recording_new(&r, "mirror");
+	*r = (struct recording){.cluster = c, .node = mirror_add(c, key_file, "1", NULL)};
+	recording_new(r, name);
 	followed =
-		(struct mirror_load){.cluster = c, .key_file = key_file, .log_fd = r.load.log_fd};
+		(struct mirror_load){.cluster = c, .key_file = key_file, .log_fd = r->load.log_fd};
+	return (struct trial){.journal = &r->journal,
+			      .data = "data",
+			      .start = &start,
+			      .cuts_max = setting("POWER_CUTS", 260) / 2,
+			      .images = setting("POWER_IMAGES", 1),
+			      .seed = setting("POWER_SEED", 1)};
+}
+
+static void a_power_cut_takes_nothing_back_that_a_mirror_has_shown(void **state)
+{
+	struct recording r;
+	struct trial t = mirror_recording_new(&r, "mirror");
+
+	(void)state;
 	record_mirror_life(&r, &followed);
-	struct trial t = {.journal = &r.journal,
-			  .data = "data",
-			  .start = &(struct progress){.mirror = &followed},
-			  .cuts_max = setting("POWER_CUTS", 260) / 2,
-			  .images = setting("POWER_IMAGES", 1),
-			  .seed = setting("POWER_SEED", 1)};
 	run_trial(&t, "a mirror's jumps");
 	t.evenly = true;
 	run_trial(&t, "a mirror's life");
+	journal_free(&r.journal);
+}
+
+/* A mirror flushes its store after every 4 MiB, so it commits blocks of these files of 4.4 MB
+ * before their revision. It then packs the current blocks against blocks that nobody can see. */
+static void a_power_cut_while_a_mirror_packs_keeps_its_current_files(void **state)
+{
+	struct recording r;
+	struct trial t = mirror_recording_new(&r, "mirror-packs");
+
+	(void)state;
+	mirror_load_change(&followed, "mkdir web; seq 1 650000 >web/big");
+	start_recorded(&r);
+	mirror_load_start_reader(&followed);
+	mirror_sync(r.cluster, r.node);
+	mirror_load_change(&followed, "seq 2 650000 >web/big");
+	mirror_sync(r.cluster, r.node);
+	mirror_load_change(&followed, "seq 3 650000 >web/new; mv web/new web/big");
+	mirror_sync(r.cluster, r.node);
+	mirror_load_end_reader(&followed);
+	assert_int_equal(node_end(r.cluster, r.node), 0);
+	recording_end(&r);
+	run_trial(&t, "a mirror's packing");
 	journal_free(&r.journal);
 }
 
@@ -456,6 +488,8 @@ int main(void)
 		cmocka_unit_test_teardown(a_power_cut_during_an_erasure_loses_no_other_version,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_power_cut_takes_nothing_back_that_a_mirror_has_shown,
+					  mirror_teardown),
+		cmocka_unit_test_teardown(a_power_cut_while_a_mirror_packs_keeps_its_current_files,
 					  mirror_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -78,7 +78,7 @@ static size_t fill_buffered(const struct mvcc *m, const struct record *r, struct
 }
 
 /* Serves the remaining parts of a read from LMDB. A missing block is a hole, and reads as zeros. */
-static int fill_stored(struct backend *b, MDB_txn *txn, const struct record *r,
+static int fill_stored(struct mvcc *m, struct backend *b, MDB_txn *txn, const struct record *r,
 		       const struct piece *pieces, size_t count)
 {
 	struct writer memory = {0};
@@ -87,12 +87,15 @@ static int fill_stored(struct backend *b, MDB_txn *txn, const struct record *r,
 		struct block_id id = {
 			.ino = r->ino, .block = pieces[i].block, .main = r->stored.main};
 		struct span content = {0};
-		error = pack_read(b, txn, &id, &memory, &content);
+		const struct pack_slot slot = pack_cache_slot(&m->unpacked, r->key, id.block);
+		error = pack_read(b, txn, &id, &slot, &memory, &content);
 		if (error == -ENOENT)
 			error = 0;
 		if (!error)
 			piece_fill(&pieces[i], content);
 	}
+	if (memory.size > 0) /* A block was packed, so the cache is in use. */
+		committer_trim_later(m);
 	writer_free(&memory);
 	return error;
 }
@@ -117,7 +120,7 @@ static ssize_t read_batch(struct mvcc *m, const struct record *r, uint64_t offse
 	int error = count > 0 ? backend_begin(b, &txn) : 0;
 	mvcc_unlock_shared(m);
 	if (txn) {
-		error = fill_stored(b, txn, r, pieces, count);
+		error = fill_stored(m, b, txn, r, pieces, count);
 		backend_end(b, txn);
 	}
 	return error ? error : (ssize_t)done;

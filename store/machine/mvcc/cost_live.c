@@ -50,10 +50,11 @@ uint64_t cost_below(struct mvcc *m, struct span dir, uint64_t most)
 	prefix[dir.size] = '/';
 	mvcc_lock_shared(m);
 	struct index_cursor c = index_seek(&m->index, (struct span){prefix, size});
-	for (const struct index_node *n; sum <= most && (n = index_at(&c)); index_next(&c)) {
+	for (const struct index_node *n;
+	     sum <= most && (n = index_skip_deleted(&m->index, &c, INDEX_NOW)); index_next(&c)) {
 		if (n->key_size < size || memcmp(n->key, prefix, size) != 0)
 			break;
-		sum += index_node_live(n) ? index_name_cost(n) : 0;
+		sum += index_name_cost(n);
 	}
 	mvcc_unlock_shared(m);
 	return sum;

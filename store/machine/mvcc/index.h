@@ -45,6 +45,8 @@ struct marks {
 #define NODE_MANY 0x10u
 /* This flag says that the key has had another file type in an earlier revision. */
 #define NODE_RETYPED 0x20u
+/* This flag says that the key is, or has been, one of several hard links to a file. */
+#define NODE_LINKED 0x40u
 
 struct index_node {
 	/* The inode number in the key's last record that is not a tombstone. The cached size, owner
@@ -89,6 +91,7 @@ struct index_put {
 	uint64_t size;
 	uint32_t mode;
 	uint32_t uid;
+	uint32_t nlink;
 	/* The total size of the key, extended attributes and data that are stored inside the
 	 * record. The next field is the size of the extended attributes if they are stored in
 	 * blocks instead. */
@@ -157,6 +160,7 @@ static inline uint64_t index_content_cost(const struct index_node *n)
 const struct mark *index_marks(const struct index_node *n, struct mark *one, size_t *count);
 /* Returns the number of entries in a key's revision list whose main revision is at most `bound`. */
 size_t index_marks_until(const struct mark *marks, size_t count, uint64_t bound);
+struct mark index_last_mark(const struct index_node *n);
 bool index_node_live(const struct index_node *n);
 
 /* What the index knows about a key at one revision. */
@@ -190,16 +194,19 @@ void index_seek_forward(const struct index *x, struct index_cursor *c, struct sp
 /* Returns the node at the cursor, or NULL after the last key. */
 struct index_node *index_at(struct index_cursor *c);
 void index_next(struct index_cursor *c);
+/* Works like index_at, but first moves the cursor past keys that were deleted at or before
+ * `revision`, in a time that does not depend on their number. INDEX_NOW skips all deleted keys.
+ *
+ * At an older revision, the cursor may still stop at a deleted key. At which ones depends on the
+ * shape of the tree, which differs between members, so apply must not count the stops. */
+struct index_node *index_skip_deleted(const struct index *x, struct index_cursor *c,
+				      uint64_t revision);
+#define INDEX_NOW ((uint64_t)INT64_MAX)
 
-/* Calls `fn` for each direct child of a directory, including deleted children, and skips deeper
- * descendants. `fn` returns true to stop. */
-void index_children(const struct index *x, struct span dir,
+/* Calls `fn` for the direct children of a directory whose names sort after `after`. It skips
+ * deleted ones as index_skip_deleted does. `fn` returns true to stop. */
+void index_children(const struct index *x, struct span dir, struct span after, uint64_t revision,
 		    bool (*fn)(void *ctx, const struct index_node *n, struct span name), void *ctx);
-/* Calls `fn` for the direct children of a directory like index_children, but only for those whose
- * names sort after `after`. */
-void index_children_after(const struct index *x, struct span dir, struct span after,
-			  bool (*fn)(void *ctx, const struct index_node *n, struct span name),
-			  void *ctx);
 
 static inline int key_compare(struct span a, struct span b)
 {

@@ -24,7 +24,7 @@ const struct mark *index_marks(const struct index_node *n, struct mark *one, siz
 	return one;
 }
 
-static struct mark last_mark(const struct index_node *n)
+struct mark index_last_mark(const struct index_node *n)
 {
 	if (n->bits & NODE_MANY)
 		return n->many->items[n->many->first + n->many->count - 1];
@@ -33,7 +33,7 @@ static struct mark last_mark(const struct index_node *n)
 
 bool index_node_live(const struct index_node *n)
 {
-	return !(last_mark(n).sub & MARK_TOMBSTONE);
+	return !(index_last_mark(n).sub & MARK_TOMBSTONE);
 }
 
 size_t index_marks_until(const struct mark *marks, size_t count, uint64_t bound)
@@ -200,6 +200,8 @@ static void node_register(struct index *x, struct index_node *n, const struct in
 	n->size = S_ISREG(put->mode) ? put->size : 0;
 	if (index_node_type(n) != 0 && index_node_type(n) != (put->mode & S_IFMT))
 		n->bits |= NODE_RETYPED;
+	if (put->nlink > 1 && !S_ISDIR(put->mode))
+		n->bits |= NODE_LINKED;
 	n->bits = (uint8_t)((n->bits & ~NODE_TYPE) | ((put->mode & S_IFMT) >> 12));
 	ino_index_add(&x->inodes, n);
 	x->live++;

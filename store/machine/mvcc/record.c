@@ -225,6 +225,7 @@ int record_peek(struct span bytes, struct record_outline *out)
 	out->time_ns = (int64_t)get64(p + 24);
 	out->created_main = get64(p + 40);
 	out->uid = get32(p + 60);
+	out->nlink = get32(p + 68);
 	out->xattr_block_bytes = p[0] & RECORD_XATTRS_IN_BLOCKS ? get32(p + 104) : 0;
 	out->inline_bytes = get16(p + 2) + get32(p + 104) - out->xattr_block_bytes + get32(p + 108);
 	return 0;

@@ -130,8 +130,7 @@ int mvcc_salvage(const struct mvcc_config *config, const struct mvcc_stand_in *s
 	if (!error) {
 		s.stand_in = stand_in && state.format >= stand_in->format ? stand_in : NULL;
 		error = salvage_all(&s);
-		if (!error && state.format >= MVCC_FORMAT_PACKED)
-			/* Expands deltas in current files. */
+		if (!error) /* Expands deltas in current files. */
 			error = pack_restore_current(&s.backend);
 		if (!error)
 			error = backend_sync(&s.backend);

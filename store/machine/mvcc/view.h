@@ -60,7 +60,7 @@ struct mvcc_walk {
 };
 /* Continues the walk at the first path that is not less than `path`. */
 void mvcc_walk_seek(struct mvcc_walk *w, struct span path);
-/* Returns 1 and the next entry, 0 after the last entry, or a negative errno. Entries include the
+/* Returns 1 and the next entry, 0 after the last entry, or a negative errno. Entries include some
  * paths that exist only at other revisions. out->path is valid until the next entry is read. */
 int mvcc_walk_next(struct mvcc_walk *w, struct mvcc_entry *out);
 void mvcc_walk_done(struct mvcc_walk *w);

@@ -185,7 +185,8 @@ enum request_type {
 	REQUEST_LOG = 24,
 	/* Lists the directory tree `key` at revision `rev` in pages, as entries
 	 * (store/machine/command/tree.h) in `text`. `other_rev` is a revision to compare with.
-	 * Entries that are the same at both revisions may be omitted, but `count` includes them.
+	 * Entries that are the same at both revisions may be omitted. `count` is positive on the
+	 * first page of a tree that exists, even if all its entries are omitted.
 	 * The key-value entries name the listed files that have a lease, and the implicit
 	 * directories. With REQUEST_KEYS_ONLY, the page may end after its first entry. If `value`
 	 * holds the entries of regular files, nothing is listed. The key-value entries then name

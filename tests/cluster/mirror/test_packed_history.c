@@ -25,6 +25,7 @@ static struct {
 	char versions[VERSIONS_MAX][FILE_BYTES];
 	uint64_t revisions[VERSIONS_MAX];
 	int first, count; /* The versions from `first` on are kept. */
+	size_t new_bytes; /* Each version has this many new bytes, followed by the previous one. */
 } t;
 
 static const char *version_path(int node, int i)
@@ -34,17 +35,19 @@ static const char *version_path(int node, int i)
 
 static void save_versions(int count)
 {
-	static const char *const ways[] = {
-		"cat new/f >$m1/d/f", "cp new/f $m1/d/tmp; mv $m1/d/tmp $m1/d/f",
-		"mv $m1/d/f $m1/d/f~; cp new/f $m1/d/f; rm $m1/d/f~", "ctl1 publish new --to d"};
+	static const char *const ways[] = {"cat new/f >$m1/d/f",
+					   "cp new/f $m1/d/tmp; mv $m1/d/tmp $m1/d/f",
+					   "mv $m1/d/f $m1/d/f~; cp new/f $m1/d/f; rm $m1/d/f~",
+					   "ctl1 publish new --to d --no-wait"};
 
 	for (; count-- > 0; t.count++) {
 		char *data = t.versions[t.count];
 
 		assert_true(t.count < VERSIONS_MAX);
-		noise_fill(data, t.count > 0 ? 16 : FILE_BYTES, (uint64_t)t.count);
+		noise_fill(data, t.count > 0 ? t.new_bytes : FILE_BYTES, (uint64_t)t.count);
 		if (t.count > 0)
-			memcpy(data + 16, t.versions[t.count - 1], FILE_BYTES - 16);
+			memcpy(data + t.new_bytes, t.versions[t.count - 1],
+			       FILE_BYTES - t.new_bytes);
 		assert_int_equal(file_put(path("%s/new/f", t.c->dir), O_TRUNC, data, FILE_BYTES),
 				 0);
 		script_says(t.c, path("%s; ls $m1/d", ways[t.count % 4]), NULL);
@@ -142,10 +145,12 @@ static void assert_versions_survive_killing_each_node(void)
 		node_start(t.c, node);
 	}
 	assert_all_nodes_read_all_versions();
-	/* Plain history would take twice this much. */
-	assert_int_equal(node_end(t.c, VICTIM), 0);
-	node_start(t.c, VICTIM);
-	assert_in_range(node_number(t.c, VICTIM, "used_bytes"), 1, t.count * FILE_BYTES / 2);
+	/* Plain history would take twice this much, on the member and on both mirrors. */
+	for (int node = VICTIM; node < NODES; node++) {
+		assert_int_equal(node_end(t.c, node), 0);
+		node_start(t.c, node);
+		assert_in_range(node_number(t.c, node, "used_bytes"), 1, t.count * FILE_BYTES / 2);
+	}
 }
 
 enum disk { DISK_HAS_SPACE, DISK_IS_FULL };
@@ -243,6 +248,7 @@ static void assert_flipped_bit_gives_eio_until_resync(void)
 static void every_version_reads_correctly_or_gives_eio_after_faults(void **state)
 {
 	(void)state;
+	t.new_bytes = 16;
 	start_nodes();
 	assert_versions_survive_killing_each_node();
 	assert_open_versions_survive_compaction(DISK_HAS_SPACE);
@@ -262,6 +268,7 @@ static void a_mirror_keeps_no_more_history_than_its_quota(void **state)
 	(void)state;
 	cluster_require();
 	t.first = t.count = 0;
+	t.new_bytes = FILE_BYTES; /* Deltas would fit the quota. */
 	t.c = cluster_new(1, "timeout=30s");
 	cluster_secret(t.c);
 	t.c->nodes[0].client_port = free_port();

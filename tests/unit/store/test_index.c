@@ -214,11 +214,31 @@ struct plain {
 	char key[24];
 	unsigned marks;
 	bool live;
+	uint64_t deleted; /* The revision of the last tombstone. */
 };
 
 static int plain_order(const void *a, const void *b)
 {
 	return strcmp(((const struct plain *)a)->key, ((const struct plain *)b)->key);
+}
+
+/* A scan at `revision` must stop at each key that may exist then. At INDEX_NOW, it must stop at no
+ * other key. */
+static void assert_scan_matches_model(const struct index *x, const struct plain *plain, size_t keys,
+				      uint64_t revision)
+{
+	struct index_cursor c = index_seek(x, text(""));
+	for (const struct plain *p = plain; p < plain + keys; p++) {
+		const struct index_node *n = index_skip_deleted(x, &c, revision);
+		const bool stops = n && span_equal(index_node_key(n), text(p->key));
+		if (p->live || (p->marks > 0 && p->deleted > revision))
+			assert_true(stops);
+		else if (revision == INDEX_NOW)
+			assert_false(stops);
+		if (stops)
+			index_next(&c);
+	}
+	assert_null(index_skip_deleted(x, &c, revision));
 }
 
 static void assert_matches_model(const struct index *x, const struct plain *plain, size_t keys)
@@ -243,6 +263,7 @@ static void assert_matches_model(const struct index *x, const struct plain *plai
 	assert_null(index_at(&c));
 	assert_int_equal(x->live, live);
 	assert_int_equal(x->inodes.count, live);
+	assert_scan_matches_model(x, plain, keys, INDEX_NOW);
 }
 
 static void model_step(struct index *x, struct plain *p, uint64_t main, bool shrink)
@@ -254,6 +275,7 @@ static void model_step(struct index *x, struct plain *p, uint64_t main, bool shr
 		add_tombstone(x, p->key, main);
 		p->marks++;
 		p->live = false;
+		p->deleted = main;
 	} else if (!shrink) {
 		add(x, p->key, main, main);
 		p->marks++;
@@ -291,6 +313,35 @@ static void random_inserts_and_removals_match_a_model(void **state)
 	assert_null(x.root);
 	add(&x, "again", ++main, /*ino=*/7);
 	assert_non_null(index_find(&x, text("again")));
+	index_free(&x);
+	free(plain);
+}
+
+/* Whole runs of keys are created, deleted and compacted, so that leaves and branches without any
+ * existing key appear, split and merge. */
+static void scans_skip_runs_of_deleted_keys_but_no_existing_key(void **state)
+{
+	enum { KEYS = 200000, ROUNDS = 80 };
+	struct index x = {0};
+	struct plain *plain = calloc(KEYS, sizeof *plain);
+	uint64_t main = 0;
+	(void)state;
+	for (size_t k = 0; k < KEYS; k++)
+		snprintf(plain[k].key, sizeof plain[k].key, "%06zu", k);
+	for (int round = 0; round < ROUNDS; round++) {
+		const size_t count = 1 + next_random() % (round == 0 ? 2 : KEYS / 8);
+		const size_t from = next_random() % (KEYS - count), step = 1 + next_random() % 3;
+		/* The first pass creates keys, the second deletes them, and others remove them. */
+		const unsigned passes = 2 + next_random() % 3;
+		const uint64_t began = main;
+		for (unsigned pass = 0; pass < passes; pass++)
+			for (size_t k = from; k < from + count; k += step)
+				model_step(&x, &plain[k], ++main, /*shrink=*/pass > 0);
+		model_step(&x, &plain[next_random() % KEYS], ++main, /*shrink=*/false);
+		assert_scan_matches_model(&x, plain, KEYS, INDEX_NOW);
+		assert_scan_matches_model(&x, plain, KEYS, began + next_random() % (main - began));
+	}
+	assert_true(x.height >= 2);
 	index_free(&x);
 	free(plain);
 }
@@ -369,6 +420,7 @@ int main(void)
 		cmocka_unit_test(the_inode_table_agrees_with_a_plain_list_under_random_use),
 		cmocka_unit_test(marks_are_forgotten_oldest_first_and_the_list_shrinks),
 		cmocka_unit_test(random_inserts_and_removals_match_a_model),
+		cmocka_unit_test(scans_skip_runs_of_deleted_keys_but_no_existing_key),
 		cmocka_unit_test(removing_all_keys_in_any_order_empties_the_tree),
 		cmocka_unit_test(memory_of_removed_keys_is_reused),
 		cmocka_unit_test(key_of_32_bytes_takes_less_than_130_bytes_of_memory),

@@ -329,6 +329,60 @@ static void mvcc_range_visits_all_keys_of_a_large_range(void **state)
 	assert_int_equal(count, 777);
 }
 
+/* One name in a hundred remains, so that existing and deleted names share the index's leaves. */
+static void a_listing_does_not_visit_deleted_names(void **state)
+{
+	struct fixture *f = *state;
+	struct mvcc_list list;
+	struct writer resume_after = {0};
+	char key[32];
+	put_dir(f, "d");
+	for (int i = 0; i < 10000; i++) {
+		snprintf(key, sizeof key, "d/%05d", i);
+		put_file(f, key, "v");
+		if (i % 100 != 0)
+			delete_key(f, key);
+	}
+	store_restart(f);
+	assert_int_equal(mvcc_list_part(f->m, text("d"), LATEST, (struct span){0}, /*limit=*/101,
+					&list, &resume_after),
+			 0);
+	assert_int_equal(list.count, 100);
+	assert_int_equal(resume_after.size, 0);
+	mvcc_list_done(&list);
+}
+
+static const char *changed_keys(struct fixture *f, uint64_t rev, uint64_t other)
+{
+	struct seen s = {0};
+	assert_int_equal(mvcc_range_changed(f->m, text(""), text(""), rev, other, see, &s), 0);
+	return intern(s.text);
+}
+
+static void mvcc_range_changed_omits_unchanged_keys_except_hard_links(void **state)
+{
+	struct fixture *f = *state;
+	put_file(f, "changed", "1");
+	put_file(f, "deleted", "2");
+	put_file(f, "same", "3");
+	begin(f);
+	mvcc_put(f->m, &(struct record){.key = text("linked"),
+					.ino = mvcc_next_ino(f->m),
+					.mode = S_IFREG | 0644,
+					.nlink = 2,
+					.size = 1,
+					.data = text("4")});
+	const uint64_t old = end(f);
+	put_file(f, "added", "5");
+	put_file(f, "changed", "6");
+	const uint64_t new = delete_key(f, "deleted");
+	store_restart(f);
+	assert_string_equal(changed_keys(f, new, old), "added=5 changed=6 linked=4 ");
+	assert_string_equal(changed_keys(f, old, new), "changed=1 deleted=2 linked=4 ");
+	/* A revision that can't be read proves nothing. */
+	assert_string_equal(changed_keys(f, new, new + 1), "added=5 changed=6 linked=4 same=3 ");
+}
+
 static void an_open_transaction_reads_its_own_changes(void **state)
 {
 	struct fixture *f = *state;
@@ -457,6 +511,8 @@ int main(void)
 		STORY(mvcc_list_at_an_old_revision_returns_the_old_entries),
 		STORY(mvcc_range_honours_its_bounds_revision_and_limit),
 		STORY(mvcc_range_visits_all_keys_of_a_large_range),
+		STORY(a_listing_does_not_visit_deleted_names),
+		STORY(mvcc_range_changed_omits_unchanged_keys_except_hard_links),
 		STORY(an_open_transaction_reads_its_own_changes),
 		STORY(the_key_of_an_inode_follows_a_rename),
 		STORY(mvcc_stats_counts_only_live_keys),

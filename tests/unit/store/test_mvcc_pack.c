@@ -237,6 +237,7 @@ static void damage(enum backend_database which, size_t entry, ssize_t bit)
 	assert_int_equal(
 		bit < 0 ? mdb_del(txn, dbi, &key, NULL) : mdb_put(txn, dbi, &key, &value, 0), 0);
 	assert_int_equal(backend_fill_commit(txn), 0);
+	pack_cache_clear(&t.f->m->unpacked);
 	writer_free(&c.key);
 	writer_free(&c.value);
 }
@@ -382,6 +383,112 @@ static void open_versions_of_a_sparse_file_do_not_stall_compaction(void **state)
 	for (size_t i = 0; i < sizeof open / sizeof *open; i++)
 		record_done(&open[i]);
 	await_content_blocks(3);
+}
+
+static size_t cached_blocks(void)
+{
+	struct pack_cache *cache = &t.f->m->unpacked;
+	size_t count = 0;
+	pthread_mutex_lock(&cache->lock);
+	for (size_t i = 0; i < PACK_CACHE_SLOTS; i++)
+		count += cache->slots[i] != NULL;
+	pthread_mutex_unlock(&cache->lock);
+	return count;
+}
+
+static bool version_reads_back(size_t i)
+{
+	struct record r = open_version(i);
+	const bool readable = reads_back(&r, i);
+	record_done(&r);
+	return readable;
+}
+
+/* The end of the chain is deleted, so only the cached base can make the older versions readable. */
+static void reading_from_new_to_old_follows_no_chain(void **state)
+{
+	struct pack_cache *cache = &t.f->m->unpacked;
+	struct cached_block *kept[PACK_CACHE_SLOTS];
+	(void)state;
+	save_edits(IN_PLACE, /*versions=*/5);
+	committer_pause(t.f->m);
+	assert_true(version_reads_back(3));
+	memcpy(kept, cache->slots, sizeof kept);
+	memset(cache->slots, 0, sizeof kept);
+	damage(BACKEND_BLOCKS, /*entry=*/5, DELETE_ENTRY);
+	assert_false(version_reads_back(2));
+	pack_cache_clear(cache);
+	memcpy(cache->slots, kept, sizeof kept);
+	assert_true(version_reads_back(2));
+	assert_true(version_reads_back(1));
+	assert_true(version_reads_back(0));
+	committer_resume(t.f->m);
+}
+
+static void compaction_empties_the_cache_of_unpacked_blocks(void **state)
+{
+	(void)state;
+	save_edits(IN_PLACE, /*versions=*/3);
+	committer_pause(t.f->m);
+	assert_true(version_reads_back(0));
+	assert_int_equal(cached_blocks(), 3);
+	committer_resume(t.f->m);
+	compact_all();
+	committer_pause(t.f->m); /* Waits for the end of the last step. */
+	assert_int_equal(cached_blocks(), 0);
+	committer_resume(t.f->m);
+}
+
+/* After the restart, the backend thread has nothing scheduled, so the read must wake it. */
+static void an_idle_store_frees_the_cache_of_unpacked_blocks(void **state)
+{
+	(void)state;
+	save_edits(IN_PLACE, /*versions=*/3);
+	store_restart(t.f);
+	assert_true(version_reads_back(0));
+	const int64_t end_ns = clock_mono_ns() + INT64_C(20000000000);
+	while (cached_blocks() > 0 && clock_mono_ns() < end_ns)
+		poll(NULL, 0, 5);
+	assert_int_equal(cached_blocks(), 0);
+}
+
+static void restart_as_mirror(void)
+{
+	const struct mvcc_config config = {.dir = t.f->dir, .no_sync = true, .sparse = true};
+	mvcc_close(t.f->m);
+	assert_int_equal(mvcc_open(&config, &t.f->m, &(struct error){0}), 0);
+}
+
+static void put_first_block_ahead(uint64_t revision)
+{
+	const uint64_t ino = inode_of("f");
+	mvcc_begin_at(t.f->m, revision);
+	mvcc_put_block(t.f->m, ino, 0, (struct span){t.data, BLOCK});
+	mvcc_end(t.f->m, 0);
+}
+
+/* A mirror commits a block of a revision, restarts, and stores it again with its record. */
+static void a_mirror_reads_a_current_block_whose_base_is_not_visible_yet(void **state)
+{
+	(void)state;
+	save_edits(IN_PLACE, /*versions=*/1);
+	restart_as_mirror();
+	const uint64_t ino = inode_of("f"), revision = mvcc_revision(t.f->m) + 10;
+	t.data[0]++;
+	put_first_block_ahead(revision);
+	restart_as_mirror();
+	assert_int_equal(count_blocks().packed, 1);
+	assert_true(version_reads_back(0));
+
+	put_first_block_ahead(revision);
+	mvcc_begin_at(t.f->m, revision);
+	put_record("f", ino, t.size);
+	mvcc_end(t.f->m, 0);
+	t.saved[t.count++] =
+		(struct saved){revision, memcpy(malloc(t.size), t.data, t.size), t.size};
+	restart_as_mirror();
+	assert_int_equal(count_blocks().content, 4);
+	assert_int_equal(unreadable_versions(), 0);
 }
 
 static void a_missing_delta_base_is_reported_as_damage(void **state)
@@ -531,6 +638,12 @@ int main(void)
 		TEST(a_file_is_not_packed_against_that_of_another_owner),
 		TEST(compaction_keeps_the_delta_bases_of_an_open_version),
 		TEST(open_versions_of_a_sparse_file_do_not_stall_compaction),
+		TEST(reading_from_new_to_old_follows_no_chain),
+		TEST(compaction_empties_the_cache_of_unpacked_blocks),
+		TEST(an_idle_store_frees_the_cache_of_unpacked_blocks),
+		cmocka_unit_test_setup_teardown(
+			a_mirror_reads_a_current_block_whose_base_is_not_visible_yet,
+			setup_unpacked, teardown),
 		TEST(a_missing_delta_base_is_reported_as_damage),
 		TEST(each_flipped_bit_of_a_delta_is_found),
 		TEST(a_version_that_salvage_makes_current_outlives_compaction),

@@ -81,14 +81,19 @@ int entry_find_base(struct backend *b, MDB_txn *txn, const struct packed *p,
 struct chain {
 	struct span deltas[PACK_CHAIN_MAX + 1];
 	size_t count;
-	struct span end; /* The plain block at the end, if there is one. */
+	struct span end; /* The content of the plain or cached block at the end, if there is one. */
 };
 
-/* Collects the deltas from `e` to the end of its chain. A broken or overlong chain gives -EIO. */
-static int chain_follow(struct backend *b, MDB_txn *txn, struct block_entry e, struct chain *c)
+/* Collects the deltas from `e` to the end of its chain, or to the block that `slot` holds, which is
+ * then copied to `cached`. A broken or overlong chain gives -EIO. */
+static int chain_follow(struct backend *b, MDB_txn *txn, struct block_entry e,
+			const struct pack_slot *slot, uint8_t *cached, struct chain *c)
 {
 	struct packed p;
 	do {
+		c->end = (struct span){cached, slot ? pack_cache_get(slot, &e.block, cached) : 0};
+		if (c->end.size > 0)
+			return 0;
 		if (c->count == PACK_CHAIN_MAX + 1 || !entry_decode(&e, &p))
 			return -EIO;
 		c->deltas[c->count++] = p.delta;
@@ -103,12 +108,11 @@ static int chain_follow(struct backend *b, MDB_txn *txn, struct block_entry e, s
 	return 0;
 }
 
-/* Rebuilds a block by applying the deltas from last to first, and verifies its checksum. */
-static int chain_apply(const struct chain *c, uint32_t crc, struct writer *memory, struct span *out)
+/* Rebuilds a block by applying the deltas from last to first, and verifies its checksum. `halves`
+ * has space for two blocks. */
+static int chain_apply(const struct chain *c, uint32_t crc, uint8_t *halves, struct span *out)
 {
 	struct span content = c->end;
-	writer_clear(memory);
-	uint8_t *halves = writer_reserve(memory, 2 * MVCC_BLOCK_BYTES);
 	for (size_t i = c->count; i-- > 0;) {
 		uint8_t *to = halves + i % 2 * MVCC_BLOCK_BYTES; /* Alternate two buffers. */
 		ssize_t size = delta_apply(c->deltas[i], content, to, MVCC_BLOCK_BYTES);
@@ -122,8 +126,8 @@ static int chain_apply(const struct chain *c, uint32_t crc, struct writer *memor
 	return 0;
 }
 
-int pack_read(struct backend *b, MDB_txn *txn, const struct block_id *id, struct writer *memory,
-	      struct span *out)
+int pack_read(struct backend *b, MDB_txn *txn, const struct block_id *id,
+	      const struct pack_slot *slot, struct writer *memory, struct span *out)
 {
 	struct block_entry e;
 	int error = backend_find_block_entry(b, txn, id, &e);
@@ -134,6 +138,12 @@ int pack_read(struct backend *b, MDB_txn *txn, const struct block_id *id, struct
 		return 0;
 	}
 	struct chain c = {0};
-	error = chain_follow(b, txn, e, &c);
-	return error ? error : chain_apply(&c, e.block.crc, memory, out);
+	writer_clear(memory);
+	uint8_t *blocks = writer_reserve(memory, 3 * MVCC_BLOCK_BYTES);
+	error = chain_follow(b, txn, e, slot, blocks + 2 * MVCC_BLOCK_BYTES, &c);
+	if (!error)
+		error = chain_apply(&c, e.block.crc, blocks, out);
+	if (!error && slot && c.count > 0)
+		pack_cache_put(slot, &e.block, *out);
+	return error;
 }

@@ -8,12 +8,14 @@
  * - An open file outlives its revision. Compaction spares the bases that such a file needs.
  * - A cut can delete a base. Its sweep first unpacks the blocks that need it.
  * - A base is plain when it is chosen, so chains have no cycles.
+ * - A mirror stores blocks ahead of their revision (copy.h), so a base may not be visible yet. No
+ *   such block is deleted, and after a crash the mirror stores it again with the same content.
  *
  * Errors are as in mvcc.h. */
 #ifndef TALLY_STORE_MACHINE_MVCC_PACK_PACK_H
 #define TALLY_STORE_MACHINE_MVCC_PACK_PACK_H
 
-#include "store/machine/mvcc/backend/backend.h"
+#include "store/machine/mvcc/pack/cache.h"
 
 /* The limit for the weight of a chain. A delta weighs 1, plus 1 for each full PACK_WEIGHT_BYTES. */
 #define PACK_CHAIN_MAX 64u
@@ -24,9 +26,10 @@
 /* --- Reading. Any thread may call these functions. --- */
 
 /* Works like backend_find_block, for plain and packed blocks. *out may point into `memory`, and is
- * then valid until `memory` is used again. A damaged or missing base gives -EIO. */
-int pack_read(struct backend *b, MDB_txn *txn, const struct block_id *id, struct writer *memory,
-	      struct span *out);
+ * then valid until `memory` is used again. A damaged or missing base gives -EIO. Unless `slot` is
+ * NULL, a packed block is looked up there, as are its bases, and the result is kept there. */
+int pack_read(struct backend *b, MDB_txn *txn, const struct block_id *id,
+	      const struct pack_slot *slot, struct writer *memory, struct span *out);
 /* Returns true if an entry of the `blocks` database is a packed block with a correct checksum. */
 bool pack_is_valid(struct span key, struct span value);
 

@@ -28,7 +28,7 @@ static int restore_block(struct restorer *r, MDB_txn *txn, const struct block_id
 	struct packed p;
 	struct span content;
 	if (backend_find_block_entry(r->b, txn, id, &e) || !entry_decode(&e, &p) ||
-	    pack_read(r->b, txn, id, &r->memory, &content))
+	    pack_read(r->b, txn, id, NULL, &r->memory, &content))
 		return 0;
 	backend_block_key(key, &e.block.id, e.block.crc);
 	return backend_fill_put(txn, r->b->blocks, (struct span){key, sizeof key}, content);
