@@ -3,8 +3,8 @@
 #
 # The parts of bench.c measure this build alone. `compare` stands for all parts of the comparison
 # with the last release, which compare/README.md lists. `mirrors` stands for all parts that
-# mirrors/README.md lists. `network` stands for the aims about round trips, and
-# `resources` for those of small machines.
+# mirrors/README.md lists. `network` stands for the aims about round trips,
+# `resources` for those of small machines, and `cost` for those of a long history.
 set -u
 cd "$(dirname "$0")/../.." || exit 2
 alone() { "${BUILD:-build}/tests/bench/bench" "$@"; }
@@ -23,11 +23,13 @@ for part; do
 	network) compare near five leased loopback loopback-five gets ;;
 	resources)
 		compare wear slow-disk idle-memory install idle loopback busy-crash ;;
+	cost) compare deleted mirror-disk backup browse ;;
 	mirrors-*) mirrors "${part#mirrors-}" ;;
 	trees | walks | near | five | leased | large | join | lock | memory | defaults | \
 		sites | gets | etcd | token | tokenless | million | equal | growth | restart | \
 		kept | packing | loopback | loopback-five | wear | slow-disk | idle-memory | \
-		install | idle | busy-crash | live | live-busy | past | crash)
+		install | idle | busy-crash | live | live-busy | past | crash | deleted | \
+		mirror-disk | backup | browse)
 		compare "$part" ;;
 	*) alone "$part" ;;
 	esac || status=$?

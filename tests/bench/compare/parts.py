@@ -12,6 +12,7 @@ from statistics import mean, median, quantiles
 from subprocess import Popen
 
 from cluster import BUILD, Cluster, Node, old_and_new, run, wait_for
+from cost import COST_PARTS
 from fleet import cpu_ms
 from history import packing
 from network import NETWORK_PARTS, save
@@ -347,4 +348,4 @@ def kept(work):
 PARTS = {part.__name__.replace("_", "-"): part for part in
          (trees, walks, large, join, lock, memory, defaults, restart, kept, packing,
           loopback, loopback_five, busy_crash, *RESOURCE_PARTS, *NETWORK_PARTS,
-          *SCALE_PARTS, *WAIT_PARTS)}
+          *SCALE_PARTS, *WAIT_PARTS, *COST_PARTS)}

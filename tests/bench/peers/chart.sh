@@ -4,7 +4,7 @@
 set -eu
 cd "$(dirname "$0")"
 svg=$(gnuplot <<'END'
-set terminal svg size 760,520 font "Helvetica,Arial,sans-serif,13" noenhanced background "#f6f8fa"
+set terminal svg size 760,700 font "Helvetica,Arial,sans-serif,13" noenhanced background "#f6f8fa"
 set datafile separator tab
 set style fill solid noborder
 unset border
@@ -19,11 +19,11 @@ rows(group) = sprintf("< awk -F '\\t' '$2 == \"%s\"' speed.tsv", group)
 y(row, bar) = row + 0.2 * (bar - 2.5)
 
 set multiplot
-set tmargin at screen 0.81
-set bmargin at screen 0.07
-set label 1 "Time in milliseconds (shorter is better)" at screen 0.5,0.96 center font ",16"
-set label 2 system("head -n 1 speed.tsv") at screen 0.5,0.03 center textcolor "#57606a"
-set key at screen 0.5,0.93 center top vertical maxrows 1 reverse Left samplen 1 width -3
+set tmargin at screen 0.86
+set bmargin at screen 0.31
+set label 1 "Time in milliseconds (shorter is better)" at screen 0.5,0.97 center font ",16"
+set label 2 system("head -n 1 speed.tsv") at screen 0.5,0.02 center textcolor "#57606a"
+set key at screen 0.5,0.95 center top vertical maxrows 1 reverse Left samplen 1 width -3
 do for [panel = 0:1] {
 	group = panel ? "write" : "read"
 	set label 3 (panel ? "Changing 100 files (vim: one)" : "Reading 500 to 1,000 files") \
@@ -38,6 +38,22 @@ do for [panel = 0:1] {
 	unset key
 	unset label
 }
+
+# The stale reads are a table, because a bar of length 0 would be invisible.
+set lmargin at screen 0.36
+set rmargin at screen 0.99
+set tmargin at screen 0.2
+set bmargin at screen 0.06
+set xrange [0.5:4.5]
+set yrange [3.5:-0.5]
+set label 1 "Stale answers in 8 tries, just after another machine's change (0 is best)" \
+	at screen 0.5,0.26 center font ",16"
+do for [i = 1:4] {
+	set label i + 1 names[i] at first i, graph 1.12 center textcolor "#57606a"
+}
+plot for [i = 1:4] rows("stale") \
+	using (i):0:(strcol(i + 2)):(column(i + 2) > 0 ? 0xcf222e : 0x1a7f37):ytic(1) \
+	with labels font ",15" textcolor rgb variable
 unset multiplot
 END
 )

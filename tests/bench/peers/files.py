@@ -2,7 +2,7 @@
 
 Each system has three machines, ROUND_TRIP_MS=1 apart. The work runs on the second one. The first
 one is tallyfs's leader, and drops off the network at the end. BENCH_SCALE scales the trees.
-A run at full scale also writes its times to speed.tsv, from which chart.sh draws docs/speed.svg.
+A run at full scale also writes its figures to speed.tsv, from which chart.sh draws docs/speed.svg.
 """
 import contextlib
 import itertools
@@ -25,6 +25,7 @@ ROUND_TRIP_MS = float(os.environ.get("ROUND_TRIP_MS", 1))
 # The peers cache names and attributes for one second.
 CACHE_SECONDS = 1.1
 WALKS, SAVES = 3, 8
+OLD_TEXT, NEW_TEXT = "old\n", "new and longer\n"
 OUTAGE_SECONDS_MIN, OUTAGE_SECONDS_MAX = 15, 100
 
 
@@ -43,7 +44,7 @@ def restore_leaders(systems):
 
 
 def compare(systems, name, script, count):
-    """Prints and returns the median seconds of a script. Each run begins with expired caches."""
+    """Prints and returns a script's median time in ms. Each run begins with expired caches."""
     ended = dict.fromkeys(systems.values(), time.monotonic())
 
     def measure(system, _):
@@ -53,8 +54,9 @@ def compare(systems, name, script, count):
         return seconds
 
     restore_leaders(systems)
-    medians = {label: median(runs) for label, runs in in_turns(systems, measure, count).items()}
-    row(f"`{name}`, ms", (f"{1000 * seconds:,.0f}" for seconds in medians.values()))
+    medians = {label: 1000 * median(runs)
+               for label, runs in in_turns(systems, measure, count).items()}
+    row(f"`{name}`, ms", (f"{ms:,.0f}" for ms in medians.values()))
     return medians
 
 
@@ -63,23 +65,80 @@ def content(path):
         return path.read_text()
 
 
-def stale_reads(system, how):
-    """One machine reads, another saves, and the first reads again until it sees the new text."""
-    old, new, waits = "old\n", "new and longer\n", []
+def size(path):
+    with contextlib.suppress(OSError):
+        return path.stat().st_size
+
+
+def overwrite(file):
+    file.write_text(NEW_TEXT)
+
+
+def replace_file(file):
+    file.with_suffix(".new").write_text(NEW_TEXT)
+    file.with_suffix(".new").rename(file)
+
+
+def replace_directory(file):
+    staged = file.parent.with_suffix(".new")
+    staged.mkdir()
+    (staged / file.name).write_text(NEW_TEXT)
+    file.parent.rename(file.parent.with_suffix(".old"))
+    staged.rename(file.parent)
+
+
+@contextlib.contextmanager
+def after_read(file):
+    content(file)
+    yield
+
+
+@contextlib.contextmanager
+def during_listing(file):
+    """Keeps the directory open after reading an entry, as `ls -l`, find and rsync do."""
+    with os.scandir(file.parent) as entries:
+        next(entries)
+        yield
+
+
+def reads_new(file):
+    return content(file) == NEW_TEXT
+
+
+def stats_new(file):
+    return size(file) == len(NEW_TEXT)
+
+
+# The four kinds of stale read: what one machine does first, how another then changes the file, and
+# how the first one looks again.
+STALE_READS = {"read, save, read": (after_read, overwrite, reads_new),
+               "list, save, stat": (during_listing, overwrite, stats_new),
+               "list, new file, read": (during_listing, replace_file, reads_new),
+               "read, new folder, read": (after_read, replace_directory, reads_new)}
+
+
+def stale_seconds(system, kind):
+    """Returns how long each stale answer lasted, among SAVES tries."""
+    before, change, is_fresh = STALE_READS[kind]
+    waits = []
     for i in range(SAVES):
-        here, there = (mount / f"{how}{i}" for mount in system.mounts[1:])
-        if how != "create":
-            there.write_text(old)
-            wait_for("the old text", lambda: content(here) == old)
-        content(here)
-        if how == "rename":
-            there.with_suffix(".new").write_text(new)
-            there.with_suffix(".new").rename(there)
-        else:
-            there.write_text(new)
-        if content(here) != new:
-            waits.append(seconds_of(lambda: wait_for("the new text", lambda: content(here) == new)))
-    return f"{len(waits)}, for {max(waits):.1f} s" if waits else "0"
+        name = f"stale{list(STALE_READS).index(kind)}-{i}/f"
+        here, there = (mount / name for mount in system.mounts[1:])
+        there.parent.mkdir()
+        there.write_text(OLD_TEXT)
+        wait_for("the old text", lambda: content(here) == OLD_TEXT)
+        with before(here):
+            change(there)
+            if not is_fresh(here):
+                waits.append(seconds_of(lambda: wait_for("the new text", lambda: is_fresh(here))))
+    return waits
+
+
+def count_stale_reads(systems, kind):
+    """Prints and returns the number of stale answers of each system."""
+    waits = at_once(systems, lambda system: stale_seconds(system, kind))
+    row(f"stale of {SAVES}: {kind}", (f"{len(w)}, for {max(w):.1f} s" if w else "0" for w in waits))
+    return dict(zip(systems, map(len, waits)))
 
 
 def longest_pause(call, mount, cut):
@@ -127,9 +186,9 @@ def save_for_chart(systems, groups):
     version = run(f"{BUILD}/tallyfs", "-V").split()[1]
     lines = [f"Measured with tallyfs {version}: three machines per system, "
              f"{ROUND_TRIP_MS:g} ms apart", "\t".join(["command", "group", *systems])]
-    for group, times in groups.items():
-        for name, seconds in times.items():
-            lines.append("\t".join([name, group, *(f"{1000 * seconds[s]:.0f}" for s in systems)]))
+    for group, rows in groups.items():
+        for name, figures in rows.items():
+            lines.append("\t".join([name, group, *(f"{figures[s]:.0f}" for s in systems)]))
     Path(__file__).with_name("speed.tsv").write_text("\n".join(lines) + "\n")
 
 
@@ -150,15 +209,13 @@ def files(work):
         times = {name: compare(systems, name, script, WALKS) for name, script in walks.items()}
         changes = {name: compare(systems, name, script, 1)
                    for name, script in prepare_changes(work).items()}
-        for how in "overwrite", "rename", "create":
-            row(f"{how}: stale reads of {SAVES}",
-                at_once(systems, lambda system: stale_reads(system, how)))
+        stale = {kind: count_stale_reads(systems, kind) for kind in STALE_READS}
         outage(systems)
     if SCALE == 1:
-        save_for_chart(systems, {"read": times, "write": changes})
-    for name, seconds in times.items():
+        save_for_chart(systems, {"read": times, "write": changes, "stale": stale})
+    for name, ms in times.items():
         verdict(f"{name}, leased: times as fast as the better peer",
-                min(seconds["GlusterFS"], seconds["MooseFS"]) / seconds["leased"], ">= 1")
+                min(ms["GlusterFS"], ms["MooseFS"]) / ms["leased"], ">= 1")
 
 
 sys.exit(run_parts({"files": files}, ["files"]))
