@@ -168,7 +168,7 @@ def token_and_recorded_traffic_do_not_reveal_the_key():
     assert sum(b"tlyJ" in packet for packet in packets) >= 2, "the recording lacks the handshake"
     for secret in key[:12], base64.b64decode(key)[:12]:
         assert secret not in b"".join(packets) + decoded + token.encode()
-    n[1].run("tallyctl snapshot save /run/snapshot")
+    n[1].run("tallyctl snapshot save - >/run/snapshot")  # A stream is not compressed.
     assert decoded[9:25] not in b"".join(packets) + n[1].file("/run/snapshot").read_bytes()
     # tallyctl knocks with an expired token too, so it is the member that refuses.
     brief = new_token(options="--ttl 1s")

@@ -54,11 +54,6 @@ static bool read_old(const struct comparison *d, const struct copy_file *f, stru
 			     d->source.revision, out) == CTL_DONE;
 }
 
-static bool is_text(const struct writer *w)
-{
-	return w->size == 0 || (w->size <= DIFF_TEXT_BYTES_MAX && !memchr(w->data, 0, w->size));
-}
-
 /* Prints the line diff of one file. A symlink's target is shown as one line of text. */
 static void print_lines(const struct comparison *d, const struct copy_file *old,
 			const struct copy_file *new)
@@ -73,7 +68,7 @@ static void print_lines(const struct comparison *d, const struct copy_file *old,
 		writer_u8(&texts[NEW], '\n');
 	if (!read)
 		puts("\\ the content can't be read, or has just changed");
-	else if (!is_text(&texts[OLD]) || !is_text(&texts[NEW]))
+	else if (!diff_is_text(&texts[OLD]) || !diff_is_text(&texts[NEW]))
 		printf("\\ binary or large: %zu -> %zu bytes\n", texts[OLD].size, texts[NEW].size);
 	else
 		diff_print_lines(span_of_string(new->path),

@@ -283,7 +283,7 @@ static int test_text(struct edit *e)
 /* Shows the diff, and on a terminal asks for the reason. That is also the last chance to cancel. */
 static int review(struct edit *e)
 {
-	if (!e->options.json && e->texts[OLD].size + e->texts[NEW].size <= 2 * DIFF_TEXT_BYTES_MAX)
+	if (!e->options.json && diff_is_text(&e->texts[OLD]) && diff_is_text(&e->texts[NEW]))
 		diff_print_lines(span_of_string(e->path),
 				 (const char *[]){"\t(shared)", "\t(edited)"}, e->texts);
 	fflush(stdout);

@@ -79,19 +79,27 @@ static void blame_take_diff(struct blame *b, const struct line_diff *d,
 	}
 }
 
-/* Downloads the version before the change `newer`, and attributes the added lines. */
-static int blame_step(struct blame *b, const struct name_change *newer)
+/* Downloads a content into `to`, and returns true if its lines can be compared. */
+static bool blame_download(struct blame *b, const struct name_change *c, struct writer *to,
+			   int *status)
 {
-	struct writer older = {0};
-	int status = diff_download(b->ctl, newer[1].key, newer[1].revision[NEW], &older);
-	struct line_diff d = line_diff_compare(span_of_writer(&older), span_of_writer(&b->oldest));
+	writer_clear(to);
+	return c->entry[NEW].size <= DIFF_TEXT_BYTES_MAX &&
+	       (*status = diff_download(b->ctl, c->key, c->revision[NEW], to)) == CTL_DONE &&
+	       diff_can_compare(to);
+}
 
-	if (status == CTL_DONE)
-		blame_take_diff(b, &d, newer);
+/* Attributes the lines that the change `newer` has added to the content `older`. That content then
+ * changes places with b->oldest. */
+static void blame_step(struct blame *b, const struct name_change *newer, struct writer *older)
+{
+	const struct writer compared = b->oldest;
+	struct line_diff d = line_diff_compare(span_of_writer(older), span_of_writer(&compared));
+
+	blame_take_diff(b, &d, newer);
 	line_diff_free(&d);
-	writer_free(&b->oldest);
-	b->oldest = older;
-	return status;
+	b->oldest = *older;
+	*older = compared;
 }
 
 /* Prints each line with the change that added it, or with `oldest` if none was found. */
@@ -123,18 +131,20 @@ static void blame_print(const struct blame *b, const struct name_change *oldest)
 static int blame_run(struct blame *b)
 {
 	struct name_change *c = b->contents, *end = c + b->contents_count;
-	bool large = c->entry[NEW].size > DIFF_TEXT_BYTES_MAX;
-	int status = large ? CTL_DONE : diff_download(b->ctl, c->key, c->revision[NEW], &b->text);
+	struct writer older = {0};
+	int status = CTL_DONE;
 
-	if (large || (b->text.size > 0 && memchr(b->text.data, 0, b->text.size)))
-		return ctl_refuse("%s: binary, or larger than %u MiB", b->ctl->args[0],
-				  DIFF_TEXT_BYTES_MAX >> 20);
+	if (!blame_download(b, c, &b->text, &status) || !diff_is_text(&b->text))
+		return status != CTL_DONE
+			       ? status
+			       : ctl_refuse("%s: binary, or larger than %u MiB or %u lines",
+					    b->ctl->args[0], DIFF_TEXT_BYTES_MAX >> 20,
+					    DIFF_TEXT_LINES_MAX);
 	blame_split(b);
 	writer_raw(&b->oldest, b->text.data, b->text.size);
-	for (; status == CTL_DONE && b->open > 0 && c + 1 < end &&
-	       c[1].entry[NEW].size <= DIFF_TEXT_BYTES_MAX;
-	     c++)
-		status = blame_step(b, c);
+	for (; b->open > 0 && c + 1 < end && blame_download(b, c + 1, &older, &status); c++)
+		blame_step(b, c, &older);
+	writer_free(&older);
 	/* If the file has older versions than blame has compared, the remaining lines may come from
 	 * those. They are then shown without an author. */
 	struct name_change oldest = *c;

@@ -8,8 +8,15 @@
 
 #include <stdio.h>
 
-/* Lines are compared only in files up to this size. */
+/* Lines are compared only in files within these limits. Any user can write such a file, and each of
+ * its lines costs about 100 bytes of memory. */
 #define DIFF_TEXT_BYTES_MAX (16u << 20)
+#define DIFF_TEXT_LINES_MAX 2000000u
+
+/* Returns true if the content is within those limits. */
+bool diff_can_compare(const struct writer *content);
+/* Returns true if it also has no NUL byte. */
+bool diff_is_text(const struct writer *content);
 
 /* Prints a change as `tallyctl diff` does, but under the name `shown`. */
 void diff_print_change(const struct name_change *c, struct span shown);

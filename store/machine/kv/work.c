@@ -1,7 +1,7 @@
 /* work.c: estimates the work that a transaction would cause, before the transaction is submitted.
  *
- * Apply cannot count this work itself. A scan also visits deleted keys, and each node removes
- * deleted keys from its index at a different time. */
+ * Apply cannot count this work itself. A scan may also visit some deleted keys, and which ones
+ * differs between nodes. */
 #include "store/machine/kv/txn.h"
 
 #include <errno.h>

@@ -70,7 +70,7 @@ struct buffer_stage {
  * those of the inode `successor` (pack/pack.h). */
 struct replaced_file {
 	uint64_t ino;
-	uint64_t size;
+	uint64_t size; /* Only the blocks within this size are packed. */
 	uint64_t successor;
 	uint64_t main;
 	uint32_t uid;

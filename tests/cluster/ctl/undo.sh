@@ -360,7 +360,12 @@ diff_and_blame_show_lines_of_files_up_to_16_mib() {
 	echo >>$tmp/dir/list
 	ctl publish $tmp/dir --to dir >/dev/null
 	ctl diff dir/list | tail -n 1 | output_is '\ binary or large: 16777216 -> 16777217 bytes'
-	ctl blame dir/list 2>&1 | output_is 'tallyctl: dir/list: binary, or larger than 16 MiB'
+	refusal='tallyctl: dir/list: binary, or larger than 16 MiB or 2000000 lines'
+	ctl blame dir/list 2>&1 | output_is "$refusal"
+
+	yes '' | head -n 2000001 >$tmp/dir/list
+	ctl publish $tmp/dir --to dir >/dev/null
+	ctl blame dir/list 2>&1 | output_is "$refusal"
 }
 
 log_and_blame_follow_renames() {

@@ -491,6 +491,24 @@ static void a_mirror_reads_a_current_block_whose_base_is_not_visible_yet(void **
 	assert_int_equal(unreadable_versions(), 0);
 }
 
+/* A file leaves the mirror's paths, and returns shorter, over `f`. The blocks of its former tail
+ * are still stored, and compaction deletes them before the replaced version of `f`. */
+static void a_mirror_packs_nothing_against_the_former_tail_of_a_returned_file(void **state)
+{
+	(void)state;
+	save_edits(IN_PLACE, /*versions=*/1);
+	restart_as_mirror();
+	const uint64_t returning = inode_of("f");
+	delete_key(t.f, "f");
+	save_edits(BY_RENAME, /*versions=*/1);
+	t.size = BLOCK;
+	write_file("f", returning, NULL);
+	flush();
+	write_file("f", 0, NULL);
+	compact_to(t.f, t.saved[1].revision);
+	assert_true(version_reads_back(1));
+}
+
 static void a_missing_delta_base_is_reported_as_damage(void **state)
 {
 	char key[MVCC_DAMAGED_BYTES];
@@ -644,6 +662,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			a_mirror_reads_a_current_block_whose_base_is_not_visible_yet,
 			setup_unpacked, teardown),
+		TEST(a_mirror_packs_nothing_against_the_former_tail_of_a_returned_file),
 		TEST(a_missing_delta_base_is_reported_as_damage),
 		TEST(each_flipped_bit_of_a_delta_is_found),
 		TEST(a_version_that_salvage_makes_current_outlives_compaction),

@@ -3,6 +3,7 @@
 #include "store/machine/mvcc/internal.h"
 
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 static bool is_large_file(const struct index_node *n)
@@ -51,9 +52,13 @@ void pack_end_command(struct mvcc *m)
 		const struct index_node *next = ino_index_find(&m->index.inodes, file.successor);
 		/* The size of a delta reveals how alike two files are, and all users can see the
 		 * store grow. To avoid that leak, both files must have the same owner. */
-		if (!ino_index_find(&m->index.inodes, file.ino) && is_large_file(next) &&
-		    next->uid == file.uid)
-			writer_raw(&m->active->replaced, &file, sizeof file);
+		if (ino_index_find(&m->index.inodes, file.ino) || !is_large_file(next) ||
+		    next->uid != file.uid)
+			continue;
+		/* Blocks beyond the successor's end are not current, so they can't be bases. A
+		 * mirror has such blocks if the file has left its paths and returned shorter. */
+		file.size = MIN(file.size, next->size);
+		writer_raw(&m->active->replaced, &file, sizeof file);
 	}
 	writer_free(noted);
 }
