@@ -2,6 +2,7 @@
 
 Times are the processor time of the node and of tallyctl together, in milliseconds.
 """
+import json
 import os
 import random
 import resource
@@ -19,6 +20,9 @@ from runner import scaled
 from scale import ApiNode, base64_of
 
 LIVE_NAMES = {f"{letter}{i}.conf" for letter in "0amsz" for i in range(4)}
+PATRONI_STATUS = {"conn_url": "postgres://10.0.0.1:5432/postgres",
+                  "api_url": "http://10.0.0.1:8008/", "state": "running", "role": "primary",
+                  "version": "4.0.4", "timeline": 7}
 
 
 def node_ms(cluster, call, times=31):
@@ -135,8 +139,8 @@ def backup(work):
     def by_etcd(cluster):
         chance = random.Random(1)
         for i in range(scaled(3000)):
-            slots = " ".join(f"db{k}={(i << 16) + chance.getrandbits(16)}" for k in range(7))
-            value = f"url=postgres://10.0.0.1:5432/postgres state=running role=primary {slots}"
+            slots = {f"db{k}": (i << 16) + chance.getrandbits(16) for k in range(7)}
+            value = json.dumps(PATRONI_STATUS | {"slots": slots})
             post(cluster.leader.api_port, "kv/put", key=base64_of("f"), value=base64_of(value))
 
     def backup_mb(cluster, load):
@@ -145,7 +149,7 @@ def backup(work):
         return (work / "backup").stat().st_size / 1e6
 
     print("MB of a backup")
-    for title, load in ("3 KB saved by rename", by_rename), ("a status put by etcd", by_etcd):
+    for title, load in ("3 KB saved by rename", by_rename), ("a status of 300 bytes put by etcd", by_etcd):
         with old_and_new(size=1, node_class=ApiNode) as sides:
             old, new = (backup_mb(cluster, load) for cluster in sides.values())
         expect_less(title, old, new, ">= 5")
