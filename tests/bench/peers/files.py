@@ -18,7 +18,6 @@ from everyday import prepare_changes, prepare_walks
 from machines import WiredCluster
 from pairs import in_turns, timed, verdict
 from runner import SCALE, run_parts, scaled
-from scale import seconds_of
 from systems import Gluster, Moose, use_packages
 
 ROUND_TRIP_MS = float(os.environ.get("ROUND_TRIP_MS", 1))
@@ -117,28 +116,26 @@ STALE_READS = {"read, save, read": (after_read, overwrite, reads_new),
                "read, new folder, read": (after_read, replace_directory, reads_new)}
 
 
-def stale_seconds(system, kind):
-    """Returns how long each stale answer lasted, among SAVES tries."""
+def is_stale(system, kind, attempt):
+    """Returns whether a machine gets the old file just after another machine has changed it."""
     before, change, is_fresh = STALE_READS[kind]
-    waits = []
-    for i in range(SAVES):
-        name = f"stale{list(STALE_READS).index(kind)}-{i}/f"
-        here, there = (mount / name for mount in system.mounts[1:])
-        there.parent.mkdir()
-        there.write_text(OLD_TEXT)
-        wait_for("the old text", lambda: content(here) == OLD_TEXT)
-        with before(here):
-            change(there)
-            if not is_fresh(here):
-                waits.append(seconds_of(lambda: wait_for("the new text", lambda: is_fresh(here))))
-    return waits
+    name = f"stale{list(STALE_READS).index(kind)}-{attempt}/f"
+    here, there = (mount / name for mount in system.mounts[1:])
+    there.parent.mkdir()
+    there.write_text(OLD_TEXT)
+    wait_for("the old text", lambda: content(here) == OLD_TEXT)
+    with before(here):
+        change(there)
+        was_fresh = is_fresh(here)
+    wait_for(f"the new text in {here}", lambda: is_fresh(here))
+    return not was_fresh
 
 
 def count_stale_reads(systems, kind):
     """Prints and returns the number of stale answers of each system."""
-    waits = at_once(systems, lambda system: stale_seconds(system, kind))
-    row(f"stale of {SAVES}: {kind}", (f"{len(w)}, for {max(w):.1f} s" if w else "0" for w in waits))
-    return dict(zip(systems, map(len, waits)))
+    counts = at_once(systems, lambda system: sum(is_stale(system, kind, i) for i in range(SAVES)))
+    row(f"stale of {SAVES}: {kind}", counts)
+    return dict(zip(systems, counts))
 
 
 def longest_pause(call, mount, cut):
