@@ -67,7 +67,7 @@ static void log_shows_node_and_user_also_after_restore_and_compaction(void **sta
 		     "--since: malformed value \"someday\": write 120");
 
 	/* The restored cluster has neither n2 nor n3. */
-	assert_prints("ctl1 snapshot save - >saved; grep -q daemon saved", NULL);
+	assert_prints("ctl1 snapshot save - >saved 2>said; grep -q daemon saved", NULL);
 	for (int i = 0; i < 3; i++)
 		assert_int_equal(node_end(c, i), 0);
 	dir_remove(c->nodes[N1].data);

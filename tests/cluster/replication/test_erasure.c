@@ -38,7 +38,7 @@ static void a_new_backup_and_a_recovery_keep_the_cuts_but_not_the_secret(void **
 	(void)state;
 	leak_secrets(c);
 	/* A stream is not compressed, so a search would find the secret in it. */
-	script_says(c, "remove_secrets; erase_secrets; ctl1 snapshot save - >snap", NULL);
+	script_says(c, "remove_secrets; erase_secrets; ctl1 snapshot save - >snap 2>said", NULL);
 	node_kill(c, N1);
 	script_says(c, "$ctl recover $d1 --yes 2>&1", NULL);
 	node_start(c, N1);
