@@ -346,6 +346,29 @@ static void scans_skip_runs_of_deleted_keys_but_no_existing_key(void **state)
 	free(plain);
 }
 
+/* Every key but the first is deleted. A new key then splits their full leaf in the middle. */
+static void old_scan_finds_deleted_keys_in_both_halves_of_a_split_leaf(void **state)
+{
+	enum { LEAF_KEYS = 64, KEYS = LEAF_KEYS + 1, NEW_KEY = 1 };
+	struct index x = {0};
+	struct plain plain[KEYS] = {0};
+	uint64_t main = 0;
+	(void)state;
+	for (size_t k = 0; k < KEYS; k++) {
+		snprintf(plain[k].key, sizeof plain[k].key, "%06zu", k);
+		if (k != NEW_KEY)
+			model_step(&x, &plain[k], ++main, /*shrink=*/false);
+	}
+	const uint64_t before_deletions = main;
+	for (size_t k = NEW_KEY + 1; k < KEYS; k++)
+		model_step(&x, &plain[k], ++main, /*shrink=*/true);
+	assert_int_equal(x.height, 0);
+	model_step(&x, &plain[NEW_KEY], ++main, /*shrink=*/false);
+	assert_int_equal(x.height, 1);
+	assert_scan_matches_model(&x, plain, KEYS, before_deletions);
+	index_free(&x);
+}
+
 /* Puts the keys, removes them in one of several orders, and expects an empty tree each time. */
 static void removing_all_keys_in_any_order_empties_the_tree(void **state)
 {
@@ -421,6 +444,7 @@ int main(void)
 		cmocka_unit_test(marks_are_forgotten_oldest_first_and_the_list_shrinks),
 		cmocka_unit_test(random_inserts_and_removals_match_a_model),
 		cmocka_unit_test(scans_skip_runs_of_deleted_keys_but_no_existing_key),
+		cmocka_unit_test(old_scan_finds_deleted_keys_in_both_halves_of_a_split_leaf),
 		cmocka_unit_test(removing_all_keys_in_any_order_empties_the_tree),
 		cmocka_unit_test(memory_of_removed_keys_is_reused),
 		cmocka_unit_test(key_of_32_bytes_takes_less_than_130_bytes_of_memory),

@@ -412,17 +412,19 @@ static void reading_from_new_to_old_follows_no_chain(void **state)
 	(void)state;
 	save_edits(IN_PLACE, /*versions=*/5);
 	committer_pause(t.f->m);
-	assert_true(version_reads_back(3));
+	const bool cached = version_reads_back(3);
 	memcpy(kept, cache->slots, sizeof kept);
 	memset(cache->slots, 0, sizeof kept);
 	damage(BACKEND_BLOCKS, /*entry=*/5, DELETE_ENTRY);
-	assert_false(version_reads_back(2));
+	const bool readable_without_cache = version_reads_back(2);
 	pack_cache_clear(cache);
 	memcpy(cache->slots, kept, sizeof kept);
-	assert_true(version_reads_back(2));
-	assert_true(version_reads_back(1));
-	assert_true(version_reads_back(0));
-	committer_resume(t.f->m);
+	const bool readable_with_cache =
+		version_reads_back(2) && version_reads_back(1) && version_reads_back(0);
+	committer_resume(t.f->m); /* After a failure, the teardown would wait for this. */
+	assert_true(cached);
+	assert_false(readable_without_cache);
+	assert_true(readable_with_cache);
 }
 
 static void compaction_empties_the_cache_of_unpacked_blocks(void **state)
@@ -430,13 +432,16 @@ static void compaction_empties_the_cache_of_unpacked_blocks(void **state)
 	(void)state;
 	save_edits(IN_PLACE, /*versions=*/3);
 	committer_pause(t.f->m);
-	assert_true(version_reads_back(0));
-	assert_int_equal(cached_blocks(), 3);
+	const bool readable = version_reads_back(0);
+	const size_t before = cached_blocks();
 	committer_resume(t.f->m);
 	compact_all();
 	committer_pause(t.f->m); /* Waits for the end of the last step. */
-	assert_int_equal(cached_blocks(), 0);
+	const size_t after = cached_blocks();
 	committer_resume(t.f->m);
+	assert_true(readable);
+	assert_int_equal(before, 3);
+	assert_int_equal(after, 0);
 }
 
 /* After the restart, the backend thread has nothing scheduled, so the read must wake it. */
