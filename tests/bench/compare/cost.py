@@ -149,7 +149,8 @@ def backup(work):
         return (work / "backup").stat().st_size / 1e6
 
     print("MB of a backup")
-    for title, load in ("3 KB saved by rename", by_rename), ("a status of 300 bytes put by etcd", by_etcd):
+    for title, load in [("3 KB saved by rename", by_rename),
+                        ("a status of 300 bytes put by etcd", by_etcd)]:
         with old_and_new(size=1, node_class=ApiNode) as sides:
             old, new = (backup_mb(cluster, load) for cluster in sides.values())
         expect_less(title, old, new, ">= 5")
