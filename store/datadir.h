@@ -9,7 +9,7 @@
  *   store.kept.N   node, wal and store that an only voter has set aside; N counts from 1
  *   recovery       the copy of node, wal and store on which `tallyctl recover` works
  *   recovered      that copy when it is finished, until its parts are in their places
- *   watchers       a report of each `tallyctl on-change` (cmd/tallyctl/mirror/outcome.h)
+ *   watchers       a report of each copy and `on-change` (cmd/tallyctl/fleet/outcome.h)
  *   ctl.reserve    on XFS, space for creating the sockets `ctl` and `keeper` on a full disk
  *   last_backup    an empty file, whose mtime is when the node last served a backup
  *   kept_mount     the id of the mount that has shown this data (fs/keep/history.c)
@@ -41,7 +41,7 @@
 #define DATADIR_MIRROR "mirror"
 #define DATADIR_UPSTREAMS "upstreams"
 #define DATADIR_JOURNAL "journal"
-#define DATADIR_WATCHERS "watchers"
+#define DATADIR_COPY_REPORTS "watchers"
 #define DATADIR_RESERVE "reserve"
 #define DATADIR_SOCKET_RESERVE "ctl.reserve"
 #define DATADIR_LAST_BACKUP "last_backup"

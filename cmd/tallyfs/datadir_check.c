@@ -27,7 +27,7 @@ static bool is_datadir_entry(const char *name)
 					    "keeper",
 					    DATADIR_KEPT_MOUNT,
 					    DATADIR_SOCKET_RESERVE,
-					    DATADIR_WATCHERS,
+					    DATADIR_COPY_REPORTS,
 					    DATADIR_CONFIG,
 					    DATADIR_CONFIG_PATH,
 					    NULL};

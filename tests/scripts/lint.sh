@@ -35,8 +35,8 @@ store/node/move_in
 store/serve/join store/serve/api store/serve/auth store/serve/etcd store/serve/http
 fs/inode fs/fuse fs/cache fs/virtual fs/sync fs/stale fs/locks fs/ops fs/inotify fs/keep fs
 cmd/lib cmd/tallyfs cmd/tallyctl
-$(printf 'cmd/tallyctl/%s ' locate service mirror tree on_change copy history keys cluster \
-	backup setup doctor cli)
+$(printf 'cmd/tallyctl/%s ' locate service fleet mirror wait tree on_change copy history keys \
+	cluster backup setup doctor cli)
 cmd/packaging"
 
 # shellcheck disable=SC2086

@@ -7,9 +7,9 @@
 #include "cmd/lib/timestamp.h"
 #include "cmd/tallyctl/cluster/status_endpoints.h"
 #include "cmd/tallyctl/ctl.h"
-#include "cmd/tallyctl/mirror/fresh_reports.h"
+#include "cmd/tallyctl/fleet/copy_walk.h"
+#include "cmd/tallyctl/fleet/fresh_reports.h"
 #include "cmd/tallyctl/mirror/list.h"
-#include "cmd/tallyctl/mirror/watchers.h"
 #include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/service/node_config.h"
 #include "cmd/tallyctl/table.h"
@@ -66,9 +66,10 @@ static enum verdict status_verdict(const struct overview *v, char *text, size_t 
 		voters += m->voter;
 		voters_up += m->voter && overview_is_up(m);
 		down += !overview_is_up(m);
-		unhealthy += status_is_unhealthy(m) ||
-			     (overview_is_up(m) &&
-			      watchers_count_problems(watchers_span(&m->report.watchers)) > 0);
+		unhealthy +=
+			status_is_unhealthy(m) ||
+			(overview_is_up(m) &&
+			 copy_reports_count_problems(copy_reports_span(&m->report.copies)) > 0);
 	}
 	if (strcmp(self->report.role, "mirror") == 0) {
 		snprintf(text, size,
@@ -293,7 +294,7 @@ static json_t *status_member_json(const struct overview *v, const struct overvie
 	status_set_round_trip(object, "majority_round_trip_us", r->majority_us);
 	if (!overview_is_up(m))
 		status_set_text(object, "reason", overview_down_reason(v, m));
-	watchers_set(object, c, watchers_span(&r->watchers));
+	copies_add_json(object, c, copy_reports_span(&r->copies));
 	return object;
 }
 
@@ -439,7 +440,7 @@ static bool status_find_follower_problem(const struct inventory *c, char *text, 
 			 row->sender.name);
 		return true;
 	}
-	if (!watchers_next_problem(&(struct watcher_walk){.inventory = c}))
+	if (!copy_walk_next_problem(&(struct copy_walk){.inventory = c}))
 		return false;
 	snprintf(text, size, "Degraded: a copy has a problem.");
 	return true;
@@ -452,12 +453,12 @@ static void status_count_healthy(const struct inventory *c, const struct overvie
 	json_t *synced = json_object();
 	char copies[64] = "";
 
-	for (struct watcher_walk at = {.inventory = c}; watchers_next(&at);)
-		if (at.watcher.kind != WATCHER_ON_CHANGE)
-			json_object_set_new_nocheck(synced, at.watcher.path, json_true());
-	for (struct watcher_walk at = {.inventory = c}; watchers_next(&at);)
-		if (!at.silent && at.watcher.outcome != WATCHER_OK)
-			json_object_del(synced, at.watcher.path);
+	for (struct copy_walk at = {.inventory = c}; copy_walk_next(&at);)
+		if (at.copy.kind != COPY_KIND_ON_CHANGE)
+			json_object_set_new_nocheck(synced, at.copy.path, json_true());
+	for (struct copy_walk at = {.inventory = c}; copy_walk_next(&at);)
+		if (!at.silent && at.copy.outcome != COPY_REPORT_OK)
+			json_object_del(synced, at.copy.path);
 	const size_t count = json_object_size(synced);
 	if (count > 0)
 		snprintf(copies, sizeof(copies), ", and %zu %s in sync", count,
@@ -513,7 +514,7 @@ static void status_print_text(struct ctl *ctl, struct client_call *call, const s
 	status_table(v, ctl->options);
 	if (ctl->options->verbose)
 		status_history(call, NULL);
-	watchers_print(mirrors, ctl->options);
+	copies_print(mirrors, ctl->options);
 	if (!ctl->options->verbose)
 		status_print_activity(mirrors, v, call->response.text);
 	mirror_summary_print(mirrors);

@@ -7,8 +7,8 @@
 #include "cmd/tallyctl/copy/copies.h"
 #include "cmd/tallyctl/copy/local.h"
 #include "cmd/tallyctl/copy/source.h"
+#include "cmd/tallyctl/fleet/outcome.h"
 #include "cmd/tallyctl/locate/mount_table.h"
-#include "cmd/tallyctl/mirror/outcome.h"
 #include "cmd/tallyctl/pager.h"
 #include "cmd/tallyctl/tree/diff.h"
 
@@ -118,9 +118,9 @@ static void print_edits(const struct comparison *d, const struct copy_files *old
 static void warn_of_conflict(const struct copy_options *o, const char *path)
 {
 	char key[COPY_KEY_BYTES], shared[COPY_KEY_BYTES];
-	struct watcher report;
+	struct copy_report report;
 
-	if (!outcome_of_copy(o->node, o->id, &report) || report.outcome != WATCHER_CONFLICT)
+	if (!outcome_of_copy(o->node, o->id, &report) || report.outcome != COPY_REPORT_CONFLICT)
 		return;
 	copy_key(o, path, NULL, key);
 	ctl_message("warning: these edits are in conflict with newer shared files; to compare the "

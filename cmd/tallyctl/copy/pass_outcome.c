@@ -1,6 +1,6 @@
 /* Records and prints the outcome of a pass. */
 #include "cmd/tallyctl/copy/pass_internal.h"
-#include "store/mirroring/fleet/watcher.h"
+#include "store/mirroring/fleet/copy_report.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -15,7 +15,7 @@ bool pass_end(struct pass *p, enum copy_outcome outcome, const char *format, ...
 	vsnprintf(text, sizeof(text), format, args);
 	va_end(args);
 	snprintf(r->message, sizeof(r->message), "%.*s",
-		 (int)watcher_message_size(text, sizeof(r->message) - 1), text);
+		 (int)copy_report_message_size(text, sizeof(r->message) - 1), text);
 	r->outcome = outcome;
 	if (!r->quiet)
 		ctl_message("revision %" PRIu64 ": %s", r->revision, text);

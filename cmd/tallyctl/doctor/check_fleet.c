@@ -1,8 +1,8 @@
-/* Checks the mirrors (read-only nodes) and the watchers (`on-change` commands and local copies).
+/* Checks the mirrors (read-only nodes) and the copies (adopted paths and `on-change` commands).
  * Both come from an inventory, the list of their latest reports that a node returns. */
 #include "cmd/tallyctl/doctor/checks.h"
+#include "cmd/tallyctl/fleet/copy_walk.h"
 #include "cmd/tallyctl/tree/changes.h"
-#include "cmd/tallyctl/mirror/watchers.h"
 #include "store/machine/command/tree.h"
 
 #include <inttypes.h>
@@ -38,9 +38,9 @@ static void report_mirror(struct findings *f, const struct fleet_row *row)
 				name);
 }
 
-/* Returns the only revision that has changed a failed watcher's files since they last worked, if
+/* Returns the only revision that has changed a failed copy's files since they last worked, if
  * its undo reverts nothing else. Otherwise returns 0. */
-static uint64_t find_breaking_change(struct ctl *ctl, const struct watcher *w)
+static uint64_t find_breaking_change(struct ctl *ctl, const struct copy_report *w)
 {
 	struct changes log = {.path = span_of_string(w->path),
 			      .query.since = w->good_revision + 1,
@@ -61,61 +61,61 @@ static uint64_t find_breaking_change(struct ctl *ctl, const struct watcher *w)
 	return sure ? revision : 0;
 }
 
-/* Reports a watcher's problem. Local edits and differing options are only warnings. */
-static void report_watcher(struct findings *f, struct ctl *ctl, struct watcher_walk *at)
+/* Reports a copy's problem. Local edits and differing options are only warnings. */
+static void report_copy_problem(struct findings *f, struct ctl *ctl, struct copy_walk *at)
 {
-	const enum watcher_outcome outcome = at->watcher.outcome;
+	const enum copy_report_outcome outcome = at->copy.outcome;
 	const bool can_undo =
 		!at->is_mirror && !at->inventory->of_mirror && at->inventory->overview.leader;
-	const uint64_t breaking = can_undo ? find_breaking_change(ctl, &at->watcher) : 0;
+	const uint64_t breaking = can_undo ? find_breaking_change(ctl, &at->copy) : 0;
 
-	findings_add(f, outcome <= WATCHER_DIFFERS ? FINDING_WARNING : FINDING_FAULT, "copies",
-		     "%s", watchers_describe(at));
+	findings_add(f, outcome <= COPY_REPORT_DIFFERS ? FINDING_WARNING : FINDING_FAULT, "copies",
+		     "%s", copy_walk_describe(at));
 	if (breaking)
 		findings_remedy(f,
 				"correct the files in the mount, or revert the only change since "
 				"they last worked, on all machines: `tallyctl undo %" PRIu64 "`",
 				breaking);
-	else if (at->watcher.good_revision && at->watcher.good_revision == at->watcher.revision)
+	else if (at->copy.good_revision && at->copy.good_revision == at->copy.revision)
 		findings_remedy(f,
 				"no change is known to have caused this, so run `tallyctl doctor` "
 				"on that machine");
-	else if (outcome == WATCHER_FAILED)
+	else if (outcome == COPY_REPORT_FAILED)
 		findings_remedy(f, "correct the files in the mount, or undo the bad change, which "
 				   "may be an earlier one; see `tallyctl log`");
-	else if (outcome == WATCHER_MISSING)
+	else if (outcome == COPY_REPORT_MISSING)
 		findings_remedy(f, "on that machine, repeat `tallyctl join`, or unadopt the path");
-	else if (outcome == WATCHER_DIFFERS)
+	else if (outcome == COPY_REPORT_DIFFERS)
 		findings_remedy(f, "on that machine, adopt the copy again to take the cluster's "
 				   "options; --local keeps its own, and --all shares them");
-	else if (outcome == WATCHER_STOPPED)
+	else if (outcome == COPY_REPORT_STOPPED)
 		findings_remedy(f, "on that machine, start %s",
-				at->watcher.kind == WATCHER_ON_CHANGE ? "the on-change command"
-								      : "the service of the copy");
+				at->copy.kind == COPY_KIND_ON_CHANGE ? "the on-change command"
+								     : "the service of the copy");
 	else
 		findings_remedy(
 			f,
 			"on that machine, `tallyctl diff` shows the edits; given their path, pull "
 			"--force discards them, and on a member, publish%s sends them",
-			outcome == WATCHER_CONFLICT ? " --force" : "");
+			outcome == COPY_REPORT_CONFLICT ? " --force" : "");
 }
 
-void check_watchers(struct findings *f, struct ctl *ctl)
+void check_copy_reports(struct findings *f, struct ctl *ctl)
 {
 	struct client_call call = {.endpoint = 0};
-	unsigned reported[WATCHER_FAILED + 1] = {0};
+	unsigned reported[COPY_REPORT_FAILED + 1] = {0};
 	struct inventory c;
 
 	if (!inventory_fetch(ctl, &call, &c))
 		findings_skip(f, "copies", "the node did not return the machines' reports");
-	for (struct watcher_walk at = {.inventory = &c}; watchers_next_problem(&at);)
-		if (reported[at.watcher.outcome]++ < WATCHERS_NAMED_MAX)
-			report_watcher(f, ctl, &at);
-		else if (reported[at.watcher.outcome] == WATCHERS_NAMED_MAX + 1)
+	for (struct copy_walk at = {.inventory = &c}; copy_walk_next_problem(&at);)
+		if (reported[at.copy.outcome]++ < COPIES_NAMED_MAX)
+			report_copy_problem(f, ctl, &at);
+		else if (reported[at.copy.outcome] == COPIES_NAMED_MAX + 1)
 			findings_add(f, FINDING_SKIPPED, "copies",
 				     "more are in the state '%s': see `tallyctl mirror list`",
-				     watcher_outcome_name(at.watcher.outcome));
-	if (watchers_next(&(struct watcher_walk){.inventory = &c}))
+				     copy_report_outcome_name(at.copy.outcome));
+	if (copy_walk_next(&(struct copy_walk){.inventory = &c}))
 		findings_pass(f, "copies", "no machine reports a problem");
 	inventory_done(&c);
 	client_call_done(&call);

@@ -1,7 +1,7 @@
 /* tallyctl compact REV PATH: deletes the history of one file or directory, such as a leaked
  * password, and says where old versions may survive. */
+#include "cmd/tallyctl/fleet/inventory.h"
 #include "cmd/tallyctl/locate/locate.h"
-#include "cmd/tallyctl/mirror/inventory.h"
 #include "cmd/tallyctl/question.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/table.h"

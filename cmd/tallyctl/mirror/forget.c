@@ -1,7 +1,7 @@
 /* tallyctl mirror forget: tells the members that a mirror is gone permanently. With --missing, it
  * forgets all silent mirrors, which are those that have not been heard from recently. */
 #include "base/clock.h"
-#include "cmd/tallyctl/mirror/inventory.h"
+#include "cmd/tallyctl/fleet/inventory.h"
 #include "cmd/tallyctl/mirror/mirror.h"
 #include "cmd/tallyctl/registry.h"
 

@@ -3,7 +3,7 @@
  * "refused" if its history differs from the cluster's. */
 #include "cmd/tallyctl/mirror/list.h"
 
-#include "cmd/tallyctl/mirror/watchers.h"
+#include "cmd/tallyctl/fleet/copy_walk.h"
 #include "cmd/tallyctl/table.h"
 
 #include <inttypes.h>
@@ -27,10 +27,11 @@ static struct mirror_state list_state(const struct inventory *c, const struct fl
 	if (fleet_row_lag(row, c->revision) > 0)
 		return (struct mirror_state){"behind", COLOUR_YELLOW};
 	/* A mirror lists the worst outcome of its `on-change` commands and copies first. */
-	struct reader watchers = reader_over(row->watchers.data, row->watchers.size);
-	struct watcher worst;
-	if (watcher_next(&watchers, &worst) && worst.outcome >= WATCHER_DRIFT)
-		return (struct mirror_state){watcher_outcome_name(worst.outcome), COLOUR_YELLOW};
+	struct reader copies = reader_over(row->copies.data, row->copies.size);
+	struct copy_report worst;
+	if (copy_report_next(&copies, &worst) && worst.outcome >= COPY_REPORT_DRIFT)
+		return (struct mirror_state){copy_report_outcome_name(worst.outcome),
+					     COLOUR_YELLOW};
 	return (struct mirror_state){"current", COLOUR_GREEN};
 }
 
@@ -60,9 +61,9 @@ static void list_print_table(const struct inventory *c)
 	}
 	table_end(&t);
 	fflush(stdout);
-	for (struct watcher_walk at = {.inventory = c}; watchers_next_problem(&at);)
+	for (struct copy_walk at = {.inventory = c}; copy_walk_next_problem(&at);)
 		if (at.is_mirror)
-			ctl_message("%s", watchers_describe(&at));
+			ctl_message("%s", copy_walk_describe(&at));
 }
 
 static json_t *list_row_json(const struct inventory *c, const struct fleet_row *row)
@@ -77,7 +78,7 @@ static json_t *list_row_json(const struct inventory *c, const struct fleet_row *
 		"state", list_state(c, row).name, "revision", ctl_json_u64(row->sender.revision),
 		"lag", lag, "version", row->sender.version, "heard_ms",
 		(json_int_t)(row->age_ns / 1000000), "level", row->level, "old_key", row->old_key);
-	watchers_set(object, c, row->watchers);
+	copies_add_json(object, c, row->copies);
 	return object;
 }
 

@@ -2,7 +2,7 @@
 #ifndef TALLY_CMD_TALLYCTL_MIRROR_LIST_H
 #define TALLY_CMD_TALLYCTL_MIRROR_LIST_H
 
-#include "cmd/tallyctl/mirror/inventory.h"
+#include "cmd/tallyctl/fleet/inventory.h"
 
 /* Runs `tallyctl mirror list`, and returns its exit status. */
 int ctl_mirror_list(struct ctl *ctl);

@@ -1,6 +1,6 @@
 /* tallyctl status on a mirror: shows the mirror itself, since it does not know the members. */
+#include "cmd/tallyctl/fleet/copy_walk.h"
 #include "cmd/tallyctl/mirror/list.h"
-#include "cmd/tallyctl/mirror/watchers.h"
 #include "cmd/tallyctl/table.h"
 
 #include <stdio.h>
@@ -13,7 +13,7 @@ static const char *field_text(const json_t *status, const char *name)
 	return text ? text : "-";
 }
 
-/* Prints this mirror's row and any health problem, then the watchers and the mirrors it feeds. */
+/* Prints this mirror's row and any health problem, then the copies and the mirrors it feeds. */
 static void mirror_status_table(const json_t *status, const struct inventory *below,
 				const struct ctl_options *o)
 {
@@ -43,7 +43,7 @@ static void mirror_status_table(const json_t *status, const struct inventory *be
 		table_row(&notes);
 	}
 	table_end(&notes);
-	watchers_print(below, o);
+	copies_print(below, o);
 	mirror_summary_print(below);
 }
 
@@ -59,7 +59,8 @@ static json_t *mirror_status_json(const json_t *status, const struct inventory *
 	for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++)
 		json_object_set(mirror, names[i], json_object_get(status, names[i]));
 	json_object_set_new(mirror, "since_current_ms", json_integer((json_int_t)(seconds * 1000)));
-	watchers_set(mirror, below, watchers_span(&below->overview.members[0].report.watchers));
+	copies_add_json(mirror, below,
+			copy_reports_span(&below->overview.members[0].report.copies));
 	json_t *object = json_pack(
 		"{s:s, s:s, s:n, s:[], s:o}", "cluster_id", field_text(status, "cluster_id"),
 		"node", field_text(status, "name"), "leader", "members", "mirror", mirror);

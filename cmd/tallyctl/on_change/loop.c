@@ -436,19 +436,19 @@ static uint64_t loop_wait_ms(const struct change_loop *l)
  * and has fallen behind, may be missing changes, so the loop then counts as waiting. */
 static void loop_report_outcome(struct change_loop *l)
 {
-	const bool waits = l->outcome == WATCHER_OK && (l->changed || l->unanswered);
-	char stop[WATCHER_MESSAGE_MAX];
+	const bool waits = l->outcome == COPY_REPORT_OK && (l->changed || l->unanswered);
+	char stop[COPY_REPORT_MESSAGE_MAX];
 
 	if (!l->changed && l->sub.size == 0)
 		l->handled = l->seen;
 	if (change_loop_is_paused(l)) {
 		snprintf(stop, sizeof(stop), "a failure on %s has paused the rollout",
 			 l->rolling.failed[0] ? l->rolling.failed : "another machine");
-		outcome_report(&l->report, l->seen, WATCHER_FAILED, stop);
+		outcome_report(&l->report, l->seen, COPY_REPORT_FAILED, stop);
 	} else if (l->failed_later) {
 		outcome_report_later_failure(&l->report, l->handled, l->message);
 	} else {
-		outcome_report(&l->report, l->handled, waits ? WATCHER_WAITING : l->outcome,
+		outcome_report(&l->report, l->handled, waits ? COPY_REPORT_WAITING : l->outcome,
 			       l->message);
 	}
 }

@@ -6,7 +6,7 @@
 #ifndef TALLY_CMD_TALLYCTL_ON_CHANGE_LOOP_H
 #define TALLY_CMD_TALLYCTL_ON_CHANGE_LOOP_H
 
-#include "cmd/tallyctl/mirror/outcome.h"
+#include "cmd/tallyctl/fleet/outcome.h"
 #include "cmd/tallyctl/on_change/rolling.h"
 
 struct change_loop;
@@ -48,7 +48,7 @@ struct change_loop {
 	/* The revision for which the handler last ran, or 0. It runs again if the node's mount went
 	 * away or was replaced during that run. */
 	uint64_t ran;
-	enum watcher_outcome outcome; /* The outcome to report, and its reason. */
+	enum copy_report_outcome outcome; /* The outcome to report, and its reason. */
 	char message[512];
 	bool failed_later; /* True if the outcome is a failure that came after a successful run. */
 	bool done;         /* Makes the loop return. */

@@ -90,7 +90,7 @@ static int on_change_verify(const struct change_loop *l)
 
 static void on_change_set_outcome(struct change_loop *l, const char *what, int status)
 {
-	l->outcome = status ? WATCHER_FAILED : WATCHER_OK;
+	l->outcome = status ? COPY_REPORT_FAILED : COPY_REPORT_OK;
 	l->message[0] = '\0';
 	if (status)
 		snprintf(l->message, sizeof(l->message), "%s failed with status %d%s%s", what,

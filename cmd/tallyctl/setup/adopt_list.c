@@ -3,8 +3,8 @@
 
 #include "base/escape.h"
 #include "cmd/tallyctl/copy/copies.h"
+#include "cmd/tallyctl/fleet/outcome.h"
 #include "cmd/tallyctl/service/node_config.h"
-#include "cmd/tallyctl/mirror/outcome.h"
 #include "cmd/tallyctl/table.h"
 
 #include <stdio.h>
@@ -65,14 +65,14 @@ static void add_row(struct table *t, const struct copy_options *o, const char *s
 /* Adds a copy to `list`, or else to `rows`. If both are NULL, prints its options. */
 static void list_copy(const struct copy_options *o, json_t *list, struct table *rows)
 {
-	struct watcher report = {.outcome = WATCHER_STOPPED};
+	struct copy_report report = {.outcome = COPY_REPORT_STOPPED};
 
 	if (o->problem[0])
-		report.outcome = WATCHER_FAILED;
-	else if (!outcome_of_copy(o->node, o->id, &report) || report.outcome == WATCHER_STOPPED)
-		report = (struct watcher){.outcome = WATCHER_STOPPED,
-					  .message = "its service is not running"};
-	const char *state = watcher_outcome_name(report.outcome);
+		report.outcome = COPY_REPORT_FAILED;
+	else if (!outcome_of_copy(o->node, o->id, &report) || report.outcome == COPY_REPORT_STOPPED)
+		report = (struct copy_report){.outcome = COPY_REPORT_STOPPED,
+					      .message = "its service is not running"};
+	const char *state = copy_report_outcome_name(report.outcome);
 	const char *message = o->problem[0] ? o->problem : report.message;
 	if (list) {
 		json_t *object = copy_options_json(o);

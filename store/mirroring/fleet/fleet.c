@@ -1,6 +1,6 @@
 /* The in-memory table behind `tallyctl mirror list`, with one row per mirror. A mirror reports the
  * rows of those it feeds to its upstream. A row's `reached` is the revision up to which the mirror
- * lacks nothing, and its watchers are its `tallyctl on-change` processes. Mirrors with equal paths
+ * lacks nothing, and its copies are described in copy_report.h. Mirrors with equal paths
  * share a `progress`: the latest revisions that change nothing in those paths. `shares` picks the
  * row to evict. Each entry has a fixed array slot, whose index is the cursor for paging.
  *
@@ -47,10 +47,10 @@ struct entry {
 	bool reported;
 	uint64_t reported_reached;
 	bool seen; /* See fleet_mark_seen. */
-	/* The watchers arrive separately from `row`, which has none. The entry owns their bytes. */
-	struct span watchers;
-	uint64_t watchers_sequence;
-	bool watchers_reported;
+	/* The copies arrive separately from `row`, which has none. The entry owns their bytes. */
+	struct span copies;
+	uint64_t copies_sequence;
+	bool copies_reported;
 };
 
 struct slot {
@@ -72,7 +72,7 @@ struct fleet {
 	 * last. */
 	uint32_t sweep;
 	uint32_t first_unseen; /* fleet_find_unseen has nothing to find below this slot. */
-	struct watchers own_watchers;
+	struct copy_reports own_copies;
 };
 
 /* --- sets of paths --- */
@@ -167,7 +167,7 @@ static void entry_drop(struct fleet *f, struct entry *e)
 	hash_table_remove(&f->entries, &e->link);
 	shares_remove(&f->shares, &e->seat);
 	progress_release(f, e->progress);
-	free((void *)e->watchers.data);
+	free((void *)e->copies.data);
 	free(e);
 }
 
@@ -194,7 +194,7 @@ static void entry_store(struct fleet *f, struct entry *e, const struct fleet_row
 	if (row->old_key != e->row.old_key || row->refused != e->row.refused)
 		e->reported = false;
 	if (row->sender.sequence < e->row.sender.sequence)
-		e->report_sequence = e->watchers_sequence = 0;
+		e->report_sequence = e->copies_sequence = 0;
 	e->row = *row;
 	e->stored_ns = now_ns;
 	e->progress = progress_acquire(f, paths_hash);
@@ -251,26 +251,26 @@ static bool fleet_admit_report(struct fleet *f, const struct fleet_row *sender)
 	return true;
 }
 
-/* Stores the watchers of the mirror that `row` names, unless newer ones are known. */
-static void fleet_merge_watchers(struct fleet *f, const struct fleet_row *row, uint64_t sequence,
-				 struct span watchers)
+/* Stores the copies of the mirror that `row` names, unless newer ones are known. */
+static void fleet_merge_copies(struct fleet *f, const struct fleet_row *row, uint64_t sequence,
+			       struct span copies)
 {
 	struct entry *e = entry_find(f, row);
 
-	if (!e || sequence <= e->watchers_sequence)
+	if (!e || sequence <= e->copies_sequence)
 		return;
-	e->watchers_sequence = sequence;
-	if (span_equal(watchers, e->watchers))
+	e->copies_sequence = sequence;
+	if (span_equal(copies, e->copies))
 		return;
-	free((void *)e->watchers.data);
-	e->watchers = (struct span){
-		memcpy(xmalloc(watchers.size + 1), watchers.data, watchers.size), watchers.size};
-	e->watchers_reported = false;
+	free((void *)e->copies.data);
+	e->copies = (struct span){memcpy(xmalloc(copies.size + 1), copies.data, copies.size),
+				  copies.size};
+	e->copies_reported = false;
 }
 
 /* Merges the rows that a mirror reports, one hop (`level`) further away. Rows outside its own label
  * are ignored, so that a compromised mirror can't forge those of others. A row with
- * watchers_sequence carries only watchers; under FLEET_LABEL_SENDER, the sender's own. */
+ * copies_sequence carries only copies; under FLEET_LABEL_SENDER, the sender's own. */
 static void fleet_merge_report(struct fleet *f, const struct fleet_contact *c,
 			       const struct fleet_row *sender, uint64_t paths_hash)
 {
@@ -278,13 +278,13 @@ static void fleet_merge_report(struct fleet *f, const struct fleet_contact *c,
 	struct fleet_row row;
 
 	while (fleet_row_next(&r, &row)) {
-		if (row.watchers_sequence && strcmp(row.label.name, FLEET_LABEL_SENDER) == 0)
-			fleet_merge_watchers(f, sender, sender->sender.sequence, row.watchers);
+		if (row.copies_sequence && strcmp(row.label.name, FLEET_LABEL_SENDER) == 0)
+			fleet_merge_copies(f, sender, sender->sender.sequence, row.copies);
 		if (!label_is_within(row.label.name, c->grant->label.name) ||
 		    row.level == FLEET_LEVEL_MAX || row.age_ns >= FLEET_FORGET_NS)
 			continue;
-		if (row.watchers_sequence) {
-			fleet_merge_watchers(f, &row, row.watchers_sequence, row.watchers);
+		if (row.copies_sequence) {
+			fleet_merge_copies(f, &row, row.copies_sequence, row.copies);
 			continue;
 		}
 		row.level++;
@@ -385,31 +385,31 @@ static bool listing_take_changed(void *ctx, struct entry *e, const struct fleet_
 	return listing_take(ctx, e, row);
 }
 
-/* Lists a row with its watchers. Returns false once another such row might not fit the page. */
-static bool listing_take_watchers(void *ctx, struct entry *e, const struct fleet_row *row)
+/* Lists a row with its copies. Returns false once another such row might not fit the page. */
+static bool listing_take_copies(void *ctx, struct entry *e, const struct fleet_row *row)
 {
 	const struct listing *l = ctx;
 	struct fleet_row whole = *row;
 
-	if (!e->watchers_sequence || (!l->all && e->watchers_reported))
+	if (!e->copies_sequence || (!l->all && e->copies_reported))
 		return true;
-	e->watchers_reported |= l->for_upstream;
-	whole.watchers = e->watchers;
-	whole.watchers_sequence = e->watchers_sequence;
+	e->copies_reported |= l->for_upstream;
+	whole.copies = e->copies;
+	whole.copies_sequence = e->copies_sequence;
 	fleet_row_encode(l->out, &whole);
 	ASSERT(l->out->size <= l->end);
-	return l->out->size + 2 * FLEET_ROW_BYTES_MAX + WATCHERS_BYTES_MAX <= l->end;
+	return l->out->size + 2 * FLEET_ROW_BYTES_MAX + COPY_REPORTS_BYTES_MAX <= l->end;
 }
 
-/* Fills one page with rows, or with watchers if the cursor has FLEET_CURSOR_WATCHERS set. */
+/* Fills one page with rows, or with copies if the cursor has FLEET_CURSOR_COPIES set. */
 static uint32_t listing_fill(struct fleet *f, const struct fleet_view *view, uint32_t cursor,
 			     struct listing *l)
 {
-	if (!(cursor & FLEET_CURSOR_WATCHERS))
+	if (!(cursor & FLEET_CURSOR_COPIES))
 		return fleet_walk(f, view, cursor,
 				  l->for_upstream ? listing_take_changed : listing_take, l);
-	cursor = fleet_walk(f, view, cursor & ~FLEET_CURSOR_WATCHERS, listing_take_watchers, l);
-	return cursor ? cursor | FLEET_CURSOR_WATCHERS : 0;
+	cursor = fleet_walk(f, view, cursor & ~FLEET_CURSOR_COPIES, listing_take_copies, l);
+	return cursor ? cursor | FLEET_CURSOR_COPIES : 0;
 }
 
 uint32_t fleet_list(struct fleet *f, const struct fleet_view *view, uint32_t cursor,
@@ -473,7 +473,7 @@ static bool count_row(void *ctx, struct entry *e, const struct fleet_row *row)
 	struct counting *c = ctx;
 
 	if (!fleet_row_is_silent(row))
-		c->counts.watcher_problems += watchers_count_problems(e->watchers);
+		c->counts.copy_problems += copy_reports_count_problems(e->copies);
 	fleet_counts_add(&c->counts, row, c->revision);
 	return true;
 }
@@ -497,17 +497,17 @@ bool fleet_is_empty(struct fleet *f)
 	return empty;
 }
 
-void fleet_set_own_watchers(struct fleet *f, const struct watchers *own)
+void fleet_set_own_copies(struct fleet *f, const struct copy_reports *own)
 {
 	pthread_mutex_lock(&f->mutex);
-	f->own_watchers = *own;
+	f->own_copies = *own;
 	pthread_mutex_unlock(&f->mutex);
 }
 
-void fleet_own_watchers(struct fleet *f, struct watchers *out)
+void fleet_own_copies(struct fleet *f, struct copy_reports *out)
 {
 	pthread_mutex_lock(&f->mutex);
-	*out = f->own_watchers;
+	*out = f->own_copies;
 	pthread_mutex_unlock(&f->mutex);
 }
 

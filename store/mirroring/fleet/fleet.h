@@ -43,7 +43,7 @@ struct fleet_view {
 };
 
 /* Appends rows from `cursor` on to `out`, at most FLEET_PAGE_BYTES_MAX. Start with the cursor 0,
- * or with FLEET_CURSOR_WATCHERS.
+ * or with FLEET_CURSOR_COPIES.
  * Returns the next cursor, or 0 at the end. No row appears twice or is missed, unless it was added
  * or dropped between the calls. */
 uint32_t fleet_list(struct fleet *f, const struct fleet_view *view, uint32_t cursor,
@@ -64,15 +64,15 @@ struct fleet_counts {
 	/* The number of mirrors that are not silent, but lack a change in their paths. */
 	uint64_t behind;
 	uint64_t silent;
-	uint64_t watcher_problems; /* fleet_count adds these up for the mirrors that answer. */
+	uint64_t copy_problems; /* fleet_count adds these up for the mirrors that answer. */
 };
 /* Adds one row to the counts. `revision` is the newest revision. */
 void fleet_counts_add(struct fleet_counts *counts, const struct fleet_row *row, uint64_t revision);
 struct fleet_counts fleet_count(struct fleet *f, const struct fleet_view *view, uint64_t revision);
 bool fleet_is_empty(struct fleet *f);
 
-/* These functions set and get the watchers of this node's own machine. */
-void fleet_set_own_watchers(struct fleet *f, const struct watchers *own);
-void fleet_own_watchers(struct fleet *f, struct watchers *out);
+/* These functions set and get the copies of this node's own machine. */
+void fleet_set_own_copies(struct fleet *f, const struct copy_reports *own);
+void fleet_own_copies(struct fleet *f, struct copy_reports *out);
 
 #endif

@@ -4,9 +4,9 @@
  *
  *   page  u64 revision, u32 next, u8 flags (1 of_mirror, 2 unused), rows up to the end
  *   row   u64 id, u64 sequence, u64 revision, u64 reached, u32 age_ms, u8 level,
- *         u8 flags (1 old_key, 2 refused, 4 watchers), text name, text version, text label,
+ *         u8 flags (1 old_key, 2 refused, 4 copies), text name, text version, text label,
  *         a u64 stamp for each component of the label,
- *         and with the flag 4: u64 watchers_sequence, text watchers (watcher.c)
+ *         and with the flag 4: u64 copies_sequence, text copies (copy_report.c)
  *
  * In a valid row, the flags are known, revisions are below FEED_NUMBER_MAX, and the level is from 1
  * to FLEET_LEVEL_MAX. Texts are printable words. A label has 1 to LABEL_DEPTH_MAX components, and
@@ -22,7 +22,7 @@
 
 #define ROW_OLD_KEY 1u
 #define ROW_REFUSED 2u
-#define ROW_WATCHERS 4u
+#define ROW_COPIES 4u
 #define PAGE_OF_MIRROR 1u
 #define PAGE_UNUSED 2u
 #define MILLISECOND_NS INT64_C(1000000)
@@ -73,15 +73,15 @@ void fleet_row_encode(struct writer *w, const struct fleet_row *row)
 	writer_u32(w, (uint32_t)MIN(row->age_ns / MILLISECOND_NS, UINT32_MAX));
 	writer_u8(w, row->level);
 	writer_u8(w, (row->old_key ? ROW_OLD_KEY : 0) | (row->refused ? ROW_REFUSED : 0) |
-			     (row->watchers_sequence ? ROW_WATCHERS : 0));
+			     (row->copies_sequence ? ROW_COPIES : 0));
 	writer_string(w, row->sender.name);
 	writer_string(w, row->sender.version);
 	writer_string(w, row->label.name);
 	for (unsigned i = 0; i < MIN(row_label_depth(row->label.name), LABEL_DEPTH_MAX); i++)
 		writer_u64(w, row->label.stamps[i]);
-	if (row->watchers_sequence) {
-		writer_u64(w, row->watchers_sequence);
-		writer_bytes(w, row->watchers.data, row->watchers.size);
+	if (row->copies_sequence) {
+		writer_u64(w, row->copies_sequence);
+		writer_bytes(w, row->copies.data, row->copies.size);
 	}
 }
 
@@ -111,20 +111,20 @@ bool fleet_row_next(struct reader *r, struct fleet_row *out)
 	feed_word_decode(r, out->sender.name, sizeof(out->sender.name));
 	feed_word_decode(r, out->sender.version, sizeof(out->sender.version));
 	row_decode_label(r, &out->label);
-	if (flags & ROW_WATCHERS) {
-		out->watchers_sequence = reader_u64(r);
-		out->watchers = reader_bytes(r, WATCHERS_BYTES_MAX);
-		if (out->watchers_sequence == 0)
+	if (flags & ROW_COPIES) {
+		out->copies_sequence = reader_u64(r);
+		out->copies = reader_bytes(r, COPY_REPORTS_BYTES_MAX);
+		if (out->copies_sequence == 0)
 			reader_fail(r);
 	}
-	if (flags > (ROW_OLD_KEY | ROW_REFUSED | ROW_WATCHERS) || out->level == 0 ||
+	if (flags > (ROW_OLD_KEY | ROW_REFUSED | ROW_COPIES) || out->level == 0 ||
 	    out->level > FLEET_LEVEL_MAX ||
 	    MAX(out->sender.revision, out->reached) >= FEED_NUMBER_MAX)
 		reader_fail(r);
 	return !r->failed;
 }
 
-uint32_t fleet_cursor_of(const struct watchers *all)
+uint32_t fleet_cursor_of(const struct copy_reports *all)
 {
 	return FLEET_CURSOR_FRESH | crc32c(1, all->bytes, all->size) >> 2 | 1;
 }

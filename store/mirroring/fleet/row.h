@@ -5,9 +5,9 @@
 #ifndef TALLY_STORE_MIRRORING_FLEET_ROW_H
 #define TALLY_STORE_MIRRORING_FLEET_ROW_H
 
-#include "store/mirroring/feed/message.h"
-#include "store/mirroring/fleet/watcher.h"
 #include "store/machine/state/labels.h"
+#include "store/mirroring/feed/message.h"
+#include "store/mirroring/fleet/copy_report.h"
 
 /* A node reports each mirror that it knows to its upstream at least this often. */
 #define FLEET_REFRESH_NS INT64_C(5000000000)
@@ -18,15 +18,15 @@
  * mirrors follow each other in a circle. */
 #define FLEET_LEVEL_MAX 16u
 #define FLEET_PAGE_BYTES_MAX FEED_REPORT_BYTES_MAX
-#define FLEET_ROW_BYTES_MAX 320u /* This is without watchers. */
-/* A cursor with this bit lists the rows that have watchers, with them. Other cursors list all rows
- * without watchers. */
-#define FLEET_CURSOR_WATCHERS 0x80000000u
+#define FLEET_ROW_BYTES_MAX 320u /* This is without copies. */
+/* A cursor with this bit lists the rows that have copies, with them. Other cursors list all rows
+ * without copies. */
+#define FLEET_CURSOR_COPIES 0x80000000u
 /* A cursor with this bit asks a member to read DATA/watchers again, and to send its status report.
- * The page has no rows, and its `next` is the fleet_cursor_of those watchers. If
+ * The page has no rows, and its `next` is the fleet_cursor_of those copies. If
  * the question had that same cursor, the member first waits briefly for a change. */
 #define FLEET_CURSOR_FRESH 0x40000000u
-/* In a FEED_REPORT, a row with this label only carries the watchers of the report's sender. */
+/* In a FEED_REPORT, a row with this label only carries the copies of the report's sender. */
 #define FLEET_LABEL_SENDER "*"
 
 struct fleet_row {
@@ -43,10 +43,10 @@ struct fleet_row {
 	 * in its upstream's keyring. */
 	bool old_key;
 	bool refused; /* The mirror has another history than its upstream, and does not follow. */
-	/* The sequence number of the request in which the mirror has sent `watchers`, or 0 if the
-	 * row has no information on watchers. */
-	uint64_t watchers_sequence;
-	struct span watchers; /* See watcher.h. The bytes are borrowed. */
+	/* The sequence number of the request in which the mirror has sent `copies`, or 0 if the
+	 * row has no information on copies. */
+	uint64_t copies_sequence;
+	struct span copies; /* See copy_report.h. The bytes are borrowed. */
 };
 
 /* Returns true if the mirror has made no request for too long. Each level adds FLEET_REFRESH_NS. */
@@ -71,8 +71,8 @@ struct fleet_page {
 	struct span rows;
 };
 
-/* Returns a checksum of the watchers that has the bit FLEET_CURSOR_FRESH. */
-uint32_t fleet_cursor_of(const struct watchers *all);
+/* Returns a checksum of the copies that has the bit FLEET_CURSOR_FRESH. */
+uint32_t fleet_cursor_of(const struct copy_reports *all);
 void fleet_page_encode(struct writer *w, const struct fleet_page *page);
 /* Returns -EBADMSG unless the page and all its rows are valid. out->rows points into `bytes`. */
 int fleet_page_decode(struct span bytes, struct fleet_page *out);

@@ -1,4 +1,4 @@
-/* The thread that reports this mirror's `tallyctl on-change` processes (watchers), and the mirrors
+/* The thread that reports this mirror's copies (fleet/copy_report.h), and the mirrors
  * that it feeds, to its upstream, for `tallyctl mirror list` (store/mirroring/fleet/README.md).
  *
  * It has a connection of its own, so a report delays neither changes nor read barriers. */
@@ -28,8 +28,8 @@ struct fleet_reporter {
 	int wake_fd; /* The eventfd of reporter_wake. */
 	struct upstream upstream;
 	struct route route;
-	int64_t full_ns;      /* The time from which the next report must hold all rows. */
-	struct watchers sent; /* The watchers of this mirror in its last report. */
+	int64_t full_ns;          /* The time from which the next report must hold all rows. */
+	struct copy_reports sent; /* The copies of this mirror in its last report. */
 };
 
 static bool reporter_send(struct fleet_reporter *r, struct span rows)
@@ -64,16 +64,15 @@ static bool reporter_send_table(struct fleet_reporter *r, bool all, uint32_t cur
 	return sent;
 }
 
-/* Sends the status of this mirror's own watchers, if it has changed or `all` is set. The row has a
- * special label that means "the sender", and a nonzero sequence to show that it has watchers. */
-static bool reporter_send_own(struct fleet_reporter *r, const struct watchers *own, bool all)
+/* Sends the status of this mirror's own copies, if it has changed or `all` is set. The row has a
+ * special label that means "the sender", and a nonzero sequence to show that it has copies. */
+static bool reporter_send_own(struct fleet_reporter *r, const struct copy_reports *own, bool all)
 {
-	struct fleet_row row = {
-		.label.name = FLEET_LABEL_SENDER, .level = 1, .watchers_sequence = 1};
+	struct fleet_row row = {.label.name = FLEET_LABEL_SENDER, .level = 1, .copies_sequence = 1};
 	struct writer rows = {0};
 
-	row.watchers = watchers_span(own);
-	if (!all && span_equal(row.watchers, watchers_span(&r->sent)))
+	row.copies = copy_reports_span(own);
+	if (!all && span_equal(row.copies, copy_reports_span(&r->sent)))
 		return true;
 	r->sent = *own;
 	fleet_row_encode(&rows, &row);
@@ -82,18 +81,17 @@ static bool reporter_send_own(struct fleet_reporter *r, const struct watchers *o
 	return sent;
 }
 
-/* Sends what has changed, or periodically everything. Watchers go in separate requests. This
+/* Sends what has changed, or periodically everything. Copies go in separate requests. This
  * mirror's own go last, because they can end a `publish --wait`, which must know all mirrors. */
 static bool reporter_send_due(struct fleet_reporter *r)
 {
 	const bool all = clock_mono_ns() >= r->full_ns;
-	struct watchers own;
+	struct copy_reports own;
 
-	fleet_own_watchers(r->fleet, &own);
+	fleet_own_copies(r->fleet, &own);
 	if (all)
 		r->full_ns = clock_mono_ns() + FULL_REPORT_NS;
-	return reporter_send_table(r, all, 0) &&
-	       reporter_send_table(r, all, FLEET_CURSOR_WATCHERS) &&
+	return reporter_send_table(r, all, 0) && reporter_send_table(r, all, FLEET_CURSOR_COPIES) &&
 	       reporter_send_own(r, &own, all);
 }
 

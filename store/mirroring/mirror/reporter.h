@@ -1,4 +1,4 @@
-/* reporter.h: reports a mirror's watchers and downstream mirrors to its upstream. */
+/* reporter.h: reports a mirror's copies and downstream mirrors to its upstream. */
 #ifndef TALLY_STORE_MIRRORING_MIRROR_REPORTER_H
 #define TALLY_STORE_MIRRORING_MIRROR_REPORTER_H
 

@@ -6,10 +6,10 @@
 #ifndef TALLY_STORE_NODE_MONITOR_REPORT_H
 #define TALLY_STORE_NODE_MONITOR_REPORT_H
 
-#include "store/node/cluster/members.h"
-#include "store/machine/command/op.h"
 #include "store/config.h"
-#include "store/mirroring/fleet/watcher.h"
+#include "store/machine/command/op.h"
+#include "store/mirroring/fleet/copy_report.h"
+#include "store/node/cluster/members.h"
 #include "store/node/monitor/contacts.h"
 #include "store/node/monitor/links.h"
 #include "store/node/monitor/liveness.h"
@@ -51,14 +51,14 @@ struct member_report {
 	char client[STORE_ADDRESS_MAX];              /* The value of the member's option client=. */
 	/* The earliest expiry in the member's etcd_tls=, in seconds since 1970, or 0 for none. */
 	uint64_t certificate_expires_s;
-	uint32_t timer_delay_ms;  /* How late the timers of the member's loop usually run. */
-	uint32_t disk_delay_ms;   /* How long its log has usually been waiting for the disk. */
-	struct watchers watchers; /* The reports of `on-change` on its machine. */
-	uint32_t majority_us;     /* Its usual round trip to a majority, or 0 if unknown. */
-	bool commits_stalled;     /* It knows a leader, but nothing commits (STALL_CLUSTER). */
-	bool alone;               /* It has the only vote until its partner returns. */
-	uint64_t backup_s;        /* When it last served a backup, in seconds since 1970, or 0. */
-	char consistency[16];     /* The consistency= of its mount. It may be empty. */
+	uint32_t timer_delay_ms;    /* How late the timers of the member's loop usually run. */
+	uint32_t disk_delay_ms;     /* How long its log has usually been waiting for the disk. */
+	struct copy_reports copies; /* The reports of the copies on its machine. */
+	uint32_t majority_us;       /* Its usual round trip to a majority, or 0 if unknown. */
+	bool commits_stalled;       /* It knows a leader, but nothing commits (STALL_CLUSTER). */
+	bool alone;                 /* It has the only vote until its partner returns. */
+	uint64_t backup_s;          /* When it last served a backup, in seconds since 1970, or 0. */
+	char consistency[16];       /* The consistency= of its mount. It may be empty. */
 };
 
 struct overview_member {

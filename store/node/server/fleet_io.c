@@ -7,7 +7,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-/* A question that waits for the watchers to change ends with their first reading after this. */
+/* A question that waits for the copies to change ends with their first reading after this. */
 #define HOLD_NS (100 * NS_PER_MS)
 
 struct fleet *store_fleet(struct store *s)
@@ -15,16 +15,16 @@ struct fleet *store_fleet(struct store *s)
 	return s->loop.fleet;
 }
 
-int store_watchers_fd(struct store *s)
+int store_copy_reports_fd(struct store *s)
 {
-	return s->loop.watchers_fd;
+	return s->loop.copies_fd;
 }
 
-void store_set_watchers(struct store *s, const struct watchers *own, int64_t began_ns)
+void store_set_copy_reports(struct store *s, const struct copy_reports *own, int64_t began_ns)
 {
-	fleet_set_own_watchers(s->loop.fleet, own);
-	s->loop.watchers_read_ns = began_ns;
-	if (atomic_exchange(&s->loop.watchers_awaited, false))
+	fleet_set_own_copies(s->loop.fleet, own);
+	s->loop.copies_read_ns = began_ns;
+	if (atomic_exchange(&s->loop.copies_awaited, false))
 		waker_wake(&s->waker);
 }
 
@@ -79,18 +79,18 @@ static void relay_cb_send(void *ctx, uint64_t to, struct span payload)
 	peers_send(&s->monitors.peers, to, PEER_FLEET, payload);
 }
 
-/* Answers FLEET_CURSOR_FRESH, once the watchers' thread has read them after the question. */
+/* Answers FLEET_CURSOR_FRESH, once copy_report_thread.c has read them after the question. */
 static void answer_fresh(struct store *s, uint32_t cursor, int64_t asked_ns, struct writer *out)
 {
-	struct watchers own;
+	struct copy_reports own;
 
-	s->loop.watchers_awaited = true;
-	if (asked_ns > s->loop.watchers_asked_ns) {
-		s->loop.watchers_asked_ns = asked_ns;
-		eventfd_write(s->loop.watchers_fd, 1);
+	s->loop.copies_awaited = true;
+	if (asked_ns > s->loop.copies_asked_ns) {
+		s->loop.copies_asked_ns = asked_ns;
+		eventfd_write(s->loop.copies_fd, 1);
 	}
-	const int64_t held_ns = s->loop.watchers_read_ns - asked_ns;
-	fleet_own_watchers(s->loop.fleet, &own);
+	const int64_t held_ns = s->loop.copies_read_ns - asked_ns;
+	fleet_own_copies(s->loop.fleet, &own);
 	if (held_ns > (fleet_cursor_of(&own) == cursor ? HOLD_NS : 0))
 		fleet_page_encode(out, &(struct fleet_page){.next = loop_send_fresh_report(s)});
 }
@@ -106,15 +106,15 @@ static void relay_cb_page(void *ctx, uint32_t cursor, int64_t asked_ns, struct w
 void store_fleet_open(struct store *s)
 {
 	s->loop.fleet = fleet_new(FLEET_ROWS_MAX);
-	s->loop.watchers_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	s->loop.copies_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	relay_init(&s->loop.relay, &(struct relay_ports){s, relay_cb_send, relay_cb_page},
 		   (uint64_t)clock_wall_ns());
 }
 
 void store_fleet_close(struct store *s)
 {
-	if (s->loop.watchers_fd >= 0)
-		close(s->loop.watchers_fd);
+	if (s->loop.copies_fd >= 0)
+		close(s->loop.copies_fd);
 	relay_done(&s->loop.relay);
 	fleet_free(s->loop.fleet);
 }

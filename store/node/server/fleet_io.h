@@ -9,9 +9,9 @@
 /* Returns the table of the mirrors downstream of this node. It is valid until store_close. */
 struct fleet *store_fleet(struct store *s);
 /* Returns a borrowed eventfd, which is readable when DATA/watchers must be read again, or -1. */
-int store_watchers_fd(struct store *s);
-/* Stores this machine's watchers. `began_ns` is the monotonic time before they were read. */
-void store_set_watchers(struct store *s, const struct watchers *own, int64_t began_ns);
+int store_copy_reports_fd(struct store *s);
+/* Stores this machine's copies. `began_ns` is the monotonic time before they were read. */
+void store_set_copy_reports(struct store *s, const struct copy_reports *own, int64_t began_ns);
 /* Counts the mirrors in this node's table. */
 struct fleet_counts store_fleet_counts(struct store *s);
 /* Appends the encoded page of this node's table that begins at `cursor`. */

@@ -75,10 +75,10 @@ struct loop {
 	struct lease_renewal renewal;
 	struct fleet *fleet; /* The table of mirrors, which the loop shows to other members. */
 	struct relay relay;
-	int watchers_fd;                  /* See store_watchers_fd. */
-	int64_t watchers_asked_ns;        /* The time of the last question that has written it. */
-	_Atomic int64_t watchers_read_ns; /* When the last reading of DATA/watchers began. */
-	atomic_bool watchers_awaited;     /* The next reading must wake the loop. */
+	int copies_fd;                  /* See store_copy_reports_fd. */
+	int64_t copies_asked_ns;        /* The time of the last question that has written it. */
+	_Atomic int64_t copies_read_ns; /* When the last reading of DATA/watchers began. */
+	atomic_bool copies_awaited;     /* The next reading must wake the loop. */
 	struct mvcc *incoming; /* A snapshot that Raft has accepted, and that is being installed. */
 	/* When this node last gave up leadership because its store is damaged. */
 	int64_t gave_way_ns;
@@ -209,7 +209,7 @@ void loop_guard_close(struct store *s);
 
 /* --- fleet_io.c --- */
 
-/* Sends an extra status report, and returns the fleet_cursor_of its watchers. */
+/* Sends an extra status report, and returns the fleet_cursor_of its copies. */
 uint32_t loop_send_fresh_report(struct store *s);
 void store_fleet_open(struct store *s);
 void store_fleet_close(struct store *s);

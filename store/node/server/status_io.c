@@ -522,7 +522,7 @@ static void build_own_report(struct store *s, struct member_report *r)
 	if (atomic_load(&s->is_started))
 		snapshots_taken(s->snapshots, &r->snapshot_taken_bytes, &r->snapshot_bytes);
 	member_report_set_options(r, &s->config);
-	fleet_own_watchers(s->loop.fleet, &r->watchers);
+	fleet_own_copies(s->loop.fleet, &r->copies);
 	memcpy(r->etcd_url, s->config.etcd_url, sizeof(r->etcd_url));
 	r->timer_delay_ms = s->monitors.timer_delay.median_ms;
 	r->disk_delay_ms = s->monitors.disk_delay.median_ms;
@@ -640,7 +640,7 @@ uint32_t loop_send_fresh_report(struct store *s)
 	build_own_report(s, &own);
 	if (s->net)
 		report_monitor_send(&s->monitors.reports, &own);
-	return fleet_cursor_of(&own.watchers);
+	return fleet_cursor_of(&own.copies);
 }
 
 /* --- metrics --- */

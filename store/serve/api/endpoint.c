@@ -12,19 +12,19 @@
 #include "base/random.h"
 #include "store/datadir.h"
 #include "store/machine/mvcc/leap.h"
-#include "store/serve/api/feed_thread.h"
+#include "store/mirroring/feed/keyring.h"
+#include "store/node/cluster/identity.h"
+#include "store/node/cluster/member_request.h"
+#include "store/node/server/fleet_io.h"
 #include "store/node/server/history_io.h"
+#include "store/serve/api/copy_report_thread.h"
+#include "store/serve/api/feed_thread.h"
 #include "store/serve/api/handler.h"
-#include "store/serve/api/watcher_thread.h"
 #include "store/serve/api/listener.h"
 #include "store/serve/api/local_author.h"
 #include "store/serve/api/long_poll.h"
 #include "store/serve/api/replay_guard.h"
-#include "store/node/cluster/identity.h"
-#include "store/node/cluster/member_request.h"
-#include "store/mirroring/feed/keyring.h"
 #include "store/wire/rpc/address.h"
-#include "store/node/server/fleet_io.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -95,7 +95,7 @@ struct endpoint {
 	struct replay_guard *replay_guard;
 	struct writer sealed;
 	/* The thread that reads the reports of `tallyctl on-change`. */
-	struct watcher_thread *watchers;
+	struct copy_report_thread *copies;
 	/* The thread that answers mirrors. It is NULL if the node has no TCP port or no keyring. */
 	struct feed_thread *feed;
 	struct long_polls long_polls;
@@ -694,7 +694,7 @@ static int bind_tcp(struct endpoint *e, const char *data_dir, const char *addres
 
 static void endpoint_free(struct endpoint *e)
 {
-	watcher_thread_stop(e->watchers);
+	copy_report_thread_stop(e->copies);
 	feed_thread_free(e->feed);
 	long_polls_close(&e->long_polls);
 	for (unsigned i = 0; i < e->listeners_count; i++)
@@ -751,7 +751,7 @@ int endpoint_start(struct store *s, const char *data_dir, const char *client_add
 	if (rc == 0 && client_address)
 		rc = bind_tcp(e, data_dir, client_address, why);
 	if (rc == 0) {
-		rc = watcher_thread_start(s, data_dir, &e->watchers);
+		rc = copy_report_thread_start(s, data_dir, &e->copies);
 		if (rc == 0)
 			rc = -pthread_create(&e->thread, NULL, endpoint_run, e);
 		if (rc)

@@ -19,12 +19,12 @@ start_on_change() {
 	in_background $ctl --endpoints $data on-change --settle 50ms "$@"
 }
 
-watchers_ok() {
+copies_ok() {
 	reports=$(ctl1 status --json 2>&1 || :; ctl1 mirror list --json)
 	[ $(printf %s "$reports" | grep -o 'state":"ok' | wc -l) = $1 ]
 }
 
-# publish_and_wait [ARGUMENT...]: prints the exit status and the count of successful watchers.
+# publish_and_wait [ARGUMENT...]: prints the exit status and the count of successful copies.
 # The errors go to the file "err".
 # shellcheck disable=SC2048,SC2120
 publish_and_wait() {
@@ -39,7 +39,7 @@ a_failed_test_on_a_second_level_mirror_is_reported_everywhere() {
 	start_on_change $d2 $m2/app -- cp $m2/app/f loaded
 	eventually test -e $m4/app/f
 	start_on_change $d4 $m4/app --test "! grep secret $m4/app/f" -- true
-	eventually watchers_ok 2
+	eventually copies_ok 2
 
 	printf 'secret\033\n' >new/f
 	expect_output 'exit 4: 1 of 2 on-change' publish_and_wait
@@ -69,7 +69,7 @@ a_failed_test_on_a_second_level_mirror_is_reported_everywhere() {
 publish_wait_counts_a_killed_on_change_only_if_its_path_changed() {
 	start_on_change $d1 $m1/app --exclude f --exclude g -- false
 	start_on_change $d1 $m1/app/sub -- true
-	eventually watchers_ok 2
+	eventually copies_ok 2
 	kill -9 $!
 	wait $! 2>out || :
 
@@ -81,7 +81,7 @@ publish_wait_counts_a_killed_on_change_only_if_its_path_changed() {
 	problems err | cut -d: -f1-4 | output_is 'tallyctl: n1: app/sub: stopped'
 
 	start_on_change $d1 $m1/app/sub -- true
-	eventually watchers_ok 2
+	eventually copies_ok 2
 	echo 2 >new/sub/g
 	expect_output 'exit 0: 2 of 2 on-change' publish_and_wait
 	assert_no_problems
@@ -100,7 +100,7 @@ publish_wait_reports_edits_conflicts_and_failed_tests_of_copies() {
 	chmod 755 .
 	adopt_and_follow b --test "! grep broken $PWD/b/f"
 	adopt_and_follow a --yes
-	eventually watchers_ok 2
+	eventually copies_ok 2
 	echo 2 >new/f
 	expect_output 'exit 0: 2 of 2 on-change' publish_and_wait
 	assert_no_problems
@@ -183,17 +183,17 @@ status_shows_a_copy_as_waiting_while_there_is_no_quorum() {
 	chmod 755 .
 	ctl1 adopt a --name app >out 2>&1
 	in_background $ctl pull --follow a --timeout 1s
-	eventually watchers_ok 1
+	eventually copies_ok 1
 	kill -STOP $(daemon_pid $d2)
 	eventually copy_is_waiting
 	kill -CONT $(daemon_pid $d2)
-	eventually watchers_ok 1 2>out
+	eventually copies_ok 1 2>out
 }
 
 on_change_runs_its_command_after_an_outage_that_failed_a_read() {
 	reads_fail() { ! ls $m1/app >out 2>&1; }
 	start_on_change $d1 $m1/app -- touch ran
-	eventually watchers_ok 1
+	eventually copies_ok 1
 	test ! -e ran
 	kill -STOP $(daemon_pid $d2)
 	eventually reads_fail
@@ -204,7 +204,7 @@ on_change_runs_its_command_after_an_outage_that_failed_a_read() {
 a_background_child_can_still_print_after_on_change_exits() {
 	mkfifo input
 	start_on_change $d1 $m1/app --initial -- sh -c 'timeout 60 cat input &'
-	eventually watchers_ok 1
+	eventually copies_ok 1
 	kill $!
 	wait $!
 	echo alive >input
@@ -252,7 +252,7 @@ a_copy_installs_a_publish_immediately_but_paces_a_stream() {
 	chmod 755 .
 	ctl2 adopt a --name app -- sh -c "date +%s%3N >>$PWD/loads" >out 2>&1
 	in_background $ctl pull --follow a
-	eventually watchers_ok 1
+	eventually copies_ok 1
 	: >loads
 	began=$(date +%s%3N)
 	eventually publish_until_loaded_twice
@@ -270,7 +270,7 @@ short_status_has_one_row_per_copy_and_one_message_per_problem() {
 		ctl$n adopt copy$n --name app --test '! test -e '$PWD/reject --yes >out 2>&1
 		eval "in_background \$ctl --endpoints \$d$n pull --follow copy$n"
 	done
-	eventually watchers_ok 2
+	eventually copies_ok 2
 	ctl1 adopt | output_is "app ok - $PWD/copy2"
 	ctl1 put other 1 >out
 	rows | output_is 'app ok 2 n1 n2'

@@ -1,6 +1,6 @@
 /* Tests the HTTP port of metrics=, and the alert rules and the dashboard that use it. */
 #include "store/datadir.h"
-#include "store/mirroring/fleet/watcher.h"
+#include "store/mirroring/fleet/copy_report.h"
 #include "store/serve/http/server.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
@@ -158,13 +158,13 @@ static const char *save_metrics(const struct cluster *c, int node)
 /* Reports a healthy copy, whose name needs quoting, until the returned descriptor is closed. */
 static int report_copy(struct cluster *c, const char *file)
 {
-	uint8_t bytes[WATCHER_FILE_BYTES];
+	uint8_t bytes[COPY_REPORT_FILE_BYTES];
 
-	script_says(c, "mkdir -p $d1/" DATADIR_WATCHERS, "");
-	int fd = open(path("%s/" DATADIR_WATCHERS "/%s", c->nodes[N1].data, file),
+	script_says(c, "mkdir -p $d1/" DATADIR_COPY_REPORTS, "");
+	int fd = open(path("%s/" DATADIR_COPY_REPORTS "/%s", c->nodes[N1].data, file),
 		      O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	assert_int_equal(fcntl(fd, F_OFD_SETLK, &(struct flock){.l_type = F_WRLCK}), 0);
-	watcher_file_encode(&(struct watcher){.path = "a\"b"}, bytes);
+	copy_report_file_encode(&(struct copy_report){.path = "a\"b"}, bytes);
 	assert_int_equal(write(fd, bytes, sizeof(bytes)), sizeof(bytes));
 	return fd;
 }

@@ -1,5 +1,5 @@
 /* Tests the table of mirrors, its reports and its relay, and how tallyctl merges several tables. */
-#include "cmd/tallyctl/mirror/inventory.h"
+#include "cmd/tallyctl/fleet/inventory.h"
 #include "store/mirroring/fleet/relay.h"
 
 #include <errno.h>

@@ -102,28 +102,28 @@ static void member_report_decode_allows_new_fields_but_not_bad_sizes(void **stat
 	writer_free(&w);
 }
 
-static void watchers_encode_puts_failures_first_and_marks_an_overflow(void **state)
+static void copy_reports_put_failures_first_and_mark_an_overflow(void **state)
 {
-	static struct watcher list[WATCHERS_MAX];
-	struct watchers all;
-	struct watcher w;
+	static struct copy_report list[COPY_REPORTS_MAX];
+	struct copy_reports all;
+	struct copy_report w;
 
 	(void)state;
-	for (unsigned count = 1; count <= WATCHERS_MAX; count++) {
+	for (unsigned count = 1; count <= COPY_REPORTS_MAX; count++) {
 		for (unsigned i = 0; i < count; i++) {
-			list[i] = (struct watcher){.path = "nginx"};
-			memset(list[i].message, 'x', WATCHER_MESSAGE_MAX);
+			list[i] = (struct copy_report){.path = "nginx"};
+			memset(list[i].message, 'x', COPY_REPORT_MESSAGE_MAX);
 		}
-		list[count - 1].outcome = WATCHER_FAILED;
-		watchers_encode(list, count, &all);
+		list[count - 1].outcome = COPY_REPORT_FAILED;
+		copy_reports_encode(list, count, &all);
 		struct reader r = reader_over(all.bytes, all.size);
-		assert_true(watcher_next(&r, &w));
-		assert_int_equal(w.outcome, WATCHER_FAILED);
+		assert_true(copy_report_next(&r, &w));
+		assert_int_equal(w.outcome, COPY_REPORT_FAILED);
 		unsigned found = 1;
-		while (reader_left(&r) > 0 && watcher_next(&r, &w))
+		while (reader_left(&r) > 0 && copy_report_next(&r, &w))
 			found++;
 		assert_true(reader_done(&r));
-		assert_true(found == count || (count > 100 && w.outcome == WATCHER_STOPPED));
+		assert_true(found == count || (count > 100 && w.outcome == COPY_REPORT_STOPPED));
 	}
 }
 
@@ -131,19 +131,19 @@ static void watchers_encode_puts_failures_first_and_marks_an_overflow(void **sta
 static void each_outcome_travels_under_a_number_that_0_8_0_knows(void **state)
 {
 	static const uint8_t numbers[] = {
-		[WATCHER_OK] = 0,       [WATCHER_WAITING] = 1, [WATCHER_DRIFT] = 2,
-		[WATCHER_DIFFERS] = 2,  [WATCHER_STOPPED] = 3, [WATCHER_MISSING] = 3,
-		[WATCHER_CONFLICT] = 4, [WATCHER_FAILED] = 5};
-	struct watchers all;
-	struct watcher w;
+		[COPY_REPORT_OK] = 0,       [COPY_REPORT_WAITING] = 1, [COPY_REPORT_DRIFT] = 2,
+		[COPY_REPORT_DIFFERS] = 2,  [COPY_REPORT_STOPPED] = 3, [COPY_REPORT_MISSING] = 3,
+		[COPY_REPORT_CONFLICT] = 4, [COPY_REPORT_FAILED] = 5};
+	struct copy_reports all;
+	struct copy_report w;
 
 	(void)state;
-	for (enum watcher_outcome o = WATCHER_OK; o <= WATCHER_FAILED; o++) {
-		w = (struct watcher){.path = "a", .outcome = o, .kind = WATCHER_COPY};
-		watchers_encode(&w, 1, &all);
+	for (enum copy_report_outcome o = COPY_REPORT_OK; o <= COPY_REPORT_FAILED; o++) {
+		w = (struct copy_report){.path = "a", .outcome = o, .kind = COPY_KIND_ADOPTED};
+		copy_reports_encode(&w, 1, &all);
 		assert_int_equal(all.bytes[0], numbers[o]);
 		struct reader r = reader_over(all.bytes, all.size);
-		assert_true(watcher_next(&r, &w));
+		assert_true(copy_report_next(&r, &w));
 		assert_int_equal(w.outcome, o);
 	}
 }
@@ -154,16 +154,16 @@ static void a_report_without_a_known_refinement_keeps_its_plain_outcome(void **s
 	static const uint8_t later[] = {2, 9, 5, 'a', 0, 4, 0, 2, 0};
 	static const uint8_t unknown[] = {6, 9, 1, 'a', 0};
 	struct reader r = reader_over(of_0_8_0, sizeof(of_0_8_0));
-	struct watcher w;
+	struct copy_report w;
 
 	(void)state;
-	assert_true(watcher_next(&r, &w));
-	assert_int_equal(w.outcome, WATCHER_STOPPED);
+	assert_true(copy_report_next(&r, &w));
+	assert_int_equal(w.outcome, COPY_REPORT_STOPPED);
 	r = reader_over(later, sizeof(later));
-	assert_true(watcher_next(&r, &w));
-	assert_int_equal(w.outcome, WATCHER_DRIFT);
+	assert_true(copy_report_next(&r, &w));
+	assert_int_equal(w.outcome, COPY_REPORT_DRIFT);
 	r = reader_over(unknown, sizeof(unknown));
-	assert_false(watcher_next(&r, &w));
+	assert_false(copy_report_next(&r, &w));
 }
 
 static void a_shortened_message_keeps_no_part_of_a_command(void **state)
@@ -171,9 +171,9 @@ static void a_shortened_message_keeps_no_part_of_a_command(void **state)
 	(void)state;
 	const char *message = "empty: tallyctl publish /etc/app/f";
 
-	assert_int_equal(watcher_message_size(message, strlen(message)), strlen(message));
-	assert_int_equal(watcher_message_size(message, strlen(message) - 2), strlen("empty:"));
-	assert_int_equal(watcher_message_size("run: chmod o= /etc/app", 18), strlen("run:"));
+	assert_int_equal(copy_report_message_size(message, strlen(message)), strlen(message));
+	assert_int_equal(copy_report_message_size(message, strlen(message) - 2), strlen("empty:"));
+	assert_int_equal(copy_report_message_size("run: chmod o= /etc/app", 18), strlen("run:"));
 }
 
 int main(void)
@@ -186,7 +186,7 @@ int main(void)
 		cmocka_unit_test(catch_up_percent_counts_entries_or_snapshot_bytes),
 		cmocka_unit_test(an_overview_that_is_cut_short_is_refused),
 		cmocka_unit_test(member_report_decode_allows_new_fields_but_not_bad_sizes),
-		cmocka_unit_test(watchers_encode_puts_failures_first_and_marks_an_overflow),
+		cmocka_unit_test(copy_reports_put_failures_first_and_mark_an_overflow),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,7 +1,7 @@
 /* Builds the inventory, a list of all mirrors. Each member has a table of the mirrors that it
  * feeds, and this file fetches those page by page, from the other members in parallel. It also
  * fetches the roster: the mirrors that the cluster remembers, even if no table has them. */
-#include "cmd/tallyctl/mirror/inventory.h"
+#include "cmd/tallyctl/fleet/inventory.h"
 
 #include <string.h>
 #include <sys/param.h>
@@ -28,13 +28,13 @@ static bool inventory_take_page(struct inventory *c, const struct client_call *c
 }
 
 /* Returns the next page's cursor, or 0 at the end. After the rows of the mirrors come the pages of
- * their watchers (the reports of `on-change` commands and copies). */
+ * the reports of their copies. */
 static uint32_t inventory_next_cursor(uint32_t cursor, const struct fleet_page *page)
 {
-	if (page->next != 0 || (cursor & FLEET_CURSOR_WATCHERS) ||
+	if (page->next != 0 || (cursor & FLEET_CURSOR_COPIES) ||
 	    (cursor == 0 && page->rows.size == 0))
 		return page->next;
-	return FLEET_CURSOR_WATCHERS;
+	return FLEET_CURSOR_COPIES;
 }
 
 static void download_ask(struct download *d, uint32_t cursor)

@@ -2,7 +2,7 @@
  * have a row in several tables. A row is silent if its mirror has not been heard from recently, and
  * missing if it comes only from the roster, the cluster's record of known mirrors. */
 #include "base/alloc.h"
-#include "cmd/tallyctl/mirror/inventory.h"
+#include "cmd/tallyctl/fleet/inventory.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -62,13 +62,13 @@ static bool row_replaces(const struct fleet_row *a, const struct fleet_row *b)
 }
 
 /* Copies newer `on-change` reports between rows of one mirror, but not from silent to live. */
-static void row_take_watchers(struct fleet_row *to, const struct fleet_row *from)
+static void row_take_copies(struct fleet_row *to, const struct fleet_row *from)
 {
-	if (compare_by_machine(to, from) != 0 || from->watchers_sequence <= to->watchers_sequence ||
+	if (compare_by_machine(to, from) != 0 || from->copies_sequence <= to->copies_sequence ||
 	    (fleet_row_is_silent(from) && !fleet_row_is_silent(to)))
 		return;
-	to->watchers = from->watchers;
-	to->watchers_sequence = from->watchers_sequence;
+	to->copies = from->copies;
+	to->copies_sequence = from->copies_sequence;
 }
 
 void inventory_merge(struct inventory *c)
@@ -81,8 +81,8 @@ void inventory_merge(struct inventory *c)
 	for (struct fleet_row *row = c->rows + 1; row < c->rows + c->count; row++) {
 		struct fleet_row *kept = &c->rows[last];
 		const bool same_machine = compare_machines(row, kept) == 0;
-		row_take_watchers(kept, row);
-		row_take_watchers(row, kept);
+		row_take_copies(kept, row);
+		row_take_copies(row, kept);
 		if (same_machine && row_replaces(row, kept))
 			*kept = *row;
 		else if (compare_by_machine(row, kept) != 0 &&

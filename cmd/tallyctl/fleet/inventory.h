@@ -2,8 +2,8 @@
  * tables into one list, the inventory.
  *
  * All requests go to one node, which relays them. So tallyctl need not reach the other members. */
-#ifndef TALLY_CMD_TALLYCTL_MIRROR_INVENTORY_H
-#define TALLY_CMD_TALLYCTL_MIRROR_INVENTORY_H
+#ifndef TALLY_CMD_TALLYCTL_FLEET_INVENTORY_H
+#define TALLY_CMD_TALLYCTL_FLEET_INVENTORY_H
 
 #include "cmd/tallyctl/ctl.h"
 #include "store/mirroring/fleet/fleet.h"
@@ -29,10 +29,10 @@ struct inventory {
 	unsigned members_count;
 	bool of_mirror;           /* The node that was asked is a mirror. */
 	struct overview overview; /* The members, or the mirror that was asked. */
-	/* Copies of the pages, which hold the bytes of the rows' watchers. */
+	/* The pages, duplicated here because the `copies` of the rows point into them. */
 	void **pages;
 	size_t pages_count;
-	/* If these are set, a watcher's revision is the last that changed its path (watchers.c). */
+	/* If these are set, a copy's revision is the last that changed its path (copy_walk.c). */
 	struct ctl *ctl;
 	json_t *changes;
 };

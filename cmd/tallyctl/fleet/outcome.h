@@ -3,11 +3,11 @@
  *
  * Without a data directory among the endpoints, the functions do nothing. A failure to write the
  * file gives one warning, and does not stop the caller. */
-#ifndef TALLY_CMD_TALLYCTL_MIRROR_OUTCOME_H
-#define TALLY_CMD_TALLYCTL_MIRROR_OUTCOME_H
+#ifndef TALLY_CMD_TALLYCTL_FLEET_OUTCOME_H
+#define TALLY_CMD_TALLYCTL_FLEET_OUTCOME_H
 
 #include "cmd/tallyctl/ctl.h"
-#include "store/mirroring/fleet/watcher.h"
+#include "store/mirroring/fleet/copy_report.h"
 
 #define OUTCOME_NAME_BYTES 32
 
@@ -20,14 +20,14 @@ struct outcome_file {
 	int directory;
 	int fd;
 	bool warned;
-	struct watcher written;
+	struct copy_report written;
 };
 
 /* Prepares the reports about the watched `key`. `copy_id` is borrowed, or NULL. */
 void outcome_begin(struct outcome_file *f, struct ctl *ctl, struct span key, const char *copy_id);
 /* Reports the outcome of all changes up to `revision`. Writes only if the file does not say so
  * already. A restore removes the file, so call this regularly while the node answers. */
-void outcome_report(struct outcome_file *f, uint64_t revision, enum watcher_outcome outcome,
+void outcome_report(struct outcome_file *f, uint64_t revision, enum copy_report_outcome outcome,
 		    const char *message);
 /* Reports a failure that came after `revision` had worked, so that nobody is advised to undo it. */
 void outcome_report_later_failure(struct outcome_file *f, uint64_t revision, const char *message);
@@ -40,7 +40,7 @@ void outcome_end(struct outcome_file *f, bool wanted);
  * until its service runs. */
 void outcome_register_copy(const char *data, const char *copy_id, const char *key);
 /* Reads the report of a copy as the node does. Returns false if there is none. */
-bool outcome_of_copy(const char *data, const char *copy_id, struct watcher *out);
+bool outcome_of_copy(const char *data, const char *copy_id, struct copy_report *out);
 void outcome_forget_copy(const char *data, const char *copy_id);
 
 #endif

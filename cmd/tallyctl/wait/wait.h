@@ -1,6 +1,6 @@
 /* wait.h: waits until a change is in effect everywhere, for publish, undo, rollback and edit. */
-#ifndef TALLY_CMD_TALLYCTL_MIRROR_WAIT_H
-#define TALLY_CMD_TALLYCTL_MIRROR_WAIT_H
+#ifndef TALLY_CMD_TALLYCTL_WAIT_WAIT_H
+#define TALLY_CMD_TALLYCTL_WAIT_WAIT_H
 
 #include "cmd/tallyctl/ctl.h"
 
@@ -19,6 +19,6 @@ struct awaited_change {
  * Names the machines that lack the change on stderr, and prints the outcome, or adds it to the JSON
  * object `result`. Returns CTL_INCOMPLETE if one of them rejects the change or takes too long, and
  * with --wait also if it is down or stopped. Otherwise returns CTL_DONE. */
-int mirror_wait(struct ctl *ctl, const struct awaited_change *p, json_t *result);
+int wait_for_change(struct ctl *ctl, const struct awaited_change *p, json_t *result);
 
 #endif

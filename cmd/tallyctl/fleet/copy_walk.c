@@ -1,6 +1,6 @@
-/* Shows the reports of watchers, which are the `on-change` commands and copies on all machines.
+/* Shows the reports of the copies on all machines, including `on-change` commands.
  * Mirrors are not trusted, so each text is escaped. */
-#include "cmd/tallyctl/mirror/watchers.h"
+#include "cmd/tallyctl/fleet/copy_walk.h"
 
 #include "base/escape.h"
 #include "cmd/tallyctl/paste.h"
@@ -13,9 +13,9 @@
 
 #define MACHINES_COLUMNS 60
 
-/* Returns the last revision up to `revision` that changed the watcher's path, or else `none`. */
-static uint64_t last_change(const struct inventory *c, const struct watcher *w, uint64_t revision,
-			    uint64_t none)
+/* Returns the last revision up to `revision` that changed the copy's path, or else `none`. */
+static uint64_t last_change(const struct inventory *c, const struct copy_report *w,
+			    uint64_t revision, uint64_t none)
 {
 	const struct rpc_request r = {
 		.type = REQUEST_LOG, .key = span_of_string(w->path), .rev = revision, .limit = 1};
@@ -34,20 +34,20 @@ static uint64_t last_change(const struct inventory *c, const struct watcher *w, 
 	return last ? last : none;
 }
 
-/* A watcher reports how far it has followed the cluster, which says little about its own path. And
+/* A copy reports how far it has followed the cluster, which says little about its own path. And
  * one that hangs still says "ok", although its path has changed since. */
-static void find_last_change(const struct inventory *c, struct watcher *w)
+static void find_last_change(const struct inventory *c, struct copy_report *w)
 {
-	if (w->outcome == WATCHER_OK && last_change(c, w, c->revision, 0) > w->revision)
-		w->outcome = WATCHER_WAITING;
+	if (w->outcome == COPY_REPORT_OK && last_change(c, w, c->revision, 0) > w->revision)
+		w->outcome = COPY_REPORT_WAITING;
 	w->revision = last_change(c, w, MIN(w->revision, c->revision), w->revision);
 }
 
-bool watchers_next(struct watcher_walk *at)
+bool copy_walk_next(struct copy_walk *at)
 {
 	const struct inventory *c = at->inventory;
 
-	while (!watcher_next(&at->rest, &at->watcher)) {
+	while (!copy_report_next(&at->rest, &at->copy)) {
 		const size_t i = at->next_machine++;
 		if (i >= c->overview.count + c->count)
 			return false;
@@ -56,59 +56,60 @@ bool watchers_next(struct watcher_walk *at)
 			const struct fleet_row *row = &c->rows[i - c->overview.count];
 			at->machine = row->sender.name;
 			at->silent = fleet_row_is_silent(row);
-			at->rest = reader_over(row->watchers.data, row->watchers.size);
+			at->rest = reader_over(row->copies.data, row->copies.size);
 		} else {
 			const struct overview_member *m = &c->overview.members[i];
 			at->machine = m->who.name;
 			at->silent = !overview_is_up(m);
-			at->rest = reader_over(m->report.watchers.bytes, m->report.watchers.size);
+			at->rest = reader_over(m->report.copies.bytes, m->report.copies.size);
 		}
 	}
-	find_last_change(c, &at->watcher);
+	find_last_change(c, &at->copy);
 	return true;
 }
 
-bool watchers_next_problem(struct watcher_walk *at)
+bool copy_walk_next_problem(struct copy_walk *at)
 {
-	while (watchers_next(at))
-		if (!at->silent && at->watcher.outcome >= WATCHER_DRIFT)
+	while (copy_walk_next(at))
+		if (!at->silent && at->copy.outcome >= COPY_REPORT_DRIFT)
 			return true;
 	return false;
 }
 
-bool watchers_is_notable(const struct watcher_walk *at)
+bool copy_walk_is_notable(const struct copy_walk *at)
 {
-	return at->watcher.outcome >= WATCHER_DRIFT || at->watcher.message[0];
+	return at->copy.outcome >= COPY_REPORT_DRIFT || at->copy.message[0];
 }
 
-const char *watchers_describe(struct watcher_walk *at)
+const char *copy_walk_describe(struct copy_walk *at)
 {
-	const struct watcher *w = &at->watcher;
-	/* A shutdown stops the watchers before the node, so their last advice would mislead. */
-	const bool is_obsolete = !watcher_is_running(w->outcome) || w->outcome < WATCHER_DRIFT;
+	const struct copy_report *w = &at->copy;
+	/* A shutdown stops the copies before the node, so their last advice would mislead. */
+	const bool is_obsolete =
+		!copy_report_is_running(w->outcome) || w->outcome < COPY_REPORT_DRIFT;
 	const char *message =
 		at->silent && is_obsolete ? "the machine does not answer" : w->message;
 
 	/* With this precision, a revision of 0 has no digits. */
 	snprintf(at->text, sizeof(at->text), "%.100s: %s: %s%s%.0" PRIu64 "%s%s", at->machine,
-		 w->path[0] ? w->path : "everything", watcher_outcome_name(w->outcome),
+		 w->path[0] ? w->path : "everything", copy_report_outcome_name(w->outcome),
 		 w->revision ? " at revision " : "", w->revision, message[0] ? ": " : "", message);
 	escape_message(at->text);
 	return at->text;
 }
 
-static json_t *watcher_json(struct watcher w)
+static json_t *copy_report_json(struct copy_report w)
 {
 	escape_message(w.path);
 	escape_message(w.message);
 	return json_pack("{s:s, s:o, s:s, s:o}", "path", w.path, "revision",
-			 ctl_json_u64(w.revision), "state", watcher_outcome_name(w.outcome),
+			 ctl_json_u64(w.revision), "state", copy_report_outcome_name(w.outcome),
 			 "message", ctl_json_string_or_null(w.message));
 }
 
-json_t *watchers_json(const struct watcher_walk *at)
+json_t *copy_walk_json(const struct copy_walk *at)
 {
-	json_t *object = watcher_json(at->watcher);
+	json_t *object = copy_report_json(at->copy);
 
 	json_object_set_new(object, "node", ctl_json_string_or_null(at->machine));
 	return object;
@@ -116,9 +117,9 @@ json_t *watchers_json(const struct watcher_walk *at)
 
 /* Compares the messages of two reports. Numbers don't count after a failure, because many programs
  * print the time and their process ID. */
-static bool same_message(const struct watcher *a, const struct watcher *b)
+static bool same_message(const struct copy_report *a, const struct copy_report *b)
 {
-	const char *skipped = a->outcome == WATCHER_FAILED ? "0123456789" : "";
+	const char *skipped = a->outcome == COPY_REPORT_FAILED ? "0123456789" : "";
 
 	for (const char *x = a->message, *y = b->message;; x++, y++) {
 		x += strspn(x, skipped);
@@ -130,13 +131,13 @@ static bool same_message(const struct watcher *a, const struct watcher *b)
 
 /* Writes the names of all machines that have the same report as `at`. Returns false instead if `at`
  * is not the first of them. */
-static bool merge_alike(const struct watcher_walk *at, char names[2 * MACHINES_COLUMNS])
+static bool merge_alike(const struct copy_walk *at, char names[2 * MACHINES_COLUMNS])
 {
-	const struct watcher *a = &at->watcher;
+	const struct copy_report *a = &at->copy;
 	int size = 0, unnamed = 0;
 
-	for (struct watcher_walk other = {.inventory = at->inventory}; watchers_next(&other);) {
-		const struct watcher *b = &other.watcher;
+	for (struct copy_walk other = {.inventory = at->inventory}; copy_walk_next(&other);) {
+		const struct copy_report *b = &other.copy;
 		const bool same = a->outcome == b->outcome && a->revision == b->revision &&
 				  same_message(a, b);
 		if (strcmp(a->path, b->path) != 0 || at->silent != other.silent ||
@@ -156,18 +157,18 @@ static bool merge_alike(const struct watcher_walk *at, char names[2 * MACHINES_C
 	return true;
 }
 
-/* Like watchers_next, but visits the paths in alphabetical order, each with all its watchers. */
-static bool next_by_path(struct watcher_walk *at)
+/* Like copy_walk_next, but visits the paths in alphabetical order, each with all its copies. */
+static bool next_by_path(struct copy_walk *at)
 {
-	const struct watcher_walk last = *at;
+	const struct copy_walk last = *at;
 	bool found = false;
 
-	while (last.machine && watchers_next(at))
-		if (strcmp(at->watcher.path, last.watcher.path) == 0)
+	while (last.machine && copy_walk_next(at))
+		if (strcmp(at->copy.path, last.copy.path) == 0)
 			return true;
-	for (struct watcher_walk next = {.inventory = at->inventory}; watchers_next(&next);)
-		if ((!last.machine || strcmp(next.watcher.path, last.watcher.path) > 0) &&
-		    (!found || strcmp(next.watcher.path, at->watcher.path) < 0)) {
+	for (struct copy_walk next = {.inventory = at->inventory}; copy_walk_next(&next);)
+		if ((!last.machine || strcmp(next.copy.path, last.copy.path) > 0) &&
+		    (!found || strcmp(next.copy.path, at->copy.path) < 0)) {
 			*at = next;
 			found = true;
 		}
@@ -175,8 +176,8 @@ static bool next_by_path(struct watcher_walk *at)
 }
 
 /* Prints one row per copy, and another for each problem. There can be a thousand mirrors, so only
- * WATCHERS_NAMED_MAX rows are theirs. Problems on the others are still listed below the table. */
-static void watchers_print_table(const struct inventory *c, bool verbose)
+ * COPIES_NAMED_MAX rows are theirs. Problems on the others are still listed below the table. */
+static void copies_print_table(const struct inventory *c, bool verbose)
 {
 	struct table t = table_begin(verbose ? "COPY MACHINE STATE >REVISION"
 					     : "COPY STATE >REVISION MACHINES");
@@ -184,15 +185,15 @@ static void watchers_print_table(const struct inventory *c, bool verbose)
 	unsigned on_mirrors = 0;
 
 	t.aligned = true;
-	if (verbose && watchers_next(&(struct watcher_walk){.inventory = c}))
+	if (verbose && copy_walk_next(&(struct copy_walk){.inventory = c}))
 		putchar('\n');
-	for (struct watcher_walk at = {.inventory = c};
-	     verbose ? watchers_next(&at) : next_by_path(&at);) {
-		const struct watcher *w = &at.watcher;
+	for (struct copy_walk at = {.inventory = c};
+	     verbose ? copy_walk_next(&at) : next_by_path(&at);) {
+		const struct copy_report *w = &at.copy;
 		const char *name = w->path[0] ? w->path : "/";
-		const bool merges = !verbose && (at.silent || w->outcome < WATCHER_DRIFT);
+		const bool merges = !verbose && (at.silent || w->outcome < COPY_REPORT_DRIFT);
 		if ((merges && !merge_alike(&at, names)) ||
-		    (at.is_mirror && ++on_mirrors > WATCHERS_NAMED_MAX))
+		    (at.is_mirror && ++on_mirrors > COPIES_NAMED_MAX))
 			continue;
 		table_name(&t, COLOUR_NONE, span_of_string(name));
 		if (verbose)
@@ -200,52 +201,53 @@ static void watchers_print_table(const struct inventory *c, bool verbose)
 		if (at.silent)
 			table_cell(&t, COLOUR_DIM, "unknown");
 		else
-			table_cell(&t, w->outcome >= WATCHER_DRIFT ? COLOUR_YELLOW : COLOUR_GREEN,
-				   "%s", watcher_outcome_name(w->outcome));
+			table_cell(&t,
+				   w->outcome >= COPY_REPORT_DRIFT ? COLOUR_YELLOW : COLOUR_GREEN,
+				   "%s", copy_report_outcome_name(w->outcome));
 		table_cell(&t, COLOUR_NONE, verbose || w->revision ? "%" PRIu64 : "-", w->revision);
 		if (!verbose)
 			table_cell(&t, COLOUR_NONE, "%s", merges ? names : at.machine);
 		table_row(&t);
 	}
 	table_end(&t);
-	if (on_mirrors > WATCHERS_NAMED_MAX)
-		printf("and %u more on mirrors\n", on_mirrors - WATCHERS_NAMED_MAX);
+	if (on_mirrors > COPIES_NAMED_MAX)
+		printf("and %u more on mirrors\n", on_mirrors - COPIES_NAMED_MAX);
 }
 
-void watchers_print(const struct inventory *c, const struct ctl_options *o)
+void copies_print(const struct inventory *c, const struct ctl_options *o)
 {
 	char names[2 * MACHINES_COLUMNS];
 	unsigned count = 0;
 
-	watchers_print_table(c, o->verbose);
-	for (struct watcher_walk at = {.inventory = c}; watchers_next(&at);) {
-		struct watcher_walk all = at;
-		if (at.silent || !watchers_is_notable(&at) ||
-		    (!o->verbose && !merge_alike(&at, names)) || ++count > WATCHERS_NAMED_MAX)
+	copies_print_table(c, o->verbose);
+	for (struct copy_walk at = {.inventory = c}; copy_walk_next(&at);) {
+		struct copy_walk all = at;
+		if (at.silent || !copy_walk_is_notable(&at) ||
+		    (!o->verbose && !merge_alike(&at, names)) || ++count > COPIES_NAMED_MAX)
 			continue;
 		all.machine = o->verbose ? at.machine : names;
 		printf("%s%s%s%s\n", count > 1 || !o->verbose ? "" : "\n",
-		       colour_code(COLOUR_YELLOW), watchers_describe(&all),
+		       colour_code(COLOUR_YELLOW), copy_walk_describe(&all),
 		       colour_code(COLOUR_NONE));
 	}
-	if (count > WATCHERS_NAMED_MAX)
-		printf("and %u more: see `tallyctl %s%s`\n", count - WATCHERS_NAMED_MAX,
+	if (count > COPIES_NAMED_MAX)
+		printf("and %u more: see `tallyctl %s%s`\n", count - COPIES_NAMED_MAX,
 		       c->count > 0 ? "mirror list" : "status --json", paste_node());
 }
 
-void watchers_set(json_t *object, const struct inventory *c, struct span watchers)
+void copies_add_json(json_t *object, const struct inventory *c, struct span copies)
 {
-	struct watcher w;
+	struct copy_report w;
 	json_t *list = json_array();
 
-	for (struct reader r = reader_over(watchers.data, watchers.size); watcher_next(&r, &w);) {
+	for (struct reader r = reader_over(copies.data, copies.size); copy_report_next(&r, &w);) {
 		find_last_change(c, &w);
-		json_array_append_new(list, watcher_json(w));
+		json_array_append_new(list, copy_report_json(w));
 	}
 	json_object_set_new(object, "copies", list);
 }
 
-bool watchers_lack_report(const struct overview *v)
+bool overview_lacks_report(const struct overview *v)
 {
 	for (const struct overview_member *m = v->members; m < v->members + v->count; m++)
 		if (overview_is_up(m) && !m->report.version[0])

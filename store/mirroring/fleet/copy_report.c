@@ -1,15 +1,13 @@
-/* Encodes the status of watchers, which are running `tallyctl on-change` processes. A `text` is a
- * varint length followed by that many bytes.
- *
- *   watcher  u8 outcome, varint revision, text path, text message
+/* Encodes the reports of copies. A `text` is a varint length followed by that many bytes.
+ *   report   u8 outcome, varint revision, text path, text message
  *   path     the key; optionally a zero byte, u8 kind, varint good revision, u8 refinement
- *   file     u32 CRC-32C of the rest, a watcher, zeros up to WATCHER_FILE_BYTES
+ *   file     u32 CRC-32C of the rest, a report, zeros up to COPY_REPORT_FILE_BYTES
  *
  * The outcome is an index into plain_outcomes, because 0.8.0 rejects other numbers. It ignores the
  * refinement, which is 1 to turn "drift" into "differs", or "stopped" into "missing".
  *
- * In a valid watcher, the outcome is known, the revision is below 2^63, and the texts fit. */
-#include "store/mirroring/fleet/watcher.h"
+ * In a valid report, the outcome is known, the revision is below 2^63, and the texts fit. */
+#include "store/mirroring/fleet/copy_report.h"
 
 #include "base/assertion.h"
 #include "base/crc32c.h"
@@ -21,11 +19,11 @@
 #define OVERFLOW_BYTES 64u
 #define PLAIN_OUTCOMES 6u
 
-static const enum watcher_outcome plain_outcomes[PLAIN_OUTCOMES] = {
-	WATCHER_OK,      WATCHER_WAITING,  WATCHER_DRIFT,
-	WATCHER_STOPPED, WATCHER_CONFLICT, WATCHER_FAILED};
+static const enum copy_report_outcome plain_outcomes[PLAIN_OUTCOMES] = {
+	COPY_REPORT_OK,      COPY_REPORT_WAITING,  COPY_REPORT_DRIFT,
+	COPY_REPORT_STOPPED, COPY_REPORT_CONFLICT, COPY_REPORT_FAILED};
 
-const char *watcher_outcome_name(enum watcher_outcome outcome)
+const char *copy_report_outcome_name(enum copy_report_outcome outcome)
 {
 	static const char *const names[] = {"ok",      "waiting", "drift",    "differs",
 					    "stopped", "missing", "conflict", "failed"};
@@ -54,7 +52,7 @@ static struct reader text_decode(struct reader *r, char *out, size_t capacity)
 	return reader_over(out + used, text.size > used ? text.size - used : 0);
 }
 
-size_t watcher_message_size(const char *message, size_t max)
+size_t copy_report_message_size(const char *message, size_t max)
 {
 	const size_t size = strnlen(message, max);
 	const char *command = memmem(message, size, " tallyctl ", strlen(" tallyctl "));
@@ -64,26 +62,26 @@ size_t watcher_message_size(const char *message, size_t max)
 	return message[size] && command ? (size_t)(command - message) : size;
 }
 
-static void watcher_encode(struct writer *out, const struct watcher *w, size_t message_max)
+static void copy_report_encode(struct writer *out, const struct copy_report *w, size_t message_max)
 {
 	struct writer path = {0};
 	uint8_t number = PLAIN_OUTCOMES - 1;
 
 	writer_raw(&path, w->path, strlen(w->path) + 1);
 	writer_u8(&path, (uint8_t)w->kind);
-	writer_varint(&path, w->outcome == WATCHER_FAILED ? w->good_revision : 0);
+	writer_varint(&path, w->outcome == COPY_REPORT_FAILED ? w->good_revision : 0);
 	while (plain_outcomes[number] > w->outcome)
 		number--;
 	writer_u8(&path, plain_outcomes[number] != w->outcome);
-	const bool extended = w->kind != WATCHER_KIND_UNKNOWN && path.size < sizeof(w->path);
+	const bool extended = w->kind != COPY_KIND_UNKNOWN && path.size < sizeof(w->path);
 	writer_u8(out, number);
 	writer_varint(out, w->revision);
 	text_encode(out, (const char *)path.data, extended ? path.size : strlen(w->path));
-	text_encode(out, w->message, watcher_message_size(w->message, message_max));
+	text_encode(out, w->message, copy_report_message_size(w->message, message_max));
 	writer_free(&path);
 }
 
-bool watcher_next(struct reader *r, struct watcher *out)
+bool copy_report_next(struct reader *r, struct copy_report *out)
 {
 	const uint8_t number = reader_u8(r);
 
@@ -93,24 +91,25 @@ bool watcher_next(struct reader *r, struct watcher *out)
 	out->good_revision = reader_varint(&more);
 	out->outcome = plain_outcomes[number < PLAIN_OUTCOMES ? number : 0];
 	if (reader_u8(&more) == 1 &&
-	    (out->outcome == WATCHER_DRIFT || out->outcome == WATCHER_STOPPED))
-		out->outcome = out->outcome == WATCHER_DRIFT ? WATCHER_DIFFERS : WATCHER_MISSING;
+	    (out->outcome == COPY_REPORT_DRIFT || out->outcome == COPY_REPORT_STOPPED))
+		out->outcome = out->outcome == COPY_REPORT_DRIFT ? COPY_REPORT_DIFFERS
+								 : COPY_REPORT_MISSING;
 	text_decode(r, out->message, sizeof(out->message));
 	return !r->failed && number < PLAIN_OUTCOMES && out->revision <= INT64_MAX;
 }
 
 static int compare_worst_first(const void *x, const void *y)
 {
-	const struct watcher *a = x, *b = y;
+	const struct copy_report *a = x, *b = y;
 
 	return a->outcome != b->outcome ? (int)b->outcome - (int)a->outcome
 					: strcmp(a->path, b->path);
 }
 
-void watchers_encode(struct watcher *list, size_t count, struct watchers *out)
+void copy_reports_encode(struct copy_report *list, size_t count, struct copy_reports *out)
 {
-	static const struct watcher overflow = {
-		.outcome = WATCHER_STOPPED,
+	static const struct copy_report overflow = {
+		.outcome = COPY_REPORT_STOPPED,
 		.message = "too many on-change commands to list them all"};
 	struct writer w = {0};
 	size_t fitting = 0;
@@ -119,57 +118,57 @@ void watchers_encode(struct watcher *list, size_t count, struct watchers *out)
 	if (count == 0)
 		return;
 	qsort(list, count, sizeof(*list), compare_worst_first);
-	for (size_t message_max = WATCHER_MESSAGE_MAX;; message_max /= 2) {
+	for (size_t message_max = COPY_REPORT_MESSAGE_MAX;; message_max /= 2) {
 		writer_clear(&w);
 		for (size_t i = 0; i < count; i++) {
-			watcher_encode(&w, &list[i], message_max);
-			if (w.size + OVERFLOW_BYTES <= WATCHERS_BYTES_MAX)
+			copy_report_encode(&w, &list[i], message_max);
+			if (w.size + OVERFLOW_BYTES <= COPY_REPORTS_BYTES_MAX)
 				fitting = w.size;
 		}
-		if (w.size <= WATCHERS_BYTES_MAX || message_max == 0)
+		if (w.size <= COPY_REPORTS_BYTES_MAX || message_max == 0)
 			break;
 	}
-	if (w.size > WATCHERS_BYTES_MAX) {
+	if (w.size > COPY_REPORTS_BYTES_MAX) {
 		w.size = fitting;
-		watcher_encode(&w, &overflow, WATCHER_MESSAGE_MAX);
+		copy_report_encode(&w, &overflow, COPY_REPORT_MESSAGE_MAX);
 	}
-	ASSERT(w.size <= WATCHERS_BYTES_MAX);
+	ASSERT(w.size <= COPY_REPORTS_BYTES_MAX);
 	out->size = (uint16_t)w.size;
 	memcpy(out->bytes, w.data, w.size);
 	writer_free(&w);
 }
 
-unsigned watchers_count_problems(struct span watchers)
+unsigned copy_reports_count_problems(struct span copies)
 {
-	struct watcher w;
+	struct copy_report w;
 	unsigned count = 0;
 
-	for (struct reader r = reader_over(watchers.data, watchers.size); watcher_next(&r, &w);)
-		count += w.outcome >= WATCHER_DRIFT;
+	for (struct reader r = reader_over(copies.data, copies.size); copy_report_next(&r, &w);)
+		count += w.outcome >= COPY_REPORT_DRIFT;
 	return count;
 }
 
 static uint32_t file_crc(const uint8_t *bytes)
 {
-	return crc32c(0, bytes + CRC_BYTES, WATCHER_FILE_BYTES - CRC_BYTES);
+	return crc32c(0, bytes + CRC_BYTES, COPY_REPORT_FILE_BYTES - CRC_BYTES);
 }
 
-void watcher_file_encode(const struct watcher *w, uint8_t out[WATCHER_FILE_BYTES])
+void copy_report_file_encode(const struct copy_report *w, uint8_t out[COPY_REPORT_FILE_BYTES])
 {
 	struct writer file = {0};
 
 	writer_u32(&file, 0); /* The checksum is filled in below. */
-	watcher_encode(&file, w, WATCHER_MESSAGE_MAX);
-	while (file.size < WATCHER_FILE_BYTES)
+	copy_report_encode(&file, w, COPY_REPORT_MESSAGE_MAX);
+	while (file.size < COPY_REPORT_FILE_BYTES)
 		writer_u8(&file, 0);
 	writer_patch_u32(&file, 0, file_crc(file.data));
-	memcpy(out, file.data, WATCHER_FILE_BYTES);
+	memcpy(out, file.data, COPY_REPORT_FILE_BYTES);
 	writer_free(&file);
 }
 
-bool watcher_file_decode(const uint8_t bytes[WATCHER_FILE_BYTES], struct watcher *out)
+bool copy_report_file_decode(const uint8_t bytes[COPY_REPORT_FILE_BYTES], struct copy_report *out)
 {
-	struct reader r = reader_over(bytes, WATCHER_FILE_BYTES);
+	struct reader r = reader_over(bytes, COPY_REPORT_FILE_BYTES);
 
-	return reader_u32(&r) == file_crc(bytes) && watcher_next(&r, out);
+	return reader_u32(&r) == file_crc(bytes) && copy_report_next(&r, out);
 }

@@ -5,11 +5,11 @@
  * The name of an `on-change` is a hash of the key, and the lowest number whose file is not locked.
  * So a restarted process takes its old file over. A copy has one name only. The file has a fixed
  * size and is written in place, so a full disk can be reported. */
-#include "cmd/tallyctl/mirror/outcome.h"
+#include "cmd/tallyctl/fleet/outcome.h"
 
 #include "base/crc32c.h"
 #include "store/datadir.h"
-#include "store/serve/api/watcher_thread.h"
+#include "store/serve/api/copy_report_thread.h"
 #include "store/wire/rpc/address.h"
 
 #include <errno.h>
@@ -23,14 +23,16 @@
 
 static const char *name_of_copy(const char *id, char out[OUTCOME_NAME_BYTES])
 {
-	snprintf(out, OUTCOME_NAME_BYTES, WATCHER_COPY_PREFIX "%08x", crc32c(0, id, strlen(id)));
+	snprintf(out, OUTCOME_NAME_BYTES, COPY_REPORT_ADOPTED_PREFIX "%08x",
+		 crc32c(0, id, strlen(id)));
 	return out;
 }
 
 static bool outcome_prepare(struct outcome_file *f, struct span key, const char *copy_id)
 {
 	*f = (struct outcome_file){.copy_id = copy_id,
-				   .written.kind = copy_id ? WATCHER_COPY : WATCHER_ON_CHANGE};
+				   .written.kind =
+					   copy_id ? COPY_KIND_ADOPTED : COPY_KIND_ON_CHANGE};
 	if (key.size >= sizeof(f->written.path))
 		return false;
 	span_copy(f->written.path, key);
@@ -57,7 +59,7 @@ static int open_directory(const char *data, bool create)
 {
 	char path[DATADIR_PATH_BYTES];
 
-	datadir_path(data, DATADIR_WATCHERS, path);
+	datadir_path(data, DATADIR_COPY_REPORTS, path);
 	if (create && mkdir(path, 0700) != 0 && errno != EEXIST)
 		return -1;
 	return open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
@@ -80,7 +82,7 @@ static bool outcome_open(struct outcome_file *f)
 
 	if (stat(f->data, &data) != 0 || (f->directory = open_directory(f->data, true)) < 0)
 		return false;
-	for (unsigned i = 0; i < (f->copy_id ? 1 : WATCHERS_MAX); i++) {
+	for (unsigned i = 0; i < (f->copy_id ? 1 : COPY_REPORTS_MAX); i++) {
 		if (f->copy_id)
 			name_of_copy(f->copy_id, f->name);
 		else
@@ -108,17 +110,17 @@ static bool outcome_file_still_linked(const struct outcome_file *f)
 	char path[DATADIR_PATH_BYTES];
 	struct stat named, held;
 
-	snprintf(path, sizeof(path), "%s/" DATADIR_WATCHERS "/%s", f->data, f->name);
+	snprintf(path, sizeof(path), "%s/" DATADIR_COPY_REPORTS "/%s", f->data, f->name);
 	return f->is_open && lstat(path, &named) == 0 && fstat(f->fd, &held) == 0 &&
 	       named.st_dev == held.st_dev && named.st_ino == held.st_ino;
 }
 
-void outcome_report(struct outcome_file *f, uint64_t revision, enum watcher_outcome outcome,
+void outcome_report(struct outcome_file *f, uint64_t revision, enum copy_report_outcome outcome,
 		    const char *message)
 {
-	const size_t size = watcher_message_size(message, WATCHER_MESSAGE_MAX);
-	struct watcher *w = &f->written;
-	uint8_t bytes[WATCHER_FILE_BYTES];
+	const size_t size = copy_report_message_size(message, COPY_REPORT_MESSAGE_MAX);
+	struct copy_report *w = &f->written;
+	uint8_t bytes[COPY_REPORT_FILE_BYTES];
 
 	if (!f->data)
 		return;
@@ -129,13 +131,14 @@ void outcome_report(struct outcome_file *f, uint64_t revision, enum watcher_outc
 		return;
 	w->revision = revision;
 	w->outcome = outcome;
-	w->good_revision = outcome == WATCHER_OK ? revision : w->good_revision;
+	w->good_revision = outcome == COPY_REPORT_OK ? revision : w->good_revision;
 	snprintf(w->message, sizeof(w->message), "%.*s", (int)size, message);
-	watcher_file_encode(w, bytes);
+	copy_report_file_encode(w, bytes);
 	const bool failed = !(f->is_open || outcome_open(f)) ||
 			    pwrite(f->fd, bytes, sizeof(bytes), 0) != (ssize_t)sizeof(bytes);
 	if (failed && !f->warned)
-		ctl_message("warning: cannot report to the cluster: %s/" DATADIR_WATCHERS ": %s",
+		ctl_message("warning: cannot report to the cluster: %s/" DATADIR_COPY_REPORTS
+			    ": %s",
 			    f->data, strerror(errno));
 	f->warned = failed;
 }
@@ -143,7 +146,7 @@ void outcome_report(struct outcome_file *f, uint64_t revision, enum watcher_outc
 void outcome_report_later_failure(struct outcome_file *f, uint64_t revision, const char *message)
 {
 	f->written.good_revision = revision;
-	outcome_report(f, revision, WATCHER_FAILED, message);
+	outcome_report(f, revision, COPY_REPORT_FAILED, message);
 }
 
 void outcome_end(struct outcome_file *f, bool wanted)
@@ -153,21 +156,21 @@ void outcome_end(struct outcome_file *f, bool wanted)
 	outcome_close(f);
 }
 
-/* Reads a report, whose outcome is WATCHER_STOPPED if no process has the file locked. With
+/* Reads a report, whose outcome is COPY_REPORT_STOPPED if no process has the file locked. With
  * `removes`, the file is then removed. Returns false if there is no valid file. */
-static bool outcome_read(const char *data, const char *name, bool removes, struct watcher *out)
+static bool outcome_read(const char *data, const char *name, bool removes, struct copy_report *out)
 {
 	const int directory = open_directory(data, false);
 	struct flock lock = {.l_type = F_RDLCK};
-	uint8_t bytes[WATCHER_FILE_BYTES];
+	uint8_t bytes[COPY_REPORT_FILE_BYTES];
 
 	if (directory < 0)
 		return false;
 	const int fd = openat(directory, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
 	const bool valid = fd >= 0 && read(fd, bytes, sizeof(bytes)) == (ssize_t)sizeof(bytes) &&
-			   watcher_file_decode(bytes, out);
+			   copy_report_file_decode(bytes, out);
 	if (valid && fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type == F_UNLCK)
-		*out = (struct watcher){.outcome = WATCHER_STOPPED};
+		*out = (struct copy_report){.outcome = COPY_REPORT_STOPPED};
 	if (removes)
 		unlinkat(directory, name, 0);
 	if (fd >= 0)
@@ -176,7 +179,7 @@ static bool outcome_read(const char *data, const char *name, bool removes, struc
 	return valid;
 }
 
-bool outcome_of_copy(const char *data, const char *copy_id, struct watcher *out)
+bool outcome_of_copy(const char *data, const char *copy_id, struct copy_report *out)
 {
 	char name[OUTCOME_NAME_BYTES];
 
@@ -187,13 +190,13 @@ void outcome_register_copy(const char *data, const char *copy_id, const char *ke
 {
 	struct outcome_file f;
 
-	if (data[0] != '/' || outcome_of_copy(data, copy_id, &(struct watcher){0}) ||
+	if (data[0] != '/' || outcome_of_copy(data, copy_id, &(struct copy_report){0}) ||
 	    !outcome_prepare(&f, span_of_string(key), copy_id))
 		return;
 	f.data = data;
 	/* If the service has just locked the file, its own report is as good. */
 	if (outcome_open(&f))
-		outcome_report(&f, 0, WATCHER_WAITING, "");
+		outcome_report(&f, 0, COPY_REPORT_WAITING, "");
 	outcome_close(&f);
 }
 
@@ -201,5 +204,5 @@ void outcome_forget_copy(const char *data, const char *copy_id)
 {
 	char name[OUTCOME_NAME_BYTES];
 
-	outcome_read(data, name_of_copy(copy_id, name), true, &(struct watcher){0});
+	outcome_read(data, name_of_copy(copy_id, name), true, &(struct copy_report){0});
 }

@@ -1,13 +1,13 @@
 /* Polls the members after a commit, until each mirror has the revision or has gone silent, and the
- * watchers (`on-change` commands and copies) have handled it. With --wait, the wait is "strict":
+ * copies (including `on-change` commands) have handled it. With --wait, the wait is "strict":
  * it gives absent machines a moment to appear, and fails if they don't. */
-#include "cmd/tallyctl/mirror/wait.h"
+#include "cmd/tallyctl/wait/wait.h"
 
 #include "base/clock.h"
 #include "base/escape.h"
-#include "cmd/tallyctl/mirror/wait_watchers.h"
 #include "cmd/tallyctl/progress.h"
 #include "cmd/tallyctl/table.h"
+#include "cmd/tallyctl/wait/copy_wait.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -17,9 +17,9 @@
 /* Without --timeout, the wait ends after this long without progress. Within this time, a mirror
  * that has just died counts as silent, and is no longer waited for. */
 #define STALL_NS (30 * NS_PER_S)
-/* The same while a watcher is at work. Its command may take this long by default (--max-time). */
+/* The same while a copy is at work. Its command may take this long by default (--max-time). */
 #define STALL_AT_WORK_NS (300 * NS_PER_S + STALL_NS)
-/* Unless its node was asked, the first report of a new watcher takes up to this long to arrive. */
+/* Unless its node was asked, the first report of a new copy takes up to this long to arrive. */
 #define WAIT_MIN_NS NS_PER_S
 /* The pause between two rounds of questions grows with the wait, which limits their rate. */
 #define PAUSE_SHARE 8
@@ -29,7 +29,7 @@
 
 /* Adds the mirrors that lack the revision and can still get it to `awaited`, as keys. Each member
  * that is up must have answered, since its mirrors may lack the revision. */
-static void wait_list(const struct watcher_wait *w, const struct inventory *c, json_t *awaited)
+static void wait_list(const struct copy_wait *w, const struct inventory *c, json_t *awaited)
 {
 	for (unsigned i = 0; i < c->members_count; i++)
 		if (c->members[i].up && !c->members[i].answered)
@@ -139,13 +139,12 @@ static void print_summary(const struct awaited_change *p, json_t *loaded, size_t
 }
 
 /* Prints the outcome, and returns the exit status. */
-static int wait_print(struct watcher_wait *w, const struct inventory *c, bool is_over,
-		      json_t *result)
+static int wait_print(struct copy_wait *w, const struct inventory *c, bool is_over, json_t *result)
 {
 	const struct ctl_options *o = w->ctl->options;
 	const uint64_t revision = w->published->revision;
 	json_t *loaded = json_object();
-	const bool handled = watcher_wait_print(w, c, loaded, result);
+	const bool handled = copy_wait_print(w, c, loaded, result);
 	json_t *mirrors = wait_name_mirrors(c, revision);
 	const size_t reached =
 		(size_t)json_integer_value(json_object_get(mirrors, "current_count"));
@@ -164,7 +163,7 @@ static int wait_print(struct watcher_wait *w, const struct inventory *c, bool is
 }
 
 /* Returns when the wait gives up. With --confirm, half of the time is left for the user. */
-static int64_t wait_deadline_ns(const struct watcher_wait *w, int64_t start_ns, int64_t progress_ns)
+static int64_t wait_deadline_ns(const struct copy_wait *w, int64_t start_ns, int64_t progress_ns)
 {
 	const struct ctl_options *o = w->ctl->options;
 	const int64_t limit_ns =
@@ -178,7 +177,7 @@ static int64_t wait_deadline_ns(const struct watcher_wait *w, int64_t start_ns, 
 
 /* Takes inventories until nobody is awaited, and then sets *is_over. Returns false if the last one
  * has failed. Progress means that fewer machines are awaited than ever before. */
-static bool wait_poll(struct watcher_wait *w, struct client_call *call, struct inventory *c,
+static bool wait_poll(struct copy_wait *w, struct client_call *call, struct inventory *c,
 		      bool *is_over)
 {
 	const bool strict = w->ctl->options->wait;
@@ -188,7 +187,7 @@ static bool wait_poll(struct watcher_wait *w, struct client_call *call, struct i
 
 	inventory_fetch(w->ctl, call, c);
 	for (;;) {
-		watcher_wait_ask(w, c, call->endpoint);
+		copy_wait_ask(w, c, call->endpoint);
 		const int64_t began_ns = clock_mono_ns();
 		w->awaits_absent = strict && began_ns - start_ns < FLEET_SILENT_NS;
 		inventory_done(c);
@@ -196,7 +195,7 @@ static bool wait_poll(struct watcher_wait *w, struct client_call *call, struct i
 		json_t *awaited = json_object();
 		if (taken) {
 			wait_list(w, c, awaited);
-			watcher_wait_list(w, c, awaited);
+			copy_wait_list(w, c, awaited);
 		}
 		const size_t count = taken ? json_object_size(awaited) : SIZE_MAX;
 		wait_show(awaited);
@@ -207,7 +206,7 @@ static bool wait_poll(struct watcher_wait *w, struct client_call *call, struct i
 		const int64_t left_ns = wait_deadline_ns(w, start_ns, progress_ns) - now_ns;
 		*is_over = count == 0;
 		if ((*is_over && (!strict || began_ns - start_ns >= WAIT_MIN_NS ||
-				  watcher_wait_knows_all(w, c))) ||
+				  copy_wait_knows_all(w, c))) ||
 		    left_ns <= 0 || ctl_interrupted() ||
 		    (!taken && call->response.error == -EBADMSG))
 			return taken;
@@ -218,9 +217,9 @@ static bool wait_poll(struct watcher_wait *w, struct client_call *call, struct i
 	}
 }
 
-int mirror_wait(struct ctl *ctl, const struct awaited_change *p, json_t *result)
+int wait_for_change(struct ctl *ctl, const struct awaited_change *p, json_t *result)
 {
-	struct watcher_wait w = {ctl, p, .needed = json_object(), .answers = json_object()};
+	struct copy_wait w = {ctl, p, .needed = json_object(), .answers = json_object()};
 	struct client_call call = {.endpoint = p->endpoint};
 	struct inventory c = {0};
 	bool is_over = false;

@@ -1,8 +1,8 @@
-/* Reads DATA/watchers, where each running `tallyctl on-change` (a watcher) keeps a status file, and
- * passes the results to the node's table (store/mirroring/fleet). A watcher locks its file, so a
+/* Reads DATA/watchers, where each copy (an adopted path or an `on-change`) keeps a status file, and
+ * passes the results to the node's table (store/mirroring/fleet). A copy locks its file, so a
  * file without a lock belongs to a process that has died. A member also reports each copy that it
  * should follow according to its definition, but that has no file. */
-#include "store/serve/api/watcher_thread.h"
+#include "store/serve/api/copy_report_thread.h"
 
 #include "base/alloc.h"
 #include "base/clock.h"
@@ -26,14 +26,14 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* The poll finds watchers that have died, and all changes if inotify is unavailable. */
+/* The poll finds copies that have died, and all changes if inotify is unavailable. */
 #define PAUSE_MS 250
 /* This many inotify events in a row cause a reading. Each full pause allows one more. */
 #define BURST_MAX 8
 /* A read can overlap a write, and then fails the checksum. */
 #define READS_MAX 3
 
-struct watcher_thread {
+struct copy_report_thread {
 	struct store *store;
 	char directory[DATADIR_PATH_BYTES];
 	pthread_t thread;
@@ -43,24 +43,25 @@ struct watcher_thread {
 };
 
 /* Reads one status file, or returns false. Retries, because a concurrent write can break the
- * checksum. A dead watcher is reported as stopped, with advice for the operator. */
-static bool read_watcher(const struct watcher_thread *t, DIR *directory, const char *name,
-			 struct watcher *out)
+ * checksum. A dead copy is reported as stopped, with advice for the operator. */
+static bool read_report(const struct copy_report_thread *t, DIR *directory, const char *name,
+			struct copy_report *out)
 {
 	const int fd =
 		openat(dirfd(directory), name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
 	struct flock lock = {.l_type = F_RDLCK};
-	uint8_t bytes[WATCHER_FILE_BYTES];
+	uint8_t bytes[COPY_REPORT_FILE_BYTES];
 	bool valid = false;
 
 	if (fd < 0)
 		return false;
 	for (int i = 0; i < READS_MAX && !valid; i++)
 		valid = pread(fd, bytes, sizeof(bytes), 0) == (ssize_t)sizeof(bytes) &&
-			watcher_file_decode(bytes, out);
+			copy_report_file_decode(bytes, out);
 	if (valid && fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type == F_UNLCK) {
-		out->outcome = WATCHER_STOPPED;
-		if (strncmp(name, WATCHER_COPY_PREFIX, strlen(WATCHER_COPY_PREFIX)) == 0)
+		out->outcome = COPY_REPORT_STOPPED;
+		if (strncmp(name, COPY_REPORT_ADOPTED_PREFIX, strlen(COPY_REPORT_ADOPTED_PREFIX)) ==
+		    0)
 			snprintf(out->message, sizeof(out->message),
 				 "its service is not running; adopt its path again to start it, or "
 				 "unadopt the copy");
@@ -74,11 +75,11 @@ static bool read_watcher(const struct watcher_thread *t, DIR *directory, const c
 
 struct reports {
 	struct store *store;
-	struct watcher *list;
+	struct copy_report *list;
 	size_t count, capacity;
 };
 
-static void reports_add(struct reports *all, const struct watcher *w)
+static void reports_add(struct reports *all, const struct copy_report *w)
 {
 	ARRAY_RESERVE(all->list, all->capacity, all->count + 1);
 	all->list[all->count++] = *w;
@@ -89,7 +90,7 @@ static void reports_add(struct reports *all, const struct watcher *w)
 static int report_if_missing(void *ctx, const struct record *r)
 {
 	struct reports *all = ctx;
-	struct watcher w = {.outcome = WATCHER_MISSING, .kind = WATCHER_COPY};
+	struct copy_report w = {.outcome = COPY_REPORT_MISSING, .kind = COPY_KIND_ADOPTED};
 	char *text = definition_read(store_mvcc(all->store), r), path[PATH_MAX] = "";
 	struct span own;
 	bool missing =
@@ -97,8 +98,8 @@ static int report_if_missing(void *ctx, const struct record *r)
 		definition_value(definition_common_lines(text), "name", w.path, sizeof(w.path));
 
 	for (size_t i = 0; missing && i < all->count; i++)
-		missing =
-			all->list[i].kind == WATCHER_ON_CHANGE || strcmp(all->list[i].path, w.path);
+		missing = all->list[i].kind == COPY_KIND_ON_CHANGE ||
+			  strcmp(all->list[i].path, w.path);
 	if (missing && !definition_value(own, "path", path, sizeof(path)))
 		definition_value(definition_common_lines(text), "path", path, sizeof(path));
 	snprintf(w.message, sizeof(w.message),
@@ -108,35 +109,35 @@ static int report_if_missing(void *ctx, const struct record *r)
 	if (missing)
 		reports_add(all, &w);
 	free(text);
-	return all->count >= WATCHERS_MAX;
+	return all->count >= COPY_REPORTS_MAX;
 }
 
-/* Encodes the status of all watchers into *out. Returns false if the directory can't be opened. */
-static bool read_watchers(const struct watcher_thread *t, struct watchers *out)
+/* Encodes the status of all copies into *out. Returns false if the directory can't be opened. */
+static bool read_reports(const struct copy_report_thread *t, struct copy_reports *out)
 {
 	DIR *dir = opendir(t->directory);
 	struct reports all = {.store = t->store};
-	struct watcher w;
+	struct copy_report w;
 
 	if (!dir && errno != ENOENT)
 		return false;
-	for (const struct dirent *e; dir && all.count < WATCHERS_MAX && (e = readdir(dir));)
-		if (e->d_name[0] != '.' && read_watcher(t, dir, e->d_name, &w))
+	for (const struct dirent *e; dir && all.count < COPY_REPORTS_MAX && (e = readdir(dir));)
+		if (e->d_name[0] != '.' && read_report(t, dir, e->d_name, &w))
 			reports_add(&all, &w);
 	if (!store_mirror(t->store) && store_readable(t->store) == 0)
 		tree_each(store_mvcc(t->store), span_of_string(DEFINITIONS_DIR), (struct span){0},
 			  MVCC_NEWEST, report_if_missing, &all);
-	watchers_encode(all.list, all.count, out);
+	copy_reports_encode(all.list, all.count, out);
 	free(all.list);
 	return dir && closedir(dir) == 0;
 }
 
 /* Waits for a reason to read the directory again. Returns false if the thread must end. */
-static bool watcher_thread_wait(struct watcher_thread *t)
+static bool copy_report_thread_wait(struct copy_report_thread *t)
 {
 	enum { STOP, QUESTION, CHANGE, COUNT };
 	struct pollfd fds[] = {{.fd = t->stop_fd, .events = POLLIN},
-			       {.fd = store_watchers_fd(t->store), .events = POLLIN},
+			       {.fd = store_copy_reports_fd(t->store), .events = POLLIN},
 			       {.fd = t->burst < BURST_MAX ? t->inotify_fd : -1, .events = POLLIN}};
 	char events[4096];
 
@@ -151,12 +152,12 @@ static bool watcher_thread_wait(struct watcher_thread *t)
 
 /* Runs until stopped. It also reads the time of the last backup, and on a mirror starts reporting
  * upstream once there is something to say. */
-static void *watcher_thread_run(void *ctx)
+static void *copy_report_thread_run(void *ctx)
 {
-	struct watcher_thread *t = ctx;
+	struct copy_report_thread *t = ctx;
 	struct fleet *fleet = store_fleet(t->store);
 	struct fleet_reporter *reporter = NULL;
-	struct watchers own = {0};
+	struct copy_reports own = {0};
 	char stamp[DATADIR_PATH_BYTES];
 	struct stat file;
 
@@ -166,7 +167,7 @@ static void *watcher_thread_run(void *ctx)
 			store_set_backup_time(t->store, (uint64_t)file.st_mtime);
 		const int64_t began_ns = clock_mono_ns();
 		const uint32_t before = fleet_cursor_of(&own);
-		const bool used = read_watchers(t, &own);
+		const bool used = read_reports(t, &own);
 		const bool changed = fleet_cursor_of(&own) != before;
 		if (used && t->inotify_fd < 0)
 			t->inotify_fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
@@ -175,29 +176,30 @@ static void *watcher_thread_run(void *ctx)
 		/* `publish --wait` dates a mirror's list by its newest entry, so the others must
 		 * not be older. */
 		if (changed && store_mirror(t->store))
-			read_watchers(t, &own);
-		store_set_watchers(t->store, &own, began_ns);
+			read_reports(t, &own);
+		store_set_copy_reports(t->store, &own, began_ns);
 		if (changed && reporter)
 			reporter_wake(reporter);
 		if (!reporter && store_mirror(t->store) && (used || !fleet_is_empty(fleet)))
 			reporter = reporter_start(store_mirror(t->store), fleet);
-	} while (watcher_thread_wait(t));
+	} while (copy_report_thread_wait(t));
 	if (t->inotify_fd >= 0)
 		close(t->inotify_fd);
 	reporter_stop(reporter);
 	return NULL;
 }
 
-int watcher_thread_start(struct store *s, const char *data, struct watcher_thread **out)
+int copy_report_thread_start(struct store *s, const char *data, struct copy_report_thread **out)
 {
-	struct watcher_thread *t = xcalloc(1, sizeof(*t));
+	struct copy_report_thread *t = xcalloc(1, sizeof(*t));
 
 	t->store = s;
 	t->inotify_fd = -1;
-	datadir_path(data, DATADIR_WATCHERS, t->directory);
+	datadir_path(data, DATADIR_COPY_REPORTS, t->directory);
 	t->stop_fd = eventfd(0, EFD_CLOEXEC);
-	const int rc = t->stop_fd < 0 ? -errno
-				      : thread_start(&t->thread, "watchers", watcher_thread_run, t);
+	const int rc = t->stop_fd < 0
+			       ? -errno
+			       : thread_start(&t->thread, "watchers", copy_report_thread_run, t);
 	if (rc == 0) {
 		*out = t;
 		return 0;
@@ -208,7 +210,7 @@ int watcher_thread_start(struct store *s, const char *data, struct watcher_threa
 	return rc;
 }
 
-void watcher_thread_stop(struct watcher_thread *t)
+void copy_report_thread_stop(struct copy_report_thread *t)
 {
 	if (!t)
 		return;

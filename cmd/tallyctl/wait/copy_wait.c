@@ -1,10 +1,10 @@
-/* Decides after a commit whether the watchers (`on-change` commands and copies) have handled
+/* Decides after a commit whether the copies (including `on-change` commands) have handled
  * a change. If the publish changed nothing, they must have handled the last change of its path, so
  * that publishing a broken file a second time fails too. */
-#include "cmd/tallyctl/mirror/wait_watchers.h"
+#include "cmd/tallyctl/wait/copy_wait.h"
 
-#include "cmd/tallyctl/mirror/fresh_reports.h"
-#include "cmd/tallyctl/mirror/watchers.h"
+#include "cmd/tallyctl/fleet/copy_walk.h"
+#include "cmd/tallyctl/fleet/fresh_reports.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -27,7 +27,7 @@ static bool covers(struct span path, struct span key)
 
 /* Returns false only if the history shows that the published revision did not touch `path`. An
  * error counts as a change, and so does a response that makes no progress. */
-static bool may_have_changed(const struct watcher_wait *w, struct span path)
+static bool may_have_changed(const struct copy_wait *w, struct span path)
 {
 	const uint64_t revision = w->published->revision;
 	struct rpc_request r = {.type = REQUEST_WATCH,
@@ -57,7 +57,7 @@ static bool may_have_changed(const struct watcher_wait *w, struct span path)
 }
 
 /* Returns the revision of the last change of `path`, or 0 if the history has none. */
-static uint64_t last_change(const struct watcher_wait *w, struct span path)
+static uint64_t last_change(const struct copy_wait *w, struct span path)
 {
 	uint8_t query[20] = {0}; /* No offset, earliest time or earliest revision. */
 	struct rpc_request r = {.type = REQUEST_LOG,
@@ -75,9 +75,9 @@ static uint64_t last_change(const struct watcher_wait *w, struct span path)
 	return revision;
 }
 
-/* Returns the revision that a watcher of `watched` must report, or NOT_CONCERNED if the publish
+/* Returns the revision that a copy of `watched` must report, or NOT_CONCERNED if the publish
  * does not affect it. The result is cached, because it can take requests to the node. */
-static json_int_t needed_revision(struct watcher_wait *w, const char *watched)
+static json_int_t needed_revision(struct copy_wait *w, const char *watched)
 {
 	const struct awaited_change *p = w->published;
 	const struct span path = span_of_string(watched);
@@ -97,30 +97,30 @@ static json_int_t needed_revision(struct watcher_wait *w, const char *watched)
 	return needed;
 }
 
-/* A watcher is LATE if it may still report, LOST if it is not running or its machine is silent, and
+/* A copy is LATE if it may still report, LOST if it is not running or its machine is silent, and
  * REFUSED if it has reported a conflict or a failure. */
-static enum verdict classify_watcher(struct watcher_wait *w, const struct watcher_walk *at)
+static enum verdict classify_copy(struct copy_wait *w, const struct copy_walk *at)
 {
-	const struct watcher *x = &at->watcher;
+	const struct copy_report *x = &at->copy;
 	const json_int_t needed = needed_revision(w, x->path);
 
 	if (needed == NOT_CONCERNED)
 		return IGNORED;
-	if (!watcher_is_running(x->outcome))
+	if (!copy_report_is_running(x->outcome))
 		return LOST;
-	if (x->outcome == WATCHER_WAITING || x->revision < (uint64_t)needed)
+	if (x->outcome == COPY_REPORT_WAITING || x->revision < (uint64_t)needed)
 		return at->silent ? LOST : LATE;
-	return x->outcome >= WATCHER_CONFLICT ? REFUSED : HANDLED;
+	return x->outcome >= COPY_REPORT_CONFLICT ? REFUSED : HANDLED;
 }
 
-void watcher_wait_ask(struct watcher_wait *w, const struct inventory *c, int endpoint)
+void copy_wait_ask(struct copy_wait *w, const struct inventory *c, int endpoint)
 {
 	const struct overview *v = &c->overview;
 	bool late[STORE_MEMBERS_MAX + 1] = {0};
 	int64_t answers[STORE_MEMBERS_MAX + 1];
 
-	for (struct watcher_walk at = {.inventory = c}; watchers_next(&at) && !at.is_mirror;)
-		late[at.next_machine - 1] |= classify_watcher(w, &at) == LATE;
+	for (struct copy_walk at = {.inventory = c}; copy_walk_next(&at) && !at.is_mirror;)
+		late[at.next_machine - 1] |= classify_copy(w, &at) == LATE;
 	fresh_reports_ask(w->ctl, endpoint, v, late, answers);
 	json_object_clear(w->answers);
 	for (unsigned i = 0; i < v->count; i++)
@@ -130,7 +130,7 @@ void watcher_wait_ask(struct watcher_wait *w, const struct inventory *c, int end
 }
 
 /* Returns true if a member that is up has not answered, or if its fresh report was lost. */
-static bool owes_report(const struct watcher_wait *w, const struct overview *v,
+static bool owes_report(const struct copy_wait *w, const struct overview *v,
 			const struct overview_member *m)
 {
 	const json_t *answer = json_object_get(w->answers, m->who.name);
@@ -138,46 +138,46 @@ static bool owes_report(const struct watcher_wait *w, const struct overview *v,
 
 	if (!answer)
 		return overview_is_up(m);
-	return m != overview_self(v) && cursor != fleet_cursor_of(&m->report.watchers);
+	return m != overview_self(v) && cursor != fleet_cursor_of(&m->report.copies);
 }
 
 /* A mirror can't be asked. But a report that names the new revision was made after the publish. */
-static bool mirror_is_fresh(const struct awaited_change *p, struct span watchers)
+static bool mirror_is_fresh(const struct awaited_change *p, struct span copies)
 {
-	struct watcher x;
+	struct copy_report x;
 
-	for (struct reader r = reader_over(watchers.data, watchers.size); watcher_next(&r, &x);)
-		if (x.revision == p->revision && watcher_is_running(x.outcome))
-			return p->changed && x.kind != WATCHER_KIND_UNKNOWN;
+	for (struct reader r = reader_over(copies.data, copies.size); copy_report_next(&r, &x);)
+		if (x.revision == p->revision && copy_report_is_running(x.outcome))
+			return p->changed && x.kind != COPY_KIND_UNKNOWN;
 	return false;
 }
 
-bool watcher_wait_knows_all(struct watcher_wait *w, const struct inventory *c)
+bool copy_wait_knows_all(struct copy_wait *w, const struct inventory *c)
 {
 	for (unsigned i = 0; i < c->overview.count; i++)
 		if (!json_object_get(w->answers, c->overview.members[i].who.name))
 			return false;
 	for (size_t i = 0; i < c->count; i++)
-		if (!mirror_is_fresh(w->published, c->rows[i].watchers))
+		if (!mirror_is_fresh(w->published, c->rows[i].copies))
 			return false;
-	for (struct watcher_walk at = {.inventory = c}; watchers_next(&at);)
-		if (classify_watcher(w, &at) == LOST)
+	for (struct copy_walk at = {.inventory = c}; copy_walk_next(&at);)
+		if (classify_copy(w, &at) == LOST)
 			return false;
 	return true;
 }
 
-void watcher_wait_list(struct watcher_wait *w, const struct inventory *c, json_t *awaited)
+void copy_wait_list(struct copy_wait *w, const struct inventory *c, json_t *awaited)
 {
 	w->is_at_work = false;
-	for (struct watcher_walk at = {.inventory = c}; watchers_next(&at);) {
-		if (classify_watcher(w, &at) != LATE)
+	for (struct copy_walk at = {.inventory = c}; copy_walk_next(&at);) {
+		if (classify_copy(w, &at) != LATE)
 			continue;
 		json_object_set_new_nocheck(awaited, at.machine, json_null());
-		w->is_at_work |= at.watcher.outcome == WATCHER_WAITING;
+		w->is_at_work |= at.copy.outcome == COPY_REPORT_WAITING;
 	}
 	for (unsigned i = 0; i < c->overview.count; i++) {
 		const struct overview_member *m = &c->overview.members[i];
-		/* Without a version, the member has not reported yet, and may have watchers. */
+		/* Without a version, the member has not reported yet, and may have copies. */
 		if (owes_report(w, &c->overview, m) ||
 		    (!m->report.version[0] && (overview_is_up(m) || w->awaits_absent)))
 			json_object_set_new_nocheck(awaited, m->who.name, json_null());
@@ -185,8 +185,8 @@ void watcher_wait_list(struct watcher_wait *w, const struct inventory *c, json_t
 }
 
 /* Names the members whose first or fresh report has not arrived, and returns true if there are any.
- * They may have watchers. */
-static bool name_unknown_members(const struct watcher_wait *w, const struct overview *v)
+ * They may have copies. */
+static bool name_unknown_members(const struct copy_wait *w, const struct overview *v)
 {
 	bool found = false;
 
@@ -199,36 +199,35 @@ static bool name_unknown_members(const struct watcher_wait *w, const struct over
 	return found;
 }
 
-bool watcher_wait_print(struct watcher_wait *w, const struct inventory *c, json_t *loaded,
-			json_t *result)
+bool copy_wait_print(struct copy_wait *w, const struct inventory *c, json_t *loaded, json_t *result)
 {
 	json_t *others = json_array();
 	const bool strict = w->ctl->options->wait;
 	size_t handled = 0;
 	bool fails = name_unknown_members(w, &c->overview) && strict;
 
-	for (struct watcher_walk at = {.inventory = c}; watchers_next(&at);) {
-		const enum verdict verdict = classify_watcher(w, &at);
-		const bool differs = at.watcher.outcome == WATCHER_DIFFERS;
+	for (struct copy_walk at = {.inventory = c}; copy_walk_next(&at);) {
+		const enum verdict verdict = classify_copy(w, &at);
+		const bool differs = at.copy.outcome == COPY_REPORT_DIFFERS;
 		if (verdict == IGNORED)
 			continue;
-		if (verdict != HANDLED || watchers_is_notable(&at))
+		if (verdict != HANDLED || copy_walk_is_notable(&at))
 			ctl_message("%s%s",
 				    at.silent         ? "silent: "
 				    : verdict == LATE ? "late: "
 						      : "",
-				    watchers_describe(&at));
+				    copy_walk_describe(&at));
 		handled += verdict == HANDLED;
 		if (verdict == HANDLED)
 			json_object_set_new_nocheck(loaded, at.machine, json_null());
 		if (verdict != HANDLED || differs)
-			json_array_append_new(others, watchers_json(&at));
+			json_array_append_new(others, copy_walk_json(&at));
 		fails |= verdict == LATE || verdict == REFUSED ||
 			 (strict && (verdict == LOST || differs));
 	}
 	size_t count = handled;
-	for (struct watcher_walk at = {.inventory = c}; watchers_next(&at);)
-		if (classify_watcher(w, &at) > HANDLED) {
+	for (struct copy_walk at = {.inventory = c}; copy_walk_next(&at);)
+		if (classify_copy(w, &at) > HANDLED) {
 			json_object_del(loaded, at.machine);
 			count++;
 		}

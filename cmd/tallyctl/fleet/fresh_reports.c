@@ -1,5 +1,5 @@
 /* Asks the members for fresh reports, for `publish --wait`, `status` and `doctor`. */
-#include "cmd/tallyctl/mirror/fresh_reports.h"
+#include "cmd/tallyctl/fleet/fresh_reports.h"
 
 #include "base/clock.h"
 #include "store/mirroring/fleet/relay.h"
@@ -19,8 +19,8 @@ void fresh_reports_ask(struct ctl *ctl, int endpoint, const struct overview *v, 
 		const struct rpc_request r = {
 			.type = REQUEST_FLEET,
 			.member_id = m == overview_self(v) ? RELAY_SELF : m->id,
-			.cursor = holds[i] ? fleet_cursor_of(&m->report.watchers)
-					   : FLEET_CURSOR_FRESH};
+			.cursor =
+				holds[i] ? fleet_cursor_of(&m->report.copies) : FLEET_CURSOR_FRESH};
 		calls[i] = (struct client_call){.endpoint = endpoint, .no_failover = true};
 		asked[i] = overview_is_up(m) && client_submit(ctl->client, &calls[i], &r) == 0;
 	}
@@ -34,14 +34,14 @@ void fresh_reports_ask(struct ctl *ctl, int endpoint, const struct overview *v, 
 	}
 }
 
-/* A watcher that has just started reports that it waits at revision 0, whatever its problems. */
-static bool has_starting_watcher(const struct overview_member *m)
+/* A copy that has just started reports that it waits at revision 0, whatever its problems. */
+static bool has_starting_copy(const struct overview_member *m)
 {
-	const struct watchers *all = &m->report.watchers;
-	struct watcher w;
+	const struct copy_reports *all = &m->report.copies;
+	struct copy_report w;
 
-	for (struct reader r = reader_over(all->bytes, all->size); watcher_next(&r, &w);)
-		if (w.outcome == WATCHER_WAITING && w.revision == 0)
+	for (struct reader r = reader_over(all->bytes, all->size); copy_report_next(&r, &w);)
+		if (w.outcome == COPY_REPORT_WAITING && w.revision == 0)
 			return true;
 	return false;
 }
@@ -52,7 +52,7 @@ static bool is_unsettled(const struct overview *v, const int64_t answers[])
 	for (unsigned i = 0; i < v->count; i++) {
 		const struct overview_member *m = &v->members[i];
 		if (overview_is_up(m) &&
-		    (answers[i] == FRESH_UNANSWERED || (v->leader && has_starting_watcher(m))))
+		    (answers[i] == FRESH_UNANSWERED || (v->leader && has_starting_copy(m))))
 			return true;
 	}
 	return false;

@@ -1,5 +1,5 @@
 /* Tests how tallyctl describes the report of a copy. */
-#include "cmd/tallyctl/mirror/watchers.h"
+#include "cmd/tallyctl/fleet/copy_walk.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -7,17 +7,17 @@
 
 static void advice_to_start_a_copy_is_not_given_for_a_machine_that_is_down(void **state)
 {
-	struct watcher_walk at = {
+	struct copy_walk at = {
 		.machine = "n2",
-		.watcher = {.path = "app", .outcome = WATCHER_STOPPED, .message = "start it"}};
+		.copy = {.path = "app", .outcome = COPY_REPORT_STOPPED, .message = "start it"}};
 
 	(void)state;
-	assert_string_equal(watchers_describe(&at), "n2: app: stopped: start it");
+	assert_string_equal(copy_walk_describe(&at), "n2: app: stopped: start it");
 	at.silent = true;
-	assert_string_equal(watchers_describe(&at),
+	assert_string_equal(copy_walk_describe(&at),
 			    "n2: app: stopped: the machine does not answer");
-	at.watcher = (struct watcher){.path = "app", .outcome = WATCHER_OK, .revision = 5};
-	assert_string_equal(watchers_describe(&at),
+	at.copy = (struct copy_report){.path = "app", .outcome = COPY_REPORT_OK, .revision = 5};
+	assert_string_equal(copy_walk_describe(&at),
 			    "n2: app: ok at revision 5: the machine does not answer");
 }
 
