@@ -55,7 +55,8 @@ static struct diff_text text_split(struct span text)
 		at += size;
 	}
 	t.changed = xcalloc((size_t)t.count + 1, sizeof(bool));
-	memset(t.changed, true, (size_t)t.count);
+	for (int i = 0; i < t.count; i++)
+		t.changed[i] = true;
 	return t;
 }
 

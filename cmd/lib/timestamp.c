@@ -142,15 +142,15 @@ bool timestamp_parse(const char *text, int64_t now_ns, int64_t *out_ns)
 	return true;
 }
 
-void timestamp_format(int64_t time_ns, bool local, char out[TIMESTAMP_BYTES])
+void timestamp_format(int64_t time_ns, enum timestamp_zone zone, char out[TIMESTAMP_BYTES])
 {
 	const time_t seconds = time_ns / SECOND_NS;
 	struct tm tm = {0};
 
-	(local ? localtime_r : gmtime_r)(&seconds, &tm);
-	const size_t zone = strftime(out, TIMESTAMP_BYTES, "%Y-%m-%dT%H:%M:%SZ", &tm) - 1;
+	(zone == TIMESTAMP_LOCAL ? localtime_r : gmtime_r)(&seconds, &tm);
+	const size_t z_offset = strftime(out, TIMESTAMP_BYTES, "%Y-%m-%dT%H:%M:%SZ", &tm) - 1;
 	const int minutes = abs((int)tm.tm_gmtoff) / 60;
 	if (minutes != 0)
-		snprintf(out + zone, TIMESTAMP_BYTES - zone, "%c%02d:%02d",
+		snprintf(out + z_offset, TIMESTAMP_BYTES - z_offset, "%c%02d:%02d",
 			 tm.tm_gmtoff < 0 ? '-' : '+', minutes / 60, minutes % 60);
 }

@@ -7,6 +7,8 @@
 
 #define TIMESTAMP_BYTES 40
 
+enum timestamp_zone { TIMESTAMP_UTC, TIMESTAMP_LOCAL };
+
 /*
  * Parses a time of systemd.time(7) or `date -Is` into nanoseconds since 1970. Returns false for any
  * other text, and for a time that does not exist. A time without a zone is local.
@@ -17,6 +19,6 @@
  */
 bool timestamp_parse(const char *text, int64_t now_ns, int64_t *out_ns);
 /* Writes whole seconds as in RFC 3339. The text names its zone, so it means the same anywhere. */
-void timestamp_format(int64_t time_ns, bool local, char out[TIMESTAMP_BYTES]);
+void timestamp_format(int64_t time_ns, enum timestamp_zone zone, char out[TIMESTAMP_BYTES]);
 
 #endif

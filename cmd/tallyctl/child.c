@@ -29,7 +29,7 @@ static int child_spawn(char *const argv[], int output, int errors, pid_t *pid)
 	signal(SIGCHLD, SIG_DFL);
 	/* A publish in the child must not wait for this process, which is waiting for the child. */
 	if (!getenv("TALLYCTL_NO_WAIT"))
-		setenv("TALLYCTL_NO_WAIT", "1", true);
+		setenv("TALLYCTL_NO_WAIT", "1", 1);
 	posix_spawn_file_actions_init(&files);
 	posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
 	if (output != STDOUT_FILENO)
@@ -74,13 +74,13 @@ static int child_wait(pid_t pid, struct tee *output, int64_t limit_ns, int64_t g
 	return WIFSIGNALED(status) ? BY_SIGNAL + WTERMSIG(status) : WEXITSTATUS(status);
 }
 
-int child_run(char *const argv[], bool to_stderr, int64_t limit_ns, int64_t grace_ns)
+int child_run(const struct ctl_options *o, char *const argv[], int64_t limit_ns)
 {
 	pid_t pid;
 
-	tee_open(&last_run, to_stderr ? STDERR_FILENO : STDOUT_FILENO);
+	tee_open(&last_run, o->json ? STDERR_FILENO : STDOUT_FILENO);
 	int rc = child_spawn(argv, last_run.child[0], last_run.child[1], &pid);
-	int status = rc < 0 ? 0 : child_wait(pid, &last_run, limit_ns, grace_ns);
+	int status = rc < 0 ? 0 : child_wait(pid, &last_run, limit_ns, o->timeout_ns);
 	tee_close(&last_run);
 	if (rc < 0) {
 		ctl_message("%s: %s", argv[0], strerror(-rc));

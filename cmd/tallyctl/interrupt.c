@@ -41,9 +41,14 @@ int ctl_interrupted(void)
 	return deferred ? 0 : interrupted;
 }
 
-void ctl_defer_interrupts(bool defers)
+void ctl_defer_interrupts(void)
 {
-	deferred = defers;
+	deferred = true;
+}
+
+void ctl_resume_interrupts(void)
+{
+	deferred = false;
 }
 
 int ctl_call_interruptible(struct ctl *ctl, struct client_call *call, const struct rpc_request *r)

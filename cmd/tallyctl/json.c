@@ -143,15 +143,30 @@ void ctl_json_print_line(json_t *value)
 	putchar('\n');
 }
 
+static void print_result(json_t *changed, const char *format, va_list fields)
+{
+	json_t *result = json_pack("{s:o}", "changed", changed);
+
+	json_object_update_new(result, json_vpack_ex(NULL, 0, format, fields));
+	ctl_json_print_line(result);
+}
+
 void ctl_json_result(bool changed, const char *format, ...)
 {
-	json_t *result = json_pack("{s:b}", "changed", changed);
 	va_list fields;
 
 	va_start(fields, format);
-	json_object_update_new(result, json_vpack_ex(NULL, 0, format, fields));
+	print_result(json_boolean(changed), format, fields);
 	va_end(fields);
-	ctl_json_print_line(result);
+}
+
+void ctl_json_changed(const char *format, ...)
+{
+	va_list fields;
+
+	va_start(fields, format);
+	print_result(json_true(), format, fields);
+	va_end(fields);
 }
 
 void ctl_json_list_begin(json_t *head, const char *name)

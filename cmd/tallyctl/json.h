@@ -37,6 +37,8 @@ void ctl_json_print_line(json_t *value);
  * json_pack(format, ...). A command must pass the same fields whatever its options are, with null
  * for an unknown value. */
 void ctl_json_result(bool changed, const char *format, ...);
+/* Does the same for a command whose success always means a change. */
+void ctl_json_changed(const char *format, ...);
 
 /* These functions print a JSON array of any length item by item, with one item on each line. If
  * `head` is not NULL, the array is the field `name` of an object, after the fields of `head`.

@@ -124,8 +124,11 @@ static int connect_and_run(struct ctl_options *o, const struct ctl_command *e)
 			  .args = o->args + 1,
 			  .args_count = o->args_count - 1,
 			  .location = &location};
-	int status =
-		ctl_locate(o, e->path, e->arguments_max, e->reads_history, copy_locate, &location);
+	const struct ctl_path_rules rules = {.mark = e->path,
+					     .arguments_max = e->arguments_max,
+					     .only_reads = e->reads_history,
+					     .find_copy = copy_locate};
+	int status = ctl_locate(o, &rules, &location);
 
 	if (status != CTL_DONE)
 		return status;

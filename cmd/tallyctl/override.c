@@ -14,8 +14,11 @@
 #define EXECUTE_BITS 0111u
 #define WORD_BYTES 256
 
-static int resolve_user_or_group(const char *name, bool is_group, uint32_t *out, struct error *why)
+enum id_kind { ID_USER, ID_GROUP };
+
+static int resolve_id(const char *name, enum id_kind id_kind, uint32_t *out, struct error *why)
 {
+	const bool is_group = id_kind == ID_GROUP;
 	const char *kind = is_group ? "group" : "user";
 	uint64_t id;
 
@@ -46,8 +49,8 @@ int override_add_owner(struct override *o, const char *text, struct error *why)
 				  "malformed value \"%.60s\": write USER, USER:GROUP or :GROUP",
 				  text);
 	snprintf(user, sizeof(user), "%.*s", (int)size, text);
-	if ((*user && resolve_user_or_group(user, false, &next.uid, why) < 0) ||
-	    (*group && resolve_user_or_group(group, true, &next.gid, why) < 0))
+	if ((*user && resolve_id(user, ID_USER, &next.uid, why) < 0) ||
+	    (*group && resolve_id(group, ID_GROUP, &next.gid, why) < 0))
 		return -EINVAL;
 	next.has_uid |= *user != '\0';
 	next.has_gid |= *group != '\0';

@@ -47,9 +47,9 @@ static bool pager_spawn(char *command, int input)
 	posix_spawn_file_actions_t actions;
 
 	/* Unless LESS is set: quit on short output or ^C, show colours, do not clear the screen. */
-	setenv("LESS", "FRXK", false);
+	setenv("LESS", "FRXK", 0);
 	/* A user who may run tallyctl through sudo must not get a root shell from the pager. */
-	setenv("LESSSECURE", "1", true);
+	setenv("LESSSECURE", "1", 1);
 	posix_spawn_file_actions_init(&actions);
 	posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO);
 	/* The working directory may be in a mount that does not answer. */

@@ -41,7 +41,8 @@ int revision_arg_resolve(struct ctl *ctl, const char *text, uint64_t *revision)
 	 * second is allowed for rounding. */
 	if (w.time_ns > clock_wall_ns() + NS_PER_S) {
 		char now[TIMESTAMP_BYTES];
-		timestamp_format(clock_wall_ns(), w.informal, now);
+		timestamp_format(clock_wall_ns(), w.informal ? TIMESTAMP_LOCAL : TIMESTAMP_UTC,
+				 now);
 		return ctl_refuse("%s is in the future: it is now %s", text, now);
 	}
 	int status = ctl_call(ctl, &call,

@@ -62,6 +62,11 @@ static void terminal_print(struct span text, void (*escape)(struct writer *, str
 	writer_free(&escaped);
 }
 
+void terminal_format_time(int64_t time_ns, char out[TIMESTAMP_BYTES])
+{
+	timestamp_format(time_ns, terminal_output() ? TIMESTAMP_LOCAL : TIMESTAMP_UTC, out);
+}
+
 void terminal_print_name(struct span name)
 {
 	terminal_print(name, escape_name);
@@ -96,9 +101,9 @@ static void table_create_columns(struct table *t)
 	alloc_check(t->columns);
 	scols_table_set_termforce(t->columns, SCOLS_TERMFORCE_NEVER);
 	scols_table_set_column_separator(t->columns, "  ");
-	scols_table_enable_noencoding(t->columns, true);
-	scols_table_enable_noheadings(t->columns, true);
-	scols_table_enable_minout(t->columns, true);
+	scols_table_enable_noencoding(t->columns, 1);
+	scols_table_enable_noheadings(t->columns, 1);
+	scols_table_enable_minout(t->columns, 1);
 	scols_table_enable_colors(t->columns, *colour_code(COLOUR_NONE) != '\0');
 	for (const char *at = t->heading; *at; at += strspn(at, " ")) {
 		bool right = *at == '>';

@@ -7,6 +7,7 @@
 #define TALLY_CMD_TALLYCTL_TABLE_H
 
 #include "base/codec.h"
+#include "cmd/lib/timestamp.h"
 
 #include <stdbool.h>
 
@@ -27,6 +28,9 @@ bool terminal_capable(int fd);
 /* Returns the escape sequence that starts a colour; COLOUR_NONE resets it. Returns "" if stdout is
  * not a capable terminal, or NO_COLOR is set and not empty. */
 const char *colour_code(enum colour colour);
+
+/* Formats a time in the local zone for a terminal, and in UTC for a pipe or a file. */
+void terminal_format_time(int64_t time_ns, char out[TIMESTAMP_BYTES]);
 
 /* These functions print untrusted names and file content. A terminal gets the bytes escaped
  * (base/escape.h). A pipe or a file gets the exact bytes. */

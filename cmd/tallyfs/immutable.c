@@ -3,13 +3,23 @@
 #include <linux/fs.h>
 #include <sys/ioctl.h>
 
-bool immutable_set(int fd, bool immutable)
+/* `wanted` is FS_IMMUTABLE_FL or 0. */
+static bool immutable_change(int fd, int wanted)
 {
 	int flags = 0;
 
-	if (ioctl(fd, FS_IOC_GETFLAGS, &flags) != 0 ||
-	    ((flags & FS_IMMUTABLE_FL) != 0) == immutable)
+	if (ioctl(fd, FS_IOC_GETFLAGS, &flags) != 0 || (flags & FS_IMMUTABLE_FL) == wanted)
 		return false;
 	flags ^= FS_IMMUTABLE_FL;
 	return ioctl(fd, FS_IOC_SETFLAGS, &flags) == 0;
+}
+
+bool immutable_set(int fd)
+{
+	return immutable_change(fd, FS_IMMUTABLE_FL);
+}
+
+bool immutable_clear(int fd)
+{
+	return immutable_change(fd, 0);
 }

@@ -7,8 +7,9 @@
 
 #include <stdbool.h>
 
-/* Sets or clears the immutable attribute of an open directory, and returns true if the attribute
- * has changed. Only root can do so, and only on file systems that have the attribute. */
-bool immutable_set(int fd, bool immutable);
+/* These set and clear the immutable attribute of an open directory, and return true if it has
+ * changed. Only root can do so, and only on file systems that have the attribute. */
+bool immutable_set(int fd);
+bool immutable_clear(int fd);
 
 #endif

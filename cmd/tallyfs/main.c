@@ -348,13 +348,13 @@ static int replace_mount(struct daemon *d, const struct fs_config *config)
 	if (!d->dead_mount)
 		d->below_fd =
 			d->kept ? -1 : open(d->mountpoint, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	bool protected = d->dead_mount && immutable_set(d->below_fd, true);
+	bool protected = d->dead_mount && immutable_set(d->below_fd);
 	int error = clear_dead_mount(d, &d->why);
 
 	if (!error)
 		error = fs_mount(d->store, config, &d->fs, &d->why);
 	if (protected)
-		immutable_set(d->below_fd, false);
+		immutable_clear(d->below_fd);
 	return error;
 }
 

@@ -22,7 +22,7 @@ static void print_new_addresses(const struct ctl *ctl, const struct store_config
 			printf("%s %s\n", m->name, m->address);
 	}
 	if (members)
-		ctl_json_result(true, "{s:o}", "members", members);
+		ctl_json_changed("{s:o}", "members", members);
 }
 
 int ctl_renumber(struct ctl *ctl)

@@ -10,9 +10,9 @@
 void ctl_print_restored(const struct ctl *ctl, const struct restored *r)
 {
 	if (ctl->options->json)
-		ctl_json_result(true, "{s:o, s:o, s:o}", "cluster_id", ctl_json_hex(r->cluster_id),
-				"revision", ctl_json_u64(r->revision), "keys",
-				ctl_json_u64(r->keys));
+		ctl_json_changed("{s:o, s:o, s:o}", "cluster_id", ctl_json_hex(r->cluster_id),
+				 "revision", ctl_json_u64(r->revision), "keys",
+				 ctl_json_u64(r->keys));
 	else
 		printf("cluster_id: %016" PRIx64 "\nrevision: %" PRIu64 "\nkeys: %" PRIu64 "\n",
 		       r->cluster_id, r->revision, r->keys);

@@ -29,21 +29,22 @@ struct snapshot_summary {
 	uint64_t keys;
 	uint64_t size;
 	uint64_t hash; /* The hash of all applied changes, as `tallyctl status --hash` prints it. */
+	bool saved;    /* True if this command has written the file. */
 };
 
 static struct snapshot_summary summarize(struct backup_file *file, struct dump_count *count)
 {
-	return (struct snapshot_summary){backup_file_manifest(file)->revision,
-					 dump_count_keys(count), backup_file_progress(file)->bytes,
-					 backup_file_manifest(file)->hash};
+	return (struct snapshot_summary){.revision = backup_file_manifest(file)->revision,
+					 .keys = dump_count_keys(count),
+					 .size = backup_file_progress(file)->bytes,
+					 .hash = backup_file_manifest(file)->hash};
 }
 
-static void print_snapshot_summary(const struct ctl *ctl, const struct snapshot_summary *d,
-				   bool saved)
+static void print_snapshot_summary(const struct ctl *ctl, const struct snapshot_summary *d)
 {
 	progress_finish();
 	if (ctl->options->json)
-		ctl_json_result(saved, "{s:o, s:o, s:o, s:o, s:s}", "revision",
+		ctl_json_result(d->saved, "{s:o, s:o, s:o, s:o, s:s}", "revision",
 				ctl_json_u64(d->revision), "keys", ctl_json_u64(d->keys), "size",
 				ctl_json_u64(d->size), "hash", ctl_json_hex(d->hash), "checksum",
 				"ok");
@@ -53,10 +54,15 @@ static void print_snapshot_summary(const struct ctl *ctl, const struct snapshot_
 		       d->revision, d->keys, d->size, d->hash);
 }
 
+enum download_kind {
+	DOWNLOAD_SNAPSHOT,
+	DOWNLOAD_BACKUP /* The file also gets the key and the mount options. */
+};
+
 /* A snapshot download in progress. All pages must come from the node that took the snapshot. */
 struct download {
 	struct ctl *ctl;
-	bool backup; /* True if the file also gets the key and the options. */
+	enum download_kind kind;
 	struct client_call call;
 	struct rpc_request request;
 	struct backup_file *file;
@@ -68,7 +74,8 @@ struct download {
 
 static int download_failed(struct download *f)
 {
-	return ctl_refuse("%s: %s", f->backup ? "backup" : "snapshot save", f->why.text);
+	return ctl_refuse("%s: %s", f->kind == DOWNLOAD_BACKUP ? "backup" : "snapshot save",
+			  f->why.text);
 }
 
 /* Sends the current request, and repeats it while the node is erasing history that the snapshot
@@ -114,7 +121,7 @@ static int download_begin(struct download *f, const char *path)
 		return status;
 	const struct response *r = &f->call.response;
 	struct writer settings = {0};
-	if (f->backup)
+	if (f->kind == DOWNLOAD_BACKUP)
 		status = backup_collect(f->ctl, &f->call, &settings);
 	if (!status &&
 	    backup_file_create(path, r->text, span_of_writer(&settings), &f->file, &f->why))
@@ -194,14 +201,14 @@ static int check_destination(const struct ctl *ctl, const char *path, const char
 		"standard output is a terminal: pipe it into a command, or give a file name");
 }
 
-/* Downloads a snapshot into `path`. With `backup`, adds the key and the mount options. */
-static int snapshot_save_command(struct ctl *ctl, const char *path, bool backup)
+static int snapshot_save_command(struct ctl *ctl, const char *path, enum download_kind kind)
 {
-	int status = check_destination(ctl, path, backup ? "the cluster's key" : STORE_SECRETS);
+	int status = check_destination(
+		ctl, path, kind == DOWNLOAD_BACKUP ? "the cluster's key" : STORE_SECRETS);
 	if (status != CTL_DONE)
 		return status;
 	struct download f = {.ctl = ctl,
-			     .backup = backup,
+			     .kind = kind,
 			     .call = {.endpoint = CLIENT_ANY},
 			     .count = dump_count_new()};
 	status = download_begin(&f, path);
@@ -209,6 +216,7 @@ static int snapshot_save_command(struct ctl *ctl, const char *path, bool backup)
 		status = download_pages(&f);
 	if (status == CTL_DONE) {
 		f.got = summarize(f.file, f.count);
+		f.got.saved = true;
 		if (backup_file_finish(f.file, &f.why))
 			status = download_failed(&f);
 		f.file = NULL; /* backup_file_finish has released it. */
@@ -222,7 +230,7 @@ static int snapshot_save_command(struct ctl *ctl, const char *path, bool backup)
 	client_call_done(&f.call);
 	dump_count_free(f.count);
 	if (status == CTL_DONE)
-		print_snapshot_summary(ctl, &f.got, true);
+		print_snapshot_summary(ctl, &f.got);
 	return status;
 }
 
@@ -244,7 +252,7 @@ static int snapshot_status_command(struct ctl *ctl, const char *path)
 	backup_file_close(file);
 	if (rc < 0)
 		return ctl_refuse("%s", why.text);
-	print_snapshot_summary(ctl, &d, false);
+	print_snapshot_summary(ctl, &d);
 	return CTL_DONE;
 }
 
@@ -274,7 +282,7 @@ bool ctl_snapshot_needs_node(const struct ctl_options *o)
 
 int ctl_backup(struct ctl *ctl)
 {
-	return snapshot_save_command(ctl, ctl->args[0], true);
+	return snapshot_save_command(ctl, ctl->args[0], DOWNLOAD_BACKUP);
 }
 
 int ctl_snapshot(struct ctl *ctl)
@@ -283,7 +291,7 @@ int ctl_snapshot(struct ctl *ctl)
 	if ((ctl->options->etcd_root || ctl->options->quota) && strcmp(a[0], "restore") != 0)
 		return ctl_misuse("only snapshot restore takes --etcd-root and --quota");
 	if (strcmp(a[0], "save") == 0 && ctl->args_count == 2)
-		return snapshot_save_command(ctl, a[1], false);
+		return snapshot_save_command(ctl, a[1], DOWNLOAD_SNAPSHOT);
 	if (strcmp(a[0], "status") == 0 && ctl->args_count == 2)
 		return snapshot_status_command(ctl, a[1]);
 	if (strcmp(a[0], "restore") == 0 && ctl->args_count == 3)

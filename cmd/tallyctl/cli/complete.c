@@ -75,7 +75,7 @@ static void ask_node(struct ctl_options o, const char *typed, const struct rpc_r
 
 	if (!o.timeout_given)
 		o.timeout_ns = TIMEOUT_NS;
-	if (ctl_locate(&o, MARK_NONE, 0, false, NULL, &location) == CTL_DONE &&
+	if (ctl_locate(&o, &(struct ctl_path_rules){.mark = MARK_NONE}, &location) == CTL_DONE &&
 	    (!o.secret || secret_load(o.secret, &ctl.secret, &why) == 0) &&
 	    ctl_connect(&ctl, &ctl.client, &why) == 0 && ctl_call(&ctl, &call, r) == CTL_DONE)
 		offer(typed, &call.response);

@@ -32,7 +32,7 @@ static int auth_disable(struct ctl *ctl, struct span root)
 
 	write_root(&name, root);
 	if (status == CTL_DONE && ctl->options->json)
-		ctl_json_result(true, "{}");
+		ctl_json_changed("{}");
 	else if (status == CTL_DONE)
 		printf("authentication is off for%.*s: any client can now read and write all keys\n"
 		       "set a password with `etcdctl user passwd root`, and run `etcdctl auth "
@@ -65,7 +65,7 @@ static int auth_disable_one(struct ctl *ctl, const struct response *list)
 			"etcd-auth: name one of the directories with authentication on:%.*s",
 			(int)names.size, names.data);
 	} else if (ctl->options->json) {
-		ctl_json_result(false, "{}");
+		ctl_json_print_line(json_pack("{s:o}", "changed", json_false()));
 	} else {
 		printf("authentication is already off\n");
 	}

@@ -374,7 +374,7 @@ static void status_rollback(struct span status, uint64_t revision, json_t *list)
 	const char *path = *rest ? rest + 1 : NULL;
 	const char *shown = !path ? "" : *path ? path : "/";
 	if (path)
-		timestamp_format(deadline_ns, terminal_output(), when);
+		terminal_format_time(deadline_ns, when);
 	if (list)
 		json_array_append_new(list,
 				      json_pack("{s:s?, s:o, s:o}", "path", path, "revision",
@@ -588,7 +588,7 @@ static void status_title(const struct overview *v, bool first)
 {
 	char when[TIMESTAMP_BYTES];
 
-	timestamp_format(time(NULL) * INT64_C(1000000000), terminal_output(), when);
+	terminal_format_time(time(NULL) * INT64_C(1000000000), when);
 	const char *separator = first ? "" : "\n";
 	printf("%s%s%s%s\n", terminal_capable(STDOUT_FILENO) ? CLEAR_SCREEN : separator, when,
 	       v ? ", as seen by " : "", v ? v->node : "");

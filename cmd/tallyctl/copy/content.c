@@ -45,14 +45,14 @@ int copy_write_all(int fd, const struct writer *bytes)
 	return 0;
 }
 
-int copy_write_file(int dir, const char *name, const struct writer *bytes, bool sync)
+int copy_write_file(int dir, const char *name, const struct writer *bytes, enum copy_sync sync)
 {
 	int fd = openat(dir, name, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
 
 	if (fd < 0)
 		return -errno;
 	int error = copy_write_all(fd, bytes);
-	if (!error && sync && fsync(fd) < 0)
+	if (!error && sync == COPY_SYNC_NOW && fsync(fd) < 0)
 		error = -errno;
 	close(fd);
 	if (error)
@@ -61,9 +61,9 @@ int copy_write_file(int dir, const char *name, const struct writer *bytes, bool 
 }
 
 /* The fsync also reports a failure of the file system's journal, which syncfs may not. */
-int copy_sync_directory(int dir, bool file_system)
+int copy_sync_file_system(int dir)
 {
-	return (file_system && syncfs(dir) < 0) || fsync(dir) < 0 ? -errno : 0;
+	return syncfs(dir) < 0 || fsync(dir) < 0 ? -errno : 0;
 }
 
 int copy_check_written(int dir, const char *name)
@@ -77,16 +77,17 @@ int copy_check_written(int dir, const char *name)
 	return error;
 }
 
-int copy_sync_folder(const struct copy *c, const char *folder, bool with_files)
+/* Syncs all contents with one flush of their file system, and then checks each for errors. */
+static int content_sync_all(const struct copy *c)
 {
-	const int fd = openat(c->fd, folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	const int fd = openat(c->fd, FOLDER, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
 	if (fd < 0)
 		return -errno;
 	DIR *dir = fdopendir(fd);
 	alloc_check(dir != NULL);
-	int error = copy_sync_directory(fd, with_files);
-	for (const struct dirent *d; with_files && !error && (d = readdir(dir));)
+	int error = copy_sync_file_system(fd);
+	for (const struct dirent *d; !error && (d = readdir(dir));)
 		error = copy_check_written(fd, d->d_name);
 	closedir(dir);
 	return error;
@@ -116,7 +117,7 @@ int copy_content_get(const struct copy *c, const struct copy_file *f, struct wri
 	return content_check(f, out);
 }
 
-static int content_sync_file(const struct copy *c, const char *path)
+int copy_sync_path(const struct copy *c, const char *path)
 {
 	int fd = openat(c->fd, path, O_RDONLY | O_CLOEXEC);
 
@@ -139,11 +140,11 @@ int copy_content_put(struct copy *c, const struct copy_file *f, const struct wri
 	if (!error && mkdirat(c->fd, FOLDER, 0700) < 0 && errno != EEXIST)
 		error = -errno;
 	if (!error && copy_content_get(c, f, &kept) != 0)
-		error = copy_write_file(c->fd, path, bytes, false);
+		error = copy_write_file(c->fd, path, bytes, COPY_NO_SYNC);
 	writer_free(&kept);
 	/* An existing content needs the sync too, because its writer may have been killed. */
 	if (!error && ++c->contents_written <= SINGLE_SYNCS_MAX)
-		error = content_sync_file(c, path);
+		error = copy_sync_path(c, path);
 	return error;
 }
 
@@ -165,7 +166,9 @@ int copy_content_sync(struct copy *c)
 	const unsigned count = c->contents_written;
 
 	c->contents_written = 0;
-	return count ? copy_sync_folder(c, FOLDER, count > SINGLE_SYNCS_MAX) : 0;
+	if (count == 0)
+		return 0;
+	return count > SINGLE_SYNCS_MAX ? content_sync_all(c) : copy_sync_path(c, FOLDER);
 }
 
 static int by_digest(const void *a, const void *b)

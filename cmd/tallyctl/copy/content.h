@@ -12,6 +12,8 @@
  * also waits for the data of other programs. */
 #define COPY_SINGLE_SYNCS_MAX 2
 
+enum copy_sync { COPY_NO_SYNC, COPY_SYNC_NOW };
+
 /* Reads the content of `f` into the empty `out`. A damaged content gives -EBADMSG. */
 int copy_content_get(const struct copy *c, const struct copy_file *f, struct writer *out);
 /* Stores the content of `f`, durable after copy_content_sync. A wrong digest gives -EBADMSG. */
@@ -25,14 +27,14 @@ void copy_content_prune(const struct copy *c);
 /* Appends the whole file `name` in the directory `dir` to `out`. */
 int copy_read_file(int dir, const char *name, struct writer *out);
 /* Creates or overwrites a private file. After a failure, the file does not exist. */
-int copy_write_file(int dir, const char *name, const struct writer *bytes, bool sync);
+int copy_write_file(int dir, const char *name, const struct writer *bytes, enum copy_sync sync);
 int copy_write_all(int fd, const struct writer *bytes);
-/* Syncs a directory, and with `file_system` also all else on its file system. */
-int copy_sync_directory(int dir, bool file_system);
+/* Syncs a file or folder of the state directory. */
+int copy_sync_path(const struct copy *c, const char *path);
+/* Syncs all files on the file system of the open directory `dir`. */
+int copy_sync_file_system(int dir);
 /* Returns the error with which the kernel has failed to write a file's data, and flushes no disk.
  * Call it after a sync of the file system, which reports no such error before Linux 5.8. */
 int copy_check_written(int dir, const char *name);
-/* Syncs a folder of the state directory, and with `with_files` also the files in it. */
-int copy_sync_folder(const struct copy *c, const char *folder, bool with_files);
 
 #endif

@@ -187,7 +187,7 @@ static int create_private_file(struct edit *e)
 	int error = mkdtemp(e->directory) ? 0 : -errno;
 	snprintf(e->file, sizeof(e->file), "%s/%.*s", e->directory, NAME_MAX, basename(e->path));
 	if (!error)
-		error = copy_write_file(AT_FDCWD, e->file, &e->texts[OLD], false);
+		error = copy_write_file(AT_FDCWD, e->file, &e->texts[OLD], COPY_NO_SYNC);
 	return error ? ctl_refuse("%s: %s; try another TMPDIR", e->file, strerror(-error))
 		     : CTL_DONE;
 }

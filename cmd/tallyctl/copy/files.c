@@ -59,9 +59,7 @@ struct copy_file *copy_files_parent(const struct copy_files *l, const char *path
 	return f;
 }
 
-/* Merges two sorted lists into `l`; for equal paths, `changes` wins. Items with mode 0 are dropped
- * unless `keeps_missing` is set. */
-static void merge(struct copy_files *l, const struct copy_files *changes, bool keeps_missing)
+void copy_files_merge(struct copy_files *l, const struct copy_files *changes)
 {
 	struct copy_files merged = {0};
 
@@ -71,27 +69,29 @@ static void merge(struct copy_files *l, const struct copy_files *changes, bool k
 			order = by_path(&l->items[i], &changes->items[k]);
 		const struct copy_file *f = order < 0 ? &l->items[i] : &changes->items[k++];
 		i += order <= 0;
-		if (f->mode || keeps_missing)
-			copy_files_add(&merged, f->path, f);
+		copy_files_add(&merged, f->path, f);
 	}
 	copy_files_free(l);
 	*l = merged;
 }
 
-void copy_files_merge(struct copy_files *l, const struct copy_files *changes)
-{
-	merge(l, changes, true);
-}
-
 void copy_files_update(struct copy_files *l, const struct copy_files *changes)
 {
-	merge(l, changes, false);
+	size_t count = 0;
+
+	copy_files_merge(l, changes);
+	for (size_t i = 0; i < l->count; i++)
+		if (l->items[i].mode)
+			l->items[count++] = l->items[i];
+		else
+			free(l->items[i].path);
+	l->count = count;
 }
 
 void copy_files_assign(struct copy_files *to, const struct copy_files *from)
 {
 	copy_files_free(to);
-	merge(to, from, false);
+	copy_files_update(to, from);
 }
 
 void copy_files_free(struct copy_files *l)

@@ -39,12 +39,15 @@ struct install {
 	const struct copy_files *changes;
 	const struct copy_files *seen;
 	bool rollback;
-	bool *written; /* For each change, true if its temporary file is ready to be renamed. */
-	int error;     /* The last error, which `why` describes. */
+	/* For each change, true if its temporary file is ready to be renamed. A rollback defers no
+	 * rename, so it leaves this NULL. */
+	bool *written;
+	int error; /* The last error, which `why` describes. */
 	struct error *why;
 };
 
 enum order { PARENTS_FIRST, PARENTS_LAST };
+enum write_place { TO_TEMPORARY, IN_PLACE };
 
 /* One local file. */
 struct target {
@@ -89,17 +92,19 @@ static void target_clean(const struct target *t)
 		unlinkat(t->dir, t->temporary, AT_REMOVEDIR);
 }
 
-/* Returns `unknown` if the kernel can't tell, which is the case before Linux 5.8. */
-static bool target_is_mount_point(const struct target *t, bool unknown)
+enum mount_point { MOUNT_POINT_NO, MOUNT_POINT_YES, MOUNT_POINT_UNKNOWN };
+
+/* Tells whether the target is a bind-mounted file. Before Linux 5.8, that is unknown. */
+static enum mount_point target_mount_point(const struct target *t)
 {
 	struct statx st;
 
 	if (!S_ISREG(t->st.st_mode))
-		return false;
+		return MOUNT_POINT_NO;
 	if (statx(t->old, "", AT_EMPTY_PATH, 0, &st) < 0 ||
 	    !(st.stx_attributes_mask & STATX_ATTR_MOUNT_ROOT))
-		return unknown;
-	return st.stx_attributes & STATX_ATTR_MOUNT_ROOT;
+		return MOUNT_POINT_UNKNOWN;
+	return st.stx_attributes & STATX_ATTR_MOUNT_ROOT ? MOUNT_POINT_YES : MOUNT_POINT_NO;
 }
 
 /* Some programs compare mtimes in whole seconds, and would miss a second change within the same
@@ -213,11 +218,12 @@ static int set_mode(const struct copy_file *f, int fd, uint32_t set_id, bool syn
 											 : 0;
 }
 
-/* Writes content, owner and mode to the temporary file. With `in_place` it overwrites the target
+/* Writes content, owner and mode to the temporary file. IN_PLACE overwrites the target
  * itself, which is needed for a mount point because rename can't replace one. */
 static int write_file(const struct target *t, const struct copy_file *f, const struct writer *bytes,
-		      bool in_place)
+		      enum write_place place)
 {
+	const bool in_place = place == IN_PLACE;
 	int fd = in_place ? openat(t->dir, t->name, O_WRONLY | OPEN_FLAGS)
 			  : openat(t->dir, t->temporary, O_WRONLY | O_CREAT | O_EXCL | OPEN_FLAGS,
 				   0600);
@@ -314,7 +320,7 @@ static int write_temporary(const struct target *t, const struct copy_file *f, st
 {
 	target_clean(t);
 	if (S_ISREG(f->mode))
-		return write_file(t, f, bytes, false);
+		return write_file(t, f, bytes, TO_TEMPORARY);
 	writer_u8(bytes, '\0');
 	int rc = S_ISDIR(f->mode) ? mkdirat(t->dir, t->temporary, 0700)
 				  : symlinkat((const char *)bytes->data, t->dir, t->temporary);
@@ -331,12 +337,13 @@ static int put_in_place(const struct install *in, const struct target *t, const 
 	if (!error && renameat(t->dir, t->temporary, t->dir, t->name) < 0)
 		error = errno == ENOENT ? -ECANCELED : -errno;
 	/* EBUSY can also mean that a user has mounted something on the temporary name. */
-	const bool in_place = error == -EBUSY && S_ISREG(f->mode) && target_is_mount_point(t, true);
+	const bool in_place =
+		error == -EBUSY && S_ISREG(f->mode) && target_mount_point(t) != MOUNT_POINT_NO;
 	/* Until the overwrite is complete, the temporary file marks the target as torn. */
 	if (in_place)
 		error = fsync(t->dir) < 0 ? -errno : copy_content_get(in->copy, f, &bytes);
 	if (in_place && !error)
-		error = write_file(t, f, &bytes, true);
+		error = write_file(t, f, &bytes, IN_PLACE);
 	if (!in_place || !error)
 		target_clean(t);
 	writer_free(&bytes);
@@ -368,7 +375,7 @@ static int write_new(const struct install *in, const struct target *t, const str
 	}
 	/* Don't defer a mount point: while its temporary file exists, a rollback would mistake a
 	 * local edit for an unfinished write. */
-	if (in->rollback || S_ISDIR(f->mode) || target_is_mount_point(t, false))
+	if (in->rollback || S_ISDIR(f->mode) || target_mount_point(t) == MOUNT_POINT_YES)
 		return put_in_place(in, t, f);
 	in->written[f - in->changes->items] = true;
 	return 0;
@@ -391,9 +398,9 @@ static int rename_written(const struct install *in, const struct target *t,
 	return is_written(in, f) ? put_in_place(in, t, f) : 0;
 }
 
-static bool syncs_file_systems(const struct copy_files *files, bool rollback)
+static bool syncs_file_systems(const struct copy_files *files)
 {
-	return !rollback && files->count > COPY_SINGLE_SYNCS_MAX;
+	return files->count > COPY_SINGLE_SYNCS_MAX;
 }
 
 /* Calls `step` for each change. An install stops at the first error. A rollback
@@ -411,7 +418,7 @@ static void install_each(struct install *in, enum order order,
 		struct target t;
 		int error = target_open(f->path, &t);
 		t.seen = in->seen ? copy_files_find(in->seen, f->path) : NULL;
-		t.syncs = !syncs_file_systems(in->changes, rollback);
+		t.syncs = rollback || !syncs_file_systems(in->changes);
 		if (!error)
 			error = step(in, &t, f);
 		target_close(&t);
@@ -438,12 +445,12 @@ static int sync_file_system(int dir, struct writer *devices)
 		if (reader_u64(&r) == st.st_dev)
 			return 0;
 	writer_u64(devices, st.st_dev);
-	return copy_sync_directory(dir, true);
+	return copy_sync_file_system(dir);
 }
 
-int copy_install_sync(const struct copy_files *files, bool rollback, struct error *why)
+/* Syncs the directory of each file. If `devices` is not NULL, syncs its whole file system. */
+static int sync_parents(const struct copy_files *files, struct writer *devices, struct error *why)
 {
-	struct writer devices = {0};
 	int error = 0;
 
 	for (size_t i = 0; i < files->count && !error; i++) {
@@ -452,46 +459,65 @@ int copy_install_sync(const struct copy_files *files, bool rollback, struct erro
 		if (dir < 0) {
 			error = dir == -ENOENT ? 0 : dir;
 		} else {
-			error = syncs_file_systems(files, rollback)
-					? sync_file_system(dir, &devices)
-					: copy_sync_directory(dir, false);
+			error = devices          ? sync_file_system(dir, devices)
+				: fsync(dir) < 0 ? -errno
+						 : 0;
 			close(dir);
 		}
 		if (error)
 			error_set(why, "%s: %s", path, strerror(-error));
 	}
+	return error;
+}
+
+int copy_install_sync(const struct copy_files *files, struct error *why)
+{
+	struct writer devices = {0};
+	const int error = sync_parents(files, syncs_file_systems(files) ? &devices : NULL, why);
+
 	writer_free(&devices);
 	return error;
 }
 
 int copy_install(const struct copy *c, const struct copy_files *changes,
-		 const struct copy_files *seen, bool rollback, struct error *why)
+		 const struct copy_files *seen, struct error *why)
 {
-	struct install in = {
-		.copy = c, .changes = changes, .seen = seen, .rollback = rollback, .why = why};
+	struct install in = {.copy = c, .changes = changes, .seen = seen, .why = why};
 
 	in.written = xcalloc(changes->count + 1, sizeof(bool));
-	if (rollback) {
-		install_each(&in, PARENTS_LAST, remove_old);
-		install_each(&in, PARENTS_FIRST, write_new);
-	} else {
-		install_each(&in, PARENTS_FIRST, write_new);
-		if (!in.error && syncs_file_systems(changes, rollback)) {
-			in.error = copy_install_sync(changes, rollback, why);
-			install_each(&in, PARENTS_FIRST, check_written);
-		}
-		install_each(&in, PARENTS_LAST, remove_old);
-		install_each(&in, PARENTS_FIRST, rename_written);
+	install_each(&in, PARENTS_FIRST, write_new);
+	if (!in.error && syncs_file_systems(changes)) {
+		in.error = copy_install_sync(changes, why);
+		install_each(&in, PARENTS_FIRST, check_written);
 	}
+	install_each(&in, PARENTS_LAST, remove_old);
+	install_each(&in, PARENTS_FIRST, rename_written);
 	install_each(&in, PARENTS_LAST, set_final_mode);
 	free(in.written);
+	return in.error;
+}
+
+int copy_restore_sync(const struct copy_files *files, struct error *why)
+{
+	return sync_parents(files, NULL, why);
+}
+
+int copy_restore(const struct copy *c, const struct copy_files *changes,
+		 const struct copy_files *seen, struct error *why)
+{
+	struct install in = {
+		.copy = c, .changes = changes, .seen = seen, .rollback = true, .why = why};
+
+	install_each(&in, PARENTS_LAST, remove_old);
+	install_each(&in, PARENTS_FIRST, write_new);
+	install_each(&in, PARENTS_LAST, set_final_mode);
 	return in.error;
 }
 
 bool copy_install_is_torn(const char *path)
 {
 	struct target t;
-	const bool torn = target_open(path, &t) == 0 && target_is_mount_point(&t, false) &&
+	const bool torn = target_open(path, &t) == 0 && target_mount_point(&t) == MOUNT_POINT_YES &&
 			  faccessat(t.dir, t.temporary, F_OK, AT_SYMLINK_NOFOLLOW) == 0;
 
 	target_close(&t);

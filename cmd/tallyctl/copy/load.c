@@ -37,7 +37,7 @@ static void add_sbin_to_path(void)
 	char *longer;
 
 	if (path && !strstr(path, "/usr/sbin") && asprintf(&longer, "%s:/usr/sbin", path) >= 0) {
-		setenv("PATH", longer, true);
+		setenv("PATH", longer, 1);
 		free(longer);
 	}
 }
@@ -56,7 +56,7 @@ static void export_variables(const struct copy_options *o)
 	for (const char *const *path = o->paths; *path; path++)
 		writer_line(&paths, "%s", *path);
 	writer_u8(&paths, '\0');
-	setenv("TALLYCTL_PATHS", (const char *)paths.data, true);
+	setenv("TALLYCTL_PATHS", (const char *)paths.data, 1);
 	writer_free(&paths);
 }
 
@@ -65,10 +65,11 @@ static bool run(const struct copy_runner *r, const char *what, const char *const
 {
 	add_sbin_to_path();
 	export_variables(r->options);
-	const int status =
-		child_run((char *const *)argv, r->ctl->json, r->limit_ns, r->ctl->timeout_ns);
+	const int status = child_run(r->ctl, (char *const *)argv, r->limit_ns);
 
-	return status == 0 || error_fail(why, false, "%s failed with status %d", what, status);
+	if (status != 0)
+		error_set(why, "%s failed with status %d", what, status);
+	return status == 0;
 }
 
 bool copy_run_script(const struct copy_runner *r, const char *what, const char *script,
@@ -81,10 +82,11 @@ static bool run_command(const struct copy_runner *r, struct error *why)
 {
 	wordexp_t words;
 
-	if (wordexp(r->options->command, &words, WRDE_NOCMD) != 0)
-		return error_fail(why, false,
-				  "the option \"command\" is not a list of words: quote it, or "
-				  "write sh -c '...'");
+	if (wordexp(r->options->command, &words, WRDE_NOCMD) != 0) {
+		error_set(why, "the option \"command\" is not a list of words: quote it, or "
+			       "write sh -c '...'");
+		return false;
+	}
 	const bool ran = words.we_wordc == 0 ||
 			 run(r, words.we_wordv[0], (const char *const *)words.we_wordv, why);
 	wordfree(&words);
@@ -265,8 +267,10 @@ bool copy_load(const struct copy_runner *r, const struct writer *units, struct e
 	if (count == 0 || !loaded)
 		return loaded;
 	ctl_pause_for("the reload to settle", clock_mono_ns(), UNIT_SETTLE_MS);
-	if (ctl_interrupted())
-		return error_fail(why, false, "the reload was interrupted by a signal");
+	if (ctl_interrupted()) {
+		error_set(why, "the reload was interrupted by a signal");
+		return false;
+	}
 	for (const struct reload *u = reloads; u < reloads + count && loaded; u++) {
 		error_set(why, "%s did not keep running after its reload: see journalctl -u %s",
 			  u->unit, shell_word(u->unit).text);

@@ -82,7 +82,8 @@ static void pass_check_rollback(struct pass *p)
 
 	if (!can_rescue && ctl_interrupted())
 		return;
-	ctl_defer_interrupts(can_rescue);
+	if (can_rescue)
+		ctl_defer_interrupts();
 	const bool cut_off = p->checks_cluster && !copy_reaches_cluster(p->ctl, RECONNECT_NS);
 	const bool works = p->old_files_load && !cut_off &&
 			   (p->step != STEP_VERIFY || r->retry == RETRY_LATER ||
@@ -94,7 +95,7 @@ static void pass_check_rollback(struct pass *p)
 			mknodat(p->copy->fd, COPY_RELOAD_DUE, S_IFREG | 0600, 0);
 		pass_note_failure(p);
 	}
-	ctl_defer_interrupts(false);
+	ctl_resume_interrupts();
 }
 
 /* If the failed pass `p` included a rollback of --confirm, loads that alone, because a later

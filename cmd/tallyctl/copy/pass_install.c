@@ -177,10 +177,10 @@ static bool pass_verify(struct pass *p)
 static bool pass_write_files(struct pass *p)
 {
 	struct error why;
-	int error = copy_install(p->copy, &p->plan.changes, &p->plan.have, false, &why);
+	int error = copy_install(p->copy, &p->plan.changes, &p->plan.have, &why);
 
 	if (!error)
-		error = copy_install_sync(&p->plan.changes, false, &why);
+		error = copy_install_sync(&p->plan.changes, &why);
 	return !error ||
 	       pass_end(p, error == -ESTALE ? COPY_CONFLICT : COPY_FAILED, "%s", why.text);
 }

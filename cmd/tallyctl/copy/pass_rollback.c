@@ -7,6 +7,8 @@
 
 #include <errno.h>
 
+enum whose_install { INSTALL_OF_THIS_PASS, INSTALL_OF_EARLIER_PASS };
+
 /* Loads the old files. After a signal the commands still run, but each only for --timeout. */
 static bool load_old(const struct ctl_options *o, const struct copy *c, const struct writer *units,
 		     struct error *why)
@@ -17,23 +19,23 @@ static bool load_old(const struct ctl_options *o, const struct copy *c, const st
 
 	if (!stopping)
 		return copy_load(&runner, units, why);
-	ctl_defer_interrupts(true);
+	ctl_defer_interrupts();
 	const bool loaded = copy_load(&runner, units, why);
-	ctl_defer_interrupts(false);
+	ctl_resume_interrupts();
 	return loaded;
 }
 
 /* Undoes an unfinished install, if any. If it had begun the reload, reloads the old files,
- * and clears *loaded if that fails. The journal stays after an error or a signal, for a retry.
- * `recovers` is true if the install is that of an earlier pass. */
-static int roll_back(const struct ctl_options *o, struct copy *c, bool recovers, bool *loaded)
+ * and clears *loaded if that fails. The journal stays after an error or a signal, for a retry. */
+static int roll_back(const struct ctl_options *o, struct copy *c, enum whose_install whose,
+		     bool *loaded)
 {
 	struct writer units = {0};
 	struct error why;
 	bool ran = false, restored;
 	const int error = copy_journal_undo(c, &ran, &restored, &units);
 
-	if (recovers)
+	if (whose == INSTALL_OF_EARLIER_PASS)
 		copy_drop_standby_units(&units);
 	/* Reload even if syncing the old files has failed, so that no bad change stays loaded. */
 	if (restored && ran)
@@ -57,13 +59,16 @@ static int roll_back(const struct ctl_options *o, struct copy *c, bool recovers,
 
 int copy_recover(const struct ctl_options *o, struct copy *c)
 {
-	return roll_back(o, c, true, &(bool){true});
+	bool loaded = true;
+
+	return roll_back(o, c, INSTALL_OF_EARLIER_PASS, &loaded);
 }
 
 int copy_repair(const struct copy *c)
 {
 	struct writer units = {0};
-	const int error = copy_journal_undo(c, &(bool){false}, &(bool){false}, &units);
+	bool ran, restored;
+	const int error = copy_journal_undo(c, &ran, &restored, &units);
 
 	writer_free(&units);
 	return !error || error == -ENOENT ? CTL_DONE : CTL_REFUSED;
@@ -103,7 +108,7 @@ static int pass_roll_back(struct pass *p)
 		    is_edited_again(c, base))
 			copy_files_add(&bases, base->path, base);
 	}
-	const int status = roll_back(p->ctl->options, c, false, &p->old_files_load);
+	const int status = roll_back(p->ctl->options, c, INSTALL_OF_THIS_PASS, &p->old_files_load);
 	bool keeps = status == CTL_DONE;
 	for (size_t i = 0; i < bases.count && keeps; i++)
 		keeps = is_edited_again(c, &bases.items[i]);
@@ -122,7 +127,8 @@ bool pass_fail(struct pass *p)
 		!p->result->has_changes ||
 		copy_read_failure(p->copy, &p->source.files, NULL) != RETRY_LATER;
 
-	p->result->retry = policy_retry(p->step, ctl_interrupted(), failed_before);
+	p->result->retry = policy_retry(&(struct failure_facts){
+		.step = p->step, .interrupted = ctl_interrupted(), .failed_before = failed_before});
 	p->old_files_load = true;
 	const int status = pass_roll_back(p);
 	pass_note_failure(p);

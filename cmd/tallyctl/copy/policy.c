@@ -32,13 +32,13 @@ enum unit_state policy_unit_state(const struct unit_facts *u)
 	return u->reload_failed && !u->new_invocation ? UNIT_FAILED : UNIT_RUNNING;
 }
 
-enum copy_retry policy_retry(enum copy_step step, bool interrupted, bool failed_before)
+enum copy_retry policy_retry(const struct failure_facts *f)
 {
 	/* A signal says nothing about the files, and an install alone disturbs no service. */
-	if (interrupted || step == STEP_INSTALL)
+	if (f->interrupted || f->step == STEP_INSTALL)
 		return RETRY_LATER;
 	/* The cluster may have had an outage of its own. */
-	return step == STEP_RECONNECT && !failed_before ? RETRY_SOON : RETRY_NEVER;
+	return f->step == STEP_RECONNECT && !f->failed_before ? RETRY_SOON : RETRY_NEVER;
 }
 
 enum copy_action policy_action(enum copy_edits edits, enum copy_outcome last, bool blocked)

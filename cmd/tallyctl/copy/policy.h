@@ -29,8 +29,14 @@ enum unit_state policy_unit_state(const struct unit_facts *u);
 
 /* --- what follows a pass --- */
 
-/* Decides when the service repeats a pass that has failed in `step`. */
-enum copy_retry policy_retry(enum copy_step step, bool interrupted, bool failed_before);
+struct failure_facts {
+	enum copy_step step; /* The step in which the pass has failed. */
+	bool interrupted;    /* True if a signal has arrived. */
+	bool failed_before;  /* True if these files have had their second chance. */
+};
+
+/* Decides when the service repeats a pass that has failed. */
+enum copy_retry policy_retry(const struct failure_facts *f);
 
 enum copy_action { ACTION_NONE, ACTION_PUBLISH, ACTION_REVERT };
 

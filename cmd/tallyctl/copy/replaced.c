@@ -56,7 +56,8 @@ static int keep_file(const struct copy *c, const struct copy_plan *p, const stru
 		error = copy_content_get(c, f, &bytes);
 	if (!error)
 		error = copy_write_file(c->fd, name, &bytes,
-					p->replaced.count <= COPY_SINGLE_SYNCS_MAX);
+					p->replaced.count <= COPY_SINGLE_SYNCS_MAX ? COPY_SYNC_NOW
+										   : COPY_NO_SYNC);
 	if (!error && S_ISREG(f->mode) && fchmodat(c->fd, name, f->mode & ACCESSPERMS, 0) < 0)
 		error = -errno;
 	if (!error)
@@ -147,11 +148,11 @@ int copy_replaced_keep(const struct copy *c, const struct copy_plan *p, bool aut
 		if (copy_has_content(p->replaced.items[i].mode))
 			error = keep_file(c, p, &p->replaced.items[i], folder, &kept);
 	if (!error && many && kept.count > 0)
-		error = copy_sync_directory(c->fd, true);
+		error = copy_sync_file_system(c->fd);
 	for (size_t i = 0; i < kept.count && !error; i++) {
 		error = copy_check_written(c->fd, kept.items[i].path);
 		while (!error && !many && go_up(kept.items[i].path))
-			error = copy_sync_folder(c, kept.items[i].path, false);
+			error = copy_sync_path(c, kept.items[i].path);
 	}
 	copy_files_free(&kept);
 	return error;

@@ -98,7 +98,7 @@ static int journal_restore(const struct copy *c, const struct copy_files *before
 		error = journal_select(before, after, &now, &changes, &why);
 		copy_install_await(&changes);
 		if (!error)
-			error = copy_install(c, &changes, &now, true, &why);
+			error = copy_restore(c, &changes, &now, &why);
 		earlier = left;
 		left = changes.count;
 		copy_files_free(&now);
@@ -107,7 +107,7 @@ static int journal_restore(const struct copy *c, const struct copy_files *before
 	*restored = !error;
 	/* Sync all paths, because an earlier rollback may have been killed before its sync. */
 	if (!error)
-		error = copy_install_sync(before, true, &why);
+		error = copy_restore_sync(before, &why);
 	if (error)
 		ctl_message("the rollback is incomplete, and will be retried: %s", why.text);
 	else

@@ -268,18 +268,19 @@ static bool state_fail(struct copy *c, const char *path, int error)
 		path);
 }
 
-/* Initializes `c`, checks the state root, and sets c->directory. That path is absolute,
- * because the test's thread changes its working directory (view.c). */
-static bool find_directory(const char *id, bool creates, struct copy *c)
+static void copy_init(struct copy *c)
 {
-	char root[PATH_MAX], relative[COPY_FILE_BYTES];
-	struct error why;
-
 	*c = (struct copy){.fd = -1};
 	if (sodium_init() < 0)
 		abort_because("cannot initialize libsodium");
-	if (!creates && access(copy_state_root(), F_OK) < 0 && errno == ENOENT)
-		return true;
+}
+
+/* Creates and checks the state root, and sets c->directory. That path is absolute, because the
+ * test's thread changes its working directory (view.c). */
+static bool find_directory(const char *id, struct copy *c)
+{
+	char root[PATH_MAX], relative[COPY_FILE_BYTES];
+	struct error why;
 	int error =
 		mkdir(copy_state_root(), 0700) < 0 ? -errno : dir_sync_parent(copy_state_root());
 	if ((error && error != -EEXIST) || (error = realpath(copy_state_root(), root) ? 0 : -errno))
@@ -304,7 +305,8 @@ static bool load(const char *id, struct copy *c)
 
 bool copy_lock(const char *id, struct copy *out)
 {
-	if (!find_directory(id, true, out))
+	copy_init(out);
+	if (!find_directory(id, out))
 		return false;
 	const int error = copy_lock_directory(out);
 	return error ? state_fail(out, out->directory, error) : load(id, out);
@@ -312,7 +314,10 @@ bool copy_lock(const char *id, struct copy *out)
 
 bool copy_read(const char *id, struct copy *out)
 {
-	if (!find_directory(id, false, out))
+	copy_init(out);
+	/* A command that only reads must not create the state root. */
+	const bool has_root = access(copy_state_root(), F_OK) == 0 || errno != ENOENT;
+	if (has_root && !find_directory(id, out))
 		return false;
 	out->fd = open(out->directory, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 	return out->fd < 0 && errno != ENOENT ? state_fail(out, out->directory, -errno)

@@ -13,13 +13,16 @@
 /* A page of the log covers up to 8,192 revisions. */
 #define PAGES_MAX 64
 
+enum walk { WALK_SELECT, WALK_DECIDE };
+
 struct search {
 	struct ctl *ctl;
 	const struct copy *copy;
 	const struct copy_source *source;
 	const struct copy_files *changes;
-	bool *candidate;  /* For each of `changes`, true while it is undecided. */
-	uint64_t decided; /* The revision that search_decide has last read. */
+	bool *candidate;     /* For each of `changes`, true while it is undecided. */
+	bool has_candidates; /* True if the first walk has selected any. */
+	uint64_t decided;    /* The revision that search_decide has last read. */
 	int status;
 	struct copy_files *undone;
 };
@@ -66,21 +69,24 @@ static void search_decide(struct search *s, uint64_t revision, bool is_rollback)
 	copy_source_free(&before);
 }
 
-static void search_visit(struct search *s, const struct kv *event, bool selects)
+static void search_visit(struct search *s, const struct kv *event, enum walk walk)
 {
 	struct reader value = reader_over(event->value.data, event->value.size);
 	const struct span renamed_to = reader_bytes(&value, PROTOCOL_KEY_MAX);
 	struct author author;
 
 	author_decode_all(&value, &author);
-	const bool from = search_matches(s, event->key, selects && author.undoes_unconfirmed);
-	const bool to = search_matches(s, renamed_to, selects && author.undoes_unconfirmed);
-	if ((from || to) && !selects && s->undone->count == 0 && event->mod_revision != s->decided)
+	const bool selects = walk == WALK_SELECT && author.undoes_unconfirmed;
+	const bool from = search_matches(s, event->key, selects);
+	const bool to = search_matches(s, renamed_to, selects);
+	if (walk == WALK_SELECT)
+		s->has_candidates |= from || to;
+	else if ((from || to) && s->undone->count == 0 && event->mod_revision != s->decided)
 		search_decide(s, event->mod_revision, author.undoes_unconfirmed);
 }
 
 /* Visits the changes at and below `key`, newest first. */
-static void search_walk(struct search *s, struct span key, bool selects)
+static void search_walk(struct search *s, struct span key, enum walk walk)
 {
 	struct rpc_request r = {.type = REQUEST_LOG, .key = key, .rev = s->source->revision};
 	struct writer query = {0};
@@ -94,7 +100,7 @@ static void search_walk(struct search *s, struct span key, bool selects)
 		struct client_call call = {.endpoint = CLIENT_ANY};
 		s->status = ctl_call(s->ctl, &call, &r);
 		for (uint32_t i = 0; i < call.response.kvs_count && s->status == CTL_DONE; i++)
-			search_visit(s, &call.response.kvs[i], selects);
+			search_visit(s, &call.response.kvs[i], walk);
 		r.rev = call.response.flags & PROTOCOL_MORE ? call.response.revision : 0;
 		writer_patch_u32(&query, 0, (uint32_t)call.response.next_sub);
 		client_call_done(&call);
@@ -105,7 +111,8 @@ static void search_walk(struct search *s, struct span key, bool selects)
 uint64_t copy_find_undone(struct ctl *ctl, const struct copy *c, const struct copy_source *source,
 			  const struct copy_files *changes, struct copy_files *out)
 {
-	struct search s = {ctl, c, source, changes, .undone = out};
+	struct search s = {
+		.ctl = ctl, .copy = c, .source = source, .changes = changes, .undone = out};
 	const struct copy_options *o = &c->options;
 	const struct copy_file *top = copy_files_find(&c->base, o->paths[0]);
 	char text[COPY_KEY_BYTES];
@@ -114,9 +121,9 @@ uint64_t copy_find_undone(struct ctl *ctl, const struct copy *c, const struct co
 						    : span_of_string(o->name);
 
 	s.candidate = xcalloc(changes->count, sizeof(*s.candidate));
-	search_walk(&s, key, true);
-	if (memchr(s.candidate, true, changes->count))
-		search_walk(&s, key, false);
+	search_walk(&s, key, WALK_SELECT);
+	if (s.has_candidates)
+		search_walk(&s, key, WALK_DECIDE);
 	free(s.candidate);
 	return out->count > 0 ? s.decided : 0;
 }

@@ -39,7 +39,8 @@ struct view {
 
 static bool view_fail(struct view *v, const char *what, int number)
 {
-	return error_fail(&v->why, false, "%s: %s", what, strerror(number));
+	error_set(&v->why, "%s: %s", what, strerror(number));
+	return false;
 }
 
 /* Opens the directory to overlay: `path` if it is one, and otherwise its parent. The trailing slash
@@ -154,7 +155,7 @@ static bool view_enter(struct view *v)
 	if (unshare(CLONE_NEWNS) < 0 || mount("none", "/", NULL, MS_REC | MS_SLAVE, NULL) < 0)
 		return view_fail(v, "mount namespace", errno);
 	/* The install comes before the binds, so that it can't reach a real file through them. */
-	if (!view_mount_all(v) || copy_install(v->copy, v->changes, NULL, false, &v->why) < 0)
+	if (!view_mount_all(v) || copy_install(v->copy, v->changes, NULL, &v->why) < 0)
 		return false;
 	mount_table_read(&mounts);
 	for (size_t k = 0; k < v->count; k++)

@@ -13,9 +13,12 @@
 
 #define PROBE_NS INT64_C(2000000000)
 
+enum probe_kind { PROBE_CONNECT, PROBE_BIND };
+
 /* Returns a socket that is bound, or that has begun to connect. Fails with a negative errno. */
-static int probe_open(const char *address, bool binds)
+static int probe_open(const char *address, enum probe_kind kind)
 {
+	const bool binds = kind == PROBE_BIND;
 	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICHOST};
 	char numeric[HOST_PORT_NUMERIC_BYTES], host[HOST_BYTES], service[8];
 	struct addrinfo *a;
@@ -61,7 +64,7 @@ void probe_connect(const struct store_member *members, unsigned count, int *erro
 
 	ASSERT(count <= PROBES_MAX);
 	for (unsigned i = 0; i < count; i++)
-		fds[i] = probe_open(members[i].address, false);
+		fds[i] = probe_open(members[i].address, PROBE_CONNECT);
 	int64_t end_ns = clock_mono_ns() + PROBE_NS;
 	for (unsigned i = 0; i < count; i++)
 		errors[i] = fds[i] < 0 ? fds[i] : probe_finish(fds[i], end_ns);
@@ -69,7 +72,7 @@ void probe_connect(const struct store_member *members, unsigned count, int *erro
 
 int probe_bind(const char *address)
 {
-	int fd = probe_open(address, true);
+	int fd = probe_open(address, PROBE_BIND);
 
 	if (fd >= 0)
 		close(fd);

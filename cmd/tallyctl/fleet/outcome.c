@@ -55,13 +55,11 @@ void outcome_begin(struct outcome_file *f, struct ctl *ctl, struct span key, con
 }
 
 /* Opens DATA/watchers. It must not be a symlink, because DATA may belong to another user. */
-static int open_directory(const char *data, bool create)
+static int open_directory(const char *data)
 {
 	char path[DATADIR_PATH_BYTES];
 
 	datadir_path(data, DATADIR_COPY_REPORTS, path);
-	if (create && mkdir(path, 0700) != 0 && errno != EEXIST)
-		return -1;
 	return open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 }
 
@@ -78,9 +76,12 @@ static void outcome_close(struct outcome_file *f)
  * number. Hard links are refused, because DATA may belong to another user. */
 static bool outcome_open(struct outcome_file *f)
 {
+	char path[DATADIR_PATH_BYTES];
 	struct stat data, file;
 
-	if (stat(f->data, &data) != 0 || (f->directory = open_directory(f->data, true)) < 0)
+	datadir_path(f->data, DATADIR_COPY_REPORTS, path);
+	if (stat(f->data, &data) != 0 || (mkdir(path, 0700) != 0 && errno != EEXIST) ||
+	    (f->directory = open_directory(f->data)) < 0)
 		return false;
 	for (unsigned i = 0; i < (f->copy_id ? 1 : COPY_REPORTS_MAX); i++) {
 		if (f->copy_id)
@@ -156,34 +157,26 @@ void outcome_end(struct outcome_file *f, bool wanted)
 	outcome_close(f);
 }
 
-/* Reads a report, whose outcome is COPY_REPORT_STOPPED if no process has the file locked. With
- * `removes`, the file is then removed. Returns false if there is no valid file. */
-static bool outcome_read(const char *data, const char *name, bool removes, struct copy_report *out)
+/* If no process has the file locked, the outcome is COPY_REPORT_STOPPED. */
+bool outcome_of_copy(const char *data, const char *copy_id, struct copy_report *out)
 {
-	const int directory = open_directory(data, false);
+	char name[OUTCOME_NAME_BYTES];
+	const int directory = open_directory(data);
 	struct flock lock = {.l_type = F_RDLCK};
 	uint8_t bytes[COPY_REPORT_FILE_BYTES];
 
 	if (directory < 0)
 		return false;
-	const int fd = openat(directory, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+	const int fd = openat(directory, name_of_copy(copy_id, name),
+			      O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
 	const bool valid = fd >= 0 && read(fd, bytes, sizeof(bytes)) == (ssize_t)sizeof(bytes) &&
 			   copy_report_file_decode(bytes, out);
 	if (valid && fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type == F_UNLCK)
 		*out = (struct copy_report){.outcome = COPY_REPORT_STOPPED};
-	if (removes)
-		unlinkat(directory, name, 0);
 	if (fd >= 0)
 		close(fd);
 	close(directory);
 	return valid;
-}
-
-bool outcome_of_copy(const char *data, const char *copy_id, struct copy_report *out)
-{
-	char name[OUTCOME_NAME_BYTES];
-
-	return outcome_read(data, name_of_copy(copy_id, name), false, out);
 }
 
 void outcome_register_copy(const char *data, const char *copy_id, const char *key)
@@ -203,6 +196,10 @@ void outcome_register_copy(const char *data, const char *copy_id, const char *ke
 void outcome_forget_copy(const char *data, const char *copy_id)
 {
 	char name[OUTCOME_NAME_BYTES];
+	const int directory = open_directory(data);
 
-	outcome_read(data, name_of_copy(copy_id, name), true, &(struct copy_report){0});
+	if (directory < 0)
+		return;
+	unlinkat(directory, name_of_copy(copy_id, name), 0);
+	close(directory);
 }

@@ -2,6 +2,7 @@
 #include "cmd/tallyctl/copy/arguments.h"
 #include "cmd/tallyctl/history/version_arg.h"
 #include "cmd/tallyctl/tree/publish.h"
+#include "cmd/tallyctl/tree/listing.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -23,7 +24,7 @@ int ctl_rollback(struct ctl *ctl)
 		return publish_revision(ctl, path, revision);
 	snprintf(number, sizeof(number), "%" PRIu64, revision);
 	json_t *files = ctl->options->json ? json_array() : NULL;
-	status = ctl_diff_between(ctl, ctl->args[0], "now", number, false, files);
+	status = ctl_diff_between(ctl, ctl->args[0], "now", number, DIFF_NAMES, files);
 	if (status == CTL_DONE)
 		status = publish_report(ctl, &(struct published){0}, ctl->location->whole_path,
 					files);

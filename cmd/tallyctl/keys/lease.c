@@ -38,9 +38,9 @@ static int lease_revoke_command(struct ctl *ctl)
 			      &(struct rpc_request){.type = REQUEST_LEASE_REVOKE, .lease_id = id});
 
 	if (status == CTL_DONE && ctl->options->json)
-		ctl_json_result(true, "{s:o, s:o, s:o}", "id", ctl_json_hex(id), "revision",
-				ctl_json_u64(call.response.revision), "deleted",
-				ctl_json_u64(call.response.count));
+		ctl_json_changed("{s:o, s:o, s:o}", "id", ctl_json_hex(id), "revision",
+				 ctl_json_u64(call.response.revision), "deleted",
+				 ctl_json_u64(call.response.count));
 	else if (status == CTL_DONE)
 		printf("lease %016" PRIx64 " revoked\n", id);
 	client_call_done(&call);

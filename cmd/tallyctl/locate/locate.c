@@ -79,42 +79,42 @@ static bool node_of_mount(const struct mount_entry *m, struct local_node *out)
 	return out->data[0] != '\0';
 }
 
-static int endpoint_append(struct ctl_location *l, const char *endpoint, bool first)
+static int endpoint_append(struct ctl_location *l, const char *text)
 {
 	size_t used = strlen(l->endpoints), room = sizeof(l->endpoints) - used;
 
-	if ((size_t)snprintf(l->endpoints + used, room, "%s%s", first ? "" : ",", endpoint) < room)
+	if ((size_t)snprintf(l->endpoints + used, room, "%s", text) < room)
 		return CTL_DONE;
 	return ctl_misuse("the list of endpoints is too long");
 }
 
 /* Appends the node's data directory, which holds its socket, to the endpoints. */
-static int use_node(struct search *s, const struct local_node *n, bool first)
+static int use_node(struct search *s, const struct local_node *n)
 {
 	if (!n->data[0])
 		return ctl_misuse("%s: a container or fsname= hides the data directory of this "
 				  "mount: give that directory in --endpoints",
 				  n->mountpoint);
-	if (first)
+	if (!s->out->endpoints[0]) /* Messages name the mount of the first endpoint. */
 		snprintf(s->out->mountpoint, sizeof(s->out->mountpoint), "%s", n->mountpoint);
-	return endpoint_append(s->out, n->data, first);
+	return endpoint_append(s->out, n->data);
 }
 
-static int use_mount(struct search *s, const struct mount_entry *m, bool first)
+static int use_mount(struct search *s, const struct mount_entry *m)
 {
 	struct local_node node;
 
 	if (!owner_trusted(m->owner))
 		return refuse_untrusted(m);
 	node_of_mount(m, &node); /* use_node reports a failure. */
-	return use_node(s, &node, first);
+	return use_node(s, &node);
 }
 
 static int use_only_node(struct search *s)
 {
 	struct local_node *nodes;
 	size_t count = local_nodes_list(&nodes);
-	int status = count == 1 ? use_node(s, nodes, true) : CTL_USAGE;
+	int status = count == 1 ? use_node(s, nodes) : CTL_USAGE;
 	char names[400] = "";
 
 	for (size_t i = 0; i < count; i++)
@@ -147,9 +147,10 @@ static int use_given_endpoints(struct search *s)
 		/* A bare word inside a mount may be a host name. */
 		if (m && !strchr(one, '/') && one[0] != '.' && strcmp(real, m->target) != 0)
 			m = NULL;
+		if (status == CTL_DONE && one != copy)
+			status = endpoint_append(s->out, ",");
 		if (status == CTL_DONE)
-			status = m ? use_mount(s, m, one == copy)
-				   : endpoint_append(s->out, one, one == copy);
+			status = m ? use_mount(s, m) : endpoint_append(s->out, one);
 	}
 	free(copy);
 	return status;
@@ -191,9 +192,9 @@ static int choose_endpoints(struct search *s)
 	const struct mount_entry *m = s->there ? s->there : s->here;
 
 	if (!s->options->endpoints && s->copy.endpoints[0])
-		return endpoint_append(s->out, s->copy.endpoints, true);
+		return endpoint_append(s->out, s->copy.endpoints);
 	if (!s->options->endpoints)
-		return m ? use_mount(s, m, true) : use_only_node(s);
+		return m ? use_mount(s, m) : use_only_node(s);
 	int status = use_given_endpoints(s);
 	if (s->copy.endpoints[0] == '/' && strcmp(s->copy.endpoints, s->out->endpoints) != 0)
 		s->out->cluster_id = node_cluster_id(s, s->copy.endpoints);
@@ -318,9 +319,10 @@ static bool leads_into_mount(const struct search *s, const char *text, bool is_p
 }
 
 /* Replaces *argument with its key if it is a file system path: absolute, or relative and leading
- * into a mount or a copy. Anything else is a key already. `is_path` is false for a KEY argument. */
-static int translate(struct search *s, char **argument, bool is_path)
+ * into a mount or a copy. Anything else is a key already. */
+static int translate(struct search *s, char **argument, enum ctl_path_mark mark)
 {
+	const bool is_path = mark != MARK_KEY_FIRST;
 	const char *text = *argument;
 	char real[PATH_MAX];
 	bool absolute = text[0] == '/';
@@ -360,7 +362,7 @@ static int translate_only(struct search *s, const char *typed, bool *whole)
 	struct span key;
 
 	s->there = NULL;
-	int status = typed[0] == '/' ? translate(s, &text, true) : CTL_DONE;
+	int status = typed[0] == '/' ? translate(s, &text, MARK_PATH_FIRST) : CTL_DONE;
 	if (status != CTL_DONE || (status = ctl_tree_path(text, &key)) != CTL_DONE)
 		return status;
 	if (s->out->also_local)
@@ -410,13 +412,14 @@ static void describe_key(struct ctl_location *l, const char *text)
 		 (int)size, key);
 }
 
-int ctl_locate(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max, bool only_reads,
-	       bool (*find_copy)(const char *path, struct copied_path *out),
-	       struct ctl_location *out)
+int ctl_locate(struct ctl_options *o, const struct ctl_path_rules *rules, struct ctl_location *out)
 {
-	struct search s = {
-		.options = o, .out = out, .only_reads = only_reads, .find_copy = find_copy};
-	char **argument = marked_argument(o, mark, arguments_max);
+	const enum ctl_path_mark mark = rules->mark;
+	struct search s = {.options = o,
+			   .out = out,
+			   .only_reads = rules->only_reads,
+			   .find_copy = rules->find_copy};
+	char **argument = marked_argument(o, mark, rules->arguments_max);
 	char directory[PATH_MAX];
 
 	*out = (struct ctl_location){.typed = argument ? *argument : NULL, .slot = argument};
@@ -428,13 +431,12 @@ int ctl_locate(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max
 		snprintf(out->directory, sizeof(out->directory), "%s%s%s%s", top, *top ? "/" : "",
 			 below, *below ? "/" : "");
 	}
-	bool is_path = mark != MARK_KEY_FIRST;
-	s.takes_copies = only_reads || mark == MARK_FILE || mark == MARK_PATH_OR_REVISION_LAST ||
+	s.takes_copies = s.only_reads || mark == MARK_FILE || mark == MARK_PATH_OR_REVISION_LAST ||
 			 mark == MARK_PATH_AND_REVISION || mark == MARK_PATH_AFTER_REVISION;
-	int status = argument ? translate(&s, argument, is_path) : translate_all_only(&s);
+	int status = argument ? translate(&s, argument, mark) : translate_all_only(&s);
 	if ((mark == MARK_COPY || mark == MARK_COPY_OR_TO) && !argument && o->args_count > 1)
 		take_copy(&s, o->args[1]);
-	if (status == CTL_DONE && s.takes_copies && !only_reads && out->also_local)
+	if (status == CTL_DONE && s.takes_copies && !s.only_reads && out->also_local)
 		status = ctl_refuse("/%s is not in a tallyfs mount or a copy: give %s a path below "
 				    "the mount point, or a key without the first slash%s",
 				    out->argument, o->args[0],

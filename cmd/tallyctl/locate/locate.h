@@ -66,14 +66,19 @@ struct copied_path {
 	bool directory;
 };
 
+/* How a command treats its path argument. */
+struct ctl_path_rules {
+	enum ctl_path_mark mark;
+	int arguments_max; /* The largest number of arguments that the command takes. */
+	bool only_reads;   /* If true, a mount that does not answer is no error. */
+	/* Fills *out and returns true if a path lies in a copy. It may be NULL with MARK_NONE. */
+	bool (*find_copy)(const char *path, struct copied_path *out);
+};
+
 /* Finds the node to ask, and fills *out. In `o`, it replaces the path argument with its key, and
  * the endpoints with those to use. Both then point into *out. The key of a PATH argument must still
- * be passed to ctl_tree_path. `arguments_max` is the largest number of arguments that the command
- * takes. With `only_reads`, a mount that does not answer is no error. `find_copy` fills its result
- * and returns true if a path lies in a local copy. It may be NULL with MARK_NONE. */
-int ctl_locate(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max, bool only_reads,
-	       bool (*find_copy)(const char *path, struct copied_path *out),
-	       struct ctl_location *out);
+ * be passed to ctl_tree_path. */
+int ctl_locate(struct ctl_options *o, const struct ctl_path_rules *rules, struct ctl_location *out);
 /* Refuses a path that does not belong to the cluster which `ctl` has connected to. Also refuses a
  * PATH to write to that could be meant as a key. */
 int ctl_location_check(struct ctl *ctl);

@@ -77,8 +77,8 @@ int ctl_mirror_key(struct ctl *ctl)
 	if (status == CTL_DONE)
 		outside_warn_of_output("the key");
 	if (status == CTL_DONE && ctl->options->json)
-		ctl_json_result(
-			true, "{s:s, s:o}", "label", ctl->args[1], "key",
+		ctl_json_changed(
+			"{s:s, s:o}", "label", ctl->args[1], "key",
 			ctl_json_string((struct span){lines.data, lines.size - (lines.size > 0)}));
 	else if (status == CTL_DONE)
 		fwrite(lines.data, 1, lines.size, stdout);
@@ -126,7 +126,7 @@ int ctl_mirror_revoke(struct ctl *ctl)
 	else if (error || call.response.error)
 		status = ctl_report_failure(ctl, &call);
 	else if (ctl->options->json)
-		ctl_json_result(true, "{s:s}", "revoked", label);
+		ctl_json_changed("{s:s}", "revoked", label);
 	else
 		printf("revoked %s\n", label);
 	client_call_done(&call);

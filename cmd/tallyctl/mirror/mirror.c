@@ -11,9 +11,11 @@ static const struct subcommand {
 	bool takes_only; /* True if it takes --only. */
 	int (*run)(struct ctl *ctl);
 } subcommands[] = {
-	{"key", 1, true, ctl_mirror_key},        {"list", 0, false, ctl_mirror_list},
-	{"revoke", 1, false, ctl_mirror_revoke}, {"forget", 1, false, ctl_mirror_forget},
-	{"reset", 0, false, ctl_mirror_reset},
+	{.name = "key", .arguments = 1, .takes_only = true, .run = ctl_mirror_key},
+	{.name = "list", .run = ctl_mirror_list},
+	{.name = "revoke", .arguments = 1, .run = ctl_mirror_revoke},
+	{.name = "forget", .arguments = 1, .run = ctl_mirror_forget},
+	{.name = "reset", .run = ctl_mirror_reset},
 };
 
 int ctl_mirror(struct ctl *ctl)

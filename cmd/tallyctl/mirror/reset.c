@@ -82,7 +82,7 @@ int ctl_mirror_reset(struct ctl *ctl)
 	const int status = mirror_reset_and_wait(ctl, &now);
 
 	if (status == CTL_DONE && ctl->options->json)
-		ctl_json_result(true, "{s:o}", "revision", ctl_json_u64(now.revision));
+		ctl_json_changed("{s:o}", "revision", ctl_json_u64(now.revision));
 	else if (status == CTL_DONE)
 		printf("revision %" PRIu64 "\n", now.revision);
 	return status;

@@ -254,15 +254,15 @@ bool change_loop_check_node(struct change_loop *l)
 }
 
 /* Reads the watch up to the newest committed revision, which a linearizable GET finds. Returns true
- * if the mount is up and no new change has appeared. `checks_node` first refreshes the status. */
-static bool loop_is_quiet(struct change_loop *l, bool checks_node)
+ * if the mount is up and no new change has appeared, which would have moved l->settled_ns away
+ * from the caller's earlier value `settled_ns`. */
+static bool loop_is_quiet(struct change_loop *l, int64_t settled_ns)
 {
 	const struct rpc_request r = {.type = REQUEST_GET,
 				      .flags = REQUEST_PREFIX | REQUEST_KEYS_ONLY,
 				      .key = l->key,
 				      .limit = 1};
-	int64_t settled_ns = l->settled_ns;
-	if ((checks_node && !change_loop_check_node(l)) || !loop_call(l, &r))
+	if (!loop_call(l, &r))
 		return false;
 	uint64_t newest = l->call.response.revision;
 	l->quorum_check_ns = clock_mono_ns() + QUORUM_CHECK_TIMEOUTS * l->ctl->options->timeout_ns;
@@ -289,7 +289,9 @@ static bool loop_is_quiet(struct change_loop *l, bool checks_node)
 
 bool change_loop_is_quiet(struct change_loop *l)
 {
-	return loop_is_quiet(l, true);
+	const int64_t settled_ns = l->settled_ns; /* The node's status can postpone the run too. */
+
+	return change_loop_check_node(l) && loop_is_quiet(l, settled_ns);
 }
 
 void change_loop_end_run(struct change_loop *l, bool succeeded)
@@ -480,7 +482,7 @@ static bool loop_confirm(struct change_loop *l)
 		return change_loop_is_quiet(l);
 	if (client_endpoints(l->ctl->client) == 1 && clock_mono_ns() < l->quorum_check_ns)
 		return true;
-	return loop_is_quiet(l, false);
+	return loop_is_quiet(l, l->settled_ns);
 }
 
 static bool loop_continues(const struct change_loop *l)

@@ -39,7 +39,7 @@ static int on_change_spawn(const struct change_loop *l, char *const argv[])
 	const struct ctl_options *o = l->ctl->options;
 	int64_t limit_ns = o->max_time_ns || !o->rolling ? o->max_time_ns : ROLLING_MAX_TIME_NS;
 
-	return child_run(argv, o->json, limit_ns, o->timeout_ns);
+	return child_run(o, argv, limit_ns);
 }
 
 static int on_change_shell(const struct change_loop *l, const char *script)

@@ -66,20 +66,32 @@ static int rolling_call(struct rolling *r, struct client_call *call, struct rpc_
 	return error ? error : call->response.error;
 }
 
-/* Grants or revokes a lease. Returns true if the lease is then in the wanted state. */
-static bool rolling_set(struct rolling *r, uint64_t id, bool present)
+/* Grants or revokes a lease. The answer `already_done` counts as a success too. */
+static bool rolling_change(struct rolling *r, struct rpc_request request, int already_done)
 {
 	struct client_call call;
-	const struct rpc_request grant = {
-		.type = REQUEST_LEASE_GRANT, .lease_id = id, .ttl_s = LEASE_TTL_S_MAX};
-	const struct rpc_request revoke = {.type = REQUEST_LEASE_REVOKE, .lease_id = id};
-	int error = rolling_call(r, &call, present ? grant : revoke);
-	bool done = error == 0 || (!call.error && error == (present ? -EEXIST : -ENOENT));
+	int error = rolling_call(r, &call, request);
+	bool done = error == 0 || (!call.error && error == already_done);
 
 	if (!done)
 		ctl_report_failure(r->ctl, &call);
 	client_call_done(&call);
 	return done;
+}
+
+static bool rolling_grant(struct rolling *r, uint64_t id)
+{
+	const struct rpc_request grant = {
+		.type = REQUEST_LEASE_GRANT, .lease_id = id, .ttl_s = LEASE_TTL_S_MAX};
+
+	return rolling_change(r, grant, -EEXIST);
+}
+
+static bool rolling_revoke(struct rolling *r, uint64_t id)
+{
+	const struct rpc_request revoke = {.type = REQUEST_LEASE_REVOKE, .lease_id = id};
+
+	return rolling_change(r, revoke, -ENOENT);
 }
 
 /* Reads the turn, stop and suspect leases of this path. Returns false if the request fails. */
@@ -188,7 +200,7 @@ static bool rolling_revoke_all(struct rolling *r, uint8_t kind)
 		if (rolling_id_has_kind(r, kind, id) &&
 		    (kind != KIND_STOP ||
 		     rolling_stop_revision(id, call.response.revision) <= r->seen))
-			done = rolling_set(r, id, false);
+			done = rolling_revoke(r, id);
 	}
 	client_call_done(&call);
 	return done;
@@ -198,8 +210,8 @@ bool rolling_record_stop(struct rolling *r, uint64_t seen)
 {
 	r->seen = seen;
 	while (!ctl_interrupted() && !keepalive_lost(r->turn)) {
-		if (rolling_revoke_all(r, KIND_SUSPECT) && rolling_set(r, r->suspect, true) &&
-		    rolling_set(r, rolling_id(r, KIND_STOP, (uint32_t)seen), true))
+		if (rolling_revoke_all(r, KIND_SUSPECT) && rolling_grant(r, r->suspect) &&
+		    rolling_grant(r, rolling_id(r, KIND_STOP, (uint32_t)seen)))
 			return true;
 		ctl_pause(RETRY_MS);
 	}
@@ -208,7 +220,7 @@ bool rolling_record_stop(struct rolling *r, uint64_t seen)
 
 void rolling_lift_stop(struct rolling *r)
 {
-	while (!(rolling_revoke_all(r, KIND_STOP) && rolling_set(r, r->suspect, false)) &&
+	while (!(rolling_revoke_all(r, KIND_STOP) && rolling_revoke(r, r->suspect)) &&
 	       !ctl_interrupted())
 		ctl_pause(RETRY_MS);
 }

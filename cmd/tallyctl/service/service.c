@@ -181,7 +181,9 @@ bool service_property(const char *unit, const char *name, char out[SERVICE_VALUE
 	const bool known = run_quietly(argv, deadline_has_passed, &deadline_ns, line);
 
 	snprintf(out, SERVICE_VALUE_BYTES, "%.*s", SERVICE_VALUE_BYTES - 1, line);
-	return known || error_fail(why, false, "cannot ask systemd about %s: %s", unit, out);
+	if (!known)
+		error_set(why, "cannot ask systemd about %s: %s", unit, out);
+	return known;
 }
 
 bool service_has(const char *unit, const char *name, const char *pattern)

@@ -17,11 +17,14 @@ static bool has_requirements(const struct recipe *r, struct error *why)
 	const char *unit = r->options->reloads[0];
 
 	for (const char *const *file = r->options->needs; *file; file++)
-		if (access(*file, F_OK) < 0)
-			return error_fail(why, false, "this machine lacks %s", *file);
-	if (unit && !service_has(unit, "LoadState", "!(not-found)"))
-		return error_fail(why, false, "this machine lacks the systemd unit %s", unit);
-	return true;
+		if (access(*file, F_OK) < 0) {
+			error_set(why, "this machine lacks %s", *file);
+			return false;
+		}
+	if (!unit || service_has(unit, "LoadState", "!(not-found)"))
+		return true;
+	error_set(why, "this machine lacks the systemd unit %s", unit);
+	return false;
 }
 
 /* Debian's nftables.conf begins with `flush ruleset`, which also hits Docker and fail2ban. */
@@ -30,10 +33,11 @@ static bool is_harmless(const struct recipe *r, struct error *why)
 	const char *const argv[] = {"sh", "-c", foreign_tables_script, "sh", r->options->paths[0],
 				    NULL};
 
-	return strcmp(r->name, "nftables") != 0 || program_succeeds(argv) ||
-	       error_fail(why, false,
-			  "a reload could flush the tables of other programs "
-			  "(--recipe nftables accepts that)");
+	if (strcmp(r->name, "nftables") != 0 || program_succeeds(argv))
+		return true;
+	error_set(why, "a reload could flush the tables of other programs "
+		       "(--recipe nftables accepts that)");
+	return false;
 }
 
 bool adopt_would_use(const struct recipe *r, const struct copy_options *copy)

@@ -218,7 +218,7 @@ static bool has_port_addresses(const char *list, const char *saved)
 	return true;
 }
 
-int setup_check_options(const struct setup *s, bool mirror)
+int setup_check_options(const struct setup *s, enum setup_role role)
 {
 	char options[NODE_OPTIONS_BYTES], value[PATH_MAX];
 
@@ -227,10 +227,11 @@ int setup_check_options(const struct setup *s, bool mirror)
 	if (!setup_in_foreground(s) && !has_port_addresses(options, s->config.options))
 		return CTL_REFUSED;
 	/* A mirror that only feeds others needs no mount. */
-	if (mirror)
+	if (role == SETUP_MIRROR)
 		option_list_remove(options, "nomount");
 	const int status = check_mount_options(options);
-	if (status != CTL_DONE || mirror || !option_list_get(options, "mirror", value))
+	if (status != CTL_DONE || role == SETUP_MIRROR ||
+	    !option_list_get(options, "mirror", value))
 		return status;
 	return ctl_misuse(
 		"-o mirror needs a mirror's token: run tallyctl token --mirror LABEL on a member");
@@ -238,7 +239,7 @@ int setup_check_options(const struct setup *s, bool mirror)
 
 int setup_choose_mirror(struct setup *s)
 {
-	int status = setup_check_options(s, true);
+	int status = setup_check_options(s, SETUP_MIRROR);
 
 	if (status == CTL_DONE)
 		status = choose_name(s);
@@ -275,7 +276,7 @@ void setup_choose_client(const struct setup *s, char out[SETUP_CLIENT_BYTES])
 
 int setup_choose(struct setup *s, const char *member)
 {
-	int status = setup_check_options(s, false);
+	int status = setup_check_options(s, SETUP_MEMBER);
 
 	if (status == CTL_DONE)
 		status = setup_choose_member(s, member);

@@ -216,7 +216,7 @@ int ctl_init(struct ctl *ctl)
 	/* With --foreground the output goes to a log, which must not contain a token. */
 	if (status == CTL_DONE && founds && !setup_in_foreground(&s)) {
 		setup_print(&s.ctl, "Within 24 hours, run this as root on each other machine:");
-		status = setup_print_token(&s.ctl, TOKEN_TTL_S_DEFAULT, true);
+		status = setup_print_token(&s.ctl, TOKEN_TTL_S_DEFAULT, TOKEN_AFTER_INIT);
 	} else if (status == CTL_DONE && s.options.json) {
 		ctl_json_result(s.changed, "{s:n, s:n, s:n, s:b}", "token", "expires", "id",
 				"created", founds);

@@ -249,14 +249,17 @@ static int resume_mirror(struct mirror_join *j, bool *renewed)
 	return status;
 }
 
-static void report_mirror(struct mirror_join *j, bool configured, bool renewed)
+enum mirror_start { MIRROR_INSTALLED, MIRROR_RESUMED };
+
+/* Prints the result of `join`. `renewed` is true if a resumed mirror has got a new key. */
+static void report_mirror(struct mirror_join *j, enum mirror_start start, bool renewed)
 {
 	struct setup *s = j->setup;
 	const char *label = j->key.grant.label.name;
 	char name[STORE_NAME_MAX] = "";
 
 	store_read_name(s->config.data, name);
-	if (configured)
+	if (start == MIRROR_RESUMED)
 		setup_print(&s->ctl, "%s is already a mirror, and %s.%s", name, setup_node_state(s),
 			    renewed ? " It now uses this token's key." : "");
 	else if (!s->config.mountpoint[0])
@@ -266,7 +269,7 @@ static void report_mirror(struct mirror_join *j, bool configured, bool renewed)
 		setup_print(&s->ctl,
 			    "%s is a mirror with the label %s. The files are in %s, read-only.",
 			    name, label, s->config.mountpoint);
-	if (!configured)
+	if (start == MIRROR_INSTALLED)
 		setup_describe_service(s);
 	if (s->kept[0])
 		setup_report_kept_files(s);
@@ -316,7 +319,7 @@ static int resume_found(struct mirror_join *j)
 	}
 	const int status = resume_mirror(j, &renewed);
 	if (status == CTL_DONE)
-		report_mirror(j, true, renewed);
+		report_mirror(j, MIRROR_RESUMED, renewed);
 	return status;
 }
 
@@ -343,7 +346,7 @@ static int join_or_resume(struct mirror_join *j)
 		ctl_message("note: the token was revoked or used, so this mirror keeps its key");
 	int status = configured ? resume_mirror(j, &renewed) : install_mirror(j);
 	if (status == CTL_DONE)
-		report_mirror(j, configured, renewed);
+		report_mirror(j, configured ? MIRROR_RESUMED : MIRROR_INSTALLED, renewed);
 	return status;
 }
 

@@ -147,7 +147,7 @@ static int leave_as_mirror(struct ctl *ctl, const char *data)
 			    "mirror forget %s` on one of them",
 			    name);
 	if (status == CTL_DONE && ctl->options->json)
-		ctl_json_result(true, "{s:s}", "left", name);
+		ctl_json_changed("{s:s}", "left", name);
 	return status;
 }
 
@@ -209,7 +209,7 @@ static int leave_as_only_member(struct ctl *ctl, const char *data)
 	ctl_catch_interrupts();
 	status = dismantle(ctl, name, data, configured ? &config : NULL);
 	if (status == CTL_DONE && ctl->options->json)
-		ctl_json_result(true, "{s:s}", "left", name);
+		ctl_json_changed("{s:s}", "left", name);
 	return status;
 }
 
@@ -268,6 +268,6 @@ int ctl_leave(struct ctl *ctl)
 	if (status == CTL_DONE)
 		setup_advise(ctl, voters, configured ? config.options : "");
 	if (status == CTL_DONE && ctl->options->json)
-		ctl_json_result(true, "{s:s}", "left", v.node);
+		ctl_json_changed("{s:s}", "left", v.node);
 	return status;
 }

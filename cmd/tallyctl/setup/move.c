@@ -195,11 +195,11 @@ static int record_address(struct setup *s, struct error *why)
 	return error;
 }
 
-int setup_move_stopped(struct setup *s, bool told)
+int setup_move_stopped(struct setup *s)
 {
 	struct error why;
 	int error = store_read_other_voters(s->config.data, others, &others_count, &why);
-	const bool asks = !error && !told && others_count > 0;
+	const bool asks = !error && !s->announced && others_count > 0;
 
 	if (asks)
 		error = ask_others(s, 0, s->who.address, s->listen, &why);

@@ -76,7 +76,7 @@ int setup_merge(struct setup *s, const char *mountpoint)
 	char value[PATH_MAX];
 	const bool unmounted =
 		s->options.witness || option_list_get(s->options.mount_options, "nomount", value);
-	int status = setup_check_options(s, setup_is_mirror(s));
+	int status = setup_check_options(s, setup_is_mirror(s) ? SETUP_MIRROR : SETUP_MEMBER);
 
 	if (status == CTL_DONE)
 		status = check_same_path(s, "the data directory", before.data, s->options.data);
@@ -178,23 +178,23 @@ static int restart(struct setup *s)
 				  "change its options when both vote",
 				  s->who.name);
 	/* Change the address while the node still runs, because the quorum may need its vote. */
-	const bool told = s->moves && worked && setup_move_running(s);
+	s->announced = s->moves && worked && setup_move_running(s);
 	/* A signal must not leave the node stopped. Each remaining step has a time limit. */
-	ctl_defer_interrupts(true);
+	ctl_defer_interrupts();
 	if (by_service)
 		service_stop(&s->config);
 	int status = daemon_stop_for_restart(data);
 	if (status == CTL_DONE && s->moves)
-		status = setup_move_stopped(s, told);
+		status = setup_move_stopped(s);
 	if (status == CTL_DONE)
 		status = try_config(s, by_service, worked);
 	if (status == CTL_DONE && by_service)
-		status = start_saved(s, true);
+		status = start_saved(s, by_service);
 	else if (status != CTL_DONE && !ran)
 		daemon_stop_for_restart(data);
 	else if (status != CTL_DONE && start_saved(s, by_service) == CTL_DONE)
 		ctl_message("the node was restarted with its earlier options");
-	ctl_defer_interrupts(false);
+	ctl_resume_interrupts();
 	return status;
 }
 
@@ -206,7 +206,7 @@ int setup_repeat(struct setup *s, const char *mountpoint)
 		status = setup_choose_move(s);
 	if (status == CTL_DONE && setup_in_foreground(s)) {
 		status = setup_take_over(s);
-		return status == CTL_DONE && s->moves ? setup_move_stopped(s, false) : status;
+		return status == CTL_DONE && s->moves ? setup_move_stopped(s) : status;
 	}
 	if (status != CTL_DONE || (!s->unsaved && !s->moves))
 		return status;

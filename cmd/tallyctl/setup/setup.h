@@ -15,6 +15,8 @@
  * directory to which the mount point's old files were moved. */
 #define SETUP_UNFINISHED "x-unfinished"
 
+enum setup_role { SETUP_MEMBER, SETUP_MIRROR };
+
 struct setup {
 	/* The command context whose client talks to the new node, once that node runs. */
 	struct ctl ctl;
@@ -27,8 +29,9 @@ struct setup {
 	bool restarted; /* True if this command has started a node that was set up, but stopped. */
 	/* True in the child process that continues after the command has become the daemon. */
 	bool is_child;
-	bool unsaved; /* True if `config` is to be written once the daemon has started with it. */
-	bool moves;   /* True until the cluster knows this node's new address. */
+	bool unsaved;   /* True if `config` is to be written once the daemon has started with it. */
+	bool moves;     /* True until the cluster knows this node's new address. */
+	bool announced; /* True if the running node has told the cluster that address. */
 	/* The remaining fields record what setup_undo must revert. */
 	/* The directory to which the mount point's old files were moved, or an empty string. */
 	char kept[PATH_MAX + 32];
@@ -59,7 +62,7 @@ void setup_choose_client(const struct setup *s, char out[SETUP_CLIENT_BYTES]);
 /* Returns 1 if a directory has more than lost+found, 0 if not or if it is missing, or -errno. */
 int setup_dir_has_files(const char *path);
 /* Checks the user's -o options, for a mirror or for a member. */
-int setup_check_options(const struct setup *s, bool mirror);
+int setup_check_options(const struct setup *s, enum setup_role role);
 /* Chooses this node's address (s->who.address) and the address on which it listens (s->listen). */
 int setup_choose_address(struct setup *s, const char *member);
 /* Returns true if an absolute path is in a mount of tallyfs. Touches no mount. */
@@ -123,9 +126,10 @@ bool setup_has_lost_address(const struct setup *s, const char *address);
 int setup_choose_move(struct setup *s);
 /* Asks the running node to change its address. Returns false without a message if it can't. */
 bool setup_move_running(struct setup *s);
-/* Writes the new address into the stopped node's DATA, after informing the cluster unless `told`.
- * With --foreground, a cluster that does not answer is no error, and s->moves stays set. */
-int setup_move_stopped(struct setup *s, bool told);
+/* Writes the new address into the stopped node's DATA, after informing the cluster unless
+ * s->announced. With --foreground, a cluster that does not answer is no error, and s->moves stays
+ * set. */
+int setup_move_stopped(struct setup *s);
 /* Asks the other members to accept the new address, while the daemon runs, until they answer. */
 int setup_move_late(struct setup *s);
 
@@ -178,8 +182,13 @@ int setup_continue_init(struct setup *s);
  * `token` may be NULL if the mirror is `configured`, which means that s->config describes it. */
 int setup_join_mirror(struct setup *s, const struct token *token, const char *mountpoint,
 		      bool configured);
-/* Asks the node for a token, and prints the command that joins with it. For `init`, the JSON also
- * has "created". */
-int setup_print_token(struct ctl *ctl, uint64_t ttl_s, bool for_init);
+
+enum token_occasion {
+	TOKEN_ON_REQUEST,
+	TOKEN_AFTER_INIT /* The JSON also has the field "created". */
+};
+
+/* Asks the node for a token, and prints the command that joins with it. */
+int setup_print_token(struct ctl *ctl, uint64_t ttl_s, enum token_occasion occasion);
 
 #endif

@@ -38,7 +38,7 @@ static int token_record(struct ctl *ctl, struct span text, char name[TOKEN_RECOR
 	return ctl_register(ctl, &record, "the token was not recorded");
 }
 
-int setup_print_token(struct ctl *ctl, uint64_t ttl_s, bool for_init)
+int setup_print_token(struct ctl *ctl, uint64_t ttl_s, enum token_occasion occasion)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	const struct rpc_request r = {.type = REQUEST_TOKEN, .can_register = 1, .ttl_s = ttl_s};
@@ -52,11 +52,10 @@ int setup_print_token(struct ctl *ctl, uint64_t ttl_s, bool for_init)
 	if (status == CTL_DONE)
 		outside_warn_of_output("the token");
 	if (status == CTL_DONE && ctl->options->json)
-		ctl_json_result(true, "{s:o, s:o, s:o, s:o*}", "token", ctl_json_string(text),
-				"expires",
-				ctl_json_time((int64_t)(call.response.expires_s * SECOND_NS)), "id",
-				ctl_json_string_or_null(name + PREFIX_BYTES), "created",
-				for_init ? json_true() : NULL);
+		ctl_json_changed("{s:o, s:o, s:o, s:o*}", "token", ctl_json_string(text), "expires",
+				 ctl_json_time((int64_t)(call.response.expires_s * SECOND_NS)),
+				 "id", ctl_json_string_or_null(name + PREFIX_BYTES), "created",
+				 occasion == TOKEN_AFTER_INIT ? json_true() : NULL);
 	else if (status == CTL_DONE)
 		printf("tallyctl join %.*s\n", (int)text.size, (const char *)text.data);
 	client_call_done(&call);
@@ -82,7 +81,7 @@ static void token_list_add(const struct registry_record *record, struct table *t
 						      ctl_json_time(expires * SECOND_NS)));
 		return;
 	}
-	timestamp_format(expires * SECOND_NS, terminal_output(), when);
+	terminal_format_time(expires * SECOND_NS, when);
 	table_cell(t, COLOUR_NONE, "%s", id);
 	table_cell(t, COLOUR_NONE, "%s", role);
 	table_cell(t, COLOUR_NONE, "%s", label[0] ? label : "-");
@@ -133,8 +132,7 @@ static int token_revoke(struct ctl *ctl, const char *which)
 		ctl_register(ctl, &(struct registry_record){.name = span_of_string(name)},
 			     "no such token: see tallyctl token list");
 	if (status == CTL_DONE && ctl->options->json)
-		ctl_json_result(true, "{s:o}", "revoked",
-				ctl_json_string_or_null(name + PREFIX_BYTES));
+		ctl_json_changed("{s:o}", "revoked", ctl_json_string_or_null(name + PREFIX_BYTES));
 	else if (status == CTL_DONE)
 		printf("revoked %s\n", name + PREFIX_BYTES);
 	return status;
@@ -147,7 +145,7 @@ static int token_make(struct ctl *ctl)
 	if (ctl->options->only_count > 0 && !ctl->options->mirror)
 		return ctl_misuse("--only needs --mirror LABEL: a member has all files");
 	if (ttl_s <= TOKEN_TTL_S_MAX)
-		return setup_print_token(ctl, ttl_s, false);
+		return setup_print_token(ctl, ttl_s, TOKEN_ON_REQUEST);
 	return ctl_misuse("--ttl: a token lasts at most %ud", TOKEN_TTL_S_MAX / 86400);
 }
 

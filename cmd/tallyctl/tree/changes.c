@@ -72,7 +72,7 @@ void changes_note_start(struct ctl *ctl)
 	const struct rpc_request first = {.type = REQUEST_LOG, .rev = oldest + 1, .limit = 1};
 	call = (struct client_call){.endpoint = CLIENT_ANY};
 	if (ctl_call_quietly(ctl, &call, &first) == 0 && call.response.kvs_count > 0)
-		timestamp_format(call.response.kvs[0].mtime_ns, terminal_output(), date);
+		terminal_format_time(call.response.kvs[0].mtime_ns, date);
 	client_call_done(&call);
 	fflush(stdout);
 	ctl_message("the history begins after revision %" PRIu64 "%s%s: older changes are not kept",
@@ -159,7 +159,7 @@ void changes_cells(struct table *t, uint64_t revision, int64_t time_ns, const st
 	const struct author a = changes_with_names(author);
 	char time[TIMESTAMP_BYTES];
 
-	timestamp_format(time_ns, terminal_output(), time);
+	terminal_format_time(time_ns, time);
 	table_cell(t, COLOUR_YELLOW, "%" PRIu64, revision);
 	table_cell(t, COLOUR_NONE, "%s", time_ns ? time : "-");
 	changes_name_cell(t, a.node);

@@ -79,5 +79,6 @@ int import_print_differences(struct ctl *ctl, const struct import *i, const char
 	const bool closed =
 		import_closed_parent(i->tree.name, parent) || import_closed_parent(target, parent);
 
-	return listing_print_changes(ctl, &i->local, &i->shared, !closed, NULL);
+	return listing_print_changes(ctl, &i->local, &i->shared, closed ? DIFF_NAMES : DIFF_LINES,
+				     NULL);
 }

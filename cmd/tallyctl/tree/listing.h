@@ -77,16 +77,26 @@ int listing_read(const struct local_tree *tree, const struct tree_entry *e,
 
 /* --- dry runs (listing_leases.c) --- */
 
+enum leased_output { LEASED_SILENT, LEASED_REPORT };
+
 /* Sets `left` for the keys that replacing `now` by `wanted` would leave alone because of a lease.
- * With `report`, names the files among them on standard error. */
-void listing_leave_leased(struct listing *now, struct listing *wanted, bool report);
+ * LEASED_REPORT also names the files among them on standard error. */
+void listing_leave_leased(struct listing *now, struct listing *wanted, enum leased_output output);
 
 /* --- output (diff.c) --- */
 
-/* Prints the changes that turn `from` into `to`. With `content`, also prints the changed lines. If
- * one side is local, it prints no line of a file that other users may not read. Unless `list`
- * is NULL, the changes go into that JSON array instead, and `content` must be false. */
+enum diff_detail {
+	DIFF_NAMES, /* One line for each changed file. */
+	DIFF_LINES  /* The changed lines of each file too. */
+};
+
+/* Prints the changes that turn `from` into `to`. If one side is local, it prints no line of a file
+ * that other users may not read. Unless `list` is NULL, the changes go into that JSON array
+ * instead, which needs DIFF_NAMES. */
 int listing_print_changes(struct ctl *ctl, const struct listing *from, const struct listing *to,
-			  bool content, json_t *list);
+			  enum diff_detail detail, json_t *list);
+/* Does the same for `path` at two revisions or times, given as the user wrote them. */
+int ctl_diff_between(struct ctl *ctl, const char *path, const char *from, const char *to,
+		     enum diff_detail detail, json_t *list);
 
 #endif

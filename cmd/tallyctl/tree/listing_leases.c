@@ -17,12 +17,14 @@ static struct listing_item *item_of(struct listing *l, struct span key)
 	return item ? &l->items[item - l->items] : NULL;
 }
 
-/* Returns the next item in `keys` that is a directory, or a file if !directory, or NULL. */
-static struct listing_item *next_marked(struct listing *l, struct reader *keys, bool directory)
+enum marked { LEASED_FILE, IMPLICIT_DIRECTORY };
+
+/* Returns the next item of that kind in `keys`, or NULL. */
+static struct listing_item *next_marked(struct listing *l, struct reader *keys, enum marked kind)
 {
 	while (reader_left(keys) > 0) {
 		struct listing_item *item = item_of(l, reader_bytes(keys, MVCC_KEY_MAX));
-		if (item && S_ISDIR(item->entry.mode) == directory)
+		if (item && S_ISDIR(item->entry.mode) == (kind == IMPLICIT_DIRECTORY))
 			return item;
 	}
 	return NULL;
@@ -37,13 +39,13 @@ static void report_skipped(struct span key)
 /* Leaves alone a key that has a lease now, and the directories above it that `wanted` would delete
  * or replace. */
 static void skip_leased_key(struct listing *now, struct listing *wanted, struct listing_item *item,
-			    bool report)
+			    enum leased_output output)
 {
 	for (; item; item = listing_parent(now, item)) {
 		struct listing_item *other = item_of(wanted, item->entry.key);
 		if (other && S_ISDIR(other->entry.mode) && S_ISDIR(item->entry.mode))
 			return;
-		if (report && !other && !S_ISDIR(item->entry.mode))
+		if (output == LEASED_REPORT && !other && !S_ISDIR(item->entry.mode))
 			report_skipped(item->entry.key);
 		if (other)
 			wanted->items[other->first - wanted->items].left = true;
@@ -57,7 +59,8 @@ static void leave_empty_directories(struct listing *now, struct listing *wanted)
 	struct reader keys = reader_over(wanted->marked.data, wanted->marked.size);
 	bool *empty = xcalloc(wanted->count + 1, sizeof(*empty));
 
-	for (const struct listing_item *item; (item = next_marked(wanted, &keys, true));)
+	for (const struct listing_item *item;
+	     (item = next_marked(wanted, &keys, IMPLICIT_DIRECTORY));)
 		empty[item - wanted->items] = !listing_find(now, item->entry.key);
 	for (size_t i = wanted->count; i-- > 0;) {
 		const struct listing_item *parent = listing_parent(wanted, &wanted->items[i]);
@@ -68,20 +71,20 @@ static void leave_empty_directories(struct listing *now, struct listing *wanted)
 	free(empty);
 }
 
-void listing_leave_leased(struct listing *now, struct listing *wanted, bool report)
+void listing_leave_leased(struct listing *now, struct listing *wanted, enum leased_output output)
 {
 	struct reader keys = reader_over(now->marked.data, now->marked.size);
 	struct listing_item *item;
 
-	while ((item = next_marked(now, &keys, false)))
-		skip_leased_key(now, wanted, item, report);
+	while ((item = next_marked(now, &keys, LEASED_FILE)))
+		skip_leased_key(now, wanted, item, output);
 	keys = reader_over(wanted->marked.data, wanted->marked.size);
-	while ((item = next_marked(wanted, &keys, false)))
+	while ((item = next_marked(wanted, &keys, LEASED_FILE)))
 		wanted->items[item->first - wanted->items].left = true;
 	for (item = wanted->items; item < wanted->items + wanted->count; item++) {
 		const struct listing_item *parent = listing_parent(wanted, item);
 		item->left = item->first->left || (parent && parent->left);
-		if (report && item->left)
+		if (output == LEASED_REPORT && item->left)
 			report_skipped(item->entry.key);
 	}
 	leave_empty_directories(now, wanted);

@@ -64,9 +64,12 @@ static void failure_that_disturbed_the_service_is_not_retried(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < COUNT(rows); i++) {
-		assert_int_equal(policy_retry(rows[i].step, false, false), rows[i].first);
-		assert_int_equal(policy_retry(rows[i].step, false, true), rows[i].second);
-		assert_int_equal(policy_retry(rows[i].step, true, true), RETRY_LATER);
+		struct failure_facts facts = {.step = rows[i].step};
+		assert_int_equal(policy_retry(&facts), rows[i].first);
+		facts.failed_before = true;
+		assert_int_equal(policy_retry(&facts), rows[i].second);
+		facts.interrupted = true;
+		assert_int_equal(policy_retry(&facts), RETRY_LATER);
 	}
 }
 
@@ -108,9 +111,10 @@ static int seconds_until_rest(enum copy_edits edits, int actions, int quiet_s, i
 		const int64_t now_ns = START_NS + (quiet_s + s) * NS_PER_S;
 		if (s % period_s == 0)
 			pace.changed_ns = now_ns;
-		if (policy_is_at_rest(&pace, edits, now_ns))
+		const bool edits_wait = !policy_is_at_rest(&pace, edits, now_ns);
+		policy_note_waiting(&pace, edits_wait, now_ns);
+		if (!edits_wait)
 			return s;
-		policy_note_waiting(&pace, true, now_ns);
 	}
 	return NEVER;
 }

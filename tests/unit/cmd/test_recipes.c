@@ -111,7 +111,7 @@ static void typed_options_replace_those_of_a_recipe(void **state)
 
 static int exit_status_of(const char *script)
 {
-	return child_run((char *[]){"sh", "-c", (char *)script, NULL}, false, 0, 0);
+	return child_run(&(struct ctl_options){0}, (char *[]){"sh", "-c", (char *)script, NULL}, 0);
 }
 
 static void joined_scripts_run_until_one_fails(void **state)
