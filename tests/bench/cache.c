@@ -43,8 +43,10 @@ static int compare(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
+enum listing { NAMES_ONLY, WITH_ATTRIBUTES };
+
 /* Returns the seconds from opendir to closedir, or NAN unless the directory has `count` entries. */
-static double list(const char *name, unsigned count, bool attributes)
+static double list(const char *name, unsigned count, enum listing listing)
 {
 	struct stat st;
 	unsigned found = 0;
@@ -54,18 +56,19 @@ static double list(const char *name, unsigned count, bool attributes)
 		return NAN;
 	for (struct dirent *e = readdir(d); e; e = readdir(d)) {
 		found++;
-		if (attributes && fstatat(dirfd(d), e->d_name, &st, AT_SYMLINK_NOFOLLOW) != 0)
+		if (listing == WITH_ATTRIBUTES &&
+		    fstatat(dirfd(d), e->d_name, &st, AT_SYMLINK_NOFOLLOW) != 0)
 			found = count + 3;
 	}
 	closedir(d);
 	return found == count + 2 ? now_seconds() - began : NAN;
 }
 
-static double list_median(const char *name, unsigned count, bool attributes)
+static double list_median(const char *name, unsigned count)
 {
 	double took[LISTINGS];
 	for (int i = 0; i < LISTINGS; i++) {
-		took[i] = list(name, count, attributes);
+		took[i] = list(name, count, NAMES_ONLY);
 		if (isnan(took[i]))
 			return NAN;
 	}
@@ -81,8 +84,9 @@ static double directory(const struct cluster *c, const char *consistency, unsign
 	for (unsigned first = 0; first < count; first += BATCH)
 		make_batch(name, first, count - first < BATCH ? count - first : BATCH);
 	const char *where = path("%s/%s", c->nodes[0].mount, name);
-	double names = list_median(where, count, false);
-	double first = list(where, count, true), again = list(where, count, true);
+	double names = list_median(where, count);
+	double first = list(where, count, WITH_ATTRIBUTES),
+	       again = list(where, count, WITH_ATTRIBUTES);
 	double us = names / count * 1e6;
 	bench_report_line("bench %s_readdir_%u seconds=%.4f us_per_entry=%.3f "
 			  "with_attributes_seconds=%.3f again_seconds=%.3f",
@@ -136,10 +140,13 @@ static bool read_it(const char *name)
 	return whole;
 }
 
+enum mount_users { OWNER_ONLY, ALLOW_OTHER };
+
 /* Counts the requests for one open, read and close. Reading @metrics adds one or two requests per
  * thousand reads, which the rounding removes. */
-static unsigned requests(const char *consistency, bool allow_other)
+static unsigned requests(const char *consistency, enum mount_users users)
 {
+	const bool allow_other = users == ALLOW_OTHER;
 	struct cluster *c = cluster_up(
 		3, path("consistency=%s%s", consistency, allow_other ? "" : ",noallow_other"));
 	char name[160], mount[40];
@@ -176,6 +183,6 @@ static unsigned requests(const char *consistency, bool allow_other)
 unsigned bench_cache_run(void)
 {
 	return directories("linearizable") + directories("serial") +
-	       requests("linearizable", false) + requests("linearizable", true) +
-	       requests("serial", false);
+	       requests("linearizable", OWNER_ONLY) + requests("linearizable", ALLOW_OTHER) +
+	       requests("serial", OWNER_ONLY);
 }

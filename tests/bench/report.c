@@ -8,11 +8,13 @@
 
 #define FLOORS_MAX 64
 
+enum bound_kind { AT_MOST, AT_LEAST };
+
 struct floor_line {
 	char name[96];
 	double value;
 	double bound;
-	bool least;
+	enum bound_kind kind;
 };
 
 static struct floor_line floors[FLOORS_MAX];
@@ -46,22 +48,22 @@ void bench_report_line(const char *format, ...)
 	fflush(stdout);
 }
 
-static void floor_note(const char *name, double value, double bound, bool least)
+static void floor_note(const char *name, double value, double bound, enum bound_kind kind)
 {
 	assert(floors_count < FLOORS_MAX);
-	floors[floors_count] = (struct floor_line){.value = value, .bound = bound, .least = least};
+	floors[floors_count] = (struct floor_line){.value = value, .bound = bound, .kind = kind};
 	snprintf(floors[floors_count].name, sizeof(floors[0].name), "%s", name);
 	floors_count++;
 }
 
 void bench_floor_least(const char *name, double value, double bound)
 {
-	floor_note(name, value, bound, true);
+	floor_note(name, value, bound, AT_LEAST);
 }
 
 void bench_floor_most(const char *name, double value, double bound)
 {
-	floor_note(name, value, bound, false);
+	floor_note(name, value, bound, AT_MOST);
 }
 
 unsigned bench_floors_print(void)
@@ -69,7 +71,7 @@ unsigned bench_floors_print(void)
 	unsigned missed = 0;
 	for (unsigned i = 0; i < floors_count; i++) {
 		const struct floor_line *f = &floors[i];
-		bool met = f->least ? f->value >= f->bound : f->value <= f->bound;
+		bool met = f->kind == AT_LEAST ? f->value >= f->bound : f->value <= f->bound;
 		bench_report_line("floor %s value=%.3f bound=%.3f %s", f->name, f->value, f->bound,
 				  met ? "met" : "MISSED");
 		missed += !met;

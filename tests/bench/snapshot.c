@@ -129,15 +129,16 @@ static double resumed_from_mib(const struct cluster *c, int node)
 	return (double)from / (1 << 20);
 }
 
-/* Starts the follower `away`, and returns the seconds until it has installed the snapshot. If
- * `kill` is set, the follower is killed and restarted halfway. */
-static double catch_up(struct cluster *c, int away, unsigned mib, bool kill)
+enum transfer { UNINTERRUPTED, KILLED_HALFWAY };
+
+/* Starts the follower `away`, and returns the seconds until it has installed the snapshot. */
+static double catch_up(struct cluster *c, int away, unsigned mib, enum transfer transfer)
 {
 	struct asked a = {c, away, (off_t)mib << 19};
 	unlink(c->nodes[away].log);
 	double began = now_seconds();
 	node_start(c, away);
-	if (kill) {
+	if (transfer == KILLED_HALFWAY) {
 		if (!wait_until(has_part, &a, TRANSFER_MS_MAX))
 			return NAN;
 		node_kill(c, away);
@@ -164,14 +165,14 @@ unsigned bench_snapshot_run(unsigned mib)
 	leave_behind(c, away, leader, mib);
 	double without = quiet_p99(c->nodes[leader].mount);
 	writing_start(&w, c->nodes[leader].mount);
-	double seconds = catch_up(c, away, mib, false);
+	double seconds = catch_up(c, away, mib, UNINTERRUPTED);
 	double with = writing_end(&w);
 	bench_report_line("bench snapshot_%u seconds=%.1f mib_per_s=%.1f write_p99_us_without=%.0f "
 			  "write_p99_us_with=%.0f ratio=%.2f bound=3",
 			  mib, seconds, mib / seconds, without, with, with / without);
 	bench_floor_most("snapshot_write_p99_ratio", with / without, 3);
 	leave_behind(c, away, leader, mib);
-	double killed = catch_up(c, away, mib, true);
+	double killed = catch_up(c, away, mib, KILLED_HALFWAY);
 	bench_report_line("bench snapshot_killed_%u seconds=%.1f resumed_from_mib=%.1f", 2 * mib,
 			  killed, resumed_from_mib(c, away));
 	cluster_settle(c);

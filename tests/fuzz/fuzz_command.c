@@ -365,7 +365,8 @@ static struct span next_command(struct reader *in, const struct world *w, struct
 			c.format = MVCC_FORMAT_6;
 		if (how & 32)
 			c.client = (struct command_client){
-				true, .name = how & 64 ? AUTH_ROOT : (struct span){"d", 1}};
+				.known = true,
+				.name = how & 64 ? AUTH_ROOT : (struct span){"d", 1}};
 		command_encode(out, &c);
 	}
 	return (struct span){out->data, out->size};

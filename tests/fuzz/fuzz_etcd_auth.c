@@ -21,6 +21,7 @@
 #define TOKEN_BYTES 1024u
 /* A stream or a lock may never end. The target leaves it after this time without an answer. */
 #define QUIET_MS 5
+#define NO_TIMEOUT (-1)
 
 enum sender { APP, ROOT, NO_TOKEN, FORGED_TOKEN, SENDERS };
 enum { READ = 1, WRITE = 2 };
@@ -38,7 +39,7 @@ static char tokens[SENDERS][TOKEN_BYTES];
 static struct writer answer;
 
 /* Returns the whole HTTP response, which is valid until the next call. */
-static const char *post(enum sender sender, const char *path, struct span body, bool may_wait)
+static const char *post(enum sender sender, const char *path, struct span body, int timeout_ms)
 {
 	struct pollfd in = {.fd = etcd_node_connect(), .events = POLLIN};
 	char bytes[4096];
@@ -52,8 +53,7 @@ static const char *post(enum sender sender, const char *path, struct span body, 
 	writer_raw(&answer, body.data, body.size);
 	send(in.fd, answer.data, answer.size, MSG_NOSIGNAL);
 	writer_clear(&answer);
-	while (poll(&in, 1, may_wait ? QUIET_MS : -1) != 0 &&
-	       (size = read(in.fd, bytes, sizeof(bytes))) > 0)
+	while (poll(&in, 1, timeout_ms) != 0 && (size = read(in.fd, bytes, sizeof(bytes))) > 0)
 		writer_raw(&answer, bytes, (size_t)size);
 	/* A reset leaves no port in TIME_WAIT. */
 	setsockopt(in.fd, SOL_SOCKET, SO_LINGER, &(struct linger){1, 0}, sizeof(struct linger));
@@ -64,7 +64,7 @@ static const char *post(enum sender sender, const char *path, struct span body, 
 
 static const char *as_root(const char *path, const char *body)
 {
-	return post(ROOT, path, (struct span){body, strlen(body)}, false);
+	return post(ROOT, path, (struct span){body, strlen(body)}, NO_TIMEOUT);
 }
 
 static const char *must(const char *path, const char *body)
@@ -173,7 +173,8 @@ static void check_request(enum sender sender, const struct etcd_method *m, struc
 	for (unsigned k = 0; k < KEYS; k++)
 		revisions[k] = revisions[k] ? revisions[k] : key_put(k);
 	const uint64_t before = auth_revision();
-	const char *text = post(sender, m->json_paths[0], body, m->stream || m->waits);
+	const char *text =
+		post(sender, m->json_paths[0], body, m->stream || m->waits ? QUIET_MS : NO_TIMEOUT);
 	for (unsigned k = 0; k < KEYS; k++)
 		FUZZ_CHECK((rights[k] & READ) || !strstr(text, values[k]));
 	FUZZ_CHECK(sender == ROOT || auth_revision() == before);

@@ -87,15 +87,15 @@ static void drop_jump(struct copy *c)
 	c->jump = NULL;
 }
 
-static void jump(struct copy *c, const struct feed_answer *a, bool everything)
+static void jump(struct copy *c, const struct feed_answer *a, enum mirror_step kind)
 {
 	struct mvcc *next;
 
 	if (!c->jump && a->position.revision <= mvcc_revision(c->m))
 		return;
 	if (!c->jump)
-		FUZZ_CHECK(jump_begin(c->m, c->data, &paths, &a->position, everything, &c->jump) ==
-			   0);
+		FUZZ_CHECK(jump_begin(c->m, c->data, &paths, &a->position, kind == MIRROR_STEP_COPY,
+				      &c->jump) == 0);
 	const int error = jump_add(c->jump, a->items);
 	if (!error && a->more)
 		return;
@@ -123,7 +123,7 @@ static void take_answer(struct copy *c, uint8_t kind, struct span bytes)
 		check_begin(&check, c->m, mvcc_revision(c->m));
 		check_add(&check, c->m, &paths, a.items, a.more);
 	} else {
-		jump(c, &a, kind == MIRROR_STEP_COPY);
+		jump(c, &a, kind);
 	}
 }
 
@@ -212,7 +212,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	jump(&c,
 	     &(struct feed_answer){.position = first_position,
 				   .items = {first_copy.items.data, first_copy.items.size}},
-	     true);
+	     MIRROR_STEP_COPY);
 	FUZZ_CHECK(mvcc_revision(c.m) == FEED_STORE_FIRST);
 	for (unsigned step = 0; step < STEPS_MAX && !in.failed; step++) {
 		const uint64_t before = mvcc_revision(c.m);

@@ -17,14 +17,15 @@ static struct secret *secret(void)
 }
 
 /* A valid frame without a key must encode to the same bytes again. */
-static void decode(const uint8_t *data, size_t size, const struct secret *key, bool may_be_good)
+static void decode(const uint8_t *data, size_t size, const struct secret *key)
 {
 	struct peer_frame_head h;
 	uint8_t *frame = malloc(size + 1), *again = malloc(size + 1);
 
 	memcpy(frame, data, size);
 	enum peer_frame_verdict verdict = peer_frame_decode(frame, size, key, &h);
-	FUZZ_CHECK(may_be_good || verdict != PEER_FRAME_GOOD);
+	/* No input has a valid authentication tag by chance. */
+	FUZZ_CHECK(!key || verdict != PEER_FRAME_GOOD);
 	if (verdict == PEER_FRAME_GOOD) {
 		FUZZ_CHECK(size == peer_frame_bytes(key, h.size) && h.size <= PEER_PAYLOAD_MAX);
 		if (!key) {
@@ -58,14 +59,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	uint8_t mode = data[0] % 4;
 	data++, size--;
 	if (mode == 0) {
-		decode(data, size, NULL, true);
+		decode(data, size, NULL);
 	} else if (mode == 1) {
 		fuzz_weak_crc = true;
-		decode(data, size, NULL, true);
+		decode(data, size, NULL);
 		fuzz_weak_crc = false;
 	} else if (mode == 2) {
-		/* No input has a valid authentication tag by chance. */
-		decode(data, size, secret(), false);
+		decode(data, size, secret());
 	} else {
 		window(reader_over(data, size));
 	}

@@ -66,15 +66,17 @@ static int create(const struct caller *c, struct dentry *dir, const char *name, 
 	return 0;
 }
 
-static int open_or_create(const struct caller *c, const char *path, bool again, struct open_file *f)
+static int open_or_create(const struct caller *c, const char *path, enum walk_mode mode,
+			  struct open_file *f)
 {
 	struct dentry *dir;
-	int error = walk_parent(c, path, again, &dir);
+	int error = walk_parent(c, path, mode, &dir);
 
 	if (error)
 		return error;
 	task_lock(&dir->node->lock);
-	error = walk_locked(c, dir, basename(path), again || f->flags & O_EXCL, &f->dentry);
+	error = walk_locked(c, dir, basename(path), f->flags & O_EXCL ? WALK_REVALIDATE : mode,
+			    &f->dentry);
 	bool exists = !error;
 	if (error == -ENOENT)
 		error = create(c, dir, basename(path), f);
@@ -88,12 +90,13 @@ int sys_open(const struct caller *c, const char *path, int flags, struct open_fi
 	int error = -ESTALE;
 
 	trace("%c open %s, flags %#o", c->name, path, flags);
-	for (int again = 0; again < 2 && error == -ESTALE; again++) {
+	for (enum walk_mode mode = WALK_CACHED; mode <= WALK_REVALIDATE && error == -ESTALE;
+	     mode++) {
 		*f = (struct open_file){.flags = flags, .descriptors = 1};
 		if (flags & O_CREAT)
-			error = open_or_create(c, path, again, f);
+			error = open_or_create(c, path, mode, f);
 		else
-			error = walk_path(c, path, again, &f->dentry) ?: open_existing(c, f);
+			error = walk_path(c, path, mode, &f->dentry) ?: open_existing(c, f);
 		if (error)
 			dentry_put(f->dentry);
 	}

@@ -10,18 +10,19 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-static int find(const struct caller *c, const char *path, bool again, struct dentry **out)
+static int find(const struct caller *c, const char *path, enum walk_mode mode, struct dentry **out)
 {
-	int error = walk_path(c, path, again, out);
+	int error = walk_path(c, path, mode, out);
 
-	return error == -ESTALE ? walk_path(c, path, true, out) : error;
+	return error == -ESTALE ? walk_path(c, path, WALK_REVALIDATE, out) : error;
 }
 
-static int find_parent(const struct caller *c, const char *path, bool again, struct dentry **out)
+static int find_parent(const struct caller *c, const char *path, enum walk_mode mode,
+		       struct dentry **out)
 {
-	int error = walk_parent(c, path, again, out);
+	int error = walk_parent(c, path, mode, out);
 
-	return error == -ESTALE ? walk_parent(c, path, true, out) : error;
+	return error == -ESTALE ? walk_parent(c, path, WALK_REVALIDATE, out) : error;
 }
 
 static bool owns(const struct caller *c, const struct node *n)
@@ -37,9 +38,10 @@ static int act_on(const struct caller *c, const char *call, const char *path,
 	int result = -ESTALE;
 
 	trace("%c %s %s", c->name, call, path);
-	for (int again = 0; again < 2 && result == -ESTALE; again++) {
+	for (enum walk_mode mode = WALK_CACHED; mode <= WALK_REVALIDATE && result == -ESTALE;
+	     mode++) {
 		struct dentry *d;
-		if ((result = find(c, path, again, &d)))
+		if ((result = find(c, path, mode, &d)))
 			break;
 		result = act(c, d->node, ctx);
 		dentry_put(d);
@@ -130,15 +132,16 @@ static void unlock_parent(struct dentry *dir)
 }
 
 /* Locks the directory of a name that must not exist. No call starts over for an error of this. */
-static int lock_for_new(const struct caller *c, const char *path, bool again, struct dentry **dir)
+static int lock_for_new(const struct caller *c, const char *path, enum walk_mode mode,
+			struct dentry **dir)
 {
 	struct dentry *d;
-	int error = find_parent(c, path, again, dir);
+	int error = find_parent(c, path, mode, dir);
 
 	if (error)
 		return error;
 	task_lock(&(*dir)->node->lock);
-	error = walk_locked(c, *dir, basename(path), true, &d);
+	error = walk_locked(c, *dir, basename(path), WALK_REVALIDATE, &d);
 	if (error == -ENOENT)
 		return 0;
 	dentry_put(d);
@@ -180,9 +183,10 @@ int sys_link(const struct caller *c, const char *from, const char *to)
 	int error = -ESTALE, unfound = 0;
 
 	trace("%c link %s %s", c->name, from, to);
-	for (int again = 0; again < 2 && error == -ESTALE && !unfound; again++) {
+	for (enum walk_mode mode = WALK_CACHED;
+	     mode <= WALK_REVALIDATE && error == -ESTALE && !unfound; mode++) {
 		struct dentry *d, *dir = NULL;
-		unfound = find(c, from, again, &d) ?: lock_for_new(c, to, again, &dir);
+		unfound = find(c, from, mode, &d) ?: lock_for_new(c, to, mode, &dir);
 		if (!unfound) {
 			error = link_node(c, d->node, dir, basename(to));
 			unlock_parent(dir);
@@ -199,9 +203,10 @@ int sys_mkdir(const struct caller *c, const char *path)
 	int error = -ESTALE;
 
 	trace("%c mkdir %s", c->name, path);
-	for (int again = 0; again < 2 && error == -ESTALE; again++) {
+	for (enum walk_mode mode = WALK_CACHED; mode <= WALK_REVALIDATE && error == -ESTALE;
+	     mode++) {
 		struct dentry *dir;
-		if ((error = lock_for_new(c, path, again, &dir)))
+		if ((error = lock_for_new(c, path, mode, &dir)))
 			break;
 		error = add_name(c, dir,
 				 MESSAGE(MKDIR, dir->node->id, BODY(in), .name = basename(path),
@@ -238,12 +243,13 @@ int sys_remove(const struct caller *c, const char *path)
 	int error = -ESTALE;
 
 	trace("%c remove %s", c->name, path);
-	for (int again = 0; again < 2 && error == -ESTALE; again++) {
+	for (enum walk_mode mode = WALK_CACHED; mode <= WALK_REVALIDATE && error == -ESTALE;
+	     mode++) {
 		struct dentry *dir, *d;
-		if ((error = find_parent(c, path, again, &dir)))
+		if ((error = find_parent(c, path, mode, &dir)))
 			break;
 		task_lock(&dir->node->lock);
-		error = walk_locked(c, dir, basename(path), again, &d)
+		error = walk_locked(c, dir, basename(path), mode, &d)
 				?: remove_name(c, dir->node, d);
 		dentry_put(d);
 		unlock_parent(dir);
@@ -256,7 +262,7 @@ static int move_name(const struct caller *c, struct dentry *d, struct dentry *di
 	const struct fuse_rename_in in = {dir->node->id};
 	struct node *from = d->parent->node;
 	struct dentry *target;
-	int error = walk_locked(c, dir, name, true, &target);
+	int error = walk_locked(c, dir, name, WALK_REVALIDATE, &target);
 
 	if (target ? target->node == d->node : error != -ENOENT) {
 		dentry_put(target);
@@ -289,16 +295,16 @@ int sys_rename(const struct caller *c, const char *from, const char *to)
 	int error = -ESTALE;
 
 	trace("%c rename %s %s", c->name, from, to);
-	for (int again = 0; again < 2 && error == -ESTALE; again++) {
+	for (enum walk_mode mode = WALK_CACHED; mode <= WALK_REVALIDATE && error == -ESTALE;
+	     mode++) {
 		struct dentry *old_dir, *new_dir = NULL, *d;
-		error = find_parent(c, from, again, &old_dir)
-				?: find_parent(c, to, again, &new_dir);
+		error = find_parent(c, from, mode, &old_dir) ?: find_parent(c, to, mode, &new_dir);
 		if (error) {
 			dentry_put(old_dir);
 			break;
 		}
 		lock_both(old_dir->node, new_dir->node);
-		error = walk_locked(c, old_dir, basename(from), again, &d)
+		error = walk_locked(c, old_dir, basename(from), mode, &d)
 				?: move_name(c, d, new_dir, basename(to));
 		dentry_put(d);
 		if (new_dir != old_dir)

@@ -78,14 +78,14 @@ static bool drops_name(int error)
 }
 
 /* Finds a cached name, and confirms it if it has expired. Without one, it returns 0 and NULL. */
-static int find_cached(const struct caller *c, struct dentry *dir, const char *name, bool again,
-		       struct dentry **out)
+static int find_cached(const struct caller *c, struct dentry *dir, const char *name,
+		       enum walk_mode mode, struct dentry **out)
 {
 	struct dentry *d = *out = dentry_find(dir->node, name);
 	struct fuse_entry_out entry;
 	uint64_t asked = attr_clock;
 
-	if (!d || (!again && now_ns < d->until_ns))
+	if (!d || (mode == WALK_CACHED && now_ns < d->until_ns))
 		return 0;
 	int error = wire_call(c, MESSAGE(LOOKUP, dir->node->id, .name = name, REPLY(entry)));
 	if (!error && entry.nodeid == d->node->id) {
@@ -127,7 +127,7 @@ static bool is_searched(const struct dentry *dir, const char *name)
 	return false;
 }
 
-int walk_locked(const struct caller *c, struct dentry *dir, const char *name, bool again,
+int walk_locked(const struct caller *c, struct dentry *dir, const char *name, enum walk_mode mode,
 		struct dentry **out)
 {
 	for (;;) {
@@ -137,28 +137,28 @@ int walk_locked(const struct caller *c, struct dentry *dir, const char *name, bo
 		if (!cached)
 			return find_new(c, dir, name, out);
 		dentry_put(cached);
-		int error = find_cached(c, dir, name, again, out);
+		int error = find_cached(c, dir, name, mode, out);
 		if (error || *out)
 			return error;
 	}
 }
 
 /* Replaces the directory *at by its child. A cached name is confirmed without a lock. */
-static int step(const struct caller *c, const char *name, bool again, struct dentry **at)
+static int step(const struct caller *c, const char *name, enum walk_mode mode, struct dentry **at)
 {
 	struct dentry *dir = *at;
-	int error = find_cached(c, dir, name, again, at);
+	int error = find_cached(c, dir, name, mode, at);
 
 	if (!error && !*at) {
 		task_lock_shared(&dir->node->lock);
-		error = walk_locked(c, dir, name, again, at);
+		error = walk_locked(c, dir, name, mode, at);
 		task_unlock(&dir->node->lock);
 	}
 	dentry_put(dir);
 	return error;
 }
 
-int walk_parent(const struct caller *c, const char *path, bool again, struct dentry **out)
+int walk_parent(const struct caller *c, const char *path, enum walk_mode mode, struct dentry **out)
 {
 	char name[NAME_BYTES];
 	int error = 0;
@@ -169,7 +169,7 @@ int walk_parent(const struct caller *c, const char *path, bool again, struct den
 		if (!slash)
 			return 0;
 		snprintf(name, sizeof(name), "%.*s", (int)(slash - path), path);
-		error = step(c, name, again, out);
+		error = step(c, name, mode, out);
 		path = slash + 1;
 	}
 	dentry_put(*out);
@@ -177,7 +177,7 @@ int walk_parent(const struct caller *c, const char *path, bool again, struct den
 	return error;
 }
 
-int walk_path(const struct caller *c, const char *path, bool again, struct dentry **out)
+int walk_path(const struct caller *c, const char *path, enum walk_mode mode, struct dentry **out)
 {
-	return walk_parent(c, path, again, out) ?: step(c, basename(path), again, out);
+	return walk_parent(c, path, mode, out) ?: step(c, basename(path), mode, out);
 }

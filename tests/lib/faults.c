@@ -120,12 +120,14 @@ const char *fault_missing(const struct cluster *c, enum fault_kind kind)
 
 /* --- networks --- */
 
-static void cut(struct cluster *c, int node, bool to, bool from)
+enum { INCOMING = 1, OUTGOING = 2 };
+
+static void cut(struct cluster *c, int node, unsigned directions)
 {
 	for (int i = 0; i < c->count; i++) {
-		if (i != node && to)
+		if (i != node && directions & INCOMING)
 			netns_cut(i, node);
-		if (i != node && from)
+		if (i != node && directions & OUTGOING)
 			netns_cut(node, i);
 	}
 }
@@ -328,12 +330,16 @@ static void happen(struct cluster *c, const struct fault *f)
 	switch (f->kind) {
 	case FAULT_CUT_FOLLOWER:
 	case FAULT_CUT_LEADER:
+		cut(c, f->victim, INCOMING | OUTGOING);
+		break;
 	case FAULT_LEADER_DEAF:
+		cut(c, f->victim, INCOMING);
+		break;
 	case FAULT_LEADER_MUTE:
-		cut(c, f->victim, f->kind != FAULT_LEADER_MUTE, f->kind != FAULT_LEADER_DEAF);
+		cut(c, f->victim, OUTGOING);
 		break;
 	case FAULT_LINK_DOWN:
-		netns_link(f->victim, false);
+		netns_link(f->victim, LINK_DOWN);
 		break;
 	case FAULT_LOSS:
 		lose_everywhere(c);
@@ -354,7 +360,7 @@ static void happen(struct cluster *c, const struct fault *f)
 			node_kill(c, i);
 		break;
 	case FAULT_TWO_LOST:
-		cut(c, (f->victim + 1) % c->count, true, true);
+		cut(c, (f->victim + 1) % c->count, INCOMING | OUTGOING);
 		node_kill(c, f->victim);
 		break;
 	case FAULT_MINORITY:

@@ -76,7 +76,7 @@ static struct carried *carried(struct lin_history *h, uint64_t id)
 	if (*number == h->carried_count) {
 		h->carried = more(h->carried, h->carried_count, &h->carried_capacity,
 				  sizeof(*h->carried));
-		h->carried[h->carried_count++] = (struct carried){0, false, INT64_MAX};
+		h->carried[h->carried_count++] = (struct carried){.seen = INT64_MAX};
 	}
 	return &h->carried[*number];
 }

@@ -147,10 +147,14 @@ static bool is_set(const uint64_t *set, uint32_t slot)
 	return set[slot / 64] >> slot % 64 & 1;
 }
 
-static void put(uint64_t *set, uint32_t slot, bool on)
+static void set_bit(uint64_t *set, uint32_t slot)
 {
-	uint64_t bit = (uint64_t)1 << slot % 64;
-	set[slot / 64] = on ? set[slot / 64] | bit : set[slot / 64] & ~bit;
+	set[slot / 64] |= (uint64_t)1 << slot % 64;
+}
+
+static void clear_bit(uint64_t *set, uint32_t slot)
+{
+	set[slot / 64] &= ~((uint64_t)1 << slot % 64);
 }
 
 /* --- planning the walk --- */
@@ -189,11 +193,12 @@ static void list_events(struct search *s)
 	s->open = grown(NULL, s->c->steps_count, sizeof(*s->open));
 	for (uint32_t i = 0; i < s->c->steps_count; i++) {
 		const struct lin_step *step = &s->c->steps[i];
-		s->events[s->events_count++] = (struct event){step->called, i, false};
+		s->events[s->events_count++] = (struct event){.time = step->called, .step = i};
 		if (step->open)
 			list_open(s, i, &last);
 		else
-			s->events[s->events_count++] = (struct event){step->returned, i, true};
+			s->events[s->events_count++] = (struct event){
+				.time = step->returned, .step = i, .is_return = true};
 	}
 	lin_map_free(&last);
 	qsort(s->events, s->events_count, sizeof(*s->events), by_time);
@@ -329,10 +334,12 @@ static bool walk(const struct search *s, uint64_t *config)
 	for (uint32_t i = (uint32_t)config[0]; i < s->events_count; i++) {
 		const struct lin_step *step = &s->c->steps[s->events[i].step];
 		if (!s->events[i].is_return) {
-			put(set, step->slot,
-			    changes_nothing(step) && fits(step, state_of(s, config)));
+			if (changes_nothing(step) && fits(step, state_of(s, config)))
+				set_bit(set, step->slot);
+			else
+				clear_bit(set, step->slot);
 		} else if (is_set(set, step->slot)) {
-			put(set, step->slot, false);
+			clear_bit(set, step->slot);
 		} else {
 			config[0] = i;
 			return true;
@@ -348,7 +355,7 @@ static void let_readers_read(const struct search *s, const struct junction *j, u
 		const struct lin_step *step = &s->c->steps[s->known[j->known + i]];
 		if (changes_nothing(step) && !is_set(set_of(config), step->slot) &&
 		    fits(step, state_of(s, config)))
-			put(set_of(config), step->slot, true);
+			set_bit(set_of(config), step->slot);
 	}
 }
 
@@ -387,7 +394,7 @@ static bool try_candidate(const struct search *s, const struct junction *j, uint
 	size_t state_bytes = s->c->keys_count * sizeof(uint32_t);
 	if (step->open && memcmp(state_of(s, next), state_of(s, config), state_bytes) == 0)
 		return false;
-	put(set_of(next), step->slot, true);
+	set_bit(set_of(next), step->slot);
 	let_readers_read(s, j, next);
 	return true;
 }

@@ -121,11 +121,14 @@ static void walk_directory(const struct walk *w, const char *dir)
 	free(entries);
 }
 
-char *mirror_tree_describe(const char *top, const char *const *paths, bool filter)
+char *mirror_tree_describe(const char *top, const char *const *paths, enum tree_entries entries)
 {
 	char *text;
 	size_t size;
-	const struct walk w = {open_memstream(&text, &size), top, paths, filter};
+	const struct walk w = {.out = open_memstream(&text, &size),
+			       .top = top,
+			       .paths = paths,
+			       .filter = entries == ONLY_MIRRORED_ENTRIES};
 
 	walk_directory(&w, "");
 	fclose(w.out);

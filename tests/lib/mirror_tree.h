@@ -8,10 +8,14 @@
 
 /* Returns true if `name` is one of the paths, or lies below one. */
 bool mirror_tree_inside(const char *const *paths, const char *name);
+enum tree_entries {
+	ALL_ENTRIES,
+	ONLY_MIRRORED_ENTRIES, /* Leaves out what a mirror of the paths must not have. */
+};
+
 /* Returns one line for each entry below `top`, which the caller frees. Inside the paths, a line has
  * the attributes, the xattrs and a checksum of the content. Elsewhere it has owner, mode and ACL.
- * With `filter`, the entries that a mirror must not have are left out. A failed call gives a line
- * with "failed". */
-char *mirror_tree_describe(const char *top, const char *const *paths, bool filter);
+ * A failed call gives a line with "failed". */
+char *mirror_tree_describe(const char *top, const char *const *paths, enum tree_entries entries);
 
 #endif

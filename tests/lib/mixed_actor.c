@@ -276,13 +276,14 @@ static bool only_reads(const struct actor *a, uint32_t number)
 	return (int)number % a->load->cluster->count == a->node;
 }
 
-/* Picks a shared file that this node only reads if `reads` is set, or else a file that it
- * writes. */
-static uint32_t draw_shared(struct actor *a, bool reads)
+enum shared_use { WRITTEN_HERE, ONLY_READ_HERE };
+
+/* Picks a shared file that this node only reads, or one that it writes. */
+static uint32_t draw_shared(struct actor *a, enum shared_use use)
 {
 	uint32_t number = draw(a, MIXED_SHARED);
 
-	while (only_reads(a, number) != reads)
+	while (only_reads(a, number) != (use == ONLY_READ_HERE))
 		number = (number + 1) % MIXED_SHARED;
 	return number;
 }
@@ -290,7 +291,7 @@ static uint32_t draw_shared(struct actor *a, bool reads)
 static void append(struct actor *a)
 {
 	char name[MIXED_NAME_MAX];
-	uint32_t number = draw_shared(a, false);
+	uint32_t number = draw_shared(a, WRITTEN_HERE);
 
 	name_of(name, 'a', number, 0);
 	put_and_remember(a, LIN_APPEND, MIXED_KEY('a', number, 0), name, O_APPEND, new_id(a));
@@ -299,7 +300,7 @@ static void append(struct actor *a)
 static void overwrite(struct actor *a)
 {
 	char name[MIXED_NAME_MAX];
-	uint32_t number = draw_shared(a, false);
+	uint32_t number = draw_shared(a, WRITTEN_HERE);
 
 	name_of(name, 'w', number, 0);
 	put_and_remember(a, LIN_WRITE, MIXED_KEY('w', number, 0), name, O_TRUNC, new_id(a));
@@ -335,7 +336,7 @@ static void rename_or_delete(struct actor *a, uint32_t number)
 static void use_exclusive(struct actor *a)
 {
 	char name[MIXED_NAME_MAX];
-	uint32_t number = draw_shared(a, false);
+	uint32_t number = draw_shared(a, WRITTEN_HERE);
 
 	name_of(name, 'x', number, 0);
 	if (draw(a, 2) == 0)
@@ -376,7 +377,7 @@ static void read_something(struct actor *a)
 	static _Thread_local uint64_t ids[MIXED_IDS_MAX];
 	static const char kinds[] = {'a', 'w', 'x', 'y'};
 	char name[MIXED_NAME_MAX];
-	uint32_t number = draw_shared(a, true), what = draw(a, 8);
+	uint32_t number = draw_shared(a, ONLY_READ_HERE), what = draw(a, 8);
 
 	if (what >= 5) {
 		read_counter(a, ids);

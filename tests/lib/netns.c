@@ -158,10 +158,10 @@ void netns_lose(int host, int percent)
 	     netns_name(host), percent);
 }
 
-void netns_link(int host, bool up)
+void netns_link(int host, enum link_state state)
 {
-	must("ip -n %s link set eth0 %s", netns_name(host), up ? "up" : "down");
-	net.down[host] = !up;
+	must("ip -n %s link set eth0 %s", netns_name(host), state == LINK_UP ? "up" : "down");
+	net.down[host] = state == LINK_DOWN;
 }
 
 void netns_netem(int host, const char *how)
@@ -175,7 +175,7 @@ void netns_heal(void)
 	for (int i = 0; i < net.hosts; i++) {
 		must("ip netns exec %s nft flush chain ip tally in", netns_name(i));
 		if (net.down[i])
-			netns_link(i, true);
+			netns_link(i, LINK_UP);
 		if (net.netem[i])
 			must("ip netns exec %s tc qdisc del dev eth0 root", netns_name(i));
 		net.netem[i] = false;

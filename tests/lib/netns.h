@@ -32,8 +32,9 @@ const char *netns_address(int host);
 
 /* Drops all packets from host `from` to host `to`. TCP sees this as packet loss. */
 void netns_cut(int from, int to);
+enum link_state { LINK_DOWN, LINK_UP };
 /* Sets the host's network interface down or up, like pulling or plugging in its cable. */
-void netns_link(int host, bool up);
+void netns_link(int host, enum link_state state);
 /* Drops `percent` of the packets that arrive at the host. */
 void netns_lose(int host, int percent);
 /* Applies the tc netem parameters `how` to the host's outgoing packets, such as "delay 50ms

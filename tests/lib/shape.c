@@ -17,10 +17,10 @@ static const struct {
 	int nodes;
 	bool serial;
 } shapes[SHAPES] = {
-	{"one node, linearizable", 1, false},
-	{"one node, serial", 1, true},
-	{"three nodes, linearizable", 3, false},
-	{"three nodes, serial", 3, true},
+	{.name = "one node, linearizable", .nodes = 1, .serial = false},
+	{.name = "one node, serial", .nodes = 1, .serial = true},
+	{.name = "three nodes, linearizable", .nodes = 3, .serial = false},
+	{.name = "three nodes, serial", .nodes = 3, .serial = true},
 };
 static int current;
 static struct cluster *cluster;

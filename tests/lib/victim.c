@@ -213,9 +213,10 @@ void victim_ctl(int index, const char *words)
 	victim_shell(index, path("$ctl %s", words));
 }
 
-void victim_link(int host, bool up)
+void victim_link(int host, enum link_state state)
 {
-	victim_shell(host, path("ip -n %s link set eth0 %s", netns_name(host), up ? "up" : "down"));
+	victim_shell(host, path("ip -n %s link set eth0 %s", netns_name(host),
+				state == LINK_UP ? "up" : "down"));
 }
 
 const char *on_victim(const char *name)

@@ -10,6 +10,7 @@
 
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
+#include "tests/lib/netns.h"
 #include "tests/lib/run.h"
 
 #include <linux/fuse.h>
@@ -52,7 +53,7 @@ void victim_ctl(int node, const char *words);
 /* Runs a script that must succeed, and returns its output. $ctl runs tallyctl for the node. */
 const char *victim_shell(int node, const char *script);
 /* Does what netns_link does, for any host. */
-void victim_link(int host, bool up);
+void victim_link(int host, enum link_state state);
 
 /* These return the path of a file on the victim's mount, and on that of the next node. */
 const char *on_victim(const char *name);

@@ -216,11 +216,11 @@ static void do_change(struct object *o, const struct change *c)
 		write_piece(o, c->offset, c->data, c->size);
 }
 
-static struct object *object_new(struct disk *d, uint64_t ino, bool is_dir)
+static struct object *object_new(struct disk *d, uint64_t ino, mode_t mode)
 {
 	d->objects = room(d->objects, d->objects_count, &d->objects_capacity, sizeof(*d->objects));
 	struct object *o = &d->objects[d->objects_count++];
-	*o = (struct object){.ino = ino, .is_dir = is_dir};
+	*o = (struct object){.ino = ino, .is_dir = S_ISDIR(mode)};
 	return o;
 }
 
@@ -240,7 +240,7 @@ static void feed_name(struct disk *d, const struct event *e, uint32_t number)
 	struct naming n = {.event = number, .kind = NAME_MADE};
 	n.what.dir = walk(d, e->name, n.what.name);
 	if (e->kind == RECORD_CREATE || e->kind == RECORD_MKDIR) {
-		object_new(d, e->ino, e->kind == RECORD_MKDIR);
+		object_new(d, e->ino, e->kind == RECORD_MKDIR ? S_IFDIR : S_IFREG);
 		n.what.object = d->objects_count - 1;
 	} else if (e->kind == RECORD_UNLINK) {
 		n.kind = NAME_GONE;
@@ -546,7 +546,7 @@ static void load_dir(struct disk *d, uint32_t dir, const char *name)
 		if (lstat(path, &st) != 0 || (!S_ISREG(st.st_mode) && !S_ISDIR(st.st_mode)))
 			continue;
 		snprintf(entry.name, sizeof(entry.name), "%s", e->d_name);
-		struct object *o = object_new(d, st.st_ino, S_ISDIR(st.st_mode));
+		struct object *o = object_new(d, st.st_ino, st.st_mode);
 		set(&d->certain, &entry);
 		set(&d->now, &entry);
 		if (o->is_dir) {
@@ -571,7 +571,7 @@ struct disk *disk_new(const char *dir)
 	struct stat st = {.st_ino = 0};
 	if (dir && stat(dir, &st) != 0)
 		abort();
-	object_new(d, st.st_ino, true);
+	object_new(d, st.st_ino, S_IFDIR);
 	if (dir)
 		load_dir(d, ROOT, dir);
 	return d;

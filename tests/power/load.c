@@ -55,7 +55,7 @@ void load_apply(struct load_state *s, const struct load_op *op)
 	case LOAD_WRITE:
 	case LOAD_FSYNC:
 	case LOAD_CREATE:
-		*f = (struct load_file){true, op->seed, op->size};
+		*f = (struct load_file){.there = true, .seed = op->seed, .size = op->size};
 		break;
 	case LOAD_RENAME:
 		s->files[op->slot2] = *f;
@@ -130,12 +130,14 @@ static bool erase(const struct load *l, uint32_t worker, uint32_t slot)
 	return ok;
 }
 
-static bool put(const char *name, int flags, const void *data, size_t size, bool sync)
+enum put_end { JUST_CLOSE, FSYNC_AND_CLOSE };
+
+static bool put(const char *name, int flags, const void *data, size_t size, enum put_end end)
 {
 	int fd = open(name, O_WRONLY | O_CREAT | O_CLOEXEC | flags, 0644);
 	if (fd < 0)
 		return false;
-	bool ok = write(fd, data, size) == (ssize_t)size && (!sync || fsync(fd) == 0);
+	bool ok = write(fd, data, size) == (ssize_t)size && (end == JUST_CLOSE || fsync(fd) == 0);
 	return close(fd) == 0 && ok;
 }
 
@@ -145,7 +147,8 @@ static bool put_content(const char *name, int flags, const struct load_op *op)
 	if (!data)
 		abort();
 	load_content(op->seed, data, op->size);
-	bool ok = put(name, flags, data, op->size, op->kind == LOAD_FSYNC);
+	bool ok = put(name, flags, data, op->size,
+		      op->kind == LOAD_FSYNC ? FSYNC_AND_CLOSE : JUST_CLOSE);
 	free(data);
 	return ok;
 }
@@ -170,7 +173,7 @@ static bool do_op(const struct load *l, const struct load_worker *w, uint32_t i)
 	case LOAD_APPEND:
 		load_line(w->number, i, line);
 		return put(path("%s/" LOAD_SHARED, l->mount), O_APPEND, line, LOAD_LINE_BYTES,
-			   false);
+			   JUST_CLOSE);
 	case LOAD_ERASE:
 		return erase(l, w->number, op->slot);
 	}

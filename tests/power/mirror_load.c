@@ -66,11 +66,11 @@ void mirror_load_change(struct mirror_load *l, const char *script)
 	}
 }
 
-void mirror_load_run(struct mirror_load *l, uint32_t count, bool waits)
+void mirror_load_run(struct mirror_load *l, uint32_t count, enum load_pace pace)
 {
 	for (uint32_t i = 0; i < count; i++) {
 		mirror_load_change(l, steps[l->steps++ % (sizeof(steps) / sizeof(steps[0]))]);
-		if (waits)
+		if (pace == AWAIT_MIRROR_AFTER_EACH)
 			mirror_sync(l->cluster, 1);
 	}
 }

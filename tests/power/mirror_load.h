@@ -27,8 +27,9 @@ struct mirror_load {
 	atomic_bool reads; /* True while the reader must go on. */
 };
 
-/* Makes `count` more changes on the member. With `waits`, the mirror gets each before the next. */
-void mirror_load_run(struct mirror_load *l, uint32_t count, bool waits);
+enum load_pace { WITHOUT_WAITING, AWAIT_MIRROR_AFTER_EACH };
+/* Makes `count` more changes on the member. */
+void mirror_load_run(struct mirror_load *l, uint32_t count, enum load_pace pace);
 /* Makes one change on the member, with a shell script that runs in its mount. */
 void mirror_load_change(struct mirror_load *l, const char *script);
 /* The reader runs between these two calls. The second does nothing if no reader runs. */

@@ -167,7 +167,9 @@ static void leave(bool *entered)
 
 #define GATED(ours) __attribute__((cleanup(leave), unused)) bool gated = enter(ours)
 
-static void opened(int fd, const char *name, bool existed, int flags, bool stdio)
+enum writes { WRITES_VISIBLE, WRITES_INSIDE_STDIO };
+
+static void opened(int fd, const char *name, bool existed, int flags, enum writes writes)
 {
 	struct stat st;
 	int saved = errno;
@@ -180,7 +182,11 @@ static void opened(int fd, const char *name, bool existed, int flags, bool stdio
 		fds[fd].on = false;
 		return;
 	}
-	fds[fd] = (struct tracked){true, (flags & O_DSYNC) != 0, stdio, st.st_dev, st.st_ino};
+	fds[fd] = (struct tracked){.on = true,
+				   .dsync = (flags & O_DSYNC) != 0,
+				   .stdio = writes == WRITES_INSIDE_STDIO,
+				   .device = st.st_dev,
+				   .ino = st.st_ino};
 	if (!existed)
 		emit((struct record_head){.kind = RECORD_CREATE, .ino = st.st_ino}, name, NULL,
 		     NULL);
@@ -203,7 +209,7 @@ static int open_at(int dir_fd, const char *name, int flags, mode_t mode)
 	errno = saved;
 	int fd = REAL(openat)(dir_fd, name, flags, mode);
 	if (fd >= 0 && log_fd >= 0)
-		opened(fd, below, existed, flags, false);
+		opened(fd, below, existed, flags, WRITES_VISIBLE);
 	return fd;
 }
 
@@ -247,7 +253,8 @@ static FILE *open_stream(const char *name, const char *mode,
 	errno = saved;
 	FILE *f = real_fopen(name, mode);
 	if (f && below)
-		opened(fileno(f), below, existed, mode[0] == 'w' ? O_TRUNC : 0, mode[0] != 'r');
+		opened(fileno(f), below, existed, mode[0] == 'w' ? O_TRUNC : 0,
+		       mode[0] == 'r' ? WRITES_VISIBLE : WRITES_INSIDE_STDIO);
 	return f;
 }
 

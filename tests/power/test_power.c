@@ -118,13 +118,15 @@ static void run_killed(struct recording *r, uint32_t ops)
 	node_kill(r->cluster, r->node);
 }
 
+enum log_end { OLDEST, NEWEST };
+
 /* Returns the number of the log's newest or oldest segment. */
-static unsigned long segment_number(const struct recording *r, bool newest)
+static unsigned long segment_number(const struct recording *r, enum log_end end)
 {
 	glob_t found;
 	const char *pattern = path("%s/wal/[0-9]*-*", r->cluster->nodes[r->node].data);
 	assert_int_equal(glob(pattern, 0, NULL, &found), 0);
-	const char *name = found.gl_pathv[newest ? found.gl_pathc - 1 : 0];
+	const char *name = found.gl_pathv[end == NEWEST ? found.gl_pathc - 1 : 0];
 	unsigned long number = strtoul(strrchr(name, '/') + 1, NULL, 16);
 	globfree(&found);
 	return number;
@@ -133,7 +135,7 @@ static unsigned long segment_number(const struct recording *r, bool newest)
 static bool segment_is_gone(void *ctx)
 {
 	const struct recording *r = ctx;
-	return segment_number(r, false) > r->segment;
+	return segment_number(r, OLDEST) > r->segment;
 }
 
 static void wait_until_trimmed(struct recording *r, unsigned long segment)
@@ -256,7 +258,7 @@ static void record_shrinking(struct recording *r)
 	if (!wait_until(file_has_shrunk, r, TRIM_WAIT_MS))
 		cluster_fail("the database file did not shrink");
 	assert_int_equal(load_run(&r->load, WORKERS, 8), WORKERS * 8);
-	unsigned long segment = segment_number(r, true);
+	unsigned long segment = segment_number(r, NEWEST);
 	write_ballast(r, (WAL_SEGMENT_BYTES >> 20) + 1);
 	wait_until_trimmed(r, segment);
 	/* These writes give cuts at which the trim is on the disk. */
@@ -387,24 +389,24 @@ static struct mirror_load followed;
  * clean stop, a jump over compacted history, and more revisions. */
 static void record_mirror_life(struct recording *r, struct mirror_load *l)
 {
-	mirror_load_run(l, 1, false);
+	mirror_load_run(l, 1, WITHOUT_WAITING);
 	start_recorded(r);
 	mirror_load_start_reader(l);
-	mirror_load_run(l, 7, true);
+	mirror_load_run(l, 7, AWAIT_MIRROR_AFTER_EACH);
 	mirror_load_end_reader(l);
 	kill_recorded(r);
-	mirror_load_run(l, 3, false);
+	mirror_load_run(l, 3, WITHOUT_WAITING);
 	start_recorded(r);
 	mirror_load_start_reader(l);
 	mirror_sync(r->cluster, r->node);
 	mirror_load_end_reader(l);
 	assert_int_equal(node_end(r->cluster, r->node), 0);
-	mirror_load_run(l, 2, false);
+	mirror_load_run(l, 2, WITHOUT_WAITING);
 	script_says(r->cluster, path("ctl1 compact %d", (int)l->revision), NULL);
 	start_recorded(r);
 	mirror_load_start_reader(l);
 	mirror_sync(r->cluster, r->node);
-	mirror_load_run(l, 6, true);
+	mirror_load_run(l, 6, AWAIT_MIRROR_AFTER_EACH);
 	mirror_load_end_reader(l);
 	assert_int_equal(node_number(r->cluster, r->node, "jumps"), 1);
 	kill_recorded(r);

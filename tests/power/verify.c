@@ -162,7 +162,8 @@ static bool check_history(const struct progress *p, struct store *s, uint32_t wo
 			const struct load_op *op = &p->load->workers[worker]->ops[next];
 			ok = op->kind == LOAD_WRITE &&
 			     holds(s, worker, 0, versions[i].rev.main,
-				   &(struct load_file){true, op->seed, op->size});
+				   &(struct load_file){
+					   .there = true, .seed = op->seed, .size = op->size});
 		}
 	free(versions);
 	if (!ok)
@@ -194,8 +195,8 @@ static void list_saves(const struct load_worker *w, uint32_t ops, struct saves *
 		const uint32_t before = state.files[0].seed;
 		load_apply(&state, &w->ops[i]);
 		if (state.files[0].seed != before)
-			out->all[out->count++] =
-				(struct save){state.files[0], i, UINT32_MAX, false};
+			out->all[out->count++] = (struct save){
+				.file = state.files[0], .made = i, .erased = UINT32_MAX};
 		while (w->ops[i].kind == LOAD_ERASE && erased + 1 < out->count)
 			out->all[erased++].erased = i;
 	}

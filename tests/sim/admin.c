@@ -125,12 +125,14 @@ int admin_ask(struct machine *m, const struct member_request *q)
 	return error;
 }
 
-static struct machine *any_of(bool idle)
+enum machine_use { IN_USE, IDLE };
+
+static struct machine *random_machine(enum machine_use use)
 {
 	struct machine *found = NULL;
 	uint64_t seen = 0;
 	for (uint32_t i = 0; i < machines_count; i++)
-		if (machines[i].idle == idle && one_in(++seen))
+		if (machines[i].idle == (use == IDLE) && one_in(++seen))
 			found = &machines[i];
 	return found;
 }
@@ -235,7 +237,7 @@ static void change_two(struct machine *m)
 static void *act(void *arg)
 {
 	struct machine *m = arg;
-	struct machine *idle = any_of(true), *other = any_of(false);
+	struct machine *idle = random_machine(IDLE), *other = random_machine(IN_USE);
 	uint64_t what = draw_below(12);
 	/* The machine may have stopped before this thread first ran. */
 	if (!m->store || m->stopping)
@@ -260,7 +262,7 @@ static void next(void *arg, uint64_t tag)
 	(void)arg, (void)tag;
 	if (world_now() > until)
 		return;
-	struct machine *m = any_of(false);
+	struct machine *m = random_machine(IN_USE);
 	if (mode == ADMIN_CHANGES && m && m->store && !m->stopping)
 		fiber_detach(fiber_start(m, act, m));
 	if (mode == ADMIN_WIPES && m && admin_may_lose(m)) {

@@ -49,7 +49,7 @@ static void work(struct shared *shared, uint32_t job, uint64_t from, uint64_t ru
 	for (uint64_t i; p->failed == 0 && (i = shared->taken++) < runs;) {
 		p->seed = from + i;
 		p->failed = 1; /* This stays set if the run crashes. */
-		if (simulation_run(p->seed, false))
+		if (simulation_run(p->seed, TRACE_OFF))
 			p->failed = 0;
 		p->runs++;
 		for (uint32_t k = 0; k < HAPPENINGS_COUNT; k++)

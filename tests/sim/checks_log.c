@@ -48,7 +48,11 @@ void checks_note_entry(const struct machine *m, const struct raft_entry *e, uint
 	uint64_t hash = entry_hash(e);
 	if (k->index == 0 || k->erased) {
 		checks.known_count += k->index == 0;
-		*k = (struct known){e->index, e->term, hash, term_before, world_now(), false};
+		*k = (struct known){.index = e->index,
+				    .term = e->term,
+				    .hash = hash,
+				    .term_before = term_before,
+				    .logged_ns = world_now()};
 		return;
 	}
 	if (k->hash != hash)

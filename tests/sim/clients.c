@@ -360,8 +360,8 @@ static uint64_t *content_of(uint64_t id, size_t *size)
 	return words;
 }
 
-static void write_ranges(struct client *c, enum lin_kind kind, uint64_t key, uint32_t flags,
-			 bool cut)
+/* Sends new content as a WRITE command. Only LIN_WRITE truncates the file first. */
+static void write_ranges(struct client *c, enum lin_kind kind, uint64_t key, uint32_t flags)
 {
 	uint64_t id = ++W->values;
 	size_t size;
@@ -369,7 +369,7 @@ static void write_ranges(struct client *c, enum lin_kind kind, uint64_t key, uin
 	struct command_range range = {0, {words, size}};
 	struct command command = {.type = COMMAND_WRITE,
 				  .write.flags = flags,
-				  .write.truncate_to = cut ? 0 : COMMAND_NO_TRUNCATE,
+				  .write.truncate_to = kind == LIN_WRITE ? 0 : COMMAND_NO_TRUNCATE,
 				  .write.ranges = &range,
 				  .write.ranges_count = 1};
 	run(c, &(struct lin_op){.kind = kind, .key = key, .value = id}, &command);
@@ -503,13 +503,13 @@ static void change(struct client *c, uint64_t key)
 	else if (what >= 42 && what < 50 && key > 1)
 		save_held(c, key);
 	else if (what < 50)
-		write_ranges(c, LIN_APPEND, key, WRITE_APPEND | WRITE_CREATE, false);
+		write_ranges(c, LIN_APPEND, key, WRITE_APPEND | WRITE_CREATE);
 	else if (what < 65)
 		put(c, key);
 	else if (what < 72)
-		write_ranges(c, LIN_WRITE, key, WRITE_CREATE, true);
+		write_ranges(c, LIN_WRITE, key, WRITE_CREATE);
 	else if (what < 86)
-		write_ranges(c, LIN_CREATE, key, WRITE_CREATE | WRITE_EXCL, false);
+		write_ranges(c, LIN_CREATE, key, WRITE_CREATE | WRITE_EXCL);
 	else if (what < 94 || key > 3)
 		delete (c, key);
 	else

@@ -102,11 +102,19 @@ static void await_catch_up(void *arg, uint64_t tag)
 		at(world_now() + LOOK_NS, await_catch_up, NULL, 0);
 }
 
-static void cut_off(const struct machine *m, bool cut)
+static void cut_off(const struct machine *m)
 {
 	for (uint32_t other = 1; other <= machines_count; other++) {
-		network_cut(m->number, other, cut);
-		network_cut(other, m->number, cut);
+		network_cut(m->number, other);
+		network_cut(other, m->number);
+	}
+}
+
+static void reconnect(const struct machine *m)
+{
+	for (uint32_t other = 1; other <= machines_count; other++) {
+		network_restore(m->number, other);
+		network_restore(other, m->number);
 	}
 }
 
@@ -117,7 +125,7 @@ static void roll_back(void *arg, uint64_t tag)
 	bool all = one_in(3);
 	(void)arg, (void)tag;
 	happened(HAPPENED_rolled_back, copies.source->number, all, 0);
-	cut_off(copies.lagging, false);
+	reconnect(copies.lagging);
 	copies_restore();
 	copies.committed = checks_committed();
 	if (all)
@@ -140,7 +148,7 @@ static void prepare_rollback(void *arg, uint64_t tag)
 		return;
 	}
 	copies.lagging = &machines[draw_below(machines_count)];
-	cut_off(copies.lagging, true);
+	cut_off(copies.lagging);
 	at(world_now() + draw_between(0, 2000) * MS, roll_back, NULL, 0);
 }
 

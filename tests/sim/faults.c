@@ -167,7 +167,7 @@ static void partition(struct machine *m)
 		for (uint32_t b = 1; b <= machines_count; b++) {
 			bool from = side >> (a - 1) & 1, to = side >> (b - 1) & 1;
 			if (from != to && (from || !one_way))
-				network_cut(a, b, true);
+				network_cut(a, b);
 		}
 	at(world_now() + draw_between(100, 8000) * MS, end_cut, NULL, 0);
 }
@@ -181,9 +181,9 @@ static void isolate(struct machine *m)
 		if (other == m->number)
 			continue;
 		if (way != 1)
-			network_cut(m->number, other, true);
+			network_cut(m->number, other);
 		if (way != 2)
-			network_cut(other, m->number, true);
+			network_cut(other, m->number);
 	}
 	at(world_now() + draw_between(100, 8000) * MS, end_cut, NULL, 0);
 }
@@ -196,8 +196,8 @@ static void end_slow_clock(void *arg, uint64_t tag)
 
 static void keep_company(uint32_t a, uint32_t b)
 {
-	network_cut(a, b, false);
-	network_cut(b, a, false);
+	network_restore(a, b);
+	network_restore(b, a);
 }
 
 /* Isolates the leader and slows its clock, so that the others elect a new leader long before the
@@ -436,12 +436,20 @@ static void next(void *arg, uint64_t tag)
 
 /* --- faults of mirrors --- */
 
+static void probably_cut(uint32_t from, uint32_t to)
+{
+	if (one_in(4))
+		network_restore(from, to);
+	else
+		network_cut(from, to);
+}
+
 static void isolate_mirror(struct machine *m)
 {
 	happened(HAPPENED_isolated, m->number, 0, 0);
 	for (uint32_t other = 1; other <= MACHINES_MAX; other++) {
-		network_cut(m->number, other, !one_in(4));
-		network_cut(other, m->number, !one_in(4));
+		probably_cut(m->number, other);
+		probably_cut(other, m->number);
 	}
 	at(world_now() + draw_between(100, 8000) * MS, end_cut, NULL, 0);
 }

@@ -113,8 +113,11 @@ static void deliver(void *arg, uint64_t tag)
 	}
 }
 
-static void transmit(struct connection_id id, bool is_request, struct span bytes)
+enum direction { TO_CLIENT, TO_SERVER };
+
+static void transmit(struct connection_id id, enum direction direction, struct span bytes)
 {
+	const bool is_request = direction == TO_SERVER;
 	const struct connection *c = find(id);
 	if (!c)
 		return;
@@ -137,7 +140,7 @@ void listener_reply(struct listener *l, const struct listener_route *route, stru
 	struct connection_id id;
 	(void)l, (void)rest;
 	memcpy(&id, route->bytes, sizeof(id));
-	transmit(id, false, head);
+	transmit(id, TO_CLIENT, head);
 }
 
 void feed_links_serve(struct machine *m)
@@ -210,7 +213,7 @@ void link_send(struct link *l, struct span message, int64_t patience_ns)
 	l->patience_ns = patience_ns;
 	l->sent_ns = machine_mono_ns(machine_now());
 	transmit((struct connection_id){(uint64_t)l->fd, feed_links.connections[l->fd].serial},
-		 true, message);
+		 TO_SERVER, message);
 }
 
 int link_receive(struct link *l, int wake_fd, int64_t until_ns, uint8_t **answer, size_t *size)

@@ -82,10 +82,10 @@ static void take_out(struct fiber *f)
 	f->prev = f->next = NULL;
 }
 
-static void make_ready(struct fiber *f, bool woken)
+static void make_ready(struct fiber *f)
 {
 	take_out(f);
-	f->woken = woken;
+	f->woken = false;
 	f->until_ns = NEVER;
 	f->state = FIBER_READY;
 	push(&ready, f);
@@ -218,7 +218,7 @@ struct fiber *fiber_start(struct machine *m, void *(*fn)(void *arg), void *arg)
 	f->start.uc_stack.ss_sp = stack;
 	f->start.uc_stack.ss_size = STACK_BYTES;
 	makecontext(&f->start, fiber_main, 0);
-	make_ready(f, false);
+	make_ready(f);
 	return f;
 }
 
@@ -264,7 +264,7 @@ void fibers_reset(void)
 
 void fiber_yield(void)
 {
-	make_ready(fiber_now, false);
+	make_ready(fiber_now);
 	go_to_scheduler();
 }
 
@@ -289,7 +289,7 @@ static void on_timer(void *arg, uint64_t life)
 	if (f->state != FIBER_WAITING || f->until_ns == NEVER)
 		return;
 	if (f->until_ns <= world_now())
-		make_ready(f, false);
+		make_ready(f);
 	else
 		set_timer(f);
 }
@@ -314,14 +314,17 @@ void fiber_sleep(int64_t ns)
 
 void wake_first(struct wait_list *list)
 {
-	if (list->first)
-		make_ready(list->first, true);
+	struct fiber *f = list->first;
+	if (!f)
+		return;
+	make_ready(f);
+	f->woken = true;
 }
 
 void wake_all(struct wait_list *list)
 {
 	while (list->first)
-		make_ready(list->first, true);
+		wake_first(list);
 }
 
 void fibers_wake_timed(struct machine *m)
@@ -329,5 +332,5 @@ void fibers_wake_timed(struct machine *m)
 	for (uint32_t i = 0; i < FIBERS_MAX; i++)
 		if (fibers[i].state == FIBER_WAITING && fibers[i].machine == m &&
 		    fibers[i].until_ns != NEVER && fibers[i].waits_in)
-			make_ready(&fibers[i], false);
+			make_ready(&fibers[i]);
 }

@@ -17,9 +17,9 @@ static void cut_link(const struct machine *m, uint32_t count)
 	uint64_t ways = 1 + draw_below(3);
 	happened(HAPPENED_link_cut, m->number, other, ways);
 	if (ways & 1)
-		network_cut(m->number, other, true);
+		network_cut(m->number, other);
 	if (ways & 2)
-		network_cut(other, m->number, true);
+		network_cut(other, m->number);
 	network_report_exit(m->number, other); /* As with a firewall that rejects. */
 }
 

@@ -77,9 +77,14 @@ void network_set_weather(const struct network_weather *w)
 	weather = *w;
 }
 
-void network_cut(uint32_t from, uint32_t to, bool cut)
+void network_cut(uint32_t from, uint32_t to)
 {
-	links[from - 1][to - 1].cut = cut;
+	links[from - 1][to - 1].cut = true;
+}
+
+void network_restore(uint32_t from, uint32_t to)
+{
+	links[from - 1][to - 1].cut = false;
 }
 
 bool network_is_cut(uint32_t from, uint32_t to)

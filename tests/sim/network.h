@@ -19,8 +19,9 @@ int system_network_fd(struct machine *m);
 
 void network_begin(void);
 void network_set_weather(const struct network_weather *w);
-/* Cuts or restores the link from `from` to `to`, in that direction only. */
-void network_cut(uint32_t from, uint32_t to, bool cut);
+/* These cut and restore the link from `from` to `to`, in that direction only. */
+void network_cut(uint32_t from, uint32_t to);
+void network_restore(uint32_t from, uint32_t to);
 /* Loses the frames from machine `from` to machine `to`, if their kind (enum peer_kind) has its
  * bit in `kinds`. The sender does not notice. */
 void network_lose_kinds(uint32_t from, uint32_t to, uint32_t kinds);

@@ -129,8 +129,8 @@ static void restart(struct machine *m)
 
 static void cut_link(void)
 {
-	network_cut(1, 2, true);
-	network_cut(2, 1, true);
+	network_cut(1, 2);
+	network_cut(2, 1);
 }
 
 /* --- endings --- */
@@ -220,13 +220,13 @@ static void play_split(struct machine *m)
 	cut_link();
 	expect(force_after_silence(m) == 0, m, "continue when it is cut off and forced");
 	expect_work(m, "work alone");
-	world_ignore_violations(true);
+	world_ignore_violations();
 	const bool diverged = run_on(other, pairs_force) == 0 && run_on(other, write_and_read) == 0;
 	if (restarts)
 		restart(m);
 	network_mend();
 	world_run(world_now() + SETTLE_NS);
-	world_ignore_violations(false);
+	world_report_violations();
 	expect(diverged, other, "continue too");
 	expect(world_count(HAPPENED_found_older) == 0, m, "keep its data, as should its partner");
 	expect(reports_split(m), m, "report the split brain");
@@ -277,7 +277,7 @@ static void play_force_after_rollback(struct machine *m)
 	cut_link();
 	if (!one_in(4))
 		power_off(other);
-	world_ignore_violations(true);
+	world_ignore_violations();
 	copies_restore();
 	restart(m);
 	bool works = is_forced_to_work(m);
@@ -291,7 +291,7 @@ static void play_force_after_rollback(struct machine *m)
 	world_run(world_now() + SETTLE_NS);
 	const bool both_report = reports_split(m) && reports_split(other);
 	works &= (!waits || run_on(m, pairs_force) == 0) && run_on(m, write_and_read) == 0;
-	world_ignore_violations(false);
+	world_report_violations();
 	happened(HAPPENED_forced_old_disk, m->number, 0, 0);
 	expect(world_count(HAPPENED_found_older) == 0, m, "keep its data, as should its partner");
 	expect(both_report, m, "report a split brain, as should its partner");

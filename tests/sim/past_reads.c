@@ -172,7 +172,7 @@ static void read_change(struct reading *g)
 
 	if (!v || v->modified != v->revision)
 		return;
-	struct event_search s = {g->history->key, v->revision, false};
+	struct event_search s = {.key = g->history->key, .revision = v->revision};
 	int error = mvcc_commit_of(g->store, v->revision, &commit);
 	for (struct rev at = {v->revision, 0}; error == 0 && at.main == v->revision;)
 		error = mvcc_past_events(g->store, &at, 8, find_event, &s);

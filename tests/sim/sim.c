@@ -21,16 +21,16 @@ static uint64_t number(const char *name, uint64_t otherwise)
 	return text && *text ? strtoull(text, NULL, 10) : otherwise;
 }
 
-static int replay(uint64_t seed, bool trace)
+static int replay(uint64_t seed, enum trace trace)
 {
 	bool good = simulation_run(seed, trace);
 	uint64_t hash = world_hash();
 	if (good)
-		good = simulation_run(seed, false);
-	else if (trace)
+		good = simulation_run(seed, TRACE_OFF);
+	else if (trace == TRACE_EVERY_EVENT)
 		return 1;
 	else
-		simulation_run(seed, false);
+		simulation_run(seed, TRACE_OFF);
 	printf("seed %llu: %s, hash %016llx and again %016llx\n", (unsigned long long)seed,
 	       good ? "nothing violated" : "VIOLATION", (unsigned long long)hash,
 	       (unsigned long long)world_hash());
@@ -47,7 +47,7 @@ int main(void)
 	simulation_use_leases((uint32_t)number("DRIFT", 0) % 100);
 	simulation_use_mirrors(number("MIRRORS", 0) != 0);
 	if (seed != 0)
-		return replay(seed, number("TRACE", 0) != 0);
+		return replay(seed, number("TRACE", 0) ? TRACE_EVERY_EVENT : TRACE_OFF);
 	campaign_run(&c, number("FROM", 1), number("RUNS", 200), (uint32_t)number("JOBS", 0));
 	campaign_print(&c, stdout);
 	return c.failed == 0 ? 0 : 1;

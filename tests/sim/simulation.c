@@ -204,10 +204,10 @@ static bool run(void)
 	return !world_is_violated();
 }
 
-bool simulation_run(uint64_t seed, bool print)
+bool simulation_run(uint64_t seed, enum trace trace)
 {
 	heap_empty(HEAP_WORLD);
-	world_begin(seed, print);
+	world_begin(seed, trace);
 	heaps_spoil(one_in(4));
 	fibers_reset();
 	threads_reset();

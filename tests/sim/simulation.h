@@ -2,6 +2,8 @@
 #ifndef TALLY_TESTS_SIM_SIMULATION_H
 #define TALLY_TESTS_SIM_SIMULATION_H
 
+#include "tests/sim/world.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -19,7 +21,7 @@ void simulation_setup(void);
 void simulation_use_leases(uint32_t drift_percent);
 /* Runs one seed. If an invariant is violated, prints the violation and returns false. The run's
  * event counts and hash stay available through world.h until the next run. */
-bool simulation_run(uint64_t seed, bool print);
+bool simulation_run(uint64_t seed, enum trace trace);
 /* With `always`, every run has mirrors, and not only one in four. */
 void simulation_use_mirrors(bool always);
 

@@ -113,9 +113,9 @@ static void a_seed_replays_exactly(void **state)
 	/* Seed 1 keeps the linearizability checker busy for seconds, so only the test above runs
 	 * it. */
 	for (uint64_t seed = 2; seed <= 4; seed++) {
-		assert_true(simulation_run(seed, false));
+		assert_true(simulation_run(seed, TRACE_OFF));
 		uint64_t hash = world_hash();
-		assert_true(simulation_run(seed, false));
+		assert_true(simulation_run(seed, TRACE_OFF));
 		assert_int_equal(world_hash(), hash);
 	}
 }

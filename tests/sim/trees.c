@@ -368,9 +368,10 @@ static void check_causes(void)
 		const struct swap *s =
 			before == after && after != NOT_SEEN ? NULL : acknowledged_at(revision);
 		if (s) {
-			undo = (struct undo){s->confirm_s > 0 && !s->confirmed, before};
+			undo = (struct undo){.allowed = s->confirm_s > 0 && !s->confirmed,
+					     .version = before};
 		} else if (before == NOT_SEEN || after == NOT_SEEN) {
-			undo = (struct undo){true, NOT_SEEN};
+			undo = (struct undo){.allowed = true, .version = NOT_SEEN};
 		} else if (before != after) {
 			if (undo.allowed && (undo.version == NOT_SEEN || undo.version == after))
 				happened(HAPPENED_tree_undone, 0, revision, 0);

@@ -47,20 +47,20 @@ static struct {
 static const struct {
 	const char *name;
 	const char *text;
-	bool counted;
+	enum { TRACE_ONLY, IN_SUMMARY } report;
 } kinds[] = {
-#define HAPPENING(name, text, counted) {#name, text, counted},
+#define HAPPENING(name, text, report) {#name, text, report},
 #include "tests/sim/happenings.h"
 #undef HAPPENING
 };
 
-void world_begin(uint64_t seed, bool print)
+void world_begin(uint64_t seed, enum trace trace)
 {
 	memset(&world, 0, sizeof(world));
 	world.seed = seed;
 	world.random = seed * 0x9e3779b97f4a7c15u + 0x1234567;
 	world.hash = 0xcbf29ce484222325u;
-	world.print = print;
+	world.print = trace == TRACE_EVERY_EVENT;
 }
 
 uint64_t world_seed(void)
@@ -205,7 +205,7 @@ uint64_t world_count(enum happening what)
 
 const char *happening_name(enum happening what)
 {
-	return kinds[what].counted ? kinds[what].name : NULL;
+	return kinds[what].report == IN_SUMMARY ? kinds[what].name : NULL;
 }
 
 void violated(const char *format, ...)
@@ -231,7 +231,12 @@ bool world_is_violated(void)
 	return world.violated;
 }
 
-void world_ignore_violations(bool ignore)
+void world_ignore_violations(void)
 {
-	world.ignores_violations = ignore;
+	world.ignores_violations = true;
+}
+
+void world_report_violations(void)
+{
+	world.ignores_violations = false;
 }

@@ -12,8 +12,10 @@
 #define SECOND 1000000000ll
 #define NEVER INT64_MAX
 
+enum trace { TRACE_OFF, TRACE_EVERY_EVENT };
+
 /* Starts a new world at time 0. */
-void world_begin(uint64_t seed, bool print);
+void world_begin(uint64_t seed, enum trace trace);
 uint64_t world_seed(void);
 /* Returns true if every event is printed. */
 bool world_prints(void);
@@ -35,7 +37,7 @@ bool one_in(uint64_t in);
 /* --- the trace --- */
 
 enum happening {
-#define HAPPENING(name, text, counted) HAPPENED_##name,
+#define HAPPENING(name, text, report) HAPPENED_##name,
 #include "tests/sim/happenings.h"
 #undef HAPPENING
 	HAPPENINGS_COUNT
@@ -52,7 +54,8 @@ const char *happening_name(enum happening what);
 /* Reports a violated invariant, with the seed and the recent events. This ends the run. */
 void violated(const char *format, ...) __attribute__((format(printf, 1, 2)));
 bool world_is_violated(void);
-/* While `ignore` is true, violated() does nothing. This is for a deliberate split brain. */
-void world_ignore_violations(bool ignore);
+/* Between these two calls, violated() does nothing. This is for a deliberate split brain. */
+void world_ignore_violations(void);
+void world_report_violations(void);
 
 #endif

@@ -17,8 +17,8 @@
 #include <unistd.h>
 
 #define NO_OPTIONS NULL
-#define STOPPED false
-#define KILLED true
+
+enum node_exit { STOPPED, KILLED };
 
 enum { N1 }; /* The index of the first node. */
 
@@ -272,11 +272,11 @@ static void find_newest_segment(const struct cluster *c, char *file, size_t file
 }
 
 /* Fills a node with files, kills or stops it, and copies its DATA to "copy". */
-static struct cluster *node_with_files(bool killed)
+static struct cluster *node_with_files(enum node_exit how)
 {
 	struct cluster *c = cluster_up(1, NULL);
 	fill(c);
-	if (killed)
+	if (how == KILLED)
 		node_kill(c, N1);
 	else
 		assert_int_equal(node_end(c, N1), 0);
@@ -320,8 +320,8 @@ static off_t offset_of(const char *file, const char *text)
 static void a_changed_byte_inside_the_log_is_refused(void **state)
 {
 	(void)state;
-	for (int killed = 0; killed < 2; killed++) {
-		struct cluster *c = node_with_files(killed);
+	for (enum node_exit how = STOPPED; how <= KILLED; how++) {
+		struct cluster *c = node_with_files(how);
 		off_t used;
 		char file[256];
 		find_newest_segment(c, file, sizeof(file), &used);

@@ -43,9 +43,14 @@ static const char *assert_shell(const char *script)
 
 /* Makes this process a subreaper. A background daemon then becomes its child when the daemon's
  * parent exits, so the test can see the daemon exit. */
-static void set_child_subreaper(bool on)
+static void adopt_background_daemons(void)
 {
-	assert_int_equal(prctl(PR_SET_CHILD_SUBREAPER, on ? 1 : 0), 0);
+	assert_int_equal(prctl(PR_SET_CHILD_SUBREAPER, 1), 0);
+}
+
+static void stop_adopting_daemons(void)
+{
+	assert_int_equal(prctl(PR_SET_CHILD_SUBREAPER, 0), 0);
 }
 
 static bool no_child_is_left(void *ctx)
@@ -102,7 +107,7 @@ static void mount_command_accepts_type_fuse_tallyfs_and_generic_options(void **s
 	(void)state;
 	struct cluster *c = new_unstarted_node();
 	const char *data = c->nodes[0].data, *m = c->nodes[0].mount;
-	set_child_subreaper(true);
+	adopt_background_daemons();
 	assert_shell(path("mount -t fuse.tallyfs %s %s -o name=n1", data, m));
 	assert_true(mount_answers(m));
 	assert_int_equal(file_write(path("%s/f", m), "one"), 0);
@@ -129,7 +134,7 @@ static void mount_command_accepts_type_fuse_tallyfs_and_generic_options(void **s
 	assert_int_equal(file_write(path("%s/f", m), "two"), -EROFS);
 	assert_shell(path("umount %s", m));
 	assert_daemons_exit_cleanly();
-	set_child_subreaper(false);
+	stop_adopting_daemons();
 }
 
 /* Returns true if a node that has such a /dev/shm puts LMDB's lock file beside its data. */
@@ -137,7 +142,7 @@ static bool locks_beside_data(void **state, const char *options)
 {
 	struct cluster *c = new_unstarted_node();
 	const char *data = c->nodes[0].data, *m = c->nodes[0].mount;
-	set_child_subreaper(true);
+	adopt_background_daemons();
 	assert_shell(path("mount -t tmpfs -o %s none /dev/shm && trap 'umount -l /dev/shm' EXIT && "
 			  "mount -t fuse.tallyfs %s %s -o name=n1",
 			  options, data, m));
@@ -145,7 +150,7 @@ static bool locks_beside_data(void **state, const char *options)
 	const bool beside = access(path("%s/store/lock.mdb", data), F_OK) == 0;
 	assert_shell(path("umount %s", m));
 	assert_daemons_exit_cleanly();
-	set_child_subreaper(false);
+	stop_adopting_daemons();
 	assert_int_equal(cluster_teardown(state), 0);
 	return beside;
 }
@@ -188,7 +193,7 @@ static void fstab_entry_mounts_tallyfs_also_after_a_crash(void **state)
 	(void)state;
 	struct cluster *c = new_unstarted_node();
 	const char *data = c->nodes[0].data, *m = c->nodes[0].mount;
-	set_child_subreaper(true);
+	adopt_background_daemons();
 	for (size_t mode = 0; mode < sizeof(modes) / sizeof(modes[0]); mode++) {
 		write_fstab(c, path("name=n1,consistency=%s,_netdev,nofail", modes[mode]));
 		assert_shell(path("mount %s", m));
@@ -209,7 +214,7 @@ static void fstab_entry_mounts_tallyfs_also_after_a_crash(void **state)
 		assert_shell(path("umount %s", m));
 		assert_daemons_exit_cleanly();
 	}
-	set_child_subreaper(false);
+	stop_adopting_daemons();
 }
 
 static void remount_switches_between_ro_and_rw_but_changes_no_timeout(void **state)
@@ -217,7 +222,7 @@ static void remount_switches_between_ro_and_rw_but_changes_no_timeout(void **sta
 	(void)state;
 	struct cluster *c = new_unstarted_node();
 	const char *m = c->nodes[0].mount;
-	set_child_subreaper(true);
+	adopt_background_daemons();
 	write_fstab(c, "name=n1,nodev");
 	assert_shell(path("mount %s", m));
 	assert_int_equal(file_write(path("%s/f", m), "one"), 0);
@@ -239,7 +244,7 @@ static void remount_switches_between_ro_and_rw_but_changes_no_timeout(void **sta
 	}
 	assert_shell(path("umount %s", m));
 	assert_daemons_exit_cleanly();
-	set_child_subreaper(false);
+	stop_adopting_daemons();
 }
 
 /* Runs `command`. Of ST_NOSUID and ST_NODEV, the mount must then have exactly `flags`. */
@@ -284,7 +289,7 @@ static void a_mount_is_nosuid_and_nodev_unless_allowed(void **state)
 	const char *helper = path("%s/mount.tallyfs", c->dir);
 	assert_shell(path("sed 's|@PREFIX@|/usr/local|' cmd/packaging/system/mount.tallyfs > %s",
 			  helper));
-	set_child_subreaper(true);
+	adopt_background_daemons();
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
 		const char *arguments = path("%s %s -o %s", data, m, cases[i].options);
 		write_fstab(c, cases[i].options);
@@ -294,7 +299,7 @@ static void a_mount_is_nosuid_and_nodev_unless_allowed(void **state)
 	}
 	assert_lasting_flags(c, path("%s %s %s -o name=n1,suid", tallyfs_binary(), data, m),
 			     ST_NODEV);
-	set_child_subreaper(false);
+	stop_adopting_daemons();
 }
 
 static void log_warns_that_suid_is_ignored(void **state)
@@ -314,7 +319,7 @@ static void daemon_with_relative_paths_outlives_its_working_directory(void **sta
 {
 	(void)state;
 	struct cluster *c = new_unstarted_node();
-	set_child_subreaper(true);
+	adopt_background_daemons();
 	/* Start with relative paths. The working directory and the starting shell are both gone
 	 * afterwards. */
 	assert_int_equal(mkdir(path("%s/cwd", c->dir), 0755), 0);
@@ -324,7 +329,7 @@ static void daemon_with_relative_paths_outlives_its_working_directory(void **sta
 	assert_true(file_is(path("%s/f", c->nodes[0].mount), "x"));
 	assert_shell(path("fusermount3 -u %s", c->nodes[0].mount));
 	assert_daemons_exit_cleanly();
-	set_child_subreaper(false);
+	stop_adopting_daemons();
 }
 
 /* Mounts on `name`, writes a file and kills the daemon. Then mounts again over the dead mount,
@@ -371,7 +376,7 @@ static void mount_point_may_have_an_odd_name_be_a_symlink_or_hold_files(void **s
 					    "umlaut-\xc3\xa4"};
 	(void)state;
 	struct cluster *c = new_unstarted_node();
-	set_child_subreaper(true);
+	adopt_background_daemons();
 	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
 		char m[PATH_MAX];
 		snprintf(m, sizeof(m), "%s/%s", c->dir, names[i]);
@@ -385,7 +390,7 @@ static void mount_point_may_have_an_odd_name_be_a_symlink_or_hold_files(void **s
 	assert_int_equal(file_write(path("%s/below", c->nodes[0].mount), "x"), 0);
 	assert_usable(c, path("%s/", c->nodes[0].mount), c->nodes[0].mount);
 	assert_true(file_is(path("%s/below", c->nodes[0].mount), "x"));
-	set_child_subreaper(false);
+	stop_adopting_daemons();
 }
 
 static void generic_fuse_mount_options_work(void **state)
@@ -394,7 +399,7 @@ static void generic_fuse_mount_options_work(void **state)
 	struct cluster *c = new_unstarted_node();
 	const char *m = c->nodes[0].mount;
 	int status;
-	set_child_subreaper(true);
+	adopt_background_daemons();
 	assert_shell(
 		path("tallyfs %s %s -o auto_unmount,nonempty,clone_fd,max_read=65536,fsname=ours",
 		     c->nodes[0].data, m));
@@ -415,7 +420,7 @@ static void generic_fuse_mount_options_work(void **state)
 	assert_true(file_is(path("%s/f", c->nodes[0].mount), "one"));
 	assert_shell(path("umount %s", c->nodes[0].mount));
 	assert_daemons_exit_cleanly();
-	set_child_subreaper(false);
+	stop_adopting_daemons();
 }
 
 static void nosymfollow_takes_effect_and_symfollow_and_atime_are_accepted(void **state)
@@ -423,7 +428,7 @@ static void nosymfollow_takes_effect_and_symfollow_and_atime_are_accepted(void *
 	(void)state;
 	struct cluster *c = new_unstarted_node();
 	const char *data = c->nodes[0].data, *m = c->nodes[0].mount, *link = path("%s/link", m);
-	set_child_subreaper(true);
+	adopt_background_daemons();
 	assert_shell(path("tallyfs %s %s -o atime,symfollow; cd %s; echo one > f; ln -s f link",
 			  data, m, m));
 	assert_int_equal(try_open(link, O_RDONLY), 0);
@@ -437,7 +442,7 @@ static void nosymfollow_takes_effect_and_symfollow_and_atime_are_accepted(void *
 			    "ro,nosuid,nodev,noexec,relatime,nosymfollow\n");
 	assert_shell(path("umount %s", m));
 	assert_daemons_exit_cleanly();
-	set_child_subreaper(false);
+	stop_adopting_daemons();
 }
 
 static bool daemon_has_opened_its_store(void *cluster)
@@ -455,7 +460,7 @@ static void daemon_stays_in_the_callers_process_group_until_it_has_mounted(void 
 	cluster_require();
 	struct cluster *c = cluster_new(2, NULL);
 	const struct cluster_node *n = c->nodes;
-	set_child_subreaper(true);
+	adopt_background_daemons();
 	const char *group = assert_shell(
 		path("setsid tallyfs %s %s -o name=n1,existing,timeout=10m,"
 		     "cluster=n1=127.0.0.1:%d/n2=127.0.0.1:%d >/dev/null 2>&1 & echo $!",
@@ -466,7 +471,7 @@ static void daemon_stays_in_the_callers_process_group_until_it_has_mounted(void 
 	int failed = 0;
 	assert_true(wait_until(no_child_is_left, &failed, CLUSTER_WAIT_MS));
 	assert_string_equal(members, "2\n"); /* The daemon, and its parent that waits. */
-	set_child_subreaper(false);
+	stop_adopting_daemons();
 }
 
 /* The daemon's whole process group is killed, as timeout(1) does it. */
@@ -475,7 +480,7 @@ static void auto_unmount_outlives_the_process_group(void **state)
 	(void)state;
 	struct cluster *c = new_unstarted_node();
 	int status;
-	set_child_subreaper(true);
+	adopt_background_daemons();
 	for (int i = 0; i < 10; i++) {
 		assert_shell(path("taskset -c %d tallyfs %s %s -o auto_unmount", sched_getcpu(),
 				  c->nodes[0].data, c->nodes[0].mount));
@@ -486,7 +491,7 @@ static void auto_unmount_outlives_the_process_group(void **state)
 		assert_true(wait_until(nothing_is_mounted, c->nodes[0].mount, CLUSTER_WAIT_MS));
 		assert_daemons_exit_cleanly();
 	}
-	set_child_subreaper(false);
+	stop_adopting_daemons();
 }
 
 /* A user owns a directory above the mount point, and makes the path lead to another dead mount. */
@@ -496,7 +501,7 @@ static void auto_unmount_follows_no_symlink(void **state)
 	struct cluster *c = new_unstarted_node();
 	const char *victim = path("%s/other/m", c->dir);
 	int status, bad = 0;
-	set_child_subreaper(true);
+	adopt_background_daemons();
 	assert_shell(path("cd %s; mkdir -p user/m other/m; exec 7<>/dev/fuse; mount -ic -t fuse -o "
 			  "fd=7,rootmode=40000,user_id=0,group_id=0 dead %s",
 			  c->dir, victim));
@@ -508,7 +513,7 @@ static void auto_unmount_follows_no_symlink(void **state)
 	assert_true(wait_until(no_child_is_left, &bad, CLUSTER_WAIT_MS));
 	assert_int_equal(umount2(path("%s/moved/m", c->dir), MNT_DETACH), 0);
 	assert_int_equal(umount2(victim, MNT_DETACH), 0);
-	set_child_subreaper(false);
+	stop_adopting_daemons();
 }
 
 /* Each start fails one step later than the one before, until no step is left to fail. One of the
@@ -519,7 +524,7 @@ static void assert_no_failed_start_leaves_a_mount(const char *environment, const
 	struct cluster *c = new_unstarted_node();
 	const char *library = preload_library("cluster/failing_start"), *m = c->nodes[0].mount;
 	bool started = false, said = false;
-	set_child_subreaper(true);
+	adopt_background_daemons();
 	for (int steps = 0; !started; steps++) {
 		struct run_result r;
 		int bad = 0;
@@ -540,7 +545,7 @@ static void assert_no_failed_start_leaves_a_mount(const char *environment, const
 		run_done(&r);
 	}
 	assert_true(said);
-	set_child_subreaper(false);
+	stop_adopting_daemons();
 }
 
 static void a_start_that_fails_at_any_step_leaves_no_mount(void **state)
@@ -560,7 +565,7 @@ static void data_path_with_spaces_and_commas_appears_as_the_mount_source(void **
 {
 	(void)state;
 	struct cluster *c = new_unstarted_node();
-	set_child_subreaper(true);
+	adopt_background_daemons();
 	snprintf(c->nodes[0].data, sizeof(c->nodes[0].data), "%s/da ta,ro,x", c->dir);
 	const char *const argv[] = {tallyfs_binary(), c->nodes[0].data, c->nodes[0].mount, NULL};
 	struct run_result r;
@@ -573,7 +578,7 @@ static void data_path_with_spaces_and_commas_appears_as_the_mount_source(void **
 			    path("%s\n", c->nodes[0].data));
 	assert_shell(path("umount %s", c->nodes[0].mount));
 	assert_daemons_exit_cleanly();
-	set_child_subreaper(false);
+	stop_adopting_daemons();
 }
 
 static void assert_refused(const char *data, const char *mount, const char *about)
@@ -604,9 +609,9 @@ static void mount_point_that_would_hide_the_data_directory_is_refused(void **sta
 	assert_int_equal(rmdir(path("%s/wal", data)), 0);
 	/* Any other mount point inside DATA is allowed. */
 	assert_int_equal(mkdir(path("%s/mnt", data), 0700), 0);
-	set_child_subreaper(true);
+	adopt_background_daemons();
 	assert_usable(c, path("%s/mnt", data), path("%s/mnt", data));
-	set_child_subreaper(false);
+	stop_adopting_daemons();
 }
 
 /* The sysctl applies to the whole machine, so a bind mount fakes its value in this mount namespace
@@ -665,7 +670,7 @@ static void unprivileged_user_can_mount_and_unmount(void **state)
 	char data[PATH_MAX];
 	int status = -1;
 	snprintf(data, sizeof(data), "%s/user/data", c->dir);
-	set_child_subreaper(true);
+	adopt_background_daemons();
 	const char *out = assert_shell(
 		as_nobody(c, "mkdir $DATA $MNT; tallyfs $DATA $MNT; echo one > $MNT/f; cat $MNT/f\n"
 			     "stat -c %u $MNT/f $MNT; fusermount3 -u $MNT; test ! -e $MNT/f\n"
@@ -679,7 +684,7 @@ static void unprivileged_user_can_mount_and_unmount(void **state)
 					"fusermount3 -u $MNT; test ! -e $MNT/f\n"));
 	assert_string_equal(out, "one\n");
 	assert_daemons_exit_cleanly();
-	set_child_subreaper(false);
+	stop_adopting_daemons();
 }
 
 /* The daemon gives the root directory to the user just before it reports that it is ready. The
@@ -688,14 +693,14 @@ static void unprivileged_user_can_write_immediately_after_mounting(void **state)
 {
 	(void)state;
 	struct cluster *c = new_node_for_user_nobody();
-	set_child_subreaper(true);
+	adopt_background_daemons();
 	assert_shell(as_nobody(c, "mkdir $MNT"));
 	for (int i = 0; i < rounds(200); i++) {
 		assert_shell(as_nobody(c, "rm -rf $DATA; tallyfs $DATA $MNT\n"
 					  "trap 'fusermount3 -u $MNT' EXIT; echo one > $MNT/f\n"));
 		assert_daemons_exit_cleanly();
 	}
-	set_child_subreaper(false);
+	stop_adopting_daemons();
 }
 
 /* The owner of the root directory could replace each of root's files in it, on all machines. */
@@ -703,7 +708,7 @@ static void a_user_does_not_get_the_root_directory_of_a_used_store(void **state)
 {
 	(void)state;
 	struct cluster *c = new_node_for_user_nobody();
-	set_child_subreaper(true);
+	adopt_background_daemons();
 	assert_shell(
 		path("cd %s; mkdir mnt; tallyfs data mnt; echo one > mnt/f; umount mnt", c->dir));
 	assert_daemons_exit_cleanly();
@@ -712,7 +717,7 @@ static void a_user_does_not_get_the_root_directory_of_a_used_store(void **state)
 		as_nobody(c, "tallyfs $DATA $MNT; stat -c %u $MNT $MNT/f; fusermount3 -u $MNT\n"));
 	assert_string_equal(out, "0\n0\n");
 	assert_daemons_exit_cleanly();
-	set_child_subreaper(false);
+	stop_adopting_daemons();
 }
 
 static void allow_other_without_user_allow_other_is_refused_in_one_line(void **state)

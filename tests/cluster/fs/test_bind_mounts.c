@@ -18,8 +18,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { NEVER_LAGS, MAY_LAG };
-enum { DURING_CHMOD, DURING_SAVE };
+enum mount_lag { NEVER_LAGS, MAY_LAG };
+enum remote_change { DURING_CHMOD, DURING_SAVE };
 
 #define OPENERS 4
 #define OPENS 200
@@ -70,7 +70,7 @@ static void assert_content(const char *name, const char *text)
 	assert_string_equal(got, text);
 }
 
-static void assert_each_open_reads_latest_save(const char *options, bool lags)
+static void assert_each_open_reads_latest_save(const char *options, enum mount_lag lag)
 {
 	struct stat st;
 
@@ -84,7 +84,7 @@ static void assert_each_open_reads_latest_save(const char *options, bool lags)
 		if (looks_up)
 			assert_int_equal(stat(here, &st), 0);
 		assert_int_equal(file_write(there, version(i)), 0);
-		if (lags || looks_up) {
+		if (lag == MAY_LAG || looks_up) {
 			assert_content(there, version(i));
 			cluster_settle(c);
 		}
@@ -178,7 +178,7 @@ static void start_with_long_file(void)
 
 /* The kernel learns the shorter size from the reply to the READ, unless an invalidation overtakes
  * that reply. The file "later" shows when the daemon has handled the next change. */
-static void assert_no_zeros(int fd, bool saves)
+static void assert_no_zeros(int fd, enum remote_change change)
 {
 	int later = must_open(on_victim("later"), O_RDONLY);
 
@@ -186,7 +186,9 @@ static void assert_no_zeros(int fd, bool saves)
 	struct blocked_call *reader = blocked_begin((struct blocked_call){
 		.kind = CALL_FUNCTION, .function = read_two_pages, .flags = fd});
 	breakpoint_await(AT_REPLYING(FUSE_READ));
-	assert_int_equal(saves ? file_write(on_other("f"), "more") : chmod(on_other("f"), 0600), 0);
+	assert_int_equal(change == DURING_SAVE ? file_write(on_other("f"), "more")
+					       : chmod(on_other("f"), 0600),
+			 0);
 	assert_int_equal(file_append(on_other("later"), "2"), 0);
 	bool handled = wait_until(has_grown, &later, CLUSTER_WAIT_MS);
 	breakpoint_clear(AT_REPLYING(FUSE_READ));

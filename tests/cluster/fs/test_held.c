@@ -22,7 +22,7 @@
 
 enum { N1, N2, N3 }; /* node indexes */
 #define USER 54321
-enum { LINKS_AFTER_SAVES, LINKS_BEFORE_SAVES };
+enum link_order { LINKS_AFTER_SAVES, LINKS_BEFORE_SAVES };
 
 #define AS_USER "setpriv --reuid=54321 --regid=54321 --clear-groups "
 
@@ -468,7 +468,7 @@ static int make_expensive(void)
 
 /* A user holds many saves of one byte, each on another version of one file. The store has history
  * of root, so the user's saves must be refused before they could push that history out. */
-static void assert_held_saves_stay_within_quota(bool links_first)
+static void assert_held_saves_stay_within_quota(enum link_order order)
 {
 	char content[INLINE_BYTES + 1];
 	int fds[SAVES], published = 0, closed = 0, links = LINKS;
@@ -483,14 +483,14 @@ static void assert_held_saves_stay_within_quota(bool links_first)
 		setfsuid(0);
 		write_and_close_dup(fds[i], "");
 	}
-	if (links_first)
+	if (order == LINKS_BEFORE_SAVES)
 		assert_int_equal(make_expensive(), LINKS);
 	setfsuid(USER);
 	for (int i = 0; i < SAVES; i++)
 		if (pwrite(fds[i], "y", 1, i) == 1)
 			closed += close(dup(fds[i])) == 0;
 	setfsuid(0);
-	if (!links_first)
+	if (order == LINKS_AFTER_SAVES)
 		links = make_expensive();
 	setfsuid(USER);
 	for (int i = 0; i < SAVES; i++)

@@ -15,7 +15,6 @@
 #include <unistd.h>
 
 enum { VICTIM, OTHER }; /* the nodes of on_victim() and on_other() */
-enum { LINK_DOWN, LINK_UP };
 
 #define OPTIONS "publish_idle=0,timeout=60s,heartbeat=40ms,election=200ms"
 #define LASTING OPTIONS ",lock_ttl=1h"

@@ -14,9 +14,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { BY_STOP, BY_CRASH };
+enum restart_cause { BY_STOP, BY_CRASH };
 enum { VICTIM, OTHER }; /* the nodes of on_victim() and on_other() */
-enum { LINK_DOWN, LINK_UP };
 
 #define FAST "writeback_idle=0,heartbeat=40ms,election=200ms"
 #define DROPPED " is dropped, because "
@@ -380,7 +379,7 @@ static void any_users_conflicting_request_revokes_an_expired_lock(void **state)
 /* --- Restarts --- */
 
 /* The first daemon leaves the lock of a closed file in the cluster. */
-static void assert_lock_survives_partitioned_restart(const char *options, bool crashes)
+static void assert_lock_survives_partitioned_restart(const char *options, enum restart_cause cause)
 {
 	victim_up_on_hosts(FAST ",lock_ttl=2s", path("timeout=2s,%s", options));
 	int fd = locked_file("f"), left = locked_file("left");
@@ -389,7 +388,7 @@ static void assert_lock_survives_partitioned_restart(const char *options, bool c
 	int rival = must_open(on_other("left"), O_RDONLY);
 	victim_link(VICTIM, LINK_DOWN);
 	assert_int_equal(errno_of(close(left)), 0);
-	if (crashes)
+	if (cause == BY_CRASH)
 		victim_kill();
 	else
 		assert_int_equal(node_end(victim.cluster, VICTIM), 0);

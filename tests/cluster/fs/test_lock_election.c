@@ -94,10 +94,10 @@ static void election_script_fails_over_on_stop_kill_partition_and_pause(void **s
 	node_kill(c, killed);
 	int cut = await_successor_of(killed);
 	node_start(c, killed);
-	netns_link(cut, false);
+	netns_link(cut, LINK_DOWN);
 	/* Three machines have given up by now, so one of them has queued again. */
 	int paused = await_successor_of(cut);
-	netns_link(cut, true);
+	netns_link(cut, LINK_UP);
 	node_stop(c, paused);
 	await_successor_of(paused);
 	node_continue(c, paused);

@@ -182,12 +182,12 @@ static void two_sides_of_a_partition_never_both_hold_a_lock(void **state)
 	assert_progress(c, NONE_CUT);
 	for (int i = 0; i < cuts; i++) {
 		int host = holder_now();
-		netns_link(host, false);
+		netns_link(host, LINK_DOWN);
 		/* The other hosts go on, at the latest when the lock of the isolated host has
 		 * expired. */
 		assert_progress(c, host);
 		pass_time(TTL_S * 1000);
-		netns_link(host, true);
+		netns_link(host, LINK_UP);
 		assert_progress(c, NONE_CUT);
 	}
 	uint32_t total = 0;

@@ -19,7 +19,7 @@
 #include <unistd.h>
 
 enum { N1, N2, N3 }; /* node indexes */
-enum { WITH_FLOCK, WITH_FCNTL };
+enum lock_call { WITH_FLOCK, WITH_FCNTL };
 
 static int open_on(const struct cluster *c, int node, const char *name, int flags)
 {
@@ -90,9 +90,9 @@ static void waiter_start_range(struct waiter *w, int fd, int command, off_t star
 	assert_int_equal(pthread_create(&w->thread, NULL, wait_for_lock, w), 0);
 }
 
-static void waiter_start(struct waiter *w, int fd, bool posix)
+static void waiter_start(struct waiter *w, int fd, enum lock_call call)
 {
-	waiter_start_range(w, fd, posix ? F_SETLKW : 0, 0, 0);
+	waiter_start_range(w, fd, call == WITH_FCNTL ? F_SETLKW : 0, 0, 0);
 }
 
 static void waiter_join(struct waiter *w)

@@ -27,15 +27,14 @@ static const struct mode {
 	const char *name;
 	const char *options;
 	bool lags, mirror, inotify;
-} modes[] =
-	{
-		{"linearizable", "allow_other", false, false, false},
-		{"leased", "consistency=leased", false, false, false},
-		{"serial", "consistency=serial", true, false, false},
-		{"inotify", "inotify", false, false, true},
-		{"mirror", "inotify", true, true, true},
-},
-  *mode;
+} modes[] = {
+	{.name = "linearizable", .options = "allow_other"},
+	{.name = "leased", .options = "consistency=leased"},
+	{.name = "serial", .options = "consistency=serial", .lags = true},
+	{.name = "inotify", .options = "inotify", .inotify = true},
+	{.name = "mirror", .options = "inotify", .lags = true, .mirror = true, .inotify = true},
+};
+static const struct mode *mode;
 
 static struct cluster *cluster;
 static int node;   /* the node that is "here" */

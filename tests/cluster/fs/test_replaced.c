@@ -27,7 +27,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { LINEARIZABLE, SERIAL };
+enum mount_consistency { LINEARIZABLE, SERIAL };
 
 #define NODES 3
 /* The last name is a symbolic link, and node 0 writes it. Every other name i is written on node
@@ -264,7 +264,8 @@ static void make_all(struct shared *s)
 	cluster_settle(s->c);
 }
 
-static void assert_reads_succeed_during_renames(const char *options, bool serial)
+static void assert_reads_succeed_during_renames(const char *options,
+						enum mount_consistency consistency)
 {
 	pid_t actors[ACTORS];
 	unsigned seed = (unsigned)time(NULL);
@@ -274,7 +275,7 @@ static void assert_reads_succeed_during_renames(const char *options, bool serial
 
 	assert_ptr_not_equal(s, MAP_FAILED);
 	s->c = cluster_up(NODES, options);
-	s->serial = serial;
+	s->serial = consistency == SERIAL;
 	make_all(s);
 	note("%s: seed %u", options, seed);
 	s->until = now_seconds() + rounds(3);

@@ -26,7 +26,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { SERIAL, LINEARIZABLE };
+enum mount_consistency { SERIAL, LINEARIZABLE };
 
 #define NODES 3
 #define FILES NODES
@@ -348,7 +348,8 @@ static pid_t start(struct hunt *h, int i, unsigned seed, void (*work)(struct act
 	_exit(0);
 }
 
-static void assert_readers_follow_growing_files(const char *options, bool linearizable)
+static void assert_readers_follow_growing_files(const char *options,
+						enum mount_consistency consistency)
 {
 	pid_t actors[FILES + NODES * READERS];
 	const int count = sizeof(actors) / sizeof(actors[0]);
@@ -359,7 +360,7 @@ static void assert_readers_follow_growing_files(const char *options, bool linear
 
 	assert_ptr_not_equal(h, MAP_FAILED);
 	h->c = cluster_up(NODES, options);
-	h->linearizable = linearizable;
+	h->linearizable = consistency == LINEARIZABLE;
 	h->writing = FILES;
 	for (int f = 0; f < FILES; f++) {
 		h->begun[f] = 1;

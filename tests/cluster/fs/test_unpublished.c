@@ -552,13 +552,13 @@ static void a_truncation_during_a_writeback_keeps_later_remote_appends(void **st
 	const char *f = path("%s/f", c->nodes[node].mount);
 	int fd = open(f, O_WRONLY | O_CLOEXEC);
 	struct closing closing = {.fd = open(f, O_WRONLY | O_APPEND | O_CLOEXEC)};
-	netns_link(node, false);
+	netns_link(node, LINK_DOWN);
 	assert_int_equal(write(closing.fd, "-mine", 5), 5);
 	assert_int_equal(pthread_create(&thread, NULL, close_it, &closing), 0);
 	assert_true(wait_until(has_command_in_flight, &c->nodes[node], CLUSTER_WAIT_MS));
 	int cut = ftruncate(fd, 0);
 	assert_int_equal(file_append(there, "-theirs"), 0);
-	netns_link(node, true);
+	netns_link(node, LINK_UP);
 	pthread_join(thread, NULL);
 	settle(c, node);
 	assert_int_equal(close(fd), 0);

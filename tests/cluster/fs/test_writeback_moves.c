@@ -11,8 +11,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { ONE_WRITER, TWO_WRITERS };
-enum { CLOSE_AFTER, CLOSE_DURING };
+enum writers { ONE_WRITER, TWO_WRITERS };
+enum close_time { CLOSE_AFTER, CLOSE_DURING };
 enum { VICTIM, OTHER }; /* the nodes of on_victim() and on_other() */
 
 /* With these options the idle timer starts no writeback, so only the test moves a file. */
@@ -103,8 +103,9 @@ static void a_write_is_refused(void)
 	await_transition(&given_up, "failed to clean");
 }
 
-static void a_write_is_refused_during_a_writeback(bool forgiven, bool closes)
+static void a_write_is_refused_during_a_writeback(enum writers writers, enum close_time when)
 {
+	const bool forgiven = writers == TWO_WRITERS, closes = when == CLOSE_DURING;
 	const struct subject s = subject_new(path("flying%d%d", forgiven, closes));
 
 	assert_int_equal(forgiven ? 0 : close(s.second), 0);

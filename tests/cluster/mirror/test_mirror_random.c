@@ -65,15 +65,18 @@ static const char *any_name(void)
 	return name;
 }
 
+enum { DIRECTORIES = 1, FILES = 2 };
+
 /* Tries to find an entry of one of the given types. */
-static const char *existing_name(bool directory, bool file)
+static const char *existing_name(unsigned types)
 {
 	const char *name = any_name();
 	struct stat st;
 
 	for (int tries = 0; tries < 20; tries++, name = any_name())
 		if (lstat(at(MEMBER, name), &st) == 0 &&
-		    (S_ISDIR(st.st_mode) ? directory : file && S_ISREG(st.st_mode)))
+		    (S_ISDIR(st.st_mode) ? types & DIRECTORIES
+					 : types & FILES && S_ISREG(st.st_mode)))
 			break;
 	return name;
 }
@@ -140,7 +143,7 @@ static uint64_t revision_of(int node)
  * same inode may enter the paths later. */
 static void mark_briefly(void)
 {
-	const char *name = existing_name(true, true), *word = word_for(name);
+	const char *name = existing_name(DIRECTORIES | FILES), *word = word_for(name);
 	const char *file = at(MEMBER, name);
 	struct stat st;
 
@@ -170,7 +173,7 @@ static void compact(unsigned back)
  * marker word is restored, since that word might then enter the paths. */
 static void change_tree(void)
 {
-	const char *name = existing_name(true, false), *file = at(MEMBER, name);
+	const char *name = existing_name(DIRECTORIES), *file = at(MEMBER, name);
 	const uint64_t oldest = MAX(t.marked, node_number(t.c, MEMBER, "compact_revision")) + 1;
 	const uint64_t newest = revision_of(MEMBER);
 	struct run_result r;
@@ -183,7 +186,7 @@ static void change_tree(void)
 		script_run(t.c, &r,
 			   path("rm -rf copy; cp -a %s copy; seq %u >copy/b || :; ctl1 publish "
 				"copy %s",
-				at(MEMBER, existing_name(true, false)), pick(20000), file));
+				at(MEMBER, existing_name(DIRECTORIES)), pick(20000), file));
 	run_done(&r);
 	if (revision_of(MEMBER) == newest)
 		return;
@@ -197,8 +200,9 @@ static void change_tree(void)
 
 static void change_at_random(void)
 {
-	const char *old = at(MEMBER, existing_name(true, true)), *any = at(MEMBER, any_name());
-	const char *file = at(MEMBER, existing_name(false, true));
+	const char *old = at(MEMBER, existing_name(DIRECTORIES | FILES)),
+		   *any = at(MEMBER, any_name());
+	const char *file = at(MEMBER, existing_name(FILES));
 	const unsigned what = pick(64);
 
 	if (what < 12) {
@@ -212,7 +216,7 @@ static void change_at_random(void)
 		if (rename(old, any) == 0 && what < 25)
 			compact(pick(3));
 	} else if (what < 38) {
-		renameat2(AT_FDCWD, old, AT_FDCWD, at(MEMBER, existing_name(true, true)),
+		renameat2(AT_FDCWD, old, AT_FDCWD, at(MEMBER, existing_name(DIRECTORIES | FILES)),
 			  RENAME_EXCHANGE);
 	} else if (what < 43) {
 		(void)!link(file, any);
@@ -267,8 +271,8 @@ static void count_and_await(int node)
 
 static void compare(int node, const char *top)
 {
-	char *member = mirror_tree_describe(at(MEMBER, top), paths[node], true);
-	char *mirror = mirror_tree_describe(at(node, top), paths[node], false);
+	char *member = mirror_tree_describe(at(MEMBER, top), paths[node], ONLY_MIRRORED_ENTRIES);
+	char *mirror = mirror_tree_describe(at(node, top), paths[node], ALL_ENTRIES);
 
 	if (strcmp(member, mirror) != 0 || strstr(member, "failed")) {
 		printf("the member has:\n%s\nthe mirror has:\n%s", member, mirror);

@@ -198,18 +198,20 @@ static _Noreturn void die_in(const struct open_file *f, enum op op)
 		pause();
 }
 
-/* Closes the descriptor in the way of this process. `is_last` is false if others go on writing. */
-static void finish(const struct open_file *f, bool is_last)
+enum writers { OTHERS_STILL_WRITE, LAST_WRITER };
+
+/* Closes the descriptor in the way of this process. */
+static void finish(const struct open_file *f, enum writers writers)
 {
 	const bool may_write = f->open->file.kind != KIND_LOCKED && call_find(f->open, OP_WRITE) &&
 			       call_wrote_all(f->open) && !call_find(f->open, OP_FSYNC);
 	const int choice = pick(4);
 
 	if (f->ending == ENDS_BY_SIGNAL)
-		die_in(f, choice == 0 && may_write ? OP_WRITE
-			  : choice == 1 && is_last ? OP_FSYNC
-			  : choice == 2            ? OP_CLOSE
-						   : OP_OPEN);
+		die_in(f, choice == 0 && may_write                ? OP_WRITE
+			  : choice == 1 && writers == LAST_WRITER ? OP_FSYNC
+			  : choice == 2                           ? OP_CLOSE
+								  : OP_OPEN);
 	if (f->ending == ENDS_BY_CLOSE) {
 		close_file(f);
 		return;
@@ -244,7 +246,7 @@ static void write_in_child(struct open_file f)
 	if (child.pid == 0) {
 		f.ending = pick_ending();
 		write_record(&f);
-		finish(&f, false);
+		finish(&f, OTHERS_STILL_WRITE);
 		_exit(0);
 	}
 	child_await(f.place, child);
@@ -290,7 +292,7 @@ static void write_and_close(const struct open_file *f, int writes)
 	linger(f);
 	if (pick(6) == 0 && call_wrote_all(f->open))
 		RECORDED(f, OP_FSYNC, fsync(f->fd));
-	finish(f, true);
+	finish(f, LAST_WRITER);
 }
 
 /* --- programs --- */
@@ -363,26 +365,26 @@ static void replace(const struct place *p, struct file file)
 
 /* Takes or releases an exclusive lock, without waiting. Locks of the two families don't exclude
  * each other, so each file keeps to one. */
-static int set_lock(const struct open_file *f, bool locked)
+static int set_lock(const struct open_file *f, short type)
 {
-	struct flock whole = {.l_type = locked ? F_WRLCK : F_UNLCK};
+	struct flock whole = {.l_type = type};
 	if (f->open->file.number % 2)
 		return fcntl(f->fd, F_SETLK, &whole);
-	return flock(f->fd, locked ? LOCK_EX | LOCK_NB : LOCK_UN);
+	return flock(f->fd, type == F_WRLCK ? LOCK_EX | LOCK_NB : LOCK_UN);
 }
 
 static void update_under_lock(const struct open_file *f)
 {
 	linger(f);
-	if (RECORDED(f, OP_LOCK, set_lock(f, true))) {
+	if (RECORDED(f, OP_LOCK, set_lock(f, F_WRLCK))) {
 		read_records(f);
 		linger(f);
 		write_record(f);
 		linger(f);
 		if (pick(2))
-			RECORDED(f, OP_UNLOCK, set_lock(f, false));
+			RECORDED(f, OP_UNLOCK, set_lock(f, F_UNLCK));
 	}
-	finish(f, true);
+	finish(f, LAST_WRITER);
 }
 
 struct file program_current_file(int directory, enum kind kind)

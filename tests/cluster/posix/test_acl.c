@@ -213,13 +213,13 @@ static void assert_remote_acls_grant_and_revoke_access(const char *options)
 		bool (*then)(void *mount);
 		bool settles;
 	} steps[] = {
-		{"chmod 640", "d/f", user_kept_out, serial},
-		{"setfacl -m u:1000:r", "d/f", user_let_in, serial},
-		{"setfacl -m u:1000:-", "d/f", user_kept_out, serial},
-		{"chmod 664", "d/f", user_kept_out, serial},
-		{"setfacl -b", "d/f", user_let_in, serial},
-		{"setfacl -m u:1000:-", "d", user_kept_out, true},
-		{"setfacl -m u:1000:x", "d", user_let_in, true},
+		{"chmod 640", "d/f", user_kept_out, .settles = serial},
+		{"setfacl -m u:1000:r", "d/f", user_let_in, .settles = serial},
+		{"setfacl -m u:1000:-", "d/f", user_kept_out, .settles = serial},
+		{"chmod 664", "d/f", user_kept_out, .settles = serial},
+		{"setfacl -b", "d/f", user_let_in, .settles = serial},
+		{"setfacl -m u:1000:-", "d", user_kept_out, .settles = true},
+		{"setfacl -m u:1000:x", "d", user_let_in, .settles = true},
 	};
 
 	assert_int_equal(mkdir(path("%s/d", c->nodes[0].mount), 0755), 0);

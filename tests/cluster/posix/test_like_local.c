@@ -21,8 +21,8 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#define ONLY_ROOT false
-#define SEVERAL_USERS true
+enum callers { ONLY_ROOT, SEVERAL_USERS };
+
 #define SOON_MS 2000
 #define SAID 2048
 #define OPEN_MAX 2
@@ -85,7 +85,7 @@ static void pick_name(unsigned short state[3], char name[16])
 		snprintf(name + size, 16 - size, "%s", ends[below(state, 3)]);
 }
 
-static struct step pick(unsigned short state[3], bool users, unsigned which, bool open)
+static struct step pick(unsigned short state[3], enum callers callers, unsigned which, bool open)
 {
 	static const mode_t modes[] = {0644, 0755, 0600, 01777, 02755, 0444, 06755};
 	static const unsigned sizes[] = {0, 1, 100, 4096, 5000, 70000};
@@ -101,7 +101,7 @@ static struct step pick(unsigned short state[3], bool users, unsigned which, boo
 				   O_DIRECTORY,
 				   O_CREAT | O_APPEND,
 				   O_APPEND};
-	unsigned who = users ? below(state, 6) : 0;
+	unsigned who = callers == SEVERAL_USERS ? below(state, 6) : 0;
 	struct step s = {.kind = (enum kind)(open && below(state, 4)
 						     ? CLOSE + below(state, KINDS - CLOSE)
 						     : below(state, CLOSE)),
@@ -375,13 +375,18 @@ static void trace_step(int number, const struct step *s, const char *said)
 		s->uid, said);
 }
 
-static void compare(struct side *here, const struct side *local, const struct step *s, bool others,
-		    int number)
+/* Gives a change from another node time to arrive, if this result is allowed to lag. */
+static void await_same_result(struct side *here, const struct side *local, const struct step *s)
 {
 	struct retry r = {here, local, s};
 
-	if (others && strcmp(here->said, local->said) != 0 && may_lag(here))
+	if (strcmp(here->said, local->said) != 0 && may_lag(here))
 		wait_until(agrees, &r, SOON_MS);
+}
+
+static void assert_same_result(const struct side *here, const struct side *local,
+			       const struct step *s, int number)
+{
 	if (strcmp(here->said, local->said) != 0)
 		cluster_fail("call %d, %s: here '%s', locally '%s'", number, kind_names[s->kind],
 			     here->said, local->said);
@@ -417,11 +422,11 @@ static void compare_open(struct side *here, struct side *local, int number)
 			continue;
 		perform(local, &look_at);
 		perform(here, &look_at);
-		compare(here, local, &look_at, false, number);
+		assert_same_result(here, local, &look_at, number);
 	}
 }
 
-static void assert_random_calls_match_local_disk(struct cluster *c, bool users)
+static void assert_random_calls_match_local_disk(struct cluster *c, enum callers callers)
 {
 	bool trace = getenv("TRACE");
 	const char *given = getenv("SEED");
@@ -443,7 +448,7 @@ static void assert_random_calls_match_local_disk(struct cluster *c, bool users)
 	note("SEED=%u", seed);
 	for (int i = 0; i < calls; i++) {
 		unsigned which = others ? 0 : below(state, OPEN_MAX);
-		struct step s = pick(state, users, which, local->fds[which] >= 0);
+		struct step s = pick(state, callers, which, local->fds[which] >= 0);
 		/* An open file keeps its revision when other nodes change it, so close it first. */
 		if (s.kind == OPEN || (others && (s.kind == PUT || s.kind == TRUNCATE)))
 			close_both(here, local, which);
@@ -452,7 +457,9 @@ static void assert_random_calls_match_local_disk(struct cluster *c, bool users)
 		perform(here, &s);
 		if (trace)
 			trace_step(i, &s, local->said);
-		compare(here, local, &s, others, i);
+		if (others)
+			await_same_result(here, local, &s);
+		assert_same_result(here, local, &s, i);
 		if (!others)
 			compare_open(here, local, i);
 	}

@@ -517,9 +517,14 @@ static void a_sticky_directory_protects_the_names_of_others(void)
 		uid_t of_directory, of_file, caller;
 		bool may;
 	} cases[] = {
-		{0, 0, 0, true},           {ALICE, BOB, 0, true},     {ALICE, ALICE, ALICE, true},
-		{ALICE, BOB, ALICE, true}, {BOB, ALICE, ALICE, true}, {BOB, CAROL, ALICE, false},
-		{BOB, BOB, ALICE, false},  {0, 0, ALICE, false},
+		{.of_directory = 0, .of_file = 0, .caller = 0, .may = true},
+		{.of_directory = ALICE, .of_file = BOB, .caller = 0, .may = true},
+		{.of_directory = ALICE, .of_file = ALICE, .caller = ALICE, .may = true},
+		{.of_directory = ALICE, .of_file = BOB, .caller = ALICE, .may = true},
+		{.of_directory = BOB, .of_file = ALICE, .caller = ALICE, .may = true},
+		{.of_directory = BOB, .of_file = CAROL, .caller = ALICE, .may = false},
+		{.of_directory = BOB, .of_file = BOB, .caller = ALICE, .may = false},
+		{.of_directory = 0, .of_file = 0, .caller = ALICE, .may = false},
 	};
 
 	works(mkdir("other", 0777));

@@ -13,10 +13,8 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#define EVENTUALLY true
-#define ALWAYS true
-#define LINEARIZABLE false
-#define SERIAL true
+enum deadline { IMMEDIATELY, EVENTUALLY };
+enum mount_consistency { LINEARIZABLE, SERIAL };
 
 enum { N1, N2 }; /* The indexes of the nodes. */
 
@@ -79,8 +77,15 @@ static bool is_gone(void *name)
 	return lstat(name, &(struct stat){0}) < 0 && errno == ENOENT;
 }
 
+/* Becomes root, and waits for the daemons' background work. */
+static void settle(struct cluster *c)
+{
+	posix_as_root();
+	cluster_settle(c);
+}
+
 /* Becomes root, and settles the cluster if the next check depends on background work. */
-static void settle(struct cluster *c, bool needed)
+static void settle_if(struct cluster *c, bool needed)
 {
 	posix_as_root();
 	if (needed)
@@ -98,21 +103,21 @@ static void assert_every_file_type_replicates(struct cluster *c, bool serial)
 		posix_make(type, f);
 		/* close(2) does not wait for the writeback of an empty file. */
 		enter_as_root(c, (node + 1) % c->count);
-		settle(c, serial || type == REGULAR);
+		settle_if(c, serial || type == REGULAR);
 		holds(is_there(f));
 		assert_same_stat_on_all_nodes(c, node, f, serial);
 		assert_same_stat_on_all_nodes(c, node, ".", serial);
 		works(lchown(f, ALICE, STAFF));
 		works(utimensat(AT_FDCWD, f, (struct timespec[]){{1, 2}, {3, 4}},
 				AT_SYMLINK_NOFOLLOW));
-		settle(c, serial);
+		settle_if(c, serial);
 		assert_same_stat_on_all_nodes(c, node, f, serial);
 		works(rename(f, g));
-		settle(c, serial);
+		settle_if(c, serial);
 		assert_same_stat_on_all_nodes(c, node, g, serial);
 		enter_as_root(c, (node + 1) % c->count);
 		posix_remove(type, g);
-		settle(c, serial || type == DIRECTORY);
+		settle_if(c, serial || type == DIRECTORY);
 		for (int i = 0; i < c->count; i++) {
 			enter_as_root(c, i);
 			holds(is_gone(g));
@@ -128,7 +133,7 @@ static void assert_remote_chmod_is_enforced(struct cluster *c, bool serial)
 	enter_as_root(c, N1);
 	works(mkdir("dir", 0755));
 	posix_fill("dir/f", "text", 4);
-	settle(c, ALWAYS);
+	settle(c);
 	for (int round = 0; round < 6; round++) {
 		int writer = round % c->count, user = (round + 1) % c->count;
 		posix_about("round %d", round);
@@ -137,19 +142,19 @@ static void assert_remote_chmod_is_enforced(struct cluster *c, bool serial)
 		equal(try_open("dir/f", O_RDONLY), 0);
 		enter_as_root(c, writer);
 		works(chmod("dir/f", 0600));
-		settle(c, serial);
+		settle_if(c, serial);
 		enter_as_root(c, user);
 		posix_as(BOB, STAFF, STAFF);
 		equal(try_open("dir/f", O_RDONLY), -EACCES);
 		enter_as_root(c, writer);
 		works(chown("dir/f", BOB, STAFF));
-		settle(c, serial);
+		settle_if(c, serial);
 		enter_as_root(c, user);
 		posix_as(BOB, STAFF, STAFF);
 		equal(try_open("dir/f", O_RDWR), 0);
 		enter_as_root(c, writer);
 		works(chmod("dir", 0700));
-		settle(c, ALWAYS);
+		settle(c);
 		enter_as_root(c, user);
 		posix_as(BOB, STAFF, STAFF);
 		equal(try_open("dir/f", O_RDONLY), -EACCES);
@@ -158,7 +163,7 @@ static void assert_remote_chmod_is_enforced(struct cluster *c, bool serial)
 		works(chmod("dir", 0755));
 		works(chown("dir/f", 0, 0));
 		works(chmod("dir/f", 0644));
-		settle(c, ALWAYS);
+		settle(c);
 	}
 }
 
@@ -172,12 +177,12 @@ static void assert_former_owner_is_refused(struct cluster *c, bool serial)
 	posix_as(BOB, STAFF, STAFF);
 	posix_fill("sticky/f", "text", 4);
 	posix_fill("sticky/g", "text", 4);
-	settle(c, serial);
+	settle_if(c, serial);
 	enter_as_root(c, N2);
 	posix_as(BOB, STAFF, STAFF);
 	works(chmod("sticky/f", 0666));
 	works(rename("sticky/g", "sticky/h"));
-	settle(c, serial);
+	settle_if(c, serial);
 	enter_as_root(c, N2);
 	posix_as(BOB, STAFF, STAFF);
 	int fd = (int)works(open("sticky/f", O_RDWR | O_CLOEXEC)),
@@ -185,7 +190,7 @@ static void assert_former_owner_is_refused(struct cluster *c, bool serial)
 	enter_as_root(c, N1);
 	works(chown("sticky/f", ALICE, STAFF));
 	works(chown("sticky/h", ALICE, STAFF));
-	settle(c, ALWAYS);
+	settle(c);
 	enter_as_root(c, N2);
 	posix_as(BOB, STAFF, STAFF);
 	/* Avoid the name, because a lookup would update the kernel. A notification has done so. */
@@ -255,7 +260,7 @@ static void assert_new_owner_is_admitted(struct cluster *c, bool serial)
 	enter_as_root(c, N1);
 	posix_fill(mine, "text", 4);
 	posix_fill(sticky, "text", 4);
-	settle(c, serial);
+	settle_if(c, serial);
 	enter_as_root(c, N2);
 	posix_as(BOB, STAFF, STAFF);
 	refused(EPERM, chmod(mine, 0600));
@@ -263,7 +268,7 @@ static void assert_new_owner_is_admitted(struct cluster *c, bool serial)
 	enter_as_root(c, N1);
 	works(chown(mine, BOB, STAFF));
 	works(chown(sticky, BOB, STAFF));
-	settle(c, ALWAYS);
+	settle(c);
 	enter_as_root(c, N2);
 	posix_as(BOB, STAFF, STAFF);
 	works(chmod(mine, 0600));
@@ -292,19 +297,19 @@ static void assert_new_file_type_is_seen(struct cluster *c, bool serial)
 				    posix_type_name(to));
 			enter_as_root(c, N1);
 			posix_make(from, name);
-			settle(c, serial || from == REGULAR);
+			settle_if(c, serial || from == REGULAR);
 			enter_as_root(c, N2);
 			holds(has_type(name, posix_type_mode(from)));
 			enter_as_root(c, N1);
 			posix_remove(from, name);
 			posix_make(to, name);
-			settle(c, ALWAYS);
+			settle(c);
 			enter_as_root(c, N2);
 			if (to == DIRECTORY)
 				equal(try_open(name, O_RDONLY | O_DIRECTORY), 0);
 			works(to == DIRECTORY ? rmdir(name) : unlink(name));
 			refused(ENOENT, lstat(name, &(struct stat){0}));
-			settle(c, serial);
+			settle_if(c, serial);
 		}
 	}
 }
@@ -377,13 +382,13 @@ static bool opens_so(void *ctx)
 	return try_open(a->name, a->flags) == a->result;
 }
 
-/* Opens the file and expects `result`. With `soon`, it repeats the call until then. The next tests
- * don't settle, because their calls must race with the notifications. */
-static void assert_open_result(const char *name, bool soon, int flags, int result)
+/* Opens the file and expects `result`. With EVENTUALLY, it repeats the call until then. The next
+ * tests don't settle, because their calls must race with the notifications. */
+static void assert_open_result(const char *name, enum deadline deadline, int flags, int result)
 {
 	struct attempt a = {name, flags, result};
 
-	if (soon)
+	if (deadline == EVENTUALLY)
 		wait_until(opens_so, &a, SOON_MS);
 	equal(try_open(name, flags), result);
 }
@@ -416,13 +421,13 @@ static void assert_chmod_of_any_component_is_enforced(struct cluster *c)
 			works(fchmodat(there, f, 0744, 0));
 		works(fchmodat(there, closed, 0700, 0));
 		posix_as(BOB, STAFF, STAFF);
-		assert_open_result(f, i % 3 < 2, O_RDONLY, -EACCES);
+		assert_open_result(f, i % 3 < 2 ? EVENTUALLY : IMMEDIATELY, O_RDONLY, -EACCES);
 		if (i % 3 < 2)
 			refused(EACCES, lstat(f, &(struct stat){0}));
 		posix_as_root();
 		works(fchmodat(there, closed, 0755, 0));
 		posix_as(BOB, STAFF, STAFF);
-		assert_open_result(f, i % 3 < 2, O_RDONLY, 0);
+		assert_open_result(f, i % 3 < 2 ? EVENTUALLY : IMMEDIATELY, O_RDONLY, 0);
 		works(lstat(f, &(struct stat){0}));
 	}
 	posix_as_root();
@@ -515,7 +520,7 @@ static void assert_xattrs_replicate(struct cluster *c, bool serial)
 		enter_as_root(c, i % c->count);
 		works(setxattr("x", "user.a", path("%d", i), 1, 0));
 		if (serial)
-			assert_same_stat_on_all_nodes(c, i % c->count, "x", true);
+			assert_same_stat_on_all_nodes(c, i % c->count, "x", serial);
 		enter_as_root(c, (i + 1) % c->count);
 		equal(getxattr("x", "user.a", value, sizeof(value)), 1);
 		equal(value[0], '0' + i);
@@ -528,13 +533,13 @@ static void assert_open_file_survives_remote_unlink(struct cluster *c, bool seri
 
 	enter_as_root(c, N1);
 	posix_fill("open", "Hello", 5);
-	settle(c, serial);
+	settle_if(c, serial);
 	enter_as_root(c, N2);
 	int fd = (int)works(open("open", O_RDWR | O_CLOEXEC));
 	equal(pread(fd, text, sizeof(text), 0), 5);
 	enter_as_root(c, N1);
 	works(unlink("open"));
-	settle(c, serial);
+	settle_if(c, serial);
 	enter_as_root(c, N2);
 	refused(ENOENT, open("open", O_RDONLY));
 	equal(pread(fd, text, sizeof(text), 0), 5);
@@ -550,8 +555,9 @@ static void assert_open_file_survives_remote_unlink(struct cluster *c, bool seri
 	refused(ENOENT, open("open", O_RDONLY));
 }
 
-static void assert_changes_apply_on_other_nodes(bool serial)
+static void assert_changes_apply_on_other_nodes(enum mount_consistency consistency)
 {
+	const bool serial = consistency == SERIAL;
 	struct cluster *c =
 		cluster_up(3, serial ? "consistency=serial,allow_other,default_permissions"
 				     : "allow_other,default_permissions");

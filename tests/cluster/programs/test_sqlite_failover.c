@@ -297,7 +297,7 @@ static void up(const char *mode)
 static void fault_begin(enum fault fault, const struct instance *s)
 {
 	if (fault == CUT_LINK)
-		netns_link(s->node, false);
+		netns_link(s->node, LINK_DOWN);
 	else if (fault == PAUSE_DAEMON)
 		node_stop(c, s->node);
 	else if (fault == KILL_DAEMON)
@@ -307,7 +307,7 @@ static void fault_begin(enum fault fault, const struct instance *s)
 static void fault_end(enum fault fault, const struct instance *s)
 {
 	if (fault == CUT_LINK)
-		netns_link(s->node, true);
+		netns_link(s->node, LINK_UP);
 	else if (fault == PAUSE_DAEMON)
 		node_continue(c, s->node);
 	else if (fault == KILL_DAEMON)
@@ -404,13 +404,13 @@ static void outage(struct instance *s, int machines, bool in_transaction)
 {
 	hold(s, in_transaction ? IN_TRANSACTION : NOWHERE);
 	for (int i = 0; i < machines; i++)
-		netns_link(i, false);
+		netns_link(i, LINK_DOWN);
 	double end = now_seconds() + OUTAGE_S;
 	s->hold_at = NOWHERE;
 	await((struct goal){s, .failures = s->failures + 2}, "fail without a cluster");
 	assert_true(wait_until(has_passed, &end, CLUSTER_WAIT_MS));
 	for (int i = 0; i < machines; i++)
-		netns_link(i, true);
+		netns_link(i, LINK_UP);
 	await_commits(s, 3);
 	await_machines();
 	hold(s, BETWEEN_TRANSACTIONS);

@@ -16,8 +16,8 @@
 
 #define LOSS_PERCENT 20
 #define READS_SUCCEED 0
-#define WRITEBACK_AT_CLOSE false
-#define WRITEBACK_WHEN_IDLE true
+
+enum first_writeback { WRITEBACK_AT_CLOSE, WRITEBACK_WHEN_IDLE };
 
 enum { N1, N2, N3 }; /* The indexes of the nodes. */
 
@@ -137,8 +137,9 @@ static bool can_write_newer(void *name)
 	return file_write(name, "newer") == 0;
 }
 
-/* With `idle`, the idle timer has begun to write back a part of the save before the close. */
-static void assert_failed_save_never_replaces_a_newer_one(bool idle)
+/* With WRITEBACK_WHEN_IDLE, the idle timer has begun to write back a part of the save before the
+ * close. */
+static void assert_failed_save_never_replaces_a_newer_one(enum first_writeback first)
 {
 	struct cluster *c = cluster_up(3, LATE_OPTIONS);
 	int late = (cluster_leader(c) + 1) % 3, a = (late + 1) % 3, b = (late + 2) % 3;
@@ -147,7 +148,8 @@ static void assert_failed_save_never_replaces_a_newer_one(bool idle)
 	node_kill(c, a);
 	node_kill(c, b);
 	assert_int_equal(write(fd, "fai", 3), 3);
-	assert_true(!idle || wait_until(has_a_command, &c->nodes[late], CLUSTER_WAIT_MS));
+	assert_true(first == WRITEBACK_AT_CLOSE ||
+		    wait_until(has_a_command, &c->nodes[late], CLUSTER_WAIT_MS));
 	assert_int_equal(write(fd, "led", 3), 3);
 	assert_int_equal(close(fd) < 0 ? errno : 0, ETIMEDOUT);
 	let_changes_expire();

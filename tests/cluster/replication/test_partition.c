@@ -17,9 +17,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define LINK_DOWN false
-#define LINK_UP true
-
 enum { N1, N2, N3 }; /* The indexes of the nodes. */
 
 #define NODES 3

@@ -909,7 +909,7 @@ static void assert_eacces_after_chmod_700_of_ancestor(int (*call)(int below))
 		in_time = now_seconds() - began < PERMISSION_SETTLE_NS / 1e9;
 		posix_as_root();
 	}
-	equal(in_time, true);
+	holds(in_time);
 	equal(result, -EACCES);
 }
 

@@ -16,9 +16,11 @@ static void directory_is_replaced_if_it_or_most_subdirectories_are_new(void **st
 		const char *fates; /* For each path: the same (=), new (n) or missing (-). */
 		bool replaced;
 	} rows[] = {
-		{"==", false},   {"=n", true},      {"=-", true},
-		{"n=", false},   {"==n", false},    {"==nn", true},
-		{"==nn=", true}, {"==nn==", false}, {"==--=", false},
+		{"==", .replaced = false},    {"=n", .replaced = true},
+		{"=-", .replaced = true},     {"n=", .replaced = false},
+		{"==n", .replaced = false},   {"==nn", .replaced = true},
+		{"==nn=", .replaced = true},  {"==nn==", .replaced = false},
+		{"==--=", .replaced = false},
 	};
 
 	(void)state;

@@ -81,14 +81,14 @@ static void edits_are_reverted_separately_only_while_updates_are_stalled(void **
 		bool blocked;
 		enum copy_action expected;
 	} rows[] = {
-		{EDITS_KEEP, COPY_FAILED, true, ACTION_NONE},
-		{EDITS_PUBLISH, COPY_DRIFT, false, ACTION_PUBLISH},
-		{EDITS_PUBLISH, COPY_FAILED, true, ACTION_PUBLISH},
-		{EDITS_REVERT, COPY_DRIFT, false, ACTION_NONE},
-		{EDITS_REVERT, COPY_CONFLICT, false, ACTION_NONE},
-		{EDITS_REVERT, COPY_REFUSED, false, ACTION_REVERT},
-		{EDITS_REVERT, COPY_FAILED, false, ACTION_REVERT},
-		{EDITS_REVERT, COPY_OK, true, ACTION_REVERT},
+		{EDITS_KEEP, .last = COPY_FAILED, .blocked = true, .expected = ACTION_NONE},
+		{EDITS_PUBLISH, .last = COPY_DRIFT, .blocked = false, .expected = ACTION_PUBLISH},
+		{EDITS_PUBLISH, .last = COPY_FAILED, .blocked = true, .expected = ACTION_PUBLISH},
+		{EDITS_REVERT, .last = COPY_DRIFT, .blocked = false, .expected = ACTION_NONE},
+		{EDITS_REVERT, .last = COPY_CONFLICT, .blocked = false, .expected = ACTION_NONE},
+		{EDITS_REVERT, .last = COPY_REFUSED, .blocked = false, .expected = ACTION_REVERT},
+		{EDITS_REVERT, .last = COPY_FAILED, .blocked = false, .expected = ACTION_REVERT},
+		{EDITS_REVERT, .last = COPY_OK, .blocked = true, .expected = ACTION_REVERT},
 	};
 
 	(void)state;

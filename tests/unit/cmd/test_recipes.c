@@ -61,12 +61,12 @@ static void recipe_matches_paths_at_or_below_its_own(void **state)
 		const char *name, *first, *second;
 		bool matches;
 	} rows[] = {
-		{"nginx", "/etc/nginx", NULL, true},
-		{"nginx", "/etc/nginx/conf.d/a", NULL, true},
-		{"nginx", "/etc/certs", "/etc/nginx", true},
-		{"nginx", "/etc/nginx2", NULL, false},
-		{"nginx", "/etc", NULL, false},
-		{"sudo", "/etc/sudoers.d", NULL, true},
+		{"nginx", "/etc/nginx", NULL, .matches = true},
+		{"nginx", "/etc/nginx/conf.d/a", NULL, .matches = true},
+		{"nginx", "/etc/certs", "/etc/nginx", .matches = true},
+		{"nginx", "/etc/nginx2", NULL, .matches = false},
+		{"nginx", "/etc", NULL, .matches = false},
+		{"sudo", "/etc/sudoers.d", NULL, .matches = true},
 	};
 
 	(void)state;
@@ -83,13 +83,25 @@ static void typed_options_replace_those_of_a_recipe(void **state)
 		bool names_unit;
 		const char *expected;
 	} rows[] = {
-		{{.test = NULL}, false, "test = t\ncommand = c\nreload = u\nverify = v\n"},
-		{{.test = "T"}, false, "test = T\ncommand = c\nreload = u\nverify = v\n"},
-		{{.verify = "V"}, false, "test = t\ncommand = c\nreload = u\nverify = V\n"},
-		{{.command = "C"}, false, "test = t\ncommand = C\n"},
-		{{.reloads = {"other"}}, false, "test = t\nreload = other\n"},
-		{{.reloads = {"U"}}, true, "test = t\ncommand = c\nreload = U\nverify = v\n"},
-		{{.command = "C", .reloads = {"U"}}, true, "test = t\ncommand = C\nreload = U\n"},
+		{{.test = NULL},
+		 .names_unit = false,
+		 .expected = "test = t\ncommand = c\nreload = u\nverify = v\n"},
+		{{.test = "T"},
+		 .names_unit = false,
+		 .expected = "test = T\ncommand = c\nreload = u\nverify = v\n"},
+		{{.verify = "V"},
+		 .names_unit = false,
+		 .expected = "test = t\ncommand = c\nreload = u\nverify = V\n"},
+		{{.command = "C"}, .names_unit = false, .expected = "test = t\ncommand = C\n"},
+		{{.reloads = {"other"}},
+		 .names_unit = false,
+		 .expected = "test = t\nreload = other\n"},
+		{{.reloads = {"U"}},
+		 .names_unit = true,
+		 .expected = "test = t\ncommand = c\nreload = U\nverify = v\n"},
+		{{.command = "C", .reloads = {"U"}},
+		 .names_unit = true,
+		 .expected = "test = t\ncommand = C\nreload = U\n"},
 	};
 	struct copy_options own = {.test = "t", .command = "c", .reloads = {"u"}, .verify = "v"};
 	const struct recipe r = {.options = &own};

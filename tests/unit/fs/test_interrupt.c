@@ -13,11 +13,11 @@
 
 #include <cmocka.h>
 
-enum { UNBLOCKED, BLOCKED };
+enum signal_mask { UNBLOCKED, BLOCKED };
 
 /* Returns what interrupt_of reports for a child with `sig` pending. The child is stopped first, so
- * the signal is not delivered. The signal has the disposition `handler`, and may be `blocked`. */
-static enum interrupt interrupt_for_pending(int sig, void (*handler)(int), bool blocked)
+ * the signal is not delivered. The signal has the disposition `handler`. */
+static enum interrupt interrupt_for_pending(int sig, void (*handler)(int), enum signal_mask mask)
 {
 	int ready[2];
 	char byte;
@@ -29,7 +29,7 @@ static enum interrupt interrupt_for_pending(int sig, void (*handler)(int), bool 
 		sigemptyset(&set);
 		sigaddset(&set, sig);
 		signal(sig, handler);
-		if (blocked)
+		if (mask == BLOCKED)
 			sigprocmask(SIG_BLOCK, &set, NULL);
 		if (write(ready[1], "r", 1) == 1)
 			for (;;)

@@ -91,15 +91,18 @@ static void end_writeback(enum kept_outcome outcome)
 	}
 }
 
-/* Replays the journal on `base`. With `skips`, that already has the last checkpoint's changes. */
-static void assert_replay(const struct image *base, bool skips)
+enum replay_start { FROM_BEGINNING, FROM_LAST_CHECKPOINT };
+
+/* Replays the journal on `base`. FROM_LAST_CHECKPOINT is for a base that already has that
+ * checkpoint's changes. */
+static void assert_replay(const struct image *base, enum replay_start start)
 {
 	static struct image got;
 	struct file_journal_content content = {0};
 
 	shared_log_read(&fs.keep->blocks, &inode.journal->log, &content.bytes);
 	assert_true(file_journal_decode(&content));
-	if (skips)
+	if (start == FROM_LAST_CHECKPOINT)
 		file_journal_skip(&content, content.checkpoints_count - 1);
 	while (content.checkpoints_count)
 		assert_true(file_journal_merge(&content, 0));
@@ -131,9 +134,9 @@ static void assert_replay_matches_after_random_steps(void)
 		file_journal_commit(&fs, &inode, 0);
 		if (file_journal_is_bloated(&inode) || below(30) == 0)
 			rewrite(JOURNAL_COMPACT);
-		assert_replay(&stored, false);
+		assert_replay(&stored, FROM_BEGINNING);
 		if (writeback_in_flight(&inode))
-			assert_replay(&sent, true);
+			assert_replay(&sent, FROM_LAST_CHECKPOINT);
 	}
 	struct shared_log last = file_journal_remove(&fs, &inode);
 	shared_log_free(&fs.keep->blocks, &last);

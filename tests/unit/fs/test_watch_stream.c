@@ -10,14 +10,14 @@
 #include <string.h>
 #include <cmocka.h>
 
-enum { KEY_ONLY, SUBTREE };
+enum watched_keys { KEY_ONLY, SUBTREE };
 
-static struct key_watcher *watch(struct watch_index *t, const char *key, bool below)
+static struct key_watcher *watch(struct watch_index *t, const char *key, enum watched_keys keys)
 {
 	struct key_watcher *w = calloc(1, sizeof(*w));
 	assert_non_null(w);
 	w->key = (struct span){key, strlen(key)};
-	w->below = below;
+	w->below = keys == SUBTREE;
 	watch_index_add(t, w);
 	return w;
 }

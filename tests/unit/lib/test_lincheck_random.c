@@ -228,12 +228,13 @@ static void lincheck_rejects_most_corrupted_histories(void **state)
 	assert_true(bad >= 180);
 }
 
-static void assert_checked_in_few_steps(const struct shape *s, bool corrupted)
+/* For LIN_BAD, the last operation is replaced by a read of a value that nobody wrote. */
+static void assert_checked_in_few_steps(const struct shape *s, enum lin_verdict expected)
 {
 	struct lin_result result;
 	random_state = 0x1234567;
 	make_history(s);
-	if (corrupted) {
+	if (expected == LIN_BAD) {
 		struct made *m = &made[made_count - 1];
 		m->op = (struct lin_op){.kind = LIN_READ,
 					.seen_count = 1,
@@ -247,10 +248,10 @@ static void assert_checked_in_few_steps(const struct shape *s, bool corrupted)
 	enum lin_verdict verdict = judge(&result);
 	double took = now_seconds() - start;
 	note("%u operations of %u clients on %u keys%s: %.3f s, %llu steps", s->ops, s->clients,
-	     s->keys, corrupted ? ", spoilt at the end" : "", took,
+	     s->keys, expected == LIN_BAD ? ", spoilt at the end" : "", took,
 	     (unsigned long long)result.steps);
 	drop_history();
-	assert_int_equal(verdict, corrupted ? LIN_BAD : LIN_GOOD);
+	assert_int_equal(verdict, expected);
 	assert_true(result.steps < STEPS_FEW);
 }
 
@@ -261,10 +262,10 @@ static void long_histories_take_few_steps(void **state)
 	const struct shape many = {.ops = 6000, .clients = 24, .keys = 3, .unknown_percent = 1};
 	const struct shape joined = {
 		.ops = 5000, .clients = 6, .keys = 3, .unknown_percent = 2, .renames = true};
-	assert_checked_in_few_steps(&few, /*corrupted=*/false);
-	assert_checked_in_few_steps(&many, /*corrupted=*/false);
-	assert_checked_in_few_steps(&joined, /*corrupted=*/false);
-	assert_checked_in_few_steps(&few, /*corrupted=*/true);
+	assert_checked_in_few_steps(&few, LIN_GOOD);
+	assert_checked_in_few_steps(&many, LIN_GOOD);
+	assert_checked_in_few_steps(&joined, LIN_GOOD);
+	assert_checked_in_few_steps(&few, LIN_BAD);
 }
 
 int main(void)

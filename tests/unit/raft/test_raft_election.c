@@ -184,8 +184,12 @@ static void a_vote_goes_only_to_a_log_that_is_at_least_as_up_to_date(void **unus
 	const struct {
 		uint64_t index, term;
 		bool granted;
-	} cases[] = {{3, 2, true}, {4, 2, true},  {2, 2, false},
-		     {1, 3, true}, {9, 1, false}, {0, 0, false}};
+	} cases[] = {{.index = 3, .term = 2, .granted = true},
+		     {.index = 4, .term = 2, .granted = true},
+		     {.index = 2, .term = 2, .granted = false},
+		     {.index = 1, .term = 3, .granted = true},
+		     {.index = 9, .term = 1, .granted = false},
+		     {.index = 0, .term = 0, .granted = false}};
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
 		for (int pre = 0; pre < 2; pre++) {
 			struct net *n = net_new(3);

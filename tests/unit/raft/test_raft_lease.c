@@ -174,14 +174,16 @@ static void a_leader_transfer_does_not_time_out_while_leases_expire(void **state
 	net_free(n);
 }
 
+enum promiser { N2_KEEPS_RUNNING, N2_RESTARTS };
+
 /* Members 1 and 2 make the promise for a lease, and 3 does not. Then member 1 is cut off. */
-static void assert_election_waits_for_lease(uint64_t candidate, bool restart)
+static void assert_election_waits_for_lease(uint64_t candidate, enum promiser n2)
 {
 	struct net *n = net_new_led_by_n1(3);
 	n->cut[N1][N3] = true;
 	uint64_t asked = acquire_lease(n, N1), before = n->committed;
 	net_isolate(n, N1);
-	if (restart)
+	if (n2 == N2_RESTARTS)
 		net_restart(n, N2);
 	net_inject(n, (struct raft_message){.type = RAFT_TIMEOUT_NOW,
 					    .from = N1,
@@ -195,14 +197,14 @@ static void assert_election_waits_for_lease(uint64_t candidate, bool restart)
 static void a_restarted_voter_elects_no_leader_until_the_lease_expires(void **state)
 {
 	(void)state;
-	assert_election_waits_for_lease(/*candidate=*/3, /*restart=*/true);
+	assert_election_waits_for_lease(/*candidate=*/3, N2_RESTARTS);
 }
 
 /* N2 has promised to honour the lease of N1, which is then cut off. */
 static void a_candidate_waits_for_a_lease_that_it_promised_to_honour(void **state)
 {
 	(void)state;
-	assert_election_waits_for_lease(/*candidate=*/2, /*restart=*/false);
+	assert_election_waits_for_lease(/*candidate=*/2, N2_KEEPS_RUNNING);
 }
 
 /* N3, the new leader, has never heard of N2's lease. */

@@ -222,7 +222,10 @@ static void act_rare(struct net *n, uint64_t id)
 		n->cut[id][other] = id != other && random_below(2);
 		break;
 	case 2:
-		net_set_isolated(n, id, random_below(2));
+		if (random_below(2))
+			net_isolate(n, id);
+		else
+			net_reconnect(n, id);
 		break;
 	case 3:
 		if (net_raft(n, id))

@@ -99,9 +99,11 @@ static void apply_has_seen_does_not_change_the_state_hash(void **state)
 	assert_int_equal(asked.hash, other.hash);
 }
 
+enum restart { WITHOUT_RESTART, RESTART_BEFORE_REMOVAL };
+
 /* Leaving a joint configuration removes two members at once. A restarted node has loaded them in a
  * different order from the one in which other nodes first saw them. */
-static uint64_t hash_after_removing_two(void **state, bool restarts)
+static uint64_t hash_after_removing_two(void **state, enum restart restart)
 {
 	struct world *w = *state;
 	const uint64_t ids[] = {1, 2, 3};
@@ -109,7 +111,7 @@ static uint64_t hash_after_removing_two(void **state, bool restarts)
 	set_voters(w, ids, /*count=*/3);
 	assert_true(try_put(w, /*origin=*/3, /*sequence=*/1, "three"));
 	assert_true(try_put(w, /*origin=*/2, /*sequence=*/1, "two"));
-	if (restarts)
+	if (restart == RESTART_BEFORE_REMOVAL)
 		world_restart(w);
 	set_voters(w, ids, /*count=*/1);
 	mvcc_hash_now(w->m, &now);
@@ -118,10 +120,10 @@ static uint64_t hash_after_removing_two(void **state, bool restarts)
 
 static void removing_two_members_gives_the_same_hash_after_a_restart(void **state)
 {
-	uint64_t hash = hash_after_removing_two(state, /*restarts=*/false);
+	uint64_t hash = hash_after_removing_two(state, WITHOUT_RESTART);
 	teardown(state);
 	setup(state);
-	assert_int_equal(hash_after_removing_two(state, /*restarts=*/true), hash);
+	assert_int_equal(hash_after_removing_two(state, RESTART_BEFORE_REMOVAL), hash);
 }
 
 /* Without its dedup windows, the store would apply duplicate commands again. */

@@ -21,7 +21,10 @@ static const struct command_client nobody;
 
 static struct command_client client(const char *name, uint64_t token_revision)
 {
-	return (struct command_client){true, text(ROOT), text(name), token_revision};
+	return (struct command_client){.known = true,
+				       .root = text(ROOT),
+				       .name = text(name),
+				       .token_revision = token_revision};
 }
 
 static int run_payload(struct world *w, struct command c, struct writer *payload)

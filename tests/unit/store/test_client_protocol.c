@@ -110,8 +110,10 @@ static void response_survives_encoding_and_decoding(void **state)
 	writer_free(&w);
 }
 
+enum message_kind { AS_REQUEST, AS_RESPONSE };
+
 /* Decodes from a copy of exactly `size` bytes, so that a sanitizer sees a read past the end. */
-static int decode_first_bytes(const struct writer *w, size_t size, bool response)
+static int decode_first_bytes(const struct writer *w, size_t size, enum message_kind kind)
 {
 	struct rpc_request q;
 	struct response r = {0};
@@ -119,8 +121,8 @@ static int decode_first_bytes(const struct writer *w, size_t size, bool response
 
 	assert_non_null(copy);
 	memcpy(copy, w->data, size);
-	int rc = response ? response_decode((struct span){copy, size}, &r)
-			  : request_decode((struct span){copy, size}, &q);
+	int rc = kind == AS_RESPONSE ? response_decode((struct span){copy, size}, &r)
+				     : request_decode((struct span){copy, size}, &q);
 	response_done(&r);
 	free(copy);
 	return rc;
@@ -133,15 +135,15 @@ static void truncated_message_is_refused_and_later_bytes_are_ignored(void **stat
 
 	sample_request(&w);
 	for (size_t size = 0; size < w.size; size++)
-		assert_int_equal(decode_first_bytes(&w, size, /*response=*/false), -EBADMSG);
+		assert_int_equal(decode_first_bytes(&w, size, AS_REQUEST), -EBADMSG);
 	writer_u8(&w, 0);
-	assert_int_equal(decode_first_bytes(&w, w.size, /*response=*/false), 0);
+	assert_int_equal(decode_first_bytes(&w, w.size, AS_REQUEST), 0);
 	writer_clear(&w);
 	sample_response(&w);
 	for (size_t size = 0; size < w.size; size++)
-		assert_int_equal(decode_first_bytes(&w, size, /*response=*/true), -EBADMSG);
+		assert_int_equal(decode_first_bytes(&w, size, AS_RESPONSE), -EBADMSG);
 	writer_u8(&w, 0);
-	assert_int_equal(decode_first_bytes(&w, w.size, /*response=*/true), 0);
+	assert_int_equal(decode_first_bytes(&w, w.size, AS_RESPONSE), 0);
 	writer_free(&w);
 }
 
@@ -150,15 +152,15 @@ static void any_flipped_bit_decodes_or_is_refused_within_bounds(void **state)
 	(void)state;
 	struct writer w = {0};
 
-	for (int response = 0; response < 2; response++) {
+	for (enum message_kind kind = AS_REQUEST; kind <= AS_RESPONSE; kind++) {
 		writer_clear(&w);
-		if (response)
+		if (kind == AS_RESPONSE)
 			sample_response(&w);
 		else
 			sample_request(&w);
 		for (size_t at = 0; at < w.size * 8; at++) {
 			w.data[at / 8] ^= (uint8_t)(1u << at % 8);
-			int rc = decode_first_bytes(&w, w.size, response);
+			int rc = decode_first_bytes(&w, w.size, kind);
 			assert_true(rc == 0 || rc == -EBADMSG);
 			w.data[at / 8] ^= (uint8_t)(1u << at % 8);
 		}
@@ -179,7 +181,7 @@ static void unknown_formats_types_and_flags_are_refused(void **state)
 		writer_clear(&w);
 		sample_request(&w);
 		w.data[wrong[i].offset] = wrong[i].value;
-		assert_int_equal(decode_first_bytes(&w, w.size, /*response=*/false), -EBADMSG);
+		assert_int_equal(decode_first_bytes(&w, w.size, AS_REQUEST), -EBADMSG);
 	}
 	writer_free(&w);
 }
@@ -190,7 +192,7 @@ static void key_count_larger_than_the_message_is_refused(void **state)
 	struct writer w = {0};
 
 	response_encode_head(&w, &(struct response){.type = REQUEST_GET, .kvs_count = UINT32_MAX});
-	assert_int_equal(decode_first_bytes(&w, w.size, /*response=*/true), -EBADMSG);
+	assert_int_equal(decode_first_bytes(&w, w.size, AS_RESPONSE), -EBADMSG);
 	writer_free(&w);
 }
 

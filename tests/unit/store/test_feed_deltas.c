@@ -216,7 +216,7 @@ static void mirror_detects_a_corrupt_delta_base(void **state)
 	next_page(p, &page);
 	assert_int_equal(replay(c, &page.items), -EILSEQ);
 	assert_int_equal(mvcc_revision(c->m), mvcc_revision(p->member.m) - 1);
-	assert_int_equal(copy_jump(c, p->member.m, /*everything=*/true), 0);
+	assert_int_equal(copy_jump(c, p->member.m, FETCH_EVERYTHING), 0);
 	assert_in_range(bytes_sent_for_save(p, "web/big", 0644, /*shift=*/20), 1, FEW_BYTES);
 	page_free(&page);
 }

@@ -66,7 +66,7 @@ static void full_copy_omits_outside_names_that_sort_between_mirrored_keys(void *
 	assert_int_equal(put(&p->member, "web-old", "HIDDEN") | put(&p->member, "web0", "HIDDEN") |
 				 put(&p->member, "tls/web.d/f", "HIDDEN"),
 			 0);
-	assert_int_equal(copy_jump(&p->mirror, p->member.m, /*everything=*/true), 0);
+	assert_int_equal(copy_jump(&p->mirror, p->member.m, FETCH_EVERYTHING), 0);
 	assert_false(contains(&p->mirror.received, "HIDDEN"));
 	copy_assert_equal(&p->mirror, p->member.m, mvcc_revision(p->member.m));
 }
@@ -126,7 +126,7 @@ static void a_file_above_the_paths_is_sent_as_a_tombstone(void **state)
 	assert_int_equal(copy_follow(&p->mirror, w->m), 0);
 	assert_false(contains(&p->mirror.received, "HIDDEN"));
 	copy_assert_equal(&p->mirror, w->m, mvcc_revision(w->m));
-	assert_int_equal(copy_jump(&p->mirror, w->m, /*everything=*/true), 0);
+	assert_int_equal(copy_jump(&p->mirror, w->m, FETCH_EVERYTHING), 0);
 	assert_false(contains(&p->mirror.received, "HIDDEN"));
 }
 
@@ -145,7 +145,7 @@ static void only_the_blocks_that_a_mirror_lacks_are_sent(void **state)
 	assert_int_equal(copy_follow(&p->mirror, w->m), 0);
 	assert_in_range(p->mirror.received.size, BLOCK, BLOCK + 1000);
 	assert_int_equal(fill_at(w, "web/b", 5 * BLOCK, /*size=*/1, 'c'), 0);
-	assert_int_equal(copy_jump(&p->mirror, w->m, /*everything=*/false), 0);
+	assert_int_equal(copy_jump(&p->mirror, w->m, FETCH_CHANGES), 0);
 	assert_in_range(p->mirror.received.size, BLOCK, BLOCK + 1000);
 	copy_assert_equal(&p->mirror, w->m, mvcc_revision(w->m));
 }
@@ -160,7 +160,7 @@ static void a_jump_sends_the_old_blocks_of_a_file_that_has_moved_in(void **state
 	assert_int_equal(fill_at(w, "db/big", /*offset=*/0, 2 * BLOCK, 'a'), 0);
 	assert_int_equal(copy_follow(&p->mirror, w->m), 0);
 	assert_int_equal(rename_flags(w, "db/big", "web/f", NO_FLAGS), 0);
-	assert_int_equal(copy_jump(&p->mirror, w->m, /*everything=*/false), 0);
+	assert_int_equal(copy_jump(&p->mirror, w->m, FETCH_CHANGES), 0);
 	copy_assert_equal(&p->mirror, w->m, mvcc_revision(w->m));
 }
 
@@ -174,7 +174,7 @@ static void a_jump_sends_holes_that_compaction_has_deleted(void **state)
 	assert_int_equal(copy_follow(&p->mirror, w->m), 0);
 	assert_int_equal(set_size(w, "web/big", BLOCK) | set_size(w, "web/big", 4 * BLOCK), 0);
 	member_compact(w, mvcc_revision(w->m));
-	assert_int_equal(copy_jump(&p->mirror, w->m, /*everything=*/false), 0);
+	assert_int_equal(copy_jump(&p->mirror, w->m, FETCH_CHANGES), 0);
 	copy_assert_equal(&p->mirror, w->m, mvcc_revision(w->m));
 }
 

@@ -12,7 +12,7 @@
 #include <cmocka.h>
 
 /* The argument of gate_reports(). */
-enum { ONLY_CHANGES, ALL_ROWS };
+enum reported_rows { ONLY_CHANGES, ALL_ROWS };
 
 #define SECOND_NS INT64_C(1000000000)
 #define REVISION 100u
@@ -85,15 +85,15 @@ static void note_no_changes(struct fleet *f, const char *label, uint64_t after, 
 }
 
 /* Sends the table of the gate to the member, and returns the number of bytes. */
-static size_t gate_reports(bool all)
+static size_t gate_reports(enum reported_rows which)
 {
 	uint32_t cursor = 0;
 	size_t bytes = 0;
 
 	do {
 		struct writer rows = {0};
-		cursor = fleet_report(gate, &(struct fleet_view){&labels, now_ns}, all, cursor,
-				      &rows);
+		cursor = fleet_report(gate, &(struct fleet_view){&labels, now_ns},
+				      which == ALL_ROWS, cursor, &rows);
 		REQUEST(member, "gate", "site", ++gate_sequence, REVISION, .report = &rows);
 		bytes += rows.size;
 		writer_free(&rows);

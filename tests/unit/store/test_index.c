@@ -266,17 +266,19 @@ static void assert_matches_model(const struct index *x, const struct plain *plai
 	assert_scan_matches_model(x, plain, keys, INDEX_NOW);
 }
 
-static void model_step(struct index *x, struct plain *p, uint64_t main, bool shrink)
+enum model_change { GROW, SHRINK };
+
+static void model_step(struct index *x, struct plain *p, uint64_t main, enum model_change change)
 {
-	if (p->marks > 0 && !p->live && shrink) {
+	if (p->marks > 0 && !p->live && change == SHRINK) {
 		index_remove_oldest(x, index_find(x, text(p->key)));
 		p->marks--;
-	} else if (p->live && shrink) {
+	} else if (p->live && change == SHRINK) {
 		add_tombstone(x, p->key, main);
 		p->marks++;
 		p->live = false;
 		p->deleted = main;
-	} else if (!shrink) {
+	} else if (change == GROW) {
 		add(x, p->key, main, main);
 		p->marks++;
 		p->live = true;
@@ -300,14 +302,14 @@ static void random_inserts_and_removals_match_a_model(void **state)
 		size_t span = round % 3 == 2 ? 600 : KEYS;
 		for (int step = 0; step < STEPS; step++)
 			model_step(&x, &plain[from + next_random() % span], ++main,
-				   (next_random() % 8 < 6) == (round % 2));
+				   (next_random() % 8 < 6) == (round % 2) ? SHRINK : GROW);
 		assert_matches_model(&x, plain, KEYS);
 	}
 	for (size_t k = 0; k < KEYS; k++) {
 		if (plain[k].live)
-			model_step(&x, &plain[k], ++main, /*shrink=*/true);
+			model_step(&x, &plain[k], ++main, SHRINK);
 		while (plain[k].marks > 0)
-			model_step(&x, &plain[k], ++main, /*shrink=*/true);
+			model_step(&x, &plain[k], ++main, SHRINK);
 	}
 	assert_matches_model(&x, plain, KEYS);
 	assert_null(x.root);
@@ -336,8 +338,8 @@ static void scans_skip_runs_of_deleted_keys_but_no_existing_key(void **state)
 		const uint64_t began = main;
 		for (unsigned pass = 0; pass < passes; pass++)
 			for (size_t k = from; k < from + count; k += step)
-				model_step(&x, &plain[k], ++main, /*shrink=*/pass > 0);
-		model_step(&x, &plain[next_random() % KEYS], ++main, /*shrink=*/false);
+				model_step(&x, &plain[k], ++main, pass > 0 ? SHRINK : GROW);
+		model_step(&x, &plain[next_random() % KEYS], ++main, GROW);
 		assert_scan_matches_model(&x, plain, KEYS, INDEX_NOW);
 		assert_scan_matches_model(&x, plain, KEYS, began + next_random() % (main - began));
 	}
@@ -357,13 +359,13 @@ static void old_scan_finds_deleted_keys_in_both_halves_of_a_split_leaf(void **st
 	for (size_t k = 0; k < KEYS; k++) {
 		snprintf(plain[k].key, sizeof plain[k].key, "%06zu", k);
 		if (k != NEW_KEY)
-			model_step(&x, &plain[k], ++main, /*shrink=*/false);
+			model_step(&x, &plain[k], ++main, GROW);
 	}
 	const uint64_t before_deletions = main;
 	for (size_t k = NEW_KEY + 1; k < KEYS; k++)
-		model_step(&x, &plain[k], ++main, /*shrink=*/true);
+		model_step(&x, &plain[k], ++main, SHRINK);
 	assert_int_equal(x.height, 0);
-	model_step(&x, &plain[NEW_KEY], ++main, /*shrink=*/false);
+	model_step(&x, &plain[NEW_KEY], ++main, GROW);
 	assert_int_equal(x.height, 1);
 	assert_scan_matches_model(&x, plain, KEYS, before_deletions);
 	index_free(&x);

@@ -14,7 +14,7 @@
 
 #include <cmocka.h>
 
-enum { MEMBER_PORT, CLIENT_PORT };
+enum port_kind { MEMBER_PORT, CLIENT_PORT };
 
 #define OLD "the key of the cluster"
 #define NEW "the next key of the cluster"
@@ -301,16 +301,16 @@ static void the_largest_key_fits_its_file_and_its_token(void **state)
 	assert_true(token_is_of(&parsed, secret));
 }
 
-/* Returns what the port for clients says to the token, or else the port for members. */
-static int try_token(const struct token *t, bool client_port)
+/* Returns what the port says to the token. */
+static int try_token(const struct token *t, enum port_kind port)
 {
 	struct writer w = {0};
 	struct handshake h;
 	struct knock k;
 
 	handshake_knock(&h, t, "10.0.0.9:7701", &w);
-	int error = client_port ? handshake_check_mirror(secret, bytes_of(&w), &k)
-				: handshake_check(secret, bytes_of(&w), 0, &k);
+	int error = port == CLIENT_PORT ? handshake_check_mirror(secret, bytes_of(&w), &k)
+					: handshake_check(secret, bytes_of(&w), 0, &k);
 	writer_free(&w);
 	return error;
 }

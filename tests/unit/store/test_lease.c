@@ -10,7 +10,7 @@
 enum { NO_LEASE = 0, LEASE_A = 7, LEASE_B = 8, LEASE_C = 9 };
 enum { UNCONDITIONALLY = 0 }; /* A revocation with this count ignores renewals. */
 enum { TERM_1 = 1, TERM_2, TERM_3 };
-enum { AS_FOLLOWER, AS_LEADER };
+enum node_role { AS_FOLLOWER, AS_LEADER };
 
 struct leased {
 	struct world w; /* This must be first, for the world's setup and teardown. */
@@ -209,10 +209,10 @@ static void leases_and_their_keys_survive_a_restart(void **state)
 
 #define SECONDS(n) ((int64_t)((n)*SECOND))
 
-static uint32_t count_due_at_second(struct leased *x, double at, uint64_t term, bool leads,
+static uint32_t count_due_at_second(struct leased *x, double at, uint64_t term, enum node_role role,
 				    struct lease_due *due)
 {
-	return leases_tick(x->l, SECONDS(at), term, leads, due, 8);
+	return leases_tick(x->l, SECONDS(at), term, role == AS_LEADER, due, 8);
 }
 
 /* The TTL counts from the first tick after a grant or a renewal. */

@@ -67,10 +67,10 @@ static void restart(struct locked *x)
 	leases_free(leases);
 }
 
-enum { READ_LOCK, WRITE_LOCK };
+enum lock_access { READ_LOCK, WRITE_LOCK };
 
-static struct lock posix_lock(uint64_t lease, uint64_t owner, bool exclusive, uint64_t start,
-			      uint64_t end)
+static struct lock posix_lock(uint64_t lease, uint64_t owner, enum lock_access access,
+			      uint64_t start, uint64_t end)
 {
 	return (struct lock){.lease = lease,
 			     .ino = FILE_INO,
@@ -80,12 +80,12 @@ static struct lock posix_lock(uint64_t lease, uint64_t owner, bool exclusive, ui
 			     .end = end,
 			     .pid = (uint32_t)(100 * lease + owner),
 			     .kind = LOCK_KIND_POSIX,
-			     .exclusive = exclusive};
+			     .exclusive = access == WRITE_LOCK};
 }
 
-static struct lock flock_of(uint64_t lease, bool exclusive)
+static struct lock flock_of(uint64_t lease, enum lock_access access)
 {
-	struct lock l = posix_lock(lease, OWNER_1, exclusive, 0, UINT64_MAX);
+	struct lock l = posix_lock(lease, OWNER_1, access, 0, UINT64_MAX);
 	l.kind = LOCK_KIND_FLOCK;
 	return l;
 }
@@ -530,8 +530,9 @@ static void model_turn(struct model *m)
 
 static struct lock lock_of(const struct model_waiter *w)
 {
-	return posix_lock(1 + (uint64_t)w->owner % LEASES, (uint64_t)w->owner, w->exclusive,
-			  (uint64_t)w->start, (uint64_t)w->end);
+	return posix_lock(1 + (uint64_t)w->owner % LEASES, (uint64_t)w->owner,
+			  w->exclusive ? WRITE_LOCK : READ_LOCK, (uint64_t)w->start,
+			  (uint64_t)w->end);
 }
 
 static uint32_t draw(uint32_t *seed, uint32_t below)

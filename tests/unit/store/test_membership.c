@@ -440,7 +440,7 @@ static void a_node_that_lost_its_data_never_reuses_its_initial_id(void **state)
 		int count = 3 + (int)(seed % 3);
 		struct world *w = new_world(seed, count);
 		int may_lose = count - (count / 2 + 1);
-		bool lost[NODES_MAX] = {false};
+		bool lost[NODES_MAX] = {0};
 		for (int i = 0; i < count; i++)
 			start_node(w, i);
 		run_ms(w, 2000);
@@ -595,14 +595,16 @@ static const struct member *member_named(struct world *w, const char *name)
 	return members_named(membership_now(w->nodes[N1].membership), name);
 }
 
+enum slot_need { HAS_SLOT, NEEDS_SLOT };
+
 /* Sends n1 a join request from n2, and returns the answer. */
 static struct join_answer request_join(struct world *w, uint64_t incarnation, uint64_t challenge,
-				       bool needs_slot)
+				       enum slot_need slot)
 {
 	struct join_request a = {.incarnation = incarnation,
 				 .origin = 5,
 				 .challenge = challenge,
-				 .needs_slot = needs_slot};
+				 .needs_slot = slot == NEEDS_SLOT};
 	struct writer bytes = {0};
 	struct join_answer answer = {0};
 	snprintf(a.who.name, sizeof(a.who.name), "n2");
@@ -640,34 +642,31 @@ static void joining_needs_a_fresh_challenge_for_each_incarnation(void **state)
 	struct world *w = new_leader();
 	struct request_result a;
 	struct member_request q = add_n2();
-	assert_int_equal(request_join(w, INCARNATION_A, NO_CHALLENGE, /*needs_slot=*/false).verdict,
+	assert_int_equal(request_join(w, INCARNATION_A, NO_CHALLENGE, HAS_SLOT).verdict,
 			 JOIN_STRANGER);
 	submit_and_wait(w, &a, &q);
 	assert_int_equal(a.error, 0);
 	assert_int_equal(member_named(w, "n2")->id, PLACEHOLDER_ID);
-	assert_int_equal(request_join(w, INCARNATION_A, NO_CHALLENGE, /*needs_slot=*/false).verdict,
-			 JOIN_RUNS);
-	struct join_answer answer =
-		request_join(w, INCARNATION_A, NO_CHALLENGE, /*needs_slot=*/true);
+	assert_int_equal(request_join(w, INCARNATION_A, NO_CHALLENGE, HAS_SLOT).verdict, JOIN_RUNS);
+	struct join_answer answer = request_join(w, INCARNATION_A, NO_CHALLENGE, NEEDS_SLOT);
 	assert_int_equal(answer.verdict, JOIN_WAIT);
 	assert_int_not_equal(answer.challenge, 0);
 	assert_int_equal(member_named(w, "n2")->id, PLACEHOLDER_ID); /* Nothing has changed. */
 	uint64_t first = answer.challenge;
-	request_join(w, INCARNATION_A, first, /*needs_slot=*/true);
+	request_join(w, INCARNATION_A, first, NEEDS_SLOT);
 	assert_int_equal(member_named(w, "n2")->id, INCARNATION_A);
 	assert_false(members_is_voter(membership_now(w->nodes[N1].membership), INCARNATION_A));
-	answer = request_join(w, INCARNATION_A, first, /*needs_slot=*/true);
+	answer = request_join(w, INCARNATION_A, first, NEEDS_SLOT);
 	assert_int_equal(answer.verdict, JOIN_GRANTED);
 	assert_int_equal(answer.cluster_id, LEADERS_CLUSTER);
 	/* The joiner loses its data before it has sent anything as a member. */
-	uint64_t challenge =
-		request_join(w, INCARNATION_B, NO_CHALLENGE, /*needs_slot=*/true).challenge;
-	request_join(w, INCARNATION_B, challenge, /*needs_slot=*/true);
+	uint64_t challenge = request_join(w, INCARNATION_B, NO_CHALLENGE, NEEDS_SLOT).challenge;
+	request_join(w, INCARNATION_B, challenge, NEEDS_SLOT);
 	assert_int_equal(member_named(w, "n2")->id, INCARNATION_B);
 	/* Replayed requests of the first incarnation change nothing. A challenge is valid only for
 	 * one incarnation, and for the configuration in which it was issued. */
-	request_join(w, INCARNATION_A, challenge, /*needs_slot=*/true);
-	request_join(w, INCARNATION_A, first, /*needs_slot=*/true);
+	request_join(w, INCARNATION_A, challenge, NEEDS_SLOT);
+	request_join(w, INCARNATION_A, first, NEEDS_SLOT);
 	assert_int_equal(member_named(w, "n2")->id, INCARNATION_B);
 	free_world(w);
 }
@@ -838,15 +837,13 @@ static void a_joiner_cannot_replace_a_member_that_is_still_alive(void **state)
 				      .term = status.term,
 				      .log_index = status.log_last};
 	raft_step(w->nodes[N1].raft, &stored);
-	uint64_t challenge =
-		request_join(w, INCARNATION_A, NO_CHALLENGE, /*needs_slot=*/true).challenge;
-	assert_int_equal(request_join(w, INCARNATION_A, challenge, /*needs_slot=*/true).verdict,
-			 JOIN_ALIVE);
+	uint64_t challenge = request_join(w, INCARNATION_A, NO_CHALLENGE, NEEDS_SLOT).challenge;
+	assert_int_equal(request_join(w, INCARNATION_A, challenge, NEEDS_SLOT).verdict, JOIN_ALIVE);
 	assert_int_equal(member_named(w, "n2")->id, PLACEHOLDER_ID);
 	/* The member falls silent. */
 	w->now_ns += 2 * ELECTION_MS * MS;
 	run_raft(&w->nodes[N1]);
-	request_join(w, INCARNATION_A, challenge, /*needs_slot=*/true);
+	request_join(w, INCARNATION_A, challenge, NEEDS_SLOT);
 	assert_int_equal(member_named(w, "n2")->id, INCARNATION_A);
 	free_world(w);
 }
@@ -908,8 +905,11 @@ static bool is_linked(const struct node *n, uint64_t id)
 	return false;
 }
 
+enum removal_state { REMOVAL_UNCOMMITTED, REMOVAL_COMMITTED };
+
 /* Starts node `i` as an initial member whose log ends with the removal of `name`. */
-static struct node *start_after_removal(struct world *w, int i, const char *name, bool is_committed)
+static struct node *start_after_removal(struct world *w, int i, const char *name,
+					enum removal_state progress)
 {
 	struct node *n = &w->nodes[i];
 	n->disk.id = members_initial_id(n->disk.name);
@@ -929,7 +929,8 @@ static struct node *start_after_removal(struct world *w, int i, const char *name
 				     .data = bytes.data};
 	n->raft = new_raft(w, &n->memory, &committed);
 	assert_int_equal(raft_restore(n->raft, &removal), 0);
-	membership_start(n->membership, n->raft, is_committed ? &next : &committed);
+	membership_start(n->membership, n->raft,
+			 progress == REMOVAL_COMMITTED ? &next : &committed);
 	assert_null(members_named(membership_now(n->membership), name));
 	writer_free(&context);
 	writer_free(&next_context);
@@ -943,7 +944,7 @@ static void a_member_is_linked_until_its_removal_is_committed(void **state)
 {
 	(void)state;
 	struct world *w = new_world(/*seed=*/12, /*nodes=*/3);
-	const struct node *n = start_after_removal(w, N1, "n3", /*committed=*/false);
+	const struct node *n = start_after_removal(w, N1, "n3", REMOVAL_UNCOMMITTED);
 	assert_true(is_linked(n, members_initial_id("n2")));
 	assert_true(is_linked(n, members_initial_id("n3")));
 	free_world(w);
@@ -956,11 +957,11 @@ static void leaving_succeeds_once_any_member_has_committed_the_removal(void **st
 	const struct member_request leave = {.type = MEMBER_REMOVE, .target = "n1"};
 	struct world *w = new_world(/*seed=*/13, /*nodes=*/3);
 	struct request_result a;
-	start_after_removal(w, N1, "n1", /*committed=*/false);
-	start_after_removal(w, N2, "n1", /*committed=*/false);
+	start_after_removal(w, N1, "n1", REMOVAL_UNCOMMITTED);
+	start_after_removal(w, N2, "n1", REMOVAL_UNCOMMITTED);
 	submit_and_wait(w, &a, &leave);
 	assert_int_equal(a.error, -ETIMEDOUT); /* The removal could still be reverted. */
-	start_after_removal(w, N3, "n1", /*committed=*/true);
+	start_after_removal(w, N3, "n1", REMOVAL_COMMITTED);
 	submit_and_wait(w, &a, &leave);
 	assert_int_equal(a.error, 0);
 	submit_and_wait(w, &a, &(struct member_request){.type = MEMBER_REMOVE, .target = "n3"});

@@ -375,7 +375,7 @@ static void a_start_replays_applied_batches_without_a_hold(void **state)
 
 	write_note(c);
 	copy_make(&other, "web tls/web");
-	assert_int_equal(copy_jump(&other, p->member.m, /*everything=*/true), 0);
+	assert_int_equal(copy_jump(&other, p->member.m, FETCH_EVERYTHING), 0);
 	other.deltas = delta_cache_new();
 	for (int i = 0; i < 4; i++) {
 		assert_int_equal(fill_at(&p->member, "web/big", /*offset=*/0, i ? 1 : 2 * BLOCK,
@@ -432,8 +432,8 @@ static void incremental_copy_detects_a_corrupt_block_and_full_copy_repairs_it(vo
 
 	plant_wrong_block(p);
 	assert_int_equal(put(&p->member, "web/f", "two"), 0);
-	assert_int_equal(copy_jump(&p->mirror, p->member.m, /*everything=*/false), -EILSEQ);
-	assert_int_equal(copy_jump(&p->mirror, p->member.m, /*everything=*/true), 0);
+	assert_int_equal(copy_jump(&p->mirror, p->member.m, FETCH_CHANGES), -EILSEQ);
+	assert_int_equal(copy_jump(&p->mirror, p->member.m, FETCH_EVERYTHING), 0);
 	copy_assert_equal(&p->mirror, p->member.m, mvcc_revision(p->member.m));
 }
 

@@ -117,7 +117,7 @@ static void catch_up(struct model *t, unsigned level)
 	const int error = copy_follow(c, from);
 	if (error) {
 		assert_int_equal(error, -ENODATA);
-		assert_int_equal(copy_jump(c, from, /*everything=*/false), 0);
+		assert_int_equal(copy_jump(c, from, FETCH_CHANGES), 0);
 		t->jumps++;
 	}
 	copy_compact(c, mvcc_compact_revision(from));
@@ -133,7 +133,9 @@ static void compact_at_random(struct model *t)
 	member_compact(t->member, newest - MIN(back, newest));
 }
 
-static void assert_mirrors_follow_random_commands(void **state, bool deltas)
+enum feed_content { WITHOUT_DELTAS, WITH_DELTAS };
+
+static void assert_mirrors_follow_random_commands(void **state, enum feed_content content)
 {
 	const char *steps = getenv("MIRROR_STEPS"), *seed = getenv("SEED");
 	struct model t = {.member = &((struct pair *)*state)->member,
@@ -143,9 +145,8 @@ static void assert_mirrors_follow_random_commands(void **state, bool deltas)
 	copy_make(&t.mirrors[1], "a/a a/b/b b/a/a");
 	for (unsigned level = 0; level < 2; level++) {
 		assert_int_equal(
-			copy_jump(&t.mirrors[level], upstream_of(&t, level), /*everything=*/true),
-			0);
-		t.mirrors[level].deltas = deltas ? delta_cache_new() : NULL;
+			copy_jump(&t.mirrors[level], upstream_of(&t, level), FETCH_EVERYTHING), 0);
+		t.mirrors[level].deltas = content == WITH_DELTAS ? delta_cache_new() : NULL;
 	}
 	for (long left = steps ? strtol(steps, NULL, 10) : 1500; left > 0; left--) {
 		run_command_at_random(&t);
@@ -166,12 +167,12 @@ static void assert_mirrors_follow_random_commands(void **state, bool deltas)
 
 static void mirrors_equal_the_member_at_each_revision(void **state)
 {
-	assert_mirrors_follow_random_commands(state, /*deltas=*/false);
+	assert_mirrors_follow_random_commands(state, WITHOUT_DELTAS);
 }
 
 static void mirrors_equal_the_member_with_deltas(void **state)
 {
-	assert_mirrors_follow_random_commands(state, /*deltas=*/true);
+	assert_mirrors_follow_random_commands(state, WITH_DELTAS);
 }
 
 int main(void)

@@ -111,11 +111,13 @@ static uint64_t inode_of(const char *key)
 	return ino;
 }
 
-static void add_name(const char *from, const char *to, size_t size, bool moves)
+enum old_name { KEEP_OLD_NAME, REMOVE_OLD_NAME };
+
+static void add_name(const char *from, const char *to, size_t size, enum old_name old_name)
 {
 	const uint64_t ino = inode_of(from);
 	begin(t.f);
-	if (moves)
+	if (old_name == REMOVE_OLD_NAME)
 		mvcc_tombstone(t.f->m, text(from));
 	put_record(to, ino, size);
 	end(t.f);
@@ -128,9 +130,9 @@ static void save(enum how how)
 		write_file("f", inode_of("f"), old);
 	} else if (how == BY_RENAME) {
 		write_file("new", 0, NULL);
-		add_name("new", "f", t.size, /*moves=*/true);
+		add_name("new", "f", t.size, REMOVE_OLD_NAME);
 	} else {
-		add_name("f", "f~", old->size, /*moves=*/true);
+		add_name("f", "f~", old->size, REMOVE_OLD_NAME);
 		write_file("f", 0, NULL);
 		delete_key(t.f, "f~");
 	}
@@ -332,7 +334,7 @@ static void a_file_with_a_remaining_hard_link_is_not_packed(void **state)
 {
 	(void)state;
 	save_edits(IN_PLACE, /*versions=*/1);
-	add_name("f", "link", t.size, /*moves=*/false);
+	add_name("f", "link", t.size, KEEP_OLD_NAME);
 	save_edits(BY_RENAME, /*versions=*/1);
 	assert_int_equal(count_blocks().packed, 0);
 }
@@ -374,7 +376,7 @@ static void open_versions_of_a_sparse_file_do_not_stall_compaction(void **state)
 	(void)state;
 	save_edits(IN_PLACE, /*versions=*/1);
 	for (size_t i = 0; i < sizeof open / sizeof *open; i++) {
-		add_name("f", "f", i == 0 ? t.size : (size_t)UINT32_MAX, /*moves=*/false);
+		add_name("f", "f", i == 0 ? t.size : (size_t)UINT32_MAX, KEEP_OLD_NAME);
 		assert_int_equal(mvcc_get(t.f->m, text("f"), LATEST, &open[i]), 0);
 	}
 	save_edits(IN_PLACE, /*versions=*/2);
@@ -584,14 +586,18 @@ struct held {
 	size_t version;
 };
 
-static void check_held(struct held *held, bool closes)
+static void assert_held_versions_read_back(struct held *held)
+{
+	for (int i = 0; i < HELD; i++)
+		assert_true(!held[i].r.memory || reads_back(&held[i].r, held[i].version));
+}
+
+static void check_and_close_held(struct held *held)
 {
 	for (int i = 0; i < HELD; i++) {
 		assert_true(!held[i].r.memory || reads_back(&held[i].r, held[i].version));
-		if (closes) {
-			record_done(&held[i].r);
-			held[i] = (struct held){0};
-		}
+		record_done(&held[i].r);
+		held[i] = (struct held){0};
 	}
 }
 
@@ -634,7 +640,7 @@ static void random_histories_equal_a_plain_model(void **state)
 									t.saved[version].revision);
 			assert_int_equal(unreadable_versions(), 0);
 		} else if (what == 20 || what == 21) {
-			check_held(held, /*closes=*/true);
+			check_and_close_held(held);
 			what == 20 ? store_restart(t.f) : pass_through_snapshot();
 		} else if (what >= 22 && what < 26) {
 			flip_bit_and_restore();
@@ -642,9 +648,9 @@ static void random_histories_equal_a_plain_model(void **state)
 			flush();
 			most_packed = MAX(most_packed, count_blocks().packed);
 		}
-		check_held(held, /*closes=*/false);
+		assert_held_versions_read_back(held);
 	}
-	check_held(held, /*closes=*/true);
+	check_and_close_held(held);
 	assert_int_equal(unreadable_versions(), 0);
 	assert_true(most_packed > 20);
 }

@@ -396,7 +396,9 @@ static bool has_majority(const struct world *w)
 	return up > NODES / 2;
 }
 
-static void assert_random_history_is_consistent(uint64_t seed, bool crashes)
+enum node_faults { WITHOUT_CRASHES, WITH_CRASHES };
+
+static void assert_random_history_is_consistent(uint64_t seed, enum node_faults faults)
 {
 	struct world *w = the_world = calloc(1, sizeof(*w));
 	w->random = seed * 0x9e3779b97f4a7c15u + 1;
@@ -410,7 +412,7 @@ static void assert_random_history_is_consistent(uint64_t seed, bool crashes)
 		struct node *n = &w->nodes[draw(w) % NODES];
 		if (n->up && draw(w) % 8 == 0)
 			submit(w, n, draw(w) % 2);
-		if (crashes && draw(w) % 400 == 0) {
+		if (faults == WITH_CRASHES && draw(w) % 400 == 0) {
 			if (n->up)
 				stop_node(n);
 			else
@@ -449,7 +451,7 @@ static void every_operation_completes_once_over_a_lossy_network(void **state)
 	(void)state;
 	for (uint64_t seed = 1; seed <= SEEDS; seed++) {
 		print_message("seed %llu\n", (unsigned long long)seed);
-		assert_random_history_is_consistent(seed, /*crashes=*/false);
+		assert_random_history_is_consistent(seed, WITHOUT_CRASHES);
 	}
 }
 
@@ -458,7 +460,7 @@ static void no_acknowledged_write_is_lost_and_no_read_is_stale_when_nodes_crash(
 	(void)state;
 	for (uint64_t seed = 1; seed <= SEEDS; seed++) {
 		print_message("seed %llu\n", (unsigned long long)seed);
-		assert_random_history_is_consistent(seed, /*crashes=*/true);
+		assert_random_history_is_consistent(seed, WITH_CRASHES);
 	}
 }
 

@@ -127,8 +127,11 @@ static void make_node(struct fixture *f, uint64_t last, uint64_t applied)
 	stop_node(f);
 }
 
+enum received { PARTIAL, COMPLETE };
+
 /* Creates store.new with a complete or partial snapshot as of the entry (index, term). */
-static void receive_snapshot(struct fixture *f, uint64_t index, uint64_t term, bool whole)
+static void receive_snapshot(struct fixture *f, uint64_t index, uint64_t term,
+			     enum received received)
 {
 	struct mvcc *from = open_store(f, "from");
 	struct mvcc_dump *d;
@@ -145,7 +148,7 @@ static void receive_snapshot(struct fixture *f, uint64_t index, uint64_t term, b
 		0);
 	assert_int_equal(mvcc_dump_read(d, &at, &w), 0);
 	assert_int_equal(mvcc_load_chunk(l, (struct span){w.data, w.size}), 0);
-	if (whole)
+	if (received == COMPLETE)
 		assert_int_equal(mvcc_load_finish(l, mvcc_load_progress(l)->sum), 0);
 	mvcc_load_close(l);
 	mvcc_dump_close(d);
@@ -185,7 +188,7 @@ static void startup_keeps_a_partial_snapshot_without_installing_it(void **state)
 {
 	struct fixture *f = *state;
 	make_node(f, /*last=*/20, /*applied=*/15);
-	receive_snapshot(f, /*index=*/100, /*term=*/3, /*whole=*/false);
+	receive_snapshot(f, /*index=*/100, /*term=*/3, PARTIAL);
 	assert_int_equal(start(f), 0);
 	assert_int_equal(wal_last(f->wal), 20);
 	assert_true(exists(f, DATADIR_NEW));
@@ -195,7 +198,7 @@ static void startup_keeps_a_complete_snapshot_without_installing_it(void **state
 {
 	struct fixture *f = *state;
 	make_node(f, /*last=*/20, /*applied=*/15);
-	receive_snapshot(f, /*index=*/100, /*term=*/3, /*whole=*/true);
+	receive_snapshot(f, /*index=*/100, /*term=*/3, COMPLETE);
 	assert_int_equal(start(f), 0);
 	assert_int_equal(mvcc_applied(f->store), 15);
 	assert_true(exists(f, DATADIR_NEW));
@@ -206,7 +209,7 @@ static void startup_finishes_an_install_that_crashed_between_renames(void **stat
 	struct fixture *f = *state;
 	char old[DATADIR_PATH_BYTES];
 	make_node(f, /*last=*/20, /*applied=*/15);
-	receive_snapshot(f, /*index=*/100, /*term=*/3, /*whole=*/true);
+	receive_snapshot(f, /*index=*/100, /*term=*/3, COMPLETE);
 	datadir_path(f->data, DATADIR_OLD, old);
 	assert_int_equal(rename(data_path(f, DATADIR_STORE), old), 0);
 	assert_int_equal(start(f), 0);
@@ -218,7 +221,7 @@ static void startup_resets_a_log_that_ends_before_the_snapshot(void **state)
 {
 	struct fixture *f = *state;
 	make_node(f, /*last=*/20, /*applied=*/15);
-	receive_snapshot(f, /*index=*/100, /*term=*/3, /*whole=*/true);
+	receive_snapshot(f, /*index=*/100, /*term=*/3, COMPLETE);
 	assert_int_equal(datadir_switch(f->data), 0);
 	assert_true(exists(f, DATADIR_OLD));
 	assert_int_equal(start(f), 0);
@@ -230,7 +233,7 @@ static void startup_resets_a_log_that_conflicts_with_the_snapshot(void **state)
 {
 	struct fixture *f = *state;
 	make_node(f, /*last=*/20, /*applied=*/5);
-	receive_snapshot(f, /*index=*/12, /*term=*/3, /*whole=*/true);
+	receive_snapshot(f, /*index=*/12, /*term=*/3, COMPLETE);
 	assert_int_equal(datadir_switch(f->data), 0);
 	assert_int_equal(start(f), 0);
 	assert_snapshot_installed(f, /*index=*/12, /*term=*/3);
@@ -243,7 +246,7 @@ static void startup_keeps_entries_saved_after_an_installed_snapshot(void **state
 {
 	struct fixture *f = *state;
 	make_node(f, /*last=*/20, /*applied=*/15);
-	receive_snapshot(f, /*index=*/100, /*term=*/3, /*whole=*/true);
+	receive_snapshot(f, /*index=*/100, /*term=*/3, COMPLETE);
 	assert_int_equal(datadir_switch(f->data), 0);
 	open_log(f);
 	assert_int_equal(wal_reset(f->wal, /*index=*/100, /*term=*/3), 0);
@@ -262,9 +265,9 @@ static void a_second_snapshot_installs_before_the_old_store_is_removed(void **st
 {
 	struct fixture *f = *state;
 	make_node(f, /*last=*/20, /*applied=*/15);
-	receive_snapshot(f, /*index=*/100, /*term=*/3, /*whole=*/true);
+	receive_snapshot(f, /*index=*/100, /*term=*/3, COMPLETE);
 	assert_int_equal(datadir_switch(f->data), 0);
-	receive_snapshot(f, /*index=*/200, /*term=*/3, /*whole=*/true);
+	receive_snapshot(f, /*index=*/200, /*term=*/3, COMPLETE);
 	assert_int_equal(datadir_switch(f->data), 0);
 	assert_int_equal(start(f), 0);
 	assert_snapshot_installed(f, /*index=*/200, /*term=*/3);
@@ -287,7 +290,7 @@ static void startup_refuses_a_snapshot_with_later_unlogged_entries(void **state)
 {
 	struct fixture *f = *state;
 	make_node(f, /*last=*/20, /*applied=*/15);
-	receive_snapshot(f, /*index=*/100, /*term=*/3, /*whole=*/true);
+	receive_snapshot(f, /*index=*/100, /*term=*/3, COMPLETE);
 	assert_int_equal(datadir_switch(f->data), 0);
 	f->store = open_store(f, DATADIR_STORE);
 	apply(f->store, /*index=*/101, /*term=*/3);
@@ -301,7 +304,7 @@ static void startup_refuses_a_snapshot_older_than_the_start_of_the_log(void **st
 {
 	struct fixture *f = *state;
 	make_node(f, /*last=*/20, /*applied=*/15);
-	receive_snapshot(f, /*index=*/100, /*term=*/3, /*whole=*/true);
+	receive_snapshot(f, /*index=*/100, /*term=*/3, COMPLETE);
 	assert_int_equal(datadir_switch(f->data), 0);
 	open_log(f);
 	assert_int_equal(wal_reset(f->wal, /*index=*/200, /*term=*/3), 0);

@@ -423,15 +423,23 @@ static void a_name_that_is_not_a_member_is_refused(void **state)
 	assert_non_null(strstr(why.text, "name=n9"));
 }
 
-/* Moves a part of DATA away, or moves it back and replaces whatever is there. */
-static void move_part(const char *part, bool away)
+/* Renames a part of DATA, such as "wal", as if it were lost. */
+static void move_part_away(const char *part)
 {
-	char here[256], there[256];
+	char here[256], away[256];
 	snprintf(here, sizeof(here), "%s/%s", data, part);
-	snprintf(there, sizeof(there), "%s/%s.away", data, part);
-	if (!away)
-		dir_remove(here);
-	assert_int_equal(away ? rename(here, there) : rename(there, here), 0);
+	snprintf(away, sizeof(away), "%s/%s.away", data, part);
+	assert_int_equal(rename(here, away), 0);
+}
+
+/* Replaces whatever is there now. */
+static void move_part_back(const char *part)
+{
+	char here[256], away[256];
+	snprintf(here, sizeof(here), "%s/%s", data, part);
+	snprintf(away, sizeof(away), "%s/%s.away", data, part);
+	dir_remove(here);
+	assert_int_equal(rename(away, here), 0);
 }
 
 static void assert_open_fails(int error, const char *words)
@@ -453,14 +461,14 @@ static void a_single_node_refuses_to_start_if_its_data_is_missing(void **state)
 
 	put(s, "a", "1", 1);
 	store_close(s);
-	move_part("wal", /*away=*/true);
+	move_part_away("wal");
 	assert_open_fails(-EBADMSG, "the log is missing");
-	move_part("store", /*away=*/true);
+	move_part_away("store");
 	for (int again = 0; again < 2; again++)
 		assert_open_fails(-ENODATA,
 				  "this node had data, but its log and store are missing");
-	move_part("wal", /*away=*/false);
-	move_part("store", /*away=*/false);
+	move_part_back("wal");
+	move_part_back("store");
 	s = start();
 	assert_int_equal(barrier(s), 0);
 	assert_value(s, "a", "1");
@@ -482,7 +490,7 @@ static void a_missing_store_is_rebuilt_from_a_complete_log(void **state)
 
 	put(s, "a", "1", 1);
 	store_close(s);
-	move_part("store", /*away=*/true);
+	move_part_away("store");
 	s = start();
 	assert_int_equal(barrier(s), 0);
 	assert_value(s, "a", "1");
@@ -705,12 +713,12 @@ static void a_node_without_any_data_is_not_recovered(void **state)
 	(void)state;
 	put(s, "a", "1", 1);
 	store_close(s);
-	move_part("wal", /*away=*/true);
-	move_part("store", /*away=*/true);
+	move_part_away("wal");
+	move_part_away("store");
 	assert_int_equal(store_salvage(data, &events, &why), -ENODATA);
 	assert_non_null(strstr(why.text, "nothing to recover"));
-	move_part("wal", /*away=*/false);
-	move_part("store", /*away=*/false);
+	move_part_back("wal");
+	move_part_back("store");
 	s = start();
 	assert_int_equal(barrier(s), 0);
 	assert_value(s, "a", "1");
