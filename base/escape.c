@@ -53,16 +53,18 @@ static void escape_with_backslash(struct writer *out, unsigned char c)
 	writer_raw(out, text, strlen(text));
 }
 
+enum text_kind { TEXT_NAME, TEXT_CONTENT };
+
 /* Escapes unprintable bytes, and spaces and backslashes in names. Content keeps \t and \n. */
-static void escape_span(struct writer *out, struct span text, bool is_name)
+static void escape_span(struct writer *out, struct span text, enum text_kind kind)
 {
 	const unsigned char *p = text.data;
 
 	for (size_t at = 0; at < text.size;) {
 		size_t size = escape_printable_size(p + at, text.size - at);
-		if (is_name && (p[at] == ' ' || p[at] == '\\'))
+		if (kind == TEXT_NAME && (p[at] == ' ' || p[at] == '\\'))
 			size = 0;
-		if (!is_name && (p[at] == '\t' || p[at] == '\n'))
+		if (kind == TEXT_CONTENT && (p[at] == '\t' || p[at] == '\n'))
 			size = 1;
 		if (size > 0)
 			writer_raw(out, p + at, size);
@@ -74,12 +76,12 @@ static void escape_span(struct writer *out, struct span text, bool is_name)
 
 void escape_name(struct writer *out, struct span name)
 {
-	escape_span(out, name, true);
+	escape_span(out, name, TEXT_NAME);
 }
 
 void escape_content(struct writer *out, struct span content)
 {
-	escape_span(out, content, false);
+	escape_span(out, content, TEXT_CONTENT);
 }
 
 void escape_message(char *message)

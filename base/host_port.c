@@ -241,9 +241,11 @@ int host_port_resolve_local(const char *text, char numeric[HOST_PORT_NUMERIC_BYT
 	return resolve_best(text, rank_local, numeric);
 }
 
-/* Returns a TCP socket that is bound to the numeric address, or a negative errno. With `freebind`,
- * the address may be missing or tentative. IP_FREEBIND applies to IPv6 sockets too. */
-static int bind_numeric(const char *numeric, bool freebind)
+enum bind_mode { BIND_IF_PRESENT, BIND_FREELY };
+
+/* Returns a TCP socket that is bound to the numeric address, or a negative errno. With
+ * BIND_FREELY, the address may be missing or tentative. IP_FREEBIND applies to IPv6 sockets too. */
+static int bind_numeric(const char *numeric, enum bind_mode mode)
 {
 	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICHOST};
 	struct addrinfo *a = NULL;
@@ -255,7 +257,7 @@ static int bind_numeric(const char *numeric, bool freebind)
 	    getaddrinfo(host, strrchr(numeric, ':') + 1, &hints, &a) != 0)
 		return -EINVAL;
 	int fd = socket(a->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	if (fd >= 0 && freebind)
+	if (fd >= 0 && mode == BIND_FREELY)
 		setsockopt(fd, IPPROTO_IP, IP_FREEBIND, &on, sizeof(on));
 	bool bound = fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) == 0 &&
 		     bind(fd, a->ai_addr, a->ai_addrlen) == 0;
@@ -268,7 +270,7 @@ static int bind_numeric(const char *numeric, bool freebind)
 
 int host_port_can_bind(const char *numeric)
 {
-	int fd = bind_numeric(numeric, false);
+	int fd = bind_numeric(numeric, BIND_IF_PRESENT);
 
 	if (fd < 0)
 		return fd;
@@ -278,7 +280,7 @@ int host_port_can_bind(const char *numeric)
 
 int host_port_listen(const char *numeric, int backlog)
 {
-	int fd = bind_numeric(numeric, true);
+	int fd = bind_numeric(numeric, BIND_FREELY);
 
 	if (fd < 0 || listen(fd, backlog) == 0)
 		return fd;

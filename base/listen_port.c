@@ -113,7 +113,7 @@ void listen_port_tick(struct listen_port *p, int64_t now_ns)
 	if (p->due_ns == 0 || now_ns < p->due_ns)
 		return;
 	if (!p->lookup)
-		p->lookup = resolver_start(p->address, true);
+		p->lookup = resolver_start(p->address, host_port_resolve_local);
 	int error = resolver_poll(p->lookup, numeric);
 	if (error == -EAGAIN)
 		return;

@@ -23,7 +23,7 @@ static struct {
 	enum log_level level;
 	bool to_syslog;
 	bool to_journal;
-} settings = {"tallyfs", LOG_LEVEL_WARN, false, false};
+} settings = {.node_name = "tallyfs", .level = LOG_LEVEL_WARN};
 
 /* Returns true if stderr is connected to the systemd journal. In that case JOURNAL_STREAM holds the
  * device and inode number of stderr (systemd.exec(5)). */
@@ -40,13 +40,13 @@ static bool log_stderr_is_journal(void)
 	return strcmp(own, stream) == 0;
 }
 
-void log_setup(const char *node_name, enum log_level level, bool to_syslog)
+void log_setup(const char *node_name, enum log_level level, enum log_target target)
 {
 	settings.node_name = node_name;
 	settings.level = level;
-	settings.to_syslog = to_syslog;
+	settings.to_syslog = target == LOG_TO_SYSLOG;
 	settings.to_journal = log_stderr_is_journal();
-	if (to_syslog)
+	if (settings.to_syslog)
 		openlog("tallyfs", LOG_PID, LOG_DAEMON);
 }
 

@@ -9,10 +9,11 @@
 #include <stdbool.h>
 
 enum log_level { LOG_LEVEL_ERROR, LOG_LEVEL_WARN, LOG_LEVEL_INFO, LOG_LEVEL_DEBUG };
+enum log_target { LOG_TO_STDERR, LOG_TO_SYSLOG };
 
 /* Configures the log. Call it before any thread starts. Every line carries `node_name`. Messages
- * less important than `level` are dropped. With `to_syslog`, lines go to syslog(3). */
-void log_setup(const char *node_name, enum log_level level, bool to_syslog);
+ * less important than `level` are dropped. */
+void log_setup(const char *node_name, enum log_level level, enum log_target target);
 /* Logs one line. The format must not end in a newline. A text of more than 511 bytes is truncated
  * with "...". Any thread may call this function. */
 void log_event(enum log_level level, const char *format, ...) __attribute__((format(printf, 2, 3)));

@@ -12,7 +12,7 @@
 
 struct host_lookup {
 	char address[HOST_BYTES + 8];
-	bool listening;
+	int (*resolve)(const char *address, char *numeric);
 	char numeric[HOST_PORT_NUMERIC_BYTES];
 	/* The result of the lookup, which is -EAGAIN until the lookup has finished. */
 	atomic_int result;
@@ -30,20 +30,20 @@ static void *lookup_thread(void *arg)
 {
 	struct host_lookup *l = arg;
 
-	atomic_store(&l->result, l->listening ? host_port_resolve_local(l->address, l->numeric)
-					      : host_port_resolve(l->address, l->numeric));
+	atomic_store(&l->result, l->resolve(l->address, l->numeric));
 	lookup_unref(l);
 	return NULL;
 }
 
-struct host_lookup *resolver_start(const char *address, bool listening)
+struct host_lookup *resolver_start(const char *address,
+				   int (*resolve)(const char *address, char *numeric))
 {
 	struct host_lookup *l = xcalloc(1, sizeof(*l));
 	pthread_t thread;
 
 	ASSERT(strlen(address) < sizeof(l->address));
 	memcpy(l->address, address, strlen(address) + 1);
-	l->listening = listening;
+	l->resolve = resolve;
 	atomic_init(&l->users, 2); /* The caller and the lookup thread. */
 	atomic_init(&l->result, -EAGAIN);
 	if (host_port_is_numeric(address)) {

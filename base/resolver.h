@@ -9,9 +9,10 @@
 
 struct host_lookup;
 
-/* Starts a DNS lookup of a valid HOST:PORT. A numeric address is resolved inline. Set
- * `listening` for an address to bind. */
-struct host_lookup *resolver_start(const char *address, bool listening);
+/* Starts a DNS lookup of a valid HOST:PORT. A numeric address is resolved inline. `resolve` is
+ * host_port_resolve, or host_port_resolve_local for an address to bind. */
+struct host_lookup *resolver_start(const char *address,
+				   int (*resolve)(const char *address, char *numeric));
 /* Polls a DNS lookup. Returns 0 and writes a numeric address, -EAGAIN while it runs, or -ENOENT if
  * the host has no address. */
 int resolver_poll(struct host_lookup *l, char numeric[HOST_PORT_NUMERIC_BYTES]);

@@ -842,7 +842,7 @@ int main(int argc, char **argv)
 	daemonize_start(&d.background, d.options.foreground, cache_control_dentries, &d);
 	start_abort_helper(&d, argc, argv);
 	log_setup(d.options.name, d.options.debug ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO,
-		  !d.options.foreground);
+		  d.options.foreground ? LOG_TO_STDERR : LOG_TO_SYSLOG);
 	options_warn_ignored(&d.options);
 	fd_limit_raise();
 	limit_free_memory(d.options.store.upstreams_count > 0);

@@ -55,7 +55,7 @@ int remount(const struct options *o, int argc, char **argv, struct error *why)
 		log_warn("%s. Until then, a remount ignores changed options of tallyfs, and keeps "
 			 "allow_suid and allow_dev only if you give them again",
 			 why->text);
-	log_setup(o->name, LOG_LEVEL_WARN, true);
+	log_setup(o->name, LOG_LEVEL_WARN, LOG_TO_SYSLOG);
 	options_warn_ignored(&wanted);
 	options_mount_words(&wanted, words);
 	return mountpoint_remount(o->mountpoint, wanted.read_only, words, why);

@@ -58,7 +58,7 @@ int entry_check_spelling(struct fs *fs, struct inode *parent, const char *name, 
 	struct writer other = {0};
 	int size = entry_key(fs, parent, name, key);
 	bool has_other = size > 0 &&
-			 kv_other_spelling((struct span){key, (size_t)size}, false, &other) &&
+			 kv_other_spelling((struct span){key, (size_t)size}, S_IFREG, &other) &&
 			 other.size <= MVCC_KEY_MAX;
 
 	writer_u8(&other, 0);

@@ -166,7 +166,7 @@ int event_thread_start(struct watch_hub *hub, const char *name,
 		.format = event_encode, .bytes_soft = BATCH_BYTES, .bytes_hard = 16 * BATCH_BYTES};
 	pthread_mutex_init(&f->lock, NULL);
 	cond_init_monotonic(&f->moved);
-	watch_begin(hub, &f->watch, (struct span){"", 0}, true,
+	watch_begin(hub, &f->watch, (struct span){"", 0}, WATCH_PREFIX,
 		    events->after ? events->after + 1 : 0);
 	if (events->event)
 		watch_listen(hub, &f->listener);

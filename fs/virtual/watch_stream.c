@@ -539,7 +539,8 @@ int stream_open(struct streams *t, struct past_reader reader, struct span key, b
 					.ctx = s,
 					.bytes_soft = uid ? STREAM_USER_BYTES : STREAM_BYTES,
 					.bytes_hard = uid ? STREAM_USER_BYTES : STREAM_BYTES_HARD};
-	watch_begin(t->hub, &s->watch, span_of_writer(&prefix), below, at.from.main);
+	watch_begin(t->hub, &s->watch, span_of_writer(&prefix),
+		    below ? WATCH_PREFIX : WATCH_EXACT_KEY, at.from.main);
 	s->watch.next.sub = at.from.sub;
 	s->skip = at.taken;
 	writer_free(&prefix);

@@ -181,29 +181,33 @@ void configuration_free(struct raft *r)
 
 /* --- Computing majorities of voters --- */
 
-static uint32_t voters_count(const struct raft *r, bool outgoing)
+/* A joint configuration needs a majority of both sets. Any other has only VOTERS_NEW. */
+enum voter_set { VOTERS_NEW, VOTERS_OUTGOING };
+
+static uint32_t voters_count(const struct raft *r, enum voter_set set)
 {
-	return outgoing ? raft_members_now(r)->outgoing_count : raft_members_now(r)->voters_count;
+	const struct raft_members *now = raft_members_now(r);
+	return set == VOTERS_OUTGOING ? now->outgoing_count : now->voters_count;
 }
 
 /* Returns the highest of `values` that a majority of the new, or the outgoing, voters reaches. */
-static uint64_t majority_value(const struct raft *r, const uint64_t *values, bool outgoing)
+static uint64_t majority_value(const struct raft *r, const uint64_t *values, enum voter_set set)
 {
 	uint64_t of[RAFT_MEMBERS_MAX];
 	uint32_t count = 0;
 	for (uint32_t i = 0; i < r->members_count; i++)
-		if (outgoing ? r->members[i].outgoing : r->members[i].voter)
+		if (set == VOTERS_OUTGOING ? r->members[i].outgoing : r->members[i].voter)
 			of[count++] = values[i];
-	ASSERT(count == voters_count(r, outgoing));
+	ASSERT(count == voters_count(r, set));
 	return count > 0 ? quorum_reached(of, count) : 0;
 }
 
 uint64_t configuration_reached(const struct raft *r, const uint64_t *values)
 {
-	uint64_t reached = majority_value(r, values, false);
+	uint64_t reached = majority_value(r, values, VOTERS_NEW);
 	if (!members_joint(raft_members_now(r)))
 		return reached;
-	uint64_t outgoing = majority_value(r, values, true);
+	uint64_t outgoing = majority_value(r, values, VOTERS_OUTGOING);
 	return outgoing < reached ? outgoing : reached;
 }
 
@@ -216,23 +220,23 @@ bool configuration_majority_with(const struct raft *r, const struct progress *p)
 }
 
 /* Counts the votes of the new voters, or of the outgoing ones. */
-static enum quorum_outcome outcome_of(const struct raft *r, bool outgoing)
+static enum quorum_outcome outcome_of(const struct raft *r, enum voter_set set)
 {
 	enum quorum_vote of[RAFT_MEMBERS_MAX];
 	uint32_t count = 0;
 	for (uint32_t i = 0; i < r->members_count; i++)
-		if (outgoing ? r->members[i].outgoing : r->members[i].voter)
+		if (set == VOTERS_OUTGOING ? r->members[i].outgoing : r->members[i].voter)
 			of[count++] = r->members[i].vote;
-	ASSERT(count == voters_count(r, outgoing));
+	ASSERT(count == voters_count(r, set));
 	return quorum_count_votes(of, count);
 }
 
 enum quorum_outcome configuration_outcome(const struct raft *r)
 {
-	enum quorum_outcome outcome = outcome_of(r, false);
+	enum quorum_outcome outcome = outcome_of(r, VOTERS_NEW);
 	if (!members_joint(raft_members_now(r)) || outcome == QUORUM_LOST)
 		return outcome;
-	enum quorum_outcome outgoing = outcome_of(r, true);
+	enum quorum_outcome outgoing = outcome_of(r, VOTERS_OUTGOING);
 	return outgoing == QUORUM_WON ? outcome : outgoing;
 }
 
@@ -374,9 +378,14 @@ void raft_skip_terms(struct raft *r, uint64_t count)
 	core_become_follower(r, r->term + count, 0);
 }
 
-void raft_hold(struct raft *r, bool held)
+void raft_hold(struct raft *r)
 {
-	r->held = held;
+	r->held = true;
+}
+
+void raft_release(struct raft *r)
+{
+	r->held = false;
 }
 
 void raft_leave(struct raft *r)

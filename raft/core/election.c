@@ -93,14 +93,17 @@ static void ask_votes(struct raft *r)
 	r->resend_due_ms = r->now_ms + resend_ms(r);
 }
 
+/* Why an election starts: no leader is heard, or the leader hands over (RAFT_TIMEOUT_NOW). */
+enum campaign_type { CAMPAIGN_ELECTION, CAMPAIGN_TRANSFER };
+
 /* Starts an election in a new term. The node's own vote counts only once it is durable. */
-static void become_candidate(struct raft *r, bool transfer)
+static void become_candidate(struct raft *r, enum campaign_type cause)
 {
 	ASSERT(r->role != RAFT_LEADER);
 	enter_role(r, RAFT_CANDIDATE, 0);
-	r->transfer_campaign = transfer;
+	r->transfer_campaign = cause == CAMPAIGN_TRANSFER;
 	/* Allow extra time, because voters may withhold their votes until read leases expire. */
-	if (transfer)
+	if (r->transfer_campaign)
 		r->election_due_ms += RAFT_PROMISE_MS;
 	r->counters.elections++;
 	r->term++;
@@ -134,7 +137,7 @@ static void count_votes(struct raft *r)
 	if (outcome == QUORUM_LOST)
 		core_become_follower(r, r->term, 0);
 	else if (outcome == QUORUM_WON && r->role == RAFT_PRECANDIDATE)
-		become_candidate(r, false);
+		become_candidate(r, CAMPAIGN_ELECTION);
 	else if (outcome == QUORUM_WON)
 		become_leader(r);
 }
@@ -151,7 +154,7 @@ void core_vote_stored(struct raft *r)
 static void campaign(struct raft *r)
 {
 	if (core_only_voter(r))
-		become_candidate(r, false);
+		become_candidate(r, CAMPAIGN_ELECTION);
 	else
 		become_precandidate(r);
 }
@@ -253,7 +256,7 @@ void core_handle_timeout_now(struct raft *r)
 {
 	if ((r->role == RAFT_FOLLOWER || r->role == RAFT_PRECANDIDATE) &&
 	    configuration_eligible(r) && !r->held)
-		become_candidate(r, true);
+		become_candidate(r, CAMPAIGN_TRANSFER);
 }
 
 void core_transfer_if_ready(struct raft *r, const struct progress *p)

@@ -329,7 +329,7 @@ int peer_net_listen(struct peer_net *n, const char *address, struct error *why)
 		return rc;
 	if (!n->listen_lookup || strcmp(n->listen_wanted, address) != 0) {
 		resolver_release(n->listen_lookup);
-		n->listen_lookup = resolver_start(address, true);
+		n->listen_lookup = resolver_start(address, host_port_resolve_local);
 		snprintf(n->listen_wanted, sizeof(n->listen_wanted), "%s", address);
 	}
 	rc = peer_lookup_url(n->listen_lookup, url);
@@ -415,7 +415,7 @@ static void reconnect_link(struct peer_net *n, struct link *l, int64_t now)
 {
 	l->connected_ns = now;
 	if (!l->lookup)
-		l->lookup = resolver_start(l->address, false);
+		l->lookup = resolver_start(l->address, host_port_resolve);
 	finish_lookup(n, l);
 }
 

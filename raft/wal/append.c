@@ -63,14 +63,14 @@ int wal_apply_frame(struct wal *w, struct wal_segment *s, uint64_t frame_offset,
 	return reader_done(&r) ? 0 : -EBADMSG;
 }
 
-bool wal_prepare_due(const struct wal *w, bool idle)
+bool wal_prepare_due(const struct wal *w, enum wal_load load)
 {
 	if (w->error != 0 || w->next_segment.gave_up || w->next_segment.filled >= w->segment_bytes)
 		return false;
 	if (w->frames_until_zeros > 0)
 		return false;
 	uint64_t bytes = wal_current(w)->bytes;
-	return w->offset > bytes / 4 * (idle ? 2 : 3);
+	return w->offset > bytes / 4 * (load == WAL_IDLE ? 2 : 3);
 }
 
 void wal_drop_next(struct wal *w)
@@ -82,10 +82,15 @@ void wal_drop_next(struct wal *w)
 	w->next_segment = (struct wal_next_segment){.fd = -1, .gave_up = true};
 }
 
+/* Space that is only allocated reads as zeros too. */
+enum fill { FILL_ALLOCATE_ONLY, FILL_WRITE_ZEROS };
+
 /* Extends the file that will become the next log segment to the size `bytes`. Creates the file if
- * needed. Without `zeros`, the space is only allocated, and reads as zeros all the same. */
-static int fill_next(struct wal *w, uint64_t bytes, bool zeros)
+ * needed. */
+static int fill_next(struct wal *w, uint64_t bytes, enum fill fill)
 {
+	const bool zeros = fill == FILL_WRITE_ZEROS;
+
 	if (w->next_segment.fd < 0) {
 		int fd = wal_disk_open_temporary(&w->disk);
 		if (fd < 0)
@@ -109,7 +114,7 @@ void wal_reserve(struct wal *w)
 {
 	if (w->next_segment.gave_up || w->offset <= wal_current(w)->bytes / 2)
 		return;
-	if (fill_next(w, w->segment_bytes, false) != 0) {
+	if (fill_next(w, w->segment_bytes, FILL_ALLOCATE_ONLY) != 0) {
 		wal_drop_next(w);
 		w->next_segment.gave_up = true;
 	}
@@ -123,7 +128,7 @@ int wal_prepare(struct wal *w)
 
 	int rc = w->error;
 	if (rc == 0 && from < target)
-		rc = fill_next(w, target, true);
+		rc = fill_next(w, target, FILL_WRITE_ZEROS);
 	if (rc == 0 && from < target)
 		wal_file_start_writing(w->next_segment.fd, from, target);
 	if (rc == 0 && target == w->segment_bytes)
@@ -191,7 +196,8 @@ static int begin_segment(struct wal *w, struct wal_segment s, uint64_t extent)
 	if (s.bytes < used + extent)
 		s.bytes = (used + extent + WAL_HEAD_BYTES - 1) / WAL_HEAD_BYTES * WAL_HEAD_BYTES;
 	ASSERT(s.bytes <= UINT32_MAX);
-	int rc = fill_next(w, s.bytes, w->frames_until_zeros == 0);
+	int rc = fill_next(w, s.bytes,
+			   w->frames_until_zeros == 0 ? FILL_WRITE_ZEROS : FILL_ALLOCATE_ONLY);
 	if (rc == 0)
 		rc = write_head(w, &s, &sealed, &state);
 	if (rc == 0)

@@ -116,9 +116,12 @@ int wal_begin_segment(struct wal *w, uint64_t extent);
 /* Starts a segment with which the log restarts, so that all earlier segments are obsolete. The
  * next entry is index + 1, and entry `index` has the term `term`. */
 int wal_begin_reset_segment(struct wal *w, uint64_t index, uint64_t term);
+
+enum wal_load { WAL_BUSY, WAL_IDLE };
+
 /* Returns true if the next segment file should be filled with zeros now. An idle writer thread
  * starts that when the current segment is half full, and a busy one at three quarters. */
-bool wal_prepare_due(const struct wal *w, bool idle);
+bool wal_prepare_due(const struct wal *w, enum wal_load load);
 /* Tries to allocate the next segment once half of the current one is used. So the log has space for
  * votes whenever another program fills the disk. */
 void wal_reserve(struct wal *w);

@@ -27,7 +27,7 @@ static void round_trip_kv(struct span bytes)
 	}
 	if (command_key_valid(bytes)) {
 		FUZZ_CHECK(kv_key_of(bytes, key) <= bytes.size);
-		kv_other_spelling(bytes, bytes.size % 2, &w);
+		kv_other_spelling(bytes, bytes.size % 2 ? S_IFDIR : S_IFREG, &w);
 	}
 	kv_txn_done(&t);
 	writer_free(&w);

@@ -119,8 +119,9 @@ static void on_barrier(void *ctx, bool birth)
 }
 
 static void on_heard(void *ctx, const struct feed_request *r, const struct grant *g,
-		     const struct exchange *x, bool refused, int64_t now_ns)
+		     const struct exchange *x, enum feed_verdict verdict, int64_t now_ns)
 {
+	const bool refused = verdict == FEED_REFUSED_HISTORY;
 	struct session *s = ctx;
 
 	fleet_heard(s->fleet, &(struct fleet_contact){r, g, x->second_secret, refused, now_ns});

@@ -69,11 +69,12 @@ static void compact_to(struct mvcc *m, uint64_t revision)
 
 static void follow(struct copy *c, const struct feed_answer *a)
 {
-	FUZZ_CHECK(journal_append(&c->journal, a->items, a->cursor.rev.main == 0) == 0);
+	FUZZ_CHECK(journal_append(&c->journal, a->items,
+				  a->cursor.rev.main == 0 ? JOURNAL_LAST : JOURNAL_MORE) == 0);
 	if (!c->journal.sealed)
 		return;
 	const int error = replay_journal(c->m, &paths, &c->journal);
-	FUZZ_CHECK(journal_clear(&c->journal, false) == 0 && mvcc_flush(c->m) == 0);
+	FUZZ_CHECK(journal_clear(&c->journal, JOURNAL_NO_SYNC) == 0 && mvcc_flush(c->m) == 0);
 	if (error)
 		return;
 	if (a->position.revision > mvcc_revision(c->m))
@@ -94,7 +95,8 @@ static void jump(struct copy *c, const struct feed_answer *a, enum mirror_step k
 	if (!c->jump && a->position.revision <= mvcc_revision(c->m))
 		return;
 	if (!c->jump)
-		FUZZ_CHECK(jump_begin(c->m, c->data, &paths, &a->position, kind == MIRROR_STEP_COPY,
+		FUZZ_CHECK(jump_begin(c->m, c->data, &paths, &a->position,
+				      kind == MIRROR_STEP_COPY ? JUMP_FETCH_ALL : JUMP_REUSE_OLD,
 				      &c->jump) == 0);
 	const int error = jump_add(c->jump, a->items);
 	if (!error && a->more)

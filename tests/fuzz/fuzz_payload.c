@@ -164,7 +164,7 @@ static void transfer(struct reader in)
 		}
 		receiver_run(k, now);
 		if (ready)
-			receiver_settled(k, false);
+			receiver_settled(k, TRANSFER_NEEDLESS);
 		ready = false;
 	}
 	receiver_free(k);
@@ -340,7 +340,7 @@ static void lease_frame(struct span bytes, uint32_t voters)
 		raft_stored(peers.raft, raft_ready(peers.raft)->save);
 	renewal.peers = &peers;
 	renewal.pending = inflight_new(1, 1, INT64_C(1000000000), NULL);
-	inflight_add_lease(renewal.pending, &op, 1, true, 1);
+	inflight_add_lease(renewal.pending, &op, 1, LEASE_ASK_RENEWAL, 1);
 	inflight_assign_read_id(renewal.pending, 1);
 	inflight_confirm_reads(renewal.pending, 1, 0);
 	FUZZ_CHECK(!inflight_take_reads(renewal.pending, 0));

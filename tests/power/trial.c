@@ -241,7 +241,7 @@ static pid_t start_worker(const struct trial *t, struct board *b, const bool *ch
 	w->trial = t;
 	w->board = b;
 	w->number = number;
-	log_setup("image", LOG_LEVEL_ERROR, false);
+	log_setup("image", LOG_LEVEL_ERROR, LOG_TO_STDERR);
 	/* Segments are read into memory repeatedly, so malloc should keep its freed memory. */
 	mallopt(M_MMAP_THRESHOLD, 256 << 20);
 	mallopt(M_TRIM_THRESHOLD, 512 << 20);

@@ -7,9 +7,9 @@
 #include <stdio.h>
 #include <string.h>
 
-void log_setup(const char *node_name, enum log_level level, bool to_syslog)
+void log_setup(const char *node_name, enum log_level level, enum log_target target)
 {
-	(void)node_name, (void)level, (void)to_syslog;
+	(void)node_name, (void)level, (void)target;
 }
 
 void log_event(enum log_level level, const char *format, ...)

@@ -420,7 +420,7 @@ void *uses_watch(void *machine)
 	struct watch_batch batch = {
 		.format = format_hash, .bytes_soft = 4096, .bytes_hard = 1 << 20};
 	struct watch w = {0};
-	watch_begin(hub, &w, text(""), true, uses.next[m->number - 1]);
+	watch_begin(hub, &w, text(""), WATCH_PREFIX, uses.next[m->number - 1]);
 	while (!m->stopping) {
 		fiber_sleep((int64_t)draw_below(400 * MS));
 		writer_clear(&batch.out);
@@ -435,7 +435,7 @@ void *uses_watch(void *machine)
 		happened(HAPPENED_fell_behind, m->number, uses.next[m->number - 1], 0);
 		watch_end(&w);
 		uses.next[m->number - 1] = watch_oldest(hub);
-		watch_begin(hub, &w, text(""), true, uses.next[m->number - 1]);
+		watch_begin(hub, &w, text(""), WATCH_PREFIX, uses.next[m->number - 1]);
 	}
 	watch_end(&w);
 	writer_free(&batch.out);

@@ -153,7 +153,7 @@ static int issue_token(const struct setup *s, unsigned first, struct token *out,
 	if (error)
 		return error;
 	token_issue(key, (uint32_t)(clock_wall_ns() / NS_PER_S) + TOKEN_TTL_S_DEFAULT, out);
-	token_set_needs_record(key, false, out);
+	token_set_needs_record(key, TOKEN_NEEDS_NO_RECORD, out);
 	secret_free(key);
 	for (unsigned i = 0; i < others_count && i < TOKEN_ADDRESSES_MAX; i++)
 		snprintf(out->addresses[out->addresses_count++], TOKEN_ADDRESS_BYTES, "%s",

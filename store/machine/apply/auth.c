@@ -20,11 +20,17 @@ static int check_lease_command(struct plan *p, const struct command *c)
 	return auth_allows_lease(&p->auth.rights, AUTH_WRITE, p->leases, c->lease.id) ? 0 : -EACCES;
 }
 
-static int check_client(struct plan *p, const struct command *c, bool needs_root)
+/* Looks up the rights of the command's client, and keeps them in p->auth.rights. */
+static int load_client_rights(struct plan *p, const struct command *c)
 {
 	auth_view_refresh(&p->auth.view, p->auth.table, c->key);
-	int err = auth_rights_of(&p->auth.view, &c->client, &p->auth.rights);
-	return err == 0 && needs_root && !p->auth.rights.all ? -EACCES : err;
+	return auth_rights_of(&p->auth.view, &c->client, &p->auth.rights);
+}
+
+static int check_client_is_root(struct plan *p, const struct command *c)
+{
+	int err = load_client_rights(p, c);
+	return err == 0 && !p->auth.rights.all ? -EACCES : err;
 }
 
 int plan_check_client(struct plan *p, const struct command *c)
@@ -32,8 +38,10 @@ int plan_check_client(struct plan *p, const struct command *c)
 	p->auth.rights = (struct auth_rights){.all = true};
 	if (!atomic_load_explicit(&p->auth.table->any_enabled, memory_order_relaxed))
 		return 0;
-	if (c->type == COMMAND_KV || c->type == COMMAND_KV_COMPACT)
-		return check_client(p, c, c->type == COMMAND_KV_COMPACT);
+	if (c->type == COMMAND_KV)
+		return load_client_rights(p, c);
+	if (c->type == COMMAND_KV_COMPACT)
+		return check_client_is_root(p, c);
 	return c->lease.scope ? check_lease_command(p, c) : 0;
 }
 
@@ -43,7 +51,7 @@ int apply_auth(struct plan *p, const struct command *c)
 	struct auth_state state;
 	int err = auth_change_decode(c->value, &change);
 	if (err == 0 && change.action != AUTH_FORCE_DISABLE)
-		err = check_client(p, c, true);
+		err = check_client_is_root(p, c);
 	if (err < 0 || (err = plan_check_read(p, auth_state_load(p->m, c->key, &state))) < 0)
 		return err;
 	const uint64_t revision = state.revision;

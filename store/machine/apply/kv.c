@@ -134,7 +134,7 @@ static int kv_append_segment(struct transaction *t, struct span segment, uint32_
 			plain = S_IFMT;
 		t->path.size = base;
 	}
-	kv_segment_escape(segment, type == S_IFDIR, &t->path);
+	kv_segment_escape(segment, type, &t->path);
 	if ((err = kv_type_at(t, &escaped)) < 0 || escaped == type || plain != 0)
 		return err;
 	t->path.size = base;

@@ -29,8 +29,7 @@ static int spelling_check_path(struct plan *p, const struct command *c, struct s
 	struct rev stored;
 	struct change *at;
 	writer_clear(other);
-	if ((type != S_IFREG && type != S_IFDIR) ||
-	    !kv_other_spelling(path, type == S_IFDIR, other))
+	if ((type != S_IFREG && type != S_IFDIR) || !kv_other_spelling(path, type, other))
 		return 0;
 	const struct span key = {other->data, other->size};
 	/* Definitions are no etcd keys, so the escaped name must not block them. */

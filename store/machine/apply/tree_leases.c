@@ -116,7 +116,7 @@ static void swap_leave_second_spellings(struct swap *s)
 		const uint32_t mode = w->entry.mode;
 		writer_clear(&other);
 		bool has_other = w->entry.key.size > 0 && (S_ISREG(mode) || S_ISDIR(mode)) &&
-				 kv_other_spelling(w->entry.key, S_ISDIR(mode), &other) &&
+				 kv_other_spelling(w->entry.key, mode & S_IFMT, &other) &&
 				 other.size <= MVCC_KEY_MAX;
 		if ((parent && parent->left) ||
 		    (has_other && swap_is_kept_by_lease(s, span_of_writer(&other), mode)))

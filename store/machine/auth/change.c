@@ -109,7 +109,9 @@ static int user_password(struct auth_state *s, const struct auth_change *change)
 
 static int user_add(struct auth_state *s, const struct auth_change *change)
 {
-	int error = auth_add_user(s, change->user, (struct span){0}, change->no_password);
+	int error =
+		auth_add_user(s, change->user, (struct span){0},
+			      change->no_password ? AUTH_LOGIN_NO_PASSWORD : AUTH_LOGIN_PASSWORD);
 	if (error)
 		return error;
 	auth_find_user(s, change->user)->added = s->revision + 1;

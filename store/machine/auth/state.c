@@ -125,7 +125,7 @@ bool auth_user_has_role(const struct auth_user *u, struct span role)
 	return search(u->roles, u->roles_count, sizeof(*u->roles), role, &at);
 }
 
-int auth_add_user(struct auth_state *s, struct span name, struct span hash, bool no_password)
+int auth_add_user(struct auth_state *s, struct span name, struct span hash, enum auth_login login)
 {
 	uint32_t at;
 	if (!auth_name_valid(name) || hash.size > AUTH_HASH_MAX)
@@ -135,7 +135,7 @@ int auth_add_user(struct auth_state *s, struct span name, struct span hash, bool
 	if (!has_room(s, name.size + hash.size))
 		return -ENOSPC;
 	s->users = insert(s->users, &s->users_count, sizeof(*s->users), at);
-	s->users[at] = (struct auth_user){.no_password = no_password};
+	s->users[at] = (struct auth_user){.no_password = login == AUTH_LOGIN_NO_PASSWORD};
 	s->users[at].name = auth_state_keep(s, name);
 	s->users[at].hash = auth_state_keep(s, hash);
 	return 0;
@@ -248,7 +248,8 @@ static void decode_user(struct reader *r, struct auth_state *s)
 {
 	struct span name = reader_bytes(r, AUTH_NAME_MAX);
 	struct span hash = reader_bytes(r, AUTH_HASH_MAX);
-	if (auth_add_user(s, name, hash, read_flag(r)) < 0) {
+	if (auth_add_user(s, name, hash,
+			  read_flag(r) ? AUTH_LOGIN_NO_PASSWORD : AUTH_LOGIN_PASSWORD) < 0) {
 		reader_fail(r);
 		return;
 	}

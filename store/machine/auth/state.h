@@ -75,10 +75,12 @@ struct auth_user *auth_find_user(const struct auth_state *s, struct span name);
 struct auth_role *auth_find_role(const struct auth_state *s, struct span name);
 bool auth_user_has_role(const struct auth_user *u, struct span role);
 
+enum auth_login { AUTH_LOGIN_PASSWORD, AUTH_LOGIN_NO_PASSWORD };
+
 /* The next four functions build a state, in any order of names. They leave `revision` alone. They
  * return -EINVAL for an invalid name, hash or access, -EEXIST for a name that is there, -ENOENT for
  * an unknown `user` or `role` to add to, and -ENOSPC once the state is too large to encode. */
-int auth_add_user(struct auth_state *s, struct span name, struct span hash, bool no_password);
+int auth_add_user(struct auth_state *s, struct span name, struct span hash, enum auth_login login);
 int auth_add_user_role(struct auth_state *s, struct span user, struct span name);
 int auth_add_role(struct auth_state *s, struct span name);
 /* Adds a key range permission to a role. It is sorted by key, and goes after all others with the

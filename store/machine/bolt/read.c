@@ -325,7 +325,8 @@ static int search_visit(void *ctx, struct span name, struct span value)
 int bolt_each(struct bolt *b, const char *bucket,
 	      int (*fn)(void *ctx, struct span key, struct span value), void *ctx)
 {
-	struct search s = {{bucket, strlen(bucket)}, {.b = b, .fn = fn, .ctx = ctx}, false};
+	struct search s = {.name = span_of_string(bucket),
+			   .bucket = {.b = b, .fn = fn, .ctx = ctx}};
 	struct walk top = {.b = b, .flags = BOLT_LEAF_BUCKET, .fn = search_visit, .ctx = &s};
 	int error = walk_tree(&top, b->root, (struct span){"", 0});
 	return error ? error : s.found;

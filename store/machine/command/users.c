@@ -46,13 +46,15 @@ static struct user *users_slot(uint32_t uid)
 	return oldest;
 }
 
-/* Caches a name. Without `replace` a known name stays, so a uid's first passwd entry wins. */
-static void users_store(uint32_t uid, const char *name, bool replace)
+enum known_name { KEEP_KNOWN_NAME, REPLACE_KNOWN_NAME };
+
+/* Caches a name. With KEEP_KNOWN_NAME, a uid's first passwd entry wins. */
+static void users_store(uint32_t uid, const char *name, enum known_name known)
 {
 	pthread_mutex_lock(&lock);
 	struct user *u = users_slot(uid);
 	u->looked_up_ns = clock_mono_ns();
-	if (replace || !u->name[0])
+	if (known == REPLACE_KNOWN_NAME || !u->name[0])
 		snprintf(u->name, sizeof(u->name), "%s", name);
 	pthread_mutex_unlock(&lock);
 }
@@ -86,7 +88,7 @@ static void *users_run(void *ctx)
 	uint32_t uid;
 	while (users_take_wanted(&uid)) {
 		users_look_up(uid, name);
-		users_store(uid, name, true);
+		users_store(uid, name, REPLACE_KNOWN_NAME);
 	}
 	return ctx;
 }
@@ -97,7 +99,7 @@ static void *users_preload_and_run(void *ctx)
 	struct passwd entry, *found;
 	FILE *file = fopen("/etc/passwd", "re");
 	while (file && fgetpwent_r(file, &entry, memory, sizeof(memory), &found) == 0)
-		users_store(entry.pw_uid, entry.pw_name, false);
+		users_store(entry.pw_uid, entry.pw_name, KEEP_KNOWN_NAME);
 	if (file)
 		fclose(file);
 	return users_run(ctx);

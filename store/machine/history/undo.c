@@ -89,12 +89,14 @@ static bool restores_previous_content(const struct name_change *c)
 	return c->aspects & ASPECT_CONTENT && c->entry[OLD].size > 0;
 }
 
+enum purpose { FOR_DISPLAY, FOR_UNDO };
+
 /* Fills *out with the change of the path `n` in the single revision `s`. An editor may take several
  * revisions to save a file, so the old side is the file before that save, but no older than its
- * previous content. With `for_undo`, returns UNDO_START_COMPACTED if the save's start may be
+ * previous content. With FOR_UNDO, returns UNDO_START_COMPACTED if the save's start may be
  * compacted. */
 static int find_change(struct mvcc *m, const struct save *s, const struct save_name *n,
-		       bool for_undo, struct name_change *out, uint64_t *work)
+		       enum purpose purpose, struct name_change *out, uint64_t *work)
 {
 	struct save_walk w = {.m = m, .path = n->key, .at = {n->last, 0}, .bytes_max = SIZE_MAX};
 	struct save own = {0};
@@ -123,7 +125,7 @@ static int find_change(struct mvcc *m, const struct save *s, const struct save_n
 		if (!error && !(n->renamed_away && out->entry[OLD].size == 0))
 			error = change_stop_at_previous_content(m, out, work);
 	}
-	if (!error && for_undo && !restores_previous_content(out))
+	if (!error && purpose == FOR_UNDO && !restores_previous_content(out))
 		error = check_beginning(&w, &own);
 	save_done(&own);
 	return error;
@@ -132,7 +134,7 @@ static int find_change(struct mvcc *m, const struct save *s, const struct save_n
 int change_in_revision(struct mvcc *m, const struct save *s, const struct save_name *n,
 		       struct name_change *out, uint64_t *work)
 {
-	return find_change(m, s, n, false, out, work);
+	return find_change(m, s, n, FOR_DISPLAY, out, work);
 }
 
 /* Records in c->expected the revision that last changed the path, so that the undo can detect a
@@ -365,7 +367,7 @@ int undo_revision(struct mvcc *m, uint64_t revision, const struct change_sink *o
 		error = UNDO_TOO_LARGE;
 	for (size_t i = 0; i < s.count && !error; i++) {
 		struct name_change c;
-		if (!(error = find_change(m, &s, s.names[i], true, &c, &u.work)))
+		if (!(error = find_change(m, &s, s.names[i], FOR_UNDO, &c, &u.work)))
 			error = undo_classify(&u, s.count == 1 ? c.key : w.path, s.names[i], &c);
 	}
 	if (!error)

@@ -129,20 +129,22 @@ int kv_batch_read(const struct kv_space *s, uint64_t from, struct kv_batch *out)
 	return error ? error : t.error;
 }
 
-/* Returns the number of events whose key is < `key`, or <= `key` if `equal` is true. */
-static size_t batch_count_below(const struct kv_batch *b, struct span key, bool equal)
+/* Returns the number of events whose key sorts before `key`. */
+static size_t batch_count_below(const struct kv_batch *b, struct span key)
 {
-	return BISECT(i, b->count, span_compare(b->by_key[i]->key, key) < (int)equal);
+	return BISECT(i, b->count, span_compare(b->by_key[i]->key, key) < 0);
 }
 
 void kv_batch_find(const struct kv_batch *b, const struct kv_range *range, size_t *first,
 		   size_t *end)
 {
-	bool single = range->end.size == 0;
-	*first = batch_count_below(b, range->key, false);
-	*end = kv_range_is_open(range)
-		       ? b->count
-		       : batch_count_below(b, single ? range->key : range->end, single);
+	*first = batch_count_below(b, range->key);
+	if (kv_range_is_open(range))
+		*end = b->count;
+	else if (range->end.size == 0) /* A single key. */
+		*end = BISECT(i, b->count, span_compare(b->by_key[i]->key, range->key) <= 0);
+	else
+		*end = batch_count_below(b, range->end);
 }
 
 void kv_batch_done(struct kv_batch *b)
@@ -161,7 +163,7 @@ int kv_event_previous(const struct kv_space *s, const struct kv_event *e, struct
 		return 0;
 	int error = kv_find(s, e->key, e->stored.main - 1, &path, &entry);
 	if (!error && entry.type != 0)
-		error = kv_pair_load(s, e->key, entry.stored, true, out);
+		error = kv_pair_load(s, e->key, entry.stored, KV_WITH_VALUE, out);
 	writer_free(&path);
 	return error;
 }

@@ -5,6 +5,7 @@
 
 #include <limits.h>
 #include <string.h>
+#include <sys/stat.h>
 
 /* A name holds this many bytes of a segment. Even with each byte as %XX, it fits NAME_MAX. */
 #define PIECE_BYTES 84u
@@ -60,7 +61,7 @@ static bool key_byte_is_escaped(uint8_t byte)
 	       byte == '@';
 }
 
-void kv_segment_escape(struct span segment, bool directory, struct writer *path)
+void kv_segment_escape(struct span segment, uint32_t type, struct writer *path)
 {
 	const uint8_t *bytes = segment.data;
 	writer_u8(path, '%');
@@ -73,7 +74,7 @@ void kv_segment_escape(struct span segment, bool directory, struct writer *path)
 		else
 			writer_u8(path, bytes[i]);
 	}
-	if (!directory)
+	if (type != S_IFDIR)
 		writer_u8(path, '=');
 }
 
@@ -162,7 +163,7 @@ static size_t key_name_begin(const char *path, size_t end)
 	return slash ? (size_t)(slash + 1 - path) : 0;
 }
 
-bool kv_other_spelling(struct span path, bool directory, struct writer *out)
+bool kv_other_spelling(struct span path, uint32_t type, struct writer *out)
 {
 	char segment[MVCC_KEY_MAX];
 	const char *text = path.data;
@@ -177,10 +178,10 @@ bool kv_other_spelling(struct span path, bool directory, struct writer *out)
 	enum kv_spelling spelling = kv_segment_decode(last, &used, segment, &size);
 	writer_raw(out, text, begin);
 	if (spelling == KV_SPELLING_PLAIN) {
-		kv_segment_escape(last, directory, out);
+		kv_segment_escape(last, type, out);
 		return true;
 	}
 	writer_raw(out, segment, size);
-	return spelling == (directory ? KV_SPELLING_DIRECTORY : KV_SPELLING_FILE) &&
+	return spelling == (type == S_IFDIR ? KV_SPELLING_DIRECTORY : KV_SPELLING_FILE) &&
 	       kv_segment_is_plain((struct span){segment, size});
 }

@@ -22,8 +22,8 @@ bool kv_segment_is_plain(struct span segment);
  * key is then stored under an escaped name. */
 bool kv_segment_is_reserved(struct span segment);
 /* Appends the escaped file name for one slash-separated segment of a key. A long segment becomes
- * several path components. */
-void kv_segment_escape(struct span segment, bool directory, struct writer *path);
+ * several path components. `type` is S_IFDIR if more segments follow, and otherwise S_IFREG. */
+void kv_segment_escape(struct span segment, uint32_t type, struct writer *path);
 
 enum kv_spelling {
 	KV_SPELLING_INVALID, /* The name begins with %, but kv_segment_escape never writes it. */
@@ -41,7 +41,7 @@ size_t kv_key_of(struct span path, char *key);
 /* Returns true if the name is a directory's that holds the continuation of a long segment. */
 bool kv_name_continues(struct span name);
 /* Appends `path` to `out`, with its last key segment changed from the plain to the escaped name, or
- * the reverse. Returns false if the segment has only one form. */
-bool kv_other_spelling(struct span path, bool directory, struct writer *out);
+ * the reverse. `type` is the path's file type. Returns false if the segment has only one form. */
+bool kv_other_spelling(struct span path, uint32_t type, struct writer *out);
 
 #endif

@@ -120,7 +120,8 @@ static int query_keep(struct kv_query *q, struct kv_item *item)
 static int query_load(struct kv_query *q, struct span key, bool with_value, struct kv_item *item,
 		      size_t *steps)
 {
-	int error = kv_pair_load(q->scan.space, key, item->stored, with_value, &item->pair);
+	int error = kv_pair_load(q->scan.space, key, item->stored,
+				 with_value ? KV_WITH_VALUE : KV_WITHOUT_VALUE, &item->pair);
 	item->loaded = with_value || q->request.keys_only;
 	*steps -= MIN(*steps, LOAD_STEPS + item->pair.value.size / STEP_BYTES);
 	return error;

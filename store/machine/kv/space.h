@@ -34,9 +34,10 @@ struct kv_pair {
 	void *memory;
 };
 #define KV_VALUE_BYTES_MAX (128u << 20)
-/* Reads the pair whose record is stored at `stored`. The value stays empty without `with_value`.
- * Returns -EMSGSIZE for a value above KV_VALUE_BYTES_MAX. */
-int kv_pair_load(const struct kv_space *s, struct span key, struct rev stored, bool with_value,
+enum kv_load { KV_WITHOUT_VALUE, KV_WITH_VALUE };
+/* Reads the pair whose record is stored at `stored`. Returns -EMSGSIZE for a value above
+ * KV_VALUE_BYTES_MAX. */
+int kv_pair_load(const struct kv_space *s, struct span key, struct rev stored, enum kv_load load,
 		 struct kv_pair *out);
 /* Frees a pair, which may be zeroed. */
 void kv_pair_done(struct kv_pair *pair);

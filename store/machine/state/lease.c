@@ -357,26 +357,28 @@ void leases_set_scope(struct leases *l, struct mvcc *m, uint64_t id, uint64_t sc
 	persist_lease(m, one, PERSIST_WRITE);
 }
 
+enum period { PERIOD_RENEWED, PERIOD_EXPIRED };
+
 /* Raises the renewal count, which restarts the timer and cancels any expiry still in flight. */
-static void begin_period(struct leases *l, struct mvcc *m, uint64_t id, bool expired)
+static void begin_period(struct leases *l, struct mvcc *m, uint64_t id, enum period period)
 {
 	struct lease *one = find_lease(l, id);
 	pthread_mutex_lock(&l->lock);
 	one->renewals++;
-	one->expired = expired;
+	one->expired = period == PERIOD_EXPIRED;
 	pthread_mutex_unlock(&l->lock);
 	persist_lease(m, one, PERSIST_WRITE);
 }
 
 void leases_renew(struct leases *l, struct mvcc *m, uint64_t id)
 {
-	begin_period(l, m, id, false);
+	begin_period(l, m, id, PERIOD_RENEWED);
 }
 
 void leases_expire(struct leases *l, struct mvcc *m, uint64_t id)
 {
 	ASSERT(leases_may_linger(l, id));
-	begin_period(l, m, id, true);
+	begin_period(l, m, id, PERIOD_EXPIRED);
 }
 
 void leases_revoke(struct leases *l, struct mvcc *m, uint64_t id)
@@ -428,9 +430,10 @@ static void restart_ttl(struct lease *one, int64_t now_ns)
 	one->expiring = false;
 }
 
-uint32_t leases_tick(struct leases *l, int64_t now_ns, uint64_t term, bool leads,
+uint32_t leases_tick(struct leases *l, int64_t now_ns, uint64_t term, enum leases_role role,
 		     struct lease_due *due, uint32_t max)
 {
+	const bool leads = role == LEASES_AS_LEADER;
 	uint32_t count = 0;
 	pthread_mutex_lock(&l->lock);
 	for (uint32_t i = 0; i < l->has.count; i++) {

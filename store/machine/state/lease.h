@@ -74,10 +74,11 @@ struct lease_due {
 	uint64_t id;
 	uint64_t renewals;
 };
-/* Restarts the timers of renewed leases, or of all leases if `term` or `leads` has changed. Every
+enum leases_role { LEASES_AS_FOLLOWER, LEASES_AS_LEADER };
+/* Restarts the timers of renewed leases, or of all leases if `term` or `role` has changed. Every
  * node must call this often. On the leader, it writes up to `max` leases whose timers have run out
  * to `due`, and returns their number. */
-uint32_t leases_tick(struct leases *l, int64_t now_ns, uint64_t term, bool leads,
+uint32_t leases_tick(struct leases *l, int64_t now_ns, uint64_t term, enum leases_role role,
 		     struct lease_due *due, uint32_t max);
 /* Restarts a lease's timer on the leader. Returns false if the lease does not exist, if it is
  * expired, or if leases_tick has reported it as due. */

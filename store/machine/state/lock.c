@@ -321,9 +321,11 @@ bool locks_cancel(struct locks *l, struct mvcc *m, const struct lock *want, uint
 	return holds;
 }
 
-/* Removes the waiters of a lease, and with `held` also its locks. Other waiters are granted only
+enum drop { DROP_WAITERS, DROP_WAITERS_AND_LOCKS };
+
+/* Removes the waiters of a lease, and if asked also its locks. Other waiters are granted only
  * afterwards, so no lock is granted to this lease. */
-static void drop_entries(struct locks *l, struct mvcc *m, uint64_t lease, bool held)
+static void drop_entries(struct locks *l, struct mvcc *m, uint64_t lease, enum drop what)
 {
 	pthread_mutex_lock(&l->lock);
 	uint64_t *touched = NULL;
@@ -334,14 +336,14 @@ static void drop_entries(struct locks *l, struct mvcc *m, uint64_t lease, bool h
 	     slot-- > 0 && table_count_of(&l->has, lease) > 0;) {
 		if (slot >= l->has.slots_count || !l->has.slots[slot] ||
 		    l->has.slots[slot]->lock.lease != lease ||
-		    (!held && l->has.slots[slot]->request == 0))
+		    (what == DROP_WAITERS && l->has.slots[slot]->request == 0))
 			continue;
 		touched[count++] = l->has.slots[slot]->lock.ino;
 		table_drop(l, l->has.slots[slot]);
 	}
 	for (uint32_t i = 0; i < count; i++)
 		grant_waiters(l, touched[i]);
-	ASSERT(!held || table_count_of(&l->has, lease) == 0);
+	ASSERT(what == DROP_WAITERS || table_count_of(&l->has, lease) == 0);
 	l->needs_wakeup |= count > 0;
 	free(touched);
 	unlock_and_persist(l, m);
@@ -349,12 +351,12 @@ static void drop_entries(struct locks *l, struct mvcc *m, uint64_t lease, bool h
 
 void locks_end_lease(struct locks *l, struct mvcc *m, uint64_t lease)
 {
-	drop_entries(l, m, lease, true);
+	drop_entries(l, m, lease, DROP_WAITERS_AND_LOCKS);
 }
 
 void locks_drop_waiters(struct locks *l, struct mvcc *m, uint64_t lease)
 {
-	drop_entries(l, m, lease, false);
+	drop_entries(l, m, lease, DROP_WAITERS);
 }
 
 bool locks_conflict(struct locks *l, const struct lock *want, struct lock *out)
@@ -438,9 +440,10 @@ size_t locks_list(struct locks *l, struct listed_lock **out)
 	for (uint32_t file = 0; file < l->has.files_count; file++) {
 		const struct locked_file *f = l->has.files[file];
 		for (uint32_t i = 0; i < f->held.count; i++)
-			all[count++] = (struct listed_lock){f->held.items[i]->lock, false};
+			all[count++] = (struct listed_lock){.lock = f->held.items[i]->lock};
 		for (uint32_t i = 0; i < f->waiting.count; i++)
-			all[count++] = (struct listed_lock){f->waiting.items[i]->lock, true};
+			all[count++] = (struct listed_lock){.lock = f->waiting.items[i]->lock,
+							    .waits = true};
 	}
 	pthread_mutex_unlock(&l->lock);
 	*out = all;

@@ -38,20 +38,23 @@ void watch_listen(struct watch_hub *h, struct watch_listener *l);
 /* Removes a listener. Its callback is not called after this function returns. */
 void watch_unlisten(struct watch_hub *h, struct watch_listener *l);
 
+/* A watch matches only its key, or all keys that begin with it. A rename matches by its old or new
+ * key. */
+enum watch_match { WATCH_EXACT_KEY, WATCH_PREFIX };
+
 struct watch {
 	/* The position of the next event. `sub` is nonzero if a large revision was split across
 	 * batches. */
 	struct rev next;
-	/* True to match all keys that begin with `key`, and false to match only `key`. A rename
-	 * matches by its old or new key. */
-	bool prefix;
+	enum watch_match match;
 	char *key; /* An owned copy of the watched key or prefix. */
 	size_t key_size;
 	struct watch_hub *hub; /* The hub that counts this watcher. */
 };
 
 /* Starts a watcher at revision `rev`, or with 0 after the current revision. The key is copied. */
-void watch_begin(struct watch_hub *h, struct watch *w, struct span key, bool prefix, uint64_t rev);
+void watch_begin(struct watch_hub *h, struct watch *w, struct span key, enum watch_match match,
+		 uint64_t rev);
 /* Ends a watcher, and frees its key. Accepts a zeroed struct. */
 void watch_end(struct watch *w);
 /* Returns the number of active watchers. Any thread may call this. */

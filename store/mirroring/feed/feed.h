@@ -33,6 +33,8 @@ struct feed_source {
 	bool stale;                /* The node has lost touch with the cluster. */
 };
 
+enum feed_verdict { FEED_ADMITTED, FEED_REFUSED_HISTORY };
+
 /* None of these callbacks may block, or call a function of the feed. */
 struct feed_ports {
 	void *ctx;
@@ -43,10 +45,10 @@ struct feed_ports {
 	 * true, the owner must also propose the cluster's birth number
 	 * (store/machine/state/labels.h). Only one barrier runs at a time. */
 	void (*barrier)(void *ctx, bool birth);
-	/* Reports each request that was admitted, or `refused` because its mirror has another
+	/* Reports each request that was admitted, or refused because its mirror has another
 	 * history. This callback may be NULL. */
 	void (*heard)(void *ctx, const struct feed_request *r, const struct grant *g,
-		      const struct exchange *x, bool refused, int64_t now_ns);
+		      const struct exchange *x, enum feed_verdict verdict, int64_t now_ns);
 	/* Reports that no revision above `after`, up to `last`, changes the paths of a long poll.
 	 * This callback may be NULL. */
 	void (*quiet)(void *ctx, const struct mirror_paths *paths, uint64_t after, uint64_t last);

@@ -237,7 +237,7 @@ uint32_t item_digest_add(uint32_t digest, uint32_t block_crc)
 	return crc32c(digest, &bytes, sizeof(bytes));
 }
 
-int item_digest(struct mvcc *m, const struct record *view, bool verify, uint32_t *out)
+int item_digest(struct mvcc *m, const struct record *view, enum digest_mode mode, uint32_t *out)
 {
 	uint32_t digest = item_digest_begin(view);
 	struct mvcc_block block = {0};
@@ -246,7 +246,8 @@ int item_digest(struct mvcc *m, const struct record *view, bool verify, uint32_t
 
 	for (uint32_t i = 0; !error && i < record_blocks(view); i++) {
 		writer_clear(&data);
-		error = mvcc_get_block(m, view, i, verify ? &data : NULL, &block);
+		error = mvcc_get_block(m, view, i, mode == DIGEST_VERIFY_BLOCKS ? &data : NULL,
+				       &block);
 		digest = item_digest_add(digest, block.crc);
 	}
 	writer_free(&data);

@@ -51,9 +51,10 @@ bool item_decode(struct reader *r, const struct mirror_paths *paths, struct item
 struct record item_view(const struct mirror_paths *paths, const struct record *r,
 			struct writer *scratch);
 
+enum digest_mode { DIGEST_TRUST_BLOCKS, DIGEST_VERIFY_BLOCKS };
 /* Computes the checksum of a record and its blocks, which is the same on all nodes. `view` comes
- * from item_view. With `verify`, each block is read, and a damaged one gives -EIO. */
-int item_digest(struct mvcc *m, const struct record *view, bool verify, uint32_t *out);
+ * from item_view. DIGEST_VERIFY_BLOCKS reads each block, and a damaged one gives -EIO. */
+int item_digest(struct mvcc *m, const struct record *view, enum digest_mode mode, uint32_t *out);
 /* These two functions compute the checksum of item_digest step by step: first over the record, and
  * then over the CRC32C of each block. */
 uint32_t item_digest_begin(const struct record *view);

@@ -421,7 +421,7 @@ static bool add_state(struct reading *r, const struct record *stored, uint32_t *
 		if (is_full(r) || r->work > JUMP_WORK_MAX)
 			return false;
 		r->work += 1 + record_blocks(stored);
-		r->error = item_digest(r->m, &file.record, false, &file.digest);
+		r->error = item_digest(r->m, &file.record, DIGEST_TRUST_BLOCKS, &file.digest);
 		known.linked = stored->nlink > 1 && record_blocks(stored) > 0 &&
 			       is_repeated_in_jump(r, stored);
 	}

@@ -80,11 +80,15 @@ enum path_place paths_place(const struct mirror_paths *p, struct span key)
 	return place;
 }
 
-/* Helps to find the first key range that ends after `from`. The candidate is the key `stem` alone,
- * or with `below` all keys from "stem/" up to "stem0" ('0' follows '/'). It replaces *best if it
+/* A range is one key, "stem", or all keys from "stem/" up to "stem0" ('0' follows '/'). */
+enum range_kind { RANGE_STEM_ONLY, RANGE_BELOW_STEM };
+
+/* Helps to find the first key range that ends after `from`. The candidate replaces *best if it
  * ends earlier. The ranges of a set do not overlap. */
-static void consider_range(struct span stem, bool below, struct span from, struct key_range *best)
+static void consider_range(struct span stem, enum range_kind kind, struct span from,
+			   struct key_range *best)
 {
+	const bool below = kind == RANGE_BELOW_STEM;
 	char end[sizeof(best->end)];
 
 	*(char *)mempcpy(end, stem.data, stem.size) = below ? '/' + 1 : '\0';
@@ -109,8 +113,8 @@ bool paths_range(const struct mirror_paths *p, struct span from, struct key_rang
 		const size_t size = strlen(path);
 		for (size_t i = 1; i <= size; i++)
 			if (i == size || path[i] == '/')
-				consider_range((struct span){path, i}, false, from, out);
-		consider_range(span_of_string(path), true, from, out);
+				consider_range((struct span){path, i}, RANGE_STEM_ONLY, from, out);
+		consider_range(span_of_string(path), RANGE_BELOW_STEM, from, out);
 	}
 	if (span_compare((struct span){out->start, out->start_size}, from) < 0)
 		memcpy(out->start, from.data, out->start_size = from.size);

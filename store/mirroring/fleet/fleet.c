@@ -415,7 +415,7 @@ static uint32_t listing_fill(struct fleet *f, const struct fleet_view *view, uin
 uint32_t fleet_list(struct fleet *f, const struct fleet_view *view, uint32_t cursor,
 		    struct writer *out)
 {
-	struct listing l = {out, out->size + FLEET_PAGE_BYTES_MAX, true, false};
+	struct listing l = {.out = out, .end = out->size + FLEET_PAGE_BYTES_MAX, .all = true};
 
 	return listing_fill(f, view, cursor, &l);
 }
@@ -423,7 +423,10 @@ uint32_t fleet_list(struct fleet *f, const struct fleet_view *view, uint32_t cur
 uint32_t fleet_report(struct fleet *f, const struct fleet_view *view, bool all, uint32_t cursor,
 		      struct writer *out)
 {
-	struct listing l = {out, out->size + FLEET_PAGE_BYTES_MAX, all, true};
+	struct listing l = {.out = out,
+			    .end = out->size + FLEET_PAGE_BYTES_MAX,
+			    .all = all,
+			    .for_upstream = true};
 
 	return listing_fill(f, view, cursor, &l);
 }

@@ -28,7 +28,7 @@ static int check_file(struct check *c, struct mvcc *m, const struct mirror_paths
 
 	if (!error) {
 		const struct record view = item_view(paths, &own, &scratch);
-		error = item_digest(m, &view, true, &digest);
+		error = item_digest(m, &view, DIGEST_VERIFY_BLOCKS, &digest);
 	}
 	record_done(&own);
 	writer_free(&scratch);

@@ -54,14 +54,14 @@ struct jump {
 };
 
 int jump_begin(struct mvcc *old, const char *data, const struct mirror_paths *paths,
-	       const struct feed_position *to, bool everything, struct jump **out)
+	       const struct feed_position *to, enum jump_mode mode, struct jump **out)
 {
 	struct jump *j = xmalloc(sizeof(*j));
 
 	*j = (struct jump){.old = old,
 			   .paths = *paths,
 			   .to = *to,
-			   .everything = everything,
+			   .everything = mode == JUMP_FETCH_ALL,
 			   .old_revision = mvcc_revision(old)};
 	ASSERT(to->revision != 0);
 	datadir_path(data, DATADIR_NEW, j->dir);

@@ -14,13 +14,15 @@
 
 struct jump;
 
+enum jump_mode { JUMP_REUSE_OLD, JUMP_FETCH_ALL };
+
 /* Begins a jump to the position `to`, which the upstream's first answer has named. With
- * `everything`, nothing is taken from `old`. `old` and `data` are borrowed until jump_free. */
+ * JUMP_FETCH_ALL, nothing is taken from `old`. `old` and `data` are borrowed until jump_free. */
 int jump_begin(struct mvcc *old, const char *data, const struct mirror_paths *paths,
-	       const struct feed_position *to, bool everything, struct jump **out);
+	       const struct feed_position *to, enum jump_mode mode, struct jump **out);
 /* Adds the items of one answer. Returns -EPROTO if they are invalid. Returns FEED_DATA_MISMATCH if
  * the old store differs from what the upstream has assumed, in which case the caller must start
- * over with `everything`. */
+ * over with JUMP_FETCH_ALL. */
 int jump_add(struct jump *j, struct span items);
 /* Makes the new store durable, and opens it. Errors are those of jump_add. */
 int jump_finish(struct jump *j, struct mvcc **out);

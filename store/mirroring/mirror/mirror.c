@@ -97,7 +97,7 @@ static int open_journal(struct mirror *m)
 	if (error || !m->journal.sealed)
 		return error;
 	if (!m->note.exists)
-		return journal_clear(&m->journal, true);
+		return journal_clear(&m->journal, JOURNAL_SYNC);
 	/* A surviving mount may have negative dentries for names that the last batch creates. Wait
 	 * for them to expire, unless the previous process already applied that batch. */
 	const int64_t until_ns = m->journal.found_applied ? 0 : m->held_until_ns;
@@ -202,7 +202,7 @@ void mirror_close(struct mirror *m)
 		mvcc_end(m->mvcc, 0);
 		/* After an error the journal stays, and the next start replays it. */
 		if (!m->journal.sealed)
-			journal_retire(&m->journal, m->mvcc, false);
+			journal_retire(&m->journal, m->mvcc, JOURNAL_NO_SYNC);
 	}
 	if (m->mvcc)
 		mvcc_close(m->mvcc);

@@ -217,10 +217,10 @@ void source_learn(struct source *s, struct span members)
 	s->second_secrets = (uint32_t)s->upstream.second_secret << s->index;
 }
 
-void source_sleep(struct source *s, int64_t until_ns, bool yields)
+void source_sleep(struct source *s, int64_t until_ns, enum sleep_mode mode)
 {
 	for (int64_t left_ns; (left_ns = until_ns - clock_mono_ns()) > 0;) {
-		if (check_wake_up(s) || (yields && barrier_waits(s->m)))
+		if (check_wake_up(s) || (mode == SLEEP_UNTIL_BARRIER && barrier_waits(s->m)))
 			return;
 		poll(&(struct pollfd){.fd = s->m->wake_fd, .events = POLLIN}, 1,
 		     (int)(left_ns / MS) + 1);
@@ -289,5 +289,5 @@ void source_failed(struct source *s, int error, uint8_t status)
 	s->pause_ns = MIN(MAX(2 * s->pause_ns, PAUSE_NS_MIN), PAUSE_NS_MAX);
 	const int64_t half_ns = s->pause_ns / 2;
 	source_sleep(s, clock_mono_ns() + half_ns + (int64_t)(random_nonzero() % (uint64_t)half_ns),
-		     false);
+		     SLEEP_FULL_TIME);
 }

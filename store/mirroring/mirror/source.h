@@ -57,8 +57,9 @@ void source_failed(struct source *s, int error, uint8_t status);
 /* Sets the health. Any problem but catching up means that following has stopped, and is logged. */
 void source_set_health(struct source *s, enum health_code code, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
-/* Sleeps until `until_ns`, unless the mirror stops or is reset. With `yields`, a read barrier that
- * waits for a revision also interrupts the sleep. */
-void source_sleep(struct source *s, int64_t until_ns, bool yields);
+enum sleep_mode { SLEEP_FULL_TIME, SLEEP_UNTIL_BARRIER };
+/* Sleeps until `until_ns`, unless the mirror stops or is reset. With SLEEP_UNTIL_BARRIER, a read
+ * barrier that waits for a revision also interrupts the sleep. */
+void source_sleep(struct source *s, int64_t until_ns, enum sleep_mode mode);
 
 #endif

@@ -100,7 +100,7 @@ void subscriber_disk_failed(struct subscriber *f, int error)
 			f->m->config->data, strerror(-error));
 	if (full)
 		room_free_all(f->m);
-	source_sleep(&f->source, now_ns + MAX(DISK_PAUSE_NS, pause_ns), false);
+	source_sleep(&f->source, now_ns + MAX(DISK_PAUSE_NS, pause_ns), SLEEP_FULL_TIME);
 	f->work_began_ns = clock_mono_ns();
 }
 

@@ -178,7 +178,8 @@ static int execute_add(struct member_judge *j, const struct member_request *q, c
 					     "listen=HOST:PORT",
 					     one->who.name);
 	}
-	int rc = members_add(j->now, q->id, &q->who, q->votes, &next);
+	int rc = members_add(j->now, q->id, &q->who, q->votes ? MEMBER_VOTES : MEMBER_STAYS_LEARNER,
+			     &next);
 	if (rc == -ENOSPC)
 		return refuse_change(why, rc, "the cluster already has the maximum of %d members",
 				     STORE_MEMBERS_MAX);

@@ -216,8 +216,8 @@ bool members_has_address(const struct members *m, const char *address)
 	return false;
 }
 
-int members_add(const struct members *now, uint64_t id, const struct store_member *who, bool votes,
-		struct members *next)
+int members_add(const struct members *now, uint64_t id, const struct store_member *who,
+		uint8_t flags, struct members *next)
 {
 	struct members m;
 	int rc = begin_next_version(now, &m);
@@ -229,8 +229,7 @@ int members_add(const struct members *now, uint64_t id, const struct store_membe
 		return -EEXIST;
 	if (m.count == STORE_MEMBERS_MAX)
 		return -ENOSPC;
-	m.table[m.count++] = (struct member){
-		.id = id, .added = id, .flags = votes ? MEMBER_VOTES : 0, .who = *who};
+	m.table[m.count++] = (struct member){.id = id, .added = id, .flags = flags, .who = *who};
 	ASSERT(m.raft.learners_count < RAFT_MEMBERS_MAX);
 	m.raft.learners[m.raft.learners_count++] = id;
 	*next = m;

@@ -18,6 +18,7 @@
 _Static_assert(STORE_MEMBERS_MAX == RAFT_MEMBERS_MAX, "a list of members fits a configuration");
 
 enum member_flag {
+	MEMBER_STAYS_LEARNER = 0,
 	MEMBER_VOTES = 1 /* The member is a voter, or becomes one as soon as it has caught up. */
 };
 
@@ -63,15 +64,15 @@ bool members_is_voter(const struct members *m, uint64_t id);
 bool members_has_joined(const struct members *m, const struct member *one);
 
 /* These functions compute the configuration after adding a learner, promoting one to a voter, or
- * removing a member. `votes` marks a learner for later promotion. Errors leave *next unchanged.
+ * removing a member. MEMBER_VOTES marks a learner for promotion. Errors leave *next unchanged.
  *
  *   -EBUSY   `now` is a joint configuration.
  *   -EEXIST  The member exists already, or already votes.
  *   -ENOENT  The member does not exist.
  *   -ENOSPC  The table is full.
  *   -EINVAL  The member is the last voter. */
-int members_add(const struct members *now, uint64_t id, const struct store_member *who, bool votes,
-		struct members *next);
+int members_add(const struct members *now, uint64_t id, const struct store_member *who,
+		uint8_t flags, struct members *next);
 int members_promote(const struct members *now, uint64_t id, struct members *next);
 int members_remove(const struct members *now, uint64_t id, struct members *next);
 /* Makes one member of a pair a learner that is promoted again when it has caught up. */

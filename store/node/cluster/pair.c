@@ -68,7 +68,10 @@ const struct member *membership_awaited(const struct membership *m)
 void membership_hold(struct membership *m)
 {
 	m->released = !membership_awaited(m);
-	raft_hold(m->raft, !m->released);
+	if (m->released)
+		raft_release(m->raft);
+	else
+		raft_hold(m->raft);
 }
 
 bool membership_offer_vote(struct membership *m)

@@ -27,15 +27,17 @@ static struct probe *probe_of(struct membership *m, uint64_t id)
 	return oldest;
 }
 
+enum probed { NOT_YET_ADDED, ALREADY_ADDED };
+
 /* Asks the node at `address` who it is, with a join request whose `incarnation` is the probe's id.
  * Here `needs_slot` tells the node that it was already added as a member. */
-static void send_probe(struct membership *m, struct probe *g, const char *address, bool added)
+static void send_probe(struct membership *m, struct probe *g, const char *address, enum probed node)
 {
 	const struct member *self = members_find(&m->now, m->identity->id);
 	struct join_request a = {.incarnation = g->id,
 				 .cluster_id = m->identity->cluster_id,
 				 .id = m->identity->id,
-				 .needs_slot = added};
+				 .needs_slot = node == ALREADY_ADDED};
 	if (!self)
 		return;
 	a.who = self->who;
@@ -102,7 +104,7 @@ int membership_probe_address(void *ctx, const struct member_request *q, char why
 	/* No node listens at the address. A member may be added before it is started. */
 	if (!g->reached && waited_ns >= NOBODY_NS)
 		return 0;
-	send_probe(m, g, q->who.address, false);
+	send_probe(m, g, q->who.address, NOT_YET_ADDED);
 	return -EINPROGRESS;
 }
 
@@ -131,7 +133,7 @@ void membership_probe_silent(struct membership *m, const struct raft_status *sta
 		    (p->match > 0 && !raft_is_only_voter(m->raft)))
 			continue;
 		struct probe *g = probe_of(m, p->id);
-		send_probe(m, g, one->who.address, true);
+		send_probe(m, g, one->who.address, ALREADY_ADDED);
 		if (g->answered && g->cluster_id != 0 && g->cluster_id != m->identity->cluster_id)
 			m->stray = one->who;
 	}

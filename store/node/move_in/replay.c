@@ -260,17 +260,19 @@ static int replay_check_leases(struct etcd_replay *r)
 
 int replay_rows(struct etcd_db *s, struct mvcc *m, struct apply *a, struct leases *leases)
 {
-	struct etcd_replay r = {
-		.s = s,
-		.m = m,
-		.apply = a,
-		.leases = leases,
-		.like = {.type = COMMAND_KV,
-			 .key = s->request->root,
-			 .uid = geteuid(),
-			 .gid = geteuid() == 0 ? 0 : getegid(),
-			 .author = {true, AUTHOR_NOBODY, .user = "etcd", .node = "snapshot"}},
-		.number = 1};
+	struct etcd_replay r = {.s = s,
+				.m = m,
+				.apply = a,
+				.leases = leases,
+				.like = {.type = COMMAND_KV,
+					 .key = s->request->root,
+					 .uid = geteuid(),
+					 .gid = geteuid() == 0 ? 0 : getegid(),
+					 .author = {.known = true,
+						    .uid = AUTHOR_NOBODY,
+						    .user = "etcd",
+						    .node = "snapshot"}},
+				.number = 1};
 	if (s->gaps > GAPS_MAX)
 		return error_fail(s->why, -E2BIG,
 				  "%s: %" PRIu64 " revisions of its history are missing: " ADVICE,

@@ -62,7 +62,8 @@ static int users_add(struct auth_state *auth, struct span name, struct span mess
 		no_password |= f.tag == FIELD_NUMBER(1) && f.number != 0;
 	if (r.failed || option.failed || !span_equal(name, own_name))
 		return -EINVAL;
-	int error = auth_add_user(auth, name, hash, no_password);
+	int error = auth_add_user(auth, name, hash,
+				  no_password ? AUTH_LOGIN_NO_PASSWORD : AUTH_LOGIN_PASSWORD);
 	for (r = reader_over(message.data, message.size); !error && field_next(&r, &f);)
 		if (f.tag == FIELD_BYTES(3))
 			error = auth_add_user_role(auth, name, f.bytes);

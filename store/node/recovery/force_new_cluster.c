@@ -137,9 +137,12 @@ static void survivor_drop_entry(const struct survivor *s, const struct raft_entr
 		command_done(&c);
 }
 
+enum entry_state { UNCOMMITTED, COMMITTED };
+
 /* Notes whether a configuration gives another member the only vote. Only a committed one undoes
  * that: the other member may have lost an uncommitted promotion in a crash. */
-static void survivor_note_vote(struct survivor *s, struct span configuration, bool committed)
+static void survivor_note_vote(struct survivor *s, struct span configuration,
+			       enum entry_state state)
 {
 	struct raft_members raft;
 	struct members m;
@@ -148,7 +151,7 @@ static void survivor_note_vote(struct survivor *s, struct span configuration, bo
 	const struct member *me = members_find(&m, s->former_id);
 	if (me && (me->flags & MEMBER_VOTES) && raft.voters_count == 1 && raft.voters[0] != me->id)
 		memcpy(s->only_voter, members_find(&m, raft.voters[0])->who.name, STORE_NAME_MAX);
-	else if (committed)
+	else if (state == COMMITTED)
 		s->only_voter[0] = '\0';
 }
 
@@ -158,7 +161,8 @@ static int survivor_apply(void *ctx, const struct raft_entry *e)
 	struct survivor *s = ctx;
 	if (e->type == RAFT_ENTRY_CONFIG)
 		survivor_note_vote(s, (struct span){e->data, e->size},
-				   e->index <= wal_hard_state(s->log).commit);
+				   e->index <= wal_hard_state(s->log).commit ? COMMITTED
+									     : UNCOMMITTED);
 	if (s->options->before && e->index >= s->options->before) {
 		survivor_drop_entry(s, e);
 		return 0;
@@ -190,7 +194,7 @@ static int survivor_apply_log(struct survivor *s)
 	void *applied = NULL;
 	size_t size = 0;
 	if (mvcc_get_meta(s->store, key, &applied, &size) == 0)
-		survivor_note_vote(s, (struct span){applied, size}, /*committed=*/true);
+		survivor_note_vote(s, (struct span){applied, size}, COMMITTED);
 	free(applied);
 	uint64_t next = mvcc_applied(s->store) + 1;
 	if (next > wal_last(s->log))

@@ -164,10 +164,14 @@ static void hold_sync_find_target(struct hold_sync *s, struct store_scope *scope
 		hold_target_find(s->node.mvcc, (struct span){scope->key, (size_t)size}, target);
 }
 
-/* Returns whether the operation must wait for a held save. A retried write never waits for its own.
- * If `asks` is true, also arranges to ask the holder whether that file is still open. */
-static bool hold_sync_waits(struct hold_sync *s, struct store_op *op, bool asks)
+/* ASK_HOLDER also arranges to ask the holder of a held save whether its file is still open. */
+enum hold_check { CHECK_ONLY, ASK_HOLDER };
+
+/* Returns whether the operation must wait for a held save. A retried write never waits for its
+ * own. */
+static bool hold_sync_waits(struct hold_sync *s, struct store_op *op, enum hold_check check)
 {
+	const bool asks = check == ASK_HOLDER;
 	struct hold_table *t = apply_holds(s->node.apply);
 	struct store_scope scope;
 	struct hold_target target = {0};
@@ -222,20 +226,21 @@ bool hold_sync_needed(struct hold_sync *s, struct store_op *op)
 	if (apply_holds(s->node.apply)->count == 0)
 		return false;
 	hold_sync_begin(s, op);
-	return hold_sync_waits(s, op, false);
+	return hold_sync_waits(s, op, CHECK_ONLY);
 }
 
-/* Completes each operation in `list`, or parks it if it must wait for a held save. `begins` is true
- * for operations that are checked for the first time. */
-static void hold_sync_each(struct hold_sync *s, struct store_op *list, bool begins)
+enum op_age { OPS_PARKED, OPS_NEW };
+
+/* Completes each operation in `list`, or parks it if it must wait for a held save. */
+static void hold_sync_each(struct hold_sync *s, struct store_op *list, enum op_age age)
 {
 	for (struct store_op *op = list, *next; op; op = next) {
 		next = op->next;
 		op->next = NULL;
 		bool any = apply_holds(s->node.apply)->count > 0;
-		if (any && begins)
+		if (any && age == OPS_NEW)
 			hold_sync_begin(s, op);
-		if (!any || !hold_sync_waits(s, op, true))
+		if (!any || !hold_sync_waits(s, op, ASK_HOLDER))
 			inflight_finish(op);
 		else if (inflight_park(s->node.pending, op) || s->asks)
 			waker_wake(s->node.waker);
@@ -244,8 +249,8 @@ static void hold_sync_each(struct hold_sync *s, struct store_op *list, bool begi
 
 void hold_sync_reads(struct hold_sync *s, struct store_op *reads)
 {
-	hold_sync_each(s, inflight_take_parked(s->node.pending), false);
-	hold_sync_each(s, reads, true);
+	hold_sync_each(s, inflight_take_parked(s->node.pending), OPS_PARKED);
+	hold_sync_each(s, reads, OPS_NEW);
 }
 
 void hold_sync_write(struct hold_sync *s, uint64_t sequence, uint64_t own)
@@ -282,8 +287,12 @@ static void hold_sync_handle_question(struct hold_sync *t, uint64_t from, uint64
 {
 	struct question *q = hold_sync_slot(t->received, from);
 	if (!q->open || q->epoch != epoch || q->question_id < question_id)
-		*q = (struct question){from,         epoch, question_id,
-				       t->round + 1, true,  .used_ns = q->used_ns};
+		*q = (struct question){.peer = from,
+				       .epoch = epoch,
+				       .question_id = question_id,
+				       .round = t->round + 1,
+				       .open = true,
+				       .used_ns = q->used_ns};
 	q->relayed |= relayed;
 }
 
@@ -540,8 +549,11 @@ static void hold_sync_ask(struct hold_sync *s, const struct raft_status *status,
 		struct question *q = hold_sync_slot(s->sent, h->id.origin);
 		bool fresh = !q->open && (ticks || h->wanted > q->question_id);
 		if (fresh)
-			*q = (struct question){q->peer, s->node.epoch, ++s->question_id,
-					       0,       true,          .used_ns = q->used_ns};
+			*q = (struct question){.peer = q->peer,
+					       .epoch = s->node.epoch,
+					       .question_id = ++s->question_id,
+					       .open = true,
+					       .used_ns = q->used_ns};
 		q->relayed |= h->waited >= RELAY_TICKS;
 		sends[q - s->sent] |= fresh || ticks;
 	}

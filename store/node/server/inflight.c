@@ -140,13 +140,13 @@ void inflight_add_read(struct inflight *p, struct store_op *op, int64_t now_ns)
 	queue_read(p, op);
 }
 
-void inflight_add_lease(struct inflight *p, struct store_op *op, uint64_t lease, bool renews,
-			int64_t now_ns)
+void inflight_add_lease(struct inflight *p, struct store_op *op, uint64_t lease,
+			enum lease_question question, int64_t now_ns)
 {
 	init_operation(p, op, KIND_READ, now_ns);
 	op->allow_stale = false;
 	op->lease = lease;
-	op->renews = renews;
+	op->renews = question == LEASE_ASK_RENEWAL;
 	queue_read(p, op);
 }
 
@@ -431,13 +431,13 @@ static void time_out(struct inflight *p, const struct queue *q)
 	}
 }
 
-bool inflight_time_out(struct inflight *p, bool writes)
+bool inflight_time_out(struct inflight *p, enum time_out_scope scope)
 {
 	pthread_mutex_lock(&p->mutex);
 	time_out(p, &p->reads);
 	time_out(p, &p->parked);
 	time_out(p, &p->lease_ops);
-	if (writes) {
+	if (scope == TIME_OUT_READS_AND_WRITES) {
 		time_out(p, &p->writes);
 		time_out(p, &p->waiting);
 	}
@@ -678,8 +678,9 @@ static void take_reads_from(struct inflight *p, struct queue *from, bool stale, 
 	}
 }
 
-static struct store_op *take_reads(struct inflight *p, bool stale)
+static struct store_op *take_reads(struct inflight *p, enum read_mode mode)
 {
+	const bool stale = mode == READ_MAY_BE_STALE;
 	struct queue taken = {0};
 	pthread_mutex_lock(&p->mutex);
 	take_reads_from(p, &p->reads, stale, &taken);
@@ -690,12 +691,12 @@ static struct store_op *take_reads(struct inflight *p, bool stale)
 
 struct store_op *inflight_take_stale_reads(struct inflight *p)
 {
-	return take_reads(p, true);
+	return take_reads(p, READ_MAY_BE_STALE);
 }
 
 struct store_op *inflight_take_fresh_reads(struct inflight *p, int error)
 {
-	struct store_op *list = take_reads(p, false);
+	struct store_op *list = take_reads(p, READ_NEEDS_QUORUM);
 	for (struct store_op *op = list; op; op = op->next)
 		op->result.error = error;
 	return list;

@@ -31,10 +31,15 @@ void inflight_free(struct inflight *p); /* Frees the table, which must be empty.
 
 /* Adds a read barrier to the table. The loop thread requests its Raft read index later. */
 void inflight_add_read(struct inflight *p, struct store_op *op, int64_t now_ns);
+
+/* What a read does when there is no quorum: it fails, or it succeeds with local data. */
+enum read_mode { READ_NEEDS_QUORUM, READ_MAY_BE_STALE };
+enum lease_question { LEASE_ASK_TTL, LEASE_ASK_RENEWAL };
+
 /* Adds a read barrier after which the operation does not complete, but waits for the leader's
  * answer about `lease` (inflight_take_lease_ops). */
-void inflight_add_lease(struct inflight *p, struct store_op *op, uint64_t lease, bool renews,
-			int64_t now_ns);
+void inflight_add_lease(struct inflight *p, struct store_op *op, uint64_t lease,
+			enum lease_question question, int64_t now_ns);
 /* Returns whether an operation from inflight_add_lease has passed its barrier, and still waits. */
 bool inflight_has_lease_ops(struct inflight *p);
 /* Adds a write whose encoded command is in op->bytes. The command gets its id once a sequence
@@ -68,9 +73,10 @@ void inflight_add_failed(struct inflight *p, struct store_op *op, int error);
 void inflight_cancel(struct inflight *p, struct store_op *op);
 /* Cancels the operation at the time `at_ns`, unless its own deadline comes first. */
 void inflight_interrupt(struct inflight *p, struct store_op *op, int64_t at_ns);
-/* Expires all reads that need a quorum, and with `writes` also all writes that have a deadline.
+enum time_out_scope { TIME_OUT_READS, TIME_OUT_READS_AND_WRITES };
+/* Expires all reads that need a quorum, and if asked also all writes that have a deadline.
  * Returns whether any operation is overdue now. */
-bool inflight_time_out(struct inflight *p, bool writes);
+bool inflight_time_out(struct inflight *p, enum time_out_scope scope);
 
 /* Passes the unsent writes to `send` in order, until it returns false. A command must not enter a
  * log at or after its `expires_ns`. */

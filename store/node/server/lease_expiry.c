@@ -113,8 +113,9 @@ void lease_expiry_tick(struct lease_expiry *expiry, const struct raft_status *st
 				? REVOKES_IN_FLIGHT_MAX - revokes_in_flight
 				: 0;
 	uint32_t count =
-		leases_tick(expiry->leases, now_ns, status->term, status->role == RAFT_LEADER, due,
-			    room < AT_ONCE ? room : AT_ONCE);
+		leases_tick(expiry->leases, now_ns, status->term,
+			    status->role == RAFT_LEADER ? LEASES_AS_LEADER : LEASES_AS_FOLLOWER,
+			    due, room < AT_ONCE ? room : AT_ONCE);
 	for (uint32_t i = 0; i < count; i++)
 		revoke_lease(expiry, &due[i], status->term);
 	/* Only while no expiry is in flight, so that an undo is not proposed twice. */

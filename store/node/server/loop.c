@@ -505,7 +505,7 @@ static bool majority_timed_out(struct store *s)
 static void time_out_operations(struct store *s, struct turns *t)
 {
 	bool writes = s->monitors.liveness.reach.now_ns >= t->fail_writes_ns;
-	if (!inflight_time_out(s->pending, writes))
+	if (!inflight_time_out(s->pending, writes ? TIME_OUT_READS_AND_WRITES : TIME_OUT_READS))
 		return;
 	if (writes)
 		t->fail_writes_ns = s->monitors.liveness.reach.now_ns + FAIL_WRITES_NS;
@@ -645,7 +645,7 @@ static void check_disk_space(struct store *s, struct turns *t, int64_t now_ns)
 	watch_full_disk(s, t, now_ns);
 	quota_limit_holds(&s->admission, &stats);
 	const bool nearly_full = atomic_load(&s->monitors.disks.full_member) == s->identity.id;
-	raft_apply_waits(s->raft, nearly_full);
+	raft_apply_waits(s->raft, nearly_full ? RAFT_WAIT_FOR_LOCAL_SYNC : RAFT_WAIT_FOR_COMMIT);
 	if (nearly_full || quota_needs_compaction(&s->admission, &stats))
 		mvcc_compact_soon(s->mvcc);
 }

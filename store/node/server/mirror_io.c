@@ -57,7 +57,7 @@ static void end_reads(struct store *s, int64_t *cut_off_ns)
 	if (status.cut_off)
 		inflight_finish(inflight_take_stale_reads(s->pending));
 	if (status.cut_off && now_ns - *cut_off_ns > s->config.timeout_ns)
-		inflight_time_out(s->pending, false); /* A mirror has no writes. */
+		inflight_time_out(s->pending, TIME_OUT_READS); /* A mirror has no writes. */
 	inflight_finish(inflight_take_overdue(s->pending, now_ns));
 }
 

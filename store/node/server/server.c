@@ -630,10 +630,10 @@ void store_close(struct store *s)
 	teardown(s);
 }
 
-static void begin_read(struct store *s, struct store_op *op, bool allow_stale)
+static void begin_read(struct store *s, struct store_op *op, enum read_mode mode)
 {
 	atomic_fetch_add_explicit(&s->counts.barriers, 1, memory_order_relaxed);
-	op->allow_stale = allow_stale;
+	op->allow_stale = mode == READ_MAY_BE_STALE;
 	inflight_add_read(s->pending, op, clock_mono_ns());
 	if (group_commit_add(&s->loop.gather))
 		waker_wake(&s->waker);
@@ -641,16 +641,17 @@ static void begin_read(struct store *s, struct store_op *op, bool allow_stale)
 
 void store_barrier(struct store *s, struct store_op *op)
 {
-	begin_read(s, op, false);
+	begin_read(s, op, READ_NEEDS_QUORUM);
 }
 
 /* Asks the leader about a lease (lease_renewal.h). Returns false on a mirror, or for lease 0. */
-static bool begin_lease_op(struct store *s, uint64_t lease, bool renews, struct store_op *op)
+static bool begin_lease_op(struct store *s, uint64_t lease, enum lease_question question,
+			   struct store_op *op)
 {
 	if (lease == 0 || s->mirror)
 		return false;
 	op->bytes = (struct writer){0};
-	inflight_add_lease(s->pending, op, lease, renews, clock_mono_ns());
+	inflight_add_lease(s->pending, op, lease, question, clock_mono_ns());
 	if (group_commit_add(&s->loop.gather))
 		waker_wake(&s->waker);
 	return true;
@@ -658,7 +659,7 @@ static bool begin_lease_op(struct store *s, uint64_t lease, bool renews, struct 
 
 void store_lease_barrier(struct store *s, uint64_t lease, struct store_op *op)
 {
-	if (!begin_lease_op(s, lease, false, op))
+	if (!begin_lease_op(s, lease, LEASE_ASK_TTL, op))
 		store_barrier(s, op);
 }
 
@@ -669,7 +670,7 @@ bool store_has_held_saves(struct store *s)
 
 void store_await_held_saves(struct store *s, struct store_op *op)
 {
-	begin_read(s, op, true);
+	begin_read(s, op, READ_MAY_BE_STALE);
 }
 
 /* Completes a read under this node's read lease, or returns false. As after any barrier, nothing is
@@ -707,7 +708,8 @@ void store_leased_barrier(struct store *s, struct store_op *op)
 void store_await_readable(struct store *s, struct store_op *op)
 {
 	if (!s->config.leased || !read_under_lease(s, op))
-		begin_read(s, op, s->config.degraded_serial);
+		begin_read(s, op,
+			   s->config.degraded_serial ? READ_MAY_BE_STALE : READ_NEEDS_QUORUM);
 }
 
 bool store_cut_off(struct store *s)
@@ -794,7 +796,8 @@ void store_submit(struct store *s, const struct command *c, struct store_op *op)
 	struct command stamped = *c;
 	struct throttle_need need;
 	/* A lease is normally renewed in the leader's memory, without a log entry. */
-	if (c->type == COMMAND_LEASE_KEEPALIVE && begin_lease_op(s, c->lease.id, true, op))
+	if (c->type == COMMAND_LEASE_KEEPALIVE &&
+	    begin_lease_op(s, c->lease.id, LEASE_ASK_RENEWAL, op))
 		return;
 	uint64_t disk_limit = s->mirror ? 0 : admission_disk_limit(&s->admission, c->uid);
 	if (!s->mirror)

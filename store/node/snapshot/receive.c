@@ -334,13 +334,13 @@ void receiver_frame(struct receiver *k, uint64_t from, const struct transfer_fra
 		become_idle(k);
 }
 
-void receiver_settled(struct receiver *k, bool taken)
+void receiver_settled(struct receiver *k, enum transfer_outcome outcome)
 {
 	if (k->state != HANDED_OVER)
 		return;
-	send_over(k, k->from, k->id, taken ? TRANSFER_TAKEN : TRANSFER_NEEDLESS);
+	send_over(k, k->from, k->id, outcome);
 	become_idle(k);
-	if (taken)
+	if (outcome == TRANSFER_TAKEN)
 		datadir_drop_old(k->config.data);
 	else
 		mvcc_load_remove(k->dir);

@@ -71,9 +71,10 @@ void receiver_free(struct receiver *k);
 /* Handles a snapshot frame from another member. Call receiver_run afterwards. */
 void receiver_frame(struct receiver *k, uint64_t from, const struct transfer_frame *f,
 		    int64_t now_ns);
-/* Reports whether the store passed to `ready` was installed (`taken`). Informs the sender, and
- * deletes the old store, or else the unused new one, which the caller must have closed. */
-void receiver_settled(struct receiver *k, bool taken);
+/* Reports whether the store passed to `ready` was installed (TRANSFER_TAKEN) or not
+ * (TRANSFER_NEEDLESS). Informs the sender, and deletes the old store, or else the unused new one,
+ * which the caller must have closed. */
+void receiver_settled(struct receiver *k, enum transfer_outcome outcome);
 /* Deletes the chunks that are retained for resuming, because they may hold erased content. During a
  * transfer, that waits until it has ended. */
 void receiver_drop_partial(struct receiver *k);

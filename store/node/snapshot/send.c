@@ -151,10 +151,10 @@ void sender_want(struct sender *s, uint64_t to)
 	*x = (struct transfer){.state = WAITING, .to = to};
 }
 
-void sender_lead(struct sender *s, bool leads)
+void sender_step_down(struct sender *s)
 {
-	s->leads = leads;
-	for (size_t i = 0; !leads && i < TRANSFERS_MAX; i++)
+	s->leads = false;
+	for (size_t i = 0; i < TRANSFERS_MAX; i++)
 		if (s->transfers[i].state == WAITING || s->transfers[i].state == OFFERED)
 			end_transfer(&s->transfers[i]);
 }

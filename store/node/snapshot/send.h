@@ -54,9 +54,9 @@ void sender_free(struct sender *s);
 /* Queues a snapshot transfer to the member `to`, unless one is queued or running, or all slots are
  * busy. Call sender_run after this function, and after each of the input functions below. */
 void sender_want(struct sender *s, uint64_t to);
-/* Tells the sender whether this node is the leader. A former leader drops the snapshot transfers
- * that have not started. */
-void sender_lead(struct sender *s, bool leads);
+/* Tells the sender that this node is no longer the leader. It drops the snapshot transfers that
+ * have not started. */
+void sender_step_down(struct sender *s);
 /* Handles a receiver's request for chunks (PULL) or its final outcome (OVER). An OVER with
  * TRANSFER_ID_ROOM says that it has disk space again, so a delayed retry starts immediately. */
 void sender_frame(struct sender *s, uint64_t from, const struct transfer_frame *f, int64_t now_ns);

@@ -213,15 +213,14 @@ static void process_input(struct snapshots *t, struct work *w)
 {
 	struct receiver_stats stats;
 	if (w->settled) { /* The loop has installed or rejected a received store. */
-		bool taken = !w->unwanted;
 		if (w->unwanted)
 			mvcc_close(w->unwanted);
-		receiver_settled(t->receiver, taken);
+		receiver_settled(t->receiver, w->unwanted ? TRANSFER_NEEDLESS : TRANSFER_TAKEN);
 	}
 	if (w->drops_partial)
 		receiver_drop_partial(t->receiver);
 	if (w->lost_lead)
-		sender_lead(t->sender, false);
+		sender_step_down(t->sender);
 	for (size_t i = 0; i < w->caught_up_count; i++)
 		sender_caught_up(t->sender, w->caught_up[i]);
 	for (size_t i = 0; i < w->wanted_count; i++)

@@ -139,8 +139,9 @@ static void send_reply(void *ctx, struct span route, struct span message)
 }
 
 static void on_heard(void *ctx, const struct feed_request *r, const struct grant *g,
-		     const struct exchange *x, bool refused, int64_t now_ns)
+		     const struct exchange *x, enum feed_verdict verdict, int64_t now_ns)
 {
+	const bool refused = verdict == FEED_REFUSED_HISTORY;
 	struct feed_thread *t = ctx;
 	struct fleet *fleet = store_fleet(t->store);
 

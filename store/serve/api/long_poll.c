@@ -86,7 +86,7 @@ bool long_poll_begin(struct long_polls *ws, struct long_poll *w, const struct rp
 	 * between might not wake the endpoint thread. */
 	atomic_fetch_add(&ws->count, 1);
 	*w = (struct long_poll){.deadline_ns = now_ns + (int64_t)wait_ms * 1000000};
-	watch_begin(ws->hub, &w->watch, r->key, prefix, r->rev);
+	watch_begin(ws->hub, &w->watch, r->key, prefix ? WATCH_PREFIX : WATCH_EXACT_KEY, r->rev);
 	w->watch.next.sub = sub;
 	return true;
 }

@@ -42,8 +42,7 @@ Etcd__KeyValue etcd_key_value(const struct kv_pair *pair)
 }
 
 /* Converts a result into protobuf's array of pointers, in one allocation that a->memory owns. */
-static Etcd__KeyValue **answer_pairs(struct answer *a, const struct kv_result *result,
-				     bool keys_only)
+static Etcd__KeyValue **answer_pairs(struct answer *a, const struct kv_result *result)
 {
 	size_t count = result->items_count;
 	if (count == 0)
@@ -53,8 +52,6 @@ static Etcd__KeyValue **answer_pairs(struct answer *a, const struct kv_result *r
 	for (size_t i = 0; i < count; i++) {
 		list[i] = (Etcd__KeyValue *)(list + count) + i;
 		*list[i] = etcd_key_value(&result->items[i].pair);
-		if (keys_only)
-			list[i]->value.len = 0;
 	}
 	return list;
 }
@@ -63,9 +60,11 @@ static void answer_range(struct answer *a, const struct etcd_kv_step *step)
 {
 	a->range = (Etcd__RangeResponse)ETCD__RANGE_RESPONSE__INIT;
 	a->range.header = &a->header;
-	a->range.kvs = answer_pairs(a, &step->result,
-				    ((const Etcd__RangeRequest *)step->request)->keys_only);
+	a->range.kvs = answer_pairs(a, &step->result);
 	a->range.n_kvs = step->result.items_count;
+	if (((const Etcd__RangeRequest *)step->request)->keys_only)
+		for (size_t i = 0; i < a->range.n_kvs; i++)
+			a->range.kvs[i]->value.len = 0;
 	a->range.more = step->result.more;
 	a->range.count = (int64_t)step->result.count;
 	a->op.response_case = ETCD__RESPONSE_OP__RESPONSE_RESPONSE_RANGE;
@@ -74,7 +73,7 @@ static void answer_range(struct answer *a, const struct etcd_kv_step *step)
 
 static void answer_put(struct answer *a, const struct etcd_kv_step *step)
 {
-	Etcd__KeyValue **previous = answer_pairs(a, &step->result, false);
+	Etcd__KeyValue **previous = answer_pairs(a, &step->result);
 	a->put = (Etcd__PutResponse)ETCD__PUT_RESPONSE__INIT;
 	a->put.header = &a->header;
 	a->put.prev_kv = previous ? previous[0] : NULL;
@@ -87,7 +86,7 @@ static void answer_deletion(struct answer *a, const struct etcd_kv_step *step, u
 	a->deletion = (Etcd__DeleteRangeResponse)ETCD__DELETE_RANGE_RESPONSE__INIT;
 	a->deletion.header = &a->header;
 	a->deletion.deleted = (int64_t)deleted;
-	a->deletion.prev_kvs = answer_pairs(a, &step->result, false);
+	a->deletion.prev_kvs = answer_pairs(a, &step->result);
 	a->deletion.n_prev_kvs = step->result.items_count;
 	a->op.response_case = ETCD__RESPONSE_OP__RESPONSE_RESPONSE_DELETE_RANGE;
 	a->op.response_delete_range = &a->deletion;

@@ -240,8 +240,8 @@ static int queue_read_created(struct etcd_queue *q, uint64_t *out)
 	int error = kv_find(&q->space, span_of_writer(&q->key), q->revision, &path, &entry);
 
 	if (!error && entry.type != 0)
-		error = kv_pair_load(&q->space, span_of_writer(&q->key), entry.stored, false,
-				     &pair);
+		error = kv_pair_load(&q->space, span_of_writer(&q->key), entry.stored,
+				     KV_WITHOUT_VALUE, &pair);
 	*out = pair.create_revision;
 	kv_pair_done(&pair);
 	writer_free(&path);

@@ -87,7 +87,8 @@ static int round_encode(struct watch_round *r, const struct kv_event *e, bool pr
 			struct writer *out)
 {
 	struct kv_pair pair = {.key = e->key, .mod_revision = e->stored.main}, previous = {0};
-	int error = e->deletes ? 0 : kv_pair_load(&r->space, e->key, e->stored, true, &pair);
+	int error =
+		e->deletes ? 0 : kv_pair_load(&r->space, e->key, e->stored, KV_WITH_VALUE, &pair);
 	if (!error && prev_kv)
 		error = kv_event_previous(&r->space, e, &previous);
 	Etcd__KeyValue kv = etcd_key_value(&pair), previous_kv = etcd_key_value(&previous);

@@ -13,8 +13,9 @@ static enum etcd_error convert_message(const ProtobufCMessageDescriptor *type, j
 				       unsigned depth, struct writer *out);
 
 /* Accepts a JSON number, or a decimal string, as protobuf's JSON uses for 64-bit integers. */
-static bool parse_integer(const json_t *value, bool is_signed, uint64_t *out)
+static bool parse_integer(const json_t *value, ProtobufCType type, uint64_t *out)
 {
+	const bool is_signed = type == PROTOBUF_C_TYPE_INT64;
 	const char *text = json_string_value(value);
 	char *end;
 
@@ -32,7 +33,7 @@ static bool parse_integer(const json_t *value, bool is_signed, uint64_t *out)
 static bool parse_enum(const ProtobufCEnumDescriptor *type, const json_t *value, uint64_t *out)
 {
 	if (!json_is_string(value))
-		return parse_integer(value, false, out) && *out <= INT32_MAX;
+		return parse_integer(value, PROTOBUF_C_TYPE_ENUM, out) && *out <= INT32_MAX;
 	const ProtobufCEnumValue *named =
 		protobuf_c_enum_descriptor_get_value_by_name(type, json_string_value(value));
 	if (named)
@@ -75,7 +76,7 @@ static enum etcd_error convert_number(const ProtobufCFieldDescriptor *field, con
 	else if (field->type == PROTOBUF_C_TYPE_ENUM)
 		valid = parse_enum(field->descriptor, value, &number);
 	else
-		valid = parse_integer(value, field->type == PROTOBUF_C_TYPE_INT64, &number);
+		valid = parse_integer(value, field->type, &number);
 	writer_varint(out, field->id << 3 | PROTOBUF_C_WIRE_TYPE_VARINT);
 	writer_varint(out, number);
 	return valid ? ETCD_OK : ETCD_MALFORMED;

@@ -90,12 +90,12 @@ static void loop_flush(struct http_server *s)
 }
 
 /* Reloads changed certificates. Runs before each new connection, and once per second so that errors
- * get reported. Only the latter passes `retry`, to try unusable files again. */
-static void loop_refresh_tls(struct http_server *s, bool retry)
+ * get reported. Only the latter tries unusable files again. */
+static void loop_refresh_tls(struct http_server *s, enum tls_refresh when)
 {
 	if (!s->tls)
 		return;
-	tls_credentials_refresh(&s->tls, retry);
+	tls_credentials_refresh(&s->tls, when);
 	store_set_certificate_expiry(s->service.store, tls_credentials_expiry(s->tls));
 }
 
@@ -111,7 +111,7 @@ static void loop_accept(struct http_server *s)
 	if (fd >= 0) {
 		getnameinfo((struct sockaddr *)&address, size, host, sizeof(host), NULL, 0,
 			    NI_NUMERICHOST);
-		loop_refresh_tls(s, false);
+		loop_refresh_tls(s, TLS_IF_CHANGED);
 		conn_open(s, fd, host);
 	} else if (errno == EMFILE || errno == ENFILE || errno == ENOMEM || errno == ENOBUFS) {
 		s->newcomers_due_ns = s->now_ns + 100 * NS_PER_MS;
@@ -147,11 +147,11 @@ static void loop_pause_newcomers(struct http_server *s, bool paused)
 	s->newcomers_paused = paused;
 }
 
-/* Marks the thread as asleep unless a task is queued, or as awake. Returns the new state. */
-static bool loop_set_asleep(struct http_server *s, bool asleep)
+/* Marks the thread as asleep, and returns true, unless a task is queued. */
+static bool loop_fall_asleep(struct http_server *s)
 {
 	pthread_mutex_lock(&s->lock);
-	asleep = s->asleep = asleep && !s->tasks;
+	const bool asleep = s->asleep = !s->tasks;
 	pthread_mutex_unlock(&s->lock);
 	return asleep;
 }
@@ -184,10 +184,12 @@ static void loop_poll(struct http_server *s)
 	if (s->newcomers_due_ns > s->now_ns && s->newcomers_due_ns < due_ns)
 		due_ns = s->newcomers_due_ns;
 	bool idle = TAILQ_EMPTY(&s->ready) && TAILQ_EMPTY(&s->flushing) && due_ns > s->now_ns &&
-		    loop_set_asleep(s, true);
+		    loop_fall_asleep(s);
 	int count = idle ? loop_wait(s, events, due_ns)
 			 : epoll_wait(s->epoll_fd, events, EVENTS_MAX, 0);
-	loop_set_asleep(s, false);
+	pthread_mutex_lock(&s->lock);
+	s->asleep = false;
+	pthread_mutex_unlock(&s->lock);
 	s->now_ns = clock_mono_ns();
 	for (int i = 0; i < count; i++) {
 		if (events[i].data.ptr == &s->newcomers_fd)
@@ -236,7 +238,7 @@ static void loop_tick(struct http_server *s)
 	s->tick_due_ns = s->now_ns + TICK_NS;
 	listen_port_tick(&s->port, s->now_ns);
 	limits_expire(s);
-	loop_refresh_tls(s, true);
+	loop_refresh_tls(s, TLS_RETRY_UNUSABLE);
 	if (loop_leader_is_lost(s))
 		loop_end_leaderless_streams(s);
 	etcd_methods_tick(&s->service, s->now_ns);

@@ -146,14 +146,14 @@ int tls_credentials_load(const char *dir, bool certs_optional, struct tls_creden
 	return 0;
 }
 
-void tls_credentials_refresh(struct tls_credentials **credentials, bool retry)
+void tls_credentials_refresh(struct tls_credentials **credentials, enum tls_refresh when)
 {
 	struct tls_credentials *old = *credentials;
 	const uint32_t hash = files_hash(old->dir);
 	const bool changed = hash != old->files_hash;
 	struct error why;
 
-	if (!changed && !(retry && old->outdated))
+	if (!changed && !(when == TLS_RETRY_UNUSABLE && old->outdated))
 		return;
 	old->files_hash = hash;
 	if (tls_credentials_load(old->dir, old->certs_optional, credentials, &why) == 0) {

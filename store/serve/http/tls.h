@@ -19,10 +19,11 @@ struct tls_session;
  * `why`. */
 int tls_credentials_load(const char *dir, bool certs_optional, struct tls_credentials **out,
 			 struct error *why);
+enum tls_refresh { TLS_IF_CHANGED, TLS_RETRY_UNUSABLE };
 /* Replaces *credentials if their files have changed. Files that can't be used are logged once, and
- * the old credentials stay. With `retry`, such files are tried again although they are
+ * the old credentials stay. TLS_RETRY_UNUSABLE tries such files again although they are
  * unchanged. */
-void tls_credentials_refresh(struct tls_credentials **credentials, bool retry);
+void tls_credentials_refresh(struct tls_credentials **credentials, enum tls_refresh when);
 /* Returns the earliest expiry in ca.crt and server.crt, in seconds since 1970. */
 uint64_t tls_credentials_expiry(const struct tls_credentials *credentials);
 /* Releases credentials, which may be NULL. They live on until their last session is freed. */

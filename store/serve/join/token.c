@@ -93,9 +93,9 @@ bool token_needs_record(const struct token_terms *terms)
 	return terms->salt >> SALT_MARK_SHIFT == SALT_MARK;
 }
 
-void token_set_needs_record(const struct secret *secret, bool needs, struct token *t)
+void token_set_needs_record(const struct secret *secret, enum token_record record, struct token *t)
 {
-	if (needs)
+	if (record == TOKEN_NEEDS_RECORD)
 		t->terms.salt = SALT_MARK << SALT_MARK_SHIFT | (uint16_t)t->terms.salt;
 	else if (token_needs_record(&t->terms))
 		t->terms.salt = ~t->terms.salt;

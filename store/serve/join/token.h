@@ -56,9 +56,10 @@ void token_derive_psk(const struct secret *secret, const struct token_terms *ter
 bool token_is_of(const struct token *t, const struct secret *secret);
 bool token_expired(const struct token_terms *terms, int64_t wall_ns);
 
+enum token_record { TOKEN_NEEDS_NO_RECORD, TOKEN_NEEDS_RECORD };
 /* Sets whether a newly issued token is valid only while it has a record in the registry. The flag
  * is SALT_MARK in the salt's upper half, so a random salt that has it by chance is inverted. */
-void token_set_needs_record(const struct secret *secret, bool needs, struct token *t);
+void token_set_needs_record(const struct secret *secret, enum token_record record, struct token *t);
 bool token_needs_record(const struct token_terms *terms);
 /* Writes the name of the token's record. Its part after the prefix is the ID that users see. The
  * record's value is one byte that is 1 for a single-use token, and then the label of any

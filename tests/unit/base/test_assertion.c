@@ -21,7 +21,7 @@ static _Noreturn void break_an_invariant(int log_fd, int two)
 	signal(SIGABRT, SIG_DFL);
 	setrlimit(RLIMIT_CORE, &(struct rlimit){0});
 	dup2(log_fd, STDERR_FILENO);
-	log_setup("n2", LOG_LEVEL_ERROR, false);
+	log_setup("n2", LOG_LEVEL_ERROR, LOG_TO_STDERR);
 	assertion_note_term(7);
 	assertion_note_index(1234);
 	ASSERT(two == 2);

@@ -92,7 +92,7 @@ static void held_only_voter_starts_no_election_until_it_is_released(void **unuse
 	(void)unused;
 	struct net *n = net_new_led_by_n1(2);
 	net_commit_config(n, "1,learners=2");
-	raft_hold(net_raft(n, N1), true);
+	raft_hold(net_raft(n, N1));
 	raft_step_down(net_raft(n, N1));
 	net_inject(n, (struct raft_message){.type = RAFT_TIMEOUT_NOW,
 					    .from = N2,
@@ -101,7 +101,7 @@ static void held_only_voter_starts_no_election_until_it_is_released(void **unuse
 	net_run_ms(n, 5 * ELECTION_MS);
 	assert_int_equal(net_leader(n), NOBODY);
 	assert_true(raft_deadline_ms(net_raft(n, N1)) > n->now_ms);
-	raft_hold(net_raft(n, N1), false);
+	raft_release(net_raft(n, N1));
 	net_run_ms(n, 20);
 	assert_int_equal(net_leader(n), N1);
 	net_free(n);

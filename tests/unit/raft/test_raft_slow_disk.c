@@ -44,7 +44,7 @@ static void raft_apply_waits_delays_apply_until_the_local_sync(void **state)
 {
 	(void)state;
 	struct net *n = net_new_led_by_n1(3);
-	raft_apply_waits(net_raft(n, N2), true);
+	raft_apply_waits(net_raft(n, N2), RAFT_WAIT_FOR_LOCAL_SYNC);
 	uint64_t index = propose_and_deliver(n);
 	sync_and_deliver(n, N1);
 	sync_and_deliver(n, N3);

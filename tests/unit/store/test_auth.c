@@ -232,7 +232,7 @@ static void a_range_is_covered_if_each_of_its_keys_is(void **state)
 		struct auth_realm *realm;
 		struct writer bytes = {0};
 		auth_state_init(&s, text(""));
-		auth_add_user(&s, text("u"), text(""), false);
+		auth_add_user(&s, text("u"), text(""), AUTH_LOGIN_PASSWORD);
 		for (size_t i = 0; i < 6; i++) {
 			const struct kv_range r = random_range(&seed);
 			grants[i] = (struct auth_grant){(uint8_t)(rand_r(&seed) % 3), r.key, r.end};
@@ -262,7 +262,7 @@ static void a_reversed_range_is_denied_across_the_start_of_a_grant(void **state)
 	struct writer bytes = {0};
 	(void)state;
 	auth_state_init(&s, text(""));
-	auth_add_user(&s, text("u"), text(""), true);
+	auth_add_user(&s, text("u"), text(""), AUTH_LOGIN_NO_PASSWORD);
 	auth_add_role(&s, text("r"));
 	auth_add_user_role(&s, text("u"), text("r"));
 	auth_add_grant(&s, text("r"), &(struct auth_grant){AUTH_READ, text("b"), text("e")});

@@ -269,12 +269,12 @@ static void ext4_internal_reserve_does_not_count_as_space_for_a_segment(void **s
 {
 	(void)state;
 	struct statvfs st = {.f_frsize = 4096, .f_blocks = 250000, .f_bfree = 4096};
-	assert_false(disk_fits_segment(&st, /*root=*/true));
+	assert_false(disk_fits_segment(&st, DISK_AS_ROOT));
 	st.f_bfree += st.f_blocks / 20;
-	assert_true(disk_fits_segment(&st, /*root=*/true));
-	assert_false(disk_fits_segment(&st, /*root=*/false));
+	assert_true(disk_fits_segment(&st, DISK_AS_ROOT));
+	assert_false(disk_fits_segment(&st, DISK_AS_USER));
 	st.f_bfree = st.f_bavail = 4096;
-	assert_true(disk_fits_segment(&st, /*root=*/true));
+	assert_true(disk_fits_segment(&st, DISK_AS_ROOT));
 }
 
 int main(void)

@@ -170,10 +170,11 @@ static void next_page(struct pair *p, struct page *page)
 
 static int replay(struct copy *c, const struct writer *items)
 {
-	assert_int_equal(journal_append(&c->journal, (struct span){items->data, items->size}, true),
-			 0);
+	assert_int_equal(
+		journal_append(&c->journal, (struct span){items->data, items->size}, JOURNAL_LAST),
+		0);
 	const int error = replay_journal(c->m, &c->paths, &c->journal);
-	assert_int_equal(journal_clear(&c->journal, false), 0);
+	assert_int_equal(journal_clear(&c->journal, JOURNAL_NO_SYNC), 0);
 	return error;
 }
 

@@ -171,7 +171,7 @@ static void plain_and_escaped_paths_of_one_key_cannot_coexist(void **state)
 	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("a/c")), -EEXIST);
 	memset(plain, 'n', sizeof(plain) - 1);
 	put_key(w, "", plain);
-	kv_segment_escape(text(plain), false, &escaped);
+	kv_segment_escape(text(plain), S_IFREG, &escaped);
 	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = {escaped.data, escaped.size}), -EEXIST);
 	writer_free(&escaped);
 }

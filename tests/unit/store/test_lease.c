@@ -10,7 +10,6 @@
 enum { NO_LEASE = 0, LEASE_A = 7, LEASE_B = 8, LEASE_C = 9 };
 enum { UNCONDITIONALLY = 0 }; /* A revocation with this count ignores renewals. */
 enum { TERM_1 = 1, TERM_2, TERM_3 };
-enum node_role { AS_FOLLOWER, AS_LEADER };
 
 struct leased {
 	struct world w; /* This must be first, for the world's setup and teardown. */
@@ -209,10 +208,10 @@ static void leases_and_their_keys_survive_a_restart(void **state)
 
 #define SECONDS(n) ((int64_t)((n)*SECOND))
 
-static uint32_t count_due_at_second(struct leased *x, double at, uint64_t term, enum node_role role,
-				    struct lease_due *due)
+static uint32_t count_due_at_second(struct leased *x, double at, uint64_t term,
+				    enum leases_role role, struct lease_due *due)
 {
-	return leases_tick(x->l, SECONDS(at), term, role == AS_LEADER, due, 8);
+	return leases_tick(x->l, SECONDS(at), term, role, due, 8);
 }
 
 /* The TTL counts from the first tick after a grant or a renewal. */
@@ -220,27 +219,27 @@ static void lease_expires_exactly_after_its_ttl(void **state)
 {
 	struct leased *x = *state;
 	struct lease_due due[8];
-	assert_int_equal(count_due_at_second(x, 0, TERM_1, AS_LEADER, due), 0);
+	assert_int_equal(count_due_at_second(x, 0, TERM_1, LEASES_AS_LEADER, due), 0);
 	grant(x, LEASE_A, /*ttl_s=*/10);
 	grant(x, LEASE_B, /*ttl_s=*/3);
-	assert_int_equal(count_due_at_second(x, 100, TERM_1, AS_LEADER, due), 0);
-	assert_int_equal(count_due_at_second(x, 102.9, TERM_1, AS_LEADER, due), 0);
-	assert_int_equal(count_due_at_second(x, 103, TERM_1, AS_LEADER, due), 1);
+	assert_int_equal(count_due_at_second(x, 100, TERM_1, LEASES_AS_LEADER, due), 0);
+	assert_int_equal(count_due_at_second(x, 102.9, TERM_1, LEASES_AS_LEADER, due), 0);
+	assert_int_equal(count_due_at_second(x, 103, TERM_1, LEASES_AS_LEADER, due), 1);
 	assert_int_equal(due[0].id, LEASE_B);
 	assert_int_equal(due[0].renewals, x->w.index); /* The count starts at the grant's index. */
 	/* The expiry is proposed once, and again only after a delay. */
-	assert_int_equal(count_due_at_second(x, 103.1, TERM_1, AS_LEADER, due), 0);
-	assert_int_equal(count_due_at_second(x, 105, TERM_1, AS_LEADER, due), 1);
+	assert_int_equal(count_due_at_second(x, 103.1, TERM_1, LEASES_AS_LEADER, due), 0);
+	assert_int_equal(count_due_at_second(x, 105, TERM_1, LEASES_AS_LEADER, due), 1);
 	assert_int_equal(revoke_lease(x, LEASE_B, due[0].renewals), 0);
 	renew(x, LEASE_A);
-	assert_int_equal(count_due_at_second(x, 109, TERM_1, AS_LEADER, due), 0);
-	assert_int_equal(count_due_at_second(x, 118.9, TERM_1, AS_LEADER, due), 0);
-	assert_int_equal(count_due_at_second(x, 119, TERM_1, AS_LEADER, due), 1);
+	assert_int_equal(count_due_at_second(x, 109, TERM_1, LEASES_AS_LEADER, due), 0);
+	assert_int_equal(count_due_at_second(x, 118.9, TERM_1, LEASES_AS_LEADER, due), 0);
+	assert_int_equal(count_due_at_second(x, 119, TERM_1, LEASES_AS_LEADER, due), 1);
 	/* The lease is renewed while its expiry is in flight, so it survives. */
 	renew(x, LEASE_A);
 	assert_int_equal(revoke_lease(x, LEASE_A, due[0].renewals), -ESTALE);
-	assert_int_equal(count_due_at_second(x, 120, TERM_1, AS_LEADER, due), 0);
-	assert_int_equal(count_due_at_second(x, 130, TERM_1, AS_LEADER, due), 1);
+	assert_int_equal(count_due_at_second(x, 120, TERM_1, LEASES_AS_LEADER, due), 0);
+	assert_int_equal(count_due_at_second(x, 130, TERM_1, LEASES_AS_LEADER, due), 1);
 	assert_int_equal(revoke_lease(x, LEASE_A, due[0].renewals), 0);
 }
 
@@ -249,15 +248,15 @@ static void new_leader_restarts_the_ttl_of_every_lease(void **state)
 	struct leased *x = *state;
 	struct lease_due due[8];
 	grant(x, LEASE_A, /*ttl_s=*/10);
-	assert_int_equal(count_due_at_second(x, 100, TERM_1, AS_FOLLOWER, due), 0);
+	assert_int_equal(count_due_at_second(x, 100, TERM_1, LEASES_AS_FOLLOWER, due), 0);
 	/* A node that is not the leader expires no lease. */
-	assert_int_equal(count_due_at_second(x, 109, TERM_1, AS_FOLLOWER, due), 0);
-	assert_int_equal(count_due_at_second(x, 111, TERM_1, AS_FOLLOWER, due), 0);
-	assert_int_equal(count_due_at_second(x, 112, TERM_2, AS_LEADER, due), 0);
-	assert_int_equal(count_due_at_second(x, 121.9, TERM_2, AS_LEADER, due), 0);
-	assert_int_equal(count_due_at_second(x, 122, TERM_3, AS_LEADER, due), 0);
-	assert_int_equal(count_due_at_second(x, 131.9, TERM_3, AS_LEADER, due), 0);
-	assert_int_equal(count_due_at_second(x, 132, TERM_3, AS_LEADER, due), 1);
+	assert_int_equal(count_due_at_second(x, 109, TERM_1, LEASES_AS_FOLLOWER, due), 0);
+	assert_int_equal(count_due_at_second(x, 111, TERM_1, LEASES_AS_FOLLOWER, due), 0);
+	assert_int_equal(count_due_at_second(x, 112, TERM_2, LEASES_AS_LEADER, due), 0);
+	assert_int_equal(count_due_at_second(x, 121.9, TERM_2, LEASES_AS_LEADER, due), 0);
+	assert_int_equal(count_due_at_second(x, 122, TERM_3, LEASES_AS_LEADER, due), 0);
+	assert_int_equal(count_due_at_second(x, 131.9, TERM_3, LEASES_AS_LEADER, due), 0);
+	assert_int_equal(count_due_at_second(x, 132, TERM_3, LEASES_AS_LEADER, due), 1);
 }
 
 static void the_time_of_a_lease_counts_from_the_end_of_the_election(void **state)
@@ -265,10 +264,10 @@ static void the_time_of_a_lease_counts_from_the_end_of_the_election(void **state
 	struct leased *x = *state;
 	struct lease_due due[8];
 	grant(x, LEASE_A, /*ttl_s=*/10);
-	assert_int_equal(count_due_at_second(x, 100, TERM_2, AS_FOLLOWER, due), 0);
-	assert_int_equal(count_due_at_second(x, 105, TERM_2, AS_LEADER, due), 0);
-	assert_int_equal(count_due_at_second(x, 114.9, TERM_2, AS_LEADER, due), 0);
-	assert_int_equal(count_due_at_second(x, 115, TERM_2, AS_LEADER, due), 1);
+	assert_int_equal(count_due_at_second(x, 100, TERM_2, LEASES_AS_FOLLOWER, due), 0);
+	assert_int_equal(count_due_at_second(x, 105, TERM_2, LEASES_AS_LEADER, due), 0);
+	assert_int_equal(count_due_at_second(x, 114.9, TERM_2, LEASES_AS_LEADER, due), 0);
+	assert_int_equal(count_due_at_second(x, 115, TERM_2, LEASES_AS_LEADER, due), 1);
 }
 
 static void a_lease_is_prolonged_until_its_expiry_is_proposed(void **state)
@@ -277,13 +276,13 @@ static void a_lease_is_prolonged_until_its_expiry_is_proposed(void **state)
 	struct lease_due due[8];
 	assert_false(leases_prolong(x->l, LEASE_A, SECONDS(100)));
 	grant(x, LEASE_A, /*ttl_s=*/10);
-	assert_int_equal(count_due_at_second(x, 100, TERM_1, AS_LEADER, due), 0);
+	assert_int_equal(count_due_at_second(x, 100, TERM_1, LEASES_AS_LEADER, due), 0);
 	assert_true(leases_prolong(x->l, LEASE_A, SECONDS(109)));
-	assert_int_equal(count_due_at_second(x, 118.9, TERM_1, AS_LEADER, due), 0);
-	assert_int_equal(count_due_at_second(x, 119, TERM_1, AS_LEADER, due), 1);
+	assert_int_equal(count_due_at_second(x, 118.9, TERM_1, LEASES_AS_LEADER, due), 0);
+	assert_int_equal(count_due_at_second(x, 119, TERM_1, LEASES_AS_LEADER, due), 1);
 	assert_false(leases_prolong(x->l, LEASE_A, SECONDS(119)));
 	/* The command that expires the lease was lost when the leader's term ended. */
-	assert_int_equal(count_due_at_second(x, 120, TERM_2, AS_LEADER, due), 0);
+	assert_int_equal(count_due_at_second(x, 120, TERM_2, LEASES_AS_LEADER, due), 0);
 	assert_true(leases_prolong(x->l, LEASE_A, SECONDS(121)));
 }
 
@@ -293,8 +292,8 @@ static void a_late_expiry_spares_a_new_lease_with_the_same_id(void **state)
 	struct lease_due due[8];
 	assert_int_equal(
 		RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = LEASE_A, .lease.ttl_s = 10), 0);
-	assert_int_equal(count_due_at_second(x, 100, TERM_1, AS_LEADER, due), 0);
-	assert_int_equal(count_due_at_second(x, 110, TERM_1, AS_LEADER, due), 1);
+	assert_int_equal(count_due_at_second(x, 100, TERM_1, LEASES_AS_LEADER, due), 0);
+	assert_int_equal(count_due_at_second(x, 110, TERM_1, LEASES_AS_LEADER, due), 1);
 	assert_int_equal(revoke_lease(x, LEASE_A, UNCONDITIONALLY), 0);
 	assert_int_equal(
 		RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = LEASE_A, .lease.ttl_s = 10), 0);
@@ -312,7 +311,7 @@ static void leases_get_returns_the_remaining_ttl(void **state)
 	assert_int_equal(leases_get(x->l, LEASE_A, SECONDS(50), &ttl_s, &remaining_ns, NULL), 0);
 	assert_int_equal(ttl_s, 10);
 	assert_true(remaining_ns == SECONDS(10));
-	count_due_at_second(x, 100, TERM_1, AS_FOLLOWER, due);
+	count_due_at_second(x, 100, TERM_1, LEASES_AS_FOLLOWER, due);
 	assert_int_equal(leases_get(x->l, LEASE_A, SECONDS(103), &ttl_s, &remaining_ns, NULL), 0);
 	assert_true(remaining_ns == SECONDS(7));
 	assert_int_equal(leases_get(x->l, LEASE_A, SECONDS(113), &ttl_s, &remaining_ns, NULL), 0);

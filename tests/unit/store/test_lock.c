@@ -796,12 +796,12 @@ static void expired_lease_is_revoked_after_a_day_and_not_earlier(void **state)
 	uint64_t before = renewals(x, LEASE_A);
 	assert_int_equal(expire(x, LEASE_A), EXPIRED);
 	assert_int_equal(expire_at(x, LEASE_A, before), -ESTALE);
-	assert_int_equal(leases_tick(x->leases, /*now_ns=*/0, /*term=*/1, /*leads=*/true, &due, 1),
-			 0);
+	assert_int_equal(
+		leases_tick(x->leases, /*now_ns=*/0, /*term=*/1, LEASES_AS_LEADER, &due, 1), 0);
 	assert_false(leases_prolong(x->leases, LEASE_A, 5));
-	assert_int_equal(leases_tick(x->leases, day_ns - 1, /*term=*/1, /*leads=*/true, &due, 1),
+	assert_int_equal(leases_tick(x->leases, day_ns - 1, /*term=*/1, LEASES_AS_LEADER, &due, 1),
 			 0);
-	assert_int_equal(leases_tick(x->leases, day_ns, /*term=*/1, /*leads=*/true, &due, 1), 1);
+	assert_int_equal(leases_tick(x->leases, day_ns, /*term=*/1, LEASES_AS_LEADER, &due, 1), 1);
 	assert_int_equal(expire_at(x, due.id, due.renewals), 0);
 	assert_int_equal(lease_status(x, LEASE_A), REVOKED);
 	assert_counts(x, /*held=*/0, /*waiting=*/0);

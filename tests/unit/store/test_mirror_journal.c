@@ -22,9 +22,9 @@ static bool is_sealed_after_restart(struct copy *c)
 /* Writes a sealed journal of two frames. */
 static void write_frames(struct copy *c, const char *first)
 {
-	assert_int_equal(journal_clear(&c->journal, false), 0);
-	assert_int_equal(journal_append(&c->journal, text(first), /*last=*/false), 0);
-	assert_int_equal(journal_append(&c->journal, text("last"), /*last=*/true), 0);
+	assert_int_equal(journal_clear(&c->journal, JOURNAL_NO_SYNC), 0);
+	assert_int_equal(journal_append(&c->journal, text(first), JOURNAL_MORE), 0);
+	assert_int_equal(journal_append(&c->journal, text("last"), JOURNAL_LAST), 0);
 }
 
 static void a_torn_or_damaged_journal_is_emptied(void **state)
@@ -55,7 +55,7 @@ static void leftover_frame_of_an_earlier_journal_does_not_seal_a_new_one(void **
 
 	write_frames(c, "one");
 	c->journal = (struct journal){.fd = c->journal.fd};
-	assert_int_equal(journal_append(&c->journal, text("two"), /*last=*/false), 0);
+	assert_int_equal(journal_append(&c->journal, text("two"), JOURNAL_MORE), 0);
 	assert_false(is_sealed_after_restart(c));
 }
 
@@ -66,7 +66,7 @@ static off_t file_size(const struct copy *c)
 
 static void commit_batch(struct copy *c, const char *items)
 {
-	assert_int_equal(journal_append(&c->journal, text(items), /*last=*/true), 0);
+	assert_int_equal(journal_append(&c->journal, text(items), JOURNAL_LAST), 0);
 	assert_int_equal(journal_next(&c->journal, c->m), 0);
 }
 
@@ -96,10 +96,10 @@ static void batches_survive_restarts_and_dropped_frames(void **state)
 	struct copy *c = &((struct pair *)*state)->mirror;
 
 	commit_batch(c, "one");
-	assert_int_equal(journal_append(&c->journal, text("dropped"), /*last=*/false), 0);
+	assert_int_equal(journal_append(&c->journal, text("dropped"), JOURNAL_MORE), 0);
 	assert_int_equal(journal_drop(&c->journal), 0);
 	commit_batch(c, "two");
-	assert_int_equal(journal_append(&c->journal, text("unfinished"), /*last=*/false), 0);
+	assert_int_equal(journal_append(&c->journal, text("unfinished"), JOURNAL_MORE), 0);
 	assert_batches(c, "one;two;");
 	commit_batch(c, "three");
 	assert_batches(c, "one;two;three;");
@@ -132,7 +132,7 @@ static void old_batches_behind_a_new_one_are_ignored(void **state)
 	const off_t second = (off_t)c->journal.start;
 	commit_batch(c, "two");
 	assert_int_equal(pread(c->journal.fd, old, sizeof(old), second), sizeof(old));
-	assert_int_equal(journal_retire(&c->journal, c->m, false), 0);
+	assert_int_equal(journal_retire(&c->journal, c->m, JOURNAL_NO_SYNC), 0);
 	commit_batch(c, "new");
 	assert_int_equal(pwrite(c->journal.fd, old, sizeof(old), second), sizeof(old));
 	assert_batches(c, "new;");
@@ -187,7 +187,7 @@ static void append_changes(struct pair *p, const struct item *more, size_t count
 		item_encode(&page.items, &more[i]);
 	assert_int_equal(journal_append(&p->mirror.journal,
 					(struct span){page.items.data, page.items.size},
-					/*last=*/true),
+					JOURNAL_LAST),
 			 0);
 	page_free(&page);
 }
@@ -195,7 +195,7 @@ static void append_changes(struct pair *p, const struct item *more, size_t count
 /* Works like append_changes, on an emptied journal. */
 static void journal_changes(struct pair *p, const struct item *more, size_t count)
 {
-	assert_int_equal(journal_clear(&p->mirror.journal, false), 0);
+	assert_int_equal(journal_clear(&p->mirror.journal, JOURNAL_NO_SYNC), 0);
 	append_changes(p, more, count);
 }
 
@@ -287,7 +287,7 @@ static int jump_with_second_name(struct copy *c, uint64_t size)
 	file.record.key = text("web/b");
 	file.record.size = size;
 	item_encode(&items, &file);
-	assert_int_equal(jump_begin(c->m, c->dir, &c->paths, &to, true, &j), 0);
+	assert_int_equal(jump_begin(c->m, c->dir, &c->paths, &to, JUMP_FETCH_ALL, &j), 0);
 	const int error = jump_add(j, (struct span){items.data, items.size});
 	jump_free(j);
 	writer_free(&items);
@@ -384,7 +384,7 @@ static void a_start_replays_applied_batches_without_a_hold(void **state)
 		assert_int_equal(copy_follow(&other, p->member.m), 0);
 		assert_true(i == 0 || other.received.size < 1000);
 		const struct span items = {other.received.data, other.received.size};
-		assert_int_equal(journal_append(&c->journal, items, /*last=*/true), 0);
+		assert_int_equal(journal_append(&c->journal, items, JOURNAL_LAST), 0);
 		assert_int_equal(i < 2 ? replay(c) : 0, 0);
 		assert_int_equal(journal_next(&c->journal, c->m), 0);
 	}

@@ -278,7 +278,7 @@ static void finish_install(struct world *w)
 	w->applied = w->ready_index;
 	/* This test has no old store to replace. */
 	assert_int_equal(datadir_switch(w->data), -ENOENT);
-	receiver_settled(w->receiver, true);
+	receiver_settled(w->receiver, TRANSFER_TAKEN);
 }
 
 static void a_snapshot_is_transferred_and_the_log_retained_meanwhile(void **state)
@@ -552,7 +552,7 @@ static void losing_leadership_cancels_only_unstarted_transfers(void **state)
 		run_one_ms(w);
 	sender_want(w->sender, OTHER_RECEIVER);
 	run_one_ms(w);
-	sender_lead(w->sender, false);
+	sender_step_down(w->sender);
 	run_ms(w, 3000);
 	assert_snapshot_received(w);
 	finish_install(w);
@@ -569,7 +569,7 @@ static void a_former_leader_takes_no_new_snapshot(void **state)
 	sender_want(w->sender, RECEIVER);
 	while (w->chunks < 2)
 		run_one_ms(w);
-	sender_lead(w->sender, false);
+	sender_step_down(w->sender);
 	struct transfer_frame busy = {
 		.kind = TRANSFER_OVER, .id = w->seed * (1 << 20) + 1, .outcome = TRANSFER_BUSY};
 	sender_frame(w->sender, RECEIVER, &busy, w->now_ns);

@@ -66,9 +66,9 @@ static void the_member_table_survives_encoding_and_decoding(void **state)
 {
 	(void)state;
 	struct members m = voters_abc(), next;
-	assert_int_equal(
-		members_add(&m, NEW_ID, &(struct store_member){"d", "h:4"}, /*votes=*/false, &next),
-		0);
+	assert_int_equal(members_add(&m, NEW_ID, &(struct store_member){"d", "h:4"},
+				     MEMBER_STAYS_LEARNER, &next),
+			 0);
 	struct members got = encode_and_decode(&next);
 	assert_int_equal(got.version, 1);
 	assert_int_equal(got.count, 4);
@@ -110,17 +110,17 @@ static void a_new_member_starts_as_a_learner_and_must_be_unique(void **state)
 	(void)state;
 	struct members m = voters_abc(), next, after;
 	assert_int_equal(
-		members_add(&m, NEW_ID, &(struct store_member){"d", "h:4"}, /*votes=*/true, &next),
+		members_add(&m, NEW_ID, &(struct store_member){"d", "h:4"}, MEMBER_VOTES, &next),
 		0);
 	assert_false(members_is_voter(&next, NEW_ID));
 	assert_int_equal(members_add(&next, /*id=*/78, &(struct store_member){"d", "h:5"},
-				     /*votes=*/true, &after),
+				     MEMBER_VOTES, &after),
 			 -EEXIST);
 	assert_int_equal(members_add(&next, /*id=*/78, &(struct store_member){"e", "h:4"},
-				     /*votes=*/true, &after),
+				     MEMBER_VOTES, &after),
 			 -EEXIST);
 	assert_int_equal(members_add(&next, NEW_ID, &(struct store_member){"e", "h:5"},
-				     /*votes=*/true, &after),
+				     MEMBER_VOTES, &after),
 			 -EEXIST);
 	assert_int_equal(members_promote(&next, NEW_ID, &after), 0);
 	assert_true(members_is_voter(&after, NEW_ID));
@@ -138,12 +138,12 @@ static void members_add_fails_when_the_table_is_full(void **state)
 		struct store_member who;
 		snprintf(who.name, sizeof(who.name), "m%d", (int)id);
 		snprintf(who.address, sizeof(who.address), "h:%d", (int)id);
-		assert_int_equal(members_add(&m, id, &who, /*votes=*/true, &next), 0);
+		assert_int_equal(members_add(&m, id, &who, MEMBER_VOTES, &next), 0);
 		m = next;
 	}
-	assert_int_equal(members_add(&m, /*id=*/1, &(struct store_member){"z", "h:9"},
-				     /*votes=*/true, &next),
-			 -ENOSPC);
+	assert_int_equal(
+		members_add(&m, /*id=*/1, &(struct store_member){"z", "h:9"}, MEMBER_VOTES, &next),
+		-ENOSPC);
 	encode_and_decode(&m); /* The full table can still be encoded. */
 }
 
@@ -189,7 +189,7 @@ static void a_joint_configuration_refuses_further_member_changes(void **state)
 	m.raft.outgoing[0] = m.raft.voters[0];
 	m.raft.outgoing_count = 1;
 	assert_int_equal(
-		members_add(&m, NEW_ID, &(struct store_member){"d", "h:4"}, /*votes=*/true, &next),
+		members_add(&m, NEW_ID, &(struct store_member){"d", "h:4"}, MEMBER_VOTES, &next),
 		-EBUSY);
 	assert_int_equal(members_remove(&m, m.raft.voters[0], &next), -EBUSY);
 	assert_int_equal(members_promote(&m, m.raft.voters[0], &next), -EBUSY);
@@ -221,7 +221,7 @@ static void a_learner_is_promoted_once_it_has_caught_up_and_only_if_it_is_to_vot
 	(void)state;
 	struct members m = voters_abc(), next, due;
 	assert_int_equal(
-		members_add(&m, NEW_ID, &(struct store_member){"d", "h:4"}, /*votes=*/true, &next),
+		members_add(&m, NEW_ID, &(struct store_member){"d", "h:4"}, MEMBER_VOTES, &next),
 		0);
 	struct raft_status s = leader_status(&next, /*last=*/5000);
 	struct raft_progress *p = &s.members[3];
@@ -235,9 +235,9 @@ static void a_learner_is_promoted_once_it_has_caught_up_and_only_if_it_is_to_vot
 	p->recent = true;
 	p->snapshot = true;
 	assert_false(members_next_promotion(&next, &s, &due));
-	assert_int_equal(
-		members_add(&m, NEW_ID, &(struct store_member){"d", "h:4"}, /*votes=*/false, &next),
-		0);
+	assert_int_equal(members_add(&m, NEW_ID, &(struct store_member){"d", "h:4"},
+				     MEMBER_STAYS_LEARNER, &next),
+			 0);
 	s = leader_status(&next, /*last=*/5000);
 	p->caught_up = true;
 	assert_false(members_next_promotion(&next, &s, &due));

@@ -8,7 +8,6 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-enum { EXACT_KEY, PREFIX };
 enum { FROM_NOW };
 
 struct watched {
@@ -64,9 +63,9 @@ static void a_watch_reports_only_events_for_its_key_or_prefix(void **state)
 	struct watched *x = *state;
 	struct world *w = &x->w;
 	struct watch key, dir, all;
-	watch_begin(x->h, &key, text("d/k"), EXACT_KEY, FROM_NOW);
-	watch_begin(x->h, &dir, text("d/"), PREFIX, FROM_NOW);
-	watch_begin(x->h, &all, text(""), PREFIX, FROM_NOW);
+	watch_begin(x->h, &key, text("d/k"), WATCH_EXACT_KEY, FROM_NOW);
+	watch_begin(x->h, &dir, text("d/"), WATCH_PREFIX, FROM_NOW);
+	watch_begin(x->h, &all, text(""), WATCH_PREFIX, FROM_NOW);
 	assert_false(watch_ready(x->h, &key));
 	put(w, "d/k", "1");
 	put(w, "d/kk", "1");
@@ -99,9 +98,9 @@ static void a_watch_can_start_at_a_past_or_future_revision(void **state)
 	 * from the ring. The late watch starts at a future revision. */
 	struct watch_hub *newer = watch_hub_new(x->w.m);
 	struct watched y = {.w = x->w, .h = newer};
-	watch_begin(newer, &early, text("k"), EXACT_KEY, /*from=*/9);
+	watch_begin(newer, &early, text("k"), WATCH_EXACT_KEY, /*from=*/9);
 	assert_string_equal(all_lines(&y, &early), "9\tput\tk\n10\tput\tk\n11\tput\tk\n");
-	watch_begin(newer, &late, text("k"), EXACT_KEY, /*from=*/13);
+	watch_begin(newer, &late, text("k"), WATCH_EXACT_KEY, /*from=*/13);
 	put(&x->w, "k", "x");
 	assert_false(watch_ready(newer, &late));
 	assert_string_equal(all_lines(&y, &late), "");
@@ -118,7 +117,7 @@ static void a_batch_is_made_of_whole_revisions(void **state)
 	struct watched *x = *state;
 	struct writer pairs = {0};
 	struct watch w;
-	watch_begin(x->h, &w, text(""), PREFIX, FROM_NOW);
+	watch_begin(x->h, &w, text(""), WATCH_PREFIX, FROM_NOW);
 	for (const char *key = "abcdefgh"; *key; key++) {
 		writer_u32(&pairs, 1);
 		writer_u8(&pairs, (uint8_t)*key);
@@ -168,8 +167,8 @@ static void a_slow_watcher_misses_no_event_after_the_ring_overflows(void **state
 		writer_string(&pairs, key);
 		writer_string(&pairs, "");
 	}
-	watch_begin(x->h, &slow, text("k01999"), EXACT_KEY, FROM_NOW);
-	watch_begin(x->h, &fast, text("k00000"), EXACT_KEY, FROM_NOW);
+	watch_begin(x->h, &slow, text("k01999"), WATCH_EXACT_KEY, FROM_NOW);
+	watch_begin(x->h, &fast, text("k00000"), WATCH_EXACT_KEY, FROM_NOW);
 	char expected[256] = "";
 	for (int i = 2; i < 12; i++) {
 		assert_int_equal(put_pairs(&x->w, &pairs), 0);
@@ -195,8 +194,8 @@ static void a_watch_from_a_compacted_revision_fails_with_enodata(void **state)
 	newer = watch_hub_new(x->w.m);
 	struct watched y = {.w = x->w, .h = newer};
 	struct watch_batch b = {.format = watch_format_line, .bytes_soft = 100, .bytes_hard = 1000};
-	watch_begin(newer, &behind, text("k"), EXACT_KEY, /*from=*/5);
-	watch_begin(newer, &ahead, text("k"), EXACT_KEY, /*from=*/6);
+	watch_begin(newer, &behind, text("k"), WATCH_EXACT_KEY, /*from=*/5);
+	watch_begin(newer, &ahead, text("k"), WATCH_EXACT_KEY, /*from=*/6);
 	assert_int_equal(watch_read(newer, &behind, &b), -ENODATA);
 	assert_int_equal(watch_oldest(newer), 6);
 	assert_int_equal(b.out.size, 0);
@@ -260,7 +259,7 @@ static void *follow(void *arg)
 	struct watch w;
 	struct watch_batch b = {.format = check_line, .bytes_soft = f->soft, .bytes_hard = 1 << 20};
 	uint64_t next = f->from;
-	watch_begin(f->x->h, &w, text("k"), EXACT_KEY, f->from);
+	watch_begin(f->x->h, &w, text("k"), WATCH_EXACT_KEY, f->from);
 	while (next < REVISIONS + 2 && !f->wrong) {
 		writer_clear(&b.out);
 		b.events = 0;

@@ -9,17 +9,17 @@
 #include "store/machine/mvcc/backend/backend.h"
 
 struct erased {
-	/* The caller sets the first three fields, and zeroes the others. */
+	/* The caller sets the first four fields, and zeroes the others. */
 	struct backend *backend;
 	MDB_txn *txn;
 	uint64_t compact_rev;  /* The compact revision of the commit that `txn` reads. */
+	bool with_records;     /* If this is false, no record counts as erased, which is faster. */
 	struct writer records; /* The erased records, as a sorted array of struct rev. */
 	struct writer inodes;  /* The inode numbers of all other records, as a sorted array. */
 };
 
-/* Scans the records. Unless `with_records` is true, no record counts as erased, which is faster.
- * Returns 0 or an error of mvcc.h. Always call erased_done afterwards. */
-int erased_find(struct erased *e, bool with_records);
+/* Scans the records. Returns 0 or an error of mvcc.h. Always call erased_done afterwards. */
+int erased_find(struct erased *e);
 void erased_done(struct erased *e);
 
 bool erased_has_record(const struct erased *e, struct rev rev);

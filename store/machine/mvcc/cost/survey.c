@@ -175,10 +175,13 @@ static void survey_name_inodes(struct survey *s, struct mvcc *m)
 	}
 }
 
+enum survey_level { SURVEY_FILES, SURVEY_DIRECTORIES };
+
 /* Merges the charges of each path, and reports the largest. */
-static void survey_report(struct charges *c, bool directories,
+static void survey_report(struct charges *c, enum survey_level level,
 			  void (*fn)(void *ctx, const struct cost_share *share), void *ctx)
 {
+	const bool directories = level == SURVEY_DIRECTORIES;
 	size_t kept = 0;
 
 	charges_sort(c, by_key);
@@ -207,12 +210,12 @@ int cost_survey(struct mvcc *m, void (*fn)(void *ctx, const struct cost_share *s
 
 	if (!error) {
 		survey_name_inodes(&s, m);
-		survey_report(&s.paths, false, fn, ctx);
+		survey_report(&s.paths, SURVEY_FILES, fn, ctx);
 		for (size_t i = 0; i < s.paths.count; i++) {
 			char *key = s.paths.all[i].key, *slash = strrchr(key, '/');
 			*(slash ? slash : key) = '\0'; /* Cut the path down to its directory. */
 		}
-		survey_report(&s.paths, true, fn, ctx);
+		survey_report(&s.paths, SURVEY_DIRECTORIES, fn, ctx);
 	}
 	charges_free(&s.paths);
 	charges_free(&s.inodes);

@@ -199,24 +199,21 @@ static void export_auth(struct exporter *x)
 }
 
 /* Encodes a revision as etcd does. The span points into `out`. */
-static struct span revision_encode(struct rev rev, bool deletes,
-				   uint8_t out[ETCD_REVISION_BYTES + 1])
+static struct span revision_encode(struct rev rev, uint8_t out[ETCD_REVISION_BYTES])
 {
 	memcpy(out, &(uint64_t){htobe64(rev.main)}, sizeof(uint64_t));
 	out[sizeof(uint64_t)] = ETCD_REVISION_SEPARATOR;
 	memcpy(out + sizeof(uint64_t) + 1, &(uint64_t){htobe64(rev.sub)}, sizeof(uint64_t));
-	out[ETCD_REVISION_BYTES] = ETCD_TOMBSTONE_MARK;
-	return (struct span){out, ETCD_REVISION_BYTES + deletes};
+	return (struct span){out, ETCD_REVISION_BYTES};
 }
 
 /* Returns the next row's key: its revision, and a sub-revision that counts from 0 within it. */
-static struct span row_next(struct exporter *x, uint64_t revision, bool deletes,
-			    uint8_t out[ETCD_REVISION_BYTES + 1])
+static struct span row_next(struct exporter *x, uint64_t revision, uint8_t out[ETCD_REVISION_BYTES])
 {
 	ASSERT(revision >= x->last_row.main);
 	x->last_row =
 		(struct rev){revision, revision == x->last_row.main ? x->last_row.sub + 1 : 0};
-	return revision_encode(x->last_row, deletes, out);
+	return revision_encode(x->last_row, out);
 }
 
 /* Writes the row of a file that is stored in blocks, without holding all of it in memory. */
@@ -240,7 +237,7 @@ static void row_put_blocks(struct exporter *x, struct span row, const struct rec
 /* Writes one stored version of a key as etcd's KeyValue, and marks its lease for export. */
 static void row_put(struct exporter *x, struct rev stored)
 {
-	uint8_t bytes[ETCD_REVISION_BYTES + 1];
+	uint8_t bytes[ETCD_REVISION_BYTES];
 	char key[MVCC_KEY_MAX];
 	struct record r = {0};
 	export_set_error(x, mvcc_view_load(&x->space.view, stored, &r));
@@ -248,7 +245,7 @@ static void row_put(struct exporter *x, struct rev stored)
 		record_done(&r);
 		return;
 	}
-	const struct span row = row_next(x, stored.main, false, bytes);
+	const struct span row = row_next(x, stored.main, bytes);
 	/* A key with a lease of another root would never expire in etcd without that lease. */
 	struct export_lease *lease = bsearch(&(struct export_lease){.id = r.lease}, x->leases,
 					     x->leases_count, sizeof(*lease), lease_order);
@@ -272,7 +269,9 @@ static void row_delete(struct exporter *x, uint64_t revision, struct span key)
 {
 	uint8_t bytes[ETCD_REVISION_BYTES + 1];
 	proto_bytes(&x->value, 1, key);
-	export_put(x, row_next(x, revision, true, bytes));
+	struct span row = row_next(x, revision, bytes);
+	bytes[row.size++] = ETCD_TOMBSTONE_MARK;
+	export_put(x, row);
 }
 
 static int revision_order(const void *left, const void *right)
@@ -327,14 +326,14 @@ static void export_events(struct exporter *x, uint64_t from)
 
 static void export_keys(struct exporter *x)
 {
-	uint8_t bytes[ETCD_REVISION_BYTES + 1];
+	uint8_t bytes[ETCD_REVISION_BYTES];
 	bolt_write_bucket(&x->file, ETCD_BUCKET_KEY);
 	export_old_pairs(x, MAX(x->compacted, 1));
 	export_events(x, MAX(x->compacted, 1));
 	/* etcd starts at the revision of the last row, or at 1. An empty row stands for a newest
 	 * revision that changed no key, as after `etcdutl snapshot restore --bump-revision`. */
 	if (x->job->revision > MAX(x->last_row.main, 1))
-		export_put(x, row_next(x, x->job->revision, false, bytes));
+		export_put(x, row_next(x, x->job->revision, bytes));
 }
 
 static void export_leases(struct exporter *x)
@@ -352,8 +351,8 @@ static void export_leases(struct exporter *x)
 /* Records the compact revision, so that etcd refuses reads of the missing history. */
 static void export_meta(struct exporter *x)
 {
-	uint8_t bytes[ETCD_REVISION_BYTES + 1];
-	const struct span revision = revision_encode((struct rev){x->compacted, 0}, false, bytes);
+	uint8_t bytes[ETCD_REVISION_BYTES];
+	const struct span revision = revision_encode((struct rev){x->compacted, 0}, bytes);
 	bolt_write_bucket(&x->file, ETCD_BUCKET_META);
 	if (x->compacted == 0)
 		return;
