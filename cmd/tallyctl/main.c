@@ -25,8 +25,9 @@
 #include <unistd.h>
 
 /* Looks up the command, and checks its arguments. On a usage error, prints it and returns NULL. */
-static const struct ctl_command *find_command(const struct ctl_options *o)
+static const struct ctl_command *find_command(const struct command_line *line)
 {
+	const struct ctl_options *o = &line->options;
 	const struct ctl_command *e = ctl_command_find(o->args[0]);
 
 	if (!e) {
@@ -38,6 +39,11 @@ static const struct ctl_command *find_command(const struct ctl_options *o)
 		if (e->run != ctl_rollback || o->args_count != 2 ||
 		    !version_arg_refuse(e->name, o->args[1]))
 			ctl_usage(o);
+		return NULL;
+	}
+	/* `adopt` without a PATH lists the copies, for which its only option is --verbose. */
+	if (e->run == ctl_adopt && o->args_count == 1 && line->own_count > o->verbose) {
+		ctl_usage(o);
 		return NULL;
 	}
 	return e;
@@ -173,56 +179,57 @@ static int connect_and_run(struct ctl_options *o, const struct ctl_command *e)
 /* Parses the command line, and runs the command offline or against a node. */
 int main(int argc, char **argv)
 {
-	struct ctl_options o;
+	struct command_line line;
+	struct ctl_options *o = &line.options;
 
 	ctl_json_init();
 	if (completion_is_requested(argc, argv))
 		return ctl_complete(argc - 1, argv + 1);
-	ctl_options_parse(argc, argv, &o);
-	if (o.help)
-		return print_requested_help(&o);
-	if (o.version)
-		return print_version(&o);
-	if (o.wrong[0])
-		return ctl_misuse("%s", o.wrong);
+	command_line_parse(argc, argv, &line);
+	if (o->help)
+		return print_requested_help(o);
+	if (o->version)
+		return print_version(o);
+	if (line.wrong[0])
+		return ctl_misuse("%s", line.wrong);
 	const char *no_wait = getenv("TALLYCTL_NO_WAIT");
-	o.no_wait |= !o.wait && no_wait && no_wait[0];
-	if (o.wait && o.no_wait)
+	o->commit.no_wait |= !o->commit.wait && no_wait && no_wait[0];
+	if (o->commit.wait && o->commit.no_wait)
 		return ctl_misuse("give only one of --wait and --no-wait");
-	if (o.args_count == 0) {
+	if (o->args_count == 0) {
 		ctl_short_help(stderr);
 		return CTL_USAGE;
 	}
-	const struct ctl_command *e = find_command(&o);
+	const struct ctl_command *e = find_command(&line);
 	if (!e)
 		return CTL_USAGE;
-	struct ctl offline = {.options = &o, .args = o.args + 1, .args_count = o.args_count - 1};
+	struct ctl offline = {.options = o, .args = o->args + 1, .args_count = o->args_count - 1};
 	int status = e->begin ? e->begin(&offline) : CTL_CONTINUE;
 	if (status != CTL_CONTINUE)
 		return flush_output(status);
-	if ((e->run == ctl_recover || e->run == ctl_renumber) && access_is_denied(o.args[1]))
-		return ctl_refuse("%s needs root, or the user who owns %s", o.args[0], o.args[1]);
+	if ((e->run == ctl_recover || e->run == ctl_renumber) && access_is_denied(o->args[1]))
+		return ctl_refuse("%s needs root, or the user who owns %s", o->args[0], o->args[1]);
 	/* These commands write DATA/node, which must be closed to other users. */
 	if (e->run == ctl_recover || e->run == ctl_renumber)
 		umask(077);
 	/* These commands need no connection to a running node. */
 	if (e->run == ctl_init || e->run == ctl_join || e->run == ctl_recover ||
-	    e->run == ctl_renumber || (e->run == ctl_snapshot && !ctl_snapshot_needs_node(&o)))
+	    e->run == ctl_renumber || (e->run == ctl_snapshot && !ctl_snapshot_needs_node(o)))
 		return e->run(&offline);
 	if (e->run == ctl_doctor)
-		doctor_find_stopped_node(&o);
-	const char *stopped = o.endpoints ? NULL : node_config_only_stopped();
+		doctor_find_stopped_node(o);
+	const char *stopped = o->endpoints ? NULL : node_config_only_stopped();
 	/* `leave` works on a stopped node. And without root, a running node that has no mount looks
 	 * stopped, so connect anyway to get the real error. */
 	if (stopped && (e->run == ctl_leave || access_is_denied(stopped)))
-		o.endpoints = stopped;
-	if (o.endpoints || !node_config_report_stopped(stopped))
-		status = connect_and_run(&o, e);
-	else if (e->run == ctl_status && !o.health && !o.hash && !o.raw)
-		status = status_unreachable(&o);
+		o->endpoints = stopped;
+	if (o->endpoints || !node_config_report_stopped(stopped))
+		status = connect_and_run(o, e);
+	else if (e->run == ctl_status && !o->status.health && !o->status.hash && !o->status.raw)
+		status = status_unreachable(o);
 	else
 		status = e->run == ctl_pull ? CTL_NO_ANSWER : CTL_USAGE;
-	if (status != CTL_NO_ANSWER || e->run != ctl_pull || !o.force || ctl_interrupted())
+	if (status != CTL_NO_ANSWER || e->run != ctl_pull || !o->pull.force || ctl_interrupted())
 		return status;
 	ctl_message("could not reach the cluster, so this machine's last good files are used");
 	return flush_output(ctl_pull(&offline));

@@ -242,6 +242,8 @@ limit_fields() {
 		{ echo "$1: struct $2 has $fields fields; at most $3"; bad=1; }
 }
 limit_fields store/node/server/internal.h store 40
+# An option of one command belongs in its struct in cmd/tallyctl/command_options.h.
+limit_fields cmd/tallyctl/ctl.h ctl_options 35
 # New state of fs/ belongs in the internal.h of its folder, which no other header may pass on.
 limit_fields fs/fuse/mount.h fs 30
 if grep -rnE '#include "fs/(fuse|cache|sync|locks)/internal\.h"' fs --include='*.h'; then

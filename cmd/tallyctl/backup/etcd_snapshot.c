@@ -66,7 +66,7 @@ static int restore(struct move_in *request, const char *root, const char *quota,
 
 int etcd_snapshot_restore(const struct ctl *ctl, const char *path, const char *data)
 {
-	const struct ctl_options *o = ctl->options;
+	const struct ctl_snapshot_options *o = &ctl->options->snapshot;
 	char root[PATH_MAX];
 	struct restored got;
 

@@ -72,7 +72,7 @@ int ctl_recover(struct ctl *ctl)
 	struct error why;
 	struct restored got;
 	const struct mvcc_salvage_events events = {NULL, print_lost_record};
-	const char *typed = ctl->options->address;
+	const char *typed = ctl->options->recover.address;
 	char address[STORE_ADDRESS_MAX];
 	if (mirror_owns_data(data))
 		return ctl_refuse(
@@ -82,8 +82,8 @@ int ctl_recover(struct ctl *ctl)
 	if (typed && host_port_parse_known(typed, HOST_PORT_MEMBER, address, sizeof(address)))
 		return ctl_misuse("--address: '%s' is not HOST:PORT or a known host", typed);
 	const struct recover_options options = {.address = typed ? address : NULL,
-						.before = ctl->options->before,
-						.force = ctl->options->force,
+						.before = ctl->options->recover.before,
+						.force = ctl->options->recover.force,
 						.dropped = print_dropped_entry,
 						.salvage = &events};
 	if (question_ask(ctl,

@@ -258,7 +258,7 @@ static int snapshot_status_command(struct ctl *ctl, const char *path)
 
 static int snapshot_restore_command(struct ctl *ctl, const char *path, const char *data)
 {
-	const bool for_etcd = ctl->options->etcd_root || ctl->options->quota;
+	const bool for_etcd = ctl->options->snapshot.etcd_root || ctl->options->snapshot.quota;
 	struct restored got;
 	if (for_etcd && backup_path_is_stream(path))
 		return ctl_misuse(
@@ -288,7 +288,8 @@ int ctl_backup(struct ctl *ctl)
 int ctl_snapshot(struct ctl *ctl)
 {
 	char **a = ctl->args;
-	if ((ctl->options->etcd_root || ctl->options->quota) && strcmp(a[0], "restore") != 0)
+	if ((ctl->options->snapshot.etcd_root || ctl->options->snapshot.quota) &&
+	    strcmp(a[0], "restore") != 0)
 		return ctl_misuse("only snapshot restore takes --etcd-root and --quota");
 	if (strcmp(a[0], "save") == 0 && ctl->args_count == 2)
 		return snapshot_save_command(ctl, a[1], DOWNLOAD_SNAPSHOT);

@@ -2,31 +2,31 @@
 #ifndef TALLY_CMD_TALLYCTL_CLI_COMMANDS_H
 #define TALLY_CMD_TALLYCTL_CLI_COMMANDS_H
 
+#include "cmd/tallyctl/cli/option_values.h"
 #include "cmd/tallyctl/locate/locate.h"
 
 #include <stddef.h>
 #include <stdio.h>
 
-/* What an option stores: true, a text that is not empty, a number, or a duration of up to a day. */
-enum ctl_field_type { FIELD_FLAG, FIELD_TEXT, FIELD_NUMBER, FIELD_DURATION };
-
-/* Names the field of struct ctl_options that an option sets. Its C type selects the parser. */
+/* These macros name the field of struct ctl_options that an option sets. With FIELD, its C type
+ * selects the parser. With FIELD_AS, that is option_parse_KIND of option_values.h. */
 /* clang-format off */
 #define FIELD(name) \
 	.offset = offsetof(struct ctl_options, name), \
-	.type = _Generic((struct ctl_options){0}.name, bool: FIELD_FLAG, const char *: FIELD_TEXT, \
-			 char *: FIELD_TEXT, uint64_t: FIELD_NUMBER, int64_t: FIELD_DURATION)
+	.parse = _Generic((struct ctl_options){0}.name, bool: option_parse_flag, \
+			  const char *: option_parse_text, char *: option_parse_text, \
+			  uint64_t: option_parse_number, int64_t: option_parse_duration)
 /* clang-format on */
+#define FIELD_AS(name, kind)                                                                       \
+	.offset = offsetof(struct ctl_options, name), .parse = option_parse_##kind
 
-/* One option of a command. A row has either FIELD() or `set`. A row without a name ends a table. */
+/* One option of a command. A row without a name ends a table. */
 struct ctl_option {
 	const char *name;
 	const char *value; /* The value in the usage, as "FILE" or "text|json". NULL for a flag. */
 	const char *help;  /* The help is one phrase. NULL hides the option. */
-	size_t offset;
-	enum ctl_field_type type;
-	/* Stores the option, and returns false if its value is malformed (option_values.h). */
-	bool (*set)(struct ctl_options *o, const char *text);
+	size_t offset;     /* FIELD or FIELD_AS sets this and `parse`. */
+	bool (*parse)(const struct option_value *v);
 	char letter;        /* The short form, or 0. */
 	const char *action; /* The form of the command that has the option. NULL means the first. */
 };

@@ -175,32 +175,33 @@ static void offer_options(const char *typed, const struct ctl_option *row)
 int ctl_complete(int argc, char **argv)
 {
 	char *typed = argv[argc - 1];
-	struct ctl_options o;
+	struct command_line line;
+	const struct ctl_options *o = &line.options;
 
 	/* "--name=value" counts as two words. The parser gets all words but the last. */
 	if (strncmp(typed, "--", 2) == 0 && strchr(typed, '='))
 		strsep(&typed, "=");
 	else
 		argv[--argc] = NULL;
-	ctl_options_parse(argc, argv, &o);
-	const struct ctl_command *c = o.args_count > 0 ? ctl_command_find(o.args[0]) : NULL;
-	if (o.unfinished) {
-		complete_value(&o, typed, o.unfinished->value);
-	} else if (typed[0] == '-' && !o.options_ended) {
+	command_line_parse(argc, argv, &line);
+	const struct ctl_command *c = o->args_count > 0 ? ctl_command_find(o->args[0]) : NULL;
+	if (line.unfinished) {
+		complete_value(o, typed, line.unfinished->value);
+	} else if (typed[0] == '-' && !line.options_ended) {
 		completion_begin(typed, "");
 		offer_options(typed, c ? c->options : NULL);
 		offer_options(typed, ctl_common_options);
 	} else if (c) {
-		complete_argument(&o, c, typed);
-	} else if (o.args_count == 0) {
-		completion_begin(typed, o.help ? "topics" : "help");
-		if (o.help) {
+		complete_argument(o, c, typed);
+	} else if (o->args_count == 0) {
+		completion_begin(typed, o->help ? "topics" : "help");
+		if (o->help) {
 			completion_offer(typed, "all");
 			offer_recipes(typed, "recipes/", "recipes");
 		}
 		for (size_t i = 0; ctl_commands[i]; i++)
 			completion_offer(typed, "%s", ctl_commands[i]->name);
-		for (const struct topic *t = topics; o.help && t->path; t++)
+		for (const struct topic *t = topics; o->help && t->path; t++)
 			completion_offer(typed, "%s", topic_name(t));
 	}
 	return CTL_DONE;

@@ -75,31 +75,19 @@ static const struct ctl_command *find_command(int argc, char **argv)
 	return optind + 1 < argc ? ctl_command_find(argv[optind + 1]) : NULL;
 }
 
-/* Parses `text` into the field that `row` names. Returns false if the value is malformed. */
-static bool option_store(struct ctl_options *o, const struct ctl_option *row, const char *text)
+/* Parses `text` into the field that `row` names, or records why it is malformed. */
+static void option_store(struct command_line *line, const struct ctl_option *row, const char *text)
 {
-	void *field = (char *)o + row->offset;
+	char name[64];
+	const struct option_value value = {.line = line,
+					   .name = name,
+					   .text = text,
+					   .field = (char *)&line->options + row->offset};
 
-	if (row->set)
-		return row->set(o, text);
-	switch (row->type) {
-	case FIELD_FLAG:
-		return *(bool *)field = true;
-	case FIELD_TEXT:
-		*(const char **)field = text;
-		return *text != '\0';
-	case FIELD_NUMBER:
-		return ctl_number_parse(text, field);
-	case FIELD_DURATION:
-		return option_duration_parse(text, field);
-	}
-	return false;
-}
-
-static void option_value_error(struct ctl_options *o, const char *name, const char *text)
-{
-	if (!o->wrong[0])
-		snprintf(o->wrong, sizeof(o->wrong), "--%s: malformed value \"%s\"", name, text);
+	snprintf(name, sizeof(name), "--%s", row->name);
+	if (!row->parse(&value) && !line->wrong[0])
+		snprintf(line->wrong, sizeof(line->wrong), "%s: malformed value \"%s\"", name,
+			 text);
 }
 
 /* Returns the index of the row for which getopt_long has returned `code`. */
@@ -112,20 +100,21 @@ static size_t option_index(const struct getopt_table *t, int code)
 	return i;
 }
 
-static void option_unknown(struct ctl_options *o, const struct getopt_table *t, const char *typed)
+static void option_unknown(struct command_line *line, const struct getopt_table *t,
+			   const char *typed)
 {
 	char what[96];
 
 	/* If the command is unknown too, that error is reported instead. */
-	if (!t->command && o->args_count > 0)
+	if (!t->command && line->options.args_count > 0)
 		return;
 	advise_option(t->command, typed, what, sizeof(what));
-	option_error(o, what, typed);
+	option_error(line, what, typed);
 }
 
 /* Stores the option for which getopt_long returned `code`, or records why it is refused: it belongs
  * to another command, or its value `text` is missing (NULL) or malformed. */
-static void option_take(struct ctl_options *o, const struct getopt_table *t, int code,
+static void option_take(struct command_line *line, const struct getopt_table *t, int code,
 			const char *text)
 {
 	const size_t i = option_index(t, code);
@@ -134,14 +123,14 @@ static void option_take(struct ctl_options *o, const struct getopt_table *t, int
 
 	if (code >= OPTION_CODE_FIRST)
 		snprintf(typed, sizeof(typed), "--%s", row->name);
-	o->own_count += i < t->own_count;
-	o->unfinished = row->value && !text ? row : NULL;
+	line->own_count += i < t->own_count;
+	line->unfinished = row->value && !text ? row : NULL;
 	if (i >= t->accepted_count)
-		option_unknown(o, t, typed);
-	else if (o->unfinished)
-		option_error(o, "needs a value", typed);
-	else if (!option_store(o, row, text))
-		option_value_error(o, row->name, text);
+		option_unknown(line, t, typed);
+	else if (line->unfinished)
+		option_error(line, "needs a value", typed);
+	else
+		option_store(line, row, text);
 }
 
 /* Treats the leading words "help" and "version" as the options of the same names. */
@@ -166,8 +155,9 @@ static bool command_begins(char **args, int count)
 /* Parses the options, and moves the other arguments to the front of argv. getopt_long is not
  * allowed to reorder argv, because it would take the options of a child command. */
 static void parse_arguments(int argc, char **argv, const struct ctl_command *command,
-			    struct ctl_options *o)
+			    struct command_line *line)
 {
+	struct ctl_options *o = &line->options;
 	struct getopt_table table;
 	int unknown = 0; /* The index of the last unknown option in argv. */
 
@@ -184,19 +174,20 @@ static void parse_arguments(int argc, char **argv, const struct ctl_command *com
 		int code = getopt_long(argc, argv, table.letters, table.names, NULL);
 		bool ended = code == -1 && optind > before && strcmp(argv[optind - 1], "--") == 0;
 		if (code == ':')
-			option_take(o, &table, optopt, NULL);
+			option_take(line, &table, optopt, NULL);
 		else if (code == '?')
-			option_unknown(o, &table, argv[unknown = before]);
+			option_unknown(line, &table, argv[unknown = before]);
 		/* After an unknown option such as -since=1h, getopt_long continues through its
 		 * letters. They must not count as options such as -h. */
 		else if (code != -1 && before != unknown)
-			option_take(o, &table, code, optarg);
+			option_take(line, &table, code, optarg);
 		if (code != -1)
 			continue;
 		bool rest = ended || command_begins(o->args, o->args_count);
-		o->options_ended = rest;
+		line->options_ended = rest;
 		if (ended && command && command->run == ctl_adopt && o->args_count >= 2) {
-			o->command = optind < argc ? argv + optind : NULL; /* adopt PATH -- CMD */
+			/* adopt PATH -- COMMAND */
+			o->adopt.command = optind < argc ? argv + optind : NULL;
 			break;
 		}
 		/* getopt_long stopped at an argument. Take it, or all the rest after "--". */
@@ -207,24 +198,25 @@ static void parse_arguments(int argc, char **argv, const struct ctl_command *com
 	o->args[o->args_count] = NULL;
 }
 
-void ctl_options_parse(int argc, char **argv, struct ctl_options *out)
+void command_line_parse(int argc, char **argv, struct command_line *out)
 {
 	const char *endpoints = getenv("TALLYCTL_ENDPOINTS"), *secret = getenv("TALLYCTL_SECRET");
-	struct ctl_options o = {.endpoints = endpoints && *endpoints ? endpoints : NULL,
-				.secret = secret && *secret ? secret : NULL,
-				.rev = "0",
-				.settle_ns = CTL_SETTLE_DEFAULT_NS,
-				.timeout_ns = TIMEOUT_DEFAULT_NS};
 	const struct ctl_command *command = find_command(argc, argv);
+	struct ctl_options *o = &out->options;
 
-	parse_arguments(argc, argv, command, &o);
-	take_option_words(&o);
-	if (o.args_count > 0 && ctl_command_find(o.args[0]) != command)
-		option_error(&o, "write the options after the command", o.args[0]);
+	*out = (struct command_line){
+		.options = {.endpoints = endpoints && *endpoints ? endpoints : NULL,
+			    .secret = secret && *secret ? secret : NULL,
+			    .timeout_ns = TIMEOUT_DEFAULT_NS,
+			    .on_change.settle_ns = CTL_SETTLE_DEFAULT_NS,
+			    .key.rev = "0"}};
+	parse_arguments(argc, argv, command, out);
+	take_option_words(o);
+	if (o->args_count > 0 && ctl_command_find(o->args[0]) != command)
+		option_error(out, "write the options after the command", o->args[0]);
 	if (command)
-		ctl_command_usage(command, o.args_count > 1 ? o.args[1] : NULL, o.usage,
-				  sizeof(o.usage));
-	if (o.wrong[0] == '\0' && o.endpoints && !*o.endpoints)
-		option_error(&o, "is empty", "--endpoints");
-	*out = o;
+		ctl_command_usage(command, o->args_count > 1 ? o->args[1] : NULL, o->usage,
+				  sizeof(o->usage));
+	if (o->endpoints && !*o->endpoints)
+		option_error(out, "is empty", "--endpoints");
 }

@@ -137,7 +137,7 @@ static int member_address_command(struct ctl *ctl, uint8_t type, const char *don
 	const struct rpc_request r = {.type = type,
 				      .key = span_of_string(ctl->args[1]),
 				      .value = span_of_string(address),
-				      .stays_learner = ctl->options->learner ? 1 : 0};
+				      .stays_learner = ctl->options->member.learner ? 1 : 0};
 	return request_member_change(ctl, &r, done);
 }
 
@@ -146,7 +146,8 @@ static int member_name_command(struct ctl *ctl, uint8_t type, const char *done)
 {
 	const struct rpc_request r = {.type = type,
 				      .key = span_of_string(ctl->args[1]),
-				      .force = type == REQUEST_MEMBER_DOWN && ctl->options->force};
+				      .force = type == REQUEST_MEMBER_DOWN &&
+					       ctl->options->member.force};
 	return request_member_change(ctl, &r, done);
 }
 
@@ -155,7 +156,7 @@ int ctl_member(struct ctl *ctl)
 	const char *what = ctl->args[0];
 	if (strcmp(what, "add") == 0)
 		return member_address_command(ctl, REQUEST_MEMBER_ADD, "added");
-	if (ctl->options->learner)
+	if (ctl->options->member.learner)
 		return ctl_usage(ctl->options);
 	if (strcmp(what, "update") == 0)
 		return member_address_command(ctl, REQUEST_MEMBER_UPDATE, "updated");

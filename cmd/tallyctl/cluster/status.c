@@ -562,7 +562,7 @@ static int status_print(struct ctl *ctl, int endpoint, struct overview *v)
 				   "pending_rollbacks", rollbacks);
 	if (!json)
 		status_print_verdict(ctl, endpoint, v, verdict, summary);
-	else if (verdict != VERDICT_HEALTHY && !ctl->options->watch)
+	else if (verdict != VERDICT_HEALTHY && !ctl->options->status.watch)
 		ctl_message("%s", summary);
 	if (strcmp(overview_self(v)->report.role, "mirror") == 0) {
 		status = mirror_status_print(ctl, &call, &mirrors, object);
@@ -600,7 +600,7 @@ static void status_title(const struct overview *v, bool first)
 static int status_members(struct ctl *ctl)
 {
 	static char screen[16384];
-	bool watch = ctl->options->watch;
+	bool watch = ctl->options->status.watch;
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	struct overview v;
 	int status = CTL_DONE;
@@ -631,7 +631,7 @@ static int status_members(struct ctl *ctl)
 
 int ctl_status(struct ctl *ctl)
 {
-	const struct ctl_options *o = ctl->options;
+	const struct ctl_status_options *o = &ctl->options->status;
 
 	if (o->watch + o->health + o->hash + o->raw > 1)
 		return ctl_misuse("status: give only one of --watch, --health, --hash and --raw");

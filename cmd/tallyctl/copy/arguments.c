@@ -91,7 +91,7 @@ int copy_refuse_if_edited(const struct ctl *ctl)
 
 int copy_open_recovered(const struct ctl_options *o, const char *id, struct copy *c)
 {
-	if (copy_lock(id, c) && o->repair)
+	if (copy_lock(id, c) && o->pull.repair)
 		return copy_repair(c);
 	const int status = copy_options_refuse(&c->options);
 	return status == CTL_DONE && !o->dry_run ? copy_recover(o, c) : status;
@@ -108,12 +108,13 @@ int copy_recover_first(const struct ctl *ctl, const char *path)
 				   ? copy_open_to_read(argument.id, &c)
 				   : copy_open_recovered(ctl->options, argument.id, &c);
 	/* The service must start even so, in order to report the failure. */
-	const bool continues = ctl->options->follow ? !c.options.problem[0] : status == CTL_DONE;
+	const bool continues =
+		ctl->options->pull.follow ? !c.options.problem[0] : status == CTL_DONE;
 	if (continues && argument.is_part && c.origin && !copy_files_find(&c.base, argument.path) &&
 	    faccessat(AT_FDCWD, argument.path, F_OK, AT_SYMLINK_NOFOLLOW) < 0)
 		ctl_message("warning: %s: %s", argument.path, strerror(errno));
 	copy_close(&c);
-	return continues && !ctl->options->repair ? CTL_CONTINUE : status;
+	return continues && !ctl->options->pull.repair ? CTL_CONTINUE : status;
 }
 
 /* Shows the local edits of all copies, or those at the only argument if that is in a copy. */
@@ -139,7 +140,7 @@ int ctl_diff_begin(struct ctl *ctl)
 
 int ctl_pull_begin(struct ctl *ctl)
 {
-	const struct ctl_options *o = ctl->options;
+	const struct ctl_pull_options *o = &ctl->options->pull;
 
 	if (ctl->args_count == 0 && (o->force || o->follow || o->repair))
 		return ctl_misuse("pull --%s needs the path of a copy; `tallyctl adopt` lists them",
@@ -150,7 +151,7 @@ int ctl_pull_begin(struct ctl *ctl)
 		return CTL_CONTINUE;
 	if (ctl->args_count > 1 && !o->force)
 		return ctl_misuse("pull takes several paths only with --force: give one");
-	if (o->dry_run && (o->follow || o->repair))
+	if (ctl->options->dry_run && (o->follow || o->repair))
 		return ctl_misuse("--dry-run can't be used with --follow or --repair");
 	if (o->force + o->follow + o->repair <= 1)
 		return copy_recover_first(ctl, ctl->args[0]);
@@ -239,16 +240,16 @@ int ctl_pull(struct ctl *ctl)
 		return pull_all(ctl);
 	if (copy_find_argument(ctl->args[0], &argument) != CTL_DONE)
 		return CTL_REFUSED;
-	if (ctl->options->follow)
+	if (ctl->options->pull.follow)
 		return copy_follow(ctl, argument.id);
-	int status = ctl->options->force ? list_forced(ctl, argument.id, &forced) : CTL_DONE;
+	int status = ctl->options->pull.force ? list_forced(ctl, argument.id, &forced) : CTL_DONE;
 	/* The edit may be what has cut this machine off, so don't wait for the whole timeout. */
-	if (status == CTL_DONE && ctl->options->force && ctl->client &&
+	if (status == CTL_DONE && ctl->options->pull.force && ctl->client &&
 	    !copy_reaches_cluster(ctl, 0))
 		status = CTL_NO_ANSWER;
 	if (status == CTL_DONE)
 		status = pull_copy(ctl, argument.id, argument.path,
-				   ctl->options->force ? &forced : NULL);
+				   ctl->options->pull.force ? &forced : NULL);
 	copy_files_free(&forced);
 	return status;
 }

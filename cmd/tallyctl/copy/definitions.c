@@ -237,7 +237,7 @@ int definitions_update(struct ctl *ctl, const char *message, struct definitions 
 	struct ctl_options options = *ctl->options;
 	struct ctl with_message = *ctl;
 
-	options.message = span_of_string(message);
+	options.commit.message = span_of_string(message);
 	with_message.options = &options;
 	for (int i = 0; i < ATTEMPTS_MAX; i++) {
 		bool stale = false;

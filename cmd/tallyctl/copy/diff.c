@@ -107,7 +107,7 @@ static void print_edits(const struct comparison *d, const struct copy_files *old
 	for (const struct copy_file *new = edits.items; new < edits.items + edits.count; new ++) {
 		const struct copy_file *was = copy_files_find(old, new->path);
 		copy_diff_name(was, new, list);
-		if (!list && !d->ctl->options->keys_only && !copy_file_same_content(was, new))
+		if (!list && !d->ctl->options->diff.keys_only && !copy_file_same_content(was, new))
 			print_lines(d, was, new);
 	}
 	copy_files_free(&edits);

@@ -287,13 +287,13 @@ static int review(struct edit *e)
 		diff_print_lines(span_of_string(e->path),
 				 (const char *[]){"\t(shared)", "\t(edited)"}, e->texts);
 	fflush(stdout);
-	if (e->options.message.size > 0 || !question_wanted(&e->ctl))
+	if (e->options.commit.message.size > 0 || !question_wanted(&e->ctl))
 		return CTL_DONE;
 	do
 		if (!question_read_line("Reason (up to 200 bytes; Ctrl-C cancels): ", e->reason))
 			return CTL_REFUSED;
 	while (strlen(e->reason) > MVCC_MESSAGE_MAX);
-	e->options.message = span_of_string(e->reason);
+	e->options.commit.message = span_of_string(e->reason);
 	return CTL_DONE;
 }
 
@@ -337,10 +337,10 @@ static int report(struct edit *e)
 {
 	struct copy_pass pass = {.quiet = true, .skips_rejected = true};
 
-	e->options.no_wait |= !is_changed(e);
+	e->options.commit.no_wait |= !is_changed(e);
 	const int status = publish_report(&e->ctl, &e->result, e->ctl.location->whole_path, NULL);
 	fflush(stdout);
-	if (status != CTL_DONE || !e->id[0] || e->options.no_wait ||
+	if (status != CTL_DONE || !e->id[0] || e->options.commit.no_wait ||
 	    copy_pull(&e->ctl, e->id, &pass) == CTL_DONE)
 		return status;
 	ctl_message("%s is not in effect here: %s", e->path,

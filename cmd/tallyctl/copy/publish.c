@@ -89,7 +89,7 @@ static int refuse_old_forms(const struct ctl *ctl)
 
 int ctl_publish_begin(struct ctl *ctl)
 {
-	const struct ctl_options *o = ctl->options;
+	const struct ctl_publish_options *o = &ctl->options->publish;
 	int status = CTL_CONTINUE;
 
 	if (o->to && ctl->args_count != 1)
@@ -99,10 +99,10 @@ int ctl_publish_begin(struct ctl *ctl)
 	if (o->to)
 		return CTL_CONTINUE;
 	if (ctl->args_count == 0)
-		return suggest_paths(o);
+		return suggest_paths(ctl->options);
 	if (refuse_old_forms(ctl) != CTL_DONE)
 		return CTL_USAGE;
-	if (o->excludes_count > 0)
+	if (o->excludes[0])
 		return ctl_misuse(
 			"--exclude needs --to; for a copy, publish only the paths that you "
 			"want, or run: tallyctl adopt %s --exclude %s",
@@ -173,7 +173,7 @@ static int commit_part(const struct ctl_options *o, struct part *p)
 	const int status = copy_send_commit(&p->request);
 
 	copy_shown_key(&p->copy.options, p->request.result.path, p->shown);
-	if (status == CTL_DONE && o->confirm_s && p->request.count == 0 && !o->dry_run &&
+	if (status == CTL_DONE && o->publish.confirm_s && p->request.count == 0 && !o->dry_run &&
 	    p->copy.options.edits == EDITS_PUBLISH)
 		return ctl_refuse("no timer was set, because the service has already published "
 				  "all edits; --confirm needs a copy with --edits keep");
@@ -259,9 +259,9 @@ int ctl_publish(struct ctl *ctl)
 {
 	struct span path;
 
-	if (!ctl->options->to)
+	if (!ctl->options->publish.to)
 		return publish_copies(ctl);
-	int status = publish_path(ctl->options->to, &path);
+	int status = publish_path(ctl->options->publish.to, &path);
 	if (status == CTL_DONE)
 		status = refuse_whole_publish(ctl->args[0], path);
 	return status == CTL_DONE ? publish_directory(ctl, path) : status;

@@ -28,7 +28,7 @@ int reading_begin(struct ctl *ctl)
 
 	if (no_quorum && o->consistency_given) {
 		status = ctl_report_failure(ctl, &barrier);
-	} else if (no_quorum || o->serial || (o->follow && !o->consistency_given)) {
+	} else if (no_quorum || o->serial || (o->log.follow && !o->consistency_given)) {
 		local.endpoint = no_quorum || o->serial ? CLIENT_ANY : barrier.endpoint;
 		status = ctl_call(
 			ctl, &local,
@@ -37,7 +37,7 @@ int reading_begin(struct ctl *ctl)
 		ctl->serial_endpoint = local.endpoint;
 	}
 	/* The pager takes over standard error, where a search shows its progress. */
-	if (status == CTL_DONE && !o->follow && !search_requested(o))
+	if (status == CTL_DONE && !o->log.follow && !search_requested(o))
 		pager_start(o);
 	if (status == CTL_DONE && no_quorum)
 		ctl_message("warning: no quorum, so changes after this node's revision %" PRIu64

@@ -26,7 +26,7 @@ int search_until(struct ctl *ctl, uint64_t *revision)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	struct revision_arg until, since = {0};
-	const struct ctl_options *o = ctl->options;
+	const struct ctl_log_options *o = &ctl->options->log;
 
 	if (!o->until || !revision_arg_parse(o->until, &until))
 		return CTL_DONE;
@@ -80,10 +80,10 @@ static void search_progress(struct search *s)
 /* Returns true if --exclude matches a component of `key` below the path. */
 static bool search_excludes(const struct search *s, struct span key)
 {
-	const struct ctl_options *o = s->ctl->options;
+	const struct ctl_log_options *o = &s->ctl->options->log;
 	char below[PROTOCOL_KEY_MAX + 1], *rest = NULL;
 
-	if (o->excludes_count == 0 || key.size <= s->path.size || !tree_has(s->path, key))
+	if (!o->excludes[0] || key.size <= s->path.size || !tree_has(s->path, key))
 		return false;
 	snprintf(below, sizeof(below), "%.*s", (int)(key.size - s->path.size),
 		 (const char *)key.data + s->path.size);
@@ -96,7 +96,7 @@ static bool search_excludes(const struct search *s, struct span key)
 /* Counts a change, and returns true if it passes --user, --node and --grep. */
 static bool search_admits(struct search *s, const struct name_change *c)
 {
-	const struct ctl_options *o = s->ctl->options;
+	const struct ctl_log_options *o = &s->ctl->options->log;
 	const struct span message = changes_message(c);
 
 	s->seen++;
@@ -156,7 +156,7 @@ static int search_scan(struct search *s, struct span key, uint64_t revision, str
 		if (more) {
 			crypto_generichash_update(&hash, part->value.data, part->value.size);
 			writer_raw(&window, part->value.data, part->value.size);
-			out->count += search_count(&window, s->ctl->options->search);
+			out->count += search_count(&window, s->ctl->options->log.search);
 			offset += part->value.size;
 			more = offset < part->size;
 		}
@@ -189,7 +189,7 @@ static int search_change(struct search *s, const struct name_change *c, struct f
 	if (!(c->aspects & (ASPECT_TYPE | ASPECT_CONTENT | ASPECT_ADDED | ASPECT_DELETED)))
 		return CTL_DONE;
 	for (int side = OLD; side < SIDES && status == CTL_DONE; side++)
-		if (c->entry[side].size >= strlen(s->ctl->options->search))
+		if (c->entry[side].size >= strlen(s->ctl->options->log.search))
 			status = search_scan(s, c->entry[side].key, c->revision[side],
 					     &f->sides[side]);
 	search_judge(s, f);
@@ -235,7 +235,7 @@ int search_save(struct search *s, struct name_change *changes, uint32_t *count)
 		    !tree_is_owners_record(changes[i].key))
 			changes[admitted++] = changes[i];
 	*count = admitted;
-	if (!s->ctl->options->search || admitted == 0)
+	if (!s->ctl->options->log.search || admitted == 0)
 		return CTL_DONE;
 	struct finding *findings = xcalloc(admitted, sizeof(*findings));
 	for (uint32_t i = 0; i < admitted && status == CTL_DONE; i++)
@@ -258,7 +258,7 @@ int search_revision(struct search *s, const struct name_change *c, struct span t
 	struct finding f = {0};
 
 	*matches = search_admits(s, c) && !(search_excludes(s, c->key) && search_excludes(s, key));
-	if (!*matches || !s->ctl->options->search)
+	if (!*matches || !s->ctl->options->log.search)
 		return CTL_DONE;
 	int status = search_scan(s, key, c->revision[NEW] - 1, &f.sides[OLD]);
 	/* A rename changes nothing, unless it replaces another file. */

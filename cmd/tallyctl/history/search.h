@@ -22,7 +22,7 @@ struct search {
 /* Returns true if the options ask for a search, which may read much history and print little. */
 static inline bool search_requested(const struct ctl_options *o)
 {
-	return o->search || o->grep;
+	return o->log.search || o->log.grep;
 }
 
 /* Lowers *revision, where 0 is the newest, to the last one that --until admits. */

@@ -209,9 +209,9 @@ static int find_revision(struct ctl *ctl, const struct versioned_path *v, struct
 	char base[sizeof(v->path)];
 	struct span key;
 
-	if (strcmp(o->rev, "0") != 0 || o->follow)
+	if (strcmp(o->key.rev, "0") != 0 || o->log.follow)
 		return ctl_misuse("%.300s names a version already: leave out %s", l->typed,
-				  o->follow ? "--follow" : "--rev");
+				  o->log.follow ? "--follow" : "--rev");
 	if (!v->version[0] && strcmp(o->args[0], "log") == 0)
 		return CTL_DONE;
 	if (!v->version[0])
@@ -251,7 +251,7 @@ int version_arg_take(struct ctl *ctl, enum version_use use, struct ctl_location 
 	bool real = false;
 
 	/* A prefix such as getty@ is only the beginning of a name. */
-	if (!split(text, &v) || (o->prefix && !text[v.name_size]))
+	if (!split(text, &v) || (o->key.prefix && !text[v.name_size]))
 		return CTL_DONE;
 	int status = o->serial && !ctl->serial ? choose_serial_node(ctl) : CTL_DONE;
 	if (status == CTL_DONE)

@@ -50,15 +50,15 @@ static void key_print(struct span key, enum colour colour)
 
 static void kv_text(const struct ctl_options *o, const struct kv *kv)
 {
-	bool keys_only = o->keys_only;
+	bool keys_only = o->key.keys_only;
 
 	/* A get of a single key prints only the value, without a newline. */
-	if (keys_only || o->prefix)
+	if (keys_only || o->key.prefix)
 		key_print(kv->key, keys_only ? COLOUR_NONE : COLOUR_BOLD);
 	if (keys_only)
 		return;
 	terminal_print_content(kv->value);
-	if (o->prefix)
+	if (o->key.prefix)
 		putchar('\n');
 }
 
@@ -68,7 +68,7 @@ static void page_print(struct get_output *l, const struct response *r)
 
 	for (uint32_t i = 0; i < r->kvs_count; i++) {
 		if (o->json)
-			ctl_json_list_item(kv_json(&r->kvs[i], !o->keys_only), !l->begun);
+			ctl_json_list_item(kv_json(&r->kvs[i], !o->key.keys_only), !l->begun);
 		else
 			kv_text(o, &r->kvs[i]);
 		l->begun = true;
@@ -87,15 +87,15 @@ static void get_output_end(struct get_output *l)
 	if (l->options->json)
 		ctl_json_list_end(
 			json_pack("{s:o, s:b}", "count", ctl_json_u64(l->count), "more", l->more));
-	else if (l->options->count_only)
+	else if (l->options->key.count_only)
 		printf("%" PRIu64 "\n", l->count);
 }
 
 static uint8_t get_flags(const struct ctl_options *o)
 {
-	return (uint8_t)((o->prefix ? REQUEST_PREFIX : 0) | (o->serial ? REQUEST_SERIAL : 0) |
-			 (o->keys_only ? REQUEST_KEYS_ONLY : 0) |
-			 (o->count_only ? REQUEST_COUNT_ONLY : 0));
+	return (uint8_t)((o->key.prefix ? REQUEST_PREFIX : 0) | (o->serial ? REQUEST_SERIAL : 0) |
+			 (o->key.keys_only ? REQUEST_KEYS_ONLY : 0) |
+			 (o->key.count_only ? REQUEST_COUNT_ONLY : 0));
 }
 
 int ctl_get(struct ctl *ctl)
@@ -106,9 +106,9 @@ int ctl_get(struct ctl *ctl)
 	char from[PROTOCOL_KEY_MAX];
 	struct rpc_request r = {.type = REQUEST_GET,
 				.flags = get_flags(o),
-				.limit = o->limit,
+				.limit = o->key.limit,
 				.key = span_of_string(ctl->args[0])};
-	int status = revision_arg_number(ctl, o->rev, &r.rev);
+	int status = revision_arg_number(ctl, o->key.rev, &r.rev);
 
 	if (ctl->location->revision)
 		r.rev = ctl->location->revision;
@@ -116,7 +116,7 @@ int ctl_get(struct ctl *ctl)
 	if (o->consistency_given && !o->serial)
 		r.value = span_of_string("linearizable");
 	/* The JSON of one key has the node's current revision, so bring that node up to date. */
-	if (status == CTL_DONE && r.rev && o->json && !o->prefix && !o->serial) {
+	if (status == CTL_DONE && r.rev && o->json && !o->key.prefix && !o->serial) {
 		status = ctl_call(ctl, &call, &(struct rpc_request){.type = REQUEST_REVISION});
 		client_call_done(&call);
 	}
@@ -136,11 +136,11 @@ int ctl_get(struct ctl *ctl)
 		/* Read the next page at the revision of the first, from the same node, which
 		 * certainly has that revision. */
 		r.rev = l.revision;
-		r.limit = o->limit ? o->limit - l.count : 0;
+		r.limit = o->key.limit ? o->key.limit - l.count : 0;
 		r.from = (struct span){from, call.response.next.size};
 		span_copy(from, call.response.next);
 		client_call_done(&call);
-		if (!l.more || (o->limit && l.count >= o->limit))
+		if (!l.more || (o->key.limit && l.count >= o->key.limit))
 			break;
 	}
 	get_output_end(&l);

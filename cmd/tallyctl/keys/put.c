@@ -99,12 +99,12 @@ static int del_confirm(struct ctl *ctl, struct span key)
 
 int ctl_del(struct ctl *ctl)
 {
-	bool recursive = ctl->options->recursive;
+	bool recursive = ctl->options->key.recursive;
 	struct rpc_request r = {.type = REQUEST_DELETE,
 				.flags = recursive ? REQUEST_RECURSIVE : 0,
 				.key = span_of_string(ctl->args[0])};
 
-	if (ctl->options->prefix)
+	if (ctl->options->key.prefix)
 		return ctl_misuse("del: there is no --prefix: use --recursive to delete KEY and "
 				  "everything below it");
 	/* Accept the trailing slash that shell completion appends to a directory name. */

@@ -53,7 +53,7 @@ static bool print_watch_events(const struct ctl *ctl, struct span key, const str
 	for (uint32_t i = 0; i < r->kvs_count; i++) {
 		const struct mvcc_event e = event_from_kv(&r->kvs[i]);
 		/* The node also reports "config" for the prefix "conf". */
-		if (!ctl->options->prefix && !keys_nest(key, e.key) &&
+		if (!ctl->options->key.prefix && !keys_nest(key, e.key) &&
 		    !(e.type == MVCC_EVENT_RENAME && keys_nest(key, e.to)))
 			continue;
 		if (ctl->options->json)
@@ -145,7 +145,7 @@ static void watch_whole_tree(const struct ctl *ctl, struct rpc_request *r)
 
 int ctl_watch(struct ctl *ctl)
 {
-	const struct ctl_options *o = ctl->options;
+	const struct ctl_key_options *o = &ctl->options->key;
 	struct position at = {0};
 	struct revision_arg given;
 	struct rpc_request r = {.type = REQUEST_WATCH,

@@ -224,7 +224,7 @@ static char **marked_argument(struct ctl_options *o, enum ctl_path_mark mark, in
 	int count = o->args_count - 1;
 
 	if (mark == MARK_COPY_OR_TO)
-		return o->to ? &o->to : NULL;
+		return o->publish.to ? &o->publish.to : NULL;
 	if (mark == MARK_NONE || mark == MARK_COPY || count < 1)
 		return NULL;
 	if (mark == MARK_PATH_AFTER_REVISION)
@@ -392,8 +392,8 @@ static int translate_all_only(struct search *s)
 	int status = CTL_DONE;
 	bool whole = false;
 
-	for (unsigned i = 0; status == CTL_DONE && i < s->options->only_count; i++)
-		status = translate_only(s, s->options->only[i], &whole);
+	for (unsigned i = 0; status == CTL_DONE && s->options->mirror.only[i]; i++)
+		status = translate_only(s, s->options->mirror.only[i], &whole);
 	if (whole)
 		s->out->only.size = 0;
 	return status;

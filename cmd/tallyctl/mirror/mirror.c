@@ -20,13 +20,15 @@ static const struct subcommand {
 
 int ctl_mirror(struct ctl *ctl)
 {
-	if (strcmp(ctl->args[0], "forget") == 0 && ctl->args_count == 1 && ctl->options->missing &&
-	    !ctl->options->only_count)
+	const struct ctl_mirror_options *o = &ctl->options->mirror;
+
+	if (strcmp(ctl->args[0], "forget") == 0 && ctl->args_count == 1 && o->missing &&
+	    !o->only[0])
 		return ctl_mirror_forget(ctl);
 	for (size_t i = 0; i < sizeof(subcommands) / sizeof(*subcommands); i++) {
 		const struct subcommand *s = &subcommands[i];
 		if (strcmp(ctl->args[0], s->name) == 0 && ctl->args_count == 1 + s->arguments &&
-		    !ctl->options->missing && (s->takes_only || !ctl->options->only_count))
+		    !o->missing && (s->takes_only || !o->only[0]))
 			return s->run(ctl);
 	}
 	return ctl_usage(ctl->options);

@@ -25,7 +25,7 @@ static bool on_change_watches(const struct change_loop *l, struct span key)
 	snprintf(below, sizeof(below), "%.*s", (int)(key.size - l->key.size),
 		 key.size > 0 ? (const char *)key.data + l->key.size : "");
 	for (char *name = below; (name = strtok_r(name, "/", &rest)); name = NULL) {
-		if (ctl_name_matches(l->ctl->options->excludes, name))
+		if (ctl_name_matches(l->ctl->options->on_change.excludes, name))
 			return false;
 		last = name;
 	}
@@ -37,7 +37,9 @@ static bool on_change_watches(const struct change_loop *l, struct span key)
 static int on_change_spawn(const struct change_loop *l, char *const argv[])
 {
 	const struct ctl_options *o = l->ctl->options;
-	int64_t limit_ns = o->max_time_ns || !o->rolling ? o->max_time_ns : ROLLING_MAX_TIME_NS;
+	int64_t limit_ns = o->on_change.max_time_ns || !o->on_change.rolling
+				   ? o->on_change.max_time_ns
+				   : ROLLING_MAX_TIME_NS;
 
 	return child_run(o, argv, limit_ns);
 }
@@ -73,7 +75,7 @@ static void on_change_report(const struct change_loop *l, bool ran, int status)
 /* Runs the command of --verify, and reports and returns its status. */
 static int on_change_verify(const struct change_loop *l)
 {
-	int status = on_change_shell(l, l->ctl->options->verify);
+	int status = on_change_shell(l, l->ctl->options->on_change.verify);
 
 	if (l->ctl->options->json)
 		ctl_json_print_line(
@@ -101,7 +103,7 @@ static void on_change_set_outcome(struct change_loop *l, const char *what, int s
  * failure is recorded in advance, so that a crash also stops the other machines. */
 static void on_change_act(struct change_loop *l)
 {
-	const struct ctl_options *o = l->ctl->options;
+	const struct ctl_on_change_options *o = &l->ctl->options->on_change;
 	int status = o->test ? on_change_shell(l, o->test) : 0;
 	/* Start again if watched files have changed during the user's --test command, or while this
 	 * machine got its turn. */
@@ -131,7 +133,7 @@ int ctl_on_change(struct ctl *ctl)
 						      .reads_mount = true,
 						      .counts = on_change_watches,
 						      .handle = on_change_act};
-	const struct ctl_options *o = ctl->options;
+	const struct ctl_on_change_options *o = &ctl->options->on_change;
 	struct change_loop l = {.ctl = ctl,
 				.handler = &handler,
 				.settle_ns = o->settle_ns,

@@ -54,7 +54,7 @@ static uint64_t rolling_suspect_id(const struct rolling *r, const char *name)
 
 static uint64_t rolling_ttl_s(const struct rolling *r)
 {
-	return r->ctl->options->ttl_s ? r->ctl->options->ttl_s : TURN_TTL_S;
+	return r->ctl->options->on_change.ttl_s ? r->ctl->options->on_change.ttl_s : TURN_TTL_S;
 }
 
 /* Sends a request, and returns the error of the call or of its response. */

@@ -72,7 +72,7 @@ static bool replaces_loading(const struct recipe *r, const struct copy_options *
 	return recipe_replaces_loading(typed, names_unit);
 }
 
-static void announce(const struct recipe_use *use, const struct ctl_options *typed)
+static void announce(const struct recipe_use *use, const struct ctl_adopt_options *typed)
 {
 	const struct copy_options *o = use->recipe->options;
 	const char *name = use->recipe->name;
@@ -91,7 +91,7 @@ static void announce(const struct recipe_use *use, const struct ctl_options *typ
 			 name);
 }
 
-void adopt_announce_recipes(const struct recipe_set *set, const struct ctl_options *typed)
+void adopt_announce_recipes(const struct recipe_set *set, const struct ctl_adopt_options *typed)
 {
 	for (size_t i = 0; i < set->count; i++)
 		announce(&set->uses[i], typed);

@@ -13,7 +13,7 @@ bool adopt_would_use(const struct recipe *r, const struct copy_options *copy);
 int adopt_recipes(const char *const *names, struct copy *c, struct copy_options *typed,
 		  struct recipe_set *set);
 /* Says which recipes are used, and which parts of them the command line replaces. */
-void adopt_announce_recipes(const struct recipe_set *set, const struct ctl_options *typed);
+void adopt_announce_recipes(const struct recipe_set *set, const struct ctl_adopt_options *typed);
 void adopt_add_recipe_excludes(const struct recipe_set *set, struct copy_options *o);
 /* Computes the options that the PATHs and the name of `copy` would get on this machine, if none
  * were typed or defined. Prints nothing. Call copy_options_free. */

@@ -95,7 +95,7 @@ static bool default_address(const char *member, char out[HOST_PORT_NUMERIC_BYTES
 
 int setup_choose_address(struct setup *s, const char *member)
 {
-	const char *given = s->options.address;
+	const char *given = s->given->address;
 	char *address = s->who.address, listen[PATH_MAX];
 
 	if (!given && !default_address(member, address))
@@ -108,7 +108,7 @@ int setup_choose_address(struct setup *s, const char *member)
 		return ctl_misuse("--address %s: give the HOST[:PORT] at which other members reach "
 				  "this machine",
 				  given);
-	if (!option_list_get(s->options.mount_options, "listen", listen) ||
+	if (!option_list_get(s->given->mount_options, "listen", listen) ||
 	    (host_port_parse(listen, HOST_PORT_MEMBER, s->listen, sizeof(s->listen)) != 0 &&
 	     host_port_join(address, listen, s->listen, sizeof(s->listen)) != 0))
 		snprintf(s->listen, sizeof(s->listen), "%s", address);
@@ -120,7 +120,7 @@ static int choose_name(struct setup *s)
 	char host[HOST_NAME_MAX + 1] = "";
 
 	gethostname(host, sizeof(host) - 1);
-	const char *name = s->options.name ? s->options.name : host;
+	const char *name = s->given->name ? s->given->name : host;
 	if (!cluster_option_name(name) || strchr(name, '\''))
 		return ctl_misuse("'%s' is not a valid node name: give another --name", name);
 	memcpy(s->who.name, name, strlen(name) + 1);
@@ -163,7 +163,7 @@ int setup_dir_has_files(const char *path)
 static int choose_data(struct setup *s)
 {
 	char *data = s->config.data;
-	int status = setup_path(s, s->options.data ? s->options.data : SETUP_DATA_DEFAULT, data);
+	int status = setup_path(s, s->given->data ? s->given->data : SETUP_DATA_DEFAULT, data);
 	int used = status == CTL_DONE ? data_is_used(data) : 0;
 
 	if (used < 0)
@@ -222,7 +222,7 @@ int setup_check_options(const struct setup *s, enum setup_role role)
 {
 	char options[NODE_OPTIONS_BYTES], value[PATH_MAX];
 
-	snprintf(options, sizeof(options), "%s", s->options.mount_options);
+	snprintf(options, sizeof(options), "%s", s->given->mount_options);
 	/* With --foreground, this command runs at each boot, when an address may be late. */
 	if (!setup_in_foreground(s) && !has_port_addresses(options, s->config.options))
 		return CTL_REFUSED;
@@ -261,7 +261,7 @@ void setup_choose_client(const struct setup *s, char out[SETUP_CLIENT_BYTES])
 	uint16_t raft_port = 0;
 
 	out[0] = '\0';
-	if (option_list_get(s->options.mount_options, "client", given) ||
+	if (option_list_get(s->given->mount_options, "client", given) ||
 	    !host_port_split(s->listen, host, &raft_port))
 		return;
 	/* Only a node on the default Raft port tries the default client port (i = 0). Fallbacks

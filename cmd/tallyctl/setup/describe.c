@@ -16,7 +16,7 @@ void setup_print(const struct ctl *ctl, const char *format, ...)
 	vsnprintf(text, sizeof(text), format, args);
 	va_end(args);
 	escape_message(text);
-	const bool logs = ctl->options->json || ctl->options->foreground;
+	const bool logs = ctl->options->json || ctl->options->setup.foreground;
 	fprintf(logs ? stderr : stdout, "%s\n", text);
 	/* A later step may fork, and its child must inherit no buffered line. */
 	fflush(stdout);
@@ -47,7 +47,7 @@ void setup_report_kept_files(struct setup *s)
 	setup_print(&s->ctl, "The local files that were there are now in %s.", s->kept);
 	/* A comparison with a snapshot of etcd would only list all of its keys. */
 	if (s->options.json || setup_in_foreground(s) ||
-	    (s->options.from && backup_is_of_etcd(s->options.from)))
+	    (s->given->from && backup_is_of_etcd(s->given->from)))
 		return;
 	if (import_open(&s->ctl, s->kept, (struct span){"", 0}, &files) == CTL_DONE) {
 		bool differ = import_count_differences(&files) > 0;

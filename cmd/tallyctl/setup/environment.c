@@ -17,7 +17,7 @@ static char *variable(const char *name)
 	return value && *value ? value : NULL;
 }
 
-int setup_read_environment(struct ctl_options *o)
+int setup_read_environment(struct ctl_setup_options *o)
 {
 	const char *options = variable("TALLYCTL_OPTIONS");
 	char all[sizeof(o->mount_options)];

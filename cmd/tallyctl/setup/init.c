@@ -32,7 +32,7 @@ static int install_first_node(struct setup *s, const struct backup_settings *set
 {
 	char own[PATH_MAX + 512], kept[sizeof(s->kept)] = "", client[SETUP_CLIENT_BYTES];
 	/* A restored cluster does not import the files of the mount point. */
-	int status = s->options.from ? CTL_DONE : setup_name_kept(s, kept);
+	int status = s->given->from ? CTL_DONE : setup_name_kept(s, kept);
 
 	if (status != CTL_DONE)
 		return status;
@@ -48,17 +48,16 @@ static int install_first_node(struct setup *s, const struct backup_settings *set
 static int install_new_cluster(struct setup *s)
 {
 	struct backup_settings settings = {0};
-	int status = s->options.from ? backup_read(s->options.from, &settings) : CTL_DONE;
+	int status = s->given->from ? backup_read(s->given->from, &settings) : CTL_DONE;
 	const bool has_key = settings.secret.size > 0;
 
 	if (!has_key)
 		make_key(&settings.secret);
 	if (status == CTL_DONE)
 		status = install_first_node(s, &settings);
-	if (status == CTL_DONE && s->options.from && !has_key &&
-	    !backup_is_of_etcd(s->options.from))
+	if (status == CTL_DONE && s->given->from && !has_key && !backup_is_of_etcd(s->given->from))
 		setup_print(&s->ctl, "%s holds no key, so the cluster has a new one.",
-			    backup_name(s->options.from));
+			    backup_name(s->given->from));
 	writer_wipe(&settings.secret);
 	return status;
 }
@@ -81,7 +80,7 @@ static int import_kept_files(struct setup *s)
  * marks the configuration as complete. */
 static int init_finish(struct setup *s)
 {
-	int status = s->kept[0] && !s->options.from ? import_kept_files(s) : CTL_DONE;
+	int status = s->kept[0] && !s->given->from ? import_kept_files(s) : CTL_DONE;
 
 	if (status == CTL_DONE)
 		status = setup_enable(s);
@@ -122,17 +121,17 @@ static int init_new(struct setup *s)
 		return status;
 	}
 	setup_describe(s, "is a new cluster");
-	if (s->options.from && backup_is_of_etcd(s->options.from))
+	if (s->given->from && backup_is_of_etcd(s->given->from))
 		setup_print(&s->ctl, "It has the keys, history, leases and users of %s.",
-			    backup_name(s->options.from));
-	else if (s->options.from)
+			    backup_name(s->given->from));
+	else if (s->given->from)
 		setup_print(
 			&s->ctl,
 			"It has the files of %s. If you have mirrors, see tallyctl help restore.",
-			backup_name(s->options.from));
-	if (s->options.from && !s->is_child)
+			backup_name(s->given->from));
+	if (s->given->from && !s->is_child)
 		join_advise_copies(s);
-	if (s->kept[0] && s->options.from)
+	if (s->kept[0] && s->given->from)
 		setup_report_kept_files(s);
 	else if (s->kept[0])
 		setup_print(&s->ctl,
@@ -160,9 +159,9 @@ static int refuse_restore(const struct setup *s)
 static int init_again(struct setup *s)
 {
 	/* --from is no error here, because a container starts with the same arguments each time. */
-	if (s->options.from)
+	if (s->given->from)
 		ctl_message("note: %s is already set up, so %s is not restored",
-			    s->config.mountpoint, backup_name(s->options.from));
+			    s->config.mountpoint, backup_name(s->given->from));
 	const int status = setup_resume(s);
 
 	if (status == CTL_DONE)
@@ -194,7 +193,7 @@ static int init_or_resume(struct setup *s, const char *mountpoint, bool *founds)
 			"%s is a mirror of a cluster: run `tallyctl leave --endpoints %s` first",
 			mountpoint, shell_word(s->config.data).text);
 	*founds = option_list_get(s->config.options, SETUP_UNFINISHED, value);
-	if (!*founds && s->options.from && !setup_in_foreground(s))
+	if (!*founds && s->given->from && !setup_in_foreground(s))
 		return refuse_restore(s);
 	const int status = setup_repeat(s, NULL);
 	if (status != CTL_DONE)

@@ -167,7 +167,7 @@ static int update(struct inheritance *h, int (*edit)(struct definitions *all, vo
 static int list_like_model(struct definitions *all, void *ctx)
 {
 	const struct inheritance *h = ctx;
-	const bool is_like = h->setup->options.like;
+	const bool is_like = h->setup->given->like;
 	bool known = find_member(h->members, h->model);
 	int status = CTL_DONE;
 
@@ -190,10 +190,10 @@ static int list_like_model(struct definitions *all, void *ctx)
 
 int join_inherit_copies(struct setup *s, const struct overview *members)
 {
-	const char *like = s->options.like;
+	const char *like = s->given->like;
 	struct inheritance h = {.setup = s,
 				.members = members,
-				.model = like || is_witness(s) ? like : s->options.replace,
+				.model = like || is_witness(s) ? like : s->given->replace,
 				.on_variant = like ? name_variant : NULL};
 
 	return h.model ? update(&h, list_like_model) : CTL_DONE;
@@ -216,7 +216,7 @@ static int unlist_model(struct definitions *all, void *ctx)
 int join_retire_replaced(struct setup *s)
 {
 	struct overview members;
-	struct inheritance h = {s, &members, s->options.replace,
+	struct inheritance h = {s, &members, s->given->replace,
 				is_witness(s) ? NULL : move_variant};
 
 	if (!h.model)

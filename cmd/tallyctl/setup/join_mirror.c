@@ -103,7 +103,7 @@ static int choose_mountpoint(struct mirror_join *j)
 	struct setup *s = j->setup;
 	const char *mountpoint = j->mountpoint[0] ? j->mountpoint : j->reply.mountpoint;
 	char file[NODE_FILE_BYTES], value[PATH_MAX];
-	const bool mounts = !option_list_get(s->options.mount_options, "nomount", value);
+	const bool mounts = !option_list_get(s->given->mount_options, "nomount", value);
 
 	if (!mounts && j->mountpoint[0])
 		return ctl_misuse("a mirror with -o nomount has no mount point");
@@ -131,7 +131,7 @@ static int install_mirror(struct mirror_join *j)
 		status = choose_mountpoint(j);
 	if (status != CTL_DONE)
 		return status;
-	if (!option_list_get(s->options.mount_options, "mirror", given))
+	if (!option_list_get(s->given->mount_options, "mirror", given))
 		snprintf(own, sizeof(own), "mirror=%s", j->reply.voters);
 	inherit_options(j->reply.options, inherited);
 	status = setup_install(s, j->reply.secret, own, inherited);
@@ -173,9 +173,8 @@ static int switch_upstreams(struct mirror_join *j)
 {
 	struct setup *s = j->setup;
 	char *options = s->config.options, given[PATH_MAX];
-	const char *wanted = option_list_get(s->options.mount_options, "mirror", given)
-				     ? given
-				     : j->reply.voters;
+	const char *wanted =
+		option_list_get(s->given->mount_options, "mirror", given) ? given : j->reply.voters;
 
 	char has[PATH_MAX];
 	if (s->is_child && option_list_get(options, "mirror", has) && strcmp(has, wanted) == 0)
@@ -284,15 +283,15 @@ static void report_mirror(struct mirror_join *j, enum mirror_start start, bool r
 static int check_arguments(struct mirror_join *j, const char *mountpoint)
 {
 	const struct setup *s = j->setup;
-	int status = s->options.data ? setup_path(s, s->options.data, j->data) : CTL_DONE;
+	int status = s->given->data ? setup_path(s, s->given->data, j->data) : CTL_DONE;
 
-	if (s->options.like)
+	if (s->given->like)
 		return ctl_misuse("this token creates a mirror, which can't take over a member's "
 				  "copies: leave out --like, and adopt each path");
-	if (s->options.replace || s->options.witness || s->options.address)
+	if (s->given->replace || s->given->witness || s->given->address)
 		return ctl_misuse("this token creates a mirror, which %s",
-				  s->options.replace ? "replaces no member: leave out --replace"
-				  : s->options.witness
+				  s->given->replace ? "replaces no member: leave out --replace"
+				  : s->given->witness
 					  ? "does not vote: leave out --witness; -o nomount makes "
 					    "it mount nothing"
 					  : "needs no address: leave out --address; -o "

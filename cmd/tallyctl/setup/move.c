@@ -94,9 +94,9 @@ int setup_choose_move(struct setup *s)
 	if (own)
 		memcpy(old, own->address, sizeof(old));
 	identity_read_address(s->config.data, old);
-	if (!s->options.address && !setup_has_lost_address(s, old))
+	if (!s->given->address && !setup_has_lost_address(s, old))
 		return CTL_DONE;
-	int status = s->options.address ? setup_choose_address(s, NULL) : choose_default(s, old);
+	int status = s->given->address ? setup_choose_address(s, NULL) : choose_default(s, old);
 	if (status != CTL_DONE)
 		return status;
 	if (strcmp(old, s->who.address) == 0) {

@@ -35,7 +35,7 @@ static int check_same_path(const struct setup *s, const char *what, const char *
  * mirror in a container (--foreground) saves its name, so as not to take each new host name. */
 static int merge_name(struct setup *s)
 {
-	const char *given = s->options.name;
+	const char *given = s->given->name;
 	char name[PATH_MAX] = "", option[STORE_NAME_MAX + 8];
 
 	if (!option_list_get(s->config.options, "name", name))
@@ -75,11 +75,11 @@ int setup_merge(struct setup *s, const char *mountpoint)
 	const struct service_conf before = s->config;
 	char value[PATH_MAX];
 	const bool unmounted =
-		s->options.witness || option_list_get(s->options.mount_options, "nomount", value);
+		s->given->witness || option_list_get(s->given->mount_options, "nomount", value);
 	int status = setup_check_options(s, setup_is_mirror(s) ? SETUP_MIRROR : SETUP_MEMBER);
 
 	if (status == CTL_DONE)
-		status = check_same_path(s, "the data directory", before.data, s->options.data);
+		status = check_same_path(s, "the data directory", before.data, s->given->data);
 	if (status == CTL_DONE)
 		status = check_same_path(s, "the mount point", before.mountpoint, mountpoint);
 	if (status == CTL_DONE && unmounted && before.mountpoint[0])
@@ -88,7 +88,7 @@ int setup_merge(struct setup *s, const char *mountpoint)
 		status = merge_name(s);
 	if (status != CTL_DONE)
 		return status;
-	option_list_merge(s->config.options, s->options.mount_options);
+	option_list_merge(s->config.options, s->given->mount_options);
 	s->unsaved = strcmp(before.options, s->config.options) != 0;
 	/* The next boot would undo the change, even of an option such as history=off. */
 	if (s->unsaved && is_in_fstab(s->config.mountpoint))

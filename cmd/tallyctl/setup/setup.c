@@ -52,8 +52,8 @@ static bool has_given_data(const struct service_conf *c, const void *data)
  * /etc/tallyfs. With --foreground, a node not yet configured in /etc/tallyfs gets DATA/config. */
 static int choose_config_dir(struct setup *s)
 {
-	const char *given = s->options.config, *dir = given ? given : SERVICE_CONF_DIR;
-	const char *data = s->options.data ? s->options.data : SETUP_DATA_DEFAULT;
+	const char *given = s->given->config, *dir = given ? given : SERVICE_CONF_DIR;
+	const char *data = s->given->data ? s->given->data : SETUP_DATA_DEFAULT;
 	struct service_conf host = {.dir = SERVICE_CONF_DIR};
 	char inside[DATADIR_PATH_BYTES], real[PATH_MAX];
 
@@ -65,7 +65,7 @@ static int choose_config_dir(struct setup *s)
 	if (status != CTL_DONE)
 		return status;
 	if (!given && !datadir_has(real, DATADIR_CONFIG) &&
-	    service_conf_find(&host, has_given_data, s->options.data ? real : NULL))
+	    service_conf_find(&host, has_given_data, s->given->data ? real : NULL))
 		return setup_path(s, dir, s->config.dir);
 	/* Restrict DATA's mode: a volume may be open to all users, even again at each start. */
 	if (data_is_used(real) == 0 || datadir_has(real, DATADIR_CONFIG))
@@ -77,10 +77,11 @@ int setup_begin(struct setup *s, const struct ctl *ctl)
 {
 	*s = (struct setup){.ctl = *ctl, .options = *ctl->options};
 	s->ctl.options = &s->options;
+	s->given = &s->options.setup;
 	s->options.endpoints = s->config.data;
 	ctl_catch_interrupts();
 	signal(SIGPIPE, SIG_IGN);
-	int status = setup_read_environment(&s->options);
+	int status = setup_read_environment(s->given);
 	setup_clear_environment();
 	if (status == CTL_DONE)
 		status = choose_config_dir(s);
@@ -94,7 +95,7 @@ int setup_begin(struct setup *s, const struct ctl *ctl)
 
 int setup_end(struct setup *s, int status)
 {
-	if (status == CTL_DONE && s->options.config)
+	if (status == CTL_DONE && s->given->config)
 		data_note_config(&s->config);
 	if (status != CTL_DONE && ctl_interrupted())
 		ctl_message("interrupted");
@@ -166,14 +167,14 @@ static int move_local_files_aside(struct setup *s)
 /* Builds the mount options from the node's `own`, the cluster's (`inherited`), and the user's. */
 static void compose_options(struct setup *s, const char *own, const char *inherited)
 {
-	const char *given = s->options.mount_options;
+	const char *given = s->given->mount_options;
 	char *list = s->config.options, key_file[NODE_FILE_BYTES], name[64], value[PATH_MAX];
 
 	snprintf(list, NODE_OPTIONS_BYTES, "name=%s,secret=%s", s->who.name,
 		 service_conf_path(&s->config, "key", key_file));
 	/* A mirror takes its host's name at each start, so that a clone gets a name of its own. A
 	 * container keeps its first name. */
-	if (!s->options.name && !setup_in_foreground(s) &&
+	if (!s->given->name && !setup_in_foreground(s) &&
 	    (option_list_get(own, "mirror", value) || option_list_get(given, "mirror", value)))
 		option_list_remove(list, "name");
 	option_list_append(list, own, strlen(own));
@@ -338,8 +339,8 @@ int setup_start(struct setup *s)
 		status = check_trust(datadir_protect, c->data);
 	if (status == CTL_DONE)
 		status = claim_data(c->data);
-	if (status == CTL_DONE && s->options.from) {
-		status = data_restore(s->options.from, c);
+	if (status == CTL_DONE && s->given->from) {
+		status = data_restore(s->given->from, c);
 		s->launched = status == CTL_DONE;
 	}
 	if (status == CTL_DONE && c->mountpoint[0])
@@ -402,7 +403,7 @@ int setup_reinstall(struct setup *s, const char *cluster)
 
 bool setup_wants_service(const struct setup *s)
 {
-	return !s->options.no_service && !s->options.foreground && service_possible(&s->config);
+	return !s->options.no_service && !s->given->foreground && service_possible(&s->config);
 }
 
 /* Stops the daemon that this command launched, and has systemd run it instead, if wanted. */

@@ -21,6 +21,7 @@ struct setup {
 	/* The command context whose client talks to the new node, once that node runs. */
 	struct ctl ctl;
 	struct ctl_options options; /* The user's options, with the new node as the endpoint. */
+	struct ctl_setup_options *given; /* Short for &options.setup. */
 	struct service_conf config;
 	struct store_member who;
 	char listen[PATH_MAX]; /* The address to bind: that of -o listen=, or who.address. */
@@ -137,7 +138,7 @@ int setup_move_late(struct setup *s);
 
 static inline bool setup_in_foreground(const struct setup *s)
 {
-	return s->options.foreground;
+	return s->given->foreground;
 }
 
 /* Makes sure that no daemon uses DATA. Stops a daemon that runs in the background. */
@@ -154,7 +155,7 @@ int setup_become_daemon(struct setup *s);
 /* environment.c: the environment variables that can replace arguments. */
 
 /* Fills in the name, address and options that the arguments lack. */
-int setup_read_environment(struct ctl_options *o);
+int setup_read_environment(struct ctl_setup_options *o);
 /* Parses and erases the token in `argument`, or takes that of the environment if it is NULL.
  * Returns the errors of token_parse, or -ENOENT for no token, or -EIO for a file that can't be
  * read, with one line in `why`. */

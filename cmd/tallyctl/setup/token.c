@@ -20,7 +20,7 @@
  * limited to one use. The value is a --once byte and any mirror label. `name` gets its name. */
 static int token_record(struct ctl *ctl, struct span text, char name[TOKEN_RECORD_NAME_BYTES])
 {
-	const bool once = ctl->options->once;
+	const bool once = ctl->options->token.once;
 	char word[TOKEN_TEXT_BYTES], value[1 + LABEL_BYTES] = {once};
 	struct token t;
 
@@ -31,7 +31,8 @@ static int token_record(struct ctl *ctl, struct span text, char name[TOKEN_RECOR
 				"--once does not work with this node's token: check its version");
 		return once ? CTL_REFUSED : CTL_DONE;
 	}
-	snprintf(value + 1, LABEL_BYTES, "%s", ctl->options->mirror ? ctl->options->mirror : "");
+	snprintf(value + 1, LABEL_BYTES, "%s",
+		 ctl->options->token.mirror ? ctl->options->token.mirror : "");
 	const struct registry_record record = {token_record_name(&t.terms, name),
 					       t.terms.expires_s * SECOND_NS,
 					       {value, 1 + strlen(value + 1)}};
@@ -42,7 +43,7 @@ int setup_print_token(struct ctl *ctl, uint64_t ttl_s, enum token_occasion occas
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	const struct rpc_request r = {.type = REQUEST_TOKEN, .can_register = 1, .ttl_s = ttl_s};
-	const char *label = ctl->options->mirror;
+	const char *label = ctl->options->token.mirror;
 	int status = label ? mirror_issue(ctl, label, ttl_s, &call) : ctl_call(ctl, &call, &r);
 	struct span text = call.response.text;
 	char name[TOKEN_RECORD_NAME_BYTES] = "";
@@ -140,9 +141,10 @@ static int token_revoke(struct ctl *ctl, const char *which)
 
 static int token_make(struct ctl *ctl)
 {
-	uint64_t ttl_s = ctl->options->ttl_s ? ctl->options->ttl_s : TOKEN_TTL_S_DEFAULT;
+	const struct ctl_token_options *o = &ctl->options->token;
+	const uint64_t ttl_s = o->ttl_s ? o->ttl_s : TOKEN_TTL_S_DEFAULT;
 
-	if (ctl->options->only_count > 0 && !ctl->options->mirror)
+	if (ctl->options->mirror.only[0] && !o->mirror)
 		return ctl_misuse("--only needs --mirror LABEL: a member has all files");
 	if (ttl_s <= TOKEN_TTL_S_MAX)
 		return setup_print_token(ctl, ttl_s, TOKEN_ON_REQUEST);
@@ -151,11 +153,16 @@ static int token_make(struct ctl *ctl)
 
 int ctl_token(struct ctl *ctl)
 {
+	const struct ctl_options *o = ctl->options;
+
 	if (ctl->args_count == 0)
 		return token_make(ctl);
-	if (!ctl->options->own_count && ctl->args_count == 1 && strcmp(ctl->args[0], "list") == 0)
+	/* The options describe a new token, so `list` and `revoke` take none. */
+	if (o->token.once || o->token.ttl_s || o->token.mirror || o->mirror.only[0])
+		return ctl_usage(o);
+	if (ctl->args_count == 1 && strcmp(ctl->args[0], "list") == 0)
 		return token_list(ctl);
-	if (!ctl->options->own_count && ctl->args_count == 2 && strcmp(ctl->args[0], "revoke") == 0)
+	if (ctl->args_count == 2 && strcmp(ctl->args[0], "revoke") == 0)
 		return token_revoke(ctl, ctl->args[1]);
-	return ctl_usage(ctl->options);
+	return ctl_usage(o);
 }

@@ -10,10 +10,12 @@
 
 int import_open(struct ctl *ctl, const char *directory, struct span key, struct import *out)
 {
+	static const char *const no_excludes[] = {NULL};
+
 	*out = (struct import){.tree = {.name = directory,
 					.fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC),
 					.path = key.size ? key : (struct span){"", 0},
-					.excludes = ctl->options->excludes}};
+					.excludes = no_excludes}};
 	if (out->tree.fd < 0)
 		return ctl_refuse("%s: %s", directory, strerror(errno));
 	int status = listing_scan(&out->tree, &out->local);

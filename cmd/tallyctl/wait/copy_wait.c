@@ -202,7 +202,7 @@ static bool name_unknown_members(const struct copy_wait *w, const struct overvie
 bool copy_wait_print(struct copy_wait *w, const struct inventory *c, json_t *loaded, json_t *result)
 {
 	json_t *others = json_array();
-	const bool strict = w->ctl->options->wait;
+	const bool strict = w->ctl->options->commit.wait;
 	size_t handled = 0;
 	bool fails = name_unknown_members(w, &c->overview) && strict;
 

@@ -148,8 +148,9 @@ static int wait_print(struct copy_wait *w, const struct inventory *c, bool is_ov
 	json_t *mirrors = wait_name_mirrors(c, revision);
 	const size_t reached =
 		(size_t)json_integer_value(json_object_get(mirrors, "current_count"));
-	const int status =
-		is_over && handled && (reached == c->count || !o->wait) ? CTL_DONE : CTL_INCOMPLETE;
+	const int status = is_over && handled && (reached == c->count || !o->commit.wait)
+				   ? CTL_DONE
+				   : CTL_INCOMPLETE;
 
 	if (result)
 		json_object_set(result, "mirrors", mirrors);
@@ -170,9 +171,9 @@ static int64_t wait_deadline_ns(const struct copy_wait *w, int64_t start_ns, int
 		o->timeout_given ? start_ns + o->timeout_ns
 				 : progress_ns + (w->is_at_work ? STALL_AT_WORK_NS : STALL_NS);
 
-	if (o->confirm_s == 0 || !w->published->changed)
+	if (o->publish.confirm_s == 0 || !w->published->changed)
 		return limit_ns;
-	return MIN(limit_ns, w->published->committed_ns + o->confirm_s * NS_PER_S / 2);
+	return MIN(limit_ns, w->published->committed_ns + o->publish.confirm_s * NS_PER_S / 2);
 }
 
 /* Takes inventories until nobody is awaited, and then sets *is_over. Returns false if the last one
@@ -180,7 +181,7 @@ static int64_t wait_deadline_ns(const struct copy_wait *w, int64_t start_ns, int
 static bool wait_poll(struct copy_wait *w, struct client_call *call, struct inventory *c,
 		      bool *is_over)
 {
-	const bool strict = w->ctl->options->wait;
+	const bool strict = w->ctl->options->commit.wait;
 	const int64_t start_ns = clock_mono_ns();
 	int64_t progress_ns = start_ns;
 	size_t fewest = SIZE_MAX;
@@ -226,8 +227,8 @@ int wait_for_change(struct ctl *ctl, const struct awaited_change *p, json_t *res
 
 	fflush(stdout);
 	ctl_catch_interrupts();
-	const bool taken = !ctl->options->no_wait && wait_poll(&w, &call, &c, &is_over);
-	int status = ctl->options->no_wait ? CTL_DONE : CTL_INCOMPLETE;
+	const bool taken = !ctl->options->commit.no_wait && wait_poll(&w, &call, &c, &is_over);
+	int status = ctl->options->commit.no_wait ? CTL_DONE : CTL_INCOMPLETE;
 	progress_line("");
 	if (taken)
 		status = wait_print(&w, &c, is_over, result);
