@@ -69,14 +69,14 @@ list-short:
 # T is a part of a program's name. With a slash, it is a part of the program's path below tests/.
 named    = $(if $(findstring /,$T),$(1:$(BUILD)/%=%),$(notdir $1))
 matching = $(strip $(foreach p,$(ALL_TESTS),$(if $(findstring $T,$(call named,$p)),$p)))
-no_match = $(error no test program has "$T" in its name: find tests -name 'test_*.c' lists them)
+no_match = $(error no test program has "$T" in its name: find tests -name 'test_*' lists them)
 # $(call chosen,DEFAULT) returns the tests that TESTS or T select, or else DEFAULT.
 chosen   = $(or $(TESTS),$(if $T,$(call test_names,$(or $(matching),$(no_match))),$1))
 CHOSEN   = $(call chosen,$(call test_names,$(ALL_TESTS)))
 check check-programs: private CHOSEN = $(call chosen,$(QUICK_TESTS))
 CHOSEN_PROGRAMS = $(foreach name,$(call programs_of,$(CHOSEN)), \
 	$(or $(filter $(BUILD)/tests/$(name),$(ALL_TESTS)), \
-	$(error tests/$(name).c is not a test program)))
+	$(error tests/$(name) is not a test program)))
 # Only the cluster tests and the power cuts start tallyfs and tallyctl.
 mounting = $(filter $(CLUSTER) $(POWER),$(CHOSEN_PROGRAMS))
 # Cluster tests that are not in tests/quick.list may need editors, shells and servers.

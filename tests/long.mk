@@ -11,8 +11,8 @@
 #   make power            cuts the power some thousand times
 
 # These programs have tests that need the previous release, and skip them without it.
-UPGRADE_TESTS = $(patsubst tests/%.c,%, \
-	$(shell grep -lE '_up_previous|previous_version|_PREVIOUS' tests/cluster/*/test_*.c))
+UPGRADE_TESTS = $(call test_names,$(call programs_from, \
+	$(shell grep -lE '_up_previous|previous_version|_PREVIOUS' tests/cluster/*/test_*)))
 check-upgrade: previous
 	@test -x $(BUILD)/previous/tallyfs
 	@$(MAKE) --no-print-directory check-all TESTS="$(UPGRADE_TESTS)"

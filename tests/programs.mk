@@ -7,7 +7,10 @@ cluster_tests  = $(foreach name,$1,$(filter %/test_$(name),$(CLUSTER)))
 
 TESTLIB_OBJ := $(call objects,$(wildcard tests/lib/*.c))
 UNIT      := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/unit/*/test_*.c))
-CLUSTER   := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/cluster/*/test_*.c))
+# A cluster test program has a C file, a shell file, or both: see tests/lib/shell_tests.h.
+programs_from = $(sort $(addprefix $(BUILD)/,$(basename $1)))
+CLUSTER   := $(call programs_from,$(wildcard tests/cluster/*/test_*.c tests/cluster/*/test_*.sh))
+SHELL_ONLY := $(filter-out $(call programs_from,$(wildcard tests/cluster/*/test_*.c)),$(CLUSTER))
 KERNEL    := $(BUILD)/tests/kernel/test_kernel
 FAULTS_PROGRAM := $(BUILD)/tests/faults/faults
 POWER     := $(BUILD)/tests/power/test_power
@@ -46,10 +49,17 @@ $(BUILD)/tests/%.o: private ALL_CFLAGS += -DCMOCKA_DISABLE_DEPRECATION_WARNINGS
 # The cluster tests wait for daemons. Optimizing their own code would only slow the build.
 $(CLUSTER:=.o): private OBJECT_OPT = -O0
 
-$(BUILD)/tests/%: $(BUILD)/tests/%.o $(TESTLIB_OBJ) $(BUILD)/libcmd.a $(BUILD)/libtally.a
+TEST_LINKED := $(TESTLIB_OBJ) $(BUILD)/libcmd.a $(BUILD)/libtally.a
+LINK_TEST = $(LINK) $(TEST_LINKER) $(SAN) $(LDFLAGS) -o $@ $(filter %.o,$^) $(filter %.a,$^) \
+	$(LIBS) -lcmocka
+$(BUILD)/tests/%: $(BUILD)/tests/%.o $(TEST_LINKED)
 	@echo "  LD   $@"
-	$(Q)$(LINK) $(TEST_LINKER) $(SAN) $(LDFLAGS) -o $@ $(filter %.o,$^) $(filter %.a,$^) \
-		$(LIBS) -lcmocka
+	$(Q)$(LINK_TEST)
+
+$(SHELL_ONLY): $(BUILD)/tests/cluster/shell_main.o $(TEST_LINKED)
+	@mkdir -p $(@D)
+	@echo "  LD   $@"
+	$(Q)$(LINK_TEST)
 
 # $(call fixture,HEADER,OBJECTS) links these objects of tests/unit/fixtures into each unit test that
 # includes the header. They are no library, because several fixtures define the same names.

@@ -4,7 +4,8 @@
  * and the data directories as $d1, $d2. $ctl is tallyctl, and ctl1, ctl2 run it for one node.
  *
  * Keep a script in a C string to a line or two. A longer one is a function in a shell file next to
- * the test (script_use), and states its expectations with the functions of script.sh. */
+ * the test (script_use), and states its expectations with the functions of script.sh. A test that
+ * is only such a function needs no C at all: see shell_tests.h. */
 #ifndef TALLY_TESTS_LIB_SCRIPT_H
 #define TALLY_TESTS_LIB_SCRIPT_H
 
@@ -31,7 +32,8 @@
 /* Makes each later script begin by sourcing tests/lib/script.sh and `file`. Call it in main, with
  * a path from the top of the source tree. */
 void script_use(const char *file);
-/* Runs the shell function that has the name of the calling test. It must succeed silently. */
+/* Runs the shell function that has the name of the calling test. It must succeed silently. This is
+ * for tests that also have steps in C. */
 #define SCRIPT_OF_THIS_TEST(cluster) script_says(cluster, __func__, "")
 
 void script_run(const struct cluster *c, struct run_result *r, const char *script);

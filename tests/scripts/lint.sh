@@ -273,11 +273,27 @@ for file in tests/mutants/*.mutants; do
 	END { exit found }' - "$file" || bad=1
 done
 
+# A shell test runs only if it is in a file test_NAME.sh, and if test_NAME.c, where there is one,
+# asks for it. The program itself checks the rest (tests/lib/shell_tests.h).
+if grep -rn '^# TEST:' tests --include='*.sh' | grep -v '^tests/cluster/[^/]*/test_[^/:]*\.sh:'
+then
+	echo "only tests/cluster/*/test_*.sh can declare tests"
+	bad=1
+fi
+for script in tests/cluster/*/test_*.sh; do
+	source=${script%.sh}.c
+	[ -e "$source" ] || continue
+	grep -qE 'return (RUN_SHELL_AND_C_TESTS|shell_tests_run)\(' "$source" ||
+		{ echo "$source: use RUN_SHELL_AND_C_TESTS, or $script does not run"; bad=1; }
+done
+
 # Only a release runs the tests in virtual machines, so a renamed test is noticed here instead.
 while read -r program pattern wanted; do
 	case $program:$pattern in '#'* | : | *:'*') continue ;; esac
 	name=$(echo "$pattern" | sed 's/\*/[a-z0-9_]*/g')
-	count=$(grep -c "^static void $name(void" "tests/$program.c")
+	count=$({ grep -s '^static void ' "tests/$program.c"
+		grep -s -A1 '^# TEST:' "tests/$program.sh"; } |
+		grep -cE "^(static void $name\(void|$name\(\))")
 	[ "$count" = "$wanted" ] && continue
 	echo "tests/vm/tests.list: $pattern matches $count tests of $program, not $wanted"
 	bad=1

@@ -3,37 +3,13 @@
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
 #include "tests/lib/mirrors.h"
-#include "tests/lib/script.h"
+#include "tests/lib/shell_tests.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
 enum { N1, N2 };
-
-static void publish_undo_and_rollback_record_a_message_until_compaction(void **state)
-{
-	(void)state;
-	SCRIPT_OF_THIS_TEST(cluster_up(1, "timeout=30s"));
-}
-
-static void a_message_is_one_short_line_and_is_printed_escaped(void **state)
-{
-	(void)state;
-	SCRIPT_OF_THIS_TEST(cluster_up(1, "timeout=30s"));
-}
-
-static void an_expired_confirmation_explains_itself(void **state)
-{
-	(void)state;
-	SCRIPT_OF_THIS_TEST(cluster_up(1, "timeout=30s"));
-}
-
-static void undo_and_rollback_wait_for_reloads_and_show_who_is_late(void **state)
-{
-	(void)state;
-	SCRIPT_OF_THIS_TEST(cluster_up(1, "timeout=30s"));
-}
 
 static void a_node_rejects_a_step_with_an_invalid_message(void **state)
 {
@@ -89,14 +65,9 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(publish_undo_and_rollback_record_a_message_until_compaction),
-		STORY(a_message_is_one_short_line_and_is_printed_escaped),
-		STORY(an_expired_confirmation_explains_itself),
-		STORY(undo_and_rollback_wait_for_reloads_and_show_who_is_late),
 		STORY(a_node_rejects_a_step_with_an_invalid_message),
 		STORY(a_mirror_gets_only_the_messages_of_its_paths),
 		STORY(messages_survive_a_restore_and_a_catch_up_by_snapshot),
 	};
-	script_use("tests/cluster/ctl/messages.sh");
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return RUN_SHELL_AND_C_TESTS(tests);
 }

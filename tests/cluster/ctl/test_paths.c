@@ -1,6 +1,6 @@
 /* Tests how tallyctl finds its node, and what its paths, times and mistyped words mean. */
 #include "tests/lib/files.h"
-#include "tests/lib/script.h"
+#include "tests/lib/shell_tests.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -36,14 +36,6 @@ static void tallyctl_resolves_paths_and_symlinks_like_the_shell(void **state)
 	/* The path and even the working directory may be gone. */
 	script_says(c, "assert_deleted_paths_resolve", "");
 	assert_prints("isolated assert_bind_mounts_resolve", "");
-}
-
-static void a_path_follows_a_working_directory_that_another_machine_has_moved(void **state)
-{
-	(void)state;
-	c = cluster_up(2, MOUNT_OPTIONS);
-	/* The kernel first keeps the old path. It has none once that path is used again. */
-	SCRIPT_OF_THIS_TEST(c);
 }
 
 static void a_relative_path_can_lead_into_a_mount(void **state)
@@ -245,7 +237,6 @@ int main(void)
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_relative_path_can_lead_into_a_mount, cluster_teardown),
 		STORY(tallyctl_resolves_paths_and_symlinks_like_the_shell),
-		STORY(a_path_follows_a_working_directory_that_another_machine_has_moved),
 		STORY(tallyctl_picks_the_node_by_path_then_cwd_then_the_only_mount),
 		STORY(tallyctl_ignores_a_daemon_with_a_stale_device_number),
 		STORY(tallyctl_does_not_guess_between_daemons_with_the_same_fsname),
@@ -255,6 +246,5 @@ int main(void)
 		STORY(a_mistyped_command_or_option_gets_a_suggestion),
 		STORY(another_users_symlink_named_like_a_host_is_not_an_endpoint),
 	};
-	script_use("tests/cluster/ctl/paths.sh");
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return RUN_SHELL_AND_C_TESTS(tests);
 }

@@ -1,6 +1,6 @@
 /* Tests that root's tools refuse the directories and names that another user controls. */
 #include "tests/lib/files.h"
-#include "tests/lib/script.h"
+#include "tests/lib/shell_tests.h"
 
 #include <limits.h>
 #include <stdlib.h>
@@ -69,35 +69,6 @@ static void init_refuses_config_data_and_mount_paths_of_another_user(void **stat
 	assert_fails(INIT "m --config conf --data d", 1, "user 4711");
 	assert_fails(INIT "m --config etc --data home/d", 1, "user 4711");
 	assert_fails(INIT "home/m --config etc --data d", 1, "symlink of another user");
-}
-
-static void doctor_and_leave_ignore_a_users_directory_named_like_a_host(void **state)
-{
-	(void)state;
-	create_test_directory();
-	SCRIPT_OF_THIS_TEST(c);
-}
-
-static void remount_ignores_the_options_of_a_users_fake_daemon(void **state)
-{
-	(void)state;
-	c = cluster_up(1, MOUNT_OPTIONS);
-	SCRIPT_OF_THIS_TEST(c);
-}
-
-static void remount_warns_if_it_does_not_trust_the_running_options(void **state)
-{
-	(void)state;
-	create_test_directory();
-	SCRIPT_OF_THIS_TEST(c);
-}
-
-/* At boot the daemon starts without sudo, and then refuses a DATA of that user. */
-static void init_under_sudo_makes_root_the_owner_of_the_data_directory(void **state)
-{
-	(void)state;
-	create_test_directory();
-	SCRIPT_OF_THIS_TEST(c);
 }
 
 static void an_endpoint_may_be_a_directory_of_the_user_who_called_sudo(void **state)
@@ -173,10 +144,6 @@ int main(void)
 		STORY(a_data_directory_that_another_user_controls_is_refused),
 		STORY(the_daemon_refuses_key_files_in_another_users_directory),
 		STORY(init_refuses_config_data_and_mount_paths_of_another_user),
-		STORY(doctor_and_leave_ignore_a_users_directory_named_like_a_host),
-		STORY(remount_ignores_the_options_of_a_users_fake_daemon),
-		STORY(remount_warns_if_it_does_not_trust_the_running_options),
-		STORY(init_under_sudo_makes_root_the_owner_of_the_data_directory),
 		STORY(an_endpoint_may_be_a_directory_of_the_user_who_called_sudo),
 		STORY(refusing_an_untrusted_directory_suggests_an_alternative),
 		STORY(adopt_refuses_paths_that_another_user_can_replace),
@@ -184,6 +151,5 @@ int main(void)
 		STORY(recover_writes_the_node_file_with_mode_600_despite_the_umask),
 		STORY(snapshot_rotation_does_not_count_another_users_files),
 	};
-	script_use("tests/cluster/ctl/planted.sh");
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return RUN_SHELL_AND_C_TESTS(tests);
 }

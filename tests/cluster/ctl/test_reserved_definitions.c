@@ -3,7 +3,7 @@
 #include "store/machine/state/draft.h"
 #include "store/wire/client/client.h"
 #include "tests/lib/mirrors.h"
-#include "tests/lib/script.h"
+#include "tests/lib/shell_tests.h"
 
 #include <string.h>
 #include <sys/stat.h>
@@ -79,30 +79,6 @@ static struct cluster *cluster_with_a_definition(void)
 	return c;
 }
 
-static void root_cannot_change_definitions_in_the_mount(void **state)
-{
-	(void)state;
-	SCRIPT_OF_THIS_TEST(cluster_with_a_definition());
-}
-
-static void refusals_of_tallyctl_point_to_adopt(void **state)
-{
-	(void)state;
-	SCRIPT_OF_THIS_TEST(cluster_with_a_definition());
-}
-
-static void commands_on_everything_skip_definitions(void **state)
-{
-	(void)state;
-	SCRIPT_OF_THIS_TEST(cluster_with_a_definition());
-}
-
-static void only_root_reads_definitions_and_their_history(void **state)
-{
-	(void)state;
-	SCRIPT_OF_THIS_TEST(cluster_with_a_definition());
-}
-
 static void a_listed_member_without_the_copy_is_missing(void **state)
 {
 	struct cluster *c = mirrors_cluster(2, "");
@@ -134,13 +110,10 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(root_cannot_change_definitions_in_the_mount),
-		STORY(refusals_of_tallyctl_point_to_adopt),
-		STORY(commands_on_everything_skip_definitions),
-		STORY(only_root_reads_definitions_and_their_history),
 		STORY(a_listed_member_without_the_copy_is_missing),
 		STORY(a_limited_mirror_gets_only_its_own_definitions),
 	};
-	script_use("tests/cluster/ctl/reserved_definitions.sh");
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	shell_setup_add((struct shell_setup){.name = "cluster_with_a_definition",
+					     .start_fixed = cluster_with_a_definition});
+	return RUN_SHELL_AND_C_TESTS(tests);
 }

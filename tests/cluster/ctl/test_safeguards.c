@@ -1,6 +1,6 @@
 /* Tests that a wrong guess with a command that changes files does no harm. */
 #include "tests/lib/files.h"
-#include "tests/lib/script.h"
+#include "tests/lib/shell_tests.h"
 #include "tests/lib/terminal.h"
 
 #include <string.h>
@@ -106,18 +106,6 @@ static void history_commands_explain_a_wrong_revision_argument(void **state)
 	script_refuses(c, "ctl1 rollback t -12", REFUSED, "no version -12");
 }
 
-static void rollback_with_a_negative_number_counts_versions_back(void **state)
-{
-	(void)state;
-	SCRIPT_OF_THIS_TEST(cluster_up(1, "timeout=30s"));
-}
-
-static void publish_undo_and_rollback_advance_the_mtime_of_changed_content(void **state)
-{
-	(void)state;
-	SCRIPT_OF_THIS_TEST(cluster_up(1, "timeout=30s"));
-}
-
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_teardown(f, cluster_teardown)
@@ -126,10 +114,7 @@ int main(void)
 		TEST(leave_asks_on_a_terminal_and_no_keeps_the_member),
 		TEST(history_commands_explain_a_wrong_revision_argument),
 		TEST(log_without_results_suggests_what_was_meant),
-		TEST(rollback_with_a_negative_number_counts_versions_back),
-		TEST(publish_undo_and_rollback_advance_the_mtime_of_changed_content),
 	};
 
-	script_use("tests/cluster/ctl/safeguards.sh");
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return RUN_SHELL_AND_C_TESTS(tests);
 }

@@ -3,7 +3,7 @@
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mirrors.h"
-#include "tests/lib/script.h"
+#include "tests/lib/shell_tests.h"
 
 enum { N1, N2 }; /* Node indexes. */
 
@@ -21,12 +21,6 @@ static void a_member_without_a_quorum_serves_only_revisions_that_it_has(void **s
 	for (size_t i = 0; i < sizeof(need_quorum) / sizeof(*need_quorum); i++)
 		script_refuses(c, path("$ctl --endpoints $d1 --timeout 200ms %s", need_quorum[i]),
 			       3, "");
-}
-
-static void history_commands_and_adopt_pass_no_barrier_per_file(void **state)
-{
-	(void)state;
-	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
 }
 
 static void a_linearizable_mirror_needs_its_upstream_for_a_stored_revision(void **state)
@@ -81,10 +75,8 @@ int main(void)
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
 		STORY(a_member_without_a_quorum_serves_only_revisions_that_it_has),
-		STORY(history_commands_and_adopt_pass_no_barrier_per_file),
 		STORY(a_linearizable_mirror_needs_its_upstream_for_a_stored_revision),
 		STORY(a_listing_skips_the_barrier_only_between_two_stored_revisions),
 	};
-	script_use("tests/cluster/ctl/stored_revisions.sh");
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return RUN_SHELL_AND_C_TESTS(tests);
 }

@@ -5,7 +5,7 @@
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
-#include "tests/lib/script.h"
+#include "tests/lib/shell_tests.h"
 #include "tests/lib/terminal.h"
 
 #include <inttypes.h>
@@ -95,43 +95,6 @@ static void an_edit_with_a_common_tool_counts_as_one_save(void **state)
 				cluster_fail("%s has stalled in each of %d runs", tools[i][0], n);
 }
 
-static void undo_restores_every_file_type_and_can_itself_be_undone(void **state)
-{
-	(void)state;
-	c = cluster_up(2, MOUNT_OPTIONS ",acl");
-	SCRIPT_OF_THIS_TEST(c);
-}
-
-/* A user gains write access to root's file, and keeps it open while root restores it. */
-static void a_users_open_descriptor_cannot_write_to_a_restored_file(void **state)
-{
-	(void)state;
-	c = cluster_up(1, MOUNT_OPTIONS);
-	SCRIPT_OF_THIS_TEST(c);
-}
-
-static void undo_refuses_to_restore_a_file_into_a_less_private_directory(void **state)
-{
-	(void)state;
-	c = cluster_up(1, MOUNT_OPTIONS);
-	SCRIPT_OF_THIS_TEST(c);
-}
-
-/* Each lookup compares 1 GiB, while the kernel keeps writers out of the directory. */
-static void too_many_expensive_history_lookups_fail_with_ebusy(void **state)
-{
-	(void)state;
-	c = cluster_up(1, MOUNT_OPTIONS);
-	SCRIPT_OF_THIS_TEST(c);
-}
-
-static void blame_and_log_show_the_login_user_behind_root(void **state)
-{
-	(void)state;
-	c = cluster_up(1, MOUNT_OPTIONS);
-	SCRIPT_OF_THIS_TEST(c);
-}
-
 static void a_local_client_cannot_forge_the_author_of_a_write(void **state)
 {
 	(void)state;
@@ -169,49 +132,6 @@ static void history_commands_accept_git_and_journalctl_style_arguments(void **st
 	script_says(c, "assert_watch_covers_only_its_directory", "");
 }
 
-static void log_filters_combine(void **state)
-{
-	(void)state;
-	c = cluster_up(1, MOUNT_OPTIONS);
-	SCRIPT_OF_THIS_TEST(c);
-}
-
-static void log_finds_the_same_changes_as_git(void **state)
-{
-	(void)state;
-	c = cluster_up(1, MOUNT_OPTIONS);
-	SCRIPT_OF_THIS_TEST(c);
-}
-
-static void diff_and_blame_show_lines_of_files_up_to_16_mib(void **state)
-{
-	(void)state;
-	c = cluster_up(1, MOUNT_OPTIONS);
-	SCRIPT_OF_THIS_TEST(c);
-}
-
-static void log_and_blame_follow_renames(void **state)
-{
-	(void)state;
-	c = cluster_up(1, MOUNT_OPTIONS);
-	SCRIPT_OF_THIS_TEST(c);
-}
-
-static void log_tells_an_ordinary_user_nothing(void **state)
-{
-	(void)state;
-	c = cluster_up(1, MOUNT_OPTIONS);
-	SCRIPT_OF_THIS_TEST(c);
-}
-
-static void a_large_change_is_one_row_of_the_log(void **state)
-{
-	(void)state;
-	c = cluster_up(1, MOUNT_OPTIONS);
-	/* The long names make the change span several pages. */
-	SCRIPT_OF_THIS_TEST(c);
-}
-
 static void log_and_show_use_a_pager_and_local_time_on_a_terminal(void **state)
 {
 	(void)state;
@@ -226,7 +146,7 @@ static void log_and_show_use_a_pager_and_local_time_on_a_terminal(void **state)
 		"\nsudo\r\nREV",
 	};
 	static const char script[] =
-		"ctl=$0 d1=$1 m1=.; . tests/cluster/ctl/undo.sh; run_with_and_without_pager";
+		"ctl=$0 d1=$1 m1=.; . tests/cluster/ctl/test_undo.sh; run_with_and_without_pager";
 	struct terminal t;
 
 	c = cluster_up(1, MOUNT_OPTIONS);
@@ -251,13 +171,6 @@ static void history_commands_work_without_a_quorum_and_warn(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(log_filters_combine, cluster_teardown),
-		cmocka_unit_test_teardown(log_finds_the_same_changes_as_git, cluster_teardown),
-		cmocka_unit_test_teardown(diff_and_blame_show_lines_of_files_up_to_16_mib,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(log_and_blame_follow_renames, cluster_teardown),
-		cmocka_unit_test_teardown(log_tells_an_ordinary_user_nothing, cluster_teardown),
-		cmocka_unit_test_teardown(a_large_change_is_one_row_of_the_log, cluster_teardown),
 		cmocka_unit_test_teardown(
 			history_commands_accept_git_and_journalctl_style_arguments,
 			cluster_teardown),
@@ -267,20 +180,8 @@ int main(void)
 					  cluster_teardown),
 		cmocka_unit_test_teardown(an_edit_with_a_common_tool_counts_as_one_save,
 					  cluster_teardown),
-		cmocka_unit_test_teardown(undo_restores_every_file_type_and_can_itself_be_undone,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(a_users_open_descriptor_cannot_write_to_a_restored_file,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(
-			undo_refuses_to_restore_a_file_into_a_less_private_directory,
-			cluster_teardown),
-		cmocka_unit_test_teardown(too_many_expensive_history_lookups_fail_with_ebusy,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(blame_and_log_show_the_login_user_behind_root,
-					  cluster_teardown),
 		cmocka_unit_test_teardown(a_local_client_cannot_forge_the_author_of_a_write,
 					  cluster_teardown),
 	};
-	script_use("tests/cluster/ctl/undo.sh");
-	return cmocka_run_group_tests_name("undo", tests, NULL, NULL);
+	return RUN_SHELL_AND_C_TESTS(tests);
 }

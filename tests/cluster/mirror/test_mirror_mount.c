@@ -3,7 +3,7 @@
 #include "tests/lib/files.h"
 #include "tests/lib/linux.h"
 #include "tests/lib/mirrors.h"
-#include "tests/lib/script.h"
+#include "tests/lib/shell_tests.h"
 #include "tests/lib/victim.h"
 
 #include "store/machine/mvcc/copy.h"
@@ -30,6 +30,11 @@ static struct cluster *member_and_mirror(const char *options)
 	return c;
 }
 
+static struct cluster *member_and_default_mirror(void)
+{
+	return member_and_mirror(NULL);
+}
+
 static void a_mirror_is_read_only_even_if_mounted_rw(void **state)
 {
 	(void)state;
@@ -40,22 +45,6 @@ static void a_mirror_with_inotify_is_read_only(void **state)
 {
 	(void)state;
 	script_says(member_and_mirror("inotify"), "assert_read_only_even_after_remount_rw", "");
-}
-
-static void a_lock_on_a_mirror_blocks_only_processes_on_that_mirror(void **state)
-{
-	struct cluster *c = member_and_mirror(NULL);
-
-	(void)state;
-	SCRIPT_OF_THIS_TEST(c);
-}
-
-static void locking_an_open_file_on_a_mirror_refreshes_its_content(void **state)
-{
-	struct cluster *c = member_and_mirror(NULL);
-
-	(void)state;
-	SCRIPT_OF_THIS_TEST(c);
 }
 
 static void a_blocked_flock_on_a_mirror_can_be_interrupted_or_granted(void **state)
@@ -92,32 +81,6 @@ static void locks_on_a_mirror_survive_daemon_restarts_with_keep_mount(void **sta
 	close(fd);
 }
 
-/* On Linux 5.10, sendfile(2) passes a line of @watch on and waits for more. So it has a thread. */
-static void sendfile_reads_the_whole_content_of_control_files(void **state)
-{
-	struct cluster *c = member_and_mirror(NULL);
-
-	(void)state;
-	SCRIPT_OF_THIS_TEST(c);
-}
-
-/* tar and web servers send as many bytes as fstat(2) shows. */
-static void each_reader_of_a_control_file_sees_its_own_size(void **state)
-{
-	struct cluster *c = member_and_mirror(NULL);
-
-	(void)state;
-	SCRIPT_OF_THIS_TEST(c);
-}
-
-static void doctor_warns_of_a_mount_over_a_file(void **state)
-{
-	struct cluster *c = member_and_mirror(NULL);
-
-	(void)state;
-	SCRIPT_OF_THIS_TEST(c);
-}
-
 /* "gap" is a revision between the versions two and three, outside the mirror's paths. */
 static void a_mirror_serves_history_while_its_upstream_is_down(void **state)
 {
@@ -131,14 +94,6 @@ static void a_mirror_serves_history_while_its_upstream_is_down(void **state)
 	script_refuses(
 		c, "$ctl --endpoints $d2 --timeout 200ms get etc/web/f --consistency linearizable",
 		3, "");
-}
-
-static void on_change_runs_on_a_mirror_while_its_upstream_is_frozen(void **state)
-{
-	struct cluster *c = member_and_mirror(NULL);
-
-	(void)state;
-	SCRIPT_OF_THIS_TEST(c);
 }
 
 /* Adds a revision to the store of a stopped mirror, after a million revisions in other paths. */
@@ -277,36 +232,17 @@ static void cached_files_stay_readable_after_a_mirror_repairs_its_store(void **s
 	node_continue(c, N1);
 }
 
-static void a_mirror_enforces_the_permissions_of_directories_above_its_paths(void **state)
-{
-	struct cluster *c = member_and_mirror(NULL);
-
-	(void)state;
-	SCRIPT_OF_THIS_TEST(c);
-}
-
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(a_mirror_is_read_only_even_if_mounted_rw,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_mirror_with_inotify_is_read_only, cluster_teardown),
-		cmocka_unit_test_teardown(a_lock_on_a_mirror_blocks_only_processes_on_that_mirror,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(locking_an_open_file_on_a_mirror_refreshes_its_content,
-					  cluster_teardown),
 		cmocka_unit_test_teardown(a_blocked_flock_on_a_mirror_can_be_interrupted_or_granted,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(locks_on_a_mirror_survive_daemon_restarts_with_keep_mount,
 					  cluster_teardown),
-		cmocka_unit_test_teardown(sendfile_reads_the_whole_content_of_control_files,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(each_reader_of_a_control_file_sees_its_own_size,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(doctor_warns_of_a_mount_over_a_file, cluster_teardown),
 		cmocka_unit_test_teardown(a_mirror_serves_history_while_its_upstream_is_down,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(on_change_runs_on_a_mirror_while_its_upstream_is_frozen,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(
 			log_on_a_mirror_skips_a_million_foreign_revisions_in_one_request,
@@ -334,12 +270,10 @@ int main(void)
 		cmocka_unit_test_teardown(
 			cached_files_stay_readable_after_a_mirror_repairs_its_store,
 			cluster_teardown),
-		cmocka_unit_test_teardown(
-			a_mirror_enforces_the_permissions_of_directories_above_its_paths,
-			cluster_teardown),
 	};
 	/* FUSE refuses the new system calls with which util-linux 2.39 and later remount. */
 	setenv("LIBMOUNT_FORCE_MOUNT2", "always", 1);
-	script_use("tests/cluster/mirror/mirror_mount.sh");
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	shell_setup_add((struct shell_setup){.name = "member_and_default_mirror",
+					     .start_fixed = member_and_default_mirror});
+	return RUN_SHELL_AND_C_TESTS(tests);
 }

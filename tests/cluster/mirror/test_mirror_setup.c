@@ -1,7 +1,7 @@
 /* Tests how a machine becomes a mirror: keys, tokens, join, and the other commands on a mirror. */
 #include "store/config.h"
 #include "tests/lib/files.h"
-#include "tests/lib/script.h"
+#include "tests/lib/shell_tests.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -47,6 +47,18 @@ static void start_member(enum client_port client)
 		 "echo 127.0.0.1:%d >client",
 		 c->nodes[N1].client_port);
 	assert_prints(script, "");
+}
+
+static struct cluster *only_a_directory(void)
+{
+	create_test_directory();
+	return c;
+}
+
+static struct cluster *member_with_client_port(void)
+{
+	start_member(WITH_CLIENT_PORT);
+	return c;
 }
 
 static int stop_machines(void **state)
@@ -98,22 +110,6 @@ static void mirror_key_revocations_survive_restore_and_recover(void **state)
 	assert_prints("rm -r $d1; mv restored.data $d1", "");
 	node_start(c, N1);
 	assert_prints("ctl1 mirror key web | cmp - new", "");
-}
-
-static void a_mirror_token_carries_all_members_and_the_cluster_options(void **state)
-{
-	(void)state;
-
-	create_test_directory();
-	SCRIPT_OF_THIS_TEST(c);
-}
-
-static void a_mirror_token_has_the_new_address_of_a_renumbered_member(void **state)
-{
-	(void)state;
-
-	create_test_directory();
-	SCRIPT_OF_THIS_TEST(c);
 }
 
 static void a_mirror_token_joins_many_machines_until_it_expires_or_is_revoked(void **state)
@@ -219,13 +215,6 @@ static void mirror_reset_fails_until_the_upstream_mirror_is_reset(void **state)
 		      "wiped");
 }
 
-static void status_lists_an_adopted_file_as_stopped_after_a_restore(void **state)
-{
-	(void)state;
-	create_test_directory();
-	SCRIPT_OF_THIS_TEST(c);
-}
-
 static void init_from_a_backup_restores_files_history_key_and_options(void **state)
 {
 	(void)state;
@@ -260,13 +249,6 @@ static void tokens_can_be_listed_revoked_and_limited_to_one_use(void **state)
 	assert_prints("assert_a_new_token_adds_and_replaces_members", "");
 }
 
-static void a_mirror_follows_new_members_after_the_original_ones_leave(void **state)
-{
-	(void)state;
-	create_test_directory();
-	SCRIPT_OF_THIS_TEST(c);
-}
-
 static void join_moves_a_mirror_to_another_cluster_only_if_its_own_is_gone(void **state)
 {
 	(void)state;
@@ -293,13 +275,6 @@ static void a_cloned_mirror_is_listed_as_missing_until_it_is_forgotten(void **st
 	assert_prints("forget_the_clone_as_doctor_suggests", "");
 }
 
-static void commands_suggested_by_doctor_start_a_node_without_systemd(void **state)
-{
-	(void)state;
-	create_test_directory();
-	SCRIPT_OF_THIS_TEST(c);
-}
-
 static void commands_suggested_for_a_revoked_or_refused_mirror_work(void **state)
 {
 	(void)state;
@@ -320,27 +295,6 @@ static void commands_suggested_for_a_revoked_or_refused_mirror_work(void **state
 		      "11\n");
 }
 
-static void commands_suggested_for_a_bad_mirror_key_work(void **state)
-{
-	(void)state;
-	start_member(WITH_CLIENT_PORT);
-	SCRIPT_OF_THIS_TEST(c);
-}
-
-static void commands_suggested_by_a_failed_mirror_join_work(void **state)
-{
-	(void)state;
-	start_member(WITH_CLIENT_PORT);
-	SCRIPT_OF_THIS_TEST(c);
-}
-
-static void commands_suggested_by_a_failed_member_join_or_leave_work(void **state)
-{
-	(void)state;
-	create_test_directory();
-	SCRIPT_OF_THIS_TEST(c);
-}
-
 #define TEST(name) cmocka_unit_test_teardown(name, stop_machines)
 
 int main(void)
@@ -348,27 +302,24 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(mirror_key_is_stable_until_revoked_and_checks_its_arguments),
 		TEST(mirror_key_revocations_survive_restore_and_recover),
-		TEST(a_mirror_token_carries_all_members_and_the_cluster_options),
-		TEST(a_mirror_token_has_the_new_address_of_a_renumbered_member),
 		TEST(a_mirror_token_joins_many_machines_until_it_expires_or_is_revoked),
 		TEST(a_relay_mirror_issues_keys_and_survives_a_cluster_key_rotation),
 		TEST(doctor_adopt_and_leave_work_on_a_mirror_and_other_commands_refuse),
 		TEST(mirror_reset_returns_once_the_mount_shows_the_new_cluster),
 		TEST(a_mirror_join_leaves_nothing_behind_if_no_upstream_answers),
 		TEST(a_repeated_mirror_join_returns_once_the_new_key_is_in_effect),
-		TEST(status_lists_an_adopted_file_as_stopped_after_a_restore),
 		TEST(init_from_a_backup_restores_files_history_key_and_options),
 		TEST(tokens_can_be_listed_revoked_and_limited_to_one_use),
-		TEST(a_mirror_follows_new_members_after_the_original_ones_leave),
 		TEST(join_moves_a_mirror_to_another_cluster_only_if_its_own_is_gone),
 		TEST(a_cloned_mirror_is_listed_as_missing_until_it_is_forgotten),
-		TEST(commands_suggested_by_doctor_start_a_node_without_systemd),
 		TEST(commands_suggested_for_a_revoked_or_refused_mirror_work),
-		TEST(commands_suggested_for_a_bad_mirror_key_work),
-		TEST(commands_suggested_by_a_failed_mirror_join_work),
-		TEST(commands_suggested_by_a_failed_member_join_or_leave_work),
 		TEST(mirror_reset_fails_until_the_upstream_mirror_is_reset),
 	};
-	script_use("tests/cluster/mirror/mirror_setup.sh");
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	shell_setup_add((struct shell_setup){.name = "only_a_directory",
+					     .start_fixed = only_a_directory,
+					     .teardown = stop_machines});
+	shell_setup_add((struct shell_setup){.name = "member_with_client_port",
+					     .start_fixed = member_with_client_port,
+					     .teardown = stop_machines});
+	return RUN_SHELL_AND_C_TESTS(tests);
 }

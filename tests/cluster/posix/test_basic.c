@@ -3,7 +3,7 @@
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
-#include "tests/lib/script.h"
+#include "tests/lib/shell_tests.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -43,18 +43,6 @@ static void put_elsewhere(const struct cluster *c, const char *key, const char *
 	if (r.status != 0)
 		cluster_fail("put %s: %s", key, r.err);
 	run_done(&r);
-}
-
-static void mkdir_echo_cat_ls_mv_and_rm_work(void **state)
-{
-	(void)state;
-	SCRIPT_OF_THIS_TEST(cluster_shared(1, NULL));
-}
-
-static void chmod_and_chown_that_change_nothing_make_no_revision(void **state)
-{
-	(void)state;
-	SCRIPT_OF_THIS_TEST(cluster_shared(1, NULL));
 }
 
 static void each_command_that_writes_makes_exactly_one_revision(void **state)
@@ -762,7 +750,6 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_leave)
 	const struct CMUnitTest tests[] = {
-		STORY(mkdir_echo_cat_ls_mv_and_rm_work),
 		STORY(a_temporary_file_can_be_renamed_before_its_close),
 		STORY(open_and_close_without_a_write_make_no_revision),
 		STORY(fsync_publishes_and_close_adds_nothing),
@@ -775,7 +762,6 @@ int main(void)
 		STORY(writers_of_different_ranges_and_appenders_merge),
 		STORY(truncate_resizes_a_file_and_holes_read_as_zeros),
 		STORY(o_excl_refuses_an_existing_file_and_o_trunc_empties_it),
-		STORY(chmod_and_chown_that_change_nothing_make_no_revision),
 		STORY(each_command_that_writes_makes_exactly_one_revision),
 		STORY(an_exclusive_creation_is_decided_at_open_and_published_at_close),
 		STORY(a_creation_without_a_write_makes_one_empty_file),
@@ -797,6 +783,5 @@ int main(void)
 		STORY(saves_by_rename_and_in_place_each_add_one_version),
 		STORY(a_deleted_file_stays_readable_through_its_handle_and_its_history),
 	};
-	script_use("tests/cluster/posix/basic.sh");
-	return cmocka_run_group_tests(tests, NULL, cluster_teardown);
+	return RUN_SHELL_AND_C_TESTS(tests);
 }

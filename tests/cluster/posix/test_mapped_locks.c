@@ -2,7 +2,7 @@
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
-#include "tests/lib/script.h"
+#include "tests/lib/shell_tests.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -191,12 +191,6 @@ static void a_mapping_takes_more_changes_than_a_command_has_ranges(void **state)
 	close(fd);
 }
 
-static void three_tdbtools_keep_all_keys(void **state)
-{
-	(void)state;
-	SCRIPT_OF_THIS_TEST(cluster_up(3, "timeout=30s"));
-}
-
 /* LMDB sets up its lock file like this. */
 static void shared_memory_is_mapped_on_one_machine_only(void **state)
 {
@@ -298,12 +292,10 @@ int main(void)
 		TEST(mapped_writes_of_two_nodes_to_one_page_merge),
 		TEST(a_page_that_is_dirty_all_the_time_undoes_no_other_write),
 		TEST(a_mapping_takes_more_changes_than_a_command_has_ranges),
-		TEST(three_tdbtools_keep_all_keys),
 		TEST(shared_memory_is_mapped_on_one_machine_only),
 		TEST(shared_memory_is_recognised_if_it_was_set_up_under_two_write_locks),
 		TEST(direct_reads_are_fresh_on_a_linearizable_mount),
 		TEST(direct_reads_are_fresh_on_a_serial_mount),
 	};
-	script_use("tests/cluster/posix/mapped_locks.sh");
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return RUN_SHELL_AND_C_TESTS(tests);
 }

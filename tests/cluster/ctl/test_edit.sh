@@ -1,0 +1,181 @@
+# shellcheck shell=sh
+# The shell tests and scripts of test_edit.c. Machine 1 has the copy etc/app, whose test rejects the
+# word "typo".
+. "$OLDPWD/tests/cluster/ctl/expect.sh"
+chmod 755 .
+umask 022
+mkdir -p tmp
+export TALLYCTL_STATE=$PWD/state TMPDIR=$PWD/tmp VISUAL="sh $PWD/editor"
+
+# editor_runs SCRIPT: the script gets the private file as $1.
+editor_runs() { printf '%s\n' "$1" >editor; }
+
+# The files a and b each contain "1". A reload copies a to "loaded", and rejects the word "fatal".
+adopt_app() {
+	mkdir -p etc/app
+	echo 1 | tee etc/app/a >etc/app/b
+	chown 7:7 etc/app/a
+	chmod 664 etc/app/b
+	quietly ctl1 adopt $PWD/etc/app --name app --local --test "! grep -rq typo $PWD/etc/app" \
+		-- sh -c "! grep -q fatal $PWD/etc/app/a && cp $PWD/etc/app/a $PWD/loaded"
+}
+
+# expect_kept TEXT WORDS FILE: the edit must fail with WORDS, and name a private file with TEXT.
+expect_kept() {
+	expect_failure 1 "$2" ctl1 edit $3
+	kept=${printed##*your text is in }
+	expect_file $kept $1
+	expect_output 700 stat -c %a ${kept%/*}
+}
+
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
+edit_publishes_only_its_file_and_keeps_mode_and_owner() {
+	adopt_app
+	echo unpublished >etc/app/b
+	editor_runs 'basename $1 >name; echo 2 >$1; : >$1~'
+	quietly ctl1 edit etc/app/a -m 'the reason'
+	expect_said '^+2$'
+	expect_words 'a 2 2 2' cat name $m2/app/a etc/app/a loaded
+	expect_words '1 unpublished' cat $m2/app/b etc/app/b
+	expect_output '644 7:7' stat -c '%a %u:%g' etc/app/a
+	quietly ctl2 log app/a
+	expect_said 'the reason'
+	echo 1 >$m1/plain
+	chown 7:8 $m1/plain
+	chmod 640 $m1/plain
+	quietly ctl1 edit $m1/plain
+	expect_file $m2/plain 2
+	expect_output '640 7:8' stat -c '%a %u:%g' $m2/plain
+	expect_output 'Nothing to change.' ctl1 edit $m1/plain
+	expect_output '' ls tmp
+}
+
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
+edit_creates_files_and_follows_variants() {
+	adopt_app
+	editor_runs 'echo 2 >>$1'
+	quietly ctl1 edit etc/app/new
+	quietly ctl1 edit $m1/new
+	expect_words '2 2 2' cat etc/app/new $m2/app/new $m2/new
+	expect_words '644 644' stat -c %a etc/app/new $m2/new
+	echo mine >"$m1/app/b##n1"
+	quietly ctl1 edit etc/app/b
+	expect_words 'mine 2 mine 2 1' cat etc/app/b "$m2/app/b##n1" $m2/app/b
+	expect_refusal 'not a regular file' ctl1 edit etc/app
+	expect_refusal 'excluded from its copy' ctl1 edit etc/app/a~
+}
+
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
+edit_creates_no_file_that_needs_other_permissions() {
+	adopt_app
+	editor_runs 'echo secret >$1'
+	mkdir -m 700 etc/app/keys
+	expect_refusal 'its directory is not shared' ctl1 edit etc/app/keys/new
+	expect_refusal 'a variant needs' ctl1 edit "$m1/app/a##n2"
+	(umask 077 && expect_refusal 'your umask' ctl1 edit etc/app/new)
+	mkdir $m1/group $m1/acl $m1/closed
+	chmod g+s $m1/group
+	expect_refusal 'would inherit' ctl1 edit $m1/group/new
+	setfacl -d -m o::- $m1/acl
+	expect_refusal 'would inherit' ctl1 edit $m1/acl/new
+	editor_runs "mv $m2/closed $m2/moved; echo secret >\$1"
+	expect_kept secret 'its directory is not shared' $m1/closed/new
+	expect_output '' find $m2 -name new
+}
+
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
+edit_refuses_local_files_and_hard_links() {
+	editor_runs 'echo 2 >$1'
+	echo 1 | tee motd >$m1/one
+	expect_refusal 'tallyctl adopt motd' ctl1 edit motd
+	ln $m1/one $m1/two
+	expect_refusal 'hard links' ctl1 edit $m1/one
+	expect_words 'one two' ls $m2
+}
+
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
+failed_edit_changes_nothing_and_keeps_the_text_private() {
+	adopt_app
+	editor_runs 'echo typo >$1'
+	expect_kept typo 'the test' etc/app/a
+	expect_kept typo 'the test' $m1/app/a
+	editor_runs 'echo half >$1; kill -9 $$'
+	expect_kept half 'the editor' etc/app/a
+	expect_words '1 1' cat etc/app/a $m2/app/a
+}
+
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
+edit_conflicts_only_with_a_change_of_the_same_file() {
+	adopt_app
+	# The pull would wait for the copy's lock if edit held it.
+	editor_runs "echo theirs >$m2/app/b; $ctl --endpoints $d1 pull etc/app && echo 2 >\$1"
+	quietly ctl1 edit etc/app/a
+	expect_words '2 theirs' cat $m2/app/a $m2/app/b
+	editor_runs "echo theirs >$m2/app/a; echo mine >\$1"
+	expect_kept mine 'by root on n2; see tallyctl show' etc/app/a
+	expect_file $m1/app/a theirs
+	editor_runs "echo theirs >$m2/new; echo mine >\$1"
+	expect_kept mine 'conflict with revision' $m1/new
+	expect_file $m1/new theirs
+}
+
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
+edit_leaves_an_unpublished_edit_alone() {
+	adopt_app
+	editor_runs 'echo local >etc/app/a; echo mine >$1'
+	expect_kept mine 'has an unpublished edit' etc/app/a
+	rm editor
+	expect_refusal 'has an unpublished edit' ctl1 edit etc/app/a
+	expect_words 'local 1' cat etc/app/a $m2/app/a
+}
+
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
+edit_exits_with_4_if_this_machine_rejects_the_change() {
+	adopt_app
+	editor_runs 'echo fatal >$1'
+	expect_failure 4 'is not in effect here' ctl1 edit etc/app/a
+	expect_words 'fatal 1' cat $m2/app/a etc/app/a
+	editor_runs 'sed -i s/fatal/fixed/ $1'
+	quietly ctl1 edit etc/app/a
+	expect_file loaded fixed
+}
+
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
+edit_on_a_terminal_offers_another_try_and_asks_for_the_reason() {
+	adopt_app
+	editor_runs 'if grep -q typo $1; then echo fixed; else echo typo; fi >next; cp next $1'
+	printf 'y\nmy reason\n' | script -qec "$ctl --endpoints $d1 edit etc/app/a" /dev/null >said
+	expect_said 'Edit again?'
+	expect_file $m2/app/a fixed
+	quietly ctl2 log app/a
+	expect_said 'my reason'
+}
+
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
+conflicts_and_forced_publishes_name_the_other_change() {
+	adopt_app
+	editor_runs 'echo theirs >$1'
+	number=$(TALLYCTL_STATE=$PWD/none ctl2 edit app/a -m 'their reason' --verbose --no-wait |
+		sed -n 's/^revision //p')
+	other="revision $number by root on n2, \"their reason\"; see tallyctl show $number"
+	echo later >$m2/app/b
+	echo mine >etc/app/a
+	expect_failure 1 "app/a with $other" ctl1 pull etc/app
+	expect_failure 1 "app/a: conflict with $other" ctl1 publish etc/app
+	quietly ctl1 publish etc/app --force
+	expect_said "app/a: overwrote $other"
+	expect_said overwrote
+	mkdir etc/second
+	expect_failure 1 "take the shared files: tallyctl pull $PWD/etc/second --force" \
+		env TALLYCTL_STATE=$PWD/second sh -c "echo 3 >etc/second/a
+			$ctl --endpoints $d2 adopt $PWD/etc/second --name app --local --no-service"
+}
+
+discard_edit_offline() {
+	echo bad | tee etc/app/a etc/app/b >loaded
+	rm -rf state/*/replaced state/*/*/replaced
+	quietly ctl1 pull etc/app/a --force
+	expect_said 'could not reach the cluster'
+	expect_words '1 1 bad' cat etc/app/a loaded etc/app/b
+	expect_output bad find state -path '*/replaced/*' -type f -exec cat {} +
+}

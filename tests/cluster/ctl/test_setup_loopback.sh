@@ -1,0 +1,163 @@
+# shellcheck shell=sh
+# Tests init, join, leave and backup on loopback, without namespaces or systemd. The machines a and
+# b are directories, each with the mount point "shared", the data directory "data", and the
+# configuration in "conf".
+. "$OLDPWD/tests/cluster/ctl/expect.sh"
+chmod 755 .
+mkdir a b
+
+stop_nodes() {
+	for lock in */data*/lock; do
+		[ ! -e $lock ] || flock -n $lock true || kill $(cut -d' ' -f1 $lock)
+		[ ! -e $lock ] || flock $lock true
+	done
+}
+trap stop_nodes EXIT
+
+# on MACHINE ARGUMENT...: runs tallyctl there.
+on() {
+	machine=$PWD/$1
+	shift
+	TALLYCTL_STATE=$machine/state $ctl --timeout 30s --endpoints $machine/data "$@"
+}
+
+# set_up MACHINE ARGUMENT...: runs tallyctl init or join with the machine's paths and ports.
+set_up() {
+	name=$1
+	shift
+	$ctl --timeout 30s "$@" $PWD/$name/shared --name $name --no-service \
+		--data $name/data --config $name/conf \
+		--address 127.0.0.1:$(printenv RAFT_PORT_$name) \
+		-o timeout=30s,client=127.0.0.1:$(printenv CLIENT_PORT_$name)
+}
+
+printed_token() { sed -n 's/^tallyctl join //p' said; }
+# A node may learn of a new membership only after the command that changed it has returned.
+members_are() { [ "$(on a member list | cut -d' ' -f2,4 | sort | xargs)" = "$1" ]; }
+
+# TEST: empty_machines 2
+init_join_and_adopt_share_a_file_between_two_machines() {
+	quietly set_up a init
+	quietly set_up b join $(printed_token)
+	eventually members_are 'a voter b voter'
+	echo one >a/app.conf
+	quietly on a adopt a/app.conf --name app.conf
+	quietly on b adopt b/app.conf --name app.conf --local --test "! grep bad $PWD/b/app.conf"
+	expect_file b/app.conf one
+	echo two >a/app.conf
+	quietly on a publish a/app.conf
+	quietly on b pull b/app.conf
+	expect_file b/app.conf two
+	# Neither a file that fails the test nor one that would replace an edit is installed.
+	echo bad >a/shared/app.conf
+	expect_failure 1 'test failed' on b pull b/app.conf
+	expect_file b/app.conf two
+	echo mine >b/app.conf
+	echo three >a/shared/app.conf
+	expect_failure 1 conflict on b pull b/app.conf
+	expect_file b/app.conf mine
+}
+
+# TEST: empty_machines 2
+init_imports_the_files_in_the_mount_point_unless_it_fails() {
+	mkdir a/shared
+	echo one >a/shared/f
+	# The daemon can't start, because its Raft port is given twice.
+	expect_failure 1 '' set_up a init -o metrics=127.0.0.1:$RAFT_PORT_a
+	expect_output shared ls a
+	expect_file a/shared/f one
+	quietly set_up a init
+	mountpoint -q a/shared
+	expect_file a/shared/f one
+	expect_file a/shared.local/f one
+}
+
+# TEST: empty_machines 2
+init_gives_each_cluster_its_own_private_key() {
+	quietly set_up a init
+	quietly set_up b init
+	expect_output 600 stat -c %a a/conf/shared.key
+	expect_failure 1 differ cmp a/conf/shared.key b/conf/shared.key
+}
+
+# Otherwise two clusters with the same key and different files could exist.
+# TEST: empty_machines 2
+init_founds_no_second_cluster_after_the_data_is_lost() {
+	quietly set_up a init
+	stop_nodes
+	rm -r a/data
+	expect_failure 1 'has lost its data' set_up a init
+}
+
+# TEST: empty_machines 2
+options_of_a_node_in_fstab_are_not_changed_elsewhere() {
+	quietly set_up a init
+	echo "$PWD/a/data $PWD/a/shared tallyfs _netdev 0 0" >fstab
+	export LIBMOUNT_FSTAB=$PWD/fstab
+	quietly set_up a init
+	expect_failure 1 'mounted from /etc/fstab' set_up a init -o history=off
+	expect_failure 1 '' grep history= a/conf/shared.conf
+}
+
+# TEST: empty_machines 2
+join_takes_the_options_of_the_cluster_and_keeps_local_files() {
+	mkdir b/shared
+	echo mine >b/shared/f
+	quietly set_up a init -o retain=3d
+	echo theirs >a/shared/f
+	quietly set_up b join $(printed_token)
+	grep -q retain=3d b/conf/shared.conf
+	expect_file b/shared/f theirs
+	expect_file b/shared.local/f mine
+}
+
+# TEST: empty_machines 2
+failed_join_leaves_no_member_and_no_key() {
+	quietly set_up a init
+	# The daemon can't start, because the first machine uses this port.
+	expect_failure 1 '' set_up b join $(printed_token) -o metrics=127.0.0.1:$RAFT_PORT_a
+	eventually members_are 'a voter'
+	expect_output '' ls b
+}
+
+# TEST: empty_machines 2
+leave_removes_the_member_and_its_key_and_keeps_its_data() {
+	quietly set_up a init
+	quietly set_up b join $(printed_token)
+	quietly on b leave
+	expect_output '' ls b/conf
+	expect_output '' ls b/shared
+	quietly ls b/data.old.*/node
+	# The remaining member has a majority on its own.
+	eventually members_are 'a voter'
+	echo one >a/shared/f
+}
+
+# TEST: empty_machines 2
+leave_of_the_only_member_keeps_the_key_with_the_data() {
+	quietly set_up a init
+	cp a/conf/shared.key key
+	quietly on a leave
+	cmp key a/data.old.*/shared.key
+}
+
+# TEST: empty_machines 2
+init_from_a_backup_restores_files_key_and_options() {
+	quietly set_up a init -o retain=3d
+	head -c 5M /dev/urandom | tee expected >a/shared/large # A download of several pages.
+	quietly on a backup saved
+	expect_output 600 stat -c %a saved
+	expect_failure 1 'already set up' set_up a init --from saved
+	quietly set_up b init --from saved
+	cmp expected b/shared/large
+	cmp a/conf/shared.key b/conf/shared.key
+	grep -q retain=3d b/conf/shared.conf
+}
+
+# A backup contains the cluster's key, and all mirrors could read it there.
+# TEST: empty_machines 2
+backup_refuses_a_destination_in_the_mount() {
+	quietly set_up a init
+	expect_failure 1 "the cluster's key" on a backup a/shared/saved
+	expect_output '' ls a/shared
+}
