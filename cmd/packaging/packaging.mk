@@ -44,13 +44,13 @@ install: all
 	@[ -n "$(DESTDIR)" ] || command -v fusermount3 >/dev/null || \
 		echo "install the package fuse3 too: remounts and the mounts of users need it"
 
-# In a copy: dpkg-buildpackage cleans the tree that it builds in, and writes beside it.
+# In a copy: dpkg-buildpackage cleans the tree that it builds in, and writes beside it. The copy
+# lacks tests/, which shows that the programs build without it.
 deb:
 	@$(DEPS) deb
 	@rm -rf $(BUILD)/deb $(BUILD)/tallyfs*.deb
 	@mkdir -p $(BUILD)/deb/tallyfs
-	@cp -R Makefile *.md base raft store fs cmd docs tests cmd/packaging/debian \
-		$(BUILD)/deb/tallyfs
+	@cp -R Makefile *.md base raft store fs cmd docs cmd/packaging/debian $(BUILD)/deb/tallyfs
 	cd $(BUILD)/deb/tallyfs && \
 		env -u MAKEFLAGS -u BUILD CC="$(CC)" dpkg-buildpackage --build=binary --no-sign
 	lintian --fail-on error,warning $(BUILD)/deb/*.changes

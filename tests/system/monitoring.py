@@ -11,7 +11,7 @@ from pathlib import Path
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
 RULES = DOCS / "prometheus-alerts.yml"
-# tests/scripts/deps.sh unpacks promtool here.
+# cmd/packaging/deps.sh unpacks promtool here.
 os.environ["PATH"] = f"{DOCS.parent}/build-prometheus/usr/bin:{os.environ['PATH']}"
 
 COPY = r'tallyfs_copy_state{copy="a\"b",state="%s"}'

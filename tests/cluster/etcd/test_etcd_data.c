@@ -10,7 +10,7 @@
 
 enum { N1, N2 }; /* Node indexes. */
 
-/* tests/scripts/deps.sh unpacks Debian's etcd here. */
+/* cmd/packaging/deps.sh unpacks Debian's etcd here. */
 #define ETCD_PROGRAM "build-etcd/usr/bin/etcd"
 
 static int ports[CLUSTER_NODES_MAX];

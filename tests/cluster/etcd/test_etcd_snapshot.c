@@ -8,7 +8,7 @@
 #include <sys/mount.h>
 #include <unistd.h>
 
-/* tests/scripts/deps.sh unpacks Debian's etcd here. */
+/* cmd/packaging/deps.sh unpacks Debian's etcd here. */
 #define ETCD_PROGRAM "build-etcd/usr/bin/etcd"
 
 struct scenario {

@@ -16,7 +16,7 @@ static bool is_refused(const char *library, const char *version, const char *nam
 	run_shell(&r,
 		  "dir=$(mktemp -d); trap 'rm -r $dir' EXIT;"
 		  "printf 'Name: x\\nDescription: x\\nVersion: %s\\n' >$dir/%s.pc;"
-		  "PKG_CONFIG_PATH=$dir:$PKG_CONFIG_PATH tests/scripts/deps.sh --check build",
+		  "PKG_CONFIG_PATH=$dir:$PKG_CONFIG_PATH cmd/packaging/deps.sh --check build",
 		  version, library);
 	const bool refused = r.status != 0 && strstr(r.err, name);
 	run_done(&r);
