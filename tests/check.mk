@@ -1,14 +1,15 @@
 # Everyday checks, with warnings as errors (WERROR= turns that off):
-#   make check T=WORD     runs only the test programs with WORD in their name, of all that there are
+#   make check T=WORD     runs only the test programs with WORD in their name, out of all;
+#                         T=unit/ and T=cluster/ select one kind
 #   make check TESTS=...  runs exactly these, each as cluster/fs/test_saves or as PROGRAM:TEST;
 #                         OPTIMIZED=1 uses the optimized programs
-#   make check-all        runs all tests, on the optimized programs
+#   make check-all        runs all tests, on the optimized programs; it takes T= and TESTS= too,
+#                         and ALL_ROUNDS=1 does not shorten the random tests
 #   make list-short       prints the tests that .ci/run runs
 #   make deps             installs the Debian packages that the tests need
 #   make test             runs the unit tests, the simulator and the kernel's model, without root
 #   make coverage         runs `make test`, and prints the share of each folder's lines that ran
 #   make compile_commands.json   tells editors how each file is compiled
-#   make unit, cluster    run one kind of test
 #   make lint, format     check and fix the style
 #   make check-syntax     checks that all tests compile, without building them
 #   make asan, tsan       run the tests under sanitizers; they take T= and TESTS=
@@ -22,13 +23,11 @@ deps:
 	@$(DEPS)
 
 # Installs nothing and needs no root.
+ROOTLESS_TESTS = $(call quick,$(KERNEL) $(BUILD)/tests/sim/test_sim $(UNIT))
 test:
 	@$(DEPS) --check unit
-	@$(MAKE) $(QUICK_FLAGS) test-programs
-	@tests/scripts/run.sh $(call quick,$(KERNEL) $(BUILD)/tests/sim/test_sim $(UNIT))
-
-test-programs: $(KERNEL) $(UNIT) $(BUILD)/tests/sim/test_sim
-	@:
+	@$(MAKE) $(SUBMAKE_FLAGS) $(QUICK_FLAGS) $(ROOTLESS_TESTS)
+	@tests/scripts/run.sh $(ROOTLESS_TESTS)
 
 COVERAGE_BUILD := $(BUILD)-coverage
 coverage:
@@ -36,12 +35,6 @@ coverage:
 	@$(MAKE) --no-print-directory QUICK_BUILD=$(COVERAGE_BUILD) CC=gcc \
 		SAN="--coverage -fprofile-update=atomic" test; \
 		status=$$?; tests/scripts/coverage.sh $(COVERAGE_BUILD) && exit $$status
-
-unit: $(UNIT)
-	@tests/scripts/run.sh $(UNIT)
-
-cluster: all $(CLUSTER)
-	@tests/scripts/run.sh $(CLUSTER)
 
 # The lists below name a test program by its path below tests/, as in cluster/fs/test_saves.
 # PROGRAM:TEST stands for one test of that program.
@@ -85,7 +78,7 @@ needs_all_tools = $(filter-out $(QUICK_TESTS) $(QUICK_TESTS:=:%),$(filter cluste
 goals_in  = $(if $(mounting),all) $(CHOSEN_PROGRAMS:$(BUILD)/%=$1/%)
 chosen_in = $(CHOSEN:%='$1/tests/%')
 # `make check-long` runs the full number of rounds and power cuts.
-SHORTENED = TEST_SCALE=4 POWER_CUTS=60
+SHORTENED = $(if $(ALL_ROUNDS),,TEST_SCALE=4 POWER_CUTS=60)
 RUN_TESTS = $(SHORTENED) tests/scripts/run.sh
 # Without -s, make would name each program that is up to date.
 SUBMAKE_FLAGS = $(if $V,,-s) --no-print-directory -j$$(nproc)
@@ -93,16 +86,15 @@ SUBMAKE_FLAGS = $(if $V,,-s) --no-print-directory -j$$(nproc)
 check: check-programs
 	@$(RUN_TESTS) $(call chosen_in,$(CHECK_BUILD))
 
-check-all: check-all-programs
-	@$(RUN_TESTS) $(call chosen_in,$(BUILD))
-
+# .ci/run builds with check-programs and asan-programs before it runs any test.
 check-programs:
 	@$(DEPS) $(if $(mounting),$(if $(needs_all_tools),tests,check),unit)
 	@$(MAKE) $(SUBMAKE_FLAGS) $(if $(OPTIMIZED),,$(QUICK_FLAGS)) $(call goals_in,$(CHECK_BUILD))
 
-check-all-programs:
+check-all:
 	@$(DEPS) $(if $(mounting),tests,unit)
 	@$(MAKE) $(SUBMAKE_FLAGS) $(call goals_in,$(BUILD))
+	@$(RUN_TESTS) $(call chosen_in,$(BUILD))
 
 # The sanitizers run all tests but those below, or what T or TESTS select. The simulator has its own
 # heap and threads, and the power cuts replace system calls in the daemon.
@@ -113,8 +105,7 @@ asan asan-programs: private CHOSEN = $(call chosen,$(SANITIZED))
 # moves much data through code that test_transfer and test_snapshot cover.
 UNTHREADED = kernel raft_random lincheck_random membership wal_power replica index lock links \
 	manuals draft catchup
-tsan tsan-programs: private CHOSEN = \
-	$(call chosen,$(filter-out $(addprefix %/test_,$(UNTHREADED)),$(SANITIZED)))
+tsan: private CHOSEN = $(call chosen,$(filter-out $(addprefix %/test_,$(UNTHREADED)),$(SANITIZED)))
 
 asan: asan-programs
 	@tests/scripts/sanitize.sh address $(call chosen_in,build-asan)
@@ -125,13 +116,11 @@ asan-programs:
 		SAN="-fsanitize=address,undefined -fno-sanitize-recover=undefined \
 		-fno-omit-frame-pointer -w" $(call goals_in,build-asan)
 
-tsan: tsan-programs
-	@tests/scripts/sanitize.sh thread $(call chosen_in,build-tsan)
-
-tsan-programs:
+tsan:
 	@$(DEPS) $(if $(mounting),tests,unit)
 	@$(MAKE) $(SUBMAKE_FLAGS) BUILD=build-tsan OPT=-O1 SAN="-fsanitize=thread -w" \
 		$(call goals_in,build-tsan)
+	@tests/scripts/sanitize.sh thread $(call chosen_in,build-tsan)
 
 lint:
 	@$(DEPS) lint
@@ -157,6 +146,5 @@ compile_commands.json: $(ETCD_PB).h $(BUILD)/topics.inc $(RECIPE_INC)
 		printf "%s\n{\"directory\": \"%s\", \"file\": \"%s\", \"command\": \"%s\"}", \
 			n++ ? "," : "", top, $$NF, $$0 } END { print "\n]"; exit !n }' >$@
 
-.PHONY: deps test test-programs coverage unit cluster list-short check check-all \
-	check-programs check-all-programs asan asan-programs tsan tsan-programs lint \
+.PHONY: deps test coverage list-short check check-programs check-all asan asan-programs tsan lint \
 	check-syntax format sim compile_commands.json

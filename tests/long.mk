@@ -2,13 +2,10 @@
 #   make check-long       runs more rounds, simulated clusters and power cuts
 #   make check-upgrade    builds the previous release, and tests the upgrade from it
 #   make check-model      checks the models of our Raft rules with Spin
-#   make check-git        compares export and log -S with git, on the history of docs/
 #   make mutants          plants bugs that the tests must notice: MUTANTS="name name"
 #   make stress           runs stress-ng, fio and dbench: STRESS_SECONDS=n STRESS_ONLY="name name"
-#   make locks            kills the holder of a lock a hundred times: LOCK_ROUNDS=n
 #   make faults           injects real faults on three hosts under load
 #   make soak             looks for leaks under load and faults: SOAK_MINUTES=120
-#   make power            cuts the power some thousand times
 
 # These programs have tests that need the previous release, and skip them without it.
 UPGRADE_TESTS = $(call test_names,$(call programs_from, \
@@ -51,23 +48,9 @@ $(BUILD)/previous/tallyfs $(BUILD)/baseline/tallyfs: | deps
 			"what needs the last release cannot run"; \
 	fi
 
-# Longer still: the power is cut some thousand times.
-power: deps
-	@$(MAKE) --no-print-directory -j$$(nproc) all $(POWER)
-	@NOTES=1 POWER_CUTS=$${POWER_CUTS:-3000} POWER_IMAGES=$${POWER_IMAGES:-3} \
-		POWER_OPS=$${POWER_OPS:-150} TEST_TIMEOUT=$${TEST_TIMEOUT:-3600} \
-		tests/scripts/run.sh $(POWER)
-
-.PHONY: check-model
 check-model:
 	@$(DEPS) model
 	@tests/spec/run.sh
-
-# HISTORY_REPOSITORY=PATH and HISTORY_DIRECTORY=NAME select another git history.
-.PHONY: check-git
-check-git: all
-	@python3 -B tests/system/git_history.py $(BUILD) \
-		"$${HISTORY_REPOSITORY:-.}" "$${HISTORY_DIRECTORY:-docs}"
 
 # Plants one bug at a time, which the test that it names must detect: see tests/mutants/README.md.
 mutants:
@@ -81,13 +64,6 @@ faults: deps
 	@$(MAKE) --no-print-directory -j$$(nproc) all $(FAULTS_PROGRAM)
 	@$(FAULTS_PROGRAM)
 
-# The holder of a lock is killed a hundred times, and cut off eleven times: LOCK_ROUNDS=n.
-locks: deps
-	@$(MAKE) --no-print-directory -j$$(nproc) all $(call cluster_tests,locks lock_partition)
-	@NOTES=1 LOCK_ROUNDS=$${LOCK_ROUNDS:-100} TEST_TIMEOUT=$${TEST_TIMEOUT:-3600} \
-		tests/scripts/run.sh $(BUILD)/tests/cluster/fs/test_locks \
-		$(BUILD)/tests/cluster/fs/test_lock_partition
-
 # stress-ng's file-system stressors, fio across mounts, dbench.
 stress:
 	@$(DEPS) stress
@@ -99,4 +75,4 @@ soak: deps
 	@work=$$(mktemp -d); trap 'rmdir $$work' EXIT; \
 		python3 -B tests/system/soak.py $$work --build $(BUILD)
 
-.PHONY: check-upgrade check-long previous power mutants faults locks stress soak
+.PHONY: check-upgrade check-long previous check-model mutants faults stress soak

@@ -40,15 +40,13 @@ check-examples:
 		$(MAKE) --no-print-directory dist)
 	@python3 -B tests/system/deployments.py $(BUILD) $(or $(IMAGE),$(OWN_IMAGE)) $(EXAMPLES)
 
-check-static check-static-programs: private CHOSEN = \
+check-static: private CHOSEN = \
 	$(filter cluster/%,$(call chosen,$(call test_names,$(ALL_TESTS))))
-check-static: static check-static-programs
-	@TALLYFS=$(abspath $(STATIC))/tallyfs TALLYCTL=$(abspath $(STATIC))/tallyctl \
-		$(RUN_TESTS) $(call chosen_in,$(BUILD))
-
-check-static-programs: static
+check-static: static
 	@$(DEPS)
 	@$(MAKE) $(SUBMAKE_FLAGS) $(CHOSEN_PROGRAMS)
+	@TALLYFS=$(abspath $(STATIC))/tallyfs TALLYCTL=$(abspath $(STATIC))/tallyctl \
+		$(RUN_TESTS) $(call chosen_in,$(BUILD))
 
 check-dist: dist
 	@$(DEPS) check_dist
@@ -87,5 +85,5 @@ check-kernels: $(if $(filter boot,$(KERNELS)),deb)
 	@$(MAKE) $(if $V,,-s) --no-print-directory -j$$(nproc) all $(VM_TESTS)
 	@BUILD="$(BUILD)" T="$T" tests/vm/run.sh $(KERNELS)
 
-.PHONY: check-etcd check-examples check-static check-static-programs check-dist \
+.PHONY: check-etcd check-examples check-static check-dist \
 	check-deb check-recipes check-platforms check-kernels

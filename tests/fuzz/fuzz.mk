@@ -11,16 +11,13 @@ FUZZ_LINKED := $(addprefix $(BUILD)/,tests/fuzz/fuzz.o tests/fuzz/feed_store.o \
 $(BUILD)/libfuzzed.a: $(filter-out $(BUILD)/fs/%,$(LIB_OBJ)) \
 	$(call objects,fs/inode/path.c $(wildcard cmd/lib/*.c))
 
-fuzz: fuzz-programs
-	@tests/fuzz/run.sh build-fuzz
-
-fuzz-programs:
+fuzz:
 	@$(DEPS) fuzz
-	@$(MAKE) --no-print-directory -j$$(nproc) CC=clang BUILD=build-fuzz OPT=-O1 \
+	@$(MAKE) $(SUBMAKE_FLAGS) CC=clang BUILD=build-fuzz OPT=-O1 \
 		SAN="$(FUZZ_SAN) -fno-sanitize-recover=undefined -fsanitize=fuzzer-no-link \
-		-fno-omit-frame-pointer -w" fuzz-targets
-
-fuzz-targets: $(FUZZ) $(BUILD)/tests/fuzz/seeds
+		-fno-omit-frame-pointer -w" \
+		$(FUZZ:$(BUILD)/%=build-fuzz/%) build-fuzz/tests/fuzz/seeds
+	@tests/fuzz/run.sh build-fuzz
 
 $(BUILD)/tests/fuzz/fuzz_%: $(BUILD)/tests/fuzz/fuzz_%.o $(FUZZ_LINKED)
 	@echo "  LD   $@"
@@ -30,4 +27,4 @@ $(BUILD)/tests/fuzz/seeds: $(BUILD)/tests/fuzz/seeds.o $(FUZZ_LINKED)
 	@echo "  LD   $@"
 	$(Q)$(LINK) $(SAN) -Wl,--wrap=crc32c -o $@ $^ $(LIBS)
 
-.PHONY: fuzz fuzz-programs fuzz-targets
+.PHONY: fuzz

@@ -6,7 +6,7 @@
  * mirror must have all changes that its readers have seen.
  *
  * POWER_CUTS (cut points), POWER_IMAGES (per cut), POWER_OPS (per worker) and POWER_SEED lengthen
- * or vary the run. `make power` is such a run. POWER_KEEP=1 keeps the directory of a failed
+ * or vary the run. tests/README.md has an example. POWER_KEEP=1 keeps the directory of a failed
  * image. */
 #include "raft/wal/wal.h"
 #include "tests/lib/cluster.h"
