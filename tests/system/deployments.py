@@ -16,6 +16,7 @@ import tempfile
 import time
 from pathlib import Path
 
+import daemons
 import playbook
 from machines import HERE, Machine, install, isolate, shell
 
@@ -48,9 +49,7 @@ def until(script):
 
 
 def start(name, command):
-    with open(f"{name}.log", "a") as log:
-        subprocess.Popen(["sh", "-c", "exec " + command], stdin=subprocess.DEVNULL, stdout=log,
-                         stderr=log)
+    daemons.spawn(["sh", "-c", "exec " + command], f"{name}.log")
 
 
 def passed(what):
@@ -227,7 +226,8 @@ def start_kubernetes():
     for name, value in values.items():
         run(f"file=$(mktemp -p .); echo {value} >$file; mount --bind $file /proc/sys/{name}")
     start("containerd", "containerd -c containerd.toml")
-    start("etcd", f"{BUILD}/tallyfs -f etcd -o nomount,etcd=127.0.0.1:2379,etcd_tls=off")
+    daemons.spawn(daemons.tallyfs_command(BUILD / "tallyfs", "etcd", None,
+                                          "etcd=127.0.0.1:2379,etcd_tls=off"), "etcd.log")
     start("apiserver", """kube-apiserver --etcd-servers http://127.0.0.1:2379 --cert-dir certs \
         --advertise-address 10.0.0.254 --service-cluster-ip-range 10.2.0.0/24 \
         --token-auth-file tokens --service-account-issuer x --allow-privileged \

@@ -24,6 +24,8 @@ import psutil
 import psycopg2
 import yaml
 
+import daemons
+
 TOP = Path(__file__).resolve().parents[2]
 TALLYFS = os.path.abspath(sys.argv[1])
 WAIT_S = 120
@@ -40,8 +42,7 @@ def run(*command):
 
 
 def start(name, *command, **options):
-    with open(f"{name}.log", "a") as log:
-        processes[name] = subprocess.Popen(command, stdout=log, stderr=log, **options)
+    processes[name] = daemons.spawn(command, f"{name}.log", **options)
 
 
 def until(what, condition):
@@ -58,7 +59,7 @@ def until(what, condition):
 
 
 def status(node):
-    return dict(re.findall(r"^(\w+): (.*)", Path(f"mnt{node}/@status").read_text(), re.M))
+    return daemons.status(f"mnt{node}")
 
 
 def leader():
@@ -75,17 +76,15 @@ def start_nodes(*nodes):
     cluster = "/".join(f"n{n}=127.0.0.1:770{n}" for n in NODES)
     for n in nodes:
         os.makedirs(f"mnt{n}", exist_ok=True)
-        start(f"n{n}", TALLYFS, f"data{n}", f"mnt{n}", "-f", "-o",
-              f"name=n{n},cluster={cluster},retain=5s,"
-              f"etcd=10.0.0.{n}:2379,etcd_tls={os.getcwd()},etcd_root=etcd")
+        start(f"n{n}", *daemons.tallyfs_command(
+            TALLYFS, f"data{n}", f"mnt{n}", f"name=n{n},cluster={cluster},retain=5s",
+            f"etcd=10.0.0.{n}:2379,etcd_tls={os.getcwd()},etcd_root=etcd"))
     for n in nodes:
         until(f"n{n} serves", lambda: status(n) and os.listdir(f"mnt{n}") is not None)
 
 
 def kill_node(node):
-    process = processes.pop(f"n{node}")
-    process.kill()
-    process.wait()
+    daemons.kill(processes.pop(f"n{node}"))
     run("umount", "-l", f"mnt{node}")
 
 
@@ -114,8 +113,7 @@ def start_member(name):
 def kill_member(name):
     """Kills Patroni and its PostgreSQL, as the death of their machine would."""
     postmaster = psutil.Process(int(Path(f"pg/{name}/postmaster.pid").read_text().split()[0]))
-    processes[name].kill()
-    processes.pop(name).wait()
+    daemons.kill(processes.pop(name))
     postmaster.suspend()
     for process in postmaster.children() + [postmaster]:
         with contextlib.suppress(psutil.NoSuchProcess):

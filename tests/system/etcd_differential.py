@@ -12,11 +12,11 @@ import json
 import os
 import random
 import socket
-import subprocess
 import sys
 import threading
 import time
 
+import daemons
 from ports import free_port
 
 WAIT_S = 60
@@ -346,17 +346,12 @@ def compare(ports, etcd_port, count, seed):
 
 def start_etcd(program, directory, *flags):
     """Returns the process and its client port, once etcd answers."""
-    port, peer_port = free_port(), free_port()
-    client, peer = f"http://127.0.0.1:{port}", f"http://127.0.0.1:{peer_port}"
+    port = free_port()
+    command = daemons.etcd_command(program, f"{directory}/etcd", port, free_port())
     environment = {k: v for k, v in os.environ.items()
                    if not k.startswith("ETCD_") and not k.lower().endswith("_proxy")}
-    with open(f"{directory}/etcd.log", "wb") as log:
-        process = subprocess.Popen(
-            ["setpriv", "--pdeathsig", "KILL", program, "--data-dir", f"{directory}/etcd",
-             "--unsafe-no-fsync", "--listen-client-urls", client, "--advertise-client-urls", client,
-             "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
-             "--initial-cluster", f"default={peer}", *flags],
-            stdout=log, stderr=log, env=environment)
+    process = daemons.spawn(["setpriv", "--pdeathsig", "KILL", *command, "--unsafe-no-fsync",
+                             *flags], f"{directory}/etcd.log", env=environment)
     deadline = time.monotonic() + WAIT_S
     while process.poll() is None and time.monotonic() < deadline:
         try:
@@ -378,8 +373,7 @@ def main():
     try:
         compare([int(p) for p in ports], port, int(count), seed)
     finally:
-        process.kill()
-        process.wait()
+        daemons.kill(process)
 
 
 if __name__ == "__main__":

@@ -20,6 +20,7 @@ import threading
 import time
 from pathlib import Path
 
+import daemons
 from etcd_differential import LEASES, WAIT_S, Requests, b64, require_equal, start_etcd
 
 TEST, ETCD, TALLYCTL, DIRECTORY, DATA, MOUNT, PORT = sys.argv[1:]
@@ -113,8 +114,7 @@ def restored():
     try:
         yield Server(port)
     finally:
-        process.kill()
-        process.wait()
+        daemons.kill(process)
 
 
 def until(what, condition):

@@ -18,6 +18,7 @@ import sys
 import tempfile
 import time
 
+import daemons
 from etcd_differential import (LEASES, WAIT_S, Connection, Requests, b64, deletes_nested_put,
                                forget_ties, normalize, require_equal, start_etcd)
 
@@ -236,11 +237,10 @@ def compare(servers, requests, count):
 
 def start_nodes(program, directory):
     members = "/".join(f"n{port}=127.0.0.1:{port + 10}" for port in PORTS)
-    with open(f"{directory}/tallyfs.log", "wb") as log:
-        return [subprocess.Popen(
-            [program, f"{directory}/{port}", "-f", "-o", f"nomount,name=n{port},cluster={members},"
-             f"timeout=50s,etcd=127.0.0.1:{port},etcd_tls=off,etcd_root=keys"], stderr=log)
-            for port in PORTS]
+    commands = (daemons.tallyfs_command(
+        program, f"{directory}/{port}", None, f"name=n{port},cluster={members},timeout=50s",
+        f"etcd=127.0.0.1:{port},etcd_tls=off,etcd_root=keys") for port in PORTS)
+    return [daemons.spawn(command, f"{directory}/tallyfs.log") for command in commands]
 
 
 def await_node(port):
@@ -273,9 +273,7 @@ def main():
             requests = UsersRequests(seed)
             compare(Servers(PORTS, etcd_port, requests.random.choice), requests, int(count))
         finally:
-            for process in processes:
-                process.kill()
-                process.wait()
+            daemons.kill(*processes)
 
 
 if __name__ == "__main__":

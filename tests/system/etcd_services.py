@@ -16,6 +16,7 @@ import threading
 import time
 import urllib.request
 
+import daemons
 from etcd_differential import LEASES, WAIT_S, Connection, b64, require_equal, start_etcd
 
 NAMES = [b"job", b"", b"%a/\xff"]
@@ -224,8 +225,7 @@ def main():
         compare_watches(queues, (queues.ports[-1], etcd_port))
         compare_the_rest(queues, queues.ports)
     finally:
-        process.kill()
-        process.wait()
+        daemons.kill(process)
 
 
 main()

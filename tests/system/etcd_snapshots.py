@@ -11,6 +11,7 @@ import subprocess
 import tempfile
 import time
 
+import daemons
 from ports import free_port
 
 PAGE = 4096
@@ -126,8 +127,7 @@ class Server:
 
     def __init__(self, argv, port):
         self.port, self.token, self.log = port, None, new_path()
-        with open(self.log, "wb") as log:
-            self.process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        self.process = daemons.spawn(argv, self.log)
         atexit.register(self.stop)
         until(self.answers, 300)
 
@@ -139,8 +139,7 @@ class Server:
             return False
 
     def stop(self):
-        self.process.terminate()
-        self.process.wait(60)
+        daemons.stop(self.process)
 
     def post(self, path, body):
         c = http.client.HTTPConnection("127.0.0.1", self.port, timeout=120)
@@ -177,12 +176,8 @@ class Server:
 
 
 def start_etcd(program, data, *flags):
-    port, peer = free_port(), f"http://127.0.0.1:{free_port()}"
-    url = f"http://127.0.0.1:{port}"
-    return Server([program, "--name=default", "--data-dir", data, "--listen-client-urls", url,
-                   "--advertise-client-urls", url, "--listen-peer-urls", peer,
-                   "--initial-advertise-peer-urls", peer, "--initial-cluster", "default=" + peer,
-                   *flags], port)
+    port = free_port()
+    return Server([*daemons.etcd_command(program, data, port, free_port()), *flags], port)
 
 
 def save(server, program, path, *flags):
@@ -196,8 +191,8 @@ def save(server, program, path, *flags):
 def start_tallyfs(build, data, options=""):
     port, mount = free_port(), new_path()
     os.mkdir(mount)
-    server = Server([build + "/tallyfs", data, mount, "-f", "-o",
-                     f"etcd=127.0.0.1:{port},etcd_tls=off,etcd_root=etcd{options}"], port)
+    options = f"etcd=127.0.0.1:{port},etcd_tls=off,etcd_root=etcd{options}"
+    server = Server(daemons.tallyfs_command(build + "/tallyfs", data, mount, options), port)
     server.data, server.mount = data, mount
     return server
 

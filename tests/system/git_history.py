@@ -19,6 +19,8 @@ import tempfile
 import time
 from pathlib import Path
 
+import daemons
+
 BUILD, REPOSITORY = (Path(argument).resolve() for argument in sys.argv[1:3])
 DIRECTORY, TEXTS = os.path.normpath(sys.argv[3]), sys.argv[4:]
 PREFIX = "" if DIRECTORY == "." else DIRECTORY + "/"
@@ -55,11 +57,16 @@ def mounted(work):
     data, mount = work / "data", work / "mount"
     data.mkdir()
     mount.mkdir()
-    run(BUILD / "tallyfs", data, mount)
+    node = daemons.spawn(daemons.tallyfs_command(BUILD / "tallyfs", data, mount), work / "log")
     try:
+        deadline = time.monotonic() + WAIT_S
+        while not (mount / "@status").exists():
+            if node.poll() is not None or time.monotonic() > deadline:
+                sys.exit("tallyfs has not started: " + (work / "log").read_text())
+            time.sleep(0.02)
         yield lambda *arguments: run(BUILD / "tallyctl", "--timeout", "30s", *arguments, cwd=mount)
     finally:
-        run("fusermount3", "-u", mount)
+        daemons.stop(node)
 
 
 def original_trees():

@@ -10,6 +10,9 @@ import tempfile
 import time
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[2] / "system"))
+import daemons
+
 BUILD = Path(os.environ.get("BUILD", "build")).resolve()
 BASELINE = Path(os.environ.get("BENCH_BASELINE", BUILD / "baseline")).resolve()
 WAIT_S = 120
@@ -62,20 +65,18 @@ class Node:
 
     def start(self, *wrapper):
         """Starts the daemon. `wrapper` is a command such as nice(1) that runs it."""
-        command = [*wrapper, self.cluster.build / "tallyfs", self.data, self.mount, "-f"]
-        with open(self.log, "a") as log:
-            self.process = subprocess.Popen([*command, "-o", ",".join(self.options())], stderr=log)
+        command = daemons.tallyfs_command(self.cluster.build / "tallyfs", self.data, self.mount,
+                                          *self.options())
+        self.process = daemons.spawn([*wrapper, *command], self.log)
 
     def kill(self):
         if self.process:
-            self.process.kill()
-            self.process.wait()
+            daemons.kill(self.process)
             subprocess.run(["umount", "--lazy", self.mount], stderr=subprocess.DEVNULL)
 
     def restart(self):
         """Leaves the node with a new process, and with empty caches in the kernel."""
-        self.process.terminate()
-        self.process.wait(WAIT_S)
+        daemons.stop(self.process, WAIT_S)
         self.start()
         wait_for(f"the restart of {self.name}", self.is_healthy)
 
@@ -84,7 +85,7 @@ class Node:
         if self.process.poll() is not None:
             raise Unmeasured(f"{self.name} has ended: {self.log.read_text()[-500:].strip()}")
         try:
-            return dict(re.findall(r"^(\w+): (.*)", (self.mount / "@status").read_text(), re.M))
+            return daemons.status(self.mount)
         except OSError:
             return {}
 
@@ -141,8 +142,7 @@ class Cluster:
         for node in self.nodes:
             node.kill()
         if self.relay:
-            self.relay.kill()
-            self.relay.wait()
+            daemons.kill(self.relay)
         shutil.rmtree(self.dir)
 
     def tallyctl(self, *words, **options):

@@ -3,11 +3,10 @@ import base64
 import contextlib
 import json
 import os
-import subprocess
 import tempfile
 import urllib.request
 
-from cluster import BUILD, ports, run, start_relay, wait_for
+from cluster import BUILD, daemons, ports, run, start_relay, wait_for
 
 ETCD = os.environ.get("BENCH_ETCD")
 opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -52,24 +51,19 @@ def etcd_members(round_trip_ms=0, first_data=None):
     """Yields the processes by client port. `first_data` is the first member's data directory."""
     clients, listens = [next(ports) for _ in range(3)], [next(ports) for _ in range(3)]
     peers = [next(ports) for _ in range(3)] if round_trip_ms else listens
-    members = ",".join(f"n{i}=http://127.0.0.1:{port}" for i, port in enumerate(peers))
+    members = {f"n{i}": port for i, port in enumerate(peers)}
     with tempfile.TemporaryDirectory() as data:
         processes = [start_relay(round_trip_ms, zip(peers, listens))] if round_trip_ms else []
         try:
             for i in range(3):
-                urls = {"listen-client": clients[i], "advertise-client": clients[i],
-                        "listen-peer": listens[i], "initial-advertise-peer": peers[i]}
                 folder = first_data if i == 0 and first_data else f"{data}/{i}"
-                processes.append(subprocess.Popen(
-                    [ETCD, f"--name=n{i}", f"--data-dir={folder}", f"--initial-cluster={members}",
-                     *(f"--{name}-urls=http://127.0.0.1:{port}" for name, port in urls.items())],
-                    stderr=subprocess.DEVNULL))
+                command = daemons.etcd_command(ETCD, folder, clients[i], peers[i], name=f"n{i}",
+                                               members=members, listen_port=listens[i])
+                processes.append(daemons.spawn(command, os.devnull))
             wait_for("etcd", lambda: sum(map(is_follower, clients)) == 2)
             yield dict(zip(clients, processes[-3:]))
         finally:
-            for process in processes:
-                process.kill()
-                process.wait()
+            daemons.kill(*processes)
 
 
 @contextlib.contextmanager

@@ -2,14 +2,13 @@
 import contextlib
 import os
 import re
-import subprocess
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from statistics import mean
 
-from cluster import BASELINE, BUILD, Cluster, Node, Unmeasured, old_and_new, run, wait_for
+from cluster import BASELINE, BUILD, Cluster, Node, Unmeasured, daemons, old_and_new, run, wait_for
 from disks import Disk, slow_syncs
 from etcd import ETCD, etcd_follower, post
 from everyday import make_packages
@@ -186,14 +185,12 @@ class Copy:
         run(*tallyctl, "adopt", self.path, "--name", "etc", "--no-service", *command)
         follow = "pull", self.path, "--follow"
         self.log = self.cluster.dir / "copy.log"
-        with open(self.log, "w") as log:
-            self.process = subprocess.Popen([*self.wrapper, *tallyctl, *follow],
-                                            stdout=log, stderr=log)
+        self.log.write_text("")
+        self.process = daemons.spawn([*self.wrapper, *tallyctl, *follow], self.log)
         return self
 
     def __exit__(self, *_):
-        self.process.kill()
-        self.process.wait()
+        daemons.kill(self.process)
 
     def has_run(self):
         if self.process.poll() is not None:

@@ -4,10 +4,9 @@ Neither encrypts here, and lsyncd talks to an rsync daemon without its usual del
 """
 import contextlib
 import os
-import subprocess
 import time
 
-from cluster import run, wait_for
+from cluster import daemons, run, wait_for
 from machines import Network, address
 
 FILES = 50
@@ -50,8 +49,7 @@ class Route:
 
 
 def spawn(network, machine, *command):
-    subprocess.Popen([*network.enter(machine), *command], stdin=subprocess.DEVNULL,
-                     stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    daemons.spawn([*network.enter(machine), *command], os.devnull)
 
 
 @contextlib.contextmanager

@@ -4,7 +4,7 @@ import os
 import subprocess
 from pathlib import Path
 
-from cluster import Unmeasured, run, wait_for
+from cluster import Unmeasured, daemons, run, wait_for
 from machines import Network, address
 
 PACKAGES = Path("build-peers").resolve()
@@ -50,8 +50,7 @@ class Peer:
         subprocess.run(["umount", "--lazy", *self.mounts], stderr=subprocess.DEVNULL)
 
     def spawn(self, machine, *command):
-        return subprocess.Popen([*self.network.enter(machine), *command], cwd=self.dir,
-                                stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        return daemons.spawn([*self.network.enter(machine), *command], os.devnull, cwd=self.dir)
 
 
 class Gluster(Peer):
