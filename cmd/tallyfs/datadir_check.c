@@ -1,6 +1,7 @@
 /* Checks that a new data directory holds no unrelated files. One with DATA/node is not new. */
 #include "cmd/tallyfs/datadir_check.h"
 
+#include "cmd/lib/etcd_root.h"
 #include "store/datadir.h"
 
 #include <dirent.h>
@@ -39,13 +40,6 @@ static bool is_datadir_entry(const char *name)
 	return strncmp(name, "store.", strlen("store.")) == 0;
 }
 
-bool path_is_within(const char *path, const char *top)
-{
-	size_t size = strlen(top);
-
-	return strncmp(path, top, size) == 0 && (path[size] == '\0' || path[size] == '/');
-}
-
 int datadir_check_unused(const char *data, const char *mountpoint, struct error *why)
 {
 	char path[PATH_MAX + NAME_MAX + 2];
@@ -58,7 +52,7 @@ int datadir_check_unused(const char *data, const char *mountpoint, struct error 
 		return 0;
 	for (struct dirent *e; !error && (e = readdir(folder));) {
 		snprintf(path, sizeof(path), "%s/%s", data, e->d_name);
-		if (is_datadir_entry(e->d_name) || path_is_within(mountpoint, path))
+		if (is_datadir_entry(e->d_name) || path_after(mountpoint, path))
 			continue;
 		error_set(why,
 			  "DATA %s holds other files, such as %s: give an empty or a new directory",

@@ -4,11 +4,6 @@
 
 #include "base/error.h"
 
-#include <stdbool.h>
-#include <stddef.h>
-
-/* Returns true if `path` is `top` or is below it, judging by their text alone. */
-bool path_is_within(const char *path, const char *top);
 /* Returns -ENOTEMPTY and writes one line into `why` if no node has used the data directory yet, but
  * it holds unrelated files. lost+found and a directory that leads to the mount point are allowed.
  * Both paths are absolute, and `mountpoint` may be empty. */

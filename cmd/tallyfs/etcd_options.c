@@ -47,9 +47,7 @@ int etcd_options_complete(struct etcd_options *o, const char *own, char url[STOR
 
 	if (o->address[0] != ':')
 		return 0;
-	/* The port 1 is a placeholder, which o->address replaces. */
-	const int error =
-		host_port_join(own[0] ? own : "127.0.0.1:1", o->address, whole, sizeof(whole));
+	const int error = host_port_join(own, o->address, whole, sizeof(whole));
 	if (error)
 		return error_fail(why, error, "etcd=%s: cannot listen: %s", o->address,
 				  strerror(-error));

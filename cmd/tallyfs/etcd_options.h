@@ -29,8 +29,7 @@ struct etcd_paths {
 
 /* Checks that the options fit together, and writes the URL for clients if etcd= was given. */
 int etcd_options_check(const struct etcd_options *o, char url[STORE_URL_MAX], struct error *why);
-/* Completes etcd=:PORT with the host of the node's address `own`, and updates the URL. A node
- * without an address, whose `own` is empty, uses loopback. */
+/* Completes etcd=:PORT with the host of the node's address `own`, and updates the URL. */
 int etcd_options_complete(struct etcd_options *o, const char *own, char url[STORE_URL_MAX],
 			  struct error *why);
 /* Resolves the paths in etcd_root= and etcd_tls= into *out. `mountpoint` is absolute, or empty if

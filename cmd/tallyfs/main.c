@@ -10,6 +10,7 @@
 #include "base/thread.h"
 #include "cmd/lib/completion.h"
 #include "cmd/lib/cluster_option.h"
+#include "cmd/lib/etcd_root.h"
 #include "cmd/lib/foreground.h"
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyfs/abort_helper.h"
@@ -47,7 +48,7 @@
 #include <unistd.h>
 
 /* The daemon sends itself this signal to stop, and to start again in the same process. */
-#define SIGNAL_AGAIN SIGUSR2
+#define SIGNAL_RESTART SIGUSR2
 /* A daemon that stops waits this long for the threads of the file system. */
 #define FS_FREE_SECONDS 5
 
@@ -155,7 +156,7 @@ struct daemon {
 	bool dead_mount;
 	/* True if a keeper held the mount at the start. Nothing may then touch the mount point. */
 	bool kept;
-	const sigset_t *ends; /* The signals that stop the daemon. */
+	sigset_t stop_signals;
 	int64_t mounting_ns; /* The monotonic time at which fs_mount began, or 0 once it is late. */
 	/* A descriptor of the mount point directory that the mount hides, or -1. */
 	int below_fd;
@@ -226,11 +227,10 @@ static int prepare_secret(struct daemon *d)
  * path. */
 static bool mount_hides_data(const struct daemon *d)
 {
-	size_t size = strlen(d->data);
-	const char *inside = d->mountpoint + size + 1;
+	const char *inside = path_after(d->mountpoint, d->data);
 
-	return path_is_within(d->mountpoint, d->data) && d->mountpoint[size] &&
-	       (strncmp(inside, "wal", 3) == 0 || strncmp(inside, "store", 5) == 0);
+	return inside && (strncmp(inside, "/wal", strlen("/wal")) == 0 ||
+			  strncmp(inside, "/store", strlen("/store")) == 0);
 }
 
 /* Returns true if the mount point is a node's data directory. The user has then swapped the DATA
@@ -253,23 +253,21 @@ static int prepare_mountpoint(struct daemon *d)
 	if (d->kept)
 		return 0;
 	int error = mountpoint_check(d->options.mountpoint, d->mountpoint, &d->why);
-	if (!error && is_data_directory(d->mountpoint)) {
-		error_set(&d->why,
-			  "the mount point %s holds the data of a node; write: tallyfs DATA "
-			  "MOUNTPOINT",
-			  d->mountpoint);
-		error = -EINVAL;
-	}
-	if (!error && mount_hides_data(d)) {
-		error_set(&d->why, "the mount point %s would hide what is in DATA", d->mountpoint);
-		error = -EINVAL;
-	}
-	if (!error && path_is_within(d->data, d->mountpoint)) {
-		error_set(&d->why, "DATA %s is below the mount point %s, which would hide it",
-			  d->data, d->mountpoint);
-		error = -EINVAL;
-	}
-	return error;
+	if (error)
+		return error;
+	if (is_data_directory(d->mountpoint))
+		return error_fail(&d->why, -EINVAL,
+				  "the mount point %s holds the data of a node; write: tallyfs "
+				  "DATA MOUNTPOINT",
+				  d->mountpoint);
+	if (mount_hides_data(d))
+		return error_fail(&d->why, -EINVAL, "the mount point %s would hide what is in DATA",
+				  d->mountpoint);
+	if (path_after(d->data, d->mountpoint))
+		return error_fail(&d->why, -EINVAL,
+				  "DATA %s is below the mount point %s, which would hide it",
+				  d->data, d->mountpoint);
+	return 0;
 }
 
 /* Refuses "tallyfs init DIR", which would otherwise start a node whose DATA is ./init. */
@@ -301,22 +299,24 @@ static int check_paths(struct daemon *d)
 	return error ? error : datadir_check_unused(d->data, d->mountpoint, &d->why);
 }
 
-/* Blocks signals for sigwait, here and in all later threads. `ends` receives the signals that stop
- * the daemon. With the option secret=, SIGHUP reloads the key instead of stopping the daemon. With
- * etcd_tls= it must not stop the daemon either, which notices new certificates by itself. Otherwise
- * a SIGHUP that nohup(1) ignores is left unblocked, so that it stays ignored. */
-static void block_signals(bool reloads, sigset_t *ends)
+/* Blocks signals for sigwait, here and in all later threads, and fills d->stop_signals. With the
+ * option secret=, SIGHUP reloads the key instead of stopping the daemon. With etcd_tls= it must not
+ * stop the daemon either, which notices new certificates by itself. Otherwise a SIGHUP that
+ * nohup(1) ignores is left unblocked, so that it stays ignored. */
+static void block_signals(struct daemon *d)
 {
+	const bool reloads = d->secret_file[0] || d->etcd_paths.tls_dir[0];
+	sigset_t *stops = &d->stop_signals;
 	struct sigaction hangup;
 	sigset_t blocked;
 
-	sigemptyset(ends);
-	sigaddset(ends, SIGTERM);
-	sigaddset(ends, SIGINT);
-	sigaddset(ends, SIGNAL_AGAIN);
+	sigemptyset(stops);
+	sigaddset(stops, SIGTERM);
+	sigaddset(stops, SIGINT);
+	sigaddset(stops, SIGNAL_RESTART);
 	if (!reloads && (sigaction(SIGHUP, NULL, &hangup) != 0 || hangup.sa_handler != SIG_IGN))
-		sigaddset(ends, SIGHUP);
-	blocked = *ends;
+		sigaddset(stops, SIGHUP);
+	blocked = *stops;
 	if (reloads)
 		sigaddset(&blocked, SIGHUP);
 	pthread_sigmask(SIG_BLOCK, &blocked, NULL);
@@ -378,7 +378,7 @@ static bool mount_cancelled(void *ctx)
 		d->mounting_ns = 0;
 		daemonize_ready(&d->background);
 	}
-	return catch_up_cancelled(&d->background, d->ends);
+	return catch_up_cancelled(&d->background, &d->stop_signals);
 }
 
 /* Mounts the file system, and tells the abort helper and the pid file its device number. */
@@ -452,8 +452,7 @@ static int start_reporting(struct daemon *d, const char *own)
 	char whole[HOST_BYTES];
 	/* As in etcd=, :PORT means the member's address, or else loopback, but never all. */
 	const bool derived =
-		o->metrics[0] == ':' &&
-		host_port_join(own[0] ? own : "127.0.0.1:1", o->metrics, whole, sizeof(whole)) == 0;
+		o->metrics[0] == ':' && host_port_join(own, o->metrics, whole, sizeof(whole)) == 0;
 	const struct http_config port = {
 		.address = derived ? whole : o->metrics, .pages = &d->pages, .pages_only = true};
 
@@ -473,7 +472,7 @@ static void on_disk_rollback(void *ctx)
 	struct daemon *d = ctx;
 
 	d->went_back = true;
-	kill(getpid(), SIGNAL_AGAIN);
+	kill(getpid(), SIGNAL_RESTART);
 }
 
 /* Creates the server that answers `tallyctl join`, with the key and options that it hands out. */
@@ -513,7 +512,7 @@ static bool start_cancelled(void *ctx)
 {
 	struct daemon *d = ctx;
 
-	return catch_up_cancelled(&d->background, d->ends);
+	return catch_up_cancelled(&d->background, &d->stop_signals);
 }
 
 /* Returns the member address of this node, or "". It is in `address`. */
@@ -527,8 +526,9 @@ static const char *member_address(const struct daemon *d, char address[STORE_ADD
 	return address;
 }
 
-/* Returns the address whose host etcd=:PORT uses. A wildcard in listen= does not count, because it
- * opens a port that demands the cluster key, and the etcd port may demand nothing. */
+/* Returns the address whose host etcd=:PORT and metrics=:PORT use, which is loopback if the node
+ * has none. A wildcard in listen= does not count, because it opens a port that demands the cluster
+ * key, and the etcd port may demand nothing. */
 static const char *own_address(const struct daemon *d, char address[STORE_ADDRESS_MAX])
 {
 	char host[HOST_BYTES];
@@ -536,7 +536,8 @@ static const char *own_address(const struct daemon *d, char address[STORE_ADDRES
 
 	if (host_port_split(d->options.listen, host, &port) && !host_is_wildcard(host))
 		return d->options.listen;
-	return member_address(d, address);
+	/* The port is a placeholder, which that of the option replaces. */
+	return member_address(d, address)[0] ? address : "127.0.0.1:1";
 }
 
 static int await_own_name(struct daemon *d)
@@ -550,7 +551,7 @@ static int await_own_name(struct daemon *d)
 }
 
 /* Starts all parts in order, from the keys to the mount. Call daemon_stop even after a failure. */
-static int daemon_start(struct daemon *d, const sigset_t *signals)
+static int daemon_start(struct daemon *d)
 {
 	struct store_config config = d->options.store;
 	char own[STORE_ADDRESS_MAX];
@@ -592,7 +593,7 @@ static int daemon_start(struct daemon *d, const sigset_t *signals)
 	if (!error)
 		error = start_reporting(d, own_address(d, own));
 	if (!error && !d->options.nomount)
-		error = catch_up(d->store, &d->background, signals, &d->why);
+		error = catch_up(d->store, &d->background, &d->stop_signals, &d->why);
 	if (!error && !d->options.nomount)
 		error = daemon_mount(d);
 	if (!error && d->fs)
@@ -620,20 +621,20 @@ static void write_losses(void *ctx, struct writer *out)
 	fs_lost_locks_text(d->fs, out);
 }
 
-/* Serves until a signal in `ends` arrives or the file system is unmounted. */
-static int daemon_serve(struct daemon *d, const sigset_t *ends)
+/* Serves until a stop signal arrives or the file system is unmounted. */
+static int daemon_serve(struct daemon *d)
 {
 	int number;
 
 	endpoint_show_mount(d->endpoint, mount_present, write_losses, d);
 	if (d->fs) {
-		int error = fs_serve(d->fs, ends);
+		int error = fs_serve(d->fs, &d->stop_signals);
 		if (error)
 			error_set(&d->why, "the file system stopped: %s", strerror(-error));
 		return error;
 	}
 	daemon_ready(d);
-	while (sigwait(ends, &number) != 0)
+	while (sigwait(&d->stop_signals, &number) != 0)
 		;
 	log_info("signal %d: shutting down", number);
 	return 0;
@@ -736,7 +737,7 @@ static bool should_restart(const struct daemon *d)
 {
 	sigset_t pending;
 
-	return d->went_back && sigpending(&pending) == 0 && !sigismember(&pending, SIGNAL_AGAIN);
+	return d->went_back && sigpending(&pending) == 0 && !sigismember(&pending, SIGNAL_RESTART);
 }
 
 /* Clears the state that daemon_stop has freed, so that the daemon can start again. */
@@ -769,12 +770,12 @@ static void start_abort_helper(struct daemon *d, int argc, char **argv)
 
 /* Runs the node until it stops, and restarts it in this process after a rollback of its disk. A
  * dead mount stays in between, so that programs can't write to the directory below it. */
-static int daemon_run(struct daemon *d, const sigset_t *ends, int argc, char **argv)
+static int daemon_run(struct daemon *d, int argc, char **argv)
 {
 	for (;;) {
-		int error = daemon_start(d, ends);
+		int error = daemon_start(d);
 		if (!error)
-			error = daemon_serve(d, ends);
+			error = daemon_serve(d);
 		bool again = should_restart(d);
 		if (again && d->fs) {
 			fs_keep_mountpoint(d->fs);
@@ -806,7 +807,6 @@ static void limit_free_memory(bool is_mirror)
 int main(int argc, char **argv)
 {
 	static struct daemon d;
-	sigset_t ends;
 	hold_standard_streams();
 	if (completion_is_requested(argc, argv))
 		return complete_word(argv[argc - 2], argv[argc - 1]);
@@ -824,13 +824,13 @@ int main(int argc, char **argv)
 	}
 	if (!error && d.options.check)
 		return 0;
-	bool remounts = !error && d.options.remount;
-	if (remounts)
+	if (!error && d.options.remount) {
 		error = remount(&d.options, argc, argv, &d.why);
-	else if (!error)
+		if (!error)
+			return 0;
+	}
+	if (!error)
 		error = check_paths(&d);
-	if (!error && remounts)
-		return 0;
 	if (error) {
 		fprintf(stderr, "tallyfs: %s\n", d.why.text);
 		return 1;
@@ -847,11 +847,10 @@ int main(int argc, char **argv)
 	fd_limit_raise();
 	limit_free_memory(d.options.store.upstreams_count > 0);
 	poison_watch(); /* On a crash, log which Raft entry was being applied. */
-	block_signals(d.secret_file[0] || d.etcd_paths.tls_dir[0], &ends);
-	d.ends = &ends;
+	block_signals(&d);
 	setup_child_watch(d.options.setup_pid);
 	users_start(); /* Load user names, which must follow the last fork. */
-	error = daemon_run(&d, &ends, argc, argv);
+	error = daemon_run(&d, argc, argv);
 	if (error)
 		daemonize_failed(&d.background, d.why.text);
 	return (error && error != -EINTR) || setup_child_refused() ? 1 : 0;

@@ -73,7 +73,7 @@ int definitions_fetch(struct ctl *ctl, const char *name, struct definitions *all
 		name ? key_of(definition_id(name, id), key) : span_of_string(DEFINITIONS_DIR);
 
 	definitions_free(all);
-	int status = listing_fetch(ctl, path, 0, 0, &all->listing);
+	int status = listing_fetch_now(ctl, path, &all->listing);
 	if (status == CTL_DONE)
 		status = ask_member(ctl, all->member);
 	all->writable = all->member[0] && all->listing.stores_owners;

@@ -101,12 +101,8 @@ static int refuse_if_edited(const struct edit *e)
  * implicit directories have no item. */
 static bool is_plain_directory(const struct listing_item *item)
 {
-	uint8_t no_xattrs[TREE_DIGEST_BYTES];
-
-	crypto_generichash(no_xattrs, sizeof(no_xattrs), (const uint8_t *)"", 0, NULL, 0);
 	return !item || (S_ISDIR(item->entry.mode) && !(item->entry.mode & S_ISGID) &&
-			 memcmp((const uint8_t *)item->entry.data.data + TREE_DIGEST_BYTES,
-				no_xattrs, sizeof(no_xattrs)) == 0);
+			 !listing_has_xattrs(&item->entry));
 }
 
 /* A new file gets the mode of the umask, and nothing else. That could expose a secret wherever the
@@ -117,7 +113,7 @@ static int check_new_file(struct edit *e)
 	const char *slash = memrchr(key.data, '/', key.size);
 	const struct span parent = {key.data, slash ? (size_t)(slash - (const char *)key.data) : 0};
 	struct listing above = {0};
-	const int status = slash ? listing_fetch(&e->ctl, parent, 0, 0, &above) : CTL_DONE;
+	const int status = slash ? listing_fetch_now(&e->ctl, parent, &above) : CTL_DONE;
 	const char *why = NULL;
 
 	if (slash && !above.exists)
@@ -151,7 +147,7 @@ static int refuse_local_file(const struct ctl_location *l)
 static int download(struct edit *e)
 {
 	const struct span key = e->result.path;
-	const int status = listing_fetch(&e->ctl, key, 0, 0, &e->shared);
+	const int status = listing_fetch_now(&e->ctl, key, &e->shared);
 	const mode_t mask = umask(0); /* The umask can only be read by setting it. */
 	const struct tree_entry new = {
 		.key = key, .mode = S_IFREG | (0644 & ~mask), .uid = geteuid(), .gid = getegid()};
@@ -297,19 +293,16 @@ static int review(struct edit *e)
 	return CTL_DONE;
 }
 
-static int read_new_text(void *ctx, struct span key, struct writer *out)
-{
-	(void)key;
-	writer_raw(out, ((struct writer *)ctx)->data, ((struct writer *)ctx)->size);
-	return CTL_DONE;
-}
-
 /* Commits the new text. Only its content and time differ from the entry of step 1. */
 static int save(struct edit *e)
 {
 	struct listing wanted = {0};
-	const struct publish_update update = {e->result.path,   &e->shared,    &wanted,
-					      random_nonzero(), read_new_text, &e->texts[NEW]};
+	const struct publish_update update = {.path = e->result.path,
+					      .shared = &e->shared,
+					      .wanted = &wanted,
+					      .lease = random_nonzero(),
+					      .read = publish_read_writer,
+					      .ctx = &e->texts[NEW]};
 	char other[CHANGES_DESCRIPTION_BYTES];
 	bool stale = false;
 

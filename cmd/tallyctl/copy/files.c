@@ -18,7 +18,7 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
-#define TOLD_MAX 20
+#define PRINTED_MAX 20
 #define VARIANT_BIT (1u << 31)
 
 struct copy_file *copy_files_add(struct copy_files *l, const char *path,
@@ -75,17 +75,22 @@ void copy_files_merge(struct copy_files *l, const struct copy_files *changes)
 	*l = merged;
 }
 
-void copy_files_update(struct copy_files *l, const struct copy_files *changes)
+void copy_files_drop_missing(struct copy_files *l)
 {
 	size_t count = 0;
 
-	copy_files_merge(l, changes);
 	for (size_t i = 0; i < l->count; i++)
 		if (l->items[i].mode)
 			l->items[count++] = l->items[i];
 		else
 			free(l->items[i].path);
 	l->count = count;
+}
+
+void copy_files_update(struct copy_files *l, const struct copy_files *changes)
+{
+	copy_files_merge(l, changes);
+	copy_files_drop_missing(l);
 }
 
 void copy_files_assign(struct copy_files *to, const struct copy_files *from)
@@ -104,10 +109,10 @@ void copy_files_free(struct copy_files *l)
 
 void copy_files_print(const struct copy_files *l, const char *prefix, const char *what)
 {
-	for (size_t i = 0; i < MIN(l->count, TOLD_MAX); i++)
+	for (size_t i = 0; i < MIN(l->count, PRINTED_MAX); i++)
 		ctl_print_line(prefix, "%.300s: %s", l->items[i].path, what);
-	if (l->count > TOLD_MAX)
-		ctl_print_line(prefix, "and %zu more: %s", l->count - TOLD_MAX, what);
+	if (l->count > PRINTED_MAX)
+		ctl_print_line(prefix, "and %zu more: %s", l->count - PRINTED_MAX, what);
 }
 
 void copy_files_encode(struct writer *w, const struct copy_files *l)

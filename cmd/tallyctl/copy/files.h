@@ -36,7 +36,9 @@ struct copy_file *copy_files_find(const struct copy_files *l, const char *path);
 struct copy_file *copy_files_parent(const struct copy_files *l, const char *path);
 /* Adds or replaces each item of `changes` in `l`, including those with mode 0. */
 void copy_files_merge(struct copy_files *l, const struct copy_files *changes);
-/* Does the same, but then removes all items with mode 0. */
+/* Removes the items with mode 0. */
+void copy_files_drop_missing(struct copy_files *l);
+/* Calls copy_files_merge, and then copy_files_drop_missing. */
 void copy_files_update(struct copy_files *l, const struct copy_files *changes);
 /* Makes `to` a list of the existing files in `from`. */
 void copy_files_assign(struct copy_files *to, const struct copy_files *from);

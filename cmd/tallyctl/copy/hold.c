@@ -23,7 +23,7 @@ static int64_t identify(struct copy_file *f, bool first_time)
 	struct statx st = {0};
 
 	snprintf(inside, sizeof(inside), "%s/", f->path);
-	const int fd = copy_local_parent(inside, &(const char *){NULL});
+	const int fd = copy_local_parent(inside, NULL);
 	if (fd < 0)
 		return 0;
 	statx(fd, "", AT_EMPTY_PATH, STATX_INO | STATX_BTIME, &st);

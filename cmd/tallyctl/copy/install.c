@@ -51,6 +51,7 @@ enum write_place { TO_TEMPORARY, IN_PLACE };
 
 /* One local file. */
 struct target {
+	const struct install *install; /* It is set only for the steps of install_each. */
 	int dir;
 	const char *name;
 	char temporary[sizeof(".tallyfs-new-~") + 2 * HASH_BYTES];
@@ -136,11 +137,10 @@ static bool target_is_edited(const struct target *t)
 
 /* Removes the existing file if `f` is a deletion (mode 0), or if only one of the two is a
  * directory, which rename can't handle. A deleted directory that still holds files stays. */
-static int remove_old(const struct install *in, const struct target *t, const struct copy_file *f)
+static int remove_old(const struct target *t, const struct copy_file *f)
 {
 	const bool directory = S_ISDIR(t->st.st_mode);
 
-	(void)in;
 	if (t->old < 0 || (f->mode && directory == S_ISDIR(f->mode)))
 		return 0;
 	if (target_is_edited(t))
@@ -303,10 +303,8 @@ static struct copy_file with_narrowed_mode(const struct copy_file *f, uint32_t o
 
 /* Gives a directory its final mode. write_new has only removed permissions from it so far, so that
  * intermediate mode is the one to expect when checking for local edits. */
-static int set_final_mode(const struct install *in, const struct target *t,
-			  const struct copy_file *f)
+static int set_final_mode(const struct target *t, const struct copy_file *f)
 {
-	(void)in;
 	if (!S_ISDIR(f->mode) || !S_ISDIR(t->st.st_mode) || copy_mode(t->st.st_mode) == f->mode)
 		return 0;
 	const struct copy_file narrow =
@@ -329,7 +327,7 @@ static int write_temporary(const struct target *t, const struct copy_file *f, st
 
 /* Renames the temporary file over the target, or removes it if that fails. A target that is a mount
  * point, such as a file bind-mounted into a container, is overwritten in place. */
-static int put_in_place(const struct install *in, const struct target *t, const struct copy_file *f)
+static int put_in_place(const struct target *t, const struct copy_file *f)
 {
 	struct writer bytes = {0};
 	int error = target_is_edited(t) ? -ESTALE : 0;
@@ -341,7 +339,7 @@ static int put_in_place(const struct install *in, const struct target *t, const 
 		error == -EBUSY && S_ISREG(f->mode) && target_mount_point(t) != MOUNT_POINT_NO;
 	/* Until the overwrite is complete, the temporary file marks the target as torn. */
 	if (in_place)
-		error = fsync(t->dir) < 0 ? -errno : copy_content_get(in->copy, f, &bytes);
+		error = fsync(t->dir) < 0 ? -errno : copy_content_get(t->install->copy, f, &bytes);
 	if (in_place && !error)
 		error = write_file(t, f, &bytes, IN_PLACE);
 	if (!in_place || !error)
@@ -352,8 +350,9 @@ static int put_in_place(const struct install *in, const struct target *t, const 
 
 /* Writes the new version of a file under its temporary name, for rename_written to rename later.
  * Directories, mount points and the files of a rollback are put in place immediately. */
-static int write_new(const struct install *in, const struct target *t, const struct copy_file *f)
+static int write_new(const struct target *t, const struct copy_file *f)
 {
+	const struct install *in = t->install;
 	struct writer bytes = {0};
 
 	if (!f->mode)
@@ -365,7 +364,7 @@ static int write_new(const struct install *in, const struct target *t, const str
 	/* A rollback has already tried and failed to remove this directory. */
 	if (S_ISDIR(t->st.st_mode) && in->rollback)
 		return -ENOTEMPTY;
-	int error = S_ISDIR(f->mode) ? remove_old(in, t, f) : copy_content_get(in->copy, f, &bytes);
+	int error = S_ISDIR(f->mode) ? remove_old(t, f) : copy_content_get(in->copy, f, &bytes);
 	if (!error)
 		error = write_temporary(t, f, &bytes);
 	writer_free(&bytes);
@@ -376,7 +375,7 @@ static int write_new(const struct install *in, const struct target *t, const str
 	/* Don't defer a mount point: while its temporary file exists, a rollback would mistake a
 	 * local edit for an unfinished write. */
 	if (in->rollback || S_ISDIR(f->mode) || target_mount_point(t) == MOUNT_POINT_YES)
-		return put_in_place(in, t, f);
+		return put_in_place(t, f);
 	in->written[f - in->changes->items] = true;
 	return 0;
 }
@@ -386,16 +385,14 @@ static bool is_written(const struct install *in, const struct copy_file *f)
 	return in->written[f - in->changes->items];
 }
 
-static int check_written(const struct install *in, const struct target *t,
-			 const struct copy_file *f)
+static int check_written(const struct target *t, const struct copy_file *f)
 {
-	return is_written(in, f) ? copy_check_written(t->dir, t->temporary) : 0;
+	return is_written(t->install, f) ? copy_check_written(t->dir, t->temporary) : 0;
 }
 
-static int rename_written(const struct install *in, const struct target *t,
-			  const struct copy_file *f)
+static int rename_written(const struct target *t, const struct copy_file *f)
 {
-	return is_written(in, f) ? put_in_place(in, t, f) : 0;
+	return is_written(t->install, f) ? put_in_place(t, f) : 0;
 }
 
 static bool syncs_file_systems(const struct copy_files *files)
@@ -406,8 +403,7 @@ static bool syncs_file_systems(const struct copy_files *files)
 /* Calls `step` for each change. An install stops at the first error. A rollback
  * continues, and ignores errors that only mean that a file was edited or removed locally. */
 static void install_each(struct install *in, enum order order,
-			 int (*step)(const struct install *, const struct target *,
-				     const struct copy_file *))
+			 int (*step)(const struct target *, const struct copy_file *))
 {
 	const size_t count = in->changes->count;
 	const bool rollback = in->rollback;
@@ -417,10 +413,11 @@ static void install_each(struct install *in, enum order order,
 			&in->changes->items[order == PARENTS_LAST ? count - 1 - i : i];
 		struct target t;
 		int error = target_open(f->path, &t);
+		t.install = in;
 		t.seen = in->seen ? copy_files_find(in->seen, f->path) : NULL;
 		t.syncs = rollback || !syncs_file_systems(in->changes);
 		if (!error)
-			error = step(in, &t, f);
+			error = step(&t, f);
 		target_close(&t);
 		if (!error || ((error == -ENOTEMPTY || error == -ESTALE) && rollback) ||
 		    (error == -ENOENT && (rollback || !f->mode)))
@@ -455,7 +452,7 @@ static int sync_parents(const struct copy_files *files, struct writer *devices, 
 
 	for (size_t i = 0; i < files->count && !error; i++) {
 		const char *path = files->items[i].path;
-		const int dir = copy_local_parent(path, &(const char *){NULL});
+		const int dir = copy_local_parent(path, NULL);
 		if (dir < 0) {
 			error = dir == -ENOENT ? 0 : dir;
 		} else {

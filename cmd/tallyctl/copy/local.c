@@ -32,7 +32,8 @@ int copy_local_parent(const char *path, const char **last)
 	char *parent = xstrdup(path), *rest = NULL;
 	int fd = open("/", O_PATH | O_CLOEXEC);
 
-	*last = strrchr(path, '/') + 1;
+	if (last)
+		*last = strrchr(path, '/') + 1;
 	*strrchr(parent, '/') = '\0';
 	for (char *part = parent; fd >= 0 && (part = strtok_r(part, "/", &rest)); part = NULL)
 		fd = local_descend(fd, part, O_PATH);
@@ -306,7 +307,7 @@ static void scan_drop_ignored(const struct copy_options *o, const struct copy_fi
 			has_listed_entry[parent - files->items] = true;
 	}
 	free(has_listed_entry);
-	copy_files_update(files, &(struct copy_files){0}); /* Removes the items with mode 0. */
+	copy_files_drop_missing(files);
 }
 
 int copy_local_scan(const struct copy_options *o, const struct copy_files *expected,

@@ -27,8 +27,8 @@ int copy_local_read(const struct copy_file *f, struct writer *out);
 int copy_local_extras(const struct copy_file *f, struct writer *out);
 /* Returns the permissions in f's mode that the local file's ACL denies to some user. */
 uint32_t copy_local_denied(const struct copy_file *f);
-/* Returns a descriptor of the directory that holds `path`. *last becomes the name in it. A link or
- * a file on the way gives -ENOENT. */
+/* Returns a descriptor of the directory that holds `path`. Unless `last` is NULL, it gets the name
+ * in it. A link or a file on the way gives -ENOENT. */
 int copy_local_parent(const char *path, const char **last);
 
 /* Returns true if a process has an fcntl(2) write lock on the file, as visudo does. */

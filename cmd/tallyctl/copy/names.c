@@ -59,7 +59,8 @@ bool copy_path_of_key(const struct copy_options *o, struct span key, char out[CO
 		snprintf(out, COPY_KEY_BYTES, "%s%.*s", *top, (int)(key.size - size),
 			 (const char *)key.data + size);
 		char *mark = strstr(out + strlen(*top), COPY_VARIANT);
-		*node = mark ? mark + strlen(COPY_VARIANT) : NULL;
+		if (node)
+			*node = mark ? mark + strlen(COPY_VARIANT) : NULL;
 		if (mark)
 			*mark = '\0';
 		/* The key "conf" is also a prefix of "config". */
@@ -103,7 +104,7 @@ bool copy_excludes(const struct copy_options *o, const char *path)
 	ASSERT(top);
 	for (path += strlen(top); *(path += strspn(path, "/"));) {
 		const size_t size = strcspn(path, "/");
-		*(char *)mempcpy(name, path, MIN(size, NAME_MAX)) = '\0';
+		span_copy_string(name, (struct span){path, MIN(size, NAME_MAX)});
 		if (copy_excludes_name(o, name))
 			return true;
 		path += size;

@@ -27,8 +27,8 @@ bool copy_is_top(const struct copy_options *o, const char *path);
 /* Returns `out` with the key of a path in the copy, or with its variant if `node` is not NULL. */
 const char *copy_key(const struct copy_options *o, const char *path, const char *node,
 		     char out[COPY_KEY_BYTES]);
-/* Finds the local path for a key. Returns false if the key belongs to no PATH. *node becomes the
- * name after "##", which is stored in `out` too, or NULL if the key is not a variant. */
+/* Finds the local path for a key. Returns false if the key belongs to no PATH. Unless `node` is
+ * NULL, it gets the name after "##", which is stored in `out` too, or NULL for a common key. */
 bool copy_path_of_key(const struct copy_options *o, struct span key, char out[COPY_KEY_BYTES],
 		      const char **node);
 /* Returns `out` with the path of a key for messages, in the mount if that is known. */

@@ -94,7 +94,7 @@ static bool pass_check_top(struct pass *p, const char *top)
 	if (have && (have->mode & S_IFMT) != (want->mode & S_IFMT))
 		return pass_end(p, COPY_REFUSED,
 				"%s and %s must both be files or both be directories", shared, top);
-	const int dir = copy_local_parent(top, &(const char *){NULL});
+	const int dir = copy_local_parent(top, NULL);
 	if (dir < 0)
 		return pass_end(p, COPY_REFUSED,
 				"the directory above %s is missing, or is a link: create it", top);

@@ -161,7 +161,7 @@ static void find_protected_edits(struct planner *n)
 /* Returns true if an untrusted user may be able to write to the directory that holds `path`. */
 static bool user_can_replace(const char *path)
 {
-	const int dir = copy_local_parent(path, &(const char *){NULL});
+	const int dir = copy_local_parent(path, NULL);
 	struct stat st;
 
 	if (dir < 0)

@@ -4,6 +4,7 @@
 #include "cmd/tallyctl/copy/unconfirmed.h"
 
 #include "base/alloc.h"
+#include "cmd/tallyctl/log_cursor.h"
 #include "cmd/tallyctl/tree/cuts.h"
 #include "store/machine/history/change.h"
 
@@ -37,7 +38,7 @@ static bool search_matches(struct search *s, struct span key, bool selects)
 	bool found = false;
 
 	if (!tree_is_owners_record(key))
-		return copy_path_of_key(&c->options, key, path, &(const char *){NULL}) &&
+		return copy_path_of_key(&c->options, key, path, NULL) &&
 		       (f = copy_files_find(s->changes, path)) &&
 		       (s->candidate[f - all] |= selects);
 	for (f = all; f < all + s->changes->count; f++)
@@ -69,43 +70,36 @@ static void search_decide(struct search *s, uint64_t revision, bool is_rollback)
 	copy_source_free(&before);
 }
 
-static void search_visit(struct search *s, const struct kv *event, enum walk walk)
+static void search_visit(struct search *s, const struct kv *kv, enum walk walk)
 {
-	struct reader value = reader_over(event->value.data, event->value.size);
-	const struct span renamed_to = reader_bytes(&value, PROTOCOL_KEY_MAX);
-	struct author author;
-
-	author_decode_all(&value, &author);
-	const bool selects = walk == WALK_SELECT && author.undoes_unconfirmed;
-	const bool from = search_matches(s, event->key, selects);
-	const bool to = search_matches(s, renamed_to, selects);
+	const struct log_event e = log_event_decode(kv);
+	const bool selects = walk == WALK_SELECT && e.author.undoes_unconfirmed;
+	const bool from = search_matches(s, e.key, selects);
+	const bool to = search_matches(s, e.to, selects);
 	if (walk == WALK_SELECT)
 		s->has_candidates |= from || to;
-	else if ((from || to) && s->undone->count == 0 && event->mod_revision != s->decided)
-		search_decide(s, event->mod_revision, author.undoes_unconfirmed);
+	else if ((from || to) && s->undone->count == 0 && e.revision != s->decided)
+		search_decide(s, e.revision, e.author.undoes_unconfirmed);
 }
 
 /* Visits the changes at and below `key`, newest first. */
 static void search_walk(struct search *s, struct span key, enum walk walk)
 {
-	struct rpc_request r = {.type = REQUEST_LOG, .key = key, .rev = s->source->revision};
-	struct writer query = {0};
-
-	writer_u32(&query, 0); /* The offset within a revision. */
-	writer_u64(&query, 0); /* No oldest time. */
 	/* Before the end of a cut, the source can't be listed, as after a compaction. */
-	writer_u64(&query, cuts_end_below(s->ctl, key) + 1);
-	r.value = span_of_writer(&query);
-	for (int page = 0; page < PAGES_MAX && r.rev && s->status == CTL_DONE; page++) {
+	struct log_cursor cursor = {.path = key,
+				    .revision = s->source->revision,
+				    .since = cuts_end_below(s->ctl, key) + 1};
+	bool more = true;
+
+	for (int page = 0; page < PAGES_MAX && more && s->status == CTL_DONE; page++) {
+		const struct rpc_request r = log_cursor_request(&cursor);
 		struct client_call call = {.endpoint = CLIENT_ANY};
 		s->status = ctl_call(s->ctl, &call, &r);
 		for (uint32_t i = 0; i < call.response.kvs_count && s->status == CTL_DONE; i++)
 			search_visit(s, &call.response.kvs[i], walk);
-		r.rev = call.response.flags & PROTOCOL_MORE ? call.response.revision : 0;
-		writer_patch_u32(&query, 0, (uint32_t)call.response.next_sub);
+		more = log_cursor_advance(&cursor, &call.response);
 		client_call_done(&call);
 	}
-	writer_free(&query);
 }
 
 uint64_t copy_find_undone(struct ctl *ctl, const struct copy *c, const struct copy_source *source,

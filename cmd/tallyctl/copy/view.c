@@ -48,13 +48,12 @@ static bool view_fail(struct view *v, const char *what, int number)
 static bool view_add(struct view *v, const char *path)
 {
 	struct overlay *o = &v->overlays[v->count++];
-	const char *last;
 
 	alloc_check(asprintf(&o->top, "%s/", path) >= 0);
-	o->lower = copy_local_parent(o->top, &last);
+	o->lower = copy_local_parent(o->top, NULL);
 	*strrchr(o->top, '/') = '\0';
 	if (o->lower == -ENOENT) {
-		o->lower = copy_local_parent(path, &last);
+		o->lower = copy_local_parent(path, NULL);
 		*strrchr(o->top, '/') = '\0';
 	}
 	if (!o->top[0])

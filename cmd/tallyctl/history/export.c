@@ -255,7 +255,7 @@ static int export_flush(struct exporter *x)
 
 /* --- the three steps --- */
 
-static int export_touch_event(void *exporter, const struct replay_event *e)
+static int export_touch_event(void *exporter, const struct log_event *e)
 {
 	export_touch(exporter, e->key);
 	export_touch(exporter, e->to);
@@ -280,14 +280,14 @@ static int export_first_tree(struct exporter *x)
 	return status == CTL_DONE ? export_flush(x) : status;
 }
 
-static bool export_joins(const struct export_save *s, const struct replay_event *e)
+static bool export_joins(const struct export_save *s, const struct log_event *e)
 {
 	return e->revision == s->last ||
 	       (s->first && !s->full && e->time_ns - s->time_ns < SAVE_PAUSE_NS &&
 		save_same_author(&s->author, &e->author));
 }
 
-static int export_add_event(void *exporter, const struct replay_event *e)
+static int export_add_event(void *exporter, const struct log_event *e)
 {
 	struct exporter *x = exporter;
 	struct export_save *s = &x->save;
@@ -304,7 +304,7 @@ static int export_add_event(void *exporter, const struct replay_event *e)
 }
 
 /* Gets the first change after x->end. If it continues the last save, the export ends before it. */
-static int export_drop_growing_save(void *exporter, const struct replay_event *e)
+static int export_drop_growing_save(void *exporter, const struct log_event *e)
 {
 	struct exporter *x = exporter;
 

@@ -4,6 +4,7 @@
 #include "cmd/tallyctl/history/rename.h"
 
 #include "base/alloc.h"
+#include "cmd/tallyctl/log_cursor.h"
 #include "cmd/tallyctl/tree/cuts.h"
 #include "cmd/tallyctl/tree/diff.h"
 
@@ -83,27 +84,23 @@ static struct span rename_keep(struct span key, char name[MVCC_KEY_MAX])
 static int rename_recorded(struct ctl *ctl, const struct name_change *c, char name[MVCC_KEY_MAX],
 			   struct span *from)
 {
-	struct rpc_request r = {.type = REQUEST_LOG, .key = c->key, .rev = c->revision[OLD] + 1};
-	struct writer value = {0};
+	const uint64_t first = c->revision[OLD] + 1;
+	struct log_cursor cursor = {.path = c->key, .revision = first, .since = first};
 	int status = CTL_DONE;
 
-	writer_u32(&value, 0); /* The offset within the revision. */
-	writer_u64(&value, 0);
-	writer_u64(&value, r.rev);
-	r.value = span_of_writer(&value);
 	*from = (struct span){0};
 	for (bool more = true; more && from->size == 0;) {
 		struct client_call call = {.endpoint = CLIENT_ANY};
 		const struct response *page = &call.response;
+		const struct rpc_request r = log_cursor_request(&cursor);
 		status = ctl_call(ctl, &call, &r);
 		for (uint32_t i = 0; status == CTL_DONE && i < page->kvs_count; i++)
 			if (page->kvs[i].flags & KV_RENAMED && !tree_has(c->key, page->kvs[i].key))
 				*from = rename_keep(page->kvs[i].key, name);
-		more = status == CTL_DONE && page->flags & PROTOCOL_MORE && page->revision == r.rev;
-		writer_patch_u32(&value, 0, (uint32_t)page->next_sub);
+		more = status == CTL_DONE && log_cursor_advance(&cursor, page) &&
+		       cursor.revision == first;
 		client_call_done(&call);
 	}
-	writer_free(&value);
 	return status;
 }
 

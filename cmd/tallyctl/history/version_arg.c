@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "base/shell_word.h"
+#include "cmd/tallyctl/log_cursor.h"
 #include "cmd/tallyctl/tree/changes.h"
 #include "cmd/tallyctl/tree/cuts.h"
 #include "cmd/tallyctl/paste.h"
@@ -50,13 +51,9 @@ static int probe_content(struct ctl *ctl, struct span path, uint64_t revision)
 /* For a path that is gone, finds the last revision at which it was a file. Otherwise gives 0. */
 static int find_deleted_file(struct ctl *ctl, struct span path, uint64_t *revision)
 {
-	/* A zeroed query sets no earliest time or revision. */
-	static const uint8_t whole_history[sizeof(uint32_t) + 2 * sizeof(uint64_t)];
+	struct log_cursor last_change = {.path = path, .limit = 1};
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	const struct rpc_request r = {.type = REQUEST_LOG,
-				      .key = path,
-				      .limit = 1,
-				      .value = {whole_history, sizeof(whole_history)}};
+	const struct rpc_request r = log_cursor_request(&last_change);
 	const int status = ctl_call(ctl, &call, &r);
 	const uint64_t deleted = status == CTL_DONE && call.response.kvs_count > 0
 					 ? call.response.kvs[0].mod_revision

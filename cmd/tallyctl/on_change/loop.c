@@ -9,6 +9,7 @@
 #include "cmd/tallyctl/on_change/loop.h"
 
 #include "base/clock.h"
+#include "cmd/tallyctl/log_cursor.h"
 #include "cmd/tallyctl/paste.h"
 #include "store/machine/command/author.h"
 
@@ -108,34 +109,25 @@ static bool loop_call(struct change_loop *l, const struct rpc_request *r)
 }
 
 /* Returns true if an event calls for a run. `to` is the new key of a rename, or else empty. */
-static bool loop_event_triggers_run(const struct change_loop *l, const struct kv *event,
-				    struct span to)
+static bool loop_event_triggers_run(const struct change_loop *l, struct span key, struct span to)
 {
-	return l->handler->counts(l, event->key) || (to.size > 0 && l->handler->counts(l, to));
+	return l->handler->counts(l, key) || (to.size > 0 && l->handler->counts(l, to));
 }
 
-/* Returns the flags of the author of `revision`. They are false if the log does not tell. */
+/* Returns the author of `revision`, which is zeroed if the log does not tell. */
 static struct author loop_read_author(struct change_loop *l, uint64_t revision)
 {
-	const uint8_t query[20] = {0}; /* No offset, earliest time or earliest revision. */
-	const struct rpc_request r = {.type = REQUEST_LOG,
-				      .flags = REQUEST_SERIAL,
-				      .rev = revision,
-				      .limit = 1,
-				      .value = {query, sizeof(query)}};
+	struct log_cursor cursor = {.revision = revision, .limit = 1};
+	struct rpc_request r = log_cursor_request(&cursor);
 	struct client_call call = {.endpoint = l->call.endpoint};
 	struct author author = {0};
 
+	r.flags = REQUEST_SERIAL;
 	if (ctl_call_interruptible(l->ctl, &call, &r) == 0 && call.response.kvs_count > 0 &&
-	    call.response.kvs[0].mod_revision == revision) {
-		const struct span value = call.response.kvs[0].value;
-		struct reader in = reader_over(value.data, value.size);
-		reader_bytes(&in, PROTOCOL_KEY_MAX);
-		author_decode_all(&in, &author);
-	}
+	    call.response.kvs[0].mod_revision == revision)
+		author = log_event_decode(&call.response.kvs[0]).author;
 	client_call_done(&call);
-	return (struct author){.own_save = author.own_save,
-			       .undoes_unconfirmed = author.undoes_unconfirmed};
+	return author;
 }
 
 /* Returns true if the history shows that a publish, rollback or undo has made the revision. */
@@ -184,7 +176,7 @@ static bool loop_read(struct change_loop *l, uint64_t wait_ms)
 	if (!loop_call(l, &r))
 		return false;
 	for (uint32_t i = 0; i < answer->kvs_count; i++)
-		if (loop_event_triggers_run(l, &answer->kvs[i], answer->kvs[i].value))
+		if (loop_event_triggers_run(l, answer->kvs[i].key, answer->kvs[i].value))
 			loop_note_change(l, answer->kvs[i].mod_revision);
 	if (answer->kvs_count > 0)
 		l->seen = answer->kvs[answer->kvs_count - 1].mod_revision;
@@ -333,31 +325,20 @@ static void loop_print_rollout_stop(const struct change_loop *l)
 /* Stores the last change that the history has in *found, if any. Returns false after a failure. */
 static bool loop_search_log(struct change_loop *l, uint64_t *found)
 {
-	struct writer query = {0};
-	struct rpc_request r = {
-		.type = REQUEST_LOG, .key = l->key, .rev = l->next - 1, .limit = LOG_PAGE};
+	struct log_cursor cursor = {.path = l->key, .revision = l->next - 1, .limit = LOG_PAGE};
 	const struct response *page = &l->call.response;
-	bool answered = true;
 
-	writer_u32(&query, 0);
-	writer_u64(&query, 0);
-	writer_u64(&query, 0);
-	r.value = span_of_writer(&query);
-	while (!*found && (answered = loop_call(l, &r))) {
+	do {
+		const struct rpc_request r = log_cursor_request(&cursor);
+		if (!loop_call(l, &r))
+			return false;
 		for (uint32_t i = 0; i < page->kvs_count && !*found; i++) {
-			const struct kv *event = &page->kvs[i];
-			struct reader value = reader_over(event->value.data, event->value.size);
-			if (loop_event_triggers_run(l, event,
-						    reader_bytes(&value, PROTOCOL_KEY_MAX)))
-				*found = event->mod_revision;
+			const struct log_event e = log_event_decode(&page->kvs[i]);
+			if (loop_event_triggers_run(l, e.key, e.to))
+				*found = e.revision;
 		}
-		if (!(page->flags & PROTOCOL_MORE))
-			break;
-		r.rev = page->revision;
-		writer_patch_u32(&query, 0, (uint32_t)page->next_sub);
-	}
-	writer_free(&query);
-	return answered;
+	} while (!*found && log_cursor_advance(&cursor, page));
+	return true;
 }
 
 /* Raises *found to the revision of the newest watched file. Returns false after a failure. */

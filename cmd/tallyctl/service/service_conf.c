@@ -47,6 +47,13 @@ bool option_list_get(const char *list, const char *name, char value[PATH_MAX])
 	return found;
 }
 
+bool option_list_has(const char *list, const char *name)
+{
+	char value[PATH_MAX];
+
+	return option_list_get(list, name, value);
+}
+
 void option_list_remove(char *list, const char *name)
 {
 	for (char *at = list; *at;) {
@@ -152,6 +159,16 @@ bool service_conf_find(struct service_conf *c,
 	if (dir)
 		closedir(dir);
 	return found;
+}
+
+bool service_conf_has_data(const struct service_conf *c, const void *data)
+{
+	return !data || strcmp(c->data, data) == 0;
+}
+
+bool service_conf_mounts_at(const struct service_conf *c, const void *mountpoint)
+{
+	return !mountpoint || strcmp(c->mountpoint, mountpoint) == 0;
 }
 
 static void write_setting(struct writer *w, const char *name, const char *value)

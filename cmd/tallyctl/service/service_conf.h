@@ -35,6 +35,9 @@ int service_conf_read(struct service_conf *c);
 bool service_conf_find(struct service_conf *c,
 		       bool (*wanted)(const struct service_conf *c, const void *ctx),
 		       const void *ctx);
+/* Two values for `wanted`. They compare the text of a path, and NULL matches any. */
+bool service_conf_has_data(const struct service_conf *c, const void *data);
+bool service_conf_mounts_at(const struct service_conf *c, const void *mountpoint);
 /* Durably creates NAME.conf and NAME.key, or neither. Returns -EEXIST if one of them exists. */
 int service_conf_create(const struct service_conf *c, struct span secret);
 /* Updates the settings in NAME.conf, atomically and durably. All other lines are preserved. */
@@ -46,6 +49,7 @@ int service_conf_delete(const struct service_conf *c);
 
 /* Returns true if a list of mount options has this option. Copies its last value into `value`. */
 bool option_list_get(const char *list, const char *name, char value[PATH_MAX]);
+bool option_list_has(const char *list, const char *name);
 /* Removes each option of this name from a list. */
 void option_list_remove(char *list, const char *name);
 /* Appends `size` bytes of options to a list of NODE_OPTIONS_BYTES. */

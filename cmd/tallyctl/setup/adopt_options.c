@@ -150,8 +150,7 @@ static int merge_definition(struct adoption *a, struct definition *d, const char
 	adopt_show_options("cluster:", &d->wanted, contradicted);
 	return ctl_refuse("the cluster defines the copy %s with other options (%s): leave yours "
 			  "out, or add --local to use them only here, or --all for all machines",
-			  o->name,
-			  copy_options_names(contradicted, (char[COPY_OPTION_NAMES_BYTES]){0}));
+			  o->name, copy_options_names(contradicted).text);
 }
 
 /* Says where the options come from, and asks if necessary, unless root has seen them already. */

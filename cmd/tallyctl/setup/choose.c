@@ -93,10 +93,21 @@ static bool default_address(const char *member, char out[HOST_PORT_NUMERIC_BYTES
 	       interface_address(AF_INET, out) || interface_address(AF_INET6, out);
 }
 
+void setup_choose_listen(struct setup *s, const char *options)
+{
+	char listen[PATH_MAX];
+
+	/* listen=:PORT takes its host from the node's address. */
+	if (!option_list_get(options, "listen", listen) ||
+	    (host_port_parse(listen, HOST_PORT_MEMBER, s->listen, sizeof(s->listen)) != 0 &&
+	     host_port_join(s->who.address, listen, s->listen, sizeof(s->listen)) != 0))
+		snprintf(s->listen, sizeof(s->listen), "%s", s->who.address);
+}
+
 int setup_choose_address(struct setup *s, const char *member)
 {
 	const char *given = s->given->address;
-	char *address = s->who.address, listen[PATH_MAX];
+	char *address = s->who.address;
 
 	if (!given && !default_address(member, address))
 		return ctl_refuse("this machine has no network address: give --address");
@@ -108,10 +119,7 @@ int setup_choose_address(struct setup *s, const char *member)
 		return ctl_misuse("--address %s: give the HOST[:PORT] at which other members reach "
 				  "this machine",
 				  given);
-	if (!option_list_get(s->given->mount_options, "listen", listen) ||
-	    (host_port_parse(listen, HOST_PORT_MEMBER, s->listen, sizeof(s->listen)) != 0 &&
-	     host_port_join(address, listen, s->listen, sizeof(s->listen)) != 0))
-		snprintf(s->listen, sizeof(s->listen), "%s", address);
+	setup_choose_listen(s, s->given->mount_options);
 	return CTL_DONE;
 }
 
@@ -134,10 +142,9 @@ static int check_mount_options(const char *list)
 						  {"existing", "it is set automatically"},
 						  {"secret", "the key is written to --config"},
 						  {"nomount", "use join --witness instead"}};
-	char value[PATH_MAX];
 
 	for (size_t i = 0; i < sizeof(reserved) / sizeof(*reserved); i++) {
-		if (option_list_get(list, reserved[i][0], value))
+		if (option_list_has(list, reserved[i][0]))
 			return ctl_misuse("-o %s can't be used with this command: %s",
 					  reserved[i][0], reserved[i][1]);
 	}
@@ -220,7 +227,7 @@ static bool has_port_addresses(const char *list, const char *saved)
 
 int setup_check_options(const struct setup *s, enum setup_role role)
 {
-	char options[NODE_OPTIONS_BYTES], value[PATH_MAX];
+	char options[NODE_OPTIONS_BYTES];
 
 	snprintf(options, sizeof(options), "%s", s->given->mount_options);
 	/* With --foreground, this command runs at each boot, when an address may be late. */
@@ -230,8 +237,7 @@ int setup_check_options(const struct setup *s, enum setup_role role)
 	if (role == SETUP_MIRROR)
 		option_list_remove(options, "nomount");
 	const int status = check_mount_options(options);
-	if (status != CTL_DONE || role == SETUP_MIRROR ||
-	    !option_list_get(options, "mirror", value))
+	if (status != CTL_DONE || role == SETUP_MIRROR || !option_list_has(options, "mirror"))
 		return status;
 	return ctl_misuse(
 		"-o mirror needs a mirror's token: run tallyctl token --mirror LABEL on a member");
@@ -257,11 +263,11 @@ static bool port_is_free(const struct setup *s, unsigned port)
 
 void setup_choose_client(const struct setup *s, char out[SETUP_CLIENT_BYTES])
 {
-	char host[HOST_BYTES], given[PATH_MAX];
+	char host[HOST_BYTES];
 	uint16_t raft_port = 0;
 
 	out[0] = '\0';
-	if (option_list_get(s->given->mount_options, "client", given) ||
+	if (option_list_has(s->given->mount_options, "client") ||
 	    !host_port_split(s->listen, host, &raft_port))
 		return;
 	/* Only a node on the default Raft port tries the default client port (i = 0). Fallbacks

@@ -24,11 +24,9 @@ void setup_print(const struct ctl *ctl, const char *format, ...)
 
 void setup_advise(const struct ctl *ctl, unsigned voters, const char *options)
 {
-	char value[PATH_MAX];
-
 	if (voters != 2)
 		return;
-	if (option_list_get(options, "handover", value)) {
+	if (option_list_has(options, "handover")) {
 		setup_print(ctl, "With handover on both machines, either may reboot.");
 	} else {
 		setup_print(ctl, "Two machines stop working while either one is down.");

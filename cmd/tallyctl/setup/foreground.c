@@ -36,13 +36,13 @@ int setup_take_over(const struct setup *s)
 static int exec_daemon(const struct setup *s, pid_t child)
 {
 	struct service_conf c = s->config;
-	char option[STORE_ADDRESS_MAX + 32], value[PATH_MAX];
+	char option[STORE_ADDRESS_MAX + 32];
 
 	snprintf(option, sizeof(option), SETUP_PID_OPTION "=%d", (int)child);
 	option_list_append(c.options, option, strlen(option));
 	/* If the address changes, listen on the new one: the old name in DATA may be gone. */
 	snprintf(option, sizeof(option), "listen=%s", s->who.address);
-	if (s->moves && !option_list_get(c.options, "listen", value))
+	if (s->moves && !option_list_has(c.options, "listen"))
 		option_list_append(c.options, option, strlen(option));
 	const int status = daemon_exec(&c);
 	kill(child, SIGKILL);

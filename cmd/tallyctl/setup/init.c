@@ -65,13 +65,12 @@ static int install_new_cluster(struct setup *s)
 static int import_kept_files(struct setup *s)
 {
 	struct import files;
-	struct published result;
 	int status = import_open(&s->ctl, s->kept, (struct span){"", 0}, &files);
 
 	/* The mount point's old files are imported only into an empty cluster. After an interrupted
 	 * `init`, the cluster may already have them, or newer ones. */
 	if (status == CTL_DONE && import_key_is_vacant(&files))
-		status = import_commit(&s->ctl, &files, &result);
+		status = publish_listing(&s->ctl, &files.local, &files.shared);
 	import_close(&files);
 	return status;
 }
@@ -140,11 +139,6 @@ static int init_new(struct setup *s)
 	return CTL_DONE;
 }
 
-static bool mounts_at(const struct service_conf *c, const void *mountpoint)
-{
-	return strcmp(c->mountpoint, mountpoint) == 0;
-}
-
 static int refuse_restore(const struct setup *s)
 {
 	char conf[NODE_FILE_BYTES], key[NODE_FILE_BYTES];
@@ -180,10 +174,8 @@ static int init_again(struct setup *s)
 /* Runs a new, interrupted or repeated `init`. Sets *founds unless the cluster was complete. */
 static int init_or_resume(struct setup *s, const char *mountpoint, bool *founds)
 {
-	char value[PATH_MAX];
-
 	*founds = true;
-	if (!service_conf_find(&s->config, mounts_at, mountpoint)) {
+	if (!service_conf_find(&s->config, service_conf_mounts_at, mountpoint)) {
 		snprintf(s->config.mountpoint, PATH_MAX, "%s", mountpoint);
 		service_conf_name(&s->config, mountpoint);
 		return init_new(s);
@@ -192,7 +184,7 @@ static int init_or_resume(struct setup *s, const char *mountpoint, bool *founds)
 		return ctl_refuse(
 			"%s is a mirror of a cluster: run `tallyctl leave --endpoints %s` first",
 			mountpoint, shell_word(s->config.data).text);
-	*founds = option_list_get(s->config.options, SETUP_UNFINISHED, value);
+	*founds = option_list_has(s->config.options, SETUP_UNFINISHED);
 	if (!*founds && s->given->from && !setup_in_foreground(s))
 		return refuse_restore(s);
 	const int status = setup_repeat(s, NULL);

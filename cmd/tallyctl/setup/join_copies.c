@@ -22,15 +22,6 @@
 
 /* --- variants --- */
 
-static int read_variant(void *ctx, struct span key, struct writer *out)
-{
-	const struct writer *content = ctx;
-
-	(void)key;
-	writer_raw(out, content->data, content->size);
-	return CTL_DONE;
-}
-
 /* Creates the file `e`, which the listing `none` lacks, with the content of the key `from`. */
 static int create_variant(struct ctl *ctl, const struct listing *none, const struct tree_entry *e,
 			  struct span from)
@@ -41,7 +32,7 @@ static int create_variant(struct ctl *ctl, const struct listing *none, const str
 					      .shared = none,
 					      .wanted = &wanted,
 					      .lease = random_nonzero(),
-					      .read = read_variant,
+					      .read = publish_read_writer,
 					      .ctx = &content};
 	bool stale = false;
 
@@ -70,7 +61,7 @@ static int move_variant(struct ctl *ctl, const struct listing_item *old, struct 
 	e.key = span_of_string(key);
 	e.file = 0;
 	e.owner = owner;
-	int status = listing_fetch(ctl, e.key, 0, 0, &there);
+	int status = listing_fetch_now(ctl, e.key, &there);
 	if (status == CTL_DONE && there.count == 0)
 		status = create_variant(ctl, &there, &e, old->entry.key);
 	if (status == CTL_DONE && (there.count == 0 || listing_same_content(old, there.items)) &&
@@ -131,7 +122,7 @@ static int visit_variants(const struct inheritance *h, const struct copy_options
 	/* The variant of a single file is next to it. */
 	snprintf(key, sizeof(key), "%s" COPY_VARIANT "%s", o->name, h->model);
 	if (status == CTL_DONE)
-		status = listing_fetch(&h->setup->ctl, span_of_string(key), 0, 0, &beside);
+		status = listing_fetch_now(&h->setup->ctl, span_of_string(key), &beside);
 	if (status == CTL_DONE && beside.count > 0)
 		status = visit_if_variant(h, beside.items, beside.items[0].entry.owner);
 	listing_free(&beside);
@@ -285,7 +276,7 @@ static void show_copy(const struct copy_options *o)
 	adopt_show_options(" ", o, copy_options_differ(o, &plain) & ~known & ~OPTION_NAME);
 	if (known)
 		fprintf(stderr, "  %s: as in this machine's recipe\n",
-			copy_options_names(known, (char[COPY_OPTION_NAMES_BYTES]){0}));
+			copy_options_names(known).text);
 	adopt_warn_of_recipe(o, &stock);
 	copy_options_free(&stock);
 }

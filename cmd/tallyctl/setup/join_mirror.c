@@ -102,8 +102,8 @@ static int choose_mountpoint(struct mirror_join *j)
 {
 	struct setup *s = j->setup;
 	const char *mountpoint = j->mountpoint[0] ? j->mountpoint : j->reply.mountpoint;
-	char file[NODE_FILE_BYTES], value[PATH_MAX];
-	const bool mounts = !option_list_get(s->given->mount_options, "nomount", value);
+	char file[NODE_FILE_BYTES];
+	const bool mounts = !option_list_has(s->given->mount_options, "nomount");
 
 	if (!mounts && j->mountpoint[0])
 		return ctl_misuse("a mirror with -o nomount has no mount point");
@@ -124,14 +124,14 @@ static int choose_mountpoint(struct mirror_join *j)
 static int install_mirror(struct mirror_join *j)
 {
 	struct setup *s = j->setup;
-	char own[JOIN_OPTIONS_BYTES + 8] = "", inherited[JOIN_OPTIONS_BYTES], given[PATH_MAX];
+	char own[JOIN_OPTIONS_BYTES + 8] = "", inherited[JOIN_OPTIONS_BYTES];
 	int status = setup_choose_mirror(s);
 
 	if (status == CTL_DONE)
 		status = choose_mountpoint(j);
 	if (status != CTL_DONE)
 		return status;
-	if (!option_list_get(s->given->mount_options, "mirror", given))
+	if (!option_list_has(s->given->mount_options, "mirror"))
 		snprintf(own, sizeof(own), "mirror=%s", j->reply.voters);
 	inherit_options(j->reply.options, inherited);
 	status = setup_install(s, j->reply.secret, own, inherited);

@@ -21,18 +21,11 @@
 #include <string.h>
 #include <unistd.h>
 
-static bool has_data(const struct service_conf *c, const void *data)
+static bool has_real_data(const struct service_conf *c, const void *data)
 {
 	char real[PATH_MAX];
 
 	return realpath(c->data, real) && strcmp(real, data) == 0;
-}
-
-static bool match_any_config(const struct service_conf *c, const void *ctx)
-{
-	(void)c;
-	(void)ctx;
-	return true;
 }
 
 /* Looks for the node's configuration in DATA, in /etc/tallyfs, in --config, and beside the key. */
@@ -42,16 +35,16 @@ static bool find_config(const char *data, struct service_conf *c)
 
 	/* Accept any configuration inside DATA: a container knows DATA by another path. */
 	if ((size_t)snprintf(c->dir, sizeof(c->dir), "%s/" DATADIR_CONFIG, data) < sizeof(c->dir) &&
-	    service_conf_find(c, match_any_config, NULL))
+	    service_conf_find(c, service_conf_has_data, NULL))
 		return true;
 	snprintf(c->dir, sizeof(c->dir), SERVICE_CONF_DIR);
-	if (service_conf_find(c, has_data, data))
+	if (service_conf_find(c, has_real_data, data))
 		return true;
-	if (data_noted_config(data, c) && service_conf_find(c, has_data, data))
+	if (data_noted_config(data, c) && service_conf_find(c, has_real_data, data))
 		return true;
 	node_config_read(data, &running);
 	snprintf(c->dir, sizeof(c->dir), "%s", dirname(running.secret));
-	return c->dir[0] == '/' && service_conf_find(c, has_data, data);
+	return c->dir[0] == '/' && service_conf_find(c, has_real_data, data);
 }
 
 /* Removes the node from the membership, unless that has happened. Counts the other voters. */
@@ -81,14 +74,6 @@ static int remove_self(struct ctl *ctl, const struct overview *v, unsigned *vote
 	return status;
 }
 
-static void warn_of_link(void *mountpoint, const char *link, const char *target)
-{
-	(void)target;
-	ctl_message("warning: %s links into %s, whose files are gone: replace the link with a copy "
-		    "from a member",
-		    link, (const char *)mountpoint);
-}
-
 /* Removes the node from this machine: stops its services and daemon, deletes its configuration (if
  * `config` is not NULL), and moves its data aside. */
 static int dismantle(struct ctl *ctl, const char *name, const char *data,
@@ -114,7 +99,7 @@ static int dismantle(struct ctl *ctl, const char *name, const char *data,
 	if (!config)
 		setup_print(ctl, "Delete its key too, and its line in /etc/fstab if it has one.");
 	else if (config->mountpoint[0])
-		links_each(config->mountpoint, warn_of_link, (void *)config->mountpoint);
+		links_warn(config->mountpoint);
 	return CTL_DONE;
 }
 

@@ -1,6 +1,7 @@
 /* Finds symlinks in /etc that point into a mount. fts(3) won't do: it would stat a hung mount. */
 #include "cmd/tallyctl/setup/links.h"
 
+#include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/locate/mount_table.h"
 
 #include <dirent.h>
@@ -11,13 +12,6 @@
 
 #define DEPTH_MAX 16
 
-struct link_search {
-	struct mount_table mounts;
-	const char *mountpoint;
-	void (*fn)(void *ctx, const char *link, const char *target);
-	void *ctx;
-};
-
 static bool is_mount_point(const struct mount_table *t, const char *path)
 {
 	for (size_t i = 0; i < t->count; i++)
@@ -26,7 +20,8 @@ static bool is_mount_point(const struct mount_table *t, const char *path)
 	return false;
 }
 
-static void links_walk(const struct link_search *s, const char *directory, unsigned depth)
+static void links_walk(const struct mount_table *mounts, const char *mountpoint,
+		       const char *directory, unsigned depth)
 {
 	DIR *dir = depth < DEPTH_MAX ? opendir(directory) : NULL;
 
@@ -35,24 +30,25 @@ static void links_walk(const struct link_search *s, const char *directory, unsig
 
 		if (e->d_type == DT_REG || !strcmp(e->d_name, ".") || !strcmp(e->d_name, "..") ||
 		    snprintf(path, sizeof(path), "%s/%s", directory, e->d_name) >= PATH_MAX ||
-		    is_mount_point(&s->mounts, path))
+		    is_mount_point(mounts, path))
 			continue;
 		const bool is_link = readlink(path, target, sizeof(target) - 1) > 0;
 		if (!is_link) /* opendir fails harmlessly if it is no directory. */
-			links_walk(s, path, depth + 1);
-		else if (path_below(s->mountpoint, target))
-			s->fn(s->ctx, path, target);
+			links_walk(mounts, mountpoint, path, depth + 1);
+		else if (path_below(mountpoint, target))
+			ctl_message("warning: %s links into %s, whose files are gone: replace the "
+				    "link with a copy from a member",
+				    path, mountpoint);
 	}
 	if (dir)
 		closedir(dir);
 }
 
-void links_each(const char *mountpoint, void (*fn)(void *ctx, const char *link, const char *target),
-		void *ctx)
+void links_warn(const char *mountpoint)
 {
-	struct link_search s = {.mountpoint = mountpoint, .fn = fn, .ctx = ctx};
+	struct mount_table mounts;
 
-	mount_table_read(&s.mounts);
-	links_walk(&s, LINKS_TOP, 0);
-	mount_table_free(&s.mounts);
+	mount_table_read(&mounts);
+	links_walk(&mounts, mountpoint, "/etc", 0);
+	mount_table_free(&mounts);
 }

@@ -64,10 +64,8 @@ static bool is_nonlocal_address(const char *address)
 
 bool setup_has_lost_address(const struct setup *s, const char *address)
 {
-	char listen[PATH_MAX];
-
 	/* Without --foreground, the machine may only be waiting for its network. */
-	return setup_in_foreground(s) && !option_list_get(s->config.options, "listen", listen) &&
+	return setup_in_foreground(s) && !option_list_has(s->config.options, "listen") &&
 	       host_port_is_numeric(address) && is_nonlocal_address(address);
 }
 
@@ -85,8 +83,8 @@ static int choose_default(struct setup *s, const char *old)
 
 int setup_choose_move(struct setup *s)
 {
-	char old[STORE_ADDRESS_MAX] = "", listen[PATH_MAX];
-	const bool listens = option_list_get(s->config.options, "listen", listen);
+	char old[STORE_ADDRESS_MAX] = "";
+	const bool listens = option_list_has(s->config.options, "listen");
 	struct store_config first = {0};
 	const struct store_member *own =
 		parse_cluster_option(s, &first) ? cluster_option_find(&first, s->who.name) : NULL;
@@ -107,10 +105,7 @@ int setup_choose_move(struct setup *s)
 	}
 	if ((status = setup_await_name(s)) != CTL_DONE)
 		return status;
-	if (!listens ||
-	    (host_port_parse(listen, HOST_PORT_MEMBER, s->listen, sizeof(s->listen)) != 0 &&
-	     host_port_join(s->who.address, listen, s->listen, sizeof(s->listen)) != 0))
-		snprintf(s->listen, sizeof(s->listen), "%s", s->who.address);
+	setup_choose_listen(s, s->config.options);
 	if (is_nonlocal_address(s->listen))
 		return ctl_refuse("cannot move %s from %s: this machine does not have the address "
 				  "%s%s; check `ip address`",

@@ -73,9 +73,8 @@ static bool is_in_fstab(const char *mountpoint)
 int setup_merge(struct setup *s, const char *mountpoint)
 {
 	const struct service_conf before = s->config;
-	char value[PATH_MAX];
 	const bool unmounted =
-		s->given->witness || option_list_get(s->given->mount_options, "nomount", value);
+		s->given->witness || option_list_has(s->given->mount_options, "nomount");
 	int status = setup_check_options(s, setup_is_mirror(s) ? SETUP_MIRROR : SETUP_MEMBER);
 
 	if (status == CTL_DONE)

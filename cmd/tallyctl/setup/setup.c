@@ -43,11 +43,6 @@ static int check_trust(int (*check)(const char *path, struct error *why), const 
 	return ctl_refuse("%s", why.text);
 }
 
-static bool has_given_data(const struct service_conf *c, const void *data)
-{
-	return !data || strcmp(c->data, data) == 0;
-}
-
 /* Chooses the configuration directory: --config, or else DATA/config if it exists, or else
  * /etc/tallyfs. With --foreground, a node not yet configured in /etc/tallyfs gets DATA/config. */
 static int choose_config_dir(struct setup *s)
@@ -65,7 +60,7 @@ static int choose_config_dir(struct setup *s)
 	if (status != CTL_DONE)
 		return status;
 	if (!given && !datadir_has(real, DATADIR_CONFIG) &&
-	    service_conf_find(&host, has_given_data, s->given->data ? real : NULL))
+	    service_conf_find(&host, service_conf_has_data, s->given->data ? real : NULL))
 		return setup_path(s, dir, s->config.dir);
 	/* Restrict DATA's mode: a volume may be open to all users, even again at each start. */
 	if (data_is_used(real) == 0 || datadir_has(real, DATADIR_CONFIG))
@@ -168,23 +163,22 @@ static int move_local_files_aside(struct setup *s)
 static void compose_options(struct setup *s, const char *own, const char *inherited)
 {
 	const char *given = s->given->mount_options;
-	char *list = s->config.options, key_file[NODE_FILE_BYTES], name[64], value[PATH_MAX];
+	char *list = s->config.options, key_file[NODE_FILE_BYTES], name[64];
 
 	snprintf(list, NODE_OPTIONS_BYTES, "name=%s,secret=%s", s->who.name,
 		 service_conf_path(&s->config, "key", key_file));
 	/* A mirror takes its host's name at each start, so that a clone gets a name of its own. A
 	 * container keeps its first name. */
 	if (!s->given->name && !setup_in_foreground(s) &&
-	    (option_list_get(own, "mirror", value) || option_list_get(given, "mirror", value)))
+	    (option_list_has(own, "mirror") || option_list_has(given, "mirror")))
 		option_list_remove(list, "name");
 	option_list_append(list, own, strlen(own));
 	for (const char *at = inherited; *at; at += strspn(at, ",")) {
 		size_t size = strcspn(at, ",");
 		snprintf(name, sizeof(name), "%.*s", (int)strcspn(at, ",="), at);
 		/* The daemon refuses etcd_root= without etcd=. */
-		bool applies =
-			strcmp(name, "etcd_root") != 0 || option_list_get(given, "etcd", value);
-		if (applies && !option_list_get(given, name, value))
+		bool applies = strcmp(name, "etcd_root") != 0 || option_list_has(given, "etcd");
+		if (applies && !option_list_has(given, name))
 			option_list_append(list, at, size);
 		at += size;
 	}
@@ -210,9 +204,7 @@ static uint64_t node_progress(struct setup *s, char health[STORE_HEALTH_BYTES])
 
 bool setup_is_mirror(const struct setup *s)
 {
-	char value[PATH_MAX];
-
-	return option_list_get(s->config.options, "mirror", value);
+	return option_list_has(s->config.options, "mirror");
 }
 
 /* Returns true if the node can be read. Otherwise copies its health, and sets *progress to a number
@@ -280,11 +272,10 @@ int setup_await_readable(struct setup *s)
 static int write_config(struct setup *s, const struct span *secret)
 {
 	struct service_conf later = s->config;
-	char value[PATH_MAX];
 
 	/* `existing` keeps a node with an empty DATA from founding a new cluster. Only an
 	 * unfinished `init` omits it; later, an empty DATA means a lost disk. */
-	if (!option_list_get(later.options, SETUP_UNFINISHED, value) && !setup_is_mirror(s))
+	if (!option_list_has(later.options, SETUP_UNFINISHED) && !setup_is_mirror(s))
 		option_list_merge(later.options, "existing");
 	int error = secret ? service_conf_create(&later, *secret) : service_conf_replace(&later);
 	s->configured |= secret && !error;

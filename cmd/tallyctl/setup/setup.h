@@ -66,6 +66,8 @@ int setup_dir_has_files(const char *path);
 int setup_check_options(const struct setup *s, enum setup_role role);
 /* Chooses this node's address (s->who.address) and the address on which it listens (s->listen). */
 int setup_choose_address(struct setup *s, const char *member);
+/* Sets s->listen from listen= in the mount `options`, or else to s->who.address. */
+void setup_choose_listen(struct setup *s, const char *options);
 /* Returns true if an absolute path is in a mount of tallyfs. Touches no mount. */
 bool setup_is_in_tallyfs(const char *path);
 /* Checks that config.mountpoint and config.instance are free for a new node. Clears a dead mount

@@ -1,4 +1,4 @@
-/* Compares a local directory with a key, and copies the directory in as one revision. */
+/* Compares a local directory with a key. */
 #include "cmd/tallyctl/tree/import.h"
 
 #include <errno.h>
@@ -19,7 +19,7 @@ int import_open(struct ctl *ctl, const char *directory, struct span key, struct 
 	if (out->tree.fd < 0)
 		return ctl_refuse("%s: %s", directory, strerror(errno));
 	int status = listing_scan(&out->tree, &out->local);
-	return status == CTL_DONE ? listing_fetch(ctl, key, 0, 0, &out->shared) : status;
+	return status == CTL_DONE ? listing_fetch_now(ctl, key, &out->shared) : status;
 }
 
 void import_close(struct import *i)
@@ -34,11 +34,6 @@ bool import_key_is_vacant(const struct import *i)
 {
 	return i->shared.count == 0 ||
 	       (i->shared.count == 1 && S_ISDIR(i->shared.items[0].entry.mode));
-}
-
-int import_commit(struct ctl *ctl, const struct import *i, struct published *out)
-{
-	return publish_listing(ctl, &i->local, &i->shared, out);
 }
 
 static bool same_file(const struct listing_item *a, const struct listing_item *b)

@@ -1,4 +1,4 @@
-/* import.h: compares a local directory with a key, and copies the directory in as one revision.
+/* import.h: compares a local directory with a key, as `init` and `join` do with old files.
  * Nothing here changes the local directory. A function that returns an int returns an enum
  * ctl_exit, and has printed any error. `ctl` needs only its options and a connected client. */
 #ifndef TALLY_CMD_TALLYCTL_TREE_IMPORT_H
@@ -24,8 +24,6 @@ void import_close(struct import *i);
 
 /* Returns true if the key is missing or an empty directory, so that an import deletes nothing. */
 bool import_key_is_vacant(const struct import *i);
-/* Makes the key equal to the directory, as one revision. Prints no result. */
-int import_commit(struct ctl *ctl, const struct import *i, struct published *out);
 
 /* Returns the number of names whose presence, content, mode, owner or links differ. */
 size_t import_count_differences(const struct import *i);

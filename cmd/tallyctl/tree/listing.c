@@ -4,6 +4,7 @@
 
 #include "base/alloc.h"
 
+#include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -121,6 +122,14 @@ struct listing_item *listing_parent(struct listing *l, const struct listing_item
 	const struct listing_item *parent = key.size ? listing_find(l, above) : NULL;
 
 	return parent ? &l->items[parent - l->items] : NULL;
+}
+
+bool listing_has_xattrs(const struct tree_entry *e)
+{
+	uint8_t none[TREE_DIGEST_BYTES];
+
+	crypto_generichash(none, sizeof(none), NULL, 0, NULL, 0);
+	return memcmp((const uint8_t *)e->data.data + TREE_DIGEST_BYTES, none, sizeof(none)) != 0;
 }
 
 bool listing_same_content(const struct listing_item *a, const struct listing_item *b)

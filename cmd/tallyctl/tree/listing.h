@@ -42,6 +42,12 @@ struct listing {
  * with, or 0. The node may omit keys that are the same at both revisions. */
 int listing_fetch(struct ctl *ctl, struct span path, uint64_t revision, uint64_t other,
 		  struct listing *out);
+
+static inline int listing_fetch_now(struct ctl *ctl, struct span path, struct listing *out)
+{
+	return listing_fetch(ctl, path, 0, 0, out);
+}
+
 /* Builds the sorted items from the encoded entries in l->bytes, which may be in any order. */
 int listing_index(struct listing *l);
 /* Adds the keys of a TREE response's pairs to l->marked. */
@@ -52,6 +58,8 @@ const struct listing_item *listing_find(const struct listing *l, struct span key
 /* Returns the item of the directory above `item`, which may be from another listing, or NULL. */
 struct listing_item *listing_parent(struct listing *l, const struct listing_item *item);
 
+/* Returns true if the entry of a listing from the cluster has any xattr, such as an ACL. */
+bool listing_has_xattrs(const struct tree_entry *e);
 bool listing_same_content(const struct listing_item *a, const struct listing_item *b);
 bool listing_same_xattrs(const struct listing_item *a, const struct listing_item *b);
 bool listing_same_links(const struct listing_item *a, const struct listing_item *b);

@@ -21,8 +21,7 @@ int publish_directory(struct ctl *ctl, struct span path);
  * cluster's listing of the target path. Both are borrowed. Unless the target is the root, it must
  * be missing or an empty directory at the commit. Prints no result. Returns CTL_DONE, or prints the
  * error and returns an exit status. */
-int publish_listing(struct ctl *ctl, const struct listing *local, const struct listing *shared,
-		    struct published *out);
+int publish_listing(struct ctl *ctl, const struct listing *local, const struct listing *shared);
 
 /* A change of some files in a tree. All pointers are borrowed. */
 struct publish_update {
@@ -35,6 +34,8 @@ struct publish_update {
 	int (*read)(void *ctx, struct span key, struct writer *out);
 	void *ctx;
 };
+/* The `read` of an update of one file, whose content is in the struct writer `ctx`. */
+int publish_read_writer(void *ctx, struct span key, struct writer *out);
 /* Replaces `shared` by `wanted`, prints any error, and returns an exit status. If the tree has
  * changed since its listing, it sets *stale instead, and changes and prints nothing. */
 int publish_if_unchanged(struct ctl *ctl, const struct publish_update *update,

@@ -5,6 +5,7 @@
 
 #include "cmd/tallyctl/fleet/copy_walk.h"
 #include "cmd/tallyctl/fleet/fresh_reports.h"
+#include "cmd/tallyctl/log_cursor.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -59,12 +60,8 @@ static bool may_have_changed(const struct copy_wait *w, struct span path)
 /* Returns the revision of the last change of `path`, or 0 if the history has none. */
 static uint64_t last_change(const struct copy_wait *w, struct span path)
 {
-	uint8_t query[20] = {0}; /* No offset, earliest time or earliest revision. */
-	struct rpc_request r = {.type = REQUEST_LOG,
-				.key = path,
-				.rev = w->published->revision,
-				.limit = 1,
-				.value = {query, sizeof(query)}};
+	struct log_cursor cursor = {.path = path, .revision = w->published->revision, .limit = 1};
+	const struct rpc_request r = log_cursor_request(&cursor);
 	struct client_call call = {.endpoint = w->published->endpoint};
 	uint64_t revision = r.rev;
 
