@@ -8,7 +8,7 @@
 #include <poll.h>
 #include <stdio.h>
 
-#define NAME_WAIT_NS INT64_C(30000000000)
+#define NAME_WAIT_NS (30 * NS_PER_S)
 #define RETRY_MS 200
 
 bool foreground_await_name(const char *address, bool (*cancelled)(void *ctx), void *ctx)

@@ -1,6 +1,7 @@
 /* Writes and reads the process ID of the daemon in DATA/lock. */
 #include "cmd/lib/pidfile.h"
 
+#include "base/clock.h"
 #include "fs/fs.h"
 
 #include <fcntl.h>
@@ -10,7 +11,7 @@
 #include <unistd.h>
 
 #define END_TRIES 250
-#define END_PAUSE_NS 20000000
+#define END_PAUSE_NS (20 * NS_PER_MS)
 
 static FILE *open_pidfile(const char *data, const char *mode)
 {

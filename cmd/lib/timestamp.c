@@ -2,6 +2,7 @@
  * first argument, and advances the cursor only if it returns true. */
 #include "cmd/lib/timestamp.h"
 
+#include "base/clock.h"
 #include "base/duration.h"
 
 #include <stdio.h>
@@ -9,7 +10,6 @@
 #include <string.h>
 #include <time.h>
 
-#define SECOND_NS INT64_C(1000000000)
 #define DIGITS "0123456789"
 
 static bool take(const char **at, const char *word)
@@ -76,7 +76,7 @@ static bool take_clock(const char **text, bool after_day, struct tm *tm, int64_t
 	if (seconds && !take_number(&at, 2, 59, &tm->tm_sec))
 		return false;
 	if (seconds && (take(&at, ".") || take(&at, ",")))
-		for (int unit = SECOND_NS / 10, digit; take_number(&at, 1, 9, &digit); unit /= 10)
+		for (int unit = NS_PER_S / 10, digit; take_number(&at, 1, 9, &digit); unit /= 10)
 			*ns += digit * unit;
 	*text = at;
 	return true;
@@ -128,14 +128,14 @@ bool timestamp_parse(const char *text, int64_t now_ns, int64_t *out_ns)
 		return false;
 	tzset();
 	if (!date)
-		timestamp_set_day(&typed, now_ns / SECOND_NS + east_s, local, yesterday);
+		timestamp_set_day(&typed, now_ns / NS_PER_S + east_s, local, yesterday);
 	struct tm tm = typed;
 	tm.tm_isdst = -1;
 	const time_t seconds = local ? mktime(&tm) : timegm(&tm) - east_s;
 	/* Both calls normalize times that don't exist, such as February 30 or an hour that daylight
 	 * saving time skips. Reject those. */
 	if (tm.tm_mon != typed.tm_mon || (clock && tm.tm_hour != typed.tm_hour) ||
-	    __builtin_mul_overflow(seconds, SECOND_NS, &ns) ||
+	    __builtin_mul_overflow(seconds, NS_PER_S, &ns) ||
 	    __builtin_add_overflow(ns, fraction_ns, &ns))
 		return false;
 	*out_ns = ns;
@@ -144,7 +144,7 @@ bool timestamp_parse(const char *text, int64_t now_ns, int64_t *out_ns)
 
 void timestamp_format(int64_t time_ns, enum timestamp_zone zone, char out[TIMESTAMP_BYTES])
 {
-	const time_t seconds = time_ns / SECOND_NS;
+	const time_t seconds = time_ns / NS_PER_S;
 	struct tm tm = {0};
 
 	(zone == TIMESTAMP_LOCAL ? localtime_r : gmtime_r)(&seconds, &tm);

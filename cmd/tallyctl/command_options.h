@@ -6,6 +6,7 @@
 #ifndef TALLY_CMD_TALLYCTL_COMMAND_OPTIONS_H
 #define TALLY_CMD_TALLYCTL_COMMAND_OPTIONS_H
 
+#include "base/clock.h"
 #include "base/codec.h"
 #include "cmd/tallyctl/override.h"
 
@@ -14,7 +15,7 @@
 #define CTL_RECIPES_MAX 32
 #define CTL_ONLY_MAX 128
 #define CTL_MOUNT_OPTIONS_BYTES 2048
-#define CTL_SETTLE_DEFAULT_NS INT64_C(1000000000)
+#define CTL_SETTLE_DEFAULT_NS NS_PER_S
 
 /* `init` and `join`. */
 struct ctl_setup_options {

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #define LEFT_S_MAX (100 * 3600)
-#define DRAW_NS INT64_C(100000000)
+#define DRAW_NS (100 * NS_PER_MS)
 /* The width of the progress line without its label and the bar itself. */
 #define NUMBERS_COLUMNS 37
 

@@ -113,13 +113,13 @@ static _Noreturn void abort_helper_main(int daemon, const char *unmount, const c
 	_exit(failed);
 }
 
-void abort_helper_start(struct abort_helper *g, const char *unmount, const char *data, int argc,
+void abort_helper_start(struct abort_helper *h, const char *unmount, const char *data, int argc,
 			char **argv)
 {
 	int ends[2];
 	char ready;
 
-	*g = (struct abort_helper){0};
+	*h = (struct abort_helper){0};
 	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0)
 		return;
 	pid_t child = fork();
@@ -132,26 +132,26 @@ void abort_helper_start(struct abort_helper *g, const char *unmount, const char 
 		close(ends[0]);
 		return;
 	}
-	*g = (struct abort_helper){.pid = child, .socket = ends[0]};
+	*h = (struct abort_helper){.pid = child, .socket = ends[0]};
 	/* Wait until the helper has set its parent-death signal. If the daemon died earlier, the
 	 * helper would not notice. */
-	if (read(g->socket, &ready, 1) != 1)
-		abort_helper_stop(g);
+	if (read(h->socket, &ready, 1) != 1)
+		abort_helper_stop(h);
 }
 
-void abort_helper_watch(struct abort_helper *g, dev_t device)
+void abort_helper_watch(struct abort_helper *h, dev_t device)
 {
-	if (g->pid && write(g->socket, &device, sizeof(device)) != sizeof(device))
-		abort_helper_stop(g);
+	if (h->pid && write(h->socket, &device, sizeof(device)) != sizeof(device))
+		abort_helper_stop(h);
 }
 
-void abort_helper_stop(struct abort_helper *g)
+void abort_helper_stop(struct abort_helper *h)
 {
-	if (!g->pid)
+	if (!h->pid)
 		return;
-	kill(g->pid, SIGKILL);
-	close(g->socket);
-	while (waitpid(g->pid, NULL, 0) < 0 && errno == EINTR)
+	kill(h->pid, SIGKILL);
+	close(h->socket);
+	while (waitpid(h->pid, NULL, 0) < 0 && errno == EINTR)
 		;
-	g->pid = 0;
+	h->pid = 0;
 }

@@ -27,11 +27,11 @@ struct abort_helper {
  * threads exist. The helper overwrites its copy of argv with its name. If the fork fails, the
  * daemon runs without a helper. `unmount` is the mount point to detach after a death, or NULL.
  * `data` is DATA if a keeper can hold the mount, or NULL. The helper then needs no disk. */
-void abort_helper_start(struct abort_helper *g, const char *unmount, const char *data, int argc,
+void abort_helper_start(struct abort_helper *h, const char *unmount, const char *data, int argc,
 			char **argv);
 /* Tells the helper the device number of the mount to abort. Call this once. */
-void abort_helper_watch(struct abort_helper *g, dev_t device);
+void abort_helper_watch(struct abort_helper *h, dev_t device);
 /* Kills and reaps the helper, when the daemon exits normally. */
-void abort_helper_stop(struct abort_helper *g);
+void abort_helper_stop(struct abort_helper *h);
 
 #endif

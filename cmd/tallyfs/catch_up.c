@@ -7,9 +7,9 @@
 #include <stdio.h>
 #include <time.h>
 
-#define CHECK_NS 20000000
+#define CHECK_NS (20 * NS_PER_MS)
 #define FIRST_MESSAGE_NS NS_PER_S
-#define MESSAGE_INTERVAL_NS INT64_C(3000000000)
+#define MESSAGE_INTERVAL_NS (3 * NS_PER_S)
 
 bool catch_up_cancelled(const struct daemonize *background, const sigset_t *signals)
 {
@@ -24,7 +24,7 @@ static int64_t stall_timeout_ns(struct store *s, const struct store_progress *p)
 {
 	const struct store_config *config = store_settings(s);
 
-	return p->begins ? INT64_C(2000000) * config->election_ms : config->timeout_ns;
+	return p->begins ? 2 * NS_PER_MS * config->election_ms : config->timeout_ns;
 }
 
 int catch_up(struct store *s, const struct daemonize *background, const sigset_t *signals,

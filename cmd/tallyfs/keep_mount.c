@@ -20,6 +20,7 @@
 
 #define ASK_MS 100
 
+/* The arguments are "--keeper DATA", with an optional -f in any position. */
 bool keep_mount_is_keeper(int argc, char **argv)
 {
 	if (argc == 4 && (strcmp(argv[1], "-f") == 0 || strcmp(argv[2], "-f") == 0 ||

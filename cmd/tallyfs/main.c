@@ -323,6 +323,7 @@ static void block_signals(struct daemon *d)
 	signal(SIGPIPE, SIG_IGN);
 }
 
+/* Is called once the node serves. It lets the parent process exit, and /readyz succeed. */
 static void daemon_ready(void *ctx)
 {
 	struct daemon *d = ctx;
@@ -358,6 +359,7 @@ static int replace_mount(struct daemon *d, const struct fs_config *config)
 	return error;
 }
 
+/* Returns the source that /proc/mounts shows for the mount. */
 static const char *mount_source(const struct daemon *d)
 {
 	return d->options.fsname[0] ? d->options.fsname : d->data;
@@ -540,6 +542,7 @@ static const char *own_address(const struct daemon *d, char address[STORE_ADDRES
 	return member_address(d, address)[0] ? address : "127.0.0.1:1";
 }
 
+/* Waits until the node's host name resolves, which in a new container can take a while. */
 static int await_own_name(struct daemon *d)
 {
 	char address[STORE_ADDRESS_MAX];
@@ -611,6 +614,7 @@ static bool mount_present(void *ctx)
 	return !d->device || mountpoint_shows(d->device, mount_source(d));
 }
 
+/* Writes the mount's lost saves and locks, for the endpoint's status. */
 static void write_losses(void *ctx, struct writer *out)
 {
 	const struct daemon *d = ctx;
@@ -759,6 +763,7 @@ static void daemon_reset(struct daemon *d)
 	memset(&d->notify, 0, sizeof(d->notify));
 }
 
+/* Starts the process that ends the mount if the daemon is killed (abort_helper.h). */
 static void start_abort_helper(struct daemon *d, int argc, char **argv)
 {
 	bool has_keeper = d->options.keep_mount_ns || d->kept;

@@ -1,6 +1,7 @@
 /* A thread that reports the readiness of the node to systemd. */
 #include "cmd/tallyfs/notify.h"
 
+#include "base/clock.h"
 #include "base/log.h"
 #include "base/thread.h"
 
@@ -13,7 +14,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#define CHECK_NS 50000000
+#define CHECK_NS (50 * NS_PER_MS)
 
 /* Sends one datagram to systemd. A socket name that begins with @ is in the abstract namespace. */
 static int notify_send(const char *name, const char *text)

@@ -1,6 +1,7 @@
 /* tallyctl backup list. It asks no node, because backups are needed most when none runs. */
 #include "cmd/tallyctl/backup/nightly.h"
 
+#include "base/clock.h"
 #include "cmd/tallyctl/service/node_config.h"
 #include "cmd/tallyctl/service/service.h"
 #include "cmd/tallyctl/table.h"
@@ -63,7 +64,7 @@ void nightly_read(const char *instance, json_t *list, struct nightly *out)
 		    !S_ISREG(file.st_mode) || file.st_size == 0)
 			continue;
 		out->newest = file.st_mtime > out->newest ? file.st_mtime : out->newest;
-		const int64_t time_ns = file.st_mtime * INT64_C(1000000000);
+		const int64_t time_ns = file.st_mtime * NS_PER_S;
 		if (list)
 			json_array_append_new(list, json_pack("{s:o, s:I, s:o}", "time",
 							      ctl_json_time(time_ns), "size",

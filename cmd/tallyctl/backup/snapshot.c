@@ -19,7 +19,7 @@
 
 #define PAGE_ATTEMPTS 5
 /* How long a download waits for a node that is erasing history, and how often it asks. */
-#define ERASURE_WAIT_NS INT64_C(60000000000)
+#define ERASURE_WAIT_NS (60 * NS_PER_S)
 #define ERASURE_POLL_MS 200
 #define STORE_SECRETS "all files and the hashes of passwords"
 

@@ -2,6 +2,7 @@
  * usage, such as KEY or FILE, determines what is offered. */
 #include "cmd/tallyctl/cli/complete.h"
 
+#include "base/clock.h"
 #include "cmd/lib/completion.h"
 #include "cmd/tallyctl/cli/commands.h"
 #include "cmd/tallyctl/cli/options.h"
@@ -15,7 +16,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define TIMEOUT_NS INT64_C(1000000000)
+#define TIMEOUT_NS NS_PER_S
 #define KEYS_MAX 10000
 
 /* Offers each key up to the next slash after `typed`, as a shell completes directories. */

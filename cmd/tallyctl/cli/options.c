@@ -2,6 +2,7 @@
 #include "cmd/tallyctl/cli/options.h"
 
 #include "base/assertion.h"
+#include "base/clock.h"
 #include "cmd/tallyctl/cli/advice.h"
 #include "cmd/tallyctl/cli/help.h"
 #include "cmd/tallyctl/cli/option_values.h"
@@ -11,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define TIMEOUT_DEFAULT_NS INT64_C(5000000000)
+#define TIMEOUT_DEFAULT_NS (5 * NS_PER_S)
 #define OPTIONS_MAX 256
 
 /* getopt_long returns this number plus the index in `rows` for a long option. */

@@ -27,7 +27,6 @@
 #include <unistd.h>
 
 #define WATCH_MS 1000
-#define SECOND_NS INT64_C(1000000000)
 #define CLEAR_SCREEN "\033[H\033[J"
 
 /* Returns the health problem that a member has reported about itself. The text is empty if the
@@ -157,8 +156,8 @@ static void status_clock_cell(struct table *t, int64_t ahead_ns)
 {
 	if (ahead_ns == OVERVIEW_UNKNOWN)
 		table_cell(t, COLOUR_DIM, "-");
-	else if (llabs(ahead_ns) < SECOND_NS)
-		table_cell(t, COLOUR_NONE, "%+" PRId64 "ms", ahead_ns / 1000000);
+	else if (llabs(ahead_ns) < NS_PER_S)
+		table_cell(t, COLOUR_NONE, "%+" PRId64 "ms", ahead_ns / NS_PER_MS);
 	else
 		table_cell(t, COLOUR_YELLOW, "%+.1fs", (double)ahead_ns / 1e9);
 }
@@ -204,8 +203,8 @@ static void status_row(struct table *t, const struct overview *v, const struct o
 	table_cell(t, r->disk_free_bytes < r->disk_bytes / 10 ? COLOUR_YELLOW : plain, "%s",
 		   r->disk_bytes ? quantity_size_text(r->disk_free_bytes, size) : "-");
 	if (verbose) {
-		const int64_t heard_s = m->heard_ns == OVERVIEW_UNKNOWN ? OVERVIEW_UNKNOWN
-									: m->heard_ns / SECOND_NS;
+		const int64_t heard_s =
+			m->heard_ns == OVERVIEW_UNKNOWN ? OVERVIEW_UNKNOWN : m->heard_ns / NS_PER_S;
 		status_number_cell(t, COLOUR_NONE, heard_s, "s");
 		status_round_trip_cell(t, plain, r->majority_us);
 	}
@@ -280,7 +279,7 @@ static json_t *status_member_json(const struct overview *v, const struct overvie
 			  r->version[0] ? (int64_t)r->revision : OVERVIEW_UNKNOWN, 1);
 	status_set_number(object, "lag", overview_lag(v, m), 1);
 	status_set_number(object, "catch_up_percent", overview_catch_up_percent(v, m), 1);
-	status_set_number(object, "clock_offset_ms", m->clock_ahead_ns, 1000000);
+	status_set_number(object, "clock_offset_ms", m->clock_ahead_ns, NS_PER_MS);
 	status_set_text(object, "version", r->version);
 	status_set_number(object, "data_bytes",
 			  r->version[0] ? (int64_t)r->data_bytes : OVERVIEW_UNKNOWN, 1);
@@ -288,7 +287,7 @@ static json_t *status_member_json(const struct overview *v, const struct overvie
 			  r->disk_bytes ? (int64_t)r->disk_free_bytes : OVERVIEW_UNKNOWN, 1);
 	status_set_number(object, "disk_bytes",
 			  r->disk_bytes ? (int64_t)r->disk_bytes : OVERVIEW_UNKNOWN, 1);
-	status_set_number(object, "heard_ms", m->heard_ns, 1000000);
+	status_set_number(object, "heard_ms", m->heard_ns, NS_PER_MS);
 	status_set_round_trip(object, "round_trip_us",
 			      member_report_link(&overview_self(v)->report, m->id).round_trip_us);
 	status_set_round_trip(object, "majority_round_trip_us", r->majority_us);
@@ -471,7 +470,7 @@ static void status_count_healthy(const struct inventory *c, const struct overvie
 /* Prints the start of a sentence such as "Last backup: 7 hours ago". */
 static void status_print_age(const char *what, int64_t time_s)
 {
-	const int64_t age = MAX(clock_wall_ns() / SECOND_NS - time_s, 0);
+	const int64_t age = MAX(clock_wall_ns() / NS_PER_S - time_s, 0);
 	const int64_t n = age / (age < 60 ? 1 : age < 3600 ? 60 : age < 86400 ? 3600 : 86400);
 	const char *unit = age < 60      ? "second"
 			   : age < 3600  ? "minute"
@@ -491,7 +490,7 @@ static void status_print_activity(const struct inventory *c, const struct overvi
 	char text[256];
 
 	if (c->ctl && changes_fetch(c->ctl, &log) == CTL_DONE && log.count > 0) {
-		status_print_age("change", log.all[0].time_ns / SECOND_NS);
+		status_print_age("change", log.all[0].time_ns / NS_PER_S);
 		struct author a = changes_with_names(&log.all[0].author);
 		const char *user = a.login[0] ? a.login : a.user;
 		snprintf(text, sizeof(text), ", by %s on %s. ", *user ? user : "-", a.node);
@@ -588,7 +587,7 @@ static void status_title(const struct overview *v, bool first)
 {
 	char when[TIMESTAMP_BYTES];
 
-	terminal_format_time(time(NULL) * INT64_C(1000000000), when);
+	terminal_format_time(time(NULL) * NS_PER_S, when);
 	const char *separator = first ? "" : "\n";
 	printf("%s%s%s%s\n", terminal_capable(STDOUT_FILENO) ? CLEAR_SCREEN : separator, when,
 	       v ? ", as seen by " : "", v ? v->node : "");

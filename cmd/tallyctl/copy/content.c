@@ -98,6 +98,7 @@ static void content_path(const struct copy_file *f, char out[sizeof(FOLDER) + HE
 	sodium_bin2hex(stpcpy(out, FOLDER), HEX_BYTES, f->digest, sizeof(f->digest));
 }
 
+/* Returns -EBADMSG unless `bytes` have the digest of `f`. */
 static int content_check(const struct copy_file *f, const struct writer *bytes)
 {
 	uint8_t digest[TREE_DIGEST_BYTES];

@@ -37,7 +37,8 @@ static struct definition *append(struct definitions *all)
 
 /* --- reading --- */
 
-static int ask_member(struct ctl *ctl, char out[STORE_NAME_MAX])
+/* Copies the node's name, but only if it is a member that runs on this machine. */
+static int fetch_member_name(struct ctl *ctl, char out[STORE_NAME_MAX])
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	const int status = ctl_call(ctl, &call, &(struct rpc_request){.type = REQUEST_STATUS});
@@ -54,7 +55,8 @@ static bool is_foreign(const struct listing_item *item)
 	return item->entry.owner.size == 0;
 }
 
-static int read_one(struct ctl *ctl, struct span key, struct definitions *all)
+/* Downloads and parses the definition in `key`, and appends it to `all`. */
+static int fetch_definition(struct ctl *ctl, struct span key, struct definitions *all)
 {
 	struct definition *d = append(all);
 	const int status = diff_download(ctl, key, all->listing.revision, &d->text);
@@ -75,12 +77,12 @@ int definitions_fetch(struct ctl *ctl, const char *name, struct definitions *all
 	definitions_free(all);
 	int status = listing_fetch_now(ctl, path, &all->listing);
 	if (status == CTL_DONE)
-		status = ask_member(ctl, all->member);
+		status = fetch_member_name(ctl, all->member);
 	all->writable = all->member[0] && all->listing.stores_owners;
 	for (size_t i = 0; i < all->listing.count && status == CTL_DONE; i++) {
 		const struct listing_item *item = &all->listing.items[i];
 		if (S_ISREG(item->entry.mode) && !is_foreign(item))
-			status = read_one(ctl, item->entry.key, all);
+			status = fetch_definition(ctl, item->entry.key, all);
 	}
 	return status;
 }
@@ -129,6 +131,7 @@ struct definition *definitions_add(struct definitions *all, const struct copy_op
 	return d;
 }
 
+/* Supplies the text of a definition to publish_if_unchanged, without its NUL. */
 static int read_content(void *ctx, struct span key, struct writer *out)
 {
 	const struct definitions *all = ctx;
@@ -140,6 +143,7 @@ static int read_content(void *ctx, struct span key, struct writer *out)
 	return CTL_DONE;
 }
 
+/* Adds a file or directory that belongs to root to the listing that is to be committed. */
 static void add_entry(struct listing *wanted, struct span key, uint32_t mode, struct span content)
 {
 	uint8_t digests[2 * TREE_DIGEST_BYTES] = {0};
@@ -180,6 +184,7 @@ static bool has_changes(const struct definitions *all, const struct listing *wan
 	return false;
 }
 
+/* Replaces the directory of definitions by `wanted`. Sets *stale if it has changed meanwhile. */
 static int commit(struct ctl *ctl, struct definitions *all, const struct listing *wanted,
 		  bool *stale)
 {
@@ -255,6 +260,7 @@ int definitions_update(struct ctl *ctl, const char *message, struct definitions 
 			  "` shows who writes them");
 }
 
+/* The edit of definitions_enlist. `ctx` has the options of the copy. */
 static int enlist(struct definitions *all, void *ctx)
 {
 	const struct copy_options *o = ctx;

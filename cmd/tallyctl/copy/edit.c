@@ -144,6 +144,7 @@ static int refuse_local_file(const struct ctl_location *l)
 		l->typed, shell_word(l->typed).text);
 }
 
+/* Step 1: fetches the attributes and the text of the file, or makes up those of a new one. */
 static int download(struct edit *e)
 {
 	const struct span key = e->result.path;
@@ -175,6 +176,7 @@ static const char *variable_or(const char *name, const char *fallback)
 	return value && value[0] ? value : fallback;
 }
 
+/* Writes the old text to e->file, for the editor. */
 static int create_private_file(struct edit *e)
 {
 	/* Unlike /tmp, /var/tmp keeps the text across a reboot. */

@@ -64,6 +64,7 @@ void copy_files_merge(struct copy_files *l, const struct copy_files *changes)
 	struct copy_files merged = {0};
 
 	for (size_t i = 0, k = 0; i < l->count || k < changes->count;) {
+		/* Negative: take the item of `l`. Otherwise take that of `changes`. */
 		int order = i == l->count ? 1 : -1;
 		if (i < l->count && k < changes->count)
 			order = by_path(&l->items[i], &changes->items[k]);

@@ -74,17 +74,18 @@ static bool list_directories(const struct copy *c, struct copy_files *known, str
 bool copy_hold_is_replaced(const struct copy_files *known, const struct copy_files *now,
 			   const char *top)
 {
-	size_t all = 0, again = 0;
+	size_t all = 0, recreated = 0;
 
 	for (size_t i = 0; i < now->count; i++) {
 		const char *below = path_below(top, now->items[i].path);
 		if (!below || !below[0])
 			continue;
 		all++;
-		again += now->items[i].mode && !copy_file_same(&known->items[i], &now->items[i]);
+		recreated +=
+			now->items[i].mode && !copy_file_same(&known->items[i], &now->items[i]);
 	}
 	return !copy_file_same(copy_files_find(known, top), copy_files_find(now, top)) ||
-	       (again >= 2 && 2 * again > all);
+	       (recreated >= 2 && 2 * recreated > all);
 }
 
 size_t copy_hold_find(const struct copy *c, const struct copy_files *shared,

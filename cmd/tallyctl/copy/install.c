@@ -87,6 +87,7 @@ static void target_close(const struct target *t)
 		close(t->old);
 }
 
+/* Removes the temporary file or directory, if there is one. */
 static void target_clean(const struct target *t)
 {
 	if (unlinkat(t->dir, t->temporary, 0) < 0 && errno == EISDIR)
@@ -246,14 +247,15 @@ static int write_file(const struct target *t, const struct copy_file *f, const s
 static bool is_empty(int fd)
 {
 	DIR *entries = fdopendir(openat(fd, ".", O_DIRECTORY | O_CLOEXEC));
+	const unsigned dots = 2; /* "." and ".." */
 	unsigned count = 0;
 
 	if (!entries)
 		return false;
-	while (count <= 2 && readdir(entries))
+	while (count <= dots && readdir(entries))
 		count++;
 	closedir(entries);
-	return count <= 2;
+	return count <= dots;
 }
 
 /* Checks that `fd` is our new, empty directory, or the one that the caller saw. The owner of the
@@ -314,6 +316,7 @@ static int set_final_mode(const struct target *t, const struct copy_file *f)
 	return set_attributes(&expected, f, expected.name);
 }
 
+/* Creates `f` under its temporary name. `bytes` is a file's content, or a link's target. */
 static int write_temporary(const struct target *t, const struct copy_file *f, struct writer *bytes)
 {
 	target_clean(t);
@@ -395,6 +398,7 @@ static int rename_written(const struct target *t, const struct copy_file *f)
 	return is_written(t->install, f) ? put_in_place(t, f) : 0;
 }
 
+/* Returns true if there are too many files to sync each by itself. */
 static bool syncs_file_systems(const struct copy_files *files)
 {
 	return files->count > COPY_SINGLE_SYNCS_MAX;

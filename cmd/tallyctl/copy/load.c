@@ -20,7 +20,7 @@
 #define UNIT_SETTLE_MS 3000
 /* The longest wait for a unit that is starting or stopping. systemd allows 90 s by default. */
 #define UNIT_CHANGE_NS (100 * NS_PER_S)
-#define READ_TIMEOUT_NS INT64_C(5000000000)
+#define READ_TIMEOUT_NS (5 * NS_PER_S)
 #define READ_RETRY_MS 200
 
 /* A unit that is being reloaded. */
@@ -60,6 +60,7 @@ static void export_variables(const struct copy_options *o)
 	writer_free(&paths);
 }
 
+/* Runs one program, and returns true if it exits with 0. `what` names it in `why`. */
 static bool run(const struct copy_runner *r, const char *what, const char *const argv[],
 		struct error *why)
 {
@@ -78,6 +79,7 @@ bool copy_run_script(const struct copy_runner *r, const char *what, const char *
 	return !script || run(r, what, (const char *[]){"/bin/sh", "-c", script, NULL}, why);
 }
 
+/* Runs the COMMAND that followed the "--" of `adopt`, without a shell. */
 static bool run_command(const struct copy_runner *r, struct error *why)
 {
 	wordexp_t words;
@@ -93,13 +95,18 @@ static bool run_command(const struct copy_runner *r, struct error *why)
 	return ran;
 }
 
+/* The property is the number of the job, and is empty or 0 without one. */
+static bool has_queued_job(const char *unit)
+{
+	return service_has(unit, "Job", "[1-9]*");
+}
+
 const char *copy_find_queued_unit(const struct copy_options *o)
 {
 	const char *unit;
 
 	for (size_t i = 0; (unit = copy_options_unit(o, i)); i++)
-		if (service_has(unit, "ActiveState", "inactive") &&
-		    service_has(unit, "Job", "[1-9]*"))
+		if (service_has(unit, "ActiveState", "inactive") && has_queued_job(unit))
 			return unit;
 	return NULL;
 }
@@ -114,7 +121,7 @@ void copy_await_queued_units(const struct copy_options *o)
 			if (ctl_interrupted() || clock_mono_ns() >= end_ns)
 				return;
 			ctl_pause(READ_RETRY_MS);
-		} while (service_has(unit, "Job", "[1-9]*"));
+		} while (has_queued_job(unit));
 	}
 }
 
@@ -177,6 +184,7 @@ static bool was_stopped(const char *unit, const char *state)
 	       program_succeeds((const char *[]){"/bin/sh", "-c", script, id, NULL});
 }
 
+/* Asks systemd how a unit is doing after its reload. If it does not answer, that is a failure. */
 static enum unit_state get_unit_state(const struct reload *u, struct error *why)
 {
 	enum { ACTIVE, SUB, JOB, INVOCATION, RESTARTS, COUNT };
@@ -215,6 +223,7 @@ static bool unit_has_survived(const struct copy_runner *r, const struct reload *
 	return state == UNIT_RUNNING || state == UNIT_STOPPED;
 }
 
+/* Reloads or restarts one unit, unless someone has stopped it. Returns false if that fails. */
 static bool reload_unit(const struct copy_runner *r, struct reload *u, struct error *why)
 {
 	char state[SERVICE_VALUE_BYTES], what[320];

@@ -258,6 +258,7 @@ static int scan_visit(void *ctx, const char *path, int fd, const struct stat *st
 	return s->files ? local_describe(fd, st, copy_files_add(s->files, path, NULL), NULL) : 0;
 }
 
+/* Visits `top` and all below it. A missing `top` is no error. */
 static int scan_tree(struct scan *s, const char *top, struct error *why)
 {
 	const char *last;
@@ -286,7 +287,7 @@ static bool directory_has_entries(const char *path)
 	struct scan s = {0};
 
 	scan_tree(&s, path, NULL);
-	return s.count > 1;
+	return s.count > 1; /* The directory itself counts too. */
 }
 
 /* Drops special files from the list, unless `expected` has their paths. Also drops a directory that

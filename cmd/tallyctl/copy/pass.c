@@ -21,7 +21,8 @@ static void pass_run(struct pass *p)
 {
 	const struct copy_options *o = &p->copy->options;
 
-	p->runner = (struct copy_runner){p->ctl->options, o, o->max_time_ns};
+	p->runner = (struct copy_runner){
+		.ctl = p->ctl->options, .options = o, .limit_ns = o->max_time_ns};
 	p->result->has_changes = true; /* Assumed until pass_plan has compared the files. */
 	if (copy_recover(p->ctl->options, p->copy) != CTL_DONE)
 		pass_end(p, COPY_FAILED,
@@ -98,12 +99,23 @@ static void pass_check_rollback(struct pass *p)
 	ctl_resume_interrupts();
 }
 
+/* After the failed pass `p`, makes one that installs only the rollback of --confirm. */
+static bool pass_load_undo(const struct pass *p, const struct copy_files *force)
+{
+	struct copy_pass result = {.revision = p->result->revision, .force = force};
+	struct pass undo = {.ctl = p->ctl, .copy = p->copy, .result = &result, .only_undoes = true};
+
+	writer_raw(&undo.units, p->units.data, p->units.size);
+	pass_run(&undo);
+	pass_free(&undo);
+	return copy_is_up_to_date(result.outcome);
+}
+
 /* If the failed pass `p` included a rollback of --confirm, loads that alone, because a later
  * revision may be at fault. If that fails too, it also displaces all local edits. */
 static bool pass_insist_on_undo(struct pass *p)
 {
 	struct copy *c = p->copy;
-	bool loaded = false;
 
 	if (p->result->outcome != COPY_FAILED || p->result->mode != PASS_UPDATE ||
 	    p->step >= STEP_RECONNECT || ctl_interrupted() || c->origin != p->source.origin ||
@@ -114,20 +126,15 @@ static bool pass_insist_on_undo(struct pass *p)
 	if (p->undone.count == 0 &&
 	    !copy_find_undone(p->ctl, c, &p->source, &p->plan.after, &p->undone))
 		return false;
-	for (int forces = 0; forces <= (p->plan.edits.count > 0) && !loaded; forces++) {
-		struct copy_pass r = {.revision = p->result->revision,
-				      .force = forces ? &pass_all_files : NULL};
-		struct pass undo = {.ctl = p->ctl, .copy = c, .result = &r, .only_undoes = true};
-		writer_raw(&undo.units, p->units.data, p->units.size);
-		pass_run(&undo);
-		pass_free(&undo);
-		loaded = r.outcome <= COPY_DRIFT;
-	}
+	const bool loaded = pass_load_undo(p, NULL) ||
+			    (p->plan.edits.count > 0 && pass_load_undo(p, &pass_all_files));
 	if (!loaded)
 		pass_note_failure(p); /* These attempts may have replaced its record. */
 	return loaded;
 }
 
+/* Runs a pass, and then what its failure calls for: loading a rollback of --confirm by itself, and
+ * checking that the machine works again with the previous files. */
 int copy_pass(struct ctl *ctl, struct copy *c, struct copy_pass *result)
 {
 	struct pass p = {.ctl = ctl, .copy = c, .result = result};
@@ -136,7 +143,8 @@ int copy_pass(struct ctl *ctl, struct copy *c, struct copy_pass *result)
 	pass_run(&p);
 	/* After a rollback of --confirm alone, continue with the whole revision. */
 	for (int i = 0; i < UNDOS_MAX; i++) {
-		if (!(p.only_undoes && result->outcome <= COPY_DRIFT) && !pass_insist_on_undo(&p))
+		if (!(p.only_undoes && copy_is_up_to_date(result->outcome)) &&
+		    !pass_insist_on_undo(&p))
 			break;
 		pass_free(&p);
 		p = (struct pass){.ctl = ctl, .copy = c, .result = result};
@@ -145,7 +153,7 @@ int copy_pass(struct ctl *ctl, struct copy *c, struct copy_pass *result)
 		result->message[0] = '\0';
 		pass_run(&p);
 	}
-	if (p.only_undoes && result->outcome <= COPY_DRIFT)
+	if (p.only_undoes && copy_is_up_to_date(result->outcome))
 		pass_end(&p, COPY_CONFLICT, "held back by a conflict; see tallyctl diff %s",
 			 shell_word(c->options.paths[0]).text);
 	if (p.step != STEP_INSTALL && p.step != STEP_COMMIT && c->good.count > 0 &&
@@ -177,5 +185,5 @@ int copy_preview(struct ctl *ctl, struct copy *c, struct copy_pass *result)
 	pass_free(&p);
 	if (result->outcome == COPY_UNREAD)
 		return p.read_status;
-	return result->outcome <= COPY_DRIFT ? CTL_DONE : CTL_REFUSED;
+	return copy_is_up_to_date(result->outcome) ? CTL_DONE : CTL_REFUSED;
 }

@@ -15,6 +15,12 @@ enum copy_outcome {
 	COPY_UNREAD    /* The node has not delivered the shared files. */
 };
 
+/* Returns true if the local files have the revision, apart from any local edits. */
+static inline bool copy_is_up_to_date(enum copy_outcome outcome)
+{
+	return outcome == COPY_OK || outcome == COPY_DRIFT;
+}
+
 enum copy_pass_mode {
 	PASS_UPDATE,
 	PASS_LOOK,  /* Stop with COPY_PENDING before any command or install. */

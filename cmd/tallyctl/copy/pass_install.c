@@ -43,6 +43,7 @@ static bool pass_command_failed(struct pass *p, const struct error *why)
 	return false;
 }
 
+/* Runs the copy's test. The pass is a void pointer, because copy_view_test calls this too. */
 static bool pass_test(void *ctx)
 {
 	struct pass *p = ctx;
@@ -52,6 +53,7 @@ static bool pass_test(void *ctx)
 	       pass_command_failed(p, &why);
 }
 
+/* Fetches the content of the shared file `f` into the state directory. */
 static bool pass_download(struct pass *p, const struct copy_file *f)
 {
 	struct writer bytes = {0};
@@ -235,8 +237,10 @@ void pass_execute_plan(struct pass *p)
 	const bool is_first = !c->origin;
 
 	r->overwrites = p->plan.replaced.count > 0;
-	if (!pass_store_contents(p) ||
-	    (p->plan.runs ? !pass_prepare(p) : !c->origin && !pass_test(p))) {
+	/* With nothing to install, a first pass still tests the files that are here. */
+	const bool ready = pass_store_contents(p) &&
+			   (p->plan.runs ? pass_prepare(p) : !is_first || pass_test(p));
+	if (!ready) {
 		copy_journal_remove(c);
 	} else if (p->plan.runs && !pass_install(p)) {
 		if (!pass_fail(p))

@@ -2,12 +2,13 @@
 #ifndef TALLY_CMD_TALLYCTL_COPY_PASS_INTERNAL_H
 #define TALLY_CMD_TALLYCTL_COPY_PASS_INTERNAL_H
 
+#include "base/clock.h"
 #include "cmd/tallyctl/copy/load.h"
 #include "cmd/tallyctl/copy/pass.h"
 #include "cmd/tallyctl/copy/plan.h"
 
 /* After its commands, a machine must reach the cluster again within this time. */
-#define RECONNECT_NS INT64_C(15000000000)
+#define RECONNECT_NS (15 * NS_PER_S)
 
 /* A function that takes this and returns false has ended the pass, and has set its outcome. */
 struct pass {

@@ -33,14 +33,15 @@ bool pass_read(struct pass *p, int status)
 void pass_report(const struct pass *p, const struct copy_files *files, const char *shared,
 		 const char *unshared)
 {
-	struct copy_files lists[2] = {0};
+	struct copy_files in_cluster = {0}, only_here = {0};
 
 	for (size_t i = 0; i < files->count; i++) {
 		const char *path = files->items[i].path;
-		copy_files_add(&lists[!copy_files_find(&p->source.files, path)], path, NULL);
+		copy_files_add(copy_files_find(&p->source.files, path) ? &in_cluster : &only_here,
+			       path, NULL);
 	}
-	copy_files_print(&lists[0], "", shared);
-	copy_files_print(&lists[1], "", unshared);
-	copy_files_free(&lists[0]);
-	copy_files_free(&lists[1]);
+	copy_files_print(&in_cluster, "", shared);
+	copy_files_print(&only_here, "", unshared);
+	copy_files_free(&in_cluster);
+	copy_files_free(&only_here);
 }

@@ -64,13 +64,13 @@ static void pass_choose_force(struct pass *p)
 	const struct copy *c = p->copy;
 	const struct copy_pass *r = p->result;
 	const bool reverts = c->options.edits == EDITS_REVERT && c->origin;
-	const bool keeps = r->keeps_edits;
 	const bool automatic = r->mode == PASS_REVERT && !r->force;
 
-	p->plan.force =
-		automatic || (reverts && (!keeps || r->has_changes)) ? &pass_all_files : r->force;
+	p->plan.force = automatic || (reverts && (!r->keeps_edits || r->has_changes))
+				? &pass_all_files
+				: r->force;
 	p->plan.limits_kept = automatic;
-	p->plan.keeps_edits = keeps && r->mode != PASS_REVERT && !r->force;
+	p->plan.keeps_edits = r->keeps_edits && r->mode != PASS_REVERT && !r->force;
 }
 
 /* Refuses the pass unless the adopted path `top` exists in the cluster, is no link, has the same

@@ -42,20 +42,20 @@ static bool is_forced(const struct copy_plan *p, const struct copy_file *have)
 }
 
 /* Returns true if `want` applies: it is forced, differs from `base`, or no valid base exists. */
-static bool should_install_shared(const struct planner *n, const struct copy_file *have,
+static bool should_install_shared(const struct planner *planner, const struct copy_file *have,
 				  const struct copy_file *want)
 {
-	return !n->related || is_forced(n->plan, have) ||
-	       !copy_file_same(want, copy_files_find(&n->copy->base, have->path));
+	return !planner->related || is_forced(planner->plan, have) ||
+	       !copy_file_same(want, copy_files_find(&planner->copy->base, have->path));
 }
 
 /* Returns true if the directory of `path` will exist after the changes that are planned so far. */
-static bool will_have_parent(const struct planner *n, const char *path)
+static bool will_have_parent(const struct planner *planner, const char *path)
 {
-	const struct copy_file *f = copy_files_parent(&n->plan->changes, path);
+	const struct copy_file *f = copy_files_parent(&planner->plan->changes, path);
 
-	return copy_is_top(&n->copy->options, path) ||
-	       copy_file_is_directory(f ? f : copy_files_parent(&n->plan->have, path));
+	return copy_is_top(&planner->copy->options, path) ||
+	       copy_file_is_directory(f ? f : copy_files_parent(&planner->plan->have, path));
 }
 
 /* Adds a path to the journal's lists: a rollback restores `old` in place of `want`. A special file
@@ -77,21 +77,22 @@ static void plan_rollback(struct copy_plan *p, const struct copy_file *have,
 /* Classifies one path, and adds it to the plan's lists of edits, changes and conflicts. It is
  * `in_the_way` inside a directory that a file replaces, and `stays` if even force must leave it.
  * p->runs becomes true if the test and reload commands have to run. */
-static void plan_path(const struct planner *n, const struct copy_file *have)
+static void plan_path(const struct planner *planner, const struct copy_file *have)
 {
-	const struct copy *c = n->copy;
-	struct copy_plan *p = n->plan;
+	const struct copy *c = planner->copy;
+	struct copy_plan *p = planner->plan;
 	const char *path = have->path;
-	const struct copy_file *want = copy_files_find(&n->source->files, path);
+	const struct copy_file *want = copy_files_find(&planner->source->files, path);
 	const struct copy_file *base = copy_files_find(&c->base, path);
 	const struct copy_file *good = copy_files_find(&c->good, path);
 	const bool differs = !copy_file_same(have, want);
 	const bool unedited = copy_file_same(have, base);
-	const bool edited = differs && (!unedited || !n->related) && (c->origin || have->mode);
+	const bool edited =
+		differs && (!unedited || !planner->related) && (c->origin || have->mode);
 	const bool in_the_way = copy_files_find(&p->in_the_way, path);
-	const bool stays = !in_the_way && copy_files_find(&n->exempt, path);
+	const bool stays = !in_the_way && copy_files_find(&planner->exempt, path);
 	const bool changes =
-		differs && !stays && (in_the_way || should_install_shared(n, have, want));
+		differs && !stays && (in_the_way || should_install_shared(planner, have, want));
 	const bool wins = !stays && is_forced(p, have);
 	/* Published but never loaded here. It may be faulty, so a rollback restores `good`. */
 	const bool published =
@@ -107,23 +108,23 @@ static void plan_path(const struct planner *n, const struct copy_file *have)
 	if (!changes)
 		return;
 	if ((!wins && (edited || copy_local_is_locked(have))) ||
-	    (want && !will_have_parent(n, path)))
+	    (want && !will_have_parent(planner, path)))
 		copy_files_add(&p->conflicts, path, have);
 	copy_files_add(&p->changes, path, want);
 }
 
 /* Lists the contents of local directories that a shared file or link replaces. Such a directory
  * must be emptied first, even of its excluded files. */
-static int find_obstructing_files(const struct planner *n, struct error *why)
+static int find_obstructing_files(const struct planner *planner, struct error *why)
 {
-	struct copy_plan *p = n->plan;
+	struct copy_plan *p = planner->plan;
 	int error = 0;
 
 	for (size_t i = 0; i < p->have.count && !error; i++) {
 		const struct copy_file *have = &p->have.items[i];
-		const struct copy_file *want = copy_files_find(&n->source->files, have->path);
+		const struct copy_file *want = copy_files_find(&planner->source->files, have->path);
 		if (S_ISDIR(have->mode) && want && !S_ISDIR(want->mode) &&
-		    should_install_shared(n, have, want))
+		    should_install_shared(planner, have, want))
 			error = copy_local_scan_all(have->path, &p->in_the_way, why);
 	}
 	copy_files_merge(&p->have, &p->in_the_way);
@@ -135,27 +136,28 @@ static int find_obstructing_files(const struct planner *n, struct error *why)
  * or each update would try again to remove them. Unshared files also have a total size limit, if
  * `limits_kept`. `keeps_edits` needs a valid base, or it would hide the conflicts of a first pass
  * or a restore, and the next pass would treat them as ordinary edits. */
-static void find_protected_edits(struct planner *n)
+static void find_protected_edits(struct planner *planner)
 {
-	const struct copy_files *local = &n->plan->have, *shared = &n->source->files;
-	uint64_t bytes_left = n->plan->limits_kept ? COPY_KEPT_BYTES_MAX : UINT64_MAX;
+	const struct copy_files *local = &planner->plan->have, *shared = &planner->source->files;
+	uint64_t bytes_left = planner->plan->limits_kept ? COPY_KEPT_BYTES_MAX : UINT64_MAX;
 
 	for (size_t i = 0; i < local->count; i++) {
 		const struct copy_file *f = &local->items[i];
 		const struct copy_file *want = copy_files_find(shared, f->path);
-		const bool news = !copy_file_same(want, copy_files_find(&n->copy->base, f->path));
+		const bool news =
+			!copy_file_same(want, copy_files_find(&planner->copy->base, f->path));
 		const bool fits = f->size <= PROTOCOL_VALUE_MAX && (want || f->size <= bytes_left);
 		if (fits && !want)
 			bytes_left -= f->size;
-		if ((fits || (want && news)) &&
-		    (!n->plan->keeps_edits || !n->related || news || !copy_has_content(f->mode)))
+		if ((fits || (want && news)) && (!planner->plan->keeps_edits || !planner->related ||
+						 news || !copy_has_content(f->mode)))
 			continue;
 		do
-			copy_files_add(&n->exempt, f->path, NULL);
+			copy_files_add(&planner->exempt, f->path, NULL);
 		while ((f = copy_files_parent(local, f->path)) &&
 		       !copy_files_find(shared, f->path));
 	}
-	copy_files_sort(&n->exempt);
+	copy_files_sort(&planner->exempt);
 }
 
 /* Returns true if an untrusted user may be able to write to the directory that holds `path`. */
@@ -175,10 +177,10 @@ static bool user_can_replace(const char *path)
 /* Refuses to give more users access to a directory with files that the pass leaves in it, if a user
  * can write its parent. That user could have renamed one of root's private directories to this
  * path, in order to get it with the owner and mode of the shared one. */
-static int check_opened_directory(const struct planner *n, const struct copy_file *want,
+static int check_opened_directory(const struct planner *planner, const struct copy_file *want,
 				  struct error *why)
 {
-	const struct copy_file *have = copy_files_find(&n->plan->have, want->path);
+	const struct copy_file *have = copy_files_find(&planner->plan->have, want->path);
 	struct copy_files all = {0};
 
 	if (!S_ISDIR(want->mode) || !S_ISDIR(have->mode) ||
@@ -188,8 +190,8 @@ static int check_opened_directory(const struct planner *n, const struct copy_fil
 	int error = copy_local_scan_all(want->path, &all, why);
 	for (size_t i = 0; i < all.count && !error; i++) {
 		const char *path = all.items[i].path;
-		if (!copy_files_find(&n->source->files, path) &&
-		    !copy_files_find(&n->plan->changes, path))
+		if (!copy_files_find(&planner->source->files, path) &&
+		    !copy_files_find(&planner->plan->changes, path))
 			error = error_fail(why, -EPERM,
 					   "%.200s contains unshared files, and another user could "
 					   "have moved it there: set its owner and mode by hand",
@@ -214,23 +216,26 @@ static void add_missing(struct copy_files *have, const struct copy_files *others
 int copy_plan_make(const struct copy *c, const struct copy_source *s, struct copy_plan *p,
 		   struct error *why)
 {
-	struct planner n = {.copy = c, .source = s, .related = c->origin == s->origin, .plan = p};
+	struct planner planner = {
+		.copy = c, .source = s, .related = c->origin == s->origin, .plan = p};
 
-	find_protected_edits(&n);
+	find_protected_edits(&planner);
 	add_missing(&p->have, &c->good);
 	add_missing(&p->have, &c->base);
 	add_missing(&p->have, &s->files);
-	int error = find_obstructing_files(&n, why);
+	int error = find_obstructing_files(&planner, why);
 	for (size_t i = 0; i < p->have.count && !error; i++)
-		plan_path(&n, &p->have.items[i]);
+		plan_path(&planner, &p->have.items[i]);
 	for (size_t i = 0; i < p->changes.count && !error; i++)
-		error = check_opened_directory(&n, &p->changes.items[i], why);
+		error = check_opened_directory(&planner, &p->changes.items[i], why);
 	/* Files published before the first successful update still need their reload. */
 	p->runs |= c->good.count == 0 && c->sent.count > 0;
-	copy_files_free(&n.exempt);
+	copy_files_free(&planner.exempt);
 	return error;
 }
 
+/* Removes the files that neither --force nor a rollback of --confirm covers from one list of
+ * `p`. */
 static void drop_unforced(const struct copy_plan *p, struct copy_files *l)
 {
 	struct copy_files all = *l;

@@ -51,6 +51,7 @@ enum copy_action policy_action(enum copy_edits edits, enum copy_outcome last, bo
 	return ACTION_NONE;
 }
 
+/* Returns the length of the current series of actions, or 0 if it has ended. */
 static unsigned actions_in_a_row(const struct copy_pace *p, int64_t now_ns)
 {
 	return p->waiting_ns || now_ns - p->acted_ns < QUIET_NS ? p->actions : 0;

@@ -55,7 +55,9 @@ struct copy_pace {
 	int64_t waiting_ns; /* Since when edits have been waiting for their rest, or 0. */
 };
 
+/* Counts an automatic publish or revert. */
 void policy_note_action(struct copy_pace *p, int64_t now_ns);
+/* Records whether edits are waiting for their rest. While they are, a series does not end. */
 void policy_note_waiting(struct copy_pace *p, bool edits_wait, int64_t now_ns);
 /* Returns true if local edits may be published or reverted now. */
 bool policy_is_at_rest(const struct copy_pace *p, enum copy_edits edits, int64_t now_ns);

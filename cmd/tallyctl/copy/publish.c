@@ -133,7 +133,8 @@ static int by_id(const void *a, const void *b)
 	return strcmp(((const struct part *)a)->id, ((const struct part *)b)->id);
 }
 
-/* Sorts the parts, so that two commands take the copies' locks in the same order. */
+/* Makes one part for each copy that the arguments name. The parts are sorted, so that two commands
+ * take the locks of the copies in the same order. */
 static int group_arguments(const struct ctl *ctl, struct part *parts, size_t *count)
 {
 	struct copy_argument a;
@@ -144,7 +145,8 @@ static int group_arguments(const struct ctl *ctl, struct part *parts, size_t *co
 		struct part *p = parts;
 		while (p < parts + *count && strcmp(p->id, a.id) != 0)
 			p++;
-		*count += p == parts + *count;
+		if (p == parts + *count)
+			++*count;
 		memcpy(p->id, a.id, sizeof(p->id));
 		p->is_whole |= !a.is_part;
 		copy_files_add(&p->request.below, a.path, NULL);
@@ -155,6 +157,7 @@ static int group_arguments(const struct ctl *ctl, struct part *parts, size_t *co
 	return CTL_DONE;
 }
 
+/* Locks the copy of `p`, and finds and tests its edits. `count` is the number of all parts. */
 static int test_part(struct ctl *ctl, struct part *p, size_t count)
 {
 	const struct copy_options *o = &p->copy.options;
@@ -168,6 +171,7 @@ static int test_part(struct ctl *ctl, struct part *p, size_t count)
 	return copy_send_test(ctl, &p->copy, &p->request);
 }
 
+/* Commits the tested edits of one copy, and sets p->shown for its result. */
 static int commit_part(const struct ctl_options *o, struct part *p)
 {
 	const int status = copy_send_commit(&p->request);
@@ -210,6 +214,7 @@ static int report_parts(struct ctl *ctl, struct part *parts, size_t count, int s
 	return status;
 }
 
+/* Runs `publish` without --to: tests all copies, commits each, and then waits for all. */
 static int publish_copies(struct ctl *ctl)
 {
 	struct part *parts = xcalloc((size_t)ctl->args_count, sizeof(*parts));

@@ -90,6 +90,7 @@ static int newest_first(const void *x, const void *y)
 	return (a->time_ns < b->time_ns) - (a->time_ns > b->time_ns);
 }
 
+/* Appends a struct kept_file to the struct writer `list`, for local_walk. */
 static int list_kept_file(void *list, const char *path, int fd, const struct stat *st)
 {
 	(void)fd;

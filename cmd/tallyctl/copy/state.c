@@ -34,7 +34,7 @@
 #define REJECTED_FILE "rejected"
 #define MANUAL_RUN_FILE "manual-run" /* An empty file. */
 #define NEW_FILE "new"
-#define LOCK_WAIT_NS INT64_C(600000000000)
+#define LOCK_WAIT_NS (600 * NS_PER_S)
 #define LOCK_POLL_MS 20
 #define LOCK_QUIET_POLLS 150
 
@@ -86,6 +86,7 @@ static uint32_t identity_checksum(const struct copy_options *o)
 	return sum;
 }
 
+/* Reads the index into `c`. Returns -EBADMSG if it is damaged, or of another version. */
 static int index_load(struct copy *c)
 {
 	char file[COPY_FILE_BYTES];
@@ -99,7 +100,7 @@ static int index_load(struct copy *c)
 	c->installs = reader_u64(&r);
 	c->in_doubt_lease = reader_u64(&r);
 	c->in_doubt_confirms = reader_u8(&r);
-	reader_u32(&r);
+	reader_u32(&r); /* The unused field. */
 	copy_files_decode(&r, &c->good);
 	copy_files_decode(&r, &c->base);
 	copy_files_decode(&r, &c->sent);

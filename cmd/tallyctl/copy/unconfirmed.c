@@ -70,6 +70,7 @@ static void search_decide(struct search *s, uint64_t revision, bool is_rollback)
 	copy_source_free(&before);
 }
 
+/* Handles one change of the log. The first walk selects candidates, and the second decides them. */
 static void search_visit(struct search *s, const struct kv *kv, enum walk walk)
 {
 	const struct log_event e = log_event_decode(kv);

@@ -164,6 +164,7 @@ static bool view_enter(struct view *v)
 	return bound && (chdir(here) == 0 || chdir("/") == 0 || view_fail(v, "/", errno));
 }
 
+/* The view's thread. The mount namespace ends with it. */
 static void *view_run(void *ctx)
 {
 	struct view *v = ctx;

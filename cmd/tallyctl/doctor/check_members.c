@@ -14,7 +14,7 @@
 
 /* Doctor reports members whose clocks differ by more than this. NTP keeps clocks within
  * milliseconds, but a loaded machine answers late. */
-#define CLOCK_OFFSET_NS_MAX INT64_C(2000000000)
+#define CLOCK_OFFSET_NS_MAX (2 * NS_PER_S)
 
 /* Reports a member that has the only vote of a pair, for which counting the voters says nothing. */
 static void check_alone(struct findings *f, const struct overview *v,

@@ -11,7 +11,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#define PROBE_NS INT64_C(2000000000)
+#define PROBE_NS (2 * NS_PER_S)
 
 enum probe_kind { PROBE_CONNECT, PROBE_BIND };
 

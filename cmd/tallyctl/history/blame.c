@@ -32,10 +32,11 @@ struct blame {
 	struct blame_line *lines;
 	size_t count;
 	/* The number of lines for which blame has not yet found the revision that added them. */
-	size_t open;
+	size_t unattributed;
 	struct writer oldest; /* The oldest content that blame has compared so far. */
 };
 
+/* Splits b->text into b->lines, none of which has an origin yet. */
 static void blame_split(struct blame *b)
 {
 	const char *text = (const char *)b->text.data;
@@ -50,7 +51,7 @@ static void blame_split(struct blame *b)
 		b->lines[b->count] = (struct blame_line){{text + at, size}, (int)b->count, NULL};
 		at += size + 1;
 	}
-	b->open = b->count;
+	b->unattributed = b->count;
 }
 
 /* Attributes the lines that `d` adds to the change `newer`. The other lines get their line numbers
@@ -65,7 +66,7 @@ static void blame_take_diff(struct blame *b, const struct line_diff *d,
 			continue;
 		if (d->to.changed[l->number]) {
 			l->origin = newer;
-			b->open--;
+			b->unattributed--;
 			continue;
 		}
 		/* Advance both sides to this line, skipping deleted and added lines. */
@@ -142,7 +143,7 @@ static int blame_run(struct blame *b)
 					    DIFF_TEXT_LINES_MAX);
 	blame_split(b);
 	writer_raw(&b->oldest, b->text.data, b->text.size);
-	for (; b->open > 0 && c + 1 < end && blame_download(b, c + 1, &older, &status); c++)
+	for (; b->unattributed > 0 && c + 1 < end && blame_download(b, c + 1, &older, &status); c++)
 		blame_step(b, c, &older);
 	writer_free(&older);
 	/* If the file has older versions than blame has compared, the remaining lines may come from
@@ -153,7 +154,8 @@ static int blame_run(struct blame *b)
 					      .author.uid = AUTHOR_NOBODY};
 	if (status == CTL_DONE)
 		blame_print(b, &oldest);
-	if (status == CTL_DONE && b->open > 0 && c->time_ns == 0 && !b->ctl->options->json) {
+	if (status == CTL_DONE && b->unattributed > 0 && c->time_ns == 0 &&
+	    !b->ctl->options->json) {
 		changes_note_start(b->ctl);
 		cuts_note(b->ctl, c->key);
 	}

@@ -29,6 +29,7 @@ static struct planned_name planned_name_of(const struct kv *kv)
 	return (struct planned_name){versions, reader_u8(&r) != 0};
 }
 
+/* Prints how many versions each name loses. `verb` is "deleted" or "would delete". */
 static void print_names(const struct response *plan, const char *verb)
 {
 	uint64_t listed = 0;
@@ -62,6 +63,7 @@ static json_t *names_json(const struct response *plan)
 	return files;
 }
 
+/* Warns of other names that keep their current content, which may hold the secret too. */
 static void warn_of_remaining_names(const struct response *plan)
 {
 	unsigned count = 0;

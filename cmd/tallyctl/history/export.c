@@ -113,6 +113,7 @@ static void export_touch(struct exporter *x, struct span key)
 	x->save.full |= n->touches >= SAVE_REPEATS_MAX;
 }
 
+/* Begins an empty save, which has the time of the previous one until it gets its own. */
 static void export_forget_save(struct exporter *x)
 {
 	for (struct export_name *n = x->save.touched; n; n = n->next_touched)
@@ -138,6 +139,7 @@ static bool export_is_swap(const struct exporter *x, const struct export_name *n
 
 /* --- commits --- */
 
+/* Reports that a compaction or a cut has deleted what the export still needs. */
 static int export_overtaken(void)
 {
 	return ctl_refuse("history was deleted during the export, so the stream is incomplete: "
@@ -280,6 +282,7 @@ static int export_first_tree(struct exporter *x)
 	return status == CTL_DONE ? export_flush(x) : status;
 }
 
+/* Returns true if the change `e` continues the save `s`, by the rules of save.h. */
 static bool export_joins(const struct export_save *s, const struct log_event *e)
 {
 	return e->revision == s->last ||
@@ -287,6 +290,7 @@ static bool export_joins(const struct export_save *s, const struct log_event *e)
 		save_same_author(&s->author, &e->author));
 }
 
+/* Adds a change to the current save, after committing that if the change begins another. */
 static int export_add_event(void *exporter, const struct log_event *e)
 {
 	struct exporter *x = exporter;
@@ -382,6 +386,7 @@ static int export_last_tree(struct exporter *x, const struct listing *tree)
 	return status;
 }
 
+/* Writes the whole stream, by the three steps at the top of this file. */
 static int export_run(struct exporter *x)
 {
 	struct listing tree = {0};

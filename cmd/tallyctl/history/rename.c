@@ -17,7 +17,8 @@
 
 /* Contents are compared in chunks that end at a newline or at this size. */
 #define CHUNK_BYTES_MAX 64u
-#define CHUNK_BUCKETS 107927u
+#define CHUNK_BUCKETS 107927u /* A prime, as in git. */
+#define FNV_PRIME 16777619u
 /* Much larger files would fill all buckets evenly, and so would all seem similar. */
 #define COMPARED_BYTES_MAX (1u << 20)
 /* The search for a deleted file reads this many pages of a publish, of about 7,000 changes each. */
@@ -29,7 +30,7 @@ static void rename_count_chunks(const struct writer *text, uint32_t *buckets)
 	uint32_t hash = 0, size = 0;
 
 	for (size_t i = 0; i < text->size; i++) {
-		hash = hash * 16777619u + text->data[i];
+		hash = hash * FNV_PRIME + text->data[i];
 		if (++size < CHUNK_BYTES_MAX && text->data[i] != '\n' && i + 1 < text->size)
 			continue;
 		buckets[hash % CHUNK_BUCKETS] += size;
@@ -37,6 +38,7 @@ static void rename_count_chunks(const struct writer *text, uint32_t *buckets)
 	}
 }
 
+/* Estimates how many bytes two texts have in common, in any order. */
 static uint64_t rename_shared_bytes(const struct writer texts[SIDES])
 {
 	uint32_t *buckets = xcalloc(SIDES * CHUNK_BUCKETS, sizeof(*buckets));
@@ -73,6 +75,7 @@ int rename_compare(struct ctl *ctl, const struct name_change *gone, const struct
 	return status;
 }
 
+/* Copies a key into `name`, so that it outlives its response. */
 static struct span rename_keep(struct span key, char name[MVCC_KEY_MAX])
 {
 	const size_t size = MIN(key.size, MVCC_KEY_MAX);
@@ -157,7 +160,7 @@ static void rename_join(struct name_change *c, const struct name_change *gone, u
 {
 	const struct tree_entry *a = &gone->entry[OLD], *b = &c->entry[NEW];
 
-	c->aspects = (uint8_t)(aspects | ((a->mode ^ b->mode) & 07777 ? ASPECT_MODE : 0) |
+	c->aspects = (uint8_t)(aspects | ((a->mode ^ b->mode) & ALLPERMS ? ASPECT_MODE : 0) |
 			       (a->uid == b->uid && a->gid == b->gid ? 0 : ASPECT_OWNER));
 	c->entry[OLD] = *a;
 }
@@ -186,9 +189,10 @@ static int rename_trace_content(struct ctl *ctl, struct name_change *c, char nam
 			    (!namesake && compared++ >= RENAME_CANDIDATES_MAX))
 				continue;
 			status = rename_compare(ctl, gone, c, &likeness);
-			if (likeness == LIKENESS_NONE || 2 * likeness + namesake <= best)
+			const unsigned score = 2 * likeness + namesake;
+			if (likeness == LIKENESS_NONE || score <= best)
 				continue;
-			best = 2 * likeness + namesake;
+			best = score;
 			rename_join(c, gone, likeness == LIKENESS_SAME ? 0 : ASPECT_CONTENT);
 			c->entry[OLD].key = rename_keep(gone->key, name);
 		}

@@ -7,7 +7,6 @@
 
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/log_cursor.h"
-#include "store/machine/command/author.h"
 
 /* Calls `fn` for each change after the revision `after`, up to the revision `last`, where 0 means
  * now. Stops once `fn` returns something other than CTL_DONE, and returns that. Otherwise returns

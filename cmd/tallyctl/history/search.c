@@ -174,6 +174,7 @@ struct finding {
 	bool matches;
 };
 
+/* Sets f->matches from the two counts, unless the history of one side was deleted. */
 static void search_judge(struct search *s, struct finding *f)
 {
 	if (f->sides[OLD].error == -ENODATA || f->sides[NEW].error == -ENODATA)
@@ -182,6 +183,7 @@ static void search_judge(struct search *s, struct finding *f)
 		f->matches = f->sides[OLD].count != f->sides[NEW].count;
 }
 
+/* Counts the text of -S before and after a change, and judges the result. */
 static int search_change(struct search *s, const struct name_change *c, struct finding *f)
 {
 	int status = CTL_DONE;

@@ -3,13 +3,12 @@
  * "refused" if its history differs from the cluster's. */
 #include "cmd/tallyctl/mirror/list.h"
 
+#include "base/clock.h"
 #include "cmd/tallyctl/fleet/copy_walk.h"
 #include "cmd/tallyctl/table.h"
 
 #include <inttypes.h>
 #include <stdio.h>
-
-#define SECOND_NS INT64_C(1000000000)
 
 struct mirror_state {
 	const char *name;
@@ -53,7 +52,7 @@ static void list_print_table(const struct inventory *c)
 		if (roster_is_missing(row))
 			table_cell(&t, COLOUR_DIM, "-");
 		else
-			table_cell(&t, COLOUR_NONE, "%" PRId64 "s", row->age_ns / SECOND_NS);
+			table_cell(&t, COLOUR_NONE, "%" PRId64 "s", row->age_ns / NS_PER_S);
 		table_cell(&t, state.colour, "%s", state.name);
 		table_cell(&t, row->old_key ? COLOUR_YELLOW : COLOUR_NONE,
 			   row->old_key ? "old" : "ok");
@@ -72,12 +71,13 @@ static json_t *list_row_json(const struct inventory *c, const struct fleet_row *
 			      ? json_null()
 			      : ctl_json_u64(fleet_row_lag(row, c->revision));
 
-	json_t *object = json_pack(
-		"{s:o, s:s, s:s, s:s, s:o, s:o, s:s, s:I, s:i, s:b}", "id",
-		ctl_json_hex(row->sender.id), "name", row->sender.name, "label", row->label.name,
-		"state", list_state(c, row).name, "revision", ctl_json_u64(row->sender.revision),
-		"lag", lag, "version", row->sender.version, "heard_ms",
-		(json_int_t)(row->age_ns / 1000000), "level", row->level, "old_key", row->old_key);
+	json_t *object =
+		json_pack("{s:o, s:s, s:s, s:s, s:o, s:o, s:s, s:I, s:i, s:b}", "id",
+			  ctl_json_hex(row->sender.id), "name", row->sender.name, "label",
+			  row->label.name, "state", list_state(c, row).name, "revision",
+			  ctl_json_u64(row->sender.revision), "lag", lag, "version",
+			  row->sender.version, "heard_ms", (json_int_t)(row->age_ns / NS_PER_MS),
+			  "level", row->level, "old_key", row->old_key);
 	copies_add_json(object, c, row->copies);
 	return object;
 }

@@ -12,7 +12,7 @@
 
 /* The lease is renewed RENEWALS times per TTL. A failed renewal is retried after RETRY_NS. */
 #define RENEWALS 3
-#define RETRY_NS INT64_C(200000000)
+#define RETRY_NS (200 * NS_PER_MS)
 
 struct keepalive {
 	struct ctl *ctl;

@@ -23,6 +23,8 @@
 #define LOG_PAGE 256
 #define RETRY_MS 100
 #define POLL_MS 2000
+/* The node treats a request that waits for 0 ms as a new watch. */
+#define WAIT_MS_SHORTEST 1
 /* A stream of publishes causes one run in this time. The command may restart a unit, and systemd
  * allows five starts in ten seconds by default. */
 #define PUBLISH_DELAY_MAX_NS (3 * NS_PER_S)
@@ -31,10 +33,10 @@
 /* An idle loop with one endpoint checks for a quorum after this many times --timeout. */
 #define QUORUM_CHECK_TIMEOUTS 2
 /* A loop that runs once waits at most this long for its turn. */
-#define TURN_WAIT_NS INT64_C(1800000000000)
+#define TURN_WAIT_NS (1800 * NS_PER_S)
 /* With --rolling, a machine checks at these intervals whether it may run the command: while another
  * machine runs it, and after it has failed on a machine. */
-#define TURN_POLL_NS INT64_C(200000000)
+#define TURN_POLL_NS (200 * NS_PER_MS)
 #define STOP_POLL_NS NS_PER_S
 
 static __attribute__((format(printf, 2, 3))) void loop_print(const struct change_loop *l,
@@ -268,7 +270,7 @@ static bool loop_is_quiet(struct change_loop *l, int64_t settled_ns)
 	if (l->next > newest + 1)
 		loop_skip_to(l, newest + 1, "the cluster was restored to an earlier revision");
 	while (l->next <= newest)
-		if (!loop_read(l, 1))
+		if (!loop_read(l, WAIT_MS_SHORTEST))
 			return false;
 	/* Check the node's mount and cluster ID again, because the node may have restarted while
 	 * the watch was read. */
@@ -299,9 +301,11 @@ void change_loop_end_run(struct change_loop *l, bool succeeded)
 
 bool change_loop_is_paused(const struct change_loop *l)
 {
-	return l->changed && l->told == ROLLING_STOPPED && l->told_revision == l->changed;
+	return l->changed && l->last_verdict == ROLLING_STOPPED &&
+	       l->verdict_revision == l->changed;
 }
 
+/* Says that a failure on another machine holds this one back, and how to resume. */
 static void loop_print_rollout_stop(const struct change_loop *l)
 {
 	const struct rolling *r = &l->rolling;
@@ -385,10 +389,10 @@ static void loop_act_in_turn(struct change_loop *l)
 	if (l->copy_id && loop_read_author(l, l->changed).undoes_unconfirmed)
 		l->rolling.urgent = l->changed;
 	enum rolling_verdict verdict = rolling_try_turn(&l->rolling, l->cluster_id, l->changed);
-	bool is_new_verdict = verdict != l->told || l->changed != l->told_revision;
+	bool is_new_verdict = verdict != l->last_verdict || l->changed != l->verdict_revision;
 
-	l->told = verdict;
-	l->told_revision = l->changed;
+	l->last_verdict = verdict;
+	l->verdict_revision = l->changed;
 	if (verdict == ROLLING_GO) {
 		l->handler->handle(l);
 		rolling_end_turn(&l->rolling);
@@ -404,13 +408,12 @@ static void loop_act_in_turn(struct change_loop *l)
 		clock_mono_ns() + (verdict == ROLLING_STOPPED ? STOP_POLL_NS : TURN_POLL_NS);
 }
 
-/* Returns the timeout for the next long poll. It is never 0, because the node treats a request with
- * timeout 0 as a new watch. */
+/* Returns the timeout for the next long poll, which ends no later than the quiet period. */
 static uint64_t loop_wait_ms(const struct change_loop *l)
 {
 	uint64_t most_ms = MIN(ctl_watch_wait_ms(l->ctl), l->handler->poll ? POLL_MS : UINT64_MAX);
 	int64_t left_ns = l->settled_ns - clock_mono_ns();
-	uint64_t left_ms = left_ns > 0 ? (uint64_t)left_ns / NS_PER_MS + 1 : 1;
+	uint64_t left_ms = left_ns > 0 ? (uint64_t)left_ns / NS_PER_MS + 1 : WAIT_MS_SHORTEST;
 	return l->changed && left_ms < most_ms ? left_ms : most_ms;
 }
 

@@ -77,8 +77,8 @@ struct change_loop {
 	int64_t quorum_check_ns; /* When an idle loop makes its next linearizable read. */
 	/* The last result of asking for this machine's turn, and its revision. They keep the same
 	 * message from being printed twice. */
-	enum rolling_verdict told;
-	uint64_t told_revision;
+	enum rolling_verdict last_verdict;
+	uint64_t verdict_revision;
 	uint64_t failed_reads; /* The mount's count of them, in the node's last status. */
 	struct outcome_file report;
 	uint64_t seen;    /* The revision of the watch's last event, even of an excluded name. */

@@ -1,4 +1,5 @@
 /* tallyctl on-change: runs --test, the user's command and --verify when changes have settled. */
+#include "base/clock.h"
 #include "cmd/tallyctl/child.h"
 #include "cmd/tallyctl/on_change/loop.h"
 #include "cmd/tallyctl/revision_arg.h"
@@ -11,7 +12,7 @@
 /* vim creates and deletes a file of this name, to learn whether it may write to a directory. */
 #define VIM_PROBE "4913"
 /* In a rollout each command has a time limit, because the other machines wait. */
-#define ROLLING_MAX_TIME_NS INT64_C(300000000000)
+#define ROLLING_MAX_TIME_NS (300 * NS_PER_S)
 
 /* Returns true if `key` is watched. Excluded and temporary names below the path are ignored. */
 static bool on_change_watches(const struct change_loop *l, struct span key)
@@ -55,6 +56,7 @@ static json_t *on_change_event(const struct change_loop *l, const char *event, i
 			 "exit_status", status);
 }
 
+/* Prints the result of a run. If `ran` is false, `status` is that of the test, which has failed. */
 static void on_change_report(const struct change_loop *l, bool ran, int status)
 {
 	const char *name = l->ctl->args[1];
@@ -90,6 +92,7 @@ static int on_change_verify(const struct change_loop *l)
 	return status;
 }
 
+/* Sets what the loop reports to the node, after the step `what` has exited with `status`. */
 static void on_change_set_outcome(struct change_loop *l, const char *what, int status)
 {
 	l->outcome = status ? COPY_REPORT_FAILED : COPY_REPORT_OK;

@@ -37,6 +37,7 @@ struct rolling_state {
 	uint64_t suspect;
 };
 
+/* Builds a lease ID, as the top of this file describes. */
 static uint64_t rolling_id(const struct rolling *r, uint8_t kind, uint32_t value)
 {
 	return (uint64_t)crc32c(r->group, &kind, 1) << 32 | value;

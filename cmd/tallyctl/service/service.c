@@ -22,8 +22,8 @@
 #include <unistd.h>
 
 #define CHECK_MS 10
-#define STOP_NS INT64_C(60000000000)
-#define SYSTEMCTL_NS INT64_C(120000000000)
+#define STOP_NS (60 * NS_PER_S)
+#define SYSTEMCTL_NS (120 * NS_PER_S)
 /* A unit that systemd has restarted counts as failed for this long, so a crash loop is noticed. */
 #define CRASH_NS (15 * NS_PER_S)
 #define LINE_BYTES 640

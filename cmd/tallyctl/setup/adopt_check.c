@@ -92,6 +92,7 @@ static int check_mounts(const char *path)
 	return status;
 }
 
+/* Refuses a PATH that overlaps what tallyfs needs, lacks its directory, or is a link. */
 static int check_path(const char *path)
 {
 	char target[PATH_MAX] = "";
@@ -113,6 +114,7 @@ static int check_path(const char *path)
 	return is_link ? CTL_REFUSED : CTL_DONE;
 }
 
+/* Returns true, after printing an error, if the paths or the names of two copies overlap. */
 static bool refuse_overlapping_copy(const struct copy_options *o, const struct copy_options *other)
 {
 	for (const char *const *path = o->paths; *path; path++)
@@ -157,6 +159,7 @@ static const char *why_machine_specific(const char *path)
 	return NULL;
 }
 
+/* Asks before a file such as /etc/hostname becomes the same on all machines. */
 static int confirm_machine_specific(const struct ctl *ctl, const char *path)
 {
 	const char *reason = why_machine_specific(path);
@@ -188,6 +191,7 @@ int adopt_check_new(const struct ctl *ctl, const struct copy_options *o)
 	return status;
 }
 
+/* Says so if a unit is stopped, only groups others, or will be restarted instead of reloaded. */
 static void describe_unit(const struct copy_options *o, const char *unit)
 {
 	char value[SERVICE_VALUE_BYTES], restart[SERVICE_VALUE_BYTES];

@@ -46,6 +46,7 @@ void adopt_print_options(struct copy_options o)
 	print_options(&o, NULL, NULL);
 }
 
+/* Adds a copy's row to the table. `recipes` has a comma before each name, and "-" for none. */
 static void add_row(struct table *t, const struct copy_options *o, const char *state)
 {
 	char recipes[CTL_RECIPES_MAX * 32] = ",-", *end = recipes;

@@ -2,6 +2,7 @@
  * recipes, the command line and the cluster's definition. */
 #include "cmd/tallyctl/setup/adopt_internal.h"
 
+#include "base/clock.h"
 #include "cmd/tallyctl/setup/adopt_definition.h"
 
 #include <inttypes.h>
@@ -19,6 +20,7 @@ static bool drops_commands(const struct adoption *a)
 	       (!a->copy.recorded || given->local || given->all);
 }
 
+/* Removes `units` from `list`. Both end with NULL. */
 static void remove_units(const char **list, const char *const *units)
 {
 	const char **kept = list;
@@ -67,7 +69,7 @@ static int merge_typed(struct adoption *a)
 {
 	const struct ctl_adopt_options *given = &a->ctl->options->adopt;
 	struct copy_options *o = &a->copy.options;
-	const int64_t max_time_ms = (given->max_time_ns + 999999) / 1000000;
+	const int64_t max_time_ms = (given->max_time_ns + NS_PER_MS - 1) / NS_PER_MS;
 	const bool whole_seconds = max_time_ms % 1000 == 0;
 
 	o->node = a->node;

@@ -12,6 +12,7 @@ static const char foreign_tables_script[] =
 #include <foreign_tables.inc> /* The Makefile generates this string from foreign_tables.sh. */
 	;
 
+/* Returns true if this machine has the files and the unit that the recipe needs. */
 static bool has_requirements(const struct recipe *r, struct error *why)
 {
 	const char *unit = r->options->reloads[0];
@@ -72,6 +73,7 @@ static bool replaces_loading(const struct recipe *r, const struct copy_options *
 	return recipe_replaces_loading(typed, names_unit);
 }
 
+/* Says that a recipe is used, and which of its parts the typed options replace. */
 static void announce(const struct recipe_use *use, const struct ctl_adopt_options *typed)
 {
 	const struct copy_options *o = use->recipe->options;

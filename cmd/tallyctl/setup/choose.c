@@ -135,6 +135,8 @@ static int choose_name(struct setup *s)
 	return CTL_DONE;
 }
 
+/* Refuses the -o options that `init` and `join` set themselves, and what a configuration can't
+ * hold. */
 static int check_mount_options(const char *list)
 {
 	static const char *const reserved[][2] = {{"name", "give --name"},
@@ -167,6 +169,7 @@ int setup_dir_has_files(const char *path)
 	return found;
 }
 
+/* Sets config.data, and refuses a directory that is in use. */
 static int choose_data(struct setup *s)
 {
 	char *data = s->config.data;
@@ -252,6 +255,7 @@ int setup_choose_mirror(struct setup *s)
 	return status == CTL_DONE ? choose_data(s) : status;
 }
 
+/* Returns true if this port can be bound on the host that the node listens on. */
 static bool port_is_free(const struct setup *s, unsigned port)
 {
 	char suffix[16], address[STORE_ADDRESS_MAX], numeric[HOST_PORT_NUMERIC_BYTES];

@@ -117,6 +117,7 @@ int data_set_aside(const char *data, char old[DATA_ASIDE_BYTES])
 	return mkdtemp(old) ? move_entries(data, old) : -errno;
 }
 
+/* Makes the data directory `dir` from a backup of tallyfs, or from a snapshot of etcd. */
 static int restore_into(const char *backup, const struct service_conf *c, const char *dir)
 {
 	return backup_is_of_etcd(backup)

@@ -45,6 +45,7 @@ static int install_first_node(struct setup *s, const struct backup_settings *set
 	return status == CTL_DONE ? setup_start(s) : status;
 }
 
+/* Starts the first member, with the key and options of the backup in --from, or a new key. */
 static int install_new_cluster(struct setup *s)
 {
 	struct backup_settings settings = {0};
@@ -105,6 +106,7 @@ int setup_continue_init(struct setup *s)
 	return status;
 }
 
+/* Runs `init` on a machine that has no configuration yet, and undoes it after a failure. */
 static int init_new(struct setup *s)
 {
 	int status = setup_choose(s, NULL);
@@ -171,10 +173,10 @@ static int init_again(struct setup *s)
 	return status;
 }
 
-/* Runs a new, interrupted or repeated `init`. Sets *founds unless the cluster was complete. */
-static int init_or_resume(struct setup *s, const char *mountpoint, bool *founds)
+/* Runs a new, interrupted or repeated `init`. Only the last clears *creates_cluster. */
+static int init_or_resume(struct setup *s, const char *mountpoint, bool *creates_cluster)
 {
-	*founds = true;
+	*creates_cluster = true;
 	if (!service_conf_find(&s->config, service_conf_mounts_at, mountpoint)) {
 		snprintf(s->config.mountpoint, PATH_MAX, "%s", mountpoint);
 		service_conf_name(&s->config, mountpoint);
@@ -184,33 +186,33 @@ static int init_or_resume(struct setup *s, const char *mountpoint, bool *founds)
 		return ctl_refuse(
 			"%s is a mirror of a cluster: run `tallyctl leave --endpoints %s` first",
 			mountpoint, shell_word(s->config.data).text);
-	*founds = option_list_has(s->config.options, SETUP_UNFINISHED);
-	if (!*founds && s->given->from && !setup_in_foreground(s))
+	*creates_cluster = option_list_has(s->config.options, SETUP_UNFINISHED);
+	if (!*creates_cluster && s->given->from && !setup_in_foreground(s))
 		return refuse_restore(s);
 	const int status = setup_repeat(s, NULL);
 	if (status != CTL_DONE)
 		return status;
-	return *founds ? setup_continue_init(s) : init_again(s);
+	return *creates_cluster ? setup_continue_init(s) : init_again(s);
 }
 
 int ctl_init(struct ctl *ctl)
 {
 	char mountpoint[PATH_MAX];
 	struct setup s;
-	bool founds = false;
+	bool creates_cluster = false;
 	int status = setup_begin(&s, ctl);
 
 	if (status == CTL_DONE)
 		status = setup_path(&s, ctl->args[0], mountpoint);
 	if (status == CTL_DONE)
-		status = init_or_resume(&s, mountpoint, &founds);
+		status = init_or_resume(&s, mountpoint, &creates_cluster);
 	/* With --foreground the output goes to a log, which must not contain a token. */
-	if (status == CTL_DONE && founds && !setup_in_foreground(&s)) {
+	if (status == CTL_DONE && creates_cluster && !setup_in_foreground(&s)) {
 		setup_print(&s.ctl, "Within 24 hours, run this as root on each other machine:");
 		status = setup_print_token(&s.ctl, TOKEN_TTL_S_DEFAULT, TOKEN_AFTER_INIT);
 	} else if (status == CTL_DONE && s.options.json) {
 		ctl_json_result(s.changed, "{s:n, s:n, s:n, s:b}", "token", "expires", "id",
-				"created", founds);
+				"created", creates_cluster);
 	}
 	return setup_end(&s, status);
 }

@@ -72,6 +72,7 @@ static int move_variant(struct ctl *ctl, const struct listing_item *old, struct 
 	return status;
 }
 
+/* For --like: only points out the model's variant, because the model still needs it. */
 static int name_variant(struct ctl *ctl, const struct listing_item *old, struct span owner,
 			const char *key)
 {
@@ -91,6 +92,7 @@ struct inheritance {
 			  const char *key);
 };
 
+/* Calls h->on_variant if `item` is one of the model's variants. */
 static int visit_if_variant(const struct inheritance *h, const struct listing_item *item,
 			    struct span owner)
 {
@@ -106,6 +108,7 @@ static int visit_if_variant(const struct inheritance *h, const struct listing_it
 	return h->on_variant(&h->setup->ctl, item, owner, key);
 }
 
+/* Calls h->on_variant for each of the model's variants in the copy `o`. */
 static int visit_variants(const struct inheritance *h, const struct copy_options *o)
 {
 	char key[COPY_KEY_BYTES];
@@ -145,7 +148,8 @@ static bool is_witness(const struct setup *s)
 	return !s->config.mountpoint[0];
 }
 
-static int update(struct inheritance *h, int (*edit)(struct definitions *all, void *ctx))
+static int update_definitions(struct inheritance *h,
+			      int (*edit)(struct definitions *all, void *ctx))
 {
 	struct definitions all = {0};
 	const int status = definitions_update(&h->setup->ctl, "join", &all, edit, h);
@@ -155,6 +159,7 @@ static int update(struct inheritance *h, int (*edit)(struct definitions *all, vo
 	return status;
 }
 
+/* An edit for definitions_update: lists this member wherever the model is listed. */
 static int list_like_model(struct definitions *all, void *ctx)
 {
 	const struct inheritance *h = ctx;
@@ -187,7 +192,7 @@ int join_inherit_copies(struct setup *s, const struct overview *members)
 				.model = like || is_witness(s) ? like : s->given->replace,
 				.on_variant = like ? name_variant : NULL};
 
-	return h.model ? update(&h, list_like_model) : CTL_DONE;
+	return h.model ? update_definitions(&h, list_like_model) : CTL_DONE;
 }
 
 /* The variants move before the lines go, so that a second run finds those that are left. */
@@ -207,8 +212,10 @@ static int unlist_model(struct definitions *all, void *ctx)
 int join_retire_replaced(struct setup *s)
 {
 	struct overview members;
-	struct inheritance h = {s, &members, s->given->replace,
-				is_witness(s) ? NULL : move_variant};
+	struct inheritance h = {.setup = s,
+				.members = &members,
+				.model = s->given->replace,
+				.on_variant = is_witness(s) ? NULL : move_variant};
 
 	if (!h.model)
 		return CTL_DONE;
@@ -219,7 +226,7 @@ int join_retire_replaced(struct setup *s)
 	const struct overview_member *m = find_member(&members, h.model);
 	if (m && (m == overview_self(&members) ? !is_witness(s) : overview_is_up(m)))
 		return CTL_DONE;
-	return update(&h, unlist_model);
+	return update_definitions(&h, unlist_model);
 }
 
 /* --- adopting --- */

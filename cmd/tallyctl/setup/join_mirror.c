@@ -51,6 +51,7 @@ static bool key_file_matches(const struct mirror_join *j, const char *file)
 	return matches;
 }
 
+/* Returns true if the configuration has the paths that the user gave, and a key for this label. */
 static bool is_this_mirror(const struct service_conf *c, const void *join)
 {
 	const struct mirror_join *j = join;
@@ -121,6 +122,7 @@ static int choose_mountpoint(struct mirror_join *j)
 	return setup_check_place(s);
 }
 
+/* Configures and starts a new mirror, and undoes that after a failure. */
 static int install_mirror(struct mirror_join *j)
 {
 	struct setup *s = j->setup;

@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #define QUIET_NS NS_PER_S
-#define POLL_NS INT64_C(250000000)
+#define POLL_NS (250 * NS_PER_MS)
 #define LABEL "copying"
 
 /* Draws a new member's progress. The largest store among the others estimates the total. */

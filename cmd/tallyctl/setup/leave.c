@@ -198,9 +198,10 @@ static int leave_as_only_member(struct ctl *ctl, const char *data)
 	return status;
 }
 
+/* Refuses to take the working half of a pair out, because its partner lacks the latest files. */
 static int refuse_while_alone(const struct overview *v)
 {
-	const char *partner = v->members[overview_self(v) == v->members].who.name;
+	const char *partner = v->members[overview_self(v) == &v->members[0] ? 1 : 0].who.name;
 
 	return ctl_refuse("%s works alone, and has the only current files: let %s catch up first, "
 			  "or give it up with tallyctl member remove %s",
@@ -227,14 +228,15 @@ int ctl_leave(struct ctl *ctl)
 		return CTL_REFUSED;
 	if (local && mirror_owns_data(data))
 		return leave_as_mirror(ctl, data);
-	int alone = local ? is_only_member(ctl, data, &why) : 0;
-	if (alone == 1)
+	int only_member = local ? is_only_member(ctl, data, &why) : 0;
+	if (only_member == 1)
 		return leave_as_only_member(ctl, data);
 	if (local && !daemon_runs(data) && access(data, W_OK) == 0)
 		return ctl_refuse("%s: start the node first, or run tallyctl member remove NAME on "
 				  "another member",
-				  alone < 0 ? why.text
-					    : "the node is stopped, and is not the only member");
+				  only_member < 0
+					  ? why.text
+					  : "the node is stopped, and is not the only member");
 	if (!local || !daemon_runs(data) || !ctl_overview(ctl, &v))
 		return ctl_refuse("%s: leave needs root and a node that runs on this machine; for "
 				  "a dead node, run tallyctl member remove NAME on a member",

@@ -117,6 +117,7 @@ int setup_choose_move(struct setup *s)
 	return CTL_DONE;
 }
 
+/* Records that the move is complete, and tells the user. */
 static void report_move(struct setup *s)
 {
 	s->moves = false;
@@ -180,6 +181,7 @@ static int ask_others(const struct setup *s, unsigned first, const char *answer_
 	return error;
 }
 
+/* Writes the new address into the stopped node's data directory. */
 static int record_address(struct setup *s, struct error *why)
 {
 	/* DATA/node must be closed to other users. */

@@ -18,6 +18,7 @@ struct local_address {
 	char text[HOST_PORT_NUMERIC_BYTES];
 };
 
+/* Decodes an RTM_NEWADDR message. Returns false if it has no usable address. */
 static bool decode_address(struct nlmsghdr *message, struct local_address *out)
 {
 	struct ifaddrmsg *info = NLMSG_DATA(message);

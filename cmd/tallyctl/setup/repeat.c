@@ -13,22 +13,24 @@
 /* The service gives its daemon this option too (cmd/packaging/system). */
 #define SERVICE_OPTIONS "keep_mount=30s"
 
-static int refuse_change(const struct setup *s, const char *what, const char *is, const char *given)
+static int refuse_change(const struct setup *s, const char *what, const char *current,
+			 const char *given)
 {
 	return ctl_refuse("this node is set up with %s %s, which can't be changed to %s: run "
 			  "`tallyctl leave --endpoints %s` first",
-			  what, is, given, shell_word(s->config.data).text);
+			  what, current, given, shell_word(s->config.data).text);
 }
 
-static int check_same_path(const struct setup *s, const char *what, const char *is,
+/* Refuses a path argument that differs from the configured path `current`. `given` may be NULL. */
+static int check_same_path(const struct setup *s, const char *what, const char *current,
 			   const char *given)
 {
 	char path[PATH_MAX];
 	const int status = given ? setup_path(s, given, path) : CTL_DONE;
 
-	if (status != CTL_DONE || !given || strcmp(path, is) == 0)
+	if (status != CTL_DONE || !given || strcmp(path, current) == 0)
 		return status;
-	return refuse_change(s, what, is[0] ? is : "(none)", path);
+	return refuse_change(s, what, current[0] ? current : "(none)", path);
 }
 
 /* Applies --name. A mirror can be renamed, but a member can't, because its name is its identity. A
@@ -110,6 +112,7 @@ static bool node_works(struct setup *s)
 	return now.follows;
 }
 
+/* Returns true if this member of a pair is working without its partner. */
 static bool node_is_alone(struct setup *s)
 {
 	struct overview v;

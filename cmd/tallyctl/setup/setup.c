@@ -142,6 +142,7 @@ int setup_name_kept(const struct setup *s, char out[PATH_MAX + 32])
 	return ctl_refuse("%s: %s", found < 0 ? at : out, strerror(found < 0 ? -found : EEXIST));
 }
 
+/* Renames a mount point that has files, which the mount would hide, and sets s->kept. */
 static int move_local_files_aside(struct setup *s)
 {
 	char kept[sizeof(s->kept)];

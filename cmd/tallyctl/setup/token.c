@@ -13,7 +13,6 @@
 #include <string.h>
 #include <time.h>
 
-#define SECOND_NS UINT64_C(1000000000)
 #define PREFIX_BYTES (sizeof(REGISTRY_TOKEN_PREFIX) - 1)
 
 /* Records a new token in the cluster, if it needs that, so that it can be listed, revoked or
@@ -34,7 +33,7 @@ static int token_record(struct ctl *ctl, struct span text, char name[TOKEN_RECOR
 	snprintf(value + 1, LABEL_BYTES, "%s",
 		 ctl->options->token.mirror ? ctl->options->token.mirror : "");
 	const struct registry_record record = {token_record_name(&t.terms, name),
-					       t.terms.expires_s * SECOND_NS,
+					       t.terms.expires_s * NS_PER_S,
 					       {value, 1 + strlen(value + 1)}};
 	return ctl_register(ctl, &record, "the token was not recorded");
 }
@@ -54,8 +53,8 @@ int setup_print_token(struct ctl *ctl, uint64_t ttl_s, enum token_occasion occas
 		outside_warn_of_output("the token");
 	if (status == CTL_DONE && ctl->options->json)
 		ctl_json_changed("{s:o, s:o, s:o, s:o*}", "token", ctl_json_string(text), "expires",
-				 ctl_json_time((int64_t)(call.response.expires_s * SECOND_NS)),
-				 "id", ctl_json_string_or_null(name + PREFIX_BYTES), "created",
+				 ctl_json_time((int64_t)(call.response.expires_s * NS_PER_S)), "id",
+				 ctl_json_string_or_null(name + PREFIX_BYTES), "created",
 				 occasion == TOKEN_AFTER_INIT ? json_true() : NULL);
 	else if (status == CTL_DONE)
 		printf("tallyctl join %.*s\n", (int)text.size, (const char *)text.data);
@@ -67,7 +66,7 @@ int setup_print_token(struct ctl *ctl, uint64_t ttl_s, enum token_occasion occas
 static void token_list_add(const struct registry_record *record, struct table *t, json_t *list)
 {
 	const char *value = record->value.data;
-	const time_t expires = (time_t)(record->expires_ns / SECOND_NS);
+	const time_t expires = (time_t)(record->expires_ns / NS_PER_S);
 	char id[TOKEN_RECORD_NAME_BYTES], label[LABEL_BYTES], when[TIMESTAMP_BYTES];
 
 	snprintf(id, sizeof(id), "%.*s", (int)(record->name.size - PREFIX_BYTES),
@@ -79,10 +78,10 @@ static void token_list_add(const struct registry_record *record, struct table *t
 						      ctl_json_string_or_null(id), "role", role,
 						      "label", ctl_json_string_or_null(label),
 						      "once", value[0] == 1, "expires",
-						      ctl_json_time(expires * SECOND_NS)));
+						      ctl_json_time(expires * NS_PER_S)));
 		return;
 	}
-	terminal_format_time(expires * SECOND_NS, when);
+	terminal_format_time(expires * NS_PER_S, when);
 	table_cell(t, COLOUR_NONE, "%s", id);
 	table_cell(t, COLOUR_NONE, "%s", role);
 	table_cell(t, COLOUR_NONE, "%s", label[0] ? label : "-");

@@ -149,6 +149,7 @@ const char *changes_describe_last(struct ctl *ctl, struct span key, uint64_t rev
 	return out;
 }
 
+/* Adds a cell with the name of a node or user, or "-" if it is unknown. */
 static void changes_name_cell(struct table *t, const char *name)
 {
 	table_name(t, COLOUR_NONE, name[0] ? span_of_string(name) : (struct span){"-", 1});

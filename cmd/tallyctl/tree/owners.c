@@ -21,6 +21,7 @@ static uint32_t account_id(const struct listing_item *item, enum account_kind ki
 	return kind == ACCOUNT_GROUP ? item->entry.gid : item->entry.uid;
 }
 
+/* Returns `out` with the owner or group of a file, as "NAME (ID)". */
 static const char *account_text(const struct listing_item *item, enum account_kind kind,
 				char out[ACCOUNT_BYTES])
 {

@@ -23,7 +23,7 @@
 #define WAIT_MIN_NS NS_PER_S
 /* The pause between two rounds of questions grows with the wait, which limits their rate. */
 #define PAUSE_SHARE 8
-#define PAUSE_MAX_NS INT64_C(50000000)
+#define PAUSE_MAX_NS (50 * NS_PER_MS)
 /* More machines than this are counted instead of named. */
 #define NAMED_MAX 6u
 
