@@ -1,6 +1,7 @@
 #!/bin/sh
-# lint.sh: checks formatting, line width, who includes whom, banned calls, function length, and
-# words that mark unfinished work. It also runs shellcheck and pyflakes. It prints
+# lint.sh: checks formatting, line width, who includes whom, banned calls, bare boolean
+# arguments, function length, and words that mark unfinished work. It also runs shellcheck and
+# pyflakes. It prints
 # "file:line: what" for each finding, and then fails.
 set -u
 cd "$(dirname "$0")/../.." || exit 2
@@ -151,12 +152,27 @@ function code(line,    out, at) {
 	}
 	return out
 }
+# Reports true or false as a whole argument, or as a whole item of an initializer, because the reader
+# can only guess what it means. A call may span lines, so the last two tokens are kept, and for each
+# open bracket the token before it.
+function check_booleans(line,    token) {
+	while (match(line, /[A-Za-z0-9_]+|[^ \t\\]/)) {
+		token = substr(line, RSTART, RLENGTH); line = substr(line, RSTART + RLENGTH)
+		if (last ~ /^(true|false)$/ && before ~ /^[({,]$/ && token ~ /^[)},]$/ &&
+		    callee[depth] !~ not_ours)
+			say(FNR, "a bare " last ": use an enum, two functions or a field name")
+		if (token == "(" || token == "{") callee[++depth] = last
+		if (token == ")" || token == "}") depth--
+		before = last; last = token
+	}
+}
 BEGIN {
+	not_ours = "^(while|atomic_[a-z_]+|assert_int_equal|memchr)$"
 	banned = "strcpy|strcat|sprintf|vsprintf|gets|strtok|atoi|atol|atoll|atof" \
 		"|system|popen|alloca|sleep|usleep"
 }
-FNR == 1 { inside = 0; begin = 0; allocated = 0 }
-{ text = code($0) }
+FNR == 1 { inside = 0; begin = 0; allocated = 0; depth = 0 }
+{ text = code($0); check_booleans(text) }
 match(text, "(^|[^A-Za-z0-9_])(" banned ")[ \t]*\\(") {
 	call = substr(text, RSTART, RLENGTH); gsub(/[^a-z]/, "", call)
 	say(FNR, call "() is banned")
