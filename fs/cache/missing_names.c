@@ -219,13 +219,13 @@ static void missing_await(struct missing_names *t)
 }
 
 /* Delays a change on the mirror until the negative dentries that it affects are gone. */
-static void missing_before_change(void *ctx, bool jumps)
+static void missing_before_change(void *ctx, enum mirror_change change)
 {
 	struct missing_names *t = ctx;
 
 	pthread_mutex_lock(&t->lock);
 	t->changing = true;
-	missing_expire_dirs(t, jumps);
+	missing_expire_dirs(t, change == MIRROR_JUMP);
 	missing_await(t);
 	pthread_mutex_unlock(&t->lock);
 }

@@ -7,13 +7,15 @@
 
 #include "store/machine/mvcc/mvcc.h"
 
+enum mirror_change { MIRROR_NEXT_REVISION, MIRROR_JUMP };
+
 struct mirror_observer {
 	void *ctx;
 	/* Announces one record or tombstone of the next revision. */
 	void (*record)(void *ctx, const struct record *r);
 	/* Runs after the last record, and may delay the change for a bounded time. A jump announces
 	 * no records, and can change any key. */
-	void (*before)(void *ctx, bool jumps);
+	void (*before)(void *ctx, enum mirror_change change);
 	/* Runs after each `before`, once the change is visible or has failed. */
 	void (*after)(void *ctx);
 };

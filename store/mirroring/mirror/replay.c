@@ -219,7 +219,7 @@ static int end_revision(struct batch_replay *r)
 		return 0;
 	if (r->observer) {
 		each_record(r, announce_record);
-		r->observer->before(r->observer->ctx, false);
+		r->observer->before(r->observer->ctx, MIRROR_NEXT_REVISION);
 	}
 	mvcc_begin_at(r->m, r->revision);
 	mvcc_set_author(r->m, (struct span){r->commit.author, r->commit.author_size});
