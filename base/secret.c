@@ -258,7 +258,6 @@ void secret_seal(const struct secret *s, enum secret_use use, const uint8_t *non
 		text, NULL, text, size, ad.data, ad.size, NULL, nonce, s->current->keys[0][use]);
 	pthread_rwlock_unlock(s->lock);
 	ASSERT(rc == 0);
-	(void)rc;
 }
 
 bool secret_open(const struct secret *s, enum secret_use use, const uint8_t *nonce, struct span ad,

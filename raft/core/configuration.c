@@ -40,7 +40,7 @@ static struct progress take_progress(struct raft *r, uint64_t id)
 	if (!old) {
 		struct progress fresh = {.id = id, .inflight = new_ring(r), .heard_ms = r->now_ms};
 		core_probe(&fresh, r->log.last + 1);
-		r->everywhere = 0; /* No entry is known to be on all members any more. */
+		r->stored_by_all = 0; /* No entry is known to be on all members any more. */
 		return fresh;
 	}
 	struct progress kept = *old;

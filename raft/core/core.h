@@ -19,6 +19,9 @@
 /* The size of an entry's header in an append message (see message.c). */
 #define ENTRY_HEADER_BYTES 13
 
+/* Heartbeat rounds are numbered from 1. A heartbeat outside any round needs no reply. */
+#define ROUND_NONE 0
+
 enum progress_state {
 	/* The follower's match index is unknown, so the leader sends one append at a time. */
 	PROGRESS_PROBE,
@@ -110,12 +113,12 @@ struct progress {
 	uint64_t attended_ms;
 	/* True if the latest heartbeat round has not been sent to the member yet. */
 	bool round_deferred;
-	uint64_t round_acked;
+	uint64_t round_acked; /* The last heartbeat round that the member has answered. */
 	/* The last durable index that the member named in its reply to round_acked, or 0. */
 	uint64_t round_stored;
-	uint64_t forwarded; /* The index of the last command that came from the member. */
-	uint64_t announced; /* The member may commit up to this index by itself. */
-	uint64_t round_promised;
+	uint64_t forwarded;      /* The index of the last command that came from the member. */
+	uint64_t announced;      /* The member may commit up to this index by itself. */
+	uint64_t round_promised; /* The last round that it answered with a promise not to vote. */
 	struct lease_request lease_request;
 	/* The time at which the member's read lease ends. Until then, the leader commits only
 	 * entries that the member has stored. */
@@ -247,8 +250,8 @@ struct raft {
 	uint64_t applied; /* The last index that raft_ready has returned for applying. */
 	/* The last index that raft_ready has returned for writing to the log. */
 	uint64_t listed;
-	uint64_t stored; /* The last index that is durable on this member. */
-	uint64_t everywhere;
+	uint64_t stored;        /* The last index that is durable on this member. */
+	uint64_t stored_by_all; /* All members have stored the log up to this index. */
 	/* At `aging_due_ms`, the entries up to `aging_index` leave the log cache. */
 	uint64_t aging_index;
 	uint64_t aging_due_ms;

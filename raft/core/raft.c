@@ -49,7 +49,7 @@ int raft_new(const struct raft_config *config, struct raft **out)
 	log_view_init(&r->log, config->log_first, config->log_base_term);
 	r->commit = r->listed = r->stored = r->log.last; /* raft_restore loads the entries. */
 	configuration_begin(r, config->applied, config->members);
-	r->members_changed = false;
+	r->members_changed = false; /* The caller knows the first configuration. */
 	core_reset_election(r);
 	*out = r;
 	return 0;
@@ -251,11 +251,9 @@ static struct progress *sender(struct raft *r, const struct raft_message *m)
  * election timeout without a leader, so a returning member can catch up. */
 static bool term_plausible(const struct raft *r, uint64_t term)
 {
-	uint64_t silent = r->role == RAFT_LEADER ? 0 : (r->now_ms - r->heard_ms) / r->election_ms;
-	return term <= r->term ||
-	       term - r->term <=
-		       RAFT_TERMS_AHEAD
-			       << (silent < TERM_DOUBLINGS_MAX ? silent : TERM_DOUBLINGS_MAX);
+	uint64_t timeouts = r->role == RAFT_LEADER ? 0 : (r->now_ms - r->heard_ms) / r->election_ms;
+	uint64_t ahead_max = RAFT_TERMS_AHEAD << least(timeouts, TERM_DOUBLINGS_MAX);
+	return term <= r->term || term - r->term <= ahead_max;
 }
 
 static bool index_plausible(const struct raft *r, uint64_t index)
@@ -278,7 +276,7 @@ void raft_step(struct raft *r, const struct raft_message *m)
 	struct progress *p = sender(r, m);
 	if (!message_plausible(r, m))
 		return;
-	/* Another leader has a different history if both members of a pair went alone. */
+	/* If both members of a pair were made the only voter, their histories differ. */
 	if ((m->type == RAFT_APPEND || m->type == RAFT_HEARTBEAT) && core_only_voter(r))
 		return;
 	if (m->from == 0 || m->from == r->id || m->to != r->id || m->term == 0 ||
@@ -378,7 +376,7 @@ void raft_status(const struct raft *r, struct raft_status *out)
 		.log_first = r->log.first,
 		.log_last = r->log.last,
 		.stored = r->stored,
-		.everywhere = r->role == RAFT_LEADER ? core_stored_by_all(r) : r->everywhere,
+		.everywhere = r->role == RAFT_LEADER ? core_stored_by_all(r) : r->stored_by_all,
 		.learner = !core_is_voter(r),
 		.joint = members_joint(raft_members_now(r)),
 		.counters = r->counters,

@@ -51,6 +51,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+/* The limit on connections to nodes that are not members, such as joining ones. */
 #define NONMEMBERS_MAX 4
 #define LINKS_MAX (PEER_MEMBERS_MAX + NONMEMBERS_MAX)
 /* The limit on inbound connections. Each member needs up to three, and more while it reconnects. */
@@ -60,7 +61,8 @@
 #define BUFFER_BYTES (4 << 20)
 #define RECONNECT_MS 20
 #define RECONNECT_MAX_MS 250
-#define BAD_FRAMES_A_CALL 256
+#define BAD_FRAMES_PER_CALL 256
+/* A link reconnects after sending for this long without any reply. */
 #define SILENCE_NS INT64_C(2000000000)
 /* This node reconnects to a peer that does not reply, but a large frame on a slow link delays
  * replies too. So a frame of this size or more postpones the reconnect by its transfer time at 256
@@ -70,7 +72,9 @@
 #define BUSY_NS_MAX INT64_C(10000000000)
 #define SOURCE_CHECK_NS NS_PER_S
 #define TCP_CHECK_NS NS_PER_S
-#define NEW_SILENCE_NS INT64_C(10000000000)
+#define JOINING_SILENCE_NS INT64_C(10000000000)
+/* For host_port_source, whose result depends only on the host. */
+#define ANY_PORT 1
 
 struct queued {
 	void *message;
@@ -105,7 +109,7 @@ struct link {
 	int64_t connected_ns; /* The time of the last connection attempt. */
 	/* Until this time, large frames may still be in transit to the peer. So this node does not
 	 * reconnect even if the peer is silent. */
-	int64_t busy_ns;
+	int64_t busy_until_ns;
 	int tcp_fd;               /* The result of outbound_set_timeout, or -1. */
 	uint64_t tcp_connections; /* The number of connections made until tcp_fd was found. */
 	int64_t tcp_checked_ns;
@@ -166,7 +170,6 @@ static void set_option(int socket, int level, int option, int value)
 {
 	int rc = nn_setsockopt(socket, level, option, &value, sizeof(value));
 	ASSERT(rc == 0);
-	(void)rc;
 }
 
 static int get_fd(int socket, int option)
@@ -175,7 +178,6 @@ static int get_fd(int socket, int option)
 	size_t size = sizeof(fd);
 	int rc = nn_getsockopt(socket, NN_SOL_SOCKET, option, &fd, &size);
 	ASSERT(rc == 0);
-	(void)rc;
 	return fd;
 }
 
@@ -262,7 +264,8 @@ static void note_listener(struct peer_net *n, const char *address)
 	memcpy(n->address, n->listen, sizeof(n->address));
 }
 
-/* The `bind` callback of n->port. */
+/* The `bind` callback of n->port. Moves the listener to the address `numeric`, or to all addresses
+ * if `state` says that the port must be widened. */
 static int bind_port(void *ctx, const char *numeric, enum port_state state)
 {
 	struct peer_net *n = ctx;
@@ -403,8 +406,8 @@ static void finish_lookup(struct peer_net *n, struct link *l)
 	tcp_url_set_family(l->socket, url);
 	l->connection = nn_connect(l->socket, url);
 	memcpy(l->url, url, sizeof(url));
-	if (!host_port_source(peer_url_address(url), 1, l->source))
-		l->source[0] = '\0'; /* Only the host matters, so the port above is a dummy. */
+	if (!host_port_source(peer_url_address(url), ANY_PORT, l->source))
+		l->source[0] = '\0';
 	peer_address_toward(n->listen, url, n->address, sizeof(n->address));
 }
 
@@ -419,8 +422,8 @@ static void reconnect_link(struct peer_net *n, struct link *l, int64_t now)
 	finish_lookup(n, l);
 }
 
-/* Reconnects if this machine now reaches the peer from another address (port 1 is a dummy). A
- * connection from a lost address delivers nothing, even while the peer's frames still arrive. */
+/* Reconnects if this machine now reaches the peer from another address. A connection from a lost
+ * address delivers nothing, even while the peer's frames still arrive. */
 static void watch_source(struct peer_net *n, struct link *l, int64_t now)
 {
 	char source[HOST_PORT_NUMERIC_BYTES];
@@ -428,7 +431,8 @@ static void watch_source(struct peer_net *n, struct link *l, int64_t now)
 	if (!l->source[0] || now - l->source_checked_ns < SOURCE_CHECK_NS)
 		return;
 	l->source_checked_ns = now;
-	if (host_port_source(peer_url_address(l->url), 1, source) && strcmp(source, l->source) != 0)
+	if (host_port_source(peer_url_address(l->url), ANY_PORT, source) &&
+	    strcmp(source, l->source) != 0)
 		reconnect_link(n, l, now);
 }
 
@@ -454,8 +458,8 @@ static void reconnect_if_silent(struct peer_net *n, struct link *l, size_t bytes
 	 * and a reconnect would lose them. */
 	if (bytes >= LARGE_FRAME_BYTES &&
 	    (l->unanswered_ns == 0 || now - l->unanswered_ns < SILENCE_NS))
-		l->busy_ns = MIN(MAX(l->busy_ns, now) + (int64_t)bytes * SLOW_BYTE_NS,
-				 now + BUSY_NS_MAX);
+		l->busy_until_ns = MIN(MAX(l->busy_until_ns, now) + (int64_t)bytes * SLOW_BYTE_NS,
+				       now + BUSY_NS_MAX);
 	/* Restart the timer after a pause in sending, as an occasional frame may need no reply. */
 	if (l->unanswered_ns == 0 || now - l->sent_ns > SILENCE_NS)
 		l->unanswered_ns = now;
@@ -464,9 +468,9 @@ static void reconnect_if_silent(struct peer_net *n, struct link *l, size_t bytes
 	watch_tcp(n, l, now);
 	/* Wait longer while this node has no cluster yet. Replies then carry member ids that match
 	 * none of its connections, so even a peer that answers seems silent. */
-	int64_t silence_ns = n->cluster_id == 0 ? NEW_SILENCE_NS : SILENCE_NS;
+	int64_t silence_ns = n->cluster_id == 0 ? JOINING_SILENCE_NS : SILENCE_NS;
 	if (now - l->unanswered_ns > silence_ns && now - l->connected_ns > silence_ns &&
-	    now >= l->busy_ns)
+	    now >= l->busy_until_ns)
 		reconnect_link(n, l, now);
 }
 
@@ -563,6 +567,7 @@ static bool is_connected(const struct link *l)
 	return nn_get_statistic(l->socket, NN_STAT_CURRENT_CONNECTIONS) > 0;
 }
 
+/* Sends a link's queued frames, as many as the socket accepts now. */
 static void flush_backlog(struct peer_net *n, struct link *l)
 {
 	while (l->backlog_count > 0 && try_send(n, l, l->backlog[l->backlog_first].message))
@@ -580,11 +585,11 @@ static void flush_backlogs(struct peer_net *n)
 }
 
 /* Closes a peer connection, and moves the last connection of the array into its slot. */
-static void close_link(struct peer_net *n, uint32_t place)
+static void close_link(struct peer_net *n, uint32_t slot)
 {
-	struct link *l = &n->links[place];
+	struct link *l = &n->links[slot];
 
-	ASSERT(place < n->links_count);
+	ASSERT(slot < n->links_count);
 	backlog_drop(n, l);
 	resolver_release(l->lookup);
 	nn_close(l->socket);
@@ -599,7 +604,7 @@ void peer_net_close(struct peer_net *n)
 		close_link(n, n->links_count - 1);
 	ASSERT(n->backlogs == 0);
 	close_listener(n);
-	peer_net_exited(n, 0);
+	peer_net_exited(n, 0); /* No member has the id 0, so this only stops the watch. */
 	listen_port_close(&n->port);
 	if (n->epoll_fd >= 0)
 		close(n->epoll_fd);
@@ -800,13 +805,13 @@ static bool is_for_us(struct peer_net *n, uint8_t *message, size_t size,
 	bool ours = head->cluster_id == n->cluster_id && head->to == n->self;
 	/* Frames are accepted from two kinds of sender that this node does not know as members.
 	 * These are a joining node, and a leader that was added while this member was down. */
-	bool introduces = head->kind == PEER_JOIN || (head->kind == PEER_MEMBERS && ours && !l);
-	if (!introduces && (!ours || !l)) {
+	bool from_newcomer = head->kind == PEER_JOIN || (head->kind == PEER_MEMBERS && ours && !l);
+	if (!from_newcomer && (!ours || !l)) {
 		if (n->cluster_id != 0)
 			count(&n->foreign); /* Not before joining, when they are expected. */
 		return false;
 	}
-	if (!introduces && !is_new(n, l, head))
+	if (!from_newcomer && !is_new(n, l, head))
 		return false;
 	if (l)
 		l->unanswered_ns = 0; /* The peer is alive, so don't reconnect. */
@@ -825,7 +830,7 @@ int peer_net_receive(struct peer_net *n, struct peer_frame *out)
 	flush_backlogs(n);
 	/* Bound the receive loop, so that a flood of invalid frames cannot block the caller. The
 	 * polled descriptor stays readable, so the caller returns for the remaining frames. */
-	for (int i = 0; i < BAD_FRAMES_A_CALL; i++) {
+	for (int i = 0; i < BAD_FRAMES_PER_CALL; i++) {
 		void *message = NULL;
 		int size = nn_recv(n->socket, &message, NN_MSG, NN_DONTWAIT);
 		if (size < 0)
@@ -888,7 +893,7 @@ bool peer_net_exited(struct peer_net *n, uint64_t id)
 bool peer_net_busy_since(const struct peer_net *n, int64_t since_ns)
 {
 	for (uint32_t i = 0; i < n->links_count; i++)
-		if (n->links[i].busy_ns > since_ns)
+		if (n->links[i].busy_until_ns > since_ns)
 			return true;
 	return false;
 }

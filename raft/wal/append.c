@@ -10,6 +10,7 @@
 #include <sys/param.h>
 
 #define FRAME_PAYLOAD_MAX (4u << 20)
+/* Zeros are written in pieces of this size, so that a save never waits long for them. */
 #define PREPARE_SLICE_BYTES (256u << 10)
 /* Log segments are filled with zeros in advance. That shortens each frame's sync by about 80 us,
  * but doubles the bytes written. It does not pay for frames of this size or more. */
@@ -69,8 +70,8 @@ bool wal_prepare_due(const struct wal *w, enum wal_load load)
 		return false;
 	if (w->frames_until_zeros > 0)
 		return false;
-	uint64_t bytes = wal_current(w)->bytes;
-	return w->offset > bytes / 4 * (load == WAL_IDLE ? 2 : 3);
+	const uint64_t quarter = wal_current(w)->bytes / 4;
+	return w->offset > (load == WAL_IDLE ? 2 * quarter : 3 * quarter);
 }
 
 void wal_drop_next(struct wal *w)
@@ -120,11 +121,12 @@ void wal_reserve(struct wal *w)
 	}
 }
 
+/* Fills one more slice of the next segment's file with zeros, and syncs it after the last. Returns
+ * 1 if slices remain, 0 if none do, or a negative errno. */
 int wal_prepare(struct wal *w)
 {
 	uint64_t from = w->next_segment.filled;
-	uint64_t slice_end = from + PREPARE_SLICE_BYTES;
-	uint64_t target = slice_end < w->segment_bytes ? slice_end : w->segment_bytes;
+	uint64_t target = MIN(from + PREPARE_SLICE_BYTES, w->segment_bytes);
 
 	int rc = w->error;
 	if (rc == 0 && from < target)
@@ -194,7 +196,7 @@ static int begin_segment(struct wal *w, struct wal_segment s, uint64_t extent)
 	state_records(w, &state);
 	uint64_t used = WAL_HEAD_BYTES + wal_frame_extent(state.size);
 	if (s.bytes < used + extent)
-		s.bytes = (used + extent + WAL_HEAD_BYTES - 1) / WAL_HEAD_BYTES * WAL_HEAD_BYTES;
+		s.bytes = roundup(used + extent, WAL_HEAD_BYTES);
 	ASSERT(s.bytes <= UINT32_MAX);
 	int rc = fill_next(w, s.bytes,
 			   w->frames_until_zeros == 0 ? FILL_WRITE_ZEROS : FILL_ALLOCATE_ONLY);

@@ -23,7 +23,7 @@ uint64_t content_blocks(const struct record *r)
 
 /* Describes a file's content after a write or truncation. The old bytes remain up to offset `cut`,
  * and the written byte ranges lie over them. Zeros fill all gaps up to `size`. */
-struct result {
+struct new_content {
 	struct plan *p;
 	struct change *at;
 	/* The byte ranges to write at fixed offsets of the file. Data to append is in `last`
@@ -41,7 +41,7 @@ struct result {
 	bool compares;
 };
 
-static const struct command_range *range_at(const struct result *r, uint32_t i)
+static const struct command_range *range_at(const struct new_content *r, uint32_t i)
 {
 	ASSERT(i < r->count);
 	return i < r->ranges_count ? &r->ranges[i] : &r->last[i - r->ranges_count];
@@ -53,7 +53,7 @@ static uint64_t range_end(const struct command_range *range)
 }
 
 /* Reads `size` bytes of the file's stored content. They must lie within the old file size. */
-static int read_old(const struct result *r, uint64_t offset, uint8_t *to, size_t size)
+static int read_old(const struct new_content *r, uint64_t offset, uint8_t *to, size_t size)
 {
 	ASSERT(offset + size <= r->at->record.size);
 	while (size > 0) {
@@ -74,14 +74,14 @@ static void overlay_range(const struct command_range *range, uint64_t start, uin
 			  size_t size)
 {
 	uint64_t end = MIN(range_end(range), start + size);
-	uint64_t begin = range->offset > start ? range->offset : start;
+	uint64_t begin = MAX(range->offset, start);
 	if (begin < end)
 		memcpy(to + (begin - start),
 		       (const uint8_t *)range->data.data + (begin - range->offset), end - begin);
 }
 
 /* Builds the new content of a small file. A write that covers all of it needs no copy. */
-static int build_inline(const struct result *r)
+static int build_inline(const struct new_content *r)
 {
 	struct content *content = &r->at->content;
 	size_t size = (size_t)r->size;
@@ -102,13 +102,13 @@ static int build_inline(const struct result *r)
 	return 0;
 }
 
-static struct block *block_at(const struct result *r, uint64_t number)
+static struct block *block_at(const struct new_content *r, uint64_t number)
 {
 	ASSERT(number - r->at->content.first < r->at->content.count);
 	return &r->at->content.blocks[number - r->at->content.first];
 }
 
-static size_t block_size(const struct result *r, uint64_t number)
+static size_t block_size(const struct new_content *r, uint64_t number)
 {
 	ASSERT(number * MVCC_BLOCK_BYTES < r->size);
 	return (size_t)MIN(MVCC_BLOCK_BYTES, r->size - number * MVCC_BLOCK_BYTES);
@@ -116,7 +116,7 @@ static size_t block_size(const struct result *r, uint64_t number)
 
 /* Gives a file block a private, writable copy of its current content, so that a write can change
  * part of the block. */
-static int block_own(const struct result *r, uint64_t number)
+static int block_make_writable(const struct new_content *r, uint64_t number)
 {
 	struct block *b = block_at(r, number);
 	uint64_t start = number * MVCC_BLOCK_BYTES;
@@ -134,7 +134,7 @@ static int block_own(const struct result *r, uint64_t number)
 }
 
 /* Applies one written range to the blocks. A fully covered block borrows the range's bytes. */
-static int apply_range(const struct result *r, const struct command_range *range)
+static int apply_range(const struct new_content *r, const struct command_range *range)
 {
 	uint64_t from = range->offset;
 	uint64_t end = range_end(range);
@@ -149,7 +149,7 @@ static int apply_range(const struct result *r, const struct command_range *range
 			b->data = (const uint8_t *)range->data.data + (start - from);
 			continue;
 		}
-		int err = block_own(r, number);
+		int err = block_make_writable(r, number);
 		if (err < 0)
 			return err;
 		overlay_range(range, start, b->owned, size);
@@ -159,7 +159,7 @@ static int apply_range(const struct result *r, const struct command_range *range
 
 /* Allocates the array of changed blocks. It spans all written ranges and, if `old_block`, block
  * `old_number`: a partly truncated block, or block 0 of a file that is no longer inline. */
-static void blocks_span(const struct result *r, bool old_block, uint64_t old_number)
+static void allocate_blocks(const struct new_content *r, bool old_block, uint64_t old_number)
 {
 	struct content *content = &r->at->content;
 	uint64_t first = old_block ? old_number : UINT64_MAX;
@@ -170,8 +170,8 @@ static void blocks_span(const struct result *r, bool old_block, uint64_t old_num
 			continue;
 		uint64_t low = range->offset / MVCC_BLOCK_BYTES;
 		uint64_t high = (range_end(range) - 1) / MVCC_BLOCK_BYTES;
-		first = low < first ? low : first;
-		last = high > last ? high : last;
+		first = MIN(low, first);
+		last = MAX(high, last);
 	}
 	if (first == UINT64_MAX)
 		return;
@@ -182,30 +182,30 @@ static void blocks_span(const struct result *r, bool old_block, uint64_t old_num
 
 /* Builds the changed blocks of a large file. One block may be needed although no write touches it:
  * the formerly inline content, or the block in which a truncation ends. */
-static int build_blocks(const struct result *r)
+static int build_blocks(const struct new_content *r)
 {
 	const struct record *old = &r->at->record;
-	bool grows_out = r->at->stored_blocks == 0 && r->cut > 0;
+	bool was_inline = r->at->stored_blocks == 0 && r->cut > 0;
 	bool cut_inside =
 		r->at->stored_blocks > 0 && r->cut < old->size && r->cut % MVCC_BLOCK_BYTES != 0;
 	uint64_t old_number = cut_inside ? r->cut / MVCC_BLOCK_BYTES : 0;
 
 	r->at->content.dead_from = blocks_for(r->cut);
-	blocks_span(r, grows_out || cut_inside, old_number);
+	allocate_blocks(r, was_inline || cut_inside, old_number);
 	for (uint32_t i = 0; i < r->count; i++) {
 		int err = apply_range(r, range_at(r, i));
 		if (err < 0)
 			return err;
 	}
-	if ((grows_out || cut_inside) && !block_at(r, old_number)->data)
-		return block_own(r, old_number);
+	if ((was_inline || cut_inside) && !block_at(r, old_number)->data)
+		return block_make_writable(r, old_number);
 	return 0;
 }
 
 /* Marks the new blocks that equal the stored ones, so that an unchanged file is not stored again.
  * It stops at the first difference, to waste at most one read. A damaged block counts as different,
  * and is thus repaired. That can vary between nodes, so it must not affect the command's cost. */
-static void find_equal_blocks(const struct result *r)
+static void find_equal_blocks(const struct new_content *r)
 {
 	const struct content *c = &r->at->content;
 	uint8_t *old = xmalloc(MVCC_BLOCK_BYTES);
@@ -225,7 +225,7 @@ static void find_equal_blocks(const struct result *r)
 }
 
 /* Builds the file's new content, inline or in blocks, and sets its new size. */
-static int build_content(const struct result *r)
+static int build_content(const struct new_content *r)
 {
 	ASSERT(r->cut <= r->size);
 	ASSERT(r->size <= CONTENT_BYTES_MAX);
@@ -244,7 +244,8 @@ static int build_content(const struct result *r)
 	return err;
 }
 
-static void append_range(struct result *r, struct span data)
+/* Adds `data` as a range at the file's new end. */
+static void append_range(struct new_content *r, struct span data)
 {
 	ASSERT(r->count - r->ranges_count < sizeof(r->last) / sizeof(r->last[0]));
 	r->last[r->count++ - r->ranges_count] = (struct command_range){r->size, data};
@@ -253,7 +254,7 @@ static void append_range(struct result *r, struct span data)
 
 /* Computes the offset of each range, and the new file size. The e->kept bytes that other writers
  * have appended move to the new end, followed by this edit's own append. */
-static int compute_offsets(struct result *r, const struct edit *e)
+static int compute_offsets(struct new_content *r, const struct edit *e)
 {
 	ASSERT(e->kept <= r->at->record.size);
 	bool appends = e->append && e->count > 0;
@@ -261,7 +262,7 @@ static int compute_offsets(struct result *r, const struct edit *e)
 	r->ranges = e->ranges;
 	r->ranges_count = r->count = e->count - appends;
 	r->cut = MIN(old_size, e->truncate_to);
-	r->size = r->cut > e->extend_to ? r->cut : e->extend_to;
+	r->size = MAX(r->cut, e->extend_to);
 	for (uint32_t i = 0; i < r->count; i++) {
 		const struct command_range *range = &e->ranges[i];
 		if (range->data.size == 0)
@@ -284,7 +285,7 @@ static int compute_offsets(struct result *r, const struct edit *e)
 
 /* Reads the bytes that other writers have appended to the file (edit.kept), so that this write can
  * put them back at the file's new end. */
-static int read_kept_tail(struct result *r)
+static int read_kept_tail(struct new_content *r)
 {
 	struct span *kept = &r->last[0].data;
 	r->at->content.kept = xcalloc(1, kept->size);
@@ -294,7 +295,7 @@ static int read_kept_tail(struct result *r)
 
 int content_edit(struct plan *p, struct change *at, const struct edit *e, bool *changed)
 {
-	struct result r = {.p = p, .at = at};
+	struct new_content r = {.p = p, .at = at};
 	int err = compute_offsets(&r, e);
 	if (err < 0)
 		return err;
@@ -310,12 +311,14 @@ int content_edit(struct plan *p, struct change *at, const struct edit *e, bool *
 	return build_content(&r);
 }
 
-static bool is_pending(const struct content *c, uint64_t number)
+static bool has_new_data(const struct content *c, uint64_t number)
 {
 	return number >= c->first && number - c->first < c->count &&
 	       c->blocks[number - c->first].data;
 }
 
+/* Stores the changed blocks of a file. A truncated block becomes a hole, so that its old data stays
+ * hidden if the file grows again. */
 void content_commit(struct plan *p, struct change *at)
 {
 	const struct content *c = &at->content;
@@ -323,7 +326,7 @@ void content_commit(struct plan *p, struct change *at)
 	if (!c->changed)
 		return;
 	for (uint64_t number = c->dead_from; number < at->stored_blocks; number++)
-		if (!is_pending(c, number))
+		if (!has_new_data(c, number))
 			mvcc_put_block(p->m, ino, (uint32_t)number, (struct span){NULL, 0});
 	for (uint64_t i = 0; i < c->count; i++) {
 		uint64_t start = (c->first + i) * MVCC_BLOCK_BYTES;

@@ -69,7 +69,8 @@ void auth_state_done(struct auth_state *s)
 	explicit_bzero(s, sizeof(*s));
 }
 
-bool auth_name_valid(struct span name)
+/* Returns true if the name has 1 to AUTH_NAME_MAX bytes, and no NUL. */
+static bool auth_name_valid(struct span name)
 {
 	return name.size > 0 && name.size <= AUTH_NAME_MAX && !memchr(name.data, 0, name.size);
 }

@@ -68,8 +68,6 @@ void auth_state_init(struct auth_state *s, struct span root);
 /* Frees a state, which may be zeroed. */
 void auth_state_done(struct auth_state *s);
 
-/* Returns true if the name has 1 to AUTH_NAME_MAX bytes, and no NUL. */
-bool auth_name_valid(struct span name);
 /* These functions return NULL for an unknown name. Adding a user or a role moves the others. */
 struct auth_user *auth_find_user(const struct auth_state *s, struct span name);
 struct auth_role *auth_find_role(const struct auth_state *s, struct span name);

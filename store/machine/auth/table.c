@@ -99,7 +99,8 @@ void auth_table_store(struct auth_table *t, struct mvcc *m, struct span encoded)
 	pthread_mutex_unlock(&t->mutex);
 }
 
-bool auth_roots_overlap(struct span a, struct span b)
+/* Returns true if two roots are equal, or one is below the other. */
+static bool auth_roots_overlap(struct span a, struct span b)
 {
 	if (a.size > b.size)
 		return auth_roots_overlap(b, a);

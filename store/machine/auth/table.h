@@ -50,7 +50,5 @@ void auth_view_refresh(struct auth_view *v, struct auth_table *t, struct span ro
 void auth_view_done(struct auth_view *v);
 /* Appends the roots with authentication on to `out`, each with a length prefix. */
 void auth_table_enabled_roots(struct auth_table *t, struct writer *out);
-/* Returns true if two roots are equal, or one is below the other. */
-bool auth_roots_overlap(struct span a, struct span b);
 
 #endif

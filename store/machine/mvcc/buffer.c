@@ -41,6 +41,7 @@ bool buffer_has_changes(const struct buffer *b)
 	return entries > 0 || b->dropped.size > 0;
 }
 
+/* Copies bytes into the buffer's own memory, and counts them towards its size. */
 static struct span copy_in(struct buffer *b, struct span s)
 {
 	b->bytes += s.size + ENTRY_COST;
@@ -71,7 +72,10 @@ bool buffer_find_record(const struct buffer *b, struct rev rev, struct span *out
 	return true;
 }
 
-static uint32_t *head_of(const struct buffer *b, const struct block_id *id)
+/* Returns the head of a block's hash chain, which all its versions share. The factors are odd
+ * numbers that mix the bits well. A link in a chain is an index into b->blocks plus 1, and 0 ends
+ * it. */
+static uint32_t *block_chain_of(const struct buffer *b, const struct block_id *id)
 {
 	uint64_t hash = (id->ino * 0x9e3779b97f4a7c15u + id->block) * 0xff51afd7ed558ccdu;
 	return &b->heads[(hash >> 32) & (b->heads_count - 1)];
@@ -79,7 +83,7 @@ static uint32_t *head_of(const struct buffer *b, const struct block_id *id)
 
 static void chain_block(struct buffer *b, uint32_t i)
 {
-	uint32_t *head = head_of(b, &b->blocks[i].id);
+	uint32_t *head = block_chain_of(b, &b->blocks[i].id);
 	b->blocks[i].next = *head;
 	*head = i + 1;
 }
@@ -99,7 +103,7 @@ static struct buffer_block *find_buffered_block(const struct buffer *b, const st
 {
 	if (b->blocks_count == 0)
 		return NULL;
-	for (uint32_t i = *head_of(b, id); i != 0; i = b->blocks[i - 1].next) {
+	for (uint32_t i = *block_chain_of(b, id); i != 0; i = b->blocks[i - 1].next) {
 		struct buffer_block *at = &b->blocks[i - 1];
 		if (at->id.ino == id->ino && at->id.block == id->block && at->id.main <= id->main)
 			return at;

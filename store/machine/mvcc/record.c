@@ -1,28 +1,7 @@
 /* Encodes and decodes records. Integers are little-endian, and times are in nanoseconds.
  *
- *   offset  size  field
- *   0       1     flags (enum record_flag, and those of record.h from format 4 on)
- *   1       1     size of the author (only in a revision's first record)
- *   2       2     size of the key
- *   4       4     mode
- *   8       8     ino
- *   16      8     size
- *   24      8     time of the command
- *   32      8     modified.main
- *   40      8     created.main
- *   48      4     modified.sub
- *   52      4     created.sub
- *   56      4     version
- *   60      4     uid
- *   64      4     gid
- *   68      4     nlink
- *   72      8     `rewritten` for a regular file, and rdev for other types
- *   80      8     atime
- *   88      8     mtime
- *   96      8     ctime
- *   104     4     size of the xattrs
- *   108     4     size of the data
- *   112           key, xattrs (unless they are stored in blocks), data, extension, message, author
+ * A record is a header (enum header_offset), and then: key, xattrs (unless they are stored in
+ * blocks), data, extension, message, author.
  *
  * The message exists only with RECORD_MESSAGE. Its text is followed by its size, a u8.
  *
@@ -44,6 +23,30 @@
 #include <sys/stat.h>
 
 #define HEADER_BYTES 112u
+
+enum header_offset {
+	AT_FLAGS = 0,          /* u8, of enum record_flag, and from format 4 on those of record.h */
+	AT_AUTHOR_SIZE = 1,    /* u8, only in a revision's first record */
+	AT_KEY_SIZE = 2,       /* u16 */
+	AT_MODE = 4,           /* u32 */
+	AT_INO = 8,            /* u64 */
+	AT_SIZE = 16,          /* u64 */
+	AT_TIME = 24,          /* u64, the time of the command */
+	AT_MODIFIED_MAIN = 32, /* u64 */
+	AT_CREATED_MAIN = 40,  /* u64 */
+	AT_MODIFIED_SUB = 48,  /* u32 */
+	AT_CREATED_SUB = 52,   /* u32 */
+	AT_VERSION = 56,       /* u32 */
+	AT_UID = 60,           /* u32 */
+	AT_GID = 64,           /* u32 */
+	AT_NLINK = 68,         /* u32 */
+	AT_REWRITTEN_OR_RDEV = 72, /* u64, `rewritten` for a regular file, and otherwise rdev */
+	AT_ATIME = 80,             /* u64 */
+	AT_MTIME = 88,             /* u64 */
+	AT_CTIME = 96,             /* u64 */
+	AT_XATTRS_SIZE = 104,      /* u32 */
+	AT_DATA_SIZE = 108,        /* u32 */
+};
 
 static void put16(uint8_t *p, uint16_t v)
 {
@@ -103,6 +106,7 @@ static struct span record_inline_xattrs(const struct record *r)
 	return r->flags & RECORD_XATTRS_IN_BLOCKS ? (struct span){NULL, 0} : r->xattrs;
 }
 
+/* Returns the value of the extension, or 0 if the record needs none. */
 static uint64_t record_extension(const struct record *r)
 {
 	return S_ISDIR(r->mode) ? r->implicit_entries : r->lease;
@@ -130,27 +134,27 @@ void record_encode(const struct record *r, void *bytes)
 	ASSERT(sizes_fit(r));
 	ASSERT(!(r->flags & RECORD_EXTENDED));
 	uint8_t *p = bytes;
-	p[0] = r->flags | (record_extension(r) ? RECORD_EXTENDED : 0);
-	p[1] = 0;
-	put16(p + 2, (uint16_t)r->key.size);
-	put32(p + 4, r->mode);
-	put64(p + 8, r->ino);
-	put64(p + 16, r->size);
-	put64(p + 24, 0);
-	put64(p + 32, r->modified.main);
-	put64(p + 40, r->created.main);
-	put32(p + 48, r->modified.sub);
-	put32(p + 52, r->created.sub);
-	put32(p + 56, r->version);
-	put32(p + 60, r->uid);
-	put32(p + 64, r->gid);
-	put32(p + 68, r->nlink);
-	put64(p + 72, S_ISREG(r->mode) ? r->rewritten : r->rdev);
-	put64(p + 80, (uint64_t)r->atime_ns);
-	put64(p + 88, (uint64_t)r->mtime_ns);
-	put64(p + 96, (uint64_t)r->ctime_ns);
-	put32(p + 104, (uint32_t)r->xattrs.size);
-	put32(p + 108, (uint32_t)r->data.size);
+	p[AT_FLAGS] = r->flags | (record_extension(r) ? RECORD_EXTENDED : 0);
+	p[AT_AUTHOR_SIZE] = 0;
+	put16(p + AT_KEY_SIZE, (uint16_t)r->key.size);
+	put32(p + AT_MODE, r->mode);
+	put64(p + AT_INO, r->ino);
+	put64(p + AT_SIZE, r->size);
+	put64(p + AT_TIME, 0);
+	put64(p + AT_MODIFIED_MAIN, r->modified.main);
+	put64(p + AT_CREATED_MAIN, r->created.main);
+	put32(p + AT_MODIFIED_SUB, r->modified.sub);
+	put32(p + AT_CREATED_SUB, r->created.sub);
+	put32(p + AT_VERSION, r->version);
+	put32(p + AT_UID, r->uid);
+	put32(p + AT_GID, r->gid);
+	put32(p + AT_NLINK, r->nlink);
+	put64(p + AT_REWRITTEN_OR_RDEV, S_ISREG(r->mode) ? r->rewritten : r->rdev);
+	put64(p + AT_ATIME, (uint64_t)r->atime_ns);
+	put64(p + AT_MTIME, (uint64_t)r->mtime_ns);
+	put64(p + AT_CTIME, (uint64_t)r->ctime_ns);
+	put32(p + AT_XATTRS_SIZE, (uint32_t)r->xattrs.size);
+	put32(p + AT_DATA_SIZE, (uint32_t)r->data.size);
 	p = put_span(p + HEADER_BYTES, r->key);
 	p = put_span(p, record_inline_xattrs(r));
 	p = put_span(p, r->data);
@@ -158,6 +162,8 @@ void record_encode(const struct record *r, void *bytes)
 		put64(p, record_extension(r));
 }
 
+/* Returns the size of a revision's author and message (its "commit"), which follow its first
+ * record. */
 size_t record_commit_bytes(struct span author, struct span message)
 {
 	return author.size + (message.size > 0 ? message.size + 1 : 0);
@@ -167,10 +173,10 @@ void record_set_commit(const struct record *r, void *bytes, struct span author, 
 {
 	ASSERT(author.size <= UINT8_MAX && message.size <= MVCC_MESSAGE_MAX);
 	uint8_t *p = bytes;
-	p[1] = (uint8_t)author.size;
+	p[AT_AUTHOR_SIZE] = (uint8_t)author.size;
 	uint8_t *end = put_span(p + record_bytes(r), message);
 	if (message.size > 0) {
-		p[0] |= RECORD_MESSAGE;
+		p[AT_FLAGS] |= RECORD_MESSAGE;
 		*end++ = (uint8_t)message.size;
 	}
 	put_span(end, author);
@@ -180,14 +186,14 @@ void record_set_commit(const struct record *r, void *bytes, struct span author, 
 static bool find_commit(struct span bytes, struct span *author, struct span *message)
 {
 	const uint8_t *p = bytes.data;
-	if (bytes.size < HEADER_BYTES || bytes.size - HEADER_BYTES < p[1])
+	if (bytes.size < HEADER_BYTES || bytes.size - HEADER_BYTES < p[AT_AUTHOR_SIZE])
 		return false;
-	const size_t end = bytes.size - p[1];
-	const size_t size = p[0] & RECORD_MESSAGE ? p[end - 1] : 0;
-	if (p[0] & RECORD_MESSAGE &&
+	const size_t end = bytes.size - p[AT_AUTHOR_SIZE];
+	const size_t size = p[AT_FLAGS] & RECORD_MESSAGE ? p[end - 1] : 0;
+	if (p[AT_FLAGS] & RECORD_MESSAGE &&
 	    (size == 0 || size > MVCC_MESSAGE_MAX || size >= end - HEADER_BYTES))
 		return false;
-	*author = (struct span){p + end, p[1]};
+	*author = (struct span){p + end, p[AT_AUTHOR_SIZE]};
 	*message = (struct span){p + end - 1 - size, size};
 	return true;
 }
@@ -198,7 +204,7 @@ int record_commit(struct span bytes, struct mvcc_commit *out)
 	struct span author, message;
 	if (!find_commit(bytes, &author, &message))
 		return -EIO;
-	out->time_ns = (int64_t)get64(p + 24);
+	out->time_ns = (int64_t)get64(p + AT_TIME);
 	out->author_size = (uint8_t)author.size;
 	memcpy(out->author, author.data, author.size);
 	memcpy(out->message, message.data, message.size);
@@ -208,26 +214,28 @@ int record_commit(struct span bytes, struct mvcc_commit *out)
 
 void record_stamp(void *bytes, int64_t time_ns)
 {
-	put64((uint8_t *)bytes + 24, (uint64_t)time_ns);
+	put64((uint8_t *)bytes + AT_TIME, (uint64_t)time_ns);
 }
 
 int record_peek(struct span bytes, struct record_outline *out)
 {
 	const uint8_t *p = bytes.data;
-	if (bytes.size < HEADER_BYTES || bytes.size - HEADER_BYTES < get16(p + 2) ||
-	    get16(p + 2) > MVCC_KEY_MAX)
+	if (bytes.size < HEADER_BYTES || bytes.size - HEADER_BYTES < get16(p + AT_KEY_SIZE) ||
+	    get16(p + AT_KEY_SIZE) > MVCC_KEY_MAX)
 		return -EIO;
-	out->flags = p[0];
-	out->key = (struct span){p + HEADER_BYTES, get16(p + 2)};
-	out->mode = get32(p + 4);
-	out->ino = get64(p + 8);
-	out->size = get64(p + 16);
-	out->time_ns = (int64_t)get64(p + 24);
-	out->created_main = get64(p + 40);
-	out->uid = get32(p + 60);
-	out->nlink = get32(p + 68);
-	out->xattr_block_bytes = p[0] & RECORD_XATTRS_IN_BLOCKS ? get32(p + 104) : 0;
-	out->inline_bytes = get16(p + 2) + get32(p + 104) - out->xattr_block_bytes + get32(p + 108);
+	out->flags = p[AT_FLAGS];
+	out->key = (struct span){p + HEADER_BYTES, get16(p + AT_KEY_SIZE)};
+	out->mode = get32(p + AT_MODE);
+	out->ino = get64(p + AT_INO);
+	out->size = get64(p + AT_SIZE);
+	out->time_ns = (int64_t)get64(p + AT_TIME);
+	out->created_main = get64(p + AT_CREATED_MAIN);
+	out->uid = get32(p + AT_UID);
+	out->nlink = get32(p + AT_NLINK);
+	out->xattr_block_bytes =
+		p[AT_FLAGS] & RECORD_XATTRS_IN_BLOCKS ? get32(p + AT_XATTRS_SIZE) : 0;
+	out->inline_bytes = get16(p + AT_KEY_SIZE) + get32(p + AT_XATTRS_SIZE) -
+			    out->xattr_block_bytes + get32(p + AT_DATA_SIZE);
 	return 0;
 }
 
@@ -238,28 +246,28 @@ int record_decode(struct span bytes, struct record *out)
 	if (!find_commit(bytes, &author, &message))
 		return -EIO;
 	struct record r = {
-		.flags = p[0] & (uint8_t) ~(RECORD_EXTENDED | RECORD_MESSAGE),
-		.mode = get32(p + 4),
-		.ino = get64(p + 8),
-		.size = get64(p + 16),
-		.modified = {get64(p + 32), get32(p + 48)},
-		.created = {get64(p + 40), get32(p + 52)},
-		.version = get32(p + 56),
-		.uid = get32(p + 60),
-		.gid = get32(p + 64),
-		.nlink = get32(p + 68),
-		.atime_ns = (int64_t)get64(p + 80),
-		.mtime_ns = (int64_t)get64(p + 88),
-		.ctime_ns = (int64_t)get64(p + 96),
+		.flags = p[AT_FLAGS] & (uint8_t) ~(RECORD_EXTENDED | RECORD_MESSAGE),
+		.mode = get32(p + AT_MODE),
+		.ino = get64(p + AT_INO),
+		.size = get64(p + AT_SIZE),
+		.modified = {get64(p + AT_MODIFIED_MAIN), get32(p + AT_MODIFIED_SUB)},
+		.created = {get64(p + AT_CREATED_MAIN), get32(p + AT_CREATED_SUB)},
+		.version = get32(p + AT_VERSION),
+		.uid = get32(p + AT_UID),
+		.gid = get32(p + AT_GID),
+		.nlink = get32(p + AT_NLINK),
+		.atime_ns = (int64_t)get64(p + AT_ATIME),
+		.mtime_ns = (int64_t)get64(p + AT_MTIME),
+		.ctime_ns = (int64_t)get64(p + AT_CTIME),
 	};
-	*(S_ISREG(r.mode) ? &r.rewritten : &r.rdev) = get64(p + 72);
-	r.key = (struct span){p + HEADER_BYTES, get16(p + 2)};
-	r.xattrs = (struct span){p + HEADER_BYTES + r.key.size, get32(p + 104)};
+	*(S_ISREG(r.mode) ? &r.rewritten : &r.rdev) = get64(p + AT_REWRITTEN_OR_RDEV);
+	r.key = (struct span){p + HEADER_BYTES, get16(p + AT_KEY_SIZE)};
+	r.xattrs = (struct span){p + HEADER_BYTES + r.key.size, get32(p + AT_XATTRS_SIZE)};
 	if (!sizes_fit(&(struct record){.key = r.key, .xattrs = r.xattrs}))
 		return -EIO;
 	r.data = (struct span){p + HEADER_BYTES + r.key.size + record_inline_xattrs(&r).size,
-			       get32(p + 108)};
-	size_t extension_bytes = p[0] & RECORD_EXTENDED ? sizeof(uint64_t) : 0;
+			       get32(p + AT_DATA_SIZE)};
+	size_t extension_bytes = p[AT_FLAGS] & RECORD_EXTENDED ? sizeof(uint64_t) : 0;
 	if (!sizes_fit(&r) ||
 	    record_bytes(&r) + extension_bytes + record_commit_bytes(author, message) != bytes.size)
 		return -EIO;
@@ -289,6 +297,6 @@ int record_make_hollow(struct span bytes, struct writer *out)
 	void *to = writer_reserve(out, record_bytes(&r) + record_commit_bytes(author, message));
 	record_encode(&r, to);
 	record_set_commit(&r, to, author, message);
-	record_stamp(to, (int64_t)get64((const uint8_t *)bytes.data + 24));
+	record_stamp(to, (int64_t)get64((const uint8_t *)bytes.data + AT_TIME));
 	return 0;
 }

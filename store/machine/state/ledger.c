@@ -99,8 +99,9 @@ static uint32_t ledger_slot(const struct ledger *l, uint32_t uid)
 
 /* Returns true if the user may create `bytes` more of old file versions (history). Each other
  * user's history counts for at most half of the space that is still left. Otherwise one user who
- * has deleted much data would block all others. */
-bool ledger_allows(const struct ledger *l, uint32_t uid, uint64_t bytes, uint64_t capacity)
+ * has deleted much data would block all others. Users share `capacity` bytes by the rule in
+ * user_share.h. */
+static bool ledger_allows(const struct ledger *l, uint32_t uid, uint64_t bytes, uint64_t capacity)
 {
 	uint32_t slot = ledger_slot(l, uid);
 	uint64_t own = slot < l->count ? l->accounts[slot].bytes : 0, others = 0;
@@ -128,7 +129,9 @@ void ledger_note_replaced(struct ledger *l, uint32_t uid, uint64_t revision)
 	l->replaced_revision = revision;
 }
 
-bool ledger_others_have_history(const struct ledger *l, uint32_t uid, uint64_t compact_rev)
+/* Returns true if a user other than `uid` has replaced or deleted a file after the compact revision
+ * `compact_rev`. */
+static bool ledger_others_have_history(const struct ledger *l, uint32_t uid, uint64_t compact_rev)
 {
 	return (l->replaced_uid == uid ? l->other_revision : l->replaced_revision) > compact_rev;
 }

@@ -46,18 +46,12 @@ void ledger_save(struct mvcc *m, const struct ledger *l);
  * LEDGER_PERIOD_S elapsed. An account is removed once it is empty, or once its last revision has
  * been compacted (`compact_rev`). */
 void ledger_decay(struct ledger *l, int64_t now_ns, uint64_t capacity, uint64_t compact_rev);
-/* Returns true if the user may create `bytes` more history. Users share `capacity` bytes by the
- * rule in user_share.h. */
-bool ledger_allows(const struct ledger *l, uint32_t uid, uint64_t bytes, uint64_t capacity);
 /* Adds `bytes` to the user's history account, which is capped at `most`. */
 void ledger_charge(struct ledger *l, uint32_t uid, uint64_t bytes, uint64_t most,
 		   uint64_t revision);
 
 /* Records that the user replaced or deleted a file in this revision. */
 void ledger_note_replaced(struct ledger *l, uint32_t uid, uint64_t revision);
-/* Returns true if a user other than `uid` has replaced or deleted a file after the compact revision
- * `compact_rev`. */
-bool ledger_others_have_history(const struct ledger *l, uint32_t uid, uint64_t compact_rev);
 
 /* The state of the store, by which a user's history is judged. */
 struct ledger_state {

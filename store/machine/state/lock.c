@@ -31,7 +31,7 @@ void locks_free(struct locks *l)
 	free(l);
 }
 
-bool lease_set_has(const struct lease_set *s, uint64_t lease)
+static bool lease_set_has(const struct lease_set *s, uint64_t lease)
 {
 	for (uint32_t i = 0; i < s->count; i++)
 		if (s->ids[i] == lease)

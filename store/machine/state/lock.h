@@ -41,7 +41,6 @@ struct lease_set {
 	uint64_t *ids;
 	uint32_t count;
 };
-bool lease_set_has(const struct lease_set *s, uint64_t lease);
 /* Adds a lease, unless the set has it already. */
 void lease_set_add(struct lease_set *s, uint64_t lease);
 

@@ -150,14 +150,6 @@ static void become_idle(struct receiver *k)
 	k->drops_partial = false;
 }
 
-/* Ends the transfer with this outcome, and deletes the chunks received so far. */
-static void discard_transfer(struct receiver *k, uint8_t outcome)
-{
-	send_over(k, k->from, k->id, outcome);
-	become_idle(k);
-	mvcc_load_remove(k->dir);
-}
-
 /* Logs and discards a failed transfer. Records the first unapplied index for health reports, and
  * any missing disk space, which delays the next transfer. */
 static void fail_transfer(struct receiver *k, int error)
@@ -167,7 +159,9 @@ static void fail_transfer(struct receiver *k, int error)
 	receiver_log(k, "a snapshot could not be received: %s",
 		     k->why.text[0] ? k->why.text : what);
 	k->stuck_at = k->callbacks.applied(k->callbacks.ctx) + 1;
-	discard_transfer(k, TRANSFER_FAILED);
+	send_over(k, k->from, k->id, TRANSFER_FAILED);
+	become_idle(k);
+	mvcc_load_remove(k->dir);
 	k->lacked_bytes = error == -EBADMSG ? 0 : lacking_bytes(k, k->manifest.bytes);
 }
 

@@ -20,13 +20,13 @@ static bool lease_is_visible(const struct etcd_service *service, int64_t id)
 	       kv_lease_scope(service->root);
 }
 
-/* Checks the client's rights to the keys of a lease. Returns false if it has finished the call. */
-static bool lease_require(struct etcd_call *call, enum auth_access access, int64_t id)
+/* Checks that the client may write a lease's keys. Returns false if it has finished the call. */
+static bool lease_require(struct etcd_call *call, int64_t id)
 {
 	struct leases *leases = store_leases(call->service->store);
 	struct auth_rights rights;
 	return guard_require_user(call, &rights) &&
-	       guard_require(call, auth_allows_lease(&rights, access, leases, (uint64_t)id));
+	       guard_require(call, auth_allows_lease(&rights, AUTH_WRITE, leases, (uint64_t)id));
 }
 
 static struct command lease_command(const struct etcd_call *call, enum command_type type,
@@ -124,7 +124,7 @@ static void keep_alive_renew(struct etcd_call *call)
 {
 	const struct command c = lease_command(call, COMMAND_LEASE_KEEPALIVE, keep_alive_id(call));
 	/* A renewal is never applied as a log entry, so permissions must be checked here. */
-	if (!lease_require(call, AUTH_WRITE, keep_alive_id(call)))
+	if (!lease_require(call, keep_alive_id(call)))
 		return;
 	if (lease_is_visible(call->service, keep_alive_id(call)))
 		etcd_call_submit(call, &c, keep_alive_answer);

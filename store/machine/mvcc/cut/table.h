@@ -21,8 +21,6 @@ void cuts_free(struct cuts *t);
 /* Reads m->cuts from LMDB, while the store is being opened. */
 int cuts_load(struct mvcc *m);
 
-/* Returns the cut that has this key, or NULL. */
-const struct cut *cuts_find(const struct cuts *t, struct span key);
 /* Returns the end of the cut that has this key, or 0. */
 uint64_t cuts_floor(const struct cuts *t, struct span key);
 
