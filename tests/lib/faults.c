@@ -325,6 +325,24 @@ static int choose(struct cluster *c, enum fault_kind kind, uint32_t random)
 	}
 }
 
+static void kill_all(struct cluster *c)
+{
+	for (int i = 0; i < c->count; i++)
+		node_kill(c, i);
+}
+
+static void kill_one_and_cut_next(struct cluster *c, int victim)
+{
+	cut(c, (victim + 1) % c->count, INCOMING | OUTGOING);
+	node_kill(c, victim);
+}
+
+static void kill_and_empty_disk(struct cluster *c, int victim)
+{
+	node_kill(c, victim);
+	empty_disk(c, victim);
+}
+
 static void happen(struct cluster *c, const struct fault *f)
 {
 	switch (f->kind) {
@@ -356,12 +374,10 @@ static void happen(struct cluster *c, const struct fault *f)
 		node_kill(c, f->victim);
 		break;
 	case FAULT_KILL_ALL:
-		for (int i = 0; i < c->count; i++)
-			node_kill(c, i);
+		kill_all(c);
 		break;
 	case FAULT_TWO_LOST:
-		cut(c, (f->victim + 1) % c->count, INCOMING | OUTGOING);
-		node_kill(c, f->victim);
+		kill_one_and_cut_next(c, f->victim);
 		break;
 	case FAULT_MINORITY:
 		cut_pair(c, f->victim, (f->victim + 1) % c->count);
@@ -370,8 +386,7 @@ static void happen(struct cluster *c, const struct fault *f)
 		cut_to_followers(c, f->victim);
 		break;
 	case FAULT_DISK_LOST:
-		node_kill(c, f->victim);
-		empty_disk(c, f->victim);
+		kill_and_empty_disk(c, f->victim);
 		break;
 	case FAULT_FOLLOWER_ROLLED_BACK:
 	case FAULT_LEADER_ROLLED_BACK:
@@ -425,8 +440,7 @@ static void roll_back(struct cluster *c, const struct fault *f, struct mixed_loa
 		restart(c, f->victim, load);
 		node_wait(c, f->victim);
 	}
-	node_kill(c, f->victim);
-	empty_disk(c, f->victim);
+	kill_and_empty_disk(c, f->victim);
 	dir_copy(snapshot, data);
 	dir_remove(snapshot);
 }

@@ -152,9 +152,9 @@ function code(line,    out, at) {
 	}
 	return out
 }
-# Reports true or false as a whole argument, or as a whole item of an initializer, because the reader
-# can only guess what it means. A call may span lines, so the last two tokens are kept, and for each
-# open bracket the token before it.
+# Reports true or false as a whole argument, or as a whole item of an initializer, because the
+# reader can only guess what it means. A call may span lines, so the last two tokens are kept, and
+# for each open bracket the token before it.
 function check_booleans(line,    token) {
 	while (match(line, /[A-Za-z0-9_]+|[^ \t\\]/)) {
 		token = substr(line, RSTART, RLENGTH); line = substr(line, RSTART + RLENGTH)

@@ -86,7 +86,10 @@ static void print_options(FILE *to, const struct ctl_option *rows)
 		if (!row->help)
 			continue;
 		const bool fits = option_label(row, label) <= width;
-		struct paragraph p = {to, fits ? width + 1 : COLUMNS, width + 2, true};
+		struct paragraph p = {.to = to,
+				      .column = fits ? width + 1 : COLUMNS,
+				      .indent = width + 2,
+				      .begun = true};
 		fprintf(to, "%-*s", width + 1, label);
 		paragraph_add_words(&p, row->help);
 		fputc('\n', to);

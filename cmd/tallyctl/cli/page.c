@@ -179,7 +179,8 @@ void page_walk(const struct topic *t, void (*visit)(const struct text_block *b, 
 static void print_row(const char *text)
 {
 	for (int indent = 0; *text; indent = 4) {
-		struct paragraph p = {stdout, printf("%*s", indent, ""), indent + 2, false};
+		struct paragraph p = {
+			.to = stdout, .column = printf("%*s", indent, ""), .indent = indent + 2};
 		while (*text && *text != '\n') {
 			paragraph_add(&p, text, strcspn(text, " \n"));
 			text = skip_spaces(text + strcspn(text, " \n"));
@@ -197,8 +198,9 @@ static void print_block(const struct text_block *b, void *unused)
 	} else if (b->kind == BLOCK_CODE || b->kind == BLOCK_BLANK) {
 		puts(b->text);
 	} else {
-		struct paragraph p = {stdout, printf("%*s", b->indent, ""),
-				      b->indent + item_mark_width(b->text), false};
+		struct paragraph p = {.to = stdout,
+				      .column = printf("%*s", b->indent, ""),
+				      .indent = b->indent + item_mark_width(b->text)};
 		paragraph_add_words(&p, b->text);
 		putchar('\n');
 		for (int i = 1; b->kind == BLOCK_HEADING && i <= p.column; i++) /* Underline it. */

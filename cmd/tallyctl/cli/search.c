@@ -129,7 +129,10 @@ static int compare_results(const void *left, const void *right)
 /* Prints a page's help command, title and excerpt. The cells of a table row are joined with ";". */
 static void print_result(struct result *r)
 {
-	struct paragraph p = {stdout, printf("tallyctl help %s:", topic_name(r->topic)), 4, true};
+	struct paragraph p = {.to = stdout,
+			      .column = printf("tallyctl help %s:", topic_name(r->topic)),
+			      .indent = 4,
+			      .begun = true};
 
 	paragraph_add_words(&p, topic_title(r->topic));
 	p.column = COLUMNS; /* The excerpt starts on a new line. */
@@ -160,7 +163,10 @@ bool search_print(char *const *words)
 	for (size_t i = 0; i < count && i < EXCERPTS_MAX; i++)
 		print_result(&results[i]);
 	if (count > EXCERPTS_MAX) {
-		struct paragraph p = {stdout, printf("\nMore pages:"), 4, true};
+		struct paragraph p = {.to = stdout,
+				      .column = printf("\nMore pages:"),
+				      .indent = 4,
+				      .begun = true};
 		for (size_t i = EXCERPTS_MAX; i < count; i++)
 			paragraph_add_words(&p, topic_name(results[i].topic));
 		putchar('\n');

@@ -228,9 +228,11 @@ static void copy_lines(struct writer *w, FILE *old, struct setting *settings)
 static struct span write_settings(struct writer *w, const struct service_conf *c, FILE *old)
 {
 	struct setting settings[] = {
-		{"DATA=", c->data, CONF_DATA, false},
-		{"MOUNTPOINT=", c->mountpoint[0] ? c->mountpoint : NULL, CONF_MOUNTPOINT, false},
-		{"OPTIONS=", c->options, CONF_OPTIONS, false},
+		{.name = "DATA=", .value = c->data, .comment = CONF_DATA},
+		{.name = "MOUNTPOINT=",
+		 .value = c->mountpoint[0] ? c->mountpoint : NULL,
+		 .comment = CONF_MOUNTPOINT},
+		{.name = "OPTIONS=", .value = c->options, .comment = CONF_OPTIONS},
 		{0},
 	};
 	char header[sizeof(CONF_HEADER) + sizeof(c->instance)];
