@@ -34,17 +34,16 @@ int entry_admissible(const struct fs *fs, const struct inode *parent, const char
 	return entry_parse(fs, parent, name).shape == PATH_PLAIN ? 0 : -EINVAL;
 }
 
-/* Returns whether a regular file has this path: new and not yet written back, or, if `stored` is
- * set, in the store. The key must be followed by a NUL. */
-static bool is_regular_file(struct fs *fs, struct span key, bool stored)
+/* Returns whether a regular file has this path. The key must be followed by a NUL. */
+static bool is_regular_file(struct fs *fs, struct span key, enum spelling_scope scope)
 {
 	const char *text = key.data, *slash = memrchr(text, '/', key.size);
 	struct inode *dir = inode_find_dir(&fs->inodes, entry_parent_at(fs, key, 0));
 	struct inode *made =
 		dir ? inode_created_at(&fs->inodes, dir, slash ? slash + 1 : text) : NULL;
 	struct record r = {0};
-	bool found = made ||
-		     (stored && mvcc_get(fs->mvcc, key, MVCC_NEWEST, &r) == 0 && S_ISREG(r.mode));
+	bool found = made || (scope == AMONG_ALL_FILES &&
+			      mvcc_get(fs->mvcc, key, MVCC_NEWEST, &r) == 0 && S_ISREG(r.mode));
 
 	record_done(&r);
 	inode_put(&fs->inodes, made);
@@ -52,7 +51,8 @@ static bool is_regular_file(struct fs *fs, struct span key, bool stored)
 	return found;
 }
 
-int entry_check_spelling(struct fs *fs, struct inode *parent, const char *name, bool stored)
+int entry_check_spelling(struct fs *fs, struct inode *parent, const char *name,
+			 enum spelling_scope scope)
 {
 	char key[INODE_KEY_SIZE];
 	struct writer other = {0};
@@ -63,7 +63,7 @@ int entry_check_spelling(struct fs *fs, struct inode *parent, const char *name, 
 
 	writer_u8(&other, 0);
 	bool taken =
-		has_other && is_regular_file(fs, (struct span){other.data, other.size - 1}, stored);
+		has_other && is_regular_file(fs, (struct span){other.data, other.size - 1}, scope);
 	writer_free(&other);
 	return taken ? -EEXIST : 0;
 }
@@ -246,40 +246,41 @@ struct inode *entry_live(struct request *rq, const char *name, const struct reco
 	attr_from_record(r, 0, st);
 	/* The caller's next request must get ESTALE, but for a shared inode the kernel may send
 	 * none: it caches link targets, and attributes from replies to other callers. */
-	if (rq->defers_refusal)
+	if (rq->stale_dir.defers_refusal)
 		return inode_file_unhashed(t, r);
 	/* A lookup may find a version of a file that this mount has just committed, while that
 	 * writeback still counts as in flight. The lookup must then return the writer's inode. The
 	 * case can't arise after a read barrier that a quorum has confirmed. */
 	bool settled = rq->fs->config.linearizable && !rq->op.unconfirmed;
-	return inode_file(t, r, !settled);
+	return inode_file(t, r, settled ? VERSION_EXACT : VERSION_MAY_BE_IN_FLIGHT);
 }
 
-/* Replies with the file rq->held, once the kernel has dropped its stale pages. */
+/* Replies with the file rq->reply.file, once the kernel has dropped its stale pages. */
 static void reply_file(struct request *rq, int error)
 {
-	struct inode *n = rq->held;
+	struct inode *n = rq->reply.file;
 
 	(void)error;
-	if (rq->defers_refusal) {
+	if (rq->stale_dir.defers_refusal) {
 		/* Without cached attributes, stat(2) sends a request that can be refused. */
 		stale_dir_defer(rq, n);
-		entry_reply(rq, n, &rq->attr, 0, 0);
+		entry_reply(rq, n, &rq->reply.attr, 0, 0);
 	} else {
-		entry_reply(rq, n, &rq->attr, entry_name_seconds(rq->fs, n), entry_attr_seconds(n));
+		entry_reply(rq, n, &rq->reply.attr, entry_name_seconds(rq->fs, n),
+			    entry_attr_seconds(n));
 	}
 }
 
 void entry_reply_live(struct request *rq, struct inode *n)
 {
 	if (n->kind == INODE_DIR) {
-		entry_reply(rq, n, &rq->attr, stale_dir_found(rq, n) ? ENTRY_NAME_SECONDS : 0,
+		entry_reply(rq, n, &rq->reply.attr, stale_dir_found(rq, n) ? ENTRY_NAME_SECONDS : 0,
 			    entry_attr_seconds(n));
 		return;
 	}
 	ASSERT(n->kind == INODE_FILE);
-	ASSERT(!rq->held);
-	rq->held = n;
+	ASSERT(!rq->reply.file);
+	rq->reply.file = n;
 	inode_hold(&rq->fs->inodes, n);
 	page_inval_await(rq, n, reply_file);
 }

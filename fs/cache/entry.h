@@ -20,11 +20,17 @@ struct path_name entry_parse(const struct fs *fs, const struct inode *parent, co
  * @120/. Returns -EINVAL if the name looks like NAME@120 or a control file such as @status. It can
  * also return -ENAMETOOLONG. */
 int entry_admissible(const struct fs *fs, const struct inode *parent, const char *name);
+/* The files among which entry_check_spelling searches. */
+enum spelling_scope {
+	/* New files that are not written back yet. This suffices for a caller that submits a
+	 * command immediately, because the state machine checks the stored files. */
+	AMONG_NEW_FILES,
+	AMONG_ALL_FILES /* Regular files in the store count too. */
+};
 /* An etcd key has a plain and an escaped file name (store/machine/kv/key.h), and only one may
- * exist. Returns -EEXIST if a new file that is not yet written back has the other form of `name`.
- * With `stored`, regular files in the store count too. Callers that submit a command immediately
- * leave that check to the state machine. */
-int entry_check_spelling(struct fs *fs, struct inode *parent, const char *name, bool stored);
+ * exist. Returns -EEXIST if a file has the other form of `name`. */
+int entry_check_spelling(struct fs *fs, struct inode *parent, const char *name,
+			 enum spelling_scope scope);
 /* Returns -EPERM if the path is reserved for the definitions of copies. A NULL `name` means
  * `parent` itself. The state machine refuses only at close(2), whose errors a shell ignores. */
 int entry_check_protected(struct fs *fs, const struct inode *parent, const char *name);

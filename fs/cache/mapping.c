@@ -149,7 +149,7 @@ static int mapping_write_runs(struct file *f, uint64_t offset, const uint8_t *da
 		for (end = start; end < size && data[end] != base[end];)
 			end++;
 		if (end > start)
-			error = file_write_at(f, data + start, end - start, &at, false, uid);
+			error = file_write_at(f, data + start, end - start, &at, AT_OFFSET, uid);
 	}
 	return error;
 }
@@ -172,7 +172,7 @@ static int mapping_write_page(struct fs *fs, struct inode *n, uint64_t offset, c
 	for (size_t i = 0; i < size; i++)
 		if (data[i] != base[i])
 			now[i] = data[i];
-	return file_write_at(&n->file, now, size, &offset, false, uid);
+	return file_write_at(&n->file, now, size, &offset, AT_OFFSET, uid);
 }
 
 int mapping_write(struct fs *fs, struct inode *n, uint64_t offset, const void *data, size_t size,

@@ -119,18 +119,18 @@ void page_inval(struct fs *fs, struct inode *n)
 
 void page_inval_await(struct request *rq, struct inode *n, request_step *next)
 {
-	ASSERT(!rq->queued);
+	ASSERT(!rq->queue.next);
 	pthread_mutex_lock(&n->file.lock);
 	bool waits = n->pages.dropping;
 	if (waits) {
 		request_push(rq, next);
-		rq->queued = n->pages.answers;
+		rq->queue.next = n->pages.answers;
 		n->pages.answers = rq;
 	} else {
 		/* It is safe to read the attributes for the reply now, although the file may change
 		 * before the reply is sent. Such a change sends an invalidation, which makes the
 		 * kernel discard the reply's attributes. */
-		file_stat(&n->file, &rq->attr);
+		file_stat(&n->file, &rq->reply.attr);
 	}
 	pthread_mutex_unlock(&n->file.lock);
 	if (!waits)
@@ -181,9 +181,9 @@ static void resume_requests(struct request *answers, const struct stat *st)
 {
 	while (answers) {
 		struct request *rq = answers;
-		answers = rq->queued;
-		rq->queued = NULL;
-		rq->attr = *st;
+		answers = rq->queue.next;
+		rq->queue.next = NULL;
+		rq->reply.attr = *st;
 		request_resume(rq, 0);
 	}
 }

@@ -22,9 +22,9 @@ void page_inval_end(struct fs *fs);
 
 /* Queues the invalidation of all pages of `n`. The caller holds n->file.lock. */
 void page_inval(struct fs *fs, struct inode *n);
-/* Calls `next` once the kernel has dropped the pages of the file `n` that are stale now. rq->attr
- * then holds attributes that are no older than this call. The request or the kernel must hold a
- * reference to `n`. */
+/* Calls `next` once the kernel has dropped the pages of the file `n` that are stale now.
+ * rq->reply.attr then holds attributes that are no older than this call. The request or the kernel
+ * must hold a reference to `n`. */
 void page_inval_await(struct request *rq, struct inode *n, request_step *next);
 /* Invalidates only the attributes that the kernel has cached for the inode. It never blocks. */
 void page_inval_attr(struct fs *fs, struct inode *n);

@@ -225,6 +225,7 @@ bool handle_same_process(pid_t thread, pid_t other)
 
 	if (thread == other)
 		return true;
+	/* A thread's task directory lists all threads of its process. */
 	snprintf(name, sizeof(name), "/proc/%d/task/%d", (int)thread, (int)other);
 	return access(name, F_OK) == 0;
 }
@@ -232,16 +233,16 @@ bool handle_same_process(pid_t thread, pid_t other)
 bool handle_writes(const struct inode *n, pid_t thread, uint32_t uid)
 {
 	/* Comparing processes is slow, so remember the last opener that did not match. */
-	pid_t other = -1;
+	pid_t stranger = -1;
 
 	for (const struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing)) {
 		/* FUSE reports pid 0 for all processes of another PID namespace, so the uid must
 		 * match too. */
-		if (!h->writes || h->opener == other || (thread == 0 && h->uid != uid))
+		if (!h->writes || h->opener == stranger || (thread == 0 && h->uid != uid))
 			continue;
 		if (handle_same_process(thread, h->opener))
 			return true;
-		other = h->opener;
+		stranger = h->opener;
 	}
 	return false;
 }

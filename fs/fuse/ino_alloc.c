@@ -14,9 +14,9 @@ static void ino_batch_received(struct request *rq, int error)
 	pthread_mutex_lock(&batch->lock);
 	batch->coming = false;
 	if (!error) {
-		rq->new_ino = rq->op.result.count; /* This field holds the first number. */
-		batch->next = rq->new_ino + 1;
-		batch->end = rq->new_ino + COMMAND_NUMBERS_COUNT;
+		rq->create.ino = rq->op.result.count; /* This field holds the first number. */
+		batch->next = rq->create.ino + 1;
+		batch->end = rq->create.ino + COMMAND_NUMBERS_COUNT;
 	}
 	pthread_mutex_unlock(&batch->lock);
 	request_resume(rq, error);
@@ -37,11 +37,11 @@ void ino_alloc_take(struct request *rq, request_step *next)
 
 	pthread_mutex_lock(&batch->lock);
 	bool is_coming = batch->coming;
-	rq->new_ino = batch->next < batch->end ? batch->next++ : 0;
-	batch->coming |= !rq->new_ino;
+	rq->create.ino = batch->next < batch->end ? batch->next++ : 0;
+	batch->coming |= !rq->create.ino;
 	pthread_mutex_unlock(&batch->lock);
 	request_push(rq, next);
-	if (rq->new_ino) {
+	if (rq->create.ino) {
 		request_resume(rq, 0);
 	} else if (is_coming) {
 		/* A batch is being fetched, and a second would displace one in use. Wait behind a

@@ -11,7 +11,7 @@
 
 #include "fs/fuse/request.h"
 
-/* Stores a unique inode number in rq->new_ino, and then calls `next`. */
+/* Stores a unique inode number in rq->create.ino, and then calls `next`. */
 void ino_alloc_take(struct request *rq, request_step *next);
 
 #endif

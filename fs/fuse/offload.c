@@ -18,7 +18,7 @@
 
 struct offload_queue {
 	_Atomic int64_t served_ns; /* The CPU time that this queue's requests have taken so far. */
-	struct request *first;     /* The requests are linked by their field `queued`. */
+	struct request *first;     /* The requests are linked by queue.next. */
 	struct request *last;
 };
 
@@ -45,8 +45,8 @@ static struct request *offload_take(struct offload *o)
 		rq = o->queues[o->turn].first;
 	}
 	if (rq) {
-		o->queues[o->turn].first = rq->queued;
-		rq->queued = NULL;
+		o->queues[o->turn].first = rq->queue.next;
+		rq->queue.next = NULL;
 		o->count--;
 	}
 	pthread_mutex_unlock(&o->lock);
@@ -65,7 +65,7 @@ static void offload_serve(struct request *rq)
 	int error = rq->fs->ending ? -ESHUTDOWN : store_readable(rq->fs->store);
 	int64_t start_ns = clock_thread_ns();
 
-	if (!error && q->served_ns - rq->queue_served_ns > BACKLOG_NS_MAX)
+	if (!error && q->served_ns - rq->queue.offload_served_ns > BACKLOG_NS_MAX)
 		error = -EBUSY;
 	request_resume(rq, error);
 	q->served_ns += clock_thread_ns() - start_ns;
@@ -84,14 +84,14 @@ static void offload_put(struct request *rq, int error)
 	struct offload *o = rq->fs->fuse->offload;
 	struct offload_queue *q = offload_queue_of(rq);
 
-	ASSERT(!rq->queued);
+	ASSERT(!rq->queue.next);
 	if (error) {
 		request_resume(rq, error);
 		return;
 	}
-	rq->queue_served_ns = q->served_ns;
+	rq->queue.offload_served_ns = q->served_ns;
 	pthread_mutex_lock(&o->lock);
-	*(q->first ? &q->last->queued : &q->first) = rq;
+	*(q->first ? &q->last->queue.next : &q->first) = rq;
 	q->last = rq;
 	o->count++;
 	pthread_cond_signal(&o->more);

@@ -1,6 +1,6 @@
 /* request.c: passes requests to the store, handles their interrupts, and sends their replies. A
  * request never blocks a thread: it pushes its next "step", a callback that runs after the wait.
- * rq->stage counts its finished waits. KEEP records a change for a restarted daemon. */
+ * KEEP records a change for a restarted daemon. */
 #include "fs/fuse/request.h"
 
 #include "base/alloc.h"
@@ -34,15 +34,15 @@ struct request *request_new(struct fs *fs, fuse_req_t req)
 
 	rq->fs = fs;
 	rq->req = req;
-	rq->refs = 1;
-	pthread_mutex_init(&rq->lock, NULL);
+	rq->private.refs = 1;
+	pthread_mutex_init(&rq->wait.lock, NULL);
 	if (req) {
 		const struct fuse_ctx *caller = fuse_req_ctx(req);
 		rq->pid = caller->pid;
 		rq->uid = caller->uid;
 		rq->gid = caller->gid;
 		users_expect(rq->uid); /* Prefetch the user's name. */
-		rq->call = metrics_take();
+		rq->private.call = metrics_take();
 		rq->arrived_ns = clock_mono_ns();
 		KEEP(fs, request_begun, rq);
 	}
@@ -50,30 +50,46 @@ struct request *request_new(struct fs *fs, fuse_req_t req)
 	return rq;
 }
 
+/* Frees the request with its last reference. Only request_start_op takes a second one. */
 static void request_unref(struct request *rq)
 {
 	struct fs *fs = rq->fs;
-	unsigned refs = atomic_fetch_sub(&rq->refs, 1);
+	unsigned refs = atomic_fetch_sub(&rq->private.refs, 1);
 
 	ASSERT(refs > 0);
 	if (refs != 1)
 		return;
-	ASSERT(!rq->queued);
-	ASSERT(!rq->req || rq->steps_count == 0);
+	ASSERT(!rq->queue.next);
+	ASSERT(!rq->req || rq->private.steps_count == 0);
 	ASSERT(fs->fuse->in_flight > 0);
 	KEEP(fs, request_ended, rq);
 	if (rq->pid)
 		calling_thread_charge(&fs->callers, rq->pid, rq->uid);
 	record_done(&rq->op.result.attr);
-	inode_put(&fs->inodes, rq->held);
-	inode_put(&fs->inodes, rq->held2);
-	writer_free(&rq->value);
+	inode_put(&fs->inodes, rq->private.held);
+	inode_put(&fs->inodes, rq->reply.file);
+	if (rq->private.at_end)
+		rq->private.at_end(rq);
 	free(rq->name);
-	free(rq->new_name);
 	free(rq->ask);
-	pthread_mutex_destroy(&rq->lock);
+	pthread_mutex_destroy(&rq->wait.lock);
 	free(rq);
 	fs->fuse->in_flight--;
+}
+
+struct request *request_for_inode(struct fs *fs, struct inode *n)
+{
+	struct request *rq = request_new(fs, NULL);
+
+	rq->inode = rq->private.held = n;
+	inode_hold(&fs->inodes, n);
+	return rq;
+}
+
+void request_at_end(struct request *rq, void (*release)(struct request *rq))
+{
+	ASSERT(!rq->private.at_end);
+	rq->private.at_end = release;
 }
 
 void request_name(struct request *rq, struct inode *parent, const char *name)
@@ -85,14 +101,14 @@ void request_name(struct request *rq, struct inode *parent, const char *name)
 
 void request_push(struct request *rq, request_step *next)
 {
-	ASSERT(rq->steps_count < REQUEST_STEPS_MAX);
-	rq->steps[rq->steps_count++] = next;
+	ASSERT(rq->private.steps_count < REQUEST_STEPS_MAX);
+	rq->private.steps[rq->private.steps_count++] = next;
 }
 
 request_step *request_pop(struct request *rq)
 {
-	ASSERT(rq->steps_count > 0);
-	return rq->steps[--rq->steps_count];
+	ASSERT(rq->private.steps_count > 0);
+	return rq->private.steps[--rq->private.steps_count];
 }
 
 void request_resume(struct request *rq, int error)
@@ -110,12 +126,12 @@ static void request_on_interrupt(fuse_req_t req, void *data)
 	if (interrupt == INTERRUPT_IGNORED || interrupt == INTERRUPT_STOP)
 		return;
 	int64_t grace_ns =
-		interrupt == INTERRUPT_FATAL || rq->no_signal_grace ? 0 : INTERRUPT_GRACE_NS;
-	pthread_mutex_lock(&rq->lock);
-	rq->interrupt_at_ns = clock_mono_ns() + grace_ns;
-	if (rq->in_store)
-		store_interrupt(rq->fs->store, &rq->op, rq->interrupt_at_ns);
-	pthread_mutex_unlock(&rq->lock);
+		interrupt == INTERRUPT_FATAL || rq->wait.no_signal_grace ? 0 : INTERRUPT_GRACE_NS;
+	pthread_mutex_lock(&rq->wait.lock);
+	rq->wait.interrupt_at_ns = clock_mono_ns() + grace_ns;
+	if (rq->wait.in_store)
+		store_interrupt(rq->fs->store, &rq->op, rq->wait.interrupt_at_ns);
+	pthread_mutex_unlock(&rq->wait.lock);
 }
 
 /* The store's completion callback. It stops listening for signals, and runs the next step. */
@@ -123,10 +139,10 @@ static void request_op_done(struct store_op *op)
 {
 	struct request *rq = (struct request *)((char *)op - offsetof(struct request, op));
 
-	pthread_mutex_lock(&rq->lock);
-	rq->stage++;
-	rq->in_store = false;
-	pthread_mutex_unlock(&rq->lock);
+	pthread_mutex_lock(&rq->wait.lock);
+	rq->wait.finished++;
+	rq->wait.in_store = false;
+	pthread_mutex_unlock(&rq->wait.lock);
 	if (rq->req)
 		fuse_req_interrupt_func(rq->req, NULL, NULL);
 	if (op->result.changed && !op->result.error) {
@@ -157,14 +173,14 @@ static bool request_scope(struct store_op *op, struct store_scope *out)
 	struct request *rq = (struct request *)((char *)op - offsetof(struct request, op));
 	struct inode *n = rq->inode;
 
-	if (rq->awaits_all_saves)
+	if (rq->wait.for_all_saves)
 		return false;
 	out->may_miss_own_save = inodes_hide_changes(&rq->fs->inodes);
 	/* A new file has no usable number: another machine may save its name under another one. */
 	out->ino = n && n->kind == INODE_FILE && n->file.version ? n->ino : 0;
 	out->key_size = 0;
 	if (!n || n->kind != INODE_DIR || !rq->name || strchr(rq->name, rq->fs->config.rev_mark) ||
-	    rq->new_name)
+	    rq->wait.has_second_path)
 		return out->ino != 0;
 	int size = mvcc_key_in(rq->fs->mvcc, n->ino, rq->name, out->key, NULL);
 	out->key_size = size < 0 ? 0 : (size_t)size;
@@ -174,26 +190,26 @@ static bool request_scope(struct store_op *op, struct store_scope *out)
 /* Hands a request to the store, so that the calling thread need not wait for the cluster. It
  * submits the command `c`, joins the command of the background request `detached`, or calls `wait`.
  * The step `next` may run on a store thread, and even reply, before this function returns. So it
- * holds its own reference to `rq`, and detects completion by a change of rq->stage. Returns false,
- * without calling `next`, only if there was no command to join. */
+ * holds its own reference to `rq`, and detects completion by a change of rq->wait.finished. Returns
+ * false, without calling `next`, only if there was no command to join. */
 static bool request_start_op(struct request *rq, struct request *detached, const struct command *c,
 			     void (*wait)(struct store *s, struct store_op *op), request_step *next)
 {
 	bool launched = true;
 
-	ASSERT(!rq->in_store);
+	ASSERT(!rq->wait.in_store);
 	ASSERT(!detached || !detached->req);
 	record_done(&rq->op.result.attr);
 	memset(&rq->op, 0, sizeof(rq->op));
 	rq->op.done = wait == store_await_readable ? request_read_done : request_op_done;
 	rq->op.scope = request_scope;
-	rq->op.deferred = rq->deferred;
+	rq->op.deferred = rq->writeback_wait.deferred;
 	if (wait == store_await_readable)
 		rq->op.burst_ns = thread_bursts_read(rq);
 	request_push(rq, next);
-	atomic_fetch_add(&rq->refs, 1);
-	uint32_t stage = rq->stage;
-	if (rq->req && !rq->uninterruptible)
+	atomic_fetch_add(&rq->private.refs, 1);
+	uint32_t finished = rq->wait.finished;
+	if (rq->req && !rq->wait.uninterruptible)
 		fuse_req_interrupt_func(rq->req, request_on_interrupt, rq);
 	if (detached && c) {
 		detached->op.done = request_op_done;
@@ -206,15 +222,15 @@ static bool request_start_op(struct request *rq, struct request *detached, const
 		launched = store_join(rq->fs->store, &detached->op, &rq->op);
 	else
 		wait(rq->fs->store, &rq->op);
-	pthread_mutex_lock(&rq->lock);
-	if (launched && rq->stage == stage) {
-		rq->in_store = true;
+	pthread_mutex_lock(&rq->wait.lock);
+	if (launched && rq->wait.finished == finished) {
+		rq->wait.in_store = true;
 		if (rq->req)
 			workers_reply_later();
-		if (rq->interrupt_at_ns)
-			store_interrupt(rq->fs->store, &rq->op, rq->interrupt_at_ns);
+		if (rq->wait.interrupt_at_ns)
+			store_interrupt(rq->fs->store, &rq->op, rq->wait.interrupt_at_ns);
 	}
-	pthread_mutex_unlock(&rq->lock);
+	pthread_mutex_unlock(&rq->wait.lock);
 	if (!launched)
 		request_pop(rq);
 	if (!launched && rq->req)
@@ -301,7 +317,7 @@ void request_record_reply(struct request *rq, int error)
 {
 	thread_bursts_reply(rq);
 	KEEP(rq->fs, replying, rq, error);
-	metrics_answer(&rq->call, error);
+	metrics_answer(&rq->private.call, error);
 }
 
 void request_refuse(fuse_req_t req, int error)
@@ -341,7 +357,7 @@ void request_data(struct request *rq, const void *data, size_t size)
 void request_end(struct request *rq)
 {
 	/* A fallback for requests that did not call request_record_reply before replying. */
-	metrics_answer(&rq->call, 0);
+	metrics_answer(&rq->private.call, 0);
 	request_unref(rq);
 }
 

@@ -7,136 +7,89 @@
  * unless the request is uninterruptible.
  *
  * A function that waits takes the step `next` as its last argument, saves it with request_push, and
- * later runs it with request_resume. The saved steps form a stack, so waits can nest. */
+ * later runs it with request_resume. The saved steps form a stack, so waits can nest.
+ *
+ * What a step leaves for the next one is in the request. Each operation, and each kind of wait, has
+ * a struct of its own for that (request_state.h). */
 #ifndef TALLY_FS_FUSE_REQUEST_H
 #define TALLY_FS_FUSE_REQUEST_H
 
 #include "fs/fuse/metrics.h"
-#include "fs/fuse/mount.h"
+#include "fs/fuse/request_state.h"
 
 #define REQUEST_STEPS_MAX 8u
 
-struct request;
 struct handle;
 /* A continuation of a request. It takes ownership of `rq`. `error` is the result of the previous
  * step: 0 or a negative errno. */
 typedef void request_step(struct request *rq, int error);
-/* Returns whether the request may start a writeback now. The caller holds rq->inode->file.lock. */
-typedef bool writeback_condition(const struct request *rq);
+
+/* The fields that only request.c uses. */
+struct request_private {
+	request_step *steps[REQUEST_STEPS_MAX]; /* A stack of the steps that follow the waits. */
+	uint32_t steps_count;
+	atomic_uint refs;
+	struct metrics_call call;
+	struct inode *held;                 /* The reference of request_for_inode, or NULL. */
+	void (*at_end)(struct request *rq); /* The function of request_at_end, or NULL. */
+};
 
 struct request {
-	struct store_op op;
+	struct store_op op; /* The current read barrier or command, and then its result. */
 	struct fs *fs;
 	/* The libfuse request, or NULL for a background request, which sends no reply. */
 	fuse_req_t req;
-	/* The fields from here to `call` carry an operation's state from step to step. */
-	struct inode *inode; /* The kernel keeps `inode` and `new_parent` alive until the reply. */
-	struct inode *new_parent;
-	/* A reference to an inode, or NULL. The request drops it when it ends. */
-	struct inode *held;
-	/* A second inode reference, or NULL. The request drops it when it ends. */
-	struct inode *held2;
-	/* References to the directories that a rename in flight moves, or NULL. */
-	struct inode *renamed[2];
-	struct handle *handle;
-	struct directory *directory;
-	struct fuse_pollhandle *poll;
-	/* True if a READDIRPLUS must return names without creating more inodes. */
-	bool names_only;
-
-	/* The file name that the operation acts on. The request frees it when it ends. */
-	char *name;
-	/* A second name, such as the target of a rename. The request frees it when it ends. */
-	char *new_name;
-	struct writer value;
-	struct stat attr;
-	struct fuse_file_info file;
-	int to_set;
-	mode_t mode;
-	uint64_t rdev;
-	/* A request uses only the member for its own operation. */
-	union {
-		bool plus;                      /* READDIR: the request is a READDIRPLUS. */
-		enum command_type make_command; /* MKDIR, MKNOD and SYMLINK submit this command. */
-		bool of_other_user; /* UNLINK: a user removes another user's new file. */
-		unsigned rename_flags;
-		unsigned fallocate_mode;
-		unsigned xattr_flags;
-		bool maybe_by_path;  /* OPEN: the call may have come by path. */
-		bool reserve_failed; /* CREATE: the name could not be reserved. */
-		bool was_writer;     /* A release of locks: their handle was open for writing. */
-	};
-	size_t size;
-	off_t offset;
-	/* True if no signal ends the request's waits, so that only timeout= bounds them. */
-	bool uninterruptible;
-	/* True if the request waits for other programs, as for a file lock. A caught signal then
-	 * interrupts it at once. */
-	bool no_signal_grace;
 	pid_t pid; /* The id of the calling thread. */
 	uint32_t uid;
 	uint32_t gid;
 	int64_t arrived_ns; /* The monotonic time at which the request arrived. */
-	unsigned dir_use;   /* The kind of call that stale_dir_check checks (stale_dir.h). */
-	/* True if the call's next request returns ESTALE instead of this LOOKUP (stale_dir.h). */
-	bool defers_refusal;
-	/* The monotonic time at which dentry_inval_await stops waiting. */
-	int64_t awaits_until_ns;
-	/* Here too, a request uses only one member. */
-	union {
-		uint64_t new_ino;     /* CREATE: the result of ino_alloc_take. */
-		uint64_t removed_ino; /* UNLINK, RENAME: the inode that loses the name, or 0. */
-		uint64_t checked_revision; /* LOOKUP: the revision before the permission check. */
-		uint64_t event_revision;   /* The change that revalidate.c has yet to follow. */
-		uint64_t hold_number;      /* The id of the held save that the request stores. */
-		uint64_t unlock_id; /* The id of the delayed unlock that the request sends. */
-	};
-	uint64_t lease; /* The id of the lock lease that the request confirms or sweeps. */
-	/* The arguments of a lock request. The request frees them when it ends. */
-	struct lock_ask *ask;
-	/* True if the request's read barrier waits for all held saves, whatever file it names. */
-	bool awaits_all_saves;
-	struct request *queued; /* The next request in the same wait queue. */
-	/* The CPU time that the offload thread (offload.h) had spent on this user's queue when the
-	 * request joined that queue. */
-	int64_t queue_served_ns;
-	/* The condition under which the request may start a writeback, or NULL if it always may. */
-	writeback_condition *may_write_back;
-	/* True if the request waits for a writeback in flight, but starts none itself. */
-	bool only_waits;
-	/* True if no program learns whether the request's writeback has failed. */
-	bool quiet;
-	/* True if this close(2) may only store the changes in the cluster, without making them
-	 * visible yet (held_save.h). */
-	bool holds;
-	/* True if this close(2) comes from a process other than the opener, such as a child that
-	 * inherited the descriptor, and the file's writers have not received an error yet. */
-	bool in_child;
-	/* True if the request's command may wait briefly, to share a log commit with the next
-	 * command (struct store_op). */
-	bool deferred;
-	/* True if the request has joined a writeback that another request started. */
-	bool joined;
-	/* The sequence number (writeback_next) of the writeback that the request awaits. */
-	uint64_t generation;
-	/* The file's count of `lock_losses` when the request began to await that writeback. */
-	uint32_t lock_losses;
-	struct metrics_call call;
 	/* With keep_mount=, the copy of the kernel's request that outlives this daemon. */
 	struct request_slot *slot;
-	/* The remaining fields are private to request.c. */
-	request_step *steps[REQUEST_STEPS_MAX]; /* A stack of the steps that follow the waits. */
-	uint32_t steps_count;
-	pthread_mutex_t lock;
-	atomic_uint refs;
-	uint32_t stage;
-	bool in_store;
-	/* The monotonic time at which a signal or a deadline ends the request's wait, or 0. */
-	int64_t interrupt_at_ns;
+
+	/* The file or directory that the current step acts on. The kernel keeps the inodes that it
+	 * names in a request alive until the reply. */
+	struct inode *inode;
+	char *name;                  /* The call's name argument (request_name), or NULL. */
+	struct handle *handle;       /* The open file that the call uses or has opened, or NULL. */
+	struct directory *directory; /* Likewise, the open directory. */
+
+	/* The waits that any operation can use. */
+	struct store_wait wait;
+	struct queue_wait queue;
+	struct writeback_wait writeback_wait;
+	struct stale_dir_wait stale_dir;
+	struct reply_wait reply;
+	uint64_t confirming_lease; /* The id of the lease that lock_lease_confirm renews. */
+
+	/* The malloc'ed state of a file lock or unlock (fs/locks/lock_request.h), or NULL. */
+	struct lock_ask *ask;
+	/* The state of the other operations, which starts zeroed. A request uses one member for its
+	 * whole life, so code that several operations share must use none. */
+	union {
+		struct lookup_state lookup;
+		struct open_state open;
+		struct create_state create;
+		struct make_state make;
+		struct hard_link_state link;
+		struct rmdir_state rmdir;
+		struct unlink_state unlink;
+		struct rename_state rename;
+		struct setattr_state setattr;
+		struct xattr_state xattr;
+		struct dir_state dir;
+		struct io_state io;
+		union job_state job;
+	};
+	struct request_private private;
 };
 
 /* Creates a request. With a NULL `req` it is a background request, whose uid, gid and pid are 0. */
 struct request *request_new(struct fs *fs, fuse_req_t req);
+/* Creates a background request with `n` as rq->inode. It keeps a reference until it ends. */
+struct request *request_for_inode(struct fs *fs, struct inode *n);
+/* Has `release` called when the request ends, to free what the operation's own state holds. */
+void request_at_end(struct request *rq, void (*release)(struct request *rq));
+/* Sets rq->inode, and sets rq->name to a copy of `name`, which the request frees when it ends. */
 void request_name(struct request *rq, struct inode *parent, const char *name);
 /* Saves the step that follows a wait. */
 void request_push(struct request *rq, request_step *next);

@@ -48,7 +48,8 @@ void thread_bursts_reply(const struct request *rq)
 {
 	/* Skip waits for a lock or a change (`impatient`), which are idle time. The kernel's own
 	 * requests also have thread 0, so that counts only if it has used the store (`stage`). */
-	if (!may_have_burst(rq) || rq->no_signal_grace || (rq->pid == 0 && rq->stage == 0))
+	if (!may_have_burst(rq) || rq->wait.no_signal_grace ||
+	    (rq->pid == 0 && rq->wait.finished == 0))
 		return;
 	pthread_mutex_lock(&table_lock);
 	burst_note(burst_of(rq->pid), rq->arrived_ns, clock_mono_ns());

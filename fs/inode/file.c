@@ -23,9 +23,9 @@
 
 uint64_t file_version_of(const struct record *r)
 {
-	bool copied = !S_ISDIR(r->mode) && r->stored.main > r->modified.main;
+	bool refetched = !S_ISDIR(r->mode) && r->stored.main > r->modified.main;
 
-	return copied ? r->stored.main : r->modified.main;
+	return refetched ? r->stored.main : r->modified.main;
 }
 
 void file_init(struct file *f, const struct record *r, uint64_t rev)
@@ -75,6 +75,7 @@ void file_done(struct file *f)
 	pthread_mutex_destroy(&f->lock);
 }
 
+/* Reads the record at `stored`. Returns -ESTALE if it was compacted. */
 static int get_stored(struct mvcc *m, struct rev stored, struct record *out)
 {
 	int error = mvcc_get_stored(m, stored, out);
@@ -158,6 +159,7 @@ void file_unload(struct file *f)
 	f->loaded = false;
 }
 
+/* Returns the size after the writeback in flight, to which the buffer `written` applies. */
 static uint64_t size_with_sent(const struct file *f)
 {
 	return write_buffer_size(&f->sent, (uint64_t)f->st.st_size);
@@ -235,6 +237,7 @@ static uint64_t records_cost(const struct file *f, uint64_t size)
 	return MAX(f->st.st_nlink, 1) * MAX(name, MVCC_KEY_COST);
 }
 
+/* Like records_cost, but includes the blocks of a file that is too large for its record. */
 static uint64_t live_cost(const struct file *f, uint64_t size)
 {
 	return records_cost(f, size) + (size > MVCC_INLINE_MAX ? cost_of_blocks(size) : 0);
@@ -334,9 +337,10 @@ static bool buffers_can_merge(const struct file *f)
 	       f->sent.count + f->written.count + new_ranges < COMMAND_RANGES_MAX;
 }
 
-int file_write_at(struct file *f, const void *data, size_t size, uint64_t *at, bool append,
-		  uint32_t uid)
+int file_write_at(struct file *f, const void *data, size_t size, uint64_t *at,
+		  enum write_position position, uint32_t uid)
 {
+	const bool append = position == AT_END;
 	uint64_t before = file_size(f);
 
 	f->mid_write = (*at + size) % PAGE_BYTES_MIN == 0; /* More of this write(2) may follow. */

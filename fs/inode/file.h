@@ -61,12 +61,12 @@ struct file {
 	struct budget_part part;
 	uint64_t journal_bytes; /* The file's journal (fs/keep) takes this much of `part`. */
 	const struct file_observer *observer; /* This may be NULL. */
-	struct attr_change sent_attr;
-	struct attr_change attr;
+	struct attr_change sent_attr; /* The attribute changes of the writeback in flight. */
+	struct attr_change attr;      /* The pending attribute changes. */
 	/* The user whose quota pays for keeping this open version from compaction
 	 * (record_pin_for). */
 	uint32_t holder;
-	uint32_t sent_writer;
+	uint32_t sent_writer; /* The value of `writer` when `sent` was frozen. */
 	/* A user other than root who has changed the content, or 0. Such a write clears
 	 * set-user-ID. */
 	uint32_t writer;
@@ -92,7 +92,7 @@ struct file {
 	/* No byte before this offset has changed since the content was last sent to the cluster as
 	 * a held save (held_save.h). */
 	uint64_t changed_from;
-	int64_t sent_written_ns;
+	int64_t sent_written_ns; /* The mtime that the writeback in flight gives the file. */
 	int64_t sent_changed_ns; /* The value of changed_ns when `sent` was frozen. */
 	/* The wall-clock time of the last local change to the content. */
 	int64_t written_ns;
@@ -151,10 +151,13 @@ int file_admit(struct file *f, struct store *s, uint32_t uid, uint64_t size, uin
  * number of bytes, which is 0 at the end of the file. */
 ssize_t file_read_at(const struct file *f, struct mvcc *m, uint64_t offset, void *buffer,
 		     size_t size);
-/* Buffers a write by user `uid` at offset *at. With `append`, the bytes go to the end of the file,
- * and *at receives their offset. Returns -EFBIG if the buffer has too many separate ranges. */
-int file_write_at(struct file *f, const void *data, size_t size, uint64_t *at, bool append,
-		  uint32_t uid);
+enum write_position {
+	AT_OFFSET, /* The bytes go to the offset *at. */
+	AT_END     /* The bytes go to the end of the file, and *at receives their offset. */
+};
+/* Buffers a write by user `uid`. Returns -EFBIG if the buffer has too many separate ranges. */
+int file_write_at(struct file *f, const void *data, size_t size, uint64_t *at,
+		  enum write_position position, uint32_t uid);
 /* Buffers a truncation by user `uid`. Returns -EFBIG if the buffer has too many ranges. */
 int file_truncate(struct file *f, uint64_t size, uint32_t uid);
 /* Copies the stored bytes into the write buffer, so that the next writeback replaces the whole

@@ -14,8 +14,10 @@
 
 /* An inode's memory besides its struct: node id slot, hash bucket and malloc overhead. */
 #define INODE_OVERHEAD 96u
+/* In a hash chain longer than CHAIN_USUAL, a new inode is charged CHAIN_COST bytes per link. */
 #define CHAIN_USUAL 16u
 #define CHAIN_COST 256u
+/* inodes_sweep scans at most this many slots per inode that it is asked for. */
 #define SWEEP_SLOTS 64u
 
 void inodes_init(struct inodes *t, uint64_t dirty_max)
@@ -47,6 +49,7 @@ uint64_t inode_id(const struct inodes *t, const struct inode *n)
 
 /* --- Helpers whose caller holds the table's lock --- */
 
+/* This is FNV-1a over the name, seeded with the parent's serial number. */
 uint64_t inode_name_hash(const struct inode *parent, const char *name)
 {
 	uint64_t mixed = parent->number * UINT64_C(0x9e3779b97f4a7c15);
@@ -148,6 +151,7 @@ static void inode_free_unused(struct inodes *t, struct inode *n)
 	}
 }
 
+/* Returns a new inode with one lookup. The caller fills it in, and then calls table_add. */
 static struct inode *inode_allocate(struct inodes *t, enum inode_kind kind, mode_t type)
 {
 	struct inode *n = xcalloc(1, sizeof(*n));
@@ -276,7 +280,7 @@ static void changed_remove(struct inode *n)
 }
 
 /* Appends a new reference to the array. The array doubles whenever its count is a power of two. */
-static void add_held(struct inode ***list, size_t *count, struct inode *n)
+static void append_reference(struct inode ***list, size_t *count, struct inode *n)
 {
 	if ((*count & (*count - 1)) == 0) {
 		*list = xrealloc(*list, (*count ? *count * 2 : 1) * sizeof(**list));
@@ -469,15 +473,17 @@ struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name
 	return n;
 }
 
-/* Finds the inode of a file version, preferring the one with the most writers, and counts a lookup.
- * With `mine`, an inode whose writeback in flight may have made that version matches too. */
-static struct inode *version_find(const struct inodes *t, uint64_t ino, uint64_t version, bool mine)
+/* Finds the inode of a file version, preferring the one with the most writers, and counts a
+ * lookup. */
+static struct inode *version_find(const struct inodes *t, uint64_t ino, uint64_t version,
+				  enum version_match match)
 {
 	struct inode *best = NULL;
 
 	for (struct inode *n = table_first(t, hash_number(ino)); n; n = HASH_NEXT(n, link)) {
 		bool matches = n->kind == INODE_FILE && n->ino == ino && !n->version.unhashed &&
-			       (n->file.version == version || (mine && writeback_in_flight(n)));
+			       (n->file.version == version ||
+				(match == VERSION_MAY_BE_IN_FLIGHT && writeback_in_flight(n)));
 		if (matches && (!best || n->open.writers > best->open.writers))
 			best = n;
 	}
@@ -491,7 +497,7 @@ static struct inode *version_find(const struct inodes *t, uint64_t ino, uint64_t
 struct inode *inode_known(struct inodes *t, uint64_t ino, uint64_t version)
 {
 	pthread_mutex_lock(&t->lock);
-	struct inode *n = version_find(t, ino, version, false);
+	struct inode *n = version_find(t, ino, version, VERSION_EXACT);
 	pthread_mutex_unlock(&t->lock);
 	return n;
 }
@@ -513,10 +519,10 @@ static struct inode *version_create(struct inodes *t, const struct record *r)
 	return n;
 }
 
-struct inode *inode_file(struct inodes *t, const struct record *r, bool mine)
+struct inode *inode_file(struct inodes *t, const struct record *r, enum version_match match)
 {
 	pthread_mutex_lock(&t->lock);
-	struct inode *n = version_find(t, r->ino, file_version_of(r), mine);
+	struct inode *n = version_find(t, r->ino, file_version_of(r), match);
 	if (!n)
 		n = version_create(t, r);
 	pthread_mutex_unlock(&t->lock);
@@ -635,10 +641,10 @@ struct inode *inode_walk(struct inodes *t, const char *path, size_t size)
 		const char *slash = memchr(path, '/', size);
 		size_t length = slash ? (size_t)(slash - path) : size;
 		size_t step = slash ? length + 1 : length;
-		if (length > NAME_MAX)
+		if (length > NAME_MAX) {
 			n = NULL;
-		if (!n)
 			break;
+		}
 		memcpy(name, path, length);
 		name[length] = '\0';
 		n = dir_find(t, n, name);
@@ -773,10 +779,10 @@ size_t inodes_of_dir(struct inodes *t, uint64_t ino, struct inode ***out)
 	*out = NULL;
 	pthread_mutex_lock(&t->lock);
 	if (ino == MVCC_ROOT_INO)
-		add_held(out, &count, &t->root);
+		append_reference(out, &count, &t->root);
 	for (struct inode *n = dirs_first(t, ino); n; n = HASH_NEXT(n, dir.by_ino))
 		if (n->ino == ino && !n->dir.gone)
-			add_held(out, &count, n);
+			append_reference(out, &count, n);
 	pthread_mutex_unlock(&t->lock);
 	return count;
 }
@@ -789,7 +795,7 @@ size_t inodes_of(struct inodes *t, uint64_t ino, struct inode ***out)
 	pthread_mutex_lock(&t->lock);
 	for (struct inode *n = table_first(t, hash_number(ino)); n; n = HASH_NEXT(n, link))
 		if (n->kind == INODE_FILE && n->ino == ino)
-			add_held(out, &count, n);
+			append_reference(out, &count, n);
 	pthread_mutex_unlock(&t->lock);
 	return count;
 }
@@ -812,7 +818,7 @@ size_t inodes_unhashed_of(struct inodes *t, const struct inode *file, struct ino
 	pthread_mutex_lock(&t->lock);
 	for (struct inode *n = table_first(t, hash_inode(file)); n; n = HASH_NEXT(n, link))
 		if (n != file && n->ino == file->ino && n->version.unhashed && n->open.writers)
-			add_held(out, &count, n);
+			append_reference(out, &count, n);
 	pthread_mutex_unlock(&t->lock);
 	return count;
 }
@@ -826,7 +832,7 @@ size_t inodes_named(struct inodes *t, uint64_t name_hash, struct inode ***out)
 	for (uint32_t i = 0; i < t->ids.count; i++) {
 		struct inode *n = t->ids.slots[i].object;
 		if (n && n->lookups && n->dentry.name_hash == name_hash)
-			add_held(out, &count, n);
+			append_reference(out, &count, n);
 	}
 	pthread_mutex_unlock(&t->lock);
 	return count;
@@ -846,7 +852,7 @@ size_t inodes_changed_if(struct inodes *t, bool (*wanted)(const struct inode *n)
 	pthread_mutex_lock(&t->lock);
 	for (struct inode *n = LIST_FIRST(&t->changed); n; n = LIST_NEXT(n, changed))
 		if (!wanted || wanted(n))
-			add_held(out, &count, n);
+			append_reference(out, &count, n);
 	pthread_mutex_unlock(&t->lock);
 	return count;
 }
@@ -879,11 +885,11 @@ size_t inodes_live(struct inodes *t, struct inode ***out)
 
 	*out = NULL;
 	pthread_mutex_lock(&t->lock);
-	add_held(out, &count, &t->root);
+	append_reference(out, &count, &t->root);
 	for (uint32_t i = 0; i < t->ids.count; i++) {
 		struct inode *n = t->ids.slots[i].object;
 		if (n && (n->kind == INODE_DIR || n->kind == INODE_FILE))
-			add_held(out, &count, n);
+			append_reference(out, &count, n);
 	}
 	pthread_mutex_unlock(&t->lock);
 	return count;

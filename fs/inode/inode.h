@@ -410,10 +410,15 @@ struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name
 /* Creates another inode for the directory `ino` as `name` in `parent`. No later lookup gets it. */
 struct inode *inode_dir_unhashed(struct inodes *t, struct inode *parent, const char *name,
 				 uint64_t ino);
+enum version_match {
+	VERSION_EXACT,
+	/* The version may be the result of a writeback that is still in flight on this mount, so an
+	 * inode with such a writeback also matches. */
+	VERSION_MAY_BE_IN_FLIGHT
+};
 /* Finds or creates the inode for the file version `r`. Of several matches, it picks the inode with
- * the most writers. If `mine` is true, `r` may be the result of a writeback still in flight on this
- * mount, so an inode with such a writeback also matches. */
-struct inode *inode_file(struct inodes *t, const struct record *r, bool mine);
+ * the most writers. */
+struct inode *inode_file(struct inodes *t, const struct record *r, enum version_match match);
 /* Creates an inode for the file version `r` that no other lookup returns. */
 struct inode *inode_file_unhashed(struct inodes *t, const struct record *r);
 /* Finds or creates the inode for the record `r` at the old revision `rev`. A directory gets a

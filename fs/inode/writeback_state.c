@@ -120,11 +120,11 @@ uint64_t writeback_fenced_by(const struct inode *n)
 	return n->writeback.fenced_by;
 }
 
-void writeback_set_lease(struct inode *n, uint64_t lease, uint64_t fenced_by, bool under_lock)
+void writeback_set_lease(struct inode *n, struct write_fence fence)
 {
-	n->writeback.fenced_by = fenced_by;
-	n->writeback.save.lease = lease;
-	n->writeback.under_lock = under_lock;
+	n->writeback.fenced_by = fence.fenced_by;
+	n->writeback.save.lease = fence.lease;
+	n->writeback.under_lock = fence.under_lock;
 }
 
 uint64_t writeback_sent_lease(const struct inode *n)

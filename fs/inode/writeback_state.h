@@ -132,6 +132,11 @@ uint64_t writeback_sent_lease(const struct inode *n);
 /* Returns whether the file has uncommitted changes that were made while it was locked. */
 bool writeback_is_under_lock(const struct inode *n);
 uint64_t writeback_fenced_by(const struct inode *n);
-void writeback_set_lease(struct inode *n, uint64_t lease, uint64_t fenced_by, bool under_lock);
+/* The lock that pending writes depend on. The fields are those of struct inode_writeback. */
+struct write_fence {
+	uint64_t lease, fenced_by;
+	bool under_lock;
+};
+void writeback_set_lease(struct inode *n, struct write_fence fence);
 
 #endif

@@ -75,16 +75,13 @@ static int open_directory(const struct calls_target *s)
 	return fd;
 }
 
-/* Raises IN_MODIFY with ftruncate(2) if `content` is set, and closes the file. The daemon ignores
- * the truncation, and replies with the real size. */
-static int change_and_close(int fd, bool content, bool (*is_open)(void *ctx), void *ctx)
+/* Raises IN_MODIFY with ftruncate(2), and closes the file. The daemon ignores the truncation, and
+ * replies with the real size. `fd` may be the negative errno of a failed open. */
+static int change_and_close(int fd, bool (*is_open)(void *ctx), void *ctx)
 {
-	int error = 0;
-
 	if (fd < 0)
 		return fd;
-	if (content)
-		error = is_open(ctx) ? errno_of_call(ftruncate(fd, 0)) : -ECANCELED;
+	int error = is_open(ctx) ? errno_of_call(ftruncate(fd, 0)) : -ECANCELED;
 	close(fd);
 	return error;
 }
@@ -95,11 +92,14 @@ static int make_in(int directory, const struct calls_target *s, uint32_t mode, b
 		   bool (*is_open)(void *ctx), void *ctx)
 {
 	switch (mode & S_IFMT) {
-	case S_IFREG:
-		return change_and_close(open_below(directory, s->name,
-						   O_CREAT | O_EXCL | O_WRONLY | O_NOFOLLOW,
-						   mode & 07777),
-					content, is_open, ctx);
+	case S_IFREG: {
+		int fd = open_below(directory, s->name, O_CREAT | O_EXCL | O_WRONLY | O_NOFOLLOW,
+				    mode & 07777);
+		if (fd < 0 || content)
+			return change_and_close(fd, is_open, ctx);
+		close(fd);
+		return 0;
+	}
 	case S_IFDIR:
 		return errno_of_call(mkdirat(directory, s->name, mode & 07777));
 	case S_IFLNK:
@@ -132,7 +132,7 @@ int calls_modify(const struct calls_target *s, bool (*is_open)(void *ctx), void 
 		return directory;
 	int fd = open_below(directory, s->name, O_WRONLY | O_NOFOLLOW | O_NONBLOCK, 0);
 	close(directory);
-	return change_and_close(fd, true, is_open, ctx);
+	return change_and_close(fd, is_open, ctx);
 }
 
 int calls_touch(const struct calls_target *s)

@@ -186,10 +186,14 @@ static int evict(struct dir_mover *f, struct inode *n)
 	return error;
 }
 
-/* Moves the dentry of `n` to its current path. An obstacle moves to its own path first, or with
- * `evicts` to its temporary name. That ends the recursion if two directories were exchanged. */
-static int move_dentry(struct dir_mover *f, struct inode *n, bool evicts)
+/* Where another directory goes that the kernel has at the destination of a move. */
+enum obstacle_place { OBSTACLE_TO_OWN_PATH, OBSTACLE_TO_TEMPORARY_NAME };
+
+/* Moves the dentry of `n` to its current path, after moving any obstacle away. The temporary name
+ * ends the recursion if two directories were exchanged. */
+static int move_dentry(struct dir_mover *f, struct inode *n, enum obstacle_place place)
 {
+	const bool evicts = place == OBSTACLE_TO_TEMPORARY_NAME;
 	struct inodes *t = &f->fs->inodes;
 
 	dentry_inval_dir_and_wait(f->fs, n->ino);
@@ -197,7 +201,8 @@ static int move_dentry(struct dir_mover *f, struct inode *n, bool evicts)
 	struct inode *obstacle = f->obstacle ? inode_find_dir(t, f->obstacle) : NULL;
 	if (obstacle) {
 		dentry_inval_dir_and_wait(f->fs, obstacle->ino);
-		error = evicts ? evict(f, obstacle) : move_dentry(f, obstacle, true);
+		error = evicts ? evict(f, obstacle)
+			       : move_dentry(f, obstacle, OBSTACLE_TO_TEMPORARY_NAME);
 		/* An obstacle that can't reach its own path must not block `n`. */
 		if (!evicts && error && error != LATER)
 			error = evict(f, obstacle);
@@ -253,7 +258,7 @@ static bool attempt_needs_retry(struct dir_mover *f, struct attempt *a)
 	/* Wait one round: this mount's own rmdir(2) may be about to mark the directory gone. */
 	if (removed && a->count == 0)
 		return true;
-	int error = removed ? drop_dentry(f, n) : move_dentry(f, n, false);
+	int error = removed ? drop_dentry(f, n) : move_dentry(f, n, OBSTACLE_TO_OWN_PATH);
 	/* A non-root daemon may lack access to the new path. At least remove the old name. */
 	if (error == -EACCES && !removed && !dentry_is_current(f->fs, n))
 		evict(f, n);
@@ -331,7 +336,7 @@ int dir_mover_run(struct dir_mover *f, uint64_t replayed)
 void dir_mover_move(struct dir_mover *f, struct inode *n)
 {
 	f->replayed = UINT64_MAX;
-	if (!is_removed(f->fs, n) && move_dentry(f, n, false) != 0)
+	if (!is_removed(f->fs, n) && move_dentry(f, n, OBSTACLE_TO_OWN_PATH) != 0)
 		moved_dirs_add(f->fs, n);
 }
 

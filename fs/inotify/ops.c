@@ -74,16 +74,18 @@ static struct inode *known_file(struct fs *fs, uint64_t ino)
 	return best;
 }
 
+enum replayed_call { REPLAYS_RENAME, REPLAYS_OTHER_CALL };
+
 /* Returns the inode to show for the directory `ino`, with its lookup count raised. If the kernel
  * already has the directory in its current place, replying with that inode would move it back. The
  * replay then gets a separate (unhashed) inode, which still raises the parents' events. */
 static struct inode *replay_dir(struct fs *fs, struct inode *parent, const char *name, uint64_t ino,
-				bool renames)
+				enum replayed_call call)
 {
 	struct inodes *t = &fs->inodes;
 	struct inode *known = inode_find_dir(t, ino), *here = inode_at(t, parent, name), *n = here;
 	bool late = known && (dentry_is_current(fs, known) || dentry_is_evicted(fs, known)) &&
-		    (renames || entry_ino(fs, parent, name) != ino);
+		    (call == REPLAYS_RENAME || entry_ino(fs, parent, name) != ino);
 
 	if (!late)
 		n = entry_dir(fs, parent, name, ino, INODE_NO_THREAD);
@@ -99,7 +101,7 @@ static struct inode *replay_dir(struct fs *fs, struct inode *parent, const char 
 /* Returns the inode and attributes to show to the replay. If the record can't be read, they are
  * made up from `ino` and `mode`, which suffice for the event. */
 static struct found replay_inode(struct fs *fs, struct inode *parent, const struct replay_name *n,
-				 uint64_t rev, uint64_t ino, uint32_t mode, bool renames)
+				 uint64_t rev, uint64_t ino, uint32_t mode, enum replayed_call call)
 {
 	struct record r = {.ino = ino, .mode = mode, .nlink = S_ISDIR(mode) ? 2 : 1};
 	struct found f;
@@ -108,12 +110,12 @@ static struct found replay_inode(struct fs *fs, struct inode *parent, const stru
 		r = (struct record){.ino = ino, .mode = mode, .nlink = S_ISDIR(mode) ? 2 : 1};
 	attr_from_record(&r, 0, &f.st);
 	if (S_ISDIR(mode)) {
-		f.inode = replay_dir(fs, parent, n->name, ino, renames);
+		f.inode = replay_dir(fs, parent, n->name, ino, call);
 		permission_note_sent(fs, f.inode, &r);
 	} else {
 		f.inode = known_file(fs, ino);
 		if (!f.inode)
-			f.inode = inode_file(&fs->inodes, &r, false);
+			f.inode = inode_file(&fs->inodes, &r, VERSION_EXACT);
 		pthread_mutex_lock(&f.inode->file.lock);
 		file_stat(&f.inode->file, &f.st);
 		pthread_mutex_unlock(&f.inode->file.lock);
@@ -384,7 +386,7 @@ static void recognise_lookup(fuse_req_t req, fuse_ino_t parent, const char *name
 		n->looked_up = true;
 		if (n->ino)
 			f = replay_inode(fs, inode_of(fs, parent), n, s->before, n->ino, n->mode,
-					 s->new_name.name != NULL);
+					 s->new_name.name ? REPLAYS_RENAME : REPLAYS_OTHER_CALL);
 		if (f.inode)
 			inode_note_notified(f.inode, s->at);
 	} else if (s->on) {
@@ -414,7 +416,8 @@ static struct found replay_create(fuse_req_t req, fuse_ino_t parent, const char 
 	if (!s)
 		return f;
 	if (is_replayed_name(fs, &s->name, parent, name) && !s->name.ino)
-		f = replay_inode(fs, inode_of(fs, parent), &s->name, s->at, s->ino, s->mode, false);
+		f = replay_inode(fs, inode_of(fs, parent), &s->name, s->at, s->ino, s->mode,
+				 REPLAYS_OTHER_CALL);
 	if (f.inode) {
 		s->opened = true;
 		inode_note_notified(f.inode, s->at);

@@ -193,7 +193,7 @@ static int reply_made(const struct change *c)
 	attr_from_record(&r, 0, &st);
 	struct inode *n = S_ISDIR(r.mode)
 				  ? inode_dir_unhashed(&fs->inodes, c->inode, c->name, r.ino)
-				  : inode_file(&fs->inodes, &r, false);
+				  : inode_file(&fs->inodes, &r, VERSION_EXACT);
 	const struct fuse_entry_param e = entry_param(fs, n, &st, 0, 0);
 	reply.entry = (struct fuse_entry_out){.nodeid = e.ino,
 					      .generation = e.generation,

@@ -265,14 +265,15 @@ void kept_replying(struct request *rq, int error)
 	if (!rq->slot)
 		return;
 	const struct fuse_in_header *in = &rq->slot->in;
-	bool opens = !error &&
+	struct directory *d = rq->directory;
+	/* An open by fs/inotify has no handle. */
+	bool opens = !error && (h || d) &&
 		     (in->opcode == FUSE_OPEN || in->opcode == FUSE_CREATE ||
-		      in->opcode == FUSE_OPENDIR) &&
-		     rq->file.fh;
+		      in->opcode == FUSE_OPENDIR);
 	kept_progress(fs);
 	kept_retries_follow(rq);
 	if (opens)
-		clear_keeper_notes(fs->keep->memory, rq->file.fh);
+		clear_keeper_notes(fs->keep->memory, d ? d->id : h->id);
 	if (opens && h && h->stream)
 		stream_note_position(fs, h);
 	if (in->opcode == FUSE_POLL) {
@@ -280,8 +281,8 @@ void kept_replying(struct request *rq, int error)
 		h->kept.poll_id = ((const struct fuse_poll_in *)rq->slot->body)->kh;
 		pthread_mutex_unlock(&fs->keep->streams_lock);
 	}
-	if (rq->directory)
-		directory_record(fs, rq->directory, opens ? in->unique : 0);
+	if (d)
+		directory_record(fs, d, opens ? in->unique : 0);
 	else if (opens || rq->ask || in->opcode == FUSE_POLL)
 		handle_record(fs, h, opens ? in->unique : 0);
 	if (in->opcode == FUSE_SETATTR || in->opcode == FUSE_SETXATTR || in->opcode == FUSE_OPEN ||
@@ -403,7 +404,7 @@ static void stream_reopen(struct fs *fs, struct handle *h, struct fields *c)
 		at = (struct stream_position){.from.main = mvcc_revision(fs->mvcc) + 1};
 	h->close_stream = stream_close;
 	fields_check(c, stream_open(fs->streams, reader, (struct span){virt->key, virt->key_size},
-				    virt->below, at, true, &h->stream) == 0);
+				    virt->below, at, STREAM_RESTORED, &h->stream) == 0);
 }
 
 static struct handle *control_reopen(struct fs *fs, struct inode *n, const struct opening *o,

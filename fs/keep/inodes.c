@@ -148,7 +148,7 @@ static struct inode *inode_next(struct inodes *t, uint32_t *index)
 	return n;
 }
 
-void kept_inodes_record(struct fs *fs, bool final)
+void kept_inodes_record(struct fs *fs, void (*record_file)(struct fs *fs, struct inode *n))
 {
 	uint32_t index = 0;
 
@@ -157,7 +157,7 @@ void kept_inodes_record(struct fs *fs, bool final)
 		if (!has_file(n))
 			continue;
 		pthread_mutex_lock(&n->file.lock);
-		final ? kept_file_hand_over(fs, n) : kept_file_record(fs, n);
+		record_file(fs, n);
 		pthread_mutex_unlock(&n->file.lock);
 	}
 }

@@ -168,8 +168,8 @@ int kept_inodes_restore(struct fs *fs);
 void kept_inodes_release(struct fs *fs);
 /* Resumes or drops the restored changes of all files. Restore the handles first. */
 void kept_inodes_resume(struct fs *fs);
-/* Records all inodes again. With `final`, no later change is recorded. */
-void kept_inodes_record(struct fs *fs, bool final);
+/* Records all inodes again. `record_file` runs for each file, with its file.lock held. */
+void kept_inodes_record(struct fs *fs, void (*record_file)(struct fs *fs, struct inode *n));
 /* Returns the inode with this node id, or NULL. */
 struct inode *kept_inode_find(struct fs *fs, uint64_t id);
 

@@ -449,7 +449,7 @@ static int take_over(struct fs *fs)
 	/* A writer must be recorded as failed before its file is recorded as clean. */
 	kept_marks_record(fs);
 	kept_handles_record(fs);
-	kept_inodes_record(fs, false);
+	kept_inodes_record(fs, kept_file_record);
 	k->state->undecided = 0;
 	kept_inodes_release(fs);
 	log_info("took over the mount on %s, with %zu inodes and %zu requests",

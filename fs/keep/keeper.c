@@ -253,11 +253,11 @@ int keeper_start(const char *data, bool foreground, struct error *why)
 	sigset_t ends;
 
 	close_range(STDERR_FILENO + 1, ~0u, 0);
-	if (keeper_socket(data, false) >= 0) /* It connects, so a keeper is running. */
+	if (keeper_socket(data, KEEPER_CONNECT) >= 0) /* It connects, so a keeper is running. */
 		return foreground ? error_fail(why, -EBUSY, "%s already has a keeper", data) : 0;
 	umask(077);
 	snprintf(k.path, sizeof(k.path), "%s/" KEEPER_SOCKET, data);
-	k.listener = keeper_socket(data, true);
+	k.listener = keeper_socket(data, KEEPER_BIND);
 	sigemptyset(&ends);
 	sigaddset(&ends, SIGTERM);
 	sigaddset(&ends, SIGINT);

@@ -56,8 +56,9 @@ bool keeper_dies_with_owner(void);
 void keeper_end(const char *data);
 void keeper_message_close(struct keeper_message *m);
 
-/* Returns a new socket that is bound to DATA/keeper (`binds`), or else connected to it. */
-int keeper_socket(const char *data, bool binds);
+enum keeper_socket_use { KEEPER_CONNECT, KEEPER_BIND };
+/* Returns a new socket that is connected or bound to DATA/keeper. */
+int keeper_socket(const char *data, enum keeper_socket_use use);
 /* Sends `m`, with its descriptors if it has any. Fails if the peer is another user. */
 int keeper_send(int socket, const struct keeper_message *m);
 /* Waits up to 10 seconds for a message from the same user, with both descriptors or none. */

@@ -26,8 +26,9 @@ union control {
 /* The keeper learns of this process's end when the kernel closes this connection. */
 static atomic_int owner_socket = -1;
 
-int keeper_socket(const char *data, bool binds)
+int keeper_socket(const char *data, enum keeper_socket_use use)
 {
+	const bool binds = use == KEEPER_BIND;
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	int dir = open(data, O_PATH | O_DIRECTORY | O_CLOEXEC);
 
@@ -118,7 +119,7 @@ void keeper_message_close(struct keeper_message *m)
 static int keeper_call(const char *data, const struct keeper_message *request,
 		       struct keeper_message *reply)
 {
-	int fd = keeper_socket(data, false);
+	int fd = keeper_socket(data, KEEPER_CONNECT);
 
 	reply->fuse_fd = reply->memory_fd = -1;
 	if (fd < 0)

@@ -82,19 +82,19 @@ static void sweep_later(struct request *rq, int error);
  * can take effect after it. */
 static void sweep_fence_old_daemon(struct request *rq, int error)
 {
-	if (error || !lock_lease_valid(lock_lease_of(rq->fs), rq->lease))
+	if (error || !lock_lease_valid(lock_lease_of(rq->fs), rq->job.sweep.lease))
 		request_end(rq);
 	else
 		request_submit(rq, &COMMAND_NOTHING, sweep_later);
 }
 
-/* Sweeps in the background, one command at a time. rq->value has the known handles. */
+/* Sweeps in the background, one command at a time. */
 static void sweep_later(struct request *rq, int error)
 {
 	struct writer commands = {0};
 
 	if (!error || error == -ENOENT)
-		commands = sweep_commands(rq->fs, rq->lease, &rq->value);
+		commands = sweep_commands(rq->fs, rq->job.sweep.lease, &rq->job.sweep.known);
 	if (error == -ETIMEDOUT)
 		lock_lease_await_cluster(rq, sweep_fence_old_daemon);
 	else if (commands.size && !rq->fs->ending)
@@ -188,13 +188,19 @@ void kept_unlock_finish(struct fs *fs, const struct request_slot *slot)
 	}
 }
 
+static void sweep_release(struct request *rq)
+{
+	writer_free(&rq->job.sweep.known);
+}
+
 void kept_locks_restore(struct fs *fs)
 {
 	uint64_t lease = fs->keep->state->lease;
 	struct request *rq = request_new(fs, NULL); /* It carries a background sweep. */
-	struct writer *known = &rq->value;
+	struct writer *known = &rq->job.sweep.known;
 
-	rq->lease = lease;
+	request_at_end(rq, sweep_release);
+	rq->job.sweep.lease = lease;
 	writer_u64(known, 0); /* No handle has 0; it keeps the array from being NULL. */
 	unlocks_restore(fs, known);
 	fence_adopt(fs, lease);

@@ -102,7 +102,7 @@ void kept_retries_follow(const struct request *rq)
 	int64_t refused_ns = caller ? caller->retry.refused_ns : 0;
 	bool recent = refused_ns && rq->arrived_ns - refused_ns < rq->fs->settings->timeout_ns;
 
-	if (caller && (recent || rq->defers_refusal))
+	if (caller && (recent || rq->stale_dir.defers_refusal))
 		thread_record(rq->fs, rq->pid, caller);
 }
 

@@ -182,7 +182,7 @@ bool keep_hand_over(struct fs *fs, int64_t end_ns)
 	k->state->alive_ns = clock_mono_ns();
 	connection_leave(fs);
 	kept_handles_record(fs);
-	kept_inodes_record(fs, true);
+	kept_inodes_record(fs, kept_file_hand_over);
 	kept_retries_record(fs);
 	shared_table_seal(&k->records);
 	k->state->stopped = rests;

@@ -233,7 +233,7 @@ static void unlock_answered(struct request *rq, int error)
 	struct fs *fs = rq->fs;
 
 	pthread_mutex_lock(&fs->locks->unlocks->lock);
-	struct delayed *d = node_ids_find(&fs->locks->unlocks->ids, rq->unlock_id);
+	struct delayed *d = node_ids_find(&fs->locks->unlocks->ids, rq->job.unlock_id);
 	const struct lock lock = d->unlock.lock;
 	bool by_handle = d->unlock.by_handle;
 	pthread_mutex_unlock(&fs->locks->unlocks->lock);
@@ -259,7 +259,7 @@ static void unlock_send(struct fs *fs, const struct delayed *d)
 	struct request *rq = request_new(fs, NULL);
 	struct command c = request_command(rq, COMMAND_UNLOCK);
 
-	rq->unlock_id = d->id;
+	rq->job.unlock_id = d->id;
 	c.locking.lock = d->unlock.lock;
 	c.locking.flags = d->unlock.by_handle ? LOCK_BY_HANDLE : 0;
 	if (lock_lease_valid(lock_lease_of(fs), c.locking.lock.lease))
@@ -370,7 +370,19 @@ int delayed_unlock_suspend(struct fs *fs, const struct lock *wanted, uint64_t re
 	return error ? error : count;
 }
 
-void delayed_unlock_resume(struct fs *fs, uint64_t request, bool granted)
+void delayed_unlock_resume(struct fs *fs, uint64_t request)
+{
+	pthread_mutex_lock(&fs->locks->unlocks->lock);
+	const struct delayed *d = LIST_FIRST(&fs->locks->unlocks->all);
+	while (d && d->waits_for != request)
+		d = LIST_NEXT(d, link);
+	bool any = d != NULL;
+	pthread_mutex_unlock(&fs->locks->unlocks->lock);
+	if (any)
+		send_unlocks(fs, request);
+}
+
+void delayed_unlock_cancel(struct fs *fs, uint64_t request)
 {
 	bool any = false;
 
@@ -378,12 +390,10 @@ void delayed_unlock_resume(struct fs *fs, uint64_t request, bool granted)
 	for (struct delayed *d = LIST_FIRST(&fs->locks->unlocks->all), *next; d; d = next) {
 		next = LIST_NEXT(d, link);
 		any = any || d->waits_for == request;
-		if (granted && d->waits_for == request)
+		if (d->waits_for == request)
 			table_remove(fs, d);
 	}
 	pthread_mutex_unlock(&fs->locks->unlocks->lock);
-	if (any && !granted)
-		send_unlocks(fs, request);
-	else if (any)
+	if (any)
 		lock_waits_wake(fs);
 }

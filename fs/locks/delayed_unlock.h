@@ -32,9 +32,10 @@ int delayed_unlock_add(struct fs *fs, const struct unlock *u, uint64_t request);
  * they would release the new lock that `request` asks for. Returns their count, -EAGAIN if one is
  * already sent or suspended, or -ENOLCK if the table is too full to split one. */
 int delayed_unlock_suspend(struct fs *fs, const struct lock *wanted, uint64_t request);
-/* Resumes the unlocks that have waited for `request`. If that request was `granted` its lock, they
- * are cancelled instead. */
-void delayed_unlock_resume(struct fs *fs, uint64_t request, bool granted);
+/* Resumes the unlocks that have waited for `request`. */
+void delayed_unlock_resume(struct fs *fs, uint64_t request);
+/* Cancels those unlocks instead, because that request was granted its lock. */
+void delayed_unlock_cancel(struct fs *fs, uint64_t request);
 
 /* Restores an unlock that an earlier daemon left. Call it in slot order. */
 void delayed_unlock_restore(struct fs *fs, uint32_t slot, const struct unlock *u);

@@ -146,9 +146,13 @@ struct check {
 };
 
 /* Applies one fence to the change `c`: a valid one supplies its lease, and a lost one fails it.
- * `direct` is true for the locked file and its name. The caller holds the table's mutex. */
-static void check_fence(struct fs *fs, struct check *c, const struct fence *f, bool direct)
+ * `ino` and `entry` are as for check_place. The caller holds the table's mutex. */
+static void check_fence(struct fs *fs, struct check *c, const struct fence *f, uint64_t ino,
+			struct entry_id entry)
 {
+	/* The change concerns the locked file or its name, and not only a neighbour. */
+	bool direct = f->lock.ino == ino || f->entry.name_digest == entry.name_digest;
+
 	if (f->lock.uid != c->caller && f->lock.uid != c->opener && !(direct && f->for_all))
 		return;
 	if (f->lock.lease == c->lease || !is_lost(fs, f)) {
@@ -169,10 +173,10 @@ static void check_place(struct fs *fs, struct check *c, uint64_t ino, struct ent
 	pthread_mutex_lock(&t->lock);
 	for (f = first_by_ino(t, ino); f; f = LIST_NEXT(f, by_ino))
 		if (f->lock.ino == ino)
-			check_fence(fs, c, f, true);
+			check_fence(fs, c, f, ino, entry);
 	for (f = first_by_dir(t, entry.dir); f; f = LIST_NEXT(f, by_dir))
 		if (entry.dir && f->entry.dir == entry.dir && f->lock.ino != ino)
-			check_fence(fs, c, f, f->entry.name_digest == entry.name_digest);
+			check_fence(fs, c, f, ino, entry);
 	pthread_mutex_unlock(&t->lock);
 }
 
@@ -226,10 +230,15 @@ static void tag_with_lease(struct fs *fs, struct inode *n, const struct check *c
 	if (writeback_lease(n) != c->lease || writeback_fenced_by(n) != c->group)
 		writeback_drop_unlocked(fs, n);
 	if (writeback_state_of(n) == WRITEBACK_CLEAN)
-		writeback_set_lease(n, c->lease, c->group, c->locked);
+		writeback_set_lease(n, (struct write_fence){.lease = c->lease,
+							    .fenced_by = c->group,
+							    .under_lock = c->locked});
 	else if (c->lease)
-		writeback_set_lease(n, c->lease, groups_joined(writeback_fenced_by(n), c->group),
-				    c->locked || writeback_is_under_lock(n));
+		writeback_set_lease(
+			n, (struct write_fence){
+				   .lease = c->lease,
+				   .fenced_by = groups_joined(writeback_fenced_by(n), c->group),
+				   .under_lock = c->locked || writeback_is_under_lock(n)});
 }
 
 /* A machine can lose its locks during a partition while its programs keep writing. The handlers in
@@ -297,7 +306,8 @@ void fence_created(struct fs *fs, struct inode *n, uint32_t uid, uint64_t lease)
 	struct check c = check_write(fs, n, NULL, uid);
 
 	/* The lease may have ended since fence_name, and then the cluster must refuse the file. */
-	writeback_set_lease(n, lease ? lease : c.lease, c.group, false);
+	writeback_set_lease(
+		n, (struct write_fence){.lease = lease ? lease : c.lease, .fenced_by = c.group});
 }
 
 /* --- The changes that are pending when a fence begins or ends --- */
@@ -355,8 +365,10 @@ void fence_refresh(struct fs *fs, struct inode *n)
 		     !group_has_fence(t, group, NULL);
 	const struct fence *f = may_tie && (ended || !named) ? find_covering(t, n, lease) : NULL;
 	if (f || ended)
-		writeback_set_lease(n, f ? lease : 0, f ? group_of(f) : 0,
-				    !ended && writeback_is_under_lock(n));
+		writeback_set_lease(n, (struct write_fence){
+					       .lease = f ? lease : 0,
+					       .fenced_by = f ? group_of(f) : 0,
+					       .under_lock = !ended && writeback_is_under_lock(n)});
 	pthread_mutex_unlock(&t->lock);
 	if (f || ended)
 		KEEP(fs, file_changed, fs, n);
@@ -376,8 +388,10 @@ static void drop_lost_changes(struct fs *fs)
 		pthread_mutex_lock(&n->file.lock);
 		writeback_drop_unlocked(fs, n);
 		if (lost && lease && writeback_sent_lease(n) == lease) {
-			writeback_set_lease(n, writeback_lease(n), SEVERAL_GROUPS,
-					    writeback_is_under_lock(n));
+			writeback_set_lease(
+				n, (struct write_fence){.lease = writeback_lease(n),
+							.fenced_by = SEVERAL_GROUPS,
+							.under_lock = writeback_is_under_lock(n)});
 			KEEP(fs, file_changed, fs, n);
 		}
 		pthread_mutex_unlock(&n->file.lock);
@@ -561,11 +575,13 @@ static bool find_ending(struct fs *fs, fence_test *ends, const struct lock *of, 
 	return f != NULL;
 }
 
-/* Deletes the fence of which `copy` was made, if it still passes the test `ends`. With `bars`,
- * writes through its handle keep failing. Locking `n`, which may be NULL, keeps the handle open
- * meanwhile. Drops the caller's reference to `n`. */
+/* What happens to writes through a handle after its fence has ended. */
+enum later_writes { WRITES_ALLOWED, WRITES_KEEP_FAILING };
+
+/* Deletes the fence of which `copy` was made, if it still passes the test `ends`. Locking `n`,
+ * which may be NULL, keeps the handle open meanwhile. Drops the caller's reference to `n`. */
 static void end_fence(struct fs *fs, fence_test *ends, const struct fence *copy, struct inode *n,
-		      bool bars)
+		      enum later_writes writes)
 {
 	struct fences *t = fs->locks->fences;
 
@@ -579,7 +595,7 @@ static void end_fence(struct fs *fs, fence_test *ends, const struct fence *copy,
 	bool ended = f && ends(fs, f, &copy->lock);
 	struct handle *h = ended ? f->handle : NULL;
 	if (h)
-		h->locked = bars;
+		h->locked = writes == WRITES_KEEP_FAILING;
 	if (ended)
 		fence_delete(t, f);
 	pthread_mutex_unlock(&t->lock);
@@ -596,11 +612,11 @@ void fence_unlocked(struct fs *fs, uint64_t ino)
 	struct inode *n;
 
 	while (fence_any(fs) && find_ending(fs, is_released, &(struct lock){.ino = ino}, &copy, &n))
-		end_fence(fs, is_released, &copy, n, false);
+		end_fence(fs, is_released, &copy, n, WRITES_ALLOWED);
 }
 
-/* Ends a lost fence whose owner has unlocked. With `bars`, writes still fail. */
-static void end_lost_fence(struct fs *fs, const struct lock *of, bool bars)
+/* Ends a lost fence whose owner has unlocked. */
+static void end_lost_fence(struct fs *fs, const struct lock *of, enum later_writes writes)
 {
 	struct fence copy;
 	struct inode *n;
@@ -608,18 +624,18 @@ static void end_lost_fence(struct fs *fs, const struct lock *of, bool bars)
 	if (!fence_any(fs) || !find_ending(fs, is_lost_fence_of, of, &copy, &n))
 		return;
 	handles_each(fs, refuse_mapped_pages, &copy);
-	end_fence(fs, is_lost_fence_of, &copy, n, bars);
+	end_fence(fs, is_lost_fence_of, &copy, n, writes);
 }
 
 void fence_remove_lost(struct fs *fs, const struct lock *of)
 {
-	end_lost_fence(fs, of, true);
+	end_lost_fence(fs, of, WRITES_KEEP_FAILING);
 }
 
 void fence_forget(struct fs *fs, const struct lock *of)
 {
 	if (of->start == 0 && of->end == UINT64_MAX)
-		end_lost_fence(fs, of, false);
+		end_lost_fence(fs, of, WRITES_ALLOWED);
 }
 
 void fence_lease_ended(struct fs *fs)

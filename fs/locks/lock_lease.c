@@ -44,7 +44,7 @@ struct lock_lease {
 	bool renewing;   /* True while a renewal is in flight. */
 	int users;       /* The number of handles and requests that need the lease. */
 	int64_t used_ns; /* The monotonic time at which the last of them has ended. */
-	/* The requests that wait for the lease to be granted, linked by rq->queued. */
+	/* The requests that wait for the lease to be granted, linked by rq->queue.next. */
 	struct request *joins;
 	/* The requests of lock_lease_await_cluster, oldest first, and the last of them. */
 	struct request *retries, *last_retry;
@@ -84,8 +84,8 @@ static void resume_retries(struct lock_lease *s, int error)
 	s->retries = s->last_retry = NULL;
 	pthread_mutex_unlock(&s->lock);
 	for (struct request *next; rq; rq = next) {
-		next = rq->queued;
-		rq->queued = NULL;
+		next = rq->queue.next;
+		rq->queue.next = NULL;
 		requests_unpark(s->fs);
 		request_resume(rq, error);
 	}
@@ -192,7 +192,7 @@ static struct request *lease_granted(struct lock_lease *s, const struct lease_co
 		set_lease(s, t->id, s->fs->config.lock_ttl_s);
 		start_ttl(s, t->id, t->sent_ns);
 	}
-	for (const struct request *rq = joins; rq && !error; rq = rq->queued)
+	for (const struct request *rq = joins; rq && !error; rq = rq->queue.next)
 		s->users++;
 	return joins;
 }
@@ -213,8 +213,8 @@ static void resume_lease_waiters(struct request *joins, uint64_t id, int error)
 {
 	while (joins) {
 		struct request *rq = joins;
-		joins = rq->queued;
-		rq->queued = NULL;
+		joins = rq->queue.next;
+		rq->queue.next = NULL;
 		rq->ask->lock.lease = id;
 		request_resume(rq, error);
 	}
@@ -378,7 +378,7 @@ static void lease_confirmed(struct request *rq, int error)
 
 	pthread_mutex_lock(&s->lock);
 	if (!error)
-		start_ttl(s, rq->lease, rq->arrived_ns);
+		start_ttl(s, rq->confirming_lease, rq->arrived_ns);
 	pthread_mutex_unlock(&s->lock);
 	lock_lease_notice_end(s);
 	if (!error)
@@ -392,7 +392,7 @@ void lock_lease_confirm(struct request *rq, request_step *next)
 
 	lock_lease_notice_end(s);
 	pthread_mutex_lock(&s->lock);
-	rq->lease = s->id;
+	rq->confirming_lease = s->id;
 	bool in_doubt = s->id && (clock_mono_ns() >= s->until_ns - s->ttl_ns / 3 ||
 				  store_cut_off(rq->fs->store));
 	pthread_mutex_unlock(&s->lock);
@@ -402,7 +402,7 @@ void lock_lease_confirm(struct request *rq, request_step *next)
 	}
 	const struct command renewal = {.type = COMMAND_LEASE_KEEPALIVE,
 					.write.truncate_to = COMMAND_NO_TRUNCATE,
-					.lease.id = rq->lease};
+					.lease.id = rq->confirming_lease};
 	request_push(rq, next);
 	request_submit(rq, &renewal, lease_confirmed);
 }
@@ -412,14 +412,14 @@ static void join_confirmed(struct request *rq, int error)
 {
 	struct lock_lease *s = lock_lease_of(rq->fs);
 
-	ASSERT(!rq->queued);
+	ASSERT(!rq->queue.next);
 	pthread_mutex_lock(&s->lock);
 	error = s->closing ? -EIO : error;
 	bool waits = !error && !s->id;
 	rq->ask->lock.lease = s->id;
 	s->users += !error && s->id;
 	if (waits) {
-		rq->queued = s->joins;
+		rq->queue.next = s->joins;
 		s->joins = rq;
 	}
 	if (waits && !s->granting)
@@ -439,13 +439,13 @@ void lock_lease_await_cluster(struct request *rq, request_step *next)
 {
 	struct lock_lease *s = lock_lease_of(rq->fs);
 
-	ASSERT(!rq->req && !rq->queued);
+	ASSERT(!rq->req && !rq->queue.next);
 	pthread_mutex_lock(&s->lock);
 	int error = s->closing ? -ESHUTDOWN : 0;
 	bool waits = !error && s->id;
 	if (waits) {
 		request_push(rq, next);
-		*(s->retries ? &s->last_retry->queued : &s->retries) = rq;
+		*(s->retries ? &s->last_retry->queue.next : &s->retries) = rq;
 		s->last_retry = rq;
 		requests_park(s->fs);
 		s->renew_ns = MIN(s->renew_ns, clock_mono_ns() + RENEW_RETRY_NS);

@@ -157,8 +157,8 @@ static void owner_released(struct request *rq, int error)
 	t->settling = NULL;
 	pthread_mutex_unlock(&t->lock);
 	for (struct request *next; settling; settling = next) {
-		next = settling->queued;
-		settling->queued = NULL;
+		next = settling->queue.next;
+		settling->queue.next = NULL;
 		lock_owners_settle(settling, request_pop(settling));
 	}
 	request_end(rq);
@@ -184,15 +184,15 @@ static void owner_end(struct lock_owners *t, struct lock_owner *o, struct reques
 
 	rq->ask = xcalloc(1, sizeof(*rq->ask));
 	rq->ask->lock = o->lock;
-	rq->queued = *releases;
+	rq->queue.next = *releases;
 	o->release = *releases = rq;
 }
 
 static void owners_release(struct request *releases)
 {
 	for (struct request *next; releases; releases = next) {
-		next = releases->queued;
-		releases->queued = NULL;
+		next = releases->queue.next;
+		releases->queue.next = NULL;
 		owner_release(releases, 0);
 	}
 }
@@ -204,7 +204,7 @@ void lock_owners_settle(struct request *rq, request_step *next)
 	struct request *releases = NULL;
 	bool waits = false;
 
-	ASSERT(!rq->queued);
+	ASSERT(!rq->queue.next);
 	pthread_mutex_lock(&t->lock);
 	for (struct lock_owner *o = LIST_FIRST(&t->owners); o; o = LIST_NEXT(o, link)) {
 		if (o->lock.ino != rq->inode->ino)
@@ -218,7 +218,7 @@ void lock_owners_settle(struct request *rq, request_step *next)
 	}
 	if (waits) {
 		request_push(rq, next);
-		rq->queued = t->settling;
+		rq->queue.next = t->settling;
 		t->settling = rq;
 	}
 	pthread_mutex_unlock(&t->lock);
@@ -268,8 +268,8 @@ static void owners_add(struct lock_owners *t)
 {
 	struct request *rq = t->granted;
 
-	t->granted = rq->queued;
-	rq->queued = NULL;
+	t->granted = rq->queue.next;
+	rq->queue.next = NULL;
 	pthread_mutex_unlock(&t->lock);
 	bool of_process = thread_locks_for_process(rq->pid);
 	pthread_mutex_lock(&t->lock);
@@ -326,9 +326,9 @@ void lock_owners_watch(struct request *rq, request_step *next)
 	if (queues) {
 		struct request **last = &t->granted;
 		while (*last)
-			last = &(*last)->queued;
+			last = &(*last)->queue.next;
 		request_push(rq, next);
-		rq->queued = NULL;
+		rq->queue.next = NULL;
 		*last = rq;
 		pthread_cond_signal(&t->changed);
 	}

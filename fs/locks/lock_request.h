@@ -37,6 +37,8 @@ struct lock_ask {
 	bool had;     /* True if the owner had a lock in the range before this request. */
 	bool retakes; /* True if a delayed unlock of the owner overlaps the range. */
 	bool closes;  /* True if close(2) caused this unlock. */
+	/* True if the handle whose locks a background request releases was open for writing. */
+	bool was_writer;
 	/* True while the request is in the list of lock waiters. The mutex of struct lock_waits
 	 * guards this field and `interrupted`. */
 	bool parked;

@@ -41,16 +41,11 @@ static void sync_begin(struct request *rq, bool (*visit)(struct request *rq), re
 	sync_continue(rq, 0);
 }
 
-/* Starts a writeback of rq->inode if it was changed while the file was locked, and returns whether
- * it did. `dirty` is true if the kernel has just written mapped pages of the inode. */
-static bool sync_commit(struct request *rq, bool dirty)
+/* Call this if rq->inode was changed while the file was locked. It starts a writeback if the lock
+ * covers those changes, and returns whether it did. The locked inode is left to locks.c. */
+static bool sync_commit(struct request *rq)
 {
-	struct inode *n = rq->inode;
-
-	pthread_mutex_lock(&n->file.lock);
-	bool under_lock = dirty || writeback_is_under_lock(n);
-	pthread_mutex_unlock(&n->file.lock);
-	if (!under_lock || !rq->ask->commits || n == rq->ask->sync.locked)
+	if (!rq->ask->commits || rq->inode == rq->ask->sync.locked)
 		return false;
 	writeback_start(rq, sync_continue);
 	return true;
@@ -63,9 +58,10 @@ static void sync_written_back(struct request *rq, int error)
 
 	pthread_mutex_lock(&n->file.lock);
 	bool dirty = n->mapping.writebacks != rq->ask->sync.writebacks;
+	bool under_lock = dirty || writeback_is_under_lock(n);
 	pthread_mutex_unlock(&n->file.lock);
 	rq->ask->found_dirty = rq->ask->found_dirty || dirty;
-	if (!sync_commit(rq, dirty))
+	if (!under_lock || !sync_commit(rq))
 		sync_continue(rq, error);
 }
 
@@ -76,13 +72,13 @@ static bool sync_write_back(struct request *rq)
 	struct inode *n = rq->inode;
 
 	pthread_mutex_lock(&n->file.lock);
-	bool possible = mapping_possible(n);
+	bool possible = mapping_possible(n), under_lock = writeback_is_under_lock(n);
 	rq->ask->sync.writebacks = n->mapping.writebacks;
 	if (possible)
 		page_inval(rq->fs, n);
 	pthread_mutex_unlock(&n->file.lock);
 	if (!possible)
-		return sync_commit(rq, false);
+		return under_lock && sync_commit(rq);
 	page_inval_await(rq, n, sync_written_back);
 	return true;
 }
@@ -92,7 +88,7 @@ void lock_sync_write_back(struct request *rq, request_step *next)
 	sync_begin(rq, sync_write_back, next);
 }
 
-void lock_sync_leave(struct request *rq, bool own, int error)
+void lock_sync_leave(struct request *rq, const struct inode *own, int error)
 {
 	struct inode **found;
 	size_t count = inodes_of(&rq->fs->inodes, rq->inode->ino, &found);
@@ -100,7 +96,7 @@ void lock_sync_leave(struct request *rq, bool own, int error)
 	for (size_t i = 0; i < count; i++) {
 		struct inode *n = found[i];
 		pthread_mutex_lock(&n->file.lock);
-		if ((own && n == rq->inode) || (rq->ask->commits && writeback_is_under_lock(n)))
+		if (n == own || (rq->ask->commits && writeback_is_under_lock(n)))
 			writeback_after_unlock(rq->fs, n, error);
 		pthread_mutex_unlock(&n->file.lock);
 		inode_put(&rq->fs->inodes, n);

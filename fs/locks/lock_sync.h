@@ -22,9 +22,9 @@ void lock_sync_write_back(struct request *rq, request_step *next);
  * fences, such as a journal, which could otherwise overwrite the next holder's data. An explicit
  * unlock skips appends, and saves that replace a whole file. `next` always gets 0. */
 void lock_sync_neighbours(struct request *rq, uint64_t dir, request_step *next);
-/* Call this if the writeback before an unlock has failed with `error`. A timer then retries it. If
- * `own` is true, that includes all changes of rq->inode. */
-void lock_sync_leave(struct request *rq, bool own, int error);
+/* Call this if the writeback before an unlock has failed with `error`. A timer then retries it.
+ * That includes all changes of the inode `own`, which may be NULL. */
+void lock_sync_leave(struct request *rq, const struct inode *own, int error);
 /* Call this after a lock is granted. The caller may have mapped older versions of the file, which
  * have their own in-memory inodes. This function switches those inodes to the newest version. */
 void lock_sync_refresh(struct request *rq, request_step *next);

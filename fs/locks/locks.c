@@ -152,7 +152,7 @@ static void end_lock_request(struct request *rq)
 {
 	struct handle *h = rq->handle;
 
-	delayed_unlock_resume(rq->fs, rq->ask->request, false);
+	delayed_unlock_resume(rq->fs, rq->ask->request);
 	/* A failed flock(2) conversion gives up the handle's earlier lock. So even a lock request
 	 * can leave the handle without locks, and its fence must then end. */
 	if (locks_of_handle(lock_table_of(rq->fs), &rq->ask->lock) == 0)
@@ -194,7 +194,7 @@ static void refresh_locked_inode(struct request *rq, int error)
 		cancel_lock_request(rq->fs, rq->ask, NULL);
 		reply_to_lock(rq, error);
 	} else if (revalidate_refresh(rq->fs, rq->inode)) {
-		delayed_unlock_resume(rq->fs, rq->ask->request, true);
+		delayed_unlock_cancel(rq->fs, rq->ask->request);
 		fence_add(rq->fs, rq->handle, &rq->ask->lock, rq->uid);
 		page_inval_await(rq, rq->inode, claim_mapping_and_reply);
 	} else {
@@ -319,7 +319,7 @@ static void release_now(struct fs *fs, const struct unlock *u)
 	uint64_t request = ++fs->locks->waits->requests;
 
 	delayed_unlock_add(fs, u, request);
-	delayed_unlock_resume(fs, request, false);
+	delayed_unlock_resume(fs, request);
 }
 
 static void cancel_submit(struct request *rq);
@@ -540,7 +540,7 @@ static void lock_command_done(struct request *rq, int error)
 	 * first, and the request joins the cluster's queue only afterwards. */
 	bool yields = error == -EAGAIN && ask->waits && ask->retakes;
 	if (yields)
-		delayed_unlock_resume(rq->fs, ask->request, false);
+		delayed_unlock_resume(rq->fs, ask->request);
 	if (yields || (!error && !rq->op.result.count)) {
 		park_waiter(rq);
 		return;
@@ -630,7 +630,8 @@ static void lock_after_writeback(struct request *rq, int error)
 {
 	if (!error && handle_lost(rq->fs, rq->handle))
 		error = -EIO;
-	rq->no_signal_grace = rq->ask->waits; /* A signal interrupts a blocking lock immediately. */
+	rq->wait.no_signal_grace =
+		rq->ask->waits; /* A signal interrupts a blocking lock immediately. */
 	if (error)
 		request_reply(rq, error);
 	else
@@ -701,12 +702,20 @@ static bool downgrades(const struct request *rq)
 	       found.lease == held.lease && found.owner == held.owner;
 }
 
-/* fs/ops/lock.c calls this on a worker for flock(2) and fcntl(2). It starts a chain of callbacks,
- * which are defined above in roughly reverse order: write back mapped pages and pending creations
- * or truncations, obtain the lease, submit the lock command, and park if the lock is taken. After
- * the grant, the inode switches to the newest version and gets a fence before the reply, so the new
- * holder reads what the previous one wrote. A downgrade to a read lock admits other readers, so it
- * writes back as an unlock does. */
+/* Takes a lock for flock(2) or fcntl(2), starting on a FUSE worker. The new holder must read
+ * what the previous one wrote. A downgrade to a read lock admits other readers, so it writes
+ * back as an unlock does.
+ *
+ * 1. lock_owners_settle waits until the fcntl(2) locks of exited processes are released.
+ * 2. lock_after_owner_check has mapped pages written back, and lock_after_page_flush commits a
+ *    pending creation or truncation.
+ * 3. lock_after_writeback obtains the mount's lease, and submit_lock_command ties the handle to
+ *    it.
+ * 4. lock_after_releases submits the command. If the lock is taken, lock_command_done parks the
+ *    request until resume_waiter.
+ * 5. finish_lock_request confirms the lease, and lock_decided starts over if that has ended.
+ * 6. refresh_locked_inode switches the inode to the newest version, and adds a fence.
+ * 7. claim_mapping_and_reply, watch_owner_and_reply and reply_to_lock complete the request. */
 void locks_get(struct request *rq)
 {
 	rq->ask->commits = downgrades(rq);
@@ -807,7 +816,7 @@ static void unlock_after_writeback(struct request *rq, int error)
 	end_fence_of_lost_lock(rq);
 	bool delayed = !ask->closes && delays_unlock(error);
 	if (delayed)
-		lock_sync_leave(rq, own, error);
+		lock_sync_leave(rq, own ? rq->inode : NULL, error);
 	const struct unlock u = unlock_of(rq->fs, rq->handle, &ask->lock);
 	if (!lease || (error && !ask->closes && !delayed)) {
 		request_reply(rq, delayed ? 0 : error);
@@ -831,7 +840,7 @@ static void unlock_after_neighbours(struct request *rq, int error)
 {
 	(void)error;
 	/* No program sees an error from an explicit unlock, so its writeback must not expire. */
-	rq->quiet = !rq->ask->closes;
+	rq->writeback_wait.quiet = !rq->ask->closes;
 	if (rq->ask->error)
 		unlock_after_page_flush(rq, rq->ask->error);
 	else
@@ -839,7 +848,13 @@ static void unlock_after_neighbours(struct request *rq, int error)
 }
 
 /* Writes back what the lock covers, and then unlocks. At a close, or the user's last unlock in a
- * directory, that includes the caller's changes of other files (neighbours). */
+ * directory, that includes the caller's changes of other files (neighbours).
+ *
+ * 1. lock_sync_neighbours writes back those neighbours.
+ * 2. unlock_after_neighbours has mapped pages written back.
+ * 3. unlock_after_page_flush writes back the file.
+ * 4. unlock_after_writeback submits the command, or leaves it to the background (unlock_later).
+ * 5. unlock_done replies. */
 void locks_unlock(struct request *rq, int error)
 {
 	rq->ask->commits = fence_is_for_all(rq->fs, rq->handle);
@@ -878,8 +893,8 @@ static bool has_no_writer(const struct request *rq)
 static void release_after_writeback(struct request *rq, int error)
 {
 	if (delays_unlock(error))
-		lock_sync_leave(rq, false, error);
-	delayed_unlock_resume(rq->fs, rq->ask->request, false);
+		lock_sync_leave(rq, NULL, error);
+	delayed_unlock_resume(rq->fs, rq->ask->request);
 	request_end(rq);
 }
 
@@ -887,10 +902,10 @@ static void release_after_writeback(struct request *rq, int error)
  * writing, or if its lock protects those writes. */
 static void release_after_page_flush(struct request *rq, int error)
 {
-	bool always = rq->was_writer || covers_writes(rq);
+	bool always = rq->ask->was_writer || covers_writes(rq);
 
 	if (delays_unlock(error))
-		lock_sync_leave(rq, false, error);
+		lock_sync_leave(rq, NULL, error);
 	writeback_quietly(rq, always ? NULL : has_no_writer, release_after_writeback);
 }
 
@@ -906,14 +921,12 @@ static void release_start(struct request *rq, int error)
 static struct request *release_new(struct fs *fs, const struct handle *h, const struct unlock *u,
 				   bool commits)
 {
-	struct request *rq = request_new(fs, NULL);
+	struct request *rq = request_for_inode(fs, h->inode);
 
 	rq->ask = xcalloc(1, sizeof(*rq->ask));
 	rq->ask->request = ++fs->locks->waits->requests;
 	rq->ask->commits = commits;
-	rq->inode = rq->held = h->inode;
-	inode_hold(&fs->inodes, h->inode);
-	rq->was_writer = h->opened_ns != 0; /* Only writers set opened_ns. */
+	rq->ask->was_writer = h->opened_ns != 0; /* Only writers set opened_ns. */
 	delayed_unlock_add(fs, u, rq->ask->request);
 	return rq;
 }

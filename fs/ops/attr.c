@@ -67,7 +67,7 @@ static void stat_file(struct inode *n, struct stat *st)
 	pthread_mutex_unlock(&n->file.lock);
 }
 
-/* Replies with rq->attr, and chooses how long the kernel may cache these attributes. */
+/* Replies with rq->reply.attr, and chooses how long the kernel may cache these attributes. */
 static void getattr_file(struct request *rq, int error)
 {
 	if (error) {
@@ -76,11 +76,11 @@ static void getattr_file(struct request *rq, int error)
 	}
 	/* With O_DIRECT, nothing is cached, so that each read sees whether the file has grown. */
 	if (rq->inode->open.direct_handles)
-		request_attr(rq, &rq->attr, 0);
+		request_attr(rq, &rq->reply.attr, 0);
 	else if (rq->inode->version.superseded || rq->inode->version.shrunk)
-		request_attr(rq, &rq->attr, SUPERSEDED_SECONDS);
+		request_attr(rq, &rq->reply.attr, SUPERSEDED_SECONDS);
 	else
-		request_attr(rq, &rq->attr, ATTR_DAY_SECONDS);
+		request_attr(rq, &rq->reply.attr, ATTR_DAY_SECONDS);
 }
 
 /* Replies with a directory's attributes, and lets the kernel cache them if that is safe. */
@@ -159,7 +159,7 @@ static void setattr_reply(struct request *rq, int error)
 /* Returns the attribute change that the request asks for, with the user who makes it. */
 static struct attr_change requested_attr_change(const struct request *rq)
 {
-	struct attr_change a = attr_change_from(&rq->attr, rq->to_set);
+	struct attr_change a = attr_change_from(&rq->setattr.attr, rq->setattr.to_set);
 
 	a.setter = rq->uid;
 	if (rq->uid)
@@ -204,7 +204,7 @@ static void setattr_done(struct request *rq, int error)
 	 * refuses it if the caller no longer owns the file. Such a caller may still write through
 	 * an open descriptor, so the refusal is ignored. */
 	if (error == -EPERM && rq->inode->open.writers &&
-	    attr_change_from(&rq->attr, rq->to_set).mask == 0) {
+	    attr_change_from(&rq->setattr.attr, rq->setattr.to_set).mask == 0) {
 		setattr_reply(rq, 0);
 		return;
 	}
@@ -216,12 +216,12 @@ static void setattr_done(struct request *rq, int error)
 		setattr_reply(rq, 0);
 	} else {
 		permission_set_here(rq->fs, rq->inode, &rq->op.result.attr);
-		entry_stat_dir(rq->inode, &rq->op.result.attr, &rq->attr);
+		entry_stat_dir(rq->inode, &rq->op.result.attr, &rq->reply.attr);
 		/* For the root directory, the kernel must not cache the attributes in a SETATTR
 		 * reply. It may cache them only from a GETATTR (page_inval.h explains the race). */
 		bool uncached =
 			rq->inode == &rq->fs->inodes.root || page_inval_attr_is_paused(rq->inode);
-		request_attr(rq, &rq->attr, uncached ? 0 : ATTR_DAY_SECONDS);
+		request_attr(rq, &rq->reply.attr, uncached ? 0 : ATTR_DAY_SECONDS);
 	}
 }
 
@@ -291,7 +291,7 @@ static void truncate_reply(struct request *rq, int error)
 		return;
 	}
 	stat_file(n, &st);
-	st.st_size = rq->attr.st_size;
+	st.st_size = rq->setattr.attr.st_size;
 	request_attr(rq, &st, ATTR_DAY_SECONDS);
 }
 
@@ -313,7 +313,7 @@ static void truncate_file(struct request *rq, int error)
 	struct fs *fs = rq->fs;
 	struct inode *n = rq->inode;
 	struct handle *h = rq->handle;
-	uint64_t size = (uint64_t)rq->attr.st_size;
+	uint64_t size = (uint64_t)rq->setattr.attr.st_size;
 
 	if (!error && !h)
 		error = permission_check_file(rq, n, W_OK);
@@ -350,7 +350,7 @@ static void truncate_file(struct request *rq, int error)
 	bool writes_back = !error && !h && !truncation_joins_save(rq);
 	pthread_mutex_unlock(&n->file.lock);
 	/* The file is already truncated, so a signal must not fail the call with EINTR. */
-	rq->uninterruptible = true;
+	rq->wait.uninterruptible = true;
 	if (writes_back)
 		writeback_start(rq, truncate_reply);
 	else
@@ -507,7 +507,7 @@ static void setattr_file(struct request *rq, int error)
 static void setattr_begin(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
-	const struct attr_change a = attr_change_from(&rq->attr, rq->to_set);
+	const struct attr_change a = attr_change_from(&rq->setattr.attr, rq->setattr.to_set);
 	struct stat st;
 	bool own;
 
@@ -536,28 +536,36 @@ static void setattr_begin(struct request *rq, int error)
 static void drop_privileges(struct request *rq)
 {
 	struct inode *n = rq->inode;
+	struct stat *st = &rq->setattr.attr;
 
 	pthread_mutex_lock(&n->file.lock);
-	file_stat(&n->file, &rq->attr);
+	file_stat(&n->file, st);
 	bool stored = n->file.version && !n->file.unlinked, pending = file_pending(&n->file);
 	pthread_mutex_unlock(&n->file.lock);
-	mode_t mode = mode_without_privileges(rq->attr.st_mode);
-	if (mode & S_ISGID && !caller_in_group(fuse_req_ctx(rq->req), rq->attr.st_gid))
+	mode_t mode = mode_without_privileges(st->st_mode);
+	if (mode & S_ISGID && !caller_in_group(fuse_req_ctx(rq->req), st->st_gid))
 		mode &= ~(mode_t)S_ISGID;
-	bool drops = mode != rq->attr.st_mode, owns = rq->uid == 0 || rq->uid == rq->attr.st_uid;
+	bool drops = mode != st->st_mode, owns = rq->uid == 0 || rq->uid == st->st_uid;
 	if (!owns || (pending && !drops)) {
 		setattr_reply(rq, drops && !n->open.writers ? -EPERM : 0);
 	} else if (stored) {
 		setattr_submit(rq, 0);
 	} else {
-		rq->attr.st_mode = mode;
-		rq->to_set |= FUSE_SET_ATTR_MODE;
+		st->st_mode = mode;
+		rq->setattr.to_set |= FUSE_SET_ATTR_MODE;
 		setattr_file(rq, 0);
 	}
 }
 
 /* Dispatches SETATTR. An `empty` one sets no attribute, and only asks to clear set-ID bits. Calls
- * by path first check that the kernel's cached name is still valid. */
+ * by path first check that the kernel's cached name is still valid. A truncation passes a read
+ * barrier (writeback_before_truncation), is buffered by truncate_file, and ends in truncate_reply.
+ * A chmod, chown or utimes takes these steps, of which a directory skips the second:
+ *
+ * 1. stale_name_check_attributes or directory_revalidate checks the name.
+ * 2. setattr_begin and setattr_file choose the route (enum route). A change that joins the
+ *    file's pending content ends in setattr_reply.
+ * 3. setattr_submit sends any other change as a command, and setattr_done replies. */
 void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set,
 		struct fuse_file_info *file)
 {
@@ -570,8 +578,8 @@ void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set,
 	     empty = attr_change_from(attr, to_set).mask == 0;
 
 	rq->inode = n;
-	rq->attr = *attr;
-	rq->to_set = to_set;
+	rq->setattr.attr = *attr;
+	rq->setattr.to_set = to_set;
 	rq->handle = file ? handle_of(fs, file) : NULL;
 	if (n->kind == INODE_DIR)
 		empty ? getattr_dir(rq) : directory_revalidate(rq, setattr_submit);

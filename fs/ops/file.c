@@ -32,7 +32,6 @@ static struct request *file_request(fuse_req_t req, fuse_ino_t ino, struct fuse_
 	struct request *rq = request_new(fs, req);
 
 	rq->inode = inode_of(fs, ino);
-	rq->file = *file;
 	rq->handle = handle_of(fs, file);
 	return rq;
 }
@@ -44,7 +43,7 @@ static struct request *uninterruptible_request(fuse_req_t req, fuse_ino_t ino,
 {
 	struct request *rq = file_request(req, ino, file);
 
-	rq->uninterruptible = true;
+	rq->wait.uninterruptible = true;
 	return rq;
 }
 
@@ -69,18 +68,21 @@ static void read_file(struct request *rq, size_t size, off_t offset)
 	free(buffer);
 }
 
+/* Handles READ. An ordinary file is answered immediately from this node's state, because the call's
+ * LOOKUP has chosen its version. Only O_DIRECT and @watch can wait. */
 void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, struct fuse_file_info *file)
 {
 	struct request *rq = file_request(req, ino, file);
 
-	rq->size = size;
-	rq->offset = offset;
+	rq->io.size = size;
+	rq->io.offset = offset;
+	rq->io.open_flags = file->flags;
 	/* Control files differ per open, so refuse page cache fills (READs without a lock
 	 * owner). */
 	if (rq->inode->kind == INODE_CONTROL && !file->lock_owner)
 		request_reply(rq, -EINVAL);
 	else if (rq->handle->stream)
-		watch_file_read(rq, size);
+		watch_file_read(rq);
 	else if (rq->inode->kind == INODE_CONTROL)
 		control_read(rq, rq->handle, size, offset);
 	else if (rq->inode->kind == INODE_FILE && is_direct_read(file))
@@ -95,12 +97,14 @@ static enum loss_reason reason_of(int error)
 	return error == -EIO ? LOSS_LOCK : error == -ENOTCONN ? LOSS_UNMOUNT : LOSS_REFUSED;
 }
 
+enum write_source { FROM_SYSTEM_CALL, FROM_MAPPED_PAGE };
+
 /* Marks the file dirty, or records the failed write; returns `error`. The caller holds
  * file.lock. */
-static int record_write_result(struct fs *fs, struct handle *h, int error, bool is_page)
+static int record_write_result(struct fs *fs, struct handle *h, int error, enum write_source source)
 {
 	if (error)
-		writeback_refuse(fs, h, error, reason_of(error), is_page);
+		writeback_refuse(fs, h, error, reason_of(error), source == FROM_MAPPED_PAGE);
 	else
 		writeback_note_change(fs, h->inode, h, h->uid);
 	return error;
@@ -113,17 +117,17 @@ static void reply_written(struct request *rq, int error)
 		return;
 	}
 	request_record_reply(rq, 0);
-	fuse_reply_write(rq->req, rq->size);
+	fuse_reply_write(rq->req, rq->io.size);
 	request_end(rq);
 }
 
 /* Finishes a write through a direct_io handle, for which the kernel leaves O_SYNC and set-ID bits
  * to the daemon. */
-static void write_uncached(struct request *rq, size_t size)
+static void write_uncached(struct request *rq, size_t size, int open_flags)
 {
-	rq->size = size;
+	rq->io.size = size;
 	page_inval_attr(rq->fs, rq->inode);
-	if (rq->file.flags & O_DSYNC)
+	if (open_flags & O_DSYNC)
 		writeback_start(rq, reply_written);
 	else
 		reply_written(rq, 0);
@@ -140,8 +144,8 @@ static void write_page_held(struct request *rq, int error)
  * error, so the timer retries. */
 static void write_page_of_closed(struct request *rq, size_t size)
 {
-	rq->size = size;
-	rq->holds = true;
+	rq->io.size = size;
+	rq->writeback_wait.holds = true;
 	writeback_quietly(rq, NULL, write_page_held);
 }
 
@@ -186,10 +190,11 @@ static int write_to_buffer(fuse_req_t req, struct handle *h, const struct fuse_f
 	} else if (!error) {
 		permission_before_write(fs, n, fuse_req_ctx(req));
 		n->file.login_uid = h->login_uid;
-		error = file_write_at(&n->file, data.data, data.size, at, append,
-				      fuse_req_ctx(req)->uid);
+		error = file_write_at(&n->file, data.data, data.size, at,
+				      append ? AT_END : AT_OFFSET, fuse_req_ctx(req)->uid);
 	}
-	error = record_write_result(fs, h, error, file->writepage);
+	error = record_write_result(fs, h, error,
+				    file->writepage ? FROM_MAPPED_PAGE : FROM_SYSTEM_CALL);
 	if (!error && file->writepage)
 		n->mapping.wrote = h->wrote;
 	if (!error && !h->uncached)
@@ -223,7 +228,7 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 	if (error)
 		request_refuse(req, error);
 	else if (h->uncached)
-		write_uncached(uninterruptible_request(req, ino, file), size);
+		write_uncached(uninterruptible_request(req, ino, file), size, file->flags);
 	else if (closed)
 		write_page_of_closed(uninterruptible_request(req, ino, file), size);
 	else
@@ -246,7 +251,8 @@ static int punch_hole(struct fs *fs, struct handle *h, uint64_t offset, uint64_t
 		return error;
 	permission_before_write(fs, n, caller);
 	void *zeros = calloc(1, (size_t)size);
-	error = zeros ? file_write_at(&n->file, zeros, (size_t)size, &offset, false, caller->uid)
+	error = zeros ? file_write_at(&n->file, zeros, (size_t)size, &offset, AT_OFFSET,
+				      caller->uid)
 		      : -ENOMEM;
 	free(zeros);
 	return error;
@@ -258,7 +264,7 @@ static void fallocate_file(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
 	struct inode *n = rq->inode;
-	uint64_t offset = (uint64_t)rq->offset, end = offset + rq->size;
+	uint64_t offset = (uint64_t)rq->io.offset, end = offset + rq->io.size;
 	bool waits = false;
 
 	if (error) {
@@ -271,15 +277,16 @@ static void fallocate_file(struct request *rq, int error)
 		error = -EIO;
 	else if (end > file_size(&n->file) && writeback_in_flight(n))
 		waits = true;
-	else if (rq->fallocate_mode & FALLOC_FL_PUNCH_HOLE)
+	else if (rq->io.fallocate_mode & FALLOC_FL_PUNCH_HOLE)
 		error = record_write_result(
 			fs, rq->handle,
-			punch_hole(fs, rq->handle, offset, rq->size, fuse_req_ctx(rq->req)), false);
+			punch_hole(fs, rq->handle, offset, rq->io.size, fuse_req_ctx(rq->req)),
+			FROM_SYSTEM_CALL);
 	else if (end > file_size(&n->file) &&
 		 !(error = file_admit(&n->file, fs->store, rq->handle->uid, end, 0))) {
 		permission_before_write(fs, n, fuse_req_ctx(rq->req));
 		error = record_write_result(fs, rq->handle, file_truncate(&n->file, end, rq->uid),
-					    false);
+					    FROM_SYSTEM_CALL);
 	}
 	pthread_mutex_unlock(&n->file.lock);
 	if (waits)
@@ -288,14 +295,18 @@ static void fallocate_file(struct request *rq, int error)
 		request_reply(rq, error);
 }
 
+/* Handles fallocate(2) with mode 0, or to punch a hole.
+ *
+ * 1. writeback_before_truncation passes a read barrier.
+ * 2. fallocate_file buffers the change, after any writeback that it must wait for, and replies. */
 void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset, off_t size,
 		  struct fuse_file_info *file)
 {
 	struct request *rq = file_request(req, ino, file);
 
-	rq->fallocate_mode = (unsigned)mode;
-	rq->offset = offset;
-	rq->size = (size_t)size;
+	rq->io.fallocate_mode = (unsigned)mode;
+	rq->io.offset = offset;
+	rq->io.size = (size_t)size;
 	if (mode == 0 || mode == (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE))
 		writeback_before_truncation(rq, fallocate_file);
 	else
@@ -343,7 +354,7 @@ static void fsync_reply(struct request *rq, int error)
 
 static void flush_reply(struct request *rq, int error)
 {
-	sync_reply(rq, error, rq->in_child ? &rq->handle->told_child : NULL);
+	sync_reply(rq, error, rq->writeback_wait.in_child ? &rq->handle->told_child : NULL);
 }
 
 /* Returns the error of an earlier failed write or lost lock, or 0. Sets *locked if it is locked. */
@@ -369,7 +380,12 @@ static void fsync_confirmed(struct request *rq, int error)
 }
 
 /* Programs use fsync(2) on a locked file to verify that they still hold the lock, so its lease is
- * confirmed first. If the cluster does not answer, the call fails without starting a writeback. */
+ * confirmed first. If the cluster does not answer, the call fails without starting a writeback.
+ *
+ * 1. For a locked file, lock_lease_confirm renews the lease, and fsync_confirmed checks the
+ *    lock.
+ * 2. writeback_by_handle commits the changes.
+ * 3. fsync_reply replies. */
 void op_fsync(fuse_req_t req, fuse_ino_t ino, int data_only, struct fuse_file_info *file)
 {
 	struct request *rq = file_request(req, ino, file);
@@ -378,7 +394,7 @@ void op_fsync(fuse_req_t req, fuse_ino_t ino, int data_only, struct fuse_file_in
 
 	(void)data_only;
 	/* The kernel sends an FSYNC as the last part of each synchronous write(2). */
-	rq->uninterruptible = rq->handle->syncs;
+	rq->wait.uninterruptible = rq->handle->syncs;
 	if (error || rq->inode->kind != INODE_FILE)
 		request_reply(rq, error);
 	else if (locked)
@@ -421,7 +437,13 @@ static bool flush_seems_last(const struct handle *h, bool by_opener)
  * every duplicate of a descriptor, so a close that may not be the last only stores them, hidden
  * until RELEASE (held_save.h). Signals are ignored, because the kernel closes a killed program's
  * files with the signal still pending, and its data must reach the cluster before a later close
- * releases its lock. */
+ * releases its lock.
+ *
+ * A close that releases fcntl(2) locks continues in locks_unlock. Any other close that has changes
+ * to wait for takes these steps:
+ *
+ * 1. writeback_at_close commits or holds the changes (writeback_start_if).
+ * 2. flush_reply replies. */
 void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 {
 	struct fs *fs = fs_of(req);
@@ -440,16 +462,14 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	/* During shutdown every close fails, so that its RELEASE writes nothing back. */
 	if (fs->ending && !h->refused)
 		h->refused = -ENOTCONN;
-	int error = h->refused          ? h->refused
-		    : locks_lost(fs, h) ? -EIO
-					: 0,
-	    lost = writeback_take_error(fs, h, NULL);
+	int error = h->refused ? h->refused : locks_lost(fs, h) ? -EIO : 0;
+	int lost = writeback_take_error(fs, h, NULL); /* The error of appends that were dropped. */
 	bool waits = !error && flush_waits(h);
 	const pid_t thread = fuse_req_ctx(req)->pid;
 	bool by_opener = !(waits || lost) || handle_closed_by_opener(h, thread);
 	/* A thread of another PID namespace has the id 0, so it may always be a child. */
-	bool holds = thread <= 0 || h->opener <= 0 || !flush_seems_last(h, by_opener),
-	     in_child = !by_opener && !writeback_has_failed(n);
+	bool holds = thread <= 0 || h->opener <= 0 || !flush_seems_last(h, by_opener);
+	bool in_child = !by_opener && !writeback_has_failed(n);
 	/* After a failed write, other machines must not see the incomplete file. */
 	if (error)
 		writeback_drop_at_close(fs, h, error, reason_of(error));
@@ -464,8 +484,8 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		locks_unlock(rq, error);
 	} else if (waits) {
 		struct request *rq = uninterruptible_request(req, ino, file);
-		rq->holds = holds;
-		rq->in_child = in_child;
+		rq->writeback_wait.holds = holds;
+		rq->writeback_wait.in_child = in_child;
 		writeback_at_close(rq, closes_own_changes, flush_reply);
 	} else {
 		request_refuse(req, error ? error : by_opener ? lost : 0);

@@ -123,8 +123,11 @@ static void getlk_settled(struct request *rq, int error)
 	request_barrier(rq, getlk_now);
 }
 
-/* F_GETLK fails with EIO if the handle has lost a lock. Otherwise it waits until exited processes'
- * read locks are released, and passes a read barrier to see the cluster's current locks. */
+/* Handles F_GETLK, which fails with EIO if the handle has lost a lock.
+ *
+ * 1. lock_owners_settle waits until exited processes' read locks are released.
+ * 2. getlk_settled passes a read barrier, to see the cluster's current locks.
+ * 3. getlk_now replies. */
 void op_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file, struct flock *lock)
 {
 	struct request *rq = lock_request(req, ino, file, LOCK_KIND_POSIX);

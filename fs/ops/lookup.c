@@ -23,31 +23,31 @@
 #include <errno.h>
 #include <string.h>
 
-/* Looks up rq->name. If the file has an inode already, or is new on this mount, *there gets the
+/* Looks up rq->name. If the file has an inode already, or is new on this mount, *found gets the
  * inode with its lookup count raised. Otherwise *r gets the record from the store. */
-static int find_name(struct request *rq, struct record *r, struct inode **there)
+static int find_name(struct request *rq, struct record *r, struct inode **found)
 {
 	struct inodes *t = &rq->fs->inodes;
 	uint64_t ino;
 	struct rev stored;
 	int error = mvcc_locate_in(rq->fs->mvcc, rq->inode->ino, rq->name, &ino, &stored);
 
-	*there = error || rq->defers_refusal ? NULL : inode_known(t, ino, stored.main);
+	*found = error || rq->stale_dir.defers_refusal ? NULL : inode_known(t, ino, stored.main);
 	if (error == -ESTALE)
 		return -ENOENT;
-	if (!error && !*there)
+	if (!error && !*found)
 		error = entry_get(rq->fs, rq->inode, rq->name, r);
 	if (error != -ENOENT)
 		return error;
 	struct inode *n = inode_created_at(t, rq->inode, rq->name);
 	if (n) {
 		inode_remember(t, n);
-		*there = n;
+		*found = n;
 	}
 	inode_put(t, n);
 	/* A new file of this mount may have been committed after the store was read, and before the
 	 * inode table was searched. So the store is read again. */
-	return *there ? 0 : entry_get(rq->fs, rq->inode, rq->name, r);
+	return *found ? 0 : entry_get(rq->fs, rq->inode, rq->name, r);
 }
 
 /* A LOOKUP within this time after a timeout belongs to the same system call, and does not wait for
@@ -80,7 +80,7 @@ static bool answer_known_dir(struct request *rq)
 
 	if (same) {
 		timeout_note(rq, 0, n->number);
-		entry_reply_live(rq, entry_live(rq, rq->name, &r, &rq->attr));
+		entry_reply_live(rq, entry_live(rq, rq->name, &r, &rq->reply.attr));
 	}
 	record_done(&r);
 	inode_put(t, n);
@@ -134,15 +134,15 @@ static void lookup_live(struct request *rq, int error);
 /* Finds an ordinary name in local state, checks the caller's permission, and replies. */
 static void lookup_now(struct request *rq, int error)
 {
-	struct inode *there = NULL;
+	struct inode *found = NULL;
 	struct record r = {0};
 	uint64_t revision = mvcc_revision(rq->fs->mvcc);
 
 	if (!error)
-		error = find_name(rq, &r, &there);
+		error = find_name(rq, &r, &found);
 	/* A stale path's ESTALE was deferred to the next request, but none follows: check again. */
-	if (error == -ENOENT && rq->defers_refusal) {
-		rq->defers_refusal = false;
+	if (error == -ENOENT && rq->stale_dir.defers_refusal) {
+		rq->stale_dir.defers_refusal = false;
 		lookup_live(rq, 0);
 		return;
 	}
@@ -150,16 +150,16 @@ static void lookup_now(struct request *rq, int error)
 	int denied = !error || error == -ENOENT ? permission_check_found(rq, rq->inode) : 0;
 	if (denied) {
 		error = denied;
-		if (there)
-			inode_forget(&rq->fs->inodes, there, 1);
-		there = NULL;
+		if (found)
+			inode_forget(&rq->fs->inodes, found, 1);
+		found = NULL;
 	}
-	if (!error && !there) {
-		there = revalidate_entry(rq, rq->name, &r, &rq->attr);
-		permission_follow_since(rq->fs, there, revision);
+	if (!error && !found) {
+		found = revalidate_entry(rq, rq->name, &r, &rq->reply.attr);
+		permission_follow_since(rq->fs, found, revision);
 	}
 	if (!error)
-		renumber_if_needed(rq->fs, there);
+		renumber_if_needed(rq->fs, found);
 	if (error == -ENOENT && may_name_a_time(rq)) {
 		record_done(&r);
 		lookup_unreserved(rq);
@@ -169,10 +169,10 @@ static void lookup_now(struct request *rq, int error)
 	 * name to be missing. */
 	if (error && error != -ESTALE && retry_is_walking(rq->fs, rq->pid, INT64_MAX))
 		retry_end_call(rq->fs, rq->pid);
-	if (!error && there->kind != INODE_DIR)
-		retry_note_file(rq->fs, rq->pid, rq->inode, rq->name, there->id);
+	if (!error && found->kind != INODE_DIR)
+		retry_note_file(rq->fs, rq->pid, rq->inode, rq->name, found->id);
 	/* The LOOKUP of a path's last name ends the kernel's retry of a call after ESTALE. */
-	if (!error && there->kind != INODE_DIR && there->type != S_IFLNK)
+	if (!error && found->kind != INODE_DIR && found->type != S_IFLNK)
 		retry_end_walk(rq->fs, rq->pid);
 	if (error == -ETIMEDOUT)
 		lookup_timed_out(rq);
@@ -181,7 +181,7 @@ static void lookup_now(struct request *rq, int error)
 	else if (error)
 		request_reply(rq, error);
 	else
-		entry_reply_live(rq, there);
+		entry_reply_live(rq, found);
 	record_done(&r);
 }
 
@@ -223,9 +223,10 @@ static void lookup_revision(struct request *rq, int error)
 		lookup_revision_now(rq, error);
 }
 
+/* Looks up @watch. The revision is noted first, to detect a later change of the permissions. */
 static void lookup_watch_now(struct request *rq, int error)
 {
-	rq->checked_revision = mvcc_revision(rq->fs->mvcc);
+	rq->lookup.checked_revision = mvcc_revision(rq->fs->mvcc);
 	watch_file_lookup(rq, error ? error : permission_check_found(rq, rq->inode));
 }
 
@@ -288,6 +289,7 @@ static void lookup_in_live(struct request *rq)
 	}
 }
 
+/* Continues once the files just closed here are committed, or that wait has timed out. */
 static void lookup_special(struct request *rq, int error)
 {
 	(void)error;
@@ -298,7 +300,13 @@ static void lookup_special(struct request *rq, int error)
  * on such a mount the kernel caches no file names, so a system call by path comes here first, and
  * the read barrier in request_read covers the OPEN, GETATTR and READ that follow. The same name can
  * return a different node id each time, because an id stands for one version of a file. Special
- * names such as NAME@120 and @status are passed on to fs/virtual. */
+ * names such as NAME@120 and @status are passed on to fs/virtual. An ordinary name takes these
+ * steps:
+ *
+ * 1. lookup_in_live passes the read barrier (request_read).
+ * 2. lookup_live checks that the path to the directory is not outdated (stale_dir_check).
+ * 3. lookup_now finds the name's inode, and checks the caller's permission.
+ * 4. entry_reply_live replies, once the kernel has dropped the file's stale pages. */
 void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct fs *fs = fs_of(req);

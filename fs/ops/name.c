@@ -1,8 +1,7 @@
 /* name.c: the operations on names: MKDIR, MKNOD, SYMLINK, LINK, RMDIR, UNLINK and RENAME. Each runs
  * as a chain of steps that take (rq, error), and submits a command. A "created" file is new on this
- * mount and not in the store yet, so the cluster can't check or remove it. rq->inode is the parent
- * directory, but the file itself during a writeback. rq->new_parent is a link's file or a rename's
- * target directory. rq->held and rq->held2 keep inodes referenced until the request ends. */
+ * mount and not in the store yet, so the cluster can't check or remove it. fs/fuse/request_state.h
+ * describes the state of each operation. */
 #include "base/alloc.h"
 #include "fs/ops/ops.h"
 
@@ -40,20 +39,28 @@ static void check_parents_ancestors(struct request *rq, int error)
 {
 	if (!error)
 		error = permission_check_above(rq, rq->inode);
-	if (!error && rq->new_parent && rq->new_parent->kind == INODE_DIR)
-		error = permission_check_above(rq, rq->new_parent);
+	if (!error && rq->stale_dir.new_parent)
+		error = permission_check_above(rq, rq->stale_dir.new_parent);
 	request_resume(rq, error);
 }
 
-/* Checks that the call's path used no outdated directory name or permissions, and calls `next`.
- * `looked_up` says whether the kernel has sent a LOOKUP for rq->name. */
-static void check_dirs(struct request *rq, bool looked_up, request_step *next)
-{
-	struct inode *root = &rq->fs->inodes.root;
-	bool in_root = rq->inode == root && (!rq->new_parent || rq->new_parent == root);
+enum barrier_need { BARRIER_NOT_NEEDED, BARRIER_NEEDED };
 
+/* Returns whether check_dirs needs a read barrier although the kernel has sent a LOOKUP for
+ * rq->name. The path to the root directory is never outdated. */
+static enum barrier_need need_after_lookup(const struct request *rq)
+{
+	const struct inode *root = &rq->fs->inodes.root, *new_parent = rq->stale_dir.new_parent;
+	bool in_root = rq->inode == root && (!new_parent || new_parent == root);
+
+	return in_root || request_lookup_was_fresh(rq) ? BARRIER_NOT_NEEDED : BARRIER_NEEDED;
+}
+
+/* Checks that the call's path used no outdated directory name or permissions, and calls `next`. */
+static void check_dirs(struct request *rq, enum barrier_need need, request_step *next)
+{
 	request_push(rq, next);
-	if (looked_up && (in_root || request_lookup_was_fresh(rq)))
+	if (need == BARRIER_NOT_NEEDED)
 		stale_dir_check(rq, STALE_DIR_CALL, check_parents_ancestors);
 	else
 		stale_dir_revalidate(rq, STALE_DIR_CALL, check_parents_ancestors);
@@ -91,55 +98,67 @@ static void make_name_done(struct request *rq, int error)
 	}
 	/* Read the full record: permission checks need the ACL, which the result lacks. */
 	bool whole = mvcc_get_stored(rq->fs->mvcc, attr->stored, &r) == 0;
-	entry_reply_live(rq, revalidate_entry(rq, rq->name, whole ? &r : attr, &rq->attr));
+	entry_reply_live(rq, revalidate_entry(rq, rq->name, whole ? &r : attr, &rq->reply.attr));
 	record_done(&r);
 }
 
-/* Submits rq->make_command, which creates a directory, a symbolic link or another node. */
+/* Submits rq->make.command, which creates a directory, a symbolic link or another node. */
 static void make_name_submit(struct request *rq, int error)
 {
-	struct command c = request_command(rq, rq->make_command);
+	struct command c = request_command(rq, rq->make.command);
 
 	/* An etcd key has a plain and an escaped file name, and only one of them may exist. */
-	if (!error && S_ISREG(rq->mode))
-		error = entry_check_spelling(rq->fs, rq->inode, rq->name, false);
+	if (!error && S_ISREG(rq->make.mode))
+		error = entry_check_spelling(rq->fs, rq->inode, rq->name, AMONG_NEW_FILES);
 	if (error) {
 		request_reply(rq, error);
 		return;
 	}
-	c.mode = rq->mode;
-	c.create.rdev = rq->rdev;
+	c.mode = rq->make.mode;
+	c.create.rdev = rq->make.rdev;
 	if (c.type == COMMAND_SYMLINK)
-		c.key2 = span_of_string(rq->new_name);
+		c.key2 = span_of_string(rq->make.target);
 	else
 		c.create.umask = fuse_req_ctx(rq->req)->umask;
 	submit_named(rq, &c, make_name_done);
 }
 
+/* Handles MKDIR, SYMLINK and MKNOD.
+ *
+ * 1. check_dirs checks the path to the directory.
+ * 2. make_name_submit submits the command.
+ * 3. make_name_done replies with the new inode. */
 static void make_name(struct request *rq, enum command_type type)
 {
 	int error = entry_admissible(rq->fs, rq->inode, rq->name);
 
-	rq->make_command = type;
+	rq->make.command = type;
 	if (error)
 		request_reply(rq, error);
 	else
-		check_dirs(rq, true, make_name_submit);
+		check_dirs(rq, need_after_lookup(rq), make_name_submit);
 }
 
 void op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 {
 	struct request *rq = named_request(req, parent, name);
 
-	rq->mode = S_IFDIR | (mode & 07777);
+	rq->make.mode = S_IFDIR | (mode & 07777);
 	make_name(rq, COMMAND_MKDIR);
+}
+
+static void symlink_release(struct request *rq)
+{
+	free(rq->make.target);
 }
 
 void op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const char *name)
 {
 	struct request *rq = named_request(req, parent, name);
 
-	rq->new_name = xstrdup(target);
+	request_at_end(rq, symlink_release);
+	rq->make.target = xstrdup(target);
+	rq->wait.has_second_path = true;
 	make_name(rq, COMMAND_SYMLINK);
 }
 
@@ -147,8 +166,8 @@ void op_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, 
 {
 	struct request *rq = named_request(req, parent, name);
 
-	rq->mode = mode & S_IFMT ? mode : mode | S_IFREG;
-	rq->rdev = rdev;
+	rq->make.mode = mode & S_IFMT ? mode : mode | S_IFREG;
+	rq->make.rdev = rdev;
 	make_name(rq, COMMAND_MKNOD);
 }
 
@@ -156,11 +175,11 @@ void op_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, 
 static void link_done(struct request *rq, int error)
 {
 	if (!error) {
-		inode_note_notified(rq->new_parent, rq->op.result.revision);
+		inode_note_notified(rq->link.file, rq->op.result.revision);
 		revalidate_made_here(rq->fs, NULL, &rq->op.result.attr);
 	}
-	if (error == -ESTALE && revalidate_is_deleted(rq->fs, rq->new_parent))
-		error = stale_name_refuse_deleted(rq, rq->new_parent);
+	if (error == -ESTALE && revalidate_is_deleted(rq->fs, rq->link.file))
+		error = stale_name_refuse_deleted(rq, rq->link.file);
 	make_name_done(rq, error);
 }
 
@@ -170,14 +189,14 @@ static void link_submit(struct request *rq, int error)
 	struct command c = request_command(rq, COMMAND_LINK);
 
 	if (!error)
-		error = losses_check(rq->fs, rq->new_parent->ino);
+		error = losses_check(rq->fs, rq->link.file->ino);
 	if (error) {
 		request_reply(rq, error);
 		return;
 	}
-	rq->inode = rq->held2;
-	c.ino = rq->new_parent->ino;
-	permission_attach_target(rq, rq->new_parent, &c);
+	rq->inode = rq->link.dir;
+	c.ino = rq->link.file->ino;
+	permission_attach_target(rq, rq->link.file, &c);
 	submit_named(rq, &c, link_done);
 }
 
@@ -206,7 +225,7 @@ static void link_write_back(struct request *rq, int error)
 		link_submit(rq, n->file.version ? 0 : -EPERM);
 }
 
-/* Points rq->inode at the file for its writeback, and saves the directory in rq->held2. */
+/* Points rq->inode at the file for its writeback, and saves the directory in rq->link.dir. */
 static void link_begin(struct request *rq, int error)
 {
 	if (error) {
@@ -214,12 +233,24 @@ static void link_begin(struct request *rq, int error)
 		return;
 	}
 	/* Write back pending changes first, so that they are visible under the new name too. */
-	rq->held2 = rq->inode;
-	inode_hold(&rq->fs->inodes, rq->held2);
-	rq->inode = rq->new_parent;
+	rq->link.dir = rq->inode;
+	inode_hold(&rq->fs->inodes, rq->link.dir);
+	rq->inode = rq->link.file;
 	stale_name_check(rq, link_write_back);
 }
 
+static void link_release(struct request *rq)
+{
+	inode_put(&rq->fs->inodes, rq->link.dir);
+}
+
+/* Handles link(2).
+ *
+ * 1. check_dirs checks the path to the directory.
+ * 2. link_begin checks that the file still has the name by which the kernel reached it.
+ * 3. link_write_back commits the file's pending changes.
+ * 4. link_submit submits the command.
+ * 5. link_done replies. */
 void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const char *name)
 {
 	if (stale_dir_refuses_link(req, ino))
@@ -228,16 +259,18 @@ void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const char *name
 	struct fs *fs = rq->fs;
 	int error = entry_admissible(fs, rq->inode, name);
 
-	rq->new_parent = inode_of(fs, ino);
-	if (!error && rq->new_parent->kind != INODE_FILE)
+	request_at_end(rq, link_release);
+	rq->link.file = inode_of(fs, ino);
+	if (!error && rq->link.file->kind != INODE_FILE)
 		error = -EPERM;
 	/* An etcd key has a plain and an escaped file name, and only one of them may exist. */
-	if (!error && rq->new_parent->type == S_IFREG)
-		error = entry_check_spelling(fs, rq->inode, name, false);
+	if (!error && rq->link.file->type == S_IFREG)
+		error = entry_check_spelling(fs, rq->inode, name, AMONG_NEW_FILES);
 	if (error)
 		request_reply(rq, error);
 	else
-		check_dirs(rq, true, link_begin);
+		check_dirs(rq, request_lookup_was_fresh(rq) ? BARRIER_NOT_NEEDED : BARRIER_NEEDED,
+			   link_begin);
 }
 
 /* --- removing --- */
@@ -253,8 +286,8 @@ static int check_removable(const struct fs *fs, const struct inode *parent, cons
 static void dir_removed(struct request *rq, int error)
 {
 	/* The kernel now treats the inode as a removed directory, so no lookup may return it. */
-	if (!error && rq->held)
-		inode_remove(&rq->fs->inodes, rq->held);
+	if (!error && rq->rmdir.dir)
+		inode_remove(&rq->fs->inodes, rq->rmdir.dir);
 	request_reply(rq, error);
 }
 
@@ -263,7 +296,7 @@ static void rmdir_submit(struct request *rq, int error)
 {
 	struct command c = request_command(rq, COMMAND_RMDIR);
 
-	if (!error && rq->held && inode_has_created(&rq->fs->inodes, rq->held))
+	if (!error && rq->rmdir.dir && inode_has_created(&rq->fs->inodes, rq->rmdir.dir))
 		error = -ENOTEMPTY;
 	if (error)
 		request_reply(rq, error);
@@ -271,16 +304,29 @@ static void rmdir_submit(struct request *rq, int error)
 		submit_named(rq, &c, dir_removed);
 }
 
+static void rmdir_release(struct request *rq)
+{
+	inode_put(&rq->fs->inodes, rq->rmdir.dir);
+}
+
+/* Handles rmdir(2).
+ *
+ * 1. check_dirs checks the path to the directory, after a read barrier. The kernel may have
+ *    the name cached, and then has sent no LOOKUP.
+ * 2. rmdir_submit submits the command.
+ * 3. dir_removed replies. */
 void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct request *rq = named_request(req, parent, name);
 	int error = check_removable(rq->fs, rq->inode, name);
 
-	rq->held = error ? NULL : inode_at(&rq->fs->inodes, rq->inode, name);
+	request_at_end(rq, rmdir_release);
+	rq->rmdir.dir = error ? NULL : inode_at(&rq->fs->inodes, rq->inode, name);
+	rq->stale_dir.child = rq->rmdir.dir;
 	if (error)
 		request_reply(rq, error);
 	else
-		check_dirs(rq, false, rmdir_submit); /* The name may be cached: no LOOKUP. */
+		check_dirs(rq, BARRIER_NEEDED, rmdir_submit);
 }
 
 /* Returns when a program last got a dentry for the inode. */
@@ -336,9 +382,9 @@ static void note_removing(struct fs *fs, uint64_t ino, enum removal_phase phase)
 
 static void unlink_done(struct request *rq, int error)
 {
-	if (!error && rq->removed_ino)
-		name_changed(rq, rq->removed_ino);
-	note_removing(rq->fs, rq->removed_ino, REMOVAL_ENDS);
+	if (!error && rq->unlink.ino)
+		name_changed(rq, rq->unlink.ino);
+	note_removing(rq->fs, rq->unlink.ino, REMOVAL_ENDS);
 	request_reply(rq, error);
 }
 
@@ -346,8 +392,8 @@ static void unlink_submit(struct request *rq)
 {
 	struct command c = request_command(rq, COMMAND_UNLINK);
 
-	rq->removed_ino = entry_ino(rq->fs, rq->inode, rq->name);
-	note_removing(rq->fs, rq->removed_ino, REMOVAL_BEGINS);
+	rq->unlink.ino = entry_ino(rq->fs, rq->inode, rq->name);
+	note_removing(rq->fs, rq->unlink.ino, REMOVAL_BEGINS);
 	submit_named(rq, &c, unlink_done);
 }
 
@@ -362,16 +408,15 @@ static void unlink_stored_too(struct request *rq, int error)
 		request_reply(rq, 0);
 }
 
-/* Unlinks the new file rq->held from the directory rq->new_parent. It first waits for a writeback
- * in flight, which would create the name again. One command then releases the name's reservation,
- * or drops the hidden copy (held save) that the cluster has; with both, the release goes
- * separately. */
+/* Unlinks a new file that is not in the store yet. It first waits for a writeback in flight, which
+ * would create the name again. One command then releases the name's reservation, or drops the
+ * hidden copy (held save) that the cluster has; with both, the release goes separately. */
 static void unlink_created(struct request *rq, int error)
 {
 	struct command c = request_command(rq, COMMAND_RESERVE);
-	struct inode *n = rq->held;
+	struct inode *n = rq->unlink.new_file;
 
-	rq->inode = rq->new_parent;
+	rq->inode = rq->unlink.dir;
 	if (error) {
 		request_reply(rq, error);
 		return;
@@ -381,7 +426,7 @@ static void unlink_created(struct request *rq, int error)
 	if (!committed && !writing_back) {
 		KEEP(rq->fs, reserving, rq, n->ino | RESERVE_INHERITED_BIT);
 		if (held_save_exists(n))
-			c = held_save_take(rq->fs, n, false);
+			c = held_save_take(rq->fs, n, SAVE_DISCARD);
 		c.reserve.id = writeback_unlink(rq->fs, n);
 		rq->inode->dir.names_ns = clock_wall_ns();
 	}
@@ -418,14 +463,13 @@ static void unlink_check_created(struct request *rq, int error)
 {
 	if (!error)
 		error = permission_check_dir(rq, rq->inode, W_OK | X_OK);
-	if (!error && rq->of_other_user)
+	if (!error && rq->unlink.of_other_user)
 		error = check_sticky(rq);
 	if (error) {
 		request_reply(rq, error);
 		return;
 	}
-	rq->new_parent = rq->inode;
-	rq->inode = rq->held;
+	rq->inode = rq->unlink.new_file;
 	writeback_await(rq, unlink_created);
 }
 
@@ -441,27 +485,42 @@ static void unlink_begin(struct request *rq, int error)
 		unlink_submit(rq);
 		return;
 	}
-	rq->held = n;
+	rq->unlink.new_file = n;
 	pthread_mutex_lock(&n->file.lock);
-	rq->of_other_user = rq->uid != 0 && rq->uid != n->file.st.st_uid;
+	rq->unlink.of_other_user = rq->uid != 0 && rq->uid != n->file.st.st_uid;
 	pthread_mutex_unlock(&n->file.lock);
 	/* Removing another user's file needs the directory's latest permissions, so it waits for a
 	 * read barrier in every consistency mode. */
-	if (rq->of_other_user)
+	if (rq->unlink.of_other_user)
 		request_barrier(rq, unlink_check_created);
 	else
 		unlink_check_created(rq, 0);
 }
 
+static void unlink_release(struct request *rq)
+{
+	inode_put(&rq->fs->inodes, rq->unlink.new_file);
+}
+
+/* Handles unlink(2).
+ *
+ * 1. check_dirs checks the path to the directory.
+ * 2. unlink_begin skips to step 5 unless the file is new, and not in the store yet.
+ * 3. unlink_check_created checks the caller's permission, and waits for a writeback in flight.
+ * 4. unlink_created removes the new file, and unlink_stored_too replies unless the store has the
+ *    name too.
+ * 5. unlink_submit submits the command, and unlink_done replies. */
 void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct request *rq = named_request(req, parent, name);
 	int error = check_removable(rq->fs, rq->inode, name);
 
+	request_at_end(rq, unlink_release);
+	rq->unlink.dir = rq->inode;
 	if (error)
 		request_reply(rq, error);
 	else
-		check_dirs(rq, true, unlink_begin);
+		check_dirs(rq, need_after_lookup(rq), unlink_begin);
 }
 
 /* --- renaming --- */
@@ -507,26 +566,27 @@ static void dentry_moved(struct fs *fs, uint64_t ino, const struct inode *parent
 /* Updates the inode table and the files involved after the cluster's answer, and replies. */
 static void rename_done(struct request *rq, int error)
 {
+	struct rename_state *s = &rq->rename;
 	struct fs *fs = rq->fs;
 
 	if (!error)
-		inode_rename(&fs->inodes, rq->inode, rq->name, rq->new_parent, rq->new_name,
-			     rq->rename_flags & RENAME_EXCHANGE);
-	end_move(fs, rq->renamed[0]);
-	end_move(fs, rq->renamed[1]);
+		inode_rename(&fs->inodes, rq->inode, rq->name, s->new_dir, s->new_name,
+			     s->flags & RENAME_EXCHANGE);
+	end_move(fs, s->moving_dir);
+	end_move(fs, s->exchanged_dir);
 	if (error) {
-		note_removing(fs, rq->removed_ino, REMOVAL_ENDS);
+		note_removing(fs, s->replaced_ino, REMOVAL_ENDS);
 		request_reply(rq, error);
 		return;
 	}
-	uint64_t moved = entry_ino(fs, rq->new_parent, rq->new_name);
-	dentry_moved(fs, moved, rq->new_parent, rq->new_name);
-	if (rq->rename_flags & RENAME_EXCHANGE)
-		dentry_moved(fs, rq->removed_ino, rq->inode, rq->name);
+	uint64_t moved = entry_ino(fs, s->new_dir, s->new_name);
+	dentry_moved(fs, moved, s->new_dir, s->new_name);
+	if (s->flags & RENAME_EXCHANGE)
+		dentry_moved(fs, s->replaced_ino, rq->inode, rq->name);
 	name_changed(rq, moved);
-	if (rq->removed_ino)
-		name_changed(rq, rq->removed_ino);
-	note_removing(fs, rq->removed_ino, REMOVAL_ENDS);
+	if (s->replaced_ino)
+		name_changed(rq, s->replaced_ino);
+	note_removing(fs, s->replaced_ino, REMOVAL_ENDS);
 	request_reply(rq, 0);
 }
 
@@ -560,13 +620,13 @@ static int rename_check_losses(struct request *rq)
 	if (!losses_has_marks(fs))
 		return 0;
 	uint64_t ino = entry_ino(fs, rq->inode, rq->name),
-		 to = entry_ino(fs, rq->new_parent, rq->new_name);
+		 to = entry_ino(fs, rq->rename.new_dir, rq->rename.new_name);
 	int error = losses_check_replacing(fs, ino);
-	if (rq->rename_flags & RENAME_EXCHANGE)
+	if (rq->rename.flags & RENAME_EXCHANGE)
 		return error ? error : losses_check_replacing(fs, to);
 	if (!error || to)
 		return error;
-	rq->rename_flags |= RENAME_NOREPLACE;
+	rq->rename.flags |= RENAME_NOREPLACE;
 	return losses_check(fs, ino);
 }
 
@@ -574,21 +634,21 @@ static int rename_check_losses(struct request *rq)
  * spelling checks keep one etcd key from getting both its plain and its escaped file name. */
 static void rename_submit(struct request *rq, int error)
 {
+	struct rename_state *s = &rq->rename;
 	char key[INODE_KEY_SIZE], key2[INODE_KEY_SIZE];
 	struct command c = request_command(rq, COMMAND_RENAME);
 
-	rq->inode = rq->held2;
+	rq->inode = s->old_dir;
 	int size = entry_key(rq->fs, rq->inode, rq->name, key);
-	int size2 = entry_key(rq->fs, rq->new_parent, rq->new_name, key2);
+	int size2 = entry_key(rq->fs, s->new_dir, s->new_name, key2);
 	if (!error && (size < 0 || size2 < 0))
 		error = size < 0 ? size : size2;
 	if (!error)
 		error = rename_check_losses(rq);
 	if (!error && !is_known_dir(rq->fs, rq->inode, rq->name))
-		error = entry_check_spelling(rq->fs, rq->new_parent, rq->new_name, false);
-	if (!error && rq->rename_flags & RENAME_EXCHANGE &&
-	    !is_known_dir(rq->fs, rq->new_parent, rq->new_name))
-		error = entry_check_spelling(rq->fs, rq->inode, rq->name, false);
+		error = entry_check_spelling(rq->fs, s->new_dir, s->new_name, AMONG_NEW_FILES);
+	if (!error && s->flags & RENAME_EXCHANGE && !is_known_dir(rq->fs, s->new_dir, s->new_name))
+		error = entry_check_spelling(rq->fs, rq->inode, rq->name, AMONG_NEW_FILES);
 	if (error) {
 		request_reply(rq, error);
 		return;
@@ -596,28 +656,27 @@ static void rename_submit(struct request *rq, int error)
 	c.key = (struct span){key, (size_t)size};
 	c.key2 = (struct span){key2, (size_t)size2};
 	c.dir_ino = rq->inode->ino;
-	c.dir2_ino = rq->new_parent->ino;
-	c.rename.flags = rq->rename_flags;
+	c.dir2_ino = s->new_dir->ino;
+	c.rename.flags = s->flags;
 	permission_attach(rq, rq->inode, &c);
-	if (rq->new_parent != rq->inode) {
-		permission_attach(rq, rq->new_parent, &c);
+	if (s->new_dir != rq->inode) {
+		permission_attach(rq, s->new_dir, &c);
 		attach_moved(rq, rq->inode, rq->name, &c);
-		attach_moved(rq, rq->new_parent, rq->new_name, &c);
+		attach_moved(rq, s->new_dir, s->new_name, &c);
 	}
-	rq->removed_ino = entry_ino(rq->fs, rq->new_parent, rq->new_name);
+	s->replaced_ino = entry_ino(rq->fs, s->new_dir, s->new_name);
 	error = fence_name(rq->fs, rq->inode, rq->name, rq->uid, &c.checks.fence);
 	if (!error)
-		error = fence_name(rq->fs, rq->new_parent, rq->new_name, rq->uid, &c.checks.fence);
+		error = fence_name(rq->fs, s->new_dir, s->new_name, rq->uid, &c.checks.fence);
 	if (error) {
 		request_reply(rq, error);
 		return;
 	}
-	rq->renamed[0] = begin_move(rq->fs, rq->inode, rq->name, rq->new_parent, rq->new_name);
-	if (rq->rename_flags & RENAME_EXCHANGE)
-		rq->renamed[1] =
-			begin_move(rq->fs, rq->new_parent, rq->new_name, rq->inode, rq->name);
+	s->moving_dir = begin_move(rq->fs, rq->inode, rq->name, s->new_dir, s->new_name);
+	if (s->flags & RENAME_EXCHANGE)
+		s->exchanged_dir = begin_move(rq->fs, s->new_dir, s->new_name, rq->inode, rq->name);
 	retry_end_walk(rq->fs, rq->pid);
-	note_removing(rq->fs, rq->removed_ino, REMOVAL_BEGINS);
+	note_removing(rq->fs, s->replaced_ino, REMOVAL_BEGINS);
 	request_submit(rq, &c, rename_done);
 }
 
@@ -667,10 +726,10 @@ static struct inode *changed_at(struct request *rq, struct inode *parent, const 
 /* Writes back `n` unless it is NULL, and calls `next`. Takes over the reference to `n`. */
 static void rename_write_back(struct request *rq, struct inode *n, request_step *next)
 {
-	inode_put(&rq->fs->inodes, rq->held);
-	rq->held = n;
+	inode_put(&rq->fs->inodes, rq->rename.written_back);
+	rq->rename.written_back = n;
 	if (n) {
-		rq->inode = rq->held;
+		rq->inode = n;
 		writeback_start(rq, next);
 	} else {
 		next(rq, 0);
@@ -683,10 +742,12 @@ static void rename_write_back_target(struct request *rq, int error)
 {
 	if (error)
 		rename_submit(rq, error);
-	else if (rq->rename_flags & RENAME_EXCHANGE)
-		rename_write_back(rq, changed_at(rq, rq->new_parent, rq->new_name), rename_submit);
+	else if (rq->rename.flags & RENAME_EXCHANGE)
+		rename_write_back(rq, changed_at(rq, rq->rename.new_dir, rq->rename.new_name),
+				  rename_submit);
 	else
-		rename_write_back(rq, created_at(rq, rq->new_parent, rq->new_name), rename_submit);
+		rename_write_back(rq, created_at(rq, rq->rename.new_dir, rq->rename.new_name),
+				  rename_submit);
 }
 
 /* Returns whether the rename's target is a directory with uncommitted new files. The store would
@@ -694,7 +755,8 @@ static void rename_write_back_target(struct request *rq, int error)
 static bool replaces_created(struct request *rq)
 {
 	struct inodes *t = &rq->fs->inodes;
-	struct inode *n = inode_find_dir(t, entry_ino(rq->fs, rq->new_parent, rq->new_name));
+	struct inode *n =
+		inode_find_dir(t, entry_ino(rq->fs, rq->rename.new_dir, rq->rename.new_name));
 	bool has = n && inode_has_created(t, n);
 
 	inode_put(t, n);
@@ -706,26 +768,45 @@ static bool replaces_created(struct request *rq)
  * as in an exchange (findings/fuse-exchange-skips-target-lookup.sh). */
 static bool rename_has_looked_up(struct request *rq)
 {
-	bool source_may_be_cached = rq->held && rq->held->kind == INODE_DIR;
+	bool source_may_be_cached = rq->rename.source && rq->rename.source->kind == INODE_DIR;
 
-	return !source_may_be_cached || (request_lookup_was_fresh(rq) &&
-					 !is_known_dir(rq->fs, rq->new_parent, rq->new_name));
+	return !source_may_be_cached ||
+	       (request_lookup_was_fresh(rq) &&
+		!is_known_dir(rq->fs, rq->rename.new_dir, rq->rename.new_name));
 }
 
 static void rename_begin(struct request *rq, int error)
 {
-	if (!error && !rq->rename_flags && replaces_created(rq))
+	if (!error && !rq->rename.flags && replaces_created(rq))
 		error = -ENOTEMPTY;
 	if (error) {
 		request_reply(rq, error);
 		return;
 	}
-	rq->held2 = rq->inode;
-	inode_hold(&rq->fs->inodes, rq->held2);
+	rq->rename.old_dir = rq->inode;
+	inode_hold(&rq->fs->inodes, rq->rename.old_dir);
+	struct inode *changed = changed_at(rq, rq->inode, rq->name);
+	inode_put(&rq->fs->inodes, rq->rename.source);
+	rq->rename.source = rq->stale_dir.child = NULL;
 	/* The source is written back first, so that the new name never shows old content. */
-	rename_write_back(rq, changed_at(rq, rq->inode, rq->name), rename_write_back_target);
+	rename_write_back(rq, changed, rename_write_back_target);
 }
 
+static void rename_release(struct request *rq)
+{
+	inode_put(&rq->fs->inodes, rq->rename.source);
+	inode_put(&rq->fs->inodes, rq->rename.written_back);
+	inode_put(&rq->fs->inodes, rq->rename.old_dir);
+	free(rq->rename.new_name);
+}
+
+/* Handles rename(2).
+ *
+ * 1. check_dirs checks the paths to both directories.
+ * 2. rename_begin writes back the source.
+ * 3. rename_write_back_target writes back the target.
+ * 4. rename_submit submits the command.
+ * 5. rename_done updates the inode table, and replies. */
 void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t new_parent,
 	       const char *new_name, unsigned flags)
 {
@@ -733,17 +814,20 @@ void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t n
 	struct fs *fs = rq->fs;
 	int error = check_removable(fs, rq->inode, name);
 
-	rq->new_parent = inode_of(fs, new_parent);
-	rq->new_name = xstrdup(new_name);
-	rq->rename_flags = flags;
+	request_at_end(rq, rename_release);
+	rq->wait.has_second_path = true;
+	rq->rename.new_dir = rq->stale_dir.new_parent = inode_of(fs, new_parent);
+	rq->rename.new_name = xstrdup(new_name);
+	rq->rename.flags = flags;
 	if (!error)
-		error = entry_admissible(fs, rq->new_parent, new_name);
+		error = entry_admissible(fs, rq->rename.new_dir, new_name);
 	if (!error && flags & ~(unsigned)(RENAME_NOREPLACE | RENAME_EXCHANGE))
 		error = -EINVAL;
 	if (error) {
 		request_reply(rq, error);
 		return;
 	}
-	rq->held = inode_at(&fs->inodes, rq->inode, name);
-	check_dirs(rq, rename_has_looked_up(rq), rename_begin);
+	rq->rename.source = rq->stale_dir.child = inode_at(&fs->inodes, rq->inode, name);
+	check_dirs(rq, rename_has_looked_up(rq) ? need_after_lookup(rq) : BARRIER_NEEDED,
+		   rename_begin);
 }

@@ -84,18 +84,18 @@ static void replace_if_empty(struct request *rq, struct handle *h)
 	pthread_mutex_unlock(&h->inode->file.lock);
 }
 
-/* Creates a handle for `n`, and applies O_TRUNC. The kernel leaves the ETXTBSY check for O_TRUNC to
- * the file system.
+/* Creates a handle for `n` with the `flags` of open(2), and applies O_TRUNC. The kernel leaves the
+ * ETXTBSY check for O_TRUNC to the file system.
  *
  * Returns -EAGAIN if the open must wait for the writeback in flight. O_TRUNC needs that wait. So
  * does opening an uncommitted file that a different user created. Its writeback may merge it into
  * an existing file with other permissions. */
-static int open_file(struct request *rq, struct inode *n, struct handle **out)
+static int open_file(struct request *rq, struct inode *n, int flags, struct handle **out)
 {
 	int error = n->type == S_IFREG ? 0 : n->type == S_IFDIR ? -EISDIR : -EINVAL;
 
 	if (!error)
-		error = handle_open(rq->fs, n, rq->pid, rq->file.flags, out);
+		error = handle_open(rq->fs, n, rq->pid, flags, out);
 	if (!error)
 		error = handle_charge(rq->fs, *out, rq->uid);
 	if (error)
@@ -107,12 +107,12 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 		handle_close(rq->fs, *out);
 		return -EAGAIN;
 	}
-	if (rq->file.flags & (O_WRONLY | O_RDWR | O_CREAT | O_TRUNC))
+	if (flags & (O_WRONLY | O_RDWR | O_CREAT | O_TRUNC))
 		n->file.login_uid = (*out)->login_uid = request_login_uid(rq);
 	mapping_claim_check(rq->fs, *out);
 	if ((*out)->direct)
 		page_inval_attr(rq->fs, n);
-	if (!(rq->file.flags & O_TRUNC)) {
+	if (!(flags & O_TRUNC)) {
 		revalidate_opened(rq->fs, n);
 		bypass_cache_of_shared_log(*out);
 		replace_if_empty(rq, *out);
@@ -148,18 +148,19 @@ static void open_live(struct request *rq, int error);
 static void open_answer(struct request *rq, int error)
 {
 	struct handle *h = rq->handle;
-	bool reads = (rq->file.flags & O_ACCMODE) != O_WRONLY && !(rq->file.flags & O_TRUNC);
+	const int flags = rq->open.file.flags;
+	bool reads = (flags & O_ACCMODE) != O_WRONLY && !(flags & O_TRUNC);
 
 	if (rq->inode->kind == INODE_FILE && rq->fs->config.linearizable)
-		error = stale_name_check_shrunk(rq, rq->maybe_by_path && reads);
+		error = stale_name_check_shrunk(rq, rq->open.maybe_by_path && reads);
 	if (error) {
 		handle_close(rq->fs, h);
 		request_reply(rq, error);
 		return;
 	}
-	fill_open_reply(&rq->file, h);
+	fill_open_reply(&rq->open.file, h);
 	request_record_reply(rq, 0);
-	if (fuse_reply_open(rq->req, &rq->file) == -ENOENT) /* The call was aborted. */
+	if (fuse_reply_open(rq->req, &rq->open.file) == -ENOENT) /* The call was aborted. */
 		handle_close(rq->fs, h);
 	request_end(rq);
 }
@@ -167,7 +168,7 @@ static void open_answer(struct request *rq, int error)
 /* Checks the open's permissions. An ESTALE is recorded, so that the retry is recognised. */
 static int check_access(const struct request *rq)
 {
-	int error = permission_check_file(rq, rq->inode, access_for_flags(rq->file.flags));
+	int error = permission_check_file(rq, rq->inode, access_for_flags(rq->open.file.flags));
 
 	if (error == -ESTALE)
 		return retry_refuse(rq->fs, rq->pid, (struct refusal){.file = rq->inode->number});
@@ -178,20 +179,21 @@ static int check_access(const struct request *rq)
  * had claimed the file for shared mappings. */
 static void open_now(struct request *rq, int error)
 {
+	const int flags = rq->open.file.flags;
 	struct handle *h = NULL;
 
 	if (!error && rq->inode->kind == INODE_FILE)
 		error = check_access(rq);
-	if (!error && opens_for_writing(rq->file.flags))
+	if (!error && opens_for_writing(flags))
 		error = entry_check_protected(rq->fs, rq->inode, NULL);
 	/* Reads pass their barrier during a stall, and a shell ignores an error from close(2). */
-	if (!error && opens_for_writing(rq->file.flags) && store_is_stalled(rq->fs->store))
+	if (!error && opens_for_writing(flags) && store_is_stalled(rq->fs->store))
 		error = store_writable(rq->fs->store);
-	if (!error && rq->inode->kind == INODE_FILE && (rq->file.flags & O_ACCMODE) == O_RDWR &&
+	if (!error && rq->inode->kind == INODE_FILE && (flags & O_ACCMODE) == O_RDWR &&
 	    expired_lease_revoke(rq, mapping_claimant(rq->fs, rq->inode->ino), open_live))
 		return;
 	if (!error)
-		error = open_file(rq, rq->inode, &h);
+		error = open_file(rq, rq->inode, flags, &h);
 	if (error == -EAGAIN) {
 		writeback_await(rq, open_live);
 		return;
@@ -204,7 +206,7 @@ static void open_now(struct request *rq, int error)
 	/* Another call may have switched the inode to a new version before the handle was open. The
 	 * kernel then still has pages of the old one. After O_TRUNC it drops them itself, and an
 	 * invalidation would first write the dirty ones back. */
-	if (rq->inode->kind == INODE_FILE && !(rq->file.flags & O_TRUNC))
+	if (rq->inode->kind == INODE_FILE && !(flags & O_TRUNC))
 		page_inval_await(rq, rq->inode, open_answer);
 	else
 		open_answer(rq, 0);
@@ -222,7 +224,9 @@ static void open_live(struct request *rq, int error)
  * version that this node knows for the name. */
 static void open_newest(struct request *rq, int error)
 {
-	open_live(rq, error ? error : stale_name_check_open(rq, opens_for_writing(rq->file.flags)));
+	enum file_use use = opens_for_writing(rq->open.file.flags) ? FOR_WRITING : FOR_READING;
+
+	open_live(rq, error ? error : stale_name_check_open(rq, use));
 }
 
 /* Returns whether an open may have come without a LOOKUP, as through /dev/stdout or a bind mount of
@@ -236,30 +240,30 @@ static bool may_lack_lookup(struct request *rq)
 }
 
 /* Opens a file that was reached without a LOOKUP, after a read barrier. The caller can't get
- * another inode, so this one switches to the newest version, even if its size differs (`true`). */
+ * another inode, so this one switches to the newest version, even if its size differs. */
 static void open_without_lookup(struct request *rq, int error)
 {
 	if (!error)
-		revalidate_newest(rq->fs, rq->inode, true);
+		revalidate_newest(rq->fs, rq->inode, SIZE_MAY_CHANGE);
 	open_live(rq, error);
 }
 
 /* Opens a file of the current tree. On a linearizable mount, the call's LOOKUP has usually passed a
- * read barrier; `unchecked` means that there was none. A writer needs a barrier on any mount. */
+ * read barrier. A writer needs a barrier on any mount. */
 static void open_named(struct request *rq)
 {
 	bool linearizable = rq->fs->config.linearizable;
-	rq->maybe_by_path = last_lookup_matches(rq);
-	bool unchecked = linearizable && !last_lookup_take(rq) && rq->inode->file.version;
-	request_step *next = unchecked      ? open_without_lookup
+	rq->open.maybe_by_path = last_lookup_matches(rq);
+	bool lacks_lookup = linearizable && !last_lookup_take(rq) && rq->inode->file.version;
+	request_step *next = lacks_lookup   ? open_without_lookup
 			     : linearizable ? open_live
 					    : open_newest;
 	/* A truncation needs the newest version, or the cluster would discard it as outdated. */
-	bool reopens = may_lack_lookup(rq) && rq->file.flags & O_TRUNC;
+	bool reopens = may_lack_lookup(rq) && rq->open.file.flags & O_TRUNC;
 
-	if (reopens || (opens_for_writing(rq->file.flags) && request_may_be_behind(rq)))
+	if (reopens || (opens_for_writing(rq->open.file.flags) && request_may_be_behind(rq)))
 		request_barrier(rq, next);
-	else if (unchecked)
+	else if (lacks_lookup)
 		request_read(rq, next);
 	else if (!linearizable && store_readable(rq->fs->store) == 0 &&
 		 held_save_is_hidden_from(rq->fs, rq->inode))
@@ -273,9 +277,9 @@ static void open_past(struct request *rq, int error)
 {
 	const struct inode *n = rq->inode;
 	struct record r = {0};
-	unsigned want = rq->file.flags & OPEN_EXEC ? R_OK | X_OK : R_OK;
+	unsigned want = rq->open.file.flags & OPEN_EXEC ? R_OK | X_OK : R_OK;
 
-	if (opens_for_writing(rq->file.flags))
+	if (opens_for_writing(rq->open.file.flags))
 		error = -EROFS;
 	if (!error)
 		error = past_get(rq, (struct span){n->virt.key, n->virt.key_size}, n->virt.rev,
@@ -292,6 +296,16 @@ static void open_control(struct request *rq, int error)
 	rq->inode->virt.shape == PATH_WATCH ? watch_file_open(rq) : control_open(rq);
 }
 
+/* Handles open(2) of an existing file, starting on a FUSE worker. A file of the current tree
+ * takes these steps, usually without any wait:
+ *
+ * 1. open_named passes a read barrier if the LOOKUP of this call does not cover the open.
+ * 2. open_without_lookup, or open_newest on a serial mount, checks that the inode is the newest
+ *    version.
+ * 3. open_live waits until the kernel has dropped the file's stale pages.
+ * 4. open_now checks permission, and creates the handle (open_file). If it must wait for a
+ *    writeback or an expired lease, it returns to step 3.
+ * 5. open_answer replies. */
 void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 {
 	if (stale_dir_refuses(req, ino))
@@ -301,7 +315,7 @@ void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 
 	rq->inode = inode_of(fs, ino);
 	rq->inode->dentry.walked_ns = 0; /* Tells fs/inotify that the path walk is over. */
-	rq->file = *file;
+	rq->open.file = *file;
 	switch (rq->inode->kind) {
 	case INODE_CONTROL:
 		held_save_await_closed(rq, open_control);
@@ -329,27 +343,26 @@ static int refuse_create(const struct request *rq)
 static void create_answer(struct request *rq, int error)
 {
 	struct inode *n = rq->handle->inode;
-	struct fuse_entry_param e =
-		entry_param(rq->fs, n, &rq->attr, entry_name_seconds(rq->fs, n), ATTR_DAY_SECONDS);
+	struct fuse_entry_param e = entry_param(rq->fs, n, &rq->reply.attr,
+						entry_name_seconds(rq->fs, n), ATTR_DAY_SECONDS);
 
 	(void)error;
 	prune_charge(rq, n);
-	fill_open_reply(&rq->file, rq->handle);
+	fill_open_reply(&rq->create.file, rq->handle);
 	request_record_reply(rq, 0);
-	if (fuse_reply_create(rq->req, &e, &rq->file) == -ENOENT) {
+	if (fuse_reply_create(rq->req, &e, &rq->create.file) == -ENOENT) {
 		inode_forget(&rq->fs->inodes, n, 1);
 		handle_close(rq->fs, rq->handle);
 	}
 	request_end(rq);
 }
 
-/* Opens `n` for a CREATE. The inode's lookup count must already include the reply. `made` is true
- * if this request has created the file. */
-static void create_reply(struct request *rq, struct inode *n, bool made)
+/* Opens `n` for a CREATE. The inode's lookup count must already include the reply. */
+static void create_open(struct request *rq, struct inode *n)
 {
-	int error = open_file(rq, n, &rq->handle);
+	int error = open_file(rq, n, rq->create.file.flags, &rq->handle);
 
-	if (!error && made) {
+	if (!error && rq->create.is_new) {
 		pthread_mutex_lock(&n->file.lock);
 		rq->handle->wrote = 1; /* The file's first writeback creates it. */
 		pthread_mutex_unlock(&n->file.lock);
@@ -381,7 +394,7 @@ static void inherit_loss_mark(struct request *rq, const struct inode *n)
 		return;
 	struct loss_mark mark =
 		losses_take_name(rq->fs, losses_name(rq->inode->ino, rq->name), rq->uid);
-	if (mark.ino && !(rq->file.flags & (O_TRUNC | O_EXCL)))
+	if (mark.ino && !(rq->create.file.flags & (O_TRUNC | O_EXCL)))
 		losses_mark(rq->fs, (struct loss_mark){
 					    .ino = n->ino, .uid = mark.uid, .error = mark.error});
 }
@@ -393,8 +406,8 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 {
 	bool inherits = dir->mode & S_ISGID;
 	int64_t now = clock_wall_ns();
-	struct record r = {.ino = rq->new_ino,
-			   .mode = S_IFREG | (rq->mode & 07777),
+	struct record r = {.ino = rq->create.ino,
+			   .mode = S_IFREG | (rq->create.mode & 07777),
 			   .uid = rq->uid,
 			   .gid = inherits ? dir->gid : rq->gid,
 			   .nlink = 1,
@@ -418,20 +431,21 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 	n->creation.reservation = reservation;
 	n->creation.made_in = permissions_of(dir);
 	n->creation.made_ns = n->creation.reserved_ns = clock_mono_ns();
-	n->creation.flags = rq->file.flags;
+	n->creation.flags = rq->create.file.flags;
 	n->creation.creator = creator;
 	n->creation.creator_thread = rq->pid;
 	/* O_TRUNC on a new file records a truncation but keeps the mode. The truncation erases what
 	 * another machine may write to the same name meanwhile. */
-	if (rq->file.flags & O_TRUNC)
+	if (rq->create.file.flags & O_TRUNC)
 		file_truncate(&n->file, 0, 0);
 	fence_created(rq->fs, n, rq->uid, lease);
 	inherit_loss_mark(rq, n);
-	writeback_note_truncation(n, rq->file.flags & O_APPEND);
+	writeback_note_truncation(n, rq->create.file.flags & O_APPEND);
 	writeback_note_change(rq->fs, n, NULL, rq->uid);
 	pthread_mutex_unlock(&n->file.lock);
-	rq->file.flags &= ~O_TRUNC;
-	create_reply(rq, n, true);
+	rq->create.file.flags &= ~O_TRUNC;
+	rq->create.is_new = true;
+	create_open(rq, n);
 }
 
 /* Reads the record of the parent directory into *dir. Returns -ENOENT if the directory was removed,
@@ -454,7 +468,7 @@ static bool must_reserve(const struct request *rq, const struct record *dir)
 {
 	bool shared = dir->mode & (S_IWGRP | S_IWOTH) || (dir->uid != 0 && dir->uid != rq->uid);
 
-	return shared && !rq->reserve_failed;
+	return shared && !rq->create.reserve_failed;
 }
 
 /* Creates a file without O_EXCL. If the name has been taken since its LOOKUP, the existing file is
@@ -475,7 +489,7 @@ static void create_now(struct request *rq, int error)
 	error = entry_get(rq->fs, rq->inode, rq->name, &r);
 	struct inode *made = error == -ENOENT ? inode_created_at(t, rq->inode, rq->name) : NULL;
 	if (!error && S_ISREG(r.mode) && rq->uid == 0 && r.uid == 0) /* Needs no checks. */
-		create_reply(rq, revalidate_entry(rq, rq->name, &r, &rq->attr), false);
+		create_open(rq, revalidate_entry(rq, rq->name, &r, &rq->reply.attr));
 	else if (!error || made)
 		/* The kernel has not checked the caller's permission on the existing file. */
 		request_reply(rq, refuse_create(rq));
@@ -494,7 +508,7 @@ static void create_now(struct request *rq, int error)
  * is identified by its command's sequence number, and expires with its daemon. */
 static uint64_t lasting_reservation(const struct request *rq)
 {
-	return rq->new_ino | RESERVE_INHERITED_BIT;
+	return rq->create.ino | RESERVE_INHERITED_BIT;
 }
 
 /* Continues a create after the cluster has answered the request to reserve the name. */
@@ -506,8 +520,8 @@ static void create_reserved(struct request *rq, int error)
 
 	/* Without O_EXCL, create the file unreserved if the name is taken (-EEXIST) or the cluster
 	 * has no free slot (-EBUSY). It then opens or merges into any other file. */
-	if ((error == -EEXIST || error == -EBUSY) && !(rq->file.flags & O_EXCL)) {
-		rq->reserve_failed = true;
+	if ((error == -EEXIST || error == -EBUSY) && !(rq->create.file.flags & O_EXCL)) {
+		rq->create.reserve_failed = true;
 		create_now(rq, 0);
 		return;
 	}
@@ -543,11 +557,11 @@ static void reserve_name(struct request *rq)
 	}
 	c.key = (struct span){key, (size_t)size};
 	c.dir_ino = rq->inode->ino;
-	c.reserve.ino = rq->new_ino;
+	c.reserve.ino = rq->create.ino;
 	c.reserve.id = rq->fs->keep ? lasting_reservation(rq) : 0;
 	KEEP(rq->fs, reserving, rq, c.reserve.id);
-	c.reserve.flags = rq->file.flags & O_EXCL ? 0 : RESERVE_MERGES;
-	c.mode = rq->mode & 07777;
+	c.reserve.flags = rq->create.file.flags & O_EXCL ? 0 : RESERVE_MERGES;
+	c.mode = rq->create.mode & 07777;
 	c.create.umask = fuse_req_ctx(rq->req)->umask;
 	permission_attach(rq, rq->inode, &c);
 	/* The caller's groups may decide whether it can write into a reserved file. */
@@ -558,7 +572,7 @@ static void reserve_name(struct request *rq)
 
 static void create_checked(struct request *rq, int error)
 {
-	if (!error && rq->file.flags & O_EXCL)
+	if (!error && rq->create.file.flags & O_EXCL)
 		reserve_name(rq);
 	else
 		create_now(rq, error);
@@ -588,7 +602,17 @@ static void create_numbered(struct request *rq, int error)
  * writeback, so that other machines never see it empty. The name is reserved in the cluster only
  * with O_EXCL, or if another user may write to the directory. If the name has appeared since the
  * LOOKUP, a call without O_EXCL usually gets ESTALE, so that the kernel retries and checks the
- * permissions of the existing file. */
+ * permissions of the existing file.
+ *
+ * 1. ino_alloc_take gets an inode number.
+ * 2. create_numbered passes a read barrier, unless the LOOKUP has done so.
+ * 3. create_current checks that the path to the directory is not outdated.
+ * 4. create_checked goes to step 5 with O_EXCL. Otherwise create_now looks for the name, and
+ *    skips to step 6 if it needs no reservation, or to step 7 if it may open an existing file.
+ * 5. reserve_name submits the reservation, and create_reserved gets the result. Without O_EXCL,
+ *    a refused reservation returns to create_now.
+ * 6. create_new creates the inode.
+ * 7. create_open creates the handle (open_file), and create_answer replies. */
 void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
 	       struct fuse_file_info *file)
 {
@@ -596,15 +620,15 @@ void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
 	struct request *rq = request_new(fs, req);
 
 	request_name(rq, inode_of(fs, parent), name);
-	rq->file = *file;
-	rq->mode = mode;
+	rq->create.file = *file;
+	rq->create.mode = mode;
 	int error = entry_admissible(fs, rq->inode, name);
 	if (!error)
 		error = store_writable(fs->store);
 	if (!error)
 		error = entry_check_protected(fs, rq->inode, name);
 	if (!error)
-		error = entry_check_spelling(fs, rq->inode, name, true);
+		error = entry_check_spelling(fs, rq->inode, name, AMONG_ALL_FILES);
 	if (!error && rq->uid && !budget_allows(handles_budget(fs), rq->uid, HANDLE_COST))
 		error = -ENFILE;
 	/* Free space is checked before an inode number is taken. Repeated failures would use up the

@@ -243,8 +243,9 @@ bool stale_dir_is_possible(const struct request *rq, struct inode *n)
 /* Runs find_stale on each directory of the request, and returns the first result. */
 static struct inode *find_any_stale(const struct request *rq)
 {
-	struct inode *const dirs[] = {rq->inode, rq->new_parent, rq->held}, *first = NULL;
-	int64_t in_flight_ns = rq->dir_use == STALE_DIR_DESCRIPTOR ? 0 : IN_FLIGHT_NS;
+	struct inode *const dirs[] = {rq->inode, rq->stale_dir.new_parent, rq->stale_dir.child};
+	struct inode *first = NULL;
+	int64_t in_flight_ns = rq->stale_dir.use == STALE_DIR_DESCRIPTOR ? 0 : IN_FLIGHT_NS;
 
 	for (size_t i = 0; i < sizeof(dirs) / sizeof(*dirs); i++) {
 		struct inode *stale = find_stale(rq, dirs[i], in_flight_ns);
@@ -258,7 +259,7 @@ static struct inode *find_any_stale(const struct request *rq)
 
 static bool is_lookup(const struct request *rq)
 {
-	return rq->dir_use == STALE_DIR_LOOKUP || rq->dir_use == STALE_DIR_SPECIAL;
+	return rq->stale_dir.use == STALE_DIR_LOOKUP || rq->stale_dir.use == STALE_DIR_SPECIAL;
 }
 
 /* Returns whether the kernel still has an inode that it looked up under this name. */
@@ -297,7 +298,7 @@ static void check_expired(struct request *rq, int error)
 		return;
 	}
 	enum likeness names =
-		rq->dir_use == STALE_DIR_LOOKUP ? compare_names(rq, stale) : NAMES_DIFFER;
+		rq->stale_dir.use == STALE_DIR_LOOKUP ? compare_names(rq, stale) : NAMES_DIFFER;
 	stale->dentry.rewalked_ns = clock_mono_ns();
 	if (stale->dir.expiring)
 		retry_note_gave_up(rq->fs, rq->pid);
@@ -305,7 +306,7 @@ static void check_expired(struct request *rq, int error)
 	if (names == NAMES_DIFFER)
 		error = retry_refuse(rq->fs, rq->pid,
 				     (struct refusal){.name_hash = repeated_lookup(rq)});
-	rq->defers_refusal = names == NAMES_ALIKE;
+	rq->stale_dir.defers_refusal = names == NAMES_ALIKE;
 	request_resume(rq, names == NAMES_MISSING ? -ENOENT : error);
 }
 
@@ -344,14 +345,14 @@ static void check_now(struct request *rq, int error)
  * which the kernel's retry hides. */
 void stale_dir_check(struct request *rq, enum stale_dir_use use, request_step *next)
 {
-	rq->dir_use = use;
+	rq->stale_dir.use = use;
 	request_push(rq, next);
 	check_now(rq, 0);
 }
 
 void stale_dir_revalidate(struct request *rq, enum stale_dir_use use, request_step *next)
 {
-	rq->dir_use = use;
+	rq->stale_dir.use = use;
 	request_push(rq, next);
 	if (rq->fs->config.linearizable)
 		request_read(rq, check_now);

@@ -20,7 +20,7 @@ enum stale_dir_use {
 	/* The request is a LOOKUP, for which ESTALE is the last resort: mkdir(2) does not repeat
 	 * it, and other calls may repeat it without starting over. It gets -ENOENT if rq->name is
 	 * neither in the directory nor at its old path. If the name exists, the check may instead
-	 * pass with rq->defers_refusal set. */
+	 * pass with rq->stale_dir.defers_refusal set. */
 	STALE_DIR_LOOKUP,
 	/* The request is a LOOKUP of a name such as NAME@120, which no record has. */
 	STALE_DIR_SPECIAL,
@@ -30,7 +30,7 @@ enum stale_dir_use {
 };
 
 /* Calls `next` with -ESTALE if the call may have come through a stale name, and otherwise with 0.
- * It checks the directories among rq->inode, rq->new_parent and rq->held, and all those above them.
+ * It checks the directories among rq->inode and those in rq->stale_dir, and all those above them.
  * It uses this node's state, so pass a read barrier first. */
 void stale_dir_check(struct request *rq, enum stale_dir_use use, request_step *next);
 /* Passes a read barrier, and then does stale_dir_check. Use it for a change whose system call may
@@ -39,7 +39,7 @@ void stale_dir_revalidate(struct request *rq, enum stale_dir_use use, request_st
 /* Returns whether a call in the directory `n` may have come through a stale name. */
 bool stale_dir_is_possible(const struct request *rq, struct inode *n);
 
-/* Records that a LOOKUP with rq->defers_refusal has found the file `n`. */
+/* Records that a LOOKUP with rq->stale_dir.defers_refusal has found the file `n`. */
 void stale_dir_defer(const struct request *rq, const struct inode *n);
 /* Answers a request for the inode `id` with ESTALE if its LOOKUP has deferred that, and returns
  * whether it did. Each operation that can follow the LOOKUP of a file begins with this. */

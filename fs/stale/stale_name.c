@@ -119,10 +119,13 @@ int stale_name_refuse_deleted(const struct request *rq, const struct inode *n)
 		       : retry_refuse(rq->fs, rq->pid, (struct refusal){.file = n->number});
 }
 
-int stale_name_check_open(const struct request *rq, bool writes)
+int stale_name_check_open(const struct request *rq, enum file_use use)
 {
-	bool stale = (writes && stale_name_is_lost(rq)) ||
-		     !revalidate_newest(rq->fs, rq->inode, stale_name_is_pinned(rq));
+	const bool writes = use == FOR_WRITING;
+	bool stale =
+		(writes && stale_name_is_lost(rq)) ||
+		!revalidate_newest(rq->fs, rq->inode,
+				   stale_name_is_pinned(rq) ? SIZE_MAY_CHANGE : SIZE_MUST_STAY);
 
 	/* A reader that is already retrying after ESTALE for a directory accepts the version that
 	 * it found. A writer can't, because no read barrier came before its LOOKUP. */
@@ -153,7 +156,7 @@ int stale_name_check_shrunk(const struct request *rq, bool by_path)
 
 static void stale_name_checked(struct request *rq, int error)
 {
-	request_resume(rq, error ? error : stale_name_check_open(rq, true));
+	request_resume(rq, error ? error : stale_name_check_open(rq, FOR_WRITING));
 }
 
 void stale_name_check(struct request *rq, request_step *next)

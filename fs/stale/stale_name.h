@@ -19,9 +19,10 @@ void stale_name_check(struct request *rq, request_step *next);
  * and the kernel repeats no call through a descriptor. So a process that has the file open never
  * gets ESTALE. */
 void stale_name_check_attributes(struct request *rq, request_step *next);
+enum file_use { FOR_READING, FOR_WRITING };
 /* Checks whether an OPEN reached rq->inode through an outdated dentry, with consistency=serial. It
  * uses this node's state, without a read barrier. Returns 0 or -ESTALE. */
-int stale_name_check_open(const struct request *rq, bool writes);
+int stale_name_check_open(const struct request *rq, enum file_use use);
 /* Returns -ESTALE if a reader may have come by path to an inode that has switched to a shorter
  * version, and otherwise 0. The kernel may still have the old size for that inode, and the repeated
  * call gets a new one. Only linearizable mounts have such calls (fs/cache/README.md). A result of 0

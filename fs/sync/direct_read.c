@@ -25,18 +25,18 @@ static ssize_t direct_read_newest(struct request *rq, void *buffer)
 {
 	struct fs *fs = rq->fs;
 	const struct file *f = &rq->inode->file;
-	uint64_t offset = (uint64_t)rq->offset;
+	uint64_t offset = (uint64_t)rq->io.offset;
 	struct record r = {0};
 	int error = f->version && !f->lost_size ? file_newest_record(fs->mvcc, rq->inode->ino, &r)
 						: -ENOENT;
 
 	ASSERT(write_buffer_empty(&f->sent));
 	if (error)
-		return error == -ENOENT ? file_read_at(f, fs->mvcc, offset, buffer, rq->size)
+		return error == -ENOENT ? file_read_at(f, fs->mvcc, offset, buffer, rq->io.size)
 					: error;
 	uint64_t end = write_buffer_size(&f->written, r.size),
 		 left = offset < end ? end - offset : 0;
-	size_t size = rq->size < left ? rq->size : (size_t)left;
+	size_t size = rq->io.size < left ? rq->io.size : (size_t)left;
 	ssize_t got = size && offset < r.size ? mvcc_read(fs->mvcc, &r, offset, buffer, size) : 0;
 	if (size && got >= 0)
 		write_buffer_overlay(&f->written, r.size, offset, buffer, size);
@@ -53,7 +53,7 @@ static void direct_read_now(struct request *rq, int error)
 		request_reply(rq, error);
 		return;
 	}
-	char *buffer = xmalloc(rq->size);
+	char *buffer = xmalloc(rq->io.size);
 	pthread_mutex_lock(&n->file.lock);
 	bool waits = writeback_in_flight(n);
 	ssize_t got = waits ? 0 : direct_read_newest(rq, buffer);

@@ -279,11 +279,11 @@ void held_save_settle(struct fs *fs, struct inode *n, int error, uint64_t revisi
 		held_save_committed(fs, n);
 }
 
-struct command held_save_take(struct fs *fs, struct inode *n, bool commits)
+struct command held_save_take(struct fs *fs, struct inode *n, enum save_ending how)
 {
 	const struct command c = {.type = COMMAND_HOLD_END,
 				  .hold.id.number = n->held.number,
-				  .hold.commits = commits};
+				  .hold.commits = how == SAVE_COMMIT};
 
 	held_save_forget(fs, n);
 	return c;
@@ -293,7 +293,7 @@ void held_save_end(struct fs *fs, struct inode *n, enum save_ending how)
 {
 	if (!held_save_exists(n))
 		return;
-	const struct command c = held_save_take(fs, n, how == SAVE_COMMIT);
+	const struct command c = held_save_take(fs, n, how);
 	request_submit(request_new(fs, NULL), &c, request_reply);
 }
 
@@ -342,7 +342,8 @@ bool held_save_admits_next(const struct inode *n)
 static void held_save_next_done(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
-	const struct command drop = {.type = COMMAND_HOLD_END, .hold.id.number = rq->hold_number};
+	const struct command drop = {.type = COMMAND_HOLD_END,
+				     .hold.id.number = rq->job.hold_number};
 
 	pthread_mutex_lock(&n->file.lock);
 	bool adopted = writeback_uses_request(n, rq);
@@ -368,10 +369,8 @@ void held_save_send_next(struct request *rq, request_step *done)
 	if (!held_save_admits_next(n) || n->held.next || !replaces || frozen.attr.mask ||
 	    writeback_lease(n) || !held_save_can_hold(n, rq->handle))
 		return;
-	struct request *next = n->held.next = request_new(fs, NULL);
+	struct request *next = n->held.next = request_for_inode(fs, n);
 	struct command c = request_command(rq, COMMAND_WRITE);
-	next->inode = next->held = n;
-	inode_hold(&fs->inodes, n);
 	next->handle = rq->handle;
 	request_push(next, request_reply);
 	request_push(next, done);
@@ -380,7 +379,7 @@ void held_save_send_next(struct request *rq, request_step *done)
 	c.ino = n->ino;
 	c.write.base = c.write.base_size = 0; /* Depend on no earlier version. */
 	c.write.flags |= WRITE_NAMES_HOLD | WRITE_HOLD;
-	c.hold.id.number = next->hold_number = ++fs->sync->hold_numbers;
+	c.hold.id.number = next->job.hold_number = ++fs->sync->hold_numbers;
 	n->held.changed = false;
 	n->file.changed_from = UINT64_MAX;
 	KEEP(fs, file_sent, fs, n, &c);
@@ -390,7 +389,7 @@ void held_save_send_next(struct request *rq, request_step *done)
 
 void held_save_adopt_next(struct fs *fs, struct inode *n, struct request *next)
 {
-	held_save_begin(fs, n, next->handle, next->hold_number);
+	held_save_begin(fs, n, next->handle, next->job.hold_number);
 	writeback_begin_sending(fs, n, next);
 }
 
@@ -435,10 +434,10 @@ bool held_save_is_hidden_from(struct fs *fs, const struct inode *n)
 static void held_save_awaited(struct request *rq, int error)
 {
 	(void)error;
-	rq->awaits_all_saves = false;
-	pthread_mutex_lock(&rq->lock);
-	rq->interrupt_at_ns = 0;
-	pthread_mutex_unlock(&rq->lock);
+	rq->wait.for_all_saves = false;
+	pthread_mutex_lock(&rq->wait.lock);
+	rq->wait.interrupt_at_ns = 0;
+	pthread_mutex_unlock(&rq->wait.lock);
 	request_resume(rq, 0);
 }
 
@@ -452,8 +451,8 @@ void held_save_await_closed(struct request *rq, request_step *next)
 		return;
 	}
 	request_push(rq, next);
-	rq->awaits_all_saves = true; /* The barrier below then waits for them. */
-	rq->interrupt_at_ns = clock_mono_ns() + AWAIT_NS;
+	rq->wait.for_all_saves = true; /* The barrier below then waits for them. */
+	rq->wait.interrupt_at_ns = clock_mono_ns() + AWAIT_NS;
 	store_hurry(fs->store);
 	request_barrier(rq, held_save_awaited);
 }

@@ -76,10 +76,9 @@ void held_save_send_next(struct request *rq, request_step *done);
  * The caller must get `next` from held_save_next before held_save_settle. */
 void held_save_adopt_next(struct fs *fs, struct inode *n, struct request *next);
 
-/* Returns the command that commits the file's held save if `commits` is set, or else drops it.
- * The inode forgets the save. */
-struct command held_save_take(struct fs *fs, struct inode *n, bool commits);
 enum save_ending { SAVE_DISCARD, SAVE_COMMIT };
+/* Returns the command that drops or commits the file's held save. The inode forgets the save. */
+struct command held_save_take(struct fs *fs, struct inode *n, enum save_ending how);
 /* Submits the command of held_save_take in the background, if the file has a held save. */
 void held_save_end(struct fs *fs, struct inode *n, enum save_ending how);
 /* Call this when the rest of a save is dropped. If a part of it is in flight, the cluster is told

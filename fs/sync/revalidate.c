@@ -191,7 +191,7 @@ void revalidate_catch_up(struct fs *fs, struct inode *n, bool at_once)
 	pthread_mutex_unlock(&n->file.lock);
 }
 
-bool revalidate_newest(struct fs *fs, struct inode *n, bool may_resize)
+bool revalidate_newest(struct fs *fs, struct inode *n, enum size_change size)
 {
 	struct file *f = &n->file;
 	struct record r = {0};
@@ -200,7 +200,7 @@ bool revalidate_newest(struct fs *fs, struct inode *n, bool may_resize)
 	int error = f->version ? file_newest_record(fs->mvcc, n->ino, &r) : 0;
 	bool behind = file_version_of(&r) > f->version,
 	     busy = n->open.handles || writeback_state_of(n) != WRITEBACK_CLEAN;
-	if (behind && !busy && (may_resize || r.size == file_size(f)))
+	if (behind && !busy && (size == SIZE_MAY_CHANGE || r.size == file_size(f)))
 		advance_closed_inode(fs, n);
 	else if (behind && f->loaded && !writeback_in_flight(n) && advance_if_appended(fs, n, &r))
 		page_inval(fs, n);
@@ -294,11 +294,9 @@ static void follow_again(struct request *rq, int error);
 /* Repeats follow_file in the background, once the writeback in flight has finished. */
 static void follow_after_writeback(struct fs *fs, struct inode *n, uint64_t revision)
 {
-	struct request *rq = request_new(fs, NULL);
+	struct request *rq = request_for_inode(fs, n);
 
-	rq->inode = rq->held = n;
-	rq->event_revision = revision;
-	inode_hold(&fs->inodes, n);
+	rq->job.follow_revision = revision;
 	writeback_await(rq, follow_again);
 }
 
@@ -344,10 +342,11 @@ static void follow_file(struct fs *fs, struct inode *n, uint64_t revision)
 static void follow_again(struct request *rq, int error)
 {
 	(void)error;
-	follow_file(rq->fs, rq->inode, rq->event_revision);
+	follow_file(rq->fs, rq->inode, rq->job.follow_revision);
 	request_end(rq);
 }
 
+/* Like follow_file, for the store's newest version, without waiting for that version's event. */
 static void follow_newest(struct fs *fs, struct inode *n)
 {
 	struct record r = {0};
@@ -437,26 +436,26 @@ struct inode *revalidate_entry(struct request *rq, const char *name, const struc
 {
 	struct fs *fs = rq->fs;
 	const uint64_t version = file_version_of(r);
-	struct inode **found = NULL, *there = NULL;
+	struct inode **found = NULL, *chosen = NULL;
 
-	if (!S_ISREG(r->mode) || rq->defers_refusal)
+	if (!S_ISREG(r->mode) || rq->stale_dir.defers_refusal)
 		return entry_live(rq, name, r, st);
 	attr_from_record(r, 0, st);
-	there = inode_known(&fs->inodes, r->ino, version);
-	size_t count = there ? 0 : inodes_of(&fs->inodes, r->ino, &found);
+	chosen = inode_known(&fs->inodes, r->ino, version);
+	size_t count = chosen ? 0 : inodes_of(&fs->inodes, r->ino, &found);
 	for (size_t i = 0; i < count; i++)
-		if (!there && try_advance_open(fs, found[i], version))
-			there = found[i];
+		if (!chosen && try_advance_open(fs, found[i], version))
+			chosen = found[i];
 	for (size_t i = 0; i < count; i++) {
-		if (there ? there == found[i] : try_advance_opening(fs, found[i], r)) {
-			there = found[i];
-			there->dentry.named_revision = version;
-			inode_remember(&fs->inodes, there);
+		if (chosen ? chosen == found[i] : try_advance_opening(fs, found[i], r)) {
+			chosen = found[i];
+			chosen->dentry.named_revision = version;
+			inode_remember(&fs->inodes, chosen);
 		}
 		inode_put(&fs->inodes, found[i]);
 	}
 	free(found);
-	return there ? there : entry_live(rq, name, r, st);
+	return chosen ? chosen : entry_live(rq, name, r, st);
 }
 
 /* The thread that follows the store's events can miss an inode that a LOOKUP is just creating. So

@@ -46,15 +46,16 @@ void revalidate_forget(struct fs *fs, struct inode *n, uint64_t lookups);
  * over a second ago. A bind-mounted file needs this, because the kernel never looks its name up
  * again. Pass `at_once` for a call that is known to have made no LOOKUP. */
 void revalidate_catch_up(struct fs *fs, struct inode *n, bool at_once);
+enum size_change { SIZE_MUST_STAY, SIZE_MAY_CHANGE };
 /* Switches an inode to the file's newest version at once, for an open that has made no
  * LOOKUP. An inode that is already open switches only if the existing bytes are
  * unchanged. Returns false if the inode is still out of date or the file is deleted. An inode with
  * a writeback in flight counts as up to date.
  *
- * The inode switches to a rewritten version of another size only with `may_resize`. No
+ * The inode switches to a rewritten version of another size only with SIZE_MAY_CHANGE. No
  * notification can lower the size that the kernel has cached, and a read up to that size can end in
  * zeros. A late reply to a SETATTR can bring a smaller size back, and cut a read short. */
-bool revalidate_newest(struct fs *fs, struct inode *n, bool may_resize);
+bool revalidate_newest(struct fs *fs, struct inode *n, enum size_change size);
 /* Switches an inode to the file's newest version even if it is open, as a newly granted lock
  * requires. Pending writes stay on top of that version. An inode with a pending truncation keeps
  * its version. Returns false, and does nothing, while a writeback is in flight. */

@@ -101,7 +101,7 @@ void writeback_begin_sending(struct fs *fs, struct inode *n, struct request *det
 	writeback_move(&fs->inodes, n,
 		       w->state == WRITEBACK_RETRY ? WRITEBACK_SENDING_RETRY : WRITEBACK_SENDING);
 	w->detached = detached;
-	detached->generation = w->generation;
+	detached->writeback_wait.generation = w->generation;
 	w->sent_revision = mvcc_revision(fs->mvcc);
 	w->sent_lease = w->save.lease;
 	w->save.lease = 0;
@@ -247,7 +247,7 @@ static void note_timeout(struct request *rq, int error)
 	if (writeback_has_orphans(n))
 		return;
 	/* No writer sees the error when a child closes an inherited descriptor at execve(2). */
-	if (!rq->in_child)
+	if (!rq->writeback_wait.in_child)
 		writeback_fail(rq->fs, n, error == -ETIMEDOUT ? error : -ENOTCONN,
 			       error == -ETIMEDOUT ? LOSS_TIMEOUT : LOSS_UNMOUNT);
 	if (n->writeback.detached)
@@ -259,7 +259,8 @@ static void note_timeout(struct request *rq, int error)
  * has no effect on the changes. */
 static void complete_waiter(struct request *rq, int error)
 {
-	if (is_unanswered(error) && error != -EINTR && rq->req && !rq->only_waits && !rq->quiet) {
+	if (is_unanswered(error) && error != -EINTR && rq->req && !rq->writeback_wait.only_waits &&
+	    !rq->writeback_wait.quiet) {
 		pthread_mutex_lock(&rq->inode->file.lock);
 		note_timeout(rq, error);
 		pthread_mutex_unlock(&rq->inode->file.lock);
@@ -274,7 +275,8 @@ static bool has_lost_its_changes(const struct request *rq)
 	struct inode *n = rq->inode;
 
 	pthread_mutex_lock(&n->file.lock);
-	bool lost = !rq->only_waits && rq->lock_losses != n->writeback.lock_losses;
+	bool lost = !rq->writeback_wait.only_waits &&
+		    rq->writeback_wait.lock_losses != n->writeback.lock_losses;
 	pthread_mutex_unlock(&n->file.lock);
 	return lost;
 }
@@ -286,17 +288,18 @@ static void resume_waiters(struct request *waiting, int error)
 	bool fail = error == -ESHUTDOWN || error == -ETIMEDOUT;
 
 	while (waiting) {
-		struct request *next = waiting->queued;
-		waiting->queued = NULL;
-		if (fail || (waiting->only_waits && !error))
+		struct request *next = waiting->queue.next;
+		waiting->queue.next = NULL;
+		if (fail || (waiting->writeback_wait.only_waits && !error))
 			complete_waiter(waiting, error);
 		else if (has_lost_its_changes(waiting))
 			complete_waiter(waiting, -EIO);
-		else if (waiting->only_waits)
+		else if (waiting->writeback_wait.only_waits)
 			/* An earlier request in this list may have started a new writeback. */
 			writeback_await(waiting, request_pop(waiting));
 		else
-			writeback_start_if(waiting, waiting->may_write_back, request_pop(waiting));
+			writeback_start_if(waiting, waiting->writeback_wait.condition,
+					   request_pop(waiting));
 		waiting = next;
 	}
 }
@@ -314,13 +317,11 @@ int writeback_new_key(struct fs *fs, struct inode *n, char key[INODE_KEY_SIZE], 
  * a reference to the inode until the outcome is known. */
 static struct request *detached_request_new(struct request *rq)
 {
-	struct request *detached = request_new(rq->fs, NULL);
+	struct request *detached = request_for_inode(rq->fs, rq->inode);
 
-	detached->inode = detached->held = rq->inode;
 	detached->uid = rq->uid;
 	detached->gid = rq->gid;
 	request_push(detached, request_reply);
-	inode_hold(&rq->fs->inodes, rq->inode);
 	return detached;
 }
 
@@ -333,7 +334,7 @@ static void detach_writeback(struct request *rq, int error)
 
 	pthread_mutex_lock(&n->file.lock);
 	ASSERT(rq != n->writeback.detached);
-	if (writeback_in_flight(n) && n->writeback.generation == rq->generation) {
+	if (writeback_in_flight(n) && n->writeback.generation == rq->writeback_wait.generation) {
 		waiting = n->writeback.waiting;
 		n->writeback.waiting = NULL;
 	}
@@ -379,7 +380,8 @@ static int error_for_programs(const struct inode *n, int error)
  * the writers have already got a timeout, and may have closed the file. */
 static bool is_awaited(const struct request *rq, const struct flight *flight)
 {
-	return rq->inode->writeback.waiting || (flight->standby && !(rq->joined && rq->only_waits));
+	return rq->inode->writeback.waiting ||
+	       (flight->standby && !(rq->writeback_wait.joined && rq->writeback_wait.only_waits));
 }
 
 /* Releases n->file.lock, and returns the requests that were queued behind the command. */
@@ -395,9 +397,9 @@ static struct request *unlock_and_take_waiters(struct inode *n)
 /* Resumes `rq` and then the queued requests. The inode may be freed with the last of them. */
 static void resume_all(struct request *rq, struct request *waiting, int error)
 {
-	if (rq->joined) {
+	if (rq->writeback_wait.joined) {
 		/* The command was another request's, so `rq` may have changes left to send. */
-		rq->queued = waiting;
+		rq->queue.next = waiting;
 		waiting = rq;
 	} else {
 		complete_waiter(rq, error == -ESTALE ? 0 : error); /* Deleted: no error. */
@@ -412,7 +414,7 @@ static void settle_retried(struct request *rq, const struct flight *flight, int 
 {
 	/* The cluster has reached its limit of held saves, so the retry commits the changes. */
 	if (error == -EBUSY)
-		rq->holds = false;
+		rq->writeback_wait.holds = false;
 	restore_pending(rq->inode, flight->purpose == FLIGHT_HOLDS || error == -ERANGE
 					   ? file_thaw_held
 					   : file_thaw);
@@ -602,11 +604,12 @@ static void send_writeback(struct request *rq)
 	struct request *detached = detached_request_new(rq);
 	struct command c = request_command(rq, COMMAND_WRITE);
 	char key[INODE_KEY_SIZE];
-	bool holds = rq->holds && held_save_is_possible(n, rq->handle);
+	bool holds = rq->writeback_wait.holds && held_save_is_possible(n, rq->handle);
 
 	int error = held_save_prepare(rq->fs, n, holds ? rq->handle : NULL);
 	n->writeback.save.emptied_ns = holds ? n->writeback.save.emptied_ns : 0;
-	rq->generation = n->writeback.generation += !holds; /* Only commits are numbered. */
+	rq->writeback_wait.generation = n->writeback.generation +=
+		!holds; /* Only commits are numbered. */
 	writeback_begin_sending(rq->fs, n, detached);
 	/* A new file whose directory is gone must not wait for space, so check that first. */
 	if (!error)
@@ -626,21 +629,20 @@ static void send_writeback(struct request *rq)
 /* Queues `rq` behind the writeback in flight. If that writeback's own caller has stopped waiting,
  * `rq` waits for the command directly, so that the timeout of `rq` applies. The caller holds
  * n->file.lock. */
-static void queue_behind_writeback(struct request *rq, bool only_waits)
+static void queue_behind_writeback(struct request *rq)
 {
 	struct inode *n = rq->inode;
 
 	ASSERT(n->writeback.detached);
-	ASSERT(!rq->queued);
+	ASSERT(!rq->queue.next);
 	store_hurry(rq->fs->store);
-	rq->only_waits = only_waits;
-	rq->generation = n->writeback.generation;
-	rq->lock_losses = n->writeback.lock_losses;
-	rq->joined = true;
+	rq->writeback_wait.generation = n->writeback.generation;
+	rq->writeback_wait.lock_losses = n->writeback.lock_losses;
+	rq->writeback_wait.joined = true;
 	if (request_join(rq, n->writeback.detached, writeback_command_done))
 		return;
-	rq->joined = false;
-	rq->queued = n->writeback.waiting;
+	rq->writeback_wait.joined = false;
+	rq->queue.next = n->writeback.waiting;
 	n->writeback.waiting = rq;
 }
 
@@ -651,8 +653,10 @@ void writeback_await(struct request *rq, request_step *next)
 	request_push(rq, next);
 	pthread_mutex_lock(&n->file.lock);
 	bool waits = writeback_in_flight(n);
-	if (waits)
-		queue_behind_writeback(rq, true);
+	if (waits) {
+		rq->writeback_wait.only_waits = true;
+		queue_behind_writeback(rq);
+	}
 	pthread_mutex_unlock(&n->file.lock);
 	if (!waits)
 		request_resume(rq, 0);
@@ -662,38 +666,45 @@ void writeback_await(struct request *rq, request_step *next)
  * timer. Any thread may call it, without file.lock, and it never waits for the cluster. A file has
  * only one command in flight, so a request that finds one queues behind it, and resume_waiters may
  * call this function again later. Changes made under a lock whose lease is no longer valid fail
- * with -EIO without being sent. If there is nothing to send, `after` runs before this returns. */
+ * with -EIO without being sent. If there is nothing to send, `after` runs before this returns.
+ *
+ * 1. send_writeback moves the pending changes to the buffer `sent`, and submits them.
+ * 2. writeback_command_done runs on a store thread when the wait ends. After a timeout or a
+ *    signal, detach_writeback leaves the command to a background request.
+ * 3. settle_writeback handles the outcome, in one of the other settle_ functions.
+ * 4. resume_all runs `after`, and then resumes the queued requests. */
 void writeback_start_if(struct request *rq, writeback_condition *condition, request_step *after)
 {
 	struct inode *n = rq->inode;
 
 	ASSERT(n->kind == INODE_FILE);
 	request_push(rq, after);
-	rq->may_write_back = condition;
+	rq->writeback_wait.condition = condition;
 	pthread_mutex_lock(&n->file.lock);
 	fence_refresh(rq->fs, n);
-	rq->only_waits = condition && !condition(rq);
+	rq->writeback_wait.only_waits = condition && !condition(rq);
 	if (writeback_in_flight(n)) {
-		if (rq->holds)
+		if (rq->writeback_wait.holds)
 			held_save_send_next(rq, writeback_command_done);
-		queue_behind_writeback(rq, rq->only_waits);
+		queue_behind_writeback(rq);
 		pthread_mutex_unlock(&n->file.lock);
 		return;
 	}
 	ASSERT(!n->writeback.waiting);
-	bool pending = !rq->only_waits && file_pending(&n->file);
+	bool pending = !rq->writeback_wait.only_waits && file_pending(&n->file);
 	bool fenced = pending && n->writeback.save.lease &&
 		      !lock_lease_valid(lock_lease_of(rq->fs), n->writeback.save.lease);
 	int error = fenced ? -EIO : 0;
 	if (pending && !fenced &&
-	    !(rq->holds && held_save_is_current(n) && held_save_handle(n) == rq->handle)) {
-		rq->joined = false;
+	    !(rq->writeback_wait.holds && held_save_is_current(n) &&
+	      held_save_handle(n) == rq->handle)) {
+		rq->writeback_wait.joined = false;
 		send_writeback(rq);
 		return;
 	}
 	if (fenced)
 		writeback_fail(rq->fs, n, error, LOSS_LOCK);
-	if (rq->req && !rq->only_waits && !rq->holds && !pending)
+	if (rq->req && !rq->writeback_wait.only_waits && !rq->writeback_wait.holds && !pending)
 		held_save_end_resumed(rq->fs, n);
 	writeback_update(rq->fs, n);
 	pthread_mutex_unlock(&n->file.lock);
@@ -732,7 +743,7 @@ static void recheck_held(struct request *rq, int error)
 		held_save_note_change(n);
 	pthread_mutex_unlock(&n->file.lock);
 	record_done(&dir);
-	writeback_start_if(rq, rq->may_write_back, request_pop(rq));
+	writeback_start_if(rq, rq->writeback_wait.condition, request_pop(rq));
 }
 
 void writeback_at_close(struct request *rq, writeback_condition *condition, request_step *after)
@@ -742,7 +753,7 @@ void writeback_at_close(struct request *rq, writeback_condition *condition, requ
 	pthread_mutex_lock(&n->file.lock);
 	bool held = !n->file.version && held_save_has_parts(n) && held_save_is_current(n);
 	pthread_mutex_unlock(&n->file.lock);
-	rq->may_write_back = condition;
+	rq->writeback_wait.condition = condition;
 	request_push(rq, after);
 	if (held)
 		request_barrier(rq, recheck_held);
@@ -796,41 +807,33 @@ static void background_writeback_failed(struct fs *fs, struct inode *n, int erro
 
 static void background_writeback_done(struct request *rq, int error)
 {
-	if (error && !rq->only_waits)
+	if (error && !rq->writeback_wait.only_waits)
 		background_writeback_failed(rq->fs, rq->inode, error);
-	rq->quiet = false;
+	rq->writeback_wait.quiet = false;
 	request_resume(rq, error);
 }
 
 void writeback_quietly(struct request *rq, writeback_condition *condition, request_step *then)
 {
-	rq->quiet = true;
+	rq->writeback_wait.quiet = true;
 	request_push(rq, then);
 	writeback_start_if(rq, condition, background_writeback_done);
 }
 
-static void start_in_background(struct fs *fs, struct inode *n, writeback_condition *condition,
-				bool deferred)
-{
-	struct request *rq = request_new(fs, NULL);
-
-	rq->deferred = deferred;
-	rq->inode = rq->held = n;
-	inode_hold(&fs->inodes, n);
-	writeback_quietly(rq, condition, request_reply);
-}
-
 void writeback_background(struct fs *fs, struct inode *n)
 {
-	start_in_background(fs, n, NULL, false);
+	writeback_background_if(fs, n, NULL);
 }
 
 void writeback_background_if(struct fs *fs, struct inode *n, writeback_condition *condition)
 {
-	start_in_background(fs, n, condition, false);
+	writeback_quietly(request_for_inode(fs, n), condition, request_reply);
 }
 
 void writeback_deferred(struct fs *fs, struct inode *n)
 {
-	start_in_background(fs, n, NULL, true);
+	struct request *rq = request_for_inode(fs, n);
+
+	rq->writeback_wait.deferred = true;
+	writeback_quietly(rq, NULL, request_reply);
 }

@@ -113,15 +113,14 @@ static void report(struct fs *fs, struct inode *n, uint64_t bytes)
 		mark(fs, n, bytes);
 }
 
-/* Discards the file's unsent (`written`) or in-flight (`sent`) changes, with their attributes. Pass
- * `is_loss` false if the cluster has a copy, the file is deleted, or no content would change. */
-static void drop(struct fs *fs, struct inode *n, struct write_buffer *buffer, bool is_loss)
+/* Discards the file's unsent (`written`) or in-flight (`sent`) changes, with their attributes.
+ * Call report first, unless the cluster has a copy, the file is deleted, or no content would
+ * change. */
+static void drop(struct fs *fs, struct inode *n, struct write_buffer *buffer)
 {
 	struct file *f = &n->file;
 	bool sent = buffer == &f->sent;
 
-	if (is_loss)
-		report(fs, n, buffer->bytes);
 	if ((buffer->bytes || buffer->extend_to) && n->open.handles)
 		f->lost_size = MAX(f->lost_size, file_size(f)); /* Reads now fail with EIO. */
 	if (f->lost_size)
@@ -165,14 +164,19 @@ static void fence_handle(struct fs *fs, struct handle *h, int error)
 	KEEP(fs, handle_changed, fs, h);
 }
 
-/* Arranges for `error` to reach each handle whose changes are being dropped, by fencing it. With
- * `allow_appends`, an appending handle stays writable, and gets the error at fsync or close. */
-static void fail_writers(struct fs *fs, struct inode *n, int error, bool allow_appends)
+enum failed_writers {
+	FAIL_ALL_WRITERS,
+	/* An appending handle stays writable, and gets the error at fsync or close. */
+	SPARE_APPENDERS
+};
+
+/* Arranges for `error` to reach each handle whose changes are being dropped, by fencing it. */
+static void fail_writers(struct fs *fs, struct inode *n, int error, enum failed_writers which)
 {
 	for (struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing)) {
 		if (!handle_has_changes(h))
 			continue;
-		if (allow_appends && h->appends && !h->replaces && !n->file.unlinked) {
+		if (which == SPARE_APPENDERS && h->appends && !h->replaces && !n->file.unlinked) {
 			n->writeback.lost = error;
 			h->told_by_sync = h->told_child = false;
 			KEEP(fs, handle_changed, fs, h);
@@ -190,7 +194,9 @@ static void give_up_in_flight(struct fs *fs, struct inode *n, const struct handl
 	struct file *f = &n->file;
 	const bool has_rest = !write_buffer_empty(&f->written);
 
-	drop(fs, n, &f->written, f->attr.mask || has_rest);
+	if (f->attr.mask || has_rest)
+		report(fs, n, f->written.bytes);
+	drop(fs, n, &f->written);
 	if (writeback_has_orphans(n))
 		return;
 	writeback_move(&fs->inodes, n, WRITEBACK_ABANDONED);
@@ -199,12 +205,16 @@ static void give_up_in_flight(struct fs *fs, struct inode *n, const struct handl
 }
 
 /* Drops the changes of a file with no command in flight. Its held save is committed if `commits`,
- * or else withdrawn. A never-committed file is unlinked, unless `shared` with another writer. */
-static void give_up_idle(struct fs *fs, struct inode *n, bool commits, bool shared)
+ * or else withdrawn. A never-committed file is unlinked, unless a handle other than `told` is
+ * writing it. */
+static void give_up_idle(struct fs *fs, struct inode *n, bool commits, const struct handle *told)
 {
+	bool shared = handle_others_write(n, told);
 	bool is_copied = commits && held_save_has_parts(n);
 
-	drop(fs, n, &n->file.written, !is_copied);
+	if (!is_copied)
+		report(fs, n, n->file.written.bytes);
+	drop(fs, n, &n->file.written);
 	if (commits)
 		held_save_end(fs, n, SAVE_COMMIT);
 	if (!n->file.version && !n->file.unlinked && !shared)
@@ -227,7 +237,7 @@ static void give_up(struct fs *fs, struct inode *n, struct handle *told)
 		give_up_in_flight(fs, n, told);
 	else if (file_pending(f) || is_cut_short)
 		/* close(2) has reported success for a held save, unless a later call has failed. */
-		give_up_idle(fs, n, !told && held_save_is_current(n), shared);
+		give_up_idle(fs, n, !told && held_save_is_current(n), told);
 	else
 		return;
 	if (refused)
@@ -381,7 +391,7 @@ void writeback_drop_sent(struct fs *fs, struct inode *n, int error, bool is_unkn
 		/* The descriptors keep the content, as those of any deleted file do. */
 		writeback_fail(fs, n, error, LOSS_NAME);
 		report(fs, n, f->sent.bytes + f->written.bytes);
-		fail_writers(fs, n, error, false);
+		fail_writers(fs, n, error, FAIL_ALL_WRITERS);
 		unlink_new_file(fs, n);
 		page_inval_attr(fs, n);
 	} else if (expired || (is_unknown && (f->version || f->sent.tail.size))) {
@@ -389,8 +399,10 @@ void writeback_drop_sent(struct fs *fs, struct inode *n, int error, bool is_unkn
 		writeback_note_error(n, -ETIMEDOUT, LOSS_TIMEOUT);
 		n->writeback.sent_lease = 0;
 		if (!expired)
-			fail_writers(fs, n, error, true);
-		drop(fs, n, &f->sent, !(expired && sent_changes_nothing(fs, n)));
+			fail_writers(fs, n, error, SPARE_APPENDERS);
+		if (!(expired && sent_changes_nothing(fs, n)))
+			report(fs, n, f->sent.bytes);
+		drop(fs, n, &f->sent);
 	}
 }
 
@@ -405,7 +417,7 @@ void writeback_drop_truncation(struct fs *fs, struct inode *n, int error)
 	if (only_truncates)
 		n->writeback.save.kind = SAVE_EDITS;
 	if (only_truncates && !writeback_in_flight(n) && file_pending(&n->file)) {
-		drop(fs, n, &n->file.written, false);
+		drop(fs, n, &n->file.written);
 		writeback_update(fs, n);
 	} else {
 		give_up(fs, n, NULL);
@@ -418,15 +430,17 @@ void writeback_drop_unlocked(struct fs *fs, struct inode *n)
 	if (!writeback_lease(n) || lock_lease_valid(lock_lease_of(fs), writeback_lease(n)))
 		return;
 	bool under_lock = writeback_is_under_lock(n);
-	writeback_set_lease(n, 0, 0, false);
+	writeback_set_lease(n, (struct write_fence){0});
 	if (!file_pending(&n->file))
 		return;
 	/* A lock also covers neighbouring files. A log among them stays open for appends, because
 	 * its writer may be another user. */
-	fail_writers(fs, n, -EIO, !under_lock && n->file.version);
+	fail_writers(fs, n, -EIO,
+		     !under_lock && n->file.version ? SPARE_APPENDERS : FAIL_ALL_WRITERS);
 	n->writeback.lock_losses++;
 	writeback_fail(fs, n, -EIO, LOSS_LOCK);
-	drop(fs, n, &n->file.written, true);
+	report(fs, n, n->file.written.bytes);
+	drop(fs, n, &n->file.written);
 	if (!writeback_in_flight(n) && !n->file.version && !n->file.unlinked)
 		unlink_new_file(fs, n);
 	if (!writeback_in_flight(n))
@@ -460,8 +474,9 @@ void writeback_drop_at_restart(struct fs *fs, struct inode *n)
 		h->kept.lost |= h->fenced;
 	}
 	n->writeback.lost = n->open.writers ? -EIO : 0;
-	drop(fs, n, &f->written,
-	     f->lost_size || file_pending(f) || !write_buffer_empty(&f->written));
+	if (f->lost_size || file_pending(f) || !write_buffer_empty(&f->written))
+		report(fs, n, f->written.bytes);
+	drop(fs, n, &f->written);
 	if (!f->version && !f->unlinked)
 		unlink_new_file(fs, n);
 	writeback_update(fs, n);
@@ -490,7 +505,7 @@ void writeback_drop_copied(struct fs *fs, struct inode *n)
 		return;
 	}
 	writeback_note_error(n, -ETIMEDOUT, LOSS_TIMEOUT);
-	give_up_idle(fs, n, commits, false);
+	give_up_idle(fs, n, commits, NULL);
 	writeback_update(fs, n);
 }
 
@@ -504,5 +519,5 @@ void writeback_drop_deleted(struct fs *fs, struct inode *n)
 	/* Cleared permission bits stay cleared, because O_PATH can reopen the file. */
 	file_stat(f, &st);
 	f->st.st_mode &= st.st_mode;
-	drop(fs, n, &f->written, false);
+	drop(fs, n, &f->written);
 }

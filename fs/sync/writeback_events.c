@@ -133,11 +133,12 @@ bool writeback_is_refused(const struct inode *n)
 bool writeback_note_user(struct inode *n, uint32_t uid)
 {
 	pthread_mutex_lock(&n->file.lock);
-	bool first = !n->creation.shared && uid != 0 && uid != n->file.st.st_uid,
-	     late = first && writeback_in_flight(n);
-	n->creation.shared = n->creation.shared || (first && !late);
+	bool first_other_user = !n->creation.shared && uid != 0 && uid != n->file.st.st_uid;
+	bool too_late = first_other_user && writeback_in_flight(n);
+	if (first_other_user && !too_late)
+		n->creation.shared = true;
 	pthread_mutex_unlock(&n->file.lock);
-	return !late;
+	return !too_late;
 }
 
 bool writeback_may_be_stored(struct fs *fs, const struct inode *n)

@@ -58,7 +58,7 @@ static void write_text(struct fs *fs, enum path_shape shape, struct writer *out)
 
 void control_open(struct request *rq)
 {
-	if ((rq->file.flags & O_ACCMODE) != O_RDONLY || (rq->file.flags & O_TRUNC)) {
+	if ((rq->open.file.flags & O_ACCMODE) != O_RDONLY || (rq->open.file.flags & O_TRUNC)) {
 		request_reply(rq, -EROFS);
 		return;
 	}
@@ -70,12 +70,12 @@ void control_open(struct request *rq)
 		return;
 	}
 	handle_add_reader(rq->fs, h);
-	rq->file.fh = h->id;
+	rq->open.file.fh = h->id;
 	rq->handle = h;
-	rq->file.direct_io = 1; /* The page cache would mix the texts of different opens. */
-	rq->file.noflush = 1;
+	rq->open.file.direct_io = 1; /* The page cache would mix the texts of different opens. */
+	rq->open.file.noflush = 1;
 	request_record_reply(rq, 0);
-	if (fuse_reply_open(rq->req, &rq->file) == -ENOENT)
+	if (fuse_reply_open(rq->req, &rq->open.file) == -ENOENT)
 		handle_close(rq->fs, h); /* The open was interrupted, so no RELEASE will follow. */
 	request_end(rq);
 }

@@ -84,7 +84,7 @@ void watch_file_lookup(struct request *rq, int error)
 				    (struct span){key, (size_t)size}, rq->inode->virt.rev);
 	n->virt.shape = PATH_WATCH;
 	n->virt.below = base_len == 0; /* DIR/@watch covers everything below DIR. */
-	n->checked = rq->checked_revision;
+	n->checked = rq->lookup.checked_revision;
 	error = stat_watched(rq, n, 0, &st);
 	if (!error) {
 		n->shown.mode = st.st_mode;
@@ -124,7 +124,7 @@ static void open_now(struct request *rq, int error)
 	if (!error)
 		error = stream_open(rq->fs->streams, past_reader_of(rq),
 				    (struct span){n->virt.key, n->virt.key_size}, n->virt.below,
-				    start, false, &s);
+				    start, STREAM_NEW, &s);
 	if (error) {
 		request_reply(rq, error == -ENOENT ? -ESTALE : error); /* Redo the LOOKUP. */
 		return;
@@ -133,20 +133,21 @@ static void open_now(struct request *rq, int error)
 	h->stream = s;
 	h->close_stream = stream_close;
 	h->uid = rq->uid;
-	rq->file.fh = h->id;
+	rq->open.file.fh = h->id;
 	rq->handle = h;
-	rq->file.direct_io = 1;
-	rq->file.nonseekable = 1;
-	rq->file.noflush = 1;
+	rq->open.file.direct_io = 1;
+	rq->open.file.nonseekable = 1;
+	rq->open.file.noflush = 1;
 	request_record_reply(rq, 0);
-	if (fuse_reply_open(rq->req, &rq->file) == -ENOENT)
+	if (fuse_reply_open(rq->req, &rq->open.file) == -ENOENT)
 		handle_close(rq->fs, h); /* The open was interrupted, so no RELEASE will follow. */
 	request_end(rq);
 }
 
 void watch_file_open(struct request *rq)
 {
-	bool writes = (rq->file.flags & O_ACCMODE) != O_RDONLY || (rq->file.flags & O_TRUNC);
+	bool writes =
+		(rq->open.file.flags & O_ACCMODE) != O_RDONLY || (rq->open.file.flags & O_TRUNC);
 	int error = writes ? -EROFS : history_check_user(rq->fs, rq->uid);
 
 	if (error)
@@ -161,12 +162,12 @@ void watch_file_open(struct request *rq)
 static void read_now(struct request *rq, int error)
 {
 	(void)error;
-	stream_read(rq->handle->stream, rq, rq->size, !(rq->file.flags & O_NONBLOCK));
+	stream_read(rq->handle->stream, rq, rq->io.size, !(rq->io.open_flags & O_NONBLOCK));
 }
 
 static void poll_now(struct request *rq, int error)
 {
-	unsigned events = stream_poll(rq->handle->stream, rq->poll);
+	unsigned events = stream_poll(rq->handle->stream, rq->io.poll);
 
 	(void)error; /* The stream itself checks whether the store is readable. */
 	request_record_reply(rq, 0);
@@ -182,12 +183,11 @@ static void offload_as_opener(struct request *rq, request_step *next)
 	offload(rq, next);
 }
 
-void watch_file_read(struct request *rq, size_t size)
+void watch_file_read(struct request *rq)
 {
 	/* A kept mount can have a watch that was opened before history= refused its user. */
 	int error = history_check_user(rq->fs, rq->handle->uid);
 
-	rq->size = size;
 	if (error)
 		request_reply(rq, error);
 	else
@@ -196,6 +196,6 @@ void watch_file_read(struct request *rq, size_t size)
 
 void watch_file_poll(struct request *rq, struct fuse_pollhandle *poll)
 {
-	rq->poll = poll;
+	rq->io.poll = poll;
 	offload_as_opener(rq, poll_now);
 }

@@ -43,10 +43,14 @@ struct look {
 	void *ctx;
 };
 
-/* Calls l->fn for each watcher with this `below` whose key is the first `size` bytes of `key`. */
+enum watched { WATCHED_KEY, WATCHED_BELOW };
+
+/* Calls l->fn for each watcher of this kind whose key is the first `size` bytes of `key`. */
 static void match_bucket(const struct look *l, const char *key, size_t size, uint64_t hash,
-			 bool below)
+			 enum watched kind)
 {
+	const bool below = kind == WATCHED_BELOW;
+
 	for (struct key_watcher *w = LIST_FIRST(bucket_of(l->t, hash, below)); w;
 	     w = LIST_NEXT(w, link))
 		if (w->below == below && w->key.size == size &&
@@ -61,13 +65,13 @@ void watch_index_match(struct watch_index *t, struct span changed,
 	const char *key = changed.data;
 	uint64_t hash = FNV_BASIS;
 
-	match_bucket(&l, key, 0, hash, true); /* The watchers of the root directory. */
+	match_bucket(&l, key, 0, hash, WATCHED_BELOW); /* The watchers of the root directory. */
 	for (size_t i = 0; i < changed.size; i++) {
 		if (key[i] == '/')
-			match_bucket(&l, key, i, hash, true); /* Those of an ancestor. */
+			match_bucket(&l, key, i, hash, WATCHED_BELOW); /* Those of an ancestor. */
 		hash = mix(hash, key[i]);
 	}
-	match_bucket(&l, key, changed.size, hash, false); /* Those of the key itself. */
+	match_bucket(&l, key, changed.size, hash, WATCHED_KEY); /* Those of the key itself. */
 }
 
 void watch_index_each(struct watch_index *t, void (*fn)(void *ctx, struct key_watcher *w),

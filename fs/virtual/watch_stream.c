@@ -475,12 +475,12 @@ static int streams_admit(struct streams *t, uint32_t uid)
 		       : event_thread_start(t->hub, "tally-watch", &events, &t->event_thread);
 }
 
-/* Registers the stream, so that the event thread matches new events to it. An `admitted` stream is
- * being restored after a restart, and counts as root's (uid 0) to bypass the per-user limit. */
-static int streams_add(struct streams *t, struct stream *s, bool admitted)
+/* Registers the stream, so that the event thread matches new events to it. A stream that is
+ * restored after a restart counts as root's (uid 0) to bypass the per-user limit. */
+static int streams_add(struct streams *t, struct stream *s, enum stream_origin origin)
 {
 	pthread_mutex_lock(&t->lock);
-	int error = streams_admit(t, admitted ? 0 : s->reader.user.uid);
+	int error = streams_admit(t, origin == STREAM_RESTORED ? 0 : s->reader.user.uid);
 	if (!error) {
 		t->count++;
 		watch_index_add(&t->watchers, &s->watcher);
@@ -520,7 +520,7 @@ static bool stream_filter_event(void *ctx, struct mvcc_event *e)
 }
 
 int stream_open(struct streams *t, struct past_reader reader, struct span key, bool below,
-		struct stream_position at, bool admitted, struct stream **out)
+		struct stream_position at, enum stream_origin origin, struct stream **out)
 {
 	uint32_t uid = reader.user.uid;
 	struct stream *s = xcalloc(1, sizeof(*s));
@@ -546,7 +546,7 @@ int stream_open(struct streams *t, struct past_reader reader, struct span key, b
 	writer_free(&prefix);
 	s->watcher.key = (struct span){s->watch.key, key.size};
 	s->watcher.below = below;
-	int error = streams_add(t, s, admitted);
+	int error = streams_add(t, s, origin);
 	if (error) {
 		stream_unref(s);
 		return error;
@@ -605,7 +605,7 @@ static void waiter_park(struct stream *s, struct waiter *w)
 
 	/* The metrics record the read now, because waiting for events is not latency. */
 	request_record_reply(w->rq, 0);
-	w->rq->no_signal_grace = true; /* Any caught signal interrupts the read. */
+	w->rq->wait.no_signal_grace = true; /* Any caught signal interrupts the read. */
 	while (*at)
 		at = &(*at)->next;
 	*at = w;

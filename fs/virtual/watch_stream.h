@@ -36,12 +36,13 @@ void streams_end(struct streams *t);
 /* Frees the table of @watch streams after all streams are closed. `t` may be NULL. */
 void streams_free(struct streams *t);
 
+enum stream_origin { STREAM_NEW, STREAM_RESTORED };
 /* Opens a stream for `key`, or with `below` for all keys under it. It starts at `at`, or after the
  * present if that is zeroed. It takes ownership of `reader`, and reports only names that this user
- * may list. Returns -ENFILE if the user has too many streams, unless `admitted` says that the
- * stream is being restored after a restart. */
+ * may list. Returns -ENFILE if the user has too many streams, unless the stream is being
+ * restored after a restart. */
 int stream_open(struct streams *t, struct past_reader reader, struct span key, bool below,
-		struct stream_position at, bool admitted, struct stream **out);
+		struct stream_position at, enum stream_origin origin, struct stream **out);
 /* Returns the position of the next byte that a read gets. */
 struct stream_position stream_tell(struct stream *s);
 /* Returns the user who opened the stream. The stream owns the result. */

@@ -262,6 +262,8 @@ limit_fields store/node/server/internal.h store 40
 limit_fields cmd/tallyctl/ctl.h ctl_options 35
 # New state of fs/ belongs in the internal.h of its folder, which no other header may pass on.
 limit_fields fs/fuse/mount.h fs 30
+# The state of one FUSE operation belongs in its own struct, in fs/fuse/request_state.h.
+limit_fields fs/fuse/request.h request 34
 if grep -rnE '#include "fs/(fuse|cache|sync|locks)/internal\.h"' fs --include='*.h'; then
 	echo "only .c files include the state of their folder"
 	bad=1

@@ -8,8 +8,6 @@
 #include <stdint.h>
 
 #define ROOT 0u
-enum { AT_OFFSET, AT_END }; /* for file_write_at() */
-
 #define USER 1000u
 
 /* Opens the current version of the file that `key` names. */
@@ -25,7 +23,7 @@ static void file_open(struct world *w, struct file *f, const char *key)
 
 static void write_text_at(struct file *f, uint64_t offset, const char *data)
 {
-	assert_int_equal(file_write_at(f, data, strlen(data), &offset, false, 0), 0);
+	assert_int_equal(file_write_at(f, data, strlen(data), &offset, AT_OFFSET, 0), 0);
 }
 
 static void append(struct file *f, const char *data, uint64_t expected_at)

@@ -20,8 +20,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { REMOTE_VERSION, MAYBE_OWN_VERSION }; /* for inode_file() */
-
 enum { PLAIN_RENAME, EXCHANGE };
 #define THREAD 100
 
@@ -105,10 +103,10 @@ static void each_version_of_a_file_has_an_inode_of_its_own(void **state)
 	struct inodes *t = *state;
 	struct record one = version_of(/* ino */ 7, /* revision */ 100),
 		      two = version_of(/* ino */ 7, /* revision */ 101);
-	struct inode *a = inode_file(t, &one, REMOTE_VERSION),
-		     *b = inode_file(t, &two, REMOTE_VERSION), **all;
+	struct inode *a = inode_file(t, &one, VERSION_EXACT),
+		     *b = inode_file(t, &two, VERSION_EXACT), **all;
 	assert_ptr_not_equal(a, b);
-	assert_ptr_equal(inode_file(t, &one, REMOTE_VERSION), a);
+	assert_ptr_equal(inode_file(t, &one, VERSION_EXACT), a);
 	assert_ptr_equal(inode_from_id(t, inode_id(t, b)), b);
 	assert_int_equal(inodes_of(t, 7, &all), 2);
 	for (int i = 0; i < 2; i++)
@@ -254,7 +252,7 @@ static void a_new_file_is_found_by_name_until_it_is_published(void **state)
 	inode_clear_changed(t, f);
 	assert_null(inode_at(t, &t->root, "g"));
 	struct record r = version_of(/* ino */ 10, /* revision */ 0);
-	assert_ptr_equal(inode_file(t, &r, REMOTE_VERSION), f);
+	assert_ptr_equal(inode_file(t, &r, VERSION_EXACT), f);
 }
 
 /* A lookup during a writeback must return the same inode that the writer uses. */
@@ -263,11 +261,11 @@ static void a_lookup_during_a_writeback_returns_the_writers_inode(void **state)
 	struct inodes *t = *state;
 	struct record before = version_of(/* ino */ 9, /* revision */ 5),
 		      after = version_of(/* ino */ 9, /* revision */ 6);
-	struct inode *n = inode_file(t, &before, MAYBE_OWN_VERSION);
+	struct inode *n = inode_file(t, &before, VERSION_MAY_BE_IN_FLIGHT);
 	writeback_move(t, n, WRITEBACK_DIRTY);
 	writeback_move(t, n, WRITEBACK_SENDING);
-	assert_ptr_equal(inode_file(t, &after, MAYBE_OWN_VERSION), n);
-	assert_ptr_not_equal(inode_file(t, &after, REMOTE_VERSION), n);
+	assert_ptr_equal(inode_file(t, &after, VERSION_MAY_BE_IN_FLIGHT), n);
+	assert_ptr_not_equal(inode_file(t, &after, VERSION_EXACT), n);
 }
 
 static void an_overlong_former_path_gives_enametoolong(void **state)
@@ -295,11 +293,11 @@ static void the_table_finds_and_frees_thousands_of_inodes(void **state)
 	struct inode **all = calloc(MANY, sizeof(*all));
 	for (uint64_t i = 0; i < MANY; i++) {
 		struct record r = version_of(/* ino */ i + 2, /* revision */ 5);
-		all[i] = inode_file(t, &r, REMOTE_VERSION);
+		all[i] = inode_file(t, &r, VERSION_EXACT);
 	}
 	for (uint64_t i = 0; i < MANY; i++) {
 		struct record r = version_of(/* ino */ i + 2, /* revision */ 5);
-		assert_ptr_equal(inode_file(t, &r, REMOTE_VERSION), all[i]);
+		assert_ptr_equal(inode_file(t, &r, VERSION_EXACT), all[i]);
 		inode_forget(t, all[i], 2);
 	}
 	assert_int_equal(t->table.count, 0);
@@ -321,7 +319,7 @@ static void the_last_close_of_a_deleted_file_frees_its_buffer(void **state)
 	struct inode *n = create(&fs->inodes, &fs->inodes.root, "f", 7);
 	assert_int_equal(handle_open(fs, n, 0, O_WRONLY, &one), 0);
 	assert_int_equal(handle_open(fs, n, 0, O_RDONLY, &two), 0);
-	assert_int_equal(file_write_at(&n->file, "text", 4, &at, false, 1000), 0);
+	assert_int_equal(file_write_at(&n->file, "text", 4, &at, AT_OFFSET, 1000), 0);
 	n->file.unlinked = true;
 	handle_close(fs, one);
 	assert_int_equal(fs->inodes.dirty_budget.bytes, 4);
@@ -341,7 +339,7 @@ static void a_node_id_is_never_given_twice(void **state)
 	struct record r = version_of(/* ino */ 7, /* revision */ 100);
 	uint64_t ids[100];
 	for (size_t i = 0; i < 100; i++) {
-		struct inode *n = inode_file(t, &r, REMOTE_VERSION);
+		struct inode *n = inode_file(t, &r, VERSION_EXACT);
 		ids[i] = inode_id(t, n);
 		for (size_t earlier = 0; earlier < i; earlier++)
 			assert_int_not_equal(ids[earlier], ids[i]);
@@ -350,8 +348,8 @@ static void a_node_id_is_never_given_twice(void **state)
 	assert_int_equal(t->ids.count, 1);
 	/* A slot is retired when its use counter reaches the maximum. */
 	t->ids.slots[0].uses = UINT32_MAX - 1;
-	inode_forget(t, inode_file(t, &r, REMOTE_VERSION), 1);
-	assert_int_equal(inode_id(t, inode_file(t, &r, REMOTE_VERSION)), UINT64_C(1) << 32 | 1);
+	inode_forget(t, inode_file(t, &r, VERSION_EXACT), 1);
+	assert_int_equal(inode_id(t, inode_file(t, &r, VERSION_EXACT)), UINT64_C(1) << 32 | 1);
 }
 
 int main(void)

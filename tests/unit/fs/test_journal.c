@@ -54,7 +54,9 @@ static void edit(void)
 	resize(MAX(expected.size, at + size));
 	for (size_t i = 0, first = below(256); i < size; i++)
 		expected.bytes[at + i] = (char)(first + i);
-	assert_int_equal(file_write_at(file, expected.bytes + at, size, &at, appends, 0), 0);
+	assert_int_equal(file_write_at(file, expected.bytes + at, size, &at,
+				       appends ? AT_END : AT_OFFSET, 0),
+			 0);
 }
 
 static void rewrite(enum file_journal_rewrite how)

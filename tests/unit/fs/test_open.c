@@ -128,7 +128,7 @@ static void a_listing_survives_compaction_and_stays_with_its_directory(void **st
 static struct inode *inode_of_key(struct world *w, struct fs *fs, const char *key)
 {
 	struct record r = stat_of(w, key);
-	return inode_file(&fs->inodes, &r, false);
+	return inode_file(&fs->inodes, &r, VERSION_EXACT);
 }
 
 static int open_as(struct fs *fs, struct inode *n, uint32_t uid)
@@ -197,7 +197,7 @@ static void inodes_of_one_file_are_limited_per_user_and_can_be_swept(void **stat
 	struct record r = {.ino = 7, .mode = S_IFREG | 0644};
 	uint64_t ids[8];
 	while (r.modified.main++ < 5000 && budget_allows(&t->budget, USER, 1))
-		inode_charge(t, inode_file(t, &r, false), USER);
+		inode_charge(t, inode_file(t, &r, VERSION_EXACT), USER);
 	assert_in_range(t->table.count, 1000, 1200);
 	assert_true(budget_allows(&t->budget, USER + 1, 1));
 	assert_int_equal(inodes_sweep(t, USER + 1, ids, 8), 0);

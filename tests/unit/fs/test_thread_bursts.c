@@ -36,7 +36,7 @@ static void a_wait_for_a_change_or_a_lock_ends_a_burst(void **state)
 {
 	(void)state;
 	assert_true(burst_outlasts(&(struct request){.pid = 1}));
-	assert_false(burst_outlasts(&(struct request){.pid = 1, .no_signal_grace = true}));
+	assert_false(burst_outlasts(&(struct request){.pid = 1, .wait.no_signal_grace = true}));
 }
 
 /* Pid 0 stands both for callers in another PID namespace and for the kernel itself. Here, the
@@ -44,7 +44,7 @@ static void a_wait_for_a_change_or_a_lock_ends_a_burst(void **state)
 static void kernel_requests_do_not_prolong_the_read_burst_of_pid_0(void **state)
 {
 	(void)state;
-	assert_true(burst_outlasts(&(struct request){.pid = 0, .stage = 1}));
+	assert_true(burst_outlasts(&(struct request){.pid = 0, .wait.finished = 1}));
 	assert_false(burst_outlasts(&(struct request){.pid = 0}));
 }
 
