@@ -22,7 +22,8 @@
 
 struct path_name entry_parse(const struct fs *fs, const struct inode *parent, const char *name)
 {
-	return path_parse(name, parent == &fs->inodes.root, fs->config.rev_mark);
+	return path_parse(name, parent == &fs->inodes.root ? IN_ROOT : IN_SUBDIR,
+			  fs->config.rev_mark);
 }
 
 int entry_admissible(const struct fs *fs, const struct inode *parent, const char *name)

@@ -82,7 +82,8 @@ static int mapping_save_page(struct inode *n, uint64_t offset, const uint8_t *pa
 	return 0;
 }
 
-void mapping_save_bases(struct fs *fs, struct inode *n, const struct record *newer, bool locked)
+void mapping_save_bases(struct fs *fs, struct inode *n, const struct record *newer,
+			enum lock_here lock)
 {
 	uint64_t size = file_size(&n->file);
 	int error = 0;
@@ -91,7 +92,7 @@ void mapping_save_bases(struct fs *fs, struct inode *n, const struct record *new
 	/* Comparing both versions is slow, so do it only if a program may be changing mapped pages:
 	 * this mount has locked the file, or the kernel has written back such a page. Pages that
 	 * were dirty before a lock are flushed when the lock is requested. */
-	if (!mapping_possible(n) || !(n->mapping.writebacks || locked))
+	if (!mapping_possible(n) || !(n->mapping.writebacks || lock == LOCKED_HERE))
 		return;
 	uint8_t *old = xmalloc(2 * COMPARE_BYTES);
 	uint8_t *new = old + COMPARE_BYTES;

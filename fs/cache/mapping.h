@@ -16,10 +16,13 @@
 
 /* Returns whether a handle of `n` allows a writable shared mapping. */
 bool mapping_possible(const struct inode *n);
+/* Whether this mount holds a lock on the file. */
+enum lock_here { UNLOCKED_HERE, LOCKED_HERE };
 /* Saves a copy of each page of `n` whose content differs in the version `newer`. Call it before `n`
  * switches to that version, and call page_inval afterwards. It reads both versions in full if a
- * program may be changing pages. `locked` says whether this mount holds a lock on the file. */
-void mapping_save_bases(struct fs *fs, struct inode *n, const struct record *newer, bool locked);
+ * program may be changing pages. */
+void mapping_save_bases(struct fs *fs, struct inode *n, const struct record *newer,
+			enum lock_here lock);
 /* Frees the page copies that mapping_save_bases has made. Call it once the kernel has dropped all
  * pages of the old version. */
 void mapping_drop_bases(struct inode *n);

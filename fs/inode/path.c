@@ -101,7 +101,7 @@ static enum path_shape control_shape(const char *after, size_t base_len, bool in
 	return strcmp(after, "metrics") == 0 ? PATH_METRICS : PATH_PLAIN;
 }
 
-struct path_name path_parse(const char *name, bool in_root, char mark)
+struct path_name path_parse(const char *name, enum name_parent parent, char mark)
 {
 	struct path_name p = {.shape = PATH_PLAIN, .base_len = strlen(name)};
 	const char *last = strrchr(name, mark);
@@ -119,7 +119,7 @@ struct path_name path_parse(const char *name, bool in_root, char mark)
 	else if (is_time(after))
 		p.shape = PATH_TIME;
 	else
-		p.shape = control_shape(after, base_len, in_root);
+		p.shape = control_shape(after, base_len, parent == IN_ROOT);
 	if (p.shape == PATH_TIME)
 		read_time(after, &p);
 	if (p.shape != PATH_PLAIN)

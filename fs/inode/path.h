@@ -38,9 +38,11 @@ struct path_name {
 	int64_t time_ns;
 };
 
+/* Only the root directory has @status, @members and @metrics. */
+enum name_parent { IN_SUBDIR, IN_ROOT };
 /* Classifies a name in a directory of the current tree (not of an old revision), by the text after
  * its last `mark` character. */
-struct path_name path_parse(const char *name, bool in_root, char mark);
+struct path_name path_parse(const char *name, enum name_parent parent, char mark);
 
 /* Parses the forms that paths and tallyctl share: a revision ("120"), a time
  * ("2026-11-22T10:00:00Z"), a date at 00:00 UTC, an age before `now_ns` ("10m"), or "now". The

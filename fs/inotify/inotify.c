@@ -421,7 +421,8 @@ static bool split_key(struct fs *fs, struct span key, uint64_t rev, struct split
 	p->directory[before] = '\0';
 	memcpy(p->name, text + from, key.size - from);
 	p->name[key.size - from] = '\0';
-	if (path_parse(p->name, before == 0, fs->config.rev_mark).shape != PATH_PLAIN)
+	if (path_parse(p->name, before == 0 ? IN_ROOT : IN_SUBDIR, fs->config.rev_mark).shape !=
+	    PATH_PLAIN)
 		return false;
 	p->key = key;
 	p->rev = rev;

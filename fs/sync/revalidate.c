@@ -61,7 +61,8 @@ static void switch_inode(struct fs *fs, struct inode *n, struct record *r)
 {
 	inode_unhash(n, r);
 	permission_note_sent(fs, n, r);
-	mapping_save_bases(fs, n, r, fence_exists(fs, n->ino)); /* To merge mmap changes. */
+	/* The old pages are needed to merge changes that were made through mmap(2). */
+	mapping_save_bases(fs, n, r, fence_exists(fs, n->ino) ? LOCKED_HERE : UNLOCKED_HERE);
 	file_switch_to(&n->file, r);
 	note_linked(fs, n);
 	n->version.superseded = false;

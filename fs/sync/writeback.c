@@ -221,7 +221,8 @@ static int switch_to_committed(struct fs *fs, struct inode *n, const struct comm
 	else if (!merged && made && f->loaded)
 		permission_note_sent(fs, n, &r);
 	if (merged && f->loaded)
-		mapping_save_bases(fs, n, &r, fence_exists(fs, n->ino));
+		mapping_save_bases(fs, n, &r,
+				   fence_exists(fs, n->ino) ? LOCKED_HERE : UNLOCKED_HERE);
 	/* An open with O_TRUNC does not wait for the commit of a held save. That commit can report
 	 * a later save of another machine, which has another mtime. */
 	f->cut_overtaken = merged && r.mtime_ns != f->sent_written_ns;

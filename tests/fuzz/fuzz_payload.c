@@ -379,7 +379,7 @@ static void name(struct span bytes)
 	snprintf(text, sizeof(text), "%.*s", (int)(bytes.size < 255 ? bytes.size : 255),
 		 (const char *)bytes.data);
 	for (int in_root = 0; in_root < 2; in_root++) {
-		struct path_name p = path_parse(text, in_root, PATH_MARK);
+		struct path_name p = path_parse(text, in_root ? IN_ROOT : IN_SUBDIR, PATH_MARK);
 		FUZZ_CHECK(p.base_len <= strlen(text) &&
 			   (p.shape != PATH_PLAIN || p.base_len == strlen(text)));
 		FUZZ_CHECK(p.shape == PATH_PLAIN || text[p.base_len] == PATH_MARK);

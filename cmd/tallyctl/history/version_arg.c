@@ -136,7 +136,7 @@ static bool split(const char *text, struct versioned_path *out)
 	for (const char *at = text; *at; at += strspn(at, "/")) {
 		const size_t size = strcspn(at, "/");
 		snprintf(name, sizeof(name), "%.*s", (int)size, at);
-		struct path_name p = path_parse(name, false, PATH_MARK);
+		struct path_name p = path_parse(name, IN_SUBDIR, PATH_MARK);
 		out->reserved = p.shape != PATH_PLAIN;
 		if (!out->reserved)
 			p = path_parse_unreserved(name, PATH_MARK, clock_wall_ns());

@@ -32,7 +32,7 @@ static void assert_append_survives(struct world *w, const char *key, size_t page
 
 	assert_int_equal(write_at(w, key, 0, 3, memset(appended, 'a', APPENDED_BYTES)), 0);
 	assert_int_equal(mvcc_get(w->m, text(key), 0, &r), 0);
-	mapping_save_bases(&fs, &n, &r, true);
+	mapping_save_bases(&fs, &n, &r, LOCKED_HERE);
 	file_switch_to(&n.file, &r);
 	assert_int_equal(mapping_write(&fs, &n, 0, page, page_bytes, 0), 0);
 

@@ -9,8 +9,6 @@
 
 #include "fs/inode/path.h"
 
-enum { IN_SUBDIR, IN_ROOT };
-
 static void assert_parses_as(const char *name, enum path_shape shape, size_t base_len,
 			     uint64_t number)
 {
