@@ -96,6 +96,25 @@ static bool reads_at_once(const struct rpc_request *r)
 	       r->type == REQUEST_HEALTH;
 }
 
+/* A frame is encoded exactly as it came. A request may lose meaningless bytes, but only once. */
+static void check_encoding(struct span bytes, const struct rpc_request *r)
+{
+	struct writer w = {0}, again = {0};
+	struct request_frame frame;
+	struct rpc_request decoded;
+
+	FUZZ_CHECK(request_frame_decode(bytes, &frame) == 0);
+	request_frame_encode(&w, &frame);
+	FUZZ_CHECK(w.size <= bytes.size && memcmp(w.data, bytes.data, w.size) == 0);
+	writer_clear(&w);
+	request_encode(&w, r);
+	FUZZ_CHECK(request_decode(span_of_writer(&w), &decoded) == 0);
+	request_encode(&again, &decoded);
+	FUZZ_CHECK(span_equal(span_of_writer(&w), span_of_writer(&again)));
+	writer_free(&w);
+	writer_free(&again);
+}
+
 static void handle(struct span bytes)
 {
 	static struct answer a;
@@ -105,9 +124,7 @@ static void handle(struct span bytes)
 
 	if (request_decode(bytes, &r) != 0)
 		return;
-	request_encode(&w, &r);
-	FUZZ_CHECK(w.size <= bytes.size && memcmp(w.data, bytes.data, w.size) == 0);
-	writer_clear(&w);
+	check_encoding(bytes, &r);
 	answer_clear(&a);
 	if (request_info(r.type)->access == WRITES_MEMBERS) {
 		if (handler_member_request(&r, 1, &(struct member_request){0}, &a) != 0)

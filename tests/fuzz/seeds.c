@@ -252,7 +252,7 @@ static void seed_draft_step(struct writer *all, const struct draft_step *s)
 	draft_step_encode(&value, s);
 	const struct span step = {value.data, value.size};
 	request_encode(&w,
-		       &(struct rpc_request){.type = REQUEST_DRAFT, .lease_id = 1, .value = step});
+		       &(struct rpc_request){.type = REQUEST_DRAFT, .lease_id = 1, .step = step});
 	seed_writer("client", 0, &w);
 	command_encode(&w, &(struct command){.type = COMMAND_DRAFT,
 					     .lease.id = 1,
@@ -301,20 +301,16 @@ static void draft(void)
 static void saves(void)
 {
 	static const struct span paths[] = {{"", 0}, {"a", 1}, {"d", 1}};
-	struct writer value = {0}, w = {0};
+	struct writer w = {0};
 	for (uint8_t question = ASK_LOG; question <= ASK_UNDO_REVISION; question++) {
-		writer_clear(&value);
-		change_query_encode(&value, &(struct change_query){.question = question});
 		for (size_t i = 0; i < sizeof(paths) / sizeof(*paths); i++) {
-			request_encode(&w,
-				       &(struct rpc_request){.type = REQUEST_SAVES,
-							     .key = paths[i],
-							     .rev = 2 * i,
-							     .value = {value.data, value.size}});
+			request_encode(&w, &(struct rpc_request){.type = REQUEST_SAVES,
+								 .key = paths[i],
+								 .rev = 2 * i,
+								 .query.question = question});
 			seed_writer("client", 0, &w);
 		}
 	}
-	writer_free(&value);
 	writer_free(&w);
 }
 
@@ -345,9 +341,9 @@ static void client(void)
 {
 	struct writer w = {0};
 	for (uint8_t type = 1; type < REQUEST_TYPES; type++) {
-		struct rpc_request r = {
+		struct request_frame f = {
 			.type = type, .key = {"d/", 2}, .flags = REQUEST_PREFIX, .value = {"v", 1}};
-		request_encode(&w, &r);
+		request_frame_encode(&w, &f);
 		seed_writer("client", 0, &w);
 	}
 	response_encode_head(

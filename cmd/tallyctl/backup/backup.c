@@ -15,7 +15,8 @@ static struct backup_file *already_open;
 
 int backup_collect(const struct ctl *ctl, const struct client_call *begun, struct writer *out)
 {
-	struct reader r = reader_over(begun->response.next.data, begun->response.next.size);
+	const struct span settings = begun->response.backup_settings;
+	struct reader r = reader_over(settings.data, settings.size);
 	struct client_stats node;
 	char own_file[PATH_MAX], options[BACKUP_OPTIONS_BYTES];
 	struct span key = {0};

@@ -221,8 +221,8 @@ static int snapshot_save_command(struct ctl *ctl, const char *path, enum downloa
 			status = download_failed(&f);
 		f.file = NULL; /* backup_file_finish has released it. */
 	}
-	/* This flag releases the snapshot, which counts as a backup. Otherwise it soon expires. */
-	f.request.flags = REQUEST_COUNT_ONLY;
+	/* A snapshot that is released counts as a backup. Otherwise it soon expires. */
+	f.request.releases = true;
 	client_call_done(&f.call);
 	if (status == CTL_DONE)
 		client_call(ctl->client, &f.call, &f.request);

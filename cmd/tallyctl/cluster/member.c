@@ -89,7 +89,7 @@ static bool is_in_effect(struct ctl *ctl, const struct rpc_request *r)
 			return (r->type == REQUEST_MOVE_LEADER && m->id == v.leader) ||
 			       (r->type == REQUEST_MEMBER_DOWN && !m->voter) ||
 			       (r->type == REQUEST_MEMBER_UPDATE &&
-				span_is(r->value, m->who.address));
+				span_is(r->address, m->who.address));
 	}
 	return false;
 }
@@ -136,8 +136,8 @@ static int member_address_command(struct ctl *ctl, uint8_t type, const char *don
 				  ctl->args[2]);
 	const struct rpc_request r = {.type = type,
 				      .key = span_of_string(ctl->args[1]),
-				      .value = span_of_string(address),
-				      .stays_learner = ctl->options->member.learner ? 1 : 0};
+				      .address = span_of_string(address),
+				      .stays_learner = ctl->options->member.learner};
 	return request_member_change(ctl, &r, done);
 }
 

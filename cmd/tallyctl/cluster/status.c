@@ -322,7 +322,7 @@ static json_t *status_json(const struct overview *v, const struct inventory *mir
  * holds the error. Otherwise call->endpoint is the node whose status was fetched. */
 static bool status_fetch(struct ctl *ctl, struct client_call *call, struct overview *v)
 {
-	const struct rpc_request r = {.type = REQUEST_MEMBER_LIST, .wants_report = 1};
+	const struct rpc_request r = {.type = REQUEST_MEMBER_LIST, .wants_report = true};
 	int count = (int)client_endpoints(ctl->client);
 	int answered = CLIENT_ANY;
 

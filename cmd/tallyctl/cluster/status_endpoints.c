@@ -61,7 +61,7 @@ static void hash_add_json(json_t *object, const struct response *r)
 	json_object_set_new(object, "applied_index", ctl_json_u64(index));
 }
 
-/* Prints one endpoint's answer as a list item. A health answer has its warning in r->next. */
+/* Prints one endpoint's answer as a list item. */
 static void endpoint_print_json(uint8_t type, const struct client_call *call, const char *name,
 				bool first)
 {
@@ -80,8 +80,8 @@ static void endpoint_print_json(uint8_t type, const struct client_call *call, co
 	} else {
 		if (silent_members(r->text).size > 0)
 			ctl_json_set_text(object, "silent", silent_members(r->text));
-		if (r->next.size > 0)
-			json_object_set_new(object, "warning", ctl_json_string(r->next));
+		if (r->warning.size > 0)
+			json_object_set_new(object, "warning", ctl_json_string(r->warning));
 	}
 	ctl_json_list_item(object, first);
 }
@@ -106,7 +106,7 @@ static void endpoint_print_text(uint8_t type, const struct client_call *call, co
 		printf("%s %shealthy%s%s%.*s%s%.*s\n", name, colour_code(COLOUR_GREEN),
 		       colour_code(COLOUR_NONE),
 		       silent.size > 0 ? ", but gets no messages from " : "", SPAN_ARGS(silent),
-		       r->next.size > 0 ? "; warning: " : "", SPAN_ARGS(r->next));
+		       r->warning.size > 0 ? "; warning: " : "", SPAN_ARGS(r->warning));
 }
 
 int status_endpoints(struct ctl *ctl, uint8_t type)

@@ -4,7 +4,6 @@
 #include "cmd/tallyctl/copy/unconfirmed.h"
 
 #include "base/alloc.h"
-#include "cmd/tallyctl/log_cursor.h"
 #include "cmd/tallyctl/tree/cuts.h"
 #include "store/machine/history/change.h"
 
@@ -87,18 +86,18 @@ static void search_visit(struct search *s, const struct kv *kv, enum walk walk)
 static void search_walk(struct search *s, struct span key, enum walk walk)
 {
 	/* Before the end of a cut, the source can't be listed, as after a compaction. */
-	struct log_cursor cursor = {.path = key,
-				    .revision = s->source->revision,
-				    .since = cuts_end_below(s->ctl, key) + 1};
+	struct rpc_request r = {.type = REQUEST_LOG,
+				.key = key,
+				.rev = s->source->revision,
+				.query.since = cuts_end_below(s->ctl, key) + 1};
 	bool more = true;
 
 	for (int page = 0; page < PAGES_MAX && more && s->status == CTL_DONE; page++) {
-		const struct rpc_request r = log_cursor_request(&cursor);
 		struct client_call call = {.endpoint = CLIENT_ANY};
 		s->status = ctl_call(s->ctl, &call, &r);
 		for (uint32_t i = 0; i < call.response.kvs_count && s->status == CTL_DONE; i++)
 			search_visit(s, &call.response.kvs[i], walk);
-		more = log_cursor_advance(&cursor, &call.response);
+		more = log_request_advance(&r, &call.response);
 		client_call_done(&call);
 	}
 }

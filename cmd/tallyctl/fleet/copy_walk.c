@@ -17,8 +17,11 @@
 static uint64_t last_change(const struct inventory *c, const struct copy_report *w,
 			    uint64_t revision, uint64_t none)
 {
-	const struct rpc_request r = {
-		.type = REQUEST_LOG, .key = span_of_string(w->path), .rev = revision, .limit = 1};
+	const struct rpc_request r = {.type = REQUEST_LOG,
+				      .key = span_of_string(w->path),
+				      .rev = revision,
+				      .limit = 1,
+				      .omits_query = true};
 	struct client_call call = {0};
 	char key[sizeof(w->path) + 24];
 

@@ -60,7 +60,7 @@ static bool is_unsettled(const struct overview *v, const int64_t answers[])
 
 void fresh_reports_await(struct ctl *ctl, int endpoint, struct overview *v)
 {
-	const struct rpc_request r = {.type = REQUEST_MEMBER_LIST, .wants_report = 1};
+	const struct rpc_request r = {.type = REQUEST_MEMBER_LIST, .wants_report = true};
 	const int64_t began_ns = clock_mono_ns(), end_ns = began_ns + OVERVIEW_DOWN_NS;
 	int64_t answers[STORE_MEMBERS_MAX + 1] = {0};
 

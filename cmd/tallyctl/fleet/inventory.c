@@ -130,7 +130,7 @@ static bool inventory_fetch_roster(struct ctl *ctl, struct client_call *call,
 
 bool inventory_fetch(struct ctl *ctl, struct client_call *call, struct inventory *out)
 {
-	const struct rpc_request members = {.type = REQUEST_MEMBER_LIST, .wants_report = 1};
+	const struct rpc_request members = {.type = REQUEST_MEMBER_LIST, .wants_report = true};
 	struct fleet_page page;
 	struct writer records = {0};
 

@@ -149,8 +149,8 @@ static int run_plan(struct ctl *ctl, const struct client_call *planned, struct r
 	int status = o->dry_run ? CTL_DONE
 				: question_ask(ctl, "You can't undo this. Erase them everywhere?");
 	r.type = REQUEST_CUT;
-	r.value = plan->text;
-	if (status == CTL_DONE && !o->dry_run && r.value.size > 0)
+	r.cuts = plan->text;
+	if (status == CTL_DONE && !o->dry_run && r.cuts.size > 0)
 		status = ctl_call(ctl, &call, &r);
 	if (status == CTL_DONE && !o->dry_run && !o->json) {
 		if (!previews)

@@ -150,15 +150,12 @@ static int export_overtaken(void)
 static int export_get(struct exporter *x, struct span key, uint64_t offset,
 		      struct client_call *call)
 {
-	struct writer from = {0};
-
-	writer_u64(&from, offset);
 	const struct rpc_request r = {.type = REQUEST_GET,
 				      .key = key,
 				      .rev = x->save.last,
-				      .from = span_of_writer(&from)};
+				      .reads_part = true,
+				      .offset = offset};
 	const int error = ctl_call_quietly(x->ctl, call, &r);
-	writer_free(&from);
 	return error ? -EIO : call->response.error;
 }
 

@@ -4,7 +4,6 @@
 #include "cmd/tallyctl/history/rename.h"
 
 #include "base/alloc.h"
-#include "cmd/tallyctl/log_cursor.h"
 #include "cmd/tallyctl/tree/cuts.h"
 #include "cmd/tallyctl/tree/diff.h"
 
@@ -88,20 +87,19 @@ static int rename_recorded(struct ctl *ctl, const struct name_change *c, char na
 			   struct span *from)
 {
 	const uint64_t first = c->revision[OLD] + 1;
-	struct log_cursor cursor = {.path = c->key, .revision = first, .since = first};
+	struct rpc_request r = {
+		.type = REQUEST_LOG, .key = c->key, .rev = first, .query.since = first};
 	int status = CTL_DONE;
 
 	*from = (struct span){0};
 	for (bool more = true; more && from->size == 0;) {
 		struct client_call call = {.endpoint = CLIENT_ANY};
 		const struct response *page = &call.response;
-		const struct rpc_request r = log_cursor_request(&cursor);
 		status = ctl_call(ctl, &call, &r);
 		for (uint32_t i = 0; status == CTL_DONE && i < page->kvs_count; i++)
 			if (page->kvs[i].flags & KV_RENAMED && !tree_has(c->key, page->kvs[i].key))
 				*from = rename_keep(page->kvs[i].key, name);
-		more = status == CTL_DONE && log_cursor_advance(&cursor, page) &&
-		       cursor.revision == first;
+		more = status == CTL_DONE && log_request_advance(&r, page) && r.rev == first;
 		client_call_done(&call);
 	}
 	return status;

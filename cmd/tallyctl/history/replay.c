@@ -2,7 +2,6 @@
 #include "cmd/tallyctl/history/replay.h"
 
 #include "base/alloc.h"
-#include "store/machine/mvcc/mvcc.h"
 
 #include <stdlib.h>
 
@@ -11,15 +10,15 @@ int replay(struct ctl *ctl, struct span path, uint64_t after, uint64_t last,
 {
 	struct client_call *pages = NULL;
 	size_t count = 0, capacity = 0;
-	struct log_cursor cursor = {.path = path, .revision = last, .since = after + 1};
+	struct rpc_request r = {
+		.type = REQUEST_LOG, .key = path, .rev = last, .query.since = after + 1};
 	int status = CTL_DONE;
 
 	for (bool more = true; more; count++) {
 		ARRAY_RESERVE(pages, capacity, count + 1);
-		const struct rpc_request r = log_cursor_request(&cursor);
 		pages[count] = (struct client_call){.endpoint = CLIENT_ANY};
 		status = ctl_call(ctl, &pages[count], &r);
-		more = status == CTL_DONE && log_cursor_advance(&cursor, &pages[count].response);
+		more = status == CTL_DONE && log_request_advance(&r, &pages[count].response);
 	}
 	while (count-- > 0) {
 		const struct response *page = &pages[count].response;

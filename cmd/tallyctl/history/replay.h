@@ -6,7 +6,6 @@
 #define TALLY_CMD_TALLYCTL_HISTORY_REPLAY_H
 
 #include "cmd/tallyctl/ctl.h"
-#include "cmd/tallyctl/log_cursor.h"
 
 /* Calls `fn` for each change after the revision `after`, up to the revision `last`, where 0 means
  * now. Stops once `fn` returns something other than CTL_DONE, and returns that. Otherwise returns

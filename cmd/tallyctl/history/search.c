@@ -135,18 +135,15 @@ static uint64_t search_count(struct writer *window, const char *text)
 /* Reads one version of a file part by part, so that its size does not matter. */
 static int search_scan(struct search *s, struct span key, uint64_t revision, struct scan *out)
 {
-	struct rpc_request r = {.type = REQUEST_GET, .key = key, .rev = revision};
-	struct writer window = {0}, from = {0};
+	struct rpc_request r = {
+		.type = REQUEST_GET, .key = key, .rev = revision, .reads_part = true};
+	struct writer window = {0};
 	crypto_generichash_state hash;
 	int status = CTL_DONE;
-	uint64_t offset = 0;
 
 	crypto_generichash_init(&hash, NULL, 0, sizeof(out->digest));
 	for (bool more = true; more; search_progress(s)) {
 		struct client_call call = {.endpoint = CLIENT_ANY};
-		writer_clear(&from);
-		writer_u64(&from, offset);
-		r.from = span_of_writer(&from);
 		const int error = ctl_call_quietly(s->ctl, &call, &r);
 		const struct kv *part = call.response.kvs;
 		out->error = call.response.error == -EISDIR ? -ENOENT : call.response.error;
@@ -157,14 +154,13 @@ static int search_scan(struct search *s, struct span key, uint64_t revision, str
 			crypto_generichash_update(&hash, part->value.data, part->value.size);
 			writer_raw(&window, part->value.data, part->value.size);
 			out->count += search_count(&window, s->ctl->options->log.search);
-			offset += part->value.size;
-			more = offset < part->size;
+			r.offset += part->value.size;
+			more = r.offset < part->size;
 		}
 		client_call_done(&call);
 	}
 	crypto_generichash_final(&hash, out->digest, sizeof(out->digest));
 	writer_free(&window);
-	writer_free(&from);
 	return status;
 }
 

@@ -4,7 +4,6 @@
 
 #include "base/clock.h"
 #include "base/shell_word.h"
-#include "cmd/tallyctl/log_cursor.h"
 #include "cmd/tallyctl/tree/changes.h"
 #include "cmd/tallyctl/tree/cuts.h"
 #include "cmd/tallyctl/paste.h"
@@ -30,30 +29,25 @@ struct versioned_path {
 static int probe_content(struct ctl *ctl, struct span path, uint64_t revision)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	struct writer query = {0};
-
-	change_query_encode(&query, &(struct change_query){.question = ASK_CONTENTS});
 	int error = ctl_call_quietly(ctl, &call,
 				     &(struct rpc_request){.type = REQUEST_SAVES,
 							   .key = path,
 							   .rev = revision,
 							   .limit = 1,
-							   .value = {query.data, query.size}});
+							   .query.question = ASK_CONTENTS});
 	/* After any other error, the caller's next request fails too, and reports it. */
 	const bool lacks =
 		!error && (call.response.error == -EISDIR || call.response.error == -ENOENT);
 	const int result = lacks ? call.response.error : 0;
 	client_call_done(&call);
-	writer_free(&query);
 	return result;
 }
 
 /* For a path that is gone, finds the last revision at which it was a file. Otherwise gives 0. */
 static int find_deleted_file(struct ctl *ctl, struct span path, uint64_t *revision)
 {
-	struct log_cursor last_change = {.path = path, .limit = 1};
+	struct rpc_request r = {.type = REQUEST_LOG, .key = path, .limit = 1};
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	const struct rpc_request r = log_cursor_request(&last_change);
 	const int status = ctl_call(ctl, &call, &r);
 	const uint64_t deleted = status == CTL_DONE && call.response.kvs_count > 0
 					 ? call.response.kvs[0].mod_revision

@@ -113,8 +113,7 @@ int ctl_get(struct ctl *ctl)
 	if (ctl->location->revision)
 		r.rev = ctl->location->revision;
 	/* An explicit request gets a barrier even on a serial mirror, or for a stored revision. */
-	if (o->consistency_given && !o->serial)
-		r.value = span_of_string("linearizable");
+	r.needs_quorum = o->consistency_given && !o->serial;
 	/* The JSON of one key has the node's current revision, so bring that node up to date. */
 	if (status == CTL_DONE && r.rev && o->json && !o->key.prefix && !o->serial) {
 		status = ctl_call(ctl, &call, &(struct rpc_request){.type = REQUEST_REVISION});

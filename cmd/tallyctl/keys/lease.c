@@ -74,13 +74,13 @@ static int lease_list_command(struct ctl *ctl)
 	if (status == CTL_DONE && ctl->options->json) {
 		ctl_json_print_line(json_pack("{s:o, s:o}", "leases",
 					      lease_ids_json(call.response.text), "expired",
-					      lease_ids_json(call.response.next)));
+					      lease_ids_json(call.response.expired_leases)));
 	} else if (status == CTL_DONE) {
 		printf("found %" PRIu64 " leases\n", call.response.count);
 		while (reader_left(&ids) > 0 && !ids.failed) {
 			uint64_t id = reader_u64(&ids);
 			printf("%016" PRIx64 "%s\n", id,
-			       lease_is_among(call.response.next, id) ? " expired" : "");
+			       lease_is_among(call.response.expired_leases, id) ? " expired" : "");
 		}
 		if (call.response.count > 0 && isatty(STDOUT_FILENO))
 			printf("`tallyctl locks%s` shows the path, machine and user of each "

@@ -11,13 +11,13 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Converts an entry of a WATCH response. For a rename, its value is the new key. */
+/* Converts an entry of a WATCH response. */
 static struct mvcc_event event_from_kv(const struct kv *kv)
 {
 	struct mvcc_event e = {.type = MVCC_EVENT_PUT,
 			       .rev = {kv->mod_revision, 0},
 			       .key = kv->key,
-			       .to = kv->value};
+			       .to = kv->renamed_to};
 	if (kv->flags & KV_DELETED)
 		e.type = MVCC_EVENT_DELETE;
 	else if (kv->flags & KV_RENAMED)
@@ -67,20 +67,6 @@ static bool print_watch_events(const struct ctl *ctl, struct span key, const str
 	return fflush(stdout) == 0;
 }
 
-/* The position at which the watch continues: a revision, and an encoded offset within it. */
-struct position {
-	uint64_t rev;
-	struct writer sub;
-};
-
-static void position_set(struct position *p, const struct response *r)
-{
-	p->rev = r->revision;
-	writer_clear(&p->sub);
-	if (r->next_sub > 0)
-		writer_u32(&p->sub, (uint32_t)r->next_sub);
-}
-
 /* Returns true if a retry may succeed, on another endpoint or after this one has recovered. */
 static bool is_transient_error(const struct client_call *call)
 {
@@ -90,7 +76,7 @@ static bool is_transient_error(const struct client_call *call)
 }
 
 /* Polls and prints events. Transient errors are retried, but only once the watch has begun. */
-static int watch_until_interrupted(struct ctl *ctl, struct rpc_request *r, struct position *at)
+static int watch_until_interrupted(struct ctl *ctl, struct rpc_request *r)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	bool begun = false;
@@ -98,8 +84,6 @@ static int watch_until_interrupted(struct ctl *ctl, struct rpc_request *r, struc
 	int status = CTL_DONE;
 
 	while (status == CTL_DONE) {
-		r->rev = at->rev;
-		r->value = span_of_writer(&at->sub);
 		/* The first request does not wait: it only fetches the current revision. */
 		r->wait_ms = begun ? ctl_watch_wait_ms(ctl) : 0;
 		call.endpoint = CLIENT_ANY;
@@ -109,7 +93,8 @@ static int watch_until_interrupted(struct ctl *ctl, struct rpc_request *r, struc
 		if (rc == 0 && call.response.error == 0) {
 			begun = true;
 			warned = false;
-			position_set(at, &call.response);
+			r->rev = call.response.revision;
+			r->sub = (uint32_t)call.response.next_sub;
 			if (!print_watch_events(ctl, r->key, &call.response))
 				status = CTL_REFUSED;
 		} else if (!begun || !is_transient_error(&call)) {
@@ -118,7 +103,7 @@ static int watch_until_interrupted(struct ctl *ctl, struct rpc_request *r, struc
 			if (!warned)
 				ctl_message("no node answers; the watch will resume from revision "
 					    "%" PRIu64 " when one does",
-					    at->rev);
+					    r->rev);
 			warned = true;
 			ctl_pause(100);
 		}
@@ -146,26 +131,23 @@ static void watch_whole_tree(const struct ctl *ctl, struct rpc_request *r)
 int ctl_watch(struct ctl *ctl)
 {
 	const struct ctl_key_options *o = &ctl->options->key;
-	struct position at = {0};
 	struct revision_arg given;
 	struct rpc_request r = {.type = REQUEST_WATCH,
 				.flags = o->prefix ? REQUEST_PREFIX : 0,
 				.key = span_of_string(ctl->args[0])};
-	int status = revision_arg_number(ctl, o->rev, &at.rev);
+	int status = revision_arg_number(ctl, o->rev, &r.rev);
 
 	if (status != CTL_DONE)
 		return status;
 	/* A time in --rev selects the last revision made before that time. So the watch begins at
 	 * the following revision. */
 	if (revision_arg_parse(o->rev, &given) && given.revision == 0)
-		at.rev++;
+		r.rev++;
 	if (ctl->location->revision)
-		at.rev = ctl->location->revision + 1;
+		r.rev = ctl->location->revision + 1;
 	/* An empty key is probably an unset shell variable, unless it comes from a mount point. */
 	if (!o->prefix && (r.key.size > 0 || ctl->args[0] == ctl->location->argument))
 		watch_whole_tree(ctl, &r);
 	ctl_catch_interrupts();
-	status = watch_until_interrupted(ctl, &r, &at);
-	writer_free(&at.sub);
-	return status;
+	return watch_until_interrupted(ctl, &r);
 }

@@ -51,7 +51,7 @@ int mirror_issue(struct ctl *ctl, const char *label, uint64_t ttl_s, struct clie
 	int status = check_label(label);
 
 	paths_encode(&paths, &ctl->location->only);
-	r.value = span_of_writer(&paths);
+	r.paths = span_of_writer(&paths);
 	if (status == CTL_DONE)
 		status = ctl_call(ctl, call, &r);
 	writer_free(&paths);
@@ -59,8 +59,8 @@ int mirror_issue(struct ctl *ctl, const char *label, uint64_t ttl_s, struct clie
 	 * be in use that can't be revoked. */
 	r = (struct rpc_request){.type = REQUEST_MIRROR_ISSUE,
 				 .key = span_of_string(label),
-				 .value = call->response.next};
-	if (status == CTL_DONE && r.value.size > 0)
+				 .paths = call->response.paths_to_record};
+	if (status == CTL_DONE && r.paths.size > 0)
 		status = ctl_call(ctl, &record, &r);
 	client_call_done(&record);
 	if (status == CTL_DONE)

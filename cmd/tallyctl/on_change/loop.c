@@ -9,7 +9,6 @@
 #include "cmd/tallyctl/on_change/loop.h"
 
 #include "base/clock.h"
-#include "cmd/tallyctl/log_cursor.h"
 #include "cmd/tallyctl/paste.h"
 #include "store/machine/command/author.h"
 
@@ -72,7 +71,7 @@ static void loop_skip_to(struct change_loop *l, uint64_t next, const char *why)
 {
 	loop_print(l, "%s; treating that as a change", why);
 	l->next = next;
-	writer_clear(&l->sub);
+	l->sub = 0;
 	/* After a restore, the current revision can be lower than before. */
 	l->changed = MIN(l->changed, next - 1);
 	l->seen = next - 1;
@@ -119,12 +118,11 @@ static bool loop_event_triggers_run(const struct change_loop *l, struct span key
 /* Returns the author of `revision`, which is zeroed if the log does not tell. */
 static struct author loop_read_author(struct change_loop *l, uint64_t revision)
 {
-	struct log_cursor cursor = {.revision = revision, .limit = 1};
-	struct rpc_request r = log_cursor_request(&cursor);
+	struct rpc_request r = {
+		.type = REQUEST_LOG, .flags = REQUEST_SERIAL, .rev = revision, .limit = 1};
 	struct client_call call = {.endpoint = l->call.endpoint};
 	struct author author = {0};
 
-	r.flags = REQUEST_SERIAL;
 	if (ctl_call_interruptible(l->ctl, &call, &r) == 0 && call.response.kvs_count > 0 &&
 	    call.response.kvs[0].mod_revision == revision)
 		author = log_event_decode(&call.response.kvs[0]).author;
@@ -172,22 +170,20 @@ static bool loop_read(struct change_loop *l, uint64_t wait_ms)
 				      .flags = REQUEST_PREFIX,
 				      .key = l->key,
 				      .rev = l->next,
-				      .value = {l->sub.data, l->sub.size},
+				      .sub = l->sub,
 				      .wait_ms = wait_ms};
 	const struct response *answer = &l->call.response;
 	if (!loop_call(l, &r))
 		return false;
 	for (uint32_t i = 0; i < answer->kvs_count; i++)
-		if (loop_event_triggers_run(l, answer->kvs[i].key, answer->kvs[i].value))
+		if (loop_event_triggers_run(l, answer->kvs[i].key, answer->kvs[i].renamed_to))
 			loop_note_change(l, answer->kvs[i].mod_revision);
 	if (answer->kvs_count > 0)
 		l->seen = answer->kvs[answer->kvs_count - 1].mod_revision;
 	else if (l->next == 0 || l->partial)
 		l->seen = answer->revision - 1;
 	l->next = answer->revision;
-	writer_clear(&l->sub);
-	if (answer->next_sub > 0)
-		writer_u32(&l->sub, (uint32_t)answer->next_sub);
+	l->sub = (uint32_t)answer->next_sub;
 	return true;
 }
 
@@ -329,11 +325,11 @@ static void loop_print_rollout_stop(const struct change_loop *l)
 /* Stores the last change that the history has in *found, if any. Returns false after a failure. */
 static bool loop_search_log(struct change_loop *l, uint64_t *found)
 {
-	struct log_cursor cursor = {.path = l->key, .revision = l->next - 1, .limit = LOG_PAGE};
+	struct rpc_request r = {
+		.type = REQUEST_LOG, .key = l->key, .rev = l->next - 1, .limit = LOG_PAGE};
 	const struct response *page = &l->call.response;
 
 	do {
-		const struct rpc_request r = log_cursor_request(&cursor);
 		if (!loop_call(l, &r))
 			return false;
 		for (uint32_t i = 0; i < page->kvs_count && !*found; i++) {
@@ -341,7 +337,7 @@ static bool loop_search_log(struct change_loop *l, uint64_t *found)
 			if (loop_event_triggers_run(l, e.key, e.to))
 				*found = e.revision;
 		}
-	} while (!*found && log_cursor_advance(&cursor, page));
+	} while (!*found && log_request_advance(&r, page));
 	return true;
 }
 
@@ -425,7 +421,7 @@ static void loop_report_outcome(struct change_loop *l)
 	const bool waits = l->outcome == COPY_REPORT_OK && (l->changed || l->unanswered);
 	char stop[COPY_REPORT_MESSAGE_MAX];
 
-	if (!l->changed && l->sub.size == 0)
+	if (!l->changed && l->sub == 0)
 		l->handled = l->seen;
 	if (change_loop_is_paused(l)) {
 		snprintf(stop, sizeof(stop), "a failure on %s has paused the rollout",
@@ -520,6 +516,5 @@ int change_loop_run(struct change_loop *l, const char *shown)
 	/* A copy stays on record as stopped until it is unadopted, which sets `done`. */
 	outcome_end(&l->report, l->copy_id ? l->done : ctl_interrupted() != 0);
 	client_call_done(&l->call);
-	writer_free(&l->sub);
 	return l->status;
 }

@@ -62,8 +62,8 @@ struct change_loop {
 	/* The remaining fields are private to loop.c. */
 	struct client_call call;
 	/* The events of revision `next` can span several responses. This is then the sub-revision
-	 * at which the watch continues, as the u32 that the next request carries. */
-	struct writer sub;
+	 * at which the watch continues. */
+	uint32_t sub;
 	/* In a rollout, true if the watch has missed revisions, so `changed` may be too old. */
 	bool missed;
 	/* The random ID of the watched node's FUSE mount, from its last status response. A

@@ -125,7 +125,7 @@ static bool rolling_find_names(struct rolling *r, uint64_t suspect, bool *up)
 	struct overview v;
 	bool found = rolling_call(r, &call,
 				  (struct rpc_request){.type = REQUEST_MEMBER_LIST,
-						       .wants_report = 1}) == 0 &&
+						       .wants_report = true}) == 0 &&
 		     overview_decode(call.response.text, &v) == 0;
 
 	client_call_done(&call);

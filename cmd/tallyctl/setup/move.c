@@ -129,7 +129,7 @@ bool setup_move_running(struct setup *s)
 {
 	const struct rpc_request r = {.type = REQUEST_MEMBER_UPDATE,
 				      .key = span_of_string(s->who.name),
-				      .value = span_of_string(s->who.address)};
+				      .address = span_of_string(s->who.address)};
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	const bool done = ctl_call_interruptible(&s->ctl, &call, &r) == 0 && !call.response.error;
 

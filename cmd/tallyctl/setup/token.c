@@ -41,7 +41,7 @@ static int token_record(struct ctl *ctl, struct span text, char name[TOKEN_RECOR
 int setup_print_token(struct ctl *ctl, uint64_t ttl_s, enum token_occasion occasion)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	const struct rpc_request r = {.type = REQUEST_TOKEN, .can_register = 1, .ttl_s = ttl_s};
+	const struct rpc_request r = {.type = REQUEST_TOKEN, .can_register = true, .ttl_s = ttl_s};
 	const char *label = ctl->options->token.mirror;
 	int status = label ? mirror_issue(ctl, label, ttl_s, &call) : ctl_call(ctl, &call, &r);
 	struct span text = call.response.text;

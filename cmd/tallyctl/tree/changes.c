@@ -19,10 +19,10 @@ static int changes_decode(struct changes *c)
 	for (; c->count < page->kvs_count; c->count++) {
 		const struct kv *kv = &page->kvs[c->count];
 		struct name_change *change = &c->all[c->count];
-		if (change_decode(kv->value, change) != 0 || kv->key.size > MVCC_MESSAGE_MAX)
+		if (change_decode(kv->value, change) != 0 || kv->message.size > MVCC_MESSAGE_MAX)
 			return ctl_refuse("the node sent a malformed list of changes");
 		if (change->author.own_save)
-			change->message = kv->key;
+			change->message = kv->message;
 	}
 	c->more = page->flags & PROTOCOL_MORE;
 	c->revision = page->revision;
@@ -32,18 +32,14 @@ static int changes_decode(struct changes *c)
 
 int changes_fetch(struct ctl *ctl, struct changes *c)
 {
-	struct writer value = {0};
-
 	changes_done(c);
-	change_query_encode(&value, &c->query);
 	int error = ctl_call_quietly(ctl, &c->call,
 				     &(struct rpc_request){.type = REQUEST_SAVES,
-							   .flags = REQUEST_OWNERS,
+							   .wants_owners = true,
 							   .key = c->path,
 							   .rev = c->revision,
 							   .limit = c->limit,
-							   .value = {value.data, value.size}});
-	writer_free(&value);
+							   .query = c->query});
 	return error || c->call.response.error ? ctl_report_failure(ctl, &c->call)
 					       : changes_decode(c);
 }
@@ -69,7 +65,8 @@ void changes_note_start(struct ctl *ctl)
 	client_call_done(&call);
 	if (oldest <= 1)
 		return;
-	const struct rpc_request first = {.type = REQUEST_LOG, .rev = oldest + 1, .limit = 1};
+	const struct rpc_request first = {
+		.type = REQUEST_LOG, .rev = oldest + 1, .limit = 1, .omits_query = true};
 	call = (struct client_call){.endpoint = CLIENT_ANY};
 	if (ctl_call_quietly(ctl, &call, &first) == 0 && call.response.kvs_count > 0)
 		terminal_format_time(call.response.kvs[0].mtime_ns, date);
@@ -113,7 +110,7 @@ bool changes_made_by(const struct author *author, const char *user)
 	return strcmp(a.user, user) == 0 || strcmp(a.login, user) == 0;
 }
 
-/* The rollback of --confirm stores no text, but only a code in its author. */
+/* The rollback of --confirm stores no text, but only a flag in its author. */
 struct span changes_message(const struct name_change *c)
 {
 	if (!c->author.undoes_unconfirmed)

@@ -5,7 +5,6 @@
 
 #include "cmd/tallyctl/fleet/copy_walk.h"
 #include "cmd/tallyctl/fleet/fresh_reports.h"
-#include "cmd/tallyctl/log_cursor.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -38,7 +37,6 @@ static bool may_have_changed(const struct copy_wait *w, struct span path)
 				.wait_ms = 1};
 	struct client_call call = {.endpoint = w->published->endpoint};
 	const struct response *page = &call.response;
-	struct writer sub = {0};
 	bool found = false;
 
 	for (bool more = true; more && !found; client_call_done(&call)) {
@@ -46,22 +44,19 @@ static bool may_have_changed(const struct copy_wait *w, struct span path)
 		for (uint32_t i = 0; !found && i < page->kvs_count; i++)
 			found = page->kvs[i].mod_revision == revision &&
 				(covers(path, page->kvs[i].key) ||
-				 covers(path, page->kvs[i].value)); /* A rename's new key. */
+				 covers(path, page->kvs[i].renamed_to));
 		more = page->revision <= revision;
 		found |= more && page->next_sub == 0;
-		writer_clear(&sub);
-		writer_u32(&sub, (uint32_t)page->next_sub);
-		r.value = span_of_writer(&sub);
+		r.sub = (uint32_t)page->next_sub;
 	}
-	writer_free(&sub);
 	return found;
 }
 
 /* Returns the revision of the last change of `path`, or 0 if the history has none. */
 static uint64_t last_change(const struct copy_wait *w, struct span path)
 {
-	struct log_cursor cursor = {.path = path, .revision = w->published->revision, .limit = 1};
-	const struct rpc_request r = log_cursor_request(&cursor);
+	struct rpc_request r = {
+		.type = REQUEST_LOG, .key = path, .rev = w->published->revision, .limit = 1};
 	struct client_call call = {.endpoint = w->published->endpoint};
 	uint64_t revision = r.rev;
 

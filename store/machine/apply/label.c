@@ -65,12 +65,12 @@ static int plan_birth(struct plan *p, const struct command *c)
 	return 0;
 }
 
-/* Plans to change the registry record named c->key2. */
+/* Plans to change the registry record named c->label_name. */
 static int plan_register(struct plan *p, const struct command *c)
 {
-	const struct registry_record change = {c->key2, c->label.expires_ns, c->value};
+	const struct registry_record change = {c->label_name, c->label.expires_ns, c->value};
 
-	if (c->key2.size == 0 || c->key2.size > REGISTRY_NAME_BYTES)
+	if (c->label_name.size == 0 || c->label_name.size > REGISTRY_NAME_BYTES)
 		return -EINVAL;
 	int error =
 		registry_plan(p->m, &change, &p->label.table, (uint64_t)p->time_ns, &p->label.page);
@@ -89,9 +89,9 @@ int apply_label(struct plan *p, const struct command *c)
 		return plan_birth(p, c);
 	if (c->label.action == LABEL_REGISTER)
 		return plan_register(p, c);
-	if (c->key2.size == 0 || c->key2.size >= sizeof(l->name))
+	if (c->label_name.size == 0 || c->label_name.size >= sizeof(l->name))
 		return -EINVAL;
-	*(char *)mempcpy(l->name, c->key2.data, c->key2.size) = '\0';
+	*(char *)mempcpy(l->name, c->label_name.data, c->label_name.size) = '\0';
 	if (!label_valid(l->name))
 		return -EINVAL;
 	return c->label.action == LABEL_ISSUE ? plan_issue(p, c) : plan_revoke(p);
@@ -104,7 +104,7 @@ void plan_commit_label(struct plan *p)
 	if (l->command && l->command->label.action == LABEL_ISSUE)
 		label_issued_store(p->m, l->name, l->command->value);
 	else if (l->command && l->command->label.action == LABEL_REGISTER)
-		registry_store(p->m, l->command->key2, &l->page);
+		registry_store(p->m, l->command->label_name, &l->page);
 	else if (l->command)
 		labels_store(p->m, &l->table);
 }

@@ -122,7 +122,7 @@ static int rights_check_target(struct plan *p, const struct command *c)
 	 * holds even if the caller's kernel has allowed the call. */
 	uint32_t mode = c->set.mask & SET_MODE ? c->mode : at->record.mode;
 	bool sets_mode =
-		c->set.mask & SET_MODE || (c->type != COMMAND_LINK && acl_is_name(c->key2));
+		c->set.mask & SET_MODE || (c->type != COMMAND_LINK && acl_is_name(c->xattr_name));
 	if (sets_mode && mode != mode_without_privileges(mode) && at->record.uid == 0)
 		return -EPERM;
 	if (rights_still_valid(&c->checks.rights, &at->record))

@@ -41,6 +41,8 @@ void author_decode_details(struct reader *r, struct author *a)
 		reader_fail(r);
 	else if (a->login_uid == 0)
 		a->undoes_unconfirmed = strcmp(a->login, CODE_UNDOES_UNCONFIRMED) == 0;
+	if (a->undoes_unconfirmed)
+		a->login[0] = '\0';
 }
 
 void author_decode_all(struct reader *r, struct author *out)

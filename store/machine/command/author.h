@@ -4,8 +4,8 @@
  * u32 uid, bytes user, bytes node
  * optionally the details: u8 own_save, u32 login_uid, bytes login
  *
- * The names must fit their fields, and must not contain a NUL. If login_uid is 0, `login` is no
- * name, but empty or a code: the byte 1 means undoes_unconfirmed. */
+ * The names must fit their fields, and must not contain a NUL. undoes_unconfirmed travels as
+ * a login_uid of 0 with the byte 1 as the login. Only the codec sees that code. */
 #ifndef TALLY_STORE_MACHINE_COMMAND_AUTHOR_H
 #define TALLY_STORE_MACHINE_COMMAND_AUTHOR_H
 

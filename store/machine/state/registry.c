@@ -104,7 +104,7 @@ static bool registry_is_obsolete(const struct registry_record *record, const str
 void registry_command(struct command *c, const struct registry_record *change)
 {
 	*c = (struct command){.type = COMMAND_LABEL,
-			      .key2 = change->name,
+			      .label_name = change->name,
 			      .value = change->value,
 			      .write.truncate_to = COMMAND_NO_TRUNCATE,
 			      .label.action = LABEL_REGISTER,

@@ -166,12 +166,12 @@ void handler_cut_plan(struct store *s, const struct rpc_request *r, struct answe
 int handler_cut_command(struct store *s, const struct rpc_request *r, struct command *c,
 			struct answer *out)
 {
-	if (r->value.size == 0 || r->value.size > CUTS_BYTES_MAX)
+	if (r->cuts.size == 0 || r->cuts.size > CUTS_BYTES_MAX)
 		refuse_cut(s, r, -EINVAL, out);
 	else if (!refuses_mixed_cluster(s, out))
 		handler_refuses_lost(s, r->rev, out);
 	c->type = COMMAND_CUT;
-	c->value = r->value;
+	c->value = r->cuts;
 	return out->head.error;
 }
 
@@ -182,7 +182,7 @@ void handler_cut_done(struct store *s, const struct rpc_request *r,
 
 	if (result->error) {
 		if (result->error != -EALREADY ||
-		    !handler_refuses_draft(s, cuts_until(r->value), out))
+		    !handler_refuses_draft(s, cuts_until(r->cuts), out))
 			refuse_cut(s, r, result->error, out);
 		return;
 	}

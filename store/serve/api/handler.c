@@ -61,7 +61,7 @@ static const struct {
 static bool mirror_serves_variant(const struct rpc_request *r)
 {
 	return (r->type == REQUEST_MIRROR_KEY && r->ttl_s == 0) ||
-	       (r->type == REQUEST_MEMBER_LIST && r->wants_report == 1);
+	       (r->type == REQUEST_MEMBER_LIST && r->wants_report);
 }
 
 bool handler_refuses(struct store *s, const struct rpc_request *r, struct answer *out)
@@ -76,10 +76,8 @@ bool handler_refuses(struct store *s, const struct rpc_request *r, struct answer
 
 void handler_mirror_consistency(struct store *s, struct rpc_request *r)
 {
-	bool wants_barrier = r->type == REQUEST_GET && r->value.size > 0;
-
 	if (store_mirror(s) && store_settings(s)->serial &&
-	    request_info(r->type)->access == READS_FILES && !wants_barrier)
+	    request_info(r->type)->access == READS_FILES && !r->needs_quorum)
 		r->flags |= REQUEST_SERIAL;
 }
 
@@ -89,7 +87,8 @@ void handler_mirror_consistency(struct store *s, struct rpc_request *r)
  * one, and takes the answer as proof of a quorum. */
 static bool reads_stored_revisions(struct store *s, const struct rpc_request *r)
 {
-	if (r->rev == 0 || r->value.size > 0 || store_mirror(s) || !store_complete(s))
+	if (r->rev == 0 || r->needs_quorum || r->entries.size > 0 || store_mirror(s) ||
+	    !store_complete(s))
 		return false;
 	const uint64_t newest = mvcc_revision(store_mvcc(s));
 	if (r->type == REQUEST_TREE)
@@ -139,11 +138,11 @@ void handler_read(struct store *s, const struct rpc_request *r, struct answer *o
 int handler_command(struct store *s, const struct rpc_request *r, struct command *c,
 		    struct answer *out)
 {
-	struct reader user = reader_over(r->from.data, r->from.size);
-
 	ASSERT(r->type < REQUEST_TYPES && handlers[r->type].command);
-	*c = (struct command){.write.truncate_to = COMMAND_NO_TRUNCATE, .mode = 0644};
-	author_decode_all(&user, &c->author); /* In a write, `from` holds the author. */
+	*c = (struct command){
+		.write.truncate_to = COMMAND_NO_TRUNCATE, .mode = 0644, .author = r->author};
+	if (!c->author.known) /* Otherwise the store would name root. */
+		c->author = (struct author){.known = true, .uid = AUTHOR_NOBODY};
 	return handlers[r->type].command(s, r, c, out);
 }
 

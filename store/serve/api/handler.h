@@ -14,12 +14,12 @@
  */
 struct answer {
 	/* The header of the response. Its variable-length fields point into the buffers `text` and
-	 * `next` of this struct. */
+	 * `extra` of this struct. */
 	struct response head;
 	struct writer kvs;
 	struct writer text;
-	char next[PROTOCOL_KEY_MAX];
-	bool with_owners; /* For TREE and SAVES: the request has REQUEST_OWNERS. */
+	char extra[PROTOCOL_KEY_MAX]; /* For head.next, head.warning and the like. */
+	bool with_owners;             /* For TREE and SAVES: the request has `wants_owners`. */
 };
 
 void answer_clear(struct answer *a);
@@ -35,7 +35,7 @@ void answer_refuse(struct answer *a, int error, const char *format, ...)
 bool handler_refuses(struct store *s, const struct rpc_request *r, struct answer *out);
 /* On a mirror with consistency=serial, lets a read of files or history skip the read barrier, so
  * that tallyctl works without an upstream, as the mount does. A GET can still ask for the barrier
- * by sending a non-empty `value`. */
+ * with `needs_quorum`. */
 void handler_mirror_consistency(struct store *s, struct rpc_request *r);
 /* Returns true if the request must pass a read barrier before handler_read. */
 bool handler_needs_barrier(struct store *s, const struct rpc_request *r);

@@ -20,7 +20,7 @@ struct wanted {
  * invalid. */
 static bool wanted_decode(const struct rpc_request *r, struct wanted *w, struct answer *out)
 {
-	struct reader in = reader_over(r->value.data, r->value.size);
+	struct reader in = reader_over(r->paths.data, r->paths.size);
 
 	snprintf(w->label, sizeof(w->label), "%.*s", (int)r->key.size,
 		 r->key.data ? (const char *)r->key.data : "");
@@ -133,8 +133,8 @@ static int derive_wanted(struct mvcc *m, const struct wanted *w, struct mirror_s
 	return error;
 }
 
-/* Unless the cluster has already recorded the label with these paths, puts them in the response's
- * `next` field, which makes the client record them with REQUEST_MIRROR_ISSUE. */
+/* Unless the cluster has already recorded the label with these paths, asks the client to
+ * record them with REQUEST_MIRROR_ISSUE. */
 static void ask_to_record(struct mvcc *m, const struct grant *g, struct answer *out)
 {
 	struct mirror_paths recorded;
@@ -143,7 +143,7 @@ static void ask_to_record(struct mvcc *m, const struct grant *g, struct answer *
 	if (issued_paths(m, g->label.name, &recorded) == 0 && paths_equal(&recorded, &g->paths))
 		return;
 	paths_encode(&w, &g->paths);
-	out->head.next = (struct span){memcpy(out->next, w.data, w.size), w.size};
+	out->head.paths_to_record = (struct span){memcpy(out->extra, w.data, w.size), w.size};
 	writer_free(&w);
 }
 
@@ -195,8 +195,8 @@ int handler_label_command(struct store *s, const struct rpc_request *r, struct c
 		return -EINVAL;
 	c->type = COMMAND_LABEL;
 	c->label.action = r->type == REQUEST_MIRROR_ISSUE ? LABEL_ISSUE : LABEL_REVOKE;
-	c->key2 = r->key;
-	c->value = r->value;
+	c->label_name = r->key;
+	c->value = r->paths;
 	return 0;
 }
 

@@ -80,7 +80,7 @@ void handler_lease_done(struct store *s, const struct rpc_request *r,
 		writer_u64(&out->text, result->lease);
 }
 
-/* Returns all lease IDs (8 bytes each) in `text`, and as many expired ones as fit in `next`. */
+/* Returns all lease IDs (8 bytes each) in `text`, and as many expired ones as fit. */
 void handler_lease_list(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	(void)r;
@@ -88,12 +88,12 @@ void handler_lease_list(struct store *s, const struct rpc_request *r, struct ans
 	leases_list(store_leases(s), &out->text);
 	out->head.count = out->text.size / 8;
 	size_t size = 0;
-	for (size_t at = 0; at < out->text.size && size + 8 <= sizeof(out->next); at += 8) {
+	for (size_t at = 0; at < out->text.size && size + 8 <= sizeof(out->extra); at += 8) {
 		struct reader id = reader_over(out->text.data + at, 8);
 		if (!leases_expired(store_leases(s), reader_u64(&id)))
 			continue;
-		memcpy(out->next + size, out->text.data + at, 8);
+		memcpy(out->extra + size, out->text.data + at, 8);
 		size += 8;
 	}
-	out->head.next = (struct span){out->next, size};
+	out->head.expired_leases = (struct span){out->extra, size};
 }

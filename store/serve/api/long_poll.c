@@ -38,18 +38,6 @@ void long_polls_close(struct long_polls *ws)
 	ws->hub = NULL;
 }
 
-/* Decodes from a WATCH request how far the client has read within a revision whose events were
- * split over several responses. Returns false if that offset is malformed. */
-static bool decode_sub_revision(const struct rpc_request *r, uint32_t *out)
-{
-	struct reader in = reader_over(r->value.data, r->value.size);
-	*out = 0;
-	if (r->value.size == 0)
-		return true;
-	*out = reader_u32(&in);
-	return reader_done(&in) && r->rev > 0;
-}
-
 static void refuse_compacted_watch(struct long_polls *ws, uint64_t asked, struct answer *out)
 {
 	uint64_t oldest = watch_oldest(ws->hub);
@@ -63,11 +51,9 @@ static void refuse_compacted_watch(struct long_polls *ws, uint64_t asked, struct
 bool long_poll_begin(struct long_polls *ws, struct long_poll *w, const struct rpc_request *r,
 		     int64_t now_ns, struct answer *out)
 {
-	uint32_t sub;
 	bool prefix = r->flags & REQUEST_PREFIX;
 	uint64_t wait_ms = r->wait_ms < LONG_POLL_WAIT_MS_MAX ? r->wait_ms : LONG_POLL_WAIT_MS_MAX;
-	if (!decode_sub_revision(r, &sub) ||
-	    !(prefix ? prefix_valid(r->key) : command_key_valid(r->key))) {
+	if (r->is_malformed || !(prefix ? prefix_valid(r->key) : command_key_valid(r->key))) {
 		answer_refuse(out, -EINVAL, "%.*s: not a valid %s",
 			      (int)(r->key.size < 200 ? r->key.size : 200),
 			      r->key.data ? (const char *)r->key.data : "",
@@ -78,7 +64,7 @@ bool long_poll_begin(struct long_polls *ws, struct long_poll *w, const struct rp
 	 * memory, so that all nodes give the same answer. A running watch may still read them.
 	 * Revision 1 is the empty store, and has no events. */
 	uint64_t first = r->rev == 1 ? 2 : r->rev;
-	if (wait_ms == 0 && r->value.size == 0 && first > 0 && first < watch_oldest(ws->hub)) {
+	if (wait_ms == 0 && !r->has_sub && first > 0 && first < watch_oldest(ws->hub)) {
 		refuse_compacted_watch(ws, first, out);
 		return false;
 	}
@@ -87,7 +73,7 @@ bool long_poll_begin(struct long_polls *ws, struct long_poll *w, const struct rp
 	atomic_fetch_add(&ws->count, 1);
 	*w = (struct long_poll){.deadline_ns = now_ns + (int64_t)wait_ms * 1000000};
 	watch_begin(ws->hub, &w->watch, r->key, prefix ? WATCH_PREFIX : WATCH_EXACT_KEY, r->rev);
-	w->watch.next.sub = sub;
+	w->watch.next.sub = r->sub;
 	return true;
 }
 

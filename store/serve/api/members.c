@@ -26,15 +26,15 @@ int handler_member_request(const struct rpc_request *r, uint64_t fresh_id, struc
 	bool fits;
 	if (q->type == MEMBER_ADD) {
 		q->id = fresh_id;
-		q->votes = r->stays_learner == 0;
+		q->votes = !r->stays_learner;
 		fits = copy_text(r->key, q->who.name, sizeof(q->who.name)) &&
-		       copy_text(r->value, q->who.address, sizeof(q->who.address));
+		       copy_text(r->address, q->who.address, sizeof(q->who.address));
 	} else if (q->type == MEMBER_UPDATE) {
 		q->id = fresh_id;
 		fits = copy_text(r->key, q->target, sizeof(q->target)) &&
-		       copy_text(r->value, q->who.address, sizeof(q->who.address));
+		       copy_text(r->address, q->who.address, sizeof(q->who.address));
 	} else {
-		q->force = q->type == MEMBER_DOWN && r->force != 0;
+		q->force = r->force;
 		fits = copy_text(r->key, q->target, sizeof(q->target));
 	}
 	if (fits && member_request_valid(q))

@@ -15,21 +15,20 @@
 #define PART_BYTES (128u * MVCC_BLOCK_BYTES)
 
 /* Encodes the value for a GET: the content of a file, or the target of a symlink. Other file types
- * have an empty value. `offset` is empty for the whole file, or has the start of a part. */
+ * have an empty value. */
 static int encode_value(struct mvcc *m, const struct record *r, const struct kv *kv,
-			struct span offset, struct writer *w)
+			const struct rpc_request *q, struct writer *w)
 {
 	if (S_ISLNK(r->mode)) {
 		memcpy(kv_encode(w, kv, (uint32_t)r->data.size), r->data.data, r->data.size);
 		return 0;
 	}
-	struct reader in = reader_over(offset.data, offset.size);
-	const uint64_t start = reader_u64(&in);
+	const uint64_t start = q->offset;
 	if (!S_ISREG(r->mode) || start >= r->size) {
 		kv_encode(w, kv, 0);
 		return 0;
 	}
-	const uint64_t size = offset.size > 0 ? MIN(r->size - start, PART_BYTES) : r->size;
+	const uint64_t size = q->reads_part ? MIN(r->size - start, PART_BYTES) : r->size;
 	if (size > PROTOCOL_VALUE_MAX)
 		return -EFBIG;
 	char *room = kv_encode(w, kv, (uint32_t)size);
@@ -59,8 +58,7 @@ static int encode_record(struct mvcc *m, const struct record *r, const struct rp
 	if (q->flags & REQUEST_KEYS_ONLY)
 		kv_encode(&out->kvs, &kv, 0);
 	else
-		rc = encode_value(m, r, &kv, q->flags & REQUEST_PREFIX ? (struct span){0} : q->from,
-				  &out->kvs);
+		rc = encode_value(m, r, &kv, q, &out->kvs);
 	if (rc) {
 		out->kvs.size = before;
 		return rc;
@@ -104,7 +102,7 @@ struct page {
 	const struct rpc_request *request;
 	struct answer *out;
 	uint64_t seen;
-	size_t last_size; /* The length of the last key visited. The key itself is in out->next. */
+	size_t last_size; /* The length of the last key visited. The key itself is in out->extra. */
 	/* True once this page of the key listing is full. The scan then only checks whether another
 	 * key follows, which means that there is a next page. */
 	bool full;
@@ -126,7 +124,7 @@ static int prefix_page_add(void *ctx, const struct record *r)
 		p->more = !omitted;
 		return p->more;
 	}
-	memcpy(p->out->next, r->key.data, r->key.size);
+	memcpy(p->out->extra, r->key.data, r->key.size);
 	p->last_size = r->key.size;
 	if (omitted)
 		return 0;
@@ -164,8 +162,8 @@ static void answer_get_prefix(struct store *s, const struct rpc_request *r, stru
 	out->head.revision = revision;
 	if (page.more || page.seen >= PROTOCOL_PAGE_KEYS) {
 		/* The next page starts at the last key's successor: that key plus a NUL byte. */
-		out->next[page.last_size] = '\0';
-		out->head.next = (struct span){out->next, page.last_size + 1};
+		out->extra[page.last_size] = '\0';
+		out->head.next = (struct span){out->extra, page.last_size + 1};
 		out->head.flags |= PROTOCOL_MORE;
 	}
 }
@@ -185,7 +183,7 @@ void handler_get(struct store *s, const struct rpc_request *r, struct answer *ou
 }
 
 /* Fails if the node is unhealthy. Otherwise answers "ok", followed by the names of unresponsive
- * members, and puts any warning in the response's `next` field. */
+ * members, and adds any warning. */
 void handler_health(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	struct store_status status = {0};
@@ -203,8 +201,8 @@ void handler_health(struct store *s, const struct rpc_request *r, struct answer 
 	}
 	if (status.health_code != HEALTH_OK) {
 		const char *warning = health_warning_text(status.health);
-		out->head.next =
-			(struct span){memcpy(out->next, warning, strlen(warning)), strlen(warning)};
+		out->head.warning = (struct span){memcpy(out->extra, warning, strlen(warning)),
+						  strlen(warning)};
 	}
 	out->head.revision = status.revision;
 }
@@ -236,7 +234,7 @@ void handler_member_list(struct store *s, const struct rpc_request *r, struct an
 {
 	struct overview overview;
 
-	if (r->wants_report != 1) {
+	if (!r->wants_report) {
 		store_members_text(s, &out->text);
 		out->head.revision = mvcc_revision(store_mvcc(s));
 		return;

@@ -21,7 +21,7 @@ int handler_register_command(struct store *s, const struct rpc_request *r, struc
 	registry_command(&made, &(struct registry_record){r->key, r->expires_ns, r->value});
 	c->type = made.type;
 	c->label = made.label;
-	c->key2 = made.key2;
+	c->label_name = made.label_name;
 	c->value = made.value;
 	return 0;
 }

@@ -20,8 +20,9 @@ static void answer_backup_settings(const struct store_config *config, struct ans
 
 	writer_string(&w, config->secret_file ? config->secret_file : "");
 	writer_string(&w, config->shared_options ? config->shared_options : "");
-	if (w.size <= sizeof(out->next))
-		out->head.next = (struct span){memcpy(out->next, w.data, w.size), w.size};
+	if (w.size <= sizeof(out->extra))
+		out->head.backup_settings =
+			(struct span){memcpy(out->extra, w.data, w.size), w.size};
 	writer_free(&w);
 }
 
@@ -95,8 +96,8 @@ static void answer_snapshot_page(struct store *s, const struct rpc_request *r, s
 		return;
 	}
 	dump_position_encode(&at, &next);
-	memcpy(out->next, next.data, next.size);
-	out->head.next = (struct span){out->next, next.size};
+	memcpy(out->extra, next.data, next.size);
+	out->head.next = (struct span){out->extra, next.size};
 	writer_free(&next);
 	out->head.checksum = sum;
 	out->head.flags = rc ? PROTOCOL_MORE : 0;
@@ -117,7 +118,7 @@ void handler_snapshot(struct store *s, const struct rpc_request *r, struct answe
 {
 	if (r->snapshot_id == 0)
 		answer_snapshot_begin(s, out);
-	else if (r->flags & REQUEST_COUNT_ONLY) /* Here the flag means "release". */
+	else if (r->releases)
 		answer_snapshot_release(s, r->snapshot_id);
 	else
 		answer_snapshot_page(s, r, out);

@@ -77,8 +77,8 @@ void handler_token(struct store *s, const struct rpc_request *r, const struct mi
 				     : "token: start this node with secret= and listen= first");
 		return;
 	}
-	token_set_needs_record(
-		key, r->can_register == 1 ? TOKEN_NEEDS_RECORD : TOKEN_NEEDS_NO_RECORD, &t);
+	token_set_needs_record(key, r->can_register ? TOKEN_NEEDS_RECORD : TOKEN_NEEDS_NO_RECORD,
+			       &t);
 	token_format(&t, text);
 	writer_raw(&out->text, text, strlen(text));
 	out->head.expires_s = expires_s;

@@ -56,9 +56,8 @@ struct client_endpoint {
 struct client {
 	bool signs;
 	void (*waiting)(int64_t since_ns);
-	/* The encoded uid and name of the user who runs this process. Writes carry it as their
-	 * author. It is looked up at the first write. */
-	struct writer author;
+	/* The user who runs this process. It is looked up at the first write. */
+	struct author author;
 	int64_t timeout_ns;
 	const struct secret *secret;
 	struct balance balance;
@@ -130,7 +129,6 @@ void client_close(struct client *c)
 	if (c->alarm >= 0)
 		close(c->alarm);
 	free(c->endpoints);
-	writer_free(&c->author);
 	free(c);
 }
 
@@ -457,15 +455,15 @@ static void call_advance(struct client *c, struct client_call *call, int64_t now
 static void client_encode(struct client *c, struct rpc_request r, struct writer *out)
 {
 	if (c->signs && request_info(r.type)->access == WRITES_FILES) {
-		if (c->author.size == 0) {
-			struct author a = {.uid = getuid()};
-			users_look_up(a.uid, a.user);
-			a.login_uid = a.uid == 0 ? login_uid_of_self() : 0; /* Who ran sudo. */
-			if (a.login_uid != 0)
-				users_look_up(a.login_uid, a.login);
-			author_encode(&c->author, &a);
+		struct author *a = &c->author;
+		if (!a->known) {
+			*a = (struct author){.known = true, .uid = getuid()};
+			users_look_up(a->uid, a->user);
+			a->login_uid = a->uid == 0 ? login_uid_of_self() : 0; /* Who ran sudo. */
+			if (a->login_uid != 0)
+				users_look_up(a->login_uid, a->login);
 		}
-		r.from = span_of_writer(&c->author);
+		r.author = *a;
 	}
 	request_encode(out, &r);
 }

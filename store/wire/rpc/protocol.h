@@ -2,7 +2,8 @@
  * protocol.h: the messages between a client and an endpoint (the server in each node). Each request
  * gets one response.
  *
- * protocol.c has both wire formats as tables. Decoded structs point into the message. A malformed
+ * Each field of the structs has one meaning. Only protocol.c knows where a field travels, and it
+ * has the wire formats as tables. Decoded structs point into the message. A malformed
  * message gives -EBADMSG.
  *
  * A long listing comes in pages. A response with PROTOCOL_MORE has the key to continue from in
@@ -13,6 +14,7 @@
 #define TALLY_STORE_WIRE_RPC_PROTOCOL_H
 
 #include "base/codec.h"
+#include "store/machine/command/author.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -53,11 +55,11 @@ enum status_detail {
  * are retired. */
 enum request_type {
 	/* Reads `key`. With REQUEST_PREFIX, reads all files and links whose key begins with `key`.
-	 * A mirror with consistency=serial passes a read barrier only if `value` is not empty.
+	 * A mirror with consistency=serial passes a read barrier only with `needs_quorum`.
 	 * So does a member that has `rev`. Without a barrier, the response's revision may lag.
 	 *
-	 * For one regular file, `from` may hold an offset as a u64. The value is then a part that
-	 * begins there. Release 0.8.0 ignores the offset, and sends the whole file or -EFBIG. */
+	 * With `reads_part`, the value of one regular file is the part that begins at `offset`.
+	 * Release 0.8.0 ignores the offset, and sends the whole file or -EFBIG. */
 	REQUEST_GET = 1,
 	/* Writes `value` to `key`. A `lease_id` is refused. */
 	REQUEST_PUT = 2,
@@ -92,8 +94,7 @@ enum request_type {
 	REQUEST_STATUS = 5,
 	/* Checks the health of the node. A known problem is returned immediately as an error.
 	 * Otherwise a read barrier follows, and `text` is "ok". The names of any members that the
-	 * node has not heard from recently come after it. `next` has the node's warning, if it has
-	 * one. */
+	 * node has not heard from recently come after it. `warning` may be set. */
 	REQUEST_HEALTH = 6,
 	/*
 	 * Grants a lease with the TTL `ttl_s`. If `lease_id` is 0, the node picks one. The
@@ -108,7 +109,7 @@ enum request_type {
 	REQUEST_LEASE_KEEPALIVE = 11,
 	/*
 	 * Lists all leases. The response has their number in `count`, and the u64 lease IDs in
-	 * `text`. `next` repeats the IDs of the expired leases, as many as fit.
+	 * `text`. `expired_leases` repeats the IDs of the expired ones, as many as fit.
 	 */
 	REQUEST_LEASE_LIST = 13,
 	/*
@@ -117,10 +118,10 @@ enum request_type {
 	 * first change, or after `wait_ms`. It needs no quorum.
 	 *
 	 * Each change is a key-value entry (kv) with its mod_revision. A delete has KV_DELETED. A
-	 * rename has KV_RENAMED, and the new key as its value.
+	 * rename has KV_RENAMED, and `renamed_to`.
 	 *
-	 * To continue, send the response's `revision` as `rev`. If the response's `next_sub` is not
-	 * 0, a large revision was split: also send `next_sub` as a u32 in `value`.
+	 * To continue, send the response's `revision` as `rev`, and its `next_sub` as `sub`. That
+	 * is 0 unless a large revision was split.
 	 *
 	 * -ENODATA means that `rev` was compacted. `revision` is then the oldest that can be
 	 * watched. A new watch has `wait_ms` 0, and gets this error even if the node still has the
@@ -134,13 +135,13 @@ enum request_type {
 	 */
 	REQUEST_HASH = 16,
 	/*
-	 * Returns the text of the @members file, without a read barrier. If `wants_report` is 1,
+	 * Returns the text of the @members file, without a read barrier. With `wants_report`,
 	 * `text` is instead a binary report on all members (store/node/monitor/report.h), and
 	 * `count` is their number.
 	 */
 	REQUEST_MEMBER_LIST = 17,
 	/*
-	 * Adds the member named `key` at the HOST:PORT in `value`. If `stays_learner` is 1, the
+	 * Adds the member named `key` at `address`. With `stays_learner`, the
 	 * member stays a learner. All membership requests are answered once the change is
 	 * committed.
 	 */
@@ -154,7 +155,7 @@ enum request_type {
 	REQUEST_MOVE_LEADER = 21,
 	/*
 	 * Downloads a snapshot. With `snapshot_id` 0, the node takes a snapshot, and returns its
-	 * manifest in `text` and its `snapshot_id`. `next` has the path of the node's
+	 * manifest in `text` and its `snapshot_id`. `backup_settings` has the path of the node's
 	 * secret file and the mount options that apply to other machines too, each with a length
 	 * prefix.
 	 *
@@ -163,24 +164,22 @@ enum request_type {
 	 * (store/machine/mvcc/dump.h) in `text`, the next position in `next`, and the checksum of
 	 * all pages so far in `checksum`.
 	 *
-	 * With REQUEST_COUNT_ONLY, the client releases the snapshot.
+	 * With `releases`, the client is done with the snapshot.
 	 */
 	REQUEST_SNAPSHOT = 22,
 	/* Issues a join token (store/serve/join/token.h) that lasts `ttl_s`. The response has the
-	 * token in `text`, and its expiry in `expires_s`, in seconds since 1970. If `can_register`
-	 * is 1, the node may issue a token that is valid only after the client has recorded it in
-	 * the registry (token_needs_record). */
+	 * token in `text`, and its expiry in `expires_s`, in seconds since 1970. With
+	 * `can_register`, the node may issue a token that is valid only after the client has
+	 * recorded it in the registry (token_needs_record). */
 	REQUEST_TOKEN = 23,
 	/*
 	 * Lists up to `limit` changes at or below `key`, from revision `rev` backwards. An empty
-	 * key is the root. `value` holds a u32 offset within `rev`, the earliest time as an i64,
-	 * and the earliest revision as a u64.
+	 * key is the root. `query` says where the listing starts within `rev`, and where it ends.
 	 *
 	 * Each change is a kv with the same flags as for WATCH. Its mtime_ns is the time of the
-	 * revision. Its value is the length-prefixed new key of a rename, followed by the author if
-	 * there is one (store/machine/command/author.h), and any length-prefixed message.
+	 * revision, and log_event_decode returns the rest.
 	 *
-	 * With PROTOCOL_MORE, continue at the response's `revision`, with `next_sub` as the offset.
+	 * log_request_advance continues at the response's `revision` and `next_sub`.
 	 */
 	REQUEST_LOG = 24,
 	/* Lists the directory tree `key` at revision `rev` in pages, as entries
@@ -188,8 +187,8 @@ enum request_type {
 	 * Entries that are the same at both revisions may be omitted. `count` is positive on the
 	 * first page of a tree that exists, even if all its entries are omitted.
 	 * The key-value entries name the listed files that have a lease, and the implicit
-	 * directories. With REQUEST_KEYS_ONLY, the page may end after its first entry. If `value`
-	 * holds the entries of regular files, nothing is listed. The key-value entries then name
+	 * directories. With REQUEST_KEYS_ONLY, the page may end after its first entry. If `entries`
+	 * describes regular files, nothing is listed. The key-value entries then name
 	 * those for which tree_is_leased_copy holds. */
 	REQUEST_TREE = 25,
 	/*
@@ -199,26 +198,25 @@ enum request_type {
 	REQUEST_REVISION = 26,
 	/*
 	 * Runs one step of `tallyctl publish` or `rollback`, which build a hidden tree, the draft
-	 * (store/machine/state/draft.h). `lease_id` is the ID of the draft's lease, and `value` is
+	 * (store/machine/state/draft.h). `lease_id` is the ID of the draft's lease, and `step` is
 	 * the encoded step. The response's `text` is the result of the step.
 	 */
 	REQUEST_DRAFT = 27,
-	/* Gives the member whose name or ID is in `key` the HOST:PORT in `value`. */
+	/* Gives the member whose name or ID is in `key` a new `address`. */
 	REQUEST_MEMBER_UPDATE = 28,
 	/* Lists past changes at or below `key`, from revision `rev` backwards. Revisions that one
-	 * user made in quick succession are merged into one "save". `value` is a struct
-	 * change_query, and the value of each kv is a struct name_change
-	 * (store/machine/history/change.h). Its key is the message. Pages continue as for LOG. */
+	 * user made in quick succession are merged into one "save". `query` says what to list.
+	 * The value of each kv is a struct name_change (store/machine/history/change.h), and it may
+	 * have a `message`. Pages continue as for LOG. */
 	REQUEST_SAVES = 29,
 	/* Makes a mirror accept the history of an upstream that answers within `wait_ms`. The
 	 * response does not wait until the new store has been fetched. */
 	REQUEST_MIRROR_RESET = 30,
-	/* Records that the label in `key` was issued a secret for the paths in `value`
-	 * (store/mirroring/feed/paths.h). */
+	/* Records that the label in `key` was issued a secret for `paths`. */
 	REQUEST_MIRROR_ISSUE = 31,
-	/* Returns in `text` the mirror's secret file for the label in `key` and the paths in
-	 * `value`. If `ttl_s` is not 0, the response is that of REQUEST_TOKEN, with a token for
-	 * this secret. If the response has `next`, the client must send it as the `value` of a
+	/* Returns in `text` the mirror's secret file for the label in `key` and `paths`.
+	 * If `ttl_s` is not 0, the response is that of REQUEST_TOKEN, with a token for
+	 * this secret. If the response has `paths_to_record`, the client must send them in a
 	 * REQUEST_MIRROR_ISSUE. */
 	REQUEST_MIRROR_KEY = 32,
 	/* Revokes the secrets of the label in `key`. After -ENOENT, `text` has all issued labels,
@@ -254,7 +252,7 @@ enum request_type {
 	 * lose versions. The kvs are the first names: each value has the u64 `versions` and the u8
 	 * `remains` of a struct cut_name. */
 	REQUEST_CUT_PLAN = 41,
-	/* Commits the cuts in `value`, which CUT_PLAN has returned for `key` and `rev`. This is no
+	/* Commits `cuts`, which CUT_PLAN has returned for `key` and `rev`. This is no
 	 * variant of COMPACT, because 0.8.0 would ignore the path, and delete all history. */
 	REQUEST_CUT = 42
 };
@@ -271,56 +269,98 @@ enum request_flag {
 	REQUEST_SERIAL = 2,
 	REQUEST_KEYS_ONLY = 4,
 	REQUEST_COUNT_ONLY = 8,
-	REQUEST_RECURSIVE = 16, /* A delete with this flag also deletes all keys below its key. */
-	/* Asks TREE and SAVES for owners (TREE_OWNER). It shares a bit, because 0.8.0 ignores that
-	 * one in these requests, but would refuse a new one. */
-	REQUEST_OWNERS = REQUEST_RECURSIVE
+	REQUEST_RECURSIVE = 16 /* A delete with this flag also deletes all keys below its key. */
 };
 
-/* On the wire, a request has two general-purpose numbers, and a response has one besides its
- * revision. Each is a union that names its meaning per request type. All union members are
- * uint64_t, so the codec need not know which is in use. */
+enum change_question {
+	/* Asks for the paths that each save has changed, newest save first. */
+	ASK_LOG,
+	/* Asks for the paths that one revision has changed. Each is compared with its state before
+	 * the save that led up to that change. */
+	ASK_REVISION,
+	/* Asks for the different contents that a file has had, each with the revision that first
+	 * stored it. */
+	ASK_CONTENTS,
+	/* Asks for the paths that `tallyctl undo PATH` must restore to revert the last save. */
+	ASK_UNDO_PATH,
+	/* Asks for the paths that `tallyctl undo` must restore to revert a given revision. */
+	ASK_UNDO_REVISION,
+};
+
+/* The parameters of a LOG or SAVES request. `sub` is the first unread change in the starting
+ * revision. The listing ends before the revision `since` or the time `since_ns`. */
+struct change_query {
+	uint8_t question; /* SAVES: an enum change_question. */
+	uint32_t sub;
+	uint64_t since;
+	int64_t since_ns;
+};
+void change_query_encode(struct writer *w, const struct change_query *q);
+/* Returns -EBADMSG if the input is malformed. */
+int change_query_decode(struct span bytes, struct change_query *out);
+
+/* A request sets only the fields of its type (enum request_type). The others stay zero. */
 struct rpc_request {
 	uint8_t type;
 	uint8_t flags;
-	union {
-		/* GET, WATCH, COMPACT, LOG, SAVES, TREE, REVISION: a revision, or 0 for the current
-		 * one. CUT_PLAN, CUT: a revision. */
-		uint64_t rev;
-		uint64_t lease_id;     /* LEASE_GRANT, LEASE_REVOKE, LEASE_KEEPALIVE, DRAFT, PUT */
-		uint64_t snapshot_id;  /* SNAPSHOT */
-		uint64_t member_id;    /* FLEET */
-		uint64_t first_page;   /* REGISTRY */
-		uint64_t can_register; /* TOKEN, MIRROR_KEY: 0 or 1. */
-	};
-	union {
-		uint64_t limit;         /* GET, LOG, SAVES: the maximum count, or 0 for all. */
-		uint64_t ttl_s;         /* LEASE_GRANT, TOKEN, MIRROR_KEY */
-		uint64_t wait_ms;       /* WATCH, MIRROR_RESET */
-		uint64_t other_rev;     /* TREE */
-		uint64_t time_ns;       /* REVISION: a time since 1970. */
-		uint64_t expires_ns;    /* REGISTER */
-		uint64_t page_number;   /* SNAPSHOT */
-		uint64_t end_page;      /* REGISTRY */
-		uint64_t cursor;        /* FLEET */
-		uint64_t detail;        /* STATUS: an enum status_detail. */
-		uint64_t wants_report;  /* MEMBER_LIST: 0 or 1. */
-		uint64_t stays_learner; /* MEMBER_ADD: 0 or 1. */
-		uint64_t force;         /* MEMBER_DOWN: 1 for --force. */
-	};
 	struct span key;
-	/*
-	 * In a listing, the key at which the page starts; empty for the first page. In a write, the
-	 * encoded user who makes the change (store/machine/command/author.h).
-	 */
-	struct span from;
-	struct span value;
+	/* A revision. GET, WATCH, LOG, SAVES, TREE and REVISION take 0 for the current one. */
+	uint64_t rev;
+	uint64_t limit;   /* GET, LOG, SAVES: the maximum count, or 0 for all. */
+	struct span from; /* GET of a prefix, TREE, SNAPSHOT: where the page starts, or empty. */
+
+	/* --- Reads of files and history. --- */
+	bool needs_quorum; /* GET */
+	/* GET: only asks whether the node has a quorum. Leave all other fields zero. The node sees
+	 * a GET of a dummy key with `needs_quorum`, so -ENOENT means yes too. */
+	bool only_checks_quorum;
+	bool reads_part;           /* GET of one key */
+	uint64_t offset;           /* With `reads_part`. */
+	uint64_t wait_ms;          /* WATCH, MIRROR_RESET */
+	uint32_t sub;              /* WATCH: the first unread event of `rev`. */
+	bool has_sub;              /* WATCH: the decoder has found a `sub`, even if it is 0. */
+	struct change_query query; /* LOG, SAVES */
+	bool omits_query; /* LOG: sends no `query`, which the node takes as a zeroed one. */
+	/* The decoder has found an invalid `sub` in a WATCH, or an invalid `query` in a SAVES. */
+	bool is_malformed;
+	bool wants_owners;   /* TREE, SAVES: asks for the values of TREE_OWNER too. */
+	uint64_t other_rev;  /* TREE */
+	struct span entries; /* TREE */
+	uint64_t time_ns;    /* REVISION: a time since 1970. */
+
+	/* --- Writes. --- */
+	struct author author; /* The user who makes the change. It is sent if it is `known`. */
+	struct span value;    /* PUT, REGISTER */
+	struct span step;     /* DRAFT */
+	struct span cuts;     /* CUT */
+	uint64_t lease_id;    /* LEASE_GRANT, LEASE_REVOKE, LEASE_KEEPALIVE, DRAFT, PUT */
+	uint64_t ttl_s;       /* LEASE_GRANT, TOKEN, MIRROR_KEY */
+
+	/* --- Administration. --- */
+	uint64_t detail;      /* STATUS: an enum status_detail. */
+	bool wants_report;    /* MEMBER_LIST */
+	struct span address;  /* MEMBER_ADD, MEMBER_UPDATE: HOST:PORT. */
+	bool stays_learner;   /* MEMBER_ADD */
+	bool force;           /* MEMBER_DOWN */
+	uint64_t snapshot_id; /* SNAPSHOT */
+	uint64_t page_number; /* SNAPSHOT */
+	bool releases;        /* SNAPSHOT */
+	bool can_register;    /* TOKEN, MIRROR_KEY */
+	struct span paths;    /* MIRROR_KEY, MIRROR_ISSUE: see store/mirroring/feed/paths.h. */
+	uint64_t member_id;   /* FLEET */
+	uint64_t cursor;      /* FLEET */
+	uint64_t expires_ns;  /* REGISTER */
+	uint64_t first_page;  /* REGISTRY */
+	uint64_t end_page;    /* REGISTRY */
 };
 
 enum kv_flag { KV_DELETED = 1, KV_RENAMED = 2 };
 
 struct kv {
-	struct span key;
+	union {
+		struct span key;
+		struct span message; /* SAVES */
+	};
 	uint64_t create_revision;
 	uint64_t mod_revision;
 	uint32_t version;
@@ -328,12 +368,27 @@ struct kv {
 	uint8_t flags;
 	uint64_t size;
 	int64_t mtime_ns;
-	struct span value; /* The content of the file. It is empty with REQUEST_KEYS_ONLY. */
+	union {
+		struct span
+			value; /* The content of the file. It is empty with REQUEST_KEYS_ONLY. */
+		struct span renamed_to; /* WATCH: the new key of a rename, or empty. */
+	};
+};
+
+/* One change of a key, as a kv of a LOG response describes it. */
+struct log_event {
+	uint64_t revision;
+	int64_t time_ns;
+	struct author author;
+	struct span message;
+	struct span key;
+	/* The new key of a rename, or empty. One of the two keys may be outside the path. */
+	struct span to;
 };
 
 enum response_flag {
 	PROTOCOL_MORE = 1,
-	/* Answers REQUEST_OWNERS: the node is a member, and its cluster can commit owners. */
+	/* Answers `wants_owners`: the node is a member, and its cluster can commit owners. */
 	PROTOCOL_STORES_OWNERS = 2
 };
 
@@ -343,21 +398,28 @@ struct response {
 	int error; /* The result of the request: 0 or a negative errno. */
 	/* The revision at which a read was served, or the revision that a write has made. */
 	uint64_t revision;
+	/* The number of keys, leases or members that were listed, written or deleted. */
+	uint64_t count;
+	/* WATCH, LOG, SAVES: the offset within `revision` at which to continue. */
+	uint64_t next_sub;
+	uint64_t next_page; /* REGISTRY */
+	uint64_t mount_id;  /* STATUS */
+	uint64_t ttl_s;     /* LEASE_GRANT, LEASE_KEEPALIVE */
+	uint64_t expires_s; /* TOKEN, MIRROR_KEY */
+	/* One line that explains an error. On success, the payload depends on the request type. */
+	struct span text;
+	struct span warning;         /* HEALTH */
+	struct span expired_leases;  /* LEASE_LIST */
+	struct span paths_to_record; /* MIRROR_KEY */
+	/* Only the client knows whether a response to SNAPSHOT is the first, hence the unions. */
 	union {
-		/* The number of keys, leases or members that were listed, written or deleted. */
-		uint64_t count;
-		/* WATCH, LOG, SAVES: the offset within `revision` at which to continue. */
-		uint64_t next_sub;
-		uint64_t next_page;   /* REGISTRY */
-		uint64_t mount_id;    /* STATUS */
-		uint64_t ttl_s;       /* LEASE_GRANT, LEASE_KEEPALIVE */
-		uint64_t expires_s;   /* TOKEN, MIRROR_KEY */
 		uint64_t snapshot_id; /* The first response to SNAPSHOT. */
 		uint64_t checksum;    /* The later responses to SNAPSHOT. */
 	};
-	/* One line that explains an error. On success, the payload depends on the request type. */
-	struct span text;
-	struct span next;
+	union {
+		struct span backup_settings; /* The first response to SNAPSHOT. */
+		struct span next;            /* Where the next page of a listing starts. */
+	};
 	struct kv *kvs; /* The keys and values of the response. response_done frees this array. */
 	uint32_t kvs_count;
 };
@@ -400,6 +462,19 @@ void request_encode(struct writer *w, const struct rpc_request *r);
 /* Decodes a request. The spans in *out point into `bytes`. */
 int request_decode(struct span bytes, struct rpc_request *out);
 
+/* A request as it travels, in general-purpose fields. Only the codec and its tests need it. */
+struct request_frame {
+	uint8_t type;
+	uint8_t flags;
+	uint64_t first;
+	uint64_t second;
+	struct span key;
+	struct span from;
+	struct span value;
+};
+void request_frame_encode(struct writer *w, const struct request_frame *f);
+int request_frame_decode(struct span bytes, struct request_frame *out);
+
 /*
  * Encodes the header of a response, and ignores r->kvs. The server encodes the r->kvs_count
  * key-value entries separately, and sends them after the header in the same message.
@@ -410,6 +485,13 @@ void response_encode_head(struct writer *w, const struct response *r);
  * the place for the value, which is valid until the next write to `w`.
  */
 void *kv_encode(struct writer *w, const struct kv *kv, uint32_t value_size);
+/* Encodes the value of a kv for LOG. `author` is already encoded, as the store has it. */
+void log_value_encode(struct writer *w, struct span renamed_to, struct span author,
+		      const char *message);
+/* Borrows from `kv`. What is missing or malformed is empty, or AUTHOR_NOBODY. */
+struct log_event log_event_decode(const struct kv *kv);
+/* Makes a LOG request ask for the page after `page`. Returns true if there is one. */
+bool log_request_advance(struct rpc_request *r, const struct response *page);
 /* Decodes a response. Its spans point into `bytes`. Free its array of kvs with response_done. */
 int response_decode(struct span bytes, struct response *out);
 /* Frees a decoded response. A zeroed response is allowed. */

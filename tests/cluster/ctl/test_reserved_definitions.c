@@ -29,7 +29,7 @@ static void send_step(struct client *client, uint64_t lease, struct draft_step s
 	draft_step_encode(&value, &step);
 	call(client, &(struct rpc_request){.type = REQUEST_DRAFT,
 					   .lease_id = lease,
-					   .value = span_of_writer(&value)});
+					   .step = span_of_writer(&value)});
 	writer_free(&value);
 }
 

@@ -109,14 +109,11 @@ static void a_local_client_cannot_forge_the_author_of_a_write(void **state)
 	assert_int_equal(client_open(&config, &client, &why), 0);
 	for (size_t i = 0; i < sizeof(claims) / sizeof(*claims); i++) {
 		struct client_call call = {.endpoint = CLIENT_ANY};
-		struct writer from = {0};
-		author_encode(&from, &claims[i]);
-		client_call(client, &call,
-			    &(struct rpc_request){.type = REQUEST_PUT,
-						  .key = {"f", 1},
-						  .from = {from.data, from.size}});
+		struct rpc_request put = {
+			.type = REQUEST_PUT, .key = {"f", 1}, .author = claims[i]};
+		put.author.known = true;
+		client_call(client, &call, &put);
 		client_call_done(&call);
-		writer_free(&from);
 	}
 	client_close(client);
 	/* All three writes are logged as root's, without the claimed name or uid. */

@@ -34,7 +34,7 @@ static void sample_request(struct writer *w)
 						.limit = UINT64_MAX,
 						.key = span_of("config/"),
 						.from = span_of("config/app"),
-						.value = span_of("v")});
+						.needs_quorum = true});
 }
 
 static void sample_response(struct writer *w)
@@ -78,7 +78,7 @@ static void request_survives_encoding_and_decoding(void **state)
 	assert_true(r.limit == UINT64_MAX);
 	assert_span(r.key, "config/");
 	assert_span(r.from, "config/app");
-	assert_span(r.value, "v");
+	assert_true(r.needs_quorum);
 	writer_free(&w);
 }
 

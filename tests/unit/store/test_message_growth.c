@@ -5,6 +5,7 @@
 #include "store/mirroring/feed/message.h"
 #include "store/node/cluster/bootstrap.h"
 #include "store/serve/join/message.h"
+#include "store/wire/rpc/protocol.h"
 
 #include <errno.h>
 #include <setjmp.h>

@@ -125,12 +125,11 @@ static void start_with_old_file_then(struct world *w, const char *steps)
 static uint32_t query_changes(struct world *w, enum change_question question, const char *path,
 			      uint64_t rev)
 {
-	struct writer value = {0}, message = {0};
+	struct writer message = {0};
 	struct response response;
-	change_query_encode(&value, &(struct change_query){.question = question});
 	answer_clear(&answer);
 	answer.head.revision = rev ? rev : mvcc_revision(w->m);
-	const struct rpc_request r = {.key = text(path), .value = {value.data, value.size}};
+	const struct rpc_request r = {.key = text(path), .query.question = question};
 	assert_int_equal(handler_saves(w->m, &r, &answer), 0);
 	response_encode_head(&message, &answer.head);
 	size_t head_size = message.size;
@@ -145,7 +144,6 @@ static uint32_t query_changes(struct world *w, enum change_question question, co
 		assert_int_equal(change_decode(bytes, &changes[i]), 0);
 	}
 	response_done(&response);
-	writer_free(&value);
 	writer_free(&message);
 	return answer.head.kvs_count;
 }
