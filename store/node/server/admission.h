@@ -20,9 +20,31 @@ struct admission {
 	atomic_uint replacements; /* How many files root has deleted, and not replaced yet. */
 };
 
-/* Returns 0 if a command may be proposed, or the negative errno for its caller. The command's space
- * limits must be filled in (quota_stamp_budget). */
-int admission_check(struct admission *a, const struct command *c);
+/* The space that a write needs, in bytes. */
+struct space_need {
+	uint64_t content; /* File content takes space in both the log and the store. */
+	uint64_t records; /* Rewritten records take space only in the store. */
+	uint32_t uid;
+	/* The write is a step in the upload of a directory tree (a draft). Even a small step waits
+	 * for log space. */
+	bool draft;
+};
+
+struct admission_verdict {
+	int error; /* 0, or the negative errno that refuses the command. The rest is then zero. */
+	bool changes_files;     /* The command may make a revision, and so needs an author. */
+	bool needs_chunks;      /* The command is a write that is too large for one log entry. */
+	bool must_wait;         /* The command must wait in the throttle until there is space. */
+	struct space_need need; /* It is set for each command that stores something. */
+};
+
+/* Decides what becomes of a command that is about to be proposed, and writes its space limits into
+ * it. A command that is admitted counts against the free space from now on, so call this once. */
+struct admission_verdict admission_decide(struct admission *a, struct command *c);
+/* Returns false if a write must wait for space. Otherwise counts its content against the log's free
+ * space. `disk_limit` comes from admission_disk_limit. */
+bool admission_claim_space(struct admission *a, const struct space_need *need, uint64_t disk_limit);
+
 /* Returns -ENOSPC if this node's disk is full while a majority continues without it, or if the
  * members that have free space and answer are no majority. Returns -ETIMEDOUT if commits have
  * stalled for any other reason. */
@@ -37,13 +59,6 @@ int admission_check_value(struct admission *a, struct span key, uint64_t size, u
 struct store_save;
 int admission_check_save(struct admission *a, const struct store_save *save);
 
-/* Returns whether the command sets file timestamps from the clock of the node that issues it. */
-bool admission_sets_times(const struct command *c);
-/* Returns the encoded size of the command's ranges and value. */
-size_t admission_content_bytes(const struct command *c);
-/* Returns whether the command is a write that is too large for one log entry. */
-bool admission_needs_chunks(const struct command *c);
-
 /* Returns the count of all bytes ever stored (apply_written) at which a member's disk is full for
  * this user. Each measurement of the disks changes it. A write must use one reading both for its
  * wait and for its budget. Otherwise it could skip the wait, and then be refused. */
@@ -54,14 +69,8 @@ void quota_stamp_budget(struct admission *a, struct command *c, uint64_t disk_li
 /* Returns whether the user has space for a chunked write of this size, besides those in flight. It
  * counts twice, as chunks and as the file. */
 bool quota_allows_stage(struct admission *a, uint64_t bytes, uint32_t uid);
-/* Returns whether a write of this size should wait until compaction has freed space. */
-bool quota_awaits_compaction(struct admission *a, uint64_t bytes, uint32_t uid,
-			     uint64_t disk_limit);
 /* Returns whether the store is short of space that compaction can free. */
 bool quota_needs_compaction(struct admission *a, const struct mvcc_stats *stats);
-/* Estimates the size of the records that a command rewrites, from this node's index of keys. The
- * command's space limits must be filled in. */
-uint64_t quota_estimate(struct admission *a, const struct command *c);
 /* Returns whether the store counts as full under quota=, because the last write that was refused
  * for lack of space would still not fit. */
 bool quota_is_reached(struct admission *a, const struct mvcc_stats *stats);

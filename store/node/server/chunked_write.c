@@ -43,10 +43,7 @@ struct staging {
 	uint64_t sequence;
 	struct command last; /* The final command, which points into `last_bytes`. */
 	struct writer last_bytes;
-	bool waits;
-	/* The space that compaction or log trimming must free before this write may start. It is
-	 * valid only if `waits` is set. */
-	struct throttle_need need;
+	struct admission_verdict verdict;
 	struct writer content; /* The data that is sent in chunks. */
 	size_t chunk_bytes;
 	size_t sent;
@@ -184,8 +181,8 @@ void chunked_write_admitted(void *staging, uint64_t sequence)
 		return;
 	}
 	g->sequence = g->last.stage.id = sequence;
-	if (g->waits)
-		throttle_add(g->owner->throttle, g, &g->need);
+	if (g->verdict.must_wait)
+		throttle_add(g->owner->throttle, g, &g->verdict.need);
 	else
 		start_sending(g);
 }
@@ -210,28 +207,24 @@ static void split_off_content(struct staging *g, struct command *last)
 static int copy_final_command(struct staging *g, const struct command *c)
 {
 	struct command last = *c;
-	if (admission_needs_chunks(c))
+	if (g->verdict.needs_chunks)
 		split_off_content(g, &last);
 	command_encode(&g->last_bytes, &last);
 	return command_decode(span_of_writer(&g->last_bytes), &g->last);
 }
 
-bool chunked_write_submit(struct chunked_writes *owner, const struct command *c,
-			  const struct throttle_need *waits, struct store_op *op)
+void chunked_write_submit(struct chunked_writes *owner, const struct command *c,
+			  const struct admission_verdict *verdict, struct store_op *op)
 {
-	if (!admission_needs_chunks(c) && !waits)
-		return false;
-	if (howmany(admission_content_bytes(c), CHUNK_BYTES) > CHUNKS_MAX) {
+	if (howmany(verdict->need.content, CHUNK_BYTES) > CHUNKS_MAX) {
 		inflight_add_failed(owner->pending, op, -EFBIG);
-		return true;
+		return;
 	}
 	struct staging *g = xcalloc(1, sizeof(*g));
 	pthread_mutex_init(&g->mutex, NULL);
 	g->owner = owner;
 	g->chunk_bytes = CHUNK_BYTES;
-	g->waits = waits != NULL;
-	if (waits)
-		g->need = *waits;
+	g->verdict = *verdict;
 	int error = copy_final_command(g, c);
 	if (error < 0) {
 		staging_free(g);
@@ -239,5 +232,4 @@ bool chunked_write_submit(struct chunked_writes *owner, const struct command *c,
 	} else {
 		inflight_add_held(owner->pending, op, g->last.stage.chunk, g, clock_mono_ns());
 	}
-	return true;
 }

@@ -14,11 +14,9 @@ struct chunked_writes {
 	struct waker *waker;
 };
 
-/* Takes charge of a write that is too large for one log entry, or that must wait for free space,
- * and returns true. Returns false for any other write, which the caller then proposes itself.
- * `waits` is the space to wait for, or NULL if the write need not wait. */
-bool chunked_write_submit(struct chunked_writes *owner, const struct command *c,
-			  const struct throttle_need *waits, struct store_op *op);
+/* Takes charge of a write whose verdict is `needs_chunks` or `must_wait`. */
+void chunked_write_submit(struct chunked_writes *owner, const struct command *c,
+			  const struct admission_verdict *verdict, struct store_op *op);
 /* Refreshes a write's space limits and starts to send it, once its wait in the throttle is over. */
 void chunked_write_resume(struct staging *g, uint64_t disk_limit);
 /* The callback for inflight_new: gives a chunked write its sequence number, and then starts it or

@@ -745,20 +745,14 @@ static bool store_undoes_unconfirmed(struct store *s, const struct command *c)
 	return false;
 }
 
-/* Adds what only this node knows to a command: its clock, the format that all members can apply,
- * and, for a command that may change files, the author and the space limits. */
-static void store_stamp(struct store *s, struct command *c, uint64_t disk_limit)
+/* Completes the author of a command that may change files. */
+static void stamp_author(struct store *s, struct command *c)
 {
 	struct author *a = &c->author;
-	bool named = a->known;
-	c->clock_ns = clock_wall_ns();
-	c->format = store_format(s);
-	a->known = admission_sets_times(c) || command_may_revoke(c->type);
+
 	if (!a->known)
-		return;
-	quota_stamp_budget(&s->admission, c, disk_limit);
-	if (!named)
 		a->uid = c->uid;
+	a->known = true;
 	if (!a->user[0] && a->uid != AUTHOR_NOBODY)
 		users_name(a->uid, a->user);
 	memcpy(a->node, s->author_node, sizeof(a->node));
@@ -770,20 +764,24 @@ static void store_stamp(struct store *s, struct command *c, uint64_t disk_limit)
 	if (a->uid != 0 || a->undoes_unconfirmed)
 		a->login_uid = 0;
 	if (a->login_uid == 0)
-		a->login[0] = '\0'; /* A client could otherwise pass a code as this name. */
+		a->login[0] = '\0'; /* The encoding reserves such names for codes (author.h). */
 	else if (!a->login[0])
 		users_name(a->login_uid, a->login);
 }
 
-/* Returns true if the write must wait for space (throttle.c). `need` then says how much. */
-static bool store_must_wait(struct store *s, const struct command *c, uint64_t disk_limit,
-			    struct throttle_need *need)
+/* Writes into a command all that depends on this node, and says whether it may be proposed. */
+static struct admission_verdict stamp_and_admit(struct store *s, struct command *c)
 {
-	if (!admission_sets_times(c))
-		return false;
-	*need = (struct throttle_need){admission_content_bytes(c), quota_estimate(&s->admission, c),
-				       c->uid, c->type == COMMAND_DRAFT};
-	return !throttle_passes(&s->throttle, need, disk_limit);
+	if (s->mirror)
+		return (struct admission_verdict){.error = -EROFS};
+	c->clock_ns = clock_wall_ns();
+	c->format = store_format(s);
+	const struct admission_verdict verdict = admission_decide(&s->admission, c);
+	if (verdict.changes_files)
+		stamp_author(s, c);
+	else
+		c->author.known = false;
+	return verdict;
 }
 
 /* The entry point for writes from the mount and the client APIs, called on any thread. Apply must
@@ -793,26 +791,23 @@ static bool store_must_wait(struct store *s, const struct command *c, uint64_t d
  * like any other result. */
 void store_submit(struct store *s, const struct command *c, struct store_op *op)
 {
-	struct command stamped = *c;
-	struct throttle_need need;
 	/* A lease is normally renewed in the leader's memory, without a log entry. */
 	if (c->type == COMMAND_LEASE_KEEPALIVE &&
 	    begin_lease_op(s, c->lease.id, LEASE_ASK_RENEWAL, op))
 		return;
-	uint64_t disk_limit = s->mirror ? 0 : admission_disk_limit(&s->admission, c->uid);
-	if (!s->mirror)
-		store_stamp(s, &stamped, disk_limit);
-	int error = s->mirror ? -EROFS : admission_check(&s->admission, &stamped);
+	struct command stamped = *c;
+	const struct admission_verdict verdict = stamp_and_admit(s, &stamped);
 	op->bytes = (struct writer){0};
 	atomic_fetch_add_explicit(&s->counts.commands, 1, memory_order_relaxed);
-	bool waits = !error && store_must_wait(s, &stamped, disk_limit, &need);
-	if (error < 0) {
-		inflight_add_failed(s->pending, op, error);
-	} else if (!chunked_write_submit(&s->chunked, &stamped, waits ? &need : NULL, op)) {
+	if (verdict.error) {
+		inflight_add_failed(s->pending, op, verdict.error);
+	} else if (verdict.needs_chunks || verdict.must_wait) {
+		chunked_write_submit(&s->chunked, &stamped, &verdict, op);
+	} else {
 		command_encode(&op->bytes, &stamped);
 		inflight_add_write(s->pending, op, clock_mono_ns());
 		if (!group_commit_add(&s->loop.gather))
-			return;
+			return; /* The loop still gathers operations, and wakes by its timer. */
 	}
 	waker_wake(&s->waker);
 }
