@@ -268,7 +268,7 @@ static void proposals(struct reader in)
 					  .members = port_members,
 					  .members_committed = port_members,
 					  .is_backlogged = port_is_full,
-					  .date = port_date};
+					  .stamp_time = port_date};
 	int64_t now = 1000000;
 
 	FUZZ_CHECK(raft_new(&config, &l.raft) == 0);

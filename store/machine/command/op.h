@@ -30,7 +30,8 @@ struct store_op {
 	struct store_op *next;
 	struct store_op *prev;
 	int64_t deadline_ns;
-	int64_t resend_ns;
+	int64_t resend_ns;    /* When to repeat a membership request or a question about a lease. */
+	int64_t sent_ns;      /* When the command was last proposed or forwarded. */
 	int64_t submitted_ns; /* The time when a membership request was made. */
 	/* After `successor` (below) has taken over a command, the command is not sent from this
 	 * time on. 0 means no limit. */
@@ -46,7 +47,7 @@ struct store_op {
 	int refusal; /* The negative errno of a command that was refused before it was proposed. */
 	/* For a write that is sent in chunks: how many sequence numbers are set aside for those
 	 * chunks. */
-	uint32_t reserve;
+	uint32_t chunks_count;
 	void *staging;
 	uint8_t kind;
 	uint8_t state;

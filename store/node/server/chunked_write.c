@@ -82,7 +82,7 @@ static void send_chunk(struct staging *g)
 	command_encode(&k->op.bytes, &c);
 	g->sent += size;
 	g->in_flight++;
-	inflight_add_part(g->owner->pending, &k->op, g->sequence, c.stage.chunk, clock_mono_ns());
+	inflight_add_chunk(g->owner->pending, &k->op, g->sequence, c.stage.chunk, clock_mono_ns());
 }
 
 /* Sends further chunks of a large write, up to the limit on bytes in flight. Returns true when no
@@ -172,7 +172,7 @@ void chunked_write_resume(struct staging *g, uint64_t disk_limit)
 	start_sending(g);
 }
 
-void chunked_write_admitted(void *staging, uint64_t sequence)
+void chunked_write_numbered(void *staging, uint64_t sequence)
 {
 	struct staging *g = staging;
 	ASSERT(g->sequence == 0);
@@ -230,6 +230,6 @@ void chunked_write_submit(struct chunked_writes *owner, const struct command *c,
 		staging_free(g);
 		inflight_add_failed(owner->pending, op, error);
 	} else {
-		inflight_add_held(owner->pending, op, g->last.stage.chunk, g, clock_mono_ns());
+		inflight_add_chunked(owner->pending, op, g->last.stage.chunk, g, clock_mono_ns());
 	}
 }

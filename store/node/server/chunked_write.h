@@ -21,6 +21,6 @@ void chunked_write_submit(struct chunked_writes *owner, const struct command *c,
 void chunked_write_resume(struct staging *g, uint64_t disk_limit);
 /* The callback for inflight_new: gives a chunked write its sequence number, and then starts it or
  * queues it in the throttle. */
-void chunked_write_admitted(void *staging, uint64_t sequence);
+void chunked_write_numbered(void *staging, uint64_t sequence);
 
 #endif

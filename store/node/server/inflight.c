@@ -1,8 +1,6 @@
 /* inflight.c: the queues of reads and writes in flight, with their deadlines. Each write gets a
- * sequence number from a bounded window, by which apply detects a resent command. A large write is
- * sent as chunks ("parts"), and is "held" until they are stored. A "successor" is an operation that
- * takes over the command of a write that timed out, to learn its result. A deadline of 0 means
- * cancelled, and INT64_MAX none. `cancelled` makes the loop look for overdue operations early. */
+ * sequence number from a bounded window, by which apply detects a resent command. A "successor" is
+ * an operation that takes over the command of a write that timed out, to learn its result. */
 #include "store/node/server/inflight.h"
 
 #include "base/alloc.h"
@@ -14,9 +12,19 @@
 #include <stdlib.h>
 
 enum { KIND_READ = 1, KIND_WRITE = 2 };
-enum { STATE_NEW, STATE_HELD, STATE_SENT, STATE_CONFIRMED };
+enum {
+	STATE_NEW,           /* The operation is not sent yet, or must be sent again. */
+	STATE_AWAITS_CHUNKS, /* The final command of a large write, until its chunks are stored. */
+	STATE_SENT,
+	STATE_CONFIRMED /* A read that has its read index, and waits until that is applied. */
+};
 
-#define ADMITTED_MAX 16
+/* Special values of op->deadline_ns. The first two are in the past. */
+#define DEADLINE_CANCELLED 0
+#define DEADLINE_PASSED 1
+#define DEADLINE_NONE INT64_MAX
+
+#define NUMBERED_MAX 16
 
 struct queue {
 	struct store_op *head;
@@ -26,7 +34,7 @@ struct queue {
 
 struct inflight {
 	pthread_mutex_t mutex;
-	uint64_t origin;
+	uint64_t origin; /* This node's member id, or 0 until it has one. */
 	uint64_t epoch;
 	int64_t timeout_ns;
 	struct queue reads;  /* The reads, ordered by read id. Reads without an id come last. */
@@ -45,18 +53,19 @@ struct inflight {
 	/* The search for writes to send starts at this sequence number. Each earlier write has been
 	 * sent, or is withheld until its chunks are stored (inflight_release). */
 	uint64_t unsent_from;
-	_Atomic int64_t deferred_ns;
-	uint64_t new_reads;
+	_Atomic int64_t deferred_ns; /* Until then, the newest write may wait for another. */
+	uint64_t new_reads;          /* The number of reads without a read id. */
+	/* Counts the deadlines that were moved forward, so that the loop looks at them early. */
 	uint64_t cancelled;
-	void (*admitted)(void *staging, uint64_t sequence);
+	void (*numbered)(void *staging, uint64_t sequence);
 };
 
-/* The large writes that have just got a sequence number, for `admitted` after the unlock. */
-struct news {
+/* The large writes that have just got a sequence number, for `numbered` after the unlock. */
+struct numbered_writes {
 	struct {
 		void *staging;
 		uint64_t sequence;
-	} of[ADMITTED_MAX];
+	} of[NUMBERED_MAX];
 	uint32_t count;
 };
 
@@ -90,14 +99,14 @@ static void queue_remove(struct queue *q, struct store_op *op)
 }
 
 struct inflight *inflight_new(uint64_t origin, uint64_t epoch, int64_t timeout_ns,
-			      void (*admitted)(void *staging, uint64_t sequence))
+			      void (*numbered)(void *staging, uint64_t sequence))
 {
 	struct inflight *p = xcalloc(1, sizeof(*p));
 	pthread_mutex_init(&p->mutex, NULL);
 	p->origin = origin;
 	p->epoch = epoch;
 	p->timeout_ns = timeout_ns;
-	p->admitted = admitted;
+	p->numbered = numbered;
 	p->next_sequence = p->unsent_from = 1;
 	return p;
 }
@@ -118,8 +127,8 @@ static void init_operation(struct inflight *p, struct store_op *op, uint8_t kind
 	op->request_id = op->sequence = op->read_index = op->lease = 0;
 	op->refusal = 0;
 	op->deadline_ns = now_ns + p->timeout_ns;
-	op->resend_ns = 0;
-	op->reserve = 0;
+	op->sent_ns = op->resend_ns = 0;
+	op->chunks_count = 0;
 	op->staging = NULL;
 	op->blocked = op->withdrawn = op->interrupted = op->unconfirmed = op->inherited =
 		op->decided = false;
@@ -167,7 +176,7 @@ struct store_op *inflight_take_lease_ops(struct inflight *p,
 		next = op->next;
 		bool ended = ends(ctx, op);
 		if (!ended && op->bytes.size == 0)
-			continue;
+			continue; /* It has neither ended nor become a write. */
 		queue_remove(&p->lease_ops, op);
 		if (!ended)
 			op->state = STATE_NEW;
@@ -181,7 +190,7 @@ struct store_op *inflight_take_lease_ops(struct inflight *p,
 static void queue_refused(struct inflight *p, struct store_op *op, int error)
 {
 	ASSERT(error < 0);
-	op->deadline_ns = 0;
+	op->deadline_ns = DEADLINE_CANCELLED;
 	op->refusal = error;
 	queue_push(&p->failed, op);
 	p->cancelled++;
@@ -192,10 +201,10 @@ static uint64_t lowest_open_sequence(const struct inflight *p)
 	return p->writes.head ? p->writes.head->sequence : p->next_sequence;
 }
 
-static bool window_has_room(const struct inflight *p, uint32_t reserve)
+static bool window_has_room(const struct inflight *p, uint32_t chunks_count)
 {
 	return p->origin != 0 &&
-	       p->next_sequence + reserve - lowest_open_sequence(p) < COMMAND_WINDOW;
+	       p->next_sequence + chunks_count - lowest_open_sequence(p) < COMMAND_WINDOW;
 }
 
 /* Writes the id by which apply detects duplicates into the encoded command. */
@@ -214,7 +223,7 @@ static void stamp_command_id(struct inflight *p, const struct store_op *op)
 static void enter_window(struct inflight *p, struct store_op *op)
 {
 	op->sequence = p->next_sequence;
-	p->next_sequence += 1 + op->reserve;
+	p->next_sequence += 1 + op->chunks_count;
 	ASSERT(!p->writes.tail || p->writes.tail->sequence < op->sequence);
 	ASSERT(!p->window[op->sequence % COMMAND_WINDOW]);
 	p->window[op->sequence % COMMAND_WINDOW] = op;
@@ -223,53 +232,53 @@ static void enter_window(struct inflight *p, struct store_op *op)
 		stamp_command_id(p, op);
 }
 
-/* Numbers the waiting writes that fit into the window. Large ones are listed in `news`, so that the
- * caller can give them their numbers after it has released the mutex. */
-static void fill_window(struct inflight *p, struct news *news)
+/* Numbers the waiting writes that fit into the window. Large ones are listed in `large`, so that
+ * the caller can give them their numbers after it has released the mutex. */
+static void fill_window(struct inflight *p, struct numbered_writes *large)
 {
-	while (p->waiting.head && window_has_room(p, p->waiting.head->reserve) &&
-	       news->count < ADMITTED_MAX) {
+	while (p->waiting.head && window_has_room(p, p->waiting.head->chunks_count) &&
+	       large->count < NUMBERED_MAX) {
 		struct store_op *op = p->waiting.head;
 		queue_remove(&p->waiting, op);
 		enter_window(p, op);
 		if (op->staging) {
-			news->of[news->count].staging = op->staging;
-			news->of[news->count++].sequence = op->sequence;
+			large->of[large->count].staging = op->staging;
+			large->of[large->count++].sequence = op->sequence;
 		}
 	}
 }
 
-static void notify_admitted(struct inflight *p, const struct news *news)
+static void notify_numbered(struct inflight *p, const struct numbered_writes *large)
 {
-	for (uint32_t i = 0; i < news->count; i++)
-		p->admitted(news->of[i].staging, news->of[i].sequence);
+	for (uint32_t i = 0; i < large->count; i++)
+		p->numbered(large->of[i].staging, large->of[i].sequence);
 }
 
 void inflight_adopt(struct inflight *p, uint64_t origin, uint64_t epoch)
 {
-	struct news news;
+	struct numbered_writes large;
 	pthread_mutex_lock(&p->mutex);
 	ASSERT(p->origin == 0);
 	p->origin = origin;
 	p->epoch = epoch;
 	pthread_mutex_unlock(&p->mutex);
 	do {
-		news.count = 0;
+		large.count = 0;
 		pthread_mutex_lock(&p->mutex);
-		fill_window(p, &news);
+		fill_window(p, &large);
 		pthread_mutex_unlock(&p->mutex);
-		notify_admitted(p, &news);
-	} while (news.count == ADMITTED_MAX);
+		notify_numbered(p, &large);
+	} while (large.count == NUMBERED_MAX);
 }
 
 static void queue_write(struct inflight *p, struct store_op *op)
 {
-	struct news news = {.count = 0};
+	struct numbered_writes large = {.count = 0};
 	pthread_mutex_lock(&p->mutex);
 	queue_push(&p->waiting, op);
-	fill_window(p, &news);
+	fill_window(p, &large);
 	pthread_mutex_unlock(&p->mutex);
-	notify_admitted(p, &news);
+	notify_numbered(p, &large);
 }
 
 void inflight_add_write(struct inflight *p, struct store_op *op, int64_t now_ns)
@@ -301,12 +310,12 @@ static bool is_deferred(struct inflight *p, const struct store_op *op, int64_t n
 	return false;
 }
 
-void inflight_add_held(struct inflight *p, struct store_op *op, uint32_t parts, void *staging,
-		       int64_t now_ns)
+void inflight_add_chunked(struct inflight *p, struct store_op *op, uint32_t chunks_count,
+			  void *staging, int64_t now_ns)
 {
 	init_operation(p, op, KIND_WRITE, now_ns);
-	op->state = STATE_HELD;
-	op->reserve = parts;
+	op->state = STATE_AWAITS_CHUNKS;
+	op->chunks_count = chunks_count;
 	op->staging = staging;
 	queue_write(p, op);
 }
@@ -337,19 +346,25 @@ static void queue_insert(struct queue *q, struct store_op *op)
 	q->count++;
 }
 
-void inflight_add_part(struct inflight *p, struct store_op *op, uint64_t sequence, uint32_t part,
-		       int64_t now_ns)
+static void mark_unsent(struct inflight *p, struct store_op *op)
+{
+	op->state = STATE_NEW;
+	if (p->unsent_from > op->sequence)
+		p->unsent_from = op->sequence;
+}
+
+void inflight_add_chunk(struct inflight *p, struct store_op *op, uint64_t sequence, uint32_t chunk,
+			int64_t now_ns)
 {
 	init_operation(p, op, KIND_WRITE, now_ns);
 	pthread_mutex_lock(&p->mutex);
 	if (find_write(p, sequence)) {
-		op->sequence = sequence + 1 + part;
+		op->sequence = sequence + 1 + chunk;
 		ASSERT(!p->window[op->sequence % COMMAND_WINDOW]);
 		p->window[op->sequence % COMMAND_WINDOW] = op;
 		queue_insert(&p->writes, op);
 		stamp_command_id(p, op);
-		if (p->unsent_from > op->sequence)
-			p->unsent_from = op->sequence;
+		mark_unsent(p, op);
 	} else {
 		queue_refused(p, op, -ECANCELED);
 	}
@@ -367,14 +382,12 @@ void inflight_release(struct inflight *p, uint64_t sequence, struct writer *byte
 {
 	pthread_mutex_lock(&p->mutex);
 	struct store_op *op = find_write(p, sequence);
-	if (op && op->state == STATE_HELD && op->deadline_ns > 0) {
+	if (op && op->state == STATE_AWAITS_CHUNKS && op->deadline_ns > DEADLINE_CANCELLED) {
 		op->bytes = *bytes;
 		*bytes = (struct writer){0};
 		stamp_command_id(p, op);
-		op->state = STATE_NEW;
+		mark_unsent(p, op);
 		restart_timeout(p, op, now_ns);
-		if (p->unsent_from > sequence)
-			p->unsent_from = sequence;
 	}
 	pthread_mutex_unlock(&p->mutex);
 	writer_free(bytes);
@@ -384,7 +397,7 @@ bool inflight_extend(struct inflight *p, uint64_t sequence, int64_t now_ns)
 {
 	pthread_mutex_lock(&p->mutex);
 	struct store_op *op = find_write(p, sequence);
-	bool alive = op && op->deadline_ns > 0;
+	bool alive = op && op->deadline_ns > DEADLINE_CANCELLED;
 	if (alive)
 		restart_timeout(p, op, now_ns);
 	pthread_mutex_unlock(&p->mutex);
@@ -402,7 +415,7 @@ void inflight_add_failed(struct inflight *p, struct store_op *op, int error)
 void inflight_cancel(struct inflight *p, struct store_op *op)
 {
 	pthread_mutex_lock(&p->mutex);
-	op->deadline_ns = 0;
+	op->deadline_ns = DEADLINE_CANCELLED;
 	p->cancelled++;
 	pthread_mutex_unlock(&p->mutex);
 }
@@ -422,11 +435,10 @@ void inflight_interrupt(struct inflight *p, struct store_op *op, int64_t at_ns)
 static void time_out(struct inflight *p, const struct queue *q)
 {
 	for (struct store_op *op = q->head; op; op = op->next) {
-		if (op->deadline_ns == 0 || op->deadline_ns == INT64_MAX ||
+		if (op->deadline_ns == DEADLINE_CANCELLED || op->deadline_ns == DEADLINE_NONE ||
 		    (op->kind == KIND_READ && op->allow_stale))
 			continue;
-		/* The deadline 1 is in the past. A deadline of 0 would mean cancelled. */
-		op->deadline_ns = 1;
+		op->deadline_ns = DEADLINE_PASSED;
 		p->cancelled++;
 	}
 }
@@ -486,29 +498,23 @@ static void replace_by_noop(struct inflight *p, struct store_op *op)
  * final limit for a command that outlives its caller, or 0. Past it, a no-op is sent instead. */
 static int64_t prepare_send(struct inflight *p, struct store_op *op, int64_t now_ns)
 {
-	int64_t last_ns = op->successor                  ? op->successor->expires_ns
-			  : op->deadline_ns == INT64_MAX ? op->expires_ns
-							 : 0;
-	int64_t copy_ns = op->deadline_ns == INT64_MAX ? now_ns + p->timeout_ns
-						       : op->deadline_ns + grace_ns(p);
+	const bool has_caller = op->deadline_ns != DEADLINE_NONE;
+	const int64_t last_ns = op->successor ? op->successor->expires_ns
+				: has_caller  ? 0
+					      : op->expires_ns;
+	const int64_t attempt_ns =
+		has_caller ? op->deadline_ns + grace_ns(p) : now_ns + p->timeout_ns;
 	if (last_ns != 0 && now_ns >= last_ns && !op->withdrawn)
 		replace_by_noop(p, op);
-	return last_ns != 0 && last_ns < copy_ns && !op->withdrawn ? last_ns : copy_ns;
-}
-
-static void mark_unsent(struct inflight *p, struct store_op *op)
-{
-	op->state = STATE_NEW;
-	if (p->unsent_from > op->sequence)
-		p->unsent_from = op->sequence;
+	return last_ns != 0 && last_ns < attempt_ns && !op->withdrawn ? last_ns : attempt_ns;
 }
 
 void inflight_send(struct inflight *p, int64_t now_ns,
 		   bool (*send)(void *ctx, struct span command, int64_t expires_ns), void *ctx)
 {
-	struct news news = {.count = 0};
+	struct numbered_writes large = {.count = 0};
 	pthread_mutex_lock(&p->mutex);
-	fill_window(p, &news);
+	fill_window(p, &large);
 	if (p->unsent_from < lowest_open_sequence(p))
 		p->unsent_from = lowest_open_sequence(p);
 	for (; p->unsent_from < p->next_sequence; p->unsent_from++) {
@@ -524,17 +530,17 @@ void inflight_send(struct inflight *p, int64_t now_ns,
 		if (!send(ctx, span_of_writer(&op->bytes), expires_ns))
 			break;
 		op->state = STATE_SENT;
-		op->resend_ns = now_ns;
+		op->sent_ns = now_ns;
 	}
 	pthread_mutex_unlock(&p->mutex);
-	notify_admitted(p, &news);
+	notify_numbered(p, &large);
 }
 
 void inflight_resend(struct inflight *p, int64_t before_ns)
 {
 	pthread_mutex_lock(&p->mutex);
 	for (struct store_op *op = p->writes.head; op; op = op->next)
-		if (op->state == STATE_SENT && op->resend_ns < before_ns)
+		if (op->state == STATE_SENT && op->sent_ns < before_ns)
 			mark_unsent(p, op);
 	pthread_mutex_unlock(&p->mutex);
 }
@@ -545,7 +551,7 @@ static void cancel_earlier_terms(struct inflight *p, const struct queue *q, uint
 	for (struct store_op *op = q->head; op; op = op->next) {
 		if (op->only_in_term == 0 || op->only_in_term >= term)
 			continue;
-		op->deadline_ns = 0;
+		op->deadline_ns = DEADLINE_CANCELLED;
 		p->cancelled++;
 	}
 }
@@ -562,7 +568,7 @@ bool inflight_has_sent(struct inflight *p, int64_t before_ns)
 {
 	pthread_mutex_lock(&p->mutex);
 	const struct store_op *op = p->writes.head;
-	while (op && (op->state != STATE_SENT || op->resend_ns >= before_ns))
+	while (op && (op->state != STATE_SENT || op->sent_ns >= before_ns))
 		op = op->next;
 	pthread_mutex_unlock(&p->mutex);
 	return op != NULL;
@@ -623,7 +629,7 @@ struct store_op *inflight_take_reads(struct inflight *p, uint64_t applied)
 bool inflight_park(struct inflight *p, struct store_op *op)
 {
 	pthread_mutex_lock(&p->mutex);
-	bool cancelled = op->deadline_ns == 0;
+	bool cancelled = op->deadline_ns == DEADLINE_CANCELLED;
 	p->cancelled += cancelled;
 	queue_push(&p->parked, op);
 	pthread_mutex_unlock(&p->mutex);
@@ -668,7 +674,8 @@ static void take_reads_from(struct inflight *p, struct queue *from, bool stale, 
 {
 	for (struct store_op *op = from->head, *next; op; op = next) {
 		next = op->next;
-		if (op->kind != KIND_READ || op->allow_stale != stale || op->deadline_ns == 0)
+		if (op->kind != KIND_READ || op->allow_stale != stale ||
+		    op->deadline_ns == DEADLINE_CANCELLED)
 			continue;
 		if (op->state == STATE_NEW)
 			p->new_reads--;
@@ -727,7 +734,7 @@ bool inflight_has_issued(struct inflight *p, uint64_t sequence)
 	return issued;
 }
 
-static bool is_part(const struct store_op *op)
+static bool is_chunk(const struct store_op *op)
 {
 	return command_peek_type(span_of_writer(&op->bytes)) == COMMAND_STAGE;
 }
@@ -739,10 +746,10 @@ struct store_op *inflight_take_applied(struct inflight *p,
 	pthread_mutex_lock(&p->mutex);
 	for (struct store_op *op = p->writes.head, *next; op; op = next) {
 		next = op->next;
-		if (op->state == STATE_HELD || !applied(ctx, op->sequence))
+		if (op->state == STATE_AWAITS_CHUNKS || !applied(ctx, op->sequence))
 			continue;
 		leave_window(p, op);
-		op->decided = !is_part(op);
+		op->decided = !is_chunk(op); /* The snapshot does not tell a command's result. */
 		op->result.error = op->decided ? -ETIMEDOUT : 0;
 		queue_push(&taken, op);
 	}
@@ -756,7 +763,7 @@ static void transfer_command(struct inflight *p, struct store_op *from, struct s
 {
 	op->state = from->state;
 	op->sequence = from->sequence;
-	op->resend_ns = from->resend_ns;
+	op->sent_ns = from->sent_ns;
 	op->withdrawn = from->withdrawn;
 	op->blocked = from->blocked;
 	op->bytes = from->bytes;
@@ -784,13 +791,13 @@ bool inflight_join(struct inflight *p, struct store_op *successor, struct store_
  * when all operations are being failed (now_ns is INT64_MAX). */
 static void end_write(struct inflight *p, struct store_op *op, int64_t now_ns)
 {
-	op->inherited = op->successor && op->state != STATE_HELD && now_ns != INT64_MAX;
+	op->inherited = op->successor && op->state != STATE_AWAITS_CHUNKS && now_ns != INT64_MAX;
 	if (!op->inherited) {
 		leave_window(p, op);
 		return;
 	}
 	init_operation(p, op->successor, KIND_WRITE, now_ns);
-	op->successor->deadline_ns = INT64_MAX;
+	op->successor->deadline_ns = DEADLINE_NONE;
 	transfer_command(p, op, op->successor);
 	if (p->unsent_from > op->sequence)
 		p->unsent_from = op->sequence;
@@ -812,9 +819,10 @@ static void take_overdue_from(struct inflight *p, struct queue *from, int64_t no
 			end_write(p, op, now_ns);
 		else
 			queue_remove(from, op);
-		op->result.error = op->deadline_ns > 0 && !op->interrupted ? -ETIMEDOUT
-				   : from == &p->failed                    ? op->refusal
-									   : -EINTR;
+		op->result.error = op->deadline_ns > DEADLINE_CANCELLED && !op->interrupted
+					   ? -ETIMEDOUT
+				   : from == &p->failed ? op->refusal
+							: -EINTR;
 		queue_push(taken, op);
 	}
 }
@@ -835,7 +843,7 @@ struct store_op *inflight_take_overdue(struct inflight *p, int64_t now_ns)
 	pthread_mutex_unlock(&p->mutex);
 	for (struct store_op *op = taken.head; op; op = op->next)
 		if (op->staging && op->sequence == 0)
-			p->admitted(op->staging, 0); /* Frees a large write that never started. */
+			p->numbered(op->staging, 0); /* Frees a large write that never started. */
 	return taken.head;
 }
 

@@ -21,10 +21,10 @@
 struct inflight;
 
 /* Creates the table of operations in flight. Sequence numbers start at 1 each time the node starts.
- * The callback `admitted` tells a large write its sequence number (inflight_add_held), and runs
+ * The callback `numbered` tells a large write its sequence number (inflight_add_chunked), and runs
  * without the table's mutex. */
 struct inflight *inflight_new(uint64_t origin, uint64_t epoch, int64_t timeout_ns,
-			      void (*admitted)(void *staging, uint64_t sequence));
+			      void (*numbered)(void *staging, uint64_t sequence));
 /* Sets the node's id in a table that was created with origin 0. Writes wait until this call. */
 void inflight_adopt(struct inflight *p, uint64_t origin, uint64_t epoch);
 void inflight_free(struct inflight *p); /* Frees the table, which must be empty. */
@@ -46,17 +46,17 @@ bool inflight_has_lease_ops(struct inflight *p);
  * number is free in the dedup window. */
 void inflight_add_write(struct inflight *p, struct store_op *op, int64_t now_ns);
 /* Adds the final command of a write that is sent in chunks. The command is withheld until
- * inflight_release. `parts` more sequence numbers are reserved, so the chunks never wait for a
- * number. The table's `admitted` callback later gets `staging` and the command's sequence number,
+ * inflight_release. `chunks_count` more sequence numbers are reserved, so the chunks never wait for
+ * a number. The table's `numbered` callback later gets `staging` and the command's sequence number,
  * or 0 if the write ends before it has one. */
-void inflight_add_held(struct inflight *p, struct store_op *op, uint32_t parts, void *staging,
-		       int64_t now_ns);
-/* Adds one chunk of a large write to the table. `sequence` identifies that write, and `part` counts
- * its chunks from 0. Each chunk has its own deadline. */
-void inflight_add_part(struct inflight *p, struct store_op *op, uint64_t sequence, uint32_t part,
-		       int64_t now_ns);
-/* Gives a write from inflight_add_held its encoded command and a new deadline, and lets it be sent.
- * The function takes ownership of `bytes`, even if the write has ended. */
+void inflight_add_chunked(struct inflight *p, struct store_op *op, uint32_t chunks_count,
+			  void *staging, int64_t now_ns);
+/* Adds one chunk of a large write to the table. `sequence` identifies that write, and `chunk`
+ * counts its chunks from 0. Each chunk has its own deadline. */
+void inflight_add_chunk(struct inflight *p, struct store_op *op, uint64_t sequence, uint32_t chunk,
+			int64_t now_ns);
+/* Gives a write from inflight_add_chunked its encoded command and a new deadline, and lets it be
+ * sent. The function takes ownership of `bytes`, even if the write has ended. */
 void inflight_release(struct inflight *p, uint64_t sequence, struct writer *bytes, int64_t now_ns);
 /* Restarts the timeout of a write. Returns false if the write has ended. */
 bool inflight_extend(struct inflight *p, uint64_t sequence, int64_t now_ns);

@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #define FRAMES_AT_ONCE 256
@@ -24,13 +25,14 @@
 #define SLEEP_MS_MAX 1000
 /* A full member stops waiting for its disk once apply has stood still for this long. */
 #define FULL_WAIT_NS NS_PER_S
+/* Without a quorum, writes fail in batches at this interval. */
 #define FAIL_WRITES_NS 20000000
 /* A node that runs too old a version is logged at most this often. */
 #define TOO_OLD_NS (60 * NS_PER_S)
 
 /* --- the log writer's thread calls these --- */
 
-static void on_stored(void *ctx, uint64_t save_id)
+static void on_log_stored(void *ctx, uint64_t save_id)
 {
 	struct store *s = ctx;
 	ASSERT(save_id > atomic_load(&s->loop.stored));
@@ -38,75 +40,13 @@ static void on_stored(void *ctx, uint64_t save_id)
 	waker_wake(&s->waker);
 }
 
-static void on_failed(void *ctx, int error)
+static void on_log_failed(void *ctx, int error)
 {
 	struct store *s = ctx;
 	atomic_store(&s->health.disk_error, error);
 	log_error("the log cannot be written: %s; this node has stopped participating",
 		  strerror(-error));
 	waker_wake(&s->waker);
-}
-
-/* Takes the node out of service after apply has failed. Only the first failure is logged. */
-static void on_apply_stopped(void *ctx, int error)
-{
-	struct store *s = ctx;
-	int none = 0;
-	bool first = atomic_compare_exchange_strong(&s->health.disk_error, &none, error);
-	if (first && error == -EPROTONOSUPPORT)
-		log_error(STORE_LOG_TOO_OLD);
-	else if (first)
-		log_error("the store cannot be read: %s; this node has stopped participating",
-			  strerror(-error));
-	waker_wake(&s->waker);
-}
-
-static void on_went_back(void *ctx, enum rollback_guard_verdict verdict)
-{
-	loop_guard_refuse(ctx, verdict, "the log of the cluster");
-}
-
-static void on_applied(void *ctx)
-{
-	struct store *s = ctx;
-	watch_hub_applied(s->watch);
-	locks_applied(s->locks);
-}
-
-static void on_reads(void *ctx, struct store_op *reads)
-{
-	struct store *s = ctx;
-	hold_sync_reads(s->hold_sync, reads);
-	if (inflight_has_lease_ops(s->pending))
-		waker_wake(&s->waker);
-}
-
-static void on_blocked(void *ctx, uint64_t sequence, uint64_t own_hold)
-{
-	struct store *s = ctx;
-	hold_sync_write(s->hold_sync, sequence, own_hold);
-}
-
-static void on_replaced(void *ctx)
-{
-	struct store *s = ctx;
-	log_info("installed a snapshot: revision %llu, entry %llu",
-		 (unsigned long long)mvcc_revision(s->mvcc),
-		 (unsigned long long)mvcc_applied(s->mvcc));
-	atomic_store(&s->health.damaged, false);
-	snapshots_settled(s->snapshots, NULL);
-}
-
-struct applier_events loop_applier_events(struct store *s)
-{
-	return (struct applier_events){.ctx = s,
-				       .stopped = on_apply_stopped,
-				       .went_back = on_went_back,
-				       .applied = on_applied,
-				       .replaced = on_replaced,
-				       .reads = on_reads,
-				       .blocked = on_blocked,
-				       .durations = &s->counts.applies};
 }
 
 /* Copies entries that were read from disk for the member `to`, and queues them for the loop. */
@@ -134,10 +74,75 @@ static void on_fetched(void *ctx, uint64_t to, const struct raft_entry *entries,
 struct wal_writer_events loop_wal_events(struct store *s)
 {
 	return (struct wal_writer_events){.ctx = s,
-					  .stored = on_stored,
+					  .stored = on_log_stored,
 					  .fetched = on_fetched,
-					  .failed = on_failed,
+					  .failed = on_log_failed,
 					  .resetting = loop_switch_stores};
+}
+
+/* --- the applier's thread calls these --- */
+
+/* Takes the node out of service after apply has failed. Only the first failure is logged. */
+static void on_apply_stopped(void *ctx, int error)
+{
+	struct store *s = ctx;
+	int none = 0;
+	bool first = atomic_compare_exchange_strong(&s->health.disk_error, &none, error);
+	if (first && error == -EPROTONOSUPPORT)
+		log_error(STORE_LOG_TOO_OLD);
+	else if (first)
+		log_error("the store cannot be read: %s; this node has stopped participating",
+			  strerror(-error));
+	waker_wake(&s->waker);
+}
+
+static void on_rollback_detected(void *ctx, enum rollback_guard_verdict verdict)
+{
+	loop_guard_refuse(ctx, verdict, "the log of the cluster");
+}
+
+static void on_applied(void *ctx)
+{
+	struct store *s = ctx;
+	watch_hub_applied(s->watch);
+	locks_applied(s->locks);
+}
+
+/* The reads have passed their barrier. They complete now, unless a held save concerns them. */
+static void on_reads_ready(void *ctx, struct store_op *reads)
+{
+	struct store *s = ctx;
+	hold_sync_reads(s->hold_sync, reads);
+	if (inflight_has_lease_ops(s->pending))
+		waker_wake(&s->waker);
+}
+
+static void on_write_blocked(void *ctx, uint64_t sequence, uint64_t own_hold)
+{
+	struct store *s = ctx;
+	hold_sync_write(s->hold_sync, sequence, own_hold);
+}
+
+static void on_snapshot_installed(void *ctx)
+{
+	struct store *s = ctx;
+	log_info("installed a snapshot: revision %llu, entry %llu",
+		 (unsigned long long)mvcc_revision(s->mvcc),
+		 (unsigned long long)mvcc_applied(s->mvcc));
+	atomic_store(&s->health.damaged, false);
+	snapshots_settled(s->snapshots, NULL);
+}
+
+struct applier_events loop_applier_events(struct store *s)
+{
+	return (struct applier_events){.ctx = s,
+				       .stopped = on_apply_stopped,
+				       .went_back = on_rollback_detected,
+				       .applied = on_applied,
+				       .replaced = on_snapshot_installed,
+				       .reads = on_reads_ready,
+				       .blocked = on_write_blocked,
+				       .durations = &s->counts.applies};
 }
 
 /* --- the replica's callbacks --- */
@@ -212,7 +217,7 @@ static bool replica_cb_is_readable(void *ctx)
 	return store_readable(ctx) == 0;
 }
 
-static bool replica_cb_date(void *ctx, struct span command)
+static bool replica_cb_stamp_time(void *ctx, struct span command)
 {
 	struct store *s = ctx;
 	return clock_monitor_stamp(&s->monitors.clocks, command);
@@ -312,6 +317,7 @@ static void handle_frames(struct store *s)
 	}
 }
 
+/* Gives Raft the entries that the log writer has read from disk for lagging followers. */
 static void take_fetched(struct store *s)
 {
 	pthread_mutex_lock(&s->loop.fetched_mutex);
@@ -387,10 +393,16 @@ static void shorten_log(struct store *s, const struct raft_status *status, uint6
 		mvcc_flush_soon(s->mvcc);
 }
 
-static bool wants_lease(struct store *s)
+static bool wants_read_lease(struct store *s)
 {
 	return s->config.leased && s->replica && atomic_load(&s->health.disk_error) == 0 &&
 	       !atomic_load(&s->loop.closing);
+}
+
+/* Returns the earlier time. A `timer_ns` of 0 is a timer that does not run. */
+static int64_t earlier_timer(int64_t due_ns, int64_t timer_ns)
+{
+	return timer_ns != 0 && timer_ns < due_ns ? timer_ns : due_ns;
 }
 
 /* Sleeps until a frame or a wake-up arrives, or until `due_ns` or any module's earlier deadline. */
@@ -398,28 +410,21 @@ static void wait_for_work(struct store *s, int64_t due_ns)
 {
 	struct pollfd fds[2] = {{.fd = s->waker.fd, .events = POLLIN},
 				{.fd = s->net ? peer_net_fd(s->net) : -1, .events = POLLIN}};
-	if (membership_deadline_ns(s->membership) < due_ns)
-		due_ns = membership_deadline_ns(s->membership);
-	if (s->replica && replica_deadline_ns(s->replica) < due_ns)
-		due_ns = replica_deadline_ns(s->replica);
-	if (s->replica && lease_expiry_deadline_ns(&s->expiry) < due_ns)
-		due_ns = lease_expiry_deadline_ns(&s->expiry);
-	if (s->replica && s->net && s->monitors.contacts.due_ns < due_ns)
-		due_ns = s->monitors.contacts.due_ns;
-	if (s->guard && atomic_load(&s->health.boot_verdict) == GUARD_OK &&
-	    rollback_guard_deadline_ns(s->guard) < due_ns)
-		due_ns = rollback_guard_deadline_ns(s->guard);
-	if (s->replica && hold_sync_deadline_ns(s->hold_sync) < due_ns)
-		due_ns = hold_sync_deadline_ns(s->hold_sync);
-	int64_t deferred_ns = inflight_deferred_ns(s->pending);
-	if (s->replica && deferred_ns != 0 && deferred_ns < due_ns)
-		due_ns = deferred_ns;
-	if (wants_lease(s) && s->read_lease.due_ns != 0 && s->read_lease.due_ns < due_ns)
-		due_ns = s->read_lease.due_ns;
-	if (s->loop.gather.due_ns != 0 && s->loop.gather.due_ns < due_ns)
-		due_ns = s->loop.gather.due_ns;
-	if (s->loop.renewal.due_ns != 0 && s->loop.renewal.due_ns < due_ns)
-		due_ns = s->loop.renewal.due_ns;
+	due_ns = MIN(due_ns, membership_deadline_ns(s->membership));
+	if (s->replica) {
+		due_ns = MIN(due_ns, replica_deadline_ns(s->replica));
+		due_ns = MIN(due_ns, lease_expiry_deadline_ns(&s->expiry));
+		due_ns = MIN(due_ns, hold_sync_deadline_ns(s->hold_sync));
+		due_ns = earlier_timer(due_ns, inflight_deferred_ns(s->pending));
+	}
+	if (s->replica && s->net)
+		due_ns = MIN(due_ns, s->monitors.contacts.due_ns);
+	if (s->guard && atomic_load(&s->health.boot_verdict) == GUARD_OK)
+		due_ns = MIN(due_ns, rollback_guard_deadline_ns(s->guard));
+	if (wants_read_lease(s))
+		due_ns = earlier_timer(due_ns, s->read_lease.due_ns);
+	due_ns = earlier_timer(due_ns, s->loop.gather.due_ns);
+	due_ns = earlier_timer(due_ns, s->loop.renewal.due_ns);
 	int64_t left_ns = due_ns - clock_mono_ns();
 	int64_t left_ms = left_ns <= 0 ? 0 : left_ns / NS_PER_MS + 1;
 
@@ -431,12 +436,12 @@ static void wait_for_work(struct store *s, int64_t due_ns)
 /* The state that the loop carries from one turn to the next. */
 struct turns {
 	struct raft_status status;
-	uint64_t stored;
-	uint64_t trimmed;
+	uint64_t stored;  /* The last durable log write that Raft knows of. */
+	uint64_t trimmed; /* The log index up to which trimming was last requested. */
 	/* clock_boot_ns at the start of this turn, read before Raft is given the time. */
 	int64_t began_boot_ns;
-	int64_t house_ns;
-	int64_t disk_check_ns;
+	int64_t housekeeping_ns;     /* When run_each_second last ran. */
+	int64_t disk_check_ns;       /* When the disk was last measured. */
 	uint64_t disk_check_version; /* The version of the member table at that check. */
 	/* While no majority is reachable, the next batch of writes fails at this time. */
 	int64_t fail_writes_ns;
@@ -446,8 +451,8 @@ struct turns {
 	bool full_and_behind;  /* A full disk keeps this node from following the leader. */
 	int64_t committed_ns;  /* The last time at which no full member held commits up. */
 	bool majority_is_full; /* Nothing commits, because the majority needs a full member. */
-	bool failed;
-	bool handed_over;
+	bool failed;           /* The replica has been stopped after a fatal fault. */
+	bool handed_over;      /* The transfer of leadership at shutdown has been requested. */
 };
 
 /* Tells Raft what other threads have reported: log reads and syncs, a failed disk, a shutdown. */
@@ -456,7 +461,8 @@ static void take_events(struct store *s, struct turns *t)
 	uint64_t now_stored = atomic_load(&s->loop.stored);
 	take_fetched(s);
 	if (now_stored > t->stored) {
-		replica_stored(s->replica, t->stored = now_stored);
+		t->stored = now_stored;
+		replica_stored(s->replica, now_stored);
 		mvcc_note_logged(s->mvcc, raft_logged(s->raft));
 	}
 	if (!t->failed && atomic_load(&s->health.disk_error) != 0) {
@@ -553,6 +559,7 @@ static void wait_for_identity(struct store *s, struct turns *t, int64_t now_ns)
 		time_out_operations(s, t);
 }
 
+/* Makes the replica wait with new operations while their group fills (group_commit.h). */
 static void group_commit_operations(struct store *s, int64_t now_ns)
 {
 	size_t reads, writes;
@@ -561,7 +568,7 @@ static void group_commit_operations(struct store *s, int64_t now_ns)
 }
 
 /* Flags and logs a disk that has finished no log write for STORE_STALL_S, and its recovery. */
-static void watch_disk(struct store *s)
+static void check_disk_stall(struct store *s)
 {
 	bool stalls = replica_disk_wait_ns(s->replica) >= STORE_STALL_S * NS_PER_S;
 	if (stalls == atomic_load(&s->health.disk_stalls))
@@ -668,7 +675,7 @@ static struct contacts_self describe_self(struct store *s, int64_t now_ns)
 
 /* Periodically tells the members how well this node is connected, and transfers leadership to a
  * better-placed one. A witness is a member without a mount. */
-static void loop_watch_contacts(struct store *s, const struct raft_status *status, int64_t now_ns)
+static void watch_contacts(struct store *s, const struct raft_status *status, int64_t now_ns)
 {
 	if (now_ns < s->monitors.contacts.due_ns)
 		return;
@@ -711,7 +718,7 @@ static void run_replica_turn(struct store *s, struct turns *t, int64_t now_ns)
 	loop_take_snapshots(s);
 	clock_monitor_tick(&s->monitors.clocks, now_ns);
 	catch_up_run(&s->catch_up, &t->status, now_ns);
-	if (wants_lease(s))
+	if (wants_read_lease(s))
 		read_lease_renew(&s->read_lease, s->raft, now_ns, t->began_boot_ns);
 	group_commit_operations(s, now_ns);
 	if (now_ns >= inflight_deferred_ns(s->pending))
@@ -731,9 +738,9 @@ static void run_replica_turn(struct store *s, struct turns *t, int64_t now_ns)
 	lease_expiry_tick(&s->expiry, &t->status, now_ns);
 	lease_renewal_run(&s->loop.renewal, now_ns);
 	hold_sync_run(s->hold_sync, &t->status, now_ns);
-	if (now_ns - t->house_ns >= HOUSEKEEPING_NS) {
+	if (now_ns - t->housekeeping_ns >= HOUSEKEEPING_NS) {
 		run_each_second(s, &t->status, &t->trimmed);
-		t->house_ns = now_ns;
+		t->housekeeping_ns = now_ns;
 	}
 	/* The free space is that of the voters, so it changes with them, as after `member down`. */
 	const uint64_t version = membership_now(s->membership)->version;
@@ -750,8 +757,8 @@ static void run_replica_turn(struct store *s, struct turns *t, int64_t now_ns)
 		t->disk_check_version = version;
 	}
 	throttle_run(&s->throttle, now_ns);
-	watch_disk(s);
-	loop_watch_contacts(s, &t->status, now_ns);
+	check_disk_stall(s);
+	watch_contacts(s, &t->status, now_ns);
 	loop_send_report(s, now_ns);
 }
 
@@ -799,7 +806,7 @@ void loop_make_replica(struct store *s)
 		.members_committed = replica_cb_members_committed,
 		.is_backlogged = replica_cb_is_backlogged,
 		.is_readable = replica_cb_is_readable,
-		.date = replica_cb_date,
+		.stamp_time = replica_cb_stamp_time,
 		.passes = loop_guard_passes,
 	};
 	s->replica = replica_new(s->raft, s->pending, &callbacks);

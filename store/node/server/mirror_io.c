@@ -92,7 +92,7 @@ int mirror_io_open(struct store *s, struct error *why)
 	store_note_opening(s);
 	s->watch = watch_hub_new(s->mvcc);
 	/* A mirror issues no commands, so it needs no node id or boot epoch. */
-	s->pending = inflight_new(0, 0, s->config.timeout_ns, chunked_write_admitted);
+	s->pending = inflight_new(0, 0, s->config.timeout_ns, chunked_write_numbered);
 	monitors_init(&s->monitors, &s->config, s->mvcc, NULL, &s->status.mutex);
 	error = thread_start(&s->loop.thread, "barrier", run_barriers, s);
 	s->loop.runs = !error;

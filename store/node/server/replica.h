@@ -53,7 +53,7 @@ struct replica_callbacks {
 	bool (*is_readable)(void *ctx);
 	/* Writes the cluster's time into a command before the leader proposes it. Returns false if
 	 * the command is malformed or the time is unknown. */
-	bool (*date)(void *ctx, struct span command);
+	bool (*stamp_time)(void *ctx, struct span command);
 	/* Filters each Raft message that arrives or leaves; false drops the message. With NULL, all
 	 * messages pass. */
 	bool (*passes)(void *ctx, const struct raft_message *m);

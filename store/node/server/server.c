@@ -33,6 +33,7 @@
 /* The id of a read index request holds the node's boot count from this bit up, and a counter in the
  * lower bits. */
 #define EPOCH_SHIFT 40
+/* How long a leader that stops waits for another member to take over. */
 #define HAND_OVER_NS NS_PER_S
 
 static const char *keep_string(struct store *s, int slot, const char *text)
@@ -41,6 +42,7 @@ static const char *keep_string(struct store *s, int slot, const char *text)
 	return s->strings[slot];
 }
 
+/* Copies the configuration, with the strings that the caller may free. */
 static void keep_config(struct store *s, const struct store_config *config)
 {
 	s->config = *config;
@@ -49,6 +51,7 @@ static void keep_config(struct store *s, const struct store_config *config)
 	s->config.listen = keep_string(s, 2, config->listen);
 }
 
+/* Returns the size of a log segment, which is smaller on a small disk. */
 static uint32_t store_segment_bytes(const struct store *s)
 {
 	struct statvfs disk;
@@ -196,7 +199,8 @@ static int open_net(struct store *s, struct error *why)
 }
 
 /* Checks that the log and the store still exist, unless the node has never used them. They can be
- * missing if their disk is not mounted, for example. If both are, it asks to be readmitted. */
+ * missing if their disk is not mounted, for example. If both are, the node asks to be
+ * readmitted. */
 static int check_data(struct store *s, struct error *why)
 {
 	if (s->identity.id == 0 || s->identity.unused)
@@ -479,7 +483,8 @@ static int open_member(const struct store_config *config, struct store **out, st
 	if (rc == 0)
 		rc = open_net(s, why);
 	if (rc == 0) {
-		s->pending = inflight_new(0, 0, config->timeout_ns, chunked_write_admitted);
+		/* The table learns the node's id and epoch in store_start_replica. */
+		s->pending = inflight_new(0, 0, config->timeout_ns, chunked_write_numbered);
 		snprintf(s->author_node, sizeof(s->author_node), "%s", s->identity.name);
 		connect_parts(s);
 		loop_cluster_open(s);
@@ -497,8 +502,8 @@ static int open_member(const struct store_config *config, struct store **out, st
 		char *data = xstrdup(config->data);
 		/* Keep DATA locked until the files of this failed start are removed. */
 		s->identity.lock_fd = -1;
-		bool damaged = s->unreadable,
-		     replaceable = damaged && knows_other_members(&identity, config);
+		const bool damaged = s->unreadable;
+		const bool replaceable = damaged && knows_other_members(&identity, config);
 		teardown(s);
 		identity_withdraw(&identity, data);
 		identity_close(&identity);
@@ -529,23 +534,31 @@ int store_open(const struct store_config *config, struct store **out, struct err
 	return rc;
 }
 
-struct settling {
+/* An operation for which its caller blocks. */
+struct blocking_op {
 	struct store_op op;
 	pthread_mutex_t mutex;
 	pthread_cond_t over;
 	bool done;
 };
 
-static void on_settled(struct store_op *op)
+static void on_blocking_op_done(struct store_op *op)
 {
-	struct settling *w = (struct settling *)((char *)op - offsetof(struct settling, op));
+	struct blocking_op *w =
+		(struct blocking_op *)((char *)op - offsetof(struct blocking_op, op));
 	pthread_mutex_lock(&w->mutex);
 	w->done = true;
 	pthread_cond_signal(&w->over);
 	pthread_mutex_unlock(&w->mutex);
 }
 
-static void await_settled(struct settling *w)
+#define BLOCKING_OP_INIT                                                                           \
+	{                                                                                          \
+		.op.done = on_blocking_op_done, .mutex = PTHREAD_MUTEX_INITIALIZER,                \
+		.over = PTHREAD_COND_INITIALIZER                                                   \
+	}
+
+static void await_blocking_op(struct blocking_op *w)
 {
 	pthread_mutex_lock(&w->mutex);
 	while (!w->done)
@@ -567,15 +580,13 @@ static void await_replay(struct store *s)
 
 void store_settle(struct store *s)
 {
-	struct settling w = {.op.done = on_settled,
-			     .mutex = PTHREAD_MUTEX_INITIALIZER,
-			     .over = PTHREAD_COND_INITIALIZER};
+	struct blocking_op w = BLOCKING_OP_INIT;
 	if (!s->alone) { /* A barrier would need other members. */
 		await_replay(s);
 		return;
 	}
 	store_barrier(s, &w.op);
-	await_settled(&w);
+	await_blocking_op(&w);
 }
 
 /* A leader that stops transfers its leadership first, to avoid an election. The wait is bounded,
@@ -597,15 +608,13 @@ static void transfer_leadership(struct store *s)
 static void hand_over_vote(struct store *s)
 {
 	struct member_request q = {.type = MEMBER_HAND_OVER};
-	struct settling w = {.op.done = on_settled,
-			     .mutex = PTHREAD_MUTEX_INITIALIZER,
-			     .over = PTHREAD_COND_INITIALIZER};
+	struct blocking_op w = BLOCKING_OP_INIT;
 	if (!s->config.handover || s->mirror || !atomic_load(&s->is_started) ||
 	    store_cannot_follow(s))
 		return;
 	snprintf(q.target, sizeof(q.target), "%s", s->author_node);
 	store_member_request(s, &q, &w.op);
-	await_settled(&w);
+	await_blocking_op(&w);
 	if (w.op.result.error == 0)
 		log_info("the other member continues alone until this node returns");
 	else if (w.op.result.error != -ENOENT)
@@ -630,6 +639,7 @@ void store_close(struct store *s)
 	teardown(s);
 }
 
+/* Queues a read barrier for the loop thread, which asks Raft for a read index. */
 static void begin_read(struct store *s, struct store_op *op, enum read_mode mode)
 {
 	atomic_fetch_add_explicit(&s->counts.barriers, 1, memory_order_relaxed);
@@ -700,11 +710,11 @@ void store_leased_barrier(struct store *s, struct store_op *op)
 		store_barrier(s, op);
 }
 
-/* Calls op->done when the caller may read the local
- * store and see all writes that completed before the call. Any thread may call it. Normally that
- * takes a read index from Raft, and op->done runs on another thread. Under a read lease, it runs on
- * the caller's thread before this function returns. With degraded=serial, the operation also
- * succeeds without a quorum, and the data may then be stale (op->unconfirmed). */
+/* The entry point for the mount's reads, called on any thread. Calls op->done when the caller may
+ * read the local store and see all writes that completed before the call. Normally that takes a
+ * read index from Raft, and op->done runs on another thread. Under a read lease, it runs on the
+ * caller's thread before this function returns. With degraded=serial, the operation also succeeds
+ * without a quorum, and the data may then be stale (op->unconfirmed). */
 void store_await_readable(struct store *s, struct store_op *op)
 {
 	if (!s->config.leased || !read_under_lease(s, op))
@@ -807,7 +817,7 @@ void store_submit(struct store *s, const struct command *c, struct store_op *op)
 		command_encode(&op->bytes, &stamped);
 		inflight_add_write(s->pending, op, clock_mono_ns());
 		if (!group_commit_add(&s->loop.gather))
-			return; /* The loop still gathers operations, and wakes by its timer. */
+			return; /* The loop is awake already, or waits for this group to fill. */
 	}
 	waker_wake(&s->waker);
 }
@@ -892,10 +902,9 @@ const struct store_config *store_settings(const struct store *s)
 
 int store_readable(struct store *s)
 {
-	return atomic_load(&s->monitors.hashes.diverged) != 0 ||
-			       atomic_load(&s->health.boot_verdict) != GUARD_OK
-		       ? -EIO
-		       : 0;
+	if (atomic_load(&s->monitors.hashes.diverged) != 0)
+		return -EIO;
+	return atomic_load(&s->health.boot_verdict) == GUARD_OK ? 0 : -EIO;
 }
 
 int store_check_clock(struct store *s)

@@ -316,7 +316,7 @@ static void a_write_that_was_never_sent_has_no_successor(void **state)
 	(void)state;
 
 	held->successor = successor;
-	inflight_add_held(p, held, /*parts=*/1, &admitted, /*now_ns=*/0);
+	inflight_add_chunked(p, held, /*parts=*/1, &admitted, /*now_ns=*/0);
 	assert_ptr_equal(inflight_take_overdue(p, 5 * SECOND), held);
 	assert_false(held->inherited);
 	assert_true(inflight_empty(p));
@@ -334,7 +334,7 @@ static void held_write_pins_the_low_water_mark_and_is_sent_on_release(void **sta
 		.type = COMMAND_UNLINK, .key = {"k", 1}, .write.truncate_to = COMMAND_NO_TRUNCATE};
 	(void)state;
 
-	inflight_add_held(p, new_op(), /*parts=*/2, &sent, /*now_ns=*/0);
+	inflight_add_chunked(p, new_op(), /*parts=*/2, &sent, /*now_ns=*/0);
 	assert_int_equal(admitted, 1);
 	inflight_add_write(p, new_write(),
 			   /*now_ns=*/0); /* Numbers 2 and 3 are reserved for the chunks. */
@@ -342,7 +342,7 @@ static void held_write_pins_the_low_water_mark_and_is_sent_on_release(void **sta
 	assert_int_equal(sent.count, 1);
 	assert_int_equal(sent.ids[0].sequence, 4);
 	assert_int_equal(sent.ids[0].low_water, 1);
-	inflight_add_part(p, new_write(), /*sequence=*/1, /*part=*/1, /*now_ns=*/0);
+	inflight_add_chunk(p, new_write(), /*sequence=*/1, /*part=*/1, /*now_ns=*/0);
 	inflight_send(p, /*now_ns=*/0, note_sent, &sent);
 	assert_int_equal(sent.count, 2);
 	assert_int_equal(sent.ids[1].sequence, 3);
@@ -363,12 +363,12 @@ static void the_parts_of_a_held_write_never_wait_for_the_window(void **state)
 	struct sent sent = {.capacity = 2 * COMMAND_WINDOW};
 	(void)state;
 
-	inflight_add_held(p, new_op(), /*parts=*/1, &sent, /*now_ns=*/0);
+	inflight_add_chunked(p, new_op(), /*parts=*/1, &sent, /*now_ns=*/0);
 	for (uint32_t i = 0; i < COMMAND_WINDOW; i++)
 		inflight_add_write(p, new_write(), /*now_ns=*/0);
 	inflight_send(p, /*now_ns=*/0, note_sent, &sent);
 	assert_int_equal(sent.count, COMMAND_WINDOW - 2);
-	inflight_add_part(p, new_write(), /*sequence=*/1, /*part=*/0, /*now_ns=*/0);
+	inflight_add_chunk(p, new_write(), /*sequence=*/1, /*part=*/0, /*now_ns=*/0);
 	inflight_send(p, /*now_ns=*/0, note_sent, &sent);
 	assert_int_equal(sent.count, COMMAND_WINDOW - 1);
 	drain_and_free(p);
@@ -383,7 +383,7 @@ static void held_write_waits_until_all_its_parts_fit_in_the_window(void **state)
 
 	inflight_add_write(p, new_write(), /*now_ns=*/0);
 	admitted = 0;
-	inflight_add_held(p, held, COMMAND_WINDOW - 1, &sent, /*now_ns=*/0);
+	inflight_add_chunked(p, held, COMMAND_WINDOW - 1, &sent, /*now_ns=*/0);
 	assert_int_equal(admitted, 0);
 	first = inflight_take_write(p, /*sequence=*/1);
 	inflight_send(p, /*now_ns=*/0, note_sent, &sent);
@@ -399,9 +399,9 @@ static void part_is_cancelled_if_its_held_write_has_timed_out(void **state)
 	struct store_op *held = new_op(), *part = new_write();
 	(void)state;
 
-	inflight_add_held(p, held, /*parts=*/1, &admitted, /*now_ns=*/0);
+	inflight_add_chunked(p, held, /*parts=*/1, &admitted, /*now_ns=*/0);
 	assert_ptr_equal(inflight_take_overdue(p, 5 * SECOND), held);
-	inflight_add_part(p, part, /*sequence=*/1, /*part=*/0, 5 * SECOND);
+	inflight_add_chunk(p, part, /*sequence=*/1, /*part=*/0, 5 * SECOND);
 	assert_ptr_equal(inflight_take_overdue(p, 5 * SECOND), part);
 	assert_int_equal(part->result.error, -ECANCELED);
 	writer_free(&part->bytes);

@@ -260,7 +260,7 @@ static void start_node(struct world *w, struct node *n)
 		.members = port_members,
 		.members_committed = port_members,
 		.is_backlogged = port_never_full,
-		.date = port_date,
+		.stamp_time = port_date,
 	};
 	assert_int_equal(raft_new(&config, &n->raft), 0);
 	for (uint64_t i = 0; i < n->log_count; i++) {

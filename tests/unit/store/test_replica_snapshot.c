@@ -109,7 +109,7 @@ static int setup(void **state)
 		.members = port_members,
 		.members_committed = port_members,
 		.is_backlogged = port_never_full,
-		.date = port_date,
+		.stamp_time = port_date,
 	};
 	assert_int_equal(raft_new(&config, &w->raft), 0);
 	w->pending = inflight_new(1, 1, 5 * SECOND, NULL);
