@@ -333,6 +333,7 @@ void op_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file,
 static void sync_reply(struct request *rq, int error, bool *told)
 {
 	struct inode *n = rq->inode;
+	bool locked;
 
 	pthread_mutex_lock(&n->file.lock);
 	if (!error) {
@@ -342,7 +343,7 @@ static void sync_reply(struct request *rq, int error, bool *told)
 	/* A deleted file sends no writes that the cluster could refuse, so check for a lost lock
 	 * here. Its next holder may have removed the file, as SQLite removes its log. */
 	if (!error && n->file.unlinked)
-		error = fence_check(rq->fs, rq->handle, rq->uid, &(bool){false});
+		error = fence_check(rq->fs, rq->handle, rq->uid, &locked);
 	pthread_mutex_unlock(&n->file.lock);
 	request_reply(rq, error);
 }
@@ -371,8 +372,10 @@ static int fsync_refusal(const struct request *rq, bool *locked)
 
 static void fsync_confirmed(struct request *rq, int error)
 {
+	bool locked;
+
 	if (!error)
-		error = fsync_refusal(rq, &(bool){false});
+		error = fsync_refusal(rq, &locked);
 	if (error)
 		request_reply(rq, error);
 	else

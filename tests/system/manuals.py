@@ -499,9 +499,22 @@ def check_shells():
             os.waitpid(shell.pid, 0)
 
 
+def check_tour():
+    """Each function and struct of the tour must be defined in a file that its step names."""
+    steps = re.split(r"\n\n|\n(?=\d+\. |\* )", read("docs/tour.md"))
+    same("the tour names functions", any("()`" in step for step in steps), True)
+    for step in steps:
+        files = find(r"`([\w/]+\.\w+)`", step)
+        same("files of the tour", set(filter(os.path.exists, files)), files)
+        code = "".join(read(name) for name in files if os.path.exists(name))
+        named = find(r"`(\w+)\(\)`", step) | find(r"`(struct \w+)`\s+\(", step)
+        defined = find(r"^\w[^=;(\n]*?\b(\w+)\(", code) | find(r"^(struct \w+) {", code)
+        same(f"the tour's {sorted(files)}", named & defined, named)
+
+
 for check in (check_tallyctl, check_commands_in_docs, check_links, check_commands_in_messages,
               check_help, check_search, check_mount_options, check_pages, check_shells,
               check_promised_commands, check_promised_files, check_promised_health,
-              check_promised_metrics, check_promised_fields):
+              check_promised_metrics, check_promised_fields, check_tour):
     check()
 sys.exit("\n".join(failures) or 0)

@@ -22,7 +22,7 @@ MENU = {
         reference/services reference/mirrors reference/monitoring reference/consistency
         reference/saves reference/open-files reference/old-versions reference/* security-details""",
     "Man pages": "man/tally* man/*",
-    "Design": "architecture design/*",
+    "Design": "tour architecture design/*",
     "Project": "../CHANGELOG stability ../SECURITY CONTRIBUTING",
 }
 
