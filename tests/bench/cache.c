@@ -96,10 +96,11 @@ static double directory(const struct cluster *c, const char *consistency, unsign
 
 static unsigned directories(const char *consistency)
 {
-	struct cluster *c = etcdctl_cluster_up(1, path("consistency=%s", consistency));
+	struct cluster *c = etcdctl_cluster_up(1, formatted("consistency=%s", consistency));
 	double few = directory(c, consistency, 1000), many = directory(c, consistency, 100000);
-	bench_floor_most(path("%s_readdir_100000_seconds", consistency), many / 10, 1);
-	bench_floor_most(path("%s_readdir_100000_to_1000_per_entry", consistency), many / few, 1.5);
+	bench_floor_most(formatted("%s_readdir_100000_seconds", consistency), many / 10, 1);
+	bench_floor_most(formatted("%s_readdir_100000_to_1000_per_entry", consistency), many / few,
+			 1.5);
 	return isnan(few) + isnan(many) + (cluster_teardown(NULL) != 0);
 }
 
@@ -148,7 +149,7 @@ static unsigned requests(const char *consistency, enum mount_users users)
 {
 	const bool allow_other = users == ALLOW_OTHER;
 	struct cluster *c = cluster_up(
-		3, path("consistency=%s%s", consistency, allow_other ? "" : ",noallow_other"));
+		3, formatted("consistency=%s%s", consistency, allow_other ? "" : ",noallow_other"));
 	char name[160], mount[40];
 	bool whole = true;
 	snprintf(mount, sizeof(mount), "%s%s", consistency, allow_other ? "_allow_other" : "");
@@ -173,8 +174,8 @@ static unsigned requests(const char *consistency, enum mount_users users)
 			  (after.getattr - before.getattr) / READS,
 			  (after.flush - before.flush) / READS, rounds_each);
 	bool serial = strcmp(consistency, "serial") == 0;
-	bench_floor_most(path("%s_lookups_per_read", mount), lookup, serial ? 0 : 1);
-	bench_floor_most(path("%s_rounds_per_read", mount), rounds_each, serial ? 0 : 1);
+	bench_floor_most(formatted("%s_lookups_per_read", mount), lookup, serial ? 0 : 1);
+	bench_floor_most(formatted("%s_rounds_per_read", mount), rounds_each, serial ? 0 : 1);
 	if (serial)
 		bench_floor_most("serial_read_requests_per_read", read, 0);
 	return !whole + (cluster_teardown(NULL) != 0);

@@ -84,7 +84,7 @@ static void note_ratio(const char *name, unsigned clients, double ratio)
 	for (size_t i = 0; i < sizeof(floors) / sizeof(floors[0]); i++)
 		if (strcmp(floors[i].name, name) == 0 &&
 		    (floors[i].clients == 0 || floors[i].clients == clients))
-			bench_floor_least(path("%s_%u_ratio", name, clients), ratio,
+			bench_floor_least(formatted("%s_%u_ratio", name, clients), ratio,
 					  floors[i].ratio);
 }
 
@@ -172,7 +172,7 @@ unsigned bench_cases_run(struct bench_machine *m, const char *consistency)
 {
 	static const unsigned clients[] = {1, 8, BENCH_CLIENTS_MAX};
 	unsigned failed = 0;
-	struct cluster *c = cluster_up(NODES, path("consistency=%s", consistency));
+	struct cluster *c = cluster_up(NODES, formatted("consistency=%s", consistency));
 	int error = bench_load_prepare(c->nodes[cluster_leader(c)].mount);
 	if (error)
 		cluster_fail("the files could not be made: %s", strerror(-error));

@@ -19,10 +19,10 @@
 static void compact_now(struct cluster *c, uint64_t revision)
 {
 	struct run_result r;
-	tallyctl(c, 0, &r, "compact", path("%llu", (unsigned long long)revision), NULL);
+	tallyctl(c, 0, &r, "compact", formatted("%llu", (unsigned long long)revision), NULL);
 	if (r.status != 0)
 		cluster_fail("compact: %s", r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 /* Runs the load in short intervals until compaction has deleted the old data. Returns the seconds
@@ -35,7 +35,7 @@ static double load_meanwhile(struct cluster *c, uint64_t revision, struct bench_
 					   PIECE_SECONDS, r);
 		if (error)
 			cluster_fail("the load failed: %s", strerror(-error));
-	} while (node_number(c, 0, "deleted_revision") < revision &&
+	} while (node_status_number(c, 0, "deleted_revision") < revision &&
 		 now_seconds() - begin < COMPACTION_SECONDS_MAX);
 	return now_seconds() - begin;
 }
@@ -52,11 +52,11 @@ unsigned bench_compaction_run(unsigned versions, double seconds)
 				       &without);
 	if (error)
 		cluster_fail("the load failed: %s", strerror(-error));
-	uint64_t revision = node_number(c, 0, "revision");
+	uint64_t revision = node_status_number(c, 0, "revision");
 	compact_now(c, revision);
 	double took = load_meanwhile(c, revision, &with);
 	double ratio = bench_result_us(&with, 0.99) / bench_result_us(&without, 0.99);
-	bool over = node_number(c, 0, "deleted_revision") >= revision;
+	bool over = node_status_number(c, 0, "deleted_revision") >= revision;
 	bench_report_line("bench compaction_%u clients=%u seconds=%.1f p50_us=%.0f "
 			  "p50_meanwhile_us=%.0f p99_us=%.0f p99_meanwhile_us=%.0f "
 			  "ratio=%.2f",

@@ -55,7 +55,7 @@ static void measure(const char *name, const char *const argv[])
 			cluster_fail("%s: status %d: %s", name, r.status, r.err);
 		best = fmin(best, r.seconds * 1000);
 		worst = fmax(worst, r.seconds * 1000);
-		run_done(&r);
+		run_result_free(&r);
 	}
 	bench_report_line("bench history_%s best_ms=%.1f worst_ms=%.1f", name, best, worst);
 	bench_floor_most(path("history_%s_ms", name), best, 100);
@@ -77,7 +77,7 @@ unsigned bench_history_run(unsigned revisions)
 	put_often(client, "d/equal", "the same\n", revisions / 10);
 	put_often(client, "d/busy", NULL, revisions - revisions / 10);
 	client_close(client);
-	if (node_number(c, 0, "compact_revision") > 0)
+	if (node_status_number(c, 0, "compact_revision") > 0)
 		cluster_fail("the history has been compacted");
 	measure("log_limit_20",
 		(const char *[]){ctl, "log", c->nodes[0].mount, "--limit", "20", NULL});

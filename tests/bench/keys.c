@@ -87,7 +87,7 @@ void bench_keys_put(const struct writer *pairs)
 	run_command(&r, argv, body, strlen(body), CLUSTER_WAIT_MS);
 	if (r.status != 0 || !strstr(r.out, "\"succeeded\":true"))
 		cluster_fail("the keys could not be loaded: %s%s", r.out, r.err);
-	run_done(&r);
+	run_result_free(&r);
 	free(body);
 	json_decref(txn);
 }
@@ -137,13 +137,13 @@ static double start_and_read(struct cluster *c, unsigned key)
 		nanosleep(&nap, NULL);
 	}
 	double took = now_seconds() - begin;
-	node_wait(c, 0);
+	node_await_mount(c, 0);
 	return took;
 }
 
 static unsigned measure(struct cluster *c, unsigned count, double before_mb)
 {
-	node_end(c, 0);
+	node_terminate(c, 0);
 	double seconds = start_and_read(c, count / 2);
 	double mb = bench_keys_anonymous_mb(c);
 	node_kill(c, 0);

@@ -41,7 +41,7 @@ static double seconds_of(const char *const argv[])
 	if (r.status != 0)
 		cluster_fail("%s: status %d: %s%s", argv[0], r.status, r.out, r.err);
 	double seconds = r.seconds;
-	run_done(&r);
+	run_result_free(&r);
 	return seconds;
 }
 
@@ -63,9 +63,9 @@ static void compare(struct cluster *c, const char *name, const char *floor, int 
 	const char *const rollback[] = {
 		tallyctl_binary(), "--endpoints", c->nodes[0].data, "rollback", "tree",
 		revision,          NULL};
-	uint64_t before = node_number(c, 0, "revision");
+	uint64_t before = node_status_number(c, 0, "revision");
 	double ours = seconds_of(revision ? rollback : publish);
-	unsigned revisions = (unsigned)(node_number(c, 0, "revision") - before);
+	unsigned revisions = (unsigned)(node_status_number(c, 0, "revision") - before);
 	seconds_of(
 		(const char *[]){"diff", "-r", source, path("%s/tree", c->nodes[1].mount), NULL});
 	double rsync = seconds_of((const char *[]){"rsync", "-a", "--delete", source,

@@ -85,7 +85,7 @@ static void require_zero(const char *metric)
 
 	fs_metrics(store, fs, NULL, &text);
 	writer_u8(&text, 0);
-	REQUIRE(strstr((char *)text.data, path("\ntallyfs_%s 0\n", metric)),
+	REQUIRE(strstr((char *)text.data, formatted("\ntallyfs_%s 0\n", metric)),
 		"%s is not 0 on an idle mount", metric);
 	writer_free(&text);
 }

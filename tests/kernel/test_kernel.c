@@ -16,7 +16,7 @@ static uint64_t setting(const char *name, uint64_t usual)
 static void no_order_violates_a_rule(void **state)
 {
 	uint64_t first = setting("SEED", 1);
-	uint64_t count = setting("KERNEL_SEEDS", getenv("SEED") ? 1 : rounds(SEEDS));
+	uint64_t count = setting("KERNEL_SEEDS", getenv("SEED") ? 1 : scaled_count(SEEDS));
 	struct totals totals = {0};
 	unsigned failed = 0;
 

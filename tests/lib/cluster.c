@@ -62,7 +62,7 @@ bool cluster_can_mount(void)
 	return !why || !*why;
 }
 
-void cluster_require(void)
+void skip_unless_mounts_work(void)
 {
 	if (cluster_can_mount())
 		return;
@@ -70,7 +70,7 @@ void cluster_require(void)
 	skip();
 }
 
-int rounds(int full)
+int scaled_count(int full)
 {
 	const char *scale = getenv("TEST_SCALE");
 	int by = scale ? (int)strtoull(scale, NULL, 10) : 1;
@@ -142,7 +142,7 @@ void cluster_preload(struct cluster *c, const char *name)
 {
 	const char *asan = getenv("ASAN_OPTIONS");
 	if (asan)
-		setenv("ASAN_OPTIONS", path("%s:verify_asan_link_order=0", asan), 1);
+		setenv("ASAN_OPTIONS", formatted("%s:verify_asan_link_order=0", asan), 1);
 	snprintf(c->preload, sizeof(c->preload), "%s", preload_library(name));
 }
 
@@ -151,13 +151,13 @@ void cluster_start(struct cluster *c)
 	for (int i = 0; i < c->count; i++)
 		node_spawn(c, i);
 	for (int i = 0; i < c->count; i++)
-		node_wait(c, i);
+		node_await_mount(c, i);
 	cluster_leader(c);
 }
 
 struct cluster *cluster_up(int count, const char *options)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(count, options);
 	cluster_start(c);
 	return c;
@@ -204,12 +204,12 @@ void node_argv(const struct cluster *c, int i, const char **argv)
 		/* `ip netns exec` would create a mount namespace, which hides the mount from the
 		 * test. */
 		argv[k++] = "nsenter";
-		argv[k++] = path("--net=%s", n->netns);
+		argv[k++] = formatted("--net=%s", n->netns);
 		argv[k++] = "--";
 	}
 	if (c->preload[0]) {
 		argv[k++] = "env";
-		argv[k++] = path("LD_PRELOAD=%s", preload_list(c->preload));
+		argv[k++] = formatted("LD_PRELOAD=%s", preload_list(c->preload));
 		argv[k++] = path("WRONG_CLOCK=%s/clock%d", c->dir, i);
 	}
 	argv[k++] = tallyfs_binary();
@@ -256,7 +256,7 @@ static bool node_ready(void *ctx)
 	       (n->nomount ? access(path("%s/ctl", n->data), F_OK) == 0 : mount_answers(n->mount));
 }
 
-void node_wait(struct cluster *c, int i)
+void node_await_mount(struct cluster *c, int i)
 {
 	struct starting s = {.c = c, .i = i};
 	bool ready = wait_until(node_ready, &s, CLUSTER_WAIT_MS);
@@ -271,7 +271,7 @@ void node_wait(struct cluster *c, int i)
 void node_start(struct cluster *c, int i)
 {
 	node_spawn(c, i);
-	node_wait(c, i);
+	node_await_mount(c, i);
 }
 
 void node_kill(struct cluster *c, int i)
@@ -281,27 +281,27 @@ void node_kill(struct cluster *c, int i)
 	if (n->pid <= 0)
 		return;
 	kill(n->pid, SIGKILL);
-	run_wait(n->pid, CLUSTER_END_MS, &status);
+	await_child_exit(n->pid, CLUSTER_END_MS, &status);
 	n->pid = 0;
 	n->stopped = false;
 	if (n->nomount)
-		/* Otherwise node_wait would take the stale socket for the next daemon's. */
+		/* Otherwise node_await_mount would take the stale socket for the next daemon's. */
 		unlink(path("%s/ctl", n->data));
 }
 
 /* Waits for the daemon to exit, and returns true. On timeout, kills it and returns false. */
 static bool node_reap(struct cluster_node *n, int limit_ms, int *status)
 {
-	bool ended = run_wait(n->pid, limit_ms, status);
+	bool ended = await_child_exit(n->pid, limit_ms, status);
 	if (!ended) {
 		kill(n->pid, SIGKILL);
-		run_wait(n->pid, CLUSTER_END_MS, status);
+		await_child_exit(n->pid, CLUSTER_END_MS, status);
 	}
 	n->pid = 0;
 	return ended;
 }
 
-int node_end(struct cluster *c, int i)
+int node_terminate(struct cluster *c, int i)
 {
 	int status = -1;
 	kill(c->nodes[i].pid, SIGTERM);
@@ -345,7 +345,7 @@ static bool has_stopped(void *ctx)
 	return info.si_pid == n->pid || threads_rest(n->pid);
 }
 
-void node_stop(struct cluster *c, int i)
+void node_pause(struct cluster *c, int i)
 {
 	struct cluster_node *n = &c->nodes[i];
 	kill(n->pid, SIGSTOP);
@@ -357,13 +357,13 @@ void node_stop(struct cluster *c, int i)
 		cluster_fail("%s did not stop", n->name);
 }
 
-void node_continue(struct cluster *c, int i)
+void node_resume(struct cluster *c, int i)
 {
 	kill(c->nodes[i].pid, SIGCONT);
 	c->nodes[i].stopped = false;
 }
 
-bool node_field(const struct cluster *c, int i, const char *field, char *out, size_t size)
+bool node_status_field(const struct cluster *c, int i, const char *field, char *out, size_t size)
 {
 	char text[8192], name[PATH_MAX];
 	const struct cluster_node *n = &c->nodes[i];
@@ -397,7 +397,7 @@ static bool health_has(void *ctx)
 	const struct health_wait *w = ctx;
 	char health[320];
 
-	return node_field(w->c, w->node, "health", health, sizeof(health)) &&
+	return node_status_field(w->c, w->node, "health", health, sizeof(health)) &&
 	       strstr(health, w->words);
 }
 
@@ -407,11 +407,11 @@ void node_await_health(struct cluster *c, int i, const char *words)
 		cluster_fail("the health of n%d lacks '%s'", i + 1, words);
 }
 
-uint64_t node_number(const struct cluster *c, int i, const char *field)
+uint64_t node_status_number(const struct cluster *c, int i, const char *field)
 {
 	char text[64];
 	char *end;
-	if (!node_field(c, i, field, text, sizeof(text)))
+	if (!node_status_field(c, i, field, text, sizeof(text)))
 		cluster_fail("@status of %s has no %s", c->nodes[i].name, field);
 	uint64_t value = strtoull(text, &end, 10);
 	if (end == text || *end)
@@ -443,7 +443,7 @@ static bool leader_known(void *ctx)
 		if (!runs(&l->c->nodes[i]) || l->c->nodes[i].nomount || l->c->nodes[i].mirror)
 			continue;
 		voters++;
-		if (!node_field(l->c, i, "leader", text, sizeof(text)))
+		if (!node_status_field(l->c, i, "leader", text, sizeof(text)))
 			return false;
 		for (int k = 0; k < l->c->count; k++)
 			votes[k] += strcmp(text, l->c->nodes[k].name) == 0;
@@ -452,7 +452,7 @@ static bool leader_known(void *ctx)
 		const struct cluster_node *n = &l->c->nodes[k];
 		if (votes[k] != voters || !runs(n))
 			continue;
-		if (n->nomount || (node_field(l->c, k, "role", text, sizeof(text)) &&
+		if (n->nomount || (node_status_field(l->c, k, "role", text, sizeof(text)) &&
 				   strcmp(text, "leader") == 0))
 			l->leader = k;
 	}
@@ -482,8 +482,8 @@ static bool all_agree(void *ctx)
 		if (c->nodes[i].pid <= 0 || c->nodes[i].stopped || c->nodes[i].nomount ||
 		    c->nodes[i].mirror)
 			continue;
-		if (!node_field(c, i, "applied_index", applied, sizeof(applied)) ||
-		    !node_field(c, i, "revision", revision, sizeof(revision)))
+		if (!node_status_field(c, i, "applied_index", applied, sizeof(applied)) ||
+		    !node_status_field(c, i, "revision", revision, sizeof(revision)))
 			return false;
 		if (first[0][0] &&
 		    (strcmp(first[0], applied) != 0 || strcmp(first[1], revision) != 0))
@@ -494,7 +494,7 @@ static bool all_agree(void *ctx)
 	return true;
 }
 
-void cluster_agree(struct cluster *c)
+void cluster_await_same_index(struct cluster *c)
 {
 	if (!wait_until(all_agree, c, CLUSTER_WAIT_MS))
 		cluster_fail("the nodes do not agree in time");
@@ -532,8 +532,8 @@ static struct progress progress_of(const struct cluster_node *n)
 static const char *progress_text(const struct cluster_node *n)
 {
 	const struct progress p = progress_of(n);
-	return path("\n%s: settled %d, applied %lld of %lld, %lld commands, %lld requests", n->name,
-		    p.settled, p.applied, p.logged, p.commands, p.requests);
+	return formatted("\n%s: settled %d, applied %lld of %lld, %lld commands, %lld requests",
+			 n->name, p.settled, p.applied, p.logged, p.commands, p.requests);
 }
 
 static bool is_settled(void *node)
@@ -575,7 +575,7 @@ void cluster_settle(struct cluster *c)
 		const char *text = "";
 		for (int i = 0; i < c->count; i++)
 			if (is_mounted_member(&c->nodes[i]))
-				text = path("%s%s", text, progress_text(&c->nodes[i]));
+				text = formatted("%s%s", text, progress_text(&c->nodes[i]));
 		cluster_fail("the members do not settle:%s", text);
 	}
 	for (int i = 0; i < c->count; i++) {
@@ -622,7 +622,7 @@ static bool log_complains(const struct cluster_node *n)
 
 static bool nothing_left(void *ctx)
 {
-	return process_with(ctx) == 0;
+	return find_daemon_by_argument(ctx) == 0;
 }
 
 /* Returns true unless a majority is running and a mount has commands in flight. The mounts are read
@@ -646,7 +646,7 @@ static bool all_committed(void *ctx)
 					    NULL};
 		run_command(&r, argv, NULL, 0, COMMIT_MS);
 		busy = r.status == 0;
-		run_done(&r);
+		run_result_free(&r);
 	}
 	return !busy;
 }
@@ -691,7 +691,7 @@ int cluster_teardown(void **state)
 		keeper_end(c->nodes[i].data);
 	/* A daemon that refused to start may still be exiting after it has reported the error. */
 	if (!wait_until(nothing_left, c->dir, 2000)) {
-		int stray = process_with(c->dir);
+		int stray = find_daemon_by_argument(c->dir);
 		fprintf(stderr, "a daemon was left running: %d\n", stray);
 		bad = -1;
 		kill(stray, SIGKILL);
@@ -721,7 +721,7 @@ int cluster_leave(void **state)
 	run_shell(&r, "find %s -mindepth 1 -delete", live->nodes[live->count - 1].mount);
 	const int status = r.status;
 	fputs(r.err, stderr);
-	run_done(&r);
+	run_result_free(&r);
 	if (status == 0)
 		return 0;
 	fprintf(stderr, "cannot empty the shared cluster: status %d\n", status);
@@ -743,7 +743,7 @@ void cluster_fail(const char *format, ...)
 		const char *const argv[] = {"tail", "-n", "15", live->nodes[i].log, NULL};
 		run_command(&r, argv, NULL, 0, 5000);
 		fprintf(stderr, "--- end of the log of %s:\n%s", live->nodes[i].name, r.out);
-		run_done(&r);
+		run_result_free(&r);
 	}
 	fail();
 }

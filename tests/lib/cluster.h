@@ -27,6 +27,7 @@
 #define CLUSTER_NODES_MAX 8
 #define CLUSTER_WAIT_MS 30000
 #define CLUSTER_END_MS 15000
+#define DEFAULT_OPTIONS NULL /* As the options of a cluster or a mirror, adds none. */
 
 struct cluster_node {
 	char name[16]; /* n1, n2, ... */
@@ -42,7 +43,7 @@ struct cluster_node {
 	int port;        /* The port for peers. */
 	int client_port; /* The port for clients, or 0 for none. */
 	int pid;         /* 0 if the daemon is not running. */
-	bool stopped;    /* Set by node_stop. */
+	bool stopped;    /* Set by node_pause. */
 };
 
 struct cluster {
@@ -63,7 +64,7 @@ struct cluster {
 bool cluster_can_mount(void);
 /* Skips the running test unless cluster_can_mount. The test's teardown still runs. Don't call this
  * in a setup function, because cmocka takes a skip there for an error. */
-void cluster_require(void);
+void skip_unless_mounts_work(void);
 /* Creates directories and reserves ports for `count` nodes, but starts no daemon. Only one cluster
  * may exist at a time. A single-node cluster does not listen on the network. */
 struct cluster *cluster_new(int count, const char *options);
@@ -74,7 +75,7 @@ int cluster_add_node(struct cluster *c);
 const char *cluster_secret(struct cluster *c);
 /* Starts every node, and waits until all are mounted and a leader is elected. */
 void cluster_start(struct cluster *c);
-/* Calls cluster_require, cluster_new and cluster_start. */
+/* Calls skip_unless_mounts_work, cluster_new and cluster_start. */
 struct cluster *cluster_up(int count, const char *options);
 int cluster_teardown(void **state);
 /* Like cluster_up, but returns the cluster of the previous test if that test asked for the same.
@@ -90,21 +91,21 @@ void node_argv(const struct cluster *c, int i, const char **argv);
 /* Starts the node's daemon, and does not wait. */
 void node_spawn(struct cluster *c, int i);
 /* Waits until the node's mount answers. With nomount, waits until its local endpoint exists. */
-void node_wait(struct cluster *c, int i);
+void node_await_mount(struct cluster *c, int i);
 void node_start(struct cluster *c, int i);
 /* Kills the daemon with SIGKILL. Any thread may call this. */
 void node_kill(struct cluster *c, int i);
 /* Ends the daemon with SIGTERM, and returns its exit status. */
-int node_end(struct cluster *c, int i);
-void node_stop(struct cluster *c, int i);     /* Sends SIGSTOP, and waits for the stop. */
-void node_continue(struct cluster *c, int i); /* Sends SIGCONT. */
+int node_terminate(struct cluster *c, int i);
+void node_pause(struct cluster *c, int i);  /* Sends SIGSTOP, and waits for the stop. */
+void node_resume(struct cluster *c, int i); /* Sends SIGCONT. */
 
 /* Reads a field of @status. Returns false if it cannot be read now. Any thread may call this. */
-bool node_field(const struct cluster *c, int i, const char *field, char *out, size_t size);
+bool node_status_field(const struct cluster *c, int i, const char *field, char *out, size_t size);
 /* Waits until the health in @status contains `words`. */
 void node_await_health(struct cluster *c, int i, const char *words);
 /* Returns a numeric field of @status. */
-uint64_t node_number(const struct cluster *c, int i, const char *field);
+uint64_t node_status_number(const struct cluster *c, int i, const char *field);
 /* Returns true if a FUSE file system is mounted at `mount` and answers. Any thread may call
  * this. */
 bool mount_answers(const char *mount);
@@ -125,7 +126,7 @@ void cluster_settle(struct cluster *c);
 void node_settle(struct cluster *c, int i);
 /* Waits only until all running members report the same applied index. This is for tests that stall
  * a daemon's thread or request on purpose, so that it can't settle. */
-void cluster_agree(struct cluster *c);
+void cluster_await_same_index(struct cluster *c);
 
 /* tallyctl() runs tallyctl against the data directory of node i. The arguments end with NULL. */
 struct run_result;
@@ -135,8 +136,8 @@ const char *tallyctl_binary(void);
 /* Returns BUILD/name, for a test program below BUILD/tests. */
 const char *build_file(const char *name);
 /* Skips the running test and prints the reason, if the programs under test are static. */
-void preload_require(void);
-/* Calls preload_require, and returns the absolute path of BUILD/tests/NAME.so. */
+void skip_unless_preload_works(void);
+/* Calls skip_unless_preload_works, and returns the absolute path of BUILD/tests/NAME.so. */
 const char *preload_library(const char *name);
 /* Makes each daemon that starts from now on load preload_library(name). */
 void cluster_preload(struct cluster *c, const char *name);
@@ -144,9 +145,9 @@ void cluster_preload(struct cluster *c, const char *name);
 const char *preload_list(const char *library);
 
 /* Returns `full` divided by TEST_SCALE, but at least 1. Runs with sanitizers set TEST_SCALE. */
-int rounds(int full);
+int scaled_count(int full);
 /* Returns the pid of a daemon with an argument that begins with `word`, or 0 if there is none. */
-int process_with(const char *word);
+int find_daemon_by_argument(const char *word);
 /* Prints the whole message and the last lines of every daemon's log, and fails the test. */
 void cluster_fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
 

@@ -49,13 +49,13 @@ static void change_image(const char *data, int megabytes, const char *script)
 	run_shell(&r, "set -e; PATH=$PATH:/usr/sbin; d=%s; truncate -s %dM $d.img; %s", data,
 		  MAX(megabytes, fs->megabytes_min), script);
 	if (strstr(r.err, "Permission denied to resize")) {
-		run_done(&r);
+		run_result_free(&r);
 		printf("# skip: enlarging a mounted ext4 needs CAP_SYS_RESOURCE\n");
 		skip();
 	}
 	if (r.status != 0)
 		cluster_fail("cannot set up the disk of %s: %s", data, r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 void disk_mount(const char *data, int megabytes)
@@ -63,13 +63,14 @@ void disk_mount(const char *data, int megabytes)
 	const struct file_system *fs = chosen_file_system();
 
 	if (!fs) {
-		const char *options = path("size=%dm,mode=700", megabytes);
+		const char *options = formatted("size=%dm,mode=700", megabytes);
 		assert_int_equal(mount("tmpfs", data, "tmpfs", 0, options), 0);
 		return;
 	}
 	/* A file outside the data directory takes the space that exceeds `megabytes`. */
-	change_image(data, megabytes,
-		     path("%s $d.img; mount -o loop $d.img $d; mkdir -m 700 $d/data\n"
+	change_image(
+		data, megabytes,
+		formatted("%s $d.img; mount -o loop $d.img $d; mkdir -m 700 $d/data\n"
 			  "(cd $d; %s); sync -f $d\n"
 			  "excess=$(($(df -k --output=avail $d | tail -1) - %d * 1024))\n"
 			  "[ $excess -le 0 ] || fallocate -l ${excess}K $d/excess; sync -f $d\n"
@@ -85,12 +86,12 @@ void disk_grow(const char *data, int megabytes)
 	/* btrfs cannot be resized to less than 256 MiB. */
 	if (fs)
 		change_image(data, MAX(megabytes, 256),
-			     path("loop=$(losetup -nO NAME -j $d.img); losetup -c $loop\n"
-				  "d=$d.top; mount $loop $d; %s; umount $d",
-				  fs->grow));
+			     formatted("loop=$(losetup -nO NAME -j $d.img); losetup -c $loop\n"
+				       "d=$d.top; mount $loop $d; %s; umount $d",
+				       fs->grow));
 	else
-		assert_int_equal(mount(NULL, data, NULL, MS_REMOUNT, path("size=%dm", megabytes)),
-				 0);
+		assert_int_equal(
+			mount(NULL, data, NULL, MS_REMOUNT, formatted("size=%dm", megabytes)), 0);
 }
 
 void disk_fill(const char *data)
@@ -131,5 +132,6 @@ void disks_allow_delays(struct cluster *c)
 
 void disk_delay_syncs(const struct cluster *c, int node, int ms)
 {
-	assert_int_equal(file_write(path("%s.sync-ms", c->nodes[node].data), path("%d", ms)), 0);
+	assert_int_equal(file_write(path("%s.sync-ms", c->nodes[node].data), formatted("%d", ms)),
+			 0);
 }

@@ -13,9 +13,9 @@ static int ports[CLUSTER_NODES_MAX];
 
 static const char *command_line(int i, const char *arguments)
 {
-	return path("ETCDCTL_API=3 no_proxy='*' exec etcdctl --command-timeout 20s "
-		    "--dial-timeout 20s --endpoints 127.0.0.1:%d %s",
-		    ports[i], arguments);
+	return formatted("ETCDCTL_API=3 no_proxy='*' exec etcdctl --command-timeout 20s "
+			 "--dial-timeout 20s --endpoints 127.0.0.1:%d %s",
+			 ports[i], arguments);
 }
 
 void etcdctl(int i, struct run_result *r, const char *arguments, const char *input)
@@ -29,13 +29,13 @@ static bool takes_writes(void *node)
 	struct run_result r;
 	etcdctl(*(int *)node, &r, "del absent", "");
 	bool done = r.status == 0;
-	run_done(&r);
+	run_result_free(&r);
 	return done;
 }
 
 struct cluster *etcdctl_cluster_up(int count, const char *options)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(count, options);
 	for (int i = 0; i < count; i++) {
 		ports[i] = free_port();
@@ -58,10 +58,10 @@ const char *etcdctl_grant(int i, int ttl_s)
 {
 	char id[32];
 	struct run_result r;
-	etcdctl(i, &r, path("lease grant %d", ttl_s), "");
+	etcdctl(i, &r, formatted("lease grant %d", ttl_s), "");
 	if (r.status != 0 || sscanf(r.out, "lease %31s granted", id) != 1)
 		cluster_fail("lease grant: %s%s", r.out, r.err);
-	run_done(&r);
+	run_result_free(&r);
 	return intern(id);
 }
 
@@ -90,7 +90,7 @@ void etcdctl_await_renewal(const char *log)
 
 int etcdctl_keep_alive(int i, const char *lease, const char *log)
 {
-	const char *line = command_line(i, path("lease keep-alive %s", lease));
+	const char *line = command_line(i, formatted("lease keep-alive %s", lease));
 	int pid = run_spawn((const char *[]){"sh", "-c", line, NULL}, log);
 	assert_true(pid > 0);
 	etcdctl_await_renewal(log);

@@ -29,7 +29,7 @@ static void pass_time(int ms)
 
 void fault_run_up(struct fault_run *r, int nodes)
 {
-	const char *current = path("%s", tallyfs_binary());
+	const char *current = formatted("%s", tallyfs_binary());
 	const char *previous = r->previous ? previous_tallyfs() : current;
 	struct cluster *c = netns_cluster(nodes, r->etcd ? ETCD_LOAD_OPTIONS : NULL);
 	r->cluster = c;
@@ -47,7 +47,7 @@ void fault_run_up(struct fault_run *r, int nodes)
 	}
 	setenv("TALLYFS", current, 1);
 	for (int i = 0; i < nodes; i++)
-		node_wait(c, i);
+		node_await_mount(c, i);
 	cluster_leader(c);
 }
 
@@ -132,9 +132,10 @@ static bool hashes_agree(const struct cluster *c)
 	char first[128] = "", now[128], role[32], health[256];
 	for (int i = 0; i < c->count; i++) {
 		/* A node that restarted with an empty disk must also have become a voter again. */
-		if (!node_field(c, i, "role", role, sizeof(role)) || strcmp(role, "learner") == 0)
+		if (!node_status_field(c, i, "role", role, sizeof(role)) ||
+		    strcmp(role, "learner") == 0)
 			return false;
-		if (!node_field(c, i, "health", health, sizeof(health)) ||
+		if (!node_status_field(c, i, "health", health, sizeof(health)) ||
 		    strncmp(health, "ok", 2) != 0)
 			return false;
 		if (!ask_hash(c, i, now) || (i > 0 && strcmp(first, now) != 0))

@@ -78,7 +78,7 @@ const char *faults_disks(struct cluster *c, int megabytes)
 		if (r.status != 0)
 			snprintf(why, sizeof(why), "no ext4 on a loop device here: %.200s", r.err);
 		int status = r.status;
-		run_done(&r);
+		run_result_free(&r);
 		if (status != 0)
 			return intern(why);
 	}
@@ -104,7 +104,7 @@ void faults_lose_unsynced(struct cluster *c, int node)
 	run_shell(&r, "mount -o loop %s.img %s", data, data);
 	if (r.status != 0)
 		cluster_fail("cannot mount %s again: %s", data, r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 const char *fault_missing(const struct cluster *c, enum fault_kind kind)
@@ -196,7 +196,7 @@ static void empty_disk(struct cluster *c, int node)
 	struct run_result r;
 	run_shell(&r, "rm -rf %s/*", c->nodes[node].data);
 	assert_int_equal(r.status, 0);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static bool is_rollback(enum fault_kind kind)
@@ -215,7 +215,7 @@ static void take_snapshot(const struct cluster_node *n)
 		  "cp -a --sparse=always -T %s %s.snapshot; copied=$?; kill -CONT %d; exit $copied",
 		  n->pid, n->pid, n->data, n->data, n->pid);
 	assert_int_equal(r.status, 0);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static bool is_filled(const struct fault *f, int node)
@@ -240,7 +240,7 @@ static bool say_disk_full(void *ctx)
 		if (!is_filled(w->f, i))
 			continue;
 		fill_disk(w->c, i);
-		all = all && node_field(w->c, i, "health", health, sizeof(health)) &&
+		all = all && node_status_field(w->c, i, "health", health, sizeof(health)) &&
 		      strstr(health, "disk is nearly full: ");
 	}
 	return all;
@@ -250,7 +250,7 @@ static uint64_t applied_with_full_disks(const struct cluster *c, const struct fa
 {
 	uint64_t sum = 0;
 	for (int i = 0; i < c->count; i++)
-		sum += is_filled(f, i) ? node_number(c, i, "applied_index") : 0;
+		sum += is_filled(f, i) ? node_status_number(c, i, "applied_index") : 0;
 	return sum;
 }
 
@@ -367,7 +367,7 @@ static void happen(struct cluster *c, const struct fault *f)
 		break;
 	case FAULT_STOP_FOLLOWER:
 	case FAULT_STOP_LEADER:
-		node_stop(c, f->victim);
+		node_pause(c, f->victim);
 		break;
 	case FAULT_KILL_FOLLOWER:
 	case FAULT_KILL_LEADER:
@@ -438,7 +438,7 @@ static void roll_back(struct cluster *c, const struct fault *f, struct mixed_loa
 	if (f->reboots) {
 		node_kill(c, f->victim);
 		restart(c, f->victim, load);
-		node_wait(c, f->victim);
+		node_await_mount(c, f->victim);
 	}
 	kill_and_empty_disk(c, f->victim);
 	dir_copy(snapshot, data);
@@ -451,7 +451,7 @@ void fault_heal(struct cluster *c, const struct fault *f, struct mixed_load *loa
 	 * on the mounts, and would block on a stopped node. */
 	for (int i = 0; i < c->count; i++)
 		if (c->nodes[i].stopped)
-			node_continue(c, i);
+			node_resume(c, i);
 	netns_heal();
 	if (is_rollback(f->kind))
 		roll_back(c, f, load);
@@ -459,7 +459,7 @@ void fault_heal(struct cluster *c, const struct fault *f, struct mixed_load *loa
 		if (c->nodes[i].pid == 0)
 			restart(c, i, load);
 	for (int i = 0; i < c->count; i++)
-		node_wait(c, i);
+		node_await_mount(c, i);
 	/* The daemons resume by themselves once space is free. */
 	for (int i = 0; i < c->count; i++)
 		if (is_filled(f, i))

@@ -15,7 +15,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-const char *path(const char *format, ...)
+const char *formatted(const char *format, ...)
 {
 	const int saved = errno;
 	char *text;
@@ -158,7 +158,7 @@ static void run_quietly(const char *const argv[])
 	run_command(&r, argv, NULL, 0, 60000);
 	if (r.status != 0)
 		fprintf(stderr, "%s: %s\n", argv[0], r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 void dir_copy(const char *from, const char *to)

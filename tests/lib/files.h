@@ -9,7 +9,9 @@
 #include <sys/types.h>
 
 /* Formats a string of any length. It stays valid until the process ends: see intern.h. */
-const char *path(const char *format, ...) __attribute__((format(printf, 1, 2)));
+const char *formatted(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Does the same, for a string that is a path. */
+#define path(...) formatted(__VA_ARGS__)
 
 /* Opens the file with `flags` and O_WRONLY|O_CREAT|O_CLOEXEC, writes the data, and closes it.
  * Returns 0, or the negative errno of the first failed call. */

@@ -27,7 +27,7 @@ void lag_prepare(void)
 	if (access(library, R_OK) != 0)
 		cluster_fail("TEST_LAG_MS needs %s, which is not built", library);
 	setenv("LD_PRELOAD", preload_list(library), 1);
-	setenv("ASAN_OPTIONS", path("%s:verify_asan_link_order=0", asan ? asan : ""), 1);
+	setenv("ASAN_OPTIONS", formatted("%s:verify_asan_link_order=0", asan ? asan : ""), 1);
 }
 
 void lag_check(int pid)

@@ -32,7 +32,7 @@ static uint32_t fuse_protocol(void)
 	int device = open("/dev/fuse", O_RDWR | O_CLOEXEC);
 	int context = fsopen("fuse", FSOPEN_CLOEXEC);
 
-	assert_false(fsconfig(context, FSCONFIG_SET_STRING, "fd", path("%d", device), 0) ||
+	assert_false(fsconfig(context, FSCONFIG_SET_STRING, "fd", formatted("%d", device), 0) ||
 		     fsconfig(context, FSCONFIG_SET_STRING, "rootmode", "40000", 0) ||
 		     fsconfig(context, FSCONFIG_SET_STRING, "user_id", "0", 0) ||
 		     fsconfig(context, FSCONFIG_SET_STRING, "group_id", "0", 0) ||
@@ -46,7 +46,7 @@ static uint32_t fuse_protocol(void)
 
 bool linux_has(enum linux_feature feature)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	if (feature == LINUX_MOUNT_SETATTR)
 		return mount_setattr(-1, "", 0, NULL, 0) == 0 || errno != ENOSYS;
 	return fuse_protocol() >= features[feature].protocol;

@@ -1,7 +1,7 @@
 /* linux.h: finds out what the running kernel can do, without asking tallyfs.
  *
  * A kernel's version does not tell, because distributions add newer features to old kernels.
- * Both functions call cluster_require first. */
+ * Both functions call skip_unless_mounts_work first. */
 #ifndef TALLY_TESTS_LIB_LINUX_H
 #define TALLY_TESTS_LIB_LINUX_H
 

@@ -31,7 +31,7 @@ int tail_end(void)
 	if (tail.pid <= 0)
 		return 0;
 	kill(tail.pid, SIGTERM);
-	run_wait(tail.pid, LOGS_WAIT_MS, &status);
+	await_child_exit(tail.pid, LOGS_WAIT_MS, &status);
 	tail.pid = 0;
 	return status;
 }
@@ -98,7 +98,7 @@ void log_append(const char *text)
 
 const char *tail_said(const char *before, const char *what, const char *after)
 {
-	return path("%stail: %s: %s\n%s", before, there("log"), what, after);
+	return formatted("%stail: %s: %s\n%s", before, there("log"), what, after);
 }
 
 static bool has_printed_lines(void *ctx)
@@ -107,7 +107,7 @@ static bool has_printed_lines(void *ctx)
 
 	run_shell(&r, "grep -v ^tail: %s", tail.log);
 	bool same = strcmp(r.out, ctx) == 0;
-	run_done(&r);
+	run_result_free(&r);
 	return same;
 }
 
@@ -132,8 +132,8 @@ void tail_expect_said(const char *what)
 
 void log_rotate(const char *how)
 {
-	shell(0, NULL,
-	      path("printf '%%s/log {\\nrotate 3\\n%s\\n}\\n' $HERE > $BESIDE/conf && logrotate -f "
-		   "-s $BESIDE/state $BESIDE/conf",
-		   how));
+	assert_shell_succeeds(formatted(
+		"printf '%%s/log {\\nrotate 3\\n%s\\n}\\n' $HERE > $BESIDE/conf && logrotate -f "
+		"-s $BESIDE/state $BESIDE/conf",
+		how));
 }

@@ -115,7 +115,7 @@ static void walk_directory(const struct walk *w, const char *dir)
 		fprintf(w->out, "listing %s failed: %s\n", dir, strerror(errno));
 	for (int i = 0; i < count; i++) {
 		if (strcmp(entries[i]->d_name, ".") != 0 && strcmp(entries[i]->d_name, "..") != 0)
-			walk_entry(w, path("%s%s", dir, entries[i]->d_name));
+			walk_entry(w, formatted("%s%s", dir, entries[i]->d_name));
 		free(entries[i]);
 	}
 	free(entries);

@@ -10,7 +10,7 @@
 
 struct cluster *mirrors_cluster(int members, const char *options)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(members, options);
 	cluster_secret(c);
 	for (int i = 0; i < members; i++)
@@ -25,10 +25,10 @@ const char *mirror_key_file(const struct cluster *c, int i, const char *argument
 	const char *file = path("%s/key%d", c->dir, ++serial);
 	struct run_result r;
 
-	script_run(c, &r, path("umask 077; ctl%d mirror key %s >%s", i + 1, arguments, file));
+	script_run(c, &r, formatted("umask 077; ctl%d mirror key %s >%s", i + 1, arguments, file));
 	if (r.status != 0)
 		cluster_fail("mirror key %s: %s", arguments, r.err);
-	run_done(&r);
+	run_result_free(&r);
 	return file;
 }
 
@@ -39,7 +39,7 @@ void mirror_configure(struct cluster *c, int i, const char *key_file, const char
 
 	for (const char *number = upstreams; *number; number++) {
 		const struct cluster_node *n = &c->nodes[*number - '1'];
-		list = path("%s%s%s:%d", list, list[0] ? "/" : "", n->host, n->client_port);
+		list = formatted("%s%s%s:%d", list, list[0] ? "/" : "", n->host, n->client_port);
 	}
 	snprintf(c->nodes[i].options, sizeof(c->nodes[i].options), "mirror=%s,secret=%s,%s", list,
 		 key_file, options ? options : "");
@@ -80,7 +80,7 @@ static bool is_healthy(void *ctx)
 	tallyctl(a->c, a->i, &r, "status", "--health", NULL);
 	const bool healthy = r.status == 0;
 	snprintf(a->seen, sizeof(a->seen), "%s%s", r.out, r.err);
-	run_done(&r);
+	run_result_free(&r);
 	return healthy;
 }
 
@@ -96,11 +96,11 @@ static bool field_has_words(void *ctx)
 {
 	struct awaited *a = ctx;
 
-	return node_field(a->c, a->i, a->field, a->seen, sizeof(a->seen)) &&
+	return node_status_field(a->c, a->i, a->field, a->seen, sizeof(a->seen)) &&
 	       strstr(a->seen, a->words);
 }
 
-void mirror_await(const struct cluster *c, int i, const char *field, const char *words)
+void mirror_await_status(const struct cluster *c, int i, const char *field, const char *words)
 {
 	struct awaited a = {.c = c, .i = i, .field = field, .words = words};
 

@@ -23,6 +23,6 @@ int mirror_up(struct cluster *c, const char *key_file, const char *upstreams, co
 /* Returns once mirror i has every write that has completed. */
 void mirror_sync(const struct cluster *c, int i);
 /* Waits until a field of node i's @status contains `words`. */
-void mirror_await(const struct cluster *c, int i, const char *field, const char *words);
+void mirror_await_status(const struct cluster *c, int i, const char *field, const char *words);
 
 #endif

@@ -37,7 +37,7 @@ static bool runs(const char *script)
 	struct run_result r;
 	run_shell(&r, "%s", script);
 	bool ok = r.status == 0;
-	run_done(&r);
+	run_result_free(&r);
 	return ok;
 }
 
@@ -73,7 +73,7 @@ static void must(const char *format, ...)
 	run_shell(&r, "set -e; %s", script);
 	if (r.status != 0)
 		cluster_fail("%s: status %d, %s", script, r.status, r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 const char *netns_netem_missing(void)
@@ -184,7 +184,7 @@ void netns_heal(void)
 
 void netns_require(void)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	const char *why = netns_missing();
 	if (!why)
 		return;

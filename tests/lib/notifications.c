@@ -11,9 +11,9 @@ static struct cluster *cluster_up_with(const char *library, int count, const cha
 {
 	const char *asan = getenv("ASAN_OPTIONS");
 
-	cluster_require();
+	skip_unless_mounts_work();
 	if (asan)
-		setenv("ASAN_OPTIONS", path("%s:verify_asan_link_order=0", asan), 1);
+		setenv("ASAN_OPTIONS", formatted("%s:verify_asan_link_order=0", asan), 1);
 	struct cluster *c = cluster_new(count, options);
 	snprintf(c->preload, sizeof(c->preload), "%s",
 		 preload_library(path("cluster/%s", library)));

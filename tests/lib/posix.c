@@ -36,7 +36,7 @@ bool posix_is_serial(void)
 	return serial;
 }
 
-void posix_about(const char *format, ...)
+void posix_failure_context(const char *format, ...)
 {
 	va_list arguments;
 
@@ -176,23 +176,24 @@ void posix_make(enum posix_type type, const char *name)
 {
 	switch (type) {
 	case REGULAR:
-		works(close((int)works(open(name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644))));
+		expect_ok(close(
+			(int)expect_ok(open(name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644))));
 		break;
 	case DIRECTORY:
-		works(mkdir(name, 0755));
+		expect_ok(mkdir(name, 0755));
 		break;
 	case FIFO:
-		works(mkfifo(name, 0644));
+		expect_ok(mkfifo(name, 0644));
 		break;
 	case BLOCK_DEVICE:
 	case CHAR_DEVICE:
-		works(mknod(name, types[type].mode | 0644, makedev(1, 2)));
+		expect_ok(mknod(name, types[type].mode | 0644, makedev(1, 2)));
 		break;
 	case SOCKET:
-		works(bind_at(name));
+		expect_ok(bind_at(name));
 		break;
 	case SYMLINK:
-		works(symlink("nowhere", name));
+		expect_ok(symlink("nowhere", name));
 		break;
 	case POSIX_TYPES:
 		abort();
@@ -201,18 +202,18 @@ void posix_make(enum posix_type type, const char *name)
 
 void posix_remove(enum posix_type type, const char *name)
 {
-	works(type == DIRECTORY ? rmdir(name) : unlink(name));
+	expect_ok(type == DIRECTORY ? rmdir(name) : unlink(name));
 }
 
-void posix_fill(const char *name, const void *data, size_t size)
+void posix_create_file(const char *name, const void *data, size_t size)
 {
-	int fd = (int)works(open(name, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644));
+	int fd = (int)expect_ok(open(name, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644));
 
-	equal(write(fd, data, size), size);
-	works(close(fd));
+	expect_equal(write(fd, data, size), size);
+	expect_ok(close(fd));
 }
 
-bool posix_holds(const char *name, const void *data, size_t size)
+bool posix_file_is(const char *name, const void *data, size_t size)
 {
 	size_t got;
 	char *content = file_load(name, &got);
@@ -226,7 +227,7 @@ struct stat posix_stat(const char *name)
 {
 	struct stat st = {0};
 
-	works(lstat(name, &st));
+	expect_ok(lstat(name, &st));
 	return st;
 }
 
@@ -260,13 +261,13 @@ void posix_start(void)
 	home = open(".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	umask(0);
 	failures = 0;
-	posix_about(NULL);
+	posix_failure_context(NULL);
 }
 
 void posix_finish(void)
 {
 	posix_as_root();
-	posix_about(NULL);
+	posix_failure_context(NULL);
 	if (failures)
 		cluster_fail("%u checks failed", failures);
 }
@@ -290,7 +291,8 @@ static void run_rule(void **state)
 	const struct posix_rule *rule = *state;
 
 	if (!cluster)
-		cluster = cluster_up(1, path("%sallow_other,default_permissions", mount_options));
+		cluster = cluster_up(1,
+				     formatted("%sallow_other,default_permissions", mount_options));
 	posix_start();
 	assert_int_equal(chdir(cluster->nodes[0].mount), 0);
 	assert_int_equal(mkdir(rule->name, 0755), 0);

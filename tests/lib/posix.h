@@ -56,8 +56,8 @@ mode_t posix_type_mode(enum posix_type type); /* Returns S_IFREG, S_IFDIR and so
 void posix_make(enum posix_type type, const char *name);
 void posix_remove(enum posix_type type, const char *name);
 /* Creates a regular file with this content. */
-void posix_fill(const char *name, const void *data, size_t size);
-bool posix_holds(const char *name, const void *data, size_t size);
+void posix_create_file(const char *name, const void *data, size_t size);
+bool posix_file_is(const char *name, const void *data, size_t size);
 
 /* An ACL with one named user, in the format of its extended attribute. */
 struct posix_acl {
@@ -93,16 +93,17 @@ int64_t posix_atime(const char *name); /* The times are in nanoseconds. */
 int64_t posix_mtime(const char *name);
 int64_t posix_ctime(const char *name);
 
-/* The checks:
- *   works    The call's result is not negative. The macro returns that result.
- *   refused  The call fails with `error`.
- *   equal    The two numbers are equal.
- *   holds    The condition is true. */
-#define works(call) posix_works((errno = 0, (long)(call)), #call, __FILE__, __LINE__)
-#define refused(error, call)                                                                       \
+/* The checks. Unlike an assertion, a failed check lets the rule continue.
+ *   expect_ok     The call's result is not negative. The macro returns that result.
+ *   expect_errno  The call fails with `error`.
+ *   expect_equal  The two numbers are equal.
+ *   expect_true   The condition is true. */
+#define expect_ok(call) posix_works((errno = 0, (long)(call)), #call, __FILE__, __LINE__)
+#define expect_errno(error, call)                                                                  \
 	posix_refused((errno = 0, (long)(call)), error, #error, #call, __FILE__, __LINE__)
-#define equal(a, b) posix_equal((long long)(a), (long long)(b), #a " is " #b, __FILE__, __LINE__)
-#define holds(condition) posix_true(condition, #condition, __FILE__, __LINE__)
+#define expect_equal(a, b)                                                                         \
+	posix_equal((long long)(a), (long long)(b), #a " is " #b, __FILE__, __LINE__)
+#define expect_true(condition) posix_true(condition, #condition, __FILE__, __LINE__)
 
 long posix_works(long result, const char *what, const char *file, int line);
 void posix_refused(long result, int error, const char *error_name, const char *what,
@@ -110,6 +111,6 @@ void posix_refused(long result, int error, const char *error_name, const char *w
 void posix_equal(long long a, long long b, const char *what, const char *file, int line);
 void posix_true(bool so, const char *what, const char *file, int line);
 /* Sets a context that failure messages include until the end of the rule. NULL clears it. */
-void posix_about(const char *format, ...) __attribute__((format(printf, 1, 2)));
+void posix_failure_context(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 #endif

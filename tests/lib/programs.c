@@ -68,7 +68,7 @@ static bool is_static(const char *program)
 	return true;
 }
 
-void preload_require(void)
+void skip_unless_preload_works(void)
 {
 	if (!is_static(tallyfs_binary()) && !is_static(tallyctl_binary()))
 		return;
@@ -79,7 +79,7 @@ void preload_require(void)
 const char *preload_library(const char *name)
 {
 	const char *library = build_file(path("tests/%s.so", name));
-	preload_require();
+	skip_unless_preload_works();
 	assert_int_equal(access(library, R_OK), 0);
 	return library;
 }
@@ -87,7 +87,7 @@ const char *preload_library(const char *name)
 const char *preload_list(const char *library)
 {
 	const char *others = getenv("LD_PRELOAD");
-	return others && *others ? path("%s:%s", library, others) : library;
+	return others && *others ? formatted("%s:%s", library, others) : library;
 }
 
 void tallyctl(const struct cluster *c, int i, struct run_result *r, ...)
@@ -124,7 +124,7 @@ static bool has_argument(const char *pid, const char *word)
 	return false;
 }
 
-int process_with(const char *word)
+int find_daemon_by_argument(const char *word)
 {
 	int found = 0;
 	DIR *d = opendir("/proc");

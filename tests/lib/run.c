@@ -112,7 +112,7 @@ static bool child_ended(void *ctx)
 	return true;
 }
 
-bool run_wait(int pid, int limit_ms, int *status)
+bool await_child_exit(int pid, int limit_ms, int *status)
 {
 	struct child c = {.pid = pid, .status = -1};
 	bool ended = wait_until(child_ended, &c, limit_ms);
@@ -152,10 +152,10 @@ void run_command(struct run_result *r, const char *const argv[], const void *inp
 		abort();
 	if (pid == 0)
 		become(argv, in, out, err);
-	if (!run_wait(pid, limit_ms, &r->status)) {
+	if (!await_child_exit(pid, limit_ms, &r->status)) {
 		int ignored;
 		kill(pid, SIGKILL);
-		run_wait(pid, limit_ms, &ignored);
+		await_child_exit(pid, limit_ms, &ignored);
 		r->status = -1;
 	}
 	r->seconds = now_seconds() - begin;
@@ -177,7 +177,7 @@ void run_shell(struct run_result *r, const char *format, ...)
 	free(script);
 }
 
-void run_done(struct run_result *r)
+void run_result_free(struct run_result *r)
 {
 	free(r->out);
 	free(r->err);

@@ -18,12 +18,12 @@ struct run_result {
 };
 
 /* Runs the NULL-terminated argv with `input` on stdin, for at most limit_ms. argv[0] is looked up
- * in PATH. Free the result with run_done. */
+ * in PATH. Free the result with run_result_free. */
 void run_command(struct run_result *r, const char *const argv[], const void *input,
 		 size_t input_size, int limit_ms);
 /* Like run_command, but runs `sh -c script` for at most 30 s. The script is a printf format. */
 void run_shell(struct run_result *r, const char *format, ...) __attribute__((format(printf, 2, 3)));
-void run_done(struct run_result *r);
+void run_result_free(struct run_result *r);
 
 /* Starts a program without waiting, and appends its stdout and stderr to the file `log`. The
  * program is killed when the calling thread exits. Returns the pid or a negative errno. If the test
@@ -31,7 +31,7 @@ void run_done(struct run_result *r);
 int run_spawn(const char *const argv[], const char *log);
 /* Waits at most limit_ms for a child. If the child has ended, returns true and sets `status` as in
  * struct run_result. */
-bool run_wait(int pid, int limit_ms, int *status);
+bool await_child_exit(int pid, int limit_ms, int *status);
 
 /* Calls condition(ctx) every few milliseconds until it is true or limit_ms has passed. Returns the
  * last result. */

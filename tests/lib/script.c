@@ -36,23 +36,28 @@ void script_run(const struct cluster *c, struct run_result *r, const char *scrip
 	run_command(r, (const char *[]){"sh", "-c", text, NULL}, NULL, 0, 4 * CLUSTER_WAIT_MS);
 }
 
-void script_says(const struct cluster *c, const char *script, const char *out)
+void assert_script_prints(const struct cluster *c, const char *script, const char *out)
 {
 	struct run_result r;
 	script_run(c, &r, script);
 	if (r.status != 0 || r.err_size > 0 || (out && strcmp(r.out, out) != 0))
 		cluster_fail("%s: status %d, said:\n%s%s", script, r.status, r.out, r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
-void script_refuses(const struct cluster *c, const char *script, int status, const char *words)
+void assert_script_succeeds(const struct cluster *c, const char *script)
+{
+	assert_script_prints(c, script, NULL);
+}
+
+void assert_script_fails(const struct cluster *c, const char *script, int status, const char *words)
 {
 	struct run_result r;
 	script_run(c, &r, script);
 	if (r.status != status || r.out_size > 0 || !strstr(r.err, words) ||
 	    strchr(r.err, '\n') != r.err + r.err_size - 1)
 		cluster_fail("%s: status %d, said:\n%s%s", script, r.status, r.out, r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 /* This limit ends before tests/scripts/run.sh kills the program, so that the output shows how far
@@ -63,17 +68,17 @@ static int limit_ms(void)
 	return (seconds && *seconds ? (int)strtol(seconds, NULL, 10) : 600) * 950;
 }
 
-void script_system(const char *script)
+void assert_system_test_passes(const char *script)
 {
 	struct run_result r;
 	netns_require();
 	const char *daemon = tallyfs_binary();
 	const char *work = cluster_new(1, NULL)->dir,
-		   *build = path("%.*s", (int)(strrchr(daemon, '/') - daemon), daemon);
+		   *build = formatted("%.*s", (int)(strrchr(daemon, '/') - daemon), daemon);
 	run_command(&r, (const char *[]){"python3", "-B", script, work, "--build", build, NULL},
 		    NULL, 0, limit_ms());
 	int status = r.status;
 	printf("%s%s", r.out, r.err);
-	run_done(&r);
+	run_result_free(&r);
 	assert_int_equal(status, 0);
 }

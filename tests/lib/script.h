@@ -34,16 +34,19 @@
 void script_use(const char *file);
 /* Runs the shell function that has the name of the calling test. It must succeed silently. This is
  * for tests that also have steps in C. */
-#define SCRIPT_OF_THIS_TEST(cluster) script_says(cluster, __func__, "")
+#define SCRIPT_OF_THIS_TEST(cluster) assert_script_prints(cluster, __func__, "")
 
 void script_run(const struct cluster *c, struct run_result *r, const char *script);
 /* The script must succeed without a word on stderr. Unless `out` is NULL, it must print `out`. */
-void script_says(const struct cluster *c, const char *script, const char *out);
+void assert_script_prints(const struct cluster *c, const char *script, const char *out);
+/* Does the same, but accepts any output. */
+void assert_script_succeeds(const struct cluster *c, const char *script);
 /* The script must end with `status`, and print only one line on stderr, which contains `words`. */
-void script_refuses(const struct cluster *c, const char *script, int status, const char *words);
+void assert_script_fails(const struct cluster *c, const char *script, int status,
+			 const char *words);
 
 /* Runs a Python script of tests/system as `SCRIPT WORK --build BUILD`, and prints its output. The
  * script must succeed. It makes its own machines. Use cluster_teardown as the test's teardown. */
-void script_system(const char *script);
+void assert_system_test_passes(const char *script);
 
 #endif

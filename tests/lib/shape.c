@@ -41,7 +41,7 @@ int shape_run(const struct CMUnitTest *tests, size_t count)
 {
 	int failed = 0;
 
-	for (current = rounds(2 * SHAPES) == 1 ? SHAPES / 2 : 0; current < SHAPES; current++)
+	for (current = scaled_count(2 * SHAPES) == 1 ? SHAPES / 2 : 0; current < SHAPES; current++)
 		failed += _cmocka_run_group_tests(shapes[current].name, tests, count, NULL,
 						  shape_end);
 	return failed;
@@ -82,7 +82,7 @@ const char *there(const char *format, ...)
 	return out;
 }
 
-void shape_enter(const char *name)
+void enter_new_test_dir(const char *name)
 {
 	struct cluster *c = shape_cluster();
 
@@ -90,10 +90,10 @@ void shape_enter(const char *name)
 	assert_int_equal(mkdir(here("%s", ""), 0755), 0);
 	assert_int_equal(mkdir(here("home"), 0755), 0);
 	assert_int_equal(mkdir(path("%s/%s", c->dir, name), 0755), 0);
-	shape_settle();
+	settle_if_serial();
 }
 
-void shell(int status, const char *output, const char *script)
+void assert_shell_exits(const char *script, int status, const char *output)
 {
 	struct run_result r;
 
@@ -102,10 +102,20 @@ void shell(int status, const char *output, const char *script)
 		  here("home"), script);
 	if (r.status != status || (output && strcmp(r.out, output) != 0))
 		cluster_fail("status %d, not %d: %s%s\n%s", r.status, status, r.out, r.err, script);
-	run_done(&r);
+	run_result_free(&r);
 }
 
-void shape_settle(void)
+void assert_shell_prints(const char *script, const char *output)
+{
+	assert_shell_exits(script, 0, output);
+}
+
+void assert_shell_succeeds(const char *script)
+{
+	assert_shell_exits(script, 0, NULL);
+}
+
+void settle_if_serial(void)
 {
 	if (shape_serial())
 		cluster_settle(cluster);
@@ -122,16 +132,16 @@ static void expect_at(const char *name, const char *text)
 	}
 }
 
-void expect_file(const char *name, const char *text)
+void assert_file_on_both_nodes(const char *name, const char *text)
 {
-	shape_settle();
+	settle_if_serial();
 	expect_at(here("%s", name), text);
 	expect_at(there("%s", name), text);
 }
 
-void expect_gone(const char *name)
+void assert_gone_on_both_nodes(const char *name)
 {
-	shape_settle();
+	settle_if_serial();
 	assert_int_not_equal(access(here("%s", name), F_OK), 0);
 	assert_int_not_equal(access(there("%s", name), F_OK), 0);
 }
@@ -141,14 +151,14 @@ static void expect_stat_at(const char *name, const char *format, const char *out
 	struct run_result r;
 
 	run_shell(&r, "stat -c '%s' %s", format, name);
-	if (r.status != 0 || strcmp(r.out, path("%s\n", output)) != 0)
+	if (r.status != 0 || strcmp(r.out, formatted("%s\n", output)) != 0)
 		cluster_fail("%s is %s%s, not %s", name, r.out, r.err, output);
-	run_done(&r);
+	run_result_free(&r);
 }
 
-void expect_stat(const char *name, const char *format, const char *output)
+void assert_stat_on_both_nodes(const char *name, const char *format, const char *output)
 {
-	shape_settle();
+	settle_if_serial();
 	expect_stat_at(here("%s", name), format, output);
 	expect_stat_at(there("%s", name), format, output);
 }
@@ -188,7 +198,7 @@ static int list_versions(const char *name, unsigned long long *out)
 	return count;
 }
 
-void expect_versions(const char *name, int revisions, ...)
+void assert_file_versions(const char *name, int versions_max, ...)
 {
 	unsigned long long numbers[VERSIONS_MAX];
 	const char *contents[VERSIONS_MAX], *want;
@@ -196,7 +206,7 @@ void expect_versions(const char *name, int revisions, ...)
 	size_t size;
 	va_list args;
 
-	shape_settle();
+	settle_if_serial();
 	int listed = list_versions(name, numbers);
 	for (int i = 0; i < listed; i++) {
 		char *text = file_load(there("%s@/%llu", name, numbers[i]), &size);
@@ -204,7 +214,7 @@ void expect_versions(const char *name, int revisions, ...)
 			cluster_fail("%s@/%llu cannot be read", name, numbers[i]);
 		count = add_content(contents, count, text);
 	}
-	va_start(args, revisions);
+	va_start(args, versions_max);
 	for (; (want = va_arg(args, const char *)) != NULL; at++)
 		if (at >= count || strcmp(contents[at], want) != 0)
 			cluster_fail("version %d of %s is %s, not %s", at + 1, name,
@@ -213,8 +223,8 @@ void expect_versions(const char *name, int revisions, ...)
 	if (at != count)
 		cluster_fail("%s has %d contents, not %d: the last is %s", name, count, at,
 			     contents[count - 1]);
-	if (listed > revisions)
-		cluster_fail("%s has %d revisions, not %d", name, listed, revisions);
+	if (listed > versions_max)
+		cluster_fail("%s has %d revisions, not %d", name, listed, versions_max);
 	while (count > 0)
 		free((void *)(uintptr_t)contents[--count]);
 }

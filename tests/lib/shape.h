@@ -21,9 +21,9 @@ int shape_run(const struct CMUnitTest *tests, size_t count);
 
 struct cluster *shape_cluster(void);
 /* Creates a directory for a test below the mount's root. here() and there() then refer to it. */
-void shape_enter(const char *name);
+void enter_new_test_dir(const char *name);
 /* These functions return a path below the test's directory, as path() in files.h does. Any thread
- * may call them after shape_enter. */
+ * may call them after enter_new_test_dir. */
 const char *here(const char *format, ...) __attribute__((format(printf, 1, 2)));
 const char *there(const char *format, ...) __attribute__((format(printf, 1, 2)));
 bool shape_serial(void);
@@ -32,17 +32,20 @@ bool shape_serial(void);
  * directory's paths on the two nodes. BESIDE is a directory outside the mounts, and HOME is a
  * directory on the mount. Fails the test unless the script exits with `status` and prints `output`.
  * A NULL `output` matches anything. */
-void shell(int status, const char *output, const char *script);
+void assert_shell_exits(const char *script, int status, const char *output);
+/* These two expect the status 0. */
+void assert_shell_prints(const char *script, const char *output);
+void assert_shell_succeeds(const char *script);
 /* Calls cluster_settle if the mounts are serial. Linearizable mounts must need no wait. */
-void shape_settle(void);
+void settle_if_serial(void);
 /* Asserts that the file contains `text` on both nodes. */
-void expect_file(const char *name, const char *text);
-void expect_gone(const char *name);
+void assert_file_on_both_nodes(const char *name, const char *text);
+void assert_gone_on_both_nodes(const char *name);
 /* Asserts that `stat -c format` prints `output` for the file on both nodes. */
-void expect_stat(const char *name, const char *format, const char *output);
+void assert_stat_on_both_nodes(const char *name, const char *format, const char *output);
 /* Asserts that NAME@ on the last node lists exactly these contents, oldest first. The list ends
  * with NULL. A content may repeat in consecutive versions, because attribute changes make versions
- * too. There must be at most `revisions` versions in total. */
-void expect_versions(const char *name, int revisions, ...) __attribute__((sentinel));
+ * too. There must be at most `versions_max` versions in total. */
+void assert_file_versions(const char *name, int versions_max, ...) __attribute__((sentinel));
 
 #endif

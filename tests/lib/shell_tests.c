@@ -32,16 +32,16 @@ struct shell_file {
 
 static struct cluster *stopped_cluster(int count, const char *options)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	return cluster_new(count, options);
 }
 
 static struct cluster *empty_machines(int count, const char *options)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	for (int i = 0; i < count; i++) {
-		setenv(path("RAFT_PORT_%c", 'a' + i), path("%d", free_port()), 1);
-		setenv(path("CLIENT_PORT_%c", 'a' + i), path("%d", free_port()), 1);
+		setenv(path("RAFT_PORT_%c", 'a' + i), formatted("%d", free_port()), 1);
+		setenv(path("CLIENT_PORT_%c", 'a' + i), formatted("%d", free_port()), 1);
 	}
 	return cluster_new(1, options);
 }
@@ -105,7 +105,7 @@ static const char *defined_function(const char *line)
 {
 	const int length = (int)strspn(line, NAME_CHARACTERS);
 	const char *rest = line + length + strspn(line + length, " ");
-	return length > 0 && strncmp(rest, "()", 2) == 0 ? path("%.*s", length, line) : NULL;
+	return length > 0 && strncmp(rest, "()", 2) == 0 ? formatted("%.*s", length, line) : NULL;
 }
 
 static bool is_name_character(char c)
@@ -144,10 +144,11 @@ static void check_function(const struct shell_file *file, int line, const char *
 	for (int i = 0; i < line; i++) {
 		const char *earlier = defined_function(file->lines[i]);
 		if (earlier && strcmp(earlier, name) == 0)
-			refuse(file, line, path("%s is defined twice", name));
+			refuse(file, line, formatted("%s is defined twice", name));
 	}
 	if (!(line > 0 && is_declaration(file->lines[line - 1])) && !is_used(file, line, name))
-		refuse(file, line, path("%s is not used, and lacks \"" DECLARATION "\"", name));
+		refuse(file, line,
+		       formatted("%s is not used, and lacks \"" DECLARATION "\"", name));
 }
 
 static struct shell_test parse_declaration(const struct shell_file *file, int line)
@@ -166,12 +167,12 @@ static struct shell_test parse_declaration(const struct shell_file *file, int li
 	if (!test.name)
 		refuse(file, line, "the next line must begin a function");
 	if (!test.setup->name)
-		refuse(file, line, path("no setup is named \"%s\"", setup));
+		refuse(file, line, formatted("no setup is named \"%s\"", setup));
 	if (test.setup->start_fixed && words != 1)
-		refuse(file, line, path("%s takes no arguments", setup));
+		refuse(file, line, formatted("%s takes no arguments", setup));
 	if (test.setup->start &&
 	    (words > 3 || *end || test.count < 1 || test.count > CLUSTER_NODES_MAX))
-		refuse(file, line, path("expected %s NODES [OPTION,...]", setup));
+		refuse(file, line, formatted("expected %s NODES [OPTION,...]", setup));
 	return test;
 }
 
@@ -180,8 +181,9 @@ static void run_shell_test(void **state)
 	const struct shell_test *test = *state;
 	const struct shell_setup *setup = test->setup;
 
-	script_says(setup->start ? setup->start(test->count, test->options) : setup->start_fixed(),
-		    test->name, "");
+	assert_script_prints(setup->start ? setup->start(test->count, test->options)
+					  : setup->start_fixed(),
+			     test->name, "");
 }
 
 int shell_tests_run(const struct CMUnitTest *c_tests, size_t c_count)
@@ -203,7 +205,7 @@ int shell_tests_run(const struct CMUnitTest *c_tests, size_t c_count)
 		*test = parse_declaration(&file, line);
 		for (size_t i = 0; i < c_count; i++)
 			if (strcmp(c_tests[i].name, test->name) == 0)
-				refuse(&file, line, path("%s is a test in C too", test->name));
+				refuse(&file, line, formatted("%s is a test in C too", test->name));
 		tests[count++] = (struct CMUnitTest){
 			.name = test->name,
 			.test_func = run_shell_test,

@@ -60,8 +60,9 @@ static void spawn(void)
 	const char *today = tallyfs_binary(), *asan = getenv("ASAN_OPTIONS");
 	const char *argv[20] = {
 		"env",
-		path("LD_PRELOAD=%s", preload_list(build_file("tests/cluster/breakpoints.so"))),
-		path("ASAN_OPTIONS=%s:verify_asan_link_order=0", asan ? asan : "")};
+		formatted("LD_PRELOAD=%s",
+			  preload_list(build_file("tests/cluster/breakpoints.so"))),
+		formatted("ASAN_OPTIONS=%s:verify_asan_link_order=0", asan ? asan : "")};
 
 	node_argv(victim.cluster, victim.node, argv + 3);
 	for (const char **word = argv; *word; word++) {
@@ -101,7 +102,7 @@ void victim_spawn_other(int index)
 void victim_start(void)
 {
 	victim_spawn();
-	node_wait(victim.cluster, victim.node);
+	node_await_mount(victim.cluster, victim.node);
 }
 
 static void start_all(void)
@@ -112,13 +113,13 @@ static void start_all(void)
 		victim_spawn_other(i);
 	victim_start();
 	for (int i = 1; i < count; i++)
-		node_wait(victim.cluster, i);
+		node_await_mount(victim.cluster, i);
 	cluster_leader(victim.cluster);
 }
 
-void victim_up(int count, const char *options)
+void victim_cluster_up(int count, const char *options)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	victim_choose(cluster_new(count, options), 0);
 	start_all();
 }
@@ -146,7 +147,7 @@ const char *previous_tallyfs(void)
 void victim_up_previous(int count, const char *options)
 {
 	victim.program = previous_tallyfs();
-	victim_up(count, options);
+	victim_cluster_up(count, options);
 	victim.program = NULL;
 }
 
@@ -154,7 +155,7 @@ static void breakpoints_clear(void)
 {
 	glob_t all = {0};
 
-	glob(path("%s.*", node()->data), 0, NULL, &all);
+	glob(formatted("%s.*", node()->data), 0, NULL, &all);
 	for (size_t i = 0; i < all.gl_pathc; i++)
 		unlink(all.gl_pathv[i]);
 	globfree(&all);
@@ -174,7 +175,7 @@ void victim_kill(void)
 	breakpoints_clear();
 }
 
-void victim_crash(void)
+void victim_kill_and_restart(void)
 {
 	victim_kill();
 	victim_start();
@@ -182,7 +183,7 @@ void victim_crash(void)
 
 void victim_restart(const char *options)
 {
-	assert_int_equal(node_end(victim.cluster, victim.node), 0);
+	assert_int_equal(node_terminate(victim.cluster, victim.node), 0);
 	snprintf(node()->options, sizeof(node()->options), "%s", options);
 	victim_start();
 }
@@ -203,35 +204,35 @@ const char *victim_shell(int index, const char *script)
 	starter_do(run_script);
 	if (shell_result.status != 0)
 		fail_msg("%s: %s", script, shell_result.err);
-	const char *out = path("%s", shell_result.out);
-	run_done(&shell_result);
+	const char *out = formatted("%s", shell_result.out);
+	run_result_free(&shell_result);
 	return out;
 }
 
 void victim_ctl(int index, const char *words)
 {
-	victim_shell(index, path("$ctl %s", words));
+	victim_shell(index, formatted("$ctl %s", words));
 }
 
 void victim_link(int host, enum link_state state)
 {
-	victim_shell(host, path("ip -n %s link set eth0 %s", netns_name(host),
-				state == LINK_UP ? "up" : "down"));
+	victim_shell(host, formatted("ip -n %s link set eth0 %s", netns_name(host),
+				     state == LINK_UP ? "up" : "down"));
 }
 
-const char *on_victim(const char *name)
+const char *victim_path(const char *name)
 {
 	return path("%s/%s", node()->mount, name);
 }
 
-const char *on_other(const char *name)
+const char *other_node_path(const char *name)
 {
 	const struct cluster *c = victim.cluster;
 
 	return path("%s/%s", c->nodes[(victim.node + 1) % c->count].mount, name);
 }
 
-int victim_logged(const char *words)
+int victim_log_count(const char *words)
 {
 	char *log = file_load(node()->log, &(size_t){0});
 	int count = 0;
@@ -251,7 +252,7 @@ static bool is_logged(void *ctx)
 {
 	const struct wanted *w = ctx;
 
-	return victim_logged(w->words) >= w->count;
+	return victim_log_count(w->words) >= w->count;
 }
 
 void victim_await_log(const char *words, int count)
@@ -264,12 +265,12 @@ void victim_await_log(const char *words, int count)
 
 static const char *file_of(const char *point)
 {
-	return path("%s.%s", node()->data, point);
+	return formatted("%s.%s", node()->data, point);
 }
 
 void breakpoint_set(const char *point)
 {
-	preload_require();
+	skip_unless_preload_works();
 	assert_int_equal(file_put(file_of(point), O_EXCL, "", 0), 0);
 }
 
@@ -302,7 +303,7 @@ int must_open(const char *name, int flags)
 	return fd;
 }
 
-int errno_of(long returned)
+int negative_errno(long returned)
 {
 	return returned < 0 ? -errno : 0;
 }
@@ -320,13 +321,13 @@ static int call_make(const struct blocked_call *call)
 	case CALL_WRITE:
 		return write_text(call->fd, call->text);
 	case CALL_FSYNC:
-		return errno_of(fsync(call->fd));
+		return negative_errno(fsync(call->fd));
 	case CALL_CLOSE:
-		return errno_of(close(call->fd));
+		return negative_errno(close(call->fd));
 	case CALL_RENAME:
-		return errno_of(rename(call->text, call->to));
+		return negative_errno(rename(call->text, call->to));
 	case CALL_LINK:
-		return errno_of(link(call->text, call->to));
+		return negative_errno(link(call->text, call->to));
 	case CALL_FUNCTION:
 		return call->function(call->flags);
 	case CALL_OPEN:
@@ -345,7 +346,7 @@ static void *call_run(void *arg)
 	return NULL;
 }
 
-struct blocked_call *blocked_begin(struct blocked_call call)
+struct blocked_call *blocked_call_start(struct blocked_call call)
 {
 	struct blocked_call *copy = malloc(sizeof(*copy));
 
@@ -354,7 +355,7 @@ struct blocked_call *blocked_begin(struct blocked_call call)
 	return copy;
 }
 
-int blocked_end(struct blocked_call *call)
+int blocked_call_join(struct blocked_call *call)
 {
 	pthread_join(call->thread, NULL);
 	int result = call->result;

@@ -25,13 +25,13 @@ extern struct victim {
 } victim;
 
 /* Starts a cluster, whose first node is the victim. */
-void victim_up(int count, const char *options);
+void victim_cluster_up(int count, const char *options);
 /* Makes a node of another cluster the victim. Call it before the test opens any file. */
 void victim_choose(struct cluster *c, int node);
-/* Like victim_up, for three hosts (netns.h). Only the victim gets the options `own`. */
+/* Like victim_cluster_up, for three hosts (netns.h). Only the victim gets the options `own`. */
 void victim_up_on_hosts(const char *options, const char *own);
-/* Like victim_up, with the daemon of 0.8.0. It skips the test if that daemon is missing. `make
- * previous` builds it, or TALLYFS_PREVIOUS names its folder. */
+/* Like victim_cluster_up, with the daemon of 0.8.0. It skips the test if that daemon is missing.
+ * `make previous` builds it, or TALLYFS_PREVIOUS names its folder. */
 void victim_up_previous(int count, const char *options);
 /* Returns the path of that daemon, or skips the test. */
 const char *previous_tallyfs(void);
@@ -45,7 +45,7 @@ void victim_spawn_other(int node);
 /* Calls victim_spawn, and waits until the mount answers. */
 void victim_start(void);
 /* Calls victim_kill and victim_start. */
-void victim_crash(void);
+void victim_kill_and_restart(void);
 /* Ends the daemon with SIGTERM, and starts one with these options in addition to the cluster's. */
 void victim_restart(const char *options);
 /* Runs tallyctl for a node. A shell reads `words`, in which $ctl runs tallyctl again. */
@@ -56,10 +56,10 @@ const char *victim_shell(int node, const char *script);
 void victim_link(int host, enum link_state state);
 
 /* These return the path of a file on the victim's mount, and on that of the next node. */
-const char *on_victim(const char *name);
-const char *on_other(const char *name);
+const char *victim_path(const char *name);
+const char *other_node_path(const char *name);
 /* Returns how often the victim's log has these words. */
-int victim_logged(const char *words);
+int victim_log_count(const char *words);
 void victim_await_log(const char *words, int count);
 
 /* The points at which a breakpoint holds the daemon's threads. The first two need keep_mount=. */
@@ -73,7 +73,8 @@ void victim_await_log(const char *words, int count);
 #define AT_LOOPING "looping"   /* The store sends no command, and lets none time out. */
 
 /* Skips the test if the programs are static. A test that holds a lock by then must call
- * preload_require at its start, because the daemon would wait for a majority in the teardown. */
+ * skip_unless_preload_works at its start, because the daemon would wait for a majority in the
+ * teardown. */
 void breakpoint_set(const char *point);
 /* Waits until a thread has come to the point. */
 void breakpoint_await(const char *point);
@@ -82,7 +83,7 @@ void breakpoint_clear(const char *point);
 /* Opens a file with O_CLOEXEC and the mode 0644. */
 int must_open(const char *name, int flags);
 /* These two return 0 or a negative errno, and any thread may call them. */
-int errno_of(long returned);
+int negative_errno(long returned);
 int write_text(int fd, const char *text);
 
 /* A system call that a thread of its own makes, because it waits for the daemon. */
@@ -102,12 +103,12 @@ struct blocked_call {
 	int (*function)(int flags);
 	pthread_t thread;
 	int result;
-	atomic_bool returned; /* True once blocked_end would not wait. */
+	atomic_bool returned; /* True once blocked_call_join would not wait. */
 };
 
 /* Starts a copy of the call. */
-struct blocked_call *blocked_begin(struct blocked_call call);
+struct blocked_call *blocked_call_start(struct blocked_call call);
 /* Waits for the call, and frees it. Returns a negative errno, a new descriptor, or 0. */
-int blocked_end(struct blocked_call *call);
+int blocked_call_join(struct blocked_call *call);
 
 #endif

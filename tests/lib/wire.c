@@ -53,7 +53,7 @@ static void move_to_host(struct cluster_node *n, int host, const char *namespace
 		  n->netns, n->host);
 	if (r.status != 0)
 		cluster_fail("cannot set up the host %s: %s", namespace, r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 struct cluster *wire_cluster(int count, const char *options)
@@ -72,7 +72,7 @@ struct cluster *wire_cluster(int count, const char *options)
 	wire.log = path("%s/wire.log", c->dir);
 	save_delays();
 	const char *const argv[] = {build_file("tests/bench/compare/wire"), wire.file,
-				    path("%d", count), NULL};
+				    formatted("%d", count), NULL};
 	wire.pid = run_spawn(argv, wire.log);
 	assert_true(wire.pid > 0);
 	c->on_end = remove_hosts;

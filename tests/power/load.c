@@ -126,7 +126,7 @@ static bool erase(const struct load *l, uint32_t worker, uint32_t slot)
 	run_shell(&r, "%s --endpoints %s compact --yes now w%u/f%u", tallyctl_binary(),
 		  l->erases_through, worker, slot);
 	const bool ok = r.status == 0;
-	run_done(&r);
+	run_result_free(&r);
 	return ok;
 }
 

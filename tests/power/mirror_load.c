@@ -57,8 +57,9 @@ static void *load_from_member(void *ctx, const char *key, size_t *size)
 void mirror_load_change(struct mirror_load *l, const char *script)
 {
 	/* The last command makes no revision, but waits for all earlier ones. */
-	script_says(l->cluster, path("cd $m1; %s; sync .; ctl1 status --health", script), NULL);
-	const uint64_t newest = node_number(l->cluster, 0, "revision");
+	assert_script_succeeds(l->cluster,
+			       formatted("cd $m1; %s; sync .; ctl1 status --health", script));
+	const uint64_t newest = node_status_number(l->cluster, 0, "revision");
 	assert_true(newest < MIRROR_LOAD_REVISIONS_MAX);
 	while (l->revision < newest) {
 		l->revision++;
@@ -82,7 +83,7 @@ static void *read_revisions(void *ctx)
 	char text[32];
 
 	for (; l->reads; nanosleep(&(struct timespec){.tv_nsec = READER_PAUSE_NS}, NULL)) {
-		if (!node_field(l->cluster, 1, "revision", text, sizeof(text)) ||
+		if (!node_status_field(l->cluster, 1, "revision", text, sizeof(text)) ||
 		    strtoull(text, NULL, 10) <= mark.offset)
 			continue;
 		mark.offset = strtoull(text, NULL, 10);

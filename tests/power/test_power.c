@@ -80,7 +80,7 @@ static void start_recorded(struct recording *r)
 	setenv("LD_PRELOAD", preload_list(library), 1);
 	node_spawn(r->cluster, r->node);
 	setenv("LD_PRELOAD", others ? others : "", 1);
-	node_wait(r->cluster, r->node);
+	node_await_mount(r->cluster, r->node);
 	cluster_leader(r->cluster);
 }
 
@@ -91,7 +91,7 @@ static int open_guard(int daemon)
 
 	run_shell(&children, "pgrep -x -P %d tally-guard", daemon);
 	int fd = (int)syscall(SYS_pidfd_open, strtol(children.out, NULL, 10), 0);
-	run_done(&children);
+	run_result_free(&children);
 	assert_true(fd >= 0);
 	return fd;
 }
@@ -182,7 +182,7 @@ static void record_whole_life(struct recording *r)
 	start_recorded(r);
 	assert_int_equal(load_run(&r->load, WORKERS, ops), WORKERS * ops);
 	wait_until_trimmed(r, 1);
-	assert_int_equal(node_end(r->cluster, r->node), 0);
+	assert_int_equal(node_terminate(r->cluster, r->node), 0);
 	start_recorded(r);
 	assert_int_equal(load_run(&r->load, WORKERS, 8), WORKERS * 8);
 	kill_recorded(r);
@@ -192,7 +192,7 @@ static void record_whole_life(struct recording *r)
 static void a_power_cut_at_any_moment_loses_nothing_that_was_acknowledged(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	recorded.cluster = cluster_new(1, NULL);
 	recording_new(&recorded, "disk");
 	record_whole_life(&recorded);
@@ -212,7 +212,7 @@ static void a_power_cut_during_the_recovery_from_another_loses_nothing(void **st
 	struct recording again = {.load = recorded.load};
 	struct progress at;
 
-	cluster_require();
+	skip_unless_mounts_work();
 	assert_non_null(recorded.journal.events);
 	again.cluster = cluster_new(1, NULL);
 	recording_new(&again, "again");
@@ -235,15 +235,17 @@ static void a_power_cut_during_the_recovery_from_another_loses_nothing(void **st
 static bool file_has_shrunk(void *ctx)
 {
 	const struct recording *r = ctx;
-	return node_number(r->cluster, r->node, "db_bytes") < (BALLAST_MIB / 2) << 20;
+	return node_status_number(r->cluster, r->node, "db_bytes") < (BALLAST_MIB / 2) << 20;
 }
 
 /* Adds history that no worker needs. Zeros take little room in the journal and the images. */
 static void write_ballast(const struct recording *r, unsigned mib)
 {
-	script_says(r->cluster,
-		    path("for i in $(seq %u); do head -c 1M /dev/zero >$m1/z; rm $m1/z; done", mib),
-		    "");
+	assert_script_prints(
+		r->cluster,
+		formatted("for i in $(seq %u); do head -c 1M /dev/zero >$m1/z; rm $m1/z; done",
+			  mib),
+		"");
 }
 
 /* Records writes before and after the switch to the smaller file. It ends once the log is trimmed
@@ -253,8 +255,8 @@ static void record_shrinking(struct recording *r)
 	start_recorded(r);
 	assert_int_equal(load_run(&r->load, WORKERS, 8), WORKERS * 8);
 	assert_false(file_has_shrunk(r));
-	uint64_t revision = node_number(r->cluster, r->node, "revision");
-	script_says(r->cluster, path("ctl1 compact %d", (int)revision), NULL);
+	uint64_t revision = node_status_number(r->cluster, r->node, "revision");
+	assert_script_succeeds(r->cluster, formatted("ctl1 compact %d", (int)revision));
 	if (!wait_until(file_has_shrunk, r, TRIM_WAIT_MS))
 		cluster_fail("the database file did not shrink");
 	assert_int_equal(load_run(&r->load, WORKERS, 8), WORKERS * 8);
@@ -270,12 +272,12 @@ static void record_shrinking(struct recording *r)
 static void a_power_cut_while_the_database_file_shrinks_loses_nothing(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct recording r = {.cluster = cluster_new(1, NULL)};
 	recording_new(&r, "shrinks");
 	node_start(r.cluster, r.node);
 	write_ballast(&r, BALLAST_MIB);
-	assert_int_equal(node_end(r.cluster, r.node), 0);
+	assert_int_equal(node_terminate(r.cluster, r.node), 0);
 	const struct trial t = {.journal = &r.journal,
 				.base = disk_new(r.root),
 				.data = "data",
@@ -292,7 +294,7 @@ static void a_power_cut_while_the_database_file_shrinks_loses_nothing(void **sta
 
 static bool is_packed(const struct recording *r)
 {
-	const uint64_t used = node_number(r->cluster, r->node, "used_bytes");
+	const uint64_t used = node_status_number(r->cluster, r->node, "used_bytes");
 	/* Each worker leaves 40 KB of current data, and 600 KB of history before packing. */
 	return used > r->load.workers_count * 40000 &&
 	       used < 100000 + r->load.workers_count * 200000;
@@ -305,10 +307,11 @@ static void record_packing(struct recording *r)
 	start_recorded(r);
 	for (int round = 0; round < 3; round++) {
 		assert_int_equal(load_run(&r->load, 1, 21), 21);
-		uint64_t revision = node_number(r->cluster, r->node, "revision");
+		uint64_t revision = node_status_number(r->cluster, r->node, "revision");
 		if (round == 1)
-			script_says(r->cluster, path("ctl1 compact %d", (int)revision - 10), NULL);
-		assert_int_equal(node_end(r->cluster, r->node), 0);
+			assert_script_succeeds(r->cluster,
+					       formatted("ctl1 compact %d", (int)revision - 10));
+		assert_int_equal(node_terminate(r->cluster, r->node), 0);
 		start_recorded(r);
 		assert_true(is_packed(r));
 	}
@@ -319,7 +322,7 @@ static void record_packing(struct recording *r)
 static void a_power_cut_while_history_is_packed_loses_no_version(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct recording r = {.cluster = cluster_new(1, NULL)};
 	recording_new(&r, "packs");
 	record_packing(&r);
@@ -357,7 +360,7 @@ static void record_erasures(struct recording *r)
 		assert_int_equal(load_run(&r->load, 2, 17), 2 * 17);
 		if (!wait_until(last_worker_is_erased, &r->load, TRIM_WAIT_MS))
 			cluster_fail("the erased save is still in the database file");
-		assert_int_equal(node_end(r->cluster, r->node), 0);
+		assert_int_equal(node_terminate(r->cluster, r->node), 0);
 	}
 	assert_true(file_has_first_save(&r->load, 0)); /* So the search can find an old save. */
 	recording_end(r);
@@ -366,7 +369,7 @@ static void record_erasures(struct recording *r)
 static void a_power_cut_during_an_erasure_loses_no_other_version(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct recording r = {.cluster = cluster_new(1, NULL)};
 	recording_new(&r, "erases");
 	record_erasures(&r);
@@ -400,15 +403,15 @@ static void record_mirror_life(struct recording *r, struct mirror_load *l)
 	mirror_load_start_reader(l);
 	mirror_sync(r->cluster, r->node);
 	mirror_load_end_reader(l);
-	assert_int_equal(node_end(r->cluster, r->node), 0);
+	assert_int_equal(node_terminate(r->cluster, r->node), 0);
 	mirror_load_run(l, 2, WITHOUT_WAITING);
-	script_says(r->cluster, path("ctl1 compact %d", (int)l->revision), NULL);
+	assert_script_succeeds(r->cluster, formatted("ctl1 compact %d", (int)l->revision));
 	start_recorded(r);
 	mirror_load_start_reader(l);
 	mirror_sync(r->cluster, r->node);
 	mirror_load_run(l, 6, AWAIT_MIRROR_AFTER_EACH);
 	mirror_load_end_reader(l);
-	assert_int_equal(node_number(r->cluster, r->node, "jumps"), 1);
+	assert_int_equal(node_status_number(r->cluster, r->node, "jumps"), 1);
 	kill_recorded(r);
 	recording_end(r);
 }
@@ -462,7 +465,7 @@ static void a_power_cut_while_a_mirror_packs_keeps_its_current_files(void **stat
 	mirror_load_change(&followed, "seq 3 650000 >web/new; mv web/new web/big");
 	mirror_sync(r.cluster, r.node);
 	mirror_load_end_reader(&followed);
-	assert_int_equal(node_end(r.cluster, r.node), 0);
+	assert_int_equal(node_terminate(r.cluster, r.node), 0);
 	recording_end(&r);
 	run_trial(&t, "a mirror's packing");
 	journal_free(&r.journal);

@@ -8,23 +8,23 @@
 static void adopt_refuses_unsafe_paths_and_uploads_nothing(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(1, OPTIONS);
 	const char *key = cluster_secret(c);
 
 	cluster_start(c);
-	script_says(c, path("key=%s; %s", key, __func__), "");
+	assert_script_prints(c, formatted("key=%s; %s", key, __func__), "");
 }
 
 static void join_prints_no_private_content_of_the_files_that_it_hides(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(2, OPTIONS);
 
 	cluster_secret(c);
 	cluster_start(c);
-	script_says(c, path("port=%d; %s", free_port(), __func__), "");
+	assert_script_prints(c, formatted("port=%d; %s", free_port(), __func__), "");
 }
 
 int main(void)

@@ -31,7 +31,7 @@ static int end_cluster(void **state)
 
 static struct cluster *serving_cluster(void)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(NODES, NULL);
 	for (int i = 0; i < NODES; i++)
 		c->nodes[i].client_port = free_port();
@@ -160,8 +160,8 @@ static void round_robin_gives_each_endpoint_a_third(void **state)
 		assert_reads_per_endpoint(client, want,
 					  READS / 3 / 20); /* A tolerance of 5 percent. */
 		note("round robin, %s: %d %d %d in %.2f s", flags ? "serial" : "linearizable",
-		     answered(client, 0), answered(client, 1), answered(client, 2),
-		     now_seconds() - begin);
+		     answered(client, /*endpoint=*/0), answered(client, /*endpoint=*/1),
+		     answered(client, /*endpoint=*/2), now_seconds() - begin);
 		client_close(client);
 	}
 }
@@ -222,8 +222,8 @@ static void least_connections_avoids_a_slow_endpoint(void **state)
 	assert_reads_succeed(client, REQUEST_SERIAL);
 	atomic_store(&s.over, true);
 	pthread_join(thread, NULL);
-	note("least connections: %d %d %d, n%d was slow", answered(client, 0), answered(client, 1),
-	     answered(client, 2), slow + 1);
+	note("least connections: %d %d %d, n%d was slow", answered(client, /*endpoint=*/0),
+	     answered(client, /*endpoint=*/1), answered(client, /*endpoint=*/2), slow + 1);
 	/* The slow node gets less than half of its even share. */
 	assert_true(answered(client, slow) < READS / 6);
 	client_close(client);

@@ -12,7 +12,7 @@ static void reinstall_is_noticed_without_birth_times(void **state)
 		printf("# skip: no loop devices\n");
 		skip();
 	}
-	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+	SCRIPT_OF_THIS_TEST(cluster_up(1, DEFAULT_OPTIONS));
 }
 
 int main(void)

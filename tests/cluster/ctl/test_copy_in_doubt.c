@@ -7,20 +7,20 @@
 static void abandoned_publish_keeps_its_timer_only_if_it_has_committed(void **state)
 {
 	(void)state;
-	cluster_require();
-	struct cluster *c = cluster_new(3, NULL);
+	skip_unless_mounts_work();
+	struct cluster *c = cluster_new(3, DEFAULT_OPTIONS);
 
 	wall_clocks(c);
 	cluster_start(c);
-	script_says(c, path("%s%s", SCRIPT_REMEDY, __func__), "");
+	assert_script_prints(c, formatted("%s%s", SCRIPT_REMEDY, __func__), "");
 }
 
 static void disk_failure_during_a_publish_reports_an_unknown_outcome(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 
-	script_says(c, path("node_pid=%d; %s", c->nodes[0].pid, __func__), "");
+	assert_script_prints(c, formatted("node_pid=%d; %s", c->nodes[0].pid, __func__), "");
 }
 
 int main(void)

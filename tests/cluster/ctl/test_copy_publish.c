@@ -6,8 +6,8 @@
 
 static void restore_snapshot(struct cluster *c)
 {
-	assert_int_equal(node_end(c, 0), 0);
-	script_says(c, "rm -r $d1; $ctl snapshot restore snap $d1 >out", "");
+	assert_int_equal(node_terminate(c, 0), 0);
+	assert_script_prints(c, "rm -r $d1; $ctl snapshot restore snap $d1 >out", "");
 	node_start(c, 0);
 }
 
@@ -16,11 +16,11 @@ static void publish_sends_nothing_if_the_cluster_is_restored_during_its_test(voi
 	(void)state;
 	struct cluster *c = cluster_up(1, OPTIONS);
 
-	script_says(c, "save_snapshot_and_edit", "");
-	script_says(c, "pause_publish_in_its_test", "");
+	assert_script_prints(c, "save_snapshot_and_edit", "");
+	assert_script_prints(c, "pause_publish_in_its_test", "");
 	restore_snapshot(c);
-	script_says(c, "resume_publish_and_expect_refusal", "");
-	script_says(c, "cat $m1/app/*", "1\n1\n");
+	assert_script_prints(c, "resume_publish_and_expect_refusal", "");
+	assert_script_prints(c, "cat $m1/app/*", "1\n1\n");
 }
 
 static void service_publishes_no_edit_from_before_a_restore(void **state)
@@ -28,13 +28,14 @@ static void service_publishes_no_edit_from_before_a_restore(void **state)
 	(void)state;
 	struct cluster *c = cluster_up(1, OPTIONS);
 
-	script_says(c, "save_snapshot_and_edit", "");
+	assert_script_prints(c, "save_snapshot_and_edit", "");
 	/* With b back, the edit of a is the only difference from the snapshot. */
-	script_says(c, "cp $m1/app/a etc1/app/b", "");
-	script_says(c, "sed -i 's/edits = keep/edits = publish/' state1/copies/*.conf", "");
+	assert_script_prints(c, "cp $m1/app/a etc1/app/b", "");
+	assert_script_prints(c, "sed -i 's/edits = keep/edits = publish/' state1/copies/*.conf",
+			     "");
 	restore_snapshot(c);
-	script_says(c, "start_service_and_expect_refusal", "");
-	script_says(c, "cat $m1/app/a", "1\n");
+	assert_script_prints(c, "start_service_and_expect_refusal", "");
+	assert_script_prints(c, "cat $m1/app/a", "1\n");
 }
 
 int main(void)

@@ -28,7 +28,7 @@ static void serve_request(struct cluster *c, const char *kill_file, const char *
 	}
 }
 
-static void run_model(const char *mode, int full_steps)
+static void assert_random_model_passes(const char *mode, int full_steps)
 {
 	const char *seed = getenv("SEED"), *steps = getenv("COPY_STEPS");
 	char log[PATH_MAX], kill_file[PATH_MAX], start_file[PATH_MAX];
@@ -37,12 +37,12 @@ static void run_model(const char *mode, int full_steps)
 	/* The machines of the script are mount namespaces. */
 	netns_require();
 	struct cluster *c = mirrors_cluster(3, "timeout=30s");
-	mirror_up(c, mirror_key_file(c, 0, "model"), "123", NULL);
+	mirror_up(c, mirror_key_file(c, 0, "model"), /*upstreams=*/"123", NULL);
 	snprintf(log, sizeof(log), "%s/model.log", c->dir);
 	snprintf(kill_file, sizeof(kill_file), "%s/kill-majority", c->dir);
 	snprintf(start_file, sizeof(start_file), "%s/start-majority", c->dir);
-	seed = seed ? seed : path("%d", getpid());
-	steps = steps ? steps : path("%d", rounds(full_steps));
+	seed = seed ? seed : formatted("%d", getpid());
+	steps = steps ? steps : formatted("%d", scaled_count(full_steps));
 	note("%s: SEED=%s", mode, seed);
 
 	const int pid =
@@ -50,7 +50,7 @@ static void run_model(const char *mode, int full_steps)
 					   tallyctl_binary(), c->dir, mode, seed, steps, NULL},
 			  log);
 	assert_true(pid > 0);
-	while (!run_wait(pid, POLL_MS, &status))
+	while (!await_child_exit(pid, POLL_MS, &status))
 		serve_request(c, kill_file, start_file);
 	char *output = file_load(log, &(size_t){0});
 	fputs(output, stdout);
@@ -63,7 +63,7 @@ static void random_pulls_and_publishes_lose_no_edit(void **state)
 	(void)state;
 	const int steps = 800;
 
-	run_model("commands", steps);
+	assert_random_model_passes("commands", steps);
 }
 
 static void copy_services_converge_after_random_edits(void **state)
@@ -71,7 +71,7 @@ static void copy_services_converge_after_random_edits(void **state)
 	(void)state;
 	const int steps = 360;
 
-	run_model("services", steps);
+	assert_random_model_passes("services", steps);
 }
 
 int main(void)

@@ -34,20 +34,20 @@ static void assert_result(struct run_result *r, int line, int status, const char
 	    (status == 0 ? r->err_size != 0 : !one_line))
 		cluster_fail("line %d: status %d, said: %s, and on stderr: %s", line, r->status,
 			     r->out, r->err);
-	run_done(r);
+	run_result_free(r);
 }
 
 static void put_get_and_del_act_on_the_files_of_the_mount(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(1, NULL);
+	struct cluster *c = cluster_shared(1, DEFAULT_OPTIONS);
 	const char *m = c->nodes[N1].mount;
 	assert_ctl(c, OK, ANY_OUTPUT, "put", "config/app", "one");
 	assert_true(file_is(path("%s/config/app", m), "one"));
 	assert_int_equal(file_write(path("%s/config/app", m), "two\n"), 0);
 	assert_ctl(c, OK, "two\n", "get", "config/app");
 	assert_ctl(c, OK, "one", "get", "config/app", "--rev",
-		   path("%d", (int)node_number(c, N1, "revision") - 1));
+		   formatted("%d", (int)node_status_number(c, N1, "revision") - 1));
 	assert_ctl(c, OK, ANY_OUTPUT, "del", "config/app");
 	assert_int_equal(try_open(path("%s/config/app", m), O_RDONLY), -ENOENT);
 	assert_int_equal(rmdir(path("%s/config", m)), 0);
@@ -56,7 +56,7 @@ static void put_get_and_del_act_on_the_files_of_the_mount(void **state)
 static void get_selects_by_prefix_and_del_needs_recursive_for_a_directory(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(1, NULL);
+	struct cluster *c = cluster_shared(1, DEFAULT_OPTIONS);
 	assert_ctl(c, OK, ANY_OUTPUT, "put", "d/a", "1");
 	assert_ctl(c, OK, ANY_OUTPUT, "put", "d/b", "2");
 	assert_ctl(c, OK, ANY_OUTPUT, "put", "d/sub/c", "3");
@@ -78,8 +78,8 @@ static void assert_terminal_shows(struct cluster *c, const char *environment, co
 {
 	struct terminal t;
 	const char *const argv[] = {"sh", "-c",
-				    path("%s %s --endpoints %s %s", environment, tallyctl_binary(),
-					 c->nodes[N1].data, arguments),
+				    formatted("%s %s --endpoints %s %s", environment,
+					      tallyctl_binary(), c->nodes[N1].data, arguments),
 				    NULL};
 	assert_int_equal(terminal_start(&t, ".", c->dir, argv), 0);
 	if (!terminal_shows(&t, text, CLUSTER_WAIT_MS))
@@ -90,13 +90,13 @@ static void assert_terminal_shows(struct cluster *c, const char *environment, co
 static void a_terminal_gets_headings_colours_and_no_control_characters(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	assert_ctl(c, OK, ANY_OUTPUT, "put", "k", "22");
-	int first = (int)node_number(c, N1, "revision");
+	int first = (int)node_status_number(c, N1, "revision");
 	assert_ctl(c, OK, ANY_OUTPUT, "del", "k");
 	assert_terminal_shows(c, "NO_COLOR=1", "log --all k",
 			      "REV  TIME                  NODE  USER");
-	assert_terminal_shows(c, "NO_COLOR=1", "log --all k", path("\r\n%3d  2", first));
+	assert_terminal_shows(c, "NO_COLOR=1", "log --all k", formatted("\r\n%3d  2", first));
 	assert_terminal_shows(c, "TERM=dumb", "log --all k", "  delete  k\r\n");
 	assert_terminal_shows(c, "NO_COLOR=", "log --all k", "  \033[31mdelete\033[0m  k\r\n");
 	assert_terminal_shows(c, "NO_COLOR=1", "member list", "ID                NAME  ADDRESS");
@@ -108,12 +108,12 @@ static void a_terminal_gets_headings_colours_and_no_control_characters(void **st
 static void only_a_terminal_gets_progress_bars(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(1, NULL);
+	struct cluster *c = cluster_shared(1, DEFAULT_OPTIONS);
 	assert_ctl(c, OK, ANY_OUTPUT, "put", "k", "v");
-	assert_terminal_shows(c, "", path("snapshot save %s/snap", c->dir),
+	assert_terminal_shows(c, "", formatted("snapshot save %s/snap", c->dir),
 			      "\rsaving [#####################################] 100%  0:00 left ");
 	assert_terminal_shows(c, "stty cols 51;",
-			      path("snapshot restore %s/snap %s/a", c->dir, c->dir),
+			      formatted("snapshot restore %s/snap %s/a", c->dir, c->dir),
 			      "\rrestoring [#####] 100%  0:00 left ");
 	assert_ctl(c, OK, ANY_OUTPUT, "snapshot", "save", path("%s/snap2", c->dir));
 	assert_ctl(c, OK, ANY_OUTPUT, "snapshot", "restore", path("%s/snap2", c->dir),
@@ -123,7 +123,7 @@ static void only_a_terminal_gets_progress_bars(void **state)
 static void each_kind_of_failure_has_its_exit_status(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(1, NULL);
+	struct cluster *c = cluster_shared(1, DEFAULT_OPTIONS);
 	struct run_result r;
 	assert_ctl(c, OK, ANY_OUTPUT, "put", "dir/f", "x");
 	assert_ctl(c, FAILED, "", "get", "nosuch");
@@ -141,13 +141,13 @@ static void each_kind_of_failure_has_its_exit_status(void **state)
 	assert_ctl(c, BAD_USAGE, "", "--balance", "dice", "get", "k");
 	const char *const nobody[] = {tallyctl_binary(),
 				      "--endpoints",
-				      path("127.0.0.1:%d", free_port()),
+				      formatted("127.0.0.1:%d", free_port()),
 				      "--timeout",
 				      "300ms",
 				      "get",
 				      "k",
 				      NULL};
-	run_command(&r, nobody, NULL, 0, CLUSTER_WAIT_MS);
+	run_command(&r, nobody, /*input=*/NULL, 0, CLUSTER_WAIT_MS);
 	assert_true(r.seconds < 2);
 	assert_result(&r, __LINE__, UNAVAILABLE, "");
 }
@@ -179,7 +179,7 @@ static void a_5_mb_value_from_stdin_reads_back_on_every_node(void **state)
 		assert_int_equal(r.status, 0);
 		assert_int_equal(r.out_size, size);
 		assert_memory_equal(r.out, value, size);
-		run_done(&r);
+		run_result_free(&r);
 	}
 	size_t got;
 	char *file = file_load(path("%s/big", c->nodes[N2].mount), &got);
@@ -193,14 +193,14 @@ static void a_5_mb_value_from_stdin_reads_back_on_every_node(void **state)
 static bool misses_its_leader(void *ctx)
 {
 	char health[400];
-	return node_field(ctx, 0, "health", health, sizeof(health)) &&
+	return node_status_field(ctx, 0, "health", health, sizeof(health)) &&
 	       strncmp(health, "no leader", 9) == 0;
 }
 
 static void status_and_health_answer_without_a_quorum(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(3, "timeout=1s");
 	struct run_result r;
 	c->nodes[N1].client_port = free_port();
@@ -209,10 +209,10 @@ static void status_and_health_answer_without_a_quorum(void **state)
 	assert_ctl(c, OK, ANY_OUTPUT, "put", "k", "v");
 	assert_ctl(c, OK, ANY_OUTPUT, "status", "--health");
 	assert_ctl(c, BAD_USAGE, "", "status", "--health", "--watch");
-	const char *endpoint = path("127.0.0.1:%d", c->nodes[N1].client_port);
+	const char *endpoint = formatted("127.0.0.1:%d", c->nodes[N1].client_port);
 	const char *const tcp[] = {
 		tallyctl_binary(), "--endpoints", endpoint, "--secret", secret, "get", "k", NULL};
-	run_command(&r, tcp, NULL, 0, CLUSTER_WAIT_MS);
+	run_command(&r, tcp, /*input=*/NULL, 0, CLUSTER_WAIT_MS);
 	assert_result(&r, __LINE__, OK, "v");
 	cluster_settle(c);
 	node_kill(c, N2);
@@ -221,7 +221,7 @@ static void status_and_health_answer_without_a_quorum(void **state)
 	assert_int_equal(r.status, 0);
 	assert_non_null(strstr(r.out, "name: n1\n"));
 	assert_true(r.seconds < 1);
-	run_done(&r);
+	run_result_free(&r);
 	assert_ctl(c, OK, "v", "get", "k", "--consistency", "serial");
 	assert_ctl(c, UNAVAILABLE, "", "get", "k");
 	assert_ctl(c, UNAVAILABLE, "", "put", "k", "w");
@@ -233,7 +233,7 @@ static void status_and_health_answer_without_a_quorum(void **state)
 	assert_non_null(strstr(
 		r.out, " unhealthy: no leader: a majority of the 3 members does not answer\n"));
 	assert_true(r.seconds < 1);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 int main(void)

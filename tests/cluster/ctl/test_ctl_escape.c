@@ -16,13 +16,13 @@
 
 static const char *command(const struct cluster *c, const char *arguments)
 {
-	return path("%s --endpoints %s %s", tallyctl_binary(), c->nodes[0].data, arguments);
+	return formatted("%s --endpoints %s %s", tallyctl_binary(), c->nodes[0].data, arguments);
 }
 
 /* The terminal must show `text`. Colours are off, so the output must have no escape sequence. */
 static void assert_terminal_shows(const struct cluster *c, const char *arguments, const char *text)
 {
-	const char *script = path("NO_COLOR=1 %s; echo THE-END", command(c, arguments));
+	const char *script = formatted("NO_COLOR=1 %s; echo THE-END", command(c, arguments));
 	const char *const argv[] = {"sh", "-c", script, NULL};
 	struct terminal t;
 
@@ -41,7 +41,7 @@ static const char *piped(const struct cluster *c, const char *arguments)
 	run_shell(&r, "%s", command(c, arguments));
 	assert_int_equal(r.status, 0);
 	const char *out = intern(r.out);
-	run_done(&r);
+	run_result_free(&r);
 	return out;
 }
 
@@ -94,11 +94,11 @@ static void json_escapes_c1_controls(void **state)
 static void error_messages_hide_control_characters(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	assert_int_equal(mkdir(path("%s/tree", c->dir), 0755), 0);
 	assert_int_equal(file_write(path("%s/tree/f\n" CONTROLS "@1", c->dir), "a reserved name"),
 			 0);
-	assert_terminal_shows(c, path("publish %s/tree --to to", c->dir), "f??[m??m?m?z");
+	assert_terminal_shows(c, formatted("publish %s/tree --to to", c->dir), "f??[m??m?m?z");
 }
 
 int main(void)

@@ -12,17 +12,17 @@ static void compact_names_a_member_that_is_off(void **state)
 	(void)state;
 	struct cluster *c = cluster_up(3, OPTIONS);
 
-	assert_int_equal(node_end(c, 2), 0);
+	assert_int_equal(node_terminate(c, 2), 0);
 	SCRIPT_OF_THIS_TEST(c);
 	node_start(c, 2);
-	script_says(c, "expect_refusal 'history of app/env' ctl3 get app/env --rev $(cat leaked)",
-		    "");
+	assert_script_prints(
+		c, "expect_refusal 'history of app/env' ctl3 get app/env --rev $(cat leaked)", "");
 }
 
 static void the_longest_retain_applies_and_doctor_names_the_difference(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(2, OPTIONS);
 
 	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "retain=5");
@@ -34,12 +34,13 @@ static void the_longest_retain_applies_and_doctor_names_the_difference(void **st
 static void doctor_tells_the_default_from_an_explicit_week(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(2, OPTIONS);
 
 	snprintf(c->nodes[1].options, sizeof(c->nodes[1].options), "retain=7d");
 	cluster_start(c);
-	script_says(c, "eventually doctor_says 'n2 has retain=7d, but n1 has no retain='", "");
+	assert_script_prints(c, "eventually doctor_says 'n2 has retain=7d, but n1 has no retain='",
+			     "");
 }
 
 int main(void)

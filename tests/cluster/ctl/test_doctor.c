@@ -44,9 +44,9 @@ static bool prints(void *ctx)
 	struct run_result r;
 
 	tallyctl(c, a->node, &r, a->command, "--output", a->output, NULL);
-	printed = path("%s%s", r.out, r.err);
+	printed = formatted("%s%s", r.out, r.err);
 	int status = r.status;
-	run_done(&r);
+	run_result_free(&r);
 	return status == a->status && has_printed(a->pattern);
 }
 
@@ -69,7 +69,7 @@ static void await_doctor_fault(int node, const char *pattern)
 			       .command = "doctor",
 			       .output = "text",
 			       .status = 1,
-			       .pattern = path("^fault +%s.*\n +-> ", pattern)});
+			       .pattern = formatted("^fault +%s.*\n +-> ", pattern)});
 }
 
 static void await_status_line(const char *pattern)
@@ -91,7 +91,7 @@ static void assert_printed(const char *pattern)
 static void run_with_doctor_output(const char *script, const char *out)
 {
 	assert_int_equal(file_write(path("%s/said", c->dir), printed), 0);
-	script_says(c, path("%s%s", SCRIPT_REMEDY, script), out);
+	assert_script_prints(c, formatted("%s%s", SCRIPT_REMEDY, script), out);
 }
 
 /* Requires a line for each check that docs/reference/monitoring.md lists. */
@@ -102,14 +102,14 @@ static void assert_all_checks_are_listed(void)
 					     "voters", "saves", "locks",     "history",  "inotify"};
 
 	for (size_t i = 0; i < sizeof(checks) / sizeof(*checks); i++)
-		assert_printed(path("^(ok|skipped|warning|fault) +%s +[^ ]", checks[i]));
+		assert_printed(formatted("^(ok|skipped|warning|fault) +%s +[^ ]", checks[i]));
 }
 
 static void doctor_lists_each_skipped_check_with_its_reason(void **state)
 {
 	(void)state;
-	cluster_require();
-	c = cluster_new(1, NULL);
+	skip_unless_mounts_work();
+	c = cluster_new(1, DEFAULT_OPTIONS);
 	c->nodes[N1].nomount = true;
 	cluster_start(c);
 	await_doctor_passes(N1, "^ok +majority ");
@@ -124,7 +124,7 @@ static void doctor_lists_each_skipped_check_with_its_reason(void **state)
 			       .status = 0,
 			       .pattern = "\\{\"check\":\"mount\",\"result\":\"skipped\","
 					  "\"message\":\"no mount point[^\"]*\",\"remedy\":null"});
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	await_doctor_fault(N1, "node ");
 	assert_all_checks_are_listed();
 	assert_printed("^skipped +majority +this check needs a node that answers");
@@ -135,19 +135,19 @@ static void doctor_counts_dropped_saves_and_names_their_files(void **state)
 	(void)state;
 	c = cluster_up(1, "max_file=1M");
 	await_doctor_passes(N1, "^ok +saves +this node has dropped no save");
-	script_says(c,
-		    "grep -oP '^tallyfs_dropped_saves_total.reason=.\\K\\w+(?=.. 0$)' $m1/@metrics",
-		    "refused\ntimeout\nlock\nname\nkeeper\ncrash\nunmount\ndeleted\n");
-	script_says(c, "save_four_files_larger_than_max_file", "");
+	assert_script_prints(
+		c, "grep -oP '^tallyfs_dropped_saves_total.reason=.\\K\\w+(?=.. 0$)' $m1/@metrics",
+		"refused\ntimeout\nlock\nname\nkeeper\ncrash\nunmount\ndeleted\n");
+	assert_script_prints(c, "save_four_files_larger_than_max_file", "");
 	await_doctor_passes(N1, "^warning +saves +this node has dropped 4 saves .*\\(refused: 4\\)"
 				".*\n +-> search .* for \"is dropped\"");
 	assert_printed(
 		"^warning +saves +4 files .*: /[^ ]*/a\\\\nb /[^ ]*/c /[^ ]*/d \\.\\.\\.\n +-> "
 		"write ");
-	run_with_doctor_output(path("grep -cF \"$(proposed ' for \"' '\"')\" %s", c->nodes[N1].log),
-			       "4\n");
+	run_with_doctor_output(
+		formatted("grep -cF \"$(proposed ' for \"' '\"')\" %s", c->nodes[N1].log), "4\n");
 	/* Each of the two remedies clears a mark. */
-	script_says(c, "echo new >$m1/c; rm $m1/a?b $m1/d", "");
+	assert_script_prints(c, "echo new >$m1/c; rm $m1/a?b $m1/d", "");
 	await((struct awaited){.node = N1,
 			       .command = "doctor",
 			       .output = "json",
@@ -159,28 +159,29 @@ static void doctor_counts_dropped_saves_and_names_their_files(void **state)
 
 static void await_history_warning(int node, const char *files)
 {
-	await_doctor_passes(node, path("^warning +history +these paths .* nearly full: %s", files));
+	await_doctor_passes(node,
+			    formatted("^warning +history +these paths .* nearly full: %s", files));
 }
 
 static void await_history_ok(int node)
 {
 	await_doctor_passes(node, "^ok +history ");
-	script_says(c, path("grep ^health: $m%d/@status", node + 1), "health: ok\n");
+	assert_script_prints(c, formatted("grep ^health: $m%d/@status", node + 1), "health: ok\n");
 }
 
 static void doctor_warns_on_each_member_if_the_quota_shortens_the_history(void **state)
 {
 	(void)state;
 	c = cluster_up(2, "quota=8M,timeout=30s");
-	script_says(c, "echo 1 >$m1/conf; echo 2 >$m1/conf; ctl1 compact now >out", "");
+	assert_script_prints(c, "echo 1 >$m1/conf; echo 2 >$m1/conf; ctl1 compact now >out", "");
 	await_history_ok(N1);
-	script_says(c, "exceed_quota_with_versions_of_busy_and_spool", "");
+	assert_script_prints(c, "exceed_quota_with_versions_of_busy_and_spool", "");
 	await_history_warning(N1, "busy");
 	assert_false(has_printed("conf(,|$)|all paths"));
-	assert_int_equal(node_end(c, N2), 0);
+	assert_int_equal(node_terminate(c, N2), 0);
 	node_start(c, N2);
 	await_history_warning(N2, "busy");
-	script_says(c, "ctl1 compact now >out", "");
+	assert_script_prints(c, "ctl1 compact now >out", "");
 	await_history_ok(N1);
 	await_history_ok(N2);
 }
@@ -189,16 +190,16 @@ static void the_history_warning_appears_and_clears_as_the_quota_changes(void **s
 {
 	(void)state;
 	c = cluster_up(1, "timeout=30s");
-	script_says(c,
-		    "mkdir $m1/keys; for i in $(seq 700); do\n"
-		    "  head -c 3000 /dev/urandom >$m1/keys/$((i % 100)); done",
-		    "");
+	assert_script_prints(c,
+			     "mkdir $m1/keys; for i in $(seq 700); do\n"
+			     "  head -c 3000 /dev/urandom >$m1/keys/$((i % 100)); done",
+			     "");
 	await_history_ok(N1);
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	snprintf(c->nodes[N1].options, sizeof(c->nodes[N1].options), "quota=2M");
 	node_start(c, N1);
 	await_history_warning(N1, "keys/");
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	snprintf(c->nodes[N1].options, sizeof(c->nodes[N1].options), "quota=1G");
 	node_start(c, N1);
 	await_history_ok(N1);
@@ -218,7 +219,8 @@ static void doctor_names_inotify_users_if_the_mount_lacks_the_option(void **stat
 
 	(void)state;
 	c = cluster_up(1, "timeout=30s");
-	const char *named = path("^warning +inotify +.*: test_doctor \\(pid %d\\)$", (int)getpid());
+	const char *named =
+		formatted("^warning +inotify +.*: test_doctor \\(pid %d\\)$", (int)getpid());
 	/* A watch outside the mount causes no warning. */
 	int fd = add_inotify_watch(c->dir);
 	await_doctor_passes(N1, "^(ok|skipped) +inotify ");
@@ -232,13 +234,13 @@ static void doctor_names_inotify_users_if_the_mount_lacks_the_option(void **stat
 	assert_int_equal(kill(c->nodes[N1].pid, SIGSTOP), 0);
 	tallyctl(c, N1, &r, "doctor", "--timeout=1s", NULL);
 	assert_int_equal(kill(c->nodes[N1].pid, SIGCONT), 0);
-	printed = path("%s", r.out);
-	run_done(&r);
+	printed = formatted("%s", r.out);
+	run_result_free(&r);
 	assert_printed("^fault +node +the node does not answer");
 	assert_printed(named);
 	close(fd);
 
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	snprintf(c->nodes[N1].options, sizeof(c->nodes[N1].options), "inotify");
 	node_start(c, N1);
 	fd = add_inotify_watch(c->nodes[N1].mount);
@@ -253,14 +255,14 @@ static void doctor_skips_the_inotify_check_when_it_exceeds_the_timeout(void **st
 
 	(void)state;
 	c = cluster_up(1, "timeout=30s");
-	script_says(c, "mkdir many; cd many; seq 4000 | xargs touch", "");
+	assert_script_prints(c, "mkdir many; cd many; seq 4000 | xargs touch", "");
 	fds[0] = add_inotify_watch(c->dir);
 	for (int i = 1; i <= 4000; i++)
 		assert_true(inotify_add_watch(fds[0], path("%s/many/%d", c->dir, i), IN_OPEN) > 0);
 	for (size_t i = 1; i < sizeof(fds) / sizeof(*fds); i++)
 		assert_true((fds[i] = fcntl(fds[0], F_DUPFD_CLOEXEC, 0)) >= 0);
-	script_says(c, "ctl1 doctor --timeout=100ms | grep -c '^skipped *inotify .*--timeout'",
-		    "1\n");
+	assert_script_prints(
+		c, "ctl1 doctor --timeout=100ms | grep -c '^skipped *inotify .*--timeout'", "1\n");
 	for (size_t i = 0; i < sizeof(fds) / sizeof(*fds); i++)
 		close(fds[i]);
 }
@@ -268,7 +270,7 @@ static void doctor_skips_the_inotify_check_when_it_exceeds_the_timeout(void **st
 static void doctor_finds_clock_skew_differing_options_and_hidden_files(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	c = cluster_new(3, "timeout=30s");
 	wall_clocks(c);
 	cluster_start(c);
@@ -276,10 +278,10 @@ static void doctor_finds_clock_skew_differing_options_and_hidden_files(void **st
 	assert_printed("^ok +mount ");
 	assert_all_checks_are_listed();
 	/* n3 restarts with a file under its mount point, other options, and a clock 95 s ahead. */
-	assert_int_equal(node_end(c, N3), 0);
+	assert_int_equal(node_terminate(c, N3), 0);
 	assert_int_equal(file_write(path("%s/lost\033[2J", c->nodes[N3].mount), ""), 0);
 	snprintf(c->nodes[N3].options, sizeof(c->nodes[N3].options), "quota=1G,retain=50");
-	wall_clock_set(c, N3, 95);
+	wall_clock_set(c, N3, /*ahead_s=*/95);
 	node_start(c, N3);
 	await_doctor_fault(N3, "clocks +the clock of n3 is 9[45]\\.. s ahead");
 	/* A test must not set this machine's clock. So it only looks the arguments up. */
@@ -303,7 +305,7 @@ static void status_and_doctor_explain_why_a_member_is_down(void **state)
 	struct run_result r;
 
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	c = cluster_new(2, "timeout=30s");
 	const char *key = cluster_secret(c), *other = path("%s/other.key", c->dir);
 	struct cluster_node *n2 = &c->nodes[N2];
@@ -312,7 +314,7 @@ static void status_and_doctor_explain_why_a_member_is_down(void **state)
 	await_doctor_passes(N1, "^warning +voters +an even number");
 
 	/* First reason: n2 is not running. */
-	assert_int_equal(node_end(c, N2), 0);
+	assert_int_equal(node_terminate(c, N2), 0);
 	await_status_line("^n2: down: connection refused");
 	await((struct awaited){.node = N1,
 			       .command = "status",
@@ -340,7 +342,7 @@ static void status_and_doctor_explain_why_a_member_is_down(void **state)
 	assert_printed("^fault +keys +the node can't start with its key file");
 	assert_int_equal(chmod(key, 0600), 0);
 
-	assert_int_equal(node_end(c, N2), 0);
+	assert_int_equal(node_terminate(c, N2), 0);
 	/* Third reason: n2 belongs to another cluster. */
 	dir_remove(n2->data);
 	n2->options[0] = '\0';
@@ -348,11 +350,11 @@ static void status_and_doctor_explain_why_a_member_is_down(void **state)
 	node_start(c, N2);
 	await_doctor_passes(N2, "^ok +majority +1 of 1");
 	/* n2 has founded its own cluster. It would refuse the address of n1 if n1 answered. */
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	tallyctl(c, N2, &r, "--timeout=30s", "member", "add", "n9",
-		 path("127.0.0.1:%d", c->nodes[N1].port), "--learner", NULL);
+		 formatted("127.0.0.1:%d", c->nodes[N1].port), "--learner", NULL);
 	assert_string_equal(r.err, "");
-	run_done(&r);
+	run_result_free(&r);
 	c->nodes[N1].nomount = true;
 	node_start(c, N1);
 	await_status_line("^n2: down: it belongs to another cluster");
@@ -361,7 +363,7 @@ static void status_and_doctor_explain_why_a_member_is_down(void **state)
 static void doctor_warns_while_a_reinstalled_node_hears_its_old_cluster(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	c = cluster_new(2, "timeout=30s");
 	const char *keys[] = {cluster_secret(c), path("%s/new.key", c->dir)};
 	struct cluster_node *n2 = &c->nodes[N2];
@@ -371,14 +373,14 @@ static void doctor_warns_while_a_reinstalled_node_hears_its_old_cluster(void **s
 	assert_int_equal(chmod(keys[1], 0600), 0);
 	snprintf(n2->cluster, sizeof(n2->cluster), "n2=127.0.0.1:%d", n2->port);
 	for (size_t i = 0; i < sizeof(keys) / sizeof(*keys); i++) {
-		assert_int_equal(node_end(c, N2), 0);
+		assert_int_equal(node_terminate(c, N2), 0);
 		dir_remove(n2->data);
 		snprintf(n2->options, sizeof(n2->options), "secret=%s", keys[i]);
 		node_start(c, N2);
 		await_doctor_passes(N2, "^warning +keys +n2 keeps receiving");
 		assert_true(has_printed("tallyctl leave"));
 	}
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	await_doctor_passes(N2, "^skipped +keys +there is no other member");
 	assert_false(has_printed("^warning +keys"));
 }
@@ -397,7 +399,7 @@ static void doctor_finds_a_firewall_that_blocks_one_direction(void **state)
 		  "add rule ip wall in ip saddr %s tcp dport %d drop'",
 		  netns_name(N3), netns_address(N2), c->nodes[N3].port);
 	assert_int_equal(r.status, 0);
-	run_done(&r);
+	run_result_free(&r);
 	await_doctor_fault(
 		N1, "addresses +(messages from n2 do not reach n3|n3 runs, but n2 can't connect)");
 	await_doctor_fault(N3, "addresses +n2 runs and reaches n1, but not n3 at");

@@ -9,11 +9,11 @@ static void forced_pull_restores_the_last_good_files_without_a_quorum_or_node(vo
 	(void)state;
 	struct cluster *c = cluster_up(2, OPTIONS);
 
-	script_says(c, "adopt_app", "");
-	assert_int_equal(node_end(c, 1), 0);
-	script_says(c, "discard_edit_offline", "");
-	assert_int_equal(node_end(c, 0), 0);
-	script_says(c, "discard_edit_offline", "");
+	assert_script_prints(c, "adopt_app", "");
+	assert_int_equal(node_terminate(c, 1), 0);
+	assert_script_prints(c, "discard_edit_offline", "");
+	assert_int_equal(node_terminate(c, /*node=*/0), 0);
+	assert_script_prints(c, "discard_edit_offline", "");
 }
 
 int main(void)

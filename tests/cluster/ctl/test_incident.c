@@ -18,7 +18,7 @@ static struct cluster *cluster_with_helpers(int count, const char *options)
 
 static struct cluster *directory_with_helpers(void)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	return with_helpers(cluster_new(1, NULL));
 }
 
@@ -26,15 +26,16 @@ static void status_leave_doctor_and_locks_report_a_stopped_member(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_with_helpers(2, "timeout=30s");
-	script_says(c, "ls $m1 $m2", NULL);
-	assert_int_equal(node_end(c, N2), 0);
+	assert_script_succeeds(c, "ls $m1 $m2");
+	assert_int_equal(node_terminate(c, N2), 0);
 	SCRIPT_OF_THIS_TEST(c);
 }
 
 static void leave_removes_the_configuration_of_a_crashed_node(void **state)
 {
 	(void)state;
-	script_says(directory_with_helpers(), path("port=%d; %s", free_port(), __func__), "");
+	assert_script_prints(directory_with_helpers(),
+			     formatted("port=%d; %s", free_port(), __func__), "");
 }
 
 int main(void)

@@ -18,10 +18,10 @@ enum { N1, N2, N3 }; /* Node indexes. */
 static void put_with_lease(int node, const char *key, const char *lease)
 {
 	struct run_result r;
-	etcdctl(node, &r, path("put %s v --lease %s", key, lease), "");
+	etcdctl(node, &r, formatted("put %s v --lease %s", key, lease), "");
 	if (r.status != 0)
 		cluster_fail("put: %s", r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static bool is_gone(void *ctx)
@@ -37,7 +37,7 @@ static bool is_there(void *ctx)
 static void a_key_expires_after_its_ttl_unless_the_lease_is_kept_alive(void **state)
 {
 	(void)state;
-	struct cluster *c = etcdctl_cluster_up(3, NULL);
+	struct cluster *c = etcdctl_cluster_up(3, DEFAULT_OPTIONS);
 	const char *key = path("%s/dir/k", c->nodes[N3].mount);
 	const int ttl_s = 2;
 	const char *kept = path("%s/kept", c->nodes[N3].mount);
@@ -53,7 +53,7 @@ static void a_key_expires_after_its_ttl_unless_the_lease_is_kept_alive(void **st
 	assert_true(is_there((void *)kept));
 	int status;
 	assert_int_equal(kill(pid, SIGTERM), 0);
-	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
+	assert_true(await_child_exit(pid, CLUSTER_WAIT_MS, &status));
 	assert_int_equal(status, 128 + SIGTERM);
 	assert_true(wait_until(is_gone, (void *)kept, CLUSTER_WAIT_MS));
 	note("a lease of 2 s ended after %.2f s", lived);
@@ -62,7 +62,7 @@ static void a_key_expires_after_its_ttl_unless_the_lease_is_kept_alive(void **st
 static void a_new_leader_restarts_the_ttl_of_a_lease(void **state)
 {
 	(void)state;
-	struct cluster *c = etcdctl_cluster_up(3, NULL);
+	struct cluster *c = etcdctl_cluster_up(3, DEFAULT_OPTIONS);
 	const int ttl_s = 3;
 	int leader = cluster_leader(c);
 	int other = (leader + 1) % 3;
@@ -70,7 +70,7 @@ static void a_new_leader_restarts_the_ttl_of_a_lease(void **state)
 	const char *lease = etcdctl_grant(other, ttl_s);
 	put_with_lease(other, "k", lease);
 	/* Most of the lease's TTL passes before the leader dies. */
-	assert_false(wait_until(is_gone, (void *)key, 2000));
+	assert_false(wait_until(is_gone, (void *)key, /*limit_ms=*/2000));
 	node_kill(c, leader);
 	double killed = now_seconds();
 	assert_true(wait_until(is_gone, (void *)key, CLUSTER_WAIT_MS));
@@ -83,19 +83,19 @@ static void a_new_leader_restarts_the_ttl_of_a_lease(void **state)
 static void tallyctl_lists_a_lease_and_revokes_it_with_its_keys(void **state)
 {
 	(void)state;
-	struct cluster *c = etcdctl_cluster_up(1, NULL);
+	struct cluster *c = etcdctl_cluster_up(1, DEFAULT_OPTIONS);
 	const int ttl_s = 600;
 	const char *lease = etcdctl_grant(N1, ttl_s);
 	struct run_result r;
 	put_with_lease(N1, "k", lease);
 	tallyctl(c, N1, &r, "lease", "list", NULL);
-	assert_string_equal(r.out, path("found 1 leases\n%s\n", lease));
-	run_done(&r);
+	assert_string_equal(r.out, formatted("found 1 leases\n%s\n", lease));
+	run_result_free(&r);
 	tallyctl(c, N1, &r, "--json", "lease", "revoke", lease, NULL);
 	assert_string_equal(
-		r.out,
-		path("{\"changed\":true,\"id\":\"%s\",\"revision\":3,\"deleted\":1}\n", lease));
-	run_done(&r);
+		r.out, formatted("{\"changed\":true,\"id\":\"%s\",\"revision\":3,\"deleted\":1}\n",
+				 lease));
+	run_result_free(&r);
 	assert_true(is_gone((void *)path("%s/k", c->nodes[N1].mount)));
 }
 

@@ -11,13 +11,13 @@ enum { N1 }; /* Node indexes. */
 static struct cluster *cluster_that_lost_revisions_4_to_6(void)
 {
 	struct cluster *c = mirrors_cluster(1, NULL);
-	script_says(c, "mkdir $m1/d; ctl1 put d/f kept; ctl1 snapshot save snap", NULL);
-	script_says(c, "for i in 4 5 6; do ctl1 put d/f lost$i; done", NULL);
-	script_says(c, "cat $m1/d/f@5", "lost5");
-	assert_int_equal(node_end(c, N1), 0);
-	script_says(c, "rm -r $d1; $ctl snapshot restore snap $d1", NULL);
+	assert_script_succeeds(c, "mkdir $m1/d; ctl1 put d/f kept; ctl1 snapshot save snap");
+	assert_script_succeeds(c, "for i in 4 5 6; do ctl1 put d/f lost$i; done");
+	assert_script_prints(c, "cat $m1/d/f@5", "lost5");
+	assert_int_equal(node_terminate(c, N1), 0);
+	assert_script_succeeds(c, "rm -r $d1; $ctl snapshot restore snap $d1");
 	node_start(c, N1);
-	script_says(c, "ctl1 put d/f new", NULL);
+	assert_script_succeeds(c, "ctl1 put d/f new");
 	return c;
 }
 
@@ -28,7 +28,8 @@ static void paths_of_a_revision_lost_in_a_restore_fail_with_enodata(void **state
 					    "d@5/f", "@5/d/f", "d/@5/@watch"};
 	struct cluster *c = cluster_that_lost_revisions_4_to_6();
 	for (size_t i = 0; i < sizeof(paths) / sizeof(*paths); i++)
-		script_refuses(c, path("head -c1 $m1/%s", paths[i]), 1, "No data available");
+		assert_script_fails(c, formatted("head -c1 $m1/%s", paths[i]), /*status=*/1,
+				    "No data available");
 }
 
 static void commands_refuse_a_revision_lost_in_a_restore(void **state)
@@ -53,17 +54,18 @@ static void commands_refuse_a_revision_lost_in_a_restore(void **state)
 	};
 	struct cluster *c = cluster_that_lost_revisions_4_to_6();
 	for (size_t i = 0; i < sizeof(commands) / sizeof(*commands); i++)
-		script_refuses(c, path("ctl1 %s", commands[i]), 1, "has lost revision");
-	script_says(c, "cat $m1/d/f $m1/d/f@3", "newkept");
+		assert_script_fails(c, formatted("ctl1 %s", commands[i]), /*status=*/1,
+				    "has lost revision");
+	assert_script_prints(c, "cat $m1/d/f $m1/d/f@3", "newkept");
 }
 
 static void a_mirror_refuses_a_revision_lost_in_a_restore(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_that_lost_revisions_4_to_6();
-	mirror_up(c, mirror_key_file(c, N1, "all"), "1", NULL);
-	script_refuses(c, "cat $m2/d/f@5", 1, "No data available");
-	script_refuses(c, "ctl2 get d/f --rev 5", 1, "compacted");
+	mirror_up(c, mirror_key_file(c, N1, "all"), /*upstreams=*/"1", DEFAULT_OPTIONS);
+	assert_script_fails(c, "cat $m2/d/f@5", /*status=*/1, "No data available");
+	assert_script_fails(c, "ctl2 get d/f --rev 5", /*status=*/1, "compacted");
 }
 
 /* d/f holds "kept" at revision 3, which the backup has, and "new" after the restore. */
@@ -71,11 +73,11 @@ static void history_from_before_a_restore_stays_usable(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_that_lost_revisions_4_to_6();
-	script_says(c, "cat $m1/d/f@-1 $m1/d/f@/3", "keptkept");
-	script_says(c, "{ ctl1 diff 3 d; ctl1 diff d/f@-1; } | grep -cx -e -kept", "2\n");
-	script_says(c, "ctl1 blame d/f; ctl1 log --all; ctl1 log -p; ctl1 show d", NULL);
-	script_says(c, "ctl1 undo d/f >said 2>&1; cat $m1/d/f", "kept");
-	script_says(c, "rm $m1/d/f; ctl1 rollback d 3 >said 2>&1; cat $m1/d/f", "kept");
+	assert_script_prints(c, "cat $m1/d/f@-1 $m1/d/f@/3", "keptkept");
+	assert_script_prints(c, "{ ctl1 diff 3 d; ctl1 diff d/f@-1; } | grep -cx -e -kept", "2\n");
+	assert_script_succeeds(c, "ctl1 blame d/f; ctl1 log --all; ctl1 log -p; ctl1 show d");
+	assert_script_prints(c, "ctl1 undo d/f >said 2>&1; cat $m1/d/f", "kept");
+	assert_script_prints(c, "rm $m1/d/f; ctl1 rollback d 3 >said 2>&1; cat $m1/d/f", "kept");
 }
 
 int main(void)

@@ -29,14 +29,15 @@ static void a_node_rejects_a_step_with_an_invalid_message(void **state)
 static void a_mirror_gets_only_the_messages_of_its_paths(void **state)
 {
 	(void)state;
-	struct cluster *c = mirrors_cluster(1, NULL);
-	script_says(c, "change top/web", "");
-	mirror_up(c, mirror_key_file(c, N1, "web --only top/web"), "1", NULL);
-	script_says(c, "publish_inside_and_next_to_the_mirrored_path", "");
+	struct cluster *c = mirrors_cluster(1, DEFAULT_OPTIONS);
+	assert_script_prints(c, "change top/web", "");
+	mirror_up(c, mirror_key_file(c, N1, "web --only top/web"), /*upstreams=*/"1",
+		  DEFAULT_OPTIONS);
+	assert_script_prints(c, "publish_inside_and_next_to_the_mirrored_path", "");
 	mirror_sync(c, N2);
-	assert_int_equal(node_end(c, N2), 0);
+	assert_int_equal(node_terminate(c, N2), 0);
 	node_start(c, N2);
-	script_says(c, "stat -c %a $m2/top; messages ctl2 log --all", "751\nvisible\n");
+	assert_script_prints(c, "stat -c %a $m2/top; messages ctl2 log --all", "751\nvisible\n");
 }
 
 static void messages_survive_a_restore_and_a_catch_up_by_snapshot(void **state)
@@ -44,21 +45,23 @@ static void messages_survive_a_restore_and_a_catch_up_by_snapshot(void **state)
 	(void)state;
 	struct cluster *c = cluster_up(1, "timeout=30s");
 	struct cluster_node *first = &c->nodes[N1];
-	script_says(c, "change app -m one; change app -m two; ctl1 snapshot save snap", NULL);
-	assert_int_equal(node_end(c, N1), 0);
-	script_says(c, "rm -r $d1; $ctl snapshot restore snap $d1", NULL);
+	assert_script_succeeds(c, "change app -m one; change app -m two; ctl1 snapshot save snap");
+	assert_int_equal(node_terminate(c, N1), 0);
+	assert_script_succeeds(c, "rm -r $d1; $ctl snapshot restore snap $d1");
 	first->port = free_port();
 	snprintf(first->options, sizeof(first->options), "listen=127.0.0.1:%d", first->port);
 	node_start(c, N1);
-	script_says(c, "messages ctl1 log", "two\none\n");
+	assert_script_prints(c, "messages ctl1 log", "two\none\n");
 
-	script_says(c, path("eventually grep -q :%d $m1/@members", first->port), "");
+	assert_script_prints(c, formatted("eventually grep -q :%d $m1/@members", first->port), "");
 	cluster_add_node(c);
 	c->nodes[N2].port = free_port();
-	script_says(c, path("ctl1 member add n2 127.0.0.1:%d 2>&1", c->nodes[N2].port), NULL);
+	assert_script_succeeds(
+		c, formatted("ctl1 member add n2 127.0.0.1:%d 2>&1", c->nodes[N2].port));
 	node_start(c, N2);
-	script_says(c, "messages ctl2 log", "two\none\n");
-	script_says(c, path("grep -q 'installed a snapshot' %s", c->nodes[N2].log), "");
+	assert_script_prints(c, "messages ctl2 log", "two\none\n");
+	assert_script_prints(c, formatted("grep -q 'installed a snapshot' %s", c->nodes[N2].log),
+			     "");
 }
 
 int main(void)

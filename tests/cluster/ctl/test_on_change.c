@@ -29,7 +29,7 @@ static size_t seen;
 		struct run_result r_;                                                              \
 		run_shell(&r_, "cd %s && %s", c->nodes[N1].mount, path(__VA_ARGS__));              \
 		assert_int_equal(r_.status, 0);                                                    \
-		run_done(&r_);                                                                     \
+		run_result_free(&r_);                                                              \
 	} while (0)
 
 static bool has_said(void *text)
@@ -54,13 +54,13 @@ static void await_output(const char *text)
 
 static long long revision(void)
 {
-	return (long long)node_number(c, N1, "revision");
+	return (long long)node_status_number(c, N1, "revision");
 }
 
 static void await_run(long long rev, const char *event, int status)
 {
-	await_output(path("{\"revision\":%lld,\"event\":\"%s\",\"exit_status\":%d}\n", rev, event,
-			  status));
+	await_output(formatted("{\"revision\":%lld,\"event\":\"%s\",\"exit_status\":%d}\n", rev,
+			       event, status));
 }
 
 struct options {
@@ -87,10 +87,10 @@ static void start_on_change(struct options o)
 				    "etc/conf/",
 				    "--settle",
 				    o.settle,
-				    o.test ? path("--test=cd %s; %s", c->dir, o.test) : "--",
+				    o.test ? formatted("--test=cd %s; %s", c->dir, o.test) : "--",
 				    "sh",
 				    "-c",
-				    path("cd %s; %s", c->dir, o.command),
+				    formatted("cd %s; %s", c->dir, o.command),
 				    NULL};
 	seen = 0;
 	pid = run_spawn(argv, path("%s/said", c->dir));
@@ -106,7 +106,7 @@ static void terminate_on_change(void)
 {
 	int status;
 	assert_int_equal(kill(pid, SIGTERM), 0);
-	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
+	assert_true(await_child_exit(pid, CLUSTER_WAIT_MS, &status));
 	pid = 0;
 	assert_int_equal(status, 0);
 	assert_false(has_said("\"exit_status\":0"));
@@ -180,11 +180,11 @@ static void on_change_runs_the_command_only_if_the_latest_files_pass_the_test(vo
 	/* The file arrives while a test that will pass is still running. */
 	run_in_mount("echo 1 > etc/conf/bad");
 	unblock_command();
-	await_run(revision(), "test_failed", 4);
+	await_run(revision(), "test_failed", /*status=*/4);
 	run_in_mount("rm etc/conf/bad");
-	await_run(revision(), "ran", 7);
+	await_run(revision(), "ran", /*status=*/7);
 	run_in_mount("chmod 700 etc/conf");
-	await_run(revision(), "ran", 7);
+	await_run(revision(), "ran", /*status=*/7);
 	terminate_on_change();
 	assert_true(file_is(path("%s/runs", c->dir), "run\nrun\n"));
 }
@@ -194,7 +194,7 @@ static void ctl(const char *a, const char *b, const char *file, const char *data
 	struct run_result r;
 	tallyctl(c, N1, &r, a, b, file, data, NULL);
 	assert_int_equal(r.status, 0);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static void on_change_runs_for_changes_missed_in_a_compaction_or_restore(void **state)
@@ -205,8 +205,8 @@ static void on_change_runs_for_changes_missed_in_a_compaction_or_restore(void **
 	long long first = write_and_await_blocked_command();
 	/* While the command is blocked, a change is compacted and the node disappears. */
 	run_in_mount("echo 2 > etc/conf/first");
-	ctl("compact", path("%lld", revision()), NULL, NULL);
-	assert_int_equal(node_end(c, N1), 0);
+	ctl("compact", formatted("%lld", revision()), NULL, NULL);
+	assert_int_equal(node_terminate(c, N1), 0);
 	assert_int_equal(rename(c->nodes[N1].data, path("%s/away", c->dir)), 0);
 	unblock_command();
 	await_run(first, "ran", EXIT_SUCCESS);
@@ -215,7 +215,7 @@ static void on_change_runs_for_changes_missed_in_a_compaction_or_restore(void **
 	node_start(c, N1);
 	await_output("compacted");
 	await_run(revision(), "ran", EXIT_SUCCESS);
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	dir_remove(c->nodes[N1].data);
 	ctl("snapshot", "restore", path("%s/snap", c->dir), c->nodes[N1].data);
 	node_start(c, N1);
@@ -228,7 +228,7 @@ static void on_change_runs_after_a_recover_even_if_no_file_changed(void **state)
 {
 	(void)state;
 	start_on_change((struct options){.timeout = "3s", .settle = "0", .command = "true"});
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	ctl("recover", c->nodes[N1].data, NULL, NULL);
 	node_start(c, N1);
 	await_output("restored");
@@ -248,9 +248,9 @@ static void on_change_repeats_a_run_that_lost_the_mount(void **state)
 	assert_true(keeper >= 0);
 	assert_int_equal(umount2(c->nodes[N1].mount, MNT_DETACH), 0);
 	unblock_command();
-	await_run(first, "ran", 1);
+	await_run(first, "ran", /*status=*/1);
 	await_output("waiting for the mount");
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	close(keeper);
 	node_start(c, N1);
 	await_run(first, "ran", EXIT_SUCCESS);
@@ -268,7 +268,7 @@ static void on_change_forwards_sigterm_to_the_children_of_the_command(void **sta
 	terminate_on_change();
 	/* 143 is 128 + SIGTERM. */
 	await_output("child: 143\n");
-	await_run(first, "ran", 9);
+	await_run(first, "ran", /*status=*/9);
 }
 
 static void on_change_kills_a_command_that_ignores_sigterm(void **state)
@@ -284,14 +284,14 @@ static void on_change_kills_a_command_that_ignores_sigterm(void **state)
 /* Starts on-change as tallyfs-on-change@.service does, with the recipe for local copies. */
 static void start_as_unit(const char *watched)
 {
-	const char *script =
-		path("cd %s; mkdir -p bin; ln -sf %s bin; sed \"s|@PREFIX@|$PWD|\" "
-		     "$OLDPWD/cmd/packaging/system/service >service; WATCH=%s/%s "
-		     "COMMAND='rsync -rlc --delay-updates %s/conf/ local/' "
-		     "OPTIONS='--json --settle 0 --timeout 30s --exclude .git --exclude *.bak' "
-		     "exec sh service on-change test",
-		     c->dir, realpath(tallyctl_binary(), (char[PATH_MAX]){0}), c->nodes[N1].mount,
-		     watched, c->nodes[N1].mount);
+	const char *script = formatted(
+		"cd %s; mkdir -p bin; ln -sf %s bin; sed \"s|@PREFIX@|$PWD|\" "
+		"$OLDPWD/cmd/packaging/system/service >service; WATCH=%s/%s "
+		"COMMAND='rsync -rlc --delay-updates %s/conf/ local/' "
+		"OPTIONS='--json --settle 0 --timeout 30s --exclude .git --exclude *.bak' "
+		"exec sh service on-change test",
+		c->dir, realpath(tallyctl_binary(), (char[PATH_MAX]){0}), c->nodes[N1].mount,
+		watched, c->nodes[N1].mount);
 
 	seen = 0;
 	unlink(path("%s/said", c->dir));

@@ -11,18 +11,18 @@ static struct cluster *c;
 
 static void assert_prints(const char *script, const char *out)
 {
-	script_says(c, script, out);
+	assert_script_prints(c, script, out);
 }
 
 static void assert_fails(const char *script, int status, const char *words)
 {
-	script_refuses(c, script, status, words);
+	assert_script_fails(c, script, status, words);
 }
 
 static void create_test_directory(void)
 {
-	cluster_require();
-	c = cluster_new(1, NULL);
+	skip_unless_mounts_work();
+	c = cluster_new(1, DEFAULT_OPTIONS);
 }
 
 static void a_data_directory_that_another_user_controls_is_refused(void **state)
@@ -30,16 +30,16 @@ static void a_data_directory_that_another_user_controls_is_refused(void **state)
 	(void)state;
 	create_test_directory();
 	assert_prints("create_directories_and_symlinks_of_user_4711", "");
-	assert_fails("try_node tmp/a", 1, "user 4711");
-	assert_fails("try_node tmp/open", 1, "user 4711");
-	assert_fails("try_node tmp/l", 1, "user 4711");
+	assert_fails("try_node tmp/a", /*status=*/1, "user 4711");
+	assert_fails("try_node tmp/open", /*status=*/1, "user 4711");
+	assert_fails("try_node tmp/l", /*status=*/1, "user 4711");
 	/* An unsafe parent directory causes only a warning. */
 	assert_prints(
 		"for d in home via all; do try_node $d/d 2>&1 | grep -c 'could mislead root'; done",
 		"1\n1\n1\n");
-	assert_fails("touch tmp/a/node; $ctl recover tmp/a", 1, "user 4711");
+	assert_fails("touch tmp/a/node; $ctl recover tmp/a", /*status=*/1, "user 4711");
 	assert_prints("save_a_snapshot", "");
-	assert_fails("$ctl snapshot restore snap home/r", 1, "user 4711");
+	assert_fails("$ctl snapshot restore snap home/r", /*status=*/1, "user 4711");
 	assert_prints("assert_safe_directories_are_accepted", "");
 }
 
@@ -50,10 +50,10 @@ static void the_daemon_refuses_key_files_in_another_users_directory(void **state
 	assert_fails("seq 20 > known; chmod 600 known; mkdir u; ln -s ../known u/key; chown_4711 u "
 		     "u/key;"
 		     "try_node d ,secret=u/key",
-		     1, "user 4711");
+		     /*status=*/1, "user 4711");
 	assert_fails(
 		"touch u/ca.crt u/server.crt u/server.key; try_node d ,etcd=127.0.0.1:1,etcd_tls=u",
-		1, "user 4711");
+		/*status=*/1, "user 4711");
 }
 
 static void init_refuses_config_data_and_mount_paths_of_another_user(void **state)
@@ -66,9 +66,9 @@ static void init_refuses_config_data_and_mount_paths_of_another_user(void **stat
 		"printf 'DATA=%s\\nMOUNTPOINT=%s\\nOPTIONS=planted\\n' $PWD/d $PWD/m > conf/m.conf",
 		"");
 #define INIT "$ctl init --no-service --address 127.0.0.1:1 -o wrong "
-	assert_fails(INIT "m --config conf --data d", 1, "user 4711");
-	assert_fails(INIT "m --config etc --data home/d", 1, "user 4711");
-	assert_fails(INIT "home/m --config etc --data d", 1, "symlink of another user");
+	assert_fails(INIT "m --config conf --data d", /*status=*/1, "user 4711");
+	assert_fails(INIT "m --config etc --data home/d", /*status=*/1, "user 4711");
+	assert_fails(INIT "home/m --config etc --data d", /*status=*/1, "symlink of another user");
 }
 
 static void an_endpoint_may_be_a_directory_of_the_user_who_called_sudo(void **state)
@@ -86,9 +86,10 @@ static void refusing_an_untrusted_directory_suggests_an_alternative(void **state
 {
 	(void)state;
 	create_test_directory();
-	assert_fails("mkdir u; chown_4711 u; touch u/node; $ctl recover u", 1, "as that user");
-	assert_fails("$ctl --endpoints u status", 2, "./");
-	assert_fails("mkdir -m 775 open; mkdir open/d; $ctl --endpoints open/d leave", 1,
+	assert_fails("mkdir u; chown_4711 u; touch u/node; $ctl recover u", /*status=*/1,
+		     "as that user");
+	assert_fails("$ctl --endpoints u status", /*status=*/2, "./");
+	assert_fails("mkdir -m 775 open; mkdir open/d; $ctl --endpoints open/d leave", /*status=*/1,
 		     "member remove");
 }
 
@@ -99,13 +100,13 @@ static void adopt_refuses_paths_that_another_user_can_replace(void **state)
 	assert_prints("mkdir etc home vault $m1/u $m1/u/x; touch etc/f vault/f $m1/u/x/f;"
 		      "ln -s ../vault home/conf; chown_4711 home home/conf $m1/u",
 		      "");
-	assert_fails("ctl1 adopt etc --name u/etc", 1, "users other than root");
+	assert_fails("ctl1 adopt etc --name u/etc", /*status=*/1, "users other than root");
 	assert_prints(
 		"ctl1 adopt missing --name u/x >out 2>&1 || grep -c 'users other than root' out; "
 		"test ! -e missing",
 		"1\n");
-	assert_fails("ctl1 adopt home/conf", 1, "is a link to");
-	assert_fails("ctl1 adopt home/conf/f", 1, "symlink of another user");
+	assert_fails("ctl1 adopt home/conf", /*status=*/1, "is a link to");
+	assert_fails("ctl1 adopt home/conf/f", /*status=*/1, "symlink of another user");
 	/* A control character in the path is not echoed. */
 	assert_prints("e=$(printf 'a\\033b'); mkdir $e; ctl1 adopt $e 2>&1 | grep -cF $e || :",
 		      "0\n");
@@ -114,7 +115,7 @@ static void adopt_refuses_paths_that_another_user_can_replace(void **state)
 static void tallyctl_does_not_follow_a_users_symlink_that_vanishes_in_a_race(void **state)
 {
 	(void)state;
-	preload_require();
+	skip_unless_preload_works();
 	c = cluster_up(1, MOUNT_OPTIONS);
 	SCRIPT_OF_THIS_TEST(c);
 }
@@ -134,7 +135,7 @@ static void snapshot_rotation_does_not_count_another_users_files(void **state)
 	(void)state;
 	c = cluster_up(1, MOUNT_OPTIONS);
 	assert_non_null(realpath("cmd/packaging/system/service", service));
-	assert_prints(path("service=%s; %s", service, __func__), "");
+	assert_prints(formatted("service=%s; %s", service, __func__), "");
 }
 
 int main(void)

@@ -11,8 +11,8 @@ static struct cluster *with_helpers(struct cluster *cluster)
 {
 	c = cluster;
 	assert_int_equal(file_write(path("%s/remedy.sh", c->dir), SCRIPT_REMEDY), 0);
-	setenv("port1", path("%d", free_port()), 1);
-	setenv("port2", path("%d", free_port()), 1);
+	setenv("port1", formatted("%d", free_port()), 1);
+	setenv("port2", formatted("%d", free_port()), 1);
 	return c;
 }
 
@@ -23,14 +23,14 @@ static struct cluster *running_nodes(int count, const char *options)
 
 static struct cluster *stopped_nodes(int count, const char *options)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	return with_helpers(cluster_new(count, options));
 }
 
 static int stop_all(void **state)
 {
 	if (c)
-		script_says(c, "stop_all_nodes", "");
+		assert_script_prints(c, "stop_all_nodes", "");
 	c = NULL;
 	return cluster_teardown(state);
 }

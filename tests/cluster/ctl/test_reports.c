@@ -9,8 +9,10 @@ static void a_failed_test_on_a_second_level_mirror_is_reported_everywhere(void *
 	struct cluster *c = mirrors_cluster(2, "");
 
 	(void)state;
-	mirror_sync(c, mirror_up(c, mirror_key_file(c, N1, "site"), "2", NULL));
-	mirror_sync(c, mirror_up(c, mirror_key_file(c, N1, "site/web"), "3", NULL));
+	mirror_sync(c, mirror_up(c, mirror_key_file(c, N1, "site"), /*upstreams=*/"2",
+				 DEFAULT_OPTIONS));
+	mirror_sync(c, mirror_up(c, mirror_key_file(c, N1, "site/web"), /*upstreams=*/"3",
+				 DEFAULT_OPTIONS));
 	SCRIPT_OF_THIS_TEST(c);
 }
 
@@ -19,8 +21,8 @@ static void publish_wait_reports_a_member_that_was_down_before_a_restart(void **
 	struct cluster *c = mirrors_cluster(3, "");
 
 	(void)state;
-	assert_int_equal(node_end(c, N3), 0);
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N3), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	node_start(c, N1);
 	SCRIPT_OF_THIS_TEST(c);
 }
@@ -32,11 +34,11 @@ static void publish_waits_for_the_first_report_of_a_member(void **state)
 	struct cluster *c = mirrors_cluster(3, "");
 
 	(void)state;
-	assert_int_equal(node_end(c, N1), 0);
-	node_stop(c, N3);
+	assert_int_equal(node_terminate(c, N1), 0);
+	node_pause(c, N3);
 	node_start(c, N1);
 	SCRIPT_OF_THIS_TEST(c);
-	node_continue(c, N3);
+	node_resume(c, N3);
 }
 
 int main(void)

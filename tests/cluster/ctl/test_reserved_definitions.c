@@ -73,7 +73,7 @@ static struct cluster *cluster_with_a_definition(void)
 {
 	struct cluster *c = mirrors_cluster(1, "");
 
-	script_says(c, "ctl1 put app/conf v1", "revision 2\n");
+	assert_script_prints(c, "ctl1 put app/conf v1", "revision 2\n");
 	DEFINE(c, "@copies/app", "name = app\ntest = OLD SECRET\n");
 	DEFINE(c, "@copies/app", "name = app\ntest = SECRET\n");
 	return c;
@@ -87,7 +87,7 @@ static void a_listed_member_without_the_copy_is_missing(void **state)
 	DEFINE(c, "@copies/app", "path = /srv/app\nname = app\n[n2]\npath = /opt/app\n[gone]\n");
 	SCRIPT_OF_THIS_TEST(c);
 	DEFINE(c, "@copies/app", "path = /srv/app\nname = app\n[gone]\n");
-	script_says(c, "eventually is_healthy", "");
+	assert_script_prints(c, "eventually is_healthy", "");
 }
 
 static void a_limited_mirror_gets_only_its_own_definitions(void **state)
@@ -96,13 +96,16 @@ static void a_limited_mirror_gets_only_its_own_definitions(void **state)
 
 	(void)state;
 	DEFINE(c, "@copies/web-a", "name = web/a\n", "@copies/web2", "name = web2\n#SECRET\n");
-	mirror_up(c, mirror_key_file(c, N1, "site --only web --only later"), "1", NULL);
+	mirror_up(c, mirror_key_file(c, N1, "site --only web --only later"), /*upstreams=*/"1",
+		  DEFAULT_OPTIONS);
 	DEFINE(c, "@copies/later", "name = later\n", "@copies/web-a", "name = web/a\n",
 	       "@copies/web2", "name = web2\n#NEW SECRET\n");
 	mirror_sync(c, N2);
 	/* The parent's key lacks the definition of web/b, which must not keep it from working. */
-	mirror_sync(c, mirror_up(c, mirror_key_file(c, N2, "site/b --only web/b"), "2", NULL));
-	mirror_sync(c, mirror_up(c, mirror_key_file(c, N1, "all"), "1", NULL));
+	mirror_sync(c, mirror_up(c, mirror_key_file(c, N2, "site/b --only web/b"),
+				 /*upstreams=*/"2", DEFAULT_OPTIONS));
+	mirror_sync(
+		c, mirror_up(c, mirror_key_file(c, N1, "all"), /*upstreams=*/"1", DEFAULT_OPTIONS));
 	SCRIPT_OF_THIS_TEST(c);
 }
 

@@ -46,7 +46,7 @@ static void await_output(int node, const char *text)
 
 static void await_event(int node, int revision, const char *event)
 {
-	await_output(node, path("{\"revision\":%d,\"event\":\"%s\"", revision, event));
+	await_output(node, formatted("{\"revision\":%d,\"event\":\"%s\"", revision, event));
 }
 
 /* Returns the numbers of the nodes that have run the command, in order. */
@@ -55,7 +55,7 @@ static const char *run_order(void)
 	char text[64] = "";
 
 	file_read(path("%s/runs", c->dir), text, sizeof(text));
-	return path("%s", text);
+	return formatted("%s", text);
 }
 
 static bool has_run(void *unused)
@@ -109,7 +109,7 @@ static void ctl(const char *a, const char *b, const char *last)
 
 	tallyctl(c, N1, &r, "--timeout=30s", a, b, last, NULL);
 	assert_int_equal(r.status, 0);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static void block_commands(void)
@@ -126,7 +126,7 @@ static void unblock_commands(void)
 static int write_conf(const char *text)
 {
 	ctl("put", "conf", text);
-	return (int)node_number(c, N1, "revision");
+	return (int)node_status_number(c, N1, "revision");
 }
 
 static void await_others_stopped_by(int failed, int revision)
@@ -134,7 +134,9 @@ static void await_others_stopped_by(int failed, int revision)
 	for (int i = 0; i < NODES; i++)
 		if (i != failed)
 			await_output(
-				i, path("{\"revision\":%d,\"event\":\"stopped\",\"exit_status\":1,"
+				i,
+				formatted(
+					"{\"revision\":%d,\"event\":\"stopped\",\"exit_status\":1,"
 					"\"node\":\"n%d\"",
 					revision, failed + 1));
 }
@@ -149,7 +151,7 @@ static void a_failure_stops_the_rollout_and_the_failed_node_retries_first(void *
 	await_others_stopped_by(failed, revision);
 	revision = write_conf("bad again");
 	await_others_stopped_by(failed, revision);
-	assert_string_equal(run_order(), path("%d%d", failed, failed));
+	assert_string_equal(run_order(), formatted("%d%d", failed, failed));
 
 	revision = write_conf("good");
 	for (int i = 0; i < NODES; i++)
@@ -159,7 +161,7 @@ static void a_failure_stops_the_rollout_and_the_failed_node_retries_first(void *
 	assert_int_equal(run_order()[2], '0' + failed);
 	/* The rollout itself has written no revision. */
 	cluster_settle(c);
-	assert_int_equal(node_number(c, N1, "revision"), revision);
+	assert_int_equal(node_status_number(c, N1, "revision"), revision);
 }
 
 static void a_change_during_a_rollout_reaches_every_node(void **state)
@@ -172,8 +174,8 @@ static void a_change_during_a_rollout_reaches_every_node(void **state)
 	int revision = write_conf("two");
 	for (int i = 0; i < NODES; i++)
 		if (i != first)
-			await_output(
-				i, path("revision %d: waiting for this machine's turn", revision));
+			await_output(i, formatted("revision %d: waiting for this machine's turn",
+						  revision));
 	unblock_commands();
 	for (int i = 0; i < NODES; i++)
 		await_event(i, revision, "verified");
@@ -199,7 +201,7 @@ static void a_crash_stops_the_rollout_until_its_lease_is_revoked(void **state)
 	/* The "stopped" event names the lease, in 16 hex digits. */
 	assert_true(file_read(path("%s/said%d", c->dir, other), said, sizeof(said)) > 0);
 	ctl("lease", "revoke",
-	    path("%.16s", strstr(said, "\"lease\":\"") + strlen("\"lease\":\"")));
+	    formatted("%.16s", strstr(said, "\"lease\":\"") + strlen("\"lease\":\"")));
 	await_event(other, revision, "verified");
 	await_event((dead + 2) % NODES, revision, "verified");
 }
@@ -208,7 +210,7 @@ static void a_rollout_skips_a_down_node_which_later_honours_the_stop(void **stat
 {
 	(void)state;
 	start_rolling_on_all_nodes("--ttl=60");
-	assert_int_equal(node_end(c, N3), 0);
+	assert_int_equal(node_terminate(c, N3), 0);
 	int revision = write_conf("bad");
 	await_event(first_runner(), revision, "verify_failed");
 	node_start(c, N3);
@@ -224,8 +226,8 @@ static void verify_and_max_time_work_without_rolling(void **state)
 	await_event(N1, write_conf("bad"), "verify_failed");
 	block_commands();
 	/* The blocked command exceeds --max-time, and gets the status that timeout(1) uses. */
-	await_output(N1, path("{\"revision\":%d,\"event\":\"ran\",\"exit_status\":124}",
-			      write_conf("good")));
+	await_output(N1, formatted("{\"revision\":%d,\"event\":\"ran\",\"exit_status\":124}",
+				   write_conf("good")));
 }
 
 static void kill_on_change(int i, int signal)
@@ -242,16 +244,16 @@ static void editor_files_and_restarts_do_not_resume_a_stopped_rollout(void **sta
 	start_rolling_on_all_nodes("--ttl=60");
 	const int bad = write_conf("bad"), failed = first_runner(), other = (failed + 1) % NODES;
 	await_others_stopped_by(failed, bad);
-	script_says(c, "write_editor_swap_and_lock_files", "");
+	assert_script_prints(c, "write_editor_swap_and_lock_files", "");
 	kill_on_change(other, SIGKILL);
 	start_on_change(other, "--rolling", "--initial");
 	await_event(other, bad, "stopped");
-	assert_string_equal(run_order(), path("%d", failed));
+	assert_string_equal(run_order(), formatted("%d", failed));
 }
 
 static void compact(void)
 {
-	ctl("compact", path("%d", (int)node_number(c, N1, "revision")), NULL);
+	ctl("compact", formatted("%d", (int)node_status_number(c, N1, "revision")), NULL);
 }
 
 /* Only n1 and n3 run on-change, and n3 misses each change. */
@@ -262,16 +264,16 @@ static void after_compaction_a_rollout_resumes_only_if_a_file_changed(void **sta
 	cluster_settle(c);
 	start_on_change(N1, "--rolling", "--ttl=60");
 	start_on_change(N3, "--rolling", "--ttl=2");
-	assert_int_equal(node_end(c, N3), 0);
+	assert_int_equal(node_terminate(c, N3), 0);
 	const int bad = write_conf("bad");
 	await_event(N1, bad, "verify_failed");
 	kill_on_change(N1, SIGTERM);
 	/* Only swap files change before this compaction, so the rollout stays stopped. */
-	script_says(c, "cd $m1; echo x >.conf.swo; rm .conf.swo; echo x >.conf.swp", "");
+	assert_script_prints(c, "cd $m1; echo x >.conf.swo; rm .conf.swo; echo x >.conf.swp", "");
 	compact();
 	node_start(c, N3);
 	await_event(N3, bad, "stopped");
-	assert_string_equal(run_order(), path("%d", N1));
+	assert_string_equal(run_order(), formatted("%d", N1));
 
 	kill_on_change(N3, SIGTERM);
 	/* A real file changes before this one. */
@@ -299,7 +301,7 @@ static void a_failure_also_stops_the_rollout_of_an_excluded_change(void **state)
 	await_event(N1, bad, "verify_failed");
 	start_on_change(N2, "--rolling", "--initial");
 	await_event(N2, bad + 1, "stopped");
-	assert_string_equal(run_order(), path("%d", N1));
+	assert_string_equal(run_order(), formatted("%d", N1));
 }
 
 static int teardown(void **state)

@@ -15,8 +15,8 @@ enum { DONE, REFUSED, USAGE_ERROR }; /* The exit statuses of tallyctl. */
 static void assert_on_terminal(const char *arguments, const char *answer, int status,
 			       const char *text)
 {
-	const char *script = path("%s --timeout 30s --endpoints %s %s; echo status $? END",
-				  tallyctl_binary(), c->nodes[0].data, arguments);
+	const char *script = formatted("%s --timeout 30s --endpoints %s %s; echo status $? END",
+				       tallyctl_binary(), c->nodes[0].data, arguments);
 	struct terminal t;
 
 	assert_int_equal(
@@ -24,9 +24,9 @@ static void assert_on_terminal(const char *arguments, const char *answer, int st
 	bool ended = (!answer || (terminal_shows(&t, "[y/N] ", CLUSTER_WAIT_MS) &&
 				  terminal_type(&t, answer))) &&
 		     terminal_shows(&t, " END", CLUSTER_WAIT_MS);
-	const char *shown = path("%s", t.text);
+	const char *shown = formatted("%s", t.text);
 	terminal_drop(&t);
-	if (!ended || !strstr(shown, text) || !strstr(shown, path("status %d END", status)))
+	if (!ended || !strstr(shown, text) || !strstr(shown, formatted("status %d END", status)))
 		cluster_fail("%s shows: %s", arguments, shown);
 }
 
@@ -34,36 +34,36 @@ static void destructive_commands_ask_on_a_terminal_and_print_how_to_undo(void **
 {
 	(void)state;
 	c = cluster_up(1, "timeout=30s");
-	script_says(c, "mkdir a empty; echo 1 >a/f; echo 1 >a/g; ctl1 publish a --to t; rm a/g",
-		    NULL);
+	assert_script_succeeds(
+		c, "mkdir a empty; echo 1 >a/f; echo 1 >a/g; ctl1 publish a --to t; rm a/g");
 	assert_on_terminal("backup -", NO_PROMPT, USAGE_ERROR, "standard output is a terminal");
 	assert_on_terminal("snapshot status -", NO_PROMPT, USAGE_ERROR,
 			   "standard input is a terminal");
 	assert_on_terminal("rollback t 1", "\n", REFUSED, "would delete t/g");
-	assert_on_terminal(path("publish %s/empty --to /", c->dir), "n\n", REFUSED,
+	assert_on_terminal(formatted("publish %s/empty --to /", c->dir), "n\n", REFUSED,
 			   "would delete t/f");
-	assert_on_terminal(path("publish %s/empty --to t", c->dir), CTRL_D, REFUSED,
+	assert_on_terminal(formatted("publish %s/empty --to t", c->dir), CTRL_D, REFUSED,
 			   "nothing has changed");
 	assert_on_terminal("del t/ --recursive", "yesterday\n", REFUSED, "2 file(s) below");
 	assert_on_terminal("undo /", "n\n", REFUSED, "deletes the directory");
 	assert_on_terminal("compact 0s", "n\n", REFUSED, "before revision 2 of 2");
 	assert_on_terminal("compact 2 --dry-run", NO_PROMPT, DONE, "would erase");
 	assert_on_terminal("rollback t 1 --dry-run", NO_PROMPT, DONE, "nothing has changed");
-	assert_on_terminal(path("publish %s/a --to t --dry-run", c->dir), NO_PROMPT, DONE,
+	assert_on_terminal(formatted("publish %s/a --to t --dry-run", c->dir), NO_PROMPT, DONE,
 			   "nothing has changed");
 	assert_on_terminal("compact 9", NO_PROMPT, REFUSED, "does not exist yet");
 	assert_on_terminal("member remove n1", "n\n", REFUSED, "Remove n1?");
 	assert_on_terminal("lease revoke 1", "n\n", REFUSED, "nothing has changed");
 	assert_on_terminal("mirror revoke web", "n\n", REFUSED, "nothing has changed");
 	assert_on_terminal("mirror reset", "n\n", REFUSED, "nothing has changed");
-	assert_on_terminal(path("recover %s", c->nodes[0].data), "n\n", REFUSED,
+	assert_on_terminal(formatted("recover %s", c->nodes[0].data), "n\n", REFUSED,
 			   "nothing has changed");
 	assert_on_terminal("rollback t 1", "y\n", DONE, "to undo this: tallyctl undo 3");
 	assert_on_terminal("undo 3", NO_PROMPT, DONE, "to undo this: tallyctl undo 4");
 	assert_on_terminal("del t --recursive --yes", NO_PROMPT, DONE,
 			   "to undo this: tallyctl undo 5");
-	script_says(c, "ctl1 undo 5 >out; ls $m1/t", "f\ng\n");
-	assert_on_terminal(path("publish %s/a --to t", c->dir), NO_PROMPT, DONE,
+	assert_script_prints(c, "ctl1 undo 5 >out; ls $m1/t", "f\ng\n");
+	assert_on_terminal(formatted("publish %s/a --to t", c->dir), NO_PROMPT, DONE,
 			   "to undo this: tallyctl undo 7");
 	assert_on_terminal("put k v", NO_PROMPT, DONE, "to undo this: tallyctl undo 8");
 	assert_on_terminal("compact 2 </dev/null", NO_PROMPT, DONE, "compacted");
@@ -94,16 +94,16 @@ static void history_commands_explain_a_wrong_revision_argument(void **state)
 {
 	(void)state;
 	c = cluster_up(1, "timeout=30s");
-	script_says(c, "publish_three_versions", "");
-	script_refuses(c, "ctl1 undo 10m", USAGE_ERROR, "give rollback a path and 10m");
-	script_refuses(c, "ctl1 undo 2026-01-01", USAGE_ERROR, "rollback");
-	script_refuses(c, "ctl1 show ''", USAGE_ERROR, "not a revision");
-	script_refuses(c, "ctl1 diff ''", USAGE_ERROR, "not a revision");
-	script_refuses(c, "ctl1 rollback 2 ''", USAGE_ERROR, "not a revision");
-	script_refuses(c, "ctl1 watch ''", REFUSED, "not a valid key");
-	script_refuses(c, "ctl1 log -3", USAGE_ERROR, "tallyctl log -n 3");
-	script_refuses(c, "ctl1 rollback t/f -3", REFUSED, "no version -3");
-	script_refuses(c, "ctl1 rollback t -12", REFUSED, "no version -12");
+	assert_script_prints(c, "publish_three_versions", "");
+	assert_script_fails(c, "ctl1 undo 10m", USAGE_ERROR, "give rollback a path and 10m");
+	assert_script_fails(c, "ctl1 undo 2026-01-01", USAGE_ERROR, "rollback");
+	assert_script_fails(c, "ctl1 show ''", USAGE_ERROR, "not a revision");
+	assert_script_fails(c, "ctl1 diff ''", USAGE_ERROR, "not a revision");
+	assert_script_fails(c, "ctl1 rollback 2 ''", USAGE_ERROR, "not a revision");
+	assert_script_fails(c, "ctl1 watch ''", REFUSED, "not a valid key");
+	assert_script_fails(c, "ctl1 log -3", USAGE_ERROR, "tallyctl log -n 3");
+	assert_script_fails(c, "ctl1 rollback t/f -3", REFUSED, "no version -3");
+	assert_script_fails(c, "ctl1 rollback t -12", REFUSED, "no version -12");
 }
 
 int main(void)

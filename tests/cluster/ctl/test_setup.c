@@ -4,7 +4,7 @@
 static void init_join_and_leave_work_across_network_namespaces(void **state)
 {
 	(void)state;
-	script_system("tests/system/setup.py");
+	assert_system_test_passes("tests/system/setup.py");
 }
 
 int main(void)

@@ -4,7 +4,7 @@
 static void init_and_join_can_be_repeated_and_run_in_containers(void **state)
 {
 	(void)state;
-	script_system("tests/system/setup_again.py");
+	assert_system_test_passes("tests/system/setup_again.py");
 }
 
 int main(void)

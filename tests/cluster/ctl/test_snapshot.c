@@ -32,7 +32,7 @@ static void *keep_writing(void *arg)
 {
 	struct writing *w = arg;
 	for (int n = 0; n < WRITTEN_MAX && !atomic_load(&w->over); n++) {
-		if (file_write(path("%s/w/%d", w->mount, n), path("%d", n)) < 0)
+		if (file_write(path("%s/w/%d", w->mount, n), formatted("%d", n)) < 0)
 			break;
 		atomic_store(&w->done, n + 1);
 	}
@@ -56,13 +56,13 @@ static const char *assert_ctl_exits(int status, const char *arguments)
 		cluster_fail("tallyctl %s: status %d, not %d: %s%s", arguments, r.status, status,
 			     r.out, r.err);
 	const char *out = intern(status ? r.err : r.out);
-	run_done(&r);
+	run_result_free(&r);
 	return out;
 }
 
 static unsigned long long number_in(const char *text, const char *field)
 {
-	const char *at = strstr(text, path("%s: ", field));
+	const char *at = strstr(text, formatted("%s: ", field));
 	if (!at)
 		cluster_fail("no %s in: %s", field, text);
 	return strtoull(at + strlen(field) + 2, NULL, 10);
@@ -74,13 +74,13 @@ static void save_snapshot(struct cluster *c, int node, const char *file)
 	tallyctl(c, node, &r, "snapshot", "save", file, NULL);
 	if (r.status != 0)
 		cluster_fail("snapshot save: status %d: %s", r.status, r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 /* Stops the node and restarts it on another data directory. */
 static void restart_with_data(struct cluster *c, int node, const char *data)
 {
-	node_end(c, node);
+	node_terminate(c, node);
 	snprintf(c->nodes[node].data, sizeof(c->nodes[node].data), "%s", data);
 	node_start(c, node);
 }
@@ -108,40 +108,42 @@ static int lock_file(const char *name)
 static void snapshot_restore_keeps_all_files_and_history(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	const char *m = c->nodes[N1].mount;
 	size_t large_size = 3000000, got;
 	char *large = malloc(large_size);
 	for (size_t i = 0; i < large_size; i++)
 		large[i] = (char)(i * 2654435761u >> 13);
 	write_history(m, large, large_size);
-	unsigned long long revision = node_number(c, N1, "revision");
+	unsigned long long revision = node_status_number(c, N1, "revision");
 	const char *file = strdup(path("%s/snapshot", c->dir)),
 		   *data = strdup(path("%s/restored", c->dir));
 	/* This lock must not survive the restore. */
 	int locked = lock_file(path("%s/dir/a", m));
 	save_snapshot(c, N1, file);
 	close(locked);
-	const char *said = assert_ctl_exits(0, path("snapshot status %s", file));
+	const char *said = assert_ctl_exits(/*status=*/0, formatted("snapshot status %s", file));
 	assert_int_equal(number_in(said, "revision"), revision);
 	assert_int_equal(number_in(said, "keys"), 4);
 	assert_non_null(strstr(said, "checksum: ok\n"));
-	unsigned long long index_before_restore = node_number(c, N1, "applied_index");
+	unsigned long long index_before_restore = node_status_number(c, N1, "applied_index");
 	assert_int_equal(file_write(path("%s/dir/a", m), "after the snapshot"), 0);
 	/* The target may be an empty directory, which a user creates to choose its owner or
 	 * location. */
 	assert_int_equal(mkdir(data, 0700), 0);
 	const int64_t began_ns = clock_wall_ns();
 	const unsigned long long restored = number_in(
-		assert_ctl_exits(0, path("snapshot restore %s %s", file, data)), "revision");
+		assert_ctl_exits(/*status=*/0, formatted("snapshot restore %s %s", file, data)),
+		"revision");
 	/* A restore continues at a revision that is the current time in units of 100
 	 * microseconds. */
 	assert_in_range(restored, began_ns / 100000, clock_wall_ns() / 100000);
-	assert_non_null(
-		strstr(assert_ctl_exits(1, path("snapshot restore %s %s", file, data)), "exists"));
+	assert_non_null(strstr(
+		assert_ctl_exits(/*status=*/1, formatted("snapshot restore %s %s", file, data)),
+		"exists"));
 	restart_with_data(c, N1, data);
 	close(lock_file(path("%s/dir/a", m)));
-	assert_int_equal(node_number(c, N1, "revision"), restored);
+	assert_int_equal(node_status_number(c, N1, "revision"), restored);
 	assert_true(file_is(path("%s/dir/a", m), "two"));
 	assert_true(file_is(path("%s/dir/a@-1", m), "one"));
 	assert_true(file_is(path("%s/link", m), "two"));
@@ -151,9 +153,9 @@ static void snapshot_restore_keeps_all_files_and_history(void **state)
 	assert_int_equal(got, large_size);
 	assert_memory_equal(read, large, got);
 	assert_int_equal(file_write(path("%s/dir/a", m), "three"), 0);
-	assert_int_equal(node_number(c, N1, "revision"), restored + 1);
-	assert_true(node_number(c, N1, "applied_index") > index_before_restore);
-	node_end(c, N1);
+	assert_int_equal(node_status_number(c, N1, "revision"), restored + 1);
+	assert_true(node_status_number(c, N1, "applied_index") > index_before_restore);
+	node_terminate(c, N1);
 	node_start(c, N1);
 	assert_true(file_is(path("%s/dir/a", m), "three"));
 	free(read);
@@ -167,7 +169,7 @@ static void snapshot_restore_keeps_all_files_and_history(void **state)
 static void a_snapshot_taken_during_writes_is_consistent_and_writable(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
+	struct cluster *c = cluster_up(3, DEFAULT_OPTIONS);
 	int leader = cluster_leader(c), from = (leader + 1) % 3;
 	struct writing w = {.mount = c->nodes[leader].mount};
 	pthread_t thread;
@@ -181,15 +183,16 @@ static void a_snapshot_taken_during_writes_is_consistent_and_writable(void **sta
 	pthread_join(thread, NULL);
 	assert_true(begun);
 	for (int i = 0; i < 3; i++)
-		node_end(c, i);
-	assert_ctl_exits(0, path("snapshot restore %s/snapshot %s/restored", c->dir, c->dir));
+		node_terminate(c, i);
+	assert_ctl_exits(/*status=*/0,
+			 formatted("snapshot restore %s/snapshot %s/restored", c->dir, c->dir));
 	/* Start n1 alone on the restored data. */
 	c->count = 1;
 	snprintf(c->nodes[N1].data, sizeof(c->nodes[N1].data), "%s", path("%s/restored", c->dir));
 	cluster_start(c);
 	const char *m = c->nodes[N1].mount;
 	int restored = 0;
-	while (file_is(path("%s/w/%d", m, restored), path("%d", restored)))
+	while (file_is(path("%s/w/%d", m, restored), formatted("%d", restored)))
 		restored++;
 	/* The snapshot may include the write in flight, which the writer has not counted yet. */
 	if (restored < before || restored > after + 1)
@@ -204,7 +207,7 @@ static void a_snapshot_taken_during_writes_is_consistent_and_writable(void **sta
 static void a_damaged_or_truncated_snapshot_is_refused(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	size_t size;
 	assert_int_equal(file_write(path("%s/a", c->nodes[N1].mount), "1"), 0);
 	const char *file = path("%s/snapshot", c->dir);
@@ -213,17 +216,21 @@ static void a_damaged_or_truncated_snapshot_is_refused(void **state)
 	bytes[size / 2] ^= 1;
 	assert_int_equal(file_put(file, O_TRUNC, bytes, size), 0);
 	assert_non_null(
-		strstr(assert_ctl_exits(1, path("snapshot status %s", file)), "is damaged"));
+		strstr(assert_ctl_exits(/*status=*/1, formatted("snapshot status %s", file)),
+		       "is damaged"));
 	assert_non_null(
-		strstr(assert_ctl_exits(1, path("snapshot restore %s %s/restored", file, c->dir)),
+		strstr(assert_ctl_exits(/*status=*/1,
+					formatted("snapshot restore %s %s/restored", file, c->dir)),
 		       "is damaged"));
 	assert_int_equal(access(path("%s/restored", c->dir), F_OK), -1);
 	bytes[size / 2] ^= 1;
 	assert_int_equal(file_put(file, O_TRUNC, bytes, size - 5), 0);
 	assert_non_null(
-		strstr(assert_ctl_exits(1, path("snapshot status %s", file)), "is truncated"));
-	assert_non_null(strstr(assert_ctl_exits(1, "snapshot status /nowhere"), "No such file"));
-	assert_ctl_exits(2, "snapshot status");
+		strstr(assert_ctl_exits(/*status=*/1, formatted("snapshot status %s", file)),
+		       "is truncated"));
+	assert_non_null(
+		strstr(assert_ctl_exits(/*status=*/1, "snapshot status /nowhere"), "No such file"));
+	assert_ctl_exits(/*status=*/2, "snapshot status");
 	free(bytes);
 }
 
@@ -239,51 +246,53 @@ static void snapshot_save_without_a_quorum_needs_consistency_serial(void **state
 	tallyctl(c, N1, &r, "--timeout", "2s", "snapshot", "save", path("%s/no", c->dir), NULL);
 	assert_int_equal(r.status, 3);
 	assert_non_null(strstr(r.err, "--consistency serial"));
-	run_done(&r);
+	run_result_free(&r);
 	assert_int_equal(access(path("%s/no", c->dir), F_OK), -1);
 	assert_int_equal(access(path("%s/no.tmp", c->dir), F_OK), -1);
 	tallyctl(c, N1, &r, "snapshot", "save", path("%s/yes", c->dir), "--consistency", "serial",
 		 NULL);
 	assert_int_equal(r.status, 0);
 	assert_int_equal(number_in(r.out, "keys"), 1);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static void save_and_restore_do_not_use_another_users_temporary_files(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
-	script_says(c, "assert_save_ignores_existing_tmp_files", "");
-	script_says(c, "mkdir r.restoring; ln -s $d1/store r.restoring; chown 4711 r.restoring",
-		    "");
-	script_refuses(c, "$ctl snapshot restore a r", 1, "r.restoring");
-	script_says(c, "test -f $d1/store/data.mdb", "");
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
+	assert_script_prints(c, "assert_save_ignores_existing_tmp_files", "");
+	assert_script_prints(
+		c, "mkdir r.restoring; ln -s $d1/store r.restoring; chown 4711 r.restoring", "");
+	assert_script_fails(c, "$ctl snapshot restore a r", /*status=*/1, "r.restoring");
+	assert_script_prints(c, "test -f $d1/store/data.mdb", "");
 }
 
 static void a_backup_does_not_replace_a_device_a_pipe_or_a_link(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
-	script_says(c, "mknod null c 1 3; mkfifo pipe; ln -s /proc/self/fd/1 stdout", "");
-	script_refuses(c, "ctl1 backup null", 1, "not a regular file");
-	script_refuses(c, "ctl1 snapshot save pipe", 1, "not a regular file");
-	script_refuses(c, "ctl1 backup stdout >file", 1, "not a regular file");
-	script_says(c, "test -c null; test -p pipe; test -L stdout", "");
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
+	assert_script_prints(c, "mknod null c 1 3; mkfifo pipe; ln -s /proc/self/fd/1 stdout", "");
+	assert_script_fails(c, "ctl1 backup null", /*status=*/1, "not a regular file");
+	assert_script_fails(c, "ctl1 snapshot save pipe", /*status=*/1, "not a regular file");
+	assert_script_fails(c, "ctl1 backup stdout >file", /*status=*/1, "not a regular file");
+	assert_script_prints(c, "test -c null; test -p pipe; test -L stdout", "");
 }
 
 static void backup_and_snapshot_take_a_dash_for_stdout_or_stdin(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
-	script_says(c, "assert_snapshots_pass_through_pipes", "");
-	script_says(c, "umask 022; ctl1 backup - >open 2>said; stat -c %a open", "600\n");
-	script_refuses(c, "ctl1 backup - >/dev/full", 1, "standard output: No space");
-	script_refuses(c, "ctl1 backup - >$m1/leak", 1, "in a mount");
-	script_refuses(c, "head -c -1 piped | $ctl snapshot status -", 1,
-		       "standard input is damaged");
-	script_refuses(c, "$ctl snapshot restore piped -", 2, "give a path");
-	script_refuses(c, "$ctl init - --no-service --config conf --data data", 2, "give a path");
-	script_says(c, "test ! -e ./-; test ! -s $m1/leak", "");
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
+	assert_script_prints(c, "assert_snapshots_pass_through_pipes", "");
+	assert_script_prints(c, "umask 022; ctl1 backup - >open 2>said; stat -c %a open", "600\n");
+	assert_script_fails(c, "ctl1 backup - >/dev/full", /*status=*/1,
+			    "standard output: No space");
+	assert_script_fails(c, "ctl1 backup - >$m1/leak", /*status=*/1, "in a mount");
+	assert_script_fails(c, "head -c -1 piped | $ctl snapshot status -", /*status=*/1,
+			    "standard input is damaged");
+	assert_script_fails(c, "$ctl snapshot restore piped -", /*status=*/2, "give a path");
+	assert_script_fails(c, "$ctl init - --no-service --config conf --data data", /*status=*/2,
+			    "give a path");
+	assert_script_prints(c, "test ! -e ./-; test ! -s $m1/leak", "");
 }
 
 int main(void)

@@ -61,11 +61,11 @@ static void status_watch_goes_from_healthy_to_degraded_to_down(void **state)
 {
 	(void)state;
 	struct run_result r;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(3, "timeout=30s");
 	wall_clocks(c);
 	/* The clock of n3 is 95 s ahead. */
-	wall_clock_set(c, N3, 95);
+	wall_clock_set(c, N3, /*ahead_s=*/95);
 	cluster_start(c);
 	start_status_watch(c, &table, "text");
 	start_status_watch(c, &json, "json");
@@ -92,7 +92,7 @@ static void status_watch_goes_from_healthy_to_degraded_to_down(void **state)
 	interrupt(&json);
 	node_kill(c, N3);
 	await_match(&table, "^Degraded: 1 of 3 members is down");
-	script_says(c, "ctl1 status >said || echo $?", "1\n");
+	assert_script_prints(c, "ctl1 status >said || echo $?", "1\n");
 	/* These writes give n3 a lag of two digits. */
 	for (int i = 0; i < 10; i++)
 		assert_int_equal(file_write(path("%s/%d", c->nodes[N1].mount, i), "x"), 0);
@@ -101,10 +101,10 @@ static void status_watch_goes_from_healthy_to_degraded_to_down(void **state)
 	await_match(&table,
 		    "^n2 +down +voter .*\nn3 +down +voter +[1-9][0-9] .*\n\r\nn1: no leader");
 	await_match(&table, "^Down: no majority. This node reaches 1 of 3 voters, and needs 2");
-	assert_int_equal(node_number(c, N1, "frames_malformed"), 0);
+	assert_int_equal(node_status_number(c, N1, "frames_malformed"), 0);
 
 	/* A node that has just started reports a member as up only after hearing from it. */
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	node_start(c, N1);
 	await_match(&table, "^n2 +down +voter( +-){8}\r$");
 	interrupt(&table);
@@ -115,31 +115,32 @@ static void status_watch_goes_from_healthy_to_degraded_to_down(void **state)
 	assert_non_null(strstr(r.out, "get --consistency serial"));
 	assert_non_null(strstr(r.out, "degraded=serial"));
 	assert_null(strchr(r.out, '\033'));
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static void status_shows_a_pending_rollback_on_another_member(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(2, "timeout=30s");
 	cluster_start(c);
-	script_says(c, "mkdir a; ctl1 publish a --to 'fire wall' --confirm 1h; ls $m2", NULL);
-	script_says(c, "until ctl2 status; do sleep 0.1; done", NULL);
-	script_says(c, "ctl2 status | grep -c '^fire wall: revision 2 .* at 2.*Z.$'", "1\n");
-	script_says(c, "ctl2 status --json | grep -c 'fire wall\",.revision.:2,.deadline.:.2'",
-		    "1\n");
-	script_says(c, "ctl1 confirm 2 >said; ctl1 status | sed -n /confirm/p", "");
+	assert_script_succeeds(c, "mkdir a; ctl1 publish a --to 'fire wall' --confirm 1h; ls $m2");
+	assert_script_succeeds(c, "until ctl2 status; do sleep 0.1; done");
+	assert_script_prints(c, "ctl2 status | grep -c '^fire wall: revision 2 .* at 2.*Z.$'",
+			     "1\n");
+	assert_script_prints(
+		c, "ctl2 status --json | grep -c 'fire wall\",.revision.:2,.deadline.:.2'", "1\n");
+	assert_script_prints(c, "ctl1 confirm 2 >said; ctl1 status | sed -n /confirm/p", "");
 }
 
 static void the_verdict_is_down_if_no_node_answers(void **state)
 {
 	(void)state;
-	cluster_require();
-	script_says(cluster_new(1, ""),
-		    "mkdir -p $d1; $ctl --endpoints $d1 --timeout 100ms status --json "
-		    ">said 2>err || echo $?; cut -d, -f1 said",
-		    "3\n{\"verdict\":\"down\"\n");
+	skip_unless_mounts_work();
+	assert_script_prints(cluster_new(1, ""),
+			     "mkdir -p $d1; $ctl --endpoints $d1 --timeout 100ms status --json "
+			     ">said 2>err || echo $?; cut -d, -f1 said",
+			     "3\n{\"verdict\":\"down\"\n");
 }
 
 static int teardown(void **state)

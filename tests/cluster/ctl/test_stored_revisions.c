@@ -14,25 +14,27 @@ static void a_member_without_a_quorum_serves_only_revisions_that_it_has(void **s
 		"get f", "get f --rev 4", "get f --rev 3 --consistency linearizable",
 		"get f --rev 3 --json", /* This also prints the current revision. */
 	};
-	struct cluster *c = cluster_up(2, NULL);
-	script_says(c, "ctl1 put f two; ctl1 put f three", NULL);
+	struct cluster *c = cluster_up(2, DEFAULT_OPTIONS);
+	assert_script_succeeds(c, "ctl1 put f two; ctl1 put f three");
 	node_kill(c, N2);
-	script_says(c, "ctl1 get f --rev 2; ctl1 get f --rev 3", "twothree");
+	assert_script_prints(c, "ctl1 get f --rev 2; ctl1 get f --rev 3", "twothree");
 	for (size_t i = 0; i < sizeof(need_quorum) / sizeof(*need_quorum); i++)
-		script_refuses(c, path("$ctl --endpoints $d1 --timeout 200ms %s", need_quorum[i]),
-			       3, "");
+		assert_script_fails(
+			c, formatted("$ctl --endpoints $d1 --timeout 200ms %s", need_quorum[i]),
+			/*status=*/3, "");
 }
 
 static void a_linearizable_mirror_needs_its_upstream_for_a_stored_revision(void **state)
 {
 	(void)state;
-	struct cluster *c = mirrors_cluster(1, NULL);
-	mirror_up(c, mirror_key_file(c, N1, "all"), "1", "consistency=linearizable");
-	script_says(c, "ctl1 put f x >said; ctl2 get f", "x");
-	const unsigned long revision = node_number(c, N2, "revision");
+	struct cluster *c = mirrors_cluster(1, DEFAULT_OPTIONS);
+	mirror_up(c, mirror_key_file(c, N1, "all"), /*upstreams=*/"1", "consistency=linearizable");
+	assert_script_prints(c, "ctl1 put f x >said; ctl2 get f", "x");
+	const unsigned long revision = node_status_number(c, N2, "revision");
 	node_kill(c, N1);
-	script_refuses(c, path("$ctl --endpoints $d2 --timeout 200ms get f --rev %lu", revision), 3,
-		       "");
+	assert_script_fails(
+		c, formatted("$ctl --endpoints $d2 --timeout 200ms get f --rev %lu", revision),
+		/*status=*/3, "");
 }
 
 /* Returns whether n1 passes a barrier for this listing. */
@@ -46,28 +48,28 @@ static bool listing_passes_barrier(struct cluster *c, uint64_t rev, uint64_t oth
 	struct client *client;
 	struct error why;
 
-	script_says(c, "barriers >before", "");
+	assert_script_prints(c, "barriers >before", "");
 	assert_int_equal(client_open(&config, &client, &why), 0);
 	assert_int_equal(client_call(client, &call, &r), 0);
 	client_call_done(&call);
 	client_close(client);
 	script_run(c, &compared, "[ $(barriers) -gt $(cat before) ]");
 	const bool passed = compared.status == 0;
-	run_done(&compared);
+	run_result_free(&compared);
 	return passed;
 }
 
 static void a_listing_skips_the_barrier_only_between_two_stored_revisions(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
-	script_says(c, "ctl1 put f two; ctl1 put f three", NULL);
-	assert_false(listing_passes_barrier(c, 2, 3));
-	assert_false(listing_passes_barrier(c, 3, 2));
-	assert_true(listing_passes_barrier(c, 3, 4));
-	assert_true(listing_passes_barrier(c, 4, 3));
-	assert_true(listing_passes_barrier(c, 0, 3));
-	assert_true(listing_passes_barrier(c, 3, 0));
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
+	assert_script_succeeds(c, "ctl1 put f two; ctl1 put f three");
+	assert_false(listing_passes_barrier(c, /*revision=*/2, /*other_rev=*/3));
+	assert_false(listing_passes_barrier(c, /*revision=*/3, /*other_rev=*/2));
+	assert_true(listing_passes_barrier(c, /*revision=*/3, /*other_rev=*/4));
+	assert_true(listing_passes_barrier(c, /*revision=*/4, /*other_rev=*/3));
+	assert_true(listing_passes_barrier(c, /*revision=*/0, /*other_rev=*/3));
+	assert_true(listing_passes_barrier(c, /*revision=*/3, /*other_rev=*/0));
 }
 
 int main(void)

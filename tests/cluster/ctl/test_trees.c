@@ -25,17 +25,17 @@ static struct cluster *c;
 
 static void assert_prints(const char *script, const char *out)
 {
-	script_says(c, script, out);
+	assert_script_prints(c, script, out);
 }
 
 static void assert_fails(const char *script, int status, const char *words)
 {
-	script_refuses(c, script, status, words);
+	assert_script_fails(c, script, status, words);
 }
 
 static void assert_warns(const char *script, const char *words)
 {
-	script_refuses(c, script, EXIT_SUCCESS, words);
+	assert_script_fails(c, script, EXIT_SUCCESS, words);
 }
 
 static bool succeeds(void *script)
@@ -43,13 +43,13 @@ static bool succeeds(void *script)
 	struct run_result r;
 	script_run(c, &r, script);
 	bool done = r.status == 0;
-	run_done(&r);
+	run_result_free(&r);
 	if (!done)
 		poll(NULL, 0, 100);
 	return done;
 }
 
-static void eventually(const char *script)
+static void assert_eventually_succeeds(const char *script)
 {
 	if (!wait_until(succeeds, (void *)script, CLUSTER_WAIT_MS))
 		cluster_fail("never succeeded: %s", script);
@@ -62,16 +62,16 @@ static void log_shows_node_and_user_also_after_restore_and_compaction(void **sta
 	assert_prints("write_as_several_users_on_several_nodes", "");
 	assert_prints("assert_full_log ctl2", "");
 	assert_prints("assert_log_filters_by_path_and_time", "");
-	assert_fails("ctl1 log nothing", 1, "no change");
-	assert_fails("ctl1 log --since someday", 2,
+	assert_fails("ctl1 log nothing", /*status=*/1, "no change");
+	assert_fails("ctl1 log --since someday", /*status=*/2,
 		     "--since: malformed value \"someday\": write 120");
 
 	/* The restored cluster has neither n2 nor n3. */
 	assert_prints("ctl1 snapshot save - >saved 2>said; grep -q daemon saved", NULL);
 	for (int i = 0; i < 3; i++)
-		assert_int_equal(node_end(c, i), 0);
+		assert_int_equal(node_terminate(c, i), 0);
 	dir_remove(c->nodes[N1].data);
-	assert_prints(path("$ctl snapshot restore saved %s", c->nodes[N1].data), NULL);
+	assert_prints(formatted("$ctl snapshot restore saved %s", c->nodes[N1].data), NULL);
 	snprintf(c->nodes[N1].cluster, sizeof(c->nodes[N1].cluster), "n1=127.0.0.1:%d",
 		 c->nodes[N1].port);
 	node_start(c, N1);
@@ -103,7 +103,8 @@ static void publish_copies_a_tree_exactly_and_rollback_restores_it(void **state)
 		"json | cut -d, -f1-8; rmdir b/.git",
 		"{\"changed\":true,\"path\":\"etc/t\",\"revision\":3,\"added\":0,\"modified\":7,"
 		"\"deleted\":2,\"skipped\":0,\"confirm_seconds\":0\n");
-	eventually("test -f $m1/etc/t/dir"); /* The kernel had cached it as a directory. */
+	assert_eventually_succeeds(
+		"test -f $m1/etc/t/dir"); /* The kernel had cached it as a directory. */
 	assert_prints("assert_same_tree b/ $m1/etc/t; ls -i $m1/etc/t/medium | cmp inode", "");
 	assert_prints("ctl1 diff 2 --keys-only", changes);
 	assert_prints("ctl1 diff 2 3 etc/t/conf",
@@ -115,10 +116,10 @@ static void publish_copies_a_tree_exactly_and_rollback_restores_it(void **state)
 		"\"new\":{\"type\":\"file\",\"mode\":\"0644\",\"uid\":0,\"gid\":0,\"size\":2}}]\n");
 	assert_prints("echo > $m1/etc/t/added; ctl1 rollback / 2; ctl1 diff 2",
 		      "2 added, 7 changed, 1 deleted\nRevision 5 is saved.\n");
-	eventually("test -p $m1/etc/t/fifo");
+	assert_eventually_succeeds("test -p $m1/etc/t/fifo");
 	/* The unchanged file was written only once. The tree survives compaction and a crash. */
 	assert_prints("ctl1 log --all etc/t/same | cut -c1; ctl1 compact 5 >/dev/null", "2\n");
-	eventually("grep -qx 'deleted_revision: 5' $m1/@status");
+	assert_eventually_succeeds("grep -qx 'deleted_revision: 5' $m1/@status");
 	node_kill(c, N1);
 	node_start(c, N1);
 	assert_prints("assert_same_tree a/ $m1/etc/t", "");
@@ -129,15 +130,18 @@ static void publish_chown_and_chmod_behave_like_rsync(void **state)
 	(void)state;
 	c = cluster_up(1, MOUNT_OPTIONS);
 	SCRIPT_OF_THIS_TEST(c);
-	assert_fails("ctl1 publish a --to t --chown no-such-user", 2, "--chown: found no user");
-	assert_fails("ctl1 publish a --to t --chown 0:no-such-group", 2, "--chown: found no group");
-	assert_fails("ctl1 publish a --to t --chown 4294967295", 2, "too large");
-	assert_fails("ctl1 publish a --to t --chown ''", 2, "write USER, USER:GROUP or :GROUP");
-	assert_fails("ctl1 publish a --to t --chmod D755,F888", 2,
+	assert_fails("ctl1 publish a --to t --chown no-such-user", /*status=*/2,
+		     "--chown: found no user");
+	assert_fails("ctl1 publish a --to t --chown 0:no-such-group", /*status=*/2,
+		     "--chown: found no group");
+	assert_fails("ctl1 publish a --to t --chown 4294967295", /*status=*/2, "too large");
+	assert_fails("ctl1 publish a --to t --chown ''", /*status=*/2,
+		     "write USER, USER:GROUP or :GROUP");
+	assert_fails("ctl1 publish a --to t --chmod D755,F888", /*status=*/2,
 		     "--chmod: malformed mode \"F888\"");
-	assert_fails("ctl1 publish a --to t --chmod 17777", 2, "malformed mode");
-	assert_fails("ctl1 publish a --to t --chmod u+r,", 2, "malformed mode");
-	assert_fails("ctl1 rollback t1 2 --chown 0", 2, "usage");
+	assert_fails("ctl1 publish a --to t --chmod 17777", /*status=*/2, "malformed mode");
+	assert_fails("ctl1 publish a --to t --chmod u+r,", /*status=*/2, "malformed mode");
+	assert_fails("ctl1 rollback t1 2 --chown 0", /*status=*/2, "usage");
 }
 
 static void publish_warns_if_an_owner_changes_without_chown(void **state)
@@ -187,7 +191,7 @@ static void backup_restore_and_init_refuse_to_write_into_a_mount(void **state)
 		      "ln -s $PWD/local $m1/out; ctl1 backup $m1/out/b >$m1/said; test -s local/b",
 		      "");
 	for (size_t i = 0; i < sizeof(scripts) / sizeof(*scripts); i++)
-		assert_fails(scripts[i], 1, "is inside a mount of tallyfs");
+		assert_fails(scripts[i], /*status=*/1, "is inside a mount of tallyfs");
 	/* Only the names that this test has created itself were ever written. */
 	assert_prints("ctl1 log --all | awk '{print $NF}' | sort -u | xargs", "d empty out said\n");
 }
@@ -197,25 +201,28 @@ static void a_refused_publish_or_rollback_changes_nothing(void **state)
 	(void)state;
 	c = cluster_up(1, "quota=16M,max_file=1M," MOUNT_OPTIONS);
 	assert_prints("mkdir a; ctl1 put f 1; ctl1 put f 2; ctl1 compact 3", NULL);
-	assert_fails("ctl1 publish missing --to t", 1, "missing: No such file");
-	assert_fails("ctl1 publish a --to ''", 2, "--to: malformed");
-	assert_fails("ctl1 publish a --to .", 1, "or / for everything");
-	assert_fails("ctl1 rollback ./ 3 --dry-run", 1, "or / for everything");
-	assert_fails("ctl1 publish a --to $PWD/t", 1, "below the mount point");
-	assert_fails("ctl1 publish a --to f/t", 1, "a parent of the path is a file");
-	assert_fails("touch a/x@1; ctl1 publish a --to t", 1, "a/x@1: a name reserved");
-	assert_fails("rm a/*; truncate -s 2M a/x; ctl1 publish a --to t", 1,
+	assert_fails("ctl1 publish missing --to t", /*status=*/1, "missing: No such file");
+	assert_fails("ctl1 publish a --to ''", /*status=*/2, "--to: malformed");
+	assert_fails("ctl1 publish a --to .", /*status=*/1, "or / for everything");
+	assert_fails("ctl1 rollback ./ 3 --dry-run", /*status=*/1, "or / for everything");
+	assert_fails("ctl1 publish a --to $PWD/t", /*status=*/1, "below the mount point");
+	assert_fails("ctl1 publish a --to f/t", /*status=*/1, "a parent of the path is a file");
+	assert_fails("touch a/x@1; ctl1 publish a --to t", /*status=*/1, "a/x@1: a name reserved");
+	assert_fails("rm a/*; truncate -s 2M a/x; ctl1 publish a --to t", /*status=*/1,
 		     "t/x: larger than max_file=");
-	assert_fails("cd a; truncate -s 1M x $(seq 16); ctl1 publish . --to t", 1, "quota=");
-	assert_fails("ctl1 publish a --to t --confirm 0", 2, "--confirm");
-	assert_fails("ctl1 publish a --to t --exclude .git/", 2, "write --exclude '.git'");
-	assert_fails("ctl1 publish a --to t --exclude './logs/*.tmp'", 2,
+	assert_fails("cd a; truncate -s 1M x $(seq 16); ctl1 publish . --to t", /*status=*/1,
+		     "quota=");
+	assert_fails("ctl1 publish a --to t --confirm 0", /*status=*/2, "--confirm");
+	assert_fails("ctl1 publish a --to t --exclude .git/", /*status=*/2,
+		     "write --exclude '.git'");
+	assert_fails("ctl1 publish a --to t --exclude './logs/*.tmp'", /*status=*/2,
 		     "write a name without a slash");
-	assert_fails("ctl1 publish a --to t --exclude /", 2, "write a name without a slash");
-	assert_fails("ctl1 rollback f 2", 1, "compacted");
-	assert_fails("ctl1 rollback f 4", 1, "does not exist yet");
-	assert_fails("ctl1 rollback g 3", 1, "did not exist");
-	assert_fails("ctl1 diff nothing", 2, "not a revision or a time");
+	assert_fails("ctl1 publish a --to t --exclude /", /*status=*/2,
+		     "write a name without a slash");
+	assert_fails("ctl1 rollback f 2", /*status=*/1, "compacted");
+	assert_fails("ctl1 rollback f 4", /*status=*/1, "does not exist yet");
+	assert_fails("ctl1 rollback g 3", /*status=*/1, "did not exist");
+	assert_fails("ctl1 diff nothing", /*status=*/2, "not a revision or a time");
 	assert_prints("ctl1 lease list; grep ^revision $m1/@status",
 		      "found 0 leases\nrevision: 3\n");
 }
@@ -231,8 +238,8 @@ static void an_unconfirmed_publish_is_reverted_even_if_the_leader_dies(void **st
 		"2 added, 0 changed, 0 deleted\n"
 		"The cluster will undo this in 3600 s, unless you run: "
 		"tallyctl confirm 2 --endpoints DATA\nRevision 2 is saved.\n");
-	assert_fails("ctl2 publish b --to t/below", 1, "revision 2 is unconfirmed");
-	assert_fails("ctl2 compact 2", 1, "unconfirmed publish");
+	assert_fails("ctl2 publish b --to t/below", /*status=*/1, "revision 2 is unconfirmed");
+	assert_fails("ctl2 compact 2", /*status=*/1, "unconfirmed publish");
 	assert_prints("grep unconfirmed $m1/@status", "unconfirmed: 2\n");
 	assert_prints("ctl2 confirm 2; ctl2 lease list", "confirmed revision 2\nfound 0 leases\n");
 	/* A manual rollback cancels the pending confirmation. */
@@ -242,14 +249,15 @@ static void an_unconfirmed_publish_is_reverted_even_if_the_leader_dies(void **st
 
 	/* The next publish is revision 5, and its revert is 6. Scripts number the nodes from 1. */
 	int leader = cluster_leader(c), other = (leader + 1) % 3 + 1;
-	assert_prints(path("ctl%d publish b --to t --confirm 2s", leader + 1), NULL);
+	assert_prints(formatted("ctl%d publish b --to t --confirm 2s", leader + 1), NULL);
 	node_kill(c, leader);
-	eventually(path("grep -qx 'revision: 6' $m%d/@status", other));
+	assert_eventually_succeeds(formatted("grep -qx 'revision: 6' $m%d/@status", other));
 	assert_prints(
-		path("diff -r a $m%d/t; ctl%d log --all --since 6 | cut -d' ' -f4-", other, other),
+		formatted("diff -r a $m%d/t; ctl%d log --all --since 6 | cut -d' ' -f4-", other,
+			  other),
 		"- delete t/new rolled back: publish --confirm expired, not confirmed in time\n"
 		"- put t/old\n");
-	assert_fails(path("ctl%d confirm 5", other), 1, "awaits no confirmation");
+	assert_fails(formatted("ctl%d confirm 5", other), /*status=*/1, "awaits no confirmation");
 }
 
 static void a_restored_cluster_keeps_an_unconfirmed_publish(void **state)
@@ -258,9 +266,9 @@ static void a_restored_cluster_keeps_an_unconfirmed_publish(void **state)
 	c = cluster_up(1, MOUNT_OPTIONS);
 	assert_prints("mkdir a; ctl1 publish a --to t --confirm 1h; ctl1 snapshot save saved",
 		      NULL);
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	dir_remove(c->nodes[N1].data);
-	assert_prints(path("$ctl snapshot restore saved %s", c->nodes[N1].data), NULL);
+	assert_prints(formatted("$ctl snapshot restore saved %s", c->nodes[N1].data), NULL);
 	node_start(c, N1);
 	/* Before the restore, compact would be refused, and the revoke would remove t. */
 	assert_prints(
@@ -275,7 +283,7 @@ static void lease_revoke_reports_a_publish_that_cannot_be_reverted(void **state)
 	assert_prints("mkdir a; ctl1 put d/t/f 1; ctl1 publish a --to d/t --confirm 1h", NULL);
 	/* The parent becomes a file, so d/t/f can't be restored. */
 	assert_prints("rm -r $m1/d; ctl1 put d 1", NULL);
-	assert_fails("ctl1 lease revoke $(ctl1 lease list | tail -1)", 1,
+	assert_fails("ctl1 lease revoke $(ctl1 lease list | tail -1)", /*status=*/1,
 		     "revision 3 cannot be undone");
 }
 
@@ -286,10 +294,10 @@ static void the_first_write_needs_only_a_majority_after_a_restart(void **state)
 	c = cluster_up(3, MOUNT_OPTIONS);
 	assert_prints("ctl1 log --all; ctl2 log --all; ctl3 log --all; mkdir a", "");
 	for (int i = 0; i < 3; i++)
-		assert_int_equal(node_end(c, i), 0);
+		assert_int_equal(node_terminate(c, i), 0);
 	node_spawn(c, N1);
 	node_start(c, N2);
-	node_wait(c, N1);
+	node_await_mount(c, N1);
 	assert_prints("ctl1 publish a --to t --no-wait >/dev/null; ctl2 log --all | cut -d' ' -f3-",
 		      "n1 root put t\n");
 }
@@ -387,7 +395,7 @@ static void assert_readers_switch_atomically(const char *script, const char *old
 	}
 	for (int i = 0; i < 3; i++)
 		done &= wait_until(has_read_all, &tree_readers[i], CLUSTER_WAIT_MS);
-	done &= succeeds((void *)path("%s; ctl3 get t/0", script));
+	done &= succeeds((void *)formatted("%s; ctl3 get t/0", script));
 	for (int i = 0; i < 3; i++)
 		tree_readers[i].changed = true;
 	for (int i = 0; i < 3; i++)
@@ -400,7 +408,7 @@ static void assert_readers_switch_atomically(const char *script, const char *old
 static void publish_and_rollback_are_atomic_for_readers_on_all_nodes(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	c = cluster_new(3, MOUNT_OPTIONS);
 	snprintf(c->nodes[N3].options, sizeof(c->nodes[N3].options), "consistency=serial");
 	cluster_start(c);
@@ -423,7 +431,7 @@ static void publish_and_rollback_are_atomic_for_readers_on_all_nodes(void **stat
 static void publish_takes_owner_and_mode_from_the_file_that_it_reads(void **state)
 {
 	(void)state;
-	preload_require();
+	skip_unless_preload_works();
 	c = cluster_up(1, MOUNT_OPTIONS);
 	SCRIPT_OF_THIS_TEST(c);
 }
@@ -433,7 +441,7 @@ static void json_results_have_the_documented_fields_and_types(void **state)
 	(void)state;
 	c = cluster_up(3, MOUNT_OPTIONS);
 	const char *script = realpath("tests/cluster/ctl/json_results.py", (char[PATH_MAX]){0});
-	assert_prints(path("python3 %s $ctl $d1", script), "");
+	assert_prints(formatted("python3 %s $ctl $d1", script), "");
 }
 
 int main(void)

@@ -14,22 +14,22 @@ enum { N1, N2, N3 };
 static struct cluster *pair_up(const char *options)
 {
 	struct cluster *c = cluster_up(2, options);
-	script_says(c, "eventually is_whole; ctl1 put f old >/dev/null", "");
+	assert_script_prints(c, "eventually is_whole; ctl1 put f old >/dev/null", "");
 	return c;
 }
 
 /* Runs `member down` on n1, which must refuse, and keep each member's role. */
 static void assert_down_refused(struct cluster *c, const char *arguments, const char *words)
 {
-	script_says(c, "roles >before", "");
-	script_refuses(c, path("ctl1 member down %s", arguments), EXIT_FAILURE, words);
-	script_says(c, "roles | diff before -", "");
+	assert_script_prints(c, "roles >before", "");
+	assert_script_fails(c, formatted("ctl1 member down %s", arguments), EXIT_FAILURE, words);
+	assert_script_prints(c, "roles | diff before -", "");
 }
 
 static void member_down_is_refused_with_three_members(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
+	struct cluster *c = cluster_up(3, DEFAULT_OPTIONS);
 	node_kill(c, N2);
 	node_kill(c, N3);
 	assert_down_refused(c, "n2 --force", "only for a cluster of two");
@@ -38,45 +38,46 @@ static void member_down_is_refused_with_three_members(void **state)
 static void member_down_is_refused_while_the_partner_works(void **state)
 {
 	(void)state;
-	struct cluster *c = pair_up(NULL);
+	struct cluster *c = pair_up(DEFAULT_OPTIONS);
 	assert_down_refused(c, "n2 --force", "n2 still works: stop it first");
-	script_says(c, "echo new >$m2/f; cat $m1/f", "new\n");
+	assert_script_prints(c, "echo new >$m2/f; cat $m1/f", "new\n");
 }
 
 static void member_down_needs_the_partners_name_and_force(void **state)
 {
 	(void)state;
-	struct cluster *c = pair_up(NULL);
+	struct cluster *c = pair_up(DEFAULT_OPTIONS);
 	node_kill(c, N2);
 	assert_down_refused(c, "n1 --force", "can only continue without n2");
 	assert_down_refused(c, "n7 --force", "can only continue without n2");
 	assert_down_refused(c, "n2", "add --force");
 	node_await_health(c, N1, "start n2, or see: tallyctl member down n2");
-	script_says(c, "eventually says '^Down: no majority' status; expect_no_quorum", "");
+	assert_script_prints(c, "eventually says '^Down: no majority' status; expect_no_quorum",
+			     "");
 }
 
 static void member_down_is_refused_on_the_member_with_older_data(void **state)
 {
 	(void)state;
 	struct cluster *c = pair_up("handover");
-	assert_int_equal(node_end(c, N1), 0);
-	script_says(c, "echo new >$m2/f", "");
+	assert_int_equal(node_terminate(c, N1), 0);
+	assert_script_prints(c, "echo new >$m2/f", "");
 	node_kill(c, N2);
 	node_start(c, N1);
 	node_await_health(c, N1, "waiting for n2, which may have newer files");
 	assert_down_refused(c, "n2 --force", "n2 had the only vote");
 	node_start(c, N2);
-	script_says(c, "eventually is_whole; cat $m1/f", "new\n");
+	assert_script_prints(c, "eventually is_whole; cat $m1/f", "new\n");
 }
 
 static void member_down_is_refused_on_a_removed_member(void **state)
 {
 	(void)state;
-	struct cluster *c = pair_up(NULL);
+	struct cluster *c = pair_up(DEFAULT_OPTIONS);
 	node_kill(c, N1);
-	script_says(c, "ctl2 member down n1 --force; ctl2 member remove n1", NULL);
+	assert_script_succeeds(c, "ctl2 member down n1 --force; ctl2 member remove n1");
 	/* After a restart, n2 no longer sends the removal, so n1's log still shows a pair. */
-	assert_int_equal(node_end(c, N2), 0);
+	assert_int_equal(node_terminate(c, N2), 0);
 	node_start(c, N2);
 	node_start(c, N1);
 	node_await_health(c, N1, "removed from the cluster");
@@ -87,61 +88,61 @@ static void member_down_of_a_third_member_does_not_end_the_wait_for_the_partner(
 {
 	(void)state;
 	struct cluster *c = pair_up("handover");
-	assert_int_equal(node_end(c, N2), 0);
-	script_says(c, "ctl1 member add n3 127.0.0.1:1", NULL);
+	assert_int_equal(node_terminate(c, N2), 0);
+	assert_script_succeeds(c, "ctl1 member add n3 127.0.0.1:1");
 	node_kill(c, N1);
 	node_start(c, N1);
 	node_await_health(c, N1, "member down n2");
 	assert_down_refused(c, "n3 --force", "can only continue without n2");
-	script_says(c, "ctl1 member down n2 --force; echo new >$m1/f", NULL);
+	assert_script_succeeds(c, "ctl1 member down n2 --force; echo new >$m1/f");
 }
 
 static void a_member_is_reported_as_alone_until_its_partner_returns(void **state)
 {
 	(void)state;
 	struct cluster *c = pair_up("handover");
-	assert_int_equal(node_end(c, N2), 0);
-	script_says(c, "expect_alone", "");
-	script_refuses(c, "ctl1 leave", EXIT_FAILURE, "tallyctl member remove n2");
+	assert_int_equal(node_terminate(c, N2), 0);
+	assert_script_prints(c, "expect_alone", "");
+	assert_script_fails(c, "ctl1 leave", EXIT_FAILURE, "tallyctl member remove n2");
 
 	node_kill(c, N1);
 	node_start(c, N1);
 	node_await_health(c, N1, "start n2, or see: tallyctl member down n2");
-	script_says(c, "expect_no_quorum", "");
+	assert_script_prints(c, "expect_no_quorum", "");
 	node_start(c, N2);
-	script_says(c, "eventually is_whole", "");
+	assert_script_prints(c, "eventually is_whole", "");
 }
 
 static void a_split_brain_is_reported_as_down_on_both_members(void **state)
 {
 	(void)state;
-	struct cluster *c = pair_up(NULL);
+	struct cluster *c = pair_up(DEFAULT_OPTIONS);
 	node_kill(c, N2);
-	script_says(c, "ctl1 member down n2 --force", NULL);
-	node_stop(c, N1);
+	assert_script_succeeds(c, "ctl1 member down n2 --force");
+	node_pause(c, N1);
 	node_start(c, N2);
-	script_says(c, "ctl2 member down n1 --force", NULL);
-	node_continue(c, N1);
+	assert_script_succeeds(c, "ctl2 member down n1 --force");
+	node_resume(c, N1);
 	node_await_health(c, N1, "split brain");
 	node_await_health(c, N2, "split brain");
-	script_says(c, "expect_split_brain ctl1; expect_split_brain ctl2", "");
+	assert_script_prints(c, "expect_split_brain ctl1; expect_split_brain ctl2", "");
 }
 
 static void a_copy_is_compared_again_after_a_split_brain(void **state)
 {
 	(void)state;
-	struct cluster *c = pair_up(NULL);
+	struct cluster *c = pair_up(DEFAULT_OPTIONS);
 	node_kill(c, N2);
-	script_says(c, "ctl1 member down n2 --force; ctl1 put f kept", NULL);
-	node_stop(c, N1);
+	assert_script_succeeds(c, "ctl1 member down n2 --force; ctl1 put f kept");
+	node_pause(c, N1);
 	node_start(c, N2);
-	script_says(c, "ctl2 member down n1 --force; ctl2 put f lost; follow_and_edit_f_on_n2",
-		    NULL);
+	assert_script_succeeds(
+		c, "ctl2 member down n1 --force; ctl2 put f lost; follow_and_edit_f_on_n2");
 	node_kill(c, N2);
-	script_says(c, "eventually grep -q waiting log; rm -r $d2/*", "");
-	node_continue(c, N1);
+	assert_script_prints(c, "eventually grep -q waiting log; rm -r $d2/*", "");
+	node_resume(c, N1);
 	node_start(c, N2);
-	script_says(c, "eventually grep -qx kept f; kill $(cat follower)", "");
+	assert_script_prints(c, "eventually grep -qx kept f; kill $(cat follower)", "");
 }
 
 /* Splits a pair, lets each side make some changes, and discards those of n2. The third node is a
@@ -151,20 +152,20 @@ static struct cluster *split_and_repair_with_mirror(int kept_changes, int lost_c
 	struct cluster *c = mirrors_cluster(2, NULL);
 	const char *key = mirror_key_file(c, N1, "web");
 
-	node_end(c, mirror_up(c, key, "2", NULL));
+	node_terminate(c, mirror_up(c, key, /*upstreams=*/"2", NULL));
 	node_kill(c, N2);
-	script_says(c, path("ctl1 member down n2 --force; put_times ctl1 %d kept", kept_changes),
-		    NULL);
-	node_stop(c, N1);
+	assert_script_succeeds(
+		c, formatted("ctl1 member down n2 --force; put_times ctl1 %d kept", kept_changes));
+	node_pause(c, N1);
 	node_start(c, N2);
-	script_says(c, path("ctl2 member down n1 --force; put_times ctl2 %d lost", lost_changes),
-		    NULL);
+	assert_script_succeeds(
+		c, formatted("ctl2 member down n1 --force; put_times ctl2 %d lost", lost_changes));
 	node_start(c, N3);
-	script_says(c, "eventually grep -sqx lost $m3/f", "");
+	assert_script_prints(c, "eventually grep -sqx lost $m3/f", "");
 	mirror_sync(c, N3);
 	node_kill(c, N2);
-	script_says(c, "rm -r $d2/*", "");
-	node_continue(c, N1);
+	assert_script_prints(c, "rm -r $d2/*", "");
+	node_resume(c, N1);
 	node_start(c, N2);
 	return c;
 }
@@ -173,45 +174,49 @@ static void status_names_a_mirror_that_has_discarded_changes(void **state)
 {
 	(void)state;
 	struct cluster *c = split_and_repair_with_mirror(/*kept_changes=*/5, /*lost_changes=*/1);
-	script_says(c, "expect_mirror_needs_reset", "");
-	script_says(c, "ctl3 mirror reset >/dev/null; eventually is_whole; cat $m3/f", "kept");
+	assert_script_prints(c, "expect_mirror_needs_reset", "");
+	assert_script_prints(c, "ctl3 mirror reset >/dev/null; eventually is_whole; cat $m3/f",
+			     "kept");
 }
 
 static void status_names_a_mirror_that_is_ahead_of_the_cluster(void **state)
 {
 	(void)state;
 	struct cluster *c = split_and_repair_with_mirror(/*kept_changes=*/1, /*lost_changes=*/5);
-	script_says(c, "expect_mirror_needs_reset", "");
-	script_says(c, "ctl3 mirror reset >/dev/null; eventually is_whole; cat $m3/f", "kept");
+	assert_script_prints(c, "expect_mirror_needs_reset", "");
+	assert_script_prints(c, "ctl3 mirror reset >/dev/null; eventually is_whole; cat $m3/f",
+			     "kept");
 }
 
 static void a_third_member_without_a_vote_is_reported_to_turn_handover_off(void **state)
 {
 	(void)state;
 	struct cluster *c = pair_up("handover");
-	const char *count = path("grep -c 'handover is off.*member remove n3' %s %s | cut -d: -f2",
-				 c->nodes[N1].log, c->nodes[N2].log);
+	const char *count =
+		formatted("grep -c 'handover is off.*member remove n3' %s %s | cut -d: -f2",
+			  c->nodes[N1].log, c->nodes[N2].log);
 
-	script_says(c, "ctl1 member add n3 127.0.0.1:1", NULL);
-	script_says(c, "eventually says '^warning +options +handover is off.* n3 ' doctor", "");
-	script_says(c, "ctl1 member update n3 127.0.0.1:2; ctl2 member remove n3", NULL);
-	script_says(c, "eventually is_whole; ! says 'handover is off' doctor", "");
-	script_says(c, count, "1\n1\n");
+	assert_script_succeeds(c, "ctl1 member add n3 127.0.0.1:1");
+	assert_script_prints(c, "eventually says '^warning +options +handover is off.* n3 ' doctor",
+			     "");
+	assert_script_succeeds(c, "ctl1 member update n3 127.0.0.1:2; ctl2 member remove n3");
+	assert_script_prints(c, "eventually is_whole; ! says 'handover is off' doctor", "");
+	assert_script_prints(c, count, "1\n1\n");
 }
 
 /* Leaves f as "work" on n1, which was restored and forced, and as "newer" on n2. */
 static struct cluster *pair_with_a_forced_old_disk(void)
 {
 	struct cluster *c = pair_up(NULL);
-	node_stop(c, N1);
-	script_says(c, "mkdir image; cp -a $d1/node $d1/wal $d1/store image", "");
-	node_continue(c, N1);
-	script_says(c, "ctl2 put f newer", NULL);
-	assert_int_equal(node_end(c, N2), 0);
+	node_pause(c, N1);
+	assert_script_prints(c, "mkdir image; cp -a $d1/node $d1/wal $d1/store image", "");
+	node_resume(c, N1);
+	assert_script_succeeds(c, "ctl2 put f newer");
+	assert_int_equal(node_terminate(c, N2), 0);
 	node_kill(c, N1);
-	script_says(c, "rm -r $d1/*; mv image/* $d1", "");
+	assert_script_prints(c, "rm -r $d1/*; mv image/* $d1", "");
 	node_start(c, N1);
-	script_says(c, "ctl1 member down n2 --force; ctl1 put f work", NULL);
+	assert_script_succeeds(c, "ctl1 member down n2 --force; ctl1 put f work");
 	node_start(c, N2);
 	node_await_health(c, N1, "split brain");
 	node_await_health(c, N2, "split brain");
@@ -222,11 +227,12 @@ static void a_restored_and_forced_member_keeps_its_work(void **state)
 {
 	(void)state;
 	struct cluster *c = pair_with_a_forced_old_disk();
-	script_says(c, "expect_split_brain ctl1; expect_split_brain ctl2; cat $m1/f", "work");
+	assert_script_prints(c, "expect_split_brain ctl1; expect_split_brain ctl2; cat $m1/f",
+			     "work");
 	node_kill(c, N2);
-	script_says(c, "rm -r $d2/*", "");
+	assert_script_prints(c, "rm -r $d2/*", "");
 	node_start(c, N2);
-	script_says(c, "eventually is_whole; cat $m2/f", "work");
+	assert_script_prints(c, "eventually is_whole; cat $m2/f", "work");
 }
 
 static void the_partner_of_a_restored_and_forced_member_can_be_kept(void **state)
@@ -234,71 +240,72 @@ static void the_partner_of_a_restored_and_forced_member_can_be_kept(void **state
 	(void)state;
 	struct cluster *c = pair_with_a_forced_old_disk();
 	node_kill(c, N1);
-	script_says(c, "rm -r $d1/*; ctl2 member down n1 --force", NULL);
+	assert_script_succeeds(c, "rm -r $d1/*; ctl2 member down n1 --force");
 	node_start(c, N1);
-	script_says(c, "eventually is_whole; cat $m1/f", "newer");
+	assert_script_prints(c, "eventually is_whole; cat $m1/f", "newer");
 }
 
 static void damaged_data_of_an_only_voter_is_kept_and_named_by_doctor(void **state)
 {
 	(void)state;
-	struct cluster *c = pair_up(NULL);
+	struct cluster *c = pair_up(DEFAULT_OPTIONS);
 	node_kill(c, N2);
-	script_says(c, "ctl1 member down n2 --force; ctl1 put f written-alone", NULL);
-	assert_int_equal(node_end(c, N1), 0);
-	script_says(c, "LC_ALL=C sed -i s/tallywal/tallyWal/ $d1/wal/*.wal", "");
+	assert_script_succeeds(c, "ctl1 member down n2 --force; ctl1 put f written-alone");
+	assert_int_equal(node_terminate(c, N1), 0);
+	assert_script_prints(c, "LC_ALL=C sed -i s/tallywal/tallyWal/ $d1/wal/*.wal", "");
 	node_spawn(c, N1);
 	node_start(c, N2);
 	node_await_health(c, N2, "n1 lost its data");
-	script_says(c, "expect_line \"^warning .* $d1/store.damaged\" doctor", "");
-	script_says(c, "ctl2 member down n1 --force", NULL);
-	node_wait(c, N1);
-	script_says(c, "eventually is_whole; expect_line \"^warning .* $d1/store.kept.1\" doctor",
-		    "");
-	script_says(c, "grep -q written-alone $d1/store.kept.1/store/data.mdb", "");
-	script_says(c, "$ctl recover $d1/store.kept.1 --yes --address 127.0.0.1:7799 >said 2>&1",
-		    "");
-	script_says(c, "grep -q 'Kept data' said && ! grep 'move its data away' said", "");
+	assert_script_prints(c, "expect_line \"^warning .* $d1/store.damaged\" doctor", "");
+	assert_script_succeeds(c, "ctl2 member down n1 --force");
+	node_await_mount(c, N1);
+	assert_script_prints(
+		c, "eventually is_whole; expect_line \"^warning .* $d1/store.kept.1\" doctor", "");
+	assert_script_prints(c, "grep -q written-alone $d1/store.kept.1/store/data.mdb", "");
+	assert_script_prints(
+		c, "$ctl recover $d1/store.kept.1 --yes --address 127.0.0.1:7799 >said 2>&1", "");
+	assert_script_prints(c, "grep -q 'Kept data' said && ! grep 'move its data away' said", "");
 }
 
 static void doctor_warns_if_only_one_member_has_handover(void **state)
 {
 	(void)state;
-	cluster_require();
-	struct cluster *c = cluster_new(2, NULL);
+	skip_unless_mounts_work();
+	struct cluster *c = cluster_new(2, DEFAULT_OPTIONS);
 	snprintf(c->nodes[N1].options, sizeof(c->nodes[N1].options), "handover");
 	cluster_start(c);
-	script_says(c, "eventually says '^warning +options +n2 lacks handover' doctor", "");
-	script_says(c, "! says '^fault +options' doctor", "");
+	assert_script_prints(c, "eventually says '^warning +options +n2 lacks handover' doctor",
+			     "");
+	assert_script_prints(c, "! says '^fault +options' doctor", "");
 }
 
 static void health_names_a_partner_that_lost_its_data(void **state)
 {
 	(void)state;
-	struct cluster *c = pair_up(NULL);
+	struct cluster *c = pair_up(DEFAULT_OPTIONS);
 	node_kill(c, N2);
-	script_says(c, "rm -r $d2/*", "");
+	assert_script_prints(c, "rm -r $d2/*", "");
 	node_spawn(c, N2);
 	node_await_health(c, N1, "n2 lost its data; see: tallyctl member down n2");
-	script_says(c, "ctl1 member down n2 --force", NULL);
-	node_wait(c, N2);
-	script_says(c, "eventually is_whole; cat $m2/f", "old");
+	assert_script_succeeds(c, "ctl1 member down n2 --force");
+	node_await_mount(c, N2);
+	assert_script_prints(c, "eventually is_whole; cat $m2/f", "old");
 }
 
 static void health_names_a_partner_whose_disk_hangs(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(2, "timeout=5s");
 	disks_allow_delays(c);
 	cluster_start(c);
-	script_says(c, "eventually is_whole", "");
+	assert_script_prints(c, "eventually is_whole", "");
 	disk_delay_syncs(c, N2, DISK_HANGS_MS);
-	script_refuses(c, "mkdir $m1/d", EXIT_FAILURE, "timed out");
+	assert_script_fails(c, "mkdir $m1/d", EXIT_FAILURE, "timed out");
 	node_await_health(c, N1, "disk of n2 hangs; repair it, or see: tallyctl member down n2");
-	script_says(c, "ctl1 member down n2 --force; expect_alone", NULL);
+	assert_script_succeeds(c, "ctl1 member down n2 --force; expect_alone");
 	disk_delay_syncs(c, N2, 0);
-	script_says(c, "eventually is_whole", "");
+	assert_script_prints(c, "eventually is_whole", "");
 }
 
 int main(void)

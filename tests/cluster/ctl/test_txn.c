@@ -29,7 +29,7 @@ static bool count_once(struct counting *g)
 		struct run_result r;
 		tallyctl(g->cluster, g->node, &r, "get", "counter", NULL);
 		int was = (int)strtol(r.out, NULL, 10);
-		run_done(&r);
+		run_result_free(&r);
 		snprintf(text, sizeof(text), "value(\"counter\") = \"%d\"\n\nput counter %d\n\n\n",
 			 was, was + 1);
 		etcdctl(g->node, &r, "txn", text);
@@ -37,7 +37,7 @@ static bool count_once(struct counting *g)
 		bool lost = r.status == 0 && strncmp(r.out, "FAILURE", 7) == 0;
 		if (!won && !lost)
 			snprintf(g->why, sizeof(g->why), "status %d: %s", r.status, r.err);
-		run_done(&r);
+		run_result_free(&r);
 		if (won || !lost)
 			return won;
 	}
@@ -55,13 +55,13 @@ static void *counter_run(void *arg)
 static void concurrent_compare_and_swap_on_three_nodes_loses_no_update(void **state)
 {
 	(void)state;
-	struct cluster *c = etcdctl_cluster_up(3, NULL);
+	struct cluster *c = etcdctl_cluster_up(3, DEFAULT_OPTIONS);
 	pthread_t threads[COUNTERS];
 	struct counting all[COUNTERS];
 	struct run_result r;
 	tallyctl(c, N1, &r, "put", "counter", "0", NULL);
-	run_done(&r);
-	int each = rounds(20);
+	run_result_free(&r);
+	int each = scaled_count(20);
 	for (int i = 0; i < COUNTERS; i++) {
 		all[i] = (struct counting){.cluster = c, .node = i, .rounds = each};
 		assert_int_equal(pthread_create(&threads[i], NULL, counter_run, &all[i]), 0);
@@ -71,7 +71,8 @@ static void concurrent_compare_and_swap_on_three_nodes_loses_no_update(void **st
 		if (all[i].failed)
 			cluster_fail("a counter: %s", all[i].why);
 	}
-	assert_true(file_is(path("%s/counter", c->nodes[N3].mount), path("%d", COUNTERS * each)));
+	assert_true(
+		file_is(path("%s/counter", c->nodes[N3].mount), formatted("%d", COUNTERS * each)));
 }
 
 int main(void)

@@ -48,7 +48,7 @@ static int pauses_below(const char *dir, uint64_t since)
 		pauses += newer - second >= 1;
 		newer = second;
 	}
-	run_done(&r);
+	run_result_free(&r);
 	assert_true(newer > 0);
 	return pauses;
 }
@@ -57,11 +57,11 @@ static int pauses_below(const char *dir, uint64_t since)
  * without a check if the tool has stalled for a second, which by definition makes two saves. */
 static bool tool_makes_one_save(const char *dir, const char *command)
 {
-	uint64_t since = node_number(c, N1, "revision") + 1;
-	script_says(c, path("cd %s; %s; cat f", dir, command), "new\n");
+	uint64_t since = node_status_number(c, N1, "revision") + 1;
+	assert_script_prints(c, formatted("cd %s; %s; cat f", dir, command), "new\n");
 	if (pauses_below(dir, since) > 0)
 		return false;
-	script_says(c, path("assert_one_save %s", dir), "");
+	assert_script_prints(c, formatted("assert_one_save %s", dir), "");
 	return true;
 }
 
@@ -82,15 +82,16 @@ static void an_edit_with_a_common_tool_counts_as_one_save(void **state)
 		{"git", "git --git-dir=$tmp/src/.git --work-tree=. checkout -q HEAD -- f"}};
 	c = cluster_up(1, MOUNT_OPTIONS);
 	for (size_t i = 0; i < sizeof(tools) / sizeof(*tools); i++)
-		script_says(c,
-			    path("for d in $(seq -f %s%%g %d); do mkdir $d; echo old > $d/f; done",
-				 tools[i][0], STALLS_MAX),
-			    "");
-	script_says(c, "create_new_version_as_file_tar_and_git", "");
+		assert_script_prints(
+			c,
+			formatted("for d in $(seq -f %s%%g %d); do mkdir $d; echo old > $d/f; done",
+				  tools[i][0], STALLS_MAX),
+			"");
+	assert_script_prints(c, "create_new_version_as_file_tar_and_git", "");
 	pause_between_saves();
 	for (size_t i = 0; i < sizeof(tools) / sizeof(*tools); i++)
-		for (int n = 1; !tool_makes_one_save(path("%s%d", tools[i][0], n), tools[i][1]);
-		     n++)
+		for (int n = 1;
+		     !tool_makes_one_save(formatted("%s%d", tools[i][0], n), tools[i][1]); n++)
 			if (n == STALLS_MAX)
 				cluster_fail("%s has stalled in each of %d runs", tools[i][0], n);
 }
@@ -117,7 +118,7 @@ static void a_local_client_cannot_forge_the_author_of_a_write(void **state)
 	}
 	client_close(client);
 	/* All three writes are logged as root's, without the claimed name or uid. */
-	script_says(c, "ctl log --all | grep -v 'alice\\|4711 ' | grep -c root", "3\n");
+	assert_script_prints(c, "ctl log --all | grep -v 'alice\\|4711 ' | grep -c root", "3\n");
 }
 
 static void history_commands_accept_git_and_journalctl_style_arguments(void **state)
@@ -125,8 +126,8 @@ static void history_commands_accept_git_and_journalctl_style_arguments(void **st
 	(void)state;
 	c = cluster_up(1, MOUNT_OPTIONS);
 	SCRIPT_OF_THIS_TEST(c);
-	script_says(c, "assert_log_follows_new_changes", "");
-	script_says(c, "assert_watch_covers_only_its_directory", "");
+	assert_script_prints(c, "assert_log_follows_new_changes", "");
+	assert_script_prints(c, "assert_watch_covers_only_its_directory", "");
 }
 
 static void log_and_show_use_a_pager_and_local_time_on_a_terminal(void **state)
@@ -147,7 +148,7 @@ static void log_and_show_use_a_pager_and_local_time_on_a_terminal(void **state)
 	struct terminal t;
 
 	c = cluster_up(1, MOUNT_OPTIONS);
-	script_says(c, "printf '\\033x\\n' >f", "");
+	assert_script_prints(c, "printf '\\033x\\n' >f", "");
 	const char *const argv[] = {"sh", "-c", script, tallyctl_binary(), c->nodes[N1].data, NULL};
 	assert_int_equal(terminal_start(&t, ".", c->dir, argv), 0);
 	for (size_t i = 0; i < sizeof(shown) / sizeof(*shown); i++)

@@ -25,7 +25,7 @@ static bool are_there(void *ctx)
 	return file_is(l->log, l->expected);
 }
 
-static void wait_for_lines(const char *log, const char *expected)
+static void assert_log_eventually_is(const char *log, const char *expected)
 {
 	struct lines l = {log, expected};
 	if (wait_until(are_there, &l, CLUSTER_WAIT_MS))
@@ -49,7 +49,7 @@ static void stop_watch(int pid)
 {
 	int status;
 	assert_int_equal(kill(pid, SIGINT), 0);
-	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
+	assert_true(await_child_exit(pid, CLUSTER_WAIT_MS, &status));
 	assert_int_equal(status, 0);
 }
 
@@ -60,28 +60,29 @@ static unsigned long put(const struct cluster *c, int node, const char *key, con
 	if (r.status != 0)
 		cluster_fail("put: %s", r.err);
 	unsigned long revision = strtoul(r.out + strlen("revision "), NULL, 10);
-	run_done(&r);
+	run_result_free(&r);
 	return revision;
 }
 
 static void watch_prints_one_line_per_change_below_a_directory(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	const char *m = c->nodes[N1].mount;
 	const char *log = path("%s/watched", c->dir);
-	int rev = (int)node_number(c, N1, "revision");
-	int pid = start_watch(c, c->nodes[N1].data, log, "d/", path("%d", rev + 1));
+	int rev = (int)node_status_number(c, N1, "revision");
+	int pid = start_watch(c, c->nodes[N1].data, log, "d/", formatted("%d", rev + 1));
 	assert_int_equal(mkdir(path("%s/d", m), 0755), 0);
-	assert_int_equal(file_write(path("%s/d/a b", m), "x"), 0);
-	assert_int_equal(file_append(path("%s/d/a b", m), "y"), 0);
+	assert_int_equal(file_write(formatted("%s/d/a b", m), "x"), 0);
+	assert_int_equal(file_append(formatted("%s/d/a b", m), "y"), 0);
 	assert_int_equal(file_write(path("%s/elsewhere", m), "x"), 0);
-	assert_int_equal(rename(path("%s/d/a b", m), path("%s/d/c", m)), 0);
+	assert_int_equal(rename(formatted("%s/d/a b", m), path("%s/d/c", m)), 0);
 	assert_int_equal(unlink(path("%s/d/c", m)), 0);
 	/* rev + 1 created d itself, and rev + 4 wrote "elsewhere". Neither matches "d/". */
-	wait_for_lines(log, path("%d\tput\td/a\\ b\n%d\tput\td/a\\ b\n%d\trename\td/a\\ "
-				 "b\td/c\n%d\tdelete\td/c\n",
-				 rev + 2, rev + 3, rev + 5, rev + 6));
+	assert_log_eventually_is(log,
+				 formatted("%d\tput\td/a\\ b\n%d\tput\td/a\\ b\n%d\trename\td/a\\ "
+					   "b\td/c\n%d\tdelete\td/c\n",
+					   rev + 2, rev + 3, rev + 5, rev + 6));
 	stop_watch(pid);
 }
 
@@ -91,11 +92,11 @@ static void watch_misses_no_event_when_each_endpoint_is_killed_in_turn(void **st
 	struct cluster *c = cluster_up(3, "timeout=10s");
 	const char *log = path("%s/watched", c->dir);
 	const char *endpoints =
-		path("%s,%s,%s", c->nodes[N1].data, c->nodes[N2].data, c->nodes[N3].data);
+		formatted("%s,%s,%s", c->nodes[N1].data, c->nodes[N2].data, c->nodes[N3].data);
 	char expected[16384];
 	size_t size = 0;
 	unsigned long first = put(c, N1, "k", "first");
-	int pid = start_watch(c, endpoints, log, "k", path("%lu", first));
+	int pid = start_watch(c, endpoints, log, "k", formatted("%lu", first));
 	size += (size_t)snprintf(expected, sizeof(expected), "%lu\tput\tk\n", first);
 	for (int i = 0; i < 9; i++) {
 		int victim = i % 3;
@@ -108,7 +109,7 @@ static void watch_misses_no_event_when_each_endpoint_is_killed_in_turn(void **st
 			put(c, (victim + 2) % 3, "other", "v");
 		}
 		node_start(c, victim);
-		wait_for_lines(log, expected);
+		assert_log_eventually_is(log, expected);
 	}
 	stop_watch(pid);
 }
@@ -116,77 +117,77 @@ static void watch_misses_no_event_when_each_endpoint_is_killed_in_turn(void **st
 static void watch_fails_if_its_start_revision_is_compacted(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	struct run_result r;
 	unsigned long first = put(c, N1, "k", "1");
 	for (int i = 0; i < 3; i++)
 		put(c, N1, "k", "2");
-	tallyctl(c, N1, &r, "compact", path("%lu", first + 2), NULL);
+	tallyctl(c, N1, &r, "compact", formatted("%lu", first + 2), NULL);
 	assert_int_equal(r.status, 0);
-	run_done(&r);
-	tallyctl(c, N1, &r, "watch", "k", "--rev", path("%lu", first + 1), NULL);
+	run_result_free(&r);
+	tallyctl(c, N1, &r, "watch", "k", "--rev", formatted("%lu", first + 1), NULL);
 	assert_int_equal(r.status, 1);
 	assert_string_equal(r.out, "");
-	assert_string_equal(r.err, path("tallyctl: the changes of revision %lu have been "
-					"compacted: the oldest are those of %lu\n",
-					first + 1, first + 3));
-	run_done(&r);
+	assert_string_equal(r.err, formatted("tallyctl: the changes of revision %lu have been "
+					     "compacted: the oldest are those of %lu\n",
+					     first + 1, first + 3));
+	run_result_free(&r);
 	/* The remaining changes are reported. Compacting what a watcher has already seen does not
 	 * disturb that watcher. */
 	const char *log = path("%s/watched", c->dir);
-	int pid = start_watch(c, c->nodes[N1].data, log, "k", path("%lu", first + 3));
-	wait_for_lines(log, path("%lu\tput\tk\n", first + 3));
+	int pid = start_watch(c, c->nodes[N1].data, log, "k", formatted("%lu", first + 3));
+	assert_log_eventually_is(log, formatted("%lu\tput\tk\n", first + 3));
 	put(c, N1, "k", "3");
-	tallyctl(c, N1, &r, "compact", path("%lu", first + 4), NULL);
+	tallyctl(c, N1, &r, "compact", formatted("%lu", first + 4), NULL);
 	assert_int_equal(r.status, 0);
-	run_done(&r);
+	run_result_free(&r);
 	put(c, N1, "k", "4");
-	wait_for_lines(log, path("%lu\tput\tk\n%lu\tput\tk\n%lu\tput\tk\n", first + 3, first + 4,
-				 first + 5));
+	assert_log_eventually_is(log, formatted("%lu\tput\tk\n%lu\tput\tk\n%lu\tput\tk\n",
+						first + 3, first + 4, first + 5));
 	stop_watch(pid);
 }
 
 static void watch_fails_if_restore_lost_its_revision(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	const char *log = path("%s/watched", c->dir);
 	const unsigned long saved = put(c, N1, "k", "1");
-	script_says(c, "ctl1 snapshot save snap", NULL);
+	assert_script_succeeds(c, "ctl1 snapshot save snap");
 	const unsigned long lost = put(c, N1, "k", "2");
-	int status, pid = start_watch(c, c->nodes[N1].data, log, "k", path("%lu", lost));
-	wait_for_lines(log, path("%lu\tput\tk\n", lost));
+	int status, pid = start_watch(c, c->nodes[N1].data, log, "k", formatted("%lu", lost));
+	assert_log_eventually_is(log, formatted("%lu\tput\tk\n", lost));
 	/* The stopped watcher never finds the data directory missing. */
 	assert_int_equal(kill(pid, SIGSTOP), 0);
-	assert_int_equal(node_end(c, N1), 0);
-	script_says(c, "rm -r $d1; $ctl snapshot restore snap $d1", NULL);
+	assert_int_equal(node_terminate(c, N1), 0);
+	assert_script_succeeds(c, "rm -r $d1; $ctl snapshot restore snap $d1");
 	node_start(c, N1);
 	assert_int_equal(kill(pid, SIGCONT), 0);
-	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
-	script_says(c, "grep -c 'restored or recovered' watched", "1\n");
+	assert_true(await_child_exit(pid, CLUSTER_WAIT_MS, &status));
+	assert_script_prints(c, "grep -c 'restored or recovered' watched", "1\n");
 	assert_int_not_equal(status, 0);
 	/* A watcher that has seen nothing after the backup can continue. */
 	log = path("%s/continued", c->dir);
-	pid = start_watch(c, c->nodes[N1].data, log, "k", path("%lu", saved + 1));
-	wait_for_lines(log, path("%lu\tput\tk\n", put(c, N1, "k", "3")));
+	pid = start_watch(c, c->nodes[N1].data, log, "k", formatted("%lu", saved + 1));
+	assert_log_eventually_is(log, formatted("%lu\tput\tk\n", put(c, N1, "k", "3")));
 	stop_watch(pid);
 }
 
 static void forty_watchers_of_one_node_each_get_every_event(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	int pids[40];
-	int count = rounds(40);
-	int rev = (int)node_number(c, N1, "revision");
+	int count = scaled_count(40);
+	int rev = (int)node_status_number(c, N1, "revision");
 	for (int i = 0; i < count; i++)
 		pids[i] = start_watch(c, c->nodes[N1].data, path("%s/watched%d", c->dir, i), "k",
-				      path("%d", rev + 1));
+				      formatted("%d", rev + 1));
 	unsigned long one = put(c, N1, "k", "1");
 	unsigned long two = put(c, N1, "k", "2");
 	for (int i = 0; i < count; i++) {
-		wait_for_lines(path("%s/watched%d", c->dir, i),
-			       path("%lu\tput\tk\n%lu\tput\tk\n", one, two));
+		assert_log_eventually_is(path("%s/watched%d", c->dir, i),
+					 formatted("%lu\tput\tk\n%lu\tput\tk\n", one, two));
 		stop_watch(pids[i]);
 	}
 }

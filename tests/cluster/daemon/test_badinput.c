@@ -16,8 +16,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define NO_OPTIONS NULL
-
 enum node_exit { STOPPED, KILLED };
 
 enum { N1 }; /* The index of the first node. */
@@ -46,13 +44,13 @@ static void assert_start_is_refused(const char *data, const char *mount, const c
 			"tallyfs %s %s -o %s: status %d, said: %s%s(expected one line about %s)",
 			data, mount ? mount : "", options ? options : "", r.status, r.out, r.err,
 			about);
-	run_done(&r);
+	run_result_free(&r);
 	assert_false(mount && mount_answers(mount));
 }
 
 static struct cluster *new_unstarted_node(void)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	return cluster_new(1, NULL);
 }
 
@@ -62,7 +60,7 @@ static void data_directory_that_is_a_file_is_refused(void **state)
 	struct cluster *c = new_unstarted_node();
 	const char *file = path("%s/file", c->dir);
 	assert_int_equal(file_write(file, "precious"), 0);
-	assert_start_is_refused(file, c->nodes[N1].mount, NO_OPTIONS, file);
+	assert_start_is_refused(file, c->nodes[N1].mount, DEFAULT_OPTIONS, file);
 	assert_true(file_is(file, "precious"));
 }
 
@@ -75,18 +73,18 @@ static void read_only_data_directory_is_refused(void **state)
 	assert_int_equal(mount("none", ro, "tmpfs", 0, NULL), 0);
 	assert_int_equal(mkdir(path("%s/data", ro), 0700), 0);
 	assert_int_equal(mount("none", ro, "tmpfs", MS_REMOUNT | MS_RDONLY, NULL), 0);
-	assert_start_is_refused(path("%s/data", ro), c->nodes[N1].mount, NO_OPTIONS, ro);
-	assert_start_is_refused(path("%s/new", ro), c->nodes[N1].mount, NO_OPTIONS, ro);
+	assert_start_is_refused(path("%s/data", ro), c->nodes[N1].mount, DEFAULT_OPTIONS, ro);
+	assert_start_is_refused(path("%s/new", ro), c->nodes[N1].mount, DEFAULT_OPTIONS, ro);
 }
 
 static void second_daemon_on_a_data_directory_is_refused_and_harms_nothing(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	const char *other = path("%s/other", c->dir);
 	assert_int_equal(mkdir(other, 0755), 0);
 	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "one"), 0);
-	assert_start_is_refused(c->nodes[N1].data, other, NO_OPTIONS, c->nodes[N1].data);
+	assert_start_is_refused(c->nodes[N1].data, other, DEFAULT_OPTIONS, c->nodes[N1].data);
 	assert_true(file_is(path("%s/f", c->nodes[N1].mount), "one"));
 	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "two"), 0);
 	node_kill(c, N1);
@@ -97,50 +95,51 @@ static void second_daemon_on_a_data_directory_is_refused_and_harms_nothing(void 
 static void a_mount_point_that_is_missing_or_no_directory_or_in_use_is_refused(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	const char *data = path("%s/other", c->dir);
 	struct run_result r;
-	assert_start_is_refused(data, path("%s/missing", c->dir), NO_OPTIONS,
+	assert_start_is_refused(data, path("%s/missing", c->dir), DEFAULT_OPTIONS,
 				path("%s/missing", c->dir));
 	assert_int_equal(file_write(path("%s/file", c->dir), ""), 0);
-	assert_start_is_refused(data, path("%s/file", c->dir), NO_OPTIONS, path("%s/file", c->dir));
+	assert_start_is_refused(data, path("%s/file", c->dir), DEFAULT_OPTIONS,
+				path("%s/file", c->dir));
 	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "one"), 0);
 	const char *const argv[] = {tallyfs_binary(), data, c->nodes[N1].mount, NULL};
-	run_command(&r, argv, NULL, 0, REFUSAL_MS);
+	run_command(&r, argv, /*input=*/NULL, 0, REFUSAL_MS);
 	assert_true(r.status > 0 && r.status < 126);
 	assert_non_null(strstr(r.err, c->nodes[N1].mount));
 	assert_ptr_equal(strchr(r.err, '\n'), r.err + r.err_size - 1);
-	run_done(&r);
+	run_result_free(&r);
 	assert_true(file_is(path("%s/f", c->nodes[N1].mount), "one"));
 }
 
 static void a_mount_that_does_not_answer_is_refused_in_bounded_time(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	const char *const argv[] = {tallyfs_binary(), path("%s/new", c->dir), c->nodes[N1].mount,
 				    NULL};
 	struct run_result r;
-	node_stop(c, N1);
-	run_command(&r, argv, NULL, 0, REFUSAL_MS);
-	node_continue(c, N1);
+	node_pause(c, N1);
+	run_command(&r, argv, /*input=*/NULL, 0, REFUSAL_MS);
+	node_resume(c, N1);
 	assert_int_equal(r.status, 1);
 	assert_non_null(strstr(r.err, "umount -f"));
 	assert_int_equal(file_write(path("%s/said", c->dir), r.err), 0);
-	run_done(&r);
+	run_result_free(&r);
 	assert_true(mount_answers(c->nodes[N1].mount));
-	node_stop(c, N1);
-	script_says(c,
-		    SCRIPT_REMEDY "remedy 'serves it, or run ' ' on it' \"s|\\$| $m1|\"\n"
-				  "tallyfs new $m1; umount $m1; flock new/lock true",
-		    "");
+	node_pause(c, N1);
+	assert_script_prints(c,
+			     SCRIPT_REMEDY "remedy 'serves it, or run ' ' on it' \"s|\\$| $m1|\"\n"
+					   "tallyfs new $m1; umount $m1; flock new/lock true",
+			     "");
 	node_kill(c, N1);
 }
 
 static void a_dead_mount_is_cleared(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	struct stat st;
 	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "one"), 0);
 	node_kill(c, N1);
@@ -170,7 +169,7 @@ static void a_malformed_cluster_is_refused(void **state)
 	struct cluster *c = new_unstarted_node();
 	for (size_t i = 0; i < sizeof(malformed) / sizeof(malformed[0]); i++)
 		assert_start_is_refused(c->nodes[N1].data, c->nodes[N1].mount,
-					path("name=n1,cluster=%s", malformed[i]), "cluster=");
+					formatted("name=n1,cluster=%s", malformed[i]), "cluster=");
 	assert_start_is_refused(c->nodes[N1].data, c->nodes[N1].mount,
 				"name=n3,cluster=n1=127.0.0.1:7701/n2=127.0.0.1:7702", "n3");
 	/* The refusals left no trace: a node starts on the same DATA. */
@@ -191,9 +190,9 @@ static void a_port_in_use_is_refused(void **state)
 	assert_start_is_refused(
 		c->nodes[N1].data, c->nodes[N1].mount,
 		path("name=n1,cluster=n1=127.0.0.1:%d/n2=127.0.0.1:%d", port, free_port()),
-		path("%d", port));
+		formatted("%d", port));
 	assert_start_is_refused(c->nodes[N1].data, c->nodes[N1].mount,
-				path("client=127.0.0.1:%d,secret=%s", port, cluster_secret(c)),
+				formatted("client=127.0.0.1:%d,secret=%s", port, cluster_secret(c)),
 				"in use");
 	close(fd);
 }
@@ -241,13 +240,14 @@ static void fill(struct cluster *c)
 {
 	for (int i = 0; i < FILES; i++)
 		assert_int_equal(
-			file_write(path("%s/f%d", c->nodes[N1].mount, i), path("value %d", i)), 0);
+			file_write(path("%s/f%d", c->nodes[N1].mount, i), formatted("value %d", i)),
+			0);
 }
 
 static void assert_has_all_files(struct cluster *c)
 {
 	for (int i = 0; i < FILES; i++)
-		if (!file_is(path("%s/f%d", c->nodes[N1].mount, i), path("value %d", i)))
+		if (!file_is(path("%s/f%d", c->nodes[N1].mount, i), formatted("value %d", i)))
 			cluster_fail("f%d is lost", i);
 }
 
@@ -279,7 +279,7 @@ static struct cluster *node_with_files(enum node_exit how)
 	if (how == KILLED)
 		node_kill(c, N1);
 	else
-		assert_int_equal(node_end(c, N1), 0);
+		assert_int_equal(node_terminate(c, N1), 0);
 	umount2(c->nodes[N1].mount, MNT_DETACH);
 	dir_copy(c->nodes[N1].data, path("%s/copy", c->dir));
 	return c;
@@ -291,7 +291,7 @@ static void assert_restored_copy_has_all_files(struct cluster *c)
 	dir_copy(path("%s/copy", c->dir), c->nodes[N1].data);
 	node_start(c, N1);
 	assert_has_all_files(c);
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 }
 
 static void flip_bit(const char *file, off_t at)
@@ -325,7 +325,7 @@ static void a_changed_byte_inside_the_log_is_refused(void **state)
 		off_t used;
 		char file[256];
 		find_newest_segment(c, file, sizeof(file), &used);
-		const off_t places[] = {offset_of(file, path("value %d", FILES / 2)), used / 2,
+		const off_t places[] = {offset_of(file, formatted("value %d", FILES / 2)), used / 2,
 					used / 3, used / 5};
 		for (size_t i = 0; i < sizeof(places) / sizeof(places[0]); i++) {
 			flip_bit(file, places[i]);
@@ -337,7 +337,7 @@ static void a_changed_byte_inside_the_log_is_refused(void **state)
 		}
 		node_start(c, N1);
 		assert_has_all_files(c);
-		assert_int_equal(node_end(c, N1), 0);
+		assert_int_equal(node_terminate(c, N1), 0);
 		assert_restored_copy_has_all_files(c);
 		assert_int_equal(cluster_teardown(NULL), 0);
 	}
@@ -351,14 +351,14 @@ static void assert_refused_or_has_all_files(struct cluster *c)
 	node_argv(c, N1, argv);
 	int pid = run_spawn(argv, c->nodes[N1].log);
 	int status = -1;
-	if (run_wait(pid, 2000, &status)) {
+	if (await_child_exit(pid, 2000, &status)) {
 		assert_true(status > 0 && status < 126);
 		return;
 	}
 	c->nodes[N1].pid = pid;
-	node_wait(c, N1);
+	node_await_mount(c, N1);
 	assert_has_all_files(c);
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 }
 
 static void a_truncated_log_segment_is_refused_or_loses_nothing(void **state)
@@ -440,11 +440,12 @@ static void data_without_its_node_file_is_refused_and_kept(void **state)
 	const char *precious = path("%s/store/precious", foreign);
 	assert_int_equal(unlink(node), 0);
 	for (int i = 0; i < 2; i++)
-		assert_start_is_refused(c->nodes[N1].data, c->nodes[N1].mount, NO_OPTIONS, node);
+		assert_start_is_refused(c->nodes[N1].data, c->nodes[N1].mount, DEFAULT_OPTIONS,
+					node);
 	assert_int_equal(mkdir(foreign, 0755), 0);
 	assert_int_equal(mkdir(path("%s/store", foreign), 0755), 0);
 	assert_int_equal(file_write(precious, "kept"), 0);
-	assert_start_is_refused(foreign, c->nodes[N1].mount, NO_OPTIONS, foreign);
+	assert_start_is_refused(foreign, c->nodes[N1].mount, DEFAULT_OPTIONS, foreign);
 	assert_true(file_is(precious, "kept"));
 
 	dir_copy(path("%s/copy/node", c->dir), node);
@@ -461,7 +462,7 @@ static void data_directory_with_foreign_files_is_refused(void **state)
 	const char *home = path("%s/home", c->dir);
 	assert_int_equal(mkdir(home, 0755), 0);
 	assert_int_equal(file_write(path("%s/.profile", home), "kept"), 0);
-	assert_start_is_refused(home, c->nodes[N1].mount, NO_OPTIONS, ".profile");
+	assert_start_is_refused(home, c->nodes[N1].mount, DEFAULT_OPTIONS, ".profile");
 	assert_int_equal(access(path("%s/lock", home), F_OK), -1);
 	assert_int_equal(mkdir(path("%s/lost+found", c->nodes[N1].data), 0700), 0);
 	node_start(c, N1);
@@ -473,7 +474,7 @@ static void swapped_arguments_are_refused_and_data_is_kept(void **state)
 	(void)state;
 	struct cluster *c = node_with_files(STOPPED);
 	const char *swapped = path("%s/swapped", c->dir);
-	assert_start_is_refused(swapped, c->nodes[N1].data, NO_OPTIONS, c->nodes[N1].data);
+	assert_start_is_refused(swapped, c->nodes[N1].data, DEFAULT_OPTIONS, c->nodes[N1].data);
 	node_start(c, N1);
 	assert_has_all_files(c);
 }

@@ -18,7 +18,7 @@ enum { N1, N2, N3 }; /* The indexes of the nodes. */
 static void assert_has_files(const struct cluster *c, int files)
 {
 	for (int i = 0; i < files; i++)
-		if (!file_is(path("%s/d/f%d", c->nodes[N1].mount, i), path("value %d\n", i)))
+		if (!file_is(path("%s/d/f%d", c->nodes[N1].mount, i), formatted("value %d\n", i)))
 			cluster_fail("f%d is not as it was written", i);
 }
 
@@ -26,28 +26,28 @@ static void write_files(const struct cluster *c, int files)
 {
 	assert_int_equal(mkdir(path("%s/d", c->nodes[N1].mount), 0755), 0);
 	for (int i = 0; i < files; i++)
-		assert_int_equal(
-			file_write(path("%s/d/f%d", c->nodes[N1].mount, i), path("value %d\n", i)),
-			0);
+		assert_int_equal(file_write(path("%s/d/f%d", c->nodes[N1].mount, i),
+					    formatted("value %d\n", i)),
+				 0);
 }
 
 static void clean_restart_keeps_all_files_and_the_revision(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	write_files(c, 200);
-	uint64_t revision = node_number(c, N1, "revision");
-	assert_int_equal(node_end(c, N1), 0);
+	uint64_t revision = node_status_number(c, N1, "revision");
+	assert_int_equal(node_terminate(c, N1), 0);
 	assert_false(mount_answers(c->nodes[N1].mount));
 	node_start(c, N1);
 	assert_has_files(c, 200);
-	assert_int_equal(node_number(c, N1, "revision"), revision);
+	assert_int_equal(node_status_number(c, N1, "revision"), revision);
 }
 
 static void restart_after_sigkill_keeps_all_closed_files(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	write_files(c, 200);
 	node_kill(c, N1);
 	assert_int_equal(try_open(path("%s/d/f0", c->nodes[N1].mount), O_RDONLY), -ENOTCONN);
@@ -64,20 +64,21 @@ static void large_file_survives_sigkill_and_a_clean_restart(void **state)
 	struct cluster *c = cluster_up(1, "timeout=30s");
 	const char *patch = "printf changed | dd bs=1 seek=10000000 conv=notrunc status=none";
 
-	script_says(c, "head -c 20000000 /dev/urandom >src; cp src $m1/big; cmp src $m1/big", "");
+	assert_script_prints(
+		c, "head -c 20000000 /dev/urandom >src; cp src $m1/big; cmp src $m1/big", "");
 	node_kill(c, N1);
 	node_start(c, N1);
-	script_says(c, "cmp src $m1/big", "");
-	script_says(c, path("%s of=$m1/big", patch), "");
-	assert_int_equal(node_end(c, N1), 0);
+	assert_script_prints(c, "cmp src $m1/big", "");
+	assert_script_prints(c, formatted("%s of=$m1/big", patch), "");
+	assert_int_equal(node_terminate(c, N1), 0);
 	node_start(c, N1);
-	script_says(c, "cmp src $m1/big@-1", "");
-	script_says(c, path("%s of=src; cmp src $m1/big", patch), "");
+	assert_script_prints(c, "cmp src $m1/big@-1", "");
+	assert_script_prints(c, formatted("%s of=src; cmp src $m1/big", patch), "");
 }
 
 static bool nothing_runs(void *ctx)
 {
-	return process_with(ctx) == 0;
+	return find_daemon_by_argument(ctx) == 0;
 }
 
 /* The daemon must unpin the versions of open files before it closes the store. */
@@ -85,7 +86,7 @@ static void daemon_exits_cleanly_while_a_large_file_is_open(void **state)
 {
 	(void)state;
 	static char large[1 << 20];
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	char byte;
 	memset(large, 'x', sizeof(large));
 	assert_int_equal(
@@ -93,7 +94,7 @@ static void daemon_exits_cleanly_while_a_large_file_is_open(void **state)
 	int fd = open(path("%s/large", c->nodes[N1].mount), O_RDONLY | O_CLOEXEC);
 	assert_true(fd >= 0);
 	assert_int_equal(read(fd, &byte, 1), 1);
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	close(fd);
 	node_start(c, N1);
 	assert_int_equal(try_open(path("%s/large", c->nodes[N1].mount), O_RDONLY), 0);
@@ -102,24 +103,24 @@ static void daemon_exits_cleanly_while_a_large_file_is_open(void **state)
 static void daemon_detaches_once_mounted_and_exits_when_unmounted(void **state)
 {
 	(void)state;
-	cluster_require();
-	struct cluster *c = cluster_new(1, NULL);
+	skip_unless_mounts_work();
+	struct cluster *c = cluster_new(1, DEFAULT_OPTIONS);
 	struct run_result r;
 	const char *const start[] = {tallyfs_binary(), c->nodes[N1].data, c->nodes[N1].mount, NULL};
 	const char *const end[] = {"fusermount3", "-u", c->nodes[N1].mount, NULL};
 	for (int round = 0; round < 2; round++) {
-		run_command(&r, start, NULL, 0, CLUSTER_WAIT_MS);
+		run_command(&r, start, /*input=*/NULL, 0, CLUSTER_WAIT_MS);
 		assert_string_equal(r.err, "");
 		assert_string_equal(r.out, "");
 		assert_int_equal(r.status, 0);
-		run_done(&r);
+		run_result_free(&r);
 		assert_true(mount_answers(c->nodes[N1].mount));
 		if (round == 0)
 			assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "x"), 0);
 		assert_true(file_is(path("%s/f", c->nodes[N1].mount), "x"));
-		run_command(&r, end, NULL, 0, CLUSTER_WAIT_MS);
+		run_command(&r, end, /*input=*/NULL, 0, CLUSTER_WAIT_MS);
 		assert_int_equal(r.status, 0);
-		run_done(&r);
+		run_result_free(&r);
 		assert_true(wait_until(nothing_runs, c->nodes[N1].data, CLUSTER_END_MS));
 		assert_false(mount_answers(c->nodes[N1].mount));
 	}
@@ -131,42 +132,43 @@ static int shell_status(const char *script)
 	const char *const argv[] = {"sh", "-c", script, NULL};
 	run_command(&r, argv, NULL, 0, CLUSTER_WAIT_MS);
 	int status = r.status;
-	run_done(&r);
+	run_result_free(&r);
 	return status;
 }
 
 static void closed_standard_streams_are_not_taken_for_the_stores_files(void **state)
 {
 	(void)state;
-	cluster_require();
-	struct cluster *c = cluster_new(1, NULL);
+	skip_unless_mounts_work();
+	struct cluster *c = cluster_new(1, DEFAULT_OPTIONS);
 	char lock[256] = "";
 	unsigned high, low;
 	int pid, size = 0;
 	char *data = c->nodes[N1].data, *mount = c->nodes[N1].mount;
-	assert_int_equal(shell_status(path("%s %s %s <&- >&-", tallyfs_binary(), data, mount)), 0);
+	assert_int_equal(shell_status(formatted("%s %s %s <&- >&-", tallyfs_binary(), data, mount)),
+			 0);
 	assert_true(mount_answers(mount));
 	assert_int_equal(file_write(path("%s/f", mount), "x"), 0);
-	assert_int_equal(shell_status(path("fusermount3 -u %s", mount)), 0);
+	assert_int_equal(shell_status(formatted("fusermount3 -u %s", mount)), 0);
 	assert_true(wait_until(nothing_runs, data, CLUSTER_END_MS));
-	assert_int_equal(shell_status(path("%s %s %s <&- >&- 2>&-", tallyfs_binary(), data, mount)),
-			 0);
+	assert_int_equal(
+		shell_status(formatted("%s %s %s <&- >&- 2>&-", tallyfs_binary(), data, mount)), 0);
 	assert_true(file_is(path("%s/f", mount), "x"));
-	assert_int_equal(shell_status(path("fusermount3 -u %s", mount)), 0);
+	assert_int_equal(shell_status(formatted("fusermount3 -u %s", mount)), 0);
 	assert_true(wait_until(nothing_runs, data, CLUSTER_END_MS));
 	/* The lock file holds one line about the daemon, and none of the daemon's output. */
 	assert_true(file_read(path("%s/lock", data), lock, sizeof(lock)) > 0);
 	assert_int_equal(sscanf(lock, "%d %u:%u %n", &pid, &high, &low, &size), 3);
-	assert_string_equal(lock + size, path("%s\n", data));
+	assert_string_equal(lock + size, formatted("%s\n", data));
 }
 
 static void sigint_stops_the_daemon_cleanly(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	int status = -1;
 	assert_int_equal(kill(c->nodes[N1].pid, SIGINT), 0);
-	assert_true(run_wait(c->nodes[N1].pid, CLUSTER_END_MS, &status));
+	assert_true(await_child_exit(c->nodes[N1].pid, CLUSTER_END_MS, &status));
 	c->nodes[N1].pid = 0;
 	assert_int_equal(status, 0);
 	assert_false(mount_answers(c->nodes[N1].mount));
@@ -175,9 +177,9 @@ static void sigint_stops_the_daemon_cleanly(void **state)
 static void a_read_only_mount_refuses_writes(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "x"), 0);
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	snprintf(c->nodes[N1].options, sizeof(c->nodes[N1].options), "ro");
 	node_start(c, N1);
 	assert_true(file_is(path("%s/f", c->nodes[N1].mount), "x"));
@@ -190,8 +192,8 @@ static void a_read_only_mount_refuses_writes(void **state)
 static void a_node_without_a_mount_stores_and_answers(void **state)
 {
 	(void)state;
-	cluster_require();
-	struct cluster *c = cluster_new(3, NULL);
+	skip_unless_mounts_work();
+	struct cluster *c = cluster_new(3, DEFAULT_OPTIONS);
 	struct run_result r;
 	c->nodes[N3].nomount = true;
 	cluster_start(c);
@@ -199,14 +201,14 @@ static void a_node_without_a_mount_stores_and_answers(void **state)
 	tallyctl(c, N3, &r, "get", "config", NULL);
 	assert_int_equal(r.status, 0);
 	assert_non_null(strstr(r.out, "kept"));
-	run_done(&r);
+	run_result_free(&r);
 	/* The third node votes, so the cluster survives the loss of one of the other two. */
 	node_kill(c, N2);
 	cluster_leader(c);
 	assert_int_equal(file_write(path("%s/config", c->nodes[N1].mount), "still\n"), 0);
 	tallyctl(c, N3, &r, "get", "config", NULL);
 	assert_non_null(strstr(r.out, "still"));
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static bool a_mounted_node_leads(void *ctx)
@@ -217,18 +219,18 @@ static bool a_mounted_node_leads(void *ctx)
 static void a_witness_hands_the_lead_to_a_member_with_a_mount(void **state)
 {
 	(void)state;
-	cluster_require();
-	struct cluster *c = cluster_new(3, NULL);
+	skip_unless_mounts_work();
+	struct cluster *c = cluster_new(3, DEFAULT_OPTIONS);
 	struct run_result r;
 	c->nodes[N3].nomount = true;
 	cluster_start(c);
-	uint64_t term = node_number(c, N1, "term") + (cluster_leader(c) != N3);
+	uint64_t term = node_status_number(c, N1, "term") + (cluster_leader(c) != N3);
 	tallyctl(c, N3, &r, "move-leader", "n3", NULL);
 	assert_int_equal(r.status, 0);
-	run_done(&r);
+	run_result_free(&r);
 	assert_int_equal(file_write(path("%s/config", c->nodes[N1].mount), "kept\n"), 0);
 	assert_true(wait_until(a_mounted_node_leads, c, CLUSTER_WAIT_MS));
-	assert_true(node_number(c, N1, "term") > term);
+	assert_true(node_status_number(c, N1, "term") > term);
 }
 
 static void version_and_help_options_print_name_and_usage(void **state)
@@ -237,27 +239,27 @@ static void version_and_help_options_print_name_and_usage(void **state)
 	struct run_result r;
 	const char *const version[] = {tallyfs_binary(), "-V", NULL};
 	const char *const help[] = {tallyfs_binary(), "-h", NULL};
-	run_command(&r, version, NULL, 0, CLUSTER_WAIT_MS);
+	run_command(&r, version, /*input=*/NULL, 0, CLUSTER_WAIT_MS);
 	assert_int_equal(r.status, 0);
 	assert_non_null(strstr(r.out, "tallyfs"));
-	run_done(&r);
-	run_command(&r, help, NULL, 0, CLUSTER_WAIT_MS);
+	run_result_free(&r);
+	run_command(&r, help, /*input=*/NULL, 0, CLUSTER_WAIT_MS);
 	assert_int_equal(r.status, 0);
 	assert_non_null(strstr(r.out, "DATA MOUNTPOINT"));
-	run_done(&r);
+	run_result_free(&r);
 }
 
 /* The socket would be open to all users between bind(2) and chmod(2). */
 static void node_file_and_socket_are_private_whatever_the_umask(void **state)
 {
 	(void)state;
-	cluster_require();
-	struct cluster *c = cluster_new(1, NULL);
+	skip_unless_mounts_work();
+	struct cluster *c = cluster_new(1, DEFAULT_OPTIONS);
 	mode_t before = umask(0);
 	node_spawn(c, N1);
 	umask(before);
-	node_wait(c, N1);
-	script_says(c, "find $d1/node $d1/ctl -perm /077", "");
+	node_await_mount(c, N1);
+	assert_script_prints(c, "find $d1/node $d1/ctl -perm /077", "");
 }
 
 int main(void)

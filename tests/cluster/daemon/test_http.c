@@ -21,7 +21,7 @@ static char answer[1 << 18];
 
 static struct cluster *new_cluster_with_metrics_ports(int count)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(count, NULL);
 	for (int i = 0; i < count; i++) {
 		ports[i] = free_port();
@@ -108,7 +108,7 @@ static void readyz_succeeds_only_while_the_node_can_serve_reads(void **state)
 	assert_int_equal(http_status(N1, "GET /metrics"), 200);
 	assert_non_null(strstr(answer, "\ntallyfs_healthy 0\n"));
 
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	snprintf(c->options, sizeof(c->options), "degraded=serial");
 	node_start(c, N1);
 	await(is_ready, N1);
@@ -125,8 +125,8 @@ static struct cluster *member_and_mirror(void)
 	cluster_start(c);
 	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "x"), 0);
 	ports[1] = free_port();
-	mirror_sync(c, mirror_up(c, mirror_key_file(c, 0, "all"), "1",
-				 path("metrics=127.0.0.1:%d", ports[1])));
+	mirror_sync(c, mirror_up(c, mirror_key_file(c, 0, "all"), /*upstreams=*/"1",
+				 formatted("metrics=127.0.0.1:%d", ports[1])));
 	return c;
 }
 
@@ -136,10 +136,10 @@ static void mirror_stays_ready_without_any_member(void **state)
 	struct cluster *c = member_and_mirror();
 	await(is_ready, N2);
 	node_kill(c, N1);
-	assert_int_equal(node_end(c, N2), 0);
+	assert_int_equal(node_terminate(c, N2), 0);
 	node_start(c, N2);
 	await(is_ready, N2);
-	mirror_await(c, N2, "health", "not following");
+	mirror_await_status(c, N2, "health", "not following");
 	assert_int_equal(http_status(N2, "GET /readyz"), 200);
 }
 
@@ -160,7 +160,7 @@ static int report_copy(struct cluster *c, const char *file)
 {
 	uint8_t bytes[COPY_REPORT_FILE_BYTES];
 
-	script_says(c, "mkdir -p $d1/" DATADIR_COPY_REPORTS, "");
+	assert_script_prints(c, "mkdir -p $d1/" DATADIR_COPY_REPORTS, "");
 	int fd = open(path("%s/" DATADIR_COPY_REPORTS "/%s", c->nodes[N1].data, file),
 		      O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	assert_int_equal(fcntl(fd, F_OFD_SETLK, &(struct flock){.l_type = F_WRLCK}), 0);
@@ -175,19 +175,18 @@ static void alerts_and_dashboard_fit_the_real_metrics(void **state)
 	struct run_result r;
 	struct cluster *c = member_and_mirror();
 	const int one = report_copy(c, "one"), two = report_copy(c, "two");
-	script_says(c,
-		    "until [ $(ctl1 status --verbose | grep -c '^a.*b .* ok') = 2 ]; do sleep 0.1; "
-		    "done",
-		    NULL);
+	assert_script_succeeds(
+		c, "until [ $(ctl1 status --verbose | grep -c '^a.*b .* ok') = 2 ]; do sleep 0.1; "
+		   "done");
 	run_command(&r,
 		    (const char *[]){"python3", "tests/system/monitoring.py", save_metrics(c, N1),
 				     save_metrics(c, N2), NULL},
-		    NULL, 0, 4 * CLUSTER_WAIT_MS);
+		    /*input=*/NULL, 0, 4 * CLUSTER_WAIT_MS);
 	close(one);
 	close(two);
 	if (r.status != 0)
 		cluster_fail("%s%s", r.err, r.out);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static void idle_http_connections_block_no_request_and_are_closed(void **state)
@@ -242,10 +241,10 @@ static void metrics_port_in_use_is_refused(void **state)
 	assert_int_equal(r.status, 1);
 	assert_non_null(strstr(
 		r.err,
-		path("tallyfs: metrics=127.0.0.1:%d: Address already in use; give a free port",
-		     port)));
+		formatted("tallyfs: metrics=127.0.0.1:%d: Address already in use; give a free port",
+			  port)));
 	assert_false(mount_answers(c->nodes[N1].mount));
-	run_done(&r);
+	run_result_free(&r);
 }
 
 int main(void)

@@ -34,7 +34,7 @@ static const char *const modes[] = {"consistency=linearizable,timeout=2s",
 static void assert_exits_cleanly(struct cluster *c, int i, int limit_ms)
 {
 	int status = -1;
-	if (!run_wait(c->nodes[i].pid, limit_ms, &status))
+	if (!await_child_exit(c->nodes[i].pid, limit_ms, &status))
 		cluster_fail("%s did not end in time", c->nodes[i].name);
 	c->nodes[i].pid = 0;
 	if (status != 0)
@@ -98,10 +98,10 @@ static void unmounting_a_busy_mount_fails_and_leaves_it_usable(void **state)
 		run_shell(&r, "fusermount3 -u %s", m);
 		assert_int_not_equal(r.status, 0);
 		assert_non_null(strstr(r.err, "busy"));
-		run_done(&r);
+		run_result_free(&r);
 		run_shell(&r, "umount %s", m);
 		assert_int_not_equal(r.status, 0);
-		run_done(&r);
+		run_result_free(&r);
 		assert_true(write_whole(fd, "two\n"));
 		assert_int_equal(close(fd), 0);
 		assert_true(file_is(path("%s/f", m), "one\ntwo\n"));
@@ -119,9 +119,9 @@ static void daemon_exits_cleanly_if_an_unmount_aborts_its_fuse_read(void **state
 {
 	(void)state;
 	const char *asan = getenv("ASAN_OPTIONS");
-	cluster_require();
+	skip_unless_mounts_work();
 	if (asan)
-		setenv("ASAN_OPTIONS", path("%s:verify_asan_link_order=0", asan), 1);
+		setenv("ASAN_OPTIONS", formatted("%s:verify_asan_link_order=0", asan), 1);
 	struct cluster *c = cluster_new(1, "consistency=serial");
 	snprintf(c->preload, sizeof(c->preload), "%s", preload_library("cluster/aborted_read"));
 	cluster_start(c);
@@ -191,7 +191,7 @@ static void stop_after_a_lazy_unmount_spares_a_new_mount_at_the_same_path(void *
 	assert_int_equal(umount2(m, MNT_DETACH), 0);
 	assert_int_equal(mount("none", m, "tmpfs", 0, NULL), 0);
 	assert_int_equal(file_write(path("%s/other", m), "x"), 0);
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	assert_true(is_disconnect_error(error_of((int)write(fd, "x", 1))));
 	close(fd);
 	assert_true(file_is(path("%s/other", m), "x"));
@@ -232,7 +232,7 @@ static bool replace_mount(struct cluster *c)
 
 static bool replace_mount_of_stopped_daemon(void *c)
 {
-	node_stop(c, N1);
+	node_pause(c, N1);
 	return replace_mount(c);
 }
 
@@ -243,7 +243,7 @@ static void exiting_daemon_spares_a_new_mount_with_the_same_device_number(void *
 	const char *m = c->nodes[N1].mount;
 	assert_true(wait_until(replace_mount_of_stopped_daemon, c, CLUSTER_WAIT_MS));
 	assert_int_equal(file_write(path("%s/other", m), "x"), 0);
-	node_continue(c, N1);
+	node_resume(c, N1);
 	assert_exits_cleanly(c, N1, PROMPT_MS);
 	assert_true(file_is(path("%s/other", m), "x"));
 	assert_int_equal(umount2(m, 0), 0);
@@ -278,7 +278,7 @@ static void inotify_replay_spares_a_new_mount_with_the_same_device_number(void *
 	const bool replayed = wait_until(exists, (void *)path("%s/new", m), PROMPT_MS);
 	assert_int_equal(ptrace(PTRACE_DETACH, c->nodes[N1].pid, NULL, NULL), 0);
 	assert_int_equal(r.status, 0);
-	run_done(&r);
+	run_result_free(&r);
 	assert_false(replayed);
 	assert_exits_cleanly(c, N1, PROMPT_MS);
 	assert_int_equal(umount2(m, 0), 0);
@@ -289,12 +289,12 @@ static void inotify_replay_spares_a_new_mount_with_the_same_device_number(void *
 static void assert_second_daemon_is_refused(struct cluster *c, const char *about)
 {
 	const char *const argv[] = {tallyfs_binary(), c->nodes[N1].data, c->nodes[N1].mount, NULL};
-	const char *daemon = path("process ID %d", c->nodes[N1].pid);
+	const char *daemon = formatted("process ID %d", c->nodes[N1].pid);
 	struct run_result r;
 	run_command(&r, argv, NULL, 0, CLUSTER_WAIT_MS);
 	if (r.status != 1 || !strstr(r.err, daemon) || !strstr(r.err, about))
 		cluster_fail("status %d, and not %s and %s: %s", r.status, daemon, about, r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static void a_daemon_that_another_mount_namespace_keeps_alive_is_named(void **state)
@@ -310,7 +310,7 @@ static void a_daemon_that_another_mount_namespace_keeps_alive_is_named(void **st
 	assert_second_daemon_is_refused(c, "another mount namespace");
 	assert_true(still_runs(c, N1));
 	assert_int_equal(kill(holder, SIGKILL), 0);
-	assert_true(run_wait(holder, PROMPT_MS, &status));
+	assert_true(await_child_exit(holder, PROMPT_MS, &status));
 	assert_exits_cleanly(c, N1, PROMPT_MS);
 	node_start(c, N1);
 	/* DATA is also refused for another mount point while its daemon is mounted here. */
@@ -331,8 +331,8 @@ static void nested_daemon_exits_when_the_outer_mount_stops(void **state)
 	int pid = run_spawn(argv, c->nodes[N1].log);
 	assert_true(wait_until(exists, (void *)path("%s/@status", inner), CLUSTER_WAIT_MS));
 	assert_int_equal(file_write(path("%s/f", inner), "inner"), 0);
-	assert_int_equal(node_end(c, N1), 0);
-	assert_true(run_wait(pid, PROMPT_MS, &status));
+	assert_int_equal(node_terminate(c, N1), 0);
+	assert_true(await_child_exit(pid, PROMPT_MS, &status));
 	assert_int_equal(status, 0);
 }
 
@@ -354,7 +354,7 @@ static void *keep_closing(void *ctx)
 	struct closer *w = ctx;
 	while (w->error == 0) {
 		const char *name = path("%s/f%d-%d", w->mount, w->id, w->closed);
-		w->error = file_write(name, path("%d of %d\n", w->closed, w->id));
+		w->error = file_write(name, formatted("%d of %d\n", w->closed, w->id));
 		if (w->error == 0 && !mount_answers(w->mount))
 			w->error = -ENOTCONN;
 		w->closed += w->error == 0;
@@ -380,7 +380,7 @@ static void assert_closed_files_exist(const struct cluster *c, int on, const str
 	for (int i = 0; i < CLOSERS; i++)
 		for (int k = 0; k < w[i].closed; k++)
 			if (!file_is(path("%s/f%d-%d", c->nodes[on].mount, i, k),
-				     path("%d of %d\n", k, i)))
+				     formatted("%d of %d\n", k, i)))
 				cluster_fail("the close of f%d-%d returned 0, and it is lost", i,
 					     k);
 }
@@ -403,7 +403,7 @@ static void sigterm_under_load_loses_no_closed_file(void **state)
 			assert_int_equal(pthread_create(&threads[i], NULL, keep_closing, &w[i]), 0);
 		}
 		bool busy = wait_until(all_under_way, w, CLUSTER_WAIT_MS);
-		assert_int_equal(node_end(c, on), 0);
+		assert_int_equal(node_terminate(c, on), 0);
 		for (int i = 0; i < CLOSERS; i++)
 			pthread_join(threads[i], NULL);
 		assert_true(busy);
@@ -431,7 +431,7 @@ static void sigterm_discards_unsynced_writes_and_fails_their_close(void **state)
 		assert_true(write_whole(fd, "half of ") && write_whole(new, "half of ") &&
 			    write_whole(synced, "all of it\n"));
 		assert_int_equal(fsync(synced), 0);
-		assert_int_equal(node_end(c, N1), 0);
+		assert_int_equal(node_terminate(c, N1), 0);
 		assert_true(is_disconnect_error(error_of((int)write(fd, "it\n", 3))));
 		assert_true(is_disconnect_error(error_of(close(fd))));
 		assert_true(is_disconnect_error(error_of(close(new))));
@@ -460,7 +460,7 @@ static void childs_close_is_durable_while_the_parent_has_the_file_open(void **st
 		int pid = fork();
 		if (pid == 0)
 			_exit(!write_whole(fd, "by the child\n") || close(fd) != 0);
-		assert_true(run_wait(pid, PROMPT_MS, &status));
+		assert_true(await_child_exit(pid, PROMPT_MS, &status));
 		assert_int_equal(status, 0);
 		if (end == 1) {
 			assert_int_equal(close(fd), 0);
@@ -486,7 +486,7 @@ static void stop_releases_names_reserved_by_o_excl(void **state)
 	int fd = open(here, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
 	assert_true(fd >= 0 && write_whole(fd, "half"));
 	assert_int_equal(file_put(there, O_EXCL, "whole", 5), -EEXIST);
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	close(fd);
 	assert_int_equal(file_put(there, O_EXCL, "whole", 5), 0);
 	assert_true(file_is(there, "whole"));
@@ -508,15 +508,15 @@ static void burst_of_signals_stops_the_daemon_cleanly(void **state)
 static void ignored_sighup_does_not_stop_the_daemon(void **state)
 {
 	(void)state;
-	cluster_require();
-	struct cluster *c = cluster_new(1, NULL);
+	skip_unless_mounts_work();
+	struct cluster *c = cluster_new(1, DEFAULT_OPTIONS);
 	signal(SIGHUP, SIG_IGN);
 	node_start(c, N1);
 	assert_int_equal(kill(c->nodes[N1].pid, SIGHUP), 0);
 	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "x"), 0);
 	assert_true(file_is(path("%s/f", c->nodes[N1].mount), "x"));
 	assert_true(still_runs(c, N1));
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 }
 
 /* --- without a quorum --- */
@@ -559,8 +559,8 @@ static struct cluster *start_with_open_waiting_for_quorum(struct opener *o, pthr
 	struct cluster *c = cluster_up(3, options);
 	const char *kernel = connection(c, N1);
 	*o = (struct opener){.name = path("%s/f", c->nodes[N1].mount)};
-	node_stop(c, N2);
-	node_stop(c, N3);
+	node_pause(c, N2);
+	node_pause(c, N3);
 	assert_int_equal(pthread_create(thread, NULL, open_one, o), 0);
 	assert_true(wait_until(has_waiting, (void *)path("%s/waiting", kernel), CLUSTER_WAIT_MS));
 	return c;
@@ -575,7 +575,7 @@ static void sigterm_without_a_majority_stops_the_daemon_in_bounded_time(void **s
 	double begin = now_seconds();
 	assert_int_equal(kill(c->nodes[N1].pid, SIGTERM), 0);
 	/* The limit covers timeout=, one second of slack, and one second to transfer leadership. */
-	assert_exits_cleanly(c, N1, 6000);
+	assert_exits_cleanly(c, N1, /*limit_ms=*/6000);
 	pthread_join(thread, NULL);
 	assert_true(o.error == -ETIMEDOUT || is_disconnect_error(-o.error));
 	assert_true(o.over - begin < 4.0);
@@ -608,7 +608,8 @@ static void aborted_fuse_connection_stops_the_daemon_and_leaves_no_dead_mount(vo
 		assert_int_equal(file_write(path("%s/f", m), "one"), 0);
 		int fd = open(path("%s/f", m), O_WRONLY | O_TRUNC | O_CLOEXEC);
 		assert_true(fd >= 0 && write_whole(fd, "half"));
-		assert_int_equal(file_put(path("%s/abort", connection(c, on)), 0, "1", 1), 0);
+		assert_int_equal(file_put(path("%s/abort", connection(c, on)), /*flags=*/0, "1", 1),
+				 0);
 		assert_true(is_disconnect_error(error_of(close(fd))));
 		assert_exits_cleanly(c, on, PROMPT_MS);
 		assert_int_equal(error_of(stat(m, &st)), 0);
@@ -645,15 +646,15 @@ static void daemon_restarts_over_a_dead_mount_that_is_still_in_use(void **state)
 			int killed = c->nodes[N1].pid, status;
 			assert_int_equal(kill(killed, SIGKILL), 0);
 			node_spawn(c, N1);
-			assert_true(run_wait(killed, PROMPT_MS, &status));
-			node_wait(c, N1);
+			assert_true(await_child_exit(killed, PROMPT_MS, &status));
+			node_await_mount(c, N1);
 			assert_true(file_is(path("%s/f", m), "one"));
 		}
 		assert_true(is_disconnect_error(error_of((int)pread(fd, &byte, 1, 0))));
 		assert_int_equal(openat(dir, "f", O_RDONLY | O_CLOEXEC), -1);
 		close(fd);
 		close(dir);
-		assert_int_equal(node_end(c, N1), 0);
+		assert_int_equal(node_terminate(c, N1), 0);
 		assert_int_equal(error_of(umount2(m, 0)), EINVAL); /* no dead mount is left */
 		assert_int_equal(cluster_teardown(NULL), 0);
 	}
@@ -669,23 +670,24 @@ static void assert_stops_amid_blocked_invalidations(struct cluster *c)
 
 	assert_int_equal(mkdir(path("%s/d", n->mount), 0755), 0);
 	for (int i = 0; i < 4; i++) {
-		const char *script = path("cd %s/d; while true <../@status; do for i in 1 2 3 4 5 "
-					  "6 7 8; do [ -e no%d ]; done; done",
-					  n->mount, i);
+		const char *script =
+			formatted("cd %s/d; while true <../@status; do for i in 1 2 3 4 5 "
+				  "6 7 8; do [ -e no%d ]; done; done",
+				  n->mount, i);
 		callers[i] =
 			run_spawn((const char *const[]){"sh", "-c", script, NULL}, "/dev/null");
 		assert_true(callers[i] > 0);
 	}
 	run_shell(&r, "cd %s && mkdir many && cd many && seq 5000 | xargs touch", c->dir);
 	assert_int_equal(r.status, 0);
-	run_done(&r);
+	run_result_free(&r);
 	tallyctl(c, N1, &r, "--timeout", "20s", "publish", path("%s/many", c->dir), "--to", "d",
 		 NULL);
 	assert_int_equal(r.status, 0);
-	run_done(&r);
-	assert_int_equal(node_end(c, N1), 0);
+	run_result_free(&r);
+	assert_int_equal(node_terminate(c, N1), 0);
 	for (int i = 0; i < 4; i++)
-		assert_true(run_wait(callers[i], PROMPT_MS, &status));
+		assert_true(await_child_exit(callers[i], PROMPT_MS, &status));
 }
 
 #if defined(__SANITIZE_THREAD__) || defined(__SANITIZE_ADDRESS__)

@@ -12,16 +12,17 @@ static void help_man_pages_completion_and_docs_agree(void **state)
 {
 	(void)state;
 	struct run_result r;
-	struct cluster *c = mirrors_cluster(2, NULL);
-	mirror_sync(c, mirror_up(c, mirror_key_file(c, 0, "web"), "1", NULL));
+	struct cluster *c = mirrors_cluster(2, DEFAULT_OPTIONS);
+	mirror_sync(c, mirror_up(c, mirror_key_file(c, /*node=*/0, "web"), /*upstreams=*/"1",
+				 DEFAULT_OPTIONS));
 	run_command(&r,
 		    (const char *[]){"python3", "-B", "tests/system/manuals.py", tallyctl_binary(),
 				     c->nodes[0].data, c->nodes[0].mount, c->nodes[1].mount,
 				     c->nodes[2].mount, NULL},
-		    NULL, 0, LIMIT_MS);
+		    /*input=*/NULL, 0, LIMIT_MS);
 	int status = r.status;
 	printf("%s%s", r.out, r.err);
-	run_done(&r);
+	run_result_free(&r);
 	assert_int_equal(status, 0);
 }
 

@@ -63,7 +63,7 @@ static void open_directories_do_not_keep_their_listings_in_memory(void **state)
 	allow_descriptors();
 	struct cluster *c = measured_cluster();
 	for (int i = 0; i < 100; i++)
-		assert_int_equal(mkdir(path("%0250d", i), 0755), 0);
+		assert_int_equal(mkdir(formatted("%0250d", i), 0755), 0);
 	long before = memory_mib(c);
 	for (int i = 0; i < 2000; i++) {
 		descriptors[i] = open(".", O_RDONLY | O_CLOEXEC);
@@ -105,12 +105,12 @@ static void lookups_of_many_old_versions_take_bounded_memory(void **state)
 	linux_require(LINUX_PRUNE);
 	struct cluster *c = measured_cluster();
 	for (int i = 0; i < 15; i++) {
-		assert_int_equal(mkdir(path("%0255d", 0), 0755), 0);
-		assert_int_equal(chdir(path("%0255d", 0)), 0);
+		assert_int_equal(mkdir(formatted("%0255d", 0), 0755), 0);
+		assert_int_equal(chdir(formatted("%0255d", 0)), 0);
 	}
 	for (int i = 0; i < 400; i++)
-		assert_int_equal(mkdir(path("%d", i), 0755), 0);
-	int newest = (int)node_number(c, 0, "revision");
+		assert_int_equal(mkdir(formatted("%d", i), 0755), 0);
+	int newest = (int)node_status_number(c, /*node=*/0, "revision");
 	long before = memory_mib(c);
 	for (int i = 0; i < 200 * 200; i++) {
 		char name[32];

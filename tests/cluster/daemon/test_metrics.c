@@ -165,12 +165,12 @@ static int assert_valid_and_count_samples(char *text)
 static void metrics_file_is_valid_prometheus_text(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
+	struct cluster *c = cluster_up(3, DEFAULT_OPTIONS);
 	struct run_result r;
 
 	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "x"), 0);
 	tallyctl(c, N1, &r, "get", "f", NULL);
-	run_done(&r);
+	run_result_free(&r);
 	for (int node = 0; node < 3; node++) {
 		char *text = read_metrics(c, node);
 		assert_true(assert_valid_and_count_samples(text) > 100);
@@ -285,7 +285,7 @@ static void assert_leader_read_costs_one_round(struct cluster *c)
 static void linearizable_read_costs_one_barrier_on_leader_and_follower(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
+	struct cluster *c = cluster_up(3, DEFAULT_OPTIONS);
 	assert_leader_read_costs_one_round(c);
 	/* A follower's mount needs as many barriers, and each of them sends a request to the
 	 * leader. */
@@ -389,11 +389,11 @@ static void assert_clients_are_counted(struct cluster *c)
 	for (int i = 0; i < 3; i++) {
 		tallyctl(c, N1, &r, "put", "by/client", "x", NULL);
 		assert_int_equal(r.status, 0);
-		run_done(&r);
+		run_result_free(&r);
 	}
 	tallyctl(c, N1, &r, "get", "not/there", NULL);
 	assert_int_equal(r.status, 1);
-	run_done(&r);
+	run_result_free(&r);
 	measure_end(&a);
 	assert_increase(&a, "tallyfs_client_requests_total{type=\"put\"}", 3);
 	assert_increase(&a, "tallyfs_client_errors_total{type=\"put\"}", 0);
@@ -405,7 +405,7 @@ static void assert_clients_are_counted(struct cluster *c)
 static void metrics_count_reads_writes_errors_and_client_requests(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	assert_leader_read_costs_one_round(c);
 	assert_writes_are_counted_once(c);
 	assert_errors_are_counted(c);
@@ -511,10 +511,10 @@ static void kernel_caches_data_of_old_revisions_but_repeats_lookups(void **state
 		for (int i = 0; i < 5; i++)
 			assert_int_equal(file_write(path("%s/d/f%d", m, i), "then"), 0);
 		assert_int_equal(symlink("d", path("%s/link", m)), 0);
-		unsigned long long then = node_number(c, N1, "revision");
+		unsigned long long then = node_status_number(c, N1, "revision");
 		assert_int_equal(file_write(path("%s/d/f0", m), "now"), 0);
 		/* The daemon could otherwise invalidate attributes for these changes much later. */
-		assert_int_equal(node_end(c, N1), 0);
+		assert_int_equal(node_terminate(c, N1), 0);
 		cluster_start(c);
 		/* The attributes that come with the name of a directory would expire soon. */
 		assert_int_equal(statx(AT_FDCWD, path("%s/d", m), AT_STATX_FORCE_SYNC, STATX_MODE,

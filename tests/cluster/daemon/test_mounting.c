@@ -25,7 +25,7 @@
 
 static struct cluster *new_unstarted_node(void)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	return cluster_new(1, NULL);
 }
 
@@ -37,7 +37,7 @@ static const char *assert_shell(const char *script)
 	if (r.status != 0 || r.err_size > 0)
 		cluster_fail("%s: status %d, said: %s%s", script, r.status, r.out, r.err);
 	const char *out = intern(r.out);
-	run_done(&r);
+	run_result_free(&r);
 	return out;
 }
 
@@ -108,31 +108,32 @@ static void mount_command_accepts_type_fuse_tallyfs_and_generic_options(void **s
 	struct cluster *c = new_unstarted_node();
 	const char *data = c->nodes[0].data, *m = c->nodes[0].mount;
 	adopt_background_daemons();
-	assert_shell(path("mount -t fuse.tallyfs %s %s -o name=n1", data, m));
+	assert_shell(formatted("mount -t fuse.tallyfs %s %s -o name=n1", data, m));
 	assert_true(mount_answers(m));
 	assert_int_equal(file_write(path("%s/f", m), "one"), 0);
-	assert_string_equal(assert_shell(path("findmnt -n -o SOURCE,FSTYPE -r %s", m)),
-			    path("%s fuse.tallyfs\n", data));
-	assert_non_null(
-		strstr(assert_shell("cat /proc/mounts"), path("%s %s fuse.tallyfs rw,", data, m)));
-	assert_shell(path("umount %s", m));
+	assert_string_equal(assert_shell(formatted("findmnt -n -o SOURCE,FSTYPE -r %s", m)),
+			    formatted("%s fuse.tallyfs\n", data));
+	assert_non_null(strstr(assert_shell("cat /proc/mounts"),
+			       formatted("%s %s fuse.tallyfs rw,", data, m)));
+	assert_shell(formatted("umount %s", m));
 	assert_daemons_exit_cleanly();
 	/* Pass every option that mount(8) knows for all file systems. */
-	assert_shell(path("mount -t fuse.tallyfs %s %s -o "
+	assert_shell(
+		formatted("mount -t fuse.tallyfs %s %s -o "
 			  "defaults,rw,nosuid,nodev,noexec,noatime,_netdev,noauto,nofail,nouser,x-"
 			  "systemd.automount,"
 			  "x-systemd.mount-timeout=30,x-gvfs-show,comment=ours,relatime,nodiratime,"
 			  "lazytime,async,name=n1,consistency=serial",
 			  data, m));
 	assert_true(file_is(path("%s/f", m), "one"));
-	const char *options = assert_shell(path("findmnt -n -o OPTIONS %s", m));
+	const char *options = assert_shell(formatted("findmnt -n -o OPTIONS %s", m));
 	assert_true(strstr(options, "nosuid") && strstr(options, "nodev") &&
 		    strstr(options, "noexec"));
-	assert_shell(path("umount %s", m));
+	assert_shell(formatted("umount %s", m));
 	assert_daemons_exit_cleanly();
-	assert_shell(path("mount -t fuse.tallyfs -r %s %s -o name=n1", data, m));
+	assert_shell(formatted("mount -t fuse.tallyfs -r %s %s -o name=n1", data, m));
 	assert_int_equal(file_write(path("%s/f", m), "two"), -EROFS);
-	assert_shell(path("umount %s", m));
+	assert_shell(formatted("umount %s", m));
 	assert_daemons_exit_cleanly();
 	stop_adopting_daemons();
 }
@@ -143,12 +144,13 @@ static bool locks_beside_data(void **state, const char *options)
 	struct cluster *c = new_unstarted_node();
 	const char *data = c->nodes[0].data, *m = c->nodes[0].mount;
 	adopt_background_daemons();
-	assert_shell(path("mount -t tmpfs -o %s none /dev/shm && trap 'umount -l /dev/shm' EXIT && "
+	assert_shell(
+		formatted("mount -t tmpfs -o %s none /dev/shm && trap 'umount -l /dev/shm' EXIT && "
 			  "mount -t fuse.tallyfs %s %s -o name=n1",
 			  options, data, m));
 	assert_true(mount_answers(m));
 	const bool beside = access(path("%s/store/lock.mdb", data), F_OK) == 0;
-	assert_shell(path("umount %s", m));
+	assert_shell(formatted("umount %s", m));
 	assert_daemons_exit_cleanly();
 	stop_adopting_daemons();
 	assert_int_equal(cluster_teardown(state), 0);
@@ -176,14 +178,14 @@ static void mount_command_reports_an_unknown_option_in_one_line(void **state)
 		  c->nodes[0].mount);
 	assert_int_not_equal(r.status, 0);
 	assert_string_equal(r.err, "tallyfs: unknown option 'nonsense'\n");
-	run_done(&r);
+	run_result_free(&r);
 	assert_false(mount_answers(c->nodes[0].mount));
 }
 
 static void write_fstab(const struct cluster *c, const char *options)
 {
-	const char *line = path("# a comment\n%s  %s  fuse.tallyfs  %s  0 0\n", c->nodes[0].data,
-				c->nodes[0].mount, options);
+	const char *line = formatted("# a comment\n%s  %s  fuse.tallyfs  %s  0 0\n",
+				     c->nodes[0].data, c->nodes[0].mount, options);
 	assert_int_equal(file_write("/etc/fstab", line), 0);
 }
 
@@ -195,23 +197,24 @@ static void fstab_entry_mounts_tallyfs_also_after_a_crash(void **state)
 	const char *data = c->nodes[0].data, *m = c->nodes[0].mount;
 	adopt_background_daemons();
 	for (size_t mode = 0; mode < sizeof(modes) / sizeof(modes[0]); mode++) {
-		write_fstab(c, path("name=n1,consistency=%s,_netdev,nofail", modes[mode]));
-		assert_shell(path("mount %s", m));
+		write_fstab(c, formatted("name=n1,consistency=%s,_netdev,nofail", modes[mode]));
+		assert_shell(formatted("mount %s", m));
 		assert_int_equal(file_write(path("%s/f", m), modes[mode]), 0);
 		/* mount -a does nothing when everything is already mounted. */
 		assert_shell("mount -a");
 		assert_true(file_is(path("%s/f", m), modes[mode]));
-		assert_shell(path("umount %s", m));
+		assert_shell(formatted("umount %s", m));
 		assert_daemons_exit_cleanly();
 		assert_shell("mount -a");
 		assert_true(file_is(path("%s/f", m), modes[mode]));
 		/* The same fstab line mounts it again after a crash, by the command of doctor. */
-		int status, pid = process_with(data);
+		int status, pid = find_daemon_by_argument(data);
 		assert_int_equal(kill(pid, SIGKILL), 0);
-		assert_true(run_wait(pid, PROMPT_MS, &status));
-		script_says(c, SCRIPT_REMEDY "fails ctl1 doctor; remedy '-> run `(?=mount)'", "");
+		assert_true(await_child_exit(pid, PROMPT_MS, &status));
+		assert_script_prints(
+			c, SCRIPT_REMEDY "fails ctl1 doctor; remedy '-> run `(?=mount)'", "");
 		assert_true(file_is(path("%s/f", m), modes[mode]));
-		assert_shell(path("umount %s", m));
+		assert_shell(formatted("umount %s", m));
 		assert_daemons_exit_cleanly();
 	}
 	stop_adopting_daemons();
@@ -224,25 +227,26 @@ static void remount_switches_between_ro_and_rw_but_changes_no_timeout(void **sta
 	const char *m = c->nodes[0].mount;
 	adopt_background_daemons();
 	write_fstab(c, "name=n1,nodev");
-	assert_shell(path("mount %s", m));
+	assert_shell(formatted("mount %s", m));
 	assert_int_equal(file_write(path("%s/f", m), "one"), 0);
 	for (int round = 0; round < 2; round++) {
 		/* Remount first with the fstab line, and then without it. */
 		if (round == 1)
 			assert_int_equal(file_write("/etc/fstab", ""), 0);
-		assert_shell(path("mount -o remount,ro %s", m));
+		assert_shell(formatted("mount -o remount,ro %s", m));
 		assert_int_equal(file_write(path("%s/f", m), "two"), -EROFS);
 		assert_true(file_is(path("%s/f", m), "one"));
-		assert_shell(path("mount -o remount,rw %s", m));
+		assert_shell(formatted("mount -o remount,rw %s", m));
 		assert_int_equal(file_write(path("%s/f", m), "one"), 0);
-		assert_non_null(strstr(assert_shell(path("findmnt -n -o OPTIONS %s", m)), "nodev"));
+		assert_non_null(
+			strstr(assert_shell(formatted("findmnt -n -o OPTIONS %s", m)), "nodev"));
 		struct run_result r;
 		run_shell(&r, "mount -o remount,timeout=3s %s", m);
 		if (r.status == 0 || !strstr(r.err, "timeout: a remount cannot change it"))
 			cluster_fail("status %d, said: %s", r.status, r.err);
-		run_done(&r);
+		run_result_free(&r);
 	}
-	assert_shell(path("umount %s", m));
+	assert_shell(formatted("umount %s", m));
 	assert_daemons_exit_cleanly();
 	stop_adopting_daemons();
 }
@@ -264,10 +268,10 @@ static void assert_lasting_flags(const struct cluster *c, const char *command, u
 {
 	const char *m = c->nodes[0].mount;
 	assert_flags(c, command, flags);
-	assert_flags(c, path("mount -o remount,ro %s", m), flags);
+	assert_flags(c, formatted("mount -o remount,ro %s", m), flags);
 	assert_int_equal(file_write("/etc/fstab", ""), 0);
-	assert_flags(c, path("mount -o remount,rw %s", m), flags);
-	assert_shell(path("umount %s", m));
+	assert_flags(c, formatted("mount -o remount,rw %s", m), flags);
+	assert_shell(formatted("umount %s", m));
 	assert_daemons_exit_cleanly();
 }
 
@@ -287,17 +291,18 @@ static void a_mount_is_nosuid_and_nodev_unless_allowed(void **state)
 	struct cluster *c = new_unstarted_node();
 	const char *data = c->nodes[0].data, *m = c->nodes[0].mount;
 	const char *helper = path("%s/mount.tallyfs", c->dir);
-	assert_shell(path("sed 's|@PREFIX@|/usr/local|' cmd/packaging/system/mount.tallyfs > %s",
-			  helper));
+	assert_shell(formatted(
+		"sed 's|@PREFIX@|/usr/local|' cmd/packaging/system/mount.tallyfs > %s", helper));
 	adopt_background_daemons();
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-		const char *arguments = path("%s %s -o %s", data, m, cases[i].options);
+		const char *arguments = formatted("%s %s -o %s", data, m, cases[i].options);
 		write_fstab(c, cases[i].options);
-		assert_lasting_flags(c, path("mount %s", m), cases[i].flags);
-		assert_lasting_flags(c, path("%s %s", tallyfs_binary(), arguments), cases[i].flags);
-		assert_lasting_flags(c, path("sh %s %s", helper, arguments), cases[i].flags);
+		assert_lasting_flags(c, formatted("mount %s", m), cases[i].flags);
+		assert_lasting_flags(c, formatted("%s %s", tallyfs_binary(), arguments),
+				     cases[i].flags);
+		assert_lasting_flags(c, formatted("sh %s %s", helper, arguments), cases[i].flags);
 	}
-	assert_lasting_flags(c, path("%s %s %s -o name=n1,suid", tallyfs_binary(), data, m),
+	assert_lasting_flags(c, formatted("%s %s %s -o name=n1,suid", tallyfs_binary(), data, m),
 			     ST_NODEV);
 	stop_adopting_daemons();
 }
@@ -323,11 +328,11 @@ static void daemon_with_relative_paths_outlives_its_working_directory(void **sta
 	/* Start with relative paths. The working directory and the starting shell are both gone
 	 * afterwards. */
 	assert_int_equal(mkdir(path("%s/cwd", c->dir), 0755), 0);
-	assert_shell(path("cd %s/cwd && %s ../data1 ../mnt1 -o name=n1 && cd .. && rmdir cwd",
-			  c->dir, tallyfs_binary()));
+	assert_shell(formatted("cd %s/cwd && %s ../data1 ../mnt1 -o name=n1 && cd .. && rmdir cwd",
+			       c->dir, tallyfs_binary()));
 	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "x"), 0);
 	assert_true(file_is(path("%s/f", c->nodes[0].mount), "x"));
-	assert_shell(path("fusermount3 -u %s", c->nodes[0].mount));
+	assert_shell(formatted("fusermount3 -u %s", c->nodes[0].mount));
 	assert_daemons_exit_cleanly();
 	stop_adopting_daemons();
 }
@@ -347,14 +352,14 @@ static void assert_usable(struct cluster *c, const char *name, const char *shown
 		run_command(&r, argv, NULL, 0, CLUSTER_WAIT_MS);
 		if (r.status != 0 || (hides ? !strstr(r.err, "such as below") : r.err_size > 0))
 			cluster_fail("on %s: status %d, said: %s", as, r.status, r.err);
-		run_done(&r);
+		run_result_free(&r);
 		assert_true(mount_answers(real));
 		if (round == 0)
 			assert_int_equal(file_write(path("%s/f", real), real), 0);
 		assert_true(file_is(path("%s/f", real), real));
-		pid = process_with(c->nodes[0].data);
+		pid = find_daemon_by_argument(c->nodes[0].data);
 		assert_int_equal(kill(pid, round == 0 ? SIGKILL : SIGTERM), 0);
-		assert_true(run_wait(pid, PROMPT_MS, &status));
+		assert_true(await_child_exit(pid, PROMPT_MS, &status));
 		assert_int_equal(status, round == 0 ? 128 + SIGKILL : 0);
 	}
 	assert_false(mount_answers(real));
@@ -400,25 +405,26 @@ static void generic_fuse_mount_options_work(void **state)
 	const char *m = c->nodes[0].mount;
 	int status;
 	adopt_background_daemons();
-	assert_shell(
-		path("tallyfs %s %s -o auto_unmount,nonempty,clone_fd,max_read=65536,fsname=ours",
-		     c->nodes[0].data, m));
+	assert_shell(formatted(
+		"tallyfs %s %s -o auto_unmount,nonempty,clone_fd,max_read=65536,fsname=ours",
+		c->nodes[0].data, m));
 	assert_int_equal(file_write(path("%s/f", m), "one"), 0);
 	assert_true(file_is(path("%s/f", m), "one"));
-	assert_string_equal(assert_shell(path("findmnt -n -o SOURCE,FSTYPE -r %s", m)),
+	assert_string_equal(assert_shell(formatted("findmnt -n -o SOURCE,FSTYPE -r %s", m)),
 			    "ours fuse.tallyfs\n");
 	/* A killed daemon leaves no dead mount. */
-	int pid = process_with(c->nodes[0].data);
+	int pid = find_daemon_by_argument(c->nodes[0].data);
 	assert_int_equal(kill(pid, SIGKILL), 0);
-	assert_true(run_wait(pid, PROMPT_MS, &status));
+	assert_true(await_child_exit(pid, PROMPT_MS, &status));
 	assert_true(wait_until(nothing_is_mounted, c->nodes[0].mount, CLUSTER_WAIT_MS));
 	assert_daemons_exit_cleanly();
-	assert_shell(path("tallyfs %s %s -o allow_root,default_permissions", c->nodes[0].data,
-			  c->nodes[0].mount));
-	assert_non_null(strstr(assert_shell(path("grep ' %s ' /proc/mounts", c->nodes[0].mount)),
-			       "default_permissions"));
+	assert_shell(formatted("tallyfs %s %s -o allow_root,default_permissions", c->nodes[0].data,
+			       c->nodes[0].mount));
+	assert_non_null(
+		strstr(assert_shell(formatted("grep ' %s ' /proc/mounts", c->nodes[0].mount)),
+		       "default_permissions"));
 	assert_true(file_is(path("%s/f", c->nodes[0].mount), "one"));
-	assert_shell(path("umount %s", c->nodes[0].mount));
+	assert_shell(formatted("umount %s", c->nodes[0].mount));
 	assert_daemons_exit_cleanly();
 	stop_adopting_daemons();
 }
@@ -429,18 +435,18 @@ static void nosymfollow_takes_effect_and_symfollow_and_atime_are_accepted(void *
 	struct cluster *c = new_unstarted_node();
 	const char *data = c->nodes[0].data, *m = c->nodes[0].mount, *link = path("%s/link", m);
 	adopt_background_daemons();
-	assert_shell(path("tallyfs %s %s -o atime,symfollow; cd %s; echo one > f; ln -s f link",
-			  data, m, m));
+	assert_shell(formatted(
+		"tallyfs %s %s -o atime,symfollow; cd %s; echo one > f; ln -s f link", data, m, m));
 	assert_int_equal(try_open(link, O_RDONLY), 0);
-	assert_shell(path("mount -o remount,nosymfollow %s", m));
+	assert_shell(formatted("mount -o remount,nosymfollow %s", m));
 	assert_int_equal(try_open(link, O_RDONLY), -ELOOP);
-	assert_shell(path("umount %s", m));
+	assert_shell(formatted("umount %s", m));
 	assert_daemons_exit_cleanly();
-	assert_shell(path("tallyfs %s %s -o ro,noexec,nosymfollow", data, m));
+	assert_shell(formatted("tallyfs %s %s -o ro,noexec,nosymfollow", data, m));
 	assert_int_equal(try_open(link, O_RDONLY), -ELOOP);
-	assert_string_equal(assert_shell(path("findmnt -n -o VFS-OPTIONS %s", m)),
+	assert_string_equal(assert_shell(formatted("findmnt -n -o VFS-OPTIONS %s", m)),
 			    "ro,nosuid,nodev,noexec,relatime,nosymfollow\n");
-	assert_shell(path("umount %s", m));
+	assert_shell(formatted("umount %s", m));
 	assert_daemons_exit_cleanly();
 	stop_adopting_daemons();
 }
@@ -457,17 +463,17 @@ static bool daemon_has_opened_its_store(void *cluster)
 static void daemon_stays_in_the_callers_process_group_until_it_has_mounted(void **state)
 {
 	(void)state;
-	cluster_require();
-	struct cluster *c = cluster_new(2, NULL);
+	skip_unless_mounts_work();
+	struct cluster *c = cluster_new(2, DEFAULT_OPTIONS);
 	const struct cluster_node *n = c->nodes;
 	adopt_background_daemons();
 	const char *group = assert_shell(
-		path("setsid tallyfs %s %s -o name=n1,existing,timeout=10m,"
-		     "cluster=n1=127.0.0.1:%d/n2=127.0.0.1:%d >/dev/null 2>&1 & echo $!",
-		     n[0].data, n[0].mount, n[0].port, n[1].port));
+		formatted("setsid tallyfs %s %s -o name=n1,existing,timeout=10m,"
+			  "cluster=n1=127.0.0.1:%d/n2=127.0.0.1:%d >/dev/null 2>&1 & echo $!",
+			  n[0].data, n[0].mount, n[0].port, n[1].port));
 	assert_true(wait_until(daemon_has_opened_its_store, c, CLUSTER_WAIT_MS));
-	const char *members = assert_shell(path("pgrep -c -x tallyfs -g %s", group));
-	assert_shell(path("pkill -f '^tallyfs %s '", n[0].data));
+	const char *members = assert_shell(formatted("pgrep -c -x tallyfs -g %s", group));
+	assert_shell(formatted("pkill -f '^tallyfs %s '", n[0].data));
 	int failed = 0;
 	assert_true(wait_until(no_child_is_left, &failed, CLUSTER_WAIT_MS));
 	assert_string_equal(members, "2\n"); /* The daemon, and its parent that waits. */
@@ -482,12 +488,12 @@ static void auto_unmount_outlives_the_process_group(void **state)
 	int status;
 	adopt_background_daemons();
 	for (int i = 0; i < 10; i++) {
-		assert_shell(path("taskset -c %d tallyfs %s %s -o auto_unmount", sched_getcpu(),
-				  c->nodes[0].data, c->nodes[0].mount));
-		int pid = process_with(c->nodes[0].data);
+		assert_shell(formatted("taskset -c %d tallyfs %s %s -o auto_unmount",
+				       sched_getcpu(), c->nodes[0].data, c->nodes[0].mount));
+		int pid = find_daemon_by_argument(c->nodes[0].data);
 		assert_int_not_equal(getpgid(pid), getpgid(0));
 		assert_int_equal(killpg(getpgid(pid), SIGKILL), 0);
-		assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
+		assert_true(await_child_exit(pid, CLUSTER_WAIT_MS, &status));
 		assert_true(wait_until(nothing_is_mounted, c->nodes[0].mount, CLUSTER_WAIT_MS));
 		assert_daemons_exit_cleanly();
 	}
@@ -502,14 +508,15 @@ static void auto_unmount_follows_no_symlink(void **state)
 	const char *victim = path("%s/other/m", c->dir);
 	int status, bad = 0;
 	adopt_background_daemons();
-	assert_shell(path("cd %s; mkdir -p user/m other/m; exec 7<>/dev/fuse; mount -ic -t fuse -o "
+	assert_shell(
+		formatted("cd %s; mkdir -p user/m other/m; exec 7<>/dev/fuse; mount -ic -t fuse -o "
 			  "fd=7,rootmode=40000,user_id=0,group_id=0 dead %s",
 			  c->dir, victim));
-	assert_shell(path("tallyfs %s %s/user/m -o auto_unmount", c->nodes[0].data, c->dir));
-	assert_shell(path("cd %s; mv user moved; ln -s other user", c->dir));
-	int pid = process_with(c->nodes[0].data);
+	assert_shell(formatted("tallyfs %s %s/user/m -o auto_unmount", c->nodes[0].data, c->dir));
+	assert_shell(formatted("cd %s; mv user moved; ln -s other user", c->dir));
+	int pid = find_daemon_by_argument(c->nodes[0].data);
 	assert_int_equal(kill(pid, SIGKILL), 0);
-	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
+	assert_true(await_child_exit(pid, CLUSTER_WAIT_MS, &status));
 	assert_true(wait_until(no_child_is_left, &bad, CLUSTER_WAIT_MS));
 	assert_int_equal(umount2(path("%s/moved/m", c->dir), MNT_DETACH), 0);
 	assert_int_equal(umount2(victim, MNT_DETACH), 0);
@@ -536,13 +543,13 @@ static void assert_no_failed_start_leaves_a_mount(const char *environment, const
 		started = r.status == 0;
 		said |= strstr(r.err, once) != NULL;
 		if (started)
-			assert_shell(path("echo one >%s/f && umount %s", m, m));
+			assert_shell(formatted("echo one >%s/f && umount %s", m, m));
 		else if (r.status != 1 || !strstr(r.err, "tallyfs: "))
 			cluster_fail("after %d steps: status %d, said: %s", steps, r.status, r.err);
 		assert_true(wait_until(no_child_is_left, &bad, CLUSTER_WAIT_MS));
 		if (!nothing_is_mounted((void *)m))
 			cluster_fail("a mount is left after %d steps: %s", steps, r.err);
-		run_done(&r);
+		run_result_free(&r);
 	}
 	assert_true(said);
 	stop_adopting_daemons();
@@ -569,14 +576,14 @@ static void data_path_with_spaces_and_commas_appears_as_the_mount_source(void **
 	snprintf(c->nodes[0].data, sizeof(c->nodes[0].data), "%s/da ta,ro,x", c->dir);
 	const char *const argv[] = {tallyfs_binary(), c->nodes[0].data, c->nodes[0].mount, NULL};
 	struct run_result r;
-	run_command(&r, argv, NULL, 0, CLUSTER_WAIT_MS);
+	run_command(&r, argv, /*input=*/NULL, 0, CLUSTER_WAIT_MS);
 	assert_string_equal(r.err, "");
 	assert_int_equal(r.status, 0);
-	run_done(&r);
+	run_result_free(&r);
 	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "x"), 0);
-	assert_string_equal(assert_shell(path("findmnt -n -o SOURCE %s", c->nodes[0].mount)),
-			    path("%s\n", c->nodes[0].data));
-	assert_shell(path("umount %s", c->nodes[0].mount));
+	assert_string_equal(assert_shell(formatted("findmnt -n -o SOURCE %s", c->nodes[0].mount)),
+			    formatted("%s\n", c->nodes[0].data));
+	assert_shell(formatted("umount %s", c->nodes[0].mount));
 	assert_daemons_exit_cleanly();
 	stop_adopting_daemons();
 }
@@ -589,7 +596,7 @@ static void assert_refused(const char *data, const char *mount, const char *abou
 	const char *end = strchr(r.err, '\n');
 	if (r.status != 1 || !end || end[1] || !strstr(r.err, about))
 		cluster_fail("tallyfs %s %s: status %d, said: %s", data, mount, r.status, r.err);
-	run_done(&r);
+	run_result_free(&r);
 	assert_false(mount_answers(mount));
 }
 
@@ -631,12 +638,12 @@ static void start_is_refused_if_a_fuse_request_timeout_sysctl_is_set(void **stat
 		assert_int_equal(file_write(value, "60\n"), 0);
 		assert_int_equal(mount(value, setting, NULL, MS_BIND, NULL), 0);
 		assert_refused(c->nodes[0].data, c->nodes[0].mount,
-			       path("fs.fuse.%s is 60", names[i]));
-		script_says(c,
-			    SCRIPT_REMEDY
-			    "fails tallyfs $d1 $m1; remedy 'run ' ' first' >/dev/null\n"
-			    "tallyfs $d1 $m1; umount $m1; flock $d1/lock true",
-			    "");
+			       formatted("fs.fuse.%s is 60", names[i]));
+		assert_script_prints(c,
+				     SCRIPT_REMEDY
+				     "fails tallyfs $d1 $m1; remedy 'run ' ' first' >/dev/null\n"
+				     "tallyfs $d1 $m1; umount $m1; flock $d1/lock true",
+				     "");
 		assert_int_equal(umount2(setting, 0), 0);
 	}
 }
@@ -645,10 +652,10 @@ static const char *as_nobody(const struct cluster *c, const char *script)
 {
 	const char *file = path("%s/script", c->dir);
 	assert_int_equal(file_write(file, script), 0);
-	return path("setpriv --reuid 65534 --regid 65534 --clear-groups env HOME=/ "
-		    "PATH=%s/bin:$PATH DATA=%s/user/data MNT=%s/user/mnt sh "
-		    "-eu %s",
-		    c->dir, c->dir, c->dir, file);
+	return formatted("setpriv --reuid 65534 --regid 65534 --clear-groups env HOME=/ "
+			 "PATH=%s/bin:$PATH DATA=%s/user/data MNT=%s/user/mnt sh "
+			 "-eu %s",
+			 c->dir, c->dir, c->dir, file);
 }
 
 /* Prepares directories for the user nobody. It gets a copy of the program, because the build
@@ -659,7 +666,7 @@ static struct cluster *new_node_for_user_nobody(void)
 	assert_int_equal(chmod(c->dir, 0755), 0);
 	assert_int_equal(mkdir(path("%s/user", c->dir), 0755), 0);
 	assert_int_equal(chown(path("%s/user", c->dir), 65534, 65534), 0);
-	assert_shell(path("install -D -m 755 %s %s/bin/tallyfs", tallyfs_binary(), c->dir));
+	assert_shell(formatted("install -D -m 755 %s %s/bin/tallyfs", tallyfs_binary(), c->dir));
 	return c;
 }
 
@@ -677,9 +684,9 @@ static void unprivileged_user_can_mount_and_unmount(void **state)
 			     "tallyfs $DATA $MNT; cat $MNT/f\n"));
 	assert_string_equal(out, "one\n65534\n65534\none\n");
 	/* After a crash, the same user can mount again. */
-	int pid = process_with(data);
+	int pid = find_daemon_by_argument(data);
 	assert_int_equal(kill(pid, SIGKILL), 0);
-	assert_true(run_wait(pid, PROMPT_MS, &status));
+	assert_true(await_child_exit(pid, PROMPT_MS, &status));
 	out = assert_shell(as_nobody(c, "test ! -e $MNT/f; tallyfs $DATA $MNT; cat $MNT/f; "
 					"fusermount3 -u $MNT; test ! -e $MNT/f\n"));
 	assert_string_equal(out, "one\n");
@@ -695,7 +702,7 @@ static void unprivileged_user_can_write_immediately_after_mounting(void **state)
 	struct cluster *c = new_node_for_user_nobody();
 	adopt_background_daemons();
 	assert_shell(as_nobody(c, "mkdir $MNT"));
-	for (int i = 0; i < rounds(200); i++) {
+	for (int i = 0; i < scaled_count(200); i++) {
 		assert_shell(as_nobody(c, "rm -rf $DATA; tallyfs $DATA $MNT\n"
 					  "trap 'fusermount3 -u $MNT' EXIT; echo one > $MNT/f\n"));
 		assert_daemons_exit_cleanly();
@@ -709,10 +716,10 @@ static void a_user_does_not_get_the_root_directory_of_a_used_store(void **state)
 	(void)state;
 	struct cluster *c = new_node_for_user_nobody();
 	adopt_background_daemons();
-	assert_shell(
-		path("cd %s; mkdir mnt; tallyfs data mnt; echo one > mnt/f; umount mnt", c->dir));
+	assert_shell(formatted("cd %s; mkdir mnt; tallyfs data mnt; echo one > mnt/f; umount mnt",
+			       c->dir));
 	assert_daemons_exit_cleanly();
-	assert_shell(path("cd %s; mv data mnt user; chown -R 65534 user", c->dir));
+	assert_shell(formatted("cd %s; mv data mnt user; chown -R 65534 user", c->dir));
 	const char *out = assert_shell(
 		as_nobody(c, "tallyfs $DATA $MNT; stat -c %u $MNT $MNT/f; fusermount3 -u $MNT\n"));
 	assert_string_equal(out, "0\n0\n");
@@ -732,7 +739,7 @@ static void allow_other_without_user_allow_other_is_refused_in_one_line(void **s
 	assert_non_null(strstr(r.err, "user_allow_other"));
 	assert_ptr_equal(strchr(r.err, '\n'), r.err + r.err_size - 1);
 	assert_true(strncmp(r.err, "tallyfs: ", 9) == 0);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static int teardown(void **state)

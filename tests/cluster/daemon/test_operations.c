@@ -5,19 +5,19 @@
 static void procedures_of_the_manual_work_as_written(void **state)
 {
 	(void)state;
-	script_system("tests/system/operations.py");
+	assert_system_test_passes("tests/system/operations.py");
 }
 
 static void machines_change_their_addresses_and_names(void **state)
 {
 	(void)state;
-	script_system("tests/system/addresses.py");
+	assert_system_test_passes("tests/system/addresses.py");
 }
 
 static void late_address_opens_no_port_too_widely(void **state)
 {
 	(void)state;
-	script_system("tests/system/late_addresses.py");
+	assert_system_test_passes("tests/system/late_addresses.py");
 }
 
 int main(void)

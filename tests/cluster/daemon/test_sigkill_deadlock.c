@@ -104,7 +104,7 @@ static const char *kill_at_the_worst_moment(struct cluster *c)
 	if (!stop_while_it_waits_for_itself(n->pid))
 		return "it never waited for itself";
 	kill(n->pid, SIGKILL);
-	if (run_wait(n->pid, PROMPT_MS, &status)) {
+	if (await_child_exit(n->pid, PROMPT_MS, &status)) {
 		n->pid = 0;
 		return NULL;
 	}

@@ -157,8 +157,8 @@ static void *expire_during_open(void *cluster)
 
 	listing_end(&listings[0]);
 	bool expired = wait_until(expiry_is_idle, &c->nodes[N1].pid, CLUSTER_WAIT_MS);
-	node_continue(c, N2);
-	node_continue(c, N3);
+	node_resume(c, N2);
+	node_resume(c, N3);
 	return opening && expired ? c : NULL;
 }
 
@@ -173,8 +173,8 @@ static void open_is_fresh_if_its_stale_dentry_expires_during_the_call(void **sta
 	replace_cached_dir(c, "a");
 	replace_cached_dir(c, "b");
 	assert_true(file_is(path("%s/a/f", here), "new"));
-	node_stop(c, N2);
-	node_stop(c, N3);
+	node_pause(c, N2);
+	node_pause(c, N3);
 	assert_int_equal(pthread_create(&thread, NULL, expire_during_open, c), 0);
 	bool fresh = file_is(path("%s/b/f", here), "new");
 	assert_int_equal(pthread_join(thread, &arranged), 0);
@@ -210,7 +210,7 @@ static void node_restarts_while_a_stalled_listing_blocks_its_old_daemon(void **s
 	node_start(c, N1);
 	assert_true(file_is(name, "kept"));
 	listing_end(&listings[0]);
-	assert_true(run_wait(old, CLUSTER_END_MS, &status));
+	assert_true(await_child_exit(old, CLUSTER_END_MS, &status));
 	assert_int_equal(status, 0);
 }
 
@@ -312,7 +312,7 @@ static void late_inotify_replay_does_not_expose_a_private_directory(void **state
 	stall_replay(c, SECOND_STALL);
 	rename_there(c, "b", "a");
 	rename_there(c, "closed", "b");
-	cluster_agree(c);
+	cluster_await_same_index(c);
 	/* The mount remembers a check only if no directory has changed for a while. */
 	nanosleep(&(struct timespec){PERMISSION_SETTLE_NS / 1000000000, 500000000}, NULL);
 	assert_int_equal(openat(held, "key", O_RDONLY), -1);
@@ -481,11 +481,11 @@ static void late_inotify_replay_causes_no_false_enoent(void **state)
 	rename_there(c, "b", "a");
 	int held = open(path("%s/a", here), O_RDONLY);
 	assert_int_equal(fstat(held, &st), 0);
-	node_stop(c, N2);
+	node_pause(c, N2);
 	assert_int_equal(pthread_create(&thread, NULL, find_file, &held), 0);
 	bool waits = wait_until(finder_waits, &self, CLUSTER_WAIT_MS);
 	bool moved = replay_first_move(c, held);
-	node_continue(c, N2);
+	node_resume(c, N2);
 	assert_int_equal(pthread_join(thread, &found), 0);
 	close(held);
 	assert_true(waits && moved);

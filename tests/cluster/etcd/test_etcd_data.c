@@ -19,21 +19,22 @@ static int ports[CLUSTER_NODES_MAX];
 static void await_writes(const struct cluster *c)
 {
 	for (int i = 0; i < c->count; i++)
-		script_says(c, path("first=127.0.0.1:%d; wait_for 'etcd del absent'", ports[i]),
-			    "");
+		assert_script_prints(
+			c, formatted("first=127.0.0.1:%d; wait_for 'etcd del absent'", ports[i]),
+			"");
 }
 
 static struct cluster *etcd_up(int count, const char *options)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(count, options);
 	for (int i = 0; i < count; i++) {
 		ports[i] = free_port();
 		snprintf(c->nodes[i].options, sizeof(c->nodes[i].options),
 			 "etcd=127.0.0.1:%d,etcd_tls=off", ports[i]);
 	}
-	setenv("first", path("127.0.0.1:%d", ports[0]), 1);
-	setenv("last", path("127.0.0.1:%d", ports[count - 1]), 1);
+	setenv("first", formatted("127.0.0.1:%d", ports[0]), 1);
+	setenv("last", formatted("127.0.0.1:%d", ports[count - 1]), 1);
 	cluster_start(c);
 	await_writes(c);
 	return c;
@@ -42,13 +43,13 @@ static struct cluster *etcd_up(int count, const char *options)
 /* Stops the node under a running `etcdctl watch`, and starts it again after `script`. */
 static void assert_watch_is_canceled_by(struct cluster *c, const char *script)
 {
-	script_says(c, "start_etcdctl_watch", "");
-	assert_int_equal(node_end(c, N1), 0);
-	script_says(c, path("{ %s; } >/dev/null 2>&1", script), "");
+	assert_script_prints(c, "start_etcdctl_watch", "");
+	assert_int_equal(node_terminate(c, N1), 0);
+	assert_script_prints(c, formatted("{ %s; } >/dev/null 2>&1", script), "");
 	node_start(c, N1);
-	script_says(c,
-		    "wait_for 'grep -qx 5 out'; grep -c 'required revision has been compacted' out",
-		    "1\n");
+	assert_script_prints(
+		c, "wait_for 'grep -qx 5 out'; grep -c 'required revision has been compacted' out",
+		"1\n");
 }
 
 static void restore_and_recover_cancel_etcd_watches_as_compacted(void **state)
@@ -56,21 +57,21 @@ static void restore_and_recover_cancel_etcd_watches_as_compacted(void **state)
 	(void)state;
 	const char *restore = "rm -r $d1; $ctl snapshot restore saved $d1";
 	struct cluster *c = etcd_up(1, "retain=1000");
-	script_says(c, "put a 1; put a 2; ctl1 snapshot save saved >/dev/null", "");
+	assert_script_prints(c, "put a 1; put a 2; ctl1 snapshot save saved >/dev/null", "");
 	assert_watch_is_canceled_by(c, restore);
 	/* This watcher has seen revisions of the first restored cluster. */
 	assert_watch_is_canceled_by(c, restore);
 	assert_watch_is_canceled_by(c, "$ctl recover $d1");
-	script_says(c, "assert_history_is_compacted_only_for_etcd_clients", "");
+	assert_script_prints(c, "assert_history_is_compacted_only_for_etcd_clients", "");
 }
 
 static void only_serializable_health_probes_succeed_without_a_quorum(void **state)
 {
 	(void)state;
 	struct cluster *c = etcd_up(2, "timeout=2s");
-	node_stop(c, N2);
+	node_pause(c, N2);
 	SCRIPT_OF_THIS_TEST(c);
-	node_continue(c, N2);
+	node_resume(c, N2);
 }
 
 static void degraded_serial_does_not_apply_to_etcd_reads(void **state)
@@ -78,10 +79,10 @@ static void degraded_serial_does_not_apply_to_etcd_reads(void **state)
 	(void)state;
 	struct cluster *c = etcd_up(2, "consistency=leased,degraded=serial,timeout=2s");
 	/* On a busy machine, a put can take longer than this short timeout. */
-	script_says(c, "first=$last; wait_for 'etcd put a 3'", "");
-	node_stop(c, N1);
+	assert_script_prints(c, "first=$last; wait_for 'etcd put a 3'", "");
+	node_pause(c, N1);
 	SCRIPT_OF_THIS_TEST(c);
-	node_continue(c, N1);
+	node_resume(c, N1);
 }
 
 /* ETCD_REQUESTS=100000 makes a long run. TEST_ONLY='random_*' omits the other tests. */
@@ -96,12 +97,12 @@ static void assert_same_results_as_real_etcd(const char *script)
 	struct cluster *c = etcd_up(3, "timeout=50s");
 	run_command(&r,
 		    (const char *[]){"python3", "-B", script, ETCD_PROGRAM, c->dir,
-				     requests ? requests : "1500", path("%d", ports[0]),
-				     path("%d", ports[1]), path("%d", ports[2]), NULL},
+				     requests ? requests : "1500", formatted("%d", ports[0]),
+				     formatted("%d", ports[1]), formatted("%d", ports[2]), NULL},
 		    NULL, 0, requests ? 7200 * 1000 : 240 * 1000);
 	int status = r.status;
 	printf("%s%s", r.out, r.err);
-	run_done(&r);
+	run_result_free(&r);
 	assert_int_equal(status, 0);
 }
 
@@ -125,11 +126,11 @@ static void history_commands_at_random_respect_leases_and_locks(void **state)
 	run_command(&r,
 		    (const char *[]){"python3", "-B", "tests/system/etcd_leases.py",
 				     tallyctl_binary(), c->dir, "600", c->nodes[N1].mount,
-				     path("%d", ports[1]), path("%d", ports[2]), NULL},
-		    NULL, 0, 240 * 1000);
+				     formatted("%d", ports[1]), formatted("%d", ports[2]), NULL},
+		    /*input=*/NULL, 0, 240 * 1000);
 	int status = r.status;
 	printf("%s%s", r.out, r.err);
-	run_done(&r);
+	run_result_free(&r);
 	assert_int_equal(status, 0);
 }
 

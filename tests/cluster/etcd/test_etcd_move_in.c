@@ -9,9 +9,9 @@ static void run_steps(void **state)
 {
 	char script[256];
 
-	cluster_require();
+	skip_unless_mounts_work();
 	snprintf(script, sizeof(script), "python3 -B $steps ${ctl%%/*} %s", (const char *)*state);
-	script_says(cluster_new(1, ""), script, "");
+	assert_script_prints(cluster_new(1, ""), script, "");
 }
 
 #define STEPS(name, steps)                                                                         \

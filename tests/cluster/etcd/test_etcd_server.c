@@ -28,14 +28,14 @@ static void start_with_etcd(struct cluster *c, enum transport transport)
 		setenv(name, url, 1);
 	}
 	cluster_start(c);
-	script_says(c, "mkdir $m1/keys", "");
+	assert_script_prints(c, "mkdir $m1/keys", "");
 }
 
 static struct cluster *tls_cluster(int count)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(count, "");
-	script_says(c, "sh $tests/certificates.sh", "");
+	assert_script_prints(c, "sh $tests/certificates.sh", "");
 	start_with_etcd(c, TLS);
 	return c;
 }
@@ -45,11 +45,11 @@ static void etcdctl_works_over_tls_with_one_endpoint_dead(void **state)
 	(void)state;
 	struct cluster *c = tls_cluster(3);
 
-	script_says(c, ". $tests/etcdctl.sh; members", "");
+	assert_script_prints(c, ". $tests/etcdctl.sh; members", "");
 	node_kill(c, N3);
-	script_says(c, ". $tests/etcdctl.sh; commands", "");
+	assert_script_prints(c, ". $tests/etcdctl.sh; commands", "");
 	/* The author is the name in the client's certificate. */
-	script_says(c, "ctl1 log keys/name | grep -q patroni", "");
+	assert_script_prints(c, "ctl1 log keys/name | grep -q patroni", "");
 }
 
 static void the_etcd_port_accepts_only_client_certificates_of_its_ca(void **state)
@@ -58,15 +58,15 @@ static void the_etcd_port_accepts_only_client_certificates_of_its_ca(void **stat
 	struct cluster *c = tls_cluster(1);
 
 	SCRIPT_OF_THIS_TEST(c);
-	script_says(c, "python3 $tests/hostile.py strangers $e1", "");
+	assert_script_prints(c, "python3 $tests/hostile.py strangers $e1", "");
 }
 
 /* Returns a node on which clients need no certificate. */
 static struct cluster *node_with_optional_client_certs(const char *script)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(1, "etcd_client_certs=optional");
-	script_says(c, path("sh $tests/certificates.sh; %s", script), "");
+	assert_script_prints(c, formatted("sh $tests/certificates.sh; %s", script), "");
 	start_with_etcd(c, TLS);
 	return c;
 }
@@ -99,55 +99,60 @@ static void a_renewed_certificate_is_loaded_and_doctor_warns_of_its_expiry(void 
 static void malformed_requests_and_floods_do_not_affect_other_etcd_clients(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(1, "");
 
 	start_with_etcd(c, PLAIN_HTTP);
-	script_says(c, "grep -q 'etcd_tls=off: anybody .* every file below keys' log1", "");
-	script_says(c, "python3 $tests/hostile.py clients $e1; echo x >$m1/x", "");
-	script_says(c, "grep -q 'take too much memory' log1", "");
-	script_says(c, "grep -q 'requests_total{type=\"etcd_put\"} [1-9]' $m1/@metrics", "");
+	assert_script_prints(c, "grep -q 'etcd_tls=off: anybody .* every file below keys' log1",
+			     "");
+	assert_script_prints(c, "python3 $tests/hostile.py clients $e1; echo x >$m1/x", "");
+	assert_script_prints(c, "grep -q 'take too much memory' log1", "");
+	assert_script_prints(c, "grep -q 'requests_total{type=\"etcd_put\"} [1-9]' $m1/@metrics",
+			     "");
 }
 
 static void the_json_gateway_speaks_http_1(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(1, "");
 
 	start_with_etcd(c, PLAIN_HTTP);
-	script_says(c, "python3 $tests/hostile.py http1 $e1", "");
+	assert_script_prints(c, "python3 $tests/hostile.py http1 $e1", "");
 }
 
 static void lock_waiters_block_nobody_and_unsupported_calls_suggest_tallyctl(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(1, "");
 
 	start_with_etcd(c, PLAIN_HTTP);
 	/* More calls wait for a lock than may be in flight. The holder must still get through. */
-	script_says(c, "python3 $tests/hostile.py waiters $e1", "");
-	script_says(c, "etcdctl --endpoints $e1 --user app:word put a 1 2>/dev/null", "OK\n");
-	script_says(c, SCRIPT_REMEDY "assert_suggested_tallyctl_commands_work", "");
+	assert_script_prints(c, "python3 $tests/hostile.py waiters $e1", "");
+	assert_script_prints(c, "etcdctl --endpoints $e1 --user app:word put a 1 2>/dev/null",
+			     "OK\n");
+	assert_script_prints(c, SCRIPT_REMEDY "assert_suggested_tallyctl_commands_work", "");
 }
 
 static void small_requests_cost_bounded_time_and_memory(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(1, "");
 
 	start_with_etcd(c, PLAIN_HTTP);
-	script_says(c, path("DAEMON=%d python3 $tests/hostile.py costs $e1", c->nodes[N1].pid), "");
+	assert_script_prints(
+		c, formatted("DAEMON=%d python3 $tests/hostile.py costs $e1", c->nodes[N1].pid),
+		"");
 }
 
 static void a_full_disk_refuses_puts_but_not_deletions(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(1, "");
-	const char *why = faults_disks(c, 256);
+	const char *why = faults_disks(c, /*megabytes=*/256);
 
 	if (why) {
 		printf("# skip: %s\n", why);
@@ -155,26 +160,29 @@ static void a_full_disk_refuses_puts_but_not_deletions(void **state)
 	}
 	start_with_etcd(c, PLAIN_HTTP);
 #define ETCDCTL "etcdctl --command-timeout 30s --dial-timeout 30s --endpoints $e1 "
-	script_says(c, ETCDCTL "put a 1", "OK\n");
+	assert_script_prints(c, ETCDCTL "put a 1", "OK\n");
 	fault_begin(c, FAULT_DISK_FULL, N1);
-	script_says(c, ETCDCTL "put b 1 2>&1 | grep -c '^Error.*space exceeded'", "1\n");
-	script_says(c, ETCDCTL "del a", "1\n");
+	assert_script_prints(c, ETCDCTL "put b 1 2>&1 | grep -c '^Error.*space exceeded'", "1\n");
+	assert_script_prints(c, ETCDCTL "del a", "1\n");
 }
 
 static void incomplete_etcd_options_are_refused(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(1, "");
 
 #define START "${ctl%ctl}fs $d1 -o nomount,"
-	script_refuses(c, START "etcd=127.0.0.1:1", 1, "needs etcd_tls=");
-	script_refuses(c, START "etcd_root=a", 1, "needs etcd=");
-	script_refuses(c, START "etcd=127.0.0.1:1,etcd_tls=off,etcd_root=a/..", 1, "without '..'");
-	script_refuses(c, START "etcd=127.0.0.1:1,etcd_tls=.", 1, "cannot read ca.crt");
-	script_refuses(c, START "etcd_client_certs=no", 1, "give required or optional");
-	script_refuses(c, START "etcd=127.0.0.1:1,etcd_tls=off,etcd_client_certs=required", 1,
-		       "and etcd_tls=DIR");
+	assert_script_fails(c, START "etcd=127.0.0.1:1", /*status=*/1, "needs etcd_tls=");
+	assert_script_fails(c, START "etcd_root=a", /*status=*/1, "needs etcd=");
+	assert_script_fails(c, START "etcd=127.0.0.1:1,etcd_tls=off,etcd_root=a/..", /*status=*/1,
+			    "without '..'");
+	assert_script_fails(c, START "etcd=127.0.0.1:1,etcd_tls=.", /*status=*/1,
+			    "cannot read ca.crt");
+	assert_script_fails(c, START "etcd_client_certs=no", /*status=*/1,
+			    "give required or optional");
+	assert_script_fails(c, START "etcd=127.0.0.1:1,etcd_tls=off,etcd_client_certs=required",
+			    /*status=*/1, "and etcd_tls=DIR");
 }
 
 int main(void)

@@ -18,14 +18,14 @@ struct scenario {
 };
 
 /* Runs a scenario on the last node of a new cluster. It must succeed. */
-static void run_python_scenario(struct scenario s)
+static void assert_python_scenario_passes(struct scenario s)
 {
 	struct run_result r;
 	if (access(ETCD_PROGRAM, X_OK) != 0) {
 		printf("# skip: %s is missing: make deps\n", ETCD_PROGRAM);
 		skip();
 	}
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(s.nodes, "timeout=50s");
 	struct cluster_node *node = &c->nodes[s.nodes - 1];
 	const int port = free_port();
@@ -37,42 +37,42 @@ static void run_python_scenario(struct scenario s)
 	run_command(&r,
 		    (const char *[]){"python3", "-B", "tests/system/etcd_move_back.py", s.name,
 				     ETCD_PROGRAM, tallyctl_binary(), c->dir, node->data,
-				     node->mount, path("%d", port), NULL},
+				     node->mount, formatted("%d", port), NULL},
 		    NULL, 0, getenv("ETCD_REQUESTS") ? 3600 * 1000 : 240 * 1000);
 	int status = r.status;
 	printf("%s%s", r.out, r.err);
-	run_done(&r);
+	run_result_free(&r);
 	assert_int_equal(status, 0);
 }
 
 static void etcd_restores_random_histories_of_keys_and_files(void **state)
 {
 	(void)state;
-	run_python_scenario((struct scenario){.name = "histories", .nodes = 1});
+	assert_python_scenario_passes((struct scenario){.name = "histories", .nodes = 1});
 }
 
 static void a_snapshot_of_a_busy_cluster_has_the_lease_of_each_key(void **state)
 {
 	(void)state;
-	run_python_scenario((struct scenario){.name = "busy", .nodes = 3});
+	assert_python_scenario_passes((struct scenario){.name = "busy", .nodes = 3});
 }
 
 static void only_root_saves_a_snapshot_and_etcd_restores_its_users(void **state)
 {
 	(void)state;
-	run_python_scenario((struct scenario){.name = "users", .nodes = 1});
+	assert_python_scenario_passes((struct scenario){.name = "users", .nodes = 1});
 }
 
 static void a_slow_snapshot_download_blocks_nothing_and_leaves_no_file(void **state)
 {
 	(void)state;
-	run_python_scenario((struct scenario){.name = "slow_clients", .nodes = 1});
+	assert_python_scenario_passes((struct scenario){.name = "slow_clients", .nodes = 1});
 }
 
 static void a_snapshot_that_would_fill_the_disk_is_refused(void **state)
 {
 	(void)state;
-	run_python_scenario(
+	assert_python_scenario_passes(
 		(struct scenario){.name = "small_disk", .nodes = 1, .tmpfs = "size=128m,mode=700"});
 }
 

@@ -77,7 +77,7 @@ static bool is_installed(const char *program)
 	struct run_result r;
 	run_shell(&r, "command -v %s", program);
 	bool found = r.status == 0;
-	run_done(&r);
+	run_result_free(&r);
 	return found;
 }
 
@@ -117,7 +117,7 @@ static void assert_way_matches_table(struct cluster *c, size_t i, bool is_new, b
 	run_shell(&r, "f=%s g=%s/generate src=%s/source; %s", here, c->dir, c->dir, w->script);
 	if (r.status != 0)
 		cluster_fail("`%s` ends with %d: %s", w->script, r.status, r.err);
-	run_done(&r);
+	run_result_free(&r);
 	if (serial)
 		cluster_settle(c);
 	if (!file_is(there, WHOLE))
@@ -176,16 +176,16 @@ static void common_saves_make_one_revision_on_serial_mounts(void **state)
 static void common_saves_make_one_revision_across_pid_namespaces(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(2, "timeout=20s");
 	int own = open("/proc/self/ns/pid", O_RDONLY | O_CLOEXEC);
 	assert_int_equal(unshare(CLONE_NEWPID), 0);
-	node_spawn(c, 0);
+	node_spawn(c, /*node=*/0);
 	assert_int_equal(setns(own, CLONE_NEWPID), 0);
 	close(own);
 	node_spawn(c, 1);
-	node_wait(c, 0);
-	node_wait(c, 1);
+	node_await_mount(c, /*node=*/0);
+	node_await_mount(c, 1);
 	cluster_leader(c);
 	assert_each_way_to_save_is_atomic(
 		c, (struct variant){.first_is_new = true, .hidden_pids = true});

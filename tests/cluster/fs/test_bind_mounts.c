@@ -52,7 +52,7 @@ static int teardown(void **state)
 /* The versions grow and shrink in turn. */
 static const char *version(int i)
 {
-	return path("%0*d", i % 2 ? 3 : 5000 + i, i);
+	return formatted("%0*d", i % 2 ? 3 : 5000 + i, i);
 }
 
 static void assert_content(const char *name, const char *text)
@@ -97,7 +97,7 @@ static void assert_each_open_reads_latest_save(const char *options, enum mount_l
 static void a_bound_file_is_up_to_date_at_each_open(void **state)
 {
 	(void)state;
-	assert_each_open_reads_latest_save(NULL, NEVER_LAGS);
+	assert_each_open_reads_latest_save(DEFAULT_OPTIONS, NEVER_LAGS);
 	assert_int_equal(file_write(there, "a"), 0);
 	assert_int_equal(file_append(bound, "b"), 0);
 	assert_content(there, "ab");
@@ -120,7 +120,7 @@ static void bind_mounted_file_is_current_once_a_serial_mount_catches_up(void **s
 static void file_reopened_through_proc_is_current(void **state)
 {
 	(void)state;
-	start_cluster_with_file(NULL);
+	start_cluster_with_file(DEFAULT_OPTIONS);
 	int fd = open(here, O_PATH | O_CLOEXEC);
 	for (int i = 0; i < 20; i++) {
 		assert_int_equal(file_write(there, version(i)), 0);
@@ -137,7 +137,7 @@ static void an_open_descriptor_keeps_its_version_until_it_is_closed(void **state
 	char got[8] = "";
 
 	(void)state;
-	start_cluster_with_file(NULL);
+	start_cluster_with_file(DEFAULT_OPTIONS);
 	assert_int_equal(mount(here, bound, NULL, MS_BIND, NULL), 0);
 	int fd = open(bound, O_RDONLY | O_CLOEXEC);
 	assert_int_equal(file_append(there, "+"), 0);
@@ -171,28 +171,28 @@ static void start_with_long_file(void)
 {
 	static const char zeros[20000];
 
-	victim_up(2, "keep_mount=60s");
-	assert_int_equal(file_put(on_other("f"), 0, zeros, sizeof(zeros)), 0);
-	assert_int_equal(file_write(on_other("later"), "1"), 0);
+	victim_cluster_up(2, "keep_mount=60s");
+	assert_int_equal(file_put(other_node_path("f"), /*flags=*/0, zeros, sizeof(zeros)), 0);
+	assert_int_equal(file_write(other_node_path("later"), "1"), 0);
 }
 
 /* The kernel learns the shorter size from the reply to the READ, unless an invalidation overtakes
  * that reply. The file "later" shows when the daemon has handled the next change. */
 static void assert_no_zeros(int fd, enum remote_change change)
 {
-	int later = must_open(on_victim("later"), O_RDONLY);
+	int later = must_open(victim_path("later"), O_RDONLY);
 
 	breakpoint_set(AT_REPLYING(FUSE_READ));
-	struct blocked_call *reader = blocked_begin((struct blocked_call){
+	struct blocked_call *reader = blocked_call_start((struct blocked_call){
 		.kind = CALL_FUNCTION, .function = read_two_pages, .flags = fd});
 	breakpoint_await(AT_REPLYING(FUSE_READ));
-	assert_int_equal(change == DURING_SAVE ? file_write(on_other("f"), "more")
-					       : chmod(on_other("f"), 0600),
+	assert_int_equal(change == DURING_SAVE ? file_write(other_node_path("f"), "more")
+					       : chmod(other_node_path("f"), 0600),
 			 0);
-	assert_int_equal(file_append(on_other("later"), "2"), 0);
+	assert_int_equal(file_append(other_node_path("later"), "2"), 0);
 	bool handled = wait_until(has_grown, &later, CLUSTER_WAIT_MS);
 	breakpoint_clear(AT_REPLYING(FUSE_READ));
-	int result = blocked_end(reader);
+	int result = blocked_call_join(reader);
 	close(fd);
 	close(later);
 	assert_true(handled);
@@ -203,10 +203,10 @@ static void a_save_during_the_first_read_of_a_shorter_version_adds_no_zeros(void
 {
 	(void)state;
 	start_with_long_file();
-	int held = must_open(on_victim("f"), O_PATH);
+	int held = must_open(victim_path("f"), O_PATH);
 	/* After a LOOKUP of another file, the open below is not taken for one by path. */
-	assert_int_equal(access(on_victim("later"), F_OK), 0);
-	assert_int_equal(file_write(on_other("f"), "short"), 0);
+	assert_int_equal(access(victim_path("later"), F_OK), 0);
+	assert_int_equal(file_write(other_node_path("f"), "short"), 0);
 	int fd = must_open(path("/proc/self/fd/%d", held), O_RDONLY);
 	close(held);
 	assert_no_zeros(fd, DURING_SAVE);
@@ -219,12 +219,12 @@ static void chmod_during_first_read_of_a_shrunken_file_adds_no_zeros(void **stat
 	(void)state;
 	start_with_long_file();
 	breakpoint_set(AT_RECEIVED(FUSE_OPEN));
-	struct blocked_call *opener = blocked_begin((struct blocked_call){
-		.kind = CALL_OPEN, .text = on_victim("f"), .flags = O_RDONLY});
+	struct blocked_call *opener = blocked_call_start((struct blocked_call){
+		.kind = CALL_OPEN, .text = victim_path("f"), .flags = O_RDONLY});
 	breakpoint_await(AT_RECEIVED(FUSE_OPEN));
-	assert_int_equal(file_write(on_other("f"), "short"), 0);
+	assert_int_equal(file_write(other_node_path("f"), "short"), 0);
 	breakpoint_clear(AT_RECEIVED(FUSE_OPEN));
-	int fd = blocked_end(opener);
+	int fd = blocked_call_join(opener);
 	void *mapping = mmap(NULL, 1, PROT_READ, MAP_SHARED, fd, 0);
 	assert_ptr_not_equal(mapping, MAP_FAILED);
 	munmap(mapping, 1);
@@ -273,7 +273,7 @@ static long barriers_of_opens(const char *name)
 static void open_costs_one_read_barrier_with_or_without_a_bind_mount(void **state)
 {
 	(void)state;
-	start_cluster_with_file(NULL);
+	start_cluster_with_file(DEFAULT_OPTIONS);
 	assert_int_equal(mount(here, bound, NULL, MS_BIND, NULL), 0);
 	assert_int_equal(barriers_of_opens(bound), OPENERS * OPENS);
 	assert_in_range(barriers_of_opens(here), OPENERS * OPENS, OPENERS * OPENS + OPENERS);
@@ -298,8 +298,8 @@ static void with_inotify_a_new_file_can_be_bound_and_raises_its_event(void **sta
 	struct pollfd watch = {.fd = inotify_init1(IN_CLOEXEC), .events = POLLIN};
 	assert_true(inotify_add_watch(watch.fd, c->nodes[follower].mount, IN_CREATE) > 0);
 	for (int i = 0; i < files; i++) {
-		assert_int_equal(file_write(path("%s%d", there, i), "text"), 0);
-		bind_for_a_while(path("%s%d", here, i));
+		assert_int_equal(file_write(formatted("%s%d", there, i), "text"), 0);
+		bind_for_a_while(formatted("%s%d", here, i));
 	}
 	for (int seen = 0; seen < files;) {
 		assert_int_equal(poll(&watch, 1, CLUSTER_WAIT_MS), 1);

@@ -51,7 +51,8 @@ static struct asked read_counters(const struct cluster *c, int node)
 	struct asked a;
 	assert_true(file_read(at(c, node, "@metrics"), text, sizeof(text)) > 0);
 	for (size_t i = 0; i < KINDS; i++)
-		a.of[i] = figure(text, path("\ntallyfs_fuse_requests_total{op=\"%s\"} ", kinds[i]));
+		a.of[i] = figure(text,
+				 formatted("\ntallyfs_fuse_requests_total{op=\"%s\"} ", kinds[i]));
 	a.barriers = figure(text, "\ntallyfs_read_barriers_total ");
 	return a;
 }
@@ -160,7 +161,7 @@ static void cache_attributes(const char *dir)
 static void stat_and_opendir_cost_one_request_and_one_read_barrier(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
+	struct cluster *c = cluster_up(3, DEFAULT_OPTIONS);
 	int node = cluster_leader(c);
 	make_files(c);
 	cluster_settle(c);
@@ -249,7 +250,7 @@ static void a_remote_change_shows_within_100_ms(void **state)
 	char old[32], new[32];
 	assert_int_equal(file_write(at(c, N1, "f"), "0"), 0);
 	snprintf(old, sizeof(old), "0");
-	for (int i = 1; i <= rounds(40); i++) {
+	for (int i = 1; i <= scaled_count(40); i++) {
 		warm_cache(c, N3, "f", old);
 		/* The new content is as long as the old, longer or shorter. It is written in place,
 		 * or renamed over the file. */
@@ -260,13 +261,13 @@ static void a_remote_change_shows_within_100_ms(void **state)
 			assert_int_equal(file_write(at(c, N2, "g"), new), 0);
 			assert_int_equal(rename(at(c, N2, "g"), at(c, N2, "f")), 0);
 		}
-		ms = ms_until_shown(c, 2, "f", new);
+		ms = ms_until_shown(c, /*node=*/2, "f", new);
 		most = ms > most ? ms : most;
 		memcpy(old, new, sizeof(old));
 	}
 	warm_cache(c, N3, "f", old);
 	assert_int_equal(unlink(at(c, N2, "f")), 0);
-	ms = ms_until_shown(c, 2, "f", NULL);
+	ms = ms_until_shown(c, /*node=*/2, "f", NULL);
 	most = ms > most ? ms : most;
 	note("a change on another node shows after at most %.1f ms", most);
 	/* The promised bound holds for an idle cluster. Allow more, because other tests may keep
@@ -315,7 +316,7 @@ static void a_local_change_is_visible_immediately(void **state)
 	struct stat st;
 	snprintf(known, sizeof(known), "0");
 	assert_int_equal(file_write(f, known), 0);
-	for (int i = 1; i <= rounds(100); i++) {
+	for (int i = 1; i <= scaled_count(100); i++) {
 		warm_cache(c, N1, "f", known);
 		snprintf(text, sizeof(text), "%d", i);
 		assert_int_equal(file_write(f, text), 0);
@@ -481,7 +482,7 @@ static void a_cached_file_can_be_rewritten_while_a_reader_has_it_open(void **sta
 	const char *f = at(c, N1, "f");
 	char text[32];
 	assert_int_equal(file_write(f, "0"), 0);
-	for (int i = 1; i <= rounds(50); i++) {
+	for (int i = 1; i <= scaled_count(50); i++) {
 		snprintf(text, sizeof(text), "%d", i - 1);
 		int fd = open_cached(c, N1, "f", text);
 		snprintf(text, sizeof(text), "%d", i);
@@ -529,7 +530,7 @@ static void many_remote_changes_cost_no_second_lookups(void **state)
 static void assert_kernel_forgets_inodes_after(const char *command)
 {
 	struct cluster *c = cluster_with_cached_files();
-	script_says(c, command, "");
+	assert_script_prints(c, command, "");
 	assert_true(wait_until(has_forgotten, c, CLUSTER_WAIT_MS));
 }
 

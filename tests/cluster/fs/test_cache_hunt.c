@@ -537,7 +537,7 @@ static void assert_concurrent_reads_are_consistent(struct cluster *c)
 	h->writers = FILES;
 	make_files(h);
 	note("%s: seed %u", c->options, seed);
-	h->until = now_seconds() + rounds(4);
+	h->until = now_seconds() + scaled_count(4);
 	for (int i = 0; i < FILES + NODES * READERS; i++)
 		actors[i] = start(h, i, seed, i < FILES ? write_on : read_on);
 	for (int i = 0; i < FILES + NODES * READERS; i++)

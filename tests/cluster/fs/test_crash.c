@@ -11,7 +11,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-enum { VICTIM, OTHER }; /* the nodes of on_victim() and on_other() */
+enum { VICTIM, OTHER }; /* the nodes of victim_path() and other_node_path() */
 
 #define OPTIONS "keep_mount=60s,timeout=60s,publish_idle=0,election=200ms,heartbeat=20ms"
 #define DROPPED " is dropped, because "
@@ -25,7 +25,7 @@ static const char *text_of(size_t size)
 
 	for (size_t i = 0; i < size; i++)
 		bytes[i] = (char)('a' + (i * i / 7 + i / 4093) % 26);
-	const char *text = path("%s", bytes);
+	const char *text = formatted("%s", bytes);
 	free(bytes);
 	return text;
 }
@@ -44,26 +44,26 @@ static void assert_content(const char *name, const char *text)
 /* The path of a revision shows what the store has, whatever the mount has buffered or cached. */
 static void assert_published(const char *name, const char *text)
 {
-	uint64_t revision = node_number(victim.cluster, victim.node, "revision");
+	uint64_t revision = node_status_number(victim.cluster, victim.node, "revision");
 
-	assert_content(on_victim(name), text);
-	assert_content(on_victim(path("%s@%d", name, (int)revision)), text);
+	assert_content(victim_path(name), text);
+	assert_content(victim_path(path("%s@%d", name, (int)revision)), text);
 }
 
 static void assert_no_loss(void)
 {
-	assert_int_equal(victim_logged(DROPPED), 0);
-	assert_int_equal(victim_logged("mounting again"), 0);
+	assert_int_equal(victim_log_count(DROPPED), 0);
+	assert_int_equal(victim_log_count("mounting again"), 0);
 }
 
 /* Kills the daemon once the call has brought it to the point. Returns the result of the call. */
 static int crash_at(const char *point, struct blocked_call call)
 {
 	breakpoint_set(point);
-	struct blocked_call *blocked = blocked_begin(call);
+	struct blocked_call *blocked = blocked_call_start(call);
 	breakpoint_await(point);
-	victim_crash();
-	return blocked_end(blocked);
+	victim_kill_and_restart();
+	return blocked_call_join(blocked);
 }
 
 /* --- Bytes that no command has carried yet --- */
@@ -75,37 +75,37 @@ static void unpublished_changes_outlive_two_crashes_in_a_row(void **state)
 	struct stat before, after;
 
 	(void)state;
-	victim_up(1, OPTIONS);
-	assert_int_equal(file_write(on_victim("old"), "the old text") ||
-				 file_write(on_victim("edit"), "0123456789") ||
-				 file_write(on_victim("log"), "1"),
+	victim_cluster_up(1, OPTIONS);
+	assert_int_equal(file_write(victim_path("old"), "the old text") ||
+				 file_write(victim_path("edit"), "0123456789") ||
+				 file_write(victim_path("log"), "1"),
 			 0);
-	int old = must_open(on_victim("old"), O_WRONLY | O_TRUNC),
-	    edit = must_open(on_victim("edit"), O_WRONLY),
-	    log = must_open(on_victim("log"), O_WRONLY | O_APPEND),
-	    made = must_open(on_victim("new"), O_WRONLY | O_CREAT | O_EXCL);
+	int old = must_open(victim_path("old"), O_WRONLY | O_TRUNC),
+	    edit = must_open(victim_path("edit"), O_WRONLY),
+	    log = must_open(victim_path("log"), O_WRONLY | O_APPEND),
+	    made = must_open(victim_path("new"), O_WRONLY | O_CREAT | O_EXCL);
 	assert_int_equal(write_text(old, "a") || write_text(log, "2") || write_text(made, large),
 			 0);
 	assert_int_equal(ftruncate(edit, 5) || write_text(edit, "ab"), 0);
 	assert_int_equal(fchmod(made, 0640) || fchown(made, 12, 34) || futimens(made, times), 0);
 	assert_int_equal(fchmod(old, 0600) || fstat(made, &before), 0);
-	uint64_t revision = node_number(victim.cluster, VICTIM, "revision");
-	victim_crash();
-	victim_crash();
-	assert_int_equal(node_number(victim.cluster, VICTIM, "revision"), revision);
-	assert_content(on_victim("new"), large);
+	uint64_t revision = node_status_number(victim.cluster, VICTIM, "revision");
+	victim_kill_and_restart();
+	victim_kill_and_restart();
+	assert_int_equal(node_status_number(victim.cluster, VICTIM, "revision"), revision);
+	assert_content(victim_path("new"), large);
 	assert_int_equal(write_text(old, "b") || write_text(log, "3") || write_text(edit, "c"), 0);
-	victim_crash();
+	victim_kill_and_restart();
 	assert_int_equal(close(old) || close(edit) || close(log) || close(made), 0);
 	assert_published("old", "ab");
 	assert_published("edit", "abc34");
 	assert_published("log", "123");
 	assert_published("new", large);
-	assert_int_equal(stat(on_victim("new"), &after), 0);
+	assert_int_equal(stat(victim_path("new"), &after), 0);
 	assert_int_equal(after.st_ino, before.st_ino);
 	assert_true(after.st_mode == (S_IFREG | 0640) && after.st_uid == 12 && after.st_gid == 34);
 	assert_int_equal(after.st_mtime, 2000);
-	assert_int_equal(stat(on_victim("old"), &after), 0);
+	assert_int_equal(stat(victim_path("old"), &after), 0);
 	assert_int_equal(after.st_mode, S_IFREG | 0600);
 	assert_no_loss();
 }
@@ -118,13 +118,13 @@ static void a_write_interrupted_by_a_crash_is_applied_once(void **state)
 	const char *texts[] = {"small", text_of(LARGE)}, *all = "";
 
 	(void)state;
-	victim_up(1, OPTIONS);
-	int log = must_open(on_victim("log"), O_WRONLY | O_CREAT | O_APPEND);
+	victim_cluster_up(1, OPTIONS);
+	int log = must_open(victim_path("log"), O_WRONLY | O_CREAT | O_APPEND);
 	for (int i = 0; i < 8; i++) {
 		const char *point = points[i % 2], *text = texts[i / 2 % 2];
 		breakpoint_set(point);
 		struct blocked_call *call =
-			blocked_begin((struct blocked_call){CALL_WRITE, log, .text = text});
+			blocked_call_start((struct blocked_call){CALL_WRITE, log, .text = text});
 		breakpoint_await(point);
 		victim_kill();
 		/* The next daemon dies too, with the same request. */
@@ -135,12 +135,12 @@ static void a_write_interrupted_by_a_crash_is_applied_once(void **state)
 			victim_kill();
 		}
 		victim_start();
-		assert_int_equal(blocked_end(call), 0);
-		all = path("%s%s", all, text);
+		assert_int_equal(blocked_call_join(call), 0);
+		all = formatted("%s%s", all, text);
 		/* The kernel splits a write that begins within a page. */
 		const char *padding = text_of(4096 - strlen(all) % 4096);
 		assert_int_equal(write_text(log, padding), 0);
-		all = path("%s%s", all, padding);
+		all = formatted("%s%s", all, padding);
 	}
 	assert_int_equal(close(log), 0);
 	assert_published("log", all);
@@ -151,16 +151,16 @@ static void a_write_interrupted_by_a_crash_is_applied_once(void **state)
 static void mapped_pages_outlive_a_crash(void **state)
 {
 	(void)state;
-	victim_up(1, OPTIONS);
+	victim_cluster_up(1, OPTIONS);
 	char *text = strdupa(text_of(3 * 4096));
-	assert_int_equal(file_write(on_victim("f"), text), 0);
-	int fd = must_open(on_victim("f"), O_RDWR);
+	assert_int_equal(file_write(victim_path("f"), text), 0);
+	int fd = must_open(victim_path("f"), O_RDWR);
 	char *map = mmap(NULL, strlen(text), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
 	assert_int_equal(madvise(map, strlen(text), MADV_DONTFORK), 0);
 	map[1] = text[1] = '1';
 	assert_int_equal(sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WRITE_AND_WAIT), 0);
 	map[5000] = text[5000] = '2';
-	victim_crash();
+	victim_kill_and_restart();
 	map[9000] = text[9000] = '3';
 	assert_int_equal(munmap(map, strlen(text)) || close(fd), 0);
 	assert_published("f", text);
@@ -173,20 +173,20 @@ static void unlinked_open_files_keep_their_content_after_a_crash(void **state)
 	char text[8] = "";
 
 	(void)state;
-	victim_up(1, OPTIONS);
-	assert_int_equal(file_write(on_victim("old"), "..."), 0);
+	victim_cluster_up(1, OPTIONS);
+	assert_int_equal(file_write(victim_path("old"), "..."), 0);
 	for (int i = 0; i < 2; i++) {
-		int fd = must_open(on_victim(names[i]), O_RDWR | O_CREAT);
-		assert_int_equal(write_text(fd, "a") || unlink(on_victim(names[i])), 0);
+		int fd = must_open(victim_path(names[i]), O_RDWR | O_CREAT);
+		assert_int_equal(write_text(fd, "a") || unlink(victim_path(names[i])), 0);
 		assert_int_equal(write_text(fd, "b"), 0);
-		victim_crash();
+		victim_kill_and_restart();
 		assert_int_equal(write_text(fd, "c"), 0);
-		victim_crash();
+		victim_kill_and_restart();
 		assert_int_equal(posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED), 0);
 		assert_int_equal(pread(fd, text, sizeof(text) - 1, 0), 3);
 		assert_string_equal(text, "abc");
 		assert_int_equal(close(fd), 0);
-		assert_int_equal(try_open(on_victim(names[i]), O_RDONLY), -ENOENT);
+		assert_int_equal(try_open(victim_path(names[i]), O_RDONLY), -ENOENT);
 	}
 	assert_no_loss();
 }
@@ -200,22 +200,22 @@ static void fsync_interrupted_by_a_crash_makes_exactly_one_revision(void **state
 	const char *texts[] = {"small", text_of(2000000)};
 
 	(void)state;
-	victim_up(1, OPTIONS);
+	victim_cluster_up(1, OPTIONS);
 	for (int i = 0; i < 6; i++) {
-		const char *name = path("%d", i), *text = texts[i / 3];
-		int log = must_open(on_victim(name), O_WRONLY | O_CREAT | O_APPEND);
+		const char *name = formatted("%d", i), *text = texts[i / 3];
+		int log = must_open(victim_path(name), O_WRONLY | O_CREAT | O_APPEND);
 		/* The first writeback creates the file. */
 		for (int round = 0; round < 2; round++) {
-			uint64_t revision = node_number(victim.cluster, VICTIM, "revision");
+			uint64_t revision = node_status_number(victim.cluster, VICTIM, "revision");
 			assert_int_equal(write_text(log, text), 0);
 			assert_int_equal(crash_at(points[i % 3],
 						  (struct blocked_call){CALL_FSYNC, .fd = log}),
 					 0);
-			assert_int_equal(node_number(victim.cluster, VICTIM, "revision"),
+			assert_int_equal(node_status_number(victim.cluster, VICTIM, "revision"),
 					 revision + 1);
 		}
 		assert_int_equal(write_text(log, "end") || close(log), 0);
-		assert_published(name, path("%s%send", text, text));
+		assert_published(name, formatted("%s%send", text, text));
 	}
 	assert_no_loss();
 }
@@ -225,19 +225,20 @@ static void append_during_a_writeback_keeps_its_order_after_a_crash(void **state
 	const char *points[] = {AT_LOGGING, AT_SYNCING};
 
 	(void)state;
-	victim_up(1, OPTIONS);
+	victim_cluster_up(1, OPTIONS);
 	for (int i = 0; i < 2; i++) {
-		assert_int_equal(file_write(on_victim(points[i]), "1"), 0);
-		int log = must_open(on_victim(points[i]), O_WRONLY | O_APPEND),
-		    other = must_open(on_victim(points[i]), O_WRONLY | O_APPEND);
+		assert_int_equal(file_write(victim_path(points[i]), "1"), 0);
+		int log = must_open(victim_path(points[i]), O_WRONLY | O_APPEND),
+		    other = must_open(victim_path(points[i]), O_WRONLY | O_APPEND);
 		assert_int_equal(write_text(log, "2"), 0);
 		breakpoint_set(points[i]);
 		struct blocked_call *call =
-			blocked_begin((struct blocked_call){CALL_CLOSE, .fd = log});
+			blocked_call_start((struct blocked_call){CALL_CLOSE, .fd = log});
 		breakpoint_await(points[i]);
 		assert_int_equal(write_text(other, "3"), 0);
-		victim_crash();
-		assert_int_equal(blocked_end(call) || write_text(other, "4") || close(other), 0);
+		victim_kill_and_restart();
+		assert_int_equal(blocked_call_join(call) || write_text(other, "4") || close(other),
+				 0);
 		assert_published(points[i], "1234");
 	}
 	assert_no_loss();
@@ -245,19 +246,19 @@ static void append_during_a_writeback_keeps_its_order_after_a_crash(void **state
 
 static int change_file(int way)
 {
-	const char *name = on_victim(path("%d", way)), *other = path("%s.other", name);
+	const char *name = victim_path(formatted("%d", way)), *other = path("%s.other", name);
 
 	switch (way % 5) {
 	case 0:
-		return errno_of(chmod(name, 0600));
+		return negative_errno(chmod(name, 0600));
 	case 1:
-		return errno_of(chown(name, 12, 34));
+		return negative_errno(chown(name, 12, 34));
 	case 2:
-		return errno_of(truncate(name, 0));
+		return negative_errno(truncate(name, 0));
 	case 3:
-		return errno_of(link(name, other));
+		return negative_errno(link(name, other));
 	default:
-		return errno_of(rename(name, other));
+		return negative_errno(rename(name, other));
 	}
 }
 
@@ -269,9 +270,9 @@ static void descriptors_share_one_inode_after_a_crash_in_a_metadata_call(void **
 	char text[8];
 
 	(void)state;
-	victim_up(1, OPTIONS);
+	victim_cluster_up(1, OPTIONS);
 	for (int way = 0; way < 10; way++) {
-		const char *name = on_victim(path("%d", way));
+		const char *name = victim_path(formatted("%d", way));
 		assert_int_equal(file_write(name, "1"), 0);
 		int early = must_open(name, way < 5 ? O_RDWR : O_RDONLY);
 		const struct blocked_call call = {CALL_FUNCTION, .flags = way,
@@ -290,7 +291,7 @@ static void descriptors_share_one_inode_after_a_crash_in_a_metadata_call(void **
 static int remove_scratch(int unused)
 {
 	(void)unused;
-	return errno_of(unlink(on_victim("scratch")));
+	return negative_errno(unlink(victim_path("scratch")));
 }
 
 /* One call of a program that saves files in several ways. None of them may fail. */
@@ -300,31 +301,34 @@ static int program_step(int step)
 
 	switch (step) {
 	case 0:
-		return errno_of(fd = open(on_victim("tmp"), O_RDWR | O_CREAT | O_CLOEXEC, 0644));
+		return negative_errno(
+			fd = open(victim_path("tmp"), O_RDWR | O_CREAT | O_CLOEXEC, 0644));
 	case 1:
 		return write_text(fd, "abcdef");
 	case 2:
-		return errno_of(ftruncate(fd, 3));
+		return negative_errno(ftruncate(fd, 3));
 	case 3:
-		return errno_of(fallocate(fd, 0, 0, 4));
+		return negative_errno(fallocate(fd, 0, 0, 4));
 	case 4:
-		return errno_of(fchmod(fd, 0600));
+		return negative_errno(fchmod(fd, 0600));
 	case 5:
-		return errno_of(rename(on_victim("tmp"), on_victim("app")));
+		return negative_errno(rename(victim_path("tmp"), victim_path("app")));
 	case 6:
-		return errno_of(pwrite(fd, "d", 1, 3));
+		return negative_errno(pwrite(fd, "d", 1, 3));
 	case 7:
-		return errno_of(link(on_victim("app"), on_victim("link")));
+		return negative_errno(link(victim_path("app"), victim_path("link")));
 	case 8:
 		close(fd);
-		return errno_of(fd = open(on_victim("old"), O_WRONLY | O_TRUNC | O_CLOEXEC));
+		return negative_errno(
+			fd = open(victim_path("old"), O_WRONLY | O_TRUNC | O_CLOEXEC));
 	case 9:
-		return write_text(fd, "new") ? -errno : errno_of(close(fd));
+		return write_text(fd, "new") ? -errno : negative_errno(close(fd));
 	case 10:
-		fd = open(on_victim("scratch"), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
-		return write_text(fd, "x") || remove_scratch(0) ? -errno : errno_of(close(fd));
+		fd = open(victim_path("scratch"), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
+		return write_text(fd, "x") || remove_scratch(0) ? -errno
+								: negative_errno(close(fd));
 	default:
-		return errno_of(truncate(on_victim("old"), 2));
+		return negative_errno(truncate(victim_path("old"), 2));
 	}
 }
 
@@ -338,8 +342,8 @@ static void no_call_fails_if_the_daemon_crashes_just_before_its_reply(void **sta
 	struct stat st;
 
 	(void)state;
-	victim_up(1, OPTIONS);
-	assert_int_equal(file_write(on_victim("old"), "the old text"), 0);
+	victim_cluster_up(1, OPTIONS);
+	assert_int_equal(file_write(victim_path("old"), "the old text"), 0);
 	for (int i = 0; i < (int)(sizeof(opcodes) / sizeof(*opcodes)); i++) {
 		const struct blocked_call call = {CALL_FUNCTION, .flags = i,
 						  .function = program_step};
@@ -349,14 +353,14 @@ static void no_call_fails_if_the_daemon_crashes_just_before_its_reply(void **sta
 	}
 	assert_published("app", "abcd");
 	assert_published("old", "ne");
-	assert_int_equal(stat(on_victim("link"), &st), 0);
+	assert_int_equal(stat(victim_path("link"), &st), 0);
 	assert_true(st.st_mode == (S_IFREG | 0600) && st.st_nlink == 2);
 	/* This daemon dies before the cluster has released the name. */
-	int fd = must_open(on_victim("scratch"), O_WRONLY | O_CREAT | O_EXCL);
+	int fd = must_open(victim_path("scratch"), O_WRONLY | O_CREAT | O_EXCL);
 	assert_int_equal(crash_at(AT_LOGGING,
 				  (struct blocked_call){CALL_FUNCTION, .function = remove_scratch}),
 			 0);
-	assert_int_equal(close(fd) || file_put(on_victim("scratch"), O_EXCL, "", 0), 0);
+	assert_int_equal(close(fd) || file_put(victim_path("scratch"), O_EXCL, "", 0), 0);
 	assert_no_loss();
 }
 
@@ -375,7 +379,7 @@ static void *logger_run(void *fd)
 		snprintf(line, sizeof(line), "%07d\n", logger.lines);
 		logger.error = write_text(*(int *)fd, line);
 		if (!logger.error && ++logger.lines % 16 == 0)
-			logger.error = errno_of(fsync(*(int *)fd));
+			logger.error = negative_errno(fsync(*(int *)fd));
 	}
 	return NULL;
 }
@@ -392,18 +396,18 @@ static void repeated_crashes_neither_lose_nor_duplicate_appended_lines(void **st
 	size_t size;
 
 	(void)state;
-	victim_up(1, OPTIONS ",publish_idle=5ms");
-	int fd = must_open(on_victim("log"), O_WRONLY | O_CREAT | O_APPEND);
+	victim_cluster_up(1, OPTIONS ",publish_idle=5ms");
+	int fd = must_open(victim_path("log"), O_WRONLY | O_CREAT | O_APPEND);
 	assert_int_equal(pthread_create(&logger.thread, NULL, logger_run, &fd), 0);
-	for (int i = 0; i < rounds(20) && !logger.error; i++) {
+	for (int i = 0; i < scaled_count(20) && !logger.error; i++) {
 		logger.seen = logger.lines;
 		assert_true(wait_until(logger_has_progressed, NULL, CLUSTER_WAIT_MS));
-		victim_crash();
+		victim_kill_and_restart();
 	}
 	logger.ends = true;
 	pthread_join(logger.thread, NULL);
 	assert_int_equal(logger.error | close(fd), 0);
-	char *log = file_load(on_victim("log"), &size);
+	char *log = file_load(victim_path("log"), &size);
 	assert_int_equal(size, logger.lines * 8);
 	for (int i = 0; i < logger.lines; i++)
 		assert_int_equal(strtol(log + i * 8, NULL, 10), i);
@@ -417,7 +421,7 @@ static void repeated_crashes_neither_lose_nor_duplicate_appended_lines(void **st
 /* Saves as `echo TEXT > NAME` does, up to the last close. The cluster holds the text then. */
 static int begin_held_save(const char *name, const char *text)
 {
-	int fd = must_open(on_victim(name), O_WRONLY | O_CREAT | O_TRUNC);
+	int fd = must_open(victim_path(name), O_WRONLY | O_CREAT | O_TRUNC);
 
 	assert_int_equal(close(dup(fd)), 0);
 	assert_int_equal(write_text(fd, text), 0);
@@ -432,13 +436,13 @@ static void a_held_save_can_be_continued_after_a_crash(void **state)
 	const char *names[] = {"old", "new"};
 
 	(void)state;
-	victim_up(1, OPTIONS);
-	assert_int_equal(file_write(on_victim("old"), "the old text"), 0);
+	victim_cluster_up(1, OPTIONS);
+	assert_int_equal(file_write(victim_path("old"), "the old text"), 0);
 	for (int i = 0; i < 2; i++) {
 		int fd = begin_held_save(names[i], "a");
 		assert_int_equal(write_text(fd, "b"), 0);
-		victim_crash();
-		assert_content(on_victim(names[i]), "ab");
+		victim_kill_and_restart();
+		assert_content(victim_path(names[i]), "ab");
 		assert_int_equal(write_text(fd, "c"), 0);
 		/* The cluster gets the next part, and the daemon does not learn that. */
 		assert_int_equal(
@@ -460,17 +464,17 @@ static int restore_attribute(int way)
 
 	switch (way) {
 	case BY_FTRUNCATE:
-		return errno_of(ftruncate(changed_fd, 1));
+		return negative_errno(ftruncate(changed_fd, 1));
 	case BY_TRUNCATE:
-		return errno_of(truncate(path("/proc/self/fd/%d", changed_fd), 1));
+		return negative_errno(truncate(path("/proc/self/fd/%d", changed_fd), 1));
 	case BY_FCHMOD:
-		return errno_of(fchmod(changed_fd, 0640));
+		return negative_errno(fchmod(changed_fd, 0640));
 	case BY_FCHOWN:
-		return errno_of(fchown(changed_fd, 12, 34));
+		return negative_errno(fchown(changed_fd, 12, 34));
 	case BY_FUTIMENS:
-		return errno_of(futimens(changed_fd, times));
+		return negative_errno(futimens(changed_fd, times));
 	default:
-		return errno_of(futimens(changed_fd, NULL));
+		return negative_errno(futimens(changed_fd, NULL));
 	}
 }
 
@@ -478,7 +482,7 @@ static int restore_attribute(int way)
 static bool two_calls_wait(void *ctx)
 {
 	const char *name = "\ntallyfs_fuse_requests_in_flight ";
-	char *text = file_load(on_victim("@metrics"), &(size_t){0});
+	char *text = file_load(victim_path("@metrics"), &(size_t){0});
 	const char *line = text ? strstr(text, name) : NULL;
 	bool both = line && strtol(line + strlen(name), NULL, 10) >= 3;
 
@@ -492,13 +496,13 @@ static int crash_behind_close(const char *point, int way)
 {
 	breakpoint_set(point);
 	struct blocked_call *closing =
-		blocked_begin((struct blocked_call){CALL_CLOSE, .fd = dup(changed_fd)});
+		blocked_call_start((struct blocked_call){CALL_CLOSE, .fd = dup(changed_fd)});
 	breakpoint_await(point);
-	struct blocked_call *call = blocked_begin(
+	struct blocked_call *call = blocked_call_start(
 		(struct blocked_call){CALL_FUNCTION, .flags = way, .function = restore_attribute});
 	assert_true(wait_until(two_calls_wait, NULL, CLUSTER_WAIT_MS));
-	victim_crash();
-	return blocked_end(closing) | blocked_end(call);
+	victim_kill_and_restart();
+	return blocked_call_join(closing) | blocked_call_join(call);
 }
 
 /* Each way sets the size, mode, owner or mtime back to the value in the held save. The cluster
@@ -510,9 +514,9 @@ static void setattr_in_flight_at_a_crash_is_applied_after_a_held_save(void **sta
 	struct stat st;
 
 	(void)state;
-	victim_up(1, OPTIONS);
+	victim_cluster_up(1, OPTIONS);
 	for (int way = 0; way < 6; way++) {
-		const char *name = path("%d", way);
+		const char *name = formatted("%d", way);
 		int fd = changed_fd = begin_held_save(name, "a");
 		assert_int_equal(restore_attribute(BY_FCHMOD) || restore_attribute(BY_FCHOWN), 0);
 		assert_int_equal(restore_attribute(BY_FUTIMENS), 0);
@@ -525,7 +529,7 @@ static void setattr_in_flight_at_a_crash_is_applied_after_a_held_save(void **sta
 		assert_int_equal(crash_behind_close(way < 5 ? AT_LOGGING : AT_SYNCING, way), 0);
 		assert_int_equal(close(fd), 0);
 		cluster_settle(victim.cluster);
-		assert_int_equal(stat(on_victim(name), &st), 0);
+		assert_int_equal(stat(victim_path(name), &st), 0);
 		const bool done[] = {
 			st.st_size == 1, st.st_size == 1,     (st.st_mode & 0777) == 0640,
 			st.st_uid == 12, st.st_mtime == 1000, st.st_mtime > 2000};
@@ -538,7 +542,7 @@ static void setattr_in_flight_at_a_crash_is_applied_after_a_held_save(void **sta
 static void a_closed_file_is_published_despite_a_crash_in_release(void **state)
 {
 	(void)state;
-	victim_up(1, OPTIONS);
+	victim_cluster_up(1, OPTIONS);
 	int fd = begin_held_save("f", "whole");
 	assert_int_equal(
 		crash_at(AT_RECEIVED(FUSE_RELEASE), (struct blocked_call){CALL_CLOSE, .fd = fd}),
@@ -560,35 +564,37 @@ static void crash_recovery_does_not_overwrite_a_later_remote_save(void **state)
 	int fds[4];
 
 	(void)state;
-	preload_require();
-	victim_up(3, OPTIONS);
-	assert_int_equal(file_write(on_victim("held"), "old"), 0);
+	skip_unless_preload_works();
+	victim_cluster_up(3, OPTIONS);
+	assert_int_equal(file_write(victim_path("held"), "old"), 0);
 	fds[0] = begin_held_save(names[0], "mine");
 	fds[1] = begin_held_save(names[1], "mine");
-	fds[2] = must_open(on_victim(names[2]), O_WRONLY | O_CREAT);
+	fds[2] = must_open(victim_path(names[2]), O_WRONLY | O_CREAT);
 	fds[3] = begin_held_save(names[3], "mine");
 	assert_int_equal(write_text(fds[2], "mine"), 0);
 	cluster_settle(victim.cluster);
 	/* The others commit the command, and the victim neither logs nor applies it. */
 	breakpoint_set(AT_LOGGING);
 	breakpoint_set(AT_APPLYING);
-	struct blocked_call *call = blocked_begin((struct blocked_call){CALL_FSYNC, .fd = fds[2]});
+	struct blocked_call *call =
+		blocked_call_start((struct blocked_call){CALL_FSYNC, .fd = fds[2]});
 	breakpoint_await(AT_LOGGING);
-	assert_true(wait_until(contains_mine, (void *)on_other(names[2]), CLUSTER_WAIT_MS));
+	assert_true(wait_until(contains_mine, (void *)other_node_path(names[2]), CLUSTER_WAIT_MS));
 	victim_kill();
 	for (int i = 0; i < 4; i++) {
-		assert_true(wait_until(contains_mine, (void *)on_other(names[i]), CLUSTER_WAIT_MS));
-		assert_int_equal(file_write(on_other(names[i]), "the later save"), 0);
+		assert_true(wait_until(contains_mine, (void *)other_node_path(names[i]),
+				       CLUSTER_WAIT_MS));
+		assert_int_equal(file_write(other_node_path(names[i]), "the later save"), 0);
 	}
-	assert_int_equal(unlink(on_other("removed")), 0);
+	assert_int_equal(unlink(other_node_path("removed")), 0);
 	victim_start();
-	assert_int_equal(blocked_end(call), 0);
+	assert_int_equal(blocked_call_join(call), 0);
 	assert_int_equal(close(fds[0]) || close(fds[1]) || close(fds[2]) || close(fds[3]), 0);
 	for (int i = 0; i < 3; i++) {
-		assert_content(on_victim(names[i]), "the later save");
-		assert_content(on_other(names[i]), "the later save");
+		assert_content(victim_path(names[i]), "the later save");
+		assert_content(other_node_path(names[i]), "the later save");
 	}
-	assert_int_equal(try_open(on_victim("removed"), O_RDONLY), -ENOENT);
+	assert_int_equal(try_open(victim_path("removed"), O_RDONLY), -ENOENT);
 	assert_no_loss();
 }
 
@@ -601,9 +607,9 @@ static void a_save_resumed_after_a_crash_is_not_mixed_with_a_remote_save(void **
 	int fds[7];
 
 	(void)state;
-	victim_up(3, OPTIONS);
-	assert_int_equal(file_write(on_victim("before"), "old"), 0);
-	assert_int_equal(file_write(on_victim("after"), "old"), 0);
+	victim_cluster_up(3, OPTIONS);
+	assert_int_equal(file_write(victim_path("before"), "old"), 0);
+	assert_int_equal(file_write(victim_path("after"), "old"), 0);
 	for (int i = 0; i < 7; i++)
 		fds[i] = begin_held_save(names[i], "mine");
 	assert_int_equal(write_text(fds[0], " too") || write_text(fds[1], " too"), 0);
@@ -611,18 +617,19 @@ static void a_save_resumed_after_a_crash_is_not_mixed_with_a_remote_save(void **
 	assert_int_equal(fcntl(fds[4], F_SETFL, O_APPEND), 0);
 	victim_kill();
 	for (int i = 0; i < 7; i++)
-		assert_true(wait_until(contains_mine, (void *)on_other(names[i]), CLUSTER_WAIT_MS));
+		assert_true(wait_until(contains_mine, (void *)other_node_path(names[i]),
+				       CLUSTER_WAIT_MS));
 	for (int i = 0; i < 6; i++)
-		assert_int_equal(file_write(on_other(names[i]), "the other save"), 0);
+		assert_int_equal(file_write(other_node_path(names[i]), "the other save"), 0);
 	victim_start();
-	assert_int_equal(file_write(on_other("late"), "the other save"), 0);
+	assert_int_equal(file_write(other_node_path("late"), "the other save"), 0);
 	for (int i = 0; i < 7; i++) {
 		if (i == 5)
-			victim_crash();
+			victim_kill_and_restart();
 		if (i >= 2)
 			assert_int_equal(write_text(fds[i], " too"), 0);
 		assert_int_equal(close(fds[i]), 0);
-		assert_content(on_other(names[i]), "mine too");
+		assert_content(other_node_path(names[i]), "mine too");
 		assert_published(names[i], "mine too");
 	}
 	assert_no_loss();
@@ -636,15 +643,16 @@ static void a_save_that_is_synced_after_a_crash_is_not_sent_again(void **state)
 	int fds[2];
 
 	(void)state;
-	victim_up(2, OPTIONS);
+	victim_cluster_up(2, OPTIONS);
 	fds[0] = begin_held_save(names[0], "mine");
 	fds[1] = begin_held_save(names[1], "mi");
-	victim_crash();
+	victim_kill_and_restart();
 	assert_int_equal(write_text(fds[1], "ne"), 0);
 	for (int i = 0; i < 2; i++) {
-		assert_int_equal(fsync(fds[i]) || file_write(on_other(names[i]), "theirs"), 0);
+		assert_int_equal(fsync(fds[i]) || file_write(other_node_path(names[i]), "theirs"),
+				 0);
 		assert_int_equal(write_text(fds[i], "!") || close(fds[i]), 0);
-		assert_content(on_other(names[i]), "thei!s");
+		assert_content(other_node_path(names[i]), "thei!s");
 	}
 	assert_no_loss();
 }
@@ -662,9 +670,10 @@ static struct blocked_call *die_with_committed_append(int log)
 {
 	breakpoint_set(AT_LOGGING);
 	breakpoint_set(AT_APPLYING);
-	struct blocked_call *call = blocked_begin((struct blocked_call){CALL_FSYNC, .fd = log});
+	struct blocked_call *call =
+		blocked_call_start((struct blocked_call){CALL_FSYNC, .fd = log});
 	breakpoint_await(AT_LOGGING);
-	assert_true(wait_until(ends_with_2, (void *)on_other("log"), CLUSTER_WAIT_MS));
+	assert_true(wait_until(ends_with_2, (void *)other_node_path("log"), CLUSTER_WAIT_MS));
 	victim_kill();
 	return call;
 }
@@ -673,99 +682,101 @@ static struct blocked_call *die_with_committed_append(int log)
 static void crash_recovery_does_not_repeat_a_committed_append(void **state)
 {
 	(void)state;
-	victim_up(3, OPTIONS);
-	assert_int_equal(file_write(on_victim("log"), "1"), 0);
-	int log = must_open(on_victim("log"), O_WRONLY | O_APPEND);
+	victim_cluster_up(3, OPTIONS);
+	assert_int_equal(file_write(victim_path("log"), "1"), 0);
+	int log = must_open(victim_path("log"), O_WRONLY | O_APPEND);
 	/* The file gets later times than those of the victim's command. */
-	assert_int_equal(write_text(log, "2") || file_append(on_other("log"), "a"), 0);
+	assert_int_equal(write_text(log, "2") || file_append(other_node_path("log"), "a"), 0);
 	cluster_settle(victim.cluster);
 	struct blocked_call *call = die_with_committed_append(log);
-	assert_int_equal(file_append(on_other("log"), "b"), 0);
+	assert_int_equal(file_append(other_node_path("log"), "b"), 0);
 	victim_start();
-	assert_int_equal(blocked_end(call) || write_text(log, "3") || fsync(log), 0);
-	assert_content(on_other("log"), "1a2b3");
+	assert_int_equal(blocked_call_join(call) || write_text(log, "3") || fsync(log), 0);
+	assert_content(other_node_path("log"), "1a2b3");
 	assert_no_loss();
 
 	/* After a compaction, the outcome is unknown. That is a loss, but the writer continues. */
 	assert_int_equal(write_text(log, "2"), 0);
 	call = die_with_committed_append(log);
-	assert_int_equal(file_append(on_other("log"), "c"), 0);
-	victim_ctl(OTHER, path("compact %d", (int)node_number(victim.cluster, OTHER, "revision")));
+	assert_int_equal(file_append(other_node_path("log"), "c"), 0);
+	victim_ctl(OTHER, formatted("compact %d",
+				    (int)node_status_number(victim.cluster, OTHER, "revision")));
 	victim_start();
-	assert_int_equal(blocked_end(call), -EIO);
-	assert_int_equal(victim_logged(DROPPED), 1);
+	assert_int_equal(blocked_call_join(call), -EIO);
+	assert_int_equal(victim_log_count(DROPPED), 1);
 	assert_int_equal(write_text(log, "4"), 0);
-	assert_int_equal(errno_of(close(log)), -EIO);
-	assert_content(on_other("log"), "1a2b32c4");
+	assert_int_equal(negative_errno(close(log)), -EIO);
+	assert_content(other_node_path("log"), "1a2b32c4");
 }
 
 static void compact_on_other(void)
 {
-	assert_int_equal(file_write(on_other("newest"), "x"), 0);
-	victim_ctl(OTHER, path("compact %d", (int)node_number(victim.cluster, OTHER, "revision")));
+	assert_int_equal(file_write(other_node_path("newest"), "x"), 0);
+	victim_ctl(OTHER, formatted("compact %d",
+				    (int)node_status_number(victim.cluster, OTHER, "revision")));
 }
 
 static bool other_has_half(void *ctx)
 {
 	(void)ctx;
-	return file_is(on_other("half"), "one");
+	return file_is(other_node_path("half"), "one");
 }
 
 /* The cluster publishes the first part, which the next daemon can't recognize any more. */
 static void a_partly_recovered_new_file_fails_close_and_rename(void **state)
 {
 	(void)state;
-	victim_up(3, OPTIONS);
-	int fd = must_open(on_victim("half"), O_WRONLY | O_CREAT | O_TRUNC);
+	victim_cluster_up(3, OPTIONS);
+	int fd = must_open(victim_path("half"), O_WRONLY | O_CREAT | O_TRUNC);
 	assert_int_equal(close(dup(fd)) || write_text(fd, "one") || close(dup(fd)), 0);
 	assert_int_equal(write_text(fd, "two"), 0);
 	victim_kill();
 	assert_true(wait_until(other_has_half, NULL, CLUSTER_WAIT_MS));
-	assert_int_equal(chmod(on_other("half"), 0600), 0);
+	assert_int_equal(chmod(other_node_path("half"), 0600), 0);
 	compact_on_other();
 	victim_start();
-	assert_int_equal(errno_of(close(fd)), -EIO);
-	assert_int_equal(errno_of(rename(on_victim("half"), on_victim("app"))), -EIO);
-	assert_content(on_other("half"), "one");
+	assert_int_equal(negative_errno(close(fd)), -EIO);
+	assert_int_equal(negative_errno(rename(victim_path("half"), victim_path("app"))), -EIO);
+	assert_content(other_node_path("half"), "one");
 }
 
 /* The rest of the save can't be sent with its first part, which compaction has removed. */
 static void a_resumed_save_fails_if_its_first_part_was_compacted(void **state)
 {
 	(void)state;
-	victim_up(3, OPTIONS);
+	victim_cluster_up(3, OPTIONS);
 	int fd = begin_held_save("f", "mine");
 	victim_kill();
-	assert_true(wait_until(contains_mine, (void *)on_other("f"), CLUSTER_WAIT_MS));
+	assert_true(wait_until(contains_mine, (void *)other_node_path("f"), CLUSTER_WAIT_MS));
 	victim_start();
-	assert_int_equal(file_write(on_other("f"), "the other save"), 0);
+	assert_int_equal(file_write(other_node_path("f"), "the other save"), 0);
 	compact_on_other();
 	cluster_settle(victim.cluster);
-	assert_true(node_number(victim.cluster, VICTIM, "compact_revision") > 0);
+	assert_true(node_status_number(victim.cluster, VICTIM, "compact_revision") > 0);
 	victim_restart("");
 	assert_int_equal(write_text(fd, " too"), 0);
-	assert_int_equal(errno_of(close(fd)), -EIO);
-	assert_content(on_other("f"), "the other save");
-	assert_content(on_victim("f"), "the other save");
-	assert_int_equal(victim_logged(DROPPED), 1);
+	assert_int_equal(negative_errno(close(fd)), -EIO);
+	assert_content(other_node_path("f"), "the other save");
+	assert_content(victim_path("f"), "the other save");
+	assert_int_equal(victim_log_count(DROPPED), 1);
 }
 
 static void appends_survive_a_crash_after_the_open_version_is_compacted(void **state)
 {
 	(void)state;
-	victim_up(3, OPTIONS);
-	int log = must_open(on_victim("log"), O_WRONLY | O_CREAT | O_APPEND);
+	victim_cluster_up(3, OPTIONS);
+	int log = must_open(victim_path("log"), O_WRONLY | O_CREAT | O_APPEND);
 	assert_int_equal(write_text(log, "old") || fsync(log), 0);
-	assert_int_equal(truncate(on_other("log"), 0), 0);
+	assert_int_equal(truncate(other_node_path("log"), 0), 0);
 	compact_on_other();
 	cluster_settle(victim.cluster);
-	assert_true(node_number(victim.cluster, VICTIM, "compact_revision") > 0);
+	assert_true(node_status_number(victim.cluster, VICTIM, "compact_revision") > 0);
 	assert_int_equal(write_text(log, "1"), 0);
 	victim_restart("");
-	victim_crash();
+	victim_kill_and_restart();
 	assert_int_equal(write_text(log, "2"), 0);
 	assert_int_equal(close(log), 0);
-	assert_content(on_other("log"), "12");
+	assert_content(other_node_path("log"), "12");
 	assert_no_loss();
 }
 
@@ -774,12 +785,12 @@ static void a_new_file_replaced_remotely_stays_readable_after_a_crash(void **sta
 	char text[8] = "";
 
 	(void)state;
-	victim_up(2, OPTIONS);
-	int fd = must_open(on_victim("f"), O_RDWR | O_CREAT | O_EXCL);
-	assert_int_equal(write_text(fd, "mine") || file_write(on_other("g"), "theirs"), 0);
-	assert_int_equal(rename(on_other("g"), on_other("f")), 0);
-	assert_int_equal(errno_of(fsync(fd)), -EEXIST);
-	victim_crash();
+	victim_cluster_up(2, OPTIONS);
+	int fd = must_open(victim_path("f"), O_RDWR | O_CREAT | O_EXCL);
+	assert_int_equal(write_text(fd, "mine") || file_write(other_node_path("g"), "theirs"), 0);
+	assert_int_equal(rename(other_node_path("g"), other_node_path("f")), 0);
+	assert_int_equal(negative_errno(fsync(fd)), -EEXIST);
+	victim_kill_and_restart();
 	assert_int_equal(pread(fd, text, sizeof(text) - 1, 0), 4);
 	assert_string_equal(text, "mine");
 	close(fd);
@@ -793,17 +804,17 @@ static void assert_reserved_names_to_last(void)
 
 	for (int i = 0; i < 4; i++) {
 		fds[i] = crash_at(points[i],
-				  (struct blocked_call){CALL_OPEN, .text = on_victim(points[i]),
+				  (struct blocked_call){CALL_OPEN, .text = victim_path(points[i]),
 							.flags = O_WRONLY | O_CREAT | O_EXCL});
 		assert_in_range(fds[i], 0, INT_MAX);
 		assert_int_equal(write_text(fds[i], "a"), 0);
 	}
-	victim_crash();
+	victim_kill_and_restart();
 	for (int i = 0; i < 4; i++) {
-		assert_int_equal(try_open(on_other(points[i]), O_RDONLY), -ENOENT);
-		assert_int_equal(file_put(on_other(points[i]), O_EXCL, "", 0), -EEXIST);
+		assert_int_equal(try_open(other_node_path(points[i]), O_RDONLY), -ENOENT);
+		assert_int_equal(file_put(other_node_path(points[i]), O_EXCL, "", 0), -EEXIST);
 		assert_int_equal(write_text(fds[i], "b") || close(fds[i]), 0);
-		assert_content(on_other(points[i]), "ab");
+		assert_content(other_node_path(points[i]), "ab");
 	}
 	assert_no_loss();
 }
@@ -813,7 +824,7 @@ static void assert_reserved_names_to_last(void)
 static void reserved_names_outlive_a_crash(void **state)
 {
 	(void)state;
-	victim_up(2, OPTIONS);
+	victim_cluster_up(2, OPTIONS);
 	assert_reserved_names_to_last();
 }
 
@@ -845,27 +856,27 @@ static void assert_loss_by_crash(int torn)
 
 	assert_int_equal(write_text(torn, "rest"), -EIO);
 	assert_int_equal(posix_fadvise(torn, 0, 0, POSIX_FADV_DONTNEED), 0);
-	assert_int_equal(errno_of(pread(torn, &byte, 1, 5)), -EIO);
-	assert_int_equal(errno_of(close(torn)), -EIO);
+	assert_int_equal(negative_errno(pread(torn, &byte, 1, 5)), -EIO);
+	assert_int_equal(negative_errno(close(torn)), -EIO);
 	assert_published("torn", "old");
-	assert_int_equal(errno_of(rename(on_victim("torn"), on_victim("app"))), -EIO);
-	assert_int_equal(victim_logged(DROPPED "it can't be recovered"), 1);
-	assert_int_equal(victim_logged("of 0 bytes"), 0);
-	assert_int_equal(victim_logged("mounting again"), 0);
+	assert_int_equal(negative_errno(rename(victim_path("torn"), victim_path("app"))), -EIO);
+	assert_int_equal(victim_log_count(DROPPED "it can't be recovered"), 1);
+	assert_int_equal(victim_log_count("of 0 bytes"), 0);
+	assert_int_equal(victim_log_count("mounting again"), 0);
 }
 
 static void a_damaged_journal_loses_only_its_own_file(void **state)
 {
 	(void)state;
-	victim_up(1, OPTIONS);
-	assert_int_equal(file_write(on_victim("torn"), "old"), 0);
-	int torn = must_open(on_victim("torn"), O_RDWR | O_TRUNC),
-	    whole = must_open(on_victim("whole"), O_WRONLY | O_CREAT);
+	victim_cluster_up(1, OPTIONS);
+	assert_int_equal(file_write(victim_path("torn"), "old"), 0);
+	int torn = must_open(victim_path("torn"), O_RDWR | O_TRUNC),
+	    whole = must_open(victim_path("whole"), O_WRONLY | O_CREAT);
 	assert_int_equal(write_text(torn, "to be damaged") || write_text(whole, "a"), 0);
 	victim_kill();
 	damage_journal("to be damaged");
 	victim_start();
-	victim_crash();
+	victim_kill_and_restart();
 	assert_int_equal(write_text(whole, "b") || close(whole), 0);
 	assert_published("whole", "ab");
 	assert_loss_by_crash(torn);
@@ -875,16 +886,16 @@ static void a_crash_of_the_previous_release_loses_nothing(void **state)
 {
 	(void)state;
 	victim_up_previous(1, OPTIONS);
-	assert_int_equal(file_write(on_victim("torn"), "old"), 0);
-	int torn = must_open(on_victim("torn"), O_RDWR | O_TRUNC),
-	    log = must_open(on_victim("log"), O_WRONLY | O_CREAT | O_APPEND);
+	assert_int_equal(file_write(victim_path("torn"), "old"), 0);
+	int torn = must_open(victim_path("torn"), O_RDWR | O_TRUNC),
+	    log = must_open(victim_path("log"), O_WRONLY | O_CREAT | O_APPEND);
 	assert_int_equal(write_text(torn, "the new text") || write_text(log, "1") || fsync(log), 0);
-	victim_crash();
+	victim_kill_and_restart();
 	assert_int_equal(write_text(torn, " goes on") || close(torn), 0);
 	assert_published("torn", "the new text goes on");
 	/* The keeper is still the old one. */
 	assert_int_equal(write_text(log, "2"), 0);
-	victim_crash();
+	victim_kill_and_restart();
 	assert_int_equal(write_text(log, "3") || close(log), 0);
 	assert_published("log", "123");
 }
@@ -893,10 +904,10 @@ static void bytes_from_a_stop_of_the_previous_release_outlast_a_crash(void **sta
 {
 	(void)state;
 	victim_up_previous(1, OPTIONS);
-	int fd = must_open(on_victim("f"), O_WRONLY | O_CREAT | O_EXCL);
+	int fd = must_open(victim_path("f"), O_WRONLY | O_CREAT | O_EXCL);
 	assert_int_equal(write_text(fd, "a"), 0);
 	victim_restart("");
-	victim_crash();
+	victim_kill_and_restart();
 	assert_int_equal(write_text(fd, "b") || close(fd), 0);
 	assert_published("f", "ab");
 	assert_no_loss();
@@ -908,7 +919,7 @@ static void a_member_of_the_previous_release_knows_the_reserved_names(void **sta
 {
 	(void)state;
 	victim_up_previous(2, OPTIONS);
-	assert_int_equal(mkdir(on_victim("d"), 0755), 0);
+	assert_int_equal(mkdir(victim_path("d"), 0755), 0);
 	victim_restart("");
 	assert_reserved_names_to_last();
 }
@@ -924,7 +935,7 @@ static int open_in_held_dir(int flags)
 	if (fd < 0)
 		return -errno;
 	int error = flags & O_WRONLY ? write_text(fd, "saved") : 0;
-	return errno_of(close(fd)) | error;
+	return negative_errno(close(fd)) | error;
 }
 
 static const struct blocked_call reading = {CALL_FUNCTION, .function = open_in_held_dir},
@@ -935,17 +946,18 @@ static const struct blocked_call reading = {CALL_FUNCTION, .function = open_in_h
  * as it does for a moment whenever a request overtakes a FORGET. */
 static void hold_dir_and_count_a_lookup_twice(void)
 {
-	victim_up(2, OPTIONS);
-	assert_int_equal(mkdir(on_other("d"), 0755) || mkdir(on_other("e"), 0755), 0);
-	assert_int_equal(file_write(on_other("d/f"), "old"), 0);
-	held_dir = must_open(on_victim("d"), O_RDONLY);
+	victim_cluster_up(2, OPTIONS);
+	assert_int_equal(mkdir(other_node_path("d"), 0755) || mkdir(other_node_path("e"), 0755), 0);
+	assert_int_equal(file_write(other_node_path("d/f"), "old"), 0);
+	held_dir = must_open(victim_path("d"), O_RDONLY);
 	assert_int_equal(crash_at(AT_REPLYING(FUSE_LOOKUP), reading), 0);
 }
 
 static void exchange_held_dir(void)
 {
-	assert_int_equal(
-		renameat2(AT_FDCWD, on_other("d"), AT_FDCWD, on_other("e"), RENAME_EXCHANGE), 0);
+	assert_int_equal(renameat2(AT_FDCWD, other_node_path("d"), AT_FDCWD, other_node_path("e"),
+				   RENAME_EXCHANGE),
+			 0);
 }
 
 static bool held_dir_has_left(void *ctx)
@@ -953,7 +965,7 @@ static bool held_dir_has_left(void *ctx)
 	struct stat held, named;
 
 	(void)ctx;
-	return fstat(held_dir, &held) == 0 && stat(on_victim("d"), &named) == 0 &&
+	return fstat(held_dir, &held) == 0 && stat(victim_path("d"), &named) == 0 &&
 	       held.st_ino != named.st_ino;
 }
 
@@ -966,9 +978,9 @@ static void an_open_in_a_moved_directory_outlives_the_dentry_of_its_file(void **
 	exchange_held_dir();
 	/* A use of the old path makes the kernel drop the dentries below the directory. */
 	assert_true(wait_until(held_dir_has_left, NULL, CLUSTER_WAIT_MS));
-	assert_int_equal(blocked_end(blocked_begin(saving)), 0);
+	assert_int_equal(blocked_call_join(blocked_call_start(saving)), 0);
 	assert_int_equal(close(held_dir), 0);
-	assert_content(on_other("e/f"), "saved");
+	assert_content(other_node_path("e/f"), "saved");
 }
 
 /* The victim saves "f" through a descriptor of d, which is exchanged with e in mid-call. The first
@@ -977,15 +989,15 @@ static void a_directory_may_move_between_the_two_lookups_of_an_open(void **state
 {
 	(void)state;
 	hold_dir_and_count_a_lookup_twice();
-	assert_int_equal(file_write(on_other("d/f"), "newer"), 0);
+	assert_int_equal(file_write(other_node_path("d/f"), "newer"), 0);
 	breakpoint_set(AT_REPLYING(FUSE_LOOKUP));
-	struct blocked_call *call = blocked_begin(saving);
+	struct blocked_call *call = blocked_call_start(saving);
 	breakpoint_await(AT_REPLYING(FUSE_LOOKUP));
 	exchange_held_dir();
 	breakpoint_clear(AT_REPLYING(FUSE_LOOKUP));
-	assert_int_equal(blocked_end(call), 0);
+	assert_int_equal(blocked_call_join(call), 0);
 	assert_int_equal(close(held_dir), 0);
-	assert_content(on_other("e/f"), "saved");
+	assert_content(other_node_path("e/f"), "saved");
 }
 
 /* --- Memory and waits --- */
@@ -1013,22 +1025,22 @@ static void keeper_memory_is_freed_when_files_are_closed(void **state)
 	const char *text = text_of(4 << 20);
 
 	(void)state;
-	victim_up(1, OPTIONS);
+	victim_cluster_up(1, OPTIONS);
 	/* Each of the four workers keeps a slot once it has run, and the inodes have records. */
 	const int64_t idle = keeper_bytes() + 4 * HANDOVER_SLOT_BYTES + 4 * getpagesize();
 	for (int i = 0; i < 300; i++)
-		assert_int_equal(file_write(on_victim("small"), "text"), 0);
+		assert_int_equal(file_write(victim_path("small"), "text"), 0);
 	assert_true(wait_until(keeper_is_below, (void *)&idle, CLUSTER_WAIT_MS));
 	for (int way = 0; way < 4; way++) {
-		int fd = must_open(on_victim(path("%d", way)), O_WRONLY | O_CREAT);
+		int fd = must_open(victim_path(formatted("%d", way)), O_WRONLY | O_CREAT);
 		for (int i = 0; i < (way ? 1 : 6); i++)
 			assert_int_equal(pwrite(fd, text, 4 << 20, 0), 4 << 20);
 		/* A journal is rewritten when it has twice the size of its file. */
 		assert_in_range(keeper_bytes(), idle + (2 << 20), idle + (10 << 20));
 		if (way % 2)
-			victim_crash();
+			victim_kill_and_restart();
 		if (way >= 2)
-			assert_int_equal(unlink(on_victim(path("%d", way))), 0);
+			assert_int_equal(unlink(victim_path(formatted("%d", way))), 0);
 		assert_int_equal(close(fd), 0);
 		assert_true(wait_until(keeper_is_below, (void *)&idle, CLUSTER_WAIT_MS));
 	}
@@ -1038,17 +1050,17 @@ static void keeper_memory_is_freed_when_files_are_closed(void **state)
 static void refused_writes_do_not_fill_the_keepers_memory(void **state)
 {
 	(void)state;
-	victim_up(1, OPTIONS ",max_file=1M");
-	int fd = must_open(on_victim("f"), O_WRONLY | O_CREAT);
+	victim_cluster_up(1, OPTIONS ",max_file=1M");
+	int fd = must_open(victim_path("f"), O_WRONLY | O_CREAT);
 	assert_int_equal(write_text(fd, "a"), 0);
 	const int64_t before = keeper_bytes();
 	for (int i = 0; i < 10000; i++)
-		assert_int_equal(errno_of(pwrite(fd, "x", 1, 4 << 20)), -EFBIG);
+		assert_int_equal(negative_errno(pwrite(fd, "x", 1, 4 << 20)), -EFBIG);
 	/* The table of records grows too, until it is compacted. */
 	assert_in_range(keeper_bytes() - before, 0, 3 << 20);
-	victim_crash();
-	assert_content(on_victim("f"), "a");
-	assert_int_equal(errno_of(close(fd)), -EFBIG);
+	victim_kill_and_restart();
+	assert_content(victim_path("f"), "a");
+	assert_int_equal(negative_errno(close(fd)), -EFBIG);
 }
 
 static bool keeper_is_above(void *limit)
@@ -1065,7 +1077,7 @@ static int save_numbered(int number)
 	if (fd < 0)
 		return -errno;
 	int error = write_text(fd, "x");
-	return errno_of(close(fd)) | error;
+	return negative_errno(close(fd)) | error;
 }
 
 /* Each blocked call occupies a slot in the keeper's memory. A stalled disk blocks 64 saves. */
@@ -1074,22 +1086,22 @@ static void keeper_memory_is_freed_when_blocked_calls_finish(void **state)
 	struct blocked_call *calls[64];
 
 	(void)state;
-	victim_up(1, OPTIONS);
+	victim_cluster_up(1, OPTIONS);
 	/* Each inode may have 1.6 KiB of records. */
 	const int64_t idle = keeper_bytes() + 4 * HANDOVER_SLOT_BYTES + 64 * 1600 + getpagesize();
 	for (int i = 0; i < 64; i++)
-		assert_int_equal(file_write(on_victim(path("%d", i)), ""), 0);
-	held_dir = must_open(on_victim(""), O_RDONLY);
+		assert_int_equal(file_write(victim_path(formatted("%d", i)), ""), 0);
+	held_dir = must_open(victim_path(""), O_RDONLY);
 	for (int round = 0; round < 2; round++) {
 		breakpoint_set(AT_SYNCING);
 		for (int i = 0; i < 64; i++)
-			calls[i] = blocked_begin((struct blocked_call){
+			calls[i] = blocked_call_start((struct blocked_call){
 				CALL_FUNCTION, .function = save_numbered, .flags = i});
 		assert_true(wait_until(keeper_is_above, &(int64_t){idle + 32 * HANDOVER_SLOT_BYTES},
 				       CLUSTER_WAIT_MS));
 		breakpoint_clear(AT_SYNCING);
 		for (int i = 0; i < 64; i++)
-			assert_int_equal(blocked_end(calls[i]), 0);
+			assert_int_equal(blocked_call_join(calls[i]), 0);
 		assert_true(wait_until(keeper_is_below, (void *)&idle, CLUSTER_WAIT_MS));
 	}
 	assert_int_equal(close(held_dir), 0);
@@ -1111,17 +1123,19 @@ static void assert_kept_mount(int dir)
 static void a_partial_mirror_resumes_its_mount_without_a_member(void **state)
 {
 	(void)state;
-	struct cluster *c = mirrors_cluster(1, NULL);
-	victim_choose(
-		c, mirror_add(c, mirror_key_file(c, 0, "web --only web"), "1", "keep_mount=60s"));
-	assert_int_equal(mkdir(on_other("web"), 0755) || file_write(on_other("web/conf"), "x"), 0);
+	struct cluster *c = mirrors_cluster(1, DEFAULT_OPTIONS);
+	victim_choose(c, mirror_add(c, mirror_key_file(c, /*node=*/0, "web --only web"),
+				    /*upstreams=*/"1", "keep_mount=60s"));
+	assert_int_equal(mkdir(other_node_path("web"), 0755) ||
+				 file_write(other_node_path("web/conf"), "x"),
+			 0);
 	victim_start();
 	mirror_sync(c, victim.node);
-	assert_int_equal(file_write(on_other("other"), "y"), 0);
+	assert_int_equal(file_write(other_node_path("other"), "y"), 0);
 	mirror_sync(c, victim.node);
-	int dir = must_open(on_victim("web"), O_RDONLY);
+	int dir = must_open(victim_path("web"), O_RDONLY);
 	victim_kill();
-	node_kill(c, 0);
+	node_kill(c, /*node=*/0);
 	double began = now_seconds();
 	victim_start();
 	assert_kept_mount(dir);
@@ -1131,23 +1145,23 @@ static void a_partial_mirror_resumes_its_mount_without_a_member(void **state)
 static bool conf_is_readable(void *ctx)
 {
 	(void)ctx;
-	return file_is(on_victim("conf"), "x");
+	return file_is(victim_path("conf"), "x");
 }
 
 /* The node has shown a revision that it can't know to be committed, so it may mount again. */
 static void a_degraded_member_serves_again_without_a_majority(void **state)
 {
 	(void)state;
-	victim_up(2, OPTIONS ",degraded=serial");
-	assert_int_equal(file_write(on_victim("conf"), "x"), 0);
+	victim_cluster_up(2, OPTIONS ",degraded=serial");
+	assert_int_equal(file_write(victim_path("conf"), "x"), 0);
 	/* A stop writes the store to its disk. */
 	victim_restart("");
-	assert_int_equal(file_write(on_victim("other"), "y"), 0);
+	assert_int_equal(file_write(victim_path("other"), "y"), 0);
 	victim_kill();
 	node_kill(victim.cluster, OTHER);
 	snprintf(victim.cluster->nodes[0].options, sizeof(victim.cluster->nodes[0].options),
 		 "keep_mount=1s,timeout=1s");
-	int decisions = victim_logged("the mount on ");
+	int decisions = victim_log_count("the mount on ");
 	victim_spawn();
 	victim_await_log("the mount on ", decisions + 1);
 	assert_true(wait_until(conf_is_readable, NULL, CLUSTER_WAIT_MS));
@@ -1157,12 +1171,12 @@ static void a_degraded_member_serves_again_without_a_majority(void **state)
 static void two_kept_mounts_create_the_same_name(void **state)
 {
 	(void)state;
-	victim_up(2, OPTIONS);
-	assert_int_equal(mkdir(on_victim("d"), 0) || chmod(on_victim("d"), 0777), 0);
-	int first = must_open(on_victim("d/f"), O_WRONLY | O_CREAT);
-	assert_int_equal(file_write(on_other("d/f"), "second"), 0);
-	assert_true(file_is(on_other("d/f"), "second"));
-	assert_int_equal(errno_of(close(first)), 0);
+	victim_cluster_up(2, OPTIONS);
+	assert_int_equal(mkdir(victim_path("d"), 0) || chmod(victim_path("d"), 0777), 0);
+	int first = must_open(victim_path("d/f"), O_WRONLY | O_CREAT);
+	assert_int_equal(file_write(other_node_path("d/f"), "second"), 0);
+	assert_true(file_is(other_node_path("d/f"), "second"));
+	assert_int_equal(negative_errno(close(first)), 0);
 }
 
 #define TEST(name) cmocka_unit_test_teardown(name, victim_teardown)

@@ -40,7 +40,7 @@ static uint64_t commits(const struct cluster *c, int node)
 static void assert_copy_is_within_commit_limit(struct cluster *c, int node, const char *copy)
 {
 	uint64_t before = commits(c, node);
-	script_says(c, path("m=$m%d; %s", node + 1, copy), "");
+	assert_script_prints(c, formatted("m=$m%d; %s", node + 1, copy), "");
 	uint64_t count = commits(c, node) - before;
 	note("%llu commits: %s", (unsigned long long)count, copy);
 	assert_true(count <= 160 * 2 + 20 * 3 + 21 * 4 + 10);
@@ -51,10 +51,11 @@ static void copying_a_tree_takes_two_commits_a_file(void **state)
 	struct cluster *c = *state = cluster_up(3, OPTIONS);
 	int follower = (cluster_leader(c) + 1) % 3;
 
-	script_says(c, "make_source_tree", "");
+	assert_script_prints(c, "make_source_tree", "");
 	assert_copy_is_within_commit_limit(c, follower, "cp -a src $m/copy");
 	assert_copy_is_within_commit_limit(c, follower, "tar xf src.tar -C $m");
-	script_says(c, "assert_copy_of_source $m1/copy; assert_copy_of_source $m2/src", "");
+	assert_script_prints(c, "assert_copy_of_source $m1/copy; assert_copy_of_source $m2/src",
+			     "");
 }
 
 /* --- single files --- */
@@ -117,10 +118,10 @@ static void an_empty_lock_file_keeps_its_name_through_a_pause(void **state)
 		int fd = create_lock_file_in_new_directory(c, winner, path("d%d", round));
 		if (closes_first)
 			assert_int_equal(close(fd), 0);
-		node_stop(c, winner);
+		node_pause(c, winner);
 		int error = file_put(path("%s/d%d/lock", c->nodes[other].mount, round), EXCLUSIVE,
 				     "", 0);
-		node_continue(c, winner);
+		node_resume(c, winner);
 		if (!closes_first)
 			assert_int_equal(close(fd), 0);
 		assert_int_equal(error, -EEXIST);
@@ -199,14 +200,14 @@ static void assert_race_has_one_winner_per_name(struct cluster *c, int number, e
 	racer_start(&first, c, maker, dir);
 	racer_await(&first, 12 + number % 7);
 	if (fault == FAULT_PAUSE)
-		node_stop(c, maker);
+		node_pause(c, maker);
 	int reached = first.done;
 	racer_start(&second, c, other, dir);
 	if (fault == FAULT_KILL)
 		node_kill(c, maker);
 	if (fault == FAULT_PAUSE) {
 		racer_await(&second, reached + 3);
-		node_continue(c, maker);
+		node_resume(c, maker);
 	}
 	pthread_join(first.thread, NULL);
 	pthread_join(second.thread, NULL);
@@ -221,7 +222,7 @@ static void racing_o_excl_creates_have_exactly_one_winner(void **state)
 					    FAULT_NONE};
 	struct cluster *c = *state = cluster_up(3, OPTIONS);
 	const char *given = getenv("EXCL_RACES");
-	int races = given ? (int)strtol(given, NULL, 10) : rounds(4 * NAMES), number = 0;
+	int races = given ? (int)strtol(given, NULL, 10) : scaled_count(4 * NAMES), number = 0;
 
 	for (; number < 3 || number * NAMES < races; number++)
 		assert_race_has_one_winner_per_name(c, number, faults[number % 5]);

@@ -49,7 +49,7 @@ static int begin_held_save(int node, const char *name, const char *text)
 	return fd;
 }
 
-static void shell(const char *script)
+static void assert_shell_succeeds(const char *script)
 {
 	struct run_result r;
 	run_shell(&r, "set -e; m1=%s m2=%s ctl='%s --endpoints %s --timeout 20s'; %s",
@@ -57,7 +57,7 @@ static void shell(const char *script)
 		  script);
 	if (r.status != 0)
 		cluster_fail("`%s` ends with %d: %s%s", script, r.status, r.out, r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static bool has_large(const char *name, const char *text)
@@ -88,7 +88,7 @@ static void fsync_and_flock_by_a_reader_publish_no_unfinished_save(void **state)
 	int old = open(at(N1, "old"), O_WRONLY | O_TRUNC | O_CLOEXEC),
 	    made = open(at(N1, "new"), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
 	assert_int_equal(write(old, "half", 4) + write(made, "half", 4), 8);
-	script_says(c, "sync_and_lock_as_readers $m1/old $m1/new", "");
+	assert_script_prints(c, "sync_and_lock_as_readers $m1/old $m1/new", "");
 	assert_true(file_is(at(N2, "old"), "old\n"));
 	assert_int_equal(try_open(at(N2, "new"), O_RDONLY), -ENOENT);
 	assert_int_equal(close(old) + close(made), 0);
@@ -133,11 +133,11 @@ static void a_busy_reader_never_publishes_an_empty_version(void **state)
 	assert_int_equal(file_write(at(N1, "f"), "old\n"), 0);
 	for (int i = 0; i < 2; i++) {
 		pid_t reader = start_reader(calls[i]);
-		shell("for i in $(seq 100); do echo $i > $m1/f; done");
+		assert_shell_succeeds("for i in $(seq 100); do echo $i > $m1/f; done");
 		kill(reader, SIGKILL);
 		assert_int_equal(waitpid(reader, NULL, 0), reader);
 		assert_true(file_is(at(N2, "f"), "100\n"));
-		shell("for v in $m2/f@/*; do test -s $v; done");
+		assert_shell_succeeds("for v in $m2/f@/*; do test -s $v; done");
 	}
 }
 
@@ -151,8 +151,9 @@ static void the_idle_timer_publishes_no_unfinished_save(void **state)
 	/* Once the idle timer has written back this later file, it has also examined both earlier
 	 * files. */
 	int log = open(at(N1, "log"), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
-	shell("until test -e $m2/log; do sleep 0.02; done; test ! -e $m2/new; test $($ctl get f) = "
-	      "old");
+	assert_shell_succeeds("until test -e $m2/log; do sleep 0.02; done; test ! -e $m2/new; test "
+			      "$($ctl get f) = "
+			      "old");
 	assert_true(file_is(at(N2, "f"), "old\n") && file_is(at(N1, "f"), "a\n"));
 	write_and_close_dup(fd, "b\n");
 	assert_int_equal(close(fd) + close(made) + close(log), 0);
@@ -203,8 +204,9 @@ static void a_serial_get_sees_the_saves_of_its_own_machine(void **state)
 {
 	(void)state;
 	c = cluster_shared(2, "timeout=20s");
-	shell("for i in $(seq 40); do echo x > $m1/f; echo $i > $m1/f;"
-	      "test $($ctl --endpoints ${m1%/*}/data1 --consistency serial get f) = $i; done");
+	assert_shell_succeeds(
+		"for i in $(seq 40); do echo x > $m1/f; echo $i > $m1/f;"
+		"test $($ctl --endpoints ${m1%/*}/data1 --consistency serial get f) = $i; done");
 }
 
 /* N1 is killed with six saves open. The cluster publishes them, except the one without data, the
@@ -216,20 +218,21 @@ static void a_held_save_survives_its_daemon(void **state)
 	(void)state;
 	c = cluster_up(3, "timeout=20s,writeback_idle=0");
 	memset(large, 'x', sizeof(large) - 1);
-	shell("mkdir $m1/d; echo old > $m1/f; echo old > $m1/unwritten; echo old > $m1/put; : > "
-	      "$m1/empty");
+	assert_shell_succeeds(
+		"mkdir $m1/d; echo old > $m1/f; echo old > $m1/unwritten; echo old > $m1/put; : > "
+		"$m1/empty");
 	int fds[] = {begin_held_save(N1, "f", "a\n"),      begin_held_save(N1, "d/new", large),
 		     begin_held_save(N1, "unwritten", ""), begin_held_save(N1, "put", "lost\n"),
 		     begin_held_save(N1, "removed", "x"),  begin_held_save(N1, "empty", "e\n")};
 	write_and_close_dup(fds[0], "b\n");
 	assert_int_equal(unlink(at(N1, "removed")), 0);
 	assert_int_equal(rename(at(N2, "d"), at(N2, "e")), 0);
-	assert_int_equal(node_end(c, N3), 0);
+	assert_int_equal(node_terminate(c, N3), 0);
 	node_start(c, N3);
 	node_kill(c, N1);
 	for (size_t i = 0; i < sizeof(fds) / sizeof(fds[0]); i++)
 		close(fds[i]);
-	shell("$ctl put put later");
+	assert_shell_succeeds("$ctl put put later");
 	for (int node = 1; node < 3; node++) {
 		assert_true(file_is(at(node, "f"), "a\nb\n") &&
 			    has_large(at(node, "e/new"), large));
@@ -275,11 +278,11 @@ static void a_paused_daemon_does_not_republish_its_held_saves(void **state)
 	int done = begin_held_save(N1, "done", "a\n"),
 	    resumed = begin_held_save(N1, "resumed", "a\n"),
 	    made = begin_held_save(N1, "made", "a\n");
-	node_stop(c, N1);
+	node_pause(c, N1);
 	assert_true(file_is(at(N2, "done"), "a\n") && file_is(at(N2, "resumed"), "a\n") &&
 		    file_is(at(N2, "made"), "a\n"));
 	assert_int_equal(file_write(at(N2, "done"), "later\n"), 0);
-	node_continue(c, N1);
+	node_resume(c, N1);
 	write_and_close_dup(resumed, "b\n");
 	write_and_close_dup(made, "b\n");
 	assert_int_equal(fsync(done), 0);
@@ -293,10 +296,10 @@ static void a_held_save_follows_remote_chmod_rename_and_unlink(void **state)
 {
 	(void)state;
 	c = cluster_up(2, "timeout=20s,writeback_idle=0");
-	shell("echo old > $m1/f; echo old > $m1/gone");
+	assert_shell_succeeds("echo old > $m1/f; echo old > $m1/gone");
 	int first = begin_held_save(N1, "f", "a\n"), second = begin_held_save(N2, "f", "1\n"),
 	    gone = begin_held_save(N1, "gone", "a\n");
-	shell("chmod 600 $m2/f; rm $m2/gone");
+	assert_shell_succeeds("chmod 600 $m2/f; rm $m2/gone");
 	write_and_close_dup(second, "2\n");
 	assert_int_equal(close(second), 0);
 	assert_int_equal(rename(at(N2, "f"), at(N2, "g")), 0);
@@ -304,8 +307,9 @@ static void a_held_save_follows_remote_chmod_rename_and_unlink(void **state)
 	write_and_close_dup(first, "b\n");
 	assert_int_equal(close(first) + close(gone), 0);
 	assert_true(file_is(at(N2, "g"), "a\nb\n"));
-	shell("test $(stat -c %a $m2/g) = 600; test ! -e $m2/gone; ! grep -Lx -e old -e 2 -e b "
-	      "$m2/f@/* $m2/g@/* 2>/dev/null | grep .");
+	assert_shell_succeeds(
+		"test $(stat -c %a $m2/g) = 600; test ! -e $m2/gone; ! grep -Lx -e old -e 2 -e b "
+		"$m2/f@/* $m2/g@/* 2>/dev/null | grep .");
 }
 
 static void a_held_save_does_not_overwrite_the_next_lock_holder(void **state)
@@ -316,12 +320,12 @@ static void a_held_save_does_not_overwrite_the_next_lock_holder(void **state)
 	int lock = open(at(N1, "f"), O_RDONLY | O_CLOEXEC);
 	assert_int_equal(flock(lock, LOCK_EX), 0);
 	int fd = begin_held_save(N1, "f", "1");
-	node_stop(c, N1);
+	node_pause(c, N1);
 	int other = open(at(N2, "f"), O_RDWR | O_CLOEXEC);
 	assert_int_equal(flock(other, LOCK_EX), 0);
 	assert_int_equal(pwrite(other, "5", 1, 0), 1);
 	assert_int_equal(close(other), 0);
-	node_continue(c, N1);
+	node_resume(c, N1);
 	close(fd);
 	close(lock);
 	assert_true(file_is(at(N2, "f"), "5") && file_is(at(N1, "f"), "5"));
@@ -346,17 +350,17 @@ static void a_held_save_that_timed_out_does_not_land_late(void **state)
 	assert_int_equal(file_write(at(N1, "f"), "old"), 0);
 	int fd = begin_held_save(N1, "f", "");
 	assert_int_equal(write(fd, "late", 4), 4);
-	node_stop(c, N2);
-	node_stop(c, N3);
+	node_pause(c, N2);
+	node_pause(c, N3);
 	assert_int_equal(close(fd) == 0 ? 0 : errno, ETIMEDOUT);
-	node_stop(c, N1);
-	node_continue(c, N2);
-	node_continue(c, N3);
+	node_pause(c, N1);
+	node_resume(c, N2);
+	node_resume(c, N3);
 	assert_true(wait_until(saves_newer, NULL, CLUSTER_WAIT_MS));
-	node_continue(c, N1);
+	node_resume(c, N1);
 	assert_true(wait_until(appends_line, NULL, CLUSTER_WAIT_MS));
 	cluster_settle(c);
-	shell("grep -q ^newer $m2/f");
+	assert_shell_succeeds("grep -q ^newer $m2/f");
 }
 
 static void a_delayed_truncation_does_not_undo_a_newer_save(void **state)
@@ -366,12 +370,12 @@ static void a_delayed_truncation_does_not_undo_a_newer_save(void **state)
 	assert_int_equal(file_write(at(N1, "f"), "old"), 0);
 	int fd = begin_held_save(N1, "f", "");
 	assert_int_equal(close(dup(fd)), 0);
-	node_stop(c, N1);
+	node_pause(c, N1);
 	assert_true(wait_until(saves_newer, NULL, CLUSTER_WAIT_MS));
-	node_continue(c, N1);
+	node_resume(c, N1);
 	assert_int_equal(close(fd), 0);
 	assert_true(wait_until(appends_line, NULL, CLUSTER_WAIT_MS));
-	shell("grep -q ^newer $m2/f");
+	assert_shell_succeeds("grep -q ^newer $m2/f");
 }
 
 /* N1 holds a save of 900 kB, while N2 fills the store with files of 300 kB. */
@@ -404,10 +408,11 @@ static void held_saves_cannot_exceed_a_users_share_of_the_quota(void **state)
 static void assert_save_is_readable_after(const char *script, const char *name)
 {
 	for (int i = 0; i < 4; i++) {
-		shell("rm -rf $m1/t; mkdir -p $m1/t/d; echo old > $m1/t/d/f; sync $m1/t/d/f");
+		assert_shell_succeeds(
+			"rm -rf $m1/t; mkdir -p $m1/t/d; echo old > $m1/t/d/f; sync $m1/t/d/f");
 		int fd = open(at(N1, "t/d/f"), O_WRONLY | O_CLOEXEC);
 		write_and_close_dup(fd, "");
-		shell(script);
+		assert_shell_succeeds(script);
 		cluster_settle(c);
 		write_and_close_dup(fd, "new\n");
 		assert_int_equal(close(fd), 0);
@@ -426,7 +431,7 @@ static void a_mount_reads_its_closed_save_under_any_name(void **state)
 	assert_save_is_readable_after("mv $m1/t/d $m1/t/e", "t/e/f");
 	assert_save_is_readable_after("mv $m2/t/d/f $m2/t/g", "t/g");
 	int fd = begin_held_save(N1, "t/d/made", "new\n");
-	shell("mv $m2/t/d $m2/t/moved");
+	assert_shell_succeeds("mv $m2/t/d $m2/t/moved");
 	assert_int_equal(close(fd), 0);
 	assert_true(file_is(at(N1, "t/moved/made"), "new\n"));
 }
@@ -437,14 +442,14 @@ static void a_user_cannot_displace_a_new_file_through_its_escaped_name(void **st
 	(void)state;
 	c = cluster_up(2, "timeout=20s,allow_other,writeback_idle=0");
 	assert_int_equal(chmod(c->dir, 0755), 0);
-	shell("mkdir -m 1777 $m1/t; " AS_USER "touch $m1/t/own $m1/t/%planted=");
+	assert_shell_succeeds("mkdir -m 1777 $m1/t; " AS_USER "touch $m1/t/own $m1/t/%planted=");
 	int fds[] = {open(at(N1, "t/excl"), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644),
 		     begin_held_save(N1, "t/held", "x"),
 		     open(at(N1, "t/local"), O_WRONLY | O_CREAT | O_CLOEXEC, 0644)};
-	script_says(c, "try_to_take_escaped_names", "");
+	assert_script_prints(c, "try_to_take_escaped_names", "");
 	for (int i = 0; i < 3; i++)
 		assert_int_equal(close(fds[i]), 0);
-	shell("test -e $m2/t/excl -a -e $m2/t/held -a -e $m2/t/local");
+	assert_shell_succeeds("test -e $m2/t/excl -a -e $m2/t/held -a -e $m2/t/local");
 	/* A shell reports an error of open(2), but none of close(2). */
 	assert_int_equal(open(at(N1, "t/planted"), O_WRONLY | O_CREAT | O_CLOEXEC, 0644), -1);
 	assert_int_equal(errno, EEXIST);
@@ -475,9 +480,10 @@ static void assert_held_saves_stay_within_quota(enum link_order order)
 
 	c = cluster_up(2, "timeout=20s,allow_other,writeback_idle=0,quota=16M");
 	assert_int_equal(chmod(c->dir, 0755), 0);
-	shell("mkdir -m 777 $m1/t; echo 1 > $m1/conf; echo 2 > $m1/conf; " AS_USER "touch $m1/t/f");
+	assert_shell_succeeds("mkdir -m 777 $m1/t; echo 1 > $m1/conf; echo 2 > $m1/conf; " AS_USER
+			      "touch $m1/t/f");
 	for (int i = 0; i < SAVES; i++) {
-		assert_int_equal(file_write(at(N2, "t/f"), path("%*d", SAVES, i)), 0);
+		assert_int_equal(file_write(at(N2, "t/f"), formatted("%*d", SAVES, i)), 0);
 		setfsuid(USER);
 		fds[i] = open(at(N1, "t/f"), O_WRONLY | O_CLOEXEC);
 		setfsuid(0);
@@ -571,14 +577,15 @@ static void start_with_file_of_user(void)
 {
 	c = cluster_up(2, "timeout=20s,allow_other,writeback_idle=50ms");
 	assert_int_equal(chmod(c->dir, 0755), 0);
-	shell("mkdir -m 777 $m1/t; " AS_USER "sh -c 'echo other > $0/f' $m1/t");
+	assert_shell_succeeds("mkdir -m 777 $m1/t; " AS_USER "sh -c 'echo other > $0/f' $m1/t");
 }
 
 /* The user whom the log names for a change also pays for that change. */
 static void assert_log_names_only_the_user(void)
 {
-	shell("$ctl log --all t/f > $m1/log; grep -q 54321 $m1/log; test $(grep -c root $m1/log) = "
-	      "0");
+	assert_shell_succeeds("$ctl log --all t/f > $m1/log; grep -q 54321 $m1/log; test $(grep -c "
+			      "root $m1/log) = "
+			      "0");
 }
 
 static void a_write_through_mmap_is_attributed_to_its_user(void **state)
@@ -627,14 +634,15 @@ static void a_write_is_not_attributed_to_the_user_who_renames_the_file(void **st
 	(void)state;
 	c = cluster_up(2, "timeout=20s,allow_other,writeback_idle=0");
 	assert_int_equal(chmod(c->dir, 0755), 0);
-	shell("mkdir -m 777 $m1/t; touch $m1/t/f; chmod 4755 $m1/t/f");
+	assert_shell_succeeds("mkdir -m 777 $m1/t; touch $m1/t/f; chmod 4755 $m1/t/f");
 	int fd = open(at(N1, "t/f"), O_WRONLY | O_CLOEXEC);
 	assert_int_equal(write(fd, "root", 4), 4);
 	setfsuid(USER);
 	int failed = rename(at(N1, "t/f"), at(N1, "t/g"));
 	setfsuid(0);
 	assert_int_equal(failed + close(fd), 0);
-	shell("test -u $m2/t/g; test $($ctl log --all t | grep -c '54321 put') = 0");
+	assert_shell_succeeds(
+		"test -u $m2/t/g; test $($ctl log --all t | grep -c '54321 put') = 0");
 }
 
 /* Starts two nodes with a quota of 4 MiB, and makes t/f an empty file of a user. */
@@ -642,7 +650,7 @@ static void start_with_small_quota(void)
 {
 	c = cluster_up(2, "timeout=20s,allow_other,writeback_idle=0,quota=4M");
 	assert_int_equal(chmod(c->dir, 0755), 0);
-	shell("mkdir -m 777 $m1/t; " AS_USER "touch $m1/t/f; sync $m1/t/f");
+	assert_shell_succeeds("mkdir -m 777 $m1/t; " AS_USER "touch $m1/t/f; sync $m1/t/f");
 }
 
 /* The new times wait for the close, and are published with root's content. That content is larger
@@ -687,14 +695,14 @@ static void the_log_names_a_user_who_fills_a_new_file_of_root(void **state)
 {
 	(void)state;
 	c = cluster_up(2, "timeout=20s,allow_other,writeback_idle=0");
-	shell("mkdir $m1/t");
+	assert_shell_succeeds("mkdir $m1/t");
 	int fd = open(at(N1, "t/f"), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
 	setfsuid(USER);
 	ssize_t written = write(fd, "user", 4);
 	setfsuid(0);
 	assert_int_equal(written + close(fd), 4);
 	assert_log_names_only_the_user();
-	shell("test $(stat -c %u $m2/t/f) = 0");
+	assert_shell_succeeds("test $(stat -c %u $m2/t/f) = 0");
 }
 
 /* The link makes the save store more. The limits that the save was held with have been used up by
@@ -706,7 +714,7 @@ static void a_users_held_save_is_published_after_root_churns_the_quota(void **st
 	(void)state;
 	c = cluster_up(3, "timeout=20s,allow_other,writeback_idle=0,quota=4M");
 	assert_int_equal(chmod(c->dir, 0755), 0);
-	shell("mkdir -m 777 $m1/t; " AS_USER "touch $m1/t/f");
+	assert_shell_succeeds("mkdir -m 777 $m1/t; " AS_USER "touch $m1/t/f");
 	setfsuid(USER);
 	int fd = begin_held_save(N1, "t/f", "saved\n");
 	setfsuid(0);
@@ -714,7 +722,7 @@ static void a_users_held_save_is_published_after_root_churns_the_quota(void **st
 		memset(part, 'A' + i, sizeof(part) - 1);
 		assert_int_equal(file_write(at(N2, "busy"), part), 0);
 	}
-	shell("ln $m2/t/f $m2/t/g");
+	assert_shell_succeeds("ln $m2/t/f $m2/t/g");
 	node_kill(c, N1);
 	close(fd);
 	assert_true(has_saved((void *)at(N2, "t/f")));
@@ -722,9 +730,9 @@ static void a_users_held_save_is_published_after_root_churns_the_quota(void **st
 
 static int start_rewriting(int number)
 {
-	const char *script =
-		path("until test -e %s/stop; do dd if=/dev/urandom of=%s%d bs=1600k count=1; done",
-		     c->dir, at(N2, "busy"), number);
+	const char *script = formatted(
+		"until test -e %s/stop; do dd if=/dev/urandom of=%s%d bs=1600k count=1; done",
+		c->dir, at(N2, "busy"), number);
 	return run_spawn((const char *[]){"sh", "-c", script, NULL}, "/dev/null");
 }
 
@@ -738,13 +746,13 @@ static void a_users_held_save_survives_roots_flood(void **state)
 	(void)state;
 	c = cluster_up(3, "timeout=20s,allow_other,writeback_idle=0,quota=8M");
 	assert_int_equal(chmod(c->dir, 0755), 0);
-	shell("mkdir -m 777 $m1/t");
+	assert_shell_succeeds("mkdir -m 777 $m1/t");
 	for (int i = 0; i < FILES; i++) {
 		setfsuid(USER);
 		file_write(at(N1, path("t/f%d", i)), "old\n");
 		fds[i] = begin_held_save(N1, path("t/f%d", i), "saved\n");
 		setfsuid(0);
-		shell(path("ln $m2/t/f%d $m2/t/g%d", i, i));
+		assert_shell_succeeds(formatted("ln $m2/t/f%d $m2/t/g%d", i, i));
 	}
 	for (int i = 0; i < WRITERS; i++)
 		assert_true((writers[i] = start_rewriting(i)) > 0);
@@ -755,7 +763,7 @@ static void a_users_held_save_survives_roots_flood(void **state)
 	}
 	assert_int_equal(file_write(path("%s/stop", c->dir), ""), 0);
 	for (int i = 0; i < WRITERS; i++)
-		assert_true(run_wait(writers[i], CLUSTER_WAIT_MS, &status));
+		assert_true(await_child_exit(writers[i], CLUSTER_WAIT_MS, &status));
 	assert_int_equal(saved, FILES);
 }
 
@@ -765,10 +773,10 @@ static void a_plain_save_is_one_log_entry(void **state)
 	c = cluster_up(1, "timeout=20s");
 	assert_int_equal(file_write(at(N1, "f"), "old"), 0);
 	cluster_settle(c);
-	uint64_t before = node_number(c, N1, "applied_index");
+	uint64_t before = node_status_number(c, N1, "applied_index");
 	assert_int_equal(file_write(at(N1, "f"), "new"), 0);
 	cluster_settle(c);
-	assert_int_equal(node_number(c, N1, "applied_index"), before + 1);
+	assert_int_equal(node_status_number(c, N1, "applied_index"), before + 1);
 }
 
 #define TEST(f) cmocka_unit_test_teardown(f, cluster_leave)

@@ -30,8 +30,8 @@ static const char *timestamp_in(int64_t ahead_seconds)
 	clock_gettime(CLOCK_REALTIME, &ts);
 	ts.tv_sec += ahead_seconds;
 	assert_non_null(gmtime_r(&ts.tv_sec, &tm));
-	return path("%04d-%02d-%02dT%02d:%02d:%02d.%09ldZ", tm.tm_year + 1900, tm.tm_mon + 1,
-		    tm.tm_mday, tm.tm_hour, tm.tm_min, tm.tm_sec, ts.tv_nsec);
+	return formatted("%04d-%02d-%02dT%02d:%02d:%02d.%09ldZ", tm.tm_year + 1900, tm.tm_mon + 1,
+			 tm.tm_mday, tm.tm_hour, tm.tm_min, tm.tm_sec, ts.tv_nsec);
 }
 
 static void shell(int status, const char *expected, const char *script)
@@ -40,7 +40,7 @@ static void shell(int status, const char *expected, const char *script)
 	run_shell(&r, "%s", script);
 	if (r.status != status || (expected && strcmp(r.out, expected) != 0))
 		cluster_fail("%s\nstatus %d, not %d: %s%s", script, r.status, status, r.out, r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static int result_of(int rc)
@@ -111,10 +111,10 @@ static void assert_timestamps_select_versions(struct cluster *c)
 	}
 	/* A time at which more changes could still happen must not be cached as the newest
 	 * revision. */
-	uint64_t now = node_number(c, N1, "revision");
+	uint64_t now = node_status_number(c, N1, "revision");
 	assert_int_equal(try_open(at(c, N1, path("@%s", timestamp_in(2))), O_RDONLY), -ENOENT);
 	write_and_get_revision(c, 0, "d/key", "later");
-	assert_true(node_number(c, N1, "revision") > now);
+	assert_true(node_status_number(c, N1, "revision") > now);
 	assert_true(file_is(at(c, N1, path("d/key@%s", timestamp_in(0))), "later"));
 }
 
@@ -147,9 +147,9 @@ static void assert_compacted_times_give_enodata(struct cluster *c)
 	uint64_t floor = write_and_get_revision(c, 0, "gone", "2");
 	snprintf(late, sizeof(late), "%s", timestamp_in(0));
 	write_and_get_revision(c, 0, "gone", "3");
-	tallyctl(c, 0, &r, "compact", path("%llu", (unsigned long long)floor), NULL);
+	tallyctl(c, 0, &r, "compact", formatted("%llu", (unsigned long long)floor), NULL);
 	assert_int_equal(r.status, 0);
-	run_done(&r);
+	run_result_free(&r);
 	cluster_settle(c);
 	for (int node = 0; node < c->count; node++) {
 		assert_int_equal(try_open(at(c, node, path("gone@%s", early)), O_RDONLY), -ENODATA);
@@ -178,9 +178,9 @@ static void assert_compacted_trees_give_enodata(struct cluster *c)
 	assert_int_equal(try_open(at(c, N1, path("@%d/old", then)), O_RDONLY | O_DIRECTORY), 0);
 	int fd = open(at(c, N1, path("@%d/old/f", then)), O_RDONLY | O_CLOEXEC);
 	assert_true(fd >= 0);
-	tallyctl(c, 0, &r, "compact", path("%d", now), NULL);
+	tallyctl(c, 0, &r, "compact", formatted("%d", now), NULL);
 	assert_int_equal(r.status, 0);
-	run_done(&r);
+	run_result_free(&r);
 	cluster_settle(c);
 	assert_int_equal(try_open(at(c, N1, path("@%d/old/f", then)), O_RDONLY), -ENODATA);
 	assert_int_equal(try_open(at(c, N1, path("@%d/old", then)), O_RDONLY | O_DIRECTORY),
@@ -222,10 +222,11 @@ static void assert_revision_names_are_reserved(struct cluster *c)
 					       "x@2001-11-22T10:00:00", "x@12@y", "x@+1"};
 	for (size_t i = 0; i < sizeof(ordinary) / sizeof(*ordinary); i++) {
 		write_and_get_revision(c, 0, ordinary[i], ordinary[i]);
-		assert_true(file_is(at(c, N1,
-				       path("%s@%llu", ordinary[i],
-					    (unsigned long long)node_number(c, N1, "revision"))),
-				    ordinary[i]));
+		assert_true(
+			file_is(at(c, N1,
+				   path("%s@%llu", ordinary[i],
+					(unsigned long long)node_status_number(c, N1, "revision"))),
+				ordinary[i]));
 	}
 }
 
@@ -296,9 +297,9 @@ static void assert_invalid_revisions_give_enoent(struct cluster *c)
 /* Makes a tree in two generations. Returns the revision of the first generation. */
 static uint64_t make_tree(struct cluster *c)
 {
-	script_says(c, "make_first_generation", "");
-	uint64_t then = node_number(c, N1, "revision");
-	script_says(c, "make_second_generation", "");
+	assert_script_prints(c, "make_first_generation", "");
+	uint64_t then = node_status_number(c, N1, "revision");
+	assert_script_prints(c, "make_second_generation", "");
 	return then;
 }
 
@@ -309,7 +310,7 @@ static void assert_tools_read_old_revision(struct cluster *c)
 	cluster_settle(c);
 	const char *m = c->nodes[last].mount;
 
-	script_says(c, path("cd %s; assert_tools_read_revision %llu", m, then), "");
+	assert_script_prints(c, formatted("cd %s; assert_tools_read_revision %llu", m, then), "");
 }
 
 static void assert_symlinks_resolve_in_their_revision(struct cluster *c)
@@ -376,11 +377,12 @@ static void assert_versions_are_listed(struct cluster *c)
 
 	cluster_settle(c);
 	/* The oldest version is listed first. */
-	shell(0, path("%llu\n%llu\n%llu\n", one, two, three),
-	      path("ls -U %s/listed@", c->nodes[last].mount));
-	shell(0, path("%llu 1\n%llu 2\n%llu 3\n", one, two, three),
-	      path("cd %s/listed@ && ls -lv | awk 'NR > 1 {print $9, $5}'", c->nodes[last].mount));
-	shell(0, "122333", path("cd %s/listed@ && cat $(ls -U)", c->nodes[last].mount));
+	shell(0, formatted("%llu\n%llu\n%llu\n", one, two, three),
+	      formatted("ls -U %s/listed@", c->nodes[last].mount));
+	shell(0, formatted("%llu 1\n%llu 2\n%llu 3\n", one, two, three),
+	      formatted("cd %s/listed@ && ls -lv | awk 'NR > 1 {print $9, $5}'",
+			c->nodes[last].mount));
+	shell(0, "122333", formatted("cd %s/listed@ && cat $(ls -U)", c->nodes[last].mount));
 	assert_true(file_is(at(c, last, "listed@-1"), "22"));
 	assert_true(file_is(at(c, last, "listed@-2"), "1"));
 	assert_int_equal(try_open(at(c, last, path("listed@/%llu", one + 1)), O_RDONLY), -ENOENT);
@@ -406,7 +408,7 @@ static void assert_all_revision_path_forms_resolve(struct cluster *c)
 static void revision_paths_resolve_on_one_linearizable_node(void **state)
 {
 	(void)state;
-	assert_all_revision_path_forms_resolve(cluster_up(1, NULL));
+	assert_all_revision_path_forms_resolve(cluster_up(1, DEFAULT_OPTIONS));
 }
 
 static void revision_paths_resolve_on_one_serial_node(void **state)
@@ -418,7 +420,7 @@ static void revision_paths_resolve_on_one_serial_node(void **state)
 static void revision_paths_resolve_on_three_linearizable_nodes(void **state)
 {
 	(void)state;
-	assert_all_revision_path_forms_resolve(cluster_up(3, NULL));
+	assert_all_revision_path_forms_resolve(cluster_up(3, DEFAULT_OPTIONS));
 }
 
 static void revision_paths_resolve_on_three_serial_nodes(void **state)
@@ -430,7 +432,7 @@ static void revision_paths_resolve_on_three_serial_nodes(void **state)
 static void writes_to_the_past_are_refused_on_a_linearizable_mount(void **state)
 {
 	(void)state;
-	assert_changes_to_old_revisions_give_erofs(cluster_up(1, NULL));
+	assert_changes_to_old_revisions_give_erofs(cluster_up(1, DEFAULT_OPTIONS));
 }
 
 static void writes_to_the_past_are_refused_on_a_serial_mount(void **state)
@@ -442,7 +444,7 @@ static void writes_to_the_past_are_refused_on_a_serial_mount(void **state)
 static void diff_cp_tar_and_git_read_old_revisions_on_a_linearizable_mount(void **state)
 {
 	(void)state;
-	assert_tools_read_old_revision(cluster_up(1, NULL));
+	assert_tools_read_old_revision(cluster_up(1, DEFAULT_OPTIONS));
 }
 
 static void diff_cp_tar_and_git_read_old_revisions_on_serial_mounts(void **state)
@@ -454,7 +456,7 @@ static void diff_cp_tar_and_git_read_old_revisions_on_serial_mounts(void **state
 static void a_symlink_in_an_old_tree_resolves_in_that_tree(void **state)
 {
 	(void)state;
-	assert_symlinks_resolve_in_their_revision(cluster_up(3, NULL));
+	assert_symlinks_resolve_in_their_revision(cluster_up(3, DEFAULT_OPTIONS));
 }
 
 static void an_old_revision_keeps_its_mode_times_and_xattrs(void **state)
@@ -492,9 +494,9 @@ static void old_revisions_are_readable_without_a_quorum(void **state)
 static void rev_mark_replaces_the_at_sign(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(1, "rev_mark=%");
-	node_spawn(c, 0);
+	node_spawn(c, /*node=*/0);
 	const char *m = c->nodes[N1].mount;
 	struct run_result r;
 	run_shell(&r,
@@ -502,7 +504,7 @@ static void rev_mark_replaces_the_at_sign(void **state)
 		  "0.05; done; exit 1",
 		  m);
 	assert_int_equal(r.status, 0);
-	run_done(&r);
+	run_result_free(&r);
 	assert_int_equal(file_write(path("%s/f", m), "1"), 0);
 	assert_int_equal(file_write(path("%s/f", m), "2"), 0);
 	assert_int_equal(file_write(path("%s/f@120", m), "ordinary"), 0);

@@ -115,8 +115,8 @@ static int run_as_root(struct cluster *c, const char *script)
 	run_shell(&r, "umask 022; cd '%s' && { %s; }", c->nodes[0].mount, script);
 	if (r.status != 0)
 		cluster_fail("%s: %s", script, r.err);
-	run_done(&r);
-	return (int)node_number(c, 0, "revision");
+	run_result_free(&r);
+	return (int)node_status_number(c, 0, "revision");
 }
 
 static void assert_history_follows_file_mode(struct cluster *c)
@@ -307,14 +307,14 @@ static int bob_opens_at(int dir, const char *name)
 	return error;
 }
 
-static void open_watch_and_version_list_obey_a_later_chmod(void **state)
+static void open_watch_and_version_list_honour_a_later_chmod(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, "allow_other");
 	char names[256];
 	run_as_root(c, "mkdir d; echo 1 >d/f");
-	int versions = open_as_bob(c, 0, "d/f@", O_RDONLY),
-	    file = open_as_bob(c, 0, "d/f@watch", O_RDONLY | O_NONBLOCK);
+	int versions = open_as_bob(c, /*node=*/0, "d/f@", O_RDONLY),
+	    file = open_as_bob(c, /*node=*/0, "d/f@watch", O_RDONLY | O_NONBLOCK);
 	run_as_root(c, "echo 2 >d/f");
 	assert_true(read(file, names, sizeof(names)) > 0);
 	run_as_root(c, "chmod 700 d; echo 3 >d/f");
@@ -335,12 +335,12 @@ static void a_users_openat_in_an_old_revision_needs_a_quorum(void **state)
 	(void)state;
 	struct cluster *c = cluster_up(2, "allow_other,timeout=1s");
 	int then = run_as_root(c, "mkdir d; echo 1 >d/f");
-	int dir = open_as_bob(c, 0, path("@%d/d", then), O_PATH);
+	int dir = open_as_bob(c, /*node=*/0, path("@%d/d", then), O_PATH);
 	assert_int_equal(chdir("/"), 0);
 	assert_int_equal(bob_opens_at(dir, "f"), 0);
-	node_stop(c, 1);
+	node_pause(c, 1);
 	int error = bob_opens_at(dir, "f");
-	node_continue(c, 1);
+	node_resume(c, 1);
 	close(dir);
 	assert_int_equal(error, ETIMEDOUT);
 }
@@ -354,7 +354,7 @@ static void a_watch_continues_after_many_hidden_events(void **state)
 	int then = run_as_root(c, "mkdir -p $(printf 'a/%.0s' $(seq 100))");
 	run_as_root(c,
 		    "(cd $(printf 'a/%.0s' $(seq 100)); chmod 700 .; mkdir $(seq 60)); echo >end");
-	int fd = open_as_bob(c, 0, path("@%d/@watch", then + 1), O_RDONLY);
+	int fd = open_as_bob(c, /*node=*/0, path("@%d/@watch", then + 1), O_RDONLY);
 	assert_watch_lines(fd, "put\tend\n");
 	close(fd);
 	assert_int_equal(chdir("/"), 0);
@@ -435,7 +435,7 @@ static void by_default_system_accounts_get_no_old_version_even_on_a_serial_mount
 		assert_history_paths_give(c, 0, people[i], then);
 	for (size_t i = 0; i < sizeof(services) / sizeof(*services); i++)
 		assert_history_paths_give(c, EACCES, services[i], then);
-	run_as_root(c, path("test $(grep -c 'set history=all' %s) = 1", c->nodes[0].log));
+	run_as_root(c, formatted("test $(grep -c 'set history=all' %s) = 1", c->nodes[0].log));
 }
 
 static void history_all_admits_system_accounts(void **state)
@@ -451,14 +451,14 @@ static void history_off_refuses_root_and_keeps_the_names_reserved(void **state)
 	struct cluster *c = cluster_up(1, "history=off");
 
 	(void)state;
-	assert_history_paths_give(c, EACCES, 0, save_two_pages(c));
+	assert_history_paths_give(c, EACCES, /*uid=*/0, save_two_pages(c));
 	run_as_root(c, "! touch www/app@120 && ! mv www/page www/page@7 && touch dump@2026-11-22");
 }
 
 /* A service that drops its privileges keeps the working directory and descriptors of root. */
 static void a_system_account_gets_nothing_through_an_inherited_directory(void **state)
 {
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	const char *old = path("%s/www@%d", c->nodes[0].mount, save_two_pages(c));
 	int page = open(path("%s/page", old), O_PATH | O_CLOEXEC);
 	int changes = open(path("%s/@watch", c->nodes[0].mount), O_PATH | O_CLOEXEC);
@@ -484,9 +484,9 @@ static void an_open_watch_ends_when_a_restart_turns_history_off(void **state)
 	char line[64];
 
 	(void)state;
-	assert_int_equal(node_end(c, 0), 0);
+	assert_int_equal(node_terminate(c, /*node=*/0), 0);
 	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "history=off");
-	node_start(c, 0);
+	node_start(c, /*node=*/0);
 	run_as_root(c, "echo new >page");
 	int error = read(changes, line, sizeof(line)) < 0 ? errno : 0;
 	close(changes);
@@ -500,7 +500,7 @@ int main(void)
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_watch_hides_names_that_its_reader_may_not_list,
 					  cluster_teardown),
-		cmocka_unit_test_teardown(open_watch_and_version_list_obey_a_later_chmod,
+		cmocka_unit_test_teardown(open_watch_and_version_list_honour_a_later_chmod,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_users_openat_in_an_old_revision_needs_a_quorum,
 					  cluster_teardown),

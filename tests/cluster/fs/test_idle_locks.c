@@ -66,12 +66,12 @@ static int hold_with_flock(const struct cluster *c, int node)
 static long remaining_s(int node, const char *lease)
 {
 	struct run_result r;
-	etcdctl(node, &r, path("lease timetolive %s", lease), "");
+	etcdctl(node, &r, formatted("lease timetolive %s", lease), "");
 	const char *text = strstr(r.out, "remaining(");
 	if (r.status != 0 || !text)
 		cluster_fail("lease timetolive: %s%s", r.out, r.err);
 	long seconds = strtol(text + strlen("remaining("), NULL, 10);
-	run_done(&r);
+	run_result_free(&r);
 	return seconds;
 }
 
@@ -80,7 +80,7 @@ static void idle_locks_and_lease_renewals_cause_no_disk_writes(void **state)
 	(void)state;
 	const char *given = getenv("IDLE_SECONDS");
 	int seconds = given ? (int)strtol(given, NULL, 10) : TTL_S + 1, held[3], status;
-	struct cluster *c = etcdctl_cluster_up(3, path("lock_ttl=%ds", TTL_S));
+	struct cluster *c = etcdctl_cluster_up(3, formatted("lock_ttl=%ds", TTL_S));
 	int follower = (cluster_leader(c) + 1) % 3;
 	for (int i = 0; i < 3; i++) {
 		assert_int_equal(file_write(path("%s/f%d", c->nodes[i].mount, i), "x"), 0);
@@ -90,9 +90,9 @@ static void idle_locks_and_lease_renewals_cause_no_disk_writes(void **state)
 	int pid = etcdctl_keep_alive(follower, lease, log);
 	struct watched w = {watch_data(c), now_seconds()};
 	assert_true(wait_until(data_is_at_rest, &w, CLUSTER_WAIT_MS));
-	uint64_t index = node_number(c, follower, "raft_index");
+	uint64_t index = node_status_number(c, follower, "raft_index");
 	assert_false(wait_until(data_has_changed, &w, seconds * 1000));
-	assert_int_equal(node_number(c, follower, "raft_index"), index);
+	assert_int_equal(node_status_number(c, follower, "raft_index"), index);
 	note("no write for %d s", seconds);
 
 	/* The third node has seen no renewal of etcdctl's lease, so it has to ask the leader. */
@@ -106,7 +106,7 @@ static void idle_locks_and_lease_renewals_cause_no_disk_writes(void **state)
 		assert_int_equal(close(held[i]), 0);
 	}
 	assert_int_equal(kill(pid, SIGTERM), 0);
-	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
+	assert_true(await_child_exit(pid, CLUSTER_WAIT_MS, &status));
 	assert_int_equal(status, 128 + SIGTERM);
 	close(w.inotify_fd);
 }

@@ -87,14 +87,16 @@ static void assert_number_changes_only_for_a_reader_of_old_content(struct cluste
 static void number_changes_only_for_a_reader_of_old_content(void **state)
 {
 	(void)state;
-	assert_number_changes_only_for_a_reader_of_old_content(cluster_up(2, NULL));
+	assert_number_changes_only_for_a_reader_of_old_content(cluster_up(2, DEFAULT_OPTIONS));
 }
 
 static void a_mirror_renumbers_files_as_a_member_does(void **state)
 {
 	(void)state;
-	struct cluster *c = mirrors_cluster(1, NULL);
-	assert_int_equal(mirror_up(c, mirror_key_file(c, THERE, "web"), "1", NULL), HERE);
+	struct cluster *c = mirrors_cluster(1, DEFAULT_OPTIONS);
+	assert_int_equal(
+		mirror_up(c, mirror_key_file(c, THERE, "web"), /*upstreams=*/"1", DEFAULT_OPTIONS),
+		HERE);
 	assert_number_changes_only_for_a_reader_of_old_content(c);
 }
 
@@ -117,7 +119,7 @@ static void number_stays_while_a_reader_uses_range_locks(void **state)
 	struct flock range = {.l_type = F_RDLCK, .l_start = 1 << 30, .l_len = 1};
 
 	(void)state;
-	struct cluster *c = cluster_up(2, NULL);
+	struct cluster *c = cluster_up(2, DEFAULT_OPTIONS);
 	save_there(c, "one");
 	int reader = open_here(c, O_RDONLY), database = open_here(c, O_RDONLY);
 	assert_int_equal(fcntl(database, F_SETLK, &range), 0);
@@ -136,11 +138,11 @@ static void an_sqlite_database_keeps_its_number_for_a_reader_without_locks(void 
 	char page[8192] = "SQLite format 3";
 
 	(void)state;
-	struct cluster *c = cluster_up(2, NULL);
+	struct cluster *c = cluster_up(2, DEFAULT_OPTIONS);
 	assert_int_equal(file_put(file_on(c, THERE), O_TRUNC, page, sizeof(page)), 0);
 	int reader = open_here(c, O_RDONLY);
 	page[100] = 1;
-	assert_int_equal(file_put(file_on(c, THERE), 0, page, sizeof(page)), 0);
+	assert_int_equal(file_put(file_on(c, THERE), /*flags=*/0, page, sizeof(page)), 0);
 	assert_int_equal(number_of_name(c), number_of_descriptor(reader));
 	close(reader);
 }

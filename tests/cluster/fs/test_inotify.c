@@ -169,7 +169,7 @@ static void collect_events(struct world *x)
 /* Exactly these events must have been raised since the last call. */
 static void assert_events(struct world *x, const char *expected)
 {
-	const char *whole = path("%s%s", expected, *expected ? " " : "");
+	const char *whole = formatted("%s%s", expected, *expected ? " " : "");
 
 	collect_events(x);
 	if (strcmp(x->w.seen, whole) != 0)
@@ -185,7 +185,7 @@ static void shell(const char *mount, const char *script)
 	run_shell(&r, "cd %s && %s", mount, script);
 	if (r.status != 0)
 		cluster_fail("%s: status %d: %s", script, r.status, r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static void close_watch(struct world *x)
@@ -275,11 +275,11 @@ static void a_read_only_mount_has_events_and_stays_read_only(void **state)
 	/* The daemon's writable clone of the mount must not keep the file system alive after the
 	 * unmount. */
 	int daemon = pidfd_open(c->nodes[0].pid, 0);
-	shell("/", path("umount --lazy %s", x.here));
+	shell("/", formatted("umount --lazy %s", x.here));
 	assert_int_equal(poll(&(struct pollfd){.fd = daemon, .events = POLLIN}, 1, CLUSTER_WAIT_MS),
 			 1);
 	close(daemon);
-	assert_int_equal(node_end(c, 0), 0);
+	assert_int_equal(node_terminate(c, /*node=*/0), 0);
 	close_watch(&x);
 }
 
@@ -324,7 +324,7 @@ static void watch_three_versions(struct world *x)
 	int kept[3];
 
 	for (int watch = 1; watch <= 3; watch++) {
-		shell(x->there, path("seq %d 9 > d/f", watch));
+		shell(x->there, formatted("seq %d 9 > d/f", watch));
 		cluster_settle(x->c);
 		/* An open inode keeps its version, so the name gets a new inode. */
 		kept[watch - 1] = open(path("%s/d/f", x->here), O_RDONLY | O_CLOEXEC);
@@ -354,7 +354,7 @@ static void assert_each_watch_gets(struct world *x, const char *by, const char *
 	shell(by, script);
 	collect_events(x);
 	for (int watch = 1; watch <= 3; watch++)
-		if (occurrences(x->w.seen, path("%d.%s ", watch, event)) != 1)
+		if (occurrences(x->w.seen, formatted("%d.%s ", watch, event)) != 1)
 			cluster_fail("%s: watch %d needs one %s: %s", script, watch, event,
 				     x->w.seen);
 	assert_int_equal(occurrences(x->w.seen, in_directory), 1);
@@ -447,7 +447,7 @@ static void ctl(struct world *x, int node, const char *verb, const char *key, co
 	tallyctl(x->c, node, &r, verb, key, last, NULL);
 	if (r.status != 0)
 		cluster_fail("%s %s: %s", verb, key, r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 /* A change by tallyctl bypasses this node's kernel, whichever node receives the request. The prefix
@@ -458,19 +458,19 @@ static void changes_by_tallyctl_raise_events(void **state)
 
 	(void)state;
 	start_and_watch_d(&x, "inotify");
-	ctl(&x, 0, "put", "d/k", "1");
+	ctl(&x, /*node=*/0, "put", "d/k", "1");
 	assert_events(&x, "create:k open:k modify:k close_write:k");
-	ctl(&x, 1, "put", "d/k", "2");
+	ctl(&x, /*node=*/1, "put", "d/k", "2");
 	assert_events(&x, "open:k modify:k close_write:k");
-	ctl(&x, 0, "put", "d/t/k", "1");
+	ctl(&x, /*node=*/0, "put", "d/t/k", "1");
 	assert_events(&x, "create:t/");
 	watcher_add(&x.w, 1, path("%s/d/t", x.here));
-	ctl(&x, 0, "del", "d/t/k", NULL);
+	ctl(&x, /*node=*/0, "del", "d/t/k", NULL);
 	assert_events(&x, "1.delete:k");
-	ctl(&x, 0, "put", "d/t/u/k", "1");
+	ctl(&x, /*node=*/0, "put", "d/t/u/k", "1");
 	assert_events(&x, "1.create:u/");
 	/* A tree is deleted in one revision. Its events come from the leaves up. */
-	ctl(&x, 1, "del", "d/t", "--recursive");
+	ctl(&x, /*node=*/1, "del", "d/t", "--recursive");
 	assert_events(&x, "1.delete:u/ 1.delete_self delete:t/");
 	close_watch(&x);
 }
@@ -490,9 +490,9 @@ static void event_replay_touches_nothing_outside_the_mount(void **state)
 	assert_events(
 		&x,
 		"create:f open:f modify:f close_write:f create:g open:g modify:g close_write:g");
-	shell(x.here, path("mount --bind %s d/f", outside));
+	shell(x.here, formatted("mount --bind %s d/f", outside));
 	shell(x.there, "echo 2 > d/f && chmod 600 d/f && rm d/f");
-	shell(x.there, path("ln -sf %s d/g", outside));
+	shell(x.there, formatted("ln -sf %s d/g", outside));
 	shell(x.there, "touch d/end && rm d/end");
 	collect_events(&x);
 	assert_true(ends_with(&x.w, "delete:end "));
@@ -500,7 +500,7 @@ static void event_replay_touches_nothing_outside_the_mount(void **state)
 	assert_int_equal(stat(outside, &st), 0);
 	assert_int_equal(st.st_mode & 0777, 0644);
 	assert_true(file_is(outside, "precious\n"));
-	shell(x.c->dir, path("umount %s/d/f 2>/dev/null; true", x.here));
+	shell(x.c->dir, formatted("umount %s/d/f 2>/dev/null; true", x.here));
 	assert_true(file_is(outside, "precious\n"));
 	close_watch(&x);
 }
@@ -518,8 +518,8 @@ static void inotify_option_does_not_keep_the_mount_busy(void **state)
 	run_shell(&r, "fusermount3 -u %s", x.here);
 	if (r.status != 0)
 		cluster_fail("fusermount3: %s", r.err);
-	run_done(&r);
-	assert_int_equal(node_end(x.c, 1), 0);
+	run_result_free(&r);
+	assert_int_equal(node_terminate(x.c, 1), 0);
 }
 
 /* --- under load --- */
@@ -579,8 +579,8 @@ static void under_load_no_event_is_missing_or_doubled(void **state)
 					       {"delete", "-moved"}};
 	for (int i = 0; i < 2 * LOAD_FILES; i++) {
 		for (size_t k = 0; k < sizeof(words) / sizeof(words[0]); k++) {
-			const char *word = path("%s:%c%d%s ", words[k][0], i % 2 ? 'h' : 't', i / 2,
-						words[k][1]);
+			const char *word = formatted("%s:%c%d%s ", words[k][0], i % 2 ? 'h' : 't',
+						     i / 2, words[k][1]);
 			if (count(x.w.seen, word) != 1)
 				cluster_fail("'%s' is there %d times", word, count(x.w.seen, word));
 		}
@@ -611,7 +611,7 @@ static void inotifywait_reacts_to_an_edit_on_another_node(void **state)
 	       clock_mono_ns() < until)
 		poll(NULL, 0, 10);
 	assert_int_equal(file_write(path("%s/app.conf", c->nodes[1].mount), "two\n"), 0);
-	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
+	assert_true(await_child_exit(pid, CLUSTER_WAIT_MS, &status));
 	assert_int_equal(status, 0);
 	file_read(log, said, sizeof(said));
 	assert_non_null(strstr(said, "CLOSE_WRITE"));
@@ -629,7 +629,7 @@ static void each_remote_write_raises_close_write_and_latency_is_printed(void **s
 {
 	struct world x;
 	int64_t took[200];
-	int n = rounds(200);
+	int n = scaled_count(200);
 
 	(void)state;
 	start_and_watch_d(&x, "inotify");
@@ -712,7 +712,7 @@ static void the_daemon_stops_cleanly_while_it_replays_events(void **state)
 	struct writer_thread other = {.mount = x.there, .prefix = 't'};
 	assert_int_equal(pthread_create(&other.thread, NULL, write_files, &other), 0);
 	wait_until_events(&x.w, contains, "close_write:t0 ");
-	assert_int_equal(node_end(x.c, 0), 0);
+	assert_int_equal(node_terminate(x.c, /*node=*/0), 0);
 	assert_int_equal(pthread_join(other.thread, NULL), 0);
 	close_watch(&x);
 }

@@ -76,7 +76,7 @@ static void frequent_caught_signals_fail_no_call(void **state)
 				make_many_calls(c->nodes[on].mount, round);
 			_exit(alarms < 25);
 		}
-		assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
+		assert_true(await_child_exit(pid, CLUSTER_WAIT_MS, &status));
 		assert_int_equal(status, 0);
 		assert_int_equal(cluster_teardown(NULL), 0);
 	}
@@ -89,15 +89,15 @@ static void a_signal_interrupts_a_call_that_waits_for_a_majority(void **state)
 	struct cluster *c = cluster_up(3, "timeout=20s");
 	const char *name = path("%s/f", c->nodes[0].mount);
 	int status = -1;
-	node_stop(c, 1);
-	node_stop(c, 2);
+	node_pause(c, 1);
+	node_pause(c, 2);
 	double begin = now_seconds();
 	int pid = fork();
 	if (pid == 0) {
 		set_timer(100000, 0);
 		_exit(try_open(name, O_WRONLY | O_CREAT) == -EINTR && alarms == 1 ? 0 : 1);
 	}
-	assert_true(run_wait(pid, PROMPT_MS, &status));
+	assert_true(await_child_exit(pid, PROMPT_MS, &status));
 	assert_int_equal(status, 0);
 	assert_true(now_seconds() - begin > 1.0);
 	/* A fatal signal ends the call at once. */
@@ -108,11 +108,11 @@ static void a_signal_interrupts_a_call_that_waits_for_a_majority(void **state)
 		setitimer(ITIMER_REAL, &timer, NULL);
 		_exit(try_open(name, O_WRONLY | O_CREAT) == 0);
 	}
-	assert_true(run_wait(pid, PROMPT_MS, &status));
+	assert_true(await_child_exit(pid, PROMPT_MS, &status));
 	assert_int_equal(status, 128 + SIGALRM);
 	assert_true(now_seconds() - begin < 1.0);
-	node_continue(c, 1);
-	node_continue(c, 2);
+	node_resume(c, 1);
+	node_resume(c, 2);
 }
 
 static void sigstop_and_sigcont_fail_no_call(void **state)
@@ -178,7 +178,7 @@ static void assert_killable_after_interrupt(struct cluster *c, int pid, long num
 	assert_true(wait_until(was_interrupted, &pid, CLUSTER_WAIT_MS));
 	assert_int_equal(file_write(other, "2"), 0);
 	kill(pid, SIGKILL);
-	assert_true(run_wait(pid, CLUSTER_END_MS, &status));
+	assert_true(await_child_exit(pid, CLUSTER_END_MS, &status));
 	assert_int_equal(status, 128 + SIGKILL);
 }
 

@@ -60,7 +60,7 @@ static void spawn_kept(void)
 static void start_daemon(void)
 {
 	starter_do(spawn_kept);
-	node_wait(c, kept);
+	node_await_mount(c, kept);
 }
 
 static void stop_daemon_with(int signal_number)
@@ -68,7 +68,7 @@ static void stop_daemon_with(int signal_number)
 	if (signal_number == SIGKILL)
 		node_kill(c, kept);
 	else
-		assert_int_equal(node_end(c, kept), 0);
+		assert_int_equal(node_terminate(c, kept), 0);
 }
 
 static void restart(int signal_number)
@@ -79,7 +79,7 @@ static void restart(int signal_number)
 
 static void start_cluster(int count, const char *options)
 {
-	c = cluster_up(count, path(OPTIONS "%s", options));
+	c = cluster_up(count, formatted(OPTIONS "%s", options));
 	kept = (cluster_leader(c) + 1) % count;
 }
 
@@ -116,7 +116,7 @@ static const char *next_bytes(int fd, size_t size)
 	char text[256] = "";
 
 	assert_true(read(fd, text, size) >= 0);
-	return path("%s", text);
+	return formatted("%s", text);
 }
 
 static void assert_log(const char *words)
@@ -131,14 +131,14 @@ static void assert_log(const char *words)
 
 static pid_t keeper_pid(void)
 {
-	const char *argv[] = {"pgrep", "-f", path(" " KEEPER_FLAG " %s$", c->nodes[kept].data),
+	const char *argv[] = {"pgrep", "-f", formatted(" " KEEPER_FLAG " %s$", c->nodes[kept].data),
 			      NULL};
 	struct run_result r;
 
 	run_command(&r, argv, NULL, 0, CLUSTER_WAIT_MS);
 	assert_in_range(r.status, 0, 1);
 	pid_t pid = (pid_t)strtol(r.out, NULL, 10);
-	run_done(&r);
+	run_result_free(&r);
 	return pid;
 }
 
@@ -171,7 +171,7 @@ static void half_written_saves_pass_to_the_next_daemon(void **state)
 		stop_daemon_with(SIGTERM);
 		assert_true(file_is(there("old"), "old"));
 		start_daemon();
-		assert_int_equal(mkdir(here(path("%d", round)), 0755), 0);
+		assert_int_equal(mkdir(here(formatted("%d", round)), 0755), 0);
 		assert_int_equal(try_open(there("new"), O_RDONLY), -ENOENT);
 		assert_int_equal(file_put(there("new"), O_EXCL, "", 0), -EEXIST);
 	}
@@ -264,7 +264,7 @@ static void a_reader_keeps_a_held_save_after_a_kill(void **state)
 	int held = begin_held_save(), reader = open_ok(here("held"), O_RDONLY);
 	restart(SIGKILL);
 	assert_true(file_is(here("held"), "a"));
-	assert_string_equal(next_bytes(reader, 10), "a");
+	assert_string_equal(next_bytes(reader, /*size=*/10), "a");
 	close(reader);
 	close(held);
 }
@@ -310,7 +310,7 @@ static void busy_mappings_survive_a_restart_and_lose_no_other_save(void **state)
 	(void)state;
 	start_cluster(1, "");
 	for (int i = 0; i < MAPPERS; i++) {
-		const char *name = here(path("%d", i));
+		const char *name = here(formatted("%d", i));
 		assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, lines[i]), 0);
 		mappers[i] = fork();
 		if (mappers[i] == 0)
@@ -363,8 +363,8 @@ static void a_held_save_survives_a_restart_under_constant_sync_writes(void **sta
 	(void)state;
 	start_cluster(3, ",timeout=8s");
 	for (int i = 0; i < SYNCERS; i++) {
-		claim_elsewhere(path("%d", i), &claimed[i]);
-		all[i].fd = open_ok(here(path("%d", i)), O_RDWR | O_SYNC);
+		claim_elsewhere(formatted("%d", i), &claimed[i]);
+		all[i].fd = open_ok(here(formatted("%d", i)), O_RDWR | O_SYNC);
 	}
 	int held = begin_held_save();
 	writers_end = false;
@@ -440,9 +440,9 @@ static void a_change_in_flight_takes_effect_once(void **state)
 
 	(void)state;
 	start_cluster(1, "");
-	uint64_t first = node_number(c, kept, "revision");
+	uint64_t first = node_status_number(c, kept, "revision");
 	assert_int_equal(pthread_create(&ch.thread, NULL, changer_run, &ch), 0);
-	for (int i = 0; i < rounds(200) && !ch.failed_step; i++) {
+	for (int i = 0; i < scaled_count(200) && !ch.failed_step; i++) {
 		assert_true(wait_until(changer_has_progressed, &ch, CLUSTER_WAIT_MS));
 		restart(i % 8 ? SIGKILL : SIGTERM);
 	}
@@ -450,7 +450,7 @@ static void a_change_in_flight_takes_effect_once(void **state)
 	pthread_join(ch.thread, NULL);
 	if (ch.failed_step)
 		cluster_fail("step %d: %s", ch.failed_step, strerror(ch.error));
-	assert_int_equal(node_number(c, kept, "revision") - first, ch.rounds * CHANGES);
+	assert_int_equal(node_status_number(c, kept, "revision") - first, ch.rounds * CHANGES);
 }
 
 /* --- What programs hold --- */
@@ -464,7 +464,8 @@ static void mappings_listings_and_old_versions_survive_restarts(void **state)
 	assert_int_equal(file_write(here("map"), "....") | file_write(here("gone"), "abcd") |
 				 mkdir(here("d"), 0755),
 			 0);
-	int past = open_ok(here(path("map@%d", (int)node_number(c, kept, "revision"))), O_RDONLY);
+	int past = open_ok(here(path("map@%d", (int)node_status_number(c, kept, "revision"))),
+			   O_RDONLY);
 	for (int i = 0; i < 400; i++)
 		assert_int_equal(symlink("x", here(path("d/%0200d", i))), 0);
 	int mapped = open_ok(here("map"), O_RDWR), gone = open_ok(here("gone"), O_RDONLY),
@@ -481,13 +482,14 @@ static void mappings_listings_and_old_versions_survive_restarts(void **state)
 	while (readdir(listing))
 		count++;
 	assert_int_equal(count, 400 + 2); /* with "." and ".." */
-	assert_string_equal(next_bytes(gone, 9), "abcd");
-	assert_string_equal(next_bytes(past, 9), "....");
-	assert_string_equal(next_bytes(status, 5), "name:");
+	assert_string_equal(next_bytes(gone, /*size=*/9), "abcd");
+	assert_string_equal(next_bytes(past, /*size=*/9), "....");
+	assert_string_equal(next_bytes(status, /*size=*/5), "name:");
 	assert_int_equal(munmap(map, 4) | close(mapped) | close(gone) | close(past) |
 				 close(status) | closedir(listing),
 			 0);
-	assert_true(file_is(here(path("map@%d", (int)node_number(c, kept, "revision"))), "ab.."));
+	assert_true(file_is(here(path("map@%d", (int)node_status_number(c, kept, "revision"))),
+			    "ab.."));
 }
 
 /* Reads one entry, so that the kernel drops the rest of each reply, and asks for it again. */
@@ -496,7 +498,7 @@ static const char *next_name(int dir)
 	struct dirent64 entry = {0};
 
 	assert_true(getdents64(dir, &entry, offsetof(struct dirent64, d_name) + 5) >= 0);
-	return path("%s", entry.d_name);
+	return formatted("%s", entry.d_name);
 }
 
 static void a_listing_with_a_new_file_skips_no_name(void **state)
@@ -534,20 +536,20 @@ static void a_file_is_readable_after_a_mirror_drops_and_regains_it(void **state)
 	struct stat st;
 
 	(void)state;
-	c = mirrors_cluster(1, NULL);
+	c = mirrors_cluster(1, DEFAULT_OPTIONS);
 	assert_int_equal(mkdir(path("%s/a", c->nodes[0].mount), 0755) |
 				 mkdir(path("%s/b", c->nodes[0].mount), 0755),
 			 0);
 	assert_int_equal(file_write(path("%s/b/f", c->nodes[0].mount), "text"), 0);
-	const char *all = mirror_key_file(c, 0, "fleet"),
-		   *part = mirror_key_file(c, 0, "fleet --only a");
-	kept = mirror_up(c, all, "1", "keep_mount=60s");
+	const char *all = mirror_key_file(c, /*node=*/0, "fleet"),
+		   *part = mirror_key_file(c, /*node=*/0, "fleet --only a");
+	kept = mirror_up(c, all, /*upstreams=*/"1", "keep_mount=60s");
 	mirror_sync(c, kept);
 	int fd = open_ok(here("b/f"), O_RDONLY);
-	mirror_configure(c, kept, part, "1", "keep_mount=60s");
+	mirror_configure(c, kept, part, /*upstreams=*/"1", "keep_mount=60s");
 	restart(SIGTERM);
 	assert_true(wait_until(is_missing, (void *)here("b"), CLUSTER_WAIT_MS));
-	mirror_configure(c, kept, all, "1", "keep_mount=60s");
+	mirror_configure(c, kept, all, /*upstreams=*/"1", "keep_mount=60s");
 	restart(SIGTERM);
 	assert_true(wait_until(is_present, (void *)here("b/f"), CLUSTER_WAIT_MS));
 	assert_int_equal(stat(here("b/f"), &st), 0);
@@ -608,10 +610,10 @@ static void a_daemon_with_locks_stops_without_a_majority(void **state)
 	int held = open_ok(here("a"), O_RDONLY);
 	assert_int_equal(flock(held, LOCK_EX), 0);
 	for (int i = 1; i < 3; i++)
-		node_stop(c, (kept + i) % 3);
+		node_pause(c, (kept + i) % 3);
 	stop_daemon_with(SIGTERM);
 	for (int i = 1; i < 3; i++)
-		node_continue(c, (kept + i) % 3);
+		node_resume(c, (kept + i) % 3);
 	start_daemon();
 	int rival = open_ok(there("a"), O_RDONLY);
 	assert_int_equal(result_of(flock(rival, LOCK_EX | LOCK_NB)), -EAGAIN);
@@ -639,12 +641,12 @@ static void assert_watches_report_changes_during_restarts(void)
 	assert_true(inotify_add_watch(events, here(""), IN_CREATE) >= 0);
 	assert_int_equal(mkdir(there("0"), 0755), 0);
 	for (int i = 1; i <= 2; i++) {
-		assert_string_equal(next_bytes(lines, 2), path("%d\t", i + 1));
+		assert_string_equal(next_bytes(lines, /*size=*/2), path("%d\t", i + 1));
 		stop_daemon_with(i == 1 ? SIGKILL : SIGTERM);
-		assert_int_equal(mkdir(there(path("%d", i)), 0755), 0);
+		assert_int_equal(mkdir(there(formatted("%d", i)), 0755), 0);
 		start_daemon();
-		assert_string_equal(next_bytes(lines, 6), path("put\t%d\n", i - 1));
-		assert_event(events, path("%d", i));
+		assert_string_equal(next_bytes(lines, /*size=*/6), formatted("put\t%d\n", i - 1));
+		assert_event(events, formatted("%d", i));
 	}
 	assert_int_equal(close(lines) | close(events), 0);
 }
@@ -660,8 +662,9 @@ static void watchers_of_a_mirror_get_changes_made_during_a_restart(void **state)
 {
 	(void)state;
 	linux_require(LINUX_MOUNT_SETATTR);
-	c = mirrors_cluster(1, NULL);
-	kept = mirror_up(c, mirror_key_file(c, 0, "fleet"), "1", "keep_mount=60s,inotify");
+	c = mirrors_cluster(1, DEFAULT_OPTIONS);
+	kept = mirror_up(c, mirror_key_file(c, /*node=*/0, "fleet"), /*upstreams=*/"1",
+			 "keep_mount=60s,inotify");
 	assert_watches_report_changes_during_restarts();
 }
 
@@ -708,7 +711,8 @@ static void umount_or_stopping_the_keeper_leaves_no_mount_or_process(void **stat
 		else
 			keeper_end(c->nodes[kept].data);
 		assert_true(way % 2 ||
-			    (run_wait(c->nodes[kept].pid, CLUSTER_END_MS, &status) && status == 0));
+			    (await_child_exit(c->nodes[kept].pid, CLUSTER_END_MS, &status) &&
+			     status == 0));
 		assert_true(wait_until(keeper_is_gone, NULL, CLUSTER_END_MS));
 		assert_int_equal(statfs(here(""), &st), 0);
 		assert_false(mount_answers(here("")));
@@ -755,7 +759,7 @@ static void crash_by(int signal_number)
 
 	assert_int_equal(prlimit(pid, RLIMIT_CORE, &(struct rlimit){0}, NULL), 0);
 	assert_int_equal(kill(pid, signal_number), 0);
-	assert_true(run_wait(pid, CLUSTER_END_MS, &status));
+	assert_true(await_child_exit(pid, CLUSTER_END_MS, &status));
 	c->nodes[kept].pid = 0;
 	assert_int_equal(status, 128 + signal_number);
 }
@@ -813,11 +817,11 @@ static void spawn_others(void)
 static void while_all_are_stopped(void (*job)(void))
 {
 	for (int i = 0; i < c->count; i++)
-		assert_int_equal(node_end(c, (kept + i) % c->count), 0);
+		assert_int_equal(node_terminate(c, (kept + i) % c->count), 0);
 	starter_do(job);
 	starter_do(spawn_others);
 	for (int i = 1; i < c->count; i++)
-		node_wait(c, (kept + i) % c->count);
+		node_await_mount(c, (kept + i) % c->count);
 }
 
 static void compact_all(int node)
@@ -826,9 +830,10 @@ static void compact_all(int node)
 
 	assert_int_equal(file_write(path("%s/newest", c->nodes[node].mount), "x"), 0);
 	tallyctl(c, node, &r, "compact",
-		 path("%llu", (unsigned long long)node_number(c, node, "revision")), NULL);
+		 formatted("%llu", (unsigned long long)node_status_number(c, node, "revision")),
+		 NULL);
 	assert_int_equal(r.status, 0);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static bool has_caught_up(void *ctx)
@@ -838,7 +843,7 @@ static bool has_caught_up(void *ctx)
 	(void)ctx;
 	tallyctl(c, kept, &r, "get", "secret9", NULL);
 	bool has = r.status == 0;
-	run_done(&r);
+	run_result_free(&r);
 	return has;
 }
 
@@ -858,7 +863,8 @@ static void up_member_or_mirror(bool mirror)
 {
 	if (mirror) {
 		c = mirrors_cluster(1, OPTIONS);
-		kept = mirror_up(c, mirror_key_file(c, 0, "fleet"), "1", "keep_mount=60s");
+		kept = mirror_up(c, mirror_key_file(c, 0, "fleet"), /*upstreams=*/"1",
+				 "keep_mount=60s");
 	} else {
 		start_cluster(3, "");
 	}
@@ -871,7 +877,7 @@ static bool doctor_warns_of_keeper(void *ctx)
 	(void)ctx;
 	tallyctl(c, kept, &r, "doctor", NULL);
 	bool warns = strstr(r.out, ": the keeper has died") && strstr(r.out, "restart that node");
-	run_done(&r);
+	run_result_free(&r);
 	return warns;
 }
 
@@ -886,13 +892,13 @@ static void health_and_doctor_report_a_dead_keeper(void **state)
 		assert_false(doctor_warns_of_keeper(NULL));
 		assert_true(keeper > 0 && kill(keeper, SIGKILL) == 0);
 		assert_true(wait_until(doctor_warns_of_keeper, NULL, CLUSTER_WAIT_MS));
-		script_says(c, path("grep ^health: %s", here("@status")),
-			    "health: " STORE_KEEPER_DEAD "\n");
-		script_says(
-			c,
-			path("$ctl --endpoints %s status --health | grep -c 'warning: the keeper'",
-			     c->nodes[kept].data),
-			"1\n");
+		assert_script_prints(c, formatted("grep ^health: %s", here("@status")),
+				     "health: " STORE_KEEPER_DEAD "\n");
+		assert_script_prints(c,
+				     formatted("$ctl --endpoints %s status --health | grep -c "
+					       "'warning: the keeper'",
+					       c->nodes[kept].data),
+				     "1\n");
 		restart(SIGTERM);
 		assert_false(doctor_warns_of_keeper(NULL));
 		assert_int_equal(cluster_teardown(NULL), 0);
@@ -1025,7 +1031,7 @@ static void a_kept_mount_survives_compaction_while_its_daemon_is_down(void **sta
 			run_without_mount();
 		}
 		start_daemon();
-		assert_int_equal(mkdirat(dir, path("%d", round), 0755), 0);
+		assert_int_equal(mkdirat(dir, formatted("%d", round), 0755), 0);
 	}
 	close(dir);
 }

@@ -240,7 +240,7 @@ static struct cluster *start_with_debug_log(void)
 {
 	const char *argv[16];
 
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(2, "timeout=30s,max_threads=1");
 	node_argv(c, 0, argv);
 	for (const char **word = argv; *word; word++)
@@ -250,7 +250,7 @@ static struct cluster *start_with_debug_log(void)
 	assert_true(pid > 0);
 	c->nodes[0].pid = pid;
 	node_start(c, 1);
-	node_wait(c, 0);
+	node_await_mount(c, 0);
 	/* The only worker has logged all earlier requests once this one returns. */
 	assert_int_equal(mkdir(path("%s/ready", c->nodes[0].mount), 0777), 0);
 	return c;

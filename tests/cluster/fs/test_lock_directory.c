@@ -14,7 +14,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-enum { VICTIM, OTHER }; /* the nodes of on_victim() and on_other() */
+enum { VICTIM, OTHER }; /* the nodes of victim_path() and other_node_path() */
 
 #define OPTIONS "publish_idle=0,timeout=60s,heartbeat=40ms,election=200ms"
 #define LASTING OPTIONS ",lock_ttl=1h"
@@ -23,7 +23,7 @@ enum { VICTIM, OTHER }; /* the nodes of on_victim() and on_other() */
 /* Makes the directory, and returns the descriptor by which the victim holds its lock. */
 static int lock_directory(const char *dir)
 {
-	const char *top = on_other(dir);
+	const char *top = other_node_path(dir);
 
 	assert_int_equal(mkdir(top, 0777) || mkdir(path("%s/sub", top), 0777) ||
 				 mkdir(path("%s/empty", top), 0777),
@@ -34,8 +34,8 @@ static int lock_directory(const char *dir)
 			 0);
 	assert_int_equal(setxattr(path("%s/f", top), "user.old", "1", 1, 0), 0);
 	cluster_settle(victim.cluster);
-	int fd = must_open(on_victim(path("%s/lock", dir)), O_RDWR);
-	assert_int_equal(errno_of(flock(fd, LOCK_EX)), 0);
+	int fd = must_open(victim_path(path("%s/lock", dir)), O_RDWR);
+	assert_int_equal(negative_errno(flock(fd, LOCK_EX)), 0);
 	return fd;
 }
 
@@ -58,7 +58,7 @@ static void revoke_lock_leases(void)
 static uint64_t revision(void)
 {
 	cluster_settle(victim.cluster);
-	return node_number(victim.cluster, VICTIM, "revision");
+	return node_status_number(victim.cluster, VICTIM, "revision");
 }
 
 /* The kernel reports the last close a moment after close(2) has returned. */
@@ -66,7 +66,7 @@ static void assert_writable_after_close(int lock, const char *name)
 {
 	close(lock);
 	cluster_settle(victim.cluster);
-	assert_int_equal(file_write(on_victim(name), "next"), 0);
+	assert_int_equal(file_write(victim_path(name), "next"), 0);
 }
 
 /* --- Each kind of change --- */
@@ -99,24 +99,24 @@ enum change {
 
 static int change_open_file(const char *name, enum change kind)
 {
-	int fd = open(name, O_RDWR | O_CLOEXEC), error = errno_of(fd);
+	int fd = open(name, O_RDWR | O_CLOEXEC), error = negative_errno(fd);
 
 	if (!error && kind == ALLOCATE)
-		error = errno_of(fallocate(fd, 0, 0, 100));
+		error = negative_errno(fallocate(fd, 0, 0, 100));
 	if (!error && kind == MAP) {
 		char *map = mmap(NULL, 3, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
 		map[0] = 'X';
-		error = errno_of(msync(map, 3, MS_SYNC));
+		error = negative_errno(msync(map, 3, MS_SYNC));
 		munmap(map, 3);
 	}
-	int closed = errno_of(close(fd));
+	int closed = negative_errno(close(fd));
 	return error ? error : closed;
 }
 
 /* Makes a change in the victim's directory `dir`. Returns 0 or a negative errno. */
 static int change_in(const char *dir, enum change kind)
 {
-	const char *top = on_victim(dir), *f = path("%s/f", top), *new = path("%s/new", top);
+	const char *top = victim_path(dir), *f = path("%s/f", top), *new = path("%s/new", top);
 
 	switch (kind) {
 	case SAVE:
@@ -126,39 +126,39 @@ static int change_in(const char *dir, enum change kind)
 	case APPEND:
 		return file_append(f, "late");
 	case TRUNCATE:
-		return errno_of(truncate(f, 1));
+		return negative_errno(truncate(f, 1));
 	case CREATE:
 		return file_write(new, "late");
 	case CREATE_EXCL:
 		return file_put(new, O_EXCL, "", 0);
 	case MKDIR:
-		return errno_of(mkdir(new, 0755));
+		return negative_errno(mkdir(new, 0755));
 	case MKFIFO:
-		return errno_of(mkfifo(new, 0644));
+		return negative_errno(mkfifo(new, 0644));
 	case SYMLINK:
-		return errno_of(symlink("f", new));
+		return negative_errno(symlink("f", new));
 	case LINK_IN:
-		return errno_of(link(path("%s/sub/f", top), new));
+		return negative_errno(link(path("%s/sub/f", top), new));
 	case UNLINK:
-		return errno_of(unlink(f));
+		return negative_errno(unlink(f));
 	case RMDIR:
-		return errno_of(rmdir(path("%s/empty", top)));
+		return negative_errno(rmdir(path("%s/empty", top)));
 	case RENAME_WITHIN:
-		return errno_of(rename(f, new));
+		return negative_errno(rename(f, new));
 	case RENAME_IN:
-		return errno_of(rename(path("%s/sub/f", top), f));
+		return negative_errno(rename(path("%s/sub/f", top), f));
 	case RENAME_OUT:
-		return errno_of(rename(f, path("%s/sub/new", top)));
+		return negative_errno(rename(f, path("%s/sub/new", top)));
 	case CHMOD:
-		return errno_of(chmod(f, 0600));
+		return negative_errno(chmod(f, 0600));
 	case CHOWN:
-		return errno_of(chown(f, USER, USER));
+		return negative_errno(chown(f, USER, USER));
 	case UTIMES:
-		return errno_of(utimensat(AT_FDCWD, f, NULL, 0));
+		return negative_errno(utimensat(AT_FDCWD, f, NULL, 0));
 	case SET_XATTR:
-		return errno_of(setxattr(f, "user.new", "1", 1, 0));
+		return negative_errno(setxattr(f, "user.new", "1", 1, 0));
 	case REMOVE_XATTR:
-		return errno_of(removexattr(f, "user.old"));
+		return negative_errno(removexattr(f, "user.old"));
 	default:
 		return change_open_file(f, kind);
 	}
@@ -174,7 +174,7 @@ static void assert_each_change_gives_eio(const char *dir)
 			fail_msg("change %d gives %d instead of EIO", kind, result);
 	}
 	assert_int_equal(revision(), before);
-	assert_true(file_is(on_victim(path("%s/f", dir)), "old"));
+	assert_true(file_is(victim_path(path("%s/f", dir)), "old"));
 }
 
 static void a_lost_lock_fences_its_directory_until_it_is_closed(void **state)
@@ -193,7 +193,7 @@ static int change_in_own_directory(int kind)
 
 static bool log_reaches(void *index)
 {
-	return node_number(victim.cluster, VICTIM, "raft_index") >= *(uint64_t *)index;
+	return node_status_number(victim.cluster, VICTIM, "raft_index") >= *(uint64_t *)index;
 }
 
 static void await_commands(uint64_t since, uint64_t count)
@@ -206,11 +206,11 @@ static void await_commands(uint64_t since, uint64_t count)
 static uint64_t lose_locks_unnoticed(void)
 {
 	const char *lease = victim_shell(VICTIM, "$ctl lease list | sed 1d");
-	uint64_t index = node_number(victim.cluster, VICTIM, "raft_index");
+	uint64_t index = node_status_number(victim.cluster, VICTIM, "raft_index");
 
 	breakpoint_set(AT_SYNCING);
 	victim_shell(VICTIM,
-		     path("$ctl --timeout 60s lease revoke %.16s >/dev/null 2>&1 &", lease));
+		     formatted("$ctl --timeout 60s lease revoke %.16s >/dev/null 2>&1 &", lease));
 	breakpoint_await(AT_SYNCING);
 	await_commands(index, 1);
 	return index + 1;
@@ -222,17 +222,17 @@ static void assert_in_flight_changes_give_eio(int first, int end)
 	struct blocked_call *calls[CHANGES];
 	int locks[CHANGES], wrong = 0;
 
-	victim_up(1, LASTING);
+	victim_cluster_up(1, LASTING);
 	for (int kind = first; kind < end; kind++)
 		locks[kind] = lock_directory(path("d%d", kind));
 	uint64_t before = revision(), index = lose_locks_unnoticed();
 	for (int kind = first; kind < end; kind++)
-		calls[kind] = blocked_begin((struct blocked_call){
+		calls[kind] = blocked_call_start((struct blocked_call){
 			CALL_FUNCTION, .function = change_in_own_directory, .flags = kind});
 	await_commands(index, (uint64_t)(end - first));
 	breakpoint_clear(AT_SYNCING);
 	for (int kind = first; kind < end; kind++) {
-		int result = blocked_end(calls[kind]);
+		int result = blocked_call_join(calls[kind]);
 		if (result != -EIO) {
 			note("change %d gives %d instead of EIO", kind, result);
 			wrong++;
@@ -247,7 +247,7 @@ static void assert_in_flight_changes_give_eio(int first, int end)
  * rename between directories at a time. */
 static void changes_in_flight_when_a_lock_is_lost_are_refused(void **state)
 {
-	preload_require();
+	skip_unless_preload_works();
 	assert_in_flight_changes_give_eio(SAVE, RENAME_OUT);
 	victim_teardown(state);
 	assert_in_flight_changes_give_eio(RENAME_OUT, CHANGES);
@@ -259,17 +259,17 @@ static void a_lost_lock_drops_writes_buffered_before_it_was_granted(void **state
 {
 	(void)state;
 	int lock = start_with_lock_in_d();
-	assert_int_equal(errno_of(flock(lock, LOCK_UN)), 0);
-	int early = must_open(on_victim("d/f"), O_WRONLY);
-	int made = must_open(on_victim("d/new"), O_WRONLY | O_CREAT);
+	assert_int_equal(negative_errno(flock(lock, LOCK_UN)), 0);
+	int early = must_open(victim_path("d/f"), O_WRONLY);
+	int made = must_open(victim_path("d/new"), O_WRONLY | O_CREAT);
 	assert_int_equal(write_text(early, "new") || write_text(made, "new"), 0);
-	assert_int_equal(errno_of(flock(lock, LOCK_EX)), 0);
+	assert_int_equal(negative_errno(flock(lock, LOCK_EX)), 0);
 	revoke_lock_leases();
 	assert_writable_after_close(lock, "d/other");
-	assert_int_equal(errno_of(close(early)), -EIO);
-	assert_int_equal(errno_of(close(made)), -EIO);
-	assert_true(file_is(on_other("d/f"), "old"));
-	assert_int_equal(try_open(on_other("d/new"), O_RDONLY), -ENOENT);
+	assert_int_equal(negative_errno(close(early)), -EIO);
+	assert_int_equal(negative_errno(close(made)), -EIO);
+	assert_true(file_is(other_node_path("d/f"), "old"));
+	assert_int_equal(try_open(other_node_path("d/new"), O_RDONLY), -ENOENT);
 }
 
 /* Each open flag is tried with an empty file and with a written one. */
@@ -282,33 +282,34 @@ static void a_lost_lock_drops_unpublished_new_files_in_its_directory(void **stat
 	(void)state;
 	int lock = start_with_lock_in_d();
 	for (int i = 0; i < 8; i++) {
-		made[i] =
-			must_open(on_victim(path("d/new%d", i)), O_WRONLY | O_CREAT | flags[i / 2]);
+		made[i] = must_open(victim_path(path("d/new%d", i)),
+				    O_WRONLY | O_CREAT | flags[i / 2]);
 		assert_int_equal(i % 2 ? write_text(made[i], "new") : 0, 0);
 	}
 	revoke_lock_leases();
 	assert_writable_after_close(lock, "d/f");
 	for (int i = 0; i < 8; i++)
-		assert_int_equal(errno_of(close(made[i])), -EIO);
-	dir_names(on_victim("d"), names, sizeof(names));
+		assert_int_equal(negative_errno(close(made[i])), -EIO);
+	dir_names(victim_path("d"), names, sizeof(names));
 	assert_string_equal(names, "empty f lock sub ");
-	dir_names(on_other("d"), names, sizeof(names));
+	dir_names(other_node_path("d"), names, sizeof(names));
 	assert_string_equal(names, "empty f lock sub ");
 	/* No reservation of a name is left either. */
-	assert_int_equal(file_put(on_other("d/new4"), O_EXCL, "", 0), 0);
+	assert_int_equal(file_put(other_node_path("d/new4"), O_EXCL, "", 0), 0);
 }
 
 static void buffered_writes_survive_a_lease_revoked_after_the_unlock(void **state)
 {
 	(void)state;
-	int lock = start_with_lock_in_d(), during = must_open(on_victim("d/f"), O_WRONLY);
+	int lock = start_with_lock_in_d(), during = must_open(victim_path("d/f"), O_WRONLY);
 	assert_int_equal(write_text(during, "new"), 0);
-	assert_int_equal(errno_of(flock(lock, LOCK_UN)), 0);
-	int after = must_open(on_victim("d/new"), O_WRONLY | O_CREAT);
+	assert_int_equal(negative_errno(flock(lock, LOCK_UN)), 0);
+	int after = must_open(victim_path("d/new"), O_WRONLY | O_CREAT);
 	assert_int_equal(write_text(after, "new"), 0);
 	revoke_lock_leases();
 	assert_int_equal(close(during) || close(after) || close(lock), 0);
-	assert_true(file_is(on_other("d/f"), "new") && file_is(on_other("d/new"), "new"));
+	assert_true(file_is(other_node_path("d/f"), "new") &&
+		    file_is(other_node_path("d/new"), "new"));
 }
 
 static bool is_answered(void *name)
@@ -321,27 +322,28 @@ static void writes_stay_fenced_if_the_lock_is_closed_during_a_partition(void **s
 {
 	(void)state;
 	victim_up_on_hosts(LASTING, "timeout=2s");
-	int lock = lock_directory("d"), unsent = must_open(on_victim("d/f"), O_WRONLY);
-	assert_int_equal(file_write(on_victim("d/g"), "old"), 0);
-	int sent = must_open(on_victim("d/g"), O_WRONLY);
+	int lock = lock_directory("d"), unsent = must_open(victim_path("d/f"), O_WRONLY);
+	assert_int_equal(file_write(victim_path("d/g"), "old"), 0);
+	int sent = must_open(victim_path("d/g"), O_WRONLY);
 	victim_link(VICTIM, LINK_DOWN);
 	assert_int_equal(write_text(unsent, "new") || write_text(sent, "new"), 0);
-	assert_int_equal(errno_of(close(lock)), 0);
-	assert_int_equal(errno_of(fsync(sent)), -ETIMEDOUT);
+	assert_int_equal(negative_errno(close(lock)), 0);
+	assert_int_equal(negative_errno(fsync(sent)), -ETIMEDOUT);
 	lose_locks_through(OTHER);
 	victim_link(VICTIM, LINK_UP);
-	assert_true(wait_until(is_answered, (void *)on_victim("d/lock"), CLUSTER_WAIT_MS));
-	assert_int_equal(errno_of(close(unsent)), -EIO);
-	assert_int_equal(errno_of(close(sent)), -EIO);
-	assert_true(file_is(on_other("d/f"), "old") && file_is(on_other("d/g"), "old"));
+	assert_true(wait_until(is_answered, (void *)victim_path("d/lock"), CLUSTER_WAIT_MS));
+	assert_int_equal(negative_errno(close(unsent)), -EIO);
+	assert_int_equal(negative_errno(close(sent)), -EIO);
+	assert_true(file_is(other_node_path("d/f"), "old") &&
+		    file_is(other_node_path("d/g"), "old"));
 	cluster_settle(victim.cluster);
-	assert_int_equal(file_write(on_victim("d/f"), "next"), 0);
+	assert_int_equal(file_write(victim_path("d/f"), "next"), 0);
 }
 
 /* The command of each file's first close is in flight when a second call comes. That call waits for
  * the command, and its own change is dropped meanwhile. All eight calls, two for each file, must
  * get EIO. */
-static void a_call_that_waits_behind_a_refused_command_fails_too(void **state)
+static void a_call_queued_behind_a_fenced_command_fails_with_eio(void **state)
 {
 	/* The last close also releases an fcntl(2) lock. The last fsync is to publish the change
 	 * of another descriptor, so its own descriptor has lost nothing. */
@@ -353,11 +355,11 @@ static void a_call_that_waits_behind_a_refused_command_fails_too(void **state)
 	int early[4], writer = -1, refused = 0;
 
 	(void)state;
-	preload_require();
-	victim_up(3, LASTING ",consistency=serial");
+	skip_unless_preload_works();
+	victim_cluster_up(3, LASTING ",consistency=serial");
 	int lock = lock_directory("d");
 	for (int i = 0; i < 4; i++) {
-		const char *name = on_victim(path("d/f%d", i));
+		const char *name = victim_path(path("d/f%d", i));
 		assert_int_equal(file_write(name, "old"), 0);
 		early[i] = must_open(name, O_WRONLY);
 		kinds[i].fd = must_open(name, O_WRONLY);
@@ -369,14 +371,15 @@ static void a_call_that_waits_behind_a_refused_command_fails_too(void **state)
 	breakpoint_set(AT_LOOPING);
 	breakpoint_await(AT_LOOPING);
 	for (int i = 0; i < 4; i++)
-		first[i] = blocked_begin((struct blocked_call){CALL_CLOSE, .fd = early[i]});
+		first[i] = blocked_call_start((struct blocked_call){CALL_CLOSE, .fd = early[i]});
 	victim_ctl(OTHER, "--timeout 30s lease list");
 	for (int i = 0; i < 4; i++)
-		second[i] = blocked_begin(kinds[i]);
+		second[i] = blocked_call_start(kinds[i]);
 	lose_locks_through(OTHER);
 	breakpoint_clear(AT_LOOPING);
 	for (int i = 0; i < 4; i++)
-		refused += (blocked_end(first[i]) == -EIO) + (blocked_end(second[i]) == -EIO);
+		refused += (blocked_call_join(first[i]) == -EIO) +
+			   (blocked_call_join(second[i]) == -EIO);
 	close(kinds[0].fd);
 	close(kinds[3].fd);
 	close(writer);
@@ -387,39 +390,39 @@ static void a_call_that_waits_behind_a_refused_command_fails_too(void **state)
 static void a_lock_publishes_no_unfinished_save_of_a_neighbour(void **state)
 {
 	(void)state;
-	int lock = start_with_lock_in_d(), save = must_open(on_victim("d/f"), O_WRONLY | O_TRUNC);
+	int lock = start_with_lock_in_d(), save = must_open(victim_path("d/f"), O_WRONLY | O_TRUNC);
 	assert_int_equal(write_text(save, "half"), 0);
 	assert_int_equal(flock(lock, LOCK_UN) || flock(lock, LOCK_EX) || fsync(lock), 0);
 	assert_int_equal(flock(lock, LOCK_SH) || close(lock), 0);
-	int next = must_open(on_other("d/lock"), O_RDONLY);
+	int next = must_open(other_node_path("d/lock"), O_RDONLY);
 	assert_int_equal(flock(next, LOCK_EX) || close(next), 0);
-	assert_true(file_is(on_other("d/f"), "old"));
+	assert_true(file_is(other_node_path("d/f"), "old"));
 	assert_int_equal(write_text(save, " and half") || close(save), 0);
-	assert_true(file_is(on_other("d/f"), "half and half"));
+	assert_true(file_is(other_node_path("d/f"), "half and half"));
 }
 
 /* A process that dies closes its files in the order of their descriptors. */
 static void a_close_that_releases_a_lock_first_publishes_the_neighbours(void **state)
 {
 	(void)state;
-	int lock = start_with_lock_in_d(), late = must_open(on_victim("d/f"), O_WRONLY);
+	int lock = start_with_lock_in_d(), late = must_open(victim_path("d/f"), O_WRONLY);
 	assert_int_equal(flock(lock, LOCK_UN) || lockf(lock, F_LOCK, 0), 0);
 	assert_int_equal(write_text(late, "new") || close(lock), 0);
-	assert_true(file_is(on_other("d/f"), "new"));
-	assert_int_equal(errno_of(close(late)), 0);
+	assert_true(file_is(other_node_path("d/f"), "new"));
+	assert_int_equal(negative_errno(close(late)), 0);
 }
 
 static void a_lost_lock_drops_writes_buffered_before_a_crash(void **state)
 {
 	(void)state;
-	victim_up(2, LASTING ",keep_mount=60s");
-	int lock = lock_directory("d"), early = must_open(on_victim("d/f"), O_WRONLY);
+	victim_cluster_up(2, LASTING ",keep_mount=60s");
+	int lock = lock_directory("d"), early = must_open(victim_path("d/f"), O_WRONLY);
 	assert_int_equal(flock(lock, LOCK_UN) || write_text(early, "new"), 0);
-	victim_crash();
-	assert_int_equal(errno_of(flock(lock, LOCK_EX)), 0);
+	victim_kill_and_restart();
+	assert_int_equal(negative_errno(flock(lock, LOCK_EX)), 0);
 	revoke_lock_leases();
-	assert_int_equal(errno_of(close(early)), -EIO);
-	assert_true(file_is(on_other("d/f"), "old"));
+	assert_int_equal(negative_errno(close(early)), -EIO);
+	assert_true(file_is(other_node_path("d/f"), "old"));
 	close(lock);
 }
 
@@ -427,12 +430,12 @@ static void a_lost_lock_drops_writes_buffered_before_a_crash(void **state)
 static void a_crash_brings_no_released_lock_back(void **state)
 {
 	(void)state;
-	victim_up(1, LASTING ",keep_mount=60s");
-	int lock = lock_directory("d"), second = must_open(on_victim("d/lock"), O_RDWR);
+	victim_cluster_up(1, LASTING ",keep_mount=60s");
+	int lock = lock_directory("d"), second = must_open(victim_path("d/lock"), O_RDWR);
 	assert_int_equal(flock(lock, LOCK_UN) || lockf(lock, F_LOCK, 0) || close(second), 0);
-	victim_crash();
+	victim_kill_and_restart();
 	revoke_lock_leases();
-	assert_int_equal(file_write(on_victim("d/f"), "new"), 0);
+	assert_int_equal(file_write(victim_path("d/f"), "new"), 0);
 	close(lock);
 }
 
@@ -440,7 +443,7 @@ static void a_crash_brings_no_released_lock_back(void **state)
 
 static char *map_neighbour(int *fd)
 {
-	*fd = must_open(on_victim("d/f"), O_RDWR);
+	*fd = must_open(victim_path("d/f"), O_RDWR);
 	char *map = mmap(NULL, 3, PROT_READ | PROT_WRITE, MAP_SHARED, *fd, 0);
 
 	assert_ptr_not_equal(map, MAP_FAILED);
@@ -456,10 +459,10 @@ static void a_page_dirtied_under_a_lost_lock_is_dropped_after_the_unlock(void **
 	char *map = map_neighbour(&fd);
 	revoke_lock_leases();
 	map[0] = 'X';
-	assert_int_equal(errno_of(flock(lock, LOCK_UN)), -EIO);
+	assert_int_equal(negative_errno(flock(lock, LOCK_UN)), -EIO);
 	munmap(map, 3);
-	assert_int_equal(errno_of(close(fd)), -EIO);
-	assert_true(file_is(on_other("d/f"), "old"));
+	assert_int_equal(negative_errno(close(fd)), -EIO);
+	assert_true(file_is(other_node_path("d/f"), "old"));
 	close(lock);
 }
 
@@ -470,28 +473,28 @@ static void another_users_mapping_does_not_bypass_the_fence(void **state)
 
 	(void)state;
 	int lock = start_with_lock_in_d();
-	assert_int_equal(chmod(on_victim("d/f"), 0666) || chmod(victim.cluster->dir, 0711), 0);
+	assert_int_equal(chmod(victim_path("d/f"), 0666) || chmod(victim.cluster->dir, 0711), 0);
 	char *map = map_neighbour(&own);
 	setfsuid(USER);
 	char *other = map_neighbour(&foreign);
 	setfsuid(0);
 	revoke_lock_leases();
 	map[0] = 'X';
-	assert_int_equal(errno_of(msync(map, 3, MS_SYNC)), -EIO);
+	assert_int_equal(negative_errno(msync(map, 3, MS_SYNC)), -EIO);
 	assert_int_equal(munmap(map, 3) || munmap(other, 3), 0);
 	close(own);
 	close(foreign);
-	assert_true(file_is(on_other("d/f"), "old"));
+	assert_true(file_is(other_node_path("d/f"), "old"));
 	close(lock);
 }
 
-static void a_descriptor_from_before_setuid_is_fenced_too(void **state)
+static void a_lost_lock_fences_a_descriptor_opened_before_setuid(void **state)
 {
 	(void)state;
-	int lock = start_with_lock_in_d(), early = must_open(on_victim("d/f"), O_WRONLY);
-	assert_int_equal(errno_of(flock(lock, LOCK_UN)), 0);
+	int lock = start_with_lock_in_d(), early = must_open(victim_path("d/f"), O_WRONLY);
+	assert_int_equal(negative_errno(flock(lock, LOCK_UN)), 0);
 	setfsuid(USER);
-	int locked = errno_of(flock(lock, LOCK_EX));
+	int locked = negative_errno(flock(lock, LOCK_EX));
 	setfsuid(0);
 	assert_int_equal(locked, 0);
 	revoke_lock_leases();
@@ -509,12 +512,14 @@ static void the_fence_moves_with_its_directory(void **state)
 {
 	(void)state;
 	int lock = start_with_lock_in_d();
-	assert_int_equal(rename(on_victim("d"), on_victim("e")), 0);
+	assert_int_equal(rename(victim_path("d"), victim_path("e")), 0);
 	revoke_lock_leases();
 	assert_each_change_gives_eio("e");
-	assert_int_equal(rename(on_other("e"), on_other("moved")) || mkdir(on_other("d"), 0755), 0);
+	assert_int_equal(rename(other_node_path("e"), other_node_path("moved")) ||
+				 mkdir(other_node_path("d"), 0755),
+			 0);
 	assert_each_change_gives_eio("moved");
-	assert_int_equal(file_write(on_victim("d/lock"), "free"), 0);
+	assert_int_equal(file_write(victim_path("d/lock"), "free"), 0);
 	assert_writable_after_close(lock, "moved/f");
 }
 
@@ -522,27 +527,27 @@ static void a_lock_on_a_file_that_was_replaced_fences_its_directory(void **state
 {
 	(void)state;
 	int lock = start_with_lock_in_d();
-	assert_int_equal(errno_of(flock(lock, LOCK_UN)), 0);
-	assert_int_equal(file_write(on_other("d/tmp"), ""), 0);
-	assert_int_equal(rename(on_other("d/tmp"), on_other("d/lock")), 0);
+	assert_int_equal(negative_errno(flock(lock, LOCK_UN)), 0);
+	assert_int_equal(file_write(other_node_path("d/tmp"), ""), 0);
+	assert_int_equal(rename(other_node_path("d/tmp"), other_node_path("d/lock")), 0);
 	cluster_settle(victim.cluster);
-	assert_int_equal(errno_of(flock(lock, LOCK_EX)), 0);
+	assert_int_equal(negative_errno(flock(lock, LOCK_EX)), 0);
 	revoke_lock_leases();
 	assert_each_change_gives_eio("d");
-	assert_int_equal(file_write(on_victim("d/lock"), "late"), -EIO);
+	assert_int_equal(file_write(victim_path("d/lock"), "late"), -EIO);
 	assert_writable_after_close(lock, "d/f");
 }
 
 static void a_lost_lock_fences_open_files_that_were_deleted_remotely(void **state)
 {
 	(void)state;
-	int lock = start_with_lock_in_d(), dirty = must_open(on_victim("d/f"), O_WRONLY);
-	assert_int_equal(file_write(on_victim("d/g"), "old"), 0);
-	int clean = must_open(on_victim("d/g"), O_WRONLY);
+	int lock = start_with_lock_in_d(), dirty = must_open(victim_path("d/f"), O_WRONLY);
+	assert_int_equal(file_write(victim_path("d/g"), "old"), 0);
+	int clean = must_open(victim_path("d/g"), O_WRONLY);
 	assert_int_equal(write_text(dirty, "new"), 0);
-	assert_int_equal(unlink(on_other("d/f")) || unlink(on_other("d/g")), 0);
+	assert_int_equal(unlink(other_node_path("d/f")) || unlink(other_node_path("d/g")), 0);
 	revoke_lock_leases();
-	assert_int_equal(errno_of(fsync(dirty)), -EIO);
+	assert_int_equal(negative_errno(fsync(dirty)), -EIO);
 	assert_int_equal(write_text(clean, "new"), -EIO);
 	close(dirty);
 	close(clean);
@@ -556,27 +561,27 @@ static void the_fence_spares_other_users_and_other_directories(void **state)
 {
 	(void)state;
 	int lock = start_with_lock_in_d();
-	assert_int_equal(chmod(on_victim("d"), 0777) || chmod(on_victim("d/f"), 0666) ||
-				 chmod(on_victim("d/lock"), 0666),
+	assert_int_equal(chmod(victim_path("d"), 0777) || chmod(victim_path("d/f"), 0666) ||
+				 chmod(victim_path("d/lock"), 0666),
 			 0);
 	assert_int_equal(chmod(victim.cluster->dir, 0711), 0);
 	setfsuid(USER);
-	int pending = open(on_victim("d/pending"), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+	int pending = open(victim_path("d/pending"), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
 	int wrote = write_text(pending, "new");
 	setfsuid(0);
 	revoke_lock_leases();
-	assert_int_equal(file_write(on_victim("d/sub/f"), "new"), 0);
-	assert_int_equal(file_write(on_victim("above"), "new"), 0);
+	assert_int_equal(file_write(victim_path("d/sub/f"), "new"), 0);
+	assert_int_equal(file_write(victim_path("above"), "new"), 0);
 	setfsuid(USER);
 	int beside = wrote || close(pending) || change_in("d", SAVE) || change_in("d", CREATE) ||
 		     change_in("d", RENAME_WITHIN) || change_in("d", RMDIR);
-	int write = file_append(on_victim("d/lock"), "late");
-	int replace = errno_of(rename(on_victim("d/new"), on_victim("d/lock")));
-	int removed = errno_of(unlink(on_other("d/lock")));
-	int create = file_write(on_victim("d/lock"), "late");
+	int write = file_append(victim_path("d/lock"), "late");
+	int replace = negative_errno(rename(victim_path("d/new"), victim_path("d/lock")));
+	int removed = negative_errno(unlink(other_node_path("d/lock")));
+	int create = file_write(victim_path("d/lock"), "late");
 	setfsuid(0);
 	assert_int_equal(beside || removed, 0);
-	assert_true(file_is(on_other("d/pending"), "new"));
+	assert_true(file_is(other_node_path("d/pending"), "new"));
 	assert_int_equal(write, -EIO);
 	assert_int_equal(replace, -EIO);
 	assert_int_equal(create, -EIO);
@@ -588,24 +593,26 @@ static void the_fence_spares_other_users_and_other_directories(void **state)
 static void the_fence_lasts_through_a_crash_and_two_restarts(void **state)
 {
 	(void)state;
-	victim_up(3, LASTING ",keep_mount=60s");
-	int lock = lock_directory("d"), pending = must_open(on_victim("d/f"), O_WRONLY);
+	victim_cluster_up(3, LASTING ",keep_mount=60s");
+	int lock = lock_directory("d"), pending = must_open(victim_path("d/f"), O_WRONLY);
 	assert_int_equal(write_text(pending, "new"), 0);
 	victim_kill();
 	lose_locks_through(OTHER);
-	assert_int_equal(rename(on_other("d"), on_other("e")) || unlink(on_other("e/lock")), 0);
+	assert_int_equal(rename(other_node_path("d"), other_node_path("e")) ||
+				 unlink(other_node_path("e/lock")),
+			 0);
 	victim_start();
 	assert_each_change_gives_eio("e");
-	assert_int_equal(errno_of(close(pending)), -EIO);
+	assert_int_equal(negative_errno(close(pending)), -EIO);
 	victim_restart("");
 	/* The mount gets a new lease, which must not revive the lost lock. */
 	int fresh = lock_directory("fresh");
 	victim_restart("");
 	assert_each_change_gives_eio("e");
-	victim_crash();
+	victim_kill_and_restart();
 	assert_each_change_gives_eio("e");
-	assert_int_equal(errno_of(fsync(lock)), -EIO);
-	assert_int_equal(file_write(on_victim("fresh/f"), "new") || close(fresh), 0);
+	assert_int_equal(negative_errno(fsync(lock)), -EIO);
+	assert_int_equal(file_write(victim_path("fresh/f"), "new") || close(fresh), 0);
 	assert_writable_after_close(lock, "e/f");
 }
 
@@ -615,9 +622,9 @@ static void a_lock_from_the_previous_release_gets_the_fence(void **state)
 	victim_up_previous(1, LASTING ",keep_mount=60s");
 	int lock = lock_directory("d");
 	victim_restart("");
-	int rival = must_open(on_victim("d/lock"), O_RDONLY);
-	assert_int_equal(errno_of(flock(rival, LOCK_EX | LOCK_NB)), -EWOULDBLOCK);
-	assert_int_equal(close(rival) || fsync(lock) || file_write(on_victim("d/g"), "new"), 0);
+	int rival = must_open(victim_path("d/lock"), O_RDONLY);
+	assert_int_equal(negative_errno(flock(rival, LOCK_EX | LOCK_NB)), -EWOULDBLOCK);
+	assert_int_equal(close(rival) || fsync(lock) || file_write(victim_path("d/g"), "new"), 0);
 	revoke_lock_leases();
 	assert_each_change_gives_eio("d");
 	assert_writable_after_close(lock, "d/f");
@@ -627,7 +634,7 @@ static void a_lock_from_the_previous_release_gets_the_fence(void **state)
 
 static int open_and_lock(int flags)
 {
-	int fd = open(on_victim("d/lock"), flags | O_CLOEXEC);
+	int fd = open(victim_path("d/lock"), flags | O_CLOEXEC);
 
 	return flock(fd, LOCK_EX) == 0 ? fd : -errno;
 }
@@ -650,9 +657,9 @@ static const char *doctor(void)
 
 static void assert_named_until_closed(int lock)
 {
-	const char *words = path("process %d of user 0 has lost its lock on %s", (int)getpid(),
-				 on_victim("d/lock"));
-	int before = victim_logged(words);
+	const char *words = formatted("process %d of user 0 has lost its lock on %s", (int)getpid(),
+				      victim_path("d/lock"));
+	int before = victim_log_count(words);
 
 	assert_true(lock >= 0);
 	revoke_lock_leases();
@@ -670,14 +677,14 @@ static void the_log_and_doctor_name_the_process_even_if_a_thread_took_the_lock(v
 	(void)state;
 	assert_named_until_closed(start_with_lock_in_d());
 	pthread_barrier_init(&steps, NULL, 2);
-	struct blocked_call *thread = blocked_begin(call);
+	struct blocked_call *thread = blocked_call_start(call);
 	pthread_barrier_wait(&steps);
 	assert_named_until_closed(thread_lock);
 	pthread_barrier_wait(&steps);
-	blocked_end(thread);
+	blocked_call_join(thread);
 	/* This thread has ended by the time that its lock is lost. */
 	call.function = open_and_lock;
-	assert_named_until_closed(blocked_end(blocked_begin(call)));
+	assert_named_until_closed(blocked_call_join(blocked_call_start(call)));
 }
 
 #define SHARED(body) cmocka_unit_test_teardown(body, cluster_leave)
@@ -688,7 +695,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		OWN(changes_in_flight_when_a_lock_is_lost_are_refused),
 		OWN(writes_stay_fenced_if_the_lock_is_closed_during_a_partition),
-		OWN(a_call_that_waits_behind_a_refused_command_fails_too),
+		OWN(a_call_queued_behind_a_fenced_command_fails_with_eio),
 		OWN(the_fence_lasts_through_a_crash_and_two_restarts),
 		OWN(a_lock_from_the_previous_release_gets_the_fence),
 		OWN(a_lost_lock_drops_writes_buffered_before_a_crash),
@@ -701,7 +708,7 @@ int main(void)
 		SHARED(a_close_that_releases_a_lock_first_publishes_the_neighbours),
 		SHARED(a_page_dirtied_under_a_lost_lock_is_dropped_after_the_unlock),
 		SHARED(another_users_mapping_does_not_bypass_the_fence),
-		SHARED(a_descriptor_from_before_setuid_is_fenced_too),
+		SHARED(a_lost_lock_fences_a_descriptor_opened_before_setuid),
 		SHARED(the_fence_moves_with_its_directory),
 		SHARED(a_lock_on_a_file_that_was_replaced_fences_its_directory),
 		SHARED(a_lost_lock_fences_open_files_that_were_deleted_remotely),

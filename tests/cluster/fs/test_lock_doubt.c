@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 enum restart_cause { BY_STOP, BY_CRASH };
-enum { VICTIM, OTHER }; /* the nodes of on_victim() and on_other() */
+enum { VICTIM, OTHER }; /* the nodes of victim_path() and other_node_path() */
 
 #define FAST "writeback_idle=0,heartbeat=40ms,election=200ms"
 #define DROPPED " is dropped, because "
@@ -24,28 +24,28 @@ enum { VICTIM, OTHER }; /* the nodes of on_victim() and on_other() */
 /* Makes a file that holds "old", and opens it on the victim. */
 static int old_file(const char *name)
 {
-	assert_int_equal(file_write(on_other(name), "old"), 0);
-	assert_int_equal(chmod(on_other(name), 0666), 0);
+	assert_int_equal(file_write(other_node_path(name), "old"), 0);
+	assert_int_equal(chmod(other_node_path(name), 0666), 0);
 	cluster_settle(victim.cluster);
-	return must_open(on_victim(name), O_RDWR);
+	return must_open(victim_path(name), O_RDWR);
 }
 
 static int locked_file(const char *name)
 {
 	int fd = old_file(name);
 
-	assert_int_equal(errno_of(flock(fd, LOCK_EX)), 0);
+	assert_int_equal(negative_errno(flock(fd, LOCK_EX)), 0);
 	return fd;
 }
 
 static int lock_range(int fd, short type)
 {
-	return errno_of(fcntl(fd, F_SETLK, &(struct flock){.l_type = type}));
+	return negative_errno(fcntl(fd, F_SETLK, &(struct flock){.l_type = type}));
 }
 
 static int take_lock(int fd)
 {
-	return errno_of(flock(fd, LOCK_EX));
+	return negative_errno(flock(fd, LOCK_EX));
 }
 
 static bool is_free(void *fd)
@@ -73,27 +73,27 @@ static bool no_lease_is_left(void *ctx)
 
 static bool is_answered(void *fd)
 {
-	return errno_of(fsync(*(int *)fd)) != -ETIMEDOUT;
+	return negative_errno(fsync(*(int *)fd)) != -ETIMEDOUT;
 }
 
 /* Waits until the victim has reached the cluster. Returns what it then says of the lock. */
 static int fsync_when_connected(int fd)
 {
 	assert_true(wait_until(is_answered, &fd, CLUSTER_WAIT_MS));
-	return errno_of(fsync(fd));
+	return negative_errno(fsync(fd));
 }
 
 /* The victim must still have the lock of "f". */
 static void assert_held(int fd)
 {
 	assert_int_equal(fsync_when_connected(fd), 0);
-	int rival = must_open(on_other("f"), O_RDONLY);
-	assert_int_equal(errno_of(flock(rival, LOCK_EX | LOCK_NB)), -EWOULDBLOCK);
+	int rival = must_open(other_node_path("f"), O_RDONLY);
+	assert_int_equal(negative_errno(flock(rival, LOCK_EX | LOCK_NB)), -EWOULDBLOCK);
 	close(rival);
 	assert_int_equal(pwrite(fd, "new", 3, 0), 3);
-	assert_int_equal(errno_of(close(fd)), 0);
-	assert_true(file_is(on_other("f"), "new"));
-	assert_int_equal(victim_logged("has lost its lock"), 0);
+	assert_int_equal(negative_errno(close(fd)), 0);
+	assert_true(file_is(other_node_path("f"), "new"));
+	assert_int_equal(victim_log_count("has lost its lock"), 0);
 }
 
 /* --- Outages --- */
@@ -121,7 +121,7 @@ static void a_holder_keeps_its_lock_without_a_majority(void **state)
 	for (int i = 0; i < 3; i++)
 		victim_link(i, LINK_DOWN);
 	let_outage_last(seconds);
-	assert_int_equal(errno_of(fsync(fd)), -ETIMEDOUT);
+	assert_int_equal(negative_errno(fsync(fd)), -ETIMEDOUT);
 	for (int i = 0; i < 3; i++)
 		victim_link(i, LINK_UP);
 	assert_int_equal(fsync_when_connected(fd), 0);
@@ -139,16 +139,16 @@ static void a_partitioned_holder_times_out_but_keeps_an_uncontended_lock(void **
 	let_outage_last(seconds);
 	assert_true(wait_until(a_lease_is_expired, NULL, CLUSTER_WAIT_MS));
 	assert_int_equal(write_text(dirty, "new"), 0);
-	assert_int_equal(errno_of(fsync(clean)), -ETIMEDOUT);
-	assert_int_equal(errno_of(fsync(dirty)), -ETIMEDOUT);
-	assert_int_equal(errno_of(flock(late, LOCK_EX | LOCK_NB)), -ETIMEDOUT);
+	assert_int_equal(negative_errno(fsync(clean)), -ETIMEDOUT);
+	assert_int_equal(negative_errno(fsync(dirty)), -ETIMEDOUT);
+	assert_int_equal(negative_errno(flock(late, LOCK_EX | LOCK_NB)), -ETIMEDOUT);
 	victim_link(VICTIM, LINK_UP);
 	assert_held(clean);
-	assert_int_equal(errno_of(close(dirty)), 0);
-	assert_true(file_is(on_other("dirty"), "new"));
+	assert_int_equal(negative_errno(close(dirty)), 0);
+	assert_true(file_is(other_node_path("dirty"), "new"));
 	assert_int_equal(take_lock(late), 0);
 	close(late);
-	assert_int_equal(victim_logged(DROPPED), 0);
+	assert_int_equal(victim_log_count(DROPPED), 0);
 	note("the lock has outlasted %u s of being cut off", seconds);
 }
 
@@ -160,7 +160,7 @@ static long wake_ups(void)
 	const char *proc = path("/proc/%d", victim.cluster->nodes[0].pid);
 
 	return strtol(
-		victim_shell(VICTIM, path("cat %s/task/*/status %s/io | %s", proc, proc, sum)),
+		victim_shell(VICTIM, formatted("cat %s/task/*/status %s/io | %s", proc, proc, sum)),
 		NULL, 10);
 }
 
@@ -182,7 +182,7 @@ static int first_byte_under_fcntl(int fd)
 
 static struct blocked_call *call_in_thread(int (*function)(int), int fd)
 {
-	return blocked_begin(
+	return blocked_call_start(
 		(struct blocked_call){CALL_FUNCTION, .function = function, .flags = fd});
 }
 
@@ -195,7 +195,7 @@ static int result_of(struct blocked_call *call)
 {
 	if (!wait_until(has_returned, call, CLUSTER_WAIT_MS))
 		cluster_fail("a waiter never gets its lock");
-	return blocked_end(call);
+	return blocked_call_join(call);
 }
 
 /* The lease can't expire here, so only the unlocks can end the waits. Each waiter returns the first
@@ -211,20 +211,20 @@ static void an_unlock_during_a_partition_is_applied_after_its_writes(void **stat
 	for (int i = 0; i < 4; i++) {
 		held[i] = old_file(names[i]);
 		assert_int_equal(i < 3 ? take_lock(held[i]) : lock_range(held[i], F_WRLCK), 0);
-		next[i] = must_open(on_other(names[i]), O_RDWR);
+		next[i] = must_open(other_node_path(names[i]), O_RDWR);
 		waiters[i] = call_in_thread(i < 3 ? first_byte_under_flock : first_byte_under_fcntl,
 					    next[i]);
 	}
 	victim_link(VICTIM, LINK_DOWN);
 	assert_int_equal(write_text(held[1], "new") || write_text(held[3], "new"), 0);
-	assert_int_equal(errno_of(close(held[3])), -ETIMEDOUT);
-	assert_int_equal(errno_of(flock(held[0], LOCK_UN)), 0);
-	assert_int_equal(errno_of(flock(held[1], LOCK_UN)), 0);
-	assert_int_equal(errno_of(close(held[2])), 0);
+	assert_int_equal(negative_errno(close(held[3])), -ETIMEDOUT);
+	assert_int_equal(negative_errno(flock(held[0], LOCK_UN)), 0);
+	assert_int_equal(negative_errno(flock(held[1], LOCK_UN)), 0);
+	assert_int_equal(negative_errno(close(held[2])), 0);
 	/* Commands fail at once by now. A retry without a pause would wake threads all the time. */
 	long before = wake_ups();
 	double began = now_seconds();
-	let_outage_last(1);
+	let_outage_last(/*seconds=*/1);
 	long rate = (long)((double)(wake_ups() - before) / (now_seconds() - began));
 	note("%ld wake-ups a second with four unlocks to retry", rate);
 	assert_in_range(rate, 1, 2000);
@@ -235,8 +235,8 @@ static void an_unlock_during_a_partition_is_applied_after_its_writes(void **stat
 	/* A close that has timed out may lose its bytes. They must not arrive after the unlock. */
 	int seen = result_of(waiters[3]);
 	assert_int_equal(close(held[0]) || close(held[1]), 0);
-	assert_true(file_is(on_victim("closed"), seen == 'n' ? "new" : "old"));
-	assert_true(file_is(on_other("closed"), seen == 'n' ? "new" : "old"));
+	assert_true(file_is(victim_path("closed"), seen == 'n' ? "new" : "old"));
+	assert_true(file_is(other_node_path("closed"), seen == 'n' ? "new" : "old"));
 	for (int i = 0; i < 4; i++)
 		close(next[i]);
 }
@@ -260,18 +260,18 @@ static bool has_left_the_queue(void *probe)
 static void a_lock_waiter_queues_again_after_its_daemon_was_paused(void **state)
 {
 	(void)state;
-	victim_up(3, FAST ",lock_ttl=2s,timeout=30s");
+	victim_cluster_up(3, FAST ",lock_ttl=2s,timeout=30s");
 	for (int has_other = 0; has_other < 2; has_other++) {
 		const char *name = path("wanted%d", has_other);
-		int fd = old_file(name), holder = must_open(on_other(name), O_RDWR);
+		int fd = old_file(name), holder = must_open(other_node_path(name), O_RDWR);
 		int other = has_other ? locked_file("f") : -1;
-		int probe = must_open(on_other(name), O_RDONLY);
-		assert_int_equal(errno_of(flock(holder, LOCK_SH)), 0);
+		int probe = must_open(other_node_path(name), O_RDONLY);
+		assert_int_equal(negative_errno(flock(holder, LOCK_SH)), 0);
 		struct blocked_call *waiter = call_in_thread(first_byte_under_flock, fd);
 		assert_true(wait_until(is_queued, &probe, CLUSTER_WAIT_MS));
-		node_stop(victim.cluster, VICTIM);
+		node_pause(victim.cluster, VICTIM);
 		assert_true(wait_until(has_left_the_queue, &probe, CLUSTER_WAIT_MS));
-		node_continue(victim.cluster, VICTIM);
+		node_resume(victim.cluster, VICTIM);
 		assert_true(wait_until(is_queued, &probe, CLUSTER_WAIT_MS));
 		assert_int_equal(write_text(holder, "new") || close(holder), 0);
 		assert_int_equal(result_of(waiter), 'n');
@@ -296,18 +296,19 @@ static void a_paused_waiter_ignores_a_grant_that_has_expired(void **state)
 	static char filler[100000];
 
 	(void)state;
-	victim_up(3, FAST ",lock_ttl=2s,timeout=30s");
-	int fd = old_file("f"), holder = must_open(on_other("f"), O_RDWR);
-	int probe = must_open(on_other("f"), O_RDONLY);
-	assert_int_equal(errno_of(flock(holder, LOCK_SH)), 0);
+	victim_cluster_up(3, FAST ",lock_ttl=2s,timeout=30s");
+	int fd = old_file("f"), holder = must_open(other_node_path("f"), O_RDWR);
+	int probe = must_open(other_node_path("f"), O_RDONLY);
+	assert_int_equal(negative_errno(flock(holder, LOCK_SH)), 0);
 	standby = call_in_thread(first_byte_under_flock, fd);
 	assert_true(wait_until(is_queued, &probe, CLUSTER_WAIT_MS));
-	node_stop(victim.cluster, VICTIM);
-	assert_int_equal(errno_of(flock(holder, LOCK_UN)), 0);
+	node_pause(victim.cluster, VICTIM);
+	assert_int_equal(negative_errno(flock(holder, LOCK_UN)), 0);
 	for (int i = 0; i < 40; i++)
-		assert_int_equal(file_put(on_other("large"), O_TRUNC, filler, sizeof(filler)), 0);
-	assert_int_equal(errno_of(flock(holder, LOCK_SH)), 0);
-	node_continue(victim.cluster, VICTIM);
+		assert_int_equal(
+			file_put(other_node_path("large"), O_TRUNC, filler, sizeof(filler)), 0);
+	assert_int_equal(negative_errno(flock(holder, LOCK_SH)), 0);
+	node_resume(victim.cluster, VICTIM);
 	assert_true(wait_until(is_queued_or_has_returned, &probe, CLUSTER_WAIT_MS));
 	assert_int_equal(write_text(holder, "new") || close(holder), 0);
 	assert_int_equal(result_of(standby), 'n');
@@ -324,7 +325,7 @@ static int by_request(int fd)
 
 static int by_waiting(int fd)
 {
-	return errno_of(fcntl(fd, F_SETLKW, &(struct flock){.l_type = F_WRLCK}));
+	return negative_errno(fcntl(fd, F_SETLKW, &(struct flock){.l_type = F_WRLCK}));
 }
 
 static int by_getlk(int fd)
@@ -351,23 +352,23 @@ static void any_users_conflicting_request_revokes_an_expired_lock(void **state)
 	int (*const ways[])(int) = {by_request, by_waiting, by_getlk, by_mapping};
 
 	(void)state;
-	victim_up(3, FAST ",timeout=30s");
+	victim_cluster_up(3, FAST ",timeout=30s");
 	victim_restart("lock_ttl=1s");
 	for (int i = 0; i < 4; i++) {
 		const char *name = path("f%d", i);
-		int fd = old_file(name), rival = must_open(on_other(name), O_RDWR);
+		int fd = old_file(name), rival = must_open(other_node_path(name), O_RDWR);
 		/* A page that changes under a read lock makes the file shared memory. */
 		char *map = mmap(NULL, 3, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
 		assert_int_equal(lock_range(fd, F_WRLCK), 0);
 		map[0] = 'O';
 		assert_int_equal(lock_range(fd, F_RDLCK), 0);
-		node_stop(victim.cluster, VICTIM);
+		node_pause(victim.cluster, VICTIM);
 		if (ways[i] != by_waiting)
 			assert_true(wait_until(a_lease_is_expired, NULL, CLUSTER_WAIT_MS));
 		setfsuid(USER);
 		int result = ways[i](rival);
 		setfsuid(0);
-		node_continue(victim.cluster, VICTIM);
+		node_resume(victim.cluster, VICTIM);
 		assert_int_equal(result, 0);
 		assert_int_equal(fsync_when_connected(fd), -EIO);
 		munmap(map, 3);
@@ -381,20 +382,20 @@ static void any_users_conflicting_request_revokes_an_expired_lock(void **state)
 /* The first daemon leaves the lock of a closed file in the cluster. */
 static void assert_lock_survives_partitioned_restart(const char *options, enum restart_cause cause)
 {
-	victim_up_on_hosts(FAST ",lock_ttl=2s", path("timeout=2s,%s", options));
+	victim_up_on_hosts(FAST ",lock_ttl=2s", formatted("timeout=2s,%s", options));
 	int fd = locked_file("f"), left = locked_file("left");
 	/* The store commits lazily, and a crash would set it back to before the locks. */
-	victim_restart(path("timeout=2s,%s", options));
-	int rival = must_open(on_other("left"), O_RDONLY);
+	victim_restart(formatted("timeout=2s,%s", options));
+	int rival = must_open(other_node_path("left"), O_RDONLY);
 	victim_link(VICTIM, LINK_DOWN);
-	assert_int_equal(errno_of(close(left)), 0);
+	assert_int_equal(negative_errno(close(left)), 0);
 	if (cause == BY_CRASH)
 		victim_kill();
 	else
-		assert_int_equal(node_end(victim.cluster, VICTIM), 0);
+		assert_int_equal(node_terminate(victim.cluster, VICTIM), 0);
 	victim_start();
 	assert_true(wait_until(a_lease_is_expired, NULL, CLUSTER_WAIT_MS));
-	assert_int_equal(errno_of(fsync(fd)), -ETIMEDOUT);
+	assert_int_equal(negative_errno(fsync(fd)), -ETIMEDOUT);
 	victim_link(VICTIM, LINK_UP);
 	assert_int_equal(fsync_when_connected(fd), 0);
 	assert_true(wait_until(is_free, &rival, CLUSTER_WAIT_MS));
@@ -422,7 +423,7 @@ static void a_lock_taken_just_before_a_crash_is_released_by_close(void **state)
 	(void)state;
 	victim_up_on_hosts(FAST ",lock_ttl=2s", options);
 	int fd = locked_file("f"), newest = old_file("newest");
-	int rival = must_open(on_other("newest"), O_RDONLY);
+	int rival = must_open(other_node_path("newest"), O_RDONLY);
 	victim_restart(options);
 	assert_int_equal(take_lock(newest), 0);
 	victim_kill();
@@ -443,21 +444,22 @@ static void a_lock_taken_just_before_a_crash_is_released_by_close(void **state)
 static void an_idle_lease_is_revoked_but_fails_no_save(void **state)
 {
 	(void)state;
-	victim_up(3, FAST ",lock_ttl=1s,timeout=1s");
+	victim_cluster_up(3, FAST ",lock_ttl=1s,timeout=1s");
 	int lock = locked_file("lock"), pending = old_file("pending");
 	close(old_file("held"));
-	int held = must_open(on_victim("held"), O_WRONLY | O_TRUNC);
+	int held = must_open(victim_path("held"), O_WRONLY | O_TRUNC);
 	assert_int_equal(close(dup(held)), 0);
 	assert_int_equal(write_text(pending, "new") || write_text(held, "new"), 0);
 	assert_int_equal(close(dup(held)) || close(lock), 0);
 	/* The cluster has stored the held save with the lease, so that lease is not idle yet. */
-	assert_false(wait_until(no_lease_is_left, NULL, 2000));
-	assert_true(file_is(on_other("held"), "old"));
-	assert_int_equal(errno_of(close(held)), 0);
+	assert_false(wait_until(no_lease_is_left, NULL, /*limit_ms=*/2000));
+	assert_true(file_is(other_node_path("held"), "old"));
+	assert_int_equal(negative_errno(close(held)), 0);
 	assert_true(wait_until(no_lease_is_left, NULL, CLUSTER_WAIT_MS));
-	assert_int_equal(errno_of(close(pending)), 0);
-	assert_true(file_is(on_other("held"), "new") && file_is(on_other("pending"), "new"));
-	assert_int_equal(victim_logged(DROPPED), 0);
+	assert_int_equal(negative_errno(close(pending)), 0);
+	assert_true(file_is(other_node_path("held"), "new") &&
+		    file_is(other_node_path("pending"), "new"));
+	assert_int_equal(victim_log_count(DROPPED), 0);
 }
 
 #define TEST(body) cmocka_unit_test_teardown(body, victim_teardown)

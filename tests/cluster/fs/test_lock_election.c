@@ -29,8 +29,8 @@ static void candidates_up(const char *options)
 	cluster_start(c);
 	run_shell(&r, "sed -n '/^    #!/,/^$/s/^    //p' docs/tasks/locks.md >%s/elect", c->dir);
 	assert_int_equal(r.status, 0);
-	run_done(&r);
-	script_says(c, "test -s elect; chmod +x elect; mkdir $m1/primary; : >terms", "");
+	run_result_free(&r);
+	assert_script_prints(c, "test -s elect; chmod +x elect; mkdir $m1/primary; : >terms", "");
 	for (int i = 0; i < 3; i++) {
 		const char *dir = path("%s/primary", c->nodes[i].mount), *job = path(COMMAND, i);
 		candidates[i] = run_spawn((const char *[]){"setsid", "env", "-C", c->dir, "sh",
@@ -44,7 +44,7 @@ static void candidates_end(void)
 {
 	for (int i = 0; i < 3; i++) {
 		if (candidates[i] > 0 && kill(-candidates[i], SIGTERM) == 0)
-			run_wait(candidates[i], CLUSTER_WAIT_MS, &(int){0});
+			await_child_exit(candidates[i], CLUSTER_WAIT_MS, &(int){0});
 		candidates[i] = 0;
 	}
 }
@@ -75,9 +75,9 @@ static int await_successor_of(int host)
 /* The end of the script must end its command too. */
 static void assert_clean_end(void)
 {
-	script_says(c, "hostname | cmp - $m1/primary/name", "");
+	assert_script_prints(c, "hostname | cmp - $m1/primary/name", "");
 	candidates_end();
-	script_says(c, "flock -w 20 running true", "");
+	assert_script_prints(c, "flock -w 20 running true", "");
 	primary();
 }
 
@@ -88,7 +88,7 @@ static void election_script_fails_over_on_stop_kill_partition_and_pause(void **s
 	(void)state;
 	candidates_up(OPTIONS ",keep_mount=60s");
 	int stopped = await_successor_of(NOBODY);
-	assert_int_equal(node_end(c, stopped), 0);
+	assert_int_equal(node_terminate(c, stopped), 0);
 	int killed = await_successor_of(stopped);
 	node_start(c, stopped);
 	node_kill(c, killed);
@@ -98,9 +98,9 @@ static void election_script_fails_over_on_stop_kill_partition_and_pause(void **s
 	/* Three machines have given up by now, so one of them has queued again. */
 	int paused = await_successor_of(cut);
 	netns_link(cut, LINK_UP);
-	node_stop(c, paused);
+	node_pause(c, paused);
 	await_successor_of(paused);
-	node_continue(c, paused);
+	node_resume(c, paused);
 	assert_clean_end();
 }
 
@@ -110,7 +110,7 @@ static void election_script_fails_over_without_keep_mount(void **state)
 	(void)state;
 	candidates_up(OPTIONS);
 	int stopped = await_successor_of(NOBODY);
-	assert_int_equal(node_end(c, stopped), 0);
+	assert_int_equal(node_terminate(c, stopped), 0);
 	int killed = await_successor_of(stopped);
 	node_start(c, stopped);
 	node_kill(c, killed);

@@ -50,10 +50,10 @@ static void revoke_lock_lease(const struct cluster *c)
 	tallyctl(c, 0, &list, "lease", "list", NULL);
 	const char *line = list.out ? strchr(list.out, '\n') : NULL;
 	assert_non_null(line);
-	tallyctl(c, 0, &r, "lease", "revoke", path("%.16s", line + 1), NULL);
+	tallyctl(c, 0, &r, "lease", "revoke", formatted("%.16s", line + 1), NULL);
 	assert_int_equal(r.status, 0);
-	run_done(&r);
-	run_done(&list);
+	run_result_free(&r);
+	run_result_free(&list);
 }
 
 /* The file "f" holds "old". The first node locks it through a read-only descriptor. */
@@ -135,7 +135,7 @@ static void closing_a_lost_fcntl_lock_lifts_its_fence(void **state)
 	struct run_result r;
 	run_shell(&r, "echo late > %s", at(c, N1, "f"));
 	assert_int_not_equal(r.status, 0);
-	run_done(&r);
+	run_result_free(&r);
 	close(locked);
 	assert_int_equal(file_write(at(c, N1, "f"), "next"), 0);
 	close(duplicate);
@@ -233,10 +233,10 @@ static bool can_be_write_locked(void *fd)
 	return lock_all(*(int *)fd, F_SETLK, F_WRLCK) == 0;
 }
 
-static void a_read_lock_ends_with_its_process(void **state)
+static void a_read_lock_is_released_when_its_process_exits(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(2, NULL);
+	struct cluster *c = cluster_up(2, DEFAULT_OPTIONS);
 	assert_int_equal(file_write(at(c, N1, "f"), "old"), 0);
 	int reader = open_ok(at(c, N1, "f"), O_RDONLY);
 	int here = open_ok(at(c, N1, "f"), O_RDWR), there = open_ok(at(c, N2, "f"), O_RDWR);
@@ -269,12 +269,12 @@ static void a_lock_waits_for_a_cluster_that_stalls_beyond_lock_ttl(void **state)
 	void *result;
 	assert_int_equal(file_write(at(c, N1, "f"), "old"), 0);
 	int fd = open_ok(at(c, N1, "f"), O_RDONLY);
-	node_stop(c, N2);
-	node_stop(c, 2);
+	node_pause(c, N2);
+	node_pause(c, 2);
 	assert_int_equal(pthread_create(&thread, NULL, take_lock, &fd), 0);
 	nanosleep(&(struct timespec){1, 500000000}, NULL);
-	node_continue(c, N2);
-	node_continue(c, 2);
+	node_resume(c, N2);
+	node_resume(c, 2);
 	pthread_join(thread, &result);
 	close(fd);
 	assert_int_equal((intptr_t)result, 0);
@@ -292,7 +292,7 @@ int main(void)
 		TEST(writes_after_an_unlock_do_not_depend_on_the_lock),
 		TEST(an_unlock_publishes_what_another_descriptor_wrote),
 		TEST(a_lost_lock_of_a_read_only_user_does_not_fence_others),
-		TEST(a_read_lock_ends_with_its_process),
+		TEST(a_read_lock_is_released_when_its_process_exits),
 		TEST(a_lock_waits_for_a_cluster_that_stalls_beyond_lock_ttl),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

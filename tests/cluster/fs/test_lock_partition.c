@@ -155,7 +155,7 @@ static int holder_now(void)
 static struct cluster *hosts_up(void)
 {
 	struct cluster *c = netns_cluster(
-		3, path("lock_ttl=%ds,timeout=10s,heartbeat=40ms,election=200ms", TTL_S));
+		3, formatted("lock_ttl=%ds,timeout=10s,heartbeat=40ms,election=200ms", TTL_S));
 	cluster_start(c);
 	return c;
 }
@@ -168,7 +168,7 @@ static void two_sides_of_a_partition_never_both_hold_a_lock(void **state)
 	(void)state;
 	struct cluster *c = hosts_up();
 	const char *long_run = getenv("LOCK_ROUNDS");
-	int pids[3], cuts = long_run ? (int)strtol(long_run, NULL, 10) / 10 + 1 : rounds(2);
+	int pids[3], cuts = long_run ? (int)strtol(long_run, NULL, 10) / 10 + 1 : scaled_count(2);
 	shown = mmap(NULL, sizeof(*shown), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1,
 		     0);
 	assert_true(shown != MAP_FAILED);
@@ -194,7 +194,7 @@ static void two_sides_of_a_partition_never_both_hold_a_lock(void **state)
 	for (int i = 0; i < 3; i++) {
 		int status;
 		kill(pids[i], SIGKILL);
-		assert_true(run_wait(pids[i], CLUSTER_WAIT_MS, &status));
+		assert_true(await_child_exit(pids[i], CLUSTER_WAIT_MS, &status));
 	}
 	memset(seen, 0, sizeof(seen));
 	for (int i = 0; i < 3; i++)

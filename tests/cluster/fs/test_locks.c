@@ -120,7 +120,7 @@ static bool is_queued(void *ctx)
 static void flock_allows_one_writer_or_many_readers_across_nodes(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
+	struct cluster *c = cluster_up(3, DEFAULT_OPTIONS);
 	int fds[3];
 	open_on_each_node(c, "f", fds);
 	assert_int_equal(try_flock(fds[N1], LOCK_SH | LOCK_NB), 0);
@@ -134,7 +134,7 @@ static void flock_allows_one_writer_or_many_readers_across_nodes(void **state)
 	 * of flock(2) locks. */
 	int again = open_on(c, N1, "f", O_RDWR);
 	assert_int_equal(try_flock(again, LOCK_SH | LOCK_NB), -EWOULDBLOCK);
-	assert_int_equal(lock_range(fds[N2], F_SETLK, F_WRLCK, 0, 0), 0);
+	assert_int_equal(lock_range(fds[N2], F_SETLK, F_WRLCK, /*start=*/0, /*size=*/0), 0);
 	close(fds[N1]);
 	assert_int_equal(try_flock(again, LOCK_EX), 0);
 	close(again);
@@ -150,14 +150,14 @@ static void fcntl_byte_ranges_conflict_across_nodes(void **state)
 	struct cluster *c = cluster_up(3, "consistency=serial");
 	int fds[3];
 	open_on_each_node(c, "f", fds);
-	assert_int_equal(lock_range(fds[N1], F_SETLK, F_WRLCK, 0, 100), 0);
-	assert_int_equal(lock_range(fds[N2], F_SETLK, F_WRLCK, 100, 0), 0);
-	assert_int_equal(lock_range(fds[N3], F_SETLK, F_RDLCK, 99, 1), -EAGAIN);
-	assert_int_equal(lock_range(fds[N1], F_SETLK, F_UNLCK, 40, 20), 0);
-	assert_int_equal(lock_range(fds[N3], F_SETLK, F_WRLCK, 40, 20), 0);
-	assert_int_equal(lock_range(fds[N3], F_SETLK, F_WRLCK, 39, 1), -EAGAIN);
-	assert_int_equal(lock_range(fds[N1], F_SETLK, F_RDLCK, 0, 40), 0);
-	assert_int_equal(lock_range(fds[N2], F_SETLK, F_RDLCK, 0, 40), 0);
+	assert_int_equal(lock_range(fds[N1], F_SETLK, F_WRLCK, /*start=*/0, /*size=*/100), 0);
+	assert_int_equal(lock_range(fds[N2], F_SETLK, F_WRLCK, /*start=*/100, /*size=*/0), 0);
+	assert_int_equal(lock_range(fds[N3], F_SETLK, F_RDLCK, /*start=*/99, /*size=*/1), -EAGAIN);
+	assert_int_equal(lock_range(fds[N1], F_SETLK, F_UNLCK, /*start=*/40, /*size=*/20), 0);
+	assert_int_equal(lock_range(fds[N3], F_SETLK, F_WRLCK, /*start=*/40, /*size=*/20), 0);
+	assert_int_equal(lock_range(fds[N3], F_SETLK, F_WRLCK, /*start=*/39, /*size=*/1), -EAGAIN);
+	assert_int_equal(lock_range(fds[N1], F_SETLK, F_RDLCK, /*start=*/0, /*size=*/40), 0);
+	assert_int_equal(lock_range(fds[N2], F_SETLK, F_RDLCK, /*start=*/0, /*size=*/40), 0);
 	struct flock l = {.l_type = F_WRLCK, .l_whence = SEEK_SET, .l_start = 45, .l_len = 100};
 	assert_int_equal(fcntl(fds[N1], F_GETLK, &l), 0);
 	assert_int_equal(l.l_type, F_WRLCK);
@@ -165,10 +165,10 @@ static void fcntl_byte_ranges_conflict_across_nodes(void **state)
 	assert_int_equal(l.l_len, 20);
 	/* Closing any descriptor of the file releases the process's locks on that mount. */
 	close(open_on(c, N3, "f", O_RDWR));
-	assert_int_equal(lock_range(fds[N1], F_SETLK, F_WRLCK, 40, 60), 0);
+	assert_int_equal(lock_range(fds[N1], F_SETLK, F_WRLCK, /*start=*/40, /*size=*/60), 0);
 	close_all(fds);
 	int fd = open_on(c, N2, "f", O_RDWR);
-	assert_int_equal(lock_range(fd, F_SETLK, F_WRLCK, 0, 0), 0);
+	assert_int_equal(lock_range(fd, F_SETLK, F_WRLCK, /*start=*/0, /*size=*/0), 0);
 	close(fd);
 }
 
@@ -181,14 +181,14 @@ static bool a_waiter_has_returned(void *ctx)
 static void a_deadlock_across_nodes_gives_edeadlk(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
+	struct cluster *c = cluster_up(3, DEFAULT_OPTIONS);
 	struct waiter w[2];
 	int a[3], b[3];
 	open_on_each_node(c, "a", a);
 	open_on_each_node(c, "b", b);
 	granted_so_far = 0;
-	assert_int_equal(lock_range(a[0], F_SETLK, F_WRLCK, 0, 0), 0);
-	assert_int_equal(lock_range(b[1], F_SETLK, F_WRLCK, 0, 0), 0);
+	assert_int_equal(lock_range(a[0], F_SETLK, F_WRLCK, /*start=*/0, /*size=*/0), 0);
+	assert_int_equal(lock_range(b[1], F_SETLK, F_WRLCK, /*start=*/0, /*size=*/0), 0);
 	waiter_start(&w[0], b[0], WITH_FCNTL);
 	waiter_start(&w[1], a[1], WITH_FCNTL);
 	assert_true(wait_until(a_waiter_has_returned, NULL, CLUSTER_WAIT_MS));
@@ -196,7 +196,9 @@ static void a_deadlock_across_nodes_gives_edeadlk(void **state)
 	int refused = w[0].order == 1 ? 0 : 1;
 	waiter_join(&w[refused]);
 	assert_int_equal(w[refused].result, -EDEADLK);
-	assert_int_equal(lock_range(refused == 0 ? a[0] : b[1], F_SETLK, F_UNLCK, 0, 0), 0);
+	assert_int_equal(
+		lock_range(refused == 0 ? a[0] : b[1], F_SETLK, F_UNLCK, /*start=*/0, /*size=*/0),
+		0);
 	waiter_join(&w[!refused]);
 	assert_int_equal(w[!refused].result, 0);
 	close_all(a);
@@ -223,7 +225,7 @@ static bool is_wanted(void *ctx)
 static void a_cycle_of_ofd_locks_gives_no_edeadlk(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	struct waiter w[2];
 	for (int posix = 0; posix < 2; posix++) {
 		/* Use a new file, because the locks of the previous round are released some time
@@ -231,16 +233,21 @@ static void a_cycle_of_ofd_locks_gives_no_edeadlk(void **state)
 		const char *f = posix ? "posix" : "ofd";
 		int a = open_on(c, N1, f, O_RDWR | O_CREAT), b = open_on(c, N1, f, O_RDWR),
 		    other = open_on(c, N1, f, O_RDWR);
-		assert_int_equal(lock_range(a, F_OFD_SETLK, F_WRLCK, 0, 1), 0);
-		assert_int_equal(lock_range(b, posix ? F_SETLK : F_OFD_SETLK, F_WRLCK, 10, 1), 0);
-		waiter_start_range(&w[0], a, F_OFD_SETLKW, 10, 2);
+		assert_int_equal(lock_range(a, F_OFD_SETLK, F_WRLCK, /*start=*/0, /*size=*/1), 0);
+		assert_int_equal(lock_range(b, posix ? F_SETLK : F_OFD_SETLK, F_WRLCK, /*start=*/10,
+					    /*size=*/1),
+				 0);
+		waiter_start_range(&w[0], a, F_OFD_SETLKW, /*start=*/10, /*size=*/2);
 		assert_true(wait_until(is_wanted, &(struct byte){other, 11}, CLUSTER_WAIT_MS));
-		waiter_start_range(&w[1], b, posix ? F_SETLKW : F_OFD_SETLKW, 0, 2);
+		waiter_start_range(&w[1], b, posix ? F_SETLKW : F_OFD_SETLKW, /*start=*/0,
+				   /*size=*/2);
 		assert_true(wait_until(is_wanted, &(struct byte){other, 1}, CLUSTER_WAIT_MS));
-		assert_int_equal(lock_range(a, F_OFD_SETLK, F_UNLCK, 0, 1), 0);
+		assert_int_equal(lock_range(a, F_OFD_SETLK, F_UNLCK, /*start=*/0, /*size=*/1), 0);
 		waiter_join(&w[1]);
 		assert_int_equal(w[1].result, 0);
-		assert_int_equal(lock_range(b, posix ? F_SETLK : F_OFD_SETLK, F_UNLCK, 0, 0), 0);
+		assert_int_equal(lock_range(b, posix ? F_SETLK : F_OFD_SETLK, F_UNLCK, /*start=*/0,
+					    /*size=*/0),
+				 0);
 		waiter_join(&w[0]);
 		assert_int_equal(w[0].result, 0);
 		close(a);
@@ -296,16 +303,16 @@ static void alarm_every(int ms)
 static void a_waiter_can_be_interrupted(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
+	struct cluster *c = cluster_up(3, DEFAULT_OPTIONS);
 	struct sigaction action = {.sa_handler = on_alarm};
 	int fds[3];
 	open_on_each_node(c, "f", fds);
 	assert_int_equal(try_flock(fds[N1], LOCK_EX), 0);
 	assert_int_equal(sigaction(SIGALRM, &action, NULL), 0);
-	assert_int_equal(lock_range(fds[N3], F_SETLK, F_WRLCK, 0, 0), 0);
+	assert_int_equal(lock_range(fds[N3], F_SETLK, F_WRLCK, /*start=*/0, /*size=*/0), 0);
 	alarm_every(300);
 	int whole_result = try_flock(fds[N2], LOCK_EX);
-	int range_result = lock_range(fds[N2], F_SETLKW, F_WRLCK, 0, 0);
+	int range_result = lock_range(fds[N2], F_SETLKW, F_WRLCK, /*start=*/0, /*size=*/0);
 	alarm_every(0);
 	assert_int_equal(whole_result, -EINTR);
 	assert_int_equal(range_result, -EINTR);
@@ -322,7 +329,7 @@ static void a_waiter_can_be_interrupted(void **state)
 	nanosleep(&pause, NULL);
 	kill(pid, SIGKILL);
 	int status;
-	assert_true(run_wait(pid, 5000, &status));
+	assert_true(await_child_exit(pid, /*limit_ms=*/5000, &status));
 	assert_int_equal(status, 128 + SIGKILL);
 	close_all(fds);
 }
@@ -330,25 +337,26 @@ static void a_waiter_can_be_interrupted(void **state)
 /* Uses flock(1) as scripts do. The first contender creates the lock file. */
 static void assert_flock_serializes_increments(struct cluster *c, const char *counter)
 {
-	int pids[6], each = rounds(15);
+	int pids[6], each = scaled_count(15);
 	assert_int_equal(file_write(path("%s/%s", c->nodes[N1].mount, counter), "0"), 0);
 	for (int i = 0; i < 6; i++) {
 		const char *m = c->nodes[i % 3].mount;
-		const char *script = path("for i in $(seq %d); do flock %s/%s.lock sh -c 'n=$(cat "
-					  "%s/%s) && echo $((n+1)) >%s/%s' || exit 1; done",
-					  each, m, counter, m, counter, m, counter);
+		const char *script =
+			formatted("for i in $(seq %d); do flock %s/%s.lock sh -c 'n=$(cat "
+				  "%s/%s) && echo $((n+1)) >%s/%s' || exit 1; done",
+				  each, m, counter, m, counter, m, counter);
 		const char *const argv[] = {"sh", "-c", script, NULL};
 		pids[i] = run_spawn(argv, path("%s/contender%d", c->dir, i));
 		assert_true(pids[i] > 0);
 	}
 	for (int i = 0; i < 6; i++) {
 		int status = -1;
-		if (!run_wait(pids[i], 2 * CLUSTER_WAIT_MS, &status) || status != 0)
+		if (!await_child_exit(pids[i], 2 * CLUSTER_WAIT_MS, &status) || status != 0)
 			cluster_fail("contender %d ended with %d: %s", i, status,
 				     file_load(path("%s/contender%d", c->dir, i), &(size_t){0}));
 	}
 	assert_int_equal(try_flock(open_on(c, N2, path("%s.lock", counter), O_RDWR), LOCK_EX), 0);
-	if (!file_is(path("%s/%s", c->nodes[N2].mount, counter), path("%d\n", 6 * each)))
+	if (!file_is(path("%s/%s", c->nodes[N2].mount, counter), formatted("%d\n", 6 * each)))
 		cluster_fail("%d increments came to %s", 6 * each,
 			     file_load(path("%s/%s", c->nodes[N2].mount, counter), &(size_t){0}));
 }
@@ -356,7 +364,7 @@ static void assert_flock_serializes_increments(struct cluster *c, const char *co
 static void flock_command_is_a_mutex_across_nodes(void **state)
 {
 	(void)state;
-	assert_flock_serializes_increments(cluster_up(3, NULL), "counter");
+	assert_flock_serializes_increments(cluster_up(3, DEFAULT_OPTIONS), "counter");
 }
 
 /* Increments a counter under a lock, through one descriptor that stays open throughout. One child
@@ -391,16 +399,17 @@ static void flock_command_is_a_mutex_on_serial_mounts(void **state)
 static void concurrent_creators_of_a_lock_file_all_succeed(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
-	const char *script = path("cd %s && for i in $(seq %d); do for k in 1 2 3 4 5 6; do flock "
-				  "l$i true || echo no >>%s/no & done; wait; done",
-				  c->nodes[N1].mount, rounds(40), c->dir);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
+	const char *script =
+		formatted("cd %s && for i in $(seq %d); do for k in 1 2 3 4 5 6; do flock "
+			  "l$i true || echo no >>%s/no & done; wait; done",
+			  c->nodes[N1].mount, scaled_count(40), c->dir);
 	struct run_result r;
 	run_shell(&r, "%s", script);
 	assert_int_equal(r.status, 0);
 	if (r.err_size > 0 || access(path("%s/no", c->dir), F_OK) == 0)
 		cluster_fail("%s", r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 /* One child on each node increments a counter under a lock, and never reopens the file. */
@@ -408,7 +417,7 @@ static void a_lock_refreshes_an_open_descriptor_on_a_serial_mount(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, "consistency=serial");
-	int pids[3], each = rounds(60);
+	int pids[3], each = scaled_count(60);
 	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "0\n"), 0);
 	cluster_settle(c);
 	for (int i = 0; i < 3; i++) {
@@ -418,11 +427,11 @@ static void a_lock_refreshes_an_open_descriptor_on_a_serial_mount(void **state)
 	}
 	for (int i = 0; i < 3; i++) {
 		int status = -1;
-		assert_true(run_wait(pids[i], 2 * CLUSTER_WAIT_MS, &status));
+		assert_true(await_child_exit(pids[i], 2 * CLUSTER_WAIT_MS, &status));
 		assert_int_equal(status, 0);
 	}
 	cluster_settle(c);
-	assert_true(file_is(path("%s/f", c->nodes[N2].mount), path("%d\n", 3 * each)));
+	assert_true(file_is(path("%s/f", c->nodes[N2].mount), formatted("%d\n", 3 * each)));
 }
 
 static void a_clean_shutdown_releases_locks_immediately(void **state)
@@ -434,7 +443,7 @@ static void a_clean_shutdown_releases_locks_immediately(void **state)
 	open_on_each_node(c, "f", fds);
 	assert_int_equal(try_flock(fds[N1], LOCK_EX), 0);
 	waiter_start(&w, fds[N2], WITH_FLOCK);
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	waiter_join(&w);
 	assert_int_equal(w.result, 0);
 	close_all(fds);
@@ -484,7 +493,7 @@ static void a_dead_holders_lock_is_released_after_lock_ttl(void **state)
 {
 	(void)state;
 	const char *long_run = getenv("LOCK_ROUNDS");
-	int n = long_run ? (int)strtol(long_run, NULL, 10) : rounds(3);
+	int n = long_run ? (int)strtol(long_run, NULL, 10) : scaled_count(3);
 	struct cluster *c = cluster_up(3, "lock_ttl=2s,heartbeat=40ms,election=200ms");
 	double least = 1e9, most = 0, sum = 0;
 	for (int i = 0; i < n; i++) {
@@ -519,19 +528,19 @@ static void writes_of_a_holder_whose_lock_expired_fail_with_eio(void **state)
 	other = open_on(c, next, "f", O_RDWR);
 	assert_int_equal(try_flock(held, LOCK_EX), 0);
 	assert_int_equal(pwrite(held, "1", 1, 0), 1);
-	node_stop(c, holder);
+	node_pause(c, holder);
 	assert_int_equal(try_flock(other, LOCK_EX), 0);
 	assert_int_equal(pwrite(other, "2", 1, 0), 1);
 	assert_int_equal(fsync(other), 0);
-	node_continue(c, holder);
+	node_resume(c, holder);
 	/* Even data that was written under the lock is refused, because its writeback comes too
 	 * late. */
 	assert_int_equal(fsync(held) == 0 ? 0 : -errno, -EIO);
-	assert_true(wait_until(is_lost, &held, 0));
+	assert_true(wait_until(is_lost, &held, /*limit_ms=*/0));
 	assert_int_equal(errno, EIO);
 	assert_int_equal(try_flock(held, LOCK_EX | LOCK_NB), -EIO);
 	assert_int_equal(try_flock(held, LOCK_UN), -EIO);
-	assert_int_equal(lock_range(held, F_SETLK, F_RDLCK, 0, 0), -EIO);
+	assert_int_equal(lock_range(held, F_SETLK, F_RDLCK, /*start=*/0, /*size=*/0), -EIO);
 	assert_int_equal(close(held) == 0 ? 0 : -errno, -EIO);
 	assert_true(file_is(path("%s/f", c->nodes[holder].mount), "2"));
 	/* A descriptor that has written nothing reports the loss too. */
@@ -555,7 +564,7 @@ static void ctl(const struct cluster *c, const char *command, const char *argume
 	tallyctl(c, 0, &r, command, argument, more, NULL);
 	if (r.status != 0)
 		cluster_fail("tallyctl %s %s: %s", command, argument, r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 /* Revokes the lock lease of the only mount that holds locks. The mount learns of the loss by its
@@ -567,8 +576,8 @@ static void revoke_lock_lease(const struct cluster *c)
 	const char *line = r.out ? strchr(r.out, '\n') : NULL;
 	assert_non_null(line);
 	assert_int_equal(strlen(line), 18);
-	ctl(c, "lease", "revoke", path("%.16s", line + 1));
-	run_done(&r);
+	ctl(c, "lease", "revoke", formatted("%.16s", line + 1));
+	run_result_free(&r);
 }
 
 /* A shell does this when it opens the file with "9>" and then requests the lock. */
@@ -615,7 +624,7 @@ static bool is_stored(void *ctx)
 	struct run_result r;
 	tallyctl(ctx, 0, &r, "get", "other", NULL);
 	bool is = r.status == 0 && strcmp(r.out, "text") == 0;
-	run_done(&r);
+	run_result_free(&r);
 	return is;
 }
 
@@ -671,7 +680,7 @@ static void the_next_holder_sees_writes_made_before_the_last_close(void **state)
 	assert_int_equal(w.result, 0);
 	assert_int_equal(fstat(fds[N2], &st), 0);
 	assert_int_equal(st.st_size, sizeof(data));
-	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
+	assert_true(await_child_exit(pid, CLUSTER_WAIT_MS, &status));
 	assert_int_equal(status, 0);
 	close(fds[N2]);
 	close(fds[N3]);
@@ -745,7 +754,7 @@ static void a_file_can_be_written_again_after_its_lock_was_lost(void **state)
 static void a_save_under_a_lock_is_visible_through_a_second_inode(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
+	struct cluster *c = cluster_up(3, DEFAULT_OPTIONS);
 	const char *here = path("%s/f", c->nodes[N1].mount),
 		   *there = path("%s/f", c->nodes[N2].mount);
 	assert_int_equal(file_write(here, "old"), 0);
@@ -774,7 +783,7 @@ static bool winner_is_known(void *ctx)
 		bool known = !e->over[e->winner];
 		for (int i = 0; i < 3 && known; i++)
 			known = file_is(path("%s/primary", e->cluster->nodes[i].mount),
-					path("%d\n", e->winner));
+					formatted("%d\n", e->winner));
 		if (known)
 			return true;
 	}
@@ -785,12 +794,12 @@ static bool winner_is_known(void *ctx)
 static void an_election_with_flock_has_one_winner_and_then_the_next(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
+	struct cluster *c = cluster_up(3, DEFAULT_OPTIONS);
 	struct election e = {.cluster = c};
 	int pids[3], status;
 	for (int i = 0; i < 3; i++) {
 		const char *file = path("%s/primary", c->nodes[i].mount);
-		const char *script = path("echo won; echo %d > %s && exec sleep 600", i, file);
+		const char *script = formatted("echo won; echo %d > %s && exec sleep 600", i, file);
 		const char *const argv[] = {"flock", "-F", file, "sh", "-c", script, NULL};
 		pids[i] = run_spawn(argv, path("%s/candidate%d", c->dir, i));
 		assert_true(pids[i] > 0);
@@ -801,13 +810,13 @@ static void an_election_with_flock_has_one_winner_and_then_the_next(void **state
 		for (int i = 0; i < 3; i++)
 			assert_true(e.over[i] || file_is(path("%s/candidate%d", c->dir, i), ""));
 		assert_int_equal(kill(pids[e.winner], SIGTERM), 0);
-		assert_true(run_wait(pids[e.winner], CLUSTER_WAIT_MS, &status));
+		assert_true(await_child_exit(pids[e.winner], CLUSTER_WAIT_MS, &status));
 	}
 }
 
 #define CLUSTER_TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
 
-static void a_killed_process_has_no_fcntl_lock_once_it_has_ended(void **state)
+static void a_killed_process_has_no_fcntl_lock_once_it_has_exited(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, "timeout=30s");
@@ -816,15 +825,17 @@ static void a_killed_process_has_no_fcntl_lock_once_it_has_ended(void **state)
 	for (int i = 0; i < 12; i++) {
 		pid_t child = fork();
 		if (child == 0) {
-			if (lock_range(fds[N1], F_SETLK, F_WRLCK, 0, 0) == 0 &&
+			if (lock_range(fds[N1], F_SETLK, F_WRLCK, /*start=*/0, /*size=*/0) == 0 &&
 			    write(fds[N1], "x", 1) == 1)
 				kill(getpid(), SIGKILL);
 			_exit(1);
 		}
 		assert_int_equal(waitpid(child, &status, 0), child);
 		assert_true(WIFSIGNALED(status));
-		assert_int_equal(lock_range(fds[i % 3], F_SETLK, F_WRLCK, 0, 0), 0);
-		assert_int_equal(lock_range(fds[i % 3], F_SETLK, F_UNLCK, 0, 0), 0);
+		assert_int_equal(lock_range(fds[i % 3], F_SETLK, F_WRLCK, /*start=*/0, /*size=*/0),
+				 0);
+		assert_int_equal(lock_range(fds[i % 3], F_SETLK, F_UNLCK, /*start=*/0, /*size=*/0),
+				 0);
 	}
 	close_all(fds);
 }
@@ -851,13 +862,13 @@ static void a_lock_that_is_requested_again_after_a_timeout_is_kept(void **state)
 	/* Another lock keeps the mount's lock lease alive. */
 	int other = open_on(c, here, "g", O_RDWR | O_CREAT);
 	assert_int_equal(try_flock(other, LOCK_EX), 0);
-	node_stop(c, there);
-	node_stop(c, third);
+	node_pause(c, there);
+	node_pause(c, third);
 	assert_int_equal(try_flock(fds[here], LOCK_EX), -ETIMEDOUT);
 	waiter_start(&again, fds[here], WITH_FLOCK);
 	assert_true(wait_until(has_asked, &again, CLUSTER_WAIT_MS));
-	node_continue(c, there);
-	node_continue(c, third);
+	node_resume(c, there);
+	node_resume(c, third);
 	waiter_join(&again);
 	cluster_settle(c);
 	if (again.result == -ETIMEDOUT)
@@ -893,7 +904,7 @@ int main(void)
 		CLUSTER_TEST(retrying_fsync_does_not_commit_writes_of_a_lost_lock),
 		CLUSTER_TEST(a_file_can_be_written_again_after_its_lock_was_lost),
 		CLUSTER_TEST(a_save_under_a_lock_is_visible_through_a_second_inode),
-		CLUSTER_TEST(a_killed_process_has_no_fcntl_lock_once_it_has_ended),
+		CLUSTER_TEST(a_killed_process_has_no_fcntl_lock_once_it_has_exited),
 		CLUSTER_TEST(an_election_with_flock_has_one_winner_and_then_the_next),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -14,7 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { VICTIM, OTHER }; /* the nodes of on_victim() and on_other() */
+enum { VICTIM, OTHER }; /* the nodes of victim_path() and other_node_path() */
 
 #define OPTIONS                                                                                    \
 	"keep_mount=60s,timeout=60s,lock_ttl=1h,writeback_idle=0,allow_other,max_file=2M,quota="   \
@@ -37,19 +37,19 @@ static struct {
 
 static void start_cluster(int count, const char *options)
 {
-	victim_up(count, path(OPTIONS "%s", options));
+	victim_cluster_up(count, formatted(OPTIONS "%s", options));
 	assert_int_equal(chmod(victim.cluster->dir, 0755), 0);
-	assert_int_equal(mkdir(on_victim("d"), 0) || chmod(on_victim("d"), 0777), 0);
-	assert_int_equal(file_write(on_victim("app"), "old"), 0);
+	assert_int_equal(mkdir(victim_path("d"), 0) || chmod(victim_path("d"), 0777), 0);
+	assert_int_equal(file_write(victim_path("app"), "old"), 0);
 }
 
 static void save_open(void)
 {
 	setfsuid(USER);
-	assert_int_equal(file_put(on_victim("d/t"), O_EXCL, "", 0), 0);
-	save.writer = must_open(on_victim("d/t"), O_WRONLY | O_TRUNC);
+	assert_int_equal(file_put(victim_path("d/t"), O_EXCL, "", 0), 0);
+	save.writer = must_open(victim_path("d/t"), O_WRONLY | O_TRUNC);
 	setfsuid(0);
-	save.reader = must_open(on_victim("d/t"), O_RDONLY);
+	save.reader = must_open(victim_path("d/t"), O_RDONLY);
 }
 
 static void save_write(size_t size)
@@ -63,7 +63,7 @@ static void save_write(size_t size)
 
 static int write_beyond_max_file(int fd)
 {
-	return errno_of(pwrite(fd, "x", 1, 4 << 20));
+	return negative_errno(pwrite(fd, "x", 1, 4 << 20));
 }
 
 /* --- What each loss must do --- */
@@ -73,8 +73,8 @@ static void assert_loss_is_logged(const char *reason, int error)
 	const char *advice = strstr(reason, "lock") ? "the lock's next holder may own the file now"
 						    : "write the file again";
 	const char *line =
-		path("a save of %zu bytes by user %d" DROPPED "%s (%s); %s: %s\n", save.size, USER,
-		     reason, strerror(-error), advice, on_victim("d/t"));
+		formatted("a save of %zu bytes by user %d" DROPPED "%s (%s); %s: %s\n", save.size,
+			  USER, reason, strerror(-error), advice, victim_path("d/t"));
 
 	victim_await_log(line, 1);
 }
@@ -93,17 +93,19 @@ static void assert_no_short_read(void)
 	else
 		assert_int_equal(errno, EIO);
 	assert_int_equal(posix_fadvise(save.reader, 0, 0, POSIX_FADV_DONTNEED), 0);
-	assert_int_equal(errno_of(pread(save.reader, found, 10, 0)), -EIO);
+	assert_int_equal(negative_errno(pread(save.reader, found, 10, 0)), -EIO);
 }
 
 static void assert_rename_and_link_fail_with(int error)
 {
-	const char *t = on_victim("d/t"), *app = on_victim("app");
+	const char *t = victim_path("d/t"), *app = victim_path("app");
 
-	assert_int_equal(errno_of(rename(t, app)), error);
-	assert_int_equal(errno_of(link(t, on_victim("link"))), error);
-	assert_int_equal(errno_of(renameat2(AT_FDCWD, t, AT_FDCWD, app, RENAME_EXCHANGE)), error);
-	assert_int_equal(errno_of(renameat2(AT_FDCWD, app, AT_FDCWD, t, RENAME_EXCHANGE)), error);
+	assert_int_equal(negative_errno(rename(t, app)), error);
+	assert_int_equal(negative_errno(link(t, victim_path("link"))), error);
+	assert_int_equal(negative_errno(renameat2(AT_FDCWD, t, AT_FDCWD, app, RENAME_EXCHANGE)),
+			 error);
+	assert_int_equal(negative_errno(renameat2(AT_FDCWD, app, AT_FDCWD, t, RENAME_EXCHANGE)),
+			 error);
 	assert_true(file_is(app, "old"));
 }
 
@@ -124,19 +126,19 @@ static uint64_t node_id(const char *name)
 /* A remount makes the kernel forget all inodes that are not in use. */
 static bool is_forgotten(void *id)
 {
-	return mount(NULL, on_victim(""), NULL, MS_REMOUNT | MS_NOSUID | MS_NODEV, NULL) == 0 &&
-	       node_id(on_victim("d/t")) != *(uint64_t *)id;
+	return mount(NULL, victim_path(""), NULL, MS_REMOUNT | MS_NOSUID | MS_NODEV, NULL) == 0 &&
+	       node_id(victim_path("d/t")) != *(uint64_t *)id;
 }
 
 static void assert_save_is_lost_with(int error)
 {
-	const char *t = on_victim("d/t");
+	const char *t = victim_path("d/t");
 
 	assert_no_short_read();
 	assert_true(file_is(t, ""));
 	assert_no_short_read();
 	assert_rename_and_link_fail_with(error);
-	victim_crash();
+	victim_kill_and_restart();
 	assert_no_short_read();
 	assert_true(file_is(t, ""));
 	assert_int_equal(close(save.reader), 0);
@@ -149,11 +151,11 @@ static void assert_save_is_lost_with(int error)
 	victim_restart("");
 	assert_rename_and_link_fail_with(error);
 	assert_int_equal(file_write(t, "new"), 0);
-	victim_crash();
-	assert_int_equal(link(t, on_victim("link")) || rename(t, on_victim("app")), 0);
-	assert_true(file_is(on_victim("app"), "new"));
-	int kept = victim_logged(path("if unmounted before then: %s\n", t));
-	assert_int_equal(victim_logged(path(": %s\n", t)) - kept, 1);
+	victim_kill_and_restart();
+	assert_int_equal(link(t, victim_path("link")) || rename(t, victim_path("app")), 0);
+	assert_true(file_is(victim_path("app"), "new"));
+	int kept = victim_log_count(formatted("if unmounted before then: %s\n", t));
+	assert_int_equal(victim_log_count(formatted(": %s\n", t)) - kept, 1);
 }
 
 /* --- The ways to lose a save --- */
@@ -163,7 +165,7 @@ static void lose_by_refused_write(void)
 	save_open();
 	save_write(SMALL);
 	assert_int_equal(write_beyond_max_file(save.writer), -EFBIG);
-	assert_int_equal(errno_of(close(save.writer)), -EFBIG);
+	assert_int_equal(negative_errno(close(save.writer)), -EFBIG);
 	assert_loss_is_logged("a write was refused", -EFBIG);
 }
 
@@ -181,13 +183,13 @@ static void enospc_at_close_drops_the_save_and_blocks_rename(void **state)
 	start_cluster(1, *state);
 	save_open();
 	save_write(LARGE);
-	while (file_put(on_victim(path("fill%d", count)), 0, bytes, LARGE / 4) == 0)
+	while (file_put(victim_path(path("fill%d", count)), /*flags=*/0, bytes, LARGE / 4) == 0)
 		count++;
-	assert_int_equal(errno_of(close(save.writer)), -ENOSPC);
+	assert_int_equal(negative_errno(close(save.writer)), -ENOSPC);
 	assert_loss_is_logged("a write was refused", -ENOSPC);
 	/* Without space, rename(2) could fail with the same error for its own reasons. */
 	while (count-- > 0)
-		assert_int_equal(unlink(on_victim(path("fill%d", count))), 0);
+		assert_int_equal(unlink(victim_path(path("fill%d", count))), 0);
 	assert_save_is_lost_with(-ENOSPC);
 }
 
@@ -200,23 +202,23 @@ static bool has_passed(void *deadline)
 static void a_truncation_that_expires_is_no_loss_for_an_empty_file(void **state)
 {
 	start_cluster(2, *state);
-	assert_int_equal(file_write(on_victim("lock"), ""), 0);
-	int lock = must_open(on_victim("lock"), O_RDWR | O_TRUNC);
-	int app = must_open(on_victim("app"), O_RDWR | O_TRUNC);
+	assert_int_equal(file_write(victim_path("lock"), ""), 0);
+	int lock = must_open(victim_path("lock"), O_RDWR | O_TRUNC);
+	int app = must_open(victim_path("app"), O_RDWR | O_TRUNC);
 	/* The close of an emptied file waits only if it unlocks, or is not the first. */
 	assert_int_equal(lockf(lock, F_LOCK, 0) || close(dup(app)), 0);
 	victim_restart(SHORT_TIMEOUT);
-	int outages = victim_logged("no leader: ");
+	int outages = victim_log_count("no leader: ");
 	node_kill(victim.cluster, OTHER);
 	victim_await_log("no leader: ", outages + 1);
-	assert_int_equal(errno_of(close(lock)), -ETIMEDOUT);
-	assert_int_equal(errno_of(close(app)), -ETIMEDOUT);
+	assert_int_equal(negative_errno(close(lock)), -ETIMEDOUT);
+	assert_int_equal(negative_errno(close(app)), -ETIMEDOUT);
 	assert_true(wait_until(has_passed, &(double){now_seconds() + 1}, CLUSTER_WAIT_MS));
 	victim_spawn_other(OTHER);
-	victim_await_log(path("again: %s\n", on_victim("app")), 1);
+	victim_await_log(formatted("again: %s\n", victim_path("app")), /*count=*/1);
 	victim_restart("");
-	assert_int_equal(victim_logged(DROPPED), 1);
-	assert_int_equal(errno_of(rename(on_victim("lock"), on_victim("app"))), 0);
+	assert_int_equal(victim_log_count(DROPPED), 1);
+	assert_int_equal(negative_errno(rename(victim_path("lock"), victim_path("app"))), 0);
 }
 
 static void a_timeout_at_close_drops_the_save_and_blocks_rename(void **state)
@@ -224,11 +226,11 @@ static void a_timeout_at_close_drops_the_save_and_blocks_rename(void **state)
 	start_cluster(2, *state);
 	save_open();
 	victim_restart(SHORT_TIMEOUT);
-	int outages = victim_logged("no leader: ");
+	int outages = victim_log_count("no leader: ");
 	node_kill(victim.cluster, OTHER);
 	victim_await_log("no leader: ", outages + 1);
 	save_write(SMALL);
-	assert_int_equal(errno_of(close(save.writer)), -ETIMEDOUT);
+	assert_int_equal(negative_errno(close(save.writer)), -ETIMEDOUT);
 	/* The command expires after 1.5 times timeout=. Only a majority can confirm that. */
 	assert_true(wait_until(has_passed, &(double){now_seconds() + 0.45}, CLUSTER_WAIT_MS));
 	victim_spawn_other(OTHER);
@@ -244,7 +246,7 @@ static void a_lost_lock_drops_the_save_and_blocks_rename(void **state)
 	assert_int_equal(flock(save.writer, LOCK_EX), 0);
 	save_write(SMALL);
 	victim_ctl(VICTIM, "lease revoke $($ctl lease list | sed -n 2p | cut -c -16)");
-	assert_int_equal(errno_of(close(save.writer)), -EIO);
+	assert_int_equal(negative_errno(close(save.writer)), -EIO);
 	assert_loss_is_logged("its lock was lost", -EIO);
 	assert_save_is_lost_with(-EIO);
 }
@@ -256,7 +258,7 @@ static void a_close_without_a_daemon_drops_the_save_and_blocks_rename(void **sta
 	save_write(SMALL);
 	victim_restart("keep_mount=50ms");
 	victim_kill();
-	assert_int_equal(errno_of(close(save.writer)), -ENOTCONN);
+	assert_int_equal(negative_errno(close(save.writer)), -ENOTCONN);
 	victim.cluster->nodes[0].options[0] = '\0';
 	victim_start();
 	assert_loss_is_logged("no daemon started within keep_mount=", -EIO);
@@ -277,10 +279,10 @@ static void a_synced_file_that_missed_a_write_cannot_replace_another(void **stat
 	victim.cluster->nodes[0].options[0] = '\0';
 	victim_start();
 	assert_int_equal(write_text(save.writer, "more") || close(save.writer), 0);
-	assert_int_equal(victim_logged(DROPPED), 0);
-	assert_int_equal(errno_of(rename(on_victim("d/t"), on_victim("app"))), -EIO);
-	assert_int_equal(rename(on_victim("d/t"), on_victim("new")), 0);
-	assert_int_equal(file_read(on_victim("new"), found, sizeof(found)), SMALL + 4);
+	assert_int_equal(victim_log_count(DROPPED), 0);
+	assert_int_equal(negative_errno(rename(victim_path("d/t"), victim_path("app"))), -EIO);
+	assert_int_equal(rename(victim_path("d/t"), victim_path("new")), 0);
+	assert_int_equal(file_read(victim_path("new"), found, sizeof(found)), SMALL + 4);
 }
 
 /* --- Saves that are undecided --- */
@@ -298,20 +300,20 @@ static void rename_and_link_wait_for_a_save_that_then_fails(void **state)
 		victim_restart(SHORT_TIMEOUT);
 		breakpoint_set(AT_LOGGING);
 		struct blocked_call *closing =
-			blocked_begin((struct blocked_call){CALL_CLOSE, .fd = save.writer});
+			blocked_call_start((struct blocked_call){CALL_CLOSE, .fd = save.writer});
 		breakpoint_await(AT_LOGGING);
 		struct blocked_call call = calls[i];
-		call.text = on_victim("d/t");
-		call.to = on_victim("new");
-		assert_int_equal(blocked_end(blocked_begin(call)), -ETIMEDOUT);
-		assert_int_equal(blocked_end(closing), -ETIMEDOUT);
+		call.text = victim_path("d/t");
+		call.to = victim_path("new");
+		assert_int_equal(blocked_call_join(blocked_call_start(call)), -ETIMEDOUT);
+		assert_int_equal(blocked_call_join(closing), -ETIMEDOUT);
 		victim_await_log(DROPPED "the cluster did not answer", i + 1);
 		breakpoint_clear(AT_LOGGING);
 		victim_restart("");
-		assert_int_equal(try_open(on_victim("new"), O_RDONLY), -ENOENT);
+		assert_int_equal(try_open(victim_path("new"), O_RDONLY), -ENOENT);
 		assert_no_short_read();
 		assert_rename_and_link_fail_with(-ETIMEDOUT);
-		assert_int_equal(close(save.reader) || unlink(on_victim("d/t")), 0);
+		assert_int_equal(close(save.reader) || unlink(victim_path("d/t")), 0);
 	}
 }
 
@@ -323,12 +325,12 @@ static void abandon_save_at(const char *point)
 	victim.debug = true;
 	victim_restart(SHORT_TIMEOUT);
 	victim.debug = false;
-	int abandoned = victim_logged(" to abandoned");
+	int abandoned = victim_log_count(" to abandoned");
 	breakpoint_set(point);
 	struct blocked_call *closing =
-		blocked_begin((struct blocked_call){CALL_CLOSE, .fd = save.writer});
+		blocked_call_start((struct blocked_call){CALL_CLOSE, .fd = save.writer});
 	breakpoint_await(point);
-	assert_int_equal(blocked_end(closing), -ETIMEDOUT);
+	assert_int_equal(blocked_call_join(closing), -ETIMEDOUT);
 	victim_await_log(" to abandoned", abandoned + 1);
 	victim.cluster->nodes[0].options[0] = '\0';
 }
@@ -339,16 +341,16 @@ static void a_save_that_commits_after_its_timeout_is_no_loss(void **state)
 	for (int crashes = 0; crashes < 2; crashes++) {
 		abandon_save_at(AT_SYNCING);
 		if (crashes) {
-			victim_crash();
+			victim_kill_and_restart();
 		} else {
 			breakpoint_clear(AT_SYNCING);
 			victim_restart("");
 		}
-		assert_int_equal(rename(on_victim("d/t"), on_victim("app")) || close(save.reader),
-				 0);
-		assert_int_equal(file_read(on_victim("app"), found, sizeof(found)), SMALL);
+		assert_int_equal(
+			rename(victim_path("d/t"), victim_path("app")) || close(save.reader), 0);
+		assert_int_equal(file_read(victim_path("app"), found, sizeof(found)), SMALL);
 	}
-	assert_int_equal(victim_logged(DROPPED), 0);
+	assert_int_equal(victim_log_count(DROPPED), 0);
 }
 
 /* The writer has got an error, so its save must not take effect much later. */
@@ -356,7 +358,7 @@ static void a_crash_does_not_revive_a_save_that_has_timed_out(void **state)
 {
 	start_cluster(1, *state);
 	abandon_save_at(AT_LOGGING);
-	victim_crash();
+	victim_kill_and_restart();
 	assert_loss_is_logged("the cluster did not answer in time", -ETIMEDOUT);
 	assert_save_is_lost_with(-ETIMEDOUT);
 }
@@ -365,12 +367,12 @@ static void a_crash_does_not_revive_a_save_that_has_timed_out(void **state)
 
 static void lose_new_file(int flags)
 {
-	int fd = must_open(on_victim("d/t"), O_WRONLY | O_CREAT | flags);
+	int fd = must_open(victim_path("d/t"), O_WRONLY | O_CREAT | flags);
 
 	while (write(fd, bytes, 100000) > 0)
 		;
-	assert_int_equal(errno_of(close(fd)), -EFBIG);
-	assert_int_equal(try_open(on_victim("d/t"), O_RDONLY), -ENOENT);
+	assert_int_equal(negative_errno(close(fd)), -EFBIG);
+	assert_int_equal(try_open(victim_path("d/t"), O_RDONLY), -ENOENT);
 }
 
 /* `./generate > t; echo end >> t; mv t app` must not put the last line alone into place. */
@@ -378,13 +380,13 @@ static void appending_to_a_lost_new_file_still_blocks_rename(void **state)
 {
 	start_cluster(1, *state);
 	lose_new_file(O_TRUNC);
-	victim_crash();
-	assert_int_equal(file_put(on_victim("d/t"), O_APPEND, "end", 3), 0);
+	victim_kill_and_restart();
+	assert_int_equal(file_put(victim_path("d/t"), O_APPEND, "end", 3), 0);
 	assert_rename_and_link_fail_with(-EFBIG);
-	assert_int_equal(unlink(on_victim("d/t")), 0);
+	assert_int_equal(unlink(victim_path("d/t")), 0);
 	/* These are the calls of cp(1) and touch(1). */
 	lose_new_file(O_EXCL);
-	assert_int_equal(file_put(on_victim("d/t"), 0, "", 0), 0);
+	assert_int_equal(file_put(victim_path("d/t"), /*flags=*/0, "", 0), 0);
 	assert_rename_and_link_fail_with(-EFBIG);
 }
 
@@ -393,19 +395,19 @@ static void a_loss_still_blocks_rename_after_a_remote_create_of_the_name(void **
 {
 	(void)state;
 	start_cluster(2, "");
-	assert_int_equal(chmod(on_victim("d"), 0755), 0);
+	assert_int_equal(chmod(victim_path("d"), 0755), 0);
 	lose_new_file(O_TRUNC);
-	int fd = must_open(on_victim("d/t"), O_WRONLY | O_CREAT | O_APPEND);
+	int fd = must_open(victim_path("d/t"), O_WRONLY | O_CREAT | O_APPEND);
 	assert_int_equal(write(fd, "end", 3), 3);
-	assert_int_equal(file_put(on_other("d/t"), O_EXCL, "", 0), 0);
+	assert_int_equal(file_put(other_node_path("d/t"), O_EXCL, "", 0), 0);
 	assert_int_equal(close(fd), 0);
 	assert_rename_and_link_fail_with(-EFBIG);
 }
 
 static void assert_renamable_after_write_with(int flags)
 {
-	assert_int_equal(file_put(on_victim("d/t"), flags, "new", 3), 0);
-	assert_int_equal(rename(on_victim("d/t"), on_victim("app")), 0);
+	assert_int_equal(file_put(victim_path("d/t"), flags, "new", 3), 0);
+	assert_int_equal(rename(victim_path("d/t"), victim_path("app")), 0);
 }
 
 static void recreating_a_lost_file_allows_rename(void **state)
@@ -420,18 +422,18 @@ static void recreating_a_lost_file_allows_rename(void **state)
 	}
 	lose_new_file(O_TRUNC);
 	setfsuid(USER);
-	int error = file_put(on_victim("d/t"), O_APPEND, "other user", 10);
+	int error = file_put(victim_path("d/t"), O_APPEND, "other user", 10);
 	setfsuid(0);
-	assert_int_equal(error || rename(on_victim("d/t"), on_victim("app")), 0);
+	assert_int_equal(error || rename(victim_path("d/t"), victim_path("app")), 0);
 }
 
 /* Marks d/t, which has the content "old". */
 static void mark_old_file(void)
 {
-	assert_int_equal(file_write(on_victim("d/t"), "old"), 0);
-	int fd = must_open(on_victim("d/t"), O_WRONLY | O_TRUNC);
+	assert_int_equal(file_write(victim_path("d/t"), "old"), 0);
+	int fd = must_open(victim_path("d/t"), O_WRONLY | O_TRUNC);
 	assert_int_equal(write_beyond_max_file(fd), -EFBIG);
-	assert_int_equal(errno_of(close(fd)), -EFBIG);
+	assert_int_equal(negative_errno(close(fd)), -EFBIG);
 	cluster_settle(victim.cluster);
 	assert_rename_and_link_fail_with(-EFBIG);
 }
@@ -439,8 +441,9 @@ static void mark_old_file(void)
 /* Runs a script in the directory d of a node's mount. */
 static void change_on(int node, const char *script)
 {
-	victim_shell(node, path("set -e; cd %s/d; local=%s/local; %s",
-				victim.cluster->nodes[node].mount, victim.cluster->dir, script));
+	victim_shell(node,
+		     formatted("set -e; cd %s/d; local=%s/local; %s",
+			       victim.cluster->nodes[node].mount, victim.cluster->dir, script));
 }
 
 /* mark_old_file() loses a save of d/t, which blocks its rename. Each way runs on both nodes. */
@@ -459,15 +462,15 @@ static void any_complete_rewrite_allows_rename_after_a_loss(void **state)
 		"echo new > t; echo more >> t; chmod 600 t"};
 
 	start_cluster(2, *state);
-	assert_int_equal(file_write(on_victim("d/t"), "first"), 0);
-	uint64_t first = node_number(victim.cluster, VICTIM, "revision");
-	assert_int_equal(file_write(on_victim("first"), path("%d", (int)first)), 0);
+	assert_int_equal(file_write(victim_path("d/t"), "first"), 0);
+	uint64_t first = node_status_number(victim.cluster, VICTIM, "revision");
+	assert_int_equal(file_write(victim_path("first"), formatted("%d", (int)first)), 0);
 	for (size_t i = 0; i < 2 * sizeof(ways) / sizeof(*ways); i++) {
 		mark_old_file();
 		change_on(i % 2, ways[i / 2]);
-		if (rename(on_victim("d/t"), on_victim("d/t.bak")) != 0)
+		if (rename(victim_path("d/t"), victim_path("d/t.bak")) != 0)
 			fail_msg("node %zu: %s: %s", i % 2, ways[i / 2], strerror(errno));
-		assert_int_equal(rename(on_victim("d/t.bak"), on_victim("d/t")), 0);
+		assert_int_equal(rename(victim_path("d/t.bak"), victim_path("d/t")), 0);
 	}
 }
 
@@ -475,22 +478,23 @@ static void only_a_rewrite_after_the_loss_allows_rename_again(void **state)
 {
 	start_cluster(3, *state);
 	lose_by_refused_write();
-	assert_int_equal(close(save.reader) || file_put(on_victim("d/t"), 0, "new", 3), 0);
-	assert_int_equal(link(on_victim("d/t"), on_victim("was-empty")), 0);
+	assert_int_equal(close(save.reader) || file_put(victim_path("d/t"), /*flags=*/0, "new", 3),
+			 0);
+	assert_int_equal(link(victim_path("d/t"), victim_path("was-empty")), 0);
 
 	change_on(OTHER, "echo earlier > t");
-	int fd = must_open(on_victim("d/t"), O_WRONLY | O_TRUNC);
+	int fd = must_open(victim_path("d/t"), O_WRONLY | O_TRUNC);
 	assert_int_equal(write_beyond_max_file(fd), -EFBIG);
-	assert_int_equal(errno_of(close(fd)), -EFBIG);
+	assert_int_equal(negative_errno(close(fd)), -EFBIG);
 	change_on(OTHER, "echo more >> t; chmod 600 t; touch t; mv t u; mv u t");
 	assert_rename_and_link_fail_with(-EFBIG);
-	victim_crash();
+	victim_kill_and_restart();
 	assert_rename_and_link_fail_with(-EFBIG);
 
 	victim_kill();
 	change_on(OTHER, "echo later > t");
 	victim_start();
-	assert_int_equal(errno_of(rename(on_victim("d/t"), on_victim("app"))), 0);
+	assert_int_equal(negative_errno(rename(victim_path("d/t"), victim_path("app"))), 0);
 }
 
 /* --- What has no mark --- */
@@ -500,27 +504,28 @@ static void replacing_or_deleting_a_file_clears_its_loss_mark(void **state)
 	const char *t;
 
 	start_cluster(1, *state);
-	t = on_victim("d/t");
+	t = victim_path("d/t");
 	lose_by_refused_write();
 	/* A marked file can be replaced. */
-	assert_int_equal(file_write(on_victim("other"), "new") || rename(on_victim("other"), t), 0);
-	assert_int_equal(rename(t, on_victim("app")) || close(save.reader), 0);
+	assert_int_equal(file_write(victim_path("other"), "new") || rename(victim_path("other"), t),
+			 0);
+	assert_int_equal(rename(t, victim_path("app")) || close(save.reader), 0);
 	save_open();
 	assert_int_equal(write_beyond_max_file(save.writer), -EFBIG);
-	assert_int_equal(errno_of(close(save.writer)), -EFBIG);
-	assert_int_equal(errno_of(rename(t, on_victim("app"))), -EFBIG);
+	assert_int_equal(negative_errno(close(save.writer)), -EFBIG);
+	assert_int_equal(negative_errno(rename(t, victim_path("app"))), -EFBIG);
 	assert_int_equal(unlink(t) || close(save.reader), 0);
-	assert_int_equal(file_put(t, O_EXCL, "newer", 5) || rename(t, on_victim("app")), 0);
-	assert_true(file_is(on_victim("app"), "newer"));
+	assert_int_equal(file_put(t, O_EXCL, "newer", 5) || rename(t, victim_path("app")), 0);
+	assert_true(file_is(victim_path("app"), "newer"));
 }
 
 /* A user's oldest mark goes when that user's share of the table is full. */
 static void losses_of_deleted_files_evict_no_loss_mark(void **state)
 {
 	start_cluster(1, *state);
-	const char *name = on_victim("own/scratch");
-	assert_int_equal(mkdir(on_victim("own"), 0755), 0);
-	assert_int_equal(chown(on_victim("own"), USER, 0), 0);
+	const char *name = victim_path("own/scratch");
+	assert_int_equal(mkdir(victim_path("own"), 0755), 0);
+	assert_int_equal(chown(victim_path("own"), USER, 0), 0);
 	lose_by_refused_write();
 	for (int unlinks_first = 0; unlinks_first < 2; unlinks_first++) {
 		setfsuid(USER);
@@ -539,16 +544,16 @@ static void losses_of_deleted_files_evict_no_loss_mark(void **state)
 static void a_log_with_a_refused_append_can_be_rotated(void **state)
 {
 	start_cluster(1, *state);
-	const char *name = on_victim("log");
+	const char *name = victim_path("log");
 	int log = must_open(name, O_WRONLY | O_CREAT | O_APPEND);
 	assert_int_equal(write(log, bytes, LARGE), LARGE);
 	assert_int_equal(fsync(log), 0);
 	ssize_t size = LARGE;
 	for (ssize_t written; (written = write(log, bytes, 100000)) > 0;)
 		size += written;
-	assert_int_equal(close(log) || rename(name, on_victim("app")), 0);
+	assert_int_equal(close(log) || rename(name, victim_path("app")), 0);
 	struct stat st;
-	assert_int_equal(stat(on_victim("app"), &st), 0);
+	assert_int_equal(stat(victim_path("app"), &st), 0);
 	assert_int_equal(st.st_size, size);
 }
 
@@ -556,13 +561,13 @@ static void a_log_with_a_refused_append_can_be_rotated(void **state)
 static void a_file_filled_by_a_refused_append_cannot_replace_another(void **state)
 {
 	start_cluster(1, *state);
-	assert_int_equal(file_put(on_victim("d/t"), O_EXCL, "", 0), 0);
-	int fd = must_open(on_victim("d/t"), O_WRONLY | O_APPEND);
+	assert_int_equal(file_put(victim_path("d/t"), O_EXCL, "", 0), 0);
+	int fd = must_open(victim_path("d/t"), O_WRONLY | O_APPEND);
 	while (write(fd, bytes, 100000) > 0)
 		;
 	assert_int_equal(close(fd), 0);
-	assert_int_equal(errno_of(rename(on_victim("d/t"), on_victim("app"))), -EFBIG);
-	assert_true(file_is(on_victim("app"), "old"));
+	assert_int_equal(negative_errno(rename(victim_path("d/t"), victim_path("app"))), -EFBIG);
+	assert_true(file_is(victim_path("app"), "old"));
 }
 
 #define TEST(name) cmocka_unit_test_prestate_setup_teardown(name, NULL, victim_teardown, "")

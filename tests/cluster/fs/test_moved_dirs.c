@@ -60,43 +60,43 @@ static void await_changes_here(void)
 
 static void make_dir_with_f_there(const char *dir, const char *text)
 {
-	works(mkdir(there(dir), 0755));
-	equal(file_write(there(path("%s/f", dir)), text), 0);
+	expect_ok(mkdir(there(dir), 0755));
+	expect_equal(file_write(there(path("%s/f", dir)), text), 0);
 }
 
 static void move_there(const char *from, const char *to)
 {
-	works(rename(there(from), there(to)));
+	expect_ok(rename(there(from), there(to)));
 }
 
 static int open_dir_here(const char *name)
 {
 	await_changes_here();
-	return (int)works(open(here(name), O_RDONLY | O_DIRECTORY));
+	return (int)expect_ok(open(here(name), O_RDONLY | O_DIRECTORY));
 }
 
 static bool has_text(int dir, const char *name, const char *expected)
 {
 	char text[32] = "";
-	int fd = (int)works(openat(dir, name, O_RDONLY));
+	int fd = (int)expect_ok(openat(dir, name, O_RDONLY));
 
-	works(read(fd, text, sizeof(text) - 1));
-	works(close(fd));
+	expect_ok(read(fd, text, sizeof(text) - 1));
+	expect_ok(close(fd));
 	return strcmp(text, expected) == 0;
 }
 
 static void save(int dir, const char *name, const char *text)
 {
-	int fd = (int)works(openat(dir, name, O_WRONLY | O_CREAT | O_TRUNC, 0644));
+	int fd = (int)expect_ok(openat(dir, name, O_WRONLY | O_CREAT | O_TRUNC, 0644));
 
-	works(write(fd, text, strlen(text)));
-	works(close(fd));
+	expect_ok(write(fd, text, strlen(text)));
+	expect_ok(close(fd));
 }
 
 /* Returns the number of names, without "." and "..". */
 static int count_names(int dir)
 {
-	DIR *listing = fdopendir((int)works(openat(dir, ".", O_RDONLY)));
+	DIR *listing = fdopendir((int)expect_ok(openat(dir, ".", O_RDONLY)));
 	int count = 0;
 
 	for (struct dirent *e; (e = readdir(listing));)
@@ -110,42 +110,42 @@ static void assert_call_works_in(int dir, int call)
 {
 	struct stat st;
 
-	posix_about("call %d", call);
+	posix_failure_context("call %d", call);
 	switch (call % (mode->mirror ? 5 : 10)) {
 	case 0:
-		holds(has_text(dir, "f", "own"));
+		expect_true(has_text(dir, "f", "own"));
 		break;
 	case 1:
-		works(fstat(dir, &st));
-		equal(st.st_mode & 0700, 0700);
+		expect_ok(fstat(dir, &st));
+		expect_equal(st.st_mode & 0700, 0700);
 		break;
 	case 2:
-		equal(count_names(dir), 1);
+		expect_equal(count_names(dir), 1);
 		break;
 	case 3:
-		refused(ENOENT, openat(dir, "missing", O_RDONLY));
+		expect_errno(ENOENT, openat(dir, "missing", O_RDONLY));
 		break;
 	case 4:
-		holds(has_text(dir, "f@now", "own"));
+		expect_true(has_text(dir, "f@now", "own"));
 		break;
 	case 5:
-		works(mkdirat(dir, "sub", 0755));
-		works(unlinkat(dir, "sub", AT_REMOVEDIR));
+		expect_ok(mkdirat(dir, "sub", 0755));
+		expect_ok(unlinkat(dir, "sub", AT_REMOVEDIR));
 		break;
 	case 6:
-		works(fchmod(dir, 0750));
-		works(fsetxattr(dir, "user.a", "1", 1, 0));
+		expect_ok(fchmod(dir, 0750));
+		expect_ok(fsetxattr(dir, "user.a", "1", 1, 0));
 		break;
 	case 7:
 		save(dir, "f", "own");
 		break;
 	case 8:
 		save(dir, "new", "own");
-		works(renameat(dir, "new", dir, "f"));
+		expect_ok(renameat(dir, "new", dir, "f"));
 		break;
 	default:
-		works(linkat(dir, "f", dir, "link", 0));
-		works(unlinkat(dir, "link", 0));
+		expect_ok(linkat(dir, "f", dir, "link", 0));
+		expect_ok(unlinkat(dir, "link", 0));
 	}
 }
 
@@ -153,22 +153,22 @@ static void assert_call_works_in(int dir, int call)
  * first after a move, and another directory has the old path by then. */
 static void a_directory_descriptor_follows_remote_renames(void)
 {
-	works(mkdir(there("p"), 0755));
+	expect_ok(mkdir(there("p"), 0755));
 	for (int i = 0; i < 20; i++) {
 		make_dir_with_f_there("p/d", "own");
 		int dir = open_dir_here("p/d");
-		holds(has_text(dir, "f", "own"));
+		expect_true(has_text(dir, "f", "own"));
 		move_there(i < 10 ? "p/d" : "p", path("old%d", i));
 		mkdir(there("p"), 0755);
 		make_dir_with_f_there("p/d", "other");
 		await_changes_here();
 		assert_call_works_in(dir, i);
-		holds(has_text(dir, "f", "own"));
-		holds(file_is(there("p/d/f"), "other"));
-		equal(posix_mode(there("p/d")), 0755);
-		works(unlink(there("p/d/f")));
-		works(rmdir(there("p/d")));
-		works(close(dir));
+		expect_true(has_text(dir, "f", "own"));
+		expect_true(file_is(there("p/d/f"), "other"));
+		expect_equal(posix_mode(there("p/d")), 0755);
+		expect_ok(unlink(there("p/d/f")));
+		expect_ok(rmdir(there("p/d")));
+		expect_ok(close(dir));
 	}
 }
 
@@ -178,37 +178,37 @@ static void a_path_resolves_to_the_new_directory_while_the_old_is_open(void)
 {
 	char live[32], name[64];
 
-	for (int i = 0; i < rounds(60); i++) {
+	for (int i = 0; i < scaled_count(60); i++) {
 		/* Each round has its own name, because one that was just replaced is not cached. */
 		snprintf(live, sizeof(live), "live%d", i);
 		make_dir_with_f_there(live, "old");
 		make_dir_with_f_there("new", "new");
 		int dir = open_dir_here(live);
-		holds(file_is(here(path("%s/f", live)), "old"));
+		expect_true(file_is(here(path("%s/f", live)), "old"));
 		/* A mount that lags could find the path missing between two renames. */
 		if (mode->lags) {
-			works(renameat2(AT_FDCWD, there("new"), AT_FDCWD, there(live),
-					RENAME_EXCHANGE));
+			expect_ok(renameat2(AT_FDCWD, there("new"), AT_FDCWD, there(live),
+					    RENAME_EXCHANGE));
 			move_there("new", path("old%d", i));
 		} else {
 			move_there(live, path("old%d", i));
 			move_there("new", live);
 		}
 		if (i % 2) {
-			holds(has_text(dir, "f", "old"));
-			works(close(dir));
+			expect_true(has_text(dir, "f", "old"));
+			expect_ok(close(dir));
 		}
 		if (!mode->mirror && i % 3 == 0) {
 			snprintf(name, sizeof(name), "%s/sub", live);
-			works(mkdir(here(name), 0755));
+			expect_ok(mkdir(here(name), 0755));
 			await_changes_here();
-			works(access(there(name), F_OK));
+			expect_ok(access(there(name), F_OK));
 		}
 		if (mode->lags)
 			cluster_settle(cluster);
-		holds(file_is(here(path("%s/f", live)), "new"));
+		expect_true(file_is(here(path("%s/f", live)), "new"));
 		if (i % 2 == 0)
-			works(close(dir));
+			expect_ok(close(dir));
 	}
 }
 
@@ -229,18 +229,18 @@ static void no_call_fails_while_its_directory_keeps_moving(void)
 	static char names[2][PATH_MAX];
 	pthread_t mover;
 
-	works(mkdir(there("p"), 0755));
+	expect_ok(mkdir(there("p"), 0755));
 	make_dir_with_f_there("d", "own");
 	int dir = open_dir_here("d");
 	snprintf(names[0], PATH_MAX, "%s", there("d"));
 	snprintf(names[1], PATH_MAX, "%s", there("p/e"));
 	moving = true;
-	equal(pthread_create(&mover, NULL, keep_moving, names), 0);
-	for (int i = 0; i < rounds(300); i++)
+	expect_equal(pthread_create(&mover, NULL, keep_moving, names), 0);
+	for (int i = 0; i < scaled_count(300); i++)
 		assert_call_works_in(dir, i);
 	bool moved = atomic_exchange(&moving, false);
 	pthread_join(mover, NULL);
-	holds(moved);
+	expect_true(moved);
 }
 
 struct reader_thread {
@@ -266,24 +266,25 @@ static void threads_open_one_file_while_its_directory_is_moved(void)
 {
 	struct reader_thread readers[3];
 
-	for (int i = 0; i < rounds(20); i++) {
+	for (int i = 0; i < scaled_count(20); i++) {
 		make_dir_with_f_there("d", "own");
 		int dir = open_dir_here("d");
 		moving = true;
 		for (int j = 0; j < 3; j++) {
 			readers[j] = (struct reader_thread){.dir = dir};
-			equal(pthread_create(&readers[j].thread, NULL, keep_reading, &readers[j]),
-			      0);
+			expect_equal(
+				pthread_create(&readers[j].thread, NULL, keep_reading, &readers[j]),
+				0);
 		}
 		move_there("d", path("old%d", i));
 		await_changes_here();
-		holds(has_text(dir, "f", "own"));
+		expect_true(has_text(dir, "f", "own"));
 		moving = false;
 		for (int j = 0; j < 3; j++) {
 			pthread_join(readers[j].thread, NULL);
-			equal(readers[j].failures, 0);
+			expect_equal(readers[j].failures, 0);
 		}
-		works(close(dir));
+		expect_ok(close(dir));
 	}
 }
 
@@ -291,49 +292,50 @@ static void a_descriptor_of_a_removed_directory_does_not_see_its_successor(void)
 {
 	struct stat st;
 
-	works(mkdir(there("d"), 0755));
+	expect_ok(mkdir(there("d"), 0755));
 	int dir = open_dir_here("d");
-	works(rmdir(there("d")));
+	expect_ok(rmdir(there("d")));
 	make_dir_with_f_there("d", "other");
 	await_changes_here();
-	refused(ENOENT, openat(dir, "f", O_RDONLY));
-	equal(count_names(dir), 0);
-	works(fstat(dir, &st));
-	holds(st.st_ino != posix_stat(there("d")).st_ino);
+	expect_errno(ENOENT, openat(dir, "f", O_RDONLY));
+	expect_equal(count_names(dir), 0);
+	expect_ok(fstat(dir, &st));
+	expect_true(st.st_ino != posix_stat(there("d")).st_ino);
 	if (mode->mirror)
 		return;
-	refused(ENOENT, openat(dir, "g", O_WRONLY | O_CREAT, 0644));
-	refused(ENOENT, mkdirat(dir, "sub", 0755));
-	refused(ENOENT, access(there("d/g"), F_OK));
+	expect_errno(ENOENT, openat(dir, "g", O_WRONLY | O_CREAT, 0644));
+	expect_errno(ENOENT, mkdirat(dir, "sub", 0755));
+	expect_errno(ENOENT, access(there("d/g"), F_OK));
 }
 
 static void new_files_follow_their_directory(void)
 {
 	if (mode->mirror)
 		return;
-	works(mkdir(here("p"), 0755));
-	works(mkdir(here("p/d"), 0755));
-	int plain = (int)works(open(here("p/d/plain"), O_WRONLY | O_CREAT, 0644));
-	int reserved = (int)works(open(here("p/d/reserved"), O_WRONLY | O_CREAT | O_EXCL, 0644));
-	int held = (int)works(open(here("p/d/held"), O_WRONLY | O_CREAT, 0644));
-	works(write(held, "1", 1));
-	works(close(dup(held)));
+	expect_ok(mkdir(here("p"), 0755));
+	expect_ok(mkdir(here("p/d"), 0755));
+	int plain = (int)expect_ok(open(here("p/d/plain"), O_WRONLY | O_CREAT, 0644));
+	int reserved =
+		(int)expect_ok(open(here("p/d/reserved"), O_WRONLY | O_CREAT | O_EXCL, 0644));
+	int held = (int)expect_ok(open(here("p/d/held"), O_WRONLY | O_CREAT, 0644));
+	expect_ok(write(held, "1", 1));
+	expect_ok(close(dup(held)));
 	move_there("p", "q");
-	works(mkdir(there("p"), 0755));
-	works(mkdir(there("p/d"), 0755));
-	refused(EEXIST, open(there("q/d/reserved"), O_WRONLY | O_CREAT | O_EXCL, 0644));
+	expect_ok(mkdir(there("p"), 0755));
+	expect_ok(mkdir(there("p/d"), 0755));
+	expect_errno(EEXIST, open(there("q/d/reserved"), O_WRONLY | O_CREAT | O_EXCL, 0644));
 	await_changes_here();
-	works(access(here("q/d/plain"), F_OK));
+	expect_ok(access(here("q/d/plain"), F_OK));
 	const int fds[] = {plain, reserved, held};
 	for (int i = 0; i < 3; i++) {
-		works(write(fds[i], "2", 1));
-		works(fsync(fds[i]));
-		works(close(fds[i]));
+		expect_ok(write(fds[i], "2", 1));
+		expect_ok(fsync(fds[i]));
+		expect_ok(close(fds[i]));
 	}
-	holds(file_is(there("q/d/plain"), "2"));
-	holds(file_is(there("q/d/reserved"), "2"));
-	holds(file_is(there("q/d/held"), "12"));
-	works(rmdir(there("p/d")));
+	expect_true(file_is(there("q/d/plain"), "2"));
+	expect_true(file_is(there("q/d/reserved"), "2"));
+	expect_true(file_is(there("q/d/held"), "12"));
+	expect_ok(rmdir(there("p/d")));
 }
 
 static bool has_event_for(int watcher, const char *name)
@@ -341,10 +343,10 @@ static bool has_event_for(int watcher, const char *name)
 	char buffer[4096] __attribute__((aligned(8)));
 
 	while (poll(&(struct pollfd){watcher, POLLIN, 0}, 1, CLUSTER_WAIT_MS) == 1) {
-		const char *end = buffer + works(read(watcher, buffer, sizeof(buffer)));
+		const char *end = buffer + expect_ok(read(watcher, buffer, sizeof(buffer)));
 		for (const char *at = buffer; at < end;) {
 			const struct inotify_event *e = (const void *)at;
-			holds(e->len == 0 || strcmp(e->name, "foreign") != 0);
+			expect_true(e->len == 0 || strcmp(e->name, "foreign") != 0);
 			if (e->len && strcmp(e->name, name) == 0)
 				return true;
 			at += sizeof(*e) + e->len;
@@ -364,7 +366,7 @@ static bool works_in(void *name)
 static void assert_cwd(const char *name)
 {
 	cluster_settle(cluster);
-	holds(works_in((void *)name));
+	expect_true(works_in((void *)name));
 }
 
 static void assert_no_cwd(void)
@@ -372,52 +374,52 @@ static void assert_no_cwd(void)
 	char now[PATH_MAX];
 
 	cluster_settle(cluster);
-	holds(!getcwd(now, sizeof(now)) && errno == ENOENT);
+	expect_true(!getcwd(now, sizeof(now)) && errno == ENOENT);
 }
 
 static void exchange_there(const char *a, const char *b)
 {
-	works(renameat2(AT_FDCWD, there(a), AT_FDCWD, there(b), RENAME_EXCHANGE));
+	expect_ok(renameat2(AT_FDCWD, there(a), AT_FDCWD, there(b), RENAME_EXCHANGE));
 }
 
 static void getcwd_follows_a_move_into_an_uncached_private_directory(void)
 {
 	make_dir_with_f_there("d", "own");
-	works(fchdir(open_dir_here("d")));
-	works(mkdir(there("p"), 0700));
-	works(mkdir(there("p/q"), 0700));
+	expect_ok(fchdir(open_dir_here("d")));
+	expect_ok(mkdir(there("p"), 0700));
+	expect_ok(mkdir(there("p/q"), 0700));
 	if (geteuid() == 0)
-		works(chown(there("p"), 54321, 54321));
+		expect_ok(chown(there("p"), 54321, 54321));
 	move_there("d", "p/q/e");
 	assert_cwd("p/q/e");
-	equal(posix_stat("..").st_ino, posix_stat(there("p/q")).st_ino);
+	expect_equal(posix_stat("..").st_ino, posix_stat(there("p/q")).st_ino);
 }
 
 static void getcwd_follows_to_a_name_that_another_directory_had(void)
 {
-	works(mkdir(there("p"), 0755));
+	expect_ok(mkdir(there("p"), 0755));
 	make_dir_with_f_there("p/live", "old");
 	make_dir_with_f_there("new", "new");
 	int old = open_dir_here("p/live");
-	works(fchdir(open_dir_here("new")));
+	expect_ok(fchdir(open_dir_here("new")));
 	move_there("p/live", "p/old");
 	move_there("new", "p/live");
 	assert_cwd("p/live");
-	works(fchdir(old));
+	expect_ok(fchdir(old));
 	assert_cwd("p/old");
 }
 
 static void getcwd_follows_exchanges_and_chains_of_moves_above_it(void)
 {
-	works(mkdir(there("a"), 0755));
-	works(mkdir(there("b"), 0755));
+	expect_ok(mkdir(there("a"), 0755));
+	expect_ok(mkdir(there("b"), 0755));
 	make_dir_with_f_there("a/in", "a");
 	make_dir_with_f_there("b/in", "b");
 	int a = open_dir_here("a/in"), b = open_dir_here("b/in");
 	exchange_there("a", "b");
-	works(fchdir(a));
+	expect_ok(fchdir(a));
 	assert_cwd("b/in");
-	works(fchdir(b));
+	expect_ok(fchdir(b));
 	assert_cwd("a/in");
 	for (int i = 0; i < 10; i++)
 		move_there(i ? path("c%d", i - 1) : "a", path("c%d", i));
@@ -432,63 +434,63 @@ static void getcwd_follows_exchanges_and_chains_of_moves_above_it(void)
 /* The old path would lead to the successor. */
 static void getcwd_fails_in_a_removed_directory(void)
 {
-	works(mkdir(there("d"), 0755));
-	works(mkdir(there("d/in"), 0755));
-	works(mkdir(there("next"), 0755));
-	works(mkdir(there("next/in"), 0755));
+	expect_ok(mkdir(there("d"), 0755));
+	expect_ok(mkdir(there("d/in"), 0755));
+	expect_ok(mkdir(there("next"), 0755));
+	expect_ok(mkdir(there("next/in"), 0755));
 	int outer = open_dir_here("d"), inner = open_dir_here("d/in"), next = open_dir_here("next");
-	works(rmdir(there("d/in")));
+	expect_ok(rmdir(there("d/in")));
 	move_there("next", "d");
-	works(fchdir(inner));
+	expect_ok(fchdir(inner));
 	assert_no_cwd();
-	works(fchdir(outer));
+	expect_ok(fchdir(outer));
 	assert_no_cwd();
-	works(fchdir(next));
+	expect_ok(fchdir(next));
 	assert_cwd("d");
 }
 
 /* The kernel can move no dentry during a rename between directories, nor below itself. */
 static void a_descriptor_works_when_the_kernel_cannot_move_its_dentry(void)
 {
-	works(mkdir(there("a"), 0755));
-	works(mkdir(there("b"), 0755));
+	expect_ok(mkdir(there("a"), 0755));
+	expect_ok(mkdir(there("b"), 0755));
 	make_dir_with_f_there("a/d", "own");
 	int dir = open_dir_here("a/d"), a = open_dir_here("a");
 	move_there("a/d", "b/d");
 	await_changes_here();
 	if (!mode->mirror)
-		works(rename(here("b/d"), here("d")));
-	holds(has_text(dir, "f", "own"));
+		expect_ok(rename(here("b/d"), here("d")));
+	expect_true(has_text(dir, "f", "own"));
 	/* Replays for inotify would move both directories during the calls that follow. */
 	if (mode->inotify)
 		return;
 	make_dir_with_f_there("a/in", "inner");
 	int in = open_dir_here("a/in");
 	move_there("a/in", "out");
-	equal(file_write(there("a/f"), "outer"), 0);
+	expect_equal(file_write(there("a/f"), "outer"), 0);
 	move_there("a", "out/a");
 	await_changes_here();
-	holds(has_text(in, "a/f", "outer"));
-	holds(has_text(a, "f", "outer"));
+	expect_true(has_text(in, "a/f", "outer"));
+	expect_true(has_text(a, "f", "outer"));
 }
 
 /* The kernel sends no rename whose source and target have one inode. */
 static void rename_acts_on_current_names_after_a_remote_rename(void)
 {
-	for (int i = 0; i < rounds(40) && !mode->lags; i++) {
+	for (int i = 0; i < scaled_count(40) && !mode->lags; i++) {
 		char from[16], to[16];
 		snprintf(from, sizeof(from), "a%d", i);
 		snprintf(to, sizeof(to), "b%d", i);
 		make_dir_with_f_there(from, "first");
 		make_dir_with_f_there(path("c%d", i), "second");
-		holds(file_is(here(path("%s/f", from)), "first"));
+		expect_true(file_is(here(path("%s/f", from)), "first"));
 		move_there(from, to);
-		refused(ENOENT, rename(here(from), here(to)));
+		expect_errno(ENOENT, rename(here(from), here(to)));
 		move_there(path("c%d", i), from);
-		holds(file_is(here(path("%s/f", to)), "first"));
-		works(renameat2(AT_FDCWD, there(from), AT_FDCWD, there(to), RENAME_EXCHANGE));
-		works(renameat2(AT_FDCWD, here(to), AT_FDCWD, here(from), RENAME_EXCHANGE));
-		holds(file_is(there(path("%s/f", to)), "first"));
+		expect_true(file_is(here(path("%s/f", to)), "first"));
+		expect_ok(renameat2(AT_FDCWD, there(from), AT_FDCWD, there(to), RENAME_EXCHANGE));
+		expect_ok(renameat2(AT_FDCWD, here(to), AT_FDCWD, here(from), RENAME_EXCHANGE));
+		expect_true(file_is(there(path("%s/f", to)), "first"));
 	}
 }
 
@@ -498,21 +500,21 @@ static void a_watch_follows_its_directory(void)
 		return;
 	if (mode->mirror)
 		linux_require(LINUX_MOUNT_SETATTR);
-	works(mkdir(there("p"), 0755));
-	works(mkdir(there("d"), 0755));
-	works(mkdir(there("other"), 0755));
+	expect_ok(mkdir(there("p"), 0755));
+	expect_ok(mkdir(there("d"), 0755));
+	expect_ok(mkdir(there("other"), 0755));
 	open_dir_here("other");
-	int watcher = (int)works(inotify_init());
-	works(inotify_add_watch(watcher, here("d"), IN_CREATE));
+	int watcher = (int)expect_ok(inotify_init());
+	expect_ok(inotify_add_watch(watcher, here("d"), IN_CREATE));
 	move_there("d", "p/e");
 	await_changes_here();
-	works(access(here("p/e"), F_OK));
-	equal(file_write(there("p/e/moved"), "1"), 0);
-	holds(has_event_for(watcher, "moved"));
-	works(renameat2(AT_FDCWD, there("p/e"), AT_FDCWD, there("other"), RENAME_EXCHANGE));
-	equal(file_write(there("p/e/foreign"), "1"), 0);
-	equal(file_write(there("other/exchanged"), "1"), 0);
-	holds(has_event_for(watcher, "exchanged"));
+	expect_ok(access(here("p/e"), F_OK));
+	expect_equal(file_write(there("p/e/moved"), "1"), 0);
+	expect_true(has_event_for(watcher, "moved"));
+	expect_ok(renameat2(AT_FDCWD, there("p/e"), AT_FDCWD, there("other"), RENAME_EXCHANGE));
+	expect_equal(file_write(there("p/e/foreign"), "1"), 0);
+	expect_equal(file_write(there("other/exchanged"), "1"), 0);
+	expect_true(has_event_for(watcher, "exchanged"));
 }
 
 /* The exchange moves no dentry, so the kernel has the rename's target under its source's name. */
@@ -522,15 +524,15 @@ static void a_rename_into_an_exchanged_directory_raises_its_event(void)
 		return;
 	if (mode->mirror)
 		linux_require(LINUX_MOUNT_SETATTR);
-	works(mkdir(there("a"), 0755));
-	works(mkdir(there("b"), 0755));
+	expect_ok(mkdir(there("a"), 0755));
+	expect_ok(mkdir(there("b"), 0755));
 	open_dir_here("a");
 	open_dir_here("b");
-	int watcher = (int)works(inotify_init());
-	works(inotify_add_watch(watcher, here("a"), IN_MOVED_TO));
-	works(renameat2(AT_FDCWD, there("a"), AT_FDCWD, there("b"), RENAME_EXCHANGE));
+	int watcher = (int)expect_ok(inotify_init());
+	expect_ok(inotify_add_watch(watcher, here("a"), IN_MOVED_TO));
+	expect_ok(renameat2(AT_FDCWD, there("a"), AT_FDCWD, there("b"), RENAME_EXCHANGE));
 	move_there("a", "b/sub");
-	holds(has_event_for(watcher, "sub"));
+	expect_true(has_event_for(watcher, "sub"));
 }
 
 static char wrong_path[PATH_MAX];
@@ -562,17 +564,17 @@ static void assert_cwd_stays_renamed(int watcher, const char *name)
 	snprintf(to, sizeof(to), "p/%s", name);
 	snprintf(last, sizeof(last), "after-%s", name);
 	snprintf(expected, sizeof(expected), "%s", here(to));
-	works(rename(here(name), expected));
-	holds(wait_until(works_in, to, CLUSTER_WAIT_MS));
+	expect_ok(rename(here(name), expected));
+	expect_true(wait_until(works_in, to, CLUSTER_WAIT_MS));
 	moving = true;
-	equal(pthread_create(&checker, NULL, keep_checking_path, expected), 0);
+	expect_equal(pthread_create(&checker, NULL, keep_checking_path, expected), 0);
 	bool replayed = file_write(there(last), "1") == 0 && has_event_for(watcher, last);
 	moving = false;
 	pthread_join(checker, NULL);
-	holds(replayed);
+	expect_true(replayed);
 	assert_string_equal(wrong_path, "");
 	/* A timer can bring a dropped dentry back after the last event. */
-	holds(wait_until(has_path, now, CLUSTER_WAIT_MS));
+	expect_true(wait_until(has_path, now, CLUSTER_WAIT_MS));
 	assert_string_equal(now, expected);
 }
 
@@ -586,18 +588,18 @@ static void a_late_inotify_replay_does_not_undo_a_local_rename(void)
 	if (!mode->inotify || mode->mirror)
 		return;
 	snprintf(tree, sizeof(tree), "%s/many", cluster->dir);
-	works(mkdir(tree, 0755));
+	expect_ok(mkdir(tree, 0755));
 	for (int i = 0; i < 1000; i++)
-		equal(file_put(path("%s/%d", tree, i), 0, "", 0), 0);
-	works(mkdir(there("p"), 0755));
-	works(mkdir(there("d"), 0755));
-	int watcher = (int)works(inotify_init());
-	works(inotify_add_watch(watcher, here(""), IN_CREATE));
-	works(fchdir(open_dir_here("d")));
-	tallyctl(cluster, 0, &r, "publish", tree, "--to", path("%d/d", number), NULL);
-	equal(r.status, 0);
-	run_done(&r);
-	works(chmod(there("d"), 0750));
+		expect_equal(file_put(path("%s/%d", tree, i), /*flags=*/0, "", 0), 0);
+	expect_ok(mkdir(there("p"), 0755));
+	expect_ok(mkdir(there("d"), 0755));
+	int watcher = (int)expect_ok(inotify_init());
+	expect_ok(inotify_add_watch(watcher, here(""), IN_CREATE));
+	expect_ok(fchdir(open_dir_here("d")));
+	tallyctl(cluster, /*node=*/0, &r, "publish", tree, "--to", path("%d/d", number), NULL);
+	expect_equal(r.status, 0);
+	run_result_free(&r);
+	expect_ok(chmod(there("d"), 0750));
 	move_there("d", "c");
 	move_there("c", "d");
 	assert_cwd_stays_renamed(watcher, "d");
@@ -611,18 +613,18 @@ static void a_concurrent_inotify_replay_does_not_undo_a_local_rename(void)
 
 	if (!mode->inotify || mode->mirror)
 		return;
-	works(mkdir(there("p"), 0755));
-	int watcher = (int)works(inotify_init());
-	works(inotify_add_watch(watcher, here(""), IN_CREATE));
+	expect_ok(mkdir(there("p"), 0755));
+	int watcher = (int)expect_ok(inotify_init());
+	expect_ok(inotify_add_watch(watcher, here(""), IN_CREATE));
 	for (int i = 0; i < 400; i++) {
 		bool exchanges = i % 2;
 		snprintf(name, sizeof(name), "d%d", i);
 		snprintf(other, sizeof(other), "other%d", i);
-		works(mkdir(there(name), 0755));
-		works(chdir(here(name)));
+		expect_ok(mkdir(there(name), 0755));
+		expect_ok(chdir(here(name)));
 		if (exchanges) {
-			works(mkdir(there(other), 0755));
-			works(chdir(here(other)));
+			expect_ok(mkdir(there(other), 0755));
+			expect_ok(chdir(here(other)));
 			exchange_there(name, other);
 		} else {
 			move_there(name, other);
@@ -640,23 +642,24 @@ static void publish_and_rollback_keep_a_held_directory(void)
 	char tree[PATH_MAX];
 
 	snprintf(tree, sizeof(tree), "%s/tree", cluster->dir);
-	works(mkdir(tree, 0755));
-	works(mkdir(path("%s/d", tree), 0755));
-	equal(file_write(path("%s/d/f", tree), "new"), 0);
-	works(mkdir(there("app"), 0755));
+	expect_ok(mkdir(tree, 0755));
+	expect_ok(mkdir(path("%s/d", tree), 0755));
+	expect_equal(file_write(path("%s/d/f", tree), "new"), 0);
+	expect_ok(mkdir(there("app"), 0755));
 	make_dir_with_f_there("app/d", "old");
 	int dir = open_dir_here("app/d");
-	long before = (long)node_number(cluster, 0, "revision");
-	tallyctl(cluster, 0, &r, "publish", tree, "--to", path("%d/app", number), NULL);
-	equal(r.status, 0);
-	run_done(&r);
+	long before = (long)node_status_number(cluster, /*node=*/0, "revision");
+	tallyctl(cluster, /*node=*/0, &r, "publish", tree, "--to", path("%d/app", number), NULL);
+	expect_equal(r.status, 0);
+	run_result_free(&r);
 	await_changes_here();
-	holds(has_text(dir, "f", "new"));
-	tallyctl(cluster, 0, &r, "rollback", path("%d/app", number), path("%ld", before), NULL);
-	equal(r.status, 0);
-	run_done(&r);
+	expect_true(has_text(dir, "f", "new"));
+	tallyctl(cluster, /*node=*/0, &r, "rollback", path("%d/app", number),
+		 formatted("%ld", before), NULL);
+	expect_equal(r.status, 0);
+	run_result_free(&r);
 	await_changes_here();
-	holds(has_text(dir, "f", "old"));
+	expect_true(has_text(dir, "f", "old"));
 }
 
 static void run_rule(void **state)
@@ -666,9 +669,10 @@ static void run_rule(void **state)
 
 	if (!cluster && mode->mirror) {
 		cluster = mirrors_cluster(1, "timeout=30s");
-		node = mirror_up(cluster, mirror_key_file(cluster, 0, "all"), "1", mode->options);
+		node = mirror_up(cluster, mirror_key_file(cluster, /*node=*/0, "all"),
+				 /*upstreams=*/"1", mode->options);
 	} else if (!cluster) {
-		cluster_require();
+		skip_unless_mounts_work();
 		cluster = cluster_new(2, "writeback_idle=0,timeout=30s");
 		node = 1;
 		/* The tests check their results there, so that mount must not lag. */
@@ -681,7 +685,7 @@ static void run_rule(void **state)
 	for (int fd = 0; fd < FDS_MAX; fd++)
 		was_open[fd] = fcntl(fd, F_GETFD) >= 0;
 	number++;
-	works(mkdir(there(""), 0755));
+	expect_ok(mkdir(there(""), 0755));
 	await_changes_here();
 	rule->check();
 	for (int fd = 0; fd < FDS_MAX; fd++)

@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { VICTIM, OTHER }; /* the nodes of on_victim() and on_other() */
+enum { VICTIM, OTHER }; /* the nodes of victim_path() and other_node_path() */
 
 #define OPTIONS "timeout=60s,writeback_idle=1h"
 
@@ -43,14 +43,14 @@ static int sync_all_the_time(int fd)
 	int error = 0;
 
 	while (!error && !ending)
-		error = pwrite(fd, "n", 1, 0) == 1 ? errno_of(fsync(fd)) : -errno;
+		error = pwrite(fd, "n", 1, 0) == 1 ? negative_errno(fsync(fd)) : -errno;
 	return error;
 }
 
 static int close_files(void)
 {
 	ending = true;
-	int error = syncer ? blocked_end(syncer) : 0;
+	int error = syncer ? blocked_call_join(syncer) : 0;
 	syncer = NULL;
 	ending = false;
 	for (int i = 0; i < USES; i++)
@@ -75,8 +75,8 @@ static uint64_t node_id(int fd, const char *name)
 	uint64_t id;
 	int mount;
 
-	assert_int_equal(errno_of(name_to_handle_at(fd, name, &u.handle, &mount, AT_EMPTY_PATH)),
-			 0);
+	assert_int_equal(
+		negative_errno(name_to_handle_at(fd, name, &u.handle, &mount, AT_EMPTY_PATH)), 0);
 	memcpy(&id, u.handle.f_handle, sizeof(id));
 	return id;
 }
@@ -101,21 +101,21 @@ static void open_files(const char *dir)
 	}
 	assert_int_equal(write_text(files[APPENDED], "ew") | write_text(files[REPLACED], "new"), 0);
 	write_and_hold(files[HELD], "new");
-	syncer = blocked_begin((struct blocked_call){CALL_FUNCTION, .function = sync_all_the_time,
-						     .flags = files[SYNCING]});
+	syncer = blocked_call_start((struct blocked_call){
+		CALL_FUNCTION, .function = sync_all_the_time, .flags = files[SYNCING]});
 }
 
 static void assert_inodes_survive_changes_by(int node)
 {
-	const char *here = on_victim(path("by%d", node));
+	const char *here = victim_path(path("by%d", node));
 	const char *there = path("%s/by%d", victim.cluster->nodes[node].mount, node);
 	char names[64];
 
-	victim_shell(VICTIM, path("mkdir -p %s/d", here));
+	victim_shell(VICTIM, formatted("mkdir -p %s/d", here));
 	open_files(path("%s/d", here));
 	for (size_t c = 0; c < sizeof(changes) / sizeof(*changes); c++) {
 		const char *dir = path("%s/%s", here, changes[c].place);
-		victim_shell(node, path("cd %s && %s", there, changes[c].script));
+		victim_shell(node, formatted("cd %s && %s", there, changes[c].script));
 		dir_names(dir, names, sizeof(names));
 		for (int i = USES; i-- > 0;) {
 			const char *name = path("%s/%d", dir, i);
@@ -126,13 +126,13 @@ static void assert_inodes_survive_changes_by(int node)
 	}
 	assert_int_equal(close_files(), 0);
 	for (int i = 0; i < USES; i++)
-		assert_true(file_is(on_other(path("by%d/z/%d", node, i)), "new"));
+		assert_true(file_is(other_node_path(path("by%d/z/%d", node, i)), "new"));
 }
 
 static void rename_link_and_wider_permissions_keep_an_open_files_inode(void **state)
 {
 	(void)state;
-	victim_up(3, OPTIONS);
+	victim_cluster_up(3, OPTIONS);
 	assert_inodes_survive_changes_by(VICTIM);
 	assert_inodes_survive_changes_by(OTHER);
 }
@@ -143,14 +143,14 @@ static void a_writeback_in_flight_keeps_the_inode(void **state)
 	struct stat st;
 
 	(void)state;
-	victim_up(3, OPTIONS);
-	open_files(on_victim("."));
-	const char *name = path("%d", SYNCING);
-	for (int i = 1; i <= rounds(200); i++) {
+	victim_cluster_up(3, OPTIONS);
+	open_files(victim_path("."));
+	const char *name = formatted("%d", SYNCING);
+	for (int i = 1; i <= scaled_count(200); i++) {
 		const struct timespec times[] = {{.tv_sec = i}, {.tv_nsec = UTIME_OMIT}};
-		assert_int_equal(utimensat(AT_FDCWD, on_other(name), times, 0), 0);
-		assert_int_equal(node_id(AT_FDCWD, on_victim(name)), node_id(files[SYNCING], ""));
-		assert_int_equal(stat(on_victim(name), &st), 0);
+		assert_int_equal(utimensat(AT_FDCWD, other_node_path(name), times, 0), 0);
+		assert_int_equal(node_id(AT_FDCWD, victim_path(name)), node_id(files[SYNCING], ""));
+		assert_int_equal(stat(victim_path(name), &st), 0);
 		assert_int_equal(st.st_atime, i);
 	}
 	assert_int_equal(close_files(), 0);
@@ -174,12 +174,13 @@ static void narrowed_permissions_refuse_a_second_shared_mapping(void **state)
 				       "setfacl -m m::-"};
 
 	(void)state;
-	victim_up(3, OPTIONS);
+	victim_cluster_up(3, OPTIONS);
 	for (int i = 0; i < 5; i++) {
-		const char *name = on_victim(path("%d", i));
+		const char *name = victim_path(formatted("%d", i));
 		assert_int_equal(file_write(name, "text"), 0);
 		files[MAPPED] = must_open(name, O_RDWR);
-		victim_shell(OTHER, path("%s %s", scripts[i], on_other(path("%d", i))));
+		victim_shell(OTHER,
+			     formatted("%s %s", scripts[i], other_node_path(formatted("%d", i))));
 		assert_int_equal(try_mapping(name, O_RDWR, MAP_SHARED), -ENODEV);
 		assert_int_equal(try_mapping(name, O_RDONLY, MAP_SHARED), -ENODEV);
 		assert_int_equal(try_mapping(name, O_RDONLY, MAP_PRIVATE), 0);
@@ -199,11 +200,11 @@ static void descriptors_split_by_a_remote_chmod_see_each_others_fsync(void **sta
 	char got;
 
 	(void)state;
-	victim_up(3, OPTIONS);
-	assert_int_equal(file_write(on_victim("f"), "-"), 0);
-	files[0] = must_open(on_victim("f"), O_RDWR);
-	assert_int_equal(chmod(on_other("f"), 0600), 0);
-	files[1] = must_open(on_victim("f"), O_RDWR);
+	victim_cluster_up(3, OPTIONS);
+	assert_int_equal(file_write(victim_path("f"), "-"), 0);
+	files[0] = must_open(victim_path("f"), O_RDWR);
+	assert_int_equal(chmod(other_node_path("f"), 0600), 0);
+	files[1] = must_open(victim_path("f"), O_RDWR);
 	for (char i = 0; i < 4; i++) {
 		int writer = files[i % 2], reader = files[1 - i % 2];
 		assert_int_equal(pwrite(writer, &i, 1, 0), 1);
@@ -223,27 +224,29 @@ static void a_held_save_published_during_a_pause_keeps_its_inode(void **state)
 	const char *const names[] = {"old", "new", "overtaken"};
 
 	(void)state;
-	victim_up(3, OPTIONS);
-	assert_int_equal(file_write(on_victim("old"), "the last run"), 0);
-	assert_int_equal(file_write(on_victim("overtaken"), "the last run"), 0);
+	victim_cluster_up(3, OPTIONS);
+	assert_int_equal(file_write(victim_path("old"), "the last run"), 0);
+	assert_int_equal(file_write(victim_path("overtaken"), "the last run"), 0);
 	for (int i = 0; i < 3; i++) {
-		files[i] = must_open(on_victim(names[i]), O_WRONLY | O_CREAT | O_TRUNC);
+		files[i] = must_open(victim_path(names[i]), O_WRONLY | O_CREAT | O_TRUNC);
 		write_and_hold(files[i], "1");
 	}
-	node_stop(victim.cluster, victim.node);
-	bool published = file_is(on_other("old"), "1") && file_is(on_other("new"), "1");
-	int error = file_write(on_other("overtaken"), "x");
-	node_continue(victim.cluster, victim.node);
+	node_pause(victim.cluster, victim.node);
+	bool published =
+		file_is(other_node_path("old"), "1") && file_is(other_node_path("new"), "1");
+	int error = file_write(other_node_path("overtaken"), "x");
+	node_resume(victim.cluster, victim.node);
 	assert_true(published && !error);
-	assert_true(file_is(on_victim("overtaken"), "x"));
+	assert_true(file_is(victim_path("overtaken"), "x"));
 	for (int i = 0; i < 2; i++) {
 		write_and_hold(files[i], "2");
-		assert_true(file_is(on_victim(names[i]), "12"));
-		assert_int_equal(file_append(on_victim(names[i]), "3"), 0);
+		assert_true(file_is(victim_path(names[i]), "12"));
+		assert_int_equal(file_append(victim_path(names[i]), "3"), 0);
 	}
 	assert_int_equal(close_files(), 0);
-	assert_true(file_is(on_other("old"), "123") && file_is(on_other("new"), "123"));
-	assert_true(file_is(on_other("overtaken"), "x"));
+	assert_true(file_is(other_node_path("old"), "123") &&
+		    file_is(other_node_path("new"), "123"));
+	assert_true(file_is(other_node_path("overtaken"), "x"));
 }
 
 /* The cluster publishes the held saves of a paused daemon, and another node overwrites one. Both
@@ -254,38 +257,38 @@ static void a_published_held_save_is_recognized_despite_equal_mtimes(void **stat
 	const struct timespec times[] = {{.tv_sec = 5}, {.tv_sec = 5}};
 
 	(void)state;
-	victim_up(3, OPTIONS);
+	victim_cluster_up(3, OPTIONS);
 	for (int i = 0; i < 2; i++) {
-		files[i] = must_open(on_victim(names[i]), O_WRONLY | O_CREAT | O_TRUNC);
+		files[i] = must_open(victim_path(names[i]), O_WRONLY | O_CREAT | O_TRUNC);
 		write_and_hold(files[i], "1");
 		assert_int_equal(futimens(files[i], times) || close(dup(files[i])), 0);
 	}
-	node_stop(victim.cluster, victim.node);
-	bool published = file_is(on_other("kept"), "1");
-	int fd = open(on_other("overtaken"), O_WRONLY | O_TRUNC | O_CLOEXEC);
+	node_pause(victim.cluster, victim.node);
+	bool published = file_is(other_node_path("kept"), "1");
+	int fd = open(other_node_path("overtaken"), O_WRONLY | O_TRUNC | O_CLOEXEC);
 	bool failed = write_text(fd, "x") || futimens(fd, times) || close(fd);
-	node_continue(victim.cluster, victim.node);
+	node_resume(victim.cluster, victim.node);
 	assert_true(published && !failed);
-	assert_true(file_is(on_victim("overtaken"), "x"));
+	assert_true(file_is(victim_path("overtaken"), "x"));
 	assert_int_equal(write_text(files[0], "2"), 0);
-	assert_true(file_is(on_victim("kept"), "12"));
+	assert_true(file_is(victim_path("kept"), "12"));
 }
 
 static void a_truncation_survives_the_publication_of_its_own_held_save(void **state)
 {
 	(void)state;
-	victim_up(3, OPTIONS);
-	assert_int_equal(file_write(on_victim("f"), "the last run"), 0);
-	files[0] = must_open(on_victim("f"), O_WRONLY | O_TRUNC);
+	victim_cluster_up(3, OPTIONS);
+	assert_int_equal(file_write(victim_path("f"), "the last run"), 0);
+	files[0] = must_open(victim_path("f"), O_WRONLY | O_TRUNC);
 	write_and_hold(files[0], "1");
 	assert_int_equal(ftruncate(files[0], 0), 0);
-	node_stop(victim.cluster, victim.node);
-	bool published = file_is(on_other("f"), "1");
-	node_continue(victim.cluster, victim.node);
+	node_pause(victim.cluster, victim.node);
+	bool published = file_is(other_node_path("f"), "1");
+	node_resume(victim.cluster, victim.node);
 	assert_true(published);
-	assert_true(file_is(on_victim("f"), ""));
+	assert_true(file_is(victim_path("f"), ""));
 	assert_int_equal(fsync(files[0]), 0);
-	assert_true(file_is(on_other("f"), ""));
+	assert_true(file_is(other_node_path("f"), ""));
 }
 
 int main(void)

@@ -278,7 +278,7 @@ static void assert_reads_succeed_during_renames(const char *options,
 	s->serial = consistency == SERIAL;
 	make_all(s);
 	note("%s: seed %u", options, seed);
-	s->until = now_seconds() + rounds(3);
+	s->until = now_seconds() + scaled_count(3);
 	for (int i = 0; i < ACTORS; i++)
 		actors[i] = start(s, i, seed);
 	for (int i = 0; i < ACTORS; i++)

@@ -83,13 +83,13 @@ static void replace_during_attempt(const struct scene *s, bool outage)
 	close(event.fd);
 	replace(s);
 	for (int i = 1; outage && i < s->c->count; i++)
-		node_stop(s->c, (s->caller + i) % s->c->count);
+		node_pause(s->c, (s->caller + i) % s->c->count);
 	const struct fanotify_response allow = {event.fd, FAN_ALLOW};
 	assert_int_equal(write(group, &allow, sizeof(allow)), sizeof(allow));
 	if (outage)
 		nanosleep(&outage_time, NULL);
 	for (int i = 1; outage && i < s->c->count; i++)
-		node_continue(s->c, (s->caller + i) % s->c->count);
+		node_resume(s->c, (s->caller + i) % s->c->count);
 }
 
 static void watch_opens(const char *dir)
@@ -122,7 +122,7 @@ static int assert_opens(const struct scene *s)
 	close(waits[1].fd);
 	close(group);
 	group = -1;
-	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
+	assert_true(await_child_exit(pid, CLUSTER_WAIT_MS, &status));
 	if (status != 0)
 		fail_msg("user %d, flags %d, replaced on n%d, opened on n%d: %s", (int)s->uid,
 			 s->flags, s->replacer + 1, s->caller + 1, strerror(status));
@@ -131,7 +131,7 @@ static int assert_opens(const struct scene *s)
 
 static struct cluster *start_cluster(const char *options)
 {
-	struct cluster *c = cluster_up(3, path("timeout=30s,allow_other,%s", options));
+	struct cluster *c = cluster_up(3, formatted("timeout=30s,allow_other,%s", options));
 
 	assert_int_equal(chmod(c->dir, 0755), 0);
 	assert_int_equal(mkdir(path("%s/d", c->nodes[0].mount), 0755), 0);

@@ -71,7 +71,7 @@ static void populate(void)
 
 static void start_cluster(int count, const char *options)
 {
-	c = cluster_up(count, path("allow_other,%s", options));
+	c = cluster_up(count, formatted("allow_other,%s", options));
 	populate();
 }
 
@@ -100,7 +100,7 @@ static void await_idle_timer(void)
 	int log = open_at(N1, "log", O_WRONLY | O_CREAT | O_APPEND);
 
 	run_shell(&r, "until test -e %s; do sleep 0.02; done", at(N2, "log"));
-	run_done(&r);
+	run_result_free(&r);
 	assert_int_equal(close(log) + unlink(at(N1, "log")), 0);
 }
 
@@ -411,7 +411,7 @@ static void a_stop_publishes_closed_files_and_no_open_one(void **state)
 	int closed = open_at(N1, "closed", O_WRONLY | O_CREAT | O_TRUNC);
 	assert_int_equal(write_and_close_in_child(closed, "whole"), 0);
 	assert_int_equal(close(closed) + close(open_at(N1, "emptied", O_WRONLY | O_TRUNC)), 0);
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	for (int i = 0; i < 3; i++)
 		assert_int_equal(close(fds[i]), -1);
 	assert_content(N2, "f", "old");
@@ -434,7 +434,7 @@ static void a_stop_does_not_publish_a_save_that_it_interrupted(void **state)
 	while (stat(at(N1, "f"), &st) == 0)
 		;
 	assert_int_equal(close(fd), -1);
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	assert_content(N2, "f", "old");
 }
 
@@ -445,7 +445,7 @@ static void a_forced_unmount_empties_no_file(void **state)
 	int fd = open_at(N1, "f", O_WRONLY | O_TRUNC);
 	assert_int_equal(close(dup(fd)), 0);
 	assert_int_equal(umount2(c->nodes[N1].mount, MNT_FORCE | MNT_DETACH), 0);
-	node_end(c, N1);
+	node_terminate(c, N1);
 	close(fd);
 	assert_content(N2, "f", "old");
 }
@@ -475,9 +475,9 @@ static void an_o_excl_save_continues_after_the_cluster_has_published_it(void **s
 	start_cluster(3, "timeout=20s,writeback_idle=0");
 	int fd = open_at(N1, "excl", O_WRONLY | O_CREAT | O_EXCL);
 	assert_int_equal(write_and_close_in_child(fd, "a"), 0);
-	node_stop(c, N1);
+	node_pause(c, N1);
 	assert_content(N2, "excl", "a");
-	node_continue(c, N1);
+	node_resume(c, N1);
 	write_string(fd, "b");
 	assert_int_equal(close(fd), 0);
 	assert_content(N2, "excl", "ab");
@@ -537,9 +537,9 @@ static void a_second_creator_with_write_permission_shares_the_new_file(void **st
 {
 	(void)state;
 	start_with_old_file();
-	assert_second_creator_shares_file(USER, USER, "t/same", 0, 0600);
+	assert_second_creator_shares_file(USER, USER, "t/same", /*flags=*/0, 0600);
 	assert_second_creator_shares_file(USER, USER, "t/excl", O_EXCL, 0644);
-	assert_second_creator_shares_file(ROOT, USER, "t/open", 0, 0666);
+	assert_second_creator_shares_file(ROOT, USER, "t/open", /*flags=*/0, 0666);
 	assert_second_creator_shares_file(ROOT, ROOT, "private", O_EXCL, 0644);
 }
 

@@ -22,7 +22,7 @@ static struct cluster *c;
 
 static void start_cluster(const char *options)
 {
-	preload_require();
+	skip_unless_preload_works();
 	c = cluster_shared(2, options);
 }
 
@@ -37,7 +37,7 @@ static void settle_waits_for_dentry_invalidation(void **state)
 	start_cluster("consistency=serial");
 	for (int i = 1; i <= ROUNDS; i++) {
 		struct stat st;
-		assert_int_equal(file_write(at(N1, "new"), path("%*s", i, "")), 0);
+		assert_int_equal(file_write(at(N1, "new"), formatted("%*s", i, "")), 0);
 		assert_int_equal(rename(at(N1, "new"), at(N1, "f")), 0);
 		cluster_settle(c);
 		assert_int_equal(stat(at(N2, "f"), &st), 0);
@@ -74,11 +74,12 @@ static void settle_waits_until_renamed_directories_have_their_new_path(void **st
 	int fd = open(at(N2, "0"), O_PATH | O_CLOEXEC);
 	cluster_settle(c);
 	for (int i = 1; i <= ROUNDS; i++) {
-		assert_int_equal(rename(at(N1, path("%d", i - 1)), at(N1, path("%d", i))), 0);
+		assert_int_equal(rename(at(N1, formatted("%d", i - 1)), at(N1, formatted("%d", i))),
+				 0);
 		cluster_settle(c);
 		memset(link, 0, sizeof(link));
 		assert_true(readlink(path("/proc/self/fd/%d", fd), link, sizeof(link) - 1) > 0);
-		moved += strcmp(link, at(N2, path("%d", i))) == 0;
+		moved += strcmp(link, at(N2, formatted("%d", i))) == 0;
 	}
 	close(fd);
 	assert_int_equal(moved, ROUNDS);
@@ -110,7 +111,7 @@ static void settle_waits_for_inotify_events(void **state)
 	int fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
 	assert_true(inotify_add_watch(fd, c->nodes[N2].mount, IN_CREATE) >= 0);
 	for (int i = 0; i < ROUNDS; i++) {
-		assert_int_equal(mkdir(at(N1, path("%d", i)), 0755), 0);
+		assert_int_equal(mkdir(at(N1, formatted("%d", i)), 0755), 0);
 		cluster_settle(c);
 		raised += read(fd, events, sizeof(events)) > 0;
 	}

@@ -106,7 +106,7 @@ static void assert_exit(int pid, int expected)
 {
 	int status = -1;
 
-	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
+	assert_true(await_child_exit(pid, CLUSTER_WAIT_MS, &status));
 	assert_int_equal(status, expected);
 }
 
@@ -138,14 +138,14 @@ static void await_call(int pid, long number)
 
 static void stop_majority(void)
 {
-	node_stop(c, 1);
-	node_stop(c, 2);
+	node_pause(c, 1);
+	node_pause(c, 2);
 }
 
 static void continue_majority(void)
 {
-	node_continue(c, 1);
-	node_continue(c, 2);
+	node_resume(c, 1);
+	node_resume(c, 2);
 }
 
 /* --- Programs that die --- */
@@ -161,7 +161,8 @@ static void a_killed_writer_loses_nothing(void **state)
 		const int flags = ways[i / 2], signal_number = i % 3 ? SIGKILL : SIGTERM;
 		const size_t size = i % 2 ? LARGE : SMALL;
 		if (!(flags & O_EXCL))
-			assert_int_equal(file_write(on(0, name), flags & O_APPEND ? "" : "old"), 0);
+			assert_int_equal(
+				file_write(on(/*node=*/0, name), flags & O_APPEND ? "" : "old"), 0);
 		struct writer_process w = writer_start(name, flags, size, NULL);
 		kill(w.pid, signal_number);
 		assert_writer_exits(w, 128 + signal_number);
@@ -172,7 +173,7 @@ static void a_killed_writer_loses_nothing(void **state)
 /* The successor reads through its own descriptor, at the moment when it gets the lock. */
 static void a_killed_holders_writes_commit_before_its_lock_is_released(void **state)
 {
-	const char *there = on(1, "locked");
+	const char *there = on(/*node=*/1, "locked");
 	struct writer_process w = writer_start("locked", O_RDWR, LARGE, NULL);
 	int successor = fork();
 
@@ -243,7 +244,8 @@ static void an_interrupted_fsync_still_completes_its_writeback(void **state)
 	writer_make_last_call(w);
 	bool interrupted = wait_until(is_stopped, &w.pid, CLUSTER_WAIT_MS);
 	continue_majority();
-	bool published = wait_until(is_large, (void *)on(1, "interrupted"), CLUSTER_WAIT_MS);
+	bool published =
+		wait_until(is_large, (void *)on(/*node=*/1, "interrupted"), CLUSTER_WAIT_MS);
 	kill(w.pid, SIGKILL);
 	assert_writer_exits(w, 128 + SIGKILL);
 	assert_true(interrupted && published);
@@ -282,8 +284,8 @@ static void a_caught_signal_fails_no_close_and_no_synchronous_write(void **state
 	kill(syncer.pid, SIGKILL);
 	assert_writer_exits(syncer, 128 + SIGKILL);
 	assert_true(interrupted);
-	assert_writer_exits(closer, 0);
-	assert_writer_exits(logger, 0);
+	assert_writer_exits(closer, /*status=*/0);
+	assert_writer_exits(logger, /*status=*/0);
 	assert_bytes("closed", LARGE);
 	assert_bytes("log", 2 * SMALL);
 	assert_bytes("synced", SMALL);
@@ -296,7 +298,7 @@ static int end_cluster(void **state)
 	int status = 0;
 
 	for (int node = 0; c && node < 2; node++)
-		status |= node_end(c, node);
+		status |= node_terminate(c, node);
 	return status | cluster_teardown(state);
 }
 

@@ -378,7 +378,8 @@ static const char *dir_of(const struct scene *s, int node, size_t call)
 static const char *outcome_of(const struct scene *s, size_t call)
 {
 	return path("%s/@%llu/%d-%zu", s->c->nodes[s->other].mount,
-		    (unsigned long long)node_number(s->c, s->other, "revision"), s->rounds, call);
+		    (unsigned long long)node_status_number(s->c, s->other, "revision"), s->rounds,
+		    call);
 }
 
 /* Returns what is wrong with the outcome of a call, or NULL. */
@@ -415,14 +416,14 @@ static void assert_calls_after(struct scene *s, const struct replacement *r,
 		held[i] =
 			s->held ? open(path("%s/d/sub/f", dir_of(s, s->caller, i)), O_RDONLY) : -1;
 	}
-	node_stop(s->c, s->caller);
+	node_pause(s->c, s->caller);
 	for (size_t i = 0; i < count; i++) {
 		r->replace(dir_of(s, s->other, i));
 		pids[i] = begin_call(s, &calls[i], dir_of(s, s->caller, i));
 	}
-	node_continue(s->c, s->caller);
+	node_resume(s->c, s->caller);
 	for (size_t i = 0; i < count; i++)
-		assert_true(run_wait(pids[i], CLUSTER_WAIT_MS, &statuses[i]));
+		assert_true(await_child_exit(pids[i], CLUSTER_WAIT_MS, &statuses[i]));
 	cluster_settle(s->c);
 	for (size_t i = 0; i < count; i++) {
 		const char *wrong = judge(r, &calls[i], outcome_of(s, i), statuses[i]);
@@ -439,7 +440,7 @@ static void assert_calls_after(struct scene *s, const struct replacement *r,
 static struct scene start_cluster(const char *consistency)
 {
 	struct cluster *c =
-		cluster_up(3, path("timeout=30s,allow_other,consistency=%s", consistency));
+		cluster_up(3, formatted("timeout=30s,allow_other,consistency=%s", consistency));
 	assert_int_equal(chmod(c->dir, 0755), 0);
 	return (struct scene){.c = c};
 }
@@ -479,17 +480,17 @@ static void a_change_through_a_descriptor_stays_with_its_file(void **state)
 	assert_int_equal(file_write(path("%s/own", there), "old"), 0);
 	cluster_settle(s.c);
 	int fd = open(path("%s/f", here), O_RDONLY), own = open(path("%s/own", here), O_RDONLY);
-	move(there, "f", "moved", 0);
+	move(there, "f", "moved", /*flags=*/0);
 	assert_int_equal(fchmod(fd, 0600), 0);
 	assert_int_equal(stat_of(path("%s/moved", here)).st_mode, S_IFREG | 0600);
 	/* A child inherits the descriptor of a file whose name this mount has changed. */
-	move(here, "own", "renamed", 0);
+	move(here, "own", "renamed", /*flags=*/0);
 	pid_t pid = fork();
 	if (pid == 0)
 		_exit(status_of(fchmod(own, 0600) < 0 || unlink(path("%s/renamed", here)) < 0
 					? -1
 					: fchmod(own, 0400)));
-	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
+	assert_true(await_child_exit(pid, CLUSTER_WAIT_MS, &status));
 	assert_int_equal(status, 0);
 	close(fd);
 	close(own);
@@ -549,12 +550,12 @@ static int read_during_exchanges(const char *dir)
 static void a_directory_that_is_exchanged_over_and_over_is_never_missing_or_old(void **state)
 {
 	struct scene s = start_cluster("linearizable");
-	const char *there = dir_of(&s, 0, 0), *here = dir_of(&s, 1, 0);
+	const char *there = dir_of(&s, /*node=*/0, 0), *here = dir_of(&s, /*node=*/1, 0);
 	int status, wrong = 0;
 	(void)state;
 	make_versions(&s, there);
 	assert_int_equal(symlink("next", path("%s/link", there)), 0);
-	for (int i = 0; i < rounds(200); i++) {
+	for (int i = 0; i < scaled_count(200); i++) {
 		/* stat(2) of a directory ends a path walk without any request that shows this to
 		 * the daemon. */
 		stat_of(path("%s/d/sub", here));
@@ -565,11 +566,11 @@ static void a_directory_that_is_exchanged_over_and_over_is_never_missing_or_old(
 	pid_t readers[4];
 	for (size_t i = 0; i < COUNT(readers); i++)
 		readers[i] = begin_call(&s, &(struct call){.make = read_during_exchanges}, here);
-	for (int i = 0; i < rounds(400); i++)
+	for (int i = 0; i < scaled_count(400); i++)
 		move(there, "link", "d", RENAME_EXCHANGE);
 	assert_int_equal(file_write(path("%s/end", there), "x"), 0);
 	for (size_t i = 0; i < COUNT(readers); i++) {
-		assert_true(run_wait(readers[i], CLUSTER_WAIT_MS, &status));
+		assert_true(await_child_exit(readers[i], CLUSTER_WAIT_MS, &status));
 		assert_int_equal(status, 0);
 	}
 	assert_int_equal(wrong, 0);

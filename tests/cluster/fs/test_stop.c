@@ -16,13 +16,13 @@ static int writer;
 
 static void start_with_open_appends_and_save(int count, const char *options)
 {
-	c = cluster_up(count, path(OPTIONS "%s", options));
-	script_says(c, "echo old >$m1/old; echo old >$m1/save; sync $m1/old $m1/save", "");
+	c = cluster_up(count, formatted(OPTIONS "%s", options));
+	assert_script_prints(c, "echo old >$m1/old; echo old >$m1/save; sync $m1/old $m1/save", "");
 	writer = run_spawn((const char *[]){"python3", "tests/cluster/fs/stop_writer.py",
 					    c->nodes[N1].mount, c->dir, NULL},
 			   path("%s/writer.log", c->dir));
 	assert_true(writer > 0);
-	script_says(c, "eventually test -e written", "");
+	assert_script_prints(c, "eventually test -e written", "");
 }
 
 static int teardown(void **state)
@@ -30,7 +30,7 @@ static int teardown(void **state)
 	int error = cluster_teardown(state), status;
 
 	if (writer > 0 && kill(writer, SIGKILL) == 0)
-		run_wait(writer, CLUSTER_END_MS, &status);
+		await_child_exit(writer, CLUSTER_END_MS, &status);
 	writer = 0;
 	return error;
 }
@@ -38,10 +38,11 @@ static int teardown(void **state)
 /* Checks the names of the files in those lines of the log that match `words`. */
 static void assert_files_logged_as(const char *words, const char *names)
 {
-	script_says(c,
-		    path("grep -E 'a save.*(%s)' %s | sed 's,.*/,,' | sort -u | xargs", words,
-			 c->nodes[N1].log),
-		    path("%s\n", names));
+	assert_script_prints(
+		c,
+		formatted("grep -E 'a save.*(%s)' %s | sed 's,.*/,,' | sort -u | xargs", words,
+			  c->nodes[N1].log),
+		formatted("%s\n", names));
 }
 
 /* The writer has appended 1 to "old" and 2 to "new", and has half rewritten "save". */
@@ -49,8 +50,8 @@ static void a_stop_publishes_appends_and_logs_the_dropped_save(void **state)
 {
 	(void)state;
 	start_with_open_appends_and_save(3, "");
-	assert_int_equal(node_end(c, N1), 0);
-	script_says(c, "cd $m2; cat old new save", "old\n1\n2\nold\n");
+	assert_int_equal(node_terminate(c, N1), 0);
+	assert_script_prints(c, "cd $m2; cat old new save", "old\n1\n2\nold\n");
 	assert_files_logged_as("is dropped", "save");
 }
 
@@ -59,22 +60,22 @@ static void a_stop_with_keep_mount_publishes_appends_and_keeps_the_save(void **s
 {
 	(void)state;
 	start_with_open_appends_and_save(3, ",keep_mount=60s");
-	assert_int_equal(node_end(c, N1), 0);
-	script_says(c, "cd $m2; cat old new save", "old\n1\n2\nold\n");
+	assert_int_equal(node_terminate(c, N1), 0);
+	assert_script_prints(c, "cd $m2; cat old new save", "old\n1\n2\nold\n");
 	assert_files_logged_as("waits for the next daemon", "save");
 	node_start(c, N1);
 	kill(writer, SIGUSR1);
-	script_says(c, "cd $m2; eventually grep -q rest save; cat old new save",
-		    "old\n1\n2\nhalf\nrest\n");
+	assert_script_prints(c, "cd $m2; eventually grep -q rest save; cat old new save",
+			     "old\n1\n2\nhalf\nrest\n");
 }
 
 static void a_stop_loses_no_acknowledged_append(void **state)
 {
 	(void)state;
 	c = cluster_up(3, OPTIONS);
-	script_says(c, path("append_until_daemon_stops %d", c->nodes[N1].pid), "");
-	assert_int_equal(node_end(c, N1), 0);
-	script_says(c, "wc -l <$m2/log | diff - accepted", "");
+	assert_script_prints(c, formatted("append_until_daemon_stops %d", c->nodes[N1].pid), "");
+	assert_int_equal(node_terminate(c, N1), 0);
+	assert_script_prints(c, "wc -l <$m2/log | diff - accepted", "");
 }
 
 static void a_stop_without_a_majority_logs_each_unpublished_file(void **state)
@@ -82,7 +83,7 @@ static void a_stop_without_a_majority_logs_each_unpublished_file(void **state)
 	(void)state;
 	start_with_open_appends_and_save(2, ",timeout=4s");
 	node_kill(c, N2);
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	assert_files_logged_as("is dropped|may be lost", "new old save");
 }
 
@@ -91,25 +92,26 @@ static void a_kept_mount_with_appends_restarts_without_a_majority(void **state)
 	(void)state;
 	start_with_open_appends_and_save(2, ",keep_mount=60s");
 	node_kill(c, N2);
-	script_says(c, "eventually grep -q '^leader: none' $m1/@status", "");
-	assert_int_equal(node_end(c, N1), 0);
+	assert_script_prints(c, "eventually grep -q '^leader: none' $m1/@status", "");
+	assert_int_equal(node_terminate(c, N1), 0);
 	assert_files_logged_as("waits for the next daemon", "new old save");
 	node_start(c, N1);
 	node_start(c, N2);
 	kill(writer, SIGUSR1);
-	script_says(c, "cd $m2; eventually grep -q 1 old; eventually grep -qs 2 new", "");
+	assert_script_prints(c, "cd $m2; eventually grep -q 1 old; eventually grep -qs 2 new", "");
 }
 
-static void a_shutdown_waits_for_saves_and_services_and_ends_the_mount(void **state)
+static void a_shutdown_waits_for_saves_and_services_and_then_unmounts(void **state)
 {
 	(void)state;
 	start_with_open_appends_and_save(1, ",keep_mount=60s");
-	script_says(c, "assert_service_stop_keeps_the_keeper", "");
-	script_says(c, path("assert_shutdown_waits_for_writer_and_service %d", writer), "");
-	assert_int_equal(node_end(c, N1), 0);
-	script_says(c, "! grep \" $m1 \" /proc/mounts", "");
+	assert_script_prints(c, "assert_service_stop_keeps_the_keeper", "");
+	assert_script_prints(
+		c, formatted("assert_shutdown_waits_for_writer_and_service %d", writer), "");
+	assert_int_equal(node_terminate(c, N1), 0);
+	assert_script_prints(c, "! grep \" $m1 \" /proc/mounts", "");
 	node_start(c, N1);
-	script_says(c, "cat $m1/save", "half\nrest\n");
+	assert_script_prints(c, "cat $m1/save", "half\nrest\n");
 }
 
 int main(void)
@@ -124,8 +126,8 @@ int main(void)
 					  teardown),
 		cmocka_unit_test_teardown(a_kept_mount_with_appends_restarts_without_a_majority,
 					  teardown),
-		cmocka_unit_test_teardown(
-			a_shutdown_waits_for_saves_and_services_and_ends_the_mount, teardown),
+		cmocka_unit_test_teardown(a_shutdown_waits_for_saves_and_services_and_then_unmounts,
+					  teardown),
 	};
 
 	script_use("tests/cluster/fs/stop.sh");

@@ -14,7 +14,7 @@
 
 #define BEYOND_MAX_FILE (4 << 20)
 #define OLD_SIZE 3      /* Each test begins with "old" in the file f. */
-enum { VICTIM, OTHER }; /* the nodes of on_victim() and on_other() */
+enum { VICTIM, OTHER }; /* the nodes of victim_path() and other_node_path() */
 
 /* With writeback_idle=0, the timer only repeats what has failed. */
 #define OPTIONS                                                                                    \
@@ -27,15 +27,16 @@ static const char bytes[LARGE];
 
 static void start_cluster(int count, const char *options)
 {
-	victim_up(count, path(OPTIONS "%s", options));
-	assert_int_equal(file_write(on_victim("f"), "old") || file_write(on_victim("lock"), "l"),
-			 0);
-	assert_int_equal(mkdir(on_victim("junk"), 0755), 0);
+	victim_cluster_up(count, formatted(OPTIONS "%s", options));
+	assert_int_equal(
+		file_write(victim_path("f"), "old") || file_write(victim_path("lock"), "l"), 0);
+	assert_int_equal(mkdir(victim_path("junk"), 0755), 0);
 }
 
 static void fill_store(void)
 {
-	for (int i = 0; file_put(on_victim(path("junk/%d", i)), 0, bytes, LARGE / 3) == 0;)
+	for (int i = 0;
+	     file_put(victim_path(path("junk/%d", i)), /*flags=*/0, bytes, LARGE / 3) == 0;)
 		i++;
 }
 
@@ -47,7 +48,7 @@ static void free_space(void)
 static void begin_outage(void)
 {
 	victim_restart("timeout=300ms");
-	int outages = victim_logged("no leader: ");
+	int outages = victim_log_count("no leader: ");
 	node_kill(victim.cluster, OTHER);
 	victim_await_log("no leader: ", outages + 1);
 }
@@ -60,7 +61,7 @@ static bool has_passed(void *deadline)
 static bool victim_answers(void *ctx)
 {
 	(void)ctx;
-	return file_write(on_victim("junk/probe"), "x") == 0;
+	return file_write(victim_path("junk/probe"), "x") == 0;
 }
 
 /* The outage lasts until the commands that have timed out have expired. */
@@ -76,7 +77,7 @@ static off_t published_size(const char *name)
 {
 	struct stat st;
 
-	return stat(on_other(name), &st) == 0 ? st.st_size : -1;
+	return stat(other_node_path(name), &st) == 0 ? st.st_size : -1;
 }
 
 static bool f_has_size(void *size)
@@ -94,7 +95,7 @@ static int lock_bytes(int fd, short type, off_t start, off_t size)
 {
 	struct flock range = {.l_type = type, .l_start = start, .l_len = size};
 
-	return errno_of(fcntl(fd, F_OFD_SETLK, &range));
+	return negative_errno(fcntl(fd, F_OFD_SETLK, &range));
 }
 
 static bool can_lock_first_byte(void *fd)
@@ -108,76 +109,78 @@ static void a_refused_write_in_place_does_not_fail_later_writes(void **state)
 {
 	(void)state;
 	start_cluster(1, "");
-	int fd = must_open(on_victim("f"), O_RDWR);
+	int fd = must_open(victim_path("f"), O_RDWR);
 	assert_int_equal(write_text(fd, "ne"), 0);
-	assert_int_equal(errno_of(pwrite(fd, "x", 1, BEYOND_MAX_FILE)), -EFBIG);
-	victim_crash();
+	assert_int_equal(negative_errno(pwrite(fd, "x", 1, BEYOND_MAX_FILE)), -EFBIG);
+	victim_kill_and_restart();
 	assert_int_equal(write_text(fd, "w") || fsync(fd) || close(fd), 0);
-	assert_true(file_is(on_victim("f"), "new"));
+	assert_true(file_is(victim_path("f"), "new"));
 }
 
 static void a_missed_write_blocks_replacing_and_is_logged_once(void **state)
 {
 	(void)state;
 	start_cluster(1, "");
-	int fd = must_open(on_victim("t"), O_WRONLY | O_CREAT | O_TRUNC);
+	int fd = must_open(victim_path("t"), O_WRONLY | O_CREAT | O_TRUNC);
 	assert_int_equal(write_text(fd, "part") || fsync(fd), 0);
 	assert_int_equal(pwrite(fd, "x", 1, BEYOND_MAX_FILE) + pwrite(fd, "x", 1, BEYOND_MAX_FILE),
 			 -2);
 	assert_int_equal(close(fd), 0);
-	assert_int_equal(errno_of(rename(on_victim("t"), on_victim("f"))), -EFBIG);
-	victim_await_log(path("%s has missed a write: File too large", on_victim("t")), 1);
-	assert_int_equal(victim_logged("has missed a write"), 1);
+	assert_int_equal(negative_errno(rename(victim_path("t"), victim_path("f"))), -EFBIG);
+	victim_await_log(formatted("%s has missed a write: File too large", victim_path("t")),
+			 /*count=*/1);
+	assert_int_equal(victim_log_count("has missed a write"), 1);
 }
 
 /* A file in the directory of a record lock counts as part of a database, so an error fails only one
  * call. In another directory, the error fails the whole save. */
-static void a_new_file_beside_an_fcntl_lock_survives_a_failed_write(void **state)
+static void a_new_file_next_to_an_fcntl_lock_survives_a_failed_write(void **state)
 {
 	(void)state;
 	start_cluster(1, "");
-	int db = must_open(on_victim("lock"), O_RDWR);
+	int db = must_open(victim_path("lock"), O_RDWR);
 	assert_int_equal(fcntl(db, F_SETLK, &(struct flock){.l_type = F_RDLCK}), 0);
-	int wal = must_open(on_victim("wal"), O_RDWR | O_CREAT);
-	int save = must_open(on_victim("junk/save"), O_RDWR | O_CREAT);
+	int wal = must_open(victim_path("wal"), O_RDWR | O_CREAT);
+	int save = must_open(victim_path("junk/save"), O_RDWR | O_CREAT);
 	assert_int_equal(
 		pwrite(wal, "x", 1, BEYOND_MAX_FILE) + pwrite(save, "x", 1, BEYOND_MAX_FILE), -2);
 	assert_int_equal(write_text(wal, "row") || close(wal) || close(db), 0);
-	assert_true(file_is(on_victim("wal"), "row"));
+	assert_true(file_is(victim_path("wal"), "row"));
 	assert_int_equal(write_text(save, "part"), -EFBIG);
-	assert_int_equal(errno_of(close(save)), -EFBIG);
+	assert_int_equal(negative_errno(close(save)), -EFBIG);
 }
 
 static void a_save_with_a_refused_append_replaces_nothing(void **state)
 {
 	(void)state;
 	start_cluster(1, "");
-	int save = must_open(on_victim("lock"), O_WRONLY | O_TRUNC);
-	int more = must_open(on_victim("lock"), O_WRONLY | O_APPEND);
+	int save = must_open(victim_path("lock"), O_WRONLY | O_TRUNC);
+	int more = must_open(victim_path("lock"), O_WRONLY | O_APPEND);
 	while (write(more, bytes, LARGE) > 0)
 		continue;
 	assert_int_equal(errno, EFBIG);
 	assert_int_equal(close(more) || close(save), 0);
-	assert_int_equal(errno_of(rename(on_victim("lock"), on_victim("f"))), -EFBIG);
+	assert_int_equal(negative_errno(rename(victim_path("lock"), victim_path("f"))), -EFBIG);
 }
 
-static void appends_outlast_a_refused_close(void **state)
+static void appends_are_published_later_after_a_refused_close(void **state)
 {
 	(void)state;
 	start_cluster(2, "");
-	int log = must_open(on_victim("f"), O_WRONLY | O_APPEND);
+	int log = must_open(victim_path("f"), O_WRONLY | O_APPEND);
 	assert_int_equal(write(log, bytes, LARGE), LARGE);
 	fill_store();
-	assert_int_equal(errno_of(close(log)), -ENOSPC);
-	assert_int_equal(errno_of(rename(on_victim("f"), on_victim("g"))), -ENOSPC);
-	victim_await_log(path("%s could not be published: No space", on_victim("f")), 1);
+	assert_int_equal(negative_errno(close(log)), -ENOSPC);
+	assert_int_equal(negative_errno(rename(victim_path("f"), victim_path("g"))), -ENOSPC);
+	victim_await_log(formatted("%s could not be published: No space", victim_path("f")),
+			 /*count=*/1);
 	/* Neither a later lock in the directory nor a crash costs the bytes. */
-	int lock = must_open(on_victim("lock"), O_RDWR);
+	int lock = must_open(victim_path("lock"), O_RDWR);
 	assert_int_equal(flock(lock, LOCK_EX) || flock(lock, LOCK_UN) || close(lock), 0);
-	victim_crash();
+	victim_kill_and_restart();
 	free_space();
 	await_size(OLD_SIZE + LARGE);
-	assert_int_equal(victim_logged(path("%s\n", on_victim("f"))), 0);
+	assert_int_equal(victim_log_count(formatted("%s\n", victim_path("f"))), 0);
 }
 
 /* Both closes time out. The append to "f" is published after the outage. The overwrite of "lock" is
@@ -186,16 +189,16 @@ static void appends_outlast_a_timeout_and_overwrites_expire(void **state)
 {
 	(void)state;
 	start_cluster(2, "");
-	int log = must_open(on_victim("f"), O_WRONLY | O_APPEND);
-	int table = must_open(on_victim("lock"), O_WRONLY);
+	int log = must_open(victim_path("f"), O_WRONLY | O_APPEND);
+	int table = must_open(victim_path("lock"), O_WRONLY);
 	begin_outage();
 	assert_int_equal(write_text(log, "+") || write_text(table, "L"), 0);
-	assert_int_equal(errno_of(close(log)), -ETIMEDOUT);
-	assert_int_equal(errno_of(close(table)), -ETIMEDOUT);
+	assert_int_equal(negative_errno(close(log)), -ETIMEDOUT);
+	assert_int_equal(negative_errno(close(table)), -ETIMEDOUT);
 	end_outage();
 	await_size(OLD_SIZE + 1);
-	victim_await_log(path("%s\n", on_victim("lock")), 1);
-	assert_true(file_is(on_other("lock"), "l"));
+	victim_await_log(formatted("%s\n", victim_path("lock")), /*count=*/1);
+	assert_true(file_is(other_node_path("lock"), "l"));
 }
 
 /* The store is full, so the write stays buffered. It is dropped and logged when the other node
@@ -204,27 +207,27 @@ static void a_late_write_at_the_end_erases_no_later_save(void **state)
 {
 	(void)state;
 	start_cluster(2, "");
-	int log = must_open(on_victim("f"), O_WRONLY);
+	int log = must_open(victim_path("f"), O_WRONLY);
 	assert_int_equal(pwrite(log, bytes, LARGE, OLD_SIZE), LARGE);
 	fill_store();
-	assert_int_equal(errno_of(close(log)), -ENOSPC);
-	assert_int_equal(file_write(on_other("f"), "a later save"), 0);
-	victim_await_log(path("%s\n", on_victim("f")), 1);
+	assert_int_equal(negative_errno(close(log)), -ENOSPC);
+	assert_int_equal(file_write(other_node_path("f"), "a later save"), 0);
+	victim_await_log(formatted("%s\n", victim_path("f")), /*count=*/1);
 	free_space();
-	assert_true(file_is(on_victim("f"), "a later save"));
+	assert_true(file_is(victim_path("f"), "a later save"));
 }
 
 static void dropped_appends_are_logged_only_after_a_remote_unlink(void **state)
 {
 	(void)state;
 	start_cluster(2, "");
-	int own = must_open(on_victim("lock"), O_WRONLY | O_APPEND);
-	int log = must_open(on_victim("f"), O_WRONLY | O_APPEND);
+	int own = must_open(victim_path("lock"), O_WRONLY | O_APPEND);
+	int log = must_open(victim_path("f"), O_WRONLY | O_APPEND);
 	assert_int_equal(write_text(own, "a") || write_text(log, "b"), 0);
-	assert_int_equal(unlink(on_victim("lock")) || unlink(on_other("f")), 0);
-	victim_await_log(path("reopen the file: %s\n", on_victim("f")), 1);
+	assert_int_equal(unlink(victim_path("lock")) || unlink(other_node_path("f")), 0);
+	victim_await_log(formatted("reopen the file: %s\n", victim_path("f")), /*count=*/1);
 	assert_int_equal(write_text(log, "c") || close(log) || close(own), 0);
-	assert_int_equal(victim_logged(DROPPED), 1);
+	assert_int_equal(victim_log_count(DROPPED), 1);
 }
 
 /* --- Age --- */
@@ -238,9 +241,9 @@ static void only_appends_are_published_before_the_file_is_idle(void **state)
 {
 	(void)state;
 	start_cluster(2, ",writeback_idle=1h");
-	int table = must_open(on_victim("lock"), O_WRONLY);
-	int save = must_open(on_victim("new"), O_WRONLY | O_CREAT | O_TRUNC);
-	int log = must_open(on_victim("f"), O_WRONLY | O_APPEND);
+	int table = must_open(victim_path("lock"), O_WRONLY);
+	int save = must_open(victim_path("new"), O_WRONLY | O_CREAT | O_TRUNC);
+	int log = must_open(victim_path("f"), O_WRONLY | O_APPEND);
 	assert_int_equal(write_text(table, "half") || write_text(save, "half"), 0);
 	assert_true(wait_until(appends_until_seen, &log, CLUSTER_WAIT_MS));
 	assert_int_equal(published_size("lock"), 1);
@@ -257,8 +260,8 @@ static struct {
 static void lock_and_write(const char *locked)
 {
 	start_cluster(2, "");
-	db.lock = must_open(on_victim(locked), O_RDWR);
-	db.data = must_open(on_victim("f"), O_RDWR);
+	db.lock = must_open(victim_path(locked), O_RDWR);
+	db.data = must_open(victim_path("f"), O_RDWR);
 	assert_int_equal(lock_bytes(db.lock, F_WRLCK, 0, 0), 0);
 	assert_int_equal(write(db.data, bytes, LARGE), LARGE);
 }
@@ -268,7 +271,7 @@ static void write_and_unlock_in_full_store(const char *locked)
 	lock_and_write(locked);
 	fill_store();
 	assert_int_equal(lock_bytes(db.lock, F_UNLCK, 0, 0), 0);
-	db.rival = must_open(on_other(locked), O_RDWR);
+	db.rival = must_open(other_node_path(locked), O_RDWR);
 	assert_false(can_lock_first_byte(&db.rival));
 }
 
@@ -282,9 +285,9 @@ static void assert_next_holder_sees_size(off_t size)
 static void an_unlock_waits_for_free_space_across_a_crash(void **state)
 {
 	write_and_unlock_in_full_store(*state);
-	assert_int_equal(errno_of(fsync(db.data)), -ENOSPC);
-	victim_crash();
-	assert_int_equal(errno_of(fsync(db.data)), -ENOSPC);
+	assert_int_equal(negative_errno(fsync(db.data)), -ENOSPC);
+	victim_kill_and_restart();
+	assert_int_equal(negative_errno(fsync(db.data)), -ENOSPC);
 	assert_false(can_lock_first_byte(&db.rival));
 	free_space();
 	assert_next_holder_sees_size(LARGE);
@@ -295,20 +298,20 @@ static void an_unlock_waits_for_free_space_across_a_crash(void **state)
 static void a_delayed_unlock_keeps_a_range_that_was_locked_again(void **state)
 {
 	write_and_unlock_in_full_store(*state);
-	assert_int_equal(lock_bytes(db.lock, F_WRLCK, 5, 1), 0);
+	assert_int_equal(lock_bytes(db.lock, F_WRLCK, /*start=*/5, /*size=*/1), 0);
 	free_space();
 	assert_next_holder_sees_size(LARGE);
-	assert_int_equal(lock_bytes(db.rival, F_WRLCK, 5, 1), -EAGAIN);
+	assert_int_equal(lock_bytes(db.rival, F_WRLCK, /*start=*/5, /*size=*/1), -EAGAIN);
 	assert_int_equal(close(db.rival) || close(db.data) || close(db.lock), 0);
 }
 
 static void writes_refused_at_close_are_dropped_and_free_the_lock(void **state)
 {
 	write_and_unlock_in_full_store(*state);
-	assert_int_equal(errno_of(close(db.data)), -ENOSPC);
+	assert_int_equal(negative_errno(close(db.data)), -ENOSPC);
 	close(db.lock);
 	assert_next_holder_sees_size(OLD_SIZE);
-	victim_await_log(path("%s\n", on_victim("f")), 1);
+	victim_await_log(formatted("%s\n", victim_path("f")), /*count=*/1);
 	assert_int_equal(close(db.rival), 0);
 }
 
@@ -316,9 +319,9 @@ static void an_unlock_needs_no_majority(void **state)
 {
 	lock_and_write(*state);
 	begin_outage();
-	assert_int_equal(lock_bytes(db.lock, F_UNLCK, 0, 0), 0);
+	assert_int_equal(lock_bytes(db.lock, F_UNLCK, /*start=*/0, /*size=*/0), 0);
 	end_outage();
-	db.rival = must_open(on_other(*state), O_RDWR);
+	db.rival = must_open(other_node_path(*state), O_RDWR);
 	assert_next_holder_sees_size(LARGE);
 	assert_int_equal(close(db.rival) || close(db.data) || close(db.lock), 0);
 }
@@ -329,10 +332,10 @@ static void an_unlock_needs_no_daemon(void **state)
 	victim_restart("keep_mount=50ms");
 	victim_kill();
 	assert_int_equal(write_text(db.data, "refused"), -ENOTCONN);
-	assert_int_equal(lock_bytes(db.lock, F_UNLCK, 0, 0), 0);
+	assert_int_equal(lock_bytes(db.lock, F_UNLCK, /*start=*/0, /*size=*/0), 0);
 	victim.cluster->nodes[0].options[0] = '\0';
 	victim_start();
-	db.rival = must_open(on_other(*state), O_RDWR);
+	db.rival = must_open(other_node_path(*state), O_RDWR);
 	assert_next_holder_sees_size(LARGE);
 	assert_int_equal(write_text(db.data, "accepted"), 0);
 	assert_int_equal(close(db.rival) || close(db.data) || close(db.lock), 0);
@@ -342,15 +345,15 @@ static void a_log_that_has_failed_earlier_delays_no_unlock(void **state)
 {
 	(void)state;
 	start_cluster(1, "");
-	int log = must_open(on_victim("f"), O_WRONLY | O_APPEND);
+	int log = must_open(victim_path("f"), O_WRONLY | O_APPEND);
 	assert_int_equal(write(log, bytes, LARGE), LARGE);
 	fill_store();
-	assert_int_equal(errno_of(fsync(log)), -ENOSPC);
-	db.lock = must_open(on_victim("lock"), O_RDWR);
-	db.rival = must_open(on_victim("lock"), O_RDWR);
+	assert_int_equal(negative_errno(fsync(log)), -ENOSPC);
+	db.lock = must_open(victim_path("lock"), O_RDWR);
+	db.rival = must_open(victim_path("lock"), O_RDWR);
 	assert_true(can_lock_first_byte(&db.lock));
-	assert_int_equal(errno_of(fsync(log)), -ENOSPC);
-	assert_int_equal(lock_bytes(db.lock, F_UNLCK, 0, 0), 0);
+	assert_int_equal(negative_errno(fsync(log)), -ENOSPC);
+	assert_int_equal(lock_bytes(db.lock, F_UNLCK, /*start=*/0, /*size=*/0), 0);
 	assert_true(can_lock_first_byte(&db.rival));
 	free_space();
 	assert_int_equal(close(db.rival) || close(db.lock) || close(log), 0);
@@ -363,13 +366,13 @@ static void the_unlock_of_a_reader_drops_nothing_of_another_user(void **state)
 	if (geteuid() != 0)
 		skip();
 	start_cluster(2, ",allow_other");
-	db.lock = must_open(on_victim("lock"), O_RDWR);
+	db.lock = must_open(victim_path("lock"), O_RDWR);
 	assert_true(can_lock_first_byte(&db.lock));
-	int log = must_open(on_victim("f"), O_WRONLY | O_APPEND);
-	int reader = must_open(on_victim("f"), O_RDONLY);
+	int log = must_open(victim_path("f"), O_WRONLY | O_APPEND);
+	int reader = must_open(victim_path("f"), O_RDONLY);
 	assert_int_equal(write(log, bytes, LARGE), LARGE);
 	fill_store();
-	assert_int_equal(errno_of(close(log)), -ENOSPC);
+	assert_int_equal(negative_errno(close(log)), -ENOSPC);
 	setfsuid(54321);
 	bool failed = flock(reader, LOCK_SH) || flock(reader, LOCK_UN);
 	setfsuid(0);
@@ -401,15 +404,17 @@ static void delayed_unlocks_do_not_deadlock_two_waiters(void **state)
 	(void)state;
 	pthread_t threads[2];
 	start_cluster(1, "");
-	db.lock = must_open(on_victim("lock"), O_RDWR);
-	db.rival = must_open(on_victim("lock"), O_RDWR);
-	db.data = must_open(on_victim("f"), O_RDWR);
-	assert_int_equal(lock_bytes(db.lock, F_RDLCK, 0, 0) || lock_bytes(db.rival, F_RDLCK, 0, 0),
+	db.lock = must_open(victim_path("lock"), O_RDWR);
+	db.rival = must_open(victim_path("lock"), O_RDWR);
+	db.data = must_open(victim_path("f"), O_RDWR);
+	assert_int_equal(lock_bytes(db.lock, F_RDLCK, /*start=*/0, /*size=*/0) ||
+				 lock_bytes(db.rival, F_RDLCK, /*start=*/0, /*size=*/0),
 			 0);
 	assert_int_equal(write(db.data, bytes, LARGE), LARGE);
 	fill_store();
-	assert_int_equal(errno_of(fsync(db.data)), -ENOSPC);
-	assert_int_equal(lock_bytes(db.lock, F_UNLCK, 0, 0) || lock_bytes(db.rival, F_UNLCK, 0, 0),
+	assert_int_equal(negative_errno(fsync(db.data)), -ENOSPC);
+	assert_int_equal(lock_bytes(db.lock, F_UNLCK, /*start=*/0, /*size=*/0) ||
+				 lock_bytes(db.rival, F_UNLCK, /*start=*/0, /*size=*/0),
 			 0);
 	assert_int_equal(pthread_create(&threads[0], NULL, take_turn, &db.lock), 0);
 	assert_int_equal(pthread_create(&threads[1], NULL, take_turn, &db.rival), 0);
@@ -427,9 +432,9 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(a_refused_write_in_place_does_not_fail_later_writes),
 		TEST(a_missed_write_blocks_replacing_and_is_logged_once),
-		TEST(a_new_file_beside_an_fcntl_lock_survives_a_failed_write),
+		TEST(a_new_file_next_to_an_fcntl_lock_survives_a_failed_write),
 		TEST(a_save_with_a_refused_append_replaces_nothing),
-		TEST(appends_outlast_a_refused_close),
+		TEST(appends_are_published_later_after_a_refused_close),
 		TEST(appends_outlast_a_timeout_and_overwrites_expire),
 		TEST(a_late_write_at_the_end_erases_no_later_save),
 		TEST(dropped_appends_are_logged_only_after_a_remote_unlink),

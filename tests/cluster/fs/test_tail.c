@@ -78,7 +78,7 @@ static void tail_end(struct tail *t)
 {
 	int status;
 	assert_int_equal(kill(t->pid, SIGTERM), 0);
-	assert_true(run_wait(t->pid, SHOWN_MS, &status));
+	assert_true(await_child_exit(t->pid, SHOWN_MS, &status));
 	assert_int_equal(status, 128 + SIGTERM);
 	unlink(t->log);
 }
@@ -168,7 +168,7 @@ static void assert_tail_follows_truncation(struct cluster *c, int reader, int wr
 static void tail_works_on_one_linearizable_mount(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	assert_tail_follows_appends(c, N1, N1);
 	assert_tail_follows_rotation(c, N1, N1);
 	assert_tail_follows_truncation(c, N1, N1);
@@ -185,7 +185,7 @@ static void tail_works_on_one_serial_mount(void **state)
 static void tail_works_among_three_linearizable_mounts(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(3, NULL);
+	struct cluster *c = cluster_shared(3, DEFAULT_OPTIONS);
 	assert_tail_follows_appends(c, N3, N1);
 	assert_tail_follows_rotation(c, N2, N3);
 	assert_tail_follows_truncation(c, N2, N2);
@@ -235,7 +235,7 @@ static void assert_eventually_reads(int fd, const char *text)
 static void an_append_between_lookup_and_open_is_read(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(3, NULL);
+	struct cluster *c = cluster_shared(3, DEFAULT_OPTIONS);
 	assert_int_equal(file_write(at(c, N1, "f"), "found"), 0);
 	assert_int_equal(file_write(at(c, N1, "second"), "1"), 0);
 	int second = open_at(c, N2, "second"), found = open(at(c, N2, "f"), O_PATH | O_CLOEXEC);
@@ -252,12 +252,12 @@ static void an_append_between_lookup_and_open_is_read(void **state)
 static void an_open_descriptor_sees_remote_appends(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(3, NULL);
+	struct cluster *c = cluster_shared(3, DEFAULT_OPTIONS);
 	assert_int_equal(file_write(at(c, N1, "f"), "opened"), 0);
 	int fd = open_at(c, N2, "f");
 	assert_int_equal(file_append(at(c, N3, "f"), "+added"), 0);
 	assert_eventually_reads(fd, "opened+added");
-	for (int i = 0; i < rounds(20); i++) {
+	for (int i = 0; i < scaled_count(20); i++) {
 		assert_int_equal(file_append(at(c, i % 3, "f"), "+more"), 0);
 		assert_eventually_reads(fd, "+more");
 	}
@@ -270,7 +270,7 @@ static void an_open_descriptor_sees_remote_appends(void **state)
 static void an_open_descriptor_does_not_see_a_remote_rewrite(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(2, NULL);
+	struct cluster *c = cluster_shared(2, DEFAULT_OPTIONS);
 	assert_int_equal(file_write(at(c, N1, "f"), "the old text"), 0);
 	int fd = open_at(c, N2, "f");
 	assert_next_read(fd, "the old text");
@@ -346,7 +346,7 @@ static void open_read_and_close_cost_one_read_barrier(void **state)
 {
 	struct stat st;
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	assert_int_equal(file_write(at(c, N1, "f"), "text"), 0);
 	assert_true(file_is(at(c, N1, "f"), "text"));
 	long before = read_barriers(c);
@@ -363,7 +363,7 @@ static void open_read_and_close_cost_one_read_barrier(void **state)
 static void seek_end_matches_the_version_of_the_descriptor(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(2, NULL);
+	struct cluster *c = cluster_shared(2, DEFAULT_OPTIONS);
 	struct stat st;
 	assert_int_equal(file_write(at(c, N2, "f"), "text"), 0);
 	int old = open_at(c, N1, "f");
@@ -407,7 +407,7 @@ static void a_read_sees_remote_appends_despite_a_busy_local_appender(void **stat
 	enum { ROUNDS = 100, PIECE = 8192, ROOM = 16 << 20 };
 	static char piece[PIECE], content[ROOM];
 	static struct appender a;
-	struct cluster *c = *state = cluster_shared(2, NULL);
+	struct cluster *c = *state = cluster_shared(2, DEFAULT_OPTIONS);
 	pthread_t thread;
 	int short_reads = 0;
 

@@ -371,7 +371,7 @@ static void assert_readers_follow_growing_files(const char *options,
 	}
 	cluster_settle(h->c);
 	note("%s: seed %u", options, seed);
-	h->until = now_seconds() + rounds(2);
+	h->until = now_seconds() + scaled_count(2);
 	for (int i = 0; i < count; i++)
 		actors[i] = start(h, i, seed, i < FILES ? write_on : follow_on);
 	for (int i = 0; i < count; i++)

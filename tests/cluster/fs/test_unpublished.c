@@ -48,7 +48,7 @@ static void assert_eventually_contains(const char *name, const char *text)
 
 static struct cluster *start_with_old_file(const char *options)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(NODES, options);
 	cluster_start(c);
 	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "old"), 0);
@@ -77,7 +77,7 @@ static int start_others(struct cluster *c, int node)
 			node_spawn(c, i);
 	for (int i = 0; i < c->count; i++)
 		if (i != node)
-			node_wait(c, i);
+			node_await_mount(c, i);
 	/* The election can take longer than the short timeout= of these tests. */
 	cluster_leader(c);
 	return (node + 1) % c->count;
@@ -120,7 +120,7 @@ static void stop_others(struct cluster *c, int node)
 {
 	for (int i = 0; i < c->count; i++)
 		if (i != node)
-			node_stop(c, i);
+			node_pause(c, i);
 }
 
 /* Continues all nodes except `node`, and returns one of them. */
@@ -128,7 +128,7 @@ static int continue_others(struct cluster *c, int node)
 {
 	for (int i = 0; i < c->count; i++)
 		if (i != node)
-			node_continue(c, i);
+			node_resume(c, i);
 	return (node + 1) % c->count;
 }
 
@@ -251,9 +251,9 @@ static void a_save_over_the_quota_leaves_no_empty_file(void **state)
 	run_shell(&r, "cd %s && ! head -c 3M /dev/zero > f && ! head -c 3M /dev/zero > new",
 		  c->nodes[0].mount);
 	assert_int_equal(r.status, 0);
-	run_done(&r);
+	run_result_free(&r);
 	/* At shutdown, the daemon writes back whatever is still pending. */
-	assert_int_equal(node_end(c, 0), 0);
+	assert_int_equal(node_terminate(c, /*node=*/0), 0);
 	assert_true(file_is(path("%s/f", c->nodes[1].mount), "old"));
 	assert_int_equal(try_open(path("%s/new", c->nodes[1].mount), O_RDONLY), -ENOENT);
 }
@@ -278,7 +278,7 @@ static void a_directory_with_a_new_file_in_it_is_not_replaced(void **state)
 static void a_new_file_takes_the_name_of_a_directory_that_was_removed_elsewhere(void **state)
 {
 	(void)state;
-	struct cluster *c = start_with_old_file(NULL);
+	struct cluster *c = start_with_old_file(DEFAULT_OPTIONS);
 	for (int i = 0; i < 2; i++) {
 		const char *here = path("%s/d%d", c->nodes[0].mount, i),
 			   *there = path("%s/d%d", c->nodes[1].mount, i);
@@ -451,14 +451,14 @@ static void a_refused_close_drops_what_was_written_during_a_publication(void **s
 	assert_int_equal(errno, EFBIG);
 	const char *there = path("%s/f", c->nodes[continue_others(c, node)].mount);
 	assert_eventually_contains(there, "new");
-	assert_int_equal(file_put(f, 0, "N", 1), 0);
+	assert_int_equal(file_put(f, /*flags=*/0, "N", 1), 0);
 	assert_true(file_is(there, "New"));
 }
 
 /* Starts nodes in network namespaces, so that their links can be cut. */
 static struct cluster *hosts_up(const char *options)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	const char *why = netns_missing();
 	if (why) {
 		printf("# skip: %s\n", why);
@@ -535,7 +535,7 @@ static void concurrent_closes_without_a_quorum_share_one_timeout(void **state)
 	/* The child still has the file open and got no error, so its write must not be lost. */
 	settle(c, node);
 	kill(pid, SIGKILL);
-	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
+	assert_true(await_child_exit(pid, CLUSTER_WAIT_MS, &status));
 	assert_eventually_contains(path("%s/f", c->nodes[other].mount), "nnnnew!");
 }
 
@@ -588,8 +588,8 @@ static void *close_late(void *arg)
 static void rename_over_a_file_being_closed_keeps_the_renamed_content(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
-	for (int i = 0; i < rounds(200); i++) {
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
+	for (int i = 0; i < scaled_count(200); i++) {
 		const char *from = path("%s/from%d", c->nodes[0].mount, i),
 			   *to = path("%s/to%d", c->nodes[0].mount, i);
 		struct late_close late = {.after_us = i * 37 % MAX_PAUSE_US};
@@ -608,8 +608,8 @@ static void rename_over_a_file_being_closed_keeps_the_renamed_content(void **sta
 static void a_new_file_follows_a_directory_renamed_during_its_close(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
-	for (int i = 0; i < rounds(100); i++) {
+	struct cluster *c = cluster_up(3, DEFAULT_OPTIONS);
+	for (int i = 0; i < scaled_count(100); i++) {
 		const char *from = path("%s/from%d", c->nodes[0].mount, i),
 			   *to = path("%s/to%d", c->nodes[0].mount, i);
 		assert_int_equal(mkdir(from, 0755), 0);
@@ -630,7 +630,7 @@ static void a_new_file_that_is_deleted_while_it_is_closed_stays_deleted(void **s
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, "consistency=serial");
-	for (int i = 0; i < rounds(400); i++) {
+	for (int i = 0; i < scaled_count(400); i++) {
 		const char *f = path("%s/f%d", c->nodes[0].mount, i);
 		struct late_close late = {.fd = open(f, O_WRONLY | O_CREAT | O_CLOEXEC, 0644),
 					  .after_us = i % 100};

@@ -72,7 +72,7 @@ static void must_write(const char *name, const char *text)
 
 static int revision(const struct cluster *c)
 {
-	return (int)node_number(c, 0, "revision");
+	return (int)node_status_number(c, 0, "revision");
 }
 
 static void assert_watches_report_changes_in_order(const char *options)
@@ -85,7 +85,7 @@ static void assert_watches_report_changes_in_order(const char *options)
 	int dir = open_watch(path("%s/d/@watch", m), BLOCKING);
 	int key = open_watch(path("%s/d/k@watch", m), BLOCKING);
 	int rev = revision(c);
-	must_write(path("%s/d/a b", m), "x");
+	must_write(formatted("%s/d/a b", m), "x");
 	must_write(path("%s/d/k", m), "y");
 	must_write(path("%s/dd", m), "elsewhere");
 	assert_int_equal(chmod(path("%s/d/k", m), 0600), 0);
@@ -130,7 +130,7 @@ static void watch_reports_changes_in_order_on_a_serial_mount(void **state)
 static void watch_file_is_hidden_read_only_and_not_seekable(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(1, NULL);
+	struct cluster *c = cluster_shared(1, DEFAULT_OPTIONS);
 	const char *m = c->nodes[0].mount;
 	char names[256];
 	struct stat st;
@@ -156,7 +156,7 @@ static void watch_file_is_hidden_read_only_and_not_seekable(void **state)
 	/* A watch belongs to a path, so it also reports a new file at that path. */
 	int rev = revision(c);
 	must_write(path("%s/k", m), "again");
-	assert_watch_lines(fd, path("%d\tdelete\tk\n%d\tput\tk\n", rev, rev + 1));
+	assert_watch_lines(fd, formatted("%d\tdelete\tk\n%d\tput\tk\n", rev, rev + 1));
 	close(fd);
 }
 
@@ -164,7 +164,7 @@ static void watch_file_is_hidden_read_only_and_not_seekable(void **state)
 static void watch_read_returns_as_many_whole_lines_as_fit(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	const char *m = c->nodes[0].mount;
 	char got[64];
 	must_write(path("%s/k", m), "x");
@@ -173,12 +173,12 @@ static void watch_read_returns_as_many_whole_lines_as_fit(void **state)
 	int rev = revision(c);
 	for (int i = 0; i < 3; i++)
 		must_write(path("%s/k", m), "y");
-	size_t line = strlen(path("%d\tput\tk\n", rev + 1));
+	size_t line = strlen(formatted("%d\tput\tk\n", rev + 1));
 	assert_int_equal(read(fd, got, 2 * line + 1), 2 * line);
-	assert_memory_equal(got, path("%d\tput\tk\n%d\tput\tk\n", rev + 1, rev + 2), 2 * line);
+	assert_memory_equal(got, formatted("%d\tput\tk\n%d\tput\tk\n", rev + 1, rev + 2), 2 * line);
 	assert_int_equal(read(fd, got, 3), 3);
 	assert_int_equal(read(fd, got + 3, sizeof(got) - 3), line - 3);
-	assert_memory_equal(got, path("%d\tput\tk\n", rev + 3), line);
+	assert_memory_equal(got, formatted("%d\tput\tk\n", rev + 3), line);
 	assert_read_fails_with(fd, EAGAIN);
 	close(fd);
 }
@@ -215,7 +215,7 @@ static void join_writer(pthread_t thread)
 static void watch_wakes_read_poll_select_and_epoll(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(1, NULL);
+	struct cluster *c = cluster_shared(1, DEFAULT_OPTIONS);
 	const char *name = path("%s/k", c->nodes[0].mount);
 	struct later l;
 	char got[64];
@@ -224,14 +224,14 @@ static void watch_wakes_read_poll_select_and_epoll(void **state)
 	int rev = revision(c);
 
 	pthread_t writer = start_writer(&l, name);
-	assert_int_equal(read(fd, got, sizeof(got)), strlen(path("%d\tput\tk\n", rev + 1)));
+	assert_int_equal(read(fd, got, sizeof(got)), strlen(formatted("%d\tput\tk\n", rev + 1)));
 	join_writer(writer);
 
-	assert_false(readable(fd, 0));
+	assert_false(readable(fd, /*limit_ms=*/0));
 	writer = start_writer(&l, name);
 	assert_true(readable(fd, CLUSTER_WAIT_MS));
 	join_writer(writer);
-	assert_watch_lines(fd, path("%d\tput\tk\n", rev + 2));
+	assert_watch_lines(fd, formatted("%d\tput\tk\n", rev + 2));
 
 	writer = start_writer(&l, name);
 	fd_set set;
@@ -240,7 +240,7 @@ static void watch_wakes_read_poll_select_and_epoll(void **state)
 	struct timeval limit = {.tv_sec = CLUSTER_WAIT_MS / 1000};
 	assert_int_equal(select(fd + 1, &set, NULL, NULL, &limit), 1);
 	join_writer(writer);
-	assert_watch_lines(fd, path("%d\tput\tk\n", rev + 3));
+	assert_watch_lines(fd, formatted("%d\tput\tk\n", rev + 3));
 
 	int epoll = epoll_create1(EPOLL_CLOEXEC);
 	struct epoll_event e = {.events = EPOLLIN | EPOLLET};
@@ -251,8 +251,8 @@ static void watch_wakes_read_poll_select_and_epoll(void **state)
 		assert_int_equal(epoll_wait(epoll, &e, 1, CLUSTER_WAIT_MS), 1);
 		join_writer(writer);
 	}
-	assert_watch_lines(fd,
-			   path("%d\tput\tk\n%d\tput\tk\n%d\tput\tk\n", rev + 4, rev + 5, rev + 6));
+	assert_watch_lines(
+		fd, formatted("%d\tput\tk\n%d\tput\tk\n%d\tput\tk\n", rev + 4, rev + 5, rev + 6));
 	close(epoll);
 	close(fd);
 }
@@ -265,7 +265,7 @@ static void caught(int number)
 static void a_signal_interrupts_a_watch_read_unless_ignored(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(1, NULL);
+	struct cluster *c = cluster_shared(1, DEFAULT_OPTIONS);
 	int fd = open_watch(path("%s/@watch", c->nodes[0].mount), BLOCKING);
 	struct sigaction action = {.sa_handler = caught}, before;
 	/* The signal repeats, because the first one can arrive before the read. */
@@ -283,7 +283,7 @@ static void a_signal_interrupts_a_watch_read_unless_ignored(void **state)
 	setitimer(ITIMER_REAL, &soon, NULL);
 	int rev = revision(c);
 	pthread_t writer = start_writer(&l, path("%s/k", c->nodes[0].mount));
-	assert_watch_lines(fd, path("%d\tput\tk\n", rev + 1));
+	assert_watch_lines(fd, formatted("%d\tput\tk\n", rev + 1));
 	join_writer(writer);
 	setitimer(ITIMER_REAL, &off, NULL);
 	sigaction(SIGALRM, &before, NULL);
@@ -312,7 +312,7 @@ static void *write_many(void *ctx)
 {
 	const char *dir = ctx;
 	int error = 0;
-	for (int i = 0; i < rounds(60) && !error; i++)
+	for (int i = 0; i < scaled_count(60) && !error; i++)
 		error = file_write(path("%s/k%d", dir, i), "x");
 	return (void *)(intptr_t)error;
 }
@@ -326,7 +326,7 @@ static void assert_reported_once_in_order(const char *lines)
 		assert_true(rev > last);
 		last = rev;
 	}
-	assert_int_equal(count, 2 * rounds(60) + 1);
+	assert_int_equal(count, 2 * scaled_count(60) + 1);
 }
 
 static void assert_three_nodes_report_same_events(const char *options)
@@ -370,8 +370,8 @@ static void all_serial_mounts_report_the_same_watch_events(void **state)
 static void watch_omits_changes_completed_before_its_open(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
-	for (int i = 0; i < rounds(40); i++) {
+	struct cluster *c = cluster_up(3, DEFAULT_OPTIONS);
+	for (int i = 0; i < scaled_count(40); i++) {
 		const char *there = c->nodes[i % 3].mount;
 		must_write(path("%s/before", there), "x");
 		int fd = open_watch(path("%s/@watch", c->nodes[(i + 1) % 3].mount), BLOCKING);
@@ -397,7 +397,7 @@ static void a_watch_outlives_the_leader(void **state)
 	must_write(path("%s/two", c->nodes[(leader + 2) % 3].mount), "x");
 	read_until(fd, "two\n", got, sizeof(got));
 	unsigned long rev = strtoul(got, NULL, 10);
-	assert_string_equal(got, path("%lu\tput\tone\n%lu\tput\ttwo\n", rev, rev + 1));
+	assert_string_equal(got, formatted("%lu\tput\tone\n%lu\tput\ttwo\n", rev, rev + 1));
 	close(fd);
 	node_start(c, leader);
 }
@@ -405,16 +405,16 @@ static void a_watch_outlives_the_leader(void **state)
 static void compact(const struct cluster *c, int rev)
 {
 	struct run_result r;
-	tallyctl(c, 0, &r, "compact", path("%d", rev), NULL);
+	tallyctl(c, 0, &r, "compact", formatted("%d", rev), NULL);
 	if (r.status != 0)
 		cluster_fail("compact: %s", r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static void watch_below_a_revision_path_starts_after_that_revision(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	const char *m = c->nodes[0].mount;
 	assert_int_equal(mkdir(path("%s/d", m), 0755), 0);
 	must_write(path("%s/d/k", m), "x");
@@ -456,12 +456,13 @@ static void overflow_event_cache(const struct cluster *c)
 	assert_int_equal(mkdir(local, 0755), 0);
 	for (int i = 0; i < 12; i++) {
 		for (int k = 0; k < 100; k++)
-			assert_int_equal(file_write(path("%s/%d", local, k), path("%d", i)), 0);
+			assert_int_equal(file_write(path("%s/%d", local, k), formatted("%d", i)),
+					 0);
 		struct run_result r;
 		tallyctl(c, 0, &r, "publish", local, "--to", dirs, NULL);
 		if (r.status != 0)
 			cluster_fail("publish: %s%s", r.out, r.err);
-		run_done(&r);
+		run_result_free(&r);
 	}
 }
 
@@ -481,7 +482,7 @@ static void write_and_await_watchers(const char *name, const char *text)
 static void compaction_fails_only_watches_with_unread_events(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	const char *m = c->nodes[0].mount;
 	must_write(path("%s/k", m), "x");
 	must_write(path("%s/quiet", m), "x");
@@ -505,11 +506,11 @@ static void compaction_fails_only_watches_with_unread_events(void **state)
 	/* This watch delivers what it had already reported as readable, and then fails too. */
 	char got[64];
 	ssize_t n = read(begun, got, sizeof(got));
-	assert_int_equal(n, strlen(path("%d\tput\tk\n", rev)));
+	assert_int_equal(n, strlen(formatted("%d\tput\tk\n", rev)));
 	assert_read_fails_with(begun, ENODATA);
 	/* This watch had no pending events, so it missed nothing. */
 	must_write(path("%s/quiet", m), "y");
-	assert_watch_lines(quiet, path("%d\tput\tquiet\n", last + 2));
+	assert_watch_lines(quiet, formatted("%d\tput\tquiet\n", last + 2));
 	close(slow);
 	close(quiet);
 	close(begun);
@@ -551,7 +552,7 @@ static void allow_files(rlim_t count)
 static void one_change_wakes_1200_watch_readers(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	const char *m = c->nodes[0].mount;
 	static struct parked parked[PARKED];
 	static int polled[POLLED];
@@ -628,13 +629,13 @@ static void a_user_may_open_half_of_the_remaining_watches(void **state)
 static void shutdown_wakes_blocked_watch_readers(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	static struct parked parked[PARKED];
 	const char *name = path("%s/@watch", c->nodes[0].mount);
 	start_blocked_readers(parked, PARKED, name);
 	int polled = open_watch(name, BLOCKING);
 	double began = now_seconds();
-	assert_int_equal(node_end(c, 0), 0);
+	assert_int_equal(node_terminate(c, /*node=*/0), 0);
 	for (int i = 0; i < PARKED; i++) {
 		assert_int_equal(pthread_join(parked[i].thread, NULL), 0);
 		if (parked[i].error != ESHUTDOWN && parked[i].error != ENOTCONN &&
@@ -660,22 +661,23 @@ static void assert_program_prints(const struct cluster *c, const char *program,
 		  m, program);
 	if (strcmp(r.out, expected) != 0)
 		cluster_fail("%s said:\n%s%s", program, r.out, r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 /* Returns a script that runs `program` until it has printed `lines` lines, and prints them. */
 static const char *stopped_after(const struct cluster *c, int lines, const char *program)
 {
-	return path("o=%s/printed; : >$o; %s >$o & "
-		    "until [ $(wc -l <$o) -ge %d ]; do sleep 0.01; done; kill $!; wait; cat $o",
-		    c->dir, program, lines);
+	return formatted(
+		"o=%s/printed; : >$o; %s >$o & "
+		"until [ $(wc -l <$o) -ge %d ]; do sleep 0.01; done; kill $!; wait; cat $o",
+		c->dir, program, lines);
 }
 
 /* Each program has d/@watch as descriptor 3, after d/k1 to d/k3 were written. */
 static void cat_head_grep_bash_and_python_can_read_a_watch(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(1, NULL);
+	struct cluster *c = cluster_shared(1, DEFAULT_OPTIONS);
 	const char *three = "put\td/k1\nput\td/k2\nput\td/k3\n";
 	assert_program_prints(c, stopped_after(c, 3, "cat <&3"), three);
 	assert_program_prints(c, "head -n 3 <&3", three);

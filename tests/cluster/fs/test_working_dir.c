@@ -13,12 +13,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { VICTIM, OTHER }; /* the nodes of on_victim() and on_other() */
+enum { VICTIM, OTHER }; /* the nodes of victim_path() and other_node_path() */
 
 static void a_cwd_follows_a_remote_rename_on_a_read_only_mount(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(2, "timeout=30s");
 	snprintf(c->nodes[1].options, sizeof(c->nodes[1].options), "ro");
 	cluster_start(c);
@@ -30,11 +30,11 @@ static void a_cwd_on_a_mirror_follows_a_compacted_rename(void **state)
 {
 	(void)state;
 	struct cluster *c = mirrors_cluster(1, "timeout=30s");
-	mirror_up(c, mirror_key_file(c, 0, "all"), "1", NULL);
-	const uint64_t jumps = node_number(c, 1, "jumps");
+	mirror_up(c, mirror_key_file(c, /*node=*/0, "all"), /*upstreams=*/"1", DEFAULT_OPTIONS);
+	const uint64_t jumps = node_status_number(c, 1, "jumps");
 	const int pid = c->nodes[1].pid;
-	script_says(c, path("assert_cwd_follows_compacted_rename %d", pid), "");
-	mirror_await(c, 1, "jumps", path("%d", (int)jumps + 1));
+	assert_script_prints(c, formatted("assert_cwd_follows_compacted_rename %d", pid), "");
+	mirror_await_status(c, /*node=*/1, "jumps", formatted("%d", (int)jumps + 1));
 }
 
 static int held = -1;
@@ -45,20 +45,21 @@ static void assert_path_of_open_directory(const char *expected)
 
 	cluster_settle(victim.cluster);
 	assert_true(readlink(path("/proc/self/fd/%d", held), now, sizeof(now) - 1) > 0);
-	assert_string_equal(now, on_victim(expected));
+	assert_string_equal(now, victim_path(expected));
 }
 
 static void start_and_open_site(const char *options)
 {
-	victim_up(3, options);
-	assert_int_equal(mkdir(on_other("site"), 0755) | mkdir(on_other("site/sub"), 0755), 0);
-	assert_int_equal(file_write(on_other("site/sub/f"), "own"), 0);
-	held = must_open(on_victim("site"), O_PATH);
+	victim_cluster_up(3, options);
+	assert_int_equal(
+		mkdir(other_node_path("site"), 0755) | mkdir(other_node_path("site/sub"), 0755), 0);
+	assert_int_equal(file_write(other_node_path("site/sub/f"), "own"), 0);
+	held = must_open(victim_path("site"), O_PATH);
 }
 
 static void move_there(const char *from, const char *to)
 {
-	assert_int_equal(rename(on_other(from), on_other(to)), 0);
+	assert_int_equal(rename(other_node_path(from), other_node_path(to)), 0);
 }
 
 static void a_kept_mount_follows_a_move_that_no_daemon_has_seen(void **state)
@@ -78,7 +79,7 @@ static void a_kept_mount_follows_after_a_crash_in_its_own_lookup(void **state)
 	breakpoint_set(AT_REPLYING(FUSE_LOOKUP));
 	move_there("site", "old");
 	breakpoint_await(AT_REPLYING(FUSE_LOOKUP));
-	victim_crash();
+	victim_kill_and_restart();
 	assert_path_of_open_directory("old");
 }
 
@@ -89,15 +90,17 @@ static void a_removed_directory_is_dropped_although_its_parent_is_replaced(void 
 	(void)state;
 	start_and_open_site("timeout=30s,keep_mount=60s");
 	close(held);
-	held = must_open(on_victim("site/sub"), O_PATH);
-	assert_int_equal(unlink(on_other("site/sub/f")), 0);
+	held = must_open(victim_path("site/sub"), O_PATH);
+	assert_int_equal(unlink(other_node_path("site/sub/f")), 0);
 	/* The kernel caches no name that the daemon itself has looked up. */
 	move_there("site", "old");
 	assert_path_of_open_directory("old/sub");
 	breakpoint_set(AT_RECEIVED(FUSE_LOOKUP));
-	assert_int_equal(rmdir(on_other("old/sub")), 0);
+	assert_int_equal(rmdir(other_node_path("old/sub")), 0);
 	breakpoint_await(AT_RECEIVED(FUSE_LOOKUP));
-	assert_int_equal(mkdir(on_other("next"), 0755) || mkdir(on_other("next/sub"), 0755), 0);
+	assert_int_equal(mkdir(other_node_path("next"), 0755) ||
+				 mkdir(other_node_path("next/sub"), 0755),
+			 0);
 	move_there("next", "old");
 	victim_ctl(VICTIM, "lease list"); /* The victim applies all changes before it answers. */
 	breakpoint_clear(AT_RECEIVED(FUSE_LOOKUP));
@@ -113,7 +116,7 @@ static void a_daemon_killed_in_its_own_lookup_disconnects_the_mount(void **state
 	move_there("site", "old");
 	breakpoint_await(AT_REPLYING_TO_ANY);
 	victim_kill();
-	assert_int_equal(errno_of(openat(held, "sub/f", O_RDONLY)), -ENOTCONN);
+	assert_int_equal(negative_errno(openat(held, "sub/f", O_RDONLY)), -ENOTCONN);
 }
 
 /* The mounts are made in a namespace of their own. */
@@ -143,7 +146,7 @@ static void late_replays_keep_the_mounts_below_moved_directories(void **state)
 
 static int look_up_through_held(int flags)
 {
-	return errno_of(faccessat(held, "sub", F_OK, flags));
+	return negative_errno(faccessat(held, "sub", F_OK, flags));
 }
 
 /* The descriptor halts one path walk in the subdirectory, while another reader passes the first
@@ -155,10 +158,10 @@ static void a_walk_by_the_new_path_succeeds_while_the_old_name_expires(void **st
 	breakpoint_set(AT_EXPIRING);
 	move_there("site", "old");
 	breakpoint_await(AT_EXPIRING);
-	int sub = must_open(on_victim("old/sub"), O_PATH);
+	int sub = must_open(victim_path("old/sub"), O_PATH);
 	const struct blocked_call other = {CALL_FUNCTION, .function = look_up_through_held};
-	assert_int_equal(blocked_end(blocked_begin(other)), 0);
-	int fd = openat(sub, "f", O_RDONLY | O_CLOEXEC), error = errno_of(fd);
+	assert_int_equal(blocked_call_join(blocked_call_start(other)), 0);
+	int fd = openat(sub, "f", O_RDONLY | O_CLOEXEC), error = negative_errno(fd);
 	breakpoint_clear(AT_EXPIRING);
 	close(fd);
 	close(sub);

@@ -13,7 +13,7 @@
 
 enum writers { ONE_WRITER, TWO_WRITERS };
 enum close_time { CLOSE_AFTER, CLOSE_DURING };
-enum { VICTIM, OTHER }; /* the nodes of on_victim() and on_other() */
+enum { VICTIM, OTHER }; /* the nodes of victim_path() and other_node_path() */
 
 /* With these options the idle timer starts no writeback, so only the test moves a file. */
 #define OPTIONS "keep_mount=60s,timeout=60s,writeback_idle=1h,max_file=4M"
@@ -32,14 +32,14 @@ struct subject {
  * empty, and its content comes from elsewhere. */
 static struct subject subject_new(const char *name)
 {
-	struct subject s = {.name = on_victim(name)};
+	struct subject s = {.name = victim_path(name)};
 	struct stat st;
 
 	assert_int_equal(mknod(s.name, 0644, 0), 0);
 	s.fd = must_open(s.name, O_RDWR);
 	s.second = must_open(s.name, O_WRONLY);
 	/* A refused write waits for the last page, so that must not be the mapped one. */
-	victim_ctl(VICTIM, path("put %s $(printf %%010000d 0)", name));
+	victim_ctl(VICTIM, formatted("put %s $(printf %%010000d 0)", name));
 	assert_int_equal(try_open(s.name, O_RDONLY), 0);
 	assert_int_equal(fstat(s.fd, &st), 0);
 	assert_int_equal(st.st_size, 10000);
@@ -50,12 +50,12 @@ static struct subject subject_new(const char *name)
 /* Waits for the file's first move of this kind. */
 static void await_transition(const struct subject *s, const char *move)
 {
-	victim_await_log(path("writeback of inode %llu: %s\n", s->ino, move), 1);
+	victim_await_log(formatted("writeback of inode %llu: %s\n", s->ino, move), 1);
 }
 
 static void await_held_transition(const struct subject *s, const char *move)
 {
-	victim_await_log(path("held save of inode %llu: %s\n", s->ino, move), 1);
+	victim_await_log(formatted("held save of inode %llu: %s\n", s->ino, move), 1);
 }
 
 static void writes(const struct subject *s)
@@ -65,7 +65,7 @@ static void writes(const struct subject *s)
 
 static void assert_write_is_refused(const struct subject *s)
 {
-	assert_int_equal(errno_of(pwrite(s->fd, "x", 1, 8 << 20)), -EFBIG);
+	assert_int_equal(negative_errno(pwrite(s->fd, "x", 1, 8 << 20)), -EFBIG);
 }
 
 static void assert_second_writer_is_refused(const struct subject *s)
@@ -76,7 +76,7 @@ static void assert_second_writer_is_refused(const struct subject *s)
 static void assert_close_fails(const struct subject *s)
 {
 	assert_int_equal(s->map ? munmap(s->map, 1) : 0, 0);
-	assert_int_equal(errno_of(close(s->fd)), -EFBIG);
+	assert_int_equal(negative_errno(close(s->fd)), -EFBIG);
 }
 
 /* --- With a cluster that answers in the end --- */
@@ -112,7 +112,7 @@ static void a_write_is_refused_during_a_writeback(enum writers writers, enum clo
 	writes(&s);
 	breakpoint_set(AT_LOGGING);
 	struct blocked_call *call =
-		blocked_begin((struct blocked_call){CALL_CLOSE, .fd = dup(s.fd)});
+		blocked_call_start((struct blocked_call){CALL_CLOSE, .fd = dup(s.fd)});
 	breakpoint_await(AT_LOGGING);
 	assert_write_is_refused(&s);
 	await_transition(&s, "sending to sending-failed");
@@ -126,7 +126,7 @@ static void a_write_is_refused_during_a_writeback(enum writers writers, enum clo
 				 forgiven ? "sending to abandoned" : "sending-failed to abandoned");
 	}
 	breakpoint_clear(AT_LOGGING);
-	assert_int_equal(blocked_end(call), 0);
+	assert_int_equal(blocked_call_join(call), 0);
 	await_transition(&s, closes ? "abandoned to failed" : "sending-failed to failed");
 	if (!closes)
 		assert_close_fails(&s);
@@ -170,12 +170,12 @@ static void a_held_save_is_released_during_its_commit(void)
 	assert_int_equal(madvise(map, 1, MADV_DONTFORK) | close(s.fd), 0);
 	breakpoint_set(AT_LOGGING);
 	struct blocked_call *call =
-		blocked_begin((struct blocked_call){CALL_FSYNC, .fd = s.second});
+		blocked_call_start((struct blocked_call){CALL_FSYNC, .fd = s.second});
 	await_held_transition(&s, "open to committing");
 	assert_int_equal(munmap(map, 1), 0);
 	await_held_transition(&s, "committing to committing-closed");
 	breakpoint_clear(AT_LOGGING);
-	assert_int_equal(blocked_end(call), 0);
+	assert_int_equal(blocked_call_join(call), 0);
 	assert_int_equal(close(s.second), 0);
 }
 
@@ -238,8 +238,8 @@ static void quiet_writebacks_time_out(void)
 	writes_much(&large);
 	writes_much(&failed);
 	for (size_t i = 0; i < sizeof(all) / sizeof(*all); i++) {
-		const char *sent = path("inode %llu: dirty to sending\n", all[i]->ino);
-		int before = victim_logged(sent);
+		const char *sent = formatted("inode %llu: dirty to sending\n", all[i]->ino);
+		int before = victim_log_count(sent);
 		sends_quietly(all[i]);
 		victim_await_log(sent, before + 1);
 	}
@@ -294,7 +294,7 @@ static void the_timer_retries(void)
 
 static bool is_missing(const char *from, const char *to)
 {
-	if (victim_logged(path(": %s to %s\n", from, to)))
+	if (victim_log_count(formatted(": %s to %s\n", from, to)))
 		return false;
 	fprintf(stderr, "no scenario reaches this move: %s to %s\n", from, to);
 	return true;
@@ -307,7 +307,7 @@ static void every_allowed_writeback_state_transition_is_reachable(void **state)
 
 	(void)state;
 	victim.debug = true;
-	victim_up(1, OPTIONS);
+	victim_cluster_up(1, OPTIONS);
 	held_saves_are_committed();
 	a_held_save_is_released_during_its_commit();
 	a_write_is_refused();

@@ -20,15 +20,14 @@ static struct cluster *chain_with_file(int size)
 {
 	struct cluster *c = mirrors_cluster(1, "");
 
-	script_says(c,
-		    path("mkdir local; lines() { base64 /dev/urandom 2>&- | head -c $1; };"
-			 "lines %d >local/hosts; lines 50000 >local/a; lines 150000 >local/z;"
-			 "cp local/hosts next; ctl1 publish local --to web",
-			 size),
-		    NULL);
+	assert_script_succeeds(
+		c, formatted("mkdir local; lines() { base64 /dev/urandom 2>&- | head -c $1; };"
+			     "lines %d >local/hosts; lines 50000 >local/a; lines 150000 >local/z;"
+			     "cp local/hosts next; ctl1 publish local --to web",
+			     size));
 	const char *key = mirror_key_file(c, N1, "web --only web");
-	mirror_up(c, key, "1", NULL);
-	mirror_up(c, key, "2", NULL);
+	mirror_up(c, key, /*upstreams=*/"1", NULL);
+	mirror_up(c, key, /*upstreams=*/"2", NULL);
 	return c;
 }
 
@@ -37,19 +36,22 @@ static void assert_edits_send_at_most_4_percent_of(int size)
 	struct cluster *c = chain_with_file(size);
 
 	for (size_t i = 0; i < sizeof(saves) / sizeof(saves[0]); i++) {
-		const uint64_t before[] = {0, node_number(c, N2, "received_bytes"),
-					   node_number(c, N3, "received_bytes")};
-		script_says(c, path("f=$m1/web/hosts; sed -i '3s/^/longer /' next; %s", saves[i]),
-			    "");
+		const uint64_t before[] = {0, node_status_number(c, N2, "received_bytes"),
+					   node_status_number(c, N3, "received_bytes")};
+		assert_script_prints(
+			c, formatted("f=$m1/web/hosts; sed -i '3s/^/longer /' next; %s", saves[i]),
+			"");
 		mirror_sync(c, N3);
-		script_says(c, "cmp next $m2/web/hosts; cmp next $m3/web/hosts", "");
+		assert_script_prints(c, "cmp next $m2/web/hosts; cmp next $m3/web/hosts", "");
 		for (int n = 1; n <= 2; n++) {
-			const int bytes = (int)(node_number(c, n, "received_bytes") - before[n]);
+			const int bytes =
+				(int)(node_status_number(c, n, "received_bytes") - before[n]);
 			if (bytes > size / 25)
 				cluster_fail("`%s` has cost n%d %d bytes", saves[i], n + 1, bytes);
 		}
 	}
-	assert_int_equal(node_number(c, N2, "jumps") + node_number(c, N3, "jumps"), 2);
+	assert_int_equal(node_status_number(c, N2, "jumps") + node_status_number(c, N3, "jumps"),
+			 2);
 }
 
 static void editing_a_line_of_a_100_kb_file_sends_mirrors_only_a_delta(void **state)
@@ -69,22 +71,23 @@ static void a_delta_against_a_corrupt_file_causes_one_snapshot_transfer(void **s
 	struct cluster *c = mirrors_cluster(1, "");
 
 	(void)state;
-	script_says(c, "mkdir $m1/web; yes NEEDLE | head -c 20000 >$m1/web/f", "");
-	mirror_up(c, mirror_key_file(c, N1, "web --only web"), "1", NULL);
-	node_end(c, N2);
+	assert_script_prints(c, "mkdir $m1/web; yes NEEDLE | head -c 20000 >$m1/web/f", "");
+	mirror_up(c, mirror_key_file(c, N1, "web --only web"), /*upstreams=*/"1", DEFAULT_OPTIONS);
+	node_terminate(c, N2);
 	/* Corrupt one byte of the file in the mirror's store. */
-	script_says(c,
-		    "at=$(grep -abo NEEDLE $d2/store/data.mdb | sed -n '100s/:.*//p');"
-		    "printf X | dd of=$d2/store/data.mdb bs=1 seek=$at conv=notrunc status=none",
-		    "");
-	script_says(c, "sed -i 1d $m1/web/f", "");
+	assert_script_prints(
+		c,
+		"at=$(grep -abo NEEDLE $d2/store/data.mdb | sed -n '100s/:.*//p');"
+		"printf X | dd of=$d2/store/data.mdb bs=1 seek=$at conv=notrunc status=none",
+		"");
+	assert_script_prints(c, "sed -i 1d $m1/web/f", "");
 	node_start(c, N2);
 	/* "jumps" counts the snapshot transfers since the start. */
-	mirror_await(c, N2, "jumps", "1");
-	script_says(c, "sed -i 1d $m1/web/f", "");
+	mirror_await_status(c, N2, "jumps", "1");
+	assert_script_prints(c, "sed -i 1d $m1/web/f", "");
 	mirror_sync(c, N2);
-	script_says(c, "cmp $m1/web/f $m2/web/f; grep -c 'copy differs' log2", "1\n");
-	assert_int_equal(node_number(c, N2, "jumps"), 1);
+	assert_script_prints(c, "cmp $m1/web/f $m2/web/f; grep -c 'copy differs' log2", "1\n");
+	assert_int_equal(node_status_number(c, N2, "jumps"), 1);
 }
 
 int main(void)

@@ -31,7 +31,7 @@ static bool prints(void *ctx)
 	script_run(a->c, &r, a->script);
 	const bool same = strcmp(r.out, a->out) == 0;
 	snprintf(a->seen, sizeof(a->seen), "%s%s", r.out, r.err);
-	run_done(&r);
+	run_result_free(&r);
 	return same;
 }
 
@@ -48,11 +48,12 @@ static struct cluster *cluster_with_two_levels_of_mirrors(const char **db_key)
 {
 	struct cluster *c = mirrors_cluster(3, "");
 
-	script_says(c, "mkdir $m1/web $m1/mail $m1/db new; echo 1 >new/f", "");
-	mirror_up(c, mirror_key_file(c, N1, "site --only web --only mail"), "1", NULL);
-	mirror_up(c, mirror_key_file(c, N1, "site/web --only web"), "4", NULL);
+	assert_script_prints(c, "mkdir $m1/web $m1/mail $m1/db new; echo 1 >new/f", "");
+	mirror_up(c, mirror_key_file(c, N1, "site --only web --only mail"), /*upstreams=*/"1",
+		  NULL);
+	mirror_up(c, mirror_key_file(c, N1, "site/web --only web"), /*upstreams=*/"4", NULL);
 	*db_key = mirror_key_file(c, N1, "db --only db");
-	mirror_up(c, *db_key, "2", NULL);
+	mirror_up(c, *db_key, /*upstreams=*/"2", NULL);
 	await_output(c, "ctl3" LIST_MIRROR_STATES,
 		     "n6 db current n4 site current n5 site/web current\n");
 	return c;
@@ -65,45 +66,48 @@ static void every_member_lists_all_mirrors_of_the_cluster(void **state)
 	struct cluster *c = cluster_with_two_levels_of_mirrors(&db_key);
 
 	(void)state;
-	script_says(c,
-		    "ctl1 mirror list | cut -d' ' -f1-4,7; ctl4" LIST_MIRROR_STATES
-		    "; ctl5 mirror list",
-		    "n6 db 0 " TALLYFS_VERSION " ok\n"
-		    "n4 site 0 " TALLYFS_VERSION " ok\n"
-		    "n5 site/web 0 " TALLYFS_VERSION " ok\n"
-		    "n5 site/web current\n");
-	script_says(c, "ctl2 mirror list --json | grep -o '\"name\":\"n5\".*\"state\"'",
-		    "\"name\":\"n5\",\"label\":\"site/web\",\"state\"\n");
-	script_says(c, "ctl3 status | tail -1; ctl3 status --json | grep -o '\"mirrors\":{[^}]*}'",
-		    "3 mirrors: 3 current, 0 behind, 0 silent\n"
-		    "\"mirrors\":{\"count\":3,\"current_count\":3,\"behind_count\":0,\"silent_"
-		    "count\":0,"
-		    "\"old_key_count\":0,\"unanswered\":[]}\n");
-	script_says(c, "ctl4 status | awk '{ print $1, $2, $3 }' | xargs",
-		    "Healthy: this mirror NAME ROLE LABEL n4 mirror site 1 mirror: 1\n");
-	script_says(c, "grep -Eh '^tallyfs_mirrors_(se|be|si)' $m1/@metrics $m4/@metrics | xargs",
-		    "tallyfs_mirrors_served 2 tallyfs_mirrors_behind 0 "
-		    "tallyfs_mirrors_silent 0 tallyfs_mirrors_served 1 "
-		    "tallyfs_mirrors_behind 0 tallyfs_mirrors_silent 0\n");
+	assert_script_prints(c,
+			     "ctl1 mirror list | cut -d' ' -f1-4,7; ctl4" LIST_MIRROR_STATES
+			     "; ctl5 mirror list",
+			     "n6 db 0 " TALLYFS_VERSION " ok\n"
+			     "n4 site 0 " TALLYFS_VERSION " ok\n"
+			     "n5 site/web 0 " TALLYFS_VERSION " ok\n"
+			     "n5 site/web current\n");
+	assert_script_prints(c, "ctl2 mirror list --json | grep -o '\"name\":\"n5\".*\"state\"'",
+			     "\"name\":\"n5\",\"label\":\"site/web\",\"state\"\n");
+	assert_script_prints(
+		c, "ctl3 status | tail -1; ctl3 status --json | grep -o '\"mirrors\":{[^}]*}'",
+		"3 mirrors: 3 current, 0 behind, 0 silent\n"
+		"\"mirrors\":{\"count\":3,\"current_count\":3,\"behind_count\":0,\"silent_"
+		"count\":0,"
+		"\"old_key_count\":0,\"unanswered\":[]}\n");
+	assert_script_prints(c, "ctl4 status | awk '{ print $1, $2, $3 }' | xargs",
+			     "Healthy: this mirror NAME ROLE LABEL n4 mirror site 1 mirror: 1\n");
+	assert_script_prints(
+		c, "grep -Eh '^tallyfs_mirrors_(se|be|si)' $m1/@metrics $m4/@metrics | xargs",
+		"tallyfs_mirrors_served 2 tallyfs_mirrors_behind 0 "
+		"tallyfs_mirrors_silent 0 tallyfs_mirrors_served 1 "
+		"tallyfs_mirrors_behind 0 tallyfs_mirrors_silent 0\n");
 
 	/* A mirror that moves to another member is listed once. */
-	assert_int_equal(node_end(c, N6), 0);
-	mirror_configure(c, N6, db_key, "3", NULL);
+	assert_int_equal(node_terminate(c, N6), 0);
+	mirror_configure(c, N6, db_key, /*upstreams=*/"3", DEFAULT_OPTIONS);
 	node_start(c, N6);
-	script_says(
+	assert_script_prints(
 		c,
 		"ctl1 publish new --to db --verbose | tail -1; cat $m6/db/f; "
 		"ctl2" LIST_MIRROR_STATES,
 		"3 of 3 mirrors have it\n1\nn6 db current n4 site current n5 site/web current\n");
 
-	node_stop(c, N2);
+	node_pause(c, N2);
 	cluster_leader(c);
-	script_says(c, "ctl1 mirror list 2>&1 | sed 1,3d",
-		    "tallyctl: the member n2 does not answer, so its mirrors may be missing from "
-		    "this list\n");
-	node_continue(c, N2);
-	script_says(c, "ctl1 mirror revoke site >/dev/null; ctl1" LIST_MIRROR_STATES,
-		    "n6 db current\n");
+	assert_script_prints(
+		c, "ctl1 mirror list 2>&1 | sed 1,3d",
+		"tallyctl: the member n2 does not answer, so its mirrors may be missing from "
+		"this list\n");
+	node_resume(c, N2);
+	assert_script_prints(c, "ctl1 mirror revoke site >/dev/null; ctl1" LIST_MIRROR_STATES,
+			     "n6 db current\n");
 }
 
 static void publish_wait_waits_only_for_mirrors_of_the_changed_path(void **state)
@@ -112,18 +116,20 @@ static void publish_wait_waits_only_for_mirrors_of_the_changed_path(void **state
 	struct cluster *c = cluster_with_two_levels_of_mirrors(&db_key);
 
 	(void)state;
-	mirror_up(c, mirror_key_file(c, N1, "site/web --only web"), "4", NULL);
+	mirror_up(c, mirror_key_file(c, N1, "site/web --only web"), /*upstreams=*/"4",
+		  DEFAULT_OPTIONS);
 	await_output(c, "ctl3 mirror list | wc -l", "4\n");
-	script_says(c, "ctl3 publish new --to web --verbose | tail -1; cat $m5/web/f $m7/web/f",
-		    "4 of 4 mirrors have it\n1\n1\n");
+	assert_script_prints(
+		c, "ctl3 publish new --to web --verbose | tail -1; cat $m5/web/f $m7/web/f",
+		"4 of 4 mirrors have it\n1\n1\n");
 
 	/* A frozen mirror sends no new request. So its upstream alone must work out that a change
 	 * outside the mirror's paths causes no lag. */
-	node_stop(c, N5);
-	script_says(c, "ctl3 publish new --to mail --verbose | tail -1",
-		    "4 of 4 mirrors have it\n");
-	script_says(c, "assert_publish_of_web_reports_n5_behind_then_silent", "");
-	node_continue(c, N5);
+	node_pause(c, N5);
+	assert_script_prints(c, "ctl3 publish new --to mail --verbose | tail -1",
+			     "4 of 4 mirrors have it\n");
+	assert_script_prints(c, "assert_publish_of_web_reports_n5_behind_then_silent", "");
+	node_resume(c, N5);
 	await_output(c, "ctl3 status | tail -1", "4 mirrors: 4 current, 0 behind, 0 silent\n");
 }
 
@@ -132,9 +138,10 @@ static void a_mirror_of_a_wiped_cluster_is_listed_as_refused(void **state)
 	struct cluster *c = mirrors_cluster(1, "");
 
 	(void)state;
-	script_says(c, "for i in 1 2 3 4 5; do echo $i >$m1/f; done", "");
-	mirror_sync(c, mirror_up(c, mirror_key_file(c, N1, "all"), "1", NULL));
-	assert_int_equal(node_end(c, N1), 0);
+	assert_script_prints(c, "for i in 1 2 3 4 5; do echo $i >$m1/f; done", "");
+	mirror_sync(
+		c, mirror_up(c, mirror_key_file(c, N1, "all"), /*upstreams=*/"1", DEFAULT_OPTIONS));
+	assert_int_equal(node_terminate(c, N1), 0);
 	dir_remove(c->nodes[N1].data);
 	node_start(c, N1);
 	await_output(c, "ctl1 mirror list | cut -d' ' -f1,3,6", "n2 - refused\n");
@@ -154,7 +161,8 @@ static void report_fake_mirrors(const struct cluster *c, const char *key_file, i
 	struct error why;
 
 	assert_int_equal(keyring_load(key_file, &keyring, &why), 0);
-	assert_int_equal(link_open(&u.link, path("127.0.0.1:%d", c->nodes[N1].client_port)), 0);
+	assert_int_equal(link_open(&u.link, formatted("127.0.0.1:%d", c->nodes[N1].client_port)),
+			 0);
 	for (int i = 1; i <= count; i++) {
 		snprintf(row.sender.name, sizeof(row.sender.name), "web%06d", i);
 		fleet_row_encode(&rows, &row);
@@ -181,10 +189,11 @@ static void mirror_list_shows_thousands_of_mirrors_of_another_member(void **stat
 	const char *key = mirror_key_file(c, N1, "site");
 
 	(void)state;
-	mirror_sync(c, mirror_up(c, key, "2", NULL));
+	mirror_sync(c, mirror_up(c, key, /*upstreams=*/"2", DEFAULT_OPTIONS));
 	report_fake_mirrors(c, key, count);
 	const double began = now_seconds();
-	script_says(c, "ctl2 mirror list | grep -c ' site/web '", path("%d\n", count));
+	assert_script_prints(c, "ctl2 mirror list | grep -c ' site/web '",
+			     formatted("%d\n", count));
 	note("%d mirrors were listed in %.3f s", count, now_seconds() - began);
 }
 

@@ -56,7 +56,7 @@ static struct mirror_secret load_key(const char *file)
 static void connect_to(int port)
 {
 	link_close(&attacker.link);
-	assert_int_equal(link_open(&attacker.link, path("127.0.0.1:%d", port)), 0);
+	assert_int_equal(link_open(&attacker.link, formatted("127.0.0.1:%d", port)), 0);
 }
 
 /* Queues any bytes as the body of a mirror's request. */
@@ -126,9 +126,10 @@ static struct cluster *member_and_mirror(struct mirror_secret *key)
 {
 	struct cluster *c = mirrors_cluster(1, "");
 
-	script_says(c, "mkdir -p $m1/web $m1/db $m1/tls/web", "");
-	mirror_up(c, mirror_key_file(c, N1, "site --only web --only db --only tls"), "1", NULL);
-	script_says(c, "create_hidden_and_shown_files", "");
+	assert_script_prints(c, "mkdir -p $m1/web $m1/db $m1/tls/web", "");
+	mirror_up(c, mirror_key_file(c, N1, "site --only web --only db --only tls"),
+		  /*upstreams=*/"1", NULL);
+	assert_script_prints(c, "create_hidden_and_shown_files", "");
 	mirror_sync(c, N2);
 	*key = load_key(mirror_key_file(c, N1, "site/web --only web --only tls/web"));
 	return c;
@@ -175,7 +176,7 @@ static bool has_counted(void *ctx)
 {
 	const struct counted *n = ctx;
 
-	return node_number(n->c, n->i, n->field) >= n->least;
+	return node_status_number(n->c, n->i, n->field) >= n->least;
 }
 
 static void await_count(const struct cluster *c, int i, const char *field, uint64_t least)
@@ -188,7 +189,7 @@ static void a_mirror_key_authorizes_no_client_request(void **state)
 {
 	struct mirror_secret key;
 	struct cluster *c = member_and_mirror(&key);
-	const uint64_t revision = node_number(c, N1, "revision");
+	const uint64_t revision = node_status_number(c, N1, "revision");
 	struct writer hello = {0};
 	struct secret *secret;
 	struct feed_answer a;
@@ -209,7 +210,7 @@ static void a_mirror_key_authorizes_no_client_request(void **state)
 				ask(&key, (struct feed_request){.type = (uint8_t)type}, &a),
 				FEED_OTHER_FORMAT);
 	}
-	assert_int_equal(node_number(c, N1, "revision"), revision);
+	assert_int_equal(node_status_number(c, N1, "revision"), revision);
 	writer_free(&hello);
 	secret_free(secret);
 }
@@ -229,8 +230,8 @@ static void a_mirror_key_with_forged_tickets_gets_eacces(void **state)
 	/* The attacker derives keys for more paths, and for all paths (an empty list). */
 	assert_int_equal(paths_add(&wider, text("db")), 0);
 	forged[0].grant.paths = forged[1].grant.paths = none;
-	assert_int_equal(mirror_secret_derive(&forged[0], "x", 0, &wider), 0);
-	assert_int_equal(mirror_secret_derive(&forged[1], "x", 0, &none), 0);
+	assert_int_equal(mirror_secret_derive(&forged[0], "x", /*stamp=*/0, &wider), 0);
+	assert_int_equal(mirror_secret_derive(&forged[1], "x", /*stamp=*/0, &none), 0);
 	/* The attacker sends the overheard tickets of another label, or only some of its own
 	 * tickets. */
 	memcpy(forged[2].tickets, db.tickets, forged[2].tickets_size = db.tickets_size);
@@ -319,7 +320,7 @@ static void a_revoked_key_and_keys_derived_from_it_are_refused(void **state)
 	assert_int_equal(mirror_secret_derive(&keys[1], "x", UINT64_MAX, &keys[0].grant.paths), 0);
 	connect_to(c->nodes[N1].client_port);
 	struct feed_request r = {.position = await_served_position(&keys[1])};
-	script_says(c, "ctl1 mirror revoke site/web; echo later >$m1/web/f", NULL);
+	assert_script_succeeds(c, "ctl1 mirror revoke site/web; echo later >$m1/web/f");
 	mirror_sync(c, N2);
 	/* Try both keys on both nodes, with every request type. */
 	for (int i = 0; i < 4; i++) {
@@ -340,12 +341,12 @@ static void a_mirror_with_a_new_label_learns_its_revocations(void **state)
 	struct feed_answer a;
 
 	(void)state;
-	script_says(c, "ctl1 mirror revoke old/web; ctl1 mirror revoke site/web", NULL);
-	const int mirror = mirror_up(c, old, "1", NULL);
-	node_end(c, mirror);
-	mirror_configure(c, mirror, site, "1", NULL);
+	assert_script_succeeds(c, "ctl1 mirror revoke old/web; ctl1 mirror revoke site/web");
+	const int mirror = mirror_up(c, old, /*upstreams=*/"1", DEFAULT_OPTIONS);
+	node_terminate(c, mirror);
+	mirror_configure(c, mirror, site, /*upstreams=*/"1", DEFAULT_OPTIONS);
 	node_start(c, mirror);
-	script_says(c, "echo later >$m1/f", "");
+	assert_script_prints(c, "echo later >$m1/f", "");
 	mirror_sync(c, mirror);
 	connect_to(c->nodes[mirror].client_port);
 	assert_int_equal(request_snapshot(&key, &a), FEED_REVOKED);
@@ -367,10 +368,11 @@ static void a_mirror_serves_no_stale_read_of_a_path_removed_from_its_key(void **
 	char seen[16];
 
 	(void)state;
-	script_says(c, "mkdir $m1/web $m1/db; echo old >$m1/db/f", "");
+	assert_script_prints(c, "mkdir $m1/web $m1/db; echo old >$m1/db/f", "");
 	const char *key = mirror_key_file(c, N1, "web --only web --only db");
-	const int mirror = mirror_up(c, key, "1", "consistency=linearizable");
-	script_says(c, path("ctl1 mirror key web --only web >%s; cat $m2/db/f", key), "old\n");
+	const int mirror = mirror_up(c, key, /*upstreams=*/"1", "consistency=linearizable");
+	assert_script_prints(c, formatted("ctl1 mirror key web --only web >%s; cat $m2/db/f", key),
+			     "old\n");
 	kill(c->nodes[mirror].pid, SIGHUP);
 	assert_true(wait_until(has_reloaded, c->nodes[mirror].log, CLUSTER_WAIT_MS));
 	/* The upstream pauses after the first change, so the barrier overtakes the long poll. */
@@ -396,8 +398,9 @@ static void a_flood_of_polls_from_one_label_does_not_block_other_labels(void **s
 					  .wait_ms = UINT32_MAX};
 	for (unsigned i = 0; i <= FEED_REQUESTS_MAX; i++) {
 		struct mirror_secret child = key;
-		assert_int_equal(
-			mirror_secret_derive(&child, path("%u", i % 64), 0, &key.grant.paths), 0);
+		assert_int_equal(mirror_secret_derive(&child, formatted("%u", i % 64), /*stamp=*/0,
+						      &key.grant.paths),
+				 0);
 		send_request(&child, poll);
 	}
 	/* The node counts this last message once it has taken all the polls. */
@@ -420,7 +423,7 @@ static void a_mirror_refuses_keys_of_parent_sibling_and_unrelated_labels(void **
 
 	(void)state;
 	const int web = mirror_up(c, mirror_key_file(c, N1, "site/web --only web --only tls/web"),
-				  "2", NULL);
+				  /*upstreams=*/"2", DEFAULT_OPTIONS);
 	connect_to(c->nodes[web].client_port);
 	await_served_position(&key);
 	for (size_t i = 0; i < sizeof(others) / sizeof(*others); i++) {
@@ -449,14 +452,15 @@ static void a_mirror_key_cannot_be_used_to_act_as_a_member(void **state)
 	(void)state;
 	connect_to(c->nodes[N1].port);
 	assert_true(request_snapshot(&key, &a) < 0);
-	node_end(c, N2);
-	script_refuses(c, path("%s $d2 $m2 -o secret=%s", tallyfs_binary(), file), 1, "mirror");
+	node_terminate(c, N2);
+	assert_script_fails(c, formatted("%s $d2 $m2 -o secret=%s", tallyfs_binary(), file),
+			    /*status=*/1, "mirror");
 	/* The attacker even has the data directory of a member. */
 	snprintf(c->options, sizeof(c->options), "secret=%s", as_cluster_secret(c, &key));
 	node_spawn(c, N2);
 	await_count(c, N1, "frames_forged", 1);
 	/* The impostor does not count toward the quorum, so a write times out. */
-	script_says(c, "ctl1 put f x --timeout 500ms 2>/dev/null || echo $?", "3\n");
+	assert_script_prints(c, "ctl1 put f x --timeout 500ms 2>/dev/null || echo $?", "3\n");
 }
 
 static void a_mirror_key_gives_no_access_to_the_etcd_port(void **state)
@@ -466,11 +470,11 @@ static void a_mirror_key_gives_no_access_to_the_etcd_port(void **state)
 	struct feed_answer a;
 
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(1, "");
 	cluster_secret(c);
 	assert_non_null(realpath("tests/cluster/etcd/certificates.sh", script));
-	script_says(c, path("sh %s", script), "");
+	assert_script_prints(c, formatted("sh %s", script), "");
 	snprintf(c->nodes[N1].options, sizeof(c->nodes[N1].options),
 		 "etcd=127.0.0.1:%d,etcd_tls=%s", port, c->dir);
 	cluster_start(c);
@@ -478,7 +482,8 @@ static void a_mirror_key_gives_no_access_to_the_etcd_port(void **state)
 	const struct mirror_secret key = load_key(file);
 	connect_to(port);
 	assert_true(request_snapshot(&key, &a) < 0);
-	script_says(c, path("assert_only_a_certificate_is_accepted %d %s", port, file), "");
+	assert_script_prints(
+		c, formatted("assert_only_a_certificate_is_accepted %d %s", port, file), "");
 }
 
 int main(void)

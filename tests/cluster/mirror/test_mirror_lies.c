@@ -164,7 +164,7 @@ static bool serve(void *ctx)
 	size_t size;
 
 	(void)ctx;
-	if (node_field(fake.c, 1, "health", fake.health, sizeof(fake.health)) &&
+	if (node_status_field(fake.c, 1, "health", fake.health, sizeof(fake.health)) &&
 	    (fake.awaited ? strstr(fake.health, fake.awaited) != NULL : !strcmp(fake.health, "ok")))
 		return true;
 	if (listener_receive(&fake.listener, &route, &message, &size) == 1) {
@@ -205,12 +205,12 @@ static void a_mirror_reports_and_ignores_each_invalid_answer_of_its_upstream(voi
 	struct error why;
 
 	(void)state;
-	script_says(c, "mkdir -p $m1/a/web; echo true >$m1/a/web/f", "");
+	assert_script_prints(c, "mkdir -p $m1/a/web; echo true >$m1/a/web/f", "");
 	const char *key = mirror_key_file(c, N1, "web --only a/web");
-	const int mirror = mirror_up(c, key, "1", NULL);
-	const uint64_t revision = node_number(c, mirror, "revision");
-	node_end(c, N1);
-	mirror_await(c, mirror, "health", "not following");
+	const int mirror = mirror_up(c, key, /*upstreams=*/"1", DEFAULT_OPTIONS);
+	const uint64_t revision = node_status_number(c, mirror, "revision");
+	node_terminate(c, N1);
+	mirror_await_status(c, mirror, "health", "not following");
 	/* The test takes over the port of the stopped member. */
 	assert_int_equal(keyring_load(key, &fake.keyring, &why), 0);
 	assert_int_equal(listener_open(path("tcp://127.0.0.1:%d", c->nodes[N1].client_port),
@@ -220,13 +220,13 @@ static void a_mirror_reports_and_ignores_each_invalid_answer_of_its_upstream(voi
 		serve_until_health_reflects(NO_LIE);
 		serve_until_health_reflects(lie);
 		assert_true(file_is(path("%s/a/web/f", c->nodes[mirror].mount), "true\n"));
-		assert_int_equal(node_number(c, mirror, "revision"), revision);
+		assert_int_equal(node_status_number(c, mirror, "revision"), revision);
 	}
 	stop_lying();
 	node_start(c, N1);
-	script_says(c, "echo again >$m1/a/web/f", "");
+	assert_script_prints(c, "echo again >$m1/a/web/f", "");
 	mirror_sync(c, mirror);
-	script_says(c, "cat $m2/a/web/f; ls $m2", "again\na\n");
+	assert_script_prints(c, "cat $m2/a/web/f; ls $m2", "again\na\n");
 }
 
 int main(void)

@@ -49,9 +49,9 @@ static const char *on_mirror(const char *name)
 static void start_member_and_mirror(const char *options)
 {
 	c = mirrors_cluster(1, NULL);
-	script_says(c, "mkdir -p $m1/etc/d/sub $m1/etc/other", "");
+	assert_script_prints(c, "mkdir -p $m1/etc/d/sub $m1/etc/other", "");
 	key_file = mirror_key_file(c, N1, "web --only etc");
-	mirror_up(c, key_file, "1", options);
+	mirror_up(c, key_file, /*upstreams=*/"1", options);
 	mirror_sync(c, N2);
 }
 
@@ -126,26 +126,26 @@ static void await_caught_up(int node)
 	/* A save can be published just after close(2) has returned. The listing waits for that. */
 	char names[256];
 	dir_names(on_member("."), names, sizeof(names));
-	const uint64_t revision = node_number(c, N1, "revision");
+	const uint64_t revision = node_status_number(c, N1, "revision");
 	const time_t end = time(NULL) + CLUSTER_WAIT_MS / 1000;
 
-	while (node_number(c, node, "revision") < revision)
+	while (node_status_number(c, node, "revision") < revision)
 		assert_true(time(NULL) < end);
 }
 
 static void a_mirror_caches_a_missing_name_until_it_is_created(void **state)
 {
 	(void)state;
-	start_member_and_mirror(NULL);
+	start_member_and_mirror(DEFAULT_OPTIONS);
 	await_cached_as_missing("none");
 	await_cached_as_missing("d/sub/none");
 	/* History names are never cached as missing. */
 	assert_true(lookups_sent_by_opens(on_mirror("none@10m")) >= OPENS);
 	assert_true(lookups_sent_by_opens(on_mirror(
-			    path("none@%d", (int)node_number(c, N2, "revision")))) >= OPENS);
-	script_says(c, "cd $m1/etc; ln -s d link", "");
+			    path("none@%d", (int)node_status_number(c, N2, "revision")))) >= OPENS);
+	assert_script_prints(c, "cd $m1/etc; ln -s d link", "");
 	await_cached_as_missing("new");
-	script_says(c, "mv $m1/etc/link $m1/etc/new", "");
+	assert_script_prints(c, "mv $m1/etc/link $m1/etc/new", "");
 	await_caught_up(N2);
 	assert_found("new");
 }
@@ -155,8 +155,8 @@ static void linearizable_and_inotify_mirrors_do_not_cache_missing_names(void **s
 	(void)state;
 	start_member_and_mirror("consistency=linearizable");
 	assert_true(lookups_sent_by_opens(on_mirror("none")) >= OPENS);
-	assert_int_equal(node_end(c, N2), 0);
-	mirror_configure(c, N2, key_file, "1", "inotify");
+	assert_int_equal(node_terminate(c, N2), 0);
+	mirror_configure(c, N2, key_file, /*upstreams=*/"1", "inotify");
 	node_start(c, N2);
 	assert_true(lookups_sent_by_opens(on_mirror("none")) >= OPENS);
 }
@@ -207,16 +207,17 @@ static void create_and_await_barrier(const char *name)
 
 static void create_with_publish_wait(const char *name)
 {
-	script_says(c,
-		    path("rm -rf tree; mkdir -p tree/d; echo x >tree/%s; "
-			 "ctl1 publish tree/d --to etc/d --wait >/dev/null 2>&1; test -e %s",
-			 name, on_mirror(name)),
-		    "");
+	assert_script_prints(
+		c,
+		formatted("rm -rf tree; mkdir -p tree/d; echo x >tree/%s; "
+			  "ctl1 publish tree/d --to etc/d --wait >/dev/null 2>&1; test -e %s",
+			  name, on_mirror(name)),
+		"");
 }
 
 static void create_and_await_on_change(const char *name)
 {
-	script_says(c, path("assert_on_change_sees_new_file %s", name), "");
+	assert_script_prints(c, formatted("assert_on_change_sees_new_file %s", name), "");
 }
 
 static void assert_new_files_are_found(const char *way, void (*create_and_await)(const char *name))
@@ -235,10 +236,10 @@ static void a_new_file_opens_as_soon_as_the_mirror_reports_its_revision(void **s
 	(void)state;
 	/* Without a delay, the thread that expires the names would usually win the race, even if
 	 * the mirror did not wait for it. This test runs last, since the delay stays. */
-	preload_require();
+	skip_unless_preload_works();
 	setenv("TEST_LAG_MS", "50", 1);
-	start_member_and_mirror(NULL);
-	mirror_sync(c, mirror_up(c, key_file, "2", NULL));
+	start_member_and_mirror(DEFAULT_OPTIONS);
+	mirror_sync(c, mirror_up(c, key_file, /*upstreams=*/"2", DEFAULT_OPTIONS));
 	assert_new_files_are_found("status", create_and_await_status);
 	assert_new_files_are_found("watch", create_and_await_watch);
 	assert_new_files_are_found("barrier", create_and_await_barrier);
@@ -250,7 +251,7 @@ static void a_new_file_opens_as_soon_as_the_mirror_reports_its_revision(void **s
 static void a_new_file_opens_on_the_mirror_once_publish_wait_returns(void **state)
 {
 	(void)state;
-	start_member_and_mirror(NULL);
+	start_member_and_mirror(DEFAULT_OPTIONS);
 	assert_new_files_are_found("publish", create_with_publish_wait);
 }
 
@@ -309,7 +310,7 @@ static void assert_found_despite_lock(const char *name)
 static void a_mirror_waits_out_a_missing_name_that_it_cannot_invalidate(void **state)
 {
 	(void)state;
-	start_member_and_mirror(NULL);
+	start_member_and_mirror(DEFAULT_OPTIONS);
 	await_cached_as_missing("d/new");
 	listing_stall(&listing, on_mirror("d"));
 	create_and_await_status("d/new");
@@ -326,7 +327,7 @@ static void expired_missing_names_do_not_delay_the_mirror_again(void **state)
 	const int names = 6;
 
 	(void)state;
-	start_member_and_mirror(NULL);
+	start_member_and_mirror(DEFAULT_OPTIONS);
 	for (int i = 0; i < names; i++)
 		await_cached_as_missing(path("d/new%d", i));
 	const int64_t began_ns = clock_mono_ns();
@@ -343,12 +344,12 @@ static void expired_missing_names_do_not_delay_the_mirror_again(void **state)
 static void replacing_a_directory_invalidates_its_cached_missing_names(void **state)
 {
 	(void)state;
-	start_member_and_mirror(NULL);
-	script_says(c, "mkdir $m1/etc/other/sub; echo x >$m1/etc/other/sub/new", "");
+	start_member_and_mirror(DEFAULT_OPTIONS);
+	assert_script_prints(c, "mkdir $m1/etc/other/sub; echo x >$m1/etc/other/sub/new", "");
 	await_caught_up(N2);
 	await_cached_as_missing("d/sub/new");
 	listing_stall(&listing, on_mirror("."));
-	script_says(c, "cd $m1/etc; mv d old; mv other d", "");
+	assert_script_prints(c, "cd $m1/etc; mv d old; mv other d", "");
 	await_caught_up(N2);
 	assert_found_despite_lock("d/sub/new");
 }
@@ -356,21 +357,21 @@ static void replacing_a_directory_invalidates_its_cached_missing_names(void **st
 static void a_snapshot_transfer_invalidates_all_cached_missing_names(void **state)
 {
 	(void)state;
-	start_member_and_mirror(NULL);
-	const uint64_t jumps = node_number(c, N2, "jumps");
+	start_member_and_mirror(DEFAULT_OPTIONS);
+	const uint64_t jumps = node_status_number(c, N2, "jumps");
 	await_cached_as_missing("d/new");
 	listing_stall(&listing, on_mirror("d"));
-	node_stop(c, N2);
+	node_pause(c, N2);
 	/* The member may answer an open long poll with the first change. */
 	create("first");
-	script_says(c,
-		    "cd $m1/etc; mkdir second d/new third; "
-		    "ctl1 compact $(sed -n 's/^revision: //p' $m1/@status) >/dev/null",
-		    "");
-	node_continue(c, N2);
+	assert_script_prints(c,
+			     "cd $m1/etc; mkdir second d/new third; "
+			     "ctl1 compact $(sed -n 's/^revision: //p' $m1/@status) >/dev/null",
+			     "");
+	node_resume(c, N2);
 	await_caught_up(N2);
 	assert_found_despite_lock("d/new");
-	mirror_await(c, N2, "jumps", path("%d", (int)jumps + 1));
+	mirror_await_status(c, N2, "jumps", formatted("%d", (int)jumps + 1));
 }
 
 /* The next daemon does not know which names the kernel has. */

@@ -24,8 +24,8 @@ static struct cluster *member_and_mirror(const char *options)
 {
 	struct cluster *c = mirrors_cluster(1, NULL);
 
-	script_says(c, "create_tree", "");
-	mirror_up(c, mirror_key_file(c, N1, "web --only etc/web"), "1", options);
+	assert_script_prints(c, "create_tree", "");
+	mirror_up(c, mirror_key_file(c, N1, "web --only etc/web"), /*upstreams=*/"1", options);
 	mirror_sync(c, N2);
 	return c;
 }
@@ -38,21 +38,22 @@ static struct cluster *member_and_default_mirror(void)
 static void a_mirror_is_read_only_even_if_mounted_rw(void **state)
 {
 	(void)state;
-	script_says(member_and_mirror("rw"), "assert_read_only_even_after_remount_rw", "");
+	assert_script_prints(member_and_mirror("rw"), "assert_read_only_even_after_remount_rw", "");
 }
 
 static void a_mirror_with_inotify_is_read_only(void **state)
 {
 	(void)state;
-	script_says(member_and_mirror("inotify"), "assert_read_only_even_after_remount_rw", "");
+	assert_script_prints(member_and_mirror("inotify"), "assert_read_only_even_after_remount_rw",
+			     "");
 }
 
 static void a_blocked_flock_on_a_mirror_can_be_interrupted_or_granted(void **state)
 {
-	struct cluster *c = member_and_mirror(NULL);
+	struct cluster *c = member_and_mirror(DEFAULT_OPTIONS);
 
 	(void)state;
-	script_says(c, path("SYS_flock=%d; %s", SYS_flock, __func__), "");
+	assert_script_prints(c, formatted("SYS_flock=%d; %s", SYS_flock, __func__), "");
 }
 
 static void locks_on_a_mirror_survive_daemon_restarts_with_keep_mount(void **state)
@@ -70,9 +71,9 @@ static void locks_on_a_mirror_survive_daemon_restarts_with_keep_mount(void **sta
 		assert_int_equal(waitpid(c->nodes[N2].pid, NULL, 0), c->nodes[N2].pid);
 		c->nodes[N2].pid = 0;
 		victim_spawn_other(N2);
-		node_wait(c, N2);
-		script_says(c, "flock -sn $m2/etc/web/f echo free || echo held",
-			    round < 2 ? "held\n" : "free\n");
+		node_await_mount(c, N2);
+		assert_script_prints(c, "flock -sn $m2/etc/web/f echo free || echo held",
+				     round < 2 ? "held\n" : "free\n");
 		if (round == 1)
 			assert_int_equal(flock(fd, LOCK_UN), 0);
 	}
@@ -84,16 +85,17 @@ static void locks_on_a_mirror_survive_daemon_restarts_with_keep_mount(void **sta
 /* "gap" is a revision between the versions two and three, outside the mirror's paths. */
 static void a_mirror_serves_history_while_its_upstream_is_down(void **state)
 {
-	struct cluster *c = member_and_mirror(NULL);
+	struct cluster *c = member_and_mirror(DEFAULT_OPTIONS);
 
 	(void)state;
-	script_says(c, "write_versions_two_and_three", "");
-	assert_int_equal(node_end(c, N1), 0);
+	assert_script_prints(c, "write_versions_two_and_three", "");
+	assert_int_equal(node_terminate(c, N1), 0);
 	SCRIPT_OF_THIS_TEST(c);
-	script_refuses(c, "ctl2 show $(cat gap)", 1, "changed nothing in the paths of this mirror");
-	script_refuses(
+	assert_script_fails(c, "ctl2 show $(cat gap)", /*status=*/1,
+			    "changed nothing in the paths of this mirror");
+	assert_script_fails(
 		c, "$ctl --endpoints $d2 --timeout 200ms get etc/web/f --consistency linearizable",
-		3, "");
+		/*status=*/3, "");
 }
 
 /* Adds a revision to the store of a stopped mirror, after a million revisions in other paths. */
@@ -118,12 +120,12 @@ static void change_f_after_a_million_revisions(const char *data)
 
 static void log_on_a_mirror_skips_a_million_foreign_revisions_in_one_request(void **state)
 {
-	struct cluster *c = member_and_mirror(NULL);
+	struct cluster *c = member_and_mirror(DEFAULT_OPTIONS);
 
 	(void)state;
-	script_says(c, "echo two >$m1/etc/web/sub/g; sync_mirror", "");
-	assert_int_equal(node_end(c, N1), 0);
-	assert_int_equal(node_end(c, N2), 0);
+	assert_script_prints(c, "echo two >$m1/etc/web/sub/g; sync_mirror", "");
+	assert_int_equal(node_terminate(c, N1), 0);
+	assert_int_equal(node_terminate(c, N2), 0);
 	change_f_after_a_million_revisions(c->nodes[N2].data);
 	node_start(c, N2);
 	SCRIPT_OF_THIS_TEST(c);
@@ -149,17 +151,19 @@ static void member_only_commands_on_a_mirror_say_to_run_them_on_a_member(void **
 					       "mirror revoke web",
 					       "snapshot save backup",
 					       "on-change etc/web --rolling -- true"};
-	struct cluster *c = member_and_mirror(NULL);
+	struct cluster *c = member_and_mirror(DEFAULT_OPTIONS);
 
 	(void)state;
-	script_says(c,
-		    "mkdir local; echo x >local/f; revision >first; echo two >$m1/etc/web/f; "
-		    "sync_mirror",
-		    "");
+	assert_script_prints(
+		c,
+		"mkdir local; echo x >local/f; revision >first; echo two >$m1/etc/web/f; "
+		"sync_mirror",
+		"");
 	for (size_t i = 0; i < sizeof(commands) / sizeof(*commands); i++)
-		script_refuses(c, path("ctl2 %s", commands[i]), 1, "run this on a member");
-	script_refuses(c, "ctl2 status --hash", 1, "this machine is a mirror");
-	script_says(c, "[ ! -e backup ]; cat $m1/etc/web/f", "two\n");
+		assert_script_fails(c, formatted("ctl2 %s", commands[i]), /*status=*/1,
+				    "run this on a member");
+	assert_script_fails(c, "ctl2 status --hash", /*status=*/1, "this machine is a mirror");
+	assert_script_prints(c, "[ ! -e backup ]; cat $m1/etc/web/f", "two\n");
 }
 
 /* The mirror sees each of these moves as a deletion or a creation. */
@@ -167,15 +171,15 @@ static void assert_moved_files_vanish_and_reappear(const char *options)
 {
 	struct cluster *c = member_and_mirror(options);
 
-	script_says(c, "move_open_files_out_and_back", "");
-	script_says(c, "move_working_directory_out_and_back", "");
-	script_says(c, "move_top_directory_out_and_back", "");
+	assert_script_prints(c, "move_open_files_out_and_back", "");
+	assert_script_prints(c, "move_working_directory_out_and_back", "");
+	assert_script_prints(c, "move_top_directory_out_and_back", "");
 }
 
 static void a_mirror_follows_moves_out_of_and_into_its_paths(void **state)
 {
 	(void)state;
-	assert_moved_files_vanish_and_reappear(NULL);
+	assert_moved_files_vanish_and_reappear(DEFAULT_OPTIONS);
 }
 
 static void a_linearizable_mirror_follows_moves_out_of_and_into_its_paths(void **state)
@@ -207,7 +211,7 @@ static void a_snapshot_transfer_refreshes_cached_names_but_not_open_files(void *
 {
 	(void)state;
 	linux_require(LINUX_NO_FLUSH);
-	SCRIPT_OF_THIS_TEST(member_and_mirror(NULL));
+	SCRIPT_OF_THIS_TEST(member_and_mirror(DEFAULT_OPTIONS));
 }
 
 static void a_snapshot_transfer_raises_inotify_events_for_changed_files(void **state)
@@ -221,15 +225,15 @@ static void a_snapshot_transfer_raises_inotify_events_for_changed_files(void **s
  * meanwhile, so that the mirror can keep its mount. */
 static void cached_files_stay_readable_after_a_mirror_repairs_its_store(void **state)
 {
-	struct cluster *c = member_and_mirror(NULL);
+	struct cluster *c = member_and_mirror(DEFAULT_OPTIONS);
 
 	(void)state;
-	assert_int_equal(node_end(c, N2), 0);
-	script_says(c, "corrupt_one_byte_in_the_mirrors_store", "");
-	node_stop(c, N1);
+	assert_int_equal(node_terminate(c, N2), 0);
+	assert_script_prints(c, "corrupt_one_byte_in_the_mirrors_store", "");
+	node_pause(c, N1);
 	node_start(c, N2);
 	SCRIPT_OF_THIS_TEST(c);
-	node_continue(c, N1);
+	node_resume(c, N1);
 }
 
 int main(void)

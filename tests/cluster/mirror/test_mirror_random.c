@@ -136,7 +136,7 @@ static const char *word_for(const char *name)
 
 static uint64_t revision_of(int node)
 {
-	return node_number(t.c, node, "revision");
+	return node_status_number(t.c, node, "revision");
 }
 
 /* Puts a marker word into a name, an xattr or a file outside the paths, and removes it again. The
@@ -149,7 +149,7 @@ static void mark_briefly(void)
 
 	if (!word || lstat(file, &st) != 0 || (!S_ISDIR(st.st_mode) && st.st_nlink > 1))
 		return;
-	const char *sibling = path("%s%s", file, word);
+	const char *sibling = formatted("%s%s", file, word);
 	assert_int_equal(file_write(sibling, word), 0);
 	assert_int_equal(unlink(sibling), 0);
 	if (lsetxattr(file, "user.b", word, strlen(word), 0) == 0)
@@ -165,8 +165,8 @@ static void compact(unsigned back)
 {
 	const uint64_t newest = revision_of(MEMBER), oldest = newest - MIN(back, newest);
 
-	if (oldest > node_number(t.c, MEMBER, "compact_revision"))
-		script_says(t.c, path("ctl1 compact %d", (int)oldest), NULL);
+	if (oldest > node_status_number(t.c, MEMBER, "compact_revision"))
+		assert_script_succeeds(t.c, formatted("ctl1 compact %d", (int)oldest));
 }
 
 /* Publishes a copy of some directory or rolls one back, and may undo that. No revision with a
@@ -174,27 +174,29 @@ static void compact(unsigned back)
 static void change_tree(void)
 {
 	const char *name = existing_name(DIRECTORIES), *file = at(MEMBER, name);
-	const uint64_t oldest = MAX(t.marked, node_number(t.c, MEMBER, "compact_revision")) + 1;
+	const uint64_t oldest =
+		MAX(t.marked, node_status_number(t.c, MEMBER, "compact_revision")) + 1;
 	const uint64_t newest = revision_of(MEMBER);
 	struct run_result r;
 
 	if (newest > oldest && pick(2))
 		script_run(t.c, &r,
-			   path("ctl1 rollback %s %d", file,
-				(int)(oldest + pick((unsigned)(newest - oldest)))));
+			   formatted("ctl1 rollback %s %d", file,
+				     (int)(oldest + pick((unsigned)(newest - oldest)))));
 	else
-		script_run(t.c, &r,
-			   path("rm -rf copy; cp -a %s copy; seq %u >copy/b || :; ctl1 publish "
-				"copy %s",
-				at(MEMBER, existing_name(DIRECTORIES)), pick(20000), file));
-	run_done(&r);
+		script_run(
+			t.c, &r,
+			formatted("rm -rf copy; cp -a %s copy; seq %u >copy/b || :; ctl1 publish "
+				  "copy %s",
+				  at(MEMBER, existing_name(DIRECTORIES)), pick(20000), file));
+	run_result_free(&r);
 	if (revision_of(MEMBER) == newest)
 		return;
 	t.trees++;
 	if (pick(3) == 0) {
-		script_run(t.c, &r, path("ctl1 undo %d", (int)revision_of(MEMBER)));
+		script_run(t.c, &r, formatted("ctl1 undo %d", (int)revision_of(MEMBER)));
 		t.undos += r.status == 0;
-		run_done(&r);
+		run_result_free(&r);
 	}
 }
 
@@ -258,7 +260,8 @@ static bool has_counter(void *node)
 
 static void count(void)
 {
-	assert_int_equal(file_write(at(MEMBER, "counter"), path("%d VISIBLE", ++t.counter)), 0);
+	assert_int_equal(file_write(at(MEMBER, "counter"), formatted("%d VISIBLE", ++t.counter)),
+			 0);
 }
 
 /* Makes a revision that concerns both mirrors, and waits until `node` has it. */
@@ -286,8 +289,8 @@ static void compare(int node, const char *top)
 static void compare_with_history(int node)
 {
 	const uint64_t newest = revision_of(node);
-	const uint64_t own = node_number(t.c, node, "compact_revision");
-	const uint64_t oldest = MAX(own, node_number(t.c, MEMBER, "compact_revision"));
+	const uint64_t own = node_status_number(t.c, node, "compact_revision");
+	const uint64_t oldest = MAX(own, node_status_number(t.c, MEMBER, "compact_revision"));
 
 	compare(node, ".");
 	compare(node, path("@%d", (int)oldest));
@@ -306,8 +309,8 @@ static bool search_answers(int node, struct keyring *key, struct feed_request r,
 	char cursor_key[MVCC_KEY_MAX];
 	bool visible = false;
 
-	assert_int_equal(link_open(&u.link, path("127.0.0.1:%d", t.c->nodes[node - 1].client_port)),
-			 0);
+	assert_int_equal(
+		link_open(&u.link, formatted("127.0.0.1:%d", t.c->nodes[node - 1].client_port)), 0);
 	do {
 		upstream_send(&u, key, &r, CLUSTER_WAIT_MS * INT64_C(1000000));
 		assert_int_equal(upstream_receive(&u, -1, INT64_MAX, a), 0);
@@ -356,10 +359,11 @@ static void search_traffic(int node)
 
 static void search_disk(int node)
 {
-	script_says(t.c,
-		    path("grep -rqa VISIBLE $d%d; grep -rlas -e %s -e %s $d%d log%d || :", node + 1,
-			 words[SITE], words[node], node + 1, node + 1),
-		    "");
+	assert_script_prints(
+		t.c,
+		formatted("grep -rqa VISIBLE $d%d; grep -rlas -e %s -e %s $d%d log%d || :",
+			  node + 1, words[SITE], words[node], node + 1, node + 1),
+		"");
 }
 
 /* --- faults --- */
@@ -367,10 +371,10 @@ static void search_disk(int node)
 /* The upstream is frozen during the start, so the mirror has nothing but its own disk. */
 static void restart_alone(int node, int counter_seen)
 {
-	node_stop(t.c, node - 1);
+	node_pause(t.c, node - 1);
 	node_start(t.c, node);
 	assert_in_range(counter_of(node), counter_seen, t.counter);
-	node_continue(t.c, node - 1);
+	node_resume(t.c, node - 1);
 }
 
 static void kill_while_following(int node)
@@ -414,9 +418,9 @@ static void kill_while_jumping(int node)
 
 static void freeze(int node)
 {
-	node_stop(t.c, node);
+	node_pause(t.c, node);
 	make_changes(ROUND_CHANGES / 2);
-	node_continue(t.c, node);
+	node_resume(t.c, node);
 }
 
 static void inject_fault_and_assert_mirrors_match(int round)
@@ -439,22 +443,23 @@ static void inject_fault_and_assert_mirrors_match(int round)
 static void start_nodes(void)
 {
 	t.c = mirrors_cluster(1, "");
-	script_says(t.c,
-		    "cd $m1; mkdir -p a/a a/b b/a b/b HIDDEN; setfattr -n user.b -v HIDDEN .;"
-		    "yes HIDDEN | head -c 50000 | tee aHIDDEN counterHIDDEN >HIDDEN/f",
-		    "");
+	assert_script_prints(
+		t.c,
+		"cd $m1; mkdir -p a/a a/b b/a b/b HIDDEN; setfattr -n user.b -v HIDDEN .;"
+		"yes HIDDEN | head -c 50000 | tee aHIDDEN counterHIDDEN >HIDDEN/f",
+		"");
 	count();
 	t.keys[SITE] = mirror_key_file(t.c, MEMBER, "site --only a --only b/a/a --only counter");
-	mirror_up(t.c, t.keys[SITE], "1", NULL);
+	mirror_up(t.c, t.keys[SITE], /*upstreams=*/"1", DEFAULT_OPTIONS);
 	t.keys[LEAF] = mirror_key_file(
 		t.c, SITE, "site/leaf --only a/a --only a/b/b --only b/a/a --only counter");
-	mirror_up(t.c, t.keys[LEAF], "2", NULL);
+	mirror_up(t.c, t.keys[LEAF], /*upstreams=*/"2", DEFAULT_OPTIONS);
 }
 
 static void mirrors_match_the_member_and_leak_nothing_under_random_faults(void **state)
 {
 	const char *asked = getenv("MIRROR_ROUNDS"), *seed = getenv("SEED");
-	const int rounds_count = asked ? (int)strtol(asked, NULL, 10) : rounds(6);
+	const int rounds_count = asked ? (int)strtol(asked, NULL, 10) : scaled_count(6);
 
 	(void)state;
 	t.seed = seed ? (unsigned)strtoul(seed, NULL, 10) : 1;
@@ -463,13 +468,13 @@ static void mirrors_match_the_member_and_leak_nothing_under_random_faults(void *
 		inject_fault_and_assert_mirrors_match(round);
 	/* A mirror checks its copy soon after each start. */
 	for (int node = SITE; node <= LEAF; node++) {
-		node_end(t.c, node);
+		node_terminate(t.c, node);
 		node_start(t.c, node);
 	}
 	for (int node = SITE; node <= LEAF; node++)
-		mirror_await(t.c, node, "checks", "1");
-	script_says(t.c,
-		    "grep -e 'copy differs' -e 'all files again' -e invalid log2 log3 || :", "");
+		mirror_await_status(t.c, node, "checks", "1");
+	assert_script_prints(
+		t.c, "grep -e 'copy differs' -e 'all files again' -e invalid log2 log3 || :", "");
 	note("%d revisions, %u publishes and rollbacks, %u undos, %u kills, %u of them within a "
 	     "jump, "
 	     "%u trees compared",

@@ -12,23 +12,24 @@ static struct cluster *c;
 
 static void assert_prints(const char *script, const char *out)
 {
-	script_says(c, script, out);
+	assert_script_prints(c, script, out);
 }
 
 static void assert_fails(const char *script, int status, const char *words)
 {
-	script_refuses(c, script, status, words);
+	assert_script_fails(c, script, status, words);
 }
 
 static void create_test_directory(void)
 {
-	cluster_require();
-	c = cluster_new(1, NULL);
-	const char *variables = path("port1=%d port2=%d port3=%d port4=%d version=%s", free_port(),
-				     free_port(), free_port(), free_port(), TALLYFS_VERSION);
-	assert_int_equal(
-		file_write(path("%s/prelude.sh", c->dir), path("%s%s", SCRIPT_REMEDY, variables)),
-		0);
+	skip_unless_mounts_work();
+	c = cluster_new(1, DEFAULT_OPTIONS);
+	const char *variables =
+		formatted("port1=%d port2=%d port3=%d port4=%d version=%s", free_port(),
+			  free_port(), free_port(), free_port(), TALLYFS_VERSION);
+	assert_int_equal(file_write(path("%s/prelude.sh", c->dir),
+				    formatted("%s%s", SCRIPT_REMEDY, variables)),
+			 0);
 }
 
 enum client_port { NO_CLIENT_PORT, WITH_CLIENT_PORT };
@@ -67,7 +68,7 @@ static int stop_machines(void **state)
 
 	if (c) {
 		script_run(c, &r, "stop_all_nodes");
-		run_done(&r);
+		run_result_free(&r);
 	}
 	c = NULL;
 	return cluster_teardown(state);
@@ -78,20 +79,22 @@ static void mirror_key_is_stable_until_revoked_and_checks_its_arguments(void **s
 	(void)state;
 	start_member(NO_CLIENT_PORT);
 	SCRIPT_OF_THIS_TEST(c);
-	assert_fails("ctl1 mirror key web --only nginx >k", 0, "nginx does not exist yet");
-	assert_fails("ctl1 mirror key web --only /etc/nginx", 1, "not in a tallyfs mount");
-	assert_fails("ctl1 mirror key web --only a/../b", 1, "not a valid key");
-	assert_fails("ctl1 mirror key web --only ''", 2, "--only");
-	assert_fails("ctl1 mirror key web --only .", 1, "/ for everything");
-	assert_fails("ctl1 mirror key 'a b'", 2, "not a label");
-	assert_fails("ctl1 mirror key site/web", 1, "tallyctl mirror key site first");
-	assert_fails("ctl1 mirror key site --only a >k; ctl1 mirror key site/web --only b", 1,
-		     "beyond");
-	assert_fails("ctl1 mirror revoke wep", 1, "did you mean web?");
+	assert_fails("ctl1 mirror key web --only nginx >k", /*status=*/0,
+		     "nginx does not exist yet");
+	assert_fails("ctl1 mirror key web --only /etc/nginx", /*status=*/1,
+		     "not in a tallyfs mount");
+	assert_fails("ctl1 mirror key web --only a/../b", /*status=*/1, "not a valid key");
+	assert_fails("ctl1 mirror key web --only ''", /*status=*/2, "--only");
+	assert_fails("ctl1 mirror key web --only .", /*status=*/1, "/ for everything");
+	assert_fails("ctl1 mirror key 'a b'", /*status=*/2, "not a label");
+	assert_fails("ctl1 mirror key site/web", /*status=*/1, "tallyctl mirror key site first");
+	assert_fails("ctl1 mirror key site --only a >k; ctl1 mirror key site/web --only b",
+		     /*status=*/1, "beyond");
+	assert_fails("ctl1 mirror revoke wep", /*status=*/1, "did you mean web?");
 	assert_prints("ctl1 mirror revoke site/unknown", "revoked site/unknown\n");
-	assert_fails("ctl1 token --only a", 2, "needs --mirror");
-	assert_fails("ctl1 token --mirror web", 1, "add client=");
-	assert_fails("chmod 600 k; ctl1 --secret k status", 2, "this is a mirror's key");
+	assert_fails("ctl1 token --only a", /*status=*/2, "needs --mirror");
+	assert_fails("ctl1 token --mirror web", /*status=*/1, "add client=");
+	assert_fails("chmod 600 k; ctl1 --secret k status", /*status=*/2, "this is a mirror's key");
 }
 
 /* A cluster that had forgotten the revocation would issue the old key again. */
@@ -102,11 +105,11 @@ static void mirror_key_revocations_survive_restore_and_recover(void **state)
 	assert_prints("ctl1 mirror key web >old; ctl1 mirror revoke web; ctl1 mirror key web >new\n"
 		      "ctl1 snapshot save snap; ctl1 snapshot restore snap restored.data",
 		      NULL);
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	assert_prints("ctl1 recover $d1 >/dev/null 2>&1", "");
 	node_start(c, N1);
 	assert_prints("ctl1 mirror key web | cmp - new", "");
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	assert_prints("rm -r $d1; mv restored.data $d1", "");
 	node_start(c, N1);
 	assert_prints("ctl1 mirror key web | cmp - new", "");
@@ -117,17 +120,18 @@ static void a_mirror_token_joins_many_machines_until_it_expires_or_is_revoked(vo
 	(void)state;
 	start_member(WITH_CLIENT_PORT);
 	assert_prints("join_w1_and_w2_with_token_t", "");
-	assert_fails("machine w3 join $(cat t) --witness", 2, "does not vote");
-	assert_fails("machine w3 join $(cat t) --replace n1", 2, "replaces no member");
-	assert_fails("machine w3 join $(cat t) --address 127.0.0.1", 2, "needs no address");
+	assert_fails("machine w3 join $(cat t) --witness", /*status=*/2, "does not vote");
+	assert_fails("machine w3 join $(cat t) --replace n1", /*status=*/2, "replaces no member");
+	assert_fails("machine w3 join $(cat t) --address 127.0.0.1", /*status=*/2,
+		     "needs no address");
 	assert_prints("assert_an_expired_token_still_restarts_w1", "");
-	assert_fails("machine w3 join $(cat brief)", 1, "has expired");
-	assert_fails("ctl1 mirror revoke web >/dev/null; machine w3 join $(cat t)", 1,
+	assert_fails("machine w3 join $(cat brief)", /*status=*/1, "has expired");
+	assert_fails("ctl1 mirror revoke web >/dev/null; machine w3 join $(cat t)", /*status=*/1,
 		     "was revoked");
-	assert_fails("machine w1 join $(cat t)", 1, "was revoked");
+	assert_fails("machine w1 join $(cat t)", /*status=*/1, "was revoked");
 	assert_prints("assert_a_new_token_revives_w1_but_not_w2", "");
-	assert_int_equal(node_end(c, N1), 0);
-	assert_fails("machine w3 join $(cat t)", 3, "cannot reach");
+	assert_int_equal(node_terminate(c, N1), 0);
+	assert_fails("machine w3 join $(cat t)", /*status=*/3, "cannot reach");
 	assert_prints("stop w1.data; machine w1 join $(cat t) >/dev/null; cat w1/a/f", "new\n");
 }
 
@@ -137,13 +141,13 @@ static void a_relay_mirror_issues_keys_and_survives_a_cluster_key_rotation(void 
 
 	start_member(WITH_CLIENT_PORT);
 	assert_prints("join_site_and_then_web_below_it", "");
-	assert_fails("ctl_on site mirror key site/web --only b", 1, "beyond");
-	assert_fails("ctl_on site mirror key web", 1, "below its own label");
-	assert_fails("ctl_on site mirror revoke site/web", 1, "mirror");
-	assert_fails("ctl_on site token --mirror site/web", 1, "on a member");
-	assert_fails("ctl_on site token", 1, "on a member");
+	assert_fails("ctl_on site mirror key site/web --only b", /*status=*/1, "beyond");
+	assert_fails("ctl_on site mirror key web", /*status=*/1, "below its own label");
+	assert_fails("ctl_on site mirror revoke site/web", /*status=*/1, "mirror");
+	assert_fails("ctl_on site token --mirror site/web", /*status=*/1, "on a member");
+	assert_fails("ctl_on site token", /*status=*/1, "on a member");
 	assert_prints("rotate_cluster_key_and_assert_writes_keep_arriving", "");
-	assert_fails("machine late join $(cat t)", 1, "does not accept this token");
+	assert_fails("machine late join $(cat t)", /*status=*/1, "does not accept this token");
 }
 
 static void doctor_adopt_and_leave_work_on_a_mirror_and_other_commands_refuse(void **state)
@@ -151,15 +155,16 @@ static void doctor_adopt_and_leave_work_on_a_mirror_and_other_commands_refuse(vo
 	(void)state;
 	start_member(WITH_CLIENT_PORT);
 	assert_prints("join_web_and_adopt_a_local_copy", "");
-	assert_fails("touch other/f; ctl_on web adopt other --name b", 1, "a mirror can't write");
-	assert_fails("ctl_on web snapshot save snap", 1, "mirror");
-	assert_fails("ctl_on web mirror forget web", 1, "on a member");
-	assert_fails("ctl_on web mirror forget --missing", 1, "on a member");
-	assert_fails("machine web init", 1, "is a mirror");
-	assert_fails("$ctl recover web.data", 1, "belongs to a mirror");
-	assert_fails("$ctl renumber web.data web=127.0.0.1:1", 1, "belongs to a mirror");
+	assert_fails("touch other/f; ctl_on web adopt other --name b", /*status=*/1,
+		     "a mirror can't write");
+	assert_fails("ctl_on web snapshot save snap", /*status=*/1, "mirror");
+	assert_fails("ctl_on web mirror forget web", /*status=*/1, "on a member");
+	assert_fails("ctl_on web mirror forget --missing", /*status=*/1, "on a member");
+	assert_fails("machine web init", /*status=*/1, "is a mirror");
+	assert_fails("$ctl recover web.data", /*status=*/1, "belongs to a mirror");
+	assert_fails("$ctl renumber web.data web=127.0.0.1:1", /*status=*/1, "belongs to a mirror");
 	assert_prints("assert_doctor_reports_a_revoked_key", "");
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	assert_prints(
 		"ctl_on web leave | head -n 2 | sed 's|.*/||'; ls web web.conf; ! ls -d web.data "
 		"2>/dev/null",
@@ -172,12 +177,13 @@ static void mirror_reset_returns_once_the_mount_shows_the_new_cluster(void **sta
 	(void)state;
 	start_member(WITH_CLIENT_PORT);
 	assert_prints("machine web join $(token --mirror web --only a) >/dev/null", "");
-	assert_fails("ctl1 mirror reset", 1, "member");
-	assert_int_equal(node_end(c, N1), 0);
-	assert_fails("$ctl --endpoints web.data --timeout 2s mirror reset", 3, "upstream");
+	assert_fails("ctl1 mirror reset", /*status=*/1, "member");
+	assert_int_equal(node_terminate(c, N1), 0);
+	assert_fails("$ctl --endpoints web.data --timeout 2s mirror reset", /*status=*/3,
+		     "upstream");
 	assert_prints("rm -r $d1", "");
 	node_start(c, N1);
-	assert_fails("ctl1 put $PWD/web/a/f x", 1, "another cluster");
+	assert_fails("ctl1 put $PWD/web/a/f x", /*status=*/1, "another cluster");
 	SCRIPT_OF_THIS_TEST(c);
 }
 
@@ -187,7 +193,7 @@ static void a_mirror_join_leaves_nothing_behind_if_no_upstream_answers(void **st
 	start_member(WITH_CLIENT_PORT);
 	assert_fails("machine web join $(token --mirror web) --timeout 1s -o "
 		     "timeout=1s,mirror=$address1",
-		     3, "cannot be read: not following");
+		     /*status=*/3, "cannot be read: not following");
 	assert_prints("find . -maxdepth 1 -name 'web*'", "");
 }
 
@@ -196,7 +202,7 @@ static void a_repeated_mirror_join_returns_once_the_new_key_is_in_effect(void **
 	(void)state;
 	start_member(WITH_CLIENT_PORT);
 	SCRIPT_OF_THIS_TEST(c);
-	assert_fails("machine web join $(token --mirror db)", 1, "the copy of a mirror");
+	assert_fails("machine web join $(token --mirror db)", /*status=*/1, "the copy of a mirror");
 }
 
 static void mirror_reset_fails_until_the_upstream_mirror_is_reset(void **state)
@@ -204,12 +210,12 @@ static void mirror_reset_fails_until_the_upstream_mirror_is_reset(void **state)
 	(void)state;
 	start_member(WITH_CLIENT_PORT);
 	assert_prints("join_site_without_a_mount_and_web_below_it", "");
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	assert_prints("rm -r $d1", "");
 	node_start(c, N1);
 	assert_prints("ctl1 put f wiped >/dev/null; wait_for 'grep \"lost touch\" web/@status'",
 		      "");
-	assert_fails("ctl_on web --timeout 3s mirror reset", 3, "reset that one first");
+	assert_fails("ctl_on web --timeout 3s mirror reset", /*status=*/3, "reset that one first");
 	assert_prints("ctl_on site mirror reset >/dev/null; ctl_on web mirror reset >/dev/null; "
 		      "cat web/f",
 		      "wiped");
@@ -220,18 +226,18 @@ static void init_from_a_backup_restores_files_history_key_and_options(void **sta
 	(void)state;
 	create_test_directory();
 	SCRIPT_OF_THIS_TEST(c);
-	assert_fails("machine two init --from saved", 1, "is already set up");
-	assert_fails("head -c -9 saved | machine four init --from - --address 127.0.0.1", 1,
-		     "standard input is damaged");
+	assert_fails("machine two init --from saved", /*status=*/1, "is already set up");
+	assert_fails("head -c -9 saved | machine four init --from - --address 127.0.0.1",
+		     /*status=*/1, "standard input is damaged");
 	/* A backup has the node's own key, whatever --secret names. */
 	assert_prints("ctl_on two --secret three.conf/three.key backup again >/dev/null\n"
 		      "grep -cFf two.conf/two.key again",
 		      "1\n");
-	assert_fails("head -c -9 saved >cut; machine four init --from cut --address 127.0.0.1", 1,
-		     "is damaged");
+	assert_fails("head -c -9 saved >cut; machine four init --from cut --address 127.0.0.1",
+		     /*status=*/1, "is damaged");
 	assert_fails("printf '!' | dd of=cut bs=1 seek=20 conv=notrunc status=none\n"
 		     "machine four init --from cut --address 127.0.0.1",
-		     1, "key and options have a bad checksum");
+		     /*status=*/1, "key and options have a bad checksum");
 	assert_prints("find . -maxdepth 1 -name 'four*'", "");
 }
 
@@ -241,10 +247,12 @@ static void tokens_can_be_listed_revoked_and_limited_to_one_use(void **state)
 
 	create_test_directory();
 	assert_prints("make_three_tokens_use_one_and_revoke_the_others", "");
-	assert_fails("machine three join $(cat once) --address $address3", 1, "revoked or used");
-	assert_fails("machine three join $(cat first) --address $address3", 1, "revoked or used");
-	assert_fails("machine three join $(cat web)", 1, "the token was revoked");
-	assert_fails("ctl_on one token revoke $(cat once)", 1, "no such token");
+	assert_fails("machine three join $(cat once) --address $address3", /*status=*/1,
+		     "revoked or used");
+	assert_fails("machine three join $(cat first) --address $address3", /*status=*/1,
+		     "revoked or used");
+	assert_fails("machine three join $(cat web)", /*status=*/1, "the token was revoked");
+	assert_fails("ctl_on one token revoke $(cat once)", /*status=*/1, "no such token");
 	assert_prints("assert_one_of_two_racing_joins_gets_a_single_use_token", "");
 	assert_prints("assert_a_new_token_adds_and_replaces_members", "");
 }
@@ -254,7 +262,7 @@ static void join_moves_a_mirror_to_another_cluster_only_if_its_own_is_gone(void 
 	(void)state;
 	create_test_directory();
 	assert_prints("mirror_cluster_one_and_restore_its_snapshot_as_two", "");
-	assert_fails("machine web join $(cat t)", 1, "follows another cluster");
+	assert_fails("machine web join $(cat t)", /*status=*/1, "follows another cluster");
 	assert_prints("stop one.data; wait_for 'grep \"not following\" web/@status'; cat web/f\n"
 		      "machine web join $(cat t) >/dev/null; cat web/f",
 		      "lost\nsaved\n");
@@ -265,13 +273,13 @@ static void a_cloned_mirror_is_listed_as_missing_until_it_is_forgotten(void **st
 	(void)state;
 	start_member(WITH_CLIENT_PORT);
 	assert_prints("start_three_copies_of_a_mirror_and_stop_the_clone", "");
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	node_start(c, N1);
 	assert_prints("ctl1 mirror list | grep -c '^clone .* missing'; mkdir new; touch new/f",
 		      "1\n");
-	assert_fails("ctl1 publish new --to a --wait >/dev/null", 4,
+	assert_fails("ctl1 publish new --to a --wait >/dev/null", /*status=*/4,
 		     "the mirror clone (web) lacks");
-	assert_fails("ctl1 mirror forget nobody", 1, "no such mirror");
+	assert_fails("ctl1 mirror forget nobody", /*status=*/1, "no such mirror");
 	assert_prints("forget_the_clone_as_doctor_suggests", "");
 }
 
@@ -280,13 +288,13 @@ static void commands_suggested_for_a_revoked_or_refused_mirror_work(void **state
 	(void)state;
 	start_member(WITH_CLIENT_PORT);
 	assert_prints("revoke_a_mirror_and_rejoin_as_doctor_suggests", "");
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	assert_prints("rm -r $d1", "");
 	node_start(c, N1);
 	assert_prints("assert_all_messages_suggest_the_same_working_reset", "");
 	/* doctor names only ten mirrors. */
 	assert_prints("start_ten_more_mirrors", "");
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	assert_prints("rm -r $d1", "");
 	node_start(c, N1);
 	/* The wiped member knows no mirror until that asks again. */

@@ -50,8 +50,8 @@ static void save_versions(int count)
 			       FILE_BYTES - t.new_bytes);
 		assert_int_equal(file_put(path("%s/new/f", t.c->dir), O_TRUNC, data, FILE_BYTES),
 				 0);
-		script_says(t.c, path("%s; ls $m1/d", ways[t.count % 4]), NULL);
-		t.revisions[t.count] = node_number(t.c, 0, "revision");
+		assert_script_succeeds(t.c, formatted("%s; ls $m1/d", ways[t.count % 4]));
+		t.revisions[t.count] = node_status_number(t.c, 0, "revision");
 	}
 }
 
@@ -84,7 +84,7 @@ static bool field_is_reached(void *ctx)
 	const struct field_wait *w = ctx;
 	char text[32];
 
-	return node_field(t.c, w->node, w->field, text, sizeof(text)) &&
+	return node_status_field(t.c, w->node, w->field, text, sizeof(text)) &&
 	       strtoull(text, NULL, 10) >= w->least;
 }
 
@@ -118,21 +118,23 @@ static void assert_all_nodes_read_all_versions(void)
 static void compact(int kept)
 {
 	t.first = t.count - kept;
-	script_says(t.c, path("ctl1 compact %d", (int)t.revisions[t.first]), NULL);
+	assert_script_succeeds(t.c, formatted("ctl1 compact %d", (int)t.revisions[t.first]));
 }
 
 static void start_nodes(void)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	t.c = cluster_new(MEMBERS, "timeout=30s");
 	cluster_secret(t.c);
 	for (int i = 0; i < MEMBERS; i++)
 		t.c->nodes[i].client_port = free_port();
-	disk_mount(t.c->nodes[VICTIM].data, 128);
+	disk_mount(t.c->nodes[VICTIM].data, /*megabytes=*/128);
 	cluster_start(t.c);
-	script_says(t.c, "mkdir new $m1/d", "");
-	mirror_up(t.c, mirror_key_file(t.c, 0, "site --only d"), "123", NULL);
-	mirror_up(t.c, mirror_key_file(t.c, SITE, "site/leaf --only d"), "4", NULL);
+	assert_script_prints(t.c, "mkdir new $m1/d", "");
+	mirror_up(t.c, mirror_key_file(t.c, /*node=*/0, "site --only d"), /*upstreams=*/"123",
+		  DEFAULT_OPTIONS);
+	mirror_up(t.c, mirror_key_file(t.c, SITE, "site/leaf --only d"), /*upstreams=*/"4",
+		  DEFAULT_OPTIONS);
 }
 
 static void assert_versions_survive_killing_each_node(void)
@@ -147,9 +149,10 @@ static void assert_versions_survive_killing_each_node(void)
 	assert_all_nodes_read_all_versions();
 	/* Plain history would take twice this much, on the member and on both mirrors. */
 	for (int node = VICTIM; node < NODES; node++) {
-		assert_int_equal(node_end(t.c, node), 0);
+		assert_int_equal(node_terminate(t.c, node), 0);
 		node_start(t.c, node);
-		assert_in_range(node_number(t.c, node, "used_bytes"), 1, t.count * FILE_BYTES / 2);
+		assert_in_range(node_status_number(t.c, node, "used_bytes"), 1,
+				t.count * FILE_BYTES / 2);
 	}
 }
 
@@ -168,12 +171,12 @@ static void assert_open_versions_survive_compaction(enum disk disk)
 		disk_fill(t.c->nodes[VICTIM].data);
 	compact(4);
 	if (disk == DISK_IS_FULL) {
-		mirror_await(t.c, VICTIM, "health", "full");
-		mirror_await(t.c, 0, "health", "full");
+		mirror_await_status(t.c, VICTIM, "health", "full");
+		mirror_await_status(t.c, 0, "health", "full");
 		assert_true(reads_back(fds[VICTIM], held));
-		script_says(t.c, "rm $d3/ballast", "");
+		assert_script_prints(t.c, "rm $d3/ballast", "");
 		for (int node = 0; node < MEMBERS; node++)
-			mirror_await(t.c, node, "health", "ok");
+			mirror_await_status(t.c, node, "health", "ok");
 	}
 	for (int node = 0; node < NODES; node++) {
 		if (node < MEMBERS)
@@ -220,7 +223,7 @@ static bool logs_are_trimmed(void *ctx)
 	(void)ctx;
 	script_run(t.c, &r, "ls $d1/wal $d2/wal | grep -q '^0*1-'");
 	const bool trimmed = r.status == 1;
-	run_done(&r);
+	run_result_free(&r);
 	return trimmed;
 }
 
@@ -228,21 +231,21 @@ static void assert_flipped_bit_gives_eio_until_resync(void)
 {
 	save_versions(4);
 	assert_all_nodes_read_all_versions();
-	assert_int_equal(node_end(t.c, VICTIM), 0);
+	assert_int_equal(node_terminate(t.c, VICTIM), 0);
 	flip_a_bit();
 	node_start(t.c, VICTIM);
 	assert_in_range(unreadable_versions(VICTIM), 1, t.count - t.first - 1);
-	mirror_await(t.c, VICTIM, "health", "damaged");
+	mirror_await_status(t.c, VICTIM, "health", "damaged");
 	/* These writes make the others trim their logs, so the empty victim needs a snapshot. */
-	script_says(t.c, "for i in $(seq 18); do head -c 1M /dev/zero >$m1/z; done", "");
+	assert_script_prints(t.c, "for i in $(seq 18); do head -c 1M /dev/zero >$m1/z; done", "");
 	if (!wait_until(logs_are_trimmed, NULL, CLUSTER_WAIT_MS))
 		cluster_fail("the logs were not trimmed");
-	assert_int_equal(node_end(t.c, VICTIM), 0);
-	script_says(t.c, "rm -r $d3/*", "");
+	assert_int_equal(node_terminate(t.c, VICTIM), 0);
+	assert_script_prints(t.c, "rm -r $d3/*", "");
 	node_start(t.c, VICTIM);
 	save_versions(4);
 	assert_all_nodes_read_all_versions();
-	script_says(t.c, "grep -q 'installed a snapshot' log3", "");
+	assert_script_prints(t.c, "grep -q 'installed a snapshot' log3", "");
 }
 
 static void every_version_reads_correctly_or_gives_eio_after_faults(void **state)
@@ -258,7 +261,7 @@ static void every_version_reads_correctly_or_gives_eio_after_faults(void **state
 
 static bool history_is_small(void *ctx)
 {
-	return node_number(t.c, *(int *)ctx, "used_bytes") < 2 << 20;
+	return node_status_number(t.c, *(int *)ctx, "used_bytes") < 2 << 20;
 }
 
 static void a_mirror_keeps_no_more_history_than_its_quota(void **state)
@@ -266,15 +269,16 @@ static void a_mirror_keeps_no_more_history_than_its_quota(void **state)
 	int mirror = 1;
 
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	t.first = t.count = 0;
 	t.new_bytes = FILE_BYTES; /* Deltas would fit the quota. */
 	t.c = cluster_new(1, "timeout=30s");
 	cluster_secret(t.c);
 	t.c->nodes[0].client_port = free_port();
 	cluster_start(t.c);
-	script_says(t.c, "mkdir new $m1/d", "");
-	mirror_up(t.c, mirror_key_file(t.c, 0, "site --only d"), "1", "quota=1M");
+	assert_script_prints(t.c, "mkdir new $m1/d", "");
+	mirror_up(t.c, mirror_key_file(t.c, /*node=*/0, "site --only d"), /*upstreams=*/"1",
+		  "quota=1M");
 	save_versions(40);
 	await_field(mirror, "revision", t.revisions[t.count - 1]);
 	if (!wait_until(history_is_small, &mirror, CLUSTER_WAIT_MS))

@@ -143,10 +143,10 @@ static void fault_has_hit(int machine)
 static void pause_daemon(int machine)
 {
 	struct call *c = call_begin(OP_PAUSE, machine);
-	node_stop(cluster, machine);
+	node_pause(cluster, machine);
 	fault_has_hit(machine);
 	nap_ms(pick(4) == 0 ? 2000 : 20 + pick(200));
-	node_continue(cluster, machine);
+	node_resume(cluster, machine);
 	c->end = now_seconds();
 }
 
@@ -158,7 +158,7 @@ static bool has_timed_out(void *machine)
 static void pause_other_daemons(int machine, enum op how)
 {
 	for (int i = 1; i < MACHINES; i++)
-		node_stop(cluster, (machine + i) % MACHINES);
+		node_pause(cluster, (machine + i) % MACHINES);
 	struct call *c = call_begin(how, machine);
 	stage->timeouts[machine] = 0;
 	fault_has_hit(machine);
@@ -168,7 +168,7 @@ static void pause_other_daemons(int machine, enum op how)
 	nap_ms(50 + pick(100));
 	c->end = now_seconds();
 	for (int i = 1; i < MACHINES; i++)
-		node_continue(cluster, (machine + i) % MACHINES);
+		node_resume(cluster, (machine + i) % MACHINES);
 }
 
 /* Adds a file that is one hole, which counts towards the quota. Returns false after ENOSPC. */
@@ -190,7 +190,7 @@ static void make_room(const char *pattern)
 	run_shell(&r, "rm -rf %s", pattern);
 	if (r.status != 0)
 		cluster_fail("can't make room: %s", r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static void fill_store(int machine)
@@ -215,7 +215,7 @@ static void restart_daemon(int machine, enum op how)
 	struct call *c = call_begin(how, machine);
 	if (how == OP_KILL)
 		node_kill(cluster, machine);
-	else if (node_end(cluster, machine) != 0)
+	else if (node_terminate(cluster, machine) != 0)
 		cluster_fail("n%d did not end well after SIGTERM", machine + 1);
 	c->end = now_seconds();
 	fault_has_hit(machine);
@@ -268,7 +268,7 @@ void load_end(void)
 	stage->over = true;
 	for (int i = 0; i < WORKERS; i++) {
 		int status;
-		if (!run_wait(workers[i], WAIT_MS, &status))
+		if (!await_child_exit(workers[i], WAIT_MS, &status))
 			cluster_fail("a program on n%d hangs", i % MACHINES + 1);
 		workers[i] = 0;
 		assert_int_equal(status, 0);
@@ -290,7 +290,7 @@ int load_teardown(void **state)
 	const int result = cluster_teardown(state);
 	for (int i = 0; i < WORKERS; i++) {
 		if (workers[i] > 0)
-			run_wait(workers[i], CLUSTER_END_MS, &status);
+			await_child_exit(workers[i], CLUSTER_END_MS, &status);
 		workers[i] = 0;
 	}
 	return result;

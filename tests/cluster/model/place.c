@@ -23,7 +23,7 @@ void places_make(void)
 		assert_int_equal(mkdir(slot_path(0, i, ""), 0755), 0);
 		assert_int_equal(mkdir(slot_path(0, i, "/sub"), 0755), 0);
 		assert_int_equal(mkdir(slot_path(0, i, "/sub/" LOCKS_DIRECTORY), 0755), 0);
-		assert_int_equal(file_write(slot_path(0, i, "/sub/id"), path("%d", i)), 0);
+		assert_int_equal(file_write(slot_path(0, i, "/sub/id"), formatted("%d", i)), 0);
 		stage->slot_of[i] = i;
 	}
 }

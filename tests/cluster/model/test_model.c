@@ -46,9 +46,9 @@ static struct cluster *start_cluster(void **state, const char *base_options)
 {
 	const char *options = getenv("MODEL_OPTIONS");
 
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = *state = cluster_new(
-		MACHINES, options ? path("%s,%s", base_options, options) : base_options);
+		MACHINES, options ? formatted("%s,%s", base_options, options) : base_options);
 	for (int i = 0; i < MACHINES && history_is_harsh; i++)
 		if (i != PATIENT_MACHINE)
 			snprintf(c->nodes[i].options, sizeof(c->nodes[i].options),
@@ -71,7 +71,8 @@ static void run_round(struct cluster *c, const enum op *round_faults, int round,
 	model_check();
 }
 
-static void run_rounds(void **state, const char *options, const enum op *round_faults, int wanted)
+static void assert_rounds_keep_guarantees(void **state, const char *options,
+					  const enum op *round_faults, int wanted)
 {
 	const int first_seed = number_from("SEED", 1);
 	const bool go_on = number_from("MODEL_GO_ON", 0);
@@ -101,22 +102,23 @@ static void run_rounds(void **state, const char *options, const enum op *round_f
 static void random_programs_get_what_the_readme_guarantees(void **state)
 {
 	history_mounts_are_kept = history_is_harsh = false;
-	run_rounds(state, LOAD_OPTIONS, faults, number_from("MODEL_CALLS", rounds(100000)));
+	assert_rounds_keep_guarantees(state, LOAD_OPTIONS, faults,
+				      number_from("MODEL_CALLS", scaled_count(100000)));
 }
 
-static void kept_mounts_give_the_same_and_no_kill_fails_a_call(void **state)
+static void kept_mounts_meet_the_guarantees_and_no_kill_fails_a_call(void **state)
 {
 	history_mounts_are_kept = true;
 	history_is_harsh = false;
-	run_rounds(state, LOAD_KEPT_OPTIONS, kept_faults,
-		   number_from("MODEL_KEPT_CALLS", rounds(80000)));
+	assert_rounds_keep_guarantees(state, LOAD_KEPT_OPTIONS, kept_faults,
+				      number_from("MODEL_KEPT_CALLS", scaled_count(80000)));
 }
 
-static void a_full_store_and_a_lost_majority_drop_nothing_in_silence(void **state)
+static void a_full_store_and_a_lost_majority_drop_no_save_silently(void **state)
 {
 	history_mounts_are_kept = history_is_harsh = true;
-	run_rounds(state, LOAD_HARSH_OPTIONS, harsh_faults,
-		   number_from("MODEL_HARSH_CALLS", rounds(30000)));
+	assert_rounds_keep_guarantees(state, LOAD_HARSH_OPTIONS, harsh_faults,
+				      number_from("MODEL_HARSH_CALLS", scaled_count(30000)));
 }
 
 int main(void)
@@ -124,9 +126,9 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(random_programs_get_what_the_readme_guarantees,
 					  load_teardown),
-		cmocka_unit_test_teardown(kept_mounts_give_the_same_and_no_kill_fails_a_call,
+		cmocka_unit_test_teardown(kept_mounts_meet_the_guarantees_and_no_kill_fails_a_call,
 					  load_teardown),
-		cmocka_unit_test_teardown(a_full_store_and_a_lost_majority_drop_nothing_in_silence,
+		cmocka_unit_test_teardown(a_full_store_and_a_lost_majority_drop_no_save_silently,
 					  load_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

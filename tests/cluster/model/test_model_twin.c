@@ -56,15 +56,15 @@ static void inject(enum fault fault)
 
 	if (fault == PAUSE) {
 		/* A reader makes the cluster publish what the silent daemon holds. */
-		node_stop(c, node);
+		node_pause(c, node);
 		run_shell(&r, "cd %s && ls -lR $(seq -f seed%%.0f %d %d)", c->nodes[1].mount,
 			  shared->next_seed - 4 * WORKERS, shared->next_seed);
-		run_done(&r);
-		node_continue(c, node);
+		run_result_free(&r);
+		node_resume(c, node);
 		return;
 	}
 	if (fault == STOP)
-		assert_int_equal(node_end(c, node), 0);
+		assert_int_equal(node_terminate(c, node), 0);
 	else
 		node_kill(c, node);
 	node_start(c, node);
@@ -77,7 +77,7 @@ static bool has_reached(void *calls)
 
 static void one_machine_sees_what_a_local_directory_shows(void **state)
 {
-	const int wanted = number_from("MODEL_TWIN_CALLS", rounds(16000));
+	const int wanted = number_from("MODEL_TWIN_CALLS", scaled_count(16000));
 	int faults = 0, failed = 0, status;
 
 	*state = c = cluster_up(3, LOAD_KEPT_OPTIONS ",election=500ms");
@@ -98,7 +98,7 @@ static void one_machine_sees_what_a_local_directory_shows(void **state)
 	}
 	shared->over = true;
 	for (int i = 0; i < WORKERS; i++) {
-		if (!run_wait(workers[i], WAIT_MS, &status))
+		if (!await_child_exit(workers[i], WAIT_MS, &status))
 			cluster_fail("a program hangs");
 		workers[i] = 0;
 		failed += status != 0;
@@ -118,7 +118,7 @@ static int teardown(void **state)
 	const int result = cluster_teardown(state);
 	for (int i = 0; i < WORKERS; i++)
 		if (workers[i] > 0)
-			run_wait(workers[i], CLUSTER_END_MS, &status);
+			await_child_exit(workers[i], CLUSTER_END_MS, &status);
 	return result;
 }
 

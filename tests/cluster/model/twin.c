@@ -183,26 +183,27 @@ static const char *twin_describe(const struct step *s)
 
 	switch (s->verb) {
 	case OPEN:
-		return path("#%d=open(%c,%s%s%s%s)", s->file, s->name,
-			    s->flags & O_RDWR     ? "rw"
-			    : s->flags & O_WRONLY ? "w"
-						  : "r",
-			    s->flags & O_TRUNC ? ",trunc" : "",
-			    s->flags & O_APPEND ? ",append" : "", s->flags & O_EXCL ? ",excl" : "");
+		return formatted("#%d=open(%c,%s%s%s%s)", s->file, s->name,
+				 s->flags & O_RDWR     ? "rw"
+				 : s->flags & O_WRONLY ? "w"
+						       : "r",
+				 s->flags & O_TRUNC ? ",trunc" : "",
+				 s->flags & O_APPEND ? ",append" : "",
+				 s->flags & O_EXCL ? ",excl" : "");
 	case WRITE:
-		return path("write(#%d,%d)", s->file, s->size);
+		return formatted("write(#%d,%d)", s->file, s->size);
 	case PWRITE:
 	case MAP:
-		return path("%s(#%d,%d,%d)", verb, s->file, s->size, s->at);
+		return formatted("%s(#%d,%d,%d)", verb, s->file, s->size, s->at);
 	case FTRUNCATE ... LOCKF:
-		return path("%s(#%d,%d)", verb, s->file, s->at);
+		return formatted("%s(#%d,%d)", verb, s->file, s->at);
 	case TRUNCATE:
-		return path("truncate(%c,%d)", s->name, s->at);
+		return formatted("truncate(%c,%d)", s->name, s->at);
 	case RENAME:
 	case LINK:
-		return path("%s(%c,%c)", verb, s->name, s->new_name);
+		return formatted("%s(%c,%c)", verb, s->name, s->new_name);
 	case CHMOD:
-		return path("chmod(%c,%o)", s->name, s->mode);
+		return formatted("chmod(%c,%o)", s->name, s->mode);
 	case LIST ... FORK:
 		return verb;
 	default:
@@ -218,12 +219,12 @@ static const char *twin_result(const struct side *side, const struct step *s)
 		return strerrorname_np((int)-side->result);
 	if (s->verb == STAT || s->verb == LIST)
 		return side->bytes;
-	const char *text = path("%ld", side->result);
+	const char *text = formatted("%ld", side->result);
 	for (long at = 0, end = 0; at < side->result; at = end) {
 		while (end < side->result && side->bytes[end] == side->bytes[at])
 			end++;
-		text = path("%.400s %c*%ld", text, side->bytes[at] ? side->bytes[at] : '0',
-			    end - at);
+		text = formatted("%.400s %c*%ld", text, side->bytes[at] ? side->bytes[at] : '0',
+				 end - at);
 	}
 	return text;
 }
@@ -233,7 +234,7 @@ static int twin_report(const struct side *side, const struct step *s)
 	const char *calls = "";
 
 	for (int i = 0; i < twin.steps; i++)
-		calls = path("%s %s", calls, twin.trace[i]);
+		calls = formatted("%s %s", calls, twin.trace[i]);
 	fprintf(stderr, "%s differs in %s\n  mount: %s\n  local: %s\n  after:%s\n",
 		twin_describe(s), side->top, twin_result(side, s),
 		twin_result(&sides[TWIN_LOCAL], s), calls);

@@ -77,7 +77,7 @@ static int local_teardown(void **state)
 
 	if (local[0]) {
 		run_shell(&r, "rm -rf '%s'", local);
-		run_done(&r);
+		run_result_free(&r);
 	}
 	local[0] = '\0';
 	return cluster_teardown(state);
@@ -105,8 +105,8 @@ static void assert_scripts_match_local_disk(const char *options)
 			     here.out, there.out);
 			differ++;
 		}
-		run_done(&here);
-		run_done(&there);
+		run_result_free(&here);
+		run_result_free(&there);
 	}
 	assert_int_equal(differ, 0);
 }
@@ -131,7 +131,7 @@ static void rsync_copies_acls_on_a_mount_with_default_options(void **state)
 	(void)state;
 	run_in(c->nodes[0].mount, TREE "cp -a t u && rsync -aA t/ v && getfacl -cn v/a", &r);
 	assert_non_null(strstr(r.out, "user:7:rw-\t#effective:r--"));
-	run_done(&r);
+	run_result_free(&r);
 }
 
 /* --- three nodes --- */
@@ -142,7 +142,7 @@ static bool listing_equals(const char *dir, const char *expected)
 
 	run_shell(&r, "cd '%s/x'%s", dir, THEN_LIST);
 	bool so = strcmp(r.out, expected) == 0;
-	run_done(&r);
+	run_result_free(&r);
 	return so;
 }
 
@@ -156,16 +156,16 @@ static void acls_set_on_one_node_appear_on_all_nodes(void **state)
 	for (size_t i = 0; i < sizeof(scripts) / sizeof(scripts[0]); i++) {
 		struct run_result r;
 		run_in(c->nodes[i % 3].mount, scripts[i], &r);
-		run_done(&r);
+		run_result_free(&r);
 		run_in(local, scripts[i], &r);
-		run_done(&r);
+		run_result_free(&r);
 		run_shell(&r, "cd '%s/x'%s", local, THEN_LIST);
 		cluster_settle(c);
 		for (int n = 0; n < 3; n++)
 			if (!listing_equals(c->nodes[n].mount, r.out))
 				cluster_fail("n%d does not show what n%zu has set by: %s", n + 1,
 					     i % 3 + 1, scripts[i]);
-		run_done(&r);
+		run_result_free(&r);
 	}
 }
 
@@ -177,7 +177,7 @@ static bool user_reads(const char *mount)
 
 	run_shell(&r, "cd '%s' && " AS_USER "--clear-groups cat d/f", mount);
 	bool so = r.status == 0 && strcmp(r.out, "content\n") == 0;
-	run_done(&r);
+	run_result_free(&r);
 	return so;
 }
 
@@ -198,7 +198,7 @@ static void run_on_file(const char *script, const char *name)
 	run_shell(&r, "%s '%s'", script, name);
 	if (r.status != 0)
 		cluster_fail("%s: %s", script, r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 /* On a linearizable mount, a file's ACL is enforced as soon as setfacl has returned on another
@@ -251,7 +251,7 @@ static void acl_set_on_another_node_is_eventually_enforced_on_a_serial_mount(voi
 
 static void a_mount_with_noacl_neither_shows_nor_sets_acls(void **state)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(2, "allow_other");
 	const char *n1 = c->nodes[0].mount, *n2 = c->nodes[1].mount;
 	struct run_result r;
@@ -267,13 +267,13 @@ static void a_mount_with_noacl_neither_shows_nor_sets_acls(void **state)
 	assert_int_equal(listxattr(path("%s/f", n2), NULL, 0), 0);
 	run_shell(&r, "setfacl -m u:7:r '%s/f'", n2);
 	assert_non_null(strstr(r.err, "Operation not supported"));
-	run_done(&r);
+	run_result_free(&r);
 	run_on_file("chmod 640", path("%s/f", n2));
 	run_shell(&r, "getfacl -cn '%s/f'", n1);
 	assert_string_equal(
 		r.out,
 		"user::rw-\nuser:7:rw-\t#effective:r--\ngroup::r--\nmask::r--\nother::---\n\n");
-	run_done(&r);
+	run_result_free(&r);
 }
 
 int main(void)

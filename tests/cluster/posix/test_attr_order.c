@@ -48,7 +48,7 @@ static void writers_close_keeps_attributes_that_others_set_later(void **state)
 	run_shell(&r, "chown 2:2 %s && chmod 600 %s && touch -d @%d %s", here, here, LONG_AGO,
 		  here);
 	assert_string_equal(r.err, "");
-	run_done(&r);
+	run_result_free(&r);
 	struct stat set = stat_of(here);
 	assert_true(ctime_ns(&set) > ctime_ns(&before));
 	assert_int_equal(set.st_mode & 07777, 0600);
@@ -76,7 +76,7 @@ static void a_close_does_not_bring_back_set_user_id(void **state)
 	assert_int_equal(write(fd, "new", 3), 3);
 	struct run_result r;
 	run_shell(&r, "chmod 4755 %s && chmod 600 %s", here, there);
-	run_done(&r);
+	run_result_free(&r);
 	assert_int_equal(close(fd), 0);
 	assert_int_equal(stat_of(there).st_mode & 07777, 0600);
 }
@@ -135,7 +135,7 @@ static pid_t start_maker(const char *mount, const char *name)
 		return pid;
 	if (chdir(mount) != 0)
 		_exit(1);
-	for (int i = 0; i < rounds(1500); i++) {
+	for (int i = 0; i < scaled_count(1500); i++) {
 		const char *wrong = make_and_set(name);
 		if (wrong) {
 			fprintf(stderr, "round %d: %s\n", i, wrong);

@@ -25,7 +25,7 @@ static const char *mnt(const struct cluster *c)
 
 static uint64_t revision(const struct cluster *c)
 {
-	return node_number(c, 0, "revision");
+	return node_status_number(c, 0, "revision");
 }
 
 /* close(2) does not wait for the writeback of a file that was only created or truncated. */
@@ -42,7 +42,7 @@ static void put_elsewhere(const struct cluster *c, const char *key, const char *
 	tallyctl(c, 0, &r, "put", key, text, NULL);
 	if (r.status != 0)
 		cluster_fail("put %s: %s", key, r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static void each_command_that_writes_makes_exactly_one_revision(void **state)
@@ -83,7 +83,7 @@ static void each_command_that_writes_makes_exactly_one_revision(void **state)
 		if (r.status != 0 || made != 1)
 			cluster_fail("%s: status %d, %d revisions; %s", scripts[i], r.status,
 				     (int)made, r.err);
-		run_done(&r);
+		run_result_free(&r);
 	}
 	assert_true(file_is(path("%s/subshell", mnt(c)), "a\nb\n"));
 	assert_true(file_is(path("%s/loop", mnt(c)), "1\n2\n3\n"));
@@ -102,7 +102,7 @@ static int shell_status(const char *script, const char *name)
 	struct run_result r;
 	run_shell(&r, script, name);
 	int status = r.status;
-	run_done(&r);
+	run_result_free(&r);
 	return status;
 }
 
@@ -209,7 +209,7 @@ static void fork_and_exec_do_not_publish_the_parents_open_files(void **state)
 static void a_temporary_file_can_be_renamed_before_its_close(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(1, NULL);
+	struct cluster *c = cluster_shared(1, DEFAULT_OPTIONS);
 	char names[64];
 	const char *target = path("%s/target", mnt(c));
 	char temporary[256];
@@ -230,7 +230,7 @@ static void a_temporary_file_can_be_renamed_before_its_close(void **state)
 static void open_and_close_without_a_write_make_no_revision(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(1, NULL);
+	struct cluster *c = cluster_shared(1, DEFAULT_OPTIONS);
 	const char *f = path("%s/f", mnt(c));
 	assert_int_equal(file_write(f, "one"), 0);
 	uint64_t before = revision(c);
@@ -247,7 +247,7 @@ static void open_and_close_without_a_write_make_no_revision(void **state)
 static void fsync_publishes_and_close_adds_nothing(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(1, NULL);
+	struct cluster *c = cluster_shared(1, DEFAULT_OPTIONS);
 	const char *f = path("%s/f", mnt(c));
 	uint64_t before = revision(c);
 	int fd = open(f, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
@@ -263,7 +263,7 @@ static void fsync_publishes_and_close_adds_nothing(void **state)
 static void every_revision_of_a_key_can_be_read_by_path(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	char names[512];
 	assert_int_equal(mkdir(path("%s/dir", mnt(c)), 0755), 0);
 	int begin = (int)revision(c);
@@ -284,7 +284,7 @@ static void every_revision_of_a_key_can_be_read_by_path(void **state)
 	assert_int_equal(try_open(path("%s/dir/key@%d", mnt(c), begin + 1000), O_RDONLY), -ENOENT);
 
 	dir_names(path("%s/dir/key@", mnt(c)), names, sizeof(names));
-	assert_string_equal(names, path("%d %d %d ", begin + 1, begin + 3, begin + 4));
+	assert_string_equal(names, formatted("%d %d %d ", begin + 1, begin + 3, begin + 4));
 	assert_true(file_is(path("%s/dir/key@/%d", mnt(c), begin + 3), "v2"));
 	assert_int_equal(try_open(path("%s/dir/key@/%d", mnt(c), begin + 2), O_RDONLY), -ENOENT);
 }
@@ -292,7 +292,7 @@ static void every_revision_of_a_key_can_be_read_by_path(void **state)
 static void revision_path_shows_a_whole_tree_at_that_revision(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	char names[512];
 	assert_int_equal(mkdir(path("%s/dir", mnt(c)), 0755), 0);
 	assert_int_equal(file_write(path("%s/dir/a", mnt(c)), "1"), 0);
@@ -317,7 +317,7 @@ static void revision_path_shows_a_whole_tree_at_that_revision(void **state)
 static void revision_paths_are_read_only(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	assert_int_equal(mkdir(path("%s/d", mnt(c)), 0755), 0);
 	assert_int_equal(file_write(path("%s/d/k", mnt(c)), "v"), 0);
 	int now = (int)revision(c);
@@ -341,7 +341,7 @@ static void names_shaped_like_revision_paths_cannot_be_made(void **state)
 	static const char *const ordinary[] = {
 		"bob@example.com", "getty@tty1.service", "a@b@c", "@x", "x@12a", "x@-", "12@x"};
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	assert_int_equal(file_write(path("%s/plain", mnt(c)), "p"), 0);
 	for (size_t i = 0; i < sizeof(reserved) / sizeof(reserved[0]); i++) {
 		const char *name = path("%s/%s", mnt(c), reserved[i]);
@@ -361,25 +361,25 @@ static void names_shaped_like_revision_paths_cannot_be_made(void **state)
 static void status_file_is_readable_but_not_listed(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(1, NULL);
+	struct cluster *c = cluster_shared(1, DEFAULT_OPTIONS);
 	char names[512];
 	char role[32];
 	assert_int_equal(file_write(path("%s/k", mnt(c)), "v"), 0);
 	dir_names(mnt(c), names, sizeof(names));
 	assert_string_equal(names, "k ");
-	assert_true(node_field(c, 0, "role", role, sizeof(role)));
+	assert_true(node_status_field(c, /*node=*/0, "role", role, sizeof(role)));
 	assert_string_equal(role, "leader");
-	assert_true(node_field(c, 0, "consistency", role, sizeof(role)));
+	assert_true(node_status_field(c, /*node=*/0, "consistency", role, sizeof(role)));
 	assert_string_equal(role, "linearizable");
-	assert_true(node_field(c, 0, "health", role, sizeof(role)));
+	assert_true(node_status_field(c, /*node=*/0, "health", role, sizeof(role)));
 	assert_string_equal(role, "ok");
-	assert_int_equal(node_number(c, 0, "keys"), 1);
+	assert_int_equal(node_status_number(c, /*node=*/0, "keys"), 1);
 }
 
 static void hard_links_share_inode_and_content(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	struct stat one, other;
 	const char *k = path("%s/k", mnt(c)), *k2 = path("%s/k2", mnt(c));
 	assert_int_equal(file_write(k, "v"), 0);
@@ -423,7 +423,7 @@ static void a_file_over_max_file_is_refused_and_nothing_changes(void **state)
 static void xattrs_report_revisions_and_store_user_values(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	char value[64] = "";
 	char list[256];
 	const char *f = path("%s/f", mnt(c));
@@ -451,18 +451,20 @@ static void xattrs_report_revisions_and_store_user_values(void **state)
 static void renaming_a_directory_is_one_revision(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	char names[2048];
 	assert_int_equal(mkdir(path("%s/d", mnt(c)), 0755), 0);
 	assert_int_equal(mkdir(path("%s/d/sub", mnt(c)), 0755), 0);
 	for (int i = 0; i < 100; i++)
-		assert_int_equal(file_write(path("%s/d/sub/f%d", mnt(c), i), path("%d", i)), 0);
+		assert_int_equal(file_write(path("%s/d/sub/f%d", mnt(c), i), formatted("%d", i)),
+				 0);
 	int before = (int)revision(c);
 	assert_int_equal(rename(path("%s/d", mnt(c)), path("%s/e", mnt(c))), 0);
 	assert_int_equal((int)revision(c), before + 1);
 	for (int i = 0; i < 100; i++) {
-		assert_true(file_is(path("%s/e/sub/f%d", mnt(c), i), path("%d", i)));
-		assert_true(file_is(path("%s/@%d/d/sub/f%d", mnt(c), before, i), path("%d", i)));
+		assert_true(file_is(path("%s/e/sub/f%d", mnt(c), i), formatted("%d", i)));
+		assert_true(
+			file_is(path("%s/@%d/d/sub/f%d", mnt(c), before, i), formatted("%d", i)));
 	}
 	dir_names(mnt(c), names, sizeof(names));
 	assert_string_equal(names, "e ");
@@ -474,7 +476,7 @@ static void renaming_a_directory_is_one_revision(void **state)
 static void open_descriptor_sees_local_rewrites(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(1, NULL);
+	struct cluster *c = cluster_shared(1, DEFAULT_OPTIONS);
 	char buffer[64];
 	struct stat st;
 	const char *f = path("%s/f", mnt(c));
@@ -500,7 +502,7 @@ static void open_descriptor_sees_local_rewrites(void **state)
 static void open_descriptor_keeps_its_version_after_a_remote_rewrite(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(1, NULL);
+	struct cluster *c = cluster_shared(1, DEFAULT_OPTIONS);
 	const char *f = path("%s/f", mnt(c));
 	char end[4], start[4];
 	assert_int_equal(file_write(f, "onetwo"), 0);
@@ -546,7 +548,7 @@ static void o_trunc_empties_a_file_that_another_has_just_made(void **state)
 static void fstat_of_an_unlinked_file_counts_later_writes(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(1, NULL);
+	struct cluster *c = cluster_shared(1, DEFAULT_OPTIONS);
 	struct stat st;
 	const char *f = path("%s/f", mnt(c));
 	assert_int_equal(file_write(f, ""), 0);
@@ -564,7 +566,7 @@ static void fstat_of_an_unlinked_file_counts_later_writes(void **state)
 static void fallocate_makes_a_file_as_large_as_asked_for_and_never_smaller(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(1, NULL);
+	struct cluster *c = cluster_shared(1, DEFAULT_OPTIONS);
 	struct stat st;
 	const char *f = path("%s/f", mnt(c));
 	int fd = open(f, O_RDWR | O_CREAT | O_CLOEXEC, 0644);
@@ -584,7 +586,7 @@ static void fallocate_makes_a_file_as_large_as_asked_for_and_never_smaller(void 
 static void access_follows_the_mode_even_before_writeback(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(1, NULL);
+	struct cluster *c = cluster_shared(1, DEFAULT_OPTIONS);
 	const char *f = path("%s/f", mnt(c));
 	assert_int_equal(file_write(f, "x"), 0);
 	assert_int_equal(access(f, R_OK | W_OK), 0);
@@ -617,9 +619,9 @@ static void close_fails_if_the_new_files_directory_was_deleted_remotely(void **s
 	assert_int_equal(write(fd, "x", 1), 1);
 	/* This machine knows of the new file, although it is not written back yet. */
 	assert_int_equal(rmdir(path("%s/d", mnt(c))) < 0 ? errno : 0, ENOTEMPTY);
-	tallyctl(c, 0, &r, "del", "d", NULL);
+	tallyctl(c, /*node=*/0, &r, "del", "d", NULL);
 	assert_int_equal(r.status, 0);
-	run_done(&r);
+	run_result_free(&r);
 	assert_int_equal(close(fd), -1);
 	assert_int_equal(errno, ENOENT);
 }
@@ -627,7 +629,7 @@ static void close_fails_if_the_new_files_directory_was_deleted_remotely(void **s
 static void writers_of_different_ranges_and_appenders_merge(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(1, NULL);
+	struct cluster *c = cluster_shared(1, DEFAULT_OPTIONS);
 	const char *f = path("%s/f", mnt(c));
 	assert_int_equal(file_write(f, "0123456789"), 0);
 	int a = open(f, O_WRONLY | O_CLOEXEC);
@@ -647,7 +649,7 @@ static void writers_of_different_ranges_and_appenders_merge(void **state)
 static void truncate_resizes_a_file_and_holes_read_as_zeros(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(1, NULL);
+	struct cluster *c = cluster_shared(1, DEFAULT_OPTIONS);
 	char buffer[64];
 	struct stat st;
 	const char *f = path("%s/f", mnt(c));
@@ -669,7 +671,7 @@ static void truncate_resizes_a_file_and_holes_read_as_zeros(void **state)
 static void o_excl_refuses_an_existing_file_and_o_trunc_empties_it(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(1, NULL);
+	struct cluster *c = cluster_shared(1, DEFAULT_OPTIONS);
 	const char *f = path("%s/f", mnt(c));
 	assert_int_equal(try_open(f, O_WRONLY | O_CREAT | O_EXCL), 0);
 	assert_int_equal(try_open(f, O_WRONLY | O_CREAT | O_EXCL), -EEXIST);
@@ -685,7 +687,7 @@ static void o_excl_refuses_an_existing_file_and_o_trunc_empties_it(void **state)
 static void modes_times_links_and_fifos_are_kept(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	char target[64] = "";
 	struct stat st;
 	const char *f = path("%s/f", mnt(c));
@@ -697,8 +699,8 @@ static void modes_times_links_and_fifos_are_kept(void **state)
 	assert_int_equal(utimensat(AT_FDCWD, f, times, 0), 0);
 	assert_int_equal(symlink("f", path("%s/l", mnt(c))), 0);
 	assert_int_equal(mkfifo(path("%s/p", mnt(c)), 0600), 0);
-	node_kill(c, 0);
-	node_start(c, 0);
+	node_kill(c, /*node=*/0);
+	node_start(c, /*node=*/0);
 	assert_int_equal(stat(path("%s/l", mnt(c)), &st), 0);
 	assert_int_equal(st.st_mode, S_IFREG | 0640);
 	assert_int_equal(st.st_uid, 1234);
@@ -714,7 +716,7 @@ static void modes_times_links_and_fifos_are_kept(void **state)
 static void saves_by_rename_and_in_place_each_add_one_version(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	struct run_result r;
 	const char *f = path("%s/f", mnt(c));
 	assert_int_equal(file_write(f, "old"), 0);
@@ -724,7 +726,7 @@ static void saves_by_rename_and_in_place_each_add_one_version(void **state)
 		  mnt(c));
 	assert_string_equal(r.out, "renamed\nagain\nrenamed\n");
 	assert_int_equal(r.status, 0);
-	run_done(&r);
+	run_result_free(&r);
 	assert_true(file_is(path("%s/f@-1", mnt(c)), "renamed\n"));
 	assert_true(file_is(path("%s/f@-2", mnt(c)), "old"));
 }
@@ -732,7 +734,7 @@ static void saves_by_rename_and_in_place_each_add_one_version(void **state)
 static void a_deleted_file_stays_readable_through_its_handle_and_its_history(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	char buffer[16];
 	const char *f = path("%s/f", mnt(c));
 	assert_int_equal(file_write(f, "kept"), 0);

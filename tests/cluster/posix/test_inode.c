@@ -110,7 +110,7 @@ static void assert_tar_restores_symlinks(struct cluster *c)
 		c->nodes[N1].mount);
 	assert_string_equal(r.err, "");
 	assert_string_equal(r.out, "/etc/passwd\n../../up\nx\n");
-	run_done(&r);
+	run_result_free(&r);
 }
 
 #define CREATORS 16
@@ -168,13 +168,13 @@ static void assert_concurrent_creates_keep_their_numbers(struct cluster *c)
 static void inode_numbers_are_stable_and_unique_on_one_node(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	assert_numbers_are_stable_and_unique(c);
 	assert_tar_restores_symlinks(c);
 	/* A restarted node gets new numbers. */
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	node_start(c, N1);
-	ino_t number = assert_new_file_keeps_its_number(c, N1, "later", 0);
+	ino_t number = assert_new_file_keeps_its_number(c, N1, "later", /*flags=*/0);
 	assert_true(number != number_at(path("%s/plain", c->nodes[N1].mount)));
 }
 
@@ -190,7 +190,7 @@ static void inode_numbers_are_stable_and_unique_on_three_serial_nodes(void **sta
 static void inode_numbers_are_stable_and_unique_on_three_linearizable_nodes(void **state)
 {
 	(void)state;
-	assert_numbers_are_stable_and_unique(cluster_up(3, NULL));
+	assert_numbers_are_stable_and_unique(cluster_up(3, DEFAULT_OPTIONS));
 }
 
 static struct file_handle *handle_for(const char *name)
@@ -219,13 +219,13 @@ static int64_t open_handle(const char *mount, struct file_handle *h)
 static void a_file_handle_is_stale_after_a_restart(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	const char *m = c->nodes[N1].mount;
 	assert_int_equal(file_write(path("%s/motd", m), "motd"), 0);
 	assert_int_equal(file_write(path("%s/key", m), "key"), 0);
 	struct file_handle *old = handle_for(path("%s/motd", m));
 	assert_int_equal(open_handle(m, old), number_at(path("%s/motd", m)));
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	node_start(c, N1);
 	struct file_handle *key = handle_for(path("%s/key", m));
 	/* The generation follows the 8 bytes of the node id. */

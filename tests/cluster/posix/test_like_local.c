@@ -434,7 +434,7 @@ static void assert_random_calls_match_local_disk(struct cluster *c, enum callers
 	unsigned short state[3] = {(unsigned short)seed, (unsigned short)(seed >> 16), 0};
 	bool others = c->count > 1;
 	struct side *here = side_new(others), *local = side_new(others);
-	int calls = rounds(6000);
+	int calls = scaled_count(6000);
 
 	/* The root is nested, because symbolic links can lead a few levels out of it. */
 	local->root = strdup(path("%s/local/x/y/z", c->dir));
@@ -443,7 +443,7 @@ static void assert_random_calls_match_local_disk(struct cluster *c, enum callers
 		const char *top = i < c->count ? c->nodes[i].mount : path("%s/local", c->dir);
 		run_shell(&r, "mkdir -p %s/x/y/z && chmod 1777 %s/x/y/z", top, top);
 		assert_int_equal(r.status, 0);
-		run_done(&r);
+		run_result_free(&r);
 	}
 	note("SEED=%u", seed);
 	for (int i = 0; i < calls; i++) {
@@ -473,7 +473,7 @@ static void assert_random_calls_match_local_disk(struct cluster *c, enum callers
 static void random_calls_on_a_linearizable_mount_match_a_local_disk(void **state)
 {
 	(void)state;
-	assert_random_calls_match_local_disk(cluster_up(1, NULL), ONLY_ROOT);
+	assert_random_calls_match_local_disk(cluster_up(1, DEFAULT_OPTIONS), ONLY_ROOT);
 }
 
 static void random_calls_on_a_serial_mount_match_a_local_disk(void **state)

@@ -91,7 +91,7 @@ static void mapping_and_descriptor_keep_their_version_after_a_remote_rewrite(voi
 {
 	(void)state;
 	char end;
-	struct cluster *c = cluster_shared(2, NULL);
+	struct cluster *c = cluster_shared(2, DEFAULT_OPTIONS);
 	assert_int_equal(file_write(at(c, N1, "f"), pages_of('a')), 0);
 	int fd = open_at(c, N2, "f");
 	assert_reads(fd, 0, 'a');
@@ -121,7 +121,7 @@ static void mapping_and_descriptor_keep_their_version_after_a_remote_rewrite(voi
 static void reopening_through_proc_gives_the_mapped_version(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(2, NULL);
+	struct cluster *c = cluster_shared(2, DEFAULT_OPTIONS);
 	assert_int_equal(file_write(at(c, N1, "f"), pages_of('a')), 0);
 	int fd = open_at(c, N2, "f");
 	const char *text = map(fd);
@@ -152,7 +152,7 @@ static void new_mapping_of_an_open_file_shows_a_remote_append(void **state)
 {
 	(void)state;
 	char added[2];
-	struct cluster *c = cluster_shared(2, NULL);
+	struct cluster *c = cluster_shared(2, DEFAULT_OPTIONS);
 	assert_int_equal(file_write(at(c, N1, "f"), "some"), 0);
 	int fd = open_at(c, N2, "f");
 	const char *text = map(fd);
@@ -242,13 +242,13 @@ static void run_ok(const char *script)
 	run_shell(&r, "%s", script);
 	if (r.status != 0)
 		cluster_fail("%s: status %d; %s", script, r.status, r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static void install_program(const struct cluster *c, const char *program)
 {
-	run_ok(path("cp %s %s && chmod 755 %s", program, at(c, N1, "program"),
-		    at(c, N1, "program")));
+	run_ok(formatted("cp %s %s && chmod 755 %s", program, at(c, N1, "program"),
+			 at(c, N1, "program")));
 }
 
 struct beats {
@@ -280,7 +280,7 @@ static void running_program_survives_a_remote_overwrite_of_its_file(void **state
 {
 	int status;
 	(void)state;
-	struct cluster *c = cluster_shared(2, NULL);
+	struct cluster *c = cluster_shared(2, DEFAULT_OPTIONS);
 	install_program(c, "/bin/dash");
 	const char *const argv[] = {at(c, N2, "program"), "-c",
 				    "trap 'exec /proc/self/exe -c \"exit 7\"' TERM; while :; do "
@@ -291,17 +291,17 @@ static void running_program_survives_a_remote_overwrite_of_its_file(void **state
 	assert_runs(c);
 	install_program(c, "/bin/bash");
 	/* Start many processes at once, before any of them has looked the name up again. */
-	run_ok(path(
+	run_ok(formatted(
 		"test $(for i in 1 2 3 4 5 6 7 8; do %s -c 'echo new' & done | grep -c new) = 8",
 		at(c, N2, "program")));
 	assert_runs(c);
 	for (int i = 0; i < 3; i++) {
-		run_ok(path("test \"$(%s -c 'echo new')\" = new", at(c, N2, "program")));
+		run_ok(formatted("test \"$(%s -c 'echo new')\" = new", at(c, N2, "program")));
 		assert_runs(c);
 	}
 	/* On SIGTERM, the old program executes itself again. */
 	assert_int_equal(kill(pid, SIGTERM), 0);
-	assert_true(run_wait(pid, SHOWN_MS, &status));
+	assert_true(await_child_exit(pid, SHOWN_MS, &status));
 	assert_int_equal(status, 7);
 	unlink(path("%s/beats", c->dir));
 }
@@ -342,11 +342,11 @@ static void concurrent_truncate_mapped_write_and_remote_append_all_succeed(void 
 {
 	(void)state;
 	int status;
-	struct cluster *c = cluster_shared(2, NULL);
+	struct cluster *c = cluster_shared(2, DEFAULT_OPTIONS);
 	static void (*const work[])(const char *name, double until) = {
 		write_to_mapping, keep_truncating, keep_appending};
 	pid_t pids[3];
-	double until = now_seconds() + rounds(3);
+	double until = now_seconds() + scaled_count(3);
 	assert_int_equal(file_write(at(c, N1, "f"), pages_of('a')), 0);
 	for (int i = 0; i < 3; i++) {
 		const char *name = at(c, i == 2, "f");
@@ -358,7 +358,7 @@ static void concurrent_truncate_mapped_write_and_remote_append_all_succeed(void 
 		}
 	}
 	for (int i = 0; i < 3; i++) {
-		assert_true(run_wait(pids[i], CLUSTER_WAIT_MS, &status));
+		assert_true(await_child_exit(pids[i], CLUSTER_WAIT_MS, &status));
 		if (status)
 			cluster_fail("process %d ended with %d", i, status);
 	}

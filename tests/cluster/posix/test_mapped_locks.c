@@ -121,7 +121,7 @@ static void lock_downgrade_publishes_mapped_writes(void **state)
 	assert_int_equal(flock(m.fd, LOCK_EX), 0);
 	m.bytes[0] = 1;
 	assert_int_equal(flock(m.fd, LOCK_SH), 0);
-	assert_int_equal(byte_on(c, N2, 0), 1);
+	assert_int_equal(byte_on(c, N2, /*offset=*/0), 1);
 	unmap(m);
 }
 
@@ -136,8 +136,8 @@ static void mapped_writes_of_two_nodes_to_one_page_merge(void **state)
 	}
 	for (int i = 0; i < 2; i++)
 		assert_true(lock_byte(m[i].fd, F_UNLCK, i));
-	assert_int_equal(byte_on(c, N1, 0), 7);
-	assert_int_equal(byte_on(c, N1, 1), 7);
+	assert_int_equal(byte_on(c, N1, /*offset=*/0), 7);
+	assert_int_equal(byte_on(c, N1, /*offset=*/1), 7);
 	unmap(m[0]);
 	unmap(m[1]);
 }
@@ -163,7 +163,7 @@ static void a_page_that_is_dirty_all_the_time_undoes_no_other_write(void **state
 		right = lock_byte(own->fd, F_UNLCK, 0) && right;
 	}
 	kill(child, SIGKILL);
-	assert_true(run_wait(child, CLUSTER_WAIT_MS, &status));
+	assert_true(await_child_exit(child, CLUSTER_WAIT_MS, &status));
 	assert_int_equal(turn, 40);
 	unmap(m[0]);
 	unmap(m[1]);
@@ -209,10 +209,10 @@ static void shared_memory_is_mapped_on_one_machine_only(void **state)
 	assert_non_null(strstr(log, "another machine uses the file as shared memory"));
 	free(log);
 	/* Programs such as tdb continue without a mapping. */
-	assert_int_equal(byte_on(c, N2, 9), 0);
+	assert_int_equal(byte_on(c, N2, /*offset=*/9), 0);
 	assert_int_equal(pwrite(second, "\2", 1, 9), 1);
-	assert_int_equal(byte_on(c, N1, 9), 2);
-	assert_int_equal(byte_on(c, N2, 9), 2);
+	assert_int_equal(byte_on(c, N1, /*offset=*/9), 2);
+	assert_int_equal(byte_on(c, N2, /*offset=*/9), 2);
 	close(second);
 	assert_true(lock_byte(first.fd, F_UNLCK, 0));
 	unmap(map_on(c, N2));

@@ -15,7 +15,7 @@
 static void make_many(int count)
 {
 	for (int i = 0; i < count; i++)
-		works(mknod(path("n%04d", i), S_IFREG | 0644, 0));
+		expect_ok(mknod(path("n%04d", i), S_IFREG | 0644, 0));
 }
 
 /* Reads `d` from its current position, and counts each of the names n0000 to n0999 in `seen`.
@@ -42,52 +42,52 @@ static void readdir_reports_types_and_inode_numbers(void)
 	};
 	int found = 0;
 
-	works(mkdir("d", 0755));
+	expect_ok(mkdir("d", 0755));
 	for (enum posix_type type = 0; type < POSIX_TYPES; type++)
 		posix_make(type, path("d/%d", (int)type));
 	DIR *d = opendir("d");
 	for (struct dirent *e = readdir(d); e; e = readdir(d)) {
-		posix_about("%s", e->d_name);
-		equal(e->d_ino, posix_stat(path("d/%s", e->d_name)).st_ino);
+		posix_failure_context("%s", e->d_name);
+		expect_equal(e->d_ino, posix_stat(path("d/%s", e->d_name)).st_ino);
 		if (e->d_name[0] == '.') {
-			equal(e->d_type, DT_DIR);
+			expect_equal(e->d_type, DT_DIR);
 			continue;
 		}
-		equal(e->d_type, types[e->d_name[0] - '0']);
+		expect_equal(e->d_type, types[e->d_name[0] - '0']);
 		found++;
 	}
-	equal(found, POSIX_TYPES);
-	works(closedir(d));
+	expect_equal(found, POSIX_TYPES);
+	expect_ok(closedir(d));
 }
 
 static void readdir_begins_with_dot_and_dotdot_also_after_a_move(void)
 {
 	static const char *const places[] = {".", "a", "a/b", "a/b/c"};
 
-	works(mkdir("a", 0755));
-	works(mkdir("a/b", 0755));
-	works(mkdir("a/b/c", 0755));
+	expect_ok(mkdir("a", 0755));
+	expect_ok(mkdir("a/b", 0755));
+	expect_ok(mkdir("a/b/c", 0755));
 	for (int moved = 0; moved < 2; moved++) {
 		for (size_t i = 0; i < sizeof(places) / sizeof(*places); i++) {
 			const char *place =
 				moved && i > 1 ? path("moved%s", places[i] + 3) : places[i];
-			posix_about("%s", place);
+			posix_failure_context("%s", place);
 			DIR *d = opendir(place);
 			struct dirent *e = readdir(d);
-			holds(e && strcmp(e->d_name, ".") == 0);
-			equal(e ? e->d_ino : 0, posix_stat(place).st_ino);
+			expect_true(e && strcmp(e->d_name, ".") == 0);
+			expect_equal(e ? e->d_ino : 0, posix_stat(place).st_ino);
 			e = readdir(d);
-			holds(e && strcmp(e->d_name, "..") == 0);
-			equal(e ? e->d_ino : 0, posix_stat(path("%s/..", place)).st_ino);
-			works(closedir(d));
+			expect_true(e && strcmp(e->d_name, "..") == 0);
+			expect_equal(e ? e->d_ino : 0, posix_stat(path("%s/..", place)).st_ino);
+			expect_ok(closedir(d));
 		}
 		if (!moved)
-			works(rename("a/b", "moved"));
+			expect_ok(rename("a/b", "moved"));
 	}
 	struct stat root, above;
-	works(stat(posix_cluster()->nodes[0].mount, &root));
-	works(stat("..", &above));
-	equal(root.st_ino, above.st_ino);
+	expect_ok(stat(posix_cluster()->nodes[0].mount, &root));
+	expect_ok(stat("..", &above));
+	expect_equal(root.st_ino, above.st_ino);
 }
 
 static void readdir_returns_every_name_once(void)
@@ -96,10 +96,10 @@ static void readdir_returns_every_name_once(void)
 
 	make_many(MANY);
 	DIR *d = opendir(".");
-	equal(count_names(d, seen), 0);
+	expect_equal(count_names(d, seen), 0);
 	for (int i = 0; i < 1000; i++)
-		equal(seen[i], i < MANY);
-	works(closedir(d));
+		expect_equal(seen[i], i < MANY);
+	expect_ok(closedir(d));
 }
 
 static void readdir_returns_unchanged_names_once_amid_changes(void)
@@ -115,24 +115,24 @@ static void readdir_returns_unchanged_names_once_amid_changes(void)
 		if (e->d_name[0] == 'n')
 			seen[strtol(e->d_name + 1, NULL, 10) % 1000]++;
 		if (i < MANY && i % 3 == 0)
-			works(unlink(path("n%04d", i)));
+			expect_ok(unlink(path("n%04d", i)));
 		if (i < 100)
-			works(mknod(path("later%d", i), S_IFREG | 0644, 0));
+			expect_ok(mknod(path("later%d", i), S_IFREG | 0644, 0));
 		if (i >= MANY / 2 && i < MANY / 2 + 20 && i % 3 == 1)
-			works(rename(path("n%04d", i), path("other%d", i)));
+			expect_ok(rename(path("n%04d", i), path("other%d", i)));
 	}
 	for (int i = 0; i < MANY; i++) {
-		posix_about("n%04d", i);
+		posix_failure_context("n%04d", i);
 		bool stayed = i % 3 == 2 || (i % 3 == 1 && (i < MANY / 2 || i >= MANY / 2 + 20));
-		holds(stayed ? seen[i] == 1 : seen[i] <= 1);
+		expect_true(stayed ? seen[i] == 1 : seen[i] <= 1);
 	}
 	/* After a rewind, the listing shows the current entries. */
 	rewinddir(d);
 	int again[1000] = {0};
 	count_names(d, again);
 	for (int i = 0; i < MANY; i++)
-		equal(again[i], access(path("n%04d", i), F_OK) == 0);
-	works(closedir(d));
+		expect_equal(again[i], access(path("n%04d", i), F_OK) == 0);
+	expect_ok(closedir(d));
 }
 
 static void telldir_positions_survive_unlinks(void)
@@ -151,21 +151,21 @@ static void telldir_positions_survive_unlinks(void)
 		places[count] = place;
 		snprintf(names[count++], sizeof(names[0]), "%.15s", e->d_name);
 	}
-	equal(count, MANY + 2);
+	expect_equal(count, MANY + 2);
 	for (int i = 0; i < MANY; i += 2)
-		works(unlink(path("n%04d", i)));
+		expect_ok(unlink(path("n%04d", i)));
 	/* A removed name may or may not appear. A remaining name must appear at its saved
 	 * position. */
 	for (int i = count - 1; i >= 0; i -= 7) {
-		posix_about("%s", names[i]);
+		posix_failure_context("%s", names[i]);
 		seekdir(d, places[i]);
 		struct dirent *e = readdir(d);
-		holds(e != NULL);
+		expect_true(e != NULL);
 		if (e && access(names[i], F_OK) == 0)
-			holds(strcmp(e->d_name, names[i]) == 0);
-		equal(telldir(d), i + 1 < count ? places[i + 1] : telldir(d));
+			expect_true(strcmp(e->d_name, names[i]) == 0);
+		expect_equal(telldir(d), i + 1 < count ? places[i + 1] : telldir(d));
 	}
-	works(closedir(d));
+	expect_ok(closedir(d));
 }
 
 #define PLACES 80
@@ -190,10 +190,10 @@ static void record_positions(DIR *d, struct places *p)
 static void assert_seekdir_finds_each_name(DIR *d, const struct places *p)
 {
 	for (int i = 0; i < p->count; i++) {
-		posix_about("%s", p->names[i]);
+		posix_failure_context("%s", p->names[i]);
 		seekdir(d, p->at[i]);
 		struct dirent *e = readdir(d);
-		holds(e && (i == 0 || strcmp(e->d_name, p->names[i]) == 0));
+		expect_true(e && (i == 0 || strcmp(e->d_name, p->names[i]) == 0));
 	}
 }
 
@@ -205,18 +205,18 @@ static void telldir_positions_survive_the_writeback_of_new_files(void)
 
 	make_many(70);
 	for (int i = 0; i < 4; i++)
-		works(fds[i] = open(made[i], O_WRONLY | O_CREAT, 0644));
+		expect_ok(fds[i] = open(made[i], O_WRONLY | O_CREAT, 0644));
 	DIR *d = opendir(".");
 	record_positions(d, &p);
-	equal(p.count, 2 + 70 + 4);
+	expect_equal(p.count, 2 + 70 + 4);
 	for (int i = 0; i < 4; i++)
-		works(fsync(fds[i]) < 0 ? -1 : close(fds[i]));
+		expect_ok(fsync(fds[i]) < 0 ? -1 : close(fds[i]));
 	assert_seekdir_finds_each_name(d, &p);
-	works(closedir(d));
+	expect_ok(closedir(d));
 	/* An NFS server opens the directory again for each read. */
 	d = opendir(".");
 	assert_seekdir_finds_each_name(d, &p);
-	works(closedir(d));
+	expect_ok(closedir(d));
 }
 
 static void telldir_positions_survive_new_names_and_rewinds(void)
@@ -228,35 +228,35 @@ static void telldir_positions_survive_new_names_and_rewinds(void)
 	record_positions(d, &p);
 	for (int i = 0; i < 3; i++) {
 		int seen[1000] = {0};
-		works(mknod(path("a%d", i), S_IFREG | 0644, 0));
+		expect_ok(mknod(path("a%d", i), S_IFREG | 0644, 0));
 		assert_seekdir_finds_each_name(d, &p);
 		rewinddir(d);
-		equal(count_names(d, seen), i + 1);
+		expect_equal(count_names(d, seen), i + 1);
 	}
-	works(closedir(d));
+	expect_ok(closedir(d));
 }
 
 static void unlinking_during_readdir_skips_no_entry(void)
 {
 	int removed = 0;
 
-	works(mkdir("d", 0755));
-	works(chdir("d"));
+	expect_ok(mkdir("d", 0755));
+	expect_ok(chdir("d"));
 	make_many(MANY);
 	DIR *d = opendir(".");
 	for (struct dirent *e = readdir(d); e; e = readdir(d)) {
 		if (e->d_name[0] == '.')
 			continue;
-		works(unlink(e->d_name));
+		expect_ok(unlink(e->d_name));
 		removed++;
 	}
-	equal(removed, MANY);
+	expect_equal(removed, MANY);
 	rewinddir(d);
 	int seen[1000] = {0};
-	equal(count_names(d, seen), 0);
-	works(closedir(d));
-	works(chdir(".."));
-	works(rmdir("d"));
+	expect_equal(count_names(d, seen), 0);
+	expect_ok(closedir(d));
+	expect_ok(chdir(".."));
+	expect_ok(rmdir("d"));
 }
 
 struct linux_dirent64 {
@@ -276,11 +276,11 @@ static void getdents_with_a_tiny_buffer_returns_every_name_once(void)
 	off_t next = 0;
 
 	make_many(100);
-	int fd = (int)works(open(".", O_RDONLY | O_DIRECTORY));
+	int fd = (int)expect_ok(open(".", O_RDONLY | O_DIRECTORY));
 	for (;;) {
-		equal(lseek(fd, next, SEEK_SET), next);
+		expect_equal(lseek(fd, next, SEEK_SET), next);
 		long got = syscall(SYS_getdents64, fd, buffer, sizeof(buffer));
-		holds(got >= 0);
+		expect_true(got >= 0);
 		if (got <= 0)
 			break;
 		const struct linux_dirent64 *e = (void *)buffer;
@@ -289,9 +289,9 @@ static void getdents_with_a_tiny_buffer_returns_every_name_once(void)
 		next = e->offset;
 	}
 	for (int i = 0; i < 100; i++)
-		equal(seen[i], 1);
-	refused(EINVAL, syscall(SYS_getdents64, (lseek(fd, 0, SEEK_SET), fd), buffer, 8));
-	works(close(fd));
+		expect_equal(seen[i], 1);
+	expect_errno(EINVAL, syscall(SYS_getdents64, (lseek(fd, 0, SEEK_SET), fd), buffer, 8));
+	expect_ok(close(fd));
 }
 
 static void two_directory_streams_are_independent(void)
@@ -306,23 +306,23 @@ static void two_directory_streams_are_independent(void)
 	rewinddir(a);
 	count_names(a, one);
 	for (int i = 0; i < MANY; i++) {
-		equal(one[i], 1);
-		equal(two[i], 1);
+		expect_equal(one[i], 1);
+		expect_equal(two[i], 1);
 	}
-	works(closedir(a));
-	works(closedir(b));
+	expect_ok(closedir(a));
+	expect_ok(closedir(b));
 }
 
 static void a_file_that_was_just_written_is_listed_and_one_that_was_removed_is_not(void)
 {
 	char names[256];
 
-	works(mkdir("d", 0755));
+	expect_ok(mkdir("d", 0755));
 	for (int i = 0; i < 20; i++) {
-		works(file_write(path("d/f%d", i), "x"));
+		expect_ok(file_write(path("d/f%d", i), "x"));
 		dir_names("d", names, sizeof(names));
-		assert_string_equal(names, path("f%d ", i));
-		works(unlink(path("d/f%d", i)));
+		assert_string_equal(names, formatted("f%d ", i));
+		expect_ok(unlink(path("d/f%d", i)));
 		dir_names("d", names, sizeof(names));
 		assert_string_equal(names, "");
 	}
@@ -331,28 +331,28 @@ static void a_file_that_was_just_written_is_listed_and_one_that_was_removed_is_n
 static void listing_needs_a_directory_that_may_be_read(void)
 {
 	posix_make(REGULAR, "f");
-	works(mkdir("d", 0711));
+	expect_ok(mkdir("d", 0711));
 	errno = 0;
-	holds(opendir("f") == NULL && errno == ENOTDIR);
-	holds(opendir("none") == NULL && errno == ENOENT);
-	posix_as(65534, 65534, 65534);
-	holds(opendir("d") == NULL && errno == EACCES);
+	expect_true(opendir("f") == NULL && errno == ENOTDIR);
+	expect_true(opendir("none") == NULL && errno == ENOENT);
+	posix_as(/*uid=*/65534, /*gid=*/65534, 65534);
+	expect_true(opendir("d") == NULL && errno == EACCES);
 }
 
 static void a_removed_directory_keeps_its_mode_and_owner_while_it_is_open(void)
 {
 	struct statx st;
 
-	works(mkdir("d", 0710));
-	works(chown("d", 5, 6));
+	expect_ok(mkdir("d", 0710));
+	expect_ok(chown("d", 5, 6));
 	int fd = open("d", O_PATH | O_CLOEXEC);
-	works(rmdir("d"));
-	works(statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_BASIC_STATS, &st));
+	expect_ok(rmdir("d"));
+	expect_ok(statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_BASIC_STATS, &st));
 	close(fd);
-	equal(st.stx_mode, S_IFDIR | 0710);
-	equal(st.stx_uid, 5);
-	equal(st.stx_gid, 6);
-	equal(st.stx_nlink, 0);
+	expect_equal(st.stx_mode, S_IFDIR | 0710);
+	expect_equal(st.stx_uid, 5);
+	expect_equal(st.stx_gid, 6);
+	expect_equal(st.stx_nlink, 0);
 }
 
 static const struct posix_rule rules[] = {

@@ -19,17 +19,17 @@
 static void create_owned(enum posix_type type, const char *name, uid_t uid, gid_t gid, mode_t mode)
 {
 	posix_make(type, name);
-	works(lchown(name, uid, gid));
+	expect_ok(lchown(name, uid, gid));
 	if (type != SYMLINK)
-		works(chmod(name, mode));
+		expect_ok(chmod(name, mode));
 }
 
 static void assert_owner(const char *name, uid_t uid, gid_t gid)
 {
 	struct stat st = posix_stat(name);
 
-	equal(st.st_uid, uid);
-	equal(st.st_gid, gid);
+	expect_equal(st.st_uid, uid);
+	expect_equal(st.st_gid, gid);
 }
 
 static void chmod_sets_all_twelve_bits_of_every_type(void)
@@ -38,20 +38,20 @@ static void chmod_sets_all_twelve_bits_of_every_type(void)
 				01777, 02755, 04755, 06555, 07777, 0644};
 
 	for (enum posix_type type = 0; type < SYMLINK; type++) {
-		posix_about("%s", posix_type_name(type));
+		posix_failure_context("%s", posix_type_name(type));
 		posix_make(type, "f");
-		works(symlink("f", "link"));
+		expect_ok(symlink("f", "link"));
 		mode_t of_link = posix_mode("link");
 		for (size_t i = 0; i < sizeof(modes) / sizeof(*modes); i++) {
 			int64_t changed = posix_ctime("f"), modified = posix_mtime("f");
-			works(chmod(i % 2 ? "f" : "link", modes[i]));
-			equal(posix_mode("f"), modes[i]);
-			equal(posix_stat("f").st_mode & S_IFMT, posix_type_mode(type));
-			holds(posix_ctime("f") > changed);
-			equal(posix_mtime("f"), modified);
+			expect_ok(chmod(i % 2 ? "f" : "link", modes[i]));
+			expect_equal(posix_mode("f"), modes[i]);
+			expect_equal(posix_stat("f").st_mode & S_IFMT, posix_type_mode(type));
+			expect_true(posix_ctime("f") > changed);
+			expect_equal(posix_mtime("f"), modified);
 		}
-		equal(posix_mode("link"), of_link);
-		works(unlink("link"));
+		expect_equal(posix_mode("link"), of_link);
+		expect_ok(unlink("link"));
 		posix_remove(type, "f");
 	}
 }
@@ -59,16 +59,16 @@ static void chmod_sets_all_twelve_bits_of_every_type(void)
 static void chmod_is_for_the_owner_and_root_alone(void)
 {
 	for (enum posix_type type = 0; type < SYMLINK; type++) {
-		posix_about("%s", posix_type_name(type));
+		posix_failure_context("%s", posix_type_name(type));
 		create_owned(type, "f", ALICE, STAFF, 0644);
 		int64_t changed = posix_ctime("f");
 		posix_as(BOB, STAFF, STAFF);
-		refused(EPERM, chmod("f", 0777));
+		expect_errno(EPERM, chmod("f", 0777));
 		posix_as(ALICE, GUESTS, GUESTS);
-		equal(posix_ctime("f"), changed);
-		works(chmod("f", 0111));
-		equal(posix_mode("f"), 0111);
-		holds(posix_ctime("f") > changed);
+		expect_equal(posix_ctime("f"), changed);
+		expect_ok(chmod("f", 0111));
+		expect_equal(posix_mode("f"), 0111);
+		expect_true(posix_ctime("f") > changed);
 		posix_as_root();
 		posix_remove(type, "f");
 	}
@@ -78,32 +78,32 @@ static void chmod_by_one_outside_of_the_group_loses_setgid(void)
 {
 	create_owned(REGULAR, "f", ALICE, STAFF, 0755);
 	posix_as(ALICE, STAFF, STAFF);
-	works(chmod("f", 02755));
-	equal(posix_mode("f"), 02755);
-	works(chmod("f", 0755));
+	expect_ok(chmod("f", 02755));
+	expect_equal(posix_mode("f"), 02755);
+	expect_ok(chmod("f", 0755));
 	posix_as(ALICE, GUESTS, GUESTS);
-	works(chmod("f", 02755));
-	equal(posix_mode("f"), 0755);
+	expect_ok(chmod("f", 02755));
+	expect_equal(posix_mode("f"), 0755);
 	posix_as(ALICE, GUESTS, STAFF);
-	works(chmod("f", 02755));
-	equal(posix_mode("f"), 02755);
+	expect_ok(chmod("f", 02755));
+	expect_equal(posix_mode("f"), 02755);
 }
 
 static void chown_by_root_changes_only_the_given_ids(void)
 {
 	for (enum posix_type type = 0; type < POSIX_TYPES; type++) {
-		posix_about("%s", posix_type_name(type));
+		posix_failure_context("%s", posix_type_name(type));
 		posix_make(type, "f");
 		int64_t changed = posix_ctime("f"), modified = posix_mtime("f");
-		works(lchown("f", 123, 456));
-		assert_owner("f", 123, 456);
-		holds(posix_ctime("f") > changed);
-		equal(posix_mtime("f"), modified);
-		works(lchown("f", (uid_t)-1, 789));
-		assert_owner("f", 123, 789);
-		works(lchown("f", 321, (gid_t)-1));
-		assert_owner("f", 321, 789);
-		works(lchown("f", 4294967294u, 4294967294u));
+		expect_ok(lchown("f", 123, 456));
+		assert_owner("f", /*uid=*/123, /*gid=*/456);
+		expect_true(posix_ctime("f") > changed);
+		expect_equal(posix_mtime("f"), modified);
+		expect_ok(lchown("f", (uid_t)-1, 789));
+		assert_owner("f", /*uid=*/123, /*gid=*/789);
+		expect_ok(lchown("f", 321, (gid_t)-1));
+		assert_owner("f", /*uid=*/321, /*gid=*/789);
+		expect_ok(lchown("f", 4294967294u, 4294967294u));
 		assert_owner("f", 4294967294u, 4294967294u);
 		posix_remove(type, "f");
 	}
@@ -112,37 +112,37 @@ static void chown_by_root_changes_only_the_given_ids(void)
 static void chown_follows_links_and_lchown_does_not(void)
 {
 	posix_make(REGULAR, "f");
-	works(symlink("f", "link"));
-	works(chown("link", 123, 456));
-	assert_owner("f", 123, 456);
+	expect_ok(symlink("f", "link"));
+	expect_ok(chown("link", 123, 456));
+	assert_owner("f", /*uid=*/123, /*gid=*/456);
 	assert_owner("link", ROOT, ROOT);
-	works(lchown("link", 1, 2));
-	assert_owner("f", 123, 456);
-	assert_owner("link", 1, 2);
+	expect_ok(lchown("link", 1, 2));
+	assert_owner("f", /*uid=*/123, /*gid=*/456);
+	assert_owner("link", /*uid=*/1, /*gid=*/2);
 }
 
 static void owner_may_chgrp_only_to_own_groups(void)
 {
 	for (enum posix_type type = 0; type < POSIX_TYPES; type++) {
-		posix_about("%s", posix_type_name(type));
+		posix_failure_context("%s", posix_type_name(type));
 		create_owned(type, "f", ALICE, STAFF, 0644);
 		int64_t changed = posix_ctime("f");
 		posix_as(ALICE, CAROL, GUESTS);
-		refused(EPERM, lchown("f", BOB, (gid_t)-1));
-		refused(EPERM, lchown("f", ALICE, 1));
-		refused(EPERM, lchown("f", (uid_t)-1, 1));
-		refused(EPERM, lchown("f", BOB, GUESTS));
+		expect_errno(EPERM, lchown("f", BOB, (gid_t)-1));
+		expect_errno(EPERM, lchown("f", ALICE, 1));
+		expect_errno(EPERM, lchown("f", (uid_t)-1, 1));
+		expect_errno(EPERM, lchown("f", BOB, GUESTS));
 		assert_owner("f", ALICE, STAFF);
-		equal(posix_ctime("f"), changed);
-		works(lchown("f", (uid_t)-1, GUESTS));
+		expect_equal(posix_ctime("f"), changed);
+		expect_ok(lchown("f", (uid_t)-1, GUESTS));
 		assert_owner("f", ALICE, GUESTS);
-		works(lchown("f", ALICE, CAROL));
+		expect_ok(lchown("f", ALICE, CAROL));
 		assert_owner("f", ALICE, CAROL);
-		holds(posix_ctime("f") > changed);
+		expect_true(posix_ctime("f") > changed);
 		posix_as(BOB, CAROL, GUESTS);
-		refused(EPERM, lchown("f", BOB, (gid_t)-1));
-		refused(EPERM, lchown("f", (uid_t)-1, GUESTS));
-		works(lchown("f", (uid_t)-1, (gid_t)-1));
+		expect_errno(EPERM, lchown("f", BOB, (gid_t)-1));
+		expect_errno(EPERM, lchown("f", (uid_t)-1, GUESTS));
+		expect_ok(lchown("f", (uid_t)-1, (gid_t)-1));
 		posix_as_root();
 		assert_owner("f", ALICE, CAROL);
 		posix_remove(type, "f");
@@ -152,28 +152,28 @@ static void owner_may_chgrp_only_to_own_groups(void)
 static void chown_clears_setuid_and_setgid_except_on_directories(void)
 {
 	for (enum posix_type type = 0; type < SYMLINK; type++) {
-		posix_about("%s", posix_type_name(type));
+		posix_failure_context("%s", posix_type_name(type));
 		mode_t then = type == DIRECTORY ? 06555 : 0555;
 		create_owned(type, "f", ALICE, STAFF, 06555);
-		equal(posix_mode("f"), 06555);
+		expect_equal(posix_mode("f"), 06555);
 		posix_as(ALICE, STAFF, GUESTS);
-		works(chown("f", ALICE, GUESTS));
-		equal(posix_mode("f"), then);
+		expect_ok(chown("f", ALICE, GUESTS));
+		expect_equal(posix_mode("f"), then);
 		posix_as_root();
-		works(chmod("f", 06555));
+		expect_ok(chmod("f", 06555));
 		posix_as(ALICE, STAFF, GUESTS);
-		works(chown("f", (uid_t)-1, STAFF));
-		equal(posix_mode("f"), then);
+		expect_ok(chown("f", (uid_t)-1, STAFF));
+		expect_equal(posix_mode("f"), then);
 		/* Root's chown clears the same bits, as on Linux's own file systems. */
 		posix_as_root();
-		works(chmod("f", 06555));
-		works(chown("f", BOB, GUESTS));
-		equal(posix_mode("f"), then);
+		expect_ok(chmod("f", 06555));
+		expect_ok(chown("f", BOB, GUESTS));
+		expect_equal(posix_mode("f"), then);
 		/* Without group execute permission, the set-group-ID bit has another meaning and
 		 * stays. */
-		works(chmod("f", 02644));
-		works(chown("f", ALICE, GUESTS));
-		equal(posix_mode("f"), 02644);
+		expect_ok(chmod("f", 02644));
+		expect_ok(chown("f", ALICE, GUESTS));
+		expect_equal(posix_mode("f"), 02644);
 		posix_remove(type, "f");
 	}
 }
@@ -184,80 +184,80 @@ static void assert_mode_before_and_after_write(uid_t uid, gid_t gid, const char 
 	struct stat st;
 
 	posix_as_root();
-	works(chmod(name, before));
+	expect_ok(chmod(name, before));
 	posix_as(uid, gid, gid);
-	int fd = (int)works(open(name, O_RDWR | O_CLOEXEC));
-	equal(pwrite(fd, "x", 1, 0), 1);
-	works(fstat(fd, &st));
-	equal(st.st_mode & 07777, after);
-	works(close(fd));
-	equal(posix_mode(name), after);
+	int fd = (int)expect_ok(open(name, O_RDWR | O_CLOEXEC));
+	expect_equal(pwrite(fd, "x", 1, 0), 1);
+	expect_ok(fstat(fd, &st));
+	expect_equal(st.st_mode & 07777, after);
+	expect_ok(close(fd));
+	expect_equal(posix_mode(name), after);
 	posix_as_root();
 }
 
 static void write_by_non_root_clears_setuid_and_setgid(void)
 {
-	posix_fill("f", "old", 3);
-	works(chmod("f", 0666));
+	posix_create_file("f", "old", 3);
+	expect_ok(chmod("f", 0666));
 	assert_mode_before_and_after_write(ALICE, STAFF, "f", 04777, 0777);
 	assert_mode_before_and_after_write(ALICE, STAFF, "f", 02777, 0777);
 	assert_mode_before_and_after_write(ALICE, STAFF, "f", 06777, 0777);
 	assert_mode_before_and_after_write(ALICE, STAFF, "f", 06676, 0676);
 	assert_mode_before_and_after_write(ALICE, STAFF, "f", 01777, 01777);
 	assert_mode_before_and_after_write(ROOT, ROOT, "f", 06777, 06777);
-	works(chown("f", ALICE, STAFF));
+	expect_ok(chown("f", ALICE, STAFF));
 	assert_mode_before_and_after_write(ALICE, STAFF, "f", 06777, 0777);
 }
 
 static void truncate_by_non_root_clears_setuid_and_setgid(void)
 {
-	posix_fill("f", "old", 3);
-	works(chmod("f", 06777));
+	posix_create_file("f", "old", 3);
+	expect_ok(chmod("f", 06777));
 	posix_as(ALICE, STAFF, STAFF);
-	works(truncate("f", 1));
-	equal(posix_mode("f"), 0777);
+	expect_ok(truncate("f", 1));
+	expect_equal(posix_mode("f"), 0777);
 	posix_as_root();
-	works(chmod("f", 06777));
+	expect_ok(chmod("f", 06777));
 	posix_as(ALICE, STAFF, STAFF);
-	int fd = (int)works(open("f", O_WRONLY | O_TRUNC | O_CLOEXEC));
-	works(close(fd));
-	equal(posix_mode("f"), 0777);
+	int fd = (int)expect_ok(open("f", O_WRONLY | O_TRUNC | O_CLOEXEC));
+	expect_ok(close(fd));
+	expect_equal(posix_mode("f"), 0777);
 	posix_as_root();
-	posix_fill("f", "new", 3);
-	works(chmod("f", 06777));
+	posix_create_file("f", "new", 3);
+	expect_ok(chmod("f", 06777));
 	posix_as(ALICE, STAFF, STAFF);
-	fd = (int)works(open("f", O_WRONLY | O_CLOEXEC));
-	works(ftruncate(fd, 1));
-	works(close(fd));
-	equal(posix_mode("f"), 0777);
+	fd = (int)expect_ok(open("f", O_WRONLY | O_CLOEXEC));
+	expect_ok(ftruncate(fd, 1));
+	expect_ok(close(fd));
+	expect_equal(posix_mode("f"), 0777);
 	posix_as_root();
-	works(chmod("f", 06777));
-	works(truncate("f", 0));
-	equal(posix_mode("f"), 06777);
+	expect_ok(chmod("f", 06777));
+	expect_ok(truncate("f", 0));
+	expect_equal(posix_mode("f"), 06777);
 }
 
 static void fchmod_and_fchown_of_a_dirty_file_apply_in_order(void)
 {
 	struct stat st;
 
-	int fd = (int)works(open("f", O_RDWR | O_CREAT | O_CLOEXEC, 0600));
-	equal(write(fd, "x", 1), 1);
-	works(fchmod(fd, 06755));
-	works(fstat(fd, &st));
-	equal(st.st_mode & 07777, 06755);
-	works(fchown(fd, ALICE, STAFF));
-	works(fstat(fd, &st));
-	equal(st.st_mode & 07777, 0755);
-	equal(st.st_uid, ALICE);
-	works(close(fd));
-	equal(posix_mode("f"), 0755);
+	int fd = (int)expect_ok(open("f", O_RDWR | O_CREAT | O_CLOEXEC, 0600));
+	expect_equal(write(fd, "x", 1), 1);
+	expect_ok(fchmod(fd, 06755));
+	expect_ok(fstat(fd, &st));
+	expect_equal(st.st_mode & 07777, 06755);
+	expect_ok(fchown(fd, ALICE, STAFF));
+	expect_ok(fstat(fd, &st));
+	expect_equal(st.st_mode & 07777, 0755);
+	expect_equal(st.st_uid, ALICE);
+	expect_ok(close(fd));
+	expect_equal(posix_mode("f"), 0755);
 	assert_owner("f", ALICE, STAFF);
-	fd = (int)works(open("f", O_RDWR | O_CLOEXEC));
-	equal(write(fd, "y", 1), 1);
-	works(fchown(fd, BOB, GUESTS));
-	works(fchmod(fd, 06711));
-	works(close(fd));
-	equal(posix_mode("f"), 06711);
+	fd = (int)expect_ok(open("f", O_RDWR | O_CLOEXEC));
+	expect_equal(write(fd, "y", 1), 1);
+	expect_ok(fchown(fd, BOB, GUESTS));
+	expect_ok(fchmod(fd, 06711));
+	expect_ok(close(fd));
+	expect_equal(posix_mode("f"), 06711);
 	assert_owner("f", BOB, GUESTS);
 }
 
@@ -284,11 +284,11 @@ static void umask_applies_to_every_file_type(void)
 
 	for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
 		for (size_t t = 0; t < sizeof(made) / sizeof(*made); t++) {
-			posix_about("%s, case %zu", posix_type_name(made[t]), i);
+			posix_failure_context("%s, case %zu", posix_type_name(made[t]), i);
 			umask(cases[i].mask);
-			works(make_with_mode(made[t], "f", cases[i].mode));
+			expect_ok(make_with_mode(made[t], "f", cases[i].mode));
 			umask(0);
-			equal(posix_mode("f"), cases[i].made);
+			expect_equal(posix_mode("f"), cases[i].made);
 			posix_remove(made[t], "f");
 		}
 	}
@@ -296,11 +296,11 @@ static void umask_applies_to_every_file_type(void)
 
 static void new_file_belongs_to_its_creator(void)
 {
-	works(chmod(".", 0777));
+	expect_ok(chmod(".", 0777));
 	for (enum posix_type type = 0; type < POSIX_TYPES; type++) {
 		if (type == BLOCK_DEVICE || type == CHAR_DEVICE)
 			continue;
-		posix_about("%s", posix_type_name(type));
+		posix_failure_context("%s", posix_type_name(type));
 		posix_as(ALICE, STAFF, GUESTS);
 		posix_make(type, "f");
 		assert_owner("f", ALICE, STAFF);
@@ -308,33 +308,33 @@ static void new_file_belongs_to_its_creator(void)
 		posix_as_root();
 	}
 	posix_as(ALICE, STAFF, STAFF);
-	refused(EPERM, mknod("f", S_IFCHR | 0644, makedev(1, 2)));
-	refused(EPERM, mknod("f", S_IFBLK | 0644, makedev(1, 2)));
+	expect_errno(EPERM, mknod("f", S_IFCHR | 0644, makedev(1, 2)));
+	expect_errno(EPERM, mknod("f", S_IFBLK | 0644, makedev(1, 2)));
 }
 
 static void new_file_inherits_the_group_of_a_setgid_directory(void)
 {
-	works(mkdir("d", 0755));
-	works(chown("d", 0, GUESTS));
-	works(chmod("d", 02777));
+	expect_ok(mkdir("d", 0755));
+	expect_ok(chown("d", 0, GUESTS));
+	expect_ok(chmod("d", 02777));
 	posix_as(ALICE, STAFF, STAFF);
 	for (enum posix_type type = 0; type < POSIX_TYPES; type++) {
 		if (type == BLOCK_DEVICE || type == CHAR_DEVICE)
 			continue;
-		posix_about("%s", posix_type_name(type));
+		posix_failure_context("%s", posix_type_name(type));
 		posix_make(type, "d/f");
 		assert_owner("d/f", ALICE, GUESTS);
-		holds(!(posix_mode("d/f") & S_ISGID) == (type != DIRECTORY));
+		expect_true(!(posix_mode("d/f") & S_ISGID) == (type != DIRECTORY));
 		posix_remove(type, "d/f");
 	}
 	/* A new program loses set-group-ID if its creator is not in the file's group. */
-	int fd = (int)works(open("d/f", O_WRONLY | O_CREAT | O_CLOEXEC, 02755));
-	works(close(fd));
-	equal(posix_mode("d/f"), 0755);
-	works(mkdir("d/a", 0755));
-	works(mkdir("d/a/b", 0700));
+	int fd = (int)expect_ok(open("d/f", O_WRONLY | O_CREAT | O_CLOEXEC, 02755));
+	expect_ok(close(fd));
+	expect_equal(posix_mode("d/f"), 0755);
+	expect_ok(mkdir("d/a", 0755));
+	expect_ok(mkdir("d/a/b", 0700));
 	assert_owner("d/a/b", ALICE, GUESTS);
-	equal(posix_mode("d/a/b"), 02700);
+	expect_equal(posix_mode("d/a/b"), 02700);
 }
 
 /* Tries every combination of permission bits for the owner, the group and others. */
@@ -349,23 +349,25 @@ static void the_owner_the_group_and_others_have_their_own_bits(void)
 	create_owned(REGULAR, "f", ALICE, STAFF, 0);
 	for (size_t w = 0; w < sizeof(who) / sizeof(*who); w++) {
 		for (mode_t bits = 0; bits < 8; bits++) {
-			posix_about("user %u with %o", who[w].uid, bits);
+			posix_failure_context("user %u with %o", who[w].uid, bits);
 			posix_as_root();
 			/* The other two classes get all permissions, which must not help this
 			 * user. */
-			works(chmod("f", (0777 & ~(7u << who[w].shift)) | bits << who[w].shift));
+			expect_ok(
+				chmod("f", (0777 & ~(7u << who[w].shift)) | bits << who[w].shift));
 			posix_as(who[w].uid, who[w].gid, who[w].gid);
-			equal(try_open("f", O_RDONLY), bits & 4 ? 0 : -EACCES);
-			equal(try_open("f", O_WRONLY), bits & 2 ? 0 : -EACCES);
-			equal(try_open("f", O_RDWR), (bits & 6) == 6 ? 0 : -EACCES);
-			equal(try_open("f", O_RDONLY | O_TRUNC), (bits & 6) == 6 ? 0 : -EACCES);
-			equal(faccessat(AT_FDCWD, "f", R_OK, AT_EACCESS), bits & 4 ? 0 : -1);
-			equal(faccessat(AT_FDCWD, "f", W_OK, AT_EACCESS), bits & 2 ? 0 : -1);
-			equal(faccessat(AT_FDCWD, "f", X_OK, AT_EACCESS), bits & 1 ? 0 : -1);
+			expect_equal(try_open("f", O_RDONLY), bits & 4 ? 0 : -EACCES);
+			expect_equal(try_open("f", O_WRONLY), bits & 2 ? 0 : -EACCES);
+			expect_equal(try_open("f", O_RDWR), (bits & 6) == 6 ? 0 : -EACCES);
+			expect_equal(try_open("f", O_RDONLY | O_TRUNC),
+				     (bits & 6) == 6 ? 0 : -EACCES);
+			expect_equal(faccessat(AT_FDCWD, "f", R_OK, AT_EACCESS), bits & 4 ? 0 : -1);
+			expect_equal(faccessat(AT_FDCWD, "f", W_OK, AT_EACCESS), bits & 2 ? 0 : -1);
+			expect_equal(faccessat(AT_FDCWD, "f", X_OK, AT_EACCESS), bits & 1 ? 0 : -1);
 			if (bits & 2)
-				works(truncate("f", 3));
+				expect_ok(truncate("f", 3));
 			else
-				refused(EACCES, truncate("f", 3));
+				expect_errno(EACCES, truncate("f", 3));
 		}
 	}
 }
@@ -373,33 +375,33 @@ static void the_owner_the_group_and_others_have_their_own_bits(void)
 static void directory_mode_controls_search_listing_and_changes(void)
 {
 	create_owned(DIRECTORY, "d", ALICE, STAFF, 0777);
-	works(mkdir("d/sub", 0755));
-	posix_fill("d/f", "x", 1);
-	works(chmod("d/f", 0666));
+	expect_ok(mkdir("d/sub", 0755));
+	posix_create_file("d/f", "x", 1);
+	expect_ok(chmod("d/f", 0666));
 	for (mode_t bits = 0; bits < 8; bits++) {
-		posix_about("bits %o", bits);
+		posix_failure_context("bits %o", bits);
 		posix_as_root();
-		works(chmod("d", 0700 | bits));
+		expect_ok(chmod("d", 0700 | bits));
 		posix_as(BOB, GUESTS, GUESTS);
 		struct stat st;
-		equal(try_open("d", O_RDONLY | O_DIRECTORY), bits & 4 ? 0 : -EACCES);
-		equal(try_open("d/f", O_RDWR), bits & 1 ? 0 : -EACCES);
-		equal(lstat("d/f", &st), bits & 1 ? 0 : -1);
-		equal(chdir("d/sub"), bits & 1 ? 0 : -1);
+		expect_equal(try_open("d", O_RDONLY | O_DIRECTORY), bits & 4 ? 0 : -EACCES);
+		expect_equal(try_open("d/f", O_RDWR), bits & 1 ? 0 : -EACCES);
+		expect_equal(lstat("d/f", &st), bits & 1 ? 0 : -1);
+		expect_equal(chdir("d/sub"), bits & 1 ? 0 : -1);
 		if (bits & 1)
-			works(chdir("../.."));
+			expect_ok(chdir("../.."));
 		if ((bits & 3) == 3) {
-			works(mkdir("d/new", 0755));
-			works(rename("d/new", "d/newer"));
-			works(rmdir("d/newer"));
+			expect_ok(mkdir("d/new", 0755));
+			expect_ok(rename("d/new", "d/newer"));
+			expect_ok(rmdir("d/newer"));
 		} else {
-			refused(EACCES, mkdir("d/new", 0755));
-			refused(EACCES, mkfifo("d/new", 0644));
-			refused(EACCES, symlink("x", "d/new"));
-			refused(EACCES, open("d/new", O_CREAT | O_WRONLY, 0644));
-			refused(EACCES, unlink("d/f"));
-			refused(EACCES, rmdir("d/sub"));
-			refused(EACCES, rename("d/f", "d/g"));
+			expect_errno(EACCES, mkdir("d/new", 0755));
+			expect_errno(EACCES, mkfifo("d/new", 0644));
+			expect_errno(EACCES, symlink("x", "d/new"));
+			expect_errno(EACCES, open("d/new", O_CREAT | O_WRONLY, 0644));
+			expect_errno(EACCES, unlink("d/f"));
+			expect_errno(EACCES, rmdir("d/sub"));
+			expect_errno(EACCES, rename("d/f", "d/g"));
 		}
 	}
 }
@@ -410,104 +412,104 @@ static void path_through_an_unsearchable_directory_is_eacces(void)
 	char target[8];
 
 	create_owned(DIRECTORY, "d", ALICE, STAFF, 0755);
-	posix_fill("d/f", "x", 1);
-	works(symlink("f", "d/l"));
-	works(chown("d/f", BOB, STAFF));
-	works(chmod("d", 0644));
+	posix_create_file("d/f", "x", 1);
+	expect_ok(symlink("f", "d/l"));
+	expect_ok(chown("d/f", BOB, STAFF));
+	expect_ok(chmod("d", 0644));
 	posix_as(BOB, GUESTS, GUESTS);
-	refused(EACCES, chmod("d/f", 0600));
-	refused(EACCES, chown("d/f", BOB, GUESTS));
-	refused(EACCES, truncate("d/f", 0));
-	refused(EACCES, utimensat(AT_FDCWD, "d/f", NULL, 0));
-	refused(EACCES, stat("d/f", &st));
-	refused(EACCES, readlink("d/l", target, sizeof(target)));
-	refused(EACCES, unlink("d/f"));
-	refused(EACCES, rename("d/f", "d/g"));
-	refused(EACCES, mknod("d/n", S_IFIFO | 0644, 0));
-	refused(EACCES, mkdir("d/n", 0755));
-	refused(EACCES, symlink("x", "d/n"));
-	refused(EACCES, link("d/f", "d/n"));
-	refused(EACCES, getxattr("d/f", "user.a", target, sizeof(target)));
+	expect_errno(EACCES, chmod("d/f", 0600));
+	expect_errno(EACCES, chown("d/f", BOB, GUESTS));
+	expect_errno(EACCES, truncate("d/f", 0));
+	expect_errno(EACCES, utimensat(AT_FDCWD, "d/f", NULL, 0));
+	expect_errno(EACCES, stat("d/f", &st));
+	expect_errno(EACCES, readlink("d/l", target, sizeof(target)));
+	expect_errno(EACCES, unlink("d/f"));
+	expect_errno(EACCES, rename("d/f", "d/g"));
+	expect_errno(EACCES, mknod("d/n", S_IFIFO | 0644, 0));
+	expect_errno(EACCES, mkdir("d/n", 0755));
+	expect_errno(EACCES, symlink("x", "d/n"));
+	expect_errno(EACCES, link("d/f", "d/n"));
+	expect_errno(EACCES, getxattr("d/f", "user.a", target, sizeof(target)));
 }
 
 static void new_file_has_the_setgid_directorys_group_before_its_close(void)
 {
 	struct stat st;
 
-	works(mkdir("d", 0755));
-	works(chown("d", 0, STAFF));
-	works(chmod("d", 02755));
-	int fd = (int)works(open("d/f", O_WRONLY | O_CREAT, 0644));
-	works(fstat(fd, &st));
-	equal(st.st_gid, STAFF);
-	works(close(fd));
-	equal(posix_stat("d/f").st_gid, STAFF);
+	expect_ok(mkdir("d", 0755));
+	expect_ok(chown("d", 0, STAFF));
+	expect_ok(chmod("d", 02755));
+	int fd = (int)expect_ok(open("d/f", O_WRONLY | O_CREAT, 0644));
+	expect_ok(fstat(fd, &st));
+	expect_equal(st.st_gid, STAFF);
+	expect_ok(close(fd));
+	expect_equal(posix_stat("d/f").st_gid, STAFF);
 }
 
 static void file_that_a_user_creates_setuid_keeps_the_bit(void)
 {
 	const struct timespec times[2] = {{1, 0}, {2, 0}};
 
-	works(chmod(".", 0777));
+	expect_ok(chmod(".", 0777));
 	posix_as(BOB, STAFF, STAFF);
-	int fd = (int)works(open("f", O_WRONLY | O_CREAT | O_TRUNC, 04755));
-	works(futimens(fd, times));
-	works(close(fd));
+	int fd = (int)expect_ok(open("f", O_WRONLY | O_CREAT | O_TRUNC, 04755));
+	expect_ok(futimens(fd, times));
+	expect_ok(close(fd));
 	posix_as_root();
-	equal(posix_mode("f"), 04755);
+	expect_equal(posix_mode("f"), 04755);
 }
 
 /* Another user's change clears the set-ID bits, even if the size stays the same. The bits stay if
  * that user changes nothing. */
 static void users_ftruncate_clears_setuid_but_not_after_a_later_fchmod(void)
 {
-	posix_fill("f", "text", 4);
-	works(chmod("f", 0666));
+	posix_create_file("f", "text", 4);
+	expect_ok(chmod("f", 0666));
 	posix_as(BOB, STAFF, STAFF);
-	int fd = (int)works(open("f", O_RDWR));
+	int fd = (int)expect_ok(open("f", O_RDWR));
 	posix_as_root();
-	works(fchmod(fd, 06777));
+	expect_ok(fchmod(fd, 06777));
 	posix_as(BOB, STAFF, STAFF);
-	works(ftruncate(fd, 4));
-	works(fsync(fd));
+	expect_ok(ftruncate(fd, 4));
+	expect_ok(fsync(fd));
 	posix_as_root();
-	equal(posix_mode("f"), 0777);
+	expect_equal(posix_mode("f"), 0777);
 	posix_as(BOB, STAFF, STAFF);
-	works(fallocate(fd, 0, 0, 2));
+	expect_ok(fallocate(fd, 0, 0, 2));
 	posix_as_root();
-	works(fchmod(fd, 06777));
-	equal(pwrite(fd, "T", 1, 0), 1);
-	works(fsync(fd));
-	equal(posix_mode("f"), 06777);
-	works(close(fd));
+	expect_ok(fchmod(fd, 06777));
+	expect_equal(pwrite(fd, "T", 1, 0), 1);
+	expect_ok(fsync(fd));
+	expect_equal(posix_mode("f"), 06777);
+	expect_ok(close(fd));
 }
 
 static void users_write_clears_setuid_of_an_unlinked_file(void)
 {
 	struct stat st;
 
-	posix_fill("f", "text", 4);
-	works(chmod("f", 06777));
+	posix_create_file("f", "text", 4);
+	expect_ok(chmod("f", 06777));
 	posix_as(BOB, STAFF, STAFF);
-	int fd = (int)works(open("f", O_RDWR));
+	int fd = (int)expect_ok(open("f", O_RDWR));
 	posix_as_root();
-	works(unlink("f"));
+	expect_ok(unlink("f"));
 	posix_as(BOB, STAFF, STAFF);
-	works(fallocate(fd, 0, 0, 10));
-	equal(pwrite(fd, "T", 1, 0), 1);
-	works(fstat(fd, &st));
-	equal(st.st_mode & 07777, 0777);
-	equal(st.st_size, 10);
+	expect_ok(fallocate(fd, 0, 0, 10));
+	expect_equal(pwrite(fd, "T", 1, 0), 1);
+	expect_ok(fstat(fd, &st));
+	expect_equal(st.st_mode & 07777, 0777);
+	expect_equal(st.st_size, 10);
 	posix_as_root();
-	works(close(fd));
+	expect_ok(close(fd));
 }
 
 static void access_x_ok_needs_an_execute_bit_even_for_root(void)
 {
 	posix_make(FIFO, "fifo");
-	refused(EACCES, access("fifo", X_OK));
-	works(chmod("fifo", 0100));
-	works(access("fifo", X_OK));
+	expect_errno(EACCES, access("fifo", X_OK));
+	expect_ok(chmod("fifo", 0100));
+	expect_ok(access("fifo", X_OK));
 }
 
 /* Checks which users may remove which names in a directory with the sticky bit. */
@@ -527,37 +529,38 @@ static void a_sticky_directory_protects_the_names_of_others(void)
 		{.of_directory = 0, .of_file = 0, .caller = ALICE, .may = false},
 	};
 
-	works(mkdir("other", 0777));
-	works(chmod("other", 0777));
+	expect_ok(mkdir("other", 0777));
+	expect_ok(chmod("other", 0777));
 	for (enum posix_type type = 0; type < POSIX_TYPES; type++) {
 		for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
-			posix_about("%s, case %zu", posix_type_name(type), i);
+			posix_failure_context("%s, case %zu", posix_type_name(type), i);
 			create_owned(DIRECTORY, "d", cases[i].of_directory, STAFF, 01777);
 			create_owned(type, "d/f", cases[i].of_file, STAFF, 0777);
 			create_owned(type == DIRECTORY ? DIRECTORY : REGULAR, "other/new",
 				     cases[i].caller, STAFF, 0777);
 			posix_as(cases[i].caller, GUESTS, GUESTS);
 			if (cases[i].may) {
-				works(rename("d/f", "other/f"));
-				works(rename("other/f", "d/f"));
-				works(rename("d/f", "d/g"));
-				works(rename("d/g", "d/f"));
-				works(rename("other/new", "d/f"));
-				works(remove("d/f"));
+				expect_ok(rename("d/f", "other/f"));
+				expect_ok(rename("other/f", "d/f"));
+				expect_ok(rename("d/f", "d/g"));
+				expect_ok(rename("d/g", "d/f"));
+				expect_ok(rename("other/new", "d/f"));
+				expect_ok(remove("d/f"));
 				posix_as_root();
 			} else {
 				int64_t changed = posix_ctime("d/f"), parent = posix_ctime("d");
-				refused(EPERM, rename("d/f", "other/f"));
-				refused(EPERM, rename("d/f", "d/g"));
-				refused(EPERM, rename("other/new", "d/f"));
-				refused(EPERM, type == DIRECTORY ? rmdir("d/f") : unlink("d/f"));
-				equal(posix_ctime("d/f"), changed);
-				equal(posix_ctime("d"), parent);
+				expect_errno(EPERM, rename("d/f", "other/f"));
+				expect_errno(EPERM, rename("d/f", "d/g"));
+				expect_errno(EPERM, rename("other/new", "d/f"));
+				expect_errno(EPERM,
+					     type == DIRECTORY ? rmdir("d/f") : unlink("d/f"));
+				expect_equal(posix_ctime("d/f"), changed);
+				expect_equal(posix_ctime("d"), parent);
 				posix_as_root();
 				posix_remove(type, "d/f");
-				works(remove("other/new"));
+				expect_ok(remove("other/new"));
 			}
-			works(rmdir("d"));
+			expect_ok(rmdir("d"));
 		}
 	}
 }
@@ -565,16 +568,16 @@ static void a_sticky_directory_protects_the_names_of_others(void)
 static void moving_a_directory_of_others_needs_write_permission_in_it(void)
 {
 	/* Moving a directory changes its ".." entry. */
-	works(mkdir("a", 0777));
-	works(mkdir("b", 0777));
+	expect_ok(mkdir("a", 0777));
+	expect_ok(mkdir("b", 0777));
 	create_owned(DIRECTORY, "a/d", BOB, STAFF, 0755);
 	posix_as(ALICE, STAFF, STAFF);
-	refused(EACCES, rename("a/d", "b/d"));
-	works(rename("a/d", "a/e"));
+	expect_errno(EACCES, rename("a/d", "b/d"));
+	expect_ok(rename("a/d", "a/e"));
 	posix_as_root();
-	works(chmod("a/e", 0777));
+	expect_ok(chmod("a/e", 0777));
 	posix_as(ALICE, STAFF, STAFF);
-	works(rename("a/e", "b/e"));
+	expect_ok(rename("a/e", "b/e"));
 }
 
 static const struct posix_rule rules[] = {

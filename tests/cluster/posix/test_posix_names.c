@@ -160,9 +160,9 @@ static void path_below_a_non_directory_is_enotdir(void)
 			continue;
 		posix_make(type, "f");
 		for (size_t i = 0; i < CALLS; i++) {
-			posix_about("%s below %s", calls[i].name, posix_type_name(type));
-			refused(ENOTDIR, calls[i].call("f/name"));
-			refused(ENOTDIR, calls[i].call("f/name/more"));
+			posix_failure_context("%s below %s", calls[i].name, posix_type_name(type));
+			expect_errno(ENOTDIR, calls[i].call("f/name"));
+			expect_errno(ENOTDIR, calls[i].call("f/name/more"));
 		}
 		posix_remove(type, "f");
 	}
@@ -171,15 +171,15 @@ static void path_below_a_non_directory_is_enotdir(void)
 static void missing_path_is_enoent(void)
 {
 	posix_make(REGULAR, "source");
-	works(symlink("none", "dangling"));
+	expect_ok(symlink("none", "dangling"));
 	for (size_t i = 0; i < CALLS; i++) {
-		posix_about("%s", calls[i].name);
-		refused(ENOENT, calls[i].call("none/name"));
-		refused(ENOENT, calls[i].call(""));
+		posix_failure_context("%s", calls[i].name);
+		expect_errno(ENOENT, calls[i].call("none/name"));
+		expect_errno(ENOENT, calls[i].call(""));
 		if (!(calls[i].flags & MAKES))
-			refused(ENOENT, calls[i].call("none"));
+			expect_errno(ENOENT, calls[i].call("none"));
 		if (calls[i].flags & FOLLOWS && !(calls[i].flags & MAKES))
-			refused(ENOENT, calls[i].call("dangling"));
+			expect_errno(ENOENT, calls[i].call("dangling"));
 	}
 }
 
@@ -192,25 +192,25 @@ static void a_name_has_255_bytes_at_most(void)
 	memset(much, 'n', sizeof(much));
 	longest[NAME_MAX] = more[NAME_MAX + 1] = much[sizeof(much) - 1] = '\0';
 	posix_make(REGULAR, "source");
-	works(mkdir("dir", 0755));
+	expect_ok(mkdir("dir", 0755));
 	for (enum posix_type type = 0; type < POSIX_TYPES; type++) {
 		if (type == SOCKET)
 			continue;
-		posix_about("%s", posix_type_name(type));
+		posix_failure_context("%s", posix_type_name(type));
 		posix_make(type, longest);
-		equal(posix_stat(longest).st_mode & S_IFMT, posix_type_mode(type));
-		works(rename(longest, "short"));
-		works(rename("short", path("dir/%s", longest)));
+		expect_equal(posix_stat(longest).st_mode & S_IFMT, posix_type_mode(type));
+		expect_ok(rename(longest, "short"));
+		expect_ok(rename("short", path("dir/%s", longest)));
 		posix_remove(type, path("dir/%s", longest));
 	}
 	for (size_t i = 0; i < CALLS; i++) {
-		posix_about("%s", calls[i].name);
-		refused(ENAMETOOLONG, calls[i].call(more));
-		refused(ENAMETOOLONG, calls[i].call(much));
-		refused(ENAMETOOLONG, calls[i].call(path("dir/%s", more)));
-		refused(ENAMETOOLONG, calls[i].call(path("%s/x", more)));
+		posix_failure_context("%s", calls[i].name);
+		expect_errno(ENAMETOOLONG, calls[i].call(more));
+		expect_errno(ENAMETOOLONG, calls[i].call(much));
+		expect_errno(ENAMETOOLONG, calls[i].call(path("dir/%s", more)));
+		expect_errno(ENAMETOOLONG, calls[i].call(path("%s/x", more)));
 	}
-	equal(pathconf(".", _PC_NAME_MAX), 255);
+	expect_equal(pathconf(".", _PC_NAME_MAX), 255);
 }
 
 /* Returns the longest possible key, as a path below the mount's root. Creates its parent
@@ -227,7 +227,7 @@ static char *longest_path(void)
 	name[PATH_MAX - 2] = 'e';
 	for (char *slash = strchr(name, '/'); slash; slash = strchr(slash + 1, '/')) {
 		*slash = '\0';
-		works(mkdir(name, 0755));
+		expect_ok(mkdir(name, 0755));
 		*slash = '/';
 	}
 	return name;
@@ -237,34 +237,34 @@ static void remove_path(char *name)
 {
 	for (char *slash = strrchr(name, '/'); slash; slash = strrchr(name, '/')) {
 		*slash = '\0';
-		works(rmdir(name));
+		expect_ok(rmdir(name));
 	}
 }
 
 static void a_path_has_4095_bytes_at_most(void)
 {
-	works(chdir(".."));
+	expect_ok(chdir(".."));
 	char *name = longest_path(), more[PATH_MAX + 1];
-	equal(strlen(name), 4095);
+	expect_equal(strlen(name), 4095);
 	memcpy(more, name, PATH_MAX - 1);
 	memcpy(more + PATH_MAX - 1, "x", 2);
 	posix_make(REGULAR, "source");
 	for (enum posix_type type = 0; type < POSIX_TYPES; type++) {
 		if (type == SOCKET)
 			continue;
-		posix_about("%s", posix_type_name(type));
+		posix_failure_context("%s", posix_type_name(type));
 		posix_make(type, name);
-		works(lchown(name, 5, 6));
-		equal(posix_stat(name).st_uid, 5);
-		works(rename(name, "short"));
-		works(rename("short", name));
+		expect_ok(lchown(name, 5, 6));
+		expect_equal(posix_stat(name).st_uid, 5);
+		expect_ok(rename(name, "short"));
+		expect_ok(rename("short", name));
 		posix_remove(type, name);
 	}
 	for (size_t i = 0; i < CALLS; i++) {
-		posix_about("%s", calls[i].name);
-		refused(ENAMETOOLONG, calls[i].call(more));
+		posix_failure_context("%s", calls[i].name);
+		expect_errno(ENAMETOOLONG, calls[i].call(more));
 	}
-	works(unlink("source"));
+	expect_ok(unlink("source"));
 	remove_path(name);
 	free(name);
 }
@@ -274,52 +274,52 @@ static void a_key_has_4095_bytes_at_most(void)
 {
 	int depth = 0;
 
-	works(mkdir("top", 0755));
-	works(mkdir("deep", 0755));
-	works(chdir("deep"));
+	expect_ok(mkdir("top", 0755));
+	expect_ok(mkdir("deep", 0755));
+	expect_ok(chdir("deep"));
 	/* The key so far consists of this test's directory and "deep". */
 	size_t used = strlen(__func__) + strlen("/deep");
 	while (used + 101 <= 4095) {
-		const char *name = path("%0100d", ++depth);
-		works(mkdir(name, 0755));
-		works(chdir(name));
+		const char *name = formatted("%0100d", ++depth);
+		expect_ok(mkdir(name, 0755));
+		expect_ok(chdir(name));
 		used += 101;
 	}
-	refused(ENAMETOOLONG, mkdir(path("%0100d", 1), 0755));
-	refused(ENAMETOOLONG, call_create(path("%0100d", 1)));
-	refused(ENAMETOOLONG, symlink("x", path("%0100d", 1)));
+	expect_errno(ENAMETOOLONG, mkdir(formatted("%0100d", 1), 0755));
+	expect_errno(ENAMETOOLONG, call_create(formatted("%0100d", 1)));
+	expect_errno(ENAMETOOLONG, symlink("x", formatted("%0100d", 1)));
 	size_t left = 4095 - used - 1;
 	if (left > 0 && left < 255) {
-		works(mkdir(path("%0*d", (int)left, 2), 0755));
-		refused(ENAMETOOLONG, mkdir(path("%0*d", (int)left + 1, 2), 0755));
-		works(rmdir(path("%0*d", (int)left, 2)));
+		expect_ok(mkdir(formatted("%0*d", (int)left, 2), 0755));
+		expect_errno(ENAMETOOLONG, mkdir(formatted("%0*d", (int)left + 1, 2), 0755));
+		expect_ok(rmdir(formatted("%0*d", (int)left, 2)));
 	}
 	for (; depth > 0; depth--) {
-		works(chdir(".."));
+		expect_ok(chdir(".."));
 		if (depth > 1)
 			continue;
 		/* Renaming the whole tree fails if its keys would become too long, and works
 		 * otherwise. */
-		refused(ENAMETOOLONG, rename(path("%0100d", 1), path("%0200d", 1)));
-		works(rename(path("%0100d", 1), "1"));
-		works(rename("1", path("%0100d", 1)));
+		expect_errno(ENAMETOOLONG, rename(formatted("%0100d", 1), formatted("%0200d", 1)));
+		expect_ok(rename(formatted("%0100d", 1), "1"));
+		expect_ok(rename("1", formatted("%0100d", 1)));
 	}
 }
 
 static void symlink_loop_is_eloop(void)
 {
-	works(symlink("b", "a"));
-	works(symlink("a", "b"));
-	works(symlink("self", "self"));
+	expect_ok(symlink("b", "a"));
+	expect_ok(symlink("a", "b"));
+	expect_ok(symlink("self", "self"));
 	posix_make(REGULAR, "source");
 	for (size_t i = 0; i < CALLS; i++) {
-		posix_about("%s", calls[i].name);
-		refused(ELOOP, calls[i].call("a/name"));
-		refused(ELOOP, calls[i].call("self/name"));
+		posix_failure_context("%s", calls[i].name);
+		expect_errno(ELOOP, calls[i].call("a/name"));
+		expect_errno(ELOOP, calls[i].call("self/name"));
 		if (calls[i].flags & FOLLOWS)
-			refused(ELOOP, calls[i].call("a"));
+			expect_errno(ELOOP, calls[i].call("a"));
 	}
-	refused(ELOOP, open("a", O_RDONLY | O_NOFOLLOW));
+	expect_errno(ELOOP, open("a", O_RDONLY | O_NOFOLLOW));
 }
 
 static void creating_an_existing_name_is_eexist(void)
@@ -331,13 +331,13 @@ static void creating_an_existing_name_is_eexist(void)
 		posix_make(type, "f");
 		int64_t changed = posix_ctime("f");
 		for (size_t i = 0; i < sizeof(makes) / sizeof(*makes); i++) {
-			posix_about("%zu for %s", i, posix_type_name(type));
-			refused(EEXIST, makes[i]("f"));
-			refused(EEXIST, makes[i]("../creating_an_existing_name_is_eexist"));
+			posix_failure_context("%zu for %s", i, posix_type_name(type));
+			expect_errno(EEXIST, makes[i]("f"));
+			expect_errno(EEXIST, makes[i]("../creating_an_existing_name_is_eexist"));
 		}
-		refused(EEXIST, mkdir(".", 0755));
-		refused(EEXIST, mkdir("..", 0755));
-		equal(posix_ctime("f"), changed);
+		expect_errno(EEXIST, mkdir(".", 0755));
+		expect_errno(EEXIST, mkdir("..", 0755));
+		expect_equal(posix_ctime("f"), changed);
 		posix_remove(type, "f");
 	}
 }
@@ -347,75 +347,75 @@ static void unlink_removes_all_but_directories(void)
 	struct stat st;
 
 	for (enum posix_type type = 0; type < POSIX_TYPES; type++) {
-		posix_about("%s", posix_type_name(type));
+		posix_failure_context("%s", posix_type_name(type));
 		posix_make(type, "f");
 		if (type == DIRECTORY) {
-			refused(EISDIR, unlink("f"));
-			refused(EISDIR, unlink("f/"));
-			works(rmdir("f"));
+			expect_errno(EISDIR, unlink("f"));
+			expect_errno(EISDIR, unlink("f/"));
+			expect_ok(rmdir("f"));
 		} else {
-			refused(ENOTDIR, rmdir("f"));
-			refused(ENOTDIR, unlink("f/"));
-			works(unlink("f"));
+			expect_errno(ENOTDIR, rmdir("f"));
+			expect_errno(ENOTDIR, unlink("f/"));
+			expect_ok(unlink("f"));
 		}
-		refused(ENOENT, lstat("f", &st));
+		expect_errno(ENOENT, lstat("f", &st));
 	}
 }
 
 static void rmdir_removes_only_empty_directories(void)
 {
 	for (enum posix_type type = 0; type < POSIX_TYPES; type++) {
-		posix_about("with %s in it", posix_type_name(type));
-		works(mkdir("d", 0755));
+		posix_failure_context("with %s in it", posix_type_name(type));
+		expect_ok(mkdir("d", 0755));
 		posix_make(type, "d/f");
-		refused(ENOTEMPTY, rmdir("d"));
+		expect_errno(ENOTEMPTY, rmdir("d"));
 		posix_remove(type, "d/f");
-		works(rmdir("d"));
+		expect_ok(rmdir("d"));
 	}
-	works(mkdir("d", 0755));
-	works(mkdir("d/e", 0755));
-	refused(EINVAL, rmdir("d/e/."));
-	refused(ENOTEMPTY, rmdir("d/e/.."));
-	works(symlink("d/e", "link"));
-	refused(ENOTDIR, rmdir("link"));
-	refused(EBUSY, rmdir(posix_cluster()->nodes[0].mount));
+	expect_ok(mkdir("d", 0755));
+	expect_ok(mkdir("d/e", 0755));
+	expect_errno(EINVAL, rmdir("d/e/."));
+	expect_errno(ENOTEMPTY, rmdir("d/e/.."));
+	expect_ok(symlink("d/e", "link"));
+	expect_errno(ENOTDIR, rmdir("link"));
+	expect_errno(EBUSY, rmdir(posix_cluster()->nodes[0].mount));
 }
 
 static void a_directory_has_two_links_and_one_for_each_directory_in_it(void)
 {
 	struct stat st;
 
-	works(mkdir("d", 0755));
-	equal(posix_stat("d").st_nlink, 2);
+	expect_ok(mkdir("d", 0755));
+	expect_equal(posix_stat("d").st_nlink, 2);
 	for (int i = 0; i < 5; i++) {
-		works(mkdir(path("d/%d", i), 0755));
-		equal(posix_stat("d").st_nlink, 3 + i);
+		expect_ok(mkdir(path("d/%d", i), 0755));
+		expect_equal(posix_stat("d").st_nlink, 3 + i);
 	}
 	posix_make(REGULAR, "d/file");
 	posix_make(SYMLINK, "d/link");
-	equal(posix_stat("d").st_nlink, 7);
-	works(mkdir("e", 0755));
-	works(rename("d/0", "e/0"));
-	equal(posix_stat("d").st_nlink, 6);
-	equal(posix_stat("e").st_nlink, 3);
-	works(lstat("e/0/..", &st));
-	equal(st.st_ino, posix_stat("e").st_ino);
-	works(rename("d/1", "e/0"));
-	equal(posix_stat("d").st_nlink, 5);
-	equal(posix_stat("e").st_nlink, 3);
-	works(rename("d/2", "d/3"));
-	equal(posix_stat("d").st_nlink, 4);
-	works(renameat2(AT_FDCWD, "d/3", AT_FDCWD, "d/file", RENAME_EXCHANGE));
-	equal(posix_stat("d").st_nlink, 4);
-	works(renameat2(AT_FDCWD, "d/file", AT_FDCWD, "e/0", RENAME_EXCHANGE));
-	equal(posix_stat("d").st_nlink, 4);
-	works(renameat2(AT_FDCWD, "d/link", AT_FDCWD, "e/0", RENAME_EXCHANGE));
-	equal(posix_stat("d").st_nlink, 5);
-	equal(posix_stat("e").st_nlink, 2);
-	works(rmdir("d/link"));
-	works(rmdir("d/file"));
-	works(rmdir("d/4"));
-	equal(posix_stat("d").st_nlink, 2);
+	expect_equal(posix_stat("d").st_nlink, 7);
+	expect_ok(mkdir("e", 0755));
+	expect_ok(rename("d/0", "e/0"));
+	expect_equal(posix_stat("d").st_nlink, 6);
+	expect_equal(posix_stat("e").st_nlink, 3);
+	expect_ok(lstat("e/0/..", &st));
+	expect_equal(st.st_ino, posix_stat("e").st_ino);
+	expect_ok(rename("d/1", "e/0"));
+	expect_equal(posix_stat("d").st_nlink, 5);
+	expect_equal(posix_stat("e").st_nlink, 3);
+	expect_ok(rename("d/2", "d/3"));
+	expect_equal(posix_stat("d").st_nlink, 4);
+	expect_ok(renameat2(AT_FDCWD, "d/3", AT_FDCWD, "d/file", RENAME_EXCHANGE));
+	expect_equal(posix_stat("d").st_nlink, 4);
+	expect_ok(renameat2(AT_FDCWD, "d/file", AT_FDCWD, "e/0", RENAME_EXCHANGE));
+	expect_equal(posix_stat("d").st_nlink, 4);
+	expect_ok(renameat2(AT_FDCWD, "d/link", AT_FDCWD, "e/0", RENAME_EXCHANGE));
+	expect_equal(posix_stat("d").st_nlink, 5);
+	expect_equal(posix_stat("e").st_nlink, 2);
+	expect_ok(rmdir("d/link"));
+	expect_ok(rmdir("d/file"));
+	expect_ok(rmdir("d/4"));
+	expect_equal(posix_stat("d").st_nlink, 2);
 }
 
 static void rename_keeps_inode_and_attributes_and_updates_ctime(void)
@@ -423,22 +423,22 @@ static void rename_keeps_inode_and_attributes_and_updates_ctime(void)
 	struct stat st;
 
 	for (enum posix_type type = 0; type < POSIX_TYPES; type++) {
-		posix_about("%s", posix_type_name(type));
+		posix_failure_context("%s", posix_type_name(type));
 		posix_make(type, "f");
-		works(lchown("f", 5, 6));
+		expect_ok(lchown("f", 5, 6));
 		struct stat before = posix_stat("f");
-		works(rename("f", "g"));
-		refused(ENOENT, lstat("f", &st));
+		expect_ok(rename("f", "g"));
+		expect_errno(ENOENT, lstat("f", &st));
 		st = posix_stat("g");
-		equal(st.st_ino, before.st_ino);
-		equal(st.st_mode, before.st_mode);
-		equal(st.st_uid, 5);
-		equal(st.st_rdev, before.st_rdev);
-		equal(st.st_nlink, before.st_nlink);
-		equal(st.st_mtim.tv_nsec, before.st_mtim.tv_nsec);
-		holds(posix_ctime("g") >
-		      before.st_ctim.tv_sec * INT64_C(1000000000) + before.st_ctim.tv_nsec);
-		works(rename("g", "g"));
+		expect_equal(st.st_ino, before.st_ino);
+		expect_equal(st.st_mode, before.st_mode);
+		expect_equal(st.st_uid, 5);
+		expect_equal(st.st_rdev, before.st_rdev);
+		expect_equal(st.st_nlink, before.st_nlink);
+		expect_equal(st.st_mtim.tv_nsec, before.st_mtim.tv_nsec);
+		expect_true(posix_ctime("g") >
+			    before.st_ctim.tv_sec * INT64_C(1000000000) + before.st_ctim.tv_nsec);
+		expect_ok(rename("g", "g"));
 		posix_remove(type, "g");
 	}
 }
@@ -456,25 +456,26 @@ static void rename_replaces_a_target_unless_only_one_side_is_a_directory(void)
 
 	for (enum posix_type from = 0; from < POSIX_TYPES; from++) {
 		for (enum posix_type to = 0; to < POSIX_TYPES; to++) {
-			posix_about("%s over %s", posix_type_name(from), posix_type_name(to));
+			posix_failure_context("%s over %s", posix_type_name(from),
+					      posix_type_name(to));
 			posix_make(from, "from");
 			posix_make(to, "to");
 			ino_t number = posix_stat("from").st_ino, old = posix_stat("to").st_ino;
 			int error = rename_error(from, to);
-			refused(EEXIST,
-				renameat2(AT_FDCWD, "from", AT_FDCWD, "to", RENAME_NOREPLACE));
+			expect_errno(EEXIST,
+				     renameat2(AT_FDCWD, "from", AT_FDCWD, "to", RENAME_NOREPLACE));
 			if (error) {
-				refused(error, rename("from", "to"));
-				equal(posix_stat("from").st_ino, number);
-				equal(posix_stat("to").st_ino, old);
+				expect_errno(error, rename("from", "to"));
+				expect_equal(posix_stat("from").st_ino, number);
+				expect_equal(posix_stat("to").st_ino, old);
 				posix_remove(to, "to");
-				works(renameat2(AT_FDCWD, "from", AT_FDCWD, "to",
-						RENAME_NOREPLACE));
+				expect_ok(renameat2(AT_FDCWD, "from", AT_FDCWD, "to",
+						    RENAME_NOREPLACE));
 			} else {
-				works(rename("from", "to"));
+				expect_ok(rename("from", "to"));
 			}
-			refused(ENOENT, lstat("from", &st));
-			equal(posix_stat("to").st_ino, number);
+			expect_errno(ENOENT, lstat("from", &st));
+			expect_equal(posix_stat("to").st_ino, number);
 			posix_remove(from, "to");
 		}
 	}
@@ -484,76 +485,77 @@ static void rename_exchange_swaps_any_two(void)
 {
 	for (enum posix_type from = 0; from < POSIX_TYPES; from++) {
 		for (enum posix_type to = 0; to < POSIX_TYPES; to++) {
-			posix_about("%s and %s", posix_type_name(from), posix_type_name(to));
+			posix_failure_context("%s and %s", posix_type_name(from),
+					      posix_type_name(to));
 			posix_make(from, "from");
 			posix_make(to, "to");
 			struct stat one = posix_stat("from"), two = posix_stat("to");
-			works(renameat2(AT_FDCWD, "from", AT_FDCWD, "to", RENAME_EXCHANGE));
-			equal(posix_stat("from").st_ino, two.st_ino);
-			equal(posix_stat("to").st_ino, one.st_ino);
-			equal(posix_stat("from").st_mode, two.st_mode);
-			equal(posix_stat("to").st_mode, one.st_mode);
+			expect_ok(renameat2(AT_FDCWD, "from", AT_FDCWD, "to", RENAME_EXCHANGE));
+			expect_equal(posix_stat("from").st_ino, two.st_ino);
+			expect_equal(posix_stat("to").st_ino, one.st_ino);
+			expect_equal(posix_stat("from").st_mode, two.st_mode);
+			expect_equal(posix_stat("to").st_mode, one.st_mode);
 			posix_remove(to, "from");
 			posix_remove(from, "to");
 		}
 	}
 	posix_make(REGULAR, "from");
-	refused(ENOENT, renameat2(AT_FDCWD, "from", AT_FDCWD, "none", RENAME_EXCHANGE));
-	refused(ENOENT, renameat2(AT_FDCWD, "none", AT_FDCWD, "from", RENAME_EXCHANGE));
-	refused(EINVAL,
-		renameat2(AT_FDCWD, "from", AT_FDCWD, "to", RENAME_EXCHANGE | RENAME_NOREPLACE));
-	refused(EINVAL, renameat2(AT_FDCWD, "from", AT_FDCWD, "to", RENAME_WHITEOUT));
-	works(mkdir("d", 0755));
-	works(mkdir("d/e", 0755));
-	refused(EINVAL, renameat2(AT_FDCWD, "d", AT_FDCWD, "d/e", RENAME_EXCHANGE));
-	refused(EINVAL, renameat2(AT_FDCWD, "d/e", AT_FDCWD, "d", RENAME_EXCHANGE));
+	expect_errno(ENOENT, renameat2(AT_FDCWD, "from", AT_FDCWD, "none", RENAME_EXCHANGE));
+	expect_errno(ENOENT, renameat2(AT_FDCWD, "none", AT_FDCWD, "from", RENAME_EXCHANGE));
+	expect_errno(EINVAL, renameat2(AT_FDCWD, "from", AT_FDCWD, "to",
+				       RENAME_EXCHANGE | RENAME_NOREPLACE));
+	expect_errno(EINVAL, renameat2(AT_FDCWD, "from", AT_FDCWD, "to", RENAME_WHITEOUT));
+	expect_ok(mkdir("d", 0755));
+	expect_ok(mkdir("d/e", 0755));
+	expect_errno(EINVAL, renameat2(AT_FDCWD, "d", AT_FDCWD, "d/e", RENAME_EXCHANGE));
+	expect_errno(EINVAL, renameat2(AT_FDCWD, "d/e", AT_FDCWD, "d", RENAME_EXCHANGE));
 }
 
 static void rename_refuses_own_subtree_non_empty_target_and_dot_names(void)
 {
-	works(mkdir("d", 0755));
-	works(mkdir("d/e", 0755));
-	works(mkdir("other", 0755));
-	refused(EINVAL, rename("d", "d/e"));
-	refused(EINVAL, rename("d", "d/new"));
-	refused(EINVAL, rename("d", "d/e/new"));
-	refused(ENOTEMPTY, rename("d/e", "d"));
+	expect_ok(mkdir("d", 0755));
+	expect_ok(mkdir("d/e", 0755));
+	expect_ok(mkdir("other", 0755));
+	expect_errno(EINVAL, rename("d", "d/e"));
+	expect_errno(EINVAL, rename("d", "d/new"));
+	expect_errno(EINVAL, rename("d", "d/e/new"));
+	expect_errno(ENOTEMPTY, rename("d/e", "d"));
 	for (enum posix_type type = 0; type < POSIX_TYPES; type++) {
 		posix_make(type, "other/f");
-		refused(ENOTEMPTY, rename("d", "other"));
+		expect_errno(ENOTEMPTY, rename("d", "other"));
 		posix_remove(type, "other/f");
 	}
-	refused(EBUSY, rename("d/e/.", "x"));
-	refused(EBUSY, rename("d/e/..", "x"));
-	refused(EBUSY, rename("other", "d/."));
-	refused(EBUSY, rename("other", "d/.."));
-	works(rename("d", "other"));
-	works(lstat("other/e", &(struct stat){0}));
-	refused(EXDEV, rename("other", "/tmp/tally-posix-nowhere"));
+	expect_errno(EBUSY, rename("d/e/.", "x"));
+	expect_errno(EBUSY, rename("d/e/..", "x"));
+	expect_errno(EBUSY, rename("other", "d/."));
+	expect_errno(EBUSY, rename("other", "d/.."));
+	expect_ok(rename("d", "other"));
+	expect_ok(lstat("other/e", &(struct stat){0}));
+	expect_errno(EXDEV, rename("other", "/tmp/tally-posix-nowhere"));
 }
 
 static void renamed_directory_keeps_its_contents_and_open_descriptors(void)
 {
-	works(mkdir("d", 0755));
-	works(mkdir("d/sub", 0755));
-	posix_fill("d/sub/f", "text", 4);
-	int fd = (int)works(open("d/sub/f", O_RDWR | O_CLOEXEC));
-	int dir = (int)works(open("d/sub", O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+	expect_ok(mkdir("d", 0755));
+	expect_ok(mkdir("d/sub", 0755));
+	posix_create_file("d/sub/f", "text", 4);
+	int fd = (int)expect_ok(open("d/sub/f", O_RDWR | O_CLOEXEC));
+	int dir = (int)expect_ok(open("d/sub", O_RDONLY | O_DIRECTORY | O_CLOEXEC));
 	ino_t number = posix_stat("d/sub/f").st_ino;
-	works(rename("d", "e"));
-	holds(posix_holds("e/sub/f", "text", 4));
-	equal(posix_stat("e/sub/f").st_ino, number);
-	refused(ENOENT, open("d/sub/f", O_RDONLY));
-	equal(pwrite(fd, "T", 1, 0), 1);
-	works(close(fd));
-	holds(posix_holds("e/sub/f", "Text", 4));
-	works(mkdirat(dir, "new", 0755));
-	works(lstat("e/sub/new", &(struct stat){0}));
-	works(fchdir(dir));
-	works(mkdir("newer", 0755));
-	works(chdir("../.."));
-	works(lstat("e/sub/newer", &(struct stat){0}));
-	works(close(dir));
+	expect_ok(rename("d", "e"));
+	expect_true(posix_file_is("e/sub/f", "text", 4));
+	expect_equal(posix_stat("e/sub/f").st_ino, number);
+	expect_errno(ENOENT, open("d/sub/f", O_RDONLY));
+	expect_equal(pwrite(fd, "T", 1, 0), 1);
+	expect_ok(close(fd));
+	expect_true(posix_file_is("e/sub/f", "Text", 4));
+	expect_ok(mkdirat(dir, "new", 0755));
+	expect_ok(lstat("e/sub/new", &(struct stat){0}));
+	expect_ok(fchdir(dir));
+	expect_ok(mkdir("newer", 0755));
+	expect_ok(chdir("../.."));
+	expect_ok(lstat("e/sub/newer", &(struct stat){0}));
+	expect_ok(close(dir));
 }
 
 static void links_hold_any_target_up_to_4095_bytes(void)
@@ -564,45 +566,45 @@ static void links_hold_any_target_up_to_4095_bytes(void)
 	memset(target, 't', sizeof(target));
 	for (size_t i = 0; i < sizeof(sizes) / sizeof(*sizes); i++) {
 		target[sizes[i]] = '\0';
-		works(symlink(target, "link"));
-		equal(posix_stat("link").st_size, sizes[i]);
-		equal(posix_mode("link"), 0777);
-		equal(readlink("link", back, sizeof(back)), sizes[i]);
-		holds(memcmp(back, target, sizes[i]) == 0);
-		equal(readlink("link", back, 1), 1);
-		works(unlink("link"));
+		expect_ok(symlink(target, "link"));
+		expect_equal(posix_stat("link").st_size, sizes[i]);
+		expect_equal(posix_mode("link"), 0777);
+		expect_equal(readlink("link", back, sizeof(back)), sizes[i]);
+		expect_true(memcmp(back, target, sizes[i]) == 0);
+		expect_equal(readlink("link", back, 1), 1);
+		expect_ok(unlink("link"));
 		target[sizes[i]] = 't';
 	}
 	target[PATH_MAX] = '\0';
-	refused(ENAMETOOLONG, symlink(target, "link"));
-	refused(ENOENT, symlink("", "link"));
+	expect_errno(ENAMETOOLONG, symlink(target, "link"));
+	expect_errno(ENOENT, symlink("", "link"));
 	posix_make(REGULAR, "f");
-	refused(EINVAL, readlink("f", back, sizeof(back)));
-	refused(EINVAL, readlink(".", back, sizeof(back)));
+	expect_errno(EINVAL, readlink("f", back, sizeof(back)));
+	expect_errno(EINVAL, readlink(".", back, sizeof(back)));
 }
 
 static void open_follows_symlinks_except_with_o_nofollow_or_o_excl(void)
 {
-	works(mkdir("d", 0755));
-	posix_fill("d/f", "text", 4);
-	works(symlink("d", "dir"));
-	works(symlink("dir/f", "file"));
-	works(symlink("made", "new"));
-	holds(posix_holds("file", "text", 4));
-	holds(posix_holds("dir/f", "text", 4));
-	equal(posix_stat("file").st_mode & S_IFMT, S_IFLNK);
+	expect_ok(mkdir("d", 0755));
+	posix_create_file("d/f", "text", 4);
+	expect_ok(symlink("d", "dir"));
+	expect_ok(symlink("dir/f", "file"));
+	expect_ok(symlink("made", "new"));
+	expect_true(posix_file_is("file", "text", 4));
+	expect_true(posix_file_is("dir/f", "text", 4));
+	expect_equal(posix_stat("file").st_mode & S_IFMT, S_IFLNK);
 	/* O_CREAT through a dangling link creates its target, except with O_EXCL. */
-	refused(EEXIST, open("new", O_WRONLY | O_CREAT | O_EXCL, 0644));
-	works(call_create("new"));
-	works(lstat("made", &(struct stat){0}));
-	refused(EEXIST, mkdir("new", 0755));
-	refused(ELOOP, open("file", O_RDONLY | O_NOFOLLOW));
-	refused(ENOTDIR, open("file", O_RDONLY | O_DIRECTORY));
-	refused(ENOTDIR, open("dir", O_RDONLY | O_DIRECTORY | O_NOFOLLOW));
-	works(close(open("dir", O_RDONLY | O_DIRECTORY)));
-	works(close(open("file", O_PATH | O_NOFOLLOW)));
-	works(unlink("file"));
-	holds(posix_holds("d/f", "text", 4));
+	expect_errno(EEXIST, open("new", O_WRONLY | O_CREAT | O_EXCL, 0644));
+	expect_ok(call_create("new"));
+	expect_ok(lstat("made", &(struct stat){0}));
+	expect_errno(EEXIST, mkdir("new", 0755));
+	expect_errno(ELOOP, open("file", O_RDONLY | O_NOFOLLOW));
+	expect_errno(ENOTDIR, open("file", O_RDONLY | O_DIRECTORY));
+	expect_errno(ENOTDIR, open("dir", O_RDONLY | O_DIRECTORY | O_NOFOLLOW));
+	expect_ok(close(open("dir", O_RDONLY | O_DIRECTORY)));
+	expect_ok(close(open("file", O_PATH | O_NOFOLLOW)));
+	expect_ok(unlink("file"));
+	expect_true(posix_file_is("d/f", "text", 4));
 }
 
 static void device_nodes_keep_their_numbers(void)
@@ -611,65 +613,65 @@ static void device_nodes_keep_their_numbers(void)
 				 makedev(4095, 1048575), makedev(1, 3)};
 
 	for (size_t i = 0; i < sizeof(numbers) / sizeof(*numbers); i++) {
-		works(mknod("c", S_IFCHR | 0644, numbers[i]));
-		works(mknod("b", S_IFBLK | 0600, numbers[i]));
-		equal(posix_stat("c").st_rdev, numbers[i]);
-		equal(posix_stat("b").st_rdev, numbers[i]);
-		equal(posix_stat("c").st_mode, S_IFCHR | 0644);
-		equal(posix_stat("b").st_mode, S_IFBLK | 0600);
-		works(unlink("c"));
-		works(unlink("b"));
+		expect_ok(mknod("c", S_IFCHR | 0644, numbers[i]));
+		expect_ok(mknod("b", S_IFBLK | 0600, numbers[i]));
+		expect_equal(posix_stat("c").st_rdev, numbers[i]);
+		expect_equal(posix_stat("b").st_rdev, numbers[i]);
+		expect_equal(posix_stat("c").st_mode, S_IFCHR | 0644);
+		expect_equal(posix_stat("b").st_mode, S_IFBLK | 0600);
+		expect_ok(unlink("c"));
+		expect_ok(unlink("b"));
 	}
-	works(mknod("f", S_IFREG | 0640, 0));
-	equal(posix_stat("f").st_mode, S_IFREG | 0640);
-	works(mknod("g", 0600, 0));
-	equal(posix_stat("g").st_mode, S_IFREG | 0600);
-	refused(EPERM, mknod("d", S_IFDIR | 0755, 0));
-	refused(EINVAL, mknod("d", S_IFLNK | 0755, 0));
-	equal(posix_stat("f").st_rdev, 0);
-	works(mkfifo("p", 0600));
-	equal(posix_stat("p").st_rdev, 0);
+	expect_ok(mknod("f", S_IFREG | 0640, 0));
+	expect_equal(posix_stat("f").st_mode, S_IFREG | 0640);
+	expect_ok(mknod("g", 0600, 0));
+	expect_equal(posix_stat("g").st_mode, S_IFREG | 0600);
+	expect_errno(EPERM, mknod("d", S_IFDIR | 0755, 0));
+	expect_errno(EINVAL, mknod("d", S_IFLNK | 0755, 0));
+	expect_equal(posix_stat("f").st_rdev, 0);
+	expect_ok(mkfifo("p", 0600));
+	expect_equal(posix_stat("p").st_rdev, 0);
 }
 
 static void a_hard_link_is_another_name_of_the_file(void)
 {
 	for (enum posix_type type = 0; type < POSIX_TYPES; type++) {
-		posix_about("%s", posix_type_name(type));
+		posix_failure_context("%s", posix_type_name(type));
 		posix_make(type, "f");
 		if (type == DIRECTORY) {
-			refused(EPERM, link("f", "g"));
-			equal(posix_stat("f").st_nlink, 2);
-			refused(ENOENT, lstat("g", &(struct stat){0}));
+			expect_errno(EPERM, link("f", "g"));
+			expect_equal(posix_stat("f").st_nlink, 2);
+			expect_errno(ENOENT, lstat("g", &(struct stat){0}));
 			posix_remove(type, "f");
 			continue;
 		}
-		works(link("f", "g"));
-		refused(EEXIST, link("f", "g"));
-		equal(posix_stat("f").st_nlink, 2);
-		equal(posix_stat("g").st_nlink, 2);
-		equal(posix_stat("g").st_ino, posix_stat("f").st_ino);
-		equal(posix_stat("g").st_mode & S_IFMT, posix_type_mode(type));
+		expect_ok(link("f", "g"));
+		expect_errno(EEXIST, link("f", "g"));
+		expect_equal(posix_stat("f").st_nlink, 2);
+		expect_equal(posix_stat("g").st_nlink, 2);
+		expect_equal(posix_stat("g").st_ino, posix_stat("f").st_ino);
+		expect_equal(posix_stat("g").st_mode & S_IFMT, posix_type_mode(type));
 		/* rename(2) does nothing if both names belong to the same file. */
-		works(rename("f", "g"));
-		works(lstat("f", &(struct stat){0}));
+		expect_ok(rename("f", "g"));
+		expect_ok(lstat("f", &(struct stat){0}));
 		posix_remove(type, "f");
-		equal(posix_stat("g").st_nlink, 1);
+		expect_equal(posix_stat("g").st_nlink, 1);
 		posix_remove(type, "g");
 	}
-	refused(ENOENT, link("none", "g"));
+	expect_errno(ENOENT, link("none", "g"));
 }
 
 static void a_trailing_slash_wants_a_directory(void)
 {
 	posix_make(REGULAR, "f");
-	works(mkdir("d/", 0755));
-	refused(ENOTDIR, lstat("f/", &(struct stat){0}));
-	works(lstat("d/", &(struct stat){0}));
-	refused(EISDIR, open("new/", O_WRONLY | O_CREAT, 0644));
-	refused(ENOENT, mkfifo("new/", 0644));
-	refused(ENOTDIR, rename("f", "new/"));
-	works(rename("d/", "e/"));
-	works(rmdir("e/"));
+	expect_ok(mkdir("d/", 0755));
+	expect_errno(ENOTDIR, lstat("f/", &(struct stat){0}));
+	expect_ok(lstat("d/", &(struct stat){0}));
+	expect_errno(EISDIR, open("new/", O_WRONLY | O_CREAT, 0644));
+	expect_errno(ENOENT, mkfifo("new/", 0644));
+	expect_errno(ENOTDIR, rename("f", "new/"));
+	expect_ok(rename("d/", "e/"));
+	expect_ok(rmdir("e/"));
 }
 
 static const struct posix_rule rules[] = {

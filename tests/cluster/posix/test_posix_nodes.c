@@ -29,13 +29,13 @@ enum { N1, N2 }; /* The indexes of the nodes. */
 static void enter_as_root(const struct cluster *c, int node)
 {
 	posix_as_root();
-	works(chdir(c->nodes[node].mount));
+	expect_ok(chdir(c->nodes[node].mount));
 }
 
 static void same_times(struct timespec a, struct timespec b)
 {
-	equal(a.tv_sec, b.tv_sec);
-	equal(a.tv_nsec, b.tv_nsec);
+	expect_equal(a.tv_sec, b.tv_sec);
+	expect_equal(a.tv_nsec, b.tv_nsec);
 }
 
 /* All nodes must show the same attributes as `node`. On a linearizable mount, the kernel requests a
@@ -52,14 +52,14 @@ static void assert_same_stat_on_all_nodes(struct cluster *c, int node, const cha
 		enter_as_root(c, i);
 
 		struct stat st = posix_stat(name);
-		equal(st.st_ino, one.st_ino);
-		equal(st.st_mode, one.st_mode);
-		equal(st.st_nlink, one.st_nlink);
-		equal(st.st_uid, one.st_uid);
-		equal(st.st_gid, one.st_gid);
-		equal(st.st_rdev, one.st_rdev);
-		equal(st.st_size, one.st_size);
-		equal(st.st_blocks, one.st_blocks);
+		expect_equal(st.st_ino, one.st_ino);
+		expect_equal(st.st_mode, one.st_mode);
+		expect_equal(st.st_nlink, one.st_nlink);
+		expect_equal(st.st_uid, one.st_uid);
+		expect_equal(st.st_gid, one.st_gid);
+		expect_equal(st.st_rdev, one.st_rdev);
+		expect_equal(st.st_size, one.st_size);
+		expect_equal(st.st_blocks, one.st_blocks);
 		same_times(st.st_atim, one.st_atim);
 		same_times(st.st_mtim, one.st_mtim);
 		same_times(st.st_ctim, one.st_ctim);
@@ -98,21 +98,21 @@ static void assert_every_file_type_replicates(struct cluster *c, bool serial)
 
 	for (enum posix_type type = 0; type < POSIX_TYPES; type++) {
 		int node = (int)type % c->count;
-		posix_about("%s made on node %d", posix_type_name(type), node);
+		posix_failure_context("%s made on node %d", posix_type_name(type), node);
 		enter_as_root(c, node);
 		posix_make(type, f);
 		/* close(2) does not wait for the writeback of an empty file. */
 		enter_as_root(c, (node + 1) % c->count);
 		settle_if(c, serial || type == REGULAR);
-		holds(is_there(f));
+		expect_true(is_there(f));
 		assert_same_stat_on_all_nodes(c, node, f, serial);
 		assert_same_stat_on_all_nodes(c, node, ".", serial);
-		works(lchown(f, ALICE, STAFF));
-		works(utimensat(AT_FDCWD, f, (struct timespec[]){{1, 2}, {3, 4}},
-				AT_SYMLINK_NOFOLLOW));
+		expect_ok(lchown(f, ALICE, STAFF));
+		expect_ok(utimensat(AT_FDCWD, f, (struct timespec[]){{1, 2}, {3, 4}},
+				    AT_SYMLINK_NOFOLLOW));
 		settle_if(c, serial);
 		assert_same_stat_on_all_nodes(c, node, f, serial);
-		works(rename(f, g));
+		expect_ok(rename(f, g));
 		settle_if(c, serial);
 		assert_same_stat_on_all_nodes(c, node, g, serial);
 		enter_as_root(c, (node + 1) % c->count);
@@ -120,8 +120,8 @@ static void assert_every_file_type_replicates(struct cluster *c, bool serial)
 		settle_if(c, serial || type == DIRECTORY);
 		for (int i = 0; i < c->count; i++) {
 			enter_as_root(c, i);
-			holds(is_gone(g));
-			holds(is_gone(f));
+			expect_true(is_gone(g));
+			expect_true(is_gone(f));
 		}
 	}
 }
@@ -131,38 +131,38 @@ static void assert_every_file_type_replicates(struct cluster *c, bool serial)
 static void assert_remote_chmod_is_enforced(struct cluster *c, bool serial)
 {
 	enter_as_root(c, N1);
-	works(mkdir("dir", 0755));
-	posix_fill("dir/f", "text", 4);
+	expect_ok(mkdir("dir", 0755));
+	posix_create_file("dir/f", "text", 4);
 	settle(c);
 	for (int round = 0; round < 6; round++) {
 		int writer = round % c->count, user = (round + 1) % c->count;
-		posix_about("round %d", round);
+		posix_failure_context("round %d", round);
 		enter_as_root(c, user);
 		posix_as(BOB, STAFF, STAFF);
-		equal(try_open("dir/f", O_RDONLY), 0);
+		expect_equal(try_open("dir/f", O_RDONLY), 0);
 		enter_as_root(c, writer);
-		works(chmod("dir/f", 0600));
+		expect_ok(chmod("dir/f", 0600));
 		settle_if(c, serial);
 		enter_as_root(c, user);
 		posix_as(BOB, STAFF, STAFF);
-		equal(try_open("dir/f", O_RDONLY), -EACCES);
+		expect_equal(try_open("dir/f", O_RDONLY), -EACCES);
 		enter_as_root(c, writer);
-		works(chown("dir/f", BOB, STAFF));
+		expect_ok(chown("dir/f", BOB, STAFF));
 		settle_if(c, serial);
 		enter_as_root(c, user);
 		posix_as(BOB, STAFF, STAFF);
-		equal(try_open("dir/f", O_RDWR), 0);
+		expect_equal(try_open("dir/f", O_RDWR), 0);
 		enter_as_root(c, writer);
-		works(chmod("dir", 0700));
+		expect_ok(chmod("dir", 0700));
 		settle(c);
 		enter_as_root(c, user);
 		posix_as(BOB, STAFF, STAFF);
-		equal(try_open("dir/f", O_RDONLY), -EACCES);
-		refused(EACCES, mkdir("dir/new", 0755));
+		expect_equal(try_open("dir/f", O_RDONLY), -EACCES);
+		expect_errno(EACCES, mkdir("dir/new", 0755));
 		enter_as_root(c, writer);
-		works(chmod("dir", 0755));
-		works(chown("dir/f", 0, 0));
-		works(chmod("dir/f", 0644));
+		expect_ok(chmod("dir", 0755));
+		expect_ok(chown("dir/f", 0, 0));
+		expect_ok(chmod("dir/f", 0644));
 		settle(c);
 	}
 }
@@ -172,52 +172,53 @@ static void assert_remote_chmod_is_enforced(struct cluster *c, bool serial)
 static void assert_former_owner_is_refused(struct cluster *c, bool serial)
 {
 	enter_as_root(c, N1);
-	works(mkdir("sticky", 0777));
-	works(chmod("sticky", 01777));
+	expect_ok(mkdir("sticky", 0777));
+	expect_ok(chmod("sticky", 01777));
 	posix_as(BOB, STAFF, STAFF);
-	posix_fill("sticky/f", "text", 4);
-	posix_fill("sticky/g", "text", 4);
+	posix_create_file("sticky/f", "text", 4);
+	posix_create_file("sticky/g", "text", 4);
 	settle_if(c, serial);
 	enter_as_root(c, N2);
 	posix_as(BOB, STAFF, STAFF);
-	works(chmod("sticky/f", 0666));
-	works(rename("sticky/g", "sticky/h"));
+	expect_ok(chmod("sticky/f", 0666));
+	expect_ok(rename("sticky/g", "sticky/h"));
 	settle_if(c, serial);
 	enter_as_root(c, N2);
 	posix_as(BOB, STAFF, STAFF);
-	int fd = (int)works(open("sticky/f", O_RDWR | O_CLOEXEC)),
-	    known = (int)works(open("sticky/f", O_RDONLY | O_CLOEXEC));
+	int fd = (int)expect_ok(open("sticky/f", O_RDWR | O_CLOEXEC)),
+	    known = (int)expect_ok(open("sticky/f", O_RDONLY | O_CLOEXEC));
 	enter_as_root(c, N1);
-	works(chown("sticky/f", ALICE, STAFF));
-	works(chown("sticky/h", ALICE, STAFF));
+	expect_ok(chown("sticky/f", ALICE, STAFF));
+	expect_ok(chown("sticky/h", ALICE, STAFF));
 	settle(c);
 	enter_as_root(c, N2);
 	posix_as(BOB, STAFF, STAFF);
 	/* Avoid the name, because a lookup would update the kernel. A notification has done so. */
 	struct stat st;
-	works(fstat(known, &st));
-	equal(st.st_uid, ALICE);
-	refused(EPERM, fchmod(known, 0600));
-	refused(EPERM, fchown(known, (uid_t)-1, STAFF));
-	refused(EPERM, futimens(known, (struct timespec[]){{1, 2}, {3, 4}}));
-	works(close(known));
-	refused(EPERM, chmod("sticky/f", 0600));
-	equal(write(fd, "T", 1), 1);
-	refused(EPERM, fchmod(fd, 0600));
-	works(close(fd));
-	refused(EPERM, utimensat(AT_FDCWD, "sticky/f", (struct timespec[]){{1, 2}, {3, 4}}, 0));
-	refused(EPERM, chown("sticky/f", (uid_t)-1, STAFF));
-	refused(EPERM, unlink("sticky/h"));
-	refused(EPERM, rename("sticky/h", "sticky/g"));
-	refused(EPERM, rename("sticky/f", "sticky/h"));
-	works(truncate("sticky/f", 2));
-	works(utimensat(AT_FDCWD, "sticky/f", NULL, 0));
+	expect_ok(fstat(known, &st));
+	expect_equal(st.st_uid, ALICE);
+	expect_errno(EPERM, fchmod(known, 0600));
+	expect_errno(EPERM, fchown(known, (uid_t)-1, STAFF));
+	expect_errno(EPERM, futimens(known, (struct timespec[]){{1, 2}, {3, 4}}));
+	expect_ok(close(known));
+	expect_errno(EPERM, chmod("sticky/f", 0600));
+	expect_equal(write(fd, "T", 1), 1);
+	expect_errno(EPERM, fchmod(fd, 0600));
+	expect_ok(close(fd));
+	expect_errno(EPERM,
+		     utimensat(AT_FDCWD, "sticky/f", (struct timespec[]){{1, 2}, {3, 4}}, 0));
+	expect_errno(EPERM, chown("sticky/f", (uid_t)-1, STAFF));
+	expect_errno(EPERM, unlink("sticky/h"));
+	expect_errno(EPERM, rename("sticky/h", "sticky/g"));
+	expect_errno(EPERM, rename("sticky/f", "sticky/h"));
+	expect_ok(truncate("sticky/f", 2));
+	expect_ok(utimensat(AT_FDCWD, "sticky/f", NULL, 0));
 	posix_as(ALICE, STAFF, STAFF);
 	char hers[] = "sticky/f", other[] = "sticky/h";
-	works(chmod(hers, 0600));
-	works(unlink(other));
-	equal(posix_mode(hers), 0600);
-	refused(ENOENT, lstat(other, &(struct stat){0}));
+	expect_ok(chmod(hers, 0600));
+	expect_ok(unlink(other));
+	expect_equal(posix_mode(hers), 0600);
+	expect_errno(ENOENT, lstat(other, &(struct stat){0}));
 }
 
 /* The other node's kernel does not know of the chown yet and allows the calls. tallyfs must still
@@ -225,30 +226,30 @@ static void assert_former_owner_is_refused(struct cluster *c, bool serial)
 static void assert_former_owner_is_refused_immediately(struct cluster *c)
 {
 	posix_as_root();
-	const int one = (int)works(open(c->nodes[N1].mount, O_PATH | O_CLOEXEC)),
-		  other = (int)works(open(c->nodes[N2].mount, O_PATH | O_CLOEXEC));
+	const int one = (int)expect_ok(open(c->nodes[N1].mount, O_PATH | O_CLOEXEC)),
+		  other = (int)expect_ok(open(c->nodes[N2].mount, O_PATH | O_CLOEXEC));
 
 	for (int i = 0; i < 20; i++) {
 		const char *name = path("given%d", i), *in_sticky = path("sticky/given%d", i);
-		posix_about("%s", name);
+		posix_failure_context("%s", name);
 		posix_as_root();
-		works(mknodat(one, name, S_IFREG | 0644, 0));
-		works(mknodat(one, in_sticky, S_IFREG | 0644, 0));
-		works(fchownat(one, name, BOB, STAFF, 0));
-		works(fchownat(one, in_sticky, BOB, STAFF, 0));
+		expect_ok(mknodat(one, name, S_IFREG | 0644, 0));
+		expect_ok(mknodat(one, in_sticky, S_IFREG | 0644, 0));
+		expect_ok(fchownat(one, name, BOB, STAFF, 0));
+		expect_ok(fchownat(one, in_sticky, BOB, STAFF, 0));
 		posix_as(BOB, STAFF, STAFF);
-		works(fchmodat(other, name, 0600, 0));
-		works(fchmodat(other, in_sticky, 0600, 0));
+		expect_ok(fchmodat(other, name, 0600, 0));
+		expect_ok(fchmodat(other, in_sticky, 0600, 0));
 		posix_as_root();
-		works(fchownat(one, in_sticky, ALICE, STAFF, 0));
-		works(fchownat(one, name, ALICE, STAFF, 0));
+		expect_ok(fchownat(one, in_sticky, ALICE, STAFF, 0));
+		expect_ok(fchownat(one, name, ALICE, STAFF, 0));
 		posix_as(BOB, STAFF, STAFF);
-		refused(EPERM, fchmodat(other, name, 0777, 0));
-		refused(EPERM, unlinkat(other, in_sticky, 0));
+		expect_errno(EPERM, fchmodat(other, name, 0777, 0));
+		expect_errno(EPERM, unlinkat(other, in_sticky, 0));
 	}
 	posix_as_root();
-	works(close(one));
-	works(close(other));
+	expect_ok(close(one));
+	expect_ok(close(other));
 }
 
 /* The kernel refuses by its cached attributes, without a request. A notification corrects them
@@ -258,23 +259,23 @@ static void assert_new_owner_is_admitted(struct cluster *c, bool serial)
 	char mine[] = "mine", sticky[] = "sticky/new";
 
 	enter_as_root(c, N1);
-	posix_fill(mine, "text", 4);
-	posix_fill(sticky, "text", 4);
+	posix_create_file(mine, "text", 4);
+	posix_create_file(sticky, "text", 4);
 	settle_if(c, serial);
 	enter_as_root(c, N2);
 	posix_as(BOB, STAFF, STAFF);
-	refused(EPERM, chmod(mine, 0600));
-	refused(EPERM, unlink(sticky));
+	expect_errno(EPERM, chmod(mine, 0600));
+	expect_errno(EPERM, unlink(sticky));
 	enter_as_root(c, N1);
-	works(chown(mine, BOB, STAFF));
-	works(chown(sticky, BOB, STAFF));
+	expect_ok(chown(mine, BOB, STAFF));
+	expect_ok(chown(sticky, BOB, STAFF));
 	settle(c);
 	enter_as_root(c, N2);
 	posix_as(BOB, STAFF, STAFF);
-	works(chmod(mine, 0600));
-	works(unlink(sticky));
-	refused(ENOENT, lstat(sticky, &(struct stat){0}));
-	equal(posix_mode(mine), 0600);
+	expect_ok(chmod(mine, 0600));
+	expect_ok(unlink(sticky));
+	expect_errno(ENOENT, lstat(sticky, &(struct stat){0}));
+	expect_equal(posix_mode(mine), 0600);
 }
 
 static bool has_type(const char *name, mode_t type)
@@ -293,22 +294,22 @@ static void assert_new_file_type_is_seen(struct cluster *c, bool serial)
 		for (enum posix_type to = 0; to < POSIX_TYPES; to++) {
 			if (from != DIRECTORY && to != DIRECTORY)
 				continue;
-			posix_about("%s that turns into %s", posix_type_name(from),
-				    posix_type_name(to));
+			posix_failure_context("%s that turns into %s", posix_type_name(from),
+					      posix_type_name(to));
 			enter_as_root(c, N1);
 			posix_make(from, name);
 			settle_if(c, serial || from == REGULAR);
 			enter_as_root(c, N2);
-			holds(has_type(name, posix_type_mode(from)));
+			expect_true(has_type(name, posix_type_mode(from)));
 			enter_as_root(c, N1);
 			posix_remove(from, name);
 			posix_make(to, name);
 			settle(c);
 			enter_as_root(c, N2);
 			if (to == DIRECTORY)
-				equal(try_open(name, O_RDONLY | O_DIRECTORY), 0);
-			works(to == DIRECTORY ? rmdir(name) : unlink(name));
-			refused(ENOENT, lstat(name, &(struct stat){0}));
+				expect_equal(try_open(name, O_RDONLY | O_DIRECTORY), 0);
+			expect_ok(to == DIRECTORY ? rmdir(name) : unlink(name));
+			expect_errno(ENOENT, lstat(name, &(struct stat){0}));
 			settle_if(c, serial);
 		}
 	}
@@ -319,20 +320,20 @@ static void assert_new_file_type_is_seen(struct cluster *c, bool serial)
 static void assert_replaced_directory_accepts_new_names(int there)
 {
 	for (int i = 0; i < TAKEN; i++) {
-		posix_about("round %d", i);
-		works(mkdir("is", 0755));
-		works(mkdir("comes", 0755));
-		holds(has_type("is", S_IFDIR));
-		holds(has_type("comes", S_IFDIR));
-		works(renameat(there, "comes", there, "is"));
+		posix_failure_context("round %d", i);
+		expect_ok(mkdir("is", 0755));
+		expect_ok(mkdir("comes", 0755));
+		expect_true(has_type("is", S_IFDIR));
+		expect_true(has_type("comes", S_IFDIR));
+		expect_ok(renameat(there, "comes", there, "is"));
 		if (i % 3 == 0)
-			works(mkdir("is/new", 0755));
+			expect_ok(mkdir("is/new", 0755));
 		else if (i % 3 == 1)
-			works(symlink("nowhere", "is/new"));
+			expect_ok(symlink("nowhere", "is/new"));
 		else
-			works(mkfifo("is/new", 0600));
-		works(i % 3 ? unlink("is/new") : rmdir("is/new"));
-		works(rmdir("is"));
+			expect_ok(mkfifo("is/new", 0600));
+		expect_ok(i % 3 ? unlink("is/new") : rmdir("is/new"));
+		expect_ok(rmdir("is"));
 	}
 }
 
@@ -340,16 +341,16 @@ static void assert_replaced_directory_accepts_new_names(int there)
 static void assert_file_that_replaced_a_fifo_is_read(int there)
 {
 	for (int i = 0; i < TAKEN; i++) {
-		posix_about("round %d", i);
+		posix_failure_context("round %d", i);
 		posix_make(FIFO, "f");
-		posix_fill("g", "text", 4);
-		holds(has_type("f", S_IFIFO));
-		works(renameat(there, "g", there, "f"));
-		int fd = (int)works(open("f", O_RDONLY | O_NONBLOCK));
+		posix_create_file("g", "text", 4);
+		expect_true(has_type("f", S_IFIFO));
+		expect_ok(renameat(there, "g", there, "f"));
+		int fd = (int)expect_ok(open("f", O_RDONLY | O_NONBLOCK));
 		char text[8];
-		equal(read(fd, text, sizeof(text)), 4);
-		works(close(fd));
-		works(unlink("f"));
+		expect_equal(read(fd, text, sizeof(text)), 4);
+		expect_ok(close(fd));
+		expect_ok(unlink("f"));
 	}
 }
 
@@ -358,15 +359,15 @@ static void assert_file_that_replaced_a_fifo_is_read(int there)
 static void remotely_replaced_name_leads_to_the_new_file_immediately(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(2, NULL);
+	struct cluster *c = cluster_up(2, DEFAULT_OPTIONS);
 	int leader = cluster_leader(c);
 	posix_start();
 	enter_as_root(c, leader);
-	int there = (int)works(open(".", O_PATH | O_CLOEXEC));
+	int there = (int)expect_ok(open(".", O_PATH | O_CLOEXEC));
 	enter_as_root(c, 1 - leader);
 	assert_replaced_directory_accepts_new_names(there);
 	assert_file_that_replaced_a_fifo_is_read(there);
-	works(close(there));
+	expect_ok(close(there));
 	posix_finish();
 }
 
@@ -390,7 +391,7 @@ static void assert_open_result(const char *name, enum deadline deadline, int fla
 
 	if (deadline == EVENTUALLY)
 		wait_until(opens_so, &a, SOON_MS);
-	equal(try_open(name, flags), result);
+	expect_equal(try_open(name, flags), result);
 }
 
 /* Each round uses a new path. A file's new mode applies at once, and a directory's soon. */
@@ -399,11 +400,11 @@ static void assert_chmod_of_any_component_is_enforced(struct cluster *c)
 	int leader = cluster_leader(c), other = (leader + 1) % c->count;
 
 	enter_as_root(c, leader);
-	const int there = (int)works(open(".", O_PATH | O_CLOEXEC));
+	const int there = (int)expect_ok(open(".", O_PATH | O_CLOEXEC));
 	for (int i = 0; i < WAYS; i++) {
-		works(mkdir(path("way%d", i), 0755));
-		works(mkdir(path("way%d/on", i), 0755));
-		posix_fill(path("way%d/on/f", i), "text", 4);
+		expect_ok(mkdir(path("way%d", i), 0755));
+		expect_ok(mkdir(path("way%d/on", i), 0755));
+		posix_create_file(path("way%d/on/f", i), "text", 4);
 	}
 	enter_as_root(c, other);
 	for (int i = 0; i < WAYS; i++) {
@@ -411,27 +412,27 @@ static void assert_chmod_of_any_component_is_enforced(struct cluster *c)
 								      : i % 3 == 1 ? "way%d/on"
 										   : "way%d/on/f",
 								      i);
-		posix_about("%s", closed);
+		posix_failure_context("%s", closed);
 		posix_as(BOB, STAFF, STAFF);
-		equal(try_open(f, O_RDONLY), 0);
+		expect_equal(try_open(f, O_RDONLY), 0);
 		posix_as_root();
 		/* Make the kernel look up the file's name again, which adds a request to the path
 		 * walk. */
 		if (i % 2)
-			works(fchmodat(there, f, 0744, 0));
-		works(fchmodat(there, closed, 0700, 0));
+			expect_ok(fchmodat(there, f, 0744, 0));
+		expect_ok(fchmodat(there, closed, 0700, 0));
 		posix_as(BOB, STAFF, STAFF);
 		assert_open_result(f, i % 3 < 2 ? EVENTUALLY : IMMEDIATELY, O_RDONLY, -EACCES);
 		if (i % 3 < 2)
-			refused(EACCES, lstat(f, &(struct stat){0}));
+			expect_errno(EACCES, lstat(f, &(struct stat){0}));
 		posix_as_root();
-		works(fchmodat(there, closed, 0755, 0));
+		expect_ok(fchmodat(there, closed, 0755, 0));
 		posix_as(BOB, STAFF, STAFF);
 		assert_open_result(f, i % 3 < 2 ? EVENTUALLY : IMMEDIATELY, O_RDONLY, 0);
-		works(lstat(f, &(struct stat){0}));
+		expect_ok(lstat(f, &(struct stat){0}));
 	}
 	posix_as_root();
-	works(close(there));
+	expect_ok(close(there));
 }
 
 /* Alice owns the directory and opens its file all the time. The answers to her must not decide the
@@ -443,14 +444,14 @@ static void assert_access_is_not_shared_between_users(struct cluster *c)
 		mmap(NULL, sizeof(*now), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	pid_t busy;
 
-	holds(now != MAP_FAILED);
+	expect_true(now != MAP_FAILED);
 	enter_as_root(c, leader);
 	for (int i = 0; i < HERS; i++) {
-		works(mkdir(path("hers%d", i), 0750));
-		posix_fill(path("hers%d/f", i), "text", 4);
-		works(chown(path("hers%d", i), ALICE, STAFF + 1));
+		expect_ok(mkdir(path("hers%d", i), 0750));
+		posix_create_file(path("hers%d/f", i), "text", 4);
+		expect_ok(chown(path("hers%d", i), ALICE, STAFF + 1));
 	}
-	const int there = (int)works(open(".", O_PATH | O_CLOEXEC));
+	const int there = (int)expect_ok(open(".", O_PATH | O_CLOEXEC));
 	enter_as_root(c, other);
 	if ((busy = fork()) == 0) {
 		posix_as(ALICE, STAFF, STAFF);
@@ -459,23 +460,23 @@ static void assert_access_is_not_shared_between_users(struct cluster *c)
 	}
 	for (int i = 0; i < HERS; i++) {
 		const char *hers = path("hers%d", i), *f = path("hers%d/f", i);
-		posix_about("%s", hers);
+		posix_failure_context("%s", hers);
 		*now = i;
 		posix_as(BOB, STAFF, STAFF + 1);
-		equal(try_open(f, O_RDONLY), 0);
+		expect_equal(try_open(f, O_RDONLY), 0);
 		posix_as_root();
-		works(fchmodat(there, hers, 0700, 0));
+		expect_ok(fchmodat(there, hers, 0700, 0));
 		posix_as(BOB, STAFF, STAFF + 1);
 		assert_open_result(f, EVENTUALLY, O_RDONLY, -EACCES);
 		posix_as_root();
-		works(fchmodat(there, hers, 0750, 0));
+		expect_ok(fchmodat(there, hers, 0750, 0));
 		posix_as(BOB, STAFF, STAFF + 1);
 		assert_open_result(f, EVENTUALLY, O_RDONLY, 0);
 	}
 	posix_as_root();
-	works(kill(busy, SIGKILL));
-	equal(waitpid(busy, NULL, 0), busy);
-	works(close(there));
+	expect_ok(kill(busy, SIGKILL));
+	expect_equal(waitpid(busy, NULL, 0), busy);
+	expect_ok(close(there));
 	munmap(now, sizeof(*now));
 }
 
@@ -487,8 +488,8 @@ static void assert_chmod_of_a_busy_file_is_enforced(struct cluster *c)
 	pid_t busy;
 
 	enter_as_root(c, leader);
-	posix_fill("busy", "text", 4);
-	const int there = (int)works(open(".", O_PATH | O_CLOEXEC));
+	posix_create_file("busy", "text", 4);
+	const int there = (int)expect_ok(open(".", O_PATH | O_CLOEXEC));
 	enter_as_root(c, other);
 	if ((busy = fork()) == 0) {
 		int fd = open("busy", O_WRONLY | O_APPEND | O_CLOEXEC);
@@ -497,17 +498,17 @@ static void assert_chmod_of_a_busy_file_is_enforced(struct cluster *c)
 		_exit(1);
 	}
 	for (int i = 0; i < 40; i++) {
-		posix_about("round %d", i);
+		posix_failure_context("round %d", i);
 		posix_as_root();
-		works(fchmodat(there, "busy", 0600, 0));
+		expect_ok(fchmodat(there, "busy", 0600, 0));
 		posix_as(BOB, STAFF, STAFF);
-		equal(try_open("busy", O_RDONLY), -EACCES);
+		expect_equal(try_open("busy", O_RDONLY), -EACCES);
 		posix_as_root();
-		works(fchmodat(there, "busy", 0644, 0));
+		expect_ok(fchmodat(there, "busy", 0644, 0));
 	}
-	works(kill(busy, SIGKILL));
-	equal(waitpid(busy, NULL, 0), busy);
-	works(close(there));
+	expect_ok(kill(busy, SIGKILL));
+	expect_equal(waitpid(busy, NULL, 0), busy);
+	expect_ok(close(there));
 }
 
 static void assert_xattrs_replicate(struct cluster *c, bool serial)
@@ -515,15 +516,15 @@ static void assert_xattrs_replicate(struct cluster *c, bool serial)
 	char value[16];
 
 	enter_as_root(c, N1);
-	posix_fill("x", "text", 4);
+	posix_create_file("x", "text", 4);
 	for (int i = 0; i < 6; i++) {
 		enter_as_root(c, i % c->count);
-		works(setxattr("x", "user.a", path("%d", i), 1, 0));
+		expect_ok(setxattr("x", "user.a", formatted("%d", i), 1, 0));
 		if (serial)
 			assert_same_stat_on_all_nodes(c, i % c->count, "x", serial);
 		enter_as_root(c, (i + 1) % c->count);
-		equal(getxattr("x", "user.a", value, sizeof(value)), 1);
-		equal(value[0], '0' + i);
+		expect_equal(getxattr("x", "user.a", value, sizeof(value)), 1);
+		expect_equal(value[0], '0' + i);
 	}
 }
 
@@ -532,27 +533,27 @@ static void assert_open_file_survives_remote_unlink(struct cluster *c, bool seri
 	char text[16] = "";
 
 	enter_as_root(c, N1);
-	posix_fill("open", "Hello", 5);
+	posix_create_file("open", "Hello", 5);
 	settle_if(c, serial);
 	enter_as_root(c, N2);
-	int fd = (int)works(open("open", O_RDWR | O_CLOEXEC));
-	equal(pread(fd, text, sizeof(text), 0), 5);
+	int fd = (int)expect_ok(open("open", O_RDWR | O_CLOEXEC));
+	expect_equal(pread(fd, text, sizeof(text), 0), 5);
 	enter_as_root(c, N1);
-	works(unlink("open"));
+	expect_ok(unlink("open"));
 	settle_if(c, serial);
 	enter_as_root(c, N2);
-	refused(ENOENT, open("open", O_RDONLY));
-	equal(pread(fd, text, sizeof(text), 0), 5);
-	holds(memcmp(text, "Hello", 5) == 0);
+	expect_errno(ENOENT, open("open", O_RDONLY));
+	expect_equal(pread(fd, text, sizeof(text), 0), 5);
+	expect_true(memcmp(text, "Hello", 5) == 0);
 	cluster_settle(c);
 	struct stat st;
-	works(fstat(fd, &st));
-	equal(st.st_nlink, 0);
-	equal(pwrite(fd, "J", 1, 0), 1);
-	equal(pread(fd, text, sizeof(text), 0), 5);
-	holds(memcmp(text, "Jello", 5) == 0);
-	works(close(fd));
-	refused(ENOENT, open("open", O_RDONLY));
+	expect_ok(fstat(fd, &st));
+	expect_equal(st.st_nlink, 0);
+	expect_equal(pwrite(fd, "J", 1, 0), 1);
+	expect_equal(pread(fd, text, sizeof(text), 0), 5);
+	expect_true(memcmp(text, "Jello", 5) == 0);
+	expect_ok(close(fd));
+	expect_errno(ENOENT, open("open", O_RDONLY));
 }
 
 static void assert_changes_apply_on_other_nodes(enum mount_consistency consistency)
@@ -599,37 +600,37 @@ static void nothing_changes_on_a_read_only_mount(void **state)
 
 	posix_start();
 	enter_as_root(c, N1);
-	works(mkdir("d", 0777));
-	posix_fill("d/f", "text", 4);
-	works(chmod("d/f", 0666));
-	works(chdir("/"));
-	assert_int_equal(node_end(c, N1), 0);
+	expect_ok(mkdir("d", 0777));
+	posix_create_file("d/f", "text", 4);
+	expect_ok(chmod("d/f", 0666));
+	expect_ok(chdir("/"));
+	assert_int_equal(node_terminate(c, N1), 0);
 	snprintf(c->nodes[N1].options, sizeof(c->nodes[N1].options), "ro");
 	node_start(c, N1);
 	enter_as_root(c, N1);
-	refused(EROFS, chmod("d/f", 0600));
-	refused(EROFS, chown("d/f", 1, 2));
-	refused(EROFS, truncate("d/f", 0));
-	refused(EROFS, open("d/f", O_WRONLY));
-	refused(EROFS, open("d/f", O_RDWR));
-	refused(EROFS, open("d/f", O_RDONLY | O_TRUNC));
-	refused(EROFS, open("d/g", O_WRONLY | O_CREAT, 0644));
-	refused(EROFS, mkdir("d/g", 0755));
-	refused(EROFS, mkfifo("d/g", 0644));
-	refused(EROFS, mknod("d/g", S_IFCHR | 0644, 1));
-	refused(EROFS, symlink("x", "d/g"));
-	refused(EROFS, link("d/f", "d/g"));
-	refused(EROFS, unlink("d/f"));
-	refused(EROFS, rmdir("d"));
-	refused(EROFS, rename("d/f", "d/g"));
-	refused(EROFS, utimensat(AT_FDCWD, "d/f", NULL, 0));
-	refused(EROFS, setxattr("d/f", "user.a", "b", 1, 0));
-	refused(EROFS, removexattr("d/f", "user.a"));
-	refused(EEXIST, mkdir("d", 0755));
-	equal(access("d/f", W_OK), -1);
-	equal(errno, EROFS);
-	holds(posix_holds("d/f", "text", 4));
-	works(close((int)works(open("d/f", O_RDONLY | O_CREAT, 0644))));
+	expect_errno(EROFS, chmod("d/f", 0600));
+	expect_errno(EROFS, chown("d/f", 1, 2));
+	expect_errno(EROFS, truncate("d/f", 0));
+	expect_errno(EROFS, open("d/f", O_WRONLY));
+	expect_errno(EROFS, open("d/f", O_RDWR));
+	expect_errno(EROFS, open("d/f", O_RDONLY | O_TRUNC));
+	expect_errno(EROFS, open("d/g", O_WRONLY | O_CREAT, 0644));
+	expect_errno(EROFS, mkdir("d/g", 0755));
+	expect_errno(EROFS, mkfifo("d/g", 0644));
+	expect_errno(EROFS, mknod("d/g", S_IFCHR | 0644, 1));
+	expect_errno(EROFS, symlink("x", "d/g"));
+	expect_errno(EROFS, link("d/f", "d/g"));
+	expect_errno(EROFS, unlink("d/f"));
+	expect_errno(EROFS, rmdir("d"));
+	expect_errno(EROFS, rename("d/f", "d/g"));
+	expect_errno(EROFS, utimensat(AT_FDCWD, "d/f", NULL, 0));
+	expect_errno(EROFS, setxattr("d/f", "user.a", "b", 1, 0));
+	expect_errno(EROFS, removexattr("d/f", "user.a"));
+	expect_errno(EEXIST, mkdir("d", 0755));
+	expect_equal(access("d/f", W_OK), -1);
+	expect_equal(errno, EROFS);
+	expect_true(posix_file_is("d/f", "text", 4));
+	expect_ok(close((int)expect_ok(open("d/f", O_RDONLY | O_CREAT, 0644))));
 	posix_finish();
 }
 
@@ -643,17 +644,17 @@ static void a_file_may_be_larger_than_2_gib(void **state)
 
 	posix_start();
 	enter_as_root(c, N1);
-	int fd = (int)works(open("f", O_CREAT | O_WRONLY | O_CLOEXEC, 0755));
-	equal(pwrite(fd, "a", 1, far), 1);
-	works(close(fd));
-	equal(posix_stat("f").st_size, far + 1);
-	fd = (int)works(open("f", O_RDONLY | O_CLOEXEC));
-	equal(pread(fd, &byte, 1, far), 1);
-	equal(byte, 'a');
-	equal(pread(fd, &byte, 1, far - 1), 1);
-	equal(byte, 0);
-	works(close(fd));
-	works(unlink("f"));
+	int fd = (int)expect_ok(open("f", O_CREAT | O_WRONLY | O_CLOEXEC, 0755));
+	expect_equal(pwrite(fd, "a", 1, far), 1);
+	expect_ok(close(fd));
+	expect_equal(posix_stat("f").st_size, far + 1);
+	fd = (int)expect_ok(open("f", O_RDONLY | O_CLOEXEC));
+	expect_equal(pread(fd, &byte, 1, far), 1);
+	expect_equal(byte, 'a');
+	expect_equal(pread(fd, &byte, 1, far - 1), 1);
+	expect_equal(byte, 0);
+	expect_ok(close(fd));
+	expect_ok(unlink("f"));
 	posix_finish();
 }
 

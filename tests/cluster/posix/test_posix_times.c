@@ -44,15 +44,15 @@ static void utimensat_sets_both_times_to_the_nanosecond(void)
 	for (enum posix_type type = 0; type < POSIX_TYPES; type++) {
 		posix_make(type, "f");
 		for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
-			posix_about("%s, case %zu", posix_type_name(type), i);
+			posix_failure_context("%s, case %zu", posix_type_name(type), i);
 			int64_t changed = posix_ctime("f");
-			works(set_times("f", cases[i][0], cases[i][1]));
+			expect_ok(set_times("f", cases[i][0], cases[i][1]));
 			struct stat st = posix_stat("f");
-			equal(st.st_atim.tv_sec, cases[i][0].tv_sec);
-			equal(st.st_atim.tv_nsec, cases[i][0].tv_nsec);
-			equal(st.st_mtim.tv_sec, cases[i][1].tv_sec);
-			equal(st.st_mtim.tv_nsec, cases[i][1].tv_nsec);
-			holds(posix_ctime("f") > changed);
+			expect_equal(st.st_atim.tv_sec, cases[i][0].tv_sec);
+			expect_equal(st.st_atim.tv_nsec, cases[i][0].tv_nsec);
+			expect_equal(st.st_mtim.tv_sec, cases[i][1].tv_sec);
+			expect_equal(st.st_mtim.tv_nsec, cases[i][1].tv_nsec);
+			expect_true(posix_ctime("f") > changed);
 		}
 		posix_remove(type, "f");
 	}
@@ -61,21 +61,21 @@ static void utimensat_sets_both_times_to_the_nanosecond(void)
 static void out_of_range_times_are_clamped(void)
 {
 	posix_make(REGULAR, "f");
-	works(set_times("f", (struct timespec){INT64_C(1) << 40, 5},
-			(struct timespec){-(INT64_C(1) << 40), 5}));
+	expect_ok(set_times("f", (struct timespec){INT64_C(1) << 40, 5},
+			    (struct timespec){-(INT64_C(1) << 40), 5}));
 	struct stat st = posix_stat("f");
-	holds(st.st_atim.tv_sec > 9000000000);
-	holds(st.st_mtim.tv_sec < -9000000000);
-	int fd = (int)works(open("f", O_RDWR | O_CLOEXEC));
-	equal(write(fd, "x", 1), 1);
-	works(futimens(fd, (struct timespec[]){{-5, 6}, {INT64_C(1) << 40, 5}}));
-	works(fstat(fd, &st));
-	equal(st.st_atim.tv_sec, -5);
-	equal(st.st_atim.tv_nsec, 6);
-	holds(st.st_mtim.tv_sec > 9000000000);
-	works(close(fd));
-	equal(posix_stat("f").st_atim.tv_sec, -5);
-	equal(posix_stat("f").st_mtim.tv_sec, st.st_mtim.tv_sec);
+	expect_true(st.st_atim.tv_sec > 9000000000);
+	expect_true(st.st_mtim.tv_sec < -9000000000);
+	int fd = (int)expect_ok(open("f", O_RDWR | O_CLOEXEC));
+	expect_equal(write(fd, "x", 1), 1);
+	expect_ok(futimens(fd, (struct timespec[]){{-5, 6}, {INT64_C(1) << 40, 5}}));
+	expect_ok(fstat(fd, &st));
+	expect_equal(st.st_atim.tv_sec, -5);
+	expect_equal(st.st_atim.tv_nsec, 6);
+	expect_true(st.st_mtim.tv_sec > 9000000000);
+	expect_ok(close(fd));
+	expect_equal(posix_stat("f").st_atim.tv_sec, -5);
+	expect_equal(posix_stat("f").st_mtim.tv_sec, st.st_mtim.tv_sec);
 }
 
 static void utime_now_sets_and_utime_omit_keeps_each_time(void)
@@ -84,31 +84,33 @@ static void utime_now_sets_and_utime_omit_keeps_each_time(void)
 			      fixed = {1234567890, 42};
 
 	for (enum posix_type type = 0; type < POSIX_TYPES; type++) {
-		posix_about("%s", posix_type_name(type));
+		posix_failure_context("%s", posix_type_name(type));
 		posix_make(type, "f");
-		works(set_times("f", fixed, fixed));
-		works(set_times("f", omit, (struct timespec){5, 6}));
-		equal(posix_atime("f"), fixed.tv_sec * SECOND + 42);
-		equal(posix_mtime("f"), 5 * SECOND + 6);
-		works(set_times("f", (struct timespec){7, 8}, omit));
-		equal(posix_atime("f"), 7 * SECOND + 8);
-		equal(posix_mtime("f"), 5 * SECOND + 6);
+		expect_ok(set_times("f", fixed, fixed));
+		expect_ok(set_times("f", omit, (struct timespec){5, 6}));
+		expect_equal(posix_atime("f"), fixed.tv_sec * SECOND + 42);
+		expect_equal(posix_mtime("f"), 5 * SECOND + 6);
+		expect_ok(set_times("f", (struct timespec){7, 8}, omit));
+		expect_equal(posix_atime("f"), 7 * SECOND + 8);
+		expect_equal(posix_mtime("f"), 5 * SECOND + 6);
 		int64_t before = now_ns();
-		works(set_times("f", now, omit));
-		holds(posix_atime("f") >= before - SECOND && posix_atime("f") <= now_ns() + SECOND);
-		equal(posix_mtime("f"), 5 * SECOND + 6);
-		works(set_times("f", omit, now));
-		holds(posix_mtime("f") >= before - SECOND && posix_mtime("f") <= now_ns() + SECOND);
+		expect_ok(set_times("f", now, omit));
+		expect_true(posix_atime("f") >= before - SECOND &&
+			    posix_atime("f") <= now_ns() + SECOND);
+		expect_equal(posix_mtime("f"), 5 * SECOND + 6);
+		expect_ok(set_times("f", omit, now));
+		expect_true(posix_mtime("f") >= before - SECOND &&
+			    posix_mtime("f") <= now_ns() + SECOND);
 		int64_t atime = posix_atime("f"), mtime = posix_mtime("f"),
 			changed = posix_ctime("f");
-		works(set_times("f", omit, omit));
-		equal(posix_atime("f"), atime);
-		equal(posix_mtime("f"), mtime);
-		equal(posix_ctime("f"), changed);
-		works(utimensat(AT_FDCWD, "f", NULL, AT_SYMLINK_NOFOLLOW));
-		holds(posix_mtime("f") > mtime);
-		equal(posix_mtime("f"), posix_atime("f"));
-		refused(EINVAL, set_times("f", (struct timespec){0, SECOND}, omit));
+		expect_ok(set_times("f", omit, omit));
+		expect_equal(posix_atime("f"), atime);
+		expect_equal(posix_mtime("f"), mtime);
+		expect_equal(posix_ctime("f"), changed);
+		expect_ok(utimensat(AT_FDCWD, "f", NULL, AT_SYMLINK_NOFOLLOW));
+		expect_true(posix_mtime("f") > mtime);
+		expect_equal(posix_mtime("f"), posix_atime("f"));
+		expect_errno(EINVAL, set_times("f", (struct timespec){0, SECOND}, omit));
 		posix_remove(type, "f");
 	}
 }
@@ -131,30 +133,30 @@ static void setting_times_needs_ownership_or_write_permission(void)
 
 	for (enum posix_type type = 0; type < SYMLINK; type++) {
 		posix_make(type, "f");
-		works(chown("f", ALICE, STAFF));
+		expect_ok(chown("f", ALICE, STAFF));
 		for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
-			posix_about("%s, case %zu", posix_type_name(type), i);
-			works(chmod("f", cases[i].mode));
+			posix_failure_context("%s, case %zu", posix_type_name(type), i);
+			expect_ok(chmod("f", cases[i].mode));
 			int64_t changed = posix_ctime("f");
 			posix_as(cases[i].uid, cases[i].gid, cases[i].gid);
 			if (cases[i].given) {
-				refused(EPERM, set_times("f", given, given));
-				refused(EPERM, set_times("f", now, omit));
-				refused(EPERM, set_times("f", omit, given));
+				expect_errno(EPERM, set_times("f", given, given));
+				expect_errno(EPERM, set_times("f", now, omit));
+				expect_errno(EPERM, set_times("f", omit, given));
 			} else {
-				works(set_times("f", given, given));
-				works(set_times("f", now, omit));
-				works(set_times("f", omit, given));
+				expect_ok(set_times("f", given, given));
+				expect_ok(set_times("f", now, omit));
+				expect_ok(set_times("f", omit, given));
 			}
 			if (cases[i].now) {
-				refused(EACCES, set_times("f", now, now));
-				refused(EACCES, utimensat(AT_FDCWD, "f", NULL, 0));
-				equal(posix_ctime("f"), changed);
+				expect_errno(EACCES, set_times("f", now, now));
+				expect_errno(EACCES, utimensat(AT_FDCWD, "f", NULL, 0));
+				expect_equal(posix_ctime("f"), changed);
 			} else {
-				works(set_times("f", now, now));
-				works(utimensat(AT_FDCWD, "f", NULL, 0));
+				expect_ok(set_times("f", now, now));
+				expect_ok(utimensat(AT_FDCWD, "f", NULL, 0));
 			}
-			works(set_times("f", omit, omit));
+			expect_ok(set_times("f", omit, omit));
 			posix_as_root();
 		}
 		posix_remove(type, "f");
@@ -371,29 +373,29 @@ static void assert_times_changed(enum changed_times effect, const struct stat *b
 		M->tv_sec > m->tv_sec || (M->tv_sec == m->tv_sec && M->tv_nsec > m->tv_nsec);
 	bool changed = C->tv_sec > c->tv_sec || (C->tv_sec == c->tv_sec && C->tv_nsec > c->tv_nsec);
 
-	equal(modified, effect == MTIME_AND_CTIME);
-	equal(changed, effect != NO_TIME);
+	expect_equal(modified, effect == MTIME_AND_CTIME);
+	expect_equal(changed, effect != NO_TIME);
 	if (effect != MTIME_AND_CTIME)
-		holds(m->tv_sec == M->tv_sec && m->tv_nsec == M->tv_nsec);
+		expect_true(m->tv_sec == M->tv_sec && m->tv_nsec == M->tv_nsec);
 }
 
 static void each_call_updates_mtime_and_ctime_as_posix_requires(void)
 {
 	for (size_t i = 0; i < sizeof(effects) / sizeof(*effects); i++) {
-		posix_about("%s", effects[i].what);
-		works(mkdir("d", 0755));
-		works(mkdir("d/sub", 0755));
-		posix_fill("d/f", "some text", 9);
-		posix_fill("d/other", "x", 1);
-		posix_fill("outside", "x", 1);
-		works(setxattr("d/f", "user.there", "x", 1, 0));
+		posix_failure_context("%s", effects[i].what);
+		expect_ok(mkdir("d", 0755));
+		expect_ok(mkdir("d/sub", 0755));
+		posix_create_file("d/f", "some text", 9);
+		posix_create_file("d/other", "x", 1);
+		posix_create_file("outside", "x", 1);
+		expect_ok(setxattr("d/f", "user.there", "x", 1, 0));
 		struct stat d = posix_stat("d"), f = posix_stat("d/f");
-		equal(effects[i].act(), 0);
+		expect_equal(effects[i].act(), 0);
 		struct stat d2 = posix_stat("d"), f2 = posix_stat("d/f");
 		assert_times_changed(effects[i].of_directory, &d, &d2);
 		assert_times_changed(effects[i].of_file, &f, &f2);
-		works(f.st_ino == f2.st_ino ? 0 : -1);
-		works(rename("d", path("done%zu", i)));
+		expect_ok(f.st_ino == f2.st_ino ? 0 : -1);
+		expect_ok(rename("d", path("done%zu", i)));
 	}
 }
 
@@ -402,24 +404,24 @@ static void a_truncation_that_leaves_the_size_sets_the_times(void)
 {
 	int (*const acts[])(void) = {act_open_truncating, act_truncate_again, act_ftruncate_again};
 
-	works(mkdir("d", 0755));
+	expect_ok(mkdir("d", 0755));
 	/* mknod(2) commits at once, unlike open(2) of a new empty file. */
-	works(mknod("d/f", S_IFREG | 0644, 0));
+	expect_ok(mknod("d/f", S_IFREG | 0644, 0));
 	for (size_t i = 0; i < sizeof(acts) / sizeof(*acts); i++) {
-		posix_about("%zu", i);
+		posix_failure_context("%zu", i);
 		struct stat d = posix_stat("d"), f = posix_stat("d/f");
-		equal(acts[i](), 0);
+		expect_equal(acts[i](), 0);
 		struct stat d2 = posix_stat("d"), f2 = posix_stat("d/f");
 		assert_times_changed(NO_TIME, &d, &d2);
 		assert_times_changed(MTIME_AND_CTIME, &f, &f2);
 	}
 	/* A truncation after futimens(2) sets the mtime again. */
-	int fd = (int)works(open("d/f", O_WRONLY | O_TRUNC | O_CLOEXEC));
+	int fd = (int)expect_ok(open("d/f", O_WRONLY | O_TRUNC | O_CLOEXEC));
 	int64_t before = posix_mtime("d/f");
-	works(futimens(fd, (struct timespec[]){{1, 2}, {3, 4}}));
-	works(ftruncate(fd, 0));
-	works(close(fd));
-	holds(posix_mtime("d/f") > before);
+	expect_ok(futimens(fd, (struct timespec[]){{1, 2}, {3, 4}}));
+	expect_ok(ftruncate(fd, 0));
+	expect_ok(close(fd));
+	expect_true(posix_mtime("d/f") > before);
 }
 
 /* Each of these calls fails, for various reasons. */
@@ -427,59 +429,59 @@ static void a_call_that_fails_changes_no_time(void)
 {
 	const struct timespec given = {1, 2};
 
-	works(mkdir("d", 0755));
-	works(mkdir("d/sub", 0755));
-	posix_fill("d/sub/x", "x", 1);
-	posix_fill("d/f", "some text", 9);
-	posix_fill("d/other", "x", 1);
+	expect_ok(mkdir("d", 0755));
+	expect_ok(mkdir("d/sub", 0755));
+	posix_create_file("d/sub/x", "x", 1);
+	posix_create_file("d/f", "some text", 9);
+	posix_create_file("d/other", "x", 1);
 	struct stat d = posix_stat("d"), f = posix_stat("d/f"), sub = posix_stat("d/sub");
 	posix_as(BOB, STAFF, STAFF);
-	refused(EACCES, truncate("d/f", 1));
-	refused(EPERM, chmod("d/f", 0600));
-	refused(EPERM, chown("d/f", BOB, STAFF));
-	refused(EPERM, set_times("d/f", given, given));
-	refused(EACCES, setxattr("d/f", "user.a", "b", 1, 0));
-	refused(EACCES, mkdir("d/new", 0755));
-	refused(EACCES, unlink("d/f"));
-	refused(EACCES, rename("d/f", "d/g"));
+	expect_errno(EACCES, truncate("d/f", 1));
+	expect_errno(EPERM, chmod("d/f", 0600));
+	expect_errno(EPERM, chown("d/f", BOB, STAFF));
+	expect_errno(EPERM, set_times("d/f", given, given));
+	expect_errno(EACCES, setxattr("d/f", "user.a", "b", 1, 0));
+	expect_errno(EACCES, mkdir("d/new", 0755));
+	expect_errno(EACCES, unlink("d/f"));
+	expect_errno(EACCES, rename("d/f", "d/g"));
 	posix_as_root();
-	refused(EEXIST, mkdir("d/f", 0755));
-	refused(EEXIST, mkfifo("d/f", 0644));
-	refused(EEXIST, symlink("x", "d/f"));
-	refused(EEXIST, open("d/f", O_CREAT | O_EXCL | O_WRONLY, 0644));
-	refused(ENOTEMPTY, rmdir("d/sub"));
-	refused(EISDIR, unlink("d/sub"));
-	refused(ENOTDIR, rmdir("d/f"));
-	refused(ENOENT, unlink("d/none"));
-	refused(EISDIR, rename("d/f", "d/sub"));
-	refused(ENOTDIR, rename("d/sub", "d/f"));
-	refused(EEXIST, renameat2(AT_FDCWD, "d/f", AT_FDCWD, "d/other", RENAME_NOREPLACE));
-	refused(ENOENT, renameat2(AT_FDCWD, "d/f", AT_FDCWD, "d/none", RENAME_EXCHANGE));
-	refused(EINVAL, truncate("d/f", -1));
-	refused(EPERM, link("d/sub", "d/link"));
-	refused(EEXIST, link("d/f", "d/other"));
-	refused(ENODATA, removexattr("d/f", "user.a"));
-	refused(ENODATA, setxattr("d/f", "user.a", "b", 1, XATTR_REPLACE));
+	expect_errno(EEXIST, mkdir("d/f", 0755));
+	expect_errno(EEXIST, mkfifo("d/f", 0644));
+	expect_errno(EEXIST, symlink("x", "d/f"));
+	expect_errno(EEXIST, open("d/f", O_CREAT | O_EXCL | O_WRONLY, 0644));
+	expect_errno(ENOTEMPTY, rmdir("d/sub"));
+	expect_errno(EISDIR, unlink("d/sub"));
+	expect_errno(ENOTDIR, rmdir("d/f"));
+	expect_errno(ENOENT, unlink("d/none"));
+	expect_errno(EISDIR, rename("d/f", "d/sub"));
+	expect_errno(ENOTDIR, rename("d/sub", "d/f"));
+	expect_errno(EEXIST, renameat2(AT_FDCWD, "d/f", AT_FDCWD, "d/other", RENAME_NOREPLACE));
+	expect_errno(ENOENT, renameat2(AT_FDCWD, "d/f", AT_FDCWD, "d/none", RENAME_EXCHANGE));
+	expect_errno(EINVAL, truncate("d/f", -1));
+	expect_errno(EPERM, link("d/sub", "d/link"));
+	expect_errno(EEXIST, link("d/f", "d/other"));
+	expect_errno(ENODATA, removexattr("d/f", "user.a"));
+	expect_errno(ENODATA, setxattr("d/f", "user.a", "b", 1, XATTR_REPLACE));
 	struct stat d2 = posix_stat("d"), f2 = posix_stat("d/f"), sub2 = posix_stat("d/sub");
 	assert_times_changed(NO_TIME, &d, &d2);
 	assert_times_changed(NO_TIME, &f, &f2);
 	assert_times_changed(NO_TIME, &sub, &sub2);
-	equal(d.st_nlink, d2.st_nlink);
+	expect_equal(d.st_nlink, d2.st_nlink);
 }
 
 static void creation_sets_the_times_of_the_file_and_its_directory(void)
 {
 	for (enum posix_type type = 0; type < POSIX_TYPES; type++) {
-		posix_about("%s", posix_type_name(type));
+		posix_failure_context("%s", posix_type_name(type));
 		int64_t before = posix_ctime(".");
 		posix_make(type, "f");
 		struct stat st = posix_stat("f");
-		holds(posix_atime("f") > before);
-		holds(posix_mtime("f") > before);
-		holds(posix_ctime("f") > before);
-		holds(posix_mtime(".") > before);
-		holds(posix_ctime(".") > before);
-		equal(st.st_nlink, type == DIRECTORY ? 2 : 1);
+		expect_true(posix_atime("f") > before);
+		expect_true(posix_mtime("f") > before);
+		expect_true(posix_ctime("f") > before);
+		expect_true(posix_mtime(".") > before);
+		expect_true(posix_ctime(".") > before);
+		expect_equal(st.st_nlink, type == DIRECTORY ? 2 : 1);
 		posix_remove(type, "f");
 	}
 }
@@ -488,31 +490,31 @@ static void creation_sets_the_times_of_the_file_and_its_directory(void)
  * time. */
 static void writeback_changes_no_timestamp(void)
 {
-	int fd = (int)works(open("f", O_RDWR | O_CREAT | O_CLOEXEC, 0644));
+	int fd = (int)expect_ok(open("f", O_RDWR | O_CREAT | O_CLOEXEC, 0644));
 	struct stat d = posix_stat("."), f = posix_stat("f");
 
-	works(fsync(fd));
+	expect_ok(fsync(fd));
 	struct stat d2 = posix_stat("."), f2 = posix_stat("f");
 	assert_times_changed(NO_TIME, &d, &d2);
 	assert_times_changed(NO_TIME, &f, &f2);
-	equal(write(fd, "x", 1), 1);
-	works(fchmod(fd, 0600));
+	expect_equal(write(fd, "x", 1), 1);
+	expect_ok(fchmod(fd, 0600));
 	f = posix_stat("f");
-	works(close(fd));
+	expect_ok(close(fd));
 	d2 = posix_stat(".");
 	f2 = posix_stat("f");
 	assert_times_changed(NO_TIME, &d, &d2);
 	assert_times_changed(NO_TIME, &f, &f2);
 	/* This file is deleted before any other node has learned of it. */
-	works(unlink("f"));
+	expect_ok(unlink("f"));
 	d = posix_stat(".");
-	fd = (int)works(open("f", O_RDWR | O_CREAT | O_CLOEXEC, 0644));
+	fd = (int)expect_ok(open("f", O_RDWR | O_CREAT | O_CLOEXEC, 0644));
 	d2 = posix_stat(".");
 	assert_times_changed(MTIME_AND_CTIME, &d, &d2);
-	works(unlink("f"));
+	expect_ok(unlink("f"));
 	d = posix_stat(".");
 	assert_times_changed(MTIME_AND_CTIME, &d2, &d);
-	works(close(fd));
+	expect_ok(close(fd));
 	d2 = posix_stat(".");
 	assert_times_changed(NO_TIME, &d, &d2);
 }
@@ -524,26 +526,26 @@ static void an_open_file_shows_its_times_before_and_after_its_close(void)
 	struct stat st;
 	int64_t before = now_ns();
 
-	int fd = (int)works(open("f", O_RDWR | O_CREAT | O_CLOEXEC, 0644));
-	equal(write(fd, "x", 1), 1);
-	works(fstat(fd, &st));
-	holds((int64_t)st.st_mtim.tv_sec * SECOND + st.st_mtim.tv_nsec >= before);
-	works(futimens(fd, (struct timespec[]){{5, 6}, {7, 8}}));
-	works(fstat(fd, &st));
-	equal(st.st_atim.tv_sec, 5);
-	equal(st.st_mtim.tv_sec, 7);
-	equal(st.st_mtim.tv_nsec, 8);
-	works(close(fd));
-	equal(posix_atime("f"), 5 * SECOND + 6);
-	equal(posix_mtime("f"), 7 * SECOND + 8);
-	holds(posix_ctime("f") >= before);
-	fd = (int)works(open("f", O_RDWR | O_CLOEXEC));
-	works(futimens(fd, (struct timespec[]){{9, 0}, {10, 0}}));
-	equal(posix_mtime("f"), 10 * SECOND);
-	equal(write(fd, "y", 1), 1);
-	works(close(fd));
-	equal(posix_atime("f"), 9 * SECOND);
-	holds(posix_mtime("f") >= before);
+	int fd = (int)expect_ok(open("f", O_RDWR | O_CREAT | O_CLOEXEC, 0644));
+	expect_equal(write(fd, "x", 1), 1);
+	expect_ok(fstat(fd, &st));
+	expect_true((int64_t)st.st_mtim.tv_sec * SECOND + st.st_mtim.tv_nsec >= before);
+	expect_ok(futimens(fd, (struct timespec[]){{5, 6}, {7, 8}}));
+	expect_ok(fstat(fd, &st));
+	expect_equal(st.st_atim.tv_sec, 5);
+	expect_equal(st.st_mtim.tv_sec, 7);
+	expect_equal(st.st_mtim.tv_nsec, 8);
+	expect_ok(close(fd));
+	expect_equal(posix_atime("f"), 5 * SECOND + 6);
+	expect_equal(posix_mtime("f"), 7 * SECOND + 8);
+	expect_true(posix_ctime("f") >= before);
+	fd = (int)expect_ok(open("f", O_RDWR | O_CLOEXEC));
+	expect_ok(futimens(fd, (struct timespec[]){{9, 0}, {10, 0}}));
+	expect_equal(posix_mtime("f"), 10 * SECOND);
+	expect_equal(write(fd, "y", 1), 1);
+	expect_ok(close(fd));
+	expect_equal(posix_atime("f"), 9 * SECOND);
+	expect_true(posix_mtime("f") >= before);
 }
 
 static const struct posix_rule rules[] = {

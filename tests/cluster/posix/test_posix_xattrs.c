@@ -25,38 +25,39 @@ static void attributes_are_set_read_listed_and_removed(void)
 	char list[256];
 
 	for (enum posix_type type = 0; type <= DIRECTORY; type++) {
-		posix_about("%s", posix_type_name(type));
+		posix_failure_context("%s", posix_type_name(type));
 		posix_make(type, "f");
-		equal(listxattr("f", list, sizeof(list)), 0);
-		refused(ENODATA, getxattr("f", "user.a", list, sizeof(list)));
-		refused(ENODATA, removexattr("f", "user.a"));
-		works(setxattr("f", "user.a", "one", 3, 0));
-		works(setxattr("f", "user.b", "", 0, 0));
-		works(setxattr("f", "user.with some.dots and \xc3\xa4", "three", 5, XATTR_CREATE));
-		holds(value_is("f", "user.a", "one"));
-		holds(value_is("f", "user.b", ""));
-		holds(value_is("f", "user.with some.dots and \xc3\xa4", "three"));
-		works(setxattr("f", "user.a", "changed", 7, XATTR_REPLACE));
-		holds(value_is("f", "user.a", "changed"));
-		refused(EEXIST, setxattr("f", "user.a", "x", 1, XATTR_CREATE));
-		refused(ENODATA, setxattr("f", "user.c", "x", 1, XATTR_REPLACE));
-		refused(EINVAL, setxattr("f", "user.a", "x", 1, 77));
-		ssize_t size = works(listxattr("f", list, sizeof(list)));
+		expect_equal(listxattr("f", list, sizeof(list)), 0);
+		expect_errno(ENODATA, getxattr("f", "user.a", list, sizeof(list)));
+		expect_errno(ENODATA, removexattr("f", "user.a"));
+		expect_ok(setxattr("f", "user.a", "one", 3, 0));
+		expect_ok(setxattr("f", "user.b", "", 0, 0));
+		expect_ok(setxattr("f", "user.with some.dots and \xc3\xa4", "three", 5,
+				   XATTR_CREATE));
+		expect_true(value_is("f", "user.a", "one"));
+		expect_true(value_is("f", "user.b", ""));
+		expect_true(value_is("f", "user.with some.dots and \xc3\xa4", "three"));
+		expect_ok(setxattr("f", "user.a", "changed", 7, XATTR_REPLACE));
+		expect_true(value_is("f", "user.a", "changed"));
+		expect_errno(EEXIST, setxattr("f", "user.a", "x", 1, XATTR_CREATE));
+		expect_errno(ENODATA, setxattr("f", "user.c", "x", 1, XATTR_REPLACE));
+		expect_errno(EINVAL, setxattr("f", "user.a", "x", 1, 77));
+		ssize_t size = expect_ok(listxattr("f", list, sizeof(list)));
 		const char all[] = "user.a\0user.b\0user.with some.dots and \xc3\xa4";
-		equal(size, sizeof(all));
-		holds(size == sizeof(all) && memcmp(list, all, sizeof(all)) == 0);
-		works(removexattr("f", "user.a"));
-		works(removexattr("f", "user.with some.dots and \xc3\xa4"));
-		refused(ENODATA, removexattr("f", "user.a"));
-		equal(listxattr("f", list, sizeof(list)), sizeof("user.b"));
+		expect_equal(size, sizeof(all));
+		expect_true(size == sizeof(all) && memcmp(list, all, sizeof(all)) == 0);
+		expect_ok(removexattr("f", "user.a"));
+		expect_ok(removexattr("f", "user.with some.dots and \xc3\xa4"));
+		expect_errno(ENODATA, removexattr("f", "user.a"));
+		expect_equal(listxattr("f", list, sizeof(list)), sizeof("user.b"));
 		/* The attributes stay with the file through a rename and a rewrite. */
-		works(rename("f", "g"));
+		expect_ok(rename("f", "g"));
 		if (type == REGULAR)
-			works(file_write("g", "content"));
-		holds(value_is("g", "user.b", ""));
+			expect_ok(file_write("g", "content"));
+		expect_true(value_is("g", "user.b", ""));
 		posix_remove(type, "g");
 		posix_make(type, "g");
-		refused(ENODATA, getxattr("g", "user.b", NULL, 0));
+		expect_errno(ENODATA, getxattr("g", "user.b", NULL, 0));
 		posix_remove(type, "g");
 	}
 }
@@ -66,11 +67,11 @@ static void xattr_calls_report_the_size_and_refuse_small_buffers(void)
 	char small[2];
 
 	posix_make(REGULAR, "f");
-	works(setxattr("f", "user.a", "value", 5, 0));
-	equal(getxattr("f", "user.a", NULL, 0), 5);
-	equal(listxattr("f", NULL, 0), sizeof("user.a"));
-	refused(ERANGE, getxattr("f", "user.a", small, sizeof(small)));
-	refused(ERANGE, listxattr("f", small, sizeof(small)));
+	expect_ok(setxattr("f", "user.a", "value", 5, 0));
+	expect_equal(getxattr("f", "user.a", NULL, 0), 5);
+	expect_equal(listxattr("f", NULL, 0), sizeof("user.a"));
+	expect_errno(ERANGE, getxattr("f", "user.a", small, sizeof(small)));
+	expect_errno(ERANGE, listxattr("f", small, sizeof(small)));
 }
 
 static void xattr_names_and_values_have_size_limits(void)
@@ -81,29 +82,29 @@ static void xattr_names_and_values_have_size_limits(void)
 	posix_make(REGULAR, "f");
 	for (size_t i = 0; i < sizeof(sizes) / sizeof(*sizes); i++) {
 		memset(value, 'a' + (int)i, sizes[i]);
-		works(setxattr("f", "user.large", value, sizes[i], 0));
-		equal(getxattr("f", "user.large", back, 70000), sizes[i]);
-		holds(memcmp(value, back, sizes[i]) == 0);
+		expect_ok(setxattr("f", "user.large", value, sizes[i], 0));
+		expect_equal(getxattr("f", "user.large", back, 70000), sizes[i]);
+		expect_true(memcmp(value, back, sizes[i]) == 0);
 	}
-	refused(ENOSPC, setxattr("f", "user.more", value, 65000, 0));
-	refused(ENOSPC, setxattr("f", "user.large", value, 65536, 0));
-	refused(E2BIG, setxattr("f", "user.large", value, 65537, 0));
-	equal(getxattr("f", "user.large", NULL, 0), 65000);
-	refused(ENODATA, getxattr("f", "user.more", NULL, 0));
+	expect_errno(ENOSPC, setxattr("f", "user.more", value, 65000, 0));
+	expect_errno(ENOSPC, setxattr("f", "user.large", value, 65536, 0));
+	expect_errno(E2BIG, setxattr("f", "user.large", value, 65537, 0));
+	expect_equal(getxattr("f", "user.large", NULL, 0), 65000);
+	expect_errno(ENODATA, getxattr("f", "user.more", NULL, 0));
 	memset(name, 'n', sizeof(name));
 	memcpy(name, "user.", 5);
 	name[255] = '\0';
-	works(removexattr("f", "user.large"));
-	works(setxattr("f", name, "x", 1, 0));
-	holds(value_is("f", name, "x"));
+	expect_ok(removexattr("f", "user.large"));
+	expect_ok(setxattr("f", name, "x", 1, 0));
+	expect_true(value_is("f", name, "x"));
 	name[255] = 'n';
 	name[256] = '\0';
-	refused(ERANGE, setxattr("f", name, "x", 1, 0));
-	refused(ERANGE, setxattr("f", "", "x", 1, 0));
+	expect_errno(ERANGE, setxattr("f", name, "x", 1, 0));
+	expect_errno(ERANGE, setxattr("f", "", "x", 1, 0));
 	for (int i = 0; i < 200; i++)
-		works(setxattr("f", path("user.%d", i), "value", 5, 0));
+		expect_ok(setxattr("f", path("user.%d", i), "value", 5, 0));
 	for (int i = 0; i < 200; i++)
-		holds(value_is("f", path("user.%d", i), "value"));
+		expect_true(value_is("f", path("user.%d", i), "value"));
 	free(value);
 	free(back);
 }
@@ -111,18 +112,18 @@ static void xattr_names_and_values_have_size_limits(void)
 static void only_files_and_directories_have_user_attributes(void)
 {
 	for (enum posix_type type = FIFO; type < POSIX_TYPES; type++) {
-		posix_about("%s", posix_type_name(type));
+		posix_failure_context("%s", posix_type_name(type));
 		posix_make(type, "f");
-		refused(EPERM, lsetxattr("f", "user.a", "x", 1, 0));
-		refused(ENODATA, lgetxattr("f", "user.a", NULL, 0));
-		refused(EPERM, lremovexattr("f", "user.a"));
-		equal(llistxattr("f", NULL, 0), 0);
+		expect_errno(EPERM, lsetxattr("f", "user.a", "x", 1, 0));
+		expect_errno(ENODATA, lgetxattr("f", "user.a", NULL, 0));
+		expect_errno(EPERM, lremovexattr("f", "user.a"));
+		expect_equal(llistxattr("f", NULL, 0), 0);
 		posix_remove(type, "f");
 	}
 	posix_make(REGULAR, "f");
-	works(symlink("f", "link"));
-	works(setxattr("link", "user.a", "x", 1, 0));
-	holds(value_is("f", "user.a", "x"));
+	expect_ok(symlink("f", "link"));
+	expect_ok(setxattr("link", "user.a", "x", 1, 0));
+	expect_true(value_is("f", "user.a", "x"));
 }
 
 static void unsupported_xattr_namespaces_are_eopnotsupp(void)
@@ -132,57 +133,57 @@ static void unsupported_xattr_namespaces_are_eopnotsupp(void)
 
 	posix_make(REGULAR, "f");
 	for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++) {
-		posix_about("%s", names[i]);
-		refused(EOPNOTSUPP, setxattr("f", names[i], "x", 1, 0));
-		refused(EOPNOTSUPP, getxattr("f", names[i], NULL, 0));
-		refused(EOPNOTSUPP, removexattr("f", names[i]));
+		posix_failure_context("%s", names[i]);
+		expect_errno(EOPNOTSUPP, setxattr("f", names[i], "x", 1, 0));
+		expect_errno(EOPNOTSUPP, getxattr("f", names[i], NULL, 0));
+		expect_errno(EOPNOTSUPP, removexattr("f", names[i]));
 	}
-	posix_about(NULL);
-	refused(EOPNOTSUPP, getxattr("f", "security.capability", NULL, 0));
-	equal(listxattr("f", NULL, 0), 0);
+	posix_failure_context(NULL);
+	expect_errno(EOPNOTSUPP, getxattr("f", "security.capability", NULL, 0));
+	expect_equal(listxattr("f", NULL, 0), 0);
 }
 
 static void attributes_follow_the_permissions_of_the_file(void)
 {
 	posix_make(REGULAR, "f");
-	works(chown("f", ALICE, ALICE));
-	works(chmod("f", 0644));
-	works(setxattr("f", "user.a", "x", 1, 0));
+	expect_ok(chown("f", ALICE, ALICE));
+	expect_ok(chmod("f", 0644));
+	expect_ok(setxattr("f", "user.a", "x", 1, 0));
 	posix_as(BOB, BOB, BOB);
-	holds(value_is("f", "user.a", "x"));
-	refused(EACCES, setxattr("f", "user.a", "y", 1, 0));
-	refused(EACCES, removexattr("f", "user.a"));
+	expect_true(value_is("f", "user.a", "x"));
+	expect_errno(EACCES, setxattr("f", "user.a", "y", 1, 0));
+	expect_errno(EACCES, removexattr("f", "user.a"));
 	posix_as(ALICE, ALICE, ALICE);
-	works(setxattr("f", "user.a", "y", 1, 0));
-	works(chmod("f", 0222));
-	refused(EACCES, getxattr("f", "user.a", NULL, 0));
+	expect_ok(setxattr("f", "user.a", "y", 1, 0));
+	expect_ok(chmod("f", 0222));
+	expect_errno(EACCES, getxattr("f", "user.a", NULL, 0));
 	posix_as(BOB, BOB, BOB);
-	works(setxattr("f", "user.a", "z", 1, 0));
-	equal(listxattr("f", NULL, 0), sizeof("user.a"));
+	expect_ok(setxattr("f", "user.a", "z", 1, 0));
+	expect_equal(listxattr("f", NULL, 0), sizeof("user.a"));
 	posix_as_root();
 	/* Only the owner of a sticky directory may set attributes on it. */
-	works(mkdir("d", 0777));
-	works(chown("d", ALICE, ALICE));
-	works(chmod("d", 01777));
+	expect_ok(mkdir("d", 0777));
+	expect_ok(chown("d", ALICE, ALICE));
+	expect_ok(chmod("d", 01777));
 	posix_as(BOB, BOB, BOB);
-	refused(EPERM, setxattr("d", "user.a", "x", 1, 0));
+	expect_errno(EPERM, setxattr("d", "user.a", "x", 1, 0));
 	posix_as(ALICE, ALICE, ALICE);
-	works(setxattr("d", "user.a", "x", 1, 0));
+	expect_ok(setxattr("d", "user.a", "x", 1, 0));
 }
 
 static void xattr_can_be_set_on_a_new_file_before_its_close(void)
 {
 	char buffer[16];
 
-	int fd = (int)works(open("f", O_RDWR | O_CREAT | O_EXCL, 0644));
-	equal(write(fd, "text", 4), 4);
-	works(fsetxattr(fd, "user.a", "value", 5, 0));
-	equal(fgetxattr(fd, "user.a", buffer, sizeof(buffer)), 5);
-	equal(flistxattr(fd, NULL, 0), sizeof("user.a"));
-	equal(write(fd, "more", 4), 4);
-	works(close(fd));
-	holds(value_is("f", "user.a", "value"));
-	holds(posix_holds("f", "textmore", 8));
+	int fd = (int)expect_ok(open("f", O_RDWR | O_CREAT | O_EXCL, 0644));
+	expect_equal(write(fd, "text", 4), 4);
+	expect_ok(fsetxattr(fd, "user.a", "value", 5, 0));
+	expect_equal(fgetxattr(fd, "user.a", buffer, sizeof(buffer)), 5);
+	expect_equal(flistxattr(fd, NULL, 0), sizeof("user.a"));
+	expect_equal(write(fd, "more", 4), 4);
+	expect_ok(close(fd));
+	expect_true(value_is("f", "user.a", "value"));
+	expect_true(posix_file_is("f", "textmore", 8));
 }
 
 static void xattrs_of_an_unlinked_file_stay_readable(void)
@@ -190,23 +191,23 @@ static void xattrs_of_an_unlinked_file_stay_readable(void)
 	char buffer[16];
 
 	posix_make(REGULAR, "f");
-	works(setxattr("f", "user.a", "value", 5, 0));
-	int fd = (int)works(open("f", O_RDWR));
-	works(unlink("f"));
-	equal(fgetxattr(fd, "user.a", buffer, sizeof(buffer)), 5);
-	refused(ENODATA, fgetxattr(fd, "user.b", buffer, sizeof(buffer)));
-	equal(flistxattr(fd, NULL, 0), sizeof("user.a"));
-	works(close(fd));
+	expect_ok(setxattr("f", "user.a", "value", 5, 0));
+	int fd = (int)expect_ok(open("f", O_RDWR));
+	expect_ok(unlink("f"));
+	expect_equal(fgetxattr(fd, "user.a", buffer, sizeof(buffer)), 5);
+	expect_errno(ENODATA, fgetxattr(fd, "user.b", buffer, sizeof(buffer)));
+	expect_equal(flistxattr(fd, NULL, 0), sizeof("user.a"));
+	expect_ok(close(fd));
 }
 
 static void user_tallyfs_xattrs_are_read_only_and_unlisted(void)
 {
-	posix_fill("f", "text", 4);
-	holds(xattr_number("f", "user.tallyfs.mod_revision") > 0);
-	refused(EPERM, setxattr("f", "user.tallyfs.mod_revision", "1", 1, 0));
-	refused(EPERM, removexattr("f", "user.tallyfs.version"));
-	refused(ENODATA, getxattr("f", "user.tallyfs.other", NULL, 0));
-	equal(listxattr("f", NULL, 0), 0);
+	posix_create_file("f", "text", 4);
+	expect_true(xattr_number("f", "user.tallyfs.mod_revision") > 0);
+	expect_errno(EPERM, setxattr("f", "user.tallyfs.mod_revision", "1", 1, 0));
+	expect_errno(EPERM, removexattr("f", "user.tallyfs.version"));
+	expect_errno(ENODATA, getxattr("f", "user.tallyfs.other", NULL, 0));
+	expect_equal(listxattr("f", NULL, 0), 0);
 }
 
 static const struct posix_rule rules[] = {

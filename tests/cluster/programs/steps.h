@@ -7,16 +7,17 @@
 
 #include <unistd.h>
 
-/* Runs `command` like shell(), with `set -e`, and with the functions of tests/lib/script.sh and of
- * `file` in this directory. The command must succeed, and print nothing on stdout. */
+/* Runs `command` like assert_shell_prints(), with `set -e`, and with the functions of
+ * tests/lib/script.sh and of `file` in this directory. The command must succeed, and print nothing
+ * on stdout. */
 static inline void assert_step_in(const char *file, const char *command)
 {
 	char top[PATH_MAX];
 
 	assert_non_null(getcwd(top, sizeof(top)));
-	const char *sources = path(". '%s/tests/lib/script.sh'; . '%s/tests/cluster/programs/%s'",
-				   top, top, file);
-	shell(0, "", path("{ set -e; %s; %s; }", sources, command));
+	const char *sources = formatted(
+		". '%s/tests/lib/script.sh'; . '%s/tests/cluster/programs/%s'", top, top, file);
+	assert_shell_prints(formatted("{ set -e; %s; %s; }", sources, command), "");
 }
 
 #endif

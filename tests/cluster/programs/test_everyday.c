@@ -135,9 +135,9 @@ static void assert_mount_responds(void)
 				    NULL};
 	struct run_result r;
 
-	run_command(&r, argv, NULL, 0, SOON_MS);
+	run_command(&r, argv, /*input=*/NULL, 0, SOON_MS);
 	int status = r.status;
-	run_done(&r);
+	run_result_free(&r);
 	if (status != 0)
 		cluster_fail("a program with an epoll descriptor holds up others: %d", status);
 }
@@ -151,7 +151,7 @@ static int busy_teardown(void **state)
 	int status;
 	(void)state;
 	if (busy_pid > 0 && kill(busy_pid, SIGKILL) == 0)
-		run_wait(busy_pid, BUSY_MS, &status);
+		await_child_exit(busy_pid, BUSY_MS, &status);
 	busy_pid = 0;
 	return 0;
 }
@@ -161,13 +161,13 @@ static void program_with_threads_and_epoll_does_not_block_the_mount(void **state
 	char saves[16];
 	int status = -1;
 	(void)state;
-	shape_enter("busy");
-	snprintf(saves, sizeof(saves), "%d", rounds(BUSY_SAVES));
+	enter_new_test_dir("busy");
+	snprintf(saves, sizeof(saves), "%d", scaled_count(BUSY_SAVES));
 	const char *const argv[] = {self, "busy", here("%s", ""), saves, NULL};
 	busy_pid = run_spawn(argv, "/dev/null");
 	assert_true(busy_pid > 0);
 	double end = now_seconds() + BUSY_MS / 1000;
-	while (!run_wait(busy_pid, 100, &status) && now_seconds() < end)
+	while (!await_child_exit(busy_pid, /*limit_ms=*/100, &status) && now_seconds() < end)
 		assert_mount_responds();
 	if (status < 0)
 		cluster_fail("the program does not end");
@@ -195,21 +195,23 @@ static void await_content(const char *name, const char *text)
 static void append_to_a_truncated_file_that_is_still_open_is_kept(void **state)
 {
 	(void)state;
-	shape_enter("emptied");
-	shell(0, "", "echo old >h; sh -c 'echo E1 >>h; echo E2 >>h' >h");
-	expect_file("h", "E1\nE2\n");
+	enter_new_test_dir("emptied");
+	assert_shell_prints("echo old >h; sh -c 'echo E1 >>h; echo E2 >>h' >h", "");
+	assert_file_on_both_nodes("h", "E1\nE2\n");
 	/* The append comes from another machine, first to an existing file and then to a new
 	 * one. */
-	shell(0, "", "echo old >f");
-	shape_settle();
+	assert_shell_prints("echo old >f", "");
+	settle_if_serial();
 	for (int i = 0; i < 2; i++) {
 		const char *name = i ? "new" : "f";
-		shell(0, "",
-		      path("exec 3>%s; (cd $THERE && echo hello >>%s); exec 3>&-", name, name));
+		assert_shell_prints(
+			formatted("exec 3>%s; (cd $THERE && echo hello >>%s); exec 3>&-", name,
+				  name),
+			"");
 		/* This machine only truncated the file, and learns of the append after the
 		 * close. */
 		cluster_settle(shape_cluster());
-		expect_file(name, "hello\n");
+		assert_file_on_both_nodes(name, "hello\n");
 	}
 }
 
@@ -228,7 +230,7 @@ static void ftruncate_is_visible_through_another_descriptor(void **state)
 	static const char text[] = "fifty-four bytes that are here before the file is cut\n";
 	char got[100];
 	(void)state;
-	shape_enter("cut");
+	enter_new_test_dir("cut");
 	assert_int_equal(file_write(here("f"), text), 0);
 	int a = open_here("f", O_RDWR), b = open_here("f", O_RDWR);
 	assert_int_equal(pread(a, got, sizeof(got), 0), 54);
@@ -238,7 +240,7 @@ static void ftruncate_is_visible_through_another_descriptor(void **state)
 	assert_int_equal(pread(a, got, sizeof(got), 0), 10);
 	assert_int_equal(lseek(a, 0, SEEK_END), 10);
 	assert_int_equal(close(a), 0);
-	expect_file("f", "fifty-four");
+	assert_file_on_both_nodes("f", "fifty-four");
 }
 
 #define BLOCK 4128 /* as in gocryptfs: 4 KiB, a nonce and a checksum */
@@ -282,11 +284,11 @@ static void random_block_rewrites_through_several_descriptors_stay_coherent(void
 	unsigned short random[3] = {11, 0, 0};
 	int fds[DESCRIPTORS];
 	(void)state;
-	shape_enter("encrypted");
+	enter_new_test_dir("encrypted");
 	m.size = 0;
 	for (int i = 0; i < DESCRIPTORS; i++)
 		fds[i] = open_here("f", O_RDWR | O_CREAT);
-	for (int i = 0; i < rounds(400); i++) {
+	for (int i = 0; i < scaled_count(400); i++) {
 		long what = nrand48(random) % 16, which = nrand48(random) % DESCRIPTORS;
 		if (what == 0) {
 			m.size = m.size / 2 / BLOCK * BLOCK;
@@ -297,11 +299,11 @@ static void random_block_rewrites_through_several_descriptors_stay_coherent(void
 		} else {
 			rewrite_block(&m, fds, random);
 		}
-		assert_model(&m, fds[nrand48(random) % DESCRIPTORS], path("after step %d", i));
+		assert_model(&m, fds[nrand48(random) % DESCRIPTORS], formatted("after step %d", i));
 	}
 	for (int i = 0; i < DESCRIPTORS; i++)
 		assert_int_equal(close(fds[i]), 0);
-	shape_settle();
+	settle_if_serial();
 	int fd = open(there("f"), O_RDONLY | O_CLOEXEC);
 	assert_true(fd >= 0);
 	assert_model(&m, fd, "on the other machine");
@@ -375,21 +377,22 @@ static void each_save_is_one_revision_also_from_containers(void **state)
 {
 	int saves = 0;
 	(void)state;
-	shape_enter("saves");
+	enter_new_test_dir("saves");
 	assert_int_equal(mkdir(path("%s/saves/bind", shape_cluster()->dir), 0755), 0);
 	assert_int_equal(file_write(here("f"), "save 0\n"), 0);
-	shape_settle();
+	settle_if_serial();
 	reader_begin(there("f"));
-	for (int i = 0; i < rounds(4); i++)
+	for (int i = 0; i < scaled_count(4); i++)
 		for (size_t w = 0; w < sizeof(worlds) / sizeof(*worlds); w++)
 			for (size_t s = 0; s < sizeof(savers) / sizeof(*savers); s++) {
-				shell(0, "",
-				      path("export N=%d SAVE='%s' && echo save $N > $BESIDE/saved "
-					   "&& %s",
-					   ++saves, savers[s], worlds[w]));
-				shape_settle();
-				shell(0, path("save %d\n%d\n", saves, saves + 1),
-				      "cat $THERE/f && ls $THERE/f@ | wc -l");
+				assert_shell_prints(formatted("export N=%d SAVE='%s' && echo save "
+							      "$N > $BESIDE/saved "
+							      "&& %s",
+							      ++saves, savers[s], worlds[w]),
+						    "");
+				settle_if_serial();
+				assert_shell_prints("cat $THERE/f && ls $THERE/f@ | wc -l",
+						    formatted("save %d\n%d\n", saves, saves + 1));
 			}
 	reader_end(NULL);
 	if (reader.odd[0])
@@ -402,14 +405,15 @@ static void each_save_is_one_revision_also_from_containers(void **state)
 static void bind_mount_of_a_file_behaves_as_on_a_local_disk(void **state)
 {
 	(void)state;
-	shape_enter("bound");
+	enter_new_test_dir("bound");
 	/* When the file is replaced, the bind mount keeps the old file, as on a local disk. */
 	assert_step("bind_mount_keeps_file_replaced_in $HERE");
 	assert_step("bind_mount_keeps_file_replaced_in $THERE");
 	/* A write in place eventually shows through the bind mount too. */
 	assert_step("bind_mount_shows_writes_in_place");
-	shell(0, "", "unshare -m sh -c 'mount --bind c $BESIDE/t && echo through > $BESIDE/t'");
-	expect_file("c", "through\n");
+	assert_shell_prints(
+		"unshare -m sh -c 'mount --bind c $BESIDE/t && echo through > $BESIDE/t'", "");
+	assert_file_on_both_nodes("c", "through\n");
 }
 
 /* --- the tools of /etc, which rely on hard links --- */
@@ -417,62 +421,66 @@ static void bind_mount_of_a_file_behaves_as_on_a_local_disk(void **state)
 static void useradd_makes_a_user(void **state)
 {
 	(void)state;
-	shape_enter("useradd");
+	enter_new_test_dir("useradd");
 	/* A process holds the lock if its file has a link count of 2. */
-	shell(0, "2\n", "echo 17 > a && ln a b && stat -c %h a && rm a b");
+	assert_shell_prints("echo 17 > a && ln a b && stat -c %h a && rm a b", "2\n");
 	assert_step("make_etc_with_only_root");
 	assert_step("useradd --prefix $HERE -M bob");
-	shape_settle();
-	shell(0, "group\ngshadow\npasswd\npasswd-\nshadow\nshadow-\n", "ls $THERE/etc");
-	shell(0, "root\nbob\nroot\nbob\n", "cd $THERE/etc && cut -d: -f1 passwd shadow");
+	settle_if_serial();
+	assert_shell_prints("ls $THERE/etc", "group\ngshadow\npasswd\npasswd-\nshadow\nshadow-\n");
+	assert_shell_prints("cd $THERE/etc && cut -d: -f1 passwd shadow", "root\nbob\nroot\nbob\n");
 }
 
 static void ssh_keygen_removes_a_host(void **state)
 {
 	(void)state;
-	shape_enter("ssh-keygen");
+	enter_new_test_dir("ssh-keygen");
 	assert_step("make_known_hosts one two");
 	assert_step("ssh-keygen -R one -f known_hosts >/dev/null");
-	shape_settle();
-	shell(0, "two\none\ntwo\n", "cd $THERE && cut -d' ' -f1 known_hosts known_hosts.old");
-	shell(0, "home\nknown_hosts\nknown_hosts.old\n", "ls $THERE");
+	settle_if_serial();
+	assert_shell_prints("cd $THERE && cut -d' ' -f1 known_hosts known_hosts.old",
+			    "two\none\ntwo\n");
+	assert_shell_prints("ls $THERE", "home\nknown_hosts\nknown_hosts.old\n");
 }
 
 static void dpkg_installs_a_package_and_its_next_version(void **state)
 {
 	(void)state;
-	shape_enter("dpkg");
+	enter_new_test_dir("dpkg");
 	assert_step("build_package 1; build_package 2; make_empty_dpkg_root");
-	shell(0, NULL, "dpkg --root=$HERE/root -i $BESIDE/thing1.deb");
-	expect_file("root/usr/share/thing/data", "data 1\n");
-	shell(0, NULL, "dpkg --root=$HERE/root -i $BESIDE/thing2.deb");
-	expect_file("root/usr/share/thing/data", "data 2\n");
-	expect_file("root/etc/thing.conf", "setting 2\n");
-	shell(0, "ii  thing 2\n",
-	      "dpkg-query --admindir=$THERE/root/var/lib/dpkg -W -f '${db:Status-Abbrev} "
-	      "${Package} ${Version}\\n' thing");
-	shell(0, "", "find $THERE/root -name '*.dpkg-*'");
+	assert_shell_succeeds("dpkg --root=$HERE/root -i $BESIDE/thing1.deb");
+	assert_file_on_both_nodes("root/usr/share/thing/data", "data 1\n");
+	assert_shell_succeeds("dpkg --root=$HERE/root -i $BESIDE/thing2.deb");
+	assert_file_on_both_nodes("root/usr/share/thing/data", "data 2\n");
+	assert_file_on_both_nodes("root/etc/thing.conf", "setting 2\n");
+	assert_shell_prints(
+		"dpkg-query --admindir=$THERE/root/var/lib/dpkg -W -f '${db:Status-Abbrev} "
+		"${Package} ${Version}\\n' thing",
+		"ii  thing 2\n");
+	assert_shell_prints("find $THERE/root -name '*.dpkg-*'", "");
 }
 
 static void dotlockfile_and_lockfile_create_exclude_others(void **state)
 {
 	(void)state;
-	shape_enter("dotlockfile");
+	enter_new_test_dir("dotlockfile");
 	/* dotlockfile is set-group-ID. FUSE admits such a program only with allow_other, which is
 	 * the default for root. */
-	shell(0, "", "dotlockfile -r 0 f.lock");
-	shell(LOCK_IS_TAKEN, "", "cd $THERE && dotlockfile -r 0 f.lock");
-	shell(LOCK_IS_TAKEN, "", "dotlockfile -r 0 f.lock");
-	shell(0, "",
-	      "dotlockfile -u f.lock && cd $THERE && dotlockfile -r 0 f.lock && dotlockfile -u "
-	      "f.lock");
-	shell(0, "", "lockfile-create -r 0 f");
-	shell(LOCK_IS_TAKEN, "", "cd $THERE && lockfile-create -r 0 f");
-	shell(0, "",
-	      "lockfile-check f && lockfile-remove f && cd $THERE && lockfile-create -r 0 f && "
-	      "lockfile-remove f");
-	shape_settle();
-	shell(0, "home\n", "ls -A");
+	assert_shell_prints("dotlockfile -r 0 f.lock", "");
+	assert_shell_exits("cd $THERE && dotlockfile -r 0 f.lock", LOCK_IS_TAKEN, "");
+	assert_shell_exits("dotlockfile -r 0 f.lock", LOCK_IS_TAKEN, "");
+	assert_shell_prints(
+		"dotlockfile -u f.lock && cd $THERE && dotlockfile -r 0 f.lock && dotlockfile -u "
+		"f.lock",
+		"");
+	assert_shell_prints("lockfile-create -r 0 f", "");
+	assert_shell_exits("cd $THERE && lockfile-create -r 0 f", LOCK_IS_TAKEN, "");
+	assert_shell_prints(
+		"lockfile-check f && lockfile-remove f && cd $THERE && lockfile-create -r 0 f && "
+		"lockfile-remove f",
+		"");
+	settle_if_serial();
+	assert_shell_prints("ls -A", "home\n");
 }
 
 /* --- shared mappings --- */
@@ -480,23 +488,23 @@ static void dotlockfile_and_lockfile_create_exclude_others(void **state)
 static void a_database_is_read_and_written_through_mappings(void **state)
 {
 	(void)state;
-	shape_enter("mapped");
-	shell(0, "", "printf '+3,5:one->Hello\\n+3,5:two->World\\n\\n' | cdb -c db");
-	shape_settle();
-	shell(0, "HelloWorld", "cdb -q db one && cd $THERE && cdb -q db two");
+	enter_new_test_dir("mapped");
+	assert_shell_prints("printf '+3,5:one->Hello\\n+3,5:two->World\\n\\n' | cdb -c db", "");
+	settle_if_serial();
+	assert_shell_prints("cdb -q db one && cd $THERE && cdb -q db two", "HelloWorld");
 	assert_int_equal(file_write(here("f"), "hello, world\n"), 0);
-	shape_settle();
+	settle_if_serial();
 	int fd = open_here("f", O_RDWR);
 	char *map = mmap(NULL, 13, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
 	assert_ptr_not_equal(map, MAP_FAILED);
 	memcpy(map, "HELLO", 5);
 	/* Other programs of this machine share the pages. */
-	shell(0, "HELLO, world\n", "cat f");
+	assert_shell_prints("cat f", "HELLO, world\n");
 	assert_int_equal(pwrite(fd, "W", 1, 7), 1);
 	assert_string_equal(map + 7, "World\n");
 	assert_int_equal(msync(map, 13, MS_SYNC), 0);
 	assert_int_equal(fsync(fd), 0);
-	expect_file("f", "HELLO, World\n");
+	assert_file_on_both_nodes("f", "HELLO, World\n");
 	munmap(map, 13);
 	close(fd);
 }
@@ -521,20 +529,21 @@ static void a_database_is_read_and_written_through_mappings(void **state)
 static void the_output_of_a_running_service_can_be_read(void **state)
 {
 	(void)state;
-	shape_enter("service");
+	enter_new_test_dir("service");
 	assert_int_equal(file_write(path("%s/service/service.py", shape_cluster()->dir), SERVICE),
 			 0);
-	shell(0, "",
-	      "mkfifo $BESIDE/go $BESIDE/said && (timeout 60 python3 $BESIDE/service.py $BESIDE >> "
-	      "log 2>&1 &) && cat $BESIDE/said");
+	assert_shell_prints("mkfifo $BESIDE/go $BESIDE/said && (timeout 60 python3 "
+			    "$BESIDE/service.py $BESIDE >> "
+			    "log 2>&1 &) && cat $BESIDE/said",
+			    "");
 	/* The output shows at once on the service's machine, and on others once the service pauses.
 	 * After O_TRUNC, that takes a minute or an fsync(2). */
-	shell(0, "17\nstarted\n", "cat pid log");
+	assert_shell_prints("cat pid log", "17\nstarted\n");
 	await_content(there("log"), "started\n");
 	await_content(there("pid"), "17\n");
-	shell(0, "started\ngoes on\n", ": > $BESIDE/go && cat $BESIDE/said log");
+	assert_shell_prints(": > $BESIDE/go && cat $BESIDE/said log", "started\ngoes on\n");
 	await_content(there("log"), "started\ngoes on\n");
-	shell(0, "", ": > $BESIDE/go");
+	assert_shell_prints(": > $BESIDE/go", "");
 	await_content(there("log"), "started\ngoes on\nends\n");
 }
 

@@ -149,12 +149,12 @@ static void create_with_mode_and_owner(const char *name)
 	assert_int_equal(file_write(here("%s", name), BEFORE), 0);
 	assert_int_equal(chmod(here("%s", name), 0640), 0);
 	assert_int_equal(chown(here("%s", name), 12, 34), 0);
-	shape_settle();
+	settle_if_serial();
 }
 
 static void assert_mode_and_owner_are_kept(const char *name)
 {
-	expect_stat(name, "%A %u %g %F", "-rw-r----- 12 34 regular file");
+	assert_stat_on_both_nodes(name, "%A %u %g %F", "-rw-r----- 12 34 regular file");
 }
 
 /* --- vim --- */
@@ -166,7 +166,7 @@ static void vim_saves_twice_and_each_save_is_a_version(void **state)
 	const char *const argv[] = {"vim", VIM_KEEPS, "f", NULL};
 	struct reader reader = {.allowed = {BEFORE, "one\nsecond line\n", "two\nsecond line\n"}};
 	(void)state;
-	shape_enter("vim");
+	enter_new_test_dir("vim");
 	create_with_mode_and_owner("f");
 	reader_begin(&reader, "f");
 	begin_edit("second line", argv);
@@ -175,13 +175,14 @@ static void vim_saves_twice_and_each_save_is_a_version(void **state)
 	press_until_saved("cctwo" ESCAPE ":w\r", "f", "two\nsecond line\n");
 	end_edit(":q\r");
 	reader_end(&reader);
-	expect_file("f", "two\nsecond line\n");
+	assert_file_on_both_nodes("f", "two\nsecond line\n");
 	assert_mode_and_owner_are_kept("f");
 	/* Each save makes up to four revisions: content, owner, group and mode. */
-	expect_versions("f", 3 + 2 * 4, BEFORE, "one\nsecond line\n", "two\nsecond line\n", NULL);
-	expect_gone(".f.swp");
-	expect_gone("f~");
-	expect_gone("4913");
+	assert_file_versions("f", 3 + 2 * 4, BEFORE, "one\nsecond line\n", "two\nsecond line\n",
+			     NULL);
+	assert_gone_on_both_nodes(".f.swp");
+	assert_gone_on_both_nodes("f~");
+	assert_gone_on_both_nodes("4913");
 }
 
 /* With backupcopy the old content goes into the backup, and the file itself is truncated and
@@ -191,7 +192,7 @@ static void vim_saves_in_place_with_a_backup(void **state)
 	const char *const argv[] = {"vim", VIM_KEEPS, "-c", "set backup backupcopy=yes", "f", NULL};
 	struct reader reader = {.allowed = {BEFORE, "one\nsecond line\n"}};
 	(void)state;
-	shape_enter("vim-in-place");
+	enter_new_test_dir("vim-in-place");
 	create_with_mode_and_owner("f");
 	long before = (long)xattr_number(here("f"), "user.tallyfs.create_revision");
 	reader_begin(&reader, "f");
@@ -199,10 +200,10 @@ static void vim_saves_in_place_with_a_backup(void **state)
 	press("ccone" ESCAPE);
 	end_edit(":wq\r");
 	reader_end(&reader);
-	expect_file("f", "one\nsecond line\n");
-	expect_file("f~", BEFORE);
+	assert_file_on_both_nodes("f", "one\nsecond line\n");
+	assert_file_on_both_nodes("f~", BEFORE);
 	assert_mode_and_owner_are_kept("f");
-	expect_versions("f", 5, BEFORE, "one\nsecond line\n", NULL);
+	assert_file_versions("f", /*versions_max=*/5, BEFORE, "one\nsecond line\n", NULL);
 	assert_int_equal(xattr_number(here("f"), "user.tallyfs.create_revision"), before);
 }
 
@@ -211,18 +212,18 @@ static void vim_makes_a_file_and_a_second_vim_is_warned(void **state)
 	const char *const argv[] = {"vim", "new", NULL};
 	struct terminal second;
 	(void)state;
-	shape_enter("vim-new");
+	enter_new_test_dir("vim-new");
 	begin_edit("new", argv);
 	press_until_saved("ihello" ESCAPE ":w\r", "new", "hello\n");
 	press_until_shown("othere" ESCAPE ":preserve\r", "File preserved");
-	expect_versions("new", 1, "hello\n", NULL);
+	assert_file_versions("new", /*versions_max=*/1, "hello\n", NULL);
 	assert_int_equal(terminal_start(&second, there("%s", ""), here("home"), argv), 0);
 	bool warned = terminal_shows(&second, "ATTENTION", LIMIT_MS);
 	terminal_drop(&second);
 	assert_true(warned);
 	end_edit(":q!\r");
-	expect_file("new", "hello\n");
-	expect_gone(".new.swp");
+	assert_file_on_both_nodes("new", "hello\n");
+	assert_gone_on_both_nodes(".new.swp");
 }
 
 /* --- emacs --- */
@@ -242,7 +243,7 @@ static void emacs_saves_twice_with_a_backup_and_a_lock(void **state)
 	struct reader reader = {
 		.allowed = {BEFORE, "Afirst line\nsecond line\n", "ABfirst line\nsecond line\n"}};
 	(void)state;
-	shape_enter("emacs");
+	enter_new_test_dir("emacs");
 	create_with_mode_and_owner("f");
 	reader_begin(&reader, "f");
 	begin_edit("second line", argv);
@@ -254,13 +255,13 @@ static void emacs_saves_twice_with_a_backup_and_a_lock(void **state)
 	press(BACKSPACE CTRL_X CTRL_S);
 	end_edit(CTRL_X CTRL_C);
 	reader_end(&reader);
-	expect_file("f", "ABfirst line\nsecond line\n");
-	expect_file("f~", BEFORE);
+	assert_file_on_both_nodes("f", "ABfirst line\nsecond line\n");
+	assert_file_on_both_nodes("f~", BEFORE);
 	assert_mode_and_owner_are_kept("f");
-	expect_versions("f", 8, BEFORE, "Afirst line\nsecond line\n", "ABfirst line\nsecond line\n",
-			NULL);
-	expect_gone(".#f");
-	expect_gone("#f#");
+	assert_file_versions("f", /*versions_max=*/8, BEFORE, "Afirst line\nsecond line\n",
+			     "ABfirst line\nsecond line\n", NULL);
+	assert_gone_on_both_nodes(".#f");
+	assert_gone_on_both_nodes("#f#");
 }
 
 /* --- nano --- */
@@ -271,7 +272,7 @@ static void nano_saves_twice(void **state)
 	struct reader reader = {
 		.allowed = {BEFORE, "Afirst line\nsecond line\n", "ABfirst line\nsecond line\n"}};
 	(void)state;
-	shape_enter("nano");
+	enter_new_test_dir("nano");
 	create_with_mode_and_owner("f");
 	reader_begin(&reader, "f");
 	begin_edit("second line", argv);
@@ -279,17 +280,17 @@ static void nano_saves_twice(void **state)
 	press_until_saved("B" CTRL_S, "f", "ABfirst line\nsecond line\n");
 	end_edit(CTRL_X);
 	reader_end(&reader);
-	expect_file("f", "ABfirst line\nsecond line\n");
+	assert_file_on_both_nodes("f", "ABfirst line\nsecond line\n");
 	assert_mode_and_owner_are_kept("f");
-	expect_versions("f", 5, BEFORE, "Afirst line\nsecond line\n", "ABfirst line\nsecond line\n",
-			NULL);
+	assert_file_versions("f", /*versions_max=*/5, BEFORE, "Afirst line\nsecond line\n",
+			     "ABfirst line\nsecond line\n", NULL);
 }
 
 static void nano_makes_a_file_and_keeps_a_backup(void **state)
 {
 	const char *const argv[] = {"nano", "-B", "new", NULL};
 	(void)state;
-	shape_enter("nano-new");
+	enter_new_test_dir("nano-new");
 	begin_edit("new", argv);
 	press_until_shown("hello", "hello");
 	/* The words before this part of the prompt differ between versions of nano. */
@@ -297,8 +298,8 @@ static void nano_makes_a_file_and_keeps_a_backup(void **state)
 	press_until_saved("\r", "new", "hello\n");
 	press_until_saved("A" CTRL_S, "new", "helloA\n");
 	end_edit(CTRL_X);
-	expect_file("new", "helloA\n");
-	expect_versions("new", 4, "hello\n", "helloA\n", NULL);
+	assert_file_on_both_nodes("new", "helloA\n");
+	assert_file_versions("new", /*versions_max=*/4, "hello\n", "helloA\n", NULL);
 }
 
 #define TEST(f) cmocka_unit_test_teardown(f, teardown)

@@ -23,9 +23,9 @@
 static void tail_f_prints_what_is_appended(void **state)
 {
 	(void)state;
-	shape_enter("tail-f");
+	enter_new_test_dir("tail-f");
 	log_append("one\n");
-	shape_settle();
+	settle_if_serial();
 	tail_begin("-f", LAST_10_LINES);
 	tail_expect("one\n");
 	log_append("two\n");
@@ -42,7 +42,7 @@ static void tail_f_prints_what_is_appended(void **state)
  * prints the file before it ends, however late it starts. */
 static void assert_second_tail_prints(const char *text)
 {
-	shell(0, text, "(sleep 0.2 & tail -s 0.02 -f --pid $! $THERE/log && wait)");
+	assert_shell_prints("(sleep 0.2 & tail -s 0.02 -f --pid $! $THERE/log && wait)", text);
 }
 
 /* On another machine, tail keeps the version that it has open, even while the new content grows. A
@@ -52,12 +52,12 @@ static bool assert_remote_tail_keeps_its_version(void)
 	if (shape_cluster()->count == 1)
 		return false;
 	log_append(LONG_LINE);
-	shape_settle();
+	settle_if_serial();
 	tail_begin("-f", LAST_10_LINES);
 	tail_expect(LONG_LINE);
 	assert_int_equal(file_write(here("log"), "new\n"), 0);
 	log_append("newer\n");
-	expect_file("log", "new\nnewer\n");
+	assert_file_on_both_nodes("log", "new\nnewer\n");
 	assert_second_tail_prints("new\nnewer\n");
 	tail_expect(LONG_LINE);
 	assert_int_equal(tail_end(), 128 + SIGTERM);
@@ -67,7 +67,7 @@ static bool assert_remote_tail_keeps_its_version(void)
 static void tail_f_says_that_the_file_was_truncated(void **state)
 {
 	(void)state;
-	shape_enter("tail-cut");
+	enter_new_test_dir("tail-cut");
 	if (assert_remote_tail_keeps_its_version())
 		return;
 	log_append(LONG_LINE);
@@ -85,11 +85,11 @@ static void tail_f_says_that_the_file_was_truncated(void **state)
 static void tail_f_that_began_at_the_end_says_that_the_file_was_truncated(void **state)
 {
 	(void)state;
-	shape_enter("tail-end");
+	enter_new_test_dir("tail-end");
 	if (assert_remote_tail_keeps_its_version())
 		return;
 	log_append(LONG_LINE);
-	shape_settle();
+	settle_if_serial();
 	tail_begin("-f", FROM_THE_END);
 	tail_wait_at(LONG_LINE_SIZE);
 	log_append("two\n");
@@ -106,7 +106,7 @@ static void tail_f_reports_the_truncation_of_a_large_file(void **state)
 {
 	static char large[100000];
 	(void)state;
-	shape_enter("tail-large");
+	enter_new_test_dir("tail-large");
 	if (assert_remote_tail_keeps_its_version())
 		return;
 	memset(large, 'x', sizeof(large) - 1);
@@ -114,7 +114,7 @@ static void tail_f_reports_the_truncation_of_a_large_file(void **state)
 		large[i] = '\n';
 	memcpy(large + sizeof(large) - 6, "\nlast\n", 6);
 	assert_int_equal(file_put(here("log"), O_TRUNC, large, sizeof(large)), 0);
-	shape_settle();
+	settle_if_serial();
 	tail_begin("-f", LAST_LINE);
 	tail_expect("last\n");
 	assert_int_equal(file_write(here("log"), "new\n"), 0);
@@ -128,9 +128,9 @@ static void tail_f_reports_the_truncation_of_a_large_file(void **state)
 static void tail_f_follows_its_file_through_rename_and_unlink(void **state)
 {
 	(void)state;
-	shape_enter("tail-renamed");
+	enter_new_test_dir("tail-renamed");
 	log_append("one\n");
-	shape_settle();
+	settle_if_serial();
 	tail_begin("-f", LAST_10_LINES);
 	tail_expect("one\n");
 	assert_int_equal(rename(here("log"), here("log.1")), 0);
@@ -140,9 +140,9 @@ static void tail_f_follows_its_file_through_rename_and_unlink(void **state)
 	assert_int_equal(file_append(here("log.1"), "three\n"), 0);
 	tail_expect("one\ntwo\nthree\n");
 	assert_int_equal(unlink(here("log.1")), 0);
-	shape_settle();
+	settle_if_serial();
 	log_append("of another file\n");
-	shape_settle();
+	settle_if_serial();
 	assert_second_tail_prints("of another file\nof another file\n");
 	tail_expect("one\ntwo\nthree\n");
 	assert_int_equal(tail_end(), 128 + SIGTERM);
@@ -195,31 +195,31 @@ static void fstat_tracks_remote_append_chmod_rename_and_replacement(void **state
 	struct stat st, named;
 	char text[16];
 	(void)state;
-	shape_enter("fstat");
+	enter_new_test_dir("fstat");
 	log_append("one\n");
 	assert_int_equal(chmod(here("log"), 0600), 0);
-	shape_settle();
+	settle_if_serial();
 	int fd = open(there("log"), O_RDONLY | O_CLOEXEC);
 	assert_true(fd >= 0);
 	assert_int_equal(fstat(fd, &st), 0);
 	ino_t ino = st.st_ino;
 	log_append("two\n");
-	shape_settle();
-	assert_fstat(fd, ino, 8, 0600, 1);
+	settle_if_serial();
+	assert_fstat(fd, ino, /*size=*/8, 0600, /*links=*/1);
 	assert_int_equal(file_write(here("log.new"), "another\n"), 0);
 	assert_int_equal(rename(here("log"), here("log.1")), 0);
 	assert_int_equal(chmod(here("log.1"), 0640), 0);
-	shape_settle();
-	assert_fstat(fd, ino, 8, 0640, 1);
+	settle_if_serial();
+	assert_fstat(fd, ino, /*size=*/8, 0640, /*links=*/1);
 	assert_int_equal(fchmod(fd, 0644), 0);
-	assert_fstat(fd, ino, 8, 0644, 1);
+	assert_fstat(fd, ino, /*size=*/8, 0644, /*links=*/1);
 	assert_int_equal(rename(here("log.new"), here("log")), 0);
-	shape_settle();
-	assert_fstat(fd, ino, 8, 0644, 1);
+	settle_if_serial();
+	assert_fstat(fd, ino, /*size=*/8, 0644, /*links=*/1);
 	assert_int_equal(stat(there("log"), &named), 0);
 	assert_int_not_equal(named.st_ino, ino);
 	assert_int_equal(rename(here("log"), here("log.1")), 0);
-	shape_settle();
+	settle_if_serial();
 	/* A deleted file is shown as it was opened. */
 	assert_true(shape_cluster()->count > 1 ? wait_until(has_no_name, &fd, LOGS_WAIT_MS)
 					       : has_no_name(&fd));

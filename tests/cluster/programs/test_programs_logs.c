@@ -23,9 +23,9 @@
 static void tail_F_follows_a_log_that_is_renamed_and_recreated(void **state)
 {
 	(void)state;
-	shape_enter("tail-F");
+	enter_new_test_dir("tail-F");
 	log_append("one\n");
-	shape_settle();
+	settle_if_serial();
 	tail_begin("-F", LAST_10_LINES);
 	tail_expect_lines("one\n");
 	for (int i = 0; i < 3; i++) {
@@ -37,7 +37,7 @@ static void tail_F_follows_a_log_that_is_renamed_and_recreated(void **state)
 	}
 	tail_expect_said("new file");
 	assert_int_equal(unlink(here("log")), 0);
-	shape_settle();
+	settle_if_serial();
 	assert_int_equal(file_write(here("log.new"), "d\n"), 0);
 	assert_int_equal(rename(here("log.new"), here("log")), 0);
 	tail_expect_lines("one\na\nb\nc\nd\n");
@@ -51,35 +51,35 @@ static void tail_F_follows_a_log_that_is_renamed_and_recreated(void **state)
 static void logrotate_renames_and_creates_and_tail_F_follows(void **state)
 {
 	(void)state;
-	shape_enter("logrotate");
+	enter_new_test_dir("logrotate");
 	log_append("one\n");
 	assert_int_equal(chmod(here("log"), 0640), 0);
-	shape_settle();
+	settle_if_serial();
 	tail_begin("-F", LAST_10_LINES);
 	tail_expect_lines("one\n");
 	log_rotate("create 0604 man games");
-	expect_file("log", "");
-	expect_stat("log", "%A %u %g", "-rw----r-- 6 60");
-	expect_file("log.1", "one\n");
-	expect_stat("log.1", "%A %u %g", "-rw-r----- 0 0");
+	assert_file_on_both_nodes("log", "");
+	assert_stat_on_both_nodes("log", "%A %u %g", "-rw----r-- 6 60");
+	assert_file_on_both_nodes("log.1", "one\n");
+	assert_stat_on_both_nodes("log.1", "%A %u %g", "-rw-r----- 0 0");
 	log_append("two\n");
 	tail_expect_lines("one\ntwo\n");
 	log_rotate("create");
 	log_append("three\n");
 	tail_expect_lines("one\ntwo\nthree\n");
 	log_rotate("create");
-	expect_file("log", "");
-	shell(0, "three\ntwo\none\n", "cat $THERE/log.1 $THERE/log.2 $THERE/log.3");
+	assert_file_on_both_nodes("log", "");
+	assert_shell_prints("cat $THERE/log.1 $THERE/log.2 $THERE/log.3", "three\ntwo\none\n");
 	assert_int_equal(tail_end(), 128 + SIGTERM);
 }
 
 static void tail_f_continues_after_logrotate_copytruncate(void **state)
 {
 	(void)state;
-	shape_enter("copytruncate");
+	enter_new_test_dir("copytruncate");
 	log_append("one\ntwo\n");
 	assert_int_equal(chmod(here("log"), 0640), 0);
-	shape_settle();
+	settle_if_serial();
 	/* On another machine, tail keeps the version that it has open. */
 	bool follows = shape_cluster()->count == 1;
 	if (follows) {
@@ -87,12 +87,12 @@ static void tail_f_continues_after_logrotate_copytruncate(void **state)
 		tail_expect("one\ntwo\n");
 	}
 	log_rotate("copytruncate\\ncompress");
-	expect_file("log", "");
-	expect_stat("log", "%A %s", "-rw-r----- 0");
-	shape_settle();
-	shell(0, "one\ntwo\n", "zcat $THERE/log.1.gz");
+	assert_file_on_both_nodes("log", "");
+	assert_stat_on_both_nodes("log", "%A %s", "-rw-r----- 0");
+	settle_if_serial();
+	assert_shell_prints("zcat $THERE/log.1.gz", "one\ntwo\n");
 	log_append("three\n");
-	expect_file("log", "three\n");
+	assert_file_on_both_nodes("log", "three\n");
 	if (!follows)
 		return;
 	tail_expect_lines("one\ntwo\nthree\n");
@@ -178,7 +178,7 @@ static void logrotate_truncates_under_a_writer_that_appends(void **state)
 {
 	struct writer_there w = {0};
 	(void)state;
-	shape_enter("truncated-log");
+	enter_new_test_dir("truncated-log");
 	log_append("");
 	/* close(2) does not wait for the writeback of an empty file. */
 	cluster_settle(shape_cluster());
@@ -192,14 +192,14 @@ static void logrotate_truncates_under_a_writer_that_appends(void **state)
 	w.stop = true;
 	pthread_join(w.thread, NULL);
 	assert_int_equal(w.error, 0);
-	shape_settle();
+	settle_if_serial();
 	struct lines oldest = whole_lines(here("log.2")), older = whole_lines(here("log.1")),
 		     now = whole_lines(here("log"));
 	assert_int_equal(oldest.first, 1);
 	assert_true(oldest.last >= 30 && older.first > oldest.last &&
 		    older.last >= older.first + 15);
 	assert_true(now.first > older.last && now.last == w.lines);
-	expect_stat("log", "%s", path("%u", 12 * (now.last - now.first + 1)));
+	assert_stat_on_both_nodes("log", "%s", formatted("%u", 12 * (now.last - now.first + 1)));
 }
 
 #define TEST(f) cmocka_unit_test_teardown(f, tail_teardown)

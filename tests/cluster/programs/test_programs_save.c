@@ -132,21 +132,21 @@ static void saves_by_rename_show_readers_only_whole_versions(void **state)
 {
 	struct watcher w = {0};
 	char last[32];
-	int saves = rounds(SAVES);
+	int saves = scaled_count(SAVES);
 	(void)state;
-	shape_enter("saver");
+	enter_new_test_dir("saver");
 	assert_int_equal(file_write(here("config"), "version 000\n"), 0);
 	assert_int_equal(symlink("version 000\n", here("link")), 0);
-	shape_settle();
+	settle_if_serial();
 	assert_int_equal(file_write(path("%s/saver/save.py", shape_cluster()->dir), PROGRAM), 0);
 	watcher_begin(&w);
-	shell(0, "", path("python3 $BESIDE/save.py %d", saves));
+	assert_shell_prints(formatted("python3 $BESIDE/save.py %d", saves), "");
 	watcher_end(&w);
 	snprintf(last, sizeof(last), "version %03d\n", saves);
-	expect_file("config", last);
-	expect_stat("config", "%A", "-rw-r--r--");
-	shell(0, path("%d\n", saves + 1), "ls $THERE/config@ | wc -l");
-	shell(0, "config\nhome\nlink\n", "ls -A $THERE");
+	assert_file_on_both_nodes("config", last);
+	assert_stat_on_both_nodes("config", "%A", "-rw-r--r--");
+	assert_shell_prints("ls $THERE/config@ | wc -l", formatted("%d\n", saves + 1));
+	assert_shell_prints("ls -A $THERE", "config\nhome\nlink\n");
 }
 
 #define TEST(f) cmocka_unit_test(f)

@@ -146,7 +146,7 @@ static void instance_start(struct instance *s, int node)
 	*s = (struct instance){.node = node, .socket = ends[0], .reopens = true};
 	s->answers = fdopen(ends[0], "r");
 	/* If `.open` fails, sqlite3 continues with an empty database in memory. */
-	s->open = path(".open %s\n" SETTINGS "select 1 from total where 0;", database(node));
+	s->open = formatted(".open %s\n" SETTINGS "select 1 from total where 0;", database(node));
 	posix_spawn_file_actions_init(&actions);
 	for (int fd = 0; fd < 3; fd++)
 		posix_spawn_file_actions_adddup2(&actions, ends[1], fd);
@@ -162,7 +162,7 @@ static bool instance_end(struct instance *s)
 	int status;
 
 	s->ends = true;
-	if (!run_wait(s->pid, CLUSTER_WAIT_MS, &status))
+	if (!await_child_exit(s->pid, CLUSTER_WAIT_MS, &status))
 		return false;
 	pthread_join(s->thread, NULL);
 	fclose(s->answers);
@@ -251,7 +251,7 @@ static void assert_query(int node, const char *sql, const char *expected)
 	struct run_result r;
 
 	query(&r, node, sql, expected);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 /* The database must be sound, and have whole transactions and all acknowledged ones. No instance
@@ -274,7 +274,7 @@ static unsigned assert_database_is_complete(int node)
 				     last_number, node + 1);
 		count += acknowledged[n];
 	}
-	run_done(&r);
+	run_result_free(&r);
 	return count;
 }
 
@@ -287,7 +287,7 @@ static void up(const char *mode)
 	for (; last_number > 0; last_number--)
 		acknowledged[last_number % COMMITS_MAX] = false;
 	assert_int_equal(mkdir(path("%s/app", c->nodes[0].mount), 0755), 0);
-	assert_query(0, path("pragma journal_mode = %s;" SCHEMA, mode), mode);
+	assert_query(0, formatted("pragma journal_mode = %s;" SCHEMA, mode), mode);
 	instance_start(&instances[0], 0);
 	await_commits(&instances[0], 1);
 }
@@ -299,7 +299,7 @@ static void fault_begin(enum fault fault, const struct instance *s)
 	if (fault == CUT_LINK)
 		netns_link(s->node, LINK_DOWN);
 	else if (fault == PAUSE_DAEMON)
-		node_stop(c, s->node);
+		node_pause(c, s->node);
 	else if (fault == KILL_DAEMON)
 		node_kill(c, s->node);
 }
@@ -309,7 +309,7 @@ static void fault_end(enum fault fault, const struct instance *s)
 	if (fault == CUT_LINK)
 		netns_link(s->node, LINK_UP);
 	else if (fault == PAUSE_DAEMON)
-		node_continue(c, s->node);
+		node_resume(c, s->node);
 	else if (fault == KILL_DAEMON)
 		node_start(c, s->node);
 	await_machines();
@@ -425,7 +425,7 @@ static void assert_service_survives_outages(const char *mode)
 
 	up(mode);
 	s->reopens = false;
-	for (int i = 0; i < rounds(6); i++) {
+	for (int i = 0; i < scaled_count(6); i++) {
 		outage(s, i % 2 ? 1 : 3, i % 3 == 0);
 		/* Any lock that is left over would stop one of these statements. */
 		assert_query(other, "begin exclusive; commit; pragma wal_checkpoint(truncate)",
@@ -435,7 +435,7 @@ static void assert_service_survives_outages(const char *mode)
 	assert_true(instance_end(s));
 	assert_query(2, "pragma journal_mode = delete; begin exclusive; commit", "delete\n");
 	note("%s: %u commits, and %u failures in %d outages", mode, assert_database_is_complete(2),
-	     s->failures, rounds(6));
+	     s->failures, scaled_count(6));
 }
 
 static void sqlite_survives_network_outages_in_wal_mode(void **state)

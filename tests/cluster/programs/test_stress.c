@@ -27,7 +27,7 @@ static void assert_empty_and_healthy(struct cluster *c)
 	for (int i = 0; i < c->count; i++) {
 		dir_names(path("%s/work", c->nodes[i].mount), names, sizeof(names));
 		assert_string_equal(names, "");
-		assert_true(node_field(c, i, "health", health, sizeof(health)));
+		assert_true(node_status_field(c, i, "health", health, sizeof(health)));
 		assert_string_equal(health, "ok");
 	}
 }
@@ -48,13 +48,14 @@ static void run_stress_ng(const char *work)
 		"--rename 1 --seek "
 		"1 --seek-size 4M --touch 1 --utime 1";
 	struct run_result r;
-	run_program(&r, path("stress-ng --temp-path %s --verify -t 2 %s 2>&1", work, stressors));
+	run_program(&r,
+		    formatted("stress-ng --temp-path %s --verify -t 2 %s 2>&1", work, stressors));
 	/* Newer versions of stress-ng count the failures even if there are none. */
 	char *none = strstr(r.out, " failed: 0\n");
 	if (none)
 		memset(none, ' ', strlen(" failed: 0"));
 	assert_clean(&r);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 /* dbench mistakes semaphore ID 0, the first after a boot, for a failure. So this function takes a
@@ -63,11 +64,11 @@ static void run_dbench(const char *work)
 {
 	struct run_result r;
 	int first = semget(IPC_PRIVATE, 1, 0600);
-	run_program(&r, path("dbench -D %s -t 1 2 && rm -r %s/*", work, work));
+	run_program(&r, formatted("dbench -D %s -t 1 2 && rm -r %s/*", work, work));
 	semctl(first, 0, IPC_RMID);
 	assert_non_null(strstr(r.out, "Throughput"));
 	assert_clean(&r);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static void stress_ng_and_dbench_report_no_errors(void **state)

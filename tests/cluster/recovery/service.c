@@ -42,7 +42,7 @@ static bool service_ask(struct service *s, const char *request, int size)
 		if (strstr(line, "ACCEPTED"))
 			accepted = true;
 		else if (line[0] != '+')
-			s->message = path("%.*s", (int)strcspn(line, "\n"), line);
+			s->message = formatted("%.*s", (int)strcspn(line, "\n"), line);
 	return accepted;
 }
 
@@ -79,7 +79,7 @@ static void *service_run(void *arg)
 
 void service_start(struct service *s)
 {
-	const char *script = path("cd %s || exit\n%s", s->directory, s->program->start);
+	const char *script = formatted("cd %s || exit\n%s", s->directory, s->program->start);
 	const char *argv[] = {"setsid", "sh", "-c", script, NULL};
 	struct process *p = &s->processes[s->process_count];
 	posix_spawn_file_actions_t actions;
@@ -106,10 +106,10 @@ bool service_end(struct service *s)
 	s->ends = true;
 	for (int i = 0; i < s->process_count; i++) {
 		struct process *p = &s->processes[i];
-		if (p->pid && !run_wait(p->pid, CLUSTER_WAIT_MS, &status))
+		if (p->pid && !await_child_exit(p->pid, CLUSTER_WAIT_MS, &status))
 			return false;
 		if (p->pid && status > 128)
-			s->message = path("the process has ended with status %d", status);
+			s->message = formatted("the process has ended with status %d", status);
 		p->pid = 0;
 	}
 	if (s->process_count)

@@ -69,7 +69,7 @@ static void run_in(const char *dir, const char *command)
 	run_shell(&r, "cd %s && %s", dir, command);
 	if (r.status != 0)
 		cluster_fail("`%s` failed: %s", command, r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 /* The test continues with the other programs, so that one run names all that fail. */
@@ -134,10 +134,10 @@ static const char *count_records(const struct service *s, int *counts)
 	struct run_result r;
 
 	run_shell(&r, "cd %s && { %s; }", directory(s, THERE), s->program->list);
-	const char *complaint = r.status ? path("status %d, %.300s", r.status, r.err) : NULL;
+	const char *complaint = r.status ? formatted("status %d, %.300s", r.status, r.err) : NULL;
 	for (char *rest = r.out, *line; (line = strsep(&rest, "\n")) && *line;)
 		counts[strtoul(line, NULL, 10) % SERVICE_RECORDS_MAX]++;
-	run_done(&r);
+	run_result_free(&r);
 	return complaint;
 }
 
@@ -162,7 +162,7 @@ static bool drop_is_logged(const struct service *s)
 
 	run_shell(&r, "grep -q 'dropped.*/%s/' %s", s->program->name, c->nodes[HERE].log);
 	const bool logged = r.status == 0;
-	run_done(&r);
+	run_result_free(&r);
 	return logged;
 }
 
@@ -178,13 +178,14 @@ static void check_records(const struct service *s)
 		repeated += counts[n] > 1;
 	}
 	if (complaint)
-		blame(s, path("has damaged files: %s", complaint));
+		blame(s, formatted("has damaged files: %s", complaint));
 	else if (repeated)
-		blame(s, path("has %d records twice", repeated));
+		blame(s, formatted("has %d records twice", repeated));
 	else if (lost_after || (lost && !is_among(s, allowed.drop)))
-		blame(s, path("has lost %d records, %d from after the fault", lost, lost_after));
+		blame(s,
+		      formatted("has lost %d records, %d from after the fault", lost, lost_after));
 	else if (lost && !drop_is_logged(s))
-		blame(s, path("has lost %d records, and the daemon has not logged it", lost));
+		blame(s, formatted("has lost %d records, and the daemon has not logged it", lost));
 	else if (lost)
 		note("%s has lost %d records, as the log says", s->program->name, lost);
 }
@@ -199,14 +200,14 @@ static void end_service(struct service *s)
 
 static void start_cluster_and_programs(const char *options)
 {
-	c = cluster_up(3, path(OPTIONS "%s", options));
+	c = cluster_up(3, formatted(OPTIONS "%s", options));
 	allowed = (struct exceptions){0};
 	setenv("local", c->dir, 1);
 	for (struct service *s = services; s < services + PROGRAMS; s++) {
 		*progress_of(s) = (struct progress){0};
 		*s = (struct service){.program = &programs[s - services], .message = "none"};
 		s->directory = directory(s, HERE);
-		run_in(c->dir, path("mkdir -p %s", s->directory));
+		run_in(c->dir, formatted("mkdir -p %s", s->directory));
 		if (s->program->prepare)
 			run_in(s->directory, s->program->prepare);
 	}
@@ -364,7 +365,7 @@ static void programs_recover_from_exceeding_max_file(void **state)
 	wait_until_programs_fail(BEYOND_IDLE_MS, "!(sqlite-off)");
 	snprintf(c->options, sizeof(c->options), OPTIONS);
 	for (int node = THIRD; node >= HERE; node--) {
-		assert_int_equal(node_end(c, node), 0);
+		assert_int_equal(node_terminate(c, node), 0);
 		node_start(c, node);
 	}
 	assert_programs_recover();
@@ -377,12 +378,12 @@ static void programs_recover_from_a_lost_majority(void **state)
 	/* LMDB gives up for good if the outage fails the write of its meta page. */
 	allowed = (struct exceptions){
 		.restart = "lmdb", .restart_message = "MDB_PANIC", .lock_file = "git"};
-	node_stop(c, THERE);
-	node_stop(c, THIRD);
+	node_pause(c, THERE);
+	node_pause(c, THIRD);
 	/* A command expires after twice timeout=. */
 	wait_until_programs_fail(7000, "sqlite-!(off)|lmdb|append-children|git");
-	node_continue(c, THERE);
-	node_continue(c, THIRD);
+	node_resume(c, THERE);
+	node_resume(c, THIRD);
 	assert_programs_recover();
 }
 
@@ -394,7 +395,7 @@ static void programs_recover_from_a_stop_longer_than_keep_mount(void **state)
 	allowed = (struct exceptions){.restart = "sqlite-wal*|lmdb|redirect",
 				      .drop = "sqlite-wal-normal|redirect",
 				      .lock_file = "git"};
-	assert_int_equal(node_end(c, HERE), 0);
+	assert_int_equal(node_terminate(c, HERE), 0);
 	wait_until_programs_fail(1000 + BEYOND_IDLE_MS, "!(sqlite-off)");
 	node_start(c, HERE);
 	assert_programs_recover();
@@ -418,11 +419,11 @@ static void programs_recover_after_another_process_loses_its_lock(void **state)
 	for (struct service *s = services; s < services + PROGRAMS; s++)
 		s->pauses = true;
 	await_all(is_paused, "hangs");
-	node_stop(c, HERE);
+	node_pause(c, HERE);
 	const int rival = open(path("%s/job", directory(services, THERE)), O_RDONLY | O_CLOEXEC);
 	assert_int_equal(flock(rival, LOCK_EX), 0);
 	close(rival);
-	node_continue(c, HERE);
+	node_resume(c, HERE);
 	for (struct service *s = services; s < services + PROGRAMS; s++)
 		s->pauses = false;
 	wait_until_programs_fail(BEYOND_IDLE_MS, "!(sqlite-off)");

@@ -88,7 +88,7 @@ static void wait_for_log(struct cluster *c, int node, const char *what)
 static bool log_is_short(void *ctx)
 {
 	const struct asked *a = ctx;
-	return node_number(a->c, a->node, "wal_bytes") <= 112u << 20;
+	return node_status_number(a->c, a->node, "wal_bytes") <= 112u << 20;
 }
 
 /* Writes so much that the log is trimmed beyond the position of any node that is down now. */
@@ -151,7 +151,7 @@ static void *keep_writing(void *arg)
 	struct writing *w = arg;
 	for (int n = 0; !atomic_load(&w->over); n++) {
 		double began = now_seconds();
-		if (file_write(path("%s/small%d", w->mount, n % 100), path("%d", n)) < 0)
+		if (file_write(path("%s/small%d", w->mount, n % 100), formatted("%d", n)) < 0)
 			break;
 		double took = now_seconds() - began;
 		w->worst = took > w->worst ? took : w->worst;
@@ -163,7 +163,7 @@ static void *keep_writing(void *arg)
 static void lagging_node_gets_a_snapshot_without_blocking_writes(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
+	struct cluster *c = cluster_up(3, DEFAULT_OPTIONS);
 	int leader = cluster_leader(c), away = (leader + 1) % 3;
 	pthread_t thread;
 	assert_int_equal(file_write(path("%s/old", c->nodes[leader].mount), "old"), 0);
@@ -183,7 +183,7 @@ static void lagging_node_gets_a_snapshot_without_blocking_writes(void **state)
 	assert_has_large_files(c, away, LARGE_FILES);
 	assert_true(file_is(path("%s/old", c->nodes[away].mount), "old"));
 	assert_int_equal(file_write(path("%s/new", c->nodes[away].mount), "new"), 0);
-	assert_int_equal(node_end(c, away), 0);
+	assert_int_equal(node_terminate(c, away), 0);
 	node_start(c, away);
 	cluster_settle(c);
 	assert_true(file_is(path("%s/new", c->nodes[away].mount), "new"));
@@ -197,7 +197,7 @@ static void lagging_node_gets_a_snapshot_without_blocking_writes(void **state)
 static void snapshot_transfer_resumes_after_the_receiver_is_killed(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
+	struct cluster *c = cluster_up(3, DEFAULT_OPTIONS);
 	int leader = cluster_leader(c), away = (leader + 1) % 3;
 	kill_and_outgrow_its_log(c, away, leader);
 	node_spawn(c, away); /* Its mount may appear only once it has the files. */
@@ -216,14 +216,14 @@ static void snapshot_transfer_resumes_after_the_receiver_is_killed(void **state)
 static void snapshot_transfer_completes_after_the_leader_is_killed(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
+	struct cluster *c = cluster_up(3, DEFAULT_OPTIONS);
 	int leader = cluster_leader(c), away = (leader + 1) % 3;
 	kill_and_outgrow_its_log(c, away, leader);
 	node_spawn(c, away);
 	wait_for_partial_snapshot(c, away);
 	node_kill(c, leader);
 	node_start(c, leader);
-	node_wait(c, away);
+	node_await_mount(c, away);
 	wait_for_log(c, away, "installed a snapshot");
 	cluster_settle(c);
 	assert_has_large_files(c, away, LARGE_FILES);
@@ -234,22 +234,23 @@ static void snapshot_transfer_completes_after_the_leader_is_killed(void **state)
 static void installed_snapshot_invalidates_the_cached_mode_of_the_root(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
+	struct cluster *c = cluster_up(3, DEFAULT_OPTIONS);
 	struct run_result r;
 	struct stat st;
 	int leader = cluster_leader(c), away = (leader + 1) % 3;
 	assert_int_equal(stat(c->nodes[away].mount, &st), 0);
 	write_large(c, leader, 0, LARGE_FILES);
 	cluster_settle(c);
-	node_stop(c, away);
+	node_pause(c, away);
 	assert_int_equal(chmod(c->nodes[leader].mount, 0700), 0);
 	tallyctl(c, leader, &r, "compact",
-		 path("%llu", (unsigned long long)node_number(c, leader, "revision")), NULL);
+		 formatted("%llu", (unsigned long long)node_status_number(c, leader, "revision")),
+		 NULL);
 	assert_int_equal(r.status, 0);
-	run_done(&r);
+	run_result_free(&r);
 	/* Add and remove no name in the root, because that would cause a notification. */
 	outgrow_log(c, leader);
-	node_continue(c, away);
+	node_resume(c, away);
 	wait_for_log(c, away, "installed a snapshot");
 	cluster_settle(c);
 	assert_int_equal(stat(c->nodes[away].mount, &st), 0);

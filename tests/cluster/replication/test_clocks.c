@@ -25,7 +25,7 @@ static const char *at(const struct cluster *c, int node, const char *name)
 /* Starts three nodes, each with a clock that the test can set. */
 static struct cluster *start_with_settable_clocks(void)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(3, NULL);
 	wall_clocks(c);
 	cluster_start(c);
@@ -43,7 +43,8 @@ static bool status_says(void *ctx)
 {
 	const struct awaited *a = ctx;
 	char text[400];
-	return node_field(a->c, a->node, a->field, text, sizeof(text)) && strstr(text, a->part);
+	return node_status_field(a->c, a->node, a->field, text, sizeof(text)) &&
+	       strstr(text, a->part);
 }
 
 static void await_status(const struct cluster *c, int node, const char *field, const char *part)
@@ -69,7 +70,7 @@ static void leader_with_a_wrong_clock_refuses_only_its_own_writes(void **state)
 
 	wall_clock_set(c, leader, MONTH_S);
 	await_status(c, leader, "health", "2592000 s ahead of a majority");
-	await_status(c, other, "clock_offsets", path("n%d=+25", leader + 1));
+	await_status(c, other, "clock_offsets", formatted("n%d=+25", leader + 1));
 	assert_int_equal(file_write(at(c, leader, "new"), "x"), -EIO);
 	assert_int_equal(file_write(at(c, leader, "f"), "x"), -EIO);
 	assert_int_equal(mkdir(at(c, leader, "d"), 0755), -1);
@@ -81,7 +82,7 @@ static void leader_with_a_wrong_clock_refuses_only_its_own_writes(void **state)
 	assert_true(is_dated_now(at(c, other, "f")));
 	assert_true(file_is(at(c, leader, "f"), "after"));
 
-	wall_clock_set(c, leader, 0);
+	wall_clock_set(c, leader, /*ahead_s=*/0);
 	await_status(c, leader, "health", "ok");
 	assert_int_equal(file_write(at(c, leader, "f"), "again"), 0);
 	assert_true(is_dated_now(at(c, other, "f")));
@@ -92,19 +93,20 @@ static void leader_with_a_wrong_clock_refuses_only_its_own_writes(void **state)
 static struct cluster *start_with_history(const char *options)
 {
 	struct cluster *c = mirrors_cluster(1, options);
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	wall_clocks(c);
 	node_start(c, N1);
-	script_says(c, "ctl1 put f one >out; ctl1 put f two >out", "");
+	assert_script_prints(c, "ctl1 put f one >out; ctl1 put f two >out", "");
 	return c;
 }
 
 static void by_default_a_member_keeps_a_month_of_history_but_its_mirror_does_not(void **state)
 {
 	(void)state;
-	struct cluster *c = start_with_history(NULL);
-	int mirror = mirror_up(c, mirror_key_file(c, N1, "web"), "1", NULL);
-	script_says(c, "ctl1 put f three >out", "");
+	struct cluster *c = start_with_history(DEFAULT_OPTIONS);
+	int mirror =
+		mirror_up(c, mirror_key_file(c, N1, "web"), /*upstreams=*/"1", DEFAULT_OPTIONS);
+	assert_script_prints(c, "ctl1 put f three >out", "");
 	mirror_sync(c, mirror);
 	wall_clock_set(c, N1, MONTH_S);
 	assert_int_equal(file_write(at(c, N1, "g"), "new"), 0);
@@ -116,17 +118,19 @@ static void log_and_blame_say_where_an_explicit_retention_has_cut_the_history(vo
 {
 	(void)state;
 	struct cluster *c = start_with_history("retain=7d");
-	script_says(c, "ctl1 log f 2>&1 >out", "");
+	assert_script_prints(c, "ctl1 log f 2>&1 >out", "");
 	wall_clock_set(c, N1, MONTH_S);
 	await_status(c, N1, "compact_revision", "3");
 	const char *note =
 		"tallyctl: the history begins after revision 3: older changes are not kept\n";
-	script_says(c, "ctl1 log f 2>&1", note);
-	script_says(c, "ctl1 log --since 3 2>&1", note);
-	script_says(c, "ctl1 blame f 2>&1 >out", note);
-	script_says(c, "ctl1 log --since 4 2>&1", "");
-	script_says(c, "! ctl1 log typo 2>out; grep -c 'no changes to this path' out", "1\n");
-	script_says(c, "ctl1 put g 1 >out; ctl1 log f 2>&1 | grep -c 'revision 3, at 2'", "1\n");
+	assert_script_prints(c, "ctl1 log f 2>&1", note);
+	assert_script_prints(c, "ctl1 log --since 3 2>&1", note);
+	assert_script_prints(c, "ctl1 blame f 2>&1 >out", note);
+	assert_script_prints(c, "ctl1 log --since 4 2>&1", "");
+	assert_script_prints(c, "! ctl1 log typo 2>out; grep -c 'no changes to this path' out",
+			     "1\n");
+	assert_script_prints(c, "ctl1 put g 1 >out; ctl1 log f 2>&1 | grep -c 'revision 3, at 2'",
+			     "1\n");
 }
 
 int main(void)

@@ -35,12 +35,12 @@ static void assert_tallyctl(struct cluster *c, int node, int status, const char 
 	tallyctl(c, node, &r, a, b, rev ? "--rev" : NULL, rev, NULL);
 	if (r.status != status || !strstr(status ? r.err : r.out, words))
 		cluster_fail("%s %s: status %d: %s%s", a, b, r.status, r.out, r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static const char *number(uint64_t n)
 {
-	return path("%llu", (unsigned long long)n);
+	return formatted("%llu", (unsigned long long)n);
 }
 
 static void fill(char *data, char byte)
@@ -51,14 +51,14 @@ static void fill(char *data, char byte)
 static void compaction_removes_the_same_revisions_on_every_node(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
+	struct cluster *c = cluster_up(3, DEFAULT_OPTIONS);
 	const char *m = c->nodes[N1].mount;
 	char names[256];
 	assert_int_equal(mkdir(path("%s/d", m), 0755), 0);
 	for (int i = 1; i <= 5; i++)
 		assert_int_equal(file_write(path("%s/d/f", m), number((uint64_t)i)), 0);
 	cluster_settle(c);
-	uint64_t last = node_number(c, N1, "revision");
+	uint64_t last = node_status_number(c, N1, "revision");
 	assert_tallyctl(c, N2, SUCCEEDS, "compacted revision", "compact", number(last - 1), NO_REV);
 	assert_tallyctl(c, N3, FAILS, "has already been compacted", "compact", number(last - 1),
 			NO_REV);
@@ -66,8 +66,8 @@ static void compaction_removes_the_same_revisions_on_every_node(void **state)
 	cluster_settle(c);
 	for (int i = 0; i < 3; i++) {
 		const char *mount = c->nodes[i].mount;
-		assert_int_equal(node_number(c, i, "compact_revision"), last - 1);
-		assert_tallyctl(c, i, FAILS, path("the oldest is %s", number(last - 1)), "get",
+		assert_int_equal(node_status_number(c, i, "compact_revision"), last - 1);
+		assert_tallyctl(c, i, FAILS, formatted("the oldest is %s", number(last - 1)), "get",
 				"d/f", number(last - 2));
 		assert_tallyctl(c, i, SUCCEEDS, "4", "get", "d/f", number(last - 1));
 		assert_int_equal(try_open(path("%s/d/f@%s", mount, number(last - 2)), O_RDONLY),
@@ -77,7 +77,7 @@ static void compaction_removes_the_same_revisions_on_every_node(void **state)
 		assert_true(file_is(path("%s/d/f@%s", mount, number(last - 1)), "4"));
 		assert_true(file_is(path("%s/@%s/d/f", mount, number(last - 1)), "4"));
 		dir_names(path("%s/d/f@", mount), names, sizeof(names));
-		assert_string_equal(names, path("%s %s ", number(last - 1), number(last)));
+		assert_string_equal(names, formatted("%s %s ", number(last - 1), number(last)));
 		assert_true(file_is(path("%s/d/f@/%s", mount, number(last - 1)), "4"));
 		assert_true(file_is(path("%s/d/f@-1", mount), "4"));
 		/* This version existed and was compacted. The newer file below never had an earlier
@@ -88,7 +88,7 @@ static void compaction_removes_the_same_revisions_on_every_node(void **state)
 	assert_int_equal(try_open(path("%s/d/new@-1", m), O_RDONLY), -ENOENT);
 	/* All nodes have applied the same entries, but may have deleted different amounts of
 	 * history. Their hashes must agree, also after a restart. */
-	node_end(c, N3);
+	node_terminate(c, N3);
 	node_start(c, N3);
 	assert_int_equal(file_write(path("%s/d/f", m), "6"), 0);
 	cluster_settle(c);
@@ -98,7 +98,7 @@ static void compaction_removes_the_same_revisions_on_every_node(void **state)
 		tallyctl(c, i, &r, "status", "--hash", NULL);
 		assert_int_equal(r.status, 0);
 		snprintf(hashes[i], sizeof(hashes[i]), "%s", strchr(r.out, ' '));
-		run_done(&r);
+		run_result_free(&r);
 	}
 	assert_string_equal(hashes[0], hashes[1]);
 	assert_string_equal(hashes[0], hashes[2]);
@@ -113,13 +113,13 @@ struct revision_wait {
 static bool field_has_reached_revision(void *ctx)
 {
 	const struct revision_wait *w = ctx;
-	return node_number(w->c, N1, w->field) >= w->revision;
+	return node_status_number(w->c, N1, w->field) >= w->revision;
 }
 
 static void open_file_stays_readable_after_its_version_is_compacted(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	const char *m = c->nodes[N1].mount;
 	char data[LARGE], got[LARGE];
 	fill(data, 'a');
@@ -135,8 +135,9 @@ static void open_file_stays_readable_after_its_version_is_compacted(void **state
 	assert_int_equal(unlink(path("%s/f", m)), 0);
 	assert_int_equal(file_write(path("%s/other", m), "x"), 0);
 	assert_tallyctl(c, N1, SUCCEEDS, "compacted", "compact",
-			number(node_number(c, N1, "revision")), NO_REV);
-	struct revision_wait w = {c, "deleted_revision", node_number(c, N1, "compact_revision")};
+			number(node_status_number(c, N1, "revision")), NO_REV);
+	struct revision_wait w = {c, "deleted_revision",
+				  node_status_number(c, N1, "compact_revision")};
 	assert_true(wait_until(field_has_reached_revision, &w, CLUSTER_WAIT_MS));
 	fill(data, 'a');
 	for (int at = 1000; at < LARGE; at += 10000)
@@ -153,16 +154,18 @@ static void retain_option_compacts_history_automatically(void **state)
 	const char *m = c->nodes[N1].mount;
 	for (int i = 0; i < 200; i++)
 		assert_int_equal(file_write(path("%s/f", m), number((uint64_t)i)), 0);
-	struct revision_wait w = {c, "compact_revision", node_number(c, N1, "revision") - 50};
+	struct revision_wait w = {c, "compact_revision",
+				  node_status_number(c, N1, "revision") - 50};
 	assert_true(wait_until(field_has_reached_revision, &w, CLUSTER_WAIT_MS));
-	assert_int_equal(node_number(c, N1, "compact_revision"), w.revision);
+	assert_int_equal(node_status_number(c, N1, "compact_revision"), w.revision);
 	assert_true(file_is(path("%s/f@%s", m, number(w.revision)), "149"));
 }
 
 static bool health_says(struct cluster *c, int node, const char *words)
 {
 	char health[256] = "";
-	return node_field(c, node, "health", health, sizeof(health)) && strstr(health, words);
+	return node_status_field(c, node, "health", health, sizeof(health)) &&
+	       strstr(health, words);
 }
 
 static bool version_is_deleted(void *version)
@@ -182,12 +185,12 @@ static void quota_compacts_history_and_refuses_only_live_data(void **state)
 	for (int i = 0; i < 80; i++) {
 		noise_fill(data, 1 << 20, (uint64_t)i);
 		assert_int_equal(file_put(path("%s/f", m), O_TRUNC, data, 1 << 20), 0);
-		uint64_t bytes = node_number(c, N1, "db_bytes");
+		uint64_t bytes = node_status_number(c, N1, "db_bytes");
 		most = bytes > most ? bytes : most;
 		if (i >= 12 && i % 4 == 3) {
 			const char *old =
 				path("%s/f@%llu", m,
-				     (unsigned long long)node_number(c, N1, "revision") - 9);
+				     (unsigned long long)node_status_number(c, N1, "revision") - 9);
 			assert_true(wait_until(version_is_deleted, (void *)old, CLUSTER_WAIT_MS));
 		}
 	}
@@ -287,7 +290,7 @@ static void no_user_takes_the_whole_quota(void **state)
 	assert_int_equal(chmod(m, 0777), 0);
 	assert_int_equal(count_files_until_enospc(BOB, m, "a"), 7);
 	assert_true(health_says(c, N1, "ok"));
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	node_start(c, N1);
 	assert_int_equal(count_files_until_enospc(BOB, m, "b"), 0);
 	assert_int_equal(count_files_until_enospc(ALICE, m, "c"), 4);
@@ -296,7 +299,7 @@ static void no_user_takes_the_whole_quota(void **state)
 	struct run_result r;
 	run_shell(&r, "cd %s && ln a0 0 && ln a1 z && chown %d a[1-5] && rm a6", m, CAROL);
 	assert_int_equal(r.status, 0);
-	run_done(&r);
+	run_result_free(&r);
 	assert_int_equal(count_files_until_enospc(CAROL, m, "d"), 0);
 	assert_int_equal(count_files_until_enospc(BOB, m, "e"), 2);
 	assert_int_equal(count_files_until_enospc(ROOT, m, "f"), 4);
@@ -341,7 +344,7 @@ static void quota_charges_a_file_for_its_size_however_it_is_written(void **state
 			  tallyctl_binary(), c->nodes[N1].data);
 		if (r.status != 0)
 			cluster_fail("put: %s", r.err);
-		run_done(&r);
+		run_result_free(&r);
 	}
 	/* Four writers open the empty file and write separate parts. None is charged for the parts
 	 * of the others. */
@@ -390,7 +393,7 @@ static void diverged_node_stops_serving_and_reports_it(void **state)
 	assert_int_equal(file_write(path("%s/f", m), "one"), 0);
 	assert_int_equal(file_write(path("%s/other", m), "x"), 0);
 	cluster_settle(c);
-	assert_int_equal(node_end(c, N3), 0);
+	assert_int_equal(node_terminate(c, N3), 0);
 	corrupt_owner_in_store(path("%s/store", c->nodes[N3].data), "f");
 	node_start(c, N3);
 	/* The wrong record goes unnoticed until the node stores something. The next change of the

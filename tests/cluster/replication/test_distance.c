@@ -14,18 +14,18 @@ static int relay;
 static bool n1_is_follower(void *cluster)
 {
 	char name[64];
-	return node_field(cluster, N1, "leader", name, sizeof(name)) &&
+	return node_status_field(cluster, N1, "leader", name, sizeof(name)) &&
 	       (strcmp(name, "n2") == 0 || strcmp(name, "n3") == 0);
 }
 
 /* All frames to n1 take 400 ms. It wins the election, because the others wait much longer. */
 static struct cluster *up_with_a_distant_leader(void)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(3, "timeout=30s");
 	int port = free_port();
 	const char *const argv[] = {"python3", "tests/bench/compare/relay.py", "400",
-				    path("%d:%d", c->nodes[N1].port, port), NULL};
+				    formatted("%d:%d", c->nodes[N1].port, port), NULL};
 	relay = run_spawn(argv, path("%s/relay.log", c->dir));
 	assert_true(relay > 0);
 	snprintf(c->nodes[N1].options, sizeof(c->nodes[N1].options),
@@ -49,7 +49,7 @@ static void a_distant_leader_hands_over_and_status_shows_why(void **state)
 		"grep -E '^n1 .* ([4-9]|[0-9]{2})[0-9]{2}ms$'",
 		c->nodes[N1].log, tallyctl_binary(), c->nodes[N2].data);
 	assert_int_equal(r.status, 0);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static void move_leader_keeps_a_distant_member_that_leads_already(void **state)
@@ -59,16 +59,16 @@ static void move_leader_keeps_a_distant_member_that_leads_already(void **state)
 	struct cluster *c = up_with_a_distant_leader();
 	tallyctl(c, N2, &r, "move-leader", "n1", NULL);
 	assert_int_equal(r.status, 0);
-	run_done(&r);
+	run_result_free(&r);
 	/* Without the command, the leader hands over within 10 seconds of its start. */
-	assert_false(wait_until(n1_is_follower, c, 10000));
+	assert_false(wait_until(n1_is_follower, c, /*limit_ms=*/10000));
 }
 
 static int teardown(void **state)
 {
 	int rc = cluster_teardown(state);
 	if (relay > 0 && kill(relay, SIGKILL) == 0)
-		run_wait(relay, CLUSTER_END_MS, &(int){0});
+		await_child_exit(relay, CLUSTER_END_MS, &(int){0});
 	relay = 0;
 	return rc;
 }

@@ -8,9 +8,10 @@ enum { N1, N2, N3, N4, N5 }; /* Node indexes. */
 
 static void leak_secrets(struct cluster *c)
 {
-	script_says(c, "leak_secrets", "");
+	assert_script_prints(c, "leak_secrets", "");
 	cluster_settle(c);
-	script_says(c, path("echo %d >leaked", (int)node_number(c, N1, "revision")), "");
+	assert_script_prints(
+		c, formatted("echo %d >leaked", (int)node_status_number(c, N1, "revision")), "");
 }
 
 static void members_erase_a_secret_although_one_crashes_and_one_is_off(void **state)
@@ -19,16 +20,16 @@ static void members_erase_a_secret_although_one_crashes_and_one_is_off(void **st
 
 	(void)state;
 	leak_secrets(c);
-	script_says(c, "has_both_secrets $d1 $d2 $d3", "");
-	assert_int_equal(node_end(c, N3), 0);
+	assert_script_prints(c, "has_both_secrets $d1 $d2 $d3", "");
+	assert_int_equal(node_terminate(c, N3), 0);
 	/* This stands for a snapshot whose transfer broke off. */
-	script_says(c, "cp -r $d3/store $d2/store.new; remove_secrets; erase_secrets", "");
+	assert_script_prints(c, "cp -r $d3/store $d2/store.new; remove_secrets; erase_secrets", "");
 	node_kill(c, N2);
 	node_start(c, N2);
-	script_says(c, "eventually is_clean $d1 $d2", "");
+	assert_script_prints(c, "eventually is_clean $d1 $d2", "");
 	node_start(c, N3);
-	script_says(c, "eventually is_clean $d3; grep -q 'installed a snapshot' log3", "");
-	script_says(c, "for m in $m1 $m2 $m3; do has_only_the_other_history $m; done", "");
+	assert_script_prints(c, "eventually is_clean $d3; grep -q 'installed a snapshot' log3", "");
+	assert_script_prints(c, "for m in $m1 $m2 $m3; do has_only_the_other_history $m; done", "");
 }
 
 static void a_new_backup_and_a_recovery_keep_the_cuts_but_not_the_secret(void **state)
@@ -38,19 +39,20 @@ static void a_new_backup_and_a_recovery_keep_the_cuts_but_not_the_secret(void **
 	(void)state;
 	leak_secrets(c);
 	/* A stream is not compressed, so a search would find the secret in it. */
-	script_says(c, "remove_secrets; erase_secrets; ctl1 snapshot save - >snap 2>said", NULL);
+	assert_script_succeeds(c,
+			       "remove_secrets; erase_secrets; ctl1 snapshot save - >snap 2>said");
 	node_kill(c, N1);
-	script_says(c, "$ctl recover $d1 --yes 2>&1", NULL);
+	assert_script_succeeds(c, "$ctl recover $d1 --yes 2>&1");
 	node_start(c, N1);
-	script_says(c, "has_only_the_other_history $m1; eventually is_clean $d1", "");
-	assert_int_equal(node_end(c, N1), 0);
-	script_says(c, "rm -r $d1; $ctl snapshot restore snap $d1; is_clean snap $d1", NULL);
+	assert_script_prints(c, "has_only_the_other_history $m1; eventually is_clean $d1", "");
+	assert_int_equal(node_terminate(c, N1), 0);
+	assert_script_succeeds(c, "rm -r $d1; $ctl snapshot restore snap $d1; is_clean snap $d1");
 	node_start(c, N1);
-	script_says(c, "has_only_the_other_history $m1", "");
+	assert_script_prints(c, "has_only_the_other_history $m1", "");
 	/* The new cluster erases too, across the gap in its revisions. */
-	script_says(c, "echo SMALL-SECRET >$m1/web/env; echo fixed >$m1/web/env", "");
-	script_says(c, "erase_secrets; eventually is_clean $d1; has_only_the_other_history $m1",
-		    "");
+	assert_script_prints(c, "echo SMALL-SECRET >$m1/web/env; echo fixed >$m1/web/env", "");
+	assert_script_prints(
+		c, "erase_secrets; eventually is_clean $d1; has_only_the_other_history $m1", "");
 }
 
 static void a_salvage_that_loses_the_cuts_gives_up_all_history(void **state)
@@ -60,11 +62,12 @@ static void a_salvage_that_loses_the_cuts_gives_up_all_history(void **state)
 	for (size_t i = 0; i < 2; i++) {
 		struct cluster *c = cluster_up(1, "timeout=30s");
 		leak_secrets(c);
-		script_says(c, "remove_secrets; erase_secrets; eventually is_clean $d1", "");
-		assert_int_equal(node_end(c, N1), 0);
-		script_says(c, path("damage_cuts '%s'", damages[i]), "");
+		assert_script_prints(c, "remove_secrets; erase_secrets; eventually is_clean $d1",
+				     "");
+		assert_int_equal(node_terminate(c, N1), 0);
+		assert_script_prints(c, formatted("damage_cuts '%s'", damages[i]), "");
 		node_start(c, N1);
-		script_says(c, "has_no_history", "");
+		assert_script_prints(c, "has_no_history", "");
 		cluster_teardown(state);
 	}
 }
@@ -75,13 +78,14 @@ static void a_full_table_of_cuts_is_sent_and_restored(void **state)
 
 	(void)state;
 	leak_secrets(c);
-	assert_int_equal(node_end(c, N3), 0);
-	script_says(c, "remove_secrets; erase_secrets; fill_the_table; eventually is_clean $d1 $d2",
-		    "");
+	assert_int_equal(node_terminate(c, N3), 0);
+	assert_script_prints(
+		c, "remove_secrets; erase_secrets; fill_the_table; eventually is_clean $d1 $d2",
+		"");
 	node_start(c, N3);
-	script_says(c, "has_the_last_cut $m3; grep -q 'installed a snapshot' log3", "");
-	script_says(c, "ctl3 snapshot save snap 2>&1; $ctl snapshot restore snap restored 2>&1",
-		    NULL);
+	assert_script_prints(c, "has_the_last_cut $m3; grep -q 'installed a snapshot' log3", "");
+	assert_script_succeeds(
+		c, "ctl3 snapshot save snap 2>&1; $ctl snapshot restore snap restored 2>&1");
 }
 
 static void an_open_version_is_erased_when_it_is_closed(void **state)
@@ -89,7 +93,7 @@ static void an_open_version_is_erased_when_it_is_closed(void **state)
 	struct cluster *c = mirrors_cluster(1, "timeout=30s");
 
 	(void)state;
-	mirror_up(c, mirror_key_file(c, N1, "site --only web"), "1", NULL);
+	mirror_up(c, mirror_key_file(c, N1, "site --only web"), /*upstreams=*/"1", DEFAULT_OPTIONS);
 	leak_secrets(c);
 	SCRIPT_OF_THIS_TEST(c);
 }
@@ -101,25 +105,26 @@ static void mirrors_erase_a_secret_although_they_crash_or_are_off(void **state)
 	const char *key = mirror_key_file(c, N1, "site --only web");
 
 	(void)state;
-	mirror_up(c, key, "1", NULL);
-	mirror_up(c, mirror_key_file(c, N2, "site/leaf --only web"), "2", NULL);
-	mirror_up(c, key, "1", NULL);
-	mirror_up(c, key, "1", NULL);
+	mirror_up(c, key, /*upstreams=*/"1", DEFAULT_OPTIONS);
+	mirror_up(c, mirror_key_file(c, N2, "site/leaf --only web"), /*upstreams=*/"2",
+		  DEFAULT_OPTIONS);
+	mirror_up(c, key, /*upstreams=*/"1", DEFAULT_OPTIONS);
+	mirror_up(c, key, /*upstreams=*/"1", DEFAULT_OPTIONS);
 	leak_secrets(c);
-	script_says(c, "has_both_secrets $d2 $d3 $d4 $d5", "");
+	assert_script_prints(c, "has_both_secrets $d2 $d3 $d4 $d5", "");
 	node_kill(c, N5);
-	script_says(c, "remove_secrets", "");
+	assert_script_prints(c, "remove_secrets", "");
 	cluster_settle(c);
 	node_kill(c, N4);
-	script_says(c, "erase_secrets; eventually is_clean $d2/journal", "");
+	assert_script_prints(c, "erase_secrets; eventually is_clean $d2/journal", "");
 	node_kill(c, N2);
 	node_start(c, N2);
 	node_start(c, N4);
 	node_start(c, N5);
-	script_says(c, "eventually is_clean $d1 $d2 $d3 $d4 $d5", "");
-	script_says(c, "has_the_current_files $m2 $m3 $m4 $m5", "");
-	assert_int_equal(node_number(c, N4, "jumps"), 0);
-	assert_int_equal(node_number(c, N5, "jumps"), 1);
+	assert_script_prints(c, "eventually is_clean $d1 $d2 $d3 $d4 $d5", "");
+	assert_script_prints(c, "has_the_current_files $m2 $m3 $m4 $m5", "");
+	assert_int_equal(node_status_number(c, N4, "jumps"), 0);
+	assert_int_equal(node_status_number(c, N5, "jumps"), 1);
 }
 
 int main(void)

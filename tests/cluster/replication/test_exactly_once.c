@@ -40,11 +40,11 @@ static void put_key(struct writer *w)
 {
 	struct run_result r;
 	tallyctl(w->cluster, w->node, &r, "put", path("keys/w%d-%d", w->id, w->done),
-		 path("%d", w->done), NULL);
+		 formatted("%d", w->done), NULL);
 	if (r.status != 0)
 		snprintf(w->error, sizeof(w->error), "put %d of writer %d: status %d: %s", w->done,
 			 w->id, r.status, r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static void *keep_writing(void *arg)
@@ -78,7 +78,7 @@ static void assert_each_line_appended_once(const struct cluster *c, int node,
 	for (int i = 0; i < WRITERS; i++) {
 		lines += writers[i].by_mount ? (size_t)writers[i].done : 0;
 		for (int n = 0; writers[i].by_mount && n < writers[i].done; n++) {
-			int times = occurrences(log, path("w%02d-%011d\n", i, n));
+			int times = occurrences(log, formatted("w%02d-%011d\n", i, n));
 			if (times != 1)
 				cluster_fail("line %d of writer %d is there %d times", n, i, times);
 		}
@@ -103,7 +103,7 @@ static void assert_each_key_put_once(const struct cluster *c, int node,
 	/* Each key has one version, so nothing was applied twice. */
 	assert_int_equal(occurrences(r.out, "\"key_version\":1,"), keys);
 	assert_int_equal(occurrences(r.out, "\"key_version\":"), keys);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static bool have_all_begun(void *ctx)

@@ -62,7 +62,7 @@ static void three_hosts_survive_broken_networks(void **state)
 		FAULT_CUT_FOLLOWER, FAULT_CUT_LEADER, FAULT_LEADER_DEAF, FAULT_LEADER_MUTE,
 		FAULT_LINK_DOWN,    FAULT_LOSS,       FAULT_DISORDER};
 	start_hosts_under_load(3);
-	for (size_t i = 0; i < (size_t)rounds(sizeof(kinds) / sizeof(kinds[0])); i++)
+	for (size_t i = 0; i < (size_t)scaled_count(sizeof(kinds) / sizeof(kinds[0])); i++)
 		assert_survives(kinds[i], (uint32_t)i);
 	report();
 }
@@ -73,7 +73,7 @@ static void three_hosts_survive_process_and_disk_faults(void **state)
 	static const enum fault_kind kinds[] = {FAULT_STOP_LEADER, FAULT_KILL_LEADER,
 						FAULT_KILL_ALL, FAULT_DISK_FULL, FAULT_DISK_LOST};
 	start_hosts_under_load(3);
-	for (size_t i = 0; i < (size_t)rounds(sizeof(kinds) / sizeof(kinds[0])); i++)
+	for (size_t i = 0; i < (size_t)scaled_count(sizeof(kinds) / sizeof(kinds[0])); i++)
 		assert_survives(kinds[i], (uint32_t)i);
 	report();
 }
@@ -92,7 +92,7 @@ static void move_leader_to(int node)
 	tallyctl(run.cluster, N1, &r, "--timeout=30s", "move-leader", run.cluster->nodes[node].name,
 		 NULL);
 	assert_int_equal(r.status, 0);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 /* Followers without leases poll the voters. FAULT_PASSES=5 lets each of the five nodes lead. */
@@ -138,7 +138,7 @@ static void assert_leased_reads_survive_faults(uint32_t previous)
 	run.load.bursts = true;
 	run.before_ms = 0;
 	run.during_ms = 700;
-	for (int i = 0; i < rounds(sizeof(kinds) / sizeof(kinds[0])); i++) {
+	for (int i = 0; i < scaled_count(sizeof(kinds) / sizeof(kinds[0])); i++) {
 		move_leader_to(N1);
 		assert_survives(kinds[i], (uint32_t)i);
 	}

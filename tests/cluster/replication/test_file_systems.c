@@ -20,28 +20,28 @@ enum { N1 }; /* The index of the first node. */
 
 static struct cluster *start_on_disk_of_mib(int megabytes, const char *options)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(1, options);
 	disk_mount(c->nodes[N1].data, megabytes);
 	cluster_start(c);
-	script_says(c, "echo old >$m1/kept; cat $m1/kept", "old\n");
+	assert_script_prints(c, "echo old >$m1/kept; cat $m1/kept", "old\n");
 	return c;
 }
 
 static void a_full_member_starts_with_its_sockets(void **state)
 {
 	(void)state;
-	struct cluster *c = start_on_disk_of_mib(40, "degraded=serial,keep_mount=5m");
+	struct cluster *c = start_on_disk_of_mib(/*megabytes=*/40, "degraded=serial,keep_mount=5m");
 	for (int round = 0; round < 4; round++) {
 		if (round % 2)
 			node_kill(c, N1);
 		else
-			assert_int_equal(node_end(c, N1), 0);
+			assert_int_equal(node_terminate(c, N1), 0);
 		if (round >= 2)
 			keeper_end(c->nodes[N1].data);
 		disk_fill(c->nodes[N1].data);
 		node_start(c, N1);
-		script_says(c, "cat $m1/kept; ctl1 get kept; test -S $d1/keeper", NULL);
+		assert_script_succeeds(c, "cat $m1/kept; ctl1 get kept; test -S $d1/keeper");
 	}
 }
 
@@ -49,15 +49,16 @@ static void a_full_mirror_starts(void **state)
 {
 	(void)state;
 	struct cluster *c = mirrors_cluster(1, "");
-	script_says(c, "echo old >$m1/kept", "");
-	const int mirror = mirror_add(c, mirror_key_file(c, 0, "web"), "1", NULL);
-	disk_mount(c->nodes[mirror].data, 40);
+	assert_script_prints(c, "echo old >$m1/kept", "");
+	const int mirror = mirror_add(c, mirror_key_file(c, /*node=*/0, "web"), /*upstreams=*/"1",
+				      DEFAULT_OPTIONS);
+	disk_mount(c->nodes[mirror].data, /*megabytes=*/40);
 	node_start(c, mirror);
-	script_says(c, "cat $m2/kept", "old\n");
-	assert_int_equal(node_end(c, mirror), 0);
+	assert_script_prints(c, "cat $m2/kept", "old\n");
+	assert_int_equal(node_terminate(c, mirror), 0);
 	disk_fill(c->nodes[mirror].data);
 	node_start(c, mirror);
-	script_says(c, "cat $m2/kept; test -S $d2/ctl", "old\n");
+	assert_script_prints(c, "cat $m2/kept; test -S $d2/ctl", "old\n");
 }
 
 /* On btrfs, which has no limit for inodes, this uses up the space for metadata. */
@@ -84,25 +85,25 @@ static bool socket_exists(void *data)
 static void a_member_without_inodes_starts_and_gets_its_socket_later(void **state)
 {
 	(void)state;
-	struct cluster *c = start_on_disk_of_mib(40, "degraded=serial");
+	struct cluster *c = start_on_disk_of_mib(/*megabytes=*/40, "degraded=serial");
 	char *data = c->nodes[N1].data;
-	assert_int_equal(node_end(c, N1), 0);
-	script_says(c, "rm -f $d1/ctl.reserve; mkdir $d1/many", "");
+	assert_int_equal(node_terminate(c, N1), 0);
+	assert_script_prints(c, "rm -f $d1/ctl.reserve; mkdir $d1/many", "");
 	if (disk_is("xfs") || disk_is("btrfs"))
 		disk_fill(data);
 	use_up_inodes(data);
 	snprintf(c->nodes[N1].options, sizeof(c->nodes[N1].options), "keep_mount=5m");
 	node_start(c, N1);
-	script_says(c, "cat $m1/kept; rm -rf $d1/ballast $d1/many", "old\n");
+	assert_script_prints(c, "cat $m1/kept; rm -rf $d1/ballast $d1/many", "old\n");
 	assert_true(wait_until(socket_exists, data, CLUSTER_WAIT_MS));
-	script_says(c, "ctl1 get kept", NULL);
+	assert_script_succeeds(c, "ctl1 get kept");
 }
 
 static void on_btrfs_new_data_is_not_copy_on_write(void **state)
 {
 	(void)state;
 	disk_require("btrfs");
-	struct cluster *c = start_on_disk_of_mib(200, NULL);
+	struct cluster *c = start_on_disk_of_mib(/*megabytes=*/200, DEFAULT_OPTIONS);
 	SCRIPT_OF_THIS_TEST(c);
 }
 
@@ -131,7 +132,7 @@ static void assert_deleting_frees_a_full_store(struct cluster *c)
 {
 	for (int round = 0; round < 2; round++) {
 		note("%d files fit", fill_store(c->nodes[N1].mount, (char)('c' + round)));
-		script_says(c, "rm -f $m1/[cd]*", "");
+		assert_script_prints(c, "rm -f $m1/[cd]*", "");
 		assert_true(wait_until(saves_large_file, c->nodes[N1].mount, 2 * CLUSTER_WAIT_MS));
 	}
 }
@@ -140,25 +141,26 @@ static void on_btrfs_old_data_stays_writable_and_doctor_converts_it(void **state
 {
 	(void)state;
 	disk_require("btrfs");
-	struct cluster *c = start_on_disk_of_mib(200, "timeout=15s");
-	assert_int_equal(node_end(c, N1), 0);
-	script_says(c,
-		    "cd $d1; chattr -C . store wal; for f in store/data.mdb wal/*.wal; do\n"
-		    "cat $f >new; mv new $f; done",
-		    "");
+	struct cluster *c = start_on_disk_of_mib(/*megabytes=*/200, "timeout=15s");
+	assert_int_equal(node_terminate(c, N1), 0);
+	assert_script_prints(
+		c,
+		"cd $d1; chattr -C . store wal; for f in store/data.mdb wal/*.wal; do\n"
+		"cat $f >new; mv new $f; done",
+		"");
 	node_start(c, N1);
-	script_says(c, "ctl1 doctor >said || :; grep -c 'is copy-on-write' said", "1\n");
+	assert_script_prints(c, "ctl1 doctor >said || :; grep -c 'is copy-on-write' said", "1\n");
 	fill_store(c->nodes[N1].mount, 'b');
-	script_says(c, "rm -f $m1/b*[0-5]", "");
+	assert_script_prints(c, "rm -f $m1/b*[0-5]", "");
 	assert_true(wait_until(saves_large_file, c->nodes[N1].mount, 2 * CLUSTER_WAIT_MS));
 	assert_deleting_frees_a_full_store(c);
-	assert_int_equal(node_end(c, N1), 0);
-	disk_grow(c->nodes[N1].data, 500);
-	script_says(c,
-		    SCRIPT_REMEDY "(remedy 'stop the node, run `'); assert_not_copy_on_write $d1",
-		    "");
+	assert_int_equal(node_terminate(c, N1), 0);
+	disk_grow(c->nodes[N1].data, /*megabytes=*/500);
+	assert_script_prints(
+		c, SCRIPT_REMEDY "(remedy 'stop the node, run `'); assert_not_copy_on_write $d1",
+		"");
 	node_start(c, N1);
-	script_says(c, "cat $m1/kept", "old\n");
+	assert_script_prints(c, "cat $m1/kept", "old\n");
 }
 
 /* The free pages of LMDB stay in the snapshot, so each of them needs a new block. */
@@ -167,13 +169,13 @@ static void on_btrfs_a_store_stays_writable_next_to_its_snapshot(void **state)
 	(void)state;
 	disk_require("btrfs");
 	/* btrfs frees only whole extents, so each round can cost some 10 MiB for good. */
-	struct cluster *c = start_on_disk_of_mib(240, "timeout=15s");
-	script_says(c,
-		    "for i in $(seq 90); do head -c 1M /dev/urandom >$m1/b$i; done\n"
-		    "rm $m1/b*[0-5]; ctl1 compact now >/dev/null",
-		    "");
+	struct cluster *c = start_on_disk_of_mib(/*megabytes=*/240, "timeout=15s");
+	assert_script_prints(c,
+			     "for i in $(seq 90); do head -c 1M /dev/urandom >$m1/b$i; done\n"
+			     "rm $m1/b*[0-5]; ctl1 compact now >/dev/null",
+			     "");
 	cluster_settle(c);
-	script_says(c, "take_snapshot_that_doctor_reports", "");
+	assert_script_prints(c, "take_snapshot_that_doctor_reports", "");
 	assert_deleting_frees_a_full_store(c);
 }
 

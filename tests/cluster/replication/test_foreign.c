@@ -29,14 +29,14 @@ static bool has_counted(void *ctx)
 {
 	const struct counted *w = ctx;
 	char text[32];
-	return node_field(w->c, N1, w->field, text, sizeof(text)) &&
+	return node_status_field(w->c, N1, w->field, text, sizeof(text)) &&
 	       strtoull(text, NULL, 10) >= w->at_least;
 }
 
 static void frames_that_are_garbage_are_counted_and_ignored(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
+	struct cluster *c = cluster_up(3, DEFAULT_OPTIONS);
 	unsigned char junk[4096];
 	int sock = nn_socket(AF_SP, NN_PUSH);
 	int limit_ms = 5000;
@@ -61,10 +61,10 @@ static void frames_that_are_garbage_are_counted_and_ignored(void **state)
 static void frames_of_another_cluster_are_counted_and_ignored(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
+	struct cluster *c = cluster_up(3, DEFAULT_OPTIONS);
 	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "ours"), 0);
 	char term[32];
-	assert_true(node_field(c, N1, "term", term, sizeof(term)));
+	assert_true(node_status_field(c, N1, "term", term, sizeof(term)));
 	/* Start a node of another cluster, which lists our first node as its second member. */
 	const char *data = path("%s/stranger", c->dir);
 	const char *options = path("nomount,name=x,cluster=x=127.0.0.1:%d/"
@@ -77,7 +77,7 @@ static void frames_of_another_cluster_are_counted_and_ignored(void **state)
 	bool seen = wait_until(has_counted, &w, CLUSTER_WAIT_MS);
 	int status = -1;
 	kill(pid, SIGTERM);
-	bool ended = run_wait(pid, CLUSTER_END_MS, &status);
+	bool ended = await_child_exit(pid, CLUSTER_END_MS, &status);
 	if (!ended)
 		kill(pid, SIGKILL);
 	if (!seen)
@@ -85,7 +85,7 @@ static void frames_of_another_cluster_are_counted_and_ignored(void **state)
 	assert_true(ended);
 	assert_int_equal(status, 0);
 	char now[32];
-	assert_true(node_field(c, N1, "term", now, sizeof(now)));
+	assert_true(node_status_field(c, N1, "term", now, sizeof(now)));
 	assert_string_equal(now, term);
 	assert_true(file_is(path("%s/f", c->nodes[N1].mount), "ours"));
 	assert_int_equal(file_write(path("%s/f", c->nodes[N2].mount), "still"), 0);

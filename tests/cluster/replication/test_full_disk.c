@@ -33,7 +33,7 @@ enum { N1, N2, N3 }; /* The indexes of the nodes. */
 
 static struct cluster *start_on_disks_of_mib(int megabytes, const char *options)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(3, options);
 	for (int i = 0; i < c->count; i++)
 		disk_mount(c->nodes[i].data, megabytes);
@@ -54,7 +54,7 @@ static bool health_is(void *ctx)
 	for (int i = 0; i < w->c->count; i++) {
 		if (w->node >= 0 && i != w->node)
 			continue;
-		if (!node_field(w->c, i, "health", health, sizeof(health)) ||
+		if (!node_status_field(w->c, i, "health", health, sizeof(health)) ||
 		    strncmp(health, w->words, strlen(w->words)) != 0)
 			return false;
 	}
@@ -67,7 +67,7 @@ static void await_health(struct cluster *c, int node, const char *words)
 	struct health_wait w = {c, node, words};
 	if (wait_until(health_is, &w, CLUSTER_WAIT_MS))
 		return;
-	node_field(c, node < 0 ? 0 : node, "health", health, sizeof(health));
+	node_status_field(c, node < 0 ? 0 : node, "health", health, sizeof(health));
 	cluster_fail("health is not '%s' but '%s'", words, health);
 }
 
@@ -121,7 +121,7 @@ static void assert_no_daemon_has_exited(const struct cluster *c, const int pids[
 static void users_who_fill_the_disks_stop_neither_readers_nor_root(void **state)
 {
 	(void)state;
-	struct cluster *c = start_on_disks_of_mib(40, "allow_other");
+	struct cluster *c = start_on_disks_of_mib(/*megabytes=*/40, "allow_other");
 	const char *m = c->nodes[N1].mount;
 	const int pids[] = {c->nodes[N1].pid, c->nodes[N2].pid, c->nodes[N3].pid};
 	assert_int_equal(file_write(path("%s/kept", m), "for all to read"), 0);
@@ -135,7 +135,7 @@ static void users_who_fill_the_disks_stop_neither_readers_nor_root(void **state)
 	struct run_result r;
 	run_shell(&r, "rm -r %s/users", m);
 	assert_int_equal(r.status, 0);
-	run_done(&r);
+	run_result_free(&r);
 	await_health(c, ALL_NODES, "ok");
 	assert_int_equal(file_write(path("%s/again", m), "there is room"), 0);
 	cluster_settle(c);
@@ -161,14 +161,15 @@ static bool third_node_follows(void *c)
 /* Fills the disk of the third node while it leads, and saves more than its log can take. */
 static void fill_third_member(struct cluster *c)
 {
-	script_says(c, "echo old >$m1/kept; ctl1 move-leader n3 >/dev/null; cat $m3/kept", "old\n");
+	assert_script_prints(c, "echo old >$m1/kept; ctl1 move-leader n3 >/dev/null; cat $m3/kept",
+			     "old\n");
 	disk_fill(c->nodes[N3].data);
 	await_health(c, N1, "ok, but n3 is full");
 	assert_true(wait_until(third_node_follows, c, CLUSTER_WAIT_MS));
-	script_says(c,
-		    "for i in $(seq 30); do head -c 100K /dev/urandom >$m1/$i; done\n"
-		    "echo new >new; install new $m2/kept; cmp new $m2/kept; cat $m1/kept",
-		    "new\n");
+	assert_script_prints(c,
+			     "for i in $(seq 30); do head -c 100K /dev/urandom >$m1/$i; done\n"
+			     "echo new >new; install new $m2/kept; cmp new $m2/kept; cat $m1/kept",
+			     "new\n");
 	await_health(c, N3, "disk is nearly full: n3 refuses");
 }
 
@@ -185,12 +186,12 @@ static void a_full_member_fails_only_its_own_calls(void **state)
 	struct cluster *c = start_with_n3_full("allow_other,timeout=30s");
 	const int pids[] = {c->nodes[N1].pid, c->nodes[N2].pid, c->nodes[N3].pid};
 	assert_int_equal(file_write(path("%s/own", c->nodes[N3].mount), "own"), -ENOSPC);
-	script_refuses(c, "cat $m3/kept", 1, "No space left");
+	assert_script_fails(c, "cat $m3/kept", /*status=*/1, "No space left");
 	assert_int_equal(set_xattr_as_user(c->nodes[N1].mount), 0);
 	assert_int_equal(unlink(path("%s/ballast", c->nodes[N3].data)), 0);
 	cluster_settle(c);
 	await_health(c, ALL_NODES, "ok");
-	script_says(c, "test ! -e $m1/own; echo more >$m3/more; cat $m3/kept", "new\n");
+	assert_script_prints(c, "test ! -e $m1/own; echo more >$m3/more; cat $m3/kept", "new\n");
 	assert_no_daemon_has_exited(c, pids);
 }
 
@@ -199,8 +200,8 @@ static void a_full_member_reads_serially_deletes_nothing_and_votes(void **state)
 {
 	(void)state;
 	struct cluster *c = start_with_n3_full("degraded=serial,timeout=30s");
-	script_says(c, "cat $m3/kept", "old\n");
-	script_refuses(c, "rm $m3/kept", 1, "No space left");
+	assert_script_prints(c, "cat $m3/kept", "old\n");
+	assert_script_fails(c, "rm $m3/kept", /*status=*/1, "No space left");
 	int leader = cluster_leader(c);
 	node_kill(c, leader);
 	assert_int_equal(cluster_leader(c), 1 - leader);
@@ -212,11 +213,12 @@ static void a_full_member_that_lags_is_not_asked_to_lead(void **state)
 {
 	(void)state;
 	struct cluster *c = start_with_n3_full("timeout=30s");
-	script_refuses(c, "ctl1 --timeout 30s move-leader n3", 1, "n3 cannot keep up");
+	assert_script_fails(c, "ctl1 --timeout 30s move-leader n3", /*status=*/1,
+			    "n3 cannot keep up");
 	assert_int_equal(unlink(path("%s/ballast", c->nodes[N3].data)), 0);
 	cluster_settle(c);
 	await_health(c, ALL_NODES, "ok");
-	script_says(c, "ctl1 --timeout 30s move-leader n3", "leader n3\n");
+	assert_script_prints(c, "ctl1 --timeout 30s move-leader n3", "leader n3\n");
 }
 
 /* A client that stays with a full member would never learn of another change. */
@@ -224,17 +226,17 @@ static void clients_leave_a_full_member(void **state)
 {
 	(void)state;
 	const int port = free_port();
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(3, "timeout=30s");
 	for (int i = 0; i < c->count; i++)
-		disk_mount(c->nodes[i].data, 40);
+		disk_mount(c->nodes[i].data, /*megabytes=*/40);
 	snprintf(c->nodes[N3].options, sizeof(c->nodes[N3].options),
 		 "etcd=127.0.0.1:%d,etcd_tls=off", port);
 	cluster_start(c);
 	fill_third_member(c);
-	script_refuses(c, "cat $m3/kept", 1, "No space left");
-	script_says(c, path("assert_etcd_watch_reports_no_leader %d", port), "");
-	script_says(c, "$ctl --timeout 30s --endpoints $d3,$d1 get kept", "new\n");
+	assert_script_fails(c, "cat $m3/kept", /*status=*/1, "No space left");
+	assert_script_prints(c, formatted("assert_etcd_watch_reports_no_leader %d", port), "");
+	assert_script_prints(c, "$ctl --timeout 30s --endpoints $d3,$d1 get kept", "new\n");
 }
 
 static bool has_taken_over_twice(void *log)
@@ -242,7 +244,7 @@ static bool has_taken_over_twice(void *log)
 	struct run_result r;
 	run_shell(&r, "test $(grep -c 'took over the mount' %s) = 2", (char *)log);
 	bool found = r.status == 0;
-	run_done(&r);
+	run_result_free(&r);
 	return found;
 }
 
@@ -251,34 +253,35 @@ static bool has_taken_over_twice(void *log)
 static void restarted_full_member_takes_over_its_mount_without_a_commit(void **state)
 {
 	(void)state;
-	struct cluster *c = start_on_disks_of_mib(40, "degraded=serial,keep_mount=5m,timeout=5m");
+	struct cluster *c =
+		start_on_disks_of_mib(/*megabytes=*/40, "degraded=serial,keep_mount=5m,timeout=5m");
 	/* A node whose store has never reached the disk must first catch up. A stop writes it. */
-	script_says(c, "echo first >$m3/first", "");
-	assert_int_equal(node_end(c, N3), 0);
+	assert_script_prints(c, "echo first >$m3/first", "");
+	assert_int_equal(node_terminate(c, N3), 0);
 	node_start(c, N3);
 	cluster_settle(c);
 	fill_third_member(c);
-	script_says(c, "ls -l $m3 >before", "");
-	assert_int_equal(node_end(c, N3), 0);
+	assert_script_prints(c, "ls -l $m3 >before", "");
+	assert_int_equal(node_terminate(c, N3), 0);
 	node_spawn(c, N3);
 	assert_true(wait_until(has_taken_over_twice, c->nodes[N3].log, CLUSTER_WAIT_MS));
-	script_says(c, "cat $m3/kept", "old\n");
+	assert_script_prints(c, "cat $m3/kept", "old\n");
 }
 
 /* A member with over 1 GiB free reports less often than a full one. So a new daemon first hears of
  * the full disk, and must not take the other member for down. */
-static void a_healthy_member_restarts_beside_a_full_one(void **state)
+static void a_healthy_member_restarts_while_another_has_a_full_disk(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(3, "keep_mount=5m,timeout=5m");
 	for (int i = 0; i < c->count; i++)
 		disk_mount(c->nodes[i].data, i < 2 ? 4096 : 40);
 	cluster_start(c);
 	fill_third_member(c);
-	script_says(c, "ctl1 --timeout 30s move-leader n1", "leader n1\n");
+	assert_script_prints(c, "ctl1 --timeout 30s move-leader n1", "leader n1\n");
 	for (int round = 0; round < 4; round++) {
-		assert_int_equal(node_end(c, N2), 0);
+		assert_int_equal(node_terminate(c, N2), 0);
 		node_spawn(c, N2);
 		for (int i = 0; i < 50; i++)
 			assert_int_equal(file_write(path("%s/saved", c->nodes[N2].mount), "1"), 0);
@@ -288,14 +291,14 @@ static void a_healthy_member_restarts_beside_a_full_one(void **state)
 static void a_majority_of_full_disks_refuses_writes(void **state)
 {
 	(void)state;
-	struct cluster *c = start_on_disks_of_mib(40, "allow_other");
+	struct cluster *c = start_on_disks_of_mib(/*megabytes=*/40, "allow_other");
 	const char *m = c->nodes[N1].mount;
 	assert_int_equal(file_write(path("%s/kept", m), "for all to read"), 0);
 	/* A disk that is measured while it fills can be "nearly full", and still take writes. */
 	for (int i = 1; i <= 2; i++) {
-		node_stop(c, i);
+		node_pause(c, i);
 		disk_fill(c->nodes[i].data);
-		node_continue(c, i);
+		node_resume(c, i);
 	}
 	await_health(c, ALL_NODES, "disk is nearly full: ");
 	assert_int_equal(set_xattr_as_user(m), -ENOSPC);
@@ -309,7 +312,7 @@ static void a_majority_of_full_disks_refuses_writes(void **state)
 static void a_large_file_is_admitted_for_its_own_size(void **state)
 {
 	(void)state;
-	struct cluster *c = start_on_disks_of_mib(400, "allow_other,timeout=30s");
+	struct cluster *c = start_on_disks_of_mib(/*megabytes=*/400, "allow_other,timeout=30s");
 	static char data[20 << 20];
 	int status;
 	memset(data, 'a', sizeof(data));
@@ -375,14 +378,14 @@ static struct cluster *up_with_small_followers(int count)
 	struct run_result r;
 	/* A node sets a quarter of the disk's size aside, and btrfs adds 28 MiB to that size. */
 	const int small = disk_is("btrfs") ? 24 + 28 / 4 : 24;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(3, "allow_other");
 	for (int i = 0; i < c->count; i++)
 		disk_mount(c->nodes[i].data, i > SMALL - count ? small : 4096);
 	cluster_start(c);
 	tallyctl(c, N1, &r, "move-leader", "n1", NULL);
 	assert_int_equal(r.status, 0);
-	run_done(&r);
+	run_result_free(&r);
 	assert_int_equal(chmod(c->nodes[N1].mount, 0777), 0);
 	assert_true(count == 1 ||
 		    wait_until(knows_small_disk, c->nodes[N1].mount, CLUSTER_WAIT_MS));
@@ -403,10 +406,10 @@ static void a_small_follower_catches_up_after_a_burst(void **state)
 {
 	(void)state;
 	struct cluster *c = up_with_small_followers(2);
-	node_stop(c, SMALL);
+	node_pause(c, SMALL);
 	int error = rewrite_beyond_disk_size(c->nodes[N1].mount, SHORT_RETRY_MS);
 	assert_true(error == 0 || error == ENOSPC);
-	node_continue(c, SMALL);
+	node_resume(c, SMALL);
 	cluster_settle(c);
 	assert_int_equal(rewrite_beyond_disk_size(c->nodes[N1].mount, LONG_RETRY_MS), 0);
 	await_health(c, ALL_NODES, "ok");
@@ -417,7 +420,7 @@ static bool doctor_names_small_disk(void *c)
 	struct run_result r;
 	tallyctl(c, N1, &r, "doctor", NULL);
 	bool named = strstr(r.out, "outgrow the disk of n3");
-	run_done(&r);
+	run_result_free(&r);
 	return named;
 }
 
@@ -439,7 +442,7 @@ static void dead_follower_with_a_small_disk_does_not_limit_roots_writes(void **s
 static bool third_node_is_silent(void *c)
 {
 	char names[100];
-	return node_field(c, cluster_leader(c), "silent", names, sizeof(names)) &&
+	return node_status_field(c, cluster_leader(c), "silent", names, sizeof(names)) &&
 	       strcmp(names, "n3") == 0;
 }
 
@@ -451,8 +454,8 @@ static uint64_t trimmed_log_bytes(void)
 
 static bool log_is_trimmed(void *c)
 {
-	return node_number(c, N1, "wal_bytes") <= trimmed_log_bytes() &&
-	       node_number(c, N2, "wal_bytes") <= trimmed_log_bytes();
+	return node_status_number(c, N1, "wal_bytes") <= trimmed_log_bytes() &&
+	       node_status_number(c, N2, "wal_bytes") <= trimmed_log_bytes();
 }
 
 /* All disks are equal, and a snapshot does not fit beside the old store of the third node. */
@@ -486,7 +489,7 @@ static void member_without_space_for_a_snapshot_blocks_no_writes(void **state)
 	for (int i = 0; i < 2; i++)
 		assert_int_equal(file_put(path("%s/more", m), O_TRUNC, data, sizeof(data)), 0);
 	assert_int_equal(unlink(path("%s/ballast", c->nodes[N3].data)), 0);
-	disk_grow(c->nodes[N3].data, 96);
+	disk_grow(c->nodes[N3].data, /*megabytes=*/96);
 	await_health(c, ALL_NODES, "ok");
 	cluster_settle(c);
 }
@@ -500,7 +503,7 @@ static bool logs_have_grown(void *mount)
 static bool second_log_is_trimmed(void *c)
 {
 	char bytes[32];
-	return node_field(c, N2, "wal_bytes", bytes, sizeof(bytes)) &&
+	return node_status_field(c, N2, "wal_bytes", bytes, sizeof(bytes)) &&
 	       strtoull(bytes, NULL, 10) <= trimmed_log_bytes();
 }
 
@@ -527,7 +530,7 @@ static bool shell_succeeds(const struct cluster *c, const char *line)
 	struct run_result r;
 	run_shell(&r, "PATH=$PATH:/usr/sbin; d=%s; %s", c->nodes[N3].data, line);
 	bool succeeds = r.status == 0;
-	run_done(&r);
+	run_result_free(&r);
 	return succeeds;
 }
 
@@ -535,17 +538,17 @@ static void open_logs_stay_writable_after_a_snapshot_delivers_their_writes(void 
 {
 	(void)state;
 	int logs[2];
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(3, "timeout=60s");
 	for (int i = 0; i < 2; i++)
-		disk_mount(c->nodes[i].data, 40);
+		disk_mount(c->nodes[i].data, /*megabytes=*/40);
 	if (!shell_succeeds(c, "truncate -s 200M $d.img && mkfs.ext4 -q $d.img && "
 			       "mount -o loop $d.img $d && rmdir $d/lost+found")) {
 		printf("# skip: no ext4 on a loop device\n");
 		skip();
 	}
 	cluster_start(c);
-	script_says(c, "ctl1 --timeout 30s move-leader n1", NULL);
+	assert_script_succeeds(c, "ctl1 --timeout 30s move-leader n1");
 	for (int i = 0; i < 2; i++) {
 		int flags = O_WRONLY | O_CREAT | O_CLOEXEC | (i ? O_APPEND : O_TRUNC);
 		logs[i] = open(path("%s/%d", c->nodes[N3].mount, i), flags, 0644);
@@ -559,10 +562,10 @@ static void open_logs_stay_writable_after_a_snapshot_delivers_their_writes(void 
 	assert_int_equal(file_write(path("%s/later", c->nodes[N3].mount), "later"), 0);
 	for (int i = 0; i < 2; i++)
 		assert_true(write(logs[i], "c", 1) == 1 && close(logs[i]) == 0);
-	script_says(
-		c,
-		path("grep -q 'installed a snapshot' %s; cat $m2/[01] $m3/[01]", c->nodes[N3].log),
-		"abca-bcabca-bc");
+	assert_script_prints(c,
+			     formatted("grep -q 'installed a snapshot' %s; cat $m2/[01] $m3/[01]",
+				       c->nodes[N3].log),
+			     "abca-bcabca-bc");
 }
 
 int main(void)
@@ -575,7 +578,7 @@ int main(void)
 		STORY(a_full_member_that_lags_is_not_asked_to_lead),
 		STORY(clients_leave_a_full_member),
 		STORY(restarted_full_member_takes_over_its_mount_without_a_commit),
-		STORY(a_healthy_member_restarts_beside_a_full_one),
+		STORY(a_healthy_member_restarts_while_another_has_a_full_disk),
 		STORY(a_majority_of_full_disks_refuses_writes),
 		STORY(a_large_file_is_admitted_for_its_own_size),
 		STORY(history_is_compacted_to_fit_the_small_disks_of_followers),

@@ -16,17 +16,17 @@ enum { N1, N2, N3 };
 /* Starts a cluster that n1 leads, with the file f. Scripts find etcd's API at $e1, $e2 and $e3. */
 static struct cluster *start_cluster(int members, const char *options)
 {
-	cluster_require();
-	struct cluster *c = cluster_new(members, path("election=3s,etcd_tls=off,%s", options));
+	skip_unless_mounts_work();
+	struct cluster *c = cluster_new(members, formatted("election=3s,etcd_tls=off,%s", options));
 
 	for (int i = 0; i < members; i++) {
-		const char *address = path("127.0.0.1:%d", free_port());
+		const char *address = formatted("127.0.0.1:%d", free_port());
 		snprintf(c->nodes[i].options, sizeof(c->nodes[i].options), "etcd=%s", address);
 		setenv(path("e%d", i + 1), address, 1);
 	}
 	disks_allow_delays(c);
 	cluster_start(c);
-	script_says(c, "echo old >$m1/f; ctl1 move-leader n1", NULL);
+	assert_script_succeeds(c, "echo old >$m1/f; ctl1 move-leader n1");
 	cluster_settle(c);
 	return c;
 }
@@ -35,7 +35,7 @@ static struct cluster *start_cluster(int members, const char *options)
 static void stall_commits(struct cluster *c)
 {
 	disk_delay_syncs(c, N2, DISK_HANGS_MS);
-	script_refuses(c, "mkdir $m1/first", 1, "timed out");
+	assert_script_fails(c, "mkdir $m1/first", 1, "timed out");
 }
 
 static void resume_commits(struct cluster *c)
@@ -51,15 +51,15 @@ static void every_probe_reports_stalled_commits(void **state)
 	struct cluster *c = start_cluster(2, "timeout=5s");
 
 	stall_commits(c);
-	script_says(c, "grep -c '^health: commits have stalled' $m1/@status", "1\n");
-	script_says(c, "grep ^tallyfs_healthy $m1/@metrics", "tallyfs_healthy 0\n");
-	script_says(c, "ctl1 status >said || echo $?; head -n 1 said",
-		    "3\nDown: no majority stores writes, so changes are refused.\n");
-	script_says(c, "ctl1 doctor 2>&1 | grep -c '^fault.*majority'", "1\n");
-	script_says(c, etcd_health, "503");
+	assert_script_prints(c, "grep -c '^health: commits have stalled' $m1/@status", "1\n");
+	assert_script_prints(c, "grep ^tallyfs_healthy $m1/@metrics", "tallyfs_healthy 0\n");
+	assert_script_prints(c, "ctl1 status >said || echo $?; head -n 1 said",
+			     "3\nDown: no majority stores writes, so changes are refused.\n");
+	assert_script_prints(c, "ctl1 doctor 2>&1 | grep -c '^fault.*majority'", "1\n");
+	assert_script_prints(c, etcd_health, "503");
 	resume_commits(c);
-	script_says(c, etcd_health, "200");
-	script_says(c, "until ctl1 status; do sleep 0.1; done", NULL);
+	assert_script_prints(c, etcd_health, "200");
+	assert_script_succeeds(c, "until ctl1 status; do sleep 0.1; done");
 }
 
 static void changes_refused_during_a_stall_never_take_effect(void **state)
@@ -68,14 +68,14 @@ static void changes_refused_during_a_stall_never_take_effect(void **state)
 	struct cluster *c = start_cluster(2, "timeout=5s");
 
 	stall_commits(c);
-	script_refuses(c, "chmod +x $m1/f", 1, "timed out");
-	script_refuses(c, "mv $m1/f $m1/g", 1, "timed out");
-	script_refuses(c, "ctl1 put f new", 3, "");
+	assert_script_fails(c, "chmod +x $m1/f", /*status=*/1, "timed out");
+	assert_script_fails(c, "mv $m1/f $m1/g", /*status=*/1, "timed out");
+	assert_script_fails(c, "ctl1 put f new", /*status=*/3, "");
 	assert_int_equal(truncate(path("%s/f", c->nodes[N1].mount), 0), -1);
 	assert_int_equal(errno, ETIMEDOUT);
-	script_says(c, "cat $m1/f $m2/f", "old\nold\n");
+	assert_script_prints(c, "cat $m1/f $m2/f", "old\nold\n");
 	resume_commits(c);
-	script_says(c, "mkdir $m1/later; test ! -x $m2/f; cat $m2/f", "old\n");
+	assert_script_prints(c, "mkdir $m1/later; test ! -x $m2/f; cat $m2/f", "old\n");
 }
 
 static void open_log_loses_no_line_during_a_stall(void **state)
@@ -88,7 +88,7 @@ static void open_log_loses_no_line_during_a_stall(void **state)
 	assert_int_equal(write(log, "line\n", 5), 5);
 	resume_commits(c);
 	assert_int_equal(close(log), 0);
-	script_says(c, "cat $m2/f", "old\nline\n");
+	assert_script_prints(c, "cat $m2/f", "old\nline\n");
 }
 
 /* Begins a save as `{ a; b; } > f` does. The close of `a` times out, and stays in the log. */
@@ -130,7 +130,7 @@ static void first_part_of_a_dropped_save_replaces_no_file_after_a_stall(void **s
 	struct cluster *c = start_cluster(2, "timeout=3s");
 
 	drop_rest_of_save(c, begin_save_that_times_out(c, "f"));
-	script_says(c, "cat $m1/f $m2/f", "old\nold\n");
+	assert_script_prints(c, "cat $m1/f $m2/f", "old\nold\n");
 }
 
 static void first_part_of_a_dropped_save_creates_no_file_after_a_stall(void **state)
@@ -139,7 +139,7 @@ static void first_part_of_a_dropped_save_creates_no_file_after_a_stall(void **st
 	struct cluster *c = start_cluster(2, "timeout=3s");
 
 	drop_rest_of_save(c, begin_save_that_times_out(c, "new"));
-	script_says(c, "ls $m1; ls $m2", "f\nf\n");
+	assert_script_prints(c, "ls $m1; ls $m2", "f\nf\n");
 }
 
 static void complete_save_that_timed_out_is_published_after_a_stall(void **state)
@@ -151,7 +151,7 @@ static void complete_save_that_timed_out_is_published_after_a_stall(void **state
 	assert_int_equal(close(fd) == 0 ? 0 : errno, ETIMEDOUT);
 	resume_commits(c);
 	cluster_settle(c);
-	script_says(c, "cat $m1/f $m2/f", "a\na\n");
+	assert_script_prints(c, "cat $m1/f $m2/f", "a\na\n");
 }
 
 static bool watch_has_printed(const struct cluster *c, const char *words)
@@ -184,15 +184,15 @@ static void etcd_watch_ends_only_when_its_hung_member_falls_behind(void **state)
 
 	assert_true(wait_until(watch_has_begun, c, CLUSTER_WAIT_MS));
 	disk_delay_syncs(c, N3, DISK_HANGS_MS);
-	script_says(c, "mkdir $m1/first", "");
+	assert_script_prints(c, "mkdir $m1/first", "");
 	node_await_health(c, N3, "disk has stalled");
-	assert_false(run_wait(pid, 2000, &status));
-	script_says(c, "echo changed >$m1/f", "");
+	assert_false(await_child_exit(pid, /*limit_ms=*/2000, &status));
+	assert_script_prints(c, "echo changed >$m1/f", "");
 	assert_true(wait_until(watch_has_seen_the_change, c, CLUSTER_WAIT_MS));
 
 	/* The leader sends a follower only a few megabytes that it has not acknowledged. */
-	script_says(c, "head -c 8M /dev/urandom >$m1/large", "");
-	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
+	assert_script_prints(c, "head -c 8M /dev/urandom >$m1/large", "");
+	assert_true(await_child_exit(pid, CLUSTER_WAIT_MS, &status));
 	assert_true(watch_has_printed(c, "no leader"));
 	disk_delay_syncs(c, N3, 0);
 }

@@ -65,7 +65,7 @@ static void write_once(struct writer_state *w)
 	if (!w->hot_ended) {
 		w->hot_tried++;
 		if (file_write(path("%s/r%d/hot%d", mount, w->round, w->node),
-			       path("%d", w->hot_tried)) == 0)
+			       formatted("%d", w->hot_tried)) == 0)
 			w->hot_acked = w->hot_tried;
 		else
 			w->hot_ended = true;
@@ -161,8 +161,8 @@ static double kill_under_load(struct cluster *c, int round, int victim)
 static void a_kill_of_any_node_under_load_loses_nothing_acknowledged(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(NODES, NULL);
-	int count = rounds(50);
+	struct cluster *c = cluster_up(NODES, DEFAULT_OPTIONS);
+	int count = scaled_count(50);
 	int acked = 0;
 	int leaders = 0;
 	double worst = 0;
@@ -192,12 +192,12 @@ static void a_kill_of_any_node_under_load_loses_nothing_acknowledged(void **stat
 static void killing_all_nodes_together_loses_no_acknowledged_write(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(NODES, NULL);
-	for (int round = 0; round < rounds(5); round++) {
+	struct cluster *c = cluster_up(NODES, DEFAULT_OPTIONS);
+	for (int round = 0; round < scaled_count(5); round++) {
 		for (int n = 0; n < 50; n++)
 			assert_int_equal(
 				file_write(path("%s/r%d-%d", c->nodes[n % NODES].mount, round, n),
-					   path("%d", n)),
+					   formatted("%d", n)),
 				0);
 		for (int i = 0; i < NODES; i++)
 			node_kill(c, i);
@@ -205,7 +205,7 @@ static void killing_all_nodes_together_loses_no_acknowledged_write(void **state)
 		for (int n = 0; n < 50; n++)
 			for (int i = 0; i < NODES; i++)
 				if (!file_is(path("%s/r%d-%d", c->nodes[i].mount, round, n),
-					     path("%d", n)))
+					     formatted("%d", n)))
 					cluster_fail("round %d: file %d is lost on n%d", round, n,
 						     i + 1);
 	}

@@ -27,13 +27,13 @@ static uint64_t bytes_written(const struct cluster *c)
 static bool store_has_grown(void *ctx)
 {
 	const struct growth *g = ctx;
-	return node_number(g->cluster, 0, "db_bytes") >= g->db_bytes;
+	return node_status_number(g->cluster, 0, "db_bytes") >= g->db_bytes;
 }
 
 /* With `held`, a duplicate of the descriptor is closed first, as a shell does. */
 static void assert_save_writes_each_byte_twice(struct cluster *c, const char *data, bool held)
 {
-	struct growth g = {c, node_number(c, 0, "db_bytes") + FILE_BYTES};
+	struct growth g = {c, node_status_number(c, 0, "db_bytes") + FILE_BYTES};
 	uint64_t before = bytes_written(c);
 	int fd = open(path("%s/large", c->nodes[0].mount), O_WRONLY | O_CREAT | O_TRUNC, 0644);
 	if (held)
@@ -57,8 +57,8 @@ static void new_overwritten_and_held_files_reach_the_store_once(void **state)
 		noise_fill(data, FILE_BYTES, round + 1);
 		assert_save_writes_each_byte_twice(c, data, round == 2);
 	}
-	node_kill(c, 0);
-	node_start(c, 0);
+	node_kill(c, /*node=*/0);
+	node_start(c, /*node=*/0);
 	char *found = file_load(path("%s/large", c->nodes[0].mount), &size);
 	assert_int_equal(size, FILE_BYTES);
 	assert_true(memcmp(found, data, size) == 0);

@@ -54,7 +54,7 @@ static bool has_no_lease(void *ctx)
 {
 	char text[16];
 	nanosleep(&gap, NULL); /* The questions must not form a burst. */
-	return node_field(c, *(int *)ctx, "read_lease", text, sizeof(text)) &&
+	return node_status_field(c, *(int *)ctx, "read_lease", text, sizeof(text)) &&
 	       strcmp(text, "none") == 0;
 }
 
@@ -66,8 +66,8 @@ static void await_lease(int node)
 static void start_with_leases(int nodes, const char *timeout)
 {
 	char text[16];
-	c = cluster_up(nodes, path("consistency=leased,timeout=%s", timeout));
-	assert_true(node_field(c, N1, "consistency", text, sizeof(text)));
+	c = cluster_up(nodes, formatted("consistency=leased,timeout=%s", timeout));
+	assert_true(node_status_field(c, N1, "consistency", text, sizeof(text)));
 	assert_string_equal(text, "leased");
 	assert_int_equal(file_write(file_on(N1), "first"), 0);
 	for (int node = 0; node < nodes; node++)
@@ -136,7 +136,7 @@ static int teardown(void **state)
 {
 	for (int node = 0; node < NODES; node++) {
 		if (readers[node].runs && c->nodes[node].stopped)
-			node_continue(c, node);
+			node_resume(c, node);
 		stop_reader(node);
 	}
 	saved_size = 0;
@@ -151,7 +151,7 @@ static void one_node_reads_under_its_own_lease(void **state)
 	struct run_result r;
 	tallyctl(c, N1, &r, "status", "--raw", NULL);
 	assert_non_null(strstr(r.out, "consistency: leased\n"));
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static void leased_read_sees_a_save_on_another_node_immediately(void **state)
@@ -159,7 +159,7 @@ static void leased_read_sees_a_save_on_another_node_immediately(void **state)
 	(void)state;
 	start_with_leases(NODES, "30s");
 	for (int i = 0; i < 90; i++) {
-		const char *text = path("%0*d", i + 2, i);
+		const char *text = formatted("%0*d", i + 2, i);
 		assert_int_equal(file_write(file_on(i % NODES), text), 0);
 		assert_node_reads((i + 1) % NODES, text);
 		assert_node_reads((i + 2) % NODES, text);
@@ -177,7 +177,7 @@ static void busy_readers_see_each_save_under_their_leases(void **state)
 		for (int node = 0; node < NODES; node++)
 			await_reader(node);
 		if (i % 2 == 0) {
-			assert_int_equal(file_write(next, path("%0*d", 10 + i, i)), 0);
+			assert_int_equal(file_write(next, formatted("%0*d", 10 + i, i)), 0);
 			assert_int_equal(rename(next, file_on(i % NODES)), 0);
 		} else {
 			assert_int_equal(file_append(file_on(i % NODES), "x"), 0);
@@ -198,10 +198,10 @@ static void paused_lease_holder_reads_nothing_stale_when_it_resumes(void **state
 		int node = (cluster_leader(c) + behind_leader) % NODES;
 		start_reader(node);
 		await_reader(node);
-		node_stop(c, node);
+		node_pause(c, node);
 		assert_int_equal(file_write(file_on(cluster_leader(c)), text), 0);
 		saved_size = (int)strlen(text);
-		node_continue(c, node);
+		node_resume(c, node);
 		assert_node_reads(node, text);
 		await_reader(node);
 		stop_reader(node);
@@ -257,7 +257,7 @@ static bool holds_lease_after_reads(void *ctx)
 /* The node's clock stands still, so its lease never ends. But the majority is gone. */
 static void assert_new_thread_ignores_lease_of_paused(int behind_leader)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	c = cluster_new(NODES, "consistency=leased,timeout=5s");
 	wall_clocks(c);
 	cluster_start(c);
@@ -299,7 +299,7 @@ static long leased_gets(int port)
 		  "$(yes http://127.0.0.1:%d/v3/kv/range | head -n %d)",
 		  port, READS);
 	int status = r.status;
-	run_done(&r);
+	run_result_free(&r);
 	return status == 0 ? leased_reads(N1) - before : -1;
 }
 
@@ -311,7 +311,7 @@ static bool gets_use_lease(void *port)
 static void new_etcd_connection_uses_no_lease_from_before_a_pause(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	int node = 0, port = free_port();
 	c = cluster_new(NODES, "consistency=leased,timeout=30s");
 	snprintf(c->nodes[N1].options, sizeof(c->nodes[N1].options),

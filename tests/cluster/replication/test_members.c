@@ -27,14 +27,14 @@ static void set_cluster_option(struct cluster *c, int i, int count)
 {
 	const char *list = "";
 	for (int m = 0; m < count; m++)
-		list = path("%s%s%s=127.0.0.1:%d", list, m ? "/" : "", c->nodes[m].name,
-			    c->nodes[m].port);
+		list = formatted("%s%s%s=127.0.0.1:%d", list, m ? "/" : "", c->nodes[m].name,
+				 c->nodes[m].port);
 	snprintf(c->nodes[i].cluster, sizeof(c->nodes[i].cluster), "%s", list);
 }
 
 static const char *address(const struct cluster *c, int i)
 {
-	return path("127.0.0.1:%d", c->nodes[i].port);
+	return formatted("127.0.0.1:%d", c->nodes[i].port);
 }
 
 /* Runs tallyctl against node i and checks the exit status. A refusal must be one line that contains
@@ -53,7 +53,7 @@ static void assert_result(struct run_result *r, int line, int status, const char
 	if (r->status != status || (status != 0 && (!one_line || !strstr(r->err, word))))
 		cluster_fail("line %d: status %d, said: %s, and on stderr: %s", line, r->status,
 			     r->out, r->err);
-	run_done(r);
+	run_result_free(r);
 }
 
 /* --- what @members and @status say --- */
@@ -99,7 +99,8 @@ static bool health_says(void *ctx)
 {
 	const struct sight *s = ctx;
 	char text[400];
-	return node_field(s->c, s->viewer, "health", text, sizeof(text)) && strstr(text, s->what);
+	return node_status_field(s->c, s->viewer, "health", text, sizeof(text)) &&
+	       strstr(text, s->what);
 }
 
 static void await_health(const struct cluster *c, int i, const char *word)
@@ -107,7 +108,7 @@ static void await_health(const struct cluster *c, int i, const char *word)
 	struct sight s = {.c = c, .viewer = i, .what = word};
 	if (!wait_until(health_says, &s, CLUSTER_WAIT_MS)) {
 		char text[400] = "";
-		node_field(c, i, "health", text, sizeof(text));
+		node_status_field(c, i, "health", text, sizeof(text));
 		cluster_fail("the health of %s does not say \"%s\": %s", c->nodes[i].name, word,
 			     text);
 	}
@@ -134,7 +135,7 @@ static void *keep_writing(void *arg)
 	struct load *l = arg;
 	while (!atomic_load(&l->stop) && l->error == 0) {
 		l->error = file_write(path("%s/load-%d", l->c->nodes[N1].mount, l->written),
-				      path("%d", l->written));
+				      formatted("%d", l->written));
 		l->written += l->error == 0;
 	}
 	return NULL;
@@ -157,7 +158,7 @@ static void load_end(struct load *l)
 static void assert_has_all_writes(const struct load *l, int node)
 {
 	for (int i = 0; i < l->written; i++)
-		if (!file_is(path("%s/load-%d", l->c->nodes[node].mount, i), path("%d", i)))
+		if (!file_is(path("%s/load-%d", l->c->nodes[node].mount, i), formatted("%d", i)))
 			cluster_fail("%s has lost load-%d of %d", l->c->nodes[node].name, i,
 				     l->written);
 }
@@ -175,10 +176,10 @@ static void add_and_start_member(struct cluster *c, int i)
 static void a_cluster_grows_from_one_to_five_and_shrinks_again_under_load(void **state)
 {
 	(void)state;
-	cluster_require();
-	struct cluster *c = cluster_new(5, NULL);
+	skip_unless_mounts_work();
+	struct cluster *c = cluster_new(5, DEFAULT_OPTIONS);
 	struct load l;
-	set_cluster_option(c, N1, 1);
+	set_cluster_option(c, N1, /*count=*/1);
 	node_start(c, N1);
 	cluster_leader(c);
 	load_begin(&l, c);
@@ -192,7 +193,7 @@ static void a_cluster_grows_from_one_to_five_and_shrinks_again_under_load(void *
 		assert_tallyctl(c, i % 2, SUCCEEDS, "", "member", "remove", c->nodes[i].name);
 		await_role(c, N1, c->nodes[i].name, "none");
 		await_health(c, i, "removed");
-		assert_int_equal(node_end(c, i), 0);
+		assert_int_equal(node_terminate(c, i), 0);
 	}
 	load_end(&l);
 	assert_has_all_writes(&l, N1);
@@ -203,7 +204,7 @@ static bool is_silent(void *ctx)
 {
 	const struct sight *s = ctx;
 	char text[100];
-	return node_field(s->c, s->viewer, "silent", text, sizeof(text)) &&
+	return node_status_field(s->c, s->viewer, "silent", text, sizeof(text)) &&
 	       strcmp(text, s->what) == 0;
 }
 
@@ -217,25 +218,26 @@ static void assert_silent(const struct cluster *c, int viewer, const char *dead)
 	if (!wait_until(is_silent, &s, CLUSTER_WAIT_MS))
 		cluster_fail("%s does not say that %s is silent", c->nodes[viewer].name, dead);
 	assert_true(file_read(path("%s/@members", c->nodes[viewer].mount), text, sizeof(text)) > 0);
-	assert_int_equal(sscanf(strstr(text, path(" %s ", dead)), " %*s %*s voter %u", &heard), 1);
+	assert_int_equal(sscanf(strstr(text, formatted(" %s ", dead)), " %*s %*s voter %u", &heard),
+			 1);
 	assert_true(heard >= 5);
 	tallyctl(c, viewer, &r, "status", "--health", NULL);
 	assert_int_equal(r.status, 0);
-	assert_non_null(strstr(r.out, path(" healthy, but gets no messages from %s\n", dead)));
-	run_done(&r);
+	assert_non_null(strstr(r.out, formatted(" healthy, but gets no messages from %s\n", dead)));
+	run_result_free(&r);
 }
 
 static void member_remove_and_add_replace_a_dead_member(void **state)
 {
 	(void)state;
-	cluster_require();
-	struct cluster *c = cluster_new(4, NULL);
+	skip_unless_mounts_work();
+	struct cluster *c = cluster_new(4, DEFAULT_OPTIONS);
 	for (int i = 0; i < 3; i++) {
-		set_cluster_option(c, i, 3);
+		set_cluster_option(c, i, /*count=*/3);
 		node_spawn(c, i);
 	}
 	for (int i = 0; i < 3; i++)
-		node_wait(c, i);
+		node_await_mount(c, i);
 	int leader = cluster_leader(c), dead = leader == 2 ? 1 : 2;
 	int other = 3 - leader - dead;
 	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "kept"), 0);
@@ -267,18 +269,18 @@ static void member_remove_and_add_replace_a_dead_member(void **state)
 	tallyctl(c, other, &r, "status", "--health", NULL);
 	if (r.status != 1 || !strstr(r.out, " unhealthy: no leader: "))
 		cluster_fail("health: status %d: %s%s", r.status, r.out, r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static void follower_that_lost_its_data_rejoins_under_a_new_id(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
+	struct cluster *c = cluster_up(3, DEFAULT_OPTIONS);
 	char before[32], id[32], role[16];
 	int lost = (cluster_leader(c) + 1) % 3, other = (lost + 1) % 3;
 	for (int i = 0; i < 20; i++)
-		assert_int_equal(file_write(path("%s/f%d", c->nodes[N1].mount, i), path("%d", i)),
-				 0);
+		assert_int_equal(
+			file_write(path("%s/f%d", c->nodes[N1].mount, i), formatted("%d", i)), 0);
 	assert_true(member_line(c, other, c->nodes[lost].name, before, role));
 	/* The node loses its data three times, and must not be trusted after any of them. The third
 	 * time, its node file survives. */
@@ -297,13 +299,13 @@ static void follower_that_lost_its_data_rejoins_under_a_new_id(void **state)
 		assert_string_not_equal(id, before);
 		memcpy(before, id, sizeof(before));
 		for (int i = 0; i < 20; i++)
-			assert_true(
-				file_is(path("%s/f%d", c->nodes[lost].mount, i), path("%d", i)));
+			assert_true(file_is(path("%s/f%d", c->nodes[lost].mount, i),
+					    formatted("%d", i)));
 	}
 	await_health(c, lost, "ok");
 	/* The node is now an ordinary member. It survives a restart, and the loss of another
 	 * member. */
-	assert_int_equal(node_end(c, lost), 0);
+	assert_int_equal(node_terminate(c, lost), 0);
 	node_start(c, lost);
 	node_kill(c, other);
 	cluster_leader(c);
@@ -320,13 +322,13 @@ static void replace_in_data_files(const struct cluster *c, int node, const char 
 		  c->nodes[node].data, from, files, from, to, files);
 	if (r.status != 0)
 		cluster_fail("nothing to damage in %s: %s", files, r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static void node_with_damaged_data_rejoins_with_a_fresh_copy(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
+	struct cluster *c = cluster_up(3, DEFAULT_OPTIONS);
 	char before[32], id[32], role[16];
 	int lost = (cluster_leader(c) + 1) % 3, other = (lost + 1) % 3;
 	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "what a bit was flipped in"),
@@ -334,7 +336,7 @@ static void node_with_damaged_data_rejoins_with_a_fresh_copy(void **state)
 	cluster_settle(c);
 	assert_true(member_line(c, other, c->nodes[lost].name, before, role));
 	for (int round = 0; round < 2; round++) {
-		assert_int_equal(node_end(c, lost), 0);
+		assert_int_equal(node_terminate(c, lost), 0);
 		if (round == 0)
 			replace_in_data_files(c, lost, "store/data.mdb", "what a bit",
 					      "what A bit");
@@ -357,7 +359,7 @@ static void node_with_damaged_data_rejoins_with_a_fresh_copy(void **state)
 /* Starts n1 as a cluster of one, as `tallyctl init` does, and lets the other nodes join it. */
 static struct cluster *cluster_grown_to(int count)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(count, NULL);
 	set_cluster_option(c, N1, 1);
 	node_start(c, N1);
@@ -377,7 +379,7 @@ static void first_member_replaces_its_damaged_data(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_grown_to(3);
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	replace_in_data_files(c, N1, "store/data.mdb", "what a bit", "what A bit");
 	node_start(c, N1);
 	await_role(c, N1, "n1", "voter");
@@ -395,13 +397,13 @@ static void last_member_leaves_its_damaged_data_in_place(void **state)
 	assert_tallyctl(c, N2, SUCCEEDS, "", "member", "remove", "n1");
 	await_role(c, N2, "n1", "none");
 	assert_int_equal(file_write(path("%s/g", c->nodes[N2].mount), "the only copy"), 0);
-	assert_int_equal(node_end(c, N2), 0);
+	assert_int_equal(node_terminate(c, N2), 0);
 	replace_in_data_files(c, N2, "wal/*.wal", "tallywal", "tallyWal");
 	node_argv(c, N2, argv);
-	run_command(&r, argv, NULL, 0, CLUSTER_WAIT_MS);
+	run_command(&r, argv, /*input=*/NULL, 0, CLUSTER_WAIT_MS);
 	assert_non_null(strstr(r.err, "tallyctl recover"));
 	assert_int_equal(access(path("%s/wal.damaged", c->nodes[N2].data), F_OK), -1);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 struct lost {
@@ -416,11 +418,11 @@ static bool waits_without_its_data(void *ctx)
 {
 	struct lost *l = ctx;
 	char text[400];
-	if (!node_field(l->c, l->lost, "health", text, sizeof(text)))
+	if (!node_status_field(l->c, l->lost, "health", text, sizeof(text)))
 		return false;
 	l->known = strstr(text, "was a member before");
-	return l->known || strcmp(text, path("new: waits for the other members to answer: %s",
-					     l->c->nodes[l->keeper].name)) == 0;
+	return l->known || strcmp(text, formatted("new: waits for the other members to answer: %s",
+						  l->c->nodes[l->keeper].name)) == 0;
 }
 
 /* The entry is only on `keeper` and `lost`. Then `lost` is wiped and `keeper` is down. The two
@@ -431,13 +433,13 @@ static void a_node_without_its_data_cannot_cause_a_lost_write(void **state)
 	struct cluster *c = cluster_up(3, "timeout=2s");
 	cluster_settle(c);
 	int keeper = cluster_leader(c), behind = (keeper + 1) % 3, lost = (keeper + 2) % 3;
-	node_stop(c, behind);
+	node_pause(c, behind);
 	assert_int_equal(file_write(path("%s/precious", c->nodes[keeper].mount), "acknowledged"),
 			 0);
 	node_kill(c, lost);
 	node_kill(c, keeper);
 	wipe(c, lost);
-	node_continue(c, behind);
+	node_resume(c, behind);
 	node_start(c, lost);
 	struct lost l = {.c = c, .lost = lost, .keeper = keeper};
 	assert_true(wait_until(waits_without_its_data, &l, CLUSTER_WAIT_MS));
@@ -445,7 +447,7 @@ static void a_node_without_its_data_cannot_cause_a_lost_write(void **state)
 		await_health(c, behind, "lost its data");
 	assert_int_equal(file_write(path("%s/f", c->nodes[behind].mount), "x"), -ETIMEDOUT);
 	char leader[32];
-	assert_true(node_field(c, behind, "leader", leader, sizeof(leader)));
+	assert_true(node_status_field(c, behind, "leader", leader, sizeof(leader)));
 	assert_string_equal(leader, "none");
 	/* Once `keeper` is back, all three nodes have the file. */
 	node_start(c, keeper);
@@ -459,31 +461,31 @@ static void a_node_without_its_data_cannot_cause_a_lost_write(void **state)
 static void removed_node_reports_its_removal_and_causes_no_election(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
+	struct cluster *c = cluster_up(3, DEFAULT_OPTIONS);
 	int leader = cluster_leader(c), gone = (leader + 1) % 3, other = (leader + 2) % 3;
 	assert_int_equal(file_write(path("%s/f", c->nodes[gone].mount), "before"), 0);
 	/* The node is removed while it is down, so only other members can tell it. It exits
 	 * cleanly, so it keeps what it has applied. */
-	assert_int_equal(node_end(c, gone), 0);
+	assert_int_equal(node_terminate(c, gone), 0);
 	assert_tallyctl(c, other, SUCCEEDS, "", "member", "remove", c->nodes[gone].name);
-	uint64_t term = node_number(c, leader, "term");
+	uint64_t term = node_status_number(c, leader, "term");
 	node_start(c, gone);
 	await_health(c, gone, "removed from the cluster");
 	assert_int_equal(file_write(path("%s/f", c->nodes[leader].mount), "after"), 0);
-	assert_int_equal(node_number(c, leader, "term"), term);
-	assert_int_equal(node_number(c, other, "term"), term);
+	assert_int_equal(node_status_number(c, leader, "term"), term);
+	assert_int_equal(node_status_number(c, other, "term"), term);
 	struct run_result r;
 	tallyctl(c, gone, &r, "get", "f", "--consistency", "serial", NULL);
 	assert_int_equal(r.status, 0);
 	assert_string_equal(r.out, "before");
-	run_done(&r);
-	assert_int_equal(node_end(c, gone), 0);
+	run_result_free(&r);
+	assert_int_equal(node_terminate(c, gone), 0);
 }
 
 static void leadership_moves_and_a_leader_that_is_removed_hands_over_first(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
+	struct cluster *c = cluster_up(3, DEFAULT_OPTIONS);
 	int leader = cluster_leader(c), next = (leader + 1) % 3, third = (leader + 2) % 3;
 	char id[32], role[16];
 	assert_tallyctl(c, third, SUCCEEDS, "", "move-leader", c->nodes[next].name);
@@ -492,7 +494,7 @@ static void leadership_moves_and_a_leader_that_is_removed_hands_over_first(void 
 	assert_tallyctl(c, next, SUCCEEDS, "", "move-leader", id);
 	assert_int_equal(cluster_leader(c), third);
 	assert_tallyctl(c, third, SUCCEEDS, "", "member", "remove", c->nodes[third].name);
-	assert_int_equal(node_end(c, third), 0);
+	assert_int_equal(node_terminate(c, third), 0);
 	cluster_leader(c);
 	assert_int_equal(file_write(path("%s/f", c->nodes[next].mount), "x"), 0);
 }
@@ -500,14 +502,14 @@ static void leadership_moves_and_a_leader_that_is_removed_hands_over_first(void 
 static void invalid_membership_changes_are_refused_with_the_reason(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(4, "timeout=4s");
 	for (int i = 0; i < 3; i++) {
-		set_cluster_option(c, i, 3);
+		set_cluster_option(c, i, /*count=*/3);
 		node_spawn(c, i);
 	}
 	for (int i = 0; i < 3; i++)
-		node_wait(c, i);
+		node_await_mount(c, i);
 	int leader = cluster_leader(c), a = (leader + 1) % 3, b = (leader + 2) % 3;
 	assert_tallyctl(c, a, FAILS, "no such member", "member", "remove", "n9");
 	assert_tallyctl(c, a, FAILS, "already a member", "member", "add", "n1", "127.0.0.1:1");
@@ -518,12 +520,12 @@ static void invalid_membership_changes_are_refused_with_the_reason(void **state)
 	assert_tallyctl(c, a, FAILS, "has not caught up", "member", "promote", "n4");
 	assert_tallyctl(c, a, FAILS, "learner", "move-leader", "n4");
 	/* The learner receives the log, but does not count for the quorum. */
-	set_cluster_option(c, N4, 4);
+	set_cluster_option(c, N4, /*count=*/4);
 	node_start(c, N4);
 	assert_int_equal(file_write(path("%s/f", c->nodes[a].mount), "x"), 0);
 	assert_true(file_is(path("%s/f", c->nodes[N4].mount), "x"));
 	await_role(c, N4, "n4", "learner");
-	assert_true(node_field(c, N4, "role", (char[16]){0}, 16));
+	assert_true(node_status_field(c, N4, "role", (char[16]){0}, 16));
 	node_kill(c, b);
 	/* The leader considers the killed node alive for an election timeout. */
 	const struct timespec timeout = {.tv_sec = 1};
@@ -546,7 +548,8 @@ static void recover_starts_a_new_cluster_from_the_only_survivor(void **state)
 	const char *m = c->nodes[N3].mount;
 	for (int i = 0; i < 20; i++)
 		assert_int_equal(
-			file_write(path("%s/f%d", c->nodes[N1].mount, i / 2), path("%d", i)), 0);
+			file_write(path("%s/f%d", c->nodes[N1].mount, i / 2), formatted("%d", i)),
+			0);
 	for (int i = 0; i < 4; i++) {
 		assert_tallyctl(c, N1, SUCCEEDS, "", "member", "add", "n4", "127.0.0.1:1",
 				"--learner");
@@ -563,13 +566,13 @@ static void recover_starts_a_new_cluster_from_the_only_survivor(void **state)
 	    !strstr(r.err, "tallyctl join TOKEN") ||
 	    !strstr(r.err, "cluster=: it must name that machine and this node"))
 		cluster_fail("recover: status %d: %s%s", r.status, r.out, r.err);
-	run_done(&r);
+	run_result_free(&r);
 	node_kill(c, N3);
 	/* The node's cluster= still names all three old members. */
 	node_start(c, N3);
 	for (int i = 0; i < 10; i++) {
-		assert_true(file_is(path("%s/f%d", m, i), path("%d", 2 * i + 1)));
-		assert_true(file_is(path("%s/f%d@-1", m, i), path("%d", 2 * i)));
+		assert_true(file_is(path("%s/f%d", m, i), formatted("%d", 2 * i + 1)));
+		assert_true(file_is(path("%s/f%d@-1", m, i), formatted("%d", 2 * i)));
 	}
 	wipe(c, N1);
 	assert_tallyctl(c, N3, SUCCEEDS, "", "member", "add", "n1", address(c, N1));
@@ -589,9 +592,9 @@ static void recover_starts_a_new_cluster_from_the_only_survivor(void **state)
 static void added_nodes_join_even_if_their_options_omit_the_leader(void **state)
 {
 	(void)state;
-	cluster_require();
-	struct cluster *c = cluster_new(3, NULL);
-	set_cluster_option(c, N1, 1);
+	skip_unless_mounts_work();
+	struct cluster *c = cluster_new(3, DEFAULT_OPTIONS);
+	set_cluster_option(c, N1, /*count=*/1);
 	node_start(c, N1);
 	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "there"), 0);
 	for (int i = 1; i < 3; i++) {
@@ -610,7 +613,8 @@ static void added_nodes_join_even_if_their_options_omit_the_leader(void **state)
 static bool has_applied_some(void *ctx)
 {
 	char text[32];
-	return node_field(ctx, N2, "keys", text, sizeof(text)) && strtoull(text, NULL, 10) > 0;
+	return node_status_field(ctx, N2, "keys", text, sizeof(text)) &&
+	       strtoull(text, NULL, 10) > 0;
 }
 
 /* The joining node's small disk stops it halfway through catching up. */
@@ -618,14 +622,15 @@ static void interrupted_join_never_serves_a_partial_tree(void **state)
 {
 	static const char data[200000];
 	(void)state;
-	cluster_require();
-	struct cluster *c = cluster_new(2, NULL);
-	set_cluster_option(c, N1, 1);
+	skip_unless_mounts_work();
+	struct cluster *c = cluster_new(2, DEFAULT_OPTIONS);
+	set_cluster_option(c, N1, /*count=*/1);
 	node_start(c, N1);
 	for (int i = 0; i < 60; i++)
-		assert_int_equal(
-			file_put(path("%s/%d", c->nodes[N1].mount, i), 0, data, sizeof(data)), 0);
-	set_cluster_option(c, N2, 2);
+		assert_int_equal(file_put(path("%s/%d", c->nodes[N1].mount, i), /*flags=*/0, data,
+					  sizeof(data)),
+				 0);
+	set_cluster_option(c, N2, /*count=*/2);
 	snprintf(c->nodes[N2].options, sizeof(c->nodes[N2].options),
 		 "consistency=serial,timeout=1s");
 	assert_int_equal(mount("tmpfs", c->nodes[N2].data, "tmpfs", 0, "size=8m"), 0);
@@ -633,40 +638,40 @@ static void interrupted_join_never_serves_a_partial_tree(void **state)
 	node_start(c, N2);
 	assert_true(wait_until(has_applied_some, c, CLUSTER_WAIT_MS));
 	await_health(c, N2, "catching up");
-	script_says(c,
-		    SCRIPT_REMEDY "ctl2 doctor >said || :; at=$d2\n"
-				  "remedy 'wait; `' | grep -m1 -c '^n2 .* [0-9][0-9]*% '",
-		    "1\n");
+	assert_script_prints(c,
+			     SCRIPT_REMEDY "ctl2 doctor >said || :; at=$d2\n"
+					   "remedy 'wait; `' | grep -m1 -c '^n2 .* [0-9][0-9]*% '",
+			     "1\n");
 	node_kill(c, N1);
 	node_kill(c, N2);
 	assert_int_equal(mount("tmpfs", c->nodes[N2].data, "tmpfs", MS_REMOUNT, "size=200m"), 0);
 	node_start(c, N2);
-	assert_int_equal(try_open(path("%s/59", c->nodes[N2].mount), 0), -ETIMEDOUT);
+	assert_int_equal(try_open(path("%s/59", c->nodes[N2].mount), /*flags=*/0), -ETIMEDOUT);
 	node_start(c, N1);
 	await_health(c, N2, "ok");
-	assert_int_equal(try_open(path("%s/59", c->nodes[N2].mount), 0), 0);
+	assert_int_equal(try_open(path("%s/59", c->nodes[N2].mount), /*flags=*/0), 0);
 	/* Having caught up once, the node serves reads without any other member. */
 	node_kill(c, N1);
-	assert_int_equal(node_end(c, N2), 0);
+	assert_int_equal(node_terminate(c, N2), 0);
 	node_start(c, N2);
-	assert_int_equal(try_open(path("%s/59", c->nodes[N2].mount), 0), 0);
+	assert_int_equal(try_open(path("%s/59", c->nodes[N2].mount), /*flags=*/0), 0);
 }
 
 static void a_node_that_joins_is_mounted_once_it_has_the_files(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(2, "timeout=1s");
-	set_cluster_option(c, N1, 1);
+	set_cluster_option(c, N1, /*count=*/1);
 	node_start(c, N1);
 	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "there"), 0);
-	set_cluster_option(c, N2, 2);
+	set_cluster_option(c, N2, /*count=*/2);
 	snprintf(c->nodes[N2].options, sizeof(c->nodes[N2].options), "consistency=serial");
 	assert_tallyctl(c, N1, SUCCEEDS, "", "member", "add", "n2", address(c, N2), "--learner");
 	node_start(c, N2);
 	assert_true(file_is(path("%s/f", c->nodes[N2].mount), "there"));
 	/* The node has lost its data, and no member answers. It exits and says why. */
-	assert_int_equal(node_end(c, N2), 0);
+	assert_int_equal(node_terminate(c, N2), 0);
 	node_kill(c, N1);
 	dir_remove(path("%s/wal", c->nodes[N2].data));
 	dir_remove(path("%s/store", c->nodes[N2].data));
@@ -677,18 +682,18 @@ static void a_node_that_joins_is_mounted_once_it_has_the_files(void **state)
 	argv[3] = "-o"; /* replaces -f, so the daemon starts in the background */
 	argv[4] = options;
 	argv[5] = NULL;
-	run_command(&r, argv, NULL, 0, CLUSTER_WAIT_MS);
-	assert_result(&r, __LINE__, 1, "no member answers");
+	run_command(&r, argv, /*input=*/NULL, 0, CLUSTER_WAIT_MS);
+	assert_result(&r, __LINE__, /*status=*/1, "no member answers");
 }
 
 static void a_node_with_a_cluster_of_its_own_is_not_added(void **state)
 {
 	(void)state;
-	cluster_require();
-	struct cluster *c = cluster_new(2, NULL);
+	skip_unless_mounts_work();
+	struct cluster *c = cluster_new(2, DEFAULT_OPTIONS);
 	for (int i = 0; i < 2; i++) {
 		snprintf(c->nodes[i].cluster, sizeof(c->nodes[i].cluster), "%s",
-			 path("%s=%s", c->nodes[i].name, address(c, i)));
+			 formatted("%s=%s", c->nodes[i].name, address(c, i)));
 		node_start(c, i);
 	}
 	assert_int_equal(file_write(path("%s/f", c->nodes[N2].mount), "its own"), 0);
@@ -709,15 +714,15 @@ static void assert_logged(const struct cluster *c, int i, const char *words)
 static void new_member_logs_that_it_is_mounted_and_waits_for_a_leader(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	/* No election begins during the test. */
 	struct cluster *c = cluster_new(2, "election=30s,timeout=1500ms");
 	node_spawn(c, N1);
 	node_start(c, N2);
 	assert_logged(c, N2, "tallyfs: waiting for the members to elect a leader\n");
-	assert_logged(
-		c, N2,
-		path("tallyfs: %s is mounted, and is waiting for the cluster", c->nodes[N2].mount));
+	assert_logged(c, N2,
+		      formatted("tallyfs: %s is mounted, and is waiting for the cluster",
+				c->nodes[N2].mount));
 }
 
 int main(void)

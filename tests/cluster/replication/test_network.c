@@ -58,7 +58,7 @@ static void calls_fail_fast_after_the_majority_was_silent_for_the_timeout(void *
 
 	/* A node that starts alone measures the outage from its start. With degraded=serial it
 	 * still serves reads. */
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	snprintf(c->nodes[N1].options, sizeof(c->nodes[N1].options), "degraded=serial");
 	node_start(c, N1);
 	assert_calls_on_n1_do_not_wait(c, READS_SUCCEED);
@@ -70,7 +70,7 @@ static void calls_fail_fast_after_the_majority_was_silent_for_the_timeout(void *
 static void calls_fail_fast_on_a_new_node_that_never_had_a_quorum(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(5, "timeout=1s");
 	node_spawn(c, N2);
 	node_start(c, N1);
@@ -91,7 +91,7 @@ static void an_unanswered_unlock_does_not_delay_the_stop(void **state)
 	close(fd);
 
 	double begin = now_seconds();
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	assert_true(now_seconds() - begin < 3);
 }
 
@@ -154,15 +154,15 @@ static void assert_failed_save_never_replaces_a_newer_one(enum first_writeback f
 	assert_int_equal(close(fd) < 0 ? errno : 0, ETIMEDOUT);
 	let_changes_expire();
 
-	node_stop(c, late);
+	node_pause(c, late);
 	node_spawn(c, a);
 	node_start(c, b);
 	assert_true(wait_until(can_write_newer, (void *)file_on(c, b), CLUSTER_WAIT_MS));
-	node_continue(c, late);
+	node_resume(c, late);
 	assert_true(wait_until(is_settled, &c->nodes[late], CLUSTER_WAIT_MS));
 	assert_true(file_is(file_on(c, late), "newer"));
 	/* At shutdown, the daemon writes back whatever is still pending. */
-	assert_int_equal(node_end(c, late), 0);
+	assert_int_equal(node_terminate(c, late), 0);
 	cluster_leader(c);
 	assert_true(file_is(file_on(c, b), "newer"));
 }
@@ -201,7 +201,7 @@ static void timed_out_entry_of_an_isolated_leader_never_takes_effect(void **stat
 static void a_forwarded_change_that_arrives_late_is_dropped(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(3, "timeout=1s,consistency=serial");
 	snprintf(c->nodes[N2].options, sizeof(c->nodes[N2].options), "election=60s");
 	snprintf(c->nodes[N3].options, sizeof(c->nodes[N3].options), "election=60s");
@@ -210,10 +210,10 @@ static void a_forwarded_change_that_arrives_late_is_dropped(void **state)
 	assert_true(wait_until(can_write, (void *)file_on(c, N2), CLUSTER_WAIT_MS));
 	int fd = open(file_on(c, N2), O_WRONLY | O_CLOEXEC);
 	assert_int_equal(write(fd, "failed", 6), 6);
-	node_stop(c, N1);
+	node_pause(c, N1);
 	assert_int_equal(close(fd) < 0 ? errno : 0, ETIMEDOUT);
 	let_changes_expire();
-	node_continue(c, N1);
+	node_resume(c, N1);
 	assert_true(wait_until(is_settled, &c->nodes[N2], CLUSTER_WAIT_MS));
 	assert_true(file_is(file_on(c, N2), "again"));
 }
@@ -231,7 +231,7 @@ static bool shell_succeeds(const char *script)
 	struct run_result r;
 	run_shell(&r, "%s", script);
 	int status = r.status;
-	run_done(&r);
+	run_result_free(&r);
 	return status == 0;
 }
 
@@ -242,7 +242,7 @@ static uint64_t bytes_sent(int host)
 		  netns_name(host));
 	assert_int_equal(r.status, 0);
 	uint64_t bytes = strtoull(r.out, NULL, 10);
-	run_done(&r);
+	run_result_free(&r);
 	return bytes;
 }
 
@@ -252,13 +252,13 @@ static void save_over_a_slow_link_is_sent_only_once(void **state)
 	static char content[1 << 20];
 	struct cluster *c = hosts_up("timeout=30s,election=2s");
 	int slow = (cluster_leader(c) + 1) % 3;
-	if (!shell_succeeds(path(
+	if (!shell_succeeds(formatted(
 		    "ip netns exec %s tc qdisc add dev eth0 root tbf rate 4mbit burst 32k limit 4m",
 		    netns_name(slow)))) {
 		printf("# skip: tc can't limit the rate of a link\n");
 		skip();
 	}
-	assert_int_equal(file_put(file_on(c, slow), 0, content, sizeof(content)), 0);
+	assert_int_equal(file_put(file_on(c, slow), /*flags=*/0, content, sizeof(content)), 0);
 	/* This write queues behind every copy of the first write that was sent. */
 	assert_int_equal(file_write(file_on(c, slow), "x"), 0);
 	assert_in_range(bytes_sent(slow), sizeof(content), sizeof(content) * 3 / 2);
@@ -283,7 +283,7 @@ static int begin_held_save(struct cluster *c, int node)
 	assert_int_equal(close(dup(fd)), 0);
 	assert_int_equal(write(fd, "first", 5), 5);
 	assert_int_equal(close(dup(fd)), 0);
-	cluster_agree(c);
+	cluster_await_same_index(c);
 	return fd;
 }
 
@@ -347,9 +347,9 @@ static void a_leader_with_broken_links_publishes_no_half_of_a_save(void **state)
 static bool has_no_connection_to_the_third(void *ctx)
 {
 	const struct cluster *c = ctx;
-	return shell_succeeds(
-		path("s=$(ip netns exec %s ss -Htn state established dst %s:%d) && test -z \"$s\"",
-		     netns_name(N1), netns_address(N3), c->nodes[N3].port));
+	return shell_succeeds(formatted(
+		"s=$(ip netns exec %s ss -Htn state established dst %s:%d) && test -z \"$s\"",
+		netns_name(N1), netns_address(N3), c->nodes[N3].port));
 }
 
 /* TCP would keep the blocked connection, and back off for as long as the port was closed. The
@@ -359,9 +359,9 @@ static void a_connection_to_a_closed_port_is_given_up(void **state)
 	(void)state;
 	struct cluster *c = hosts_up("timeout=1s");
 	assert_true(wait_until(can_write, (void *)file_on(c, N3), CLUSTER_WAIT_MS));
-	assert_true(
-		shell_succeeds(path("ip netns exec %s nft add rule ip tally in tcp dport %d drop",
-				    netns_name(N3), c->nodes[N3].port)));
+	assert_true(shell_succeeds(
+		formatted("ip netns exec %s nft add rule ip tally in tcp dport %d drop",
+			  netns_name(N3), c->nodes[N3].port)));
 	assert_true(wait_until(has_no_connection_to_the_third, c, CLUSTER_WAIT_MS));
 	netns_heal();
 	assert_true(wait_until(can_write, (void *)file_on(c, N3), CLUSTER_WAIT_MS));
@@ -372,7 +372,7 @@ static bool doctor_names_the_third(void *c)
 	struct run_result r;
 	tallyctl(c, N1, &r, "doctor", NULL);
 	bool named = strstr(r.out, "the network of n3 loses packets");
-	run_done(&r);
+	run_result_free(&r);
 	return named;
 }
 
@@ -388,25 +388,27 @@ static void doctor_names_a_member_that_loses_packets(void **state)
 static bool first_node_stalls(void *c)
 {
 	char health[400];
-	return node_field(c, N1, "health", health, sizeof(health)) &&
+	return node_status_field(c, N1, "health", health, sizeof(health)) &&
 	       strstr(health, "disk has stalled");
 }
 
 static bool first_node_is_healthy(void *c)
 {
 	char health[400];
-	return node_field(c, N1, "health", health, sizeof(health)) && strcmp(health, "ok") == 0;
+	return node_status_field(c, N1, "health", health, sizeof(health)) &&
+	       strcmp(health, "ok") == 0;
 }
 
 /* Starts three nodes. The first has its data on an ext4 of its own, at DIR/disk. */
 static struct cluster *up_with_disk(const char *options)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(3, options);
 	const char *disk = path("%s/disk", c->dir);
-	if (!shell_succeeds(path("d=%s; mkdir $d && truncate -s 200M $d.img && mkfs.ext4 -q $d.img "
-				 "&& mount -o loop $d.img $d",
-				 disk))) {
+	if (!shell_succeeds(
+		    formatted("d=%s; mkdir $d && truncate -s 200M $d.img && mkfs.ext4 -q $d.img "
+			      "&& mount -o loop $d.img $d",
+			      disk))) {
 		printf("# skip: no ext4 on a loop device\n");
 		skip();
 	}
@@ -423,12 +425,12 @@ static void health_reports_a_frozen_disk_until_it_thaws(void **state)
 	(void)state;
 	struct cluster *c = up_with_disk("timeout=20s");
 	const char *disk = path("%s/disk", c->dir);
-	assert_true(shell_succeeds(path("fsfreeze -f %s", disk)));
+	assert_true(shell_succeeds(formatted("fsfreeze -f %s", disk)));
 	int error = file_write(file_on(c, N2), "one");
 	bool said = wait_until(first_node_stalls, c, CLUSTER_WAIT_MS);
-	assert_true(shell_succeeds(path("fsfreeze -u %s", disk)));
+	assert_true(shell_succeeds(formatted("fsfreeze -u %s", disk)));
 	bool recovered = wait_until(first_node_is_healthy, c, CLUSTER_WAIT_MS);
-	assert_true(shell_succeeds(path("umount -l %s", disk)));
+	assert_true(shell_succeeds(formatted("umount -l %s", disk)));
 	assert_int_equal(error, 0);
 	assert_true(said && recovered);
 }
@@ -445,16 +447,16 @@ static void degraded_reads_work_while_the_disk_is_frozen(void **state)
 	struct cluster *c = up_with_disk("timeout=20s,degraded=serial");
 	assert_int_equal(file_write(file_on(c, N1), "one"), 0);
 	/* After a restart, the file is in LMDB and in no cache. */
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	node_start(c, N1);
 	assert_true(wait_until(first_node_is_healthy, c, CLUSTER_WAIT_MS));
-	assert_true(shell_succeeds(path("fsfreeze -f %s/disk", c->dir)));
+	assert_true(shell_succeeds(formatted("fsfreeze -f %s/disk", c->dir)));
 	int error = file_write(path("%s/other", c->nodes[N2].mount), "x");
-	shell_succeeds(path("m=%s; (grep one $m/f && grep health $m/@status && touch %s/read) "
-			    ">/dev/null 2>&1 &",
-			    c->nodes[N1].mount, c->dir));
+	shell_succeeds(formatted("m=%s; (grep one $m/f && grep health $m/@status && touch %s/read) "
+				 ">/dev/null 2>&1 &",
+				 c->nodes[N1].mount, c->dir));
 	bool answered = wait_until(has_appeared, (void *)path("%s/read", c->dir), CLUSTER_WAIT_MS);
-	assert_true(shell_succeeds(path("d=%s/disk; fsfreeze -u $d && umount -l $d", c->dir)));
+	assert_true(shell_succeeds(formatted("d=%s/disk; fsfreeze -u $d && umount -l $d", c->dir)));
 	assert_int_equal(error, 0);
 	assert_true(answered);
 	assert_true(wait_until(first_node_is_healthy, c, CLUSTER_WAIT_MS));
@@ -464,7 +466,7 @@ static void degraded_reads_work_while_the_disk_is_frozen(void **state)
 static bool first_node_reads_from_a_failed_disk(void *c)
 {
 	char health[400];
-	return node_field(c, N1, "health", health, sizeof(health)) &&
+	return node_status_field(c, N1, "health", health, sizeof(health)) &&
 	       strstr(health, "disk failed") && strstr(health, "may be stale");
 }
 
@@ -477,7 +479,7 @@ static void degraded_reads_work_after_the_disk_has_failed(void **state)
 	struct cluster *c = up_with_disk("timeout=20s,degraded=serial");
 	assert_int_equal(file_write(file_on(c, N1), "one"), 0);
 	int fd = open(path("%s/disk", c->dir), O_RDONLY | O_CLOEXEC);
-	assert_true(shell_succeeds(path("umount -l %s/disk", c->dir)));
+	assert_true(shell_succeeds(formatted("umount -l %s/disk", c->dir)));
 	assert_int_equal(ioctl(fd, EXT4_SHUTDOWN, &(uint32_t){EXT4_SHUTDOWN_NO_FLUSH}), 0);
 	close(fd);
 	assert_int_equal(file_write(path("%s/other", c->nodes[N2].mount), "x"), 0);

@@ -65,7 +65,7 @@ static void pass_time(int ms)
 
 static void record(const char *event, int node)
 {
-	pair.story = path("%s, %s n%d", pair.story, event, node + 1);
+	pair.story = formatted("%s, %s n%d", pair.story, event, node + 1);
 }
 
 /* --- repairs --- */
@@ -73,7 +73,7 @@ static void record(const char *event, int node)
 static void resume(int node)
 {
 	if (pair.cluster->nodes[node].stopped)
-		node_continue(pair.cluster, node);
+		node_resume(pair.cluster, node);
 }
 
 /* Waits for a daemon that is stopping. Any other daemon must not have exited. */
@@ -84,7 +84,7 @@ static void reap(int node)
 	int status = -1;
 
 	if (n->pid == 0 ||
-	    (!run_wait(n->pid, stopping ? CLUSTER_WAIT_MS : 0, &status) && !stopping))
+	    (!await_child_exit(n->pid, stopping ? CLUSTER_WAIT_MS : 0, &status) && !stopping))
 		return;
 	if (status < 0)
 		cluster_fail("%s: %s does not stop", pair.story, n->name);
@@ -118,7 +118,7 @@ static void set_delays(int network_ms, int sync_ms)
 
 static void repair_everything(void)
 {
-	pair.story = path("%s, repair", pair.story);
+	pair.story = formatted("%s, repair", pair.story);
 	set_delays(0, 0);
 	resume(N2);
 	bring_up(N1);
@@ -147,8 +147,8 @@ static bool both_vote(void *ctx)
 	pass_time(POLL_MS);
 	for (int i = N1; i <= N2; i++) {
 		reap(i);
-		if (!node_field(pair.cluster, i, "role", role, sizeof(role)) ||
-		    !node_field(pair.cluster, i, "health", health, sizeof(health)) ||
+		if (!node_status_field(pair.cluster, i, "role", role, sizeof(role)) ||
+		    !node_status_field(pair.cluster, i, "health", health, sizeof(health)) ||
 		    strcmp(role, "learner") == 0 || strncmp(health, "ok", 2) != 0)
 			return false;
 	}
@@ -217,7 +217,7 @@ static void cut_all_power(int node)
 	cut_power(partner(node));
 }
 
-/* node_stop would wait in vain for a daemon that is just exiting. */
+/* node_pause would wait in vain for a daemon that is just exiting. */
 static void freeze(int node)
 {
 	struct cluster_node *n = &pair.cluster->nodes[node];
@@ -294,7 +294,7 @@ static bool answers(void *node)
 	pass_time(POLL_MS);
 	tallyctl(pair.cluster, *(int *)node, &r, "--timeout=1s", "status", NULL);
 	const bool answered = r.out_size > 0;
-	run_done(&r);
+	run_result_free(&r);
 	return answered;
 }
 
@@ -310,7 +310,7 @@ static void continue_alone(int node)
 	const bool accepted = r.status == 0;
 	if (!accepted && !strstr(r.err, "still works") && !strstr(r.err, "had the only vote"))
 		cluster_fail("%s: member down fails on n%d: %s", pair.story, node + 1, r.err);
-	run_done(&r);
+	run_result_free(&r);
 	record(accepted ? "force" : "refused on", node);
 	pair.downs += accepted;
 	pair.refusals += !accepted;
@@ -327,7 +327,7 @@ static void start_writers_except(int node)
 static void begin_outage(int seed)
 {
 	noise_fill(&pair.random, sizeof(pair.random), (uint64_t)seed);
-	pair.story = path("SEED=%d", seed);
+	pair.story = formatted("SEED=%d", seed);
 	pair.run.load.seed = (uint32_t)seed;
 	pair.load = mixed_begin(pair.cluster, &pair.run.load, pair.run.rounds);
 	/* Leave the table of descriptors to the load, before its writers begin. Otherwise each new
@@ -398,7 +398,7 @@ static int number_from(const char *variable, int otherwise)
 
 static void start_pair(const char *options)
 {
-	struct cluster *c = wire_cluster(2, path("handover,timeout=3s,%s", options));
+	struct cluster *c = wire_cluster(2, formatted("handover,timeout=3s,%s", options));
 	const char *why = faults_disks(c, DISK_MEGABYTES);
 	if (why) {
 		printf("# skip: %s\n", why);
@@ -417,7 +417,7 @@ static void start_pair(const char *options)
 static void assert_survives_outages(int default_seed)
 {
 	const int seed = number_from("SEED", default_seed);
-	const int outages = number_from("PAIR_OUTAGES", rounds(4));
+	const int outages = number_from("PAIR_OUTAGES", scaled_count(4));
 	for (int i = 0; i < outages; i++)
 		assert_survives_outage(seed + i);
 	note("%d faults, %d power cuts; member down: %d accepted, %d refused; %" PRIu64

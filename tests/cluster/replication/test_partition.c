@@ -49,7 +49,7 @@ static int assert_deposed_leader_reads_fresh(struct cluster *c, int round)
 	snprintf(fresh, sizeof(fresh), "new-%d", round);
 	assert_int_equal(file_write(path("%s/f", c->nodes[old].mount), path("old-%d", round)), 0);
 	assert_true(file_is(path("%s/f", c->nodes[old].mount), path("old-%d", round)));
-	node_stop(c, old);
+	node_pause(c, old);
 	int leader = cluster_leader(c);
 	assert_int_not_equal(leader, old);
 	assert_int_equal(file_write(path("%s/f", c->nodes[leader].mount), fresh), 0);
@@ -61,7 +61,7 @@ static int assert_deposed_leader_reads_fresh(struct cluster *c, int round)
 	 * than this pause. */
 	const struct timespec moment = {.tv_nsec = 20000000};
 	nanosleep(&moment, NULL);
-	node_continue(c, old);
+	node_resume(c, old);
 	struct pending_read at_once;
 	snprintf(at_once.name, sizeof(at_once.name), "%s/f", c->nodes[old].mount);
 	read_now(&at_once);
@@ -85,7 +85,7 @@ static void a_deposed_leader_never_answers_a_stale_linearizable_read(void **stat
 {
 	(void)state;
 	struct cluster *c = cluster_up(NODES, "degraded=serial");
-	int count = rounds(20);
+	int count = scaled_count(20);
 	int answered = 0;
 	for (int round = 0; round < count; round++)
 		answered += assert_deposed_leader_reads_fresh(c, round);
@@ -97,20 +97,20 @@ static void a_deposed_leader_never_answers_a_stale_linearizable_read(void **stat
 static void read_on_a_paused_leader_returns_a_written_value_or_times_out(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(NODES, NULL);
-	for (int round = 0; round < rounds(5); round++) {
+	struct cluster *c = cluster_up(NODES, DEFAULT_OPTIONS);
+	for (int round = 0; round < scaled_count(5); round++) {
 		pthread_t thread;
 		struct pending_read p;
 		int old = cluster_leader(c);
 		assert_int_equal(
 			file_write(path("%s/f", c->nodes[old].mount), path("old-%d", round)), 0);
-		node_stop(c, old);
+		node_pause(c, old);
 		snprintf(p.name, sizeof(p.name), "%s/f", c->nodes[old].mount);
 		assert_int_equal(pthread_create(&thread, NULL, read_now, &p), 0);
 		int leader = cluster_leader(c);
 		assert_int_equal(
 			file_write(path("%s/f", c->nodes[leader].mount), path("new-%d", round)), 0);
-		node_continue(c, old);
+		node_resume(c, old);
 		pthread_join(thread, NULL);
 		if (p.got >= 0)
 			assert_true(strcmp(p.text, path("old-%d", round)) == 0 ||
@@ -124,17 +124,17 @@ static void read_on_a_paused_leader_returns_a_written_value_or_times_out(void **
 static void a_write_that_outlives_its_leader_takes_effect_exactly_once(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(NODES, NULL);
+	struct cluster *c = cluster_up(NODES, DEFAULT_OPTIONS);
 	int acked = 0;
-	for (int round = 0; round < rounds(5); round++) {
+	for (int round = 0; round < scaled_count(5); round++) {
 		int old = cluster_leader(c);
 		int writer = (old + 1) % NODES;
-		node_stop(c, old);
+		node_pause(c, old);
 		/* The append is forwarded to a leader that does not answer. The next leader must
 		 * apply it exactly once. */
 		acked += file_append(path("%s/log", c->nodes[writer].mount),
-				     path("line %d\n", round)) == 0;
-		node_continue(c, old);
+				     formatted("line %d\n", round)) == 0;
+		node_resume(c, old);
 		cluster_leader(c);
 	}
 	char text[4096];
@@ -147,7 +147,7 @@ static void a_write_that_outlives_its_leader_takes_effect_exactly_once(void **st
 			assert_false(strncmp(line, other, (size_t)(stop - other)) == 0 &&
 				     strlen(line) == (size_t)(stop - other));
 	}
-	assert_int_equal(acked, rounds(5));
+	assert_int_equal(acked, scaled_count(5));
 	assert_int_equal(lines, acked);
 }
 
@@ -163,14 +163,14 @@ static void stop_all_but(struct cluster *c, int node)
 {
 	for (int i = 0; i < c->count; i++)
 		if (i != node)
-			node_stop(c, i);
+			node_pause(c, i);
 }
 
 static void continue_all(struct cluster *c)
 {
 	for (int i = 0; i < c->count; i++)
 		if (c->nodes[i].stopped)
-			node_continue(c, i);
+			node_resume(c, i);
 	cluster_leader(c);
 }
 
@@ -190,7 +190,7 @@ static void assert_calls_time_out(struct cluster *c, int node)
 		cluster_fail("mkdir: %s after %.2f s", strerror(-error), now_seconds() - begin);
 	begin = now_seconds();
 	char role[32];
-	assert_true(node_field(c, node, "role", role, sizeof(role)));
+	assert_true(node_status_field(c, node, "role", role, sizeof(role)));
 	assert_true(now_seconds() - begin < 0.5);
 }
 
@@ -198,7 +198,7 @@ static void assert_calls_time_out(struct cluster *c, int node)
 static void fsync_fails_until_the_line_is_known_to_be_appended(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(NODES, "timeout=1s");
 	cluster_start(c);
 	const char *f = path("%s/log", c->nodes[N1].mount);
@@ -220,7 +220,7 @@ static void fsync_fails_until_the_line_is_known_to_be_appended(void **state)
 static void without_a_quorum_linearizable_times_out_and_serial_answers(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(NODES, "timeout=1s");
 	snprintf(c->nodes[N3].options, sizeof(c->nodes[N3].options), "consistency=serial");
 	cluster_start(c);
@@ -254,23 +254,23 @@ static void without_a_quorum_linearizable_times_out_and_serial_answers(void **st
 static void a_serial_mount_restarts_alone_with_its_recent_saves(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(NODES, "timeout=1s,consistency=serial");
 	const char *mount = c->nodes[N1].mount;
 	cluster_start(c);
 	cluster_settle(c);
-	assert_int_equal(node_end(c, N1), 0);
-	script_says(c, "cp -a $d1/store store.before", "");
+	assert_int_equal(node_terminate(c, N1), 0);
+	assert_script_prints(c, "cp -a $d1/store store.before", "");
 	node_start(c, N1);
 	cluster_leader(c);
 	for (int i = 0; i <= 200; i++)
-		assert_int_equal(file_write(path("%s/f", mount), path("%d", i)), 0);
+		assert_int_equal(file_write(path("%s/f", mount), formatted("%d", i)), 0);
 	/* Each write to the log records the commit of the entries that were durable before it. */
 	for (int i = 0; i < 20; i++)
-		assert_int_equal(file_write(path("%s/later", mount), path("%d", i)), 0);
+		assert_int_equal(file_write(path("%s/later", mount), formatted("%d", i)), 0);
 	for (int i = 0; i < NODES; i++)
 		node_kill(c, i);
-	script_says(c, "rm -r $d1/store && mv store.before $d1/store", "");
+	assert_script_prints(c, "rm -r $d1/store && mv store.before $d1/store", "");
 	node_start(c, N1);
 	assert_true(file_is(path("%s/f", mount), "200"));
 }
@@ -287,7 +287,8 @@ static void *write_now(void *arg)
 static bool is_healthy(void *ctx)
 {
 	char health[STATUS_SIZE];
-	return node_field(ctx, N1, "health", health, sizeof(health)) && strcmp(health, "ok") == 0;
+	return node_status_field(ctx, N1, "health", health, sizeof(health)) &&
+	       strcmp(health, "ok") == 0;
 }
 
 static struct cluster *hosts_up(void)
@@ -307,16 +308,16 @@ static void isolated_host_serves_old_data_with_degraded_serial(void **state)
 	struct pending_read late;
 	pthread_t writer;
 	char text[STATUS_SIZE];
-	assert_true(node_field(c, N1, "degraded", text, sizeof(text)));
+	assert_true(node_status_field(c, N1, "degraded", text, sizeof(text)));
 	assert_string_equal(text, "serial");
-	assert_true(node_field(c, N2, "degraded", text, sizeof(text)));
+	assert_true(node_status_field(c, N2, "degraded", text, sizeof(text)));
 	assert_string_equal(text, "fail");
 	assert_int_equal(file_write(path("%s/f", m), "old"), 0);
 	netns_link(N1, LINK_DOWN);
 	double begin = now_seconds();
 	assert_true(file_is(path("%s/f", m), "old"));
 	note("the first read without a quorum took %.2f s", now_seconds() - begin);
-	assert_true(node_field(c, N1, "health", text, sizeof(text)));
+	assert_true(node_status_field(c, N1, "health", text, sizeof(text)));
 	assert_non_null(strstr(text, "this node's own state"));
 	snprintf(late.name, sizeof(late.name), "%s/g", m);
 	assert_int_equal(pthread_create(&writer, NULL, write_now, &late), 0);
@@ -333,8 +334,9 @@ static void isolated_host_serves_old_data_with_degraded_serial(void **state)
 	assert_true(wait_until(is_healthy, c, CLUSTER_WAIT_MS));
 	note("it heard the others again after %.2f s", now_seconds() - begin);
 	for (int i = 0; i < 10; i++) {
-		assert_true(file_is(path("%s/f", m), i ? path("%d", i - 1) : "new"));
-		assert_int_equal(file_write(path("%s/f", c->nodes[N2].mount), path("%d", i)), 0);
+		assert_true(file_is(path("%s/f", m), i ? formatted("%d", i - 1) : "new"));
+		assert_int_equal(file_write(path("%s/f", c->nodes[N2].mount), formatted("%d", i)),
+				 0);
 	}
 }
 
@@ -347,7 +349,7 @@ static bool knows_no_leader(void *ctx)
 {
 	const struct no_leader *w = ctx;
 	char leader[64];
-	return node_field(w->c, w->node, "leader", leader, sizeof(leader)) &&
+	return node_status_field(w->c, w->node, "leader", leader, sizeof(leader)) &&
 	       strcmp(leader, "none") == 0;
 }
 
@@ -406,7 +408,7 @@ static void cluster_recovers_after_both_followers_restart(void **state)
 	assert_true(file_is(path("%s/f", c->nodes[stays].mount), "value"));
 	for (int i = 0; i < NODES; i++)
 		if (i != stays)
-			assert_int_equal(node_end(c, i), 0);
+			assert_int_equal(node_terminate(c, i), 0);
 	assert_calls_time_out(c, stays);
 	for (int i = 0; i < NODES; i++)
 		if (i != stays)
@@ -443,7 +445,7 @@ static void submount_survives_and_path_walk_waits_once_without_a_quorum(void **s
 	assert_int_equal(mount("none", d, "tmpfs", 0, NULL), 0);
 	assert_int_equal(file_write(inside, "x"), 0);
 	stop_all_but(c, N1);
-	bool gone = wait_until(is_gone, (void *)(uintptr_t)inside, 12000);
+	bool gone = wait_until(is_gone, (void *)(uintptr_t)inside, /*limit_ms=*/12000);
 	umount2(d, MNT_DETACH);
 	double begin = now_seconds();
 	int error = try_open(deep, O_RDONLY);

@@ -31,8 +31,8 @@ static char bytes[2 * MIB];
 /* Starts one node. Its mount becomes the working directory, and is writable for all users. */
 static struct cluster *start_node(const char *options, int megabytes)
 {
-	cluster_require();
-	struct cluster *c = cluster_new(1, path("allow_other,%s", options));
+	skip_unless_mounts_work();
+	struct cluster *c = cluster_new(1, formatted("allow_other,%s", options));
 	if (megabytes > 0)
 		disk_mount(c->nodes[N1].data, megabytes);
 	cluster_start(c);
@@ -47,14 +47,14 @@ static int teardown(void **state)
 	return chdir("/") | cluster_teardown(state);
 }
 
-static void assert_script_succeeds(struct cluster *c, const char *script)
+static void assert_shell_succeeds(struct cluster *c, const char *script)
 {
 	struct run_result r;
 	run_shell(&r, "ctl() { %s --endpoints %s \"$@\"; }; cd %s && %s", tallyctl_binary(),
 		  c->nodes[N1].data, c->dir, script);
 	if (r.status != 0)
 		cluster_fail("%s: %s", script, r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 /* Each save has new noise, because the history of similar saves takes little space. It saves as a
@@ -89,7 +89,7 @@ static int rewrite_as(uid_t uid, const char *name, size_t size, int times)
 
 static void assert_within_quota(struct cluster *c)
 {
-	assert_in_range(node_number(c, N1, "used_bytes"), 1, QUOTA + QUOTA / 4);
+	assert_in_range(node_status_number(c, N1, "used_bytes"), 1, QUOTA + QUOTA / 4);
 }
 
 static bool is_renamed(void *ctx)
@@ -102,16 +102,16 @@ static bool is_renamed(void *ctx)
  * because a small btrfs can briefly report almost no free space during such a burst. */
 static struct cluster *start_with_16_mb_of_zones_on_40_mib(void)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(1, "allow_other,timeout=5s");
 
 	assert_int_equal(mount("tmpfs", c->nodes[N1].data, "tmpfs", 0, "size=40m,mode=700"), 0);
 	cluster_start(c);
-	script_says(c, "publish_four_trees", "");
-	assert_int_equal(node_end(c, N1), 0);
-	script_says(c, "cp -a $d1 saved; umount -l $d1", "");
+	assert_script_prints(c, "publish_four_trees", "");
+	assert_int_equal(node_terminate(c, N1), 0);
+	assert_script_prints(c, "cp -a $d1 saved; umount -l $d1", "");
 	disk_mount(c->nodes[N1].data, 40);
-	script_says(c, "copy_saved_data_to_disk", "");
+	assert_script_prints(c, "copy_saved_data_to_disk", "");
 	cluster_start(c);
 	assert_int_equal(chdir(c->nodes[N1].mount), 0);
 	return c;
@@ -125,7 +125,7 @@ static void a_rename_that_the_disk_cannot_take_is_refused(void **state)
 	assert_int_equal(rename("zones", "moved"), -1);
 	assert_int_equal(errno, ENOSPC);
 	assert_int_equal(file_write("other", "goes on"), 0);
-	assert_script_succeeds(c, "ctl del zones/1 --recursive && ctl del zones/2 --recursive");
+	assert_shell_succeeds(c, "ctl del zones/1 --recursive && ctl del zones/2 --recursive");
 	assert_true(wait_until(is_renamed, NULL, CLUSTER_WAIT_MS));
 	assert_int_equal(access("moved/4/aa", F_OK), 0);
 }
@@ -136,12 +136,12 @@ static void root_removes_hard_links_whose_history_exceeds_the_disk(void **state)
 	(void)state;
 	/* btrfs takes some 12 MiB for metadata, and the log's share grows with the disk's size. */
 	start_node("timeout=10s", disk_is("btrfs") ? 48 : 32);
-	assert_int_equal(put_as(USER, "f", 1), 0);
+	assert_int_equal(put_as(USER, "f", /*size=*/1), 0);
 	for (int i = 0; i < 100; i++)
-		assert_int_equal(link("f", path("%d", i)), 0);
-	assert_int_equal(put_as(USER, "f", 4000), 0);
+		assert_int_equal(link("f", formatted("%d", i)), 0);
+	assert_int_equal(put_as(USER, "f", /*size=*/4000), 0);
 	for (int i = 0; i < 100; i++)
-		if (unlink(path("%d", i)) != 0)
+		if (unlink(formatted("%d", i)) != 0)
 			cluster_fail("unlink of name %d: %s", i, strerror(errno));
 }
 
@@ -153,8 +153,8 @@ static void xattrs_count_towards_the_users_share(void **state)
 	int files = 0;
 	setfsuid(USER);
 	for (; files < 40; files++)
-		if (mknod(path("%d", files), S_IFREG | 0644, 0) ||
-		    setxattr(path("%d", files), "user.a", bytes, 60000, 0))
+		if (mknod(formatted("%d", files), S_IFREG | 0644, 0) ||
+		    setxattr(formatted("%d", files), "user.a", bytes, 60000, 0))
 			break;
 	assert_int_equal(errno, ENOSPC);
 	assert_in_range(files, 15, 16);
@@ -168,19 +168,19 @@ static void user_gets_enospc_before_roots_history_is_compacted(void **state)
 	int touches = 0;
 	assert_int_equal(file_write("app", "good"), 0);
 	assert_int_equal(file_write("app", "bad"), 0);
-	assert_int_equal(put_as(USER, "f", 1), 0);
+	assert_int_equal(put_as(USER, "f", /*size=*/1), 0);
 	setfsuid(USER);
 	for (int i = 0; i < 50; i++)
-		assert_int_equal(link("f", path("%d", i)), 0);
-	assert_int_equal(put_as(USER, "f", 4000), 0);
+		assert_int_equal(link("f", formatted("%d", i)), 0);
+	assert_int_equal(put_as(USER, "f", /*size=*/4000), 0);
 	setfsuid(USER);
 	while (touches < 100 && utimensat(AT_FDCWD, "f", NULL, 0) == 0)
 		touches++;
 	assert_int_equal(errno, ENOSPC);
 	assert_in_range(touches, 8, 16);
-	assert_int_equal(put_as(USER, "f", 4000), -ENOSPC);
-	assert_int_equal(put_as(USER + 1, "other", 4000), 0);
-	assert_int_equal(node_number(c, N1, "compact_revision"), 0);
+	assert_int_equal(put_as(USER, "f", /*size=*/4000), -ENOSPC);
+	assert_int_equal(put_as(USER + 1, "other", /*size=*/4000), 0);
+	assert_int_equal(node_status_number(c, N1, "compact_revision"), 0);
 	assert_true(file_is("app@-1", "good"));
 }
 
@@ -189,7 +189,7 @@ static void sole_user_can_rewrite_a_file_without_exceeding_the_quota(void **stat
 	(void)state;
 	struct cluster *c = start_node("quota=8M", UNLIMITED_DISK);
 	for (int i = 0; i < 100; i++) {
-		assert_int_equal(put_as(USER, "f", 300000), 0);
+		assert_int_equal(put_as(USER, "f", /*size=*/300000), 0);
 		assert_within_quota(c);
 	}
 }
@@ -198,15 +198,15 @@ static void history_that_an_unconfirmed_publish_keeps_has_a_limit(void **state)
 {
 	(void)state;
 	struct cluster *c = start_node("quota=8M", UNLIMITED_DISK);
-	assert_script_succeeds(
-		c, "mkdir t && echo new > t/f && ctl publish t --to tree --confirm 10m");
-	uint64_t published = node_number(c, N1, "revision");
-	assert_int_equal(rewrite_as(USER, "f", 100000, 200), -ENOSPC);
+	assert_shell_succeeds(c,
+			      "mkdir t && echo new > t/f && ctl publish t --to tree --confirm 10m");
+	uint64_t published = node_status_number(c, N1, "revision");
+	assert_int_equal(rewrite_as(USER, "f", /*size=*/100000, 200), -ENOSPC);
 	assert_int_equal(file_write("root", "has a reserve"), 0);
-	assert_int_equal(rewrite_as(ROOT, "root", 100000, 200), -ENOSPC);
+	assert_int_equal(rewrite_as(ROOT, "root", /*size=*/100000, 200), -ENOSPC);
 	assert_within_quota(c);
-	assert_script_succeeds(c, path("ctl confirm %llu", (unsigned long long)published));
-	assert_int_equal(rewrite_as(ROOT, "root", 100000, 20), 0);
+	assert_shell_succeeds(c, formatted("ctl confirm %llu", (unsigned long long)published));
+	assert_int_equal(rewrite_as(ROOT, "root", /*size=*/100000, 20), 0);
 }
 
 /* A user may take almost half of the quota, so the fourth file of 1 MiB is refused. */

@@ -10,14 +10,14 @@
 
 static bool copy_has_begun(void *cluster)
 {
-	return node_number(cluster, 0, "revision") >= FAULT_REVISION;
+	return node_status_number(cluster, 0, "revision") >= FAULT_REVISION;
 }
 
 /* Starts cp -a on the node `writer`, and returns its pid once it has copied the first files. */
 static int begin_copy(struct cluster *c, int writer)
 {
 	/* The real /etc could change during the test, so a local copy is the original. */
-	script_says(c, "cp -a /etc original", "");
+	assert_script_prints(c, "cp -a /etc original", "");
 	const char *const cp[] = {"cp", "-a", path("%s/original", c->dir),
 				  path("%s/etc", c->nodes[writer].mount), NULL};
 	const int pid = run_spawn(cp, path("%s/cp.log", c->dir));
@@ -30,8 +30,8 @@ static void assert_copy_still_runs_and_succeeds(struct cluster *c, int pid)
 {
 	int status;
 
-	assert_false(run_wait(pid, 0, &status));
-	assert_true(run_wait(pid, COPY_LIMIT_MS, &status));
+	assert_false(await_child_exit(pid, 0, &status));
+	assert_true(await_child_exit(pid, COPY_LIMIT_MS, &status));
 	assert_int_equal(status, 0);
 	assert_true(file_is(path("%s/cp.log", c->dir), ""));
 }
@@ -39,9 +39,9 @@ static void assert_copy_still_runs_and_succeeds(struct cluster *c, int pid)
 static void assert_all_members_have_the_original(struct cluster *c)
 {
 	cluster_settle(c);
-	script_says(c, "assert_all_trees_equal_the_original", "");
-	script_says(c, "assert_history_is_equal_complete_and_readable", "");
-	note("%d revisions", (int)node_number(c, 0, "revision"));
+	assert_script_prints(c, "assert_all_trees_equal_the_original", "");
+	assert_script_prints(c, "assert_history_is_equal_complete_and_readable", "");
+	note("%d revisions", (int)node_status_number(c, 0, "revision"));
 }
 
 static void a_real_etc_survives_the_death_of_the_leader(void **state)
@@ -60,7 +60,7 @@ static void a_real_etc_survives_the_death_of_the_leader(void **state)
 static void a_real_etc_survives_a_hang_of_the_leaders_disk(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(3, "timeout=30s,acl");
 	disks_allow_delays(c);
 	cluster_start(c);

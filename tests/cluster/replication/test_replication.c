@@ -68,15 +68,16 @@ static void assert_one_winner(struct racer *racers, int count, int lost)
 static void changes_on_one_mount_are_visible_on_the_others(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(NODES, NULL);
+	struct cluster *c = cluster_shared(NODES, DEFAULT_OPTIONS);
 	for (int i = 0; i < NODES; i++) {
 		assert_int_equal(mkdir(path("%s/d%d", c->nodes[i].mount, i), 0755), 0);
 		assert_int_equal(
-			file_write(path("%s/d%d/f", c->nodes[i].mount, i), path("from %d", i)), 0);
+			file_write(path("%s/d%d/f", c->nodes[i].mount, i), formatted("from %d", i)),
+			0);
 		assert_int_equal(symlink("f", path("%s/d%d/l", c->nodes[i].mount, i)), 0);
 		for (int j = 0; j < NODES; j++)
 			assert_true(file_is(path("%s/d%d/l", c->nodes[j].mount, i),
-					    path("from %d", i)));
+					    formatted("from %d", i)));
 	}
 	assert_int_equal(
 		rename(path("%s/d0", c->nodes[N2].mount), path("%s/e0", c->nodes[N2].mount)), 0);
@@ -101,9 +102,9 @@ static void *create_exclusively(void *arg)
 static void o_excl_race_between_nodes_has_exactly_one_winner(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(NODES, NULL);
+	struct cluster *c = cluster_up(NODES, DEFAULT_OPTIONS);
 	struct racer racers[NODES];
-	int count = rounds(1000);
+	int count = scaled_count(1000);
 	double begin = now_seconds();
 	race(c, count, create_exclusively, racers);
 	assert_one_winner(racers, count, -EEXIST);
@@ -139,9 +140,9 @@ static void *remove_directories(void *arg)
 static void mkdir_and_rmdir_races_between_nodes_have_exactly_one_winner(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(NODES, NULL);
+	struct cluster *c = cluster_shared(NODES, DEFAULT_OPTIONS);
 	struct racer racers[NODES];
-	int count = rounds(200);
+	int count = scaled_count(200);
 	race(c, count, make_directories, racers);
 	assert_one_winner(racers, count, -EEXIST);
 	race_done(racers);
@@ -155,16 +156,16 @@ static void *append_lines(void *arg)
 	struct racer *r = arg;
 	for (int round = 0; round < r->rounds && r->error == 0; round++)
 		r->error = file_append(path("%s/log", r->c->nodes[r->node].mount),
-				       path("node %d line %d\n", r->node, round));
+				       formatted("node %d line %d\n", r->node, round));
 	return NULL;
 }
 
 static void no_line_that_three_nodes_append_is_lost_or_torn(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(NODES, NULL);
+	struct cluster *c = cluster_shared(NODES, DEFAULT_OPTIONS);
 	struct racer racers[NODES];
-	int count = rounds(1000);
+	int count = scaled_count(1000);
 	int next[NODES] = {0};
 	int lines = 0;
 	double begin = now_seconds();
@@ -192,8 +193,8 @@ static void no_line_that_three_nodes_append_is_lost_or_torn(void **state)
 static void a_read_anywhere_right_after_a_close_elsewhere_sees_the_value(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(NODES, NULL);
-	int count = rounds(2000);
+	struct cluster *c = cluster_shared(NODES, DEFAULT_OPTIONS);
+	int count = scaled_count(2000);
 	double begin = now_seconds();
 	for (int round = 0; round < count; round++) {
 		int writer = round % NODES;
@@ -216,7 +217,7 @@ static void a_read_anywhere_right_after_a_close_elsewhere_sees_the_value(void **
 static void descriptor_of_a_replaced_directory_cannot_change_the_new_one(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(3, NULL);
+	struct cluster *c = cluster_shared(3, DEFAULT_OPTIONS);
 	assert_int_equal(mkdir(path("%s/d", c->nodes[N1].mount), 0755), 0);
 	int dir = open(path("%s/d", c->nodes[N2].mount), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	assert_true(dir >= 0);
@@ -238,9 +239,9 @@ static void descriptor_of_a_replaced_directory_cannot_change_the_new_one(void **
 static void stat_readdir_and_getxattr_see_remote_changes_immediately(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(NODES, NULL);
+	struct cluster *c = cluster_shared(NODES, DEFAULT_OPTIONS);
 	char names[64];
-	int count = rounds(300);
+	int count = scaled_count(300);
 	for (int round = 0; round < count; round++) {
 		const char *there = c->nodes[round % NODES].mount;
 		const char *here = c->nodes[(round + 1) % NODES].mount;
@@ -254,7 +255,7 @@ static void stat_readdir_and_getxattr_see_remote_changes_immediately(void **stat
 		assert_int_equal(rename(path("%s/f", there), path("%s/g%d", there, round)), 0);
 		assert_int_equal(stat(path("%s/f", here), &st) < 0 ? errno : 0, ENOENT);
 		dir_names(here, names, sizeof(names));
-		assert_string_equal(names, path("g%d ", round));
+		assert_string_equal(names, formatted("g%d ", round));
 		assert_int_equal(unlink(path("%s/g%d", here, round)), 0);
 		assert_int_equal(stat(path("%s/g%d", there, round), &st) < 0 ? errno : 0, ENOENT);
 	}
@@ -263,8 +264,8 @@ static void stat_readdir_and_getxattr_see_remote_changes_immediately(void **stat
 static void writers_of_different_ranges_on_different_nodes_merge(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(NODES, NULL);
-	int count = rounds(100);
+	struct cluster *c = cluster_shared(NODES, DEFAULT_OPTIONS);
+	int count = scaled_count(100);
 	for (int round = 0; round < count; round++) {
 		int fds[NODES];
 		char want[NODES * 4 + 1];
@@ -319,7 +320,7 @@ static void *watch_for_torn_content(void *arg)
 static void readers_never_see_torn_or_empty_content(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(NODES, NULL);
+	struct cluster *c = cluster_shared(NODES, DEFAULT_OPTIONS);
 	static char a[5000];
 	static char b[60000];
 	atomic_bool over = false;
@@ -340,7 +341,7 @@ static void readers_never_see_torn_or_empty_content(void **state)
 			pthread_create(&threads[i], NULL, watch_for_torn_content, &watchers[i]), 0);
 	}
 	int error = 0;
-	for (int round = rounds(1000); round > 0 && error == 0; round--)
+	for (int round = scaled_count(1000); round > 0 && error == 0; round--)
 		error = round % 2 ? file_put(names[0], O_TRUNC, a, sizeof(a))
 				  : file_put(names[1], O_TRUNC, b, sizeof(b));
 	atomic_store(&over, true);
@@ -391,12 +392,12 @@ static int create_whole(const char *name, const void *data)
 static void a_reader_elsewhere_never_sees_a_new_file_empty(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(NODES, NULL);
+	struct cluster *c = cluster_up(NODES, DEFAULT_OPTIONS);
 	static char data[NEW_BYTES];
 	atomic_int newest = 0;
 	pthread_t threads[2];
 	struct expecter expecters[2];
-	int count = rounds(200);
+	int count = scaled_count(200);
 	int error = 0;
 	memset(data, 'n', sizeof(data));
 	assert_int_equal(file_put(path("%s/source", c->dir), O_TRUNC, data, sizeof(data)), 0);
@@ -407,17 +408,17 @@ static void a_reader_elsewhere_never_sees_a_new_file_empty(void **state)
 	}
 	for (int round = 0; round < count && error == 0; round++) {
 		const char *name = path("%s/new%d", c->nodes[N1].mount, round);
-		uint64_t before = node_number(c, N1, "revision");
+		uint64_t before = node_status_number(c, N1, "revision");
 		atomic_store(&newest, round);
 		if (round % 2) {
 			struct run_result r;
 			run_shell(&r, "cp %s/source %s", c->dir, name);
 			error = r.status;
-			run_done(&r);
+			run_result_free(&r);
 		} else {
 			error = create_whole(name, data);
 		}
-		if (error == 0 && node_number(c, N1, "revision") != before + 1)
+		if (error == 0 && node_status_number(c, N1, "revision") != before + 1)
 			error = 1000;
 	}
 	atomic_store(&newest, -1);
@@ -435,7 +436,7 @@ static void a_reader_elsewhere_never_sees_a_new_file_empty(void **state)
 static void a_name_reserved_on_one_node_is_refused_on_the_others(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(NODES, NULL);
+	struct cluster *c = cluster_up(NODES, DEFAULT_OPTIONS);
 	char here[160];
 	char there[160];
 	struct stat st;
@@ -474,19 +475,20 @@ static void a_name_reserved_on_one_node_is_refused_on_the_others(void **state)
 static void serial_mount_reads_its_own_writes_and_is_monotonic(void **state)
 {
 	(void)state;
-	cluster_require();
-	struct cluster *c = cluster_new(NODES, NULL);
+	skip_unless_mounts_work();
+	struct cluster *c = cluster_new(NODES, DEFAULT_OPTIONS);
 	snprintf(c->nodes[N3].options, sizeof(c->nodes[N3].options), "consistency=serial");
 	cluster_start(c);
 	char consistency[32];
-	assert_true(node_field(c, N3, "consistency", consistency, sizeof(consistency)));
+	assert_true(node_status_field(c, N3, "consistency", consistency, sizeof(consistency)));
 	assert_string_equal(consistency, "serial");
 	int last = -1;
-	for (int round = 0; round < rounds(500); round++) {
+	for (int round = 0; round < scaled_count(500); round++) {
 		char text[32];
 		int writer = round % NODES;
 		assert_int_equal(
-			file_write(path("%s/f", c->nodes[writer].mount), path("%d", round)), 0);
+			file_write(path("%s/f", c->nodes[writer].mount), formatted("%d", round)),
+			0);
 		ssize_t got = file_read(path("%s/f", c->nodes[N3].mount), text, sizeof(text));
 		if (got == -ENOENT && last < 0)
 			continue;

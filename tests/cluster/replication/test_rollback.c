@@ -31,9 +31,9 @@ static const char *snapshot_of(const struct cluster *c, int i)
 
 static void take_disk_snapshot(struct cluster *c, int i)
 {
-	node_stop(c, i);
+	node_pause(c, i);
 	dir_copy(c->nodes[i].data, snapshot_of(c, i));
-	node_continue(c, i);
+	node_resume(c, i);
 	unlink(path("%s/ctl", snapshot_of(c, i)));
 }
 
@@ -47,8 +47,8 @@ static void kill_and_restore_disk_snapshot(struct cluster *c, int i)
 static const char *id_of(const struct cluster *c, int i)
 {
 	char id[ID_BYTES];
-	assert_true(node_field(c, i, "id", id, sizeof(id)));
-	return path("%s", id);
+	assert_true(node_status_field(c, i, "id", id, sizeof(id)));
+	return formatted("%s", id);
 }
 
 static bool log_says(void *ctx)
@@ -66,10 +66,10 @@ static bool is_new_voter(void *ctx)
 {
 	const struct sight *s = ctx;
 	char id[ID_BYTES], role[16], health[400];
-	return node_field(s->c, s->node, "id", id, sizeof(id)) && strcmp(id, s->text) != 0 &&
-	       node_field(s->c, s->node, "role", role, sizeof(role)) &&
+	return node_status_field(s->c, s->node, "id", id, sizeof(id)) && strcmp(id, s->text) != 0 &&
+	       node_status_field(s->c, s->node, "role", role, sizeof(role)) &&
 	       strcmp(role, "learner") != 0 &&
-	       node_field(s->c, s->node, "health", health, sizeof(health)) &&
+	       node_status_field(s->c, s->node, "health", health, sizeof(health)) &&
 	       strcmp(health, "ok") == 0;
 }
 
@@ -92,7 +92,7 @@ static void make_leader(struct cluster *c, int i)
 {
 	struct run_result r;
 	tallyctl(c, i, &r, "move-leader", c->nodes[i].name, NULL);
-	run_done(&r);
+	run_result_free(&r);
 	assert_int_equal(cluster_leader(c), i);
 }
 
@@ -126,21 +126,21 @@ static bool put_succeeds(void *ctx)
 	struct run_result r;
 	tallyctl(s->c, s->node, &r, "put", s->text, "closed", NULL);
 	int status = r.status;
-	run_done(&r);
+	run_result_free(&r);
 	return status == 0;
 }
 
 /* The node starts once after its snapshot, so its boot count repeats after the rollback. */
 static struct cluster *start_and_write_past_disk_snapshot(int victim, const char **old_id)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(3, "");
 	cluster_secret(c);
 	cluster_start(c);
 	*old_id = id_of(c, victim);
 	write_f0_to_f9(c, victim, "old");
 	take_disk_snapshot(c, victim);
-	assert_int_equal(node_end(c, victim), 0);
+	assert_int_equal(node_terminate(c, victim), 0);
 	node_start(c, victim);
 	write_f0_to_f9(c, victim, "new");
 	return c;
@@ -175,15 +175,15 @@ static void restored_node_that_starts_first_rejoins_while_mounted(void **state)
 	const char *old_id;
 	struct cluster *c = start_and_write_past_disk_snapshot(N3, &old_id);
 	kill_and_restore_disk_snapshot(c, N3);
-	assert_int_equal(node_end(c, N1), 0);
-	assert_int_equal(node_end(c, N2), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
+	assert_int_equal(node_terminate(c, N2), 0);
 
 	node_start(c, N3);
 	node_spawn(c, N1);
 	node_spawn(c, N2);
 	assert_true(wait_until(save_succeeds, &(struct sight){c, N3, "sshd"}, CLUSTER_WAIT_MS));
 	assert_rejoins_under_new_id(c, N3, old_id);
-	node_wait(c, N1);
+	node_await_mount(c, N1);
 	assert_true(file_is(in(c, N1, "sshd"), "off"));
 	assert_true(file_is(in(c, N3, "f9"), "new"));
 }
@@ -203,13 +203,13 @@ static void assert_clone_of_n3_is_refused(struct cluster *c, const char *host)
 	if (!wait_until(log_says, &(struct sight){c, N4, "this node is a clone of n3"},
 			CLUSTER_WAIT_MS))
 		cluster_fail("the clone does not say that it is one");
-	assert_true(node_field(c, N4, "health", health, sizeof(health)));
+	assert_true(node_status_field(c, N4, "health", health, sizeof(health)));
 	assert_non_null(strstr(health, "refused: this node is a clone"));
 	tallyctl(c, N4, &r, "put", "of-clone", "x", NULL);
 	assert_int_not_equal(r.status, 0);
-	run_done(&r);
+	run_result_free(&r);
 	assert_int_equal(file_write(in(c, N3, "during"), host), 0);
-	assert_int_equal(node_end(c, N4), 0);
+	assert_int_equal(node_terminate(c, N4), 0);
 	assert_int_equal(file_write(in(c, N3, "after"), host), 0);
 	assert_true(file_is(in(c, N1, "after"), host));
 }
@@ -217,7 +217,7 @@ static void assert_clone_of_n3_is_refused(struct cluster *c, const char *host)
 static void a_clone_is_refused_and_the_original_stays(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(4, "");
 	cluster_secret(c);
 	for (int i = 0; i < 4; i++)
@@ -227,7 +227,7 @@ static void a_clone_is_refused_and_the_original_stays(void **state)
 	for (int i = 0; i < 3; i++)
 		node_spawn(c, i);
 	for (int i = 0; i < 3; i++)
-		node_wait(c, i);
+		node_await_mount(c, i);
 	write_f0_to_f9(c, N3, "old");
 	const char *id = id_of(c, N3);
 	take_disk_snapshot(c, N3);
@@ -246,7 +246,7 @@ static void restarting_or_restoring_all_nodes_is_not_reported_as_a_rollback(void
 	for (int i = 0; i < 3; i++) {
 		write_f0_to_f9(c, i, "before");
 		if (i == 0)
-			assert_int_equal(node_end(c, i), 0);
+			assert_int_equal(node_terminate(c, i), 0);
 		else
 			node_kill(c, i);
 		node_start(c, i);
@@ -267,7 +267,7 @@ static void restarting_or_restoring_all_nodes_is_not_reported_as_a_rollback(void
 	node_start(c, N3);
 	node_spawn(c, N1);
 	node_start(c, N2);
-	node_wait(c, N1);
+	node_await_mount(c, N1);
 	cluster_leader(c);
 	for (int i = 0; i < 3; i++) {
 		assert_true(file_is(in(c, i, "f9"), "kept"));

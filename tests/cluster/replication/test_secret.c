@@ -40,7 +40,7 @@ static const char *write_secret(struct cluster *c, const char *name, const char 
 
 static struct cluster *new_cluster_with_secret(int count)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(count, NULL);
 	cluster_secret(c);
 	return c;
@@ -57,7 +57,7 @@ static bool has_counted(void *ctx)
 {
 	const struct counted *w = ctx;
 	char text[32];
-	return node_field(w->c, w->node, w->field, text, sizeof(text)) &&
+	return node_status_field(w->c, w->node, w->field, text, sizeof(text)) &&
 	       strtoull(text, NULL, 10) >= w->at_least;
 }
 
@@ -80,11 +80,11 @@ static void members_with_the_same_secret_replicate_and_refuse_no_frame(void **st
 	struct cluster *c = new_cluster_with_secret(3);
 	cluster_start(c);
 	for (int i = 0; i < 3; i++)
-		assert_replicates(c, i, (i + 1) % 3, path("by n%d", i + 1));
+		assert_replicates(c, i, (i + 1) % 3, formatted("by n%d", i + 1));
 	for (int i = 0; i < 3; i++) {
-		assert_int_equal(node_number(c, i, "frames_unsealed"), 0);
-		assert_int_equal(node_number(c, i, "frames_forged"), 0);
-		assert_int_equal(node_number(c, i, "frames_replayed"), 0);
+		assert_int_equal(node_status_number(c, i, "frames_unsealed"), 0);
+		assert_int_equal(node_status_number(c, i, "frames_forged"), 0);
+		assert_int_equal(node_status_number(c, i, "frames_replayed"), 0);
 	}
 }
 
@@ -98,7 +98,8 @@ static bool health_contains(void *ctx)
 {
 	const struct said *s = ctx;
 	char text[400];
-	return node_field(s->c, s->node, "health", text, sizeof(text)) && strstr(text, s->what);
+	return node_status_field(s->c, s->node, "health", text, sizeof(text)) &&
+	       strstr(text, s->what);
 }
 
 /* Starts the third of three nodes with other options. It must stay outside the cluster, and both
@@ -123,7 +124,7 @@ static struct cluster *assert_n3_is_refused(const char *options, const char *con
 	wait_counted(c, N2, field);
 	wait_counted(c, N3, field);
 	char leader[64];
-	assert_true(node_field(c, N3, "leader", leader, sizeof(leader)));
+	assert_true(node_status_field(c, N3, "leader", leader, sizeof(leader)));
 	assert_string_equal(leader, "none");
 	struct said why = {c, N3, health};
 	if (!wait_until(health_contains, &why, CLUSTER_WAIT_MS))
@@ -131,7 +132,7 @@ static struct cluster *assert_n3_is_refused(const char *options, const char *con
 	assert_replicates(c, N1, N2, "without it");
 	assert_int_equal(try_open(path("%s/f", c->nodes[N3].mount), O_RDONLY), -ETIMEDOUT);
 	/* With the right secret, the node joins the cluster. */
-	assert_int_equal(node_end(c, N3), 0);
+	assert_int_equal(node_terminate(c, N3), 0);
 	snprintf(c->nodes[N3].options, sizeof(c->nodes[N3].options), "secret=%s", ours);
 	node_start(c, N3);
 	cluster_leader(c);
@@ -147,7 +148,7 @@ static void a_node_with_another_secret_cannot_join(void **state)
 		"other nodes refuse this node's messages: their secret= differs");
 	/* With the wrong secret, the node is cut off again. It serves its own state, and reports
 	 * that. */
-	assert_int_equal(node_end(c, N3), 0);
+	assert_int_equal(node_terminate(c, N3), 0);
 	snprintf(c->nodes[N3].options, sizeof(c->nodes[N3].options),
 		 "secret=%s/other,degraded=serial", c->dir);
 	node_start(c, N3);
@@ -177,7 +178,7 @@ static void assert_get_of_f(const char *endpoint, const char *secret, int status
 	if (r.status != status || strcmp(r.out, out) != 0 || !strstr(r.err, says))
 		cluster_fail("tallyctl with %s: status %d, said: %s%s",
 			     secret ? secret : "no secret", r.status, r.out, r.err);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static void tallyctl_needs_the_secret_over_tcp(void **state)
@@ -188,12 +189,12 @@ static void tallyctl_needs_the_secret_over_tcp(void **state)
 	cluster_start(c);
 	const char *ours = path("%s/secret", c->dir),
 		   *other = write_secret(c, "other", "what only one of us knows");
-	const char *tcp = path("127.0.0.1:%d", c->nodes[N1].client_port);
+	const char *tcp = formatted("127.0.0.1:%d", c->nodes[N1].client_port);
 	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "value"), 0);
 	assert_get_of_f(tcp, ours, SUCCEEDS, "value", "");
 	assert_get_of_f(tcp, NO_SECRET, FAILS, "", "--secret");
 	assert_get_of_f(tcp, other, FAILS, "", "did not accept the secret");
-	assert_int_equal(node_number(c, N1, "requests_refused"), 2);
+	assert_int_equal(node_status_number(c, N1, "requests_refused"), 2);
 	assert_get_of_f(c->nodes[N1].data, NO_SECRET, SUCCEEDS, "value", "");
 	/* The secret's path can come from the environment. A file that other users can read is
 	 * refused, and the message names it. */
@@ -269,8 +270,8 @@ static void change_key(struct cluster *c, struct load *l, int step, const char *
 			cluster_fail(
 				"%s has not read its key again, or writing has stopped: error %d",
 				c->nodes[i].name, l->error);
-		assert_get_of_f(path("127.0.0.1:%d", c->nodes[N1].client_port), c->secret, SUCCEEDS,
-				"value", "");
+		assert_get_of_f(formatted("127.0.0.1:%d", c->nodes[N1].client_port), c->secret,
+				SUCCEEDS, "value", "");
 	}
 }
 
@@ -291,8 +292,8 @@ static void secret_is_rotated_under_load_without_a_failed_request(void **state)
 	pthread_join(l.thread, NULL);
 	assert_int_equal(l.error, 0);
 	for (int i = 0; i < 3; i++)
-		assert_int_equal(node_number(c, i, "frames_forged"), 0);
-	assert_int_equal(node_number(c, N1, "requests_refused"), 0);
+		assert_int_equal(node_status_number(c, i, "frames_forged"), 0);
+	assert_int_equal(node_status_number(c, N1, "requests_refused"), 0);
 }
 
 /* --- host names --- */
@@ -330,8 +331,8 @@ static void unresolvable_member_name_is_reported_until_it_resolves(void **state)
 	use_hosts(c, "127.0.0.1 localhost app_n1_1 app_n2_1\n");
 	node_spawn(c, N1);
 	node_spawn(c, N2);
-	node_wait(c, N1);
-	node_wait(c, N2);
+	node_await_mount(c, N1);
+	node_await_mount(c, N2);
 	assert_replicates(c, N1, N2, "by name");
 	struct said why = {c, N1, "does not resolve"};
 	if (!wait_until(health_contains, &why, CLUSTER_WAIT_MS))
@@ -388,7 +389,7 @@ static void flood_of_idle_connections_does_not_stop_the_cluster(void **state)
 					  megabyte, sizeof(megabyte)),
 				 0);
 	for (int i = 0; i < 2; i++) {
-		assert_true(node_field(c, i, "health", health, sizeof(health)));
+		assert_true(node_status_field(c, i, "health", health, sizeof(health)));
 		assert_string_equal(health, "ok");
 		while (count[i] > 0)
 			close(fds[i][--count[i]]);

@@ -199,11 +199,11 @@ static void root_tidies(struct cluster *c, unsigned round)
 		tallyctl(c, 0, &r, "del", tree, "--recursive", NULL);
 		if (r.status != 0 && !strstr(r.err, "no such key"))
 			cluster_fail("root cannot delete: %s", r.err);
-		run_done(&r);
+		run_result_free(&r);
 	}
 	tallyctl(c, 0, &r, "compact",
-		 path("%llu", (unsigned long long)node_number(c, 0, "revision")), NULL);
-	run_done(&r);
+		 formatted("%llu", (unsigned long long)node_status_number(c, 0, "revision")), NULL);
+	run_result_free(&r);
 }
 
 struct peaks {
@@ -223,7 +223,7 @@ static void root_works(struct cluster *c, double seconds, struct peaks *most)
 		if (error)
 			cluster_fail("root's write %u on node %d: %s", most->writes, node + 1,
 				     strerror(-error));
-		uint64_t used = node_number(c, node, "used_bytes"),
+		uint64_t used = node_status_number(c, node, "used_bytes"),
 			 memory = memory_of(c->nodes[node].pid);
 		most->used = MAX(most->used, used);
 		most->memory = MAX(most->memory, memory);
@@ -237,7 +237,7 @@ static bool nothing_waits(void *mount)
 	struct run_result r;
 	run_shell(&r, "grep -qx 'tallyfs_dirty_files 0' %s/@metrics", (const char *)mount);
 	bool none = r.status == 0;
-	run_done(&r);
+	run_result_free(&r);
 	return none;
 }
 
@@ -247,10 +247,10 @@ static void remove_users_files(struct cluster *c)
 {
 	for (unsigned uid = 1000; uid < 1000 + USERS / 2; uid++) {
 		struct run_result r;
-		tallyctl(c, 0, &r, "del", path("%u", uid), "--recursive", NULL);
+		tallyctl(c, 0, &r, "del", formatted("%u", uid), "--recursive", NULL);
 		if (r.status != 0)
 			cluster_fail("root cannot delete: %s", r.err);
-		run_done(&r);
+		run_result_free(&r);
 	}
 	for (int i = 0; i < NODES; i++)
 		assert_true(wait_until(nothing_waits, c->nodes[i].mount, CLUSTER_WAIT_MS));
@@ -263,9 +263,9 @@ static void assert_random_load_respects_limits(uint64_t quota)
 	struct tally *t =
 		mmap(NULL, sizeof(*t), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	assert_true(t != MAP_FAILED);
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(
-		NODES, path("allow_other,timeout=30s,quota=%llu", (unsigned long long)quota));
+		NODES, formatted("allow_other,timeout=30s,quota=%llu", (unsigned long long)quota));
 	for (int i = 0; i < NODES; i++)
 		disk_mount(c->nodes[i].data, 96);
 	cluster_start(c);
@@ -273,7 +273,7 @@ static void assert_random_load_respects_limits(uint64_t quota)
 	root_works(c, number_from("ROOM_SECONDS", 14) / 2.0, &most);
 	t->stop = true;
 	for (int i = 0, status; i < USERS; i++) {
-		assert_true(run_wait(users[i], CLUSTER_WAIT_MS, &status));
+		assert_true(await_child_exit(users[i], CLUSTER_WAIT_MS, &status));
 		if (status != 0)
 			cluster_fail("user process %d: %s", i, strerror(status));
 	}
@@ -281,7 +281,7 @@ static void assert_random_load_respects_limits(uint64_t quota)
 	     "file %.1f MiB, daemon %.0f MiB",
 	     (unsigned long long)(quota / MIB), (unsigned long long)t->done,
 	     (unsigned long long)t->refused, most.writes, (double)most.used / MIB,
-	     (double)node_number(c, 0, "db_bytes") / MIB, (double)most.memory / MIB);
+	     (double)node_status_number(c, 0, "db_bytes") / MIB, (double)most.memory / MIB);
 	assert_true(t->done > 0);
 	assert_in_range(most.used, 1, quota + quota / 4);
 	/* Sanitizers retain freed memory. */

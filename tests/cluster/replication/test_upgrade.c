@@ -103,7 +103,7 @@ static const char *shell(const char *script)
 	if (r.status != 0)
 		cluster_fail("status %d: %s: %s", r.status, r.err, script);
 	const char *output = intern(r.out);
-	run_done(&r);
+	run_result_free(&r);
 	return output;
 }
 
@@ -111,9 +111,9 @@ static const char *shell(const char *script)
 static const char *on_node(const struct cluster *c, const char *script)
 {
 	const struct cluster_node *n = &c->nodes[0];
-	const char *program = path("program=$(realpath '%s')", tallyctl_binary());
-	const char *ctl = path("ctl() { \"$program\" --endpoints %s \"$@\"; }", n->data);
-	return shell(path("%s; %s; cd %s && %s", program, ctl, n->mount, script));
+	const char *program = formatted("program=$(realpath '%s')", tallyctl_binary());
+	const char *ctl = formatted("ctl() { \"$program\" --endpoints %s \"$@\"; }", n->data);
+	return shell(formatted("%s; %s; cd %s && %s", program, ctl, n->mount, script));
 }
 
 static void assert_outputs(const struct cluster *c, const struct expectation *list, size_t count)
@@ -121,7 +121,7 @@ static void assert_outputs(const struct cluster *c, const struct expectation *li
 	static const char *const places[] = {"d=stored r=2", "d=logged r=27"};
 	for (size_t i = 0; i < 2 * count; i++) {
 		const struct expectation *e = &list[i % count];
-		const char *script = path("%s && cd $d && %s", places[i / count], e->script);
+		const char *script = formatted("%s && cd $d && %s", places[i / count], e->script);
 		const char *output = on_node(c, script);
 		if (strcmp(output, e->output) != 0)
 			cluster_fail("%s: printed \"%s\", not \"%s\"", script, output, e->output);
@@ -141,9 +141,9 @@ static void assert_readable_and_writable(struct cluster *c, const struct fixture
 			    old->hash_and_revision);
 
 	ASSERT_OUTPUTS(c, changes);
-	on_node(c, path("ctl lease revoke %s && ! test -e stored/leased", old->stored_lease));
+	on_node(c, formatted("ctl lease revoke %s && ! test -e stored/leased", old->stored_lease));
 	on_node(c, "test -e logged/leased");
-	on_node(c, path("ctl lease revoke %s && ! test -e logged/leased", old->logged_lease));
+	on_node(c, formatted("ctl lease revoke %s && ! test -e logged/leased", old->logged_lease));
 	node_kill(c, 0);
 	cluster_start(c);
 	ASSERT_OUTPUTS(c, new_state);
@@ -151,9 +151,9 @@ static void assert_readable_and_writable(struct cluster *c, const struct fixture
 
 static struct cluster *node_with_data(const char *archive)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(1, OPTIONS);
-	shell(path("tar -C %s -xzf %s", c->nodes[0].data, archive));
+	shell(formatted("tar -C %s -xzf %s", c->nodes[0].data, archive));
 	return c;
 }
 
@@ -168,10 +168,10 @@ static void a_new_cluster_with_format_6_is_read_and_backed_up(void **state)
 {
 	(void)state;
 	struct cluster *c = node_with_data(FROM_0_5_0 "/data.tar.gz");
-	script_says(c, "rm $d1/store/lock.mdb", "");
+	assert_script_prints(c, "rm $d1/store/lock.mdb", "");
 	cluster_start(c);
 	ASSERT_OUTPUTS(c, old_state);
-	script_says(c, "ctl1 snapshot save new && $ctl snapshot status new", NULL);
+	assert_script_succeeds(c, "ctl1 snapshot save new && $ctl snapshot status new");
 }
 
 static void data_that_0_8_0_upgraded_from_0_7_0_is_readable_and_writable(void **state)
@@ -198,13 +198,13 @@ static void old_attributes_are_converted_even_above_the_quota(void **state)
 	struct cluster *c = node_with_data(FROM_0_8_0 "/oldest.tar.gz");
 	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "quota=1M");
 	cluster_start(c);
-	script_refuses(c, "mkdir $m1/full", EXIT_FAILURE, "No space left");
+	assert_script_fails(c, "mkdir $m1/full", EXIT_FAILURE, "No space left");
 	uint64_t before = live_bytes(c);
-	script_says(c, "chmod 600 $m1/stored/linked", "");
+	assert_script_prints(c, "chmod 600 $m1/stored/linked", "");
 	assert_in_range(before - live_bytes(c), 19000, 21000);
-	script_says(c,
-		    "getfattr --absolute-names --only-values -n user.long $m1/stored/link | cksum",
-		    "921393201 20000\n");
+	assert_script_prints(
+		c, "getfattr --absolute-names --only-values -n user.long $m1/stored/link | cksum",
+		"921393201 20000\n");
 }
 
 /* This log has the commands of 0.4.0, 0.5.0 and 0.6.0, which 0.8.0 can have left in place.
@@ -213,7 +213,7 @@ static void replaying_a_log_of_formats_5_to_7_rebuilds_the_same_store(void **sta
 {
 	(void)state;
 	struct cluster *c = node_with_data(FROM_0_6_0 "/upgraded-twice.tar.gz");
-	shell(path("rm -r %s/store", c->nodes[0].data));
+	shell(formatted("rm -r %s/store", c->nodes[0].data));
 	assert_readable_and_writable(c, &since_0_4_0);
 }
 
@@ -222,7 +222,7 @@ static void replaying_a_log_of_formats_6_to_8_rebuilds_the_same_store(void **sta
 {
 	(void)state;
 	struct cluster *c = node_with_data(FROM_0_7_0 "/upgraded-twice.tar.gz");
-	shell(path("rm -r %s/store", c->nodes[0].data));
+	shell(formatted("rm -r %s/store", c->nodes[0].data));
 	assert_readable_and_writable(c, &since_0_5_0);
 }
 
@@ -230,7 +230,7 @@ static void replaying_a_log_of_formats_7_to_9_rebuilds_the_same_store(void **sta
 {
 	(void)state;
 	struct cluster *c = node_with_data(FROM_0_8_0 "/upgraded-twice.tar.gz");
-	shell(path("rm -r %s/store", c->nodes[0].data));
+	shell(formatted("rm -r %s/store", c->nodes[0].data));
 	assert_readable_and_writable(c, &since_0_6_0);
 }
 
@@ -240,7 +240,7 @@ static bool has_its_address(void *ctx)
 	const struct cluster_node *n = ctx;
 	char members[1024] = "";
 	file_read(path("%s/@members", n->mount), members, sizeof(members));
-	return strstr(members, path("127.0.0.1:%d", n->port));
+	return strstr(members, formatted("127.0.0.1:%d", n->port));
 }
 
 /* The log still begins with commands of version 0.2.0, which the new member could not apply. */
@@ -255,27 +255,29 @@ static void a_new_member_gets_a_snapshot_instead_of_old_commands(void **state)
 	assert_true(wait_until(has_its_address, old, CLUSTER_WAIT_MS));
 	int added = cluster_add_node(c);
 	c->nodes[added].port = free_port();
-	script_says(c, path("ctl1 member add n2 127.0.0.1:%d 2>&1", c->nodes[added].port), NULL);
+	assert_script_succeeds(
+		c, formatted("ctl1 member add n2 127.0.0.1:%d 2>&1", c->nodes[added].port));
 	node_start(c, added);
-	script_says(c, "echo new >$m2/f; cat $m1/f $m2/stored/conf@-2", "new\none");
-	script_says(c, path("grep -c 'installed a snapshot' %s", c->nodes[added].log), "1\n");
+	assert_script_prints(c, "echo new >$m2/f; cat $m1/f $m2/stored/conf@-2", "new\none");
+	assert_script_prints(c, formatted("grep -c 'installed a snapshot' %s", c->nodes[added].log),
+			     "1\n");
 }
 
 static void a_snapshot_of_0_8_0_is_restored(void **state)
 {
 	(void)state;
 	struct fixture_facts restored = fresh_0_8_0;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(1, OPTIONS);
 	const char *file = path("%s/snapshot", c->dir);
-	shell(path("gzip -dc " FROM_0_8_0 "/snapshot.gz >%s", file));
-	assert_string_equal(
-		shell(path("'%s' snapshot status %s | grep ^revision", tallyctl_binary(), file)),
-		"revision: 51\n");
+	shell(formatted("gzip -dc " FROM_0_8_0 "/snapshot.gz >%s", file));
+	assert_string_equal(shell(formatted("'%s' snapshot status %s | grep ^revision",
+					    tallyctl_binary(), file)),
+			    "revision: 51\n");
 	/* The new revision comes from the clock, and is a part of the hash. */
 	restored.hash_and_revision =
-		shell(path("'%s' snapshot restore %s %s | sed -n 's/^revision://p'",
-			   tallyctl_binary(), file, c->nodes[0].data));
+		shell(formatted("'%s' snapshot restore %s %s | sed -n 's/^revision://p'",
+				tallyctl_binary(), file, c->nodes[0].data));
 	assert_readable_and_writable(c, &restored);
 }
 
@@ -284,16 +286,17 @@ static void assert_refused_and_unchanged(const struct cluster *c, int i, const c
 					 const char *words)
 {
 	const struct cluster_node *n = &c->nodes[i];
-	const char *sums = path(
+	const char *sums = formatted(
 		"cd %s && find . -printf '%%p %%T@\\n' -type f -exec cksum {} + | sort", n->data);
 	const char *before = shell(sums);
-	const char *program = shell(path("realpath -z '%s'", tallyfs_binary()));
-	script_refuses(c, path("'%s' %s %s -f -o %s", program, n->data, n->mount, options),
-		       EXIT_FAILURE, words);
+	const char *program = shell(formatted("realpath -z '%s'", tallyfs_binary()));
+	assert_script_fails(c,
+			    formatted("'%s' %s %s -f -o %s", program, n->data, n->mount, options),
+			    EXIT_FAILURE, words);
 	if (!n->mirror) {
-		script_refuses(c, path("$ctl recover %s", n->data), EXIT_FAILURE, words);
-		script_refuses(c, path("$ctl renumber %s n1=127.0.0.1:1", n->data), EXIT_FAILURE,
-			       words);
+		assert_script_fails(c, formatted("$ctl recover %s", n->data), EXIT_FAILURE, words);
+		assert_script_fails(c, formatted("$ctl renumber %s n1=127.0.0.1:1", n->data),
+				    EXIT_FAILURE, words);
 	}
 	assert_string_equal(shell(sums), before);
 }
@@ -306,7 +309,7 @@ static void a_data_directory_of_0_5_0_is_refused_and_left_unchanged(void **state
 	/* A node that knows other members would move damaged data aside. */
 	assert_refused_and_unchanged(c, N1, "name=n1,cluster=n1=127.0.0.1:1/n2=127.0.0.1:2",
 				     REMEDY);
-	script_says(c, "mv $d1/wal wal", "");
+	assert_script_prints(c, "mv $d1/wal wal", "");
 	assert_refused_and_unchanged(c, N1, "name=n1", REMEDY);
 }
 
@@ -314,29 +317,29 @@ static void a_data_directory_of_0_5_0_is_refused_and_left_unchanged(void **state
 static void a_mirror_of_0_3_0_is_refused_until_its_data_is_removed(void **state)
 {
 	(void)state;
-	struct cluster *c = mirrors_cluster(1, NULL);
+	struct cluster *c = mirrors_cluster(1, DEFAULT_OPTIONS);
 	const char *key = mirror_key_file(c, N1, "all");
-	int mirror = mirror_up(c, key, "1", NULL);
-	assert_int_equal(node_end(c, mirror), 0);
-	script_says(c, "sed -i /^machine/d $d2/mirror", "");
+	int mirror = mirror_up(c, key, /*upstreams=*/"1", DEFAULT_OPTIONS);
+	assert_int_equal(node_terminate(c, mirror), 0);
+	assert_script_prints(c, "sed -i /^machine/d $d2/mirror", "");
 	assert_refused_and_unchanged(
 		c, mirror,
-		path("name=n2,mirror=127.0.0.1:%d,secret=%s", c->nodes[0].client_port, key),
+		formatted("name=n2,mirror=127.0.0.1:%d,secret=%s", c->nodes[0].client_port, key),
 		REMEDY);
-	script_says(c, "rm -r $d2/*; echo new >$m1/f", "");
+	assert_script_prints(c, "rm -r $d2/*; echo new >$m1/f", "");
 	node_start(c, mirror);
-	script_says(c, "cat $m2/f", "new\n");
+	assert_script_prints(c, "cat $m2/f", "new\n");
 }
 
 static void a_snapshot_of_0_5_0_is_refused(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(1, OPTIONS);
-	shell(path("gzip -dc " FROM_0_5_0 "/snapshot.gz >%s/snapshot", c->dir));
-	script_refuses(c, "$ctl snapshot status snapshot", EXIT_FAILURE, REMEDY);
-	script_refuses(c, "$ctl snapshot restore snapshot $d1", EXIT_FAILURE, REMEDY);
-	script_says(c, "ls $d1", "");
+	shell(formatted("gzip -dc " FROM_0_5_0 "/snapshot.gz >%s/snapshot", c->dir));
+	assert_script_fails(c, "$ctl snapshot status snapshot", EXIT_FAILURE, REMEDY);
+	assert_script_fails(c, "$ctl snapshot restore snapshot $d1", EXIT_FAILURE, REMEDY);
+	assert_script_prints(c, "ls $d1", "");
 }
 
 /* Replaces the start of node i's store by that of LMDB 1.0: a page header of 24 bytes with the flag
@@ -353,37 +356,37 @@ static void a_store_of_lmdb_1_0_is_refused_and_left_unchanged(void **state)
 {
 	(void)state;
 	const char *const refusal = "data.mdb: made by another version of LMDB";
-	struct cluster *c = mirrors_cluster(1, NULL);
+	struct cluster *c = mirrors_cluster(1, DEFAULT_OPTIONS);
 	const char *key = mirror_key_file(c, N1, "all");
-	int mirror = mirror_up(c, key, "1", NULL);
-	assert_int_equal(node_end(c, mirror), 0);
-	assert_int_equal(node_end(c, N1), 0);
+	int mirror = mirror_up(c, key, /*upstreams=*/"1", DEFAULT_OPTIONS);
+	assert_int_equal(node_terminate(c, mirror), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	write_header_of_lmdb_1_0(c, N1);
 	write_header_of_lmdb_1_0(c, mirror);
 	assert_refused_and_unchanged(c, N1, "name=n1", refusal);
 	/* A node that knows other members would move damaged data aside. */
 	assert_refused_and_unchanged(c, N1, "name=n1,cluster=n1=127.0.0.1:1/n2=127.0.0.1:2",
 				     refusal);
-	assert_refused_and_unchanged(c, mirror, path("name=n2,mirror=127.0.0.1:1,secret=%s", key),
-				     refusal);
+	assert_refused_and_unchanged(
+		c, mirror, formatted("name=n2,mirror=127.0.0.1:1,secret=%s", key), refusal);
 }
 
 /* Only in format 10 does a chmod that changes nothing make no revision. */
 static void assert_format_10(const struct cluster *c, int i)
 {
-	const uint64_t revision = node_number(c, i, "revision");
-	script_says(c, path("chmod u+r $m%d", i + 1), "");
-	assert_int_equal(node_number(c, i, "revision"), revision);
+	const uint64_t revision = node_status_number(c, i, "revision");
+	assert_script_prints(c, formatted("chmod u+r $m%d", i + 1), "");
+	assert_int_equal(node_status_number(c, i, "revision"), revision);
 }
 
 static void a_new_cluster_has_the_newest_format_before_its_last_member_starts(void **state)
 {
 	(void)state;
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(3, OPTIONS);
 	node_spawn(c, N1);
 	node_start(c, N2);
-	node_wait(c, N1);
+	node_await_mount(c, N1);
 	assert_format_10(c, N1);
 	assert_format_10(c, N2);
 }

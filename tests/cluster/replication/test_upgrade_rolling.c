@@ -66,8 +66,9 @@ static const char *try_shell(const char *script)
 {
 	struct run_result r;
 	run_shell(&r, "%s", script);
-	const char *failure = r.status ? path("status %d: %s: %s", r.status, r.err, script) : 0;
-	run_done(&r);
+	const char *failure =
+		r.status ? formatted("status %d: %s: %s", r.status, r.err, script) : 0;
+	run_result_free(&r);
 	return failure;
 }
 
@@ -79,7 +80,7 @@ static int increment(const char *name)
 	if (fd < 0)
 		return -errno;
 	bool ok = flock(fd, LOCK_EX) == 0 && pread(fd, text, sizeof(text) - 1, 0) > 0;
-	const char *next = path("%ld", strtol(text, NULL, 10) + 1);
+	const char *next = formatted("%ld", strtol(text, NULL, 10) + 1);
 	ok = ok && pwrite(fd, next, strlen(next), 0) > 0 && flock(fd, LOCK_UN) == 0;
 	int rc = ok ? 0 : -errno;
 	return close(fd) < 0 && ok ? -errno : rc;
@@ -89,26 +90,27 @@ static int increment(const char *name)
 static const char *client_pass(const struct client *w, int pass)
 {
 	const char *mount = w->node->mount, *name = w->node->name;
-	const char *dir = path("%s/%s", mount, name), *text = path("%d\n", pass);
+	const char *dir = path("%s/%s", mount, name), *text = formatted("%d\n", pass);
 	int rc;
 	if ((rc = file_write(path("%s/new%d", dir, pass), text)) < 0)
-		return path("create: %s", strerror(-rc));
+		return formatted("create: %s", strerror(-rc));
 	if ((rc = file_write(path("%s/overwritten", dir), text)) < 0)
-		return path("overwrite: %s", strerror(-rc));
-	if ((rc = file_append(path("%s/log", mount), path("%s %s", name, text))) < 0)
-		return path("append: %s", strerror(-rc));
+		return formatted("overwrite: %s", strerror(-rc));
+	if ((rc = file_append(path("%s/log", mount), formatted("%s %s", name, text))) < 0)
+		return formatted("append: %s", strerror(-rc));
 	if ((rc = increment(path("%s/counter", mount))) < 0)
-		return path("increment: %s", strerror(-rc));
+		return formatted("increment: %s", strerror(-rc));
 	/* A shell closes one descriptor of the file before it writes to another. */
-	if (pass > 0 && !file_is(path("%s/echoed", dir), path("%d\n", pass - 1)))
+	if (pass > 0 && !file_is(path("%s/echoed", dir), formatted("%d\n", pass - 1)))
 		return "the last redirection is lost";
-	const char *echo = path("echo %d >%s/echoed", pass, dir);
-	const char *ctl = path("'%s' --timeout 25s --endpoints %s", w->tallyctl, w->node->data);
-	const char *put = path("echo %d | %s put %s/put", pass, ctl, name);
-	const char *etcd = path("echo %d | etcdctl --dial-timeout 25s --command-timeout 25s "
-				"--endpoints 127.0.0.1:%d put %s/etcd",
-				pass, w->etcd_port, name);
-	return try_shell(path("%s && %s%d && %s && %s", echo, echo, pass, put, etcd));
+	const char *echo = formatted("echo %d >%s/echoed", pass, dir);
+	const char *ctl =
+		formatted("'%s' --timeout 25s --endpoints %s", w->tallyctl, w->node->data);
+	const char *put = formatted("echo %d | %s put %s/put", pass, ctl, name);
+	const char *etcd = formatted("echo %d | etcdctl --dial-timeout 25s --command-timeout 25s "
+				     "--endpoints 127.0.0.1:%d put %s/etcd",
+				     pass, w->etcd_port, name);
+	return try_shell(formatted("%s && %s%d && %s && %s", echo, echo, pass, put, etcd));
 }
 
 static void *client_run(void *arg)
@@ -162,7 +164,7 @@ static void let_clients_write(void)
 {
 	struct goal goals[NODES];
 	for (int i = 0; i < NODES; i++)
-		goals[i] = (struct goal){&clients[i], clients[i].passes + 1 + rounds(2)};
+		goals[i] = (struct goal){&clients[i], clients[i].passes + 1 + scaled_count(2)};
 	for (int i = 0; i < NODES; i++) {
 		if (!wait_until(goal_reached, &goals[i], 2 * CLUSTER_WAIT_MS))
 			cluster_fail("the client of %s is stuck", clients[i].node->name);
@@ -186,8 +188,8 @@ static void start_version(struct cluster *c, int i, enum version version)
 {
 	char running[32];
 	spawn_version(c, i, version);
-	node_wait(c, i);
-	assert_true(node_field(c, i, "version", running, sizeof(running)));
+	node_await_mount(c, i);
+	assert_true(node_status_field(c, i, "version", running, sizeof(running)));
 	assert_string_equal(running, version == OLD ? OLD_VERSION : TALLYFS_VERSION);
 }
 
@@ -197,7 +199,7 @@ static void restart(struct cluster *c, int i, enum stop how, enum version versio
 	if (how == KILL)
 		node_kill(c, i);
 	else
-		assert_int_equal(node_end(c, i), 0);
+		assert_int_equal(node_terminate(c, i), 0);
 	start_version(c, i, version);
 	client_start(&clients[i]);
 	let_clients_write();
@@ -207,8 +209,8 @@ static void restart(struct cluster *c, int i, enum stop how, enum version versio
 static bool takes_the_lead(void *ctx)
 {
 	const struct client *w = ctx;
-	const char *ctl = path("'%s' --endpoints %s", w->tallyctl, w->node->data);
-	return try_shell(path("%s move-leader %s", ctl, w->node->name)) == NULL;
+	const char *ctl = formatted("'%s' --endpoints %s", w->tallyctl, w->node->data);
+	return try_shell(formatted("%s move-leader %s", ctl, w->node->name)) == NULL;
 }
 
 static void move_leader(struct cluster *c, int i)
@@ -227,7 +229,7 @@ static void assert_number(const char *name, int number)
 {
 	char text[32] = "";
 	ssize_t rc = file_read(name, text, sizeof(text));
-	if (rc < 0 || strcmp(text, path("%d\n", number)) != 0)
+	if (rc < 0 || strcmp(text, formatted("%d\n", number)) != 0)
 		cluster_fail("%s holds \"%s\" (read: %zd), not %d", name, text, rc, number);
 }
 
@@ -249,7 +251,8 @@ static void assert_log(const char *name)
 	assert_non_null(text);
 	for (size_t at = 0; at < size;) {
 		int i = text[at + 1] - '1';
-		const char *line = i >= 0 && i < NODES ? path("n%d %d\n", i + 1, next[i]++) : NULL;
+		const char *line =
+			i >= 0 && i < NODES ? formatted("n%d %d\n", i + 1, next[i]++) : NULL;
 		if (!line || strncmp(text + at, line, strlen(line)) != 0)
 			cluster_fail("%s is wrong at byte %zu: %.40s", name, at, text + at);
 		at += strlen(line);
@@ -275,7 +278,7 @@ static void assert_all_writes(const char *mount)
 		total += w->passes;
 	}
 	assert_log(path("%s/log", mount));
-	assert_true(file_is(path("%s/counter", mount), path("%d", total)));
+	assert_true(file_is(path("%s/counter", mount), formatted("%d", total)));
 }
 
 static bool equal_and_healthy(void *ctx)
@@ -286,10 +289,11 @@ static bool equal_and_healthy(void *ctx)
 		struct run_result r;
 		tallyctl(c, i, &r, "status", "--hash", NULL);
 		bool told = r.status == 0 && sscanf(r.out, "%*s %31s", hashes[i]) == 1;
-		run_done(&r);
+		run_result_free(&r);
 		if (!told || strcmp(hashes[i], hashes[0]) != 0)
 			return false;
-		if (!node_field(c, i, "health", health, sizeof(health)) || strcmp(health, "ok"))
+		if (!node_status_field(c, i, "health", health, sizeof(health)) ||
+		    strcmp(health, "ok"))
 			return false;
 	}
 	return true;
@@ -303,7 +307,7 @@ static void assert_equal_and_healthy(struct cluster *c)
 
 static void require_old_programs(void)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	if (access(old_program("tallyfs"), X_OK) < 0) {
 		printf("# skip: the programs of " OLD_VERSION " are missing: make previous\n");
 		skip();
@@ -325,7 +329,7 @@ static struct cluster *old_cluster(const char *options)
 		spawn_version(c, i, OLD);
 	}
 	for (int i = 0; i < NODES; i++)
-		node_wait(c, i);
+		node_await_mount(c, i);
 	return c;
 }
 
@@ -366,7 +370,7 @@ static void assert_rolling_upgrade_loses_no_write(int leader)
 	make_leader(c, leader);
 	restart(c, last, TERMINATE, NEW);
 	mirror_sync(c, mirror);
-	assert_int_equal(node_end(c, mirror), 0);
+	assert_int_equal(node_terminate(c, mirror), 0);
 	start_version(c, mirror, NEW);
 	let_clients_write();
 
@@ -375,7 +379,7 @@ static void assert_rolling_upgrade_loses_no_write(int leader)
 	note("%d, %d and %d passes", clients[0].passes, clients[1].passes, clients[2].passes);
 	assert_all_writes(c->nodes[leader].mount);
 	mirror_sync(c, mirror);
-	script_says(c, "diff -r $m1 $m4", "");
+	assert_script_prints(c, "diff -r $m1 $m4", "");
 	assert_equal_and_healthy(c);
 }
 
@@ -398,21 +402,23 @@ static void copies_keep_their_owners_through_an_upgrade(void **state)
 {
 	(void)state;
 	struct cluster *c = old_cluster(OPTIONS);
-	const int mirror = mirror_add(c, mirror_key_file(c, N1, "all"), FROM_ALL_MEMBERS, NULL);
-	const char *old = path("old='%s';", old_program("tallyctl"));
+	const int mirror =
+		mirror_add(c, mirror_key_file(c, N1, "all"), FROM_ALL_MEMBERS, DEFAULT_OPTIONS);
+	const char *old = formatted("old='%s';", old_program("tallyctl"));
 	start_version(c, mirror, OLD);
-	script_says(c, path("%s adopt_with_both_versions", old), "");
+	assert_script_prints(c, formatted("%s adopt_with_both_versions", old), "");
 	for (int i = 0; i < NODES; i++) {
-		script_says(c, path("%s expect_owners_in_the_record 1%d", old, i), "");
-		assert_int_equal(node_end(c, i), 0);
+		assert_script_prints(c, formatted("%s expect_owners_in_the_record 1%d", old, i),
+				     "");
+		assert_int_equal(node_terminate(c, i), 0);
 		start_version(c, i, NEW);
 	}
-	script_says(c, "eventually ctl1 compact now app/f >said 2>&1",
-		    ""); /* It needs format 10. */
-	script_says(c, path("%s expect_owners_in_the_record 20", old), "");
-	assert_int_equal(node_end(c, mirror), 0);
+	assert_script_prints(c, "eventually ctl1 compact now app/f >said 2>&1",
+			     ""); /* It needs format 10. */
+	assert_script_prints(c, formatted("%s expect_owners_in_the_record 20", old), "");
+	assert_int_equal(node_terminate(c, mirror), 0);
 	start_version(c, mirror, NEW);
-	script_says(c, path("%s expect_owners_in_attributes", old), "");
+	assert_script_prints(c, formatted("%s expect_owners_in_attributes", old), "");
 	assert_equal_and_healthy(c);
 }
 
@@ -424,18 +430,18 @@ static void a_cluster_is_upgraded_before_its_last_founder_starts(void **state)
 	struct cluster *c = cluster_new(NODES, OPTIONS);
 	spawn_version(c, N1, OLD);
 	start_version(c, N2, OLD);
-	node_wait(c, N1);
-	script_says(c,
-		    "echo one >$m1/f; mkdir $m2/d; seq 200000 >$m2/d/large; mv $m1/d $m1/e;"
-		    "ctl1 put e/g two; chmod 600 $m2/e/g; flock $m2/f rm $m2/e/g",
-		    NULL);
-	script_says(c, "ctl1 snapshot save old && $ctl snapshot status old", NULL);
+	node_await_mount(c, N1);
+	assert_script_succeeds(
+		c, "echo one >$m1/f; mkdir $m2/d; seq 200000 >$m2/d/large; mv $m1/d $m1/e;"
+		   "ctl1 put e/g two; chmod 600 $m2/e/g; flock $m2/f rm $m2/e/g");
+	assert_script_succeeds(c, "ctl1 snapshot save old && $ctl snapshot status old");
 	node_kill(c, N2);
 	start_version(c, N2, NEW);
-	script_says(c, "ctl2 snapshot save new && $ctl snapshot status new", NULL);
+	assert_script_succeeds(c, "ctl2 snapshot save new && $ctl snapshot status new");
 	start_version(c, N3, NEW);
-	script_says(c, "echo two >>$m3/f; echo three >>$m1/f; expect_format_9 $m2 $m3", "");
-	script_says(c, "cat $m2/f; seq 200000 | cmp - $m3/e/large", "one\ntwo\nthree\n");
+	assert_script_prints(c, "echo two >>$m3/f; echo three >>$m1/f; expect_format_9 $m2 $m3",
+			     "");
+	assert_script_prints(c, "cat $m2/f; seq 200000 | cmp - $m3/e/large", "one\ntwo\nthree\n");
 	assert_equal_and_healthy(c);
 }
 
@@ -447,16 +453,16 @@ static void an_old_cluster_keeps_its_format_for_a_member_that_has_not_started(vo
 	struct cluster *c = cluster_new(NODES, OPTIONS);
 	spawn_version(c, N1, OLD);
 	start_version(c, N2, OLD);
-	node_wait(c, N1);
+	node_await_mount(c, N1);
 	for (int i = N1; i <= N2; i++) {
-		assert_int_equal(node_end(c, i), 0);
+		assert_int_equal(node_terminate(c, i), 0);
 		start_version(c, i, NEW);
 	}
-	script_says(c, "mkdir tree; echo one >tree/f; ctl1 publish tree --to web -m why 2>&1",
-		    NULL);
-	script_says(c, "expect_format_9 $m1 $m2", "");
+	assert_script_succeeds(
+		c, "mkdir tree; echo one >tree/f; ctl1 publish tree --to web -m why 2>&1");
+	assert_script_prints(c, "expect_format_9 $m1 $m2", "");
 	start_version(c, N3, OLD);
-	script_says(c, "cat $m3/web/f", "one\n");
+	assert_script_prints(c, "cat $m3/web/f", "one\n");
 	assert_equal_and_healthy(c);
 }
 
@@ -467,9 +473,9 @@ static void a_cluster_that_both_versions_found_has_the_old_format(void **state)
 	struct cluster *c = cluster_new(NODES, OPTIONS);
 	spawn_version(c, N1, NEW);
 	start_version(c, N2, OLD);
-	node_wait(c, N1);
+	node_await_mount(c, N1);
 	start_version(c, N3, NEW);
-	script_says(c, "expect_format_9 $m1 $m2 $m3", "");
+	assert_script_prints(c, "expect_format_9 $m1 $m2 $m3", "");
 	assert_equal_and_healthy(c);
 }
 
@@ -480,14 +486,14 @@ static void an_old_node_cannot_join_a_new_cluster_until_it_is_upgraded(void **st
 	struct cluster *c = cluster_new(NODES, OPTIONS);
 	spawn_version(c, N1, NEW);
 	start_version(c, N2, NEW);
-	node_wait(c, N1);
+	node_await_mount(c, N1);
 	spawn_version(c, N3, OLD);
-	script_says(c, "eventually grep -q 'n3 cannot join, because it runs tallyfs 0.8.0' log1",
-		    "");
-	script_says(c, "has_format_10 $m1; echo one >$m1/f; test ! -e $m3/f", "");
+	assert_script_prints(
+		c, "eventually grep -q 'n3 cannot join, because it runs tallyfs 0.8.0' log1", "");
+	assert_script_prints(c, "has_format_10 $m1; echo one >$m1/f; test ! -e $m3/f", "");
 	node_kill(c, N3);
 	start_version(c, N3, NEW);
-	script_says(c, "cat $m3/f", "one\n");
+	assert_script_prints(c, "cat $m3/f", "one\n");
 	assert_equal_and_healthy(c);
 }
 
@@ -497,7 +503,7 @@ static bool has_its_address(void *ctx)
 	const struct cluster_node *n = ctx;
 	char members[1024] = "";
 	file_read(path("%s/@members", n->mount), members, sizeof(members));
-	return strstr(members, path("127.0.0.1:%d", n->port));
+	return strstr(members, formatted("127.0.0.1:%d", n->port));
 }
 
 /* The log begins with commands of 0.2.0, which the new member could not apply. */
@@ -507,8 +513,8 @@ static void a_new_member_joins_an_old_leader_with_the_oldest_data(void **state)
 	require_old_programs();
 	struct cluster *c = cluster_new(1, OPTIONS);
 	struct cluster_node *old = &c->nodes[0];
-	assert_null(
-		try_shell(path("tar -C %s -xzf tests/fixtures/0.8.0/oldest.tar.gz", old->data)));
+	assert_null(try_shell(
+		formatted("tar -C %s -xzf tests/fixtures/0.8.0/oldest.tar.gz", old->data)));
 	old->port = free_port();
 	snprintf(old->options, sizeof(old->options), "retain=1000,listen=127.0.0.1:%d", old->port);
 	start_version(c, N1, OLD);
@@ -517,12 +523,13 @@ static void a_new_member_joins_an_old_leader_with_the_oldest_data(void **state)
 	c->nodes[added].port = free_port();
 	/* This node may become the leader, and must not compact the old history then. */
 	snprintf(c->nodes[added].options, sizeof(c->nodes[added].options), "retain=1000");
-	script_says(c, path("ctl1 member add n2 127.0.0.1:%d 2>&1", c->nodes[added].port), NULL);
+	assert_script_succeeds(
+		c, formatted("ctl1 member add n2 127.0.0.1:%d 2>&1", c->nodes[added].port));
 	start_version(c, added, NEW);
-	script_says(c, "echo one >$m2/f", "");
-	assert_int_equal(node_end(c, added), 0);
+	assert_script_prints(c, "echo one >$m2/f", "");
+	assert_int_equal(node_terminate(c, added), 0);
 	start_version(c, added, NEW);
-	script_says(c, "echo two >>$m2/f; cat $m1/f $m2/stored/conf@-2", "one\ntwo\none");
+	assert_script_prints(c, "echo two >>$m2/f; cat $m1/f $m2/stored/conf@-2", "one\ntwo\none");
 }
 
 static bool file_is_there(void *name)
@@ -540,15 +547,15 @@ static void kept_mounts_keep_open_files_and_locks_across_an_upgrade(void **state
 	for (int i = 0; i < NODES; i++)
 		spawn_version(c, i, OLD);
 	for (int i = 0; i < NODES; i++)
-		node_wait(c, i);
-	script_says(c, "mkdir $m1/d; seq 2 >$m1/d/f; mkfifo n1.go n2.go n3.go", "");
+		node_await_mount(c, i);
+	assert_script_prints(c, "mkdir $m1/d; seq 2 >$m1/d/f; mkfifo n1.go n2.go n3.go", "");
 	for (int i = 0; i < NODES; i++) {
 		const struct cluster_node *n = &c->nodes[i];
 		const char *outside = path("%s/%s", c->dir, n->name);
 		const char *script =
-			path("cd %s/d; exec 3<f 4>>%s.lock; flock 4; read a <&3; : >%s.ready;"
-			     "read go <%s.go; read b <&3; echo $a $b >>log",
-			     n->mount, n->name, outside, outside);
+			formatted("cd %s/d; exec 3<f 4>>%s.lock; flock 4; read a <&3; : >%s.ready;"
+				  "read go <%s.go; read b <&3; echo $a $b >>log",
+				  n->mount, n->name, outside, outside);
 		shells[i] = run_spawn((const char *[]){"/bin/sh", "-ec", script, NULL},
 				      path("%s.said", outside));
 		assert_true(wait_until(file_is_there, (void *)path("%s.ready", outside),
@@ -558,20 +565,20 @@ static void kept_mounts_keep_open_files_and_locks_across_an_upgrade(void **state
 		if (i == N2) /* One daemon crashes, and the others stop cleanly. */
 			node_kill(c, i);
 		else
-			assert_int_equal(node_end(c, i), 0);
+			assert_int_equal(node_terminate(c, i), 0);
 		start_version(c, i, NEW);
 	}
 	for (int i = 0; i < NODES; i++) {
 		int status = -1;
-		script_says(c,
-			    path("flock -n $m%d/d/n%d.lock true || echo held", (i + 1) % NODES + 1,
-				 i + 1),
-			    "held\n");
-		script_says(c, path("echo >n%d.go", i + 1), "");
-		assert_true(run_wait(shells[i], CLUSTER_WAIT_MS, &status));
+		assert_script_prints(c,
+				     formatted("flock -n $m%d/d/n%d.lock true || echo held",
+					       (i + 1) % NODES + 1, i + 1),
+				     "held\n");
+		assert_script_prints(c, formatted("echo >n%d.go", i + 1), "");
+		assert_true(await_child_exit(shells[i], CLUSTER_WAIT_MS, &status));
 		assert_int_equal(status, 0);
 	}
-	script_says(c, "cat $m1/d/log", "1 2\n1 2\n1 2\n");
+	assert_script_prints(c, "cat $m1/d/log", "1 2\n1 2\n1 2\n");
 	assert_equal_and_healthy(c);
 }
 
@@ -591,7 +598,7 @@ static const char *const LOAD[] = {
 /* Starts a script in the background, with its output in the file NAME.said. */
 static int load_spawn(const struct cluster *c, const char *name, const char *script)
 {
-	const char *all = path(
+	const char *all = formatted(
 		". " SCRIPTS
 		"; cd %s; m1=%s m2=%s m3=%s m4=%s passes=$PWD/%s.passes stop=$PWD/stop;"
 		"export ETCDCTL_ENDPOINTS=127.0.0.1:%d,127.0.0.1:%d,127.0.0.1:%d; %s",
@@ -613,7 +620,7 @@ static void let_load_run(const struct cluster *c, const char *const *programs, s
 		for (size_t at = 0; text && at < size; at++)
 			count += text[at] == '\n';
 		free(text);
-		if (!wait_until(succeeds, (void *)path("grep -qx %zu %s", count + 5, passes),
+		if (!wait_until(succeeds, (void *)formatted("grep -qx %zu %s", count + 5, passes),
 				2 * CLUSTER_WAIT_MS))
 			cluster_fail("this program has ended or is stuck: %s", programs[i]);
 	}
@@ -626,9 +633,9 @@ static void an_upgrade_under_load_replaces_no_mount_and_loses_no_write(void **st
 	const int mirror =
 		mirror_add(c, mirror_key_file(c, N1, "all"), FROM_ALL_MEMBERS, "keep_mount=60s");
 	start_version(c, mirror, OLD);
-	script_says(c, "cd $m1; mkdir n1 n2 n3 etcd; echo 0 >counter; echo >log", "");
+	assert_script_prints(c, "cd $m1; mkdir n1 n2 n3 etcd; echo 0 >counter; echo >log", "");
 	mirror_sync(c, mirror);
-	script_says(c, "list_mount_ids >mounts", "");
+	assert_script_prints(c, "list_mount_ids >mounts", "");
 	int status, pids[LOADS];
 	int watcher = load_spawn(c, "watch", "watch_keys");
 	for (size_t i = 0; i < LOADS; i++)
@@ -636,24 +643,24 @@ static void an_upgrade_under_load_replaces_no_mount_and_loses_no_write(void **st
 	let_load_run(c, LOAD, LOADS);
 
 	for (int i = 0; i <= mirror; i++) {
-		assert_int_equal(node_end(c, i), 0);
+		assert_int_equal(node_terminate(c, i), 0);
 		start_version(c, i, NEW);
 		let_load_run(c, LOAD, LOADS);
 	}
 
-	script_says(c, ": >stop", "");
+	assert_script_prints(c, ": >stop", "");
 	for (size_t i = 0; i < LOADS; i++) {
-		assert_true(run_wait(pids[i], CLUSTER_WAIT_MS, &status));
+		assert_true(await_child_exit(pids[i], CLUSTER_WAIT_MS, &status));
 		assert_int_equal(status, 0);
 	}
-	script_says(c, "echo >$m1/etcd/last", "");
-	assert_true(wait_until(succeeds, (void *)path("grep -qx etcd/last %s/events", c->dir),
+	assert_script_prints(c, "echo >$m1/etcd/last", "");
+	assert_true(wait_until(succeeds, (void *)formatted("grep -qx etcd/last %s/events", c->dir),
 			       CLUSTER_WAIT_MS));
 	assert_int_equal(kill(watcher, SIGKILL), 0);
-	assert_true(run_wait(watcher, CLUSTER_WAIT_MS, &status));
+	assert_true(await_child_exit(watcher, CLUSTER_WAIT_MS, &status));
 	mirror_sync(c, mirror);
-	script_says(c, "list_mount_ids | diff mounts -; diff -r $m1 $m4", "");
-	script_says(c, "expect_every_save; expect_every_put_stored_and_watched", "");
+	assert_script_prints(c, "list_mount_ids | diff mounts -; diff -r $m1 $m4", "");
+	assert_script_prints(c, "expect_every_save; expect_every_put_stored_and_watched", "");
 	char total[16] = "";
 	file_read(path("%s/counter", c->nodes[0].mount), total, sizeof(total));
 	note("%ld passes through the mounts of members", strtol(total, NULL, 10));
@@ -673,33 +680,33 @@ static const char *const SERVICES[] = {
 
 static void await_script(const struct cluster *c, const char *script)
 {
-	if (!wait_until(succeeds, (void *)path("cd %s; %s", c->dir, script), CLUSTER_WAIT_MS))
+	if (!wait_until(succeeds, (void *)formatted("cd %s; %s", c->dir, script), CLUSTER_WAIT_MS))
 		cluster_fail("this never succeeds: %s", script);
 }
 
 /* The services must run and have their locks, and a change must reach the copy's reload command. */
 static void assert_services_work(struct cluster *c, const char *word)
 {
-	script_says(c, path("echo %s >$m3/web/conf", word), "");
+	assert_script_prints(c, formatted("echo %s >$m3/web/conf", word), "");
 	let_load_run(c, SERVICES, SERVICE_COUNT);
-	script_says(c, "for f in $m1/log3 $m4/lock; do flock -n $f true || echo $?; done",
-		    "1\n1\n");
-	await_script(c, path("grep -qx %s live", word));
+	assert_script_prints(c, "for f in $m1/log3 $m4/lock; do flock -n $f true || echo $?; done",
+			     "1\n1\n");
+	await_script(c, formatted("grep -qx %s live", word));
 }
 
 static void terminate_running_process(int pid)
 {
 	int status;
-	assert_false(run_wait(pid, 0, &status));
+	assert_false(await_child_exit(pid, 0, &status));
 	assert_int_equal(kill(pid, SIGTERM), 0);
-	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
+	assert_true(await_child_exit(pid, CLUSTER_WAIT_MS, &status));
 }
 
 static int follow_copy(const struct cluster *c, const char *program)
 {
 	return load_spawn(
 		c, "copy",
-		path("TALLYCTL_STATE=$PWD/state exec '%s' pull --follow etc/web", program));
+		formatted("TALLYCTL_STATE=$PWD/state exec '%s' pull --follow etc/web", program));
 }
 
 /* Replaces the old service of the copy, `follower`, by today's. */
@@ -718,9 +725,9 @@ static void open_logs_locks_watches_and_a_copy_outlast_the_upgrade(void **state)
 	const int mirror =
 		mirror_add(c, mirror_key_file(c, N1, "all"), FROM_ALL_MEMBERS, "keep_mount=60s");
 	start_version(c, mirror, OLD);
-	script_says(c, "echo first | tee $m1/lock $m1/log2", NULL);
-	script_says(c, path("adopt_web '%s'", old_program("tallyctl")), NULL);
-	script_says(c, "sed -n 's/^revision: //p' $m2/@status >start", "");
+	assert_script_succeeds(c, "echo first | tee $m1/lock $m1/log2");
+	assert_script_succeeds(c, formatted("adopt_web '%s'", old_program("tallyctl")));
+	assert_script_prints(c, "sed -n 's/^revision: //p' $m2/@status >start", "");
 	mirror_sync(c, mirror);
 	const int watches[] = {load_spawn(c, "watch1", "exec cat $m1/@$(cat start)/@watch"),
 			       load_spawn(c, "watch4", "exec cat $m4/@$(cat start)/@watch")};
@@ -732,7 +739,7 @@ static void open_logs_locks_watches_and_a_copy_outlast_the_upgrade(void **state)
 	await_script(c, "grep -q conf watch1.said && grep -q conf watch4.said");
 
 	for (int i = 0; i <= mirror; i++) {
-		assert_int_equal(node_end(c, i), 0);
+		assert_int_equal(node_terminate(c, i), 0);
 		start_version(c, i, NEW);
 		assert_services_work(c, c->nodes[i].name);
 	}
@@ -742,16 +749,16 @@ static void open_logs_locks_watches_and_a_copy_outlast_the_upgrade(void **state)
 
 	take_over_copy(c, follower);
 
-	script_says(c, ": >stop", "");
+	assert_script_prints(c, ": >stop", "");
 	for (size_t i = 0; i < SERVICE_COUNT; i++) {
-		assert_true(run_wait(pids[i], CLUSTER_WAIT_MS, &status));
+		assert_true(await_child_exit(pids[i], CLUSTER_WAIT_MS, &status));
 		assert_int_equal(status, 0);
 	}
-	script_says(c, "flock $m1/log3 flock $m4/lock mkdir $m1/last", "");
+	assert_script_prints(c, "flock $m1/log3 flock $m4/lock mkdir $m1/last", "");
 	await_script(c, "grep -q last watch1.said && grep -q last watch4.said");
 	terminate_running_process(watches[0]);
 	terminate_running_process(watches[1]);
-	script_says(c, "expect_complete_logs_and_watches", "");
+	assert_script_prints(c, "expect_complete_logs_and_watches", "");
 	assert_equal_and_healthy(c);
 }
 
@@ -765,20 +772,20 @@ static struct cluster *mixed_pair(void)
 	c->nodes[1].client_port = free_port();
 	spawn_version(c, N1, OLD);
 	start_version(c, N2, OLD);
-	node_wait(c, N1);
-	script_says(c, "mkdir $m1/web; echo one >$m1/web/f", "");
-	assert_int_equal(node_end(c, N2), 0);
+	node_await_mount(c, N1);
+	assert_script_prints(c, "mkdir $m1/web; echo one >$m1/web/f", "");
+	assert_int_equal(node_terminate(c, N2), 0);
 	start_version(c, N2, NEW);
-	script_says(c, "echo two >>$m2/web/f", "");
+	assert_script_prints(c, "echo two >>$m2/web/f", "");
 	return c;
 }
 
 static void restart_with_handover(struct cluster *c, int i, enum version version)
 {
-	assert_int_equal(node_end(c, i), 0);
+	assert_int_equal(node_terminate(c, i), 0);
 	snprintf(c->nodes[i].options, sizeof(c->nodes[i].options), "handover");
 	start_version(c, i, version);
-	script_says(c, path("echo n%d >>$m%d/web/f", i + 1, i + 1), "");
+	assert_script_prints(c, formatted("echo n%d >>$m%d/web/f", i + 1, i + 1), "");
 }
 
 static void a_pair_hands_over_in_both_directions_during_its_upgrade(void **state)
@@ -788,15 +795,15 @@ static void a_pair_hands_over_in_both_directions_during_its_upgrade(void **state
 	restart_with_handover(c, N1, OLD);
 	restart_with_handover(c, N2, NEW);
 	assert_equal_and_healthy(c);
-	assert_int_equal(node_end(c, N2), 0);
-	script_says(c, "echo old alone >>$m1/web/f", "");
+	assert_int_equal(node_terminate(c, N2), 0);
+	assert_script_prints(c, "echo old alone >>$m1/web/f", "");
 	start_version(c, N2, NEW);
 	assert_equal_and_healthy(c);
 
-	assert_int_equal(node_end(c, N1), 0);
-	script_says(c, "echo new alone >>$m2/web/f; expect_format_9 $m2", "");
+	assert_int_equal(node_terminate(c, N1), 0);
+	assert_script_prints(c, "echo new alone >>$m2/web/f; expect_format_9 $m2", "");
 	start_version(c, N1, OLD);
-	script_says(c, "cat $m1/web/f", "one\ntwo\nn1\nn2\nold alone\nnew alone\n");
+	assert_script_prints(c, "cat $m1/web/f", "one\ntwo\nn1\nn2\nold alone\nnew alone\n");
 	assert_equal_and_healthy(c);
 }
 
@@ -810,9 +817,10 @@ static void assert_node_joins(int leader, enum version version)
 	move_leader(c, leader);
 	int i = cluster_add_node(c);
 	c->nodes[i].port = free_port();
-	script_says(c, path("ctl1 member add n3 127.0.0.1:%d 2>&1", c->nodes[i].port), NULL);
+	assert_script_succeeds(c,
+			       formatted("ctl1 member add n3 127.0.0.1:%d 2>&1", c->nodes[i].port));
 	start_version(c, i, version);
-	script_says(c, "echo three >>$m3/web/f; cat $m1/web/f", "one\ntwo\nthree\n");
+	assert_script_prints(c, "echo three >>$m3/web/f; cat $m1/web/f", "one\ntwo\nthree\n");
 	assert_equal_and_healthy(c);
 }
 
@@ -830,15 +838,16 @@ static void a_node_of_the_old_version_joins_a_leader_of_this_one(void **state)
 
 static void assert_mirrors_follow(struct cluster *c, const char *word)
 {
-	script_says(c, path("echo %s >>$m1/web/f; seq 100000 >$m2/web/%s", word, word), "");
+	assert_script_prints(
+		c, formatted("echo %s >>$m1/web/f; seq 100000 >$m2/web/%s", word, word), "");
 	mirror_sync(c, N3);
 	mirror_sync(c, N4);
 	/* The mirrors get this edit as deltas. */
-	script_says(c, path("sed -i 1d $m2/web/%s", word), "");
+	assert_script_prints(c, formatted("sed -i 1d $m2/web/%s", word), "");
 	mirror_sync(c, N3);
 	mirror_sync(c, N4);
-	script_says(c, "diff -r $m1/web $m3/web; diff -r $m1/web $m4/web", "");
-	assert_int_equal(node_number(c, N3, "jumps"), 1);
+	assert_script_prints(c, "diff -r $m1/web $m3/web; diff -r $m1/web $m4/web", "");
+	assert_int_equal(node_status_number(c, N3, "jumps"), 1);
 }
 
 /* n3 follows the old member, and n4 the new one. */
@@ -847,14 +856,14 @@ static void mirrors_follow_the_other_version_and_are_upgraded(void **state)
 	(void)state;
 	struct cluster *c = mixed_pair();
 	const char *key = mirror_key_file(c, N1, "web --only web");
-	start_version(c, mirror_add(c, key, "1", NULL), NEW);
-	start_version(c, mirror_add(c, key, "2", NULL), OLD);
+	start_version(c, mirror_add(c, key, /*upstreams=*/"1", DEFAULT_OPTIONS), NEW);
+	start_version(c, mirror_add(c, key, /*upstreams=*/"2", DEFAULT_OPTIONS), OLD);
 	assert_mirrors_follow(c, "three");
 
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	start_version(c, N1, NEW);
 	assert_mirrors_follow(c, "four");
-	assert_int_equal(node_end(c, N4), 0);
+	assert_int_equal(node_terminate(c, N4), 0);
 	start_version(c, N4, NEW);
 	assert_mirrors_follow(c, "five");
 }
@@ -864,33 +873,34 @@ static void format_10_needs_all_members_upgraded_and_old_readers_still_work(void
 	(void)state;
 	struct cluster *c = mixed_pair();
 	const char *key = mirror_key_file(c, N1, "web --only web");
-	start_version(c, mirror_add(c, key, "2", NULL), OLD);
-	script_says(c, "mkdir tree; echo new >tree/f; expect_format_9 $m1 $m2", "");
-	script_says(c, "ctl2 publish tree --to web --confirm 1s; eventually grep -qs two $m1/web/f",
-		    NULL);
+	start_version(c, mirror_add(c, key, /*upstreams=*/"2", DEFAULT_OPTIONS), OLD);
+	assert_script_prints(c, "mkdir tree; echo new >tree/f; expect_format_9 $m1 $m2", "");
+	assert_script_succeeds(
+		c, "ctl2 publish tree --to web --confirm 1s; eventually grep -qs two $m1/web/f");
 
 	/* The old member must be able to return after its partner has worked alone. */
 	node_kill(c, N1);
-	script_says(c, "eventually ctl2 member down n1 --force --yes 2>&1", NULL);
-	script_says(c, "expect_format_9 $m2; echo alone >$m2/web/f", "");
+	assert_script_succeeds(c, "eventually ctl2 member down n1 --force --yes 2>&1");
+	assert_script_prints(c, "expect_format_9 $m2; echo alone >$m2/web/f", "");
 	start_version(c, N1, OLD);
-	script_says(c, "cat $m1/web/f", "alone\n");
+	assert_script_prints(c, "cat $m1/web/f", "alone\n");
 
-	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_terminate(c, N1), 0);
 	start_version(c, N1, NEW);
-	script_says(c, "eventually has_format_10 $m1; eventually has_format_10 $m2", "");
-	script_says(c, "ctl2 publish tree --to web -m $(printf %0200d 7) 2>&1", NULL);
-	script_says(c, "ctl1 log -n 1 web/f | grep -c 007$", "1\n");
-	script_says(c, path("expect_readable_history '%s'", old_program("tallyctl")), "");
-	start_version(c, mirror_add(c, key, "1", NULL), OLD);
+	assert_script_prints(c, "eventually has_format_10 $m1; eventually has_format_10 $m2", "");
+	assert_script_succeeds(c, "ctl2 publish tree --to web -m $(printf %0200d 7) 2>&1");
+	assert_script_prints(c, "ctl1 log -n 1 web/f | grep -c 007$", "1\n");
+	assert_script_prints(c, formatted("expect_readable_history '%s'", old_program("tallyctl")),
+			     "");
+	start_version(c, mirror_add(c, key, /*upstreams=*/"1", DEFAULT_OPTIONS), OLD);
 	mirror_sync(c, N3);
 	mirror_sync(c, N4);
-	script_says(c, "cat $m3/web/f $m4/web/f $m3/web/f@-1", "new\nnew\nalone\n");
+	assert_script_prints(c, "cat $m3/web/f $m4/web/f $m3/web/f@-1", "new\nnew\nalone\n");
 }
 
 static void restart_n2_with(struct cluster *c, const char *options)
 {
-	assert_int_equal(node_end(c, N2), 0);
+	assert_int_equal(node_terminate(c, N2), 0);
 	snprintf(c->nodes[N2].options, sizeof(c->nodes[N2].options), "%s", options);
 	start_version(c, N2, NEW);
 }
@@ -899,12 +909,14 @@ static void a_mixed_cluster_makes_no_cut_and_says_if_all_paths_lose_history(void
 {
 	(void)state;
 	struct cluster *c = mixed_pair();
-	script_says(c, "expect_no_cut_in_a_mixed_cluster", "");
-	script_says(c, "for i in $(seq 20); do head -c 400K /dev/urandom >$m2/web/busy; done", "");
+	assert_script_prints(c, "expect_no_cut_in_a_mixed_cluster", "");
+	assert_script_prints(
+		c, "for i in $(seq 20); do head -c 400K /dev/urandom >$m2/web/busy; done", "");
 	restart_n2_with(c, "quota=4M");
-	script_says(c, "expect_warning_that_all_paths_lose_history", "");
+	assert_script_prints(c, "expect_warning_that_all_paths_lose_history", "");
 	restart_n2_with(c, "");
-	script_says(c, "eventually doctor_says '^ok +history +all paths have lost their'", "");
+	assert_script_prints(c, "eventually doctor_says '^ok +history +all paths have lost their'",
+			     "");
 }
 
 /* Kills n3 while it holds a lock, and waits until n1 lists its lease as expired. */
@@ -913,12 +925,12 @@ static void abandon_lock(struct cluster *c)
 	int fd = open(path("%s/lock", c->nodes[2].mount), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
 	assert_true(fd >= 0);
 	assert_int_equal(flock(fd, LOCK_EX), 0);
-	script_says(c, "ctl1 lease list | grep -c '^[0-9a-f]*$'", "1\n");
+	assert_script_prints(c, "ctl1 lease list | grep -c '^[0-9a-f]*$'", "1\n");
 	assert_int_equal(kill(c->nodes[2].pid, SIGKILL), 0);
 	close(fd);
 	node_kill(c, N3);
-	const char *list = path("'%s' --endpoints %s lease list | grep -q ' expired$'",
-				tallyctl_binary(), c->nodes[0].data);
+	const char *list = formatted("'%s' --endpoints %s lease list | grep -q ' expired$'",
+				     tallyctl_binary(), c->nodes[0].data);
 	if (!wait_until(succeeds, (void *)list, CLUSTER_WAIT_MS))
 		cluster_fail("the list of leases never shows an expired one");
 }
@@ -935,15 +947,16 @@ static void an_expired_lock_lease_stays_listed_during_and_after_an_upgrade(void 
 	clients[0].node = &c->nodes[0];
 	move_leader(c, N1);
 	abandon_lock(c);
-	script_says(c, "ctl1 lease revoke $(ctl1 lease list | sed -n 's/ expired$//p')", NULL);
+	assert_script_succeeds(c, "ctl1 lease revoke $(ctl1 lease list | sed -n 's/ expired$//p')");
 
 	start_version(c, N3, NEW);
-	assert_int_equal(node_end(c, N2), 0);
+	assert_int_equal(node_terminate(c, N2), 0);
 	start_version(c, N2, NEW);
 	abandon_lock(c);
-	assert_null(try_shell(path("'%s' --endpoints %s lease list | grep -q 'found 1 leases'",
-				   old_program("tallyctl"), c->nodes[0].data)));
-	script_says(c, "flock -n $m2/lock true; ctl1 lease list | grep -c expired || true", "0\n");
+	assert_null(try_shell(formatted("'%s' --endpoints %s lease list | grep -q 'found 1 leases'",
+					old_program("tallyctl"), c->nodes[0].data)));
+	assert_script_prints(c, "flock -n $m2/lock true; ctl1 lease list | grep -c expired || true",
+			     "0\n");
 	start_version(c, N3, NEW);
 	assert_equal_and_healthy(c);
 }

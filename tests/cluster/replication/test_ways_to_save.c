@@ -22,7 +22,7 @@ static void assert_prints(const char *script, const char *out)
 	char file[PATH_MAX];
 
 	assert_non_null(realpath("tests/cluster/replication/ways_to_save.sh", file));
-	script_says(c, path(". '%s'; %s", file, script), out);
+	assert_script_prints(c, formatted(". '%s'; %s", file, script), out);
 }
 
 static void start(void)
@@ -34,7 +34,7 @@ static void start(void)
 
 static void start_on_small_disks(int members, const char *options)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	c = cluster_new(members, options);
 	for (int i = 0; i < c->count; i++)
 		disk_mount(c->nodes[i].data, 40);
@@ -43,7 +43,7 @@ static void start_on_small_disks(int members, const char *options)
 
 static void up_with_disk_delays(int members, const char *options)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	c = cluster_new(members, options);
 	disks_allow_delays(c);
 	start();
@@ -52,9 +52,9 @@ static void up_with_disk_delays(int members, const char *options)
 /* A disk that is measured while it fills can be "nearly full", and still take writes. */
 static void fill_disk_of(int node)
 {
-	node_stop(c, node);
+	node_pause(c, node);
 	disk_fill(c->nodes[node].data);
-	node_continue(c, node);
+	node_resume(c, node);
 }
 
 /* Frees the disks, and requires that `broken` lists the ways that have broken their promise. */
@@ -70,7 +70,7 @@ static void assert_files_match_statuses(const char *state, const char *broken)
 	assert_prints("judge", broken);
 	script_run(c, &r, "paste -s -d ' ' table");
 	note("%s: %s", state, r.out);
-	run_done(&r);
+	run_result_free(&r);
 }
 
 static void full_member_refuses_every_way_to_save(void **state)
@@ -80,7 +80,7 @@ static void full_member_refuses_every_way_to_save(void **state)
 	fill_disk_of(N3);
 	node_await_health(c, N3, "n3 refuses");
 	assert_prints("try_all $m3; accepted", NONE_ACCEPTED);
-	script_refuses(c, "bash -c \": >$m3/cp\"", 1, "No space left");
+	assert_script_fails(c, "bash -c \": >$m3/cp\"", /*status=*/1, "No space left");
 	assert_files_match_statuses("this member is full", NO_MISMATCH);
 }
 
@@ -91,13 +91,13 @@ static void restarted_full_member_refuses_every_way_to_save(void **state)
 	start_on_small_disks(3, "timeout=30s,keep_mount=5m");
 	fill_disk_of(N3);
 	node_await_health(c, N3, "n3 refuses");
-	node_stop(c, N1);
-	node_stop(c, N2);
-	assert_int_equal(node_end(c, N3), 0);
+	node_pause(c, N1);
+	node_pause(c, N2);
+	assert_int_equal(node_terminate(c, N3), 0);
 	node_spawn(c, N3);
 	assert_prints("(try_all $m3; touch tried) >/dev/null 2>&1 &", "");
-	node_continue(c, N1);
-	node_continue(c, N2);
+	node_resume(c, N1);
+	node_resume(c, N2);
 	assert_prints("until [ -e tried ]; do sleep 0.05; done; accepted", NONE_ACCEPTED);
 	assert_files_match_statuses("just restarted, and full", NO_MISMATCH);
 }
@@ -108,7 +108,7 @@ static void restarted_healthy_member_accepts_every_way_to_save(void **state)
 	start_on_small_disks(3, "timeout=30s,keep_mount=5m");
 	fill_disk_of(N3);
 	node_await_health(c, N2, "n3 is full");
-	assert_int_equal(node_end(c, N2), 0);
+	assert_int_equal(node_terminate(c, N2), 0);
 	node_spawn(c, N2);
 	assert_prints("try_all $m2; cat status.* | sort -u", ALL_EXIT_WITH_0);
 	assert_files_match_statuses("just restarted", NO_MISMATCH);
@@ -120,7 +120,7 @@ static void saves_are_refused_with_one_member_full_and_one_down(void **state)
 	start_on_small_disks(3, "timeout=30s");
 	fill_disk_of(N3);
 	node_await_health(c, N1, "n3 is full");
-	script_refuses(c, "ctl1 member remove n2", 1, "n3");
+	assert_script_fails(c, "ctl1 member remove n2", /*status=*/1, "n3");
 	node_kill(c, N2);
 	node_await_health(c, N1, "no quorum has free space");
 	assert_prints("try_all $m1; accepted", NONE_ACCEPTED);
@@ -170,10 +170,10 @@ static void every_way_to_save_is_refused_without_a_quorum(void **state)
 static void assert_hung_disk_refuses_all(int hung, int writer, const char *state)
 {
 	disk_delay_syncs(c, hung, DISK_HANGS_MS);
-	assert_prints(
-		path("m=$m%d; mkdir $m/first 2>said && exit 1; try_all $m; accepted", writer + 1),
-		NONE_ACCEPTED);
-	assert_prints(path("cat $m%d/cp", writer + 1), "old\n");
+	assert_prints(formatted("m=$m%d; mkdir $m/first 2>said && exit 1; try_all $m; accepted",
+				writer + 1),
+		      NONE_ACCEPTED);
+	assert_prints(formatted("cat $m%d/cp", writer + 1), "old\n");
 	disk_delay_syncs(c, hung, 0);
 	for (int i = 0; i < c->count; i++)
 		if (c->nodes[i].pid == 0)

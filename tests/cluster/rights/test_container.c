@@ -28,12 +28,12 @@ static void spawn_in_container(struct cluster *c, int i)
 /* Starts two nodes, the first of them in a container. */
 static struct cluster *cluster_with_container(const char *options)
 {
-	cluster_require();
+	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(2, options);
 	spawn_in_container(c, 0);
 	node_spawn(c, N2);
-	node_wait(c, N1);
-	node_wait(c, N2);
+	node_await_mount(c, N1);
+	node_await_mount(c, N2);
 	cluster_leader(c);
 	return c;
 }
@@ -63,11 +63,11 @@ static void supplementary_group_counts_from_outside_the_pid_namespace(void **sta
 
 	(void)state;
 	posix_start();
-	works(mkdir(path("%s/d", c->nodes[N2].mount), 0770));
-	int dir = (int)works(open(path("%s/d", c->nodes[N1].mount), O_RDONLY));
-	works(chown(path("%s/d", c->nodes[N2].mount), 0, STAFF));
+	expect_ok(mkdir(path("%s/d", c->nodes[N2].mount), 0770));
+	int dir = (int)expect_ok(open(path("%s/d", c->nodes[N1].mount), O_RDONLY));
+	expect_ok(chown(path("%s/d", c->nodes[N2].mount), 0, STAFF));
 	posix_as(ALICE, ALICE, STAFF);
-	holds(wait_until(mkdir_succeeds, &dir, CLUSTER_WAIT_MS));
+	expect_true(wait_until(mkdir_succeeds, &dir, CLUSTER_WAIT_MS));
 	close(dir);
 	posix_finish();
 }

@@ -40,8 +40,8 @@ static const char *here(const char *name)
 
 static void set_there(const char *name, uid_t owner, gid_t group, mode_t mode)
 {
-	works(chown(there(name), owner, group));
-	works(chmod(there(name), mode));
+	expect_ok(chown(there(name), owner, group));
+	expect_ok(chmod(there(name), mode));
 }
 
 /* Changes the permissions of a file that is open here, and returns the descriptor. */
@@ -50,12 +50,12 @@ static int change_while_open(const char *name, mode_t old, mode_t mode)
 	struct statx cached;
 
 	set_there(name, 0, ALICE, old);
-	int fd = (int)works(open(here(name), O_RDONLY | O_CLOEXEC));
+	int fd = (int)expect_ok(open(here(name), O_RDONLY | O_CLOEXEC));
 	set_there(name, BOB, STAFF, mode);
 	cluster_settle(cluster);
-	equal(posix_mode(here(name)), mode);
-	works(statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_MODE, &cached));
-	equal(cached.stx_mode & 07777, old);
+	expect_equal(posix_mode(here(name)), mode);
+	expect_ok(statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_MODE, &cached));
+	expect_equal(cached.stx_mode & 07777, old);
 	return fd;
 }
 
@@ -68,53 +68,53 @@ static bool has_settled(void *changed_ns)
 /* Leaves "f" and "d" to Bob and the staff, while the kernel here takes them for public. */
 static void prepare(void)
 {
-	works(chmod(cluster->dir, 0755));
-	works(mkdir(there("d"), 0777));
-	works(mkdir(there("public"), 0777));
-	equal(file_write(there("d/in"), "secret"), 0);
-	equal(file_write(there("f"), "secret"), 0);
-	equal(file_write(there("program"), "no program"), 0);
-	works(setxattr(there("f"), "user.a", "1", 1, 0));
+	expect_ok(chmod(cluster->dir, 0755));
+	expect_ok(mkdir(there("d"), 0777));
+	expect_ok(mkdir(there("public"), 0777));
+	expect_equal(file_write(there("d/in"), "secret"), 0);
+	expect_equal(file_write(there("f"), "secret"), 0);
+	expect_equal(file_write(there("program"), "no program"), 0);
+	expect_ok(setxattr(there("f"), "user.a", "1", 1, 0));
 	file = change_while_open("f", 0666, 0660);
 	dir = change_while_open("d", 0777, 0770);
 	public_dir = change_while_open("public", 02777, 02777);
 	program = change_while_open("program", 04755, 0755);
 	int64_t changed_ns = clock_mono_ns();
-	holds(wait_until(has_settled, &changed_ns, CLUSTER_WAIT_MS));
+	expect_true(wait_until(has_settled, &changed_ns, CLUSTER_WAIT_MS));
 }
 
 static void assert_no_writes(void)
 {
-	refused(EACCES, open(here("f"), O_WRONLY));
-	refused(EACCES, truncate(here("f"), 0));
-	refused(EACCES, openat(dir, "new", O_WRONLY | O_CREAT, 0600));
-	refused(EACCES, mkdirat(dir, "sub", 0700));
-	refused(EACCES, renameat(dir, "in", dir, "out"));
+	expect_errno(EACCES, open(here("f"), O_WRONLY));
+	expect_errno(EACCES, truncate(here("f"), 0));
+	expect_errno(EACCES, openat(dir, "new", O_WRONLY | O_CREAT, 0600));
+	expect_errno(EACCES, mkdirat(dir, "sub", 0700));
+	expect_errno(EACCES, renameat(dir, "in", dir, "out"));
 }
 
 static void assert_no_access(void)
 {
-	refused(EACCES, open(here("f"), O_RDONLY));
-	refused(EACCES, getxattr(here("f"), "user.a", NULL, 0));
-	refused(EACCES, open(here("d"), O_RDONLY));
-	refused(EACCES, openat(dir, "in", O_RDONLY));
+	expect_errno(EACCES, open(here("f"), O_RDONLY));
+	expect_errno(EACCES, getxattr(here("f"), "user.a", NULL, 0));
+	expect_errno(EACCES, open(here("d"), O_RDONLY));
+	expect_errno(EACCES, openat(dir, "in", O_RDONLY));
 	assert_no_writes();
 }
 
 static void assert_reads(void)
 {
-	holds(file_is(here("f"), "secret"));
-	holds(file_is(here("d/in"), "secret"));
-	close((int)works(open(here("d"), O_RDONLY)));
+	expect_true(file_is(here("f"), "secret"));
+	expect_true(file_is(here("d/in"), "secret"));
+	close((int)expect_ok(open(here("d"), O_RDONLY)));
 }
 
 static void assert_access(void)
 {
 	assert_reads();
-	close((int)works(open(here("f"), O_WRONLY)));
-	works(close((int)works(openat(dir, "mine", O_WRONLY | O_CREAT | O_EXCL, 02755))));
-	works(renameat(dir, "mine", dir, "moved"));
-	works(unlinkat(dir, "moved", 0));
+	close((int)expect_ok(open(here("f"), O_WRONLY)));
+	expect_ok(close((int)expect_ok(openat(dir, "mine", O_WRONLY | O_CREAT | O_EXCL, 02755))));
+	expect_ok(renameat(dir, "mine", dir, "moved"));
+	expect_ok(unlinkat(dir, "moved", 0));
 }
 
 static void as_user_with(uid_t user, int capability)
@@ -123,9 +123,9 @@ static void as_user_with(uid_t user, int capability)
 	struct __user_cap_data_struct sets[2];
 
 	posix_as(user, user, user);
-	works(syscall(SYS_capget, &head, sets));
+	expect_ok(syscall(SYS_capget, &head, sets));
 	sets[0].effective = 1u << capability;
-	works(syscall(SYS_capset, &head, sets));
+	expect_ok(syscall(SYS_capset, &head, sets));
 }
 
 /* Gives Alice more groups than a command can list. `highest` comes last in /proc. */
@@ -136,9 +136,9 @@ static void as_alice_in_many_groups(gid_t highest)
 	posix_as_root();
 	for (gid_t i = 0; i < 2 * RIGHTS_GROUPS_MAX; i++)
 		groups[i] = highest - i;
-	works(setgroups(2 * RIGHTS_GROUPS_MAX, groups));
-	works(setegid(ALICE));
-	works(seteuid(ALICE));
+	expect_ok(setgroups(2 * RIGHTS_GROUPS_MAX, groups));
+	expect_ok(setegid(ALICE));
+	expect_ok(seteuid(ALICE));
 }
 
 /* The files now belong to Bob and STAFF, but the kernel still caches them as public. */
@@ -181,10 +181,10 @@ static void assert_no_access_as_root_of_own_namespace(void)
 		note("Alice can't have a user namespace");
 		return;
 	}
-	works(prctl(PR_SET_DUMPABLE, 1));
-	equal(file_write("/proc/self/setgroups", "deny"), 0);
-	equal(file_write("/proc/self/uid_map", path("%d %d 1", BOB, ALICE)), 0);
-	equal(file_write("/proc/self/gid_map", path("%d %d 1", STAFF, STAFF - 1)), 0);
+	expect_ok(prctl(PR_SET_DUMPABLE, 1));
+	expect_equal(file_write("/proc/self/setgroups", "deny"), 0);
+	expect_equal(file_write("/proc/self/uid_map", formatted("%d %d 1", BOB, ALICE)), 0);
+	expect_equal(file_write("/proc/self/gid_map", formatted("%d %d 1", STAFF, STAFF - 1)), 0);
 	assert_no_access();
 }
 
@@ -196,25 +196,25 @@ static void capabilities_in_a_user_namespace_grant_no_access(void)
 /* An overlay reads its layers as its mounter, but /proc shows the capabilities of its reader. */
 static void assert_overlay_of_carol_hides_private_file(void)
 {
-	const char *layers = path("lowerdir=%s:%s", here("public"), here("d"));
+	const char *layers = formatted("lowerdir=%s:%s", here("public"), here("d"));
 	const char *overlay = path("%s/overlay", cluster->dir);
 
-	works(mkdir(overlay, 0755));
-	works(unshare(CLONE_NEWNS));
-	works(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL));
+	expect_ok(mkdir(overlay, 0755));
+	expect_ok(unshare(CLONE_NEWNS));
+	expect_ok(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL));
 	as_user_with(CAROL, CAP_SYS_ADMIN);
 	/* On Linux 5.10, an overlay opens only the files that its mounter owns. */
-	equal(file_write(here("public/notice"), "public"), 0);
+	expect_equal(file_write(here("public/notice"), "public"), 0);
 	int mounted = mount("overlay", overlay, "overlay", MS_RDONLY, layers);
 	if (mounted != 0 && errno == ENODEV) {
 		note("this kernel has no overlays");
 		return;
 	}
-	works(mounted);
+	expect_ok(mounted);
 	as_user_with(ALICE, CAP_DAC_OVERRIDE);
-	holds(file_is(path("%s/notice", overlay), "public"));
+	expect_true(file_is(path("%s/notice", overlay), "public"));
 	/* The daemon can't know Carol's groups, so it gives the refusal for an undecided check. */
-	refused(ESTALE, open(path("%s/in", overlay), O_RDONLY));
+	expect_errno(ESTALE, open(path("%s/in", overlay), O_RDONLY));
 }
 
 static void overlay_does_not_borrow_the_capabilities_of_its_reader(void)
@@ -225,16 +225,16 @@ static void overlay_does_not_borrow_the_capabilities_of_its_reader(void)
 static void a_new_file_is_not_setgid_to_a_foreign_group(void)
 {
 	posix_as(ALICE, ALICE, ALICE);
-	works(mknodat(public_dir, "node", S_IFREG | 02755, 0));
-	equal(posix_mode(here("public/node")), 0755);
+	expect_ok(mknodat(public_dir, "node", S_IFREG | 02755, 0));
+	expect_equal(posix_mode(here("public/node")), 0755);
 }
 
 /* ENOEXEC shows that the kernel has opened the file. */
 static void a_program_does_not_run_with_its_old_setuid(void)
 {
 	posix_as(ALICE, ALICE, ALICE);
-	refused(ESTALE, execl(path("/proc/self/fd/%d", program), "program", (char *)NULL));
-	refused(ENOEXEC, execl(here("program"), "program", (char *)NULL));
+	expect_errno(ESTALE, execl(path("/proc/self/fd/%d", program), "program", (char *)NULL));
+	expect_errno(ENOEXEC, execl(here("program"), "program", (char *)NULL));
 }
 
 static void run_prepared(void **state)

@@ -27,7 +27,7 @@ static atomic_bool exchanging;
 
 static void become_bob(void)
 {
-	works(chmod(".", 0777));
+	expect_ok(chmod(".", 0777));
 	posix_as(BOB, BOB, BOB);
 }
 
@@ -47,24 +47,24 @@ static void racing_exchange_does_not_apply_the_other_directorys_acl(void)
 {
 	int opened = -1;
 
-	works(mkdir("a", 0750));
-	equal(file_write("a/key", "secret"), 0);
-	int fd = (int)works(open("a", O_RDONLY));
+	expect_ok(mkdir("a", 0750));
+	expect_equal(file_write("a/key", "secret"), 0);
+	int fd = (int)expect_ok(open("a", O_RDONLY));
 	become_bob();
-	works(mkdir("b", 0770));
-	works(setxattr("b", ACCESS, &for_bob, sizeof(for_bob), 0));
-	refused(EACCES, openat(fd, "key", O_RDONLY));
-	for (int i = 0; i < rounds(300) && opened < 0; i++) {
+	expect_ok(mkdir("b", 0770));
+	expect_ok(setxattr("b", ACCESS, &for_bob, sizeof(for_bob), 0));
+	expect_errno(EACCES, openat(fd, "key", O_RDONLY));
+	for (int i = 0; i < scaled_count(300) && opened < 0; i++) {
 		pthread_t thread;
 		exchanging = true;
-		equal(pthread_create(&thread, NULL, fetch_acl, &fd), 0);
-		works(renameat2(AT_FDCWD, "a", AT_FDCWD, "b", RENAME_EXCHANGE));
+		expect_equal(pthread_create(&thread, NULL, fetch_acl, &fd), 0);
+		expect_ok(renameat2(AT_FDCWD, "a", AT_FDCWD, "b", RENAME_EXCHANGE));
 		exchanging = false;
 		pthread_join(thread, NULL);
 		opened = openat(fd, "key", O_RDONLY);
 	}
-	equal(opened, -1);
-	works(close(fd));
+	expect_equal(opened, -1);
+	expect_ok(close(fd));
 }
 
 struct intruder {
@@ -83,16 +83,16 @@ static int exchange_under_attack(int dir, void *(*attack)(void *))
 	exchanging = true;
 	for (int i = 0; i < INTRUDERS; i++) {
 		intruders[i] = (struct intruder){.dir = dir, .gained = -1};
-		equal(pthread_create(&threads[i], NULL, attack, &intruders[i]), 0);
+		expect_equal(pthread_create(&threads[i], NULL, attack, &intruders[i]), 0);
 	}
-	for (int i = 0; i < rounds(1500) && exchanging; i++)
+	for (int i = 0; i < scaled_count(1500) && exchanging; i++)
 		exchanges += renameat2(AT_FDCWD, "a", AT_FDCWD, "b", RENAME_EXCHANGE) == 0;
 	exchanging = false;
 	for (int i = 0; i < INTRUDERS; i++) {
 		pthread_join(threads[i], NULL);
 		gained = intruders[i].gained >= 0 ? intruders[i].gained : gained;
 	}
-	holds(exchanges > 0);
+	expect_true(exchanges > 0);
 	return gained;
 }
 
@@ -109,13 +109,13 @@ static void *look_for_subdirectory(void *arg)
 /* The kernel has cached the name "sub", so only its own check keeps Bob out. */
 static void racing_exchange_does_not_apply_the_other_directorys_mode(void)
 {
-	works(mkdir("a", 0700));
-	works(mkdir("a/sub", 0755));
+	expect_ok(mkdir("a", 0700));
+	expect_ok(mkdir("a/sub", 0755));
 	become_bob();
-	works(mkdir("b", 0700));
-	int fd = (int)works(open("a", O_PATH));
-	equal(exchange_under_attack(fd, look_for_subdirectory), -1);
-	works(close(fd));
+	expect_ok(mkdir("b", 0700));
+	int fd = (int)expect_ok(open("a", O_PATH));
+	expect_equal(exchange_under_attack(fd, look_for_subdirectory), -1);
+	expect_ok(close(fd));
 }
 
 static void *look_for_key(void *arg)
@@ -131,14 +131,14 @@ static void *look_for_key(void *arg)
 /* A LOOKUP on a serial mount passes no barrier, so an exchange can overlap it. */
 static void lookup_racing_an_exchange_finds_no_file_of_the_other_directory(void)
 {
-	works(mkdir("a", 0700));
-	equal(file_write("a/key", "secret"), 0);
-	works(chmod("a/key", 0644));
+	expect_ok(mkdir("a", 0700));
+	expect_equal(file_write("a/key", "secret"), 0);
+	expect_ok(chmod("a/key", 0644));
 	become_bob();
-	works(mkdir("b", 0700));
-	int fd = (int)works(open("b", O_RDONLY));
-	equal(exchange_under_attack(fd, look_for_key), -1);
-	works(close(fd));
+	expect_ok(mkdir("b", 0700));
+	int fd = (int)expect_ok(open("b", O_RDONLY));
+	expect_equal(exchange_under_attack(fd, look_for_key), -1);
+	expect_ok(close(fd));
 }
 
 static void *look_for_watch(void *arg)
@@ -154,29 +154,29 @@ static void *look_for_watch(void *arg)
 /* NAME@watch shows the owner, the group and the read permissions of NAME. */
 static void lookup_racing_an_exchange_finds_no_watch_of_the_other_directory(void)
 {
-	works(mkdir("a", 0700));
-	equal(file_write("a/key", "secret"), 0);
+	expect_ok(mkdir("a", 0700));
+	expect_equal(file_write("a/key", "secret"), 0);
 	become_bob();
-	works(mkdir("b", 0700));
-	int fd = (int)works(open("b", O_RDONLY));
-	equal(exchange_under_attack(fd, look_for_watch), -1);
-	works(close(fd));
+	expect_ok(mkdir("b", 0700));
+	int fd = (int)expect_ok(open("b", O_RDONLY));
+	expect_equal(exchange_under_attack(fd, look_for_watch), -1);
+	expect_ok(close(fd));
 }
 
 static void a_held_watch_shows_no_attributes_of_the_file_that_takes_its_path(void)
 {
 	struct stat st = {0};
 
-	works(mkdir("a", 0700));
-	equal(file_write("a/key", "secret"), 0);
+	expect_ok(mkdir("a", 0700));
+	expect_equal(file_write("a/key", "secret"), 0);
 	become_bob();
-	works(mkdir("b", 0700));
-	equal(file_write("b/key", "bait"), 0);
-	int fd = (int)works(open("b/key@watch", O_PATH));
-	works(renameat2(AT_FDCWD, "a", AT_FDCWD, "b", RENAME_EXCHANGE));
-	works(fstat(fd, &st));
-	equal(st.st_uid, BOB);
-	works(close(fd));
+	expect_ok(mkdir("b", 0700));
+	expect_equal(file_write("b/key", "bait"), 0);
+	int fd = (int)expect_ok(open("b/key@watch", O_PATH));
+	expect_ok(renameat2(AT_FDCWD, "a", AT_FDCWD, "b", RENAME_EXCHANGE));
+	expect_ok(fstat(fd, &st));
+	expect_equal(st.st_uid, BOB);
+	expect_ok(close(fd));
 }
 
 /* Lists the directory until a listing has other names than "key". */
@@ -204,16 +204,16 @@ static void *list_own_key(void *arg)
  * that root's directory has that name. */
 static void readdir_racing_an_exchange_reveals_nothing_of_the_other_directory(void)
 {
-	works(mkdir("a", 0700));
-	equal(file_write("a/key", "secret"), 0);
-	equal(file_write("a/other", "secret"), 0);
+	expect_ok(mkdir("a", 0700));
+	expect_equal(file_write("a/key", "secret"), 0);
+	expect_equal(file_write("a/other", "secret"), 0);
 	become_bob();
-	works(mkdir("b", 0700));
-	int fd = (int)works(open("b", O_RDONLY));
-	int key = (int)works(open("b/key", O_WRONLY | O_CREAT, 0600));
-	equal(exchange_under_attack(fd, list_own_key), -1);
-	works(close(key));
-	works(close(fd));
+	expect_ok(mkdir("b", 0700));
+	int fd = (int)expect_ok(open("b", O_RDONLY));
+	int key = (int)expect_ok(open("b/key", O_WRONLY | O_CREAT, 0600));
+	expect_equal(exchange_under_attack(fd, list_own_key), -1);
+	expect_ok(close(key));
+	expect_ok(close(fd));
 }
 
 /* The C library would change the user of all threads. */
@@ -248,33 +248,35 @@ static void assert_roots_saves_survive_exchanges(char *roots, char *bobs)
 	int fds[8], lost = 0, exchanges = 0;
 	pthread_t threads[1 + INTRUDERS];
 
-	works(chmod(".", 0777));
-	works(mkdir("a", 0755));
-	works(mkdir("a/sub", 0755));
-	works(mkdir("b", 0755));
-	works(mkdir("b/sub", 0755));
-	works(chown("b", BOB, BOB));
-	int dir = (int)works(open(roots, O_RDONLY));
-	for (int i = 0; i < rounds(30) && !lost; i++) {
+	expect_ok(chmod(".", 0777));
+	expect_ok(mkdir("a", 0755));
+	expect_ok(mkdir("a/sub", 0755));
+	expect_ok(mkdir("b", 0755));
+	expect_ok(mkdir("b/sub", 0755));
+	expect_ok(chown("b", BOB, BOB));
+	int dir = (int)expect_ok(open(roots, O_RDONLY));
+	for (int i = 0; i < scaled_count(30) && !lost; i++) {
 		for (int j = 0; j < 8; j++) {
-			fds[j] = openat(dir, path("%d.%d", i, j), O_WRONLY | O_CREAT, 0600);
-			works(write(fds[j], "data", 4));
+			fds[j] = openat(dir, formatted("%d.%d", i, j), O_WRONLY | O_CREAT, 0600);
+			expect_ok(write(fds[j], "data", 4));
 		}
 		exchanging = true;
-		equal(pthread_create(&threads[INTRUDERS], NULL, exchange_as_bob, &exchanges), 0);
+		expect_equal(pthread_create(&threads[INTRUDERS], NULL, exchange_as_bob, &exchanges),
+			     0);
 		for (int j = 0; j < INTRUDERS; j++)
-			equal(pthread_create(&threads[j], NULL, open_as_bob, j % 2 ? roots : bobs),
-			      0);
+			expect_equal(pthread_create(&threads[j], NULL, open_as_bob,
+						    j % 2 ? roots : bobs),
+				     0);
 		for (int j = 0; j < 8; j++)
-			lost += works(close(fds[j])) < 0;
+			lost += expect_ok(close(fds[j])) < 0;
 		exchanging = false;
 		for (int j = 0; j <= INTRUDERS; j++)
 			pthread_join(threads[j], NULL);
 		for (int j = 0; j < 8; j++)
-			lost += works(faccessat(dir, path("%d.%d", i, j), F_OK, 0)) < 0;
+			lost += expect_ok(faccessat(dir, formatted("%d.%d", i, j), F_OK, 0)) < 0;
 	}
-	holds(exchanges > 0);
-	works(close(dir));
+	expect_true(exchanges > 0);
+	expect_ok(close(dir));
 }
 
 static void root_loses_no_new_file_in_a_directory_that_is_exchanged(void)
@@ -315,52 +317,52 @@ static void create_racing_an_exchange_opens_no_file_of_the_other_directory(void)
 	char name[] = "a";
 	int exchanges = 0;
 
-	works(chmod(".", 0777));
-	works(mkdir("a", 0755));
-	works(mkdir("b", 0755));
-	equal(file_write("b/key", "public"), 0);
-	works(chown("b", BOB, BOB));
-	struct creator c = {.dir = (int)works(open("a", O_RDONLY)),
+	expect_ok(chmod(".", 0777));
+	expect_ok(mkdir("a", 0755));
+	expect_ok(mkdir("b", 0755));
+	expect_equal(file_write("b/key", "public"), 0);
+	expect_ok(chown("b", BOB, BOB));
+	struct creator c = {.dir = (int)expect_ok(open("a", O_RDONLY)),
 			    .other = posix_stat("b/key").st_ino,
-			    .left = rounds(5000)};
+			    .left = scaled_count(5000)};
 	exchanging = true;
-	equal(pthread_create(&exchanger, NULL, exchange_as_bob, &exchanges), 0);
-	equal(pthread_create(&opener, NULL, open_as_bob, name), 0);
-	equal(pthread_create(&helper, NULL, create_key, &c), 0);
+	expect_equal(pthread_create(&exchanger, NULL, exchange_as_bob, &exchanges), 0);
+	expect_equal(pthread_create(&opener, NULL, open_as_bob, name), 0);
+	expect_equal(pthread_create(&helper, NULL, create_key, &c), 0);
 	create_key(&c);
 	pthread_join(helper, NULL);
 	exchanging = false;
 	pthread_join(exchanger, NULL);
 	pthread_join(opener, NULL);
-	equal(c.wrong, 0);
-	holds(exchanges > 0);
-	works(close(c.dir));
+	expect_equal(c.wrong, 0);
+	expect_true(exchanges > 0);
+	expect_ok(close(c.dir));
 }
 
 /* Root looks up each file of its directory once, because a serial mount then caches the name. Bob's
  * directory has every second name too. */
 static void root_finds_its_own_files_in_a_directory_that_is_exchanged(void)
 {
-	int files = rounds(400), missed = 0, wrong = 0, exchanges = 0;
+	int files = scaled_count(400), missed = 0, wrong = 0, exchanges = 0;
 	pthread_t exchanger, opener;
 	char name[] = "a";
 	struct stat st;
 
-	works(chmod(".", 0777));
-	works(mkdir("a", 0755));
-	works(mkdir("b", 0755));
-	works(chown("b", BOB, BOB));
+	expect_ok(chmod(".", 0777));
+	expect_ok(mkdir("a", 0755));
+	expect_ok(mkdir("b", 0755));
+	expect_ok(chown("b", BOB, BOB));
 	for (int i = 0; i < files; i++) {
-		works(close(open(path("a/%d", i), O_WRONLY | O_CREAT, 0644)));
+		expect_ok(close(open(path("a/%d", i), O_WRONLY | O_CREAT, 0644)));
 		if (i % 2)
-			works(symlink("nowhere", path("b/%d", i)));
+			expect_ok(symlink("nowhere", path("b/%d", i)));
 	}
-	int dir = (int)works(open("a", O_RDONLY));
+	int dir = (int)expect_ok(open("a", O_RDONLY));
 	exchanging = true;
-	equal(pthread_create(&exchanger, NULL, exchange_as_bob, &exchanges), 0);
-	equal(pthread_create(&opener, NULL, open_as_bob, name), 0);
+	expect_equal(pthread_create(&exchanger, NULL, exchange_as_bob, &exchanges), 0);
+	expect_equal(pthread_create(&opener, NULL, open_as_bob, name), 0);
 	for (int i = 0; i < files; i++) {
-		int result = fstatat(dir, path("%d", i), &st, AT_SYMLINK_NOFOLLOW);
+		int result = fstatat(dir, formatted("%d", i), &st, AT_SYMLINK_NOFOLLOW);
 		missed += result < 0;
 		wrong += result == 0 && !S_ISREG(st.st_mode);
 		/* These requests spread the lookups over many exchanges. */
@@ -370,10 +372,10 @@ static void root_finds_its_own_files_in_a_directory_that_is_exchanged(void)
 	exchanging = false;
 	pthread_join(exchanger, NULL);
 	pthread_join(opener, NULL);
-	equal(missed, 0);
-	equal(wrong, 0);
-	holds(exchanges > 0);
-	works(close(dir));
+	expect_equal(missed, 0);
+	expect_equal(wrong, 0);
+	expect_true(exchanges > 0);
+	expect_ok(close(dir));
 }
 
 int main(void)

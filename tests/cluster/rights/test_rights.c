@@ -58,7 +58,7 @@ static mode_t mode_of(int fd)
 {
 	struct statx st;
 
-	works(statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_MODE, &st));
+	expect_ok(statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_MODE, &st));
 	return st.stx_mode & 07777;
 }
 
@@ -71,17 +71,17 @@ static void as_alice(void)
 static void root_puts_there(const char *name, const char *text, uid_t owner, mode_t mode)
 {
 	posix_as_root();
-	equal(file_write(there(name), text), 0);
-	works(chown(there(name), owner, owner));
-	works(chmod(there(name), mode));
+	expect_equal(file_write(there(name), text), 0);
+	expect_ok(chown(there(name), owner, owner));
+	expect_ok(chmod(there(name), mode));
 }
 
 static void assert_file_there(const char *name, const char *text, uid_t owner, mode_t mode)
 {
 	posix_as_root();
-	holds(file_is(there(name), text));
-	equal(posix_stat(there(name)).st_uid, owner);
-	equal(posix_mode(there(name)), mode);
+	expect_true(file_is(there(name), text));
+	expect_equal(posix_stat(there(name)).st_uid, owner);
+	expect_equal(posix_mode(there(name)), mode);
 }
 
 static const struct posix_acl for_bob = POSIX_ACL_FOR(BOB);
@@ -94,20 +94,21 @@ static void a_descriptor_gives_no_rights_to_a_file_that_root_took_over(void)
 
 	root_puts_there("f", "draft", ALICE, 0644);
 	as_alice();
-	int fd = (int)works(open(here("f"), O_RDONLY));
+	int fd = (int)expect_ok(open(here("f"), O_RDONLY));
 	root_puts_there("f", "reviewed", ROOT, 0600);
 	as_alice();
-	refused(EACCES, open(proc_fd_path(fd), O_WRONLY | O_TRUNC));
-	refused(EACCES, open(proc_fd_path(fd), O_RDONLY));
-	refused(EACCES, truncate(proc_fd_path(fd), 0));
-	refused(EPERM, fchmod(fd, 04755));
-	refused(EPERM, fchmod(fd, 0666));
-	refused(EPERM, fchown(fd, ALICE, STAFF));
-	refused(EPERM, futimens(fd, times));
-	refused(EACCES, futimens(fd, NULL));
-	refused(EACCES, fsetxattr(fd, "user.a", "1", 1, 0));
-	refused(EPERM, fsetxattr(fd, ACCESS, &for_bob, sizeof(for_bob), 0));
-	refused(EPERM, linkat(AT_FDCWD, proc_fd_path(fd), AT_FDCWD, here("g"), AT_SYMLINK_FOLLOW));
+	expect_errno(EACCES, open(proc_fd_path(fd), O_WRONLY | O_TRUNC));
+	expect_errno(EACCES, open(proc_fd_path(fd), O_RDONLY));
+	expect_errno(EACCES, truncate(proc_fd_path(fd), 0));
+	expect_errno(EPERM, fchmod(fd, 04755));
+	expect_errno(EPERM, fchmod(fd, 0666));
+	expect_errno(EPERM, fchown(fd, ALICE, STAFF));
+	expect_errno(EPERM, futimens(fd, times));
+	expect_errno(EACCES, futimens(fd, NULL));
+	expect_errno(EACCES, fsetxattr(fd, "user.a", "1", 1, 0));
+	expect_errno(EPERM, fsetxattr(fd, ACCESS, &for_bob, sizeof(for_bob), 0));
+	expect_errno(EPERM,
+		     linkat(AT_FDCWD, proc_fd_path(fd), AT_FDCWD, here("g"), AT_SYMLINK_FOLLOW));
 	assert_file_there("f", "reviewed", ROOT, 0600);
 }
 
@@ -116,11 +117,11 @@ static void open_descriptor_stays_writable_after_chown_and_clears_setuid(void)
 {
 	root_puts_there("f", "old", ALICE, 0644);
 	as_alice();
-	int fd = (int)works(open(here("f"), O_WRONLY));
+	int fd = (int)expect_ok(open(here("f"), O_WRONLY));
 	root_puts_there("f", "new", ROOT, 04711);
 	as_alice();
-	works(write(fd, "f", 1));
-	works(close(fd));
+	expect_ok(write(fd, "f", 1));
+	expect_ok(close(fd));
 	assert_file_there("f", "few", ROOT, 0711);
 }
 
@@ -129,14 +130,14 @@ static void a_pending_mode_does_not_land_on_a_file_that_root_took_over(void)
 {
 	root_puts_there("f", "old", ALICE, 0644);
 	as_alice();
-	int fd = (int)works(open(here("f"), O_WRONLY));
-	works(write(fd, "a", 1));
-	works(fchmod(fd, 0666));
+	int fd = (int)expect_ok(open(here("f"), O_WRONLY));
+	expect_ok(write(fd, "a", 1));
+	expect_ok(fchmod(fd, 0666));
 	root_puts_there("f", "new", ROOT, 0600);
 	as_alice();
-	refused(EPERM, fchmod(fd, 0777));
-	works(fsync(fd));
-	refused(EACCES, open(proc_fd_path(fd), O_RDONLY));
+	expect_errno(EPERM, fchmod(fd, 0777));
+	expect_ok(fsync(fd));
+	expect_errno(EACCES, open(proc_fd_path(fd), O_RDONLY));
 	assert_file_there("f", "aew", ROOT, 0600);
 }
 
@@ -144,55 +145,55 @@ static void a_pending_mode_does_not_land_on_a_file_that_root_took_over(void)
 static void a_pending_mode_does_not_undo_a_later_one(void)
 {
 	root_puts_there("f", "old", ALICE, 0644);
-	int fd = (int)works(open(here("f"), O_WRONLY));
-	works(write(fd, "n", 1));
-	works(fchmod(fd, 0644));
-	works(fchown(fd, ALICE, ALICE));
+	int fd = (int)expect_ok(open(here("f"), O_WRONLY));
+	expect_ok(write(fd, "n", 1));
+	expect_ok(fchmod(fd, 0644));
+	expect_ok(fchown(fd, ALICE, ALICE));
 	root_puts_there("f", "secret", ROOT, 0600);
-	works(close(fd));
+	expect_ok(close(fd));
 	assert_file_there("f", "necret", ROOT, 0600);
 }
 
 static void fchmod_to_the_cached_mode_overrides_a_remote_chmod(void)
 {
 	root_puts_there("f", "old", ROOT, 0600);
-	int fd = (int)works(open(here("f"), O_WRONLY));
-	works(write(fd, "n", 1));
+	int fd = (int)expect_ok(open(here("f"), O_WRONLY));
+	expect_ok(write(fd, "n", 1));
 	root_puts_there("f", "new", ROOT, 0666);
-	works(fchmod(fd, 0600));
+	expect_ok(fchmod(fd, 0600));
 	as_alice();
-	equal(try_open(there("f"), O_RDONLY), -EACCES);
+	expect_equal(try_open(there("f"), O_RDONLY), -EACCES);
 }
 
 /* Alice's "a" and root's "r" share one writeback, and both must reach the content "new". */
 static void pending_futimens_of_a_former_owner_does_not_fail_roots_write(void)
 {
 	root_puts_there("f", "old", ALICE, 0600);
-	int roots = (int)works(open(here("f"), O_WRONLY));
+	int roots = (int)expect_ok(open(here("f"), O_WRONLY));
 	as_alice();
-	int fd = (int)works(open(here("f"), O_WRONLY));
-	works(write(fd, "a", 1));
-	works(futimens(fd, NULL));
+	int fd = (int)expect_ok(open(here("f"), O_WRONLY));
+	expect_ok(write(fd, "a", 1));
+	expect_ok(futimens(fd, NULL));
 	root_puts_there("f", "new", ROOT, 0644);
-	works(fchown(roots, ROOT, ROOT));
-	works(pwrite(roots, "r", 1, 1));
-	works(fsync(roots));
+	expect_ok(fchown(roots, ROOT, ROOT));
+	expect_ok(pwrite(roots, "r", 1, 1));
+	expect_ok(fsync(roots));
 	assert_file_there("f", "arw", ROOT, 0644);
 }
 
 static void user_cannot_make_a_deleted_file_of_root_setuid(void)
 {
 	as_alice();
-	int fd = (int)works(open(here("f"), O_RDWR | O_CREAT, 0666));
-	works(write(fd, "a", 1));
+	int fd = (int)expect_ok(open(here("f"), O_RDWR | O_CREAT, 0666));
+	expect_ok(write(fd, "a", 1));
 	root_puts_there("f", "", ROOT, 0666);
 	as_alice();
-	works(fsync(fd));
-	works(unlink(there("f")));
-	holds(fchmod(fd, 04755) < 0);
+	expect_ok(fsync(fd));
+	expect_ok(unlink(there("f")));
+	expect_true(fchmod(fd, 04755) < 0);
 	struct stat st;
-	works(fstat(fd, &st));
-	equal(st.st_mode & S_ISUID, 0);
+	expect_ok(fstat(fd, &st));
+	expect_equal(st.st_mode & S_ISUID, 0);
 }
 
 static void a_deleted_file_gets_no_setgid_for_another_group(void)
@@ -200,16 +201,16 @@ static void a_deleted_file_gets_no_setgid_for_another_group(void)
 	struct stat st;
 
 	as_alice();
-	int fd = (int)works(open(here("f"), O_RDWR | O_CREAT, 0755));
-	works(write(fd, "a", 1));
+	int fd = (int)expect_ok(open(here("f"), O_RDWR | O_CREAT, 0755));
+	expect_ok(write(fd, "a", 1));
 	root_puts_there("f", "", ALICE, 0755);
-	works(chown(there("f"), ALICE, BOB));
+	expect_ok(chown(there("f"), ALICE, BOB));
 	as_alice();
-	works(fsync(fd));
-	works(unlink(there("f")));
-	holds(fchmod(fd, 02755) < 0);
-	works(fstat(fd, &st));
-	equal(st.st_mode & S_ISGID, 0);
+	expect_ok(fsync(fd));
+	expect_ok(unlink(there("f")));
+	expect_true(fchmod(fd, 02755) < 0);
+	expect_ok(fstat(fd, &st));
+	expect_equal(st.st_mode & S_ISGID, 0);
 }
 
 /* If the chgrp were discarded, the kernel would still cache the new group, and allow set-group-ID
@@ -217,29 +218,29 @@ static void a_deleted_file_gets_no_setgid_for_another_group(void)
 static void a_writers_chgrp_is_not_discarded_with_its_content(void)
 {
 	root_puts_there("f", "1", ALICE, 0755);
-	works(chown(there("f"), ALICE, BOB));
+	expect_ok(chown(there("f"), ALICE, BOB));
 	as_alice();
-	int fd = (int)works(open(here("f"), O_WRONLY)),
-	    other = (int)works(open(here("f"), O_RDONLY));
-	works(write(fd, "2", 1));
-	works(fchown(fd, (uid_t)-1, ALICE));
-	works(ftruncate(fd, 0));
-	refused(EFBIG, pwrite(fd, "3", 1, (off_t)1 << 40));
-	refused(EFBIG, close(fd));
-	works(fchmod(other, 02755));
-	equal(posix_stat(there("f")).st_gid, ALICE);
+	int fd = (int)expect_ok(open(here("f"), O_WRONLY)),
+	    other = (int)expect_ok(open(here("f"), O_RDONLY));
+	expect_ok(write(fd, "2", 1));
+	expect_ok(fchown(fd, (uid_t)-1, ALICE));
+	expect_ok(ftruncate(fd, 0));
+	expect_errno(EFBIG, pwrite(fd, "3", 1, (off_t)1 << 40));
+	expect_errno(EFBIG, close(fd));
+	expect_ok(fchmod(other, 02755));
+	expect_equal(posix_stat(there("f")).st_gid, ALICE);
 }
 
 static void writers_last_fchmod_overrides_an_earlier_remote_chmod(void)
 {
 	root_puts_there("f", "old", ROOT, 0644);
-	int fd = (int)works(open(here("f"), O_WRONLY));
-	works(write(fd, "new", 3));
-	works(fchown(fd, ROOT, ROOT));
-	works(fchmod(fd, 0744));
-	works(chmod(there("f"), 0664));
-	works(fchmod(fd, 0700));
-	works(close(fd));
+	int fd = (int)expect_ok(open(here("f"), O_WRONLY));
+	expect_ok(write(fd, "new", 3));
+	expect_ok(fchown(fd, ROOT, ROOT));
+	expect_ok(fchmod(fd, 0744));
+	expect_ok(chmod(there("f"), 0664));
+	expect_ok(fchmod(fd, 0700));
+	expect_ok(close(fd));
 	assert_file_there("f", "new", ROOT, 0700);
 }
 
@@ -247,18 +248,18 @@ static void wider_mode_does_not_expose_earlier_content(void)
 {
 	root_puts_there("f", "secret", ROOT, 0622);
 	as_alice();
-	int fd = (int)works(open(here("f"), O_WRONLY));
+	int fd = (int)expect_ok(open(here("f"), O_WRONLY));
 	root_puts_there("f", "public text", ROOT, 0666);
 	as_alice();
-	works(futimens(fd, NULL));
-	holds(!file_is(proc_fd_path(fd), "secret"));
+	expect_ok(futimens(fd, NULL));
+	expect_true(!file_is(proc_fd_path(fd), "secret"));
 }
 
 static bool is_empty(int fd)
 {
 	struct statx st;
 
-	works(statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_SIZE, &st));
+	expect_ok(statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_SIZE, &st));
 	return st.stx_size == 0;
 }
 
@@ -267,35 +268,37 @@ static void a_deleted_file_gets_no_setuid_back_at_its_last_close(void)
 {
 	root_puts_there("f", "", ROOT, 04777);
 	as_alice();
-	int fd = (int)works(open(here("f"), O_WRONLY)), held = (int)works(open(here("f"), O_PATH));
+	int fd = (int)expect_ok(open(here("f"), O_WRONLY)),
+	    held = (int)expect_ok(open(here("f"), O_PATH));
 	posix_as_root();
-	works(unlink(here("f")));
+	expect_ok(unlink(here("f")));
 	as_alice();
-	works(write(fd, "a", 1));
-	works(close(fd));
+	expect_ok(write(fd, "a", 1));
+	expect_ok(close(fd));
 	cluster_settle(cluster);
-	holds(is_empty(held));
-	equal(mode_of(held), 0777);
+	expect_true(is_empty(held));
+	expect_equal(mode_of(held), 0777);
 }
 
 static void deleted_file_keeps_its_narrowed_mode_after_its_last_close(void)
 {
 	root_puts_there("f", "", ROOT, 0644);
 	root_puts_there("g", "", ROOT, 04755);
-	int fd = (int)works(open(here("f"), O_WRONLY)), held = (int)works(open(here("f"), O_PATH));
-	int program = (int)works(open(here("g"), O_RDONLY)),
-	    held_program = (int)works(open(here("g"), O_PATH));
-	works(unlink(here("f")));
-	works(unlink(here("g")));
-	works(fchmod(program, 0755));
-	works(close(program));
-	works(fchmod(fd, 0600));
-	works(write(fd, "secret", 6));
-	works(close(fd));
+	int fd = (int)expect_ok(open(here("f"), O_WRONLY)),
+	    held = (int)expect_ok(open(here("f"), O_PATH));
+	int program = (int)expect_ok(open(here("g"), O_RDONLY)),
+	    held_program = (int)expect_ok(open(here("g"), O_PATH));
+	expect_ok(unlink(here("f")));
+	expect_ok(unlink(here("g")));
+	expect_ok(fchmod(program, 0755));
+	expect_ok(close(program));
+	expect_ok(fchmod(fd, 0600));
+	expect_ok(write(fd, "secret", 6));
+	expect_ok(close(fd));
 	cluster_settle(cluster);
-	holds(is_empty(held));
-	equal(mode_of(held), 0600);
-	equal(mode_of(held_program), 0755);
+	expect_true(is_empty(held));
+	expect_equal(mode_of(held), 0600);
+	expect_equal(mode_of(held_program), 0755);
 }
 
 /* Copies sleep(1) to the other machine, with `last` as one more byte. */
@@ -305,10 +308,10 @@ static void put_program_there(const char *name, char last, uid_t owner, mode_t m
 	char *program = file_load("/bin/sleep", &size);
 
 	program[size] = last;
-	equal(file_put(there(name), O_TRUNC, program, size + 1), 0);
+	expect_equal(file_put(there(name), O_TRUNC, program, size + 1), 0);
 	free(program);
-	works(chown(there(name), owner, owner));
-	works(chmod(there(name), mode));
+	expect_ok(chown(there(name), owner, owner));
+	expect_ok(chmod(there(name), mode));
 }
 
 static bool runs_from_here(void *ctx)
@@ -326,42 +329,42 @@ static void a_program_that_runs_gets_no_setuid_of_later_content(void)
 	int status;
 
 	put_program_there("sleep", 'a', ALICE, 0755);
-	int fd = (int)works(open(here("sleep"), O_RDONLY));
+	int fd = (int)expect_ok(open(here("sleep"), O_RDONLY));
 	int pid = run_spawn((const char *const[]){here("sleep"), "60", NULL}, "/dev/null");
-	holds(wait_until(runs_from_here, &pid, 30000));
+	expect_true(wait_until(runs_from_here, &pid, /*limit_ms=*/30000));
 	put_program_there("sleep", 'b', ROOT, 04755);
-	works(flock(fd, LOCK_SH));
+	expect_ok(flock(fd, LOCK_SH));
 	mode_t held = mode_of(fd), named = posix_mode(here("sleep"));
 	kill(pid, SIGKILL);
-	holds(run_wait(pid, 30000, &status));
-	equal(held, 0755);
-	equal(named, 04755);
+	expect_true(await_child_exit(pid, /*limit_ms=*/30000, &status));
+	expect_equal(held, 0755);
+	expect_equal(named, 04755);
 }
 
 /* The file is no valid program, so ENOEXEC shows that the kernel has opened it. */
 static void exec_of_an_outdated_setuid_program_fails_with_estale(void)
 {
 	root_puts_there("f", "no program", ROOT, 04755);
-	int fd = (int)works(open(here("f"), O_RDONLY));
+	int fd = (int)expect_ok(open(here("f"), O_RDONLY));
 	root_puts_there("f", "mended", ROOT, 04755);
-	works(access(here("f"), F_OK));
+	expect_ok(access(here("f"), F_OK));
 	as_alice();
-	refused(ESTALE, execl(proc_fd_path(fd), "f", (char *)NULL));
-	refused(ENOEXEC, execl(here("f"), "f", (char *)NULL));
+	expect_errno(ESTALE, execl(proc_fd_path(fd), "f", (char *)NULL));
+	expect_errno(ENOEXEC, execl(here("f"), "f", (char *)NULL));
 }
 
 static int overwrite_secret(const char *name)
 {
 	root_puts_there(name, "secret", ROOT, 0600);
-	int fd = (int)works(open(here(name), O_WRONLY | O_TRUNC));
-	works(write(fd, "public", 6));
+	int fd = (int)expect_ok(open(here(name), O_WRONLY | O_TRUNC));
+	expect_ok(write(fd, "public", 6));
 	return fd;
 }
 
 static void chmod_and_chown(void)
 {
-	works(chmod(here("mode"), 0644));
-	works(chown(here("owner"), BOB, BOB));
+	expect_ok(chmod(here("mode"), 0644));
+	expect_ok(chown(here("owner"), BOB, BOB));
 }
 
 /* cp -p sets the mode through an ACL. In a shell, a process other than the writer sets the mode. */
@@ -369,43 +372,44 @@ static void wider_permissions_do_not_expose_overwritten_content(void)
 {
 	const char *const names[] = {"acl", "mode", "owner"};
 
-	works(fsetxattr(overwrite_secret("acl"), ACCESS, &for_bob, sizeof(for_bob), 0));
+	expect_ok(fsetxattr(overwrite_secret("acl"), ACCESS, &for_bob, sizeof(for_bob), 0));
 	overwrite_secret("mode");
 	overwrite_secret("owner");
 	posix_in_child(chmod_and_chown);
 	posix_as(BOB, BOB, BOB);
 	for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++) {
-		posix_about("%s", names[i]);
-		holds(file_is(there(names[i]), "public"));
-		holds(!file_is(path("%s@-1", there(names[i])), "secret"));
+		posix_failure_context("%s", names[i]);
+		expect_true(file_is(there(names[i]), "public"));
+		expect_true(!file_is(path("%s@-1", there(names[i])), "secret"));
 	}
 }
 
 static void writers_fchmod_does_not_expose_an_old_version(void)
 {
 	root_puts_there("f", "a secret", ROOT, 0600);
-	int fd = (int)works(open(here("f"), O_WRONLY));
+	int fd = (int)expect_ok(open(here("f"), O_WRONLY));
 	root_puts_there("f", "a public", ROOT, 0600);
-	works(write(fd, "A", 1));
-	works(fchmod(fd, 0644));
+	expect_ok(write(fd, "A", 1));
+	expect_ok(fchmod(fd, 0644));
 	as_alice();
-	holds(!file_is(proc_fd_path(fd), "A secret"));
+	expect_true(!file_is(proc_fd_path(fd), "A secret"));
 }
 
 static void new_owner_of_a_truncated_deleted_file_cannot_read_its_old_content(void)
 {
 	root_puts_there("f", "secret", ROOT, 0600);
-	int fd = (int)works(open(here("f"), O_WRONLY)), held = (int)works(open(here("f"), O_PATH));
-	works(unlink(here("f")));
-	works(ftruncate(fd, 0));
-	works(fchown(fd, ALICE, ALICE));
-	works(close(fd));
+	int fd = (int)expect_ok(open(here("f"), O_WRONLY)),
+	    held = (int)expect_ok(open(here("f"), O_PATH));
+	expect_ok(unlink(here("f")));
+	expect_ok(ftruncate(fd, 0));
+	expect_ok(fchown(fd, ALICE, ALICE));
+	expect_ok(close(fd));
 	/* This write gives the RELEASE time to arrive. A stat of the file would tell the kernel its
 	 * owner. */
-	equal(file_write(here("g"), "1"), 0);
+	expect_equal(file_write(here("g"), "1"), 0);
 	as_alice();
 	chmod(proc_fd_path(held), 0644);
-	holds(!file_is(proc_fd_path(held), "secret"));
+	expect_true(!file_is(proc_fd_path(held), "secret"));
 }
 
 /* The kernel copies a write into its pages first. A refused write clears no set-ID bit. */
@@ -414,43 +418,43 @@ static void a_refused_write_is_not_read(void)
 	static char page[4096], got[sizeof(page)];
 
 	root_puts_there("f", "", ROOT, 0666);
-	works(truncate(there("f"), 1 << 20));
+	expect_ok(truncate(there("f"), 1 << 20));
 	as_alice();
-	int reader = (int)works(open(here("f"), O_RDONLY)),
-	    other = (int)works(open(here("f"), O_WRONLY));
-	int fd = (int)works(open(here("f"), O_WRONLY));
+	int reader = (int)expect_ok(open(here("f"), O_RDONLY)),
+	    other = (int)expect_ok(open(here("f"), O_WRONLY));
+	int fd = (int)expect_ok(open(here("f"), O_WRONLY));
 	/* One writeback holds a limited number of separate ranges. */
 	for (off_t at = 2 * sizeof(page); at < 1 << 20 && pwrite(fd, "", 1, at) == 1;)
 		at += 2;
 	memset(page, 'a', sizeof(page));
-	refused(EFBIG, pwrite(fd, page, sizeof(page), 0));
-	works(fsync(other));
+	expect_errno(EFBIG, pwrite(fd, page, sizeof(page), 0));
+	expect_ok(fsync(other));
 	mode_of(reader);
-	works(read(reader, got, sizeof(got)));
-	equal(got[0], 0);
+	expect_ok(read(reader, got, sizeof(got)));
+	expect_equal(got[0], 0);
 }
 
 static void a_held_directory_gives_no_rights_after_root_took_it_over(void)
 {
-	works(mkdir(there("d"), 0777));
+	expect_ok(mkdir(there("d"), 0777));
 	root_puts_there("d/f", "1", ROOT, 0644);
-	works(chown(there("d"), ALICE, ALICE));
+	expect_ok(chown(there("d"), ALICE, ALICE));
 	as_alice();
-	int dir = (int)works(open(here("d"), O_RDONLY));
+	int dir = (int)expect_ok(open(here("d"), O_RDONLY));
 	posix_as_root();
-	works(chown(there("d"), ROOT, ROOT));
-	works(chmod(there("d"), 0755));
+	expect_ok(chown(there("d"), ROOT, ROOT));
+	expect_ok(chmod(there("d"), 0755));
 	as_alice();
-	refused(EPERM, fchmod(dir, 0777));
-	refused(EACCES, mkdirat(dir, "sub", 0755));
-	refused(EACCES, openat(dir, "new", O_WRONLY | O_CREAT, 0644));
-	refused(EACCES, unlinkat(dir, "f", 0));
+	expect_errno(EPERM, fchmod(dir, 0777));
+	expect_errno(EACCES, mkdirat(dir, "sub", 0755));
+	expect_errno(EACCES, openat(dir, "new", O_WRONLY | O_CREAT, 0644));
+	expect_errno(EACCES, unlinkat(dir, "f", 0));
 	posix_as_root();
-	works(rename(there("d"), there("moved")));
+	expect_ok(rename(there("d"), there("moved")));
 	as_alice();
-	holds(fchmod(dir, 0777) < 0);
-	holds(fsetxattr(dir, DEFAULT, &for_bob, sizeof(for_bob), 0) < 0);
-	equal(posix_mode(there("moved")), 0755);
+	expect_true(fchmod(dir, 0777) < 0);
+	expect_true(fsetxattr(dir, DEFAULT, &for_bob, sizeof(for_bob), 0) < 0);
+	expect_equal(posix_mode(there("moved")), 0755);
 }
 
 /* The kernel's owner checks use cached attributes, even after an invalidation. So this test waits
@@ -458,22 +462,22 @@ static void a_held_directory_gives_no_rights_after_root_took_it_over(void)
 static void former_owner_is_still_refused_after_the_settle_period(void)
 {
 	root_puts_there("f", "1", ALICE, 0644);
-	works(mkdir(there("d"), 0755));
-	works(chown(there("d"), ALICE, ALICE));
+	expect_ok(mkdir(there("d"), 0755));
+	expect_ok(chown(there("d"), ALICE, ALICE));
 	as_alice();
-	const int fds[] = {(int)works(open(here("f"), O_RDONLY)),
-			   (int)works(open(here("d"), O_RDONLY))};
+	const int fds[] = {(int)expect_ok(open(here("f"), O_RDONLY)),
+			   (int)expect_ok(open(here("d"), O_RDONLY))};
 	posix_as_root();
-	works(chown(there("f"), BOB, BOB));
-	works(chown(there("d"), BOB, BOB));
+	expect_ok(chown(there("f"), BOB, BOB));
+	expect_ok(chown(there("d"), BOB, BOB));
 	nanosleep(&(struct timespec){.tv_sec = PERMISSION_SETTLE_NS / 1000000000,
 				     .tv_nsec = 500000000},
 		  NULL);
 	as_alice();
 	for (int i = 0; i < 2; i++) {
-		refused(EPERM, fchmod(fds[i], 06777));
-		refused(EPERM, fchown(fds[i], ALICE, ALICE));
-		refused(EPERM, fsetxattr(fds[i], ACCESS, &for_bob, sizeof(for_bob), 0));
+		expect_errno(EPERM, fchmod(fds[i], 06777));
+		expect_errno(EPERM, fchown(fds[i], ALICE, ALICE));
+		expect_errno(EPERM, fsetxattr(fds[i], ACCESS, &for_bob, sizeof(for_bob), 0));
 	}
 	assert_file_there("f", "1", BOB, 0644);
 }
@@ -503,23 +507,23 @@ static void an_old_owner_does_not_reopen_a_busy_file(void)
 		skip();
 	}
 	root_puts_there("f", "1", ALICE, 0600);
-	struct slow_write w = {(int)works(open(here("f"), O_WRONLY)),
+	struct slow_write w = {(int)expect_ok(open(here("f"), O_WRONLY)),
 			       mmap(NULL, size, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)};
 	struct uffdio_register range = {.range = {(uintptr_t)w.page, size},
 					.mode = UFFDIO_REGISTER_MODE_MISSING};
-	works(ioctl(fault.fd, UFFDIO_API, &(struct uffdio_api){.api = UFFD_API}));
-	works(ioctl(fault.fd, UFFDIO_REGISTER, &range));
+	expect_ok(ioctl(fault.fd, UFFDIO_API, &(struct uffdio_api){.api = UFFD_API}));
+	expect_ok(ioctl(fault.fd, UFFDIO_REGISTER, &range));
 	assert_int_equal(pthread_create(&writer, NULL, write_slowly, &w), 0);
-	equal(poll(&fault, 1, 30000), 1);
-	works(chown(there("f"), BOB, BOB));
-	equal(posix_stat(here("f")).st_uid, BOB);
+	expect_equal(poll(&fault, 1, 30000), 1);
+	expect_ok(chown(there("f"), BOB, BOB));
+	expect_equal(posix_stat(here("f")).st_uid, BOB);
 	nanosleep(&(struct timespec){.tv_sec = PERMISSION_SETTLE_NS / 1000000000,
 				     .tv_nsec = 200000000},
 		  NULL);
 	/* seteuid(3) would wait for the other thread. */
 	setfsuid(ALICE);
-	refused(EACCES, open(proc_fd_path(w.fd), O_RDWR));
-	refused(EACCES, open(proc_fd_path(w.fd), O_RDONLY));
+	expect_errno(EACCES, open(proc_fd_path(w.fd), O_RDWR));
+	expect_errno(EACCES, open(proc_fd_path(w.fd), O_RDONLY));
 	setfsuid(0);
 	close(fault.fd);
 	pthread_join(writer, NULL);
@@ -530,42 +534,42 @@ static void writers_fchown_and_fchmod_revoke_access_before_its_close(void)
 {
 	root_puts_there("given", "old", ALICE, 0644);
 	root_puts_there("closed", "old", ROOT, 0666);
-	int given = (int)works(open(there("given"), O_WRONLY)),
-	    closed = (int)works(open(there("closed"), O_WRONLY | O_TRUNC));
-	works(write(given, "new", 3));
-	works(fchown(given, ROOT, ROOT));
-	works(fchmod(closed, 0644));
+	int given = (int)expect_ok(open(there("given"), O_WRONLY)),
+	    closed = (int)expect_ok(open(there("closed"), O_WRONLY | O_TRUNC));
+	expect_ok(write(given, "new", 3));
+	expect_ok(fchown(given, ROOT, ROOT));
+	expect_ok(fchmod(closed, 0644));
 	as_alice();
-	refused(EPERM, chmod(here("given"), 0666));
-	equal(try_open(here("closed"), O_WRONLY), -EACCES);
-	holds(file_is(here("closed"), "old"));
+	expect_errno(EPERM, chmod(here("given"), 0666));
+	expect_equal(try_open(here("closed"), O_WRONLY), -EACCES);
+	expect_true(file_is(here("closed"), "old"));
 }
 
 static void a_held_fifo_gets_new_permissions(void)
 {
-	works(mkfifo(there("fifo"), 0666));
+	expect_ok(mkfifo(there("fifo"), 0666));
 	as_alice();
-	int fd = (int)works(open(here("fifo"), O_PATH));
+	int fd = (int)expect_ok(open(here("fifo"), O_PATH));
 	posix_as_root();
-	works(chmod(there("fifo"), 0600));
-	works(unlink(there("fifo")));
+	expect_ok(chmod(there("fifo"), 0600));
+	expect_ok(unlink(there("fifo")));
 	cluster_settle(cluster);
 	as_alice();
-	equal(try_open(proc_fd_path(fd), O_RDWR), -EACCES);
+	expect_equal(try_open(proc_fd_path(fd), O_RDWR), -EACCES);
 }
 
 static void a_supplementary_group_counts_right_after_a_change(void)
 {
-	works(mkdir(there("d"), 0777));
+	expect_ok(mkdir(there("d"), 0777));
 	as_alice();
-	equal(file_write(here("d/f"), "1"), 0);
+	expect_equal(file_write(here("d/f"), "1"), 0);
 	posix_as_root();
-	works(chown(there("d"), ROOT, STAFF));
-	works(chmod(there("d"), 0770));
+	expect_ok(chown(there("d"), ROOT, STAFF));
+	expect_ok(chmod(there("d"), 0770));
 	as_alice();
-	equal(file_write(here("d/g"), "2"), 0);
-	works(mkdir(here("d/sub"), 0755));
-	works(unlink(here("d/f")));
+	expect_equal(file_write(here("d/g"), "2"), 0);
+	expect_ok(mkdir(here("d/sub"), 0755));
+	expect_ok(unlink(here("d/f")));
 }
 
 /* --- set-user-ID and set-group-ID --- */
@@ -575,11 +579,11 @@ static void chown_without_ids_changes_no_file_of_another_user(void)
 	root_puts_there("program", "1", ROOT, 06755);
 	root_puts_there("f", "1", ROOT, 0666);
 	as_alice();
-	refused(EPERM, chown(here("program"), (uid_t)-1, (gid_t)-1));
-	int fd = (int)works(open(here("f"), O_RDONLY));
+	expect_errno(EPERM, chown(here("program"), (uid_t)-1, (gid_t)-1));
+	int fd = (int)expect_ok(open(here("f"), O_RDONLY));
 	root_puts_there("f", "2", ROOT, 0600);
 	as_alice();
-	works(fchown(fd, (uid_t)-1, (gid_t)-1));
+	expect_ok(fchown(fd, (uid_t)-1, (gid_t)-1));
 	assert_file_there("program", "1", ROOT, 06755);
 	assert_file_there("f", "2", ROOT, 0600);
 }
@@ -587,9 +591,9 @@ static void chown_without_ids_changes_no_file_of_another_user(void)
 static void chown_without_ids_by_root_restores_no_cached_mode(void)
 {
 	root_puts_there("f", "1", ROOT, 0666);
-	int fd = (int)works(open(here("f"), O_RDONLY));
+	int fd = (int)expect_ok(open(here("f"), O_RDONLY));
 	root_puts_there("f", "2", ROOT, 04700);
-	works(fchown(fd, (uid_t)-1, (gid_t)-1));
+	expect_ok(fchown(fd, (uid_t)-1, (gid_t)-1));
 	assert_file_there("f", "2", ROOT, 0700);
 }
 
@@ -599,14 +603,14 @@ static void write_from_outside_the_files_group_clears_setgid(void)
 	root_puts_there("member", "1", STAFF, 02666);
 	root_puts_there("program", "1", ROOT, 04777);
 	as_alice();
-	equal(file_append(here("outsider"), "2"), 0);
-	equal(file_append(here("member"), "2"), 0);
-	int fd = (int)works(open(here("program"), O_WRONLY | O_APPEND));
-	works(write(fd, "2", 1));
+	expect_equal(file_append(here("outsider"), "2"), 0);
+	expect_equal(file_append(here("member"), "2"), 0);
+	int fd = (int)expect_ok(open(here("program"), O_WRONLY | O_APPEND));
+	expect_ok(write(fd, "2", 1));
 	struct statx cached;
-	works(statx(fd, "", AT_EMPTY_PATH, STATX_MODE, &cached));
-	equal(cached.stx_mode & 07777, 0777);
-	works(close(fd));
+	expect_ok(statx(fd, "", AT_EMPTY_PATH, STATX_MODE, &cached));
+	expect_equal(cached.stx_mode & 07777, 0777);
+	expect_ok(close(fd));
 	assert_file_there("outsider", "12", ROOT, 0666);
 	assert_file_there("member", "12", STAFF, 02666);
 	assert_file_there("program", "12", ROOT, 0777);
@@ -616,33 +620,33 @@ static void truncating_an_empty_file_from_outside_its_group_clears_setgid(void)
 {
 	root_puts_there("f", "", ROOT, 02666);
 	as_alice();
-	works(truncate(here("f"), 0));
+	expect_ok(truncate(here("f"), 0));
 	assert_file_there("f", "", ROOT, 0666);
 }
 
 static void an_acl_leaves_setgid_on_a_directory_that_has_moved(void)
 {
-	works(mkdir(there("d"), 0777));
-	works(chown(there("d"), ALICE, STAFF));
-	works(chmod(there("d"), 02777));
-	int fd = (int)works(open(here("d"), O_PATH));
-	works(rename(there("d"), there("e")));
-	equal(posix_mode(here("e")), 02777);
-	works(setxattr(proc_fd_path(fd), ACCESS, &for_bob, sizeof(for_bob), 0));
-	equal(mode_of((int)works(open(there("e"), O_RDONLY))), 02770);
+	expect_ok(mkdir(there("d"), 0777));
+	expect_ok(chown(there("d"), ALICE, STAFF));
+	expect_ok(chmod(there("d"), 02777));
+	int fd = (int)expect_ok(open(here("d"), O_PATH));
+	expect_ok(rename(there("d"), there("e")));
+	expect_equal(posix_mode(here("e")), 02777);
+	expect_ok(setxattr(proc_fd_path(fd), ACCESS, &for_bob, sizeof(for_bob), 0));
+	expect_equal(mode_of((int)expect_ok(open(there("e"), O_RDONLY))), 02770);
 }
 
 /* Returns the mode after Alice has set an ACL through a descriptor that is older than a chgrp. */
 static mode_t mode_after_chgrp_and_acl(const char *name, gid_t before, gid_t after)
 {
 	root_puts_there(name, "1", ALICE, 0755);
-	works(chown(there(name), ALICE, before));
-	int fd = (int)works(open(here(name), O_RDONLY));
-	equal(file_write(there(name), "2"), 0);
-	works(chown(there(name), ALICE, after));
-	works(chmod(there(name), 02755));
+	expect_ok(chown(there(name), ALICE, before));
+	int fd = (int)expect_ok(open(here(name), O_RDONLY));
+	expect_equal(file_write(there(name), "2"), 0);
+	expect_ok(chown(there(name), ALICE, after));
+	expect_ok(chmod(there(name), 02755));
 	as_alice();
-	works(fsetxattr(fd, ACCESS, &for_bob, sizeof(for_bob), 0));
+	expect_ok(fsetxattr(fd, ACCESS, &for_bob, sizeof(for_bob), 0));
 	posix_as_root();
 	return posix_mode(there(name));
 }
@@ -651,13 +655,13 @@ static mode_t mode_after_chgrp_and_acl(const char *name, gid_t before, gid_t aft
 static mode_t mode_after_chgrp_and_chown(const char *name, gid_t before, gid_t after)
 {
 	root_puts_there(name, "1", ALICE, 0644);
-	works(chown(there(name), ALICE, before));
-	works(chmod(there(name), 02644));
-	int fd = (int)works(open(here(name), O_RDONLY));
-	equal(file_write(there(name), "2"), 0);
-	works(chown(there(name), ALICE, after));
+	expect_ok(chown(there(name), ALICE, before));
+	expect_ok(chmod(there(name), 02644));
+	int fd = (int)expect_ok(open(here(name), O_RDONLY));
+	expect_equal(file_write(there(name), "2"), 0);
+	expect_ok(chown(there(name), ALICE, after));
 	as_alice();
-	works(fchown(fd, ALICE, (gid_t)-1));
+	expect_ok(fchown(fd, ALICE, (gid_t)-1));
 	posix_as_root();
 	return posix_mode(there(name));
 }
@@ -666,15 +670,15 @@ static mode_t mode_after_chgrp_and_chown(const char *name, gid_t before, gid_t a
 static mode_t mode_after_chgrp_and_truncate(const char *name, gid_t before, gid_t after)
 {
 	root_puts_there(name, "1", ROOT, 0666);
-	works(chown(there(name), ROOT, before));
-	works(chmod(there(name), 02666));
-	int fd = (int)works(open(here(name), O_WRONLY));
-	equal(file_write(there(name), "2"), 0);
-	works(chown(there(name), ROOT, after));
-	holds(file_is(here(name), "2"));
+	expect_ok(chown(there(name), ROOT, before));
+	expect_ok(chmod(there(name), 02666));
+	int fd = (int)expect_ok(open(here(name), O_WRONLY));
+	expect_equal(file_write(there(name), "2"), 0);
+	expect_ok(chown(there(name), ROOT, after));
+	expect_true(file_is(here(name), "2"));
 	as_alice();
-	works(ftruncate(fd, 0));
-	works(fsync(fd));
+	expect_ok(ftruncate(fd, 0));
+	expect_ok(fsync(fd));
 	posix_as_root();
 	return posix_mode(there(name));
 }
@@ -682,24 +686,24 @@ static mode_t mode_after_chgrp_and_truncate(const char *name, gid_t before, gid_
 /* The arguments are the file's old and new group. Alice is in STAFF, but not in BOB. */
 static void the_newest_group_decides_whether_a_call_takes_setgid_away(void)
 {
-	equal(mode_after_chgrp_and_acl("member", BOB, STAFF), 02770);
-	equal(mode_after_chgrp_and_acl("outsider", STAFF, BOB), 0770);
-	equal(mode_after_chgrp_and_chown("member2", BOB, STAFF), 02644);
-	equal(mode_after_chgrp_and_chown("outsider2", STAFF, BOB), 0644);
-	equal(mode_after_chgrp_and_truncate("member3", BOB, STAFF), 02666);
-	equal(mode_after_chgrp_and_truncate("outsider3", STAFF, BOB), 0666);
+	expect_equal(mode_after_chgrp_and_acl("member", BOB, STAFF), 02770);
+	expect_equal(mode_after_chgrp_and_acl("outsider", STAFF, BOB), 0770);
+	expect_equal(mode_after_chgrp_and_chown("member2", BOB, STAFF), 02644);
+	expect_equal(mode_after_chgrp_and_chown("outsider2", STAFF, BOB), 0644);
+	expect_equal(mode_after_chgrp_and_truncate("member3", BOB, STAFF), 02666);
+	expect_equal(mode_after_chgrp_and_truncate("outsider3", STAFF, BOB), 0666);
 }
 
 static void group_member_can_link_a_file_after_its_write_cleared_setgid(void)
 {
 	root_puts_there("f", "1", ROOT, 0775);
-	works(chown(there("f"), ROOT, STAFF));
-	works(chmod(there("f"), 02775));
+	expect_ok(chown(there("f"), ROOT, STAFF));
+	expect_ok(chmod(there("f"), 02775));
 	as_alice();
-	int fd = (int)works(open(here("f"), O_WRONLY));
-	works(write(fd, "2", 1));
-	works(fsync(fd));
-	works(link(here("f"), here("g")));
+	int fd = (int)expect_ok(open(here("f"), O_WRONLY));
+	expect_ok(write(fd, "2", 1));
+	expect_ok(fsync(fd));
+	expect_ok(link(here("f"), here("g")));
 }
 
 /* --- new files --- */
@@ -707,144 +711,144 @@ static void group_member_can_link_a_file_after_its_write_cleared_setgid(void)
 static void a_users_new_file_does_not_merge_into_roots(void)
 {
 	as_alice();
-	int fd = (int)works(open(here("f"), O_RDWR | O_CREAT | O_APPEND, 0644));
-	works(write(fd, "alice", 5));
-	works(fchmod(fd, 0666));
+	int fd = (int)expect_ok(open(here("f"), O_RDWR | O_CREAT | O_APPEND, 0644));
+	expect_ok(write(fd, "alice", 5));
+	expect_ok(fchmod(fd, 0666));
 	root_puts_there("roots", "secret", ROOT, 0600);
-	works(rename(there("roots"), there("f")));
+	expect_ok(rename(there("roots"), there("f")));
 	as_alice();
-	refused(EEXIST, fsync(fd));
+	expect_errno(EEXIST, fsync(fd));
 	char text[16] = "";
-	works(pread(fd, text, sizeof(text) - 1, 0));
-	holds(strcmp(text, "alice") == 0);
-	refused(EEXIST, close(fd));
+	expect_ok(pread(fd, text, sizeof(text) - 1, 0));
+	expect_true(strcmp(text, "alice") == 0);
+	expect_errno(EEXIST, close(fd));
 	assert_file_there("f", "secret", ROOT, 0600);
 }
 
 static void roots_new_file_does_not_merge_into_a_users(void)
 {
-	int fd = (int)works(open(there("f"), O_WRONLY | O_CREAT, 0600));
-	works(write(fd, "secret", 6));
+	int fd = (int)expect_ok(open(there("f"), O_WRONLY | O_CREAT, 0600));
+	expect_ok(write(fd, "secret", 6));
 	as_alice();
-	equal(file_write(here("f"), "alice"), -EACCES);
-	equal(file_write(here("own"), "alice"), 0);
-	works(rename(here("own"), here("f")));
+	expect_equal(file_write(here("f"), "alice"), -EACCES);
+	expect_equal(file_write(here("own"), "alice"), 0);
+	expect_ok(rename(here("own"), here("f")));
 	posix_as_root();
-	refused(EEXIST, close(fd));
+	expect_errno(EEXIST, close(fd));
 	assert_file_there("f", "alice", ALICE, 0644);
 }
 
 static void once_readable_new_file_does_not_merge_into_a_private_file(void)
 {
 	root_puts_there("key", "a secret", ROOT, 0600);
-	int fd = (int)works(open(here("f"), O_WRONLY | O_CREAT, 0644));
-	works(write(fd, "A", 1));
+	int fd = (int)expect_ok(open(here("f"), O_WRONLY | O_CREAT, 0644));
+	expect_ok(write(fd, "A", 1));
 	as_alice();
-	works(open(here("f"), O_RDONLY));
+	expect_ok(open(here("f"), O_RDONLY));
 	posix_as_root();
-	works(fchmod(fd, 0600));
-	works(rename(there("key"), there("f")));
-	refused(EEXIST, close(fd));
+	expect_ok(fchmod(fd, 0600));
+	expect_ok(rename(there("key"), there("f")));
+	expect_errno(EEXIST, close(fd));
 	assert_file_there("f", "a secret", ROOT, 0600);
 }
 
 static void user_cannot_take_a_name_that_root_reserved_with_o_excl(void)
 {
-	works(chmod(there(""), 01777));
-	int fd = (int)works(open(there("f"), O_WRONLY | O_CREAT | O_EXCL, 0600));
+	expect_ok(chmod(there(""), 01777));
+	int fd = (int)expect_ok(open(there("f"), O_WRONLY | O_CREAT | O_EXCL, 0600));
 	as_alice();
-	equal(file_write(here("f"), "alice"), -EACCES);
-	equal(file_write(here("g"), "alice"), 0);
-	refused(EPERM, rename(here("g"), here("f")));
+	expect_equal(file_write(here("f"), "alice"), -EACCES);
+	expect_equal(file_write(here("g"), "alice"), 0);
+	expect_errno(EPERM, rename(here("g"), here("f")));
 	posix_as_root();
-	works(write(fd, "secret", 6));
-	works(close(fd));
+	expect_ok(write(fd, "secret", 6));
+	expect_ok(close(fd));
 	assert_file_there("f", "secret", ROOT, 0600);
 }
 
 static void an_exclusive_file_never_merges(void)
 {
 	root_puts_there("g", "the renamed file", ROOT, 0644);
-	int fd = (int)works(open(here("f"), O_WRONLY | O_CREAT | O_EXCL, 0644));
-	works(write(fd, "old", 3));
-	works(rename(there("g"), there("f")));
-	refused(EEXIST, close(fd));
+	int fd = (int)expect_ok(open(here("f"), O_WRONLY | O_CREAT | O_EXCL, 0644));
+	expect_ok(write(fd, "old", 3));
+	expect_ok(rename(there("g"), there("f")));
+	expect_errno(EEXIST, close(fd));
 	assert_file_there("f", "the renamed file", ROOT, 0644);
 }
 
 static void two_new_files_of_one_user_merge(void)
 {
 	as_alice();
-	int fd = (int)works(open(here("log"), O_WRONLY | O_CREAT | O_APPEND, 0666));
-	works(write(fd, "b", 1));
-	equal(file_append(there("log"), "a"), 0);
-	works(close(fd));
-	holds(file_is(there("log"), "ab"));
+	int fd = (int)expect_ok(open(here("log"), O_WRONLY | O_CREAT | O_APPEND, 0666));
+	expect_ok(write(fd, "b", 1));
+	expect_equal(file_append(there("log"), "a"), 0);
+	expect_ok(close(fd));
+	expect_true(file_is(there("log"), "ab"));
 }
 
 static void members_of_a_group_append_to_one_new_file(void)
 {
-	works(chown(there(""), ROOT, STAFF));
-	works(chmod(there(""), 02770));
+	expect_ok(chown(there(""), ROOT, STAFF));
+	expect_ok(chmod(there(""), 02770));
 	as_alice();
-	int alice = (int)works(open(here("log"), O_WRONLY | O_CREAT | O_APPEND, 0660));
-	works(write(alice, "a", 1));
+	int alice = (int)expect_ok(open(here("log"), O_WRONLY | O_CREAT | O_APPEND, 0660));
+	expect_ok(write(alice, "a", 1));
 	posix_as(BOB, BOB, STAFF);
-	int bob = (int)works(open(there("log"), O_WRONLY | O_CREAT | O_APPEND, 0660));
-	works(write(bob, "b", 1));
-	works(close(bob));
+	int bob = (int)expect_ok(open(there("log"), O_WRONLY | O_CREAT | O_APPEND, 0660));
+	expect_ok(write(bob, "b", 1));
+	expect_ok(close(bob));
 	as_alice();
-	works(close(alice));
-	holds(file_is(there("log"), "ba"));
+	expect_ok(close(alice));
+	expect_true(file_is(there("log"), "ba"));
 }
 
 static void a_new_file_does_not_appear_in_a_directory_that_root_took_over(void)
 {
-	works(mkdir(there("d"), 0777));
+	expect_ok(mkdir(there("d"), 0777));
 	as_alice();
-	int fd = (int)works(open(here("d/job"), O_WRONLY | O_CREAT, 0644));
-	works(write(fd, "1", 1));
+	int fd = (int)expect_ok(open(here("d/job"), O_WRONLY | O_CREAT, 0644));
+	expect_ok(write(fd, "1", 1));
 	posix_as_root();
-	works(chmod(there("d"), 0755));
+	expect_ok(chmod(there("d"), 0755));
 	as_alice();
-	refused(EACCES, close(fd));
-	refused(ENOENT, access(there("d/job"), F_OK));
+	expect_errno(EACCES, close(fd));
+	expect_errno(ENOENT, access(there("d/job"), F_OK));
 }
 
 static void a_harmless_change_of_its_directory_keeps_a_new_file(void)
 {
-	works(mkdir(there("d"), 0770));
-	works(chown(there("d"), ROOT, STAFF));
+	expect_ok(mkdir(there("d"), 0770));
+	expect_ok(chown(there("d"), ROOT, STAFF));
 	as_alice();
-	int fd = (int)works(open(here("d/f"), O_WRONLY | O_CREAT, 0644));
-	works(write(fd, "1", 1));
+	int fd = (int)expect_ok(open(here("d/f"), O_WRONLY | O_CREAT, 0644));
+	expect_ok(write(fd, "1", 1));
 	posix_as_root();
-	works(chmod(there("d"), 0775));
+	expect_ok(chmod(there("d"), 0775));
 	as_alice();
-	works(close(fd));
+	expect_ok(close(fd));
 	assert_file_there("d/f", "1", ALICE, 0644);
 }
 
 static void a_directory_with_roots_new_file_is_not_empty(void)
 {
-	works(mkdir(there("d"), 0755));
-	int fd = (int)works(open(there("d/f"), O_WRONLY | O_CREAT | O_EXCL, 0600));
+	expect_ok(mkdir(there("d"), 0755));
+	int fd = (int)expect_ok(open(there("d/f"), O_WRONLY | O_CREAT | O_EXCL, 0600));
 	as_alice();
-	refused(ENOTEMPTY, rmdir(here("d")));
-	works(fsync(fd));
+	expect_errno(ENOTEMPTY, rmdir(here("d")));
+	expect_ok(fsync(fd));
 }
 
 static void a_new_file_has_the_default_acl_of_its_creation(void)
 {
-	int plain = (int)works(open(here("plain"), O_WRONLY | O_CREAT, 0660));
-	works(setxattr(there(""), DEFAULT, &for_bob, sizeof(for_bob), 0));
-	int heir = (int)works(open(here("heir"), O_WRONLY | O_CREAT, 0660));
-	works(fsync(plain));
-	works(removexattr(there(""), DEFAULT));
-	works(fsync(heir));
+	int plain = (int)expect_ok(open(here("plain"), O_WRONLY | O_CREAT, 0660));
+	expect_ok(setxattr(there(""), DEFAULT, &for_bob, sizeof(for_bob), 0));
+	int heir = (int)expect_ok(open(here("heir"), O_WRONLY | O_CREAT, 0660));
+	expect_ok(fsync(plain));
+	expect_ok(removexattr(there(""), DEFAULT));
+	expect_ok(fsync(heir));
 	posix_as(BOB, BOB, BOB);
-	equal(try_open(there("plain"), O_RDONLY), -EACCES);
-	equal(try_open(there("heir"), O_RDWR), 0);
+	expect_equal(try_open(there("plain"), O_RDONLY), -EACCES);
+	expect_equal(try_open(there("heir"), O_RDWR), 0);
 }
 
 /* --- directories --- */
@@ -853,31 +857,31 @@ static void chmod_of_the_mount_root_is_enforced_on_other_nodes(void)
 {
 	root_puts_there("f", "1", ROOT, 0644);
 	as_alice();
-	holds(file_is(here("f"), "1"));
+	expect_true(file_is(here("f"), "1"));
 	posix_as_root();
-	works(chmod(cluster->nodes[0].mount, 0700));
+	expect_ok(chmod(cluster->nodes[0].mount, 0700));
 	as_alice();
-	equal(try_open(here("f"), O_RDONLY), -EACCES);
+	expect_equal(try_open(here("f"), O_RDONLY), -EACCES);
 	posix_as_root();
 	cluster_settle(cluster);
-	equal(posix_mode(cluster->nodes[1].mount), 0700);
-	works(chmod(cluster->nodes[1].mount, 0755));
-	works(chmod(cluster->nodes[0].mount, 0755));
+	expect_equal(posix_mode(cluster->nodes[1].mount), 0700);
+	expect_ok(chmod(cluster->nodes[1].mount, 0755));
+	expect_ok(chmod(cluster->nodes[0].mount, 0755));
 }
 
 static void chmod_700_of_a_directory_is_enforced_immediately_on_other_nodes(void)
 {
-	works(mkdir(there("a"), 0755));
-	works(mkdir(there("a/b"), 0755));
+	expect_ok(mkdir(there("a"), 0755));
+	expect_ok(mkdir(there("a/b"), 0755));
 	root_puts_there("a/b/f", "1", ROOT, 0644);
-	for (int i = 0; i < rounds(400); i++) {
-		works(chmod(here("a"), 0755));
+	for (int i = 0; i < scaled_count(400); i++) {
+		expect_ok(chmod(here("a"), 0755));
 		as_alice();
-		equal(try_open(here("a/b/f"), O_RDONLY), 0);
+		expect_equal(try_open(here("a/b/f"), O_RDONLY), 0);
 		posix_as_root();
-		works(chmod(there("a"), 0700));
+		expect_ok(chmod(there("a"), 0700));
 		as_alice();
-		equal(try_open(here(i % 2 ? "a/b/f" : "a/b"), O_RDONLY), -EACCES);
+		expect_equal(try_open(here(i % 2 ? "a/b/f" : "a/b"), O_RDONLY), -EACCES);
 		posix_as_root();
 	}
 }
@@ -892,25 +896,25 @@ static void assert_eacces_after_chmod_700_of_ancestor(int (*call)(int below))
 	bool in_time = false;
 	int result = 0;
 
-	works(mkdir(there("a"), 0755));
+	expect_ok(mkdir(there("a"), 0755));
 	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
-		works(mkdir(there(names[i]), 0755));
-		works(chown(there(names[i]), ALICE, ALICE));
+		expect_ok(mkdir(there(names[i]), 0755));
+		expect_ok(chown(there(names[i]), ALICE, ALICE));
 	}
 	root_puts_there("a/b/f", "1", ROOT, 0644);
-	int below = (int)works(open(here("a/b"), O_PATH));
+	int below = (int)expect_ok(open(here("a/b"), O_PATH));
 	for (int i = 0; i < 20 && !in_time; i++) {
-		works(chmod(here("a"), 0755));
+		expect_ok(chmod(here("a"), 0755));
 		posix_stat(here("a/b/c"));
 		double began = now_seconds();
-		works(chmod(there("a"), 0700));
+		expect_ok(chmod(there("a"), 0700));
 		as_alice();
 		result = call(below) < 0 ? -errno : 0;
 		in_time = now_seconds() - began < PERMISSION_SETTLE_NS / 1e9;
 		posix_as_root();
 	}
-	holds(in_time);
-	equal(result, -EACCES);
+	expect_true(in_time);
+	expect_equal(result, -EACCES);
 }
 
 static int open_a_file(int below)
@@ -937,7 +941,7 @@ static int exchange_with_a_directory(int below)
 /* getxattr(2) passes no barrier, so an open first makes this machine catch up. */
 static int get_an_xattr_of_a_directory(int below)
 {
-	equal(try_open(here("open"), O_RDONLY), 0);
+	expect_equal(try_open(here("open"), O_RDONLY), 0);
 	return (int)getxattr(path("%s/c", proc_fd_path(below)), "user.a", NULL, 0);
 }
 
@@ -968,202 +972,204 @@ static void exchange_is_refused_if_an_ancestor_became_private_during_the_walk(vo
 
 static void a_working_directory_shows_nothing_of_the_tree_in_its_place(void)
 {
-	works(mkdir(there("app"), 0755));
-	works(mkdir(there("app/tls"), 0755));
-	works(chdir(here("app/tls")));
+	expect_ok(mkdir(there("app"), 0755));
+	expect_ok(mkdir(there("app/tls"), 0755));
+	expect_ok(chdir(here("app/tls")));
 	/* The kernel now keeps the attributes and the ACL, so later calls begin with a LOOKUP. */
 	as_alice();
-	works(statx(AT_FDCWD, ".", AT_STATX_FORCE_SYNC, STATX_MODE, &(struct statx){0}));
-	refused(ENOENT, open("key", O_RDONLY));
+	expect_ok(statx(AT_FDCWD, ".", AT_STATX_FORCE_SYNC, STATX_MODE, &(struct statx){0}));
+	expect_errno(ENOENT, open("key", O_RDONLY));
 	posix_as_root();
-	works(rename(there("app"), there("old")));
-	works(mkdir(there("app"), 0700));
+	expect_ok(rename(there("app"), there("old")));
+	expect_ok(mkdir(there("app"), 0700));
 	as_alice();
-	refused(ENOENT, open("key", O_RDONLY));
+	expect_errno(ENOENT, open("key", O_RDONLY));
 	posix_as_root();
-	works(mkdir(there("app/tls"), 0755));
-	works(setxattr(there("app/tls"), "user.a", "1", 1, 0));
+	expect_ok(mkdir(there("app/tls"), 0755));
+	expect_ok(setxattr(there("app/tls"), "user.a", "1", 1, 0));
 	root_puts_there("app/tls/key", "secret", ROOT, 0644);
 	as_alice();
-	refused(ENOENT, open("key", O_RDONLY));
-	refused(ENOENT, open("no such name", O_RDONLY));
-	refused(ENOENT, open("key@", O_RDONLY));
-	works(open(".", O_RDONLY));
-	refused(ENODATA, getxattr(".", "user.a", NULL, 0));
-	refused(ENODATA, getxattr(".", DEFAULT, NULL, 0));
+	expect_errno(ENOENT, open("key", O_RDONLY));
+	expect_errno(ENOENT, open("no such name", O_RDONLY));
+	expect_errno(ENOENT, open("key@", O_RDONLY));
+	expect_ok(open(".", O_RDONLY));
+	expect_errno(ENODATA, getxattr(".", "user.a", NULL, 0));
+	expect_errno(ENODATA, getxattr(".", DEFAULT, NULL, 0));
 }
 
 static void a_working_directory_shows_no_acl_of_the_tree_in_its_place(void)
 {
-	works(mkdir(there("app"), 0755));
-	works(mkdir(there("app/moved"), 0755));
-	works(mkdir(there("app/removed"), 0755));
-	int moved = (int)works(open(here("app/moved"), O_RDONLY));
-	int removed = (int)works(open(here("app/removed"), O_RDONLY));
-	works(rmdir(there("app/removed")));
-	works(rename(there("app"), there("old")));
-	works(mkdir(there("app"), 0700));
-	works(mkdir(there("app/moved"), 0755));
-	works(mkdir(there("app/removed"), 0755));
-	works(setxattr(there("app/moved"), ACCESS, &for_bob, sizeof(for_bob), 0));
-	works(setxattr(there("app/removed"), ACCESS, &for_bob, sizeof(for_bob), 0));
-	refused(ENOENT, access(here("barrier"), F_OK));
+	expect_ok(mkdir(there("app"), 0755));
+	expect_ok(mkdir(there("app/moved"), 0755));
+	expect_ok(mkdir(there("app/removed"), 0755));
+	int moved = (int)expect_ok(open(here("app/moved"), O_RDONLY));
+	int removed = (int)expect_ok(open(here("app/removed"), O_RDONLY));
+	expect_ok(rmdir(there("app/removed")));
+	expect_ok(rename(there("app"), there("old")));
+	expect_ok(mkdir(there("app"), 0700));
+	expect_ok(mkdir(there("app/moved"), 0755));
+	expect_ok(mkdir(there("app/removed"), 0755));
+	expect_ok(setxattr(there("app/moved"), ACCESS, &for_bob, sizeof(for_bob), 0));
+	expect_ok(setxattr(there("app/removed"), ACCESS, &for_bob, sizeof(for_bob), 0));
+	expect_errno(ENOENT, access(here("barrier"), F_OK));
 	as_alice();
-	holds(fgetxattr(moved, ACCESS, NULL, 0) < 0);
-	holds(fgetxattr(removed, ACCESS, NULL, 0) < 0);
+	expect_true(fgetxattr(moved, ACCESS, NULL, 0) < 0);
+	expect_true(fgetxattr(removed, ACCESS, NULL, 0) < 0);
 }
 
 static void chmod_is_enforced_on_a_directory_that_moved_away_and_back(void)
 {
-	works(mkdir(there("d"), 0755));
-	works(mkdir(there("other"), 0755));
-	works(chdir(here("d")));
+	expect_ok(mkdir(there("d"), 0755));
+	expect_ok(mkdir(there("other"), 0755));
+	expect_ok(chdir(here("d")));
 	for (int i = 0; i < 2; i++) {
-		works(renameat2(AT_FDCWD, there("d"), AT_FDCWD, there("other"), RENAME_EXCHANGE));
-		equal(try_open(here("d"), O_RDONLY), 0);
+		expect_ok(
+			renameat2(AT_FDCWD, there("d"), AT_FDCWD, there("other"), RENAME_EXCHANGE));
+		expect_equal(try_open(here("d"), O_RDONLY), 0);
 	}
-	works(chmod(there("d"), 0700));
+	expect_ok(chmod(there("d"), 0700));
 	root_puts_there("d/key", "secret", ROOT, 0644);
 	as_alice();
-	refused(EACCES, open("key", O_RDONLY));
+	expect_errno(EACCES, open("key", O_RDONLY));
 }
 
 static void a_path_leads_into_a_directory_that_was_just_replaced(void)
 {
-	works(mkdir(there("d"), 0777));
-	for (int i = 0; i < rounds(200); i++) {
+	expect_ok(mkdir(there("d"), 0777));
+	for (int i = 0; i < scaled_count(200); i++) {
 		as_alice();
-		equal(try_open(here("d"), O_RDONLY), 0);
+		expect_equal(try_open(here("d"), O_RDONLY), 0);
 		posix_as_root();
-		works(rename(there("d"), there(path("old%d", i))));
-		works(mkdir(there("d"), 0777));
-		equal(file_write(there("d/f"), "1"), 0);
+		expect_ok(rename(there("d"), there(path("old%d", i))));
+		expect_ok(mkdir(there("d"), 0777));
+		expect_equal(file_write(there("d/f"), "1"), 0);
 		as_alice();
 		if (i % 3 == 0)
-			holds(file_is(here("d/f"), "1"));
+			expect_true(file_is(here("d/f"), "1"));
 		else if (i % 3 == 1)
-			works(mkdir(here("d/sub"), 0755));
+			expect_ok(mkdir(here("d/sub"), 0755));
 		posix_as_root();
-		works(chmod(here("d"), 01777));
-		equal(posix_mode(there(path("old%d", i))) & 01000, i ? 01000 : 0);
+		expect_ok(chmod(here("d"), 01777));
+		expect_equal(posix_mode(there(path("old%d", i))) & 01000, i ? 01000 : 0);
 	}
 }
 
 static void a_held_directory_keeps_its_own_rights_and_names(void)
 {
-	works(mkdir(there("d"), 0777));
-	works(mkdir(there("private"), 0700));
+	expect_ok(mkdir(there("d"), 0777));
+	expect_ok(mkdir(there("private"), 0700));
 	root_puts_there("private/secret", "1", ROOT, 0666);
-	int fd = (int)works(open(here("d"), O_PATH));
-	works(renameat2(AT_FDCWD, there("d"), AT_FDCWD, there("private"), RENAME_EXCHANGE));
+	int fd = (int)expect_ok(open(here("d"), O_PATH));
+	expect_ok(renameat2(AT_FDCWD, there("d"), AT_FDCWD, there("private"), RENAME_EXCHANGE));
 	as_alice();
-	refused(ENOENT, openat(fd, "secret", O_PATH));
-	works(close((int)works(openat(fd, "new", O_WRONLY | O_CREAT | O_EXCL, 0666))));
-	works(access(here("private/new"), F_OK));
-	refused(EACCES, open(here("d/secret"), O_PATH));
+	expect_errno(ENOENT, openat(fd, "secret", O_PATH));
+	expect_ok(close((int)expect_ok(openat(fd, "new", O_WRONLY | O_CREAT | O_EXCL, 0666))));
+	expect_ok(access(here("private/new"), F_OK));
+	expect_errno(EACCES, open(here("d/secret"), O_PATH));
 }
 
 static void a_held_directory_shows_no_attributes_of_its_successor(void)
 {
-	works(mkdir(there("d"), 0700));
-	works(mkdir(there("e"), 0777));
-	int fd = (int)works(open(here("d"), O_PATH));
-	works(renameat2(AT_FDCWD, there("d"), AT_FDCWD, there("e"), RENAME_EXCHANGE));
-	equal(posix_mode(here("e")), 0700);
-	equal(mode_of(fd), 0700);
-	works(rename(there("d"), there("e")));
-	equal(try_open(here("e"), O_RDONLY), 0);
-	equal(mode_of(fd), 0700);
+	expect_ok(mkdir(there("d"), 0700));
+	expect_ok(mkdir(there("e"), 0777));
+	int fd = (int)expect_ok(open(here("d"), O_PATH));
+	expect_ok(renameat2(AT_FDCWD, there("d"), AT_FDCWD, there("e"), RENAME_EXCHANGE));
+	expect_equal(posix_mode(here("e")), 0700);
+	expect_equal(mode_of(fd), 0700);
+	expect_ok(rename(there("d"), there("e")));
+	expect_equal(try_open(here("e"), O_RDONLY), 0);
+	expect_equal(mode_of(fd), 0700);
 }
 
 static void exchange_there(const char *name, const char *name2)
 {
-	works(renameat2(AT_FDCWD, there(name), AT_FDCWD, there(name2), RENAME_EXCHANGE));
+	expect_ok(renameat2(AT_FDCWD, there(name), AT_FDCWD, there(name2), RENAME_EXCHANGE));
 	cluster_settle(cluster);
 }
 
 /* Makes "e", where any user could have put the link "f" to root's file "shadow". */
 static void plant_link(void)
 {
-	works(mkdir(there("e"), 0777));
+	expect_ok(mkdir(there("e"), 0777));
 	root_puts_there("shadow", "secret", ROOT, 0600);
-	works(symlink(there("shadow"), there("e/f")));
+	expect_ok(symlink(there("shadow"), there("e/f")));
 }
 
 static void fchmodat_follows_its_directory_through_a_remote_exchange(void)
 {
-	works(mkdir(there("d"), 0755));
+	expect_ok(mkdir(there("d"), 0755));
 	root_puts_there("d/f", "own", ROOT, 0644);
 	plant_link();
-	int fd = (int)works(open(here("d"), O_PATH));
+	int fd = (int)expect_ok(open(here("d"), O_PATH));
 	exchange_there("d", "e");
-	works(fchmodat(fd, "f", 0666, 0));
-	equal(posix_mode(there("e/f")), 0666);
-	equal(posix_mode(there("shadow")), 0600);
+	expect_ok(fchmodat(fd, "f", 0666, 0));
+	expect_equal(posix_mode(there("e/f")), 0666);
+	expect_equal(posix_mode(there("shadow")), 0600);
 }
 
 static void a_call_in_a_removed_directory_follows_no_link_of_its_successor(void)
 {
-	works(mkdir(there("d"), 0755));
+	expect_ok(mkdir(there("d"), 0755));
 	plant_link();
-	int fd = (int)works(open(here("d"), O_PATH));
-	works(rename(there("e"), there("d")));
+	int fd = (int)expect_ok(open(here("d"), O_PATH));
+	expect_ok(rename(there("e"), there("d")));
 	cluster_settle(cluster);
-	refused(ENOENT, fchmodat(fd, "f", 0666, 0));
-	equal(posix_mode(there("shadow")), 0600);
+	expect_errno(ENOENT, fchmodat(fd, "f", 0666, 0));
+	expect_equal(posix_mode(there("shadow")), 0600);
 }
 
 /* Only root can write "e", but any user could have put the link into its subdirectory. */
 static void a_removed_directory_shows_no_name_of_the_directory_at_its_path(void)
 {
-	works(mkdir(there("d"), 0755));
-	works(mkdir(there("e"), 0755));
-	works(mkdir(there("e/sub"), 0777));
+	expect_ok(mkdir(there("d"), 0755));
+	expect_ok(mkdir(there("e"), 0755));
+	expect_ok(mkdir(there("e/sub"), 0777));
 	root_puts_there("shadow", "secret", ROOT, 0600);
-	works(symlink(there("shadow"), there("e/sub/f")));
-	int fd = (int)works(open(here("d"), O_PATH));
-	works(rename(there("e"), there("d")));
+	expect_ok(symlink(there("shadow"), there("e/sub/f")));
+	int fd = (int)expect_ok(open(here("d"), O_PATH));
+	expect_ok(rename(there("e"), there("d")));
 	cluster_settle(cluster);
-	refused(ENOENT, fchmodat(fd, "sub/f", 0666, 0));
-	equal(posix_mode(there("shadow")), 0600);
+	expect_errno(ENOENT, fchmodat(fd, "sub/f", 0666, 0));
+	expect_equal(posix_mode(there("shadow")), 0600);
 }
 
 static void a_moved_directory_shows_no_special_name_of_the_directory_at_its_path(void)
 {
-	works(mkdir(there("d"), 0755));
+	expect_ok(mkdir(there("d"), 0755));
 	plant_link();
-	int fd = (int)works(open(here("d"), O_RDONLY));
+	int fd = (int)expect_ok(open(here("d"), O_RDONLY));
 	exchange_there("d", "e");
-	const char *numbered = path("f@%ld", (long)node_number(cluster, 0, "revision"));
+	const char *numbered =
+		path("f@%ld", (long)node_status_number(cluster, /*node=*/0, "revision"));
 	/* "f@-1" is left out, because the past belongs to the path (docs/security-details.md). */
 	const char *names[] = {numbered, "f@0s", "f@now", "f@watch"};
 	for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++)
-		refused(ENOENT, fchmodat(fd, names[i], 0666, 0));
-	equal(posix_mode(there("shadow")), 0600);
+		expect_errno(ENOENT, fchmodat(fd, names[i], 0666, 0));
+	expect_equal(posix_mode(there("shadow")), 0600);
 }
 
 static void a_rename_publishes_no_file_of_the_directory_that_takes_its_path(void)
 {
-	works(mkdir(there("d"), 0777));
-	works(mkdir(there("closed"), 0700));
+	expect_ok(mkdir(there("d"), 0777));
+	expect_ok(mkdir(there("closed"), 0700));
 	root_puts_there("d/f", "bait", ALICE, 0644);
 	root_puts_there("d/g", "bait", ALICE, 0644);
 	root_puts_there("closed/f", "old", ROOT, 0600);
-	int writer = (int)works(open(here("closed/f"), O_WRONLY));
-	works(write(writer, "n", 1));
+	int writer = (int)expect_ok(open(here("closed/f"), O_WRONLY));
+	expect_ok(write(writer, "n", 1));
 	for (int exchanges = 0; exchanges < 2; exchanges++) {
 		as_alice();
-		int fd = (int)works(open(here("d"), O_PATH));
+		int fd = (int)expect_ok(open(here("d"), O_PATH));
 		posix_as_root();
 		exchange_there("d", "closed");
 		as_alice();
-		works(exchanges ? renameat(fd, "f", fd, "g")
-				: renameat2(fd, "g", fd, "f", RENAME_EXCHANGE));
+		expect_ok(exchanges ? renameat(fd, "f", fd, "g")
+				    : renameat2(fd, "g", fd, "f", RENAME_EXCHANGE));
 		assert_file_there("d/f", "old", ROOT, 0600);
 		exchange_there("d", "closed");
 	}
-	works(write(writer, "ew", 2));
-	works(close(writer));
+	expect_ok(write(writer, "ew", 2));
+	expect_ok(close(writer));
 	assert_file_there("closed/f", "new", ROOT, 0600);
 }
 
@@ -1174,24 +1180,24 @@ static void a_listing_leads_to_no_file_of_the_directory_that_takes_its_path(void
 	struct dirent64 entry;
 	const size_t dots_size = 24;
 
-	works(mkdir(there("d"), 0755));
-	works(mkdir(there("closed"), 0700));
+	expect_ok(mkdir(there("d"), 0755));
+	expect_ok(mkdir(there("closed"), 0700));
 	root_puts_there("d/f", "public", ROOT, 0644);
 	root_puts_there("d/other", "public", ROOT, 0644);
 	cluster_settle(cluster);
 	as_alice();
-	int listing = (int)works(open(here("d"), O_RDONLY));
-	works(lseek(listing, 1, SEEK_SET));
-	works(getdents64(listing, &entry, dots_size));
-	works(openat(listing, "other", O_PATH));
+	int listing = (int)expect_ok(open(here("d"), O_RDONLY));
+	expect_ok(lseek(listing, 1, SEEK_SET));
+	expect_ok(getdents64(listing, &entry, dots_size));
+	expect_ok(openat(listing, "other", O_PATH));
 	posix_as_root();
 	exchange_there("d", "closed");
-	works(rename(there("closed/f"), there("d/f")));
+	expect_ok(rename(there("closed/f"), there("d/f")));
 	root_puts_there("d/f", "secret", ROOT, 0644);
 	cluster_settle(cluster);
 	as_alice();
-	works(getdents64(listing, &entry, sizeof(entry)));
-	equal(openat(listing, "f", O_RDONLY), -1);
+	expect_ok(getdents64(listing, &entry, sizeof(entry)));
+	expect_equal(openat(listing, "f", O_RDONLY), -1);
 }
 
 static void reopened_watch_reveals_nothing_of_a_private_directory_at_its_path(void)
@@ -1199,30 +1205,30 @@ static void reopened_watch_reveals_nothing_of_a_private_directory_at_its_path(vo
 	const char *names[] = {"public", "private", "missing"};
 	int fds[3];
 
-	works(mkdir(there("d"), 0777));
-	works(mkdir(there("closed"), 0700));
+	expect_ok(mkdir(there("d"), 0777));
+	expect_ok(mkdir(there("closed"), 0700));
 	root_puts_there("closed/public", "1", ROOT, 0644);
 	root_puts_there("closed/private", "1", ROOT, 0600);
 	as_alice();
 	for (int i = 0; i < 3; i++) {
-		equal(file_write(here(path("d/%s", names[i])), "bait"), 0);
-		fds[i] = (int)works(open(here(path("d/%s@watch", names[i])), O_PATH));
+		expect_equal(file_write(here(path("d/%s", names[i])), "bait"), 0);
+		fds[i] = (int)expect_ok(open(here(path("d/%s@watch", names[i])), O_PATH));
 	}
-	works(renameat2(AT_FDCWD, there("d"), AT_FDCWD, there("closed"), RENAME_EXCHANGE));
+	expect_ok(renameat2(AT_FDCWD, there("d"), AT_FDCWD, there("closed"), RENAME_EXCHANGE));
 	for (int i = 0; i < 3; i++)
-		refused(EACCES, open(proc_fd_path(fds[i]), O_RDONLY));
+		expect_errno(EACCES, open(proc_fd_path(fds[i]), O_RDONLY));
 }
 
 /* The kernel does not know that the directory is removed, and so sends the CREATE. */
 static void no_file_is_created_below_a_removed_directory(void)
 {
-	works(mkdir(here("d"), 0777));
-	works(mkdir(here("d/sub"), 0777));
-	int fd = (int)works(open(here("d/sub"), O_RDONLY));
-	equal(mode_of(fd), 0777);
-	works(rmdir(there("d/sub")));
-	works(rmdir(here("d")));
-	refused(ENOENT, openat(fd, "f", O_WRONLY | O_CREAT, 0666));
+	expect_ok(mkdir(here("d"), 0777));
+	expect_ok(mkdir(here("d/sub"), 0777));
+	int fd = (int)expect_ok(open(here("d/sub"), O_RDONLY));
+	expect_equal(mode_of(fd), 0777);
+	expect_ok(rmdir(there("d/sub")));
+	expect_ok(rmdir(here("d")));
+	expect_errno(ENOENT, openat(fd, "f", O_WRONLY | O_CREAT, 0666));
 }
 
 /* --- tallyctl publish --- */
@@ -1234,21 +1240,21 @@ static void publish(const char *text, mode_t dir_mode, mode_t mode)
 
 	posix_as_root();
 	mkdir(tree, 0755);
-	equal(file_write(path("%s/key", tree), text), 0);
-	works(chmod(path("%s/key", tree), mode));
-	works(chmod(tree, dir_mode));
+	expect_equal(file_write(path("%s/key", tree), text), 0);
+	expect_ok(chmod(path("%s/key", tree), mode));
+	expect_ok(chmod(tree, dir_mode));
 	tallyctl(cluster, 0, &r, "publish", tree, "--to", path("%d/tls", number), NULL);
-	equal(r.status, 0);
-	run_done(&r);
+	expect_equal(r.status, 0);
+	run_result_free(&r);
 }
 
 static bool reads_under_lock(int fd, const char *expected)
 {
 	char text[32] = "";
 
-	works(flock(fd, LOCK_SH));
-	works(pread(fd, text, sizeof(text) - 1, 0));
-	works(close(fd));
+	expect_ok(flock(fd, LOCK_SH));
+	expect_ok(pread(fd, text, sizeof(text) - 1, 0));
+	expect_ok(close(fd));
 	return strcmp(text, expected) == 0;
 }
 
@@ -1256,7 +1262,7 @@ static int open_placeholder(void)
 {
 	publish("placeholder", 0755, 0644);
 	as_alice();
-	return (int)works(open(there("tls/key"), O_RDONLY));
+	return (int)expect_ok(open(there("tls/key"), O_RDONLY));
 }
 
 /* A lock advances a descriptor to the newest version, unless the permissions were narrowed. */
@@ -1264,42 +1270,42 @@ static void publish_shows_no_secret_to_the_reader_of_a_placeholder(void)
 {
 	int fd = open_placeholder();
 	publish("secret", 0755, 0600);
-	holds(reads_under_lock(fd, "placeholder"));
+	expect_true(reads_under_lock(fd, "placeholder"));
 
 	fd = open_placeholder();
 	publish("placeholder", 0755, 0600);
 	publish("secret", 0755, 0600);
-	holds(reads_under_lock(fd, "placeholder"));
+	expect_true(reads_under_lock(fd, "placeholder"));
 
 	fd = open_placeholder();
 	publish("secret", 0700, 0644);
-	holds(reads_under_lock(fd, "placeholder"));
+	expect_true(reads_under_lock(fd, "placeholder"));
 
 	fd = open_placeholder();
 	publish("public", 0755, 0644);
-	holds(reads_under_lock(fd, "public"));
+	expect_true(reads_under_lock(fd, "public"));
 }
 
 static void publish_drops_an_acl_that_a_user_planted_on_the_file(void)
 {
-	works(mkdir(there("tls"), 0755));
+	expect_ok(mkdir(there("tls"), 0755));
 	root_puts_there("tls/key", "", BOB, 0600);
-	works(setxattr(there("tls/key"), ACCESS, &for_bob, sizeof(for_bob), 0));
+	expect_ok(setxattr(there("tls/key"), ACCESS, &for_bob, sizeof(for_bob), 0));
 	publish("secret", 0755, 0640);
 	posix_as(BOB, BOB, BOB);
-	equal(try_open(there("tls/key"), O_RDONLY), -EACCES);
+	expect_equal(try_open(there("tls/key"), O_RDONLY), -EACCES);
 }
 
 static void publish_drops_an_acl_that_a_user_planted_on_the_directory(void)
 {
-	works(mkdir(there("tls"), 0755));
-	works(chown(there("tls"), BOB, BOB));
-	works(setxattr(there("tls"), ACCESS, &for_bob, sizeof(for_bob), 0));
-	works(setxattr(there("tls"), DEFAULT, &for_bob, sizeof(for_bob), 0));
+	expect_ok(mkdir(there("tls"), 0755));
+	expect_ok(chown(there("tls"), BOB, BOB));
+	expect_ok(setxattr(there("tls"), ACCESS, &for_bob, sizeof(for_bob), 0));
+	expect_ok(setxattr(there("tls"), DEFAULT, &for_bob, sizeof(for_bob), 0));
 	publish("secret", 0775, 0640);
 	posix_as(BOB, BOB, BOB);
-	equal(try_open(there("tls/key"), O_RDONLY), -EACCES);
-	refused(EACCES, unlink(there("tls/key")));
+	expect_equal(try_open(there("tls/key"), O_RDONLY), -EACCES);
+	expect_errno(EACCES, unlink(there("tls/key")));
 }
 
 /* With an ACL, the group bits of the mode are its mask. The owning group itself has no rights. */
@@ -1309,12 +1315,12 @@ static void publish_gives_a_group_no_rights_that_an_acl_denies_it(void)
 	struct run_result r;
 
 	publish("secret", 0755, 0600);
-	works(setxattr(key, ACCESS, &for_bob, sizeof(for_bob), 0));
-	equal(posix_mode(key), 0770);
-	tallyctl(cluster, 0, &r, "publish", path("%s/tree%d", cluster->dir, number), "--to",
-		 path("%d/tls", number), NULL);
-	run_done(&r);
-	equal(posix_mode(there("tls/key")), 0700);
+	expect_ok(setxattr(key, ACCESS, &for_bob, sizeof(for_bob), 0));
+	expect_equal(posix_mode(key), 0770);
+	tallyctl(cluster, /*node=*/0, &r, "publish", path("%s/tree%d", cluster->dir, number),
+		 "--to", path("%d/tls", number), NULL);
+	run_result_free(&r);
+	expect_equal(posix_mode(there("tls/key")), 0700);
 }
 
 static void run_on_two(void **state)
@@ -1322,14 +1328,14 @@ static void run_on_two(void **state)
 	const struct posix_rule *rule = *state;
 
 	if (!cluster)
-		cluster = cluster_up(2, path("%sallow_other,writeback_idle=0,timeout=30s",
-					     serial ? "consistency=serial," : ""));
+		cluster = cluster_up(2, formatted("%sallow_other,writeback_idle=0,timeout=30s",
+						  serial ? "consistency=serial," : ""));
 	posix_start();
 	for (int fd = 0; fd < FDS_MAX; fd++)
 		was_open[fd] = fcntl(fd, F_GETFD) >= 0;
 	number++;
-	works(chmod(cluster->dir, 0755));
-	works(mkdir(there(""), 0777));
+	expect_ok(chmod(cluster->dir, 0755));
+	expect_ok(mkdir(there(""), 0777));
 	rule->check();
 	for (int fd = 0; fd < FDS_MAX; fd++)
 		if (!was_open[fd])

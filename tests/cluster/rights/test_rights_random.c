@@ -263,11 +263,11 @@ static char difference[1024];
 
 static bool trees_are_equal(int node, const char *below)
 {
-	const char *local = path("%s%s", t.top[node][LOCAL], below);
+	const char *local = formatted("%s%s", t.top[node][LOCAL], below);
 	char a[256], b[256];
 	bool same = true;
 
-	describe(path("%s%s", t.top[node][TALLY], below), a, sizeof(a));
+	describe(formatted("%s%s", t.top[node][TALLY], below), a, sizeof(a));
 	describe(local, b, sizeof(b));
 	if (strcmp(a, b) != 0) {
 		snprintf(difference, sizeof(difference), "%s on n%d is %s, and locally %s", below,
@@ -441,14 +441,14 @@ static void set_closed(int fd[2])
 static void random_calls_get_no_access_that_a_local_disk_refuses(void **state)
 {
 	const char *asked = getenv("RIGHTS_CALLS"), *seed = getenv("SEED");
-	unsigned calls = asked ? (unsigned)strtoul(asked, NULL, 10) : (unsigned)rounds(20000);
+	unsigned calls = asked ? (unsigned)strtoul(asked, NULL, 10) : (unsigned)scaled_count(20000);
 
 	(void)state;
 	each_held(set_closed);
 	posix_start();
 	t.seed = seed ? (unsigned)strtoul(seed, NULL, 10) : (unsigned)time(NULL);
 	note("SEED=%u", t.seed);
-	cluster_require();
+	skip_unless_mounts_work();
 	t.c = cluster_new(NODES, "allow_other,timeout=30s,election=2s");
 	cluster_start(t.c);
 	for (int node = 0; node < NODES; node++) {

@@ -45,10 +45,11 @@ static void failed_assertion_logs_location_node_term_and_index(void **state)
 	assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT);
 	assert_true(read(ends[0], said, sizeof(said) - 1) > 0);
 	close(ends[0]);
-	assert_string_equal(strchr(said, ' '),
-			    path(" n2 error: Assertion failed at %s:%d, in term 7 at index 1234: "
-				 "two == 3; this is a bug in tallyfs\n",
-				 __FILE__, FAILING_LINE));
+	assert_string_equal(
+		strchr(said, ' '),
+		formatted(" n2 error: Assertion failed at %s:%d, in term 7 at index 1234: "
+			  "two == 3; this is a bug in tallyfs\n",
+			  __FILE__, FAILING_LINE));
 }
 
 int main(void)

@@ -25,10 +25,10 @@ static void reader_returns_every_type_that_the_writer_wrote(void **state)
 	assert_int_equal(reader_u16(&r), 0xfedc);
 	assert_int_equal(reader_u32(&r), 0xfedcba98);
 	assert_true(reader_u64(&r) == 0xfedcba9876543210);
-	struct span s = reader_bytes(&r, 3);
+	struct span s = reader_bytes(&r, /*size_max=*/3);
 	assert_int_equal(s.size, 3);
 	assert_memory_equal(s.data, "a\0b", 3);
-	s = reader_bytes(&r, 100);
+	s = reader_bytes(&r, /*size_max=*/100);
 	assert_int_equal(s.size, 4);
 	assert_memory_equal(s.data, "name", 4);
 	assert_int_equal(reader_left(&r), 3);
@@ -68,10 +68,10 @@ static void a_length_over_the_limit_or_over_the_end_fails(void **state)
 {
 	struct reader r = reader_over("\5\0\0\0abcde", 9);
 	(void)state;
-	assert_null(reader_bytes(&r, 4).data);
+	assert_null(reader_bytes(&r, /*size_max=*/4).data);
 	assert_true(r.failed);
 	r = reader_over("\6\0\0\0abcde", 9);
-	assert_null(reader_bytes(&r, 100).data);
+	assert_null(reader_bytes(&r, /*size_max=*/100).data);
 	assert_true(r.failed);
 	r = reader_over("\xff\xff\xff\xff", 4);
 	assert_null(reader_bytes(&r, SIZE_MAX).data);
@@ -101,10 +101,10 @@ static void an_empty_writer_gives_no_null_pointer(void **state)
 	struct writer w = {0};
 
 	(void)state;
-	assert_non_null(writer_span(&w, 0, 0).data);
+	assert_non_null(writer_span(&w, /*offset=*/0, 0).data);
 	assert_non_null(writer_reserve(&w, 0));
 	writer_raw(&w, "abc", 3);
-	assert_true(span_equal(writer_span(&w, 1, 2), (struct span){"bc", 2}));
+	assert_true(span_equal(writer_span(&w, /*offset=*/1, 2), (struct span){"bc", 2}));
 	writer_free(&w);
 }
 
@@ -115,7 +115,7 @@ static void a_length_can_be_filled_in_later(void **state)
 	writer_u8(&w, 9);
 	writer_u32(&w, 0);
 	writer_raw(&w, "abc", 3);
-	writer_patch_u32(&w, 1, 3);
+	writer_patch_u32(&w, /*offset=*/1, 3);
 	assert_int_equal(w.size, 8);
 	assert_memory_equal(w.data, "\x9\x3\0\0\0abc", 8);
 	writer_free(&w);

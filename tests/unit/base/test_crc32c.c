@@ -25,7 +25,7 @@ static uint32_t crc_by_definition(const uint8_t *bytes, size_t size)
 static void crc32c_gives_the_standard_check_value(void **state)
 {
 	(void)state;
-	assert_int_equal(crc32c(0, "123456789", 9), 0xe3069283);
+	assert_int_equal(crc32c(/*crc=*/0, "123456789", 9), 0xe3069283);
 	assert_int_equal(crc_by_definition((const uint8_t *)"123456789", 9), 0xe3069283);
 }
 
@@ -33,18 +33,18 @@ static void crc32c_matches_the_vectors_of_rfc_3720(void **state)
 {
 	uint8_t bytes[32] = {0};
 	(void)state;
-	assert_int_equal(crc32c(0, bytes, 32), 0x8a9136aa);
+	assert_int_equal(crc32c(/*crc=*/0, bytes, 32), 0x8a9136aa);
 	memset(bytes, 0xff, 32);
-	assert_int_equal(crc32c(0, bytes, 32), 0x62a8ab43);
+	assert_int_equal(crc32c(/*crc=*/0, bytes, 32), 0x62a8ab43);
 	for (uint8_t i = 0; i < 32; i++)
 		bytes[i] = i;
-	assert_int_equal(crc32c(0, bytes, 32), 0x46dd794e);
+	assert_int_equal(crc32c(/*crc=*/0, bytes, 32), 0x46dd794e);
 }
 
 static void crc32c_of_empty_input_returns_the_seed(void **state)
 {
 	(void)state;
-	assert_int_equal(crc32c(0, NULL, 0), 0);
+	assert_int_equal(crc32c(/*crc=*/0, NULL, 0), 0);
 	assert_int_equal(crc32c(0x1234, "", 0), 0x1234);
 }
 
@@ -54,11 +54,11 @@ static void crc32c_can_be_continued_across_any_split(void **state)
 	(void)state;
 	for (size_t i = 0; i < sizeof(bytes); i++)
 		bytes[i] = (uint8_t)(i * 7 + 3);
-	uint32_t whole = crc32c(0, bytes, sizeof(bytes));
+	uint32_t whole = crc32c(/*crc=*/0, bytes, sizeof(bytes));
 	for (size_t split = 0; split <= sizeof(bytes); split++)
-		assert_int_equal(
-			crc32c(crc32c(0, bytes, split), bytes + split, sizeof(bytes) - split),
-			whole);
+		assert_int_equal(crc32c(crc32c(/*crc=*/0, bytes, split), bytes + split,
+					sizeof(bytes) - split),
+				 whole);
 }
 
 static void crc32c_matches_the_definition_at_any_size_and_alignment(void **state)
@@ -69,7 +69,7 @@ static void crc32c_matches_the_definition_at_any_size_and_alignment(void **state
 		bytes[i] = (uint8_t)(i * i + 11);
 	for (size_t offset = 0; offset < 9; offset++)
 		for (size_t size = 0; size + offset <= sizeof(bytes); size++)
-			assert_int_equal(crc32c(0, bytes + offset, size),
+			assert_int_equal(crc32c(/*crc=*/0, bytes + offset, size),
 					 crc_by_definition(bytes + offset, size));
 }
 
@@ -85,8 +85,9 @@ static void crc32c_reads_nothing_beyond_its_input(void **state)
 	for (size_t i = 0; i < page; i++)
 		start[i] = (uint8_t)(i * i + i / 256);
 	for (size_t size = 0; size <= 4096; size++) {
-		assert_int_equal(crc32c(0, start, size), crc_by_definition(start, size));
-		assert_int_equal(crc32c(0, end - size, size), crc_by_definition(end - size, size));
+		assert_int_equal(crc32c(/*crc=*/0, start, size), crc_by_definition(start, size));
+		assert_int_equal(crc32c(/*crc=*/0, end - size, size),
+				 crc_by_definition(end - size, size));
 	}
 	munmap(map, 3 * page);
 }

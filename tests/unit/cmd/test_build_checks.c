@@ -19,7 +19,7 @@ static bool is_refused(const char *library, const char *version, const char *nam
 		  "PKG_CONFIG_PATH=$dir:$PKG_CONFIG_PATH cmd/packaging/deps.sh --check build",
 		  version, library);
 	const bool refused = r.status != 0 && strstr(r.err, name);
-	run_done(&r);
+	run_result_free(&r);
 	return refused;
 }
 

@@ -35,7 +35,7 @@ static void each_time_format_is_parsed_and_round_trips(void **state)
 		assert_true(timestamp_parse(forms[i][0], NOW_NS, &ns));
 		timestamp_format(ns, TIMESTAMP_LOCAL, text);
 		assert_string_equal(text, forms[i][1]);
-		assert_true(timestamp_parse(text, 0, &again));
+		assert_true(timestamp_parse(text, /*now_ns=*/0, &again));
 		assert_int_equal(again, ns - ns % 1000000000);
 	}
 }

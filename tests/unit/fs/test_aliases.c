@@ -14,10 +14,10 @@ static void an_alias_fits_32_bits_until_the_store_needs_those_numbers(void **sta
 	(void)state;
 	aliases_init(&t);
 	assert_int_equal(aliases_get(&t, INO).st_ino, INO);
-	aliases_renew(&t, INO, 10);
+	aliases_renew(&t, INO, /*since=*/10);
 	assert_int_equal(aliases_get(&t, INO).st_ino, UINT32_MAX);
-	aliases_number_for(&t, UINT64_C(1) << 31, 11);
-	aliases_renew(&t, INO, 12);
+	aliases_number_for(&t, UINT64_C(1) << 31, /*version=*/11);
+	aliases_renew(&t, INO, /*since=*/12);
 	assert_int_equal(aliases_get(&t, INO).st_ino, INT64_MAX - 1);
 	aliases_done(&t);
 }
@@ -28,12 +28,12 @@ static void only_versions_since_the_rewrite_share_its_alias(void **state)
 
 	(void)state;
 	aliases_init(&t);
-	aliases_renew(&t, INO, 10);
+	aliases_renew(&t, INO, /*since=*/10);
 	const uint64_t alias = aliases_get(&t, INO).st_ino;
-	aliases_renew(&t, INO, 10);
-	assert_int_equal(aliases_number_for(&t, INO, 11), alias);
-	assert_int_not_equal(aliases_number_for(&t, INO, 9), alias);
-	assert_int_not_equal(aliases_number_for(&t, INO, 9), INO);
+	aliases_renew(&t, INO, /*since=*/10);
+	assert_int_equal(aliases_number_for(&t, INO, /*version=*/11), alias);
+	assert_int_not_equal(aliases_number_for(&t, INO, /*version=*/9), alias);
+	assert_int_not_equal(aliases_number_for(&t, INO, /*version=*/9), INO);
 	aliases_done(&t);
 }
 
@@ -51,7 +51,7 @@ static void a_restart_keeps_the_latest_alias_from_its_earliest_version(void **st
 	aliases_restore(&t, INO, (struct alias){later, 30});
 	assert_int_equal(aliases_get(&t, INO).st_ino, later);
 	assert_int_equal(aliases_get(&t, INO).since, 20);
-	aliases_renew(&t, INO + 1, 50);
+	aliases_renew(&t, INO + 1, /*since=*/50);
 	assert_int_equal(aliases_get(&t, INO + 1).st_ino, later - 1);
 	aliases_done(&t);
 }
@@ -63,12 +63,12 @@ static void a_full_table_forgets_the_file_that_was_renumbered_least_recently(voi
 	(void)state;
 	aliases_init(&t);
 	for (uint64_t ino = 1; ino <= ALIASES_MAX; ino++)
-		aliases_renew(&t, ino, 10);
-	aliases_renew(&t, 1, 11);
-	aliases_renew(&t, ALIASES_MAX + 1, 12);
-	assert_int_equal(aliases_get(&t, 1).since, 11);
-	assert_int_equal(aliases_get(&t, 2).st_ino, 2);
-	assert_int_equal(aliases_get(&t, 3).since, 10);
+		aliases_renew(&t, ino, /*since=*/10);
+	aliases_renew(&t, /*ino=*/1, /*since=*/11);
+	aliases_renew(&t, ALIASES_MAX + 1, /*since=*/12);
+	assert_int_equal(aliases_get(&t, /*ino=*/1).since, 11);
+	assert_int_equal(aliases_get(&t, /*ino=*/2).st_ino, 2);
+	assert_int_equal(aliases_get(&t, /*ino=*/3).since, 10);
 	aliases_done(&t);
 }
 

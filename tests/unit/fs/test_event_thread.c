@@ -105,13 +105,13 @@ static void each_change_is_delivered_once_with_its_kind(void **state)
 {
 	struct followed *x = *state;
 	struct world *w = &x->w;
-	put(w, "d/k", "1");
-	put(w, "d/k", "2");
-	RUN(w, .type = COMMAND_SETATTR, .key = text("d/k"), .set.mask = SET_MODE, .mode = 0600);
-	rename_flags(w, "d/k", "d/l", 0);
-	RUN(w, .type = COMMAND_UNLINK, .key = text("d/l"));
+	put_file(w, "d/k", "1");
+	put_file(w, "d/k", "2");
+	APPLY(w, .type = COMMAND_SETATTR, .key = text("d/k"), .set.mask = SET_MODE, .mode = 0600);
+	rename_with_flags(w, "d/k", "d/l", 0);
+	APPLY(w, .type = COMMAND_UNLINK, .key = text("d/l"));
 	watch_hub_applied(x->h);
-	wait_for(&x->seen, 6);
+	wait_for(&x->seen, /*count=*/6);
 	assert_string_equal(seen(x), "new 2\tput\td\nnew 2\tput\td/k\n3\tput\td/k\nattributes "
 				     "4\tput\td/k\n5\trename\td/k\td/l\n6\tdelete\td/l\n");
 }
@@ -121,12 +121,12 @@ static void no_event_is_delivered_before_its_batch_is_announced(void **state)
 	struct followed *x = *state;
 	struct timespec until;
 	x->held = true;
-	put(&x->w, "a", "1");
+	put_file(&x->w, "a", "1");
 	watch_hub_applied(x->h);
-	wait_for(&x->seen, 1);
+	wait_for(&x->seen, /*count=*/1);
 	/* This put is applied, but its batch has not ended. The event thread finds the put when it
 	 * looks for more events after the first. */
-	put(&x->w, "b", "1");
+	put_file(&x->w, "b", "1");
 	sem_post(&x->go);
 	clock_gettime(CLOCK_REALTIME, &until);
 	until.tv_nsec += 50000000;
@@ -136,7 +136,7 @@ static void no_event_is_delivered_before_its_batch_is_announced(void **state)
 	}
 	assert_int_equal(sem_timedwait(&x->seen, &until), -1);
 	watch_hub_applied(x->h);
-	wait_for(&x->seen, 1);
+	wait_for(&x->seen, /*count=*/1);
 	assert_string_equal(seen(x), "new 2\tput\ta\nnew 3\tput\tb\n");
 }
 
@@ -146,7 +146,7 @@ static void the_idle_callback_runs_again_after_the_delay_it_returns(void **state
 	x->again_ms = 20;
 	int64_t begin = clock_mono_ns();
 	event_thread_wake(x->f);
-	wait_for(&x->idle, 2);
+	wait_for(&x->idle, /*count=*/2);
 	assert_true(clock_mono_ns() - begin >= 20000000);
 }
 
@@ -156,14 +156,14 @@ static void compacted_events_are_reported_lost_and_delivery_resumes(void **state
 	struct followed *x = *state;
 	struct world *w = &x->w;
 	for (int i = 0; i < 10; i++)
-		put(w, "a", i % 2 ? "1" : "2");
-	RUN(w, .type = COMMAND_COMPACT, .compact.revision = 9);
+		put_file(w, "a", i % 2 ? "1" : "2");
+	APPLY(w, .type = COMMAND_COMPACT, .compact.revision = 9);
 	watch_hub_applied(x->h);
-	wait_for(&x->lost, 1);
+	wait_for(&x->lost, /*count=*/1);
 	assert_int_equal(x->lost_up_to, 11);
-	put(w, "b", "1");
+	put_file(w, "b", "1");
 	watch_hub_applied(x->h);
-	wait_for(&x->seen, 1);
+	wait_for(&x->seen, /*count=*/1);
 	assert_string_equal(seen(x), "new 12\tput\tb\n");
 }
 

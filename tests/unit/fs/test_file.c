@@ -47,14 +47,14 @@ static void apply_frozen_writes(struct world *w, const struct file *f)
 	struct command c = {
 		.type = COMMAND_WRITE, .ino = (uint64_t)f->st.st_ino, .time_ns = clock_wall_ns()};
 	file_command(f, &c);
-	assert_int_equal(run(w, c), 0);
+	assert_int_equal(apply_command(w, c), 0);
 	free((void *)c.write.ranges);
 }
 
 static void finish_writeback(struct world *w, struct file *f)
 {
 	struct record r = {0};
-	assert_int_equal(mvcc_get_stored(w->m, w->out.result.attr.stored, &r), 0);
+	assert_int_equal(mvcc_get_stored(w->m, w->last_outcome.result.attr.stored, &r), 0);
 	file_writeback_done(f, &r);
 }
 
@@ -69,10 +69,10 @@ static void buffered_writes_are_visible_locally_and_make_one_version(void **stat
 {
 	struct world *w = *state;
 	struct file f;
-	put(w, "f", "0123456789");
+	put_file(w, "f", "0123456789");
 	file_open(w, &f, "f");
 	assert_false(file_pending(&f));
-	write_text_at(&f, 2, "ab");
+	write_text_at(&f, /*offset=*/2, "ab");
 	assert_int_equal(file_truncate(&f, 6, ROOT), 0);
 	append(&f, "end", 6);
 	assert_local_content(w, &f, "01ab45end");
@@ -82,7 +82,7 @@ static void buffered_writes_are_visible_locally_and_make_one_version(void **stat
 	assert_false(file_pending(&f));
 	assert_local_content(w, &f, "01ab45end");
 	assert_content(w, "f", "01ab45end");
-	assert_int_equal(stat_of(w, "f").version, 2);
+	assert_int_equal(record_of(w, "f").version, 2);
 	file_done(&f);
 }
 
@@ -90,11 +90,11 @@ static void a_write_during_a_writeback_goes_into_the_next_writeback(void **state
 {
 	struct world *w = *state;
 	struct file f;
-	put(w, "f", "old");
+	put_file(w, "f", "old");
 	file_open(w, &f, "f");
-	write_text_at(&f, 0, "one");
+	write_text_at(&f, /*offset=*/0, "one");
 	file_freeze(&f);
-	write_text_at(&f, 2, "two");
+	write_text_at(&f, /*offset=*/2, "two");
 	apply_frozen_writes(w, &f);
 	assert_local_content(w, &f, "ontwo");
 	assert_content(w, "f", "one");
@@ -112,7 +112,7 @@ static void a_failed_writeback_is_merged_under_later_changes(void **state)
 	struct file f;
 	struct attr_change a = {.mask = SET_MODE, .mode = 0600},
 			   b = {.mask = SET_MODE, .mode = 0640};
-	put(w, "f", "old");
+	put_file(w, "f", "old");
 	file_open(w, &f, "f");
 	append(&f, "+one", 3);
 	file_set_attr(&f, &a);
@@ -123,8 +123,8 @@ static void a_failed_writeback_is_merged_under_later_changes(void **state)
 	assert_local_content(w, &f, "old+one+two");
 	write_back(w, &f);
 	assert_content(w, "f", "old+one+two");
-	assert_int_equal(stat_of(w, "f").mode & 07777, 0640);
-	assert_int_equal(stat_of(w, "f").version, 2);
+	assert_int_equal(record_of(w, "f").mode & 07777, 0640);
+	assert_int_equal(record_of(w, "f").version, 2);
 	file_done(&f);
 }
 
@@ -134,7 +134,7 @@ static void a_failed_writeback_drops_no_accepted_write(void **state)
 	struct world *w = *state;
 	struct file f;
 	uint64_t at, accepted = 0;
-	put(w, "f", "");
+	put_file(w, "f", "");
 	file_open(w, &f, "f");
 	for (uint32_t i = 0; i < COMMAND_RANGES_MAX + 10; i++) {
 		if (i == COMMAND_RANGES_MAX / 2) {
@@ -159,9 +159,9 @@ static void stat_is_the_same_before_and_after_a_writeback(void **state)
 	struct stat here, there;
 	struct attr_change owner = {.mask = SET_UID, .uid = USER};
 	uint64_t at = 0;
-	put(w, "f", "old");
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_MODE,
-			     .mode = 04755),
+	put_file(w, "f", "old");
+	assert_int_equal(APPLY(w, .type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_MODE,
+			       .mode = 04755),
 			 0);
 	file_open(w, &f, "f");
 	assert_int_equal(file_write_at(&f, "new", 3, &at, AT_OFFSET, USER), 0);
@@ -181,12 +181,12 @@ static void a_truncation_spares_what_others_append_meanwhile(void **state)
 {
 	struct world *w = *state;
 	struct file f;
-	put(w, "f", "old");
+	put_file(w, "f", "old");
 	file_open(w, &f, "f");
 	assert_int_equal(file_truncate(&f, 0, ROOT), 0);
-	write_text_at(&f, 0, "new");
-	assert_int_equal(rename_flags(w, "f", "g", 0), 0);
-	assert_int_equal(write_at(w, "g", WRITE_APPEND, 0, "line"), 0);
+	write_text_at(&f, /*offset=*/0, "new");
+	assert_int_equal(rename_with_flags(w, "f", "g", 0), 0);
+	assert_int_equal(write_at(w, "g", WRITE_APPEND, /*offset=*/0, "line"), 0);
 	write_back(w, &f);
 	assert_content(w, "g", "newline");
 	assert_local_content(w, &f, "newline");
@@ -210,9 +210,9 @@ static mode_t mode_of_program(struct world *w, const char *key, uint32_t owner, 
 	file_freeze(&f);
 	file_command(&f, &c);
 	w->uid = owner;
-	assert_int_equal(run(w, c), 0);
+	assert_int_equal(apply_command(w, c), 0);
 	free((void *)c.write.ranges);
-	assert_int_equal(stat_of(w, key).mode, st.st_mode);
+	assert_int_equal(record_of(w, key).mode, st.st_mode);
 	file_done(&f);
 	return st.st_mode & 07777;
 }
@@ -231,7 +231,7 @@ static void a_truncation_to_the_same_size_is_a_change(void **state)
 	struct world *w = *state;
 	struct file f;
 	struct stat before, after;
-	put(w, "f", "");
+	put_file(w, "f", "");
 	file_open(w, &f, "f");
 	file_stat(&f, &before);
 	assert_int_equal(file_truncate(&f, 0, ROOT), 0);
@@ -256,14 +256,14 @@ static void an_open_file_switches_version_on_append_but_not_on_rewrite(void **st
 {
 	struct world *w = *state;
 	struct file f;
-	put(w, "f", "line\n");
+	put_file(w, "f", "line\n");
 	file_open(w, &f, "f");
-	assert_int_equal(write_at(w, "f", WRITE_APPEND, 0, "more\n"), 0);
+	assert_int_equal(write_at(w, "f", WRITE_APPEND, /*offset=*/0, "more\n"), 0);
 	assert_int_equal(switch_to_newest(w, &f, "f"), 1);
 	assert_local_content(w, &f, "line\nmore\n");
-	assert_int_equal(rename_flags(w, "f", "g", 0), 0);
+	assert_int_equal(rename_with_flags(w, "f", "g", 0), 0);
 	assert_int_equal(switch_to_newest(w, &f, "g"), 1);
-	put(w, "g", "another text");
+	put_file(w, "g", "another text");
 	assert_int_equal(switch_to_newest(w, &f, "g"), 0);
 	assert_local_content(w, &f, "line\nmore\n");
 	file_done(&f);
@@ -273,10 +273,10 @@ static void a_remote_append_survives_a_buffered_truncation(void **state)
 {
 	struct world *w = *state;
 	struct file f;
-	put(w, "f", "line\n");
+	put_file(w, "f", "line\n");
 	file_open(w, &f, "f");
 	assert_int_equal(file_truncate(&f, 0, ROOT), 0);
-	assert_int_equal(write_at(w, "f", WRITE_APPEND, 0, "more\n"), 0);
+	assert_int_equal(write_at(w, "f", WRITE_APPEND, /*offset=*/0, "more\n"), 0);
 	assert_int_equal(switch_to_newest(w, &f, "f"), 0);
 	write_back(w, &f);
 	assert_local_content(w, &f, "more\n");
@@ -288,10 +288,10 @@ static void truncating_an_empty_file_keeps_a_concurrent_put(void **state)
 {
 	struct world *w = *state;
 	struct file f;
-	put(w, "f", "");
+	put_file(w, "f", "");
 	file_open(w, &f, "f");
 	assert_int_equal(file_truncate(&f, 0, ROOT), 0);
-	put(w, "f", "text");
+	put_file(w, "f", "text");
 	write_back(w, &f);
 	assert_content(w, "f", "text");
 	file_done(&f);
@@ -302,13 +302,13 @@ static void a_version_that_was_compacted_is_not_opened(void **state)
 	struct world *w = *state;
 	struct file f = {0};
 	struct record r = {0};
-	put(w, "f", "old");
-	assert_int_equal(mvcc_get(w->m, text("f"), 0, &r), 0);
-	file_init(&f, &r, 0);
+	put_file(w, "f", "old");
+	assert_int_equal(mvcc_get(w->m, text("f"), /*revision=*/0, &r), 0);
+	file_init(&f, &r, /*revision=*/0);
 	record_done(&r);
-	put(w, "f", "new");
-	put(w, "f", "newer");
-	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = mvcc_revision(w->m)),
+	put_file(w, "f", "new");
+	put_file(w, "f", "newer");
+	assert_int_equal(APPLY(w, .type = COMMAND_COMPACT, .compact.revision = mvcc_revision(w->m)),
 			 0);
 	assert_int_equal(file_load_record(&f, w->m), -ESTALE);
 	file_done(&f);
@@ -321,14 +321,14 @@ static void a_user_may_buffer_half_of_the_memory_that_others_leave(void **state)
 	struct file f;
 	struct budget u;
 	struct budget_part other = {0};
-	budget_init(&u, 100);
-	put(w, "f", "");
+	budget_init(&u, /*bytes_max=*/100);
+	put_file(w, "f", "");
 	file_open(w, &f, "f");
 	f.dirty_budget = &u;
 	f.part.uid = USER;
 	assert_true(budget_allows(&u, USER, 50));
 	assert_false(budget_allows(&u, USER, 51));
-	write_text_at(&f, 0, "0123456789012345678901234567890123456789");
+	write_text_at(&f, /*offset=*/0, "0123456789012345678901234567890123456789");
 	assert_true(budget_allows(&u, USER, 10));
 	assert_false(budget_allows(&u, USER, 11));
 	assert_true(budget_allows(&u, USER + 1, 30));
@@ -349,7 +349,7 @@ static void a_user_may_buffer_half_of_the_memory_that_others_leave(void **state)
 	assert_int_equal(u.bytes, 31);
 	file_done(&f);
 	assert_int_equal(u.bytes, 30);
-	budget_count(&u, &other, 0, 0);
+	budget_count(&u, &other, /*uid=*/0, 0);
 	assert_int_equal(u.count, 0);
 	budget_done(&u);
 }

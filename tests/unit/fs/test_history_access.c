@@ -34,13 +34,13 @@ static void compaction_hides_no_name(void **state)
 	struct asker a = {.reader = {.m = w->m, .user.uid = USER}};
 	pthread_t thread;
 
-	put(w, "d/f", "1");
+	put_file(w, "d/f", "1");
 	a.revision = mvcc_revision(w->m);
 	assert_int_equal(pthread_create(&thread, NULL, ask, &a), 0);
 	for (int i = 0; i < ROUNDS; i++) {
-		put(w, "d/f", "2");
+		put_file(w, "d/f", "2");
 		assert_int_equal(
-			RUN(w, .type = COMMAND_COMPACT, .compact.revision = mvcc_revision(w->m)),
+			APPLY(w, .type = COMMAND_COMPACT, .compact.revision = mvcc_revision(w->m)),
 			0);
 	}
 	atomic_store(&a.over, true);
@@ -50,20 +50,21 @@ static void compaction_hides_no_name(void **state)
 
 static void set_mode(struct world *w, const char *key, uint32_t mode)
 {
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .ino = stat_of(w, key).ino,
-			     .set.mask = SET_MODE, .mode = mode),
+	assert_int_equal(APPLY(w, .type = COMMAND_SETATTR, .ino = record_of(w, key).ino,
+			       .set.mask = SET_MODE, .mode = mode),
 			 0);
 }
 
 static void move(struct world *w, const char *from, const char *to, uint32_t flags)
 {
-	assert_int_equal(rename_flags(w, from, to, flags), 0);
+	assert_int_equal(rename_with_flags(w, from, to, flags), 0);
 }
 
 static void delete_key(struct world *w, const char *key)
 {
-	bool dir = S_ISDIR(stat_of(w, key).mode);
-	assert_int_equal(RUN(w, .type = dir ? COMMAND_RMDIR : COMMAND_UNLINK, .key = text(key)), 0);
+	bool dir = S_ISDIR(record_of(w, key).mode);
+	assert_int_equal(APPLY(w, .type = dir ? COMMAND_RMDIR : COMMAND_UNLINK, .key = text(key)),
+			 0);
 }
 
 static bool may_access(struct past_reader *p, const char *key, uint64_t rev, unsigned want)
@@ -83,7 +84,7 @@ static bool may_read(struct world *w, const char *key, uint64_t rev)
 /* Creates a file, replacing any file at `key`, and returns the revision. */
 static uint64_t create_file(struct world *w, const char *key)
 {
-	assert_int_equal(put(w, "new", "text"), 0);
+	assert_int_equal(put_file(w, "new", "text"), 0);
 	move(w, "new", key, 0);
 	return mvcc_revision(w->m);
 }
@@ -96,7 +97,7 @@ static void the_mode_of_a_recreated_directory_governs_old_files(void **state)
 	uint64_t then = create_file(w, "tls/key");
 	delete_key(w, "tls/key");
 	delete_key(w, "tls");
-	put(w, "tls/key", "2");
+	put_file(w, "tls/key", "2");
 	assert_true(may_read(w, "tls/key", then));
 	assert_true(past_may_see_name(&p, text("tls/key"), then, R_OK));
 	set_mode(w, "tls", 0700);
@@ -120,21 +121,21 @@ static void leave_by_exchange(struct world *w)
 
 static void leave_by_link(struct world *w)
 {
-	assert_int_equal(
-		RUN(w, .type = COMMAND_LINK, .ino = stat_of(w, "d/f").ino, .key = text("d/old")),
-		0);
+	assert_int_equal(APPLY(w, .type = COMMAND_LINK, .ino = record_of(w, "d/f").ino,
+			       .key = text("d/old")),
+			 0);
 	create_file(w, "d/f");
 }
 
 static void leave_with_directory(struct world *w)
 {
 	move(w, "d", "old", 0);
-	put(w, "d/f", "2");
+	put_file(w, "d/f", "2");
 }
 
 static void leave_with_exchanged_directory(struct world *w)
 {
-	put(w, "old/f", "2");
+	put_file(w, "old/f", "2");
 	move(w, "d", "old", RENAME_EXCHANGE);
 }
 
@@ -142,7 +143,7 @@ static void leave_with_directory_exchanged_for_an_empty_one(struct world *w)
 {
 	make_dir(w, "old");
 	move(w, "d", "old", RENAME_EXCHANGE);
-	put(w, "d/f", "2");
+	put_file(w, "d/f", "2");
 }
 
 /* Each way moves d/f to `file`, which is then deleted. The old version must be readable unless
@@ -181,7 +182,7 @@ static void a_file_deleted_in_a_private_directory_has_private_history(void **sta
 	make_dir(w, "private");
 	set_mode(w, "private", 0700);
 	uint64_t then = create_file(w, "f");
-	move(w, "f", "private/f", 0);
+	move(w, "f", "private/f", /*flags=*/0);
 	create_file(w, "f");
 	delete_key(w, "private/f");
 	assert_false(may_read(w, "f", then));
@@ -192,11 +193,11 @@ static void an_owner_cannot_read_history_moved_to_a_private_directory(void **sta
 	struct world *w = *state;
 	make_dir(w, "private");
 	create_file(w, "f");
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .ino = stat_of(w, "f").ino,
-			     .set.mask = SET_UID, .set.uid = USER),
+	assert_int_equal(APPLY(w, .type = COMMAND_SETATTR, .ino = record_of(w, "f").ino,
+			       .set.mask = SET_UID, .set.uid = USER),
 			 0);
 	uint64_t then = mvcc_revision(w->m);
-	move(w, "f", "private/f", 0);
+	move(w, "f", "private/f", /*flags=*/0);
 	assert_true(may_read(w, "f", then));
 	set_mode(w, "private", 0700);
 	assert_false(may_read(w, "f", then));
@@ -208,8 +209,8 @@ static void old_setuid_programs_and_devices_are_unusable_after_chmod(void **stat
 	struct past_reader p = {.m = w->m, .user.uid = USER};
 	create_file(w, "su");
 	set_mode(w, "su", 04755);
-	assert_int_equal(RUN(w, .type = COMMAND_MKNOD, .key = text("disk"), .mode = S_IFBLK | 0666),
-			 0);
+	assert_int_equal(
+		APPLY(w, .type = COMMAND_MKNOD, .key = text("disk"), .mode = S_IFBLK | 0666), 0);
 	set_mode(w, "disk", 0666);
 	uint64_t then = mvcc_revision(w->m);
 	set_mode(w, "su", 0755);
@@ -240,10 +241,10 @@ static void the_cost_of_an_access_check_is_linear_in_depth_and_bounded(void **st
 	char key[2 * DEPTH + 2] = "";
 	for (size_t i = 0; i < DEPTH; i++)
 		memcpy(key + 2 * i, "a/f", 4);
-	put(w, key, "1");
+	put_file(w, key, "1");
 	uint64_t then = mvcc_revision(w->m);
-	move(w, "a", "b", 0);
-	put(w, key, "2");
+	move(w, "a", "b", /*flags=*/0);
+	put_file(w, key, "2");
 	assert_true(may_access(&p, key, then, R_OK));
 	assert_in_range(p.reads, DEPTH, 6 * DEPTH);
 	/* Once the directories are deleted, the check must also visit the last location of each. */
@@ -270,8 +271,8 @@ static uint64_t leave_to_a_cut_name(struct world *w, const char *key)
 	const uint64_t until = create_file(w, "d/f");
 	cut_encode(&cuts,
 		   &(struct cut){text(key), {key, strlen(key) + 1}, then + 1, until, CUT_BUDGET});
-	assert_int_equal(RUN(w, .type = COMMAND_CUT, .format = MVCC_FORMAT_10,
-			     .value = span_of_writer(&cuts)),
+	assert_int_equal(APPLY(w, .type = COMMAND_CUT, .format = MVCC_FORMAT_10,
+			       .value = span_of_writer(&cuts)),
 			 0);
 	writer_free(&cuts);
 	return then;

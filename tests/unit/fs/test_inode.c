@@ -108,16 +108,16 @@ static void each_version_of_a_file_has_an_inode_of_its_own(void **state)
 	assert_ptr_not_equal(a, b);
 	assert_ptr_equal(inode_file(t, &one, VERSION_EXACT), a);
 	assert_ptr_equal(inode_from_id(t, inode_id(t, b)), b);
-	assert_int_equal(inodes_of(t, 7, &all), 2);
+	assert_int_equal(inodes_of(t, /*ino=*/7, &all), 2);
 	for (int i = 0; i < 2; i++)
 		inode_put(t, all[i]);
 	free(all);
-	assert_int_equal(inodes_of(t, 8, &all), 0);
+	assert_int_equal(inodes_of(t, /*ino=*/8, &all), 0);
 	/* `a` was looked up twice, and `b` once. */
-	inode_forget(t, a, 2);
+	inode_forget(t, a, /*lookups=*/2);
 	assert_int_equal(t->table.count, 1);
 	inode_hold(t, b);
-	inode_forget(t, b, 1);
+	inode_forget(t, b, /*lookups=*/1);
 	assert_int_equal(t->table.count, 1);
 	inode_put(t, b);
 	assert_int_equal(t->table.count, 0);
@@ -130,37 +130,39 @@ static void an_old_version_has_one_inode_per_path_and_revision(void **state)
 		      other = version_of(/* ino */ 7, /* revision */ 100);
 	one.key = (struct span){"a/f", 3};
 	other.key = (struct span){"a/g", 3};
-	struct inode *n = inode_past(t, &t->root, &one, 120);
-	assert_ptr_equal(inode_past(t, &t->root, &one, 120), n);
-	assert_ptr_not_equal(inode_past(t, &t->root, &one, 121), n);
+	struct inode *n = inode_past(t, &t->root, &one, /*revision=*/120);
+	assert_ptr_equal(inode_past(t, &t->root, &one, /*revision=*/120), n);
+	assert_ptr_not_equal(inode_past(t, &t->root, &one, /*revision=*/121), n);
 	/* Two names of one file can have parent directories with different permissions. */
-	assert_ptr_not_equal(inode_past(t, &t->root, &other, 120), n);
+	assert_ptr_not_equal(inode_past(t, &t->root, &other, /*revision=*/120), n);
 	assert_int_equal(t->table.count, 3);
-	inode_forget(t, n, 2);
+	inode_forget(t, n, /*lookups=*/2);
 	assert_int_equal(t->table.count, 2);
 }
 
 static void inode_walk_follows_the_rename_of_a_parent(void **state)
 {
 	struct inodes *t = *state;
-	struct inode *a = look_up_dir(t, &t->root, "a", 2), *b = look_up_dir(t, a, "b", 3);
+	struct inode *a = look_up_dir(t, &t->root, "a", /*ino=*/2),
+		     *b = look_up_dir(t, a, "b", /*ino=*/3);
 	inode_rename(t, &t->root, "a", &t->root, "c", PLAIN_RENAME);
 	struct inode *found = inode_walk(t, "c/b", 3);
 	assert_ptr_equal(found, b);
 	inode_put(t, found);
 	assert_null(inode_walk(t, "a/b", 3));
 	/* A directory's inode stays as long as any inode below it does. */
-	inode_forget(t, a, 1);
+	inode_forget(t, a, /*lookups=*/1);
 	assert_parent_and_name(t, b, 2, "b");
-	inode_forget(t, b, 1);
+	inode_forget(t, b, /*lookups=*/1);
 	assert_int_equal(t->table.count, 0);
 }
 
 static void an_exchange_swaps_the_names_of_two_directories(void **state)
 {
 	struct inodes *t = *state;
-	struct inode *a = look_up_dir(t, &t->root, "a", 2), *b = look_up_dir(t, &t->root, "b", 3),
-		     *in = look_up_dir(t, a, "in", 4);
+	struct inode *a = look_up_dir(t, &t->root, "a", /*ino=*/2),
+		     *b = look_up_dir(t, &t->root, "b", /*ino=*/3),
+		     *in = look_up_dir(t, a, "in", /*ino=*/4);
 	inode_rename(t, &t->root, "a", &t->root, "b", EXCHANGE);
 	assert_parent_and_name(t, a, t->root.ino, "b");
 	assert_parent_and_name(t, b, t->root.ino, "a");
@@ -172,22 +174,23 @@ static void an_exchange_swaps_the_names_of_two_directories(void **state)
 static void a_directory_keeps_its_inode_unless_the_kernel_cannot_move_it(void **state)
 {
 	struct inodes *t = *state;
-	struct inode *a = look_up_dir(t, &t->root, "a", 2), *b = look_up_dir(t, a, "b", 3),
-		     *c = look_up_dir(t, &t->root, "c", 4);
-	assert_ptr_equal(inode_dir(t, c, "moved", 3, THREAD), b);
+	struct inode *a = look_up_dir(t, &t->root, "a", /*ino=*/2),
+		     *b = look_up_dir(t, a, "b", /*ino=*/3),
+		     *c = look_up_dir(t, &t->root, "c", /*ino=*/4);
+	assert_ptr_equal(inode_dir(t, c, "moved", /*ino=*/3, THREAD), b);
 	inode_note_reached(b, THREAD);
-	assert_ptr_equal(inode_dir(t, c, "moved", 3, THREAD), b);
+	assert_ptr_equal(inode_dir(t, c, "moved", /*ino=*/3, THREAD), b);
 	assert_parent_and_name(t, b, 4, "moved");
 	/* The thread asks twice, and does not reach the directory in between. */
-	assert_ptr_equal(inode_dir(t, a, "b", 3, THREAD), b);
-	struct inode *second = inode_dir(t, a, "b", 3, THREAD);
+	assert_ptr_equal(inode_dir(t, a, "b", /*ino=*/3, THREAD), b);
+	struct inode *second = inode_dir(t, a, "b", /*ino=*/3, THREAD);
 	assert_ptr_not_equal(second, b);
 	assert_dir_of_ino(t, 3, second);
 	/* Both inodes have the directory's new files. */
-	create(t, b, "f", 9);
+	create(t, b, "f", /*ino=*/9);
 	assert_true(inode_has_created(t, second));
 	/* No directory gets below itself. */
-	assert_ptr_not_equal(look_up_dir(t, second, "a", 2), a);
+	assert_ptr_not_equal(look_up_dir(t, second, "a", /*ino=*/2), a);
 }
 
 /* leave_cached_name() returns true if the kernel's dentry must expire. Setting named_ns marks the
@@ -196,13 +199,14 @@ static void a_moved_directory_expires_its_name_once_and_keeps_its_old_path(void 
 {
 	struct inodes *t = *state;
 	char path[INODE_KEY_SIZE];
-	struct inode *a = look_up_dir(t, &t->root, "a", 2), *in = look_up_dir(t, a, "in", 3);
+	struct inode *a = look_up_dir(t, &t->root, "a", /*ino=*/2),
+		     *in = look_up_dir(t, a, "in", /*ino=*/3);
 	assert_false(leave_cached_name(t, a));
 	a->dentry.named_ns = clock_mono_ns();
 	assert_true(leave_cached_name(t, a));
 	assert_false(leave_cached_name(t, a));
 	assert_int_equal(count_named(t, "a"), 1);
-	assert_ptr_equal(look_up_dir(t, &t->root, "b", 2), a);
+	assert_ptr_equal(look_up_dir(t, &t->root, "b", /*ino=*/2), a);
 	assert_int_equal(count_named(t, "a"), 0);
 	assert_int_equal(inode_former_path(t, in, a, path), 5);
 	assert_string_equal(path, "/a/in");
@@ -211,10 +215,10 @@ static void a_moved_directory_expires_its_name_once_and_keeps_its_old_path(void 
 static void a_directory_that_was_replaced_elsewhere_keeps_its_inode(void **state)
 {
 	struct inodes *t = *state;
-	struct inode *old = look_up_dir(t, &t->root, "d", 2),
-		     *new = look_up_dir(t, &t->root, "d", 3);
+	struct inode *old = look_up_dir(t, &t->root, "d", /*ino=*/2),
+		     *new = look_up_dir(t, &t->root, "d", /*ino=*/3);
 	assert_ptr_not_equal(old, new);
-	assert_ptr_equal(look_up_dir(t, &t->root, "d", 3), new);
+	assert_ptr_equal(look_up_dir(t, &t->root, "d", /*ino=*/3), new);
 	assert_dir_of_ino(t, 2, old);
 	assert_dir_of_ino(t, 3, new);
 }
@@ -222,18 +226,19 @@ static void a_directory_that_was_replaced_elsewhere_keeps_its_inode(void **state
 static void a_directory_that_was_removed_here_has_no_path(void **state)
 {
 	struct inodes *t = *state;
-	struct inode *d = look_up_dir(t, &t->root, "d", 2);
+	struct inode *d = look_up_dir(t, &t->root, "d", /*ino=*/2);
 	inode_remove(t, d);
 	assert_dir_of_ino(t, 2, NULL);
 	assert_null(inode_at(t, &t->root, "d"));
-	assert_ptr_not_equal(look_up_dir(t, &t->root, "d", 2), d);
+	assert_ptr_not_equal(look_up_dir(t, &t->root, "d", /*ino=*/2), d);
 }
 
 static void a_new_file_is_found_by_name_until_it_is_published(void **state)
 {
 	struct inodes *t = *state;
 	struct writer names = {0};
-	struct inode *d = look_up_dir(t, &t->root, "d", 2), *f = create(t, d, "f", 9);
+	struct inode *d = look_up_dir(t, &t->root, "d", /*ino=*/2),
+		     *f = create(t, d, "f", /*ino=*/9);
 	assert_parent_and_name(t, f, 2, "f");
 	struct inode *found = inode_at(t, d, "f");
 	assert_ptr_equal(found, f);
@@ -275,7 +280,7 @@ static void an_overlong_former_path_gives_enametoolong(void **state)
 	struct inode *n = &t->root;
 	memset(name, 'n', NAME_MAX);
 	name[NAME_MAX] = '\0';
-	struct inode *top = n = look_up_dir(t, n, "top", 2);
+	struct inode *top = n = look_up_dir(t, n, "top", /*ino=*/2);
 	top->dentry.named_ns = clock_mono_ns();
 	assert_true(leave_cached_name(t, top));
 	for (uint64_t i = 1; i < (MVCC_KEY_MAX + 1) / (NAME_MAX + 1); i++)
@@ -283,7 +288,7 @@ static void an_overlong_former_path_gives_enametoolong(void **state)
 	int size = inode_former_path(t, n, top, key);
 	assert_int_equal(size, strlen("/top") + MVCC_KEY_MAX - NAME_MAX);
 	assert_int_equal(strlen(key), size);
-	assert_int_equal(inode_former_path(t, look_up_dir(t, n, name, 99), top, key),
+	assert_int_equal(inode_former_path(t, look_up_dir(t, n, name, /*ino=*/99), top, key),
 			 -ENAMETOOLONG);
 }
 
@@ -298,7 +303,7 @@ static void the_table_finds_and_frees_thousands_of_inodes(void **state)
 	for (uint64_t i = 0; i < MANY; i++) {
 		struct record r = version_of(/* ino */ i + 2, /* revision */ 5);
 		assert_ptr_equal(inode_file(t, &r, VERSION_EXACT), all[i]);
-		inode_forget(t, all[i], 2);
+		inode_forget(t, all[i], /*lookups=*/2);
 	}
 	assert_int_equal(t->table.count, 0);
 	free(all);
@@ -316,10 +321,10 @@ static void the_last_close_of_a_deleted_file_frees_its_buffer(void **state)
 	fs_fuse_init(fs, 0, writeback_file_closed);
 	fs_cache_init(fs);
 	fs_sync_init(fs);
-	struct inode *n = create(&fs->inodes, &fs->inodes.root, "f", 7);
-	assert_int_equal(handle_open(fs, n, 0, O_WRONLY, &one), 0);
-	assert_int_equal(handle_open(fs, n, 0, O_RDONLY, &two), 0);
-	assert_int_equal(file_write_at(&n->file, "text", 4, &at, AT_OFFSET, 1000), 0);
+	struct inode *n = create(&fs->inodes, &fs->inodes.root, "f", /*ino=*/7);
+	assert_int_equal(handle_open(fs, n, /*opener=*/0, O_WRONLY, &one), 0);
+	assert_int_equal(handle_open(fs, n, /*opener=*/0, O_RDONLY, &two), 0);
+	assert_int_equal(file_write_at(&n->file, "text", 4, &at, AT_OFFSET, /*uid=*/1000), 0);
 	n->file.unlinked = true;
 	handle_close(fs, one);
 	assert_int_equal(fs->inodes.dirty_budget.bytes, 4);
@@ -343,12 +348,12 @@ static void a_node_id_is_never_given_twice(void **state)
 		ids[i] = inode_id(t, n);
 		for (size_t earlier = 0; earlier < i; earlier++)
 			assert_int_not_equal(ids[earlier], ids[i]);
-		inode_forget(t, n, 1);
+		inode_forget(t, n, /*lookups=*/1);
 	}
 	assert_int_equal(t->ids.count, 1);
 	/* A slot is retired when its use counter reaches the maximum. */
 	t->ids.slots[0].uses = UINT32_MAX - 1;
-	inode_forget(t, inode_file(t, &r, VERSION_EXACT), 1);
+	inode_forget(t, inode_file(t, &r, VERSION_EXACT), /*lookups=*/1);
 	assert_int_equal(inode_id(t, inode_file(t, &r, VERSION_EXACT)), UINT64_C(1) << 32 | 1);
 }
 

@@ -47,7 +47,7 @@ static void edit(void)
 
 	if (kind == 7 || at + size > FILE_MAX) {
 		size = below(3) ? below(MIN(expected.size + 100, FILE_MAX)) : 0;
-		assert_int_equal(file_truncate(file, size, 0), 0);
+		assert_int_equal(file_truncate(file, size, /*uid=*/0), 0);
 		resize(size);
 		return;
 	}
@@ -55,7 +55,7 @@ static void edit(void)
 	for (size_t i = 0, first = below(256); i < size; i++)
 		expected.bytes[at + i] = (char)(first + i);
 	assert_int_equal(file_write_at(file, expected.bytes + at, size, &at,
-				       appends ? AT_END : AT_OFFSET, 0),
+				       appends ? AT_END : AT_OFFSET, /*uid=*/0),
 			 0);
 }
 
@@ -122,7 +122,7 @@ static void assert_replay_matches_after_random_steps(void)
 	const struct file_observer observer = {edited, &fs};
 
 	inode = (struct inode){.kind = INODE_FILE};
-	file_init(file, &(struct record){0}, 0);
+	file_init(file, &(struct record){0}, /*revision=*/0);
 	file->observer = &observer;
 	stored.size = expected.size = 0;
 	for (int step = 0; step < STEPS; step++) {

@@ -35,14 +35,14 @@ static void a_file_has_one_mark_with_its_last_error(void **state)
 	/* An append that is lost later does not weaken the mark. */
 	losses_mark(&fs, (struct loss_mark){.ino = 11, .error = -EIO, .bars = BARS_WHILE_EMPTY});
 	assert_int_equal(part.losses.marked, 3);
-	assert_int_equal(losses_check(&fs, 11), -EIO);
-	losses_unmark(&fs, 11);
-	losses_unmark(&fs, 99);
+	assert_int_equal(losses_check(&fs, /*ino=*/11), -EIO);
+	losses_unmark(&fs, /*ino=*/11);
+	losses_unmark(&fs, /*ino=*/99);
 	assert_int_equal(part.losses.marked, 2);
-	assert_int_equal(losses_check(&fs, 11), 0);
-	assert_int_equal(losses_check(&fs, 12), -ENOSPC);
+	assert_int_equal(losses_check(&fs, /*ino=*/11), 0);
+	assert_int_equal(losses_check(&fs, /*ino=*/12), -ENOSPC);
 	/* A rename asks with the number 0 for a name that does not exist. */
-	assert_int_equal(losses_check(&fs, 0), 0);
+	assert_int_equal(losses_check(&fs, /*ino=*/0), 0);
 }
 
 static void mark_eio(uint64_t ino, enum loss_bars bars)
@@ -74,7 +74,7 @@ static void a_user_over_the_limit_evicts_only_their_own_loss_marks(void **state)
 	mark_enospc(ALICE, /* first inode */ 2, /* count */ 1);
 	mark_enospc(BOB, /* first inode */ 10000, /* count */ LOSSES_MARKS_MAX);
 	assert_int_equal(part.losses.marked, 2 + (LOSSES_MARKS_MAX - 2) / 2);
-	assert_int_equal(losses_check(&fs, 10000), 0);
+	assert_int_equal(losses_check(&fs, /*ino=*/10000), 0);
 	assert_int_equal(losses_check(&fs, 10000 + LOSSES_MARKS_MAX - 1), -ENOSPC);
 	mark_enospc(CAROL, /* first inode */ 3, /* count */ 1);
 	for (uint64_t ino = 1; ino <= 3; ino++)
@@ -86,13 +86,13 @@ static void root_evicts_the_oldest_loss_mark_from_a_full_table(void **state)
 	(void)state;
 	mark_enospc(ALICE, /* first inode */ 1, /* count */ 1);
 	mark_enospc(ROOT, /* first inode */ 10000, /* count */ LOSSES_MARKS_MAX - 1);
-	assert_int_equal(losses_check(&fs, 1), -ENOSPC);
+	assert_int_equal(losses_check(&fs, /*ino=*/1), -ENOSPC);
 	mark_enospc(ROOT, /* first inode */ 2, /* count */ 1);
 	assert_int_equal(part.losses.marked, LOSSES_MARKS_MAX);
-	assert_int_equal(losses_check(&fs, 1), 0);
-	assert_int_equal(losses_check(&fs, 2), -ENOSPC);
+	assert_int_equal(losses_check(&fs, /*ino=*/1), 0);
+	assert_int_equal(losses_check(&fs, /*ino=*/2), -ENOSPC);
 	mark_enospc(ALICE, /* first inode */ 3, /* count */ 1);
-	assert_int_equal(losses_check(&fs, 10000), -ENOSPC);
+	assert_int_equal(losses_check(&fs, /*ino=*/10000), -ENOSPC);
 }
 
 static void mark_name(uint64_t ino)
@@ -107,10 +107,10 @@ static void loss_marks_of_names_are_evicted_before_those_of_files(void **state)
 	mark_enospc(ROOT, /* first inode */ 1, /* count */ 1);
 	for (uint64_t ino = 2; ino < 2 + LOSSES_MARKS_MAX; ino++)
 		mark_name(ino);
-	assert_int_equal(losses_check(&fs, 1), -ENOSPC);
-	assert_int_equal(losses_take_name(&fs, losses_name(2, "t"), 0).error, 0);
-	assert_int_equal(losses_take_name(&fs, losses_name(3, "u"), 0).error, 0);
-	assert_int_equal(losses_take_name(&fs, losses_name(3, "t"), 0).error, -EIO);
+	assert_int_equal(losses_check(&fs, /*ino=*/1), -ENOSPC);
+	assert_int_equal(losses_take_name(&fs, losses_name(2, "t"), /*uid=*/0).error, 0);
+	assert_int_equal(losses_take_name(&fs, losses_name(3, "u"), /*uid=*/0).error, 0);
+	assert_int_equal(losses_take_name(&fs, losses_name(3, "t"), /*uid=*/0).error, -EIO);
 }
 
 static void the_mark_of_a_name_expires(void **state)
@@ -118,7 +118,7 @@ static void the_mark_of_a_name_expires(void **state)
 	(void)state;
 	mark_name(2);
 	part.losses.marks[0].made_ns -= LOSSES_NAME_NS;
-	assert_int_equal(losses_take_name(&fs, losses_name(2, "t"), 0).error, 0);
+	assert_int_equal(losses_take_name(&fs, losses_name(2, "t"), /*uid=*/0).error, 0);
 	assert_int_equal(part.losses.marked, 0);
 }
 

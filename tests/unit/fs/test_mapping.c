@@ -21,7 +21,7 @@ static void assert_append_survives(struct world *w, const char *key, size_t page
 
 	page_size_pretend((int)page_bytes);
 	fs.mvcc = w->m;
-	assert_int_equal(put(w, key, "old"), 0);
+	assert_int_equal(put_file(w, key, "old"), 0);
 	assert_int_equal(mvcc_get(w->m, text(key), 0, &r), 0);
 	file_init(&n.file, &r, 0);
 	record_done(&r);

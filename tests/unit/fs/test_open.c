@@ -45,9 +45,9 @@ static const char *name_of(int number)
 static struct directory *open_dir_of_300_files(struct world *w, struct fs *fs)
 {
 	for (int i = 0; i < NAMES; i++)
-		assert_int_equal(put(w, name_of(i), ""), 0);
-	struct inode *n =
-		inode_dir(&fs->inodes, &fs->inodes.root, "d", stat_of(w, "d").ino, INODE_NO_THREAD);
+		assert_int_equal(put_file(w, name_of(i), ""), 0);
+	struct inode *n = inode_dir(&fs->inodes, &fs->inodes.root, "d", record_of(w, "d").ino,
+				    INODE_NO_THREAD);
 	struct directory *d = directory_open(fs, n, USER, 0);
 	assert_int_equal(directory_fill(fs, d), 0);
 	return d;
@@ -85,25 +85,25 @@ static void a_listing_has_stable_offsets_without_storing_names(void **state)
 	struct directory *d = open_dir_of_300_files(w, fs);
 	assert_in_range(handles_budget(fs)->bytes, DIRECTORY_COST, 2 * DIRECTORY_COST);
 	for (int i = 0; i < 200; i++)
-		assert_int_equal(RUN(w, .type = COMMAND_UNLINK, .key = text(name_of(i))), 0);
-	put(w, "d/0000", "");
-	assert_entries_at(fs, d, 0, ".>1 ..>2 000>3 ");
-	assert_entries_at(fs, d, 3, "001>4 002>5 003>6 ");
-	assert_true(directory_is_near(d, 4) && directory_is_near(d, 6) &&
-		    !directory_is_near(d, 65));
-	assert_entries_at(fs, d, 4, "002>5 003>6 004>7 ");
-	assert_entries_at(fs, d, 65, "063>66 064>67 065>68 ");
-	assert_entries_at(fs, d, 300, "298>301 299>302 ");
-	assert_entries_at(fs, d, 302, "");
-	assert_entries_at(fs, d, 10, "008>11 009>12 010>13 ");
+		assert_int_equal(APPLY(w, .type = COMMAND_UNLINK, .key = text(name_of(i))), 0);
+	put_file(w, "d/0000", "");
+	assert_entries_at(fs, d, /*index=*/0, ".>1 ..>2 000>3 ");
+	assert_entries_at(fs, d, /*index=*/3, "001>4 002>5 003>6 ");
+	assert_true(directory_is_near(d, /*offset=*/4) && directory_is_near(d, /*offset=*/6) &&
+		    !directory_is_near(d, /*offset=*/65));
+	assert_entries_at(fs, d, /*index=*/4, "002>5 003>6 004>7 ");
+	assert_entries_at(fs, d, /*index=*/65, "063>66 064>67 065>68 ");
+	assert_entries_at(fs, d, /*index=*/300, "298>301 299>302 ");
+	assert_entries_at(fs, d, /*index=*/302, "");
+	assert_entries_at(fs, d, /*index=*/10, "008>11 009>12 010>13 ");
 	/* A new listing skips whole ranges that contain only deleted names. */
 	assert_int_equal(directory_fill(fs, d), 0);
-	assert_entries_at(fs, d, 0, ".>16777217 ..>16777218 0000>16777219 ");
-	assert_entries_at(fs, d, 16777219, "200>16777220 201>16777221 202>16777222 ");
+	assert_entries_at(fs, d, /*index=*/0, ".>16777217 ..>16777218 0000>16777219 ");
+	assert_entries_at(fs, d, /*index=*/16777219, "200>16777220 201>16777221 202>16777222 ");
 	/* The first listing's offsets stay valid. A rewind without changes keeps its offsets. */
 	assert_int_equal(directory_fill(fs, d), 0);
-	assert_entries_at(fs, d, 10, "008>11 009>12 010>13 ");
-	assert_entries_at(fs, d, 0, ".>16777217 ..>16777218 0000>16777219 ");
+	assert_entries_at(fs, d, /*index=*/10, "008>11 009>12 010>13 ");
+	assert_entries_at(fs, d, /*index=*/0, ".>16777217 ..>16777218 0000>16777219 ");
 	fs_end(fs);
 }
 
@@ -113,21 +113,21 @@ static void a_listing_survives_compaction_and_stays_with_its_directory(void **st
 	struct world *w = *state;
 	struct fs *fs = fs_over(w, OPEN_BYTES_MAX);
 	struct directory *d = open_dir_of_300_files(w, fs);
-	assert_entries_at(fs, d, 2, "000>3 001>4 002>5 ");
-	assert_int_equal(RUN(w, .type = COMMAND_UNLINK, .key = text(name_of(0))), 0);
-	assert_int_equal(rename_flags(w, "d", "old", 0), 0);
-	put(w, "d/secret", "");
-	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = mvcc_revision(w->m)),
+	assert_entries_at(fs, d, /*index=*/2, "000>3 001>4 002>5 ");
+	assert_int_equal(APPLY(w, .type = COMMAND_UNLINK, .key = text(name_of(0))), 0);
+	assert_int_equal(rename_with_flags(w, "d", "old", 0), 0);
+	put_file(w, "d/secret", "");
+	assert_int_equal(APPLY(w, .type = COMMAND_COMPACT, .compact.revision = mvcc_revision(w->m)),
 			 0);
-	assert_entries_at(fs, d, 5, "003>6 004>7 005>8 ");
+	assert_entries_at(fs, d, /*index=*/5, "003>6 004>7 005>8 ");
 	assert_int_equal(directory_fill(fs, d), 0);
-	assert_entries_at(fs, d, 0, ".>16777217 ..>16777218 001>16777219 ");
+	assert_entries_at(fs, d, /*index=*/0, ".>16777217 ..>16777218 001>16777219 ");
 	fs_end(fs);
 }
 
 static struct inode *inode_of_key(struct world *w, struct fs *fs, const char *key)
 {
-	struct record r = stat_of(w, key);
+	struct record r = record_of(w, key);
 	return inode_file(&fs->inodes, &r, VERSION_EXACT);
 }
 
@@ -143,13 +143,13 @@ static void open_files_are_limited_per_user_but_not_for_root(void **state)
 {
 	struct world *w = *state;
 	struct fs *fs = fs_over(w, 8 * HANDLE_COST);
-	put(w, "f", "1");
+	put_file(w, "f", "1");
 	struct inode *n = inode_of_key(w, fs, "f");
 	for (int i = 0; i < 4; i++)
 		assert_int_equal(open_as(fs, n, USER), 0);
 	assert_int_equal(open_as(fs, n, USER), -ENFILE);
 	assert_int_equal(n->open.handles, 4);
-	assert_null(directory_open(fs, &fs->inodes.root, USER, 0));
+	assert_null(directory_open(fs, &fs->inodes.root, USER, /*opener=*/0));
 	for (int i = 0; i < 20; i++)
 		assert_int_equal(open_as(fs, n, ROOT), 0);
 	assert_int_equal(open_as(fs, n, USER + 1), 0);
@@ -162,7 +162,7 @@ static void users_cannot_exhaust_roots_reserve_of_a_budget(void **state)
 	(void)state;
 	struct budget b;
 	struct budget_part parts[20] = {0};
-	budget_init(&b, 1024);
+	budget_init(&b, /*bytes_max=*/1024);
 	for (uint32_t i = 0; i < 20; i++)
 		while (budget_take(&b, &parts[i], USER + i, parts[i].bytes + 1))
 			;
@@ -178,14 +178,14 @@ static void an_open_file_keeps_no_large_attributes(void **state)
 	struct world *w = *state;
 	struct fs *fs = fs_over(w, OPEN_BYTES_MAX);
 	char content[8];
-	put(w, "f", "text");
-	assert_int_equal(RUN(w, .type = COMMAND_SETXATTR, .ino = stat_of(w, "f").ino,
-			     .key2 = text("user.a"), .value = {large, sizeof(large)}),
+	put_file(w, "f", "text");
+	assert_int_equal(APPLY(w, .type = COMMAND_SETXATTR, .ino = record_of(w, "f").ino,
+			       .key2 = text("user.a"), .value = {large, sizeof(large)}),
 			 0);
 	struct inode *n = inode_of_key(w, fs, "f");
 	assert_int_equal(open_as(fs, n, USER), 0);
 	assert_in_range(malloc_usable_size(n->file.record.memory), 1, HANDLE_COST);
-	assert_int_equal(file_read_at(&n->file, w->m, 0, content, sizeof(content)), 4);
+	assert_int_equal(file_read_at(&n->file, w->m, /*offset=*/0, content, sizeof(content)), 4);
 	assert_memory_equal(content, "text", 4);
 	fs_end(fs);
 }
@@ -203,7 +203,7 @@ static void inodes_of_one_file_are_limited_per_user_and_can_be_swept(void **stat
 	assert_int_equal(inodes_sweep(t, USER + 1, ids, 8), 0);
 	for (size_t found; (found = inodes_sweep(t, USER, ids, 8)) > 0;)
 		while (found > 0)
-			inode_forget(t, inode_from_id(t, ids[--found]), 1);
+			inode_forget(t, inode_from_id(t, ids[--found]), /*lookups=*/1);
 	assert_int_equal(t->bytes + t->budget.bytes, 0);
 	fs_end(fs);
 }

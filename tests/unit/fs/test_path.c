@@ -83,9 +83,9 @@ static void only_complete_utc_timestamps_parse_as_times(void **state)
 		"a@2026-11-22T10:00:00ZZ",     "a@2026-11-22T10:00:00.1234567890Z"};
 
 	(void)state;
-	assert_time("a@2026-11-22T10:00:00Z", 1795341600, 0);
-	assert_time("@2026-11-22T10:00:00Z", 1795341600, 0);
-	assert_time("a@1970-01-01T00:00:00Z", 0, 0);
+	assert_time("a@2026-11-22T10:00:00Z", /*seconds=*/1795341600, 0);
+	assert_time("@2026-11-22T10:00:00Z", /*seconds=*/1795341600, 0);
+	assert_time("a@1970-01-01T00:00:00Z", /*seconds=*/0, 0);
 	for (size_t i = 0; i < sizeof(others) / sizeof(*others); i++)
 		assert_parses_as(others[i], PATH_PLAIN, strlen(others[i]), 0);
 }
@@ -101,21 +101,23 @@ static void dates_and_ages_are_times_but_not_reserved(void **state)
 	assert_parses_as("app@10m", PATH_PLAIN, /* base_len */ 7, 0);
 	struct path_name p = path_parse_unreserved("app@10m", PATH_MARK, now_ns);
 	assert_true(p.shape == PATH_TIME && p.base_len == 3 && p.time_ns == INT64_C(400000000000));
-	assert_true(path_parse_revision("2026-11-22", 0).time_ns == INT64_C(1795305600000000000));
-	assert_true(path_parse_revision("2026-02-30", 0).no_date);
+	assert_true(path_parse_revision("2026-11-22", /*now_ns=*/0).time_ns ==
+		    INT64_C(1795305600000000000));
+	assert_true(path_parse_revision("2026-02-30", /*now_ns=*/0).no_date);
 	assert_true(path_parse_revision("99999999999999999999999d", now_ns).time_ns < 0);
 	assert_true(path_parse_revision("16m40s", now_ns + 1).time_ns == 1);
 	assert_true(path_parse_revision("now", now_ns).now);
 	for (size_t i = 0; i < sizeof(plain) / sizeof(*plain); i++)
-		assert_int_equal(path_parse_unreserved(plain[i], PATH_MARK, 0).shape, PATH_PLAIN);
+		assert_int_equal(path_parse_unreserved(plain[i], PATH_MARK, /*now_ns=*/0).shape,
+				 PATH_PLAIN);
 }
 
 static void fractions_of_a_second_go_down_to_the_nanosecond(void **state)
 {
 	(void)state;
-	assert_time("a@2026-11-22T10:00:00.5Z", 1795341600, 500000000);
-	assert_time("a@2026-11-22T10:00:00.123456789Z", 1795341600, 123456789);
-	assert_time("a@2026-11-22T10:00:00.000000001Z", 1795341600, 1);
+	assert_time("a@2026-11-22T10:00:00.5Z", /*seconds=*/1795341600, 500000000);
+	assert_time("a@2026-11-22T10:00:00.123456789Z", /*seconds=*/1795341600, 123456789);
+	assert_time("a@2026-11-22T10:00:00.000000001Z", /*seconds=*/1795341600, 1);
 }
 
 static void timestamps_follow_the_gregorian_calendar(void **state)
@@ -128,10 +130,10 @@ static void timestamps_follow_the_gregorian_calendar(void **state)
 	char name[64];
 
 	(void)state;
-	assert_time("a@2024-02-29T23:59:59Z", 1709251199, 0);
-	assert_time("a@2000-02-29T00:00:00Z", 951782400, 0);
+	assert_time("a@2024-02-29T23:59:59Z", /*seconds=*/1709251199, 0);
+	assert_time("a@2000-02-29T00:00:00Z", /*seconds=*/951782400, 0);
 	/* A leap second maps to the following second. */
-	assert_time("a@2016-12-31T23:59:60Z", 1483228800, 0);
+	assert_time("a@2016-12-31T23:59:60Z", /*seconds=*/1483228800, 0);
 	/* Compare every day of four centuries with the C library. */
 	for (int64_t seconds = -6000000000; seconds < 6622700800; seconds += 86399) {
 		const time_t t = (time_t)seconds;
@@ -156,7 +158,7 @@ static void timestamps_out_of_range_saturate(void **state)
 		    INT64_MIN);
 	assert_true(path_parse("a@2262-04-11T23:47:17Z", IN_SUBDIR, PATH_MARK).time_ns ==
 		    INT64_MAX);
-	assert_time("a@2262-04-11T23:47:16Z", 9223372036, 0);
+	assert_time("a@2262-04-11T23:47:16Z", /*seconds=*/9223372036, 0);
 }
 
 static void only_the_suffix_after_the_last_at_sign_is_parsed(void **state)

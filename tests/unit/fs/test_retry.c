@@ -20,10 +20,10 @@ static void threads_whose_ids_collide_keep_their_records(void **state)
 	for (pid_t first = 7; first < 400000; first += 2 * (pid_t)CALLING_THREADS) {
 		pid_t second = first + (pid_t)CALLING_THREADS;
 		retry_refuse(&fs, first, (struct refusal){.name_hash = 1});
-		retry_defer(&fs, second, 2);
+		retry_defer(&fs, second, /*node_id=*/2);
 		assert_int_equal(retry_advance(&fs, first, ANY_AGE).name_hash, 1);
 		retry_refuse(&fs, first, (struct refusal){.file = FILE_ID});
-		assert_true(retry_is_deferred(&fs, second, 2, ANY_AGE));
+		assert_true(retry_is_deferred(&fs, second, /*node_id=*/2, ANY_AGE));
 		assert_int_equal(retry_refused_ns(&fs, second), 0);
 	}
 }

@@ -121,7 +121,7 @@ static void a_reopened_log_has_only_its_committed_bytes(void **state)
 	/* These sizes lie on both sides of the capacity of one block. */
 	for (size_t size = BLOCK - 18; size < BLOCK - 13; size++) {
 		struct shared_log log = committed_log(size);
-		grow(&log, 1);
+		grow(&log, /*size=*/1);
 		grow(&log, 2 * BLOCK);
 		assert_content(&log, size + 1 + 2 * BLOCK);
 		assert_int_equal(size_after_reopen(log.first), size);
@@ -129,7 +129,7 @@ static void a_reopened_log_has_only_its_committed_bytes(void **state)
 		assert_int_equal(size_after_reopen(log.first), size + 1 + 2 * BLOCK);
 	}
 	struct shared_log never = {0};
-	grow(&never, 10);
+	grow(&never, /*size=*/10);
 	assert_int_equal(size_after_reopen(never.first), DAMAGED);
 }
 
@@ -243,7 +243,7 @@ static void an_overflowed_log_keeps_its_last_commit(void **state)
 	assert_content(&other, 10 * BLOCK);
 	/* Later bytes would lie behind a hole, even if there is space again. */
 	shared_log_free(&pool, &other);
-	grow(&log, 1);
+	grow(&log, /*size=*/1);
 	assert_true(log.overflowed);
 	shared_log_commit(&pool, &log);
 	assert_int_equal(adopt(log.first, &(struct shared_log){0}), 100);

@@ -99,7 +99,7 @@ static void a_flipped_bit_or_an_overflow_makes_open_fail_with_ebadmsg(void **sta
 		m->head ^= UINT64_C(1) << bit;
 	}
 	assert_int_equal(check_memory(m), 0);
-	shared_table_put(&t, 0, 0, (struct span){m->halves + HALF_BYTES, HALF_BYTES});
+	shared_table_put(&t, 0, /*index=*/0, (struct span){m->halves + HALF_BYTES, HALF_BYTES});
 	assert_int_equal(check_memory(m), -EBADMSG);
 	shared_table_close(&t);
 	munmap(m, sizeof(*m));

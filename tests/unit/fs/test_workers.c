@@ -181,9 +181,9 @@ static void shutdown_answers_requests_in_progress(void **state)
 {
 	(void)state;
 	struct rig *r = rig_start();
-	block_workers(r, 3);
+	block_workers(r, /*count=*/3);
 	eventfd_write(r->end_fd, 1);
-	unblock_workers(r, 3);
+	unblock_workers(r, /*count=*/3);
 	assert_serve_returns(r, 0);
 }
 

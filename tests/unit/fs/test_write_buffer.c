@@ -190,7 +190,7 @@ static void appends_stay_appends_until_an_offset_is_needed(void **state)
 	write_buffer_append(&d, "cd", 2);
 	assert_int_equal(d.count, 0);
 	assert_int_equal(d.tail.size, 4);
-	write_buffer_write(&d, /* base size */ 10, 1, "X", 1);
+	write_buffer_write(&d, /* base size */ 10, /*offset=*/1, "X", 1);
 	assert_int_equal(d.tail.size, 0);
 	assert_int_equal(d.count, 1);
 	assert_memory_equal(d.ranges[0].data, "aXcd", 4);
@@ -224,7 +224,7 @@ static void more_ranges_than_a_command_holds_are_refused(void **state)
 	write_buffer_append(&d, "end", 3);
 	assert_true(write_buffer_write(&d, size, size, "x", 1) < 0);
 	assert_int_equal(write_buffer_size(&d, size), size + 3);
-	assert_int_equal(write_buffer_write(&d, size, 1, "y", 1), 0);
+	assert_int_equal(write_buffer_write(&d, size, /*offset=*/1, "y", 1), 0);
 	assert_int_equal(d.count, COMMAND_RANGES_MAX - 2);
 	write_buffer_done(&d);
 }
@@ -236,7 +236,8 @@ static void a_write_buffer_frees_memory_when_truncated(void **state)
 	static const char large[1 << 20];
 	struct write_buffer d;
 	write_buffer_init(&d);
-	assert_int_equal(write_buffer_write(&d, /* base size */ 0, 0, large, sizeof(large)), 0);
+	assert_int_equal(
+		write_buffer_write(&d, /* base size */ 0, /*offset=*/0, large, sizeof(large)), 0);
 	assert_int_equal(write_buffer_truncate(&d, /* base size */ 0, 1), 0);
 	assert_well_formed(&d);
 	for (uint64_t i = 1; i < 10000; i++)

@@ -447,7 +447,7 @@ static void a_link_reconnects_if_the_peer_stops_answering(void **state)
 	/* The sender does not reconnect while the member answers, although the answers use the
 	 * member's own connection. */
 	int answers = open_raw_socket(p->address[A]);
-	assert_false(reconnects_within(p, listener, 3000, answers));
+	assert_false(reconnects_within(p, listener, /*during_ms=*/3000, answers));
 	nn_close(answers);
 	assert_true(reconnects_within(p, listener, WAIT_MS, -1));
 	close(first);
@@ -581,7 +581,7 @@ static void a_node_without_a_cluster_id_counts_no_frame_as_foreign(void **state)
 				       .to = 99,
 				       .epoch = 1,
 				       .seq = 2};
-	peer_frame_encode(&join, NULL, raw.bytes);
+	peer_frame_encode(&join, /*secret=*/NULL, raw.bytes);
 	push(s, raw.bytes, sizeof(raw.bytes));
 	assert_true(receive(p->net[A], &f, WAIT_MS));
 	assert_int_equal(f.kind, PEER_JOIN);
@@ -660,7 +660,7 @@ static void a_non_member_may_send_only_join_and_member_list_frames(void **state)
 				 (struct span){"m", 1});
 		peer_net_send_to(p->net[B], p->address[A], /*to=*/5, PEER_JOIN,
 				 (struct span){"j", 1});
-		heard = receive(p->net[A], &f, 50);
+		heard = receive(p->net[A], &f, /*wait_ms=*/50);
 	}
 	assert_true(heard);
 	assert_int_equal(f.kind, PEER_JOIN);
@@ -679,12 +679,12 @@ static void a_non_member_may_send_only_join_and_member_list_frames(void **state)
 	}
 	assert_true(stats(p->net[A]).foreign >= 1);
 	/* An unknown node of the same cluster may send the list of members. */
-	peer_net_become(p->net[B], CLUSTER, 99, 1);
+	peer_net_become(p->net[B], CLUSTER, 99, /*epoch=*/1);
 	heard = false;
 	while (!heard && clock_mono_ns() < until) {
 		peer_net_send_to(p->net[B], p->address[A], /*to=*/1, PEER_MEMBERS,
 				 (struct span){"m", 1});
-		while (!heard && receive(p->net[A], &f, 50)) {
+		while (!heard && receive(p->net[A], &f, /*wait_ms=*/50)) {
 			heard = f.kind == PEER_MEMBERS;
 			peer_frame_done(&f);
 		}

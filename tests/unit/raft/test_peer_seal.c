@@ -386,11 +386,11 @@ static void the_replay_window_refuses_repeated_and_too_old_numbers(void **state)
 	}
 	assert_in_range(top, NUMBERS / 2, NUMBERS);
 	assert_int_equal(replay_window_accept(&w, /*epoch=*/2, top + 1), PEER_WINDOW_OLD_EPOCH);
-	assert_int_equal(replay_window_accept(&w, /*epoch=*/4, 1), PEER_WINDOW_NEW);
-	assert_int_equal(replay_window_accept(&w, /*epoch=*/4, 1), PEER_WINDOW_SEEN);
+	assert_int_equal(replay_window_accept(&w, /*epoch=*/4, /*seq=*/1), PEER_WINDOW_NEW);
+	assert_int_equal(replay_window_accept(&w, /*epoch=*/4, /*seq=*/1), PEER_WINDOW_SEEN);
 	assert_int_equal(replay_window_accept(&w, /*epoch=*/4, UINT64_MAX), PEER_WINDOW_NEW);
 	assert_int_equal(replay_window_accept(&w, /*epoch=*/4, UINT64_MAX), PEER_WINDOW_SEEN);
-	assert_int_equal(replay_window_accept(&w, /*epoch=*/4, 2), PEER_WINDOW_SEEN);
+	assert_int_equal(replay_window_accept(&w, /*epoch=*/4, /*seq=*/2), PEER_WINDOW_SEEN);
 }
 
 int main(void)

@@ -8,7 +8,7 @@ static struct net *led_by_n1_with_learner_n2(void)
 {
 	struct net *n = net_new_led_by_n1(1);
 	assert_int_equal(net_start_joiner(n), N2);
-	net_commit_config(n, "1,learners=2");
+	net_commit_config(n, /*voter_ids=*/"1,learners=2");
 	net_crash(n, N2);
 	return n;
 }
@@ -20,7 +20,7 @@ static uint64_t write_entries(struct net *n, uint32_t count, size_t bytes)
 	memset(command, 'x', bytes);
 	for (uint32_t i = 0; i < count; i++)
 		assert_int_equal(net_propose(n, N1, command), 0);
-	net_settle(n);
+	net_run_until_idle(n);
 	free(command);
 	return net_status(n, N1).log_last;
 }
@@ -29,7 +29,7 @@ static void acknowledge_after(struct net *n, uint64_t ms, uint64_t index)
 {
 	net_run_ms(n, ms);
 	net_ack_append(n, N2, net_status(n, N1).term, index);
-	net_settle(n);
+	net_run_until_idle(n);
 }
 
 /* Plays a round in which the learner stores up to `index`, while as much is written again. */
@@ -43,7 +43,7 @@ static uint64_t play_round(struct net *n, uint64_t ms, uint64_t index)
 static int promote(struct net *n)
 {
 	const bool caught_up = net_status(n, N1).members[1].caught_up;
-	const int error = net_propose_config(n, N1, "12");
+	const int error = net_propose_config(n, N1, /*voter_ids=*/"12");
 	assert_int_equal(caught_up, error == 0);
 	return error;
 }
@@ -52,7 +52,7 @@ static void one_large_entry_that_is_sent_but_not_acknowledged_delays_a_promotion
 {
 	(void)unused;
 	struct net *n = led_by_n1_with_learner_n2();
-	const uint64_t last = write_entries(n, 1, LARGE_BYTES);
+	const uint64_t last = write_entries(n, /*count=*/1, LARGE_BYTES);
 	assert_int_equal(promote(n), -ESTALE);
 	acknowledge_after(n, 10 * ELECTION_MS, last);
 	assert_int_equal(promote(n), 0);
@@ -63,7 +63,7 @@ static void a_small_backlog_does_not_delay_a_promotion(void **unused)
 {
 	(void)unused;
 	struct net *n = led_by_n1_with_learner_n2();
-	write_entries(n, 50, KIB);
+	write_entries(n, /*count=*/50, KIB);
 	assert_int_equal(promote(n), 0);
 	net_free(n);
 }
@@ -72,7 +72,7 @@ static void a_backlog_as_large_as_a_quick_round_does_not_delay_a_promotion(void 
 {
 	(void)unused;
 	struct net *n = led_by_n1_with_learner_n2();
-	uint64_t last = write_entries(n, 1, LARGE_BYTES);
+	uint64_t last = write_entries(n, /*count=*/1, LARGE_BYTES);
 	last = play_round(n, 2 * ELECTION_MS, last);
 	assert_int_equal(promote(n), -ESTALE);
 	play_round(n, ELECTION_MS, last);
@@ -84,8 +84,8 @@ static void a_burst_after_a_quick_round_delays_a_promotion(void **unused)
 {
 	(void)unused;
 	struct net *n = led_by_n1_with_learner_n2();
-	play_round(n, HEARTBEAT_MS, write_entries(n, 1, LARGE_BYTES));
-	write_entries(n, 1, LARGE_BYTES);
+	play_round(n, HEARTBEAT_MS, write_entries(n, /*count=*/1, LARGE_BYTES));
+	write_entries(n, /*count=*/1, LARGE_BYTES);
 	assert_int_equal(promote(n), -ESTALE);
 	net_free(n);
 }
@@ -94,7 +94,7 @@ static void a_learner_that_keeps_up_in_slow_rounds_is_promoted_in_the_end(void *
 {
 	(void)unused;
 	struct net *n = led_by_n1_with_learner_n2();
-	uint64_t last = write_entries(n, 1, LARGE_BYTES);
+	uint64_t last = write_entries(n, /*count=*/1, LARGE_BYTES);
 	for (int round = 0; round < SLOW_ROUNDS_MAX; round++) {
 		assert_int_equal(promote(n), -ESTALE);
 		last = play_round(n, 2 * ELECTION_MS, last);
@@ -107,9 +107,9 @@ static void a_learner_that_still_gains_in_slow_rounds_is_not_promoted(void **unu
 {
 	(void)unused;
 	struct net *n = led_by_n1_with_learner_n2();
-	uint64_t last = write_entries(n, 1, LARGE_BYTES);
+	uint64_t last = write_entries(n, /*count=*/1, LARGE_BYTES);
 	for (size_t round = 1; round <= 2 * SLOW_ROUNDS_MAX; round++) {
-		const uint64_t next = write_entries(n, 1, LARGE_BYTES - round * KIB);
+		const uint64_t next = write_entries(n, /*count=*/1, LARGE_BYTES - round * KIB);
 		acknowledge_after(n, 2 * ELECTION_MS, last);
 		assert_int_equal(promote(n), -ESTALE);
 		last = next;
@@ -121,9 +121,9 @@ static void a_learner_that_falls_further_behind_is_never_promoted(void **unused)
 {
 	(void)unused;
 	struct net *n = led_by_n1_with_learner_n2();
-	uint64_t last = write_entries(n, 1, LARGE_BYTES);
+	uint64_t last = write_entries(n, /*count=*/1, LARGE_BYTES);
 	for (size_t round = 1; round <= 2 * SLOW_ROUNDS_MAX; round++) {
-		const uint64_t next = write_entries(n, 1, LARGE_BYTES + round * KIB);
+		const uint64_t next = write_entries(n, /*count=*/1, LARGE_BYTES + round * KIB);
 		acknowledge_after(n, 2 * ELECTION_MS, last);
 		assert_int_equal(promote(n), -ESTALE);
 		last = next;

@@ -81,8 +81,8 @@ static void early_commit_covers_only_entries_that_the_leader_has_synced(void **s
 	uint64_t first = forward_from_n2(n);
 	forward_from_n2(n);
 	sync_n2_and_lose_its_ack(n);
-	net_sync_one_save(n, net_at(n, N1));
-	net_handle_ready(n, net_at(n, N1));
+	net_sync_one_save(n, net_node(n, N1));
+	net_handle_ready(n, net_node(n, N1));
 	deliver_all(n);
 	assert_int_equal(commit_of(n, N2), first);
 	net_free(n);
@@ -102,7 +102,7 @@ static void early_commit_needs_leader_and_writer_to_be_a_majority(void **state)
 	(void)state;
 	assert_no_early_commit(new_led_by_n1(4));
 	struct net *n = new_led_by_n1(3);
-	net_commit_config(n, "13,learners=2");
+	net_commit_config(n, /*voter_ids=*/"13,learners=2");
 	assert_no_early_commit(n);
 }
 
@@ -111,7 +111,7 @@ static void early_commit_is_off_during_a_membership_change(void **state)
 {
 	(void)state;
 	struct net *n = new_led_by_n1(4);
-	assert_int_equal(net_propose_config(n, N1, "123"), 0);
+	assert_int_equal(net_propose_config(n, N1, /*voter_ids=*/"123"), 0);
 	forward_from_n2(n);
 	net_sync_disk(n, N1);
 	assert_int_equal(net_last_sent_to(n, N2, RAFT_HEARTBEAT).log_index, 0);
@@ -138,11 +138,11 @@ static void a_new_read_lease_covers_an_early_committed_write(void **state)
 	(void)state;
 	struct net *n = new_led_by_n1(3);
 	raft_lease_ask(net_raft(n, N3), n->now_ms);
-	net_settle(n);
+	net_run_until_idle(n);
 	uint64_t index = forward_from_n2_and_sync_leader(n);
 	sync_n2_and_lose_its_ack(n);
 	n->now_ms += 10;
-	net_tick_one(n, N1);
+	net_tick_node(n, N1);
 	deliver_all(n);
 	assert_int_not_equal(raft_lease(net_raft(n, N3)).stamp, 0);
 	assert_int_equal(raft_lease(net_raft(n, N3)).index, index);
@@ -157,7 +157,7 @@ static void a_read_on_any_member_waits_for_an_early_committed_write(void **state
 		uint64_t index = forward_from_n2_and_sync_leader(n);
 		sync_n2_and_lose_its_ack(n);
 		net_crash(n, N2);
-		net_at(n, N2)->applied = index - 1;
+		net_node(n, N2)->applied = index - 1;
 		net_start(n, N2);
 		/* Member 2 has forgotten its commit index. It learns only who leads. */
 		net_inject(n, (struct raft_message){.type = RAFT_HEARTBEAT,
@@ -165,12 +165,12 @@ static void a_read_on_any_member_waits_for_an_early_committed_write(void **state
 						    .to = N2,
 						    .term = net_status(n, N1).term});
 		assert_true(commit_of(n, N2) < index);
-		net_read(n, reader);
+		net_request_read(n, reader);
 		deliver_all(n);
-		assert_int_equal(net_at(n, reader)->read_id, NO_READ_CONFIRMED);
+		assert_int_equal(net_node(n, reader)->read_id, NO_READ_CONFIRMED);
 		net_sync_disk(n, N3);
 		deliver_all(n);
-		assert_int_equal(net_at(n, reader)->read_index, index);
+		assert_int_equal(net_node(n, reader)->read_index, index);
 		net_free(n);
 	}
 }
@@ -183,18 +183,18 @@ static void a_read_waits_for_the_write_of_a_member_that_is_being_removed(void **
 	uint64_t index = forward_from_n2_and_sync_leader(n);
 	sync_n2_and_lose_its_ack(n);
 	net_crash(n, N2);
-	assert_int_equal(net_propose_config(n, N1, "13"), 0);
+	assert_int_equal(net_propose_config(n, N1, /*voter_ids=*/"13"), 0);
 	net_sync_disk(n, N1);
 	for (uint64_t end_ms = n->now_ms + 3000; n->now_ms < end_ms; n->now_ms += 10) {
-		net_tick_one(n, N1);
+		net_tick_node(n, N1);
 		deliver_all(n);
 	}
-	net_read(n, N1);
+	net_request_read(n, N1);
 	deliver_all(n);
-	assert_int_equal(net_at(n, N1)->read_id, NO_READ_CONFIRMED);
+	assert_int_equal(net_node(n, N1)->read_id, NO_READ_CONFIRMED);
 	net_sync_disk(n, N3);
 	deliver_all(n);
-	assert_int_equal(net_at(n, N1)->read_index, index);
+	assert_int_equal(net_node(n, N1)->read_index, index);
 	net_free(n);
 }
 
@@ -204,9 +204,9 @@ static void reads_complete_while_the_disks_of_both_followers_hang(void **state)
 	struct net *n = new_led_by_n1(3);
 	uint64_t index = forward_from_n2_and_sync_leader(n);
 	for (uint64_t reader = 1; reader <= 3; reader++) {
-		net_read(n, reader);
+		net_request_read(n, reader);
 		deliver_all(n);
-		assert_int_equal(net_at(n, reader)->read_index, index - 1);
+		assert_int_equal(net_node(n, reader)->read_index, index - 1);
 	}
 	net_free(n);
 }

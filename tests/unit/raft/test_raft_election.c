@@ -17,7 +17,7 @@ static void a_cluster_elects_one_leader_that_all_follow(void **unused)
 		assert_int_equal(net_status(n, id).role,
 				 id == leader ? RAFT_LEADER : RAFT_FOLLOWER);
 	}
-	net_assert_agreed(n, /*last=*/1);
+	assert_all_logs_agree(n, /*last=*/1);
 	net_free(n);
 }
 
@@ -26,15 +26,15 @@ static void a_single_member_leads_at_its_first_tick_once_its_vote_is_stored(void
 	(void)unused;
 	struct net *n = net_new(1);
 	assert_true(raft_deadline_ms(net_raft(n, N1)) <= n->now_ms);
-	net_tick_one(n, N1);
+	net_tick_node(n, N1);
 	assert_int_equal(net_status(n, N1).role, RAFT_CANDIDATE);
 	net_sync_disk(n, N1);
 	assert_int_equal(net_status(n, N1).role, RAFT_LEADER);
-	net_settle(n);
+	net_run_until_idle(n);
 	assert_int_equal(net_propose(n, N1, "x"), 0);
-	assert_int_equal(net_at(n, N1)->applied, 1);
+	assert_int_equal(net_node(n, N1)->applied, 1);
 	net_sync_disk(n, N1);
-	assert_int_equal(net_at(n, N1)->applied, 2);
+	assert_int_equal(net_node(n, N1)->applied, 2);
 	net_free(n);
 }
 
@@ -145,17 +145,17 @@ static void a_vote_is_not_given_before_it_is_stored(void **unused)
 	assert_int_equal(n->wire.count, 0);
 	net_sync_disk(n, N1);
 	assert_int_equal(net_last_sent_to(n, N2, RAFT_VOTE_REPLY).type, RAFT_VOTE_REPLY);
-	assert_int_equal(net_at(n, N1)->hard.vote, N2);
+	assert_int_equal(net_node(n, N1)->hard.vote, N2);
 	net_free(n);
 }
 
 /* The term was stored earlier without a vote, when the member refused another candidate of that
  * term. */
-static void a_vote_given_later_in_a_term_is_stored_too(void **unused)
+static void a_vote_given_later_in_a_term_is_stored(void **unused)
 {
 	(void)unused;
 	struct net *n = net_new(3);
-	net_set_log_terms(n, N1, "112", /*term=*/2);
+	net_set_log_terms(n, N1, /*entry_terms=*/"112", /*term=*/2);
 	net_inject(n, (struct raft_message){.type = RAFT_VOTE,
 					    .from = N3,
 					    .to = N1,
@@ -164,8 +164,8 @@ static void a_vote_given_later_in_a_term_is_stored_too(void **unused)
 					    .log_term = 1});
 	net_sync_disk(n, N1);
 	assert_true(net_last_sent_to(n, N3, RAFT_VOTE_REPLY).reject);
-	assert_int_equal(net_at(n, N1)->hard.term, 4);
-	assert_int_equal(net_at(n, N1)->hard.vote, NOBODY);
+	assert_int_equal(net_node(n, N1)->hard.term, 4);
+	assert_int_equal(net_node(n, N1)->hard.vote, NOBODY);
 	net_inject(n, (struct raft_message){.type = RAFT_VOTE,
 					    .from = N2,
 					    .to = N1,
@@ -174,7 +174,7 @@ static void a_vote_given_later_in_a_term_is_stored_too(void **unused)
 					    .log_term = 2});
 	net_sync_disk(n, N1);
 	assert_false(net_last_sent_to(n, N2, RAFT_VOTE_REPLY).reject);
-	assert_int_equal(net_at(n, N1)->hard.vote, N2);
+	assert_int_equal(net_node(n, N1)->hard.vote, N2);
 	net_free(n);
 }
 
@@ -193,7 +193,7 @@ static void a_vote_goes_only_to_a_log_that_is_at_least_as_up_to_date(void **unus
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
 		for (int pre = 0; pre < 2; pre++) {
 			struct net *n = net_new(3);
-			net_set_log_terms(n, N1, "112", /*term=*/2);
+			net_set_log_terms(n, N1, /*entry_terms=*/"112", /*term=*/2);
 			struct raft_message m = {.type = pre ? RAFT_PREVOTE : RAFT_VOTE,
 						 .from = N2,
 						 .to = N1,
@@ -216,13 +216,13 @@ static void a_candidate_asks_for_votes_only_once_its_own_is_stored(void **unused
 	(void)unused;
 	struct net *n = net_new(3);
 	n->now_ms += 2 * ELECTION_MS;
-	net_tick_one(n, N1);
+	net_tick_node(n, N1);
 	net_inject(n, (struct raft_message){
 			      .type = RAFT_PREVOTE_REPLY, .from = N2, .to = N1, .term = 1});
 	assert_int_equal(net_status(n, N1).role, RAFT_CANDIDATE);
 	assert_int_equal(net_last_sent_to(n, N2, RAFT_VOTE).type, NOT_SENT);
 	net_sync_disk(n, N1);
-	assert_int_equal(net_at(n, N1)->hard.vote, N1);
+	assert_int_equal(net_node(n, N1)->hard.vote, N1);
 	assert_int_equal(net_last_sent_to(n, N2, RAFT_VOTE).term, 1);
 	net_free(n);
 }
@@ -232,7 +232,7 @@ static void a_candidate_counts_its_own_vote_only_once_it_is_stored(void **unused
 	(void)unused;
 	struct net *n = net_new(3);
 	n->now_ms += 2 * ELECTION_MS;
-	net_tick_one(n, N1);
+	net_tick_node(n, N1);
 	net_inject(n, (struct raft_message){
 			      .type = RAFT_PREVOTE_REPLY, .from = N2, .to = N1, .term = 1});
 	net_inject(n,
@@ -248,7 +248,7 @@ static void a_candidate_rejected_by_a_majority_becomes_a_follower(void **unused)
 	(void)unused;
 	struct net *n = net_new(3);
 	n->now_ms += 2 * ELECTION_MS;
-	net_tick_one(n, N1);
+	net_tick_node(n, N1);
 	net_inject(n, (struct raft_message){
 			      .type = RAFT_PREVOTE_REPLY, .from = N2, .to = N1, .term = 1});
 	net_sync_disk(n, N1);
@@ -277,7 +277,7 @@ static void a_repeated_vote_counts_once(void **unused)
 	(void)unused;
 	struct net *n = net_new(5);
 	n->now_ms += 2 * ELECTION_MS;
-	net_tick_one(n, N1);
+	net_tick_node(n, N1);
 	for (int i = 0; i < 3; i++)
 		net_inject(n, (struct raft_message){
 				      .type = RAFT_PREVOTE_REPLY, .from = N2, .to = N1, .term = 1});
@@ -293,7 +293,7 @@ static void a_candidate_that_hears_a_leader_of_its_term_follows_it(void **unused
 	(void)unused;
 	struct net *n = net_new(3);
 	n->now_ms += 2 * ELECTION_MS;
-	net_tick_one(n, N1);
+	net_tick_node(n, N1);
 	net_inject(n, (struct raft_message){
 			      .type = RAFT_PREVOTE_REPLY, .from = N2, .to = N1, .term = 1});
 	net_sync_disk(n, N1);
@@ -309,12 +309,12 @@ static void a_candidate_resends_unanswered_vote_requests(void **unused)
 	(void)unused;
 	struct net *n = net_new(5);
 	n->now_ms += 2 * ELECTION_MS;
-	net_tick_one(n, N1);
+	net_tick_node(n, N1);
 	net_inject(n, (struct raft_message){
 			      .type = RAFT_PREVOTE_REPLY, .from = N2, .to = N1, .term = 1});
 	net_drop_messages(n);
 	n->now_ms += HEARTBEAT_MS;
-	net_tick_one(n, N1);
+	net_tick_node(n, N1);
 	assert_int_equal(net_last_sent_to(n, N2, RAFT_PREVOTE).type, NOT_SENT);
 	assert_int_equal(net_last_sent_to(n, N3, RAFT_PREVOTE).term, 1);
 	net_free(n);
@@ -345,7 +345,7 @@ static void a_pre_vote_changes_nobodys_term(void **unused)
 	assert_false(net_last_sent_to(n, N2, RAFT_PREVOTE_REPLY).reject);
 	assert_int_equal(net_last_sent_to(n, N2, RAFT_PREVOTE_REPLY).term, 5);
 	assert_int_equal(net_status(n, N1).term, 0);
-	assert_null(net_at(n, N1)->saves);
+	assert_null(net_node(n, N1)->saves);
 	net_free(n);
 }
 
@@ -384,7 +384,7 @@ static void a_member_with_a_live_leader_votes_only_in_a_leader_transfer(void **u
 			   .type = RAFT_VOTE, .from = N3, .to = N1, .term = 2, .transfer = true});
 	net_sync_disk(n, N1);
 	assert_int_equal(net_last_sent_to(n, N3, RAFT_VOTE_REPLY).type, RAFT_VOTE_REPLY);
-	assert_int_equal(net_at(n, N1)->hard.vote, N3);
+	assert_int_equal(net_node(n, N1)->hard.vote, N3);
 	net_free(n);
 }
 
@@ -426,7 +426,7 @@ static void run_while_the_disk_of_1_hangs(struct net *n)
 	for (int ms = 0; ms < 500 * 5 && net_status(n, N1).role == RAFT_LEADER; ms += 10) {
 		n->now_ms += 10;
 		for (uint64_t id = 1; id <= 3; id++)
-			net_tick_one(n, id);
+			net_tick_node(n, id);
 		while (n->wire.count > 0) {
 			net_deliver(n, 0);
 			net_sync_disk(n, N2);
@@ -473,7 +473,7 @@ static void a_leader_with_a_hung_disk_stays_if_the_others_cannot_commit(void **u
 	for (int ms = 0; ms < 500 * 10; ms += 10) {
 		n->now_ms += 10;
 		for (uint64_t id = 1; id <= 3; id++)
-			net_tick_one(n, id);
+			net_tick_node(n, id);
 		while (n->wire.count > 0) {
 			net_deliver(n, 0);
 			net_sync_disk(n, N3);
@@ -494,7 +494,7 @@ static void a_paused_leader_waits_one_heartbeat_before_stepping_down(void **unus
 	struct net *n = net_new(3);
 	uint64_t term = net_elect_n1_by_hand(n);
 	n->now_ms += 2000;
-	net_tick_one(n, N1);
+	net_tick_node(n, N1);
 	assert_int_equal(net_status(n, N1).role, RAFT_LEADER);
 	net_inject(n, (struct raft_message){.type = RAFT_HEARTBEAT_REPLY,
 					    .from = N2,
@@ -502,12 +502,12 @@ static void a_paused_leader_waits_one_heartbeat_before_stepping_down(void **unus
 					    .term = term,
 					    .round = 1});
 	n->now_ms += HEARTBEAT_MS;
-	net_tick_one(n, N1);
+	net_tick_node(n, N1);
 	assert_int_equal(net_status(n, N1).role, RAFT_LEADER);
 	n->now_ms += 2000;
-	net_tick_one(n, N1);
+	net_tick_node(n, N1);
 	n->now_ms += HEARTBEAT_MS;
-	net_tick_one(n, N1);
+	net_tick_node(n, N1);
 	assert_int_equal(net_status(n, N1).role, RAFT_FOLLOWER);
 	net_free(n);
 }
@@ -516,7 +516,7 @@ static void a_leader_of_an_old_term_is_answered_with_the_new_one(void **unused)
 {
 	(void)unused;
 	struct net *n = net_new(3);
-	net_set_log_terms(n, N1, "1", /*term=*/7);
+	net_set_log_terms(n, N1, /*entry_terms=*/"1", /*term=*/7);
 	net_inject(n, (struct raft_message){
 			      .type = RAFT_HEARTBEAT, .from = N2, .to = N1, .term = 3, .round = 9});
 	assert_int_equal(net_last_sent_to(n, N2, RAFT_HEARTBEAT_REPLY).term, 7);
@@ -531,7 +531,7 @@ static void a_candidate_of_an_old_term_is_refused_with_the_new_one(void **unused
 {
 	(void)unused;
 	struct net *n = net_new(3);
-	net_set_log_terms(n, N1, "1", /*term=*/7);
+	net_set_log_terms(n, N1, /*entry_terms=*/"1", /*term=*/7);
 	net_inject(n, (struct raft_message){.type = RAFT_PREVOTE,
 					    .from = N2,
 					    .to = N1,
@@ -556,7 +556,7 @@ static void a_member_with_a_higher_term_rejoins_after_a_new_election(void **unus
 	(void)unused;
 	struct net *n = net_new_led_by_n1(3);
 	net_crash(n, N3);
-	net_at(n, N3)->hard.term = 40;
+	net_node(n, N3)->hard.term = 40;
 	net_start(n, N3);
 	net_run_ms(n, 3000);
 	uint64_t leader = net_leader(n);
@@ -571,10 +571,10 @@ static void a_candidate_starts_no_new_term_until_its_vote_is_stored(void **unuse
 {
 	(void)unused;
 	struct net *n = net_new(1);
-	net_tick_one(n, N1);
+	net_tick_node(n, N1);
 	for (int i = 0; i < 100; i++) {
 		n->now_ms += 100;
-		net_tick_one(n, N1);
+		net_tick_node(n, N1);
 	}
 	assert_int_equal(net_status(n, N1).term, 1);
 	net_sync_disk(n, N1);
@@ -734,8 +734,8 @@ static void simultaneous_prevotes_after_a_leaders_exit_do_not_split_the_vote(voi
 		struct net *n = cluster_whose_leader_has_exited(count);
 		n->now_ms += HEARTBEAT_MS;
 		for (uint64_t id = count; id >= N2; id--)
-			net_tick_one(n, id);
-		net_settle(n);
+			net_tick_node(n, id);
+		net_run_until_idle(n);
 		assert_int_equal(net_leader(n), N2);
 		net_free(n);
 	}
@@ -751,9 +751,9 @@ static void false_reports_of_an_exit_to_a_minority_depose_no_leader(void **state
 		for (uint64_t first = N2; first + count / 2 - 1 <= count; first++) {
 			for (uint64_t id = first; id < first + count / 2; id++)
 				raft_leader_gone(net_raft(n, id));
-			uint64_t read = net_read(n, first);
-			net_settle(n);
-			assert_int_equal(net_at(n, first)->read_id, read);
+			uint64_t read = net_request_read(n, first);
+			net_run_until_idle(n);
+			assert_int_equal(net_node(n, first)->read_id, read);
 			net_run_ms(n, 3 * HEARTBEAT_MS);
 			assert_int_equal(net_status(n, first).leader, N1);
 			assert_int_equal(net_status(n, first).term, term);
@@ -778,7 +778,7 @@ int main(void)
 		cmocka_unit_test(without_a_majority_no_leader_is_elected_and_the_term_stays),
 		cmocka_unit_test(a_member_votes_once_per_term),
 		cmocka_unit_test(a_vote_is_not_given_before_it_is_stored),
-		cmocka_unit_test(a_vote_given_later_in_a_term_is_stored_too),
+		cmocka_unit_test(a_vote_given_later_in_a_term_is_stored),
 		cmocka_unit_test(a_vote_goes_only_to_a_log_that_is_at_least_as_up_to_date),
 		cmocka_unit_test(a_candidate_asks_for_votes_only_once_its_own_is_stored),
 		cmocka_unit_test(a_candidate_counts_its_own_vote_only_once_it_is_stored),

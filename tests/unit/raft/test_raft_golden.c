@@ -52,7 +52,7 @@ static void tick(struct net *n, uint64_t ms, uint64_t only)
 		n->now_ms += 10;
 		for (uint64_t id = 1; id <= n->count; id++)
 			if (!only || only == id)
-				net_tick_one(n, id);
+				net_tick_node(n, id);
 	}
 }
 
@@ -61,7 +61,7 @@ static void wake(struct net *n, uint64_t id)
 	uint64_t due = raft_deadline_ms(net_raft(n, id));
 	if (due > n->now_ms)
 		n->now_ms = due;
-	net_tick_one(n, id);
+	net_tick_node(n, id);
 }
 
 static void command_on(struct net *n, const char *verb, uint64_t a, const char *word)
@@ -79,7 +79,7 @@ static void command_on(struct net *n, const char *verb, uint64_t a, const char *
 		fprintf(n->trace, "%s", net_propose(n, a, word) ? "  refused\n" : "");
 	else if (!strcmp(verb, "read"))
 		fprintf(n->trace, "  read id %llu\n",
-			(unsigned long long)(net_read(n, a) & 0xffff));
+			(unsigned long long)(net_request_read(n, a) & 0xffff));
 	else if (!strcmp(verb, "crash"))
 		net_crash(n, a);
 	else if (!strcmp(verb, "restart"))
@@ -95,7 +95,7 @@ static void command_on(struct net *n, const char *verb, uint64_t a, const char *
 	else
 		fail_msg("unknown command %s", verb);
 	if (!strcmp(verb, "transfer"))
-		net_handle_ready(n, net_at(n, a));
+		net_handle_ready(n, net_node(n, a));
 }
 
 static void end_snapshot(struct net *n, bool arrives)
@@ -135,7 +135,7 @@ static void run_line(struct net **n, const char *line, FILE *out)
 	} else if (!strcmp(verb, "state")) {
 		show_state(*n);
 	} else if (!strcmp(verb, "settle")) {
-		net_settle(*n);
+		net_run_until_idle(*n);
 	} else if (!strcmp(verb, "heal")) {
 		memset((*n)->cut, 0, sizeof((*n)->cut));
 	} else if (!strcmp(verb, "install") || !strcmp(verb, "lose")) {

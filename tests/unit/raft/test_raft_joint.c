@@ -19,10 +19,10 @@ static struct net *changing_123_to_145_in_partition(const char *side)
 {
 	struct net *n = five_nodes_with_config("123,learners=45");
 	net_partition(n, side);
-	assert_int_equal(net_propose_config(n, N1, "145"), 0);
-	net_settle(n);
+	assert_int_equal(net_propose_config(n, N1, /*voter_ids=*/"145"), 0);
+	net_run_until_idle(n);
 	for (const char *id = side; *id; id++)
-		assert_string_equal(net_config(n, (uint64_t)(*id - '0')), "145,outgoing=123");
+		assert_string_equal(net_member_ids(n, (uint64_t)(*id - '0')), "145,outgoing=123");
 	return n;
 }
 
@@ -31,13 +31,13 @@ static void changing_several_voters_uses_a_joint_configuration(void **unused)
 	(void)unused;
 	struct net *n = five_nodes_with_config("123,learners=45");
 	uint64_t last = net_status(n, N1).log_last;
-	assert_int_equal(net_propose_config(n, N1, "145"), 0);
-	assert_string_equal(net_config(n, N1), "145,outgoing=123");
+	assert_int_equal(net_propose_config(n, N1, /*voter_ids=*/"145"), 0);
+	assert_string_equal(net_member_ids(n, N1), "145,outgoing=123");
 	assert_true(net_status(n, N1).joint);
-	net_settle(n);
+	net_run_until_idle(n);
 	assert_int_equal(net_status(n, N1).log_last, last + 2);
 	for (uint64_t id = 1; id <= 5; id += 3)
-		assert_string_equal(net_config(n, id), "145");
+		assert_string_equal(net_member_ids(n, id), "145");
 	assert_false(net_status(n, N1).joint);
 	assert_int_equal(net_status(n, N1).commit, last + 2);
 	net_free(n);
@@ -51,8 +51,8 @@ static void changing_one_voter_needs_no_joint_configuration(void **unused)
 				      "123,learners=4"};
 	for (size_t i = 0; i < sizeof(single) / sizeof(single[0]); i++) {
 		assert_int_equal(net_propose_config(n, N1, single[i]), 0);
-		assert_string_equal(net_config(n, N1), single[i]);
-		net_settle(n);
+		assert_string_equal(net_member_ids(n, N1), single[i]);
+		net_run_until_idle(n);
 	}
 	net_free(n);
 }
@@ -64,14 +64,14 @@ static void one_change_can_promote_demote_and_set_the_context(void **unused)
 	struct raft_members next = net_members("124,learners=35");
 	next.context = "names", next.context_size = 5;
 	assert_int_equal(raft_change(net_raft(n, N1), &next), 0);
-	net_handle_ready(n, net_at(n, N1));
+	net_handle_ready(n, net_node(n, N1));
 	/* Member 3 is an outgoing voter and a learner. Its vote counts until the joint
 	 * configuration is left. */
-	assert_string_equal(net_config(n, N1), "124,outgoing=123,learners=35");
+	assert_string_equal(net_member_ids(n, N1), "124,outgoing=123,learners=35");
 	assert_true(net_status(n, N1).members[2].voter);
-	net_settle(n);
+	net_run_until_idle(n);
 	for (uint64_t id = 1; id <= 5; id++) {
-		assert_string_equal(net_config(n, id), "124,learners=35");
+		assert_string_equal(net_member_ids(n, id), "124,learners=35");
 		assert_memory_equal(raft_members_now(net_raft(n, id))->context, "names", 5);
 	}
 	net_free(n);
@@ -83,7 +83,7 @@ static void the_old_majority_alone_cannot_commit_in_a_joint_configuration(void *
 	struct net *n = net_new(3);
 	uint64_t term = net_elect_n1_by_hand(n);
 	net_ack_append(n, N2, term, /*index=*/1);
-	assert_int_equal(net_propose_config(n, N1, "145"), 0);
+	assert_int_equal(net_propose_config(n, N1, /*voter_ids=*/"145"), 0);
 	net_sync_disk(n, N1);
 	net_ack_append(n, N2, term, /*index=*/2);
 	net_ack_append(n, N3, term, /*index=*/2);
@@ -178,18 +178,18 @@ static void a_new_leader_completes_the_joint_change_of_a_crashed_one(void **unus
 {
 	(void)unused;
 	struct net *n = five_nodes_with_config("123,learners=45");
-	assert_int_equal(net_propose_config(n, N1, "145"), 0);
+	assert_int_equal(net_propose_config(n, N1, /*voter_ids=*/"145"), 0);
 	while (n->wire.count > 0) /* The entry arrives, but the acknowledgements do not. */
 		net_deliver(n, 0);
 	n->cut[N2][N1] = n->cut[N3][N1] = n->cut[N4][N1] = n->cut[N5][N1] = true;
-	net_settle(n);
-	assert_string_equal(net_config(n, N5), "145,outgoing=123");
+	net_run_until_idle(n);
+	assert_string_equal(net_member_ids(n, N5), "145,outgoing=123");
 	net_crash(n, N1);
 	net_run_ms(n, 3000);
 	uint64_t leader = net_leader(n);
 	assert_int_not_equal(leader, NOBODY);
 	for (uint64_t id = 4; id <= 5; id++)
-		assert_string_equal(net_config(n, id), "145");
+		assert_string_equal(net_member_ids(n, id), "145");
 	assert_int_equal(net_status(n, leader).commit, net_status(n, leader).log_last);
 	net_free(n);
 }
@@ -201,11 +201,11 @@ static void a_new_leader_reverts_an_uncommitted_joint_configuration(void **unuse
 	net_isolate(n, N1);
 	net_run_ms(n, 3000);
 	assert_true(net_leader(n) == N2 || net_leader(n) == N3);
-	net_heal(n);
+	net_restore_all_links(n);
 	net_run_ms(n, 1000);
 	for (uint64_t id = 1; id <= 5; id++)
-		assert_string_equal(net_config(n, id), "123,learners=45");
-	net_assert_agreed(n, net_status(n, net_leader(n)).log_last);
+		assert_string_equal(net_member_ids(n, id), "123,learners=45");
+	assert_all_logs_agree(n, net_status(n, net_leader(n)).log_last);
 	net_free(n);
 }
 
@@ -217,8 +217,8 @@ static void a_joint_configuration_is_left_only_after_it_commits(void **unused)
 	net_run_ms(n, 300);
 	assert_int_equal(net_status(n, N1).role, RAFT_LEADER);
 	assert_int_equal(net_status(n, N1).log_last, joint);
-	assert_string_equal(net_config(n, N1), "145,outgoing=123");
-	assert_int_equal(net_propose_config(n, N1, "123"), -EBUSY);
+	assert_string_equal(net_member_ids(n, N1), "145,outgoing=123");
+	assert_int_equal(net_propose_config(n, N1, /*voter_ids=*/"123"), -EBUSY);
 	net_free(n);
 }
 
@@ -228,12 +228,12 @@ static void a_new_leader_stays_joint_until_it_commits_in_its_own_term(void **unu
 	struct net *n = net_new(3);
 	uint64_t term = net_elect_n1_by_hand(n);
 	net_ack_append(n, N2, term, /*index=*/1);
-	assert_int_equal(net_propose_config(n, N1, "145"), 0);
+	assert_int_equal(net_propose_config(n, N1, /*voter_ids=*/"145"), 0);
 	net_sync_disk(n, N1);
 	net_restart(n, N1);
 	while (net_status(n, N1).role == RAFT_FOLLOWER) {
 		n->now_ms += 10;
-		net_tick_one(n, N1);
+		net_tick_node(n, N1);
 	}
 	for (uint64_t id = 2; id <= 5; id++)
 		net_inject(n, (struct raft_message){.type = RAFT_PREVOTE_REPLY,
@@ -258,7 +258,7 @@ static void a_new_leader_stays_joint_until_it_commits_in_its_own_term(void **unu
 	for (uint64_t id = 2; id <= 4; id++)
 		net_ack_append(n, id, term + 1, /*index=*/3);
 	assert_int_equal(net_status(n, N1).log_last, last + 1);
-	assert_string_equal(net_config(n, N1), "145");
+	assert_string_equal(net_member_ids(n, N1), "145");
 	net_free(n);
 }
 
@@ -273,8 +273,8 @@ static void raft_change_is_busy_until_the_joint_change_has_finished(void **unuse
 	raft_step(net_raft(n, N1), &m);
 	assert_int_equal(net_status(n, N1).commit, joint);
 	assert_int_equal(raft_change(net_raft(n, N1), &next), -EBUSY);
-	net_handle_ready(n, net_at(n, N1));
-	assert_string_equal(net_config(n, N1), "145");
+	net_handle_ready(n, net_node(n, N1));
+	assert_string_equal(net_member_ids(n, N1), "145");
 	assert_int_equal(raft_change(net_raft(n, N1), &next), -EBUSY);
 	net_free(n);
 }
@@ -283,12 +283,12 @@ static void reads_are_confirmed_by_both_majorities(void **unused)
 {
 	(void)unused;
 	struct net *n = changing_123_to_145_in_partition("145");
-	uint64_t read_id = net_read(n, N1);
-	net_settle(n);
-	assert_true(net_at(n, N1)->read_id < read_id);
+	uint64_t read_id = net_request_read(n, N1);
+	net_run_until_idle(n);
+	assert_true(net_node(n, N1)->read_id < read_id);
 	n->cut[N1][N3] = n->cut[N3][N1] = false;
 	net_run_ms(n, HEARTBEAT_MS + 10);
-	assert_int_equal(net_at(n, N1)->read_id, read_id);
+	assert_int_equal(net_node(n, N1)->read_id, read_id);
 	net_free(n);
 }
 
@@ -306,8 +306,8 @@ static void a_removed_leader_completes_the_joint_change_first(void **unused)
 	(void)unused;
 	struct net *n = five_nodes_with_config("123,learners=45");
 	uint64_t term = net_status(n, N1).term, last = net_status(n, N1).log_last;
-	assert_int_equal(net_propose_config(n, N1, "245"), 0);
-	net_settle(n); /* No time passes. */
+	assert_int_equal(net_propose_config(n, N1, /*voter_ids=*/"245"), 0);
+	net_run_until_idle(n); /* No time passes. */
 	assert_true(strchr("245", (int)('0' + net_leader(n))) != NULL);
 	assert_int_equal(net_status(n, net_leader(n)).term, term + 1);
 	assert_int_equal(net_status(n, N1).role, RAFT_FOLLOWER);
@@ -320,13 +320,13 @@ static void all_voters_may_be_replaced(void **unused)
 {
 	(void)unused;
 	struct net *n = five_nodes_with_config("123,learners=45");
-	net_commit_config(n, "45");
+	net_commit_config(n, /*voter_ids=*/"45");
 	assert_true(net_leader(n) == N4 || net_leader(n) == N5);
 	for (uint64_t id = 1; id <= 3; id++)
 		net_crash(n, id);
 	net_propose(n, net_leader(n), "x");
-	net_settle(n);
-	net_assert_agreed(n, net_status(n, net_leader(n)).log_last);
+	net_run_until_idle(n);
+	assert_all_logs_agree(n, net_status(n, net_leader(n)).log_last);
 	net_free(n);
 }
 
@@ -334,22 +334,22 @@ static void an_outgoing_voter_can_be_elected_and_complete_the_change(void **unus
 {
 	(void)unused;
 	struct net *n = five_nodes_with_config("123,learners=45");
-	assert_int_equal(net_propose_config(n, N1, "145"), 0);
+	assert_int_equal(net_propose_config(n, N1, /*voter_ids=*/"145"), 0);
 	while (n->wire.count > 0)
 		net_deliver(n, 0);
 	n->cut[N2][N1] = n->cut[N3][N1] = n->cut[N4][N1] = n->cut[N5][N1] = true;
-	net_settle(n);
+	net_run_until_idle(n);
 	net_crash(n, N1);
 	net_inject(n, (struct raft_message){.type = RAFT_TIMEOUT_NOW,
 					    .from = N1,
 					    .to = N2,
 					    .term = net_status(n, N2).term});
-	net_settle(n);
+	net_run_until_idle(n);
 	/* Member 2 led, committed the change, left the joint configuration, and handed over to a
 	 * remaining member. */
 	assert_int_equal(n->leader_of[net_status(n, N2).term], 2);
 	assert_true(net_leader(n) == N4 || net_leader(n) == N5);
-	assert_string_equal(net_config(n, net_leader(n)), "145");
+	assert_string_equal(net_member_ids(n, net_leader(n)), "145");
 	net_free(n);
 }
 
@@ -383,11 +383,11 @@ static void a_restarted_member_is_still_in_the_joint_configuration(void **unused
 	(void)unused;
 	struct net *n = changing_123_to_145_in_partition("145");
 	net_restart(n, N5);
-	assert_string_equal(net_config(n, N5), "145,outgoing=123");
+	assert_string_equal(net_member_ids(n, N5), "145,outgoing=123");
 	assert_true(net_status(n, N5).joint);
-	net_heal(n);
+	net_restore_all_links(n);
 	net_run_ms(n, 3000);
-	assert_string_equal(net_config(n, N5), "145");
+	assert_string_equal(net_member_ids(n, N5), "145");
 	net_free(n);
 }
 

@@ -10,7 +10,7 @@ enum { NO_LEASE }; /* Any other stamp is the time at which the lease was request
 static uint64_t request_lease(struct net *n, uint64_t id)
 {
 	raft_lease_ask(net_raft(n, id), n->now_ms);
-	net_settle(n);
+	net_run_until_idle(n);
 	return n->now_ms;
 }
 
@@ -46,8 +46,8 @@ static void writes_commit_while_every_member_holds_a_lease(void **state)
 		acquire_lease(n, id);
 	uint64_t before = n->committed;
 	net_propose(n, N1, "x");
-	net_settle(n);
-	net_assert_agreed(n, before + 1);
+	net_run_until_idle(n);
+	assert_all_logs_agree(n, before + 1);
 	for (uint64_t id = 1; id <= 3; id++)
 		assert_int_equal(raft_lease(net_raft(n, id)).index, before + 1);
 	net_free(n);
@@ -62,7 +62,7 @@ static void an_unreachable_lease_holder_delays_only_the_first_write(void **state
 	net_propose(n, N1, "x");
 	assert_commit_waits_for_lease(n, before, asked, /*slack_ms=*/0);
 	net_propose(n, N1, "y");
-	net_settle(n);
+	net_run_until_idle(n);
 	assert_int_equal(n->committed, before + 2);
 	net_free(n);
 }
@@ -88,7 +88,7 @@ static void a_heartbeat_reply_without_a_promise_grants_no_lease(void **state)
 	struct net *n = net_new_led_by_n1(3);
 	uint64_t asked = request_lease(n, N1);
 	n->now_ms += 10;
-	net_tick_one(n, N1);
+	net_tick_node(n, N1);
 	struct raft_message beat = net_last_sent_to(n, N2, RAFT_HEARTBEAT);
 	struct raft_message reply = {.type = RAFT_HEARTBEAT_REPLY,
 				     .from = N2,
@@ -113,7 +113,7 @@ static void a_lagging_member_gets_no_lease_that_would_delay_writes(void **state)
 	net_run_ms(n, 20);
 	uint64_t before = n->committed;
 	net_propose(n, N1, "y");
-	net_settle(n);
+	net_run_until_idle(n);
 	assert_int_equal(n->committed, before + 1);
 	net_free(n);
 }
@@ -125,7 +125,7 @@ static void a_lease_index_includes_commits_that_the_holder_missed(void **state)
 	request_lease(n, N3);
 	n->cut[N1][N3] = n->cut[N3][N1] = true;
 	net_propose(n, N1, "x");
-	net_settle(n);
+	net_run_until_idle(n);
 	n->cut[N1][N3] = false;
 	net_run_ms(n, 10);
 	assert_int_not_equal(lease_stamp(n, N3), NO_LEASE);
@@ -244,10 +244,10 @@ static void no_lease_is_granted_in_the_middle_of_a_joint_change(void **state)
 	assert_int_equal(raft_change(net_raft(n, N1), &three), 0);
 	raft_lease_ask(net_raft(n, N1), /*stamp=*/1);
 	n->now_ms += 10;
-	net_tick_one(n, N1);
+	net_tick_node(n, N1);
 	while (n->wire.count > 0)
 		net_deliver(n, 0); /* The promises arrive before anything is stored. */
-	net_settle(n);
+	net_run_until_idle(n);
 	assert_int_equal(n->committed, before + 2);
 	net_free(n);
 }
@@ -287,7 +287,7 @@ static void a_read_burst_survives_slow_replies_but_not_an_idle_gap(void **state)
 static bool requests_lease_at_ms(struct read_lease *l, struct net *n, int64_t ms)
 {
 	read_lease_renew(l, net_raft(n, N2), ms * 1000000, ms * 1000000);
-	net_settle(n);
+	net_run_until_idle(n);
 	return l->asked_ns == ms * 1000000;
 }
 
@@ -310,7 +310,7 @@ static void a_lease_is_requested_for_read_bursts_unless_writes_are_frequent(void
 	assert_int_equal(l.due_ns, 0);
 
 	for (int i = 0; i < 1000; i++)
-		read_lease_note_remote_write(&l, 100000000);
+		read_lease_note_remote_write(&l, /*now_ns=*/100000000);
 	read_lease_serves(&l, /*burst_ns=*/1, &index);
 	assert_false(requests_lease_at_ms(&l, n, 1000));
 	assert_false(requests_lease_at_ms(&l, n, 1200));

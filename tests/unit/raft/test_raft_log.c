@@ -26,12 +26,12 @@ static void an_empty_log_ends_before_its_first_entry(void **unused)
 	struct log_view l = log_with_terms(/*first=*/1, /*base_term=*/0, "");
 	assert_int_equal(l.last, 0);
 	assert_int_equal(log_view_last_term(&l), 0);
-	assert_int_equal(log_view_term(&l, 1), 0);
+	assert_int_equal(log_view_term(&l, /*index=*/1), 0);
 	log_view_free(&l);
 	l = log_with_terms(/*first=*/101, /*base_term=*/7, "");
 	assert_int_equal(l.last, 100);
 	assert_int_equal(log_view_last_term(&l), 7);
-	assert_int_equal(log_view_term(&l, 99), 0);
+	assert_int_equal(log_view_term(&l, /*index=*/99), 0);
 	log_view_free(&l);
 }
 
@@ -42,8 +42,8 @@ static void the_term_of_every_entry_is_known(void **unused)
 	const uint64_t terms[] = {1, 1, 1, 2, 2, 2, 3, 6, 6, 6};
 	for (uint64_t i = 10; i <= 19; i++)
 		assert_int_equal(log_view_term(&l, i), terms[i - 10]);
-	assert_int_equal(log_view_term(&l, 9), 0);
-	assert_int_equal(log_view_term(&l, 20), 0);
+	assert_int_equal(log_view_term(&l, /*index=*/9), 0);
+	assert_int_equal(log_view_term(&l, /*index=*/20), 0);
 	assert_int_equal(l.runs_count, 4);
 	log_view_free(&l);
 }
@@ -54,9 +54,9 @@ static void evicted_entries_keep_their_terms(void **unused)
 	struct log_view l = log_with_terms(/*first=*/1, /*base_term=*/0, "1122233344");
 	log_view_evict(&l, /*up_to=*/7, /*bytes_max=*/0);
 	assert_int_equal(log_view_window_first(&l), 8);
-	assert_int_equal(log_view_term(&l, 1), 1);
-	assert_int_equal(log_view_term(&l, 5), 2);
-	assert_memory_equal(log_view_at(&l, 8)->data, "3", 1);
+	assert_int_equal(log_view_term(&l, /*index=*/1), 1);
+	assert_int_equal(log_view_term(&l, /*index=*/5), 2);
+	assert_memory_equal(log_view_at(&l, /*index=*/8)->data, "3", 1);
 	log_view_free(&l);
 }
 
@@ -77,7 +77,7 @@ static void log_view_evict_honours_its_byte_limit_and_index(void **unused)
 	assert_int_equal(l.bytes, 0);
 	assert_int_equal(log_view_window_first(&l), 101);
 	log_view_append(&l, /*term=*/2, RAFT_ENTRY_COMMAND, "x", 1);
-	assert_memory_equal(log_view_at(&l, 101)->data, "x", 1);
+	assert_memory_equal(log_view_at(&l, /*index=*/101)->data, "x", 1);
 	log_view_free(&l);
 }
 
@@ -91,7 +91,7 @@ static void the_entry_cache_stays_small_under_constant_eviction(void **unused)
 	}
 	assert_true(l.capacity <= 256);
 	uint64_t value;
-	memcpy(&value, log_view_at(&l, 199995)->data, sizeof(value));
+	memcpy(&value, log_view_at(&l, /*index=*/199995)->data, sizeof(value));
 	assert_int_equal(value, 199995);
 	log_view_free(&l);
 }
@@ -103,10 +103,10 @@ static void log_view_truncate_removes_the_tail_and_its_terms(void **unused)
 	log_view_truncate(&l, 4);
 	assert_int_equal(l.last, 3);
 	assert_int_equal(log_view_last_term(&l), 2);
-	assert_int_equal(log_view_term(&l, 4), 0);
+	assert_int_equal(log_view_term(&l, /*index=*/4), 0);
 	log_view_append(&l, /*term=*/5, RAFT_ENTRY_COMMAND, "n", 1);
-	assert_int_equal(log_view_term(&l, 4), 5);
-	assert_int_equal(log_view_term(&l, 3), 2);
+	assert_int_equal(log_view_term(&l, /*index=*/4), 5);
+	assert_int_equal(log_view_term(&l, /*index=*/3), 2);
 	log_view_truncate(&l, 1);
 	assert_int_equal(l.last, 0);
 	assert_int_equal(l.runs_count, 0);
@@ -120,10 +120,10 @@ static void trimming_keeps_the_term_before_the_first_entry(void **unused)
 	struct log_view l = log_with_terms(/*first=*/1, /*base_term=*/0, "1122233");
 	log_view_trim(&l, 5);
 	assert_int_equal(l.first, 5);
-	assert_int_equal(log_view_term(&l, 4), 2);
-	assert_int_equal(log_view_term(&l, 3), 0);
-	assert_int_equal(log_view_term(&l, 5), 2);
-	assert_int_equal(log_view_term(&l, 7), 3);
+	assert_int_equal(log_view_term(&l, /*index=*/4), 2);
+	assert_int_equal(log_view_term(&l, /*index=*/3), 0);
+	assert_int_equal(log_view_term(&l, /*index=*/5), 2);
+	assert_int_equal(log_view_term(&l, /*index=*/7), 3);
 	assert_int_equal(log_view_window_first(&l), 5);
 	log_view_trim(&l, 3);
 	assert_int_equal(l.first, 5);
@@ -131,8 +131,8 @@ static void trimming_keeps_the_term_before_the_first_entry(void **unused)
 	assert_int_equal(l.last, 7);
 	assert_int_equal(log_view_last_term(&l), 3);
 	log_view_append(&l, /*term=*/4, RAFT_ENTRY_NOOP, NULL, 0);
-	assert_int_equal(log_view_term(&l, 8), 4);
-	assert_int_equal(log_view_term(&l, 7), 3);
+	assert_int_equal(log_view_term(&l, /*index=*/8), 4);
+	assert_int_equal(log_view_term(&l, /*index=*/7), 3);
 	log_view_free(&l);
 }
 

@@ -137,20 +137,21 @@ static void raft_message_decode_refuses_invalid_fields(void **unused)
 	const uint64_t none = 0, end = UINT64_MAX - 1;
 	const uint32_t many = RAFT_APPEND_ENTRIES_MAX + 1, huge = UINT32_MAX,
 		       long_data = RAFT_ENTRY_BYTES_MAX + 1;
-	assert_patch_refused(0, "\0", 1);        /* type 0 */
-	assert_patch_refused(0, "\x0c", 1);      /* an unknown type */
-	assert_patch_refused(0, "\x07", 1);      /* a heartbeat with entries */
-	assert_patch_refused(1, "\x04", 1);      /* an unknown flag */
-	assert_patch_refused(2, &none, 8);       /* sender id 0 */
-	assert_patch_refused(10, &none, 8);      /* receiver id 0 */
-	assert_patch_refused(26, &end, 8);       /* entries past the last index */
-	assert_patch_refused(74, &many, 4);      /* too many entries */
-	assert_patch_refused(74, &huge, 4);      /* far more than the bytes that follow */
-	assert_patch_refused(78, &none, 8);      /* an entry of term 0 */
-	assert_patch_refused(86, "\x03", 1);     /* an unknown entry type */
-	assert_patch_refused(86, "\0", 1);       /* a no-op with data */
-	assert_patch_refused(87, &long_data, 4); /* an entry too large */
-	assert_patch_refused(87, &huge, 4);
+	assert_patch_refused(/*offset=*/0, "\0", /*size=*/1);   /* type 0 */
+	assert_patch_refused(/*offset=*/0, "\x0c", /*size=*/1); /* an unknown type */
+	assert_patch_refused(/*offset=*/0, "\x07", /*size=*/1); /* a heartbeat with entries */
+	assert_patch_refused(/*offset=*/1, "\x04", /*size=*/1); /* an unknown flag */
+	assert_patch_refused(/*offset=*/2, &none, /*size=*/8);  /* sender id 0 */
+	assert_patch_refused(/*offset=*/10, &none, /*size=*/8); /* receiver id 0 */
+	assert_patch_refused(/*offset=*/26, &end, /*size=*/8);  /* entries past the last index */
+	assert_patch_refused(/*offset=*/74, &many, /*size=*/4); /* too many entries */
+	assert_patch_refused(/*offset=*/74, &huge,
+			     /*size=*/4); /* far more than the bytes that follow */
+	assert_patch_refused(/*offset=*/78, &none, /*size=*/8);      /* an entry of term 0 */
+	assert_patch_refused(/*offset=*/86, "\x03", /*size=*/1);     /* an unknown entry type */
+	assert_patch_refused(/*offset=*/86, "\0", /*size=*/1);       /* a no-op with data */
+	assert_patch_refused(/*offset=*/87, &long_data, /*size=*/4); /* an entry too large */
+	assert_patch_refused(/*offset=*/87, &huge, /*size=*/4);
 }
 
 static void garbage_is_refused_or_read_within_its_bounds(void **unused)

@@ -8,7 +8,7 @@ enum { LIGHT_LOAD = 10, HEAVY_LOAD = 30 }; /* Numbers of writes. Only the second
 static void write_one(struct net *n)
 {
 	assert_int_equal(net_propose(n, N1, "x"), 0);
-	net_settle(n);
+	net_run_until_idle(n);
 }
 
 /* Returns a cluster after `count` writes. Member 1 leads, and member 2 answers first. */
@@ -27,15 +27,15 @@ static void pass_to_deadline(struct net *n)
 {
 	assert_in_range(raft_deadline_ms(net_raft(n, N1)), n->now_ms + 1, n->now_ms + PACE_MS);
 	n->now_ms = raft_deadline_ms(net_raft(n, N1));
-	net_tick_one(n, N1);
-	net_settle(n);
+	net_tick_node(n, N1);
+	net_run_until_idle(n);
 }
 
 static void pacing_delays_nothing_under_light_load(void **state)
 {
 	(void)state;
 	struct net *n = after_writes(LIGHT_LOAD);
-	net_assert_agreed(n, net_status(n, N1).log_last);
+	assert_all_logs_agree(n, net_status(n, N1).log_last);
 	net_free(n);
 }
 
@@ -49,7 +49,7 @@ static void under_load_appends_beyond_the_majority_are_delayed(void **state)
 	assert_int_equal(n->committed, net_status(n, N1).log_last);
 	pass_to_deadline(n);
 	assert_int_equal(n->appends, appends + 2);
-	net_assert_agreed(n, n->committed);
+	assert_all_logs_agree(n, n->committed);
 	net_free(n);
 }
 
@@ -59,9 +59,9 @@ static void pacing_switches_to_the_other_follower_if_one_crashes(void **state)
 	struct net *n = after_writes(HEAVY_LOAD);
 	net_crash(n, N2);
 	write_one(n);
-	uint64_t read_id = net_read(n, N1);
+	uint64_t read_id = net_request_read(n, N1);
 	pass_to_deadline(n);
-	assert_int_equal(net_at(n, N1)->read_id, read_id);
+	assert_int_equal(net_node(n, N1)->read_id, read_id);
 	write_one(n);
 	assert_int_equal(n->committed, net_status(n, N1).log_last);
 	net_free(n);
@@ -71,10 +71,10 @@ static void a_paced_follower_catches_up_immediately_when_it_reads(void **state)
 {
 	(void)state;
 	struct net *n = after_writes(HEAVY_LOAD);
-	assert_true(net_at(n, N3)->applied < n->committed);
-	net_read(n, N3);
-	net_settle(n);
-	assert_int_equal(net_at(n, N3)->applied, n->committed);
+	assert_true(net_node(n, N3)->applied < n->committed);
+	net_request_read(n, N3);
+	net_run_until_idle(n);
+	assert_int_equal(net_node(n, N3)->applied, n->committed);
 	net_free(n);
 }
 
@@ -87,8 +87,8 @@ static void appends_to_a_lease_holder_are_not_paced(void **state)
 	net_run_ms(n, 20);
 	assert_int_equal(raft_lease(net_raft(n, N3)).stamp, 1);
 	for (int i = 0; i < 30; i++) {
-		net_read(n, N1);
-		net_settle(n);
+		net_request_read(n, N1);
+		net_run_until_idle(n);
 	}
 	write_one(n);
 	assert_int_equal(n->committed, net_status(n, N1).log_last);

@@ -5,7 +5,7 @@ static void go_alone(struct net *n, uint64_t id)
 {
 	const struct raft_members next = net_members(id == N1 ? "1,learners=2" : "2,learners=1");
 	raft_go_alone(net_raft(n, id), &next);
-	net_handle_ready(n, net_at(n, id));
+	net_handle_ready(n, net_node(n, id));
 }
 
 static void follower_goes_alone_and_the_old_leader_returns_as_a_learner(void **unused)
@@ -17,10 +17,10 @@ static void follower_goes_alone_and_the_old_leader_returns_as_a_learner(void **u
 	go_alone(n, N2);
 	net_run_ms(n, ELECTION_MS);
 	assert_int_equal(net_propose(n, N2, "x"), 0);
-	net_heal(n);
+	net_restore_all_links(n);
 	net_run_ms(n, ELECTION_MS);
-	assert_string_equal(net_config(n, N1), "2,learners=1");
-	net_assert_agreed(n, net_status(n, N2).log_last);
+	assert_string_equal(net_member_ids(n, N1), "2,learners=1");
+	assert_all_logs_agree(n, net_status(n, N2).log_last);
 	net_free(n);
 }
 
@@ -45,9 +45,9 @@ static void outgoing_voter_of_a_joint_removal_may_not_go_alone(void **unused)
 	(void)unused;
 	struct net *n = net_new_led_by_n1(2);
 	assert_true(raft_may_go_alone(net_raft(n, N2)));
-	assert_int_equal(net_propose_config(n, N1, "1"), 0);
+	assert_int_equal(net_propose_config(n, N1, /*voter_ids=*/"1"), 0);
 	net_deliver(n, 0);
-	assert_string_equal(net_config(n, N2), "1,outgoing=12");
+	assert_string_equal(net_member_ids(n, N2), "1,outgoing=12");
 	assert_false(raft_may_go_alone(net_raft(n, N2)));
 	assert_true(raft_may_go_alone(net_raft(n, N1)));
 	net_free(n);
@@ -57,10 +57,10 @@ static void member_may_not_go_alone_before_its_promotion_is_committed(void **unu
 {
 	(void)unused;
 	struct net *n = net_new_led_by_n1(2);
-	net_commit_config(n, "1,learners=2");
-	assert_int_equal(net_propose_config(n, N1, "12"), 0);
+	net_commit_config(n, /*voter_ids=*/"1,learners=2");
+	assert_int_equal(net_propose_config(n, N1, /*voter_ids=*/"12"), 0);
 	net_deliver(n, 0);
-	assert_string_equal(net_config(n, N2), "12");
+	assert_string_equal(net_member_ids(n, N2), "12");
 	assert_false(raft_may_go_alone(net_raft(n, N2)));
 	net_run_ms(n, ELECTION_MS);
 	assert_true(raft_may_go_alone(net_raft(n, N2)));
@@ -72,7 +72,7 @@ static void member_of_three_may_not_go_alone(void **unused)
 	(void)unused;
 	struct net *n = net_new_led_by_n1(2);
 	net_start_joiner(n);
-	net_commit_config(n, "12,learners=3");
+	net_commit_config(n, /*voter_ids=*/"12,learners=3");
 	assert_false(raft_may_go_alone(net_raft(n, N1)));
 	net_free(n);
 }
@@ -82,8 +82,8 @@ static void stopping_learner_is_not_promoted(void **unused)
 	(void)unused;
 	struct net *n = net_new_led_by_n1(2);
 	raft_leave(net_raft(n, N2));
-	net_commit_config(n, "1,learners=2");
-	assert_int_equal(net_propose_config(n, N1, "12"), -ESTALE);
+	net_commit_config(n, /*voter_ids=*/"1,learners=2");
+	assert_int_equal(net_propose_config(n, N1, /*voter_ids=*/"12"), -ESTALE);
 	net_free(n);
 }
 
@@ -91,7 +91,7 @@ static void held_only_voter_starts_no_election_until_it_is_released(void **unuse
 {
 	(void)unused;
 	struct net *n = net_new_led_by_n1(2);
-	net_commit_config(n, "1,learners=2");
+	net_commit_config(n, /*voter_ids=*/"1,learners=2");
 	raft_hold(net_raft(n, N1));
 	raft_step_down(net_raft(n, N1));
 	net_inject(n, (struct raft_message){.type = RAFT_TIMEOUT_NOW,
@@ -111,7 +111,7 @@ static void only_voter_ignores_another_leader(void **unused)
 {
 	(void)unused;
 	struct net *n = net_new_led_by_n1(2);
-	net_commit_config(n, "1,learners=2");
+	net_commit_config(n, /*voter_ids=*/"1,learners=2");
 	net_inject(n,
 		   (struct raft_message){.type = RAFT_HEARTBEAT, .from = N2, .to = N1, .term = 99});
 	assert_int_equal(net_status(n, N1).role, RAFT_LEADER);

@@ -70,7 +70,7 @@ static void act_read(struct net *n, uint64_t id)
 	r->committed = known_commit(n);
 	r->read_id = raft_read(net_raft(n, id));
 	if (random_below(4) > 0)
-		net_handle_ready(n, net_at(n, id));
+		net_handle_ready(n, net_node(n, id));
 }
 
 static void act_propose(struct net *n, uint64_t id)
@@ -85,7 +85,7 @@ static void act_propose(struct net *n, uint64_t id)
 	if (random_below(2))
 		raft_forwarded(net_raft(n, id), 1 + random_below(n->count));
 	if (random_below(4) > 0)
-		net_handle_ready(n, net_at(n, id));
+		net_handle_ready(n, net_node(n, id));
 }
 
 static void act_wire(struct net *n)
@@ -118,7 +118,7 @@ static void act_crash(struct net *n, uint64_t id)
 		reads_count[id] = 0;
 	} else {
 		/* The applied index may be behind the stored log. */
-		struct net_node *node = net_at(n, id);
+		struct net_node *node = net_node(n, id);
 		node->applied -= random_below(node->applied - (node->log_first - 1) + 1);
 		net_start(n, id);
 	}
@@ -126,7 +126,7 @@ static void act_crash(struct net *n, uint64_t id)
 
 static void act_trim(struct net *n, uint64_t id)
 {
-	uint64_t back = random_below(30), applied = net_at(n, id)->applied;
+	uint64_t back = random_below(30), applied = net_node(n, id)->applied;
 	if (net_raft(n, id))
 		net_trim(n, id,
 			 changing ? applied - (back < applied ? back : applied)
@@ -173,7 +173,7 @@ static void act_change(struct net *n, uint64_t id)
 		for (uint32_t k = 0; k < now.learners_count; k++)
 			promotions += next.voters[i] == now.learners[k];
 	if (random_below(4) > 0)
-		net_handle_ready(n, net_at(n, id));
+		net_handle_ready(n, net_node(n, id));
 }
 
 static void act_snapshot(struct net *n)
@@ -255,16 +255,16 @@ static void act(struct net *n)
 		for (uint64_t many = 1 + random_below(n->count); many > 0; many--)
 			act_wire(n);
 	} else if (what < 700) {
-		if (net_raft(n, id) && net_at(n, id)->saves) {
-			net_sync_one_save(n, net_at(n, id));
+		if (net_raft(n, id) && net_node(n, id)->saves) {
+			net_sync_one_save(n, net_node(n, id));
 			if (random_below(4) > 0)
-				net_handle_ready(n, net_at(n, id));
+				net_handle_ready(n, net_node(n, id));
 		}
 	} else if (what < 800) {
 		n->now_ms += random_below(30);
 		for (uint64_t i = 1; i <= n->count; i++)
 			if (!asleep[i])
-				net_tick_one(n, i);
+				net_tick_node(n, i);
 	} else if (what < 900) {
 		act_propose(n, net_leader(n) && random_below(4) ? net_leader(n) : id);
 	} else if (what < 950) {
@@ -288,7 +288,7 @@ static void heal_and_agree(struct net *n)
 	for (uint64_t id = 1; id <= n->count; id++)
 		if (!net_raft(n, id))
 			net_start(n, id);
-	net_settle(n);
+	net_run_until_idle(n);
 	net_run_ms(n, 4000);
 	uint64_t leader = net_leader(n);
 	assert_int_not_equal(leader, 0);
@@ -299,7 +299,7 @@ static void heal_and_agree(struct net *n)
 		if (raft_members_has(&members, id))
 			act_read(n, id);
 	net_run_ms(n, 500);
-	net_assert_agreed(n, net_status(n, leader).log_last);
+	assert_all_logs_agree(n, net_status(n, leader).log_last);
 	assert_int_equal(net_status(n, leader).commit, net_status(n, leader).log_last);
 	for (uint64_t id = 1; id <= n->count; id++)
 		assert_true(reads_count[id] == 0 || !raft_members_has(&members, id));
@@ -340,7 +340,7 @@ static void run_reading(struct net *n, uint64_t ms)
 	for (uint64_t end = n->now_ms + ms; n->now_ms < end; n->now_ms += 50) {
 		for (uint64_t id = 1; id <= n->count; id++)
 			if (!asleep[id])
-				net_tick_one(n, id);
+				net_tick_node(n, id);
 		act_read(n, 1 + random_below(n->count));
 		if (net_leader(n) && random_below(4) == 0)
 			act_propose(n, net_leader(n));

@@ -27,16 +27,16 @@ static void a_read_on_the_leader_waits_for_a_majority_to_confirm_that_it_leads(v
 {
 	(void)unused;
 	struct net *n = net_new(5);
-	uint64_t term = elect_n1_and_commit(n), read_id = net_read(n, N1);
+	uint64_t term = elect_n1_and_commit(n), read_id = net_request_read(n, N1);
 	uint64_t round = net_last_sent_to(n, N2, RAFT_HEARTBEAT).round;
 	assert_int_not_equal(round, 0);
 	net_inject(n, heartbeat_reply(N2, term, round));
-	assert_int_equal(net_at(n, N1)->read_id, NO_READ_CONFIRMED);
+	assert_int_equal(net_node(n, N1)->read_id, NO_READ_CONFIRMED);
 	net_inject(n, heartbeat_reply(N2, term, round)); /* A duplicate reply counts only once. */
-	assert_int_equal(net_at(n, N1)->read_id, NO_READ_CONFIRMED);
+	assert_int_equal(net_node(n, N1)->read_id, NO_READ_CONFIRMED);
 	net_inject(n, heartbeat_reply(N3, term, round));
-	assert_int_equal(net_at(n, N1)->read_id, read_id);
-	assert_int_equal(net_at(n, N1)->read_index, 1);
+	assert_int_equal(net_node(n, N1)->read_id, read_id);
+	assert_int_equal(net_node(n, N1)->read_index, 1);
 	net_free(n);
 }
 
@@ -45,9 +45,9 @@ static void a_single_member_confirms_a_read_immediately(void **unused)
 	(void)unused;
 	struct net *n = net_new(1);
 	net_run_ms(n, 100);
-	uint64_t read_id = net_read(n, N1);
-	assert_int_equal(net_at(n, N1)->read_id, read_id);
-	assert_int_equal(net_at(n, N1)->read_index, net_status(n, N1).commit);
+	uint64_t read_id = net_request_read(n, N1);
+	assert_int_equal(net_node(n, N1)->read_id, read_id);
+	assert_int_equal(net_node(n, N1)->read_index, net_status(n, N1).commit);
 	assert_int_equal(n->wire.count, 0);
 	net_free(n);
 }
@@ -58,17 +58,17 @@ static void a_heartbeat_reply_of_an_earlier_round_confirms_no_read(void **unused
 	struct net *n = net_new(3);
 	uint64_t term = elect_n1_and_commit(n);
 	n->now_ms += HEARTBEAT_MS;
-	net_tick_one(n, N1);
+	net_tick_node(n, N1);
 	uint64_t early = net_last_sent_to(n, N2, RAFT_HEARTBEAT).round;
-	uint64_t read_id = net_read(n, N1);
+	uint64_t read_id = net_request_read(n, N1);
 	uint64_t round = net_last_sent_to(n, N2, RAFT_HEARTBEAT).round;
 	assert_true(round > early);
 	net_inject(n, heartbeat_reply(N2, term, early));
 	net_inject(n, heartbeat_reply(N3, term, early));
 	net_inject(n, heartbeat_reply(N2, term, /*round=*/0));
-	assert_int_equal(net_at(n, N1)->read_id, NO_READ_CONFIRMED);
+	assert_int_equal(net_node(n, N1)->read_id, NO_READ_CONFIRMED);
 	net_inject(n, heartbeat_reply(N2, term, round));
-	assert_int_equal(net_at(n, N1)->read_id, read_id);
+	assert_int_equal(net_node(n, N1)->read_id, read_id);
 	net_free(n);
 }
 
@@ -78,18 +78,18 @@ static void a_heartbeat_reply_of_an_earlier_term_confirms_no_read(void **unused)
 	struct net *n = net_new(3);
 	uint64_t old = elect_n1_and_commit(n);
 	for (int i = 0; i < 5; i++)
-		net_read(n, N1);
+		net_request_read(n, N1);
 	raft_step_down(net_raft(n, N1));
-	net_handle_ready(n, net_at(n, N1));
-	net_at(n, N1)->read_id = 0;
+	net_handle_ready(n, net_node(n, N1));
+	net_node(n, N1)->read_id = 0;
 	uint64_t term = elect_n1_and_commit(n);
 	assert_true(term > old);
-	uint64_t read_id = net_read(n, N1);
+	uint64_t read_id = net_request_read(n, N1);
 	for (uint64_t round = 0; round < 10; round++)
 		net_inject(n, heartbeat_reply(N2, old, round));
-	assert_int_equal(net_at(n, N1)->read_id, NO_READ_CONFIRMED);
+	assert_int_equal(net_node(n, N1)->read_id, NO_READ_CONFIRMED);
 	net_inject(n, heartbeat_reply(N2, term, net_last_sent_to(n, N2, RAFT_HEARTBEAT).round));
-	assert_int_equal(net_at(n, N1)->read_id, read_id);
+	assert_int_equal(net_node(n, N1)->read_id, read_id);
 	net_free(n);
 }
 
@@ -98,18 +98,18 @@ static void no_read_is_served_before_the_leader_has_committed_in_its_term(void *
 	(void)unused;
 	struct net *n = net_new(3);
 	uint64_t term = net_elect_n1_by_hand(n);
-	uint64_t read_id = net_read(n, N1);
+	uint64_t read_id = net_request_read(n, N1);
 	for (uint64_t round = 1; round < 5; round++) {
 		n->now_ms += HEARTBEAT_MS;
-		net_tick_one(n, N1);
+		net_tick_node(n, N1);
 		net_inject(n, heartbeat_reply(N2, term, round));
 		net_inject(n, heartbeat_reply(N3, term, round));
 	}
-	assert_int_equal(net_at(n, N1)->read_id, NO_READ_CONFIRMED);
+	assert_int_equal(net_node(n, N1)->read_id, NO_READ_CONFIRMED);
 	net_ack_append(n, N2, term, /*index=*/1);
 	net_inject(n, heartbeat_reply(N2, term, net_last_sent_to(n, N2, RAFT_HEARTBEAT).round));
-	assert_int_equal(net_at(n, N1)->read_id, read_id);
-	assert_int_equal(net_at(n, N1)->read_index, 1);
+	assert_int_equal(net_node(n, N1)->read_id, read_id);
+	assert_int_equal(net_node(n, N1)->read_index, 1);
 	net_free(n);
 }
 
@@ -118,14 +118,14 @@ static void the_read_index_is_the_commit_index_when_the_round_began(void **unuse
 	(void)unused;
 	struct net *n = net_new(3);
 	uint64_t term = elect_n1_and_commit(n);
-	net_read(n, N1);
+	net_request_read(n, N1);
 	uint64_t round = net_last_sent_to(n, N2, RAFT_HEARTBEAT).round;
 	net_propose(n, N1, "x");
 	net_sync_disk(n, N1);
 	net_ack_append(n, N2, term, /*index=*/2);
 	assert_int_equal(net_status(n, N1).commit, 2);
 	net_inject(n, heartbeat_reply(N2, term, round));
-	assert_int_equal(net_at(n, N1)->read_index, 1);
+	assert_int_equal(net_node(n, N1)->read_index, 1);
 	net_free(n);
 }
 
@@ -136,10 +136,10 @@ static void a_batch_of_reads_shares_one_heartbeat_round(void **unused)
 	uint64_t term = elect_n1_and_commit(n), last = 0;
 	for (int i = 0; i < 100; i++)
 		last = raft_read(net_raft(n, N1));
-	net_handle_ready(n, net_at(n, N1));
+	net_handle_ready(n, net_node(n, N1));
 	assert_int_equal(n->wire.count, 2);
 	net_inject(n, heartbeat_reply(N2, term, net_last_sent_to(n, N2, RAFT_HEARTBEAT).round));
-	assert_int_equal(net_at(n, N1)->read_id, last);
+	assert_int_equal(net_node(n, N1)->read_id, last);
 	net_free(n);
 }
 
@@ -151,12 +151,12 @@ static void at_most_eight_read_rounds_are_in_flight(void **unused)
 	struct net *n = net_new(3);
 	uint64_t term = elect_n1_and_commit(n), last = 0;
 	for (int i = 0; i < 50; i++)
-		last = net_read(n, N1);
+		last = net_request_read(n, N1);
 	assert_int_equal(n->wire.count, 2 * 8);
 	net_inject(n, heartbeat_reply(N2, term, net_last_sent_to(n, N2, RAFT_HEARTBEAT).round));
 	assert_int_equal(n->wire.count, 2 * 9);
 	net_inject(n, heartbeat_reply(N2, term, net_last_sent_to(n, N2, RAFT_HEARTBEAT).round));
-	assert_int_equal(net_at(n, N1)->read_id, last);
+	assert_int_equal(net_node(n, N1)->read_id, last);
 	net_free(n);
 }
 
@@ -164,12 +164,12 @@ static void the_next_heartbeat_confirms_a_read_whose_round_was_lost(void **unuse
 {
 	(void)unused;
 	struct net *n = net_new_led_by_n1(3);
-	uint64_t read_id = net_read(n, N1);
+	uint64_t read_id = net_request_read(n, N1);
 	net_drop_messages(n);
-	net_settle(n);
-	assert_true(net_at(n, N1)->read_id < read_id);
+	net_run_until_idle(n);
+	assert_true(net_node(n, N1)->read_id < read_id);
 	net_run_ms(n, HEARTBEAT_MS + 10);
-	assert_int_equal(net_at(n, N1)->read_id, read_id);
+	assert_int_equal(net_node(n, N1)->read_id, read_id);
 	net_free(n);
 }
 
@@ -178,12 +178,12 @@ static void a_follower_gets_its_read_index_from_the_leader(void **unused)
 	(void)unused;
 	struct net *n = net_new_led_by_n1(3);
 	net_propose(n, N1, "x");
-	net_settle(n);
-	uint64_t read_id = net_read(n, N2);
-	assert_int_equal(net_at(n, N2)->read_id, NO_READ_CONFIRMED);
-	net_settle(n);
-	assert_int_equal(net_at(n, N2)->read_id, read_id);
-	assert_int_equal(net_at(n, N2)->read_index, net_status(n, N1).commit);
+	net_run_until_idle(n);
+	uint64_t read_id = net_request_read(n, N2);
+	assert_int_equal(net_node(n, N2)->read_id, NO_READ_CONFIRMED);
+	net_run_until_idle(n);
+	assert_int_equal(net_node(n, N2)->read_id, read_id);
+	assert_int_equal(net_node(n, N2)->read_index, net_status(n, N1).commit);
 	net_free(n);
 }
 
@@ -217,10 +217,10 @@ static void a_follower_sends_one_request_for_a_batch_of_reads(void **unused)
 	uint64_t last = 0;
 	for (int i = 0; i < 100; i++)
 		last = raft_read(net_raft(n, N2));
-	net_handle_ready(n, net_at(n, N2));
+	net_handle_ready(n, net_node(n, N2));
 	assert_int_equal(n->wire.count, 1);
-	net_settle(n);
-	assert_int_equal(net_at(n, N2)->read_id, last);
+	net_run_until_idle(n);
+	assert_int_equal(net_node(n, N2)->read_id, last);
 	net_free(n);
 }
 
@@ -230,7 +230,7 @@ static void a_read_index_reply_does_not_confirm_later_reads(void **unused)
 	struct net *n = net_new(3);
 	net_inject(n,
 		   (struct raft_message){.type = RAFT_HEARTBEAT, .from = N2, .to = N1, .term = 1});
-	uint64_t first = net_read(n, N1), second = net_read(n, N1);
+	uint64_t first = net_request_read(n, N1), second = net_request_read(n, N1);
 	struct raft_message m = {.type = RAFT_READ_INDEX_REPLY,
 				 .from = N2,
 				 .to = N1,
@@ -238,12 +238,12 @@ static void a_read_index_reply_does_not_confirm_later_reads(void **unused)
 				 .round = first,
 				 .log_index = 5};
 	net_inject(n, m);
-	assert_int_equal(net_at(n, N1)->read_id, first);
+	assert_int_equal(net_node(n, N1)->read_id, first);
 	net_inject(n, m);
-	assert_int_equal(net_at(n, N1)->read_id, first);
+	assert_int_equal(net_node(n, N1)->read_id, first);
 	m.round = second;
 	net_inject(n, m);
-	assert_int_equal(net_at(n, N1)->read_id, second);
+	assert_int_equal(net_node(n, N1)->read_id, second);
 	net_free(n);
 }
 
@@ -253,12 +253,12 @@ static void a_read_index_reply_from_before_a_restart_is_ignored(void **unused)
 	struct net *n = net_new(3);
 	net_inject(n,
 		   (struct raft_message){.type = RAFT_HEARTBEAT, .from = N2, .to = N1, .term = 1});
-	uint64_t old = net_read(n, N1);
+	uint64_t old = net_request_read(n, N1);
 	net_sync_disk(n, N1);
 	net_restart(n, N1);
 	net_inject(n,
 		   (struct raft_message){.type = RAFT_HEARTBEAT, .from = N2, .to = N1, .term = 1});
-	uint64_t read_id = net_read(n, N1);
+	uint64_t read_id = net_request_read(n, N1);
 	assert_true(read_id > old);
 	net_inject(n, (struct raft_message){.type = RAFT_READ_INDEX_REPLY,
 					    .from = N2,
@@ -266,7 +266,7 @@ static void a_read_index_reply_from_before_a_restart_is_ignored(void **unused)
 					    .term = 1,
 					    .round = old,
 					    .log_index = 1});
-	assert_int_equal(net_at(n, N1)->read_id, NO_READ_CONFIRMED);
+	assert_int_equal(net_node(n, N1)->read_id, NO_READ_CONFIRMED);
 	/* A reply for a read id that was never issued confirms nothing either. */
 	net_inject(n, (struct raft_message){.type = RAFT_READ_INDEX_REPLY,
 					    .from = N2,
@@ -274,7 +274,7 @@ static void a_read_index_reply_from_before_a_restart_is_ignored(void **unused)
 					    .term = 1,
 					    .round = read_id + 9,
 					    .log_index = 1});
-	assert_int_equal(net_at(n, N1)->read_id, NO_READ_CONFIRMED);
+	assert_int_equal(net_node(n, N1)->read_id, NO_READ_CONFIRMED);
 	net_free(n);
 }
 
@@ -282,12 +282,12 @@ static void a_lost_read_index_request_is_resent_after_a_heartbeat_interval(void 
 {
 	(void)unused;
 	struct net *n = net_new_led_by_n1(3);
-	uint64_t read_id = net_read(n, N2);
+	uint64_t read_id = net_request_read(n, N2);
 	net_drop_messages(n);
 	net_run_ms(n, 40);
-	assert_true(net_at(n, N2)->read_id < read_id);
+	assert_true(net_node(n, N2)->read_id < read_id);
 	net_run_ms(n, 30);
-	assert_int_equal(net_at(n, N2)->read_id, read_id);
+	assert_int_equal(net_node(n, N2)->read_id, read_id);
 	net_free(n);
 }
 
@@ -295,10 +295,10 @@ static void a_followers_read_completes_after_the_leader_crashes(void **unused)
 {
 	(void)unused;
 	struct net *n = net_new_led_by_n1(3);
-	uint64_t read_id = net_read(n, N2);
+	uint64_t read_id = net_request_read(n, N2);
 	net_crash(n, N1);
 	net_run_ms(n, 5 * ELECTION_MS);
-	assert_int_equal(net_at(n, N2)->read_id, read_id);
+	assert_int_equal(net_node(n, N2)->read_id, read_id);
 	net_free(n);
 }
 
@@ -307,12 +307,12 @@ static void a_leaders_read_completes_after_it_is_deposed(void **unused)
 	(void)unused;
 	struct net *n = net_new_led_by_n1(3);
 	net_isolate(n, N1);
-	uint64_t read_id = net_read(n, N1);
+	uint64_t read_id = net_request_read(n, N1);
 	net_run_ms(n, 2000);
-	assert_true(net_at(n, N1)->read_id < read_id);
+	assert_true(net_node(n, N1)->read_id < read_id);
 	net_reconnect(n, N1);
 	net_run_ms(n, 2000);
-	assert_int_equal(net_at(n, N1)->read_id, read_id);
+	assert_int_equal(net_node(n, N1)->read_id, read_id);
 	net_free(n);
 }
 
@@ -324,23 +324,23 @@ static void a_leader_that_was_replaced_while_it_slept_serves_no_stale_read(void 
 	/* Member 1 is paused. It gets no ticks and no messages. */
 	for (uint64_t end = n->now_ms + 2500; n->now_ms < end;) {
 		n->now_ms += 10;
-		net_tick_one(n, N2);
-		net_tick_one(n, N3);
-		net_settle(n);
+		net_tick_node(n, N2);
+		net_tick_node(n, N3);
+		net_run_until_idle(n);
 	}
 	uint64_t leader = net_leader(n);
 	assert_int_not_equal(leader, N1);
 	net_propose(n, leader, "newer");
-	net_settle(n);
+	net_run_until_idle(n);
 	/* Member 1 still believes that it leads. */
 	assert_int_equal(net_status(n, N1).role, RAFT_LEADER);
 	net_reconnect(n, N1);
-	uint64_t read_id = net_read(n, N1);
-	net_settle(n);
-	assert_true(net_at(n, N1)->read_id < read_id);
+	uint64_t read_id = net_request_read(n, N1);
+	net_run_until_idle(n);
+	assert_true(net_node(n, N1)->read_id < read_id);
 	net_run_ms(n, 3000);
-	assert_int_equal(net_at(n, N1)->read_id, read_id);
-	assert_true(net_at(n, N1)->read_index >= net_status(n, net_leader(n)).commit);
+	assert_int_equal(net_node(n, N1)->read_id, read_id);
+	assert_true(net_node(n, N1)->read_index >= net_status(n, net_leader(n)).commit);
 	net_free(n);
 }
 
@@ -350,13 +350,13 @@ static void raft_read_forget_cancels_retries_and_ignores_the_reply(void **unused
 	struct net *n = net_new(3);
 	net_inject(n,
 		   (struct raft_message){.type = RAFT_HEARTBEAT, .from = N2, .to = N1, .term = 1});
-	uint64_t read_id = net_read(n, N1);
+	uint64_t read_id = net_request_read(n, N1);
 	net_sync_disk(n, N1);
 	net_drop_messages(n);
 	raft_read_forget(net_raft(n, N1), read_id);
 	for (int i = 0; i < 6; i++) {
 		n->now_ms += HEARTBEAT_MS;
-		net_tick_one(n, N1);
+		net_tick_node(n, N1);
 	}
 	assert_int_equal(n->wire.count, 0);
 	net_inject(n, (struct raft_message){.type = RAFT_READ_INDEX_REPLY,
@@ -365,7 +365,7 @@ static void raft_read_forget_cancels_retries_and_ignores_the_reply(void **unused
 					    .term = 1,
 					    .round = read_id,
 					    .log_index = 1});
-	assert_int_equal(net_at(n, N1)->read_id, NO_READ_CONFIRMED);
+	assert_int_equal(net_node(n, N1)->read_id, NO_READ_CONFIRMED);
 	net_free(n);
 }
 
@@ -373,10 +373,10 @@ static void a_follower_without_pending_reads_sends_no_read_request(void **unused
 {
 	(void)unused;
 	struct net *n = net_new_led_by_n1(3);
-	net_read(n, N2);
-	net_settle(n);
+	net_request_read(n, N2);
+	net_run_until_idle(n);
 	n->now_ms += 200;
-	net_tick_one(n, N2);
+	net_tick_node(n, N2);
 	assert_int_equal(net_last_sent_to(n, N1, RAFT_READ_INDEX).type, NOT_SENT);
 	assert_false(raft_has_ready(net_raft(n, N2)));
 	net_free(n);

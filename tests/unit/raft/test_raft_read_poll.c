@@ -4,12 +4,12 @@
 /* Reads without letting time pass, and returns the number of messages that it took. */
 static uint32_t read_and_count_messages(struct net *n)
 {
-	uint64_t read_id = net_read(n, N2);
+	uint64_t read_id = net_request_read(n, N2);
 	uint32_t count = 0;
 	for (; n->wire.count > 0; count++)
 		net_deliver(n, 0);
-	assert_int_equal(net_at(n, N2)->read_id, read_id);
-	assert_int_equal(net_at(n, N2)->read_index, net_status(n, N1).commit);
+	assert_int_equal(net_node(n, N2)->read_id, read_id);
+	assert_int_equal(net_node(n, N2)->read_index, net_status(n, N1).commit);
 	return count;
 }
 
@@ -29,7 +29,7 @@ static struct net *new_with_n2_polling(uint32_t count)
 /* Begins a read whose requests are lost, so that the test can play the other members. */
 static uint64_t read_on_n2_and_lose_requests(struct net *n)
 {
-	uint64_t read_id = net_read(n, N2);
+	uint64_t read_id = net_request_read(n, N2);
 	net_drop_messages(n);
 	return read_id;
 }
@@ -43,7 +43,7 @@ static bool poll_reply_confirms(struct net *n, uint64_t from, uint64_t read_id, 
 					    .term = net_status(n, N2).term,
 					    .round = read_id,
 					    .log_index = index});
-	return net_at(n, N2)->read_id >= read_id;
+	return net_node(n, N2)->read_id >= read_id;
 }
 
 /* Returns true if the leader leaves the majority to a follower with this commit index. */
@@ -91,9 +91,9 @@ static void a_crashed_voter_delays_one_read_and_is_no_longer_polled(void **unuse
 	(void)unused;
 	struct net *n = new_with_n2_polling(5);
 	net_crash(n, N3);
-	uint64_t read_id = net_read(n, N2);
+	uint64_t read_id = net_request_read(n, N2);
 	net_run_ms(n, HEARTBEAT_MS);
-	assert_int_equal(net_at(n, N2)->read_id, read_id);
+	assert_int_equal(net_node(n, N2)->read_id, read_id);
 	assert_read_completes_immediately(n);
 	net_run_ms(n, 1000);
 	assert_read_completes_immediately(n);
@@ -106,7 +106,7 @@ static void a_learners_poll_reply_does_not_confirm_a_read(void **unused)
 {
 	(void)unused;
 	struct net *n = new_with_n2_polling(5);
-	net_commit_config(n, "145,learners=23");
+	net_commit_config(n, /*voter_ids=*/"145,learners=23");
 	uint64_t read_id = read_on_n2_and_lose_requests(n);
 	assert_false(poll_reply_confirms(n, N1, read_id, net_status(n, N1).commit));
 	assert_false(poll_reply_confirms(n, N3, read_id, /*index=*/0));
@@ -134,12 +134,12 @@ static void a_poll_is_not_decided_by_a_later_configuration(void **unused)
 	struct net *n = new_with_n2_polling(5);
 	uint64_t read_id = read_on_n2_and_lose_requests(n);
 	assert_false(poll_reply_confirms(n, N1, read_id, net_status(n, N1).commit));
-	assert_int_equal(net_propose_config(n, N1, "123"), 0);
-	net_settle(n);
-	assert_string_equal(net_config(n, N2), "123");
+	assert_int_equal(net_propose_config(n, N1, /*voter_ids=*/"123"), 0);
+	net_run_until_idle(n);
+	assert_string_equal(net_member_ids(n, N2), "123");
 	assert_false(poll_reply_confirms(n, N3, read_id, /*index=*/0));
 	net_run_ms(n, HEARTBEAT_MS);
-	assert_int_equal(net_at(n, N2)->read_id, read_id);
+	assert_int_equal(net_node(n, N2)->read_id, read_id);
 	net_free(n);
 }
 
@@ -150,7 +150,7 @@ static void a_leader_allows_polling_only_with_the_same_committed_config(void **u
 	uint64_t before = net_status(n, N1).commit;
 	assert_true(leader_allows_polling(n, before));
 	assert_false(leader_allows_polling(n, /*commit=*/0));
-	assert_int_equal(net_propose_config(n, N1, "1234"), 0);
+	assert_int_equal(net_propose_config(n, N1, /*voter_ids=*/"1234"), 0);
 	assert_false(leader_allows_polling(n, before + 1));
 	net_run_ms(n, 200);
 	assert_false(leader_allows_polling(n, before));
@@ -162,7 +162,7 @@ static void a_leader_allows_polling_only_after_a_commit_in_its_term(void **unuse
 {
 	(void)unused;
 	struct net *n = net_new(5);
-	net_set_log_terms(n, N1, "1", /*term=*/1);
+	net_set_log_terms(n, N1, /*entry_terms=*/"1", /*term=*/1);
 	uint64_t term = net_elect_n1_by_hand(n);
 	assert_false(leader_allows_polling(n, /*commit=*/1));
 	net_ack_append(n, N3, term, /*index=*/2);
@@ -176,7 +176,7 @@ static void a_leader_forbids_polling_while_an_early_commit_is_possible(void **un
 {
 	(void)unused;
 	struct net *n = new_with_n2_polling(4);
-	net_commit_config(n, "134,learners=2");
+	net_commit_config(n, /*voter_ids=*/"134,learners=2");
 	uint64_t commit = net_status(n, N1).commit;
 	assert_int_equal(net_propose(n, N1, "x"), 0);
 	raft_forwarded(net_raft(n, N1), N3);

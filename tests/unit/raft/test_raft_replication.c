@@ -10,9 +10,9 @@ static void a_proposal_is_applied_on_every_member(void **unused)
 	struct net *n = net_new_led_by_n1(3);
 	uint64_t last = net_status(n, N1).log_last;
 	assert_int_equal(net_propose(n, N1, "hello"), 0);
-	net_settle(n);
-	net_assert_agreed(n, last + 1);
-	assert_memory_equal(net_at(n, N3)->log[last + 1].data, "hello", 5);
+	net_run_until_idle(n);
+	assert_all_logs_agree(n, last + 1);
+	assert_memory_equal(net_node(n, N3)->log[last + 1].data, "hello", 5);
 	net_free(n);
 }
 
@@ -49,7 +49,7 @@ static void a_new_leader_appends_a_no_op(void **unused)
 {
 	(void)unused;
 	struct net *n = net_new(3);
-	net_set_log_terms(n, N1, "1", /*term=*/1);
+	net_set_log_terms(n, N1, /*entry_terms=*/"1", /*term=*/1);
 	uint64_t term = net_elect_n1_by_hand(n);
 	struct raft_message m = net_last_sent_to(n, N2, RAFT_APPEND);
 	assert_int_equal(m.entries_count, 1);
@@ -92,7 +92,7 @@ static void a_leader_commits_only_entries_of_its_own_term_by_counting(void **unu
 {
 	(void)unused;
 	struct net *n = net_new(3);
-	net_set_log_terms(n, N1, "12", /*term=*/3);
+	net_set_log_terms(n, N1, /*entry_terms=*/"12", /*term=*/3);
 	uint64_t term = net_elect_n1_by_hand(n);
 	net_ack_append(n, N2, term, /*index=*/2);
 	assert_int_equal(net_status(n, N1).commit, 0);
@@ -125,7 +125,7 @@ static void a_heartbeat_is_acknowledged_without_waiting_for_the_disk(void **unus
 	struct net *n = net_new(3);
 	net_inject(n, (struct raft_message){
 			      .type = RAFT_HEARTBEAT, .from = N2, .to = N1, .term = 1, .round = 7});
-	assert_non_null(net_at(n, N1)->saves);
+	assert_non_null(net_node(n, N1)->saves);
 	assert_int_equal(net_last_sent_to(n, N2, RAFT_HEARTBEAT_REPLY).round, 7);
 	net_free(n);
 }
@@ -145,9 +145,9 @@ static void an_entry_is_applied_only_once_it_is_stored_here(void **unused)
 				 .entries_count = 1};
 	net_inject(n, m);
 	assert_int_equal(net_status(n, N1).commit, 1);
-	assert_int_equal(net_at(n, N1)->applied, 0);
+	assert_int_equal(net_node(n, N1)->applied, 0);
 	net_sync_disk(n, N1);
-	assert_int_equal(net_at(n, N1)->applied, 1);
+	assert_int_equal(net_node(n, N1)->applied, 1);
 	net_free(n);
 }
 
@@ -155,7 +155,7 @@ static void a_mismatched_append_is_rejected_with_a_hint(void **unused)
 {
 	(void)unused;
 	struct net *n = net_new(3);
-	net_set_log_terms(n, N1, "11133", /*term=*/3);
+	net_set_log_terms(n, N1, /*entry_terms=*/"11133", /*term=*/3);
 	/* The follower's log is too short, which would leave a gap. */
 	net_inject(n, (struct raft_message){.type = RAFT_APPEND,
 					    .from = N2,
@@ -187,7 +187,7 @@ static void a_conflicting_tail_is_replaced(void **unused)
 {
 	(void)unused;
 	struct net *n = net_new(3);
-	net_set_log_terms(n, N1, "1122", /*term=*/2);
+	net_set_log_terms(n, N1, /*entry_terms=*/"1122", /*term=*/2);
 	const struct raft_entry e[] = {{.term = 1, .index = 2}, {.term = 3, .index = 3}};
 	struct raft_message m = {.type = RAFT_APPEND,
 				 .from = N2,
@@ -211,7 +211,7 @@ static void a_delayed_append_does_not_truncate_later_entries(void **unused)
 {
 	(void)unused;
 	struct net *n = net_new(3);
-	net_set_log_terms(n, N1, "1111", /*term=*/1);
+	net_set_log_terms(n, N1, /*entry_terms=*/"1111", /*term=*/1);
 	const struct raft_entry e = {.term = 1, .index = 2};
 	struct raft_message m = {.type = RAFT_APPEND,
 				 .from = N2,
@@ -232,7 +232,7 @@ static void an_append_that_overlaps_committed_entries_adds_the_new_ones(void **u
 {
 	(void)unused;
 	struct net *n = net_new(3);
-	net_set_log_terms(n, N1, "111", /*term=*/1);
+	net_set_log_terms(n, N1, /*entry_terms=*/"111", /*term=*/1);
 	net_inject(n,
 		   (struct raft_message){
 			   .type = RAFT_HEARTBEAT, .from = N2, .to = N1, .term = 1, .commit = 3});
@@ -260,7 +260,7 @@ static void a_follower_commits_no_further_than_an_append_proves_to_match(void **
 {
 	(void)unused;
 	struct net *n = net_new(3);
-	net_set_log_terms(n, N1, "1222", /*term=*/2);
+	net_set_log_terms(n, N1, /*entry_terms=*/"1222", /*term=*/2);
 	struct raft_message m = {.type = RAFT_APPEND,
 				 .from = N2,
 				 .to = N1,
@@ -315,7 +315,7 @@ static void logs_that_diverged_agree_after_backing_off_a_term_at_a_time(void **u
 		net_run_ms(n, 300);
 		if (net_leader(n) != N1)
 			net_run_ms(n, 2000);
-		net_assert_agreed(n, net_status(n, net_leader(n)).log_last);
+		assert_all_logs_agree(n, net_status(n, net_leader(n)).log_last);
 		assert_true(n->appends - before < 30);
 		net_free(n);
 	}
@@ -363,13 +363,13 @@ static void a_leader_limits_the_bytes_in_flight_to_a_follower(void **unused)
 	net_drop_messages(n);
 	for (uint64_t i = 0; i < 15; i++) {
 		assert_int_equal(raft_propose(net_raft(n, N1), data, sizeof(data)), 0);
-		net_handle_ready(n, net_at(n, N1));
+		net_handle_ready(n, net_node(n, N1));
 		net_ack_append(n, N3, term, i + 2);
 		net_sync_disk(n, N1);
 	}
 	assert_int_equal(count_large_frames(n, N2), 12);
 	net_ack_append(n, N2, term, /*index=*/3);
-	net_handle_ready(n, net_at(n, N1));
+	net_handle_ready(n, net_node(n, N1));
 	assert_int_equal(count_large_frames(n, N2), 14);
 	net_free(n);
 }
@@ -384,7 +384,7 @@ static void large_entries_are_split_into_appends_that_fit_a_frame(void **unused)
 	net_drop_messages(n);
 	for (int i = 0; i < 9; i++)
 		assert_int_equal(raft_propose(net_raft(n, N1), data, sizeof(data)), 0);
-	net_handle_ready(n, net_at(n, N1));
+	net_handle_ready(n, net_node(n, N1));
 	uint32_t entries = 0;
 	for (struct net_frame *f = n->wire.head; f; f = f->next) {
 		assert_true(f->bytes.size < RAFT_ENTRY_BYTES_MAX + 1000);
@@ -400,12 +400,12 @@ static void a_lost_append_is_sent_again_when_the_next_heartbeat_is_answered(void
 	struct net *n = net_new_led_by_n1(3);
 	n->cut[N1][N2] = true;
 	net_propose(n, N1, "lost");
-	net_settle(n);
+	net_run_until_idle(n);
 	n->cut[N1][N2] = false;
 	uint64_t last = net_status(n, N1).log_last;
 	assert_int_equal(net_status(n, N2).log_last, last - 1);
 	net_run_ms(n, HEARTBEAT_MS + 20);
-	net_assert_agreed(n, last);
+	assert_all_logs_agree(n, last);
 	net_free(n);
 }
 
@@ -415,12 +415,12 @@ static void a_lost_ack_is_recovered_without_resending_entries(void **unused)
 	struct net *n = net_new_led_by_n1(3);
 	n->cut[N2][N1] = n->cut[N3][N1] = true;
 	net_propose(n, N1, "x");
-	net_settle(n);
+	net_run_until_idle(n);
 	n->cut[N2][N1] = n->cut[N3][N1] = false;
 	uint64_t entries = n->append_entries;
 	assert_true(net_status(n, N1).commit < net_status(n, N1).log_last);
 	net_run_ms(n, 120);
-	net_assert_agreed(n, net_status(n, N1).log_last);
+	assert_all_logs_agree(n, net_status(n, N1).log_last);
 	assert_int_equal(n->append_entries, entries);
 	net_free(n);
 }
@@ -436,12 +436,12 @@ static void appends_that_wait_for_a_slow_disk_are_not_sent_again(void **unused)
 			net_deliver(n, 0);
 		n->now_ms += 10;
 		for (uint64_t id = 1; id <= 3; id++)
-			net_tick_one(n, id);
+			net_tick_node(n, id);
 	}
 	assert_int_equal(n->append_entries, entries);
 	assert_int_equal(net_leader(n), N1);
-	net_settle(n);
-	net_assert_agreed(n, net_status(n, N1).log_last);
+	net_run_until_idle(n);
+	assert_all_logs_agree(n, net_status(n, N1).log_last);
 	net_free(n);
 }
 
@@ -454,11 +454,11 @@ static void a_follower_gets_unsynced_entries_again_after_a_crash(void **unused)
 	while (n->wire.count > 0)
 		net_deliver(n, 0);
 	net_crash(n, N2);
-	net_settle(n);
+	net_run_until_idle(n);
 	net_start(n, N2);
 	net_run_ms(n, 200);
 	assert_int_equal(net_leader(n), N1);
-	net_assert_agreed(n, net_status(n, N1).log_last);
+	assert_all_logs_agree(n, net_status(n, N1).log_last);
 	net_free(n);
 }
 
@@ -467,8 +467,8 @@ static void followers_learn_of_a_commit_without_waiting_for_a_heartbeat(void **u
 	(void)unused;
 	struct net *n = net_new_led_by_n1(3);
 	net_propose(n, N1, "x");
-	net_settle(n); /* No time passes. */
-	net_assert_agreed(n, net_status(n, N1).log_last);
+	net_run_until_idle(n); /* No time passes. */
+	assert_all_logs_agree(n, net_status(n, N1).log_last);
 	net_free(n);
 }
 
@@ -482,7 +482,7 @@ static void a_heartbeats_commit_index_is_capped_at_the_match_index(void **unused
 	net_ack_append(n, N2, term, /*index=*/2);
 	net_drop_messages(n);
 	n->now_ms += HEARTBEAT_MS;
-	net_tick_one(n, N1);
+	net_tick_node(n, N1);
 	assert_int_equal(net_last_sent_to(n, N2, RAFT_HEARTBEAT).commit, 2);
 	assert_int_equal(net_last_sent_to(n, N3, RAFT_HEARTBEAT).commit, 0);
 	net_free(n);
@@ -498,7 +498,7 @@ static void proposals_over_the_uncommitted_limit_are_refused_until_some_commit(v
 		assert_int_equal(raft_propose(r, data, sizeof(data)), 0);
 	assert_int_equal(raft_propose(r, data, sizeof(data)), -ENOBUFS);
 	assert_int_equal(raft_propose(r, data, RAFT_ENTRY_BYTES_MAX + 1), -EMSGSIZE);
-	net_settle(n);
+	net_run_until_idle(n);
 	assert_int_equal(raft_propose(r, data, sizeof(data)), 0);
 	net_free(n);
 }
@@ -513,11 +513,11 @@ static void entries_older_than_the_cache_are_fetched_for_a_follower_that_is_behi
 	net_isolate(n, N3);
 	for (int i = 0; i < 200; i++) {
 		net_propose(n, N1, "twenty bytes of data");
-		net_settle(n);
+		net_run_until_idle(n);
 	}
 	net_reconnect(n, N3);
 	net_run_ms(n, 500);
-	net_assert_agreed(n, net_status(n, net_leader(n)).log_last);
+	assert_all_logs_agree(n, net_status(n, net_leader(n)).log_last);
 	net_free(n);
 }
 
@@ -531,15 +531,15 @@ static void a_failed_fetch_from_the_log_is_retried(void **unused)
 	net_isolate(n, N3);
 	for (int i = 0; i < 50; i++) {
 		net_propose(n, N1, "x");
-		net_settle(n);
+		net_run_until_idle(n);
 	}
 	n->fetches_fail = true;
 	net_reconnect(n, N3);
 	net_run_ms(n, 300);
-	assert_true(net_at(n, N3)->applied < 50);
+	assert_true(net_node(n, N3)->applied < 50);
 	n->fetches_fail = false;
 	net_run_ms(n, 300);
-	net_assert_agreed(n, net_status(n, net_leader(n)).log_last);
+	assert_all_logs_agree(n, net_status(n, net_leader(n)).log_last);
 	net_free(n);
 }
 
@@ -556,7 +556,7 @@ static bool stays_cached(uint64_t away_ms)
 	n->fetches_fail = true;
 	net_reconnect(n, N3);
 	net_run_ms(n, 200);
-	bool cached = net_at(n, N3)->applied == net_status(n, N1).log_last;
+	bool cached = net_node(n, N3)->applied == net_status(n, N1).log_last;
 	net_free(n);
 	return cached;
 }
@@ -574,9 +574,9 @@ static int count_heartbeats(struct net *n)
 	int count = 0;
 	for (int i = 0; i < 24; i++) {
 		n->now_ms += HEARTBEAT_MS;
-		net_tick_one(n, N1);
+		net_tick_node(n, N1);
 		count += net_last_sent_to(n, N2, RAFT_HEARTBEAT).type == RAFT_HEARTBEAT;
-		net_settle(n);
+		net_run_until_idle(n);
 	}
 	return count;
 }
@@ -637,7 +637,7 @@ static void syncing_overwritten_entries_does_not_advance_the_stored_index(void *
 					    .log_term = 1,
 					    .entries = new,
 					    .entries_count = 2});
-	net_sync_one_save(n, net_at(n, N1));
+	net_sync_one_save(n, net_node(n, N1));
 	assert_int_equal(net_status(n, N1).stored, 1);
 	net_sync_disk(n, N1);
 	assert_int_equal(net_status(n, N1).stored, 3);
@@ -651,14 +651,14 @@ static void a_restarted_member_applies_each_remaining_entry_once(void **unused)
 	net_run_ms(n, 100);
 	for (int i = 0; i < 5; i++)
 		net_propose(n, N1, "x");
-	net_settle(n);
+	net_run_until_idle(n);
 	net_crash(n, N1);
-	net_at(n, N1)->applied = 3; /* Its store had persisted this much. */
+	net_node(n, N1)->applied = 3; /* Its store had persisted this much. */
 	net_start(n, N1);
 	net_run_ms(n, 100);
 	/* The log has two no-ops and five commands. The simulated network checks that each is
 	 * applied once. */
-	assert_int_equal(net_at(n, N1)->applied, 7);
+	assert_int_equal(net_node(n, N1)->applied, 7);
 	net_free(n);
 }
 
@@ -697,13 +697,13 @@ static void a_commit_index_is_saved_once_on_request(void **state)
 	struct net *n = net_new_led_by_n1(3);
 	(void)state;
 	for (uint64_t id = 1; id <= 3; id++) {
-		const struct net_node *node = net_at(n, id);
+		const struct net_node *node = net_node(n, id);
 		const uint64_t saved = node->saved, commit = net_status(n, id).commit;
 		assert_true(node->hard.commit < commit);
 		for (int request = 0; request < 2; request++) {
 			raft_save_commit(net_raft(n, id));
-			net_handle_ready(n, net_at(n, id));
-			net_settle(n);
+			net_handle_ready(n, net_node(n, id));
+			net_run_until_idle(n);
 		}
 		assert_int_equal(node->hard.commit, commit);
 		assert_int_equal(node->saved, saved + 1);

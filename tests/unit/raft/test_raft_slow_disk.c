@@ -30,9 +30,9 @@ static void a_member_applies_a_committed_entry_before_its_own_sync(void **state)
 		struct net *n = net_new_led_by_n1(3);
 		uint64_t index = propose_and_deliver(n);
 		sync_and_deliver(n, N3);
-		assert_int_equal(net_at(n, slow)->applied, index - 1);
+		assert_int_equal(net_node(n, slow)->applied, index - 1);
 		sync_and_deliver(n, 3 - slow);
-		assert_int_equal(net_at(n, slow)->applied, index);
+		assert_int_equal(net_node(n, slow)->applied, index);
 		assert_int_equal(raft_logged(net_raft(n, slow)), index - 1);
 		sync_and_deliver(n, slow);
 		assert_int_equal(raft_logged(net_raft(n, slow)), index);
@@ -49,9 +49,9 @@ static void raft_apply_waits_delays_apply_until_the_local_sync(void **state)
 	sync_and_deliver(n, N1);
 	sync_and_deliver(n, N3);
 	assert_int_equal(net_status(n, N2).commit, index);
-	assert_int_equal(net_at(n, N2)->applied, index - 1);
+	assert_int_equal(net_node(n, N2)->applied, index - 1);
 	sync_and_deliver(n, N2);
-	assert_int_equal(net_at(n, N2)->applied, index);
+	assert_int_equal(net_node(n, N2)->applied, index);
 	net_free(n);
 }
 
@@ -95,7 +95,7 @@ static void a_follower_with_another_entry_at_that_index_commits_nothing(void **s
 					    .commit = index,
 					    .no_reply = true});
 	assert_int_equal(net_status(n, N2).log_last, index);
-	assert_int_equal(net_at(n, N2)->applied, index - 1);
+	assert_int_equal(net_node(n, N2)->applied, index - 1);
 	net_free(n);
 }
 
@@ -106,11 +106,11 @@ static void a_member_reapplies_an_unsynced_entry_after_a_crash(void **state)
 	uint64_t index = propose_and_deliver(n);
 	sync_and_deliver(n, N1);
 	sync_and_deliver(n, N3);
-	assert_int_equal(net_at(n, N2)->applied, index);
+	assert_int_equal(net_node(n, N2)->applied, index);
 	net_restart(n, N2);
 	assert_int_equal(net_status(n, N2).log_last, index - 1);
 	net_run_ms(n, 300);
-	assert_int_equal(net_at(n, N2)->applied, index);
+	assert_int_equal(net_node(n, N2)->applied, index);
 	net_free(n);
 }
 
@@ -119,18 +119,18 @@ static void a_removed_member_that_lost_the_entry_still_gets_it(void **state)
 	(void)state;
 	struct net *n = net_new_led_by_n1(3);
 	n->cut[N1][N3] = true;
-	assert_int_equal(net_propose_config(n, N1, "12"), 0);
-	net_settle(n);
+	assert_int_equal(net_propose_config(n, N1, /*voter_ids=*/"12"), 0);
+	net_run_until_idle(n);
 	n->cut[N1][N3] = false;
 	net_run_ms(n, 500);
-	assert_int_equal(net_at(n, N3)->applied, net_status(n, N1).log_last);
+	assert_int_equal(net_node(n, N3)->applied, net_status(n, N1).log_last);
 	net_free(n);
 }
 
 static int install_snapshot_on_n2(struct net *n, uint64_t index)
 {
 	int rc = raft_install(net_raft(n, N2), index, net_status(n, N1).term, &n->founders);
-	net_handle_ready(n, net_at(n, N2));
+	net_handle_ready(n, net_node(n, N2));
 	return rc;
 }
 
@@ -164,9 +164,9 @@ static void nothing_is_applied_while_a_snapshot_is_installed(void **state)
 					    .entries = &next,
 					    .entries_count = 1});
 	assert_int_equal(net_status(n, N2).commit, 10);
-	assert_int_equal(net_at(n, N2)->applied, 9);
+	assert_int_equal(net_node(n, N2)->applied, 9);
 	net_sync_disk(n, N2);
-	assert_int_equal(net_at(n, N2)->applied, 10);
+	assert_int_equal(net_node(n, N2)->applied, 10);
 	net_free(n);
 }
 

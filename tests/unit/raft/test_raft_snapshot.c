@@ -7,7 +7,7 @@ static void commit_some(struct net *n, uint64_t leader, int count)
 {
 	for (int i = 0; i < count; i++) {
 		assert_int_equal(net_propose(n, leader, "x"), 0);
-		net_settle(n);
+		net_run_until_idle(n);
 	}
 }
 
@@ -38,7 +38,7 @@ static void run_without_snapshots(struct net *n, uint64_t ms)
 	for (uint64_t end = n->now_ms + ms; n->now_ms < end;) {
 		n->now_ms += 10;
 		for (uint64_t id = 1; id <= n->count; id++)
-			net_tick_one(n, id);
+			net_tick_node(n, id);
 		while (n->wire.count > 0) {
 			net_deliver(n, 0);
 			for (uint64_t id = 1; id <= n->count; id++)
@@ -51,7 +51,7 @@ static void run_without_snapshots(struct net *n, uint64_t ms)
 static struct net *n1_sending_snapshot_to_n3(void)
 {
 	struct net *n = n3_behind_trimmed_logs();
-	net_heal(n);
+	net_restore_all_links(n);
 	run_without_snapshots(n, 200);
 	assert_int_equal(snapshots_in_flight(n), 1);
 	return n;
@@ -89,7 +89,7 @@ static void a_member_that_needs_a_snapshot_is_sent_heartbeats_but_no_entries(voi
 	net_drop_messages(n);
 	net_propose(n, N1, "x");
 	n->now_ms += HEARTBEAT_MS;
-	net_tick_one(n, N1);
+	net_tick_node(n, N1);
 	assert_int_equal(net_last_sent_to(n, N3, RAFT_APPEND).type, NOT_SENT);
 	assert_int_equal(net_last_sent_to(n, N3, RAFT_HEARTBEAT).type, RAFT_HEARTBEAT);
 	/* Member 3 must not commit entries that it does not have. */
@@ -109,13 +109,13 @@ static void no_snapshot_is_requested_for_an_unreachable_member(void **unused)
 	net_restart(n, N1);
 	net_elect(n, N1);
 	net_isolate(n, N3);
-	commit_some(n, N1, 10);
+	commit_some(n, N1, /*count=*/10);
 	net_run_ms(n, 500);
 	assert_true(net_trim(n, N1, net_status(n, N1).log_last - 2));
 	assert_true(net_trim(n, N2, net_status(n, N2).log_last - 2));
 	run_without_snapshots(n, 2000);
 	assert_int_equal(snapshots_in_flight(n), 0);
-	net_heal(n);
+	net_restore_all_links(n);
 	run_without_snapshots(n, 200);
 	assert_int_equal(snapshots_in_flight(n), 1);
 	net_free(n);
@@ -125,9 +125,9 @@ static void a_lagging_member_catches_up_from_a_snapshot(void **unused)
 {
 	(void)unused;
 	struct net *n = n1_sending_snapshot_to_n3();
-	commit_some(n, N1, 5); /* The snapshot is in flight meanwhile. */
+	commit_some(n, N1, /*count=*/5); /* The snapshot is in flight meanwhile. */
 	net_run_ms(n, 200);
-	net_assert_agreed(n, net_status(n, N1).log_last);
+	assert_all_logs_agree(n, net_status(n, N1).log_last);
 	assert_false(progress(n, N1, N3).snapshot);
 	assert_true(net_status(n, N3).log_first > 1);
 	net_free(n);
@@ -142,7 +142,7 @@ static void a_failed_snapshot_transfer_is_retried(void **unused)
 	run_without_snapshots(n, 100);
 	assert_int_equal(snapshots_in_flight(n), 1);
 	net_run_ms(n, 200);
-	net_assert_agreed(n, net_status(n, N1).log_last);
+	assert_all_logs_agree(n, net_status(n, N1).log_last);
 	net_free(n);
 }
 
@@ -168,7 +168,7 @@ static void replication_resumes_when_the_snapshot_is_acknowledged(void **unused)
 	struct net_snapshot *s = n->snapshots;
 	const struct raft_members members = net_members("123");
 	assert_int_equal(raft_install(net_raft(n, N3), s->index, s->term, &members), 0);
-	net_handle_ready(n, net_at(n, N3));
+	net_handle_ready(n, net_node(n, N3));
 	run_without_snapshots(n, 100);
 	net_propose(n, N1, "x");
 	run_without_snapshots(n, 100);
@@ -189,7 +189,7 @@ static void a_second_snapshot_waits_for_the_first_transfer_to_finish(void **unus
 	struct net_snapshot *s = n->snapshots;
 	const struct raft_members members = net_members("123");
 	assert_int_equal(raft_install(net_raft(n, N3), s->index, s->term, &members), 0);
-	net_handle_ready(n, net_at(n, N3));
+	net_handle_ready(n, net_node(n, N3));
 	run_without_snapshots(n, 100);
 	assert_int_equal(progress(n, N1, N3).match, s->index);
 	net_isolate(n, N3);
@@ -198,14 +198,14 @@ static void a_second_snapshot_waits_for_the_first_transfer_to_finish(void **unus
 		run_without_snapshots(n, 10);
 	}
 	assert_true(net_trim(n, N1, net_status(n, N1).log_last - 1));
-	net_heal(n);
+	net_restore_all_links(n);
 	run_without_snapshots(n, 300);
 	assert_int_equal(snapshots_in_flight(n), 1); /* The driver has only the first transfer. */
 	net_lose_snapshot(n, s);
 	run_without_snapshots(n, 300);
 	assert_int_equal(snapshots_in_flight(n), 1); /* Now the driver has a second transfer. */
 	net_run_ms(n, 300);
-	net_assert_agreed(n, net_status(n, N1).log_last);
+	assert_all_logs_agree(n, net_status(n, N1).log_last);
 	net_free(n);
 }
 
@@ -223,7 +223,7 @@ static void a_snapshot_that_is_too_old_by_now_is_followed_by_another(void **unus
 	run_without_snapshots(n, 200);
 	assert_int_equal(snapshots_in_flight(n), 1);
 	net_run_ms(n, 300);
-	net_assert_agreed(n, net_status(n, N1).log_last);
+	assert_all_logs_agree(n, net_status(n, N1).log_last);
 	net_free(n);
 }
 
@@ -239,7 +239,7 @@ static void a_new_leader_starts_its_own_snapshot_transfer(void **unused)
 	raft_snapshot_over(net_raft(n, N1), N3); /* A follower ignores this. */
 	assert_false(raft_has_ready(net_raft(n, N1)));
 	net_run_ms(n, 300);
-	net_assert_agreed(n, net_status(n, N2).log_last);
+	assert_all_logs_agree(n, net_status(n, N2).log_last);
 	net_free(n);
 }
 
@@ -251,9 +251,9 @@ static void trimming_entries_during_their_fetch_triggers_a_snapshot(void **unuse
 	net_restart_all(n);
 	net_elect(n, N1);
 	net_isolate(n, N3);
-	commit_some(n, N1, 30);
+	commit_some(n, N1, /*count=*/30);
 	n->fetches_fail = true;
-	net_heal(n);
+	net_restore_all_links(n);
 	run_without_snapshots(n, 200);
 	assert_int_equal(snapshots_in_flight(n), 0);
 	uint64_t lo = net_status(n, N3).log_last + 1;
@@ -262,11 +262,11 @@ static void trimming_entries_during_their_fetch_triggers_a_snapshot(void **unuse
 	const struct raft_entry late = {.term = net_status(n, N1).term, .index = lo};
 	net_drop_messages(n);
 	raft_fetched(net_raft(n, N1), N3, &late, 1);
-	net_handle_ready(n, net_at(n, N1));
+	net_handle_ready(n, net_node(n, N1));
 	assert_int_equal(net_last_sent_to(n, N3, RAFT_APPEND).entries_count, 0);
 	assert_int_equal(snapshots_in_flight(n), 1);
 	net_run_ms(n, 300);
-	net_assert_agreed(n, net_status(n, N1).log_last);
+	assert_all_logs_agree(n, net_status(n, N1).log_last);
 	net_free(n);
 }
 
@@ -277,7 +277,7 @@ static void trimming_entries_during_their_fetch_triggers_a_snapshot(void **unuse
 static struct net *n1_following_n2_with_4_entries(void)
 {
 	struct net *n = net_new(3);
-	net_set_log_terms(n, N1, "1122", /*term=*/2);
+	net_set_log_terms(n, N1, /*entry_terms=*/"1122", /*term=*/2);
 	net_inject(n,
 		   (struct raft_message){
 			   .type = RAFT_HEARTBEAT, .from = N2, .to = N1, .term = 3, .commit = 2});
@@ -304,7 +304,7 @@ static void raft_install_restarts_the_log_after_the_snapshot(void **unused)
 	assert_int_equal(s.log_last, 9);
 	assert_int_equal(raft_term_at(net_raft(n, N1), /*index=*/9), 3);
 	assert_int_equal(raft_term_at(net_raft(n, N1), /*index=*/4), 0);
-	assert_string_equal(net_config(n, N1), "123,learners=4");
+	assert_string_equal(net_member_ids(n, N1), "123,learners=4");
 	const struct raft_ready *ready = raft_ready(net_raft(n, N1));
 	assert_true(ready->install);
 	assert_int_equal(ready->install_index, 9);
@@ -322,7 +322,7 @@ static void a_follower_acknowledges_a_snapshot_only_after_syncing_it(void **unus
 	(void)unused;
 	struct net *n = n1_following_n2_with_4_entries();
 	assert_int_equal(install_on_n1(n, /*index=*/9, /*term=*/3, "123"), 0);
-	net_handle_ready(n, net_at(n, N1));
+	net_handle_ready(n, net_node(n, N1));
 	assert_int_equal(n->wire.count, 0);
 	net_sync_disk(n, N1);
 	assert_int_equal(net_last_sent_to(n, N2, RAFT_APPEND_REPLY).log_index, 9);
@@ -346,13 +346,13 @@ static void a_snapshot_and_the_entries_after_it_share_one_save(void **unused)
 				       .entries_count = 1};
 	assert_int_equal(install_on_n1(n, /*index=*/9, /*term=*/3, "123"), 0);
 	raft_step(net_raft(n, N1), &m);
-	net_handle_ready(n, net_at(n, N1));
-	assert_int_equal(net_at(n, N1)->applied, 9);
-	assert_null(net_at(n, N1)->saves->next);
+	net_handle_ready(n, net_node(n, N1));
+	assert_int_equal(net_node(n, N1)->applied, 9);
+	assert_null(net_node(n, N1)->saves->next);
 	net_sync_disk(n, N1);
-	assert_int_equal(net_at(n, N1)->applied, 10);
-	assert_int_equal(net_at(n, N1)->log_first, 10);
-	assert_int_equal(net_at(n, N1)->log_last, 10);
+	assert_int_equal(net_node(n, N1)->applied, 10);
+	assert_int_equal(net_node(n, N1)->log_first, 10);
+	assert_int_equal(net_node(n, N1)->log_last, 10);
 	assert_int_equal(net_last_sent_to(n, N2, RAFT_APPEND_REPLY).log_index, 10);
 	net_free(n);
 }
@@ -370,14 +370,14 @@ static void installing_a_snapshot_is_atomic_across_a_crash(void **unused)
 		config.data = w.data, config.size = (uint32_t)w.size;
 		net_keep_config(n, &config);
 		assert_int_equal(install_on_n1(n, /*index=*/9, /*term=*/3, "12"), 0);
-		net_handle_ready(n, net_at(n, N1));
+		net_handle_ready(n, net_node(n, N1));
 		if (stored)
 			net_sync_disk(n, N1);
 		net_restart(n, N1);
 		assert_int_equal(net_status(n, N1).log_last, stored ? 9 : 4);
 		assert_int_equal(net_status(n, N1).log_first, stored ? 10 : 1);
 		assert_int_equal(net_status(n, N1).commit, stored ? 9 : 2);
-		assert_string_equal(net_config(n, N1), stored ? "12" : "123");
+		assert_string_equal(net_member_ids(n, N1), stored ? "12" : "123");
 		assert_int_equal(raft_term_at(net_raft(n, N1), /*index=*/9), stored ? 3 : 0);
 		writer_free(&w);
 		net_free(n);
@@ -402,21 +402,21 @@ static void saves_from_before_a_snapshot_do_not_advance_the_stored_index(void **
 	net_inject(n, m); /* The entries up to 12 are in a save that is in flight. */
 	assert_int_equal(net_status(n, N1).log_last, 12);
 	assert_int_equal(install_on_n1(n, /*index=*/9, /*term=*/3, "123"), 0);
-	net_handle_ready(n, net_at(n, N1));
-	net_sync_one_save(n, net_at(n, N1));
+	net_handle_ready(n, net_node(n, N1));
+	net_sync_one_save(n, net_node(n, N1));
 	assert_int_equal(net_status(n, N1).stored, 9);
 	/* Entries after the snapshot count as stored when their own save completes. */
 	for (uint64_t i = 0; i < 2; i++)
 		e[i] = (struct raft_entry){.term = 3, .index = 10 + i};
 	m.log_index = 9, m.log_term = 3, m.commit = 11, m.entries_count = 2;
 	net_inject(n, m);
-	net_sync_one_save(n, net_at(n, N1));
+	net_sync_one_save(n, net_node(n, N1));
 	assert_int_equal(net_status(n, N1).stored, 9);
-	assert_int_equal(net_at(n, N1)->applied, 9);
-	net_sync_one_save(n, net_at(n, N1));
-	net_handle_ready(n, net_at(n, N1));
+	assert_int_equal(net_node(n, N1)->applied, 9);
+	net_sync_one_save(n, net_node(n, N1));
+	net_handle_ready(n, net_node(n, N1));
 	assert_int_equal(net_status(n, N1).stored, 11);
-	assert_int_equal(net_at(n, N1)->applied, 11);
+	assert_int_equal(net_node(n, N1)->applied, 11);
 	net_free(n);
 }
 
@@ -435,11 +435,11 @@ static void raft_install_drops_pending_acks_of_the_old_log(void **unused)
 				       .entries_count = 1};
 	raft_step(net_raft(n, N1), &m);
 	assert_int_equal(install_on_n1(n, /*index=*/3, /*term=*/3, "123"), 0);
-	net_handle_ready(n, net_at(n, N1));
+	net_handle_ready(n, net_node(n, N1));
 	net_sync_disk(n, N1);
 	/* Index 5 is not acknowledged. */
 	assert_int_equal(net_last_sent_to(n, N2, RAFT_APPEND_REPLY).log_index, 3);
-	assert_int_equal(net_at(n, N1)->log_last, 3);
+	assert_int_equal(net_node(n, N1)->log_last, 3);
 	net_free(n);
 }
 
@@ -448,7 +448,7 @@ static void a_snapshot_of_a_later_term_raises_the_members_term(void **unused)
 	(void)unused;
 	struct net *n = n1_following_n2_with_4_entries();
 	assert_int_equal(install_on_n1(n, /*index=*/9, /*term=*/6, "123"), 0);
-	net_handle_ready(n, net_at(n, N1));
+	net_handle_ready(n, net_node(n, N1));
 	assert_int_equal(net_status(n, N1).term, 6);
 	assert_int_equal(net_status(n, N1).leader, NOBODY);
 	/* An append from the old leader was still in flight, and arrives too late. */
@@ -502,15 +502,15 @@ static void a_snapshot_that_is_not_needed_is_refused(void **unused)
 	assert_int_equal(install_on_n1(n, /*index=*/1, /*term=*/9, "12"), -EALREADY);
 	assert_int_equal(net_status(n, N1).term, 3);
 	assert_int_equal(net_status(n, N1).commit, 2);
-	assert_string_equal(net_config(n, N1), "123");
+	assert_string_equal(net_member_ids(n, N1), "123");
 	/* The log has the snapshot's last entry. So that entry is committed, and the log is
 	 * kept. */
 	assert_int_equal(install_on_n1(n, /*index=*/4, /*term=*/2, "12"), -EALREADY);
 	assert_int_equal(net_status(n, N1).commit, 4);
 	assert_int_equal(net_status(n, N1).log_first, 1);
-	net_handle_ready(n, net_at(n, N1));
-	assert_int_equal(net_at(n, N1)->applied, 4);
-	assert_null(net_at(n, N1)->saves);
+	net_handle_ready(n, net_node(n, N1));
+	assert_int_equal(net_node(n, N1)->applied, 4);
+	assert_null(net_node(n, N1)->saves);
 	net_free(n);
 }
 
@@ -520,10 +520,10 @@ static void a_snapshot_replaces_a_conflicting_entry_at_its_index(void **unused)
 	(void)unused;
 	struct net *n = n1_following_n2_with_4_entries();
 	assert_int_equal(install_on_n1(n, /*index=*/4, /*term=*/3, "123"), 0);
-	net_handle_ready(n, net_at(n, N1));
+	net_handle_ready(n, net_node(n, N1));
 	net_sync_disk(n, N1);
 	assert_int_equal(raft_term_at(net_raft(n, N1), /*index=*/4), 3);
-	assert_int_equal(net_at(n, N1)->log_first, 5);
+	assert_int_equal(net_node(n, N1)->log_first, 5);
 	net_free(n);
 }
 
@@ -543,7 +543,7 @@ static void a_candidate_that_installs_a_snapshot_becomes_a_follower(void **unuse
 	for (int pre = 0; pre < 2; pre++) {
 		struct net *n = net_new(3);
 		n->now_ms += 2 * ELECTION_MS;
-		net_tick_one(n, N1);
+		net_tick_node(n, N1);
 		if (!pre)
 			net_inject(n, (struct raft_message){.type = RAFT_PREVOTE_REPLY,
 							    .from = N2,
@@ -553,7 +553,7 @@ static void a_candidate_that_installs_a_snapshot_becomes_a_follower(void **unuse
 		assert_int_equal(net_status(n, N1).role, pre ? RAFT_PRECANDIDATE : RAFT_CANDIDATE);
 		assert_int_equal(install_on_n1(n, /*index=*/9, /*term=*/1, "123"), 0);
 		assert_int_equal(net_status(n, N1).role, RAFT_FOLLOWER);
-		net_handle_ready(n, net_at(n, N1));
+		net_handle_ready(n, net_node(n, N1));
 		/* A vote that was granted for the old log does not count for the new one. */
 		net_inject(n, (struct raft_message){
 				      .type = RAFT_VOTE_REPLY, .from = N2, .to = N1, .term = 1});
@@ -595,9 +595,9 @@ static void raft_install_discards_configurations_of_the_old_log(void **unused)
 					    .log_term = 2,
 					    .entries = &e,
 					    .entries_count = 1});
-	assert_string_equal(net_config(n, N1), "12345");
+	assert_string_equal(net_member_ids(n, N1), "12345");
 	assert_int_equal(install_on_n1(n, /*index=*/9, /*term=*/3, "12"), 0);
-	assert_string_equal(net_config(n, N1), "12");
+	assert_string_equal(net_member_ids(n, N1), "12");
 	assert_int_equal(net_status(n, N1).members_count, 2);
 	writer_free(&w);
 	net_free(n);
@@ -610,7 +610,7 @@ static void a_snapshots_joint_configuration_takes_effect(void **unused)
 	assert_int_equal(install_on_n1(n, /*index=*/9, /*term=*/3, "145,outgoing=123,learners=2"),
 			 0);
 	assert_true(net_status(n, N1).joint);
-	assert_string_equal(net_config(n, N1), "145,outgoing=123,learners=2");
+	assert_string_equal(net_member_ids(n, N1), "145,outgoing=123,learners=2");
 	net_free(n);
 }
 
@@ -618,17 +618,17 @@ static void a_pending_read_survives_a_snapshot_install(void **unused)
 {
 	(void)unused;
 	struct net *n = n1_following_n2_with_4_entries();
-	uint64_t read_id = net_read(n, N1);
+	uint64_t read_id = net_request_read(n, N1);
 	assert_int_equal(install_on_n1(n, /*index=*/9, /*term=*/3, "123"), 0);
-	net_handle_ready(n, net_at(n, N1));
+	net_handle_ready(n, net_node(n, N1));
 	net_inject(n, (struct raft_message){.type = RAFT_READ_INDEX_REPLY,
 					    .from = N2,
 					    .to = N1,
 					    .term = 3,
 					    .round = read_id,
 					    .log_index = 8});
-	assert_int_equal(net_at(n, N1)->read_id, read_id);
-	assert_int_equal(net_at(n, N1)->read_index, 8);
+	assert_int_equal(net_node(n, N1)->read_id, read_id);
+	assert_int_equal(net_node(n, N1)->read_index, 8);
 	net_free(n);
 }
 
@@ -638,21 +638,21 @@ static void a_joiner_gets_a_snapshot_learns_and_becomes_a_voter(void **unused)
 {
 	(void)unused;
 	struct net *n = n3_behind_trimmed_logs();
-	net_heal(n);
+	net_restore_all_links(n);
 	net_run_ms(n, 300);
 	uint64_t id = net_start_joiner(n);
-	net_commit_config(n, "123,learners=4");
+	net_commit_config(n, /*voter_ids=*/"123,learners=4");
 	net_run_ms(n, 300);
 	assert_true(net_status(n, id).log_first > 1);
-	assert_string_equal(net_config(n, id), "123,learners=4");
-	net_commit_config(n, "1234");
-	net_assert_agreed(n, net_status(n, N1).log_last);
+	assert_string_equal(net_member_ids(n, id), "123,learners=4");
+	net_commit_config(n, /*voter_ids=*/"1234");
+	assert_all_logs_agree(n, net_status(n, N1).log_last);
 	net_crash(n, N1);
 	net_restart(n, id);
 	net_run_ms(n, 5 * ELECTION_MS);
 	net_propose(n, net_leader(n), "x");
-	net_settle(n);
-	net_assert_agreed(n, net_status(n, net_leader(n)).log_last);
+	net_run_until_idle(n);
+	assert_all_logs_agree(n, net_status(n, net_leader(n)).log_last);
 	net_free(n);
 }
 
@@ -660,15 +660,16 @@ static void a_member_that_is_being_sent_a_snapshot_may_be_removed(void **unused)
 {
 	(void)unused;
 	struct net *n = n1_sending_snapshot_to_n3();
-	assert_int_equal(net_propose_config(n, N1, "12"), 0);
+	assert_int_equal(net_propose_config(n, N1, /*voter_ids=*/"12"), 0);
 	run_without_snapshots(n, 100);
 	net_deliver_snapshot(n, n->snapshots);
 	run_without_snapshots(n, 1000);
 	assert_int_equal(net_leader(n), N1);
 	assert_int_equal(net_status(n, N1).commit, net_status(n, N1).log_last);
-	net_commit_config(n, "12,learners=3"); /* The removed member can also be added again. */
+	net_commit_config(
+		n, /*voter_ids=*/"12,learners=3"); /* The removed member can also be added again. */
 	net_run_ms(n, 300);
-	net_assert_agreed(n, net_status(n, N1).log_last);
+	assert_all_logs_agree(n, net_status(n, N1).log_last);
 	net_free(n);
 }
 
@@ -676,13 +677,13 @@ static void a_learner_that_is_being_sent_a_snapshot_is_not_promoted(void **unuse
 {
 	(void)unused;
 	struct net *n = n3_behind_trimmed_logs();
-	net_commit_config(n, "12,learners=3");
-	net_heal(n);
+	net_commit_config(n, /*voter_ids=*/"12,learners=3");
+	net_restore_all_links(n);
 	run_without_snapshots(n, 200);
 	assert_true(progress(n, N1, N3).snapshot);
-	assert_int_equal(net_propose_config(n, N1, "123"), -ESTALE);
+	assert_int_equal(net_propose_config(n, N1, /*voter_ids=*/"123"), -ESTALE);
 	net_run_ms(n, 300);
-	assert_int_equal(net_propose_config(n, N1, "123"), 0);
+	assert_int_equal(net_propose_config(n, N1, /*voter_ids=*/"123"), 0);
 	net_free(n);
 }
 
@@ -693,16 +694,16 @@ static void a_member_that_was_away_while_several_were_replaced_catches_up(void *
 	net_start_joiner(n);
 	net_start_joiner(n);
 	net_isolate(n, N3);
-	net_commit_config(n, "123,learners=45");
-	net_commit_config(n, "145,learners=3");
+	net_commit_config(n, /*voter_ids=*/"123,learners=45");
+	net_commit_config(n, /*voter_ids=*/"145,learners=3");
 	net_run_ms(n, 100);
 	uint64_t leader = net_leader(n);
 	assert_true(net_trim(n, leader, net_status(n, leader).log_last));
-	net_heal(n);
+	net_restore_all_links(n);
 	net_run_ms(n, 1000);
-	assert_string_equal(net_config(n, N3), "145,learners=3");
+	assert_string_equal(net_member_ids(n, N3), "145,learners=3");
 	assert_true(net_status(n, N3).log_first > 1);
-	net_assert_agreed(n, net_status(n, leader).log_last);
+	assert_all_logs_agree(n, net_status(n, leader).log_last);
 	net_free(n);
 }
 

@@ -9,7 +9,7 @@ static void leadership_moves_to_the_member_named_without_waiting_for_a_timeout(v
 	struct net *n = net_new_led_by_n1(3);
 	uint64_t term = net_status(n, N1).term;
 	assert_int_equal(raft_transfer(net_raft(n, N1), N3), 0);
-	net_settle(n); /* No time passes. */
+	net_run_until_idle(n); /* No time passes. */
 	assert_int_equal(net_leader(n), N3);
 	assert_int_equal(net_status(n, N3).term, term + 1);
 	assert_int_equal(net_status(n, N1).leader, N3);
@@ -22,10 +22,10 @@ static void a_transfer_without_a_target_picks_the_most_caught_up_member(void **u
 	struct net *n = net_new_led_by_n1(3);
 	net_isolate(n, N2);
 	net_propose(n, N1, "x");
-	net_settle(n);
+	net_run_until_idle(n);
 	net_reconnect(n, N2);
 	assert_int_equal(raft_transfer(net_raft(n, N1), NOBODY), 0);
-	net_settle(n);
+	net_run_until_idle(n);
 	assert_int_equal(net_leader(n), N3);
 	net_free(n);
 }
@@ -40,7 +40,7 @@ static void a_transfer_waits_until_its_target_has_caught_up(void **unused)
 	net_sync_disk(n, N1);
 	net_drop_messages(n);
 	assert_int_equal(raft_transfer(net_raft(n, N1), N2), 0);
-	net_handle_ready(n, net_at(n, N1));
+	net_handle_ready(n, net_node(n, N1));
 	assert_int_equal(net_last_sent_to(n, N2, RAFT_TIMEOUT_NOW).type, NOT_SENT);
 	net_ack_append(n, N2, term, /*index=*/2);
 	assert_int_equal(net_last_sent_to(n, N2, RAFT_TIMEOUT_NOW).term, term);
@@ -76,7 +76,7 @@ static void a_lost_timeout_now_message_is_resent(void **unused)
 	(void)unused;
 	struct net *n = net_new_led_by_n1(3);
 	assert_int_equal(raft_transfer(net_raft(n, N1), N2), 0);
-	net_handle_ready(n, net_at(n, N1));
+	net_handle_ready(n, net_node(n, N1));
 	net_drop_messages(n);
 	net_run_ms(n, HEARTBEAT_MS + 10);
 	assert_int_equal(net_leader(n), N2);

@@ -6,7 +6,7 @@
 static void a_new_log_is_empty_and_counts_its_first_boot(void **state)
 {
 	struct fixture *f = *state;
-	fixture_must_open(f);
+	open_wal(f);
 	assert_int_equal(wal_epoch(f->wal), 1);
 	assert_int_equal(wal_first(f->wal), 1);
 	assert_int_equal(wal_last(f->wal), 0);
@@ -26,12 +26,12 @@ static void entries_and_the_hard_state_survive_a_restart(void **state)
 	struct raft_entry e[3];
 	struct raft_hard_state hard = {.term = 5, .vote = 2, .commit = 2};
 
-	fixture_must_open(f);
+	open_wal(f);
 	for (uint32_t i = 0; i < 3; i++)
-		e[i] = fixture_entry(i + 1, /*term=*/5, buffer[i], i * 30);
+		e[i] = make_test_entry(i + 1, /*term=*/5, buffer[i], i * 30);
 	assert_int_equal(wal_save(f->wal, &hard, e, 3), 0);
 	assert_log_entries(f, /*from=*/1, /*end=*/4, /*term=*/5);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_int_equal(wal_last(f->wal), 3);
 	assert_int_equal(wal_last_term(f->wal), 5);
 	assert_int_equal(wal_hard_state(f->wal).term, 5);
@@ -43,9 +43,9 @@ static void entries_and_the_hard_state_survive_a_restart(void **state)
 static void each_wal_open_increments_the_epoch(void **state)
 {
 	struct fixture *f = *state;
-	fixture_must_open(f);
+	open_wal(f);
 	for (uint64_t boot = 2; boot < 200; boot++) {
-		fixture_reopen(f);
+		reopen_wal(f);
 		assert_int_equal(wal_epoch(f->wal), boot);
 	}
 }
@@ -53,13 +53,13 @@ static void each_wal_open_increments_the_epoch(void **state)
 static void a_later_hard_state_replaces_an_earlier_one(void **state)
 {
 	struct fixture *f = *state;
-	fixture_must_open(f);
+	open_wal(f);
 	for (uint64_t term = 1; term <= 500; term++)
 		assert_int_equal(wal_save(f->wal,
 					  &(struct raft_hard_state){.term = term, .vote = term % 3},
-					  NULL, 0),
+					  /*entries=*/NULL, 0),
 				 0);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_int_equal(wal_hard_state(f->wal).term, 500);
 	assert_int_equal(wal_hard_state(f->wal).vote, 500 % 3);
 }
@@ -67,7 +67,7 @@ static void a_later_hard_state_replaces_an_earlier_one(void **state)
 static void an_entry_at_or_below_the_last_replaces_the_tail(void **state)
 {
 	struct fixture *f = *state;
-	fixture_must_open(f);
+	open_wal(f);
 	for (uint64_t i = 1; i <= 10; i++)
 		save_entry(f, i, /*term=*/1, /*size=*/50);
 	save_entry(f, /*index=*/6, /*term=*/2, /*size=*/70);
@@ -76,7 +76,7 @@ static void an_entry_at_or_below_the_last_replaces_the_tail(void **state)
 	assert_int_equal(
 		wal_read(f->wal, /*lo=*/7, /*hi=*/8, /*bytes_max=*/100, fixture_check_entry, NULL),
 		-ERANGE);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_int_equal(wal_last(f->wal), 6);
 	assert_log_entries(f, /*from=*/1, /*end=*/6, /*term=*/1);
 	assert_log_entries(f, /*from=*/6, /*end=*/7, /*term=*/2);
@@ -86,14 +86,14 @@ static void later_entries_of_one_save_replace_its_earlier_ones(void **state)
 {
 	struct fixture *f = *state;
 	uint8_t buffer[4][16];
-	fixture_must_open(f);
-	struct raft_entry e[] = {fixture_entry(/*index=*/1, /*term=*/1, buffer[0], 16),
-				 fixture_entry(/*index=*/2, /*term=*/1, buffer[1], 16),
-				 fixture_entry(/*index=*/1, /*term=*/2, buffer[2], 16),
-				 fixture_entry(/*index=*/2, /*term=*/2, buffer[3], 16)};
-	assert_int_equal(wal_save(f->wal, NULL, e, 4), 0);
+	open_wal(f);
+	struct raft_entry e[] = {make_test_entry(/*index=*/1, /*term=*/1, buffer[0], 16),
+				 make_test_entry(/*index=*/2, /*term=*/1, buffer[1], 16),
+				 make_test_entry(/*index=*/1, /*term=*/2, buffer[2], 16),
+				 make_test_entry(/*index=*/2, /*term=*/2, buffer[3], 16)};
+	assert_int_equal(wal_save(f->wal, /*hard=*/NULL, e, 4), 0);
 	assert_log_entries(f, /*from=*/1, /*end=*/3, /*term=*/2);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_int_equal(wal_last(f->wal), 2);
 	assert_log_entries(f, /*from=*/1, /*end=*/3, /*term=*/2);
 }
@@ -102,12 +102,12 @@ static void entries_can_be_read_across_many_segments(void **state)
 {
 	struct fixture *f = *state;
 	char names[64][64];
-	fixture_must_open(f);
+	open_wal(f);
 	for (uint64_t i = 1; i <= 300; i++)
 		save_entry(f, i, 1 + i / 100, 1 + (uint32_t)(i * 37 % 900));
-	assert_true(fixture_segments(f, names, 64) > 10);
+	assert_true(list_wal_segments(f, names, /*names_max=*/64) > 10);
 	assert_log_entries(f, /*from=*/1, /*end=*/301, ANY_TERM);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_int_equal(wal_last(f->wal), 300);
 	assert_int_equal(wal_last_term(f->wal), 4);
 	assert_log_entries(f, /*from=*/1, /*end=*/301, ANY_TERM);
@@ -117,12 +117,12 @@ static void entries_can_be_read_across_many_segments(void **state)
 static void a_frame_larger_than_a_segment_gets_one_of_its_own(void **state)
 {
 	struct fixture *f = *state;
-	fixture_must_open(f);
+	open_wal(f);
 	save_entry(f, /*index=*/1, /*term=*/1, /*size=*/10);
 	save_entry(f, /*index=*/2, /*term=*/1, RAFT_ENTRY_BYTES_MAX);
 	save_entry(f, /*index=*/3, /*term=*/1, /*size=*/10);
 	assert_log_entries(f, /*from=*/1, /*end=*/4, /*term=*/1);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_log_entries(f, /*from=*/1, /*end=*/4, /*term=*/1);
 	save_entry(f, /*index=*/4, /*term=*/1, /*size=*/10);
 	assert_log_entries(f, /*from=*/4, /*end=*/5, /*term=*/1);
@@ -135,11 +135,11 @@ static void a_save_of_many_megabytes_is_kept_whole(void **state)
 	uint8_t *buffer = malloc((size_t)COUNT * SIZE);
 	struct raft_entry e[COUNT];
 	f->segment_bytes = 0;
-	fixture_must_open(f);
+	open_wal(f);
 	for (uint32_t i = 0; i < COUNT; i++)
-		e[i] = fixture_entry(i + 1, /*term=*/3, buffer + (size_t)i * SIZE, SIZE);
-	assert_int_equal(wal_save(f->wal, NULL, e, COUNT), 0);
-	fixture_reopen(f);
+		e[i] = make_test_entry(i + 1, /*term=*/3, buffer + (size_t)i * SIZE, SIZE);
+	assert_int_equal(wal_save(f->wal, /*hard=*/NULL, e, COUNT), 0);
+	reopen_wal(f);
 	assert_int_equal(wal_last(f->wal), COUNT);
 	assert_log_entries(f, /*from=*/1, COUNT + 1, /*term=*/3);
 	free(buffer);
@@ -161,14 +161,15 @@ static void small_entries_after_large_ones_survive_a_reopen(void **state)
 	struct fixture *f = *state;
 	uint64_t index = 1;
 	f->segment_bytes = 1u << 20;
-	fixture_must_open(f);
+	open_wal(f);
 	for (; index <= 4; index++) {
-		struct raft_entry large = fixture_entry(index, /*term=*/1, buffer, sizeof(buffer));
-		assert_int_equal(wal_save(f->wal, NULL, &large, 1), 0);
+		struct raft_entry large =
+			make_test_entry(index, /*term=*/1, buffer, sizeof(buffer));
+		assert_int_equal(wal_save(f->wal, /*hard=*/NULL, &large, 1), 0);
 	}
 	for (; index < 100; index++)
 		save_entry(f, index, /*term=*/1, /*size=*/100);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_int_equal(wal_last(f->wal), index - 1);
 	assert_log_entries(f, /*from=*/1, index, /*term=*/1);
 }
@@ -180,11 +181,11 @@ static void entries_full_of_zeros_survive_like_any_other(void **state)
 	void *zeros = calloc(1, size);
 	struct raft_entry e = {
 		.term = 1, .index = 1, .type = RAFT_ENTRY_COMMAND, .size = size, .data = zeros};
-	fixture_must_open(f);
-	assert_int_equal(wal_save(f->wal, NULL, &e, 1), 0);
+	open_wal(f);
+	assert_int_equal(wal_save(f->wal, /*hard=*/NULL, &e, 1), 0);
 	assert_int_equal(
 		wal_read(f->wal, /*lo=*/1, /*hi=*/2, /*bytes_max=*/100, check_zeros, &size), 0);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_int_equal(
 		wal_read(f->wal, /*lo=*/1, /*hi=*/2, /*bytes_max=*/100, check_zeros, &size), 0);
 	free(zeros);
@@ -194,26 +195,26 @@ static void trimming_drops_whole_segments_and_remembers_the_term_before(void **s
 {
 	struct fixture *f = *state;
 	char names[64][64];
-	fixture_must_open(f);
+	open_wal(f);
 	assert_int_equal(wal_save(f->wal,
 				  &(struct raft_hard_state){.term = 7, .vote = 3, .commit = 0},
-				  NULL, 0),
+				  /*entries=*/NULL, 0),
 			 0);
 	for (uint64_t i = 1; i <= 100; i++)
 		save_entry(f, i, i, /*size=*/1000);
 	uint64_t before = wal_bytes(f->wal);
-	assert_int_equal(wal_trim(f->wal, 60), 0);
+	assert_int_equal(wal_trim(f->wal, /*index=*/60), 0);
 	uint64_t first = wal_first(f->wal);
 	assert_in_range(first, 45, 60);
 	assert_int_equal(wal_base_term(f->wal), first - 1);
 	assert_true(wal_bytes(f->wal) < before);
 	assert_int_equal(wal_bytes(f->wal),
-			 (uint64_t)fixture_segments(f, names, 64) * SMALL_SEGMENT);
+			 (uint64_t)list_wal_segments(f, names, /*names_max=*/64) * SMALL_SEGMENT);
 	assert_int_equal(
 		wal_read(f->wal, first - 1, first, /*bytes_max=*/100, fixture_check_entry, NULL),
 		-ERANGE);
 	assert_log_entries(f, first, /*end=*/101, ANY_TERM);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_int_equal(wal_first(f->wal), first);
 	assert_int_equal(wal_base_term(f->wal), first - 1);
 	assert_int_equal(wal_hard_state(f->wal).term, 7);
@@ -226,7 +227,7 @@ static void trimming_drops_whole_segments_and_remembers_the_term_before(void **s
 static void wal_first_within_returns_the_index_that_fits_a_byte_limit(void **state)
 {
 	struct fixture *f = *state;
-	fixture_must_open(f);
+	open_wal(f);
 	assert_int_equal(wal_first_within(f->wal, 10 * SMALL_SEGMENT), 1);
 	for (uint64_t i = 1; i <= 100; i++)
 		save_entry(f, i, /*term=*/1, /*size=*/1000);
@@ -245,13 +246,13 @@ static void trimming_everything_keeps_the_current_segment(void **state)
 {
 	struct fixture *f = *state;
 	char names[64][64];
-	fixture_must_open(f);
+	open_wal(f);
 	for (uint64_t i = 1; i <= 100; i++)
 		save_entry(f, i, /*term=*/2, /*size=*/1000);
-	assert_int_equal(wal_trim(f->wal, 101), 0);
-	assert_int_equal(fixture_segments(f, names, 64), 1);
+	assert_int_equal(wal_trim(f->wal, /*index=*/101), 0);
+	assert_int_equal(list_wal_segments(f, names, /*names_max=*/64), 1);
 	assert_int_equal(wal_last(f->wal), 100);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_int_equal(wal_last(f->wal), 100);
 	save_entry(f, /*index=*/101, /*term=*/2, /*size=*/1000);
 	assert_log_entries(f, wal_first(f->wal), /*end=*/102, /*term=*/2);
@@ -260,17 +261,17 @@ static void trimming_everything_keeps_the_current_segment(void **state)
 static void trimming_never_loses_the_term_before_a_replaced_tail(void **state)
 {
 	struct fixture *f = *state;
-	fixture_must_open(f);
+	open_wal(f);
 	for (uint64_t i = 1; i <= 50; i++)
 		save_entry(f, i, /*term=*/1, /*size=*/1000);
 	/* The current segment now replaces entry 30, which was in an earlier segment. */
 	for (uint64_t i = 30; i <= 33; i++)
 		save_entry(f, i, /*term=*/2, /*size=*/1000);
-	assert_int_equal(wal_trim(f->wal, 33), 0);
+	assert_int_equal(wal_trim(f->wal, /*index=*/33), 0);
 	assert_true(wal_first(f->wal) <= 30);
 	uint64_t first = wal_first(f->wal);
 	assert_log_entries(f, first, /*end=*/34, ANY_TERM);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_int_equal(wal_first(f->wal), first);
 	assert_int_equal(wal_base_term(f->wal), first == 1 ? 0 : 1);
 	assert_log_entries(f, /*from=*/30, /*end=*/34, /*term=*/2);
@@ -278,7 +279,7 @@ static void trimming_never_loses_the_term_before_a_replaced_tail(void **state)
 	 * it. */
 	for (uint64_t i = 34; i <= 90; i++)
 		save_entry(f, i, /*term=*/2, /*size=*/1000);
-	assert_int_equal(wal_trim(f->wal, 80), 0);
+	assert_int_equal(wal_trim(f->wal, /*index=*/80), 0);
 	assert_true(wal_first(f->wal) > 40);
 	assert_int_equal(wal_base_term(f->wal), 2);
 }
@@ -287,19 +288,19 @@ static void a_split_lets_a_trim_remove_the_last_entry(void **state)
 {
 	struct fixture *f = *state;
 	char names[64][64];
-	fixture_must_open(f);
+	open_wal(f);
 	for (uint64_t i = 1; i <= 5; i++)
 		save_entry(f, i, /*term=*/2, /*size=*/1000);
-	assert_int_equal(wal_split_after(f->wal, 6), 0);
-	assert_int_equal(fixture_segments(f, names, 64), 1);
+	assert_int_equal(wal_split_after(f->wal, /*index=*/6), 0);
+	assert_int_equal(list_wal_segments(f, names, /*names_max=*/64), 1);
 	/* Only the first of these calls starts a segment, even after a restart. */
-	assert_int_equal(wal_split_after(f->wal, 5), 0);
-	fixture_reopen(f);
-	assert_int_equal(wal_split_after(f->wal, 5), 0);
-	assert_int_equal(fixture_segments(f, names, 64), 2);
-	assert_int_equal(wal_trim(f->wal, 6), 0);
-	assert_int_equal(fixture_segments(f, names, 64), 1);
-	fixture_reopen(f);
+	assert_int_equal(wal_split_after(f->wal, /*index=*/5), 0);
+	reopen_wal(f);
+	assert_int_equal(wal_split_after(f->wal, /*index=*/5), 0);
+	assert_int_equal(list_wal_segments(f, names, /*names_max=*/64), 2);
+	assert_int_equal(wal_trim(f->wal, /*index=*/6), 0);
+	assert_int_equal(list_wal_segments(f, names, /*names_max=*/64), 1);
+	reopen_wal(f);
 	assert_int_equal(wal_first(f->wal), 6);
 	assert_int_equal(wal_base_term(f->wal), 2);
 	save_entry(f, /*index=*/6, /*term=*/2, /*size=*/1000);
@@ -309,15 +310,15 @@ static void a_split_lets_a_trim_remove_the_last_entry(void **state)
 static void a_split_lets_a_trim_remove_replaced_entries(void **state)
 {
 	struct fixture *f = *state;
-	fixture_must_open(f);
+	open_wal(f);
 	for (uint64_t i = 1; i <= 50; i++)
 		save_entry(f, i, /*term=*/1, /*size=*/1000);
 	/* The current segment begins after entry 30, but replaces it. */
 	save_entry(f, /*index=*/30, /*term=*/2, /*size=*/10);
-	assert_int_equal(wal_split_after(f->wal, 30), 0);
-	assert_int_equal(wal_trim(f->wal, 31), 0);
+	assert_int_equal(wal_split_after(f->wal, /*index=*/30), 0);
+	assert_int_equal(wal_trim(f->wal, /*index=*/31), 0);
 	assert_int_equal(wal_bytes(f->wal), SMALL_SEGMENT);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_int_equal(wal_first(f->wal), 31);
 	assert_int_equal(wal_last(f->wal), 30);
 	assert_int_equal(wal_base_term(f->wal), 2);
@@ -328,13 +329,13 @@ static void wal_open_finishes_an_interrupted_trim(void **state)
 {
 	struct fixture *f = *state;
 	char names[64][64], path[5000];
-	fixture_must_open(f);
+	open_wal(f);
 	for (uint64_t i = 1; i <= 50; i++)
 		save_entry(f, i, /*term=*/1, /*size=*/1000);
 	for (uint64_t i = 30; i <= 90; i++)
 		save_entry(f, i, /*term=*/2, /*size=*/1000);
-	int before = fixture_segments(f, names, 64);
-	fixture_close(f);
+	int before = list_wal_segments(f, names, /*names_max=*/64);
+	close_wal(f);
 	/* The remaining log starts after entry 30, which a later segment replaced. The trim would
 	 * also have removed the segments in between. */
 	uint64_t begins = 0;
@@ -345,13 +346,13 @@ static void wal_open_finishes_an_interrupted_trim(void **state)
 		begins = strtoull(names[i + 1] + 9, NULL, 16);
 	}
 	assert_true(begins < 50);
-	fixture_must_open(f);
+	open_wal(f);
 	assert_true(wal_first(f->wal) > begins && wal_first(f->wal) < 60);
 	assert_int_equal(wal_base_term(f->wal), 2);
 	assert_int_equal(wal_last(f->wal), 90);
 	assert_log_entries(f, wal_first(f->wal), /*end=*/91, /*term=*/2);
 	uint64_t first = wal_first(f->wal);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_int_equal(wal_first(f->wal), first);
 }
 
@@ -368,7 +369,7 @@ static void wal_read_stops_at_its_byte_limit_or_when_the_callback_asks(void **st
 	struct fixture *f = *state;
 	struct expected x = {.next = 5};
 	int left = 3;
-	fixture_must_open(f);
+	open_wal(f);
 	for (uint64_t i = 1; i <= 20; i++)
 		save_entry(f, i, /*term=*/1, /*size=*/100);
 	assert_int_equal(
@@ -392,7 +393,7 @@ static void a_prepared_segment_is_used_and_a_partial_one_is_removed(void **state
 	struct fixture *f = *state;
 	char path[320];
 	f->segment_bytes = 1 << 20;
-	fixture_must_open(f);
+	open_wal(f);
 	int slices = 0;
 	while (wal_prepare(f->wal) == 1)
 		slices++;
@@ -404,7 +405,7 @@ static void a_prepared_segment_is_used_and_a_partial_one_is_removed(void **state
 	assert_int_equal(wal_prepare(f->wal), 1);
 	snprintf(path, sizeof(path), "%s/next.tmp", f->dir);
 	assert_int_equal(access(path, F_OK), 0);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_int_equal(access(path, F_OK), -1);
 	assert_log_entries(f, /*from=*/1, /*end=*/6, /*term=*/1);
 }
@@ -412,13 +413,13 @@ static void a_prepared_segment_is_used_and_a_partial_one_is_removed(void **state
 static void a_log_of_another_cluster_or_node_is_refused(void **state)
 {
 	struct fixture *f = *state;
-	fixture_must_open(f);
-	fixture_close(f);
-	assert_int_equal(fixture_open(f, CLUSTER + 1, NODE), -EPERM);
+	open_wal(f);
+	close_wal(f);
+	assert_int_equal(try_open_wal(f, CLUSTER + 1, NODE), -EPERM);
 	assert_non_null(strstr(f->why.text, "cluster 00000000000000c1"));
-	assert_int_equal(fixture_open(f, CLUSTER, NODE + 1), -EPERM);
+	assert_int_equal(try_open_wal(f, CLUSTER, NODE + 1), -EPERM);
 	assert_non_null(strstr(f->why.text, "node 0000000000000011"));
-	fixture_must_open(f);
+	open_wal(f);
 	assert_int_equal(wal_epoch(f->wal), 2);
 }
 
@@ -426,8 +427,8 @@ static void a_log_in_use_is_refused(void **state)
 {
 	struct fixture *f = *state;
 	struct fixture other = *f;
-	fixture_must_open(f);
-	assert_int_equal(fixture_open(&other, CLUSTER, NODE), -EBUSY);
+	open_wal(f);
+	assert_int_equal(try_open_wal(&other, CLUSTER, NODE), -EBUSY);
 	assert_non_null(strstr(other.why.text, "in use"));
 }
 
@@ -436,10 +437,10 @@ static void wal_open_reports_a_path_that_is_not_a_directory(void **state)
 	struct fixture *f = *state;
 	struct fixture other = {.segment_bytes = SMALL_SEGMENT};
 	char names[4][64];
-	fixture_must_open(f);
-	assert_int_equal(fixture_segments(f, names, 4), 1);
+	open_wal(f);
+	assert_int_equal(list_wal_segments(f, names, /*names_max=*/4), 1);
 	snprintf(other.dir, sizeof(other.dir), "%.180s/%s", f->dir, names[0]);
-	assert_int_equal(fixture_open(&other, CLUSTER, NODE), -ENOTDIR);
+	assert_int_equal(try_open_wal(&other, CLUSTER, NODE), -ENOTDIR);
 	assert_non_null(strstr(other.why.text, names[0]));
 }
 
@@ -450,20 +451,20 @@ static void a_trim_that_fails_halfway_through_a_replaced_tail_is_a_disk_error(vo
 {
 	struct fixture *f = *state;
 	char names[64][64], path[5000];
-	fixture_must_open(f);
+	open_wal(f);
 	for (uint64_t i = 1; i <= 50; i++)
 		save_entry(f, i, /*term=*/1, /*size=*/1000);
 	for (uint64_t i = 2; i <= 6; i++)
 		save_entry(f, i, /*term=*/2, /*size=*/7000);
-	assert_true(fixture_segments(f, names, 64) > 4);
+	assert_true(list_wal_segments(f, names, /*names_max=*/64) > 4);
 	assert_true(strtoull(names[1] + 9, NULL, 16) > 7);
 	snprintf(path, sizeof(path), "%s/%s", f->dir, names[1]);
 	assert_int_equal(unlink(path), 0);
 	assert_int_equal(mkdir(path, 0700), 0);
-	int error = wal_trim(f->wal, 6);
+	int error = wal_trim(f->wal, /*index=*/6);
 	assert_int_equal(rmdir(path), 0);
 	assert_int_equal(error, -EISDIR);
-	assert_int_equal(wal_trim(f->wal, 2), -EISDIR);
+	assert_int_equal(wal_trim(f->wal, /*index=*/2), -EISDIR);
 	assert_in_range(wal_first(f->wal), 3, 6);
 	assert_log_entries(f, wal_first(f->wal), /*end=*/7, /*term=*/2);
 }

@@ -41,7 +41,7 @@ static void write_file(const char *path, const uint8_t *data, size_t size)
 static void segment_path(const struct fixture *f, int number, char *path, size_t path_size)
 {
 	char names[64][64];
-	int n = fixture_segments(f, names, 64);
+	int n = list_wal_segments(f, names, 64);
 	assert_true(n > 0 && number < n);
 	snprintf(path, path_size, "%s/%s", f->dir, names[number < 0 ? n + number : number]);
 }
@@ -50,10 +50,10 @@ static void segment_path(const struct fixture *f, int number, char *path, size_t
 static struct tail log_with_entry_sizes(struct fixture *f, const uint32_t *sizes, int count)
 {
 	struct tail t = {.offset = 0};
-	fixture_must_open(f);
+	open_wal(f);
 	for (int i = 0; i < count; i++)
 		save_entry(f, (uint64_t)i + 1, /*term=*/1, sizes[i]);
-	fixture_close(f);
+	close_wal(f);
 	segment_path(f, LAST_SEGMENT, t.path, sizeof(t.path));
 	t.data = read_file(t.path, &t.size);
 	for (t.end = t.size; t.data[t.end - 1] == 0; t.end--)
@@ -66,7 +66,7 @@ static struct tail log_with_entry_sizes(struct fixture *f, const uint32_t *sizes
 
 static void assert_opens_with(struct fixture *f, uint64_t last)
 {
-	fixture_must_open(f);
+	open_wal(f);
 	assert_int_equal(wal_last(f->wal), last);
 	if (last > 0)
 		assert_log_entries(f, /*from=*/1, last + 1, /*term=*/1);
@@ -74,7 +74,7 @@ static void assert_opens_with(struct fixture *f, uint64_t last)
 
 static void assert_open_fails(struct fixture *f, const char *said)
 {
-	int rc = fixture_open(f, CLUSTER, NODE);
+	int rc = try_open_wal(f, CLUSTER, NODE);
 	if (rc == 0)
 		fail_msg("opened with entries up to %" PRIu64, wal_last(f->wal));
 	assert_int_equal(rc, -EBADMSG);
@@ -96,15 +96,15 @@ static void a_last_frame_torn_at_any_byte_is_truncated(void **state)
 		write_file(t.path, torn, t.size);
 		/* If only the padding and the end mark are missing, the entry is complete and may
 		 * be kept. */
-		fixture_must_open(f);
+		open_wal(f);
 		assert_in_range(wal_last(f->wal), 2, cut < payload_end ? 2 : 3);
 		assert_log_entries(f, /*from=*/1, /*end=*/3, /*term=*/1);
 		if (cut % 64 == 0) {
 			save_entry(f, /*index=*/3, /*term=*/2, /*size=*/5);
-			fixture_reopen(f);
+			reopen_wal(f);
 			assert_log_entries(f, /*from=*/3, /*end=*/4, /*term=*/2);
 		}
-		fixture_close(f);
+		close_wal(f);
 	}
 	free(torn);
 	free(t.data);
@@ -127,9 +127,9 @@ static void a_last_frame_with_any_sectors_missing_is_truncated(void **state)
 		}
 		write_file(t.path, torn, t.size);
 		assert_opens_with(f, /*last=*/1);
-		fixture_close(f);
+		close_wal(f);
 		assert_opens_with(f, /*last=*/1);
-		fixture_close(f);
+		close_wal(f);
 	}
 	free(torn);
 	free(t.data);
@@ -141,10 +141,10 @@ static void an_all_zero_entry_is_truncated_if_torn_but_refused_if_corrupt(void *
 	void *zeros = calloc(1, 3000);
 	struct raft_entry e = {
 		.term = 1, .index = 2, .type = RAFT_ENTRY_COMMAND, .size = 3000, .data = zeros};
-	fixture_must_open(f);
+	open_wal(f);
 	save_entry(f, /*index=*/1, /*term=*/1, /*size=*/100);
-	assert_int_equal(wal_save(f->wal, NULL, &e, 1), 0);
-	fixture_close(f);
+	assert_int_equal(wal_save(f->wal, /*hard=*/NULL, &e, 1), 0);
+	close_wal(f);
 	struct tail t = {.size = 0};
 	segment_path(f, LAST_SEGMENT, t.path, sizeof(t.path));
 	t.data = read_file(t.path, &t.size);
@@ -240,10 +240,10 @@ static void a_truncated_segment_is_refused(void **state)
 
 static void write_60_entries(struct fixture *f)
 {
-	fixture_must_open(f);
+	open_wal(f);
 	for (uint64_t i = 1; i <= 60; i++)
 		save_entry(f, i, /*term=*/1, /*size=*/1000);
-	fixture_close(f);
+	close_wal(f);
 }
 
 static void a_missing_middle_segment_is_refused(void **state)
@@ -334,11 +334,11 @@ static void a_frame_of_another_history_in_the_middle_is_refused(void **state)
 	fixture_teardown(state);
 	assert_int_equal(fixture_setup(state), 0);
 	f = *state;
-	fixture_must_open(f);
+	open_wal(f);
 	save_entry(f, /*index=*/1, /*term=*/1, /*size=*/100);
 	save_entry(f, /*index=*/2, /*term=*/2, /*size=*/1000);
 	save_entry(f, /*index=*/3, /*term=*/2, /*size=*/900);
-	fixture_close(f);
+	close_wal(f);
 	struct tail t = {.size = 0};
 	segment_path(f, LAST_SEGMENT, t.path, sizeof(t.path));
 	t.data = read_file(t.path, &t.size);
@@ -367,13 +367,14 @@ static void a_frame_embedded_in_a_torn_entry_is_not_mistaken_for_damage(void **s
 	f = *state;
 	struct raft_entry e = {
 		.term = 1, .index = 1, .type = RAFT_ENTRY_COMMAND, .size = 2048, .data = data};
-	fixture_must_open(f);
+	open_wal(f);
 	for (uint64_t term = 1; term < 4; term++)
-		assert_int_equal(wal_save(f->wal, &(struct raft_hard_state){.term = term}, NULL, 0),
+		assert_int_equal(wal_save(f->wal, &(struct raft_hard_state){.term = term},
+					  /*entries=*/NULL, 0),
 				 0);
 	uint64_t last = wal_last(f->wal);
-	assert_int_equal(wal_save(f->wal, NULL, &e, 1), 0);
-	fixture_close(f);
+	assert_int_equal(wal_save(f->wal, /*hard=*/NULL, &e, 1), 0);
+	close_wal(f);
 	struct tail t = {.size = 0};
 	segment_path(f, LAST_SEGMENT, t.path, sizeof(t.path));
 	t.data = read_file(t.path, &t.size);
@@ -381,7 +382,7 @@ static void a_frame_embedded_in_a_torn_entry_is_not_mistaken_for_damage(void **s
 		;
 	memset(t.data + t.end - 600, 0, 600);
 	write_file(t.path, t.data, t.size);
-	fixture_must_open(f);
+	open_wal(f);
 	assert_int_equal(wal_last(f->wal), last);
 	assert_int_equal(wal_hard_state(f->wal).term, 3);
 	free(other.data);
@@ -405,10 +406,10 @@ static void an_unknown_log_format_is_refused_and_named(void **state)
 	struct fixture *f = *state;
 	struct tail t = log_with_entry_sizes(f, (const uint32_t[]){100}, 1);
 	t.data[8] = 9;
-	uint32_t crc = crc32c(0, t.data, 68);
+	uint32_t crc = crc32c(/*crc=*/0, t.data, 68);
 	memcpy(t.data + 68, &crc, sizeof(crc));
 	write_file(t.path, t.data, t.size);
-	assert_int_equal(fixture_open(f, CLUSTER, NODE), -EPROTONOSUPPORT);
+	assert_int_equal(try_open_wal(f, CLUSTER, NODE), -EPROTONOSUPPORT);
 	assert_non_null(strstr(f->why.text, "log format 9"));
 	free(t.data);
 }
@@ -434,7 +435,7 @@ static void wal_read_detects_damage_that_occurs_after_open(void **state)
 	char path[400];
 	struct expected x = {.next = 1};
 	write_60_entries(f);
-	fixture_must_open(f);
+	open_wal(f);
 	segment_path(f, 0, path, sizeof(path));
 	int fd = open(path, O_WRONLY);
 	assert_int_equal(pwrite(fd, "!", 1, 9000), 1);
@@ -463,7 +464,7 @@ static void salvage_keeps_the_entries_before_the_damage(void **state)
 			data[places[p]] ^= 0x55;
 			write_file(path, data, size);
 			free(data);
-			assert_int_equal(fixture_open(f, CLUSTER, NODE), -EBADMSG);
+			assert_int_equal(try_open_wal(f, CLUSTER, NODE), -EBADMSG);
 			struct wal_config config = {.dir = f->dir,
 						    .cluster_id = CLUSTER,
 						    .node_id = NODE,
@@ -475,11 +476,11 @@ static void salvage_keeps_the_entries_before_the_damage(void **state)
 			if (last > 0)
 				assert_log_entries(f, /*from=*/1, last + 1, /*term=*/1);
 			save_entry(f, last + 1, /*term=*/2, /*size=*/100);
-			fixture_reopen(f);
+			reopen_wal(f);
 			assert_int_equal(wal_last(f->wal), last + 1);
-			fixture_close(f);
+			close_wal(f);
 			char names[64][64];
-			for (int n = fixture_segments(f, names, 64); n-- > 0;) {
+			for (int n = list_wal_segments(f, names, /*names_max=*/64); n-- > 0;) {
 				snprintf(path, sizeof(path), "%s/%s", f->dir, names[n]);
 				unlink(path);
 			}

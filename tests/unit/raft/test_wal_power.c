@@ -177,10 +177,10 @@ static void run_workload(void)
 	for (uint32_t i = 0; ok && i < 24; i++) {
 		term += i % 3 == 0;
 		ok = i % 5 == 4 && kept.last > kept.trimmed + 3
-			     ? save(kept.last - 1, term, 3)
+			     ? save(kept.last - 1, term, /*count=*/3)
 			     : save(kept.last + 1, term, 1 + i % 4);
 		if (ok && i % 4 == 1)
-			ok = save(0, ++term, 0);
+			ok = save(/*index=*/0, ++term, /*count=*/0);
 		while (ok && wal_prepare(w) == 1)
 			continue;
 		if (ok && i == 11)

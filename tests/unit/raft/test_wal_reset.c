@@ -15,7 +15,7 @@ struct image {
 
 static void copy_segments(const struct fixture *f, struct image *out)
 {
-	out->count = fixture_segments(f, out->names, FILES_MAX);
+	out->count = list_wal_segments(f, out->names, FILES_MAX);
 	for (int i = 0; i < out->count; i++) {
 		char path[400];
 		struct stat st;
@@ -42,7 +42,7 @@ static void put_file(const struct fixture *f, const char *name, const uint8_t *d
 static void remove_segments(const struct fixture *f)
 {
 	char names[FILES_MAX][64], path[400];
-	int count = fixture_segments(f, names, FILES_MAX);
+	int count = list_wal_segments(f, names, FILES_MAX);
 	for (int i = 0; i < count; i++) {
 		snprintf(path, sizeof(path), "%s/%.63s", f->dir, names[i]);
 		assert_int_equal(unlink(path), 0);
@@ -86,7 +86,7 @@ static void assert_log_empty_after(struct fixture *f, uint64_t index, uint64_t t
 static void wal_reset_restarts_the_log_after_the_snapshot(void **state)
 {
 	struct fixture *f = *state;
-	fixture_must_open(f);
+	open_wal(f);
 	save_many(f, /*from=*/1, /*to=*/20, /*term=*/5);
 	save_vote(f, /*term=*/7, /*who=*/3);
 	uint64_t epoch = wal_epoch(f->wal);
@@ -95,7 +95,7 @@ static void wal_reset_restarts_the_log_after_the_snapshot(void **state)
 	assert_log_empty_after(f, /*index=*/1000, /*term=*/6);
 	save_many(f, /*from=*/1001, /*to=*/1020, /*term=*/7);
 	assert_log_entries(f, /*from=*/1001, /*end=*/1021, /*term=*/7);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_int_equal(wal_epoch(f->wal), epoch + 1);
 	assert_int_equal(wal_first(f->wal), 1001);
 	assert_int_equal(wal_hard_state(f->wal).vote, 3);
@@ -107,33 +107,33 @@ static void resetting_an_empty_log_leaves_one_segment(void **state)
 {
 	struct fixture *f = *state;
 	char names[FILES_MAX][64];
-	fixture_must_open(f);
+	open_wal(f);
 	save_vote(f, /*term=*/7, /*who=*/3);
 	assert_int_equal(wal_reset(f->wal, /*index=*/41, /*term=*/2), 0);
 	assert_log_empty_after(f, /*index=*/41, /*term=*/2);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_log_empty_after(f, /*index=*/41, /*term=*/2);
-	assert_int_equal(fixture_segments(f, names, FILES_MAX), 1);
+	assert_int_equal(list_wal_segments(f, names, FILES_MAX), 1);
 	assert_int_equal(wal_reset(f->wal, /*index=*/50, /*term=*/6), 0);
 	assert_int_equal(wal_reset(f->wal, /*index=*/60, /*term=*/7), 0);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_log_empty_after(f, /*index=*/60, /*term=*/7);
-	assert_int_equal(fixture_segments(f, names, FILES_MAX), 1);
+	assert_int_equal(list_wal_segments(f, names, FILES_MAX), 1);
 }
 
 static void wal_reset_also_drops_entries_after_the_snapshot(void **state)
 {
 	struct fixture *f = *state;
-	fixture_must_open(f);
+	open_wal(f);
 	save_many(f, /*from=*/1, /*to=*/20, /*term=*/5);
 	save_vote(f, /*term=*/7, /*who=*/3);
 	assert_int_equal(wal_reset(f->wal, /*index=*/10, /*term=*/7), 0);
 	assert_log_empty_after(f, /*index=*/10, /*term=*/7);
 	save_many(f, /*from=*/11, /*to=*/12, /*term=*/7);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_int_equal(wal_last(f->wal), 12);
 	assert_log_entries(f, /*from=*/11, /*end=*/13, /*term=*/7);
-	assert_int_equal(wal_trim(f->wal, 12), 0);
+	assert_int_equal(wal_trim(f->wal, /*index=*/12), 0);
 	assert_log_entries(f, wal_first(f->wal), /*end=*/13, /*term=*/7);
 }
 
@@ -141,19 +141,19 @@ static void a_crash_before_the_rename_in_wal_reset_leaves_the_old_log(void **sta
 {
 	struct fixture *f = *state;
 	struct image old, new;
-	fixture_must_open(f);
+	open_wal(f);
 	save_many(f, /*from=*/1, /*to=*/20, /*term=*/7);
 	save_vote(f, /*term=*/7, /*who=*/3);
 	copy_segments(f, &old);
 	assert_int_equal(wal_reset(f->wal, /*index=*/1000, /*term=*/7), 0);
 	copy_segments(f, &new);
-	fixture_close(f);
+	close_wal(f);
 	assert_int_equal(new.count, 1);
 	remove_segments(f);
 	for (int i = 0; i < old.count; i++)
 		put_file(f, old.names[i], old.data[i], old.sizes[i]);
 	put_file(f, "next.tmp", new.data[0], new.sizes[0]);
-	fixture_must_open(f);
+	open_wal(f);
 	assert_int_equal(wal_last(f->wal), 20);
 	assert_log_entries(f, /*from=*/1, /*end=*/21, /*term=*/7);
 	free_image(&old);
@@ -164,29 +164,29 @@ static void a_crash_after_the_rename_in_wal_reset_leaves_the_new_log(void **stat
 {
 	struct fixture *f = *state;
 	struct image old, new, left;
-	fixture_must_open(f);
+	open_wal(f);
 	save_many(f, /*from=*/1, /*to=*/20, /*term=*/7);
 	save_vote(f, /*term=*/7, /*who=*/3);
 	copy_segments(f, &old);
 	assert_true(old.count > 3);
 	assert_int_equal(wal_reset(f->wal, /*index=*/1000, /*term=*/6), 0);
 	copy_segments(f, &new);
-	fixture_close(f);
+	close_wal(f);
 	for (int gone = 0; gone <= old.count; gone++) {
 		remove_segments(f);
 		for (int i = gone; i < old.count; i++)
 			put_file(f, old.names[i], old.data[i], old.sizes[i]);
 		put_file(f, new.names[0], new.data[0], new.sizes[0]);
-		fixture_must_open(f);
+		open_wal(f);
 		assert_log_empty_after(f, /*index=*/1000, /*term=*/6);
 		copy_segments(f, &left);
 		assert_int_equal(left.count, 1);
 		assert_string_equal(left.names[0], new.names[0]);
 		free_image(&left);
 		save_many(f, /*from=*/1001, /*to=*/1001, /*term=*/7);
-		fixture_reopen(f);
+		reopen_wal(f);
 		assert_log_entries(f, /*from=*/1001, /*end=*/1002, /*term=*/7);
-		fixture_close(f);
+		close_wal(f);
 	}
 	free_image(&old);
 	free_image(&new);
@@ -197,11 +197,11 @@ static void a_crash_after_the_rename_in_wal_reset_leaves_the_new_log(void **stat
 static void wal_reset_raises_the_hard_state_to_the_snapshots_term(void **state)
 {
 	struct fixture *f = *state;
-	fixture_must_open(f);
+	open_wal(f);
 	save_many(f, /*from=*/1, /*to=*/3, /*term=*/5);
 	save_vote(f, /*term=*/5, /*who=*/3);
 	assert_int_equal(wal_reset(f->wal, /*index=*/1000, /*term=*/9), 0);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_int_equal(wal_base_term(f->wal), 9);
 	assert_int_equal(wal_hard_state(f->wal).term, 9);
 	assert_int_equal(wal_hard_state(f->wal).vote, 0);
@@ -211,15 +211,15 @@ static void a_corrupt_segment_header_after_a_reset_is_refused(void **state)
 {
 	struct fixture *f = *state;
 	struct image m;
-	fixture_must_open(f);
+	open_wal(f);
 	save_many(f, /*from=*/1, /*to=*/3, /*term=*/7);
 	assert_int_equal(wal_reset(f->wal, /*index=*/1000, /*term=*/7), 0);
-	fixture_close(f);
+	close_wal(f);
 	copy_segments(f, &m);
 	for (size_t i = 0; i < 80; i++) {
 		m.data[0][i] ^= 1;
 		put_file(f, m.names[0], m.data[0], m.sizes[0]);
-		assert_int_not_equal(fixture_open(f, CLUSTER, NODE), 0);
+		assert_int_not_equal(try_open_wal(f, CLUSTER, NODE), 0);
 		m.data[0][i] ^= 1;
 	}
 	free_image(&m);

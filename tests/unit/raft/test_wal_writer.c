@@ -149,7 +149,7 @@ static void queue_entry(struct wal_writer *w, uint64_t save_id, uint64_t index, 
 			uint32_t size)
 {
 	uint8_t *buffer = malloc(size + 1);
-	struct raft_entry e = fixture_entry(index, term, buffer, size);
+	struct raft_entry e = make_test_entry(index, term, buffer, size);
 	wal_writer_save(w, save_id, NULL, &e, 1);
 	memset(buffer, 0xee, size);
 	free(buffer);
@@ -159,15 +159,16 @@ static void the_writer_reports_each_save_once_it_is_durable(void **state)
 {
 	struct fixture *f = *state;
 	struct reported t;
-	fixture_must_open(f);
+	open_wal(f);
 	struct wal_writer *w = start(f, &t);
-	wal_writer_save(w, /*save_id=*/1, &(struct raft_hard_state){.term = 4, .vote = 1}, NULL, 0);
+	wal_writer_save(w, /*save_id=*/1, &(struct raft_hard_state){.term = 4, .vote = 1},
+			/*entries=*/NULL, 0);
 	wait_for(&t, &t.stored, 1);
 	queue_entry(w, /*save_id=*/2, /*index=*/1, /*term=*/4, /*size=*/100);
 	wait_for(&t, &t.stored, 2);
 	wal_writer_stop(w);
 	assert_int_equal(t.stored_calls, 2);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_int_equal(wal_hard_state(f->wal).term, 4);
 	assert_log_entries(f, /*from=*/1, /*end=*/2, /*term=*/4);
 }
@@ -179,7 +180,7 @@ static void saves_are_durable_in_order_and_share_syncs_under_load(void **state)
 	struct wal_writer_stats before, after;
 	enum { COUNT = 5000 };
 	f->segment_bytes = 1 << 20;
-	fixture_must_open(f);
+	open_wal(f);
 	struct wal_writer *w = start(f, &t);
 	wal_writer_stats(w, &before);
 	for (uint64_t i = 1; i <= COUNT; i++)
@@ -192,7 +193,7 @@ static void saves_are_durable_in_order_and_share_syncs_under_load(void **state)
 	assert_true(after.bytes > before.bytes);
 	wal_writer_stop(w);
 	assert_log_entries(f, /*from=*/1, COUNT + 1, /*term=*/1);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_log_entries(f, /*from=*/1, COUNT + 1, /*term=*/1);
 }
 
@@ -201,14 +202,14 @@ static void replaced_tails_keep_their_order_when_saves_are_merged(void **state)
 	struct fixture *f = *state;
 	struct reported t;
 	uint64_t save_id = 0;
-	fixture_must_open(f);
+	open_wal(f);
 	struct wal_writer *w = start(f, &t);
 	for (uint64_t term = 1; term <= 50; term++)
 		for (uint64_t i = 1; i <= 20 - term % 3; i++)
 			queue_entry(w, ++save_id, i, term, /*size=*/20);
 	wal_writer_stop(w);
 	assert_int_equal(t.stored, save_id);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_int_equal(wal_last(f->wal), 18);
 	assert_int_equal(wal_last_term(f->wal), 50);
 	assert_log_entries(f, /*from=*/1, /*end=*/19, /*term=*/50);
@@ -218,7 +219,7 @@ static void stopping_stores_what_is_queued(void **state)
 {
 	struct fixture *f = *state;
 	struct reported t;
-	fixture_must_open(f);
+	open_wal(f);
 	struct wal_writer *w = start(f, &t);
 	for (uint64_t i = 1; i <= 100; i++)
 		queue_entry(w, i, i, /*term=*/1, /*size=*/1000);
@@ -232,7 +233,7 @@ static void a_fetch_sees_the_saves_before_it(void **state)
 {
 	struct fixture *f = *state;
 	struct reported t;
-	fixture_must_open(f);
+	open_wal(f);
 	struct wal_writer *w = start(f, &t);
 	for (uint64_t i = 1; i <= 60; i++)
 		queue_entry(w, i, i, /*term=*/1, /*size=*/500);
@@ -254,7 +255,7 @@ static void a_fetch_for_one_member_too_many_is_dropped(void **state)
 {
 	struct fixture *f = *state;
 	struct reported t;
-	fixture_must_open(f);
+	open_wal(f);
 	struct wal_writer *w = start(f, &t);
 	pthread_mutex_lock(&t.lock);
 	/* The held lock blocks the thread's report that this is stored. */
@@ -273,7 +274,7 @@ static void a_fetch_gives_at_most_one_append_of_entries(void **state)
 	struct fixture *f = *state;
 	struct reported t;
 	f->segment_bytes = 1 << 20;
-	fixture_must_open(f);
+	open_wal(f);
 	struct wal_writer *w = start(f, &t);
 	for (uint64_t i = 1; i <= RAFT_APPEND_ENTRIES_MAX + 10; i++)
 		queue_entry(w, i, i, /*term=*/1, /*size=*/3);
@@ -288,7 +289,7 @@ static void wal_writer_trim_advances_the_first_index_in_the_stats(void **state)
 	struct fixture *f = *state;
 	struct reported t;
 	struct wal_writer_stats s;
-	fixture_must_open(f);
+	open_wal(f);
 	struct wal_writer *w = start(f, &t);
 	for (uint64_t i = 1; i <= 100; i++) {
 		queue_entry(w, i, i, /*term=*/1, /*size=*/1000);
@@ -296,7 +297,7 @@ static void wal_writer_trim_advances_the_first_index_in_the_stats(void **state)
 		if (i % 5 == 0)
 			wait_for(&t, &t.stored, i);
 	}
-	wal_writer_trim(w, 90);
+	wal_writer_trim(w, /*index=*/90);
 	int64_t until = clock_mono_ns() + WAIT_S * INT64_C(1000000000);
 	do {
 		wal_writer_stats(w, &s);
@@ -314,12 +315,13 @@ static void the_next_segment_is_ready_before_it_is_needed(void **state)
 	struct reported t;
 	struct wal_writer_stats s;
 	f->segment_bytes = 2 << 20;
-	fixture_must_open(f);
+	open_wal(f);
 	/* The frames are small, because no segment is prepared ahead of large frames. */
 	for (uint64_t index = 1; index <= 10; index++) {
 		static uint8_t buffer[100u << 10];
-		struct raft_entry entry = fixture_entry(index, /*term=*/1, buffer, sizeof(buffer));
-		assert_int_equal(wal_save(f->wal, NULL, &entry, 1), 0);
+		struct raft_entry entry =
+			make_test_entry(index, /*term=*/1, buffer, sizeof(buffer));
+		assert_int_equal(wal_save(f->wal, /*hard=*/NULL, &entry, 1), 0);
 	}
 	struct wal_writer *w = start(f, &t);
 	queue_entry(w, /*save_id=*/1, /*index=*/11, /*term=*/1, /*size=*/100 << 10);
@@ -337,7 +339,7 @@ static void a_disk_error_is_reported_once_and_fails_later_saves(void **state)
 	struct fixture *f = *state;
 	struct reported t;
 	char taken[400];
-	fixture_must_open(f);
+	open_wal(f);
 	/* The next segment cannot be created, because a directory has its temporary name. */
 	snprintf(taken, sizeof(taken), "%s/next.tmp", f->dir);
 	assert_int_equal(mkdir(taken, 0700), 0);
@@ -349,9 +351,11 @@ static void a_disk_error_is_reported_once_and_fails_later_saves(void **state)
 	assert_int_equal(t.failed, -EISDIR);
 	uint64_t stored = t.stored;
 	assert_true(stored < 40);
-	assert_int_equal(wal_save(f->wal, &(struct raft_hard_state){.term = 9}, NULL, 0), -EISDIR);
+	assert_int_equal(
+		wal_save(f->wal, &(struct raft_hard_state){.term = 9}, /*entries=*/NULL, 0),
+		-EISDIR);
 	assert_int_equal(rmdir(taken), 0);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_true(wal_last(f->wal) >= stored);
 }
 
@@ -359,12 +363,12 @@ static void a_reset_comes_between_the_saves_around_it(void **state)
 {
 	struct fixture *f = *state;
 	struct reported t;
-	fixture_must_open(f);
+	open_wal(f);
 	struct wal_writer *w = start(f, &t);
 	for (uint64_t i = 1; i <= 10; i++)
 		queue_entry(w, i, i, /*term=*/1, /*size=*/1000);
-	wal_writer_save(w, /*save_id=*/11, &(struct raft_hard_state){.term = 3, .vote = 2}, NULL,
-			0);
+	wal_writer_save(w, /*save_id=*/11, &(struct raft_hard_state){.term = 3, .vote = 2},
+			/*entries=*/NULL, 0);
 	wal_writer_reset(w, /*index=*/500, /*term=*/2);
 	queue_entry(w, /*save_id=*/12, /*index=*/501, /*term=*/3, /*size=*/1000);
 	queue_entry(w, /*save_id=*/13, /*index=*/502, /*term=*/3, /*size=*/1000);
@@ -372,7 +376,7 @@ static void a_reset_comes_between_the_saves_around_it(void **state)
 	assert_int_equal(t.reset_index, 500);
 	assert_in_range(t.stored_at_reset, 0, 11);
 	wal_writer_stop(w);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_int_equal(wal_first(f->wal), 501);
 	assert_int_equal(wal_base_term(f->wal), 2);
 	assert_int_equal(wal_hard_state(f->wal).vote, 2);
@@ -383,17 +387,18 @@ static void a_failed_snapshot_install_keeps_the_log_and_stops_the_writer(void **
 {
 	struct fixture *f = *state;
 	struct reported t;
-	fixture_must_open(f);
+	open_wal(f);
 	struct wal_writer *w = start(f, &t);
 	queue_entry(w, /*save_id=*/1, /*index=*/1, /*term=*/1, /*size=*/100);
 	wait_for(&t, &t.stored, 1);
 	t.refuse_reset = -EIO;
 	wal_writer_reset(w, /*index=*/500, /*term=*/2);
-	wal_writer_save(w, /*save_id=*/2, &(struct raft_hard_state){.term = 3}, NULL, 0);
+	wal_writer_save(w, /*save_id=*/2, &(struct raft_hard_state){.term = 3}, /*entries=*/NULL,
+			0);
 	wal_writer_stop(w);
 	assert_int_equal(t.failed, -EIO);
 	assert_int_equal(t.stored, 1);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_log_entries(f, /*from=*/1, /*end=*/2, /*term=*/1);
 }
 
@@ -412,7 +417,7 @@ static void a_full_disk_blocks_saves_but_not_fetches(void **state)
 {
 	struct fixture *f = *state;
 	struct reported t;
-	fixture_must_open(f);
+	open_wal(f);
 	struct wal_writer *w = start(f, &t);
 	queue_entry(w, /*save_id=*/1, /*index=*/1, /*term=*/1, /*size=*/1000);
 	wait_for(&t, &t.stored, 1);
@@ -429,7 +434,7 @@ static void a_full_disk_blocks_saves_but_not_fetches(void **state)
 	wait_for(&t, &t.stored, 60);
 	wal_writer_stop(w);
 	assert_int_equal(t.failed_calls, 0);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_log_entries(f, /*from=*/1, /*end=*/61, /*term=*/1);
 }
 
@@ -437,7 +442,7 @@ static void saves_wait_while_a_quota_forbids_a_new_file(void **state)
 {
 	struct fixture *f = *state;
 	struct reported t;
-	fixture_must_open(f);
+	open_wal(f);
 	struct wal_writer *w = start(f, &t);
 	atomic_store(&quota_reached, true);
 	for (uint64_t i = 1; i <= 60; i++)
@@ -453,7 +458,7 @@ static void a_reset_retried_on_a_full_disk_installs_the_snapshot_once(void **sta
 {
 	struct fixture *f = *state;
 	struct reported t;
-	fixture_must_open(f);
+	open_wal(f);
 	struct wal_writer *w = start(f, &t);
 	atomic_store(&disk_full, true);
 	wal_writer_reset(w, /*index=*/500, /*term=*/2);
@@ -464,7 +469,7 @@ static void a_reset_retried_on_a_full_disk_installs_the_snapshot_once(void **sta
 	wait_for(&t, &t.stored, 1);
 	wal_writer_stop(w);
 	assert_int_equal(t.resets, 1);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_int_equal(wal_first(f->wal), 501);
 	assert_log_entries(f, /*from=*/501, /*end=*/502, /*term=*/3);
 }
@@ -473,7 +478,7 @@ static void a_full_disk_does_not_keep_the_writer_from_stopping(void **state)
 {
 	struct fixture *f = *state;
 	struct reported t;
-	fixture_must_open(f);
+	open_wal(f);
 	struct wal_writer *w = start(f, &t);
 	atomic_store(&disk_full, true);
 	for (uint64_t i = 1; i <= 40; i++)
@@ -483,7 +488,7 @@ static void a_full_disk_does_not_keep_the_writer_from_stopping(void **state)
 	atomic_store(&disk_full, false);
 	uint64_t stored = t.stored;
 	assert_true(stored < 40);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_true(wal_last(f->wal) >= stored);
 }
 
@@ -493,7 +498,7 @@ static void half_a_segment_is_allocated_ahead_under_large_frames(void **state)
 	struct reported t;
 	uint64_t least = UINT64_MAX;
 	f->segment_bytes = 1 << 20;
-	fixture_must_open(f);
+	open_wal(f);
 	struct wal_writer *w = start(f, &t);
 	for (uint64_t i = 1; i <= 12; i++) {
 		struct wal_writer_stats stats;
@@ -504,7 +509,7 @@ static void half_a_segment_is_allocated_ahead_under_large_frames(void **state)
 	}
 	wal_writer_stop(w);
 	assert_in_range(least, f->segment_bytes / 2, f->segment_bytes);
-	fixture_reopen(f);
+	reopen_wal(f);
 	assert_log_entries(f, /*from=*/1, /*end=*/13, /*term=*/1);
 }
 

@@ -300,8 +300,8 @@ static int set_acl(struct world *w, const char *key, const char *name, const cha
 	struct writer bytes = {0};
 
 	encode(acl, &bytes);
-	int error = RUN(w, .type = COMMAND_SETXATTR, .key = text(key), .key2 = text(name),
-			.value = bytes_of(&bytes), .xattr.flags = flags);
+	int error = APPLY(w, .type = COMMAND_SETXATTR, .key = text(key), .key2 = text(name),
+			  .value = bytes_of(&bytes), .xattr.flags = flags);
 	writer_free(&bytes);
 	return error;
 }
@@ -320,13 +320,13 @@ static void mode_and_acl_stay_in_sync_on_all_hard_links(void **state)
 {
 	struct world *w = *state;
 
-	put(w, "f", "content");
-	RUN(w, .type = COMMAND_LINK, .ino = stat_of(w, "f").ino, .key = text("g"));
+	put_file(w, "f", "content");
+	APPLY(w, .type = COMMAND_LINK, .ino = record_of(w, "f").ino, .key = text("g"));
 	assert_int_equal(set_acl(w, "f", ACL_ACCESS, "u::6 u:7:6 g::4 m::6 o::0", NO_FLAGS), 0);
-	assert_int_equal(w->out.result.attr.mode, S_IFREG | 0660);
+	assert_int_equal(w->last_outcome.result.attr.mode, S_IFREG | 0660);
 	assert_mode_and_acl(w, "f", 0660, "u::6 u:7:6 g::4 m::6 o::0");
 	assert_mode_and_acl(w, "g", 0660, "u::6 u:7:6 g::4 m::6 o::0");
-	RUN(w, .type = COMMAND_SETATTR, .key = text("g"), .set.mask = SET_MODE, .mode = 04604);
+	APPLY(w, .type = COMMAND_SETATTR, .key = text("g"), .set.mask = SET_MODE, .mode = 04604);
 	assert_mode_and_acl(w, "f", 04604, "u::6 u:7:6 g::4 m::0 o::4");
 	assert_int_equal(set_acl(w, "f", ACL_ACCESS, "u::6 g::4 o::0", NO_FLAGS), 0);
 	assert_mode_and_acl(w, "f", 04640, NULL);
@@ -337,14 +337,16 @@ static void removing_a_missing_acl_succeeds_without_a_revision(void **state)
 {
 	struct world *w = *state;
 
-	put(w, "f", "content");
+	put_file(w, "f", "content");
 	uint64_t revision = mvcc_revision(w->m);
 	assert_int_equal(
-		RUN(w, .type = COMMAND_REMOVEXATTR, .key = text("f"), .key2 = text(ACL_ACCESS)), 0);
+		APPLY(w, .type = COMMAND_REMOVEXATTR, .key = text("f"), .key2 = text(ACL_ACCESS)),
+		0);
 	assert_int_equal(mvcc_revision(w->m), revision);
 	assert_int_equal(set_acl(w, "f", ACL_ACCESS, "u::6 u:7:6 g::4 m::6 o::0", NO_FLAGS), 0);
 	assert_int_equal(
-		RUN(w, .type = COMMAND_REMOVEXATTR, .key = text("f"), .key2 = text(ACL_ACCESS)), 0);
+		APPLY(w, .type = COMMAND_REMOVEXATTR, .key = text("f"), .key2 = text(ACL_ACCESS)),
+		0);
 	assert_mode_and_acl(w, "f", 0660, NULL);
 }
 
@@ -352,7 +354,7 @@ static void setting_an_acl_from_outside_the_group_clears_setgid(void **state)
 {
 	struct world *w = *state;
 
-	RUN(w, .type = COMMAND_MKDIR, .key = text("d"), .mode = 02775);
+	APPLY(w, .type = COMMAND_MKDIR, .key = text("d"), .mode = 02775);
 	assert_int_equal(set_acl(w, "d", ACL_ACCESS, "u::7 g::7 m::7 o::0", NO_FLAGS), 0);
 	assert_mode_and_acl(w, "d", 02770, "u::7 g::7 m::7 o::0");
 	assert_int_equal(set_acl(w, "d", ACL_ACCESS, "u::7 g::7 m::7 o::0", COMMAND_XATTR_OUTSIDER),
@@ -368,25 +370,25 @@ static void every_create_command_applies_the_default_acl(void **state)
 	make_dir(w, "d");
 	assert_int_equal(set_acl(w, "d", ACL_DEFAULT, all, NO_FLAGS), 0);
 	assert_mode_and_acl(w, "d", 0755, NULL);
-	RUN(w, .type = COMMAND_MKDIR, .key = text("d/dir"), .mode = 0777, .create.umask = 077);
+	APPLY(w, .type = COMMAND_MKDIR, .key = text("d/dir"), .mode = 0777, .create.umask = 077);
 	assert_mode_and_acl(w, "d/dir", 0770, all);
-	RUN(w, .type = COMMAND_MKNOD, .key = text("d/fifo"), .mode = S_IFIFO | 0666,
-	    .create.umask = 077);
+	APPLY(w, .type = COMMAND_MKNOD, .key = text("d/fifo"), .mode = S_IFIFO | 0666,
+	      .create.umask = 077);
 	assert_mode_and_acl(w, "d/fifo", 0660, "u::6 u:7:7 g::5 m::6 o::0");
-	RUN(w, .type = COMMAND_WRITE, .key = text("d/file"), .mode = 0644,
-	    .write.flags = WRITE_CREATE);
+	APPLY(w, .type = COMMAND_WRITE, .key = text("d/file"), .mode = 0644,
+	      .write.flags = WRITE_CREATE);
 	assert_mode_and_acl(w, "d/file", 0640, "u::6 u:7:7 g::5 m::4 o::0");
-	RUN(w, .type = COMMAND_WRITE, .key = text("d/set"), .mode = 0666,
-	    .write.flags = WRITE_CREATE, .set.mask = SET_MODE);
+	APPLY(w, .type = COMMAND_WRITE, .key = text("d/set"), .mode = 0666,
+	      .write.flags = WRITE_CREATE, .set.mask = SET_MODE);
 	assert_mode_and_acl(w, "d/set", 0666, "u::6 u:7:7 g::5 m::6 o::6");
-	put(w, "d/below/these/put", "x");
+	put_file(w, "d/below/these/put", "x");
 	assert_mode_and_acl(w, "d/below/these", 0770, all);
 	assert_mode_and_acl(w, "d/below/these/put", 0660, "u::6 u:7:7 g::5 m::6 o::0");
-	RUN(w, .type = COMMAND_SYMLINK, .key = text("d/link"), .key2 = text("f"));
+	APPLY(w, .type = COMMAND_SYMLINK, .key = text("d/link"), .key2 = text("f"));
 	assert_mode_and_acl(w, "d/link", 0777, NULL);
-	RUN(w, .type = COMMAND_MKDIR, .key = text("plain"), .mode = 0777, .create.umask = 027);
+	APPLY(w, .type = COMMAND_MKDIR, .key = text("plain"), .mode = 0777, .create.umask = 027);
 	assert_mode_and_acl(w, "plain", 0750, NULL);
-	put(w, "plain/dir/put", "x");
+	put_file(w, "plain/dir/put", "x");
 	assert_mode_and_acl(w, "plain/dir", 0755, NULL);
 	assert_mode_and_acl(w, "plain/dir/put", 0644, NULL);
 }

@@ -146,11 +146,11 @@ static void snapshot_with_an_older_revision_stops_the_applier(void **state)
 					      .applied = on_applied,
 					      .reads = on_reads,
 					      .durations = &durations};
-	assert_int_equal(put(w, "k", "v"), 0);
+	assert_int_equal(put_file(w, "k", "v"), 0);
 	world_make(&snapshot);
 	apply_close(snapshot.a);
 	mvcc_begin(snapshot.m, /*index=*/10, /*term=*/1);
-	mvcc_end(snapshot.m, 0);
+	mvcc_end(snapshot.m, /*time_ns=*/0);
 	assert_int_equal(mvcc_flush(snapshot.m), 0);
 
 	struct inflight *p = inflight_new(ORIGIN, EPOCH, SECOND, NULL);

@@ -25,9 +25,9 @@ static bool try_append(struct world *w, uint64_t origin, uint64_t epoch, uint64_
 	command_encode(&bytes, &c);
 	apply_bytes(w, (struct span){bytes.data, bytes.size});
 	writer_free(&bytes);
-	assert_int_equal(w->out.id.origin, origin);
-	assert_int_equal(w->out.id.sequence, sequence);
-	return w->out.fresh;
+	assert_int_equal(w->last_outcome.id.origin, origin);
+	assert_int_equal(w->last_outcome.id.sequence, sequence);
+	return w->last_outcome.fresh;
 }
 
 static void duplicate_command_is_applied_once(void **state)
@@ -45,14 +45,14 @@ static void duplicates_are_detected_after_a_restart(void **state)
 	struct world *w = *state;
 	for (uint64_t sequence = 1; sequence <= 200; sequence += 2)
 		assert_true(try_append(w, NODE_A, FIRST_BOOT, sequence, /*low_water=*/1));
-	world_restart(w);
+	restart_store(w);
 	for (uint64_t sequence = 1; sequence <= 200; sequence++)
 		assert_int_equal(try_append(w, NODE_A, FIRST_BOOT, sequence, /*low_water=*/1),
 				 sequence % 2 == 0);
-	world_restart(w);
+	restart_store(w);
 	assert_int_equal(mvcc_applied(w->m), w->index);
 	assert_false(try_append(w, NODE_A, FIRST_BOOT, /*sequence=*/200, /*low_water=*/1));
-	assert_int_equal(stat_of(w, "log").size, 200);
+	assert_int_equal(record_of(w, "log").size, 200);
 }
 
 static void a_command_of_an_older_boot_is_not_applied(void **state)
@@ -61,7 +61,7 @@ static void a_command_of_an_older_boot_is_not_applied(void **state)
 	assert_true(try_append(w, NODE_A, FIRST_BOOT, /*sequence=*/1, /*low_water=*/1));
 	assert_true(try_append(w, NODE_A, SECOND_BOOT, /*sequence=*/1, /*low_water=*/1));
 	assert_false(try_append(w, NODE_A, FIRST_BOOT, /*sequence=*/2, /*low_water=*/1));
-	world_restart(w);
+	restart_store(w);
 	assert_false(try_append(w, NODE_A, FIRST_BOOT, /*sequence=*/3, /*low_water=*/1));
 	assert_false(try_append(w, NODE_A, SECOND_BOOT, /*sequence=*/1, /*low_water=*/1));
 	assert_content(w, "log", "xx");
@@ -74,10 +74,10 @@ static void failed_command_is_not_retried_by_its_duplicate(void **state)
 	struct writer bytes = {0};
 	command_encode(&bytes, &c);
 	apply_bytes(w, (struct span){bytes.data, bytes.size});
-	assert_int_equal(w->out.result.error, -ENOENT);
+	assert_int_equal(w->last_outcome.result.error, -ENOENT);
 	make_dir(w, "d");
 	apply_bytes(w, (struct span){bytes.data, bytes.size});
-	assert_false(w->out.fresh);
+	assert_false(w->last_outcome.fresh);
 	assert_true(key_exists(w, "d"));
 	writer_free(&bytes);
 }
@@ -85,18 +85,18 @@ static void failed_command_is_not_retried_by_its_duplicate(void **state)
 static void empty_or_malformed_entry_only_advances_the_applied_index(void **state)
 {
 	struct world *w = *state;
-	put(w, "f", "x");
+	put_file(w, "f", "x");
 	uint64_t before = mvcc_revision(w->m);
 	apply_bytes(w, (struct span){NULL, 0});
-	assert_int_equal(w->out.type, 0);
-	assert_int_equal(w->out.result.error, 0);
+	assert_int_equal(w->last_outcome.type, 0);
+	assert_int_equal(w->last_outcome.result.error, 0);
 	assert_int_equal(mvcc_applied(w->m), w->index);
 	apply_bytes(w, text("no command at all"));
-	assert_int_equal(w->out.type, 0);
-	assert_int_equal(w->out.result.error, -EBADMSG);
+	assert_int_equal(w->last_outcome.type, 0);
+	assert_int_equal(w->last_outcome.result.error, -EBADMSG);
 	assert_int_equal(mvcc_applied(w->m), w->index);
 	assert_int_equal(mvcc_revision(w->m), before);
-	assert_int_equal(w->out.result.revision, before);
+	assert_int_equal(w->last_outcome.result.revision, before);
 }
 
 /* Corrupts each page of the closed store's file that has a run of 64 `mark` bytes. Returns the
@@ -130,7 +130,7 @@ static void corrupt_block_stops_apply_at_the_command_that_reads_it(void **state)
 	char *big = malloc(40001);
 	memset(big, 'Q', 40000);
 	big[40000] = 0;
-	put(w, "f", big);
+	put_file(w, "f", big);
 	free(big);
 	apply_close(w->a);
 	mvcc_close(w->m);
@@ -138,16 +138,16 @@ static void corrupt_block_stops_apply_at_the_command_that_reads_it(void **state)
 	world_open(w);
 	uint64_t applied = mvcc_applied(w->m);
 	assert_true(try_append(w, NODE_C, FIRST_BOOT, /*sequence=*/2, /*low_water=*/2));
-	assert_false(w->out.stopped);
+	assert_false(w->last_outcome.stopped);
 	const struct command_range range = {5, text("x")};
-	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("f"), .write.ranges = &range,
-			     .write.ranges_count = 1, .time_ns = 1),
+	assert_int_equal(APPLY(w, .type = COMMAND_WRITE, .key = text("f"), .write.ranges = &range,
+			       .write.ranges_count = 1, .time_ns = 1),
 			 -EIO);
-	assert_true(w->out.stopped);
+	assert_true(w->last_outcome.stopped);
 	assert_int_equal(mvcc_applied(w->m), applied + 1);
 	assert_true(try_append(w, NODE_C, FIRST_BOOT, /*sequence=*/9, /*low_water=*/9));
-	assert_true(w->out.stopped);
-	assert_int_equal(w->out.result.error, -EIO);
+	assert_true(w->last_outcome.stopped);
+	assert_int_equal(w->last_outcome.result.error, -EIO);
 	assert_int_equal(mvcc_applied(w->m), applied + 1);
 }
 
@@ -407,19 +407,23 @@ static void random_commands_are_deterministic_across_restarts(void **state)
 		encode_random_command(&rng, i, &bytes);
 		apply_bytes(steady, (struct span){bytes.data, bytes.size});
 		apply_bytes(&restarted, (struct span){bytes.data, bytes.size});
-		assert_int_equal(steady->out.result.error, restarted.out.result.error);
-		assert_int_equal(steady->out.fresh, restarted.out.fresh);
-		assert_int_equal(steady->out.result.revision, restarted.out.result.revision);
-		assert_int_equal(steady->out.result.attr.ino, restarted.out.result.attr.ino);
-		done += steady->out.fresh && steady->out.type != 0 && steady->out.result.error == 0;
+		assert_int_equal(steady->last_outcome.result.error,
+				 restarted.last_outcome.result.error);
+		assert_int_equal(steady->last_outcome.fresh, restarted.last_outcome.fresh);
+		assert_int_equal(steady->last_outcome.result.revision,
+				 restarted.last_outcome.result.revision);
+		assert_int_equal(steady->last_outcome.result.attr.ino,
+				 restarted.last_outcome.result.attr.ino);
+		done += steady->last_outcome.fresh && steady->last_outcome.type != 0 &&
+			steady->last_outcome.result.error == 0;
 		if (i % 211 == 0)
-			world_restart(&restarted);
+			restart_store(&restarted);
 		if (i % 50 == 0)
 			assert_tree_consistent(&restarted);
 	}
 	assert_in_range(done, COMMANDS / 8, COMMANDS);
 	assert_same_dump(steady, &restarted);
-	world_restart(steady);
+	restart_store(steady);
 	assert_same_dump(steady, &restarted);
 	world_end(&restarted);
 	writer_free(&bytes);
@@ -429,8 +433,8 @@ static void random_commands_are_deterministic_across_restarts(void **state)
 
 static int64_t put_at(struct world *w, int64_t time_ns)
 {
-	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("k"), .value = text("v"),
-			     .time_ns = time_ns),
+	assert_int_equal(APPLY(w, .type = COMMAND_PUT, .key = text("k"), .value = text("v"),
+			       .time_ns = time_ns),
 			 0);
 	return mvcc_last_time(w->m);
 }
@@ -445,10 +449,11 @@ static void revision_times_increase_even_if_clocks_go_back(void **state)
 	assert_int_equal(put_at(w, 10 * SECOND), 1000 * SECOND + 1);
 	assert_int_equal(put_at(w, 1000 * SECOND), 1000 * SECOND + 2);
 	assert_int_equal(put_at(w, 5000 * SECOND), 5000 * SECOND);
-	assert_int_equal(RUN(w, .type = COMMAND_RMDIR, .key = text("k"), .time_ns = 9000 * SECOND),
-			 -ENOTDIR);
+	assert_int_equal(
+		APPLY(w, .type = COMMAND_RMDIR, .key = text("k"), .time_ns = 9000 * SECOND),
+		-ENOTDIR);
 	assert_int_equal(put_at(w, 1001 * SECOND), 5000 * SECOND + 1);
-	world_restart(w);
+	restart_store(w);
 	assert_int_equal(put_at(w, 1002 * SECOND), 5000 * SECOND + 2);
 	/* Each revision is found by its own timestamp. */
 	const int64_t times[] = {1000 * SECOND, 1000 * SECOND + 1, 1000 * SECOND + 2,
@@ -464,10 +469,10 @@ static void revision_times_increase_even_if_clocks_go_back(void **state)
 /* Puts a key. The issuer's clock shows `clock_s`, and the revision is dated `time_s`. */
 static struct record put_dated(struct world *w, const char *key, int64_t clock_s, int64_t time_s)
 {
-	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text(key), .value = text("v"),
-			     .clock_ns = clock_s * SECOND, .time_ns = time_s * SECOND),
+	assert_int_equal(APPLY(w, .type = COMMAND_PUT, .key = text(key), .value = text("v"),
+			       .clock_ns = clock_s * SECOND, .time_ns = time_s * SECOND),
 			 0);
-	return stat_of(w, key);
+	return record_of(w, key);
 }
 
 static void fast_clock_affects_only_the_times_of_files_it_writes(void **state)
@@ -487,16 +492,17 @@ static void fast_clock_affects_only_the_times_of_files_it_writes(void **state)
 	assert_int_equal(put_dated(w, "by-wrong", /*clock_s=*/1002, /*time_s=*/1002).ctime_ns,
 			 1002 * SECOND);
 	assert_int_equal(
-		RUN(w, .type = COMMAND_UNLINK, .key = text("later"), .clock_ns = 1003 * SECOND), 0);
-	assert_int_equal(stat_of(w, "").mtime_ns, 1003 * SECOND);
-	assert_int_equal(RUN(w, .type = COMMAND_RENAME, .key = text("by-all"), .key2 = text("b"),
-			     .clock_ns = 1004 * SECOND),
+		APPLY(w, .type = COMMAND_UNLINK, .key = text("later"), .clock_ns = 1003 * SECOND),
+		0);
+	assert_int_equal(record_of(w, "").mtime_ns, 1003 * SECOND);
+	assert_int_equal(APPLY(w, .type = COMMAND_RENAME, .key = text("by-all"), .key2 = text("b"),
+			       .clock_ns = 1004 * SECOND),
 			 0);
-	assert_int_equal(stat_of(w, "b").ctime_ns, 1004 * SECOND);
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("b"),
-			     .set.mask = SET_MTIME_NOW, .clock_ns = 1005 * SECOND),
+	assert_int_equal(record_of(w, "b").ctime_ns, 1004 * SECOND);
+	assert_int_equal(APPLY(w, .type = COMMAND_SETATTR, .key = text("b"),
+			       .set.mask = SET_MTIME_NOW, .clock_ns = 1005 * SECOND),
 			 0);
-	assert_int_equal(stat_of(w, "b").mtime_ns, 1005 * SECOND);
+	assert_int_equal(record_of(w, "b").mtime_ns, 1005 * SECOND);
 }
 
 static void write_advances_mtime_even_if_the_clock_is_slightly_behind(void **state)
@@ -504,12 +510,12 @@ static void write_advances_mtime_even_if_the_clock_is_slightly_behind(void **sta
 	struct world *w = *state;
 	int64_t before = put_dated(w, "f", /*clock_s=*/1000, /*time_s=*/1000).mtime_ns;
 	const struct command_range range = {.data = text("x")};
-	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("f"),
-			     .clock_ns = before - SECOND / 2, .write.ranges = &range,
-			     .write.ranges_count = 1),
+	assert_int_equal(APPLY(w, .type = COMMAND_WRITE, .key = text("f"),
+			       .clock_ns = before - SECOND / 2, .write.ranges = &range,
+			       .write.ranges_count = 1),
 			 0);
-	assert_int_equal(stat_of(w, "f").mtime_ns, before + 1);
-	assert_int_equal(stat_of(w, "f").ctime_ns, before + 1);
+	assert_int_equal(record_of(w, "f").mtime_ns, before + 1);
+	assert_int_equal(record_of(w, "f").ctime_ns, before + 1);
 }
 
 int main(void)

@@ -3,13 +3,14 @@
 
 static int put_value(struct world *w, const char *key, const char *value)
 {
-	return run(w,
-		   (struct command){.type = COMMAND_PUT, .key = text(key), .value = text(value)});
+	return apply_command(
+		w, (struct command){.type = COMMAND_PUT, .key = text(key), .value = text(value)});
 }
 
 static int compact(struct world *w, uint64_t revision)
 {
-	return run(w, (struct command){.type = COMMAND_COMPACT, .compact.revision = revision});
+	return apply_command(
+		w, (struct command){.type = COMMAND_COMPACT, .compact.revision = revision});
 }
 
 static void compact_drops_older_revisions_without_creating_one(void **state)
@@ -19,8 +20,8 @@ static void compact_drops_older_revisions_without_creating_one(void **state)
 	assert_int_equal(put_value(w, "k", "two"), 0);
 	assert_int_equal(put_value(w, "k", "three"), 0);
 	assert_int_equal(mvcc_revision(w->m), 4);
-	assert_int_equal(compact(w, 3), 0);
-	assert_int_equal(w->out.result.revision, 4);
+	assert_int_equal(compact(w, /*revision=*/3), 0);
+	assert_int_equal(w->last_outcome.result.revision, 4);
 	assert_int_equal(mvcc_compact_revision(w->m), 3);
 	struct record r = {0};
 	assert_int_equal(mvcc_get(w->m, text("k"), /*revision=*/2, &r), -ENODATA);
@@ -34,14 +35,14 @@ static void compact_refuses_compacted_and_future_revisions(void **state)
 	struct world *w = *state;
 	put_value(w, "k", "one");
 	put_value(w, "k", "two");
-	assert_int_equal(compact(w, 2), 0);
-	assert_int_equal(compact(w, 2), -ENODATA);
-	assert_int_equal(compact(w, 1), -ENODATA);
-	assert_int_equal(compact(w, 4), -ENOENT);
+	assert_int_equal(compact(w, /*revision=*/2), 0);
+	assert_int_equal(compact(w, /*revision=*/2), -ENODATA);
+	assert_int_equal(compact(w, /*revision=*/1), -ENODATA);
+	assert_int_equal(compact(w, /*revision=*/4), -ENOENT);
 	assert_int_equal(compact(w, UINT64_MAX), -ENOENT);
 	assert_int_equal(mvcc_compact_revision(w->m), 2);
-	assert_int_equal(compact(w, 3), 0);
-	world_restart(w);
+	assert_int_equal(compact(w, /*revision=*/3), 0);
+	restart_store(w);
 	assert_int_equal(mvcc_compact_revision(w->m), 3);
 }
 
@@ -52,7 +53,7 @@ static void compact_without_a_revision_is_malformed(void **state)
 	struct command c = {.type = COMMAND_COMPACT, .id = {ORIGIN, 1, 1, 1}, .time_ns = 1};
 	command_encode(&bytes, &c);
 	apply_bytes(w, (struct span){bytes.data, bytes.size});
-	assert_int_equal(w->out.result.error, -EBADMSG);
+	assert_int_equal(w->last_outcome.result.error, -EBADMSG);
 	writer_free(&bytes);
 }
 
@@ -70,23 +71,23 @@ static void writes_after_full_compaction_keep_the_files_content(void **state)
 				.write.flags = WRITE_CREATE,
 				.write.ranges = &range,
 				.write.ranges_count = 1};
-	assert_int_equal(run_no_truncate(w, write), 0);
+	assert_int_equal(apply_without_truncate(w, write), 0);
 	for (int i = 0; i < 30; i++) {
 		memset(large, 'b' + i % 20, 50000);
-		assert_int_equal(run_no_truncate(w, write), 0);
+		assert_int_equal(apply_without_truncate(w, write), 0);
 		assert_int_equal(compact(w, mvcc_revision(w->m)), 0);
 		assert_int_equal(mvcc_flush(w->m), 0);
 	}
 	write.write.ranges = &tail;
 	write.write.flags = WRITE_APPEND;
-	assert_int_equal(run_no_truncate(w, write), 0);
+	assert_int_equal(apply_without_truncate(w, write), 0);
 	assert_int_equal(compact(w, mvcc_revision(w->m)), 0);
-	world_restart(w);
+	restart_store(w);
 	struct record r = {0};
 	char got[100004];
 	assert_int_equal(mvcc_get(w->m, text("f"), LATEST_REVISION, &r), 0);
 	assert_int_equal(r.size, sizeof(got));
-	assert_int_equal(mvcc_read(w->m, &r, 0, got, sizeof(got)), sizeof(got));
+	assert_int_equal(mvcc_read(w->m, &r, /*offset=*/0, got, sizeof(got)), sizeof(got));
 	assert_memory_equal(got, large, 100000);
 	assert_memory_equal(got + 100000, "tail", 4);
 	record_done(&r);

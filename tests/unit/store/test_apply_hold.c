@@ -21,7 +21,7 @@ static int run_as(struct world *w, uint32_t uid, struct command c)
 						  .revision_max = MIB / 2,
 						  .written_max = apply_written(w->a) + QUOTA};
 	w->uid = uid;
-	return run(w, c);
+	return apply_command(w, c);
 }
 
 #define AS(w, uid, ...) run_as(w, uid, (struct command){__VA_ARGS__})
@@ -36,13 +36,13 @@ static int add_link(struct world *w, uint32_t uid, int number)
 {
 	char name[16];
 	snprintf(name, sizeof(name), "d/%d", number);
-	return AS(w, uid, .type = COMMAND_LINK, .ino = stat_of(w, "d/f").ino, .key = text(name));
+	return AS(w, uid, .type = COMMAND_LINK, .ino = record_of(w, "d/f").ino, .key = text(name));
 }
 
 static int append(struct world *w, uint32_t uid, size_t size)
 {
 	const struct command_range range = {0, {zeros, size}};
-	return AS(w, uid, .type = COMMAND_WRITE, .ino = stat_of(w, "d/f").ino,
+	return AS(w, uid, .type = COMMAND_WRITE, .ino = record_of(w, "d/f").ino,
 		  .write.truncate_to = NO_TRUNCATE, .write.flags = WRITE_APPEND,
 		  .write.ranges = &range, .write.ranges_count = 1);
 }
@@ -50,7 +50,7 @@ static int append(struct world *w, uint32_t uid, size_t size)
 /* Returns a command that holds a save of d/f under `number`. The save has no data yet. */
 static struct command save_of(struct world *w, uint64_t number, uint64_t truncate_to)
 {
-	const struct record r = stat_of(w, "d/f");
+	const struct record r = record_of(w, "d/f");
 	return (struct command){.type = COMMAND_WRITE,
 				.ino = r.ino,
 				.write.base = r.modified.main,
@@ -84,11 +84,11 @@ static void assert_publishes_within_reserve(struct world *w, const char *key, ui
 	size_t size;
 	for (uint64_t bytes = 0; bytes <= QUOTA; bytes += MIB)
 		put_size(w, "flood", MIB);
-	world_restart(w);
+	restart_store(w);
 	const struct hold_entry save = *apply_holds(w->a)->entries[0];
 	uint64_t written = apply_written(w->a), live = live_bytes(w);
-	assert_int_equal(RUN(w, .type = COMMAND_HOLD_END, .hold.id = save.id, .hold.commits = true),
-			 0);
+	assert_int_equal(
+		APPLY(w, .type = COMMAND_HOLD_END, .hold.id = save.id, .hold.commits = true), 0);
 	assert_in_range(apply_written(w->a), written + 1, written + save.cost);
 	assert_in_range(live_bytes(w), 0, live + save.growth);
 	char *content = content_at(w, key, LATEST_REVISION, &size);
@@ -136,7 +136,7 @@ static void held_save_is_published_after_another_user_appended(void **state)
 	assert_int_equal(hold_one_byte_save(w, SAVE_ID, TRUNCATE_TO_ZERO, /*offset=*/0), 0);
 	assert_int_equal(append(w, USER + 1, MIB), 0);
 	assert_publishes_within_reserve(w, "d/f", /*offset=*/0);
-	assert_int_equal(stat_of(w, "d/f").size, 1 + MIB);
+	assert_int_equal(record_of(w, "d/f").size, 1 + MIB);
 }
 
 static void held_save_keeps_its_reserved_space_after_a_part_without_data(void **state)
@@ -182,7 +182,7 @@ static void held_saves_reserve_at_most_a_quarter_of_the_quota(void **state)
 	put_size(w, "d/f", 1);
 	while (hold_one_byte_save(w, number, TRUNCATE_TO_ZERO, /*offset=*/0) == 0)
 		number++;
-	assert_int_equal(w->out.result.error, -EBUSY);
+	assert_int_equal(w->last_outcome.result.error, -EBUSY);
 	assert_in_range(reserved_bytes(w), QUOTA / 9, QUOTA / 8);
 	assert_int_equal(add_link(w, USER, /*number=*/0), -ENOSPC);
 	assert_int_equal(append(w, USER + 1, MIB), -ENOSPC);
@@ -200,7 +200,7 @@ static void a_member_that_has_lost_the_held_data_stops_applying(void **state)
 	put_size(w, "d/f", 1);
 	assert_int_equal(hold_one_byte_save(w, SAVE_ID, NO_TRUNCATE, /*offset=*/0), 0);
 	const struct hold_entry *save = apply_holds(w->a)->entries[0];
-	mvcc_begin(w->m, ++w->index, 1);
+	mvcc_begin(w->m, ++w->index, /*term=*/1);
 	mvcc_stage_drop_one(w->m, &(struct stage_id){.number = save->stage});
 	mvcc_end(w->m, mvcc_last_time(w->m));
 	command_encode(&bytes, &(struct command){.type = COMMAND_HOLD_END,

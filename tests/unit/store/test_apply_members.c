@@ -51,7 +51,7 @@ static void configuration_survives_a_restart(void **state)
 	assert_false(has_meta(w, APPLY_MEMBERS));
 	set_voters(w, ids, /*count=*/3);
 	assert_int_equal(mvcc_revision(w->m), 1); /* A configuration changes no key. */
-	world_restart(w);
+	restart_store(w);
 	assert_int_equal(mvcc_get_meta(w->m, text(APPLY_MEMBERS), &value, &size), 0);
 	assert_int_equal(raft_members_decode((struct span){value, size}, &got), 0);
 	assert_int_equal(got.voters_count, 3);
@@ -71,10 +71,10 @@ static void removed_member_loses_its_session_and_its_commands_are_ignored(void *
 	assert_false(has_meta(w, "session/2"));
 	assert_true(has_meta(w, "session/1"));
 	assert_false(try_put(w, /*origin=*/2, /*sequence=*/1, "again"));
-	assert_false(w->out.fresh);
+	assert_false(w->last_outcome.fresh);
 	assert_false(try_put(w, /*origin=*/2, /*sequence=*/2, "late"));
 	assert_false(has_meta(w, "session/2"));
-	world_restart(w);
+	restart_store(w);
 	assert_false(try_put(w, /*origin=*/2, /*sequence=*/1, "after a restart"));
 	assert_false(try_put(w, /*origin=*/1, /*sequence=*/1, "a copy"));
 	assert_true(try_put(w, /*origin=*/1, /*sequence=*/2, "goes on"));
@@ -112,7 +112,7 @@ static uint64_t hash_after_removing_two(void **state, enum restart restart)
 	assert_true(try_put(w, /*origin=*/3, /*sequence=*/1, "three"));
 	assert_true(try_put(w, /*origin=*/2, /*sequence=*/1, "two"));
 	if (restart == RESTART_BEFORE_REMOVAL)
-		world_restart(w);
+		restart_store(w);
 	set_voters(w, ids, /*count=*/1);
 	mvcc_hash_now(w->m, &now);
 	return now.hash;
@@ -133,14 +133,14 @@ static void a_store_whose_dedup_windows_cannot_be_read_applies_nothing(void **st
 	const uint64_t ids[] = {1};
 	set_voters(w, ids, /*count=*/1);
 	assert_true(try_put(w, /*origin=*/1, /*sequence=*/1, "one"));
-	mvcc_begin(w->m, ++w->index, 1);
+	mvcc_begin(w->m, ++w->index, /*term=*/1);
 	mvcc_put_meta(w->m, text("session/1"), text("rubbish"));
-	mvcc_end(w->m, 1);
+	mvcc_end(w->m, /*time_ns=*/1);
 	uint64_t applied = w->index;
 	uint64_t revision = mvcc_revision(w->m);
 	assert_int_equal(apply_reload(w->a), -EBADMSG);
-	assert_int_equal(put(w, "f", "again"), -EIO);
-	assert_true(w->out.stopped);
+	assert_int_equal(put_file(w, "f", "again"), -EIO);
+	assert_true(w->last_outcome.stopped);
 	assert_int_equal(mvcc_revision(w->m), revision);
 	assert_int_equal(mvcc_applied(w->m), applied);
 }
@@ -154,7 +154,7 @@ static void store_without_a_configuration_accepts_any_origin(void **state)
 static void malformed_configuration_is_ignored(void **state)
 {
 	struct world *w = *state;
-	assert_true(apply_members(w->a, ++w->index, 1, text("rubbish")));
+	assert_true(apply_members(w->a, ++w->index, /*term=*/1, text("rubbish")));
 	assert_int_equal(mvcc_applied(w->m), w->index);
 	assert_false(has_meta(w, APPLY_MEMBERS));
 	assert_true(try_put(w, /*origin=*/9, /*sequence=*/1, "x"));

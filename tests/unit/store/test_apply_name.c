@@ -3,18 +3,18 @@
 
 static int run_on_key(struct world *w, uint8_t type, const char *key)
 {
-	return RUN(w, .type = type, .key = text(key));
+	return APPLY(w, .type = type, .key = text(key));
 }
 
 static int rename_to(struct world *w, const char *from, const char *to)
 {
-	return rename_flags(w, from, to, NO_FLAGS);
+	return rename_with_flags(w, from, to, NO_FLAGS);
 }
 
 static void parent_must_exist_and_be_a_directory(void **state)
 {
 	struct world *w = *state;
-	put(w, "file", "x");
+	put_file(w, "file", "x");
 	static const uint8_t makers[] = {COMMAND_MKDIR, COMMAND_MKNOD};
 	for (size_t i = 0; i < sizeof(makers); i++) {
 		assert_int_equal(run_on_key(w, makers[i], "no/child"), -ENOENT);
@@ -28,21 +28,21 @@ static void parent_must_exist_and_be_a_directory(void **state)
 		assert_int_equal(run_on_key(w, removers[i], "no/child"), -ENOENT);
 		assert_int_equal(run_on_key(w, removers[i], "file/child"), -ENOTDIR);
 	}
-	assert_int_equal(w->out.result.attr.ino, 0);
+	assert_int_equal(w->last_outcome.result.attr.ino, 0);
 }
 
 static void creating_an_existing_name_fails_with_eexist(void **state)
 {
 	struct world *w = *state;
 	make_dir(w, "d");
-	put(w, "f", "x");
+	put_file(w, "f", "x");
 	uint64_t before = mvcc_revision(w->m);
 	assert_int_equal(make_dir(w, "d"), -EEXIST);
 	assert_int_equal(make_dir(w, "f"), -EEXIST);
 	assert_int_equal(run_on_key(w, COMMAND_MKNOD, "d"), -EEXIST);
-	assert_int_equal(RUN(w, .type = COMMAND_SYMLINK, .key = text("f"), .key2 = text("t")),
+	assert_int_equal(APPLY(w, .type = COMMAND_SYMLINK, .key = text("f"), .key2 = text("t")),
 			 -EEXIST);
-	assert_int_equal(w->out.result.revision, before);
+	assert_int_equal(w->last_outcome.result.revision, before);
 	assert_int_equal(mvcc_revision(w->m), before);
 }
 
@@ -51,11 +51,11 @@ static void mkdir_sets_attributes_and_updates_the_parent(void **state)
 	struct world *w = *state;
 	w->uid = 5;
 	w->gid = 6;
-	assert_int_equal(RUN(w, .type = COMMAND_MKDIR, .key = text("d"), .mode = 0750,
-			     .time_ns = 100 * SECOND),
+	assert_int_equal(APPLY(w, .type = COMMAND_MKDIR, .key = text("d"), .mode = 0750,
+			       .time_ns = 100 * SECOND),
 			 0);
-	struct record d = stat_of(w, "d");
-	struct record root = stat_of(w, "");
+	struct record d = record_of(w, "d");
+	struct record root = record_of(w, "");
 	assert_int_equal(d.mode, S_IFDIR | 0750);
 	assert_int_equal(d.nlink, 2);
 	assert_int_equal(d.uid, 5);
@@ -64,29 +64,29 @@ static void mkdir_sets_attributes_and_updates_the_parent(void **state)
 	assert_int_equal(d.created.main, mvcc_revision(w->m));
 	assert_int_equal(d.modified.sub, d.stored.sub);
 	assert_int_equal(d.mtime_ns, 100 * SECOND);
-	assert_int_equal(w->out.result.attr.ino, d.ino);
+	assert_int_equal(w->last_outcome.result.attr.ino, d.ino);
 	assert_int_equal(root.nlink, 3);
 	assert_int_equal(root.mtime_ns, 100 * SECOND);
 	assert_int_equal(root.flags, RECORD_TOUCH);
 	assert_int_equal(root.stored.main, d.stored.main);
 	assert_int_equal(run_on_key(w, COMMAND_RMDIR, "d"), 0);
-	assert_int_equal(stat_of(w, "").nlink, 2);
+	assert_int_equal(record_of(w, "").nlink, 2);
 }
 
 static void creating_a_child_changes_directory_mtime_but_not_its_version(void **state)
 {
 	struct world *w = *state;
 	make_dir(w, "d");
-	struct record before = stat_of(w, "d");
-	put(w, "d/f", "x");
-	struct record after = stat_of(w, "d");
+	struct record before = record_of(w, "d");
+	put_file(w, "d/f", "x");
+	struct record after = record_of(w, "d");
 	assert_int_equal(after.version, before.version);
 	assert_int_equal(after.modified.main, before.modified.main);
 	assert_true(after.mtime_ns > before.mtime_ns);
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("d"), .set.mask = SET_MODE,
-			     .mode = 0700),
+	assert_int_equal(APPLY(w, .type = COMMAND_SETATTR, .key = text("d"), .set.mask = SET_MODE,
+			       .mode = 0700),
 			 0);
-	after = stat_of(w, "d");
+	after = record_of(w, "d");
 	assert_int_equal(after.flags, RECORD_ATTRIBUTES);
 	assert_int_equal(after.version, before.version + 1);
 }
@@ -96,16 +96,16 @@ static void sticky_directory_lets_only_owners_remove_or_rename(void **state)
 	struct world *w = *state;
 	make_dir(w, "d");
 	make_dir(w, "e");
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("d"),
-			     .set.mask = SET_MODE | SET_UID, .mode = 01777, .set.uid = 5),
+	assert_int_equal(APPLY(w, .type = COMMAND_SETATTR, .key = text("d"),
+			       .set.mask = SET_MODE | SET_UID, .mode = 01777, .set.uid = 5),
 			 0);
 	w->uid = 6;
-	put(w, "d/f", "x");
-	put(w, "e/f", "x");
+	put_file(w, "d/f", "x");
+	put_file(w, "e/f", "x");
 	make_dir(w, "d/sub");
 	w->uid = 7;
-	put(w, "d/mine", "x");
-	put(w, "e/mine", "x");
+	put_file(w, "d/mine", "x");
+	put_file(w, "e/mine", "x");
 	assert_int_equal(run_on_key(w, COMMAND_UNLINK, "d/f"), -EPERM);
 	assert_int_equal(run_on_key(w, COMMAND_UNLINK, "d/none"), -ENOENT);
 	assert_int_equal(run_on_key(w, COMMAND_RMDIR, "d/sub"), -EPERM);
@@ -113,7 +113,7 @@ static void sticky_directory_lets_only_owners_remove_or_rename(void **state)
 	assert_int_equal(rename_to(w, "d/f", "e/g"), -EPERM);
 	assert_int_equal(rename_to(w, "d/mine", "d/f"), -EPERM);
 	assert_int_equal(rename_to(w, "e/mine", "d/f"), -EPERM);
-	assert_int_equal(rename_flags(w, "d/mine", "d/f", RENAME_EXCHANGE), -EPERM);
+	assert_int_equal(rename_with_flags(w, "d/mine", "d/f", RENAME_EXCHANGE), -EPERM);
 	assert_int_equal(rename_to(w, "e/f", "d/mine"), 0);
 	assert_int_equal(run_on_key(w, COMMAND_UNLINK, "e/mine"), 0);
 	w->uid = 6;
@@ -128,34 +128,34 @@ static void children_of_a_setgid_directory_inherit_its_group(void **state)
 {
 	struct world *w = *state;
 	w->gid = 30;
-	assert_int_equal(RUN(w, .type = COMMAND_MKDIR, .key = text("d"), .mode = 02775), 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_MKDIR, .key = text("d"), .mode = 02775), 0);
 	w->gid = 40;
 	make_dir(w, "d/sub");
 	run_on_key(w, COMMAND_MKNOD, "d/f");
-	assert_int_equal(stat_of(w, "d/sub").gid, 30);
-	assert_int_equal(stat_of(w, "d/sub").mode, S_IFDIR | 02755);
-	assert_int_equal(stat_of(w, "d/f").gid, 30);
-	assert_int_equal(stat_of(w, "d/f").mode & S_ISGID, 0);
+	assert_int_equal(record_of(w, "d/sub").gid, 30);
+	assert_int_equal(record_of(w, "d/sub").mode, S_IFDIR | 02755);
+	assert_int_equal(record_of(w, "d/f").gid, 30);
+	assert_int_equal(record_of(w, "d/f").mode & S_ISGID, 0);
 }
 
 static void times_never_run_backwards(void **state)
 {
 	struct world *w = *state;
-	RUN(w, .type = COMMAND_MKDIR, .key = text("a"), .time_ns = 50 * SECOND);
-	RUN(w, .type = COMMAND_MKDIR, .key = text("b"), .time_ns = 10 * SECOND);
-	RUN(w, .type = COMMAND_MKDIR, .key = text("c"), .time_ns = 50 * SECOND);
-	assert_int_equal(stat_of(w, "b").mtime_ns, 50 * SECOND + 1);
-	assert_int_equal(stat_of(w, "c").mtime_ns, 50 * SECOND + 2);
-	RUN(w, .type = COMMAND_RMDIR, .key = text("none"), .time_ns = 90 * SECOND);
-	RUN(w, .type = COMMAND_MKDIR, .key = text("d"), .time_ns = 60 * SECOND);
-	assert_int_equal(stat_of(w, "d").mtime_ns, 60 * SECOND);
+	APPLY(w, .type = COMMAND_MKDIR, .key = text("a"), .time_ns = 50 * SECOND);
+	APPLY(w, .type = COMMAND_MKDIR, .key = text("b"), .time_ns = 10 * SECOND);
+	APPLY(w, .type = COMMAND_MKDIR, .key = text("c"), .time_ns = 50 * SECOND);
+	assert_int_equal(record_of(w, "b").mtime_ns, 50 * SECOND + 1);
+	assert_int_equal(record_of(w, "c").mtime_ns, 50 * SECOND + 2);
+	APPLY(w, .type = COMMAND_RMDIR, .key = text("none"), .time_ns = 90 * SECOND);
+	APPLY(w, .type = COMMAND_MKDIR, .key = text("d"), .time_ns = 60 * SECOND);
+	assert_int_equal(record_of(w, "d").mtime_ns, 60 * SECOND);
 }
 
 static void rmdir_and_unlink_refuse_the_wrong_file_type(void **state)
 {
 	struct world *w = *state;
 	make_dir(w, "d");
-	put(w, "d/f", "x");
+	put_file(w, "d/f", "x");
 	assert_int_equal(run_on_key(w, COMMAND_RMDIR, "d/f"), -ENOTDIR);
 	assert_int_equal(run_on_key(w, COMMAND_UNLINK, "d"), -EISDIR);
 	assert_int_equal(run_on_key(w, COMMAND_RMDIR, "d"), -ENOTEMPTY);
@@ -171,33 +171,35 @@ static void symlinks_fifos_and_devices_can_be_created(void **state)
 	struct world *w = *state;
 	struct record r = {0};
 	assert_int_equal(
-		RUN(w, .type = COMMAND_SYMLINK, .key = text("l"), .key2 = text("../target")), 0);
+		APPLY(w, .type = COMMAND_SYMLINK, .key = text("l"), .key2 = text("../target")), 0);
 	assert_int_equal(mvcc_get(w->m, text("l"), LATEST_REVISION, &r), 0);
 	assert_int_equal(r.mode, S_IFLNK | 0777);
 	assert_int_equal(r.size, 9);
 	assert_memory_equal(r.data.data, "../target", 9);
 	record_done(&r);
-	assert_int_equal(RUN(w, .type = COMMAND_MKNOD, .key = text("c"), .mode = S_IFCHR | 0600,
-			     .create.rdev = 0x501),
+	assert_int_equal(APPLY(w, .type = COMMAND_MKNOD, .key = text("c"), .mode = S_IFCHR | 0600,
+			       .create.rdev = 0x501),
 			 0);
-	assert_int_equal(stat_of(w, "c").rdev, 0x501);
-	assert_int_equal(RUN(w, .type = COMMAND_MKNOD, .key = text("p"), .mode = S_IFIFO | 0600,
-			     .create.rdev = 9),
+	assert_int_equal(record_of(w, "c").rdev, 0x501);
+	assert_int_equal(APPLY(w, .type = COMMAND_MKNOD, .key = text("p"), .mode = S_IFIFO | 0600,
+			       .create.rdev = 9),
 			 0);
-	assert_int_equal(stat_of(w, "p").rdev, 0);
-	assert_int_equal(RUN(w, .type = COMMAND_MKNOD, .key = text("x"), .mode = S_IFDIR), -EPERM);
-	assert_int_equal(RUN(w, .type = COMMAND_MKNOD, .key = text("x"), .mode = S_IFLNK), -EINVAL);
-	assert_int_equal(write_at(w, "p", NO_FLAGS, 0, "x"), -EINVAL);
+	assert_int_equal(record_of(w, "p").rdev, 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_MKNOD, .key = text("x"), .mode = S_IFDIR),
+			 -EPERM);
+	assert_int_equal(APPLY(w, .type = COMMAND_MKNOD, .key = text("x"), .mode = S_IFLNK),
+			 -EINVAL);
+	assert_int_equal(write_at(w, "p", NO_FLAGS, /*offset=*/0, "x"), -EINVAL);
 }
 
 static void rename_keeps_the_inode_and_replaces_the_target(void **state)
 {
 	struct world *w = *state;
-	put(w, "a", "new");
-	put(w, "b", "old");
-	struct record a = stat_of(w, "a");
+	put_file(w, "a", "new");
+	put_file(w, "b", "old");
+	struct record a = record_of(w, "a");
 	assert_int_equal(rename_to(w, "a", "b"), 0);
-	struct record b = stat_of(w, "b");
+	struct record b = record_of(w, "b");
 	assert_false(key_exists(w, "a"));
 	assert_content(w, "b", "new");
 	assert_int_equal(b.ino, a.ino);
@@ -205,7 +207,7 @@ static void rename_keeps_the_inode_and_replaces_the_target(void **state)
 	assert_int_equal(b.created.main, mvcc_revision(w->m));
 	assert_int_equal(b.mtime_ns, a.mtime_ns);
 	assert_true(b.ctime_ns > a.ctime_ns);
-	assert_int_equal(w->out.result.attr.ino, a.ino);
+	assert_int_equal(w->last_outcome.result.attr.ino, a.ino);
 	char key[MVCC_KEY_MAX];
 	assert_int_equal(mvcc_key_of(w->m, a.ino, key), 1);
 	assert_int_equal(key[0], 'b');
@@ -218,7 +220,7 @@ static void renamed_large_file_keeps_its_content_and_history(void **state)
 	size_t size;
 	memset(big, 'x', 100000);
 	big[100000] = 0;
-	put(w, "a", big);
+	put_file(w, "a", big);
 	assert_int_equal(rename_to(w, "a", "b"), 0);
 	char *got = content_at(w, "b", LATEST_REVISION, &size);
 	assert_string_equal(got, big);
@@ -235,7 +237,7 @@ static void invalid_renames_fail_with_the_posix_errors(void **state)
 	make_dir(w, "d");
 	make_dir(w, "d/sub");
 	make_dir(w, "e");
-	put(w, "f", "x");
+	put_file(w, "f", "x");
 	uint64_t before = mvcc_revision(w->m);
 	assert_int_equal(rename_to(w, "none", "x"), -ENOENT);
 	assert_int_equal(rename_to(w, "f", "none/x"), -ENOENT);
@@ -246,13 +248,14 @@ static void invalid_renames_fail_with_the_posix_errors(void **state)
 	assert_int_equal(rename_to(w, "d/sub", "d"), -ENOTEMPTY);
 	assert_int_equal(rename_to(w, "d", "d/sub/x"), -EINVAL);
 	assert_int_equal(rename_to(w, "d", "d/x"), -EINVAL);
-	assert_int_equal(rename_flags(w, "f", "d", RENAME_NOREPLACE), -EEXIST);
-	assert_int_equal(rename_flags(w, "f", "f", RENAME_NOREPLACE), -EEXIST);
-	assert_int_equal(rename_flags(w, "f", "x", RENAME_EXCHANGE), -ENOENT);
-	assert_int_equal(rename_flags(w, "d", "d/sub", RENAME_EXCHANGE), -EINVAL);
-	assert_int_equal(rename_flags(w, "d/sub", "d", RENAME_EXCHANGE), -EINVAL);
-	assert_int_equal(rename_flags(w, "f", "x", RENAME_NOREPLACE | RENAME_EXCHANGE), -EINVAL);
-	assert_int_equal(rename_flags(w, "f", "x", 4), -EINVAL);
+	assert_int_equal(rename_with_flags(w, "f", "d", RENAME_NOREPLACE), -EEXIST);
+	assert_int_equal(rename_with_flags(w, "f", "f", RENAME_NOREPLACE), -EEXIST);
+	assert_int_equal(rename_with_flags(w, "f", "x", RENAME_EXCHANGE), -ENOENT);
+	assert_int_equal(rename_with_flags(w, "d", "d/sub", RENAME_EXCHANGE), -EINVAL);
+	assert_int_equal(rename_with_flags(w, "d/sub", "d", RENAME_EXCHANGE), -EINVAL);
+	assert_int_equal(rename_with_flags(w, "f", "x", RENAME_NOREPLACE | RENAME_EXCHANGE),
+			 -EINVAL);
+	assert_int_equal(rename_with_flags(w, "f", "x", 4), -EINVAL);
 	assert_int_equal(rename_to(w, "f", "f"), 0);
 	assert_int_equal(mvcc_revision(w->m), before);
 }
@@ -264,9 +267,9 @@ static void a_directory_moves_with_all_below_it_in_one_revision(void **state)
 	make_dir(w, "from/sub");
 	make_dir(w, "to");
 	make_dir(w, "to/empty");
-	put(w, "from/sub/f", "deep");
-	put(w, "from-not", "stays");
-	struct record f = stat_of(w, "from/sub/f");
+	put_file(w, "from/sub/f", "deep");
+	put_file(w, "from-not", "stays");
+	struct record f = record_of(w, "from/sub/f");
 	uint64_t before = mvcc_revision(w->m);
 	assert_int_equal(rename_to(w, "from", "to/empty"), 0);
 	assert_int_equal(mvcc_revision(w->m), before + 1);
@@ -275,15 +278,15 @@ static void a_directory_moves_with_all_below_it_in_one_revision(void **state)
 	assert_false(key_exists(w, "from/sub/f"));
 	assert_content(w, "to/empty/sub/f", "deep");
 	assert_content(w, "from-not", "stays");
-	struct record moved = stat_of(w, "to/empty/sub/f");
+	struct record moved = record_of(w, "to/empty/sub/f");
 	assert_int_equal(moved.ino, f.ino);
 	assert_int_equal(moved.mtime_ns, f.mtime_ns);
 	assert_int_equal(moved.version, 1);
 	assert_int_equal(moved.created.main, before + 1);
 	assert_int_equal(moved.modified.sub, moved.stored.sub);
-	assert_int_equal(stat_of(w, "").nlink, 3);
-	assert_int_equal(stat_of(w, "to").nlink, 3);
-	assert_int_equal(stat_of(w, "to/empty").nlink, 3);
+	assert_int_equal(record_of(w, "").nlink, 3);
+	assert_int_equal(record_of(w, "to").nlink, 3);
+	assert_int_equal(record_of(w, "to/empty").nlink, 3);
 	size_t size;
 	char *then = content_at(w, "from/sub/f", before, &size);
 	assert_string_equal(then, "deep");
@@ -293,15 +296,15 @@ static void a_directory_moves_with_all_below_it_in_one_revision(void **state)
 static void rename_exchange_swaps_whole_subtrees(void **state)
 {
 	struct world *w = *state;
-	put(w, "d/a/both", "a-both");
-	put(w, "d/a/only-a", "1");
-	put(w, "e/b/both", "b-both");
-	put(w, "e/b/sub/only-b", "2");
-	put(w, "e/file", "file");
-	uint64_t ino = stat_of(w, "d/a/both").ino;
-	uint64_t other = stat_of(w, "e/b/both").ino;
+	put_file(w, "d/a/both", "a-both");
+	put_file(w, "d/a/only-a", "1");
+	put_file(w, "e/b/both", "b-both");
+	put_file(w, "e/b/sub/only-b", "2");
+	put_file(w, "e/file", "file");
+	uint64_t ino = record_of(w, "d/a/both").ino;
+	uint64_t other = record_of(w, "e/b/both").ino;
 	uint64_t before = mvcc_revision(w->m);
-	assert_int_equal(rename_flags(w, "d/a", "e/b", RENAME_EXCHANGE), 0);
+	assert_int_equal(rename_with_flags(w, "d/a", "e/b", RENAME_EXCHANGE), 0);
 	assert_int_equal(mvcc_revision(w->m), before + 1);
 	assert_content(w, "e/b/both", "a-both");
 	assert_content(w, "e/b/only-a", "1");
@@ -309,18 +312,18 @@ static void rename_exchange_swaps_whole_subtrees(void **state)
 	assert_content(w, "d/a/sub/only-b", "2");
 	assert_false(key_exists(w, "d/a/only-a"));
 	assert_false(key_exists(w, "e/b/sub"));
-	assert_int_equal(stat_of(w, "e/b/both").ino, ino);
+	assert_int_equal(record_of(w, "e/b/both").ino, ino);
 	char key[MVCC_KEY_MAX + 1] = "";
 	key[mvcc_key_of(w->m, ino, key)] = 0;
 	assert_string_equal(key, "e/b/both");
 	key[mvcc_key_of(w->m, other, key)] = 0;
 	assert_string_equal(key, "d/a/both");
-	assert_int_equal(stat_of(w, "d").nlink, 3);
-	assert_int_equal(rename_flags(w, "d/a", "e/file", RENAME_EXCHANGE), 0);
+	assert_int_equal(record_of(w, "d").nlink, 3);
+	assert_int_equal(rename_with_flags(w, "d/a", "e/file", RENAME_EXCHANGE), 0);
 	assert_content(w, "d/a", "file");
 	assert_content(w, "e/file/sub/only-b", "2");
-	assert_int_equal(stat_of(w, "d").nlink, 2);
-	assert_int_equal(stat_of(w, "e").nlink, 4);
+	assert_int_equal(record_of(w, "d").nlink, 2);
+	assert_int_equal(record_of(w, "e").nlink, 4);
 }
 
 static void a_move_that_would_make_a_key_too_long_is_refused(void **state)
@@ -332,7 +335,7 @@ static void a_move_that_would_make_a_key_too_long_is_refused(void **state)
 	memcpy(deep, "d/", 2);
 	for (size_t i = 201; i < MVCC_KEY_MAX; i += 200)
 		deep[i] = '/';
-	assert_int_equal(put(w, deep, "x"), 0);
+	assert_int_equal(put_file(w, deep, "x"), 0);
 	uint64_t before = mvcc_revision(w->m);
 	assert_int_equal(rename_to(w, "d", "dd"), -ENAMETOOLONG);
 	assert_int_equal(mvcc_revision(w->m), before);
@@ -346,26 +349,27 @@ static void recursive_delete_removes_the_subtree_but_not_similar_names(void **st
 	struct world *w = *state;
 	static const char *const stay[] = {"nginx2/conf", "nginx.old", "nginx-x/a", "ngin"};
 	for (size_t i = 0; i < 4; i++)
-		put(w, stay[i], "1");
-	put(w, "nginx/conf", "2");
-	put(w, "nginx/sites/a", "3");
+		put_file(w, stay[i], "1");
+	put_file(w, "nginx/conf", "2");
+	put_file(w, "nginx/sites/a", "3");
 	uint64_t before = mvcc_revision(w->m);
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("nginx")), -ENOTEMPTY);
+	assert_int_equal(APPLY(w, .type = COMMAND_DELETE, .key = text("nginx")), -ENOTEMPTY);
 	assert_int_equal(
-		RUN(w, .type = COMMAND_DELETE, .key = text("nginx"), .delete.recursive = true), 0);
-	assert_int_equal(w->out.result.count, 4);
+		APPLY(w, .type = COMMAND_DELETE, .key = text("nginx"), .delete.recursive = true),
+		0);
+	assert_int_equal(w->last_outcome.result.count, 4);
 	assert_int_equal(mvcc_revision(w->m), before + 1);
 	assert_false(key_exists(w, "nginx") || key_exists(w, "nginx/conf") ||
 		     key_exists(w, "nginx/sites"));
 	for (size_t i = 0; i < 4; i++)
 		assert_content(w, stay[i], "1");
-	assert_int_equal(stat_of(w, "").nlink, 4);
+	assert_int_equal(record_of(w, "").nlink, 4);
 	assert_int_equal(
-		RUN(w, .type = COMMAND_DELETE, .key = text("nginx"), .delete.recursive = true),
+		APPLY(w, .type = COMMAND_DELETE, .key = text("nginx"), .delete.recursive = true),
 		-ENOENT);
 	assert_int_equal(
-		RUN(w, .type = COMMAND_DELETE, .key = text("ngin"), .delete.recursive = true), 0);
-	assert_int_equal(w->out.result.count, 1);
+		APPLY(w, .type = COMMAND_DELETE, .key = text("ngin"), .delete.recursive = true), 0);
+	assert_int_equal(w->last_outcome.result.count, 1);
 	assert_content(w, "nginx2/conf", "1");
 }
 
@@ -401,10 +405,10 @@ static size_t commands_in_directory(uint64_t d, struct command *out)
 
 static uint64_t fill_directory(struct world *w)
 {
-	put(w, "other", "o");
-	put(w, "d/f", "x");
+	put_file(w, "other", "o");
+	put_file(w, "d/f", "x");
 	make_dir(w, "d/sub");
-	return stat_of(w, "d").ino;
+	return record_of(w, "d").ino;
 }
 
 static void assert_all_commands_stale(struct world *w, uint64_t d)
@@ -413,7 +417,7 @@ static void assert_all_commands_stale(struct world *w, uint64_t d)
 	size_t count = commands_in_directory(d, all);
 	uint64_t before = mvcc_revision(w->m);
 	for (size_t i = 0; i < count; i++)
-		assert_int_equal(run_no_truncate(w, all[i]), -ESTALE);
+		assert_int_equal(apply_without_truncate(w, all[i]), -ESTALE);
 	assert_int_equal(mvcc_revision(w->m), before);
 }
 
@@ -421,11 +425,11 @@ static void commands_fail_with_estale_if_their_directory_was_replaced(void **sta
 {
 	struct world *w = *state;
 	uint64_t d = fill_directory(w);
-	RUN(w, .type = COMMAND_DELETE, .key = text("d"), .delete.recursive = true);
+	APPLY(w, .type = COMMAND_DELETE, .key = text("d"), .delete.recursive = true);
 	assert_all_commands_stale(w, d);
-	put(w, "d", "a file");
+	put_file(w, "d", "a file");
 	assert_all_commands_stale(w, d);
-	RUN(w, .type = COMMAND_UNLINK, .key = text("d"));
+	APPLY(w, .type = COMMAND_UNLINK, .key = text("d"));
 	fill_directory(w);
 	assert_all_commands_stale(w, d);
 	assert_content(w, "d/f", "x");
@@ -439,8 +443,8 @@ static void commands_succeed_if_their_directory_inode_matches(void **state)
 	for (size_t i = 0; i < count; i++) {
 		uint64_t d = fill_directory(w);
 		commands_in_directory(d, all);
-		assert_int_equal(run_no_truncate(w, all[i]), 0);
-		RUN(w, .type = COMMAND_DELETE, .key = text("d"), .delete.recursive = true);
+		assert_int_equal(apply_without_truncate(w, all[i]), 0);
+		APPLY(w, .type = COMMAND_DELETE, .key = text("d"), .delete.recursive = true);
 	}
 }
 
@@ -454,26 +458,26 @@ static void commands_follow_their_directory_across_a_rename(void **state)
 		make_dir(w, "p");
 		rename_to(w, "d", "p/moved");
 		fill_directory(w);
-		const struct rev before = stat_of(w, "d").stored;
-		assert_int_equal(run_no_truncate(w, all[i]), 0);
-		assert_int_equal(stat_of(w, "d").stored.main, before.main);
+		const struct rev before = record_of(w, "d").stored;
+		assert_int_equal(apply_without_truncate(w, all[i]), 0);
+		assert_int_equal(record_of(w, "d").stored.main, before.main);
 		assert_content(w, "d/f", "x");
-		RUN(w, .type = COMMAND_DELETE, .key = text("p"), .delete.recursive = true);
-		assert_int_equal(run_no_truncate(w, all[i]), -ESTALE);
-		RUN(w, .type = COMMAND_DELETE, .key = text("d"), .delete.recursive = true);
+		APPLY(w, .type = COMMAND_DELETE, .key = text("p"), .delete.recursive = true);
+		assert_int_equal(apply_without_truncate(w, all[i]), -ESTALE);
+		APPLY(w, .type = COMMAND_DELETE, .key = text("d"), .delete.recursive = true);
 	}
 }
 
 static void write_by_inode_ignores_an_outdated_path(void **state)
 {
 	struct world *w = *state;
-	put(w, "d/f", "x");
-	uint64_t d = stat_of(w, "d").ino;
+	put_file(w, "d/f", "x");
+	uint64_t d = record_of(w, "d").ino;
 	rename_to(w, "d", "e");
-	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("d/f"),
-			     .ino = stat_of(w, "e/f").ino, .dir_ino = d, .write.extend_to = 3),
+	assert_int_equal(APPLY(w, .type = COMMAND_WRITE, .key = text("d/f"),
+			       .ino = record_of(w, "e/f").ino, .dir_ino = d, .write.extend_to = 3),
 			 0);
-	assert_int_equal(stat_of(w, "e/f").size, 3);
+	assert_int_equal(record_of(w, "e/f").size, 3);
 }
 
 int main(void)

@@ -21,46 +21,46 @@ static void a_put_makes_the_directories_that_are_missing(void **state)
 	struct world *w = *state;
 	uint64_t before = mvcc_revision(w->m);
 	w->uid = 3;
-	assert_int_equal(put(w, "a/b/c/f", "value"), 0);
+	assert_int_equal(put_file(w, "a/b/c/f", "value"), 0);
 	assert_int_equal(mvcc_revision(w->m), before + 1);
 	assert_content(w, "a/b/c/f", "value");
-	assert_int_equal(stat_of(w, "a/b").mode, S_IFDIR | 0755);
-	assert_int_equal(stat_of(w, "a/b").uid, 3);
-	assert_int_equal(stat_of(w, "a/b").nlink, 3);
-	assert_int_equal(stat_of(w, "a/b").version, 1);
-	assert_int_equal(stat_of(w, "a/b").flags, 0);
-	assert_int_equal(stat_of(w, "a/b/c").nlink, 2);
-	assert_int_equal(stat_of(w, "").nlink, 3);
-	assert_int_equal(stat_of(w, "a/b/c/f").mode, S_IFREG | 0644);
-	assert_int_equal(w->out.result.attr.size, 5);
-	assert_true(stat_of(w, "a").ino < stat_of(w, "a/b").ino);
+	assert_int_equal(record_of(w, "a/b").mode, S_IFDIR | 0755);
+	assert_int_equal(record_of(w, "a/b").uid, 3);
+	assert_int_equal(record_of(w, "a/b").nlink, 3);
+	assert_int_equal(record_of(w, "a/b").version, 1);
+	assert_int_equal(record_of(w, "a/b").flags, 0);
+	assert_int_equal(record_of(w, "a/b/c").nlink, 2);
+	assert_int_equal(record_of(w, "").nlink, 3);
+	assert_int_equal(record_of(w, "a/b/c/f").mode, S_IFREG | 0644);
+	assert_int_equal(w->last_outcome.result.attr.size, 5);
+	assert_true(record_of(w, "a").ino < record_of(w, "a/b").ino);
 }
 
 static void a_put_replaces_the_content_and_nothing_else(void **state)
 {
 	struct world *w = *state;
-	put(w, "f", "a long first value");
-	RUN(w, .type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_MODE, .mode = 0600);
-	assert_int_equal(put(w, "f", "short"), 0);
+	put_file(w, "f", "a long first value");
+	APPLY(w, .type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_MODE, .mode = 0600);
+	assert_int_equal(put_file(w, "f", "short"), 0);
 	assert_content(w, "f", "short");
-	assert_int_equal(stat_of(w, "f").mode, S_IFREG | 0600);
-	assert_int_equal(stat_of(w, "f").version, 3);
-	assert_int_equal(put(w, "f", "short"), 0);
-	assert_int_equal(stat_of(w, "f").version, 4);
-	assert_int_equal(put(w, "f", ""), 0);
-	assert_int_equal(put(w, "f", ""), 0);
-	assert_int_equal(stat_of(w, "f").version, 6);
+	assert_int_equal(record_of(w, "f").mode, S_IFREG | 0600);
+	assert_int_equal(record_of(w, "f").version, 3);
+	assert_int_equal(put_file(w, "f", "short"), 0);
+	assert_int_equal(record_of(w, "f").version, 4);
+	assert_int_equal(put_file(w, "f", ""), 0);
+	assert_int_equal(put_file(w, "f", ""), 0);
+	assert_int_equal(record_of(w, "f").version, 6);
 }
 
 static void a_file_and_a_directory_cannot_share_a_name(void **state)
 {
 	struct world *w = *state;
-	put(w, "f", "x");
+	put_file(w, "f", "x");
 	make_dir(w, "d");
 	uint64_t before = mvcc_revision(w->m);
-	assert_int_equal(put(w, "f/x", "x"), -ENOTDIR);
-	assert_int_equal(put(w, "f/x/y", "x"), -ENOTDIR);
-	assert_int_equal(put(w, "d", "x"), -EISDIR);
+	assert_int_equal(put_file(w, "f/x", "x"), -ENOTDIR);
+	assert_int_equal(put_file(w, "f/x/y", "x"), -ENOTDIR);
+	assert_int_equal(put_file(w, "d", "x"), -EISDIR);
 	assert_int_equal(mvcc_revision(w->m), before);
 }
 
@@ -72,7 +72,7 @@ static void transaction_of_several_puts_makes_one_revision(void **state)
 	size_t size;
 	memset(big, 'b', 50000);
 	big[50000] = 0;
-	put(w, "was/large", big);
+	put_file(w, "was/large", big);
 	uint64_t before = mvcc_revision(w->m);
 	add_pair(&pairs, "was/large", "small");
 	add_pair(&pairs, "x/f", "last");
@@ -82,8 +82,8 @@ static void transaction_of_several_puts_makes_one_revision(void **state)
 	assert_content(w, "was/large", "small");
 	assert_content(w, "x/f", "last");
 	assert_content(w, "x/large", big);
-	assert_int_equal(stat_of(w, "x/f").version, 1);
-	assert_int_equal(stat_of(w, "was/large").version, 2);
+	assert_int_equal(record_of(w, "x/f").version, 1);
+	assert_int_equal(record_of(w, "was/large").version, 2);
 	char *old = content_at(w, "was/large", before, &size);
 	assert_string_equal(old, big);
 	free(old);
@@ -111,14 +111,15 @@ static void transaction_of_1000_puts_updates_each_directory_once(void **state)
 		add_pair(&pairs, key, key);
 	}
 	assert_int_equal(commit_pairs(w, &pairs), 0);
-	assert_int_equal(
-		mvcc_range(w->m, text(""), text(""), LATEST_REVISION, 0, count_one, &count), 0);
+	assert_int_equal(mvcc_range(w->m, text(""), text(""), LATEST_REVISION, /*limit=*/0,
+				    count_one, &count),
+			 0);
 	assert_int_equal(count, 1000 + 2 + 10);
-	assert_int_equal(stat_of(w, "d").nlink, 7);
-	assert_int_equal(stat_of(w, "e").nlink, 7);
-	assert_int_equal(stat_of(w, "d").flags, RECORD_TOUCH);
-	assert_int_equal(stat_of(w, "e").flags, 0);
-	assert_int_equal(stat_of(w, "").nlink, 4);
+	assert_int_equal(record_of(w, "d").nlink, 7);
+	assert_int_equal(record_of(w, "e").nlink, 7);
+	assert_int_equal(record_of(w, "d").flags, RECORD_TOUCH);
+	assert_int_equal(record_of(w, "e").flags, 0);
+	assert_int_equal(record_of(w, "").nlink, 4);
 	assert_content(w, "d/s7/k357", "d/s7/k357");
 	writer_free(&pairs);
 }
@@ -133,7 +134,7 @@ static int apply_as(struct world *w, uint64_t sequence, uint64_t low_water, stru
 	command_encode(&bytes, &c);
 	apply_bytes(w, (struct span){bytes.data, bytes.size});
 	writer_free(&bytes);
-	return w->out.result.error;
+	return w->last_outcome.result.error;
 }
 
 static void stage_chunk(struct world *w, uint64_t sequence, uint64_t id, uint32_t chunk,
@@ -145,7 +146,7 @@ static void stage_chunk(struct world *w, uint64_t sequence, uint64_t id, uint32_
 						   .stage.chunk = chunk,
 						   .value = data}),
 			 0);
-	assert_true(w->out.fresh);
+	assert_true(w->last_outcome.fresh);
 }
 
 static int count_chunk(void *ctx, struct span data)
@@ -213,7 +214,7 @@ static void staged_write_with_missing_chunks_fails(void **state)
 			     .stage.chunk = 2};
 	assert_int_equal(apply_as(w, /*sequence=*/4, /*low_water=*/4, c), -EIO);
 	assert_false(key_exists(w, "f"));
-	assert_false(w->out.stopped);
+	assert_false(w->last_outcome.stopped);
 }
 
 /* Each chunk uses its own sequence number in the window of operations in flight. */
@@ -252,7 +253,7 @@ static void abandoned_chunks_are_dropped_even_after_a_restart(void **state)
 	stage_chunk(w, /*sequence=*/2, /*id=*/1, /*chunk=*/0, text("abandoned"));
 	stage_chunk(w, /*sequence=*/4, /*id=*/3, /*chunk=*/0, text("in flight"));
 	assert_int_equal(staged_bytes(w, /*epoch=*/1, /*id=*/1), 0);
-	world_restart(w);
+	restart_store(w);
 	assert_int_equal(staged_bytes(w, /*epoch=*/1, /*id=*/3), 9);
 	assert_int_equal(apply_as(w, /*sequence=*/5, /*low_water=*/3,
 				  (struct command){.type = COMMAND_STAGE,

@@ -33,14 +33,14 @@ static uint64_t used_bytes(struct world *w)
 		assert_int_equal(mvcc_flush(w->m), 0);
 		nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
 	}
-	world_restart(w);
+	restart_store(w);
 	return stats_of(w).used_bytes;
 }
 
 static int put_within(struct world *w, const char *key, size_t size, struct command_budget budget)
 {
-	return RUN(w, .type = COMMAND_PUT, .key = text(key), .value = bytes_of(size),
-		   .checks.budget = budget);
+	return APPLY(w, .type = COMMAND_PUT, .key = text(key), .value = bytes_of(size),
+		     .checks.budget = budget);
 }
 
 static void put_size(struct world *w, const char *key, size_t size)
@@ -50,18 +50,18 @@ static void put_size(struct world *w, const char *key, size_t size)
 
 static void set_attribute(struct world *w, const char *key, const char *name, struct span value)
 {
-	assert_int_equal(RUN(w, .type = COMMAND_SETXATTR, .key = text(key), .key2 = text(name),
-			     .value = value),
+	assert_int_equal(APPLY(w, .type = COMMAND_SETXATTR, .key = text(key), .key2 = text(name),
+			       .value = value),
 			 0);
 }
 
 static void add_links(struct world *w, const char *key, int count)
 {
 	char name[64];
-	uint64_t ino = stat_of(w, key).ino;
+	uint64_t ino = record_of(w, key).ino;
 	for (int i = 0; i < count; i++) {
 		snprintf(name, sizeof(name), "%s.%d", key, i);
-		assert_int_equal(RUN(w, .type = COMMAND_LINK, .ino = ino, .key = text(name)), 0);
+		assert_int_equal(APPLY(w, .type = COMMAND_LINK, .ino = ino, .key = text(name)), 0);
 	}
 }
 
@@ -76,7 +76,7 @@ static void fill_directory(struct world *w, const char *dir, int count, size_t s
 
 static void compact_all(struct world *w)
 {
-	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = mvcc_revision(w->m)),
+	assert_int_equal(APPLY(w, .type = COMMAND_COMPACT, .compact.revision = mvcc_revision(w->m)),
 			 0);
 }
 
@@ -117,7 +117,7 @@ static void owner_is_charged_per_hard_link_but_once_for_large_xattrs(void **stat
 	set_attribute(w, "f", "user.a", bytes_of(60000));
 	uint64_t owned = mvcc_owned_bytes(w->m, USER);
 	assert_in_range(owned, 100 * KIB, 101 * KIB);
-	world_restart(w);
+	restart_store(w);
 	assert_int_equal(mvcc_owned_bytes(w->m, USER), owned);
 }
 
@@ -139,18 +139,18 @@ static void create_sample_tree(struct world *w)
 static void assert_exact_budget(struct world *w, struct world *twin, struct command c)
 {
 	uint64_t revision = mvcc_revision(w->m), live = stats_of(w).live_bytes;
-	assert_int_equal(run_no_truncate(twin, c), 0);
+	assert_int_equal(apply_without_truncate(twin, c), 0);
 	const struct command_budget took = {.live_max = stats_of(twin).live_bytes,
 					    .written_max = apply_written(twin->a)};
 	assert_true(took.live_max > live);
 	assert_true(took.written_max - apply_written(w->a) >= took.live_max - live);
 	c.checks.budget = (struct command_budget){.live_max = took.live_max - 1};
-	assert_int_equal(run_no_truncate(w, c), -ENOSPC);
+	assert_int_equal(apply_without_truncate(w, c), -ENOSPC);
 	c.checks.budget = (struct command_budget){.written_max = took.written_max - 1};
-	assert_int_equal(run_no_truncate(w, c), -ENOSPC);
+	assert_int_equal(apply_without_truncate(w, c), -ENOSPC);
 	assert_int_equal(mvcc_revision(w->m), revision);
 	c.checks.budget = took;
-	assert_int_equal(run_no_truncate(w, c), 0);
+	assert_int_equal(apply_without_truncate(w, c), 0);
 }
 
 #define ASSERT_EXACT_BUDGET(...) assert_exact_budget(w, &twin, (struct command){__VA_ARGS__})
@@ -172,7 +172,7 @@ static void command_one_byte_over_its_budget_is_refused(void **state)
 	ASSERT_EXACT_BUDGET(.type = COMMAND_SETXATTR, .key = text("e"), .key2 = text("user.a"),
 			    .value = bytes_of(400));
 	ASSERT_EXACT_BUDGET(.type = COMMAND_LINK, .key = text("link"),
-			    .ino = stat_of(w, "large").ino);
+			    .ino = record_of(w, "large").ino);
 	ASSERT_EXACT_BUDGET(.type = COMMAND_SYMLINK, .key = text("symlink"), .key2 = text(target));
 	ASSERT_EXACT_BUDGET(.type = COMMAND_MKDIR, .key = text("e/dir"), .mode = 0755);
 	ASSERT_EXACT_BUDGET(.type = COMMAND_RENAME, .key = text("d"), .key2 = text(name));
@@ -185,7 +185,7 @@ static void commands_in_flight_share_one_budget(void **state)
 	const struct command_budget same = {.written_max = 250000};
 	assert_int_equal(put_within(w, "a", 100000, same), 0);
 	assert_int_equal(put_within(w, "a", 100000, same), 0);
-	world_restart(w);
+	restart_store(w);
 	assert_int_equal(put_within(w, "a", 100000, same), -ENOSPC);
 }
 
@@ -198,9 +198,9 @@ static void xattrs_count_against_a_users_share(void **state)
 	w->uid = USER;
 	put_size(w, "f", 1);
 	c.value = bytes_of(60000);
-	assert_int_equal(run_no_truncate(w, c), -ENOSPC);
+	assert_int_equal(apply_without_truncate(w, c), -ENOSPC);
 	c.value = bytes_of(40000);
-	assert_int_equal(run_no_truncate(w, c), 0);
+	assert_int_equal(apply_without_truncate(w, c), 0);
 }
 
 /* Each command rewrites 100 records of a little more than 4 KiB. */
@@ -213,12 +213,12 @@ static void command_larger_than_revision_max_is_refused(void **state)
 	put_size(w, "f", 3000);
 	add_links(w, "f", 99);
 	rename.checks.budget.revision_max = chmod.checks.budget.revision_max = 400 * KIB;
-	assert_int_equal(run_no_truncate(w, rename), -ENOSPC);
-	assert_int_equal(run_no_truncate(w, chmod), -ENOSPC);
+	assert_int_equal(apply_without_truncate(w, rename), -ENOSPC);
+	assert_int_equal(apply_without_truncate(w, chmod), -ENOSPC);
 	assert_true(key_exists(w, "d/99"));
 	rename.checks.budget.revision_max = chmod.checks.budget.revision_max = 450 * KIB;
-	assert_int_equal(run_no_truncate(w, rename), 0);
-	assert_int_equal(run_no_truncate(w, chmod), 0);
+	assert_int_equal(apply_without_truncate(w, rename), 0);
+	assert_int_equal(apply_without_truncate(w, chmod), 0);
 }
 
 static void delete_needs_no_budget_unless_it_rewrites_many_hard_links(void **state)
@@ -228,15 +228,15 @@ static void delete_needs_no_budget_unless_it_rewrites_many_hard_links(void **sta
 	create_sample_tree(w);
 	put_size(w, "linked", 4000);
 	assert_int_equal(
-		RUN(w, .type = COMMAND_UNLINK, .key = text("small"), .checks.budget = none), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("large"), .set.mask = SET_SIZE,
-			     .checks.budget = none),
+		APPLY(w, .type = COMMAND_UNLINK, .key = text("small"), .checks.budget = none), 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_SETATTR, .key = text("large"),
+			       .set.mask = SET_SIZE, .checks.budget = none),
 			 0);
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("d"), .delete.recursive = true,
-			     .checks.budget = none),
+	assert_int_equal(APPLY(w, .type = COMMAND_DELETE, .key = text("d"),
+			       .delete.recursive = true, .checks.budget = none),
 			 0);
 	assert_int_equal(
-		RUN(w, .type = COMMAND_UNLINK, .key = text("linked.0"), .checks.budget = none),
+		APPLY(w, .type = COMMAND_UNLINK, .key = text("linked.0"), .checks.budget = none),
 		-ENOSPC);
 }
 
@@ -268,7 +268,7 @@ static void user_can_fill_only_half_of_the_free_history_space(void **state)
 	struct world *w = *state;
 	root_makes_history(w);
 	assert_int_equal(count_allowed_saves(w, USER, "a", /*written_free=*/0), 10);
-	world_restart(w);
+	restart_store(w);
 	assert_int_equal(count_allowed_saves(w, USER, "a", /*written_free=*/0), 0);
 	assert_int_equal(count_allowed_saves(w, USER + 1, "b", /*written_free=*/0), 5);
 }
@@ -280,12 +280,12 @@ static void write_by_root_is_not_charged_to_the_user_who_set_its_mtime(void **st
 	struct command touch = {.type = COMMAND_WRITE, .key = text("a"), .set.mask = SET_MTIME};
 	root_makes_history(w);
 	count_allowed_saves(w, USER, "a", /*written_free=*/0);
-	touch.ino = stat_of(w, "a").ino;
+	touch.ino = record_of(w, "a").ino;
 	touch.checks.rights.caller.uid = USER;
 	touch.checks.budget.capacity = MIB;
-	assert_int_equal(run_no_truncate(w, touch), -ENOSPC);
+	assert_int_equal(apply_without_truncate(w, touch), -ENOSPC);
 	w->uid = 0;
-	assert_int_equal(run_no_truncate(w, touch), 0);
+	assert_int_equal(apply_without_truncate(w, touch), 0);
 }
 
 static void history_share_recovers_with_time_and_after_compaction(void **state)
@@ -338,9 +338,9 @@ static void large_attributes_are_stored_once_and_have_their_history(void **state
 	set_attribute(w, "d/f", "user.a", (struct span){first, sizeof(first)});
 	uint64_t before = mvcc_revision(w->m), used = used_bytes(w);
 	fill_directory(w, "d", /*count=*/20, /*size=*/1);
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("d/f"), .set.mask = SET_MODE),
-			 0);
-	assert_int_equal(RUN(w, .type = COMMAND_RENAME, .key = text("d"), .key2 = text("e")), 0);
+	assert_int_equal(
+		APPLY(w, .type = COMMAND_SETATTR, .key = text("d/f"), .set.mask = SET_MODE), 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_RENAME, .key = text("d"), .key2 = text("e")), 0);
 	assert_in_range(used_bytes(w), used, used + 60 * KIB);
 	set_attribute(w, "e/f.3", "user.a", (struct span){second, sizeof(second)});
 	assert_attribute(w, "e/f.7", LATEST_REVISION, (struct span){second, sizeof(second)});
@@ -363,7 +363,7 @@ static void compaction_frees_the_blocks_of_unused_xattrs(void **state)
 		if (i % 2 == 0)
 			set_attribute(w, name, "user.a", bytes_of(1));
 		else
-			assert_int_equal(RUN(w, .type = COMMAND_UNLINK, .key = text(name)), 0);
+			assert_int_equal(APPLY(w, .type = COMMAND_UNLINK, .key = text(name)), 0);
 	}
 	assert_true(used_bytes(w) > used + 2 * MIB);
 	compact_all(w);
@@ -388,11 +388,11 @@ static void open_version_is_charged_to_its_reader_once_superseded(void **state)
 	uint64_t revision = mvcc_revision(w->m);
 	struct record a = open_as(w, "a", LATEST_REVISION, USER),
 		      b = open_as(w, "b", LATEST_REVISION, USER);
-	assert_int_equal(rename_flags(w, "a", "c", NO_FLAGS), 0);
+	assert_int_equal(rename_with_flags(w, "a", "c", NO_FLAGS), 0);
 	assert_int_equal(stats_of(w).pinned_bytes, 0);
-	assert_int_equal(write_at(w, "c", WRITE_APPEND, 0, "more"), 0);
+	assert_int_equal(write_at(w, "c", WRITE_APPEND, /*offset=*/0, "more"), 0);
 	assert_in_range(mvcc_pinned_bytes(w->m, USER), 1, 33 * KIB);
-	assert_int_equal(RUN(w, .type = COMMAND_UNLINK, .key = text("c")), 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_UNLINK, .key = text("c")), 0);
 	put_size(w, "b", MIB);
 	assert_in_range(mvcc_pinned_bytes(w->m, USER), 2 * MIB, 2 * MIB + 16 * KIB);
 	record_done(&a);
@@ -411,7 +411,7 @@ static void open_deleted_file_does_not_pin_its_xattrs(void **state)
 		put_size(w, "f", MVCC_INLINE_MAX + 1);
 		set_attribute(w, "f", "user.a", bytes_of(60000));
 		held[i] = open_as(w, "f", LATEST_REVISION, USER);
-		assert_int_equal(RUN(w, .type = COMMAND_UNLINK, .key = text("f")), 0);
+		assert_int_equal(APPLY(w, .type = COMMAND_UNLINK, .key = text("f")), 0);
 	}
 	put_size(w, "last", 1);
 	compact_all(w);
@@ -432,11 +432,11 @@ static void without_budget_only_truncation_to_zero_succeeds(void **state)
 	struct world *w = *state;
 	const struct command_budget none = {.written_max = 1};
 	put_size(w, "f", 4 * MVCC_BLOCK_BYTES);
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_SIZE,
-			     .set.size = 3 * MVCC_BLOCK_BYTES, .checks.budget = none),
+	assert_int_equal(APPLY(w, .type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_SIZE,
+			       .set.size = 3 * MVCC_BLOCK_BYTES, .checks.budget = none),
 			 -ENOSPC);
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_SIZE,
-			     .set.size = 0, .checks.budget = none),
+	assert_int_equal(APPLY(w, .type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_SIZE,
+			       .set.size = 0, .checks.budget = none),
 			 0);
 }
 
@@ -453,8 +453,8 @@ static void long_reserved_name_takes_several_slots(void **state)
 	w->uid = USER;
 	do
 		snprintf(key + 4000, 16, "%d", count++);
-	while (RUN(w, .type = COMMAND_RESERVE, .key = text(key), .time_ns = SECOND) == 0);
-	assert_int_equal(w->out.result.error, -EBUSY);
+	while (APPLY(w, .type = COMMAND_RESERVE, .key = text(key), .time_ns = SECOND) == 0);
+	assert_int_equal(w->last_outcome.result.error, -EBUSY);
 	assert_in_range(count, 120, 130);
 }
 
@@ -471,14 +471,15 @@ static void revoke_pins_picks_the_non_root_user_who_pins_the_most(void **state)
 	}
 	put_size(w, "live", MIB);
 	struct record live = open_as(w, "live", LATEST_REVISION, USER);
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("d"), .delete.recursive = true),
-			 0);
+	assert_int_equal(
+		APPLY(w, .type = COMMAND_DELETE, .key = text("d"), .delete.recursive = true), 0);
 	assert_int_equal(mvcc_revoke_pins(w->m), USER);
 	assert_int_equal(mvcc_pinned_bytes(w->m, USER), 0);
-	assert_int_equal(mvcc_read(w->m, &live, 0, &byte, 1), 1);
+	assert_int_equal(mvcc_read(w->m, &live, /*offset=*/0, &byte, 1), 1);
 	record_done(&live);
 	for (uint32_t i = 0; i < 3; i++) {
-		assert_int_equal(mvcc_read(w->m, &open[i], 0, &byte, 1), i == 1 ? -ESTALE : 1);
+		assert_int_equal(mvcc_read(w->m, &open[i], /*offset=*/0, &byte, 1),
+				 i == 1 ? -ESTALE : 1);
 		record_done(&open[i]);
 	}
 }

@@ -34,8 +34,8 @@ static void submit(struct node *n, struct command c)
 static int issue(struct node *n, struct command c)
 {
 	submit(n, c);
-	assert_true(n->w->out.fresh);
-	return n->w->out.result.error;
+	assert_true(n->w->last_outcome.fresh);
+	return n->w->last_outcome.result.error;
 }
 
 #define ISSUE(n, ...)                                                                              \
@@ -89,8 +89,8 @@ static void reserving_creates_neither_a_file_nor_a_revision(void **state)
 	struct node a = node_of(w, NODE_A);
 	uint64_t before = mvcc_revision(w->m);
 	assert_int_equal(reserve(&a, "f"), 0);
-	assert_int_equal(w->out.result.revision, before);
-	assert_int_equal(w->out.result.attr.ino, 0);
+	assert_int_equal(w->last_outcome.result.revision, before);
+	assert_int_equal(w->last_outcome.result.attr.ino, 0);
 	assert_int_equal(mvcc_revision(w->m), before);
 	assert_false(key_exists(w, "f"));
 	assert_int_equal(ISSUE(&a, .type = COMMAND_UNLINK, .key = text("f")), -ENOENT);
@@ -108,7 +108,7 @@ static void a_reservation_is_renewed_until_it_has_expired(void **state)
 	struct node a = node_of(w, NODE_A), b = node_of(w, NODE_B);
 	uint64_t id = must_reserve(&a, "f");
 	assert_int_equal(renew_at(&a, id, 50 * SECOND), 0);
-	world_restart(w);
+	restart_store(w);
 	assert_int_equal(reserve_at(&b, "f", 100 * SECOND), -EEXIST);
 	assert_int_equal(renew_at(&a, id, 111 * SECOND), -ENOENT);
 	assert_int_equal(reserve_at(&b, "f", 112 * SECOND), 0);
@@ -131,9 +131,9 @@ static void reservation_can_be_handed_over_to_the_nodes_next_boot(void **state)
 	assert_int_equal(ISSUE(&a, .type = COMMAND_RESERVE, .reserve.id = a.sequence,
 			       .reserve.flags = RESERVE_RENEWS | RESERVE_BEQUEATHS),
 			 0);
-	world_restart(w);
+	restart_store(w);
 	a.epoch++;
-	assert_int_equal(cancel(&a, 1), -ENOENT);
+	assert_int_equal(cancel(&a, /*reservation=*/1), -ENOENT);
 	assert_int_equal(cancel(&b, RESERVED_INO | RESERVE_INHERITED_BIT), -ENOENT);
 	assert_int_equal(reserve(&b, "f"), -EEXIST);
 	assert_int_equal(cancel(&a, RESERVED_INO | RESERVE_INHERITED_BIT), 0);
@@ -148,7 +148,7 @@ static void inode_numbers_outlast_a_boot_unless_it_begins_with_a_bare_command(vo
 		assert_int_equal(
 			ISSUE(&a, .type = COMMAND_NUMBERS, .numbers.count = COMMAND_NUMBERS_COUNT),
 			0);
-		uint64_t ino = w->out.result.count;
+		uint64_t ino = w->last_outcome.result.count;
 		a.epoch++;
 		if (bare)
 			ISSUE(&a, .type = COMMAND_RESERVE, .reserve.id = UINT64_MAX, .bare = true);
@@ -156,7 +156,7 @@ static void inode_numbers_outlast_a_boot_unless_it_begins_with_a_bare_command(vo
 				       .ino = ino, .mode = S_IFREG,
 				       .write.flags = WRITE_CREATE | WRITE_NUMBERED),
 				 0);
-		assert_int_equal(w->out.result.attr.ino == ino, !bare);
+		assert_int_equal(w->last_outcome.result.attr.ino == ino, !bare);
 	}
 }
 
@@ -164,10 +164,10 @@ static void second_creator_is_checked_against_the_reserved_files_mode(void **sta
 {
 	struct world *w = *state;
 	struct node a = node_of(w, NODE_A), b = node_of(w, NODE_B);
-	assert_int_equal(RUN(w, .type = COMMAND_MKDIR, .key = text("t"), .mode = 0777), 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_MKDIR, .key = text("t"), .mode = 0777), 0);
 	assert_int_equal(reserve_file(&a, "t/closed", ALICE, 0644), 0);
 	assert_int_equal(reserve_file(&a, "t/open", ALICE, 0666), 0);
-	world_restart(w);
+	restart_store(w);
 	assert_int_equal(reserve_file(&b, "t/closed", BOB, 0644), -EACCES);
 	assert_int_equal(reserve_file(&b, "t/closed", ALICE, 0644), -EEXIST);
 	assert_int_equal(reserve_file(&b, "t/open", BOB, 0644), -EEXIST);
@@ -179,7 +179,7 @@ static void only_an_absent_key_in_a_directory_can_be_reserved(void **state)
 {
 	struct world *w = *state;
 	struct node a = node_of(w, NODE_A);
-	put(w, "f", "x");
+	put_file(w, "f", "x");
 	make_dir(w, "d");
 	assert_int_equal(reserve(&a, "f"), -EEXIST);
 	assert_int_equal(reserve(&a, "d"), -EEXIST);
@@ -205,7 +205,7 @@ static void exclusive_create_of_a_reserved_key_fails(void **state)
 	struct node a = node_of(w, NODE_A);
 	struct node b = node_of(w, NODE_B);
 	uint64_t token = must_reserve(&a, "f");
-	put(w, "other", "x");
+	put_file(w, "other", "x");
 	make_dir(w, "dir");
 	struct node *const both[] = {&a, &b};
 	for (size_t i = 0; i < 2; i++) {
@@ -233,8 +233,8 @@ static void reserved_key_cannot_become_a_directory(void **state)
 	make_dir(w, "dir");
 	assert_int_equal(reserve(&a, "f"), 0);
 	assert_int_equal(rename_by(&a, "dir", "f", NO_FLAGS), -ENOTDIR);
-	assert_int_equal(put(w, "f/below", "x"), -ENOTDIR);
-	assert_int_equal(put(w, "f/deep/below", "x"), -ENOTDIR);
+	assert_int_equal(put_file(w, "f/below", "x"), -ENOTDIR);
+	assert_int_equal(put_file(w, "f/deep/below", "x"), -ENOTDIR);
 	assert_int_equal(reserve(&a, "f"), -EEXIST);
 }
 
@@ -247,7 +247,7 @@ static void publishing_creates_the_file_and_releases_the_reservation(void **stat
 	uint64_t before = mvcc_revision(w->m);
 	assert_int_equal(publish(&a, "f", token, "content"), 0);
 	assert_int_equal(mvcc_revision(w->m), before + 1);
-	assert_int_equal(stat_of(w, "f").version, 1);
+	assert_int_equal(record_of(w, "f").version, 1);
 	assert_content(w, "f", "content");
 	assert_int_equal(cancel(&a, token), -ENOENT);
 	assert_int_equal(ISSUE(&b, .type = COMMAND_UNLINK, .key = text("f")), 0);
@@ -275,9 +275,9 @@ static void non_exclusive_create_overrides_a_reservation(void **state)
 	uint64_t written = must_reserve(&a, "written");
 	uint64_t was_put = must_reserve(&a, "was-put");
 	uint64_t renamed = must_reserve(&a, "renamed");
-	put(w, "src", "theirs-r");
-	assert_int_equal(write_at(w, "written", WRITE_CREATE, 0, "theirs-w"), 0);
-	assert_int_equal(put(w, "was-put", "theirs-p"), 0);
+	put_file(w, "src", "theirs-r");
+	assert_int_equal(write_at(w, "written", WRITE_CREATE, /*offset=*/0, "theirs-w"), 0);
+	assert_int_equal(put_file(w, "was-put", "theirs-p"), 0);
 	assert_int_equal(rename_by(&b, "src", "renamed", NO_FLAGS), 0);
 	const uint64_t tokens[] = {written, was_put, renamed};
 	static const char *const keys[] = {"written", "was-put", "renamed"};
@@ -286,7 +286,7 @@ static void non_exclusive_create_overrides_a_reservation(void **state)
 		assert_int_equal(cancel(&a, tokens[i]), -ENOENT);
 		assert_int_equal(publish(&a, keys[i], tokens[i], "MINE"), 0);
 		assert_content(w, keys[i], merged[i]);
-		assert_int_equal(stat_of(w, keys[i]).version, 2);
+		assert_int_equal(record_of(w, keys[i]).version, 2);
 	}
 }
 
@@ -333,8 +333,8 @@ static void expired_reservation_can_still_be_published(void **state)
 	struct node a = node_of(w, NODE_A);
 	assert_int_equal(reserve_at(&a, "f", 1000 * SECOND), 0);
 	uint64_t token = a.sequence;
-	assert_int_equal(RUN(w, .type = COMMAND_MKDIR, .key = text("d"), .mode = 0755,
-			     .time_ns = 2000 * SECOND),
+	assert_int_equal(APPLY(w, .type = COMMAND_MKDIR, .key = text("d"), .mode = 0755,
+			       .time_ns = 2000 * SECOND),
 			 0);
 	assert_int_equal(publish(&a, "f", token, "late"), 0);
 	assert_content(w, "f", "late");
@@ -366,13 +366,13 @@ static void reservations_outlive_a_restart(void **state)
 	uint64_t ended = must_reserve(&a, "ended");
 	uint64_t last = must_reserve(&a, "last");
 	assert_int_equal(cancel(&a, ended), 0);
-	world_restart(w);
+	restart_store(w);
 	assert_int_equal(reserve(&b, "kept"), -EEXIST);
 	assert_int_equal(reserve(&b, "last"), -EEXIST);
 	assert_int_equal(reserve(&b, "ended"), 0);
 	assert_int_equal(publish(&a, "kept", kept, "x"), 0);
 	assert_int_equal(cancel(&a, last), 0);
-	world_restart(w);
+	restart_store(w);
 	assert_int_equal(cancel(&a, kept), -ENOENT);
 	assert_int_equal(reserve(&b, "last"), 0);
 	assert_int_equal(reserve_at(&a, "ended", 3600 * SECOND), 0);
@@ -382,7 +382,7 @@ static void reservations_outlive_a_restart(void **state)
 static void apply_reload_restores_reservations_from_the_store(void **state)
 {
 	struct world *w = *state;
-	struct node one = node_of(w, 1), two = node_of(w, 2);
+	struct node one = node_of(w, /*origin=*/1), two = node_of(w, /*origin=*/2);
 	uint64_t token = must_reserve(&one, "kept");
 	uint64_t gone = must_reserve(&one, "given back");
 	assert_int_equal(cancel(&one, gone), 0);
@@ -406,7 +406,7 @@ static void an_operation_that_is_sent_twice_reserves_once(void **state)
 	command_encode(&bytes, &again);
 	apply_bytes(w, (struct span){bytes.data, bytes.size});
 	writer_free(&bytes);
-	assert_false(w->out.fresh);
+	assert_false(w->last_outcome.fresh);
 	assert_int_equal(reserve(&a, "f"), 0);
 }
 
@@ -422,7 +422,7 @@ static void reservations_follow_a_renamed_directory(void **state)
 	uint64_t other = must_reserve(&a, "e/f");
 	assert_int_equal(rename_by(&b, "d", "moved", NO_FLAGS), 0);
 	assert_int_equal(reserve(&b, "moved/sub/f"), -EEXIST);
-	world_restart(w);
+	restart_store(w);
 	assert_int_equal(reserve(&b, "moved/sub/f"), -EEXIST);
 	assert_int_equal(rename_by(&b, "moved/sub", "e", RENAME_EXCHANGE), 0);
 	assert_int_equal(reserve(&b, "e/f"), -EEXIST);
@@ -457,8 +457,8 @@ static int kept_by_long_rename(struct node *n, int count)
 static void a_longer_path_stays_reserved_while_half_the_table_is_free(void **state)
 {
 	struct node a = node_of(*state, NODE_A);
-	assert_int_equal(kept_by_long_rename(&a, 2), 2);
-	assert_int_equal(kept_by_long_rename(&a, 1100), RESERVATIONS_MAX / 2 - 1100);
+	assert_int_equal(kept_by_long_rename(&a, /*count=*/2), 2);
+	assert_int_equal(kept_by_long_rename(&a, /*count=*/1100), RESERVATIONS_MAX / 2 - 1100);
 }
 
 static void a_directory_with_nothing_but_reservations_is_empty(void **state)
@@ -490,16 +490,16 @@ static void full_reservation_table_reuses_cancelled_and_expired_slots(void **sta
 		assert_int_equal(reserve_at(&a, key, i == 77 ? then - 30 * SECOND : then), 0);
 	}
 	assert_int_equal(reserve_at(&a, "one-more", then), -EBUSY);
-	world_restart(w);
+	restart_store(w);
 	assert_int_equal(reserve_at(&a, "one-more", then), -EBUSY);
-	assert_int_equal(cancel(&a, 5), 0);
+	assert_int_equal(cancel(&a, /*reservation=*/5), 0);
 	assert_int_equal(reserve_at(&a, "one-more", then), 0);
 	assert_int_equal(reserve_at(&a, "another", then), -EBUSY);
 	assert_int_equal(reserve_at(&a, "another", then + RESERVATION_NS - 30 * SECOND), 0);
-	assert_int_equal(cancel(&a, 78), -ENOENT);
+	assert_int_equal(cancel(&a, /*reservation=*/78), -ENOENT);
 	assert_int_equal(reserve_at(&a, "f4", then + RESERVATION_NS - 1), -EBUSY);
 	assert_int_equal(reserve_at(&a, "f4", then + 2 * RESERVATION_NS), 0);
-	assert_int_equal(cancel(&a, 100), -ENOENT);
+	assert_int_equal(cancel(&a, /*reservation=*/100), -ENOENT);
 }
 
 /* Reserves keys as this user until one is refused. Returns the number granted. */
@@ -522,7 +522,7 @@ static void user_can_reserve_half_of_the_free_slots_and_root_all(void **state)
 	struct world *w = *state;
 	struct node a = node_of(w, NODE_A);
 	assert_int_equal(reserve_all(&a, /*uid=*/1), RESERVATIONS_MAX / 2);
-	world_restart(w);
+	restart_store(w);
 	assert_int_equal(ISSUE(&a, .type = COMMAND_RESERVE, .uid = 1, .key = text("more"),
 			       .time_ns = SECOND),
 			 -EBUSY);
@@ -552,7 +552,7 @@ static void malformed_reservation_record_fails_apply_open(void **state)
 			writer_u64(&value, 1);
 		writer_bytes(&value, bad[i].size ? bad[i].value : "key",
 			     bad[i].size ? bad[i].size : 3);
-		mvcc_begin(w.m, ++w.index, 1);
+		mvcc_begin(w.m, ++w.index, /*term=*/1);
 		mvcc_put_meta(w.m, text(bad[i].name), (struct span){value.data, value.size});
 		mvcc_end(w.m, mvcc_last_time(w.m));
 		assert_int_equal(apply_open(w.m, &a), -EBADMSG);
@@ -578,13 +578,13 @@ static void leave_delegation(struct node *holder, int64_t time_ns)
 	mvcc_put_meta(w->m, text("reserve/0"), (struct span){record.data, record.size});
 	mvcc_end(w->m, mvcc_last_time(w->m));
 	writer_free(&record);
-	world_restart(w);
+	restart_store(w);
 }
 
 static void an_expired_delegation_reserves_nothing(void **state)
 {
 	struct world *w = *state;
-	struct node holder = node_of(w, 2), other = node_of(w, 3);
+	struct node holder = node_of(w, /*origin=*/2), other = node_of(w, /*origin=*/3);
 	leave_delegation(&holder, 100 * SECOND);
 	assert_int_equal(reserve_at(&other, "d/x", 103 * SECOND), 0);
 	assert_int_equal(reserve_at(&other, "d/y", 50 * SECOND), 0);

@@ -12,8 +12,8 @@ static void set_owner_and_mode(struct world *w, const char *key, uint32_t uid, u
 	const uint32_t mask = SET_UID | SET_GID | SET_MODE;
 
 	w->uid = 0;
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text(key), .set.mask = mask,
-			     .set.uid = uid, .set.gid = gid, .mode = mode),
+	assert_int_equal(APPLY(w, .type = COMMAND_SETATTR, .key = text(key), .set.mask = mask,
+			       .set.uid = uid, .set.gid = gid, .mode = mode),
 			 0);
 }
 
@@ -21,7 +21,7 @@ static void set_owner_and_mode(struct world *w, const char *key, uint32_t uid, u
  * unknown. */
 static struct rights rights_cached_for(struct world *w, const char *key)
 {
-	const struct record r = stat_of(w, key);
+	const struct record r = record_of(w, key);
 
 	return (struct rights){.caller = {.uid = ALICE, .acl = true},
 			       .cached_count = 1,
@@ -32,7 +32,7 @@ static int as_alice(struct world *w, const struct rights *rights, struct command
 {
 	c.checks.rights = *rights;
 	w->uid = w->gid = ALICE;
-	return run_no_truncate(w, c);
+	return apply_without_truncate(w, c);
 }
 
 #define AS_ALICE(w, rights, ...) as_alice(w, rights, (struct command){__VA_ARGS__})
@@ -92,7 +92,7 @@ static void user_cannot_set_setuid_on_a_file_of_root(void **state)
 {
 	struct world *w = *state;
 
-	assert_int_equal(put(w, "f", "1"), 0);
+	assert_int_equal(put_file(w, "f", "1"), 0);
 	const struct rights rights = rights_cached_for(w, "f");
 	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_SETATTR, .key = text("f"),
 				  .set.mask = SET_MODE, .mode = 04755),
@@ -103,14 +103,14 @@ static void chmod_drops_setgid_if_the_files_group_has_changed(void **state)
 {
 	struct world *w = *state;
 
-	assert_int_equal(put(w, "f", "1"), 0);
+	assert_int_equal(put_file(w, "f", "1"), 0);
 	set_owner_and_mode(w, "f", ALICE, ALICE, 0755);
 	const struct rights rights = rights_cached_for(w, "f");
 	set_owner_and_mode(w, "f", ALICE, STAFF, 0755);
 	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_SETATTR, .key = text("f"),
 				  .set.mask = SET_MODE, .mode = 02750),
 			 0);
-	assert_int_equal(stat_of(w, "f").mode, S_IFREG | 0750);
+	assert_int_equal(record_of(w, "f").mode, S_IFREG | 0750);
 }
 
 static void chmod_to_the_same_mode_is_still_checked(void **state)
@@ -122,14 +122,14 @@ static void chmod_to_the_same_mode_is_still_checked(void **state)
 				      .set.mask = SET_MODE,
 				      .mode = 02750};
 
-	assert_int_equal(put(w, "f", "1"), 0);
+	assert_int_equal(put_file(w, "f", "1"), 0);
 	set_owner_and_mode(w, "f", ALICE, ALICE, 0755);
 	const struct rights rights = rights_cached_for(w, "f");
 	set_owner_and_mode(w, "f", BOB, STAFF, 02750);
 	assert_int_equal(as_alice(w, &rights, chmod), -EPERM);
 	set_owner_and_mode(w, "f", ALICE, STAFF, 02750);
 	assert_int_equal(as_alice(w, &rights, chmod), 0);
-	assert_int_equal(stat_of(w, "f").mode, S_IFREG | 0750); /* She is not in the group. */
+	assert_int_equal(record_of(w, "f").mode, S_IFREG | 0750); /* She is not in the group. */
 }
 
 static void racing_create_merges_unless_that_would_expose_its_content(void **state)
@@ -172,7 +172,7 @@ static void racing_create_merges_unless_that_would_expose_its_content(void **sta
 	};
 	struct world *w = *state;
 
-	assert_int_equal(put(w, "f", "1"), 0);
+	assert_int_equal(put_file(w, "f", "1"), 0);
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
 		set_owner_and_mode(w, "", ROOT_UID, ALICE, cases[i].dir);
 		set_owner_and_mode(w, "f", cases[i].uid, ALICE, cases[i].mode);
@@ -183,7 +183,7 @@ static void racing_create_merges_unless_that_would_expose_its_content(void **sta
 			AS_ALICE(w, &rights, .type = COMMAND_WRITE, .key = text("f"), .ino = 999,
 				 .mode = cases[i].made, .write.shared = cases[i].shared,
 				 .write.flags = WRITE_CREATE | WRITE_NUMBERED);
-		uint32_t mode = stat_of(w, "f").mode & 07777;
+		uint32_t mode = record_of(w, "f").mode & 07777;
 		if (cases[i].merged ? error || mode != cases[i].merged : error != -EEXIST)
 			fail_msg("case %zu: error %d, mode %o", i, error, mode);
 	}
@@ -201,10 +201,10 @@ static void a_command_without_checks_stops_apply(void **state)
 						 .bare = true});
 	apply_bytes(w, (struct span){bytes.data, bytes.size});
 	writer_free(&bytes);
-	assert_true(w->out.stopped);
-	assert_int_equal(w->out.result.error, -EPROTONOSUPPORT);
+	assert_true(w->last_outcome.stopped);
+	assert_int_equal(w->last_outcome.result.error, -EPROTONOSUPPORT);
 	apply_bytes(w, (struct span){0});
-	assert_true(w->out.stopped);
+	assert_true(w->last_outcome.stopped);
 	assert_int_equal(mvcc_applied(w->m), 0);
 }
 

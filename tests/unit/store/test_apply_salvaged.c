@@ -14,10 +14,10 @@ static void drop_record(struct world *w, const char *key)
 static void a_prefix_below_a_lost_directory_is_not_deleted(void **state)
 {
 	struct world *w = *state;
-	assert_int_equal(put(w, "d/f", "v"), 0);
+	assert_int_equal(put_file(w, "d/f", "v"), 0);
 	drop_record(w, "d");
 	assert_int_equal(delete_prefix(w, "d/"), -ENOTDIR);
-	assert_int_equal(put(w, "d", "a file takes the name"), 0);
+	assert_int_equal(put_file(w, "d", "a file takes the name"), 0);
 	assert_int_equal(delete_prefix(w, "d/"), -ENOTDIR);
 	assert_true(key_exists(w, "d/f"));
 }
@@ -25,10 +25,10 @@ static void a_prefix_below_a_lost_directory_is_not_deleted(void **state)
 static void commands_fail_if_the_root_record_is_lost(void **state)
 {
 	struct world *w = *state;
-	assert_int_equal(put(w, "f", "v"), 0);
+	assert_int_equal(put_file(w, "f", "v"), 0);
 	drop_record(w, "");
 	assert_int_equal(delete_prefix(w, "f"), -ENOTDIR);
-	assert_int_equal(put(w, "d/g", "v"), -ENOENT);
+	assert_int_equal(put_file(w, "d/g", "v"), -ENOENT);
 }
 
 static void count_d_f(void *ctx, const struct mvcc_event *e)
@@ -42,14 +42,14 @@ static void a_rename_onto_a_lost_directory_can_store_one_key_twice(void **state)
 {
 	struct world *w = *state;
 	int records = 0;
-	assert_int_equal(put(w, "x/f", "v"), 0);
+	assert_int_equal(put_file(w, "x/f", "v"), 0);
 	assert_int_equal(make_dir(w, "d"), 0);
-	uint64_t ino = stat_of(w, "x/f").ino;
-	assert_int_equal(RUN(w, .type = COMMAND_LINK, .ino = ino, .key = text("d/f")), 0);
+	uint64_t ino = record_of(w, "x/f").ino;
+	assert_int_equal(APPLY(w, .type = COMMAND_LINK, .ino = ino, .key = text("d/f")), 0);
 	drop_record(w, "d");
-	assert_int_equal(rename_flags(w, "x", "d", NO_FLAGS), 0);
+	assert_int_equal(rename_with_flags(w, "x", "d", NO_FLAGS), 0);
 	struct rev from = {mvcc_revision(w->m), 0};
-	assert_int_equal(mvcc_records(w->m, &from, 100, count_d_f, &records), 0);
+	assert_int_equal(mvcc_records(w->m, &from, /*records_max=*/100, count_d_f, &records), 0);
 	assert_int_equal(records, 2);
 	assert_content(w, "d/f", "v");
 }

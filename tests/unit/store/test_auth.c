@@ -31,8 +31,8 @@ static int run_payload(struct world *w, struct command c, struct writer *payload
 {
 	c.format = MVCC_FORMAT_6;
 	c.value = writer_span(payload, 0, payload->size);
-	int error = run_no_truncate(w, c);
-	writer_free(&w->out.result.reply);
+	int error = apply_without_truncate(w, c);
+	writer_free(&w->last_outcome.result.reply);
 	writer_free(payload);
 	return error;
 }
@@ -57,8 +57,8 @@ static int run_step(struct world *w, const char *root, struct command_client by,
 
 static int run_lease(struct world *w, uint8_t type, struct command_client by)
 {
-	return RUN(w, .type = type, .format = MVCC_FORMAT_6, .client = by,
-		   .lease = {LEASE_ID, kv_lease_scope(text(ROOT)), 60});
+	return APPLY(w, .type = type, .format = MVCC_FORMAT_6, .client = by,
+		     .lease = {LEASE_ID, kv_lease_scope(text(ROOT)), 60});
 }
 
 /* Turns authentication on at the auth revision 8. The user "app" may read and write from "a" to
@@ -90,7 +90,7 @@ static void apply_checks_the_rights_of_writes_also_after_a_restart(void **state)
 	enable_auth(w);
 	assert_int_equal(mvcc_revision(w->m), revision);
 	assert_int_equal(mvcc_format(w->m), MVCC_FORMAT_AUTH);
-	world_restart(w);
+	restart_store(w);
 	assert_int_equal(STEP(w, nobody, KV_PUT, .range.key = text("a")), -EKEYREJECTED);
 	assert_int_equal(STEP(w, client("stranger", NO_TOKEN), KV_PUT, .range.key = text("a")),
 			 -EACCES);
@@ -103,10 +103,10 @@ static void apply_checks_the_rights_of_writes_also_after_a_restart(void **state)
 	assert_int_equal(STEP(w, app, KV_DELETE, .range = {text("a"), text("c")}, .reads = true),
 			 0);
 	assert_int_equal(CHANGE(w, app, .action = AUTH_DISABLE), -EACCES);
-	assert_int_equal(RUN(w, .type = COMMAND_KV_COMPACT, .format = MVCC_FORMAT_6,
-			     .key = text(ROOT), .client = app),
+	assert_int_equal(APPLY(w, .type = COMMAND_KV_COMPACT, .format = MVCC_FORMAT_6,
+			       .key = text(ROOT), .client = app),
 			 -EACCES);
-	assert_int_equal(put(w, ROOT "/file", "of a mount"), 0);
+	assert_int_equal(put_file(w, ROOT "/file", "of a mount"), 0);
 }
 
 static void a_lease_needs_the_right_to_write_all_its_keys(void **state)
@@ -180,7 +180,7 @@ static void largest_auth_state_fits_a_snapshot_and_can_be_disabled(void **state)
 	assert_int_equal(error, -ENOSPC);
 	assert_int_equal(count, AUTH_STATE_BYTES_MAX / sizeof(key));
 	assert_true(AUTH_STATE_BYTES_MAX + 8192 <= DUMP_CHUNK_BYTES_MAX);
-	world_restart(w);
+	restart_store(w);
 	assert_int_equal(CHANGE(w, root, .action = AUTH_DISABLE), 0);
 	assert_int_equal(STEP(w, nobody, KV_PUT, .range.key = text("z")), 0);
 }
@@ -241,7 +241,8 @@ static void a_range_is_covered_if_each_of_its_keys_is(void **state)
 			assert_int_equal(auth_add_grant(&s, roles[i % 3], &grants[i]), 0);
 		}
 		assert_int_equal(auth_state_encode(&s, &bytes), 0);
-		assert_int_equal(auth_realm_new(writer_span(&bytes, 0, bytes.size), &realm), 0);
+		assert_int_equal(
+			auth_realm_new(writer_span(&bytes, /*offset=*/0, bytes.size), &realm), 0);
 		const struct kv_range range = random_range(&seed);
 		bool covered = true;
 		for (size_t i = 0; i < sizeof(keys) / sizeof(*keys); i++)
@@ -267,7 +268,7 @@ static void a_reversed_range_is_denied_across_the_start_of_a_grant(void **state)
 	auth_add_user_role(&s, text("u"), text("r"));
 	auth_add_grant(&s, text("r"), &(struct auth_grant){AUTH_READ, text("b"), text("e")});
 	assert_int_equal(auth_state_encode(&s, &bytes), 0);
-	assert_int_equal(auth_realm_new(writer_span(&bytes, 0, bytes.size), &realm), 0);
+	assert_int_equal(auth_realm_new(writer_span(&bytes, /*offset=*/0, bytes.size), &realm), 0);
 	const struct kv_range inside = {text("d"), text("c")}, across = {text("d"), text("a")};
 	assert_true(auth_realm_covers(realm, realm->state.users, AUTH_READ, &inside));
 	assert_false(auth_realm_covers(realm, realm->state.users, AUTH_READ, &across));
@@ -288,7 +289,7 @@ static void token_is_invalid_if_altered_or_from_another_cluster(void **state)
 	struct auth_state s = {.revision = 5, .secret = {1}};
 	char token[AUTH_TOKEN_TEXT_BYTES + 7] = "Bearer ";
 	(void)state;
-	auth_token_issue(&s, OUR_CLUSTER, text("app"), 1000, token + 7);
+	auth_token_issue(&s, OUR_CLUSTER, text("app"), /*now_s=*/1000, token + 7);
 	assert_true(verifies(&s, OUR_CLUSTER, token) && verifies(&s, OUR_CLUSTER, token + 7));
 	assert_false(verifies(&s, OTHER_CLUSTER, token));
 	for (char *at = token + 7; *at; at++) {
@@ -341,15 +342,15 @@ static void password_check_needs_the_right_password_and_a_bcrypt_hash(void **sta
 	sem_init(&ended, 0, 0);
 	struct passwords *p = passwords_new(wake, &ended);
 	for (size_t i = 0; i < 4; i++) {
-		passwords_submit(p, 0, "U*U", text(hashes[i]), p);
+		passwords_submit(p, /*party=*/0, "U*U", text(hashes[i]), p);
 		assert_int_equal(next_result(p, &ended).error, i == 0 ? 0 : -EACCES);
 	}
-	passwords_submit(p, 0, "word", (struct span){0}, p);
+	passwords_submit(p, /*party=*/0, "word", (struct span){0}, p);
 	const struct password_result made = next_result(p, &ended);
 	assert_memory_equal(made.hash, "$2a$10$", 7);
-	passwords_submit(p, 0, "word", text(made.hash), p);
+	passwords_submit(p, /*party=*/0, "word", text(made.hash), p);
 	assert_int_equal(next_result(p, &ended).error, 0);
-	passwords_submit(p, 0, "wore", text(made.hash), p);
+	passwords_submit(p, /*party=*/0, "wore", text(made.hash), p);
 	assert_int_equal(next_result(p, &ended).error, -EACCES);
 	passwords_free(p);
 }
@@ -365,8 +366,8 @@ static void login_flood_is_bounded_and_does_not_starve_other_clients(void **stat
 	sem_init(&ended, 0, 0);
 	struct passwords *p = passwords_new(wake, &ended);
 	for (unsigned i = 0; i < 2 * PASSWORD_JOBS_MAX; i++)
-		passwords_submit(p, 1, "guess", hash, &flood);
-	passwords_submit(p, 2, "word", hash, &other);
+		passwords_submit(p, /*party=*/1, "guess", hash, &flood);
+	passwords_submit(p, /*party=*/2, "word", hash, &other);
 	struct password_result r;
 	while ((r = next_result(p, &ended)).owner == &flood)
 		++*(r.error == -EBUSY ? &refused : &checked);

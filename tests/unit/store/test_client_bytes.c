@@ -211,7 +211,7 @@ static void message_of_a_save_travels_as_the_key(void **state)
 	(void)state;
 	struct writer w = {0};
 
-	kv_encode(&w, &(struct kv){.message = {"m", 1}}, 0);
+	kv_encode(&w, &(struct kv){.message = {"m", 1}}, /*value_size=*/0);
 	assert_bytes(&w, "010000006d 0000000000000000 0000000000000000 00000000 00000000 00 "
 			 "0000000000000000 0000000000000000 00000000");
 	writer_free(&w);

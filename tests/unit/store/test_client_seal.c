@@ -242,9 +242,9 @@ static void request_delayed_beyond_the_limit_is_rejected(void **state)
 	uint8_t session[SEALED_SESSION_BYTES];
 	open_session(s, session);
 	make_request(s, s->our_secret, session, /*seq=*/1);
-	replay_guard_limit_delay(s->guard, 1);
+	replay_guard_limit_delay(s->guard, /*delay_ns=*/1);
 	assert_int_equal(guard_check(s), REPLAY_GUARD_REPLY);
-	replay_guard_limit_delay(s->guard, 0);
+	replay_guard_limit_delay(s->guard, /*delay_ns=*/0);
 	assert_int_equal(guard_check(s), REPLAY_GUARD_REPLY);
 }
 
@@ -423,7 +423,7 @@ static void client_with_a_wrong_or_missing_secret_is_refused_and_counted(void **
 	const struct rpc_request r = {
 		.type = REQUEST_PUT, .key = span_of("k"), .value = span_of("v")};
 	node_open(n, n->our_secret);
-	assert_int_equal(ask(n, n->tcp, NULL, &r, &call), -EACCES);
+	assert_int_equal(ask(n, n->tcp, /*secret=*/NULL, &r, &call), -EACCES);
 	assert_non_null(memmem(call.response.text.data, call.response.text.size, "--secret", 8));
 	client_call_done(&call);
 	assert_int_equal(refused_count(n), 1);
@@ -433,7 +433,7 @@ static void client_with_a_wrong_or_missing_secret_is_refused_and_counted(void **
 	client_call_done(&call);
 	assert_int_equal(refused_count(n), 2);
 	/* The local endpoint is guarded by the mode of its socket. */
-	assert_int_equal(ask(n, n->dir, NULL, &r, &call), 0);
+	assert_int_equal(ask(n, n->dir, /*secret=*/NULL, &r, &call), 0);
 	client_call_done(&call);
 	assert_int_equal(ask(n, n->dir, n->wrong_secret, &r, &call), 0);
 	client_call_done(&call);
@@ -462,7 +462,7 @@ static void a_replayed_write_is_not_applied_again(void **state)
 	node_open(n, n->our_secret);
 	snprintf(url, sizeof(url), "tcp://%s", n->tcp);
 	struct channel *c = channel_open(url, n->our_secret, &error);
-	struct channel *attacker = channel_open(url, NULL, &error);
+	struct channel *attacker = channel_open(url, /*secret=*/NULL, &error);
 	assert_true(c && attacker);
 	request_encode(&request, &(struct rpc_request){.type = REQUEST_PUT,
 						       .key = span_of("k"),
@@ -497,7 +497,7 @@ static void a_replayed_write_is_not_applied_again(void **state)
 	store_close(n->store);
 	node_open(n, n->our_secret);
 	store_status(n->store, &status);
-	attacker = channel_open(url, NULL, &error);
+	attacker = channel_open(url, /*secret=*/NULL, &error);
 	assert_non_null(attacker);
 	for (int i = 0; i < WAIT_MS && channel_send(attacker, again) != 0; i++)
 		poll(NULL, 0, 1);
@@ -539,7 +539,7 @@ static void an_endpoint_over_tcp_needs_a_secret(void **state)
 	char tcp[64];
 	memcpy(tcp, n->tcp, sizeof(tcp));
 	n->tcp[0] = '\0';
-	node_open(n, NULL);
+	node_open(n, /*secret=*/NULL);
 	endpoint_stop(n->endpoint);
 	n->endpoint = NULL;
 	assert_int_equal(endpoint_start(n->store, n->dir, tcp, &n->endpoint, &n->why), -EACCES);

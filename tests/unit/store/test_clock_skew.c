@@ -116,10 +116,10 @@ static void clocks_of_removed_members_are_forgotten(void **state)
 	for (uint64_t id = 2; id < 2 + RAFT_MEMBERS_MAX + 3; id++)
 		report_clock(&c, id, /*ahead_ns=*/0);
 	clocks_retain(&c, &three);
-	assert_true(clocks_of(&c, /*id=*/3, 0, &wall_ns));
-	assert_false(clocks_of(&c, /*id=*/4, 0, &wall_ns));
+	assert_true(clocks_of(&c, /*id=*/3, /*mono_ns=*/0, &wall_ns));
+	assert_false(clocks_of(&c, /*id=*/4, /*mono_ns=*/0, &wall_ns));
 	report_clock(&c, /*id=*/40, /*ahead_ns=*/0);
-	assert_true(clocks_of(&c, /*id=*/40, 0, &wall_ns));
+	assert_true(clocks_of(&c, /*id=*/40, /*mono_ns=*/0, &wall_ns));
 }
 
 static void notes_are_decoded_as_they_were_encoded(void **state)

@@ -290,7 +290,7 @@ static void identity_and_time_are_stamped_in_place(void **state)
 	struct command_id peeked;
 	struct command c;
 	command_stamp_id(w.data, &id);
-	command_stamp_time(w.data, 1234567890123);
+	command_stamp_time(w.data, /*time_ns=*/1234567890123);
 	assert_int_equal(command_peek_id((struct span){w.data, w.size}, &peeked), 0);
 	assert_memory_equal(&peeked, &id, sizeof(id));
 	assert_int_equal(command_decode((struct span){w.data, w.size}, &c), 0);

@@ -22,17 +22,17 @@ static void compact_revision_is_readable_but_older_revisions_are_not(void **stat
 	put_file(f, "d/b", "other");
 	uint64_t last = put_file(f, "d/a", "three");
 	assert_int_equal(last, 6);
-	compact_to(f, 5);
+	compact_to(f, /*revision=*/5);
 	assert_int_equal(mvcc_compact_revision(f->m), 5);
-	assert_string_equal(content(f, "d/a", 5), "two");
-	assert_string_equal(content(f, "d/a", 6), "three");
-	assert_string_equal(content(f, "d/a", 0), "three");
-	assert_string_equal(content(f, "d/a", 4), "ENODATA");
-	assert_string_equal(names(f, "d", 5), "a b ");
-	assert_int_equal(mvcc_list(f->m, text("d"), 4, &list), -ENODATA);
+	assert_string_equal(content_or_error(f, "d/a", /*revision=*/5), "two");
+	assert_string_equal(content_or_error(f, "d/a", /*revision=*/6), "three");
+	assert_string_equal(content_or_error(f, "d/a", /*revision=*/0), "three");
+	assert_string_equal(content_or_error(f, "d/a", /*revision=*/4), "ENODATA");
+	assert_string_equal(names_in_dir(f, "d", /*revision=*/5), "a b ");
+	assert_int_equal(mvcc_list(f->m, text("d"), /*revision=*/4, &list), -ENODATA);
 	uint64_t keys = 7;
-	assert_int_equal(mvcc_count(f->m, text(""), text(""), 4, &keys), -ENODATA);
-	assert_int_equal(mvcc_count(f->m, text(""), text(""), 5, &keys), 0);
+	assert_int_equal(mvcc_count(f->m, text(""), text(""), /*revision=*/4, &keys), -ENODATA);
+	assert_int_equal(mvcc_count(f->m, text(""), text(""), /*revision=*/5, &keys), 0);
 	assert_int_equal(keys, 3);
 	assert_int_equal(mvcc_history(f->m, text("d/a"), &versions, &count), 0);
 	assert_int_equal(count, 2);
@@ -41,8 +41,8 @@ static void compact_revision_is_readable_but_older_revisions_are_not(void **stat
 	assert_int_equal(versions[1].rev.main, 6);
 	free(versions);
 	store_restart(f);
-	assert_string_equal(content(f, "d/a", 5), "two");
-	assert_string_equal(content(f, "d/a", 4), "ENODATA");
+	assert_string_equal(content_or_error(f, "d/a", /*revision=*/5), "two");
+	assert_string_equal(content_or_error(f, "d/a", /*revision=*/4), "ENODATA");
 }
 
 static void history_is_the_same_before_and_after_background_deletion(void **state)
@@ -53,8 +53,8 @@ static void history_is_the_same_before_and_after_background_deletion(void **stat
 	put_dir(f, "d");
 	put_file(f, "gone", "x");
 	delete_key(f, "gone");
-	touch_dir(f, "d", 3);
-	touch_dir(f, "d", 4);
+	touch_dir(f, "d", /*nlink=*/3);
+	touch_dir(f, "d", /*nlink=*/4);
 	/* Without a flush, LMDB has not seen the compact revision, so nothing is deleted yet. */
 	set_compact_revision(f, 6);
 	for (int round = 0; round < 2; round++) {
@@ -78,7 +78,7 @@ static void tombstone_is_kept_until_compaction_passes_its_revision(void **state)
 	put_file(f, "other", "y");
 	compact_to(f, died);
 	assert_non_null(index_find(&f->m->index, text("k")));
-	assert_string_equal(content(f, "k", died), "ENOENT");
+	assert_string_equal(content_or_error(f, "k", died), "ENOENT");
 	assert_int_equal(mvcc_history(f->m, text("k"), &versions, &count), 0);
 	assert_int_equal(count, 1);
 	assert_true(versions[0].tombstone);
@@ -88,7 +88,7 @@ static void tombstone_is_kept_until_compaction_passes_its_revision(void **state)
 	assert_int_equal(mvcc_history(f->m, text("k"), &versions, &count), -ENOENT);
 	store_restart(f);
 	assert_null(index_find(&f->m->index, text("k")));
-	assert_string_equal(content(f, "other", 0), "y");
+	assert_string_equal(content_or_error(f, "other", /*revision=*/0), "y");
 }
 
 static void compaction_keeps_one_record_of_a_busy_directory(void **state)
@@ -120,11 +120,11 @@ static void random_compactions_of_random_histories_match_the_model(void **state)
 		uint64_t last = mvcc_revision(m.f->m);
 		m.compact_rev += 1 + model_random(&m, last - m.compact_rev);
 		compact_to(m.f, m.compact_rev);
-		assert_revisions_match_model(&m, 7);
+		assert_revisions_match_model(&m, /*stride=*/7);
 		assert_only_needed_data_left(&m);
 		if (round % 3 == 2) {
 			store_restart(m.f);
-			assert_revisions_match_model(&m, 31);
+			assert_revisions_match_model(&m, /*stride=*/31);
 			assert_only_needed_data_left(&m);
 		}
 	}
@@ -169,7 +169,7 @@ static size_t run_and_kill(struct model *m)
 	assert_true(child >= 0);
 	if (child == 0) {
 		struct error why;
-		if (store_try(m->f, CLUSTER, &why) == 0)
+		if (store_try_open(m->f, CLUSTER, &why) == 0)
 			for (;;)
 				poll(NULL, 0, -1);
 		_exit(1);
@@ -205,9 +205,9 @@ static void a_crash_at_any_point_of_compaction_leaves_a_correct_store(void **sta
 		crashes++;
 	assert_in_range(crashes, 3, 100);
 	store_start(m.f);
-	assert_revisions_match_model(&m, 23);
+	assert_revisions_match_model(&m, /*stride=*/23);
 	await_compacted(m.f, m.compact_rev);
-	assert_revisions_match_model(&m, 101);
+	assert_revisions_match_model(&m, /*stride=*/101);
 	assert_only_needed_data_left(&m);
 	model_free(&m);
 }
@@ -227,9 +227,9 @@ static void put_blocks(struct fixture *f, uint64_t ino, char byte, uint32_t bloc
 
 static uint64_t write_blocks(struct fixture *f, uint64_t ino, char byte, uint32_t blocks)
 {
-	begin(f);
+	begin_command(f);
 	put_blocks(f, ino, byte, blocks);
-	return end(f);
+	return end_command(f);
 }
 
 static void assert_filled_with(struct fixture *f, const struct record *r, char byte)
@@ -247,9 +247,9 @@ static void a_record_that_is_being_read_keeps_its_blocks(void **state)
 	struct record reader = {0}, second = {0};
 	uint64_t records, blocks;
 	write_blocks(f, LARGE_INO, 'a', /*blocks=*/20);
-	assert_int_equal(mvcc_get(f->m, text("large"), 0, &reader), 0);
+	assert_int_equal(mvcc_get(f->m, text("large"), /*revision=*/0, &reader), 0);
 	write_blocks(f, LARGE_INO, 'b', /*blocks=*/20);
-	assert_int_equal(mvcc_get(f->m, text("large"), 0, &second), 0);
+	assert_int_equal(mvcc_get(f->m, text("large"), /*revision=*/0, &second), 0);
 	write_blocks(f, LARGE_INO, 'c', /*blocks=*/20);
 	uint64_t last = put_file(f, "x", "x");
 	compact_to(f, last);
@@ -285,8 +285,8 @@ static void compaction_keeps_a_hole_that_hides_a_pinned_block(void **state)
 	struct record reader = {0}, now = {0};
 	char byte;
 	write_blocks(f, LARGE_INO, 'a', /*blocks=*/2);
-	assert_int_equal(mvcc_get(f->m, text("large"), 0, &reader), 0);
-	begin(f); /* The file is truncated to one block, and extended again with zeros. */
+	assert_int_equal(mvcc_get(f->m, text("large"), /*revision=*/0, &reader), 0);
+	begin_command(f); /* The file is truncated to one block, and extended again with zeros. */
 	mvcc_put_block(f->m, LARGE_INO, 1, (struct span){NULL, 0});
 	struct record r = {.mode = S_IFREG | 0644,
 			   .nlink = 1,
@@ -296,9 +296,9 @@ static void compaction_keeps_a_hole_that_hides_a_pinned_block(void **state)
 			   .size = 2 * MVCC_BLOCK_BYTES};
 	r.modified.main = mvcc_next_revision(f->m);
 	mvcc_put(f->m, &r);
-	compact_to(f, end(f));
+	compact_to(f, end_command(f));
 	assert_filled_with(f, &reader, 'a');
-	assert_int_equal(mvcc_get(f->m, text("large"), 0, &now), 0);
+	assert_int_equal(mvcc_get(f->m, text("large"), /*revision=*/0, &now), 0);
 	assert_int_equal(mvcc_read(f->m, &now, MVCC_BLOCK_BYTES, &byte, 1), 1);
 	assert_int_equal(byte, 0);
 	record_done(&now);
@@ -311,7 +311,7 @@ static void pinned_blocks_are_freed_after_a_restart(void **state)
 	struct record reader = {0};
 	uint64_t records, blocks;
 	write_blocks(f, LARGE_INO, 'a', /*blocks=*/20);
-	assert_int_equal(mvcc_get(f->m, text("large"), 0, &reader), 0);
+	assert_int_equal(mvcc_get(f->m, text("large"), /*revision=*/0, &reader), 0);
 	delete_key(f, "large");
 	uint64_t last = put_file(f, "x", "x");
 	compact_to(f, last);
@@ -346,9 +346,9 @@ static uint64_t busy_cycle(struct fixture *f, uint64_t *ino)
 	memset(data, 'x', sizeof data);
 	for (int i = 0; i < 1500; i++) {
 		snprintf(key, sizeof key, "small/%d", i % 50);
-		begin(f);
-		put(f, key, S_IFREG | 0644, data, sizeof data);
-		end(f);
+		begin_command(f);
+		put_key(f, key, S_IFREG | 0644, data, sizeof data);
+		end_command(f);
 		snprintf(key, sizeof key, ".tmp.%llu", (unsigned long long)++*ino);
 		put_file(f, key, "saved");
 		last = delete_key(f, key);
@@ -413,10 +413,10 @@ static void revision_at_returns_the_newest_revision_up_to_a_time(void **state)
 	 * records each. Some end up in LMDB and some in the write buffer. */
 	for (int i = 1; i <= 9000; i++) {
 		f->now = first_ns + i * 10 - 1;
-		begin(f);
-		put(f, "k", S_IFREG | 0644, "y", 1);
-		put(f, "l", S_IFREG | 0644, "y", 1);
-		end(f);
+		begin_command(f);
+		put_key(f, "k", S_IFREG | 0644, "y", 1);
+		put_key(f, "l", S_IFREG | 0644, "y", 1);
+		end_command(f);
 		if (i == 6000)
 			assert_int_equal(mvcc_flush(f->m), 0);
 	}
@@ -515,7 +515,7 @@ static void a_record_that_the_index_lacks_is_a_disk_error(void **state)
 	struct fixture *f = *state;
 	put_revisions_2_to_9(f);
 	move_record(f, /*from=*/7, /*to=*/1);
-	assert_compaction_fails(f, 9);
+	assert_compaction_fails(f, /*revision=*/9);
 }
 
 static void records_out_of_order_are_a_disk_error(void **state)
@@ -525,7 +525,7 @@ static void records_out_of_order_are_a_disk_error(void **state)
 	mvcc_close(f->m);
 	overwrite_key(f, /*from=*/7, /*to=*/1);
 	store_start(f);
-	assert_compaction_fails(f, 9);
+	assert_compaction_fails(f, /*revision=*/9);
 }
 
 /* A snapshot can hold such a revision. So can a salvaged store, after a rename onto a lost
@@ -534,16 +534,16 @@ static void compaction_keeps_the_later_of_two_records_in_one_revision(void **sta
 {
 	struct fixture *f = *state;
 	uint64_t records, blocks;
-	begin(f);
-	put(f, "k", S_IFREG | 0644, "first", 5);
-	put(f, "k", S_IFREG | 0644, "later", 5);
-	end(f);
+	begin_command(f);
+	put_key(f, "k", S_IFREG | 0644, "first", 5);
+	put_key(f, "k", S_IFREG | 0644, "later", 5);
+	end_command(f);
 	compact_to(f, put_file(f, "other", "v"));
 	count_stored(f, &records, &blocks);
 	assert_int_equal(records, 3);
-	assert_string_equal(content(f, "k", 0), "later");
+	assert_string_equal(content_or_error(f, "k", /*revision=*/0), "later");
 	store_restart(f);
-	assert_string_equal(content(f, "k", 0), "later");
+	assert_string_equal(content_or_error(f, "k", /*revision=*/0), "later");
 }
 
 int main(void)

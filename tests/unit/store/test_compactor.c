@@ -14,7 +14,7 @@
 static uint64_t edit_conf(struct leader *l)
 {
 	const uint64_t spring = save_text(l, "conf", "spring");
-	leader_wait(l, DAY);
+	leader_advance_clock(l, DAY);
 	save_text(l, "conf", "summer");
 	return spring;
 }
@@ -25,7 +25,7 @@ static uint64_t save_daily(struct leader *l, const char *key, int days, size_t b
 	const uint64_t first = mvcc_revision(l->world.m) + 1;
 	for (int i = 0; i < days; i++) {
 		save_noise(l, key, bytes, first + (uint64_t)i);
-		leader_wait(l, DAY);
+		leader_advance_clock(l, DAY);
 	}
 	return first;
 }
@@ -34,7 +34,7 @@ static void nothing_is_deleted_for_its_age(void **state)
 {
 	struct leader *l = *state;
 	const uint64_t spring = edit_conf(l);
-	leader_wait(l, 9000 * DAY);
+	leader_advance_clock(l, 9000 * DAY);
 	leader_settle(l);
 	assert_true(has_content(l, "conf", spring, text("spring")));
 }
@@ -43,7 +43,7 @@ static void explicit_retain_deletes_for_age(void **state)
 {
 	struct leader *l = *state;
 	l->config.retain_extra = false;
-	const uint64_t first = save_daily(l, "f", 20, 8);
+	const uint64_t first = save_daily(l, "f", /*days=*/20, 8);
 	leader_settle(l);
 	assert_int_equal(mvcc_compact_revision(l->world.m), first + 13);
 }
@@ -52,7 +52,8 @@ static void a_large_file_pays_for_itself_but_keeps_its_week(void **state)
 {
 	struct leader *l = *state;
 	leader_set_quota(l, 16 * MIB);
-	const uint64_t spring = edit_conf(l), first = save_daily(l, "conf.gz", 30, 256 * KIB);
+	const uint64_t spring = edit_conf(l),
+		       first = save_daily(l, "conf.gz", /*days=*/30, 256 * KIB);
 	leader_settle(l);
 	assert_true(has_content(l, "conf", spring, text("spring")));
 	/* 7/8 of the budget has room for three versions. The week has seven more. */
@@ -69,8 +70,8 @@ static void a_file_that_is_renamed_into_place_needs_one_cut(void **state)
 	for (uint64_t i = 0; i < 30; i++) {
 		snprintf(name, sizeof(name), "sed%u", (unsigned)(i * 7 % 30));
 		save_noise(l, name, 256 * KIB, i);
-		DO(l, .type = COMMAND_RENAME, .key = text(name), .key2 = text("list"));
-		leader_wait(l, DAY);
+		LEADER_APPLY(l, .type = COMMAND_RENAME, .key = text(name), .key2 = text("list"));
+		leader_advance_clock(l, DAY);
 	}
 	leader_settle(l);
 	assert_in_range(l->in.stats.used_bytes, 10 * 256 * KIB, 11 * 256 * KIB);
@@ -85,16 +86,17 @@ static void cheap_names_among_costly_ones_are_spared(void **state)
 	const uint64_t spring = edit_conf(l);
 	for (int i = 0; i < 52; i++) { /* No prefix takes a sixteenth of the budget. */
 		snprintf(name, sizeof(name), "%c.gz", (i < 26 ? 'A' : 'a') + i % 26);
-		save_daily(l, name, 2, 40 * KIB);
+		save_daily(l, name, /*days=*/2, 40 * KIB);
 	}
 	leader_settle(l);
-	assert_int_equal(get_error(l, "A.gz", spring + 2), -ENODATA);
+	assert_int_equal(error_of_get(l, "A.gz", spring + 2), -ENODATA);
 	assert_true(has_content(l, "conf", spring, text("spring")));
 }
 
 static void open_root_to_users(struct leader *l)
 {
-	DO(l, .type = COMMAND_SETATTR, .key = text(""), .set.mask = SET_MODE, .mode = 01777);
+	LEADER_APPLY(l, .type = COMMAND_SETATTR, .key = text(""), .set.mask = SET_MODE,
+		     .mode = 01777);
 }
 
 static void a_user_cannot_steer_a_cut_onto_a_short_lived_file_of_root(void **state)
@@ -104,17 +106,17 @@ static void a_user_cannot_steer_a_cut_onto_a_short_lived_file_of_root(void **sta
 	leader_set_quota(l, 16 * MIB);
 	open_root_to_users(l);
 	const uint64_t note = save_text(l, "note50", "root's");
-	DO(l, .type = COMMAND_UNLINK, .key = text("note50"));
+	LEADER_APPLY(l, .type = COMMAND_UNLINK, .key = text("note50"));
 	l->world.uid = USER;
 	for (uint64_t i = 0; i < 10; i++) {
 		snprintf(name, sizeof(name), "note%c1", (char)('0' + i));
 		save_noise(l, name, 256 * KIB, i);
-		DO(l, .type = COMMAND_UNLINK, .key = text(name));
+		LEADER_APPLY(l, .type = COMMAND_UNLINK, .key = text(name));
 	}
 	l->world.uid = ROOT_UID;
-	leader_wait(l, 8 * DAY);
+	leader_advance_clock(l, 8 * DAY);
 	leader_settle(l);
-	assert_int_equal(get_error(l, "note01", note + 2), -ENODATA);
+	assert_int_equal(error_of_get(l, "note01", note + 2), -ENODATA);
 	assert_true(has_content(l, "note50", note, text("root's")));
 }
 
@@ -123,20 +125,20 @@ static void a_user_who_renames_a_file_of_root_pays_for_that(void **state)
 	struct leader *l = *state;
 	char from[32] = "home/a", to[32];
 	leader_set_quota(l, 16 * MIB);
-	const uint64_t zone = save_daily(l, "zone", 3, 100 * KIB);
-	DO(l, .type = COMMAND_MKDIR, .key = text("home"), .mode = 0777);
-	save_noise(l, from, 1500, 1);
+	const uint64_t zone = save_daily(l, "zone", /*days=*/3, 100 * KIB);
+	LEADER_APPLY(l, .type = COMMAND_MKDIR, .key = text("home"), .mode = 0777);
+	save_noise(l, from, 1500, /*seed=*/1);
 	l->world.uid = USER;
 	for (int i = 0; i < 600; i++) { /* Each prefix costs less than the zone. */
 		snprintf(to, sizeof(to), "home/%c%d", 'a' + i % 12, i);
-		DO(l, .type = COMMAND_RENAME, .key = text(from), .key2 = text(to));
+		LEADER_APPLY(l, .type = COMMAND_RENAME, .key = text(from), .key2 = text(to));
 		memcpy(from, to, sizeof(from));
 	}
 	l->world.uid = ROOT_UID;
-	leader_wait(l, 8 * DAY);
+	leader_advance_clock(l, 8 * DAY);
 	leader_settle(l);
 	assert_int_not_equal(l->cuts, 0);
-	assert_int_equal(get_error(l, "zone", zone), 0);
+	assert_int_equal(error_of_get(l, "zone", zone), 0);
 }
 
 /* The user puts a cheap name between each two costly ones, all with a long common prefix. */
@@ -155,10 +157,10 @@ static void a_user_cannot_fill_the_table_with_long_names(void **state)
 			snprintf(name, sizeof(name), "u%0250d", round * 1000 + i);
 			save_text(l, name, "x");
 			if (i % 2)
-				DO(l, .type = COMMAND_UNLINK, .key = text(name));
+				LEADER_APPLY(l, .type = COMMAND_UNLINK, .key = text(name));
 		}
 		l->world.uid = ROOT_UID;
-		leader_wait(l, 8 * DAY);
+		leader_advance_clock(l, 8 * DAY);
 		save_text(l, "tick", "");
 		leader_settle(l);
 		assert_int_equal(l->compactor.search.error, 0);
@@ -179,16 +181,16 @@ static void a_user_cannot_fill_the_table_by_moving_a_tree(void **state)
 	const uint64_t spring = edit_conf(l);
 	l->world.uid = USER;
 	for (int depth = 0; depth < 14; depth++) {
-		DO(l, .type = COMMAND_MKDIR, .key = text(key), .mode = 0755);
+		LEADER_APPLY(l, .type = COMMAND_MKDIR, .key = text(key), .mode = 0755);
 		snprintf(strchr(key, '\0'), 256, depth ? "/%0250d" : "/%d", 0);
 	}
 	for (int i = 1; i <= 400; i++) {
 		l->world.uid = USER;
 		snprintf(to, sizeof(to), "p%d", i);
-		DO(l, .type = COMMAND_MKDIR, .key = text(to), .mode = 0755);
+		LEADER_APPLY(l, .type = COMMAND_MKDIR, .key = text(to), .mode = 0755);
 		snprintf(from, sizeof(from), "p%d/0", i - 1);
 		snprintf(to, sizeof(to), "p%d/0", i);
-		DO(l, .type = COMMAND_RENAME, .key = text(from), .key2 = text(to));
+		LEADER_APPLY(l, .type = COMMAND_RENAME, .key = text(from), .key2 = text(to));
 		l->world.uid = ROOT_UID;
 		if (i % 10 == 0)
 			leader_settle(l);
@@ -215,11 +217,11 @@ static void a_store_that_is_full_of_current_files_keeps_its_small_history(void *
 	struct leader *l = *state;
 	leader_set_quota(l, 4 * MIB);
 	const uint64_t spring = edit_conf(l);
-	save_noise(l, "large", 4 * MIB - 128 * KIB, 1);
+	save_noise(l, "large", 4 * MIB - 128 * KIB, /*seed=*/1);
 	leader_settle(l);
 	assert_true(has_content(l, "conf", spring, text("spring")));
 	/* The searches so far have found nothing, but now there is something. */
-	DO(l, .type = COMMAND_UNLINK, .key = text("large"));
+	LEADER_APPLY(l, .type = COMMAND_UNLINK, .key = text("large"));
 	leader_settle(l);
 	assert_true(has_content(l, "conf", spring, text("spring")));
 	assert_in_range(l->in.stats.used_bytes, 0, MIB);
@@ -229,8 +231,8 @@ static void run_draft_step(struct leader *l, struct draft_step step)
 {
 	struct writer value = {0};
 	draft_step_encode(&value, &step);
-	DO(l, .type = COMMAND_DRAFT, .lease.id = 77, .value = span_of_writer(&value),
-	   .space.room = UINT64_MAX);
+	LEADER_APPLY(l, .type = COMMAND_DRAFT, .lease.id = 77, .value = span_of_writer(&value),
+		     .space.room = UINT64_MAX);
 	writer_free(&value);
 }
 
@@ -246,7 +248,7 @@ static void history_that_a_draft_holds_does_not_cost_all_paths_theirs(void **sta
 		save_noise(l, "dump", 256 * KIB, i);
 	leader_settle(l);
 	assert_int_equal(l->cuts, 0);
-	DO(l, .type = COMMAND_LEASE_REVOKE, .lease.id = 77);
+	LEADER_APPLY(l, .type = COMMAND_LEASE_REVOKE, .lease.id = 77);
 	leader_settle(l);
 	assert_int_equal(l->cuts, 1);
 	assert_true(has_content(l, "conf", spring, text("spring")));
@@ -258,9 +260,9 @@ static void all_paths_lose_history_if_no_cut_helps(void **state)
 	struct leader *l = *state;
 	char name[32];
 	leader_set_quota(l, 2 * MIB);
-	DO(l, .type = COMMAND_MKDIR, .key = text("d"), .mode = 0755);
-	DO(l, .type = COMMAND_SETXATTR, .key = text("d"), .key2 = text("user.x"),
-	   .value = {noise(400, 1), 400});
+	LEADER_APPLY(l, .type = COMMAND_MKDIR, .key = text("d"), .mode = 0755);
+	LEADER_APPLY(l, .type = COMMAND_SETXATTR, .key = text("d"), .key2 = text("user.x"),
+		     .value = {noise(400, /*seed=*/1), 400});
 	for (int i = 0; i < 2900; i++) {
 		snprintf(name, sizeof(name), "d/%d", i);
 		save_text(l, name, "");
@@ -276,10 +278,10 @@ static void a_mixed_cluster_makes_no_cuts_and_compacts_only_when_full(void **sta
 	struct leader *l = *state;
 	l->in.format = MVCC_FORMAT_9;
 	leader_set_quota(l, 8 * MIB);
-	save_daily(l, "dump", 20, 256 * KIB);
+	save_daily(l, "dump", /*days=*/20, 256 * KIB);
 	leader_settle(l);
 	assert_int_equal(mvcc_whole_revision(l->world.m), 0);
-	save_daily(l, "dump", 10, 256 * KIB);
+	save_daily(l, "dump", /*days=*/10, 256 * KIB);
 	leader_settle(l);
 	assert_int_equal(l->cuts, 0);
 	assert_in_range(l->in.stats.used_bytes, 5 * MIB, 7 * MIB);
@@ -303,7 +305,7 @@ static void timed(struct years *y, struct command c)
 	struct leader *l = y->l;
 	const bool cutting = l->compactor.search.running || mvcc_sweep_is_pending(l->world.m);
 	const int64_t began_ns = clock_mono_ns();
-	leader_run(l, c);
+	leader_apply(l, c);
 	y->slowest_ns[cutting] = MAX(y->slowest_ns[cutting], clock_mono_ns() - began_ns);
 }
 
@@ -356,7 +358,7 @@ static void pass_day(struct years *y, unsigned day)
 		TIMED(y, .type = COMMAND_PUT, .key = text("etc/cron.log"),
 		      .value = {noise(number % 50 * 30, day), number % 50 * 30});
 		put_as_etcd_client(y, number);
-		leader_wait(y->l, DAY / y->scale / 4);
+		leader_advance_clock(y->l, DAY / y->scale / 4);
 		leader_step(y->l);
 	}
 }
@@ -386,7 +388,7 @@ static void three_years_keep_every_edit_and_level_off(void **state)
 	uint64_t used[YEARS];
 	char key[32];
 	leader_set_quota(y.l, y.scale > 1 ? 512 * MIB : 32 * MIB);
-	DO(y.l, .type = COMMAND_MKDIR, .key = text("etc"), .mode = 0755);
+	LEADER_APPLY(y.l, .type = COMMAND_MKDIR, .key = text("etc"), .mode = 0755);
 	for (unsigned day = 0; day < DAYS; day++) {
 		pass_day(&y, day);
 		if (day % 365 == 364 || (y.scale > 1 && day % 73 == 72))

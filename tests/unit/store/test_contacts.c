@@ -108,10 +108,10 @@ static void transfers_that_do_not_help_become_rare_but_never_stop(void **state)
 {
 	struct world w = {.leader = 1, .lags[5] = true};
 	(void)state;
-	run_with_wrong_mtu(&w, 300);
+	run_with_wrong_mtu(&w, /*seconds=*/300);
 	assert_in_range(w.transfers, 2, 8);
 	w.transfers = 0;
-	run_with_wrong_mtu(&w, 3600);
+	run_with_wrong_mtu(&w, /*seconds=*/3600);
 	assert_in_range(w.transfers, 10, 12);
 }
 
@@ -119,10 +119,10 @@ static void the_pause_between_transfers_is_short_again_after_a_quiet_time(void *
 {
 	struct world w = {.leader = 1, .lags[5] = true};
 	(void)state;
-	run_with_wrong_mtu(&w, 300);
+	run_with_wrong_mtu(&w, /*seconds=*/300);
 	run_seconds(&w, 700);
 	w.transfers = 0;
-	run_with_wrong_mtu(&w, 30);
+	run_with_wrong_mtu(&w, /*seconds=*/30);
 	assert_int_equal(w.transfers, 4);
 }
 

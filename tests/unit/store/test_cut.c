@@ -19,8 +19,8 @@ static int try_cut(struct leader *l, struct cut c)
 	struct writer list = {0};
 	c.reason = c.reason ? c.reason : CUT_BUDGET;
 	cut_encode(&list, &c);
-	const int error = RUN(&l->world, .type = COMMAND_CUT, .format = MVCC_FORMAT_10,
-			      .value = span_of_writer(&list));
+	const int error = APPLY(&l->world, .type = COMMAND_CUT, .format = MVCC_FORMAT_10,
+				.value = span_of_writer(&list));
 	writer_free(&list);
 	return error;
 }
@@ -87,14 +87,14 @@ static void await_erasure(struct leader *l, enum erasure_state state)
 
 static void rename_key(struct leader *l, const char *from, const char *to)
 {
-	DO(l, .type = COMMAND_RENAME, .key = text(from), .key2 = text(to));
+	LEADER_APPLY(l, .type = COMMAND_RENAME, .key = text(from), .key2 = text(to));
 }
 
 static void a_cut_hides_the_same_before_and_after_its_sweep(void **state)
 {
 	struct leader *l = *state;
 	struct mvcc_view view;
-	DO(l, .type = COMMAND_MKDIR, .key = text("d"), .mode = 0755);
+	LEADER_APPLY(l, .type = COMMAND_MKDIR, .key = text("d"), .mode = 0755);
 	const uint64_t before = save_text(l, "d/other", "stays");
 	const uint64_t first = save_text(l, "d/f", "one"), second = save_text(l, "d/f", "two");
 	const uint64_t end = save_text(l, "d/other", "new");
@@ -102,15 +102,15 @@ static void a_cut_hides_the_same_before_and_after_its_sweep(void **state)
 	cut(l, "d/f", "d/g", first, end);
 	for (int swept = 0; swept < 3; swept++) {
 		assert_int_equal(mvcc_sweep_is_pending(l->world.m), swept == 0);
-		assert_int_equal(get_error(l, "d/f", before), -ENOENT);
-		assert_int_equal(get_error(l, "d/f", first), -ENODATA);
-		assert_int_equal(get_error(l, "d/file", first), -ENODATA);
+		assert_int_equal(error_of_get(l, "d/f", before), -ENOENT);
+		assert_int_equal(error_of_get(l, "d/f", first), -ENODATA);
+		assert_int_equal(error_of_get(l, "d/file", first), -ENODATA);
 		assert_true(has_content(l, "d/f", second, text("two")));
 		assert_true(has_content(l, "d/other", first, text("stays")));
-		assert_int_equal(list_error(l, "d", before), 0);
-		assert_int_equal(list_error(l, "d", second), -ENODATA);
-		assert_int_equal(list_error(l, "d", end), 0);
-		assert_int_equal(list_error(l, "", second), 0);
+		assert_int_equal(error_of_list(l, "d", before), 0);
+		assert_int_equal(error_of_list(l, "d", second), -ENODATA);
+		assert_int_equal(error_of_list(l, "d", end), 0);
+		assert_int_equal(error_of_list(l, "", second), 0);
 		mvcc_view_close(&view);
 		await_reclaimed(l->world.m);
 		if (swept == 1)
@@ -123,9 +123,9 @@ static void a_cut_across_two_subdirectories_hides_their_parent(void **state)
 	struct leader *l = *state;
 	const uint64_t first = save_text(l, "f", "one"), second = save_text(l, "f", "two");
 	cut(l, "a/x", "a0", first, second);
-	assert_int_equal(list_error(l, "", first), 0);
+	assert_int_equal(error_of_list(l, "", first), 0);
 	cut(l, "b/x", "c/y", first, second);
-	assert_int_equal(list_error(l, "", first), -ENODATA);
+	assert_int_equal(error_of_list(l, "", first), -ENODATA);
 }
 
 static void overlapping_cuts_are_joined_and_compacted_ones_forgotten(void **state)
@@ -137,7 +137,7 @@ static void overlapping_cuts_are_joined_and_compacted_ones_forgotten(void **stat
 	cut(l, "f", "h", 2, 9);
 	cut(l, "c", "g", 4, 7);
 	assert_string_equal(table_text(l), "b-c:3-5 c-f:2-7 f-h:2-9 ");
-	DO(l, .type = COMMAND_COMPACT, .compact.revision = 5);
+	LEADER_APPLY(l, .type = COMMAND_COMPACT, .compact.revision = 5);
 	cut(l, "c", "f", 8, 9);
 	assert_string_equal(table_text(l), "c-h:2-9 ");
 }
@@ -176,7 +176,7 @@ static void temporary_files_leave_no_revisions_behind(void **state)
 	for (int i = 0; i < 100; i++) {
 		snprintf(name, sizeof(name), "tmp%d", i);
 		save_text(l, name, "x");
-		DO(l, .type = COMMAND_UNLINK, .key = text(name));
+		LEADER_APPLY(l, .type = COMMAND_UNLINK, .key = text(name));
 	}
 	const int64_t deleted_ns = l->in.agreed_ns - 50000000;
 	const uint64_t end = save_text(l, "last", "x");
@@ -185,7 +185,7 @@ static void temporary_files_leave_no_revisions_behind(void **state)
 	await_reclaimed(l->world.m);
 	assert_int_equal(mvcc_last_stored(l->world.m, end - 1), first);
 	assert_int_equal(mvcc_revision_at(l->world.m, deleted_ns, &by_time), 0);
-	assert_int_equal(list_error(l, "", by_time), -ENODATA);
+	assert_int_equal(error_of_list(l, "", by_time), -ENODATA);
 	assert_true(has_content(l, "conf", by_time, text("one")));
 }
 
@@ -194,8 +194,8 @@ static void a_directory_keeps_its_times_wherever_it_can_be_listed(void **state)
 {
 	struct leader *l = *state;
 	struct record before, after;
-	DO(l, .type = COMMAND_MKDIR, .key = text("a"), .mode = 0755);
-	DO(l, .type = COMMAND_MKDIR, .key = text("b"), .mode = 0755);
+	LEADER_APPLY(l, .type = COMMAND_MKDIR, .key = text("a"), .mode = 0755);
+	LEADER_APPLY(l, .type = COMMAND_MKDIR, .key = text("b"), .mode = 0755);
 	const uint64_t first = save_text(l, "a/f", "x");
 	rename_key(l, "a/f", "b/f");
 	const uint64_t short_end = save_text(l, "b/f", "y");
@@ -222,45 +222,48 @@ static void a_renamed_file_keeps_its_blocks_and_its_rename(void **state)
 {
 	struct leader *l = *state;
 	bool renamed = false;
-	const uint64_t first = save_noise(l, "sedA", LARGE, 1);
+	const uint64_t first = save_noise(l, "sedA", LARGE, /*seed=*/1);
 	rename_key(l, "sedA", "f");
-	const uint64_t end = save_noise(l, "f", LARGE, 2);
+	const uint64_t end = save_noise(l, "f", LARGE, /*seed=*/2);
 	cut(l, "sed", "see", first, end);
 	await_reclaimed(l->world.m);
 	leader_restart(l);
-	assert_true(has_content(l, "f", first + 1, (struct span){noise(LARGE, 1), LARGE}));
+	assert_true(has_content(l, "f", first + 1, (struct span){noise(LARGE, /*seed=*/1), LARGE}));
 	struct rev from = {first + 1, 0};
-	assert_int_equal(mvcc_events(l->world.m, &from, 9, note_rename, &renamed), -ENODATA);
-	assert_int_equal(mvcc_past_events(l->world.m, &from, 9, note_rename, &renamed), 0);
+	assert_int_equal(mvcc_events(l->world.m, &from, /*records_max=*/9, note_rename, &renamed),
+			 -ENODATA);
+	assert_int_equal(
+		mvcc_past_events(l->world.m, &from, /*records_max=*/9, note_rename, &renamed), 0);
 	assert_true(renamed);
 }
 
 static void a_delta_is_unpacked_before_its_base_goes(void **state)
 {
 	struct leader *l = *state;
-	uint8_t *bytes = noise(LARGE, 1);
-	const uint64_t first = save_noise(l, "old", LARGE, 1);
+	uint8_t *bytes = noise(LARGE, /*seed=*/1);
+	const uint64_t first = save_noise(l, "old", LARGE, /*seed=*/1);
 	rename_key(l, "old", "f");
 	for (int i = 0; i < 2; i++) { /* Each version becomes a delta against the next. */
 		assert_int_equal(mvcc_flush(l->world.m), 0);
 		bytes[i]++;
-		DO(l, .type = COMMAND_PUT, .key = text("f"), .value = {bytes, LARGE});
+		LEADER_APPLY(l, .type = COMMAND_PUT, .key = text("f"), .value = {bytes, LARGE});
 	}
 	cut(l, "f", "g", first + 1, mvcc_revision(l->world.m));
 	await_reclaimed(l->world.m);
-	assert_true(has_content(l, "old", first, (struct span){noise(LARGE, 1), LARGE}));
+	assert_true(has_content(l, "old", first, (struct span){noise(LARGE, /*seed=*/1), LARGE}));
 }
 
 static void a_truncated_file_grows_with_zeros_after_a_cut(void **state)
 {
 	static const uint8_t zeros[LARGE];
 	struct leader *l = *state;
-	const uint64_t first = save_noise(l, "old", LARGE, 1);
+	const uint64_t first = save_noise(l, "old", LARGE, /*seed=*/1);
 	rename_key(l, "old", "f");
 	save_text(l, "f", "");
 	cut(l, "f", "g", first + 1, save_text(l, "other", "x"));
 	await_reclaimed(l->world.m);
-	DO(l, .type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_SIZE, .set.size = LARGE);
+	LEADER_APPLY(l, .type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_SIZE,
+		     .set.size = LARGE);
 	assert_true(has_content(l, "f", MVCC_NEWEST, (struct span){zeros, LARGE}));
 }
 
@@ -280,7 +283,7 @@ static void erasing_covers_earlier_names_and_editors_copies(void **state)
 	save_text(l, "sedX", SECRET);
 	rename_key(l, "sedX", "env");
 	save_text(l, ".env.swp", SECRET);
-	DO(l, .type = COMMAND_UNLINK, .key = text(".env.swp"));
+	LEADER_APPLY(l, .type = COMMAND_UNLINK, .key = text(".env.swp"));
 	save_text(l, "env~", "harmless");
 	const uint64_t now = save_text(l, "env", "fixed");
 	assert_int_equal(cuts_for_path(l->world.m, text("env"), now, &cuts, note_name, names), 0);
@@ -304,7 +307,7 @@ static void erasing_covers_the_saves_and_swap_files_of_an_earlier_name(void **st
 	save_text(l, "sedX", SECRET);
 	rename_key(l, "sedX", "env");
 	save_text(l, ".env.swp", SECRET);
-	DO(l, .type = COMMAND_UNLINK, .key = text(".env.swp"));
+	LEADER_APPLY(l, .type = COMMAND_UNLINK, .key = text(".env.swp"));
 	save_text(l, "tmp", "fixed");
 	rename_key(l, "tmp", "env");
 	rename_key(l, "env", "env.conf");
@@ -318,7 +321,7 @@ static void erasing_covers_the_swap_file_of_a_name_with_a_dot(void **state)
 {
 	struct leader *l = *state;
 	save_text(l, ".env.swp", SECRET);
-	DO(l, .type = COMMAND_UNLINK, .key = text(".env.swp"));
+	LEADER_APPLY(l, .type = COMMAND_UNLINK, .key = text(".env.swp"));
 	save_text(l, ".env", "fixed");
 	erase_path(l, ".env");
 	await_erasure(l, ERASURE_DONE);
@@ -355,8 +358,9 @@ static void one_remaining_record_keeps_few_hollow_ones(void **state)
 	struct leader *l = *state;
 	char name[32];
 	int events = 0;
-	DO(l, .type = COMMAND_MKDIR, .key = text("a"), .mode = 0755);
-	const uint64_t first = DO(l, .type = COMMAND_MKDIR, .key = text("a/d"), .mode = 0755);
+	LEADER_APPLY(l, .type = COMMAND_MKDIR, .key = text("a"), .mode = 0755);
+	const uint64_t first =
+		LEADER_APPLY(l, .type = COMMAND_MKDIR, .key = text("a/d"), .mode = 0755);
 	for (int i = 0; i < 100; i++) {
 		snprintf(name, sizeof(name), "a/d/%d", i);
 		save_text(l, name, "");
@@ -366,8 +370,9 @@ static void one_remaining_record_keeps_few_hollow_ones(void **state)
 	rename_key(l, "b", "c");
 	cut(l, "a/", "c", first, moved + 1);
 	await_reclaimed(l->world.m);
-	assert_int_equal(
-		mvcc_past_events(l->world.m, &(struct rev){moved, 0}, 9, count_event, &events), 0);
+	assert_int_equal(mvcc_past_events(l->world.m, &(struct rev){moved, 0}, /*records_max=*/9,
+					  count_event, &events),
+			 0);
 	assert_in_range(events, 1, 2);
 }
 
@@ -377,17 +382,18 @@ static void a_file_that_an_exchange_moved_to_a_cut_name_keeps_its_blocks(void **
 	const uint64_t first = save_text(l, "cut/a", "");
 	save_text(l, "cut/x", "");
 	save_text(l, "keep/a", "");
-	save_noise(l, "keep/x", LARGE, 2);
-	const uint64_t exchanged = DO(l, .type = COMMAND_RENAME, .key = text("cut"),
-				      .key2 = text("keep"), .rename.flags = RENAME_EXCHANGE);
+	save_noise(l, "keep/x", LARGE, /*seed=*/2);
+	const uint64_t exchanged =
+		LEADER_APPLY(l, .type = COMMAND_RENAME, .key = text("cut"), .key2 = text("keep"),
+			     .rename.flags = RENAME_EXCHANGE);
 	save_text(l, "cut/a", "new");
 	rename_key(l, "cut/x", "z");
-	const uint64_t end = DO(l, .type = COMMAND_UNLINK, .key = text("z"));
+	const uint64_t end = LEADER_APPLY(l, .type = COMMAND_UNLINK, .key = text("z"));
 	cut(l, "cut", "cuu", first, end);
 	await_reclaimed(l->world.m);
-	DO(l, .type = COMMAND_COMPACT, .compact.revision = exchanged);
+	LEADER_APPLY(l, .type = COMMAND_COMPACT, .compact.revision = exchanged);
 	await_reclaimed(l->world.m);
-	assert_true(has_content(l, "z", end - 1, (struct span){noise(LARGE, 2), LARGE}));
+	assert_true(has_content(l, "z", end - 1, (struct span){noise(LARGE, /*seed=*/2), LARGE}));
 }
 
 static void an_open_file_delays_the_erasure_but_stays_out_of_snapshots(void **state)
@@ -395,16 +401,17 @@ static void an_open_file_delays_the_erasure_but_stays_out_of_snapshots(void **st
 	struct leader *l = *state;
 	uint8_t secret[64], read[64];
 	struct record open;
-	memcpy(secret, noise(LARGE, 1), sizeof(secret));
+	memcpy(secret, noise(LARGE, /*seed=*/1), sizeof(secret));
 	const struct span bytes = {secret, sizeof(secret)};
-	save_noise(l, "key", LARGE, 1);
+	save_noise(l, "key", LARGE, /*seed=*/1);
 	assert_int_equal(mvcc_get(l->world.m, text("key"), MVCC_NEWEST, &open), 0);
-	save_noise(l, "key", LARGE, 2);
+	save_noise(l, "key", LARGE, /*seed=*/2);
 	assert_int_equal(mvcc_flush(l->world.m), 0);
 	assert_true(dump_has(l, bytes));
 	erase_path(l, "key");
 	await_erasure(l, ERASURE_PINNED);
-	assert_int_equal(mvcc_read(l->world.m, &open, 0, read, sizeof(read)), sizeof(read));
+	assert_int_equal(mvcc_read(l->world.m, &open, /*offset=*/0, read, sizeof(read)),
+			 sizeof(read));
 	assert_memory_equal(read, secret, sizeof(read));
 	assert_false(dump_has(l, bytes));
 	record_done(&open);
@@ -429,9 +436,9 @@ static void a_crash_while_an_erased_file_is_open_repeats_the_sweep(void **state)
 {
 	struct leader *l = *state, *after;
 	struct record open;
-	save_noise(l, "key", LARGE, 1);
+	save_noise(l, "key", LARGE, /*seed=*/1);
 	assert_int_equal(mvcc_get(l->world.m, text("key"), MVCC_NEWEST, &open), 0);
-	save_noise(l, "key", LARGE, 2);
+	save_noise(l, "key", LARGE, /*seed=*/2);
 	erase_path(l, "key");
 	await_reclaimed(l->world.m);
 	assert_int_equal(mvcc_erasure(l->world.m).state, ERASURE_PINNED);
@@ -442,7 +449,7 @@ static void a_crash_while_an_erased_file_is_open_repeats_the_sweep(void **state)
 	record_done(&open);
 	world_open(&after->world);
 	await_erasure(after, ERASURE_DONE);
-	assert_false(file_has(after, (struct span){noise(LARGE, 1), 64}));
+	assert_false(file_has(after, (struct span){noise(LARGE, /*seed=*/1), 64}));
 	leader_teardown((void **)&after);
 }
 
@@ -467,14 +474,14 @@ static void compaction_frees_the_blocks_of_a_file_whose_last_name_was_cut(void *
 	struct leader *l = *state;
 	const int64_t end_ns = clock_mono_ns() + 60 * SECOND;
 	struct mvcc_stats stats;
-	const uint64_t first = save_noise(l, "f", MIB, 1);
+	const uint64_t first = save_noise(l, "f", MIB, /*seed=*/1);
 	rename_key(l, "f", "trash");
-	DO(l, .type = COMMAND_UNLINK, .key = text("trash"));
+	LEADER_APPLY(l, .type = COMMAND_UNLINK, .key = text("trash"));
 	const uint64_t end = save_text(l, "other", "x");
 	cut(l, "trash", "trasi", first + 1, end);
 	await_reclaimed(l->world.m);
-	assert_true(has_content(l, "f", first, (struct span){noise(MIB, 1), MIB}));
-	DO(l, .type = COMMAND_COMPACT, .compact.revision = end);
+	assert_true(has_content(l, "f", first, (struct span){noise(MIB, /*seed=*/1), MIB}));
+	LEADER_APPLY(l, .type = COMMAND_COMPACT, .compact.revision = end);
 	do {
 		assert_true(clock_mono_ns() < end_ns);
 		poll(NULL, 0, 1);

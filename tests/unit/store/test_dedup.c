@@ -166,26 +166,26 @@ static void allocated_inode_numbers_can_be_used_once(void **state)
 	(void)state;
 	struct dedup_window s = {.origin = 3};
 	assert_true(admit(&s, /*epoch=*/1, /*sequence=*/1, /*low_water=*/1));
-	assert_false(dedup_ino_available(&s, 100));
+	assert_false(dedup_ino_available(&s, /*ino=*/100));
 	dedup_allocate_inos(&s, 100);
-	assert_false(dedup_ino_available(&s, 99));
-	assert_true(dedup_ino_available(&s, 100));
+	assert_false(dedup_ino_available(&s, /*ino=*/99));
+	assert_true(dedup_ino_available(&s, /*ino=*/100));
 	assert_true(dedup_ino_available(&s, 100 + DEDUP_RANGE_INOS - 1));
 	assert_false(dedup_ino_available(&s, 100 + DEDUP_RANGE_INOS));
 	dedup_use_ino(&s, 163);
 	dedup_use_ino(&s, 100);
-	assert_false(dedup_ino_available(&s, 100));
-	assert_false(dedup_ino_available(&s, 163));
-	assert_true(dedup_ino_available(&s, 162));
+	assert_false(dedup_ino_available(&s, /*ino=*/100));
+	assert_false(dedup_ino_available(&s, /*ino=*/163));
+	assert_true(dedup_ino_available(&s, /*ino=*/162));
 	/* The last two allocated ranges are valid, and a reload restores their whole state. */
 	dedup_allocate_inos(&s, 1000);
 	s = reloaded(&s);
-	assert_false(dedup_ino_available(&s, 163));
-	assert_true(dedup_ino_available(&s, 164));
-	assert_true(dedup_ino_available(&s, 1000));
+	assert_false(dedup_ino_available(&s, /*ino=*/163));
+	assert_true(dedup_ino_available(&s, /*ino=*/164));
+	assert_true(dedup_ino_available(&s, /*ino=*/1000));
 	dedup_allocate_inos(&s, 2000);
-	assert_false(dedup_ino_available(&s, 164));
-	assert_true(dedup_ino_available(&s, 1000));
+	assert_false(dedup_ino_available(&s, /*ino=*/164));
+	assert_true(dedup_ino_available(&s, /*ino=*/1000));
 }
 
 static void window_of_any_size_reloads_with_or_without_inode_ranges(void **state)

@@ -12,17 +12,17 @@
 static uint32_t format; /* The format of the next commands. */
 static uint64_t lease;
 
-#define APPLY(w, ...) RUN(w, .format = format, __VA_ARGS__)
-#define PUT(w, k, v) APPLY(w, .type = COMMAND_PUT, .key = text(k), .value = text(v))
+#define APPLY_IN_FORMAT(w, ...) APPLY(w, .format = format, __VA_ARGS__)
+#define PUT(w, k, v) APPLY_IN_FORMAT(w, .type = COMMAND_PUT, .key = text(k), .value = text(v))
 #define STEP(w, ...) step(w, (struct draft_step){.verb = __VA_ARGS__})
 
 static int step(struct world *w, struct draft_step s)
 {
 	struct writer value = {0};
 	draft_step_encode(&value, &s);
-	int error = APPLY(w, .type = COMMAND_DRAFT, .lease.id = lease,
-			  .value = span_of_writer(&value), .space.room = UINT64_MAX);
-	writer_free(&w->out.result.reply);
+	int error = APPLY_IN_FORMAT(w, .type = COMMAND_DRAFT, .lease.id = lease,
+				    .value = span_of_writer(&value), .space.room = UINT64_MAX);
+	writer_free(&w->last_outcome.result.reply);
 	writer_free(&value);
 	return error;
 }
@@ -71,9 +71,9 @@ static int transact(struct world *w, const char *root, struct kv_step s)
 {
 	struct writer bytes = {0};
 	kv_txn_encode(&bytes, &(struct kv_txn){.steps = &s, .count = 1});
-	int error =
-		APPLY(w, .type = COMMAND_KV, .key = text(root), .value = span_of_writer(&bytes));
-	writer_free(&w->out.result.reply);
+	int error = APPLY_IN_FORMAT(w, .type = COMMAND_KV, .key = text(root),
+				    .value = span_of_writer(&bytes));
+	writer_free(&w->last_outcome.result.reply);
 	writer_free(&bytes);
 	return error;
 }
@@ -121,7 +121,7 @@ static void no_file_command_touches_definitions(void **state)
 
 	define(w, "good");
 	assert_int_equal(PUT(w, "dir/file", "evil"), 0);
-	const uint64_t ino = stat_of(w, APP).ino, other = stat_of(w, "dir/file").ino;
+	const uint64_t ino = record_of(w, APP).ino, other = record_of(w, "dir/file").ino;
 	const struct command commands[] = {
 		{.type = COMMAND_PUT, .key = text(APP)},
 		{.type = COMMAND_PUT, .key = text("@copies/new/file")},
@@ -151,13 +151,13 @@ static void no_file_command_touches_definitions(void **state)
 		for (size_t i = 0; i < sizeof(commands) / sizeof(commands[0]); i++) {
 			struct command c = commands[i];
 			c.format = format;
-			if (run_no_truncate(w, c) != -EPERM)
-				fail_msg("command %zu gives %d", i, w->out.result.error);
+			if (apply_without_truncate(w, c) != -EPERM)
+				fail_msg("command %zu gives %d", i, w->last_outcome.result.error);
 		}
 	assert_content(w, APP, "good");
 }
 
-static void the_first_command_of_format_10_is_refused_too(void **state)
+static void the_first_command_of_format_10_cannot_overwrite_a_definition(void **state)
 {
 	struct world *w = *state;
 
@@ -197,7 +197,7 @@ static void a_rollback_of_everything_keeps_definitions(void **state)
 	assert_int_equal(roll_back(w, "", old, DRAFT_COMMIT), 0);
 	assert_false(key_exists(w, "file"));
 	assert_content(w, APP, "good");
-	assert_int_equal(roll_back(w, "", 1, DRAFT_COMMIT), 0);
+	assert_int_equal(roll_back(w, "", /*revision=*/1, DRAFT_COMMIT), 0);
 	assert_content(w, APP, "good");
 }
 
@@ -214,7 +214,8 @@ static void format_9_treats_the_directory_like_any_other(void **state)
 	assert_false(key_exists(w, APP));
 	assert_int_equal(roll_back(w, "", planted, DRAFT_COMMIT), 0);
 	assert_content(w, APP, "v");
-	assert_int_equal(APPLY(w, .type = COMMAND_MKDIR, .key = text("%%40copies")), -EEXIST);
+	assert_int_equal(APPLY_IN_FORMAT(w, .type = COMMAND_MKDIR, .key = text("%%40copies")),
+			 -EEXIST);
 }
 
 static void a_planted_file_is_no_definition_and_keeps_no_link_to_one(void **state)
@@ -224,8 +225,9 @@ static void a_planted_file_is_no_definition_and_keeps_no_link_to_one(void **stat
 
 	format = MVCC_FORMAT_9;
 	assert_int_equal(PUT(w, APP, "good"), 0);
-	const uint64_t ino = stat_of(w, APP).ino;
-	assert_int_equal(APPLY(w, .type = COMMAND_LINK, .ino = ino, .key = text("link")), 0);
+	const uint64_t ino = record_of(w, APP).ino;
+	assert_int_equal(APPLY_IN_FORMAT(w, .type = COMMAND_LINK, .ino = ino, .key = text("link")),
+			 0);
 	assert_int_equal(mvcc_get(w->m, text(APP), LATEST_REVISION, &r), 0);
 	assert_null(definition_read(w->m, &r));
 	record_done(&r);
@@ -288,7 +290,7 @@ int main(void)
 #define STORY(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 	const struct CMUnitTest tests[] = {
 		STORY(no_file_command_touches_definitions),
-		STORY(the_first_command_of_format_10_is_refused_too),
+		STORY(the_first_command_of_format_10_cannot_overwrite_a_definition),
 		STORY(only_a_conditional_commit_with_an_owner_stores_definitions),
 		STORY(a_rollback_of_everything_keeps_definitions),
 		STORY(format_9_treats_the_directory_like_any_other),

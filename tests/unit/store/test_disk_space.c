@@ -162,7 +162,7 @@ static void history_leaves_space_for_a_snapshot(void **state)
 	assert_int_equal(disk_history_limit(disk, all_live(300 * MIB)), 400 * MIB);
 }
 
-static void majority_is_full_only_if_a_majority_reports_so(void **state)
+static void majority_is_full_only_if_most_voters_report_a_full_disk(void **state)
 {
 	struct disk_table r = {0};
 	(void)state;
@@ -290,7 +290,7 @@ int main(void)
 		cmocka_unit_test(a_silent_voter_counts_as_down_only_after_3_seconds_of_contact),
 		cmocka_unit_test(full_disk_table_evicts_the_oldest_report),
 		cmocka_unit_test(history_leaves_space_for_a_snapshot),
-		cmocka_unit_test(majority_is_full_only_if_a_majority_reports_so),
+		cmocka_unit_test(majority_is_full_only_if_most_voters_report_a_full_disk),
 		cmocka_unit_test(history_is_limited_only_if_a_majority_lacks_space),
 		cmocka_unit_test(writes_that_a_member_has_not_seen_count_against_its_disk),
 		cmocka_unit_test(a_long_log_leaves_the_store_space_to_commit),

@@ -22,11 +22,13 @@ static int step_within(struct world *w, uint64_t quota, uint64_t space, struct d
 {
 	struct writer value = {0};
 	draft_step_encode(&value, &s);
-	int err = RUN(w, .type = COMMAND_DRAFT, .lease.id = LEASE + other_draft, .format = format,
+	int err =
+		APPLY(w, .type = COMMAND_DRAFT, .lease.id = LEASE + other_draft, .format = format,
 		      .value = {value.data, value.size}, .space.quota = quota, .space.room = space);
-	struct reader reply = reader_over(w->out.result.reply.data, w->out.result.reply.size);
+	struct reader reply =
+		reader_over(w->last_outcome.result.reply.data, w->last_outcome.result.reply.size);
 	draft_outcome_decode(&reply, &outcome);
-	writer_free(&w->out.result.reply);
+	writer_free(&w->last_outcome.result.reply);
 	writer_free(&value);
 	return err;
 }
@@ -64,7 +66,7 @@ static int send_block(struct world *w, uint32_t entry, uint32_t number)
 
 static int revoke_draft_lease(struct world *w)
 {
-	return RUN(w, .type = COMMAND_LEASE_REVOKE, .lease.id = LEASE);
+	return APPLY(w, .type = COMMAND_LEASE_REVOKE, .lease.id = LEASE);
 }
 
 static void assert_stored(struct world *w, uint64_t blocks, uint64_t chunks)
@@ -101,23 +103,23 @@ static void change_something(struct world *w, unsigned *seed)
 	const char *key = keys[rand_r(seed) % KEYS], *other = keys[rand_r(seed) % KEYS];
 	unsigned kind = rand_r(seed) % 10, n = (unsigned)rand_r(seed);
 	if (kind < 3)
-		RUN(w, .type = COMMAND_PUT, .key = text(key),
-		    .value = {filler + kind, sizes[n % 6]});
+		APPLY(w, .type = COMMAND_PUT, .key = text(key),
+		      .value = {filler + kind, sizes[n % 6]});
 	else if (kind == 3)
-		RUN(w, .type = COMMAND_DELETE, .key = text(key), .delete.recursive = true);
+		APPLY(w, .type = COMMAND_DELETE, .key = text(key), .delete.recursive = true);
 	else if (kind == 4)
-		rename_flags(w, key, other, NO_FLAGS);
+		rename_with_flags(w, key, other, NO_FLAGS);
 	else if (kind == 5)
-		RUN(w, .type = COMMAND_SYMLINK, .key = text(key), .key2 = text(other));
+		APPLY(w, .type = COMMAND_SYMLINK, .key = text(key), .key2 = text(other));
 	else if (kind == 6)
-		RUN(w, .type = COMMAND_SETATTR, .key = text(key),
-		    .set.mask = n % 2 ? SET_MODE : SET_UID, .mode = n % 0777, .set.uid = n % 3);
+		APPLY(w, .type = COMMAND_SETATTR, .key = text(key),
+		      .set.mask = n % 2 ? SET_MODE : SET_UID, .mode = n % 0777, .set.uid = n % 3);
 	else if (kind == 7)
-		RUN(w, .type = COMMAND_SETXATTR, .key = text(key), .key2 = text("user.x"),
-		    .value = text(other));
+		APPLY(w, .type = COMMAND_SETXATTR, .key = text(key), .key2 = text("user.x"),
+		      .value = text(other));
 	else if (ino_at(w, other, LATEST_REVISION))
-		RUN(w, .type = COMMAND_LINK, .key = text(key),
-		    .ino = ino_at(w, other, LATEST_REVISION));
+		APPLY(w, .type = COMMAND_LINK, .key = text(key),
+		      .ino = ino_at(w, other, LATEST_REVISION));
 }
 
 static void describe(struct world *w, unsigned i, uint64_t revision, char out[128])
@@ -171,11 +173,11 @@ static void rollback_restores_random_trees_and_touches_nothing_outside(void **st
 				assert_int_equal(ino_at(w, keys[i], LATEST_REVISION),
 						 ino_at(w, keys[i], before));
 		}
-		assert_int_equal(mvcc_range(w->m, text(""), text(""), LATEST_REVISION, 0,
+		assert_int_equal(mvcc_range(w->m, text(""), text(""), LATEST_REVISION, /*limit=*/0,
 					    check_link_count, w->m),
 				 0);
 		roll_back(w, "t", then);
-		assert_false(w->out.result.changed);
+		assert_false(w->last_outcome.result.changed);
 	}
 }
 
@@ -193,15 +195,16 @@ static void an_abandoned_upload_leaves_nothing(void **state)
 	begin_publish(w, (struct tree_entry[]){directory, two_blocks}, 2);
 	assert_int_equal(send_block(w, /*entry=*/1, /*number=*/0), 0);
 	assert_int_equal(
-		RUN(w, .type = COMMAND_PUT, .key = text("neighbour"), .value = {filler, 5000}), 0);
-	world_restart(w);
+		APPLY(w, .type = COMMAND_PUT, .key = text("neighbour"), .value = {filler, 5000}),
+		0);
+	restart_store(w);
 	assert_stored(w, /*blocks=*/2, /*chunks=*/1);
 	assert_int_equal(send_block(w, /*entry=*/1, /*number=*/1), 0);
 	assert_int_equal(revoke_draft_lease(w), 0);
 	assert_stored(w, /*blocks=*/1, /*chunks=*/0);
 	assert_int_equal(STEP(w, DRAFT_COMMIT), -ESRCH);
 	assert_false(key_exists(w, "t"));
-	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = 2), 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_COMPACT, .compact.revision = 2), 0);
 }
 
 static void assert_stale_and_begin_again(struct world *w)
@@ -216,21 +219,21 @@ static void assert_stale_and_begin_again(struct world *w)
 static void a_conditional_commit_fails_after_any_change_of_its_tree(void **state)
 {
 	struct world *w = *state;
-	assert_int_equal(put(w, "old/d/f", "1"), 0);
+	assert_int_equal(put_file(w, "old/d/f", "1"), 0);
 	begin_publish(w, &directory, 1);
 	assert_int_equal(STEP(w, DRAFT_COMMIT_IF_UNCHANGED), -EBADMSG);
 	format = MVCC_FORMAT_7;
-	assert_int_equal(put(w, "t/d/f", "1"), 0);
+	assert_int_equal(put_file(w, "t/d/f", "1"), 0);
 	assert_stale_and_begin_again(w);
-	assert_int_equal(put(w, "t/d/f", "2"), 0);
+	assert_int_equal(put_file(w, "t/d/f", "2"), 0);
 	assert_stale_and_begin_again(w);
-	assert_int_equal(rename_flags(w, "old/d/f", "t/d/f", NO_FLAGS), 0);
+	assert_int_equal(rename_with_flags(w, "old/d/f", "t/d/f", NO_FLAGS), 0);
 	assert_stale_and_begin_again(w);
-	assert_int_equal(rename_flags(w, "t", "away", NO_FLAGS), 0);
+	assert_int_equal(rename_with_flags(w, "t", "away", NO_FLAGS), 0);
 	assert_stale_and_begin_again(w);
-	assert_int_equal(rename_flags(w, "away", "t", NO_FLAGS), 0);
+	assert_int_equal(rename_with_flags(w, "away", "t", NO_FLAGS), 0);
 	assert_stale_and_begin_again(w);
-	assert_int_equal(put(w, "t.beside", "1"), 0);
+	assert_int_equal(put_file(w, "t.beside", "1"), 0);
 	assert_int_equal(STEP(w, DRAFT_COMMIT_IF_UNCHANGED), 0);
 	assert_false(key_exists(w, "t/d"));
 	format = 0;
@@ -239,7 +242,7 @@ static void a_conditional_commit_fails_after_any_change_of_its_tree(void **state
 static void a_publish_cannot_build_on_a_revision_from_before_a_restore(void **state)
 {
 	struct world *w = *state;
-	assert_int_equal(put(w, "t/f", "1"), 0);
+	assert_int_equal(put_file(w, "t/f", "1"), 0);
 	const uint64_t saved = mvcc_revision(w->m);
 	assert_int_equal(mvcc_leap(w->m, INT64_C(1000000000)), 0);
 	for (uint64_t seen = saved; seen < saved + 3; seen++)
@@ -261,7 +264,7 @@ static void commit_new_fails_if_the_tree_has_appeared_or_is_not_empty(void **sta
 	assert_int_equal(revoke_draft_lease(w), 0);
 	begin_publish(w, &directory, 1);
 	assert_int_equal(STEP(w, DRAFT_COMMIT_NEW), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/f"), .value = text("x")), 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_PUT, .key = text("t/f"), .value = text("x")), 0);
 	begin_publish(w, &directory, 1);
 	assert_int_equal(STEP(w, DRAFT_COMMIT_NEW), -EEXIST);
 	assert_true(key_exists(w, "t/f"));
@@ -277,7 +280,7 @@ static void commit_needs_all_blocks_in_order_and_enough_quota(void **state)
 	assert_int_equal(send_block(w, /*entry=*/1, /*number=*/0), -EINVAL);
 	assert_int_equal(STEP(w, DRAFT_COMMIT), -EINVAL);
 	assert_int_equal(send_block(w, /*entry=*/1, /*number=*/1), 0);
-	assert_int_equal(put(w, "t/meanwhile", "x"), 0);
+	assert_int_equal(put_file(w, "t/meanwhile", "x"), 0);
 	assert_int_equal(step_within(w, /*quota=*/60000, /*space=*/UINT64_MAX,
 				     (struct draft_step){.verb = DRAFT_COMMIT}),
 			 -ENOSPC);
@@ -312,21 +315,21 @@ static void pending_undo_blocks_compaction_and_copies_large_files_in_steps(void 
 	struct world *w = *state;
 	size_t size;
 	assert_int_equal(
-		RUN(w, .type = COMMAND_PUT, .key = text("t/large"), .value = {filler, LARGE}), 0);
+		APPLY(w, .type = COMMAND_PUT, .key = text("t/large"), .value = {filler, LARGE}), 0);
 	begin_publish(w, &directory, 1);
 	assert_int_equal(STEP(w, DRAFT_COMMIT, .confirm_s = 60), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = 3), -EALREADY);
-	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = 2), 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_COMPACT, .compact.revision = 3), -EALREADY);
+	assert_int_equal(APPLY(w, .type = COMMAND_COMPACT, .compact.revision = 2), 0);
 	for (int i = 0; i < 3; i++) {
 		assert_false(key_exists(w, "t/large"));
-		world_restart(w);
+		restart_store(w);
 		assert_int_equal(revoke_draft_lease(w), 0);
 	}
-	assert_int_equal(w->out.result.undone, 3);
+	assert_int_equal(w->last_outcome.result.undone, 3);
 	assert_int_equal(STEP(w, DRAFT_CONFIRM, .revision = 3), -ESRCH);
 	roll_back(w, "t", /*revision=*/2);
 	assert_int_equal(mvcc_revision(w->m), 4);
-	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = 4), 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_COMPACT, .compact.revision = 4), 0);
 	char *content = content_at(w, "t/large", LATEST_REVISION, &size);
 	assert_true(size == LARGE && memcmp(content, filler, LARGE) == 0);
 	free(content);
@@ -336,69 +339,71 @@ static void rollback_needs_free_space_and_restores_parent_directories(void **sta
 {
 	struct world *w = *state;
 	const struct draft_step commit = {.verb = DRAFT_COMMIT};
-	assert_int_equal(RUN(w, .type = COMMAND_MKDIR, .key = text("private"), .mode = 0700), 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_MKDIR, .key = text("private"), .mode = 0700), 0);
 	assert_int_equal(
-		RUN(w, .type = COMMAND_PUT, .key = text("private/f"), .value = {filler, 9000}), 0);
+		APPLY(w, .type = COMMAND_PUT, .key = text("private/f"), .value = {filler, 9000}),
+		0);
 	assert_int_equal(
-		RUN(w, .type = COMMAND_DELETE, .key = text("private"), .delete.recursive = true),
+		APPLY(w, .type = COMMAND_DELETE, .key = text("private"), .delete.recursive = true),
 		0);
 	assert_int_equal(STEP(w, DRAFT_ROLLBACK, .path = text("private/f"), .revision = 3), 0);
 	assert_int_equal(step_within(w, /*quota=*/8000, /*space=*/UINT64_MAX, commit), -ENOSPC);
 	assert_int_equal(step_within(w, NO_QUOTA, /*space=*/8000, commit), -ENOSPC);
 	assert_int_equal(revoke_draft_lease(w), 0);
 	roll_back(w, "private/f", /*revision=*/3);
-	assert_int_equal(stat_of(w, "private").mode, S_IFDIR | 0700);
+	assert_int_equal(record_of(w, "private").mode, S_IFDIR | 0700);
 }
 
 static void rollback_keeps_leased_keys_and_their_directories(void **state)
 {
 	struct world *w = *state;
 	assert_int_equal(
-		RUN(w, .type = COMMAND_LEASE_GRANT, .lease.id = KEY_LEASE, .lease.ttl_s = 60), 0);
-	assert_int_equal(put(w, "t/file", "x"), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/alive"), .value = text("old"),
-			     .write.flags = WRITE_LEASED, .lease.id = KEY_LEASE),
+		APPLY(w, .type = COMMAND_LEASE_GRANT, .lease.id = KEY_LEASE, .lease.ttl_s = 60), 0);
+	assert_int_equal(put_file(w, "t/file", "x"), 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_PUT, .key = text("t/alive"), .value = text("old"),
+			       .write.flags = WRITE_LEASED, .lease.id = KEY_LEASE),
 			 0);
-	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/alive"), .value = text("newer"),
-			     .write.flags = WRITE_LEASED, .lease.id = KEY_LEASE),
+	assert_int_equal(APPLY(w, .type = COMMAND_PUT, .key = text("t/alive"),
+			       .value = text("newer"), .write.flags = WRITE_LEASED,
+			       .lease.id = KEY_LEASE),
 			 0);
-	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/a/b/held"),
-			     .write.flags = WRITE_LEASED, .lease.id = KEY_LEASE),
+	assert_int_equal(APPLY(w, .type = COMMAND_PUT, .key = text("t/a/b/held"),
+			       .write.flags = WRITE_LEASED, .lease.id = KEY_LEASE),
 			 0);
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("t/file")), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/file/b/held"),
-			     .write.flags = WRITE_LEASED, .lease.id = KEY_LEASE),
+	assert_int_equal(APPLY(w, .type = COMMAND_DELETE, .key = text("t/file")), 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_PUT, .key = text("t/file/b/held"),
+			       .write.flags = WRITE_LEASED, .lease.id = KEY_LEASE),
 			 0);
-	assert_int_equal(put(w, "t/a/c/plain", "x"), 0);
+	assert_int_equal(put_file(w, "t/a/c/plain", "x"), 0);
 	roll_back(w, "t", /*revision=*/3);
 	assert_true(key_exists(w, "t/a/b/held") && key_exists(w, "t/a/b"));
 	assert_false(key_exists(w, "t/a/c"));
 	assert_true(key_exists(w, "t/file/b/held"));
-	assert_false(S_ISREG(stat_of(w, "t/file").mode));
-	assert_int_equal(stat_of(w, "t/a").nlink, 3);
-	assert_int_equal(stat_of(w, "t/alive").size, 5);
+	assert_false(S_ISREG(record_of(w, "t/file").mode));
+	assert_int_equal(record_of(w, "t/a").nlink, 3);
+	assert_int_equal(record_of(w, "t/alive").size, 5);
 	roll_back(w, "t", /*revision=*/1);
 	assert_int_equal(outcome.deleted, 0);
-	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease.id = KEY_LEASE), 0);
-	assert_int_equal(w->out.result.count, 3);
+	assert_int_equal(APPLY(w, .type = COMMAND_LEASE_REVOKE, .lease.id = KEY_LEASE), 0);
+	assert_int_equal(w->last_outcome.result.count, 3);
 }
 
 static void undo_needs_free_space_at_publish_and_when_it_runs(void **state)
 {
 	struct world *w = *state;
 	const struct draft_step commit = {.verb = DRAFT_COMMIT, .confirm_s = 60};
-	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/f"), .value = {filler, 9000}),
+	assert_int_equal(APPLY(w, .type = COMMAND_PUT, .key = text("t/f"), .value = {filler, 9000}),
 			 0);
 	begin_publish(w, &directory, 1);
 	assert_int_equal(step_within(w, NO_QUOTA, /*space=*/8000, commit), -EDQUOT);
 	assert_int_equal(step_within(w, NO_QUOTA, /*space=*/99000, commit), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease.id = LEASE,
-			     .author.known = true, .space.room = 8000),
+	assert_int_equal(APPLY(w, .type = COMMAND_LEASE_REVOKE, .lease.id = LEASE,
+			       .author.known = true, .space.room = 8000),
 			 -ENOSPC);
 	assert_stored(w, /*blocks=*/1, /*chunks=*/0);
 	for (int i = 0; i < 2; i++)
-		assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease.id = LEASE,
-				     .author.known = true, .space.room = 99000),
+		assert_int_equal(APPLY(w, .type = COMMAND_LEASE_REVOKE, .lease.id = LEASE,
+				       .author.known = true, .space.room = 99000),
 				 0);
 	assert_true(key_exists(w, "t/f"));
 }
@@ -417,12 +422,13 @@ static void draft_needs_free_space_for_changes_but_not_for_deletions(void **stat
 		"\2\0\0\0\1\0\7\0\377\377\377\377\4\0\5\0\377\377\377\377\40\0\5\0\377\377\377\377";
 	const struct tree_entry file = {.key = text("t/f"), .mode = S_IFREG | 0600},
 				below = {.key = text("t/d"), .mode = S_IFDIR};
-	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = file.key, .value = {filler, 9000}), 0);
-	assert_int_equal(put(w, "t/f", "x"), 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_PUT, .key = file.key, .value = {filler, 9000}),
+			 0);
+	assert_int_equal(put_file(w, "t/f", "x"), 0);
 	assert_int_equal(STEP(w, DRAFT_ROLLBACK, .path = text("t"), .revision = 2), 0);
 	assert_needs_more_than(w, 8000);
-	assert_int_equal(RUN(w, .type = COMMAND_SETXATTR, .key = file.key, .key2 = text("user.x"),
-			     .value = {filler, 3000}),
+	assert_int_equal(APPLY(w, .type = COMMAND_SETXATTR, .key = file.key, .key2 = text("user.x"),
+			       .value = {filler, 3000}),
 			 0);
 	begin_publish(w, (struct tree_entry[]){directory, file}, 2);
 	assert_needs_more_than(w, 3000);
@@ -430,8 +436,8 @@ static void draft_needs_free_space_for_changes_but_not_for_deletions(void **stat
 	assert_int_equal(
 		step_within(w, /*quota=*/1, /*space=*/0, (struct draft_step){.verb = DRAFT_COMMIT}),
 		0);
-	assert_int_equal(RUN(w, .type = COMMAND_SETXATTR, .key2 = text(ACL_DEFAULT),
-			     .value = {acl, sizeof(acl) - 1}),
+	assert_int_equal(APPLY(w, .type = COMMAND_SETXATTR, .key2 = text(ACL_DEFAULT),
+			       .value = {acl, sizeof(acl) - 1}),
 			 0);
 	begin_publish(w, (struct tree_entry[]){directory, below}, 2);
 	assert_needs_more_than(w, 2 * (DRAFT_KEY_COST + sizeof(ACL_DEFAULT) + sizeof(acl)));
@@ -442,7 +448,7 @@ static void rollback_to_the_published_revision_keeps_the_pending_undo(void **sta
 	struct world *w = *state;
 	begin_publish(w, &directory, 1);
 	assert_int_equal(STEP(w, DRAFT_COMMIT, .confirm_s = 60), 0);
-	assert_int_equal(put(w, "t/later", "x"), 0);
+	assert_int_equal(put_file(w, "t/later", "x"), 0);
 	other_draft = true;
 	roll_back(w, "t", /*revision=*/2);
 	other_draft = false;
@@ -457,24 +463,24 @@ static bool undo_outlasts_rollback(struct world *w, const char *path, int error)
 	uint64_t before = mvcc_revision(w->m);
 	begin_publish(w, &directory, 1);
 	assert_int_equal(STEP(w, DRAFT_COMMIT, .confirm_s = 60), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("t")), 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_DELETE, .key = text("t")), 0);
 	other_draft = true;
 	int begun = STEP(w, DRAFT_ROLLBACK, .path = text(path), .revision = before);
 	int committed = begun ? begun : STEP(w, DRAFT_COMMIT);
 	other_draft = false;
 	assert_int_equal(committed, error);
 	assert_int_equal(mvcc_revision(w->m), before + 2);
-	assert_int_equal(put(w, "t/later", "x"), 0);
+	assert_int_equal(put_file(w, "t/later", "x"), 0);
 	revoke_draft_lease(w);
 	bool undone = !key_exists(w, "t/later");
-	RUN(w, .type = COMMAND_DELETE, .key = text("t"), .delete.recursive = true);
+	APPLY(w, .type = COMMAND_DELETE, .key = text("t"), .delete.recursive = true);
 	return undone;
 }
 
 static void a_rollback_with_nothing_to_change_cancels_the_undo(void **state)
 {
 	struct world *w = *state;
-	assert_int_equal(put(w, "u", "x"), 0);
+	assert_int_equal(put_file(w, "u", "x"), 0);
 	assert_false(undo_outlasts_rollback(w, "", /*error=*/0));
 	assert_false(undo_outlasts_rollback(w, "t", /*error=*/0));
 	assert_true(undo_outlasts_rollback(w, "u", /*error=*/0));
@@ -488,11 +494,11 @@ static void a_tree_of_many_keys_is_copied_in_larger_steps(void **state)
 	char key[16];
 	for (int i = 0; i < 1200; i++) {
 		snprintf(key, sizeof(key), "t/%d", i);
-		assert_int_equal(put(w, key, ""), 0);
+		assert_int_equal(put_file(w, key, ""), 0);
 	}
 	assert_int_equal(
-		RUN(w, .type = COMMAND_PUT, .key = text("t/large"), .value = {filler, LARGE}), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("t/large")), 0);
+		APPLY(w, .type = COMMAND_PUT, .key = text("t/large"), .value = {filler, LARGE}), 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_DELETE, .key = text("t/large")), 0);
 	assert_int_equal(
 		STEP(w, DRAFT_ROLLBACK, .path = text("t"), .revision = mvcc_revision(w->m) - 1), 0);
 	for (int i = 0; i < 2; i++)

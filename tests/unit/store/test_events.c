@@ -46,17 +46,17 @@ static void assert_events(struct world *w, uint64_t from, uint32_t records_max,
 static void events_report_every_change_in_order_except_directory_touches(void **state)
 {
 	struct world *w = *state;
-	put(w, "d/f", "1");
-	put(w, "d/f", "2");
+	put_file(w, "d/f", "1");
+	put_file(w, "d/f", "2");
 	make_dir(w, "e");
-	RUN(w, .type = COMMAND_SETATTR, .key = text("d/f"), .set.mask = SET_MODE, .mode = 0600);
-	RUN(w, .type = COMMAND_SYMLINK, .key = text("l"), .key2 = text("d/f"));
-	rename_flags(w, "d/f", "e/g", NO_FLAGS);
-	rename_flags(w, "l", "e/g", RENAME_EXCHANGE);
-	RUN(w, .type = COMMAND_UNLINK, .key = text("l"));
-	put(w, "k", "x");
-	rename_flags(w, "k", "e/g", NO_FLAGS);
-	RUN(w, .type = COMMAND_DELETE, .key = text("e"), .delete.recursive = true);
+	APPLY(w, .type = COMMAND_SETATTR, .key = text("d/f"), .set.mask = SET_MODE, .mode = 0600);
+	APPLY(w, .type = COMMAND_SYMLINK, .key = text("l"), .key2 = text("d/f"));
+	rename_with_flags(w, "d/f", "e/g", NO_FLAGS);
+	rename_with_flags(w, "l", "e/g", RENAME_EXCHANGE);
+	APPLY(w, .type = COMMAND_UNLINK, .key = text("l"));
+	put_file(w, "k", "x");
+	rename_with_flags(w, "k", "e/g", NO_FLAGS);
+	APPLY(w, .type = COMMAND_DELETE, .key = text("e"), .delete.recursive = true);
 	static const char all[] = "2 p d\n2 p d/f\n3 p d/f\n4 p e\n5 p d/f\n6 p l\n7 r d/f e/g\n8 "
 				  "p e/g\n8 p l\n9 d l\n10 p k\n11 r k e/g\n"
 				  "12 d e\n12 d e/g\n";
@@ -70,9 +70,9 @@ static void events_report_every_change_in_order_except_directory_touches(void **
 static void directory_rename_has_an_event_for_every_key_below_it(void **state)
 {
 	struct world *w = *state;
-	put(w, "a/x/1", "1");
-	put(w, "a/y", "1");
-	rename_flags(w, "a", "b", NO_FLAGS);
+	put_file(w, "a/x/1", "1");
+	put_file(w, "a/y", "1");
+	rename_with_flags(w, "a", "b", NO_FLAGS);
 	for (uint32_t records_max = 1; records_max < 12; records_max++)
 		assert_events(w, /*from=*/4, records_max,
 			      "4 r a b\n4 r a/x b/x\n4 r a/x/1 b/x/1\n4 r a/y b/y\n");
@@ -85,7 +85,7 @@ static void events_are_the_same_before_and_after_a_flush(void **state)
 	char expected[4096];
 	size_t size = 0;
 	for (uint64_t i = 2; i < 60; i++) {
-		assert_int_equal(put(w, "k", "x"), 0);
+		assert_int_equal(put_file(w, "k", "x"), 0);
 		size += (size_t)snprintf(expected + size, sizeof(expected) - size,
 					 "%" PRIu64 " p k\n", i);
 		if (i % 13 == 0)
@@ -93,9 +93,9 @@ static void events_are_the_same_before_and_after_a_flush(void **state)
 	}
 	assert_events(w, /*from=*/1, /*records_max=*/7, expected);
 	assert_events(w, /*from=*/1, /*records_max=*/1000, expected);
-	world_restart(w);
+	restart_store(w);
 	assert_events(w, /*from=*/1, /*records_max=*/7, expected);
-	put(w, "k", "y");
+	put_file(w, "k", "y");
 	snprintf(expected + size, sizeof(expected) - size, "60 p k\n");
 	assert_events(w, /*from=*/1, /*records_max=*/7, expected);
 	assert_events(w, /*from=*/60, /*records_max=*/7, "60 p k\n");
@@ -113,7 +113,7 @@ static void event_batch_stops_at_a_revision_boundary(void **state)
 	/* The transaction writes three records: two keys, and the updated root directory. */
 	for (int i = 0; i < 3; i++) {
 		assert_int_equal(put_pairs(w, &pairs), 0);
-		assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("a")), 0);
+		assert_int_equal(APPLY(w, .type = COMMAND_DELETE, .key = text("a")), 0);
 	}
 	writer_free(&pairs);
 	struct rev at = {2, 0};
@@ -138,7 +138,7 @@ static void events_from_a_future_revision_start_when_it_exists(void **state)
 	assert_int_equal(mvcc_events(w->m, &at, /*records_max=*/10, record_event, &t), 0);
 	assert_int_equal(at.main, 5);
 	for (int i = 0; i < 4; i++)
-		put(w, "k", "x");
+		put_file(w, "k", "x");
 	assert_int_equal(mvcc_events(w->m, &at, /*records_max=*/10, record_event, &t), 0);
 	assert_int_equal(at.main, 6);
 	assert_string_equal(t.text, "5 p k\n");
@@ -159,7 +159,7 @@ static void huge_revision_reports_each_key_once(void **state)
 		writer_clear(&pairs);
 	}
 	assert_int_equal(
-		RUN(w, .type = COMMAND_DELETE, .key = text("many"), .delete.recursive = true), 0);
+		APPLY(w, .type = COMMAND_DELETE, .key = text("many"), .delete.recursive = true), 0);
 	uint64_t deleted = mvcc_revision(w->m);
 	writer_free(&pairs);
 	struct event_log *t = calloc(1, sizeof(*t));
@@ -181,10 +181,10 @@ static void events_are_available_only_after_the_compact_revision(void **state)
 	struct world *w = *state;
 	struct event_log t = {.size = 0};
 	for (int i = 0; i < 6; i++)
-		put(w, "k", "x");
-	RUN(w, .type = COMMAND_UNLINK, .key = text("k"));
-	put(w, "k", "y");
-	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = 5), 0);
+		put_file(w, "k", "x");
+	APPLY(w, .type = COMMAND_UNLINK, .key = text("k"));
+	put_file(w, "k", "y");
+	assert_int_equal(APPLY(w, .type = COMMAND_COMPACT, .compact.revision = 5), 0);
 	for (uint64_t from = 1; from <= 5; from++) {
 		struct rev at = {from, 0};
 		assert_int_equal(mvcc_events(w->m, &at, /*records_max=*/100, record_event, &t),

@@ -52,9 +52,9 @@ static void store_labels(void)
 {
 	struct world *w = &t.pair->member;
 
-	mvcc_begin(w->m, ++w->index, 1);
+	mvcc_begin(w->m, ++w->index, /*term=*/1);
 	labels_store(w->m, &t.labels);
-	mvcc_end(w->m, 0);
+	mvcc_end(w->m, /*time_ns=*/0);
 }
 
 /* The feed runs as on a mirror, so it needs no read barriers. */
@@ -128,9 +128,9 @@ static void a_key_that_is_revoked_during_a_long_poll_gets_nothing(void **state)
 	(void)state;
 	r.wait_ms = 5000;
 	assert_int_equal(status_of_request(r), UNANSWERED);
-	labels_revoke(&t.labels, "web", 1);
+	labels_revoke(&t.labels, "web", /*time_ns=*/1);
 	store_labels();
-	assert_int_equal(put(&t.pair->member, "web/f", "two"), 0);
+	assert_int_equal(put_file(&t.pair->member, "web/f", "two"), 0);
 	assert_int_equal(run_feed(), FEED_REVOKED);
 	assert_int_equal(
 		status_of_request((struct feed_request){.type = FEED_JUMP, .sender = r.sender}),
@@ -156,7 +156,7 @@ static void a_position_in_a_wiped_cluster_is_refused(void **state)
 	struct world *w = &t.pair->member;
 
 	(void)state;
-	assert_int_equal(put(w, "web/f", "two"), 0);
+	assert_int_equal(put_file(w, "web/f", "two"), 0);
 	member_compact(w, mvcc_revision(w->m));
 	assert_int_equal(status_of_request(r), FEED_COMPACTED);
 	r.type = FEED_JUMP;
@@ -182,20 +182,20 @@ static void feed_refuses_a_position_whose_timestamp_differs(void **state)
 		assert_int_equal(status_of_request(r), FEED_OK);
 		assert_int_equal(status_of_request(earlier), FEED_OTHER_HISTORY);
 		assert_int_equal(status_of_request(later), FEED_OTHER_HISTORY);
-		assert_int_equal(put(&t.pair->member, "web/f", "two"), 0);
+		assert_int_equal(put_file(&t.pair->member, "web/f", "two"), 0);
 	}
 }
 
 /* A mirror of 0.8.0 does not ask, and would reject the answer. */
-static void only_a_mirror_that_asks_is_told_of_an_erasure(void **state)
+static void an_erasure_is_reported_only_to_a_mirror_that_asks(void **state)
 {
 	struct world *w = &t.pair->member;
 	struct feed_request r = request_from_current_revision();
 
 	(void)state;
-	mvcc_begin(w->m, ++w->index, 1);
+	mvcc_begin(w->m, ++w->index, /*term=*/1);
 	mvcc_erase(w->m, w->index);
-	mvcc_end(w->m, 0);
+	mvcc_end(w->m, /*time_ns=*/0);
 	assert_int_equal(status_of_request(r), FEED_OK);
 	assert_int_equal(t.erasure_id, 0);
 	r.erasures = true;
@@ -211,7 +211,7 @@ int main(void)
 		TEST(feed_refuses_paths_that_its_store_lacks),
 		TEST(a_position_in_a_wiped_cluster_is_refused),
 		TEST(feed_refuses_a_position_whose_timestamp_differs),
-		TEST(only_a_mirror_that_asks_is_told_of_an_erasure),
+		TEST(an_erasure_is_reported_only_to_a_mirror_that_asks),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

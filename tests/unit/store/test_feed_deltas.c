@@ -26,9 +26,9 @@ static void save_noise(struct pair *p, const char *key, uint32_t mode, size_t sh
 	for (size_t at = 0; at < size; at += 16 * BLOCK) {
 		const size_t part = size - at < 16 * BLOCK ? size - at : 16 * BLOCK;
 		const struct command_range range = {at, {noise + shift + at, part}};
-		assert_int_equal(RUN(&p->member, .type = COMMAND_WRITE, .key = text(key),
-				     .mode = mode, .write.flags = WRITE_CREATE,
-				     .write.ranges = &range, .write.ranges_count = 1),
+		assert_int_equal(APPLY(&p->member, .type = COMMAND_WRITE, .key = text(key),
+				       .mode = mode, .write.flags = WRITE_CREATE,
+				       .write.ranges = &range, .write.ranges_count = 1),
 				 0);
 	}
 }
@@ -36,8 +36,8 @@ static void save_noise(struct pair *p, const char *key, uint32_t mode, size_t sh
 /* Returns the number of bytes that the mirror needs to catch up. */
 static size_t sync_mirror(struct pair *p)
 {
-	assert_int_equal(copy_follow(&p->mirror, p->member.m), 0);
-	copy_assert_equal(&p->mirror, p->member.m, mvcc_revision(p->member.m));
+	assert_int_equal(mirror_store_follow(&p->mirror, p->member.m), 0);
+	assert_mirror_equals_member(&p->mirror, p->member.m, mvcc_revision(p->member.m));
 	return p->mirror.received.size;
 }
 
@@ -48,7 +48,7 @@ static size_t bytes_sent_for_save(struct pair *p, const char *key, uint32_t mode
 	return sync_mirror(p);
 }
 
-static unsigned count_deltas(const struct copy *c, const struct writer *items)
+static unsigned count_deltas(const struct mirror_store *c, const struct writer *items)
 {
 	struct reader in = reader_over(items->data, items->size);
 	unsigned count = 0;
@@ -84,11 +84,11 @@ static void file_outside_the_mirrored_paths_is_never_a_delta_base(void **state)
 	struct world *w = &p->member;
 
 	/* The mirror's path `tls/web` becomes a file, whose neighbours are all outside. */
-	assert_int_equal(rename_flags(w, "tls/web", "db/web", NO_FLAGS), 0);
+	assert_int_equal(rename_with_flags(w, "tls/web", "db/web", NO_FLAGS), 0);
 	save_noise(p, "tls/web~", 0644, /*shift=*/0, SIZE);
 	save_noise(p, "tls/key", 0644, /*shift=*/0, SIZE);
 	assert_true(bytes_sent_for_save(p, "tls/web", 0644, /*shift=*/10) > SIZE);
-	assert_int_equal(rename_flags(w, "tls/key", "web/moved", NO_FLAGS), 0);
+	assert_int_equal(rename_with_flags(w, "tls/key", "web/moved", NO_FLAGS), 0);
 	assert_true(sync_mirror(p) > SIZE);
 }
 
@@ -98,8 +98,8 @@ static void hard_link_inside_the_mirrored_paths_can_be_a_delta_base(void **state
 	struct world *w = &p->member;
 
 	save_noise(p, "db/big", 0644, /*shift=*/0, SIZE);
-	const uint64_t ino = stat_of(w, "db/big").ino;
-	assert_int_equal(RUN(w, .type = COMMAND_LINK, .key = text("web/link"), .ino = ino), 0);
+	const uint64_t ino = record_of(w, "db/big").ino;
+	assert_int_equal(APPLY(w, .type = COMMAND_LINK, .key = text("web/link"), .ino = ino), 0);
 	assert_true(sync_mirror(p) > SIZE);
 	assert_in_range(bytes_sent_for_save(p, "db/big", 0644, /*shift=*/10), 1, FEW_BYTES);
 }
@@ -109,8 +109,8 @@ static void delta_base_must_have_the_same_owner_and_permissions(void **state)
 {
 	struct pair *p = *state;
 
-	assert_int_equal(RUN(&p->member, .type = COMMAND_SETATTR, .key = text("web"),
-			     .set.mask = SET_MODE, .mode = 0777),
+	assert_int_equal(APPLY(&p->member, .type = COMMAND_SETATTR, .key = text("web"),
+			       .set.mask = SET_MODE, .mode = 0777),
 			 0);
 	save_noise(p, "web/secret", 0600, /*shift=*/0, SIZE);
 	assert_true(bytes_sent_for_save(p, "web/secret.guess", 0666, /*shift=*/10) > SIZE);
@@ -140,7 +140,7 @@ static void search_for_a_delta_base_gives_up_on_large_xattrs(void **state)
 
 	for (int i = 0; i < 100; i++) {
 		snprintf(key, sizeof(key), "web/a%d", i);
-		save_noise(p, key, 0644, /*shift=*/0, 1);
+		save_noise(p, key, 0644, /*shift=*/0, /*size=*/1);
 		assert_int_equal(fill_xattr(&p->member, key, 60000, 'x'), 0);
 	}
 	save_noise(p, "web/last", 0644, /*shift=*/0, SIZE);
@@ -168,7 +168,7 @@ static void next_page(struct pair *p, struct page *page)
 			 0);
 }
 
-static int replay(struct copy *c, const struct writer *items)
+static int replay(struct mirror_store *c, const struct writer *items)
 {
 	assert_int_equal(
 		journal_append(&c->journal, (struct span){items->data, items->size}, JOURNAL_LAST),
@@ -186,7 +186,7 @@ static void a_page_unpacks_to_a_bounded_size(void **state)
 	save_noise(p, "web/big", 0644, /*shift=*/0, LARGE);
 	sync_mirror(p);
 	save_noise(p, "db/big", 0644, /*shift=*/10, LARGE);
-	assert_int_equal(rename_flags(&p->member, "db/big", "web/big", NO_FLAGS), 0);
+	assert_int_equal(rename_with_flags(&p->member, "db/big", "web/big", NO_FLAGS), 0);
 	next_page(p, &page);
 	assert_true(page.more);
 	assert_int_equal(count_deltas(&p->mirror, &page.items), DELTAS_PER_PAGE_MAX);
@@ -201,23 +201,23 @@ static void a_page_unpacks_to_a_bounded_size(void **state)
 static void mirror_detects_a_corrupt_delta_base(void **state)
 {
 	struct pair *p = *state;
-	struct copy *c = &p->mirror;
+	struct mirror_store *c = &p->mirror;
 	struct page page = {0};
 
 	save_noise(p, "web/big", 0644, /*shift=*/0, SIZE);
 	sync_mirror(p);
-	const struct record file = stat_of(&p->member, "web/big");
+	const struct record file = record_of(&p->member, "web/big");
 	mvcc_begin_at(c->m, mvcc_revision(c->m) + 1);
 	mvcc_put_block(c->m, file.ino, 1, (struct span){noise + LARGE, BLOCK});
-	mvcc_end(c->m, 0);
+	mvcc_end(c->m, /*time_ns=*/0);
 	assert_int_equal(fill_xattr(&p->member, "web/big", 1, 'x'), 0);
-	assert_int_equal(copy_follow(c, p->member.m), 0);
+	assert_int_equal(mirror_store_follow(c, p->member.m), 0);
 
 	save_noise(p, "web/big", 0644, /*shift=*/10, SIZE);
 	next_page(p, &page);
 	assert_int_equal(replay(c, &page.items), -EILSEQ);
 	assert_int_equal(mvcc_revision(c->m), mvcc_revision(p->member.m) - 1);
-	assert_int_equal(copy_jump(c, p->member.m, FETCH_EVERYTHING), 0);
+	assert_int_equal(mirror_store_jump(c, p->member.m, FETCH_EVERYTHING), 0);
 	assert_in_range(bytes_sent_for_save(p, "web/big", 0644, /*shift=*/20), 1, FEW_BYTES);
 	page_free(&page);
 }
@@ -233,10 +233,10 @@ static void a_second_mirror_gets_the_cached_deltas(void **state)
 	save_noise(p, "web/big", 0644, /*shift=*/0, SIZE);
 	save_noise(p, "web/big", 0644, /*shift=*/10, SIZE);
 	assert_int_equal(mvcc_get(d.m, text("web/big"), LATEST_REVISION, &file), 0);
-	assert_true(deltas_add(&d, &file, 1, &first));
+	assert_true(deltas_add(&d, &file, /*block=*/1, &first));
 	deltas_end_file(&d);
 	file.size = BLOCK;
-	assert_true(deltas_add(&d, &file, 1, &second));
+	assert_true(deltas_add(&d, &file, /*block=*/1, &second));
 	deltas_end_file(&d);
 	assert_true(span_equal((struct span){first.data, first.size},
 			       (struct span){second.data, second.size}));

@@ -63,12 +63,13 @@ static void full_copy_omits_outside_names_that_sort_between_mirrored_keys(void *
 {
 	struct pair *p = *state;
 
-	assert_int_equal(put(&p->member, "web-old", "HIDDEN") | put(&p->member, "web0", "HIDDEN") |
-				 put(&p->member, "tls/web.d/f", "HIDDEN"),
+	assert_int_equal(put_file(&p->member, "web-old", "HIDDEN") |
+				 put_file(&p->member, "web0", "HIDDEN") |
+				 put_file(&p->member, "tls/web.d/f", "HIDDEN"),
 			 0);
-	assert_int_equal(copy_jump(&p->mirror, p->member.m, FETCH_EVERYTHING), 0);
+	assert_int_equal(mirror_store_jump(&p->mirror, p->member.m, FETCH_EVERYTHING), 0);
 	assert_false(contains(&p->mirror.received, "HIDDEN"));
-	copy_assert_equal(&p->mirror, p->member.m, mvcc_revision(p->member.m));
+	assert_mirror_equals_member(&p->mirror, p->member.m, mvcc_revision(p->member.m));
 }
 
 static void forged_cursor_reveals_nothing_outside_the_mirrored_paths(void **state)
@@ -78,7 +79,7 @@ static void forged_cursor_reveals_nothing_outside_the_mirrored_paths(void **stat
 	struct world *w = &p->member;
 	struct page page = {0};
 
-	assert_int_equal(put(w, "tls/key", "HIDDEN") |
+	assert_int_equal(put_file(w, "tls/key", "HIDDEN") |
 				 fill_at(w, "db/big", /*offset=*/0, 3 * BLOCK, 'H'),
 			 0);
 	assert_int_equal(write_at(w, "db/big", NO_FLAGS, BLOCK, "HIDDEN"), 0);
@@ -93,7 +94,7 @@ static void forged_cursor_reveals_nothing_outside_the_mirrored_paths(void **stat
 		}
 		for (uint32_t i = 0; i < 4 * (last + 2); i++) {
 			const struct feed_cursor c = {.rev = {i / 4, i % 4}, .part = part};
-			page_history(w->m, &p->mirror.paths, 1, last, &c, NULL, &page);
+			page_history(w->m, &p->mirror.paths, 1, last, &c, /*deltas=*/NULL, &page);
 			assert_false(contains(&page.items, "HIDDEN") ||
 				     contains(&page.items, "db"));
 		}
@@ -107,11 +108,11 @@ static void parent_of_a_mirrored_path_hides_other_children_and_xattrs(void **sta
 	struct pair *p = *state;
 	struct world *w = &p->member;
 
-	assert_int_equal(make_dir(w, "tls/other") | put(w, "top", "x"), 0);
-	assert_int_equal(copy_follow(&p->mirror, w->m), 0);
+	assert_int_equal(make_dir(w, "tls/other") | put_file(w, "top", "x"), 0);
+	assert_int_equal(mirror_store_follow(&p->mirror, w->m), 0);
 	assert_int_equal(p->mirror.received.size, 0);
 	assert_int_equal(fill_xattr(w, "tls", 6, 'H'), 0);
-	assert_int_equal(copy_follow(&p->mirror, w->m), 0);
+	assert_int_equal(mirror_store_follow(&p->mirror, w->m), 0);
 	assert_true(contains(&p->mirror.received, "tls"));
 	assert_false(contains(&p->mirror.received, "HHHHHH"));
 }
@@ -122,11 +123,11 @@ static void a_file_above_the_paths_is_sent_as_a_tombstone(void **state)
 	struct pair *p = *state;
 	struct world *w = &p->member;
 
-	assert_int_equal(rename_flags(w, "db/f", "tls", RENAME_EXCHANGE), 0);
-	assert_int_equal(copy_follow(&p->mirror, w->m), 0);
+	assert_int_equal(rename_with_flags(w, "db/f", "tls", RENAME_EXCHANGE), 0);
+	assert_int_equal(mirror_store_follow(&p->mirror, w->m), 0);
 	assert_false(contains(&p->mirror.received, "HIDDEN"));
-	copy_assert_equal(&p->mirror, w->m, mvcc_revision(w->m));
-	assert_int_equal(copy_jump(&p->mirror, w->m, FETCH_EVERYTHING), 0);
+	assert_mirror_equals_member(&p->mirror, w->m, mvcc_revision(w->m));
+	assert_int_equal(mirror_store_jump(&p->mirror, w->m, FETCH_EVERYTHING), 0);
 	assert_false(contains(&p->mirror.received, "HIDDEN"));
 }
 
@@ -136,18 +137,18 @@ static void only_the_blocks_that_a_mirror_lacks_are_sent(void **state)
 	struct world *w = &p->member;
 
 	assert_int_equal(fill_at(w, "db/big", /*offset=*/0, 20 * BLOCK, 'a'), 0);
-	assert_int_equal(rename_flags(w, "db/big", "web/big", NO_FLAGS), 0);
-	assert_int_equal(copy_follow(&p->mirror, w->m), 0);
-	copy_assert_equal(&p->mirror, w->m, mvcc_revision(w->m));
-	assert_int_equal(rename_flags(w, "web/big", "web/b", NO_FLAGS) |
+	assert_int_equal(rename_with_flags(w, "db/big", "web/big", NO_FLAGS), 0);
+	assert_int_equal(mirror_store_follow(&p->mirror, w->m), 0);
+	assert_mirror_equals_member(&p->mirror, w->m, mvcc_revision(w->m));
+	assert_int_equal(rename_with_flags(w, "web/big", "web/b", NO_FLAGS) |
 				 fill_at(w, "web/b", /*offset=*/9, /*size=*/1, 'b'),
 			 0);
-	assert_int_equal(copy_follow(&p->mirror, w->m), 0);
+	assert_int_equal(mirror_store_follow(&p->mirror, w->m), 0);
 	assert_in_range(p->mirror.received.size, BLOCK, BLOCK + 1000);
 	assert_int_equal(fill_at(w, "web/b", 5 * BLOCK, /*size=*/1, 'c'), 0);
-	assert_int_equal(copy_jump(&p->mirror, w->m, FETCH_CHANGES), 0);
+	assert_int_equal(mirror_store_jump(&p->mirror, w->m, FETCH_CHANGES), 0);
 	assert_in_range(p->mirror.received.size, BLOCK, BLOCK + 1000);
-	copy_assert_equal(&p->mirror, w->m, mvcc_revision(w->m));
+	assert_mirror_equals_member(&p->mirror, w->m, mvcc_revision(w->m));
 }
 
 /* A jump brings a mirror to the current revision without replaying the history. The mirror has
@@ -158,10 +159,10 @@ static void a_jump_sends_the_old_blocks_of_a_file_that_has_moved_in(void **state
 	struct world *w = &p->member;
 
 	assert_int_equal(fill_at(w, "db/big", /*offset=*/0, 2 * BLOCK, 'a'), 0);
-	assert_int_equal(copy_follow(&p->mirror, w->m), 0);
-	assert_int_equal(rename_flags(w, "db/big", "web/f", NO_FLAGS), 0);
-	assert_int_equal(copy_jump(&p->mirror, w->m, FETCH_CHANGES), 0);
-	copy_assert_equal(&p->mirror, w->m, mvcc_revision(w->m));
+	assert_int_equal(mirror_store_follow(&p->mirror, w->m), 0);
+	assert_int_equal(rename_with_flags(w, "db/big", "web/f", NO_FLAGS), 0);
+	assert_int_equal(mirror_store_jump(&p->mirror, w->m, FETCH_CHANGES), 0);
+	assert_mirror_equals_member(&p->mirror, w->m, mvcc_revision(w->m));
 }
 
 /* Compaction deletes the holes that the truncation has made, so they seem older than any block. */
@@ -171,11 +172,11 @@ static void a_jump_sends_holes_that_compaction_has_deleted(void **state)
 	struct world *w = &p->member;
 
 	assert_int_equal(fill_at(w, "web/big", /*offset=*/0, 4 * BLOCK, 'a'), 0);
-	assert_int_equal(copy_follow(&p->mirror, w->m), 0);
+	assert_int_equal(mirror_store_follow(&p->mirror, w->m), 0);
 	assert_int_equal(set_size(w, "web/big", BLOCK) | set_size(w, "web/big", 4 * BLOCK), 0);
 	member_compact(w, mvcc_revision(w->m));
-	assert_int_equal(copy_jump(&p->mirror, w->m, FETCH_CHANGES), 0);
-	copy_assert_equal(&p->mirror, w->m, mvcc_revision(w->m));
+	assert_int_equal(mirror_store_jump(&p->mirror, w->m, FETCH_CHANGES), 0);
+	assert_mirror_equals_member(&p->mirror, w->m, mvcc_revision(w->m));
 }
 
 static void a_barrier_waits_only_for_changes_inside_the_paths(void **state)
@@ -185,7 +186,9 @@ static void a_barrier_waits_only_for_changes_inside_the_paths(void **state)
 	const uint64_t had = mvcc_revision(w->m);
 	uint64_t needs;
 
-	assert_int_equal(put(w, "db/f", "1") | put(w, "web/f", "2") | put(w, "tls/x", "3"), 0);
+	assert_int_equal(put_file(w, "db/f", "1") | put_file(w, "web/f", "2") |
+				 put_file(w, "tls/x", "3"),
+			 0);
 	assert_int_equal(page_last_change(w->m, &p->mirror.paths, had, had + 3, &needs), 0);
 	assert_int_equal(needs, had + 2);
 }

@@ -252,9 +252,9 @@ static void reordered_report_is_accepted_once(void **state)
 	struct writer first = {0}, second = {0};
 
 	REQUEST(gate, "a", "site", .sequence = 1, .revision = 90);
-	fleet_list(gate, &(struct fleet_view){&labels, now_ns}, 0, &first);
+	fleet_list(gate, &(struct fleet_view){&labels, now_ns}, /*cursor=*/0, &first);
 	REQUEST(gate, "a", "site", .sequence = 2, .revision = 100);
-	fleet_list(gate, &(struct fleet_view){&labels, now_ns}, 0, &second);
+	fleet_list(gate, &(struct fleet_view){&labels, now_ns}, /*cursor=*/0, &second);
 	REQUEST(member, "gate", "site", .sequence = 9, .revision = 100);
 	REQUEST(member, "gate", "site", .sequence = 7, .revision = 100, .report = &first);
 	REQUEST(member, "gate", "site", .sequence = 8, .revision = 100, .report = &second);
@@ -326,8 +326,9 @@ static void a_flood_of_one_label_drops_only_its_own_rows(void **state)
 	assert_int_equal(count_label("site"), 501);
 	assert_int_equal(count_label("site/db"), 500);
 	assert_int_equal(count_label("mail"), 1);
-	assert_int_equal(fleet_count(member, &(struct fleet_view){&labels, now_ns}, 0).mirrors,
-			 3000);
+	assert_int_equal(
+		fleet_count(member, &(struct fleet_view){&labels, now_ns}, /*revision=*/0).mirrors,
+		3000);
 }
 
 static void a_malformed_page_is_refused(void **state)
@@ -385,21 +386,21 @@ static void relay_resends_a_lost_query_until_it_times_out(void **state)
 	struct relay r;
 
 	relay_init(&r, &(struct relay_ports){&wire, wire_send, wire_page}, 40);
-	relay_ask(&r, 2, 9, &answered, 0);
-	const int64_t again_ns = relay_run(&r, 0);
+	relay_ask(&r, 2, /*cursor=*/9, &answered, /*now_ns=*/0);
+	const int64_t again_ns = relay_run(&r, /*now_ns=*/0);
 	writer_clear(&wire);
 	relay_run(&r, again_ns);
-	relay_frame(&r, 2, (struct span){wire.data, wire.size}, 0);
-	relay_frame(&r, 3, (struct span){wire.data, wire.size}, 0);
+	relay_frame(&r, 2, (struct span){wire.data, wire.size}, /*now_ns=*/0);
+	relay_frame(&r, 3, (struct span){wire.data, wire.size}, /*now_ns=*/0);
 	assert_int_equal(answered.sequence, 0);
 	for (int copy = 0; copy < 2; copy++)
-		relay_frame(&r, 2, (struct span){wire.data, wire.size}, 0);
+		relay_frame(&r, 2, (struct span){wire.data, wire.size}, /*now_ns=*/0);
 	assert_int_equal(answered.sequence, 1);
 	assert_true(answered.result.reply.size == 1 && answered.result.reply.data[0] == 9);
 
 	for (unsigned i = 0; i <= RELAY_QUESTIONS_MAX; i++) {
 		lost[i] = (struct store_op){.done = op_done};
-		relay_ask(&r, 2, 0, &lost[i], 0);
+		relay_ask(&r, 2, /*cursor=*/0, &lost[i], /*now_ns=*/0);
 	}
 	assert_int_equal(relay_run(&r, RELAY_TIMEOUT_NS), INT64_MAX);
 	for (unsigned i = 0; i <= RELAY_QUESTIONS_MAX; i++)

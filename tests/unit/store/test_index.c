@@ -105,14 +105,14 @@ static void a_revision_is_found_at_or_before_the_bound(void **state)
 	index_put(&x, text("k"), (struct mark){31, MARK_TOUCH},
 		  &(struct index_put){.ino = 6, .size = 10, .mode = S_IFREG});
 	const struct index_node *n = index_find(&x, text("k"));
-	assert_false(index_view_at(n, 9, &v));
-	assert_true(index_view_at(n, 10, &v));
+	assert_false(index_view_at(n, /*bound=*/9, &v));
+	assert_true(index_view_at(n, /*bound=*/10, &v));
 	assert_int_equal(v.mark.main, 10);
 	assert_false(v.known); /* The index node describes inode 6 by now. */
-	assert_true(index_view_at(n, 19, &v));
-	assert_false(index_view_at(n, 20, &v));
-	assert_false(index_view_at(n, 29, &v));
-	assert_true(index_view_at(n, 30, &v));
+	assert_true(index_view_at(n, /*bound=*/19, &v));
+	assert_false(index_view_at(n, /*bound=*/20, &v));
+	assert_false(index_view_at(n, /*bound=*/29, &v));
+	assert_true(index_view_at(n, /*bound=*/30, &v));
 	assert_true(v.known);
 	assert_int_equal(v.ino, 6);
 	assert_true(index_view_at(n, UINT64_MAX, &v));
@@ -129,14 +129,14 @@ static void inode_numbers_follow_renames_exchanges_and_deletions(void **state)
 	/* A rename puts the new name first, and then the tombstone. */
 	add(&x, "c", /*main=*/3, /*ino=*/101);
 	index_put(&x, text("a"), (struct mark){3, MARK_TOMBSTONE | 1}, &(struct index_put){0});
-	assert_ptr_equal(ino_index_find(&x.inodes, 101), index_find(&x, text("c")));
+	assert_ptr_equal(ino_index_find(&x.inodes, /*ino=*/101), index_find(&x, text("c")));
 	/* Two keys are exchanged. */
 	add(&x, "b", /*main=*/4, /*ino=*/101);
 	add(&x, "c", /*main=*/4, /*ino=*/102);
-	assert_ptr_equal(ino_index_find(&x.inodes, 101), index_find(&x, text("b")));
-	assert_ptr_equal(ino_index_find(&x.inodes, 102), index_find(&x, text("c")));
+	assert_ptr_equal(ino_index_find(&x.inodes, /*ino=*/101), index_find(&x, text("b")));
+	assert_ptr_equal(ino_index_find(&x.inodes, /*ino=*/102), index_find(&x, text("c")));
 	index_put(&x, text("b"), (struct mark){5, MARK_TOMBSTONE}, &(struct index_put){0});
-	assert_null(ino_index_find(&x.inodes, 101));
+	assert_null(ino_index_find(&x.inodes, /*ino=*/101));
 	assert_int_equal(x.live, 1);
 	assert_int_equal(x.inodes.totals.sizes, 10);
 	assert_int_equal(x.inodes.count, 1);
@@ -194,12 +194,12 @@ static void marks_are_forgotten_oldest_first_and_the_list_shrinks(void **state)
 		assert_int_equal(count, 1000 - main);
 	}
 	assert_true(n->many->capacity <= 200);
-	assert_false(index_view_at(n, 900, &v));
-	assert_true(index_view_at(n, 901, &v));
+	assert_false(index_view_at(n, /*bound=*/900, &v));
+	assert_true(index_view_at(n, /*bound=*/901, &v));
 	/* The shrunken list of marks can grow again. */
 	for (uint64_t main = 1001; main <= 1200; main++)
 		add(&x, "k", main, /*ino=*/5);
-	assert_true(index_view_at(n, 1100, &v));
+	assert_true(index_view_at(n, /*bound=*/1100, &v));
 	assert_int_equal(v.mark.main, 1100);
 	while (index_marks(n, &one, &count), count > 1)
 		index_remove_oldest(&x, n);

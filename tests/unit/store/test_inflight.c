@@ -284,8 +284,8 @@ static void the_successor_of_a_write_that_timed_out_waits_for_the_same_command(v
 	inflight_add_write(p, first, /*now_ns=*/0);
 	inflight_add_write(p, new_write(), 4 * SECOND);
 	inflight_send(p, /*now_ns=*/0, note_sent, &sent);
-	assert_false(
-		inflight_join(p, successor, second, 0)); /* The first caller is still waiting. */
+	assert_false(inflight_join(p, successor, second,
+				   /*now_ns=*/0)); /* The first caller is still waiting. */
 	assert_ptr_equal(inflight_take_overdue(p, 5 * SECOND), first);
 	assert_int_equal(first->result.error, -ETIMEDOUT);
 	assert_true(first->inherited);

@@ -146,7 +146,7 @@ static void compromised_mirror_cannot_derive_a_key_for_more_paths(void **state)
 	const struct mirror_secret all = derive_key(first_key(member), "all", "");
 	const struct mirror_paths wider = paths("a b");
 
-	assert_int_equal(mirror_secret_derive(&web, "x", 0, &wider), -EACCES);
+	assert_int_equal(mirror_secret_derive(&web, "x", /*stamp=*/0, &wider), -EACCES);
 	/* The attacker ignores the limits of its grant. */
 	web.grant = (struct grant){0};
 	assert_int_equal(authenticate(member, derive_key(web, "x", "a/b"), NULL), 0);
@@ -169,7 +169,7 @@ static void key_derivation_is_deterministic_and_tickets_are_encrypted(void **sta
 	const struct mirror_secret again = derive_key(first_key(member), "database", "passwords");
 	struct mirror_secret later = first_key(member);
 
-	assert_int_equal(mirror_secret_derive(&later, "database", 8, &p), 0);
+	assert_int_equal(mirror_secret_derive(&later, "database", /*stamp=*/8, &p), 0);
 	assert_memory_equal(one.secret, again.secret, sizeof(one.secret));
 	assert_memory_not_equal(one.secret, later.secret, sizeof(one.secret));
 	assert_null(memmem(one.tickets, one.tickets_size, "passwords", 9));
@@ -293,7 +293,7 @@ static void the_largest_key_fits_its_file_and_its_token(void **state)
 	struct keyring *mirror = mirror_with(&key, &key);
 	assert_int_equal(authenticate(member, first_key(mirror), NULL), 0);
 	keyring_free(mirror);
-	token_issue_mirror(secret, 1, &key, &t);
+	token_issue_mirror(secret, /*expires_s=*/1, &key, &t);
 	while (t.addresses_count < TOKEN_ADDRESSES_MAX)
 		snprintf(t.addresses[t.addresses_count++], TOKEN_ADDRESS_BYTES, "h%0120d:7800", 0);
 	token_format(&t, printed);
@@ -322,7 +322,7 @@ static void join_token_with_a_changed_role_or_ticket_is_refused(void **state)
 	const struct mirror_secret all = derive_key(first_key(member), "all", "");
 	struct token mirror, changed;
 
-	token_issue_mirror(secret, 100, &web, &mirror);
+	token_issue_mirror(secret, /*expires_s=*/100, &web, &mirror);
 	assert_int_equal(try_token(&mirror, CLIENT_PORT), 0);
 	assert_int_equal(try_token(&mirror, MEMBER_PORT), -EBADMSG);
 	changed = mirror;
@@ -331,7 +331,7 @@ static void join_token_with_a_changed_role_or_ticket_is_refused(void **state)
 	changed = mirror;
 	memcpy(changed.terms.tickets, all.tickets, changed.terms.tickets_size = all.tickets_size);
 	assert_int_equal(try_token(&changed, CLIENT_PORT), -EACCES);
-	token_issue(secret, 100, &changed);
+	token_issue(secret, /*expires_s=*/100, &changed);
 	assert_int_equal(try_token(&changed, CLIENT_PORT), -EBADMSG);
 }
 

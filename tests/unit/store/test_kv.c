@@ -28,8 +28,8 @@ static int run_steps(struct world *w, const char *root, struct kv_step *steps, u
 	struct writer bytes = {0};
 	kv_txn_encode(&bytes, &(struct kv_txn){.steps = steps, .count = count});
 	int error =
-		RUN(w, .type = COMMAND_KV, .key = text(root), .value = {bytes.data, bytes.size});
-	writer_free(&w->out.result.reply);
+		APPLY(w, .type = COMMAND_KV, .key = text(root), .value = {bytes.data, bytes.size});
+	writer_free(&w->last_outcome.result.reply);
 	writer_free(&bytes);
 	return error;
 }
@@ -41,9 +41,9 @@ static void put_key(struct world *w, const char *root, const char *key)
 
 static void set_owner(struct world *w, const char *path, uint32_t uid, uint32_t mode)
 {
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text(path),
-			     .set.mask = SET_PERMISSIONS, .set.uid = uid, .set.gid = uid + 1,
-			     .mode = mode),
+	assert_int_equal(APPLY(w, .type = COMMAND_SETATTR, .key = text(path),
+			       .set.mask = SET_PERMISSIONS, .set.uid = uid, .set.gid = uid + 1,
+			       .mode = mode),
 			 0);
 }
 
@@ -160,19 +160,21 @@ static void plain_and_escaped_paths_of_one_key_cannot_coexist(void **state)
 	struct writer escaped = {0};
 	assert_int_equal(
 		TXN(w, "", PUT("a", "", ), PUT("a/b", "", ), PUT("d/e", "", ), PUT("d", "", )), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_MKNOD, .key = text("%a=")), -EEXIST);
-	assert_int_equal(RUN(w, .type = COMMAND_RESERVE, .key = text("%a=")), -EEXIST);
-	assert_int_equal(RUN(w, .type = COMMAND_MKDIR, .key = text("%d")), -EEXIST);
-	assert_int_equal(RUN(w, .type = COMMAND_RENAME, .key = text("d/e"), .key2 = text("%a=")),
+	assert_int_equal(APPLY(w, .type = COMMAND_MKNOD, .key = text("%a=")), -EEXIST);
+	assert_int_equal(APPLY(w, .type = COMMAND_RESERVE, .key = text("%a=")), -EEXIST);
+	assert_int_equal(APPLY(w, .type = COMMAND_MKDIR, .key = text("%d")), -EEXIST);
+	assert_int_equal(APPLY(w, .type = COMMAND_RENAME, .key = text("d/e"), .key2 = text("%a=")),
 			 -EEXIST);
-	assert_int_equal(RUN(w, .type = COMMAND_RENAME, .key = text("a"), .key2 = text("%a=")), 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_RENAME, .key = text("a"), .key2 = text("%a=")),
+			 0);
 	assert_events(w, "", "-a+a");
-	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("a")), -EEXIST);
-	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("a/c")), -EEXIST);
+	assert_int_equal(APPLY(w, .type = COMMAND_PUT, .key = text("a")), -EEXIST);
+	assert_int_equal(APPLY(w, .type = COMMAND_PUT, .key = text("a/c")), -EEXIST);
 	memset(plain, 'n', sizeof(plain) - 1);
 	put_key(w, "", plain);
 	kv_segment_escape(text(plain), S_IFREG, &escaped);
-	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = {escaped.data, escaped.size}), -EEXIST);
+	assert_int_equal(APPLY(w, .type = COMMAND_PUT, .key = {escaped.data, escaped.size}),
+			 -EEXIST);
 	writer_free(&escaped);
 }
 
@@ -182,9 +184,9 @@ static void empty_implicit_directories_are_removed_unless_modified(void **state)
 	assert_int_equal(TXN(w, "r", PUT("a/b/1", "", ), PUT("a/b/2", "", ), PUT("m/1", "", ),
 			     PUT("f/1", "", )),
 			 0);
-	world_restart(w);
+	restart_store(w);
 	set_owner(w, "r/m", /*uid=*/0, 0750);
-	assert_int_equal(RUN(w, .type = COMMAND_SYMLINK, .key = text("r/f/l"), .key2 = text("1")),
+	assert_int_equal(APPLY(w, .type = COMMAND_SYMLINK, .key = text("r/f/l"), .key2 = text("1")),
 			 0);
 	assert_int_equal(TXN(w, "r", DELETE("a/b/1", "")), 0);
 	assert_int_equal(TXN(w, "r", DELETE("a/b/2", ""), PUT("a/b/3", "", )), 0);
@@ -192,7 +194,7 @@ static void empty_implicit_directories_are_removed_unless_modified(void **state)
 	assert_int_equal(TXN(w, "r", DELETE("a", "z"), DELETE("a", "g")), 0);
 	assert_false(key_exists(w, "r/a"));
 	assert_true(key_exists(w, "r/m") && key_exists(w, "r/f/l"));
-	assert_int_equal(stat_of(w, "r").nlink, 4);
+	assert_int_equal(record_of(w, "r").nlink, 4);
 }
 
 static void a_transaction_runs_one_branch_wholly_or_not_at_all(void **state)
@@ -216,13 +218,14 @@ static void a_transaction_runs_one_branch_wholly_or_not_at_all(void **state)
 static void dot_dot_and_links_cannot_escape_the_etcd_root(void **state)
 {
 	struct world *w = *state;
-	assert_int_equal(put(w, "out/secret", "s") | put(w, "r-sibling", "s") | make_dir(w, "r"),
+	assert_int_equal(put_file(w, "out/secret", "s") | put_file(w, "r-sibling", "s") |
+				 make_dir(w, "r"),
 			 0);
 	assert_int_equal(
-		RUN(w, .type = COMMAND_SYMLINK, .key = text("r/l"), .key2 = text("../out")), 0);
+		APPLY(w, .type = COMMAND_SYMLINK, .key = text("r/l"), .key2 = text("../out")), 0);
 	assert_keys(w, "r", "");
-	assert_int_equal(RUN(w, .type = COMMAND_LINK, .key = text("r/h"),
-			     .ino = stat_of(w, "out/secret").ino),
+	assert_int_equal(APPLY(w, .type = COMMAND_LINK, .key = text("r/h"),
+			       .ino = record_of(w, "out/secret").ino),
 			 0);
 	assert_int_equal(TXN(w, "r", PUT("../out/secret", "x", ), PUT("l/secret", "x", ),
 			     PUT("l", "x", ), PUT("h", "x", )),
@@ -230,7 +233,7 @@ static void dot_dot_and_links_cannot_escape_the_etcd_root(void **state)
 	assert_keys(w, "r", "../out/secret h l l/secret ");
 	assert_content(w, "out/secret", "s");
 	assert_content(w, "r/h", "x");
-	assert_int_equal(stat_of(w, "out/secret").nlink, 1);
+	assert_int_equal(record_of(w, "out/secret").nlink, 1);
 	assert_int_equal(TXN(w, "r", {.type = KV_DELETE, .range = everything}), 0);
 	assert_keys(w, "", "out/secret r-sibling ");
 	assert_int_equal(TXN(w, "r/l", PUT("secret", "x", )), -ENOTDIR);
@@ -240,19 +243,19 @@ static void put_derives_owner_and_mode_from_the_directory(void **state)
 {
 	struct world *w = *state;
 	put_key(w, "r", "first");
-	assert_int_equal(stat_of(w, "r").mode, S_IFDIR | 0700);
+	assert_int_equal(record_of(w, "r").mode, S_IFDIR | 0700);
 	set_owner(w, "r", /*uid=*/7, 0750);
 	put_key(w, "r", "d/k");
-	const struct record file = stat_of(w, "r/d/k");
+	const struct record file = record_of(w, "r/d/k");
 	assert_true(file.uid == 7 && file.gid == 8 && file.mode == (S_IFREG | 0640));
 	set_owner(w, "r/d/k", /*uid=*/0, 06755);
 	put_key(w, "r", "d/k");
-	assert_int_equal(stat_of(w, "r/d/k").mode, S_IFREG | 0755);
+	assert_int_equal(record_of(w, "r/d/k").mode, S_IFREG | 0755);
 	set_owner(w, "r/d", /*uid=*/0, 01733);
 	set_owner(w, "r/d/k", /*uid=*/9, 0666);
 	put_key(w, "r", "d/k");
-	assert_true(stat_of(w, "r/d/k").uid == 0 && stat_of(w, "r/d/k").ino != file.ino);
-	assert_int_equal(stat_of(w, "r/d/k").mode, S_IFREG | 0622);
+	assert_true(record_of(w, "r/d/k").uid == 0 && record_of(w, "r/d/k").ino != file.ino);
+	assert_int_equal(record_of(w, "r/d/k").mode, S_IFREG | 0622);
 }
 
 /* The node chooses the payer while the root exists. An rm -r can come before the put in the log. */
@@ -263,14 +266,14 @@ static void a_new_root_does_not_belong_to_a_user_of_etcd(void **state)
 	kv_txn_encode(&bytes,
 		      &(struct kv_txn){.steps = (struct kv_step[]){PUT("k", "v", )}, .count = 1});
 	w->uid = ETCD_UID_FIRST;
-	assert_int_equal(RUN(w, .type = COMMAND_KV, .key = text("above/r"), .format = MVCC_FORMAT_7,
-			     .value = {bytes.data, bytes.size}),
+	assert_int_equal(APPLY(w, .type = COMMAND_KV, .key = text("above/r"),
+			       .format = MVCC_FORMAT_7, .value = {bytes.data, bytes.size}),
 			 0);
-	writer_free(&w->out.result.reply);
+	writer_free(&w->last_outcome.result.reply);
 	writer_free(&bytes);
-	assert_int_equal(stat_of(w, "above").uid, 0);
-	assert_int_equal(stat_of(w, "above/r").uid, 0);
-	assert_int_equal(stat_of(w, "above/r/k").uid, 0);
+	assert_int_equal(record_of(w, "above").uid, 0);
+	assert_int_equal(record_of(w, "above/r").uid, 0);
+	assert_int_equal(record_of(w, "above/r/k").uid, 0);
 }
 
 static void transactions_respect_reservations_and_the_quota(void **state)
@@ -278,7 +281,7 @@ static void transactions_respect_reservations_and_the_quota(void **state)
 	struct world *w = *state;
 	struct writer bytes = {0};
 	put_key(w, "", "d/k");
-	assert_int_equal(RUN(w, .type = COMMAND_RESERVE, .key = text("d/new")), 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_RESERVE, .key = text("d/new")), 0);
 	assert_int_equal(TXN(w, "", PUT("d/new", "", )), -EBUSY);
 	assert_int_equal(TXN(w, "", DELETE("d/k", "")), 0);
 	assert_true(key_exists(w, "d"));
@@ -286,8 +289,8 @@ static void transactions_respect_reservations_and_the_quota(void **state)
 	assert_true(key_exists(w, "d/%new/below"));
 	kv_txn_encode(&bytes,
 		      &(struct kv_txn){.steps = &(struct kv_step)PUT("q", "v", ), .count = 1});
-	assert_int_equal(RUN(w, .type = COMMAND_KV, .value = {bytes.data, bytes.size},
-			     .checks.budget.live_max = 1),
+	assert_int_equal(APPLY(w, .type = COMMAND_KV, .value = {bytes.data, bytes.size},
+			       .checks.budget.live_max = 1),
 			 -ENOSPC);
 	writer_free(&bytes);
 }
@@ -296,26 +299,27 @@ static void clients_use_only_the_leases_of_their_root(void **state)
 {
 	struct world *w = *state;
 	uint64_t scope = kv_lease_scope(text("r"));
-	assert_int_equal(RUN(w, .type = COMMAND_LEASE_GRANT, .lease.id = 1, .lease.ttl_s = 9), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_LEASE_GRANT, .lease.id = 2, .lease.ttl_s = 9,
-			     .lease.scope = scope),
+	assert_int_equal(APPLY(w, .type = COMMAND_LEASE_GRANT, .lease.id = 1, .lease.ttl_s = 9), 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_LEASE_GRANT, .lease.id = 2, .lease.ttl_s = 9,
+			       .lease.scope = scope),
 			 0);
-	world_restart(w);
+	restart_store(w);
 	assert_int_equal(TXN(w, "r", PUT("d/k", "", .number = 1)), -ENOENT);
 	assert_int_equal(TXN(w, "other", PUT("d/k", "", .number = 2)), -ENOENT);
-	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease.id = 1, .lease.scope = scope),
-			 -ENOENT);
+	assert_int_equal(
+		APPLY(w, .type = COMMAND_LEASE_REVOKE, .lease.id = 1, .lease.scope = scope),
+		-ENOENT);
 	assert_int_equal(TXN(w, "r", PUT("d/k", "", .number = 2), PUT("written", "", .number = 2),
 			     PUT("moved", "", .number = 2)),
 			 0);
 	set_owner(w, "r/d/k", /*uid=*/0, 0600);
-	assert_int_equal(write_at(w, "r/written", NO_FLAGS, 0, "x") |
-				 rename_flags(w, "r/moved", "r/to", NO_FLAGS),
+	assert_int_equal(write_at(w, "r/written", NO_FLAGS, /*offset=*/0, "x") |
+				 rename_with_flags(w, "r/moved", "r/to", NO_FLAGS),
 			 0);
-	assert_int_equal(stat_of(w, "r/d/k").lease, 2);
-	assert_int_equal(stat_of(w, "r/written").lease | stat_of(w, "r/to").lease, 0);
-	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease.id = 2, .lease.scope = scope),
-			 0);
+	assert_int_equal(record_of(w, "r/d/k").lease, 2);
+	assert_int_equal(record_of(w, "r/written").lease | record_of(w, "r/to").lease, 0);
+	assert_int_equal(
+		APPLY(w, .type = COMMAND_LEASE_REVOKE, .lease.id = 2, .lease.scope = scope), 0);
 	assert_keys(w, "r", "to written ");
 	assert_false(key_exists(w, "r/d"));
 }
@@ -325,22 +329,23 @@ static void file_changes_produce_etcd_events(void **state)
 	struct world *w = *state;
 	assert_int_equal(TXN(w, "r", PUT("d/1", "", ), PUT("d/2", "", )), 0);
 	assert_events(w, "r", "+d/1+d/2");
-	assert_int_equal(rename_flags(w, "r/d", "r/e", NO_FLAGS), 0);
+	assert_int_equal(rename_with_flags(w, "r/d", "r/e", NO_FLAGS), 0);
 	assert_events(w, "r", "-d/1-d/2+e/1+e/2");
-	assert_int_equal(rename_flags(w, "r/e/1", "out", NO_FLAGS), 0);
+	assert_int_equal(rename_with_flags(w, "r/e/1", "out", NO_FLAGS), 0);
 	assert_events(w, "r", "-e/1");
-	assert_int_equal(RUN(w, .type = COMMAND_SYMLINK, .key = text("r/l"), .key2 = text("e")), 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_SYMLINK, .key = text("r/l"), .key2 = text("e")),
+			 0);
 	assert_events(w, "r", "");
-	assert_int_equal(rename_flags(w, "r/l", "r/e/2", NO_FLAGS), 0);
+	assert_int_equal(rename_with_flags(w, "r/l", "r/e/2", NO_FLAGS), 0);
 	assert_events(w, "r", "-e/2");
-	assert_int_equal(put(w, "r-sibling", "s"), 0);
+	assert_int_equal(put_file(w, "r-sibling", "s"), 0);
 	assert_events(w, "r", "");
 }
 
 static int put_in_format_8(struct world *w, const char *path)
 {
-	return RUN(w, .type = COMMAND_PUT, .key = text(path), .value = text("swap"), .mode = 0644,
-		   .format = MVCC_FORMAT_8);
+	return APPLY(w, .type = COMMAND_PUT, .key = text(path), .value = text("swap"), .mode = 0644,
+		     .format = MVCC_FORMAT_8);
 }
 
 static void swap_files_are_no_keys_from_format_8_on(void **state)
@@ -354,11 +359,11 @@ static void swap_files_are_no_keys_from_format_8_on(void **state)
 	assert_int_equal(TXN(w, "", DELETE("d/", "d0")), 0);
 	assert_events(w, "", "-d/k");
 	assert_content(w, "d/.k.swp", "swap");
-	assert_int_equal(rename_flags(w, "d/.k.swp", "d/k", NO_FLAGS), 0);
+	assert_int_equal(rename_with_flags(w, "d/.k.swp", "d/k", NO_FLAGS), 0);
 	assert_events(w, "", "+d/k");
-	assert_int_equal(rename_flags(w, "d/k", "d/#k#", NO_FLAGS), 0);
+	assert_int_equal(rename_with_flags(w, "d/k", "d/#k#", NO_FLAGS), 0);
 	assert_events(w, "", "-d/k");
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("d/#k#")), 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_DELETE, .key = text("d/#k#")), 0);
 	assert_events(w, "", "");
 }
 
@@ -372,7 +377,7 @@ static void etcd_client_can_put_a_key_named_like_a_swap_file(void **state)
 			     PUT(".new.swp", "4", ), PUT(".dir.swp/k", "5", )),
 			 0);
 	assert_events(w, "", "+.old.swp+.k.swp+.new.swp+.dir.swp/k");
-	world_restart(w);
+	restart_store(w);
 	assert_keys(w, "", ".dir.swp/k .k.swp .new.swp .old.swp ");
 	assert_content(w, ".old.swp", "2");
 	assert_content(w, "%.k.swp=", "3");
@@ -395,10 +400,10 @@ static void revision_leap_hides_history_from_etcd_but_not_from_files(void **stat
 	put_key(w, "r", "k");
 	/* This clock is behind the revision. */
 	assert_int_equal(mvcc_leap(w->m, SECOND), 0);
-	world_restart(w);
+	restart_store(w);
 	assert_int_equal(kv_oldest_revision(w->m, text("any"), &found), 0);
 	assert_int_equal(found, 1005000001);
-	assert_int_equal(mvcc_last_stored(w->m, 4999999), 2);
+	assert_int_equal(mvcc_last_stored(w->m, /*revision=*/4999999), 2);
 	assert_int_equal(mvcc_revision_at(w->m, time_ns, &found), 0);
 	assert_int_equal(found, 2);
 	const uint64_t revisions[] = {0, 1, 2, 5000000, 5000001, 1005000001};
@@ -410,8 +415,8 @@ static void revision_leap_hides_history_from_etcd_but_not_from_files(void **stat
 	const uint64_t lost[] = {3, 100, 4999999, 5000002, 1005000000};
 	for (size_t i = 0; i < 5; i++)
 		assert_true(mvcc_is_lost(w->m, lost[i]));
-	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = 100), 0);
-	assert_false(mvcc_is_lost(w->m, 100));
+	assert_int_equal(APPLY(w, .type = COMMAND_COMPACT, .compact.revision = 100), 0);
+	assert_false(mvcc_is_lost(w->m, /*revision=*/100));
 	assert_int_equal(mvcc_revision_at(w->m, time_ns + 1, &found), 0);
 	assert_int_equal(found, 5000000);
 }
@@ -436,7 +441,7 @@ static void a_leap_from_16_digits_still_follows_the_clock(void **state)
 	w->m->writing.main = 1799000000000000; /* As after a restore by 0.7.0. */
 	top.flags = RECORD_TOUCH;
 	mvcc_put(w->m, &top);
-	mvcc_end(w->m, 0);
+	mvcc_end(w->m, /*time_ns=*/0);
 	record_done(&top);
 	assert_int_equal(mvcc_leap(w->m, INT64_C(1800000000) * SECOND), 0);
 	assert_int_equal(mvcc_revision(w->m), 1800000000000000);
@@ -464,15 +469,16 @@ static void events_of_the_compact_revision_are_still_readable(void **state)
 	struct world *w = *state;
 	put_key(w, "", "d/k");
 	assert_int_equal(TXN(w, "", DELETE("d/k", "")), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = mvcc_revision(w->m)),
+	assert_int_equal(APPLY(w, .type = COMMAND_COMPACT, .compact.revision = mvcc_revision(w->m)),
 			 0);
-	world_restart(w);
+	restart_store(w);
 	assert_events(w, "", "-d/k");
 }
 
 static int compact_keys(struct world *w, const char *root, uint64_t revision)
 {
-	return RUN(w, .type = COMMAND_KV_COMPACT, .key = text(root), .compact.revision = revision);
+	return APPLY(w, .type = COMMAND_KV_COMPACT, .key = text(root),
+		     .compact.revision = revision);
 }
 
 static void compact_hides_history_from_one_root_and_deletes_none(void **state)
@@ -486,15 +492,15 @@ static void compact_hides_history_from_one_root_and_deletes_none(void **state)
 	assert_int_equal(compact_keys(w, "r", /*revision=*/6), -ERANGE);
 	assert_int_equal(compact_keys(w, "r", /*revision=*/4), 0);
 	assert_int_equal(mvcc_revision(w->m), 5);
-	world_restart(w);
+	restart_store(w);
 	assert_int_equal(compact_keys(w, "r", /*revision=*/4), -ENODATA);
 	assert_int_equal(TXN(w, "r", PUT("x", "", ), {.type = KV_RANGE, .number = 3}), -ENODATA);
 	assert_false(key_exists(w, "r/x"));
 	assert_int_equal(TXN(w, "r", {.type = KV_RANGE, .number = 4}), 0);
 	assert_int_equal(TXN(w, "", {.type = KV_RANGE, .number = 2}), 0);
-	assert_int_equal(mvcc_get(w->m, text("r/k"), 2, &old), 0);
+	assert_int_equal(mvcc_get(w->m, text("r/k"), /*revision=*/2, &old), 0);
 	record_done(&old);
-	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = 5), 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_COMPACT, .compact.revision = 5), 0);
 	assert_int_equal(compact_keys(w, "r", /*revision=*/5), -ENODATA);
 	assert_int_equal(TXN(w, "r", {.type = KV_RANGE, .number = 4}), -ENODATA);
 }
@@ -509,7 +515,7 @@ static void a_view_outlives_a_compaction(void **state)
 	mvcc_view_open(w->m, &space.view);
 	assert_int_equal(TXN(w, "", DELETE("k", "")), 0);
 	put_key(w, "", "k/now-a-directory");
-	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = mvcc_revision(w->m)),
+	assert_int_equal(APPLY(w, .type = COMMAND_COMPACT, .compact.revision = mvcc_revision(w->m)),
 			 0);
 	for (int i = 0; i < 20; i++) {
 		mvcc_compact_soon(w->m);

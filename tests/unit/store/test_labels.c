@@ -6,15 +6,15 @@
 
 static int issue(struct world *w, const char *label)
 {
-	return RUN(w, .type = COMMAND_LABEL, .label.action = LABEL_ISSUE, .key2 = text(label),
-		   .value = text("paths"));
+	return APPLY(w, .type = COMMAND_LABEL, .label.action = LABEL_ISSUE, .key2 = text(label),
+		     .value = text("paths"));
 }
 
 static int revoke_label(struct world *w, const char *label)
 {
 	/* Commands are applied with the space limits of a full disk. */
-	return RUN(w, .type = COMMAND_LABEL, .label.action = LABEL_REVOKE, .key2 = text(label),
-		   .checks.budget = {.live_max = 1, .written_max = 1});
+	return APPLY(w, .type = COMMAND_LABEL, .label.action = LABEL_REVOKE, .key2 = text(label),
+		     .checks.budget = {.live_max = 1, .written_max = 1});
 }
 
 /* Returns the label of a key that is made now. */
@@ -53,9 +53,9 @@ static void only_the_first_birth_command_sets_the_clusters_birth_number(void **s
 
 	for (uint64_t random = 5; random <= 6; random++) {
 		label_command_birth(&c, random);
-		assert_int_equal(run(w, c), 0);
+		assert_int_equal(apply_command(w, c), 0);
 	}
-	world_restart(w);
+	restart_store(w);
 	assert_int_equal(labels_load(w->m, &l), 0);
 	assert_true(l.birth == 5 && l.version == 1 && l.count == 0);
 	assert_int_equal(mvcc_revision(w->m), revision);
@@ -73,7 +73,7 @@ static void revoking_a_label_invalidates_earlier_keys_at_and_below_it(void **sta
 	assert_int_equal(revoke_label(w, "site/web"), 0);
 	assert_true(is_revoked(w, web) && !is_revoked(w, site) && !is_revoked(w, db));
 	assert_int_equal(revoke_label(w, "site"), 0);
-	world_restart(w);
+	restart_store(w);
 	assert_true(is_revoked(w, site) && is_revoked(w, db) && !is_revoked(w, other));
 	const struct label renewed = new_key(w, "site/web");
 	assert_false(is_revoked(w, renewed));
@@ -86,8 +86,8 @@ static void revocation_stamp_increases_even_if_the_clock_goes_back(void **state)
 	(void)state;
 	struct labels l = {0};
 
-	labels_revoke(&l, "web", 100);
-	labels_revoke(&l, "web", 50);
+	labels_revoke(&l, "web", /*time_ns=*/100);
+	labels_revoke(&l, "web", /*time_ns=*/50);
 	assert_true(labels_stamp(&l, "web") == 101 && l.version == 2);
 	labels_done(&l);
 }
@@ -98,14 +98,14 @@ static void an_issued_label_can_be_revoked_when_the_table_is_full(void **state)
 	struct labels l = {0};
 	char name[LABEL_BYTES];
 
-	mvcc_begin(w->m, ++w->index, 1);
+	mvcc_begin(w->m, ++w->index, /*term=*/1);
 	for (unsigned i = 0; i < LABELS_ISSUED_MAX; i++) {
 		snprintf(name, sizeof(name), "l%u", i);
 		label_issued_store(w->m, name, text("paths"));
 	}
 	for (unsigned i = 0; i < LABELS_REVOKED_MAX - LABELS_ISSUED_MAX; i++) {
 		snprintf(name, sizeof(name), "l0/m%04u", i);
-		labels_revoke(&l, name, 1);
+		labels_revoke(&l, name, /*time_ns=*/1);
 	}
 	labels_store(w->m, &l);
 	mvcc_end(w->m, mvcc_last_time(w->m));
@@ -125,7 +125,7 @@ static void a_mirror_learns_only_the_revocations_that_concern_it(void **state)
 	struct writer w = {0};
 
 	for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++)
-		labels_revoke(&l, names[i], 1);
+		labels_revoke(&l, names[i], /*time_ns=*/1);
 	labels_encode_for(&w, &l, "a/b");
 	for (size_t size = 0; size < w.size; size++)
 		assert_int_equal(labels_decode((struct span){w.data, size}, &part), -EBADMSG);
@@ -162,7 +162,7 @@ static int record_mirror(struct world *w, struct label label, unsigned *number)
 		record = roster_record(&row, &bytes);
 	} while (crc32c(0, record.name.data, record.name.size) % (REGISTRY_PAGES - 1) != 0);
 	registry_command(&c, &record);
-	const int error = run(w, c);
+	const int error = apply_command(w, c);
 	writer_free(&bytes);
 	return error;
 }

@@ -36,23 +36,24 @@ static int lease_teardown(void **state)
 
 static int grant(struct leased *x, uint64_t id, uint32_t ttl_s)
 {
-	return RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = id, .lease.ttl_s = ttl_s);
+	return APPLY(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = id, .lease.ttl_s = ttl_s);
 }
 
 static int renew(struct leased *x, uint64_t id)
 {
-	return RUN(&x->w, .type = COMMAND_LEASE_KEEPALIVE, .lease.id = id);
+	return APPLY(&x->w, .type = COMMAND_LEASE_KEEPALIVE, .lease.id = id);
 }
 
 static int revoke_lease(struct leased *x, uint64_t id, uint64_t renewals)
 {
-	return RUN(&x->w, .type = COMMAND_LEASE_REVOKE, .lease.id = id, .lease.renewals = renewals);
+	return APPLY(&x->w, .type = COMMAND_LEASE_REVOKE, .lease.id = id,
+		     .lease.renewals = renewals);
 }
 
 static int put_with(struct leased *x, const char *key, uint64_t lease)
 {
-	return RUN(&x->w, .type = COMMAND_PUT, .key = text(key), .value = text("v"),
-		   .write.flags = lease ? WRITE_LEASED : 0, .lease.id = lease);
+	return APPLY(&x->w, .type = COMMAND_PUT, .key = text(key), .value = text("v"),
+		     .write.flags = lease ? WRITE_LEASED : 0, .lease.id = lease);
 }
 
 /* Returns the keys of a lease, each followed by a space. */
@@ -80,7 +81,7 @@ static void revoking_a_lease_deletes_its_keys_in_one_revision(void **state)
 	struct leased *x = *state;
 	struct world *w = &x->w;
 	assert_int_equal(grant(x, LEASE_A, /*ttl_s=*/60), 0);
-	assert_int_equal(w->out.result.count, 60);
+	assert_int_equal(w->last_outcome.result.count, 60);
 	assert_int_equal(mvcc_revision(w->m), 1);
 	assert_int_equal(put_with(x, "a", LEASE_A), 0);
 	assert_int_equal(put_with(x, "d/b", LEASE_A), 0);
@@ -89,7 +90,7 @@ static void revoking_a_lease_deletes_its_keys_in_one_revision(void **state)
 	assert_string_equal(keys_of(x, LEASE_A), "a d/b e/c ");
 	uint64_t before = mvcc_revision(w->m);
 	assert_int_equal(revoke_lease(x, LEASE_A, UNCONDITIONALLY), 0);
-	assert_int_equal(w->out.result.count, 3);
+	assert_int_equal(w->last_outcome.result.count, 3);
 	assert_int_equal(mvcc_revision(w->m), before + 1);
 	assert_false(key_exists(w, "a") || key_exists(w, "d/b") || key_exists(w, "e/c"));
 	assert_true(key_exists(w, "d/stays") && key_exists(w, "e"));
@@ -109,18 +110,18 @@ static void writing_or_moving_a_key_detaches_it_from_its_lease(void **state)
 					   "put",   "stays",   "swapped", "written"};
 	for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++)
 		assert_int_equal(put_with(x, keys[i], LEASE_A), 0);
-	put(w, "plain", "v");
-	put(w, "over", "v");
+	put_file(w, "plain", "v");
+	put_file(w, "over", "v");
 	put_with(x, "over", LEASE_B);
 	put_with(x, "again", LEASE_A);
-	RUN(w, .type = COMMAND_UNLINK, .key = text("deleted"));
-	rename_flags(w, "moved", "over", NO_FLAGS);
+	APPLY(w, .type = COMMAND_UNLINK, .key = text("deleted"));
+	rename_with_flags(w, "moved", "over", NO_FLAGS);
 	put_with(x, "other", LEASE_B);
-	RUN(w, .type = COMMAND_DELETE, .key = text("prefix"), .delete.recursive = true);
-	put(w, "put", "v");
-	RUN(w, .type = COMMAND_SETATTR, .key = text("stays"), .set.mask = SET_MODE, .mode = 0600);
-	rename_flags(w, "swapped", "plain", RENAME_EXCHANGE);
-	write_at(w, "written", NO_FLAGS, 0, "x");
+	APPLY(w, .type = COMMAND_DELETE, .key = text("prefix"), .delete.recursive = true);
+	put_file(w, "put", "v");
+	APPLY(w, .type = COMMAND_SETATTR, .key = text("stays"), .set.mask = SET_MODE, .mode = 0600);
+	rename_with_flags(w, "swapped", "plain", RENAME_EXCHANGE);
+	write_at(w, "written", NO_FLAGS, /*offset=*/0, "x");
 	assert_string_equal(keys_of(x, LEASE_A), "again stays ");
 	assert_string_equal(keys_of(x, LEASE_B), "other ");
 	/* A freed slot is reused. */
@@ -138,7 +139,7 @@ static void keys_below_a_renamed_directory_keep_their_lease(void **state)
 	grant(x, LEASE_A, /*ttl_s=*/60);
 	put_with(x, "d/k", LEASE_A);
 	put_with(x, "d/sub/l", LEASE_A);
-	rename_flags(&x->w, "d", "c", NO_FLAGS);
+	rename_with_flags(&x->w, "d", "c", NO_FLAGS);
 	assert_string_equal(keys_of(x, LEASE_A), "c/k c/sub/l ");
 	assert_int_equal(revoke_lease(x, LEASE_A, UNCONDITIONALLY), 0);
 	assert_false(key_exists(&x->w, "c/k") || key_exists(&x->w, "c/sub/l"));
@@ -154,15 +155,15 @@ static void transaction_attaches_and_detaches_leased_keys(void **state)
 		{.type = KV_DELETE, .range.key = text("gone")}};
 	struct kv_txn t = {.steps = ops, .count = 3};
 	kv_txn_encode(&bytes, &t);
-	assert_int_equal(RUN(&x->w, .type = COMMAND_KV, .value = {bytes.data, bytes.size}),
+	assert_int_equal(APPLY(&x->w, .type = COMMAND_KV, .value = {bytes.data, bytes.size}),
 			 -ENOENT);
 	assert_false(key_exists(&x->w, "lock"));
-	RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = LEASE_A, .lease.ttl_s = 60,
-	    .lease.scope = kv_lease_scope(text("")));
+	APPLY(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = LEASE_A, .lease.ttl_s = 60,
+	      .lease.scope = kv_lease_scope(text("")));
 	put_with(x, "free", LEASE_A);
 	put_with(x, "gone", LEASE_A);
-	assert_int_equal(RUN(&x->w, .type = COMMAND_KV, .value = {bytes.data, bytes.size}), 0);
-	writer_free(&x->w.out.result.reply);
+	assert_int_equal(APPLY(&x->w, .type = COMMAND_KV, .value = {bytes.data, bytes.size}), 0);
+	writer_free(&x->w.last_outcome.result.reply);
 	assert_string_equal(keys_of(x, LEASE_A), "lock ");
 	writer_free(&bytes);
 }
@@ -188,11 +189,11 @@ static void leases_and_their_keys_survive_a_restart(void **state)
 	put_with(x, "a", LEASE_A);
 	put_with(x, "b", UINT64_MAX);
 	put_with(x, "c", LEASE_A);
-	put(&x->w, "a", "out");
+	put_file(&x->w, "a", "out");
 	revoke_lease(x, LEASE_C, UNCONDITIONALLY);
 	assert_int_equal(mvcc_flush(x->w.m), 0);
 	put_with(x, "d", LEASE_A);
-	world_restart(&x->w);
+	restart_store(&x->w);
 	assert_int_equal(apply_share_leases(x->w.a, x->l), 0);
 	struct writer ids = {0};
 	leases_list(x->l, &ids);
@@ -202,7 +203,7 @@ static void leases_and_their_keys_survive_a_restart(void **state)
 	assert_int_equal(strlen(keys_of(x, LEASE_A)), 4);
 	assert_int_equal(revoke_lease(x, LEASE_A, /*renewals=*/3), -ESTALE);
 	assert_int_equal(revoke_lease(x, LEASE_A, /*renewals=*/4), 0);
-	assert_int_equal(x->w.out.result.count, 2);
+	assert_int_equal(x->w.last_outcome.result.count, 2);
 	assert_true(key_exists(&x->w, "a"));
 }
 
@@ -291,12 +292,14 @@ static void a_late_expiry_spares_a_new_lease_with_the_same_id(void **state)
 	struct leased *x = *state;
 	struct lease_due due[8];
 	assert_int_equal(
-		RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = LEASE_A, .lease.ttl_s = 10), 0);
+		APPLY(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = LEASE_A, .lease.ttl_s = 10),
+		0);
 	assert_int_equal(count_due_at_second(x, 100, TERM_1, LEASES_AS_LEADER, due), 0);
 	assert_int_equal(count_due_at_second(x, 110, TERM_1, LEASES_AS_LEADER, due), 1);
 	assert_int_equal(revoke_lease(x, LEASE_A, UNCONDITIONALLY), 0);
 	assert_int_equal(
-		RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = LEASE_A, .lease.ttl_s = 10), 0);
+		APPLY(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = LEASE_A, .lease.ttl_s = 10),
+		0);
 	assert_int_equal(revoke_lease(x, LEASE_A, due[0].renewals), -ESTALE);
 }
 
@@ -306,15 +309,20 @@ static void leases_get_returns_the_remaining_ttl(void **state)
 	struct lease_due due[8];
 	uint32_t ttl_s = 0;
 	int64_t remaining_ns = 0;
-	assert_int_equal(leases_get(x->l, LEASE_A, 0, &ttl_s, &remaining_ns, NULL), -ENOENT);
+	assert_int_equal(
+		leases_get(x->l, LEASE_A, /*now_ns=*/0, &ttl_s, &remaining_ns, /*keys=*/NULL),
+		-ENOENT);
 	grant(x, LEASE_A, /*ttl_s=*/10);
-	assert_int_equal(leases_get(x->l, LEASE_A, SECONDS(50), &ttl_s, &remaining_ns, NULL), 0);
+	assert_int_equal(
+		leases_get(x->l, LEASE_A, SECONDS(50), &ttl_s, &remaining_ns, /*keys=*/NULL), 0);
 	assert_int_equal(ttl_s, 10);
 	assert_true(remaining_ns == SECONDS(10));
 	count_due_at_second(x, 100, TERM_1, LEASES_AS_FOLLOWER, due);
-	assert_int_equal(leases_get(x->l, LEASE_A, SECONDS(103), &ttl_s, &remaining_ns, NULL), 0);
+	assert_int_equal(
+		leases_get(x->l, LEASE_A, SECONDS(103), &ttl_s, &remaining_ns, /*keys=*/NULL), 0);
 	assert_true(remaining_ns == SECONDS(7));
-	assert_int_equal(leases_get(x->l, LEASE_A, SECONDS(113), &ttl_s, &remaining_ns, NULL), 0);
+	assert_int_equal(
+		leases_get(x->l, LEASE_A, SECONDS(113), &ttl_s, &remaining_ns, /*keys=*/NULL), 0);
 	assert_true(remaining_ns == 0);
 }
 
@@ -335,11 +343,11 @@ static void thousands_of_leases_can_be_granted_listed_and_revoked(void **state)
 		id = reader_u64(&in);
 		assert_true(id > last);
 		assert_int_equal(revoke_lease(x, id, UNCONDITIONALLY), 0);
-		assert_int_equal(x->w.out.result.count, 1);
+		assert_int_equal(x->w.last_outcome.result.count, 1);
 	}
 	writer_free(&ids);
 	uint64_t count;
-	assert_int_equal(mvcc_count(x->w.m, text("k"), text("l"), 0, &count), 0);
+	assert_int_equal(mvcc_count(x->w.m, text("k"), text("l"), /*revision=*/0, &count), 0);
 	assert_int_equal(count, 0);
 }
 
@@ -350,8 +358,8 @@ static void lease_with_thousands_of_keys_is_revoked_in_one_revision(void **state
 	struct kv_step *ops = calloc(KV_STEPS_MAX, sizeof(*ops));
 	assert_non_null(keys);
 	assert_non_null(ops);
-	RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = LEASE_A, .lease.ttl_s = 60,
-	    .lease.scope = kv_lease_scope(text("")));
+	APPLY(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = LEASE_A, .lease.ttl_s = 60,
+	      .lease.scope = kv_lease_scope(text("")));
 	for (int round = 0; round < 10; round++) {
 		struct writer bytes = {0};
 		struct kv_txn t = {.steps = ops, .count = KV_STEPS_MAX};
@@ -363,16 +371,16 @@ static void lease_with_thousands_of_keys_is_revoked_in_one_revision(void **state
 						  .number = LEASE_A};
 		}
 		kv_txn_encode(&bytes, &t);
-		assert_int_equal(RUN(&x->w, .type = COMMAND_KV, .value = {bytes.data, bytes.size}),
-				 0);
-		writer_free(&x->w.out.result.reply);
+		assert_int_equal(
+			APPLY(&x->w, .type = COMMAND_KV, .value = {bytes.data, bytes.size}), 0);
+		writer_free(&x->w.last_outcome.result.reply);
 		writer_free(&bytes);
 	}
 	free(keys);
 	free(ops);
 	uint64_t before = mvcc_revision(x->w.m);
 	assert_int_equal(revoke_lease(x, LEASE_A, UNCONDITIONALLY), 0);
-	assert_int_equal(x->w.out.result.count, 10 * KV_STEPS_MAX);
+	assert_int_equal(x->w.last_outcome.result.count, 10 * KV_STEPS_MAX);
 	assert_int_equal(mvcc_revision(x->w.m), before + 1);
 	assert_false(key_exists(&x->w, "d3/k77"));
 }

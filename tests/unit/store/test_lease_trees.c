@@ -8,7 +8,7 @@ enum { NO_LEASE = 0, NO_CONFIRM = 0 };
 #define KEY_LEASE 5u
 #define DRAFT 77u
 
-#define MUST(w, ...) assert_int_equal(RUN(w, __VA_ARGS__), 0)
+#define MUST(w, ...) assert_int_equal(APPLY(w, __VA_ARGS__), 0)
 
 /* The keys that the last step of a draft has left alone, each followed by a blank. */
 static char left_alone[256];
@@ -43,7 +43,8 @@ static void step(struct world *w, struct draft_step s)
 	draft_step_encode(&value, &s);
 	MUST(w, .type = COMMAND_DRAFT, .lease.id = DRAFT, .value = {value.data, value.size},
 	     .space.room = UINT64_MAX);
-	struct reader reply = reader_over(w->out.result.reply.data, w->out.result.reply.size);
+	struct reader reply =
+		reader_over(w->last_outcome.result.reply.data, w->last_outcome.result.reply.size);
 	draft_outcome_decode(&reply, &outcome);
 	left_alone[0] = '\0';
 	struct reader keys = reader_over(outcome.leased_keys.data, outcome.leased_keys.size);
@@ -54,7 +55,7 @@ static void step(struct world *w, struct draft_step s)
 			 (const char *)key.data);
 	}
 	assert_true(reader_done(&keys));
-	writer_free(&w->out.result.reply);
+	writer_free(&w->last_outcome.result.reply);
 	writer_free(&value);
 }
 
@@ -69,12 +70,12 @@ static void upload(struct world *w, const char *key, const char *value)
 {
 	struct writer data = {0};
 	tree_entry_encode(&data, &(struct tree_entry){.key = text("t"), .mode = S_IFDIR | 0755});
-	tree_entry_encode(&data,
-			  &(struct tree_entry){.key = text(key),
-					       .mode = S_IFREG | 0644,
-					       .source = value ? TREE_INLINE : TREE_PAST,
-					       .size = value ? strlen(value) : stat_of(w, key).size,
-					       .data = text(value ? value : "")});
+	tree_entry_encode(
+		&data, &(struct tree_entry){.key = text(key),
+					    .mode = S_IFREG | 0644,
+					    .source = value ? TREE_INLINE : TREE_PAST,
+					    .size = value ? strlen(value) : record_of(w, key).size,
+					    .data = text(value ? value : "")});
 	step(w, (struct draft_step){DRAFT_PUBLISH, 2, .path = text("t"),
 				    .revision = mvcc_revision(w->m)});
 	step(w, (struct draft_step){DRAFT_ENTRIES, .data = {data.data, data.size}});
@@ -100,7 +101,7 @@ static void rollback_does_not_restore_keys_that_had_a_lease(void **state)
 	put_with(w, "t/taken", "plain", NO_LEASE);
 	delete_tree(w, "t/released");
 	revoke_lease(w, KEY_LEASE);
-	world_restart(w);
+	restart_store(w);
 	roll_back(w, good);
 	assert_content(w, "t/setting", "good");
 	assert_false(key_exists(w, "t/expired") || key_exists(w, "t/released"));
@@ -115,7 +116,7 @@ static void rollback_does_not_replace_a_leased_key(void **state)
 	put_with(w, "t/dir/f", "x", NO_LEASE);
 	put_with(w, "t/file", "x", NO_LEASE);
 	put_with(w, "t/linked", "x", NO_LEASE);
-	MUST(w, .type = COMMAND_LINK, .key = text("t/name"), .ino = stat_of(w, "t/linked").ino);
+	MUST(w, .type = COMMAND_LINK, .key = text("t/name"), .ino = record_of(w, "t/linked").ino);
 	uint64_t then = mvcc_revision(w->m);
 	delete_tree(w, "t");
 	put_with(w, "t/dir", "alive", KEY_LEASE);
@@ -129,7 +130,7 @@ static void rollback_does_not_replace_a_leased_key(void **state)
 	assert_false(key_exists(w, "t/file/plain"));
 	assert_string_equal(left_alone, "t/file/a/below t/dir t/dir/f t/file t/linked t/name ");
 	revoke_lease(w, KEY_LEASE);
-	assert_int_equal(w->out.result.count, 3);
+	assert_int_equal(w->last_outcome.result.count, 3);
 }
 
 static void a_new_hard_link_does_not_detach_a_key_in_a_rollback(void **state)
@@ -137,7 +138,7 @@ static void a_new_hard_link_does_not_detach_a_key_in_a_rollback(void **state)
 	struct world *w = *state;
 	grant(w, KEY_LEASE);
 	uint64_t then = put_with(w, "t/k", "alive", KEY_LEASE);
-	MUST(w, .type = COMMAND_LINK, .key = text("t/name"), .ino = stat_of(w, "t/k").ino);
+	MUST(w, .type = COMMAND_LINK, .key = text("t/name"), .ino = record_of(w, "t/k").ino);
 	roll_back(w, then);
 	assert_false(key_exists(w, "t/name"));
 	revoke_lease(w, KEY_LEASE);
@@ -190,7 +191,7 @@ static void undo_of_a_publish_neither_deletes_nor_restores_leased_keys(void **st
 	revoke_lease(w, KEY_LEASE);
 	put_with(w, "t/second", "", KEY_LEASE + 1);
 	revoke_lease(w, DRAFT); /* This undoes the unconfirmed publish. */
-	assert_int_equal(w->out.result.left_alone, 2);
+	assert_int_equal(w->last_outcome.result.left_alone, 2);
 	assert_content(w, "t/setting", "good");
 	assert_false(key_exists(w, "t/first"));
 	assert_true(key_exists(w, "t/second"));
@@ -215,7 +216,7 @@ static void the_undo_of_a_publish_gives_no_key_a_second_path(void **state)
 	revoke_lease(w, DRAFT); /* This undoes the unconfirmed publish. */
 	assert_content(w, "t/%a=", "alive");
 	assert_content(w, "t/%b/k", "alive");
-	assert_true(S_ISDIR(stat_of(w, "t/a").mode) && S_ISREG(stat_of(w, "t/b").mode));
+	assert_true(S_ISDIR(record_of(w, "t/a").mode) && S_ISREG(record_of(w, "t/b").mode));
 	assert_false(key_exists(w, "t/%a") || key_exists(w, "t/%b=") || key_exists(w, "t/%c="));
 	assert_content(w, "t/c", "old");
 }
@@ -234,7 +235,7 @@ static void keys_keep_their_leases_when_a_directory_above_moves(void **state)
 	MUST(w, .type = COMMAND_RENAME, .key = text("e"), .key2 = text("t"),
 	     .rename.flags = RENAME_EXCHANGE);
 	uint64_t moved = mvcc_revision(w->m);
-	world_restart(w);
+	restart_store(w);
 	revoke_lease(w, KEY_LEASE);
 	assert_false(key_exists(w, "t/sub/k") || key_exists(w, "t/both"));
 	assert_true(key_exists(w, "e/both") && key_exists(w, "e/mixed"));
@@ -249,8 +250,8 @@ static void no_key_gets_the_lease_of_a_draft(void **state)
 {
 	struct world *w = *state;
 	upload(w, "t/f", "x");
-	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("k"), .lease.id = DRAFT,
-			     .write.flags = WRITE_LEASED),
+	assert_int_equal(APPLY(w, .type = COMMAND_PUT, .key = text("k"), .lease.id = DRAFT,
+			       .write.flags = WRITE_LEASED),
 			 -ENOENT);
 }
 

@@ -9,12 +9,12 @@
 
 static int link_to(struct world *w, const char *from, const char *to)
 {
-	return RUN(w, .type = COMMAND_LINK, .ino = stat_of(w, from).ino, .key = text(to));
+	return APPLY(w, .type = COMMAND_LINK, .ino = record_of(w, from).ino, .key = text(to));
 }
 
 static int unlink_of(struct world *w, const char *key)
 {
-	return RUN(w, .type = COMMAND_UNLINK, .key = text(key));
+	return APPLY(w, .type = COMMAND_UNLINK, .key = text(key));
 }
 
 /* Returns all names of the file at `key`, each followed by a space. Asserts that they agree on all
@@ -22,7 +22,7 @@ static int unlink_of(struct world *w, const char *key)
 static const char *names_of(struct world *w, const char *key)
 {
 	char out[1024];
-	struct record file = stat_of(w, key);
+	struct record file = record_of(w, key);
 	struct mvcc_list names;
 	size_t size = 0;
 	char first[MVCC_KEY_MAX];
@@ -30,7 +30,7 @@ static const char *names_of(struct world *w, const char *key)
 	assert_int_equal(mvcc_key_of(w->m, file.ino, first), (int)strlen(names.names[0].name));
 	assert_memory_equal(first, names.names[0].name, strlen(names.names[0].name));
 	for (size_t i = 0; i < names.count; i++) {
-		struct record one = stat_of(w, names.names[i].name);
+		struct record one = record_of(w, names.names[i].name);
 		assert_int_equal(names.names[i].ino, file.ino);
 		assert_int_equal(names.names[i].mode, file.mode & S_IFMT);
 		assert_int_equal(one.ino, file.ino);
@@ -82,19 +82,19 @@ static void hard_link_shares_the_inode_and_content(void **state)
 {
 	struct world *w = *state;
 	make_dir(w, "d");
-	put(w, "f", "one");
+	put_file(w, "f", "one");
 	assert_int_equal(link_to(w, "f", "d/g"), 0);
 	assert_string_equal(last_events(w), "create d/g, attrib f, ");
-	assert_int_equal(w->out.result.attr.ino, stat_of(w, "f").ino);
-	assert_int_equal(w->out.result.attr.nlink, 2);
+	assert_int_equal(w->last_outcome.result.attr.ino, record_of(w, "f").ino);
+	assert_int_equal(w->last_outcome.result.attr.nlink, 2);
 	assert_string_equal(names_of(w, "f"), "d/g f ");
 	assert_content(w, "d/g", "one");
-	assert_int_equal(stat_of(w, "d/g").version, 1);
-	assert_int_equal(stat_of(w, "f").version, 2);
-	assert_int_equal(stat_of(w, "d").mtime_ns, stat_of(w, "f").ctime_ns);
+	assert_int_equal(record_of(w, "d/g").version, 1);
+	assert_int_equal(record_of(w, "f").version, 2);
+	assert_int_equal(record_of(w, "d").mtime_ns, record_of(w, "f").ctime_ns);
 	assert_int_equal(link_to(w, "d/g", "a"), 0);
 	assert_string_equal(names_of(w, "f"), "a d/g f ");
-	world_restart(w);
+	restart_store(w);
 	assert_string_equal(names_of(w, "f"), "a d/g f ");
 }
 
@@ -103,20 +103,20 @@ static void invalid_links_fail_with_the_posix_errors(void **state)
 	struct world *w = *state;
 	char name[32];
 	make_dir(w, "d");
-	put(w, "f", "x");
-	put(w, "gone", "x");
-	uint64_t gone = stat_of(w, "gone").ino;
+	put_file(w, "f", "x");
+	put_file(w, "gone", "x");
+	uint64_t gone = record_of(w, "gone").ino;
 	unlink_of(w, "gone");
-	assert_int_equal(RUN(w, .type = COMMAND_LINK, .ino = gone, .key = text("g")), -ESTALE);
-	assert_int_equal(RUN(w, .type = COMMAND_LINK, .ino = stat_of(w, "f").ino,
-			     .key = text("d/g"), .dir_ino = gone),
+	assert_int_equal(APPLY(w, .type = COMMAND_LINK, .ino = gone, .key = text("g")), -ESTALE);
+	assert_int_equal(APPLY(w, .type = COMMAND_LINK, .ino = record_of(w, "f").ino,
+			       .key = text("d/g"), .dir_ino = gone),
 			 -ESTALE);
 	assert_int_equal(link_to(w, "f", "f"), -EEXIST);
 	assert_int_equal(link_to(w, "f", "d"), -EEXIST);
 	assert_int_equal(link_to(w, "f", "no/g"), -ENOENT);
 	assert_int_equal(link_to(w, "f", "f/g"), -ENOTDIR);
 	assert_int_equal(link_to(w, "d", "g"), -EPERM);
-	assert_int_equal(RUN(w, .type = COMMAND_RESERVE, .key = text("taken")), 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_RESERVE, .key = text("taken")), 0);
 	assert_int_equal(link_to(w, "f", "taken"), -EEXIST);
 	assert_false(key_exists(w, "g"));
 	for (uint32_t i = 1; i < COMMAND_LINKS_MAX; i++) {
@@ -124,8 +124,8 @@ static void invalid_links_fail_with_the_posix_errors(void **state)
 		assert_int_equal(link_to(w, "f", name), 0);
 	}
 	assert_int_equal(link_to(w, "f", "g"), -EMLINK);
-	assert_int_equal(stat_of(w, "d/500").nlink, COMMAND_LINKS_MAX);
-	assert_int_equal(put(w, "d/1", "new"), 0);
+	assert_int_equal(record_of(w, "d/500").nlink, COMMAND_LINKS_MAX);
+	assert_int_equal(put_file(w, "d/1", "new"), 0);
 	assert_content(w, "d/999", "new");
 }
 
@@ -133,31 +133,31 @@ static void changes_to_a_file_show_under_every_hard_link(void **state)
 {
 	struct world *w = *state;
 	struct record before, after;
-	put(w, "a", "one");
+	put_file(w, "a", "one");
 	link_to(w, "a", "b");
-	uint64_t ino = stat_of(w, "a").ino;
-	assert_int_equal(write_at(w, "b", WRITE_APPEND, 0, " two"), 0);
+	uint64_t ino = record_of(w, "a").ino;
+	assert_int_equal(write_at(w, "b", WRITE_APPEND, /*offset=*/0, " two"), 0);
 	assert_string_equal(last_events(w), "modify b, modify a, ");
 	assert_content(w, "a", "one two");
 	const struct command_range range = {0, text("ONE")};
-	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .ino = ino, .write.ranges = &range,
-			     .write.ranges_count = 1),
+	assert_int_equal(APPLY(w, .type = COMMAND_WRITE, .ino = ino, .write.ranges = &range,
+			       .write.ranges_count = 1),
 			 0);
 	assert_content(w, "b", "ONE two");
-	assert_int_equal(put(w, "b", "whole"), 0);
+	assert_int_equal(put_file(w, "b", "whole"), 0);
 	assert_content(w, "a", "whole");
-	before = stat_of(w, "b");
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("a"),
-			     .set.mask = SET_MODE | SET_UID, .mode = 0600, .set.uid = 7),
+	before = record_of(w, "b");
+	assert_int_equal(APPLY(w, .type = COMMAND_SETATTR, .key = text("a"),
+			       .set.mask = SET_MODE | SET_UID, .mode = 0600, .set.uid = 7),
 			 0);
 	assert_string_equal(last_events(w), "attrib a, attrib b, ");
-	after = stat_of(w, "b");
+	after = record_of(w, "b");
 	assert_int_equal(after.mode, S_IFREG | 0600);
 	assert_int_equal(after.uid, 7);
 	assert_int_equal(after.version, before.version + 1);
 	assert_int_equal(after.created.main, before.created.main);
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("a"), .set.mask = SET_SIZE,
-			     .set.size = 2),
+	assert_int_equal(APPLY(w, .type = COMMAND_SETATTR, .key = text("a"), .set.mask = SET_SIZE,
+			       .set.size = 2),
 			 0);
 	assert_string_equal(last_events(w), "modify a, modify b, ");
 	assert_content(w, "b", "wh");
@@ -168,25 +168,25 @@ static void changes_to_a_file_show_under_every_hard_link(void **state)
 static int rewrite_from(struct world *w, const char *key, const char *data, struct record base)
 {
 	const struct command_range range = {0, text(data)};
-	return run(w, (struct command){.type = COMMAND_WRITE,
-				       .key = text(key),
-				       .write.ranges = &range,
-				       .write.ranges_count = 1,
-				       .write.base = base.modified.main,
-				       .write.base_size = base.size});
+	return apply_command(w, (struct command){.type = COMMAND_WRITE,
+						 .key = text(key),
+						 .write.ranges = &range,
+						 .write.ranges_count = 1,
+						 .write.base = base.modified.main,
+						 .write.base_size = base.size});
 }
 
 static void truncation_keeps_a_concurrent_append_through_another_link(void **state)
 {
 	struct world *w = *state;
-	put(w, "a", "one");
-	struct record base = stat_of(w, "a");
+	put_file(w, "a", "one");
+	struct record base = record_of(w, "a");
 	link_to(w, "a", "b");
-	write_at(w, "b", WRITE_APPEND, 0, " two");
+	write_at(w, "b", WRITE_APPEND, /*offset=*/0, " two");
 	assert_int_equal(rewrite_from(w, "a", "ONE", base), 0);
 	assert_content(w, "b", "ONE two");
-	base = stat_of(w, "a");
-	put(w, "b", "whole");
+	base = record_of(w, "a");
+	put_file(w, "b", "whole");
 	assert_int_equal(rewrite_from(w, "a", "new", base), 0);
 	assert_content(w, "b", "new");
 }
@@ -196,16 +196,16 @@ static void xattrs_are_shared_by_hard_links(void **state)
 	struct world *w = *state;
 	struct record r;
 	struct span value;
-	put(w, "a", "one");
+	put_file(w, "a", "one");
 	link_to(w, "a", "b");
-	assert_int_equal(RUN(w, .type = COMMAND_SETXATTR, .key = text("b"), .key2 = text("user.x"),
-			     .value = text("1")),
+	assert_int_equal(APPLY(w, .type = COMMAND_SETXATTR, .key = text("b"),
+			       .key2 = text("user.x"), .value = text("1")),
 			 0);
 	assert_int_equal(mvcc_get(w->m, text("a"), LATEST_REVISION, &r), 0);
 	assert_int_equal(xattrs_find(r.xattrs, text("user.x"), &value), 0);
 	record_done(&r);
 	assert_int_equal(
-		RUN(w, .type = COMMAND_REMOVEXATTR, .key = text("a"), .key2 = text("user.x")), 0);
+		APPLY(w, .type = COMMAND_REMOVEXATTR, .key = text("a"), .key2 = text("user.x")), 0);
 	assert_int_equal(mvcc_get(w->m, text("b"), LATEST_REVISION, &r), 0);
 	assert_int_equal(r.xattrs.size, 0);
 	record_done(&r);
@@ -215,18 +215,18 @@ static void xattrs_are_shared_by_hard_links(void **state)
 static void file_exists_until_its_last_link_is_removed(void **state)
 {
 	struct world *w = *state;
-	put(w, "a", "x");
+	put_file(w, "a", "x");
 	link_to(w, "a", "b");
 	link_to(w, "a", "c");
-	uint64_t ino = stat_of(w, "a").ino;
+	uint64_t ino = record_of(w, "a").ino;
 	assert_int_equal(unlink_of(w, "a"), 0);
 	assert_string_equal(last_events(w), "delete a, attrib b, attrib c, ");
 	assert_string_equal(names_of(w, "b"), "b c ");
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("c")), 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_DELETE, .key = text("c")), 0);
 	assert_string_equal(last_events(w), "delete c, attrib b, ");
-	assert_int_equal(stat_of(w, "b").nlink, 1);
-	assert_int_equal(stat_of(w, "b").ctime_ns, mvcc_last_time(w->m));
-	assert_int_equal(put(w, "b", "y"), 0);
+	assert_int_equal(record_of(w, "b").nlink, 1);
+	assert_int_equal(record_of(w, "b").ctime_ns, mvcc_last_time(w->m));
+	assert_int_equal(put_file(w, "b", "y"), 0);
 	assert_string_equal(last_events(w), "modify b, ");
 	assert_int_equal(unlink_of(w, "b"), 0);
 	struct mvcc_list names;
@@ -236,37 +236,37 @@ static void file_exists_until_its_last_link_is_removed(void **state)
 static void a_rename_moves_one_name(void **state)
 {
 	struct world *w = *state;
-	put(w, "a", "x");
+	put_file(w, "a", "x");
 	link_to(w, "a", "b");
-	assert_int_equal(rename_flags(w, "a", "z", NO_FLAGS), 0);
+	assert_int_equal(rename_with_flags(w, "a", "z", NO_FLAGS), 0);
 	assert_string_equal(last_events(w), "rename a z, attrib b, ");
 	assert_string_equal(names_of(w, "b"), "b z ");
 	/* The rename replaces one of the two names of another file, which loses that name. */
-	put(w, "m", "y");
+	put_file(w, "m", "y");
 	link_to(w, "m", "n");
-	assert_int_equal(rename_flags(w, "z", "m", NO_FLAGS), 0);
+	assert_int_equal(rename_with_flags(w, "z", "m", NO_FLAGS), 0);
 	assert_string_equal(names_of(w, "m"), "b m ");
-	assert_int_equal(stat_of(w, "n").nlink, 1);
+	assert_int_equal(record_of(w, "n").nlink, 1);
 	assert_content(w, "m", "x");
 	assert_content(w, "n", "y");
 	/* A file with a single name replaces a name of the linked file. */
-	put(w, "k", "k");
-	assert_int_equal(rename_flags(w, "k", "b", NO_FLAGS), 0);
+	put_file(w, "k", "k");
+	assert_int_equal(rename_with_flags(w, "k", "b", NO_FLAGS), 0);
 	assert_string_equal(last_events(w), "rename k b, attrib m, ");
-	assert_int_equal(stat_of(w, "m").nlink, 1);
-	assert_int_equal(stat_of(w, "b").nlink, 1);
+	assert_int_equal(record_of(w, "m").nlink, 1);
+	assert_int_equal(record_of(w, "b").nlink, 1);
 }
 
 static void a_rename_between_names_of_one_file_does_nothing(void **state)
 {
 	struct world *w = *state;
-	put(w, "a", "x");
+	put_file(w, "a", "x");
 	link_to(w, "a", "b");
 	uint64_t before = mvcc_revision(w->m);
-	assert_int_equal(rename_flags(w, "a", "b", NO_FLAGS), 0);
-	assert_int_equal(w->out.result.attr.nlink, 2);
-	assert_int_equal(rename_flags(w, "a", "b", RENAME_EXCHANGE), 0);
-	assert_int_equal(rename_flags(w, "a", "b", RENAME_NOREPLACE), -EEXIST);
+	assert_int_equal(rename_with_flags(w, "a", "b", NO_FLAGS), 0);
+	assert_int_equal(w->last_outcome.result.attr.nlink, 2);
+	assert_int_equal(rename_with_flags(w, "a", "b", RENAME_EXCHANGE), 0);
+	assert_int_equal(rename_with_flags(w, "a", "b", RENAME_NOREPLACE), -EEXIST);
 	assert_int_equal(mvcc_revision(w->m), before);
 	assert_string_equal(names_of(w, "a"), "a b ");
 }
@@ -274,11 +274,11 @@ static void a_rename_between_names_of_one_file_does_nothing(void **state)
 static void an_exchange_keeps_the_number_of_names(void **state)
 {
 	struct world *w = *state;
-	put(w, "a1", "a");
-	put(w, "b1", "b");
+	put_file(w, "a1", "a");
+	put_file(w, "b1", "b");
 	link_to(w, "a1", "a2");
 	link_to(w, "b1", "b2");
-	assert_int_equal(rename_flags(w, "a1", "b1", RENAME_EXCHANGE), 0);
+	assert_int_equal(rename_with_flags(w, "a1", "b1", RENAME_EXCHANGE), 0);
 	assert_string_equal(last_events(w), "create b1, create a1, attrib a2, attrib b2, ");
 	assert_string_equal(names_of(w, "a2"), "a2 b1 ");
 	assert_string_equal(names_of(w, "b2"), "a1 b2 ");
@@ -288,11 +288,11 @@ static void an_exchange_keeps_the_number_of_names(void **state)
 static void names_below_a_renamed_directory_move_with_it(void **state)
 {
 	struct world *w = *state;
-	put(w, "d/in", "x");
+	put_file(w, "d/in", "x");
 	link_to(w, "d/in", "out");
-	put(w, "d/1", "y");
+	put_file(w, "d/1", "y");
 	link_to(w, "d/1", "d/2");
-	assert_int_equal(rename_flags(w, "d", "e", NO_FLAGS), 0);
+	assert_int_equal(rename_with_flags(w, "d", "e", NO_FLAGS), 0);
 	assert_string_equal(
 		last_events(w),
 		"rename d e, attrib out, rename d/1 e/1, rename d/2 e/2, rename d/in e/in, ");
@@ -302,21 +302,21 @@ static void names_below_a_renamed_directory_move_with_it(void **state)
 	make_dir(w, "f");
 	link_to(w, "out", "f/in");
 	link_to(w, "out", "f/only");
-	assert_int_equal(rename_flags(w, "e", "f", RENAME_EXCHANGE), 0);
+	assert_int_equal(rename_with_flags(w, "e", "f", RENAME_EXCHANGE), 0);
 	assert_string_equal(names_of(w, "out"), "e/in e/only f/in out ");
 	assert_string_equal(names_of(w, "f/1"), "f/1 f/2 ");
-	world_restart(w);
+	restart_store(w);
 	assert_string_equal(names_of(w, "out"), "e/in e/only f/in out ");
 }
 
 static void deleting_a_prefix_keeps_hard_links_outside_it(void **state)
 {
 	struct world *w = *state;
-	put(w, "d/1", "x");
+	put_file(w, "d/1", "x");
 	link_to(w, "d/1", "d/2");
 	link_to(w, "d/1", "out");
 	link_to(w, "d/1", "out2");
-	put(w, "d/3", "y");
+	put_file(w, "d/3", "y");
 	link_to(w, "d/3", "d/4");
 	assert_int_equal(delete_prefix(w, "d/"), 0);
 	assert_string_equal(
@@ -329,21 +329,22 @@ static void deleting_a_prefix_keeps_hard_links_outside_it(void **state)
 static void revoking_a_lease_deletes_only_the_leased_link(void **state)
 {
 	struct world *w = *state;
-	assert_int_equal(RUN(w, .type = COMMAND_LEASE_GRANT, .lease.id = 5, .lease.ttl_s = 60), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("a"), .value = text("x"),
-			     .write.flags = WRITE_LEASED, .lease.id = 5),
+	assert_int_equal(APPLY(w, .type = COMMAND_LEASE_GRANT, .lease.id = 5, .lease.ttl_s = 60),
 			 0);
-	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("k"), .value = text("x"),
-			     .write.flags = WRITE_LEASED, .lease.id = 5),
+	assert_int_equal(APPLY(w, .type = COMMAND_PUT, .key = text("a"), .value = text("x"),
+			       .write.flags = WRITE_LEASED, .lease.id = 5),
+			 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_PUT, .key = text("k"), .value = text("x"),
+			       .write.flags = WRITE_LEASED, .lease.id = 5),
 			 0);
 	link_to(w, "a", "b");
 	link_to(w, "k", "l");
 	/* A put without the lease detaches the file from the lease, through any of its names. */
-	put(w, "l", "y");
-	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease.id = 5), 0);
-	assert_int_equal(w->out.result.count, 1);
+	put_file(w, "l", "y");
+	assert_int_equal(APPLY(w, .type = COMMAND_LEASE_REVOKE, .lease.id = 5), 0);
+	assert_int_equal(w->last_outcome.result.count, 1);
 	assert_string_equal(last_events(w), "delete a, attrib b, ");
-	assert_int_equal(stat_of(w, "b").nlink, 1);
+	assert_int_equal(record_of(w, "b").nlink, 1);
 	assert_string_equal(names_of(w, "k"), "k l ");
 }
 
@@ -352,10 +353,10 @@ static void each_name_has_its_history(void **state)
 	struct world *w = *state;
 	struct mvcc_version *versions;
 	size_t count;
-	put(w, "a", "1");
+	put_file(w, "a", "1");
 	uint64_t made = mvcc_revision(w->m);
 	link_to(w, "a", "b");
-	put(w, "b", "2");
+	put_file(w, "b", "2");
 	unlink_of(w, "a");
 	assert_int_equal(mvcc_history(w->m, text("a"), &versions, &count), 0);
 	assert_int_equal(count, 4);
@@ -377,16 +378,16 @@ static void the_quota_of_format_3_counts_content_once(void **state)
 {
 	struct world *w = *state;
 	struct mvcc_stats s;
-	put(w, "b", "12345");
+	put_file(w, "b", "12345");
 	link_to(w, "b", "a");
 	link_to(w, "b", "c");
 	mvcc_stats(w->m, &s);
 	assert_int_equal(s.nominal_bytes, 3 * MVCC_KEY_COST + 5);
-	put(w, "b", "1234567");
+	put_file(w, "b", "1234567");
 	unlink_of(w, "a");
 	mvcc_stats(w->m, &s);
 	assert_int_equal(s.nominal_bytes, 2 * MVCC_KEY_COST + 7);
-	world_restart(w);
+	restart_store(w);
 	mvcc_stats(w->m, &s);
 	assert_int_equal(s.nominal_bytes, 2 * MVCC_KEY_COST + 7);
 }
@@ -395,14 +396,14 @@ static void mvcc_extends_recognizes_an_append_through_another_link(void **state)
 {
 	struct world *w = *state;
 	struct record open, now;
-	put(w, "a", "one");
+	put_file(w, "a", "one");
 	link_to(w, "a", "b");
 	assert_int_equal(mvcc_get(w->m, text("a"), LATEST_REVISION, &open), 0);
-	write_at(w, "b", WRITE_APPEND, 0, " two");
+	write_at(w, "b", WRITE_APPEND, /*offset=*/0, " two");
 	assert_int_equal(mvcc_get(w->m, text("b"), LATEST_REVISION, &now), 0);
 	assert_int_equal(mvcc_extends(w->m, &open, &now), 1);
 	record_done(&now);
-	put(w, "b", "another");
+	put_file(w, "b", "another");
 	assert_int_equal(mvcc_get(w->m, text("b"), LATEST_REVISION, &now), 0);
 	assert_int_equal(mvcc_extends(w->m, &open, &now), 0);
 	record_done(&now);

@@ -35,9 +35,9 @@ static void begin(struct locked *x)
 	world_make(&x->w);
 	share(x);
 	for (uint64_t id = 1; id <= LEASES; id++)
-		assert_int_equal(
-			RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = id, .lease.ttl_s = 10),
-			0);
+		assert_int_equal(APPLY(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = id,
+				       .lease.ttl_s = 10),
+				 0);
 }
 
 static int lock_setup(void **state)
@@ -61,7 +61,7 @@ static void restart(struct locked *x)
 {
 	struct locks *was = x->l;
 	struct leases *leases = x->leases;
-	world_restart(&x->w);
+	restart_store(&x->w);
 	share(x);
 	locks_free(was);
 	leases_free(leases);
@@ -95,36 +95,36 @@ static struct lock flock_of(uint64_t lease, enum lock_access access)
 /* Requests a lock. Returns 0 if it is granted, WAITS if the request is queued, or the error. */
 static int acquire(struct locked *x, struct lock l, uint64_t request)
 {
-	int err = RUN(&x->w, .type = COMMAND_LOCK, .locking.lock = l,
-		      .locking.flags = request ? LOCK_WAITS : 0, .locking.request = request);
-	return err < 0 ? err : x->w.out.result.count ? 0 : QUEUED;
+	int err = APPLY(&x->w, .type = COMMAND_LOCK, .locking.lock = l,
+			.locking.flags = request ? LOCK_WAITS : 0, .locking.request = request);
+	return err < 0 ? err : x->w.last_outcome.result.count ? 0 : QUEUED;
 }
 
 /* Releases a lock. Returns the number of locks left, or the error. */
 static int release(struct locked *x, struct lock l)
 {
-	int err = RUN(&x->w, .type = COMMAND_UNLOCK, .locking.lock = l);
-	return err < 0 ? err : (int)x->w.out.result.count;
+	int err = APPLY(&x->w, .type = COMMAND_UNLOCK, .locking.lock = l);
+	return err < 0 ? err : (int)x->w.last_outcome.result.count;
 }
 
 static int drop_handle(struct locked *x, struct lock l)
 {
-	int err = RUN(&x->w, .type = COMMAND_UNLOCK, .locking.lock = l,
-		      .locking.flags = LOCK_BY_HANDLE);
-	return err < 0 ? err : (int)x->w.out.result.count;
+	int err = APPLY(&x->w, .type = COMMAND_UNLOCK, .locking.lock = l,
+			.locking.flags = LOCK_BY_HANDLE);
+	return err < 0 ? err : (int)x->w.last_outcome.result.count;
 }
 
 /* Cancels a lock request. Returns 1 if the lock was already granted, and 0 if not. */
 static int cancel(struct locked *x, struct lock l, uint64_t request)
 {
-	int err = RUN(&x->w, .type = COMMAND_LOCK_CANCEL, .locking.lock = l,
-		      .locking.request = request);
-	return err < 0 ? err : (int)x->w.out.result.count;
+	int err = APPLY(&x->w, .type = COMMAND_LOCK_CANCEL, .locking.lock = l,
+			.locking.request = request);
+	return err < 0 ? err : (int)x->w.last_outcome.result.count;
 }
 
 static int revoke_lease(struct locked *x, uint64_t id)
 {
-	return RUN(&x->w, .type = COMMAND_LEASE_REVOKE, .lease.id = id);
+	return APPLY(&x->w, .type = COMMAND_LEASE_REVOKE, .lease.id = id);
 }
 
 static void assert_counts(struct locked *x, uint32_t held, uint32_t waiting)
@@ -150,7 +150,10 @@ static void flock_allows_one_writer_or_many_readers(void **state)
 	assert_int_equal(acquire(x, flock_of(LEASE_C, WRITE_LOCK), NO_WAIT), 0);
 	assert_int_equal(acquire(x, flock_of(LEASE_A, READ_LOCK), NO_WAIT), -EAGAIN);
 	/* fcntl locks do not conflict with flock locks. */
-	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 0, 5), NO_WAIT), 0);
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/0, /*end=*/5),
+				 NO_WAIT),
+			 0);
 	assert_int_equal(mvcc_revision(x->w.m), 1);
 }
 
@@ -178,52 +181,93 @@ static void lock_waiters_are_granted_in_fifo_order(void **state)
 static void lock_request_cannot_overtake_a_conflicting_waiter(void **state)
 {
 	struct locked *x = *state;
-	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_1, READ_LOCK, 0, 9), WAIT_1), 0);
-	assert_int_equal(acquire(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 0, 4), WAIT_1),
+	assert_int_equal(
+		acquire(x, posix_lock(LEASE_A, OWNER_1, READ_LOCK, /*start=*/0, /*end=*/9), WAIT_1),
+		0);
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, /*start=*/0, /*end=*/4),
+				 WAIT_1),
 			 QUEUED);
-	assert_int_equal(acquire(x, posix_lock(LEASE_C, OWNER_1, READ_LOCK, 0, 9), NO_WAIT),
+	assert_int_equal(acquire(x, posix_lock(LEASE_C, OWNER_1, READ_LOCK, /*start=*/0, /*end=*/9),
+				 NO_WAIT),
 			 -EAGAIN);
-	assert_int_equal(acquire(x, posix_lock(LEASE_C, OWNER_1, READ_LOCK, 0, 9), WAIT_1), QUEUED);
-	assert_int_equal(acquire(x, posix_lock(LEASE_C, OWNER_2, READ_LOCK, 5, 9), NO_WAIT), 0);
-	assert_int_equal(release(x, posix_lock(LEASE_A, OWNER_1, READ_LOCK, 0, 9)), 0);
-	assert_true(holds(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 0, 4)) &&
-		    !holds(x, posix_lock(LEASE_C, OWNER_1, READ_LOCK, 0, 9)));
-	assert_int_equal(release(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 0, 4)), 0);
-	assert_true(holds(x, posix_lock(LEASE_C, OWNER_1, READ_LOCK, 0, 9)));
+	assert_int_equal(
+		acquire(x, posix_lock(LEASE_C, OWNER_1, READ_LOCK, /*start=*/0, /*end=*/9), WAIT_1),
+		QUEUED);
+	assert_int_equal(acquire(x, posix_lock(LEASE_C, OWNER_2, READ_LOCK, /*start=*/5, /*end=*/9),
+				 NO_WAIT),
+			 0);
+	assert_int_equal(
+		release(x, posix_lock(LEASE_A, OWNER_1, READ_LOCK, /*start=*/0, /*end=*/9)), 0);
+	assert_true(holds(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, /*start=*/0, /*end=*/4)) &&
+		    !holds(x, posix_lock(LEASE_C, OWNER_1, READ_LOCK, /*start=*/0, /*end=*/9)));
+	assert_int_equal(
+		release(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, /*start=*/0, /*end=*/4)), 0);
+	assert_true(holds(x, posix_lock(LEASE_C, OWNER_1, READ_LOCK, /*start=*/0, /*end=*/9)));
 }
 
 static void lock_holder_can_upgrade_ahead_of_waiters(void **state)
 {
 	struct locked *x = *state;
-	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_1, READ_LOCK, 0, 9), WAIT_1), 0);
-	assert_int_equal(acquire(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 0, 9), WAIT_1),
+	assert_int_equal(
+		acquire(x, posix_lock(LEASE_A, OWNER_1, READ_LOCK, /*start=*/0, /*end=*/9), WAIT_1),
+		0);
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, /*start=*/0, /*end=*/9),
+				 WAIT_1),
 			 QUEUED);
-	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 0, 9), NO_WAIT), 0);
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/0, /*end=*/9),
+				 NO_WAIT),
+			 0);
 	assert_true(locks_waits(x->l, FILE_INO, LEASE_B, WAIT_1));
 }
 
 static void ranges_are_split_joined_and_replaced(void **state)
 {
 	struct locked *x = *state;
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/0, UINT64_MAX),
+				 NO_WAIT),
+			 0);
 	assert_int_equal(
-		acquire(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 0, UINT64_MAX), NO_WAIT), 0);
-	assert_int_equal(release(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 10, 19)), 2);
-	assert_int_equal(acquire(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 10, 19), NO_WAIT), 0);
-	assert_int_equal(acquire(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 9, 9), NO_WAIT),
+		release(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/10, /*end=*/19)), 2);
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, /*start=*/10, /*end=*/19),
+				 NO_WAIT),
+			 0);
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, /*start=*/9, /*end=*/9),
+				 NO_WAIT),
 			 -EAGAIN);
-	assert_int_equal(acquire(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 20, 20), NO_WAIT),
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, /*start=*/20, /*end=*/20),
+				 NO_WAIT),
 			 -EAGAIN);
-	assert_int_equal(release(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 0, UINT64_MAX)), 0);
-	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 10, 19), NO_WAIT), 0);
+	assert_int_equal(
+		release(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, /*start=*/0, UINT64_MAX)), 0);
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/10, /*end=*/19),
+				 NO_WAIT),
+			 0);
 	assert_counts(x, /*held=*/1, /*waiting=*/0);
-	assert_true(holds(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 0, UINT64_MAX)));
+	assert_true(holds(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/0, UINT64_MAX)));
 	/* A part of the range is downgraded to shared. */
-	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_1, READ_LOCK, 100, 199), NO_WAIT), 0);
+	assert_int_equal(
+		acquire(x, posix_lock(LEASE_A, OWNER_1, READ_LOCK, /*start=*/100, /*end=*/199),
+			NO_WAIT),
+		0);
 	assert_counts(x, /*held=*/3, /*waiting=*/0);
-	assert_int_equal(acquire(x, posix_lock(LEASE_B, OWNER_1, READ_LOCK, 100, 199), NO_WAIT), 0);
-	assert_int_equal(acquire(x, posix_lock(LEASE_B, OWNER_1, READ_LOCK, 99, 100), NO_WAIT),
+	assert_int_equal(
+		acquire(x, posix_lock(LEASE_B, OWNER_1, READ_LOCK, /*start=*/100, /*end=*/199),
+			NO_WAIT),
+		0);
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_B, OWNER_1, READ_LOCK, /*start=*/99, /*end=*/100),
+				 NO_WAIT),
 			 -EAGAIN);
-	struct lock found, want = posix_lock(LEASE_C, OWNER_1, WRITE_LOCK, 150, 160);
+	struct lock found,
+		want = posix_lock(LEASE_C, OWNER_1, WRITE_LOCK, /*start=*/150, /*end=*/160);
 	assert_true(locks_conflict(x->l, &want, &found));
 	assert_int_equal(found.start, 100);
 	assert_int_equal(found.pid, 101);
@@ -264,24 +308,43 @@ static void two_flocks_can_be_upgraded_one_after_the_other(void **state)
 static void cycle_of_lock_waiters_fails_with_edeadlk(void **state)
 {
 	struct locked *x = *state;
-	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 0, 0), WAIT_1), 0);
-	assert_int_equal(acquire(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 1, 1), WAIT_1), 0);
-	assert_int_equal(acquire(x, posix_lock(LEASE_C, OWNER_1, WRITE_LOCK, 2, 2), WAIT_1), 0);
-	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 1, 1), WAIT_2),
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/0, /*end=*/0),
+				 WAIT_1),
+			 0);
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, /*start=*/1, /*end=*/1),
+				 WAIT_1),
+			 0);
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_C, OWNER_1, WRITE_LOCK, /*start=*/2, /*end=*/2),
+				 WAIT_1),
+			 0);
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/1, /*end=*/1),
+				 WAIT_2),
 			 QUEUED);
-	assert_int_equal(acquire(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 2, 2), WAIT_2),
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, /*start=*/2, /*end=*/2),
+				 WAIT_2),
 			 QUEUED);
-	assert_int_equal(acquire(x, posix_lock(LEASE_C, OWNER_1, WRITE_LOCK, 0, 0), NO_WAIT),
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_C, OWNER_1, WRITE_LOCK, /*start=*/0, /*end=*/0),
+				 NO_WAIT),
 			 -EAGAIN);
-	assert_int_equal(acquire(x, posix_lock(LEASE_C, OWNER_1, WRITE_LOCK, 0, 0), WAIT_2),
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_C, OWNER_1, WRITE_LOCK, /*start=*/0, /*end=*/0),
+				 WAIT_2),
 			 -EDEADLK);
 	assert_counts(x, /*held=*/3, /*waiting=*/2);
 	/* Another owner under the same lock lease does not close the cycle. */
-	assert_int_equal(acquire(x, posix_lock(LEASE_C, OWNER_2, WRITE_LOCK, 0, 0), WAIT_2),
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_C, OWNER_2, WRITE_LOCK, /*start=*/0, /*end=*/0),
+				 WAIT_2),
 			 QUEUED);
 	/* Two readers both try to upgrade to a write lock. */
-	struct lock a = posix_lock(LEASE_A, OWNER_5, READ_LOCK, 9, 9),
-		    b = posix_lock(LEASE_B, OWNER_5, READ_LOCK, 9, 9);
+	struct lock a = posix_lock(LEASE_A, OWNER_5, READ_LOCK, /*start=*/9, /*end=*/9),
+		    b = posix_lock(LEASE_B, OWNER_5, READ_LOCK, /*start=*/9, /*end=*/9);
 	assert_int_equal(acquire(x, a, NO_WAIT), 0);
 	assert_int_equal(acquire(x, b, NO_WAIT), 0);
 	a.exclusive = b.exclusive = true;
@@ -293,9 +356,9 @@ static void cycle_of_lock_waiters_fails_with_edeadlk(void **state)
 static void ofd_locks_are_exempt_from_deadlock_detection(void **state)
 {
 	struct locked *x = *state;
-	struct lock a = posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 0, 0),
-		    b = posix_lock(LEASE_A, OWNER_2, WRITE_LOCK, 1, 1),
-		    c = posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 2, 2);
+	struct lock a = posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/0, /*end=*/0),
+		    b = posix_lock(LEASE_A, OWNER_2, WRITE_LOCK, /*start=*/1, /*end=*/1),
+		    c = posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, /*start=*/2, /*end=*/2);
 	b.pid = a.pid;
 	assert_int_equal(acquire(x, a, NO_WAIT), 0);
 	assert_int_equal(acquire(x, b, NO_WAIT), 0);
@@ -334,17 +397,24 @@ static void revoking_a_lease_passes_its_locks_to_the_waiters(void **state)
 	other.ino = 51;
 	assert_int_equal(acquire(x, flock_of(LEASE_A, WRITE_LOCK), WAIT_1), 0);
 	assert_int_equal(acquire(x, other, WAIT_2), 0);
-	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_4, WRITE_LOCK, 0, 9), WAIT_3), 0);
-	assert_int_equal(acquire(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 5, 5), WAIT_1),
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_A, OWNER_4, WRITE_LOCK, /*start=*/0, /*end=*/9),
+				 WAIT_3),
+			 0);
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, /*start=*/5, /*end=*/5),
+				 WAIT_1),
 			 QUEUED);
-	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_5, WRITE_LOCK, 5, 5), WAIT_4),
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_A, OWNER_5, WRITE_LOCK, /*start=*/5, /*end=*/5),
+				 WAIT_4),
 			 QUEUED);
 	assert_int_equal(acquire(x, flock_of(LEASE_B, WRITE_LOCK), WAIT_2), QUEUED);
 	other.lease = LEASE_C;
 	assert_int_equal(acquire(x, other, WAIT_1), QUEUED);
 	restart(x);
 	assert_int_equal(revoke_lease(x, LEASE_A), 0);
-	assert_true(holds(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 5, 5)) &&
+	assert_true(holds(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, /*start=*/5, /*end=*/5)) &&
 		    holds(x, flock_of(LEASE_B, WRITE_LOCK)) && holds(x, other));
 	assert_counts(x, /*held=*/3, /*waiting=*/0);
 	assert_int_equal(acquire(x, flock_of(LEASE_A, WRITE_LOCK), NO_WAIT), -EIO);
@@ -355,22 +425,27 @@ static void revoking_a_lease_passes_its_locks_to_the_waiters(void **state)
 static void last_close_releases_only_the_locks_of_its_handle(void **state)
 {
 	struct locked *x = *state;
-	struct lock through_other = posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 5, 9);
+	struct lock through_other =
+		posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/5, /*end=*/9);
 	through_other.handle = 77;
 	assert_int_equal(acquire(x, flock_of(LEASE_A, READ_LOCK), NO_WAIT), 0);
-	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 0, 9), NO_WAIT), 0);
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/0, /*end=*/9),
+				 NO_WAIT),
+			 0);
 	assert_int_equal(acquire(x, through_other, NO_WAIT), 0);
-	assert_int_equal(drop_handle(x, posix_lock(LEASE_A, OWNER_1, READ_LOCK, 0, 0)), 0);
+	assert_int_equal(
+		drop_handle(x, posix_lock(LEASE_A, OWNER_1, READ_LOCK, /*start=*/0, /*end=*/0)), 0);
 	assert_counts(x, /*held=*/1, /*waiting=*/0);
-	assert_true(holds(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 5, 9)));
+	assert_true(holds(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/5, /*end=*/9)));
 }
 
 static int fenced_write(struct locked *x, uint64_t lease)
 {
 	struct command_range range = {0, text("x")};
-	return RUN(&x->w, .type = COMMAND_WRITE, .key = text("f"), .mode = 0644,
-		   .write.flags = WRITE_CREATE | WRITE_FENCED, .lease.id = lease,
-		   .write.ranges = &range, .write.ranges_count = 1);
+	return APPLY(&x->w, .type = COMMAND_WRITE, .key = text("f"), .mode = 0644,
+		     .write.flags = WRITE_CREATE | WRITE_FENCED, .lease.id = lease,
+		     .write.ranges = &range, .write.ranges_count = 1);
 }
 
 static void write_fenced_by_a_revoked_lease_fails(void **state)
@@ -390,15 +465,15 @@ static void rename_and_unlink_fenced_by_a_revoked_lease_fail(void **state)
 {
 	struct locked *x = *state;
 	assert_int_equal(fenced_write(x, LEASE_A), 0);
-	assert_int_equal(RUN(&x->w, .type = COMMAND_RENAME, .key = text("f"), .key2 = text("g"),
-			     .checks.fence = LEASE_A),
+	assert_int_equal(APPLY(&x->w, .type = COMMAND_RENAME, .key = text("f"), .key2 = text("g"),
+			       .checks.fence = LEASE_A),
 			 0);
 	assert_int_equal(revoke_lease(x, LEASE_A), 0);
-	assert_int_equal(RUN(&x->w, .type = COMMAND_RENAME, .key = text("g"), .key2 = text("f"),
-			     .checks.fence = LEASE_A),
+	assert_int_equal(APPLY(&x->w, .type = COMMAND_RENAME, .key = text("g"), .key2 = text("f"),
+			       .checks.fence = LEASE_A),
 			 -EIO);
 	assert_int_equal(
-		RUN(&x->w, .type = COMMAND_UNLINK, .key = text("g"), .checks.fence = LEASE_A),
+		APPLY(&x->w, .type = COMMAND_UNLINK, .key = text("g"), .checks.fence = LEASE_A),
 		-EIO);
 	assert_true(key_exists(&x->w, "g"));
 }
@@ -420,10 +495,14 @@ static void locks_are_bounded(void **state)
 				 NO_WAIT),
 			 0);
 	/* Unlocking the middle of a range splits one lock into two. */
-	assert_int_equal(release(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 1, 1)),
-			 LOCKS_PER_LEASE_MAX);
-	assert_int_equal(release(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 5, 5)), -ENOLCK);
-	assert_int_equal(release(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 0, UINT32_MAX)), 0);
+	assert_int_equal(
+		release(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/1, /*end=*/1)),
+		LOCKS_PER_LEASE_MAX);
+	assert_int_equal(
+		release(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/5, /*end=*/5)),
+		-ENOLCK);
+	assert_int_equal(
+		release(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/0, UINT32_MAX)), 0);
 	assert_int_equal(
 		acquire(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, UINT32_MAX - 1, UINT32_MAX - 1),
 			NO_WAIT),
@@ -460,7 +539,8 @@ static void each_user_has_a_share_of_the_locks(void **state)
 			LOCKS_PER_LEASE_MAX / 4 + 2);
 	/* Other users can take the locks that one user releases. */
 	x->w.uid = 1;
-	assert_int_equal(release(x, posix_lock(LEASE_A, OWNER_2, WRITE_LOCK, 0, UINT64_MAX)), 0);
+	assert_int_equal(
+		release(x, posix_lock(LEASE_A, OWNER_2, WRITE_LOCK, /*start=*/0, UINT64_MAX)), 0);
 	assert_true(lock_until_refused(x, /*uid=*/2) > 0);
 }
 
@@ -577,8 +657,8 @@ static void model_get(struct locked *x, struct model *m, struct model_waiter w)
 static void model_end_lease(struct locked *x, struct model *m, uint64_t id)
 {
 	assert_int_equal(revoke_lease(x, id), 0);
-	assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = id, .lease.ttl_s = 10),
-			 0);
+	assert_int_equal(
+		APPLY(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = id, .lease.ttl_s = 10), 0);
 	for (int o = (int)id - 1; o < OWNERS; o += LEASES)
 		memset(m->has[o], 0, sizeof(m->has[o]));
 	for (int i = m->count; i-- > 0;)
@@ -659,8 +739,8 @@ static enum lease_status lease_status(struct locked *x, uint64_t id)
 
 static int expire_at(struct locked *x, uint64_t id, uint64_t count)
 {
-	return RUN(&x->w, .type = COMMAND_LEASE_EXPIRE, .format = MVCC_FORMAT_6, .lease.id = id,
-		   .lease.renewals = count);
+	return APPLY(&x->w, .type = COMMAND_LEASE_EXPIRE, .format = MVCC_FORMAT_6, .lease.id = id,
+		     .lease.renewals = count);
 }
 
 static enum lease_status expire(struct locked *x, uint64_t id)
@@ -678,18 +758,25 @@ static void an_expired_lease_keeps_its_locks_also_after_a_restart(void **state)
 {
 	struct locked *x = *state;
 	assert_int_equal(acquire(x, flock_of(LEASE_A, WRITE_LOCK), NO_WAIT), 0);
-	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 0, 9), NO_WAIT), 0);
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/0, /*end=*/9),
+				 NO_WAIT),
+			 0);
 	assert_int_equal(mvcc_format(x->w.m), MVCC_FORMAT_INODES);
 	assert_int_equal(expire(x, LEASE_A), EXPIRED);
 	restart(x);
 	assert_int_equal(mvcc_format(x->w.m), MVCC_FORMAT_6);
-	assert_int_equal(acquire(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 10, 19), NO_WAIT), 0);
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, /*start=*/10, /*end=*/19),
+				 NO_WAIT),
+			 0);
 	assert_true(holds(x, flock_of(LEASE_A, WRITE_LOCK)));
 	assert_int_equal(fenced_write(x, LEASE_A), 0);
-	assert_int_equal(release(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 0, 9)), 1);
+	assert_int_equal(
+		release(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/0, /*end=*/9)), 1);
 	assert_int_equal(cancel(x, flock_of(LEASE_A, WRITE_LOCK), WAIT_1), 1);
-	assert_int_equal(RUN(&x->w, .type = COMMAND_PUT, .key = text("k"),
-			     .write.flags = WRITE_LEASED, .lease.id = LEASE_A),
+	assert_int_equal(APPLY(&x->w, .type = COMMAND_PUT, .key = text("k"),
+			       .write.flags = WRITE_LEASED, .lease.id = LEASE_A),
 			 -ENOENT);
 	assert_int_equal(lease_status(x, LEASE_A), EXPIRED);
 }
@@ -703,8 +790,8 @@ static void expiry_revokes_a_lease_unless_it_has_only_uncontended_locks(void **s
 	assert_int_equal(expire(x, LEASE_C), REVOKED);
 	assert_int_equal(expire(x, LEASE_A), REVOKED);
 	assert_true(holds(x, flock_of(LEASE_B, WRITE_LOCK)));
-	assert_int_equal(RUN(&x->w, .type = COMMAND_PUT, .key = text("k"),
-			     .write.flags = WRITE_LEASED, .lease.id = LEASE_B),
+	assert_int_equal(APPLY(&x->w, .type = COMMAND_PUT, .key = text("k"),
+			       .write.flags = WRITE_LEASED, .lease.id = LEASE_B),
 			 0);
 	assert_int_equal(expire(x, LEASE_B), REVOKED);
 	assert_false(key_exists(&x->w, "k"));
@@ -715,8 +802,13 @@ static void expiry_drops_the_waiters_of_its_lease_and_wakes_the_listener(void **
 {
 	struct locked *x = *state;
 	int calls = 0;
-	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 0, 9), NO_WAIT), 0);
-	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_2, WRITE_LOCK, 0, 9), WAIT_1),
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/0, /*end=*/9),
+				 NO_WAIT),
+			 0);
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_A, OWNER_2, WRITE_LOCK, /*start=*/0, /*end=*/9),
+				 WAIT_1),
 			 QUEUED);
 	assert_int_equal(acquire(x, flock_of(LEASE_B, READ_LOCK), NO_WAIT), 0);
 	assert_int_equal(acquire(x, flock_of(LEASE_A, WRITE_LOCK), WAIT_2), QUEUED);
@@ -736,7 +828,10 @@ static void conflicting_lock_request_revokes_expired_leases(void **state)
 {
 	struct locked *x = *state;
 	assert_int_equal(acquire(x, flock_of(LEASE_A, READ_LOCK), NO_WAIT), 0);
-	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 0, 9), NO_WAIT), 0);
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/0, /*end=*/9),
+				 NO_WAIT),
+			 0);
 	assert_int_equal(acquire(x, flock_of(LEASE_B, READ_LOCK), NO_WAIT), 0);
 	assert_int_equal(expire(x, LEASE_A), EXPIRED);
 	assert_int_equal(expire(x, LEASE_B), EXPIRED);
@@ -754,7 +849,8 @@ static void failed_trylock_revokes_no_expired_lease_but_a_waiter_does(void **sta
 	assert_int_equal(acquire(x, flock_of(LEASE_B, READ_LOCK), NO_WAIT), 0);
 	assert_int_equal(expire(x, LEASE_A), EXPIRED);
 	assert_int_equal(acquire(x, flock_of(LEASE_C, WRITE_LOCK), NO_WAIT), -EAGAIN);
-	assert_int_equal(release(x, posix_lock(LEASE_C, OWNER_1, WRITE_LOCK, 0, 0)), 0);
+	assert_int_equal(
+		release(x, posix_lock(LEASE_C, OWNER_1, WRITE_LOCK, /*start=*/0, /*end=*/0)), 0);
 	assert_int_equal(lease_status(x, LEASE_A), EXPIRED);
 	assert_int_equal(acquire(x, flock_of(LEASE_C, WRITE_LOCK), WAIT_1), QUEUED);
 	assert_int_equal(lease_status(x, LEASE_A), REVOKED);
@@ -765,23 +861,30 @@ static void failed_trylock_revokes_no_expired_lease_but_a_waiter_does(void **sta
 static void a_renewal_or_a_lock_revives_a_lease_and_voids_a_late_revoke(void **state)
 {
 	struct locked *x = *state;
-	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 0, 9), NO_WAIT), 0);
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/0, /*end=*/9),
+				 NO_WAIT),
+			 0);
 	assert_int_equal(expire(x, LEASE_A), EXPIRED);
 	uint64_t seen = leases_expired(x->leases, LEASE_A);
-	assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_KEEPALIVE, .lease.id = LEASE_A), 0);
+	assert_int_equal(APPLY(&x->w, .type = COMMAND_LEASE_KEEPALIVE, .lease.id = LEASE_A), 0);
 	restart(x);
-	assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_REVOKE, .lease.id = LEASE_A,
-			     .lease.renewals = seen),
+	assert_int_equal(APPLY(&x->w, .type = COMMAND_LEASE_REVOKE, .lease.id = LEASE_A,
+			       .lease.renewals = seen),
 			 -ESTALE);
-	assert_int_equal(acquire(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 0, 9), NO_WAIT),
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, /*start=*/0, /*end=*/9),
+				 NO_WAIT),
 			 -EAGAIN);
 	assert_int_equal(expire(x, LEASE_A), EXPIRED);
-	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_2, WRITE_LOCK, 0, 9), WAIT_1),
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_A, OWNER_2, WRITE_LOCK, /*start=*/0, /*end=*/9),
+				 WAIT_1),
 			 QUEUED);
 	assert_int_equal(lease_status(x, LEASE_A), LIVE);
 	assert_int_equal(expire(x, LEASE_A), EXPIRED);
-	assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_REVOKE, .lease.id = LEASE_A,
-			     .lease.renewals = leases_expired(x->leases, LEASE_A)),
+	assert_int_equal(APPLY(&x->w, .type = COMMAND_LEASE_REVOKE, .lease.id = LEASE_A,
+			       .lease.renewals = leases_expired(x->leases, LEASE_A)),
 			 0);
 	assert_counts(x, /*held=*/0, /*waiting=*/0);
 }
@@ -798,7 +901,7 @@ static void expired_lease_is_revoked_after_a_day_and_not_earlier(void **state)
 	assert_int_equal(expire_at(x, LEASE_A, before), -ESTALE);
 	assert_int_equal(
 		leases_tick(x->leases, /*now_ns=*/0, /*term=*/1, LEASES_AS_LEADER, &due, 1), 0);
-	assert_false(leases_prolong(x->leases, LEASE_A, 5));
+	assert_false(leases_prolong(x->leases, LEASE_A, /*now_ns=*/5));
 	assert_int_equal(leases_tick(x->leases, day_ns - 1, /*term=*/1, LEASES_AS_LEADER, &due, 1),
 			 0);
 	assert_int_equal(leases_tick(x->leases, day_ns, /*term=*/1, LEASES_AS_LEADER, &due, 1), 1);
@@ -822,8 +925,8 @@ static void user_at_the_lock_limit_revokes_only_the_expired_leases_needed(void *
 	x->w.uid = 1000;
 	/* The user fills one lease after the other, until a new lease can take no lock. */
 	for (bool grew = true; grew;) {
-		assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = ++last,
-				     .lease.ttl_s = 10),
+		assert_int_equal(APPLY(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = ++last,
+				       .lease.ttl_s = 10),
 				 0);
 		for (grew = false; lock_new_file(x, last) == 0;)
 			grew = true;
@@ -839,7 +942,7 @@ static void user_at_the_lock_limit_revokes_only_the_expired_leases_needed(void *
 
 static int grant(struct locked *x, uint64_t id)
 {
-	return RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = id, .lease.ttl_s = 10);
+	return APPLY(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = id, .lease.ttl_s = 10);
 }
 
 static void full_lease_table_evicts_an_expired_lease(void **state)
@@ -863,12 +966,15 @@ static void held_saves_are_settled_before_a_lock_request_revokes_a_lease(void **
 	assert_int_equal(acquire(x, flock_of(LEASE_A, WRITE_LOCK), NO_WAIT), 0);
 	assert_int_equal(fenced_write(x, LEASE_A), 0);
 	assert_int_equal(expire(x, LEASE_A), EXPIRED);
-	assert_int_equal(RUN(&x->w, .type = COMMAND_WRITE, .key = text("f"), .ino = 2,
-			     .write.flags = WRITE_NAMES_HOLD | WRITE_HOLD | WRITE_FENCED,
-			     .hold.id.number = 1, .lease.id = LEASE_A, .write.ranges = &range,
-			     .write.ranges_count = 1),
+	assert_int_equal(APPLY(&x->w, .type = COMMAND_WRITE, .key = text("f"), .ino = 2,
+			       .write.flags = WRITE_NAMES_HOLD | WRITE_HOLD | WRITE_FENCED,
+			       .hold.id.number = 1, .lease.id = LEASE_A, .write.ranges = &range,
+			       .write.ranges_count = 1),
 			 0);
-	assert_int_equal(acquire(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 0, 9), NO_WAIT), 0);
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, /*start=*/0, /*end=*/9),
+				 NO_WAIT),
+			 0);
 	struct writer bytes = {0};
 	uint64_t sequence = ++x->w.sequence;
 	command_encode(&bytes, &(struct command){.type = COMMAND_LOCK,
@@ -876,10 +982,10 @@ static void held_saves_are_settled_before_a_lock_request_revokes_a_lease(void **
 						 .locking.lock = flock_of(LEASE_B, WRITE_LOCK)});
 	apply_bytes(&x->w, (struct span){bytes.data, bytes.size});
 	writer_free(&bytes);
-	assert_true(x->w.out.blocked);
+	assert_true(x->w.last_outcome.blocked);
 	assert_int_equal(lease_status(x, LEASE_A), EXPIRED);
-	assert_int_equal(RUN(&x->w, .type = COMMAND_LOCK,
-			     .locking.lock = flock_of(LEASE_B, WRITE_LOCK), .settled = true),
+	assert_int_equal(APPLY(&x->w, .type = COMMAND_LOCK,
+			       .locking.lock = flock_of(LEASE_B, WRITE_LOCK), .settled = true),
 			 0);
 	assert_int_equal(lease_status(x, LEASE_A), REVOKED);
 }

@@ -12,7 +12,7 @@
 
 #define BLOCK MVCC_BLOCK_BYTES
 
-static bool is_sealed_after_restart(struct copy *c)
+static bool is_sealed_after_restart(struct mirror_store *c)
 {
 	journal_close(&c->journal);
 	assert_int_equal(journal_open(&c->journal, c->dir), 0);
@@ -20,7 +20,7 @@ static bool is_sealed_after_restart(struct copy *c)
 }
 
 /* Writes a sealed journal of two frames. */
-static void write_frames(struct copy *c, const char *first)
+static void write_frames(struct mirror_store *c, const char *first)
 {
 	assert_int_equal(journal_clear(&c->journal, JOURNAL_NO_SYNC), 0);
 	assert_int_equal(journal_append(&c->journal, text(first), JOURNAL_MORE), 0);
@@ -29,7 +29,7 @@ static void write_frames(struct copy *c, const char *first)
 
 static void a_torn_or_damaged_journal_is_emptied(void **state)
 {
-	struct copy *c = &((struct pair *)*state)->mirror;
+	struct mirror_store *c = &((struct pair *)*state)->mirror;
 
 	write_frames(c, "one");
 	const off_t size = (off_t)c->journal.size;
@@ -51,7 +51,7 @@ static void a_torn_or_damaged_journal_is_emptied(void **state)
 /* A power cut can undo the truncation between two journals. */
 static void leftover_frame_of_an_earlier_journal_does_not_seal_a_new_one(void **state)
 {
-	struct copy *c = &((struct pair *)*state)->mirror;
+	struct mirror_store *c = &((struct pair *)*state)->mirror;
 
 	write_frames(c, "one");
 	c->journal = (struct journal){.fd = c->journal.fd};
@@ -59,12 +59,12 @@ static void leftover_frame_of_an_earlier_journal_does_not_seal_a_new_one(void **
 	assert_false(is_sealed_after_restart(c));
 }
 
-static off_t file_size(const struct copy *c)
+static off_t file_size(const struct mirror_store *c)
 {
 	return lseek(c->journal.fd, 0, SEEK_END);
 }
 
-static void commit_batch(struct copy *c, const char *items)
+static void commit_batch(struct mirror_store *c, const char *items)
 {
 	assert_int_equal(journal_append(&c->journal, text(items), JOURNAL_LAST), 0);
 	assert_int_equal(journal_next(&c->journal, c->m), 0);
@@ -77,7 +77,7 @@ static int collect(void *all, struct span items)
 }
 
 /* Asserts that the batches after a restart are `expected`, in which a semicolon ends each. */
-static void assert_batches(struct copy *c, const char *expected)
+static void assert_batches(struct mirror_store *c, const char *expected)
 {
 	struct writer all = {0};
 
@@ -93,7 +93,7 @@ static void assert_batches(struct copy *c, const char *expected)
 
 static void batches_survive_restarts_and_dropped_frames(void **state)
 {
-	struct copy *c = &((struct pair *)*state)->mirror;
+	struct mirror_store *c = &((struct pair *)*state)->mirror;
 
 	commit_batch(c, "one");
 	assert_int_equal(journal_append(&c->journal, text("dropped"), JOURNAL_MORE), 0);
@@ -108,7 +108,7 @@ static void batches_survive_restarts_and_dropped_frames(void **state)
 /* The damaged batch arrives again with the same bytes, so the checksum of the third would fit. */
 static void batches_after_a_corrupt_batch_are_discarded_permanently(void **state)
 {
-	struct copy *c = &((struct pair *)*state)->mirror;
+	struct mirror_store *c = &((struct pair *)*state)->mirror;
 
 	commit_batch(c, "one");
 	const off_t second = (off_t)c->journal.start;
@@ -125,7 +125,7 @@ static void batches_after_a_corrupt_batch_are_discarded_permanently(void **state
 /* A power cut undoes the truncation, and only the first new batch reaches the disk. */
 static void old_batches_behind_a_new_one_are_ignored(void **state)
 {
-	struct copy *c = &((struct pair *)*state)->mirror;
+	struct mirror_store *c = &((struct pair *)*state)->mirror;
 	char old[8 + sizeof("two") - 1];
 
 	commit_batch(c, "one");
@@ -138,7 +138,7 @@ static void old_batches_behind_a_new_one_are_ignored(void **state)
 	assert_batches(c, "new;");
 }
 
-static bool is_flushed(struct copy *c)
+static bool is_flushed(struct mirror_store *c)
 {
 	return mvcc_durable(c->m) == mvcc_applied(c->m);
 }
@@ -150,8 +150,8 @@ static void small_changes_neither_grow_the_file_nor_flush_the_store(void **state
 	off_t size = 0;
 
 	for (int i = 0; i < 10; i++) {
-		assert_int_equal(put(&p->member, "web/f", path("%d", i)), 0);
-		assert_int_equal(copy_follow(&p->mirror, p->member.m), 0);
+		assert_int_equal(put_file(&p->member, "web/f", formatted("%d", i)), 0);
+		assert_int_equal(mirror_store_follow(&p->mirror, p->member.m), 0);
 		size = i == 0 ? file_size(&p->mirror) : size;
 		assert_int_equal(file_size(&p->mirror), size);
 		assert_false(is_flushed(&p->mirror));
@@ -161,14 +161,14 @@ static void small_changes_neither_grow_the_file_nor_flush_the_store(void **state
 static void a_full_journal_is_emptied_after_a_flush(void **state)
 {
 	struct pair *p = *state;
-	struct copy *c = &p->mirror;
+	struct mirror_store *c = &p->mirror;
 	int saves = 0;
 
 	do {
 		assert_true(++saves <= (int)(JOURNAL_FULL_BYTES / BLOCK));
 		assert_int_equal(fill_at(&p->member, "web/big", /*offset=*/0, BLOCK, (char)saves),
 				 0);
-		assert_int_equal(copy_follow(c, p->member.m), 0);
+		assert_int_equal(mirror_store_follow(c, p->member.m), 0);
 	} while (file_size(c) > 0);
 	assert_true(saves > 1);
 	assert_true(is_flushed(c));
@@ -199,7 +199,7 @@ static void journal_changes(struct pair *p, const struct item *more, size_t coun
 	append_changes(p, more, count);
 }
 
-static int replay(struct copy *c)
+static int replay(struct mirror_store *c)
 {
 	return replay_journal(c->m, &c->paths, &c->journal);
 }
@@ -209,11 +209,11 @@ static void a_journal_may_be_replayed_twice(void **state)
 	struct pair *p = *state;
 
 	assert_int_equal(fill_at(&p->member, "web/big", /*offset=*/0, 2 * BLOCK, 'a'), 0);
-	assert_int_equal(put(&p->member, "web/f", "two"), 0);
-	journal_changes(p, NULL, 0);
+	assert_int_equal(put_file(&p->member, "web/f", "two"), 0);
+	journal_changes(p, NULL, /*count=*/0);
 	assert_int_equal(replay(&p->mirror), 0);
 	assert_int_equal(replay(&p->mirror), 0);
-	copy_assert_equal(&p->mirror, p->member.m, mvcc_revision(p->member.m));
+	assert_mirror_equals_member(&p->mirror, p->member.m, mvcc_revision(p->member.m));
 }
 
 static void one_invalid_item_rejects_the_whole_journal(void **state)
@@ -230,12 +230,12 @@ static void one_invalid_item_rejects_the_whole_journal(void **state)
 	const struct item again = {.type = ITEM_RECORD,
 				   .record = {.flags = RECORD_TOMBSTONE, .key = text("web/f")}};
 
-	assert_int_equal(put(&p->member, "web/f", "two"), 0);
+	assert_int_equal(put_file(&p->member, "web/f", "two"), 0);
 	for (size_t i = 0; i < sizeof(lies) / sizeof(lies[0]); i++) {
-		journal_changes(p, (struct item[]){next, lies[i]}, 2);
+		journal_changes(p, (struct item[]){next, lies[i]}, /*count=*/2);
 		assert_int_equal(replay(&p->mirror), -EPROTO);
 	}
-	journal_changes(p, &again, 1);
+	journal_changes(p, &again, /*count=*/1);
 	assert_int_equal(replay(&p->mirror), -EPROTO);
 	assert_int_equal(mvcc_revision(p->mirror.m), had);
 }
@@ -264,7 +264,7 @@ static void a_file_grows_only_by_blocks_that_have_arrived(void **state)
 
 /* Adds a jump with two names of one file. The first name has one block, which is a hole. The second
  * name has no blocks, and claims `size` bytes. */
-static int jump_with_second_name(struct copy *c, uint64_t size)
+static int jump_with_second_name(struct mirror_store *c, uint64_t size)
 {
 	const struct feed_position to = {.revision = mvcc_revision(c->m) + 1};
 	struct item root = {.type = ITEM_RECORD,
@@ -297,13 +297,13 @@ static int jump_with_second_name(struct copy *c, uint64_t size)
 /* A jump sends no blocks for a further hard link, so that record could declare any size. */
 static void a_hard_link_in_a_jump_is_as_large_as_its_file(void **state)
 {
-	struct copy *c = &((struct pair *)*state)->mirror;
+	struct mirror_store *c = &((struct pair *)*state)->mirror;
 
 	assert_int_equal(jump_with_second_name(c, BLOCK), 0);
 	assert_int_equal(jump_with_second_name(c, (uint64_t)BLOCK << 28), -EPROTO);
 }
 
-static struct keyring *keyring_for(const struct copy *c)
+static struct keyring *keyring_for(const struct mirror_store *c)
 {
 	const char *file = path("%s/key", c->dir);
 	struct mirror_secret key = {0};
@@ -320,7 +320,7 @@ static struct keyring *keyring_for(const struct copy *c)
 	return k;
 }
 
-static void write_note(struct copy *c)
+static void write_note(struct mirror_store *c)
 {
 	const struct copy_note note = {.exists = true, .paths = c->paths};
 
@@ -332,7 +332,7 @@ static void write_note(struct copy *c)
  * Returns true if the start has waited for the end of the hold. */
 static bool start_waits_for_hold(struct pair *p, int64_t hold_ns)
 {
-	struct copy *c = &p->mirror;
+	struct mirror_store *c = &p->mirror;
 	const struct store_config config = {
 		.data = c->dir, .name = "m", .keyring = keyring_for(c), .mirror_hold_ns = hold_ns};
 	struct mirror *m;
@@ -360,8 +360,8 @@ static void mirror_replays_its_journal_before_it_serves(void **state)
 	struct pair *p = *state;
 
 	write_note(&p->mirror);
-	assert_int_equal(put(&p->member, "web/f", "two"), 0);
-	journal_changes(p, NULL, 0);
+	assert_int_equal(put_file(&p->member, "web/f", "two"), 0);
+	journal_changes(p, NULL, /*count=*/0);
 	assert_int_equal(ftruncate(p->mirror.journal.fd, (off_t)p->mirror.journal.size), 0);
 	assert_true(start_waits_for_hold(p, 200 * MS));
 }
@@ -371,25 +371,25 @@ static void mirror_replays_its_journal_before_it_serves(void **state)
 static void a_start_replays_applied_batches_without_a_hold(void **state)
 {
 	struct pair *p = *state;
-	struct copy *c = &p->mirror, other;
+	struct mirror_store *c = &p->mirror, other;
 
 	write_note(c);
-	copy_make(&other, "web tls/web");
-	assert_int_equal(copy_jump(&other, p->member.m, FETCH_EVERYTHING), 0);
+	mirror_store_make(&other, "web tls/web");
+	assert_int_equal(mirror_store_jump(&other, p->member.m, FETCH_EVERYTHING), 0);
 	other.deltas = delta_cache_new();
 	for (int i = 0; i < 4; i++) {
 		assert_int_equal(fill_at(&p->member, "web/big", /*offset=*/0, i ? 1 : 2 * BLOCK,
 					 (char)('a' + i)),
 				 0);
-		assert_int_equal(copy_follow(&other, p->member.m), 0);
+		assert_int_equal(mirror_store_follow(&other, p->member.m), 0);
 		assert_true(i == 0 || other.received.size < 1000);
 		const struct span items = {other.received.data, other.received.size};
 		assert_int_equal(journal_append(&c->journal, items, JOURNAL_LAST), 0);
 		assert_int_equal(i < 2 ? replay(c) : 0, 0);
 		assert_int_equal(journal_next(&c->journal, c->m), 0);
 	}
-	copy_end(&other);
-	copy_compact(c, mvcc_revision(c->m));
+	mirror_store_end(&other);
+	mirror_store_compact(c, mvcc_revision(c->m));
 	assert_false(start_waits_for_hold(p, 30000 * MS));
 }
 
@@ -399,8 +399,8 @@ static void plant_wrong_block(struct pair *p)
 	const struct item wrong = {.type = ITEM_BLOCK, .block = 1, .data = text("wrong")};
 
 	assert_int_equal(fill_at(&p->member, "web/big", /*offset=*/0, 2 * BLOCK, 'a'), 0);
-	assert_int_equal(copy_follow(&p->mirror, p->member.m), 0);
-	assert_int_equal(copy_check(&p->mirror, p->member.m), 0);
+	assert_int_equal(mirror_store_follow(&p->mirror, p->member.m), 0);
+	assert_int_equal(mirror_store_check(&p->mirror, p->member.m), 0);
 	assert_int_equal(fill_at(&p->member, "web/big", /*offset=*/0, /*size=*/1, 'b'), 0);
 	journal_changes(p, &wrong, 1);
 	assert_int_equal(replay(&p->mirror), 0);
@@ -411,7 +411,7 @@ static void mirror_check_detects_a_wrong_block(void **state)
 	struct pair *p = *state;
 
 	plant_wrong_block(p);
-	assert_int_equal(copy_check(&p->mirror, p->member.m), -EILSEQ);
+	assert_int_equal(mirror_store_check(&p->mirror, p->member.m), -EILSEQ);
 }
 
 static void mirror_check_detects_an_extra_file(void **state)
@@ -419,11 +419,11 @@ static void mirror_check_detects_an_extra_file(void **state)
 	struct pair *p = *state;
 	struct world *w = &p->member;
 
-	assert_int_equal(put(w, "tls/web/key", "x"), 0);
-	assert_int_equal(copy_follow(&p->mirror, w->m), 0);
+	assert_int_equal(put_file(w, "tls/web/key", "x"), 0);
+	assert_int_equal(mirror_store_follow(&p->mirror, w->m), 0);
 	/* The check then names no key below `tls`, as if the member had none. */
 	p->mirror.paths = paths_of("web");
-	assert_int_equal(copy_check(&p->mirror, w->m), -EILSEQ);
+	assert_int_equal(mirror_store_check(&p->mirror, w->m), -EILSEQ);
 }
 
 static void incremental_copy_detects_a_corrupt_block_and_full_copy_repairs_it(void **state)
@@ -431,10 +431,10 @@ static void incremental_copy_detects_a_corrupt_block_and_full_copy_repairs_it(vo
 	struct pair *p = *state;
 
 	plant_wrong_block(p);
-	assert_int_equal(put(&p->member, "web/f", "two"), 0);
-	assert_int_equal(copy_jump(&p->mirror, p->member.m, FETCH_CHANGES), -EILSEQ);
-	assert_int_equal(copy_jump(&p->mirror, p->member.m, FETCH_EVERYTHING), 0);
-	copy_assert_equal(&p->mirror, p->member.m, mvcc_revision(p->member.m));
+	assert_int_equal(put_file(&p->member, "web/f", "two"), 0);
+	assert_int_equal(mirror_store_jump(&p->mirror, p->member.m, FETCH_CHANGES), -EILSEQ);
+	assert_int_equal(mirror_store_jump(&p->mirror, p->member.m, FETCH_EVERYTHING), 0);
+	assert_mirror_equals_member(&p->mirror, p->member.m, mvcc_revision(p->member.m));
 }
 
 int main(void)

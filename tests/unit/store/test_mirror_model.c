@@ -14,7 +14,8 @@
 
 struct model {
 	struct world *member;
-	struct copy mirrors[2]; /* The member feeds the first mirror, which feeds the second. */
+	struct mirror_store
+		mirrors[2]; /* The member feeds the first mirror, which feeds the second. */
 	unsigned seed;
 	unsigned jumps;
 	unsigned keys_count;
@@ -40,7 +41,7 @@ static int note_key(void *ctx, const struct record *r)
 {
 	struct model *t = ctx;
 
-	t->keys[t->keys_count++] = path("%.*s", (int)r->key.size, (const char *)r->key.data);
+	t->keys[t->keys_count++] = formatted("%.*s", (int)r->key.size, (const char *)r->key.data);
 	return 0;
 }
 
@@ -78,18 +79,18 @@ static void run_command_at_random(struct model *t)
 	else if (what < 12)
 		fill_xattr(w, old, size % 40000, byte);
 	else if (what < 18)
-		rename_flags(w, old, any, NO_FLAGS);
+		rename_with_flags(w, old, any, NO_FLAGS);
 	else if (what < 21)
-		rename_flags(w, old, any, RENAME_EXCHANGE);
+		rename_with_flags(w, old, any, RENAME_EXCHANGE);
 	else if (what < 24 && key_exists(w, old))
-		RUN(w, .type = COMMAND_LINK, .key = text(any), .ino = stat_of(w, old).ino);
+		APPLY(w, .type = COMMAND_LINK, .key = text(any), .ino = record_of(w, old).ino);
 	else if (what < 28)
 		make_dir(w, any);
 	else if (what < 29)
-		RUN(w, .type = COMMAND_SETATTR, .key = text(old), .set.mask = SET_MODE,
-		    .mode = 0700 | (size & 077));
+		APPLY(w, .type = COMMAND_SETATTR, .key = text(old), .set.mask = SET_MODE,
+		      .mode = 0700 | (size & 077));
 	else
-		RUN(w, .type = COMMAND_DELETE, .key = text(old), .delete.recursive = what == 31);
+		APPLY(w, .type = COMMAND_DELETE, .key = text(old), .delete.recursive = what == 31);
 }
 
 static struct mvcc *upstream_of(struct model *t, unsigned level)
@@ -97,31 +98,31 @@ static struct mvcc *upstream_of(struct model *t, unsigned level)
 	return level == 0 ? t->member->m : t->mirrors[0].m;
 }
 
-static void compare_history(struct model *t, struct copy *c)
+static void compare_history(struct model *t, struct mirror_store *c)
 {
 	const uint64_t oldest =
 		MAX(mvcc_compact_revision(c->m), mvcc_compact_revision(t->member->m));
 
 	for (uint64_t revision = oldest; revision <= mvcc_revision(c->m); revision++)
-		copy_assert_equal(c, t->member->m, revision);
+		assert_mirror_equals_member(c, t->member->m, revision);
 }
 
 /* A jump must succeed by reusing the mirror's files, and a check must find no difference. */
 static void catch_up(struct model *t, unsigned level)
 {
-	struct copy *c = &t->mirrors[level];
+	struct mirror_store *c = &t->mirrors[level];
 	struct mvcc *from = upstream_of(t, level);
 
 	if (mvcc_revision(from) < mvcc_revision(c->m))
 		return;
-	const int error = copy_follow(c, from);
+	const int error = mirror_store_follow(c, from);
 	if (error) {
 		assert_int_equal(error, -ENODATA);
-		assert_int_equal(copy_jump(c, from, FETCH_CHANGES), 0);
+		assert_int_equal(mirror_store_jump(c, from, FETCH_CHANGES), 0);
 		t->jumps++;
 	}
-	copy_compact(c, mvcc_compact_revision(from));
-	assert_int_equal(copy_check(c, from), 0);
+	mirror_store_compact(c, mvcc_compact_revision(from));
+	assert_int_equal(mirror_store_check(c, from), 0);
 	compare_history(t, c);
 }
 
@@ -141,11 +142,12 @@ static void assert_mirrors_follow_random_commands(void **state, enum feed_conten
 	struct model t = {.member = &((struct pair *)*state)->member,
 			  .seed = seed ? (unsigned)strtoul(seed, NULL, 10) : 1};
 
-	copy_make(&t.mirrors[0], "a b/a/a");
-	copy_make(&t.mirrors[1], "a/a a/b/b b/a/a");
+	mirror_store_make(&t.mirrors[0], "a b/a/a");
+	mirror_store_make(&t.mirrors[1], "a/a a/b/b b/a/a");
 	for (unsigned level = 0; level < 2; level++) {
-		assert_int_equal(
-			copy_jump(&t.mirrors[level], upstream_of(&t, level), FETCH_EVERYTHING), 0);
+		assert_int_equal(mirror_store_jump(&t.mirrors[level], upstream_of(&t, level),
+						   FETCH_EVERYTHING),
+				 0);
 		t.mirrors[level].deltas = content == WITH_DELTAS ? delta_cache_new() : NULL;
 	}
 	for (long left = steps ? strtol(steps, NULL, 10) : 1500; left > 0; left--) {
@@ -156,13 +158,13 @@ static void assert_mirrors_follow_random_commands(void **state, enum feed_conten
 			if (pick(&t, 15) == 0)
 				catch_up(&t, level);
 			if (pick(&t, 200) == 0)
-				copy_restart(&t.mirrors[level]);
+				mirror_store_restart(&t.mirrors[level]);
 		}
 	}
 	note("%d revisions, %u jumps", (int)mvcc_revision(t.member->m), t.jumps);
 	assert_true(t.jumps > 0);
-	copy_end(&t.mirrors[0]);
-	copy_end(&t.mirrors[1]);
+	mirror_store_end(&t.mirrors[0]);
+	mirror_store_end(&t.mirrors[1]);
 }
 
 static void mirrors_equal_the_member_at_each_revision(void **state)

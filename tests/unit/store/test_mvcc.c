@@ -12,24 +12,25 @@ static void a_new_store_has_a_root_and_nothing_else(void **state)
 	assert_int_equal(mvcc_revision(f->m), 1);
 	assert_int_equal(mvcc_applied(f->m), 0);
 	assert_int_equal(mvcc_compact_revision(f->m), 0);
-	assert_int_equal(mvcc_get(f->m, text(""), LATEST, &root), 0);
+	assert_int_equal(mvcc_get(f->m, text(""), LATEST_REVISION, &root), 0);
 	assert_int_equal(root.ino, MVCC_ROOT_INO);
 	assert_int_equal(root.mode, S_IFDIR | 0755);
 	assert_int_equal(root.nlink, 2);
 	assert_int_equal(root.version, 1);
 	assert_int_equal(root.stored.main, 1);
 	assert_int_equal(mvcc_key_of(f->m, MVCC_ROOT_INO, key), 0);
-	assert_string_equal(names(f, "", LATEST), "");
-	begin(f);
+	assert_string_equal(names_in_dir(f, "", LATEST_REVISION), "");
+	begin_command(f);
 	assert_int_equal(mvcc_next_ino(f->m), 2);
 	assert_int_equal(mvcc_next_revision(f->m), 2);
-	assert_int_equal(end(f), 1);
+	assert_int_equal(end_command(f), 1);
 	assert_int_equal(mvcc_applied(f->m), 1);
 	record_done(&root);
 }
 
 /* Runs `check` three times: against the write buffer, against LMDB, and after a restart. */
-static void check_buffered_flushed_and_reopened(struct fixture *f, void (*check)(struct fixture *f))
+static void assert_buffered_flushed_and_reopened(struct fixture *f,
+						 void (*check)(struct fixture *f))
 {
 	check(f);
 	assert_int_equal(mvcc_flush(f->m), 0);
@@ -40,17 +41,17 @@ static void check_buffered_flushed_and_reopened(struct fixture *f, void (*check)
 
 static void check_revisions(struct fixture *f)
 {
-	assert_string_equal(content(f, "k", LATEST), "three");
-	assert_string_equal(content(f, "k", /*rev=*/1), "ENOENT");
-	assert_string_equal(content(f, "k", /*rev=*/2), "one");
-	assert_string_equal(content(f, "k", /*rev=*/3), "two");
+	assert_string_equal(content_or_error(f, "k", LATEST_REVISION), "three");
+	assert_string_equal(content_or_error(f, "k", /*rev=*/1), "ENOENT");
+	assert_string_equal(content_or_error(f, "k", /*rev=*/2), "one");
+	assert_string_equal(content_or_error(f, "k", /*rev=*/3), "two");
 	/* Revision 4 changed another key. */
-	assert_string_equal(content(f, "k", /*rev=*/4), "two");
-	assert_string_equal(content(f, "k", /*rev=*/5), "ENOENT");
-	assert_string_equal(content(f, "k", /*rev=*/6), "three");
+	assert_string_equal(content_or_error(f, "k", /*rev=*/4), "two");
+	assert_string_equal(content_or_error(f, "k", /*rev=*/5), "ENOENT");
+	assert_string_equal(content_or_error(f, "k", /*rev=*/6), "three");
 	/* Revision 7 is in the future. */
-	assert_string_equal(content(f, "k", /*rev=*/7), "ENOENT");
-	assert_string_equal(content(f, "other", LATEST), "x");
+	assert_string_equal(content_or_error(f, "k", /*rev=*/7), "ENOENT");
+	assert_string_equal(content_or_error(f, "other", LATEST_REVISION), "x");
 }
 
 static void every_revision_of_a_key_can_be_read_and_a_tombstone_hides_it(void **state)
@@ -60,15 +61,15 @@ static void every_revision_of_a_key_can_be_read_and_a_tombstone_hides_it(void **
 	assert_int_equal(put_file(f, "k", "two"), 3);
 	assert_int_equal(put_file(f, "other", "x"), 4);
 	assert_int_equal(delete_key(f, "k"), 5);
-	assert_string_equal(content(f, "k", LATEST), "ENOENT");
+	assert_string_equal(content_or_error(f, "k", LATEST_REVISION), "ENOENT");
 	assert_int_equal(put_file(f, "k", "three"), 6);
-	check_buffered_flushed_and_reopened(f, check_revisions);
+	assert_buffered_flushed_and_reopened(f, check_revisions);
 }
 
 static void check_record(struct fixture *f)
 {
 	struct record r = {0};
-	assert_int_equal(mvcc_get(f->m, text("dir/file"), LATEST, &r), 0);
+	assert_int_equal(mvcc_get(f->m, text("dir/file"), LATEST_REVISION, &r), 0);
 	assert_int_equal(r.ino, 9);
 	assert_int_equal(r.mode, S_IFREG | 0640);
 	assert_int_equal(r.uid, 1);
@@ -113,13 +114,13 @@ static void mvcc_get_returns_every_field_that_was_put(void **state)
 			   .key = text("dir/file"),
 			   .xattrs = text("xa"),
 			   .data = text("abc")};
-	begin(f);
-	put(f, "dir", S_IFDIR | 0755, NULL, 0);
+	begin_command(f);
+	put_key(f, "dir", S_IFDIR | 0755, NULL, 0);
 	mvcc_put(f->m, &r);
 	assert_int_equal(r.stored.main, 2);
 	assert_int_equal(r.stored.sub, 1);
-	assert_int_equal(end(f), 2);
-	check_buffered_flushed_and_reopened(f, check_record);
+	assert_int_equal(end_command(f), 2);
+	assert_buffered_flushed_and_reopened(f, check_record);
 }
 
 static void check_touch(struct fixture *f)
@@ -129,7 +130,7 @@ static void check_touch(struct fixture *f)
 	size_t count;
 	assert_int_equal(mvcc_get(f->m, text("d"), /*rev=*/4, &touched), 0);
 	assert_int_equal(mvcc_get(f->m, text("d"), /*rev=*/2, &before), 0);
-	assert_int_equal(mvcc_get(f->m, text("d"), LATEST, &now), -ENOENT);
+	assert_int_equal(mvcc_get(f->m, text("d"), LATEST_REVISION, &now), -ENOENT);
 	assert_int_equal(touched.nlink, 3);
 	assert_int_equal(before.nlink, 1);
 	assert_int_equal(touched.stored.main, 4);
@@ -155,21 +156,21 @@ static void touching_a_directory_updates_it_without_adding_a_version(void **stat
 	touch_dir(f, "d", /*nlink=*/2);
 	touch_dir(f, "d", /*nlink=*/3);
 	assert_int_equal(delete_key(f, "d"), 5);
-	check_buffered_flushed_and_reopened(f, check_touch);
+	assert_buffered_flushed_and_reopened(f, check_touch);
 }
 
 static void check_list(struct fixture *f)
 {
 	struct mvcc_list l;
-	assert_string_equal(names(f, "", LATEST), "a a!b a-b a.txt a0 b ");
-	assert_string_equal(names(f, "a", LATEST), "deep x y ");
-	assert_string_equal(names(f, "a/deep", LATEST), "er ");
-	assert_string_equal(names(f, "a/deep/er", LATEST), "est ");
-	assert_string_equal(names(f, "a!b", LATEST), "z ");
-	assert_string_equal(names(f, "b", LATEST), "ENOTDIR");
-	assert_string_equal(names(f, "nothing", LATEST), "ENOENT");
-	assert_string_equal(names(f, "nothing", /*rev=*/10000), "ENOENT");
-	assert_int_equal(mvcc_list(f->m, text(""), LATEST, &l), 0);
+	assert_string_equal(names_in_dir(f, "", LATEST_REVISION), "a a!b a-b a.txt a0 b ");
+	assert_string_equal(names_in_dir(f, "a", LATEST_REVISION), "deep x y ");
+	assert_string_equal(names_in_dir(f, "a/deep", LATEST_REVISION), "er ");
+	assert_string_equal(names_in_dir(f, "a/deep/er", LATEST_REVISION), "est ");
+	assert_string_equal(names_in_dir(f, "a!b", LATEST_REVISION), "z ");
+	assert_string_equal(names_in_dir(f, "b", LATEST_REVISION), "ENOTDIR");
+	assert_string_equal(names_in_dir(f, "nothing", LATEST_REVISION), "ENOENT");
+	assert_string_equal(names_in_dir(f, "nothing", /*rev=*/10000), "ENOENT");
+	assert_int_equal(mvcc_list(f->m, text(""), LATEST_REVISION, &l), 0);
 	assert_true(S_ISDIR(l.names[0].mode));
 	assert_true(S_ISREG(l.names[3].mode));
 	assert_true(S_ISLNK(l.names[4].mode));
@@ -189,10 +190,10 @@ static void mvcc_list_returns_only_direct_children(void **state)
 		put_file(f, files[i], "v");
 	put_file(f, "a/gone", "v");
 	delete_key(f, "a/gone");
-	begin(f);
-	put(f, "a0", S_IFLNK | 0777, "a/x", 3);
-	end(f);
-	check_buffered_flushed_and_reopened(f, check_list);
+	begin_command(f);
+	put_key(f, "a0", S_IFLNK | 0777, "a/x", 3);
+	end_command(f);
+	assert_buffered_flushed_and_reopened(f, check_list);
 	assert_true(mvcc_has_children(f->m, text("a!b")));
 	delete_key(f, "a!b/z");
 	assert_false(mvcc_has_children(f->m, text("a!b")));
@@ -203,22 +204,22 @@ static void mvcc_list_returns_only_direct_children(void **state)
 static void check_old_list(struct fixture *f)
 {
 	struct mvcc_list l;
-	assert_string_equal(names(f, "d", /*rev=*/1), "ENOENT");
-	assert_string_equal(names(f, "d", /*rev=*/2), "");
-	assert_string_equal(names(f, "d", /*rev=*/4), "a b ");
-	assert_string_equal(names(f, "d", /*rev=*/5), "b ");
-	assert_string_equal(names(f, "d", /*rev=*/6), "a b ");
+	assert_string_equal(names_in_dir(f, "d", /*rev=*/1), "ENOENT");
+	assert_string_equal(names_in_dir(f, "d", /*rev=*/2), "");
+	assert_string_equal(names_in_dir(f, "d", /*rev=*/4), "a b ");
+	assert_string_equal(names_in_dir(f, "d", /*rev=*/5), "b ");
+	assert_string_equal(names_in_dir(f, "d", /*rev=*/6), "a b ");
 	/* "a" was a file with inode 3, and is now a directory with inode 5. */
 	assert_int_equal(mvcc_list(f->m, text("d"), 4, &l), 0);
 	assert_int_equal(l.names[0].ino, 3);
 	assert_true(S_ISREG(l.names[0].mode));
 	mvcc_list_done(&l);
-	assert_int_equal(mvcc_list(f->m, text("d"), LATEST, &l), 0);
+	assert_int_equal(mvcc_list(f->m, text("d"), LATEST_REVISION, &l), 0);
 	assert_int_equal(l.names[0].ino, 5);
 	assert_true(S_ISDIR(l.names[0].mode));
 	mvcc_list_done(&l);
-	assert_string_equal(names(f, "d/a", /*rev=*/4), "ENOTDIR");
-	assert_string_equal(names(f, "d/a", LATEST), "");
+	assert_string_equal(names_in_dir(f, "d/a", /*rev=*/4), "ENOTDIR");
+	assert_string_equal(names_in_dir(f, "d/a", LATEST_REVISION), "");
 }
 
 static void mvcc_list_at_an_old_revision_returns_the_old_entries(void **state)
@@ -229,7 +230,7 @@ static void mvcc_list_at_an_old_revision_returns_the_old_entries(void **state)
 	put_file(f, "d/b", ""); /* revision 4, inode 4 */
 	delete_key(f, "d/a");   /* revision 5 */
 	put_dir(f, "d/a");      /* revision 6, inode 5 */
-	check_buffered_flushed_and_reopened(f, check_old_list);
+	assert_buffered_flushed_and_reopened(f, check_old_list);
 }
 
 struct seen {
@@ -267,16 +268,17 @@ static uint64_t count_of(struct fixture *f, const char *start, const char *stop,
 static void check_ranges(struct fixture *f)
 {
 	uint64_t count;
-	assert_string_equal(range(f, "", "", LATEST, /*limit=*/0, 0), "a=1 b=5 c/d=3 e=6 ");
-	assert_string_equal(range(f, "b", "e", LATEST, /*limit=*/0, 0), "b=5 c/d=3 ");
-	assert_string_equal(range(f, "b", "", LATEST, /*limit=*/2, 0), "b=5 c/d=3 ");
-	assert_string_equal(range(f, "bb", "", LATEST, /*limit=*/0, 0), "c/d=3 e=6 ");
-	assert_string_equal(range(f, "", "", LATEST, /*limit=*/0, 1), "a=1 ");
+	assert_string_equal(range(f, "", "", LATEST_REVISION, /*limit=*/0, 0),
+			    "a=1 b=5 c/d=3 e=6 ");
+	assert_string_equal(range(f, "b", "e", LATEST_REVISION, /*limit=*/0, 0), "b=5 c/d=3 ");
+	assert_string_equal(range(f, "b", "", LATEST_REVISION, /*limit=*/2, 0), "b=5 c/d=3 ");
+	assert_string_equal(range(f, "bb", "", LATEST_REVISION, /*limit=*/0, 0), "c/d=3 e=6 ");
+	assert_string_equal(range(f, "", "", LATEST_REVISION, /*limit=*/0, 1), "a=1 ");
 	assert_string_equal(range(f, "", "", /*rev=*/5, /*limit=*/0, 0), "a=1 b=2 c/d=3 e=4 ");
-	assert_string_equal(range(f, "x", "", LATEST, /*limit=*/0, 0), "");
+	assert_string_equal(range(f, "x", "", LATEST_REVISION, /*limit=*/0, 0), "");
 	assert_string_equal(range(f, "", "", /*rev=*/1, /*limit=*/0, 0), "");
-	assert_int_equal(count_of(f, "", "", LATEST), 4);
-	assert_int_equal(count_of(f, "", "c", LATEST), 2);
+	assert_int_equal(count_of(f, "", "", LATEST_REVISION), 4);
+	assert_int_equal(count_of(f, "", "c", LATEST_REVISION), 2);
 	assert_int_equal(count_of(f, "", "", /*rev=*/3), 2);
 	assert_int_equal(mvcc_count(f->m, text(""), text(""), 99, &count), -ENOENT);
 }
@@ -291,7 +293,7 @@ static void mvcc_range_honours_its_bounds_revision_and_limit(void **state)
 	put_file(f, "b", "5");
 	delete_key(f, "e");
 	put_file(f, "e", "6");
-	check_buffered_flushed_and_reopened(f, check_ranges);
+	assert_buffered_flushed_and_reopened(f, check_ranges);
 }
 
 static int count_up(void *ctx, const struct record *r)
@@ -305,23 +307,24 @@ static void mvcc_range_visits_all_keys_of_a_large_range(void **state)
 {
 	struct fixture *f = *state;
 	char key[32];
-	begin(f);
+	begin_command(f);
 	for (int i = 0; i < 20000; i++) {
 		snprintf(key, sizeof key, "k%05d", i);
-		put(f, key, S_IFREG | 0644, "v", 1);
+		put_key(f, key, S_IFREG | 0644, "v", 1);
 	}
-	uint64_t all = end(f);
-	begin(f);
+	uint64_t all = end_command(f);
+	begin_command(f);
 	for (int i = 0; i < 20000; i += 2) {
 		snprintf(key, sizeof key, "k%05d", i);
 		mvcc_tombstone(f->m, text(key));
 	}
-	end(f);
+	end_command(f);
 	int count = 0;
-	assert_int_equal(
-		mvcc_range(f->m, text("k"), text("l"), LATEST, /*limit=*/0, count_up, &count), 0);
+	assert_int_equal(mvcc_range(f->m, text("k"), text("l"), LATEST_REVISION, /*limit=*/0,
+				    count_up, &count),
+			 0);
 	assert_int_equal(count, 10000);
-	assert_int_equal(count_of(f, "", "", LATEST), 10000);
+	assert_int_equal(count_of(f, "", "", LATEST_REVISION), 10000);
 	assert_int_equal(count_of(f, "", "", all), 20000);
 	count = 0;
 	assert_int_equal(mvcc_range(f->m, text(""), text(""), all, /*limit=*/777, count_up, &count),
@@ -344,8 +347,8 @@ static void a_listing_does_not_visit_deleted_names(void **state)
 			delete_key(f, key);
 	}
 	store_restart(f);
-	assert_int_equal(mvcc_list_part(f->m, text("d"), LATEST, (struct span){0}, /*limit=*/101,
-					&list, &resume_after),
+	assert_int_equal(mvcc_list_part(f->m, text("d"), LATEST_REVISION, (struct span){0},
+					/*limit=*/101, &list, &resume_after),
 			 0);
 	assert_int_equal(list.count, 100);
 	assert_int_equal(resume_after.size, 0);
@@ -365,14 +368,14 @@ static void mvcc_range_changed_omits_unchanged_keys_except_hard_links(void **sta
 	put_file(f, "changed", "1");
 	put_file(f, "deleted", "2");
 	put_file(f, "same", "3");
-	begin(f);
+	begin_command(f);
 	mvcc_put(f->m, &(struct record){.key = text("linked"),
 					.ino = mvcc_next_ino(f->m),
 					.mode = S_IFREG | 0644,
 					.nlink = 2,
 					.size = 1,
 					.data = text("4")});
-	const uint64_t old = end(f);
+	const uint64_t old = end_command(f);
 	put_file(f, "added", "5");
 	put_file(f, "changed", "6");
 	const uint64_t new = delete_key(f, "deleted");
@@ -388,15 +391,15 @@ static void an_open_transaction_reads_its_own_changes(void **state)
 	struct fixture *f = *state;
 	put_dir(f, "d");
 	put_file(f, "d/a", "old");
-	begin(f);
-	put(f, "d/a", S_IFREG | 0644, "new", 3);
-	put(f, "d/b", S_IFREG | 0644, "b", 1);
+	begin_command(f);
+	put_key(f, "d/a", S_IFREG | 0644, "new", 3);
+	put_key(f, "d/b", S_IFREG | 0644, "b", 1);
 	mvcc_put_meta(f->m, text("m"), text("v"));
-	assert_string_equal(content(f, "d/a", LATEST), "new");
-	assert_string_equal(content(f, "d/a", /*rev=*/4), "new");
-	assert_string_equal(content(f, "d/a", /*rev=*/3), "old");
-	assert_string_equal(names(f, "d", LATEST), "a b ");
-	assert_string_equal(range(f, "", "", LATEST, /*limit=*/0, 0), "d= d/a=new d/b=b ");
+	assert_string_equal(content_or_error(f, "d/a", LATEST_REVISION), "new");
+	assert_string_equal(content_or_error(f, "d/a", /*rev=*/4), "new");
+	assert_string_equal(content_or_error(f, "d/a", /*rev=*/3), "old");
+	assert_string_equal(names_in_dir(f, "d", LATEST_REVISION), "a b ");
+	assert_string_equal(range(f, "", "", LATEST_REVISION, /*limit=*/0, 0), "d= d/a=new d/b=b ");
 	assert_true(mvcc_has_children(f->m, text("d")));
 	assert_int_equal(mvcc_revision(f->m), 3);
 	void *value;
@@ -404,8 +407,8 @@ static void an_open_transaction_reads_its_own_changes(void **state)
 	assert_int_equal(mvcc_get_meta(f->m, text("m"), &value, &size), 0);
 	free(value);
 	mvcc_tombstone(f->m, text("d/b"));
-	assert_string_equal(content(f, "d/b", LATEST), "ENOENT");
-	assert_int_equal(end(f), 4);
+	assert_string_equal(content_or_error(f, "d/b", LATEST_REVISION), "ENOENT");
+	assert_int_equal(end_command(f), 4);
 }
 
 static void check_inodes(struct fixture *f)
@@ -424,15 +427,15 @@ static void the_key_of_an_inode_follows_a_rename(void **state)
 	put_file(f, "old", "v");
 	put_file(f, "dead", "v");
 	delete_key(f, "dead");
-	begin(f);
-	assert_int_equal(mvcc_get(f->m, text("old"), LATEST, &r), 0);
+	begin_command(f);
+	assert_int_equal(mvcc_get(f->m, text("old"), LATEST_REVISION, &r), 0);
 	mvcc_tombstone(f->m, text("old"));
 	r.key = text("new");
 	r.modified.main = r.created.main = mvcc_next_revision(f->m);
 	mvcc_put(f->m, &r);
-	end(f);
+	end_command(f);
 	record_done(&r);
-	check_buffered_flushed_and_reopened(f, check_inodes);
+	assert_buffered_flushed_and_reopened(f, check_inodes);
 }
 
 static void check_stats(struct fixture *f)
@@ -456,7 +459,7 @@ static void mvcc_stats_counts_only_live_keys(void **state)
 	put_dir(f, "d");
 	touch_dir(f, "d", /*nlink=*/3);
 	delete_key(f, "b");
-	check_buffered_flushed_and_reopened(f, check_stats);
+	assert_buffered_flushed_and_reopened(f, check_stats);
 }
 
 static int join(void *ctx, struct span name, struct span value)
@@ -487,16 +490,16 @@ static void check_meta(struct fixture *f)
 static void metadata_can_be_stored_replaced_and_deleted(void **state)
 {
 	struct fixture *f = *state;
-	begin(f);
+	begin_command(f);
 	mvcc_put_meta(f->m, text("a"), text("one"));
 	mvcc_put_meta(f->m, text("b"), text("x"));
-	end(f);
+	end_command(f);
 	assert_int_equal(mvcc_flush(f->m), 0);
-	begin(f);
+	begin_command(f);
 	mvcc_put_meta(f->m, text("a"), text("two"));
 	mvcc_put_meta(f->m, text("b"), text(""));
-	assert_int_equal(end(f), 1);
-	check_buffered_flushed_and_reopened(f, check_meta);
+	assert_int_equal(end_command(f), 1);
+	assert_buffered_flushed_and_reopened(f, check_meta);
 }
 
 int main(void)

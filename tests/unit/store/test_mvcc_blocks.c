@@ -45,20 +45,21 @@ static void mvcc_keep_block_and_mvcc_put_block_give_the_same_hash(void **state)
 		assert_int_equal(fixture_setup(&f), 0);
 		struct mvcc *m = ((struct fixture *)f)->m;
 		for (int version = 0; version < 2; version++) {
-			begin(f);
+			begin_command(f);
 			(keeps && version ? mvcc_keep_block : mvcc_put_block)(m, 9, 0,
 									      text("aaaa"));
 			put_large(f, /*ino=*/9, BLOCK);
-			end(f);
+			end_command(f);
 		}
-		assert_int_equal(byte_at(f, LATEST, /*offset=*/3), 'a');
+		assert_int_equal(byte_at(f, LATEST_REVISION, /*offset=*/3), 'a');
 		mvcc_hash_now(m, &hashes[keeps]);
 		fixture_teardown(&f);
 	}
 	assert_int_equal(hashes[0].hash, hashes[1].hash);
 }
 
-static void check_buffered_flushed_and_reopened(struct fixture *f, void (*check)(struct fixture *f))
+static void assert_buffered_flushed_and_reopened(struct fixture *f,
+						 void (*check)(struct fixture *f))
 {
 	check(f);
 	assert_int_equal(mvcc_flush(f->m), 0);
@@ -80,48 +81,48 @@ static void check_versions(struct fixture *f)
 	assert_int_equal(byte_at(f, /*rev=*/3, 2 * BLOCK), 'c');
 	assert_int_equal(byte_at(f, /*rev=*/4, BLOCK + 99), 'B');
 	assert_int_equal(byte_at(f, /*rev=*/4, BLOCK + 100), -1);
-	assert_int_equal(byte_at(f, LATEST, /*offset=*/0), 'a');
-	assert_int_equal(byte_at(f, LATEST, BLOCK + 99), 'B');
-	assert_int_equal(byte_at(f, LATEST, BLOCK + 100), 0);
-	assert_int_equal(byte_at(f, LATEST, 2 * BLOCK), 0);
-	assert_int_equal(byte_at(f, LATEST, 3 * BLOCK - 1), 0);
+	assert_int_equal(byte_at(f, LATEST_REVISION, /*offset=*/0), 'a');
+	assert_int_equal(byte_at(f, LATEST_REVISION, BLOCK + 99), 'B');
+	assert_int_equal(byte_at(f, LATEST_REVISION, BLOCK + 100), 0);
+	assert_int_equal(byte_at(f, LATEST_REVISION, 2 * BLOCK), 0);
+	assert_int_equal(byte_at(f, LATEST_REVISION, 3 * BLOCK - 1), 0);
 }
 
 static void a_version_stores_the_blocks_that_it_changed_and_shares_the_others(void **state)
 {
 	struct fixture *f = *state;
-	begin(f);
+	begin_command(f);
 	uint64_t ino = mvcc_next_ino(f->m);
 	for (uint32_t i = 0; i < 3; i++)
 		put_block(f, ino, i, 'a' + (int)i, BLOCK);
 	put_large(f, ino, 3 * BLOCK);
-	end(f);
-	begin(f);
+	end_command(f);
+	begin_command(f);
 	put_block(f, ino, /*block=*/1, 'B', BLOCK);
 	put_large(f, ino, 3 * BLOCK);
-	end(f);
-	begin(f);
-	put_block(f, ino, /*block=*/1, 'B', 100);
-	put_block(f, ino, /*block=*/2, 0, 0);
+	end_command(f);
+	begin_command(f);
+	put_block(f, ino, /*block=*/1, 'B', /*size=*/100);
+	put_block(f, ino, /*block=*/2, /*byte=*/0, /*size=*/0);
 	put_large(f, ino, BLOCK + 100);
-	end(f);
-	begin(f);
+	end_command(f);
+	begin_command(f);
 	put_large(f, ino, 3 * BLOCK);
-	end(f);
-	check_buffered_flushed_and_reopened(f, check_versions);
+	end_command(f);
+	assert_buffered_flushed_and_reopened(f, check_versions);
 }
 
 static void each_version_reads_its_own_blocks_across_flushes(void **state)
 {
 	struct fixture *f = *state;
-	begin(f);
+	begin_command(f);
 	uint64_t ino = mvcc_next_ino(f->m);
-	end(f);
+	end_command(f);
 	for (int v = 0; v < 6; v++) {
-		begin(f);
+		begin_command(f);
 		put_block(f, ino, /*block=*/0, 'a' + v, BLOCK);
 		put_large(f, ino, 2 * BLOCK);
-		end(f);
+		end_command(f);
 		if (v % 2)
 			assert_int_equal(mvcc_flush(f->m), 0);
 	}
@@ -136,7 +137,7 @@ static void check_sparse(struct fixture *f)
 	enum { FROM = 7 * BLOCK - 3, SIZE = 60 * BLOCK };
 	static uint8_t data[SIZE];
 	struct record r = {0};
-	assert_int_equal(mvcc_get(f->m, text("large"), LATEST, &r), 0);
+	assert_int_equal(mvcc_get(f->m, text("large"), LATEST_REVISION, &r), 0);
 	memset(data, 1, sizeof data);
 	assert_int_equal(mvcc_read(f->m, &r, FROM, data, SIZE), SIZE);
 	for (size_t i = 0; i < SIZE; i++) {
@@ -154,15 +155,15 @@ static void check_sparse(struct fixture *f)
 static void holes_in_a_sparse_file_read_as_zeros(void **state)
 {
 	struct fixture *f = *state;
-	begin(f);
+	begin_command(f);
 	uint64_t ino = mvcc_next_ino(f->m);
-	put_block(f, ino, /*block=*/50, 'x', 10);
+	put_block(f, ino, /*block=*/50, 'x', /*size=*/10);
 	put_large(f, ino, 100 * BLOCK);
 	/* These blocks of adjacent inodes must not be taken for blocks of the file. */
-	put_block(f, ino - 1, /*block=*/50, 'y', 10);
-	put_block(f, ino + 1, /*block=*/51, 'y', 10);
-	end(f);
-	check_buffered_flushed_and_reopened(f, check_sparse);
+	put_block(f, ino - 1, /*block=*/50, 'y', /*size=*/10);
+	put_block(f, ino + 1, /*block=*/51, 'y', /*size=*/10);
+	end_command(f);
+	assert_buffered_flushed_and_reopened(f, check_sparse);
 }
 
 static void a_small_file_is_read_from_its_record(void **state)
@@ -171,7 +172,7 @@ static void a_small_file_is_read_from_its_record(void **state)
 	struct record r = {0};
 	char data[8];
 	put_file(f, "small", "0123456789");
-	assert_int_equal(mvcc_get(f->m, text("small"), LATEST, &r), 0);
+	assert_int_equal(mvcc_get(f->m, text("small"), LATEST_REVISION, &r), 0);
 	assert_int_equal(mvcc_read(f->m, &r, /*offset=*/3, data, 4), 4);
 	assert_memory_equal(data, "3456", 4);
 	assert_int_equal(mvcc_read(f->m, &r, /*offset=*/8, data, 8), 2);
@@ -221,22 +222,22 @@ static void mvcc_extends_is_true_only_for_appends_to_a_large_file(void **state)
 	} second_blocks[] = {{'b', 200},   {'b', 300}, {'b', BLOCK},
 			     {'B', BLOCK}, {0, 0},     {'b', 200}};
 	for (size_t i = 0; i < sizeof(second_blocks) / sizeof(second_blocks[0]); i++) {
-		begin(f);
+		begin_command(f);
 		uint64_t ino = i == 0 ? mvcc_next_ino(f->m) : 2;
 		assert_int_equal(ino, 2);
 		if (i == 0)
 			put_block(f, ino, /*block=*/0, 'a', BLOCK);
 		put_block(f, ino, /*block=*/1, second_blocks[i].byte, second_blocks[i].size);
 		if (second_blocks[i].size == BLOCK)
-			put_block(f, ino, /*block=*/2, 'c', 10);
+			put_block(f, ino, /*block=*/2, 'c', /*size=*/10);
 		else if (i == 4)
-			put_block(f, ino, /*block=*/2, 0, 0);
+			put_block(f, ino, /*block=*/2, /*byte=*/0, /*size=*/0);
 		put_large(f, ino,
 			  BLOCK + second_blocks[i].size +
 				  (second_blocks[i].size == BLOCK ? 10 : 0));
-		end(f);
+		end_command(f);
 	}
-	check_buffered_flushed_and_reopened(f, check_extended);
+	assert_buffered_flushed_and_reopened(f, check_extended);
 }
 
 static void check_small(struct fixture *f)
@@ -259,7 +260,7 @@ static void mvcc_extends_is_true_only_for_appends_to_a_small_file(void **state)
 	put_file(f, "f", "one");
 	put_file(f, "f", "one two");
 	put_file(f, "f", "One two three");
-	check_buffered_flushed_and_reopened(f, check_small);
+	assert_buffered_flushed_and_reopened(f, check_small);
 }
 
 static int collect(void *ctx, struct span data)
@@ -272,9 +273,9 @@ static const char *staged(struct fixture *f, const struct stage_id *id)
 {
 	char all[256];
 	all[0] = 0;
-	begin(f);
+	begin_command(f);
 	int error = mvcc_stage_read(f->m, id, collect, all);
-	end(f);
+	end_command(f);
 	return error == -ENOENT ? "ENOENT" : error ? "?" : intern(all);
 }
 
@@ -282,17 +283,17 @@ static void staged_chunks_keep_their_order_across_flushes_and_restarts(void **st
 {
 	struct fixture *f = *state;
 	struct stage_id id = {1, 2, 3};
-	begin(f);
+	begin_command(f);
 	mvcc_stage_put(f->m, &id, /*chunk=*/0, text("a"));
-	end(f);
+	end_command(f);
 	assert_int_equal(mvcc_flush(f->m), 0);
-	begin(f);
+	begin_command(f);
 	mvcc_stage_put(f->m, &id, /*chunk=*/1, text("b"));
-	assert_int_equal(end(f), 1);
+	assert_int_equal(end_command(f), 1);
 	store_restart(f);
-	begin(f);
+	begin_command(f);
 	mvcc_stage_put(f->m, &id, /*chunk=*/2, text("c"));
-	end(f);
+	end_command(f);
 	assert_string_equal(staged(f, &id), "abc");
 	store_restart(f);
 	assert_string_equal(staged(f, &id), "abc");
@@ -315,46 +316,46 @@ static void borrowed_chunks_stay_valid_after_a_flush_and_a_stage_drop(void **sta
 	struct fixture *f = *state;
 	struct stage_id id = {1, 2, 3};
 	struct span all;
-	begin(f);
+	begin_command(f);
 	for (uint32_t i = 0; i < 2; i++)
 		mvcc_stage_put(
 			f->m, &id, i,
 			(struct span){memset(chunk, (int)i + 1, sizeof(chunk)), sizeof(chunk)});
-	end(f);
+	end_command(f);
 	assert_false(mvcc_stage_borrow(f->m, &id, /*chunks=*/1, &all));
 	assert_true(mvcc_stage_borrow(f->m, &id, /*chunks=*/2, &all));
 	assert_int_equal(all.size, 2 * sizeof(chunk));
 	assert_int_equal(mvcc_flush(f->m), 0);
-	begin(f);
+	begin_command(f);
 	mvcc_put_block(f->m, /*ino=*/7, /*block=*/0,
 		       (struct span){(const char *)all.data + sizeof(chunk) - 1, BLOCK});
 	put_large(f, /*ino=*/7, BLOCK);
 	mvcc_stage_drop_one(f->m, &id);
-	end(f);
-	assert_int_equal(byte_at(f, LATEST, /*offset=*/0), 1);
-	assert_int_equal(byte_at(f, LATEST, /*offset=*/1), 2);
+	end_command(f);
+	assert_int_equal(byte_at(f, LATEST_REVISION, /*offset=*/0), 1);
+	assert_int_equal(byte_at(f, LATEST_REVISION, /*offset=*/1), 2);
 	store_restart(f);
-	assert_int_equal(byte_at(f, LATEST, BLOCK - 1), 2);
+	assert_int_equal(byte_at(f, LATEST_REVISION, BLOCK - 1), 2);
 }
 
 /* A stage id is {origin, epoch, number}. */
 static void mvcc_stage_drop_removes_older_stages_of_the_same_origin(void **state)
 {
 	struct fixture *f = *state;
-	begin(f);
+	begin_command(f);
 	mvcc_stage_put(f->m, &(struct stage_id){1, 1, 9}, /*chunk=*/0, text("gone"));
 	mvcc_stage_put(f->m, &(struct stage_id){1, 2, 4}, /*chunk=*/0, text("k4"));
 	mvcc_stage_put(f->m, &(struct stage_id){2, 1, 1}, /*chunk=*/0, text("k2"));
-	end(f);
+	end_command(f);
 	assert_int_equal(mvcc_flush(f->m), 0);
-	begin(f);
+	begin_command(f);
 	mvcc_stage_put(f->m, &(struct stage_id){1, 2, 3}, /*chunk=*/0, text("gone"));
 	mvcc_stage_put(f->m, &(struct stage_id){1, 3, 1}, /*chunk=*/0, text("k3"));
-	end(f);
-	begin(f);
+	end_command(f);
+	begin_command(f);
 	mvcc_stage_drop(f->m, &(struct stage_id){1, 2, 4});
-	end(f);
-	check_buffered_flushed_and_reopened(f, check_dropped);
+	end_command(f);
+	assert_buffered_flushed_and_reopened(f, check_dropped);
 }
 
 int main(void)

@@ -7,7 +7,7 @@
 
 static void sync_mirror(struct pair *p)
 {
-	assert_int_equal(copy_follow(&p->mirror, p->member.m), 0);
+	assert_int_equal(mirror_store_follow(&p->mirror, p->member.m), 0);
 }
 
 static uint64_t stored_blocks(struct mvcc *m)
@@ -29,8 +29,8 @@ static uint64_t leave_and_return(struct pair *p)
 
 	assert_int_equal(fill_at(w, "web/big", 0, 4 * BLOCK, 'a'), 0);
 	assert_int_equal(fill_xattr(w, "web/big", 2000, 'x'), 0);
-	assert_int_equal(rename_flags(w, "web/big", "db/big", 0), 0);
-	assert_int_equal(rename_flags(w, "db/big", "web/big", 0), 0);
+	assert_int_equal(rename_with_flags(w, "web/big", "db/big", 0), 0);
+	assert_int_equal(rename_with_flags(w, "db/big", "web/big", 0), 0);
 	return mvcc_revision(w->m) - 1;
 }
 
@@ -39,12 +39,12 @@ static void mirror_compaction_keeps_blocks_of_a_file_moved_out_and_back(void **s
 	struct pair *p = *state;
 	const uint64_t left = leave_and_return(p);
 
-	assert_int_equal(RUN(&p->member, .type = COMMAND_DELETE, .key = text("web/big")), 0);
+	assert_int_equal(APPLY(&p->member, .type = COMMAND_DELETE, .key = text("web/big")), 0);
 	sync_mirror(p);
-	copy_compact(&p->mirror, left);
-	copy_restart(&p->mirror);
-	copy_assert_equal(&p->mirror, p->member.m, left + 1);
-	copy_compact(&p->mirror, left + 2);
+	mirror_store_compact(&p->mirror, left);
+	mirror_store_restart(&p->mirror);
+	assert_mirror_equals_member(&p->mirror, p->member.m, left + 1);
+	mirror_store_compact(&p->mirror, left + 2);
 	assert_int_equal(stored_blocks(p->mirror.m), 0);
 }
 
@@ -54,23 +54,23 @@ static void a_mirror_sees_a_truncation_made_outside_its_paths(void **state)
 	struct pair *p = *state;
 	struct world *w = &p->member;
 
-	assert_int_equal(fill_at(w, "web/big", 0, 4 * BLOCK, 'a'), 0);
-	assert_int_equal(rename_flags(w, "web/big", "db/big", 0), 0);
+	assert_int_equal(fill_at(w, "web/big", /*offset=*/0, 4 * BLOCK, 'a'), 0);
+	assert_int_equal(rename_with_flags(w, "web/big", "db/big", 0), 0);
 	assert_int_equal(set_size(w, "db/big", BLOCK), 0);
-	assert_int_equal(rename_flags(w, "db/big", "web/big", 0), 0);
+	assert_int_equal(rename_with_flags(w, "db/big", "web/big", 0), 0);
 	assert_int_equal(set_size(w, "web/big", 4 * BLOCK), 0);
 	sync_mirror(p);
-	copy_assert_equal(&p->mirror, w->m, mvcc_revision(w->m));
+	assert_mirror_equals_member(&p->mirror, w->m, mvcc_revision(w->m));
 }
 
 static void compaction_frees_the_blocks_that_a_truncation_has_cut_off(void **state)
 {
 	struct pair *p = *state;
 
-	assert_int_equal(fill_at(&p->member, "web/big", 0, 4 * BLOCK, 'a'), 0);
+	assert_int_equal(fill_at(&p->member, "web/big", /*offset=*/0, 4 * BLOCK, 'a'), 0);
 	assert_int_equal(set_size(&p->member, "web/big", BLOCK), 0);
 	sync_mirror(p);
-	copy_compact(&p->mirror, mvcc_revision(p->mirror.m));
+	mirror_store_compact(&p->mirror, mvcc_revision(p->mirror.m));
 	assert_int_equal(stored_blocks(p->mirror.m), 1);
 }
 
@@ -80,7 +80,8 @@ static uint64_t make_gaps(struct pair *p)
 	const uint64_t first = mvcc_revision(p->member.m);
 
 	for (int i = 0; i < 6; i++)
-		assert_int_equal(put(&p->member, i % 3 ? "db/f" : "web/f", i % 2 ? "a" : "b"), 0);
+		assert_int_equal(put_file(&p->member, i % 3 ? "db/f" : "web/f", i % 2 ? "a" : "b"),
+				 0);
 	sync_mirror(p);
 	assert_int_equal(mvcc_revision(p->mirror.m), first + 6);
 	return first;
@@ -101,7 +102,9 @@ static void mvcc_events_skips_revisions_that_a_mirror_lacks(void **state)
 	int events = 0;
 
 	for (int i = 0; i < 2; i++)
-		assert_int_equal(mvcc_events(p->mirror.m, &from, 100, count_event, &events), 0);
+		assert_int_equal(
+			mvcc_events(p->mirror.m, &from, /*records_max=*/100, count_event, &events),
+			0);
 	assert_int_equal(events, 2);
 	assert_int_equal(from.main, first + 7);
 }

@@ -46,7 +46,7 @@ static void write_sample_data(struct fixture *f)
 		put_file(f, key, text_of);
 	}
 	delete_key(f, "d/file 07");
-	begin(f);
+	begin_command(f);
 	uint64_t ino = mvcc_next_ino(f->m);
 	struct record big = {.mode = S_IFREG | 0644,
 			     .key = text("big"),
@@ -58,24 +58,24 @@ static void write_sample_data(struct fixture *f)
 	mvcc_put(f->m, &big);
 	for (uint32_t b = 0; b < 50; b++)
 		block_put(f, ino, b, (uint8_t)b);
-	end(f);
-	begin(f);
+	end_command(f);
+	begin_command(f);
 	big.modified.main = mvcc_next_revision(f->m);
 	big.version = 2;
 	mvcc_put(f->m, &big);
 	block_put(f, ino, /*block=*/20, 0xaa);
 	mvcc_put_block(f->m, ino, /*block=*/21, (struct span){NULL, 0});
-	end(f);
+	end_command(f);
 	touch_dir(f, "d", /*nlink=*/5);
 	static uint8_t chunk[300000];
 	memset(chunk, 0x5a, sizeof chunk);
-	begin(f);
+	begin_command(f);
 	mvcc_put_meta(f->m, text("session/1"), text("one"));
 	mvcc_put_meta(f->m, text("members"), text("all"));
 	mvcc_stage_put(f->m, &(struct stage_id){1, 2, 3}, /*chunk=*/0,
 		       (struct span){chunk, sizeof chunk});
 	mvcc_stage_put(f->m, &(struct stage_id){1, 2, 3}, /*chunk=*/1, text("end"));
-	end(f);
+	end_command(f);
 	assert_int_equal(mvcc_flush(f->m), 0);
 }
 
@@ -160,7 +160,7 @@ static void open_loaded(const struct fixture *f, uint64_t cluster, struct fixtur
 	*out = (struct fixture){0};
 	target_dir(f, out->dir, sizeof out->dir);
 	struct error why = {0};
-	if (store_try(out, cluster, &why))
+	if (store_try_open(out, cluster, &why))
 		fail_msg("%s", why.text);
 	out->index = mvcc_applied(out->m);
 	out->now = mvcc_last_time(out->m);
@@ -223,16 +223,16 @@ static void assert_stores_equal(struct fixture *f, struct fixture *g)
 		assert_int_equal(mvcc_count(g->m, none, none, rev, &other), 0);
 		assert_int_equal(keys, other);
 	}
-	assert_big_files_equal(f, g, LATEST);
+	assert_big_files_equal(f, g, LATEST_REVISION);
 	assert_big_files_equal(f, g, mvcc_revision(f->m) - 2);
 	assert_int_equal(mvcc_get_meta(g->m, text("session/1"), &meta, &size), 0);
 	assert_memory_equal(meta, "one", 3);
 	free(meta);
-	begin(g);
+	begin_command(g);
 	assert_int_equal(mvcc_stage_read(g->m, &(struct stage_id){1, 2, 3}, add_size, &staged), 0);
 	assert_int_equal(staged, 300003);
 	assert_int_equal(mvcc_next_ino(g->m), 24);
-	end(g);
+	end_command(g);
 }
 
 static void a_store_loaded_from_a_dump_is_the_same(void **state)
@@ -310,12 +310,12 @@ static void a_crashed_load_resumes_from_its_last_commit(void **state)
 {
 	struct fixture *f = *state, g;
 	write_sample_data(f);
-	begin(f);
-	put(f, "another", S_IFREG | 0644, "", 0);
+	begin_command(f);
+	put_key(f, "another", S_IFREG | 0644, "", 0);
 	uint64_t ino = mvcc_next_ino(f->m);
 	for (uint32_t b = 0; b < 300; b++)
 		block_put(f, ino, b, (uint8_t)(b + 1));
-	end(f);
+	end_command(f);
 	assert_int_equal(mvcc_flush(f->m), 0);
 	struct stream s = dump_to_memory(f);
 	for (size_t round = 1; round <= s.count; round += 5) {
@@ -356,7 +356,7 @@ static void a_partial_load_cannot_be_opened_or_resumed_by_another_stream(void **
 	assert_int_equal(mvcc_load_finish(l, s.sum), -EBADMSG);
 	mvcc_load_close(l);
 	target_dir(f, g.dir, sizeof g.dir);
-	assert_int_equal(store_try(&g, CLUSTER, &why), -EBADMSG);
+	assert_int_equal(store_try_open(&g, CLUSTER, &why), -EBADMSG);
 	assert_non_null(strstr(why.text, "not a tallyfs store"));
 	assert_int_equal(try_load(f, &s, text("another"), CLUSTER, &l), 0);
 	assert_int_equal(mvcc_load_progress(l)->chunks, 0);
@@ -394,15 +394,16 @@ static void a_restore_keeps_files_but_drops_sessions_and_staged_writes(void **st
 	assert_int_equal(mvcc_load_open(&config, stream_name, manifest_of(&s), &l, &why), 0);
 	load_rest(l, &s);
 	open_loaded(f, /*cluster=*/77, &g);
-	assert_string_equal(content(&g, "d/file 03", LATEST), content(f, "d/file 03", LATEST));
-	assert_big_files_equal(f, &g, LATEST);
+	assert_string_equal(content_or_error(&g, "d/file 03", LATEST_REVISION),
+			    content_or_error(f, "d/file 03", LATEST_REVISION));
+	assert_big_files_equal(f, &g, LATEST_REVISION);
 	assert_int_equal(mvcc_get_meta(g.m, text("session/1"), &meta, &size), -ENOENT);
 	assert_int_equal(mvcc_get_meta(g.m, text("members"), &meta, &size), 0);
 	free(meta);
-	begin(&g);
+	begin_command(&g);
 	assert_int_equal(mvcc_stage_read(g.m, &(struct stage_id){1, 2, 3}, add_size, &staged),
 			 -ENOENT);
-	end(&g);
+	end_command(&g);
 	close_loaded(&g);
 	free_stream(&s);
 }
@@ -450,12 +451,12 @@ static void a_flipped_bit_or_truncation_in_a_dump_is_detected(void **state)
 	struct dump_manifest m;
 	put_file(f, "a", "some content");
 	put_file(f, "a", "some more");
-	begin(f);
-	put(f, "b", S_IFREG | 0644, "", 0);
-	block_put(f, /*ino=*/9, /*block=*/0, 1);
+	begin_command(f);
+	put_key(f, "b", S_IFREG | 0644, "", 0);
+	block_put(f, /*ino=*/9, /*block=*/0, /*byte=*/1);
 	mvcc_put_meta(f->m, text("session/1"), text("one"));
 	mvcc_stage_put(f->m, &(struct stage_id){1, 2, 3}, /*chunk=*/0, text("staged"));
-	end(f);
+	end_command(f);
 	assert_int_equal(mvcc_flush(f->m), 0);
 	struct stream s = dump_to_memory(f);
 	assert_int_equal(s.count, 1);
@@ -524,24 +525,39 @@ static void dump_chunk_check_refuses_malformed_entries(void **state)
 	put_file(f, "a", "1");
 	assert_int_equal(mvcc_flush(f->m), 0);
 	struct stream s = dump_to_memory(f);
-	assert_true(accepts_with_crc(&s, BACKEND_METAS, "uname", 5, "v", 1));
-	assert_true(accepts_with_crc(&s, BACKEND_STAGES, zeros, 28, "", 0));
-	assert_true(accepts_entry(&s, BACKEND_BLOCKS, zeros, 24, "", 0));
-	assert_false(accepts_with_crc(&s, /*database=*/0, "uname", 5, "v", 1));
-	assert_false(accepts_with_crc(&s, /*database=*/5, "uname", 5, "v", 1));
-	assert_false(accepts_with_crc(&s, BACKEND_METAS, "sstate", 6, "v", 1));
-	assert_false(accepts_with_crc(&s, BACKEND_METAS, "lload", 5, "v", 1));
-	assert_false(accepts_with_crc(&s, BACKEND_METAS, "u", 1, "v", 1));
-	assert_false(accepts_entry(&s, BACKEND_METAS, "uname", 5, "", 0));
-	assert_false(accepts_entry(&s, BACKEND_METAS, "", 0, "v", 1));
+	assert_true(accepts_with_crc(&s, BACKEND_METAS, "uname", /*key_size=*/5, "v",
+				     /*value_size=*/1));
+	assert_true(
+		accepts_with_crc(&s, BACKEND_STAGES, zeros, /*key_size=*/28, "", /*value_size=*/0));
+	assert_true(
+		accepts_entry(&s, BACKEND_BLOCKS, zeros, /*key_size=*/24, "", /*value_size=*/0));
+	assert_false(accepts_with_crc(&s, /*database=*/0, "uname", /*key_size=*/5, "v",
+				      /*value_size=*/1));
+	assert_false(accepts_with_crc(&s, /*database=*/5, "uname", /*key_size=*/5, "v",
+				      /*value_size=*/1));
+	assert_false(accepts_with_crc(&s, BACKEND_METAS, "sstate", /*key_size=*/6, "v",
+				      /*value_size=*/1));
+	assert_false(accepts_with_crc(&s, BACKEND_METAS, "lload", /*key_size=*/5, "v",
+				      /*value_size=*/1));
+	assert_false(
+		accepts_with_crc(&s, BACKEND_METAS, "u", /*key_size=*/1, "v", /*value_size=*/1));
+	assert_false(
+		accepts_entry(&s, BACKEND_METAS, "uname", /*key_size=*/5, "", /*value_size=*/0));
+	assert_false(accepts_entry(&s, BACKEND_METAS, "", /*key_size=*/0, "v", /*value_size=*/1));
 	memset(zeros, 'u', sizeof zeros);
-	assert_false(accepts_entry(&s, BACKEND_METAS, zeros, 512, "v", 1));
+	assert_false(
+		accepts_entry(&s, BACKEND_METAS, zeros, /*key_size=*/512, "v", /*value_size=*/1));
 	memset(zeros, 0, sizeof zeros);
-	assert_false(accepts_with_crc(&s, BACKEND_STAGES, zeros, 27, "", 0));
-	assert_false(accepts_entry(&s, BACKEND_RECORDS, zeros, 12, zeros, 3));
-	assert_false(accepts_entry(&s, BACKEND_RECORDS, zeros, 12, zeros, 200));
-	assert_false(accepts_entry(&s, BACKEND_BLOCKS, zeros, 24, "x", 1));
-	assert_false(accepts_entry(&s, BACKEND_BLOCKS, zeros, 23, "", 0));
+	assert_false(
+		accepts_with_crc(&s, BACKEND_STAGES, zeros, /*key_size=*/27, "", /*value_size=*/0));
+	assert_false(accepts_entry(&s, BACKEND_RECORDS, zeros, /*key_size=*/12, zeros,
+				   /*value_size=*/3));
+	assert_false(accepts_entry(&s, BACKEND_RECORDS, zeros, /*key_size=*/12, zeros,
+				   /*value_size=*/200));
+	assert_false(
+		accepts_entry(&s, BACKEND_BLOCKS, zeros, /*key_size=*/24, "x", /*value_size=*/1));
+	assert_false(
+		accepts_entry(&s, BACKEND_BLOCKS, zeros, /*key_size=*/23, "", /*value_size=*/0));
 	free_stream(&s);
 }
 
@@ -625,17 +641,17 @@ static void await_stored_entries(struct fixture *f, enum backend_database which,
 static void erase_history(struct fixture *f)
 {
 	uint64_t revision = mvcc_revision(f->m);
-	begin(f);
+	begin_command(f);
 	mvcc_compact(f->m, revision);
-	end(f);
+	end_command(f);
 	assert_int_equal(mvcc_flush(f->m), 0);
 }
 
 static void put_orphan(struct fixture *f)
 {
-	begin(f);
+	begin_command(f);
 	mvcc_put_orphan_block(f->m, mvcc_next_ino(f->m), 0, text("orphan"));
-	end(f);
+	end_command(f);
 }
 
 /* The file "big" has 50 blocks. An orphan is a block without a record. */
@@ -645,7 +661,7 @@ static void a_dump_omits_compacted_data_that_is_still_on_disk(void **state)
 	struct record open_file = {0};
 	struct mvcc_view view;
 	write_sample_data(f);
-	assert_int_equal(mvcc_get(f->m, text("big"), LATEST, &open_file), 0);
+	assert_int_equal(mvcc_get(f->m, text("big"), LATEST_REVISION, &open_file), 0);
 	mvcc_view_open(f->m, &view); /* The view delays the pass. */
 	erase_history(f);
 	assert_int_equal(dumped_entries(f, BACKEND_BLOCKS), 50);
@@ -673,7 +689,7 @@ static void a_loaded_store_frees_erased_blocks_without_a_record(void **state)
 	mvcc_close(f->m);
 	assert_int_equal(mvcc_mark_loaded(f->dir), 0);
 	store_start(f);
-	await_stored_entries(f, BACKEND_BLOCKS, 1);
+	await_stored_entries(f, BACKEND_BLOCKS, /*count=*/1);
 	assert_int_equal(dumped_entries(f, BACKEND_BLOCKS), 1);
 }
 

@@ -30,9 +30,9 @@ static void write_history(struct fixture *f, int mib)
 {
 	static const char data[3500];
 	for (int i = 0; i < mib * VERSIONS_PER_MIB; i++) {
-		begin(f);
-		put(f, "history", S_IFREG | 0644, data, sizeof(data));
-		end(f);
+		begin_command(f);
+		put_key(f, "history", S_IFREG | 0644, data, sizeof(data));
+		end_command(f);
 	}
 	assert_int_equal(mvcc_flush(f->m), 0);
 }
@@ -106,14 +106,14 @@ static void the_file_shrinks_after_a_compaction_while_it_is_used(void **state)
 	assert_int_equal(rename(f->dir, moved), 0);
 	memcpy(f->dir, moved, sizeof(moved));
 	assert_int_equal(mvcc_dump_open(f->m, &d), 0);
-	begin(f);
+	begin_command(f);
 	mvcc_compact(f->m, mvcc_revision(f->m));
-	end(f);
+	end_command(f);
 	for (; db_bytes(f) > 16 * MIB; nanosleep(&nap, NULL)) {
 		assert_true(++writes < 6000);
 		snprintf(number, sizeof(number), "%d", writes);
 		put_file(f, number, number);
-		assert_string_equal(content(f, "kept", LATEST), "from before");
+		assert_string_equal(content_or_error(f, "kept", LATEST_REVISION), "from before");
 	}
 	assert_in_range(file_bytes(f, "data.mdb"), 1, 16 * MIB);
 
@@ -127,11 +127,11 @@ static void the_file_shrinks_after_a_compaction_while_it_is_used(void **state)
 
 	put_file(f, "later", "from after");
 	store_restart(f);
-	assert_string_equal(content(f, "kept", LATEST), "from before");
-	assert_string_equal(content(f, "later", LATEST), "from after");
+	assert_string_equal(content_or_error(f, "kept", LATEST_REVISION), "from before");
+	assert_string_equal(content_or_error(f, "later", LATEST_REVISION), "from after");
 	for (; writes > 0; writes--) {
 		snprintf(number, sizeof(number), "%d", writes);
-		assert_string_equal(content(f, number, LATEST), number);
+		assert_string_equal(content_or_error(f, number, LATEST_REVISION), number);
 	}
 }
 
@@ -146,9 +146,9 @@ static void the_file_does_not_shrink_if_the_disk_would_count_as_full(void **stat
 	free_mib = (unsigned)(disk.free / MIB);
 	measurements = 0;
 	write_history(f, /*mib=*/72);
-	begin(f);
+	begin_command(f);
 	mvcc_compact(f->m, mvcc_revision(f->m));
-	end(f);
+	end_command(f);
 	for (int waits = 0; measurements < 2; nanosleep(&nap, NULL)) {
 		assert_true(++waits < 6000);
 		assert_true(db_bytes(f) > 70 * MIB);
@@ -167,14 +167,14 @@ static void shrinking_the_file_leaves_no_memory_behind(void **state)
 	char name[16];
 	for (int i = 0; i < 6 * VERSIONS_PER_MIB; i++) {
 		snprintf(name, sizeof(name), "%d", i);
-		begin(f);
-		put(f, name, S_IFREG | 0644, data, sizeof(data));
-		end(f);
+		begin_command(f);
+		put_key(f, name, S_IFREG | 0644, data, sizeof(data));
+		end_command(f);
 	}
 	write_history(f, /*mib=*/72);
-	begin(f);
+	begin_command(f);
 	mvcc_compact(f->m, mvcc_revision(f->m));
-	end(f);
+	end_command(f);
 	for (int waits = 0; db_bytes(f) > 16 * MIB; nanosleep(&nap, NULL))
 		assert_true(++waits < 6000);
 	assert_int_equal(mvcc_flush(f->m), 0); /* Waits until the old file is closed. */

@@ -56,16 +56,16 @@ static void a_full_disk_delays_commits_while_reads_and_writes_continue(void **st
 	assert_true(s.full);
 	assert_int_equal(s.error, 0);
 	assert_int_equal(mvcc_durable(f->m), durable);
-	assert_string_equal(content(f, "second", LATEST), "2");
-	assert_string_equal(content(f, "first", LATEST), "3");
+	assert_string_equal(content_or_error(f, "second", LATEST_REVISION), "2");
+	assert_string_equal(content_or_error(f, "first", LATEST_REVISION), "3");
 	disk_full = false;
 	assert_int_equal(mvcc_flush(f->m), 0);
 	mvcc_stats(f->m, &s);
 	assert_false(s.full);
 	assert_int_equal(mvcc_durable(f->m), mvcc_applied(f->m));
 	store_restart(f);
-	assert_string_equal(content(f, "second", LATEST), "2");
-	assert_string_equal(content(f, "first", LATEST), "3");
+	assert_string_equal(content_or_error(f, "second", LATEST_REVISION), "2");
+	assert_string_equal(content_or_error(f, "first", LATEST_REVISION), "3");
 }
 
 /* Only durable entries leave the Raft log, and the log may hold the space that the commit needs. */
@@ -100,7 +100,7 @@ static void one_transaction_stores_an_entry_and_the_applied_index(void **state)
 	assert_true(atomic_exchange(&disk_full, false));
 	store_start(f);
 	assert_int_equal(mvcc_applied(f->m), applied);
-	assert_string_equal(content(f, "first", LATEST), "1");
+	assert_string_equal(content_or_error(f, "first", LATEST_REVISION), "1");
 }
 
 /* After a failed sync, pages of the previous commit may be lost. */
@@ -131,7 +131,7 @@ static void compaction_completes_if_every_second_commit_gets_enospc(void **state
 		set_compact_revision(m.f, m.compact_rev);
 		await_compacted(m.f, m.compact_rev);
 		every_second_fails = false;
-		assert_revisions_match_model(&m, 7);
+		assert_revisions_match_model(&m, /*stride=*/7);
 		assert_only_needed_data_left(&m);
 	}
 	model_free(&m);
@@ -142,9 +142,9 @@ static void *overfill_write_buffer(void *arg)
 	static char data[MVCC_BLOCK_BYTES];
 	struct fixture *f = arg;
 	for (uint32_t i = 0; i < 4 * MVCC_COMMIT_BYTES / sizeof data; i++) {
-		begin(f);
+		begin_command(f);
 		mvcc_put_block(f->m, /*ino=*/99, i, (struct span){data, sizeof data});
-		end(f);
+		end_command(f);
 	}
 	return NULL;
 }

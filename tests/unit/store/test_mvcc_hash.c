@@ -51,15 +51,15 @@ static void put_all(struct fixture *f)
 	put_dir(f, "d");
 	put_file(f, "d/f", "content");
 	touch_dir(f, "d", /*nlink=*/3);
-	begin(f);
+	begin_command(f);
 	mvcc_put_block(f->m, /*ino=*/77, /*block=*/3, (struct span){block, sizeof block});
 	mvcc_put_meta(f->m, text("session/1"), text("seen"));
 	mvcc_stage_put(f->m, &id, /*chunk=*/0, text("chunk"));
-	put(f, "d/g", S_IFREG | 0600, "g", 1);
-	end(f);
-	begin(f);
+	put_key(f, "d/g", S_IFREG | 0600, "g", 1);
+	end_command(f);
+	begin_command(f);
 	mvcc_stage_drop(f->m, &later);
-	end(f);
+	end_command(f);
 	delete_key(f, "d/g");
 }
 
@@ -92,36 +92,36 @@ static void every_kind_of_change_alters_the_hash(void **state)
 	seen[count++] = hash_now(f);
 	delete_key(f, "k");
 	seen[count++] = hash_now(f);
-	begin(f);
+	begin_command(f);
 	mvcc_put_block(f->m, /*ino=*/5, /*block=*/0, text("x"));
-	end(f);
+	end_command(f);
 	seen[count++] = hash_now(f);
-	begin(f);
+	begin_command(f);
 	mvcc_put_block(f->m, /*ino=*/5, /*block=*/1, text("x"));
-	end(f);
+	end_command(f);
 	seen[count++] = hash_now(f);
-	begin(f);
+	begin_command(f);
 	mvcc_put_meta(f->m, text("m"), text("x"));
-	end(f);
+	end_command(f);
 	seen[count++] = hash_now(f);
-	begin(f);
+	begin_command(f);
 	mvcc_stage_put(f->m, &id, /*chunk=*/0, text("x"));
-	end(f);
+	end_command(f);
 	seen[count++] = hash_now(f);
-	begin(f);
+	begin_command(f);
 	mvcc_stage_drop(f->m, &later);
-	end(f);
+	end_command(f);
 	seen[count++] = hash_now(f);
-	begin(f);
+	begin_command(f);
 	mvcc_compact(f->m, /*rev=*/2);
-	end(f);
+	end_command(f);
 	seen[count++] = hash_now(f);
 	for (size_t i = 0; i < count; i++)
 		for (size_t j = 0; j < i; j++)
 			assert_true(seen[i] != seen[j]);
 	/* An entry that changes nothing leaves the hash unchanged. */
-	begin(f);
-	end(f);
+	begin_command(f);
+	end_command(f);
 	assert_true(hash_now(f) == seen[count - 1]);
 }
 
@@ -132,9 +132,9 @@ static void restart_and_background_compaction_do_not_alter_the_hash(void **state
 	put_all(&p->b);
 	for (int side = 0; side < 2; side++) {
 		struct fixture *f = side ? &p->b : &p->a;
-		begin(f);
+		begin_command(f);
 		mvcc_compact(f->m, /*rev=*/4);
-		end(f);
+		end_command(f);
 	}
 	/* The restart commits store a, which lets it compact. Store b keeps everything in its write
 	 * buffer. */
@@ -162,10 +162,10 @@ static void hashes_of_recent_entries_are_remembered(void **state)
 		if (known)
 			assert_true(got == hashes[i]);
 	}
-	assert_int_equal(mvcc_hash_at(f->m, 2100, &got), -ENOENT);
-	assert_int_equal(mvcc_hash_at(f->m, 0, &got), -ENOENT);
+	assert_int_equal(mvcc_hash_at(f->m, /*index=*/2100, &got), -ENOENT);
+	assert_int_equal(mvcc_hash_at(f->m, /*index=*/0, &got), -ENOENT);
 	store_restart(f);
-	assert_int_equal(mvcc_hash_at(f->m, 2099, &got), 0);
+	assert_int_equal(mvcc_hash_at(f->m, /*index=*/2099, &got), 0);
 	assert_true(got == hashes[2099]);
 }
 

@@ -12,7 +12,7 @@ static void mvcc_flush_times_out_until_the_log_has_the_entries(void **state)
 	assert_true(mvcc_durable(f->m) <= logged);
 	assert_int_equal(mvcc_logged(f->m), logged);
 	put_file(f, "second", "2");
-	assert_string_equal(content(f, "first", LATEST), "1");
+	assert_string_equal(content_or_error(f, "first", LATEST_REVISION), "1");
 	mvcc_note_logged(f->m, f->index);
 	assert_int_equal(mvcc_flush(f->m), 0);
 	assert_int_equal(mvcc_durable(f->m), f->index);

@@ -44,7 +44,7 @@ static uint32_t checksum_store(struct fixture *f)
 		assert_int_equal(
 			mvcc_range(f->m, text(""), text(""), rev, /*limit=*/0, sum_record, &sum),
 			0);
-		const char *list = names(f, "", rev);
+		const char *list = names_in_dir(f, "", rev);
 		sum = crc32c(sum, list, strlen(list));
 	}
 	struct mvcc_stats s;
@@ -64,14 +64,14 @@ static void random_command(struct fixture *f)
 	char key[16];
 	struct record old = {0};
 	snprintf(key, sizeof key, "k%d", (int)(next_random() % 60));
-	begin(f);
-	bool there = mvcc_get(f->m, text(key), LATEST, &old) == 0;
+	begin_command(f);
+	bool there = mvcc_get(f->m, text(key), LATEST_REVISION, &old) == 0;
 	record_done(&old);
 	if (there && next_random() % 3 == 0)
 		mvcc_tombstone(f->m, text(key));
 	else
-		put(f, key, S_IFREG | 0600, "0123456789", next_random() % 10);
-	end(f);
+		put_key(f, key, S_IFREG | 0600, "0123456789", next_random() % 10);
+	end_command(f);
 }
 
 static void a_restart_changes_nothing_that_can_be_read(void **state)
@@ -82,9 +82,9 @@ static void a_restart_changes_nothing_that_can_be_read(void **state)
 	uint32_t before = checksum_store(f);
 	store_restart(f);
 	assert_int_equal(checksum_store(f), before);
-	begin(f);
+	begin_command(f);
 	uint64_t ino = mvcc_next_ino(f->m);
-	end(f);
+	end_command(f);
 	char key[MVCC_KEY_MAX];
 	assert_int_equal(mvcc_key_of(f->m, ino, key), -ENOENT);
 	uint64_t revision = mvcc_revision(f->m);
@@ -101,8 +101,8 @@ static void the_applied_index_is_durable_after_a_flush_and_never_ahead(void **st
 	}
 	assert_int_equal(mvcc_flush(f->m), 0);
 	assert_int_equal(mvcc_durable(f->m), 50);
-	begin(f); /* Only the applied index changes. */
-	end(f);
+	begin_command(f); /* Only the applied index changes. */
+	end_command(f);
 	assert_int_equal(mvcc_flush(f->m), 0);
 	assert_int_equal(mvcc_durable(f->m), 51);
 	store_restart(f);
@@ -151,21 +151,21 @@ static void small_changes_and_unfinished_writes_wait_for_a_lazy_commit(void **st
 	for (int i = 0; i < 100; i++)
 		put_file(f, "a", "small");
 	assert_int_equal(atomic_load(&f->m->committer.urgency), COMMIT_LAZY);
-	begin(f);
+	begin_command(f);
 	mvcc_stage_put(f->m, &id, /*chunk=*/0, text("chunk"));
 	for (size_t i = 0; i < MVCC_COMMIT_LAZY_BYTES / sizeof(data); i++)
-		put(f, "b", S_IFREG | 0644, data, sizeof(data));
-	end(f);
+		put_key(f, "b", S_IFREG | 0644, data, sizeof(data));
+	end_command(f);
 	assert_int_equal(atomic_load(&f->m->committer.urgency), COMMIT_LAZY);
 	await_commits(f, 1);
-	begin(f);
+	begin_command(f);
 	mvcc_stage_drop_one(f->m, &id);
-	end(f);
+	end_command(f);
 	await_commits(f, 2);
 	/* A save of the same content changes nothing, but fills the log. */
 	mvcc_note_command_size(f->m, MVCC_COMMIT_LAZY_BYTES);
-	begin(f);
-	end(f);
+	begin_command(f);
+	end_command(f);
 	await_commits(f, 3);
 }
 
@@ -179,9 +179,9 @@ static void low_disk_space_triggers_an_early_commit(void **state)
 	mvcc_compact_soon(f->m);
 	await_commits(f, 2);
 	mvcc_allocate_ahead(f->m, 4 * sizeof(data));
-	begin(f);
-	put(f, "b", S_IFREG | 0644, data, sizeof(data));
-	end(f);
+	begin_command(f);
+	put_key(f, "b", S_IFREG | 0644, data, sizeof(data));
+	end_command(f);
 	await_commits(f, 3);
 }
 
@@ -210,7 +210,7 @@ static void assert_open_fails(struct fixture *f, uint64_t cluster, int error, co
 	char path[300];
 	uint32_t before = sum_file(f);
 	struct mvcc *untouched = f->m = NULL;
-	assert_int_equal(store_try(f, cluster, &why), error);
+	assert_int_equal(store_try_open(f, cluster, &why), error);
 	assert_ptr_equal(f->m, untouched);
 	file_of(f, path, sizeof path);
 	assert_memory_equal(why.text, path, strlen(path));
@@ -228,7 +228,7 @@ static void a_store_of_another_cluster_is_refused(void **state)
 	assert_open_fails(f, CLUSTER + 1, -EPERM,
 			  "belongs to cluster 0000000000c0ffee, not 0000000000c0ffef");
 	store_start(f);
-	assert_string_equal(content(f, "k", LATEST), "v");
+	assert_string_equal(content_or_error(f, "k", LATEST_REVISION), "v");
 }
 
 /* Overwrites the store's state record, as another program might. */
@@ -291,7 +291,7 @@ static void a_file_that_is_not_lmdb_is_refused(void **state)
 	struct fixture *f = *state;
 	char zeros[8192] = "hello";
 	mvcc_close(f->m);
-	overwrite_file(f, 0, zeros, sizeof zeros);
+	overwrite_file(f, /*offset=*/0, zeros, sizeof zeros);
 	assert_open_fails(f, CLUSTER, -EBADMSG, "not an LMDB file");
 }
 
@@ -328,19 +328,19 @@ static void put_needle_files(struct fixture *f, int count)
 {
 	char key[32], value[1500];
 	memset(value, 'v', sizeof value);
-	begin(f);
+	begin_command(f);
 	for (int i = 0; i < count; i++) {
 		snprintf(key, sizeof key, "needle%05d", i);
-		put(f, key, S_IFREG | 0600, value, sizeof value);
+		put_key(f, key, S_IFREG | 0600, value, sizeof value);
 	}
-	end(f);
+	end_command(f);
 }
 
 static void a_truncated_store_file_is_refused(void **state)
 {
 	struct fixture *f = *state;
 	char path[300];
-	put_needle_files(f, 2000);
+	put_needle_files(f, /*count=*/2000);
 	mvcc_close(f->m);
 	file_of(f, path, sizeof path);
 	assert_int_equal(truncate(path, 512 * 1024), 0);
@@ -368,7 +368,7 @@ static void close_and_replace_bytes(struct fixture *f, const char *words, const 
 static void a_damaged_record_is_refused(void **state)
 {
 	struct fixture *f = *state;
-	put_needle_files(f, 100);
+	put_needle_files(f, /*count=*/100);
 	close_and_replace_bytes(f, "needle00050", "nEedle");
 	assert_open_fails(f, CLUSTER, -EBADMSG, "a record is damaged");
 }
@@ -405,17 +405,17 @@ static void salvage_drops_and_reports_only_the_damaged_entries(void **state)
 	struct losses lost = {0};
 	put_file(f, "other", "as it was");
 	put_file(f, "needle00050", "before");
-	put_needle_files(f, 100);
-	mvcc_begin(f->m, ++f->index, 1);
+	put_needle_files(f, /*count=*/100);
+	mvcc_begin(f->m, ++f->index, /*term=*/1);
 	mvcc_put_meta(f->m, text("session/7"), text("applied up to here"));
-	mvcc_end(f->m, 1);
+	mvcc_end(f->m, /*time_ns=*/1);
 	close_and_replace_bytes(f, "vvvvvvvv", "vvvvvvvV");
 	close_and_replace_bytes(f, "applied up to here", "Applied");
 	salvage(f, &lost);
 	assert_int_equal(lost.count, 2);
 	assert_non_null(strstr(lost.lines, "the metadata entry session/7\n"));
 	assert_non_null(strstr(lost.lines, "revision 4 of needle"));
-	assert_string_equal(content(f, "other", LATEST), "as it was");
+	assert_string_equal(content_or_error(f, "other", LATEST_REVISION), "as it was");
 	struct mvcc_stats s;
 	mvcc_stats(f->m, &s);
 	assert_in_range(s.keys, 100, 101);
@@ -433,7 +433,7 @@ static void a_damaged_block_gives_eio_and_other_files_stay_readable(void **state
 	struct record r = {0};
 	memset(block, 'b', sizeof block);
 	put_file(f, "small", "fine");
-	begin(f);
+	begin_command(f);
 	struct record large = {.mode = S_IFREG | 0644,
 			       .nlink = 1,
 			       .version = 1,
@@ -443,16 +443,16 @@ static void a_damaged_block_gives_eio_and_other_files_stay_readable(void **state
 	large.modified.main = large.created.main = mvcc_next_revision(f->m);
 	mvcc_put_block(f->m, large.ino, /*block=*/0, (struct span){block, sizeof block});
 	mvcc_put(f->m, &large);
-	end(f);
+	end_command(f);
 	close_and_replace_bytes(f, "bbbbbbbb", "bbbbBbbb");
 	store_start(f);
 	assert_false(mvcc_damaged(f->m, key));
-	assert_int_equal(mvcc_get(f->m, text("large\n"), LATEST, &r), 0);
+	assert_int_equal(mvcc_get(f->m, text("large\n"), LATEST_REVISION, &r), 0);
 	assert_int_equal(mvcc_read(f->m, &r, /*offset=*/0, block, 10), -EIO);
 	record_done(&r);
 	assert_true(mvcc_damaged(f->m, key));
 	assert_string_equal(key, "large?");
-	assert_string_equal(content(f, "small", LATEST), "fine");
+	assert_string_equal(content_or_error(f, "small", LATEST_REVISION), "fine");
 }
 
 static void a_damaged_meta_is_refused(void **state)
@@ -460,9 +460,9 @@ static void a_damaged_meta_is_refused(void **state)
 	struct fixture *f = *state;
 	char path[300];
 	static char bytes[1 << 20];
-	mvcc_begin(f->m, mvcc_applied(f->m) + 1, 1);
+	mvcc_begin(f->m, mvcc_applied(f->m) + 1, /*term=*/1);
 	mvcc_put_meta(f->m, text("session/7"), text("applied up to here"));
-	mvcc_end(f->m, 1);
+	mvcc_end(f->m, /*time_ns=*/1);
 	mvcc_close(f->m);
 	file_of(f, path, sizeof path);
 	int fd = open(path, O_RDWR);
@@ -499,24 +499,24 @@ static void a_full_map_stops_commits_but_not_reads(void **state)
 	put_file(f, "first", "1");
 	mvcc_close(f->m);
 	assert_int_equal(mvcc_open(&config, &f->m, &why), 0);
-	put_needle_files(f, 2000);
+	put_needle_files(f, /*count=*/2000);
 	assert_int_equal(mvcc_flush(f->m), -ENOSPC);
 	struct mvcc_stats s;
 	mvcc_stats(f->m, &s);
 	assert_int_equal(s.error, -ENOSPC);
 	assert_int_equal(s.keys, 2001);
 	struct record r = {0};
-	assert_int_equal(mvcc_get(f->m, text("needle00001"), LATEST, &r), 0);
+	assert_int_equal(mvcc_get(f->m, text("needle00001"), LATEST_REVISION, &r), 0);
 	assert_int_equal(r.data.size, 1500);
 	record_done(&r);
-	assert_string_equal(content(f, "first", LATEST), "1");
+	assert_string_equal(content_or_error(f, "first", LATEST_REVISION), "1");
 	assert_int_equal(mvcc_durable(f->m), 1);
 	/* A restart with a larger map finds the committed data, and none of the uncommitted
 	 * data. */
 	store_restart(f);
 	assert_int_equal(mvcc_applied(f->m), 1);
-	assert_string_equal(content(f, "needle00001", LATEST), "ENOENT");
-	assert_string_equal(content(f, "first", LATEST), "1");
+	assert_string_equal(content_or_error(f, "needle00001", LATEST_REVISION), "ENOENT");
+	assert_string_equal(content_or_error(f, "first", LATEST_REVISION), "1");
 }
 
 int main(void)

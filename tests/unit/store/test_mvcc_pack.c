@@ -39,9 +39,9 @@ static size_t pick(size_t count)
 
 static void use_format(uint32_t format)
 {
-	begin(t.f);
+	begin_command(t.f);
 	mvcc_raise_format(t.f->m, format);
-	end(t.f);
+	end_command(t.f);
 }
 
 static int setup_unpacked(void **state)
@@ -93,7 +93,7 @@ static void write_file(const char *key, uint64_t ino, const struct saved *old)
 {
 	const size_t size = t.size > MVCC_INLINE_MAX ? t.size : 0;
 	const size_t before = old && old->size > MVCC_INLINE_MAX ? old->size : 0;
-	begin(t.f);
+	begin_command(t.f);
 	put_record(key, ino = ino ? ino : mvcc_next_ino(t.f->m), t.size);
 	for (size_t at = 0; at < MAX(size, before); at += BLOCK) {
 		const struct span now = {t.data + at, at < size ? MIN(size - at, BLOCK) : 0};
@@ -101,7 +101,7 @@ static void write_file(const char *key, uint64_t ino, const struct saved *old)
 		    !span_equal(now, (struct span){old->data + at, MIN(before - at, BLOCK)}))
 			mvcc_put_block(t.f->m, ino, (uint32_t)(at / BLOCK), now);
 	}
-	end(t.f);
+	end_command(t.f);
 }
 
 static uint64_t inode_of(const char *key)
@@ -116,11 +116,11 @@ enum old_name { KEEP_OLD_NAME, REMOVE_OLD_NAME };
 static void add_name(const char *from, const char *to, size_t size, enum old_name old_name)
 {
 	const uint64_t ino = inode_of(from);
-	begin(t.f);
+	begin_command(t.f);
 	if (old_name == REMOVE_OLD_NAME)
 		mvcc_tombstone(t.f->m, text(from));
 	put_record(to, ino, size);
-	end(t.f);
+	end_command(t.f);
 }
 
 static void save(enum how how)
@@ -377,7 +377,7 @@ static void open_versions_of_a_sparse_file_do_not_stall_compaction(void **state)
 	save_edits(IN_PLACE, /*versions=*/1);
 	for (size_t i = 0; i < sizeof open / sizeof *open; i++) {
 		add_name("f", "f", i == 0 ? t.size : (size_t)UINT32_MAX, KEEP_OLD_NAME);
-		assert_int_equal(mvcc_get(t.f->m, text("f"), LATEST, &open[i]), 0);
+		assert_int_equal(mvcc_get(t.f->m, text("f"), LATEST_REVISION, &open[i]), 0);
 	}
 	save_edits(IN_PLACE, /*versions=*/2);
 	compact_all();
@@ -490,7 +490,7 @@ static void a_mirror_reads_a_current_block_whose_base_is_not_visible_yet(void **
 	put_first_block_ahead(revision);
 	mvcc_begin_at(t.f->m, revision);
 	put_record("f", ino, t.size);
-	mvcc_end(t.f->m, 0);
+	mvcc_end(t.f->m, /*time_ns=*/0);
 	t.saved[t.count++] =
 		(struct saved){revision, memcpy(malloc(t.size), t.data, t.size), t.size};
 	restart_as_mirror();
@@ -511,7 +511,7 @@ static void a_mirror_packs_nothing_against_the_former_tail_of_a_returned_file(vo
 	t.size = BLOCK;
 	write_file("f", returning, NULL);
 	flush();
-	write_file("f", 0, NULL);
+	write_file("f", /*ino=*/0, NULL);
 	compact_to(t.f, t.saved[1].revision);
 	assert_true(version_reads_back(1));
 }
@@ -562,7 +562,7 @@ static void a_version_that_salvage_makes_current_outlives_compaction(void **stat
 	store_start(t.f);
 	compact_all();
 	struct record r;
-	assert_int_equal(mvcc_get(t.f->m, text("f"), LATEST, &r), 0);
+	assert_int_equal(mvcc_get(t.f->m, text("f"), LATEST_REVISION, &r), 0);
 	assert_true(reads_back(&r, /*version=*/0));
 	record_done(&r);
 }

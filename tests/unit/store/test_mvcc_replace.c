@@ -54,21 +54,22 @@ static void put_large(struct fixture *f, const char *key, uint8_t byte)
 			   .key = text(key),
 			   .size = BLOCKS * MVCC_BLOCK_BYTES};
 	memset(data, byte, sizeof data);
-	begin(f);
+	begin_command(f);
 	r.modified.main = r.created.main = mvcc_next_revision(f->m);
-	r.ino = mvcc_get(f->m, text(key), LATEST, &old) == 0 ? old.ino : mvcc_next_ino(f->m);
+	r.ino = mvcc_get(f->m, text(key), LATEST_REVISION, &old) == 0 ? old.ino
+								      : mvcc_next_ino(f->m);
 	mvcc_put(f->m, &r);
 	for (uint32_t b = 0; b < BLOCKS; b++)
 		mvcc_put_block(f->m, r.ino, b, (struct span){data, sizeof data});
-	end(f);
+	end_command(f);
 	record_done(&old);
 }
 
 static void compact_to(struct fixture *f, uint64_t floor)
 {
-	begin(f);
+	begin_command(f);
 	mvcc_compact(f->m, floor);
-	end(f);
+	end_command(f);
 }
 
 static bool is_compacted(const struct fixture *f)
@@ -139,17 +140,17 @@ static void a_replaced_store_equals_the_snapshot_and_accepts_writes(void **state
 	put_dir(&p->ahead, "d");
 	put_file(&p->ahead, "d/b", "3");
 	put_large(&p->ahead, "large", /*fill=*/7);
-	begin(&p->ahead);
+	begin_command(&p->ahead);
 	mvcc_put_meta(p->ahead.m, text("name"), text("value"));
 	mvcc_stage_put(p->ahead.m, &(struct stage_id){1, 2, 3}, /*chunk=*/0, text("staged"));
-	end(&p->ahead);
+	end_command(&p->ahead);
 	install_snapshot_of_ahead(p);
 	struct fixture *f = p->behind;
 	assert_int_equal(mvcc_applied(f->m), p->ahead.index);
 	assert_int_equal(mvcc_durable(f->m), p->ahead.index);
-	assert_string_equal(content(f, "a", LATEST), "2");
-	assert_string_equal(content(f, "a", /*rev=*/2), "1");
-	assert_string_equal(names(f, "d", LATEST), "b ");
+	assert_string_equal(content_or_error(f, "a", LATEST_REVISION), "2");
+	assert_string_equal(content_or_error(f, "a", /*rev=*/2), "1");
+	assert_string_equal(names_in_dir(f, "d", LATEST_REVISION), "b ");
 	assert_int_equal(mvcc_get_meta(f->m, text("name"), &meta, &size), 0);
 	free(meta);
 	mvcc_hash_now(f->m, &a);
@@ -169,7 +170,7 @@ static void a_replaced_store_equals_the_snapshot_and_accepts_writes(void **state
 	mvcc_close(f->m);
 	snprintf(f->dir + strlen(f->dir), sizeof f->dir - strlen(f->dir), ".new");
 	store_start(f);
-	assert_string_equal(content(f, "a", LATEST), "4");
+	assert_string_equal(content_or_error(f, "a", LATEST_REVISION), "4");
 	f->dir[strlen(f->dir) - 4] = 0;
 }
 
@@ -182,11 +183,11 @@ static void mvcc_replace_discards_the_old_write_buffer(void **state)
 	}
 	put_file(&p->ahead, "a", "y");
 	install_snapshot_of_ahead(p);
-	assert_string_equal(content(p->behind, "a", LATEST), "y");
+	assert_string_equal(content_or_error(p->behind, "a", LATEST_REVISION), "y");
 	put_file(p->behind, "b", "z");
 	assert_int_equal(mvcc_flush(p->behind->m), 0);
-	assert_string_equal(content(p->behind, "b", LATEST), "z");
-	assert_string_equal(content(p->behind, "a", /*rev=*/20), "x");
+	assert_string_equal(content_or_error(p->behind, "b", LATEST_REVISION), "z");
+	assert_string_equal(content_or_error(p->behind, "a", /*rev=*/20), "x");
 }
 
 /* The disk monitor counts the unused part of LMDB's file as free space. */
@@ -224,10 +225,11 @@ static void an_open_file_is_stale_only_if_the_snapshot_lacks_its_version(void **
 		put_large(both[i], "changed late", /*fill=*/4);
 	}
 	assert_int_equal(mvcc_flush(p->behind->m), 0);
-	assert_int_equal(mvcc_get(p->behind->m, text("kept"), LATEST, &kept), 0);
-	assert_int_equal(mvcc_get(p->behind->m, text("changed"), LATEST, &changed), 0);
-	assert_int_equal(mvcc_get(p->behind->m, text("deleted"), LATEST, &deleted), 0);
-	assert_int_equal(mvcc_get(p->behind->m, text("changed late"), LATEST, &changed_late), 0);
+	assert_int_equal(mvcc_get(p->behind->m, text("kept"), LATEST_REVISION, &kept), 0);
+	assert_int_equal(mvcc_get(p->behind->m, text("changed"), LATEST_REVISION, &changed), 0);
+	assert_int_equal(mvcc_get(p->behind->m, text("deleted"), LATEST_REVISION, &deleted), 0);
+	assert_int_equal(
+		mvcc_get(p->behind->m, text("changed late"), LATEST_REVISION, &changed_late), 0);
 	put_large(&p->ahead, "changed", /*fill=*/12);
 	delete_key(&p->ahead, "deleted");
 	uint64_t floor = put_file(&p->ahead, "x", "1");
@@ -243,7 +245,7 @@ static void an_open_file_is_stale_only_if_the_snapshot_lacks_its_version(void **
 	record_done(&changed);
 	record_done(&deleted);
 	record_done(&changed_late);
-	assert_int_equal(mvcc_get(p->behind->m, text("changed"), LATEST, &changed), 0);
+	assert_int_equal(mvcc_get(p->behind->m, text("changed"), LATEST_REVISION, &changed), 0);
 	assert_int_equal(read_all(p->behind, &changed, /*fill=*/12), 0);
 	record_done(&changed);
 }
@@ -258,15 +260,15 @@ static void a_cut_in_the_snapshot_makes_only_its_own_open_files_stale(void **sta
 		put_large(both[i], "cut", /*fill=*/1);
 		put_large(both[i], "other", /*fill=*/2);
 	}
-	assert_int_equal(mvcc_get(p->behind->m, text("cut"), LATEST, &cut), 0);
-	assert_int_equal(mvcc_get(p->behind->m, text("other"), LATEST, &other), 0);
+	assert_int_equal(mvcc_get(p->behind->m, text("cut"), LATEST_REVISION, &cut), 0);
+	assert_int_equal(mvcc_get(p->behind->m, text("other"), LATEST_REVISION, &other), 0);
 	put_large(&p->ahead, "other", /*fill=*/12);
 	put_large(&p->ahead, "cut", /*fill=*/11);
 	cut_encode(&list, &(struct cut){text("c"), text("d"), cut.stored.main,
 					mvcc_revision(p->ahead.m), CUT_BUDGET});
-	begin(&p->ahead);
+	begin_command(&p->ahead);
 	mvcc_cut(p->ahead.m, span_of_writer(&list));
-	end(&p->ahead);
+	end_command(&p->ahead);
 	install_snapshot_of_ahead(p);
 	assert_int_equal(read_all(p->behind, &cut, /*fill=*/1), -ESTALE);
 	assert_int_equal(read_all(p->behind, &other, /*fill=*/2), 0);
@@ -279,7 +281,7 @@ static void a_cut_in_the_snapshot_makes_only_its_own_open_files_stale(void **sta
 static void put_two(struct fixture *f, const char *keys[2])
 {
 	static uint8_t data[MVCC_BLOCK_BYTES];
-	begin(f);
+	begin_command(f);
 	for (uint8_t i = 0; i < 2; i++) {
 		struct record r = {.mode = S_IFREG | 0644,
 				   .nlink = 1,
@@ -292,15 +294,15 @@ static void put_two(struct fixture *f, const char *keys[2])
 		for (uint32_t b = 0; b < BLOCKS; b++)
 			mvcc_put_block(f->m, r.ino, b, (struct span){data, sizeof data});
 	}
-	end(f);
+	end_command(f);
 }
 
 static void exchange_keys(struct fixture *f, const char *keys[2])
 {
 	struct record r[2] = {0};
 	for (int i = 0; i < 2; i++)
-		assert_int_equal(mvcc_get(f->m, text(keys[i]), LATEST, &r[i]), 0);
-	begin(f);
+		assert_int_equal(mvcc_get(f->m, text(keys[i]), LATEST_REVISION, &r[i]), 0);
+	begin_command(f);
 	for (int i = 0; i < 2; i++) {
 		struct record moved = {.mode = S_IFREG | 0644,
 				       .nlink = 1,
@@ -310,7 +312,7 @@ static void exchange_keys(struct fixture *f, const char *keys[2])
 		moved.modified.main = moved.created.main = mvcc_next_revision(f->m);
 		mvcc_put(f->m, &moved);
 	}
-	end(f);
+	end_command(f);
 	for (int i = 0; i < 2; i++)
 		record_done(&r[i]);
 }
@@ -325,7 +327,7 @@ static void a_stale_open_file_is_not_confused_with_its_exchange_partner(void **s
 	put_two(p->behind, keys);
 	put_two(&p->ahead, keys);
 	assert_int_equal(mvcc_flush(p->behind->m), 0);
-	assert_int_equal(mvcc_get(p->behind->m, text("a"), LATEST, &open), 0);
+	assert_int_equal(mvcc_get(p->behind->m, text("a"), LATEST_REVISION, &open), 0);
 	put_large(&p->ahead, "a", /*fill=*/11);
 	uint64_t floor = put_file(&p->ahead, "x", "1");
 	exchange_keys(&p->ahead, keys);
@@ -341,8 +343,8 @@ static void link_key(struct fixture *f, const char *key, const char *name)
 {
 	const char *const keys[] = {key, name};
 	struct record old = {0};
-	assert_int_equal(mvcc_get(f->m, text(key), LATEST, &old), 0);
-	begin(f);
+	assert_int_equal(mvcc_get(f->m, text(key), LATEST_REVISION, &old), 0);
+	begin_command(f);
 	for (int i = 0; i < 2; i++) {
 		struct record r = {.mode = S_IFREG | 0644,
 				   .nlink = 2,
@@ -352,7 +354,7 @@ static void link_key(struct fixture *f, const char *key, const char *name)
 		r.modified.main = r.created.main = mvcc_next_revision(f->m);
 		mvcc_put(f->m, &r);
 	}
-	end(f);
+	end_command(f);
 	record_done(&old);
 }
 
@@ -364,7 +366,7 @@ static void an_open_file_survives_a_snapshot_that_adds_a_hard_link(void **state)
 	put_large(p->behind, "b", /*fill=*/1);
 	put_large(&p->ahead, "b", /*fill=*/1);
 	assert_int_equal(mvcc_flush(p->behind->m), 0);
-	assert_int_equal(mvcc_get(p->behind->m, text("b"), LATEST, &open), 0);
+	assert_int_equal(mvcc_get(p->behind->m, text("b"), LATEST_REVISION, &open), 0);
 	uint64_t floor = put_file(&p->ahead, "x", "1");
 	link_key(&p->ahead, "b", "a");
 	compact_to(&p->ahead, floor);
@@ -397,7 +399,7 @@ static void *keep_reading(void *arg)
 	while (!atomic_load(&x->over)) {
 		struct record r = {0};
 		struct mvcc_list l = {0};
-		if (mvcc_get(m, text("large"), LATEST, &r)) {
+		if (mvcc_get(m, text("large"), LATEST_REVISION, &r)) {
 			atomic_fetch_add(&x->torn, 1);
 			continue;
 		}
@@ -407,7 +409,7 @@ static void *keep_reading(void *arg)
 		if (n != -ESTALE && (!same || got[0] < last))
 			atomic_fetch_add(&x->torn, 1);
 		last = n > 0 ? got[0] : last;
-		if (mvcc_list(m, text(""), LATEST, &l) || l.count == 0)
+		if (mvcc_list(m, text(""), LATEST_REVISION, &l) || l.count == 0)
 			atomic_fetch_add(&x->torn, 1);
 		mvcc_list_done(&l);
 		record_done(&r);

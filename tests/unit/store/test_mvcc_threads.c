@@ -63,7 +63,7 @@ static void *reader(void *arg)
 		revision = now;
 		snprintf(a, sizeof a, "a%02u", k);
 		snprintf(b, sizeof b, "b%02u", k);
-		uint64_t number = number_in(race, a, LATEST, &at);
+		uint64_t number = number_in(race, a, LATEST_REVISION, &at);
 		if (number < last[k])
 			fail_race(race, "a key went backwards", last[k], number);
 		last[k] = number;
@@ -104,10 +104,10 @@ static void write_pair(struct fixture *f, uint64_t number)
 	char a[16], b[16];
 	snprintf(a, sizeof a, "a%02u", (unsigned)(number % PAIRS));
 	snprintf(b, sizeof b, "b%02u", (unsigned)(number % PAIRS));
-	begin(f);
-	put(f, a, S_IFREG | 0600, &number, sizeof number);
-	put(f, b, S_IFREG | 0600, &number, sizeof number);
-	end(f);
+	begin_command(f);
+	put_key(f, a, S_IFREG | 0600, &number, sizeof number);
+	put_key(f, b, S_IFREG | 0600, &number, sizeof number);
+	end_command(f);
 }
 
 /* Waits for this many reads and commits. The threads may be slow to start, and the writer quick to
@@ -150,7 +150,8 @@ static void concurrent_reads_are_atomic_and_monotonic_during_commits(void **stat
 		char a[16];
 		uint64_t at;
 		snprintf(a, sizeof a, "a%02u", k);
-		assert_in_range(number_in(&race, a, LATEST, &at), COMMANDS - PAIRS + 1, COMMANDS);
+		assert_in_range(number_in(&race, a, LATEST_REVISION, &at), COMMANDS - PAIRS + 1,
+				COMMANDS);
 	}
 }
 
@@ -161,7 +162,7 @@ static void *block_reader(void *arg)
 	uint8_t *data = malloc(size);
 	while (!atomic_load(&race->over)) {
 		struct record r = {0};
-		if (mvcc_get(race->f->m, text("large"), LATEST, &r))
+		if (mvcc_get(race->f->m, text("large"), LATEST_REVISION, &r))
 			continue;
 		if (mvcc_read(race->f->m, &r, /*offset=*/0, data, size) != (ssize_t)size ||
 		    memchr(data, 0, size))
@@ -178,7 +179,7 @@ static void *block_reader(void *arg)
 static void write_large(struct fixture *f, uint64_t ino)
 {
 	static uint8_t data[MVCC_BLOCK_BYTES];
-	begin(f);
+	begin_command(f);
 	uint64_t rev = mvcc_next_revision(f->m);
 	struct record r = {
 		.ino = ino, .mode = S_IFREG | 0600, .nlink = 1, .version = 1, .key = text("large")};
@@ -188,7 +189,7 @@ static void write_large(struct fixture *f, uint64_t ino)
 	mvcc_put(f->m, &r);
 	for (uint32_t block = 0; block < 2; block++)
 		mvcc_put_block(f->m, ino, block, (struct span){data, sizeof data});
-	end(f);
+	end_command(f);
 }
 
 /* The test writes more than the write buffer holds, so the writer sometimes waits for the disk. */
@@ -218,7 +219,7 @@ static void buffered_writes_are_committed_without_a_flush(void **state)
 		mvcc_stats(f->m, &s);
 	}
 	assert_int_equal(s.commits, 1);
-	assert_string_equal(content(f, "k", LATEST), "v");
+	assert_string_equal(content_or_error(f, "k", LATEST_REVISION), "v");
 }
 
 int main(void)

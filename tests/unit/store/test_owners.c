@@ -19,9 +19,9 @@ static int step(struct world *w, uint32_t format, struct draft_step s)
 {
 	struct writer value = {0};
 	draft_step_encode(&value, &s);
-	const int err = RUN(w, .type = COMMAND_DRAFT, .lease.id = 77, .format = format,
-			    .value = span_of_writer(&value), .space.room = UINT64_MAX);
-	writer_free(&w->out.result.reply);
+	const int err = APPLY(w, .type = COMMAND_DRAFT, .lease.id = 77, .format = format,
+			      .value = span_of_writer(&value), .space.room = UINT64_MAX);
+	writer_free(&w->last_outcome.result.reply);
 	writer_free(&value);
 	return err;
 }
@@ -50,7 +50,7 @@ static void publish_file_of_ann(struct world *w)
 
 static void delete_key(struct world *w, const char *key)
 {
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text(key)), 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_DELETE, .key = text(key)), 0);
 }
 
 static const char *owner_of(struct world *w, const char *key)
@@ -68,7 +68,7 @@ static void format_9_refuses_owners_until_the_store_has_format_10(void **state)
 {
 	struct world *w = *state;
 	assert_int_equal(PUBLISH(w, MVCC_FORMAT_9, DIRECTORY("ann:ann")), -EINVAL);
-	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease.id = 77), 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_LEASE_REVOKE, .lease.id = 77), 0);
 	publish_file_of_ann(w);
 	assert_int_equal(PUBLISH(w, MVCC_FORMAT_9, DIRECTORY("bob:bob"), FILE_OF("t/f", "")), 0);
 	assert_string_equal(owner_of(w, "t"), "bob:bob");
@@ -98,15 +98,15 @@ static void each_way_to_replace_a_file_keeps_its_owner(void **state)
 {
 	struct world *w = *state;
 	publish_file_of_ann(w);
-	assert_int_equal(put(w, "t/new", "renamed over it"), 0);
-	assert_int_equal(rename_flags(w, "t/new", "t/f", NO_FLAGS), 0);
+	assert_int_equal(put_file(w, "t/new", "renamed over it"), 0);
+	assert_int_equal(rename_with_flags(w, "t/new", "t/f", NO_FLAGS), 0);
 	assert_string_equal(owner_of(w, "t/f"), "ann:staff");
-	assert_int_equal(rename_flags(w, "t/f", "t/f~", NO_FLAGS), 0);
-	assert_int_equal(put(w, "t/f", "created"), 0);
+	assert_int_equal(rename_with_flags(w, "t/f", "t/f~", NO_FLAGS), 0);
+	assert_int_equal(put_file(w, "t/f", "created"), 0);
 	assert_string_equal(owner_of(w, "t/f"), "ann:staff");
 	delete_key(w, "t/f");
-	assert_int_equal(put(w, "t/new", "renamed to the vacant name"), 0);
-	assert_int_equal(rename_flags(w, "t/new", "t/f", NO_FLAGS), 0);
+	assert_int_equal(put_file(w, "t/new", "renamed to the vacant name"), 0);
+	assert_int_equal(rename_with_flags(w, "t/new", "t/f", NO_FLAGS), 0);
 	assert_string_equal(owner_of(w, "t/f"), "ann:staff");
 	delete_key(w, "t/f");
 	assert_int_equal(PUBLISH(w, MVCC_FORMAT_10, DIRECTORY(""), FILE_OF("t/f", "")), 0);
@@ -119,7 +119,7 @@ static void a_renamed_file_keeps_its_own_owner(void **state)
 	assert_int_equal(PUBLISH(w, MVCC_FORMAT_10, DIRECTORY(""), FILE_OF("t/f", "ann:ann"),
 				 FILE_OF("t/secret", "root:root")),
 			 0);
-	assert_int_equal(rename_flags(w, "t/secret", "t/f", NO_FLAGS), 0);
+	assert_int_equal(rename_with_flags(w, "t/secret", "t/f", NO_FLAGS), 0);
 	assert_string_equal(owner_of(w, "t/f"), "root:root");
 }
 
@@ -128,8 +128,8 @@ static void a_name_has_no_owner_a_minute_after_its_deletion(void **state)
 	struct world *w = *state;
 	publish_file_of_ann(w);
 	delete_key(w, "t/f");
-	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/f"),
-			     .time_ns = mvcc_last_time(w->m) + 60 * SECOND),
+	assert_int_equal(APPLY(w, .type = COMMAND_PUT, .key = text("t/f"),
+			       .time_ns = mvcc_last_time(w->m) + 60 * SECOND),
 			 0);
 	assert_string_equal(owner_of(w, "t/f"), TREE_OWNER_NONE);
 }
@@ -140,8 +140,8 @@ static void a_name_of_root_stays_roots_in_a_users_directory(void **state)
 	assert_int_equal(
 		PUBLISH(w, MVCC_FORMAT_10, DIRECTORY("ann:ann"), FILE_OF("t/f", "root:root")), 0);
 	delete_key(w, "t/f");
-	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/f"),
-			     .time_ns = mvcc_last_time(w->m) + 60 * SECOND),
+	assert_int_equal(APPLY(w, .type = COMMAND_PUT, .key = text("t/f"),
+			       .time_ns = mvcc_last_time(w->m) + 60 * SECOND),
 			 0);
 	assert_string_equal(owner_of(w, "t/f"), "root:root");
 }
@@ -151,9 +151,9 @@ static void a_directory_that_is_removed_and_copied_back_keeps_its_owners(void **
 	struct world *w = *state;
 	publish_file_of_ann(w);
 	delete_key(w, "t/f");
-	assert_int_equal(RUN(w, .type = COMMAND_RMDIR, .key = text("t")), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_MKDIR, .key = text("t")), 0);
-	assert_int_equal(put(w, "t/f", "back"), 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_RMDIR, .key = text("t")), 0);
+	assert_int_equal(APPLY(w, .type = COMMAND_MKDIR, .key = text("t")), 0);
+	assert_int_equal(put_file(w, "t/f", "back"), 0);
 	assert_string_equal(owner_of(w, "t"), "ann:ann");
 	assert_string_equal(owner_of(w, "t/f"), "ann:staff");
 }
@@ -163,7 +163,7 @@ static void nothing_is_inherited_after_the_directory_has_changed_hands(void **st
 	struct world *w = *state;
 	publish_file_of_ann(w);
 	assert_int_equal(PUBLISH(w, MVCC_FORMAT_10, DIRECTORY("root:root")), 0);
-	assert_int_equal(put(w, "t/f", "secret"), 0);
+	assert_int_equal(put_file(w, "t/f", "secret"), 0);
 	assert_string_equal(owner_of(w, "t/f"), TREE_OWNER_NONE);
 }
 
@@ -174,14 +174,14 @@ static const char *owner_after_losing_history(struct world *w, uint8_t type, int
 	publish_file_of_ann(w);
 	delete_key(w, "t/f");
 	const uint64_t end = mvcc_revision(w->m) + (uint64_t)until;
-	assert_int_equal(put(w, "other", ""), 0);
+	assert_int_equal(put_file(w, "other", ""), 0);
 	cut_encode(&cuts, &(struct cut){text("t/f"), text("t/g"), 2, end, CUT_BUDGET});
-	assert_int_equal(type == COMMAND_CUT ? RUN(w, .type = type, .format = MVCC_FORMAT_10,
-						   .value = span_of_writer(&cuts))
-					     : RUN(w, .type = type, .compact.revision = end),
+	assert_int_equal(type == COMMAND_CUT ? APPLY(w, .type = type, .format = MVCC_FORMAT_10,
+						     .value = span_of_writer(&cuts))
+					     : APPLY(w, .type = type, .compact.revision = end),
 			 0);
 	writer_free(&cuts);
-	assert_int_equal(put(w, "t/f", "new"), 0);
+	assert_int_equal(put_file(w, "t/f", "new"), 0);
 	return owner_of(w, "t/f");
 }
 

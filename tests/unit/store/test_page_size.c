@@ -43,7 +43,7 @@ static void assert_counted(int page_bytes, size_t size)
 	assert_int_equal(mvcc_flush(w.m), 0);
 	mvcc_stats(w.m, &before);
 	for (int i = 0; i < FILES; i++)
-		assert_int_equal(put(&w, path("file%03d", i), content), 0);
+		assert_int_equal(put_file(&w, path("file%03d", i), content), 0);
 	assert_int_equal(mvcc_flush(w.m), 0);
 	mvcc_stats(w.m, &after);
 	world_end(&w);
@@ -102,7 +102,7 @@ static void a_store_with_large_pages_works_and_a_snapshot_of_it_has_small_ones(v
 	page_size_pretend(16 << 10);
 	assert_int_equal(lmdb_page_bytes(w->dir), 16 << 10);
 	world_open(w);
-	assert_int_equal(put(w, "f", "kept"), 0);
+	assert_int_equal(put_file(w, "f", "kept"), 0);
 	assert_int_equal(mvcc_flush(w->m), 0);
 	close_store(w);
 	assert_int_equal(lmdb_page_bytes(w->dir), 16 << 10);

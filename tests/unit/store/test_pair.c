@@ -75,7 +75,7 @@ static void start(uint64_t id)
 						   .answers = port_answers,
 						   .greeting = port_greeting};
 	*n = (struct node){.identity.id = id, .greeting = GREETING_KNOWS_PAIRS};
-	if (!net_at(net, id)->raft)
+	if (!net_node(net, id)->raft)
 		net_start(net, id);
 	n->membership = membership_new(&n->identity, ELECTION_MS, /*salt=*/id, &ports);
 	membership_start(n->membership, net_raft(net, id), raft_members_now(net_raft(net, id)));
@@ -189,7 +189,7 @@ static void member_keeps_its_vote_if_the_partner_is_full_or_silent(void **unused
 	assert_int_equal(hand_over(N1), -EHOSTUNREACH);
 	stop_member(N2);
 	assert_int_equal(hand_over(N1), -EHOSTUNREACH);
-	assert_string_equal(net_config(net, N1), "12");
+	assert_string_equal(net_member_ids(net, N1), "12");
 }
 
 static void learner_that_has_caught_up_is_not_promoted_as_it_exits(void **unused)
@@ -201,7 +201,7 @@ static void learner_that_has_caught_up_is_not_promoted_as_it_exits(void **unused
 	assert_int_equal(hand_over(N2), 0);
 	nodes[N2].full = false;
 	run_ms(1000);
-	assert_string_equal(net_config(net, N1), "1,learners=2");
+	assert_string_equal(net_member_ids(net, N1), "1,learners=2");
 }
 
 static void member_down_refuses_a_working_partner_a_wrong_name_and_no_force(void **unused)
@@ -215,7 +215,7 @@ static void member_down_refuses_a_working_partner_a_wrong_name_and_no_force(void
 	assert_int_equal(request(N1, (struct member_request){.type = MEMBER_DOWN, .target = "n2"}),
 			 -EPERM);
 	assert_non_null(strstr(reply, "add --force"));
-	assert_string_equal(net_config(net, N1), "12");
+	assert_string_equal(net_member_ids(net, N1), "12");
 }
 
 static void member_down_is_refused_on_the_member_that_handed_over(void **unused)

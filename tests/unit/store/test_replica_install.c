@@ -72,7 +72,7 @@ static void a_snapshot_does_not_commit_the_configuration_that_follows_it(void **
 	struct writer bytes = {0}, frame = {0};
 	struct raft *raft;
 	assert_int_equal(raft_new(&config, &raft), 0);
-	struct inflight *pending = inflight_new(1, 1, 1000000000, NULL);
+	struct inflight *pending = inflight_new(/*origin=*/1, /*epoch=*/1, 1000000000, NULL);
 	struct replica *r = replica_new(raft, pending, &ports);
 
 	raft_members_encode(&bytes, &four);

@@ -66,8 +66,8 @@ static void a_count_and_an_age_are_compared_by_what_they_keep(void **state)
 	const struct retain_option few = {.revisions = 3}, many = {.revisions = 20};
 
 	for (int days = 30; days > 0; days--)
-		assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("f"), .value = text("v"),
-				     .time_ns = NOW - days * DAY),
+		assert_int_equal(APPLY(w, .type = COMMAND_PUT, .key = text("f"), .value = text("v"),
+				       .time_ns = NOW - days * DAY),
 				 0);
 	assert_int_equal(mvcc_flush(w->m), 0);
 	assert_longest(w, few, many, many);

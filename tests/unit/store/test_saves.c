@@ -66,7 +66,7 @@ static int run_now(struct world *w, struct command c)
 	c.time_ns = now_ns += SECOND / 100;
 	c.author = (struct author){.known = true, .uid = w->uid, .node = "n1"};
 	c.write.truncate_to = c.type == COMMAND_WRITE ? 0 : COMMAND_NO_TRUNCATE;
-	return run(w, c);
+	return apply_command(w, c);
 }
 
 static void play_step(struct world *w, const char *step)
@@ -156,7 +156,7 @@ static int step(struct world *w, struct draft_step s)
 						.lease.id = 77,
 						.space.room = UINT64_MAX,
 						.value = {value.data, value.size}});
-	writer_free(&w->out.result.reply);
+	writer_free(&w->last_outcome.result.reply);
 	writer_free(&value);
 	return error;
 }
@@ -209,7 +209,7 @@ static void assert_the_old_file(struct world *w, size_t others)
 	assert_int_equal(list.count, 1 + others);
 	mvcc_list_done(&list);
 	assert_content(w, "d/f", "old");
-	assert_int_equal(stat_of(w, "d/f").mode, S_IFREG | 0644);
+	assert_int_equal(record_of(w, "d/f").mode, S_IFREG | 0644);
 }
 
 static void assert_previous(struct world *w, bool (*may_read)(struct content_walk *, uint64_t),
@@ -233,7 +233,7 @@ static uint64_t assert_log_has_one_save(struct world *w, const struct history *h
 	assert_true(span_equal(changes[at].key, text("d/f")));
 	assert_true(!h->other_name || span_equal(changes[at + 1].key, text(h->other_name)));
 	/* A file that the history makes without a chmod has the mode 0600. */
-	bool narrower = stat_of(w, "d/f").mode != (S_IFREG | 0644);
+	bool narrower = record_of(w, "d/f").mode != (S_IFREG | 0644);
 	assert_int_equal(changes[at].aspects, ASPECT_CONTENT | (narrower ? ASPECT_MODE : 0));
 	return changes[at].revision[NEW];
 }
@@ -388,13 +388,13 @@ static void finding_a_directorys_last_save_does_not_scan_later_revisions(void **
 	start_with_old_file_then(&w, "wait");
 	for (int i = 0; i < KEYS; i++) {
 		snprintf(key, sizeof(key), "d/%d", i);
-		assert_int_equal(put(&w, key, "x"), 0);
+		assert_int_equal(put_file(&w, key, "x"), 0);
 	}
 	/* The newest change is at the last key, which a search reaches after a pause. */
-	assert_int_equal(put(&w, "d/z", "x"), 0);
+	assert_int_equal(put_file(&w, "d/z", "x"), 0);
 	uint64_t newest = mvcc_revision(w.m);
 	for (int i = 0; i < LATER; i++)
-		assert_int_equal(put(&w, "other", "x"), 0);
+		assert_int_equal(put_file(&w, "other", "x"), 0);
 	struct save_walk walk = {
 		.m = w.m, .path = text("d"), .at = {mvcc_revision(w.m), 0}, .bytes_max = 1};
 	assert_int_equal(save_read(&walk, &s), 0);
@@ -413,11 +413,11 @@ static void mvcc_history_part_returns_a_prefix_of_the_history(void **state)
 	start_with_old_file_then(
 		&w, "write f 1; create g; write f 2; rm f; create g2; create f 3; write f 4");
 	for (uint64_t compact = 1; compact <= mvcc_revision(w.m); compact++) {
-		mvcc_begin(w.m, ++w.index, 1);
+		mvcc_begin(w.m, ++w.index, /*term=*/1);
 		mvcc_compact(w.m, compact);
-		mvcc_end(w.m, 0);
+		mvcc_end(w.m, /*time_ns=*/0);
 		assert_int_equal(mvcc_history(w.m, text("d/f"), &all, &count), 0);
-		assert_int_equal(mvcc_history_part(w.m, text("d/f"), 2, &part, &got), 0);
+		assert_int_equal(mvcc_history_part(w.m, text("d/f"), /*limit=*/2, &part, &got), 0);
 		assert_int_equal(got, count < 2 ? count : 2);
 		for (size_t i = 0; i < got; i++)
 			assert_int_equal(part[i].rev.main, all[i].rev.main);
@@ -457,9 +457,9 @@ static void a_save_whose_beginning_was_compacted_is_not_undone(void **state)
 		start_with_old_file_then(&w, cases[i].compacted);
 		const uint64_t compacted = mvcc_revision(w.m);
 		play(&w, cases[i].kept);
-		mvcc_begin(w.m, ++w.index, 1);
+		mvcc_begin(w.m, ++w.index, /*term=*/1);
 		mvcc_compact(w.m, compacted);
-		mvcc_end(w.m, 0);
+		mvcc_end(w.m, /*time_ns=*/0);
 		assert_int_equal(mvcc_flush(w.m), 0);
 		const char *path = cases[i].path;
 		query_changes(&w, path ? ASK_UNDO_PATH : ASK_UNDO_REVISION, path ? path : "",

@@ -16,9 +16,9 @@ static void write_sample_data(struct fixture *f)
 		char key[20];
 		snprintf(key, sizeof key, "file %d", i);
 		memset(large, 'a' + i % 26, sizeof large);
-		begin(f);
-		put(f, key, S_IFREG | 0644, large, sizeof large);
-		end(f);
+		begin_command(f);
+		put_key(f, key, S_IFREG | 0644, large, sizeof large);
+		end_command(f);
 	}
 }
 
@@ -43,7 +43,7 @@ static void an_export_is_complete_and_each_page_can_be_repeated(void **state)
 	uint64_t id = 0;
 	uint32_t sum = 0;
 	write_sample_data(f);
-	struct exports *d = export_new(f->m, f->dir, 1);
+	struct exports *d = export_new(f->m, f->dir, /*seed=*/1);
 	assert_int_equal(export_begin(d, /*now_ns=*/0, &id, &manifest), 0);
 	assert_int_equal(dump_manifest_decode((struct span){manifest.data, manifest.size}, &m), 0);
 	assert_int_equal(m.revision, mvcc_revision(f->m));
@@ -79,7 +79,7 @@ static void an_export_is_complete_and_each_page_can_be_repeated(void **state)
 static void exports_are_limited_in_number_and_expire_when_idle(void **state)
 {
 	struct fixture *f = *state;
-	struct exports *d = export_new(f->m, f->dir, 1);
+	struct exports *d = export_new(f->m, f->dir, /*seed=*/1);
 	struct writer w = {0};
 	uint64_t id, ids[EXPORT_MAX];
 	uint32_t sum;
@@ -138,7 +138,7 @@ static void a_stalled_export_releases_the_store_and_stays_whole(void **state)
 	uint64_t id = 0;
 	uint32_t sum = 0;
 	write_sample_data(f);
-	struct exports *d = export_new(f->m, f->dir, 1);
+	struct exports *d = export_new(f->m, f->dir, /*seed=*/1);
 	assert_int_equal(export_begin(d, /*now_ns=*/0, &id, &manifest), 0);
 	assert_int_equal(dump_manifest_decode((struct span){manifest.data, manifest.size}, &m), 0);
 	for (int more = 1; more;) {
@@ -158,7 +158,7 @@ static void a_stalled_export_releases_the_store_and_stays_whole(void **state)
 static void a_stalled_export_fails_if_it_cannot_spill_to_a_file(void **state)
 {
 	struct fixture *f = *state;
-	struct exports *d = export_new(f->m, "/dev/null", 1);
+	struct exports *d = export_new(f->m, "/dev/null", /*seed=*/1);
 	struct writer w = {0};
 	uint32_t sum;
 	uint64_t id = begin_dump(d, /*now_ns=*/0);

@@ -185,13 +185,13 @@ static int setup(void **state)
 		char key[32];
 		snprintf(key, sizeof key, "file %d", i % 700);
 		memset(content_of, 'a' + i % 26, sizeof content_of);
-		begin(&w->a);
-		put(&w->a, key, S_IFREG | 0644, content_of, sizeof content_of);
-		end(&w->a);
+		begin_command(&w->a);
+		put_key(&w->a, key, S_IFREG | 0644, content_of, sizeof content_of);
+		end_command(&w->a);
 	}
-	begin(&w->a);
+	begin_command(&w->a);
 	mvcc_put_meta(w->a.m, text("other"), text("meta"));
-	end(&w->a);
+	end_command(&w->a);
 	assert_int_equal(mvcc_flush(w->a.m), 0);
 	snprintf(w->data, sizeof w->data, "%.200s.sink", w->a.dir);
 	assert_int_equal(mkdir(w->data, 0700), 0);
@@ -264,7 +264,7 @@ static void assert_snapshot_received(struct world *w)
 	assert_int_equal(
 		mvcc_count(w->ready, (struct span){NULL, 0}, (struct span){NULL, 0}, 0, &keys), 0);
 	assert_int_equal(keys, 700);
-	assert_int_equal(mvcc_get(w->ready, text("file 299"), LATEST, &r), 0);
+	assert_int_equal(mvcc_get(w->ready, text("file 299"), LATEST_REVISION, &r), 0);
 	assert_int_equal(*(const char *)r.data.data, 'a' + 999 % 26);
 	record_done(&r);
 	assert_int_equal(mvcc_get_meta(w->ready, text("other"), &meta, &size), 0);

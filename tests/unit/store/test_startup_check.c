@@ -251,7 +251,7 @@ static void startup_keeps_entries_saved_after_an_installed_snapshot(void **state
 	open_log(f);
 	assert_int_equal(wal_reset(f->wal, /*index=*/100, /*term=*/3), 0);
 	assert_int_equal(
-		wal_save(f->wal, NULL,
+		wal_save(f->wal, /*hard=*/NULL,
 			 &(struct raft_entry){.term = 4, .index = 101, .size = 5, .data = f}, 1),
 		0);
 	stop_node(f);
@@ -309,7 +309,7 @@ static void startup_refuses_a_snapshot_older_than_the_start_of_the_log(void **st
 	open_log(f);
 	assert_int_equal(wal_reset(f->wal, /*index=*/200, /*term=*/3), 0);
 	assert_int_equal(
-		wal_save(f->wal, NULL,
+		wal_save(f->wal, /*hard=*/NULL,
 			 &(struct raft_entry){.term = 4, .index = 201, .size = 5, .data = f}, 1),
 		0);
 	stop_node(f);

@@ -211,7 +211,7 @@ static void a_value_larger_than_a_log_entry_takes_one_revision(void **state)
 	assert_int_equal(mvcc_revision(store_mvcc(s)), before + 1);
 	assert_int_equal(mvcc_get(store_mvcc(s), (struct span){"large", 5}, /*rev=*/0, &r), 0);
 	assert_int_equal(r.size, size);
-	assert_int_equal(mvcc_read(store_mvcc(s), &r, 0, back, size), size);
+	assert_int_equal(mvcc_read(store_mvcc(s), &r, /*offset=*/0, back, size), size);
 	assert_memory_equal(back, value, size);
 	record_done(&r);
 	store_close(s);
@@ -643,10 +643,10 @@ static void assert_open_reports_undecodable(const struct store_config *config)
 	struct store *s;
 	assert_int_equal(store_open(config, &s, &why), -EBADMSG);
 	assert_string_equal(why.text,
-			    path("%s/store/data.mdb: this version of tallyfs cannot decode a "
-				 "record that passes its checksum; "
-				 "see \"Damaged data\" in tallyctl help failures",
-				 data));
+			    formatted("%s/store/data.mdb: this version of tallyfs cannot decode a "
+				      "record that passes its checksum; "
+				      "see \"Damaged data\" in tallyctl help failures",
+				      data));
 	assert_int_equal(access(path("%s/store.damaged", data), F_OK), -1);
 }
 
@@ -741,7 +741,7 @@ static void a_file_that_cannot_be_read_shows_in_health(void **state)
 	store_status(s, &status);
 	assert_string_equal(status.health, "ok");
 	assert_int_equal(mvcc_get(store_mvcc(s), (struct span){"large", 5}, /*rev=*/0, &r), 0);
-	assert_int_equal(mvcc_read(store_mvcc(s), &r, 0, large, sizeof(large)), -EIO);
+	assert_int_equal(mvcc_read(store_mvcc(s), &r, /*offset=*/0, large, sizeof(large)), -EIO);
 	record_done(&r);
 	store_status(s, &status);
 	assert_string_equal(status.health, "this node's store is damaged: 'large' fails its "
@@ -936,7 +936,7 @@ static void a_leader_watches_leases_without_reading_its_disk(void **state)
 	loop_reads = 0;
 	store_submit(s, &grant, &w.op);
 	assert_int_equal(await(&w).error, 0);
-	assert_true(wait_until(has_no_leases, s, 20000));
+	assert_true(wait_until(has_no_leases, s, /*limit_ms=*/20000));
 	store_close(s);
 	assert_int_equal(loop_reads, 0);
 }

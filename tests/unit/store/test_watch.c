@@ -67,12 +67,12 @@ static void a_watch_reports_only_events_for_its_key_or_prefix(void **state)
 	watch_begin(x->h, &dir, text("d/"), WATCH_PREFIX, FROM_NOW);
 	watch_begin(x->h, &all, text(""), WATCH_PREFIX, FROM_NOW);
 	assert_false(watch_ready(x->h, &key));
-	put(w, "d/k", "1");
-	put(w, "d/kk", "1");
-	put(w, "other", "1");
-	rename_flags(w, "other", "d/k", 0);
-	rename_flags(w, "d/k", "away", 0);
-	RUN(w, .type = COMMAND_UNLINK, .key = text("d/kk"));
+	put_file(w, "d/k", "1");
+	put_file(w, "d/kk", "1");
+	put_file(w, "other", "1");
+	rename_with_flags(w, "other", "d/k", 0);
+	rename_with_flags(w, "d/k", "away", 0);
+	APPLY(w, .type = COMMAND_UNLINK, .key = text("d/kk"));
 	assert_string_equal(all_lines(x, &key),
 			    "2\tput\td/k\n5\trename\tother\td/k\n6\trename\td/k\taway\n");
 	assert_string_equal(all_lines(x, &dir), "2\tput\td/k\n3\tput\td/kk\n5\trename\tother\td/"
@@ -93,7 +93,7 @@ static void a_watch_can_start_at_a_past_or_future_revision(void **state)
 	struct watched *x = *state;
 	struct watch early, late;
 	for (int i = 0; i < 10; i++)
-		put(&x->w, "k", "x");
+		put_file(&x->w, "k", "x");
 	/* The early watch starts before the hub was created, so it reads from the store and later
 	 * from the ring. The late watch starts at a future revision. */
 	struct watch_hub *newer = watch_hub_new(x->w.m);
@@ -101,10 +101,10 @@ static void a_watch_can_start_at_a_past_or_future_revision(void **state)
 	watch_begin(newer, &early, text("k"), WATCH_EXACT_KEY, /*from=*/9);
 	assert_string_equal(all_lines(&y, &early), "9\tput\tk\n10\tput\tk\n11\tput\tk\n");
 	watch_begin(newer, &late, text("k"), WATCH_EXACT_KEY, /*from=*/13);
-	put(&x->w, "k", "x");
+	put_file(&x->w, "k", "x");
 	assert_false(watch_ready(newer, &late));
 	assert_string_equal(all_lines(&y, &late), "");
-	put(&x->w, "k", "x");
+	put_file(&x->w, "k", "x");
 	assert_string_equal(all_lines(&y, &late), "13\tput\tk\n");
 	assert_string_equal(all_lines(&y, &early), "12\tput\tk\n13\tput\tk\n");
 	watch_end(&early);
@@ -189,8 +189,8 @@ static void a_watch_from_a_compacted_revision_fails_with_enodata(void **state)
 	struct watch behind, ahead;
 	struct watch_hub *newer;
 	for (int i = 0; i < 6; i++)
-		put(&x->w, "k", "x");
-	assert_int_equal(RUN(&x->w, .type = COMMAND_COMPACT, .compact.revision = 5), 0);
+		put_file(&x->w, "k", "x");
+	assert_int_equal(APPLY(&x->w, .type = COMMAND_COMPACT, .compact.revision = 5), 0);
 	newer = watch_hub_new(x->w.m);
 	struct watched y = {.w = x->w, .h = newer};
 	struct watch_batch b = {.format = watch_format_line, .bytes_soft = 100, .bytes_hard = 1000};
@@ -224,13 +224,13 @@ static void listeners_wake_once_per_batch_with_changes(void **state)
 	watch_listen(x->h, &b.listener);
 	watch_hub_applied(x->h);
 	assert_int_equal(a.count, 0);
-	put(&x->w, "k", "1");
-	put(&x->w, "k", "2");
+	put_file(&x->w, "k", "1");
+	put_file(&x->w, "k", "2");
 	watch_hub_applied(x->h);
 	watch_hub_applied(x->h);
 	assert_int_equal(a.count, 1);
 	watch_unlisten(x->h, &a.listener);
-	put(&x->w, "k", "3");
+	put_file(&x->w, "k", "3");
 	watch_hub_applied(x->h);
 	assert_int_equal(a.count, 1);
 	assert_int_equal(b.count, 2);
@@ -285,7 +285,7 @@ static void many_watchers_each_see_every_revision_once_while_it_is_written(void 
 		assert_int_equal(pthread_create(&threads[i], NULL, follow, &all[i]), 0);
 	}
 	for (int i = 0; i < REVISIONS; i++)
-		assert_int_equal(put(&x->w, "k", "v"), 0);
+		assert_int_equal(put_file(&x->w, "k", "v"), 0);
 	for (int i = 0; i < WATCHERS; i++) {
 		pthread_join(threads[i], NULL);
 		assert_false(all[i].wrong);
