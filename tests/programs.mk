@@ -20,8 +20,8 @@ SLOWEST   := $(POWER) $(KERNEL) \
 	faults recovery)
 ALL_TESTS := $(SLOWEST) $(filter-out $(SLOWEST),$(CLUSTER) $(BUILD)/tests/sim/test_sim $(UNIT))
 # These tests repeat in rounds. `make check-all` runs a quarter of the rounds, `check-long` all.
-LONG      := $(patsubst %.c,$(BUILD)/%,$(shell grep -lw rounds tests/cluster/*/*.c)) \
-	$(BUILD)/tests/cluster/fs/test_lock_doubt
+SCALED    := $(or $(shell grep -lw scaled_count tests/cluster/*/*.c),$(error no test has rounds))
+LONG      := $(SCALED:%.c=$(BUILD)/%) $(BUILD)/tests/cluster/fs/test_lock_doubt
 SIM       := $(BUILD)/tests/sim/sim $(BUILD)/tests/sim/test_sim
 SIM_OBJ   := $(patsubst %.c,$(BUILD)/%.o,$(filter-out tests/sim/sim.c tests/sim/test_sim.c, \
 	$(wildcard tests/sim/*.c)) $(wildcard tests/lib/lincheck*.c) \
