@@ -15,6 +15,7 @@ void burst_note(struct burst *b, int64_t arrived_ns, int64_t now_ns)
 	b->last_ns = now_ns;
 }
 
+/* Counts a read. Returns when its burst began, or 0 if that is still too short for a lease. */
 int64_t burst_read(struct burst *b, int64_t arrived_ns, int64_t now_ns)
 {
 	burst_note(b, arrived_ns, now_ns);

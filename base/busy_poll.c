@@ -15,6 +15,7 @@ bool busy_poll_begin(struct busy_poll *b, int64_t limit_ns)
 	return true;
 }
 
+/* Returns true to keep polling. After a timeout, ever more of the following polls are skipped. */
 bool busy_poll_again(struct busy_poll *b, bool found)
 {
 	if (found) {

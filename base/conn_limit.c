@@ -155,6 +155,7 @@ static void inbound_sort(struct inbound *list, unsigned count)
 	qsort(list, count, sizeof(*list), highest_rank_first);
 }
 
+/* Returns the number of connections closed. It scans only if the count `accepted` has changed. */
 unsigned conn_limit_enforce(struct conn_limit *v, uint64_t accepted, int64_t now_ns)
 {
 	unsigned count;

@@ -37,7 +37,7 @@ static int64_t unit_ns(const char *name, size_t size)
 
 int duration_parse(const char *text, int64_t *ns)
 {
-	const bool bare = text[strspn(text, DIGITS)] == '\0';
+	const bool bare = text[strspn(text, DIGITS)] == '\0'; /* A bare number is seconds. */
 	bool overflows = false;
 	int64_t sum_ns = 0;
 

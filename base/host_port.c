@@ -21,8 +21,7 @@ static bool is_ipv6(const char *host)
 	return inet_pton(AF_INET6, host, &in6) == 1;
 }
 
-/* Accepts printable ASCII, except for the characters that delimit addresses in options and
- * lists. */
+/* Accepts printable ASCII, except for the delimiters of addresses in options and lists. */
 static bool is_name_or_ipv4(const char *host)
 {
 	for (const char *c = host; *c; c++)
@@ -95,6 +94,7 @@ int host_port_parse(const char *text, uint16_t default_port, char *out, size_t o
 	return host_port_format(host, port, out, out_size);
 }
 
+/* A word without a port may be a typo, so it is accepted only if it resolves. */
 int host_port_parse_known(const char *text, uint16_t default_port, char *out, size_t out_size)
 {
 	char numeric[HOST_PORT_NUMERIC_BYTES];
@@ -294,6 +294,7 @@ bool host_port_hides_loopback(const char *text, const char *numeric)
 	return is_loopback(numeric) && !is_loopback(text);
 }
 
+/* Debian's /etc/hosts maps the machine's own name to 127.0.1.1. */
 bool host_port_is_own_alias(const char *text, const char *numeric)
 {
 	return !is_loopback(text) && strncmp(numeric, "127.0.1.1:", 10) == 0;

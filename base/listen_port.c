@@ -1,4 +1,5 @@
-/* Decides where a TCP port listens, and checks again until it has its configured address. */
+/* Decides where a TCP port listens, and checks again until it has its configured address. A "wide"
+ * port listens on all addresses meanwhile. p->due_ns is 0 if no check is due. */
 #include "base/listen_port.h"
 
 #include "base/clock.h"

@@ -15,11 +15,9 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-/* The size of the cache of open /proc/PID/loginuid files. Threads that share a cache slot evict
- * each other's file, so many writers need many slots. */
+/* The size of the cache. Threads that share a slot evict each other's file. */
 #define SLOTS_MAX 128u
-/* The cached /proc/PID/loginuid descriptors take at most this fraction of the process's limit on
- * open files. */
+/* The cache takes at most this fraction of the process's limit on open files. */
 #define FD_LIMIT_PART 32u
 
 static struct slot {

@@ -23,6 +23,7 @@ static int check_failed(const struct check *c, const char *path, int error)
 	return error_fail(c->why, error, "%s: %s", path, strerror(-error));
 }
 
+/* Root trusts itself, the user behind sudo, and the owner of /. Other users check nothing. */
 bool path_trust_user(uid_t user)
 {
 	const char *sudo = getenv("SUDO_UID");

@@ -227,6 +227,7 @@ static bool share_a_key(const struct derived_keys *a, const struct derived_keys 
 	return false;
 }
 
+/* Replaces the keys, if the file has one that is in use. Returns their number, or an error. */
 int secret_reload(struct secret *s, const char *file, struct error *why)
 {
 	struct derived_keys *d;

@@ -5,6 +5,7 @@
 
 #include <string.h>
 
+/* A name that is too long or unprintable becomes "...", rather than a subtly wrong word. */
 struct shell_word shell_word(const char *name)
 {
 	const char *quote = !*name || strpbrk(name, " !\"#$&'()*;<>?[\\^`{|}~") ? "'" : "";

@@ -116,6 +116,7 @@ int datadir_lock(const char *data, int *fd, struct error *why)
 	return 0;
 }
 
+/* Sets space aside on XFS, which can't even create tallyctl's socket on a full disk. */
 void datadir_reserve_sockets(const char *data)
 {
 	char path[DATADIR_PATH_BYTES];
@@ -233,6 +234,7 @@ static int folder_move(const char *from_dir, const char *from, const char *to_di
 	return rc < 0 ? rc : dir_sync_entries(from_dir);
 }
 
+/* Moves the set-aside log and store, with the node file, to the first unused store.kept.N. */
 int datadir_keep_aside(const char *data)
 {
 	char kept[PATH_MAX + 32], from[DATADIR_PATH_BYTES], to[DATADIR_PATH_BYTES];
@@ -347,6 +349,7 @@ static int settle_recovery(const char *data)
 	return rc;
 }
 
+/* Finishes at startup a recovery, setting aside or snapshot switch that a crash interrupted. */
 int datadir_settle(const char *data)
 {
 	int rc = settle_recovery(data);

@@ -13,6 +13,7 @@ static const char *const names[] = {
 	"other_history", "erasing"};
 _Static_assert(sizeof(names) / sizeof(*names) == HEALTH_CODES, "one name per code, in order");
 
+/* Besides HEALTH_OK, these codes are only warnings: the node still serves normally. */
 bool health_is_ok(enum health_code code)
 {
 	return code == HEALTH_OK || code == HEALTH_MEMBER_FULL || code == HEALTH_HISTORY_QUOTA ||

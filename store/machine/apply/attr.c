@@ -36,16 +36,17 @@ static uint32_t mode_after_chmod(const struct command *c, const struct record *r
 	return (r->mode & S_IFMT) | (c->mode & (setgid ? 07777 : 07777 & ~S_ISGID));
 }
 
-/* Applies a chmod to the mode and the ACL. */
-static void set_mode(const struct command *c, struct change *at, bool setgid)
+/* Applies a chmod to the mode and, if the file has one, to the ACL. */
+static void set_mode(const struct command *c, struct change *at, bool may_setgid)
 {
 	struct record *r = &at->record;
 	struct writer xattrs = {0};
-	r->mode = mode_after_chmod(c, r, setgid);
+	r->mode = mode_after_chmod(c, r, may_setgid);
 	if (acl_chmod(r->xattrs, r->mode, &xattrs))
 		plan_set_xattrs(at, &xattrs);
 }
 
+/* Copies the attributes in `mask` (SET_*), except the size, from the command to the record. */
 void attr_set(struct plan *p, const struct command *c, uint32_t mask, struct change *at)
 {
 	struct record *r = &at->record;
@@ -97,6 +98,8 @@ static bool changes_nothing(const struct command *c, const struct record *now)
 	       (!(mask & SET_MODE) || chmod_keeps_acl(now));
 }
 
+/* Plans a chmod, chown, truncate or utimes. From format 10 on, a chmod or chown without effect
+ * makes no revision. p->target is the file whose attributes the caller gets back. */
 int apply_setattr(struct plan *p, const struct command *c)
 {
 	struct change *at;
@@ -115,7 +118,7 @@ int apply_setattr(struct plan *p, const struct command *c)
 	plan_update(p, at);
 	if (c->set.mask == 0)
 		attr_drop_privileges(c, &at->record);
-	at->attributes = !resized; /* True if the content is unchanged. */
+	at->attributes = !resized; /* True if only attributes change. */
 	/* truncate(2) updates the times even if the size stays the same. */
 	if (c->set.mask & SET_SIZE)
 		content_changed(c, &at->record);
@@ -123,7 +126,7 @@ int apply_setattr(struct plan *p, const struct command *c)
 	return 0;
 }
 
-static void put_xattrs(struct plan *p, struct change *at, struct writer *xattrs)
+static void plan_new_xattrs(struct plan *p, struct change *at, struct writer *xattrs)
 {
 	plan_update(p, at);
 	at->attributes = true;
@@ -165,7 +168,7 @@ int apply_setxattr(struct plan *p, const struct command *c)
 	bool same = acl && mode == at->record.mode &&
 		    span_equal(span_of_writer(&xattrs), at->record.xattrs);
 	if (err == 0 && !same)
-		put_xattrs(p, at, &xattrs);
+		plan_new_xattrs(p, at, &xattrs);
 	writer_free(&xattrs);
 	return err;
 }
@@ -179,7 +182,7 @@ int apply_removexattr(struct plan *p, const struct command *c)
 		return err;
 	err = xattrs_remove(at->record.xattrs, c->xattr_name, &xattrs);
 	if (err == 0)
-		put_xattrs(p, at, &xattrs);
+		plan_new_xattrs(p, at, &xattrs);
 	writer_free(&xattrs);
 	p->target = at;
 	/* Removing an ACL that does not exist succeeds, as on other file systems. */

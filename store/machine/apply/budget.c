@@ -1,6 +1,6 @@
 /* budget.c: refuses a command whose planned changes exceed the space limits (the budget) that it
- * carries. The ledger counts the bytes ever stored, and each user's recent history. A held save is
- * a write that is stored now and made visible later.
+ * carries. "Live" data is the current version of all files, and "growth" is its change in bytes.
+ * The ledger counts the bytes ever stored ("written"), and each user's recent history.
  *
  * The decision depends only on the command, the index and the ledger, so all nodes decide alike.
  * docs/design/quota.md has the rules and their reasons. */
@@ -15,7 +15,7 @@
  * frees. That is enough to update the link count under a few other hard links. */
 #define DELETION_EXTRA_BYTES (16u << 10)
 
-static uint64_t budget_stored(const struct plan_cost *cost)
+static uint64_t budget_stored_bytes(const struct plan_cost *cost)
 {
 	return cost->records + cost->blocks + cost->holes;
 }
@@ -35,7 +35,7 @@ static uint64_t budget_tombstones(const struct plan_cost *cost)
 static uint64_t budget_history_made(const struct plan_cost *cost, const struct command *c)
 {
 	bool in_advance = c->type == COMMAND_KV && c->format >= MVCC_FORMAT_7;
-	int64_t made = (int64_t)budget_stored(cost) - (in_advance ? 0 : cost->growth);
+	int64_t made = (int64_t)budget_stored_bytes(cost) - (in_advance ? 0 : cost->growth);
 	return (uint64_t)MAX(made, 0) + 2 * budget_tombstones(cost);
 }
 
@@ -45,10 +45,10 @@ static uint64_t budget_history_made(const struct plan_cost *cost, const struct c
 static bool budget_only_deletes(const struct plan *p)
 {
 	const struct plan_cost *cost = &p->cost;
-	bool ends = cost->freed_names > 0 ||
-		    (p->target && (p->target->record.size == 0 || p->target->attributes));
+	bool deletes = cost->freed_names > 0 ||
+		       (p->target && (p->target->record.size == 0 || p->target->attributes));
 	bool small = cost->records - cost->touches <= cost->freed_names + DELETION_EXTRA_BYTES;
-	return ends && cost->growth < 0 && cost->blocks == 0 && !cost->moves && small;
+	return deletes && cost->growth < 0 && cost->blocks == 0 && !cost->moves && small;
 }
 
 /* A limit of 0 means no limit. */
@@ -81,7 +81,7 @@ static bool budget_is_reserved(const struct plan *p, const struct command *c)
 	if (c->type != COMMAND_WRITE || !plan_hold_was_checked(p, c))
 		return false;
 	return c->uid == 0 || write_by_ino(c) || p->target->created ||
-	       budget_stored(&p->cost) <= p->hold.entry->cost;
+	       budget_stored_bytes(&p->cost) <= p->hold.entry->cost;
 }
 
 /* Returns the bytes that held saves may store beyond this plan, for all users and for the command's
@@ -99,32 +99,34 @@ static struct hold_usage budget_held(const struct plan *p, const struct command 
 
 /* Returns true if space is still plentiful, or else if the history that the command creates fits
  * its user's allowance. Each new key counts twice: for its tombstone and its directory's update. */
-static bool budget_keeps_history(struct plan *p, const struct command *c, uint64_t live,
-				 const struct hold_usage *held)
+static bool budget_allows_history(struct plan *p, const struct command *c, uint64_t live,
+				  const struct hold_usage *held)
 {
 	const struct command_budget *b = p->budget;
 	const struct ledger_state state = {b->capacity, live, p->time_ns,
 					   mvcc_compact_revision(p->m)};
-	uint64_t written = p->ledger->written + held->all.cost + budget_stored(&p->cost) +
+	uint64_t written = p->ledger->written + held->all.cost + budget_stored_bytes(&p->cost) +
 			   2 * budget_tombstones(&p->cost);
 	return written <= b->written_free ||
 	       ledger_admits(p->ledger, c->uid, held->own.cost + budget_history_made(&p->cost, c),
 			     state);
 }
 
+/* Returns true if the plan, plus the bytes in `more`, stays within the limits on the bytes ever
+ * stored, on the size of one revision, on live data, and on the user's history. */
 bool plan_budget_allows(struct plan *p, const struct command *c, struct hold_room more)
 {
 	const struct plan_cost *cost = &p->cost;
 	struct mvcc_stats stats;
 	const struct hold_usage held = budget_held(p, c, more.cost);
-	uint64_t written =
-		p->ledger->written + held.all.cost + budget_stored(cost) + budget_tombstones(cost);
+	uint64_t written = p->ledger->written + held.all.cost + budget_stored_bytes(cost) +
+			   budget_tombstones(cost);
 	if (!budget_is_within(written, p->budget->written_max) ||
 	    !budget_is_within(cost->records + cost->read, p->budget->revision_max))
 		return false;
 	mvcc_stats(p->m, &stats);
 	return budget_allows_growth(p, c->uid, stats.live_bytes, more.growth) &&
-	       budget_keeps_history(p, c, stats.live_bytes, &held);
+	       budget_allows_history(p, c, stats.live_bytes, &held);
 }
 
 int plan_check_budget(struct plan *p, const struct command *c)
@@ -143,14 +145,16 @@ int plan_check_budget(struct plan *p, const struct command *c)
 	return plan_budget_allows(p, c, (struct hold_room){0}) ? 0 : -ENOSPC;
 }
 
+/* Adds the plan's bytes to the ledger. Unless history is unlimited (capacity 0), also lets old
+ * charges fade, and charges the user for the history that the command creates. */
 void plan_commit_budget(struct plan *p, const struct command *c)
 {
 	const struct command_budget *b = p->budget;
 	struct ledger *l = p->ledger;
 	struct mvcc_stats stats;
-	if (budget_stored(&p->cost) == 0)
+	if (budget_stored_bytes(&p->cost) == 0)
 		return;
-	l->written += budget_stored(&p->cost) + budget_tombstones(&p->cost);
+	l->written += budget_stored_bytes(&p->cost) + budget_tombstones(&p->cost);
 	if (p->cost.replaces)
 		ledger_note_replaced(l, c->uid, mvcc_next_revision(p->m));
 	if (b->capacity > 0) {

@@ -1,6 +1,7 @@
 /* content.c: turns an edit of a file into new inline content or new blocks. Files up to
  * MVCC_INLINE_MAX are stored inline in their record. `cut` is the offset up to which the old
- * content survives. */
+ * content survives. "Kept" bytes are those that other writers have appended meanwhile, which the
+ * edit preserves. */
 #include "store/machine/apply/content.h"
 
 #include "base/alloc.h"
@@ -293,6 +294,7 @@ static int read_kept_tail(struct new_content *r)
 	return read_old(r, r->at->record.size - kept->size, r->at->content.kept, kept->size);
 }
 
+/* Plans the edit `e` of the file `at`. *changed is false if the edit has no effect. */
 int content_edit(struct plan *p, struct change *at, const struct edit *e, bool *changed)
 {
 	struct new_content r = {.p = p, .at = at};
@@ -303,7 +305,7 @@ int content_edit(struct plan *p, struct change *at, const struct edit *e, bool *
 	if (!*changed)
 		return 0;
 	if (r.rewrites)
-		at->record.rewritten = mvcc_revision(p->m) + 1; /* The last non-append. */
+		at->record.rewritten = mvcc_revision(p->m) + 1; /* This command's revision. */
 	r.compares = r.rewrites && !at->content.changed;
 	content_done(&at->content);
 	if (e->kept > 0 && (err = read_kept_tail(&r)) < 0)

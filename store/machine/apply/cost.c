@@ -1,5 +1,7 @@
-/* cost.c: sums up the bytes that a command's planned changes will store, and their effect on the
- * size of the live (current) data. A "follower" is a hard link that the command updates indirectly.
+/* cost.c: sums up in p->cost the bytes that a command's planned changes will store, and their
+ * effect on the size of the live (current) data ("growth"). A "follower" is a hard link that the
+ * command updates indirectly. In a struct cost_live, `name`, `content` and `xattrs` are the bytes
+ * of a key's record and of its file's blocks, and `names` is its number of hard links.
  *
  * The plan has no struct change for moved keys, recursively deleted keys, or the other hard
  * links of a file. These keys are counted during planning, and all other keys at the end. */
@@ -14,7 +16,7 @@
  * revision. */
 #define READ_PART 16u
 
-static int64_t cost_live_name(uint64_t record_cost)
+static int64_t cost_as_live_data(uint64_t record_cost)
 {
 	return (int64_t)MAX(record_cost, MVCC_KEY_COST);
 }
@@ -37,6 +39,7 @@ static void cost_unlink(struct plan *p, const struct cost_live *was)
 		p->cost.growth -= (int64_t)((was->content + was->xattrs) / was->names);
 }
 
+/* Counts a stored tombstone. p->cost.tombstones tracks those still to come, so it falls. */
 static void cost_tombstone(struct plan *p, struct span key, const struct cost_live *was)
 {
 	p->cost.records += cost_of_record(key.size);
@@ -48,7 +51,7 @@ static void cost_record(struct plan *p, const struct record *r, size_t key_size)
 {
 	uint64_t cost = cost_of_name(r, key_size);
 	p->cost.records += cost;
-	p->cost.growth += cost_live_name(cost);
+	p->cost.growth += cost_as_live_data(cost);
 	p->cost.read += cost_of_xattrs(r) / READ_PART;
 }
 
@@ -69,6 +72,7 @@ static int cost_check(const struct plan *p)
 	return most > 0 && p->cost.records + p->cost.read > most ? -ENOSPC : 0;
 }
 
+/* Counts the move of `r`, below a renamed directory, to a key of `to_size` bytes. */
 int plan_cost_move(struct plan *p, const struct record *r, size_t to_size)
 {
 	const struct cost_live was = cost_leave(p, r->key, r->ino);
@@ -121,6 +125,7 @@ static void cost_put(struct plan *p, const struct change *at)
 	uint64_t xattrs = cost_of_xattrs(r);
 	cost_record(p, r, at->key.size);
 	cost_content(p, at);
+	/* Large xattrs lie in blocks, which are stored again only if they may have changed. */
 	if (xattrs != file.xattrs || (at->xattrs.size > 0 && !at->created) || p->drafting)
 		p->cost.blocks += xattrs / (uint64_t)names;
 	p->cost.growth +=

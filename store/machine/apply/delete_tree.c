@@ -7,11 +7,9 @@
 struct deletion {
 	struct plan *p;
 	uint64_t count;
-	/* The length of the path of the directory that contains the deleted subtrees, and is not
-	 * deleted itself. */
+	/* The path length of the deleted tree's parent directory, which remains. */
 	size_t parent_size;
-	/* The number of subdirectories that are deleted directly below the remaining parent
-	 * directory, whose link count drops by as much. */
+	/* The number of that parent's deleted subdirectories, which lowers its link count. */
 	int32_t dirs;
 };
 
@@ -55,8 +53,8 @@ int plan_delete_tree(struct plan *p, struct change *parent, struct change *dir, 
 	below[dir->key.size] = '/';
 	/* Watchers expect the event for a directory before the events for its children. */
 	add_to_delete(&d, &dir->record);
-	int err = plan_check_read(
-		p, mvcc_range(p->m, prefix, after_prefix(prefix, end), 0, 0, add_to_delete, &d));
+	int err = plan_check_read(p, mvcc_range(p->m, prefix, after_prefix(prefix, end),
+						MVCC_NEWEST, 0, add_to_delete, &d));
 	if (err < 0)
 		return err;
 	plan_touch(parent, -d.dirs);

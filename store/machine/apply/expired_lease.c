@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+/* Returns true if `lease`, whose time has run out, may stay as an expired lease. */
 bool expired_lease_keeps_locks(struct plan *p, uint64_t lease)
 {
 	return leases_may_linger(p->leases, lease) && locks_uncontended(p->locks, lease) &&
@@ -24,6 +25,8 @@ static void add_if_expired(struct plan *p, const struct lock *want, uint64_t lea
 		lease_set_add(ended, lease);
 }
 
+/* Returns the verdict of locks_check for a LOCK, as if the leases that it adds to `ended` were
+ * gone: the expired ones that conflict, and more of them while the table is full (-ENOLCK). */
 int expired_lease_check_lock(struct plan *p, const struct command *c, struct lease_set *ended)
 {
 	const struct lock *want = &c->locking.lock;
@@ -42,6 +45,7 @@ int expired_lease_check_lock(struct plan *p, const struct command *c, struct lea
 	return verdict;
 }
 
+/* Returns true if there is room for a new lease, if need be by planning to end an expired one. */
 bool expired_lease_find_slot(struct plan *p)
 {
 	if (!leases_full(p->leases))

@@ -1,6 +1,7 @@
 /* hold.c: plans the commands that store, extend or publish a held save: a write that is durable but
  * not yet visible, because its file may still be open (store/machine/state/hold.h). Each command
- * that adds data to it is a "part".
+ * that adds data to it is a "part". A WRITE with WRITE_AS_HELD publishes the save without adding to
+ * it.
  *
  * A WRITE with WRITE_HOLD is planned like a normal WRITE, so it fails with the same errors. Then
  * the plan is dropped, and the command itself is stored. hold_room.c reserves the space for its
@@ -17,9 +18,9 @@
 /* After this many parts, the writing node must resend all the data in one command. */
 #define PARTS_MAX 1024u
 
-/* Builds the WRITE that publishes a held save on its writer's behalf. Returns false if the save
- * creates a file whose path is no longer valid. */
-static bool hold_plan_forced(struct plan *p)
+/* Builds in p->hold.forced the WRITE that publishes a held save on its writer's behalf. Returns
+ * false if the save creates a file whose path is no longer valid. */
+static bool hold_build_write(struct plan *p)
 {
 	struct plan_hold *ph = &p->hold;
 	struct command *c = &ph->forced;
@@ -34,13 +35,15 @@ static bool hold_plan_forced(struct plan *p)
 	return size > 0;
 }
 
+/* Sets p->hold.entry to the held save that `c` names, if any. Returns the command to plan: `c`, or
+ * the stored WRITE if `c` is a HOLD_END that publishes it. */
 const struct command *plan_hold_begin(struct plan *p, const struct command *c)
 {
 	struct plan_hold *ph = &p->hold;
 	struct hold_id id = c->hold.id;
 	if (id.number == 0)
 		return c;
-	if (id.origin == 0)
+	if (id.origin == 0) /* The save is the issuing node's own. */
 		id = (struct hold_id){c->id.origin, c->id.epoch, id.number};
 	ph->entry = hold_find(p->holds, &id);
 	if (c->type != COMMAND_HOLD_END || !ph->entry)
@@ -50,9 +53,10 @@ const struct command *plan_hold_begin(struct plan *p, const struct command *c)
 	if (c->hold.index != 0 && c->hold.index != ph->entry->index)
 		ph->entry = NULL;
 	bool publishes = ph->entry && c->hold.commits && ph->entry->parts > 0;
-	return publishes && hold_plan_forced(p) ? &ph->forced : c;
+	return publishes && hold_build_write(p) ? &ph->forced : c;
 }
 
+/* Reached only if the save is not published. plan_commit_hold then drops it. */
 int apply_hold_end(struct plan *p, const struct command *c)
 {
 	(void)p;
@@ -95,6 +99,8 @@ static int hold_prepend(struct plan *p, struct edit *e)
 	return 0;
 }
 
+/* Notes the ranges in `e` as the save's next part. If `c` publishes the save, adds those of the
+ * earlier parts to `e`. -ERANGE makes the writing node resend all data in one command. */
 int plan_hold_ranges(struct plan *p, const struct command *c, struct edit *e)
 {
 	struct plan_hold *ph = &p->hold;

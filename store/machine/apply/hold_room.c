@@ -19,6 +19,7 @@
 /* Held saves may together take 1/4 of the quota, in addition to the live data. */
 #define QUOTA_PART 4u
 
+/* Sums up the held saves of all users, and of `uid`, except the one that the command names. */
 struct hold_usage plan_hold_usage(const struct plan *p, uint32_t uid)
 {
 	struct hold_usage u = {0};

@@ -1,4 +1,5 @@
-/* import.c: plans and commits the revisions and leases that come from a snapshot of etcd. */
+/* import.c: plans and commits the revisions and leases that come from a snapshot of etcd. `like` is
+ * a template command that supplies their key directory, time, owner and author. */
 #include "store/machine/apply/import.h"
 
 #include "store/machine/apply/commands.h"
@@ -46,6 +47,8 @@ static void import_commit(struct plan *p, const struct command *like)
 	writer_free(&author);
 }
 
+/* Stores `r` under its own revision number, skipping any numbers before it. Returns a rough count
+ * of the records stored, or a negative errno with *failed at the index of the change. */
 int64_t apply_import(struct apply *a, const struct command *like, const struct import_revision *r,
 		     size_t *failed)
 {

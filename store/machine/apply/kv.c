@@ -83,7 +83,7 @@ static int kv_make_root(struct transaction *t, struct change **root)
 
 /* Finds the file type that t->path has in the plan, or 0 if the path is free. A path that this plan
  * deletes gets S_IFMT (unusable), because a command stores each path only once. */
-static int kv_type_at(struct transaction *t, uint32_t *type)
+static int kv_planned_type(struct transaction *t, uint32_t *type)
 {
 	struct mvcc_entry entry = {0};
 	const struct change *at = plan_find(t->p, kv_path(t));
@@ -95,9 +95,8 @@ static int kv_type_at(struct transaction *t, uint32_t *type)
 	return plan_check_read(t->p, err);
 }
 
-/* From format 8 on, a new key can't have the plain name of an editor's swap file, because clients
- * would not see it. Sets *type to S_IFMT (unusable) for such a t->path, unless an older key has
- * it. */
+/* From format 8 on, clients don't see files with the name of an editor's swap file. Sets *type to
+ * S_IFMT (unusable) for such a t->path, unless an older key has it. */
 static int kv_avoid_swap_name(struct transaction *t, uint32_t *type)
 {
 	struct mvcc_entry entry;
@@ -121,11 +120,11 @@ static int kv_append_segment(struct transaction *t, struct span segment, uint32_
 	uint32_t plain = S_IFMT, escaped;
 	size_t base = t->path.size;
 	int err;
-	/* A client's key "@copies/x" is no definition, so it gets the escaped name. */
+	/* "@copies" holds the settings of `tallyctl adopt`, so such a key is escaped. */
 	if (kv_segment_is_plain(segment) &&
 	    !(base == 0 && plan_protects_key(t->p, t->c, segment))) {
 		writer_raw(&t->path, segment.data, segment.size);
-		if ((err = kv_type_at(t, &plain)) == 0 && type == S_IFREG)
+		if ((err = kv_planned_type(t, &plain)) == 0 && type == S_IFREG)
 			err = kv_avoid_swap_name(t, &plain);
 		if (err < 0 || plain == type)
 			return err;
@@ -135,7 +134,7 @@ static int kv_append_segment(struct transaction *t, struct span segment, uint32_
 		t->path.size = base;
 	}
 	kv_segment_escape(segment, type, &t->path);
-	if ((err = kv_type_at(t, &escaped)) < 0 || escaped == type || plain != 0)
+	if ((err = kv_planned_type(t, &escaped)) < 0 || escaped == type || plain != 0)
 		return err;
 	t->path.size = base;
 	writer_raw(&t->path, segment.data, segment.size);
@@ -144,8 +143,8 @@ static int kv_append_segment(struct transaction *t, struct span segment, uint32_
 
 /* Finds or creates the entry of `parent` whose path is the first `size` bytes of t->path. A new
  * directory counts its entries, so that it can be removed once it is empty (implicit.c). */
-static int kv_enter(struct transaction *t, struct change *parent, size_t size, uint32_t type,
-		    struct change **out)
+static int kv_find_or_create_entry(struct transaction *t, struct change *parent, size_t size,
+				   uint32_t type, struct change **out)
 {
 	int err = plan_at_copy(t->p, (struct span){t->path.data, size}, out);
 	if (err < 0)
@@ -163,8 +162,8 @@ static int kv_enter(struct transaction *t, struct change *parent, size_t size, u
 
 /* Finds or creates the file of a key, and all directories above it. The inner loop is needed
  * because a long escaped segment is split over several nested directories. */
-static int kv_open(struct transaction *t, struct span key, struct change **parent,
-		   struct change **at)
+static int kv_find_or_create_file(struct transaction *t, struct span key, struct change **parent,
+				  struct change **at)
 {
 	int err = key.size > MVCC_KEY_MAX ? -ENAMETOOLONG : kv_make_root(t, at);
 	writer_set(&t->path, t->space.root.data, t->space.root.size);
@@ -180,8 +179,9 @@ static int kv_open(struct transaction *t, struct span key, struct change **paren
 			err = -ENAMETOOLONG;
 		for (; err == 0 && size <= t->path.size; size++)
 			if (size == t->path.size || t->path.data[size] == '/')
-				err = kv_enter(t, *parent = *at, size,
-					       size == t->path.size ? type : S_IFDIR, at);
+				err = kv_find_or_create_entry(t, *parent = *at, size,
+							      size == t->path.size ? type : S_IFDIR,
+							      at);
 		if (!slash)
 			break;
 		from = slash + 1;
@@ -223,7 +223,7 @@ static int kv_write(struct transaction *t, struct change *parent, struct change 
 static int kv_put(struct transaction *t, const struct kv_step *s)
 {
 	struct change *parent = NULL, *at = NULL;
-	int err = kv_open(t, s->range.key, &parent, &at);
+	int err = kv_find_or_create_file(t, s->range.key, &parent, &at);
 	if (err < 0)
 		return err;
 	at->lease = s->flags & KV_KEEP_LEASE ? at->record.lease : (uint64_t)s->number;
@@ -348,7 +348,7 @@ int apply_kv(struct plan *p, const struct command *c)
 static int kv_import_put(struct transaction *t, const struct import_change *change)
 {
 	struct change *parent = NULL, *at = NULL;
-	int err = kv_open(t, change->key, &parent, &at);
+	int err = kv_find_or_create_file(t, change->key, &parent, &at);
 	if (err < 0 || (err = kv_write(t, parent, at, change->value)) < 0)
 		return err;
 	at->created = false;
@@ -364,7 +364,7 @@ static int kv_import_delete(struct transaction *t, struct span key)
 	struct mvcc_entry entry = {0};
 	writer_clear(&t->path);
 	int err = kv_find(&t->space, key, t->revision, &t->path, &entry);
-	if (err < 0 || entry.type == 0)
+	if (err < 0 || entry.type == 0) /* Deleting a missing key does nothing. */
 		return plan_check_read(t->p, err);
 	entry.path = kv_path(t);
 	return kv_delete_file(t, &entry);

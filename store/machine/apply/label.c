@@ -1,13 +1,15 @@
 /* label.c: applies COMMAND_LABEL, which issues or revokes a label (the hierarchical name under
  * which a mirror gets access). It also sets the random "birth" number that distinguishes this
- * cluster from a wiped one, and changes the registry of join tokens and mirrors. */
+ * cluster from a wiped one, and changes the registry of join tokens and mirrors. A table records
+ * the revoked labels, each with the time ("stamp") of its revocation. */
 #include "store/machine/apply/commands.h"
 #include "store/machine/state/registry.h"
 
 #include <errno.h>
 #include <string.h>
 
-/* Checks a label's encoded paths (c->value). A new label must also fit within the limit. */
+/* Checks the encoded paths (c->value) that a label may read. An issued label may be issued again,
+ * but a new one must fit within LABELS_ISSUED_MAX. */
 static int plan_issue(struct plan *p, const struct command *c)
 {
 	struct writer names = {0};

@@ -1,4 +1,6 @@
-/* lease.c: grants, renews and revokes leases, and tracks the keys that are attached to them. */
+/* lease.c: grants, renews and revokes leases, and tracks the keys that are attached to them.
+ * leases_renewals() is 0 if a lease does not exist. Only the leases of etcd's clients have a
+ * "scope". p->done is the count in the command's result. */
 #include "store/machine/apply/commands.h"
 #include "store/machine/state/lease.h"
 
@@ -9,7 +11,7 @@ int apply_lease_grant(struct plan *p, const struct command *c)
 	uint32_t ttl_s;
 	if (c->lease.id == 0 || c->lease.ttl_s == 0 || c->lease.ttl_s > LEASE_TTL_S_MAX)
 		return -EINVAL;
-	if (leases_renewals(p->leases, c->lease.id, &ttl_s) > 0) /* 0 if there is no such lease. */
+	if (leases_renewals(p->leases, c->lease.id, &ttl_s) > 0)
 		return -EEXIST;
 	/* etcd's leases (with a scope) have their own limit. Others may evict an expired lease. */
 	if (c->lease.scope ? leases_full_for_scopes(p->leases) : !expired_lease_find_slot(p))
@@ -103,6 +105,7 @@ static void move_attached(struct plan *p)
 	writer_free(&attached);
 }
 
+/* Attaches a changed key to its new lease, or detaches a deleted, new or overwritten one. */
 void plan_commit_lease(struct plan *p, const struct change *at)
 {
 	if (at->action == CHANGE_PUT && at->lease != 0)

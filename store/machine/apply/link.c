@@ -30,6 +30,7 @@ static bool has_links(const struct record *r)
 	return r->nlink > 1 && !S_ISDIR(r->mode);
 }
 
+/* Notes a file with hard links for plan_links. `at` is NULL if this name is deleted or moved. */
 void plan_note_link(struct plan *p, const struct record *r, struct change *at)
 {
 	if (has_links(r))
@@ -72,7 +73,7 @@ struct group {
 	 * removes or moves links. */
 	const struct linked *put;
 	struct mvcc_list names; /* The names of the file before the command. */
-	uint32_t left;          /* The number of names that the file has after the command. */
+	uint32_t nlink;         /* The number of names that the file has after the command. */
 };
 
 static bool is_moved(const struct plan *p, struct span key)
@@ -112,7 +113,7 @@ static int plan_followers(const struct group *g)
 		if (err < 0)
 			return err;
 		writer_u32(&p->followers, g->put ? (uint32_t)(g->put - p->linked) : UINT32_MAX);
-		writer_u32(&p->followers, g->left);
+		writer_u32(&p->followers, g->nlink);
 		writer_bytes(&p->followers, key.data, key.size);
 	}
 	return 0;
@@ -124,7 +125,7 @@ static int plan_link_group(struct plan *p, const struct linked *items, size_t co
 {
 	struct group g = {.p = p, .ino = items[0].ino};
 	for (size_t i = 0; i < count; i++) {
-		if (items[i].at && g.put)
+		if (items[i].at && g.put) /* A command may write through only one name. */
 			return -EINVAL;
 		if (items[i].at)
 			g.put = &items[i];
@@ -133,10 +134,10 @@ static int plan_link_group(struct plan *p, const struct linked *items, size_t co
 	if (err < 0)
 		return err;
 	for (size_t i = 0; i < g.names.count; i++)
-		g.left += name_survives(&g, link_name_key(&g.names.names[i]));
+		g.nlink += name_survives(&g, link_name_key(&g.names.names[i]));
 	if (g.put) {
-		g.left += g.put->at->created;
-		g.put->at->record.nlink = g.left;
+		g.nlink += g.put->at->created;
+		g.put->at->record.nlink = g.nlink;
 	}
 	err = plan_followers(&g);
 	mvcc_list_done(&g.names);

@@ -1,5 +1,6 @@
 /* lock.c: applies file lock commands. It also "fences" writes: a write made under a lock fails with
- * EIO once that lock's lease has ended, because another process may hold the lock by then. */
+ * EIO once that lock's lease has ended, because another process may hold the lock by then. p->done
+ * is the count in the command's result (command.h). */
 #include "base/assertion.h"
 #include "store/machine/apply/commands.h"
 #include "store/machine/state/lock.h"
@@ -12,6 +13,7 @@ static bool lock_lease_ended(struct plan *p, uint64_t lease)
 	return leases_renewals(p->leases, lease, &ttl_s) == 0;
 }
 
+/* A WRITE names the lease of its locks in lease.id, and other commands in checks.fence. */
 int plan_check_fence(struct plan *p, const struct command *c)
 {
 	if (c->checks.fence && lock_lease_ended(p, c->checks.fence))
@@ -31,6 +33,7 @@ int apply_lock(struct plan *p, const struct command *c)
 	return 0;
 }
 
+/* Unlocking a range can fail, as it may split a lock. Unlocking a whole file handle can't. */
 int apply_unlock(struct plan *p, const struct command *c)
 {
 	if (lock_lease_ended(p, c->locking.lock.lease))

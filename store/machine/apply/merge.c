@@ -74,6 +74,8 @@ static uint32_t merge_mode(const struct record *there, const struct record *made
 	return narrows ? there->mode & (made->mode | ~077u) : there->mode;
 }
 
+/* Returns 0 if `made` may merge into `there`, and otherwise -EEXIST or -EISDIR. Returns -EAGAIN if
+ * the answer depends on groups of the caller that the command does not list. */
 int merge_check(const struct command *c, const struct record *dir, const struct record *there,
 		const struct record *made)
 {
@@ -89,8 +91,8 @@ int merge_check(const struct command *c, const struct record *dir, const struct 
 	if (merge_discloses(dir, there, merge_mode(there, made), made) ||
 	    merge_is_foreign(dir, there, made))
 		return -EEXIST;
-	if (c->write.shared &&
-	    !merge_has_same_access(c, there, made)) /* Others have used `made`. */
+	/* write.shared means that other users have already used `made`. */
+	if (c->write.shared && !merge_has_same_access(c, there, made))
 		return -EEXIST;
 	int err = caller->uid != 0 && caller->uid != there->uid
 			  ? credentials_permit(caller, there, R_OK | W_OK)

@@ -1,10 +1,12 @@
-/* name.c: plans mkdir, mknod, symlink, rmdir, unlink and a client's delete. */
+/* name.c: plans mkdir, mknod, symlink, rmdir, unlink and a client's delete. A `struct change` is
+ * the planned state of one key, which is `live` if the key exists. */
 #include "store/machine/apply/commands.h"
 
 #include <errno.h>
 #include <string.h>
 
-/* Rewrites `key` to the current path of its directory `ino`, which may have been renamed. */
+/* Rewrites `key` to the current path of its directory `ino`, which may have been renamed. The bytes
+ * go to `path`. If the directory is gone, `key` stays, and check_dir refuses it. */
 static void resolve_dir(struct mvcc *m, uint64_t ino, struct span *key, char *path)
 {
 	char name[MVCC_KEY_MAX + 1];

@@ -1,6 +1,8 @@
 /* reserve.c: reserves names for open(2) with O_CREAT. The reservation decides at open whose file
  * gets the name, although the file is created only at close. Reservations expire, and each has a
- * "weight" in the table that grows with the length of its path. */
+ * "weight" in the table that grows with the length of its path. A slot is "live" until its
+ * reservation expires. A lookup gives RESERVATIONS_MAX for "no slot". p->unreserved lists the slots
+ * to free. */
 #include "base/assertion.h"
 #include "store/machine/apply/commands.h"
 #include "store/machine/command/acl.h"
@@ -27,6 +29,7 @@ static bool slot_is_live(const struct plan *p, uint32_t slot)
 	return reservation_is_live(&p->reservations->slots[slot], p->dedup, p->time_ns);
 }
 
+/* Returns another caller's live reservation of `key`, or NULL. */
 const struct reservation *plan_reserved(struct plan *p, const struct command *c, struct span key)
 {
 	const struct reservations *all = p->reservations;
@@ -198,6 +201,8 @@ static struct record announced_record(const struct command *c, const struct reco
 	return r;
 }
 
+/* Builds the record of the empty file that `r` announces in `dir`, with its xattrs in `xattrs`. The
+ * reservation has only a checksum of the ACL, so this fails if the default ACL has changed. */
 int reserved_record(const struct reservation *r, const struct record *dir, struct record *out,
 		    struct writer *xattrs)
 {
@@ -258,7 +263,7 @@ static int plan_renewal(struct plan *p, const struct command *c)
 	if (slot == RESERVATIONS_MAX || !slot_is_live(p, slot))
 		return -ENOENT;
 	p->renewed = &p->reservations->slots[slot];
-	p->bequeaths = c->reserve.flags & RESERVE_BEQUEATHS;
+	p->bequeaths = c->reserve.flags & RESERVE_BEQUEATHS; /* It will survive a restart. */
 	return 0;
 }
 

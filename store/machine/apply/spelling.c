@@ -32,7 +32,7 @@ static int spelling_check_path(struct plan *p, const struct command *c, struct s
 	if ((type != S_IFREG && type != S_IFDIR) || !kv_other_spelling(path, type, other))
 		return 0;
 	const struct span key = {other->data, other->size};
-	/* Definitions are no etcd keys, so the escaped name must not block them. */
+	/* The files of `tallyctl adopt` are no etcd keys, so an escaped name can't block them. */
 	if (plan_protects_key(p, c, path) || plan_protects_key(p, c, key))
 		return 0;
 	uint32_t uid = c->checks.rights.caller.uid;

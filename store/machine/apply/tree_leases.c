@@ -1,5 +1,7 @@
 /* tree_leases.c: finds the entries of a draft (the tree prepared by a publish or rollback) that its
- * commit must skip ("leave") because of a lease. A "living" key is one that has a lease now.
+ * commit must skip ("leave") because of a lease. A "living" key is one that has a lease now. `left`
+ * marks a skipped file, in the entry of its first hard link (w->first). A TREE_PAST entry refers to
+ * an old revision; others were uploaded.
  *
  * A key with a lease shows that its owner is alive. A commit that deleted a living key would give
  * its lock to a second holder. A commit that stored such a key would store it without the lease,
@@ -93,14 +95,14 @@ static int swap_stop_at_leased(void *ctx, const struct record *r)
 static bool swap_is_kept_by_lease(struct swap *s, struct span key, uint32_t mode)
 {
 	struct living_search search = {.leases = s->p->leases};
-	struct record now = swap_record_at(s, key, 0);
+	struct record now = swap_record_at(s, key, MVCC_NEWEST);
 	bool same_type = (now.mode & S_IFMT) == (mode & S_IFMT);
 	record_done(&now);
 	if (!same_type)
 		return false;
 	const struct wanted *w = swap_find(s, key);
-	plan_check_read(s->p,
-			tree_each(s->p->m, key, (struct span){0}, 0, swap_stop_at_leased, &search));
+	plan_check_read(s->p, tree_each(s->p->m, key, (struct span){0}, MVCC_NEWEST,
+					swap_stop_at_leased, &search));
 	return search.found || (w && swap_leaves(s, w));
 }
 

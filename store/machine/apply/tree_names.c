@@ -88,12 +88,13 @@ static int names_check_child(void *ctx, const struct record *r)
 static int names_check_children(struct swap *s, const struct names *n, struct span dir)
 {
 	struct children c = {.swap = s, .names = n};
-	int err = plan_check_read(
-		s->p, tree_each(s->p->m, dir, (struct span){0}, 0, names_check_child, &c));
+	int err = plan_check_read(s->p, tree_each(s->p->m, dir, (struct span){0}, MVCC_NEWEST,
+						  names_check_child, &c));
 	return err == 0 && c.unlisted ? -ENOTEMPTY : err;
 }
 
-static bool names_are_unconfirmed(const struct drafts *drafts, struct span key)
+/* Returns true if `key` lies in a published tree whose automatic rollback is pending. */
+static bool key_is_unconfirmed(const struct drafts *drafts, struct span key)
 {
 	for (const struct draft *d = drafts->all; d < drafts->all + drafts->count; d++)
 		if (d->undo_ns != 0 && tree_has(d->path, key))
@@ -107,13 +108,13 @@ static int names_add(struct swap *s, const struct names *n, const struct draft_n
 		     const struct drafts *drafts)
 {
 	struct record now = {0}, then = {0};
-	int err = names_get(s, name->key, 0, &now);
+	int err = names_get(s, name->key, MVCC_NEWEST, &now);
 	if (err == 0)
 		err = names_get(s, name->key, name->revision, &then);
 	if (err == 0 && now.modified.main != name->expected)
 		err = -ESTALE;
 	if (err == 0 && now.modified.main != then.modified.main &&
-	    names_are_unconfirmed(drafts, name->key))
+	    key_is_unconfirmed(drafts, name->key))
 		err = -EALREADY;
 	if (err == 0 && then.mode != 0)
 		err = names_add_wanted(s, name, &then);

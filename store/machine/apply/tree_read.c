@@ -49,6 +49,7 @@ static int swap_by_file(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
+/* Points the hard links of each file (equal entry.file, not 0) at the first, which counts them. */
 int swap_join_names(struct swap *s)
 {
 	struct wanted **linked = xcalloc((size_t)s->count + 1, sizeof(*linked));
@@ -69,6 +70,8 @@ int swap_join_names(struct swap *s)
 	return err;
 }
 
+/* Fills s->wanted from the old revision for a rollback, and otherwise from the uploaded list. An
+ * entry with only digests of its content is for comparing, and can't be stored. */
 int swap_read(struct swap *s, const struct command *c)
 {
 	/* 0.8.0 takes an entry with an owner for malformed, but has no store of format 10. */
@@ -95,6 +98,8 @@ int swap_read(struct swap *s, const struct command *c)
 	return reader_done(&r) ? swap_join_names(s) : -EINVAL;
 }
 
+/* Reads a record. An old directory whose entries are cut gives -ENODATA, because nodes sweep at
+ * different times, and so may differ in that record. */
 int swap_get(struct swap *s, struct span key, uint64_t revision, struct record *out)
 {
 	const int err = plan_check_read(s->p, mvcc_get(s->p->m, key, revision, out));
@@ -105,6 +110,7 @@ int swap_get(struct swap *s, struct span key, uint64_t revision, struct record *
 	return -ENODATA;
 }
 
+/* Builds the record that `w` should get. A TREE_PAST entry takes its content from w->revision. */
 int swap_record(struct swap *s, const struct wanted *w, struct record *out)
 {
 	const struct tree_entry *e = &w->entry;

@@ -28,6 +28,7 @@ void auth_change_encode(struct writer *w, const struct auth_change *change)
 	writer_bytes(w, change->grant.end.data, change->grant.end.size);
 }
 
+/* After the action, two u8 fields and five string lengths are all zero. */
 struct span auth_change_force_disable(void)
 {
 	static const uint8_t encoded[3 + 5 * sizeof(uint32_t)] = {AUTH_FORCE_DISABLE};
@@ -78,10 +79,10 @@ static int enable(struct auth_state *s, const struct auth_change *change)
 	if (s->enabled)
 		return UNCOUNTED;
 	if (!root || !auth_user_has_role(root, AUTH_ROOT))
-		return root ? -ENODATA : -ESRCH;
+		return root ? -ENODATA : -ESRCH; /* The role or the user is missing. */
 	s->enabled = true;
 	memcpy(s->secret, change->secret.data, sizeof(s->secret));
-	return UNCOUNTED;
+	return UNCOUNTED; /* As in etcd. */
 }
 
 static int disable(struct auth_state *s, const struct auth_change *change)

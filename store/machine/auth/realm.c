@@ -1,5 +1,6 @@
 /* realm.c: a realm is a read-only, reference-counted copy of the etcd users and roles of one key
- * directory. Each role's grants are merged into sorted intervals, for fast permission checks. */
+ * directory. Each role's grants are merged into sorted intervals, for fast permission checks. A
+ * range is "open" if it has no upper end. */
 #include "store/machine/auth/realm.h"
 
 #include "base/alloc.h"
@@ -122,6 +123,8 @@ static bool has_grant_between(const struct auth_realm *r, const struct auth_user
 	return false;
 }
 
+/* Returns true if the user's roles together grant `access` to the whole range. Each round extends
+ * the covered part by the intervals that contain its end. */
 bool auth_realm_covers(const struct auth_realm *r, const struct auth_user *u,
 		       enum auth_access access, const struct kv_range *range)
 {

@@ -1,8 +1,11 @@
-/* rights.c: etcd's rules for the rights that keys, leases and transactions need. */
+/* rights.c: etcd's rules for the rights that keys, leases and transactions need. A step's `number`
+ * is the lease of a put, and `reads` means that it returns the previous value. */
 #include "store/machine/auth/rights.h"
 
 #include <errno.h>
 
+/* A root is `closed` if authentication is enabled for a directory above or below it. A token is
+ * invalid if it was issued before its user's `generation`, an auth revision. */
 int auth_rights_of(const struct auth_view *v, const struct command_client *client,
 		   struct auth_rights *out)
 {
@@ -31,6 +34,7 @@ bool auth_allows(const struct auth_rights *r, enum auth_access access, const str
 	       (access == AUTH_READ || auth_realm_covers(r->realm, r->user, AUTH_WRITE, range));
 }
 
+/* Returns true if the client has `access` to every key that is attached to the lease `id`. */
 bool auth_allows_lease(const struct auth_rights *r, enum auth_access access, struct leases *leases,
 		       uint64_t id)
 {
@@ -40,7 +44,7 @@ bool auth_allows_lease(const struct auth_rights *r, enum auth_access access, str
 	bool allowed = true;
 	if (auth_allows(r, access, &all_keys))
 		return true;
-	leases_get(leases, id, 0, &(uint32_t){0}, &(int64_t){0}, &paths);
+	leases_get(leases, id, 0, &(uint32_t){0}, &(int64_t){0}, &paths); /* Ignore the times. */
 	for (struct reader in = reader_over(paths.data, paths.size);
 	     allowed && reader_left(&in) > 0;) {
 		size_t size =

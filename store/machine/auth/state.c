@@ -77,7 +77,8 @@ static bool auth_name_valid(struct span name)
 
 /* Searches a sorted array whose elements begin with their name. Returns the element, or NULL. *at
  * receives the index at which the name is or belongs. */
-static void *search(const void *array, uint32_t count, size_t size, struct span name, uint32_t *at)
+static void *search_by_name(const void *array, uint32_t count, size_t size, struct span name,
+			    uint32_t *at)
 {
 	uint32_t low = 0, high = count;
 	while (low < high) {
@@ -98,7 +99,7 @@ static void *search(const void *array, uint32_t count, size_t size, struct span 
 }
 
 /* Opens a gap at index `at`, and returns the array, which doubles when *count is a power of two. */
-static void *insert(void *array, uint32_t *count, size_t size, uint32_t at)
+static void *open_gap(void *array, uint32_t *count, size_t size, uint32_t at)
 {
 	if ((*count & (*count - 1)) == 0)
 		array = xrealloc(array, (*count ? 2 * (size_t)*count : 1) * size);
@@ -111,19 +112,19 @@ static void *insert(void *array, uint32_t *count, size_t size, uint32_t at)
 struct auth_user *auth_find_user(const struct auth_state *s, struct span name)
 {
 	uint32_t at;
-	return search(s->users, s->users_count, sizeof(*s->users), name, &at);
+	return search_by_name(s->users, s->users_count, sizeof(*s->users), name, &at);
 }
 
 struct auth_role *auth_find_role(const struct auth_state *s, struct span name)
 {
 	uint32_t at;
-	return search(s->roles, s->roles_count, sizeof(*s->roles), name, &at);
+	return search_by_name(s->roles, s->roles_count, sizeof(*s->roles), name, &at);
 }
 
 bool auth_user_has_role(const struct auth_user *u, struct span role)
 {
 	uint32_t at;
-	return search(u->roles, u->roles_count, sizeof(*u->roles), role, &at);
+	return search_by_name(u->roles, u->roles_count, sizeof(*u->roles), role, &at);
 }
 
 int auth_add_user(struct auth_state *s, struct span name, struct span hash, enum auth_login login)
@@ -131,11 +132,11 @@ int auth_add_user(struct auth_state *s, struct span name, struct span hash, enum
 	uint32_t at;
 	if (!auth_name_valid(name) || hash.size > AUTH_HASH_MAX)
 		return -EINVAL;
-	if (search(s->users, s->users_count, sizeof(*s->users), name, &at))
+	if (search_by_name(s->users, s->users_count, sizeof(*s->users), name, &at))
 		return -EEXIST;
 	if (!has_room(s, name.size + hash.size))
 		return -ENOSPC;
-	s->users = insert(s->users, &s->users_count, sizeof(*s->users), at);
+	s->users = open_gap(s->users, &s->users_count, sizeof(*s->users), at);
 	s->users[at] = (struct auth_user){.no_password = login == AUTH_LOGIN_NO_PASSWORD};
 	s->users[at].name = auth_state_keep(s, name);
 	s->users[at].hash = auth_state_keep(s, hash);
@@ -150,11 +151,11 @@ int auth_add_user_role(struct auth_state *s, struct span user, struct span name)
 		return -ENOENT;
 	if (!auth_name_valid(name))
 		return -EINVAL;
-	if (search(u->roles, u->roles_count, sizeof(*u->roles), name, &at))
+	if (search_by_name(u->roles, u->roles_count, sizeof(*u->roles), name, &at))
 		return -EEXIST;
 	if (!has_room(s, name.size))
 		return -ENOSPC;
-	u->roles = insert(u->roles, &u->roles_count, sizeof(*u->roles), at);
+	u->roles = open_gap(u->roles, &u->roles_count, sizeof(*u->roles), at);
 	u->roles[at] = auth_state_keep(s, name);
 	return 0;
 }
@@ -164,11 +165,11 @@ int auth_add_role(struct auth_state *s, struct span name)
 	uint32_t at;
 	if (!auth_name_valid(name))
 		return -EINVAL;
-	if (search(s->roles, s->roles_count, sizeof(*s->roles), name, &at))
+	if (search_by_name(s->roles, s->roles_count, sizeof(*s->roles), name, &at))
 		return -EEXIST;
 	if (!has_room(s, name.size))
 		return -ENOSPC;
-	s->roles = insert(s->roles, &s->roles_count, sizeof(*s->roles), at);
+	s->roles = open_gap(s->roles, &s->roles_count, sizeof(*s->roles), at);
 	s->roles[at] = (struct auth_role){.name = auth_state_keep(s, name)};
 	return 0;
 }
@@ -185,7 +186,7 @@ int auth_add_grant(struct auth_state *s, struct span role, const struct auth_gra
 	uint32_t at = r->grants_count;
 	while (at > 0 && span_compare(r->grants[at - 1].key, grant->key) > 0)
 		at--;
-	r->grants = insert(r->grants, &r->grants_count, sizeof(*r->grants), at);
+	r->grants = open_gap(r->grants, &r->grants_count, sizeof(*r->grants), at);
 	r->grants[at].access = grant->access;
 	r->grants[at].key = auth_state_keep(s, grant->key);
 	r->grants[at].end = auth_state_keep(s, grant->end);

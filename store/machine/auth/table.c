@@ -108,6 +108,8 @@ static bool auth_roots_overlap(struct span a, struct span b)
 			       (a.size == b.size || ((const char *)b.data)[a.size] == '/'));
 }
 
+/* Caches the realm of `root`. The view is "closed" to all clients if an overlapping root has
+ * authentication enabled, because they could otherwise bypass it. */
 void auth_view_refresh(struct auth_view *v, struct auth_table *t, struct span root)
 {
 	if (v->version == atomic_load(&t->version))

@@ -103,7 +103,7 @@ static int bolt_read_meta(const struct bolt *b, uint64_t offset, struct meta *ou
 	struct reader r = reader_over(bytes, sizeof(bytes));
 	bool known = reader_u32(&r) == BOLT_MAGIC && reader_u32(&r) == BOLT_VERSION;
 	out->page_bytes = reader_u32(&r);
-	reader_u32(&r);
+	reader_u32(&r); /* flags */
 	out->root = reader_u64(&r);
 	reader_raw(&r, 2 * sizeof(uint64_t)); /* Skip the sequence and the free list. */
 	out->pages = reader_u64(&r);
@@ -186,7 +186,7 @@ int bolt_verify(struct bolt *b, int (*progress)(void *ctx, uint64_t done_bytes),
 	uint8_t stored[ETCD_DIGEST_BYTES], computed[ETCD_DIGEST_BYTES];
 	crypto_hash_sha256_state hash;
 	if (!bolt_has_digest(b))
-		return 0;
+		return 0; /* Only `etcdctl snapshot save` appends a SHA-256. */
 	const uint64_t end = b->size - ETCD_DIGEST_BYTES;
 	uint8_t *bytes = xmalloc(DIGEST_STEP_BYTES);
 	int error = bolt_read(b, end, stored, sizeof(stored));
@@ -207,9 +207,9 @@ int bolt_verify(struct bolt *b, int (*progress)(void *ctx, uint64_t done_bytes),
 static int walk_leaf(struct walk *w, uint64_t id, struct span leaf)
 {
 	struct reader r = reader_over(leaf.data, leaf.size);
-	reader_u64(&r);
+	reader_u64(&r); /* page id */
 	const uint16_t type = reader_u16(&r), count = reader_u16(&r);
-	reader_u32(&r);
+	reader_u32(&r); /* overflow pages */
 	uint64_t end = BOLT_HEADER_BYTES + (uint64_t)count * BOLT_ELEMENT_BYTES;
 	if (type != BOLT_PAGE_LEAF || end > leaf.size)
 		return bolt_damaged(w->b, "page %" PRIu64 " has no valid leaf", id);
@@ -240,7 +240,7 @@ static int walk_branch(struct walk *w, uint64_t id, struct span page, unsigned d
 	struct reader r = reader_over(page.data, page.size);
 	reader_raw(&r, sizeof(uint64_t) + sizeof(uint16_t)); /* Skip the page id and flags. */
 	const uint16_t count = reader_u16(&r);
-	reader_u32(&r);
+	reader_u32(&r); /* overflow pages */
 	if (count == 0 || count > reader_left(&r) / BOLT_ELEMENT_BYTES || depth == DEPTH_MAX)
 		return bolt_damaged(w->b, "page %" PRIu64 " has no valid branch", id);
 	int error = 0;
@@ -275,7 +275,7 @@ static int walk_page(struct walk *w, uint64_t id, unsigned depth)
 	struct reader r = reader_over(header, sizeof(header));
 	const uint64_t own_id = reader_u64(&r);
 	const bool branch = reader_u16(&r) == BOLT_PAGE_BRANCH;
-	reader_u16(&r);
+	reader_u16(&r); /* element count */
 	const uint64_t count = (uint64_t)reader_u32(&r) + 1, size = count * b->page_bytes;
 	if (own_id != id || count > b->pages - id)
 		return bolt_damaged(b, "page %" PRIu64 " has an invalid header", id);
@@ -315,13 +315,14 @@ static int search_visit(void *ctx, struct span name, struct span value)
 	s->found = true;
 	struct reader r = reader_over(value.data, value.size);
 	const uint64_t root = reader_u64(&r);
-	reader_u64(&r);
+	reader_u64(&r); /* sequence */
 	const struct span inlined = reader_raw(&r, reader_left(&r));
 	if (r.failed)
 		return bolt_damaged(s->bucket.b, "a bucket has no header");
 	return walk_tree(&s->bucket, root, inlined);
 }
 
+/* Returns 1 after visiting the bucket, 0 if it does not exist, or the first error. */
 int bolt_each(struct bolt *b, const char *bucket,
 	      int (*fn)(void *ctx, struct span key, struct span value), void *ctx)
 {

@@ -1,7 +1,7 @@
 /* write.c: writes a bbolt file, the format of etcd's snapshots, building each tree from its leaves
  * (level 0) up. A full page is appended, and its first key becomes an element of the level above.
- * The meta pages are written last. The file has no free list, which bbolt then computes by a
- * scan. */
+ * The meta pages are written last. The file has no free list, which bbolt then computes by a scan.
+ * The first error stays in w->error, and makes later calls do nothing. */
 #include "store/machine/bolt/write.h"
 
 #include "base/assertion.h"
@@ -42,7 +42,7 @@ static void page_header(struct writer *out, uint64_t id, uint16_t flags, uint32_
 	writer_u64(out, id);
 	writer_u16(out, flags);
 	writer_u16(out, (uint16_t)count);
-	writer_u32(out, (uint32_t)((bytes - 1) / PAGE_BYTES));
+	writer_u32(out, (uint32_t)((bytes - 1) / PAGE_BYTES)); /* The overflow pages. */
 }
 
 static void pad_to_page_end(struct bolt_writer *w)
@@ -170,6 +170,7 @@ void bolt_write_begin(struct bolt_writer *w, int fd)
 	*w = (struct bolt_writer){.fd = fd, .size = META_PAGES * PAGE_BYTES};
 }
 
+/* Ends the current bucket, and begins `name` unless that is NULL. */
 void bolt_write_bucket(struct bolt_writer *w, const char *name)
 {
 	ASSERT(!w->bucket || !name || strcmp(w->bucket, name) < 0);
@@ -195,6 +196,7 @@ void bolt_put(struct bolt_writer *w, struct span key, struct span value)
 	bolt_put_more(w, value);
 }
 
+/* Starts a leaf of its own for a large value, whose bytes bolt_put_more then supplies. */
 void bolt_put_begin(struct bolt_writer *w, struct span key, uint64_t value_size)
 {
 	if (!w->error && value_size > BOLT_WRITE_VALUE_MAX)

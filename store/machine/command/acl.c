@@ -65,11 +65,11 @@ static uint32_t acl_mode(struct span acl, bool *extended)
 	struct reader r = reader_over(acl.data, acl.size);
 	uint32_t owner = 0, group = 0, other = 0;
 	*extended = false;
-	reader_u32(&r);
+	reader_u32(&r); /* version */
 	while (reader_left(&r) > 0) {
 		unsigned tag = reader_u16(&r);
 		uint32_t permissions = reader_u16(&r);
-		reader_u32(&r);
+		reader_u32(&r); /* id */
 		*extended |= !(tag & TAGS_NEEDED);
 		if (tag == ACL_USER_OBJ)
 			owner = permissions;
@@ -82,17 +82,18 @@ static uint32_t acl_mode(struct span acl, bool *extended)
 	return owner << 6 | group << 3 | other;
 }
 
+/* Returns `mode` without the bits that would admit a user whom `acl` keeps out. */
 uint32_t acl_narrow(struct span acl, uint32_t mode)
 {
 	struct reader r = reader_over(acl.data, acl.size);
 	uint32_t mask = mode >> 3 & 7, group = mask, other = mode & 7;
 	if (acl_check(acl) < 0)
 		return mode & ~077u;
-	reader_u32(&r);
+	reader_u32(&r); /* version */
 	while (reader_left(&r) > 0) {
 		unsigned tag = reader_u16(&r);
 		uint32_t permissions = reader_u16(&r) & mask;
-		reader_u32(&r);
+		reader_u32(&r); /* id */
 		/* Without the ACL, a user that it names falls under the group bits or the bits for
 		 * others. So that user's entry limits both. */
 		if (tag == ACL_GROUP_OBJ || tag == ACL_USER)
@@ -103,6 +104,7 @@ uint32_t acl_narrow(struct span acl, uint32_t mode)
 	return (mode & ~077u) | group << 3 | other;
 }
 
+/* Applies a chmod to an ACL in place. The group bits go to the mask entry if there is one. */
 void acl_fit(uint8_t *acl, size_t size, uint32_t mode)
 {
 	uint8_t *group = NULL;
@@ -139,6 +141,7 @@ bool acl_chmod(struct span xattrs, uint32_t mode, struct writer *out)
 	return true;
 }
 
+/* Copies `xattrs` to `out` with the ACL `name` set. An access ACL also updates *mode. */
 int acl_set(struct span xattrs, struct span name, struct span acl, uint32_t *mode,
 	    struct writer *out)
 {
@@ -204,23 +207,23 @@ bool acl_in_group(const struct acl_user *u, uint32_t gid)
 static bool acl_grants(const struct acl_user *u, const struct acl_guard *g, unsigned want)
 {
 	struct reader r = reader_over(g->acl.data, g->acl.size);
-	bool masked = (want & ~(g->mode >> 3)) == 0, member = false, granted = false;
-	reader_u32(&r);
+	bool mask_allows = (want & ~(g->mode >> 3)) == 0, member = false, granted = false;
+	reader_u32(&r); /* version */
 	while (reader_left(&r) > 0) {
 		unsigned tag = reader_u16(&r);
 		bool grants = (want & ~(unsigned)reader_u16(&r)) == 0;
 		uint32_t id = reader_u32(&r);
 		if (tag == ACL_USER && id == u->uid)
-			return grants && masked;
+			return grants && mask_allows;
 		if (tag == ACL_OTHER && !member)
 			return grants;
 		if (tag != ACL_GROUP_OBJ && tag != ACL_GROUP)
 			continue;
 		bool in_group = acl_in_group(u, tag == ACL_GROUP ? id : g->gid);
-		member |= in_group || (u->more_groups && !(grants && masked));
+		member |= in_group || (u->more_groups && !(grants && mask_allows));
 		granted |= in_group && grants;
 	}
-	return granted && masked;
+	return granted && mask_allows;
 }
 
 bool acl_permits(const struct acl_user *u, const struct acl_guard *g, unsigned want)

@@ -5,6 +5,7 @@
 
 #include <string.h>
 
+/* Stored in place of the login name, for the automatic rollback of an unconfirmed publish. */
 #define CODE_UNDOES_UNCONFIRMED "\1"
 
 _Static_assert(5 * sizeof(uint32_t) + 1 + 2 * USERS_NAME_BYTES + AUTHOR_NODE_BYTES <=
@@ -31,6 +32,7 @@ void author_decode(struct reader *r, struct author *out)
 		*out = (struct author){.known = true, .uid = AUTHOR_NOBODY};
 }
 
+/* Decodes the optional tail, which is valid only if author_encode would have written it. */
 void author_decode_details(struct reader *r, struct author *a)
 {
 	uint8_t own_save = reader_u8(r);

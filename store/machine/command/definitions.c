@@ -1,4 +1,6 @@
-/* definitions.c: finds definitions and their sections. tallyctl parses the options in them. */
+/* definitions.c: a "definition" is a file in which `tallyctl adopt` stores the settings of a copy
+ * (an adopted directory). It has lines "option = value" for all members, and then sections that
+ * begin with "[member]". This file finds those parts, and tallyctl parses the options. */
 #include "store/machine/command/definitions.h"
 
 #include "base/alloc.h"
@@ -53,7 +55,8 @@ bool definition_value(struct span lines, const char *option, char *out, size_t s
 	return false;
 }
 
-/* A checksum is appended if the ID is truncated or ambiguous, as for /a-b and /a/b. */
+/* Turns /etc/nginx into etc-nginx. A checksum is appended if the ID is truncated or ambiguous, as
+ * for /a-b and /a/b. */
 const char *copy_id_of_path(const char *path, char out[COPY_ID_BYTES])
 {
 	const char *at = path + 1;
@@ -71,11 +74,13 @@ const char *copy_id_of_path(const char *path, char out[COPY_ID_BYTES])
 	return out;
 }
 
+/* Returns true if walks and etcd's clients skip the key: from format 10 on, and on a mirror. */
 bool definitions_hide(struct mvcc *m, struct span key)
 {
 	return key_is_definition(key) && (mvcc_format(m) >= MVCC_FORMAT_10 || mvcc_is_sparse(m));
 }
 
+/* Returns the malloc'ed text, or NULL. Only a file with an owner name is a real definition. */
 char *definition_read(struct mvcc *m, const struct record *r)
 {
 	if (!S_ISREG(r->mode) || tree_owner(r->xattrs).size == 0)

@@ -72,6 +72,8 @@ int credentials_permit(const struct credentials *c, const struct record *r, unsi
 	return some_may && !c->complete && c->uid != r->uid ? -ESTALE : -EACCES;
 }
 
+/* Returns true if the kernel's own check stands, because `r` has the permissions that it had
+ * cached. Root needs no check. */
 bool rights_still_valid(const struct rights *rights, const struct record *r)
 {
 	if (rights->caller.uid == 0)

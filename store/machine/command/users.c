@@ -13,7 +13,7 @@
 #define SETS 127u
 #define WAYS 8u
 #define FRESH_NS INT64_C(60000000000)
-#define ENTRY_BYTES 16384
+#define PASSWD_BUFFER_BYTES 16384
 
 struct user {
 	uint32_t uid;
@@ -61,7 +61,7 @@ static void users_store(uint32_t uid, const char *name, enum known_name known)
 
 void users_look_up(uint32_t uid, char name[USERS_NAME_BYTES])
 {
-	char memory[ENTRY_BYTES];
+	char memory[PASSWD_BUFFER_BYTES];
 	struct passwd entry, *found = NULL;
 	getpwuid_r(uid, &entry, memory, sizeof(memory), &found);
 	snprintf(name, USERS_NAME_BYTES, "%s", found ? found->pw_name : "");
@@ -95,7 +95,7 @@ static void *users_run(void *ctx)
 
 static void *users_preload_and_run(void *ctx)
 {
-	char memory[ENTRY_BYTES];
+	char memory[PASSWD_BUFFER_BYTES];
 	struct passwd entry, *found;
 	FILE *file = fopen("/etc/passwd", "re");
 	while (file && fgetpwent_r(file, &entry, memory, sizeof(memory), &found) == 0)
@@ -124,6 +124,7 @@ void users_start(void)
 	started = true;
 }
 
+/* Gets the cached name, or an empty one, without waiting. A stale entry is refreshed for later. */
 void users_name(uint32_t uid, char name[USERS_NAME_BYTES])
 {
 	name[0] = '\0';
@@ -141,6 +142,7 @@ void users_name(uint32_t uid, char name[USERS_NAME_BYTES])
 	pthread_mutex_unlock(&lock);
 }
 
+/* Starts a lookup early, so that the name is cached by the time that a command needs it. */
 void users_expect(uint32_t uid)
 {
 	static _Thread_local uint32_t last;

@@ -1,5 +1,6 @@
 /* content.c: compares versions of a file, and walks back to its previous different content. "Work"
- * counts the reads of a request, so that its cost can be limited. */
+ * counts the reads of a request, so that its cost can be limited. A walk's `position` is the
+ * revision of the version that it visits, and `revision` that of its result. */
 #include "store/machine/history/content.h"
 
 #include "store/machine/mvcc/cut.h"
@@ -37,13 +38,13 @@ static bool content_same_shape(const struct record *a, const struct record *b)
 	return ((a->mode ^ b->mode) & S_IFMT) == 0 && a->size == b->size && a->rdev == b->rdev;
 }
 
-/* Returns true if the attributes of two versions of equal size prove that their content is
- * equal. */
+/* Returns true if two versions of equal size are one file that was not rewritten in between. */
 static bool content_not_rewritten(const struct record *a, const struct record *b)
 {
 	return a->ino == b->ino && a->rewritten > 0 && a->rewritten == b->rewritten;
 }
 
+/* Returns 1 if the content is equal, 0 if it differs or is too costly to compare, or an error. */
 int history_same_content(struct mvcc *m, const struct record *a, const struct record *b,
 			 uint64_t *work)
 {

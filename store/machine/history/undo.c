@@ -138,7 +138,7 @@ int change_in_revision(struct mvcc *m, const struct save *s, const struct save_n
 }
 
 /* Records in c->expected the revision that last changed the path, so that the undo can detect a
- * concurrent change. */
+ * concurrent change. *mode gets the path's present mode, or 0 if it does not exist. */
 static int undo_note_last_revision(struct undo *u, struct name_change *c, uint32_t *mode)
 {
 	struct record now = {0};
@@ -229,7 +229,7 @@ static int undo_add(struct undo *u, struct name_change *c)
 
 /* Reports a key that had a lease, which an undo skips. The search for a save continues past it,
  * unless (u->found) the key had no lease before or after, or is the path that the user named. */
-static void undo_leave_leased(struct undo *u, struct span path, struct name_change *c)
+static void undo_skip_leased(struct undo *u, struct span path, struct name_change *c)
 {
 	for (int side = OLD; side < SIDES; side++)
 		u->found |= c->entry[side].mode != 0 && !c->leased[side];
@@ -261,7 +261,7 @@ static int undo_classify(struct undo *u, struct span path, const struct save_nam
 	if (c->aspects == 0)
 		return 0;
 	if (c->leased[OLD] || c->leased[NEW]) {
-		undo_leave_leased(u, path, c);
+		undo_skip_leased(u, path, c);
 		return 0;
 	}
 	if (c->aspects & (ASPECT_ADDED | ASPECT_DELETED) &&
@@ -329,6 +329,8 @@ static int undo_skip_equal_versions(struct undo *u, struct save_walk *w)
 	return aspects < 0 && aspects != -ENOENT ? aspects : 0;
 }
 
+/* Lists to `out` the newest save at or below `path` that has something to undo. Returns 0, an
+ * UNDO_* result, or a negative errno. s.cut means that a limit stopped the reading of a save. */
 int undo_last_save(struct mvcc *m, struct span path, const struct change_sink *out)
 {
 	struct undo u = {.m = m, .out = out, .now = mvcc_revision(m)};

@@ -24,6 +24,7 @@ static uint64_t bookmark_count_from(const struct kv_bookmark *b, struct span key
 	return follows ? b->count : 0;
 }
 
+/* Moves the bookmark that `range` continues to *out. Returns the keys left in the range, or 0. */
 uint64_t kv_bookmarks_take(struct kv_bookmarks *t, const struct kv_range *range, uint64_t revision,
 			   struct kv_bookmark *out)
 {

@@ -1,4 +1,7 @@
-/* compare.c: evaluates the comparisons of a transaction, and so chooses its branches. */
+/* compare.c: evaluates the comparisons of a transaction, and so chooses its branches. The steps
+ * form a flat array. An IF is followed by its comparisons, and `success`, `failure` and `end` are
+ * the indexes at which its two branches begin and end. A step's `number` is the operand of a
+ * comparison, or the revision of a range. */
 #include "base/alloc.h"
 #include "store/machine/kv/txn.h"
 

@@ -1,5 +1,5 @@
 /* events.c: translates the store's events on paths into the puts and deletes that etcd watchers
- * see. */
+ * see. view.floor is the oldest readable revision. */
 #include "store/machine/kv/events.h"
 
 #include "base/alloc.h"
@@ -103,6 +103,7 @@ static void batch_sort(struct kv_batch *b)
 		b->by_key[i]->rank = i;
 }
 
+/* Reads the events of some whole revisions, from the revision `from` up to out->end (exclusive). */
 int kv_batch_read(const struct kv_space *s, uint64_t from, struct kv_batch *out)
 {
 	struct translation t = {.space = s};
@@ -135,6 +136,7 @@ static size_t batch_count_below(const struct kv_batch *b, struct span key)
 	return BISECT(i, b->count, span_compare(b->by_key[i]->key, key) < 0);
 }
 
+/* Finds the indexes [*first, *end) in b->by_key of the events whose keys are in `range`. */
 void kv_batch_find(const struct kv_batch *b, const struct kv_range *range, size_t *first,
 		   size_t *end)
 {
@@ -155,6 +157,7 @@ void kv_batch_done(struct kv_batch *b)
 	*b = (struct kv_batch){0};
 }
 
+/* Loads the pair that `e` replaced. *out is untouched if there was none, or it is compacted. */
 int kv_event_previous(const struct kv_space *s, const struct kv_event *e, struct kv_pair *out)
 {
 	struct writer path = {0};

@@ -106,6 +106,8 @@ static size_t key_decode_piece(const char **at, const char *end, char *out)
 	return count;
 }
 
+/* Decodes the first segment of `path`, and appends it to `key` at *key_size, which grows. *used
+ * gets the number of bytes that the segment takes in `path`. */
 enum kv_spelling kv_segment_decode(struct span path, size_t *used, char *key, size_t *key_size)
 {
 	const char *begin = path.data, *end = begin + path.size, *at = begin + 1;
@@ -131,6 +133,7 @@ enum kv_spelling kv_segment_decode(struct span path, size_t *used, char *key, si
 	return file ? KV_SPELLING_FILE : KV_SPELLING_DIRECTORY;
 }
 
+/* Writes the key of a file's relative path to `key`. Returns its size, or 0 if it is no key. */
 size_t kv_key_of(struct span path, char *key)
 {
 	size_t size = 0, used;
@@ -148,6 +151,7 @@ size_t kv_key_of(struct span path, char *key)
 	return 0;
 }
 
+/* Returns true if `name` is a full piece that ends in '+', so that another piece follows. */
 bool kv_name_continues(struct span name)
 {
 	char piece[PIECE_BYTES];
@@ -163,6 +167,7 @@ static size_t key_name_begin(const char *path, size_t end)
 	return slash ? (size_t)(slash + 1 - path) : 0;
 }
 
+/* Appends `path` to `out` with its last segment in the other spelling. False means it has none. */
 bool kv_other_spelling(struct span path, uint32_t type, struct writer *out)
 {
 	char segment[MVCC_KEY_MAX];

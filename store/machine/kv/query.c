@@ -1,7 +1,8 @@
 /* query.c: runs an etcd range request in bounded steps. With a limit, it sorts and trims the keys
  * whenever it has twice as many as it needs, so memory depends on the limit and not on the range. A
  * "run" is a stretch of paths whose keys ascend. A "bookmark" passes the runs and the count to the
- * next page. */
+ * next page. *steps is the work that the caller still allows, and *r->budget the response's
+ * remaining bytes. */
 #include "store/machine/kv/query.h"
 
 #include "base/alloc.h"
@@ -285,6 +286,7 @@ void kv_query_begin(struct kv_query *q, const struct kv_space *s, const struct k
 	kv_scan_begin(&q->scan, s, &request->range, request->revision);
 }
 
+/* Returns 0 when the result is complete, 1 if *steps ran out first, or a negative errno. */
 int kv_query_run(struct kv_query *q, size_t *steps)
 {
 	int error = 0;

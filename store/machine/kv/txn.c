@@ -204,6 +204,7 @@ bool kv_txn_has_duplicate(const struct kv_txn *t)
 	return false;
 }
 
+/* Returns true if a step of this type before `index` runs, and has `key` in its range. */
 bool kv_txn_covers(const struct kv_txn *t, uint32_t index, enum kv_step_type type, struct span key)
 {
 	for (uint32_t i = 0; i < index; i++)

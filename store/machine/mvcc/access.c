@@ -36,6 +36,7 @@ uint64_t mvcc_compact_revision(const struct mvcc *m)
 	return atomic_load(&m->compact_revision);
 }
 
+/* Remembers the first key that has failed its checksum, so that the node can report it. */
 void mvcc_note_damage(struct mvcc *m, struct span key)
 {
 	pthread_mutex_lock(&m->committer.lock);

@@ -87,13 +87,13 @@ static int same_bytes(struct mvcc *m, const struct record *older, const struct r
 	return same;
 }
 
+/* Returns 1 if `newer` only appends to `older`, 0 if not, or a negative errno. */
 int mvcc_extends(struct mvcc *m, const struct record *older, const struct record *newer)
 {
 	if (newer->ino != older->ino || newer->size < older->size ||
 	    newer->stored.main < older->stored.main)
 		return 0;
-	/* If the older file version is small enough to be stored inside its record, compare bytes
-	 * instead of block revisions. Any blocks of its inode belong to other versions. */
+	/* A small `older` lies in its record, so any blocks belong to other versions. */
 	uint32_t whole = record_inline(older) ? 0 : (uint32_t)(older->size / MVCC_BLOCK_BYTES);
 	for (uint32_t first = 0; first < whole; first += BATCH_BLOCKS) {
 		int result =

@@ -52,7 +52,7 @@ static void *alloc_alone(struct arena *a, size_t size)
 
 void *arena_alloc(struct arena *a, size_t size)
 {
-	size = (size + 7) & ~(size_t)7;
+	size = (size + 7) & ~(size_t)7; /* Keeps allocations aligned. */
 	if (size > ARENA_CHUNK_BYTES / 4)
 		return alloc_alone(a, size);
 	if (size > a->left) {

@@ -22,6 +22,7 @@ void mvcc_put_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span da
 		hash_block(m->state.hash, &id, buffer_put_block(m->active, &id, data, m->borrowed));
 }
 
+/* An unchanged block is not stored again, but is hashed alike, because other nodes may store it. */
 void mvcc_keep_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data)
 {
 	ASSERT(mvcc_is_writer(m));
@@ -94,7 +95,7 @@ static int fill_stored(struct mvcc *m, struct backend *b, MDB_txn *txn, const st
 		if (!error)
 			piece_fill(&pieces[i], content);
 	}
-	if (memory.size > 0) /* A block was packed, so the cache is in use. */
+	if (memory.size > 0) /* A delta was unpacked into the cache, so free that later. */
 		committer_trim_later(m);
 	writer_free(&memory);
 	return error;

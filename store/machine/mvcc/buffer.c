@@ -122,6 +122,7 @@ static void set_block_data(struct buffer *b, struct buffer_block *block, struct 
 		b->bytes += data.size + ENTRY_COST;
 }
 
+/* Returns the CRC of `data`. If `data` lies in `shared`, which may be NULL, it is not copied. */
 uint32_t buffer_put_block(struct buffer *b, const struct block_id *id, struct span data,
 			  struct stage_memory *shared)
 {
@@ -218,6 +219,7 @@ static const struct buffer_stage *find_chunk(const struct buffer *b, const struc
 	return NULL;
 }
 
+/* Returns the memory that holds exactly these `chunks` chunks contiguously, or NULL. */
 struct stage_memory *buffer_find_whole_stage(const struct buffer *b, const struct stage_id *id,
 					     uint32_t chunks)
 {
@@ -245,6 +247,7 @@ void buffer_put_stage(struct buffer *b, const struct stage_id *id, uint32_t chun
 	b->staged_bytes += data.size;
 }
 
+/* Frees the buffered chunks, and adds a `drop` entry that deletes all `chunks` from LMDB. */
 void buffer_drop_stage(struct buffer *b, const struct stage_id *id, uint32_t chunks)
 {
 	for (size_t i = 0; i < b->stages_count; i++) {

@@ -5,8 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-/* Returns the bytes that a key counts towards the quota, given its node in the in-memory index or
- * NULL. The caller holds the store's lock. */
+/* Returns the space that a key takes, given its index node or NULL. Needs the store's lock. */
 static struct cost_live cost_at_node(const struct mvcc *m, const struct index_node *n)
 {
 	size_t names;
@@ -39,6 +38,7 @@ struct cost_live cost_at_inode(struct mvcc *m, uint64_t ino)
 	return cost;
 }
 
+/* Sums the bytes of the records below `dir`, and stops above `most`. The root gives 0. */
 uint64_t cost_below(struct mvcc *m, struct span dir, uint64_t most)
 {
 	char prefix[MVCC_KEY_MAX + 1];

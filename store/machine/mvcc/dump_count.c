@@ -36,7 +36,7 @@ void dump_count_add(struct dump_count *c, struct span chunk)
 
 uint64_t dump_count_keys(const struct dump_count *c)
 {
-	return c->index.live > 0 ? c->index.live - 1 : 0;
+	return c->index.live > 0 ? c->index.live - 1 : 0; /* Without the root. */
 }
 
 void dump_count_free(struct dump_count *c)

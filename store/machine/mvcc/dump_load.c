@@ -38,7 +38,7 @@ struct mvcc_load {
 	struct backend backend;
 	char *dir;
 	uint64_t cluster_id;
-	bool (*keep)(struct span meta);
+	bool (*keep)(struct span meta); /* Filters the metadata of another cluster, or is NULL. */
 	struct writer name;
 	struct writer manifest_bytes;
 	/* The decoded form of manifest_bytes, into which it points. */
@@ -313,6 +313,7 @@ void mvcc_load_close(struct mvcc_load *l)
 	load_free(l);
 }
 
+/* Makes the store in `dir` look as if it came from a snapshot at its applied index. */
 int mvcc_mark_loaded(const char *dir)
 {
 	struct backend b = {0};

@@ -13,6 +13,7 @@
 
 _Static_assert(offsetof(struct index_node, key) == 39, "a node with a key of 25 bytes fills 64");
 
+/* Returns the key's marks. A single mark is copied to `one`, which the result then points to. */
 const struct mark *index_marks(const struct index_node *n, struct mark *one, size_t *count)
 {
 	if (n->bits & NODE_MANY) {
@@ -43,6 +44,7 @@ size_t index_marks_until(const struct mark *marks, size_t count, uint64_t bound)
 	return BISECT(i, count, marks[i].main <= bound);
 }
 
+/* Finds the last mark up to the revision `bound`, ignoring directory touches after `floor`. */
 bool index_version_at(const struct index_node *n, uint64_t bound, uint64_t floor, struct mark *out)
 {
 	struct mark one;
@@ -136,6 +138,7 @@ static void marks_remove_oldest(struct index_node *n)
 	}
 }
 
+/* Returns true, and changes nothing, if only one mark is left. The caller then frees the node. */
 bool index_node_remove_oldest(struct index_node *n)
 {
 	if (!(n->bits & NODE_MANY))
@@ -144,6 +147,8 @@ bool index_node_remove_oldest(struct index_node *n)
 	return false;
 }
 
+/* Packs the marks that are not among the sorted revisions `mains` towards the end, so that removing
+ * the `count` oldest entries leaves exactly those. */
 void index_node_move_to_front(struct index_node *n, const uint64_t *mains, size_t count)
 {
 	if (!(n->bits & NODE_MANY))

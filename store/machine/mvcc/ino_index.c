@@ -47,7 +47,7 @@ static uint64_t ino_of(uintptr_t slot)
 
 static size_t home_slot(const struct ino_index *t, uint64_t ino)
 {
-	return (size_t)((ino * 0x9e3779b97f4a7c15u) >> (64 - t->bits));
+	return (size_t)((ino * 0x9e3779b97f4a7c15u) >> (64 - t->bits)); /* Fibonacci hashing. */
 }
 
 /* Returns the slot that holds `ino`, or the free slot where `ino` would be inserted. */

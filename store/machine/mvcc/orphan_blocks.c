@@ -20,7 +20,7 @@ void mvcc_put_orphan_block(struct mvcc *m, uint64_t ino, uint32_t block, struct 
 void mvcc_drop_orphan_blocks(struct mvcc *m, uint64_t from, uint64_t end)
 {
 	ASSERT(mvcc_is_writer(m));
-	if (from == end)
+	if (from == end) /* [from, end) are inode numbers. */
 		return;
 	writer_u64(&m->active->dropped, from);
 	writer_u64(&m->active->dropped, end);

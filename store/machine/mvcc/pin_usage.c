@@ -5,6 +5,7 @@
 
 #include <sys/stat.h>
 
+/* Charges the readers of the version that the new record `r` is about to supersede. */
 void pin_usage_note(struct mvcc *m, const struct record *r)
 {
 	const struct index_node *n = pins_any(&m->pins) ? index_find(&m->index, r->key) : NULL;

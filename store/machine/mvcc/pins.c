@@ -14,7 +14,7 @@ struct pin {
 	LIST_ENTRY(pin) link;
 	struct pins *table;
 	uint64_t ino;
-	uint64_t main;
+	uint64_t main; /* The revision of the pinned version. */
 	uint64_t size;
 	/* The bytes of overwritten or deleted file blocks that compaction must keep for this open
 	 * file version. They count towards the quota of the user `uid`. */
@@ -48,23 +48,23 @@ struct pin *pins_acquire(struct pins *t, uint64_t ino, uint64_t main, uint64_t s
 {
 	pthread_mutex_lock(&t->lock);
 	struct pin_list *bucket = pin_bucket(t, ino);
-	struct pin *h = LIST_FIRST(bucket);
-	while (h && (h->ino != ino || h->main != main || pin_is_revoked(h)))
-		h = LIST_NEXT(h, link);
-	if (!h) {
-		h = xmalloc(sizeof *h);
-		*h = (struct pin){.table = t, .ino = ino, .main = main, .size = size};
+	struct pin *pin = LIST_FIRST(bucket);
+	while (pin && (pin->ino != ino || pin->main != main || pin_is_revoked(pin)))
+		pin = LIST_NEXT(pin, link);
+	if (!pin) {
+		pin = xmalloc(sizeof *pin);
+		*pin = (struct pin){.table = t, .ino = ino, .main = main, .size = size};
 		t->count++;
-		LIST_INSERT_HEAD(bucket, h, link);
+		LIST_INSERT_HEAD(bucket, pin, link);
 	}
-	h->count++;
+	pin->count++;
 	pthread_mutex_unlock(&t->lock);
-	return h;
+	return pin;
 }
 
-void *pin_context(const struct pin *h)
+void *pin_context(const struct pin *pin)
 {
-	return h->table->ctx;
+	return pin->table->ctx;
 }
 
 bool pins_any(const struct pins *t)
@@ -74,46 +74,46 @@ bool pins_any(const struct pins *t)
 
 /* Sets the bytes that a pinned version counts towards the quota, and moves the charge to the user
  * `uid`. The caller holds the lock of the pin table. */
-static void pin_charge(struct pin *h, uint32_t uid, uint64_t bytes)
+static void pin_charge(struct pin *pin, uint32_t uid, uint64_t bytes)
 {
-	struct pins *t = h->table;
-	usage_subtract(&t->usage, h->uid, h->charged);
+	struct pins *t = pin->table;
+	usage_subtract(&t->usage, pin->uid, pin->charged);
 	usage_add(&t->usage, uid, bytes);
-	t->bytes += bytes - h->charged;
-	h->uid = uid;
-	h->charged = bytes;
+	t->bytes += bytes - pin->charged;
+	pin->uid = uid;
+	pin->charged = bytes;
 }
 
 /* Raises the pin's charge to the size of the replaced part: the whole file or its last block. */
-static void pin_supersede(struct pin *h, uint32_t uid, enum pin_part part)
+static void pin_supersede(struct pin *pin, uint32_t uid, enum pin_part part)
 {
-	ASSERT(h->count > 0);
-	ASSERT(!pin_is_revoked(h) || h->charged == 0);
-	uint64_t size = part == PIN_WHOLE ? h->size : h->size % MVCC_BLOCK_BYTES;
-	uint64_t bytes = part == PIN_NOTHING || pin_is_revoked(h) ? 0 : cost_of_blocks(size);
-	pin_charge(h, uid, bytes > h->charged ? bytes : h->charged);
+	ASSERT(pin->count > 0);
+	ASSERT(!pin_is_revoked(pin) || pin->charged == 0);
+	uint64_t size = part == PIN_WHOLE ? pin->size : pin->size % MVCC_BLOCK_BYTES;
+	uint64_t bytes = part == PIN_NOTHING || pin_is_revoked(pin) ? 0 : cost_of_blocks(size);
+	pin_charge(pin, uid, bytes > pin->charged ? bytes : pin->charged);
 }
 
-static void pin_revoke(struct pin *h)
+static void pin_revoke(struct pin *pin)
 {
-	pin_charge(h, h->uid, 0);
-	atomic_store(&h->gone, true);
+	pin_charge(pin, pin->uid, 0);
+	atomic_store(&pin->gone, true);
 }
 
 void pins_supersede(struct pins *t, uint64_t ino, enum pin_part part)
 {
 	pthread_mutex_lock(&t->lock);
-	for (struct pin *h = LIST_FIRST(pin_bucket(t, ino)); h; h = LIST_NEXT(h, link))
-		if (h->ino == ino)
-			pin_supersede(h, h->uid, part);
+	for (struct pin *pin = LIST_FIRST(pin_bucket(t, ino)); pin; pin = LIST_NEXT(pin, link))
+		if (pin->ino == ino)
+			pin_supersede(pin, pin->uid, part);
 	pthread_mutex_unlock(&t->lock);
 }
 
-void pin_assign(struct pin *h, uint32_t uid, enum pin_part part)
+void pin_assign(struct pin *pin, uint32_t uid, enum pin_part part)
 {
-	pthread_mutex_lock(&h->table->lock);
-	pin_supersede(h, uid, part);
-	pthread_mutex_unlock(&h->table->lock);
+	pthread_mutex_lock(&pin->table->lock);
+	pin_supersede(pin, uid, part);
+	pthread_mutex_unlock(&pin->table->lock);
 }
 
 uint64_t pins_bytes(const struct pins *t)
@@ -129,14 +129,15 @@ uint64_t pins_bytes_of(struct pins *t, uint32_t uid)
 	return bytes;
 }
 
+/* Revokes the charged pins of the non-root user with the most bytes. Returns that uid, or 0. */
 uint32_t pins_revoke(struct pins *t)
 {
 	pthread_mutex_lock(&t->lock);
 	uint32_t uid = usage_largest_user(&t->usage);
 	for (unsigned i = 0; uid != 0 && i < PINS_BUCKETS; i++)
-		for (struct pin *h = LIST_FIRST(&t->buckets[i]); h; h = LIST_NEXT(h, link))
-			if (h->uid == uid && h->charged > 0)
-				pin_revoke(h);
+		for (struct pin *pin = LIST_FIRST(&t->buckets[i]); pin; pin = LIST_NEXT(pin, link))
+			if (pin->uid == uid && pin->charged > 0)
+				pin_revoke(pin);
 	pthread_mutex_unlock(&t->lock);
 	return uid;
 }
@@ -145,31 +146,31 @@ void pins_revoke_if(struct pins *t, bool (*gone)(void *ctx, uint64_t ino, uint64
 {
 	pthread_mutex_lock(&t->lock);
 	for (unsigned i = 0; i < PINS_BUCKETS; i++)
-		for (struct pin *h = LIST_FIRST(&t->buckets[i]); h; h = LIST_NEXT(h, link))
-			if (gone(ctx, h->ino, h->main))
-				pin_revoke(h);
+		for (struct pin *pin = LIST_FIRST(&t->buckets[i]); pin; pin = LIST_NEXT(pin, link))
+			if (gone(ctx, pin->ino, pin->main))
+				pin_revoke(pin);
 	pthread_mutex_unlock(&t->lock);
 }
 
-bool pin_is_revoked(const struct pin *h)
+bool pin_is_revoked(const struct pin *pin)
 {
-	return atomic_load(&h->gone);
+	return atomic_load(&pin->gone);
 }
 
-void pin_release(struct pin *h)
+void pin_release(struct pin *pin)
 {
-	struct pins *t = h->table;
+	struct pins *t = pin->table;
 	bool awaited = false;
 	pthread_mutex_lock(&t->lock);
-	ASSERT(h->count > 0);
-	if (--h->count == 0) {
-		LIST_REMOVE(h, link);
-		awaited = h->awaited;
-		pin_charge(h, 0, 0);
+	ASSERT(pin->count > 0);
+	if (--pin->count == 0) {
+		LIST_REMOVE(pin, link);
+		awaited = pin->awaited;
+		pin_charge(pin, 0, 0);
 		ASSERT(t->count > 0);
 		t->count--;
 		ASSERT(t->count > 0 || t->bytes == 0);
-		free(h);
+		free(pin);
 	}
 	pthread_mutex_unlock(&t->lock);
 	if (awaited)
@@ -180,8 +181,10 @@ bool pins_between(struct pins *t, uint64_t ino, uint64_t from, uint64_t end)
 {
 	bool pinned = false;
 	pthread_mutex_lock(&t->lock);
-	for (struct pin *h = LIST_FIRST(pin_bucket(t, ino)); h && !pinned; h = LIST_NEXT(h, link))
-		pinned = h->ino == ino && h->main >= from && h->main < end && !pin_is_revoked(h);
+	for (struct pin *pin = LIST_FIRST(pin_bucket(t, ino)); pin && !pinned;
+	     pin = LIST_NEXT(pin, link))
+		pinned = pin->ino == ino && pin->main >= from && pin->main < end &&
+			 !pin_is_revoked(pin);
 	pthread_mutex_unlock(&t->lock);
 	return pinned;
 }
@@ -190,9 +193,9 @@ bool pins_await(struct pins *t, uint64_t ino)
 {
 	bool some = false;
 	pthread_mutex_lock(&t->lock);
-	for (struct pin *h = LIST_FIRST(pin_bucket(t, ino)); h; h = LIST_NEXT(h, link))
-		if (h->ino == ino)
-			some = h->awaited = true;
+	for (struct pin *pin = LIST_FIRST(pin_bucket(t, ino)); pin; pin = LIST_NEXT(pin, link))
+		if (pin->ino == ino)
+			some = pin->awaited = true;
 	pthread_mutex_unlock(&t->lock);
 	return some;
 }
@@ -203,9 +206,9 @@ uint64_t *pins_before(struct pins *t, uint64_t end, size_t *count)
 	uint64_t *inodes = xcalloc(t->count + 1, sizeof *inodes);
 	*count = 0;
 	for (unsigned i = 0; i < PINS_BUCKETS; i++)
-		for (struct pin *h = LIST_FIRST(&t->buckets[i]); h; h = LIST_NEXT(h, link))
-			if (h->main < end && !pin_is_revoked(h))
-				inodes[(*count)++] = h->ino;
+		for (struct pin *pin = LIST_FIRST(&t->buckets[i]); pin; pin = LIST_NEXT(pin, link))
+			if (pin->main < end && !pin_is_revoked(pin))
+				inodes[(*count)++] = pin->ino;
 	pthread_mutex_unlock(&t->lock);
 	return inodes;
 }
@@ -214,9 +217,9 @@ size_t pins_await_before(struct pins *t, uint64_t ino, uint64_t end)
 {
 	size_t count = 0;
 	pthread_mutex_lock(&t->lock);
-	for (struct pin *h = LIST_FIRST(pin_bucket(t, ino)); h; h = LIST_NEXT(h, link)) {
-		if (h->ino == ino && h->main < end && !pin_is_revoked(h)) {
-			h->awaited = true;
+	for (struct pin *pin = LIST_FIRST(pin_bucket(t, ino)); pin; pin = LIST_NEXT(pin, link)) {
+		if (pin->ino == ino && pin->main < end && !pin_is_revoked(pin)) {
+			pin->awaited = true;
 			count++;
 		}
 	}

@@ -162,8 +162,7 @@ void record_encode(const struct record *r, void *bytes)
 		put64(p, record_extension(r));
 }
 
-/* Returns the size of a revision's author and message (its "commit"), which follow its first
- * record. */
+/* Returns the size of a revision's author and message (its "commit"), in its first record. */
 size_t record_commit_bytes(struct span author, struct span message)
 {
 	return author.size + (message.size > 0 ? message.size + 1 : 0);
@@ -285,6 +284,7 @@ bool record_has_blocks(const struct record_outline *r)
 	return (content || r->xattr_block_bytes > 0) && !(r->flags & RECORD_TOMBSTONE);
 }
 
+/* Appends the record without its content and xattrs, as a cut leaves it. */
 int record_make_hollow(struct span bytes, struct writer *out)
 {
 	struct span author, message;

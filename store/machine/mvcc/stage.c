@@ -72,6 +72,7 @@ void stage_end_borrow(struct mvcc *m)
 	m->borrowed = NULL;
 }
 
+/* Lends out the whole write until mvcc_end, without a copy, if its chunks are contiguous. */
 bool mvcc_stage_borrow(struct mvcc *m, const struct stage_id *id, uint32_t chunks, struct span *out)
 {
 	ASSERT(!mvcc_is_writer(m));

@@ -41,6 +41,7 @@ uint64_t time_index_find(const struct time_index *t, int64_t time_ns)
 	return until > 0 ? t->revisions[until - 1] : 0;
 }
 
+/* Narrows [*low, *high] around the last revision made by `time_ns`, as far as samples allow. */
 void time_index_bracket(const struct time_index *t, int64_t time_ns, uint64_t *low, uint64_t *high)
 {
 	size_t until = count_until(t, time_ns);

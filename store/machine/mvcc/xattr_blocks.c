@@ -33,7 +33,7 @@ static bool xattr_block_equals(struct mvcc *m, const struct block_id *id, struct
 	return same;
 }
 
-/* Unused blocks are stored as holes, which clears them when the attributes have shrunk. */
+/* Returns true if the xattrs are in blocks. Unused blocks become holes, which clears old ones. */
 bool xattr_blocks_put(struct mvcc *m, const struct record *r)
 {
 	if (r->flags & RECORD_TOMBSTONE)

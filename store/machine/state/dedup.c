@@ -50,7 +50,8 @@ static void raise_low_water(struct dedup_window *s, uint64_t low_water)
 /* Decides whether a command may run, and records that it has. A node resends commands after a
  * leader change, so the log can contain one twice. The apply thread calls this before planning, so
  * the duplicate of a failed command is not retried either. Commands can arrive out of order, which
- * is why the window is a bitmap rather than just the highest sequence number. */
+ * is why the window is a bitmap rather than just the highest sequence number. *moved is set if the
+ * epoch or the low-water mark has advanced. */
 bool dedup_admit(struct dedup_window *s, const struct command_id *id, bool *moved)
 {
 	*moved = false;
@@ -81,7 +82,7 @@ bool dedup_admit(struct dedup_window *s, const struct command_id *id, bool *move
 bool dedup_has_seen(const struct dedup_window *s, uint64_t epoch, uint64_t sequence)
 {
 	if (epoch != s->epoch || sequence < s->low_water)
-		return epoch <= s->epoch;
+		return epoch <= s->epoch; /* Finished commands and earlier boots count as seen. */
 	return sequence < s->end &&
 	       (s->seen[sequence / 64 % DEDUP_WORDS] & (uint64_t)1 << (sequence % 64));
 }

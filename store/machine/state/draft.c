@@ -89,7 +89,7 @@ void draft_name_decode(struct reader *r, struct draft_name *out)
 void draft_block_encode(struct writer *w, const struct draft_block *b)
 {
 	const uint8_t *data = b->data.data;
-	bool hole = b->data.size == 0 ||
+	bool hole = b->data.size == 0 || /* A block of zeros is sent empty. */
 		    (data[0] == 0 && memcmp(data, data + 1, b->data.size - 1) == 0);
 	writer_u32(w, b->entry);
 	writer_u32(w, b->number);
@@ -201,6 +201,7 @@ void drafts_save(struct mvcc *m, const struct drafts *d)
 	writer_free(&w);
 }
 
+/* Returns the pending rollback of an unconfirmed publish that overlaps `path`, or NULL. */
 const struct draft *drafts_unconfirmed(const struct drafts *d, struct span path)
 {
 	for (const struct draft *one = d->all; one < d->all + d->count; one++)

@@ -119,6 +119,7 @@ static struct span hold_last_name(struct span key)
 	return (struct span){slash + 1, key.size - (size_t)(slash + 1 - (const char *)key.data)};
 }
 
+/* Writes the present path of the file that `h` creates to `key`. Returns its size or an error. */
 int hold_key(const struct hold_entry *h, struct mvcc *m, char *key)
 {
 	const struct span name = hold_last_name(h->command.key);
@@ -295,6 +296,7 @@ static void hold_exchange(struct hold_table *t, struct hold_entry *old, struct h
 		hold_free(old);
 }
 
+/* Adds a part to its hold. A command that expects no earlier parts starts the hold afresh. */
 void hold_store(struct hold_table *t, struct mvcc *m, const struct hold_part *part)
 {
 	struct command c = *part->command;

@@ -105,6 +105,7 @@ void labels_revoke(struct labels *l, const char *name, uint64_t time_ns)
 	l->version++;
 }
 
+/* Encodes the revocations at, above and below `name`, or all if `name` is empty. */
 void labels_encode_for(struct writer *w, const struct labels *l, const char *name)
 {
 	uint32_t count = 0;

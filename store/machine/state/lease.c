@@ -45,12 +45,10 @@ struct lease {
 	uint64_t scope;
 	bool expired;
 	struct attached **slots;
-	/* One past the highest used index in `slots`, the array of the keys that are attached to
-	 * this lease. */
+	/* One past the highest used index in `slots`. */
 	uint32_t slots_count;
 	uint32_t slots_capacity;
-	/* The search for a free entry in the lease's array of attached keys starts at this index.
-	 * All earlier entries are in use. */
+	/* All slots before this index are in use. */
 	uint32_t free_from;
 	/* The fields below are local to this node, and are not replicated. */
 	/* The value of `renewals` when this node last restarted the lease's timer. */
@@ -73,7 +71,7 @@ struct table {
 struct leases {
 	/* The apply thread takes this mutex to change the table. Other threads take it to read. */
 	pthread_mutex_t lock;
-	struct table has;
+	struct table table;
 	/* The Raft term, and whether this node was the leader, at the last call of leases_tick. */
 	uint64_t term;
 	bool leads;
@@ -89,33 +87,33 @@ struct leases *leases_new(void)
 /* Returns the index at which the lease is, or would be inserted, in the sorted table. */
 static uint32_t lease_position(const struct leases *l, uint64_t id)
 {
-	return BISECT(i, l->has.count, l->has.items[i]->id < id);
+	return BISECT(i, l->table.count, l->table.items[i]->id < id);
 }
 
 static struct lease *find_lease(const struct leases *l, uint64_t id)
 {
 	uint32_t at = lease_position(l, id);
-	return at < l->has.count && l->has.items[at]->id == id ? l->has.items[at] : NULL;
+	return at < l->table.count && l->table.items[at]->id == id ? l->table.items[at] : NULL;
 }
 
 static struct lease *add_lease(struct leases *l, uint64_t id)
 {
 	uint32_t at = lease_position(l, id);
-	ARRAY_RESERVE(l->has.items, l->has.capacity, l->has.count + 1);
-	memmove(&l->has.items[at + 1], &l->has.items[at],
-		(l->has.count - at) * sizeof(struct lease *));
+	ARRAY_RESERVE(l->table.items, l->table.capacity, l->table.count + 1);
+	memmove(&l->table.items[at + 1], &l->table.items[at],
+		(l->table.count - at) * sizeof(struct lease *));
 	struct lease *one = xcalloc(1, sizeof(*one));
 	one->id = id;
-	l->has.items[at] = one;
-	l->has.count++;
+	l->table.items[at] = one;
+	l->table.count++;
 	return one;
 }
 
 static struct attached *find_key(const struct leases *l, struct span key)
 {
-	if (l->has.keys.count == 0)
+	if (l->table.keys.count == 0)
 		return NULL;
-	struct attached *a = HASH_FIRST(&l->has.keys, hash_bytes(key), struct attached, link);
+	struct attached *a = HASH_FIRST(&l->table.keys, hash_bytes(key), struct attached, link);
 	while (a && !span_equal((struct span){a->key, a->size}, key))
 		a = HASH_NEXT(a, link);
 	return a;
@@ -127,7 +125,7 @@ static void put_key(struct leases *l, struct lease *one, uint32_t slot, struct s
 	struct attached *a = xmalloc(sizeof(*a) + key.size);
 	*a = (struct attached){.lease = one, .slot = slot, .size = key.size};
 	memcpy(a->key, key.data, key.size);
-	hash_table_add(&l->has.keys, &a->link, hash_bytes(key));
+	hash_table_add(&l->table.keys, &a->link, hash_bytes(key));
 	ARRAY_RESERVE(one->slots, one->slots_capacity, (size_t)slot + 1);
 	for (; one->slots_count <= slot; one->slots_count++)
 		one->slots[one->slots_count] = NULL;
@@ -139,7 +137,7 @@ static void drop_key(struct leases *l, struct attached *a)
 {
 	struct lease *one = a->lease;
 	ASSERT(one->slots[a->slot] == a);
-	hash_table_remove(&l->has.keys, &a->link);
+	hash_table_remove(&l->table.keys, &a->link);
 	one->slots[a->slot] = NULL;
 	if (a->slot < one->free_from)
 		one->free_from = a->slot;
@@ -151,21 +149,21 @@ static void drop_key(struct leases *l, struct attached *a)
 static void drop_lease(struct leases *l, struct lease *one)
 {
 	uint32_t at = lease_position(l, one->id);
-	ASSERT(l->has.items[at] == one);
+	ASSERT(l->table.items[at] == one);
 	while (one->slots_count > 0)
 		drop_key(l, one->slots[one->slots_count - 1]);
-	memmove(&l->has.items[at], &l->has.items[at + 1],
-		(l->has.count - at - 1) * sizeof(struct lease *));
-	l->has.count--;
+	memmove(&l->table.items[at], &l->table.items[at + 1],
+		(l->table.count - at - 1) * sizeof(struct lease *));
+	l->table.count--;
 	free(one->slots);
 	free(one);
 }
 
 static void clear_leases(struct leases *l)
 {
-	while (l->has.count > 0)
-		drop_lease(l, l->has.items[l->has.count - 1]);
-	ASSERT(l->has.keys.count == 0);
+	while (l->table.count > 0)
+		drop_lease(l, l->table.items[l->table.count - 1]);
+	ASSERT(l->table.keys.count == 0);
 }
 
 void leases_free(struct leases *l)
@@ -173,8 +171,8 @@ void leases_free(struct leases *l)
 	if (!l)
 		return;
 	clear_leases(l);
-	free(l->has.items);
-	hash_table_free(&l->has.keys);
+	free(l->table.items);
+	hash_table_free(&l->table.keys);
 	pthread_mutex_destroy(&l->lock);
 	free(l);
 }
@@ -237,16 +235,16 @@ int leases_load(struct leases *l, struct mvcc *m)
 {
 	struct leases *loaded = leases_new();
 	int err = mvcc_each_meta(m, load_one, loaded);
-	for (uint32_t i = 0; i < loaded->has.count && err == 0; i++) {
-		const struct lease *one = loaded->has.items[i];
+	for (uint32_t i = 0; i < loaded->table.count && err == 0; i++) {
+		const struct lease *one = loaded->table.items[i];
 		/* A count of 0 means that keys were stored for a lease that does not exist. */
 		err = one->renewals == 0 || (one->expired && one->slots_count > 0) ? -EBADMSG : 0;
 	}
 	if (err == 0) {
 		pthread_mutex_lock(&l->lock);
-		struct table was = l->has;
-		l->has = loaded->has;
-		loaded->has = was;
+		struct table was = l->table;
+		l->table = loaded->table;
+		loaded->table = was;
 		pthread_mutex_unlock(&l->lock);
 	}
 	leases_free(loaded);
@@ -262,19 +260,20 @@ uint64_t leases_renewals(struct leases *l, uint64_t id, uint32_t *ttl_s)
 
 bool leases_full(struct leases *l)
 {
-	return l->has.count >= LEASES_MAX;
+	return l->table.count >= LEASES_MAX;
 }
 
+/* etcd's clients leave 1/16 of the table for the cluster's own leases, such as those of locks. */
 bool leases_full_for_scopes(struct leases *l)
 {
-	return l->has.count >= LEASES_MAX - LEASES_MAX / 16;
+	return l->table.count >= LEASES_MAX - LEASES_MAX / 16;
 }
 
 uint64_t leases_first_expired(struct leases *l)
 {
-	for (uint32_t i = 0; i < l->has.count; i++)
-		if (l->has.items[i]->expired)
-			return l->has.items[i]->id;
+	for (uint32_t i = 0; i < l->table.count; i++)
+		if (l->table.items[i]->expired)
+			return l->table.items[i]->id;
 	return 0;
 }
 
@@ -430,14 +429,17 @@ static void restart_ttl(struct lease *one, int64_t now_ns)
 	one->expiring = false;
 }
 
+/* Restarts the timers after a renewal or a change of leader. On the leader, lists up to `max`
+ * leases in `due` whose expiry is to be proposed, again every LEASE_AGAIN_NS. Returns their
+ * count. */
 uint32_t leases_tick(struct leases *l, int64_t now_ns, uint64_t term, enum leases_role role,
 		     struct lease_due *due, uint32_t max)
 {
 	const bool leads = role == LEASES_AS_LEADER;
 	uint32_t count = 0;
 	pthread_mutex_lock(&l->lock);
-	for (uint32_t i = 0; i < l->has.count; i++) {
-		struct lease *one = l->has.items[i];
+	for (uint32_t i = 0; i < l->table.count; i++) {
+		struct lease *one = l->table.items[i];
 		if (one->renewals_seen != one->renewals || term != l->term || leads != l->leads)
 			restart_ttl(one, now_ns);
 		if (!leads || count == max || now_ns < one->until_ns ||
@@ -505,8 +507,8 @@ int leases_get(struct leases *l, uint64_t id, int64_t now_ns, uint32_t *ttl_s,
 void leases_list(struct leases *l, struct writer *ids)
 {
 	pthread_mutex_lock(&l->lock);
-	for (uint32_t i = 0; i < l->has.count; i++)
-		writer_u64(ids, l->has.items[i]->id);
+	for (uint32_t i = 0; i < l->table.count; i++)
+		writer_u64(ids, l->table.items[i]->id);
 	pthread_mutex_unlock(&l->lock);
 }
 
@@ -529,10 +531,10 @@ static int expiry_order(const void *left, const void *right)
 void leases_list_by_expiry(struct leases *l, int64_t now_ns, struct writer *ids)
 {
 	pthread_mutex_lock(&l->lock);
-	uint32_t count = l->has.count;
+	uint32_t count = l->table.count;
 	struct expiry *all = xcalloc(count + 1, sizeof(*all));
 	for (uint32_t i = 0; i < count; i++) {
-		const struct lease *one = l->has.items[i];
+		const struct lease *one = l->table.items[i];
 		all[i] = (struct expiry){remaining_time_ns(one, now_ns), one->renewals, one->id};
 	}
 	pthread_mutex_unlock(&l->lock);
@@ -551,6 +553,7 @@ uint64_t leases_scope(struct leases *l, uint64_t id)
 	return scope;
 }
 
+/* Returns the renewal count, which is never 0, if the lease is expired. Otherwise returns 0. */
 uint64_t leases_expired(struct leases *l, uint64_t id)
 {
 	pthread_mutex_lock(&l->lock);
@@ -563,7 +566,7 @@ uint64_t leases_expired(struct leases *l, uint64_t id)
 bool leases_any(struct leases *l)
 {
 	pthread_mutex_lock(&l->lock);
-	bool any = l->has.count > 0;
+	bool any = l->table.count > 0;
 	pthread_mutex_unlock(&l->lock);
 	return any;
 }

@@ -69,6 +69,7 @@ void ledger_save(struct mvcc *m, const struct ledger *l)
 	writer_free(&w);
 }
 
+/* Forgives each account half of `capacity` per LEDGER_PERIOD_S. Drops empty or compacted ones. */
 void ledger_decay(struct ledger *l, int64_t now_ns, uint64_t capacity, uint64_t compact_rev)
 {
 	int64_t seconds = now_ns > l->decayed_ns ? (now_ns - l->decayed_ns) / SECOND_NS : 0;

@@ -1,6 +1,7 @@
 /* lock.c: acquires, queues and releases file locks. Each lock belongs to the lease of its mount. A
  * table entry with a nonzero `request` is a waiter. `ended` lists the leases that the current
- * command revokes, whose entries are ignored. */
+ * command revokes, whose entries are ignored. l->has is the table. An `owner` is a process or open
+ * file, and a `handle` the FUSE file handle. */
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/crc32c.h"
@@ -77,8 +78,7 @@ static bool is_blocked(const struct locked_file *f, const struct lock *want,
 	return false;
 }
 
-/* A lock request needs two free table entries, because a new lock can split an existing lock of its
- * owner. */
+/* Returns LOCK_AVAILABLE, LOCK_MUST_WAIT if the caller `waits`, or the error for fcntl(2). */
 int locks_check(struct locks *l, const struct lock *want, bool waits, const struct lease_set *ended)
 {
 	const struct lock_table *t = &l->has;
@@ -258,7 +258,7 @@ void locks_wait(struct locks *l, struct mvcc *m, const struct lock *want, uint64
 {
 	ASSERT(request != 0);
 	pthread_mutex_lock(&l->lock);
-	if (want->kind == LOCK_KIND_FLOCK)
+	if (want->kind == LOCK_KIND_FLOCK) /* flock(2) drops the old lock before it waits. */
 		unlock_range(l, want);
 	const struct locked_file *f = table_file(&l->has, want->ino);
 	uint32_t waiting = f ? f->waiting.count : 0;
@@ -287,6 +287,7 @@ static uint64_t drop_handle(struct locks *l, const struct lock *what, enum drop_
 	return left;
 }
 
+/* Unlocks a range, or all locks of a file handle. Returns how many locks that handle has left. */
 uint64_t locks_release(struct locks *l, struct mvcc *m, const struct lock *what, bool by_handle)
 {
 	pthread_mutex_lock(&l->lock);
@@ -308,6 +309,7 @@ static struct entry *waiter(const struct locks *l, uint64_t ino, uint64_t lease,
 	return NULL;
 }
 
+/* Removes a waiter. Returns true if it came too late, because the lock has been granted. */
 bool locks_cancel(struct locks *l, struct mvcc *m, const struct lock *want, uint64_t request)
 {
 	pthread_mutex_lock(&l->lock);
@@ -450,6 +452,7 @@ size_t locks_list(struct locks *l, struct listed_lock **out)
 	return count;
 }
 
+/* The low 24 bits are a hash of the member's name, so a lock shows which member holds it. */
 uint64_t locks_lease_id(uint64_t random, const char *member)
 {
 	const uint64_t mask = 0xffffff;

@@ -30,6 +30,8 @@ static bool must_queue(const struct locked_file *f, const struct lock *want)
 	return true;
 }
 
+/* Returns the next held lock, or waiter among the first `upto`, that blocks `want`, or NULL. *at is
+ * the iterator, and starts at 0. */
 const struct entry *rules_blocker(const struct locked_file *f, const struct lock *want,
 				  uint32_t upto, uint32_t *at)
 {

@@ -111,6 +111,7 @@ void registry_command(struct command *c, const struct registry_record *change)
 			      .label.expires_ns = change->expires_ns};
 }
 
+/* Builds in `page` the page after `change`, without obsolete records. An empty value deletes. */
 int registry_plan(struct mvcc *m, const struct registry_record *change, const struct labels *labels,
 		  uint64_t now_ns, struct writer *page)
 {

@@ -107,7 +107,7 @@ uint32_t reservations_find(const struct reservations *r, struct span key, uint32
 
 static bool is_for_boot(const struct reservation *r, uint64_t epoch)
 {
-	return r->epoch == epoch || r->sequence & RESERVE_INHERITED_BIT;
+	return r->epoch == epoch || r->sequence & RESERVE_INHERITED_BIT; /* It survives restarts. */
 }
 
 bool reservation_is_own(const struct reservation *r, const struct command *c)

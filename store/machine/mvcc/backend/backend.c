@@ -70,6 +70,7 @@ void backend_stage_key(uint8_t *key, const struct stage_id *id, uint32_t chunk)
 	put_u32(put_u64(put_u64(put_u64(key, id->origin), id->epoch), id->number), chunk);
 }
 
+/* Starts a read transaction, reusing a pooled one if possible. Waits while all are in use. */
 int backend_begin(struct backend *b, MDB_txn **out)
 {
 	MDB_txn *txn = NULL;

@@ -85,7 +85,7 @@ static int commit_blocks(struct backend *b, MDB_txn *txn, const struct buffer *c
 
 /* Deletes one file block from LMDB: the first whose inode number is in [from, end). Returns
  * MDB_NOTFOUND if there is none. */
-static int drop_block(struct backend *b, MDB_txn *txn, uint64_t from, uint64_t end)
+static int drop_first_block(struct backend *b, MDB_txn *txn, uint64_t from, uint64_t end)
 {
 	uint8_t key[BLOCK_KEY_BYTES];
 	MDB_val k = {sizeof key, key}, v;
@@ -110,7 +110,7 @@ static int commit_dropped(struct backend *b, MDB_txn *txn, const struct buffer *
 		uint64_t from = reader_u64(&r), end = reader_u64(&r);
 		int rc = 0;
 		while (rc == 0)
-			rc = drop_block(b, txn, from, end);
+			rc = drop_first_block(b, txn, from, end);
 		if (rc != MDB_NOTFOUND)
 			return rc;
 	}
@@ -206,10 +206,9 @@ static bool is_disk_full_error(struct backend *b, int rc)
 	return rc == EIO && fstatvfs(b->fd, &st) == 0 && st.f_bavail * st.f_frsize < FULL_BYTES;
 }
 
-/* An LMDB commit whose writes failed has changed nothing, and can be retried. But after a failed
- * sync, earlier writes may be lost from both the page cache and the disk. Linux reports such a loss
- * once to each descriptor, so an fsync on a second descriptor of the LMDB file tells the two cases
- * apart. */
+/* Commits `txn`, or aborts it if `rc` is an LMDB error. Returns -EAGAIN if the disk is full, since
+ * failed writes change nothing. But after a failed sync, earlier writes may be lost. Linux reports
+ * that once to each descriptor, so an fsync on a second one (b->fd) tells the two cases apart. */
 int backend_write_end(struct backend *b, MDB_txn *txn, int rc)
 {
 	if (rc) {
@@ -222,6 +221,7 @@ int backend_write_end(struct backend *b, MDB_txn *txn, int rc)
 	return backend_errno(rc);
 }
 
+/* Keeps about `bytes` allocated beyond the file's end, if possible, for use on a full disk. */
 void backend_allocate_ahead(struct backend *b, uint64_t bytes)
 {
 	struct stat st;

@@ -59,6 +59,7 @@ static int count_free(MDB_txn *txn, uint64_t *out)
 	return rc == MDB_NOTFOUND ? 0 : rc;
 }
 
+/* Gets the bytes of all pages in use, and in *staged the part that staged writes take. */
 int backend_used_bytes(struct backend *b, uint64_t *out, uint64_t *staged)
 {
 	MDB_txn *txn;

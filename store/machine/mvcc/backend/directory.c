@@ -26,6 +26,7 @@ void backend_folder_clear(const char *dir)
 	rmdir(dir);
 }
 
+/* Replaces the store `dir` by the new store in `made`. With `durable`, syncs the names too. */
 int backend_folder_rename(const char *made, const char *dir, bool durable)
 {
 	int rc = durable ? dir_sync_entries(made) : 0;

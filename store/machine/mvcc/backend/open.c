@@ -50,7 +50,7 @@ static int env_try(struct backend *b, const struct opening *o, uint64_t map_byte
 	int rc = mdb_env_create(&b->env);
 	if (rc)
 		return rc;
-	mdb_env_set_maxdbs(b->env, 8);
+	mdb_env_set_maxdbs(b->env, 8); /* Four are in use. */
 	mdb_env_set_maxreaders(b->env, BACKEND_READERS_MAX + 8);
 	mdb_env_set_mapsize(b->env, map_bytes);
 	if (o->alias[0])
@@ -347,6 +347,7 @@ static int create_atomically(const struct backend_config *config, const struct s
 	return error;
 }
 
+/* Opens the store, and puts its counters in *out. A new one starts with `fresh` and `first`. */
 int backend_open(struct backend *b, const struct backend_config *config, const struct state *fresh,
 		 const struct buffer *first, struct state *out, struct error *why)
 {

@@ -1,5 +1,6 @@
-/* Looks up and scans the entries in LMDB, and verifies their checksums. A block is keyed by inode,
- * block number, the revision that wrote it (`main`), and the checksum of its content. */
+/* Looks up and scans the entries in LMDB, and verifies their checksums. A block's key has the inode
+ * (at offset 0), the block number (8), the revision that wrote it (`main`, 12), and the checksum of
+ * its content (20). A lookup finds the newest version at or before id->main. */
 #include "base/crc32c.h"
 #include "store/machine/mvcc/backend/backend.h"
 
@@ -126,6 +127,7 @@ int backend_find_block(struct backend *b, MDB_txn *txn, const struct block_id *i
 	return 0;
 }
 
+/* Verifies the trailing checksum, which also covers the key. *out gets the value without it. */
 int backend_check_keyed(const void *key, size_t key_size, struct span stored, struct span *out)
 {
 	struct span bytes = {stored.data, stored.size - sizeof(uint32_t)};

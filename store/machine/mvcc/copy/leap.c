@@ -39,6 +39,7 @@ uint64_t mvcc_last_leap(struct mvcc *m)
 	return last;
 }
 
+/* Returns the number that `revision` would have without leaps. mvcc_with_gaps is the inverse. */
 uint64_t mvcc_without_gaps(struct mvcc *m, uint64_t revision)
 {
 	uint64_t count = revision;

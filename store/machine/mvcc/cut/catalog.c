@@ -1,4 +1,8 @@
-/* catalog.c: reads the catalog (catalog.h), and turns the chosen names into a list of cuts. */
+/* catalog.c: reads the catalog, a list of all names and their versions up to the revision
+ * `horizon`, and turns the chosen names into cuts. A name needs a cut up to the revision `until`,
+ * and may share one up to `until_max`. It has "lasted" if it exists, or once did for a day. A
+ * version is current from revision `main` to `end`, and "hollow" if a cut has deleted its
+ * content. */
 #include "store/machine/mvcc/cut/catalog.h"
 
 #include "base/alloc.h"
@@ -141,14 +145,14 @@ int catalog_read(struct catalog *c)
 	return error;
 }
 
-static void keep_name(void *name)
+static void free_nothing(void *name)
 {
 	(void)name; /* The arena owns it. */
 }
 
 void catalog_free(struct catalog *c)
 {
-	tdestroy(c->tree, keep_name);
+	tdestroy(c->tree, free_nothing);
 	arena_free(&c->memory);
 	free(c->names);
 	free(c->versions);
@@ -217,7 +221,7 @@ static int charge_batch(struct mvcc *m, struct charging *g)
 	return result;
 }
 
-/* This is Boyer and Moore's majority vote, with a vote for each byte. */
+/* Adds a version's cost, and finds the user who caused most: a Boyer-Moore vote for each byte. */
 static void add_cost(struct catalog_name *n, const struct catalog_version *v)
 {
 	n->cost += v->cost;
@@ -254,7 +258,7 @@ int catalog_count_costs(struct catalog *c)
 
 /* Finds the last name that can share a cut with the name at `first`, and fills in the revisions of
  * that cut. Names that need no cut are included only between two that do. */
-static size_t find_run(const struct catalog *c, size_t first, struct cut *cut)
+static size_t find_shared_cut(const struct catalog *c, size_t first, struct cut *cut)
 {
 	uint64_t from = UINT64_MAX, until = 0, until_max = UINT64_MAX;
 	size_t last = first;
@@ -305,7 +309,7 @@ bool catalog_encode(const struct catalog *c, const struct cut_style *style, stru
 		if (out->size >= style->list_bytes)
 			return false;
 		struct cut cut = {.start = c->names[first]->key, .reason = style->reason};
-		const size_t last = find_run(c, first, &cut);
+		const size_t last = find_shared_cut(c, first, &cut);
 		cut.start.size =
 			MIN(cut.start.size, bound_size(c, first, first - 1, style->bound_bytes));
 		cut.end = bound_after(c->names[last]->key,

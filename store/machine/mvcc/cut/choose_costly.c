@@ -2,7 +2,10 @@
  *
  * Each round picks "culprits": the names of the costliest user that have the costliest prefix,
  * without the cheap ones that have lasted. It then cuts their oldest versions. No round covers a
- * name of another user, so a user can't steer a cut onto other people's files. */
+ * name of another user, so a user can't steer a cut onto other people's files.
+ *
+ * A name has "lasted" if it exists, or once did for a day. Its cut will end at the revision
+ * `until`, and may reach `until_max`. A goal's `shortage` is the bytes that waiting writes lack. */
 #include "store/machine/mvcc/cut/catalog.h"
 
 #include "base/alloc.h"
@@ -48,7 +51,7 @@ static uint32_t costliest_user(const struct catalog *c)
 	return uid;
 }
 
-/* A name ends in a zero byte here. */
+/* Returns the byte of the name at offset `depth`, or 0 beyond its end. */
 static int byte_at(const struct catalog_name *n, size_t depth)
 {
 	return depth < n->key.size ? ((const uint8_t *)n->key.data)[depth] : 0;

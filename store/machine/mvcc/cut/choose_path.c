@@ -1,6 +1,8 @@
 /* choose_path.c: chooses the cuts that erase the history of one path (cuts_for_path). The path's
  * "own" names are those at or below it, the names that its files had earlier, and editors' copies
- * of all these. An "alias" is any other name that one of their files has had. */
+ * of all these. An "alias" is any other name that one of their files has had. A name is own up to
+ * the revision `own_until`, and `left` is when a file of the path last moved away. Its cut ends at
+ * `until`. It has "lasted" unless it was temporary. */
 #include "store/machine/mvcc/cut/catalog.h"
 
 #include "base/alloc.h"
@@ -107,7 +109,7 @@ static void trace_files(struct catalog *c, void **inodes)
 		c->names[i]->traced = false;
 }
 
-static void keep_version(void *version)
+static void free_nothing(void *version)
 {
 	(void)version; /* The catalog owns it. */
 }
@@ -118,7 +120,7 @@ static void cut_files(struct catalog *c, struct span path)
 	void *inodes = NULL;
 	trace_files(c, &inodes);
 	if (find_own_names(c, path)) { /* The copies of earlier names have files of their own. */
-		tdestroy(inodes, keep_version);
+		tdestroy(inodes, free_nothing);
 		inodes = NULL;
 		trace_files(c, &inodes);
 	}
@@ -132,9 +134,10 @@ static void cut_files(struct catalog *c, struct span path)
 		n->remains |= v->end == STILL_CURRENT && !v->deletion && !is_in_path(path, n->key);
 		n->until_max = n->lasted ? n->until_max : c->horizon;
 	}
-	tdestroy(inodes, keep_version);
+	tdestroy(inodes, free_nothing);
 }
 
+/* Encodes exact cuts, or wider ones if those are too many. Returns false if even they are. */
 static bool encode_cuts(struct catalog *c, struct writer *list)
 {
 	struct cut_style style = {CUT_ERASE, BOUND_BYTES_USUAL, EXACT_BYTES_MAX};

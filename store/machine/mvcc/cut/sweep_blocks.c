@@ -4,7 +4,10 @@
  * remaining record of its inode, under any name, is from the time in which it was current.
  *
  * The store is written between the steps, but that can't make an unread block needed again. A new
- * record reads only new blocks, or those that the file's previous record has read. */
+ * record reads only new blocks, or those that the file's previous record has read.
+ *
+ * Each phase does one bounded step per call, and advances p->phase when it is done. p->whole is the
+ * revision from which on nothing is cut. An old block may be a delta against a "base" block. */
 #include "store/machine/mvcc/cut/sweep.h"
 
 #include "base/alloc.h"
@@ -19,6 +22,7 @@
 #define DELETIONS_MAX 512u
 #define UNPACKS_MAX 128u
 
+/* Returns true if a remaining record of the inode has a revision in [from, end). */
 static bool has_reader(const struct sweep_pass *p, uint64_t ino, uint64_t from, uint64_t end)
 {
 	const struct block_reader *r = p->readers;

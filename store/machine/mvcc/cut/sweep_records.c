@@ -164,6 +164,7 @@ static int previous_inode(const struct record_scan *s, struct span key, uint64_t
 	return error;
 }
 
+/* Lists the inodes that a record outside the batch, which stays, has and replaces. */
 static int link_record(void *ctx, struct rev rev, struct span bytes)
 {
 	struct linking *l = ctx;
@@ -194,7 +195,7 @@ static int thin_out_revision(const struct record_scan *s)
 	struct linking l = {.s = s, .next = s->revision.first};
 	const int result = backend_scan_records(s->m->backend, s->txn,
 						(struct rev){s->revision.main, 0}, link_record, &l);
-	bool marked = false;
+	bool has_hollow_record = false;
 	if (l.count > 0)
 		qsort(l.files, l.count, sizeof *l.files, compare_u64);
 	for (size_t i = s->revision.first; i < p->batch_count && result >= 0; i++) {
@@ -205,11 +206,11 @@ static int thin_out_revision(const struct record_scan *s)
 		bool *has = at < l.count && l.files[at].ino == r->ino
 				    ? &l.files[at].has_hollow[r->deletion]
 				    : NULL;
-		if (r->rev.sub > 0 && (marked || r->touch) && (!has || *has))
+		if (r->rev.sub > 0 && (has_hollow_record || r->touch) && (!has || *has))
 			r->fate = FATE_GOES;
 		if (has)
 			*has = true;
-		marked |= !r->touch;
+		has_hollow_record |= !r->touch;
 	}
 	free(l.files);
 	return MIN(result, 0);
@@ -352,6 +353,7 @@ static int change_batch(struct mvcc *m, struct sweep_pass *p)
 	return error;
 }
 
+/* Takes the next batch out of the index, or else changes the previous batch in LMDB. */
 int sweep_records(struct mvcc *m, struct sweep_pass *p)
 {
 	struct record_scan s = {.m = m, .p = p, .revision.stays = true};

@@ -126,6 +126,7 @@ static int chain_apply(const struct chain *c, uint32_t crc, uint8_t *halves, str
 	return 0;
 }
 
+/* Reads a plain or packed block. *out points into LMDB or `memory`. `slot` is a cache or NULL. */
 int pack_read(struct backend *b, MDB_txn *txn, const struct block_id *id,
 	      const struct pack_slot *slot, struct writer *memory, struct span *out)
 {

@@ -79,7 +79,7 @@ static unsigned note_weight(const struct block_entry *note)
 	return sound ? *(const uint8_t *)note->value.data : PACK_CHAIN_MAX;
 }
 
-/* Notes that chains of this weight lead into its blocks up to revision `main`. */
+/* Notes that chains of this weight lead into the blocks of `ino` up to revision `main`. */
 static int note_raise(struct packer *p, uint64_t ino, uint64_t main, unsigned weight)
 {
 	struct block_entry old;

@@ -24,6 +24,7 @@ static uint64_t successor_of_backup(const struct mvcc *m, struct span key)
 	return is_large_file(n) ? n->ino : 0;
 }
 
+/* Notes the large file that the new record `r` deletes or replaces, if it has a successor. */
 void pack_note_record(struct mvcc *m, const struct record *r)
 {
 	const bool deletes = r->flags & RECORD_TOMBSTONE;
