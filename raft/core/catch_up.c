@@ -3,8 +3,8 @@
  *
  * The backlog is counted in bytes, and includes those that were sent but not acknowledged, because
  * they may still be queued in a slow link. Under load it is never empty, so the leader measures how
- * much the link carries, in rounds (4.2.1). A round ends when the learner has stored all that the
- * log held when the round began. A backlog no larger than the last round takes no longer either. */
+ * much the link carries, in rounds (Raft thesis, 4.2.1). A round ends when the learner has stored
+ * the log as of the round's start. A backlog no larger than the last round is no slower. */
 #include "raft/core/core.h"
 
 /* A backlog of this size needs no measurement. It takes half a second at 1 Mbit/s. */
@@ -14,6 +14,7 @@
  * waiting longer would not help. */
 #define SLOW_ROUNDS_MAX 10
 
+/* Ends the member's round if it has reached end_index, and begins the next if it lacks entries. */
 void catch_up_advance(const struct raft *r, struct progress *p)
 {
 	struct catch_up_round *c = &p->catch_up;

@@ -1,6 +1,7 @@
 /* configuration.c: tracks the membership configurations in the Raft log, changes them, and computes
  * their majorities. A joint configuration needs a majority of both the new and the old ("outgoing")
- * voters. A "departing" member was removed, but may not know that yet. */
+ * voters. A "departing" member was removed, but may not know that yet. A "pair" is a cluster of two
+ * members. Numbers like 4.1 cite the Raft thesis. */
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "raft/core/core.h"
@@ -94,6 +95,7 @@ static void derive_progress(struct raft *r)
 	r->members_changed = true;
 }
 
+/* Makes the leader forget removed members that were told of their removal, or have timed out. */
 void configuration_dismiss(struct raft *r)
 {
 	const uint64_t known_by_ms = (uint64_t)DEPARTURE_ELECTIONS_MAX * r->election_ms,
@@ -275,6 +277,7 @@ bool configuration_committed_by(const struct raft *r, uint64_t index)
 	return configuration_index(r) <= least(r->commit, index);
 }
 
+/* Once a joint configuration is committed, appends the final one, without the outgoing voters. */
 void configuration_leave_joint(struct raft *r)
 {
 	const struct raft_members *now = raft_members_now(r);
@@ -345,7 +348,8 @@ bool raft_is_only_voter(const struct raft *r)
 	return core_only_voter(r);
 }
 
-/* Uncommitted configurations may yet be lost, so the last one is not enough. */
+/* Returns true if this member of a pair may make itself the only voter. It must be a voter in every
+ * configuration that may be in force, because uncommitted ones may yet be lost. */
 bool raft_may_go_alone(const struct raft *r)
 {
 	uint64_t ids[3 * RAFT_MEMBERS_MAX];
@@ -357,8 +361,9 @@ bool raft_may_go_alone(const struct raft *r)
 	return true;
 }
 
-/* The other member cannot have led in the next term, because that takes this member's vote. An
- * ordinary election follows, which waits for this entry's sync and for the end of read leases. */
+/* Makes this member of a pair the only voter, by appending `next` in a new term without consensus.
+ * The other member cannot have led in that term, because that takes this member's vote. An ordinary
+ * election follows, which waits for this entry's sync and for the end of read leases. */
 void raft_go_alone(struct raft *r, const struct raft_members *next)
 {
 	struct writer w = {0};
@@ -378,6 +383,7 @@ void raft_skip_terms(struct raft *r, uint64_t count)
 	core_become_follower(r, r->term + count, 0);
 }
 
+/* Keeps this member from starting elections until raft_release. */
 void raft_hold(struct raft *r)
 {
 	r->held = true;
@@ -388,6 +394,7 @@ void raft_release(struct raft *r)
 	r->held = false;
 }
 
+/* Marks this member as stopping. Once it is a learner, it acknowledges no more appends. */
 void raft_leave(struct raft *r)
 {
 	r->leaving = true;

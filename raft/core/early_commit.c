@@ -50,6 +50,7 @@ uint64_t early_commit_bound(const struct raft *r)
 	return greatest(r->commit, r->announced);
 }
 
+/* Returns true if `p`, whose durable index is `stored` (0: unknown), may have committed ahead. */
 bool early_commit_possible(const struct raft *r, const struct progress *p, uint64_t stored)
 {
 	return p->announced > r->commit && (stored == 0 || stored > r->commit);

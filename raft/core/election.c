@@ -1,4 +1,6 @@
-/* election.c: roles, pre-votes, votes, election timers and leadership transfer. */
+/* election.c: roles, pre-votes, votes, election timers and leadership transfer. Numbers like 9.6
+ * cite the Raft thesis. While a read lease lasts, voters have "promised" not to vote. `leader_gone`
+ * is set from the exit of the leader's process until the early pre-vote that follows has ended. */
 #include "base/assertion.h"
 #include "raft/core/core.h"
 
@@ -142,6 +144,7 @@ static void count_votes(struct raft *r)
 		become_leader(r);
 }
 
+/* Counts a candidate's own vote, once that is durable and no promise not to vote remains. */
 void core_vote_stored(struct raft *r)
 {
 	if (r->role != RAFT_CANDIDATE || !own_vote_stored(r) || core_promised(r) ||
@@ -159,11 +162,12 @@ static void campaign(struct raft *r)
 		become_precandidate(r);
 }
 
+/* Runs the timers of a non-leader: starts an election, or repeats unanswered vote requests. */
 void core_election_tick(struct raft *r)
 {
 	bool immediately = core_only_voter(r) && r->role == RAFT_FOLLOWER;
 	if (!configuration_eligible(r) || r->held) {
-		/* A learner, for example, starts no election. It only forgets a silent leader. */
+		/* After raft_hold, or as a learner, it only forgets a silent leader. */
 		if (r->now_ms >= r->election_due_ms)
 			core_become_follower(r, r->term, 0);
 		return;
@@ -279,6 +283,7 @@ static struct progress *best_transferee(struct raft *r)
 	return best;
 }
 
+/* Starts to hand leadership to the voter `to`, or to the most up-to-date one if `to` is 0. */
 int raft_transfer(struct raft *r, uint64_t to)
 {
 	if (r->role != RAFT_LEADER)

@@ -57,6 +57,7 @@ uint64_t log_view_last_term(const struct log_view *l)
 	return log_view_term(l, l->last);
 }
 
+/* Returns the highest index up to `index` whose term is at most `term`. */
 uint64_t log_view_at_most(const struct log_view *l, uint64_t index, uint64_t term)
 {
 	if (index > l->last)
@@ -158,6 +159,7 @@ void log_view_trim(struct log_view *l, uint64_t first)
 		drop_oldest(l);
 }
 
+/* Shrinks the cache to `bytes_max`, oldest first, but keeps the entries after the index `keep`. */
 void log_view_evict(struct log_view *l, uint64_t keep, size_t bytes_max)
 {
 	while (l->bytes > bytes_max && l->count > 0 && log_view_window_first(l) <= keep)

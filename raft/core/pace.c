@@ -16,6 +16,8 @@ static uint64_t pace_window_ms(const struct raft *r)
 	return (uint64_t)LOAD_QUORUMS * r->pace_ms;
 }
 
+/* Counts a commit or read round, to detect load. Voters whose slot in `values` (an index or a
+ * round) is at least `reached` formed its majority, and are marked `quick`. */
 void core_pace_quorum(struct raft *r, const uint64_t *values, uint64_t reached)
 {
 	for (uint32_t i = 0; i < r->members_count; i++) {
@@ -30,6 +32,7 @@ void core_pace_quorum(struct raft *r, const uint64_t *values, uint64_t reached)
 		r->pace.load_ms = r->now_ms + pace_window_ms(r);
 }
 
+/* Exempts the member `id` from batching for a while, because a client waits there. */
 void raft_expedite(struct raft *r, uint64_t id)
 {
 	struct progress *p = core_member(r, id);
@@ -39,6 +42,7 @@ void raft_expedite(struct raft *r, uint64_t id)
 	r->flush = true;
 }
 
+/* Decides whether this flush holds back the messages that are not urgent (pace.holds). */
 void core_pace_begin(struct raft *r)
 {
 	bool changes = r->transfer_to || !configuration_committed(r) || configuration_left_out(r);

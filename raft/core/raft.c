@@ -1,4 +1,5 @@
-/* raft.c: creates a member, dispatches its messages, and reports its status. */
+/* raft.c: creates a member, dispatches its messages, and reports its status. Numbers like 4.1 cite
+ * the Raft thesis. A "pair" is a cluster of two members. */
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "raft/core/core.h"
@@ -66,6 +67,7 @@ void raft_free(struct raft *r)
 	free(r);
 }
 
+/* Loads the next entry of the durable log at startup. Returns -EINVAL if it does not fit there. */
 int raft_restore(struct raft *r, const struct raft_entry *entry)
 {
 	struct raft_members members;

@@ -13,6 +13,8 @@
 
 /* --- The side of the leader and the voters --- */
 
+/* Answers a follower that polls (m->commit is not 0) with the commit index. Returns false if that
+ * index or the follower's configuration may be stale. */
 bool read_poll_answer_as_leader(struct raft *r, const struct raft_message *m)
 {
 	bool knows_all_commits = core_term_committed(r) && early_commit_bound(r) == r->commit;
@@ -57,6 +59,7 @@ void read_poll_reset(struct raft *r)
 	drop_choice(r);
 }
 
+/* Polls the chosen voters, or periodically all. Returns true if a majority should answer. */
 bool read_poll_send(struct raft *r)
 {
 	const struct progress *leader = core_member(r, r->leader);

@@ -4,7 +4,7 @@
 
 #include <errno.h>
 
-/* While a snapshot transfer to the member is running, no second one is requested. */
+/* Asks the caller of raft_ready to send `p` a snapshot, unless a transfer is already running. */
 void core_need_snapshot(struct raft *r, struct progress *p)
 {
 	/* Do not send a snapshot to a member that is not responding. */
@@ -52,6 +52,8 @@ static void begin_log(struct raft *r, uint64_t index, uint64_t term)
 	r->install_term = term;
 }
 
+/* Replaces the log by a snapshot that ends at `index` and `term`. Returns -EALREADY if the log
+ * makes it unnecessary, and -EBUSY if the caller must retry after the next sync. */
 int raft_install(struct raft *r, uint64_t index, uint64_t term, const struct raft_members *members)
 {
 	if (index == 0 || term == 0 || !members_valid(members) || members->voters_count == 0)

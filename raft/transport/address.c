@@ -41,6 +41,7 @@ void peer_url_widen(char url[PEER_URL_BYTES])
 	peer_address_listen_url(all, url);
 }
 
+/* Sets `out` to `listen`, or for a wildcard to the local address from which `url` is reached. */
 void peer_address_toward(const char *listen, const char *url, char *out, size_t size)
 {
 	char host[HOST_BYTES], source[HOST_PORT_NUMERIC_BYTES];

@@ -38,6 +38,7 @@ static bool leads_to(int fd, const char *address, struct tcp_info *info)
 	       getsockopt(fd, IPPROTO_TCP, TCP_INFO, info, &info_size) == 0;
 }
 
+/* Sets the timeout on all connections to `address`. Returns the one that sent last, or -1. */
 int outbound_set_timeout(const char *address, int except_fd)
 {
 	DIR *descriptors = opendir("/proc/self/fd");
@@ -100,6 +101,7 @@ static void watch_reconnect(struct exit_watch *w, int epoll_fd)
 	freeaddrinfo(to);
 }
 
+/* Returns true, once, when a peer that had greeted this watch refuses a new connection. */
 bool outbound_exited(struct exit_watch *w, const char *address, int epoll_fd)
 {
 	/* The greeting of a PUSH socket. nanomsg closes a connection that sends none. */

@@ -265,7 +265,7 @@ static void note_listener(struct peer_net *n, const char *address)
 }
 
 /* The `bind` callback of n->port. Moves the listener to the address `numeric`, or to all addresses
- * if `state` says that the port must be widened. */
+ * ("wide") if `state` says that the configured one is missing or only a local alias. */
 static int bind_port(void *ctx, const char *numeric, enum port_state state)
 {
 	struct peer_net *n = ctx;
@@ -323,6 +323,7 @@ static void replace_lost_listener(struct peer_net *n)
 		note_listener(n, source);
 }
 
+/* Moves the listener to `address`. Returns -EAGAIN while its DNS lookup runs; call again then. */
 int peer_net_listen(struct peer_net *n, const char *address, struct error *why)
 {
 	char url[PEER_URL_BYTES], all[PEER_URL_BYTES];
@@ -819,6 +820,7 @@ static bool is_for_us(struct peer_net *n, uint8_t *message, size_t size,
 	return true;
 }
 
+/* Returns 1 with a frame in `out`, which peer_frame_done frees, or 0 if none is ready. */
 int peer_net_receive(struct peer_net *n, struct peer_frame *out)
 {
 	struct peer_frame_head head;

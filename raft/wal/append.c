@@ -64,6 +64,7 @@ int wal_apply_frame(struct wal *w, struct wal_segment *s, uint64_t frame_offset,
 	return reader_done(&r) ? 0 : -EBADMSG;
 }
 
+/* Returns true if wal_prepare should run. A busy log starts later, as that delays its saves. */
 bool wal_prepare_due(const struct wal *w, enum wal_load load)
 {
 	if (w->error != 0 || w->next_segment.gave_up || w->next_segment.filled >= w->segment_bytes)
@@ -111,6 +112,7 @@ static int fill_next(struct wal *w, uint64_t bytes, enum fill fill)
 	return 0;
 }
 
+/* Allocates the next segment when this one is half used, to have space if the disk fills up. */
 void wal_reserve(struct wal *w)
 {
 	if (w->next_segment.gave_up || w->offset <= wal_current(w)->bytes / 2)
@@ -314,6 +316,8 @@ static size_t next_frame_bytes(const struct wal *w, const uint8_t *records, size
 	return end;
 }
 
+/* Durably appends `records` from the byte offset *done, which it advances. After -ENOSPC, a later
+ * call can resume there. Any other error is permanent. */
 int wal_append(struct wal *w, uint8_t *records, size_t size, size_t *done)
 {
 	ASSERT(*done <= size);

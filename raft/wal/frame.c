@@ -92,7 +92,7 @@ int wal_head_decode(const uint8_t *bytes, struct wal_head *out)
 		return -EBADMSG;
 	if ((image.format != WAL_FORMAT || (image.flags & ~HEAD_RESET)) &&
 	    !head_has_corrupt_format(image)) {
-		out->number = image.format | (uint32_t)image.flags << 16;
+		out->number = image.format | (uint32_t)image.flags << 16; /* For the message. */
 		return -EPROTONOSUPPORT;
 	}
 	if (image.crc != crc32c(0, &image, offsetof(struct head_image, crc)))
@@ -251,6 +251,8 @@ static bool partly_unwritten(const uint8_t *segment, uint64_t offset, uint64_t e
 	return false;
 }
 
+/* Tells whether the bytes from `offset`, where frame `seq` was expected, are zeros, a torn write or
+ * damage. `bytes` is the segment's size, and `seed` the CRC of its header. */
 enum wal_tail wal_tail_classify(uint32_t seed, const uint8_t *segment, uint64_t bytes,
 				uint64_t offset, uint64_t seq)
 {

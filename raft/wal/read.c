@@ -126,6 +126,7 @@ static int read_log_entry(struct wal *w, uint64_t index, struct raft_entry *out)
 	return 0;
 }
 
+/* Calls `fn` for the entries [lo, hi) that fit `bytes_max`, at least one, while it returns 0. */
 int wal_read(struct wal *w, uint64_t lo, uint64_t hi, size_t bytes_max, wal_entry_fn *fn, void *ctx)
 {
 	struct raft_entry entry;

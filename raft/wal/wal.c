@@ -77,11 +77,13 @@ static int open_disk(struct wal *w, const char *dir, struct error *why)
 	return rc == 0 ? 0 : error_fail(why, rc, "%s: %s", dir, strerror(-rc));
 }
 
+/* Returns the number of starts. An epoch is that number, or has it above 32 random bits. */
 uint64_t wal_epoch_count(uint64_t epoch)
 {
 	return epoch >> 32 ? epoch >> 32 : epoch;
 }
 
+/* Returns true if `other` is another run that is no older, as after cloning or a rollback. */
 bool wal_epoch_conflicts(uint64_t epoch, uint64_t other)
 {
 	return other != epoch && wal_epoch_count(other) >= wal_epoch_count(epoch);
@@ -231,6 +233,7 @@ uint64_t wal_bytes(const struct wal *w)
 	return sum;
 }
 
+/* Returns the first index of the newest segments that fit into `bytes`, at least of the last. */
 uint64_t wal_first_within(const struct wal *w, uint64_t bytes)
 {
 	uint32_t i = w->segments_count - 1;
@@ -293,6 +296,7 @@ int wal_trim(struct wal *w, uint64_t index)
 	return w->error;
 }
 
+/* Starts a new segment if that is needed to trim the entries up to `index` later. */
 int wal_split_after(struct wal *w, uint64_t index)
 {
 	if (w->error != 0 || index > w->last ||

@@ -242,6 +242,7 @@ static const struct cached_delta *get_delta(struct deltas *d, const struct recor
 	return readable ? c : NULL;
 }
 
+/* Appends a block as a delta. Returns false if the caller must send it in full instead. */
 bool deltas_add(struct deltas *d, const struct record *file, uint32_t block, struct writer *items)
 {
 	if (d->cache && !d->begun)
@@ -272,6 +273,7 @@ void deltas_end_file(struct deltas *d)
 	d->begun = false;
 }
 
+/* Rebuilds a block on the mirror, and returns its size. The delta need not be trusted. */
 ssize_t deltas_unpack(struct mvcc *m, const struct item *delta, uint8_t out[MVCC_BLOCK_BYTES])
 {
 	char key[MVCC_KEY_MAX];

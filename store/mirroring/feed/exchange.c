@@ -58,8 +58,8 @@ void exchange_seal_request_with(const struct mirror_secret *key, struct span bod
 	sodium_memzero(request_key, sizeof(request_key));
 }
 
-/* While the secret is being rotated, `second` selects the other one, if it grants the same
- * paths. */
+/* Encrypts a request into `out`. During a rotation, `second` selects the other secret, if that
+ * grants the same paths. */
 void exchange_seal_request(struct keyring *k, bool second, struct span body, struct exchange *x,
 			   struct writer *out)
 {
@@ -92,6 +92,7 @@ static bool exchange_admit(struct keyring *k, struct span tickets,
 	return i < count;
 }
 
+/* Decrypts a request in place into *body, and sets *grant to what its secret allows. */
 int exchange_open_request(struct keyring *k, uint8_t *message, size_t size, struct exchange *x,
 			  struct grant *grant, struct span *body)
 {

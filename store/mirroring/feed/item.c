@@ -198,6 +198,7 @@ bool item_decode(struct reader *r, const struct mirror_paths *paths, struct item
 	}
 }
 
+/* Returns `r` as a mirror sees it. An ancestor of its paths must not reveal its other children. */
 struct record item_view(const struct mirror_paths *paths, const struct record *r,
 			struct writer *scratch)
 {

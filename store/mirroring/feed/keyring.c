@@ -115,6 +115,7 @@ int keyring_load(const char *file, struct keyring **out, struct error *why)
 	return error;
 }
 
+/* Returns the number of secrets in the file. On failure, the old ones stay in use. */
 int keyring_reload(struct keyring *k, const char *file, struct error *why)
 {
 	struct key_file *keys;

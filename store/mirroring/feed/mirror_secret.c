@@ -81,6 +81,7 @@ static void key_add_ticket(struct mirror_secret *k, struct span ticket)
 	k->tickets_size += ticket.size;
 }
 
+/* Replaces *k by its child, whose label ends in `component` and which may read only `paths`. */
 int mirror_secret_derive(struct mirror_secret *k, const char *component, uint64_t stamp,
 			 const struct mirror_paths *paths)
 {
@@ -133,6 +134,7 @@ static bool key_open_ticket(struct mirror_secret *k, struct mirror_secret *twin,
 	return !twin || mirror_secret_derive(twin, component, stamp, &paths) == 0;
 }
 
+/* Replaces *k by the descendant that `tickets` lead to. They must begin with those of *k. */
 int mirror_secret_descend_twin(struct mirror_secret *k, struct mirror_secret *twin,
 			       struct span tickets)
 {

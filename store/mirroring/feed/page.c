@@ -75,10 +75,9 @@ static bool is_full(const struct reading *r)
 	return r->page->items.size >= FEED_PAGE_BYTES || r->deltas.count >= DELTAS_PER_PAGE_MAX;
 }
 
+/* Returns the page's error, or -ENODATA if its revision is gone, as after a Raft snapshot. */
 static int finish(const struct reading *r)
 {
-	/* These errors mean that the revision is gone, for example because a Raft snapshot has
-	 * replaced the store. */
 	return r->error == -ESTALE || r->error == -ENOENT ? -ENODATA : r->error;
 }
 
@@ -324,6 +323,7 @@ static void history_record(void *ctx, const struct mvcc_event *e)
 		add_change(r, e);
 }
 
+/* Reads the revisions in (after, last]. `from` is zeroed, or the cursor of the previous page. */
 int page_history(struct mvcc *m, const struct mirror_paths *paths, uint64_t after, uint64_t last,
 		 const struct feed_cursor *from, struct delta_cache *deltas, struct page *out)
 {
@@ -358,6 +358,7 @@ static void note_change(void *ctx, const struct mvcc_event *e)
 		r->base = e->rev.main;
 }
 
+/* Finds the last revision in (after, last] that concerns the paths, or else `after`. */
 int page_last_change(struct mvcc *m, const struct mirror_paths *paths, uint64_t after,
 		     uint64_t last, uint64_t *out)
 {
@@ -447,6 +448,7 @@ static int jump_record(void *ctx, const struct record *stored)
 	return r->over || r->error;
 }
 
+/* Reads the state at revision from->rev.main. `base` is the mirror's revision, or 0 for none. */
 int page_jump(struct mvcc *m, const struct mirror_paths *paths, uint64_t base,
 	      const struct feed_cursor *from, struct page *out)
 {

@@ -29,6 +29,7 @@ static bool append(struct mirror_paths *p, struct span path)
 	return true;
 }
 
+/* Inserts a path in order, and drops the paths below it. Returns -E2BIG if the set is full. */
 int paths_add(struct mirror_paths *p, struct span path)
 {
 	struct mirror_paths next = {0};
@@ -102,6 +103,7 @@ static void consider_range(struct span stem, enum range_kind kind, struct span f
 	best->start_size = stem.size + below;
 }
 
+/* Finds the first range of keys from `from` on that are inside or above. Returns false if none. */
 bool paths_range(const struct mirror_paths *p, struct span from, struct key_range *out)
 {
 	size_t at = 0;
@@ -121,6 +123,7 @@ bool paths_range(const struct mirror_paths *p, struct span from, struct key_rang
 	return p->size == 0 || out->end_size > 0;
 }
 
+/* Prints the set, without the hidden settings of adopted paths, which the user did not ask for. */
 void paths_print(const struct mirror_paths *p, struct writer *out)
 {
 	const size_t start = out->size;
@@ -142,6 +145,7 @@ void paths_encode(struct writer *w, const struct mirror_paths *p)
 	writer_bytes(w, p->bytes, p->size);
 }
 
+/* Decodes a set by rebuilding it, so that anything unsorted or invalid fails the reader. */
 void paths_decode(struct reader *r, struct mirror_paths *out)
 {
 	const struct span bytes = reader_bytes(r, MIRROR_PATHS_BYTES);

@@ -1,4 +1,5 @@
-/* Encodes the reports of copies. A `text` is a varint length followed by that many bytes.
+/* Encodes the reports of copies: the state of each path that a machine has adopted (tallyctl adopt)
+ * or watches (tallyctl on-change). A `text` is a varint length followed by that many bytes.
  *   report   u8 outcome, varint revision, text path, text message
  *   path     the key; optionally a zero byte, u8 kind, varint good revision, u8 refinement
  *   file     u32 CRC-32C of the rest, a report, zeros up to COPY_REPORT_FILE_BYTES
@@ -37,7 +38,7 @@ static void text_encode(struct writer *out, const char *text, size_t size)
 	writer_raw(out, text, size);
 }
 
-/* Returns a reader of what follows a zero byte in the text. */
+/* Copies a text to `out`. Returns a reader of the extra fields after a zero byte in that text. */
 static struct reader text_decode(struct reader *r, char *out, size_t capacity)
 {
 	const uint64_t size = reader_varint(r);
@@ -52,6 +53,8 @@ static struct reader text_decode(struct reader *r, char *out, size_t capacity)
 	return reader_over(out + used, text.size > used ? text.size - used : 0);
 }
 
+/* Returns how many bytes of a message to keep, at most `max`. A suggested command is dropped rather
+ * than cut, because the rest could name a parent directory. */
 size_t copy_report_message_size(const char *message, size_t max)
 {
 	const size_t size = strnlen(message, max);
@@ -106,6 +109,7 @@ static int compare_worst_first(const void *x, const void *y)
 					: strcmp(a->path, b->path);
 }
 
+/* Encodes the list, worst first. To fit, it shortens messages, and then omits the healthiest. */
 void copy_reports_encode(struct copy_report *list, size_t count, struct copy_reports *out)
 {
 	static const struct copy_report overflow = {

@@ -1,8 +1,8 @@
 /* The in-memory table behind `tallyctl mirror list`, with one row per mirror. A mirror reports the
  * rows of those it feeds to its upstream. A row's `reached` is the revision up to which the mirror
- * lacks nothing, and its copies are described in copy_report.h. Mirrors with equal paths
- * share a `progress`: the latest revisions that change nothing in those paths. `shares` picks the
- * row to evict. Each entry has a fixed array slot, whose index is the cursor for paging.
+ * lacks nothing, and its `copies` report on its adopted paths. Its label names its secret. Mirrors
+ * with equal paths share a `progress`: the latest revisions that change nothing in those paths.
+ * `shares` picks the row to evict. The index of an entry's fixed slot is the cursor for paging.
  *
  * The hash tables compare only hashes. This is safe because a mirror can't choose values whose
  * hashes collide. */
@@ -18,8 +18,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-/* A listing releases the mutex after this many slots, so the requests of mirrors never wait
- * long. */
+/* A listing releases the mutex after this many slots, so that mirrors never wait long. */
 #define SLOTS_AT_ONCE 4096u
 #define NO_SLOT UINT32_MAX
 
@@ -46,7 +45,7 @@ struct entry {
 	 * revision `reported_reached`. */
 	bool reported;
 	uint64_t reported_reached;
-	bool seen; /* See fleet_mark_seen. */
+	bool seen; /* True once the mirror is recorded in the cluster's registry. */
 	/* The copies arrive separately from `row`, which has none. The entry owns their bytes. */
 	struct span copies;
 	uint64_t copies_sequence;
@@ -103,6 +102,7 @@ static void progress_release(struct fleet *f, struct progress *p)
 	free(p);
 }
 
+/* Records that no revision in (after, last] changes these paths. */
 void fleet_note_quiet(struct fleet *f, const struct mirror_paths *paths, uint64_t after,
 		      uint64_t last)
 {
@@ -306,6 +306,7 @@ static struct entry *fleet_visit(struct fleet *f, uint32_t slot, int64_t now_ns)
 	return NULL;
 }
 
+/* Updates the row of a request's sender, and merges the rows that it reports. */
 void fleet_heard(struct fleet *f, const struct fleet_contact *c)
 {
 	const uint64_t paths_hash = progress_hash(&c->grant->paths);
@@ -420,6 +421,7 @@ uint32_t fleet_list(struct fleet *f, const struct fleet_view *view, uint32_t cur
 	return listing_fill(f, view, cursor, &l);
 }
 
+/* Appends a page of rows, only changed ones unless `all`. Returns the next cursor, or 0. */
 uint32_t fleet_report(struct fleet *f, const struct fleet_view *view, bool all, uint32_t cursor,
 		      struct writer *out)
 {
@@ -431,6 +433,7 @@ uint32_t fleet_report(struct fleet *f, const struct fleet_view *view, bool all, 
 	return listing_fill(f, view, cursor, &l);
 }
 
+/* Finds a live mirror that is not yet marked as `seen`. Returns false if there is none. */
 bool fleet_find_unseen(struct fleet *f, int64_t now_ns, struct fleet_row *out)
 {
 	bool found = false;

@@ -86,7 +86,7 @@ static void relay_handle_answer(struct relay *r, uint64_t from, uint64_t id, str
 		relay_complete(op, 0, page);
 }
 
-/* Returns false if the page is not ready yet. */
+/* Answers a question with a page of this node's table. Returns false if that is not ready yet. */
 static bool relay_answer(struct relay *r, const struct relay_question *q)
 {
 	struct writer frame = {0};
@@ -104,13 +104,14 @@ static bool relay_answer(struct relay *r, const struct relay_question *q)
 	return page.size > 0;
 }
 
-/* A question that does not fit is dropped, because its sender repeats it. */
+/* Keeps a question until its page is ready. If none fits, it is dropped; its sender repeats it. */
 static void relay_hold(struct relay *r, const struct relay_question *q)
 {
 	if (r->held_count < RELAY_QUESTIONS_MAX)
 		r->held[r->held_count++] = *q;
 }
 
+/* Sends due questions and answers, and fails overdue ones. Returns when to call it again. */
 int64_t relay_run(struct relay *r, int64_t now_ns)
 {
 	struct store_op *overdue[RELAY_QUESTIONS_MAX];

@@ -20,6 +20,7 @@ struct registry_record roster_record(const struct fleet_row *row, struct writer 
 					.value = {bytes->data + size, bytes->size - size}};
 }
 
+/* Makes the row of a missing mirror from its record, with an age above that of any real row. */
 bool roster_row(const struct registry_record *record, struct fleet_row *out)
 {
 	struct reader r = reader_over(record->value.data, record->value.size);

@@ -124,6 +124,7 @@ bool fleet_row_next(struct reader *r, struct fleet_row *out)
 	return !r->failed;
 }
 
+/* Returns a cursor that asks a member for fresh reports, with a hash that detects a change. */
 uint32_t fleet_cursor_of(const struct copy_reports *all)
 {
 	return FLEET_CURSOR_FRESH | crc32c(1, all->bytes, all->size) >> 2 | 1;

@@ -86,6 +86,7 @@ void shares_touch(struct share_seat *seat)
 	share_promote(seat->share);
 }
 
+/* Follows the labels with the most rows down the tree, and returns the least recently used row. */
 struct share_seat *shares_victim(struct shares *s)
 {
 	struct share *share = &s->root, *child;

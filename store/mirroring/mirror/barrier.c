@@ -1,7 +1,8 @@
 /* Runs read barriers on a mirror, so that its reads see all completed writes. The upstream runs a
  * barrier, and names the last revision that concerns the mirror's paths (the target). Once the
  * mirror has that revision, it adopts the upstream's revision number, and the reads proceed. One
- * barrier runs at a time, on its own connection; reads that arrive meanwhile share the next. */
+ * barrier runs at a time, on its own connection; reads that arrive meanwhile share the next.
+ * The route is the upstream that the `follow` thread uses; its serial changes with each switch. */
 #include "base/assertion.h"
 #include "base/clock.h"
 #include "store/mirroring/feed/feed.h"
@@ -13,10 +14,10 @@
 #include <sys/param.h>
 
 #define PATIENCE_NS (FEED_BARRIER_NS + 1000 * MS)
-/* If the revision that the reads need has not arrived after this time, the barrier is requested
- * again. */
+/* If the revision that the reads need has not arrived after this time, ask again. */
 #define TARGET_NS (3000 * MS)
 
+/* Returns true if reads wait for a revision that this mirror has not fetched yet. */
 bool barrier_waits(struct mirror *m)
 {
 	pthread_mutex_lock(&m->lock);

@@ -1,5 +1,4 @@
-/* Verifies a mirror's store, by comparing each file's checksum with the one that the upstream
- * sends. */
+/* Verifies a mirror's store, by comparing each file's checksum with the upstream's. */
 #include "store/mirroring/mirror/check.h"
 
 #include "store/mirroring/feed/item.h"
@@ -37,6 +36,7 @@ static int check_file(struct check *c, struct mvcc *m, const struct mirror_paths
 	return error || digest != i->digest || c->keys_left-- == 0 ? FEED_DATA_MISMATCH : 0;
 }
 
+/* Compares the files of one answer. After the last (`more` is false), no key may be left over. */
 int check_add(struct check *c, struct mvcc *m, const struct mirror_paths *paths, struct span items,
 	      bool more)
 {

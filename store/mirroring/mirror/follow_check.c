@@ -27,6 +27,7 @@ bool follow_check_is_due(struct subscriber *f)
 		 mvcc_damaged(f->m->mvcc, key)));
 }
 
+/* Starts a check. It asks for a jump to its own revision, which yields only checksums. */
 void follow_check_begin(struct subscriber *f)
 {
 	f->check_position = mirror_request(f->m, FEED_JUMP, f->m->labels.birth).position;
@@ -48,8 +49,7 @@ void follow_check_repair(struct subscriber *f)
 	subscriber_want_jump(f, JUMP_REPAIR);
 }
 
-/* Fetches and compares one page. A check that fails without finding a difference is retried
- * later. */
+/* Fetches and compares one page. A check that fails without a difference is retried later. */
 void follow_check_turn(struct subscriber *f)
 {
 	struct mirror *m = f->m;

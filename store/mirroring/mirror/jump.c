@@ -230,6 +230,7 @@ int jump_add(struct jump *j, struct span items)
 	return error;
 }
 
+/* Makes the new store durable, and opens it. It is sparse: it lacks some revisions. */
 int jump_finish(struct jump *j, struct mvcc **out)
 {
 	ASSERT(j->build);

@@ -72,6 +72,7 @@ void link_close(struct link *l)
 	*l = (struct link){0};
 }
 
+/* Queues a request, which times out after `patience_ns` of silence. */
 void link_send(struct link *l, struct span message, int64_t patience_ns)
 {
 	const uint64_t size = htobe64(ID_BYTES + message.size);
@@ -145,6 +146,8 @@ static int64_t deadline_ns(const struct link *l)
 		   l->sent_ns + ANSWER_NS_MAX);
 }
 
+/* Sends the request, and waits for the answer, which is valid until the next link_send. Returns
+ * -EAGAIN, and may be called again, once `wake_fd` is readable or `until_ns` has come. */
 int link_receive(struct link *l, int wake_fd, int64_t until_ns, uint8_t **answer, size_t *size)
 {
 	int error;

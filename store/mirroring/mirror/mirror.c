@@ -258,6 +258,8 @@ bool mirror_secret_has_paths(struct mirror *m, const struct mirror_paths *paths)
 	return paths_equal(&grant.paths, paths);
 }
 
+/* Returns a request with this mirror's identity and revision. `birth` tells the cluster from a
+ * recreated one. labels_version is set so high that the upstream sends no revocations. */
 struct feed_request mirror_request(struct mirror *m, uint8_t type, uint64_t birth)
 {
 	struct feed_request r = {

@@ -53,6 +53,7 @@ void replay_stamp_above(const struct mirror_paths *paths, struct record *r, int6
 		r->atime_ns = r->mtime_ns = r->ctime_ns = time_ns;
 }
 
+/* Returns true in the second pass, unless the store has the revision already. */
 static bool is_applying(const struct batch_replay *r)
 {
 	return r->writes && r->revision > mvcc_revision(r->m);
@@ -282,8 +283,7 @@ static int read_block(struct batch_replay *r, const struct item *i)
 	return i->type == ITEM_DELTA ? put_delta(r, i) : put_block(r, i->block, i->data);
 }
 
-/* Handles a page of items. ITEM_SAME is only for full downloads, and deltas are capped in
- * number. */
+/* Handles a page of items. ITEM_SAME is only valid in a jump, and deltas are limited in number. */
 static int read_items(void *ctx, struct span items)
 {
 	struct reader in = reader_over(items.data, items.size);

@@ -1,4 +1,4 @@
-/* The thread that reports this mirror's copies (fleet/copy_report.h), and the mirrors
+/* The thread that reports this mirror's copies (its adopted paths), and the mirrors
  * that it feeds, to its upstream, for `tallyctl mirror list` (store/mirroring/fleet/README.md).
  *
  * It has a connection of its own, so a report delays neither changes nor read barriers. */
@@ -46,7 +46,7 @@ static bool reporter_send(struct fleet_reporter *r, struct span rows)
 	       answer.status == FEED_OK;
 }
 
-/* Sends the changed rows of the table of mirrors, or all rows if a full report is due. Rows of
+/* Sends the table's changed rows, or `all`, from `cursor` on. Returns false on failure. Rows of
  * revoked secrets are sent too, because each node filters them out when it lists its table. */
 static bool reporter_send_table(struct fleet_reporter *r, bool all, uint32_t cursor)
 {

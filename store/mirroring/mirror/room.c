@@ -55,6 +55,7 @@ static uint64_t history_bytes_max(const struct mirror *m, const struct mvcc_stat
 	return MAX(sub_or_zero(space, s->live_bytes) / 2, least);
 }
 
+/* Deletes the history before `revision`, rounded down to a stored one. Returns false if none. */
 bool room_compact(struct mirror *m, uint64_t revision)
 {
 	const uint64_t oldest = mvcc_last_stored(m->mvcc, revision);
@@ -110,6 +111,7 @@ static void free_reserve(const struct mirror *m)
 	unlink(path);
 }
 
+/* Deletes the oldest history while it crowds the disk, or exceeds `quota` bytes (0: no limit). */
 void room_limit_history(struct mirror *m, uint64_t quota)
 {
 	const int64_t until_ns = clock_mono_ns() + WAIT_NS;
@@ -153,6 +155,7 @@ void room_reserve(struct mirror *m)
 	close(fd);
 }
 
+/* Frees the reserve, and deletes all history, after a write has found the disk full. */
 void room_free_all(struct mirror *m)
 {
 	struct mvcc_stats stats;

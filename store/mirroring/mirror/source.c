@@ -95,6 +95,7 @@ static const char *upstream_name(const struct source *s)
 	return s->addresses.all[s->index];
 }
 
+/* Publishes the route. `birth` is the cluster's random id, or 0 if no upstream is usable. */
 void source_offer_route(struct source *s, uint64_t birth)
 {
 	struct mirror *m = s->m;
@@ -175,6 +176,7 @@ static void notice_reload(struct source *s)
 	}
 }
 
+/* Sends a request, and waits for the answer. Fails like check_wake_up or upstream_receive. */
 int source_ask(struct source *s, const struct feed_request *r, int64_t patience_ns,
 	       struct feed_answer *out)
 {
@@ -258,6 +260,7 @@ void source_succeeded(struct source *s)
 	source_set_health(s, HEALTH_OK, "ok");
 }
 
+/* Moves on to the next upstream. If `error` is 0, `status` is the refusal; FEED_OK means stale. */
 void source_failed(struct source *s, int error, uint8_t status)
 {
 	const unsigned count = s->addresses.count;

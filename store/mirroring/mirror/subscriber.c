@@ -106,6 +106,7 @@ void subscriber_disk_failed(struct subscriber *f, int error)
 
 /* --- requests --- */
 
+/* Returns true during the initial sync or a reset, when the mirror may adopt any cluster. */
 bool subscriber_accepts_any(const struct subscriber *f)
 {
 	return f->reason == JUMP_RESET || !f->m->note.exists;
@@ -154,6 +155,8 @@ static int take_labels(struct subscriber *f, const struct feed_answer *a)
 	return 0;
 }
 
+/* Sends a request, and adopts the members and revocations in an answer from the right cluster.
+ * Returns -EINTR if a reloaded secret has changed the mirror's paths. */
 int subscriber_ask(struct subscriber *f, struct feed_request *r, struct feed_answer *a)
 {
 	const struct labels *labels = subscriber_accepts_any(f) ? &f->jump_labels : &f->m->labels;

@@ -58,6 +58,7 @@ void membership_learn_addresses(struct membership *m, const struct members *comm
 	membership_set_links(m);
 }
 
+/* Remembers where a member asks from, if that is not its known address, to contact it there. */
 void membership_note_sender(struct membership *m, const struct join_request *a)
 {
 	const struct member *known = members_find(&m->now, a->id);
@@ -65,6 +66,7 @@ void membership_note_sender(struct membership *m, const struct join_request *a)
 		m->elsewhere = (struct identity_peer){a->id, a->who};
 }
 
+/* Listens at the address that the cluster has for this node, and saves (`keep`) any change. */
 void membership_follow_address(struct membership *m)
 {
 	struct identity *me = m->identity;

@@ -67,6 +67,7 @@ static void send_challenge(struct membership *m, uint64_t to, uint64_t number, u
 	m->callbacks.send(m->callbacks.ctx, to, PEER_MEMBERS, span_of_writer(&m->payload));
 }
 
+/* Returns `status` with `recent` set only for members that answer and can store entries. */
 struct raft_status membership_usable(const struct membership *m, const struct raft_status *status)
 {
 	struct raft_status usable = *status;
@@ -101,6 +102,7 @@ static int execute_on_leader(struct membership *m, const struct raft_status *sta
 	return member_request_step(j, from, number, begun, q, why);
 }
 
+/* Executes a forwarded request on the leader, or first demands a nonce that prevents replays. */
 void membership_handle_request(struct membership *m, uint64_t from, struct reader *r)
 {
 	struct member_request q;
@@ -108,13 +110,13 @@ void membership_handle_request(struct membership *m, uint64_t from, struct reade
 	char why[MEMBER_WHY_BYTES];
 	uint64_t number = reader_u64(r);
 	uint8_t begun = reader_u8(r);
-	uint64_t said = reader_u64(r);
+	uint64_t echoed = reader_u64(r);
 	uint64_t challenge = membership_challenge(m, from ^ number);
 	if (!m->raft || member_request_decode(r, &q) < 0 || r->failed || begun > 1 ||
 	    q.type == MEMBER_DOWN)
 		return;
 	raft_status(m->raft, &status);
-	if (status.role == RAFT_LEADER && said != challenge)
+	if (status.role == RAFT_LEADER && echoed != challenge)
 		send_challenge(m, from, number, challenge);
 	else if (status.role == RAFT_LEADER)
 		send_result(m, from, number,
@@ -179,7 +181,8 @@ static void send_request(struct membership *m, struct store_op *op, uint64_t lea
 	op->resend_ns = m->now_ns + RESEND_NS;
 }
 
-/* Executes a request if this node leads, or else sends it to the leader when that is due. */
+/* Executes a request if this node leads, or else sends it to the leader when that is due. In a
+ * cluster of two, `member down` and a hand-over that no partner can take are decided locally. */
 static void advance_admin_request(struct membership *m, struct store_op *op,
 				  const struct raft_status *status)
 {

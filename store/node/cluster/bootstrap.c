@@ -1,6 +1,7 @@
 /* bootstrap.c: encodes join requests and their answers, and decides how a new node gets its id. An
  * incarnation is the random ID of a data directory, and the origin is a hash of cluster=. Nodes
- * note which incarnation first used each name, to recognize a member that lost its data.
+ * note which incarnation first used each name, to recognize a member that lost its data. A founder
+ * is an empty node that creates the cluster. A node that `needs_slot` must be admitted by a leader.
  *
  * Both messages are payloads of PEER_JOIN. Integers are little-endian, and `bytes` is a u32
  * length followed by the data.
@@ -107,6 +108,7 @@ static struct join_note *note_add(struct join_notes *n, const char *name, uint64
 	return made;
 }
 
+/* Notes the incarnation under `name`, unless that is taken. If *added, save `n` before replying. */
 enum join_verdict join_notes_take(struct join_notes *n, const char *name, uint64_t incarnation,
 				  bool *added)
 {
@@ -213,6 +215,7 @@ static void remember_verdict(struct join *j, const struct join_answer *a)
 	memcpy(j->last_name, a->name, sizeof(j->last_name));
 }
 
+/* Records an answer, and decides whether this node may now start, and under which kind of id. */
 enum join_outcome join_receive(struct join *j, const struct join_answer *a, bool waited)
 {
 	struct join_heard *o = find_heard(j, a->name);

@@ -71,6 +71,7 @@ void membership_learn(struct membership *m, const struct members *t)
 	membership_set_links(m);
 }
 
+/* Returns Raft's member table, or the gossiped one if Raft's is older and lacks this node. */
 const struct members *membership_newest(const struct membership *m)
 {
 	return m->now.count == 0 || (m->gossiped.version > m->now.version &&
@@ -106,6 +107,7 @@ void membership_gossip(struct membership *m)
 	m->gossip_ns = m->now_ns + GOSSIP_NS;
 }
 
+/* Learns from gossip. A newer committed configuration without this node means it was removed. */
 void membership_handle_gossip(struct membership *m, bool committed, struct span bytes)
 {
 	struct members t;

@@ -1,6 +1,8 @@
 /* identity.c: locks the data directory, and reads and writes the node's identity in DATA/node. The
  * incarnation is a random ID of the data directory. `first` lists the initial members, from
- * cluster=. Notes record which incarnation first used each of their names. */
+ * cluster=. Notes record which incarnation first used each of their names. `unused` means that no
+ * log exists yet. `forced` has the log position of each `member down --force`. An unnamed identity
+ * comes from a restore, and has only a cluster id. */
 #include "store/node/cluster/identity.h"
 
 #include "base/random.h"
@@ -298,10 +300,10 @@ static bool find_self(struct identity *i, const char *listen)
 		if (i->moved)
 			return true;
 		/* A wildcard in listen= is no address that other nodes can connect to. */
-		bool tells = listen && strncmp(listen, "0.0.0.0:", 8) != 0 &&
-			     strncmp(listen, "[::]:", 5) != 0 && listen[0] != '*';
+		bool connectable = listen && strncmp(listen, "0.0.0.0:", 8) != 0 &&
+				   strncmp(listen, "[::]:", 5) != 0 && listen[0] != '*';
 		snprintf(i->address, sizeof(i->address), "%s",
-			 i->first[m].address[0] || !tells ? i->first[m].address : listen);
+			 i->first[m].address[0] || !connectable ? i->first[m].address : listen);
 		return true;
 	}
 	return false;
@@ -448,6 +450,8 @@ int identity_use(struct identity *i, const char *data)
 	return rc;
 }
 
+/* Gives up the member id after the log and the store were lost, and with them the node's votes. The
+ * leader must then admit it under a new incarnation. Only *i changes, not DATA/node. */
 int identity_forget(struct identity *i, const struct store_config *config, struct error *why)
 {
 	struct identity now = *i;

@@ -1,6 +1,7 @@
 /* join.c: sends and answers join requests, for nodes that need a member id or have no leader. An
  * initial member (from cluster=) derives its id from its name. Any other node is admitted by the
- * leader, and its id is its incarnation, the random ID of its data directory. */
+ * leader, and its id is its incarnation, the random ID of its data directory. A node that
+ * `needs_slot` asks for that admission. */
 #include "base/assertion.h"
 #include "store/node/cluster/internal.h"
 
@@ -122,6 +123,7 @@ static int64_t initial_retry_ns(const struct membership *m)
 	return ASK_YOUNG_NS * (1 + count * count / 32);
 }
 
+/* Runs on a node without an id: makes it an initial member if it may be one, or asks again. */
 void membership_tick_fresh(struct membership *m)
 {
 	if (join_decide(&m->join, answers_are_due(m)) == JOIN_INITIAL) {
@@ -169,6 +171,8 @@ static void invite_new_member(struct membership *m, const struct join_answer *a)
 	send_join_answer(m, &asked, &out);
 }
 
+/* Handles the answer to a probe (probe.c) or a join request. A member learns the configuration from
+ * it, and a new node may get its id. `epoch` is the sender's boot epoch. */
 void membership_handle_answer(struct membership *m, const struct join_answer *a, uint64_t epoch)
 {
 	struct members t = {0};
@@ -176,24 +180,24 @@ void membership_handle_answer(struct membership *m, const struct join_answer *a,
 		invite_new_member(m, a);
 		return;
 	}
-	bool tells = a->members.size > 0 && membership_read(a->members, &t) && t.count > 0;
+	bool has_members = a->members.size > 0 && membership_read(a->members, &t) && t.count > 0;
 	if (a->asked != m->identity->incarnation)
 		return;
 	if (m->identity->id != 0) {
 		/* This node was removed from the cluster if the answering member has an equal or
 		 * newer configuration that lacks this node. */
-		if (tells && a->cluster_id == m->identity->cluster_id &&
+		if (has_members && a->cluster_id == m->identity->cluster_id &&
 		    a->verdict == JOIN_STRANGER && t.version >= m->now.version &&
 		    !members_find(&t, m->identity->id))
 			m->removed = true;
-		if (tells && a->cluster_id == m->identity->cluster_id)
+		if (has_members && a->cluster_id == m->identity->cluster_id)
 			membership_learn(m, &t);
-		if (tells && a->cluster_id == m->identity->cluster_id &&
+		if (has_members && a->cluster_id == m->identity->cluster_id &&
 		    a->challenge == ANSWER_COMMITTED)
 			membership_learn_addresses(m, &t);
 		return;
 	}
-	if (tells)
+	if (has_members)
 		learn_members(m, a, &t);
 	enum join_outcome outcome = join_receive(&m->join, a, answers_are_due(m));
 	if (outcome == JOIN_INITIAL)

@@ -1,5 +1,6 @@
 /* member_request.c: encodes membership changes and leadership transfers (admin requests), and
- * executes them on the leader.
+ * executes them on the leader, whose state is the `judge`. The sender repeats a request while it
+ * gets -EINPROGRESS. A usable member answers and can store entries. A pair is a cluster of two.
  *
  * Integers are little-endian, and `bytes` is a u32 length followed by the data.
  *
@@ -116,7 +117,7 @@ static const struct member *find_unusable_voter(const struct member_judge *j, ui
 	return NULL;
 }
 
-/* Returns true until again_ns after a request was first seen. */
+/* Returns true while a request is so new (again_ns) that a problem may still go away. */
 static bool is_young(const struct member_judge *j, const struct member_asked *seen)
 {
 	return !seen || j->now_ns < seen->at_ns + j->again_ns;
@@ -308,6 +309,7 @@ static int execute_move_leader(struct member_judge *j, const struct member_asked
 	return -EINPROGRESS;
 }
 
+/* Advances the request `number` of member `from`. `begun` says that a leader has started on it. */
 int member_request_step(struct member_judge *j, uint64_t from, uint64_t number, bool begun,
 			const struct member_request *q, char why[MEMBER_WHY_BYTES])
 {

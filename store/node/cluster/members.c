@@ -7,7 +7,7 @@
  *   u64  version
  *   u8   count, and for each member:
  *     u64    id
- *     u64    added
+ *     u64    added    the id under which it was added, before its admission
  *     u8     flags    enum member_flag
  *     bytes  name     1 to STORE_NAME_MAX - 1
  *     bytes  address  HOST:PORT, or empty
@@ -167,7 +167,7 @@ bool members_is_voter(const struct members *m, uint64_t id)
 
 bool members_has_joined(const struct members *m, const struct member *one)
 {
-	/* Admission changes the id. Founders have none, and `recover` makes the first. */
+	/* Admission changes the id. Founders, and the first entry after `recover`, need none. */
 	return one->id != one->added || one == m->table ||
 	       one->id == members_initial_id(one->who.name);
 }
@@ -274,6 +274,7 @@ int members_remove(const struct members *now, uint64_t id, struct members *next)
 	return 0;
 }
 
+/* Makes `id` a learner, and the other one of the two members the only voter. */
 void members_demote(const struct members *now, uint64_t id, struct members *next)
 {
 	ASSERT(now->count == 2);
@@ -285,6 +286,7 @@ void members_demote(const struct members *now, uint64_t id, struct members *next
 					   .learners_count = 1};
 }
 
+/* Replaces the member `old`, which lost its data, by a learner `id` with the same name. */
 int members_replace(const struct members *now, uint64_t old, uint64_t id, const char *address,
 		    struct members *next)
 {
@@ -309,6 +311,7 @@ int members_replace(const struct members *now, uint64_t old, uint64_t id, const 
 	return 0;
 }
 
+/* Sets the address of a member that has none, because it started as a single node. */
 int members_locate(const struct members *now, uint64_t id, const char *address,
 		   struct members *next)
 {
@@ -370,6 +373,7 @@ const struct raft_progress *members_progress(const struct raft_status *s, uint64
 	return NULL;
 }
 
+/* Returns true if the voters that answer now would be a majority after `id` is removed. */
 bool members_quorum_without(const struct members *m, uint64_t id, const struct raft_status *status)
 {
 	uint32_t voters = 0, answering = 0;

@@ -49,6 +49,7 @@ void membership_free(struct membership *m)
 	free(m);
 }
 
+/* Sets `out` to the members of cluster=, or to none if this node was admitted by a leader. */
 void membership_initial(const struct identity *identity, struct members *out)
 {
 	if (identity->id == members_initial_id(identity->name) && identity->admitted == 0)
@@ -239,6 +240,7 @@ bool membership_is_removed(const struct membership *m)
 	return m->removed;
 }
 
+/* Returns true if a member with a new id has taken over this node's name and address. */
 bool membership_is_replaced(const struct membership *m)
 {
 	if (!m->removed)

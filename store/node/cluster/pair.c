@@ -1,5 +1,7 @@
 /* pair.c: lets one member of a cluster of two continue alone. The other becomes a learner, and the
- * leader promotes it again like any new member. */
+ * leader promotes it again like any new member. A stopping member hands its vote over; after a
+ * crash, `member down --force` (a "force") takes it. A greeting is the other's first hello
+ * (rollback_guard.c) since this node started. */
 #include "store/node/cluster/internal.h"
 
 #include <errno.h>
@@ -24,7 +26,8 @@ static bool answers(const struct membership *m, uint64_t id)
 	return m->callbacks.answers && m->callbacks.answers(m->callbacks.ctx, id);
 }
 
-/* Returns false if the member reports that its disk is full or hangs. */
+/* Returns false if the member reports a full or hung disk. The latter counts only while it lags, so
+ * this pretends that it lacks entry 1. */
 static bool can_store(const struct membership *m, uint64_t id)
 {
 	const struct raft_progress behind = {.id = id, .recent = true};
@@ -52,7 +55,8 @@ bool membership_is_alone(const struct membership *m)
 	return false;
 }
 
-/* This does not use partner(), because a third member may have been added meanwhile. */
+/* Returns the member whose greeting a restarted only voter awaits, because it may have been forced
+ * meanwhile, or NULL. This does not use partner(), as a third member may have been added. */
 const struct member *membership_awaited(const struct membership *m)
 {
 	if (m->released || !raft_is_only_voter(m->raft))
@@ -74,6 +78,7 @@ void membership_hold(struct membership *m)
 		raft_hold(m->raft);
 }
 
+/* Tells Raft that this node stops, and returns true, if the partner can take its vote now. */
 bool membership_offer_vote(struct membership *m)
 {
 	const struct member *other = partner(m);
@@ -84,6 +89,7 @@ bool membership_offer_vote(struct membership *m)
 	return true;
 }
 
+/* Decides a hand-over that the partner can't take now: wait, or fail if this node still votes. */
 int membership_hand_over_result(const struct membership *m, const struct raft_status *status,
 				int64_t submitted_ns)
 {
@@ -98,6 +104,7 @@ int membership_hand_over_result(const struct membership *m, const struct raft_st
 	return status->learner ? 0 : -EHOSTUNREACH;
 }
 
+/* Returns the log positions of past forces, without those that no log entry has followed. */
 struct force_marks membership_forced(const struct membership *m)
 {
 	struct force_marks marks = m->identity->forced;
@@ -137,6 +144,7 @@ static void continue_without(struct membership *m, const struct member *other)
 	raft_go_alone(m->raft, &raft);
 }
 
+/* Advances `member down`. Returns 0 once this node works alone, -EINPROGRESS, or -EPERM. */
 int membership_down(struct membership *m, const struct raft_status *status,
 		    const struct member_request *q, int64_t submitted_ns, char *why)
 {

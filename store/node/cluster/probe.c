@@ -76,6 +76,7 @@ static int verify_moved_member(struct membership *m, const struct member_request
 	return -EEXIST;
 }
 
+/* Checks who listens at a new address. Returns 0 to allow the change, or -EINPROGRESS to wait. */
 int membership_probe_address(void *ctx, const struct member_request *q, char why[MEMBER_WHY_BYTES])
 {
 	struct membership *m = ctx;
@@ -123,6 +124,7 @@ bool membership_note_probe(struct membership *m, const struct join_answer *a, ui
 	return false;
 }
 
+/* Probes the members that don't answer, and notes one that is in another cluster as `stray`. */
 void membership_probe_silent(struct membership *m, const struct raft_status *status)
 {
 	m->stray.name[0] = '\0';
@@ -139,6 +141,7 @@ void membership_probe_silent(struct membership *m, const struct raft_status *sta
 	}
 }
 
+/* Notes that another cluster's leader has added this node as its member (send_probe). */
 void membership_note_claim(struct membership *m, const struct join_request *a)
 {
 	if (!a->needs_slot || m->identity->id == 0)

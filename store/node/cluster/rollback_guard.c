@@ -1,5 +1,7 @@
 /* rollback_guard.c: the hello messages by which members detect that a node was rolled back to a
- * snapshot, or cloned. A boot is one run of a node, and its epoch identifies it.
+ * snapshot, or cloned. A boot is one run of a node, and its epoch identifies it. A node was
+ * "forced" if `member down --force` made it the only voter of a pair, a cluster of two. A "fork" or
+ * "split" means that each of the two has changes that the other lacks.
  *
  * A hello is the payload of a PEER_JOIN. Integers are little-endian.
  *
@@ -282,6 +284,7 @@ static bool send_due_hellos(struct rollback_guard *b, const uint64_t *ids, uint3
 	return answered;
 }
 
+/* Sends due hellos. The startup check ends when all voters have answered, or after grace_ns. */
 void rollback_guard_tick(struct rollback_guard *b, const struct raft_members *members,
 			 int64_t now_ns)
 {

@@ -1,6 +1,7 @@
 /* roster.c: records in DATA/node who the other members are, and whether one of them votes. A node
  * whose store is unreadable must still know whom to ask for a copy, and whether its own data may be
- * the only copy of some changes. */
+ * the only copy of some changes. A mark is the log position at which `member down --force` (a
+ * force) made this node the only voter. */
 #include "store/node/cluster/internal.h"
 
 #include <stdio.h>
@@ -67,7 +68,7 @@ void membership_roster_changed(struct membership *m)
 	m->record_ns = m->now_ns;
 }
 
-/* The write blocks the loop, so it waits until the log has shown that the disk does not hang. */
+/* Updates DATA/node when due. That blocks, so the log must first show that the disk works. */
 void membership_record_roster(struct membership *m, const struct raft_status *status)
 {
 	if (m->now_ns < m->record_ns || status->stored < MIN(m->record_index, status->log_last))

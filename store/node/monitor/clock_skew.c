@@ -77,6 +77,8 @@ static int compare_times(const void *a, const void *b)
 	return (*x > *y) - (*x < *y);
 }
 
+/* A majority of clocks shows *least_ns or later, and a majority *most_ns or earlier. Returns false
+ * if too few voters have answered. */
 bool clocks_agree(const struct clocks *c, const struct raft_members *members, uint64_t self,
 		  struct clocks_now now, int64_t *least_ns, int64_t *most_ns)
 {
@@ -97,6 +99,7 @@ bool clocks_agree(const struct clocks *c, const struct raft_members *members, ui
 	return true;
 }
 
+/* Prefers this node's own clock if it is within the error of measuring the others'. */
 int64_t clocks_timestamp(int64_t agreed_ns, int64_t own_ns)
 {
 	return llabs(own_ns - agreed_ns) <= ROUND_TRIP_MAX_NS / 2 ? own_ns : agreed_ns;
@@ -154,6 +157,7 @@ static void publish_clocks(struct clock_monitor *m)
 	pthread_mutex_unlock(m->status_mutex);
 }
 
+/* Answers a request and returns -1, or records an answer and returns its round trip in ns. */
 int64_t clock_monitor_receive(struct clock_monitor *m, uint64_t from, struct span payload)
 {
 	struct clocks_note note;

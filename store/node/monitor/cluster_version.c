@@ -85,6 +85,7 @@ void cluster_version_open(struct cluster_version *v)
 	upgrade_to(v, MVCC_FORMAT_OLDEST);
 }
 
+/* Notes the sender's format. Returns false if the sender is too old to read this node's answer. */
 bool cluster_version_note_join(struct cluster_version *v, const struct peer_frame *frame)
 {
 	const bool is_older = MVCC_FORMAT + frame->upgrades < MVCC_FORMAT_OLDEST;
@@ -92,6 +93,7 @@ bool cluster_version_note_join(struct cluster_version *v, const struct peer_fram
 	return !is_older || cluster_version_format(v) == MVCC_FORMAT_OLDEST;
 }
 
+/* A new cluster starts with the latest format, unless a node of an older version was heard. */
 void cluster_version_found(struct cluster_version *v)
 {
 	if (!v->heard_older)

@@ -102,6 +102,7 @@ static bool majority_has_hash(const struct divergence *d, const uint64_t *voters
 	return count > voters_count / 2;
 }
 
+/* Returns a log index at which a majority has another hash than `own` gives, or 0. */
 uint64_t divergence_find(const struct divergence *d, const uint64_t *voters, uint32_t voters_count,
 			 int (*own)(void *ctx, uint64_t index, uint64_t *hash), void *ctx)
 {

@@ -95,6 +95,8 @@ static bool quorum_check_majority_since(const struct quorum_check *r, const uint
 	return count == 0 || heard > count / 2;
 }
 
+/* Returns true if no majority was heard for `timeout_ns`. While `m` has no voters, hearing any
+ * `strangers` nodes counts as a majority. */
 bool quorum_check_timed_out(const struct quorum_check *r, const struct raft_members *m,
 			    uint64_t self, uint32_t strangers, int64_t timeout_ns)
 {

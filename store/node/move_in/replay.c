@@ -43,6 +43,7 @@ struct etcd_replay {
 	uint64_t unreleased;
 };
 
+/* Fails if the new store has failed or grows too large, after `done_bytes` of etcd's rows. */
 int replay_check_store(const struct etcd_db *s, struct mvcc *m, uint64_t done_bytes)
 {
 	const uint64_t quota = s->request->quota;
@@ -251,7 +252,7 @@ static int replay_check_leases(struct etcd_replay *r)
 {
 	const struct span all = {"", 0};
 	struct lease_check c = {.replay = r};
-	int error = mvcc_range(r->m, all, all, 0, 0, replay_visit_key, &c);
+	int error = mvcc_range(r->m, all, all, MVCC_NEWEST, 0, replay_visit_key, &c);
 	if (error && !c.error)
 		return error_fail(r->s->why, error, "cannot read the new store: %s",
 				  strerror(-error));

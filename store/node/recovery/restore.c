@@ -178,6 +178,7 @@ static int rename_into_place(struct restoring *r, const char *data)
 	return rc < 0 ? error_at_path(r->why, rc, data, strerror(-rc)) : 0;
 }
 
+/* Creates the data directory of a new cluster atomically. `fill` builds its store. */
 int store_create(const char *data,
 		 int (*fill)(void *ctx, const char *store, struct restored *out, struct error *why),
 		 void *ctx, struct restored *out, struct error *why)

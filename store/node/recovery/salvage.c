@@ -142,8 +142,8 @@ static int salvage_read(void *ctx, const struct record *r)
 static int salvage_read_all(struct salvage *s)
 {
 	s->buffer = xmalloc(READ_BYTES);
-	int rc = mvcc_range(s->store, (struct span){NULL, 0}, (struct span){NULL, 0}, 0, 0,
-			    salvage_read, s);
+	int rc = mvcc_range(s->store, (struct span){NULL, 0}, (struct span){NULL, 0}, MVCC_NEWEST,
+			    0, salvage_read, s);
 	free(s->buffer);
 	if (rc < 0)
 		error_set(s->why, "%s/store: %s", s->data, strerror(-rc));

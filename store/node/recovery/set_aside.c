@@ -4,6 +4,7 @@
 #include "base/log.h"
 #include "store/datadir.h"
 
+/* Keeps set-aside data for good, unless another member voted too and so has all its changes. */
 int set_aside_keep_if_unique(const struct identity *me, const char *data)
 {
 	return me->voting == VOTING_SHARED ? 0 : datadir_keep_aside(data);

@@ -1,5 +1,4 @@
-/* startup_check.c: compares the log with the store at startup, and explains a mismatch to the
- * user. */
+/* startup_check.c: compares the log with the store at startup, and explains a mismatch. */
 #include "store/node/recovery/startup_check.h"
 
 #include "base/log.h"
@@ -38,6 +37,7 @@ static int reset_log_to_snapshot(struct wal *w, uint64_t index, uint64_t term)
 	return wal_reset(w, index, term);
 }
 
+/* Returns 0 if the log exists. Without one, returns -ENODATA if the store is empty too. */
 int startup_check_data(const struct mvcc *m, const char *data, struct error *why)
 {
 	char dir[DATADIR_PATH_BYTES];
@@ -64,6 +64,7 @@ static int refuse_without_store(struct wal *w, const char *data, struct error *w
 			  data, (unsigned long long)wal_first(w));
 }
 
+/* Checks that the log has the store's last applied entry, or resets it to follow a snapshot. */
 int startup_check_log(struct wal *w, struct mvcc *m, const char *data, struct error *why)
 {
 	uint64_t applied = mvcc_applied(m);

@@ -10,6 +10,7 @@
 #include <sys/file.h>
 #include <unistd.h>
 
+/* Returns true if the entry holds a command from before format 6. */
 bool too_old_to_send(const struct raft_entry *entry)
 {
 	struct command c;

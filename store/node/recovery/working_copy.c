@@ -100,6 +100,7 @@ int working_copy_make(const char *data, struct error *why)
 	return rc;
 }
 
+/* Rewrites the paths in an error message, so that they name DATA and not its copy. */
 void working_copy_name_originals(const char *data, struct error *why)
 {
 	char copy[DATADIR_PATH_BYTES];

@@ -250,6 +250,7 @@ void applier_wake(struct applier *a)
 	pthread_cond_signal(&a->work);
 }
 
+/* If apply is idle and has reached `index`, pauses it until applier_release, and returns true. */
 bool applier_hold(struct applier *a, uint64_t index)
 {
 	pthread_mutex_lock(&a->mutex);

@@ -172,6 +172,7 @@ void chunked_write_resume(struct staging *g, uint64_t disk_limit)
 	start_sending(g);
 }
 
+/* Starts a write that has got its sequence number, or queues it if it must wait for space. */
 void chunked_write_numbered(void *staging, uint64_t sequence)
 {
 	struct staging *g = staging;

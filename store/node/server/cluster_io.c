@@ -145,6 +145,7 @@ void loop_cluster_open(struct store *s)
 
 /* --- starting the replica --- */
 
+/* Reads the last applied configuration, or else the initial one. `out` points into `bytes`. */
 int loop_cluster_members(struct store *s, struct writer *bytes, struct raft_members *out)
 {
 	void *value = NULL;
@@ -180,6 +181,7 @@ static bool catch_up_was_cut_short(struct store *s)
 	return early;
 }
 
+/* Decides at startup whether this node is joining, and whether its store may be served yet. */
 void loop_begin_catch_up(struct store *s)
 {
 	const struct identity *me = &s->identity;

@@ -79,7 +79,8 @@ static void relay_cb_send(void *ctx, uint64_t to, struct span payload)
 	peers_send(&s->monitors.peers, to, PEER_FLEET, payload);
 }
 
-/* Answers FLEET_CURSOR_FRESH, once copy_report_thread.c has read them after the question. */
+/* Answers a request for a fresh report on this node's adopted paths (copies), once another thread
+ * has read their state again. While `cursor` shows no change, it waits up to HOLD_NS. */
 static void answer_fresh(struct store *s, uint32_t cursor, int64_t asked_ns, struct writer *out)
 {
 	struct copy_reports own;

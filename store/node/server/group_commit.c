@@ -5,6 +5,7 @@
 #define GROUP_MIN 4
 #define GROUP_MAX 64
 
+/* Counts a new operation. Returns true if it starts or fills a group, so the loop must wake. */
 bool group_commit_add(struct group_commit *g)
 {
 	size_t count = atomic_fetch_add(&g->count, 1) + 1;

@@ -31,6 +31,8 @@ int64_t history_age_ns(struct mvcc *m)
 	return commit.time_ns > 0 && commit.time_ns < now_ns ? now_ns - commit.time_ns : 0;
 }
 
+/* Returns the revision before which history is older than retain=, but kept by default, or 0. It
+ * advances every ten minutes, because each step costs every mirror a compaction. */
 uint64_t store_extra_history_end(struct store *s)
 {
 	const int64_t now_ns = clock_wall_ns() - atomic_load(&s->monitors.clocks.error_ns);
@@ -39,6 +41,7 @@ uint64_t store_extra_history_end(struct store *s)
 	return s->config.retain_extra ? mvcc_revision_by(s->mvcc, due_ns) : 0;
 }
 
+/* Writes "ok", or a warning if lack of space keeps the history shorter than retain=. */
 enum health_code history_health(struct store *s, char out[STORE_HEALTH_BYTES])
 {
 	const struct retention_rules rules = {s->config.retain_ns, s->config.retain_revisions,
@@ -146,6 +149,7 @@ void history_space_text(struct store *s, struct writer *out)
 	cost_survey(s->mvcc, history_write_share, &(struct space_lines){.out = out});
 }
 
+/* Lists each unconfirmed `publish --confirm`: its revision, the time of its undo, and its path. */
 void history_rollbacks_text(struct store *s, struct writer *out)
 {
 	struct drafts drafts;

@@ -253,6 +253,8 @@ void hold_sync_reads(struct hold_sync *s, struct store_op *reads)
 	hold_sync_each(s, reads, OPS_NEW);
 }
 
+/* Resends the command `sequence`, which apply has skipped, once no held save conflicts with it.
+ * `own` is the number of the command's own held save, or 0. */
 void hold_sync_write(struct hold_sync *s, uint64_t sequence, uint64_t own)
 {
 	if (!inflight_block(s->node.pending, sequence))

@@ -167,6 +167,7 @@ bool inflight_has_lease_ops(struct inflight *p)
 	return any;
 }
 
+/* Takes the lease operations that `ends` finishes. One that it gives a command becomes a write. */
 struct store_op *inflight_take_lease_ops(struct inflight *p,
 					 bool (*ends)(void *ctx, struct store_op *op), void *ctx)
 {
@@ -378,6 +379,7 @@ static void restart_timeout(const struct inflight *p, struct store_op *op, int64
 		op->deadline_ns = now_ns + p->timeout_ns;
 }
 
+/* Gives a large write its final command, `bytes`, which it takes over, and lets it be sent. */
 void inflight_release(struct inflight *p, uint64_t sequence, struct writer *bytes, int64_t now_ns)
 {
 	pthread_mutex_lock(&p->mutex);
@@ -443,6 +445,7 @@ static void time_out(struct inflight *p, const struct queue *q)
 	}
 }
 
+/* Expires the operations that need a quorum. Returns true if any operation is now overdue. */
 bool inflight_time_out(struct inflight *p, enum time_out_scope scope)
 {
 	pthread_mutex_lock(&p->mutex);
@@ -465,6 +468,7 @@ static int64_t grace_ns(const struct inflight *p)
 	return p->timeout_ns / 2;
 }
 
+/* Limits how long the command of a write that began at `began_ns` may still enter the log. */
 void inflight_expire(struct inflight *p, struct store_op *successor, int64_t began_ns)
 {
 	pthread_mutex_lock(&p->mutex);
@@ -645,6 +649,7 @@ struct store_op *inflight_take_parked(struct inflight *p)
 	return list;
 }
 
+/* Marks a write that apply has skipped for a held save. Returns false if it is gone or marked. */
 bool inflight_block(struct inflight *p, uint64_t sequence)
 {
 	pthread_mutex_lock(&p->mutex);
@@ -656,6 +661,7 @@ bool inflight_block(struct inflight *p, uint64_t sequence)
 	return first;
 }
 
+/* If the held save is `settled`, resends the write with a flag that forbids skipping it again. */
 void inflight_unblock(struct inflight *p, uint64_t sequence, bool settled)
 {
 	pthread_mutex_lock(&p->mutex);
@@ -739,6 +745,7 @@ static bool is_chunk(const struct store_op *op)
 	return command_peek_type(span_of_writer(&op->bytes)) == COMMAND_STAGE;
 }
 
+/* Takes the writes that a newly installed snapshot already contains, according to `applied`. */
 struct store_op *inflight_take_applied(struct inflight *p,
 				       bool (*applied)(void *ctx, uint64_t sequence), void *ctx)
 {
@@ -773,6 +780,7 @@ static void transfer_command(struct inflight *p, struct store_op *from, struct s
 	queue_insert(&p->writes, op);
 }
 
+/* Makes `op` wait for the command that `successor` took over. Returns false if that has ended. */
 bool inflight_join(struct inflight *p, struct store_op *successor, struct store_op *op,
 		   int64_t now_ns)
 {

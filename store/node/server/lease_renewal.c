@@ -89,8 +89,8 @@ static bool renewal_answer(struct lease_renewal *r, const struct raft_status *st
 	return leases_get(r->leases, f->lease, now_ns, &(uint32_t){0}, &f->remaining_ns, NULL) == 0;
 }
 
-/* Fills in the result from this node's lease table. Returns false if the lease is gone, which is an
- * error only for a renewal. */
+/* Fills in the result from this node's lease table, with the TTL in `count`. Returns false if the
+ * lease is gone, which is an error only for a renewal. */
 static bool renewal_set_result(const struct lease_renewal *r, struct store_op *op)
 {
 	uint32_t ttl_s = 0;

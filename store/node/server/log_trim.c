@@ -3,6 +3,9 @@
 
 #include <sys/param.h>
 
+/* Entries can go if all members have them (`everywhere`), or if they are too old to keep for absent
+ * ones. Those after `held`, which a lagging member needs, stay unless the log is too large. Those
+ * after `durable`, which the store has not committed to disk, always stay. */
 uint64_t trim_point(const struct trim_facts *f)
 {
 	if (f->erasure_is_due)

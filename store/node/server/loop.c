@@ -494,7 +494,8 @@ static bool majority_is_lost(struct store *s)
 }
 
 /* Returns whether this node has heard from no majority for the duration of timeout=. Until Raft has
- * started, the majority is that of the members in cluster=. */
+ * started, the majority is that of the members in cluster=. While Raft knows no voters, any one
+ * other node counts as a majority. */
 static bool majority_timed_out(struct store *s)
 {
 	static const struct raft_members unknown;
@@ -526,7 +527,8 @@ static bool disk_blocks_following(struct store *s)
 }
 
 /* Serves stale reads or fails operations if the quorum is lost, or a full or failed disk cuts this
- * node off. A missing leader is not enough, because an election may soon produce one. */
+ * node off. A missing leader is not enough, because an election may soon produce one. With
+ * degraded=serial, reads prefer stale data to failing. */
 static void handle_lost_quorum(struct store *s, struct turns *t)
 {
 	bool leaderless = t->status.leader == 0;

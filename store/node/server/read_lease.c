@@ -24,6 +24,7 @@ void read_lease_note_remote_write(struct read_lease *l, int64_t now_ns)
 	l->drained_ns = MIN(MAX(l->drained_ns, now_ns) + WRITE_NS, now_ns + BUCKET_NS);
 }
 
+/* Requests a lease if a burst wants one. It counts from `boot_ns`, a time of CLOCK_BOOTTIME. */
 void read_lease_renew(struct read_lease *l, struct raft *raft, int64_t now_ns, int64_t boot_ns)
 {
 	if (now_ns >= l->due_ns)
@@ -72,6 +73,8 @@ bool read_lease_is_valid(const struct read_lease *l, uint64_t *index)
 	return true;
 }
 
+/* Asks for a lease for the burst that began at `burst_ns`. Returns true, with the index that must
+ * be applied first, if a lease that was requested after that time is valid. */
 bool read_lease_serves(struct read_lease *l, int64_t burst_ns, uint64_t *index)
 {
 	/* A race can lose this store. The next read of the burst then repeats it. */

@@ -16,6 +16,9 @@ static uint64_t oldest_kept(struct retain_option o, struct mvcc *m, int64_t agre
 	return mvcc_without_gaps(m, mvcc_revision_by(m, agreed_ns - o.ns));
 }
 
+/* Returns the retention that satisfies all members, or no limit while one may still be starting.
+ * `agreed_ns` is the cluster's time. `extra` marks the default, which also keeps older history
+ * within a budget of bytes. */
 struct retain_option retain_longest(struct retain_option own, struct report_monitor *reports,
 				    struct mvcc *m, int64_t agreed_ns, int64_t uptime_ns)
 {

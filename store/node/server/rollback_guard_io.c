@@ -1,7 +1,6 @@
 /* rollback_guard_io.c: connects the check for rolled-back or cloned machines (rollback_guard.h) to
  * the network and Raft, and acts on its verdict. Members compare what they know of each other's
- * runs (boots). A node that fails the check is taken out of service by setting
- * health.disk_error. */
+ * runs (boots). Setting health.disk_error takes a node that fails the check out of service. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "store/node/recovery/set_aside.h"
@@ -83,6 +82,7 @@ bool loop_guard_accepts(void *ctx, uint64_t from, uint64_t epoch)
 	return !s->guard || rollback_guard_accepts(s->guard, from, epoch);
 }
 
+/* Notes what a message proves about its sender. Returns false for an unsafe vote request. */
 bool loop_guard_passes(void *ctx, const struct raft_message *m)
 {
 	struct store *s = ctx;
@@ -121,6 +121,7 @@ bool loop_guard_health(struct store *s, char *out, size_t size)
 	return verdict != GUARD_OK;
 }
 
+/* Stops this node because it was rolled back or cloned. `witness` names who has shown that. */
 void loop_guard_refuse(struct store *s, enum rollback_guard_verdict verdict, const char *witness)
 {
 	char health[STORE_HEALTH_BYTES];

@@ -578,6 +578,7 @@ static void await_replay(struct store *s)
 		poll(NULL, 0, 1); /* Sleep for 1 ms. */
 }
 
+/* Waits for the log to be replayed, so that no read after a crash sees files go back in time. */
 void store_settle(struct store *s)
 {
 	struct blocking_op w = BLOCKING_OP_INIT;
@@ -604,7 +605,7 @@ static void transfer_leadership(struct store *s)
 	pthread_mutex_unlock(&s->status.mutex);
 }
 
-/* A member of a pair gives up its vote, so that the other keeps the quorum. */
+/* With the option `handover`, one of two members gives up its vote, so the other can continue. */
 static void hand_over_vote(struct store *s)
 {
 	struct member_request q = {.type = MEMBER_HAND_OVER};
@@ -855,6 +856,7 @@ void store_interrupt(struct store *s, struct store_op *op, int64_t at_ns)
 	waker_wake(&s->waker);
 }
 
+/* Returns how far the data directory is complete: a log index, or on a mirror a revision. */
 uint64_t store_index(struct store *s)
 {
 	return s->mirror ? mvcc_stored_revision(s->mvcc) : mvcc_logged(s->mvcc);

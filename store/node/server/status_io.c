@@ -167,7 +167,7 @@ static void describe_stalled_disk(struct store_status *out)
 		   STORE_STALL_S);
 }
 
-/* Writes a health message and returns true if a pair has stopped because of the other's disk. */
+/* Writes a health message and returns true if the other of two voters has a hung disk. */
 static bool describe_hung_partner(struct store *s, const struct raft_status *raft,
 				  const struct cluster_status *shown, struct store_status *out)
 {

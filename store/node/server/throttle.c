@@ -48,6 +48,7 @@ static struct throttled *throttle_take(struct throttle *throttle)
 	return oldest;
 }
 
+/* Resumes each write that now has space or has waited too long; all if `now_ns` is INT64_MAX. */
 void throttle_run(struct throttle *throttle, int64_t now_ns)
 {
 	for (struct throttled *t = throttle_take(throttle), *next; t; t = next) {

@@ -368,6 +368,7 @@ static bool expand_chunk(struct backup_file *f, struct span *chunk)
 	return size > 0;
 }
 
+/* Returns 1 with the next verified chunk, valid until the next call, or 0 at the verified end. */
 int backup_file_next(struct backup_file *f, struct span *chunk, struct error *why)
 {
 	uint8_t bytes[END_BYTES];

@@ -64,6 +64,8 @@ static struct slot *find_export(struct exports *d, uint64_t id)
 	return NULL;
 }
 
+/* Opens a snapshot, and appends its description to `manifest`. Returns -EINPROGRESS while erased
+ * history could still be in it. */
 int export_begin(struct exports *d, int64_t now_ns, uint64_t *id, struct writer *manifest)
 {
 	struct spool *dump;
@@ -104,6 +106,8 @@ static int read_page(struct slot *s, uint64_t number, struct dump_position *at,
 	return rc;
 }
 
+/* Appends page `number`, which begins at *at, and advances *at. *sum is the checksum so far.
+ * Returns 1 if more pages follow, and 0 after the last. */
 int export_page(struct exports *d, int64_t now_ns, uint64_t id, uint64_t number,
 		struct dump_position *at, struct writer *chunk, uint32_t *sum)
 {

@@ -43,8 +43,8 @@ struct receiver {
 	uint64_t lacked_bytes;
 	uint32_t attempts;
 	bool gap; /* True if a lost chunk has been requested again, and has not arrived yet. */
-	bool drops_partial; /* See receiver_drop_partial. */
-	uint64_t stuck_at;  /* See struct receiver_stats. */
+	bool drops_partial; /* Delete a partial download when idle, for an erasure. */
+	uint64_t stuck_at;  /* The first unapplied index when a transfer last failed. */
 	struct error why;
 	struct writer payload; /* A reusable buffer for encoding frames. */
 };
@@ -347,6 +347,7 @@ void receiver_drop_partial(struct receiver *k)
 		become_idle(k);
 }
 
+/* Repeats an unanswered request, or gives up. After a full disk, reports when there is space. */
 void receiver_run(struct receiver *k, int64_t now_ns)
 {
 	if (now_ns < receiver_deadline_ns(k))

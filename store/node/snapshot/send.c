@@ -388,6 +388,7 @@ int64_t sender_deadline_ns(const struct sender *s)
 	return deadline;
 }
 
+/* Returns the index after which receivers of snapshots need the log, or UINT64_MAX. */
 uint64_t sender_retain_index(const struct sender *s)
 {
 	uint64_t lowest = UINT64_MAX;

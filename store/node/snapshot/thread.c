@@ -37,7 +37,7 @@ struct snapshots {
 	/* The number of bytes of the incoming snapshot that have been stored. */
 	_Atomic uint64_t taken;
 	_Atomic uint64_t total;
-	_Atomic uint64_t stuck_at; /* See struct receiver_stats. */
+	_Atomic uint64_t stuck_at; /* The first unapplied index when a transfer last failed. */
 
 	pthread_mutex_t mutex; /* The mutex guards all fields below. */
 	pthread_cond_t work;
@@ -390,6 +390,7 @@ void snapshots_deliver(struct snapshots *t, const struct snapshots_events *event
 		events->ready(events->ctx, ready, index, term);
 }
 
+/* Reports that a received store was installed (NULL), or hands it back as `unwanted`. */
 void snapshots_settled(struct snapshots *t, struct mvcc *unwanted)
 {
 	pthread_mutex_lock(&t->mutex);
