@@ -15,8 +15,8 @@
 #include <unistd.h>
 
 #define CHECK_MS 10
-#define TIMED_OUT 124
-#define BY_SIGNAL 128
+#define STATUS_TIMED_OUT 124
+#define STATUS_SIGNAL_BASE 128
 
 static struct tee last_run;
 
@@ -49,15 +49,15 @@ static int child_wait(pid_t pid, struct tee *output, int64_t limit_ns, int64_t g
 {
 	const int64_t began_ns = clock_mono_ns();
 	const int64_t end_ns = limit_ns ? began_ns + limit_ns : INT64_MAX;
-	bool late = false;
+	bool timed_out = false;
 	int64_t kill_ns = INT64_MAX;
 	int status = 0;
 	const int exit_fd = (int)syscall(SYS_pidfd_open, pid, 0); /* It fails before Linux 5.3. */
 
 	while (waitpid(pid, &status, WNOHANG) == 0) {
-		late = clock_mono_ns() > end_ns;
-		if ((late || ctl_interrupted()) && kill_ns == INT64_MAX) {
-			kill(-pid, late ? SIGTERM : ctl_interrupted());
+		timed_out = clock_mono_ns() > end_ns;
+		if ((timed_out || ctl_interrupted()) && kill_ns == INT64_MAX) {
+			kill(-pid, timed_out ? SIGTERM : ctl_interrupted());
 			kill_ns = clock_mono_ns() + grace_ns;
 		}
 		if (clock_mono_ns() > kill_ns)
@@ -69,9 +69,9 @@ static int child_wait(pid_t pid, struct tee *output, int64_t limit_ns, int64_t g
 	progress_wait_end();
 	if (exit_fd >= 0)
 		close(exit_fd);
-	if (late)
+	if (timed_out)
 		return -1;
-	return WIFSIGNALED(status) ? BY_SIGNAL + WTERMSIG(status) : WEXITSTATUS(status);
+	return WIFSIGNALED(status) ? STATUS_SIGNAL_BASE + WTERMSIG(status) : WEXITSTATUS(status);
 }
 
 int child_run(const struct ctl_options *o, char *const argv[], int64_t limit_ns)
@@ -89,7 +89,7 @@ int child_run(const struct ctl_options *o, char *const argv[], int64_t limit_ns)
 	if (status >= 0)
 		return status;
 	ctl_message("%s: timed out after %.3g s (--max-time)", argv[0], (double)limit_ns / 1e9);
-	return TIMED_OUT;
+	return STATUS_TIMED_OUT;
 }
 
 const char *child_last_output(void)

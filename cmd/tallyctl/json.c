@@ -63,6 +63,7 @@ json_t *ctl_json_time(int64_t time_ns)
 	return json_sprintf("%s.%09" PRId64 "Z", text, fraction_ns);
 }
 
+/* Sets the field `name` to `bytes`, or NAME_base64 if they are not valid UTF-8. */
 void ctl_json_set_bytes(json_t *object, const char *name, struct span bytes)
 {
 	json_t *string = json_stringn(bytes.size > 0 ? bytes.data : "", bytes.size);
@@ -100,7 +101,8 @@ static int print_escaping_controls(const char *text, size_t size, void *ctx)
 	return 0;
 }
 
-/* Returns true if `value` is null or has the type, and all fields within it have theirs. */
+/* Returns true if `value` is null or has the type, and all fields within it have the types that
+ * fields.c lists. VALUE_UNKNOWN matches any type. */
 static bool has_type(json_t *value, enum value_type type)
 {
 	for (void *at = json_object_iter(value); at; at = json_object_iter_next(value, at))
@@ -169,6 +171,7 @@ void ctl_json_changed(const char *format, ...)
 	va_end(fields);
 }
 
+/* Opens a streamed array, by itself or as the field `name` after the fields of `head`. */
 void ctl_json_list_begin(json_t *head, const char *name)
 {
 	if (head) {
@@ -221,7 +224,7 @@ static json_t *value_from_text(enum value_type type, struct span text)
 
 void ctl_json_set_text(json_t *object, const char *name, struct span text)
 {
-	if (strcmp(name, "silent") == 0 && span_is(text, "none"))
+	if (strcmp(name, "silent") == 0 && span_is(text, "none")) /* An empty list. */
 		text.size = 0;
 	json_object_set_new(object, name, value_from_text(field_type(name), text));
 }

@@ -41,7 +41,7 @@ static const struct ctl_command *find_command(const struct command_line *line)
 			ctl_usage(o);
 		return NULL;
 	}
-	/* `adopt` without a PATH lists the copies, for which its only option is --verbose. */
+	/* `adopt` without a PATH lists the copies, so of its own options only --verbose fits. */
 	if (e->run == ctl_adopt && o->args_count == 1 && line->own_count > o->verbose) {
 		ctl_usage(o);
 		return NULL;
@@ -53,14 +53,14 @@ static const struct ctl_command *find_command(const struct command_line *line)
  * the help of its command. */
 static int search_help(const struct ctl_options *o)
 {
-	const struct ctl_command *owner =
+	const struct ctl_command *command =
 		o->args_count == 1 ? ctl_command_find_by_action(o->args[0]) : NULL;
 
-	if (owner) {
-		ctl_command_help(owner);
+	if (command) {
+		ctl_command_help(command);
 		putchar('\n');
 	}
-	if (search_print(o->args) || owner)
+	if (search_print(o->args) || command)
 		return CTL_DONE;
 	if (o->args_count > 1)
 		ctl_message("nothing in the manual matches all of these words: try fewer words");
@@ -106,6 +106,7 @@ static int print_version(const struct ctl_options *o)
 	return CTL_DONE;
 }
 
+/* Returns `status`, or a failure if stdout can't be written. */
 static int flush_output(int status)
 {
 	if (fflush(stdout) == 0 && !ferror(stdout))
@@ -114,11 +115,11 @@ static int flush_output(int status)
 	return publish_has_committed() ? CTL_INCOMPLETE : CTL_REFUSED;
 }
 
-static enum version_use version_use_of(const struct ctl_command *e)
+static enum version_use version_use_of(const struct ctl_command *command)
 {
-	if (e->run == ctl_get || e->run == ctl_watch)
+	if (command->run == ctl_get || command->run == ctl_watch)
 		return VERSIONS_OF_KEY;
-	return e->reads_history ? VERSIONS_OF_PATH : VERSIONS_REFUSED;
+	return command->reads_history ? VERSIONS_OF_PATH : VERSIONS_REFUSED;
 }
 
 /* Finds the node, connects, resolves the path argument, and runs `e`. Returns the exit status. */
@@ -218,12 +219,12 @@ int main(int argc, char **argv)
 		return e->run(&offline);
 	if (e->run == ctl_doctor)
 		doctor_find_stopped_node(o);
-	const char *stopped = o->endpoints ? NULL : node_config_only_stopped();
-	/* `leave` works on a stopped node. And without root, a running node that has no mount looks
-	 * stopped, so connect anyway to get the real error. */
-	if (stopped && (e->run == ctl_leave || access_is_denied(stopped)))
-		o->endpoints = stopped;
-	if (o->endpoints || !node_config_report_stopped(stopped))
+	const char *stopped_data = o->endpoints ? NULL : node_config_only_stopped();
+	/* `leave` works on the data directory of a stopped node. And without root, a running node
+	 * that has no mount looks stopped, so connect anyway to get the real error. */
+	if (stopped_data && (e->run == ctl_leave || access_is_denied(stopped_data)))
+		o->endpoints = stopped_data;
+	if (o->endpoints || !node_config_report_stopped(stopped_data))
 		status = connect_and_run(o, e);
 	else if (e->run == ctl_status && !o->status.health && !o->status.hash && !o->status.raw)
 		status = status_unreachable(o);

@@ -1,4 +1,4 @@
-/* Parses and applies the values of --chown and --chmod. */
+/* Parses and applies the values of --chown and --chmod. The syntax is that of rsync(1). */
 #include "cmd/tallyctl/override.h"
 
 #include "cmd/tallyctl/ctl.h"
@@ -58,7 +58,7 @@ int override_add_owner(struct override *o, const char *text, struct error *why)
 	return 0;
 }
 
-/* Returns the permission bits and the special bit of a class. */
+/* Returns the permission bits and the special bit of a class: user, group, others or all. */
 static uint32_t override_class_bits(char class)
 {
 	return class == 'u' ? 04700 : class == 'g' ? 02070 : class == 'o' ? 01007 : 07777;

@@ -10,8 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* A command whose arguments are options, numbers or placeholders, and then its end. A command with
- * a path finds its node by that. */
+/* Matches a suggested command that has no path, but only options, numbers or placeholders (group
+ * 1), and then its end. A path would identify the node by itself. */
 #define COMMAND                                                                                    \
 	"(tallyctl (status|log|show|undo|compact|backup|locks|get --consistency serial|"           \
 	"confirm|(token|mirror) list|mirror reset|doctor|"                                         \
@@ -28,6 +28,7 @@ void paste_set_node(const char *endpoints, const char *secret, bool (*is_only)(c
 	node_is_only = is_only;
 }
 
+/* Returns " --endpoints ..." for this command's node, or "" if the machine has no other node. */
 const char *paste_node(void)
 {
 	static char options[2 * sizeof(struct shell_word) + 32];
@@ -51,7 +52,7 @@ char *paste_add_node(char *text, size_t size)
 		return text;
 	for (char *at = text; regexec(&command, at, 2, found, 0) == 0;) {
 		at += found[1].rm_eo;
-		/* Another machine may have another data directory. */
+		/* A command followed by "on" or "there" is meant for another machine. */
 		const bool elsewhere = fnmatch("` @(on|there)*", at, FNM_EXTMATCH) == 0;
 		const char *options = elsewhere ? "" : paste_node();
 		if (strlen(text) + strlen(options) >= size)

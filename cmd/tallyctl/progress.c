@@ -65,6 +65,7 @@ void progress_wait(const char *what, int64_t since_ns)
 	const int64_t waited_s = (clock_mono_ns() - since_ns) / NS_PER_S;
 	char line[256];
 
+	/* Draw once per second, only on the main thread, and never over another line or a bar. */
 	if (waited_s == 0 || gettid() != getpid() || bar.label || waited_s == wait_shown_s ||
 	    (line_shown && wait_shown_s == 0))
 		return;

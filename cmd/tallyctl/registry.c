@@ -3,6 +3,7 @@
 
 #include <errno.h>
 
+/* Stores a record, or deletes it if its value is empty. Prints `missing` if there is none. */
 int ctl_register(struct ctl *ctl, const struct registry_record *change, const char *missing)
 {
 	const struct rpc_request r = {.type = REQUEST_REGISTER,

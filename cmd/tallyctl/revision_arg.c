@@ -13,6 +13,8 @@
 #include <stdio.h>
 #include <string.h>
 
+/* Parses a revision, a time, an age such as "10m", or "now". A leading "@" (PATH_MARK) is allowed.
+ * out->informal marks forms such as "today" or "1w", which could also be the name of a file. */
 bool revision_arg_parse(const char *text, struct revision_arg *out)
 {
 	const char *bare = text + (text[0] == PATH_MARK);
@@ -32,23 +34,23 @@ bool revision_arg_parse(const char *text, struct revision_arg *out)
 int revision_arg_resolve(struct ctl *ctl, const char *text, uint64_t *revision)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	struct revision_arg w;
+	struct revision_arg parsed;
 
-	if (!revision_arg_parse(text, &w))
+	if (!revision_arg_parse(text, &parsed))
 		return ctl_misuse("%s: not a revision or a time: write " REVISION_ARG_EXAMPLES,
 				  text);
 	/* A time in the future probably means that the user gave local time instead of UTC. One
 	 * second is allowed for rounding. */
-	if (w.time_ns > clock_wall_ns() + NS_PER_S) {
+	if (parsed.time_ns > clock_wall_ns() + NS_PER_S) {
 		char now[TIMESTAMP_BYTES];
-		timestamp_format(clock_wall_ns(), w.informal ? TIMESTAMP_LOCAL : TIMESTAMP_UTC,
+		timestamp_format(clock_wall_ns(), parsed.informal ? TIMESTAMP_LOCAL : TIMESTAMP_UTC,
 				 now);
 		return ctl_refuse("%s is in the future: it is now %s", text, now);
 	}
 	int status = ctl_call(ctl, &call,
 			      &(struct rpc_request){.type = REQUEST_REVISION,
-						    .rev = w.revision,
-						    .time_ns = (uint64_t)w.time_ns});
+						    .rev = parsed.revision,
+						    .time_ns = (uint64_t)parsed.time_ns});
 	*revision = call.response.revision;
 	client_call_done(&call);
 	return status;
@@ -108,6 +110,7 @@ bool ctl_name_matches(const char *const *patterns, const char *name)
 	return *patterns;
 }
 
+/* Returns true if a component of `key` is a virtual name, such as app@-1 or @status. */
 bool ctl_key_reserved(struct span key)
 {
 	char name[256];

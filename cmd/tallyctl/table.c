@@ -106,10 +106,11 @@ static void table_create_columns(struct table *t)
 	scols_table_enable_minout(t->columns, 1);
 	scols_table_enable_colors(t->columns, *colour_code(COLOUR_NONE) != '\0');
 	for (const char *at = t->heading; *at; at += strspn(at, " ")) {
-		bool right = *at == '>';
+		/* The heading has a word per column. A leading ">" aligns it to the right. */
+		bool align_right = *at == '>';
 		int size = (int)strcspn(at, " ");
-		snprintf(name, sizeof(name), "%.*s", size - right, at + right);
-		scols_table_new_column(t->columns, name, 0, right ? SCOLS_FL_RIGHT : 0);
+		snprintf(name, sizeof(name), "%.*s", size - align_right, at + align_right);
+		scols_table_new_column(t->columns, name, 0, align_right ? SCOLS_FL_RIGHT : 0);
 		table_add_aligned(t, COLOUR_BOLD, name);
 		t->column++;
 		at += size;
@@ -117,7 +118,7 @@ static void table_create_columns(struct table *t)
 	t->column = 0;
 }
 
-/* If the table is not aligned, the cell is printed immediately. */
+/* Adds a cell whose `text` is escaped already, and frees it. An unaligned table prints it now. */
 void table_escaped(struct table *t, enum colour colour, struct writer *text)
 {
 	writer_u8(text, '\0');

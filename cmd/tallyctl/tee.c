@@ -1,5 +1,5 @@
 /* Reads a child's output from pipes. If both streams go to one file, they share a pipe, which keeps
- * their order. */
+ * their order. Index 0 of each array is for stdout, and 1 for stderr. */
 #include "cmd/tallyctl/progress.h"
 #include "cmd/tallyctl/tee.h"
 
@@ -27,7 +27,7 @@ void tee_open(struct tee *t, int output)
 		if (i == 1 && same_file(output, STDERR_FILENO))
 			ends[1] = t->child[0];
 		else
-			(void)!pipe2(ends, O_CLOEXEC);
+			(void)!pipe2(ends, O_CLOEXEC); /* Or else the child writes directly. */
 		t->pipes[i] = (struct pollfd){.fd = ends[0], .events = POLLIN};
 		t->child[i] = ends[1];
 	}

@@ -13,7 +13,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#define SUBCOMMANDS                                                                                \
+#define MISTAKEN_SUBCOMMANDS                                                                       \
 	"@(ls|status|show|info|log|help|save|create|new|now|run|start|stop|enable|disable|"        \
 	"restore|verify|check|test|delete|remove|rm|prune)"
 
@@ -28,8 +28,8 @@ static void find_directory(const char *environment, struct nightly *n)
 	}
 }
 
-/* The timer of 0.7.0 stays in charge while it is enabled. As in the unit, SNAPSHOTS= in the node's
- * file overrides that of a drop-in. */
+/* Finds the units and the directory. tallyfs-snapshot@, from 0.7.0, counts while it is enabled. As
+ * in the unit, SNAPSHOTS= in the node's file overrides that of a drop-in. */
 static void find_settings(const char *instance, struct nightly *n)
 {
 	struct service_conf c = {.dir = SERVICE_CONF_DIR};
@@ -108,7 +108,7 @@ int ctl_backup_begin(struct ctl *ctl)
 	struct service_conf c = {.dir = SERVICE_CONF_DIR};
 	const char *word = ctl->args[0];
 
-	if (fnmatch(SUBCOMMANDS, word, FNM_EXTMATCH) == 0)
+	if (fnmatch(MISTAKEN_SUBCOMMANDS, word, FNM_EXTMATCH) == 0)
 		return ctl_misuse("backup has no subcommand %s: see tallyctl help backup, or write "
 				  "./%s for a file of that name",
 				  word, word);

@@ -23,7 +23,6 @@
 #define ERASURE_POLL_MS 200
 #define STORE_SECRETS "all files and the hashes of passwords"
 
-/* The properties of a snapshot file that `tallyctl snapshot save` and `snapshot status` print. */
 struct snapshot_summary {
 	uint64_t revision;
 	uint64_t keys;
@@ -129,8 +128,7 @@ static int download_begin(struct download *f, const char *path)
 	writer_wipe(&settings);
 	if (status)
 		return status;
-	/* The snapshot goes to a duplicate of stdout. Send the summary to stderr, to keep it
-	 * out. */
+	/* The snapshot goes to a duplicate of stdout, so send the summary to stderr. */
 	if (backup_path_is_stream(path) && dup2(STDERR_FILENO, STDOUT_FILENO) < 0) {
 		error_set(&f->why, "standard error: %s", strerror(errno));
 		return download_failed(f);
@@ -221,7 +219,7 @@ static int snapshot_save_command(struct ctl *ctl, const char *path, enum downloa
 			status = download_failed(&f);
 		f.file = NULL; /* backup_file_finish has released it. */
 	}
-	/* A snapshot that is released counts as a backup. Otherwise it soon expires. */
+	/* Release it only after success, because the node then records a backup. */
 	f.request.releases = true;
 	client_call_done(&f.call);
 	if (status == CTL_DONE)

@@ -149,7 +149,7 @@ static const char *suggest_option(const char *typed, const struct ctl_option *ow
 void advise_option(const struct ctl_command *command, const char *typed, char *out, size_t size)
 {
 	const char *start = typed + strspn(typed, "-");
-	const bool counts = ctl_number_parse(typed + 1, &(uint64_t){0}); /* As in `log -3`. */
+	const bool is_number = ctl_number_parse(typed + 1, &(uint64_t){0}); /* As in `log -3`. */
 	char name[64];
 
 	snprintf(name, sizeof(name), "%.*s", (int)strcspn(start, "="), start);
@@ -161,9 +161,9 @@ void advise_option(const struct ctl_command *command, const char *typed, char *o
 			 "--mirror LABEL");
 	else if (meant)
 		snprintf(out, size, "unknown option: did you mean --%s?", meant);
-	else if (counts && command && command->reads_history)
+	else if (is_number && command && command->reads_history)
 		snprintf(out, size, "to see the last changes, run tallyctl log -n %.9s", start);
-	else if (counts)
+	else if (is_number)
 		snprintf(out, size,
 			 "to count versions back, read NAME@%.9s, or give rollback a path "
 			 "and "

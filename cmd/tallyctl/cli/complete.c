@@ -173,6 +173,7 @@ static void offer_options(const char *typed, const struct ctl_option *row)
 			completion_offer(typed, "--%s", row->name);
 }
 
+/* Prints the completions of the last word in `argv`, which is the one being typed. */
 int ctl_complete(int argc, char **argv)
 {
 	char *typed = argv[argc - 1];

@@ -1,4 +1,5 @@
-/* Parses the values of options into the fields that the tables of commands.c name. */
+/* Parses options into the fields that commands.c names. A parser returns false for a malformed
+ * value. To give a more specific message, it calls option_error, which takes precedence. */
 #include "cmd/tallyctl/cli/option_values.h"
 
 #include "base/clock.h"

@@ -48,8 +48,7 @@ static void getopt_table_add(struct getopt_table *t, const struct ctl_option *ro
 	}
 }
 
-/* Lists the command's options, the common ones, and then all others, so that their values are not
- * taken for arguments. Also resets getopt_long. */
+/* Fills the table for `command`, which may be NULL, and resets getopt_long. */
 static void getopt_table_fill(struct getopt_table *t, const struct ctl_command *command)
 {
 	/* "+" stops at the first non-option, and ":" reports a missing value separately. */

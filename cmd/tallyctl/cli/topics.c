@@ -28,6 +28,7 @@ const struct topic *topic_find(const char *name)
 	return NULL;
 }
 
+/* Returns the shortest name with which `tallyctl help` shows this page, and not a command. */
 const char *topic_name(const struct topic *t)
 {
 	const char *name = basename(t->path);

@@ -6,6 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
+/* Returns true if most voters' disks are over 1/7 larger, and quota= exceeds a third of this one or
+ * is 0 (no limit). Catching up needs space for a second copy of the store. */
 bool store_can_outgrow(const struct overview *v, const struct overview_member *m)
 {
 	const char *option = strstr(m->report.options, "quota=");

@@ -54,7 +54,6 @@ static void member_list_print(const struct ctl *ctl, struct span text)
 		member_list_table(at, end);
 		return;
 	}
-	/* A bare JSON array, without an enclosing object. */
 	ctl_json_list_begin(NULL, NULL);
 	for (bool first = true; at < end; first = false) {
 		const char *line_end = memchr(at, '\n', (size_t)(end - at));
@@ -122,7 +121,7 @@ static int request_member_change(struct ctl *ctl, const struct rpc_request *r, c
 }
 
 /* Runs `member add` or `member update`, which both take a name and an address. */
-static int member_address_command(struct ctl *ctl, uint8_t type, const char *done)
+static int member_address_command(struct ctl *ctl, uint8_t type, const char *verb)
 {
 	char address[STORE_ADDRESS_MAX];
 
@@ -138,17 +137,17 @@ static int member_address_command(struct ctl *ctl, uint8_t type, const char *don
 				      .key = span_of_string(ctl->args[1]),
 				      .address = span_of_string(address),
 				      .stays_learner = ctl->options->member.learner};
-	return request_member_change(ctl, &r, done);
+	return request_member_change(ctl, &r, verb);
 }
 
 /* Runs a subcommand that takes only a member's name. */
-static int member_name_command(struct ctl *ctl, uint8_t type, const char *done)
+static int member_name_command(struct ctl *ctl, uint8_t type, const char *verb)
 {
 	const struct rpc_request r = {.type = type,
 				      .key = span_of_string(ctl->args[1]),
 				      .force = type == REQUEST_MEMBER_DOWN &&
 					       ctl->options->member.force};
-	return request_member_change(ctl, &r, done);
+	return request_member_change(ctl, &r, verb);
 }
 
 int ctl_member(struct ctl *ctl)

@@ -1,4 +1,5 @@
-/* tallyctl status: shows all members in one table, as one node sees them. */
+/* tallyctl status: shows all members in one table, as one node sees them. A copy is an adopted path
+ * or an `on-change` command. A pending rollback is that of an unconfirmed `publish --confirm`. */
 #include "cmd/tallyctl/cluster/status.h"
 
 #include "base/clock.h"
@@ -399,7 +400,7 @@ static void status_fetch_own(struct ctl *ctl, struct client_call *call)
 	ctl_call_interruptible(ctl, call, &r);
 }
 
-/* Asks the node for the pending rollbacks of `publish --confirm`, and shows each. */
+/* Shows each pending rollback in the response of status_fetch_own, or adds it to `list`. */
 static void status_rollbacks(const struct client_call *call, json_t *list)
 {
 	char revisions[512] = "", *at = revisions;

@@ -1,6 +1,7 @@
 /* The commands that take the local path of a copy (files that `tallyctl adopt` keeps in sync with
  * the cluster). A *_begin function runs before the node is contacted, and returns CTL_CONTINUE to
- * let the command proceed. KEY##NODE is a variant, which replaces KEY on that node only. */
+ * let the command proceed. KEY##NODE is a variant, which replaces KEY on that node only. A pass is
+ * one update of the local files, and `good` lists the files that were last loaded successfully. */
 #include "cmd/tallyctl/copy/arguments.h"
 
 #include "base/shell_word.h"
@@ -42,17 +43,19 @@ bool copy_locate(const char *path, struct copied_path *out)
 	return usable;
 }
 
+/* If the path argument is a file of a copy, and this node has a variant of it, appends ##NODE to
+ * both its key (l->argument) and its path in the mount (l->whole_path). */
 int copy_locate_variant(struct ctl *ctl, struct ctl_location *l)
 {
-	struct client_call about = {.endpoint = CLIENT_ANY}, call = {.endpoint = CLIENT_ANY};
+	struct client_call node_status = {.endpoint = CLIENT_ANY}, call = {.endpoint = CLIENT_ANY};
 	const size_t end = strlen(l->argument), whole = strlen(l->whole_path);
 	const char *key = l->argument + strlen("./");
 	char node[NAME_MAX];
 
 	if (!l->copied_file)
 		return CTL_DONE;
-	int status = ctl_call(ctl, &about, &(struct rpc_request){.type = REQUEST_STATUS});
-	ctl_status_field(about.response.text, "name", node, sizeof(node));
+	int status = ctl_call(ctl, &node_status, &(struct rpc_request){.type = REQUEST_STATUS});
+	ctl_status_field(node_status.response.text, "name", node, sizeof(node));
 	snprintf(l->argument + end, sizeof(l->argument) - end, COPY_VARIANT "%s", node);
 	const struct rpc_request r = {
 		.type = REQUEST_GET, .flags = REQUEST_KEYS_ONLY, .key = span_of_string(key)};
@@ -65,11 +68,12 @@ int copy_locate_variant(struct ctl *ctl, struct ctl_location *l)
 			 node);
 	else
 		l->argument[end] = '\0';
-	client_call_done(&about);
+	client_call_done(&node_status);
 	client_call_done(&call);
 	return status;
 }
 
+/* Refuses `undo` or `rollback` of a local path with unpublished edits, which it would not undo. */
 int copy_refuse_if_edited(const struct ctl *ctl)
 {
 	const char *path = ctl->location->copy_path;
@@ -89,6 +93,7 @@ int copy_refuse_if_edited(const struct ctl *ctl)
 			  shell_word(ctl->location->whole_path).text);
 }
 
+/* Locks a copy, and rolls back an interrupted install. --repair restores only the files. */
 int copy_open_recovered(const struct ctl_options *o, const char *id, struct copy *c)
 {
 	if (copy_lock(id, c) && o->pull.repair)
@@ -97,6 +102,8 @@ int copy_open_recovered(const struct ctl_options *o, const char *id, struct copy
 	return status == CTL_DONE && !o->dry_run ? copy_recover(o, c) : status;
 }
 
+/* Rolls back an interrupted install before connecting, because the node may be down. Warns if
+ * `path` is neither on disk nor tracked. Returns CTL_CONTINUE or an exit status. */
 int copy_recover_first(const struct ctl *ctl, const char *path)
 {
 	struct copy_argument argument;
@@ -107,7 +114,7 @@ int copy_recover_first(const struct ctl *ctl, const char *path)
 	const int status = ctl->options->dry_run
 				   ? copy_open_to_read(argument.id, &c)
 				   : copy_open_recovered(ctl->options, argument.id, &c);
-	/* The service must start even so, in order to report the failure. */
+	/* The service (--follow) must start even if that has failed, to report the failure. */
 	const bool continues =
 		ctl->options->pull.follow ? !c.options.problem[0] : status == CTL_DONE;
 	if (continues && argument.is_part && c.origin && !copy_files_find(&c.base, argument.path) &&
@@ -159,7 +166,7 @@ int ctl_pull_begin(struct ctl *ctl)
 			  "edits, use adopt --edits revert");
 }
 
-/* Lists the arguments of `pull --force`. An adopted directory by itself means the whole copy. */
+/* Lists the paths whose edits `pull --force` discards. An adopted directory alone becomes "/". */
 static int list_forced(const struct ctl *ctl, const char *id, struct copy_files *out)
 {
 	struct copy_argument a;
@@ -207,7 +214,7 @@ bool copy_uses_node(const struct copy_options *o, const struct ctl *ctl)
 	       strcmp(o->node, given) == 0;
 }
 
-/* A failure of one copy does not stop the others, unless the node does not answer. */
+/* Updates each copy. A failure does not stop the others, unless the node does not answer. */
 static int pull_all(struct ctl *ctl)
 {
 	struct copy_list all;

@@ -16,7 +16,7 @@
 
 #define FOLDER "contents/"
 #define HEX_BYTES (2 * TREE_DIGEST_BYTES + 1)
-/* A changed file has an old and a new content. */
+/* So many contents get an fsync each. A changed file has an old and a new content. */
 #define SINGLE_SYNCS_MAX (2 * COPY_SINGLE_SYNCS_MAX)
 
 int copy_read_file(int dir, const char *name, struct writer *out)
@@ -66,6 +66,7 @@ int copy_sync_file_system(int dir)
 	return syncfs(dir) < 0 || fsync(dir) < 0 ? -errno : 0;
 }
 
+/* Returns any error with which the kernel has failed to write this file to disk. */
 int copy_check_written(int dir, const char *name)
 {
 	const int fd = openat(dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
@@ -129,8 +130,8 @@ int copy_sync_path(const struct copy *c, const char *path)
 	return error;
 }
 
-/* Only the first few contents are synced here. Beyond that, copy_content_sync syncs the whole file
- * system, which takes fewer disk flushes. */
+/* Stores the content of `f`. Only the first few are synced here. Beyond that, copy_content_sync
+ * syncs the whole file system, which takes fewer disk flushes. */
 int copy_content_put(struct copy *c, const struct copy_file *f, const struct writer *bytes)
 {
 	char path[sizeof(FOLDER) + HEX_BYTES];
@@ -177,6 +178,7 @@ static int by_digest(const void *a, const void *b)
 	return memcmp(a, b, TREE_DIGEST_BYTES);
 }
 
+/* Deletes the contents that no file list of the copy's state refers to. Errors are ignored. */
 void copy_content_prune(const struct copy *c)
 {
 	const struct copy_files *const lists[] = {&c->good, &c->base, &c->in_doubt, NULL};

@@ -1,5 +1,6 @@
 /* Reads the files in DEFINITIONS_DIR, and replaces that directory with a conditional commit, which
- * is the only change of it that the store accepts. */
+ * is the only change of it that the store accepts. Each file is a definition: the options with
+ * which members adopt one copy. A member that it lists should follow that copy. */
 #include "cmd/tallyctl/copy/definitions.h"
 
 #include "base/alloc.h"
@@ -49,7 +50,8 @@ static int fetch_member_name(struct ctl *ctl, char out[STORE_NAME_MAX])
 	return status;
 }
 
-/* Returns true for a file from before the directory was protected, which anybody may have made. */
+/* Returns true for a file that is no definition, because it has no stored owner. It dates from
+ * before the directory was protected, so anybody may have made it. */
 static bool is_foreign(const struct listing_item *item)
 {
 	return item->entry.owner.size == 0;
@@ -107,6 +109,7 @@ struct definition *definitions_find(const struct definitions *all, const char *n
 	return NULL;
 }
 
+/* Sets *out to the revision of a definition's last change, or 0. False means no answer. */
 bool definitions_revision(struct ctl *ctl, const char *name, uint64_t *out)
 {
 	char id[COPY_ID_BYTES], key[KEY_BYTES];
@@ -236,6 +239,7 @@ static int save(struct ctl *ctl, struct definitions *all, size_t fetched, bool *
 	return status;
 }
 
+/* Fetches all definitions, calls `edit`, and commits. Starts again if another commit came first. */
 int definitions_update(struct ctl *ctl, const char *message, struct definitions *all,
 		       int (*edit)(struct definitions *all, void *ctx), void *ctx)
 {
@@ -260,7 +264,7 @@ int definitions_update(struct ctl *ctl, const char *message, struct definitions 
 			  "` shows who writes them");
 }
 
-/* The edit of definitions_enlist. `ctx` has the options of the copy. */
+/* An `edit` for definitions_update: lists this member for the copy whose options are `ctx`. */
 static int enlist(struct definitions *all, void *ctx)
 {
 	const struct copy_options *o = ctx;

@@ -1,5 +1,5 @@
 /* tallyctl diff PATH: compares a copy's local files with those last installed or published
- * (`base`), or with the cluster's if the copy has never been in sync (`origin` is 0). */
+ * (`base`), or with the cluster's if the copy has had no good update, or "pass" (`origin` is 0). */
 #include "cmd/tallyctl/copy/diff.h"
 
 #include "base/shell_word.h"
@@ -97,7 +97,7 @@ static void find_edits(const struct comparison *d, const struct copy_files *old,
 	copy_files_free(&all);
 }
 
-/* Prints those edits, or appends them to `list` unless that is NULL. */
+/* Prints the edits that find_edits lists, or appends them to `list` unless that is NULL. */
 static void print_edits(const struct comparison *d, const struct copy_files *old, const char *below,
 			json_t *list)
 {

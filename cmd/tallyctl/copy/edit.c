@@ -54,12 +54,12 @@ struct edit {
 
 /* --- finding the file --- */
 
-/* Sets e->id and e->path if a copy installs the key here. Another node's variant has none. */
+/* Sets e->id and e->path if a copy installs the key here. Only NODE installs KEY##NODE. */
 static int find_copy(struct edit *e)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	const int status = ctl_call(&e->ctl, &call, &(struct rpc_request){.type = REQUEST_STATUS});
-	const char *node, *typed = e->ctl.location->copy_path;
+	const char *node, *local_path = e->ctl.location->copy_path;
 	char path[COPY_KEY_BYTES], name[STORE_NAME_MAX];
 	struct copy_list all;
 
@@ -71,7 +71,7 @@ static int find_copy(struct edit *e)
 	copy_list_read(&all);
 	for (const struct copy_options *o = all.items; o < all.items + all.count; o++)
 		if (!o->problem[0] &&
-		    (typed[0] ? !!copy_top(o, typed) : copy_uses_node(o, &e->ctl)) &&
+		    (local_path[0] ? !!copy_top(o, local_path) : copy_uses_node(o, &e->ctl)) &&
 		    copy_path_of_key(o, e->result.path, path, &node) && !copy_excludes(o, path) &&
 		    (!node || strcmp(node, name) == 0)) {
 			memcpy(e->id, o->id, sizeof(e->id));
@@ -79,8 +79,8 @@ static int find_copy(struct edit *e)
 			e->refuses_secrets = !o->private;
 		}
 	copy_list_free(&all);
-	if (status == CTL_DONE && typed[0] && !e->id[0])
-		return ctl_refuse("%s is excluded from its copy, so edit it directly", typed);
+	if (status == CTL_DONE && local_path[0] && !e->id[0])
+		return ctl_refuse("%s is excluded from its copy, so edit it directly", local_path);
 	return status;
 }
 
@@ -327,7 +327,7 @@ static int save(struct edit *e)
 	return status == CTL_DONE && e->result.outcome.leased > 0 ? CTL_REFUSED : status;
 }
 
-/* Waits like publish, and then makes a pass, because the copy's service may not be running. */
+/* Waits like publish, and then updates the local copy, because its service may not be running. */
 static int report(struct edit *e)
 {
 	struct copy_pass pass = {.quiet = true, .skips_rejected = true};

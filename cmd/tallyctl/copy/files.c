@@ -2,7 +2,7 @@
  * encoded list is a u32 count, and for each item:
  *
  *	bytes  path
- *	u32    mode, with VARIANT_BIT for a variant
+ *	u32    mode, with VARIANT_BIT for a file that only this node gets (KEY##NODE)
  *	u32    owner, group
  *	raw    digest
  */
@@ -152,6 +152,7 @@ static bool same_id(uint32_t a, uint32_t b)
 	return a == b || a == COPY_UNKNOWN_ID || b == COPY_UNKNOWN_ID;
 }
 
+/* Returns the ASPECT_ bits in which two files differ. NULL counts as a missing file. */
 unsigned copy_file_aspects(const struct copy_file *from, const struct copy_file *to)
 {
 	const uint32_t before = from ? from->mode : 0, after = to ? to->mode : 0;

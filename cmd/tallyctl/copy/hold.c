@@ -1,6 +1,8 @@
-/* Finds the edits that are not published automatically. No hold is stored: each follows from the
- * local files, and from COPY_DIRECTORIES, a list (files.c) of the adopted directories and their
- * direct subdirectories. So a hold survives a reboot, and needs no service to witness its cause. */
+/* Finds the local edits that `--edits publish` "holds" back as likely accidents: a file that is
+ * suddenly empty, or an adopted directory (a `top`) that was replaced, as by a reinstalled package.
+ * `base` lists the files that were last in sync. No hold is stored: each follows from the local
+ * files, and from COPY_DIRECTORIES, a list (files.c) of the adopted directories and their direct
+ * subdirectories. So a hold survives a reboot, and needs no service to witness its cause. */
 #include "cmd/tallyctl/copy/hold.h"
 
 #include "base/shell_word.h"
@@ -17,7 +19,7 @@
 /* Sets the mode and the identity of an existing directory, and returns its birth time in seconds,
  * or 0. The identity is that time, or else the inode's number and generation. Device numbers change
  * at a reboot, and on overlayfs inode numbers do too. */
-static int64_t identify(struct copy_file *f, bool first_time)
+static int64_t read_identity(struct copy_file *f, bool first_time)
 {
 	char inside[PATH_MAX + 1];
 	struct statx st = {0};
@@ -62,7 +64,7 @@ static bool list_directories(const struct copy *c, struct copy_files *known, str
 			continue;
 		const struct copy_file *was = copy_files_find(&recorded, path);
 		struct copy_file *f = copy_files_add(now, path, NULL);
-		const bool younger = identify(f, !was && c->locked) > index.st_mtime;
+		const bool younger = read_identity(f, !was && c->locked) > index.st_mtime;
 		copy_files_add(known, path, was || younger ? was : f);
 		complete &= was != NULL;
 	}
@@ -71,6 +73,8 @@ static bool list_directories(const struct copy *c, struct copy_files *known, str
 	return complete;
 }
 
+/* Returns true if `top` itself was created again, or most of its subdirectories and at least two.
+ * Both lists come from list_directories, so they have the same paths. */
 bool copy_hold_is_replaced(const struct copy_files *known, const struct copy_files *now,
 			   const char *top)
 {
@@ -131,6 +135,8 @@ static bool all_match(const struct copy *c, const struct copy_files *some,
 	return true;
 }
 
+/* Records the directories. A replaced `top` keeps its old record, and so its hold, until its files
+ * equal `base` again. */
 void copy_hold_update(const struct copy *c)
 {
 	struct copy_files known = {0}, now = {0}, local = {0};
@@ -138,18 +144,19 @@ void copy_hold_update(const struct copy *c)
 	bool changed = !list_directories(c, &known, &now);
 
 	for (const char *const *top = c->options.paths; *top; top++) {
-		/* The scan of the pass won't do, because a reinstall may have followed it. */
-		const bool releases = !all_match(c, &now, &known, *top) &&
-				      copy_local_scan(&c->options, &c->base, &local, NULL) == 0 &&
-				      all_match(c, &local, &c->base, *top) &&
-				      all_match(c, &c->base, &local, *top);
+		/* Scan again, because a reinstall may have followed the caller's scan. */
+		const bool is_released =
+			!all_match(c, &now, &known, *top) &&
+			copy_local_scan(&c->options, &c->base, &local, NULL) == 0 &&
+			all_match(c, &local, &c->base, *top) &&
+			all_match(c, &c->base, &local, *top);
 		for (size_t i = 0; i < now.count; i++)
-			if (!releases && path_below(*top, now.items[i].path)) {
+			if (!is_released && path_below(*top, now.items[i].path)) {
 				now.items[i].mode = known.items[i].mode;
 				memcpy(now.items[i].digest, known.items[i].digest,
 				       TREE_DIGEST_BYTES);
 			}
-		changed |= releases;
+		changed |= is_released;
 		copy_files_free(&local);
 	}
 	copy_files_encode(&bytes, &now);

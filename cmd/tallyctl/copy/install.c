@@ -109,8 +109,8 @@ static enum mount_point target_mount_point(const struct target *t)
 	return st.stx_attributes & STATX_ATTR_MOUNT_ROOT ? MOUNT_POINT_YES : MOUNT_POINT_NO;
 }
 
-/* Some programs compare mtimes in whole seconds, and would miss a second change within the same
- * second. time(2) reads the same clock that the kernel uses for mtimes. */
+/* Waits until the files would get an mtime in a later second than they have. Some programs compare
+ * whole seconds, and would miss the change. time(2) reads the kernel's clock for mtimes. */
 void copy_install_await(const struct copy_files *changes)
 {
 	const time_t limit = time(NULL) + 1;
@@ -480,6 +480,8 @@ int copy_install_sync(const struct copy_files *files, struct error *why)
 	return error;
 }
 
+/* Applies `changes`, in which mode 0 is a deletion. A local file that differs from its item in
+ * `seen` (may be NULL) was edited meanwhile, and gives -ESTALE. */
 int copy_install(const struct copy *c, const struct copy_files *changes,
 		 const struct copy_files *seen, struct error *why)
 {
@@ -515,6 +517,7 @@ int copy_restore(const struct copy *c, const struct copy_files *changes,
 	return in.error;
 }
 
+/* Returns true if `path` is a mount point that put_in_place has left half overwritten. */
 bool copy_install_is_torn(const char *path)
 {
 	struct target t;

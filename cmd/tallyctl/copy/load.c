@@ -95,12 +95,13 @@ static bool run_command(const struct copy_runner *r, struct error *why)
 	return ran;
 }
 
-/* The property is the number of the job, and is empty or 0 without one. */
+/* The property Job is the number of a queued job, and is empty or 0 without one. */
 static bool has_queued_job(const char *unit)
 {
 	return service_has(unit, "Job", "[1-9]*");
 }
 
+/* Returns a unit of the copy that is waiting to be started, as during a boot, or NULL. */
 const char *copy_find_queued_unit(const struct copy_options *o)
 {
 	const char *unit;
@@ -125,6 +126,7 @@ void copy_await_queued_units(const struct copy_options *o)
 	}
 }
 
+/* Removes the disabled, inactive units from a list of C strings. A standby must not start them. */
 void copy_drop_standby_units(struct writer *units)
 {
 	struct writer kept = {0};
@@ -155,6 +157,7 @@ static bool get_state_after_stop(const char *unit, int64_t limit_ns,
 	return false;
 }
 
+/* Appends the units to reload as C strings. Stopped ones stay so, as do disabled, failed ones. */
 bool copy_select_units(const struct copy_options *o, struct writer *units, struct error *why)
 {
 	char state[SERVICE_VALUE_BYTES];
@@ -190,7 +193,7 @@ static enum unit_state get_unit_state(const struct reload *u, struct error *why)
 	enum { ACTIVE, SUB, JOB, INVOCATION, RESTARTS, COUNT };
 	static const char *const names[] = {"ActiveState", "SubState", "Job", "InvocationID",
 					    "NRestarts"};
-	char values[COUNT][SERVICE_VALUE_BYTES], again[SERVICE_VALUE_BYTES];
+	char values[COUNT][SERVICE_VALUE_BYTES], active_again[SERVICE_VALUE_BYTES];
 
 	for (int i = 0; i < COUNT; i++)
 		if (!service_property(u->unit, names[i], values[i], why))
@@ -204,9 +207,10 @@ static enum unit_state get_unit_state(const struct reload *u, struct error *why)
 						 strcmp(values[INVOCATION], u->invocation) != 0,
 					 .auto_restarted = strtoul(values[RESTARTS], NULL, 10) > 0};
 	/* The facts belong together only if the unit has not moved on meanwhile. */
-	if (!service_property(u->unit, "ActiveState", again, why))
+	if (!service_property(u->unit, "ActiveState", active_again, why))
 		return UNIT_FAILED;
-	return strcmp(again, values[ACTIVE]) == 0 ? policy_unit_state(&facts) : UNIT_CHANGING;
+	return strcmp(active_again, values[ACTIVE]) == 0 ? policy_unit_state(&facts)
+							 : UNIT_CHANGING;
 }
 
 /* Waits while the unit is starting or stopping. Sets `why` only if systemd does not answer. */
@@ -257,6 +261,7 @@ static bool reload_manager(const struct copy_runner *r, struct error *why)
 	return true;
 }
 
+/* Runs COMMAND, and reloads `units` (C strings). Returns false if one fails or soon crashes. */
 bool copy_load(const struct copy_runner *r, const struct writer *units, struct error *why)
 {
 	struct reload reloads[UNITS_MAX] = {0};

@@ -27,6 +27,7 @@ static int local_descend(int dir, const char *name, int flags)
 	return fd;
 }
 
+/* Returns a descriptor of the directory above `path`, or -errno. *last gets the final name. */
 int copy_local_parent(const char *path, const char **last)
 {
 	char *parent = xstrdup(path), *rest = NULL;
@@ -125,13 +126,13 @@ static int local_encode_extras(int fd, const struct stat *st, struct writer *out
 {
 	char names[XATTR_LIST_MAX], value[XATTR_SIZE_MAX];
 	/* A user who can write the file while it is restored must gain no privilege by that. */
-	const bool closed = !(st->st_mode & (S_IWGRP | S_IWOTH));
-	const bool safe = S_ISDIR(st->st_mode) || (closed && st->st_uid == geteuid());
+	const bool only_owner_writes = !(st->st_mode & (S_IWGRP | S_IWOTH));
+	const bool safe = S_ISDIR(st->st_mode) || (only_owner_writes && st->st_uid == geteuid());
 	const ssize_t end = flistxattr(fd, names, sizeof(names));
 
 	if (end < 0 && errno != ENOTSUP)
 		return -errno;
-	writer_u32(out, st->st_mode & (safe ? S_ISUID | S_ISGID : closed ? S_ISUID : 0));
+	writer_u32(out, st->st_mode & (safe ? S_ISUID | S_ISGID : only_owner_writes ? S_ISUID : 0));
 	for (const char *name = names; name - names < end; name += strlen(name) + 1) {
 		if (strcmp(name, "security.evm") == 0 || strcmp(name, "security.ima") == 0 ||
 		    (!safe && strcmp(name, "security.capability") == 0))
@@ -162,6 +163,7 @@ int copy_local_extras(const struct copy_file *f, struct writer *out)
 	return error;
 }
 
+/* Returns the bits of f->mode that the local file's ACL does not really grant. */
 uint32_t copy_local_denied(const struct copy_file *f)
 {
 	const int fd = local_open(f->path, &(struct stat){0});

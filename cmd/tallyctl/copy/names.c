@@ -36,6 +36,8 @@ bool copy_is_top(const struct copy_options *o, const char *path)
 	return top && strcmp(top, path) == 0;
 }
 
+/* Returns the key of a local path, or of its variant for `node` unless that is NULL. The key is the
+ * copy's name, then the top's default name if there are several tops, then the rest of the path. */
 const char *copy_key(const struct copy_options *o, const char *path, const char *node,
 		     char out[COPY_KEY_BYTES])
 {
@@ -49,6 +51,7 @@ const char *copy_key(const struct copy_options *o, const char *path, const char 
 	return out;
 }
 
+/* The inverse of copy_key. *node gets a variant's node, or NULL. Fails outside the copy. */
 bool copy_path_of_key(const struct copy_options *o, struct span key, char out[COPY_KEY_BYTES],
 		      const char **node)
 {

@@ -1,8 +1,10 @@
 /* A pass updates a copy (local files kept in sync with the shared ones in the cluster): it plans
  * the changes, tests them in a private mount namespace, writes a rollback journal, installs them,
  * and runs the test, the reload ("load") and the verification. A failure rolls back to `good`, the
- * files that last passed all steps. "News" means that the shared files differ from those. `origin`
- * is 0 until the first successful pass. A step that returns false has ended the pass. */
+ * files that last passed all steps. A "rollback of --confirm" (an undo) is the cluster's own revert
+ * of a `publish --confirm` that nobody confirmed. It may end a lockout, so nothing may hold it
+ * back. `origin` is 0 until the first successful pass. A step that returns false has ended the
+ * pass. */
 #include "cmd/tallyctl/copy/pass_internal.h"
 
 #include "base/shell_word.h"
@@ -44,12 +46,12 @@ static void pass_free(struct pass *p)
 /* If the machine is still broken after a rollback, tries the last good files without the local
  * edits. A reload also loads those edits and a rollback keeps them, so an unpublished edit could
  * keep sshd down or the firewall closed. If this attempt fails too, the edits are put back. */
-static bool pass_rescue(struct pass *p, bool cut_off)
+static bool pass_rescue(struct pass *p, bool lost_cluster)
 {
 	struct copy *c = p->copy;
 	struct copy_pass *r = p->result, result = {.mode = PASS_REVERT, .revision = r->revision};
 	struct pass rescue = {
-		.ctl = p->ctl, .copy = c, .result = &result, .checks_cluster = cut_off};
+		.ctl = p->ctl, .copy = c, .result = &result, .checks_cluster = lost_cluster};
 
 	writer_raw(&rescue.units, p->units.data, p->units.size);
 	pass_run(&rescue);
@@ -85,11 +87,11 @@ static void pass_check_rollback(struct pass *p)
 		return;
 	if (can_rescue)
 		ctl_defer_interrupts();
-	const bool cut_off = p->checks_cluster && !copy_reaches_cluster(p->ctl, RECONNECT_NS);
-	const bool works = p->old_files_load && !cut_off &&
+	const bool lost_cluster = p->checks_cluster && !copy_reaches_cluster(p->ctl, RECONNECT_NS);
+	const bool works = p->old_files_load && !lost_cluster &&
 			   (p->step != STEP_VERIFY || r->retry == RETRY_LATER ||
 			    copy_run_script(&p->runner, "", p->copy->options.verify, NULL));
-	if (!works && !(can_rescue && pass_rescue(p, cut_off)) && !ctl_interrupted()) {
+	if (!works && !(can_rescue && pass_rescue(p, lost_cluster)) && !ctl_interrupted()) {
 		memcpy(cause, r->message, sizeof(cause));
 		pass_end(p, COPY_FAILED, "the rollback did not help: %s", cause);
 		if (r->has_changes)
@@ -166,6 +168,7 @@ int copy_pass(struct ctl *ctl, struct copy *c, struct copy_pass *result)
 	return result->outcome <= COPY_PENDING ? CTL_DONE : CTL_REFUSED;
 }
 
+/* Prints what copy_pass would do, for --dry-run. It writes nothing, and runs no command. */
 int copy_preview(struct ctl *ctl, struct copy *c, struct copy_pass *result)
 {
 	struct pass p = {.ctl = ctl, .copy = c, .result = result};
@@ -173,10 +176,10 @@ int copy_preview(struct ctl *ctl, struct copy *c, struct copy_pass *result)
 	if (faccessat(c->fd, COPY_JOURNAL, F_OK, 0) == 0 || c->in_doubt.count > 0)
 		ctl_message("warning: an install or publish is unfinished; a real run may differ");
 	if (pass_fetch(&p) && pass_plan(&p) && pass_plan_undo(&p)) {
-		const bool settles = result->force && p.plan.conflicts.count > 0 &&
-				     copy_plan_keep_forced(&p.plan);
+		const bool installs_forced_only = result->force && p.plan.conflicts.count > 0 &&
+						  copy_plan_keep_forced(&p.plan);
 		const bool proceeds = pass_should_proceed(&p);
-		result->installed = proceeds || settles ? p.plan.changes.count : 0;
+		result->installed = proceeds || installs_forced_only ? p.plan.changes.count : 0;
 		if (result->installed > 0)
 			pass_report(&p, &p.plan.changes, "would be installed", "would be removed");
 		if (proceeds && p.plan.runs)

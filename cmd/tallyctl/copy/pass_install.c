@@ -1,5 +1,7 @@
-/* The second half of a pass: it stores, tests, installs, loads and verifies the planned changes,
- * and commits them to the state. */
+/* The second half of a pass, which is one update of a copy: it stores, tests, installs, loads and
+ * verifies the planned changes, and commits them to the state. `have` is a local file and `want`
+ * the shared one. `good` lists the files that last passed all steps, and `base` adds what was
+ * published here since (`sent`). A step that returns false has ended the pass. */
 #include "cmd/tallyctl/copy/pass_internal.h"
 
 #include "cmd/tallyctl/child.h"
@@ -113,8 +115,8 @@ static bool pass_recheck_files(struct pass *p)
 	return true;
 }
 
-/* Does everything before the first local file changes: tests the new files in a private view, backs
- * up the edits that will be overwritten, and writes the journal. */
+/* Does everything before the first local file changes: tests the new files in a private mount
+ * namespace, backs up the edits that will be overwritten, and writes the rollback journal. */
 static bool pass_prepare(struct pass *p)
 {
 	struct copy *c = p->copy;
@@ -230,6 +232,8 @@ static void pass_print_installed(const struct pass *p, bool is_first)
 			 paths[1] ? " and the copy's other paths" : "");
 }
 
+/* Carries out the plan, and commits or rolls back. Without plan.runs, nothing is new to install or
+ * load, so only the state is saved. A failed rollback or save keeps all stored contents. */
 void pass_execute_plan(struct pass *p)
 {
 	struct copy *c = p->copy;
@@ -258,6 +262,8 @@ void pass_execute_plan(struct pass *p)
 	copy_content_prune(c);
 }
 
+/* If conflicts elsewhere hold the revision back, installs only the files named by `pull --force`.
+ * Part of a revision must not be loaded, so COPY_RELOAD_DUE leaves the reload to a later pass. */
 bool pass_settle_forced(struct pass *p)
 {
 	struct copy *c = p->copy;

@@ -1,4 +1,4 @@
-/* Records and prints the outcome of a pass. */
+/* Records and prints the outcome of a pass, which is one update of a copy's local files. */
 #include "cmd/tallyctl/copy/pass_internal.h"
 #include "store/mirroring/fleet/copy_report.h"
 
@@ -22,6 +22,7 @@ bool pass_end(struct pass *p, enum copy_outcome outcome, const char *format, ...
 	return false;
 }
 
+/* Returns true if a request to the node has succeeded. Otherwise ends the pass as COPY_UNREAD. */
 bool pass_read(struct pass *p, int status)
 {
 	p->read_status = status;
@@ -30,6 +31,7 @@ bool pass_read(struct pass *p, int status)
 	return status == CTL_DONE;
 }
 
+/* Prints each file with the text `shared` if the cluster has it, and otherwise with `unshared`. */
 void pass_report(const struct pass *p, const struct copy_files *files, const char *shared,
 		 const char *unshared)
 {

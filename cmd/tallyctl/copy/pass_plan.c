@@ -1,5 +1,8 @@
-/* The first half of a pass, which changes no local file: it fetches the shared files, makes the
- * plan, and decides whether to carry it out. */
+/* The first half of a pass (one update of a copy), which changes no local file: it fetches the
+ * shared files, makes the plan, and decides whether to carry it out. A step that returns false has
+ * ended the pass. `good` lists the files that were last loaded successfully, and `base` adds what
+ * was published here since. `origin` identifies the cluster that they came from, and is 0 before
+ * the first sync. To force a file is to overwrite its local edit. */
 #include "cmd/tallyctl/copy/pass_internal.h"
 
 #include "base/shell_word.h"
@@ -56,9 +59,9 @@ static bool pass_shared_files_changed(const struct pass *p)
 	return false;
 }
 
-/* Decides which local edits the pass overwrites. With `--edits revert`, news is installed even
- * while local files keep changing, or one busy file would block it. Edits of the other files are
- * then reverted later. */
+/* Decides which local edits the pass overwrites. With `--edits revert`, new shared files are
+ * installed even while local files keep changing, or one busy file would block it. Edits of the
+ * other files are then reverted later. */
 static void pass_choose_force(struct pass *p)
 {
 	const struct copy *c = p->copy;
@@ -126,6 +129,8 @@ bool pass_plan(struct pass *p)
 	       pass_end(p, COPY_REFUSED, "%s", why.text);
 }
 
+/* Lets the cluster's rollback of an unconfirmed `publish --confirm` override conflicts, because the
+ * operator may be locked out. If other files still conflict, plans only that rollback. */
 bool pass_plan_undo(struct pass *p)
 {
 	const struct copy *c = p->copy;
@@ -227,6 +232,7 @@ static bool pass_end_in_conflict(struct pass *p)
 	return false;
 }
 
+/* Holds changes back while certbot runs. If it undid them, that would look like a local edit. */
 bool pass_check_certbot(struct pass *p)
 {
 	return p->plan.changes.count == 0 || p->plan.force ||
@@ -235,6 +241,9 @@ bool pass_check_certbot(struct pass *p)
 			p->plan.changes.items[0].path);
 }
 
+/* Stops at a conflict, at files that were rejected before, and if the caller only looks for
+ * changes. Other local edits are reported as drift. `held` counts those that look like accidents
+ * (hold.h). */
 bool pass_should_proceed(struct pass *p)
 {
 	const struct copy *c = p->copy;

@@ -1,4 +1,6 @@
-/* What follows a failed or interrupted install: the rollback, and the record of the failure. */
+/* What follows a failed or interrupted install: the rollback, and the record of the failure. A pass
+ * is one update of a copy. `good` lists the files that were last loaded successfully, and `base`
+ * adds what was published here since (`sent`). */
 #include "cmd/tallyctl/copy/pass_internal.h"
 
 #include "cmd/tallyctl/copy/local.h"
@@ -32,13 +34,13 @@ static int roll_back(const struct ctl_options *o, struct copy *c, enum whose_ins
 {
 	struct writer units = {0};
 	struct error why;
-	bool ran = false, restored;
-	const int error = copy_journal_undo(c, &ran, &restored, &units);
+	bool reload_began = false, restored;
+	const int error = copy_journal_undo(c, &reload_began, &restored, &units);
 
 	if (whose == INSTALL_OF_EARLIER_PASS)
 		copy_drop_standby_units(&units);
 	/* Reload even if syncing the old files has failed, so that no bad change stays loaded. */
-	if (restored && ran)
+	if (restored && reload_began)
 		*loaded = load_old(o, c, &units, &why);
 	writer_free(&units);
 	if (error)
@@ -64,6 +66,7 @@ int copy_recover(const struct ctl_options *o, struct copy *c)
 	return roll_back(o, c, INSTALL_OF_EARLIER_PASS, &loaded);
 }
 
+/* Restores the files of an unfinished install, but runs no command, because it is used at boot. */
 int copy_repair(const struct copy *c)
 {
 	struct writer units = {0};
@@ -120,6 +123,7 @@ static int pass_roll_back(struct pass *p)
 	return status;
 }
 
+/* Rolls a failed install back, and decides on a retry. Returns false if that is incomplete. */
 bool pass_fail(struct pass *p)
 {
 	/* Only new shared files get a second chance, because only their failure is recorded. */

@@ -1,6 +1,8 @@
 /* Plans an update of a copy by a three-way comparison. For each path, `have` is the local file,
  * `want` the cluster's, `base` the one last installed or published here, and `good` the last that
- * loaded successfully. A file that changed on both sides is a conflict unless it is forced. */
+ * loaded successfully. A file that changed on both sides is a conflict unless it is forced, that
+ * is, overwritten by --force, by `--edits revert`, or by the rollback of a `publish --confirm`
+ * (`undone`). */
 #include "cmd/tallyctl/copy/plan.h"
 
 #include "cmd/tallyctl/copy/local.h"
@@ -93,7 +95,7 @@ static void plan_path(const struct planner *planner, const struct copy_file *hav
 	const bool stays = !in_the_way && copy_files_find(&planner->exempt, path);
 	const bool changes =
 		differs && !stays && (in_the_way || should_install_shared(planner, have, want));
-	const bool wins = !stays && is_forced(p, have);
+	const bool shared_wins = !stays && is_forced(p, have);
 	/* Published but never loaded here. It may be faulty, so a rollback restores `good`. */
 	const bool published =
 		c->good.count > 0 && !copy_file_same(have, good) && (!differs || unedited);
@@ -102,12 +104,12 @@ static void plan_path(const struct planner *planner, const struct copy_file *hav
 		return;
 	p->runs |= changes || (c->good.count > 0 && !copy_file_same(want, good));
 	if (edited)
-		copy_files_add(wins ? &p->replaced : &p->edits, path, have);
+		copy_files_add(shared_wins ? &p->replaced : &p->edits, path, have);
 	if (changes || published)
 		plan_rollback(p, have, published ? good : have, want);
 	if (!changes)
 		return;
-	if ((!wins && (edited || copy_local_is_locked(have))) ||
+	if ((!shared_wins && (edited || copy_local_is_locked(have))) ||
 	    (want && !will_have_parent(planner, path)))
 		copy_files_add(&p->conflicts, path, have);
 	copy_files_add(&p->changes, path, want);
@@ -144,13 +146,14 @@ static void find_protected_edits(struct planner *planner)
 	for (size_t i = 0; i < local->count; i++) {
 		const struct copy_file *f = &local->items[i];
 		const struct copy_file *want = copy_files_find(shared, f->path);
-		const bool news =
+		const bool cluster_changed =
 			!copy_file_same(want, copy_files_find(&planner->copy->base, f->path));
 		const bool fits = f->size <= PROTOCOL_VALUE_MAX && (want || f->size <= bytes_left);
 		if (fits && !want)
 			bytes_left -= f->size;
-		if ((fits || (want && news)) && (!planner->plan->keeps_edits || !planner->related ||
-						 news || !copy_has_content(f->mode)))
+		if ((fits || (want && cluster_changed)) &&
+		    (!planner->plan->keeps_edits || !planner->related || cluster_changed ||
+		     !copy_has_content(f->mode)))
 			continue;
 		do
 			copy_files_add(&planner->exempt, f->path, NULL);
@@ -247,6 +250,7 @@ static void drop_unforced(const struct copy_plan *p, struct copy_files *l)
 	copy_files_free(&all);
 }
 
+/* Reduces the plan to its forced changes. Fails if there are none, or they need the others. */
 bool copy_plan_keep_forced(struct copy_plan *p)
 {
 	for (size_t i = 0; i < p->changes.count; i++) {

@@ -1,5 +1,6 @@
 /* The decisions of a copy, as pure functions. tests/unit/cmd/test_copy_policy.c has a table of
- * examples for each. */
+ * examples for each. An action is an automatic publish or revert of local edits. Each may cause the
+ * next, because a reload can write files, so a series of them is slowed down. */
 #include "cmd/tallyctl/copy/policy.h"
 
 #include "base/clock.h"
@@ -18,6 +19,7 @@
 #define QUIET_NS (30 * NS_PER_S)
 #define LONG_WAIT_NS (15 * NS_PER_S)
 
+/* Judges a unit after its reload. A restart by systemd after a crash counts as a failure. */
 enum unit_state policy_unit_state(const struct unit_facts *u)
 {
 	const char *state = u->active_state;
@@ -41,6 +43,7 @@ enum copy_retry policy_retry(const struct failure_facts *f)
 	return f->step == STEP_RECONNECT && !f->failed_before ? RETRY_SOON : RETRY_NEVER;
 }
 
+/* `last` is the outcome of the last update. `blocked` means an outage or a paused rollout. */
 enum copy_action policy_action(enum copy_edits edits, enum copy_outcome last, bool blocked)
 {
 	if (edits == EDITS_PUBLISH)

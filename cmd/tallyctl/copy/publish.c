@@ -121,7 +121,7 @@ int ctl_publish_begin(struct ctl *ctl)
 /* The arguments that lie in one copy. */
 struct part {
 	char id[COPY_ID_BYTES];
-	bool is_whole; /* True if one of them is a PATH of the copy. */
+	bool is_whole; /* True if one of them is an adopted path itself, not a path below one. */
 	bool is_open;
 	struct copy copy;
 	struct copy_send request;

@@ -1,4 +1,5 @@
-/* The built-in recipes, and the rules by which they become the options of a copy. */
+/* The built-in recipes, and the rules by which they become the options of a copy. A recipe has the
+ * test, reload and verification for a common service, such as nginx. */
 #include "cmd/tallyctl/copy/recipe.h"
 
 #include "cmd/tallyctl/locate/mount_table.h"
@@ -65,6 +66,7 @@ bool recipe_is_in(const struct recipe *r, const struct copy_options *copy)
 	       has_part(copy->verify, o->verify) && (copy_options_unit(copy, 0) || !o->reloads[0]);
 }
 
+/* Returns true if `script` names the file in which the recipe leaves a note for `verify`. */
 bool recipe_mark_is_in(const struct recipe *r, const char *script)
 {
 	char mark[PATH_MAX];
@@ -122,6 +124,8 @@ static void append(const char **list, const char *text)
 	*list = text;
 }
 
+/* Adds the scripts and units of the recipes to the options that were typed. Those take precedence,
+ * except that commands are joined. */
 void recipe_set_apply(struct recipe_set *set, struct copy_options *typed)
 {
 	const char *tests[CTL_RECIPES_MAX + 1] = {typed->test};

@@ -128,6 +128,7 @@ static void limit_reverted(const struct copy *c)
 	writer_free(&list);
 }
 
+/* Durably saves the files in p->replaced. `automatic` means `--edits revert` and not --force. */
 int copy_replaced_keep(const struct copy *c, const struct copy_plan *p, bool automatic)
 {
 	const bool many = p->replaced.count > COPY_SINGLE_SYNCS_MAX;

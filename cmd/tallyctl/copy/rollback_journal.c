@@ -1,7 +1,7 @@
 /* The journal lets an unfinished install of a copy's files be rolled back. Once written, it is only
  * renamed and removed, which works on a full disk. It holds:
  *
- *	u64   the state's `installs`
+ *	u64   the number of finished installs (`installs`), which shows if the journal is obsolete
  *	list  the files before the install, and after it (files.c)
  *	bytes for each file before the install, its set-ID bits and xattrs (copy_local_extras)
  *
@@ -116,6 +116,8 @@ static int journal_restore(const struct copy *c, const struct copy_files *before
 	return error;
 }
 
+/* Restores the old files, and sets *restored. Sets *ran if the reload had begun, and `units` gets
+ * its units. Returns -ENOENT if no install is unfinished. */
 int copy_journal_undo(const struct copy *c, bool *ran, bool *restored, struct writer *units)
 {
 	struct copy_files before = {0}, after = {0};

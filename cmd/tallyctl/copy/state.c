@@ -44,6 +44,7 @@ const char *copy_state_directory(const char *id, char out[COPY_FILE_BYTES])
 	return out;
 }
 
+/* Returns a number that changes whenever the copy's state is saved, or 0 if it has none. */
 uint64_t copy_state_stamp(const char *id)
 {
 	char directory[COPY_FILE_BYTES], index[COPY_FILE_BYTES + sizeof(COPY_INDEX)];
@@ -158,11 +159,13 @@ int copy_clear_in_doubt(struct copy *c)
 	return copy_save(c);
 }
 
+/* Tells the copy's service that a person has run a command, so it stops delaying local edits. */
 void copy_note_manual_run(const struct copy *c)
 {
 	mknodat(c->fd, MANUAL_RUN_FILE, S_IFREG | 0600, 0);
 }
 
+/* Returns true once after each copy_note_manual_run. */
 bool copy_take_manual_run(const char *id)
 {
 	char directory[COPY_FILE_BYTES], file[COPY_FILE_BYTES + sizeof(MANUAL_RUN_FILE)];
@@ -185,6 +188,7 @@ static uint32_t attempt_checksum(const struct copy *c, const struct copy_files *
 	return sum;
 }
 
+/* Returns RETRY_LATER if no failure of `files` is recorded, and otherwise whether it was final. */
 enum copy_retry copy_read_failure(const struct copy *c, const struct copy_files *files,
 				  struct error *why)
 {

@@ -1,6 +1,7 @@
-/* Searches the history for rollbacks of --confirm, so it also finds those that the service has
- * missed. A first walk, which is cheap, selects the files that any rollback has touched. A second
- * follows these candidates back to a rollback, or to the version that this machine has. */
+/* Searches the history for rollbacks of --confirm, by which the cluster reverts a `publish
+ * --confirm` that nobody confirmed. So it also finds those that the copy's service has missed. A
+ * first walk, which is cheap, selects the files that any rollback has touched. A second follows
+ * these candidates back to a rollback, or to the version that this machine has (`base`). */
 #include "cmd/tallyctl/copy/unconfirmed.h"
 
 #include "base/alloc.h"
@@ -28,7 +29,7 @@ struct search {
 };
 
 /* Returns true if a change of `key` can affect a candidate. With `selects`, each file that it can
- * affect becomes one. */
+ * affect becomes one. If `key` is the list of owners, it affects each file with a new owner. */
 static bool search_matches(struct search *s, struct span key, bool selects)
 {
 	const struct copy *c = s->copy;
@@ -47,7 +48,8 @@ static bool search_matches(struct search *s, struct span key, bool selects)
 }
 
 /* Decides each candidate that has this machine's version at `revision`, or that a rollback changes
- * there. It compares whole sources, because variants and owners have keys of their own. */
+ * there. It compares all shared files, because owners and per-node versions have keys of their
+ * own. */
 static void search_decide(struct search *s, uint64_t revision, bool is_rollback)
 {
 	struct copy_source after, before = {0};
@@ -102,6 +104,7 @@ static void search_walk(struct search *s, struct span key, enum walk walk)
 	}
 }
 
+/* Returns the newest rollback's revision, or 0. `out` gets the `changes` as that has left them. */
 uint64_t copy_find_undone(struct ctl *ctl, const struct copy *c, const struct copy_source *source,
 			  const struct copy_files *changes, struct copy_files *out)
 {

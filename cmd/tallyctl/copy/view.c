@@ -179,6 +179,7 @@ static void *view_run(void *ctx)
 	return NULL;
 }
 
+/* Returns the result of `test`, or true with a reason in `no_view` if no view can be built. */
 bool copy_view_test(const struct copy *c, const struct copy_files *changes, bool (*test)(void *ctx),
 		    void *ctx, struct error *no_view)
 {

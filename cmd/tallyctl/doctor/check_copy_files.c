@@ -8,7 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-/* `ln -s` with full paths in the mount makes such a link. */
+/* Warns of a local link that leads into the mount, as `ln -s` with full paths there makes. */
 static void check_link(struct findings *f, const struct mount_table *mounts, const char *path)
 {
 	char target[PATH_MAX];
@@ -23,7 +23,7 @@ static void check_link(struct findings *f, const struct mount_table *mounts, con
 	findings_remedy(f, "link to a local file instead of %s", target);
 }
 
-/* Warns of each variant in `l` that may lack a later change of its common file. */
+/* Warns of each variant (KEY##NODE, one node's own version) in `l` that is older than KEY. */
 static void check_variants(struct findings *f, const struct copy_options *o,
 			   const struct copy_source *s, const struct listing *l)
 {

@@ -45,20 +45,22 @@ static uint64_t find_breaking_change(struct ctl *ctl, const struct copy_report *
 	struct changes log = {.path = span_of_string(w->path),
 			      .query.since = w->good_revision + 1,
 			      .limit = CHANGES_MAX};
-	bool sure = w->good_revision && changes_fetch(ctl, &log) == CTL_DONE && log.count > 0 &&
-		    !log.more;
-	const uint64_t revision = sure ? log.all[0].revision[NEW] : 0;
+	bool is_sole_cause = w->good_revision && changes_fetch(ctl, &log) == CTL_DONE &&
+			     log.count > 0 && !log.more;
+	const uint64_t revision = is_sole_cause ? log.all[0].revision[NEW] : 0;
 	struct changes undo = {.query.question = ASK_UNDO_REVISION, .revision = revision};
 
-	for (uint32_t i = 0; sure && i < log.count; i++)
-		sure = log.all[i].revision[NEW] == revision;
-	sure = sure && revision <= w->revision && changes_fetch(ctl, &undo) == CTL_DONE;
-	for (uint32_t i = 0; sure && i < undo.count; i++)
-		sure = !undo.all[i].aspects || (undo.all[i].revision[OLD] >= w->good_revision &&
-						tree_has(log.path, undo.all[i].key));
+	for (uint32_t i = 0; is_sole_cause && i < log.count; i++)
+		is_sole_cause = log.all[i].revision[NEW] == revision;
+	is_sole_cause =
+		is_sole_cause && revision <= w->revision && changes_fetch(ctl, &undo) == CTL_DONE;
+	for (uint32_t i = 0; is_sole_cause && i < undo.count; i++)
+		is_sole_cause =
+			!undo.all[i].aspects || (undo.all[i].revision[OLD] >= w->good_revision &&
+						 tree_has(log.path, undo.all[i].key));
 	changes_done(&log);
 	changes_done(&undo);
-	return sure ? revision : 0;
+	return is_sole_cause ? revision : 0;
 }
 
 /* Reports a copy's problem. Local edits and differing options are only warnings. */
@@ -126,15 +128,15 @@ void check_fleet(struct findings *f, struct ctl *ctl)
 	struct client_call call = {.endpoint = 0};
 	unsigned faults = 0;
 	struct inventory c;
-	bool taken = inventory_fetch(ctl, &call, &c);
+	bool fetched = inventory_fetch(ctl, &call, &c);
 
 	/* After a node restart, mirrors look missing until they reconnect, so ask again. */
-	if (taken && has_missing(&c)) {
+	if (fetched && has_missing(&c)) {
 		ctl_pause(RECONNECT_MS);
 		inventory_done(&c);
-		taken = inventory_fetch(ctl, &call, &c);
+		fetched = inventory_fetch(ctl, &call, &c);
 	}
-	for (size_t i = 0; taken && i < c.count; i++)
+	for (size_t i = 0; fetched && i < c.count; i++)
 		if ((fleet_row_is_silent(&c.rows[i]) || c.rows[i].refused) &&
 		    faults++ < MIRRORS_NAMED_MAX)
 			report_mirror(f, &c.rows[i]);
@@ -144,7 +146,7 @@ void check_fleet(struct findings *f, struct ctl *ctl)
 			     faults - MIRRORS_NAMED_MAX);
 		findings_remedy(f, "`tallyctl mirror list` names them");
 	}
-	if (!taken)
+	if (!fetched)
 		findings_skip(f, "mirrors", "the node did not return a list of mirrors");
 	findings_pass(f, "mirrors", "no mirror is missing");
 	inventory_done(&c);

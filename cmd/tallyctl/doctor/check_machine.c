@@ -211,6 +211,7 @@ static void check_set_aside(struct findings *f, const struct node_config *c)
 		closedir(data);
 }
 
+/* `answers` is true if the node runs. A running member reports its own disk, but a mirror can't. */
 void check_machine(struct findings *f, const struct node_config *c, bool answers)
 {
 	check_key_file(f, c);

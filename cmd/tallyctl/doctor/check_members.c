@@ -1,4 +1,5 @@
-/* The checks of doctor that compare the members' status reports. */
+/* The checks of doctor that compare the members' status reports. In a pair (two members) with the
+ * option `handover`, one gives up its vote before a reboot, and the other works alone. */
 #include "base/clock.h"
 #include "cmd/lib/quantity.h"
 #include "cmd/tallyctl/cluster/capacity.h"
@@ -101,10 +102,10 @@ static void check_health(struct findings *f, const struct overview_member *m)
 	}
 	if (!health[0] || health_is_ok(code))
 		return;
-	bool passes = code == HEALTH_CATCHING_UP;
-	findings_add(f, passes ? FINDING_WARNING : FINDING_FAULT, "health", "%s: %s", m->who.name,
-		     health);
-	if (passes)
+	bool is_temporary = code == HEALTH_CATCHING_UP;
+	findings_add(f, is_temporary ? FINDING_WARNING : FINDING_FAULT, "health", "%s: %s",
+		     m->who.name, health);
+	if (is_temporary)
 		findings_remedy(f, "wait; `tallyctl status --watch` shows the progress");
 	else if (code == HEALTH_WRONG_SECRET)
 		findings_remedy(f, "give all members the same key file in secret=, and restart the "

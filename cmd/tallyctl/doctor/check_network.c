@@ -174,6 +174,7 @@ void check_listener(struct findings *f, const struct overview *v)
 	findings_remedy(f, "make listen= match this address, or see tallyctl help change-address");
 }
 
+/* Probes the members' addresses from DATA/node. Unless the node `answers`, also binds its own. */
 void check_known_addresses(struct findings *f, const struct node_config *c, bool answers)
 {
 	int errors[PROBES_MAX];

@@ -30,7 +30,7 @@ static bool last_backup_has_failed(const struct nightly *n)
 	       program_succeeds((const char *[]){"/bin/sh", "-c", script, n->service, since, NULL});
 }
 
-/* A timer that never fires leaves no failure, so the files are checked too if `needs_files`. */
+/* Reports a failed backup. A timer that never fires leaves no failure, hence `needs_files`. */
 static void check_last_backup(struct findings *f, const struct nightly *n, bool needs_files)
 {
 	const long days = (time(NULL) - n->newest) / DAY_S;

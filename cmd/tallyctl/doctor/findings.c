@@ -62,6 +62,7 @@ static bool findings_have(const struct findings *f, const char *check)
 	return false;
 }
 
+/* Records success, unless this check already has a finding. So callers need no condition. */
 void findings_pass(struct findings *f, const char *check, const char *text)
 {
 	if (!findings_have(f, check))
@@ -77,8 +78,7 @@ void findings_skip(struct findings *f, const char *checks, const char *why)
 			findings_add(f, FINDING_SKIPPED, check, "%s", why);
 }
 
-/* Prints the findings of one level. Unless all are wanted, only those with a remedy count below
- * FINDING_WARNING. */
+/* Prints the findings of one level. Unless `all`, one below FINDING_WARNING needs a remedy. */
 static void findings_print_level(const struct findings *f, enum finding_level level, bool all)
 {
 	for (size_t i = 0; i < json_array_size(f->list); i++) {

@@ -1,5 +1,5 @@
-/* Shows the reports of the copies on all machines, including `on-change` commands.
- * Mirrors are not trusted, so each text is escaped. */
+/* Shows what the copies (adopted paths and `on-change` commands) on all machines report. Mirrors
+ * are not trusted, so each text is escaped. */
 #include "cmd/tallyctl/fleet/copy_walk.h"
 
 #include "base/escape.h"
@@ -13,9 +13,9 @@
 
 #define MACHINES_COLUMNS 60
 
-/* Returns the last revision up to `revision` that changed the copy's path, or else `none`. */
+/* Returns the last revision up to `revision` that changed the copy's path, or else `fallback`. */
 static uint64_t last_change(const struct inventory *c, const struct copy_report *w,
-			    uint64_t revision, uint64_t none)
+			    uint64_t revision, uint64_t fallback)
 {
 	const struct rpc_request r = {.type = REQUEST_LOG,
 				      .key = span_of_string(w->path),
@@ -34,18 +34,21 @@ static uint64_t last_change(const struct inventory *c, const struct copy_report 
 		client_call_done(&call);
 	}
 	const uint64_t last = (uint64_t)json_integer_value(json_object_get(c->changes, key));
-	return last ? last : none;
+	return last ? last : fallback;
 }
 
-/* A copy reports how far it has followed the cluster, which says little about its own path. And
- * one that hangs still says "ok", although its path has changed since. */
-static void find_last_change(const struct inventory *c, struct copy_report *w)
+/* Replaces the reported revision by the last one that has changed the copy's own path. A copy that
+ * hangs still says "ok", so it becomes "waiting" if its path has changed since. */
+static void find_last_change(const struct inventory *c, struct copy_report *report)
 {
-	if (w->outcome == COPY_REPORT_OK && last_change(c, w, c->revision, 0) > w->revision)
-		w->outcome = COPY_REPORT_WAITING;
-	w->revision = last_change(c, w, MIN(w->revision, c->revision), w->revision);
+	if (report->outcome == COPY_REPORT_OK &&
+	    last_change(c, report, c->revision, 0) > report->revision)
+		report->outcome = COPY_REPORT_WAITING;
+	report->revision =
+		last_change(c, report, MIN(report->revision, c->revision), report->revision);
 }
 
+/* Advances at->copy to the next report, first of the members and then of the mirrors. */
 bool copy_walk_next(struct copy_walk *at)
 {
 	const struct inventory *c = at->inventory;

@@ -7,6 +7,8 @@
 
 #define PAUSE_MS 50
 
+/* Has each live member report now, or with holds[i], once its copies have changed. answers[i]
+ * identifies the copies that it has reported, or is FRESH_UNANSWERED. */
 void fresh_reports_ask(struct ctl *ctl, int endpoint, const struct overview *v, const bool holds[],
 		       int64_t answers[])
 {

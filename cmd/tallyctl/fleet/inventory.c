@@ -128,6 +128,7 @@ static bool inventory_fetch_roster(struct ctl *ctl, struct client_call *call,
 	return true;
 }
 
+/* Fills `out` with the members and all mirrors. After a failure, `call` has the error. */
 bool inventory_fetch(struct ctl *ctl, struct client_call *call, struct inventory *out)
 {
 	const struct rpc_request members = {.type = REQUEST_MEMBER_LIST, .wants_report = true};
@@ -135,23 +136,23 @@ bool inventory_fetch(struct ctl *ctl, struct client_call *call, struct inventory
 	struct writer records = {0};
 
 	*out = (struct inventory){0};
-	bool taken = inventory_fetch_own(ctl, call, out, &page);
-	out->of_mirror = taken && page.of_mirror;
-	if (taken) {
+	bool fetched = inventory_fetch_own(ctl, call, out, &page);
+	out->of_mirror = fetched && page.of_mirror;
+	if (fetched) {
 		client_call_done(call);
-		taken = client_call(ctl->client, call, &members) == 0 &&
-			call->response.error == 0 &&
-			overview_decode(call->response.text, &out->overview) == 0;
+		fetched = client_call(ctl->client, call, &members) == 0 &&
+			  call->response.error == 0 &&
+			  overview_decode(call->response.text, &out->overview) == 0;
 	}
-	if (taken && !page.of_mirror && !page.unused) {
+	if (fetched && !page.of_mirror && !page.unused) {
 		inventory_fetch_others(ctl, call->endpoint, &out->overview, out);
-		taken = inventory_fetch_roster(ctl, call, &records);
+		fetched = inventory_fetch_roster(ctl, call, &records);
 	}
 	call->no_failover = false;
 	inventory_merge(out);
 	inventory_apply_roster(out, span_of_writer(&records));
 	writer_free(&records);
-	return taken;
+	return fetched;
 }
 
 int inventory_report_failure(struct ctl *ctl, const struct client_call *call)

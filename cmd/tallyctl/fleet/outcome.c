@@ -150,6 +150,7 @@ void outcome_report_later_failure(struct outcome_file *f, uint64_t revision, con
 	outcome_report(f, revision, COPY_REPORT_FAILED, message);
 }
 
+/* Deletes the report if the exit was `wanted`. One that is left over shows as "stopped". */
 void outcome_end(struct outcome_file *f, bool wanted)
 {
 	if (wanted && f->is_open)
@@ -157,7 +158,7 @@ void outcome_end(struct outcome_file *f, bool wanted)
 	outcome_close(f);
 }
 
-/* If no process has the file locked, the outcome is COPY_REPORT_STOPPED. */
+/* Reads a copy's report, if there is one. An unlocked file gives COPY_REPORT_STOPPED. */
 bool outcome_of_copy(const char *data, const char *copy_id, struct copy_report *out)
 {
 	char name[OUTCOME_NAME_BYTES];

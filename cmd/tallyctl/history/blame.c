@@ -131,11 +131,11 @@ static void blame_print(const struct blame *b, const struct name_change *oldest)
 /* Downloads the newest version, steps back through the older text versions, and prints. */
 static int blame_run(struct blame *b)
 {
-	struct name_change *c = b->contents, *end = c + b->contents_count;
+	struct name_change *version = b->contents, *end = version + b->contents_count;
 	struct writer older = {0};
 	int status = CTL_DONE;
 
-	if (!blame_download(b, c, &b->text, &status) || !diff_is_text(&b->text))
+	if (!blame_download(b, version, &b->text, &status) || !diff_is_text(&b->text))
 		return status != CTL_DONE
 			       ? status
 			       : ctl_refuse("%s: binary, or larger than %u MiB or %u lines",
@@ -143,27 +143,29 @@ static int blame_run(struct blame *b)
 					    DIFF_TEXT_LINES_MAX);
 	blame_split(b);
 	writer_raw(&b->oldest, b->text.data, b->text.size);
-	for (; b->unattributed > 0 && c + 1 < end && blame_download(b, c + 1, &older, &status); c++)
-		blame_step(b, c, &older);
+	for (; b->unattributed > 0 && version + 1 < end &&
+	       blame_download(b, version + 1, &older, &status);
+	     version++)
+		blame_step(b, version, &older);
 	writer_free(&older);
 	/* If the file has older versions than blame has compared, the remaining lines may come from
 	 * those. They are then shown without an author. */
-	struct name_change oldest = *c;
-	if (c->revision[OLD] != 0)
-		oldest = (struct name_change){.revision[NEW] = c->revision[NEW],
+	struct name_change oldest = *version;
+	if (version->revision[OLD] != 0)
+		oldest = (struct name_change){.revision[NEW] = version->revision[NEW],
 					      .author.uid = AUTHOR_NOBODY};
 	if (status == CTL_DONE)
 		blame_print(b, &oldest);
-	if (status == CTL_DONE && b->unattributed > 0 && c->time_ns == 0 &&
+	if (status == CTL_DONE && b->unattributed > 0 && version->time_ns == 0 &&
 	    !b->ctl->options->json) {
 		changes_note_start(b->ctl);
-		cuts_note(b->ctl, c->key);
+		cuts_note(b->ctl, version->key);
 	}
 	return status;
 }
 
 /* Appends the contents that the file had as `path` up to `revision`. If it got that name by a
- * rename, stops there, and sets *rename as rename_find_last does. */
+ * rename, stops there, and sets *rename to that change. `name` stores its old key. */
 static int blame_list_name(struct blame *b, struct span path, uint64_t revision,
 			   struct name_change *rename, char name[MVCC_KEY_MAX])
 {

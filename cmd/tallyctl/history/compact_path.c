@@ -18,7 +18,7 @@
 /* One name in the response to REQUEST_CUT_PLAN. */
 struct planned_name {
 	uint64_t versions;
-	bool remains;
+	bool remains; /* True for another name of the file that keeps its current content. */
 };
 
 static struct planned_name planned_name_of(const struct kv *kv)
@@ -119,7 +119,7 @@ static json_t *warn_of_machines(struct ctl *ctl)
 	return names;
 }
 
-/* Says what stays, and what else the command costs. Returns the result of warn_of_machines. */
+/* Says what stays, and what else is lost. Returns the machines that keep the versions for now. */
 static json_t *print_limits(struct ctl *ctl, const struct response *plan, uint64_t revision)
 {
 	fflush(stdout);
@@ -145,7 +145,7 @@ static int run_plan(struct ctl *ctl, const struct client_call *planned, struct r
 
 	if (previews && !o->json)
 		print_names(plan, "would delete");
-	json_t *silent = previews ? print_limits(ctl, plan, r.rev) : NULL;
+	json_t *laggards = previews ? print_limits(ctl, plan, r.rev) : NULL;
 	int status = o->dry_run ? CTL_DONE
 				: question_ask(ctl, "You can't undo this. Erase them everywhere?");
 	r.type = REQUEST_CUT;
@@ -160,14 +160,14 @@ static int run_plan(struct ctl *ctl, const struct client_call *planned, struct r
 		putchar('\n');
 	}
 	if (status == CTL_DONE && !previews)
-		silent = print_limits(ctl, plan, r.rev);
+		laggards = print_limits(ctl, plan, r.rev);
 	if (status == CTL_DONE && o->json)
 		ctl_json_result(plan->count > 0, "{s:o, s:o, s:o, s:o, s:O}", "revision",
 				o->dry_run ? json_null() : ctl_json_u64(call.response.revision),
 				"compact_revision", ctl_json_u64(r.rev), "path",
 				ctl_json_string(span_of_string(ctl->location->whole_path)), "files",
-				names_json(plan), "silent", silent);
-	json_decref(silent);
+				names_json(plan), "silent", laggards);
+	json_decref(laggards);
 	client_call_done(&call);
 	return status;
 }

@@ -5,8 +5,8 @@
  *    save's last revision, and those that differ from the previous commit make the next one.
  * 3. The result is compared with a listing. If the history lacks a change, one more commit adds it.
  *
- * A version whose history was deleted counts as absent, so such a file enters git with its oldest
- * remaining version.
+ * A save is the run of revisions that make up one edit. A publish is always one (own_save).
+ * A version whose history was deleted counts as absent, so git gets the oldest remaining one.
  *
  * The saves of REQUEST_SAVES would not give the same commits twice. The node counts a long run of
  * revisions from its newest end, and whether it hides a temporary file depends on later changes. So
@@ -91,7 +91,7 @@ static struct export_name *export_find(const struct exporter *x, struct span key
 }
 
 /* Adds a key to the current save, unless it is outside the path. As in a listing, the root lacks
- * the definitions of copies, whose commands can contain passwords. */
+ * the options of adopted paths, whose commands can contain passwords. */
 static void export_touch(struct exporter *x, struct span key)
 {
 	struct export_name *n = export_find(x, key);

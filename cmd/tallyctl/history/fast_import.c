@@ -20,6 +20,7 @@ static bool fast_import_name_is(const char *name, const char *reserved)
 	return *name == '\0' || *name == ':';
 }
 
+/* Returns git's mode for a file, or 0 if git can't hold its type or its name. */
 uint32_t fast_import_mode(const char *path, uint32_t mode)
 {
 	char text[MVCC_KEY_MAX + 1], *rest = text;

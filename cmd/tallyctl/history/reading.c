@@ -19,17 +19,18 @@ static bool reading_lacks_majority(struct ctl *ctl, struct client_call *call)
 	return (error ? error : call->response.error) == -ETIMEDOUT;
 }
 
+/* Chooses serial reads if asked to, without a quorum, or for `log -f`. Then starts the pager. */
 int reading_begin(struct ctl *ctl)
 {
 	const struct ctl_options *o = ctl->options;
-	struct client_call barrier = {.endpoint = CLIENT_ANY}, local = {.endpoint = CLIENT_ANY};
-	const bool no_quorum = !o->serial && reading_lacks_majority(ctl, &barrier);
+	struct client_call quorum_test = {.endpoint = CLIENT_ANY}, local = {.endpoint = CLIENT_ANY};
+	const bool no_quorum = !o->serial && reading_lacks_majority(ctl, &quorum_test);
 	int status = CTL_DONE;
 
 	if (no_quorum && o->consistency_given) {
-		status = ctl_report_failure(ctl, &barrier);
+		status = ctl_report_failure(ctl, &quorum_test);
 	} else if (no_quorum || o->serial || (o->log.follow && !o->consistency_given)) {
-		local.endpoint = no_quorum || o->serial ? CLIENT_ANY : barrier.endpoint;
+		local.endpoint = no_quorum || o->serial ? CLIENT_ANY : quorum_test.endpoint;
 		status = ctl_call(
 			ctl, &local,
 			&(struct rpc_request){.type = REQUEST_REVISION, .flags = REQUEST_SERIAL});
@@ -45,7 +46,7 @@ int reading_begin(struct ctl *ctl)
 			    local.response.revision);
 	if (status == CTL_DONE && ctl->location->unresolved)
 		ctl_message("warning: the mount does not answer, so links in it are not followed");
-	client_call_done(&barrier);
+	client_call_done(&quorum_test);
 	client_call_done(&local);
 	return status;
 }

@@ -1,6 +1,7 @@
 /* Finds where a renamed file came from. The history records each rename(2), also for the files in a
  * renamed directory. A publish only deletes one name and adds another, so there the contents are
- * compared, as git does. */
+ * compared, as git does. A save is the run of revisions of one edit, and own_save marks a publish.
+ * A change's "aspects" say what differs. */
 #include "cmd/tallyctl/history/rename.h"
 
 #include "base/alloc.h"
@@ -199,6 +200,7 @@ static int rename_trace_content(struct ctl *ctl, struct name_change *c, char nam
 	return status;
 }
 
+/* If `c` added a file by renaming another, makes that its old side. `name` stores the old key. */
 int rename_trace(struct ctl *ctl, struct name_change *c, char name[MVCC_KEY_MAX])
 {
 	const uint64_t first = c->revision[OLD] + 1;
@@ -254,6 +256,7 @@ int rename_find_last(struct ctl *ctl, struct changes log, struct name_change *ou
 	return status;
 }
 
+/* Replaces *path, a name at revision `from` (0 for now), by the earlier one at revision `to`. */
 int rename_rewind(struct ctl *ctl, struct span *path, uint64_t from, uint64_t to,
 		  char name[MVCC_KEY_MAX])
 {

@@ -1,4 +1,5 @@
-/* Fetches all pages of REQUEST_LOG, and reads them backwards. */
+/* Calls `fn` for each change below a path, oldest first, from the revision `after` (exclusive) to
+ * `last` (0 for now). The node lists the newest first, so all pages are fetched before that. */
 #include "cmd/tallyctl/history/replay.h"
 
 #include "base/alloc.h"
@@ -24,7 +25,7 @@ int replay(struct ctl *ctl, struct span path, uint64_t after, uint64_t last,
 		const struct response *page = &pages[count].response;
 		for (uint32_t i = page->kvs_count; i > 0 && status == CTL_DONE; i--) {
 			struct log_event e = log_event_decode(&page->kvs[i - 1]);
-			e.author.own_save |= author_is_etcd_client(&e.author);
+			e.author.own_save |= author_is_etcd_client(&e.author); /* Never group it. */
 			status = fn(ctx, &e);
 		}
 		client_call_done(&pages[count]);

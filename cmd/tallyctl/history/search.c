@@ -22,6 +22,7 @@
 
 #define PROGRESS_NS (NS_PER_S / 2)
 
+/* Lowers *revision, where 0 means now, to the last revision that --until allows. */
 int search_until(struct ctl *ctl, uint64_t *revision)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
@@ -39,10 +40,11 @@ int search_until(struct ctl *ctl, uint64_t *revision)
 	    (until.time_ns && until.time_ns < since.time_ns))
 		return ctl_misuse("--until %s is before --since %s: swap them", o->until, o->since);
 	const struct rpc_request r = {.type = REQUEST_REVISION, .time_ns = (uint64_t)until.time_ns};
-	const int error = ctl_call_quietly(ctl, &call, &r), refused = call.response.error;
+	const int error = ctl_call_quietly(ctl, &call, &r), node_error = call.response.error;
 	/* A time before the history begins gives revision 1, which has no changes. */
-	const bool early = !error && (refused == -ENOENT || refused == -ENODATA);
-	const int status = (error || refused) && !early ? ctl_report_failure(ctl, &call) : CTL_DONE;
+	const bool early = !error && (node_error == -ENOENT || node_error == -ENODATA);
+	const int status =
+		(error || node_error) && !early ? ctl_report_failure(ctl, &call) : CTL_DONE;
 	uint64_t last = early ? 1 : call.response.revision;
 
 	last = until.revision ? MIN(until.revision, last) : last;
@@ -223,6 +225,7 @@ static int search_cancel_renames(struct search *s, const struct name_change *c, 
 	return CTL_DONE;
 }
 
+/* Keeps only those `changes` of one edit that pass the filters, and updates *count. */
 int search_save(struct search *s, struct name_change *changes, uint32_t *count)
 {
 	uint32_t admitted = 0;

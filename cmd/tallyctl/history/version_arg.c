@@ -234,6 +234,7 @@ static int refuse_unless_new(struct ctl *ctl, const char *text, const struct ver
 	return CTL_REFUSED;
 }
 
+/* If the path argument (*l->slot) names an old version, strips that, and sets l->revision. */
 int version_arg_take(struct ctl *ctl, enum version_use use, struct ctl_location *l)
 {
 	const struct ctl_options *o = ctl->options;

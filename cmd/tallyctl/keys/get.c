@@ -17,8 +17,8 @@ struct get_output {
 	bool begun;
 };
 
-/* Returns a JSON object with the key and attributes of a file, and with `value` its content. */
-static json_t *kv_json(const struct kv *kv, bool value)
+/* Returns a JSON object with the key and attributes of a file, and optionally its content. */
+static json_t *kv_json(const struct kv *kv, bool with_value)
 {
 	json_t *object = json_object();
 
@@ -29,7 +29,7 @@ static json_t *kv_json(const struct kv *kv, bool value)
 	json_object_set_new(object, "size", ctl_json_u64(kv->size));
 	diff_set_mode(object, kv->mode);
 	json_object_set_new(object, "mtime", ctl_json_time(kv->mtime_ns));
-	if (value)
+	if (with_value)
 		ctl_json_set_bytes(object, "value", kv->value);
 	return object;
 }
@@ -62,33 +62,33 @@ static void kv_text(const struct ctl_options *o, const struct kv *kv)
 		putchar('\n');
 }
 
-static void page_print(struct get_output *l, const struct response *r)
+static void page_print(struct get_output *out, const struct response *r)
 {
-	const struct ctl_options *o = l->options;
+	const struct ctl_options *o = out->options;
 
 	for (uint32_t i = 0; i < r->kvs_count; i++) {
 		if (o->json)
-			ctl_json_list_item(kv_json(&r->kvs[i], !o->key.keys_only), !l->begun);
+			ctl_json_list_item(kv_json(&r->kvs[i], !o->key.keys_only), !out->begun);
 		else
 			kv_text(o, &r->kvs[i]);
-		l->begun = true;
+		out->begun = true;
 	}
 }
 
-static void get_output_begin(struct get_output *l, uint64_t revision)
+static void get_output_begin(struct get_output *out, uint64_t revision)
 {
-	l->revision = revision;
-	if (l->options->json)
+	out->revision = revision;
+	if (out->options->json)
 		ctl_json_list_begin(json_pack("{s:o}", "revision", ctl_json_u64(revision)), "kvs");
 }
 
-static void get_output_end(struct get_output *l)
+static void get_output_end(struct get_output *out)
 {
-	if (l->options->json)
-		ctl_json_list_end(
-			json_pack("{s:o, s:b}", "count", ctl_json_u64(l->count), "more", l->more));
-	else if (l->options->key.count_only)
-		printf("%" PRIu64 "\n", l->count);
+	if (out->options->json)
+		ctl_json_list_end(json_pack("{s:o, s:b}", "count", ctl_json_u64(out->count), "more",
+					    out->more));
+	else if (out->options->key.count_only)
+		printf("%" PRIu64 "\n", out->count);
 }
 
 static uint8_t get_flags(const struct ctl_options *o)
@@ -101,7 +101,7 @@ static uint8_t get_flags(const struct ctl_options *o)
 int ctl_get(struct ctl *ctl)
 {
 	const struct ctl_options *o = ctl->options;
-	struct get_output l = {.options = o};
+	struct get_output out = {.options = o};
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	char from[PROTOCOL_KEY_MAX];
 	struct rpc_request r = {.type = REQUEST_GET,
@@ -128,20 +128,20 @@ int ctl_get(struct ctl *ctl)
 			return rc;
 		}
 		if (first)
-			get_output_begin(&l, call.response.revision);
-		page_print(&l, &call.response);
-		l.count += call.response.count;
-		l.more = call.response.flags & PROTOCOL_MORE;
+			get_output_begin(&out, call.response.revision);
+		page_print(&out, &call.response);
+		out.count += call.response.count;
+		out.more = call.response.flags & PROTOCOL_MORE;
 		/* Read the next page at the revision of the first, from the same node, which
 		 * certainly has that revision. */
-		r.rev = l.revision;
-		r.limit = o->key.limit ? o->key.limit - l.count : 0;
+		r.rev = out.revision;
+		r.limit = o->key.limit ? o->key.limit - out.count : 0;
 		r.from = (struct span){from, call.response.next.size};
 		span_copy(from, call.response.next);
 		client_call_done(&call);
-		if (!l.more || (o->key.limit && l.count >= o->key.limit))
+		if (!out.more || (o->key.limit && out.count >= o->key.limit))
 			break;
 	}
-	get_output_end(&l);
+	get_output_end(&out);
 	return CTL_DONE;
 }

@@ -64,7 +64,7 @@ static json_t *lease_ids_json(struct span ids)
 	return array;
 }
 
-/* Prints all leases. The response has their IDs in `text`, and repeats expired ones in `next`. */
+/* Prints all leases. The response has their IDs in `text`, and repeats the expired ones. */
 static int lease_list_command(struct ctl *ctl)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};

@@ -242,7 +242,7 @@ static char **marked_argument(struct ctl_options *o, enum ctl_path_mark mark, in
 /* Stores the key of `real`, a resolved path in a tallyfs mount, as the command's argument. "./"
  * keeps a PATH from looking like a revision. A KEY keeps its trailing slash, as it may be a
  * prefix. */
-static void take_file(struct search *s, const char *text, const char *real, bool is_path)
+static void take_path_in_mount(struct search *s, const char *text, const char *real, bool is_path)
 {
 	const char *top = s->there->root + 1, *below = path_below(s->there->target, real);
 	char key[2 * PATH_MAX - 4];
@@ -344,7 +344,7 @@ static int translate(struct search *s, char **argument, enum ctl_path_mark mark)
 		return CTL_DONE;
 	}
 	if (s->there) {
-		take_file(s, text, real, is_path);
+		take_path_in_mount(s, text, real, is_path);
 	} else if (absolute) {
 		take_key_from_top(s, text);
 	} else {
@@ -412,6 +412,7 @@ static void describe_key(struct ctl_location *l, const char *text)
 		 (int)size, key);
 }
 
+/* Replaces the path argument in `o` by its key, and sets o->endpoints. Both point into `out`. */
 int ctl_locate(struct ctl_options *o, const struct ctl_path_rules *rules, struct ctl_location *out)
 {
 	const enum ctl_path_mark mark = rules->mark;
@@ -515,6 +516,7 @@ static int refuse_ambiguous(struct ctl *ctl)
 		l->typed, l->whole_path, l->mountpoint, l->typed);
 }
 
+/* Makes the checks of the path argument that need an answer from the node. */
 int ctl_location_check(struct ctl *ctl)
 {
 	const int status = ctl->location->cluster_id ? check_cluster(ctl) : CTL_DONE;

@@ -14,6 +14,7 @@ bool owner_trusted(uid_t owner)
 	return owner == 0 || owner == geteuid();
 }
 
+/* Returns the rest of `path` below `top`, "" if they are equal, or NULL if it is outside. */
 const char *path_below(const char *top, const char *path)
 {
 	size_t size = strcmp(top, "/") == 0 ? 0 : strlen(top);

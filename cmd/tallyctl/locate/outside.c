@@ -1,4 +1,5 @@
-/* Checks that a file for secrets is outside all tallyfs mounts, which would replicate it. */
+/* Checks that a file for secrets is outside all tallyfs mounts, which would replicate it. The
+ * parameter `secret` only describes the content for messages, as in "the key". */
 #include "cmd/tallyctl/locate/outside.h"
 
 #include "cmd/tallyctl/locate/path_walk.h"

@@ -210,6 +210,7 @@ static int walk_start(const struct walk *w, char out[PATH_MAX])
 	return snprintf(out, PATH_MAX, "%s/%s", m->target, below) < PATH_MAX ? 0 : -ENAMETOOLONG;
 }
 
+/* Like realpath(3), but allows missing files, and gives -ETIMEDOUT if a tallyfs mount hangs. */
 int path_walk(const struct mount_table *mounts, const char *path, int64_t timeout_ns,
 	      enum path_links follow, char out[PATH_MAX])
 {

@@ -36,6 +36,7 @@ void mirror_poll_once(struct ctl *ctl, struct mirror_poll *out)
 	client_call_done(&call);
 }
 
+/* Polls into *now until the mirror follows an upstream, or says why not, or the time is up. */
 void mirror_poll_until_verdict(struct ctl *ctl, struct mirror_poll *now)
 {
 	const int64_t deadline_ns = clock_mono_ns() + STALL_TIMEOUTS * ctl->options->timeout_ns;
@@ -60,6 +61,7 @@ static bool has_paths(const struct mirror_poll *s, const struct mirror_paths *pa
 	return same;
 }
 
+/* Waits until the mirror follows an upstream, with `paths` unless NULL. Fails if it stalls. */
 bool mirror_poll_until_following(struct ctl *ctl, const struct mirror_paths *paths,
 				 struct mirror_poll *now)
 {

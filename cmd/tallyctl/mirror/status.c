@@ -47,7 +47,7 @@ static void mirror_status_table(const json_t *status, const struct inventory *be
 	mirror_summary_print(below);
 }
 
-/* The object has the fields of a member's status too, so one program can read both. */
+/* Returns the status as JSON. It has a member's fields too, so one program can read both. */
 static json_t *mirror_status_json(const json_t *status, const struct inventory *below)
 {
 	static const char *const names[] = {"id",          "name",     "label",

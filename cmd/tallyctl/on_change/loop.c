@@ -57,8 +57,8 @@ static void loop_mark_pending(struct change_loop *l, uint64_t revision)
 	l->settled_ns = clock_mono_ns() + l->settle_ns;
 }
 
-/* A request is no real change, so it must not resume a stopped rollout. `missed` makes the loop
- * look up the last real change before it asks for its turn; until then, 1 is a placeholder. */
+/* Schedules a run. It is no change, so it must not resume a stopped rollout. `missed` makes the
+ * loop look up the last real change before it asks for its turn; until then, 1 is a placeholder. */
 void change_loop_request(struct change_loop *l)
 {
 	l->missed = l->rolls;
@@ -213,6 +213,7 @@ static bool loop_is_partial(const struct change_loop *l, struct span status)
 	return strstr(paths, below);
 }
 
+/* Fetches the node's status, or returns false. A new mount or cluster can schedule a run. */
 bool change_loop_check_node(struct change_loop *l)
 {
 	const struct response *answer = &l->call.response;
@@ -380,8 +381,9 @@ static void loop_act_in_turn(struct change_loop *l)
 {
 	if (l->missed && !loop_find_last(l))
 		return;
-	/* The rollback of --confirm may end a lockout, in which nobody could resume the rollout. A
-	 * copy can risk it after a failure elsewhere, because it restores its files if need be. */
+	/* The rollback of `publish --confirm` may end a lockout, in which nobody could resume the
+	 * rollout. A copy can risk it after a failure elsewhere, because it restores its files if
+	 * need be. */
 	if (l->copy_id && loop_read_author(l, l->changed).undoes_unconfirmed)
 		l->rolling.urgent = l->changed;
 	enum rolling_verdict verdict = rolling_try_turn(&l->rolling, l->cluster_id, l->changed);

@@ -149,14 +149,15 @@ static bool rolling_find_names(struct rolling *r, uint64_t suspect, bool *up)
 static enum rolling_verdict rolling_decide(struct rolling *r)
 {
 	struct rolling_state state;
-	bool up;
+	bool suspect_is_up;
 
-	if (!rolling_read(r, &state) || state.taken || !rolling_find_names(r, state.suspect, &up))
+	if (!rolling_read(r, &state) || state.taken ||
+	    !rolling_find_names(r, state.suspect, &suspect_is_up))
 		return ROLLING_WAIT;
 	r->stop = state.stop;
 	if (state.stop && r->revision != r->urgent && !(r->retries && state.suspect == r->suspect))
 		return ROLLING_STOPPED;
-	if (!up || state.suspect == r->suspect)
+	if (!suspect_is_up || state.suspect == r->suspect)
 		return ROLLING_GO;
 	if (r->yield_ns == 0)
 		r->yield_ns = clock_mono_ns() + (int64_t)rolling_ttl_s(r) * NS_PER_S;
@@ -207,6 +208,7 @@ static bool rolling_revoke_all(struct rolling *r, uint8_t kind)
 	return done;
 }
 
+/* Records a failure at revision `seen` in advance. Returns false if the command must not run. */
 bool rolling_record_stop(struct rolling *r, uint64_t seen)
 {
 	r->seen = seen;

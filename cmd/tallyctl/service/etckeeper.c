@@ -1,4 +1,4 @@
-/* Keeps a mount out of etckeeper's git repository in /etc, by means of its .gitignore. */
+/* Keeps the mount point `name` out of etckeeper's git repository in `top` (/etc), by .gitignore. */
 #include "cmd/tallyctl/service/etckeeper.h"
 
 #include "cmd/tallyctl/service/service.h"

@@ -212,6 +212,7 @@ static bool another_is_configured(const char *data)
 	return found;
 }
 
+/* Returns the data directory of the only configured node if no node runs, and otherwise NULL. */
 const char *node_config_only_stopped(void)
 {
 	static struct node_config c;

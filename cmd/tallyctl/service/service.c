@@ -199,7 +199,7 @@ bool service_is_disabled(const char *unit)
 	return service_has(unit, "UnitFileState", "@(disabled|masked*)");
 }
 
-/* With Restart=, a unit that crashes is "failed" only if it reaches its start limit. */
+/* Detects a crash loop: with Restart=, a unit is "failed" only once it reaches its start limit. */
 static bool has_just_crashed(const char *unit, bool is_starting)
 {
 	char started_us[SERVICE_VALUE_BYTES];
@@ -211,6 +211,7 @@ static bool has_just_crashed(const char *unit, bool is_starting)
 		clock_mono_ns() - strtoll(started_us, NULL, 10) * 1000 < CRASH_NS);
 }
 
+/* Judges a unit. One that is disabled, or that systemd says nothing about, counts as fine. */
 enum service_health service_health(const char *unit)
 {
 	char state[SERVICE_VALUE_BYTES];
@@ -327,7 +328,7 @@ int daemon_exec(const struct service_conf *c)
 bool daemon_is_detached(const char *data)
 {
 	char path[64], *word = NULL;
-	bool daemon = false, foreground = false;
+	bool names_data = false, foreground = false;
 	size_t size = 0;
 
 	snprintf(path, sizeof(path), "/proc/%d/cmdline", pidfile_read_pid(data));
@@ -336,13 +337,13 @@ bool daemon_is_detached(const char *data)
 	for (bool first = true; f && getdelim(&word, &size, '\0', f) > 0; first = false) {
 		if (first && strcmp(basename(word), "tallyfs") != 0)
 			break;
-		daemon |= strcmp(word, data) == 0;
+		names_data |= strcmp(word, data) == 0;
 		foreground |= strcmp(word, "-f") == 0 || strcmp(word, "-d") == 0;
 	}
 	free(word);
 	if (f)
 		fclose(f);
-	return daemon && !foreground;
+	return names_data && !foreground;
 }
 
 int daemon_check_reachable(const char *data)
@@ -382,6 +383,7 @@ int daemon_stop_for_restart(const char *data)
 	return CTL_DONE;
 }
 
+/* Stops the daemon, and first its keeper, so that the mount is not held open. */
 int daemon_terminate(const char *data)
 {
 	if (daemon_check_reachable(data) != CTL_DONE)

@@ -80,7 +80,7 @@ void option_list_append(char *list, const char *options, size_t size)
  * noX). An option that already has the same value keeps its position. */
 static void merge_in_order(char *list, const char *given)
 {
-	char name[64], opposite[sizeof(name) + 2], has[PATH_MAX];
+	char name[64], opposite[sizeof(name) + 2], current[PATH_MAX];
 
 	for (const char *at = given; *(at += strspn(at, ",")); at += strcspn(at, ",")) {
 		const size_t size = strcspn(at, ","), name_size = strcspn(at, ",=");
@@ -93,8 +93,8 @@ static void merge_in_order(char *list, const char *given)
 		else
 			snprintf(opposite, sizeof(opposite), "no%s", name);
 		option_list_remove(list, opposite);
-		if (option_list_get(list, name, has) &&
-		    span_equal(span_of_string(has), (struct span){at + skip, size - skip}))
+		if (option_list_get(list, name, current) &&
+		    span_equal(span_of_string(current), (struct span){at + skip, size - skip}))
 			continue;
 		option_list_remove(list, name);
 		option_list_append(list, at, size);
@@ -103,11 +103,11 @@ static void merge_in_order(char *list, const char *given)
 
 void option_list_merge(char *list, const char *given)
 {
-	char last[NODE_OPTIONS_BYTES] = "";
+	char deduplicated[NODE_OPTIONS_BYTES] = "";
 
 	/* An option that `given` itself overrides must not move anything in the list. */
-	merge_in_order(last, given);
-	merge_in_order(list, last);
+	merge_in_order(deduplicated, given);
+	merge_in_order(list, deduplicated);
 }
 
 /* If the line assigns to `name`, copies the value without its quotes. */

@@ -1,5 +1,7 @@
 /* Steps 1 and 2 of adopt.c: decides the options of a copy from its options file, this machine's
- * recipes, the command line and the cluster's definition. */
+ * recipes, the command line and the cluster's definition. A recipe has the built-in options for a
+ * service, and `stock` is what the recipes give these paths. `base` is the options file, or `stock`
+ * for a new copy, and `asked` is `base` with the command line. A key is the name of an option. */
 #include "cmd/tallyctl/setup/adopt_internal.h"
 
 #include "base/clock.h"
@@ -115,6 +117,7 @@ static unsigned typed_keys(const struct adoption *a)
 	       copy_options_differ(&a->base, &a->asked);
 }
 
+/* Returns the copy's definition, or a new one. An existing copy's member is listed in it. */
 struct definition *adopt_find_or_define(struct adoption *a, struct definitions *all)
 {
 	const bool starts_from_base = a->copy.recorded || a->ctl->options->adopt.local;
@@ -165,6 +168,7 @@ static int confirm_options(struct adoption *a)
 					    .place = a->place,
 					    .is_first = !a->copy.recorded};
 
+	/* Announce no default recipe whose commands the definition has replaced. */
 	if (copy_options_differ(o, &a->asked) & OPTIONS_COMMANDS &&
 	    !a->ctl->options->adopt.recipes[0])
 		a->recipes.count = 0;

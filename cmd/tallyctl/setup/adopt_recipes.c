@@ -1,5 +1,6 @@
 /* Chooses the recipes for `tallyctl adopt`. A new copy gets those that match its PATHs, and an
- * existing one only those that --recipe names, so that an upgrade changes no copy. */
+ * existing one only those that --recipe names, so that an upgrade changes no copy. A recipe has the
+ * built-in test and reload for a service, and a PATH is an adopted file or directory. */
 #include "cmd/tallyctl/setup/adopt_recipes.h"
 
 #include "cmd/tallyctl/service/service.h"
@@ -28,7 +29,8 @@ static bool has_requirements(const struct recipe *r, struct error *why)
 	return false;
 }
 
-/* Debian's nftables.conf begins with `flush ruleset`, which also hits Docker and fail2ban. */
+/* Returns false if the reload could harm other programs. Debian's nftables.conf begins with `flush
+ * ruleset`, which also hits Docker and fail2ban. */
 static bool is_harmless(const struct recipe *r, struct error *why)
 {
 	const char *const argv[] = {"sh", "-c", foreign_tables_script, "sh", r->options->paths[0],
@@ -59,7 +61,8 @@ static bool is_default(const struct recipe *r, const struct copy *c)
 	return false;
 }
 
-/* Units are compared by their Id, because ssh, sshd and ssh.service can all be the same. */
+/* Returns true if the typed COMMAND or units replace the recipe's reload. Units are compared by
+ * their Id, because ssh, sshd and ssh.service can all be the same. */
 static bool replaces_loading(const struct recipe *r, const struct copy_options *typed)
 {
 	const char *own = r->options->reloads[0], *unit;
@@ -105,6 +108,7 @@ void adopt_add_recipe_excludes(const struct recipe_set *set, struct copy_options
 		copy_options_add_excludes(o, set->uses[i].recipe->options->excludes);
 }
 
+/* Fills `out` with the options that the default recipes would give the paths of `copy`. */
 void adopt_stock_options(const struct copy_options *copy, struct copy_options *out)
 {
 	struct copy_options o = {.node = ""};
@@ -149,7 +153,7 @@ int adopt_recipes(const char *const *names, struct copy *c, struct copy_options 
 	}
 	if (copy_options_lists(names, "none") && c->options.test && !typed->test)
 		ctl_message("this copy keeps its commands; to drop them, add --local or --all");
-	/* This is no key of the options file, because a running 0.8.0 would reject that. */
+	/* Remember --recipe none in a file, because 0.8.0 would reject a new key in the options. */
 	if (c->locked && copy_options_lists(names, "none"))
 		(void)!mknodat(c->fd, COPY_NO_RECIPE, S_IFREG | 0600, 0);
 	else if (c->locked && names[0])

@@ -1,4 +1,5 @@
-/* The defaults of a new node, and the checks that come before anything is changed. */
+/* The defaults of a new node, and the checks that come before anything is changed. `s->given` has
+ * the user's arguments, and `member` is the HOST:PORT of a member to join, or NULL. */
 #include "base/error.h"
 #include "base/host_port.h"
 #include "base/listen_port.h"
@@ -33,6 +34,7 @@
 #define FALLBACK_PORTS 4500u
 #define FALLBACK_TRIES 100u
 
+/* Makes `path` absolute. Refuses one that another user can redirect, or that can't be saved. */
 int setup_path(const struct setup *s, const char *path, char out[PATH_MAX])
 {
 	struct mount_table mounts;
@@ -265,6 +267,7 @@ static bool port_is_free(const struct setup *s, unsigned port)
 	       host_port_resolve_local(address, numeric) == 0 && host_port_can_bind(numeric) == 0;
 }
 
+/* Writes ",client=:PORT" with a free port for mirrors and tallyctl, or else "". */
 void setup_choose_client(const struct setup *s, char out[SETUP_CLIENT_BYTES])
 {
 	char host[HOST_BYTES];
@@ -304,29 +307,32 @@ bool setup_is_in_tallyfs(const char *path)
 	return inside;
 }
 
+/* Refuses unless the mount point, the data directory and the configuration suit a new node. */
 int setup_check_place(const struct setup *s)
 {
 	const struct service_conf *c = &s->config;
-	const char *at = c->mountpoint;
-	const char *inside = path_below(c->data, c->dir);
+	const char *mountpoint = c->mountpoint;
+	const char *config_in_data = path_below(c->data, c->dir);
 	char file[NODE_FILE_BYTES];
 
 	/* A killed container leaves its mount behind, even if its volume is gone. */
-	if (setup_is_in_tallyfs(at))
-		mountpoint_detach_dead(at);
+	if (setup_is_in_tallyfs(mountpoint))
+		mountpoint_detach_dead(mountpoint);
 	if (access(service_conf_path(c, "conf", file), F_OK) == 0 ||
 	    access(service_conf_path(c, "key", file), F_OK) == 0)
 		ctl_message("%s belongs to another node: run `tallyctl leave --endpoints DATA` for "
 			    "that node first, or give another mount point",
 			    file);
-	else if (at[0] && (path_below(at, c->dir) || path_below(at, c->data)))
-		ctl_message("a mount at %s would hide %s: give another mount point", at,
-			    path_below(at, c->dir) ? c->dir : c->data);
-	else if ((inside && strcmp(inside, DATADIR_CONFIG) != 0) ||
-		 (at[0] && path_below(c->data, at)))
+	else if (mountpoint[0] &&
+		 (path_below(mountpoint, c->dir) || path_below(mountpoint, c->data)))
+		ctl_message("a mount at %s would hide %s: give another mount point", mountpoint,
+			    path_below(mountpoint, c->dir) ? c->dir : c->data);
+	else if ((config_in_data && strcmp(config_in_data, DATADIR_CONFIG) != 0) ||
+		 (mountpoint[0] && path_below(c->data, mountpoint)))
 		ctl_message("%s must hold only the node's data: give another --data", c->data);
-	else if (at[0] && setup_is_in_tallyfs(at))
-		ctl_message("%s is in a tallyfs mount already: give another mount point", at);
+	else if (mountpoint[0] && setup_is_in_tallyfs(mountpoint))
+		ctl_message("%s is in a tallyfs mount already: give another mount point",
+			    mountpoint);
 	else if (outside_require(&s->options, c->data, "the node's data") == CTL_DONE)
 		return outside_require(&s->options, c->dir, "the key");
 	return CTL_REFUSED;

@@ -59,6 +59,7 @@ static int read_token_line(const char *argument, char line[LINE_BYTES], struct e
 	return 0;
 }
 
+/* Parses the token, and overwrites `argument`. If that is NULL, the environment has the token. */
 int setup_take_token(char *argument, struct token *out, struct error *why)
 {
 	char line[LINE_BYTES], *rest = NULL;

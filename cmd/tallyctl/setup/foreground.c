@@ -16,6 +16,7 @@
 
 #define RETRY_MS 20
 
+/* Frees the data directory: stops a background daemon, or waits for any other to exit. */
 int setup_take_over(const struct setup *s)
 {
 	const char *data = s->config.data;
@@ -84,6 +85,7 @@ static int continue_as_child(struct setup *s, pid_t daemon, const sigset_t *mask
 	return await_start(s);
 }
 
+/* Forks, and execs the daemon in the parent. On success, only the child returns. */
 int setup_become_daemon(struct setup *s)
 {
 	const pid_t daemon = getpid();

@@ -1,6 +1,8 @@
-/* Makes a finished machine of a member that has just joined. It takes over the lines of another
- * member in the definitions of copies, and then adopts each copy that lists it. A variant
- * KEY##NODE is a file that replaces KEY on that node only. */
+/* Gives a member that has just joined its copies, the local files that are kept in sync with shared
+ * ones. The cluster has a definition of each copy, with its options, and with lines for each member
+ * that should follow it. The new member takes over the lines of a `model` (--like or --replace),
+ * and then adopts each copy that lists it. A variant KEY##NODE is a file that replaces KEY on that
+ * node only. */
 #include "cmd/tallyctl/setup/join_copies.h"
 
 #include "base/alloc.h"
@@ -195,7 +197,8 @@ int join_inherit_copies(struct setup *s, const struct overview *members)
 	return h.model ? update_definitions(&h, list_like_model) : CTL_DONE;
 }
 
-/* The variants move before the lines go, so that a second run finds those that are left. */
+/* An edit for definitions_update: removes the model's lines. Its variants move first, so that a
+ * second run finds those that are left. */
 static int unlist_model(struct definitions *all, void *ctx)
 {
 	const struct inheritance *h = ctx;
@@ -209,6 +212,7 @@ static int unlist_model(struct definitions *all, void *ctx)
 	return status;
 }
 
+/* Moves the variants of the member in --replace to this one, and removes that member's lines. */
 int join_retire_replaced(struct setup *s)
 {
 	struct overview members;
@@ -263,7 +267,7 @@ static bool needs_adopting(struct setup *s, const struct copy_list *local, const
 	if (o == local->items + local->count)
 		return true;
 	const bool usable = copy_read(o->id, &c) && !c.options.problem[0];
-	/* Until its first good pass, a copy has no origin, and may still have the stock files. */
+	/* Until its first good pass, a copy has no origin, and may still have a package's files. */
 	const bool needs = usable && !c.origin;
 	if (usable && !needs && start_if_stopped(s, &c) != CTL_DONE)
 		*status = CTL_REFUSED;
@@ -371,6 +375,7 @@ static bool report_copies(const struct definitions *all, const struct definition
 	return lacks;
 }
 
+/* Shows the copies that this member lacks, asks once, and adopts them. `list` gets their JSON. */
 int join_adopt_copies(struct setup *s, json_t *list)
 {
 	struct definitions all = {0};

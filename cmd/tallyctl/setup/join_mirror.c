@@ -78,8 +78,7 @@ static int fetch_key(struct mirror_join *j, struct error *why)
 	return error_fail(why, -EPERM, "the key is from a newer version: upgrade this machine");
 }
 
-/* Copies those of the cluster's options that concern the mount. The others concern Raft or
- * writing. */
+/* Copies those of the cluster's options that concern the mount, and not Raft or writing. */
 static void inherit_options(const char *all, char out[JOIN_OPTIONS_BYTES])
 {
 	static const char wanted[] =
@@ -178,8 +177,9 @@ static int switch_upstreams(struct mirror_join *j)
 	const char *wanted =
 		option_list_get(s->given->mount_options, "mirror", given) ? given : j->reply.voters;
 
-	char has[PATH_MAX];
-	if (s->is_child && option_list_get(options, "mirror", has) && strcmp(has, wanted) == 0)
+	char current[PATH_MAX];
+	if (s->is_child && option_list_get(options, "mirror", current) &&
+	    strcmp(current, wanted) == 0)
 		return CTL_DONE;
 	option_list_remove(options, "mirror");
 	const size_t used = strlen(options), left = NODE_OPTIONS_BYTES - used;

@@ -198,7 +198,7 @@ static int leave_as_only_member(struct ctl *ctl, const char *data)
 	return status;
 }
 
-/* Refuses to take the working half of a pair out, because its partner lacks the latest files. */
+/* Refuses to remove the only voter of two members, because the other lacks the latest files. */
 static int refuse_while_alone(const struct overview *v)
 {
 	const char *partner = v->members[overview_self(v) == &v->members[0] ? 1 : 0].who.name;

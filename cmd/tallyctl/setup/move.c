@@ -1,5 +1,6 @@
 /* "Moves" an existing member, that is, changes its network address: in its configuration, in its
- * data directory (DATA), and in the cluster's membership. --foreground implies a container. */
+ * data directory (DATA), and in the cluster's membership. --foreground implies a container. s->who
+ * has the new address, and s->moves is true until the cluster knows it. */
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/host_port.h"
@@ -35,12 +36,12 @@ static bool parse_cluster_option(const struct setup *s, struct store_config *out
 static void update_cluster_option(struct setup *s)
 {
 	char option[PATH_MAX] = "cluster";
-	struct store_config first = {0};
+	struct store_config initial = {0};
 
-	if (!parse_cluster_option(s, &first))
+	if (!parse_cluster_option(s, &initial))
 		return;
-	for (uint32_t i = 0; i < first.members_count; i++) {
-		const struct store_member *m = &first.members[i];
+	for (uint32_t i = 0; i < initial.members_count; i++) {
+		const struct store_member *m = &initial.members[i];
 		const bool own = strcmp(m->name, s->who.name) == 0;
 		/* Drop another member's entry with the same address, which must be outdated. */
 		if (!own && strcmp(m->address, s->who.address) == 0)
@@ -81,13 +82,15 @@ static int choose_default(struct setup *s, const char *old)
 	return status;
 }
 
+/* Sets s->moves if --address is new, or if a container no longer has its old address. */
 int setup_choose_move(struct setup *s)
 {
 	char old[STORE_ADDRESS_MAX] = "";
 	const bool listens = option_list_has(s->config.options, "listen");
-	struct store_config first = {0};
-	const struct store_member *own =
-		parse_cluster_option(s, &first) ? cluster_option_find(&first, s->who.name) : NULL;
+	struct store_config initial = {0};
+	const struct store_member *own = parse_cluster_option(s, &initial)
+						 ? cluster_option_find(&initial, s->who.name)
+						 : NULL;
 
 	if (own)
 		memcpy(old, own->address, sizeof(old));
@@ -192,6 +195,8 @@ static int record_address(struct setup *s, struct error *why)
 	return error;
 }
 
+/* Tells the other members, unless s->announced, and writes the address into the stopped node's
+ * DATA. In a container, no answer is no error, because setup_move_late keeps asking. */
 int setup_move_stopped(struct setup *s)
 {
 	struct error why;

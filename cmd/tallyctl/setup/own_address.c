@@ -102,6 +102,7 @@ static const struct local_address *find_stable(const struct local_address *all, 
 	return found;
 }
 
+/* Replaces a temporary `address` by a stable one. Refuses one that may move to another machine. */
 int own_address_choose(char address[HOST_PORT_NUMERIC_BYTES])
 {
 	static struct local_address all[ADDRESSES_MAX];

@@ -1,5 +1,6 @@
 /* Handles `init` or `join` on a node that is already set up. It refuses arguments that can't
- * change, and applies new options by a restart, which is rolled back if they don't work. */
+ * change, and applies new options by a restart, which is rolled back if they don't work. s->given
+ * has the arguments, and s->moves is true if the member's address changes. */
 #include "base/shell_word.h"
 #include "cmd/lib/cluster_option.h"
 #include "cmd/tallyctl/mirror/mirror_poll.h"
@@ -10,7 +11,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* The service gives its daemon this option too (cmd/packaging/system). */
+/* Keeps the mount across a restart. The service gives it too (cmd/packaging/system). */
 #define SERVICE_OPTIONS "keep_mount=30s"
 
 static int refuse_change(const struct setup *s, const char *what, const char *current,
@@ -72,6 +73,7 @@ static bool is_in_fstab(const char *mountpoint)
 	return found;
 }
 
+/* Refuses arguments that can't change, and merges the others into s->config, without saving it. */
 int setup_merge(struct setup *s, const char *mountpoint)
 {
 	const struct service_conf before = s->config;
@@ -164,14 +166,16 @@ static int start_saved(struct setup *s, bool by_service)
 static int restart(struct setup *s)
 {
 	const char *data = s->config.data;
-	const bool ran = daemon_runs(data), attached = ran && !daemon_is_detached(data);
-	const bool by_service = attached ? service_possible(&s->config) : setup_wants_service(s);
+	const bool was_running = daemon_runs(data),
+		   in_foreground = was_running && !daemon_is_detached(data);
+	const bool by_service =
+		in_foreground ? service_possible(&s->config) : setup_wants_service(s);
 
-	if (attached && !by_service)
+	if (in_foreground && !by_service)
 		return ctl_refuse("the daemon of %s runs in the foreground, so this command can't "
 				  "restart it: start that daemon with the new arguments",
 				  data);
-	const bool worked = ran && node_works(s);
+	const bool worked = was_running && node_works(s);
 	if (ctl_interrupted())
 		return CTL_REFUSED;
 	/* A new address is allowed, because the partner may need it to return. */
@@ -192,7 +196,7 @@ static int restart(struct setup *s)
 		status = try_config(s, by_service, worked);
 	if (status == CTL_DONE && by_service)
 		status = start_saved(s, by_service);
-	else if (status != CTL_DONE && !ran)
+	else if (status != CTL_DONE && !was_running)
 		daemon_stop_for_restart(data);
 	else if (status != CTL_DONE && start_saved(s, by_service) == CTL_DONE)
 		ctl_message("the node was restarted with its earlier options");
@@ -200,6 +204,7 @@ static int restart(struct setup *s)
 	return status;
 }
 
+/* Applies new options or a new address by a restart. With --foreground, the start comes later. */
 int setup_repeat(struct setup *s, const char *mountpoint)
 {
 	int status = setup_merge(s, mountpoint);

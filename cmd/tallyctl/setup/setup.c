@@ -1,6 +1,7 @@
 /* Installs and starts a new node for `init` and `join`, and reverts that after a failure. DATA is
  * the node's data directory. With --foreground (containers), this process becomes the daemon, and a
- * child (is_child) finishes the set-up. */
+ * child (is_child) finishes the set-up. s->given has the user's arguments. SETUP_UNFINISHED is a
+ * mount option that marks an `init` until it has finished. */
 #include "cmd/tallyctl/setup/setup.h"
 
 #include "base/clock.h"
@@ -186,8 +187,7 @@ static void compose_options(struct setup *s, const char *own, const char *inheri
 	option_list_append(list, given, strlen(given));
 }
 
-/* Returns a number that rises while the node catches up, copies the node's health, and sets
- * s->removed. */
+/* Returns a number that rises while the node catches up. Also sets `health` and s->removed. */
 static uint64_t node_progress(struct setup *s, char health[STORE_HEALTH_BYTES])
 {
 	struct overview v;
@@ -230,7 +230,7 @@ static bool node_serves(struct setup *s, uint64_t *progress, char health[STORE_H
 static int await_readable(struct setup *s, struct join_progress *bar)
 {
 	char health[STORE_HEALTH_BYTES] = "it does not answer";
-	int64_t moved_ns = clock_mono_ns();
+	int64_t progressed_ns = clock_mono_ns();
 	uint64_t progress = 0;
 
 	s->removed = false;
@@ -238,16 +238,16 @@ static int await_readable(struct setup *s, struct join_progress *bar)
 		return CTL_REFUSED;
 	/* With --foreground there is no time limit: the child exits with the daemon. */
 	for (bool stalled = false; !stalled || s->is_child;) {
-		uint64_t now;
-		if (node_serves(s, &now, health) || ctl_interrupted())
+		uint64_t new_progress;
+		if (node_serves(s, &new_progress, health) || ctl_interrupted())
 			return ctl_interrupted() ? CTL_REFUSED : CTL_DONE;
 		if (s->removed)
 			return CTL_REFUSED;
-		moved_ns = now != progress ? clock_mono_ns() : moved_ns;
-		progress = now;
+		progressed_ns = new_progress != progress ? clock_mono_ns() : progressed_ns;
+		progress = new_progress;
 		join_progress_poll(bar);
 		ctl_pause(stalled ? STALLED_RETRY_MS : RETRY_MS);
-		stalled = clock_mono_ns() - moved_ns >= STALL_TIMEOUTS * s->options.timeout_ns;
+		stalled = clock_mono_ns() - progressed_ns >= STALL_TIMEOUTS * s->options.timeout_ns;
 	}
 	return ctl_give_up("the node in %s cannot be read: %s", s->config.data, health);
 }
@@ -272,13 +272,13 @@ int setup_await_readable(struct setup *s)
 /* Writes the configuration with a new secret, or only replaces it if `secret` is NULL. */
 static int write_config(struct setup *s, const struct span *secret)
 {
-	struct service_conf later = s->config;
+	struct service_conf saved = s->config;
 
 	/* `existing` keeps a node with an empty DATA from founding a new cluster. Only an
 	 * unfinished `init` omits it; later, an empty DATA means a lost disk. */
-	if (!option_list_has(later.options, SETUP_UNFINISHED) && !setup_is_mirror(s))
-		option_list_merge(later.options, "existing");
-	int error = secret ? service_conf_create(&later, *secret) : service_conf_replace(&later);
+	if (!option_list_has(saved.options, SETUP_UNFINISHED) && !setup_is_mirror(s))
+		option_list_merge(saved.options, "existing");
+	int error = secret ? service_conf_create(&saved, *secret) : service_conf_replace(&saved);
 	s->configured |= secret && !error;
 	s->changed |= !error;
 	s->unsaved = error != 0;
@@ -382,6 +382,7 @@ static int clear_data(struct setup *s)
 	return error ? CTL_REFUSED : CTL_DONE;
 }
 
+/* Sets any old data aside, and rewrites the configuration with the new option `cluster`. */
 int setup_reinstall(struct setup *s, const char *cluster)
 {
 	int status = clear_data(s);
@@ -435,6 +436,7 @@ static void hide_from_etckeeper(const struct setup *s)
 			    s->config.mountpoint);
 }
 
+/* Lists existing copies with the node, hands it over to systemd, and hides it from etckeeper. */
 int setup_enable(struct setup *s)
 {
 	copy_service_register_all(s->config.data);

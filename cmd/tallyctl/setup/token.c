@@ -15,8 +15,8 @@
 
 #define PREFIX_BYTES (sizeof(REGISTRY_TOKEN_PREFIX) - 1)
 
-/* Records a new token in the cluster, if it needs that, so that it can be listed, revoked or
- * limited to one use. The value is a --once byte and any mirror label. `name` gets its name. */
+/* Records a new token under `name`, so that it can be listed, revoked or limited to one use. The
+ * value is a --once byte and any mirror label. An older node's token needs no record. */
 static int token_record(struct ctl *ctl, struct span text, char name[TOKEN_RECORD_NAME_BYTES])
 {
 	const bool once = ctl->options->token.once;

@@ -30,6 +30,7 @@ static int changes_decode(struct changes *c)
 	return CTL_DONE;
 }
 
+/* Replaces c->all by the first or next page of changes. c->more tells whether another follows. */
 int changes_fetch(struct ctl *ctl, struct changes *c)
 {
 	changes_done(c);
@@ -110,7 +111,7 @@ bool changes_made_by(const struct author *author, const char *user)
 	return strcmp(a.user, user) == 0 || strcmp(a.login, user) == 0;
 }
 
-/* The rollback of --confirm stores no text, but only a flag in its author. */
+/* Returns a change's message. The rollback of `publish --confirm` stores only a flag instead. */
 struct span changes_message(const struct name_change *c)
 {
 	if (!c->author.undoes_unconfirmed)

@@ -1,4 +1,4 @@
-/* Fetches the cuts below a path, and explains them to the reader of `log` and `blame`. */
+/* Asks a node for the cuts below a path, which are ranges of deleted history, and explains them. */
 #include "cmd/tallyctl/tree/cuts.h"
 
 #include "store/machine/mvcc/cut.h"
@@ -31,6 +31,7 @@ bool cuts_all_end_by(struct ctl *ctl, struct span path, uint64_t revision)
 	return ended;
 }
 
+/* Returns the revision from which the history below `path` is complete, or 0 if no cut is known. */
 uint64_t cuts_end_below(struct ctl *ctl, struct span path)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};

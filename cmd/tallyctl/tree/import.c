@@ -1,4 +1,4 @@
-/* Compares a local directory with a key. */
+/* Compares a local directory with the tree below a key, such as a mount point's old files. */
 #include "cmd/tallyctl/tree/import.h"
 
 #include <errno.h>
@@ -57,6 +57,7 @@ size_t import_count_differences(const struct import *i)
 	return differences + only_shared;
 }
 
+/* Returns the nearest directory above `path` that other users can't enter, or NULL. */
 const char *import_closed_parent(const char *path, char out[PATH_MAX])
 {
 	struct stat st;

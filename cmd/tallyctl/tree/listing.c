@@ -1,5 +1,6 @@
 /* Fetches, sorts and compares listings. A listing has the attributes and content digest of each key
- * in a tree, so trees can be compared without downloading their files. */
+ * in a tree, so trees can be compared without downloading their files. An entry's `data` has the
+ * digest of its content, and then that of its xattrs. */
 #include "cmd/tallyctl/tree/listing.h"
 
 #include "base/alloc.h"
@@ -15,6 +16,7 @@ void listing_note_marked(struct listing *l, const struct response *response)
 		writer_bytes(&l->marked, response->kvs[i].key.data, response->kvs[i].key.size);
 }
 
+/* Lists `path` at `revision` (0 for now). It may omit keys that are equal at revision `other`. */
 int listing_fetch(struct ctl *ctl, struct span path, uint64_t revision, uint64_t other,
 		  struct listing *out)
 {

@@ -112,9 +112,10 @@ int listing_scan(const struct local_tree *tree, struct listing *out)
 	return listing_index(out);
 }
 
-/* Sets `left` for the excluded names, for all below them, and for the directories above them that
- * `local` lacks. A record of owners keeps no directory: copies ignore a missing one, but would
- * follow an empty one. The first item is the published path, which is never excluded. */
+/* Sets `left` (leave alone) for the excluded names, for all below them, and for the directories
+ * above them that `local` lacks. COPY_OWNERS alone keeps no directory: adopted copies ignore a
+ * missing directory, but would follow an empty one. The first item is the published path, which is
+ * never excluded. */
 static void mark_excluded(struct listing *local, struct listing *shared)
 {
 	char path[PATH_MAX];
@@ -132,6 +133,7 @@ static void mark_excluded(struct listing *local, struct listing *shared)
 	}
 }
 
+/* Adds the excluded keys of `shared` to `local`, so that a publish does not delete them. */
 int listing_keep_excluded(struct listing *local, struct listing *shared)
 {
 	struct listing all = {.tree = local->tree};

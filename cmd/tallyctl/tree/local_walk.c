@@ -46,6 +46,7 @@ static ssize_t read_block(int fd, char *block, size_t size)
 	return (ssize_t)have;
 }
 
+/* Hashes a file or a link's target, and passes each block to `fn`. Another size gives -ESTALE. */
 int local_file_digest(int fd, uint32_t mode, uint64_t size, uint8_t digest[TREE_DIGEST_BYTES],
 		      int (*fn)(void *ctx, struct span block), void *ctx)
 {

@@ -1,5 +1,5 @@
-/* Decides after a commit whether the copies (including `on-change` commands) have handled
- * a change. If the publish changed nothing, they must have handled the last change of its path, so
+/* Decides after a commit whether the copies (adopted paths and `on-change` commands) have handled a
+ * change. If the publish changed nothing, they must have handled the last change of its path, so
  * that publishing a broken file a second time fails too. */
 #include "cmd/tallyctl/wait/copy_wait.h"
 
@@ -108,12 +108,12 @@ static enum verdict classify_copy(struct copy_wait *w, const struct copy_walk *a
 void copy_wait_ask(struct copy_wait *w, const struct inventory *c, int endpoint)
 {
 	const struct overview *v = &c->overview;
-	bool late[STORE_MEMBERS_MAX + 1] = {0};
+	bool has_late_copy[STORE_MEMBERS_MAX + 1] = {0};
 	int64_t answers[STORE_MEMBERS_MAX + 1];
 
 	for (struct copy_walk at = {.inventory = c}; copy_walk_next(&at) && !at.is_mirror;)
-		late[at.next_machine - 1] |= classify_copy(w, &at) == LATE;
-	fresh_reports_ask(w->ctl, endpoint, v, late, answers);
+		has_late_copy[at.next_machine - 1] |= classify_copy(w, &at) == LATE;
+	fresh_reports_ask(w->ctl, endpoint, v, has_late_copy, answers);
 	json_object_clear(w->answers);
 	for (unsigned i = 0; i < v->count; i++)
 		if (answers[i] != FRESH_UNANSWERED)
@@ -133,7 +133,7 @@ static bool owes_report(const struct copy_wait *w, const struct overview *v,
 	return m != overview_self(v) && cursor != fleet_cursor_of(&m->report.copies);
 }
 
-/* A mirror can't be asked. But a report that names the new revision was made after the publish. */
+/* Returns true if a mirror's report names the new revision, and so was made after the publish. */
 static bool mirror_is_fresh(const struct awaited_change *p, struct span copies)
 {
 	struct copy_report x;
@@ -191,6 +191,8 @@ static bool name_unknown_members(const struct copy_wait *w, const struct overvie
 	return found;
 }
 
+/* Names the copies that lack the change, and returns false if that fails the command. `loaded` gets
+ * the machines on which all copies have handled it. */
 bool copy_wait_print(struct copy_wait *w, const struct inventory *c, json_t *loaded, json_t *result)
 {
 	json_t *others = json_array();

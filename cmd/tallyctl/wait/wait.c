@@ -1,6 +1,6 @@
 /* Polls the members after a commit, until each mirror has the revision or has gone silent, and the
- * copies (including `on-change` commands) have handled it. With --wait, the wait is "strict":
- * it gives absent machines a moment to appear, and fails if they don't. */
+ * copies (adopted paths and `on-change` commands) have handled it. With --wait, the wait is
+ * "strict": it gives absent machines a moment to appear, and fails if they don't. */
 #include "cmd/tallyctl/wait/wait.h"
 
 #include "base/clock.h"
@@ -164,20 +164,21 @@ static int wait_print(struct copy_wait *w, const struct inventory *c, bool is_ov
 }
 
 /* Returns when the wait gives up. With --confirm, half of the time is left for the user. */
-static int64_t wait_deadline_ns(const struct copy_wait *w, int64_t start_ns, int64_t progress_ns)
+static int64_t wait_deadline_ns(const struct copy_wait *w, int64_t start_ns,
+				int64_t last_progress_ns)
 {
 	const struct ctl_options *o = w->ctl->options;
 	const int64_t limit_ns =
 		o->timeout_given ? start_ns + o->timeout_ns
-				 : progress_ns + (w->is_at_work ? STALL_AT_WORK_NS : STALL_NS);
+				 : last_progress_ns + (w->is_at_work ? STALL_AT_WORK_NS : STALL_NS);
 
 	if (o->publish.confirm_s == 0 || !w->published->changed)
 		return limit_ns;
 	return MIN(limit_ns, w->published->committed_ns + o->publish.confirm_s * NS_PER_S / 2);
 }
 
-/* Takes inventories until nobody is awaited, and then sets *is_over. Returns false if the last one
- * has failed. Progress means that fewer machines are awaited than ever before. */
+/* Fetches all machines' reports until nobody is awaited, and then sets *is_over. Returns false if
+ * the last one has failed. Progress means that fewer machines are awaited than ever before. */
 static bool wait_poll(struct copy_wait *w, struct client_call *call, struct inventory *c,
 		      bool *is_over)
 {
@@ -192,13 +193,13 @@ static bool wait_poll(struct copy_wait *w, struct client_call *call, struct inve
 		const int64_t began_ns = clock_mono_ns();
 		w->awaits_absent = strict && began_ns - start_ns < FLEET_SILENT_NS;
 		inventory_done(c);
-		const bool taken = inventory_fetch(w->ctl, call, c);
+		const bool fetched = inventory_fetch(w->ctl, call, c);
 		json_t *awaited = json_object();
-		if (taken) {
+		if (fetched) {
 			wait_list(w, c, awaited);
 			copy_wait_list(w, c, awaited);
 		}
-		const size_t count = taken ? json_object_size(awaited) : SIZE_MAX;
+		const size_t count = fetched ? json_object_size(awaited) : SIZE_MAX;
 		wait_show(awaited);
 		json_decref(awaited);
 		const int64_t now_ns = clock_mono_ns();
@@ -209,8 +210,8 @@ static bool wait_poll(struct copy_wait *w, struct client_call *call, struct inve
 		if ((*is_over && (!strict || began_ns - start_ns >= WAIT_MIN_NS ||
 				  copy_wait_knows_all(w, c))) ||
 		    left_ns <= 0 || ctl_interrupted() ||
-		    (!taken && call->response.error == -EBADMSG))
-			return taken;
+		    (!fetched && call->response.error == -EBADMSG))
+			return fetched;
 		const int64_t pause_ns = MIN((now_ns - start_ns) / PAUSE_SHARE, PAUSE_MAX_NS);
 		/* The pause is at least as long as fetching the tables took, so polling a large
 		 * fleet does not keep the members busy. */
@@ -227,14 +228,14 @@ int wait_for_change(struct ctl *ctl, const struct awaited_change *p, json_t *res
 
 	fflush(stdout);
 	ctl_catch_interrupts();
-	const bool taken = !ctl->options->commit.no_wait && wait_poll(&w, &call, &c, &is_over);
+	const bool fetched = !ctl->options->commit.no_wait && wait_poll(&w, &call, &c, &is_over);
 	int status = ctl->options->commit.no_wait ? CTL_DONE : CTL_INCOMPLETE;
 	progress_line("");
-	if (taken)
+	if (fetched)
 		status = wait_print(&w, &c, is_over, result);
 	else if (status != CTL_DONE)
 		inventory_report_failure(ctl, &call);
-	if (!taken && !result && !ctl->options->verbose)
+	if (!fetched && !result && !ctl->options->verbose)
 		print_summary(p, NULL, 0, status);
 	json_decref(w.needed);
 	json_decref(w.answers);
