@@ -1,4 +1,4 @@
-/* Parses the list of members in the option cluster=. */
+/* Parses the members in the option cluster=NAME=HOST:PORT/NAME=HOST:PORT/... */
 #include "cmd/lib/cluster_option.h"
 
 #include "base/host_port.h"

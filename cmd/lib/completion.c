@@ -1,4 +1,5 @@
-/* Prints the candidates for a shell's completion. */
+/* Answers `PROGRAM --complete WORD...` for a shell: one line with what the shell should add itself,
+ * one with the word being completed (`typed`), and then one per candidate. */
 #include "cmd/lib/completion.h"
 
 #include "base/escape.h"
@@ -24,6 +25,7 @@ static const char *shell_completion_for(const char *value)
 	return strstr(value, "CMD") || strstr(value, "COMMAND") ? "commands" : "nothing";
 }
 
+/* Prints the first two lines. `value` is a placeholder, or choices to offer, as in "text|json". */
 void completion_begin(const char *typed, const char *value)
 {
 	printf("%s\n%.*s\n", shell_completion_for(value), (int)strcspn(typed, "\n"), typed);
@@ -46,6 +48,6 @@ void completion_offer(const char *typed, const char *format, ...)
 		return;
 	memcpy(printable, text, size + 1);
 	escape_message(printable);
-	if (strcmp(text, printable) == 0)
+	if (strcmp(text, printable) == 0) /* Never offer a word that needs escaping. */
 		puts(text);
 }

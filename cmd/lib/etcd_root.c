@@ -1,8 +1,9 @@
-/* Normalizes etcd_root=, so that the daemon and tallyctl agree on it. */
+/* Normalizes etcd_root=, the directory of etcd's keys, to a path relative to the mount point. */
 #include "cmd/lib/etcd_root.h"
 
 #include <string.h>
 
+/* Returns the rest of `path` after the directory `top`, or NULL if it is not at or below `top`. */
 const char *path_after(const char *path, const char *top)
 {
 	size_t size = strlen(top);

@@ -1,4 +1,4 @@
-/* Waits for the host name of a node that starts in the foreground. */
+/* Waits until a starting node's host name resolves. Only a cancellation fails, not a timeout. */
 #include "cmd/lib/foreground.h"
 
 #include "base/clock.h"

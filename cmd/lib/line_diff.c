@@ -158,7 +158,7 @@ static bool search_middle(struct search *s, struct sequence a, struct sequence b
 	return false;
 }
 
-static bool search_match(struct search *s, struct symbol a, struct symbol b)
+static bool mark_unchanged_if_equal(struct search *s, struct symbol a, struct symbol b)
 {
 	if (a.id == b.id)
 		s->diff->from.changed[a.line] = s->diff->to.changed[b.line] = false;
@@ -170,9 +170,10 @@ static void search_run(struct search *s, struct sequence a, struct sequence b)
 {
 	int x, y;
 
-	while (a.count > 0 && b.count > 0 && search_match(s, *a.at, *b.at))
+	while (a.count > 0 && b.count > 0 && mark_unchanged_if_equal(s, *a.at, *b.at))
 		a.at++, b.at++, a.count--, b.count--;
-	while (a.count > 0 && b.count > 0 && search_match(s, a.at[a.count - 1], b.at[b.count - 1]))
+	while (a.count > 0 && b.count > 0 &&
+	       mark_unchanged_if_equal(s, a.at[a.count - 1], b.at[b.count - 1]))
 		a.count--, b.count--;
 	if (a.count == 0 || b.count == 0 || !search_middle(s, a, b, &x, &y))
 		return;
@@ -193,16 +194,16 @@ static int text_skip_changed(const struct diff_text *t, int line)
  * until it lines up with a change in `other`, so that an added paragraph appears in one piece. */
 static void text_slide(struct diff_text *t, const struct diff_text *other)
 {
-	for (int start = 0, end = 0, facing = 0; (end = text_skip_changed(t, end)) < t->count;
+	for (int start = 0, end = 0, other_line = 0; (end = text_skip_changed(t, end)) < t->count;
 	     end++) {
-		if (start < end && !other->changed[facing] &&
+		if (start < end && !other->changed[other_line] &&
 		    span_equal(t->lines[start], t->lines[end])) {
 			t->changed[start++] = false;
 			t->changed[end] = true;
 		} else {
 			start = end + 1;
 		}
-		facing = text_skip_changed(other, facing) + 1;
+		other_line = text_skip_changed(other, other_line) + 1;
 	}
 }
 
@@ -275,7 +276,7 @@ static void unified_hunk(const struct line_diff *d, int x, int y, int x_end, int
 	}
 }
 
-/* Advances over unchanged lines, and counts them. Returns true if a change follows. */
+/* Counts and skips unchanged lines from old line *x and new line *y. True if a change follows. */
 static bool unified_skip(const struct line_diff *d, int *x, int *y, int *count)
 {
 	for (*count = 0; !d->from.changed[*x] && !d->to.changed[*y]; ++*x, ++*y, ++*count)

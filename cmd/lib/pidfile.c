@@ -1,4 +1,5 @@
-/* Writes and reads the process ID of the daemon in DATA/lock. */
+/* Writes and reads the line "PID MAJOR:MINOR SOURCE" in DATA/lock, which names the daemon and its
+ * mount. The daemon also locks the file, so that the kernel can tell its PID in any namespace. */
 #include "cmd/lib/pidfile.h"
 
 #include "base/clock.h"
@@ -10,8 +11,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#define END_TRIES 250
-#define END_PAUSE_NS (20 * NS_PER_MS)
+#define EXIT_WAIT_TRIES 250
+#define EXIT_WAIT_PAUSE_NS (20 * NS_PER_MS)
 
 static FILE *open_pidfile(const char *data, const char *mode)
 {
@@ -52,16 +53,16 @@ struct pidfile pidfile_read(const char *data)
 {
 	FILE *f = open_pidfile(data, "re");
 	struct pidfile record = {0};
-	unsigned high, low;
+	unsigned device_major, device_minor;
 
 	if (!f)
 		return record;
-	if (fscanf(f, "%d %u:%u%*c", &record.pid, &high, &low) == 3) {
+	if (fscanf(f, "%d %u:%u%*c", &record.pid, &device_major, &device_minor) == 3) {
 		/* The source may contain any character, so it ends only at the last newline. */
 		size_t size = fread(record.source, 1, sizeof(record.source), f);
 		if (size > 0)
 			record.source[size - 1] = '\0';
-		record.device = makedev(high, low);
+		record.device = makedev(device_major, device_minor);
 	}
 	identify_daemon(fileno(f), &record);
 	fclose(f);
@@ -73,11 +74,12 @@ int pidfile_read_pid(const char *data)
 	return pidfile_read(data).pid;
 }
 
+/* Sleeps before the caller retries locking DATA. Returns false once *tries is at its limit. */
 bool pidfile_wait_for_exit(int *tries)
 {
-	const struct timespec pause = {.tv_nsec = END_PAUSE_NS};
+	const struct timespec pause = {.tv_nsec = EXIT_WAIT_PAUSE_NS};
 
-	if (*tries == END_TRIES)
+	if (*tries == EXIT_WAIT_TRIES)
 		return false;
 	++*tries;
 	nanosleep(&pause, NULL);

@@ -1,4 +1,4 @@
-/* Parses and formats sizes. */
+/* Parses and formats sizes such as 64M, in powers of 1024. A size below 10 prints one decimal. */
 #include "cmd/lib/quantity.h"
 
 #include <errno.h>

@@ -29,14 +29,14 @@ static unsigned edit_distance(const char *a, size_t a_size, const char *b, size_
 void suggestion_consider(struct suggestion *s, const char *known)
 {
 	size_t typed_size = strlen(s->typed), known_size = strlen(known);
-	unsigned allowed = typed_size <= 4 ? 1 : 2;
+	unsigned distance_max = typed_size <= 4 ? 1 : 2;
 
 	if (typed_size > WORD_MAX || known_size > WORD_MAX)
 		return;
 	unsigned distance = edit_distance(s->typed, typed_size, known, known_size);
 	if (typed_size >= 3 && strncmp(s->typed, known, typed_size) == 0)
-		distance = MIN(distance, allowed); /* An abbreviation is always close enough. */
-	if (distance <= allowed && (!s->best || distance < s->distance)) {
+		distance = MIN(distance, distance_max); /* An abbreviation always qualifies. */
+	if (distance <= distance_max && (!s->best || distance < s->distance)) {
 		s->best = known;
 		s->distance = distance;
 	}

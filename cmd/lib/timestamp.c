@@ -84,7 +84,7 @@ static bool take_clock(const char **text, bool after_day, struct tm *tm, int64_t
 
 /* Parses "UTC", "Z" or an offset such as "+01:00". An offset needs a time of day before it, because
  * 2026-11-22-01 is more likely a file's name. */
-static bool timestamp_parse_zone(const char *at, bool after_clock, int *east_s)
+static bool timestamp_parse_zone(const char *at, bool after_clock, int *utc_offset_s)
 {
 	int hours, minutes = 0;
 
@@ -95,7 +95,7 @@ static bool timestamp_parse_zone(const char *at, bool after_clock, int *east_s)
 	if (!after_clock || (!west && !take(&at, "+")) || !take_number(&at, 2, 23, &hours) ||
 	    ((take(&at, ":") || *at) && !take_number(&at, 2, 59, &minutes)))
 		return false;
-	*east_s = (west ? -60 : 60) * (hours * 60 + minutes);
+	*utc_offset_s = (west ? -60 : 60) * (hours * 60 + minutes);
 	return *at == '\0';
 }
 
@@ -111,30 +111,34 @@ static void timestamp_set_day(struct tm *tm, time_t now, bool local, int days_ba
 	timegm(tm); /* Only normalizes the date, because tm_mday may now be 0. */
 }
 
+/* Parses an age ("1h ago") or [DAY] [HH:MM[:SS]] [ZONE] into nanoseconds since 1970. */
 bool timestamp_parse(const char *text, int64_t now_ns, int64_t *out_ns)
 {
 	struct tm typed = {0};
 	int64_t ns, fraction_ns = 0;
-	int east_s = 0;
+	int utc_offset_s = 0;
 
 	if (timestamp_parse_age(text, &ns)) {
 		*out_ns = now_ns - ns;
 		return true;
 	}
-	const bool date = take_date(&text, &typed), yesterday = !date && take(&text, "yesterday");
-	const bool day = date || yesterday || take(&text, "today");
-	const bool clock = take_clock(&text, day, &typed, &fraction_ns), local = *text == '\0';
-	if ((!day && !clock) || (!local && !timestamp_parse_zone(text, clock, &east_s)))
+	const bool has_date = take_date(&text, &typed),
+		   yesterday = !has_date && take(&text, "yesterday");
+	const bool has_day = has_date || yesterday || take(&text, "today");
+	const bool has_clock = take_clock(&text, has_day, &typed, &fraction_ns),
+		   local = *text == '\0';
+	if ((!has_day && !has_clock) ||
+	    (!local && !timestamp_parse_zone(text, has_clock, &utc_offset_s)))
 		return false;
 	tzset();
-	if (!date)
-		timestamp_set_day(&typed, now_ns / NS_PER_S + east_s, local, yesterday);
+	if (!has_date)
+		timestamp_set_day(&typed, now_ns / NS_PER_S + utc_offset_s, local, yesterday);
 	struct tm tm = typed;
 	tm.tm_isdst = -1;
-	const time_t seconds = local ? mktime(&tm) : timegm(&tm) - east_s;
+	const time_t seconds = local ? mktime(&tm) : timegm(&tm) - utc_offset_s;
 	/* Both calls normalize times that don't exist, such as February 30 or an hour that daylight
 	 * saving time skips. Reject those. */
-	if (tm.tm_mon != typed.tm_mon || (clock && tm.tm_hour != typed.tm_hour) ||
+	if (tm.tm_mon != typed.tm_mon || (has_clock && tm.tm_hour != typed.tm_hour) ||
 	    __builtin_mul_overflow(seconds, NS_PER_S, &ns) ||
 	    __builtin_add_overflow(ns, fraction_ns, &ns))
 		return false;

@@ -1,5 +1,7 @@
 /* A helper process that aborts the FUSE connection when the daemon is killed. Otherwise a daemon
- * thread that waits in the kernel for a directory lock could keep the mount hanging forever. */
+ * thread that waits in the kernel for a directory lock could keep the mount hanging forever. `data`
+ * is the data directory if a keeper may hold the mount, and otherwise NULL. `unmount` is the mount
+ * point with auto_unmount, and otherwise NULL. */
 #include "cmd/tallyfs/abort_helper.h"
 
 #include "cmd/tallyfs/keep_mount.h"
@@ -87,9 +89,9 @@ static bool abort_at_death(dev_t device, const char *data, pid_t daemon)
 	return fd < 0 || write(fd, "1", 1) == 1;
 }
 
-/* Tells the daemon over the socket `daemon` that it is ready, reads the mount's device, and waits
- * for the daemon's death. Then detaches `unmount`, unless a new daemon has taken over. */
-static _Noreturn void abort_helper_main(int daemon, const char *unmount, const char *data)
+/* Tells the daemon over the socket `daemon_fd` that it is ready, reads the mount's device, and
+ * waits for its death. Then detaches `unmount`, unless a new daemon has taken over. */
+static _Noreturn void abort_helper_main(int daemon_fd, const char *unmount, const char *data)
 {
 	pid_t parent = getppid();
 	sigset_t signals;
@@ -101,7 +103,7 @@ static _Noreturn void abort_helper_main(int daemon, const char *unmount, const c
 	/* A SIGKILL to the daemon's process group must not reach the helper either. */
 	setsid();
 	prctl(PR_SET_PDEATHSIG, parent_death_signal());
-	dup2(daemon, STDIN_FILENO);
+	dup2(daemon_fd, STDIN_FILENO);
 	if (close_range(STDIN_FILENO + 1, ~0u, 0) != 0 || chdir("/") != 0)
 		_exit(0);
 	/* The socket closes early if the daemon dies before it has sent its mount's device. */

@@ -1,4 +1,5 @@
-/* Waits at startup until the node has caught up, and prints its progress. */
+/* Waits at startup until the node has caught up, so that the mount does not appear empty. A wait is
+ * cancelled by one of `signals`, or when the parent process that waits for the start has gone. */
 #include "cmd/tallyfs/catch_up.h"
 
 #include "base/clock.h"
@@ -27,21 +28,23 @@ static int64_t stall_timeout_ns(struct store *s, const struct store_progress *p)
 	return p->begins ? 2 * NS_PER_MS * config->election_ms : config->timeout_ns;
 }
 
+/* Returns 0 to mount, even after a stall, unless a joining node has heard from no member at all. */
 int catch_up(struct store *s, const struct daemonize *background, const sigset_t *signals,
 	     struct error *why)
 {
 	struct store_progress p;
-	int64_t now = clock_mono_ns(), moved_ns = now, message_ns = now + FIRST_MESSAGE_NS;
+	int64_t now = clock_mono_ns(), last_progress_ns = now,
+		next_message_ns = now + FIRST_MESSAGE_NS;
 	uint64_t moved = 0;
 
 	/* `unchecked`: the others have yet to confirm that our disk was not rolled back. */
 	for (store_progress(s, &p);
-	     (!p.complete || p.unchecked) && now - moved_ns < stall_timeout_ns(s, &p);
+	     (!p.complete || p.unchecked) && now - last_progress_ns < stall_timeout_ns(s, &p);
 	     store_progress(s, &p)) {
-		if (p.heard && now >= message_ns) {
+		if (p.heard && now >= next_message_ns) {
 			fprintf(stderr, "tallyfs: %s\n",
 				p.elects ? "waiting for the members to elect a leader" : p.health);
-			message_ns = now + MESSAGE_INTERVAL_NS;
+			next_message_ns = now + MESSAGE_INTERVAL_NS;
 		}
 		if (catch_up_cancelled(background, signals))
 			return error_fail(why, -EINTR,
@@ -49,7 +52,7 @@ int catch_up(struct store *s, const struct daemonize *background, const sigset_t
 					  p.health);
 		now = clock_mono_ns();
 		if (p.moved != moved)
-			moved_ns = now;
+			last_progress_ns = now;
 		moved = p.moved;
 	}
 	if (p.complete || p.heard || !p.joins)

@@ -7,7 +7,7 @@
 #include <string.h>
 
 /* Returns the length of the "-o" or "-fo" that begins a word, or 0. */
-static size_t list_flag_size(const char *word)
+static size_t dash_o_size(const char *word)
 {
 	const size_t size = word[0] == '-' ? 1 + strspn(word + 1, "fd") : 0;
 
@@ -35,8 +35,8 @@ int complete_word(const char *previous, char *typed)
 	static const char *const flags[] = {"-o", "-f",        "-d",     "-V",
 					    "-h", "--version", "--help", NULL};
 
-	if (list_flag_size(typed) || (*previous && !previous[list_flag_size(previous)])) {
-		complete_list(typed + list_flag_size(typed)); /* In or after a -o. */
+	if (dash_o_size(typed) || (*previous && !previous[dash_o_size(previous)])) {
+		complete_list(typed + dash_o_size(typed)); /* In or after a -o. */
 		return 0;
 	}
 	completion_begin(typed, typed[0] == '-' ? "" : "DIR");

@@ -1,5 +1,5 @@
 /* Forks the daemon into the background. A pipe tells the waiting parent process whether the daemon
- * has started. */
+ * has started. If so, the parent calls last(ctx) and exits. d->pipe is -1 if no parent waits. */
 #include "cmd/tallyfs/daemonize.h"
 
 #include <errno.h>
@@ -83,7 +83,7 @@ bool daemonize_parent_waits(const struct daemonize *d)
 {
 	struct pollfd reader = {.fd = d->pipe};
 
-	return d->pipe < 0 || poll(&reader, 1, 0) == 0;
+	return d->pipe < 0 || poll(&reader, 1, 0) == 0; /* POLLERR: the parent has gone. */
 }
 
 void daemonize_ready(struct daemonize *d)

@@ -1,4 +1,5 @@
-/* Checks that a new data directory holds no unrelated files. One with DATA/node is not new. */
+/* Checks that a new data directory holds no unrelated files. One with a member's `node` file or a
+ * mirror's journal is not new. A directory on the way to the mount point is allowed. */
 #include "cmd/tallyfs/datadir_check.h"
 
 #include "cmd/lib/etcd_root.h"

@@ -1,4 +1,5 @@
-/* Checks the options of etcd's API, and starts its server. */
+/* Checks the options of etcd's API, and starts its server. An option that was not given is an empty
+ * string, and `url` receives the URL that this node advertises to etcd's clients. */
 #include "cmd/tallyfs/etcd_options.h"
 
 #include "base/host_port.h"
@@ -40,6 +41,7 @@ int etcd_options_check(const struct etcd_options *o, char url[STORE_URL_MAX], st
 	return 0;
 }
 
+/* Gives etcd=:PORT the host of `own`, this node's HOST:PORT. */
 int etcd_options_complete(struct etcd_options *o, const char *own, char url[STORE_URL_MAX],
 			  struct error *why)
 {

@@ -3,7 +3,7 @@
 #include <linux/fs.h>
 #include <sys/ioctl.h>
 
-/* `wanted` is FS_IMMUTABLE_FL or 0. */
+/* Gives the `chattr +i` flag the value `wanted` (FS_IMMUTABLE_FL or 0). True if that changed it. */
 static bool immutable_change(int fd, int wanted)
 {
 	int flags = 0;

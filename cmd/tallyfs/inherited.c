@@ -1,4 +1,4 @@
-/* The list of the mount options that a new machine takes from the cluster. */
+/* Lists the mount options that a new machine inherits. One that does not fit is left out. */
 #include "cmd/tallyfs/inherited.h"
 
 #include <stdio.h>

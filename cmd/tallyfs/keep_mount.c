@@ -31,7 +31,7 @@ bool keep_mount_is_keeper(int argc, char **argv)
 
 int keep_mount_run_keeper(char **argv)
 {
-	const bool foreground = argv[3] != NULL;
+	const bool foreground = argv[3] != NULL; /* A third argument means that -f was given. */
 	const char *path = foreground && strcmp(argv[3], "-f") != 0 ? argv[3] : argv[2];
 	char data[PATH_MAX];
 	struct error why;
@@ -66,23 +66,25 @@ static bool realpath_without_fuse(const char *path, char real[PATH_MAX])
 	return size > 0;
 }
 
+/* Returns true if DATA's keeper holds the mount on `mountpoint`. `keeps`: keep_mount= is set. */
 bool keep_mount_is_held(const char *data, const char *mountpoint, bool keeps, char real[PATH_MAX])
 {
 	struct keeper_message held;
 	dev_t device;
-	bool holds = keeper_ask(data, &held);
+	bool has_keeper = keeper_ask(data, &held);
 
 	keeper_message_close(&held);
-	if ((!holds && !keeps) || !realpath_without_fuse(mountpoint, real) ||
+	if ((!has_keeper && !keeps) || !realpath_without_fuse(mountpoint, real) ||
 	    !mountpoint_device(real, &device))
 		return false;
-	if (!holds && mountpoint_shows(device, data))
+	if (!has_keeper && mountpoint_shows(device, data))
 		log_warn("the mount on %s is not kept, because DATA has no keeper for it: mounting "
 			 "again; restart the programs that use it",
 			 real);
-	return holds && held.device == device;
+	return has_keeper && held.device == device;
 }
 
+/* Waits for another daemon to take over from `dead`. Returns false if the keeper is gone first. */
 bool keep_mount_await_successor(const char *data, pid_t dead)
 {
 	for (struct keeper_message held; keeper_ask(data, &held); poll(NULL, 0, ASK_MS)) {

@@ -1,4 +1,4 @@
-/* Hashes the IDs of the system and the hardware, and the inode number of DATA. */
+/* Hashes the system's and hardware's IDs and DATA's inode number, to detect clones. Never 0. */
 #include "cmd/tallyfs/machine.h"
 
 #include "base/crc32c.h"
@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-static uint32_t machine_add_file(uint32_t hash, const char *path)
+static uint32_t hash_add_file(uint32_t hash, const char *path)
 {
 	char text[64];
 	const int fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -21,8 +21,8 @@ static uint32_t machine_add_file(uint32_t hash, const char *path)
 
 uint64_t machine_fingerprint(const char *data)
 {
-	const uint32_t ids = machine_add_file(machine_add_file(0, "/etc/machine-id"),
-					      "/sys/class/dmi/id/product_uuid");
+	const uint32_t ids = hash_add_file(hash_add_file(0, "/etc/machine-id"),
+					   "/sys/class/dmi/id/product_uuid");
 	struct stat st = {0};
 
 	stat(data, &st); /* After a failure, the inode number counts as 0. */

@@ -150,16 +150,16 @@ struct daemon {
 	struct http_server *metrics;    /* The server of the option metrics=, or NULL. */
 	/* True if the store has found that this node's disk or machine was rolled back to an
 	 * earlier state. The daemon must then close the store and open it again. */
-	atomic_bool went_back;
+	atomic_bool rolled_back;
 	/* True if the daemon has restarted in this process, and its old, disconnected mount still
 	 * covers the mount point. */
 	bool dead_mount;
 	/* True if a keeper held the mount at the start. Nothing may then touch the mount point. */
 	bool kept;
 	sigset_t stop_signals;
-	int64_t mounting_ns; /* The monotonic time at which fs_mount began, or 0 once it is late. */
+	int64_t mount_began_ns; /* When fs_mount began, or 0 once the delay was reported. */
 	/* A descriptor of the mount point directory that the mount hides, or -1. */
-	int below_fd;
+	int hidden_dir_fd;
 	struct error why;
 };
 
@@ -195,7 +195,7 @@ static int prepare_data(struct daemon *d)
 	if (access(path, R_OK | W_OK | X_OK) != 0)
 		return error_fail(&d->why, -errno, "DATA %s is not writable: %s", path,
 				  strerror(errno));
-	if (geteuid() == 0 && st.st_uid != 0 && getenv("SUDO_UID"))
+	if (geteuid() == 0 && st.st_uid != 0 && getenv("SUDO_UID")) /* Started by sudo. */
 		log_warn("DATA %s belongs to user %u, so root can't start this node at boot: "
 			 "chown it to root",
 			 path, (unsigned)st.st_uid);
@@ -332,7 +332,7 @@ static void daemon_ready(void *ctx)
 	daemonize_ready(&d->background);
 }
 
-/* Detaches the disconnected mount that a restart within this process has left, if any. */
+/* Has mountpoint_check detach the disconnected mount, if any, that an in-process restart left. */
 static int clear_dead_mount(struct daemon *d, struct error *why)
 {
 	char real[PATH_MAX];
@@ -347,15 +347,15 @@ static int clear_dead_mount(struct daemon *d, struct error *why)
 static int replace_mount(struct daemon *d, const struct fs_config *config)
 {
 	if (!d->dead_mount)
-		d->below_fd =
+		d->hidden_dir_fd =
 			d->kept ? -1 : open(d->mountpoint, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	bool protected = d->dead_mount && immutable_set(d->below_fd);
+	bool protected = d->dead_mount && immutable_set(d->hidden_dir_fd);
 	int error = clear_dead_mount(d, &d->why);
 
 	if (!error)
 		error = fs_mount(d->store, config, &d->fs, &d->why);
 	if (protected)
-		immutable_clear(d->below_fd);
+		immutable_clear(d->hidden_dir_fd);
 	return error;
 }
 
@@ -372,12 +372,13 @@ static bool mount_cancelled(void *ctx)
 {
 	struct daemon *d = ctx;
 
-	if (d->mounting_ns && clock_mono_ns() - d->mounting_ns >= d->options.store.timeout_ns) {
+	if (d->mount_began_ns &&
+	    clock_mono_ns() - d->mount_began_ns >= d->options.store.timeout_ns) {
 		fprintf(stderr,
 			"tallyfs: %s is waiting for this node to regain revisions that it served "
 			"before: start the other members, or free space if DATA is full\n",
 			d->mountpoint);
-		d->mounting_ns = 0;
+		d->mount_began_ns = 0;
 		daemonize_ready(&d->background);
 	}
 	return catch_up_cancelled(&d->background, &d->stop_signals);
@@ -411,7 +412,7 @@ static int daemon_mount(struct daemon *d)
 	};
 
 	options_mount_words(o, d->mount_words);
-	d->mounting_ns = clock_mono_ns();
+	d->mount_began_ns = clock_mono_ns();
 	int error = replace_mount(d, &config);
 	if (!error) {
 		d->device = fs_device(d->fs);
@@ -432,7 +433,7 @@ static int daemon_open_store(struct daemon *d, const struct store_config *config
 	while (error == -EBUSY && pidfile_wait_for_exit(&tries))
 		error = store_open(config, &d->store, &d->why);
 	if (!error) {
-		fs_check_kept_mount(d->store);
+		fs_check_kept_mount(d->store); /* Refuse a kept mount that is ahead of DATA. */
 		pidfile_write(d->data, 0, "");
 	} else if (error == -EBUSY) {
 		pidfile_describe_owner(d->data, &d->why);
@@ -448,15 +449,15 @@ static void write_metrics(void *ctx, struct writer *out)
 }
 
 /* Starts the metrics server and systemd notifications, which work while the node catches up. */
-static int start_reporting(struct daemon *d, const char *own)
+static int start_reporting(struct daemon *d, const char *own_host_port)
 {
 	const struct options *o = &d->options;
 	char whole[HOST_BYTES];
-	/* As in etcd=, :PORT means the member's address, or else loopback, but never all. */
-	const bool derived =
-		o->metrics[0] == ':' && host_port_join(own, o->metrics, whole, sizeof(whole)) == 0;
+	/* metrics=:PORT takes this node's own host (own_address), and never a wildcard. */
+	const bool port_only = o->metrics[0] == ':' &&
+			       host_port_join(own_host_port, o->metrics, whole, sizeof(whole)) == 0;
 	const struct http_config port = {
-		.address = derived ? whole : o->metrics, .pages = &d->pages, .pages_only = true};
+		.address = port_only ? whole : o->metrics, .pages = &d->pages, .pages_only = true};
 
 	d->readiness.store = d->store;
 	d->readiness.needs_quorum = !o->store.serial;
@@ -473,7 +474,7 @@ static void on_disk_rollback(void *ctx)
 {
 	struct daemon *d = ctx;
 
-	d->went_back = true;
+	d->rolled_back = true;
 	kill(getpid(), SIGNAL_RESTART);
 }
 
@@ -490,12 +491,13 @@ static void prepare_joins(struct daemon *d, struct store_config *config)
 		.secret_file = d->secret_file,
 		.mountpoint = o->nomount ? o->inherited.mountpoint : d->mountpoint,
 		.options = o->inherited.list});
-	config->other_message = join_server_knock;
-	config->other_request = join_server_knock_mirror;
+	config->other_message = join_server_knock;        /* New members ask on the Raft port. */
+	config->other_request = join_server_knock_mirror; /* New mirrors ask on client=. */
 	config->other_ctx = d->join;
 }
 
-/* Loads secret= (a keyring on a mirror), and starts the thread that reloads it on SIGHUP. */
+/* Loads secret=, and starts the thread that reloads it on SIGHUP. On a mirror (a node with
+ * upstreams), the file is a keyring. A member derives its keyring from the cluster's key. */
 static int load_keys(struct daemon *d)
 {
 	if (!d->secret_file[0])
@@ -517,7 +519,7 @@ static bool start_cancelled(void *ctx)
 	return catch_up_cancelled(&d->background, &d->stop_signals);
 }
 
-/* Returns the member address of this node, or "". It is in `address`. */
+/* Returns, in `address`, this node's Raft address from DATA, or else from cluster=, or else "". */
 static const char *member_address(const struct daemon *d, char address[STORE_ADDRESS_MAX])
 {
 	const struct options *o = &d->options;
@@ -584,7 +586,7 @@ static int daemon_start(struct daemon *d)
 	if (!error && d->join)
 		join_server_start(d->join, d->store);
 	if (!error)
-		store_settle(d->store);
+		store_settle(d->store); /* Wait until the log is replayed. */
 	/* Serve clients before the mount, so that tallyctl can show the progress of catching up. */
 	if (!error)
 		error = endpoint_start(d->store, d->data,
@@ -672,7 +674,7 @@ static void free_fs_or_exit(struct daemon *d)
 		"a program keeps a directory or file of the old mount locked: the node has stopped "
 		"and can be started again, but this process remains until that program exits");
 	close_range(0, ~0u, 0);
-	_exit(d->went_back ? 1 : 0);
+	_exit(d->rolled_back ? 1 : 0);
 }
 
 /* Stops and frees all that daemon_start has started, even if that failed halfway. */
@@ -680,14 +682,14 @@ static void daemon_stop(struct daemon *d)
 {
 	notify_stop(&d->notify);
 	http_server_stop(d->metrics);
-	bool blocked = d->fs && !fs_unmount(d->fs);
+	bool thread_stuck = d->fs && !fs_unmount(d->fs);
 	http_server_stop(d->etcd);
 	endpoint_stop(d->endpoint);
 	join_server_stop(d->join);
 	if (d->store)
 		store_stop(d->store);
 	/* A thread is stuck in the kept mount until the next daemon serves it, so exit now. */
-	if (blocked) {
+	if (thread_stuck) {
 		mvcc_flush(store_mvcc(d->store));
 		_exit(0);
 	}
@@ -741,7 +743,8 @@ static bool should_restart(const struct daemon *d)
 {
 	sigset_t pending;
 
-	return d->went_back && sigpending(&pending) == 0 && !sigismember(&pending, SIGNAL_RESTART);
+	return d->rolled_back && sigpending(&pending) == 0 &&
+	       !sigismember(&pending, SIGNAL_RESTART);
 }
 
 /* Clears the state that daemon_stop has freed, so that the daemon can start again. */
@@ -757,7 +760,7 @@ static void daemon_reset(struct daemon *d)
 	d->join = NULL;
 	d->fs = NULL;
 	d->device = 0;
-	d->went_back = false;
+	d->rolled_back = false;
 	memset(&d->rekey, 0, sizeof(d->rekey));
 	memset(&d->readiness, 0, sizeof(d->readiness));
 	memset(&d->notify, 0, sizeof(d->notify));
@@ -853,7 +856,7 @@ int main(int argc, char **argv)
 	limit_free_memory(d.options.store.upstreams_count > 0);
 	poison_watch(); /* On a crash, log which Raft entry was being applied. */
 	block_signals(&d);
-	setup_child_watch(d.options.setup_pid);
+	setup_child_watch(d.options.setup_pid); /* Reap what `tallyctl init` or `join` forked. */
 	users_start(); /* Load user names, which must follow the last fork. */
 	error = daemon_run(&d, argc, argv);
 	if (error)

@@ -50,7 +50,7 @@ static void *notify_run(void *ctx)
 		snprintf(text, sizeof(text), "%sSTATUS=%s\n", ready ? "READY=1\n" : "",
 			 ready ? "" : why);
 		int error = strcmp(text, sent) != 0 ? notify_send(n->socket_name, text) : 0;
-		if (error == -EAGAIN)
+		if (error == -EAGAIN) /* systemd's socket is full: send it again. */
 			continue;
 		if (error)
 			log_error("cannot notify systemd at %s: %s", n->socket_name,

@@ -1,5 +1,5 @@
-/* The table of mount options, and their parsers. An option's "kind" is the set_* function that
- * validates its value and stores it in struct options. */
+/* The table of mount options. An option's "kind" is the set_* function that validates its `value`
+ * (NULL without a "=") and stores it at r->offset in struct options. It returns 0 or -EINVAL. */
 #include "cmd/tallyfs/option_table.h"
 
 #include "base/assertion.h"
@@ -122,7 +122,7 @@ static int set_duration_or_off(struct options *o, const struct option_rule *r, c
 {
 	if (value && duration_parse(value, field_of(o, r, sizeof(int64_t))) == 0)
 		return 0;
-	return set_duration(o, r, value, why);
+	return set_duration(o, r, value, why); /* Only for its error message. */
 }
 
 /* Parses a Raft timer, from 1ms to 1h, and stores it in milliseconds. */
@@ -250,6 +250,7 @@ static int set_mirror(struct options *o, const struct option_rule *r, const char
 	return error;
 }
 
+/* Stores HOST[:PORT], where r->port is the default port, or a bare :PORT. */
 static int set_address(struct options *o, const struct option_rule *r, const char *value,
 		       struct error *why)
 {
@@ -317,7 +318,7 @@ static int set_retain(struct options *o, const struct option_rule *r, const char
 				  value);
 	o->store.retain_ns = ns;
 	o->store.retain_revisions = revisions;
-	o->store.retain_extra = false;
+	o->store.retain_extra = false; /* Only the default keeps older history too. */
 	return 0;
 }
 
@@ -346,6 +347,7 @@ static int set_max_read(struct options *o, const struct option_rule *r, const ch
 	return 0;
 }
 
+/* Sets the character that replaces the @ in names such as app@-1 and @status. */
 static int set_rev_mark(struct options *o, const struct option_rule *r, const char *value,
 			struct error *why)
 {

@@ -1,4 +1,4 @@
-/* A thread that reloads the secret file on SIGHUP. */
+/* A thread that reloads the secret file on SIGHUP: `secret` on a member, or else `keyring`. */
 #include "cmd/tallyfs/rekey.h"
 
 #include "base/error.h"
@@ -53,7 +53,7 @@ void rekey_stop(struct rekey *r)
 	if (!r->runs)
 		return;
 	atomic_store(&r->over, true);
-	pthread_kill(r->thread, SIGHUP);
+	pthread_kill(r->thread, SIGHUP); /* Wakes it from sigwait. */
 	pthread_join(r->thread, NULL);
 	r->runs = false;
 }

@@ -1,4 +1,4 @@
-/* Implements `mount -o remount` for a running tallyfs mount. */
+/* Implements `mount -o remount`, which may change only the flags of the kernel, such as ro. */
 #include "cmd/tallyfs/remount.h"
 
 #include "base/log.h"

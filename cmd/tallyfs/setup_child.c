@@ -12,8 +12,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* tallyctl's exit status for a timeout. The daemon stays up, as the cluster may need its vote. */
-#define NO_ANSWER 3
+/* tallyctl's exit status for a timeout. */
+#define EXIT_TIMEOUT 3
 
 static atomic_bool refused;
 
@@ -24,7 +24,7 @@ static void *setup_child_reap(void *pid)
 
 	while (waitpid((pid_t)(intptr_t)pid, &status, 0) < 0 && errno == EINTR)
 		;
-	if (!WIFEXITED(status) || WEXITSTATUS(status) == 0 || WEXITSTATUS(status) == NO_ANSWER)
+	if (!WIFEXITED(status) || WEXITSTATUS(status) == 0 || WEXITSTATUS(status) == EXIT_TIMEOUT)
 		return NULL;
 	refused = true;
 	kill(getpid(), SIGTERM);

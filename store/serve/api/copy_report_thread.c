@@ -1,7 +1,7 @@
 /* Reads DATA/watchers, where each copy (an adopted path or an `on-change`) keeps a status file, and
  * passes the results to the node's table (store/mirroring/fleet). A copy locks its file, so a
- * file without a lock belongs to a process that has died. A member also reports each copy that it
- * should follow according to its definition, but that has no file. */
+ * file without a lock belongs to a process that has died. A member also reports each copy that has
+ * no file, although its definition (the stored options of `tallyctl adopt`) lists this member. */
 #include "store/serve/api/copy_report_thread.h"
 
 #include "base/alloc.h"
@@ -28,7 +28,7 @@
 
 /* The poll finds copies that have died, and all changes if inotify is unavailable. */
 #define PAUSE_MS 250
-/* This many inotify events in a row cause a reading. Each full pause allows one more. */
+/* inotify is ignored after this many events in a row. Each quiet PAUSE_MS allows one more. */
 #define BURST_MAX 8
 /* A read can overlap a write, and then fails the checksum. */
 #define READS_MAX 3
@@ -79,35 +79,37 @@ struct reports {
 	size_t count, capacity;
 };
 
-static void reports_add(struct reports *all, const struct copy_report *w)
+static void reports_add(struct reports *all, const struct copy_report *report)
 {
 	ARRAY_RESERVE(all->list, all->capacity, all->count + 1);
-	all->list[all->count++] = *w;
+	all->list[all->count++] = *report;
 }
 
-/* Reports the copy that `r` defines as missing, if it lists this member and has no report. Reading
- * the small record costs less than reading the copy's status file, so nothing is cached. */
+/* Reports the copy that the definition `r` describes as missing, if `r` lists this member and no
+ * report has the copy's name (report.path). Returns nonzero to stop, once the list is full. */
 static int report_if_missing(void *ctx, const struct record *r)
 {
 	struct reports *all = ctx;
-	struct copy_report w = {.outcome = COPY_REPORT_MISSING, .kind = COPY_KIND_ADOPTED};
+	struct copy_report report = {.outcome = COPY_REPORT_MISSING, .kind = COPY_KIND_ADOPTED};
 	char *text = definition_read(store_mvcc(all->store), r), path[PATH_MAX] = "";
-	struct span own;
+	struct span member_lines;
 	bool missing =
-		text && definition_member_lines(text, store_settings(all->store)->name, &own) &&
-		definition_value(definition_common_lines(text), "name", w.path, sizeof(w.path));
+		text &&
+		definition_member_lines(text, store_settings(all->store)->name, &member_lines) &&
+		definition_value(definition_common_lines(text), "name", report.path,
+				 sizeof(report.path));
 
 	for (size_t i = 0; missing && i < all->count; i++)
 		missing = all->list[i].kind == COPY_KIND_ON_CHANGE ||
-			  strcmp(all->list[i].path, w.path);
-	if (missing && !definition_value(own, "path", path, sizeof(path)))
+			  strcmp(all->list[i].path, report.path);
+	if (missing && !definition_value(member_lines, "path", path, sizeof(path)))
 		definition_value(definition_common_lines(text), "path", path, sizeof(path));
-	snprintf(w.message, sizeof(w.message),
+	snprintf(report.message, sizeof(report.message),
 		 "this member should follow %.100s: run tallyctl join there, or adopt or unadopt "
 		 "that path",
 		 path);
 	if (missing)
-		reports_add(all, &w);
+		reports_add(all, &report);
 	free(text);
 	return all->count >= COPY_REPORTS_MAX;
 }
@@ -117,13 +119,13 @@ static bool read_reports(const struct copy_report_thread *t, struct copy_reports
 {
 	DIR *dir = opendir(t->directory);
 	struct reports all = {.store = t->store};
-	struct copy_report w;
+	struct copy_report report;
 
 	if (!dir && errno != ENOENT)
 		return false;
 	for (const struct dirent *e; dir && all.count < COPY_REPORTS_MAX && (e = readdir(dir));)
-		if (e->d_name[0] != '.' && read_report(t, dir, e->d_name, &w))
-			reports_add(&all, &w);
+		if (e->d_name[0] != '.' && read_report(t, dir, e->d_name, &report))
+			reports_add(&all, &report);
 	if (!store_mirror(t->store) && store_readable(t->store) == 0)
 		tree_each(store_mvcc(t->store), span_of_string(DEFINITIONS_DIR), (struct span){0},
 			  MVCC_NEWEST, report_if_missing, &all);
@@ -135,7 +137,7 @@ static bool read_reports(const struct copy_report_thread *t, struct copy_reports
 /* Waits for a reason to read the directory again. Returns false if the thread must end. */
 static bool copy_report_thread_wait(struct copy_report_thread *t)
 {
-	enum { STOP, QUESTION, CHANGE, COUNT };
+	enum { STOP, REREAD_REQUEST, CHANGE, COUNT };
 	struct pollfd fds[] = {{.fd = t->stop_fd, .events = POLLIN},
 			       {.fd = store_copy_reports_fd(t->store), .events = POLLIN},
 			       {.fd = t->burst < BURST_MAX ? t->inotify_fd : -1, .events = POLLIN}};
@@ -145,7 +147,8 @@ static bool copy_report_thread_wait(struct copy_report_thread *t)
 		t->burst--;
 	if (fds[CHANGE].revents && read(t->inotify_fd, events, sizeof(events)) > 0)
 		t->burst++;
-	if (fds[QUESTION].revents && eventfd_read(fds[QUESTION].fd, &(eventfd_t){0}) == 0)
+	if (fds[REREAD_REQUEST].revents &&
+	    eventfd_read(fds[REREAD_REQUEST].fd, &(eventfd_t){0}) == 0)
 		t->burst = 0;
 	return !fds[STOP].revents;
 }
@@ -158,29 +161,30 @@ static void *copy_report_thread_run(void *ctx)
 	struct fleet *fleet = store_fleet(t->store);
 	struct fleet_reporter *reporter = NULL;
 	struct copy_reports own = {0};
-	char stamp[DATADIR_PATH_BYTES];
+	char backup_stamp[DATADIR_PATH_BYTES];
 	struct stat file;
 
-	datadir_path(store_settings(t->store)->data, DATADIR_LAST_BACKUP, stamp);
+	datadir_path(store_settings(t->store)->data, DATADIR_LAST_BACKUP, backup_stamp);
 	do {
-		if (stat(stamp, &file) == 0)
+		if (stat(backup_stamp, &file) == 0)
 			store_set_backup_time(t->store, (uint64_t)file.st_mtime);
 		const int64_t began_ns = clock_mono_ns();
-		const uint32_t before = fleet_cursor_of(&own);
-		const bool used = read_reports(t, &own);
-		const bool changed = fleet_cursor_of(&own) != before;
-		if (used && t->inotify_fd < 0)
+		const uint32_t old_checksum = fleet_cursor_of(&own);
+		const bool has_directory = read_reports(t, &own);
+		const bool changed = fleet_cursor_of(&own) != old_checksum;
+		if (has_directory && t->inotify_fd < 0)
 			t->inotify_fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
-		if (used)
+		if (has_directory)
 			inotify_add_watch(t->inotify_fd, t->directory, IN_MODIFY | IN_DELETE);
-		/* `publish --wait` dates a mirror's list by its newest entry, so the others must
-		 * not be older. */
+		/* Read again: `publish --wait` dates the whole list by its newest entry, so no
+		 * entry may have been read before that one was written. */
 		if (changed && store_mirror(t->store))
 			read_reports(t, &own);
 		store_set_copy_reports(t->store, &own, began_ns);
 		if (changed && reporter)
 			reporter_wake(reporter);
-		if (!reporter && store_mirror(t->store) && (used || !fleet_is_empty(fleet)))
+		if (!reporter && store_mirror(t->store) &&
+		    (has_directory || !fleet_is_empty(fleet)))
 			reporter = reporter_start(store_mirror(t->store), fleet);
 	} while (copy_report_thread_wait(t));
 	if (t->inotify_fd >= 0)

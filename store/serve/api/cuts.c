@@ -17,6 +17,7 @@
 
 #define NAME_BYTES_MAX 200u /* A message shortens longer paths. */
 
+/* Adds the encoded cuts at or below `path` (empty for all) to `out`, as the value of one kv. */
 void handler_add_cuts(struct store *s, struct span path, struct answer *out)
 {
 	struct writer cuts = {0};
@@ -45,6 +46,7 @@ static unsigned find_last_cut(struct span cuts, uint64_t rev, struct cut *out)
 	return count;
 }
 
+/* Returns true, with a refusal in `out`, if a cut can explain why `path` can't be read at `rev`. */
 bool handler_refuses_cut(struct mvcc *m, struct span path, uint64_t rev, struct answer *out)
 {
 	char names[CUT_TEXT_BYTES], others[48] = "";
@@ -72,6 +74,8 @@ bool handler_refuses_cut(struct mvcc *m, struct span path, uint64_t rev, struct 
 	return count > 0;
 }
 
+/* Returns true, with a refusal in `out`, if a draft needs history before `revision`. A draft with
+ * undo_ns is the pending rollback of an unconfirmed publish, which made d->revision + 1. */
 bool handler_refuses_draft(struct store *s, uint64_t revision, struct answer *out)
 {
 	struct drafts drafts;
@@ -98,7 +102,7 @@ bool handler_refuses_draft(struct store *s, uint64_t revision, struct answer *ou
 	return out->head.error != 0;
 }
 
-static bool refuses_mixed_cluster(struct store *s, struct answer *out)
+static bool refuses_old_members(struct store *s, struct answer *out)
 {
 	if (store_format(s) >= MVCC_FORMAT_10)
 		return false;
@@ -126,7 +130,8 @@ static void refuse_cut(struct store *s, const struct rpc_request *r, int error, 
 		answer_refuse(out, error, "compact: %s", handler_error_text(error));
 }
 
-/* Lists a name while there is space. Names that remain get more, as the user must act on them. */
+/* Counts a name that loses versions, and lists it if it fits. A name outside the path that keeps a
+ * copy of the data (`remains`) may use a second page, because the user must act on it. */
 static void plan_add_name(void *ctx, const struct cut_name *n)
 {
 	struct answer *out = ctx;
@@ -149,7 +154,7 @@ void handler_cut_plan(struct store *s, const struct rpc_request *r, struct answe
 	struct mvcc *m = store_mvcc(s);
 	int error;
 
-	if (refuses_mixed_cluster(s, out) || handler_refuses_lost(s, r->rev, out))
+	if (refuses_old_members(s, out) || handler_refuses_lost(s, r->rev, out))
 		return;
 	if (r->rev == 0 || !command_key_valid(r->key))
 		error = -EINVAL;
@@ -168,7 +173,7 @@ int handler_cut_command(struct store *s, const struct rpc_request *r, struct com
 {
 	if (r->cuts.size == 0 || r->cuts.size > CUTS_BYTES_MAX)
 		refuse_cut(s, r, -EINVAL, out);
-	else if (!refuses_mixed_cluster(s, out))
+	else if (!refuses_old_members(s, out))
 		handler_refuses_lost(s, r->rev, out);
 	c->type = COMMAND_CUT;
 	c->value = r->cuts;

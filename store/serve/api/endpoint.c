@@ -39,7 +39,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define LISTENERS_MAX 2
+enum { UNIX_LISTENER, TCP_LISTENER, LISTENERS_MAX }; /* The indexes of endpoint.listeners. */
 #define RECEIVE_BATCH 64
 #define POLL_MS 1000
 #define BIND_PAUSE_NS NS_PER_S
@@ -80,7 +80,7 @@ struct endpoint {
 	 * is too long. Otherwise -1. */
 	int dir_fd;
 	char socket_path[ADDRESS_URL_MAX];
-	int64_t bind_ns; /* When to retry creating the unix socket, or 0 if it exists. */
+	int64_t rebind_ns; /* When to retry creating the unix socket, or 0 if it exists. */
 	int wake_fd;
 	pthread_t thread;
 	struct hooks hooks;
@@ -122,13 +122,13 @@ static void endpoint_wake(struct endpoint *e)
 /* Runs on a thread of the store. It only queues the finished request for the endpoint thread. */
 static void pending_completed(struct store_op *op)
 {
-	struct pending_request *w = (struct pending_request *)op;
-	struct endpoint *e = w->endpoint;
+	struct pending_request *req = (struct pending_request *)op;
+	struct endpoint *e = req->endpoint;
 
 	pthread_mutex_lock(&e->lock);
 	bool first = STAILQ_EMPTY(&e->completed);
-	w->completed = true;
-	STAILQ_INSERT_TAIL(&e->completed, w, completed_link);
+	req->completed = true;
+	STAILQ_INSERT_TAIL(&e->completed, req, completed_link);
 	/* Wake the endpoint thread before unlocking, because the endpoint may be freed right after
 	 * the unlock. */
 	if (first)
@@ -169,33 +169,33 @@ static void send_response(struct endpoint *e, struct pending_request *incoming)
 static struct pending_request *pending_request_add(struct endpoint *e,
 						   const struct pending_request *from)
 {
-	struct pending_request *w = xmalloc(sizeof(*w));
+	struct pending_request *req = xmalloc(sizeof(*req));
 
-	*w = *from;
-	w->op.done = pending_completed;
-	w->endpoint = e;
-	LIST_INSERT_HEAD(&e->pending, w, link);
-	return w;
+	*req = *from;
+	req->op.done = pending_completed;
+	req->endpoint = e;
+	LIST_INSERT_HEAD(&e->pending, req, link);
+	return req;
 }
 
-static void pending_request_remove(struct pending_request *w)
+static void pending_request_remove(struct pending_request *req)
 {
-	LIST_REMOVE(w, link);
-	listener_message_free(w->message);
-	writer_free(&w->op.result.reply);
-	free(w->deferred);
-	free(w);
+	LIST_REMOVE(req, link);
+	listener_message_free(req->message);
+	writer_free(&req->op.result.reply);
+	free(req->deferred);
+	free(req);
 }
 
-/* Refuses a watch that continues after a revision that a restore has lost, and returns true. A
- * watch may start at the leap itself. As after a compaction, the answer says where to resume. */
+/* Refuses a watch that continues after a revision that a restore has lost, and returns true. The
+ * leap is the revision at which the restored store resumed counting; a watch may start there. */
 static bool refuse_lost_watch(struct store *s, uint64_t from, struct answer *out)
 {
 	struct mvcc *m = store_mvcc(s);
 
 	if (!mvcc_is_lost(m, from) || !handler_refuses_lost(s, from - 1, out))
 		return false;
-	/* The leap has no events, and the client reads the files at the previous revision. */
+	/* Tell the client where to resume. The leap itself has no events. */
 	out->head.revision = mvcc_last_leap(m) + 1;
 	return true;
 }
@@ -204,34 +204,35 @@ static bool refuse_lost_watch(struct store *s, uint64_t from, struct answer *out
  * ready. */
 static bool start_long_poll(struct endpoint *e, struct pending_request *incoming)
 {
-	struct long_polls *ws = &e->long_polls;
-	struct long_poll w;
+	struct long_polls *polls = &e->long_polls;
+	struct long_poll watch;
 	int64_t now_ns = incoming->call.began_ns;
 
 	if (handler_read_blocked(e->store, &incoming->request, &e->answer) ||
 	    refuse_lost_watch(e->store, incoming->request.rev, &e->answer) ||
-	    !long_poll_begin(ws, &w, &incoming->request, now_ns, &e->answer))
+	    !long_poll_begin(polls, &watch, &incoming->request, now_ns, &e->answer))
 		return false;
-	if (long_poll_answer(ws, &w, now_ns, &e->answer)) {
-		long_poll_end(ws, &w);
+	if (long_poll_answer(polls, &watch, now_ns, &e->answer)) {
+		long_poll_end(polls, &watch);
 		return false;
 	}
 	struct pending_request *parked = xmalloc(sizeof(*parked));
 	*parked = *incoming;
-	parked->long_poll = w;
-	long_poll_wait(ws, &parked->long_poll);
+	parked->long_poll = watch;
+	long_poll_wait(polls, &parked->long_poll);
 	return true;
 }
 
 /* Sends the response to a WATCH request that has been waiting, and frees the request. */
-static void watch_answered(void *ctx, struct long_poll *w)
+static void watch_answered(void *ctx, struct long_poll *watch)
 {
 	struct endpoint *e = ctx;
 	struct pending_request *parked =
-		(struct pending_request *)((char *)w - offsetof(struct pending_request, long_poll));
+		(struct pending_request *)((char *)watch -
+					   offsetof(struct pending_request, long_poll));
 
 	send_response(e, parked);
-	long_poll_end(&e->long_polls, w);
+	long_poll_end(&e->long_polls, watch);
 	listener_message_free(parked->message);
 	free(parked);
 }
@@ -249,39 +250,39 @@ static bool submit_member_change(struct endpoint *e, struct pending_request *inc
 
 /* Limits how long a health check waits for its read barrier. A node without a quorum can then
  * report that problem before tallyctl times out. */
-static void limit_health_wait(struct endpoint *e, struct pending_request *w)
+static void limit_health_wait(struct endpoint *e, struct pending_request *req)
 {
 	pthread_mutex_lock(&e->lock);
-	if (!w->completed)
-		store_interrupt(e->store, &w->op, w->call.began_ns + HEALTH_WAIT_NS);
+	if (!req->completed)
+		store_interrupt(e->store, &req->op, req->call.began_ns + HEALTH_WAIT_NS);
 	pthread_mutex_unlock(&e->lock);
 }
 
 /* Submits a write to the store. A node that has never caught up first passes a read barrier, to
  * learn the cluster's command format and free space. */
-static void submit_write(struct endpoint *e, struct pending_request *w, const struct command *c)
+static void submit_write(struct endpoint *e, struct pending_request *req, const struct command *c)
 {
 	if (store_complete(e->store)) {
-		store_submit(e->store, c, &w->op);
+		store_submit(e->store, c, &req->op);
 		return;
 	}
-	w->deferred = xmalloc(sizeof(*c));
-	*w->deferred = *c;
-	store_barrier(e->store, &w->op);
+	req->deferred = xmalloc(sizeof(*c));
+	*req->deferred = *c;
+	store_barrier(e->store, &req->op);
 }
 
 /* Submits a write that submit_write has postponed until after a read barrier. */
-static void submit_deferred(struct endpoint *e, struct pending_request *w)
+static void submit_deferred(struct endpoint *e, struct pending_request *req)
 {
-	w->op = (struct store_op){.done = pending_completed};
-	w->completed = false;
-	store_submit(e->store, w->deferred, &w->op);
-	free(w->deferred);
-	w->deferred = NULL;
+	req->op = (struct store_op){.done = pending_completed};
+	req->completed = false;
+	store_submit(e->store, req->deferred, &req->op);
+	free(req->deferred);
+	req->deferred = NULL;
 }
 
-/* Starts a write. On the unix socket (listener 0), the claimed author is verified first. Returns
- * false if the request is refused, with the reason in e->answer. */
+/* Starts a write. On the unix socket, the claimed author is verified first. Returns false if the
+ * request is refused, with the reason in e->answer. */
 static bool start_write(struct endpoint *e, struct pending_request *incoming)
 {
 	struct command c;
@@ -290,22 +291,22 @@ static bool start_write(struct endpoint *e, struct pending_request *incoming)
 		return submit_member_change(e, incoming);
 	if (handler_command(e->store, &incoming->request, &c, &e->answer))
 		return false;
-	if (incoming->listener == &e->listeners[0])
+	if (incoming->listener == &e->listeners[UNIX_LISTENER])
 		local_author_check(e->socket_path, &e->local_client_fd, &c.author);
 	submit_write(e, pending_request_add(e, incoming), &c);
 	return true;
 }
 
-/* Starts a health check. A known problem is reported immediately, without a read barrier. The
- * barrier would wait for a quorum, or for the node to catch up. */
+/* Starts a health check, and returns true if it waits for a read barrier. A known problem is
+ * reported immediately, because the barrier would wait for a quorum, or for catching up. */
 static bool start_health_check(struct endpoint *e, struct pending_request *incoming)
 {
 	handler_read(e->store, &incoming->request, &e->answer);
 	if (e->answer.head.error || !store_complete(e->store))
 		return false;
-	struct pending_request *w = pending_request_add(e, incoming);
-	store_barrier(e->store, &w->op);
-	limit_health_wait(e, w);
+	struct pending_request *req = pending_request_add(e, incoming);
+	store_barrier(e->store, &req->op);
+	limit_health_wait(e, req);
 	return true;
 }
 
@@ -348,10 +349,10 @@ static bool start_read(struct endpoint *e, struct pending_request *incoming)
 		answer_status(e, r);
 		return false;
 	case REQUEST_FLEET:
-		/* This node's own table of mirrors is read below. */
+		/* Wait for another member's table of mirrors, or for fresh reports of copies. */
 		if (r->member_id == 0 &&
 		    (!(r->cursor & FLEET_CURSOR_FRESH) || store_mirror(e->store)))
-			break;
+			break; /* This node's own table is read below. */
 		store_fleet_ask(e->store, r->member_id, (uint32_t)r->cursor,
 				&pending_request_add(e, incoming)->op);
 		return true;
@@ -415,7 +416,7 @@ static void join_parts(struct endpoint *e, struct pending_request *incoming)
 	writer_free(&parts);
 }
 
-/* Answers a machine that joins with a mirror's token. Returns false for any other message. */
+/* Answers a joining mirror through the join server's callback. Returns false for other messages. */
 static bool answer_mirror_join(struct endpoint *e, struct pending_request *incoming)
 {
 	const struct store_config *config = store_settings(e->store);
@@ -432,9 +433,8 @@ static bool answer_mirror_join(struct endpoint *e, struct pending_request *incom
 static bool authenticate_request(struct endpoint *e, struct pending_request *incoming, size_t size)
 {
 	incoming->body = (struct span){incoming->message, size};
-	/* The first listener is the unix socket. Its messages are not authenticated, because the
-	 * socket's file mode is the only access check. */
-	if (incoming->listener == &e->listeners[0])
+	/* On the unix socket, the file mode is the only access check. */
+	if (incoming->listener == &e->listeners[UNIX_LISTENER])
 		return true;
 	if (answer_mirror_join(e, incoming))
 		return false;
@@ -485,42 +485,43 @@ static void answer_completed(struct endpoint *e)
 
 	(void)!read(e->wake_fd, &count, sizeof(count));
 	pthread_mutex_lock(&e->lock);
-	struct pending_request *w = STAILQ_FIRST(&e->completed);
+	struct pending_request *req = STAILQ_FIRST(&e->completed);
 	STAILQ_INIT(&e->completed);
 	pthread_mutex_unlock(&e->lock);
-	while (w) {
-		struct pending_request *next = STAILQ_NEXT(w, completed_link);
-		int error = w->op.result.error;
-		if (w->deferred && !error) {
-			submit_deferred(e, w);
-			w = next;
+	while (req) {
+		struct pending_request *next = STAILQ_NEXT(req, completed_link);
+		int error = req->op.result.error;
+		if (req->deferred && !error) {
+			submit_deferred(e, req);
+			req = next;
 			continue;
 		}
 		/* The endpoint interrupts a health check that takes too long, and any request when
 		 * the node stops. */
 		if (error == -EINTR)
-			w->op.result.error =
-				w->request.type == REQUEST_HEALTH ? -ETIMEDOUT : -ESHUTDOWN;
+			req->op.result.error =
+				req->request.type == REQUEST_HEALTH ? -ETIMEDOUT : -ESHUTDOWN;
 		/* This node has failed, but the other members may have received the command. So the
 		 * client must treat the answer like a timeout, and not like a refusal. */
-		if (error == -EIO && w->op.sequence != 0)
+		if (error == -EIO && req->op.sequence != 0) /* It was proposed. */
 			answer_refuse(
 				&e->answer, -ETIMEDOUT,
 				"this node is out of service; the write may still take effect");
 		else
-			handler_done(e->store, &w->request, &w->op.result, &e->answer);
-		send_response(e, w);
-		pending_request_remove(w);
-		w = next;
+			handler_done(e->store, &req->request, &req->op.result, &e->answer);
+		send_response(e, req);
+		pending_request_remove(req);
+		req = next;
 	}
 }
 
 static void cancel_pending(struct endpoint *e)
 {
 	pthread_mutex_lock(&e->lock);
-	for (struct pending_request *w = LIST_FIRST(&e->pending); w; w = LIST_NEXT(w, link)) {
-		if (!w->completed)
-			store_cancel(e->store, &w->op);
+	for (struct pending_request *req = LIST_FIRST(&e->pending); req;
+	     req = LIST_NEXT(req, link)) {
+		if (!req->completed)
+			store_cancel(e->store, &req->op);
 	}
 	pthread_mutex_unlock(&e->lock);
 }
@@ -549,12 +550,12 @@ static int listen_local(struct endpoint *e)
 	char url[sizeof("ipc://") + ADDRESS_URL_MAX];
 
 	snprintf(url, sizeof(url), "ipc://%s", e->socket_path);
-	int rc = listener_open(url, PROTOCOL_MESSAGE_MAX, &e->listeners[0]);
+	int rc = listener_open(url, PROTOCOL_MESSAGE_MAX, &e->listeners[UNIX_LISTENER]);
 	if (rc == 0 && chmod(e->socket_path, 0600) < 0) {
 		rc = -errno;
-		listener_close(&e->listeners[0]);
+		listener_close(&e->listeners[UNIX_LISTENER]);
 	}
-	e->bind_ns = rc ? clock_mono_ns() + BIND_PAUSE_NS : 0;
+	e->rebind_ns = rc ? clock_mono_ns() + BIND_PAUSE_NS : 0;
 	return rc;
 }
 
@@ -565,7 +566,7 @@ static void *endpoint_run(void *ctx)
 	bool stopping = false;
 
 	while (!stopping || !LIST_EMPTY(&e->pending)) {
-		if (e->bind_ns && clock_mono_ns() >= e->bind_ns && listen_local(e) == 0)
+		if (e->rebind_ns && clock_mono_ns() >= e->rebind_ns && listen_local(e) == 0)
 			log_info("the control socket has been created");
 		listen_port_tick(&e->port, clock_mono_ns());
 		struct pollfd fds[1 + LISTENERS_MAX] = {{.fd = e->wake_fd, .events = POLLIN}};
@@ -592,7 +593,8 @@ static void *endpoint_run(void *ctx)
 					watch_answered, e);
 		long_polls_serve(&e->long_polls, clock_mono_ns(), &e->answer, watch_answered, e);
 		if (e->listeners_count == LISTENERS_MAX) /* There is a TCP listener. */
-			conn_limit_enforce(&e->inbound, listener_accepted(&e->listeners[1]),
+			conn_limit_enforce(&e->inbound,
+					   listener_accepted(&e->listeners[TCP_LISTENER]),
 					   clock_mono_ns());
 	}
 	return NULL;
@@ -624,7 +626,8 @@ static int bind_local(struct endpoint *e, const char *data_dir, struct error *wh
 	return 0;
 }
 
-/* The `bind` callback of e->port. */
+/* The `bind` callback of e->port. A "wide" port listens on all addresses, because the configured
+ * one is not available yet. One that is already wide needs no new bind. */
 static int bind_port(void *ctx, const char *numeric, enum port_state state)
 {
 	struct endpoint *e = ctx;
@@ -634,7 +637,8 @@ static int bind_port(void *ctx, const char *numeric, enum port_state state)
 		return 0;
 	snprintf(all, sizeof(all), "%s%s", numeric[0] == '[' ? "[::]" : "0.0.0.0",
 		 strrchr(numeric, ':'));
-	int rc = listener_bind(&e->listeners[1], port_state_is_wide(state) ? all : numeric);
+	int rc = listener_bind(&e->listeners[TCP_LISTENER],
+			       port_state_is_wide(state) ? all : numeric);
 	if (rc == 0)
 		conn_limit_tune_listener(&e->inbound);
 	return rc;
@@ -643,7 +647,8 @@ static int bind_port(void *ctx, const char *numeric, enum port_state state)
 /* Listens on the client= port. A node with keys for mirrors also serves mirrors there (feed). */
 static int listen_tcp(struct endpoint *e, const char *address, bool may_widen)
 {
-	int rc = listener_open(NULL, SEALED_PIECE_MAX + SEALED_OVERHEAD_BYTES, &e->listeners[1]);
+	int rc = listener_open(NULL, SEALED_PIECE_MAX + SEALED_OVERHEAD_BYTES,
+			       &e->listeners[TCP_LISTENER]);
 
 	if (rc)
 		return rc;
@@ -652,28 +657,29 @@ static int listen_tcp(struct endpoint *e, const char *address, bool may_widen)
 		.kind = PORT_CLIENT, .may_widen = may_widen, .bind = bind_port, .ctx = e};
 	if ((rc = listen_port_open(&e->port, address))) {
 		listen_port_close(&e->port);
-		listener_close(&e->listeners[1]);
+		listener_close(&e->listeners[TCP_LISTENER]);
 		return rc;
 	}
 	if (store_settings(e->store)->keyring)
-		e->feed = feed_thread_new(e->store, &e->listeners[1]);
+		e->feed = feed_thread_new(e->store, &e->listeners[TCP_LISTENER]);
 	e->listeners_count++;
 	return 0;
 }
 
-/* Opens the port for the value of client=. With ":PORT", it widens when the member port does. */
+/* Opens the port of client=. A bare ":PORT" takes the host of listen=, or else that of the member
+ * address, in which case the port may become wide. If a ":PORT" fails, that is only a warning. */
 static int bind_tcp(struct endpoint *e, const char *data_dir, const char *address,
 		    struct error *why)
 {
 	const char *listen = store_settings(e->store)->listen;
-	const bool derived = address[0] == ':';
+	const bool port_only = address[0] == ':';
 	char own[STORE_ADDRESS_MAX] = "", whole[STORE_ADDRESS_MAX];
 
-	if (derived)
+	if (port_only)
 		identity_read_address(data_dir, own);
-	int rc = derived ? host_port_join(listen ? listen : own, address, whole, sizeof(whole))
-			 : host_port_parse(address, 0, whole, sizeof(whole));
-	if (rc && !derived)
+	int rc = port_only ? host_port_join(listen ? listen : own, address, whole, sizeof(whole))
+			   : host_port_parse(address, 0, whole, sizeof(whole));
+	if (rc && !port_only)
 		return error_fail(why, rc, "client=%s: not HOST:PORT", address);
 	if (rc == 0 && !store_settings(e->store)->secret && !store_mirror(e->store))
 		return error_fail(
@@ -682,11 +688,11 @@ static int bind_tcp(struct endpoint *e, const char *data_dir, const char *addres
 			"change all files",
 			address);
 	if (rc == 0)
-		rc = listen_tcp(e, whole, derived && !listen);
-	if (rc && derived)
+		rc = listen_tcp(e, whole, port_only && !listen);
+	if (rc && port_only)
 		log_warn("client=%s: cannot listen: %s; this node serves no mirrors", address,
 			 strerror(-rc));
-	if (rc == 0 || derived)
+	if (rc == 0 || port_only)
 		return 0;
 	const char *reason = rc == -EADDRINUSE ? "the port is in use" : strerror(-rc);
 	return error_fail(why, rc, "client=%s: cannot listen: %s", address, reason);
@@ -777,6 +783,7 @@ void endpoint_stop(struct endpoint *e)
 	endpoint_free(e);
 }
 
+/* Publishes the mount's callbacks to the endpoint thread, which uses them once mount_id is set. */
 void endpoint_show_mount(struct endpoint *e, bool (*present)(void *ctx),
 			 void (*losses)(void *ctx, struct writer *out), void *ctx)
 {

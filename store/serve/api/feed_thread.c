@@ -23,13 +23,13 @@
 #define INBOX_BYTES_MAX (8u << 20)
 /* With this many open requests, the thread pauses after each turn. It then takes new requests in
  * batches, and is not woken for each one. */
-#define CROWD_REQUESTS 64u
-#define CROWD_PAUSE_NS NS_PER_MS
+#define BUSY_REQUESTS 64u
+#define BUSY_PAUSE_NS NS_PER_MS
 /* A mirror tells the mirrors below it that it is stale once it has not been current for this long.
  * Otherwise mirrors that follow each other in a circle would never turn to another upstream. */
 #define MIRROR_STALE_NS INT64_C(20000000000)
 /* A member checks this often whether the members have changed. */
-#define MEMBERS_NS INT64_C(250000000)
+#define MEMBERS_CHECK_NS INT64_C(250000000)
 /* A member records new mirrors one by one, with this pause. So even a mirror that invents others
  * adds little to the log. After a failure, the pause is longer. */
 #define RECORD_PAUSE_NS INT64_C(10000000)
@@ -41,7 +41,7 @@ struct feed_thread {
 	struct feed *feed;
 	struct watch_listener watcher;
 	struct store_op barrier;
-	int64_t members_ns; /* The time of the next look at the members. */
+	int64_t members_due_ns; /* The time of the next look at the members. */
 	/* The command that puts the mirror `recorded` into the registry. */
 	struct store_op record;
 	struct fleet_row recorded;
@@ -53,7 +53,7 @@ struct feed_thread {
 	struct writer inbox; /* For each message: its route and its bytes, each with a length. */
 	bool barrier_runs;
 	bool barrier_ended;
-	bool record_runs;
+	bool registering;
 	int64_t record_ns; /* The earliest time of the next record. */
 	bool revised;      /* The store has a new revision. */
 	bool watching;     /* A new revision must wake the thread. */
@@ -125,7 +125,7 @@ static void describe(void *ctx, struct feed_source *out)
 		out->status = FEED_UNAVAILABLE;
 	} else {
 		out->status = FEED_OK;
-		out->keep_from = store_extra_history_end(t->store);
+		out->keep_from = store_extra_history_end(t->store); /* Mirrors compact here. */
 	}
 }
 
@@ -138,6 +138,7 @@ static void send_reply(void *ctx, struct span route, struct span message)
 	listener_reply(t->listener, &to, message, (struct span){NULL, 0});
 }
 
+/* Records a mirror's request in the node's table of mirrors (the fleet). */
 static void on_heard(void *ctx, const struct feed_request *r, const struct grant *g,
 		     const struct exchange *x, enum feed_verdict verdict, int64_t now_ns)
 {
@@ -148,6 +149,7 @@ static void on_heard(void *ctx, const struct feed_request *r, const struct grant
 	fleet_heard(fleet, &(struct fleet_contact){r, g, x->second_secret, refused, now_ns});
 }
 
+/* Records that the revisions in (after, last] skip `paths`, so their mirrors count as current. */
 static void on_quiet(void *ctx, const struct mirror_paths *paths, uint64_t after, uint64_t last)
 {
 	struct feed_thread *t = ctx;
@@ -166,7 +168,7 @@ static void announce_members(struct feed_thread *t, int64_t now_ns)
 	char list[FEED_MEMBERS_BYTES] = "";
 	struct upstreams u;
 
-	t->members_ns = now_ns + MEMBERS_NS;
+	t->members_due_ns = now_ns + MEMBERS_CHECK_NS;
 	upstreams_collect(t->store, &u);
 	qsort(u.addresses, u.count, sizeof(*u.addresses), compare_addresses);
 	for (unsigned i = 0; i < u.count && i < STORE_UPSTREAMS_MAX; i++)
@@ -186,13 +188,13 @@ static void on_registration_done(struct store_op *op)
 	if (settled)
 		fleet_mark_seen(store_fleet(t->store), &t->recorded);
 	pthread_mutex_lock(&t->lock);
-	t->record_runs = false;
+	t->registering = false;
 	t->record_ns = clock_mono_ns() + (settled ? RECORD_PAUSE_NS : RECORD_RETRY_NS);
 	pthread_cond_signal(&t->wake);
 	pthread_mutex_unlock(&t->lock);
 }
 
-/* Puts the mirror t->recorded into the registry. Returns false if it is there already. */
+/* Starts adding the mirror t->recorded to the registry. Returns false if it is there already. */
 static bool begin_registration(struct feed_thread *t)
 {
 	struct writer bytes = {0}, page = {0};
@@ -204,7 +206,7 @@ static bool begin_registration(struct feed_thread *t)
 
 	if (!known) {
 		pthread_mutex_lock(&t->lock);
-		t->record_runs = true;
+		t->registering = true;
 		pthread_mutex_unlock(&t->lock);
 		t->record = (struct store_op){.done = on_registration_done};
 		registry_command(&c, &wanted);
@@ -222,7 +224,7 @@ static int64_t register_next_mirror(struct feed_thread *t, int64_t now_ns)
 	struct fleet *fleet = store_fleet(t->store);
 
 	pthread_mutex_lock(&t->lock);
-	const int64_t due_ns = t->record_runs ? now_ns + RECORD_PAUSE_NS : t->record_ns;
+	const int64_t due_ns = t->registering ? now_ns + RECORD_PAUSE_NS : t->record_ns;
 	pthread_mutex_unlock(&t->lock);
 	if (due_ns > now_ns)
 		return due_ns;
@@ -257,9 +259,9 @@ static bool await_work(struct feed_thread *t, int64_t until_ns, struct writer *m
 	if (t->barrier_ended)
 		feed_barrier_done(t->feed, t->barrier.result.error);
 	t->barrier_ended = t->revised = t->watching = false;
-	const bool goes_on = !t->stopping;
+	const bool keep_running = !t->stopping;
 	pthread_mutex_unlock(&t->lock);
-	return goes_on;
+	return keep_running;
 }
 
 static void *feed_thread_run(void *ctx)
@@ -278,16 +280,15 @@ static void *feed_thread_run(void *ctx)
 				store_count_refused(t->store, REFUSED_UNAUTHENTICATED);
 		}
 		writer_clear(&messages);
-		if (is_member && now_ns >= t->members_ns)
+		if (is_member && now_ns >= t->members_due_ns)
 			announce_members(t, now_ns);
 		until_ns = feed_run(t->feed, now_ns);
 		const int64_t record_ns = is_member ? register_next_mirror(t, now_ns) : INT64_MAX;
 		until_ns = MIN(until_ns, record_ns);
 		if (is_member && feed_open_requests(t->feed) > 0)
-			until_ns = MIN(until_ns, t->members_ns);
-		/* Under load, pause so that requests arrive in batches, not with a wakeup each. */
-		if (feed_open_requests(t->feed) >= CROWD_REQUESTS)
-			nanosleep(&(struct timespec){.tv_nsec = CROWD_PAUSE_NS}, NULL);
+			until_ns = MIN(until_ns, t->members_due_ns);
+		if (feed_open_requests(t->feed) >= BUSY_REQUESTS)
+			nanosleep(&(struct timespec){.tv_nsec = BUSY_PAUSE_NS}, NULL);
 	}
 	/* Send the final member list: this member may be the only one that its mirrors know. */
 	if (is_member) {
@@ -347,7 +348,7 @@ static void end_thread(struct feed_thread *t)
 	store_interrupt(t->store, &t->barrier, clock_mono_ns());
 	store_interrupt(t->store, &t->record, clock_mono_ns());
 	pthread_mutex_lock(&t->lock);
-	while (t->barrier_runs || t->record_runs)
+	while (t->barrier_runs || t->registering)
 		pthread_cond_wait(&t->wake, &t->lock);
 	pthread_mutex_unlock(&t->lock);
 }

@@ -57,7 +57,7 @@ static const struct {
 };
 
 /* Returns true for the two variants that a mirror serves although it refuses their request type:
- * making a secret key (but not a token), and the report on the members. */
+ * making a secret key (with a TTL, it would be a token), and the report on the members. */
 static bool mirror_serves_variant(const struct rpc_request *r)
 {
 	return (r->type == REQUEST_MIRROR_KEY && r->ttl_s == 0) ||
@@ -74,6 +74,7 @@ bool handler_refuses(struct store *s, const struct rpc_request *r, struct answer
 	return true;
 }
 
+/* Makes a read of files serial on a mirror with consistency=serial, unless it asks for a quorum. */
 void handler_mirror_consistency(struct store *s, struct rpc_request *r)
 {
 	if (store_mirror(s) && store_settings(s)->serial &&
@@ -82,9 +83,9 @@ void handler_mirror_consistency(struct store *s, struct rpc_request *r)
 }
 
 /* Returns true if the request reads only revisions that this member has applied. They never change,
- * so a barrier would add nothing. A mirror still asks, because only its upstream can tell that its
- * key is revoked or its history replaced. A plain listing does too: a copy begins each install with
- * one, and takes the answer as proof of a quorum. */
+ * so a barrier would add nothing. A mirror still needs one, because only its upstream can tell that
+ * its key is revoked or its history replaced. A TREE without other_rev needs one too: an adopted
+ * directory begins each install with that request, and takes the answer as proof of a quorum. */
 static bool reads_stored_revisions(struct store *s, const struct rpc_request *r)
 {
 	if (r->rev == 0 || r->needs_quorum || r->entries.size > 0 || store_mirror(s) ||
@@ -109,17 +110,18 @@ bool handler_needs_barrier(struct store *s, const struct rpc_request *r)
 	       (barrier == BARRIER_UNLESS_SERIAL && !(r->flags & REQUEST_SERIAL));
 }
 
+/* Returns true, with a refusal in `out`, if this node has diverged or still lacks the data. */
 bool handler_read_blocked(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	const enum request_access access = request_info(r->type)->access;
 	struct store_status status;
 
 	/* A serial read skips the barrier, so it would see partial state before catch-up. */
-	bool lacks = (r->flags & REQUEST_SERIAL) && !store_complete(s);
-	if ((access != READS_STORE && access != READS_FILES) || (!lacks && !store_readable(s)))
+	bool incomplete = (r->flags & REQUEST_SERIAL) && !store_complete(s);
+	if ((access != READS_STORE && access != READS_FILES) || (!incomplete && !store_readable(s)))
 		return false;
 	store_status(s, &status);
-	answer_refuse(out, lacks ? -ETIMEDOUT : -EIO, "%s: %s", request_type_name(r->type),
+	answer_refuse(out, incomplete ? -ETIMEDOUT : -EIO, "%s: %s", request_type_name(r->type),
 		      status.health);
 	return true;
 }
@@ -164,6 +166,7 @@ static void refuse_failed_barrier(struct store *s, const struct rpc_request *r, 
 		answer_refuse(out, error, "%s: %s", request_type_name(r->type), strerror(-error));
 }
 
+/* Answers a request after its wait: a write with its result, a read by performing it. */
 void handler_done(struct store *s, const struct rpc_request *r, const struct command_result *result,
 		  struct answer *out)
 {

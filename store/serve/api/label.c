@@ -1,5 +1,7 @@
 /* Answers the requests that make and revoke secret keys for mirrors. Each secret has a label, such
- * as site/web, and a set of permitted paths, and is derived from the secret of the parent label. */
+ * as site/web, and a set of permitted paths, and is derived from the secret of the parent label. A
+ * grant is such a label with its paths. A definition is the stored file with the options of
+ * `tallyctl adopt` for one directory (a copy); a mirror that adopts the directory reads it. */
 #include "store/machine/command/definitions.h"
 #include "store/machine/command/tree.h"
 #include "store/serve/api/handler.h"
@@ -51,7 +53,8 @@ struct widening {
 	struct mirror_paths *paths;
 };
 
-static int allow_if_asked(void *ctx, const struct record *r)
+/* Adds the definition `r` to w->paths if its copy is in w->asked, and `r` itself in w->parent. */
+static int allow_definition_if_asked(void *ctx, const struct record *r)
 {
 	const struct widening *w = ctx;
 	char *text = definition_read(w->m, r), name[MVCC_KEY_MAX + 1];
@@ -72,7 +75,7 @@ static void allow_own_definitions(struct widening *w)
 	size_t at = 0;
 
 	tree_each(w->m, span_of_string(DEFINITIONS_DIR), (struct span){0}, MVCC_NEWEST,
-		  allow_if_asked, w);
+		  allow_definition_if_asked, w);
 	for (const char *path; (path = paths_next(w->asked, &at));) {
 		snprintf(name, sizeof(name), "/%s", path);
 		snprintf(key, sizeof(key), DEFINITIONS_DIR "/%s", copy_id_of_path(name, id));

@@ -64,7 +64,7 @@ void handler_lease_done(struct store *s, const struct rpc_request *r,
 			      "space, or confirm the publish");
 	else if (error)
 		refuse_lease(out, error, r->lease_id);
-	else if (result->abandoned)
+	else if (result->abandoned) /* The revision of a publish that could not be undone. */
 		answer_refuse(out, -ENOTDIR,
 			      "the lease is revoked, but revision %llu cannot be undone: a parent "
 			      "of its path is now a file, or history is damaged",

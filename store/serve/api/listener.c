@@ -17,6 +17,7 @@
 #define SEND_BUFFER_BYTES (1 << 20)
 #define UNBIND_WAIT_MS 100
 
+/* A route as nanomsg's control message: a struct nn_cmsghdr, a size_t length, and the bytes. */
 union route_control {
 	size_t align;
 	struct nn_cmsghdr head;
@@ -53,6 +54,7 @@ int listener_open(const char *url, size_t message_max, struct listener *out)
 	return 0;
 }
 
+/* Moves the socket to a numeric HOST:PORT. It first waits briefly for the old binding to go. */
 int listener_bind(struct listener *l, const char *numeric)
 {
 	char url[sizeof("tcp://") + HOST_PORT_NUMERIC_BYTES];
@@ -87,6 +89,7 @@ uint64_t listener_accepted(const struct listener *l)
 	return nn_get_statistic(l->socket, NN_STAT_ACCEPTED_CONNECTIONS);
 }
 
+/* Returns 1 with the next request in *body, which the caller frees, or 0 if none is waiting. */
 int listener_receive(struct listener *l, struct listener_route *route, void **body, size_t *size)
 {
 	union route_control control = {0};

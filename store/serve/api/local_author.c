@@ -34,27 +34,30 @@ static bool local_author_matches(const struct author *client, const struct autho
 	return client->uid == claim->uid && client->login_uid == claim->login_uid;
 }
 
+/* Keeps *claim if a connected client has that user, trying *last_fd first. Otherwise the author
+ * becomes the only client's user, or nobody if there are several. */
 void local_author_check(const char *socket_path, int *last_fd, struct author *claim)
 {
 	struct author client = {0};
-	unsigned count = 0;
+	unsigned clients_count = 0;
 
 	if (claim->uid == AUTHOR_NOBODY) {
 		*claim = (struct author){.known = true, .uid = AUTHOR_NOBODY};
 		return;
 	}
-	bool backed = local_author_of(socket_path, *last_fd, &client) &&
-		      local_author_matches(&client, claim);
-	DIR *descriptors = backed ? NULL : opendir("/proc/self/fd");
-	for (struct dirent *e; descriptors && !backed && (e = readdir(descriptors));) {
+	bool verified = local_author_of(socket_path, *last_fd, &client) &&
+			local_author_matches(&client, claim);
+	DIR *descriptors = verified ? NULL : opendir("/proc/self/fd");
+	for (struct dirent *e; descriptors && !verified && (e = readdir(descriptors));) {
 		*last_fd = (int)strtol(e->d_name, NULL, 10);
 		if (e->d_name[0] == '.' || !local_author_of(socket_path, *last_fd, &client))
 			continue;
-		count++;
-		backed = local_author_matches(&client, claim);
+		clients_count++;
+		verified = local_author_matches(&client, claim);
 	}
 	if (descriptors)
 		closedir(descriptors);
-	*claim = backed || count == 1 ? client
-				      : (struct author){.known = true, .uid = AUTHOR_NOBODY};
+	*claim = verified || clients_count == 1
+			 ? client
+			 : (struct author){.known = true, .uid = AUTHOR_NOBODY};
 }

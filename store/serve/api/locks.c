@@ -69,7 +69,7 @@ void handler_locks(struct store *s, const struct rpc_request *r, struct answer *
 	for (size_t i = 0; i < count && out->text.size <= LIST_BYTES_MAX; i++) {
 		if (all[i].lock.ino & MAPPING_CLAIM_BIT) /* An internal lock for shared mmap. */
 			continue;
-		if (all[i].lock.ino != row.lock.ino)
+		if (all[i].lock.ino != row.lock.ino) /* Otherwise reuse the last path. */
 			row.key.size = find_path(store_mvcc(s), all[i].lock.ino, r->key, key);
 		row.lock = all[i].lock;
 		if (r->key.size > 0 && row.key.size == 0)

@@ -1,5 +1,6 @@
 /* Serves WATCH requests as long polls: each waits until an event matches or its timeout expires.
- * The events come from the watch hub, which distributes the store's changes to all watchers. */
+ * The events come from the watch hub, which distributes the store's changes to all watchers. `ws`
+ * is the set of all polls, and `w` is one. wake_pending asks for another long_polls_serve. */
 #include "store/serve/api/long_poll.h"
 
 #include "base/assertion.h"
@@ -48,6 +49,7 @@ static void refuse_compacted_watch(struct long_polls *ws, uint64_t asked, struct
 	out->head.revision = oldest;
 }
 
+/* Starts a poll at event r->sub of revision r->rev. Returns false with a refusal in `out`. */
 bool long_poll_begin(struct long_polls *ws, struct long_poll *w, const struct rpc_request *r,
 		     int64_t now_ns, struct answer *out)
 {
@@ -104,6 +106,7 @@ static void refuse_long_poll(struct long_polls *ws, struct long_poll *w, int err
 		answer_refuse(out, error, "watch: %s", strerror(-error));
 }
 
+/* Reads the poll's new events into `out`. Returns true if that response should be sent now. */
 bool long_poll_answer(struct long_polls *ws, struct long_poll *w, int64_t now_ns,
 		      struct answer *out)
 {

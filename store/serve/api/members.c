@@ -14,6 +14,7 @@ static bool copy_text(struct span from, char *to, size_t to_size)
 	return true;
 }
 
+/* Fills *q. `fresh_id` becomes the ID of a new member, or of the probe that tests a new address. */
 int handler_member_request(const struct rpc_request *r, uint64_t fresh_id, struct member_request *q,
 			   struct answer *out)
 {

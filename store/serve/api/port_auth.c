@@ -1,4 +1,4 @@
-/* Handles the operator's requests about the authentication of etcd's clients. */
+/* Handles `tallyctl etcd-auth`. Authentication is on or off for each root (etcd_root=) of keys. */
 #include "store/machine/auth/change.h"
 #include "store/machine/auth/table.h"
 #include "store/serve/api/handler.h"

@@ -115,7 +115,7 @@ static int prefix_page_add(void *ctx, const struct record *r)
 {
 	struct page *p = ctx;
 	const struct rpc_request *q = p->request;
-	/* A listing omits directories, and the definitions of copies unless it asks for them. */
+	/* Omit directories, and the stored options of `tallyctl adopt` unless asked for. */
 	const bool omitted =
 		S_ISDIR(r->mode) || (definitions_hide(p->m, r->key) && !key_is_definition(q->key));
 
@@ -195,11 +195,11 @@ void handler_health(struct store *s, const struct rpc_request *r, struct answer 
 		return;
 	}
 	writer_raw(&out->text, "ok", 2);
-	if (strcmp(status.silent, "none") != 0) {
+	if (strcmp(status.silent, "none") != 0) { /* The members that don't respond. */
 		writer_raw(&out->text, " ", 1);
 		writer_raw(&out->text, status.silent, strlen(status.silent));
 	}
-	if (status.health_code != HEALTH_OK) {
+	if (status.health_code != HEALTH_OK) { /* Only a warning gets here. */
 		const char *warning = health_warning_text(status.health);
 		out->head.warning = (struct span){memcpy(out->extra, warning, strlen(warning)),
 						  strlen(warning)};
@@ -244,6 +244,7 @@ void handler_member_list(struct store *s, const struct rpc_request *r, struct an
 	out->head.count = overview.count;
 }
 
+/* Lets a mirror accept a different history, from an upstream that answers within r->wait_ms. */
 void handler_mirror_reset(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	if (store_mirror(s))

@@ -25,6 +25,7 @@ static bool readiness_started(struct readiness *r)
 	return r->serves && store_complete(r->store);
 }
 
+/* Completes `op` with 0 if reads work. Without a quorum, that needs serial reads. */
 void readiness_probe(struct readiness *r, struct store_op *op)
 {
 	struct store *s = r->store;

@@ -36,7 +36,7 @@ static int add_page(struct mvcc *m, unsigned number, const struct labels *labels
 	int error = registry_load(m, number, &page);
 
 	for (struct reader r = reader_over(page.data, page.size); registry_next(&r, &record);)
-		if (number == REGISTRY_TOKEN_PAGE ||
+		if (number == REGISTRY_TOKEN_PAGE || /* All other pages hold mirrors. */
 		    (roster_row(&record, &row) && !labels_revoked(labels, &row.label)))
 			registry_encode(out, &record);
 	writer_free(&page);

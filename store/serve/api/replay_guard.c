@@ -29,11 +29,9 @@ struct rpc_session {
 struct replay_guard {
 	const struct secret *secret;
 	uint64_t messages;
-	/* The longest time that a request may take from the client to this endpoint, or 0 for no
-	 * limit. */
+	/* The longest time that a request may be in transit, or 0 for no limit. */
 	int64_t delay_ns_max;
-	/* The total bytes that all sessions have buffered for large requests, which arrive in
-	 * several pieces and are not complete yet. */
+	/* The total size of the `parts` of all sessions. */
 	size_t parts_bytes;
 	struct rpc_session sessions[REPLAY_GUARD_SESSIONS];
 };
@@ -94,8 +92,7 @@ static struct rpc_session *new_rpc_session(struct replay_guard *g)
 }
 
 /* Builds the reply to a message that failed authentication. The reply is not encrypted, because the
- * client lacks the secret key. A client trusts such a reply only during the handshake
- * (channel.h). */
+ * client lacks the secret key. A client trusts such a reply only during its handshake. */
 static enum replay_guard_verdict reject_unsealed(struct writer *reply, const char *text)
 {
 	writer_clear(reply);
@@ -178,6 +175,7 @@ static enum replay_guard_verdict accept_request(struct replay_guard *g,
 					     : REPLAY_GUARD_PASS;
 }
 
+/* Returns the earlier pieces of the request that has just been accepted. The caller frees them. */
 struct writer replay_guard_take_parts(struct replay_guard *g, const struct sealed_head *received)
 {
 	struct rpc_session *s = find_rpc_session(g, received->session);
@@ -206,6 +204,7 @@ enum replay_guard_verdict replay_guard_check(struct replay_guard *g, uint8_t *me
 					      : accept_request(g, received, *body, reply);
 }
 
+/* Encrypts the response `head` + `rest` into `out`, or returns false if the request was plain. */
 bool replay_guard_seal(const struct replay_guard *g, const struct sealed_head *received,
 		       struct span head, struct span rest, struct writer *out)
 {

@@ -100,10 +100,10 @@ static void answer_snapshot_page(struct store *s, const struct rpc_request *r, s
 	out->head.next = (struct span){out->extra, next.size};
 	writer_free(&next);
 	out->head.checksum = sum;
-	out->head.flags = rc ? PROTOCOL_MORE : 0;
+	out->head.flags = rc ? PROTOCOL_MORE : 0; /* rc is 1 if more pages follow. */
 }
 
-/* A client releases a snapshot once it has the whole file, so the node then reports a backup. */
+/* A client releases a snapshot once it has all of it. A file's mtime then records this backup. */
 static void answer_snapshot_release(struct store *s, uint64_t id)
 {
 	char stamp[DATADIR_PATH_BYTES];

@@ -45,6 +45,8 @@ static void add_upstreams(struct store *s, struct token *t)
 		add_address(t, u.addresses[i]);
 }
 
+/* Issues a token for a mirror with the secret `mirror`, or for a member if that is NULL. It can be
+ * revoked only if the client will record it in the registry (r->can_register). */
 void handler_token(struct store *s, const struct rpc_request *r, const struct mirror_secret *mirror,
 		   struct answer *out)
 {

@@ -16,9 +16,9 @@
 #include <sys/param.h>
 #include <sys/queue.h>
 
-#define COST 10 /* This is etcd's default. Each step up doubles the time. */
+#define BCRYPT_COST 10 /* This is etcd's default. Each step up doubles the time. */
 /* A hash from etcd's snapshot can have any cost. A check with this cost takes about 5 s. */
-#define COST_MAX 16
+#define BCRYPT_COST_MAX 16
 /* The thread may work for this long without a pause, if it was idle for twice as long. */
 #define BURST_NS INT64_C(10000000000)
 
@@ -53,11 +53,11 @@ static void job_free(struct password_job *job)
 	free(job);
 }
 
-/* Returns true for a bcrypt hash of an acceptable cost. crypt(3) would also take weaker methods. */
+/* Accepts only bcrypt ("$2a$COST$...", 60 bytes), because crypt(3) also takes weaker methods. */
 static bool hash_is_usable(const char *hash)
 {
 	return strlen(hash) == 60 && strncmp(hash, "$2", 2) == 0 && strchr("aby", hash[2]) &&
-	       strtoul(hash + 4, NULL, 10) <= COST_MAX;
+	       strtoul(hash + 4, NULL, 10) <= BCRYPT_COST_MAX;
 }
 
 /* Returns 0 if the job's password matches its hash, compared in constant time, or else -EACCES. */
@@ -76,7 +76,7 @@ static int job_hash(struct password_job *job, struct crypt_data *scratch)
 {
 	char salt[16], setting[CRYPT_GENSALT_OUTPUT_SIZE];
 	secret_random(salt, sizeof(salt));
-	if (!crypt_gensalt_rn("$2a$", COST, salt, sizeof(salt), setting, sizeof(setting)))
+	if (!crypt_gensalt_rn("$2a$", BCRYPT_COST, salt, sizeof(salt), setting, sizeof(setting)))
 		return -EIO;
 	const char *hash = crypt_rn(job->password, setting, scratch, sizeof(*scratch));
 	if (hash)
@@ -189,6 +189,7 @@ static void job_enqueue(struct passwords *p, struct password_job *job)
 	p->queued_count++;
 }
 
+/* Queues a check against `hash`, or hashing if that is NULL. A full queue fails its last job. */
 struct password_job *passwords_submit(struct passwords *p, uint32_t party, const char *password,
 				      struct span hash, void *owner)
 {
@@ -221,7 +222,7 @@ void passwords_cancel(struct passwords *p, struct password_job *job)
 	if (job->state == JOB_ENDED)
 		TAILQ_REMOVE(&p->ended, job, link);
 	if (job->state == JOB_RUNNING)
-		job->result.owner = NULL;
+		job->result.owner = NULL; /* job_end frees it. */
 	else
 		job_free(job);
 	pthread_mutex_unlock(&p->mutex);

@@ -4,8 +4,8 @@
  *
  *   16 bytes MAC, u64 revision, u64 issued_s, the user's name
  *
- * The MAC is SipHash-2-4 with 128 bits, of the cluster's id and the other fields. A restored backup
- * repeats auth revisions, but has another id. */
+ * The MAC is SipHash-2-4 with 128 bits, of the cluster's id and the other fields. The revision
+ * counts changes of users and roles. A restored backup repeats revisions, but has another id. */
 #include "store/serve/auth/token.h"
 
 #include "base/alloc.h"
@@ -68,7 +68,7 @@ void auth_token_parse(struct span text, struct auth_token *out)
 	size_t size, skip = strlen(BEARER);
 	if (text.size < skip || memcmp(text.data, BEARER, skip) != 0)
 		skip = 0;
-	out->revision = 0;
+	out->revision = 0; /* Marks a malformed token. */
 	if (sodium_base642bin(bytes, sizeof(bytes), (const char *)text.data + skip,
 			      text.size - skip, NULL, &size, NULL, VARIANT) != 0 ||
 	    size <= HEAD_BYTES)
@@ -90,6 +90,8 @@ bool auth_token_verify(const struct auth_state *s, uint64_t cluster_id, const st
 	return crypto_verify_16(mac, t->mac) == 0;
 }
 
+/* Records a use of a token. Returns false if it was neither issued (by the wall clock `now_s`) nor
+ * used here (by the monotonic `mono_s`) within AUTH_TOKEN_IDLE_S. */
 bool auth_token_use(struct auth_token_uses *uses, const struct auth_token *t, uint64_t now_s,
 		    int64_t mono_s)
 {

@@ -1,6 +1,7 @@
 /* Logins, and the methods of etcd's Auth service that change users and roles. Passwords are hashed
  * on another thread, and each change is one Raft command. A call that waits for a password has no
- * pending store operation (step), so it is freed as soon as its client leaves. */
+ * pending store operation (step), so it is freed as soon as its client leaves. call->state is a
+ * struct etcd_auth, whose `secret` holds a hash or a new key. */
 #include "store/serve/etcd/auth.h"
 
 #include "base/alloc.h"
@@ -122,7 +123,8 @@ static void login_check(struct etcd_call *call)
 	const struct auth_user *u =
 		view->enabled ? auth_find_user(&view->realm->state, span_of_string(r->name)) : NULL;
 
-	/* A client with a password in its settings continues without it after "not enabled". */
+	/* "Closed" means that authentication is on above or below this etcd_root=. It gets its own
+	 * error, because a client would continue without its password after "not enabled". */
 	if (!view->enabled) {
 		etcd_call_finish(call, view->closed ? ETCD_ROOT_CLOSED : ETCD_AUTH_NOT_ENABLED);
 	} else if (u && u->no_password) {
@@ -193,7 +195,7 @@ static void change_submit(struct etcd_call *call)
 
 /* Checks the sizes of a change, and stores it in the call. Returns false if it has finished the
  * call with an error. */
-static bool change_begin(struct etcd_call *call, struct auth_change change)
+static bool change_check_and_save(struct etcd_call *call, struct auth_change change)
 {
 	if (change.action == AUTH_USER_ADD && change.user.size == 0)
 		etcd_call_finish(call, ETCD_USER_EMPTY);
@@ -210,7 +212,7 @@ static bool change_begin(struct etcd_call *call, struct auth_change change)
 
 static void change_run(struct etcd_call *call, struct auth_change change)
 {
-	if (change_begin(call, change))
+	if (change_check_and_save(call, change))
 		change_submit(call);
 }
 
@@ -228,7 +230,7 @@ static void change_hashed(struct etcd_call *call, const struct password_result *
 }
 
 /* Hashes a change's new password, then submits it. A client's own hash (`hashed`) is refused. */
-static void change_hash(struct etcd_call *call, const char *password, const char *hashed)
+static void change_hash_password(struct etcd_call *call, const char *password, const char *hashed)
 {
 	if (hashed[0])
 		etcd_call_finish(call, ETCD_PASSWORD_HASHED);
@@ -241,6 +243,7 @@ static void change_hash(struct etcd_call *call, const char *password, const char
 			       change_hashed);
 }
 
+/* Turns authentication on, with a new random key that signs the login tokens. */
 void etcd_auth_enable(struct etcd_call *call)
 {
 	struct etcd_auth *a = call->state;
@@ -263,8 +266,8 @@ void etcd_user_add(struct etcd_call *call)
 
 	if (change.no_password)
 		change_run(call, change);
-	else if (change_begin(call, change))
-		change_hash(call, r->password, r->hashedpassword);
+	else if (change_check_and_save(call, change))
+		change_hash_password(call, r->password, r->hashedpassword);
 }
 
 void etcd_user_delete(struct etcd_call *call)
@@ -278,9 +281,9 @@ void etcd_user_password(struct etcd_call *call)
 {
 	const Etcd__AuthUserRequest *r = (const void *)call->request;
 
-	if (change_begin(call,
-			 (struct auth_change){AUTH_USER_PASSWORD, .user = span_of_string(r->name)}))
-		change_hash(call, r->password, r->hashedpassword);
+	if (change_check_and_save(call, (struct auth_change){AUTH_USER_PASSWORD,
+							     .user = span_of_string(r->name)}))
+		change_hash_password(call, r->password, r->hashedpassword);
 }
 
 void etcd_user_grant(struct etcd_call *call)

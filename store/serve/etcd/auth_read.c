@@ -1,10 +1,11 @@
-/* The methods of etcd's Auth service that list users, roles and permissions (grants). All wait for
- * a read barrier first, so that they see every completed change. */
+/* The methods of etcd's Auth service that list users, roles and permissions (grants). All run after
+ * a read barrier, which the dispatcher has already passed for those that only root may call. */
 #include "base/alloc.h"
 #include "store/serve/etcd/auth.h"
 
 #include <stdlib.h>
 
+/* Returns the users and roles of this etcd_root=, which has no `realm` until they first change. */
 static const struct auth_state *state_of(struct etcd_call *call)
 {
 	static const struct auth_state untouched = {.revision = 1};
@@ -126,7 +127,7 @@ static void role_answer(struct etcd_call *call)
 {
 	const struct span name =
 		span_of_string(((const Etcd__AuthRoleRequest *)call->request)->role);
-	/* End "\0": all keys. */
+	/* The role root may do everything. In etcd, the range end "\0" means all keys. */
 	const struct auth_grant everything = {AUTH_READ_WRITE, .end = {"", 1}};
 	struct auth_rights rights;
 

@@ -124,6 +124,7 @@ void etcd_status(struct etcd_call *call)
 	etcd_call_send(call, &response.base);
 }
 
+/* Reports CORRUPT if this node has diverged, and NOSPACE if root (uid 0) could not add 1 byte. */
 void etcd_alarm(struct etcd_call *call)
 {
 	const Etcd__AlarmRequest *request = (const Etcd__AlarmRequest *)call->request;
@@ -165,7 +166,7 @@ static void health_send(struct etcd_call *call, enum etcd_error error)
 	etcd_call_send_page(call, error ? 503 : 200, JSON_TYPE, text);
 }
 
-static void health_known(struct etcd_call *call, const struct command_result *result)
+static void health_after_barrier(struct etcd_call *call, const struct command_result *result)
 {
 	bool corrupt = store_readable(call->service->store) != 0;
 
@@ -175,13 +176,13 @@ static void health_known(struct etcd_call *call, const struct command_result *re
 void etcd_health(struct etcd_call *call)
 {
 	if (call->serializable)
-		health_known(call, &(struct command_result){0});
+		health_after_barrier(call, &(struct command_result){0});
 	else if (store_cut_off(call->service->store))
 		health_send(call, ETCD_NO_LEADER);
 	else if (store_is_stalled(call->service->store))
 		health_send(call, etcd_error_from_errno(-ETIMEDOUT));
 	else
-		store_barrier(call->service->store, etcd_call_await(call, health_known));
+		store_barrier(call->service->store, etcd_call_await(call, health_after_barrier));
 }
 
 static void ready_answer(struct etcd_call *call)
@@ -209,7 +210,7 @@ void etcd_ready(struct etcd_call *call)
 		etcd_call_barrier(call, ready_answer);
 }
 
-/* As in etcd, the server as a whole is the only service, and it serves while it runs. */
+/* Answers Check and Watch (the stream). As in etcd, only the empty service name is known. */
 void etcd_grpc_health(struct etcd_call *call)
 {
 	Etcd__HealthCheckResponse response = ETCD__HEALTH_CHECK_RESPONSE__INIT;

@@ -1,5 +1,8 @@
 /* etcd's Election and Lock services; a lock is an election without a value. Candidates queue up by
- * creating keys under a common prefix (queue.c). The oldest key, the head, is the leader. */
+ * creating keys under a common prefix (queue.c). The oldest key, the head, is the leader. Each
+ * queue_* call takes the function that runs next, so a method reads from the bottom up: check the
+ * rights, get a lease (a new one for the id 0), join the queue, and answer once at its head. In a
+ * queue_write, the third argument is the create revision that the key must have, or NULL. */
 #include "store/serve/etcd/queue.h"
 
 #include <sys/param.h>
@@ -30,7 +33,7 @@ static void lock_answer(struct etcd_call *call)
 
 static void lock_join(struct etcd_call *call)
 {
-	queue_join(call, NULL, lock_answer);
+	queue_join(call, NULL, lock_answer); /* NULL: the key gets no value. */
 }
 
 static void lock_lease(struct etcd_call *call)
@@ -92,7 +95,7 @@ void etcd_campaign(struct etcd_call *call)
 
 static void proclaim_answer(struct etcd_call *call, const struct command_result *result)
 {
-	if (!result->error && !result->changed)
+	if (!result->error && !result->changed) /* The comparison of the revision failed. */
 		etcd_call_finish(call, ETCD_ELECTION_NOT_LEADER);
 	else
 		send_header(call, result);
@@ -151,7 +154,7 @@ static void leader_answer(struct etcd_call *call, const struct kv_pair *head)
 
 static void leader_read(struct etcd_call *call)
 {
-	queue_head(call, 0, leader_answer);
+	queue_head(call, 0, leader_answer); /* 0: at the newest revision. */
 }
 
 void etcd_leader(struct etcd_call *call)
@@ -188,6 +191,7 @@ void etcd_observe(struct etcd_call *call)
 		queue_require(call, AUTH_READ, observe_read);
 }
 
+/* Runs when the client closes its side. That is an error only if it has sent no request. */
 void etcd_observe_end(struct etcd_call *call)
 {
 	if (!call->request)

@@ -1,6 +1,8 @@
 /* Identifies an etcd client by its token or TLS certificate, and checks its permissions. The view
  * is this node's cached state of users and roles. Since it can lag behind the cluster, a call
- * usually waits for a read barrier before it is refused. */
+ * usually waits for a read barrier before it is refused. A view is "closed", and refuses everybody,
+ * if authentication is on above or below this etcd_root=. A guard_require* function finishes the
+ * call with the error, and returns false, if it refuses. */
 #include "store/serve/etcd/guard.h"
 
 #include "base/clock.h"
@@ -20,6 +22,7 @@ const struct auth_view *guard_view(struct etcd_service *service)
 	return &shared->view;
 }
 
+/* Returns the user named by the call's verified token, or by its certificate if it has no token. */
 struct command_client guard_client(const struct etcd_call *call)
 {
 	struct command_client client = {.root = call->service->root};
@@ -80,6 +83,7 @@ static bool token_is_ahead(const struct etcd_call *call, const struct auth_view 
 	       call->token->revision >= (view->realm ? view->realm->state.revision : 1);
 }
 
+/* Returns true if rights may matter and be stale here, and a quorum exists to refresh them. */
 bool guard_wants_barrier(struct etcd_call *call)
 {
 	const struct auth_view *view = guard_view(call->service);
@@ -87,13 +91,14 @@ bool guard_wants_barrier(struct etcd_call *call)
 	       !store_cut_off(call->service->store);
 }
 
-static void admit_finally(struct etcd_call *call)
+static void admit_or_refuse(struct etcd_call *call)
 {
 	struct auth_rights rights;
 	if (guard_require_user(call, &rights))
 		call->admitted(call);
 }
 
+/* Calls `then` if the client is a valid user, after a read barrier if this node is in doubt. */
 void guard_admit(struct etcd_call *call, void (*then)(struct etcd_call *call))
 {
 	struct auth_rights rights;
@@ -103,11 +108,12 @@ void guard_admit(struct etcd_call *call, void (*then)(struct etcd_call *call))
 	    (!call->token || call->token_verified || !guard_wants_barrier(call)))
 		then(call);
 	else if (guard_wants_barrier(call))
-		etcd_call_barrier(call, admit_finally);
+		etcd_call_barrier(call, admit_or_refuse);
 	else
-		admit_finally(call);
+		admit_or_refuse(call);
 }
 
+/* Checks the current rights of a client that was identified earlier. Its token may have expired. */
 enum etcd_error guard_recheck(struct etcd_call *call, enum auth_access access,
 			      const struct kv_range *range)
 {

@@ -16,6 +16,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+/* Returns a command with the call's user as its `client`, for permissions, and as its `author`. */
 struct command etcd_command(const struct etcd_call *call, enum command_type type)
 {
 	struct command c = {.type = (uint8_t)type,
@@ -120,7 +121,7 @@ static bool kv_begin_query(struct etcd_call *call, struct etcd_kv *kv)
 	return true;
 }
 
-/* Also called as soon as a call is answered, because a slow client can delay the call's end. */
+/* Frees a call's state. It also runs right after the answer, as a slow client can delay the end. */
 void etcd_kv_release(struct etcd_call *call)
 {
 	struct etcd_kv *kv = call->state;
@@ -145,11 +146,11 @@ static void kv_fail(struct etcd_call *call, enum etcd_error error)
 static void kv_read_results(struct etcd_call *call)
 {
 	struct etcd_kv *kv = call->state;
-	size_t steps = KV_QUERY_STEPS;
+	size_t work_left = KV_QUERY_STEPS;
 	for (; kv->reading < kv->txn.count; kv->reading++) {
 		if (!kv->querying && !(kv->querying = kv_begin_query(call, kv)))
 			continue;
-		int more = kv_query_run(kv->query, &steps);
+		int more = kv_query_run(kv->query, &work_left);
 		if (more > 0)
 			etcd_call_yield(call, kv_read_results);
 		else if (more < 0)
@@ -184,7 +185,7 @@ static void kv_read(struct etcd_call *call)
 	}
 	int error = kv_txn_check_work(&kv->txn, &kv->space);
 	if (!error)
-		error = kv_txn_choose(&kv->txn, &kv->space, kv->before);
+		error = kv_txn_choose(&kv->txn, &kv->space, kv->before); /* Picks the branches. */
 	if (!error)
 		error = kv_txn_check_revisions(&kv->txn, &kv->space, kv->before);
 	if (error)
@@ -201,19 +202,21 @@ static void kv_written(struct etcd_call *call, const struct command_result *resu
 	if (!error)
 		error = kv_outcome_decode(span_of_writer(&result->reply), &kv->txn);
 	kv->after = result->revision;
-	kv->before = result->revision - result->changed;
+	kv->before = result->revision - result->changed; /* `changed` is 1 for a new revision. */
 	if (error)
 		kv_fail(call, kv_error(error));
 	else
 		kv_read_results(call);
 }
 
+/* Returns the uid whose quota a write counts against: the owner of etcd_root=. Root and the
+ * daemon's user have no limits, so then a client without the role root gets a uid from its name. */
 uint32_t kv_payer(const struct etcd_call *call)
 {
 	const struct command_client client = {.name = guard_client(call).name};
 	struct auth_rights rights;
 	struct record root = {0};
-	/* The first put creates the directory, which then belongs to the payer. */
+	/* Root (0) pays for the first put, which creates the directory and gives it that owner. */
 	if (mvcc_get(store_mvcc(call->service->store), call->service->root, MVCC_NEWEST, &root) !=
 	    0)
 		return 0;

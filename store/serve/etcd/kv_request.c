@@ -1,5 +1,6 @@
 /* Validates a request of etcd's KV service, and flattens it into one array of operations (steps).
- * The checks run in etcd's order, so a request with two mistakes gets the same error as there. */
+ * The checks run in etcd's order, so a request with two mistakes gets the same error as there. A
+ * step's `number` is a range's revision, a put's lease, or a comparison's operand. */
 #include "base/alloc.h"
 #include "store/serve/etcd/methods.h"
 
@@ -70,11 +71,11 @@ static enum etcd_error translate_compare(struct etcd_kv *kv, const Etcd__Compare
 		return ETCD_MALFORMED;
 	/* A comparison's operand is a protobuf oneof, whose cases have the same order as the
 	 * comparison targets. All its numeric cases share one int64_t. */
-	bool fits =
+	bool operand_matches =
 		(int)c->target_union_case == ETCD__COMPARE__TARGET_UNION_VERSION + (int)c->target;
-	if (fits && step.target == KV_VALUE)
+	if (operand_matches && step.target == KV_VALUE)
 		step.value = etcd_span(c->value);
-	else if (fits)
+	else if (operand_matches)
 		step.number = c->version;
 	return translate_add(kv, c, &step);
 }

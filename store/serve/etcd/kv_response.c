@@ -133,6 +133,7 @@ static uint32_t answer_step(struct response *r, uint32_t index)
 	return index + 1;
 }
 
+/* Sends the response of step 0, which is the whole request, and alone gets a complete header. */
 void etcd_kv_respond(struct etcd_call *call, const struct etcd_kv *kv)
 {
 	struct response r = {kv, xcalloc(kv->txn.count, sizeof(struct answer)), kv->before};

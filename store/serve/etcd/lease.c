@@ -1,5 +1,5 @@
 /* etcd's Lease service. Each lease has a scope, derived from etcd_root=, and a client sees only the
- * leases of its own scope (store/machine/state/lease.h). */
+ * leases of its own scope. In the result of a grant or renewal, `count` is the TTL in seconds. */
 #include "base/alloc.h"
 #include "store/serve/etcd/methods.h"
 
@@ -21,7 +21,7 @@ static bool lease_is_visible(const struct etcd_service *service, int64_t id)
 }
 
 /* Checks that the client may write a lease's keys. Returns false if it has finished the call. */
-static bool lease_require(struct etcd_call *call, int64_t id)
+static bool require_write_access_to_lease(struct etcd_call *call, int64_t id)
 {
 	struct leases *leases = store_leases(call->service->store);
 	struct auth_rights rights;
@@ -124,7 +124,7 @@ static void keep_alive_renew(struct etcd_call *call)
 {
 	const struct command c = lease_command(call, COMMAND_LEASE_KEEPALIVE, keep_alive_id(call));
 	/* A renewal is never applied as a log entry, so permissions must be checked here. */
-	if (!lease_require(call, keep_alive_id(call)))
+	if (!require_write_access_to_lease(call, keep_alive_id(call)))
 		return;
 	if (lease_is_visible(call->service, keep_alive_id(call)))
 		etcd_call_submit(call, &c, keep_alive_answer);
@@ -198,7 +198,7 @@ static void time_to_live_answer(struct etcd_call *call)
 	writer_free(&keys);
 }
 
-static void time_to_live_known(struct etcd_call *call, const struct command_result *result)
+static void time_to_live_after_barrier(struct etcd_call *call, const struct command_result *result)
 {
 	if (result->error && result->error != -ENOENT)
 		lease_fail(call, result->error);
@@ -206,11 +206,12 @@ static void time_to_live_known(struct etcd_call *call, const struct command_resu
 		time_to_live_answer(call);
 }
 
+/* Only the leader sees all renewals, so this barrier also fetches the lease's timer from it. */
 void etcd_lease_time_to_live(struct etcd_call *call)
 {
 	const Etcd__LeaseTimeToLiveRequest *r = (const void *)call->request;
 	store_lease_barrier(call->service->store, (uint64_t)r->id,
-			    etcd_call_await(call, time_to_live_known));
+			    etcd_call_await(call, time_to_live_after_barrier));
 }
 
 /* Lists the leases of the client's scope, but only if it may read the keys of all of them. */

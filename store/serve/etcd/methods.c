@@ -7,7 +7,7 @@
 
 #include <stdlib.h>
 
-/* A row for a method of the service Auth. */
+/* A row for a method of Auth. Those without arguments borrow the empty message of Status. */
 #define AUTH_METHOD(function, grpc, json, message, need)                                           \
 	{                                                                                          \
 		.name = #function, .grpc_path = "/etcdserverpb.Auth/" grpc,                        \

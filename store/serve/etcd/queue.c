@@ -3,7 +3,8 @@
  *
  * A candidate needs no read barrier: this node has applied its put, and no older key can appear
  * later. Writes are transactions, which are flat lists of steps. In a KV_IF step, `success` and
- * `failure` are the indexes at which its branches begin, and `end` is the index after them. */
+ * `failure` are the indexes at which its branches begin, and `end` is the index after them.
+ * q->waits is true while the candidate has a key but is not the head. */
 #include "store/serve/etcd/queue.h"
 
 #include "base/alloc.h"
@@ -41,6 +42,7 @@ static void queue_check_rights(struct etcd_call *call)
 		q->then(call);
 }
 
+/* Calls `then` if the client has `access` to the queue. A reader needs a barrier for fresh keys. */
 void queue_require(struct etcd_call *call, enum auth_access access,
 		   void (*then)(struct etcd_call *call))
 {
@@ -95,8 +97,8 @@ static void queue_end_search(struct etcd_queue *q)
 static void queue_continue_search(struct etcd_call *call)
 {
 	struct etcd_queue *q = call->state;
-	size_t steps = KV_QUERY_STEPS;
-	int more = kv_query_run(q->query, &steps);
+	size_t work_left = KV_QUERY_STEPS;
+	int more = kv_query_run(q->query, &work_left);
 
 	if (more > 0) {
 		etcd_call_yield(call, queue_continue_search);
@@ -197,6 +199,7 @@ static struct kv_step compare_created(struct kv_range range, enum kv_relation re
 				.number = revision};
 }
 
+/* Runs one put or deletion, but if `created` is given, only if the key has that create revision. */
 void queue_write(struct etcd_call *call, const struct kv_step *step, const int64_t *created,
 		 void (*then)(struct etcd_call *call, const struct command_result *result))
 {
@@ -239,7 +242,7 @@ static int queue_read_created(struct etcd_queue *q, uint64_t *out)
 	struct kv_pair pair = {0};
 	int error = kv_find(&q->space, span_of_writer(&q->key), q->revision, &path, &entry);
 
-	if (!error && entry.type != 0)
+	if (!error && entry.type != 0) /* Type 0: there is no such key. */
 		error = kv_pair_load(&q->space, span_of_writer(&q->key), entry.stored,
 				     KV_WITHOUT_VALUE, &pair);
 	*out = pair.create_revision;
@@ -255,7 +258,7 @@ static void queue_look_ahead(struct etcd_call *call)
 	struct etcd_queue *q = call->state;
 	uint64_t created;
 
-	queue_open_view(call, 0);
+	queue_open_view(call, 0); /* 0: at the newest revision. */
 	int error = queue_read_created(q, &created);
 	if (q->created == 0)
 		q->created = created;
@@ -285,6 +288,7 @@ static void queue_joined(struct etcd_call *call, const struct command_result *re
 		queue_look_ahead(call);
 }
 
+/* Creates the candidate's key, NAME/LEASE_IN_HEX, and calls `then` once that is the head. */
 void queue_join(struct etcd_call *call, const ProtobufCBinaryData *value,
 		void (*then)(struct etcd_call *call))
 {

@@ -1,6 +1,7 @@
 /* Sends etcd watchers their events. A round is one pass over all watchers, which share the batches
  * of events that it reads from the store. An event's rank is its key's position in the batch's key
- * order, so a watcher's key range becomes a range of ranks. */
+ * order, so a watcher's key range becomes a range of ranks. A watcher's `next` is its first unsent
+ * revision, and view.floor is the oldest that can be read. */
 #include "store/serve/etcd/watcher.h"
 
 #include "base/alloc.h"
@@ -48,6 +49,8 @@ static int round_batch(struct watch_round *r, uint64_t revision, struct watch_ro
 	return 0;
 }
 
+/* *head is the next revision of the up-to-date watchers. Its batch is read first, so that lagging
+ * watchers cannot use up the slots. *head advances past it, or after an error to the end. */
 void watch_round_begin(struct watch_round *r, struct etcd_service *service, uint64_t *head)
 {
 	struct watch_round_batch *b;
@@ -113,9 +116,9 @@ static int round_add_event(struct watch_round *r, struct watch_round_batch *b, s
 	struct writer *encoded = &b->encoded[index][prev_kv];
 	int error = 0;
 	if (encoded->size == 0) {
-		bool keeps = r->encoded_bytes < ENCODED_BYTES_MAX;
+		bool caches = r->encoded_bytes < ENCODED_BYTES_MAX;
 		error = round_encode(r, &b->batch.events[index], prev_kv,
-				     keeps ? encoded : &r->response);
+				     caches ? encoded : &r->response);
 		r->encoded_bytes += encoded->capacity;
 	}
 	writer_raw(&r->response, encoded->data, encoded->size);
@@ -251,6 +254,7 @@ int watch_round_serve(struct watch_round *r, struct etcd_call *call, struct etcd
 	return round_serve_current(r, &c, call, w);
 }
 
+/* Advances w->next to the watcher's next event without sending it. Returns 1 if one was found. */
 int watch_round_seek(struct watch_round *r, struct etcd_watcher *w)
 {
 	struct watch_round_batch *b;

@@ -1,6 +1,7 @@
 /* The life of a call (one RPC or stream): delivers its requests to the method, and passes responses
  * to gRPC or the JSON gateway. A call is freed once that protocol has detached from it, and it
- * waits for no step: a read barrier, a command, or the next turn of the event loop. */
+ * waits for no step: a read barrier, a command, or the next turn of the event loop. Hooks count and
+ * limit calls. A stream is congested while its client reads too slowly. */
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "store/serve/http/internal.h"
@@ -222,7 +223,7 @@ static void call_release(struct call *call)
 	if (method && method->release)
 		method->release(&call->public);
 	call_enter_hooks(call, 0);
-	call->hook.error = call->status == ETCD_OK ? 0 : -EIO;
+	call->hook.error = call->status == ETCD_OK ? 0 : -EIO; /* The hooks only count failures. */
 	call->hook.ended_ns = clock_mono_ns();
 	hooks_after(&call->server->hooks, &call->hook);
 	call_free_request(call);

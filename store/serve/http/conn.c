@@ -1,5 +1,7 @@
 /* A client's connection: moves bytes between the socket, TLS, and the protocol (gRPC or HTTP/1). It
- * is a newcomer, with separate limits, until its first plaintext bytes reveal the protocol. */
+ * is a newcomer, with separate limits, until its first plaintext bytes reveal the protocol.
+ * pages_only marks the metrics= port. A connection that `lingers` has shut down its own side after
+ * an error, and drops input, so that the client can still read the response. */
 #include "base/alloc.h"
 #include "base/conn_limit.h"
 #include "base/escape.h"
@@ -14,15 +16,13 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
-/* A connection gets one read of this size in each turn of the event loop, so it cannot starve the
- * others. */
+/* A connection gets one read of this size per turn of the loop, so it cannot starve the others. */
 #define READ_BYTES (64u << 10)
-/* An HTTP/2 connection (gRPC) begins with these bytes. No HTTP/1 request to the JSON gateway
- * does. */
+/* An HTTP/2 connection (gRPC) begins with these bytes, and no HTTP/1 request does. */
 #define HTTP2_GREETING "PRI"
 #define GREETING_BYTES (sizeof(HTTP2_GREETING) - 1)
 
-static void conn_enter(struct conn *c, enum conn_state state)
+static void conn_enter_state(struct conn *c, enum conn_state state)
 {
 	struct conn_set *set = &c->server->connections[state];
 
@@ -32,7 +32,7 @@ static void conn_enter(struct conn *c, enum conn_state state)
 	set->per_host[c->host_bucket]++;
 }
 
-static void conn_leave(struct conn *c)
+static void conn_leave_state(struct conn *c)
 {
 	struct conn_set *set = &c->server->connections[c->state];
 
@@ -41,8 +41,8 @@ static void conn_leave(struct conn *c)
 	set->per_host[c->host_bucket]--;
 }
 
-/* Updates epoll. A connection with blocked output is not read, which slows its client down. */
-static bool conn_poll(struct conn *c, int operation)
+/* Runs epoll_ctl(2). A connection with blocked output is not read, which slows its client down. */
+static bool conn_update_epoll(struct conn *c, int operation)
 {
 	uint32_t reading = c->input_ended ? 0 : EPOLLIN;
 	struct epoll_event event = {.events = c->blocked ? EPOLLOUT : reading, .data.ptr = c};
@@ -72,8 +72,8 @@ void conn_open(struct http_server *s, int fd, const char *host)
 		c->host_bucket = (c->host_bucket * 31 + (unsigned char)*at) % HOST_BUCKETS;
 	set_socket_options(fd);
 	limits_make_room(s, CONNECTION_NEWCOMER);
-	conn_enter(c, CONNECTION_NEWCOMER);
-	if (!conn_poll(c, EPOLL_CTL_ADD) ||
+	conn_enter_state(c, CONNECTION_NEWCOMER);
+	if (!conn_update_epoll(c, EPOLL_CTL_ADD) ||
 	    (s->tls && !(c->tls = tls_session_new(s->tls, &c->output.buffer))))
 		conn_close(c);
 }
@@ -92,15 +92,15 @@ static void conn_count_memory(struct conn *c)
 
 /* Collects the first bytes of a new connection until they show whether it speaks gRPC or HTTP/1,
  * and then starts that protocol. */
-static bool conn_greet(struct conn *c, struct span bytes)
+static bool conn_detect_protocol(struct conn *c, struct span bytes)
 {
 	writer_raw(&c->greeting, bytes.data, bytes.size);
 	if (c->greeting.size < GREETING_BYTES)
 		return true;
 	limits_make_room(c->server, CONNECTION_ESTABLISHED);
-	conn_poll(c, EPOLL_CTL_DEL); /* Each state has its own epoll instance. */
-	conn_leave(c);
-	conn_enter(c, CONNECTION_ESTABLISHED);
+	conn_update_epoll(c, EPOLL_CTL_DEL); /* Each state has its own epoll instance. */
+	conn_leave_state(c);
+	conn_enter_state(c, CONNECTION_ESTABLISHED);
 	if (c->tls)
 		tls_session_common_name(c->tls, c->common_name);
 	if (c->common_name[0]) { /* The certificate names the user; escape it for printing. */
@@ -112,14 +112,13 @@ static bool conn_greet(struct conn *c, struct span bytes)
 		     memcmp(c->greeting.data, HTTP2_GREETING, GREETING_BYTES) == 0;
 	c->protocol = http2 ? &grpc_protocol : &gateway_protocol;
 	c->protocol->open(c);
-	bool ok = conn_poll(c, EPOLL_CTL_ADD) &&
+	bool ok = conn_update_epoll(c, EPOLL_CTL_ADD) &&
 		  c->protocol->receive(c, span_of_writer(&c->greeting));
 	writer_free(&c->greeting);
 	return ok;
 }
 
-/* Decrypts received bytes, and passes them to the protocol. Returns false to close the
- * connection. */
+/* Decrypts received bytes, and passes them to the protocol. False means close. */
 static bool conn_receive(struct conn *c, struct span bytes)
 {
 	struct writer *plain = &c->server->decrypted;
@@ -143,7 +142,7 @@ static bool conn_receive(struct conn *c, struct span bytes)
 		return true;
 	/* A newcomer keeps its time of accept, so that slow input can't extend the handshake. */
 	c->active_ns = c->protocol ? c->server->now_ns : c->active_ns;
-	return c->protocol ? c->protocol->receive(c, bytes) : conn_greet(c, bytes);
+	return c->protocol ? c->protocol->receive(c, bytes) : conn_detect_protocol(c, bytes);
 }
 
 static void conn_read(struct conn *c)
@@ -156,7 +155,7 @@ static void conn_read(struct conn *c)
 	/* A probe such as nc(1) closes its side after the request, and then reads the page. */
 	if (size == 0 && c->server->pages_only && c->calls_count > 0 && !c->input_ended) {
 		c->input_ended = true;
-		if (conn_poll(c, EPOLL_CTL_MOD))
+		if (conn_update_epoll(c, EPOLL_CTL_MOD))
 			return;
 	}
 	if (size <= 0 || !conn_receive(c, (struct span){bytes, (size_t)size})) {
@@ -216,7 +215,7 @@ static bool conn_write(struct conn *c)
 		conn_want_flush(c);
 	else if (!c->blocked && c->closing && (!c->lingers || shutdown(c->fd, SHUT_WR) != 0))
 		return false;
-	return c->blocked == was_blocked || conn_poll(c, EPOLL_CTL_MOD);
+	return c->blocked == was_blocked || conn_update_epoll(c, EPOLL_CTL_MOD);
 }
 
 void conn_flush(struct conn *c)
@@ -237,10 +236,10 @@ void conn_close(struct conn *c)
 		return;
 	/* The socket is removed from epoll explicitly. A child process may share it, and close(2)
 	 * alone would then leave it registered. */
-	conn_poll(c, EPOLL_CTL_DEL);
+	conn_update_epoll(c, EPOLL_CTL_DEL);
 	close(c->fd);
-	conn_leave(c);
-	conn_enter(c, CONNECTION_CLOSED);
+	conn_leave_state(c);
+	conn_enter_state(c, CONNECTION_CLOSED);
 	c->server->memory -= c->memory;
 	if (c->protocol)
 		c->protocol->close(c);
@@ -263,7 +262,7 @@ void conn_free_closed(struct http_server *s)
 			continue;
 		if (c->flushing)
 			TAILQ_REMOVE(&s->flushing, c, flush_link);
-		conn_leave(c);
+		conn_leave_state(c);
 		free(c);
 	}
 }

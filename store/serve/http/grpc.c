@@ -76,8 +76,7 @@ static ssize_t on_read_output(nghttp2_session *session, int32_t stream_id, uint8
 	return (ssize_t)size;
 }
 
-/* Tells libnghttp2 that a call has new output or has finished. The first time, sends the
- * headers. */
+/* Tells libnghttp2 that a call has new output or has finished. The first time, sends headers. */
 static void grpc_respond(struct call *call)
 {
 	const nghttp2_data_provider body = {.source.ptr = call, .read_callback = on_read_output};
@@ -137,7 +136,7 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
 	} else if (text_is(name, name_size, "content-type")) {
 		g->is_grpc = size >= strlen(content_type) &&
 			     text_is(value, strlen(content_type), content_type);
-	} else if (text_is(name, name_size, "hasleader")) {
+	} else if (text_is(name, name_size, "hasleader")) { /* Asks to fail without a leader. */
 		g->needs_leader = text_is(value, size, "true");
 	} else if (text_is(name, name_size, "token") ||
 		   (text_is(name, name_size, "authorization") && g->token_size == 0)) {

@@ -2,7 +2,7 @@
  *
  * At a limit, the server still accepts new clients. If there are too many connections, it closes
  * one from the host that has the most. If memory runs out, it closes the connection that uses the
- * most memory. */
+ * most memory. A newcomer is still in its handshake, and pages_only marks the metrics= port. */
 #include "base/fd_limit.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -12,8 +12,7 @@ void limits_init(struct http_server *s)
 {
 	unsigned quarter = fd_limit_get() / 4;
 	unsigned max = quarter < ETCD_CONNECTIONS_MAX ? quarter : ETCD_CONNECTIONS_MAX;
-	/* Connections that are still in their handshake have a separate limit, so they cannot
-	 * displace an authenticated client. */
+	/* Newcomers have a separate limit, so they cannot displace an authenticated client. */
 	unsigned newcomers = max / 4 + 1;
 
 	if (s->pages_only) {
@@ -83,6 +82,7 @@ bool etcd_memory_is_short(const struct etcd_service *service)
 	return CONTAINER_OF(service, struct http_server, service)->memory >= ETCD_MEMORY_MAX / 4;
 }
 
+/* Closes connections idle for `seconds`. An etcd client may idle, unless it is being closed. */
 static void limits_expire_set(struct http_server *s, enum conn_state state, int64_t seconds)
 {
 	for (struct conn *c, *next = TAILQ_FIRST(&s->connections[state].list); (c = next);) {

@@ -19,8 +19,8 @@
 #define NEWCOMER_EVENTS_MAX 4
 /* As in etcd, a stream that requires a leader outlasts this many election timeouts without one. */
 #define LEADERLESS_ELECTIONS 3
-/* After a read of a burst, the thread busy-polls for this long before it sleeps. */
-#define SPIN_NS 100000
+/* After back-to-back reads, the thread busy-polls for this long before it sleeps. */
+#define BUSY_POLL_NS 100000
 
 void etcd_post(struct etcd_service *service, struct etcd_task *task)
 {
@@ -54,7 +54,7 @@ static void loop_run_tasks(struct http_server *s)
 	while (next) {
 		struct etcd_task *task = next;
 		next = task->next;
-		task->queued = false;
+		task->queued = false; /* So it can be posted again while it runs. */
 		pthread_mutex_unlock(&s->lock);
 		task->run(task);
 		limits_enforce_memory(s);
@@ -162,7 +162,7 @@ static int loop_wait(struct http_server *s, struct epoll_event *events, int64_t 
 {
 	int count = 0;
 
-	for (bool again = s->in_burst && busy_poll_begin(&s->polling, SPIN_NS); again;) {
+	for (bool again = s->in_burst && busy_poll_begin(&s->polling, BUSY_POLL_NS); again;) {
 		count = epoll_wait(s->epoll_fd, events, EVENTS_MAX, 0);
 		again = busy_poll_again(&s->polling, count != 0);
 	}

@@ -81,7 +81,7 @@ void grpc_prefix_write(struct writer *out, size_t size)
 {
 	uint32_t big_endian = htonl((uint32_t)size);
 
-	writer_u8(out, 0);
+	writer_u8(out, 0); /* Not compressed. */
 	writer_raw(out, &big_endian, sizeof(big_endian));
 }
 
@@ -89,6 +89,6 @@ size_t grpc_prefix_size(const uint8_t *prefix)
 {
 	uint32_t big_endian;
 
-	memcpy(&big_endian, prefix + 1, sizeof(big_endian));
+	memcpy(&big_endian, prefix + 1, sizeof(big_endian)); /* After the compression flag. */
 	return ntohl(big_endian);
 }

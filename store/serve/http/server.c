@@ -1,5 +1,6 @@
-/* Starts and stops the server: its socket, its certificates, its thread, and its hooks, which
- * run around each call to count, trace and limit it. */
+/* Starts and stops the server: its socket, its certificates, its thread, and its hooks, which run
+ * around each call to count, trace and limit it. pages_only marks the metrics= port. Newcomers are
+ * connections in their handshake. */
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/error.h"
@@ -87,7 +88,7 @@ static bool server_watch(int epoll_fd, int *fd, uint32_t events)
 	return epoll_ctl(epoll_fd, EPOLL_CTL_ADD, *fd, &event) == 0;
 }
 
-/* The `bind` callback of s->port. */
+/* The `bind` callback of s->port. It binds once, and never falls back to all addresses ("wide"). */
 static int server_bind(void *ctx, const char *numeric, enum port_state state)
 {
 	struct http_server *s = ctx;
@@ -107,8 +108,8 @@ static int server_bind(void *ctx, const char *numeric, enum port_state state)
 	return error;
 }
 
-/* An IP address is bound even if it is late. A name waits until it resolves to an address of this
- * machine, because DNS may still have the previous address of a container. */
+/* An IP address is bound even if this machine lacks it so far. A name waits until it resolves to an
+ * address of this machine, because DNS may still have the previous address of a container. */
 static int server_listen(struct http_server *s, const char *address)
 {
 	int error = host_port_is_numeric(address) ? server_bind(s, address, PORT_AS_CONFIGURED) : 0;

@@ -76,6 +76,7 @@ static void barrier_start(struct http_server *s, struct call_list *calls, int64_
 	store_leased_barrier(s->service.store, &b->op);
 }
 
+/* Starts one barrier for the waiting calls, and with consistency=leased another for bursts. */
 void step_start_barrier(struct http_server *s)
 {
 	struct call_list in_burst = TAILQ_HEAD_INITIALIZER(in_burst);
@@ -117,6 +118,7 @@ static void submitted_done(struct store_op *op)
 	etcd_post(&call->server->service, &call->step_task);
 }
 
+/* Suspends a call, and returns the operation that the caller must start. `then` gets its result. */
 struct store_op *etcd_call_await(struct etcd_call *public,
 				 void (*then)(struct etcd_call *call,
 					      const struct command_result *result))

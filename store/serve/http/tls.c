@@ -39,10 +39,9 @@ struct tls_credentials {
 struct tls_session {
 	gnutls_session_t session;
 	struct tls_credentials *credentials;
-	/* The encrypted input that the current call of tls_session_decrypt has yet to pass to
-	 * GnuTLS. */
+	/* The input of the running tls_session_decrypt that GnuTLS has not read yet. */
 	struct reader input;
-	struct writer *wire;
+	struct writer *wire; /* Receives the encrypted output. */
 	bool established;
 };
 
@@ -146,6 +145,7 @@ int tls_credentials_load(const char *dir, bool certs_optional, struct tls_creden
 	return 0;
 }
 
+/* Reloads changed files, or with TLS_RETRY_UNUSABLE also those that failed to load last time. */
 void tls_credentials_refresh(struct tls_credentials **credentials, enum tls_refresh when)
 {
 	struct tls_credentials *old = *credentials;
@@ -254,8 +254,7 @@ struct tls_session *tls_session_new(struct tls_credentials *credentials, struct 
 									  : GNUTLS_CERT_REQUIRE);
 	gnutls_session_set_verify_function(t->session, session_verify);
 	gnutls_handshake_set_max_packet_length(t->session, HANDSHAKE_BYTES_MAX);
-	/* GnuTLS's own handshake timeout is turned off, because limits.c closes connections whose
-	 * handshake takes too long. */
+	/* No timeout, because limits.c closes connections whose handshake takes too long. */
 	gnutls_handshake_set_timeout(t->session, 0);
 	gnutls_transport_set_ptr(t->session, t);
 	gnutls_transport_set_pull_function(t->session, session_pull);
@@ -299,6 +298,8 @@ static int session_step(struct tls_session *t, struct writer *plain)
 	return (int)size;
 }
 
+/* Appends the plaintext of `bytes` to `plain`. Returns false if the session is over; *problem is
+ * then the reason, or NULL after a normal close. */
 bool tls_session_decrypt(struct tls_session *t, struct span bytes, struct writer *plain,
 			 const char **problem)
 {
@@ -357,7 +358,7 @@ void tls_session_common_name(struct tls_session *t, char name[TLS_NAME_BYTES])
 	if (!chain || count == 0 || gnutls_x509_crt_init(&certificate) < 0)
 		return;
 	int code = gnutls_x509_crt_import(certificate, &chain[0], GNUTLS_X509_FMT_DER);
-	/* The names are read as raw DER (the 1), because GnuTLS's text form escapes commas. */
+	/* The last name counts, as in etcd. Read raw DER (the 1): the text form escapes commas. */
 	for (unsigned i = 0; code == 0; i++) {
 		uint8_t der[TLS_NAME_BYTES + 8];
 		size_t size = sizeof(der);

@@ -1,5 +1,7 @@
 /* Makes the membership changes for `tallyctl join`: adds the new machine as a Raft learner, and
- * removes it again if its setup fails. These functions block, and run on the join's own thread. */
+ * removes it again if its setup fails. These functions block, and run on the join's own thread. A
+ * token's terms are its public fields. In *done, `added` means that a learner was (or is to be)
+ * added, and `displaced` that the replaced member was moved to an unused port. */
 #include "store/serve/join/admit.h"
 
 #include "base/clock.h"
@@ -162,6 +164,7 @@ static int explain_token(int error, char why[JOIN_WHY_BYTES])
 	return error;
 }
 
+/* Consumes a single-use token: storing an empty record deletes it, or fails with -ENOENT. */
 int admit_use_token(struct store *s, const struct token_terms *terms, char why[JOIN_WHY_BYTES])
 {
 	char name[TOKEN_RECORD_NAME_BYTES];
@@ -193,8 +196,7 @@ int admit_learner(struct store *s, const struct token_terms *terms, const struct
 	if (done->added && (error = run_and_wait(s, &add, NULL, why)) == -EEXIST)
 		snprintf(why + strlen(why), JOIN_WHY_BYTES - strlen(why),
 			 ": give another --name or --address, or --replace it if it is gone");
-	/* If adding the learner has timed out, it may still have taken effect, and must be undone
-	 * too. */
+	/* An addition that has timed out may still take effect, and must be undone too. */
 	done->added &= error == 0 || error == -ETIMEDOUT;
 	/* Of two machines with a single-use token, only one can delete its record. */
 	if (!error && once)

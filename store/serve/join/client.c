@@ -21,15 +21,13 @@
 
 struct attempt {
 	struct handshake handshake;
-	/* The message that asks a member to connect back to this machine (the knock), framed for
-	 * the member's Raft port. */
+	/* The knock, framed for a member's Raft port. */
 	struct writer knock;
 	struct join_conn listener;
 	/* The connections over which members were asked to connect back. They stay open, because
 	 * nanomsg drops the unread messages of a closed connection. */
 	struct join_conn knocks[TOKEN_ADDRESSES_MAX];
-	/* The address of the first member to which the request to connect back could be sent, or
-	 * NULL. */
+	/* The first member to which the knock could be sent, or NULL. */
 	const char *reached;
 	/* The error of connecting to the first member that the join token names. */
 	int first_error;
@@ -145,6 +143,7 @@ static int listen_at(struct join_conn *listener, const char *address, const char
 	return error;
 }
 
+/* Connects *c to a member. Members reach this machine at `address`, for which it binds `listen`. */
 int join_connect(struct join_conn *c, const struct token *t, const char *address,
 		 const char *listen, int64_t timeout_ns, struct error *why)
 {
@@ -205,6 +204,7 @@ int join_keep(struct join_conn *c)
 	return send_outcome(c, ADMIT_KEEP);
 }
 
+/* Asks the member to remove the learner. Returns true once its one-byte reply confirms that. */
 bool join_undo(struct join_conn *c)
 {
 	struct span done;

@@ -37,7 +37,7 @@ static int join_conn_wait(struct join_conn *c, short events)
 	}
 }
 
-static void join_conn_set(struct join_conn *c, int level, int option, int value)
+static void join_conn_set_option(struct join_conn *c, int level, int option, int value)
 {
 	setsockopt(c->fd, level, option, &value, sizeof(value));
 }
@@ -61,12 +61,12 @@ static int join_conn_open(struct join_conn *c, const char *address,
 	if (!error) {
 		/* SO_REUSEADDR is needed because the joining machine's daemon binds the same port
 		 * while the join's connection is still open. */
-		join_conn_set(c, SOL_SOCKET, SO_REUSEADDR, 1);
+		join_conn_set_option(c, SOL_SOCKET, SO_REUSEADDR, 1);
 		/* Keepalives reveal within a minute that the other machine has died. */
-		join_conn_set(c, SOL_SOCKET, SO_KEEPALIVE, 1);
-		join_conn_set(c, IPPROTO_TCP, TCP_KEEPIDLE, KEEPALIVE_S);
-		join_conn_set(c, IPPROTO_TCP, TCP_KEEPINTVL, KEEPALIVE_S);
-		join_conn_set(c, IPPROTO_TCP, TCP_NODELAY, 1);
+		join_conn_set_option(c, SOL_SOCKET, SO_KEEPALIVE, 1);
+		join_conn_set_option(c, IPPROTO_TCP, TCP_KEEPIDLE, KEEPALIVE_S);
+		join_conn_set_option(c, IPPROTO_TCP, TCP_KEEPINTVL, KEEPALIVE_S);
+		join_conn_set_option(c, IPPROTO_TCP, TCP_NODELAY, 1);
 		error = use(c->fd, found->ai_addr, found->ai_addrlen) != 0 ? -errno : 0;
 	}
 	freeaddrinfo(found);
@@ -90,6 +90,7 @@ int join_conn_listen(struct join_conn *c, const char *address)
 	return !error && listen(c->fd, BACKLOG) != 0 ? -errno : error;
 }
 
+/* Accepts one connection into *c. Retries after any error but a lack of descriptors. */
 int join_conn_accept(struct join_conn *listener, struct join_conn *c)
 {
 	int error;
@@ -157,7 +158,7 @@ int join_conn_receive(struct join_conn *c, size_t size_max, struct span *message
 	if (error)
 		return error;
 	if (size < HANDSHAKE_TAG_BYTES || size - HANDSHAKE_TAG_BYTES > size_max)
-		return -EACCES;
+		return -EACCES; /* As for a forged message. */
 	writer_wipe(&c->received);
 	error = join_conn_read(c, writer_reserve(&c->received, size), size);
 	return error ? error : session_open(&c->session, c->received.data, size, message);

@@ -119,7 +119,7 @@ int handshake_check(const struct secret *secret, struct span message, int64_t wa
 		return error;
 	if (token_expired(&k.terms, wall_ns))
 		return -EKEYEXPIRED;
-	if (!host_port_is_numeric(k.address))
+	if (!host_port_is_numeric(k.address)) /* The member connects back without DNS. */
 		return -EBADMSG;
 	*out = k;
 	return 0;

@@ -22,8 +22,8 @@
 
 /* --- the member --- */
 
-/* Appends the mirror's secret, derived from the cluster's by the steps (tickets) in the token.
- * During a key rotation there are two of each. Returns NULL, or the reason for a refusal. */
+/* Appends the mirror's secret, derived from the cluster's by the steps (tickets) in the token. A
+ * key rotation has two secrets (twins). Returns NULL, or the reason for a refusal. */
 static const char *format_keys(const struct secret *secret, struct mvcc *m,
 			       const struct token_terms *terms, struct writer *out)
 {
@@ -119,7 +119,8 @@ void join_mirror_answer(const struct join_offer *offer, const struct join_gate *
 
 /* --- the new machine --- */
 
-/* Sends the knock as a nanomsg REQ socket would: a greeting, a length, and a request id. */
+/* Sends the knock as a nanomsg REQ socket (protocol 0x30) would: a greeting, a big-endian length,
+ * and a request id, whose top bit marks the end of the routing header. */
 static int send_knock(struct join_conn *c, struct span knock)
 {
 	static const uint8_t greeting[GREETING_BYTES] = {0, 'S', 'P', 0, 0, 0x30, 0, 0};

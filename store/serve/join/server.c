@@ -33,9 +33,9 @@ struct slot {
 	bool used;
 	bool admits;       /* True once the thread may change the membership. */
 	atomic_bool ended; /* True once the thread has done its work. */
-	/* For a mirror's single-use token: -EAGAIN, and then the result of using it up. */
-	atomic_int used_up;
-	atomic_bool told; /* True once the machine has asked for that result. */
+	/* For a mirror's single-use token: -EAGAIN, and then the result of consuming it. */
+	atomic_int use_result;
+	atomic_bool collected; /* True once the machine has asked for that result. */
 };
 
 struct join_server {
@@ -118,7 +118,7 @@ static void await_outcome(struct join_server *j, struct join_conn *c, const stru
 	struct span outcome;
 
 	join_conn_set_timeout(c, SETUP_NS);
-	int error = join_conn_receive(c, 1, &outcome);
+	int error = join_conn_receive(c, 1, &outcome); /* One byte: an enum admit_outcome. */
 	if (error == -EINTR ||
 	    (!error && span_equal(outcome, (struct span){&(uint8_t){ADMIT_KEEP}, 1})))
 		return;
@@ -216,16 +216,16 @@ bool join_server_knock(void *server, struct span message)
 	return true;
 }
 
-/* The thread that consumes a mirror's single-use token. It then keeps the slot, with the result in
- * `used_up`, until a repeated knock has collected it (`told`), or STEP_NS has passed. */
+/* The thread that consumes a mirror's single-use token. It then keeps the slot, with `use_result`,
+ * until a repeated knock has collected that, or STEP_NS has passed. */
 static void *slot_use_token(void *ctx)
 {
 	struct slot *slot = ctx;
 	char why[JOIN_WHY_BYTES] = "";
 
-	slot->used_up = admit_use_token(slot->server->store, &slot->knock.terms, why);
+	slot->use_result = admit_use_token(slot->server->store, &slot->knock.terms, why);
 	for (const int64_t end_ns = clock_mono_ns() + STEP_NS;
-	     !slot->told && !slot->server->stopping && clock_mono_ns() < end_ns;)
+	     !slot->collected && !slot->server->stopping && clock_mono_ns() < end_ns;)
 		poll(NULL, 0, CHECK_MS);
 	slot->ended = true;
 	return NULL;
@@ -233,11 +233,11 @@ static void *slot_use_token(void *ctx)
 
 /* Checks a mirror's token without blocking. Consuming a single-use token is a write, so a thread
  * does it, and the repeated knock gets -EAGAIN until the result is known. */
-static int pass_mirror_token(void *server, const struct knock *k)
+static int check_mirror_token(void *server, const struct knock *k)
 {
 	struct join_server *j = server;
 	struct slot *own = NULL; /* The slot that an earlier copy of this knock started. */
-	bool once = false;
+	bool single_use = false;
 
 	pthread_mutex_lock(&j->lock);
 	for (struct slot *s = j->slots; s < j->slots + JOIN_SERVER_SESSIONS_MAX; s++)
@@ -245,19 +245,20 @@ static int pass_mirror_token(void *server, const struct knock *k)
 		    secret_equal(s->knock.psk, k->psk, TOKEN_PSK_BYTES) &&
 		    memcmp(s->knock.public_key, k->public_key, HANDSHAKE_KEY_BYTES) == 0)
 			own = s;
-	const int error =
-		own ? own->used_up : token_check_record(store_mvcc(j->store), &k->terms, &once);
+	const int error = own ? own->use_result
+			      : token_check_record(store_mvcc(j->store), &k->terms, &single_use);
 	if (own && error != -EAGAIN)
-		own->told = true;
-	struct slot *slot = once && !j->stopping ? slot_for(j, k) : NULL;
+		own->collected = true;
+	struct slot *slot = single_use && !j->stopping ? slot_for(j, k) : NULL;
 	if (slot) {
-		*slot = (struct slot){.server = j, .knock = *k, .used_up = -EAGAIN};
+		*slot = (struct slot){.server = j, .knock = *k, .use_result = -EAGAIN};
 		slot->used = thread_start(&slot->thread, "join", slot_use_token, slot) == 0;
 	}
 	pthread_mutex_unlock(&j->lock);
-	return once ? -EAGAIN : error;
+	return single_use ? -EAGAIN : error;
 }
 
+/* Answers a mirror's knock on the client= port. Returns false for any other message. */
 bool join_server_knock_mirror(void *server, struct span message, struct writer *answer)
 {
 	struct join_server *j = server;
@@ -265,7 +266,7 @@ bool join_server_knock_mirror(void *server, struct span message, struct writer *
 	if (message.size < HANDSHAKE_MAGIC_BYTES ||
 	    memcmp(message.data, HANDSHAKE_MAGIC, HANDSHAKE_MAGIC_BYTES) != 0)
 		return false;
-	join_mirror_answer(&j->offer, &(struct join_gate){j, pass_mirror_token}, j->store, message,
+	join_mirror_answer(&j->offer, &(struct join_gate){j, check_mirror_token}, j->store, message,
 			   answer);
 	return true;
 }

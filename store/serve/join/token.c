@@ -97,7 +97,7 @@ void token_set_needs_record(const struct secret *secret, enum token_record recor
 {
 	if (record == TOKEN_NEEDS_RECORD)
 		t->terms.salt = SALT_MARK << SALT_MARK_SHIFT | (uint16_t)t->terms.salt;
-	else if (token_needs_record(&t->terms))
+	else if (token_needs_record(&t->terms)) /* The random salt has the mark by chance. */
 		t->terms.salt = ~t->terms.salt;
 	token_derive_psk(secret, &t->terms, t->psk);
 }
@@ -109,6 +109,7 @@ struct span token_record_name(const struct token_terms *terms, char out[TOKEN_RE
 	return span_of_string(out);
 }
 
+/* Returns -ENOENT for a revoked or used token. Sets *once if its record begins with a 1. */
 int token_check_record(struct mvcc *m, const struct token_terms *terms, bool *once)
 {
 	char name[TOKEN_RECORD_NAME_BYTES];

@@ -37,6 +37,7 @@ static enum rank member_rank(const struct overview *v, const struct overview_mem
 	return m == overview_self(v) ? RANK_SELF : overview_is_up(m) ? RANK_UP : RANK_DOWN;
 }
 
+/* Lists this node first, and members that are down last. If none qualifies, lists this node. */
 void upstreams_collect(struct store *s, struct upstreams *out)
 {
 	struct overview v;

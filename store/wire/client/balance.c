@@ -1,5 +1,6 @@
 /* Chooses the node (endpoint) for a client's next request, and backs off exponentially from those
- * that have failed. Sets of endpoints, such as `among` and `avoid`, are bit masks. */
+ * that have failed. Sets of endpoints, such as `among` and `avoid`, are bit masks. A trial is a
+ * request that tests a failed endpoint. */
 #include "store/wire/client/balance.h"
 
 #include "base/assertion.h"
@@ -138,9 +139,10 @@ void balance_init(struct balance *b, enum balance_policy policy, const uint32_t 
 		return;
 	/* Start at a random point of the cycle, so that short-lived clients spread their load. */
 	for (uint64_t turns = seed % total; turns > 0; turns--)
-		balance_pick(b, 0, 0);
+		balance_pick(b, 0, 0); /* Avoid none; the time does not matter yet. */
 }
 
+/* Picks a healthy endpoint, else the first to leave its back-off. Ignores an `avoid` of all. */
 unsigned balance_pick(struct balance *b, uint64_t avoid, int64_t now_ns)
 {
 	uint64_t all = b->count == 64 ? UINT64_MAX : balance_bit(b->count) - 1;

@@ -1,5 +1,6 @@
 /* A channel: one client connection over a raw nanomsg REQ socket, with one request in flight. Over
- * TCP, messages are encrypted (sealed), and the client first asks for a session with a HELLO. */
+ * TCP, messages are encrypted (sealed), and the client first asks for a session with a HELLO.
+ * c->last is the header of the last sealed message. c->rest is a large request, sent in pieces. */
 #include "store/wire/client/channel.h"
 
 #include "base/alloc.h"
@@ -200,6 +201,7 @@ static int send_sealed_request(struct channel *c, struct span bytes)
 	return send_next_piece(c);
 }
 
+/* Sends the request, or advances the handshake and returns -EAGAIN. Idle sessions are renewed. */
 int channel_send(struct channel *c, struct span bytes)
 {
 	if (c->seal == CHANNEL_PLAIN)
@@ -218,6 +220,7 @@ int channel_ready_fd(const struct channel *c)
 	return c->seal == CHANNEL_HELLO_SENT ? c->receive_fd : c->send_fd;
 }
 
+/* Returns 1 with the reply in *body, inside the new *message; 0 if none yet; or an errno. */
 int channel_receive(struct channel *c, void **message, struct span *body)
 {
 	struct sealed_head head;
@@ -270,8 +273,9 @@ bool channel_refused(const struct channel *c)
 	       has_statistic(c, NN_STAT_CONNECT_ERRORS);
 }
 
-/* nanomsg signals no descriptor when a connection is lost. But it then resets `send_fd` by reading
- * that eventfd, and each read is an edge of EPOLLOUT. It may count the loss only later. */
+/* Makes a lost connection wake the epoll descriptor `alarm`. nanomsg has no signal for that, but it
+ * then resets the eventfd `send_fd` by reading it, and each read is an edge of EPOLLOUT. The
+ * statistics may show the loss only later. */
 void channel_set_alarm(struct channel *c, int alarm)
 {
 	struct epoll_event reset = {.events = EPOLLOUT | EPOLLET, .data.fd = c->send_fd};
@@ -279,6 +283,7 @@ void channel_set_alarm(struct channel *c, int alarm)
 	c->has_alarm = epoll_ctl(alarm, EPOLL_CTL_ADD, c->send_fd, &reset) == 0;
 }
 
+/* Returns true if a loss would raise the alarm, because `send_fd` has not been reset yet. */
 bool channel_is_armed(const struct channel *c)
 {
 	return c->has_alarm && poll(&(struct pollfd){.fd = c->send_fd, .events = POLLIN}, 1, 0) > 0;

@@ -1,7 +1,8 @@
 /* The client library. A call is one request, which is retried on the configured nodes (endpoints)
  * until it is answered or times out; each attempt is a try. Connections (channels) are pooled. A
  * write is never resent if it may have been applied. call->on is the index of the endpoint being
- * tried, and call->no_failover forbids failing over to another. */
+ * tried, and call->no_failover forbids failing over to another. call->check_ns is its next timer,
+ * and call->avoid has a bit for each endpoint tried in this round. */
 #include "store/wire/client/client.h"
 
 #include "base/alloc.h"
@@ -203,9 +204,8 @@ static void call_finish(struct client *c, struct client_call *call, int error)
 
 enum retry_target { SAME_ENDPOINT, OTHER_ENDPOINT };
 
-/* Ends a failed attempt and schedules the next. With OTHER_ENDPOINT, the call moves to another
- * endpoint immediately, or pauses if it has tried them all. Otherwise it retries after a short
- * pause. */
+/* Ends a failed attempt and schedules the next. With OTHER_ENDPOINT, the call moves on immediately,
+ * or pauses if it has tried all endpoints. Otherwise it retries after a short pause. */
 static void call_schedule_retry(struct client *c, struct client_call *call, int64_t now,
 				enum retry_target target)
 {
@@ -285,10 +285,12 @@ static void call_try(struct client *c, struct client_call *call, int64_t now)
 {
 	int64_t share = c->timeout_ns / c->count;
 	int error = 0;
-	bool named = call->endpoint != CLIENT_ANY &&
-		     (call->no_failover || !(call->avoid & endpoint_bit((unsigned)call->endpoint)));
+	bool use_requested =
+		call->endpoint != CLIENT_ANY &&
+		(call->no_failover || !(call->avoid & endpoint_bit((unsigned)call->endpoint)));
 
-	call->on = named ? (unsigned)call->endpoint : balance_pick(&c->balance, call->avoid, now);
+	call->on = use_requested ? (unsigned)call->endpoint
+				 : balance_pick(&c->balance, call->avoid, now);
 	balance_started(&c->balance, call->on, now);
 	call->state = CALL_CONNECTING;
 	call->check_ns = now + CHECK_CONNECTING_NS;
@@ -297,12 +299,13 @@ static void call_try(struct client *c, struct client_call *call, int64_t now)
 		call->no_failover
 			? call->deadline_ns
 			: MIN(call->deadline_ns, now + (share > TRY_MIN_NS ? share : TRY_MIN_NS));
-	int barred = address_check_access(&c->endpoints[call->on].address);
-	if (barred) {
+	int access_error = address_check_access(&c->endpoints[call->on].address);
+	if (access_error) {
 		try_denied(c, call, now,
-			   barred == -EACCES ? "permission denied: this command needs root, or the "
-					       "user who started the node"
-					     : "there is no such data directory");
+			   access_error == -EACCES
+				   ? "permission denied: this command needs root, or the "
+				     "user who started the node"
+				   : "there is no such data directory");
 		return;
 	}
 	call->channel = acquire_channel(c, &c->endpoints[call->on], &error);
@@ -399,11 +402,11 @@ static void call_sent(struct client *c, struct client_call *call, int64_t now)
 		call->check_ns = call_next_check(call, now);
 		broken = channel_broken(call->channel);
 	}
-	size_t sent = call->channel->rest_at;
+	size_t sent_bytes = call->channel->rest_at;
 	int received = channel_receive(call->channel, &message, &body);
 	/* The endpoint has acknowledged one piece of a large request. Extend the call's deadline,
 	 * because the network may just be slow. */
-	if (received == 0 && call->channel->rest_at != sent)
+	if (received == 0 && call->channel->rest_at != sent_bytes)
 		call->deadline_ns = call->try_deadline_ns = now + c->timeout_ns;
 	if (received > 0)
 		call_answered(c, call, now, message, body);
@@ -511,8 +514,7 @@ static unsigned complete_finished_calls(struct client *c)
 	return count;
 }
 
-/* Reads the epoll descriptor that reports possibly lost connections, and makes their calls
- * check. */
+/* Reads the epoll descriptor that reports possibly lost connections, and wakes their calls. */
 static void read_alarm(struct client *c, int64_t now)
 {
 	struct epoll_event events[CLIENT_CALLS_MAX];
@@ -528,7 +530,7 @@ static void read_alarm(struct client *c, int64_t now)
 static bool poll_channels(struct client *c, int64_t now, int64_t until, const sigset_t *mask)
 {
 	struct pollfd fds[CLIENT_CALLS_MAX + 1];
-	struct client_call *of[CLIENT_CALLS_MAX];
+	struct client_call *call_of_fd[CLIENT_CALLS_MAX];
 	unsigned count = 0;
 
 	for (struct client_call *call = LIST_FIRST(&c->calls); call; call = LIST_NEXT(call, link)) {
@@ -537,7 +539,7 @@ static bool poll_channels(struct client *c, int64_t now, int64_t until, const si
 			continue;
 		int fd = call->state == CALL_SENT ? call->channel->receive_fd
 						  : channel_ready_fd(call->channel);
-		of[count] = call;
+		call_of_fd[count] = call;
 		fds[count++] = (struct pollfd){.fd = fd, .events = POLLIN};
 	}
 	int64_t ns = until > now ? until - now : 0;
@@ -546,12 +548,13 @@ static bool poll_channels(struct client *c, int64_t now, int64_t until, const si
 	if (ppoll(fds, count + 1, &timeout, mask) < 0)
 		return errno != EINTR;
 	for (unsigned i = 0; i < count; i++)
-		of[i]->ready = fds[i].revents != 0;
+		call_of_fd[i]->ready = fds[i].revents != 0;
 	if (fds[count].revents)
 		read_alarm(c, now);
 	return true;
 }
 
+/* Runs until calls finish or time is up, and returns how many did. `mask` is that of ppoll(2). */
 unsigned client_run_unblocking(struct client *c, int64_t timeout_ns, const sigset_t *mask)
 {
 	int64_t now = clock_mono_ns();
@@ -575,6 +578,7 @@ unsigned client_run_unblocking(struct client *c, int64_t timeout_ns, const sigse
 	}
 }
 
+/* Works like client_run_unblocking, but calls c->waiting each second, and with 0 at the end. */
 unsigned client_run(struct client *c, int64_t timeout_ns)
 {
 	if (!c->waiting)

@@ -44,6 +44,7 @@ static int address_tcp_url(const char *host_port, char *url)
 	return 0;
 }
 
+/* Writes the URL of DATA/ctl. A path too long for a socket goes through *dir_fd (else -1). */
 int address_ipc_url(const char *data, char *url, int *dir_fd)
 {
 	if (strlen(data) + strlen("/ctl") <= UNIX_PATH_MAX) {
@@ -135,6 +136,7 @@ void address_done(struct address *a)
 	*a = (struct address){.dir_fd = -1};
 }
 
+/* Finds the errors that no retry can fix. A missing socket is none, as the node may be starting. */
 int address_check_access(const struct address *a)
 {
 	char socket[4200];

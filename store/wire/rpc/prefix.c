@@ -12,6 +12,7 @@ static bool segment_valid(const char *s, size_t size)
 	       !(size == 2 && s[0] == '.' && s[1] == '.');
 }
 
+/* The last segment may be incomplete, such as the "." of ".git", so only its length is checked. */
 bool prefix_valid(struct span prefix)
 {
 	const char *s = prefix.data;
@@ -33,6 +34,7 @@ bool prefix_valid(struct span prefix)
 	}
 }
 
+/* Writes the first key after all that have this prefix. Returns its size, or 0 if there is none. */
 size_t prefix_end(struct span prefix, char *end)
 {
 	size_t size = prefix.size;

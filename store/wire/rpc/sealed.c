@@ -14,7 +14,8 @@
  *
  * The tag covers the header and the body. In a SESSION or ANSWER, it also covers the nonce of the
  * client's message. Messages from the client are encrypted with the secret key for requests, and
- * messages from the endpoint with that for answers (base/secret.h).
+ * messages from the endpoint with that for answers (base/secret.h). So an endpoint encodes, and a
+ * client decodes, with that `request_nonce`. In the other direction it is NULL.
  */
 #include "store/wire/rpc/sealed.h"
 
@@ -36,24 +37,23 @@ struct sealed_wire_header {
 _Static_assert(sizeof(struct sealed_wire_header) == SEALED_HEAD_BYTES,
 	       "the header is sent as it lies in memory");
 
-/* The associated data of a message: the bytes that are authenticated, but not encrypted. */
 struct associated_data {
 	uint8_t bytes[SEALED_HEAD_BYTES + SECRET_NONCE_BYTES];
 	size_t size;
 };
 
 /* Returns the authenticated, unencrypted data: the header and, in a reply, the request's nonce. */
-static struct associated_data associated_data_of(const struct sealed_wire_header *i,
+static struct associated_data associated_data_of(const struct sealed_wire_header *header,
 						 const uint8_t *request_nonce)
 {
-	struct associated_data c = {.size = sizeof(*i)};
+	struct associated_data ad = {.size = sizeof(*header)};
 
-	memcpy(c.bytes, i, sizeof(*i));
+	memcpy(ad.bytes, header, sizeof(*header));
 	if (request_nonce) {
-		memcpy(c.bytes + c.size, request_nonce, SECRET_NONCE_BYTES);
-		c.size += SECRET_NONCE_BYTES;
+		memcpy(ad.bytes + ad.size, request_nonce, SECRET_NONCE_BYTES);
+		ad.size += SECRET_NONCE_BYTES;
 	}
-	return c;
+	return ad;
 }
 
 static bool is_sent_by_client(uint8_t kind)
@@ -74,43 +74,44 @@ bool is_sealed(struct span message)
 void sealed_encode(const struct secret *s, struct sealed_head *h, const uint8_t *request_nonce,
 		   struct span body, struct span rest, struct writer *out)
 {
-	struct sealed_wire_header i = {
+	struct sealed_wire_header header = {
 		.magic = MAGIC, .format = FORMAT, .kind = h->kind, .seq = h->seq};
 
 	secret_random(h->nonce, sizeof(h->nonce));
-	memcpy(i.nonce, h->nonce, sizeof(i.nonce));
-	memcpy(i.session, h->session, sizeof(i.session));
+	memcpy(header.nonce, h->nonce, sizeof(header.nonce));
+	memcpy(header.session, h->session, sizeof(header.session));
 	writer_clear(out);
-	writer_raw(out, &i, sizeof(i));
+	writer_raw(out, &header, sizeof(header));
 	writer_raw(out, body.data, body.size);
 	writer_raw(out, rest.data, rest.size);
 	writer_reserve(out, SECRET_TAG_BYTES);
-	const struct associated_data c = associated_data_of(&i, request_nonce);
-	secret_seal(s, is_sent_by_client(h->kind) ? SECRET_REQUEST : SECRET_ANSWER, i.nonce,
-		    (struct span){c.bytes, c.size}, out->data + sizeof(i), body.size + rest.size);
+	const struct associated_data ad = associated_data_of(&header, request_nonce);
+	secret_seal(s, is_sent_by_client(h->kind) ? SECRET_REQUEST : SECRET_ANSWER, header.nonce,
+		    (struct span){ad.bytes, ad.size}, out->data + sizeof(header),
+		    body.size + rest.size);
 }
 
 int sealed_decode(const struct secret *s, uint8_t *message, size_t size,
 		  const uint8_t *request_nonce, struct sealed_head *out, struct span *body)
 {
-	struct sealed_wire_header i;
+	struct sealed_wire_header header;
 
 	if (!is_sealed((struct span){message, size}))
 		return -EBADMSG;
-	memcpy(&i, message, sizeof(i));
-	if (i.format != FORMAT || i.kind < SEALED_HELLO || i.kind > SEALED_PART ||
-	    i.reserved != 0 || is_sent_by_client(i.kind) != (request_nonce == NULL))
+	memcpy(&header, message, sizeof(header));
+	if (header.format != FORMAT || header.kind < SEALED_HELLO || header.kind > SEALED_PART ||
+	    header.reserved != 0 || is_sent_by_client(header.kind) != (request_nonce == NULL))
 		return -EBADMSG;
-	uint8_t *text = message + sizeof(i);
+	uint8_t *text = message + sizeof(header);
 	size_t text_size = size - SEALED_OVERHEAD_BYTES;
-	const struct associated_data c = associated_data_of(&i, request_nonce);
-	if (!secret_open(s, request_nonce ? SECRET_ANSWER : SECRET_REQUEST, i.nonce,
-			 (struct span){c.bytes, c.size}, text, text_size))
+	const struct associated_data ad = associated_data_of(&header, request_nonce);
+	if (!secret_open(s, request_nonce ? SECRET_ANSWER : SECRET_REQUEST, header.nonce,
+			 (struct span){ad.bytes, ad.size}, text, text_size))
 		return -EACCES;
-	out->kind = i.kind;
-	out->seq = i.seq;
-	memcpy(out->nonce, i.nonce, sizeof(out->nonce));
-	memcpy(out->session, i.session, sizeof(out->session));
+	out->kind = header.kind;
+	out->seq = header.seq;
+	memcpy(out->nonce, header.nonce, sizeof(out->nonce));
+	memcpy(out->session, header.session, sizeof(out->session));
 	*body = (struct span){text, text_size};
 	return 0;
 }

@@ -49,14 +49,14 @@ static void proto_number(struct writer *w, unsigned field, uint64_t number)
 {
 	if (number == 0)
 		return;
-	writer_varint(w, field << 3);
+	writer_varint(w, field << 3); /* Wire type 0: a varint. */
 	writer_varint(w, number);
 }
 
 /* Appends the head of a field whose `size` bytes follow. */
 static void proto_length(struct writer *w, unsigned field, uint64_t size)
 {
-	writer_varint(w, field << 3 | 2);
+	writer_varint(w, field << 3 | 2); /* Wire type 2: length-delimited. */
 	writer_varint(w, size);
 }
 
@@ -131,8 +131,8 @@ static void capture_leases(void *ctx)
 }
 
 /* Chooses the snapshot's revision, and reads the state that has no history: leases, users, roles
- * and the compaction floor. Users and roles are read before and after choosing the revision. If
- * they changed in between, returns -EBUSY, and the caller tries again. */
+ * and the revision of the last Compact call (`floor`). Users and roles are read before and after
+ * choosing the revision. If they changed in between, returns -EBUSY, and the caller retries. */
 static int capture_state(struct exporter *x)
 {
 	struct mvcc *m = x->job->mvcc;
@@ -151,7 +151,7 @@ static int capture_state(struct exporter *x)
 		error = -EBUSY;
 	if (!error)
 		qsort(x->leases, x->leases_count, sizeof(*x->leases), lease_order);
-	x->compacted = MAX((uint64_t)MAX(floor, 0), x->space.view.floor);
+	x->compacted = MAX((uint64_t)MAX(floor, 0), x->space.view.floor); /* floor may be -1. */
 	auth_state_done(&before);
 	return error;
 }
@@ -177,7 +177,7 @@ static void export_user(struct exporter *x, const struct auth_user *user)
 	proto_bytes(&x->value, 2, user->hash);
 	for (uint32_t i = 0; i < user->roles_count; i++)
 		proto_bytes(&x->value, 3, user->roles[i]);
-	/* The options are a message with the one field no_password. */
+	/* The options are a message with the one field no_password, which takes 2 bytes if set. */
 	proto_length(&x->value, 4, user->no_password ? 2 : 0);
 	proto_number(&x->value, 1, user->no_password);
 	export_put(x, user->name);
@@ -265,6 +265,7 @@ static void row_put(struct exporter *x, struct rev stored)
 	record_done(&r);
 }
 
+/* Writes a deletion as etcd does: a KeyValue with only the key, in a row with a tombstone mark. */
 static void row_delete(struct exporter *x, uint64_t revision, struct span key)
 {
 	uint8_t bytes[ETCD_REVISION_BYTES + 1];

@@ -1,5 +1,5 @@
-/* Serves `etcdctl snapshot save`. A worker thread writes an etcd database to an unlinked temporary
- * file, and the etcd thread then streams that file to the client. */
+/* Serves `etcdctl snapshot save`. A worker thread writes an etcd database to an unlinked file. The
+ * etcd thread then streams it, and pauses while the client reads too slowly (is congested). */
 #include "store/serve/etcd/snapshot/snapshot.h"
 
 #include "base/alloc.h"
@@ -63,7 +63,7 @@ static int snapshot_open_file(const char *data)
 	return error;
 }
 
-static void snapshot_enter(struct etcd_snapshot *s, enum snapshot_phase phase)
+static void snapshot_set_phase(struct etcd_snapshot *s, enum snapshot_phase phase)
 {
 	struct etcd_snapshots *all = s->all;
 	atomic_store(&s->phase, phase);
@@ -77,12 +77,12 @@ static void *snapshot_run(void *ctx)
 	struct etcd_snapshot *s = ctx;
 	s->job.fd = snapshot_open_file(store_settings(s->all->service->store)->data);
 	s->error = s->job.fd < 0 ? s->job.fd : export_database(&s->job);
-	snapshot_enter(s, SNAPSHOT_WRITTEN);
+	snapshot_set_phase(s, SNAPSHOT_WRITTEN);
 	while (sem_wait(&s->abandoned) != 0)
 		continue;
 	if (s->job.fd >= 0)
 		close(s->job.fd);
-	snapshot_enter(s, SNAPSHOT_CLOSED);
+	snapshot_set_phase(s, SNAPSHOT_CLOSED);
 	return NULL;
 }
 
@@ -165,7 +165,7 @@ void etcd_snapshot_drained(struct etcd_call *call)
 		snapshot_send(call);
 }
 
-static void snapshot_join(struct etcd_snapshot *s)
+static void snapshot_join_thread(struct etcd_snapshot *s)
 {
 	pthread_join(s->thread, NULL);
 	sem_destroy(&s->abandoned);
@@ -179,7 +179,7 @@ static void snapshots_advance(struct etcd_task *task)
 	for (struct etcd_snapshot *s = all->slots; s < all->slots + ETCD_SNAPSHOTS_MAX; s++) {
 		const enum snapshot_phase phase = atomic_load(&s->phase);
 		if (phase == SNAPSHOT_CLOSED)
-			snapshot_join(s);
+			snapshot_join_thread(s);
 		if (phase != SNAPSHOT_WRITTEN || !s->call || s->sending)
 			continue;
 		s->sending = true;
@@ -245,7 +245,7 @@ void etcd_snapshots_stop(struct etcd_snapshots *all)
 {
 	for (struct etcd_snapshot *s = all->slots; s < all->slots + ETCD_SNAPSHOTS_MAX; s++)
 		if (atomic_load(&s->phase) != SNAPSHOT_UNUSED)
-			snapshot_join(s);
+			snapshot_join_thread(s);
 }
 
 void etcd_snapshots_free(struct etcd_snapshots *all)
