@@ -82,7 +82,7 @@ static void root_claimed(struct request *rq, int error)
 	request_end(rq);
 }
 
-/* Returns whether a user other than root is mounting a new store, whose root is still untouched. */
+/* Returns whether a user other than root mounts a new store, whose root (key "") is untouched. */
 static bool should_claim_root(struct fs *fs)
 {
 	struct record r = {0};
@@ -109,6 +109,7 @@ static void claim_root(struct fs *fs)
 	request_submit(rq, &c, root_claimed);
 }
 
+/* Runs once the workers have started. */
 static void begin_serving(void *ctx)
 {
 	struct fs *fs = ctx;
@@ -205,6 +206,7 @@ static const atomic_uint *awaited_releases(struct fs *fs)
 	return store_mirror(fs->store) ? mirror_locks_held(fs) : held_save_counter(fs);
 }
 
+/* Sets fs->plain, the handlers without the wrappers that begin_inotify may add. */
 static void choose_operations(struct fs *fs)
 {
 	fs->plain = operations;
@@ -296,7 +298,7 @@ static int mount_session(struct fs *fs, struct error *why)
 	return error;
 }
 
-/* Closes the connection and detaches the mount. libfuse can't do this for us: it would unmount
+/* Makes any keeper let go, closes the connection and detaches the mount. libfuse would unmount
  * another file system at the mount point, and leave the dead mount of an aborted connection. */
 static void detach_mount(struct fs *fs)
 {
@@ -318,7 +320,7 @@ static int start_threads(struct fs *fs)
 	if (!error)
 		error = offload_start(fs);
 	if (!error && keep_inherits(fs))
-		keep_revalidate(fs);
+		keep_revalidate(fs); /* Correct what the kernel cached under the last daemon. */
 	return error ? error : revalidate_start(fs);
 }
 
@@ -428,9 +430,10 @@ static void process_request(void *ctx, const struct fuse_buf *request)
 	fs->keep ? keep_process(fs, request) : fuse_session_process_buf(fs->session, request);
 }
 
+/* Runs the worker threads until the mount ends, or one of the blocked signals `ends` arrives. */
 int fs_serve(struct fs *fs, const sigset_t *ends)
 {
-	struct signalfd_siginfo told;
+	struct signalfd_siginfo received;
 	int end_fd = signalfd(-1, ends, SFD_CLOEXEC | SFD_NONBLOCK);
 
 	if (end_fd < 0)
@@ -448,8 +451,8 @@ int fs_serve(struct fs *fs, const sigset_t *ends)
 							   .receive = receive_request,
 							   .process = process_request,
 							   .ctx = fs});
-	if (read(end_fd, &told, sizeof(told)) > 0)
-		log_info("signal %u: shutting down", told.ssi_signo);
+	if (read(end_fd, &received, sizeof(received)) > 0)
+		log_info("signal %u: shutting down", received.ssi_signo);
 	else
 		log_info("unmounted, or disconnected from the kernel: shutting down");
 	close(end_fd);
@@ -468,7 +471,7 @@ static bool has_dirty_files(struct fs *fs)
 /* Drains the kernel's queue until all accepted requests are answered. While files are dirty, it
  * waits another `linger_ns` for their RELEASE. Callers that keep retrying are cut off after
  * QUEUED_MAX requests. Returns false if requests are left at `end_ns`. */
-static bool wind_down(struct fs *fs, int64_t linger_ns, int64_t end_ns)
+static bool drain_requests(struct fs *fs, int64_t linger_ns, int64_t end_ns)
 {
 	int64_t busy_ns = clock_mono_ns();
 	uint32_t served = 0;
@@ -505,22 +508,22 @@ bool fs_unmount(struct fs *fs)
 
 	inotify_stop(fs->inotify);
 	event_thread_stop(revalidate_thread(fs));
-	bool kept = fs->keep && !fs->keeps_mountpoint && keep_hand_over(fs, end_ns);
+	bool handed_over = fs->keep && !fs->keeps_mountpoint && keep_hand_over(fs, end_ns);
 	streams_end(fs->streams);
 	fs_locks_stop(fs);
 	fs->ending = true;
-	if (kept)
+	if (handed_over)
 		return !connection_has_calls(fs);
 	keep_release(fs);
 	/* Send closed files and appends first, so that a stuck request cannot delay them. */
 	writeback_send_complete(fs);
 	/* Waiting callers can get their replies only while the connection is open. */
-	if (wind_down(fs, RELEASE_WAIT_NS, end_ns)) {
+	if (drain_requests(fs, RELEASE_WAIT_NS, end_ns)) {
 		writeback_send_complete(fs);
-		wind_down(fs, 0, end_ns);
+		drain_requests(fs, 0, end_ns);
 	}
 	writeback_stop(fs);
-	wind_down(fs, 0, end_ns);
+	drain_requests(fs, 0, end_ns);
 	held_save_stop(fs);
 	const struct timespec until = attr_time(end_ns);
 	lock_lease_end(lock_lease_of(fs), &until);

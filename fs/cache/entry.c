@@ -39,19 +39,20 @@ int entry_admissible(const struct fs *fs, const struct inode *parent, const char
 static bool is_regular_file(struct fs *fs, struct span key, enum spelling_scope scope)
 {
 	const char *text = key.data, *slash = memrchr(text, '/', key.size);
-	struct inode *dir = inode_find_dir(&fs->inodes, entry_parent_at(fs, key, 0));
-	struct inode *made =
+	struct inode *dir = inode_find_dir(&fs->inodes, entry_parent_at(fs, key, MVCC_NEWEST));
+	struct inode *new_file =
 		dir ? inode_created_at(&fs->inodes, dir, slash ? slash + 1 : text) : NULL;
 	struct record r = {0};
-	bool found = made || (scope == AMONG_ALL_FILES &&
-			      mvcc_get(fs->mvcc, key, MVCC_NEWEST, &r) == 0 && S_ISREG(r.mode));
+	bool found = new_file || (scope == AMONG_ALL_FILES &&
+				  mvcc_get(fs->mvcc, key, MVCC_NEWEST, &r) == 0 && S_ISREG(r.mode));
 
 	record_done(&r);
-	inode_put(&fs->inodes, made);
+	inode_put(&fs->inodes, new_file);
 	inode_put(&fs->inodes, dir);
 	return found;
 }
 
+/* An etcd key has a plain and an escaped file name. Returns -EEXIST if a file has the other one. */
 int entry_check_spelling(struct fs *fs, struct inode *parent, const char *name,
 			 enum spelling_scope scope)
 {
@@ -69,6 +70,7 @@ int entry_check_spelling(struct fs *fs, struct inode *parent, const char *name,
 	return taken ? -EEXIST : 0;
 }
 
+/* Returns -EPERM for a path in the hidden directory that has the definitions of adopted copies. */
 int entry_check_protected(struct fs *fs, const struct inode *parent, const char *name)
 {
 	char key[INODE_KEY_SIZE];
@@ -78,6 +80,7 @@ int entry_check_protected(struct fs *fs, const struct inode *parent, const char 
 											: 0;
 }
 
+/* Writes the path of `name` in `parent` (NULL: of `parent` itself), and returns its length. */
 int entry_key(struct fs *fs, const struct inode *parent, const char *name, char key[INODE_KEY_SIZE])
 {
 	int size = mvcc_key_in(fs->mvcc, parent->ino, name, key, NULL);
@@ -100,6 +103,7 @@ uint64_t entry_ino(struct fs *fs, const struct inode *parent, const char *name)
 	return mvcc_locate_in(fs->mvcc, parent->ino, name, &ino, &stored) == 0 ? ino : 0;
 }
 
+/* Returns the inode number that the directory of the path `key` had at `revision`, or 0. */
 uint64_t entry_parent_at(struct fs *fs, struct span key, uint64_t revision)
 {
 	const char *slash = key.size ? memrchr(key.data, '/', key.size) : NULL;
@@ -112,7 +116,7 @@ uint64_t entry_parent_at(struct fs *fs, struct span key, uint64_t revision)
 	key.size = (size_t)(slash - (const char *)key.data);
 	mvcc_locate(fs->mvcc, key, &ino, &stored);
 	/* The index suffices if the directory has not changed after `revision`. */
-	if (revision == 0 || (ino && stored.main <= revision))
+	if (revision == MVCC_NEWEST || (ino && stored.main <= revision))
 		return ino;
 	int error = mvcc_get(fs->mvcc, key, revision, &r);
 	if (error != -ENODATA) /* If `revision` was compacted, keep the newest. */
@@ -140,6 +144,7 @@ struct fuse_entry_param entry_param(struct fs *fs, struct inode *n, const struct
 					 .attr_timeout = attr_seconds};
 }
 
+/* Replies with `n`, whose lookup the caller has counted, and with these cache timeouts. */
 void entry_reply(struct request *rq, struct inode *n, const struct stat *st, double name_seconds,
 		 double attr_seconds)
 {
@@ -156,13 +161,13 @@ void entry_reply(struct request *rq, struct inode *n, const struct stat *st, dou
 		last_lookup_note(rq, n);
 	prune_charge(rq, n);
 	request_record_reply(rq, 0);
-	/* ENOENT means that the kernel has aborted the request, so no FORGET will come for this
-	 * lookup. */
+	/* ENOENT: the kernel has aborted the request, so no FORGET will come for this lookup. */
 	if (fuse_reply_entry(rq->req, &e) == -ENOENT)
 		inode_forget(&rq->fs->inodes, n, 1);
 	request_end(rq);
 }
 
+/* Returns whether the kernel's cached name of `n` has at least half of its timeout left. */
 bool entry_is_kept(const struct inode *n)
 {
 	return n->dentry.named_ns &&
@@ -202,8 +207,7 @@ void entry_stat_dir(struct inode *n, const struct record *r, struct stat *st)
 	n->shown.uid = r->uid;
 	n->shown.gid = r->gid;
 	/* names_ns is when a file that is not in the store yet last entered or left this directory.
-	 * If that time is in the future, the clock has since been set back, so the time is
-	 * ignored. */
+	 * If that time is in the future, the clock has since been set back, so it is ignored. */
 	if (names_ns > r->ctime_ns && names_ns <= clock_wall_ns())
 		st->st_mtim = st->st_ctim = attr_time(names_ns);
 }
@@ -231,7 +235,7 @@ struct inode *entry_dir(struct fs *fs, struct inode *parent, const char *name, u
 			: inode_dir(t, parent, name, ino, thread);
 }
 
-/* `r` is a record of the current tree, not of an old revision. */
+/* Returns the inode for `r`, a record of the current tree, with a lookup counted, and fills *st. */
 struct inode *entry_live(struct request *rq, const char *name, const struct record *r,
 			 struct stat *st)
 {
@@ -252,8 +256,8 @@ struct inode *entry_live(struct request *rq, const char *name, const struct reco
 	/* A lookup may find a version of a file that this mount has just committed, while that
 	 * writeback still counts as in flight. The lookup must then return the writer's inode. The
 	 * case can't arise after a read barrier that a quorum has confirmed. */
-	bool settled = rq->fs->config.linearizable && !rq->op.unconfirmed;
-	return inode_file(t, r, settled ? VERSION_EXACT : VERSION_MAY_BE_IN_FLIGHT);
+	bool confirmed = rq->fs->config.linearizable && !rq->op.unconfirmed;
+	return inode_file(t, r, confirmed ? VERSION_EXACT : VERSION_MAY_BE_IN_FLIGHT);
 }
 
 /* Replies with the file rq->reply.file, once the kernel has dropped its stale pages. */

@@ -39,7 +39,7 @@ static void wake(struct event_thread *f)
 	pthread_cond_signal(&f->moved);
 }
 
-static void on_moved(struct watch_listener *l)
+static void on_new_revision(struct watch_listener *l)
 {
 	wake((struct event_thread *)((char *)l - offsetof(struct event_thread, listener)));
 }
@@ -67,7 +67,7 @@ static struct mvcc_event event_decode(struct reader *in)
 	return e;
 }
 
-/* Waits until the hub announces `revision`, after its request completes. False means stop. */
+/* Waits until the hub announces `revision`, after its writer has the result. False means stop. */
 static bool wait_announced(struct event_thread *f, uint64_t revision)
 {
 	pthread_mutex_lock(&f->lock);
@@ -161,7 +161,7 @@ int event_thread_start(struct watch_hub *hub, const char *name,
 
 	f->hub = hub;
 	f->events = *events;
-	f->listener.wake = on_moved;
+	f->listener.wake = on_new_revision;
 	f->batch = (struct watch_batch){
 		.format = event_encode, .bytes_soft = BATCH_BYTES, .bytes_hard = 16 * BATCH_BYTES};
 	pthread_mutex_init(&f->lock, NULL);

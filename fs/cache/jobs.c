@@ -28,6 +28,7 @@ void jobs_set_replayed(struct fs *fs, uint64_t revision)
 	fs->cache->replayed = revision;
 }
 
+/* Returns the revision up to which the kernel, and any inotify watchers, know all changes. */
 uint64_t jobs_revision(const struct fs *fs)
 {
 	const uint64_t followed = fs->cache->followed, replayed = fs->cache->replayed;

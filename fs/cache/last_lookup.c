@@ -3,20 +3,19 @@
 #include "fs/cache/last_lookup.h"
 
 /* A LOOKUP always counts for this long, which is too short for a save on another machine. */
-#define SURE_NS INT64_C(150000)
+#define ALWAYS_FRESH_NS INT64_C(150000)
 /* A LOOKUP counts for this long while no log entry arrives. The caller may wait for a processor. */
-#define QUIET_NS INT64_C(100000000)
+#define FRESH_IF_QUIET_NS INT64_C(100000000)
 
 /* Returns the id of the record for a LOOKUP of `n`. FUSE reports thread 0 for all callers outside
- * the daemon's PID namespace. Their LOOKUPs are told apart by file, under ids that no thread
- * has. */
+ * the daemon's PID namespace. Their LOOKUPs are told apart by file, under negative ids. */
 static pid_t record_id(const struct request *rq, const struct inode *n)
 {
 	return rq->pid ? rq->pid : -1 - (pid_t)(n->number % CALLING_THREADS);
 }
 
 /* Returns the caller's last LOOKUP if that has found rq->inode, and otherwise NULL. */
-static struct last_lookup *find(const struct request *rq)
+static struct last_lookup *find_last_lookup(const struct request *rq)
 {
 	struct calling_thread *c = calling_thread_find(&rq->fs->callers, record_id(rq, rq->inode));
 	struct last_lookup *last = c ? &c->last_lookup : NULL;
@@ -36,23 +35,24 @@ void last_lookup_note(const struct request *rq, const struct inode *n)
 
 bool last_lookup_matches(const struct request *rq)
 {
-	return find(rq) != NULL;
+	return find_last_lookup(rq) != NULL;
 }
 
+/* Returns whether the caller's LOOKUP of this file is so recent that its barrier covers `rq`. */
 bool last_lookup_counts(const struct request *rq)
 {
-	const struct last_lookup *last = find(rq);
+	const struct last_lookup *last = find_last_lookup(rq);
 
 	if (!last)
 		return false;
 	bool quiet = last->log_last == store_log_last(rq->fs->store);
-	return rq->arrived_ns - last->at_ns < (quiet ? QUIET_NS : SURE_NS);
+	return rq->arrived_ns - last->at_ns < (quiet ? FRESH_IF_QUIET_NS : ALWAYS_FRESH_NS);
 }
 
 bool last_lookup_take(const struct request *rq)
 {
 	bool counts = last_lookup_counts(rq);
-	struct last_lookup *last = find(rq);
+	struct last_lookup *last = find_last_lookup(rq);
 
 	if (last)
 		last->at_ns = 0;

@@ -47,7 +47,7 @@ static uint8_t *mapping_base(const struct mapping *m, uint64_t offset)
 }
 
 /* Returns the number of bytes from `offset` to the end of its page, or `size` if that is less. */
-static size_t mapping_piece(uint64_t offset, size_t size)
+static size_t bytes_within_page(uint64_t offset, size_t size)
 {
 	size_t left = PAGE_BYTES - offset % PAGE_BYTES;
 
@@ -82,6 +82,7 @@ static int mapping_save_page(struct inode *n, uint64_t offset, const uint8_t *pa
 	return 0;
 }
 
+/* Before `n` switches to the version `newer`, saves the base of each page that differs in it. */
 void mapping_save_bases(struct fs *fs, struct inode *n, const struct record *newer,
 			enum lock_here lock)
 {
@@ -128,11 +129,12 @@ void mapping_drop_bases(struct inode *n)
 	budget_count(n->file.dirty_budget, &m->part, m->part.uid, 0);
 }
 
+/* Updates the bases with data that enters the page cache by read(2) or write(2). */
 void mapping_cached(struct inode *n, uint64_t offset, const void *data, size_t size)
 {
 	for (size_t done = 0, piece; n->mapping.bases && done < size; done += piece) {
 		uint8_t *base = mapping_base(&n->mapping, offset + done);
-		piece = mapping_piece(offset + done, size - done);
+		piece = bytes_within_page(offset + done, size - done);
 		if (base)
 			memcpy(base + (offset + done) % PAGE_BYTES, (const uint8_t *)data + done,
 			       piece);
@@ -183,7 +185,7 @@ int mapping_write(struct fs *fs, struct inode *n, uint64_t offset, const void *d
 
 	n->mapping.writebacks++;
 	for (size_t done = 0, piece; done < size && !error; done += piece) {
-		piece = mapping_piece(offset + done, size - done);
+		piece = bytes_within_page(offset + done, size - done);
 		error = mapping_write_page(fs, n, offset + done, (const uint8_t *)data + done,
 					   piece, uid);
 	}

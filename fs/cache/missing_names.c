@@ -66,7 +66,7 @@ struct missing_names {
 	struct missing_name *slots[SLOTS];
 };
 
-static struct missing_name **missing_set(struct missing_names *t, uint64_t dir, struct span name)
+static struct missing_name **slots_for_name(struct missing_names *t, uint64_t dir, struct span name)
 {
 	const uint32_t hash = crc32c(crc32c(0, &dir, sizeof(dir)), name.data, name.size);
 
@@ -85,7 +85,7 @@ static bool missing_add(struct missing_names *t, const struct request *rq, int64
 {
 	const struct span name = {rq->name, strlen(rq->name)};
 	const uint64_t dir = rq->inode->ino, node_id = inode_id(&t->fs->inodes, rq->inode);
-	struct missing_name **set = missing_set(t, dir, name), **slot = NULL;
+	struct missing_name **set = slots_for_name(t, dir, name), **slot = NULL;
 
 	for (size_t i = 0; i < WAYS; i++) {
 		if (missing_name_equals(set[i], dir, name) && set[i]->node_id == node_id) {
@@ -109,7 +109,7 @@ static bool missing_add(struct missing_names *t, const struct request *rq, int64
  * during or just after a change, or if the directory may have moved. The store is read again under
  * the lock, because it may have changed. A later expiry can't overtake the reply, because the
  * calling program holds the kernel's lock of the directory. */
-static bool missing_admit(struct missing_names *t, const struct request *rq)
+static bool may_cache_missing(struct missing_names *t, const struct request *rq)
 {
 	struct rev stored;
 	uint64_t ino;
@@ -128,7 +128,7 @@ static bool missing_admit(struct missing_names *t, const struct request *rq)
 
 void missing_names_reply(struct request *rq)
 {
-	if (!rq->fs->cache->missing_names || !missing_admit(rq->fs->cache->missing_names, rq)) {
+	if (!rq->fs->cache->missing_names || !may_cache_missing(rq->fs->cache->missing_names, rq)) {
 		request_reply(rq, -ENOENT);
 		return;
 	}
@@ -160,8 +160,8 @@ static void missing_expire_key(struct missing_names *t, struct span key)
 	const char *text = key.data, *slash = memrchr(text, '/', key.size);
 	const size_t from = slash ? (size_t)(slash - text) + 1 : 0;
 	const struct span name = {text + from, key.size - from};
-	const uint64_t dir = entry_parent_at(t->fs, key, 0);
-	struct missing_name **set = missing_set(t, dir, name);
+	const uint64_t dir = entry_parent_at(t->fs, key, MVCC_NEWEST);
+	struct missing_name **set = slots_for_name(t, dir, name);
 
 	for (size_t i = 0; i < WAYS; i++)
 		if (missing_name_equals(set[i], dir, name))
@@ -268,8 +268,7 @@ static void *missing_names_main(void *arg)
 
 bool fs_caches_missing_names(bool linearizable, bool inotify)
 {
-	/* With inotify, the replay of a deletion would stop at a negative dentry, and raise no
-	 * event. */
+	/* A negative dentry would keep fs/inotify from raising the event of a deletion. */
 	return !linearizable && !inotify;
 }
 

@@ -24,6 +24,7 @@ void moved_dirs_add(struct fs *fs, struct inode *n)
 	pthread_mutex_unlock(&q->lock);
 }
 
+/* Queues `n` if the kernel has yet to move its dentry, or has it under an outdated name. */
 void moved_dirs_check(struct fs *fs, struct inode *n)
 {
 	if (n->dir.moved_by || !dentry_is_current(fs, n) || !inode_has_name(&fs->inodes, n))

@@ -1,6 +1,7 @@
 /* page_inval.c: drops the kernel's cached pages and attributes of changed files. Dropping pages can
  * block, so threads do it. Meanwhile, replies with the file's attributes wait in pages.answers,
- * because the kernel must not learn the new size while it has the old pages. */
+ * because the kernel must not learn the new size while it has the old pages. KEEP records a change
+ * for a restarted daemon. pages.dropping is set while an invalidation is queued or running. */
 #include "fs/cache/page_inval.h"
 
 #include "base/alloc.h"
@@ -50,6 +51,8 @@ bool page_inval_attr_is_paused(const struct inode *n)
 	       clock_mono_ns() < n->dir.uncached_until_ns;
 }
 
+/* Returns whether the kernel may cache this GETATTR of a directory. The root's first one is not
+ * cached, because an invalidation could overtake it and leave the root with its initial mode 0. */
 bool page_inval_attr_may_cache(struct fs *fs, struct inode *n)
 {
 	/* INT64_MAX is the open-ended pause of page_inval_new_permissions. Give it an end once the
@@ -70,7 +73,7 @@ void page_inval_attr(struct fs *fs, struct inode *n)
 		return;
 	if (page_inval_attr_is_paused(n) && atomic_exchange(&n->dir.invalidated, true))
 		return;
-	connection_invalidate(fs, inode_id(&fs->inodes, n), -1, 0);
+	connection_invalidate(fs, inode_id(&fs->inodes, n), -1, 0); /* -1: keep the pages. */
 }
 
 /* Chooses a queue by the user who may have mapped the file, because dirty mapped pages can stall an
@@ -117,6 +120,7 @@ void page_inval(struct fs *fs, struct inode *n)
 	KEEP(fs, file_changed, fs, n);
 }
 
+/* Calls `next` once the stale pages of `n` are dropped, with its attributes in rq->reply.attr. */
 void page_inval_await(struct request *rq, struct inode *n, request_step *next)
 {
 	ASSERT(!rq->queue.next);
@@ -190,8 +194,7 @@ static void resume_requests(struct request *answers, const struct stat *st)
 
 /* Invalidates the file's pages, and resumes the requests that were waiting before it began. If the
  * file changes again meanwhile, it is queued again. Those requests still resume, because a user can
- * cause invalidations indefinitely. They get the attributes from the start, which match the
- * pages. */
+ * cause invalidations indefinitely. They get the earlier attributes, which match the pages. */
 static void drop_pages(struct page_inval *p, struct inode *n)
 {
 	struct request *later = NULL;
@@ -211,7 +214,7 @@ static void drop_pages(struct page_inval *p, struct inode *n)
 	if (size > 0 && file_read_at(&n->file, p->fs->mvcc, size - 1, &last, 1) < 0)
 		size = 0; /* This makes push_size do nothing. */
 	pthread_mutex_unlock(&n->file.lock);
-	connection_invalidate(p->fs, inode_id(&p->fs->inodes, n), 0, 0);
+	connection_invalidate(p->fs, inode_id(&p->fs->inodes, n), 0, 0); /* All pages. */
 	push_size(p, n, size, last, grown);
 	pthread_mutex_lock(&n->file.lock);
 	/* The content has changed while the file is being executed. execve(2) reads the content

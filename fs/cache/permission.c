@@ -1,8 +1,8 @@
 /* permission.c: repeats the kernel's permission check, which may have used cached permissions that
  * another machine has changed since. Cached permissions are "certain" if that has never happened to
  * the inode, and "settled" if it has not happened for a second. Unknown ones are zeroed (ino 0).
- * `followed` is the revision up to which the kernel has been notified of all changes. A record is
- * one version of a file in the store, and the state machine applies commands to the store. */
+ * `followed` is the revision up to which the kernel has been notified of all changes. `want` has
+ * the bits of access(2). PERMISSION_EVER_NS, as a time, asks for permissions that are certain. */
 #include "fs/cache/permission.h"
 
 #include "base/assertion.h"
@@ -25,7 +25,7 @@ static bool permission_is_recent(int64_t changed_ns, int64_t at_ns)
 
 /* Records that the kernel now caches the permissions of the record `r` for `n`. Returns whether
  * they differ from the permissions that it cached before. */
-static bool permission_note(struct fs *fs, struct inode *n, const struct record *r)
+static bool note_cached(struct fs *fs, struct inode *n, const struct record *r)
 {
 	const struct permissions p = permissions_of(r);
 	const struct cached_permissions before = inode_permissions(&fs->inodes, n);
@@ -37,8 +37,7 @@ static bool permission_note(struct fs *fs, struct inode *n, const struct record 
 	if (n->kind == INODE_DIR && !first)
 		fs->cache->directories_changed_ns = cached.changed_ns;
 	/* The kernel also sees attributes that a user has set but that are not committed yet. The
-	 * state machine may still refuse them, so the kernel's cached permissions count as
-	 * unknown. */
+	 * state machine may still refuse them, so the cached permissions count as unknown. */
 	if (n->kind == INODE_FILE && n->file.attr.setter)
 		cached.permissions = (struct permissions){0};
 	inode_set_permissions(&fs->inodes, n, &cached);
@@ -49,9 +48,10 @@ static bool permission_note(struct fs *fs, struct inode *n, const struct record 
 
 void permission_note_sent(struct fs *fs, struct inode *n, const struct record *r)
 {
-	permission_note(fs, n, r);
+	note_cached(fs, n, r);
 }
 
+/* Records permissions that this mount has set. `r` lacks the ACL, so the record is read again. */
 void permission_set_here(struct fs *fs, struct inode *n, const struct record *r)
 {
 	struct cached_permissions cached = inode_permissions(&fs->inodes, n);
@@ -74,10 +74,11 @@ void permission_forget(struct fs *fs, struct inode *n)
 
 void permission_follow(struct fs *fs, struct inode *n, const struct record *r)
 {
-	if (permission_note(fs, n, r))
+	if (note_cached(fs, n, r))
 		page_inval_attr(fs, n);
 }
 
+/* Rereads a directory's permissions if any directory has changed after `revision`. */
 void permission_follow_since(struct fs *fs, struct inode *n, uint64_t revision)
 {
 	struct record r = {0};
@@ -149,6 +150,8 @@ static int permission_decide_by_all_groups(const struct request *rq, const struc
 	return permitted ? 0 : -EACCES;
 }
 
+/* Returns 0 if the caller has the access `want` to `r`. -ESTALE means that the answer depends on
+ * groups that are not in `c`, so they are then read from /proc. */
 int permission_decide(const struct request *rq, struct credentials *c, const struct record *r,
 		      unsigned want)
 {
@@ -181,7 +184,7 @@ int permission_check(const struct request *rq, struct inode *n, const struct rec
 
 /* Reads the newest record of a file, so that the daemon can repeat the kernel's permission check.
  * Returns -ENOENT if the kernel's check suffices. */
-static int permission_newest(const struct request *rq, struct inode *n, struct record *r)
+static int read_record_to_check(const struct request *rq, struct inode *n, struct record *r)
 {
 	struct rev stored;
 
@@ -201,8 +204,7 @@ static int permission_newest(const struct request *rq, struct inode *n, struct r
 	if (error != -ENOENT)
 		return error;
 	/* The file is deleted, so it has no newest record to check against. If it had also changed
-	 * after this inode's version, its last permissions are unknown, and the call gets
-	 * ESTALE. */
+	 * after this inode's version, its last permissions are unknown, so it gets ESTALE. */
 	if (n->version.superseded)
 		return -ESTALE;
 	return certain ? -ENOENT : file_record(&n->file, rq->fs->mvcc, r);
@@ -239,7 +241,7 @@ static int permission_check_set_id(struct fs *fs, struct inode *n, const struct 
 int permission_check_file(const struct request *rq, struct inode *n, unsigned want)
 {
 	struct record r = {0};
-	int error = permission_newest(rq, n, &r);
+	int error = read_record_to_check(rq, n, &r);
 
 	if (!error)
 		error = permission_check(rq, n, &r, want);
@@ -254,7 +256,7 @@ int permission_check_file(const struct request *rq, struct inode *n, unsigned wa
 int permission_check_setattr(const struct request *rq, struct inode *n, const struct attr_change *a)
 {
 	struct record r = {0};
-	int error = permission_newest(rq, n, &r);
+	int error = read_record_to_check(rq, n, &r);
 	const struct permissions now = permissions_of(&r);
 
 	if (!error && !permissions_equal(&a->cached, &now)) {
@@ -268,6 +270,7 @@ int permission_check_setattr(const struct request *rq, struct inode *n, const st
 	return error == -ENOENT ? 0 : error; /* ENOENT: the kernel's own check suffices. */
 }
 
+/* Returns whether group and others may read the file, which has no ACL and no set-ID bits. */
 bool permission_is_public(const struct record *r)
 {
 	return (r->mode & (S_ISUID | S_ISGID | 044)) == 044 && acl_access(r->xattrs).size == 0;
@@ -332,6 +335,7 @@ int permission_check_dir(const struct request *rq, struct inode *n, unsigned wan
 	return error ? error : permission_check_above(rq, n);
 }
 
+/* Checks search permission on the directory `n` and its ancestors, for a LOOKUP in it. */
 int permission_check_found(const struct request *rq, struct inode *n)
 {
 	struct fs *fs = rq->fs;
@@ -391,6 +395,7 @@ void permission_attach_target(const struct request *rq, struct inode *n, struct 
 		caller_complete(&c->checks.rights.caller, rq->pid);
 }
 
+/* Call this before a content change, which can clear set-ID bits. Hold n->file.lock. */
 void permission_before_write(struct fs *fs, struct inode *n, const struct fuse_ctx *caller)
 {
 	struct record r = {0};

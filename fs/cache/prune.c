@@ -38,7 +38,7 @@ void prune_superseded(struct fs *fs, struct inode *n, struct span key)
 {
 	if (fs->config.inotify)
 		return;
-	struct inode *dir = inode_find_dir(&fs->inodes, entry_parent_at(fs, key, 0));
+	struct inode *dir = inode_find_dir(&fs->inodes, entry_parent_at(fs, key, MVCC_NEWEST));
 	if (!dir)
 		return;
 	if (!dir->dir.exempt_ino || !kernel_has_inode(&fs->inodes, dir->dir.exempt_ino))
@@ -48,6 +48,7 @@ void prune_superseded(struct fs *fs, struct inode *n, struct span key)
 	inode_put(&fs->inodes, dir);
 }
 
+/* Counts the memory of `n` against the caller, if it can be pruned (see prune_superseded). */
 void prune_charge(struct request *rq, struct inode *n)
 {
 	bool live = n->kind == INODE_DIR || n->kind == INODE_FILE;
@@ -70,6 +71,7 @@ static size_t prune_some(struct fs *fs, uint32_t uid, size_t count)
 	return found;
 }
 
+/* Makes room for `count` new inodes. Returns -ENOMEM if the user's inodes take too much memory. */
 int prune_admit(struct request *rq, size_t count)
 {
 	struct inodes *t = &rq->fs->inodes;

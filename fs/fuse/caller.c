@@ -21,7 +21,7 @@ struct caller_status {
 	bool hidden;           /* See caller_is_hidden. */
 };
 
-static FILE *caller_open(pid_t thread, const char *file)
+static FILE *open_proc_file(pid_t thread, const char *file)
 {
 	char name[64];
 
@@ -40,7 +40,7 @@ void caller_init(struct credentials *c, const struct fs *fs, uint32_t uid, uint3
 
 pid_t caller_process(pid_t thread)
 {
-	FILE *f = caller_open(thread, "status");
+	FILE *f = open_proc_file(thread, "status");
 	char line[128];
 	int process = 0;
 
@@ -56,7 +56,7 @@ pid_t caller_process(pid_t thread)
  * `hidden` if the file is unreadable, or a thread of root acts for `uid`, as in an NFS server. */
 static struct caller_status caller_read_status(pid_t thread, uint32_t uid)
 {
-	FILE *f = caller_open(thread, "status");
+	FILE *f = open_proc_file(thread, "status");
 	uint32_t real = UINT32_MAX, fsuid = UINT32_MAX;
 	struct caller_status status = {0};
 	char *line = NULL;
@@ -94,6 +94,7 @@ static bool caller_next_group(char **at, uint32_t *gid)
 	return *at != from;
 }
 
+/* Adds the thread's supplementary groups to `c`, if it lacks them and they can be read. */
 void caller_complete(struct credentials *c, pid_t thread)
 {
 	char *groups = c->complete ? NULL : caller_read_groups(thread, c->uid), *at = groups;
@@ -153,9 +154,9 @@ static bool caller_shares_user_namespace(pid_t thread)
 }
 
 /* Returns whether `id` is mapped in the thread's user namespace. `map` is uid_map or gid_map. */
-static bool caller_maps(pid_t thread, const char *map, uint32_t id)
+static bool namespace_has_id(pid_t thread, const char *map, uint32_t id)
 {
-	FILE *f = caller_open(thread, map);
+	FILE *f = open_proc_file(thread, map);
 	uint32_t first, count;
 	bool found = false;
 
@@ -167,6 +168,8 @@ static bool caller_maps(pid_t thread, const char *map, uint32_t id)
 	return found;
 }
 
+/* Returns whether a capability grants the access `want` to `r`, as in Linux's
+ * generic_permission. */
 bool caller_is_capable(uint32_t uid, pid_t thread, const struct record *r, unsigned want)
 {
 	const struct caller_status status = caller_read_status(thread, uid);
@@ -181,5 +184,6 @@ bool caller_is_capable(uint32_t uid, pid_t thread, const struct record *r, unsig
 	if (!(status.capabilities & enough))
 		return false;
 	return caller_shares_user_namespace(thread) ||
-	       (caller_maps(thread, "uid_map", r->uid) && caller_maps(thread, "gid_map", r->gid));
+	       (namespace_has_id(thread, "uid_map", r->uid) &&
+		namespace_has_id(thread, "gid_map", r->gid));
 }

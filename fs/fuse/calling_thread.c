@@ -10,7 +10,7 @@
 
 /* A thread can have any record in a set of this size. */
 #define WAYS 8u
-#define PROTECTION_NS INT64_C(60000000000)
+#define PROTECTION_NS INT64_C(60000000000) /* A protected record is needed this long. */
 /* A record counts as free once it has not been needed for this long. */
 #define IDLE_NS NS_PER_S
 
@@ -37,7 +37,7 @@ static int64_t needed_until_ns(const struct calling_thread *c)
 
 /* Empties a record by resetting only the fields that make the others valid, because a memset would
  * race with readers. */
-static void clear(struct calling_thread *c)
+static void clear_record(struct calling_thread *c)
 {
 	c->protected_ns = 0;
 	c->uid = UINT32_MAX;
@@ -91,7 +91,7 @@ static struct calling_thread *find_or_replace(struct calling_threads *t, pid_t t
 	if (own)
 		return own;
 	uint32_t i = first + way_to_replace(&t->records[first]);
-	clear(&t->records[i]);
+	clear_record(&t->records[i]);
 	t->ids[i] = thread;
 	return &t->records[i];
 }

@@ -17,7 +17,7 @@
 #include <string.h>
 #include <unistd.h>
 
-/* This bit is set in fs->fuse->notifying at shutdown. No notification begins afterwards. */
+/* fs->fuse->notifying counts running notifications. This bit, set at shutdown, bars new ones. */
 #define CLOSED (1u << 31)
 #define CLOSE_NS INT64_C(5000000000)
 /* The kernel queues INIT during mount(2), so this limit is reached only if something is broken. */
@@ -93,22 +93,23 @@ static int connection_amend_init(struct fuse_session *session, int pipe_fd)
 	return write(fuse_session_fd(session), &reply, (size_t)size) < 0 ? -errno : 0;
 }
 
+/* Answers INIT, and saves it in `init`. An earlier daemon's `init` is only replayed to libfuse. */
 int connection_open(struct fs *fs, struct writer *init)
 {
 	struct fuse_buf request = {0};
-	bool answered = init->size > 0;
+	bool is_inherited = init->size > 0;
 	int ends[2];
 
 	if (pipe2(ends, O_CLOEXEC | O_NONBLOCK) != 0)
 		return -errno;
-	int error = answered ? 0 : connection_receive_init(fs->session, &request);
-	if (!error && !answered)
+	int error = is_inherited ? 0 : connection_receive_init(fs->session, &request);
+	if (!error && !is_inherited)
 		writer_raw(init, request.mem, ((const struct fuse_in_header *)request.mem)->len);
 	if (!error)
 		error = connection_divert_reply(
 			fs->session, &(struct fuse_buf){.mem = init->data, .size = init->size},
 			ends[1]);
-	if (!error && !answered)
+	if (!error && !is_inherited)
 		error = connection_amend_init(fs->session, ends[0]);
 	free(request.mem);
 	close(ends[0]);
@@ -116,6 +117,7 @@ int connection_open(struct fs *fs, struct writer *init)
 	return error;
 }
 
+/* Runs `call`, which may block on this mount. With keep_mount=, a subprocess with `fd` runs it. */
 int connection_call(struct fs *fs, int (*call)(void *ctx), void *ctx, int fd)
 {
 	int result = fs->fuse->notifying++ & CLOSED ? -ENOTCONN
@@ -195,6 +197,7 @@ void connection_invalidate(struct fs *fs, uint64_t node_id, off_t offset, off_t 
 			  (struct iovec){&range, sizeof(range)}, (struct iovec){0});
 }
 
+/* Probes by invalidating only the attributes (offset -1), which fails for an unknown inode. */
 bool connection_has_inode(struct fs *fs, uint64_t node_id)
 {
 	struct fuse_notify_inval_inode_out attributes = {.ino = node_id, .off = -1};
@@ -250,6 +253,7 @@ static void connection_wait(struct fs *fs, int wait_ms)
 	poll(&(struct pollfd){.fd = fuse_session_fd(fs->session), .events = POLLIN}, 1, wait_ms);
 }
 
+/* Serves one request at shutdown if it finishes a save or needs no reply. False means none came. */
 bool connection_wind_down(struct fs *fs, int wait_ms)
 {
 	struct fuse_buf request = {0};

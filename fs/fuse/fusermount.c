@@ -10,12 +10,12 @@
 #define PROGRAM "fusermount3: "
 
 /* Copies fusermount3's last message to `said`, and passes all other lines to standard error. */
-static void filter_stderr(FILE *caught, char *said, size_t said_size)
+static void filter_stderr(FILE *captured, char *said, size_t said_size)
 {
 	char line[1024];
 
-	rewind(caught);
-	while (fgets(line, sizeof(line), caught)) {
+	rewind(captured);
+	while (fgets(line, sizeof(line), captured)) {
 		if (strncmp(line, PROGRAM, strlen(PROGRAM)) != 0) {
 			fputs(line, stderr);
 			continue;
@@ -27,23 +27,23 @@ static void filter_stderr(FILE *caught, char *said, size_t said_size)
 
 int fusermount(struct fuse_session *session, const char *mountpoint, char *said, size_t said_size)
 {
-	int before = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
+	int real_stderr = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
 	int fd = memfd_create("stderr", MFD_CLOEXEC);
-	FILE *caught = fd < 0 ? NULL : fdopen(fd, "r+e");
+	FILE *captured = fd < 0 ? NULL : fdopen(fd, "r+e");
 
-	if (before < 0 || !caught || dup2(fd, STDERR_FILENO) < 0) {
-		if (caught)
-			fclose(caught);
+	if (real_stderr < 0 || !captured || dup2(fd, STDERR_FILENO) < 0) {
+		if (captured)
+			fclose(captured);
 		else if (fd >= 0)
 			close(fd);
-		if (before >= 0)
-			close(before);
+		if (real_stderr >= 0)
+			close(real_stderr);
 		return fuse_session_mount(session, mountpoint); /* Mount without capturing. */
 	}
 	int result = fuse_session_mount(session, mountpoint);
-	dup2(before, STDERR_FILENO);
-	close(before);
-	filter_stderr(caught, said, said_size);
-	fclose(caught);
+	dup2(real_stderr, STDERR_FILENO);
+	close(real_stderr);
+	filter_stderr(captured, said, said_size);
+	fclose(captured);
 	return result;
 }

@@ -46,6 +46,7 @@ void handle_add_reader(struct fs *fs, struct handle *h)
 	pthread_mutex_unlock(&fs->fuse->handles.lock);
 }
 
+/* Returns the text size of the control file's newest handle by `thread`, else by `uid`, else 0. */
 size_t handle_text_size(struct fs *fs, const struct inode *n, pid_t thread, uint32_t uid)
 {
 	const struct handle *h;
@@ -116,6 +117,7 @@ int handle_open(struct fs *fs, struct inode *n, pid_t opener, int flags, struct 
 	return 0;
 }
 
+/* Charges `uid` for the handle's memory. Over the limit, it closes the handle and fails. */
 int handle_charge(struct fs *fs, struct handle *h, uint32_t uid)
 {
 	ASSERT(h->part.bytes == 0);
@@ -128,13 +130,14 @@ int handle_charge(struct fs *fs, struct handle *h, uint32_t uid)
 
 /* An open file keeps its version from being compacted. This chooses the user whose quota is charged
  * for that version. The caller holds n->file.lock. */
-static void charge_holder(struct inode *n)
+static void choose_charged_user(struct inode *n)
 {
 	const struct handle *user = LIST_FIRST(&n->open.of_users);
 
 	file_hold_for(&n->file, user && !n->open.of_root ? user->uid : 0);
 }
 
+/* Counts the handle among the file's openers, one of whom is charged for the open version. */
 void handle_hold(struct handle *h)
 {
 	struct inode *n = h->inode;
@@ -146,13 +149,13 @@ void handle_hold(struct handle *h)
 		LIST_INSERT_HEAD(&n->open.of_users, h, of_users);
 	else
 		n->open.of_root++;
-	charge_holder(n);
+	choose_charged_user(n);
 	pthread_mutex_unlock(&n->file.lock);
 }
 
 /* Removes a closing handle from its inode's record of which users have the file open. The caller
  * holds the inode's file.lock. */
-static void end_hold(struct handle *h)
+static void remove_opener(struct handle *h)
 {
 	if (!h->holds)
 		return;
@@ -164,7 +167,7 @@ static void end_hold(struct handle *h)
 	/* Another user who has the file open is now charged for keeping its version from
 	 * compaction. After the last handle, the version is released and needs no charge. */
 	if (h->inode->open.handles > 1)
-		charge_holder(h->inode);
+		choose_charged_user(h->inode);
 }
 
 void handle_close(struct fs *fs, struct handle *h)
@@ -187,7 +190,7 @@ void handle_close(struct fs *fs, struct handle *h)
 		ASSERT(n->open.direct_handles >= h->direct);
 		if (h->in_writing)
 			LIST_REMOVE(h, writing);
-		end_hold(h);
+		remove_opener(h);
 		n->open.writers -= h->writes;
 		n->open.executors -= h->executes;
 		n->open.direct_handles -= h->direct;
@@ -230,19 +233,19 @@ bool handle_same_process(pid_t thread, pid_t other)
 	return access(name, F_OK) == 0;
 }
 
+/* Returns whether the process of `thread` has the file open for writing. Hold n->file.lock. */
 bool handle_writes(const struct inode *n, pid_t thread, uint32_t uid)
 {
 	/* Comparing processes is slow, so remember the last opener that did not match. */
-	pid_t stranger = -1;
+	pid_t other_opener = -1;
 
 	for (const struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing)) {
-		/* FUSE reports pid 0 for all processes of another PID namespace, so the uid must
-		 * match too. */
-		if (!h->writes || h->opener == stranger || (thread == 0 && h->uid != uid))
+		/* All processes of another PID namespace have pid 0, so the uid must match too. */
+		if (!h->writes || h->opener == other_opener || (thread == 0 && h->uid != uid))
 			continue;
 		if (handle_same_process(thread, h->opener))
 			return true;
-		stranger = h->opener;
+		other_opener = h->opener;
 	}
 	return false;
 }
@@ -261,9 +264,10 @@ bool handle_opened_by(struct fs *fs, const struct inode *n, pid_t thread)
 	for (size_t i = 0; i < count; i++)
 		if (handle_same_process(thread, openers[i]))
 			return true;
-	return count == OPENERS_MAX;
+	return count == OPENERS_MAX; /* With too many openers to compare, assume so. */
 }
 
+/* Returns whether changes through this handle, or through a mapping, are uncommitted. */
 bool handle_has_changes(const struct handle *h)
 {
 	const struct inode *n = h->inode;
@@ -289,6 +293,7 @@ bool handle_others_write(const struct inode *n, const struct handle *but)
 	return h != NULL;
 }
 
+/* A read-only handle must not commit what another process is still writing. */
 bool handle_may_write_back(const struct handle *h, pid_t thread)
 {
 	const struct inode *n = h->inode;

@@ -31,6 +31,7 @@ static void ino_batch_awaited(struct request *rq, int error)
 		ino_alloc_take(rq, request_pop(rq));
 }
 
+/* Stores a unique inode number in rq->create.ino, and then calls `next`. */
 void ino_alloc_take(struct request *rq, request_step *next)
 {
 	struct ino_batch *batch = &rq->fs->fuse->ino_batch;

@@ -1,6 +1,7 @@
 /* losses.c: counts and logs saves whose data was dropped. It also "marks" their files as incomplete
  * in a fixed table, so that rename(2) and link(2) fail and a script can't install a partial file. A
- * mark's `bars` says which of those calls it blocks. A slot with ino 0 is free. */
+ * mark's `bars` says which of those calls it blocks. A slot with ino 0 is free. A lost new file's
+ * mark also has a digest of its `name`. KEEP records a change for a restarted daemon. */
 #include "fs/fuse/losses.h"
 
 #include "base/assertion.h"
@@ -187,6 +188,7 @@ static bool may_be_rewritten_here(struct fs *fs, const struct record *r, int64_t
 	return strcmp(author.node, node.name) == 0 && !author.own_save && !is_put;
 }
 
+/* Clears the file's mark if another machine or a client has rewritten the file since. */
 void losses_review(struct fs *fs, uint64_t ino)
 {
 	struct losses *t = &fs->fuse->losses;
@@ -204,6 +206,7 @@ void losses_review(struct fs *fs, uint64_t ino)
 	record_done(&r);
 }
 
+/* Moves a new file's mark to the inode number that the store has given it. */
 void losses_renumber(struct fs *fs, uint64_t from, uint64_t to)
 {
 	struct loss_mark mark = losses_get(fs, from);
@@ -221,6 +224,7 @@ uint64_t losses_name(uint64_t dir, const char *name)
 	       crc32c(crc32c(0, &dir, sizeof(dir)), name, strlen(name));
 }
 
+/* Removes the user's mark on this name digest. Returns it, or zeros if it has expired. */
 struct loss_mark losses_take_name(struct fs *fs, uint64_t name, uint32_t uid)
 {
 	struct losses *t = &fs->fuse->losses;
@@ -238,6 +242,7 @@ struct loss_mark losses_take_name(struct fs *fs, uint64_t name, uint32_t uid)
 	return mark;
 }
 
+/* Returns the mark's error if the file must not be renamed or linked to an unused name, or 0. */
 int losses_check(struct fs *fs, uint64_t ino)
 {
 	losses_review(fs, ino);

@@ -1,6 +1,5 @@
 /* mountpoint.c: checks a mount point before mounting, detaches dead mounts, and remounts. A mount
- * is "dead" if its daemon is gone. A "pin" is an O_PATH descriptor that keeps referring to one
- * mount. */
+ * is "dead" if its daemon is gone. A "pin" is an O_PATH descriptor that stays with one mount. */
 #include "fs/fuse/mountpoint.h"
 
 #include "base/alloc.h"
@@ -23,7 +22,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define SILENCE_MS 5000
+#define PROBE_TIMEOUT_MS 5000
 
 extern char **environ;
 
@@ -164,6 +163,7 @@ bool mountpoint_shows(dev_t device, const char *source)
 	return mountpoint_is(NULL, device, source);
 }
 
+/* Detaches from `real` the tallyfs with this `device` and `source` (any mount if `device` is 0). */
 void mountpoint_detach(const char *real, dev_t device, const char *source)
 {
 	struct pin pin;
@@ -213,7 +213,7 @@ static enum state probe_mount(const char *path)
 			      ? DEAD
 			      : ALIVE);
 	struct pollfd ended = {.fd = child > 0 ? pidfd_open(child, 0) : -1, .events = POLLIN};
-	bool silent = ended.fd >= 0 && poll(&ended, 1, SILENCE_MS) == 0;
+	bool silent = ended.fd >= 0 && poll(&ended, 1, PROBE_TIMEOUT_MS) == 0;
 	if (ended.fd >= 0)
 		close(ended.fd);
 	/* Kill a hung child, but don't wait for it: once a daemon has read its STATFS request, it
@@ -267,8 +267,7 @@ int mountpoint_check(const char *path, char *real, struct error *why)
 	return refuse_request_timeout(why);
 }
 
-/* Returns the flags for mount(2) that a list of options sets. A later option overrides an earlier
- * one. */
+/* Returns the mount(2) flags that a list of options sets. Later options override earlier ones. */
 static unsigned long flags_of(const char *words)
 {
 	unsigned long flags = 0;

@@ -98,6 +98,7 @@ static void offload_put(struct request *rq, int error)
 	pthread_mutex_unlock(&o->lock);
 }
 
+/* Runs `next` on the offload thread. Root skips the queue, except in the _always variants. */
 void offload(struct request *rq, request_step *next)
 {
 	request_push(rq, next);
@@ -113,6 +114,7 @@ void offload_always(struct request *rq, request_step *next)
 	offload_put(rq, 0);
 }
 
+/* Passes a read barrier first. */
 void offload_read(struct request *rq, request_step *next)
 {
 	request_push(rq, next);

@@ -15,8 +15,7 @@
 
 struct own_revisions {
 	pthread_mutex_t lock;
-	/* The ring buffer overflowed at this revision. All revisions up to it count as created by
-	 * this mount. */
+	/* The ring overflowed at this revision. All revisions up to it count as this mount's. */
 	uint64_t missed;
 	size_t first;
 	size_t count;
@@ -57,6 +56,7 @@ void own_revisions_add(struct fs *fs, uint64_t revision)
 	pthread_mutex_unlock(&o->lock);
 }
 
+/* Also forgets all earlier revisions, so callers must ask in ascending order. */
 bool own_revisions_has(struct fs *fs, uint64_t revision)
 {
 	struct own_revisions *o = fs->fuse->own_revisions;
@@ -71,6 +71,7 @@ bool own_revisions_has(struct fs *fs, uint64_t revision)
 	return own;
 }
 
+/* Returns whether the history names this node, and *uid unless that is NULL, as the author. */
 bool own_revisions_is_of_node(struct fs *fs, uint64_t revision, const uint32_t *uid)
 {
 	struct store_status node;

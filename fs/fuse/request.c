@@ -1,6 +1,6 @@
 /* request.c: passes requests to the store, handles their interrupts, and sends their replies. A
  * request never blocks a thread: it pushes its next "step", a callback that runs after the wait.
- * KEEP records a change for a restarted daemon. */
+ * KEEP records a change for a restarted daemon. A background request has no FUSE `req`. */
 #include "fs/fuse/request.h"
 
 #include "base/alloc.h"
@@ -134,7 +134,8 @@ static void request_on_interrupt(fuse_req_t req, void *data)
 	pthread_mutex_unlock(&rq->wait.lock);
 }
 
-/* The store's completion callback. It stops listening for signals, and runs the next step. */
+/* The store's completion callback. It stops listening for signals, tells fs/inotify that a change
+ * needs no replay, and runs the next step. */
 static void request_op_done(struct store_op *op)
 {
 	struct request *rq = (struct request *)((char *)op - offsetof(struct request, op));
@@ -244,6 +245,7 @@ void request_barrier(struct request *rq, request_step *next)
 	request_start_op(rq, NULL, NULL, store_barrier, next);
 }
 
+/* Runs `next` after a read barrier on a linearizable mount, and otherwise usually immediately. */
 void request_read(struct request *rq, request_step *next)
 {
 	bool complete = store_complete(rq->fs->store);
@@ -267,6 +269,8 @@ bool request_lookup_was_fresh(const struct request *rq)
 	return rq->fs->config.linearizable && !store_cut_off(rq->fs->store);
 }
 
+/* Returns whether a change of rq->inode needs its own read barrier, because no LOOKUP may have
+ * passed one. A user can reach an open file without a LOOKUP, through /proc/self/fd. */
 bool request_may_be_behind(const struct request *rq)
 {
 	struct inode *n = rq->inode;
@@ -313,6 +317,7 @@ struct command request_command(const struct request *rq, enum command_type type)
 				.write.truncate_to = COMMAND_NO_TRUNCATE};
 }
 
+/* Call this just before each reply: it updates the metrics, and the state for the next daemon. */
 void request_record_reply(struct request *rq, int error)
 {
 	thread_bursts_reply(rq);

@@ -49,6 +49,7 @@ static int subprocess_main(void *arg)
 	return 0;
 }
 
+/* Returns the result of `call`, which may use only `fd` and `fd2`, or -EINTR if it was killed. */
 int subprocess_call(int (*call)(void *ctx), void *ctx, int fd, int fd2)
 {
 	_Alignas(16) char stack[STACK_BYTES];
@@ -58,7 +59,7 @@ int subprocess_call(int (*call)(void *ctx), void *ctx, int fd, int fd2)
 			      CLONE_VM | CLONE_VFORK | CLONE_FILES, &p);
 
 	if (child < 0)
-		return call(ctx);
+		return call(ctx); /* No process can be made, so this thread takes the risk. */
 	while (waitpid(child, NULL, __WALL) < 0 && errno == EINTR)
 		;
 	return p.result;

@@ -34,6 +34,7 @@ static bool may_have_burst(const struct request *rq)
 	return rq->req && store_settings(rq->fs->store)->leased;
 }
 
+/* Adds a read to the caller's burst. Returns the monotonic time when the burst began, or 0. */
 int64_t thread_bursts_read(const struct request *rq)
 {
 	if (!may_have_burst(rq))
@@ -46,8 +47,8 @@ int64_t thread_bursts_read(const struct request *rq)
 
 void thread_bursts_reply(const struct request *rq)
 {
-	/* Skip waits for a lock or a change (`impatient`), which are idle time. The kernel's own
-	 * requests also have thread 0, so that counts only if it has used the store (`stage`). */
+	/* Skip waits for a lock or a change (no_signal_grace), which are idle time. The kernel's
+	 * own requests also have thread 0, so that counts only if it has waited for the store. */
 	if (!may_have_burst(rq) || rq->wait.no_signal_grace ||
 	    (rq->pid == 0 && rq->wait.finished == 0))
 		return;

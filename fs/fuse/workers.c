@@ -1,5 +1,5 @@
 /* workers.c: the pool of FUSE worker threads. One worker, the "listener", waits on /dev/fuse, and
- * idle ones sleep until they are "called". A supervisor thread calls another if all stay busy. Each
+ * idle ones sleep until they are woken. A supervisor thread wakes another if all stay busy. Each
  * worker has a progress counter (worker_advance), which is odd while it reads a request or serves a
  * RELEASE. Other requests wait for it, so that a call after close(2) sees the file as closed. */
 #include "fs/fuse/workers.h"
@@ -30,9 +30,8 @@
 /* A worker that waits for another worker yields this many times before it sleeps. */
 #define YIELDS_MAX 256
 
-/* A worker increments its counter before and after it reads a request or serves a RELEASE. An odd
- * value tells other workers that a RELEASE may be in progress, which their own requests must not
- * overtake. */
+/* A worker increments its counter before and after it reads a request or serves a RELEASE. While it
+ * is odd, a RELEASE may be in progress, which other workers' requests must not overtake. */
 struct progress {
 	_Alignas(64) atomic_uint count;
 };
@@ -79,7 +78,7 @@ static void workers_stop(struct workers *w, int error)
 }
 
 /* Wakes a sleeping worker, unless there is a listener or `limit` workers are already awake. */
-static void workers_call(struct workers *w, uint32_t limit)
+static void workers_wake_one(struct workers *w, uint32_t limit)
 {
 	unsigned on_duty = w->on_duty;
 
@@ -88,16 +87,15 @@ static void workers_call(struct workers *w, uint32_t limit)
 		sem_post(&w->calls);
 }
 
-static void workers_plan_check(struct workers *w)
+static void workers_arm_check(struct workers *w)
 {
 	if (!w->check_due && !atomic_exchange(&w->check_due, true))
 		timerfd_settime(w->check_fd, 0, &(struct itimerspec){.it_value.tv_nsec = CHECK_NS},
 				NULL);
 }
 
-/* Runs the supervisor's periodic check, which wakes a sleeping worker if all others stay busy. The
- * worker that waits on /dev/fuse arms the timer when it receives a request, so an idle mount needs
- * no timer. */
+/* Runs the supervisor's periodic check, which wakes a sleeping worker if all others stay busy. A
+ * worker arms the timer when it receives a request, so an idle mount needs no timer. */
 static void workers_check(struct workers *w)
 {
 	uint64_t expirations;
@@ -106,9 +104,9 @@ static void workers_check(struct workers *w)
 		return;
 	w->check_due = false;
 	if (!atomic_exchange(&w->listened, false))
-		workers_call(w, w->count);
+		workers_wake_one(w, w->count);
 	if (!w->listening)
-		workers_plan_check(w);
+		workers_arm_check(w);
 }
 
 static uint32_t opcode_of(const struct fuse_buf *request)
@@ -209,12 +207,12 @@ static void worker_serve(struct workers *w, struct fuse_buf *request)
 			workers_stop(w, size);
 			return;
 		}
-		workers_plan_check(w);
+		workers_arm_check(w);
 		if (in_a_row % BACKLOG_REQUESTS == 0)
-			workers_call(w, w->processors); /* A backlog: wake a helper. */
+			workers_wake_one(w, w->processors); /* A backlog: wake a helper. */
 		expects_next = needs_reply(request);
 		bool releases = is_release(request);
-		if (!releases && *w->config->ordered)
+		if (!releases && *w->config->ordered) /* A RELEASE may have work to do. */
 			worker_await_releases(w);
 		w->config->process(w->config->ctx, request);
 		if (releases)
@@ -246,7 +244,7 @@ static void workers_supervise(struct workers *w, int end_fd)
 			       {.fd = w->check_fd, .events = POLLIN},
 			       {.fd = w->stop_fd, .events = POLLIN}};
 
-	workers_call(w, 1);
+	workers_wake_one(w, 1);
 	while (!w->stopped && !fds[0].revents)
 		if (poll(fds, 3, -1) > 0 && fds[1].revents)
 			workers_check(w);

@@ -1,5 +1,5 @@
-/* aliases.c: a hash table from inode numbers in the store to their aliases, with a queue that
- * decides which entry is forgotten next. */
+/* aliases.c: maps inode numbers in the store to aliases, which a rewritten file shows in stat(2)
+ * from revision `since` on. Aliases count down from UINT32_MAX, or once `wide` from INT64_MAX. */
 #include "fs/inode/aliases.h"
 
 #include "base/alloc.h"
@@ -76,6 +76,7 @@ struct alias aliases_get(struct aliases *t, uint64_t ino)
 	return alias;
 }
 
+/* Returns the st_ino that this version of the file shows. */
 uint64_t aliases_number_for(struct aliases *t, uint64_t ino, uint64_t version)
 {
 	struct alias alias = aliases_get(t, ino);
@@ -103,6 +104,7 @@ static void put_entry(struct aliases *t, struct alias_entry *old, uint64_t ino, 
 	TAILQ_INSERT_TAIL(&t->by_age, e, by_age);
 }
 
+/* Gives the file a new alias, for its versions from revision `since` on. */
 void aliases_renew(struct aliases *t, uint64_t ino, uint64_t since)
 {
 	pthread_mutex_lock(&t->lock);
@@ -112,6 +114,7 @@ void aliases_renew(struct aliases *t, uint64_t ino, uint64_t since)
 	pthread_mutex_unlock(&t->lock);
 }
 
+/* Records an alias that an earlier daemon has shown, unless the file has a newer one. */
 void aliases_restore(struct aliases *t, uint64_t ino, struct alias shown)
 {
 	const uint64_t serial = serial_of(shown.st_ino);

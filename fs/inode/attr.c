@@ -6,7 +6,7 @@
 
 #include <fuse_lowlevel.h>
 
-#define INO_SYNTHETIC (UINT64_C(1) << 63)
+#define INO_SYNTHETIC (UINT64_C(1) << 63) /* Flags numbers that no stored file has. */
 #define BLOCK_BYTES 4096
 
 struct timespec attr_time(int64_t ns)
@@ -30,6 +30,7 @@ int64_t attr_time_ns(struct timespec t)
 	return ns;
 }
 
+/* Returns st_ino: `ino` itself at present (`rev` 0), or else a hash of both numbers. */
 uint64_t attr_ino(uint64_t ino, uint64_t rev)
 {
 	if (!rev)

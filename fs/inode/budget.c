@@ -83,6 +83,7 @@ static void budget_subtract(struct budget *b, const struct budget_part *part)
 	ASSERT((b->count == 0) == (b->bytes == 0));
 }
 
+/* Sets the charge of `part` to `bytes` for `uid`, without checking the limit. */
 void budget_count(struct budget *b, struct budget_part *part, uint32_t uid, uint64_t bytes)
 {
 	if (part->uid == uid && part->bytes == bytes)
@@ -94,6 +95,7 @@ void budget_count(struct budget *b, struct budget_part *part, uint32_t uid, uint
 	pthread_mutex_unlock(&b->lock);
 }
 
+/* Like budget_count, but returns false if the user's share is exceeded. Root is not charged. */
 bool budget_take(struct budget *b, struct budget_part *part, uint32_t uid, uint64_t bytes)
 {
 	if (uid == 0)

@@ -55,7 +55,7 @@ void inode_end_rename(struct inodes *t, struct inode *n)
 {
 	pthread_mutex_lock(&t->lock);
 	if (n->dir.expiring)
-		n->dentry.named_ns = clock_mono_ns();
+		n->dentry.named_ns = clock_mono_ns(); /* The kernel moved the dentry. */
 	free(n->dir.renamed_to);
 	n->dir.renamed_to = NULL;
 	t->moves++;
@@ -102,6 +102,7 @@ static int path_below(const struct inode *top, const char *start, const struct i
 	return (int)size;
 }
 
+/* Returns a reference to the parent if the kernel may cache `place`, which must then be expired. */
 struct inode *inode_note_moved_away(struct inodes *t, struct inode *n,
 				    const struct inode_place *place)
 {
@@ -142,6 +143,7 @@ int inode_path(struct inodes *t, const struct inode *n, char path[INODE_KEY_SIZE
 	return size;
 }
 
+/* Writes the path that `n` had before `left`, which is `n` or above it, left its name. */
 int inode_former_path(struct inodes *t, const struct inode *n, const struct inode *left,
 		      char path[INODE_KEY_SIZE])
 {
@@ -152,6 +154,7 @@ int inode_former_path(struct inodes *t, const struct inode *n, const struct inod
 	return size;
 }
 
+/* Clears moved_by if it is `thread` + 1, because the move by that thread's LOOKUP has worked. */
 void inode_note_reached(struct inode *n, pid_t thread)
 {
 	if (n->dir.moved_by == thread + 1)

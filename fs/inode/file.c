@@ -21,6 +21,7 @@
 #define NEW_KEY_BYTES 256u
 #define PAGE_BYTES_MIN 4096u
 
+/* Returns the revision of the key's last change, or a later one if a mirror has refetched it. */
 uint64_t file_version_of(const struct record *r)
 {
 	bool refetched = !S_ISDIR(r->mode) && r->stored.main > r->modified.main;
@@ -84,7 +85,7 @@ static int get_stored(struct mvcc *m, struct rev stored, struct record *out)
 }
 
 /* Builds a record for a file that is not in the store yet. The caller holds f->lock. */
-static void record_created(const struct file *f, struct record *out)
+static void record_of_new_file(const struct file *f, struct record *out)
 {
 	struct writer xattrs = {0};
 
@@ -99,12 +100,12 @@ static void record_created(const struct file *f, struct record *out)
 int file_record(struct file *f, struct mvcc *m, struct record *out)
 {
 	pthread_mutex_lock(&f->lock);
-	bool created = !f->version;
+	bool is_new = !f->version;
 	struct rev stored = f->stored;
-	if (created)
-		record_created(f, out);
+	if (is_new)
+		record_of_new_file(f, out);
 	pthread_mutex_unlock(&f->lock);
-	return created ? 0 : get_stored(m, stored, out);
+	return is_new ? 0 : get_stored(m, stored, out);
 }
 
 /* An open file needs only its access ACL, so other large xattrs are dropped to save memory. */
@@ -203,6 +204,7 @@ bool file_pending(const struct file *f)
 				write_buffer_pending(&f->written, size_with_sent(f)));
 }
 
+/* Returns whether the file has pending changes other than those of O_CREAT or O_TRUNC. */
 bool file_has_data(const struct file *f)
 {
 	return !f->unlinked &&
@@ -259,11 +261,12 @@ static struct store_save describe_save(const struct file *f, uint32_t uid, uint6
 		.growth = (int64_t)(live_cost(f, size) - before)};
 }
 
+/* Returns 0, and charges `uid`, if that user may write `bytes` bytes that result in this `size`. */
 int file_admit(struct file *f, struct store *s, uint32_t uid, uint64_t size, uint64_t bytes)
 {
 	int error = store_writable(s);
 
-	/* A stall is checked at open(2). A log that is already open keeps its lines for later. */
+	/* -ETIMEDOUT (a stalled cluster) fails open(2). An open log keeps its lines for later. */
 	if (error == -ETIMEDOUT)
 		error = 0;
 	if (error)
@@ -337,6 +340,7 @@ static bool buffers_can_merge(const struct file *f)
 	       f->sent.count + f->written.count + new_ranges < COMMAND_RANGES_MAX;
 }
 
+/* Buffers a write by `uid` at the offset *at. With AT_END, *at instead receives the offset. */
 int file_write_at(struct file *f, const void *data, size_t size, uint64_t *at,
 		  enum write_position position, uint32_t uid)
 {
@@ -393,6 +397,7 @@ int file_truncate(struct file *f, uint64_t size, uint32_t uid)
 	return 0;
 }
 
+/* Copies all content into `written`, so that the next writeback replaces the whole file. */
 int file_buffer_all(struct file *f, struct mvcc *m)
 {
 	const uint64_t size = file_size(f), stored = (uint64_t)f->st.st_size;
@@ -429,6 +434,7 @@ void file_set_attr(struct file *f, const struct attr_change *a)
 	attr_change_merge(&f->attr, &now);
 }
 
+/* Adjusts the pending attributes so that they won't undo `a`, which is sent as its own command. */
 void file_override_attr(struct file *f, const struct attr_change *a)
 {
 	uint32_t pending = f->attr.mask, setter = f->attr.setter;
@@ -473,7 +479,7 @@ void file_freeze(struct file *f)
 
 /* Sets the mode of a new set-ID file explicitly, to the mode that stat(2) has shown. Otherwise the
  * store would assume that the owner wrote the content, and could get the set-ID bits wrong. */
-static void keep_privileges(const struct file *f, struct attr_change *attr)
+static void pin_set_id_mode(const struct file *f, struct attr_change *attr)
 {
 	struct stat st = f->st;
 
@@ -500,6 +506,7 @@ static bool truncates_empty_file(const struct file *f)
 	return empty && (!f->version || !clears);
 }
 
+/* Fills `c` from the buffer `sent`, into which its ranges point. The caller frees the array. */
 void file_command(const struct file *f, struct command *c)
 {
 	const struct write_buffer *sent = &f->sent;
@@ -520,9 +527,9 @@ void file_command(const struct file *f, struct command *c)
 	c->write.extend_to = sent->extend_to;
 	/* The cluster discards a truncation without data if the file was saved after `base`. If
 	 * another machine has saved it already, revision 1 (before any save) forces that. */
-	bool overtaken =
+	bool saved_elsewhere =
 		f->cut_overtaken && sent->truncate_to != COMMAND_NO_TRUNCATE && !sent->bytes;
-	c->write.base = overtaken ? 1 : f->version;
+	c->write.base = saved_elsewhere ? 1 : f->version;
 	c->write.base_size = (uint64_t)f->st.st_size;
 	c->write.changed_ns = f->changed_ns;
 	c->checks.outsider = f->outsider;
@@ -553,7 +560,7 @@ void file_command(const struct file *f, struct command *c)
 		   (f->version && write_buffer_empty(sent) ? 0 : SET_MTIME);
 	own.mask &= ~attr.mask;
 	attr_change_merge(&attr, &own);
-	keep_privileges(f, &attr);
+	pin_set_id_mode(f, &attr);
 	attr_change_command(&attr, c);
 }
 
@@ -622,6 +629,7 @@ void file_switch_to(struct file *f, struct record *r)
 	*r = (struct record){0};
 }
 
+/* Shows the attributes of the newer record `r`, without switching to its content. */
 void file_show_attr(struct file *f, const struct record *r)
 {
 	struct stat now;
@@ -651,6 +659,7 @@ bool file_has_content_of(const struct file *f, const struct record *r)
 	return r->rewritten <= f->version && r->size == (uint64_t)f->st.st_size;
 }
 
+/* Switches to `newer` if its content only extends this version's. Returns 0 if it does not. */
 int file_take_over(struct file *f, struct mvcc *m, struct record *newer)
 {
 	ASSERT(f->loaded);
@@ -666,7 +675,7 @@ int file_take_over(struct file *f, struct mvcc *m, struct record *newer)
 
 int file_newest_record(struct mvcc *m, uint64_t ino, struct record *r)
 {
-	int error = mvcc_get_in(m, ino, NULL, r);
+	int error = mvcc_get_in(m, ino, NULL, r); /* No name: the inode itself. */
 
 	return error == -ESTALE ? -ENOENT : error;
 }

@@ -2,7 +2,9 @@
  * file has one inode per version in use. A "created" file is new and not in the store yet, a "past"
  * inode shows an old revision, and an "unhashed" inode is one that lookups no longer return. A
  * directory is `found` while it can be looked up by name, and `gone` once this mount has removed
- * it. An inode lives while it has `lookups` (the kernel's references) or `refs` (the daemon's). */
+ * it. An inode lives while it has `lookups` (the kernel's references) or `refs` (the daemon's).
+ * t->changed lists the dirty files. The inodes_ functions with an `out` return a count, and a
+ * malloc'ed array of references. */
 #include "fs/inode/inode.h"
 
 #include "base/alloc.h"
@@ -203,8 +205,8 @@ static bool is_created_in(const struct inode *n, const struct inode *dir)
 }
 
 /* Finds a file that is not in the store yet. Few files are dirty, so a linear search suffices. */
-static struct inode *created_find(const struct inodes *t, const struct inode *parent,
-				  const char *name)
+static struct inode *find_new_file(const struct inodes *t, const struct inode *parent,
+				   const char *name)
 {
 	struct inode *n = LIST_FIRST(&t->changed);
 
@@ -233,7 +235,7 @@ static void set_key(struct inode *n, struct span key, uint64_t rev)
 }
 
 /* Makes the directory unreachable by its name, so that another inode can take that name. */
-static void dir_hide(struct inodes *t, struct inode *n)
+static void dir_clear_found(struct inodes *t, struct inode *n)
 {
 	table_remove(t, n);
 	n->dir.found = false;
@@ -246,7 +248,7 @@ static void inode_unlink(struct inodes *t, struct inode *n)
 {
 	if (n->kind == INODE_DIR) {
 		n->dir.gone = true;
-		dir_hide(t, n);
+		dir_clear_found(t, n);
 		return;
 	}
 	struct inode *parent = n->parent;
@@ -259,7 +261,7 @@ static void inode_unlink(struct inodes *t, struct inode *n)
 /* Gives the inode a new parent and name, and frees the old parent if that is now unused. */
 static void inode_move(struct inodes *t, struct inode *n, struct inode *parent, const char *name)
 {
-	struct inode *before = n->parent;
+	struct inode *old_parent = n->parent;
 
 	table_remove(t, n);
 	inode_set_name(n, parent, name);
@@ -269,7 +271,7 @@ static void inode_move(struct inodes *t, struct inode *n, struct inode *parent, 
 	}
 	table_add(t, n);
 	inode_observe(t, n);
-	inode_free_unused(t, before);
+	inode_free_unused(t, old_parent);
 }
 
 static void changed_remove(struct inode *n)
@@ -360,6 +362,7 @@ static uint64_t chain_cost(const struct inodes *t, const struct inode *n)
 	return length > CHAIN_USUAL ? length * CHAIN_COST : 0;
 }
 
+/* Counts the inode's memory, once, against the budget of `uid`. Root has no limit. */
 void inode_charge(struct inodes *t, struct inode *n, uint32_t uid)
 {
 	if (n->bytes)
@@ -375,6 +378,7 @@ void inode_charge(struct inodes *t, struct inode *n, uint32_t uid)
 	pthread_mutex_unlock(&t->lock);
 }
 
+/* Writes the ids of up to `count` inodes of `uid` (0: of anyone) to prune, and returns how many. */
 size_t inodes_sweep(struct inodes *t, uint32_t uid, uint64_t *ids, size_t count)
 {
 	size_t found = 0;
@@ -433,20 +437,21 @@ struct inode *inode_dir_unhashed(struct inodes *t, struct inode *parent, const c
 				 uint64_t ino)
 {
 	pthread_mutex_lock(&t->lock);
-	struct inode *before = dir_find(t, parent, name);
-	if (before)
-		dir_hide(t, before);
+	struct inode *at_name = dir_find(t, parent, name);
+	if (at_name)
+		dir_clear_found(t, at_name);
 	struct inode *n = dir_create(t, parent, name, ino);
 	n->dir.unhashed = true;
 	pthread_mutex_unlock(&t->lock);
 	return n;
 }
 
+/* Finds or creates the inode of the directory `ino`, names it, and counts a LOOKUP by `thread`. */
 struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name, uint64_t ino,
 			pid_t thread)
 {
 	pthread_mutex_lock(&t->lock);
-	struct inode *n = dir_find_ino(t, ino), *before = dir_find(t, parent, name);
+	struct inode *n = dir_find_ino(t, ino), *at_name = dir_find(t, parent, name);
 	if (n && !dir_can_move(n, parent, thread)) {
 		n->dir.unhashed = true;
 		n->dir.moved_by = 0;
@@ -454,9 +459,9 @@ struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name
 	}
 	/* If the kernel has another directory at this name, it only drops that dentry, and repeats
 	 * the LOOKUP. That repetition does not mean that a move has failed. */
-	bool repeats = before && before != n && before->lookups && thread != INODE_NO_THREAD;
-	if (before && before != n)
-		dir_hide(t, before);
+	bool repeats = at_name && at_name != n && at_name->lookups && thread != INODE_NO_THREAD;
+	if (at_name && at_name != n)
+		dir_clear_found(t, at_name);
 	if (n) {
 		/* moved_by notes whose LOOKUP moves the dentry (thread + 1, or -1 for the next
 		 * one), to detect a failed move. The daemon's own LOOKUP must not overwrite it. */
@@ -464,7 +469,7 @@ struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name
 		if (!stays && (n->dir.moved_by || (n->parent != parent && n->lookups)))
 			n->dir.moved_by = repeats ? -1 : thread + 1;
 		n->lookups++;
-		if (n != before)
+		if (n != at_name)
 			inode_move(t, n, parent, name);
 	} else {
 		n = dir_create(t, parent, name, ino);
@@ -473,8 +478,7 @@ struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name
 	return n;
 }
 
-/* Finds the inode of a file version, preferring the one with the most writers, and counts a
- * lookup. */
+/* Finds the inode of a file version that has the most writers, and counts a lookup. */
 static struct inode *version_find(const struct inodes *t, uint64_t ino, uint64_t version,
 				  enum version_match match)
 {
@@ -553,7 +557,7 @@ struct inode *inode_new(struct inodes *t, enum inode_kind kind, mode_t type, str
 struct inode *inode_past(struct inodes *t, const struct inode *parent, const struct record *r,
 			 uint64_t rev)
 {
-	uint64_t via = S_ISDIR(r->mode) ? parent->number : 0;
+	uint64_t via = S_ISDIR(r->mode) ? parent->number : 0; /* One inode per parent. */
 
 	pthread_mutex_lock(&t->lock);
 	struct inode *n = past_find(t, r, rev, via);
@@ -590,6 +594,7 @@ struct inode *inode_create(struct inodes *t, struct inode *parent, const char *n
 	return n;
 }
 
+/* Adds an inode that an earlier daemon gave to the kernel. The caller gets a reference. */
 void inode_adopt(struct inodes *t, struct inode *n)
 {
 	pthread_mutex_lock(&t->lock);
@@ -606,7 +611,7 @@ void inode_adopt(struct inodes *t, struct inode *n)
 struct inode *inode_created_at(struct inodes *t, struct inode *parent, const char *name)
 {
 	pthread_mutex_lock(&t->lock);
-	struct inode *n = created_find(t, parent, name);
+	struct inode *n = find_new_file(t, parent, name);
 	if (n)
 		n->refs++;
 	pthread_mutex_unlock(&t->lock);
@@ -616,7 +621,7 @@ struct inode *inode_created_at(struct inodes *t, struct inode *parent, const cha
 static struct inode *find_child(const struct inodes *t, const struct inode *parent,
 				const char *name)
 {
-	struct inode *n = created_find(t, parent, name);
+	struct inode *n = find_new_file(t, parent, name);
 
 	return n ? n : dir_find(t, parent, name);
 }
@@ -713,6 +718,8 @@ static bool mode_only_widens(mode_t old, mode_t mode)
 	       (old & S_IRWXG || !(old & S_IRWXO));
 }
 
+/* Unhashes an inode that has writers, if `newer` changes the owner or narrows the mode. The kernel
+ * discards attribute replies that race with a write, and would keep the old permissions. */
 void inode_unhash(struct inode *n, const struct record *newer)
 {
 	const struct stat *st = &n->file.st;
@@ -738,7 +745,7 @@ static void follow_rename(struct inodes *t, struct inode *n, struct inode *paren
 {
 	n->dir.moved_by = 0;
 	if (is_at_or_below(parent, n))
-		dir_hide(t, n);
+		dir_clear_found(t, n);
 	else
 		inode_move(t, n, parent, name);
 }
@@ -757,6 +764,7 @@ void inode_rename(struct inodes *t, struct inode *parent, const char *name,
 	pthread_mutex_unlock(&t->lock);
 }
 
+/* Follows a past rename of `ino` over `replaced`. Both names may have been reused since. */
 void inode_rename_dir(struct inodes *t, struct inode *parent, const char *name, uint64_t ino,
 		      struct inode *new_parent, const char *new_name, uint64_t replaced)
 {
@@ -766,7 +774,7 @@ void inode_rename_dir(struct inodes *t, struct inode *parent, const char *name, 
 	if (other && other->ino == replaced)
 		inode_unlink(t, other);
 	else if (other && moves)
-		dir_hide(t, other);
+		dir_clear_found(t, other);
 	if (moves)
 		follow_rename(t, n, new_parent, new_name);
 	pthread_mutex_unlock(&t->lock);
@@ -869,6 +877,7 @@ static bool has_duplicate_inode(const struct inodes *t, const struct inode *n)
 	return other != NULL;
 }
 
+/* Returns whether a lookup could miss the inode of a dirty file. */
 bool inodes_hide_changes(struct inodes *t)
 {
 	pthread_mutex_lock(&t->lock);

@@ -1,5 +1,6 @@
 /* node_ids.c: allocates FUSE node ids from a table of slots with a free list. An id has the slot's
- * index in its low 32 bits and the slot's use count in its high bits, so no id repeats. */
+ * index in its low 32 bits and the slot's use count in its high bits, so no id repeats. Links in
+ * the free list are an index plus 1, so that 0 ends the list. */
 #include "fs/inode/node_ids.h"
 
 #include "base/alloc.h"
@@ -38,6 +39,7 @@ uint64_t node_ids_add(struct node_ids *t, void *object)
 	return (uint64_t)slot->uses << 32 | index;
 }
 
+/* Makes the next node_ids_add return `id`, which an earlier daemon gave to the kernel. */
 void node_ids_reserve(struct node_ids *t, uint64_t id)
 {
 	uint32_t index = (uint32_t)id;

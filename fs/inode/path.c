@@ -1,5 +1,5 @@
 /* path.c: parses the suffix of special file names, such as NAME@120 (an old revision) and @status
- * (a control file). */
+ * (a control file). `mark` is the @, and base_len the length of the name before it. */
 #include "fs/inode/path.h"
 
 #include "base/duration.h"
@@ -148,6 +148,7 @@ struct path_name path_parse_revision(const char *text, int64_t now_ns)
 	return p;
 }
 
+/* Parses a suffix such as @10m, which is not reserved: a real file may have such a name. */
 struct path_name path_parse_unreserved(const char *name, char mark, int64_t now_ns)
 {
 	const char *last = strrchr(name, mark);

@@ -263,6 +263,7 @@ static void overlay_range(const struct written_range *r, uint64_t at, uint64_t o
 		memcpy(buffer + (from - offset), r->data + (from - at), (size_t)(to - from));
 }
 
+/* Lays the changes over `buffer`, which has the base file's `size` bytes from `offset` on. */
 void write_buffer_overlay(const struct write_buffer *b, uint64_t base_size, uint64_t offset,
 			  void *buffer, size_t size)
 {

@@ -1,4 +1,6 @@
-/* writeback_state.c: the state machine that sends a file's changes to the cluster (writeback). */
+/* writeback_state.c: the state machine that sends a file's changes to the cluster (writeback).
+ * Writebacks are numbered, and `generation` is the last one sent. A lease is that of a file lock,
+ * which the changes need to commit. Orphans are uncommitted changes of closed handles. */
 #include "fs/inode/writeback_state.h"
 
 #include "base/assertion.h"

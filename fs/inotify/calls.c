@@ -86,8 +86,7 @@ static int change_and_close(int fd, bool (*is_open)(void *ctx), void *ctx)
 	return error;
 }
 
-/* Creates a file of the given type. Link targets and device numbers are dummies, and are
- * ignored. */
+/* Creates a file of the given type. Link targets and device numbers are ignored dummies. */
 static int make_in(int directory, const struct calls_target *s, uint32_t mode, bool content,
 		   bool (*is_open)(void *ctx), void *ctx)
 {
@@ -106,12 +105,14 @@ static int make_in(int directory, const struct calls_target *s, uint32_t mode, b
 		return errno_of_call(symlinkat("-", directory, s->name));
 	case S_IFCHR:
 	case S_IFBLK:
+		/* Any device number will do. This is that of /dev/null. */
 		return errno_of_call(mknodat(directory, s->name, mode, makedev(1, 3)));
 	default:
 		return errno_of_call(mknodat(directory, s->name, mode, 0));
 	}
 }
 
+/* Raises IN_CREATE, and for a regular file with `content` also IN_MODIFY. */
 int calls_make(const struct calls_target *s, uint32_t mode, bool content,
 	       bool (*is_open)(void *ctx), void *ctx)
 {
@@ -176,6 +177,7 @@ int calls_rename(const struct calls_target *s, const struct calls_target *s2)
 	return error;
 }
 
+/* Makes the kernel look the name up. *ino gets its inode number, or 0 if it is on another mount. */
 int calls_look_up(const struct calls_target *s, uint64_t *ino)
 {
 	struct statx st;

@@ -64,8 +64,8 @@ static bool may_move(struct dir_mover *f, struct inode *n, const struct inode *p
 }
 
 /* Replies with the directory, which moves its dentry here, or with LATER if it may not move yet. */
-static void reply_dir(struct dir_mover *f, fuse_req_t req, struct inode *parent, const char *name,
-		      const struct record *r)
+static void reply_if_dir_may_move(struct dir_mover *f, fuse_req_t req, struct inode *parent,
+				  const char *name, const struct record *r)
 {
 	struct fs *fs = f->fs;
 	struct inode *known = inode_find_dir(&fs->inodes, r->ino);
@@ -82,6 +82,7 @@ static void reply_dir(struct dir_mover *f, fuse_req_t req, struct inode *parent,
 	inode_put(&fs->inodes, known);
 }
 
+/* Returns the inode number of an existing directory other than `ino` that has this name, or 0. */
 uint64_t dir_mover_obstacle(struct fs *fs, struct inode *parent, const char *name, uint64_t ino)
 {
 	struct inode *n = inode_at(&fs->inodes, parent, name);
@@ -104,7 +105,7 @@ static int get_evicted(struct fs *fs, uint64_t ino, struct record *r)
 	return placed ? LATER : file_newest_record(fs->mvcc, ino, r);
 }
 
-/* A directory is answered here, and anything else as usual. An obstacle is noted in f->obstacle. */
+/* Answers the mover's LOOKUP of a directory, and passes on others. Notes any f->obstacle. */
 void dir_mover_lookup(struct dir_mover *f, fuse_req_t req, fuse_ino_t parent_id, const char *name)
 {
 	struct fs *fs = f->fs;
@@ -124,7 +125,7 @@ void dir_mover_lookup(struct dir_mover *f, fuse_req_t req, fuse_ino_t parent_id,
 	if (obstacle || (error && error != -ENOENT))
 		request_refuse(req, LATER);
 	else if (!error && S_ISDIR(r.mode))
-		reply_dir(f, req, parent, name, &r);
+		reply_if_dir_may_move(f, req, parent, name, &r);
 	else
 		op_lookup(req, parent_id, name);
 	record_done(&r);
@@ -297,7 +298,7 @@ static void attempt_run(struct dir_mover *f, struct attempt *a, uint64_t replaye
 }
 
 /* Schedules each queued directory immediately (due_ns 1). One already scheduled starts over. */
-static void take_queue(struct dir_mover *f)
+static void schedule_moved_dirs(struct dir_mover *f)
 {
 	struct attempt *a;
 
@@ -318,9 +319,10 @@ static void take_queue(struct dir_mover *f)
 	}
 }
 
+/* Makes the attempts that are due. Returns the milliseconds until the next one, or -1. */
 int dir_mover_run(struct dir_mover *f, uint64_t replayed)
 {
-	take_queue(f);
+	schedule_moved_dirs(f);
 	if (f->due_ns && f->due_ns <= clock_mono_ns()) {
 		struct attempts round = STAILQ_HEAD_INITIALIZER(round);
 		STAILQ_CONCAT(&round, &f->attempts);

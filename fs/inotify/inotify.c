@@ -29,8 +29,7 @@
 #include <time.h>
 #include <unistd.h>
 
-/* A program's lookup undoes an eviction. After this many evictions, a replay lets the kernel drop
- * the dentry. */
+/* A program's lookup undoes an eviction. After this many, a replay lets the dentry be dropped. */
 #define EVICTIONS_MAX 50
 
 /* A deleted directory whose replay is postponed until the deletions inside it, from the same
@@ -299,7 +298,7 @@ static struct inode *place_directory(struct fs *fs, struct inode *parent, const 
 
 /* Writes the path of the directory `n` if the inode table and the store agree about all of it.
  * Returns whether they do. `n` may be NULL. */
-static bool current_path(struct fs *fs, struct inode *n, char path[INODE_KEY_SIZE])
+static bool get_path_if_current(struct fs *fs, struct inode *n, char path[INODE_KEY_SIZE])
 {
 	char key[INODE_KEY_SIZE];
 	bool current = n != NULL;
@@ -326,11 +325,11 @@ static bool place_parent(struct fs *fs, struct split_path *p)
 	char name[NAME_MAX + 1];
 
 	/* Prefer the parent's current path, moving its dentry there if necessary. */
-	if (current_path(fs, p->known, p->directory))
+	if (get_path_if_current(fs, p->known, p->directory))
 		return true;
 	if (p->known)
 		dir_mover_move(&fs->inotify->dir_mover, p->known);
-	if (current_path(fs, p->known, p->directory))
+	if (get_path_if_current(fs, p->known, p->directory))
 		return true;
 	/* Otherwise rebuild, in the inode table, the path at the time of the change. */
 	size_t size = strlen(p->directory);
@@ -502,8 +501,8 @@ static void replay_put(struct inotify *i, const struct mvcc_event *e, const stru
 	struct call c = {.what = MAKE, .target = &target, .mode = e->mode};
 
 	s.name = name_at(fs, p, e->key, e->rev.main - 1);
-	bool made = s.name.ino != e->ino;
-	if (made && s.name.ino != 0) {
+	bool creates = s.name.ino != e->ino;
+	if (creates && s.name.ino != 0) {
 		char key[MVCC_KEY_MAX];
 		/* The name now leads to another file, so the old file's deletion is replayed first.
 		 * That is skipped for a directory that was exchanged with another: it still exists,
@@ -515,15 +514,16 @@ static void replay_put(struct inotify *i, const struct mvcc_event *e, const stru
 	}
 	/* Touch a directory at its current path, as ".", if the kernel has it there. */
 	char path[INODE_KEY_SIZE];
-	struct inode *dir = !made && S_ISDIR(e->mode) ? inode_find_dir(&fs->inodes, e->ino) : NULL;
-	if (current_path(fs, dir, path)) {
+	struct inode *dir =
+		!creates && S_ISDIR(e->mode) ? inode_find_dir(&fs->inodes, e->ino) : NULL;
+	if (get_path_if_current(fs, dir, path)) {
 		target.directory = path;
 		target.name = ".";
 		s.name.name = NULL;
 	}
 	inode_put(&fs->inodes, dir);
 	replay_begin(i, &s);
-	if (made)
+	if (creates)
 		c.content = S_ISREG(e->mode) && had_content(fs, e);
 	else
 		c.what = S_ISREG(e->mode) && !e->attributes ? MODIFY : TOUCH;
@@ -566,7 +566,7 @@ static void replay_rename(struct inotify *i, const struct mvcc_event *e, struct 
 /* --- the other inodes of a file --- */
 
 /* Makes the call `what` on one inode of a file, through a name in a scratch directory. The real
- * name would give the watchers of its directory a second event, and cost the current inode its
+ * name would give its directory's watchers a second event, and cost the current inode its
  * dentry. */
 static void replay_on_inode(struct inotify *i, struct inode *n, enum call_kind what)
 {
@@ -588,8 +588,8 @@ static void replay_on_inode(struct inotify *i, struct inode *n, enum call_kind w
 }
 
 /* Makes the call `what` on each inode of the file `ino` that has had no event for `revision`. A
- * watch stays with the inode of the version that it was added to, while a call by name reaches only
- * one inode. */
+ * watch stays with the inode of the version that it was added to, but a call by name reaches only
+ * one. */
 static void replay_on_inodes(struct inotify *i, uint64_t ino, uint64_t revision,
 			     enum call_kind what)
 {
@@ -619,8 +619,7 @@ static struct span last_name(struct span key)
 	return (struct span){text + from, key.size - from};
 }
 
-/* Returns whether a renamed file has kept its directory and its name, as the directory has
- * moved. */
+/* Returns whether a file's path has changed only because its directory has moved. */
 static bool moved_with_directory(struct fs *fs, const struct mvcc_event *e)
 {
 	return span_equal(last_name(e->key), last_name(e->to)) &&
@@ -763,7 +762,7 @@ static void replay_event(void *ctx, const struct mvcc_event *e)
 
 	if (i->deleted_dir && i->deleted_dir->event.rev.main != e->rev.main)
 		replay_deleted_dirs(i);
-	if (!i->seen)
+	if (!i->seen) /* Unrecognised calls would really change files. */
 		return;
 	if (!own_revisions_has(i->fs, e->rev.main))
 		replay_by_name(i, e);
@@ -783,7 +782,7 @@ static int replay_idle(void *ctx)
 	return dir_mover_run(&i->dir_mover, i->passed);
 }
 
-static int follow_idle(void *ctx)
+static int move_dirs_without_replay(void *ctx)
 {
 	struct inotify *i = ctx;
 
@@ -811,10 +810,10 @@ static void replay_changed_name(void *ctx, const struct mvcc_event *e)
 	struct split_path p;
 
 	if (!i->seen || event_thread_stopping(i->event_thread) ||
-	    !split_key(i->fs, e->key, 0, &p) || !p.known)
+	    !split_key(i->fs, e->key, MVCC_NEWEST, &p) || !p.known)
 		return;
 	const struct event_replay s = {.at = e->rev.main,
-				       .name = name_at(i->fs, &p, e->key, 0),
+				       .name = name_at(i->fs, &p, e->key, MVCC_NEWEST),
 				       .ino = e->ino,
 				       .mode = e->mode};
 	struct calls_target target = target_of(i, &p);
@@ -871,6 +870,7 @@ static void replay_thread_started(void *ctx)
 		allow_replays(i);
 }
 
+/* Starts the thread, to replay changes after the revision `after`. Returns NULL on failure. */
 struct inotify *inotify_start(struct fs *fs, uint64_t after)
 {
 	struct inotify *i = xcalloc(1, sizeof(*i));
@@ -883,7 +883,7 @@ struct inotify *inotify_start(struct fs *fs, uint64_t after)
 	if (fs->config.inotify)
 		own_revisions_start(fs);
 	inotify_recognise(fs->operations, &i->operations, fs->config.inotify);
-	const struct event_callbacks no_events = {.ctx = i, .idle = follow_idle};
+	const struct event_callbacks no_events = {.ctx = i, .idle = move_dirs_without_replay};
 	const struct event_callbacks events = {.ctx = i,
 					       .after = after,
 					       .begun = replay_thread_started,

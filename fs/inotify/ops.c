@@ -4,7 +4,8 @@
  * replayed name; it is evicted to a temporary name, so that the kernel does not drop its dentry.
  *
  * The thread's file handles are 0, so FLUSH and RELEASE recognise them whichever thread sends the
- * request. */
+ * request. Replies have cache timeouts of 0, so that no program sees what the replay is shown.
+ * fs->plain has the normal handlers, and request_refuse with 0 replies with success. */
 #include "fs/inotify/internal.h"
 
 #include "base/clock.h"
@@ -47,7 +48,7 @@ struct found {
 /* Returns an inode that the kernel already has for the file, or NULL. Replying with that inode lets
  * inotify watches on it get the event. It prefers the inode with the most handles, and then with
  * the most lookups. */
-static struct inode *known_file(struct fs *fs, uint64_t ino)
+static struct inode *kernel_inode_of_file(struct fs *fs, uint64_t ino)
 {
 	struct inode **all, *best = NULL;
 	size_t count = inodes_of(&fs->inodes, ino, &all);
@@ -79,8 +80,8 @@ enum replayed_call { REPLAYS_RENAME, REPLAYS_OTHER_CALL };
 /* Returns the inode to show for the directory `ino`, with its lookup count raised. If the kernel
  * already has the directory in its current place, replying with that inode would move it back. The
  * replay then gets a separate (unhashed) inode, which still raises the parents' events. */
-static struct inode *replay_dir(struct fs *fs, struct inode *parent, const char *name, uint64_t ino,
-				enum replayed_call call)
+static struct inode *inode_for_replayed_dir(struct fs *fs, struct inode *parent, const char *name,
+					    uint64_t ino, enum replayed_call call)
 {
 	struct inodes *t = &fs->inodes;
 	struct inode *known = inode_find_dir(t, ino), *here = inode_at(t, parent, name), *n = here;
@@ -110,10 +111,10 @@ static struct found replay_inode(struct fs *fs, struct inode *parent, const stru
 		r = (struct record){.ino = ino, .mode = mode, .nlink = S_ISDIR(mode) ? 2 : 1};
 	attr_from_record(&r, 0, &f.st);
 	if (S_ISDIR(mode)) {
-		f.inode = replay_dir(fs, parent, n->name, ino, call);
+		f.inode = inode_for_replayed_dir(fs, parent, n->name, ino, call);
 		permission_note_sent(fs, f.inode, &r);
 	} else {
-		f.inode = known_file(fs, ino);
+		f.inode = kernel_inode_of_file(fs, ino);
 		if (!f.inode)
 			f.inode = inode_file(&fs->inodes, &r, VERSION_EXACT);
 		pthread_mutex_lock(&f.inode->file.lock);
@@ -224,7 +225,7 @@ static bool would_drop_used_dentry(struct fs *fs, struct inode *parent, const st
 	if (ino == 0 || (ino == n->ino && S_ISDIR(n->mode)))
 		return false;
 	if (ino == n->ino)
-		answer = known_file(fs, ino);
+		answer = kernel_inode_of_file(fs, ino);
 	size_t count = inodes_of(&fs->inodes, ino, &all);
 	if (count == 0) {
 		free(all);
@@ -236,7 +237,8 @@ static bool would_drop_used_dentry(struct fs *fs, struct inode *parent, const st
 	}
 	free(all);
 	if (answer)
-		inode_forget(&fs->inodes, answer, 1); /* Undo the lookup count of known_file. */
+		inode_forget(&fs->inodes, answer,
+			     1); /* Undo the lookup count of kernel_inode_of_file. */
 	return drops;
 }
 
@@ -428,7 +430,7 @@ static struct found replay_create(fuse_req_t req, fuse_ino_t parent, const char 
 	return f;
 }
 
-static void make_name(fuse_req_t req, fuse_ino_t parent, const char *name)
+static void pretend_make(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct found f = replay_create(req, parent, name);
 
@@ -438,21 +440,21 @@ static void make_name(fuse_req_t req, fuse_ino_t parent, const char *name)
 
 static void recognise_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 {
-	inotify_is_replay(req) ? make_name(req, parent, name)
+	inotify_is_replay(req) ? pretend_make(req, parent, name)
 			       : fs_of(req)->plain.mkdir(req, parent, name, mode);
 }
 
 static void recognise_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
 			    dev_t rdev)
 {
-	inotify_is_replay(req) ? make_name(req, parent, name)
+	inotify_is_replay(req) ? pretend_make(req, parent, name)
 			       : fs_of(req)->plain.mknod(req, parent, name, mode, rdev);
 }
 
 static void recognise_symlink(fuse_req_t req, const char *target, fuse_ino_t parent,
 			      const char *name)
 {
-	inotify_is_replay(req) ? make_name(req, parent, name)
+	inotify_is_replay(req) ? pretend_make(req, parent, name)
 			       : fs_of(req)->plain.symlink(req, target, parent, name);
 }
 
@@ -562,7 +564,7 @@ static void remove_dir(struct fs *fs, struct inode *parent, const char *name, ui
 }
 
 /* Pretends to remove the name. ESTALE makes the kernel look it up first, if it has not. */
-static void remove_name(fuse_req_t req, fuse_ino_t parent, const char *name)
+static void pretend_remove(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct fs *fs = fs_of(req);
 	struct event_replay *s = lock_replay_or_fail(req);
@@ -580,13 +582,13 @@ static void remove_name(fuse_req_t req, fuse_ino_t parent, const char *name)
 
 static void recognise_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-	inotify_is_replay(req) ? remove_name(req, parent, name)
+	inotify_is_replay(req) ? pretend_remove(req, parent, name)
 			       : fs_of(req)->plain.unlink(req, parent, name);
 }
 
 static void recognise_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-	inotify_is_replay(req) ? remove_name(req, parent, name)
+	inotify_is_replay(req) ? pretend_remove(req, parent, name)
 			       : fs_of(req)->plain.rmdir(req, parent, name);
 }
 
@@ -601,8 +603,8 @@ static void move_dir(struct fs *fs, const struct event_replay *s, fuse_ino_t par
 }
 
 /* Pretends to rename. ESTALE makes the kernel look both names up first, if it has not. */
-static void rename_names(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t new_parent,
-			 const char *new_name)
+static void pretend_rename(fuse_req_t req, fuse_ino_t parent, const char *name,
+			   fuse_ino_t new_parent, const char *new_name)
 {
 	struct fs *fs = fs_of(req);
 	struct event_replay *s = lock_replay_or_fail(req);
@@ -623,7 +625,7 @@ static void recognise_rename(fuse_req_t req, fuse_ino_t parent, const char *name
 			     fuse_ino_t new_parent, const char *new_name, unsigned flags)
 {
 	inotify_is_replay(req)
-		? rename_names(req, parent, name, new_parent, new_name)
+		? pretend_rename(req, parent, name, new_parent, new_name)
 		: fs_of(req)->plain.rename(req, parent, name, new_parent, new_name, flags);
 }
 

@@ -9,6 +9,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+/* Returns a descriptor of a writable clone of the mount, which no other process can see. */
 int private_mount_open(struct fs *fs)
 {
 	struct mount_attr writable = {.attr_clr = MOUNT_ATTR_RDONLY, .propagation = MS_PRIVATE};

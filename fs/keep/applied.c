@@ -61,6 +61,7 @@ static void change_parse(struct change *c)
 	c->exchanges = c->slot->in.opcode == FUSE_RENAME2 && rename->flags & RENAME_EXCHANGE;
 }
 
+/* Returns whether the path `key` was `name` in the directory numbered `dir` at `revision`. */
 bool kept_is_entry(struct fs *fs, struct span key, uint64_t revision, uint64_t dir,
 		   const char *name)
 {
@@ -229,11 +230,11 @@ static void update_inode_table(const struct change *c)
 static void follow_version(const struct change *c)
 {
 	/* The reply to a SETATTR gives the kernel this inode's new attributes. */
-	struct inode *told = c->slot->in.opcode == FUSE_SETATTR ? c->inode : NULL;
+	struct inode *replied = c->slot->in.opcode == FUSE_SETATTR ? c->inode : NULL;
 	struct record r = {0};
 
 	if (mvcc_get_stored(c->fs->mvcc, c->found, &r) == 0 && S_ISREG(r.mode))
-		revalidate_made_here(c->fs, told, &r);
+		revalidate_made_here(c->fs, replied, &r);
 	record_done(&r);
 }
 
@@ -254,6 +255,8 @@ static bool must_run_again(const struct change *c)
 				     (set->valid & FATTR_MODE && set->mode & (S_ISUID | S_ISGID)));
 }
 
+/* Returns true after answering a request whose change took effect, or whose outcome is unknown. An
+ * applied SETATTR is instead turned into a GETATTR, so that its reply has the attributes. */
 bool kept_answer_if_applied(struct fs *fs, struct request_slot *slot)
 {
 	struct change c = {.fs = fs, .slot = slot};

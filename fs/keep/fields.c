@@ -28,6 +28,7 @@ void fields_flush(struct fields *c)
 	c->used = 0;
 }
 
+/* Returns the encoded bytes. Numbers collect in c->recent, so a small record needs no malloc. */
 struct span fields_record(struct fields *c)
 {
 	if (c->out.size == 0)
@@ -53,6 +54,7 @@ int64_t fields_get_time(struct fields *c)
 	return fields_check(c, ns < TIME_MAX_NS) && ns ? (int64_t)ns + c->gap_ns : 0;
 }
 
+/* While decoding, fails the record unless `valid`. Returns whether it is still intact. */
 bool fields_check(struct fields *c, bool valid)
 {
 	if (c->decodes && !valid)

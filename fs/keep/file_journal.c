@@ -42,8 +42,8 @@ static void checkpoint_fields(struct fields *c, struct checkpoint *p)
 /* --- Writing --- */
 
 /* Appends any record but a checkpoint. Each has two numbers and bytes. */
-static void put(struct fs *fs, struct file_journal *j, uint64_t type, uint64_t first,
-		uint64_t second, struct span bytes)
+static void put_record(struct fs *fs, struct file_journal *j, uint64_t type, uint64_t first,
+		       uint64_t second, struct span bytes)
 {
 	const uint64_t head[] = {type, first, second, bytes.size};
 
@@ -65,11 +65,11 @@ static void put_checkpoint(struct fs *fs, struct file_journal *j, struct checkpo
 /* Writes a buffer as records from which decoding rebuilds it. */
 static void put_buffer(struct fs *fs, struct file_journal *j, const struct write_buffer *b)
 {
-	put(fs, j, RECORD_SHAPE, b->truncate_to, b->extend_to, (struct span){0});
+	put_record(fs, j, RECORD_SHAPE, b->truncate_to, b->extend_to, (struct span){0});
 	for (uint32_t i = 0; i < b->count; i++)
-		put(fs, j, FILE_EDIT_WRITE, 0, b->ranges[i].offset,
-		    (struct span){b->ranges[i].data, b->ranges[i].size});
-	put(fs, j, FILE_EDIT_APPEND, 0, 0, (struct span){b->tail.data, b->tail.size});
+		put_record(fs, j, FILE_EDIT_WRITE, 0, b->ranges[i].offset,
+			   (struct span){b->ranges[i].data, b->ranges[i].size});
+	put_record(fs, j, FILE_EDIT_APPEND, 0, 0, (struct span){b->tail.data, b->tail.size});
 }
 
 static struct file_journal *journal_of(struct inode *n)
@@ -88,9 +88,10 @@ static void set_newest(struct fs *fs, struct file_journal *j, uint64_t number)
 
 void file_journal_edit(struct fs *fs, struct inode *n, const struct file_edit *edit)
 {
-	put(fs, journal_of(n), edit->kind, edit->size_before, edit->offset, edit->bytes);
+	put_record(fs, journal_of(n), edit->kind, edit->size_before, edit->offset, edit->bytes);
 }
 
+/* Records the command `c` by the times that it sets, which identify its result in the history. */
 void file_journal_checkpoint(struct fs *fs, struct inode *n, const struct command *c)
 {
 	struct file_journal *j = journal_of(n);
@@ -122,7 +123,7 @@ void file_journal_commit(struct fs *fs, struct inode *n, uint64_t written_by)
 
 	fields_encode(&c);
 	kept_changes_fields(&c, n);
-	put(fs, j, RECORD_STATE, written_by, 0, fields_record(&c));
+	put_record(fs, j, RECORD_STATE, written_by, 0, fields_record(&c));
 	writer_free(&c.out);
 	shared_log_commit(&fs->keep->blocks, &j->log);
 	file_charge_journal(&n->file, roundup((uint64_t)j->log.size, COST_MIN));
@@ -154,6 +155,7 @@ static void put_content(struct fs *fs, struct file_journal *j, struct file_journ
 		put_buffer(fs, j, &content->parts[last]);
 }
 
+/* Replaces the journal with one whose content `how` selects. Returns the old log, to be freed. */
 struct shared_log file_journal_rewrite(struct fs *fs, struct inode *n,
 				       enum file_journal_rewrite how)
 {
@@ -209,6 +211,7 @@ static void remove_part(struct file_journal_content *content, uint32_t part, uin
 		content->checkpoints[i] = content->checkpoints[i + 1];
 }
 
+/* Merges part `index` with the next one. Returns false if no buffer can hold both. */
 bool file_journal_merge(struct file_journal_content *content, uint32_t index)
 {
 	struct write_buffer *part = &content->parts[index];

@@ -1,7 +1,8 @@
 /* files.c: records each file's version in shared memory, and restores it after a restart of the
  * daemon. A file with uncommitted changes also has a journal of them, and each *_fields function
  * both encodes and decodes. A "final" record has been handed over to the next daemon, and must not
- * change. The caller holds file.lock, or is the only thread. */
+ * change. The caller holds file.lock, or is the only thread. n->recorded has the RECORDED_ flags,
+ * such as STALE (the kernel may have old pages) and LOST (the changes can't be restored). */
 #include "fs/keep/file_journal.h"
 
 #include "base/alloc.h"
@@ -186,7 +187,7 @@ static void log_free(struct fs *fs, struct shared_log *log)
 }
 
 /* Writes the file's record. Only then can `old`, the log that it named before, be freed. */
-static void file_put(struct fs *fs, struct inode *n, struct shared_log old)
+static void write_file_record(struct fs *fs, struct inode *n, struct shared_log old)
 {
 	uint32_t journal = n->journal && !n->journal->log.overflowed ? n->journal->log.first : 0;
 	struct fields c;
@@ -208,26 +209,27 @@ static bool is_final(const struct inode *n)
 static void file_rewrite(struct fs *fs, struct inode *n, enum file_journal_rewrite how)
 {
 	if (!is_final(n))
-		file_put(fs, n,
-			 is_dirty(n) ? file_journal_rewrite(fs, n, how)
-				     : file_journal_remove(fs, n));
+		write_file_record(fs, n,
+				  is_dirty(n) ? file_journal_rewrite(fs, n, how)
+					      : file_journal_remove(fs, n));
 }
 
 enum record_when { RECORD_IF_NEW, RECORD_ALWAYS };
 
 /* Commits the journal's new records. `written_by` is the id of the WRITE that has made them, or 0.
  * The file's record is written if the journal is new, or with RECORD_ALWAYS. */
-static void file_commit(struct fs *fs, struct inode *n, uint64_t written_by, enum record_when when)
+static void commit_journal(struct fs *fs, struct inode *n, uint64_t written_by,
+			   enum record_when when)
 {
 	if (is_final(n))
 		return;
 	if (!is_dirty(n)) {
-		file_put(fs, n, file_journal_remove(fs, n));
+		write_file_record(fs, n, file_journal_remove(fs, n));
 	} else {
 		file_journal_commit(fs, n, written_by);
 		if (when == RECORD_ALWAYS || !(n->recorded & RECORDED_DIRTY) ||
 		    n->journal->log.overflowed)
-			file_put(fs, n, (struct shared_log){0});
+			write_file_record(fs, n, (struct shared_log){0});
 	}
 	kept_write_is_journaled(fs, written_by);
 	/* A command that has just ended leaves its bytes in `sent` until it is settled. A rewrite
@@ -249,12 +251,12 @@ void kept_file_edited(void *fs, struct file *f, const struct file_edit *edit)
 
 void kept_file_written(struct fs *fs, struct inode *n)
 {
-	file_commit(fs, n, kept_write_in_progress(), RECORD_IF_NEW);
+	commit_journal(fs, n, kept_write_in_progress(), RECORD_IF_NEW);
 }
 
 void kept_file_changed(struct fs *fs, struct inode *n)
 {
-	file_commit(fs, n, 0, RECORD_ALWAYS);
+	commit_journal(fs, n, 0, RECORD_ALWAYS);
 }
 
 void kept_file_sent(struct fs *fs, struct inode *n, const struct command *c)
@@ -263,7 +265,7 @@ void kept_file_sent(struct fs *fs, struct inode *n, const struct command *c)
 		return;
 	kept_progress(fs);
 	file_journal_checkpoint(fs, n, c);
-	file_commit(fs, n, 0, RECORD_IF_NEW);
+	commit_journal(fs, n, 0, RECORD_IF_NEW);
 }
 
 /* Trims the journal after a writeback. A held save (stored by the cluster, but not yet committed)
@@ -335,6 +337,7 @@ static bool version_is_same(struct fs *fs, const struct inode *n)
 	return same;
 }
 
+/* For a file whose version is gone: switches to the newest if that is the same or being written. */
 void kept_file_replace_version(struct fs *fs, struct inode *n)
 {
 	struct file *f = &n->file;
@@ -394,6 +397,7 @@ void kept_files_report_lost(struct fs *fs)
 		losses_report_unnamed(fs, count);
 }
 
+/* Restores a file from its record `c`, and from its journal. Returns -EBADMSG for a bad record. */
 int kept_file_restore(struct fs *fs, struct inode *n, struct fields *c)
 {
 	struct file *f = &n->file;

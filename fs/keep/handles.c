@@ -1,6 +1,6 @@
 /* handles.c: records open files, directories and @watch streams in shared memory, and restores them
  * after a restart of the daemon. The keeper is the process that holds the mount in between. Each
- * *_fields function both encodes and decodes (fields.h). */
+ * *_fields function both encodes and decodes. A "control" file is virtual, like @status. */
 #include "fs/keep/file_journal.h"
 
 #include "base/alloc.h"
@@ -25,8 +25,7 @@
 struct opening {
 	uint64_t id;
 	uint64_t node;
-	/* The request that opened the file. Without its reply, the kernel does not know the
-	 * handle. */
+	/* The request that opened the file. The kernel knows the handle only from its reply. */
 	uint64_t request;
 	int flags;
 	pid_t opener;
@@ -43,7 +42,7 @@ static void opening_fields(struct fields *c, struct opening *o)
 	FIELD(c, o->uid);
 }
 
-/* Covers whether a writer replaces the file or streams to it, and which errors it was given. */
+/* Encodes or decodes whether a writer replaces the file or streams, and which errors it got. */
 static void stream_writer_fields(struct fields *c, struct handle *h)
 {
 	bool replaces = h->replaces;
@@ -56,8 +55,8 @@ static void stream_writer_fields(struct fields *c, struct handle *h)
 		h->replaces = replaces;
 }
 
-/* Covers a regular file's handle. `lock` is its first file lock. *has_fence is true if the handle's
- * writes depend on the lease of that lock (fence.h). */
+/* Encodes or decodes a regular file's handle. `lock` is its first file lock. *has_fence is true if
+ * the handle's writes depend on the lease of that lock (fence.h). */
 static void handle_fields(struct fields *c, struct handle *h, struct lock *lock, bool *has_fence)
 {
 	if (h->in_writing) {
@@ -105,7 +104,7 @@ static void position_fields(struct fields *c, struct stream_position *p)
 	FIELD(c, p->taken);
 }
 
-/* Covers an @watch stream: poll id, positions around the last READ, and the user's groups. */
+/* Encodes or decodes a @watch stream: poll id, positions around the last READ, and groups. */
 static void stream_fields(struct fields *c, struct handle_kept *kept, struct acl_user *user)
 {
 	struct span groups = {user->groups, user->groups_count * sizeof(*user->groups)};
@@ -122,7 +121,7 @@ static void stream_fields(struct fields *c, struct handle_kept *kept, struct acl
 	}
 }
 
-/* Covers a listing's uncommitted new files, which affect its offsets but are not in the store. */
+/* Encodes or decodes a listing's new files, which affect its offsets but are not in the store. */
 static void created_fields(struct fields *c, struct mvcc_list *list)
 {
 	size_t count = list->count, used = 0;
@@ -493,6 +492,7 @@ static void note_writers(struct fs *fs)
 	}
 }
 
+/* Drops the changes of each handle whose write or close the keeper failed while no daemon ran. */
 void kept_handles_refuse(struct fs *fs)
 {
 	for (struct handle *h = handles_first(fs); h; h = LIST_NEXT(h, link)) {

@@ -83,6 +83,7 @@ uint64_t handover_handle_of(const struct fuse_in_header *in)
 	}
 }
 
+/* Answers the request `unique` with `error`. Returns false if no caller waits for it. */
 bool handover_reply(int device, uint64_t unique, int error)
 {
 	const struct fuse_out_header out = {.len = sizeof(out), .error = error, .unique = unique};

@@ -70,6 +70,7 @@ void kept_history_note(struct fs *fs)
 		;
 }
 
+/* Returns whether check 1 or 2 fails. */
 bool kept_history_went_back(struct store *s, const struct kept_state *state)
 {
 	const struct store_opening opened = store_opening(s);
@@ -106,6 +107,7 @@ bool kept_history_is_reached(const struct fs *fs)
 	       (store_mirror(fs->store) || mvcc_last_time(fs->mvcc) >= state->shown_ns);
 }
 
+/* Returns whether check 3 passes. */
 bool kept_history_is_same(const struct fs *fs)
 {
 	const int64_t shown_ns = fs->keep->state->shown_ns;

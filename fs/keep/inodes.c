@@ -25,7 +25,7 @@ struct decoded {
 	bool rooted;     /* True if the parents are known to lead to the root. */
 };
 
-static bool has_file(const struct inode *n)
+static bool has_file_state(const struct inode *n)
 {
 	return n->kind == INODE_FILE || n->kind == INODE_PAST;
 }
@@ -125,7 +125,7 @@ static void inode_record(struct fs *fs, struct inode *n)
 /* Records an inode before a reply gives it to the kernel. Its file is recorded first. */
 void kept_looked_up(struct fs *fs, struct inode *n)
 {
-	if (has_file(n)) {
+	if (has_file_state(n)) {
 		pthread_mutex_lock(&n->file.lock);
 		if (!(n->recorded & RECORDED_FILE))
 			kept_file_changed(fs, n);
@@ -154,7 +154,7 @@ void kept_inodes_record(struct fs *fs, void (*record_file)(struct fs *fs, struct
 
 	for (struct inode *n; (n = inode_next(&fs->inodes, &index)); inode_put(&fs->inodes, n)) {
 		inode_record(fs, n);
-		if (!has_file(n))
+		if (!has_file_state(n))
 			continue;
 		pthread_mutex_lock(&n->file.lock);
 		record_file(fs, n);
@@ -188,7 +188,7 @@ static bool inode_decode(struct fs *fs, uint32_t index, struct decoded *d)
 	n->lookups -= MIN(forgotten, n->lookups);
 	if (!valid)
 		n->id = UINT64_C(1) << 32 | index; /* Any valid id for this slot will do. */
-	if (!has_file(n))
+	if (!has_file_state(n))
 		return valid;
 	file_init(&n->file, &(struct record){0}, 0);
 	n->file.unlinked = true;
@@ -216,7 +216,7 @@ static bool is_rooted(struct decoded *all, uint32_t count, struct decoded *d)
 
 /* Links a directory or an uncommitted new file to its parent; other inodes have none. Returns false
  * if the recorded parents do not lead to the root. */
-static bool inode_link(struct fs *fs, struct decoded *all, uint32_t count, struct decoded *d)
+static bool restore_parent(struct fs *fs, struct decoded *all, uint32_t count, struct decoded *d)
 {
 	struct inode *n = d->inode;
 
@@ -245,7 +245,7 @@ int kept_inodes_restore(struct fs *fs)
 			kept_delete(fs, KEPT_FILE, i);
 			continue;
 		}
-		valid &= inode_link(fs, all, count, &all[i]);
+		valid &= restore_parent(fs, all, count, &all[i]);
 		inode_adopt(&fs->inodes, all[i].inode);
 		inode_charge(&fs->inodes, all[i].inode, all[i].uid);
 	}
@@ -275,7 +275,7 @@ void kept_inodes_release(struct fs *fs)
 	uint32_t index = 0;
 
 	for (struct inode *n; (n = inode_next(&fs->inodes, &index)); inode_put(&fs->inodes, n))
-		inode_put(&fs->inodes, n);
+		inode_put(&fs->inodes, n); /* The reference from kept_inodes_restore. */
 }
 
 /* Invalidates the dentry of a moved directory's old name again, if the earlier daemon may not have

@@ -34,6 +34,7 @@ bool kept_is_readable(const struct kept_state *state)
 	return state->version == KEPT_VERSION;
 }
 
+/* Records how far programs have seen the store, so that the next daemon never goes back. */
 void kept_progress(struct fs *fs)
 {
 	struct kept_state *state = fs->keep->state;
@@ -182,14 +183,14 @@ static int await_barrier(struct fs *fs)
 
 /* Commits an empty command, after which the cluster ignores those of earlier daemons, and waits
  * until their unfinished saves are committed. Returns false if the cluster does not answer. */
-static bool fence_earlier_boots(struct fs *fs)
+static bool shut_out_earlier_daemons(struct fs *fs)
 {
 	return kept_submit(fs, &COMMAND_NOTHING, 1) == -ENOENT && await_barrier(fs) == 0;
 }
 
 /* A member that has stopped on a full disk has its last revisions only in its Raft log. This waits
  * while it applies them again. A command would instead wait for free space, until timeout=. */
-static void await_replay(struct fs *fs)
+static void await_log_applied(struct fs *fs)
 {
 	int64_t end_ns = clock_mono_ns() + REPLAY_WAIT_NS;
 
@@ -208,11 +209,11 @@ static int await_store(struct fs *fs)
 	bool serves_alone = !fs->config.linearizable || fs->settings->degraded_serial;
 
 	if (member && k->state->stopped)
-		await_replay(fs);
+		await_log_applied(fs);
 	for (;;) {
 		/* After a clean stop, no command is in flight, so the cluster is not needed. */
 		bool quiet = k->state->stopped && kept_history_is_reached(fs);
-		k->settled = !member || quiet || fence_earlier_boots(fs);
+		k->settled = !member || quiet || shut_out_earlier_daemons(fs);
 		bool ends = (member && k->settled) || (serves_alone && clock_mono_ns() > end_ns);
 		if (kept_history_is_reached(fs) && (ends || !k->state->undecided))
 			return kept_history_is_same(fs) ? 0 : -ESTALE;
@@ -271,7 +272,7 @@ static void memory_close(struct keep *k)
 }
 
 /* Returns why this daemon can't use the mount that the keeper holds, or NULL. */
-static const char *obstacle_of(struct fs *fs)
+static const char *reason_to_remount(struct fs *fs)
 {
 	struct keep *k = fs->keep;
 	struct span options = {0};
@@ -340,6 +341,8 @@ static int memory_create(struct fs *fs, struct error *why)
 	return 0;
 }
 
+/* Asks the keeper for an earlier daemon's mount, and waits until the store can serve it. An
+ * unusable mount is detached. Afterwards fs->keep is NULL unless keep_mount= is on. */
 int keep_open(struct fs *fs, struct error *why)
 {
 	struct keep *k = fs->keep = xcalloc(1, sizeof(*k));
@@ -348,7 +351,7 @@ int keep_open(struct fs *fs, struct error *why)
 	pthread_mutex_init(&k->slots_lock, NULL);
 	describe_options(fs, &k->options);
 	if (keeper_ask(fs->settings->data, &k->mount)) {
-		const char *obstacle = obstacle_of(fs);
+		const char *obstacle = reason_to_remount(fs);
 		int error = obstacle ? 0 : await_store(fs);
 		if (error == -EINTR)
 			return error_fail(why, error,
@@ -461,6 +464,7 @@ static int take_over(struct fs *fs)
 	return 0;
 }
 
+/* Gives the keeper the mount, and starts recording. An inherited mount is restored first. */
 int keep_start(struct fs *fs, struct error *why)
 {
 	struct keep *k = fs->keep;

@@ -1,7 +1,6 @@
 /* keeper.c: the keeper, a process that holds /dev/fuse open so that the mount outlives its daemon
  * (the owner). Without an owner it lets calls wait for keep_mount=, and then fails ("refuses")
- * them. It notes closes and unlocks in shared memory for the next daemon; a slot there holds one
- * request. */
+ * them. It notes closes and unlocks in shared memory for the next daemon, one request per slot. */
 #include "fs/keep/keeper.h"
 
 #include "base/clock.h"
@@ -195,7 +194,7 @@ static bool keeper_is_reachable(const struct keeper *k)
 }
 
 /* Main loop. Returns true after a signal, or false if the mount is gone or no daemon can come. */
-static bool keeper_hold(struct keeper *k, int signals)
+static bool keeper_loop(struct keeper *k, int signals)
 {
 	for (;;) {
 		bool alone = k->owner < 0;
@@ -222,7 +221,7 @@ static bool keeper_hold(struct keeper *k, int signals)
 /* Holds the mount, and at the end stops the owner. After a signal, it also detaches the mount. */
 static _Noreturn void keeper_run(struct keeper *k, const sigset_t *ends)
 {
-	bool told = keeper_hold(k, signalfd(-1, ends, SFD_CLOEXEC));
+	bool signalled = keeper_loop(k, signalfd(-1, ends, SFD_CLOEXEC));
 
 	if (keeper_is_reachable(k))
 		unlink(k->path);
@@ -241,11 +240,12 @@ static _Noreturn void keeper_run(struct keeper *k, const sigset_t *ends)
 	if (mounted)
 		keeper_refuse_all(k);
 	keeper_message_close(&k->held);
-	if (mounted && told)
+	if (mounted && signalled)
 		mountpoint_detach(k->held.mountpoint, k->held.device, k->held.source);
 	_exit(0);
 }
 
+/* Starts a keeper for `data`, unless one runs. With `foreground`, this process becomes it. */
 int keeper_start(const char *data, bool foreground, struct error *why)
 {
 	static struct keeper k = {.owner = -1, .held = {.fuse_fd = -1, .memory_fd = -1}};

@@ -132,6 +132,7 @@ static int keeper_call(const char *data, const struct keeper_message *request,
 	return error ? error : fd;
 }
 
+/* Gets a copy of what the keeper holds. Returns false if there is no keeper, or it has no mount. */
 bool keeper_ask(const char *data, struct keeper_message *out)
 {
 	int fd = keeper_call(data, &(struct keeper_message){.fuse_fd = -1}, out);
@@ -154,6 +155,7 @@ static bool keeper_spawn(const char *data)
 	return !WIFEXITED(status) || WEXITSTATUS(status) != KEEPER_EXIT_FULL;
 }
 
+/* Makes this process the mount's owner, and gives `m` to the keeper, which it starts if needed. */
 int keeper_own(const char *data, struct keeper_message *m)
 {
 	struct keeper_message reply;
@@ -178,6 +180,7 @@ bool keeper_is_dead(void)
 	return keeper.fd < 0 || (poll(&keeper, 1, 0) == 1 && keeper.revents & POLLHUP);
 }
 
+/* Returns whether this daemon is PID 1 of the keeper's namespace, whose exit kills all in it. */
 bool keeper_dies_with_owner(void)
 {
 	struct ucred keeper = {0};

@@ -38,7 +38,7 @@ static void cancel_waiter(void *ctx, const struct lock *lock, uint64_t request)
 }
 
 /* Releases a lock without a restored handle: its file was closed, or its grant never reported. */
-static void release_unknown(void *ctx, const struct lock *lock, uint64_t request)
+static void release_orphaned_lock(void *ctx, const struct lock *lock, uint64_t request)
 {
 	struct sweep *s = ctx;
 	const struct command c = {.type = COMMAND_UNLOCK,
@@ -58,7 +58,7 @@ static struct writer sweep_commands(struct fs *fs, uint64_t lease, const struct 
 
 	locks_each(store_locks(fs->store), lease, cancel_waiter, &s);
 	if (s.commands.size == 0)
-		locks_each(store_locks(fs->store), lease, release_unknown, &s);
+		locks_each(store_locks(fs->store), lease, release_orphaned_lock, &s);
 	return s.commands;
 }
 
@@ -188,7 +188,7 @@ void kept_unlock_finish(struct fs *fs, const struct request_slot *slot)
 	}
 }
 
-static void sweep_release(struct request *rq)
+static void sweep_free_state(struct request *rq)
 {
 	writer_free(&rq->job.sweep.known);
 }
@@ -199,7 +199,7 @@ void kept_locks_restore(struct fs *fs)
 	struct request *rq = request_new(fs, NULL); /* It carries a background sweep. */
 	struct writer *known = &rq->job.sweep.known;
 
-	request_at_end(rq, sweep_release);
+	request_at_end(rq, sweep_free_state);
 	rq->job.sweep.lease = lease;
 	writer_u64(known, 0); /* No handle has 0; it keeps the array from being NULL. */
 	unlocks_restore(fs, known);

@@ -113,7 +113,7 @@ static void forget_attr(struct attr_change *pending, const struct attr_change *s
 }
 
 /* Switches the file to the committed version `r`. A new file also drops its creation state. */
-static void take_version(struct inode *n, struct record *r)
+static void switch_to_committed(struct inode *n, struct record *r)
 {
 	if (!n->file.version) {
 		n->ino = r->ino;
@@ -136,7 +136,7 @@ static int replay_content(struct fs *fs, struct inode *n, struct file_journal_co
 	bool known = content->checkpoints_count == 0 || search_history(&s), fits = true;
 
 	if (s.found >= 0) {
-		take_version(n, &s.record);
+		switch_to_committed(n, &s.record);
 		forget_attr(&n->file.attr, &content->checkpoints[s.found].attr);
 		n->journal->holder = content->checkpoints[s.found].holder;
 		file_journal_skip(content, (uint32_t)s.found);

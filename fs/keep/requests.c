@@ -40,7 +40,7 @@
 static _Thread_local struct request_slot *reading, *processing;
 static _Thread_local struct read_buffer *buffer;
 
-static struct fuse_write_in *write_of(struct request_slot *slot)
+static struct fuse_write_in *write_arguments_of(struct request_slot *slot)
 {
 	return slot && slot->in.opcode == FUSE_WRITE ? (void *)slot->body : NULL;
 }
@@ -152,14 +152,16 @@ void kept_reserving(struct request *rq, uint64_t id)
 
 bool kept_write_is_done(void)
 {
-	return write_of(processing) && write_of(processing)->write_flags & WRITE_IS_DONE;
+	return write_arguments_of(processing) &&
+	       write_arguments_of(processing)->write_flags & WRITE_IS_DONE;
 }
 
 uint64_t kept_write_in_progress(void)
 {
-	return write_of(processing) ? processing->in.unique : 0;
+	return write_arguments_of(processing) ? processing->in.unique : 0;
 }
 
+/* Leaves the request just read in its slot, for the next daemon to answer. */
 void kept_request_postpone(void)
 {
 	buffer->slot = 0;
@@ -276,6 +278,7 @@ static bool slot_waits(struct fs *fs, const struct request_slot *slot)
 			      -EAGAIN);
 }
 
+/* Collects in k->left the slots whose callers still wait or were answered by the keeper. */
 int kept_requests_find(struct fs *fs)
 {
 	struct keep *k = fs->keep;
@@ -322,12 +325,13 @@ bool kept_is_being_opened(const struct fs *fs, const struct inode *n)
 	return false;
 }
 
+/* Notes in the slot of the WRITE with the id `unique` that it must not be applied again. */
 void kept_write_is_journaled(struct fs *fs, uint64_t unique)
 {
 	if (!unique)
 		return;
 	struct fuse_write_in *write =
-		write_of(processing ? processing : find_unanswered(fs->keep, unique));
+		write_arguments_of(processing ? processing : find_unanswered(fs->keep, unique));
 	if (write)
 		write->write_flags |= WRITE_IS_DONE;
 	/* A rewrite of the journal forgets the id, so it must come after this store. */
@@ -346,7 +350,7 @@ static const struct read_buffer *buffer_of(const struct keep *k, const struct re
 /* Returns whether all bytes of a WRITE are in its slot, a read buffer or a journal. */
 static bool write_is_whole(const struct keep *k, struct request_slot *slot)
 {
-	const struct fuse_write_in *write = write_of(slot);
+	const struct fuse_write_in *write = write_arguments_of(slot);
 	uint64_t size = sizeof(slot->in) + sizeof(*write) + write->size;
 
 	return size == slot->in.len && size <= BUFFER_BYTES &&
@@ -487,6 +491,7 @@ void kept_requests_settle(struct fs *fs)
 	k->left_count = count;
 }
 
+/* Runs the inherited requests (k->left) again, oldest first, before any new one is read. */
 void keep_resume_requests(struct fs *fs)
 {
 	struct keep *k = fs->keep;

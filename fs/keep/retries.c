@@ -44,8 +44,8 @@ static void rest_fields(struct fields *c, struct retry *r)
 	}
 }
 
-static void put(struct fs *fs, enum kept_kind kind, uint32_t index, struct head h,
-		struct retry *rest)
+static void put_retry(struct fs *fs, enum kept_kind kind, uint32_t index, struct head h,
+		      struct retry *rest)
 {
 	struct fields c;
 
@@ -89,9 +89,9 @@ static void thread_record(struct fs *fs, pid_t thread, struct calling_thread *ca
 		return;
 	fs->keep->retries[i].used_ns = used_ns;
 	fs->keep->retries[i].thread = thread;
-	put(fs, KEPT_RETRY, i, walk, r);
+	put_retry(fs, KEPT_RETRY, i, walk, r);
 	if (file.sent_ns)
-		put(fs, KEPT_RETRY_FILE, i, file, &(struct retry){0});
+		put_retry(fs, KEPT_RETRY_FILE, i, file, &(struct retry){0});
 	else
 		kept_delete(fs, KEPT_RETRY_FILE, i);
 }

@@ -70,6 +70,7 @@ static void blocks_free(struct shared_blocks *b, uint32_t low, uint32_t high)
 	pthread_mutex_unlock(&b->lock);
 }
 
+/* Frees all blocks that belong to no adopted log, in runs of adjacent numbers. */
 void shared_blocks_sweep(struct shared_blocks *b)
 {
 	*b->count = MIN(*b->count, b->count_max);
@@ -168,6 +169,7 @@ void shared_log_read(const struct shared_blocks *b, const struct shared_log *log
 	ASSERT(whole);
 }
 
+/* Copies an earlier daemon's log to `out`, and spares it from the sweep. Fails if it is damaged. */
 bool shared_log_adopt(struct shared_blocks *b, uint32_t first, struct shared_log *log,
 		      struct writer *out)
 {

@@ -70,6 +70,7 @@ static void table_index(struct shared_table *t, struct table_entry *e)
 	t->live += *at ? entry_bytes(e->size) : 0;
 }
 
+/* Indexes the table in `memory`, which has two halves. Returns -EBADMSG if it is damaged. */
 int shared_table_open(struct shared_table *t, _Atomic uint64_t *head, char *memory,
 		      size_t half_bytes, size_t used_max)
 {
@@ -166,6 +167,7 @@ struct span shared_table_get(const struct shared_table *t, uint32_t kind, uint32
 	return e ? (struct span){e->value, e->size} : (struct span){0};
 }
 
+/* Gives the pages that no entry needs back to the system. */
 void shared_table_trim(struct shared_table *t)
 {
 	pthread_mutex_lock(&t->lock);

@@ -67,7 +67,7 @@ static bool only_parked_left(struct fs *fs)
 }
 
 /* Returns whether a FLUSH is in flight. A stop postpones all later ones. */
-static bool is_closing(const struct handover *memory)
+static bool flush_is_in_flight(const struct handover *memory)
 {
 	for (uint32_t i = 0; i < memory->slots_count; i++)
 		if (memory->slots[i].revision && memory->slots[i].in.opcode == FUSE_FLUSH)
@@ -93,9 +93,8 @@ static bool may_be_closed(struct stop *s, struct inode *n)
 	return h && held_save_is_current(n) && !is_known_open(s, h);
 }
 
-/* Cancels an open file's held save. Returns true if it did, or if a writeback is still in
- * flight. */
-static bool withdraw(struct stop *s, struct inode *n)
+/* Cancels an open file's held save. Returns true if it did, or if a writeback is in flight. */
+static bool withdraw_held_save(struct stop *s, struct inode *n)
 {
 	bool holds = held_save_handle(n);
 
@@ -134,18 +133,19 @@ static bool stop_drain(struct stop *s)
 	for (int64_t now_ns = begun_ns; now_ns < s->end_ns; now_ns = clock_mono_ns()) {
 		/* Programs that keep writing mapped pages would never let the mount go idle. */
 		held_save_set_withdrawing(fs, now_ns - begun_ns >= RELEASE_WAIT_NS);
-		bool came = stop_take_request(s), rests = only_parked_left(fs);
-		idle_ns = rests && !idle_ns ? now_ns : idle_ns;
+		bool came = stop_take_request(s), is_idle = only_parked_left(fs);
+		idle_ns = is_idle && !idle_ns ? now_ns : idle_ns;
 		bool waits =
-			!rests ||
+			!is_idle ||
 			(now_ns - begun_ns < CALLS_WAIT_NS && (came || connection_has_calls(fs))) ||
 			(now_ns - idle_ns < RELEASE_WAIT_NS && stop_each_dirty(s, may_be_closed));
-		if (!waits && !stop_each_dirty(s, withdraw))
+		if (!waits && !stop_each_dirty(s, withdraw_held_save))
 			return true;
 		/* One user can keep the mount busy. The others' saves are withdrawn regardless. */
-		flushed_ns = flushed_ns || is_closing(fs->keep->memory) ? flushed_ns : now_ns;
-		if (!rests && flushed_ns && now_ns - flushed_ns >= 2 * RELEASE_WAIT_NS)
-			stop_each_dirty(s, withdraw);
+		flushed_ns =
+			flushed_ns || flush_is_in_flight(fs->keep->memory) ? flushed_ns : now_ns;
+		if (!is_idle && flushed_ns && now_ns - flushed_ns >= 2 * RELEASE_WAIT_NS)
+			stop_each_dirty(s, withdraw_held_save);
 		if (!came)
 			poll(&device, 1, 1);
 	}
@@ -161,6 +161,7 @@ static bool keeper_has_mount(struct fs *fs)
 	return has;
 }
 
+/* Drains the mount until `end_ns`, and leaves it to the keeper. Returns false without a keeper. */
 bool keep_hand_over(struct fs *fs, int64_t end_ns)
 {
 	struct keep *k = fs->keep;
@@ -172,7 +173,7 @@ bool keep_hand_over(struct fs *fs, int64_t end_ns)
 	/* A command without an answer would make the next daemon wait for a quorum. */
 	if (store_ids(fs->store).leader != 0)
 		writeback_send_complete(fs);
-	bool rests = stop_drain(&s);
+	bool drained = stop_drain(&s);
 	free(s.request.mem);
 	writer_free(&s.open);
 	held_save_stop(fs);
@@ -185,7 +186,7 @@ bool keep_hand_over(struct fs *fs, int64_t end_ns)
 	kept_inodes_record(fs, kept_file_hand_over);
 	kept_retries_record(fs);
 	shared_table_seal(&k->records);
-	k->state->stopped = rests;
+	k->state->stopped = drained;
 	lock_lease_stop(lock_lease_of(fs));
 	writeback_log_kept(fs);
 	log_info("%s stays mounted, and waits for the next daemon", fs->config.mountpoint);

@@ -78,6 +78,7 @@ static int by_keys(const void *a, const void *b)
 	return memcmp(a, b, offsetof(struct blocker, inode));
 }
 
+/* Selects files under a lock whose writeback has failed, or is being repeated. */
 static bool may_block(const struct inode *n)
 {
 	enum writeback_state state = writeback_state_of(n);
@@ -177,7 +178,7 @@ static void table_remove(struct fs *fs, struct delayed *d)
 	free(d);
 }
 
-static bool table_has_room(const struct delayed_unlocks *t, uint32_t uid)
+static bool user_may_add_unlocks(const struct delayed_unlocks *t, uint32_t uid)
 {
 	uint32_t own = 0, all = 0;
 
@@ -297,7 +298,7 @@ static void send_unlocks(struct fs *fs, uint64_t request)
 }
 
 /* Tries the delayed unlocks again, now that the cluster has answered. */
-static void run_round(struct request *rq, int error)
+static void retry_unlocks(struct request *rq, int error)
 {
 	struct delayed_unlocks *t = rq->fs->locks->unlocks;
 
@@ -318,15 +319,16 @@ void delayed_unlocks_start(struct fs *fs)
 	t->polls = t->polls || starts;
 	pthread_mutex_unlock(&t->lock);
 	if (starts)
-		lock_lease_await_cluster(request_new(fs, NULL), run_round);
+		lock_lease_await_cluster(request_new(fs, NULL), retry_unlocks);
 }
 
 /* --- Adding, and taking a lock again --- */
 
+/* Adds an unlock. With a nonzero `request`, it waits for delayed_unlock_resume of that id. */
 int delayed_unlock_add(struct fs *fs, const struct unlock *u, uint64_t request)
 {
 	pthread_mutex_lock(&fs->locks->unlocks->lock);
-	bool fits = u->by_handle || table_has_room(fs->locks->unlocks, u->lock.uid);
+	bool fits = u->by_handle || user_may_add_unlocks(fs->locks->unlocks, u->lock.uid);
 	if (fits)
 		table_insert(fs, u, request);
 	if (fits && !u->by_handle)
@@ -345,6 +347,8 @@ void delayed_unlock_restore(struct fs *fs, uint32_t slot, const struct unlock *u
 	pthread_mutex_unlock(&fs->locks->unlocks->lock);
 }
 
+/* Holds back the owner's unlocks of the range `wanted`, which would release the lock that `request`
+ * asks for. Returns their count, or -EAGAIN if one is already sent or suspended. */
 int delayed_unlock_suspend(struct fs *fs, const struct lock *wanted, uint64_t request)
 {
 	struct delayed_unlocks *t = fs->locks->unlocks;
@@ -359,7 +363,7 @@ int delayed_unlock_suspend(struct fs *fs, const struct lock *wanted, uint64_t re
 		bool splits = own->start < wanted->start || own->end > wanted->end;
 		if (d->sent || d->waits_for) {
 			error = -EAGAIN;
-		} else if (splits && !table_has_room(t, own->uid)) {
+		} else if (splits && !user_may_add_unlocks(t, own->uid)) {
 			error = -ENOLCK;
 		} else {
 			table_split(fs, d, wanted);
@@ -382,6 +386,7 @@ void delayed_unlock_resume(struct fs *fs, uint64_t request)
 		send_unlocks(fs, request);
 }
 
+/* Cancels the unlocks that were suspended for `request`, because it was granted its lock. */
 void delayed_unlock_cancel(struct fs *fs, uint64_t request)
 {
 	bool any = false;

@@ -12,6 +12,7 @@ static void expired_lease_revoked(struct request *rq, int error)
 	request_resume(rq, error == -ENOENT || error == -ESTALE ? 0 : error);
 }
 
+/* Returns false, without calling `next`, unless `lease` is an expired lease of another mount. */
 bool expired_lease_revoke(struct request *rq, uint64_t lease, request_step *next)
 {
 	uint64_t renewals = lease ? leases_expired(store_leases(rq->fs->store), lease) : 0;

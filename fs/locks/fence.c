@@ -1,7 +1,8 @@
 /* fence.c: keeps a machine that has lost a lock from overwriting the next holder's data. Each
  * handle with locks has a fence, which covers the locked file, and that user's changes in its
  * directory. A covered change names the lease that owns the mount's locks, and the cluster rejects
- * it if the lease has ended. The fence is then "lost", and further changes fail with EIO. */
+ * it if the lease has ended. The fence is then "lost", and further changes fail with EIO. An
+ * entry_id is a name in a directory. KEEP records a change for a restarted daemon. */
 #include "fs/locks/fence.h"
 
 #include "base/alloc.h"
@@ -90,7 +91,7 @@ static struct entry_id entry_of_key(struct fs *fs, struct span key)
 	const char *slash = memrchr(key.data, '/', key.size);
 	size_t skip = slash ? (size_t)(slash + 1 - (const char *)key.data) : 0;
 
-	return entry_id_of(entry_parent_at(fs, key, 0),
+	return entry_id_of(entry_parent_at(fs, key, MVCC_NEWEST),
 			   (struct span){(const char *)key.data + skip, key.size - skip});
 }
 
@@ -256,6 +257,7 @@ int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid)
 	return !h ? 0 : h->fenced ? -EIO : h->refused;
 }
 
+/* Like fence_write, for a mapped page. Its writer is unknown, so all who may map it count. */
 int fence_page(struct fs *fs, struct inode *n)
 {
 	const struct handle *h = fence_any(fs) ? LIST_FIRST(&n->open.writing) : NULL, *last = NULL;
@@ -292,6 +294,7 @@ static struct check check_name(struct fs *fs, const struct inode *parent, const 
 	return c;
 }
 
+/* Checks a change of a name. If a lock covers it, *lease gets the lease that the command needs. */
 int fence_name(struct fs *fs, const struct inode *parent, const char *name, uint32_t uid,
 	       uint64_t *lease)
 {
@@ -350,6 +353,7 @@ static const struct fence *find_covering(struct fences *t, const struct inode *n
 	return NULL;
 }
 
+/* Ties pending changes to the lease if a fence covers them now, and unties them if none does. */
 void fence_refresh(struct fs *fs, struct inode *n)
 {
 	struct fences *t = fs->locks->fences;
@@ -403,7 +407,7 @@ static void drop_lost_changes(struct fs *fs)
 }
 
 /* Does what fence_lease_ended is about to do, if this thread has noticed the loss first. */
-static void notice_loss(struct fs *fs)
+static void drop_changes_if_lease_lost(struct fs *fs)
 {
 	uint64_t lease = fs->locks->fences->lease;
 
@@ -481,7 +485,7 @@ void fence_add(struct fs *fs, struct handle *h, const struct lock *lock, uint32_
 	struct file *file = &h->inode->file;
 	struct lock first = *lock;
 
-	notice_loss(fs);
+	drop_changes_if_lease_lost(fs);
 	first.uid = uid;
 	/* flock(2) names no process. The thread that opened the file may end before its process. */
 	first.pid = lock->pid || h->locked ? lock->pid : (uint32_t)caller_process(h->opener);
@@ -519,6 +523,7 @@ void fence_adopt(struct fs *fs, uint64_t lease)
 	fs->locks->fences->lease = lease;
 }
 
+/* Detaches the fence from its handle at RELEASE. The fence stays until fence_unlocked. */
 void fence_close(struct fs *fs, struct handle *h)
 {
 	struct fences *t = fs->locks->fences;
@@ -585,7 +590,7 @@ static void end_fence(struct fs *fs, fence_test *ends, const struct fence *copy,
 {
 	struct fences *t = fs->locks->fences;
 
-	notice_loss(fs);
+	drop_changes_if_lease_lost(fs);
 	if (n)
 		pthread_mutex_lock(&n->file.lock);
 	pthread_mutex_lock(&t->lock);
@@ -632,6 +637,7 @@ void fence_remove_lost(struct fs *fs, const struct lock *of)
 	end_lost_fence(fs, of, WRITES_KEEP_FAILING);
 }
 
+/* Call this when the background unlock `of` has ended. Writes may then succeed again. */
 void fence_forget(struct fs *fs, const struct lock *of)
 {
 	if (of->start == 0 && of->end == UINT64_MAX)
@@ -669,6 +675,7 @@ bool fence_exists(struct fs *fs, uint64_t ino)
 	return f != NULL;
 }
 
+/* Returns whether the process of `thread` has an fcntl(2) lock in the directory of `h`. */
 bool fence_has_record_lock(struct fs *fs, const struct handle *h, pid_t thread)
 {
 	if (!fence_any(fs))
@@ -684,6 +691,7 @@ bool fence_has_record_lock(struct fs *fs, const struct handle *h, pid_t thread)
 	return f != NULL;
 }
 
+/* Returns the handle's first lock, or zeros. `exclusive` says whether it covers all users. */
 struct lock fence_lock(struct fs *fs, const struct handle *h)
 {
 	pthread_mutex_lock(&fs->locks->fences->lock);

@@ -77,7 +77,7 @@ struct lock_lease *lock_lease_new(struct fs *fs, void (*ended)(struct fs *fs))
 }
 
 /* Resumes the requests that wait for the cluster. The caller holds no mutex. */
-static void resume_retries(struct lock_lease *s, int error)
+static void resume_cluster_waiters(struct lock_lease *s, int error)
 {
 	pthread_mutex_lock(&s->lock);
 	struct request *rq = s->retries;
@@ -101,7 +101,7 @@ void lock_lease_stop(struct lock_lease *s)
 	pthread_mutex_unlock(&s->lock);
 	if (runs)
 		pthread_join(s->thread, NULL);
-	resume_retries(s, -ESHUTDOWN);
+	resume_cluster_waiters(s, -ESHUTDOWN);
 }
 
 void lock_lease_free(struct lock_lease *s)
@@ -154,14 +154,14 @@ void lock_lease_notice_end(struct lock_lease *s)
 	if (!ended)
 		return;
 	s->ended(s->fs);
-	resume_retries(s, 0);
+	resume_cluster_waiters(s, 0);
 }
 
 /* --- Granting and renewing --- */
 
 /* Extends the lease after a grant or renewal, counting from before that command was sent, to be
  * safe. The next renewal is due after a third of the lifetime. The caller holds s->lock. */
-static void start_ttl(struct lock_lease *s, uint64_t id, int64_t sent_ns)
+static void extend_lease(struct lock_lease *s, uint64_t id, int64_t sent_ns)
 {
 	if (id != s->id || sent_ns + s->ttl_ns <= s->until_ns)
 		return;
@@ -179,8 +179,7 @@ static void set_lease(struct lock_lease *s, uint64_t id, uint32_t ttl_s)
 	s->used_ns = clock_mono_ns();
 }
 
-/* Records the result of a grant, and returns the requests that waited for it. The caller holds
- * s->lock. */
+/* Records the result of a grant, and returns the requests that waited for it. Hold s->lock. */
 static struct request *lease_granted(struct lock_lease *s, const struct lease_command *t, int error)
 {
 	struct request *joins = s->joins;
@@ -190,7 +189,7 @@ static struct request *lease_granted(struct lock_lease *s, const struct lease_co
 	s->granting = 0;
 	if (!error) {
 		set_lease(s, t->id, s->fs->config.lock_ttl_s);
-		start_ttl(s, t->id, t->sent_ns);
+		extend_lease(s, t->id, t->sent_ns);
 	}
 	for (const struct request *rq = joins; rq && !error; rq = rq->queue.next)
 		s->users++;
@@ -203,7 +202,7 @@ static void lease_renewed(struct lock_lease *s, const struct lease_command *t, i
 	ASSERT(s->renewing);
 	s->renewing = false;
 	if (!error)
-		start_ttl(s, t->id, t->sent_ns);
+		extend_lease(s, t->id, t->sent_ns);
 	else if (t->id == s->id)
 		s->renew_ns = clock_mono_ns() + RENEW_RETRY_NS;
 }
@@ -237,7 +236,7 @@ static void lease_command_done(struct store_op *op)
 	if (error == -ENOENT)
 		lock_lease_notice_end(s);
 	if (!error || t->type == COMMAND_LEASE_REVOKE)
-		resume_retries(s, 0);
+		resume_cluster_waiters(s, 0);
 	resume_lease_waiters(joins, t->id, error == -EINTR ? -ETIMEDOUT : error);
 	pthread_mutex_lock(&s->lock);
 	ASSERT(s->in_flight > 0);
@@ -378,14 +377,15 @@ static void lease_confirmed(struct request *rq, int error)
 
 	pthread_mutex_lock(&s->lock);
 	if (!error)
-		start_ttl(s, rq->confirming_lease, rq->arrived_ns);
+		extend_lease(s, rq->confirming_lease, rq->arrived_ns);
 	pthread_mutex_unlock(&s->lock);
 	lock_lease_notice_end(s);
 	if (!error)
-		resume_retries(s, 0);
+		resume_cluster_waiters(s, 0);
 	request_resume(rq, error == -ENOENT ? 0 : error);
 }
 
+/* Renews the lease before `next` runs, if it is in its last third or this node has no quorum. */
 void lock_lease_confirm(struct request *rq, request_step *next)
 {
 	struct lock_lease *s = lock_lease_of(rq->fs);
@@ -435,6 +435,7 @@ void lock_lease_join(struct request *rq, request_step *next)
 	lock_lease_confirm(rq, join_confirmed);
 }
 
+/* Parks a background request until an early renewal shows that the cluster answers. */
 void lock_lease_await_cluster(struct request *rq, request_step *next)
 {
 	struct lock_lease *s = lock_lease_of(rq->fs);

@@ -23,7 +23,7 @@
 
 #define CHECK_NS INT64_C(50000000)
 /* The longest wait for a calling thread to block after it has sent its FUSE request. */
-#define ASLEEP_MS_MAX 100
+#define BLOCK_WAIT_MS_MAX 100
 
 struct lock_owner {
 	LIST_ENTRY(lock_owner) link;
@@ -89,8 +89,7 @@ void lock_owners_free(struct lock_owners *t)
 
 /* --- processes --- */
 
-/* Returns whether the process has exited or is a zombie. A process that cannot be checked counts as
- * running. */
+/* Returns whether the process has exited or is a zombie. If in doubt, it returns false. */
 static bool process_has_ended(uint32_t pid)
 {
 	struct pollfd p = {.fd = (int)syscall(SYS_pidfd_open, (pid_t)pid, 0), .events = POLLIN};
@@ -115,7 +114,7 @@ static bool thread_locks_for_process(pid_t thread)
 	unsigned long command;
 
 	snprintf(name, sizeof(name), "/proc/%d/syscall", (int)thread);
-	for (int ms = 0; ms < ASLEEP_MS_MAX; ms++) {
+	for (int ms = 0; ms < BLOCK_WAIT_MS_MAX; ms++) {
 		int fd = open(name, O_RDONLY | O_CLOEXEC);
 		if (fd < 0)
 			return false;
@@ -178,7 +177,8 @@ static void owner_release(struct request *rq, int error)
 
 /* Creates a background request that releases the locks of the exited owner `o`, and adds it to the
  * list *releases. The caller holds t->lock. */
-static void owner_end(struct lock_owners *t, struct lock_owner *o, struct request **releases)
+static void owner_queue_release(struct lock_owners *t, struct lock_owner *o,
+				struct request **releases)
 {
 	struct request *rq = request_new(t->fs, NULL);
 
@@ -197,6 +197,7 @@ static void owners_release(struct request *releases)
 	}
 }
 
+/* Calls `next` once the read locks that exited processes had on rq->inode are released. */
 void lock_owners_settle(struct request *rq, request_step *next)
 {
 	struct lock_owners *t = rq->fs->locks->owners;
@@ -213,7 +214,7 @@ void lock_owners_settle(struct request *rq, request_step *next)
 		 * The kernel reuses the id even before the old process is a zombie. */
 		bool reused = o->lock.owner == want->owner && want->pid && o->lock.pid != want->pid;
 		if (!o->release && (reused || process_has_ended(o->lock.pid)))
-			owner_end(t, o, &releases);
+			owner_queue_release(t, o, &releases);
 		waits = waits || o->release;
 	}
 	if (waits) {
@@ -243,7 +244,7 @@ static void owners_check(struct lock_owners *t)
 			LIST_REMOVE(o, link);
 			free(o);
 		} else if (process_has_ended(o->lock.pid)) {
-			owner_end(t, o, &releases);
+			owner_queue_release(t, o, &releases);
 		}
 	}
 	pthread_mutex_unlock(&t->lock);
@@ -308,6 +309,7 @@ static void *owners_run(void *ctx)
 	return NULL;
 }
 
+/* Has the process of a granted lock polled, if its close will send no FLUSH, and calls `next`. */
 void lock_owners_watch(struct request *rq, request_step *next)
 {
 	struct lock_owners *t = rq->fs->locks->owners;

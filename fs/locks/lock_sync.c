@@ -1,7 +1,6 @@
 /* lock_sync.c: writes back and refreshes files around a lock or unlock, so that each holder sees
  * what the previous one wrote. A mount has one inode per version of a file in use, so each step is
- * an asynchronous loop over inodes. Neighbours are other files whose changes a lock covers
- * (fence.h). */
+ * an asynchronous loop over inodes. Neighbours are other files that a lock covers. */
 #include "fs/locks/lock_sync.h"
 
 #include "fs/cache/mapping.h"
@@ -52,7 +51,7 @@ static bool sync_commit(struct request *rq)
 }
 
 /* Notes whether the kernel sent dirty pages while dropping them, and commits if needed. */
-static void sync_written_back(struct request *rq, int error)
+static void pages_flushed(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
 
@@ -67,7 +66,7 @@ static void sync_written_back(struct request *rq, int error)
 
 /* Makes the kernel drop the inode's pages. The kernel first sends a WRITE for each dirty page, and
  * waits for the reply. */
-static bool sync_write_back(struct request *rq)
+static bool visit_flush_pages(struct request *rq)
 {
 	struct inode *n = rq->inode;
 
@@ -79,15 +78,16 @@ static bool sync_write_back(struct request *rq)
 	pthread_mutex_unlock(&n->file.lock);
 	if (!possible)
 		return under_lock && sync_commit(rq);
-	page_inval_await(rq, n, sync_written_back);
+	page_inval_await(rq, n, pages_flushed);
 	return true;
 }
 
 void lock_sync_write_back(struct request *rq, request_step *next)
 {
-	sync_begin(rq, sync_write_back, next);
+	sync_begin(rq, visit_flush_pages, next);
 }
 
+/* After a failed writeback, leaves `own` and the other inodes under the lock to the idle timer. */
 void lock_sync_leave(struct request *rq, const struct inode *own, int error)
 {
 	struct inode **found;
@@ -134,7 +134,7 @@ static void sync_neighbour_done(struct request *rq, int error)
 	sync_continue(rq, 0);
 }
 
-static bool sync_neighbour(struct request *rq)
+static bool visit_neighbour(struct request *rq)
 {
 	struct inode *n = rq->inode;
 
@@ -158,7 +158,7 @@ void lock_sync_neighbours(struct request *rq, uint64_t dir, request_step *next)
 	*s = (struct lock_sync){.locked = rq->inode,
 				.dir = dir,
 				.stranger = -1,
-				.visit = sync_neighbour,
+				.visit = visit_neighbour,
 				.next = next};
 	s->count = inodes_changed_if(&rq->fs->inodes, was_fenced, &s->inodes);
 	sync_continue(rq, 0);
@@ -176,7 +176,7 @@ static void sync_advance(struct request *rq, int error)
 }
 
 /* Refreshes another version of the locked file, but only if the caller may have mapped it. */
-static bool sync_refresh(struct request *rq)
+static bool visit_refresh(struct request *rq)
 {
 	struct inode *n = rq->inode;
 
@@ -192,5 +192,5 @@ static bool sync_refresh(struct request *rq)
 
 void lock_sync_refresh(struct request *rq, request_step *next)
 {
-	sync_begin(rq, sync_refresh, next);
+	sync_begin(rq, visit_refresh, next);
 }

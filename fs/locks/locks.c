@@ -85,6 +85,7 @@ static struct locks *lock_table_of(const struct fs *fs)
 	return store_locks(fs->store);
 }
 
+/* Attaches to `rq` the parameters of a lock on the whole file, which the caller may adjust. */
 struct lock_ask *locks_request_new(struct request *rq, enum lock_kind kind, uint64_t owner)
 {
 	struct lock_waits *w = rq->fs->locks->waits;
@@ -123,15 +124,15 @@ static int begin_lock_request(struct request *rq)
 
 	ASSERT(lease != 0);
 	pthread_mutex_lock(&h->inode->file.lock);
-	bool uses = h->lock_lease, had = h->locked || h->lock_asks;
-	bool lost = had && h->lock_lease != lease;
+	bool has_reference = h->lock_lease, had_locks = h->locked || h->lock_asks;
+	bool lost = had_locks && h->lock_lease != lease;
 	if (!lost) {
 		h->lock_lease = lease;
 		h->lock_asks++;
 	}
 	pthread_mutex_unlock(&h->inode->file.lock);
 	/* A handle needs only one reference to the lease, so the request's own is dropped. */
-	if (uses)
+	if (has_reference)
 		lock_lease_use(lock_lease_of(rq->fs), -1);
 	return lost ? -EIO : 0;
 }
@@ -314,7 +315,7 @@ static bool should_retry_cancel(const struct request *rq, int error)
 }
 
 /* Releases in the background a lock under which nothing was written. */
-static void release_now(struct fs *fs, const struct unlock *u)
+static void release_unwritten_lock(struct fs *fs, const struct unlock *u)
 {
 	uint64_t request = ++fs->locks->waits->requests;
 
@@ -345,7 +346,7 @@ static void cancel_done(struct request *rq, int error)
 	if (caller)
 		finish_lock_request(caller, held ? 0 : failure);
 	if (held && !caller && !rq->ask->had)
-		release_now(rq->fs, &(struct unlock){.lock = rq->ask->lock});
+		release_unwritten_lock(rq->fs, &(struct unlock){.lock = rq->ask->lock});
 	if (should_retry_cancel(rq, error))
 		lock_lease_await_cluster(rq, cancel_again);
 	else
@@ -425,8 +426,8 @@ static void park_waiter(struct request *rq)
 		fail_lost_waiters(rq->fs);
 }
 
-/* Moves the waiting requests that `over` selects to the empty list `taken`, oldest first. */
-static void take_waiters(struct fs *fs, bool (*over)(struct fs *fs, const struct lock_ask *ask),
+/* Moves the waiting requests that `selects` picks to the empty list `taken`, oldest first. */
+static void take_waiters(struct fs *fs, bool (*selects)(struct fs *fs, const struct lock_ask *ask),
 			 struct waiter_list *taken)
 {
 	struct lock_waits *w = fs->locks->waits;
@@ -434,7 +435,7 @@ static void take_waiters(struct fs *fs, bool (*over)(struct fs *fs, const struct
 	pthread_mutex_lock(&w->lock);
 	for (struct lock_ask *ask = LIST_FIRST(&w->parked), *next; ask; ask = next) {
 		next = LIST_NEXT(ask, link);
-		if (!over(fs, ask))
+		if (!selects(fs, ask))
 			continue;
 		unpark_waiter(ask);
 		LIST_INSERT_HEAD(taken, ask, link);
@@ -459,7 +460,7 @@ static bool any_waiter(struct fs *fs, const struct lock_ask *ask)
 	return true;
 }
 
-static void lock_after_releases(struct request *rq, int error);
+static void send_lock_command(struct request *rq, int error);
 
 /* Continues a request that has left the cluster's queue. If it was granted its lock, or its lease
  * has ended, it finishes. Otherwise (say, its lease had expired for a while) it asks again. */
@@ -473,7 +474,7 @@ static void resume_waiter(struct request *rq)
 		return;
 	}
 	fuse_req_interrupt_func(rq->req, NULL, NULL);
-	lock_after_releases(rq, 0);
+	send_lock_command(rq, 0);
 }
 
 void lock_waits_wake(struct fs *fs)
@@ -496,11 +497,11 @@ static void wake_lock_waiters(void *ctx)
 	lock_waits_wake(fs);
 }
 
-static void fail_waiters(struct fs *fs, bool (*over)(struct fs *fs, const struct lock_ask *ask))
+static void fail_waiters(struct fs *fs, bool (*selects)(struct fs *fs, const struct lock_ask *ask))
 {
 	struct waiter_list taken = {0};
 
-	take_waiters(fs, over, &taken);
+	take_waiters(fs, selects, &taken);
 	for (struct lock_ask *ask; (ask = LIST_FIRST(&taken));) {
 		LIST_REMOVE(ask, link);
 		finish_lock_request(ask->waiter, -EIO);
@@ -556,8 +557,9 @@ static void lock_command_done(struct request *rq, int error)
 
 /* Sends the lock command. A background release of the same owner would take the new lock away, so
  * it is suspended. If it is already under way (`behind`), the request instead sends a harmless
- * command, a cancellation of its own unused id, and then checks again. */
-static void lock_after_releases(struct request *rq, int error)
+ * command, a cancellation of its own unused id, and then checks again. A positive `held_up` counts
+ * the suspended unlocks. */
+static void send_lock_command(struct request *rq, int error)
 {
 	struct lock_ask *ask = rq->ask;
 	int held_up = releases_outstanding(rq->fs->locks->waits, &ask->lock) > 0
@@ -579,7 +581,7 @@ static void lock_after_releases(struct request *rq, int error)
 		return;
 	}
 	c.locking.flags = ask->waits && !behind && !ask->retakes ? LOCK_WAITS : 0;
-	request_submit(rq, &c, behind ? lock_after_releases : lock_command_done);
+	request_submit(rq, &c, behind ? send_lock_command : lock_command_done);
 }
 
 /* Ties the handle to the lease that the request has obtained, and asks for the lock. */
@@ -594,10 +596,10 @@ static void submit_lock_command(struct request *rq, int error)
 		return;
 	}
 	ask->lock.ino = rq->inode->ino;
-	lock_after_releases(rq, 0);
+	send_lock_command(rq, 0);
 }
 
-static bool handle_lost(const struct fs *fs, struct handle *h)
+static bool handle_has_lost_lock(const struct fs *fs, struct handle *h)
 {
 	pthread_mutex_lock(&h->inode->file.lock);
 	bool lost = locks_lost(fs, h);
@@ -628,7 +630,7 @@ static void writeback_for_lock(struct request *rq, request_step *next)
 /* Obtains the lease and asks for the lock, unless the handle has lost an earlier one. */
 static void lock_after_writeback(struct request *rq, int error)
 {
-	if (!error && handle_lost(rq->fs, rq->handle))
+	if (!error && handle_has_lost_lock(rq->fs, rq->handle))
 		error = -EIO;
 	rq->wait.no_signal_grace =
 		rq->ask->waits; /* A signal interrupts a blocking lock immediately. */
@@ -711,7 +713,7 @@ static bool downgrades(const struct request *rq)
  *    pending creation or truncation.
  * 3. lock_after_writeback obtains the mount's lease, and submit_lock_command ties the handle to
  *    it.
- * 4. lock_after_releases submits the command. If the lock is taken, lock_command_done parks the
+ * 4. send_lock_command submits the command. If the lock is taken, lock_command_done parks the
  *    request until resume_waiter.
  * 5. finish_lock_request confirms the lease, and lock_decided starts over if that has ended.
  * 6. refresh_locked_inode switches the inode to the newest version, and adds a fence.
@@ -808,7 +810,8 @@ static void unlock_after_writeback(struct request *rq, int error)
 		error = writeback_take_error(rq->fs, rq->handle, NULL);
 	bool own = error && handle_may_write_back(rq->handle, rq->pid);
 	pthread_mutex_unlock(&rq->inode->file.lock);
-	if (!ask->closes && (!error || delays_unlock(error)) && handle_lost(rq->fs, rq->handle))
+	if (!ask->closes && (!error || delays_unlock(error)) &&
+	    handle_has_lost_lock(rq->fs, rq->handle))
 		error = -EIO;
 	ask->error = error;
 	ask->lock.lease = lease;
@@ -876,6 +879,7 @@ bool locks_released_by_close(struct fs *fs, const struct handle *h, uint64_t own
 	return of.lease && h->inode->kind == INODE_FILE && locks_owner_has(lock_table_of(fs), &of);
 }
 
+/* At a close(2) by the lock owner `owner`, ends the fence of its lock if that was lost. */
 void locks_close(struct fs *fs, struct handle *h, uint64_t owner)
 {
 	if (!h->locked)
@@ -931,6 +935,7 @@ static struct request *release_new(struct fs *fs, const struct handle *h, const 
 	return rq;
 }
 
+/* Carries out an unlock that the keeper has acknowledged while no daemon was running. */
 void locks_unlock_answered(struct fs *fs, struct handle *h, struct lock range)
 {
 	range.lease = h->lock_lease;
@@ -959,9 +964,10 @@ static void drop_claim(struct fs *fs, const struct handle *h)
 				   .kind = LOCK_KIND_POSIX};
 
 	if (lock_lease_valid(lock_lease_of(fs), claim.lease))
-		release_now(fs, &(struct unlock){.lock = claim, .by_handle = true});
+		release_unwritten_lock(fs, &(struct unlock){.lock = claim, .by_handle = true});
 }
 
+/* Releases all locks of a handle at its RELEASE, in the background and after a writeback. */
 void locks_drop_handle(struct fs *fs, struct handle *h)
 {
 	mirror_locks_release(fs, h);

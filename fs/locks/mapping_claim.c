@@ -34,6 +34,7 @@ static void mapping_claimed(struct request *rq, int error)
 	request_resume(rq, 0); /* The program's own lock call has succeeded regardless. */
 }
 
+/* Runs after a lock or unlock. Takes a claim if the file is shared memory, and calls `next`. */
 void mapping_claim(struct request *rq, request_step *next)
 {
 	const struct lock *lock = &rq->ask->lock;
@@ -69,6 +70,7 @@ void mapping_claim(struct request *rq, request_step *next)
 	request_submit(rq, &c, mapping_claimed);
 }
 
+/* Returns the lease of another mount that has claimed the file, or 0. */
 uint64_t mapping_claimant(struct fs *fs, uint64_t ino)
 {
 	struct locks *table = store_locks(fs->store);
@@ -106,6 +108,7 @@ static bool is_mapped_unhashed(struct fs *fs, const struct inode *n)
 	return mapped;
 }
 
+/* Bars a new handle from mmap(2) if another machine or inode may have the file mapped. */
 void mapping_claim_check(struct fs *fs, struct handle *h)
 {
 	struct inode *n = h->inode;

@@ -142,7 +142,7 @@ static void mirror_lock_decided(struct request *rq, int error)
 
 /* Grants the waiting locks on `n` that are free now, or fails all waiters at shutdown. The caller
  * holds t->lock, which this function releases. */
-static void wake_and_unlock(struct mirror_locks *t, const struct inode *n)
+static void wake_waiters_and_unlock(struct mirror_locks *t, const struct inode *n)
 {
 	const int error = t->ended ? -EIO : 0;
 	struct ask_list woken = {0};
@@ -195,7 +195,7 @@ static void take_flock(struct request *rq)
 	const bool parks = error == -EINTR && !rq->ask->interrupted;
 	if (parks)
 		park_flock(t, rq);
-	wake_and_unlock(t, rq->inode);
+	wake_waiters_and_unlock(t, rq->inode);
 	if (!parks)
 		mirror_lock_decided(rq, error);
 }
@@ -221,7 +221,7 @@ void mirror_locks_release(struct fs *fs, struct handle *h)
 	struct mirror_locks *t = locks_of_mirror(fs);
 	pthread_mutex_lock(&t->lock);
 	set_flock(t, h, 0);
-	wake_and_unlock(t, h->inode);
+	wake_waiters_and_unlock(t, h->inode);
 }
 
 void mirror_locks_restore(struct fs *fs, struct handle *h, bool exclusive)
@@ -237,5 +237,5 @@ void mirror_locks_end(struct mirror_locks *t)
 {
 	pthread_mutex_lock(&t->lock);
 	t->ended = true;
-	wake_and_unlock(t, NULL);
+	wake_waiters_and_unlock(t, NULL);
 }

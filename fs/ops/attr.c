@@ -1,7 +1,8 @@
 /* attr.c: GETATTR, SETATTR, READLINK and STATFS. An attribute change is either its own command, or
  * "joins" the file's pending (buffered) content and is committed by the same writeback. A file
  * whose `version` is 0 is new, and not in the store yet. Functions that take (rq, error) are steps
- * of an asynchronous request, and `error` is the previous step's result. */
+ * of an asynchronous request, and `error` is the previous step's result. The fence_ calls fail a
+ * change whose file lock was lost. KEEP records a change for a restarted daemon. */
 #include "fs/ops/ops.h"
 
 #include "fs/cache/entry.h"
@@ -42,7 +43,7 @@ static int stat_dir(struct request *rq, struct stat *st)
 {
 	struct inode *n = rq->inode;
 	struct record r = {0};
-	int error = entry_get(rq->fs, n, NULL, &r);
+	int error = entry_get(rq->fs, n, NULL, &r); /* No name: the directory itself. */
 
 	inode_note_reached(n, rq->pid);
 	if (error == -ENOENT) {
@@ -68,7 +69,7 @@ static void stat_file(struct inode *n, struct stat *st)
 }
 
 /* Replies with rq->reply.attr, and chooses how long the kernel may cache these attributes. */
-static void getattr_file(struct request *rq, int error)
+static void reply_file_attr(struct request *rq, int error)
 {
 	if (error) {
 		request_reply(rq, error);
@@ -103,7 +104,7 @@ static void getattr_dir(struct request *rq)
 /* Handles stat(2). A file's reply waits for any page invalidation, so size and pages agree. */
 void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 {
-	if (stale_dir_refuses(req, ino))
+	if (stale_dir_refuses(req, ino)) /* It has replied ESTALE for an outdated path. */
 		return;
 	struct fs *fs = fs_of(req);
 	struct request *rq = request_new(fs, req);
@@ -121,9 +122,9 @@ void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		if (!n->file.version && entry_may_be_cached(rq, n))
 			request_reply(rq, retry_refuse(fs, rq->pid, (struct refusal){0}));
 		else if (rq->handle && rq->handle->direct)
-			direct_read_size(rq, getattr_file);
+			direct_read_size(rq, reply_file_attr);
 		else
-			page_inval_await(rq, n, getattr_file);
+			page_inval_await(rq, n, reply_file_attr);
 		break;
 	case INODE_DIR:
 		getattr_dir(rq);
@@ -153,7 +154,7 @@ static void setattr_reply(struct request *rq, int error)
 	if (error)
 		request_reply(rq, error);
 	else
-		page_inval_await(rq, rq->inode, getattr_file);
+		page_inval_await(rq, rq->inode, reply_file_attr);
 }
 
 /* Returns the attribute change that the request asks for, with the user who makes it. */
@@ -276,8 +277,7 @@ static void setattr_submit(struct request *rq, int error)
 }
 
 /* Replies to a truncation without waiting for page invalidation, because the kernel blocks writes
- * of mapped pages until this reply. The kernel assumes the requested size, and drops the pages
- * itself. */
+ * of mapped pages until this reply. It assumes the requested size, and drops the pages itself. */
 static void truncate_reply(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
@@ -370,7 +370,7 @@ static void truncate_by_path(struct request *rq, int error)
 /* Returns whether this user's attribute change may be merged into the file's uncommitted attribute
  * changes. The state machine checks the merged changes against the rights of one user, and accepts
  * all or none. */
-static bool may_join(const struct attr_change *pending, uint32_t uid)
+static bool may_join_pending_attr(const struct attr_change *pending, uint32_t uid)
 {
 	return pending->setter == uid || (!pending->setter && !(pending->mask & SET_PERMISSIONS));
 }
@@ -387,7 +387,8 @@ static bool joins_content(const struct request *rq, bool *own)
 	*own = n->open.writers && handle_writes(n, rq->pid, rq->uid);
 	if (f->unlinked || !f->version)
 		return true;
-	bool alone = may_join(&f->attr, rq->uid) && may_join(&f->sent_attr, rq->uid);
+	bool alone = may_join_pending_attr(&f->attr, rq->uid) &&
+		     may_join_pending_attr(&f->sent_attr, rq->uid);
 	return *own && alone && (writeback_in_flight(n) || file_pending(f));
 }
 
@@ -430,11 +431,11 @@ static enum route route_of(const struct record *now, struct attr_change *a, bool
 }
 
 /* Chooses when to commit a permission change of a stored file, so that no user gains access to
- * overwritten content. `along` is true if the change may join the pending content. The store may
+ * overwritten content. `joins` is true if the change may join the pending content. The store may
  * still have content that this mount has overwritten, or this mount may have content that another
  * machine has overwritten. The caller holds n->file.lock. */
 static enum route route_permissions(struct fs *fs, const struct inode *n, struct attr_change *a,
-				    bool along)
+				    bool joins)
 {
 	struct record now = {0};
 	enum route route = ROUTE_AHEAD;
@@ -446,9 +447,9 @@ static enum route route_permissions(struct fs *fs, const struct inode *n, struct
 	uint32_t gained = a->mask & SET_MODE ? a->mode & ~now.mode : 0;
 	bool grants = permission_is_public(&now) ? gained & (S_ISUID | S_ISGID)
 						 : gained || changes_owner(&now, a);
-	if (grants && (along ? now.rewritten > n->file.version : file_overwrites(&n->file)))
+	if (grants && (joins ? now.rewritten > n->file.version : file_overwrites(&n->file)))
 		route = ROUTE_AFTER;
-	else if (along)
+	else if (joins)
 		route = route_of(&now, a, grants && file_overwrites(&n->file));
 	a->mask |= replaced;
 	record_done(&now);
@@ -461,7 +462,7 @@ static void setattr_file(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
 	struct attr_change a = requested_attr_change(rq);
-	bool own;
+	bool is_writer;
 
 	if (error || (error = permission_check_setattr(rq, n, &a))) {
 		request_reply(rq, error);
@@ -470,20 +471,20 @@ static void setattr_file(struct request *rq, int error)
 	bool waits = !n->file.version && !writeback_note_user(n, rq->uid);
 	pthread_mutex_lock(&n->file.lock);
 	error = fence_write(rq->fs, n, NULL, rq->uid);
-	bool gone = n->file.unlinked, made = !n->file.version;
+	bool deleted = n->file.unlinked, is_new = !n->file.version;
 	/* The change waits for a writeback in flight, whose outcome decides when the change is
 	 * committed. So attributes are pending only together with content. */
 	waits = waits || writeback_in_flight(n);
-	enum route route = joins_content(rq, &own) ? ROUTE_CLOSE : ROUTE_AHEAD;
-	if (route == ROUTE_CLOSE && !gone && made)
-		route = own ? ROUTE_CLOSE : ROUTE_NOW;
-	if (!gone && !made && a.mask & SET_PERMISSIONS &&
+	enum route route = joins_content(rq, &is_writer) ? ROUTE_CLOSE : ROUTE_AHEAD;
+	if (route == ROUTE_CLOSE && !deleted && is_new)
+		route = is_writer ? ROUTE_CLOSE : ROUTE_NOW;
+	if (!deleted && !is_new && a.mask & SET_PERMISSIONS &&
 	    (route == ROUTE_CLOSE || file_overwrites(&n->file)))
 		route = route_permissions(rq->fs, n, &a, route == ROUTE_CLOSE);
 	bool pends = !error && !waits && (route == ROUTE_CLOSE || route == ROUTE_NOW);
 	if (pends)
 		file_set_attr(&n->file, &a);
-	if (pends && !gone)
+	if (pends && !deleted)
 		writeback_note_change(rq->fs, n, NULL, rq->uid);
 	pthread_mutex_unlock(&n->file.lock);
 	if (error)
@@ -518,13 +519,13 @@ static void setattr_begin(struct request *rq, int error)
 	pthread_mutex_lock(&n->file.lock);
 	file_stat(&n->file, &st);
 	bool stored = n->file.version && !n->file.unlinked;
-	bool along = stored && joins_content(rq, &own);
+	bool joins = stored && joins_content(rq, &own);
 	pthread_mutex_unlock(&n->file.lock);
 	bool grants = a.mask & SET_MODE &&
 		      (a.mode != mode_without_privileges(a.mode) || (stored && a.mode & S_ISGID));
 	if (rq->uid && (grants || (a.mask & (SET_UID | SET_GID) && st.st_mode & S_ISGID)))
 		writeback_start(rq, setattr_submit);
-	else if (along && (rq->uid || a.mask & SET_PERMISSIONS))
+	else if (joins && (rq->uid || a.mask & SET_PERMISSIONS))
 		request_barrier(rq, setattr_file);
 	else
 		setattr_file(rq, 0);
@@ -533,7 +534,7 @@ static void setattr_begin(struct request *rq, int error)
 /* Handles an empty SETATTR, which asks to clear the set-ID bits (FUSE_HANDLE_KILLPRIV_V2). The
  * kernel sends it unchecked for chown(-1, -1), and before a write to a file with such bits. It
  * changes the file only for root and the owner. A write clears the bits by itself. */
-static void drop_privileges(struct request *rq)
+static void clear_set_id_bits(struct request *rq)
 {
 	struct inode *n = rq->inode;
 	struct stat *st = &rq->setattr.attr;
@@ -590,7 +591,7 @@ void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set,
 	else if (resizes)
 		writeback_before_truncation(rq, truncate_file);
 	else if (empty)
-		drop_privileges(rq);
+		clear_set_id_bits(rq);
 	else
 		stale_name_check_attributes(rq, setattr_begin);
 }
@@ -607,7 +608,7 @@ static int link_target(struct fs *fs, struct inode *n, struct record *r)
 
 void op_readlink(fuse_req_t req, fuse_ino_t ino)
 {
-	if (stale_dir_refuses(req, ino))
+	if (stale_dir_refuses(req, ino)) /* It has replied ESTALE for an outdated path. */
 		return;
 	struct fs *fs = fs_of(req);
 	struct inode *n = inode_of(fs, ino);
@@ -636,7 +637,7 @@ void op_statfs(fuse_req_t req, fuse_ino_t ino)
 
 	(void)ino;
 	mvcc_stats(fs->mvcc, &stats);
-	uint64_t used = stats.live_bytes + stats.pinned_bytes;
+	uint64_t used = stats.live_bytes + stats.pinned_bytes; /* Pinned: old, but open. */
 	uint64_t left = used < quota ? quota - used : 0, reserve = quota / STORE_RESERVE;
 	struct statvfs st = {
 		.f_bsize = STATFS_BLOCK,

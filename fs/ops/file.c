@@ -77,8 +77,7 @@ void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, struct f
 	rq->io.size = size;
 	rq->io.offset = offset;
 	rq->io.open_flags = file->flags;
-	/* Control files differ per open, so refuse page cache fills (READs without a lock
-	 * owner). */
+	/* Control files differ per open, so refuse page cache fills, which have no lock owner. */
 	if (rq->inode->kind == INODE_CONTROL && !file->lock_owner)
 		request_reply(rq, -EINVAL);
 	else if (rq->handle->stream)
@@ -92,19 +91,18 @@ void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, struct f
 }
 
 /* Maps the error with which this mount refused a write or close to the reason that is logged. */
-static enum loss_reason reason_of(int error)
+static enum loss_reason loss_reason_for(int error)
 {
 	return error == -EIO ? LOSS_LOCK : error == -ENOTCONN ? LOSS_UNMOUNT : LOSS_REFUSED;
 }
 
 enum write_source { FROM_SYSTEM_CALL, FROM_MAPPED_PAGE };
 
-/* Marks the file dirty, or records the failed write; returns `error`. The caller holds
- * file.lock. */
+/* Marks the file dirty, or records the failed write; returns `error`. Hold file.lock. */
 static int record_write_result(struct fs *fs, struct handle *h, int error, enum write_source source)
 {
 	if (error)
-		writeback_refuse(fs, h, error, reason_of(error), source == FROM_MAPPED_PAGE);
+		writeback_refuse(fs, h, error, loss_reason_for(error), source == FROM_MAPPED_PAGE);
 	else
 		writeback_note_change(fs, h->inode, h, h->uid);
 	return error;
@@ -133,7 +131,7 @@ static void write_uncached(struct request *rq, size_t size, int open_flags)
 		reply_written(rq, 0);
 }
 
-static void write_page_held(struct request *rq, int error)
+static void reply_ignoring_error(struct request *rq, int error)
 {
 	(void)error;
 	reply_written(rq, 0);
@@ -146,7 +144,7 @@ static void write_page_of_closed(struct request *rq, size_t size)
 {
 	rq->io.size = size;
 	rq->writeback_wait.holds = true;
-	writeback_quietly(rq, NULL, write_page_held);
+	writeback_quietly(rq, NULL, reply_ignoring_error);
 }
 
 /* In `make > f`, make(1) turns on O_APPEND after the shell has truncated or created the file. Such
@@ -202,24 +200,25 @@ static int write_to_buffer(fuse_req_t req, struct handle *h, const struct fuse_f
 	return error;
 }
 
-/* Buffers a write, and normally replies without waiting for the cluster. `done` means that the
- * previous daemon applied this request before a restart. `closed` means a mapped page that is
- * written after close(2), which must be made durable here. */
+/* Buffers a write, and normally replies without waiting for the cluster. A request is
+ * `already_applied` if the previous daemon ran it before a restart. A mapped page that comes
+ * `after_close` is made durable here. */
 void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off_t offset,
 	      struct fuse_file_info *file)
 {
 	struct fs *fs = fs_of(req);
 	struct handle *h = handle_of(fs, file);
 	struct inode *n = h->inode;
-	bool done = fs->keep_hooks && fs->keep_hooks->write_is_done();
+	bool already_applied = fs->keep_hooks && fs->keep_hooks->write_is_done();
 	uint64_t at = (uint64_t)offset;
 
 	pthread_mutex_lock(&n->file.lock);
-	int error = done ? 0 : write_to_buffer(req, h, file, (struct span){data, size}, &at);
+	int error =
+		already_applied ? 0 : write_to_buffer(req, h, file, (struct span){data, size}, &at);
 	/* A page need not wait under a file lock, as the unlock commits it. Nor may it during a
 	 * page invalidation, which sends one page at a time, or during shutdown. */
-	bool closed = file->writepage && h->flushed && !writeback_is_under_lock(n) &&
-		      !n->pages.dropping && !held_save_is_withdrawing(fs);
+	bool after_close = file->writepage && h->flushed && !writeback_is_under_lock(n) &&
+			   !n->pages.dropping && !held_save_is_withdrawing(fs);
 	/* The kernel's pages are wrong after a rejected write or a direct_io write. They are also
 	 * wrong if other machines have appended, so that this append landed at another offset. */
 	if (error || h->uncached || at != (uint64_t)offset)
@@ -229,7 +228,7 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 		request_refuse(req, error);
 	else if (h->uncached)
 		write_uncached(uninterruptible_request(req, ino, file), size, file->flags);
-	else if (closed)
+	else if (after_close)
 		write_page_of_closed(uninterruptible_request(req, ino, file), size);
 	else
 		fuse_reply_write(req, size);
@@ -358,7 +357,7 @@ static void flush_reply(struct request *rq, int error)
 	sync_reply(rq, error, rq->writeback_wait.in_child ? &rq->handle->told_child : NULL);
 }
 
-/* Returns the error of an earlier failed write or lost lock, or 0. Sets *locked if it is locked. */
+/* Returns the error of a failed write or lost lock, or 0. Sets *locked if the file is locked. */
 static int fsync_refusal(const struct request *rq, bool *locked)
 {
 	const struct handle *h = rq->handle;
@@ -455,7 +454,7 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 
 	/* Kernels before 5.16 send FLUSH for read-only handles too. */
 	if (n->kind != INODE_FILE) {
-		request_refuse(req, 0);
+		request_refuse(req, 0); /* An error of 0 replies with success. */
 		return;
 	}
 	bool unlocks = locks_released_by_close(fs, h, file->lock_owner);
@@ -475,7 +474,7 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	bool in_child = !by_opener && !writeback_has_failed(n);
 	/* After a failed write, other machines must not see the incomplete file. */
 	if (error)
-		writeback_drop_at_close(fs, h, error, reason_of(error));
+		writeback_drop_at_close(fs, h, error, loss_reason_for(error));
 	else if (h->writes && !waits && !unlocks && !writeback_is_refused(n))
 		writeback_clear_failure(fs, n);
 	/* From now on, a close also commits a truncation that no data has followed. */

@@ -117,7 +117,7 @@ static void getlk_now(struct request *rq, int error)
 	request_end(rq);
 }
 
-static void getlk_settled(struct request *rq, int error)
+static void getlk_pass_barrier(struct request *rq, int error)
 {
 	(void)error;
 	request_barrier(rq, getlk_now);
@@ -126,7 +126,7 @@ static void getlk_settled(struct request *rq, int error)
 /* Handles F_GETLK, which fails with EIO if the handle has lost a lock.
  *
  * 1. lock_owners_settle waits until exited processes' read locks are released.
- * 2. getlk_settled passes a read barrier, to see the cluster's current locks.
+ * 2. getlk_pass_barrier passes a read barrier, to see the cluster's current locks.
  * 3. getlk_now replies. */
 void op_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file, struct flock *lock)
 {
@@ -141,5 +141,5 @@ void op_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file, struc
 	if (lost)
 		request_reply(rq, -EIO);
 	else
-		lock_owners_settle(rq, getlk_settled);
+		lock_owners_settle(rq, getlk_pass_barrier);
 }

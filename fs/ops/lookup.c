@@ -1,7 +1,6 @@
 /* lookup.c: LOOKUP and FORGET. A "live" name is in the current tree, unlike NAME@120. If a call has
  * used an outdated cached name, the daemon "refuses" it with ESTALE, and the kernel repeats its
- * path "walk" (fs/stale/retry.h). A read barrier waits until this node has all committed
- * changes. */
+ * path "walk" (fs/stale/retry.h). A "deferred" refusal is left to the call's next request. */
 #include "fs/ops/ops.h"
 
 #include "base/clock.h"
@@ -51,13 +50,12 @@ static int find_name(struct request *rq, struct record *r, struct inode **found)
 }
 
 /* A LOOKUP within this time after a timeout belongs to the same system call, and does not wait for
- * timeout= again. Such a LOOKUP asks for the next name of the path, or on older kernels for the
- * same name. */
+ * timeout= again. It asks for the next name of the path, or on older kernels for the same name. */
 #define SAME_CALL_NS INT64_C(100000000)
 
 /* Remembers that this thread's LOOKUP timed out, so that a next one of the same name hash, or in
  * the directory with serial number `dir`, does not wait again. Either may be 0. */
-static void timeout_note(struct request *rq, uint64_t name, uint64_t dir)
+static void remember_timeout(struct request *rq, uint64_t name, uint64_t dir)
 {
 	struct timed_out *last = &calling_thread_protect(&rq->fs->callers, rq->pid)->timed_out;
 
@@ -79,7 +77,7 @@ static bool answer_known_dir(struct request *rq)
 		    r.ino == n->ino;
 
 	if (same) {
-		timeout_note(rq, 0, n->number);
+		remember_timeout(rq, 0, n->number);
 		entry_reply_live(rq, entry_live(rq, rq->name, &r, &rq->reply.attr));
 	}
 	record_done(&r);
@@ -93,7 +91,7 @@ static void lookup_timed_out(struct request *rq)
 	if (answer_known_dir(rq))
 		return;
 	if (rq->fs->kernel.lookup_repeats)
-		timeout_note(rq, inode_name_hash(rq->inode, rq->name), 0);
+		remember_timeout(rq, inode_name_hash(rq->inode, rq->name), 0);
 	request_reply(rq, -ETIMEDOUT);
 }
 
@@ -121,7 +119,7 @@ static bool may_name_a_time(const struct request *rq)
 
 /* Looks up such a name once it is known that no file has it. A user whom history= refuses may still
  * create that file, which needs ENOENT. No negative dentry is cached, since others may succeed. */
-static void lookup_unreserved(struct request *rq)
+static void lookup_as_time(struct request *rq)
 {
 	if (history_admits(rq->fs, rq->uid))
 		offload(rq, lookup_revision);
@@ -162,7 +160,7 @@ static void lookup_now(struct request *rq, int error)
 		renumber_if_needed(rq->fs, found);
 	if (error == -ENOENT && may_name_a_time(rq)) {
 		record_done(&r);
-		lookup_unreserved(rq);
+		lookup_as_time(rq);
 		return;
 	}
 	/* A failed walk ends the call, except that link(2) finds its file and then expects the new
@@ -290,7 +288,7 @@ static void lookup_in_live(struct request *rq)
 }
 
 /* Continues once the files just closed here are committed, or that wait has timed out. */
-static void lookup_special(struct request *rq, int error)
+static void lookup_after_saves(struct request *rq, int error)
 {
 	(void)error;
 	lookup_in_live(rq);
@@ -323,7 +321,7 @@ void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 		/* Special names show revisions, so first let files just closed here commit. */
 		if (held_save_any(fs) &&
 		    (entry_parse(fs, rq->inode, name).shape != PATH_PLAIN || may_name_a_time(rq)))
-			held_save_await_closed(rq, lookup_special);
+			held_save_await_closed(rq, lookup_after_saves);
 		else
 			lookup_in_live(rq);
 		break;

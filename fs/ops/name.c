@@ -1,7 +1,8 @@
 /* name.c: the operations on names: MKDIR, MKNOD, SYMLINK, LINK, RMDIR, UNLINK and RENAME. Each runs
  * as a chain of steps that take (rq, error), and submits a command. A "created" file is new on this
- * mount and not in the store yet, so the cluster can't check or remove it. fs/fuse/request_state.h
- * describes the state of each operation. */
+ * mount and not in the store yet, so the cluster can't check or remove it. The kernel may reach a
+ * directory by a "stale" name, which another machine has moved. The permission_attach calls let the
+ * state machine check the caller's rights. KEEP records a change for a restarted daemon. */
 #include "base/alloc.h"
 #include "fs/ops/ops.h"
 
@@ -80,7 +81,7 @@ static void submit_named(struct request *rq, struct command *c, request_step *ne
 	}
 	c->key = (struct span){key, (size_t)size};
 	c->dir_ino = rq->inode->ino;
-	retry_end_walk(rq->fs, rq->pid);
+	retry_end_walk(rq->fs, rq->pid); /* Any retry after ESTALE has got through. */
 	permission_attach(rq, rq->inode, c);
 	request_submit(rq, c, next);
 }
@@ -147,7 +148,7 @@ void op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 	make_name(rq, COMMAND_MKDIR);
 }
 
-static void symlink_release(struct request *rq)
+static void symlink_free_state(struct request *rq)
 {
 	free(rq->make.target);
 }
@@ -156,7 +157,7 @@ void op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const cha
 {
 	struct request *rq = named_request(req, parent, name);
 
-	request_at_end(rq, symlink_release);
+	request_at_end(rq, symlink_free_state);
 	rq->make.target = xstrdup(target);
 	rq->wait.has_second_path = true;
 	make_name(rq, COMMAND_SYMLINK);
@@ -239,7 +240,7 @@ static void link_begin(struct request *rq, int error)
 	stale_name_check(rq, link_write_back);
 }
 
-static void link_release(struct request *rq)
+static void link_free_state(struct request *rq)
 {
 	inode_put(&rq->fs->inodes, rq->link.dir);
 }
@@ -259,7 +260,7 @@ void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const char *name
 	struct fs *fs = rq->fs;
 	int error = entry_admissible(fs, rq->inode, name);
 
-	request_at_end(rq, link_release);
+	request_at_end(rq, link_free_state);
 	rq->link.file = inode_of(fs, ino);
 	if (!error && rq->link.file->kind != INODE_FILE)
 		error = -EPERM;
@@ -304,7 +305,7 @@ static void rmdir_submit(struct request *rq, int error)
 		submit_named(rq, &c, dir_removed);
 }
 
-static void rmdir_release(struct request *rq)
+static void rmdir_free_state(struct request *rq)
 {
 	inode_put(&rq->fs->inodes, rq->rmdir.dir);
 }
@@ -320,7 +321,7 @@ void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 	struct request *rq = named_request(req, parent, name);
 	int error = check_removable(rq->fs, rq->inode, name);
 
-	request_at_end(rq, rmdir_release);
+	request_at_end(rq, rmdir_free_state);
 	rq->rmdir.dir = error ? NULL : inode_at(&rq->fs->inodes, rq->inode, name);
 	rq->stale_dir.child = rq->rmdir.dir;
 	if (error)
@@ -337,7 +338,7 @@ static int64_t last_named_ns(const struct inode *n)
 
 /* The kernel raises the inotify events of an unlink or rename on the inode that it has for the
  * name, which is the one that it got last. fs/inotify raises them on the file's other inodes. */
-static void note_notified(struct fs *fs, uint64_t ino, uint64_t revision)
+static void note_inotify_raised(struct fs *fs, uint64_t ino, uint64_t revision)
 {
 	struct inode **found = NULL, *named = NULL;
 	size_t count = fs->config.inotify ? inodes_of(&fs->inodes, ino, &found) : 0;
@@ -354,9 +355,9 @@ static void note_notified(struct fs *fs, uint64_t ino, uint64_t revision)
 
 /* Updates the in-memory inodes for all versions of the file `ino`, after the request's command has
  * moved or removed one of the file's names. */
-static void name_changed(struct request *rq, uint64_t ino)
+static void update_inodes_of_file(struct request *rq, uint64_t ino)
 {
-	note_notified(rq->fs, ino, rq->op.result.revision);
+	note_inotify_raised(rq->fs, ino, rq->op.result.revision);
 	stale_name_changed_here(rq->fs, ino, rq->op.result.revision);
 	revalidate_names(rq->fs, ino);
 }
@@ -383,7 +384,7 @@ static void note_removing(struct fs *fs, uint64_t ino, enum removal_phase phase)
 static void unlink_done(struct request *rq, int error)
 {
 	if (!error && rq->unlink.ino)
-		name_changed(rq, rq->unlink.ino);
+		update_inodes_of_file(rq, rq->unlink.ino);
 	note_removing(rq->fs, rq->unlink.ino, REMOVAL_ENDS);
 	request_reply(rq, error);
 }
@@ -445,7 +446,7 @@ static void unlink_created(struct request *rq, int error)
 	}
 }
 
-/* Returns -EPERM if the directory is sticky and not the caller's. The file is another user's. */
+/* The file is another user's. Returns -EPERM if its directory is sticky and not the caller's. */
 static int check_sticky(const struct request *rq)
 {
 	struct record dir = {0};
@@ -497,7 +498,7 @@ static void unlink_begin(struct request *rq, int error)
 		unlink_check_created(rq, 0);
 }
 
-static void unlink_release(struct request *rq)
+static void unlink_free_state(struct request *rq)
 {
 	inode_put(&rq->fs->inodes, rq->unlink.new_file);
 }
@@ -515,7 +516,7 @@ void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 	struct request *rq = named_request(req, parent, name);
 	int error = check_removable(rq->fs, rq->inode, name);
 
-	request_at_end(rq, unlink_release);
+	request_at_end(rq, unlink_free_state);
 	rq->unlink.dir = rq->inode;
 	if (error)
 		request_reply(rq, error);
@@ -583,17 +584,17 @@ static void rename_done(struct request *rq, int error)
 	dentry_moved(fs, moved, s->new_dir, s->new_name);
 	if (s->flags & RENAME_EXCHANGE)
 		dentry_moved(fs, s->replaced_ino, rq->inode, rq->name);
-	name_changed(rq, moved);
+	update_inodes_of_file(rq, moved);
 	if (s->replaced_ino)
-		name_changed(rq, s->replaced_ino);
+		update_inodes_of_file(rq, s->replaced_ino);
 	note_removing(fs, s->replaced_ino, REMOVAL_ENDS);
 	request_reply(rq, 0);
 }
 
 /* Makes the state machine check the caller's rights on a directory that is renamed. Moving a
  * directory to a different parent requires write permission on the moved directory. */
-static void attach_moved(struct request *rq, struct inode *parent, const char *name,
-			 struct command *c)
+static void attach_moved_dir_rights(struct request *rq, struct inode *parent, const char *name,
+				    struct command *c)
 {
 	struct inode *n = rq->uid ? inode_at(&rq->fs->inodes, parent, name) : NULL;
 
@@ -661,8 +662,8 @@ static void rename_submit(struct request *rq, int error)
 	permission_attach(rq, rq->inode, &c);
 	if (s->new_dir != rq->inode) {
 		permission_attach(rq, s->new_dir, &c);
-		attach_moved(rq, rq->inode, rq->name, &c);
-		attach_moved(rq, s->new_dir, s->new_name, &c);
+		attach_moved_dir_rights(rq, rq->inode, rq->name, &c);
+		attach_moved_dir_rights(rq, s->new_dir, s->new_name, &c);
 	}
 	s->replaced_ino = entry_ino(rq->fs, s->new_dir, s->new_name);
 	error = fence_name(rq->fs, rq->inode, rq->name, rq->uid, &c.checks.fence);
@@ -684,7 +685,7 @@ static void rename_submit(struct request *rq, int error)
  * reference, or NULL. If the store also has a file of this name, an uncommitted file of another
  * user is ignored. The caller means the stored file, and that other user must not be able to make
  * the call fail. */
-static struct inode *created_at(struct request *rq, struct inode *parent, const char *name)
+static struct inode *new_file_at(struct request *rq, struct inode *parent, const char *name)
 {
 	struct inode *n = inode_created_at(&rq->fs->inodes, parent, name);
 
@@ -700,11 +701,11 @@ static struct inode *created_at(struct request *rq, struct inode *parent, const 
 }
 
 /* Returns the new or dirty file with this name, with a reference, or NULL. */
-static struct inode *changed_at(struct request *rq, struct inode *parent, const char *name)
+static struct inode *dirty_file_at(struct request *rq, struct inode *parent, const char *name)
 {
 	struct fs *fs = rq->fs;
 	struct inodes *t = &fs->inodes;
-	struct inode *n = created_at(rq, parent, name), **found = NULL;
+	struct inode *n = new_file_at(rq, parent, name), **found = NULL;
 
 	if (n)
 		return n;
@@ -743,16 +744,16 @@ static void rename_write_back_target(struct request *rq, int error)
 	if (error)
 		rename_submit(rq, error);
 	else if (rq->rename.flags & RENAME_EXCHANGE)
-		rename_write_back(rq, changed_at(rq, rq->rename.new_dir, rq->rename.new_name),
+		rename_write_back(rq, dirty_file_at(rq, rq->rename.new_dir, rq->rename.new_name),
 				  rename_submit);
 	else
-		rename_write_back(rq, created_at(rq, rq->rename.new_dir, rq->rename.new_name),
+		rename_write_back(rq, new_file_at(rq, rq->rename.new_dir, rq->rename.new_name),
 				  rename_submit);
 }
 
 /* Returns whether the rename's target is a directory with uncommitted new files. The store would
  * consider it empty, and replace it. */
-static bool replaces_created(struct request *rq)
+static bool target_has_new_files(struct request *rq)
 {
 	struct inodes *t = &rq->fs->inodes;
 	struct inode *n =
@@ -775,9 +776,10 @@ static bool rename_has_looked_up(struct request *rq)
 		!is_known_dir(rq->fs, rq->rename.new_dir, rq->rename.new_name));
 }
 
+/* Fails if the target is a directory with new files, and otherwise writes back the source. */
 static void rename_begin(struct request *rq, int error)
 {
-	if (!error && !rq->rename.flags && replaces_created(rq))
+	if (!error && !rq->rename.flags && target_has_new_files(rq))
 		error = -ENOTEMPTY;
 	if (error) {
 		request_reply(rq, error);
@@ -785,14 +787,14 @@ static void rename_begin(struct request *rq, int error)
 	}
 	rq->rename.old_dir = rq->inode;
 	inode_hold(&rq->fs->inodes, rq->rename.old_dir);
-	struct inode *changed = changed_at(rq, rq->inode, rq->name);
+	struct inode *changed = dirty_file_at(rq, rq->inode, rq->name);
 	inode_put(&rq->fs->inodes, rq->rename.source);
 	rq->rename.source = rq->stale_dir.child = NULL;
 	/* The source is written back first, so that the new name never shows old content. */
 	rename_write_back(rq, changed, rename_write_back_target);
 }
 
-static void rename_release(struct request *rq)
+static void rename_free_state(struct request *rq)
 {
 	inode_put(&rq->fs->inodes, rq->rename.source);
 	inode_put(&rq->fs->inodes, rq->rename.written_back);
@@ -814,7 +816,7 @@ void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t n
 	struct fs *fs = rq->fs;
 	int error = check_removable(fs, rq->inode, name);
 
-	request_at_end(rq, rename_release);
+	request_at_end(rq, rename_free_state);
 	rq->wait.has_second_path = true;
 	rq->rename.new_dir = rq->stale_dir.new_parent = inode_of(fs, new_parent);
 	rq->rename.new_name = xstrdup(new_name);

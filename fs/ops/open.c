@@ -1,8 +1,8 @@
 /* open.c: OPEN and CREATE, as chains of asynchronous steps that take (rq, error). A new file exists
- * only on this mount until its first writeback, but its name may be "reserved" in the cluster. A
- * read barrier waits until this node has applied all committed changes. Linearizable mounts pass
- * one at each LOOKUP; "serial" mounts let the kernel cache names. ESTALE makes it retry the
- * call. */
+ * only on this mount until its first writeback, but its name may be "reserved" in the cluster.
+ * Linearizable mounts pass a read barrier at each LOOKUP; "serial" mounts let the kernel cache
+ * names. ESTALE makes the kernel retry the call. A file's version is 0 while it is new. The fence_
+ * calls fail a change whose file lock was lost. KEEP records a change for a restarted daemon. */
 #include "base/alloc.h"
 #include "fs/ops/ops.h"
 
@@ -142,7 +142,7 @@ static int open_file(struct request *rq, struct inode *n, int flags, struct hand
 	return error;
 }
 
-static void open_live(struct request *rq, int error);
+static void open_after_page_inval(struct request *rq, int error);
 
 /* Replies with the new handle, unless the inode has shrunk and the kernel may have its old size. */
 static void open_answer(struct request *rq, int error)
@@ -190,12 +190,13 @@ static void open_now(struct request *rq, int error)
 	if (!error && opens_for_writing(flags) && store_is_stalled(rq->fs->store))
 		error = store_writable(rq->fs->store);
 	if (!error && rq->inode->kind == INODE_FILE && (flags & O_ACCMODE) == O_RDWR &&
-	    expired_lease_revoke(rq, mapping_claimant(rq->fs, rq->inode->ino), open_live))
+	    expired_lease_revoke(rq, mapping_claimant(rq->fs, rq->inode->ino),
+				 open_after_page_inval))
 		return;
 	if (!error)
 		error = open_file(rq, rq->inode, flags, &h);
 	if (error == -EAGAIN) {
-		writeback_await(rq, open_live);
+		writeback_await(rq, open_after_page_inval);
 		return;
 	}
 	if (error) {
@@ -212,7 +213,8 @@ static void open_now(struct request *rq, int error)
 		open_answer(rq, 0);
 }
 
-static void open_live(struct request *rq, int error)
+/* Continues the open once the kernel has dropped the file's outdated pages. */
+static void open_after_page_inval(struct request *rq, int error)
 {
 	if (error)
 		request_reply(rq, error);
@@ -226,7 +228,7 @@ static void open_newest(struct request *rq, int error)
 {
 	enum file_use use = opens_for_writing(rq->open.file.flags) ? FOR_WRITING : FOR_READING;
 
-	open_live(rq, error ? error : stale_name_check_open(rq, use));
+	open_after_page_inval(rq, error ? error : stale_name_check_open(rq, use));
 }
 
 /* Returns whether an open may have come without a LOOKUP, as through /dev/stdout or a bind mount of
@@ -245,7 +247,7 @@ static void open_without_lookup(struct request *rq, int error)
 {
 	if (!error)
 		revalidate_newest(rq->fs, rq->inode, SIZE_MAY_CHANGE);
-	open_live(rq, error);
+	open_after_page_inval(rq, error);
 }
 
 /* Opens a file of the current tree. On a linearizable mount, the call's LOOKUP has usually passed a
@@ -256,7 +258,7 @@ static void open_named(struct request *rq)
 	rq->open.maybe_by_path = last_lookup_matches(rq);
 	bool lacks_lookup = linearizable && !last_lookup_take(rq) && rq->inode->file.version;
 	request_step *next = lacks_lookup   ? open_without_lookup
-			     : linearizable ? open_live
+			     : linearizable ? open_after_page_inval
 					    : open_newest;
 	/* A truncation needs the newest version, or the cluster would discard it as outdated. */
 	bool reopens = may_lack_lookup(rq) && rq->open.file.flags & O_TRUNC;
@@ -302,7 +304,7 @@ static void open_control(struct request *rq, int error)
  * 1. open_named passes a read barrier if the LOOKUP of this call does not cover the open.
  * 2. open_without_lookup, or open_newest on a serial mount, checks that the inode is the newest
  *    version.
- * 3. open_live waits until the kernel has dropped the file's stale pages.
+ * 3. open_after_page_inval waits until the kernel has dropped the file's stale pages.
  * 4. open_now checks permission, and creates the handle (open_file). If it must wait for a
  *    writeback or an expired lease, it returns to step 3.
  * 5. open_answer replies. */
@@ -378,7 +380,7 @@ static void create_open(struct request *rq, struct inode *n)
 
 /* Returns the malloc'ed credentials of the user who creates a file. The supplementary groups are
  * read later, and only if the state machine needs them (writeback.c). */
-static struct credentials *creator_of(const struct request *rq)
+static struct credentials *creator_credentials(const struct request *rq)
 {
 	struct credentials *c = xmalloc(sizeof(*c));
 
@@ -415,7 +417,7 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 			   .mtime_ns = now,
 			   .ctime_ns = now};
 	struct writer xattrs = {0};
-	struct credentials *creator = rq->uid ? creator_of(rq) : NULL;
+	struct credentials *creator = rq->uid ? creator_credentials(rq) : NULL;
 
 	/* The new file inherits the directory's group, which the kernel may not have known. So the
 	 * daemon itself clears set-group-ID if the caller is not in that group. */
@@ -437,7 +439,7 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 	/* O_TRUNC on a new file records a truncation but keeps the mode. The truncation erases what
 	 * another machine may write to the same name meanwhile. */
 	if (rq->create.file.flags & O_TRUNC)
-		file_truncate(&n->file, 0, 0);
+		file_truncate(&n->file, 0, 0); /* As uid 0, which keeps set-ID bits. */
 	fence_created(rq->fs, n, rq->uid, lease);
 	inherit_loss_mark(rq, n);
 	writeback_note_truncation(n, rq->create.file.flags & O_APPEND);
@@ -451,7 +453,7 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 /* Reads the record of the parent directory into *dir. Returns -ENOENT if the directory was removed,
  * and -EACCES if the caller may not create a file there. *lease gets the lease of any file lock
  * that covers the name. */
-static int find_directory(struct request *rq, struct record *dir, uint64_t *lease)
+static int read_parent_for_create(struct request *rq, struct record *dir, uint64_t *lease)
 {
 	int error = entry_get(rq->fs, rq->inode, NULL, dir);
 
@@ -480,17 +482,17 @@ static void create_now(struct request *rq, int error)
 	uint64_t lease = 0;
 
 	if (!error)
-		error = find_directory(rq, &dir, &lease);
+		error = read_parent_for_create(rq, &dir, &lease);
 	if (error) {
 		record_done(&dir);
 		request_reply(rq, error);
 		return;
 	}
 	error = entry_get(rq->fs, rq->inode, rq->name, &r);
-	struct inode *made = error == -ENOENT ? inode_created_at(t, rq->inode, rq->name) : NULL;
+	struct inode *new_file = error == -ENOENT ? inode_created_at(t, rq->inode, rq->name) : NULL;
 	if (!error && S_ISREG(r.mode) && rq->uid == 0 && r.uid == 0) /* Needs no checks. */
 		create_open(rq, revalidate_entry(rq, rq->name, &r, &rq->reply.attr));
-	else if (!error || made)
+	else if (!error || new_file)
 		/* The kernel has not checked the caller's permission on the existing file. */
 		request_reply(rq, refuse_create(rq));
 	else if (error == -ENOENT && must_reserve(rq, &dir))
@@ -499,7 +501,7 @@ static void create_now(struct request *rq, int error)
 		create_new(rq, &dir, 0, lease);
 	else
 		request_reply(rq, error);
-	inode_put(t, made);
+	inode_put(t, new_file);
 	record_done(&dir);
 	record_done(&r);
 }
@@ -526,7 +528,7 @@ static void create_reserved(struct request *rq, int error)
 		return;
 	}
 	if (!error)
-		error = find_directory(rq, &dir, &lease);
+		error = read_parent_for_create(rq, &dir, &lease);
 	if (!error) {
 		create_new(rq, &dir, reservation, lease);
 	} else {
@@ -548,11 +550,12 @@ static void reserve_name(struct request *rq)
 	int size = entry_key(rq->fs, rq->inode, rq->name, key);
 	int error =
 		size < 0 ? size : fence_name(rq->fs, rq->inode, rq->name, rq->uid, &c.checks.fence);
-	struct inode *made = error ? NULL : inode_created_at(&rq->fs->inodes, rq->inode, rq->name);
+	struct inode *new_file =
+		error ? NULL : inode_created_at(&rq->fs->inodes, rq->inode, rq->name);
 
-	if (error || made) {
-		inode_put(&rq->fs->inodes, made);
-		request_reply(rq, made ? -EEXIST : error);
+	if (error || new_file) {
+		inode_put(&rq->fs->inodes, new_file);
+		request_reply(rq, new_file ? -EEXIST : error);
 		return;
 	}
 	c.key = (struct span){key, (size_t)size};
@@ -570,7 +573,7 @@ static void reserve_name(struct request *rq)
 	request_submit(rq, &c, create_reserved);
 }
 
-static void create_checked(struct request *rq, int error)
+static void create_or_reserve(struct request *rq, int error)
 {
 	if (!error && rq->create.file.flags & O_EXCL)
 		reserve_name(rq);
@@ -578,12 +581,12 @@ static void create_checked(struct request *rq, int error)
 		create_now(rq, error);
 }
 
-static void create_current(struct request *rq, int error)
+static void create_check_path(struct request *rq, int error)
 {
 	if (error)
 		request_reply(rq, error);
 	else
-		stale_dir_check(rq, STALE_DIR_CALL, create_checked);
+		stale_dir_check(rq, STALE_DIR_CALL, create_or_reserve);
 }
 
 /* Continues a CREATE that has its inode number, with a read barrier if it needs one. */
@@ -592,9 +595,9 @@ static void create_numbered(struct request *rq, int error)
 	/* The kernel caches no negative dentries, so a LOOKUP in this same open(2) may just have
 	 * passed a read barrier. */
 	if (error || request_lookup_was_fresh(rq))
-		create_current(rq, error);
+		create_check_path(rq, error);
 	else
-		request_barrier(rq, create_current);
+		request_barrier(rq, create_check_path);
 }
 
 /* Handles open(2) with O_CREAT when the kernel has found no such name, starting on a FUSE worker.
@@ -606,8 +609,8 @@ static void create_numbered(struct request *rq, int error)
  *
  * 1. ino_alloc_take gets an inode number.
  * 2. create_numbered passes a read barrier, unless the LOOKUP has done so.
- * 3. create_current checks that the path to the directory is not outdated.
- * 4. create_checked goes to step 5 with O_EXCL. Otherwise create_now looks for the name, and
+ * 3. create_check_path checks that the path to the directory is not outdated.
+ * 4. create_or_reserve goes to step 5 with O_EXCL. Otherwise create_now looks for the name, and
  *    skips to step 6 if it needs no reservation, or to step 7 if it may open an existing file.
  * 5. reserve_name submits the reservation, and create_reserved gets the result. Without O_EXCL,
  *    a refused reservation returns to create_now.

@@ -114,14 +114,14 @@ static int walk_path(struct walk *w, struct span path)
 static mode_t type_in(struct fs *fs, uint64_t dir, const char *name)
 {
 	struct inode *known = inode_find_dir(&fs->inodes, dir);
-	struct inode *made = known ? inode_created_at(&fs->inodes, known, name) : NULL;
+	struct inode *new_file = known ? inode_created_at(&fs->inodes, known, name) : NULL;
 	struct record r = {0};
 	mode_t type = mvcc_get_in(fs->mvcc, dir, name, &r) == 0 ? r.mode & S_IFMT
-		      : made                                    ? S_IFREG
+		      : new_file                                ? S_IFREG
 								: 0;
 
 	record_done(&r);
-	inode_put(&fs->inodes, made);
+	inode_put(&fs->inodes, new_file);
 	inode_put(&fs->inodes, known);
 	return type;
 }
@@ -289,7 +289,7 @@ static uint64_t repeated_lookup(const struct request *rq)
 
 /* Runs after the wait for a stale dentry's expiry. The call gets ESTALE, except that a LOOKUP with
  * the same outcome at the old path gets ENOENT, or defers ESTALE to the call's next request. */
-static void check_expired(struct request *rq, int error)
+static void refuse_after_expiry(struct request *rq, int error)
 {
 	struct inode *stale = find_any_stale(rq);
 
@@ -311,7 +311,7 @@ static void check_expired(struct request *rq, int error)
 }
 
 /* Resumes the request unless it may have used a stale name; then it first waits for the expiry. */
-static void check_now(struct request *rq, int error)
+static void check_or_await_expiry(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
 	struct refusal refused = retry_advance(fs, rq->pid, IN_FLIGHT_NS + request_age_ns(rq));
@@ -332,9 +332,9 @@ static void check_now(struct request *rq, int error)
 	if (!stale || error)
 		request_resume(rq, error);
 	else if (blocks)
-		check_expired(rq, 0);
+		refuse_after_expiry(rq, 0);
 	else
-		dentry_inval_await(rq, check_expired);
+		dentry_inval_await(rq, refuse_after_expiry);
 }
 
 /* A read barrier updates the store, but not the dentries that the kernel used to reach this
@@ -347,7 +347,7 @@ void stale_dir_check(struct request *rq, enum stale_dir_use use, request_step *n
 {
 	rq->stale_dir.use = use;
 	request_push(rq, next);
-	check_now(rq, 0);
+	check_or_await_expiry(rq, 0);
 }
 
 void stale_dir_revalidate(struct request *rq, enum stale_dir_use use, request_step *next)
@@ -355,9 +355,9 @@ void stale_dir_revalidate(struct request *rq, enum stale_dir_use use, request_st
 	rq->stale_dir.use = use;
 	request_push(rq, next);
 	if (rq->fs->config.linearizable)
-		request_read(rq, check_now);
+		request_read(rq, check_or_await_expiry);
 	else
-		request_barrier(rq, check_now);
+		request_barrier(rq, check_or_await_expiry);
 }
 
 void stale_dir_defer(const struct request *rq, const struct inode *n)
@@ -365,6 +365,7 @@ void stale_dir_defer(const struct request *rq, const struct inode *n)
 	retry_defer(rq->fs, rq->pid, n->id);
 }
 
+/* Answers ESTALE if the LOOKUP of the inode `id` has deferred that, and returns whether it did. */
 bool stale_dir_refuses(fuse_req_t req, fuse_ino_t id)
 {
 	struct fs *fs = fs_of(req);
@@ -390,11 +391,13 @@ bool stale_dir_refuses_link(fuse_req_t req, fuse_ino_t id)
 
 /* --- What the kernel may cache --- */
 
+/* Returns whether find_stale has found no stale name at or above `n` since the last move. */
 bool stale_dir_is_settled(struct fs *fs, const struct inode *n)
 {
 	return n == &fs->inodes.root || n->dir.placed == placement_state(fs);
 }
 
+/* Returns whether `n` may be the source of a rename(2) that `thread` is making. */
 bool stale_dir_may_be_source(struct fs *fs, const struct inode *n, pid_t thread)
 {
 	/* A rename locks its directories, so a cached source can't expire meanwhile. A source that
@@ -419,6 +422,7 @@ static bool is_below_stale(struct fs *fs, struct inode *from)
 	return stale;
 }
 
+/* Returns whether `parent` is a second inode of the parent of `n`, whose first may be stale. */
 bool stale_dir_must_stay(struct fs *fs, struct inode *n, const struct inode *parent)
 {
 	struct inode *above = inode_parent(&fs->inodes, n);
@@ -429,6 +433,7 @@ bool stale_dir_must_stay(struct fs *fs, struct inode *n, const struct inode *par
 	return false;
 }
 
+/* Returns whether a directory in `parent` gets a separate ("unhashed") inode, as `parent` has. */
 bool stale_dir_stays_unhashed(struct fs *fs, struct inode *parent, pid_t thread)
 {
 	if (!parent->dir.unhashed)
@@ -446,6 +451,7 @@ bool stale_dir_stays_unhashed(struct fs *fs, struct inode *parent, pid_t thread)
 	return keeps;
 }
 
+/* Records that a reply names the directory `n`. Returns whether the kernel may cache that name. */
 bool stale_dir_found(const struct request *rq, struct inode *n)
 {
 	if (retry_is_walking(rq->fs, rq->pid, IN_FLIGHT_NS + request_age_ns(rq)))

@@ -35,11 +35,12 @@ static bool stale_name_moved_with_parent(const struct request *rq, struct span k
 	if (!slash || rq->inode->dentry.named_linked)
 		return false;
 	snprintf(name, sizeof(name), "%.*s", (int)(text + key.size - slash - 1), slash + 1);
-	struct inode *dir = inode_find_dir(&rq->fs->inodes, entry_parent_at(rq->fs, key, 0));
-	bool along = dir && inode_name_hash(dir, name) == rq->inode->dentry.name_hash &&
-		     !stale_dir_is_possible(rq, dir);
+	struct inode *dir =
+		inode_find_dir(&rq->fs->inodes, entry_parent_at(rq->fs, key, MVCC_NEWEST));
+	bool same_entry = dir && inode_name_hash(dir, name) == rq->inode->dentry.name_hash &&
+			  !stale_dir_is_possible(rq, dir);
 	inode_put(&rq->fs->inodes, dir);
-	return along;
+	return same_entry;
 }
 
 /* Returns whether the call may have passed a stale name of the file's directory. */
@@ -84,7 +85,7 @@ static uint64_t refused_file(const struct request *rq, int64_t *at_ns)
 static int stale_name_refuse(const struct request *rq, bool stale)
 {
 	const struct inode *n = rq->inode;
-	int64_t sent_ns = 0;
+	int64_t sent_ns = 0; /* When this thread got ESTALE for a file. */
 	uint64_t refused = refused_file(rq, &sent_ns);
 	bool found = refused && n->dentry.looked_up_ns > sent_ns &&
 		     retry_may_have_found(rq->fs, rq->pid, n->id);
@@ -119,6 +120,7 @@ int stale_name_refuse_deleted(const struct request *rq, const struct inode *n)
 		       : retry_refuse(rq->fs, rq->pid, (struct refusal){.file = n->number});
 }
 
+/* Returns -ESTALE if the inode is outdated, or if a writer has reached it by a lost name. */
 int stale_name_check_open(const struct request *rq, enum file_use use)
 {
 	const bool writes = use == FOR_WRITING;
@@ -145,6 +147,7 @@ static bool stale_name_may_be_repeated(const struct request *rq)
 		rq->arrived_ns - retry_refused_ns(rq->fs, rq->pid) < REPEAT_NS);
 }
 
+/* Refuses an open by path, once, if the inode has shrunk and the kernel may have its old size. */
 int stale_name_check_shrunk(const struct request *rq, bool by_path)
 {
 	if (by_path && rq->inode->version.shrunk && !stale_name_may_be_repeated(rq))
@@ -198,6 +201,7 @@ void stale_name_check_attributes(struct request *rq, request_step *next)
 		request_resume(rq, 0);
 }
 
+/* Records that this mount has renamed or unlinked the file, so the kernel's names are current. */
 void stale_name_changed_here(struct fs *fs, uint64_t ino, uint64_t revision)
 {
 	struct inode **found = NULL;

@@ -75,7 +75,7 @@ void direct_read(struct request *rq)
 }
 
 /* Switches the inode to the newest version if its size differs, and waits for invalidation. */
-static void direct_read_resize(struct request *rq, int error)
+static void refresh_size(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
 	struct record r = {0};
@@ -90,7 +90,7 @@ static void direct_read_resize(struct request *rq, int error)
 	pthread_mutex_unlock(&n->file.lock);
 	record_done(&r);
 	if (resized && !revalidate_refresh(rq->fs, n))
-		writeback_await(rq, direct_read_resize);
+		writeback_await(rq, refresh_size);
 	else
 		page_inval_await(rq, n, request_resume);
 }
@@ -98,5 +98,5 @@ static void direct_read_resize(struct request *rq, int error)
 void direct_read_size(struct request *rq, request_step *next)
 {
 	request_push(rq, next);
-	request_barrier(rq, direct_read_resize);
+	request_barrier(rq, refresh_size);
 }

@@ -2,7 +2,8 @@
  * may not be the last stores the pending changes in the cluster as a hidden "held save", which
  * RELEASE commits ("closed" means after RELEASE). Each such close can add a "part", and a "mark" is
  * a hold without content. A save is "forced" if the cluster commits it because this daemon is
- * unresponsive. held.next is the file's next save, sent before this one has committed. */
+ * unresponsive. held.next is the file's next save, sent before this one has committed. A file's
+ * version is 0 while it is new. KEEP records a change for a restarted daemon. */
 #include "fs/sync/held_save.h"
 
 #include "base/assertion.h"
@@ -43,6 +44,7 @@ bool held_save_is_possible(const struct inode *n, const struct handle *h)
 	return (!held_save_exists(n) || n->held.by == h) && held_save_can_hold(n, h);
 }
 
+/* Returns whether there is data to store, or a new file that was not merely created by `> f`. */
 bool held_save_has_content(const struct inode *n)
 {
 	bool only_empties = (n->creation.flags & (O_TRUNC | O_EXCL)) == O_TRUNC;
@@ -71,7 +73,7 @@ static void held_save_touch_parent(struct fs *fs, struct inode *n)
 
 /* If a daemon crash made the cluster commit the first part of a save, buffers the whole file again.
  * Sent alone, the rest could land in the middle of what another machine has saved since. */
-static int held_save_resume(struct fs *fs, struct inode *n)
+static int rebuffer_if_split(struct fs *fs, struct inode *n)
 {
 	const struct write_buffer *w = &n->file.written;
 	const struct handle *h = LIST_FIRST(&n->open.writing);
@@ -119,13 +121,14 @@ static void held_save_prepare_part(struct fs *fs, struct inode *n, const struct 
 		held_save_touch_parent(fs, n);
 }
 
+/* Prepares the file's next command, which holds the changes for `by`, or with NULL commits them. */
 int held_save_prepare(struct fs *fs, struct inode *n, const struct handle *by)
 {
 	struct held_save *held = &n->held;
 
 	ASSERT(!held_save_is_storing(n) && !held_save_is_committing(n));
 	ASSERT(!held->next);
-	int error = held_save_resume(fs, n);
+	int error = rebuffer_if_split(fs, n);
 	if (by)
 		held_save_prepare_part(fs, n, by);
 	else if (held_save_is_current(n))
@@ -133,7 +136,7 @@ int held_save_prepare(struct fs *fs, struct inode *n, const struct handle *by)
 			       held_save_is_closed(n) ? HELD_COMMITTING_CLOSED : HELD_COMMITTING);
 	held->from = held->parts > 0 ? n->file.changed_from : 0; /* Skip stored bytes. */
 	held->changed = false;
-	n->file.changed_from = UINT64_MAX;
+	n->file.changed_from = UINT64_MAX; /* Nothing has changed since this command. */
 	return error;
 }
 
@@ -279,6 +282,7 @@ void held_save_settle(struct fs *fs, struct inode *n, int error, uint64_t revisi
 		held_save_committed(fs, n);
 }
 
+/* Ends the save here, and returns the command that makes the cluster commit or discard it. */
 struct command held_save_take(struct fs *fs, struct inode *n, enum save_ending how)
 {
 	const struct command c = {.type = COMMAND_HOLD_END,
@@ -297,8 +301,9 @@ void held_save_end(struct fs *fs, struct inode *n, enum save_ending how)
 	request_submit(request_new(fs, NULL), &c, request_reply);
 }
 
-/* This can't wait for the outcome of the part, because this node may learn it long after the others
- * have stored it. But the command can overtake the part, so writeback_drop_copied repeats it. */
+/* Makes the cluster discard the part in flight, whose rest was dropped. It can't wait for the
+ * outcome, which this node may learn late. The command can overtake the part, so
+ * writeback_drop_copied repeats it. */
 void held_save_cut_short(struct fs *fs, struct inode *n)
 {
 	const struct command drop = {.type = COMMAND_HOLD_END, .hold.id.number = n->held.number};
@@ -309,6 +314,7 @@ void held_save_cut_short(struct fs *fs, struct inode *n)
 	request_submit(request_new(fs, NULL), &drop, request_reply);
 }
 
+/* Call this at RELEASE. Returns whether `h` began the file's held save, which is now closed. */
 bool held_save_release(struct inode *n, const struct handle *h)
 {
 	enum held_state state = n->held.state;
@@ -326,6 +332,7 @@ bool held_save_release(struct inode *n, const struct handle *h)
 
 /* --- one file that is saved repeatedly, as by a shell loop --- */
 
+/* Returns whether `h` was opened just after the previous RELEASE, whose time it then updates. */
 bool held_save_detect_loop(struct fs *fs, const struct handle *h)
 {
 	return h->opened_ns - atomic_exchange(&fs->sync->released_ns, clock_mono_ns()) <
@@ -413,6 +420,7 @@ static bool held_save_has_closed(struct fs *fs)
 	return closed;
 }
 
+/* Returns whether another inode of the same file has a closed held save, which `n` can't show. */
 bool held_save_is_hidden_from(struct fs *fs, const struct inode *n)
 {
 	struct inode **found = NULL;
@@ -441,6 +449,7 @@ static void held_save_awaited(struct request *rq, int error)
 	request_resume(rq, 0);
 }
 
+/* Calls `next` once the saves of files closed on this mount are visible, or after AWAIT_NS. */
 void held_save_await_closed(struct request *rq, request_step *next)
 {
 	struct fs *fs = rq->fs;
@@ -468,6 +477,7 @@ static uint64_t held_save_id_if_open(struct inode *n)
 	return number;
 }
 
+/* Gets the kernel's answer to held_save_send_marker, and tells the store which saves are open. */
 void held_save_marker_arrived(fuse_req_t req, void *cookie, fuse_ino_t ino, off_t offset,
 			      struct fuse_bufvec *data)
 {

@@ -53,7 +53,7 @@ static bool is_still_due(const struct request *rq)
 static bool write_back_due_files(struct fs *fs, int64_t now_ns)
 {
 	struct inode **changed;
-	bool waits = false;
+	bool runs_again = false;
 
 	size_t count = inodes_changed(&fs->inodes, &changed);
 	for (size_t i = 0; i < count; i++) {
@@ -63,8 +63,8 @@ static bool write_back_due_files(struct fs *fs, int64_t now_ns)
 		bool due = is_due(fs, n, now_ns);
 		/* The idle timer keeps running even for a file whose writeback has failed. A new
 		 * write to that file would not arm the timer again. */
-		waits = waits || writeback_is_retried(n) || fs->config.writeback_idle_ns ||
-			n->creation.reservation;
+		runs_again = runs_again || writeback_is_retried(n) ||
+			     fs->config.writeback_idle_ns || n->creation.reservation;
 		renew_reservation(fs, n, now_ns);
 		pthread_mutex_unlock(&n->file.lock);
 		if (due)
@@ -72,9 +72,10 @@ static bool write_back_due_files(struct fs *fs, int64_t now_ns)
 		inode_put(&fs->inodes, n);
 	}
 	free(changed);
-	return waits;
+	return runs_again;
 }
 
+/* Starts the writebacks that are due. Returns the milliseconds until the next run, or -1. */
 int idle_timer_run(struct fs *fs)
 {
 	int64_t now_ns = clock_mono_ns();

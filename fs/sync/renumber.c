@@ -1,6 +1,6 @@
-/* renumber.c: decides when a file needs a new inode number, and updates its inodes. A file has one
- * inode for each version that is in use, and each inode keeps the number that it shows in
- * file.st. */
+/* renumber.c: gives a rewritten file a new inode number (an alias, valid from revision `since`)
+ * while a reader has the old content open, so that one number never stands for two contents. A file
+ * has one inode per version in use. Locked files (fence_exists) keep their number. */
 #include "fs/sync/renumber.h"
 
 #include "fs/cache/page_inval.h"

@@ -2,7 +2,9 @@
  * caches. An inode represents one version of a file. When the file changes, the inode either
  * "advances" to the new version, as after an append, or is "superseded" and keeps its old content.
  * Lookups no longer return an "unhashed" inode. A "held save" is content stored hidden at close(2);
- * it is "forced" if the cluster commits it without this daemon. */
+ * it is "forced" if the cluster commits it without this daemon. file.version is the revision of the
+ * inode's version, or 0 for a new file. A record's `rewritten` is the revision of its last change
+ * that was more than an append. KEEP records a change for a restarted daemon. */
 #include "fs/sync/revalidate.h"
 
 #include "base/assertion.h"
@@ -146,7 +148,9 @@ static bool advance_in_flight(struct fs *fs, struct inode *n)
 	return taken;
 }
 
-void revalidate_made_here(struct fs *fs, struct inode *told, const struct record *attr)
+/* Switches a file's inodes to the version that a command of this mount has given the attributes
+ * `attr`. `replied` is the inode whose attributes the reply carries to the kernel, or NULL. */
+void revalidate_made_here(struct fs *fs, struct inode *replied, const struct record *attr)
 {
 	struct inode **found;
 	size_t count = inodes_of(&fs->inodes, attr->ino, &found);
@@ -159,7 +163,7 @@ void revalidate_made_here(struct fs *fs, struct inode *told, const struct record
 			      !writeback_in_flight(n);
 		if (behind && file_has_content_of(&n->file, attr) &&
 		    mvcc_get_stored(fs->mvcc, attr->stored, &r) == 0) {
-			if (n == told) { /* The reply itself updates the kernel's attributes. */
+			if (n == replied) { /* The reply itself updates the kernel's attributes. */
 				permission_set_here(fs, n, &r);
 			} else {
 				inode_unhash(n, &r);
@@ -168,9 +172,9 @@ void revalidate_made_here(struct fs *fs, struct inode *told, const struct record
 			file_switch_to(&n->file, &r);
 			n->version.superseded = false;
 			KEEP(fs, file_changed, fs, n);
-			if (n != told)
+			if (n != replied)
 				page_inval_attr(fs, n);
-		} else if (n == told && n->file.version < file_version_of(attr)) {
+		} else if (n == replied && n->file.version < file_version_of(attr)) {
 			permission_forget(fs, n);
 			file_show_attr(&n->file, attr);
 		}
@@ -181,6 +185,7 @@ void revalidate_made_here(struct fs *fs, struct inode *told, const struct record
 	free(found);
 }
 
+/* Advances a superseded inode that is closed and clean, `at_once` or after CATCH_UP_NS. */
 void revalidate_catch_up(struct fs *fs, struct inode *n, bool at_once)
 {
 	if (!n->version.superseded)
@@ -192,6 +197,7 @@ void revalidate_catch_up(struct fs *fs, struct inode *n, bool at_once)
 	pthread_mutex_unlock(&n->file.lock);
 }
 
+/* Advances `n` if that is safe. Returns false if it is still outdated, or its file is deleted. */
 bool revalidate_newest(struct fs *fs, struct inode *n, enum size_change size)
 {
 	struct file *f = &n->file;
@@ -212,6 +218,7 @@ bool revalidate_newest(struct fs *fs, struct inode *n, enum size_change size)
 	return current;
 }
 
+/* Advances even an open inode, unless it is being truncated. Returns false during a writeback. */
 bool revalidate_refresh(struct fs *fs, struct inode *n)
 {
 	struct file *f = &n->file;
@@ -235,6 +242,7 @@ static bool is_updated_in_place(struct inode *n)
 	return h != NULL;
 }
 
+/* After a writeback, advances the file's other read-write inodes, as SQLite's WAL mode needs. */
 void revalidate_committed(struct fs *fs, struct inode *n)
 {
 	struct inode **found = NULL;
@@ -266,8 +274,7 @@ static void supersede(struct fs *fs, struct inode *n)
 		n->version.superseded_ns = clock_mono_ns();
 	n->version.superseded = true;
 	/* Make the kernel refetch the attributes, which then get a short timeout. A shrunk inode
-	 * has that already, and invalidating could make the kernel discard a reply with its new
-	 * size. */
+	 * has that already, and invalidating could discard a reply with its new size. */
 	if (!n->version.shrunk)
 		page_inval_attr(fs, n);
 }
@@ -275,7 +282,7 @@ static void supersede(struct fs *fs, struct inode *n)
 /* Gives the inode of a FIFO, socket or device its newest attributes at once, because the kernel
  * opens such files without asking the daemon. If the file is deleted, the inode loses all
  * permission bits, because the file's last permissions are unknown. */
-static void follow_special(struct fs *fs, struct inode *n)
+static void follow_special_file(struct fs *fs, struct inode *n)
 {
 	struct record r = {0};
 
@@ -303,7 +310,7 @@ static void follow_after_writeback(struct fs *fs, struct inode *n, uint64_t revi
 
 /* Updates an inode that is behind the store, and has no writeback in flight. The caller holds
  * n->file.lock. */
-static void follow_now(struct fs *fs, struct inode *n)
+static void advance_or_supersede(struct fs *fs, struct inode *n)
 {
 	uint64_t size = (uint64_t)n->file.st.st_size;
 	struct record r = {0};
@@ -319,7 +326,7 @@ static void follow_now(struct fs *fs, struct inode *n)
 	else if (taken)
 		page_inval_attr(fs, n);
 	else if (n->type != S_IFREG && n->type != S_IFLNK)
-		follow_special(fs, n);
+		follow_special_file(fs, n);
 	else
 		supersede(fs, n);
 	record_done(&r);
@@ -334,7 +341,7 @@ static void follow_file(struct fs *fs, struct inode *n, uint64_t revision)
 	bool behind = n->file.version && n->file.version < revision;
 	bool waits = behind && writeback_in_flight(n);
 	if (behind && !waits)
-		follow_now(fs, n);
+		advance_or_supersede(fs, n);
 	pthread_mutex_unlock(&n->file.lock);
 	if (waits)
 		follow_after_writeback(fs, n, revision);
@@ -380,7 +387,7 @@ static bool try_advance_open(struct fs *fs, struct inode *n, uint64_t version)
 	bool behind = n->open.handles && f->version && f->version < version;
 	bool early = behind && writeback_in_flight(n) && advance_in_flight(fs, n);
 	if (behind && !writeback_in_flight(n))
-		follow_now(fs, n);
+		advance_or_supersede(fs, n);
 	uint64_t reached = f->version;
 	bool reaches = n->open.handles && !n->version.unhashed &&
 		       (reached >= version || is_new_and_forced(fs, n));
@@ -505,6 +512,7 @@ static void set_unlinked(struct fs *fs, uint64_t ino)
 	free(found);
 }
 
+/* Updates the inodes of the file `ino` after one of its names was added, removed or renamed. */
 void revalidate_names(struct fs *fs, uint64_t ino)
 {
 	char key[MVCC_KEY_MAX];
@@ -627,8 +635,7 @@ static void follow_replaced(struct fs *fs, struct span key, const struct mvcc_ev
 	record_done(&r);
 }
 
-/* Invalidates the event's names. A removed name was in its directory until the previous
- * revision. */
+/* Invalidates the event's names. A removed name is resolved at the previous revision. */
 static void follow_names(struct fs *fs, const struct mvcc_event *e)
 {
 	follow_name(fs, e->key, e->rev.main - (e->type != MVCC_EVENT_PUT), e);
@@ -682,6 +689,7 @@ static int run_idle_timer(void *ctx)
 	return idle_timer_run(ctx);
 }
 
+/* Updates a file or directory whose change events were missed. */
 void revalidate_inode(struct fs *fs, struct inode *n)
 {
 	if (n->kind == INODE_DIR) {

@@ -3,7 +3,8 @@
  * close (held_save.h). A file has one command in flight, whose changes are in the buffer `sent`. If
  * the caller stops waiting, a "detached" background request receives the outcome; the command is
  * "abandoned" once its writers have got an error and closed the file. file.version is 0 for a new
- * file. fs/inode/writeback_state.h has the states, and writeback_drop.c the rules for giving up. */
+ * file. fs/inode/writeback_state.h has the states, and writeback_drop.c the rules for giving up. A
+ * lease is that of a file lock. KEEP records a change for a restarted daemon. */
 #include "fs/sync/writeback_internal.h"
 
 #include "base/assertion.h"
@@ -89,6 +90,7 @@ static struct flight end_sending(struct request *rq, int error)
 	return flight;
 }
 
+/* Moves the pending changes to `sent`. `detached` gets the outcome if no caller waits for it. */
 void writeback_begin_sending(struct fs *fs, struct inode *n, struct request *detached)
 {
 	struct inode_writeback *w = &n->writeback;
@@ -190,12 +192,13 @@ static int switch_to_committed(struct fs *fs, struct inode *n, const struct comm
 {
 	struct file *f = &n->file;
 	struct record r = {0};
-	bool made = !f->version, other = result->attr.version > 1 || result->attr.ino != n->ino;
-	bool merged = result->merged || (made && other);
+	bool was_new = !f->version,
+	     joined_other_file = result->attr.version > 1 || result->attr.ino != n->ino;
+	bool merged = result->merged || (was_new && joined_other_file);
 
 	ASSERT(n->writeback.committed < n->writeback.generation);
 	note_committed(fs, n, result->attr.size);
-	if (made) { /* The file was new; from now on it is found by inode number, not by name. */
+	if (was_new) { /* The file was new; from now on it is found by inode number, not by name. */
 		losses_renumber(fs, n->ino, result->attr.ino);
 		inode_set_ino(&fs->inodes, n, result->attr.ino);
 		inode_remove(&fs->inodes, n);
@@ -218,7 +221,7 @@ static int switch_to_committed(struct fs *fs, struct inode *n, const struct comm
 		permission_note_sent(fs, n, &r);
 	else if (!merged && (f->sent_attr.mask & SET_PERMISSIONS || r.mode != f->st.st_mode))
 		permission_set_here(fs, n, &r);
-	else if (!merged && made && f->loaded)
+	else if (!merged && was_new && f->loaded)
 		permission_note_sent(fs, n, &r);
 	if (merged && f->loaded)
 		mapping_save_bases(fs, n, &r,
@@ -235,8 +238,7 @@ static int switch_to_committed(struct fs *fs, struct inode *n, const struct comm
 
 /* Records that a program gets a timeout for its changes, and expires the command so that it can't
  * commit much later. The idle timer may resend them (writeback_is_sent_again). The command stays
- * valid if it has "orphans": changes of a program that has closed the file and can't get an
- * error. */
+ * valid if it has "orphans": changes whose writer has closed the file and can't get an error. */
 static void note_timeout(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
@@ -305,6 +307,7 @@ static void resume_waiters(struct request *waiting, int error)
 	}
 }
 
+/* Writes a new file's path, and its directory's inode number to *dir. Returns the length. */
 int writeback_new_key(struct fs *fs, struct inode *n, char key[INODE_KEY_SIZE], uint64_t *dir)
 {
 	struct inode_place place;
@@ -361,7 +364,7 @@ static bool learn_groups(const struct request *rq, struct inode *n)
 /* Returns whether a rejected command is rebuilt and resent immediately. That happens if the cluster
  * can't build on the held parts (-ERANGE), has no space for a held save (-EBUSY), or needs the
  * groups of the file's creator (-EAGAIN). */
-static bool is_retried(struct request *rq, const struct flight *flight, int error)
+static bool must_resend_now(struct request *rq, const struct flight *flight, int error)
 {
 	if (flight->state == WRITEBACK_ABANDONED)
 		return false;
@@ -379,7 +382,7 @@ static int error_for_programs(const struct inode *n, int error)
 
 /* Returns whether a request is left that can report a failure, or send the changes again. Otherwise
  * the writers have already got a timeout, and may have closed the file. */
-static bool is_awaited(const struct request *rq, const struct flight *flight)
+static bool has_waiting_request(const struct request *rq, const struct flight *flight)
 {
 	return rq->inode->writeback.waiting ||
 	       (flight->standby && !(rq->writeback_wait.joined && rq->writeback_wait.only_waits));
@@ -410,7 +413,7 @@ static void resume_all(struct request *rq, struct request *waiting, int error)
 
 /* Each settle_ function below is called with n->file.lock held, and releases it. */
 
-/* Makes the changes pending again, and resends them for one of the reasons in is_retried. */
+/* Makes the changes pending again, and resends them for one of the reasons in must_resend_now. */
 static void settle_retried(struct request *rq, const struct flight *flight, int error)
 {
 	/* The cluster has reached its limit of held saves, so the retry commits the changes. */
@@ -438,7 +441,8 @@ static void settle_failed(struct request *rq, const struct flight *flight, int e
 	else
 		requeue_sent(rq, error, flight->state == WRITEBACK_ABANDONED);
 	KEEP(fs, file_settled, fs, n, KEPT_FAILED);
-	if (!is_awaited(rq, flight) && n->writeback.state != WRITEBACK_RETRY && error != -ESHUTDOWN)
+	if (!has_waiting_request(rq, flight) && n->writeback.state != WRITEBACK_RETRY &&
+	    error != -ESHUTDOWN)
 		writeback_drop_unwanted(fs, n);
 	/* Any current writer opened the file later and has got no error, so clear the failure. */
 	if (flight->state == WRITEBACK_ABANDONED && n->open.writers)
@@ -505,7 +509,7 @@ static void settle_writeback(struct request *rq, int error)
 	    writeback_find_result(rq->fs, rq->inode, &rq->op.result))
 		error = 0;
 	const struct flight flight = end_sending(rq, error);
-	if (is_retried(rq, &flight, error))
+	if (must_resend_now(rq, &flight, error))
 		settle_retried(rq, &flight, error);
 	else if (error)
 		settle_failed(rq, &flight, error_for_programs(rq->inode, error));
@@ -555,7 +559,7 @@ static void fill_setter(const struct attr_change *a, struct rights *rights)
 }
 
 /* If the file is marked as incomplete after lost writes (losses.h), renews the mark. Otherwise this
- * command could pass for another program's rewrite, which clears it. An earlier rewrite still
+ * command could pass for another program's rewrite, which clears the mark. An earlier rewrite still
  * does. */
 static void renew_loss_mark(struct fs *fs, uint64_t ino)
 {
@@ -693,17 +697,17 @@ void writeback_start_if(struct request *rq, writeback_condition *condition, requ
 	}
 	ASSERT(!n->writeback.waiting);
 	bool pending = !rq->writeback_wait.only_waits && file_pending(&n->file);
-	bool fenced = pending && n->writeback.save.lease &&
-		      !lock_lease_valid(lock_lease_of(rq->fs), n->writeback.save.lease);
-	int error = fenced ? -EIO : 0;
-	if (pending && !fenced &&
+	bool lock_lost = pending && n->writeback.save.lease &&
+			 !lock_lease_valid(lock_lease_of(rq->fs), n->writeback.save.lease);
+	int error = lock_lost ? -EIO : 0;
+	if (pending && !lock_lost &&
 	    !(rq->writeback_wait.holds && held_save_is_current(n) &&
 	      held_save_handle(n) == rq->handle)) {
 		rq->writeback_wait.joined = false;
 		send_writeback(rq);
 		return;
 	}
-	if (fenced)
+	if (lock_lost)
 		writeback_fail(rq->fs, n, error, LOSS_LOCK);
 	if (rq->req && !rq->writeback_wait.only_waits && !rq->writeback_wait.holds && !pending)
 		held_save_end_resumed(rq->fs, n);
@@ -729,7 +733,7 @@ void writeback_by_handle(struct request *rq, request_step *after)
 
 /* If a new file's directory has changed since its save was held, resends the save so that the
  * cluster checks the name again. A barrier error is ignored, because the save is already stored. */
-static void recheck_held(struct request *rq, int error)
+static void recheck_held_name(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
 	char key[INODE_KEY_SIZE];
@@ -747,6 +751,7 @@ static void recheck_held(struct request *rq, int error)
 	writeback_start_if(rq, rq->writeback_wait.condition, request_pop(rq));
 }
 
+/* Like writeback_start_if, but close(2) is the last chance to report a new file's lost name. */
 void writeback_at_close(struct request *rq, writeback_condition *condition, request_step *after)
 {
 	struct inode *n = rq->inode;
@@ -757,7 +762,7 @@ void writeback_at_close(struct request *rq, writeback_condition *condition, requ
 	rq->writeback_wait.condition = condition;
 	request_push(rq, after);
 	if (held)
-		request_barrier(rq, recheck_held);
+		request_barrier(rq, recheck_held_name);
 	else
 		writeback_start_if(rq, condition, request_pop(rq));
 }
@@ -782,6 +787,7 @@ static void merge_before_truncation(struct request *rq, int error)
 		writeback_start_if(rq, has_lost_its_name, request_pop(rq));
 }
 
+/* Passes a read barrier, and merges a new file into one that has taken its name meanwhile. */
 void writeback_before_truncation(struct request *rq, request_step *after)
 {
 	request_push(rq, after);
@@ -814,6 +820,7 @@ static void background_writeback_done(struct request *rq, int error)
 	request_resume(rq, error);
 }
 
+/* Starts a writeback whose failure no program sees, so that it is retried or logged. */
 void writeback_quietly(struct request *rq, writeback_condition *condition, request_step *then)
 {
 	rq->writeback_wait.quiet = true;

@@ -26,10 +26,10 @@
  * A replacing save fills an empty file, as `generate > f` does, and is all or nothing. A held save
  * is a hidden copy that the cluster stores at close(2), and commits unless this mount withdraws it.
  *
- * report() logs a loss and "marks" the file, so that rename(2) and link(2) of it fail (losses.h).
- * drop() makes the kernel's inode unreadable, because its readers would otherwise find less than
- * was written. New opens get another inode, with the content that the cluster has. A "fenced"
- * handle can't write any more. KEEP records state for the next daemon. */
+ * report_loss() logs a loss and "marks" the file, so that rename(2) and link(2) of it fail
+ * (losses.h). drop_buffer() makes the kernel's inode unreadable, because its readers would
+ * otherwise find less than was written. New opens get another inode, with the content that the
+ * cluster has. A "fenced" handle can't write any more. KEEP records state for the next daemon. */
 #include "fs/sync/writeback_drop.h"
 
 #include "base/log.h"
@@ -55,7 +55,7 @@ static bool is_gone(struct fs *fs, const struct inode *n)
 }
 
 /* Marks the file as incomplete after losing `bytes` bytes that were to be its new content. */
-static void mark(struct fs *fs, struct inode *n, uint64_t bytes)
+static void mark_incomplete(struct fs *fs, struct inode *n, uint64_t bytes)
 {
 	struct writeback_save *save = &n->writeback.save;
 	bool edits = save->kind == SAVE_EDITS;
@@ -102,7 +102,7 @@ void writeback_warn(struct fs *fs, struct inode *n, const char *what, int error,
 }
 
 /* Logs and counts a lost save with its recorded error, and marks the file if it still exists. */
-static void report(struct fs *fs, struct inode *n, uint64_t bytes)
+static void report_loss(struct fs *fs, struct inode *n, uint64_t bytes)
 {
 	const struct writeback_save *save = &n->writeback.save;
 	char path[INODE_KEY_SIZE];
@@ -110,13 +110,12 @@ static void report(struct fs *fs, struct inode *n, uint64_t bytes)
 	writeback_path(fs, n, path);
 	losses_report(fs, path, save->uid, bytes, save->reason, save->error);
 	if (save->reason != LOSS_NAME && save->reason != LOSS_DELETED)
-		mark(fs, n, bytes);
+		mark_incomplete(fs, n, bytes);
 }
 
-/* Discards the file's unsent (`written`) or in-flight (`sent`) changes, with their attributes.
- * Call report first, unless the cluster has a copy, the file is deleted, or no content would
- * change. */
-static void drop(struct fs *fs, struct inode *n, struct write_buffer *buffer)
+/* Discards the file's unsent (`written`) or in-flight (`sent`) changes, with their attributes. Call
+ * report_loss first, unless the cluster has a copy, the file is deleted, or nothing changes. */
+static void drop_buffer(struct fs *fs, struct inode *n, struct write_buffer *buffer)
 {
 	struct file *f = &n->file;
 	bool sent = buffer == &f->sent;
@@ -195,8 +194,8 @@ static void give_up_in_flight(struct fs *fs, struct inode *n, const struct handl
 	const bool has_rest = !write_buffer_empty(&f->written);
 
 	if (f->attr.mask || has_rest)
-		report(fs, n, f->written.bytes);
-	drop(fs, n, &f->written);
+		report_loss(fs, n, f->written.bytes);
+	drop_buffer(fs, n, &f->written);
 	if (writeback_has_orphans(n))
 		return;
 	writeback_move(&fs->inodes, n, WRITEBACK_ABANDONED);
@@ -205,16 +204,15 @@ static void give_up_in_flight(struct fs *fs, struct inode *n, const struct handl
 }
 
 /* Drops the changes of a file with no command in flight. Its held save is committed if `commits`,
- * or else withdrawn. A never-committed file is unlinked, unless a handle other than `told` is
- * writing it. */
+ * or else withdrawn. A new file is unlinked, unless a handle other than `told` is writing it. */
 static void give_up_idle(struct fs *fs, struct inode *n, bool commits, const struct handle *told)
 {
 	bool shared = handle_others_write(n, told);
 	bool is_copied = commits && held_save_has_parts(n);
 
 	if (!is_copied)
-		report(fs, n, n->file.written.bytes);
-	drop(fs, n, &n->file.written);
+		report_loss(fs, n, n->file.written.bytes);
+	drop_buffer(fs, n, &n->file.written);
 	if (commits)
 		held_save_end(fs, n, SAVE_COMMIT);
 	if (!n->file.version && !n->file.unlinked && !shared)
@@ -254,6 +252,7 @@ static bool keep_appends(struct fs *fs, struct inode *n)
 	return true;
 }
 
+/* Returns the error of dropped writes for fsync(2) or close(2). *told limits it to one report. */
 int writeback_take_error(struct fs *fs, struct handle *h, bool *told)
 {
 	int lost = told && *told ? 0 : h->inode->writeback.lost;
@@ -267,7 +266,8 @@ int writeback_take_error(struct fs *fs, struct handle *h, bool *told)
 
 /* --- The cases in which data is dropped --- */
 
-/* Marks a file that was being filled. If the save is all or nothing, the handle fails for good. */
+/* Handles a refused write(2), or mapped page (`is_page`). It marks a file that was being filled. If
+ * the save is all or nothing, the handle fails for good. */
 void writeback_refuse(struct fs *fs, struct handle *h, int error, enum loss_reason reason,
 		      bool is_page)
 {
@@ -320,7 +320,7 @@ void writeback_drop_by_keeper(struct fs *fs, struct handle *h, bool is_page)
 	if (file_pending(&n->file) || n->file.unlinked)
 		return;
 	n->writeback.save.uid = h->uid;
-	report(fs, n, 0);
+	report_loss(fs, n, 0);
 }
 
 void writeback_drop_at_close(struct fs *fs, struct handle *h, int error, enum loss_reason reason)
@@ -331,6 +331,7 @@ void writeback_drop_at_close(struct fs *fs, struct handle *h, int error, enum lo
 	give_up(fs, h->inode, h);
 }
 
+/* `held` is true if the changes are a held save. Returns false if they still need a writeback. */
 bool writeback_drop_at_release(struct fs *fs, struct handle *h, bool held)
 {
 	struct inode *n = h->inode;
@@ -381,6 +382,8 @@ static bool sent_changes_nothing(struct fs *fs, const struct inode *n)
 	return is_empty;
 }
 
+/* `is_unknown` means that the failed command may have taken effect, and `abandoned` that its
+ * writers had got an error and closed the file. -ECANCELED means that it has expired. */
 void writeback_drop_sent(struct fs *fs, struct inode *n, int error, bool is_unknown, bool abandoned)
 {
 	struct file *f = &n->file;
@@ -390,7 +393,7 @@ void writeback_drop_sent(struct fs *fs, struct inode *n, int error, bool is_unkn
 	if (!f->version && (error == -EEXIST || error == -EACCES)) {
 		/* The descriptors keep the content, as those of any deleted file do. */
 		writeback_fail(fs, n, error, LOSS_NAME);
-		report(fs, n, f->sent.bytes + f->written.bytes);
+		report_loss(fs, n, f->sent.bytes + f->written.bytes);
 		fail_writers(fs, n, error, FAIL_ALL_WRITERS);
 		unlink_new_file(fs, n);
 		page_inval_attr(fs, n);
@@ -401,8 +404,8 @@ void writeback_drop_sent(struct fs *fs, struct inode *n, int error, bool is_unkn
 		if (!expired)
 			fail_writers(fs, n, error, SPARE_APPENDERS);
 		if (!(expired && sent_changes_nothing(fs, n)))
-			report(fs, n, f->sent.bytes);
-		drop(fs, n, &f->sent);
+			report_loss(fs, n, f->sent.bytes);
+		drop_buffer(fs, n, &f->sent);
 	}
 }
 
@@ -417,7 +420,7 @@ void writeback_drop_truncation(struct fs *fs, struct inode *n, int error)
 	if (only_truncates)
 		n->writeback.save.kind = SAVE_EDITS;
 	if (only_truncates && !writeback_in_flight(n) && file_pending(&n->file)) {
-		drop(fs, n, &n->file.written);
+		drop_buffer(fs, n, &n->file.written);
 		writeback_update(fs, n);
 	} else {
 		give_up(fs, n, NULL);
@@ -439,8 +442,8 @@ void writeback_drop_unlocked(struct fs *fs, struct inode *n)
 		     !under_lock && n->file.version ? SPARE_APPENDERS : FAIL_ALL_WRITERS);
 	n->writeback.lock_losses++;
 	writeback_fail(fs, n, -EIO, LOSS_LOCK);
-	report(fs, n, n->file.written.bytes);
-	drop(fs, n, &n->file.written);
+	report_loss(fs, n, n->file.written.bytes);
+	drop_buffer(fs, n, &n->file.written);
 	if (!writeback_in_flight(n) && !n->file.version && !n->file.unlinked)
 		unlink_new_file(fs, n);
 	if (!writeback_in_flight(n))
@@ -456,7 +459,7 @@ void writeback_drop_removed(struct fs *fs, struct inode *n, uint64_t sent_bytes)
 		return;
 	n->writeback.save.error = -ESTALE;
 	n->writeback.save.reason = LOSS_DELETED;
-	report(fs, n, bytes);
+	report_loss(fs, n, bytes);
 }
 
 void writeback_drop_at_restart(struct fs *fs, struct inode *n)
@@ -475,8 +478,8 @@ void writeback_drop_at_restart(struct fs *fs, struct inode *n)
 	}
 	n->writeback.lost = n->open.writers ? -EIO : 0;
 	if (f->lost_size || file_pending(f) || !write_buffer_empty(&f->written))
-		report(fs, n, f->written.bytes);
-	drop(fs, n, &f->written);
+		report_loss(fs, n, f->written.bytes);
+	drop_buffer(fs, n, &f->written);
 	if (!f->version && !f->unlinked)
 		unlink_new_file(fs, n);
 	writeback_update(fs, n);
@@ -484,13 +487,14 @@ void writeback_drop_at_restart(struct fs *fs, struct inode *n)
 		f->lost_size = 0;
 }
 
+/* Commits a held save if its file is closed, or if that is unknown (not `connected`). */
 void writeback_drop_at_unmount(struct fs *fs, struct inode *n, bool connected)
 {
 	bool commits = held_save_has_parts(n) && (!connected || held_save_is_closed(n));
 
 	writeback_note_error(n, -ENOTCONN, LOSS_UNMOUNT);
 	if (file_pending(&n->file) && !(commits && held_save_is_current(n)))
-		report(fs, n, n->file.written.bytes);
+		report_loss(fs, n, n->file.written.bytes);
 	held_save_end(fs, n, commits ? SAVE_COMMIT : SAVE_DISCARD);
 	if (n->creation.reservation && !commits)
 		writeback_release_name(fs, n->creation.reservation);
@@ -519,5 +523,5 @@ void writeback_drop_deleted(struct fs *fs, struct inode *n)
 	/* Cleared permission bits stay cleared, because O_PATH can reopen the file. */
 	file_stat(f, &st);
 	f->st.st_mode &= st.st_mode;
-	drop(fs, n, &f->written);
+	drop_buffer(fs, n, &f->written);
 }

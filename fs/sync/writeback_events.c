@@ -24,6 +24,7 @@ static void become_dirty(struct fs *fs, struct inode *n)
 		idle_timer_arm(fs);
 }
 
+/* Call this after each change of state. It makes the file dirty or clean, as appropriate. */
 void writeback_update(struct fs *fs, struct inode *n)
 {
 	become_dirty(fs, n);
@@ -68,6 +69,7 @@ void writeback_clear_failure(struct fs *fs, struct inode *n)
 			       writeback_in_flight(n) ? WRITEBACK_SENDING : WRITEBACK_DIRTY);
 }
 
+/* Call this after each change by `uid`, through `h` or NULL. It makes the file dirty. */
 void writeback_note_change(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid)
 {
 	struct writeback_save *save = &n->writeback.save;
@@ -113,6 +115,7 @@ bool writeback_is_replacing(const struct inode *n)
 	       (n->file.written.truncate_to == 0 || n->file.sent.truncate_to == 0);
 }
 
+/* Returns whether all pending changes come from handles that have had a write refused. */
 bool writeback_is_refused(const struct inode *n)
 {
 	bool refused = false;
@@ -130,6 +133,7 @@ bool writeback_is_refused(const struct inode *n)
 	return refused;
 }
 
+/* Notes that a second user touches a new file. Returns false if a writeback must end first. */
 bool writeback_note_user(struct inode *n, uint32_t uid)
 {
 	pthread_mutex_lock(&n->file.lock);
@@ -146,6 +150,7 @@ bool writeback_may_be_stored(struct fs *fs, const struct inode *n)
 	return held_save_has_parts(n) || !revalidate_is_deleted(fs, n);
 }
 
+/* Marks the file as deleted. Returns its name's reservation, which the caller releases, or 0. */
 uint64_t writeback_unlink(struct fs *fs, struct inode *n)
 {
 	uint64_t reservation = n->creation.reservation;
@@ -239,6 +244,7 @@ void writeback_restore(struct inode *n, const struct writeback_kept *kept)
 						.unsent_ns = clock_mono_ns()};
 }
 
+/* Resumes restored changes, for which a writer had got an error (`failed`) or a retry was due. */
 void writeback_resume(struct fs *fs, struct inode *n, bool failed, bool retried)
 {
 	const struct writeback_save *save = &n->writeback.save;

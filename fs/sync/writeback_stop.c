@@ -48,7 +48,7 @@ static void log_save(struct fs *fs, struct inode *n, const char *fate)
 		 path);
 }
 
-static void log_kept(struct fs *fs, struct inode *n)
+static void log_if_left_to_keeper(struct fs *fs, struct inode *n)
 {
 	pthread_mutex_lock(&n->file.lock);
 	if (writeback_state_of(n) != WRITEBACK_CLEAN)
@@ -58,11 +58,11 @@ static void log_kept(struct fs *fs, struct inode *n)
 
 void writeback_log_kept(struct fs *fs)
 {
-	each_dirty(fs, log_kept);
+	each_dirty(fs, log_if_left_to_keeper);
 }
 
 /* Drops the file's changes at unmount. A command in flight may still commit, so is only logged. */
-static void give_up(struct fs *fs, struct inode *n)
+static void drop_or_log_at_unmount(struct fs *fs, struct inode *n)
 {
 	bool connected = connection_is_open(fs);
 
@@ -77,5 +77,5 @@ static void give_up(struct fs *fs, struct inode *n)
 
 void writeback_stop(struct fs *fs)
 {
-	each_dirty(fs, give_up);
+	each_dirty(fs, drop_or_log_at_unmount);
 }

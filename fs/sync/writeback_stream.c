@@ -2,9 +2,10 @@
  * timer sends them.
  *
  * A replacing save, as by `./generate > app`, is all or nothing. It begins when a handle empties
- * the file or finds it empty, and ends with its first commit. All other writing is a stream,
- * as to a log or a database. An error fails only one call of a stream, and the timer sends the
- * accepted bytes again. */
+ * the file or finds it empty, and ends with its first commit. All other writing is a stream, as to
+ * a log or a database. An error fails only one call of a stream, and the timer sends the accepted
+ * bytes again. h->replaces numbers the writeback that ends a handle's replacing save, or is 0. A
+ * "fence" ties changes to a file lock. KEEP records a change for a restarted daemon. */
 #include "fs/sync/writeback_internal.h"
 
 #include "base/clock.h"
@@ -32,6 +33,7 @@
 
 /* --- Replacing saves --- */
 
+/* Call this when `thread` has emptied the file through `h`, or has opened it empty. */
 void writeback_begin_replacing(struct fs *fs, struct handle *h, pid_t thread)
 {
 	struct inode *n = h->inode;
@@ -121,11 +123,11 @@ static bool erases_nothing(struct fs *fs, const struct inode *n)
 bool writeback_may_retry_closed(struct fs *fs, const struct inode *n)
 {
 	const struct writeback_save *save = &n->writeback.save;
-	bool passes = save->error == -ENOSPC || save->error == -ETIMEDOUT ||
-		      save->error == -ENOTCONN ||
-		      (save->error == -EIO && save->reason != LOSS_LOCK);
+	bool is_temporary = save->error == -ENOSPC || save->error == -ETIMEDOUT ||
+			    save->error == -ENOTCONN ||
+			    (save->error == -EIO && save->reason != LOSS_LOCK);
 
-	return passes && erases_nothing(fs, n);
+	return is_temporary && erases_nothing(fs, n);
 }
 
 bool writeback_is_sent_again(struct fs *fs, const struct inode *n)
@@ -175,6 +177,7 @@ void writeback_after_unlock(struct fs *fs, struct inode *n, int error)
 	writeback_retry_later(fs, n, error);
 }
 
+/* Only appends that had failed before any lock covered them hold no unlock back. */
 bool writeback_delays_unlocks(const struct inode *n)
 {
 	return !writeback_is_retried(n) || !n->writeback.failed_unfenced ||
@@ -231,6 +234,7 @@ void writeback_tick(struct fs *fs, struct inode *n)
 		writeback_drop_unwanted(fs, n); /* No writer is left to retry. */
 }
 
+/* Returns whether the timer sends the file now: it was idle for `idle_ns`, or has old appends. */
 bool writeback_is_due(const struct inode *n, int64_t idle_ns, int64_t now_ns, bool retries_only)
 {
 	const struct inode_writeback *w = &n->writeback;

@@ -14,6 +14,7 @@
 /* Programs know from sysfs not to trust this size. */
 #define UNKNOWN_SIZE 4096
 
+/* Sets st_size to the length of the text, or to a placeholder if `size` is 0 (not open yet). */
 void control_show_size(size_t size, struct stat *st)
 {
 	st->st_size = size ? (off_t)size : UNKNOWN_SIZE;
@@ -27,7 +28,7 @@ void control_getattr(struct request *rq, const struct handle *h)
 	attr_synthetic(rq->inode->number, CONTROL_MODE, &st);
 	control_show_size(h ? h->text.size : handle_text_size(rq->fs, rq->inode, rq->pid, rq->uid),
 			  &st);
-	request_attr(rq, &st, 0);
+	request_attr(rq, &st, 0); /* A timeout of 0: each open has its own size. */
 }
 
 void control_lookup(struct request *rq, enum path_shape shape)

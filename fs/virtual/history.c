@@ -43,7 +43,8 @@ static bool step_may_read(struct content_walk *w, uint64_t revision)
 
 /* Finds the revision that is `back` different contents before the present. For a deleted key, one
  * step back is its last content. Only versions that the caller may read are compared. */
-static int step_back(const struct request *rq, struct span key, uint64_t back, uint64_t *rev)
+static int revision_contents_back(const struct request *rq, struct span key, uint64_t back,
+				  uint64_t *rev)
 {
 	struct past_reader reader = past_reader_of(rq);
 	struct content_walk w = {.m = rq->fs->mvcc,
@@ -61,9 +62,10 @@ static int step_back(const struct request *rq, struct span key, uint64_t back, u
 }
 
 /* Reads a key at a revision. Revision 0 gives -ENOENT, because the store would read the present. */
-static int get_at(const struct request *rq, struct span key, uint64_t rev, struct record *out)
+static int read_at_revision(const struct request *rq, struct span key, uint64_t rev,
+			    struct record *out)
 {
-	if (mvcc_is_lost(rq->fs->mvcc, rev))
+	if (mvcc_is_lost(rq->fs->mvcc, rev)) /* Its history was deleted. */
 		return -ENODATA;
 	return rev ? past_get(rq, key, rev, 0, out) : -ENOENT;
 }
@@ -93,6 +95,7 @@ static bool time_passed(struct fs *fs, int64_t time_ns)
 	return time_ns < mvcc_last_time(fs->mvcc);
 }
 
+/* Returns whether this node has the revision or time that `p` names, and so needs no barrier. */
 bool history_reached(struct fs *fs, const struct path_name *p)
 {
 	if (p->shape == PATH_REVISION)
@@ -120,7 +123,7 @@ static int find_revision(const struct request *rq, const struct path_name *p, st
 	*rev = p->number;
 	if (p->shape == PATH_REVISION)
 		return 0;
-	return p->shape == PATH_BACK ? step_back(rq, key, p->number, rev)
+	return p->shape == PATH_BACK ? revision_contents_back(rq, key, p->number, rev)
 				     : find_time(rq->fs, p, rev);
 }
 
@@ -133,6 +136,7 @@ static void reply_past(struct request *rq, const struct record *r, uint64_t rev)
 	entry_reply(rq, n, &n->file.st, 0, ATTR_FOREVER_SECONDS);
 }
 
+/* Answers the LOOKUP of a name such as NAME@120, NAME@10m or NAME@ in the current tree. */
 void history_lookup(struct request *rq, int error)
 {
 	struct path_name p = entry_parse(rq->fs, rq->inode, rq->name);
@@ -162,11 +166,10 @@ void history_lookup(struct request *rq, int error)
 	if (!error && rev > newest && p.shape != PATH_REVISION)
 		rev = newest;
 	if (!error)
-		error = get_at(rq, key, rev, &r);
+		error = read_at_revision(rq, key, rev, &r);
 	if (error) {
 		/* Names such as NAME@10m are also allowed for real files. If such a name selects no
-		 * readable old version, the error must be ENOENT, so that a file of that name can
-		 * be created. */
+		 * readable old version, the error must be ENOENT, so that it can be created. */
 		bool absent = error == -ESTALE ||
 			      (may_be_file && (error == -ENODATA || error == -EACCES));
 		request_reply(rq, absent ? -ENOENT : error);
@@ -176,6 +179,7 @@ void history_lookup(struct request *rq, int error)
 	record_done(&r);
 }
 
+/* Writes the path of `name` (NULL: of `n` itself) in an old directory. Returns its length. */
 int revision_key(const struct inode *n, const char *name, char key[INODE_KEY_SIZE])
 {
 	int size = snprintf(key, INODE_KEY_SIZE, "%s%s%s", n->virt.key,
@@ -192,7 +196,8 @@ void history_lookup_below(struct request *rq, int error)
 	int size = revision_key(rq->inode, rq->name, text);
 
 	if (!error)
-		error = size < 0 ? size : get_at(rq, (struct span){text, (size_t)size}, rev, &r);
+		error = size < 0 ? size
+				 : read_at_revision(rq, (struct span){text, (size_t)size}, rev, &r);
 	if (error) {
 		request_reply(rq, error);
 		return;
@@ -228,8 +233,8 @@ void history_lookup_version(struct request *rq, int error)
 	if (!error && (*end || rq->name[0] < '1' || rq->name[0] > '9'))
 		error = -ENOENT; /* Only plain decimal numbers, without a sign or leading zeros. */
 	if (!error)
-		error = get_at(rq, (struct span){rq->inode->virt.key, rq->inode->virt.key_size},
-			       rev, &r);
+		error = read_at_revision(
+			rq, (struct span){rq->inode->virt.key, rq->inode->virt.key_size}, rev, &r);
 	if (!error && !is_version(rq->fs, &r, rev))
 		error = -ENOENT;
 	if (error)

@@ -66,6 +66,7 @@ static int watched_key(struct request *rq, size_t base_len, char key[INODE_KEY_S
 	return entry_key(rq->fs, rq->inode, base_len ? base : NULL, key);
 }
 
+/* Answers the LOOKUP of NAME@watch or DIR/@watch. `error` is the result of the previous step. */
 void watch_file_lookup(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
@@ -85,12 +86,12 @@ void watch_file_lookup(struct request *rq, int error)
 	n->virt.shape = PATH_WATCH;
 	n->virt.below = base_len == 0; /* DIR/@watch covers everything below DIR. */
 	n->checked = rq->lookup.checked_revision;
-	error = stat_watched(rq, n, 0, &st);
+	error = stat_watched(rq, n, 0, &st); /* 0: a LOOKUP needs no access to the target. */
 	if (!error) {
 		n->shown.mode = st.st_mode;
 		n->shown.uid = st.st_uid;
 		n->shown.gid = st.st_gid;
-		entry_reply(rq, n, &st, 0, 0);
+		entry_reply(rq, n, &st, 0, 0); /* Timeouts of 0: cache nothing. */
 		return;
 	}
 	inode_forget(&fs->inodes, n, 1);
@@ -112,7 +113,7 @@ void watch_file_getattr(struct request *rq)
 }
 
 /* Opens the stream. The @watch of an old revision starts after it, and any other starts now. */
-static void open_now(struct request *rq, int error)
+static void open_stream(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
 	const struct stream_position start = {.from.main = n->virt.rev ? n->virt.rev + 1 : 0};
@@ -153,9 +154,9 @@ void watch_file_open(struct request *rq)
 	if (error)
 		request_reply(rq, error);
 	else if (rq->inode->virt.rev)
-		past_dispatch(rq, open_now);
+		past_dispatch(rq, open_stream);
 	else
-		offload_read(rq, open_now);
+		offload_read(rq, open_stream);
 }
 
 /* `error` is ignored, because the stream itself checks whether the store is readable. */

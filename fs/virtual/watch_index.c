@@ -13,8 +13,7 @@ static uint64_t mix(uint64_t hash, char c)
 	return (hash ^ (uint8_t)c) * FNV_PRIME;
 }
 
-/* `hash` is the key's FNV-1a hash. It is incremental, so one pass over a path also hashes all
- * ancestors. */
+/* `hash` is the key's FNV-1a hash, so that one pass over a path also hashes all ancestors. */
 static struct watcher_list *bucket_of(struct watch_index *t, uint64_t hash, bool below)
 {
 	hash ^= below;

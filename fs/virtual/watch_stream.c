@@ -20,7 +20,7 @@
 
 /* A stream reads at most this many batches of past events at a time, so that a long scan delays no
  * other stream. The event thread continues the scan later. */
-#define LOOKS_MAX 16
+#define SCAN_BATCHES_MAX 16
 /* A user's turn ends once permission checks have read this many records. */
 #define TURN_READS 4096u
 /* Users whose uids are equal modulo this number share one turn. */
@@ -28,7 +28,7 @@
 /* Waiting reads are answered after at most this many events, even if more are ready. */
 #define ANSWER_EVENTS 256u
 /* A line buffer larger than this is freed when it becomes empty. */
-#define KEEP_BYTES 4096u
+#define RETAINED_BYTES_MAX 4096u
 /* The interval at which the event thread looks for signals that the kernel no longer reports. */
 #define SIGNAL_CHECK_MS 1000
 
@@ -38,8 +38,7 @@ struct waiter {
 	struct stream *stream;
 	size_t size;
 	atomic_bool interrupted;
-	/* True if the daemon has ignored the read's FUSE_INTERRUPT. The kernel sends no second
-	 * one. */
+	/* True if the read's FUSE_INTERRUPT was ignored. The kernel sends no second one. */
 	atomic_bool misses_signals;
 	struct waiter *next;
 };
@@ -63,8 +62,7 @@ struct stream {
 	pthread_mutex_t lock; /* This lock guards the fields below. */
 	struct watch watch;
 	/* True if the store's history may have events for this stream that it has not scanned yet.
-	 * If false, the stream need not scan, because the event thread reports the next matching
-	 * event. */
+	 * If false, it need not scan, because the event thread reports the next matching event. */
 	bool behind;
 	int error; /* Once this error is set, the stream fails permanently. */
 	struct watch_batch lines;
@@ -97,11 +95,11 @@ struct streams {
 	bool checks_signals; /* True during that check. */
 };
 
+/* Returns how many of the `left` bytes a read of `size` bytes gets: whole lines, if possible. */
 size_t stream_read_size(const char *lines, size_t left, size_t size)
 {
 	/* The kernel splits a large read(2) into several READ requests. After a full reply it sends
-	 * the next request, which would block. So a reply to a large READ is at least one byte
-	 * short. */
+	 * the next request, which would block. So a large reply is at least one byte short. */
 	if (size >= 4096)
 		size--;
 	if (left <= size)
@@ -137,7 +135,6 @@ static void stream_enqueue(struct stream *s)
 	t->queue = s;
 }
 
-/* Queues the stream and wakes the event thread. */
 static void stream_schedule(struct stream *s)
 {
 	struct streams *t = s->streams;
@@ -170,7 +167,7 @@ static void begin_turn(struct stream *s)
 
 /* Prepares a scan: skips the events that the event thread has found irrelevant to this stream, and
  * fails the stream if the mount is shutting down or the store is unreadable. */
-static void stream_advance(struct stream *s)
+static void stream_prepare_scan(struct stream *s)
 {
 	struct streams *t = s->streams;
 
@@ -196,9 +193,10 @@ static bool stream_refill(struct stream *s)
 {
 	struct watch_hub *hub = s->streams->hub;
 
-	stream_advance(s);
+	stream_prepare_scan(s);
 	for (int i = 0;
-	     i < LOOKS_MAX && s->behind && !s->error && !has_lines(s) && !s->lines.paused; i++) {
+	     i < SCAN_BATCHES_MAX && s->behind && !s->error && !has_lines(s) && !s->lines.paused;
+	     i++) {
 		s->behind = watch_ready(hub, &s->watch);
 		stream_clear_lines(s);
 		s->lines_from = s->watch.next;
@@ -229,7 +227,7 @@ static void stream_reply_lines(struct stream *s, struct request *rq, size_t size
 	request_data(rq, lines, count);
 	if (has_lines(s))
 		return;
-	if (s->taken > KEEP_BYTES)
+	if (s->taken > RETAINED_BYTES_MAX)
 		writer_free(&s->lines.out);
 	stream_clear_lines(s);
 }
@@ -440,7 +438,7 @@ struct tally {
 	uint32_t count;
 };
 
-static void count_own(void *ctx, struct key_watcher *w)
+static void count_user_streams(void *ctx, struct key_watcher *w)
 {
 	struct tally *own = ctx;
 	const struct stream *s = (struct stream *)((char *)w - offsetof(struct stream, watcher));
@@ -456,7 +454,7 @@ static bool streams_have_capacity(struct streams *t, uint32_t uid)
 
 	if (user_share_allows(uid, t->count, t->count, STREAMS_MAX, 1))
 		return true;
-	watch_index_each(&t->watchers, count_own, &own);
+	watch_index_each(&t->watchers, count_user_streams, &own);
 	return user_share_allows(uid, own.count, t->count, STREAMS_MAX, 1);
 }
 
@@ -519,6 +517,7 @@ static bool stream_filter_event(void *ctx, struct mvcc_event *e)
 	return from || to;
 }
 
+/* Opens a stream for `key`, or with `below` for all keys under it. A zeroed `at` means now. */
 int stream_open(struct streams *t, struct past_reader reader, struct span key, bool below,
 		struct stream_position at, enum stream_origin origin, struct stream **out)
 {
@@ -586,8 +585,7 @@ void stream_close(struct stream *s)
 	stream_unref(s);
 }
 
-/* Handles FUSE_INTERRUPT. libfuse holds a lock of `req` here, so the event thread must send the
- * reply. */
+/* Handles FUSE_INTERRUPT. libfuse holds a lock of `req` here, so the event thread must reply. */
 static void waiter_on_interrupt(fuse_req_t req, void *data)
 {
 	struct waiter *w = data;
