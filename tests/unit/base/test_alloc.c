@@ -12,6 +12,7 @@
 
 #include <cmocka.h>
 
+/* The capacity starts at 4, and so takes nine steps to 1024. */
 static void appending_keeps_the_elements_and_doubles_the_capacity(void **state)
 {
 	uint64_t *items = NULL;

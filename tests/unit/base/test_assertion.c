@@ -16,6 +16,7 @@
 
 #include <cmocka.h>
 
+/* `two` is an argument so that the compiler can't decide the assertions. */
 static _Noreturn void break_an_invariant(int log_fd, int two)
 {
 	signal(SIGABRT, SIG_DFL);
@@ -30,6 +31,7 @@ static _Noreturn void break_an_invariant(int log_fd, int two)
 }
 enum { FAILING_LINE = __LINE__ - 3 };
 
+/* The comparison skips the timestamp at the start of the line. */
 static void failed_assertion_logs_location_node_term_and_index(void **state)
 {
 	char said[512] = "";

@@ -64,6 +64,7 @@ static void a_read_past_the_end_fails_and_stays_failed(void **state)
 	assert_false(reader_done(&r));
 }
 
+/* The limit is the second argument of reader_bytes, and the input begins with a u32 length. */
 static void a_length_over_the_limit_or_over_the_end_fails(void **state)
 {
 	struct reader r = reader_over("\5\0\0\0abcde", 9);
@@ -140,6 +141,7 @@ static void a_writer_grows_and_keeps_its_memory_when_cleared(void **state)
 	assert_int_equal(w.capacity, 0);
 }
 
+/* The buffer of 5 bytes has no space for the NUL. A failure leaves `out` unchanged. */
 static void reader_text_refuses_overlong_text_and_embedded_nul(void **state)
 {
 	(void)state;

@@ -1,4 +1,8 @@
-/* Tests the limit on inbound connections, and what happens when file descriptors run out. */
+/* Tests the limit on inbound connections, and what happens when file descriptors run out.
+ *
+ * conn_limit_enforce closes the connections beyond LIMIT, and returns how many. Its second argument
+ * counts all connections that the port has ever accepted. It scans only if that count has changed,
+ * and at most once per CONN_LIMIT_PAUSE_NS. */
 #include "base/clock.h"
 #include "base/conn_limit.h"
 #include "base/dir_sync.h"
@@ -108,6 +112,7 @@ static void silent_connections_are_closed_first(void **state)
 	close_scene(&s);
 }
 
+/* The other host's three connections stay, although they are the silent ones. */
 static void flooding_host_loses_only_its_own_connections(void **state)
 {
 	struct scene s;
@@ -122,6 +127,7 @@ static void flooding_host_loses_only_its_own_connections(void **state)
 	close_scene(&s);
 }
 
+/* The lowered limit makes each scan visible, by one closed connection. */
 static void only_a_new_connection_causes_a_scan(void **state)
 {
 	struct scene s;
@@ -160,6 +166,7 @@ static unsigned backlog_of(const struct scene *s)
 	return info.tcpi_sacked;
 }
 
+/* nanomsg's own backlog is 100. */
 static void the_backlog_grows_on_this_port_alone(void **state)
 {
 	struct scene s, other;
@@ -199,6 +206,7 @@ struct hog {
 	struct rlimit was;
 };
 
+/* Lowers the limit so that no descriptor is free until h->first is closed. */
 static void exhaust_descriptors(struct hog *h)
 {
 	struct rlimit few;
@@ -218,6 +226,7 @@ static void *give_back(void *arg)
 	return NULL;
 }
 
+/* Another thread frees one after 50 ms. */
 static void directory_sync_waits_for_a_free_file_descriptor(void **state)
 {
 	struct hog h;
@@ -231,6 +240,8 @@ static void directory_sync_waits_for_a_free_file_descriptor(void **state)
 	assert_int_equal(rc, 0);
 }
 
+/* fd_limit_wait returns true if the failed call should be repeated, and counts its pauses in
+ * `waits`. */
 static void fd_limit_wait_waits_only_for_descriptors_or_memory(void **state)
 {
 	unsigned waits = 0;

@@ -11,6 +11,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+/* 0x82f63b78 is the Castagnoli polynomial, with its bits reversed. */
 static uint32_t crc_by_definition(const uint8_t *bytes, size_t size)
 {
 	uint32_t crc = ~0u;

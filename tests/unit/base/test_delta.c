@@ -29,8 +29,8 @@ static int make_blocks(void **state)
 	return 0;
 }
 
-/* `data` is the random block `base` with ten bytes inserted. Without a base, it does not
- * compress. */
+/* `data` is the random block `base` with ten bytes inserted. Without a base, it does not compress.
+ * So the first call fails, with the result 0, because half a block is too little space. */
 static void delta_of_an_insertion_is_small_even_after_a_failed_call(void **state)
 {
 	(void)state;
@@ -41,6 +41,8 @@ static void delta_of_an_insertion_is_small_even_after_a_failed_call(void **state
 	assert_memory_equal(out, new, BLOCK);
 }
 
+/* The output is too small, or the delta is truncated, padded or empty. The failures must not affect
+ * the last call. */
 static void delta_apply_refuses_wrong_sizes_and_a_missing_base(void **state)
 {
 	(void)state;

@@ -54,6 +54,7 @@ static void assert_file(const char *name, mode_t mode, const char *content)
 	close(fd);
 }
 
+/* The umask of 022 applies to the mode. */
 static void create_keeps_an_existing_file(void **state)
 {
 	(void)state;
@@ -62,6 +63,8 @@ static void create_keeps_an_existing_file(void **state)
 	assert_file("file", 0644, "old");
 }
 
+/* Both the temporary name and the target are symlinks to "other". The chdir shows that the names
+ * are relative to `fd`. */
 static void replace_does_not_follow_symlinks(void **state)
 {
 	const int fd = open(".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -78,6 +81,7 @@ static void replace_does_not_follow_symlinks(void **state)
 	close(fd);
 }
 
+/* A limit of 2 bytes for the size of files cuts the write short. */
 static void a_short_write_keeps_the_old_file(void **state)
 {
 	struct rlimit limit;

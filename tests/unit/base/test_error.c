@@ -21,6 +21,7 @@ static void error_fail_replaces_the_message_and_error_append_extends_it(void **s
 	assert_string_equal(why.text, "3 is odd; give another");
 }
 
+/* The blanks leave space for one more character and the NUL. */
 static void overlong_error_message_is_truncated(void **state)
 {
 	struct error why;

@@ -67,6 +67,7 @@ static void equal_hashes_are_found_newest_first_after_each_growth(void **state)
 	free(items);
 }
 
+/* The struct is copied and the original zeroed, so no entry may point back into it. */
 static void a_moved_table_can_remove_and_add_an_entry_again(void **state)
 {
 	struct item item = {0};
@@ -118,6 +119,7 @@ static uint64_t hash_of_high_bits(uint64_t i)
 	return hash_number(i << 52);
 }
 
+/* One set of keys has equal CRCs, and the other differs only in its highest bits. */
 static void keys_that_defeat_simple_hashes_get_short_chains(void **state)
 {
 	(void)state;
@@ -132,6 +134,7 @@ static int write_hashes(void)
 	return write(STDOUT_FILENO, hashes, sizeof(hashes)) != sizeof(hashes);
 }
 
+/* The test runs its own program again, which main() then sends to write_hashes. */
 static void another_process_has_other_hashes(void **state)
 {
 	uint64_t theirs[2];

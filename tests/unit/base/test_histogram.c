@@ -31,6 +31,7 @@ static unsigned bucket_of(int64_t ns)
 	return i;
 }
 
+/* Bucket i has the durations from 2^(i-1) up to 2^i microseconds. */
 static void histogram_buckets_are_powers_of_two_in_microseconds(void **state)
 {
 	(void)state;
@@ -49,6 +50,7 @@ static void last_histogram_bucket_counts_all_longer_durations(void **state)
 	assert_int_equal(bucket_of((int64_t)US << 40), HISTOGRAM_BUCKETS - 1);
 }
 
+/* 123 ms is between 2^16 and 2^17 microseconds. */
 static void histogram_sum_is_exact_and_negative_durations_count_as_zero(void **state)
 {
 	static const int64_t took[] = {1, 999, 1000, 123456789, -5};

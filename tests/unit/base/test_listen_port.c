@@ -1,5 +1,8 @@
 /* Tests where a port listens while its address is missing. tests/system/late_addresses.py has
- * addresses that really arrive. */
+ * addresses that really arrive.
+ *
+ * MISSING is a documentation address that no machine has. A port that demands the cluster's key
+ * `may_widen`: it listens on all addresses until its own appears. */
 #include "base/listen_port.h"
 
 #include <errno.h>
@@ -36,6 +39,8 @@ static void port_without_a_key_waits_for_its_address(void **state)
 	assert_int_equal(o.binds, 0);
 }
 
+/* The three binds are the wildcard, the failure and the retry. The last tick has nothing more to
+ * do. */
 static void failed_rebind_from_wildcard_to_configured_address_is_retried(void **state)
 {
 	struct owner o = {0};

@@ -48,6 +48,8 @@ static const char *logged(const char *key)
 	return strstr(line, "key ");
 }
 
+/* Control characters, including the UTF-8 one \302\233, and invalid UTF-8 become "?". The valid
+ * letter at the start stays. */
 static void a_name_cannot_forge_a_line_or_control_the_terminal(void **state)
 {
 	(void)state;

@@ -1,4 +1,7 @@
-/* Tests the shared secret: its file, the keys derived from it, and what a seal authenticates. */
+/* Tests the shared secret: its file, the keys derived from it, and what a seal authenticates.
+ *
+ * To "seal" is to encrypt and authenticate. Each use of the secret (enum secret_use) has its own
+ * derived key. `ad` is data that is authenticated but not encrypted. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -129,6 +132,7 @@ static void key_file_of_another_user_is_refused(void **state)
 	assert_load_fails(-EACCES, "another user");
 }
 
+/* A final newline counts towards neither limit, unless more bytes follow it. */
 static void missing_short_long_or_irregular_key_file_is_refused(void **state)
 {
 	(void)state;
@@ -154,6 +158,7 @@ static void missing_short_long_or_irregular_key_file_is_refused(void **state)
 	assert_load_fails(-EINVAL, "not a file");
 }
 
+/* Only one newline is dropped. A second one is part of the key. */
 static void a_newline_at_the_end_of_the_file_does_not_count(void **state)
 {
 	(void)state;
@@ -205,6 +210,7 @@ static void seal_opens_only_with_the_same_secret_and_purpose(void **state)
 	secret_free(theirs);
 }
 
+/* The test changes the nonce, the text and the tag, and then the associated data. */
 static void any_changed_bit_breaks_a_seal(void **state)
 {
 	(void)state;
@@ -276,6 +282,8 @@ static void other_content_with_newlines_is_one_key(void **state)
 	}
 }
 
+/* The rotation adds the new key, moves it to the front, and drops the old one. secret_reload
+ * returns the number of keys. */
 static void secret_reload_rotates_keys_and_refuses_an_unrelated_key(void **state)
 {
 	(void)state;

@@ -1,5 +1,11 @@
 /* Tests the linearizability checker: which histories it accepts, which it rejects, and its
- * speed. */
+ * speed.
+ *
+ * Each test records a history of operations on keys, which do not exist at first. wrote, saw,
+ * swapped and moved add a write, a read, a compare-and-swap on KEY_A, and a rename. Values are
+ * unique numbers, and a file that was appended to is a list of them. LIN_REFUSED means that the
+ * file's state made an operation fail, and LIN_UNKNOWN that it may take effect at any later time,
+ * or never. */
 #include "tests/lib/lincheck.h"
 #include "tests/lib/run.h"
 
@@ -64,7 +70,7 @@ static void saw_all(uint64_t key, const uint64_t *ids, uint32_t count, int64_t c
 
 static void saw(uint64_t key, uint64_t value, int64_t called, int64_t returned)
 {
-	saw_all(key, &value, 1, called, returned);
+	saw_all(key, &value, /*count=*/1, called, returned);
 }
 
 static void saw_none(uint64_t key, int64_t called, int64_t returned)
@@ -126,6 +132,7 @@ static void lincheck_accepts_reads_of_the_last_or_a_concurrent_write(void **stat
 	assert_verdict(LIN_GOOD);
 }
 
+/* The report names operations by their number from 0: the read is #3, and it saw the write #1. */
 static void lincheck_rejects_and_reports_a_stale_read(void **state)
 {
 	(void)state;
@@ -169,12 +176,13 @@ static void lincheck_rejects_a_read_of_a_value_never_written(void **state)
 	assert_verdict(LIN_BAD);
 }
 
+/* Both swaps claim to have replaced the value 1. */
 static void lincheck_rejects_a_lost_update(void **state)
 {
 	(void)state;
 	wrote(KEY_A, 1, DURING(0, 1));
-	swapped(1, 2, LIN_OK, DURING(2, 5));
-	swapped(1, 3, LIN_OK, DURING(3, 6));
+	swapped(/*from=*/1, /*to=*/2, LIN_OK, DURING(2, 5));
+	swapped(/*from=*/1, /*to=*/3, LIN_OK, DURING(3, 6));
 	assert_verdict(LIN_BAD);
 }
 
@@ -182,8 +190,8 @@ static void lincheck_accepts_one_of_two_racing_swaps_failing(void **state)
 {
 	(void)state;
 	wrote(KEY_A, 1, DURING(0, 1));
-	swapped(1, 2, LIN_OK, DURING(2, 5));
-	swapped(1, 3, LIN_REFUSED, DURING(3, 6));
+	swapped(/*from=*/1, /*to=*/2, LIN_OK, DURING(2, 5));
+	swapped(/*from=*/1, /*to=*/3, LIN_REFUSED, DURING(3, 6));
 	saw(KEY_A, 2, DURING(7, 8));
 	assert_verdict(LIN_GOOD);
 }
@@ -192,25 +200,25 @@ static void lincheck_rejects_a_swap_that_fails_without_cause(void **state)
 {
 	(void)state;
 	wrote(KEY_A, 1, DURING(0, 1));
-	swapped(1, 2, LIN_REFUSED, DURING(2, 3));
+	swapped(/*from=*/1, /*to=*/2, LIN_REFUSED, DURING(2, 3));
 	assert_verdict(LIN_BAD);
 }
 
 static void lincheck_rejects_two_successful_creates(void **state)
 {
 	(void)state;
-	add(LIN_CREATE, LIN_OK, KEY_A, 1, DURING(0, 5));
-	add(LIN_CREATE, LIN_OK, KEY_A, 2, DURING(0, 5));
+	add(LIN_CREATE, LIN_OK, KEY_A, /*value=*/1, DURING(0, 5));
+	add(LIN_CREATE, LIN_OK, KEY_A, /*value=*/2, DURING(0, 5));
 	assert_verdict(LIN_BAD);
 }
 
 static void lincheck_accepts_one_of_two_racing_creates_failing(void **state)
 {
 	(void)state;
-	add(LIN_CREATE, LIN_REFUSED, KEY_A, 2, DURING(0, 5));
-	add(LIN_CREATE, LIN_OK, KEY_A, 1, DURING(0, 5));
-	add(LIN_DELETE, LIN_OK, KEY_A, 0, DURING(6, 7));
-	add(LIN_CREATE, LIN_OK, KEY_A, 3, DURING(8, 9));
+	add(LIN_CREATE, LIN_REFUSED, KEY_A, /*value=*/2, DURING(0, 5));
+	add(LIN_CREATE, LIN_OK, KEY_A, /*value=*/1, DURING(0, 5));
+	add(LIN_DELETE, LIN_OK, KEY_A, /*value=*/0, DURING(6, 7));
+	add(LIN_CREATE, LIN_OK, KEY_A, /*value=*/3, DURING(8, 9));
 	saw(KEY_A, 3, DURING(10, 11));
 	assert_verdict(LIN_GOOD);
 }
@@ -218,8 +226,8 @@ static void lincheck_accepts_one_of_two_racing_creates_failing(void **state)
 static void lincheck_rejects_a_refused_create_of_an_absent_key(void **state)
 {
 	(void)state;
-	add(LIN_CREATE, LIN_REFUSED, KEY_A, 1, DURING(0, 1));
-	add(LIN_CREATE, LIN_OK, KEY_A, 2, DURING(2, 3));
+	add(LIN_CREATE, LIN_REFUSED, KEY_A, /*value=*/1, DURING(0, 1));
+	add(LIN_CREATE, LIN_OK, KEY_A, /*value=*/2, DURING(2, 3));
 	assert_verdict(LIN_BAD);
 }
 
@@ -227,7 +235,7 @@ static void write_with_unknown_outcome_may_take_effect_late(void **state)
 {
 	(void)state;
 	wrote(KEY_A, 1, DURING(0, 1));
-	add(LIN_WRITE, LIN_UNKNOWN, KEY_A, 2, CALLED_AT(2));
+	add(LIN_WRITE, LIN_UNKNOWN, KEY_A, /*value=*/2, CALLED_AT(2));
 	saw(KEY_A, 1, DURING(100, 101));
 	wrote(KEY_A, 3, DURING(102, 103));
 	saw(KEY_A, 3, DURING(104, 105));
@@ -239,7 +247,7 @@ static void write_with_unknown_outcome_cannot_vanish_once_read(void **state)
 {
 	(void)state;
 	wrote(KEY_A, 1, DURING(0, 1));
-	add(LIN_WRITE, LIN_UNKNOWN, KEY_A, 2, CALLED_AT(2));
+	add(LIN_WRITE, LIN_UNKNOWN, KEY_A, /*value=*/2, CALLED_AT(2));
 	saw(KEY_A, 2, DURING(100, 101));
 	saw(KEY_A, 1, DURING(102, 103));
 	assert_verdict(LIN_BAD);
@@ -249,15 +257,16 @@ static void write_with_unknown_outcome_cannot_precede_its_call(void **state)
 {
 	(void)state;
 	saw(KEY_A, 2, DURING(0, 1));
-	add(LIN_WRITE, LIN_UNKNOWN, KEY_A, 2, CALLED_AT(2));
+	add(LIN_WRITE, LIN_UNKNOWN, KEY_A, /*value=*/2, CALLED_AT(2));
 	assert_verdict(LIN_BAD);
 }
 
+/* The second read of an absent key would need the delete again. */
 static void delete_with_unknown_outcome_takes_effect_at_most_once(void **state)
 {
 	(void)state;
 	wrote(KEY_A, 1, DURING(0, 1));
-	add(LIN_DELETE, LIN_UNKNOWN, KEY_A, 0, CALLED_AT(2));
+	add(LIN_DELETE, LIN_UNKNOWN, KEY_A, /*value=*/0, CALLED_AT(2));
 	saw(KEY_A, 1, DURING(3, 4));
 	saw_none(KEY_A, DURING(5, 6));
 	wrote(KEY_A, 2, DURING(7, 8));
@@ -266,22 +275,23 @@ static void delete_with_unknown_outcome_takes_effect_at_most_once(void **state)
 	assert_verdict(LIN_BAD);
 }
 
+/* The one write can't also explain the second delete, which needs the file to exist once more. */
 static void write_with_unknown_outcome_can_explain_a_refused_create(void **state)
 {
 	(void)state;
-	add(LIN_WRITE, LIN_UNKNOWN, KEY_A, 1, CALLED_AT(0));
-	add(LIN_CREATE, LIN_REFUSED, KEY_A, 2, DURING(1, 2));
-	add(LIN_DELETE, LIN_OK, KEY_A, 0, DURING(3, 4));
+	add(LIN_WRITE, LIN_UNKNOWN, KEY_A, /*value=*/1, CALLED_AT(0));
+	add(LIN_CREATE, LIN_REFUSED, KEY_A, /*value=*/2, DURING(1, 2));
+	add(LIN_DELETE, LIN_OK, KEY_A, /*value=*/0, DURING(3, 4));
 	saw_none(KEY_A, DURING(5, 6));
 	assert_verdict(LIN_GOOD);
-	add(LIN_DELETE, LIN_OK, KEY_A, 0, DURING(7, 8));
+	add(LIN_DELETE, LIN_OK, KEY_A, /*value=*/0, DURING(7, 8));
 	assert_verdict(LIN_BAD);
 }
 
 static void lincheck_rejects_a_read_of_a_failed_write(void **state)
 {
 	(void)state;
-	add(LIN_WRITE, LIN_FAILED, KEY_A, 1, DURING(0, 1));
+	add(LIN_WRITE, LIN_FAILED, KEY_A, /*value=*/1, DURING(0, 1));
 	saw_none(KEY_A, DURING(2, 3));
 	assert_verdict(LIN_GOOD);
 	saw(KEY_A, 1, DURING(4, 5));
@@ -292,12 +302,12 @@ static void lincheck_rejects_appends_read_in_two_orders(void **state)
 {
 	(void)state;
 	static const uint64_t both[] = {2, 1}, other[] = {1, 2};
-	add(LIN_APPEND, LIN_OK, KEY_A, 1, DURING(0, 10));
-	add(LIN_APPEND, LIN_OK, KEY_A, 2, DURING(0, 10));
-	saw_all(KEY_A, both, 1, DURING(5, 6));
-	saw_all(KEY_A, both, 2, DURING(11, 12));
+	add(LIN_APPEND, LIN_OK, KEY_A, /*value=*/1, DURING(0, 10));
+	add(LIN_APPEND, LIN_OK, KEY_A, /*value=*/2, DURING(0, 10));
+	saw_all(KEY_A, both, /*count=*/1, DURING(5, 6));
+	saw_all(KEY_A, both, /*count=*/2, DURING(11, 12));
 	assert_verdict(LIN_GOOD);
-	saw_all(KEY_A, other, 2, DURING(13, 14));
+	saw_all(KEY_A, other, /*count=*/2, DURING(13, 14));
 	assert_verdict(LIN_BAD);
 }
 
@@ -305,10 +315,10 @@ static void lincheck_rejects_a_duplicated_append(void **state)
 {
 	(void)state;
 	static const uint64_t twice[] = {1, 1};
-	add(LIN_APPEND, LIN_UNKNOWN, KEY_A, 1, CALLED_AT(0));
-	saw_all(KEY_A, twice, 1, DURING(1, 2));
+	add(LIN_APPEND, LIN_UNKNOWN, KEY_A, /*value=*/1, CALLED_AT(0));
+	saw_all(KEY_A, twice, /*count=*/1, DURING(1, 2));
 	assert_verdict(LIN_GOOD);
-	saw_all(KEY_A, twice, 2, DURING(3, 4));
+	saw_all(KEY_A, twice, /*count=*/2, DURING(3, 4));
 	assert_verdict(LIN_BAD);
 }
 
@@ -316,13 +326,14 @@ static void lincheck_rejects_a_lost_append(void **state)
 {
 	(void)state;
 	static const uint64_t seen[] = {1, 3};
-	add(LIN_APPEND, LIN_OK, KEY_A, 1, DURING(0, 1));
-	add(LIN_APPEND, LIN_OK, KEY_A, 2, DURING(2, 3));
-	add(LIN_APPEND, LIN_OK, KEY_A, 3, DURING(4, 5));
-	saw_all(KEY_A, seen, 2, DURING(6, 7));
+	add(LIN_APPEND, LIN_OK, KEY_A, /*value=*/1, DURING(0, 1));
+	add(LIN_APPEND, LIN_OK, KEY_A, /*value=*/2, DURING(2, 3));
+	add(LIN_APPEND, LIN_OK, KEY_A, /*value=*/3, DURING(4, 5));
+	saw_all(KEY_A, seen, /*count=*/2, DURING(6, 7));
 	assert_verdict(LIN_BAD);
 }
 
+/* Keys that a rename joins are checked as one group. */
 static void lincheck_accepts_an_atomic_rename(void **state)
 {
 	(void)state;
@@ -381,11 +392,12 @@ static void lincheck_checks_each_key_independently(void **state)
 	assert_int_equal(result.key, 33);
 }
 
+/* Writing the value 0 makes the file empty. */
 static void an_empty_file_is_not_an_absent_one(void **state)
 {
 	(void)state;
 	wrote(KEY_A, 0, DURING(0, 1));
-	saw_all(KEY_A, NULL, 0, DURING(2, 3));
+	saw_all(KEY_A, NULL, /*count=*/0, DURING(2, 3));
 	assert_verdict(LIN_GOOD);
 	saw_none(KEY_A, DURING(4, 5));
 	assert_verdict(LIN_BAD);

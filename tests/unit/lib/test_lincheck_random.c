@@ -56,6 +56,8 @@ static enum lin_kind draw_kind(const struct shape *s)
 	return kinds[below(s->renames ? 10 : 9)];
 }
 
+/* Draws operation `i`, which starts after its client's previous one. One with an unknown outcome
+ * takes effect late or never. */
 static void draw(const struct shape *s, uint32_t i, int64_t *client_time)
 {
 	uint32_t client = (uint32_t)below(s->clients);
@@ -101,6 +103,7 @@ static void run_one(struct object *o, struct made *m)
 		m->op.outcome = LIN_REFUSED;
 }
 
+/* Fills `made` with a valid history, by running the operations in the order of their effects. */
 static void make_history(const struct shape *s)
 {
 	static struct object o;
@@ -208,6 +211,7 @@ static void lincheck_agrees_with_brute_force_on_small_histories(void **state)
 	assert_true(good > 1000 && bad > 1000);
 }
 
+/* A corruption may happen to leave the history valid, so 90 % suffice. */
 static void lincheck_rejects_most_corrupted_histories(void **state)
 {
 	(void)state;

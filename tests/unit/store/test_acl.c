@@ -1,5 +1,12 @@
 /* Tests the rules of access control lists with tables of cases. An ACL is written as a list of
- * entries: u:: is the owner, and u:7: is user 7. The other entries are g::, g:7:, m:: and o::. */
+ * entries: u:: is the owner, and u:7: is user 7. The other entries are g::, g:7:, m:: and o::.
+ *
+ * The digit after each entry is its permissions, as in a mode. "m::" is the mask, which limits the
+ * named entries and the group, and is shown as the group bits of the mode.
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it. APPLY
+ * applies a command with these fields as the user w->uid, at first root, and returns its error.
+ * put_file also creates missing directories. last_outcome has the result of the last command. */
 #include "store/machine/command/acl.h"
 #include "tests/unit/fixtures/apply_store.h"
 
@@ -20,7 +27,7 @@ static uint16_t tag_of(char kind, bool named)
 static void encode(const char *acl, struct writer *w)
 {
 	writer_clear(w);
-	writer_u32(w, 2);
+	writer_u32(w, 2); /* The version of the format. */
 	while (*acl) {
 		char kind = *acl;
 		bool named = acl[2] != ':';
@@ -74,6 +81,8 @@ static struct span bytes_of(const struct writer *w)
 	return (struct span){w->data, w->size};
 }
 
+/* An ACL with only the three basic entries fits into the mode, so none is stored (`kept` is NULL).
+ * The set-user-ID bit stays. */
 static void an_access_acl_sets_the_mode(void **state)
 {
 	static const struct {
@@ -96,9 +105,9 @@ static void an_access_acl_sets_the_mode(void **state)
 		uint32_t mode = S_IFREG | 04321;
 		encode(cases[i].acl, &acl);
 		writer_clear(&out);
-		assert_int_equal(
-			acl_set((struct span){0}, text(ACL_ACCESS), bytes_of(&acl), &mode, &out),
-			0);
+		assert_int_equal(acl_set(/*xattrs=*/(struct span){0}, text(ACL_ACCESS),
+					 bytes_of(&acl), &mode, &out),
+				 0);
 		assert_int_equal(mode, S_IFREG | 04000 | cases[i].mode);
 		assert_acl(bytes_of(&out), ACL_ACCESS, cases[i].kept);
 	}
@@ -106,6 +115,8 @@ static void an_access_acl_sets_the_mode(void **state)
 	writer_free(&out);
 }
 
+/* The cases lack or repeat an entry, have entries out of order, name a user or group without a
+ * mask, or have a bad number. */
 static void an_acl_that_is_not_valid_is_refused(void **state)
 {
 	static const char *const cases[] = {
@@ -135,25 +146,28 @@ static void an_acl_that_is_not_valid_is_refused(void **state)
 	(void)state;
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
 		encode(cases[i], &acl);
-		if (acl_set((struct span){0}, text(ACL_ACCESS), bytes_of(&acl), &mode, &out) !=
-		    -EINVAL)
+		if (acl_set(/*xattrs=*/(struct span){0}, text(ACL_ACCESS), bytes_of(&acl), &mode,
+			    &out) != -EINVAL)
 			fail_msg("\"%s\" was taken", cases[i]);
-		assert_int_equal(
-			acl_set((struct span){0}, text(ACL_DEFAULT), bytes_of(&acl), &mode, &out),
-			-EINVAL);
+		assert_int_equal(acl_set(/*xattrs=*/(struct span){0}, text(ACL_DEFAULT),
+					 bytes_of(&acl), &mode, &out),
+				 -EINVAL);
 	}
 	encode("u::6 g::4 o::0", &acl);
 	for (size_t size = 0; size < acl.size; size++)
-		assert_int_equal(acl_set((struct span){0}, text(ACL_ACCESS),
+		assert_int_equal(acl_set(/*xattrs=*/(struct span){0}, text(ACL_ACCESS),
 					 (struct span){acl.data, size}, &mode, &out),
 				 -EINVAL);
+	/* Only version 2 of the format exists. */
 	acl.data[0] = 3;
-	assert_int_equal(acl_set((struct span){0}, text(ACL_ACCESS), bytes_of(&acl), &mode, &out),
-			 -EINVAL);
+	assert_int_equal(
+		acl_set(/*xattrs=*/(struct span){0}, text(ACL_ACCESS), bytes_of(&acl), &mode, &out),
+		-EINVAL);
 	acl.data[0] = 2;
 	acl.data[5] = 1; /* This tag does not exist. */
-	assert_int_equal(acl_set((struct span){0}, text(ACL_ACCESS), bytes_of(&acl), &mode, &out),
-			 -EINVAL);
+	assert_int_equal(
+		acl_set(/*xattrs=*/(struct span){0}, text(ACL_ACCESS), bytes_of(&acl), &mode, &out),
+		-EINVAL);
 	assert_int_equal(mode, S_IFDIR | 0750);
 	assert_int_equal(out.size, 0);
 	writer_free(&acl);
@@ -177,9 +191,9 @@ static void acl_set_accepts_507_named_entries_but_not_508(void **state)
 			writer_u16(&acl, 4);
 			writer_u32(&acl, i);
 		}
-		assert_int_equal(
-			acl_set((struct span){0}, text(ACL_ACCESS), bytes_of(&acl), &mode, &out),
-			names == 507 ? 0 : -ENOSPC);
+		assert_int_equal(acl_set(/*xattrs=*/(struct span){0}, text(ACL_ACCESS),
+					 bytes_of(&acl), &mode, &out),
+				 names == 507 ? 0 : -ENOSPC);
 	}
 	writer_free(&acl);
 	writer_free(&out);
@@ -204,14 +218,16 @@ static void default_acl_needs_a_directory_and_symlinks_have_no_acl(void **state)
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
 		struct writer out = {0};
 		uint32_t mode = cases[i].type | 0777;
-		assert_int_equal(
-			acl_set((struct span){0}, text(cases[i].name), bytes_of(&acl), &mode, &out),
-			cases[i].error);
+		assert_int_equal(acl_set(/*xattrs=*/(struct span){0}, text(cases[i].name),
+					 bytes_of(&acl), &mode, &out),
+				 cases[i].error);
 		writer_free(&out);
 	}
 	writer_free(&acl);
 }
 
+/* The group bits go to the mask entry. Other xattrs stay, and a default ACL alone needs no
+ * update. */
 static void chmod_updates_the_access_acl(void **state)
 {
 	static const struct {
@@ -246,6 +262,8 @@ static void chmod_updates_the_access_acl(void **state)
 	writer_free(&out);
 }
 
+/* `asked` and `made` are modes, and `access` is the new file's ACL. The directory's own access ACL
+ * is never inherited. */
 static void new_file_inherits_the_default_acl_or_else_uses_the_umask(void **state)
 {
 	static const struct {
@@ -306,6 +324,7 @@ static int set_acl(struct world *w, const char *key, const char *name, const cha
 	return error;
 }
 
+/* `access` is the expected access ACL, or NULL for none. */
 static void assert_mode_and_acl(struct world *w, const char *key, uint32_t mode, const char *access)
 {
 	struct record r = {0};
@@ -333,6 +352,7 @@ static void mode_and_acl_stay_in_sync_on_all_hard_links(void **state)
 	assert_content(w, "f", "content");
 }
 
+/* Removing an ACL that does exist leaves the mode as that ACL has set it. */
 static void removing_a_missing_acl_succeeds_without_a_revision(void **state)
 {
 	struct world *w = *state;
@@ -362,6 +382,8 @@ static void setting_an_acl_from_outside_the_group_clears_setgid(void **state)
 	assert_mode_and_acl(w, "d", 0770, "u::7 g::7 m::7 o::0");
 }
 
+/* The umask is ignored below "d", which has a default ACL, but applies to "plain". A symlink never
+ * gets an ACL. */
 static void every_create_command_applies_the_default_acl(void **state)
 {
 	static const char *const all = "u::7 u:7:7 g::5 m::7 o::0";
@@ -393,7 +415,8 @@ static void every_create_command_applies_the_default_acl(void **state)
 	assert_mode_and_acl(w, "plain/dir/put", 0644, NULL);
 }
 
-/* The user `uid` is in groups 70 and 71. The file belongs to user 1 and to the group `gid`. */
+/* The user `uid` is in groups 70 and 71. The file belongs to user 1 and to the group `gid`. `may`
+ * has the expected permissions: 4 to read, 2 to write and 1 to execute. */
 static void acl_permits_follows_the_kernels_rules(void **state)
 {
 	static const struct {
@@ -428,13 +451,13 @@ static void acl_permits_follows_the_kernels_rules(void **state)
 		}
 		for (unsigned want = 1; want <= 4; want *= 2)
 			assert_int_equal(acl_permits(&u, &g, want), (rules[i].may & want) != 0);
-		assert_true(acl_permits(&u, &g, 0));
+		assert_true(acl_permits(&u, &g, /*want=*/0));
 	}
 	/* A single entry must grant all requested permissions. */
 	encode(rules[7].acl, &w);
 	const struct acl_guard g = {.uid = 1, .gid = 70, .mode = 0657, .acl = {w.data, w.size}};
 	assert_false(acl_permits(&(struct acl_user){.uid = 7, .groups = groups, .groups_count = 2},
-				 &g, 5));
+				 &g, /*want=*/5));
 	writer_free(&w);
 }
 

@@ -1,4 +1,10 @@
-/* Tests that the applier answers a caller only with the result of the caller's own command. */
+/* Tests that the applier answers a caller only with the result of the caller's own command.
+ *
+ * A command's id has the boot epoch of its node (a count of boots, then 32 random bits) and a
+ * sequence number. From entries with this node's id, the applier also detects that the node was
+ * rolled back: GUARD_REPEATED means its data directory, and GUARD_REWOUND its memory.
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it. */
 #include "store/node/server/applier.h"
 #include "tests/unit/fixtures/apply_store.h"
 
@@ -9,8 +15,8 @@ enum { CALLERS_SEQUENCE = 1, UNISSUED_SEQUENCE = 2 };
 #define CLOCK_NS 1000
 #define UNANSWERED 1
 
-static enum rollback_guard_verdict verdict;
-static int answer;
+static enum rollback_guard_verdict verdict; /* The rollback that the applier has reported. */
+static int answer;                          /* The error that the caller got, or UNANSWERED. */
 static bool withdraws; /* The caller's command has expired before the entry is applied. */
 
 static void on_went_back(void *ctx, enum rollback_guard_verdict found)
@@ -58,14 +64,14 @@ static void apply_while_caller_waits(struct world *w, uint64_t epoch, uint64_t s
 			    .clock_ns = CLOCK_NS};
 	struct store_op op = {.done = on_done};
 	struct writer entry = {0};
-	struct inflight *p = inflight_new(ORIGIN, EPOCH, SECOND, NULL);
+	struct inflight *p = inflight_new(ORIGIN, EPOCH, SECOND, /*numbered=*/NULL);
 	verdict = GUARD_OK;
 	answer = UNANSWERED;
 	command_encode(&op.bytes, &c);
-	inflight_add_write(p, &op, 0);
+	inflight_add_write(p, &op, /*now_ns=*/0);
 	if (withdraws) {
 		op.deadline_ns = INT64_MAX;
-		inflight_expire(p, &op, 0);
+		inflight_expire(p, &op, /*began_ns=*/0);
 		inflight_send(p, 2 * SECOND, on_send, NULL);
 		assert_true(op.withdrawn);
 		withdraws = false;
@@ -77,7 +83,7 @@ static void apply_while_caller_waits(struct world *w, uint64_t epoch, uint64_t s
 	struct applier *a = applier_start(w->m, w->a, p, ORIGIN, EPOCH, &events);
 	applier_add(
 		a, &(struct raft_entry){1, 1, RAFT_ENTRY_COMMAND, (uint32_t)entry.size, entry.data},
-		1);
+		/*count=*/1);
 	applier_stop(a);
 	inflight_finish(inflight_take_all(p, UNANSWERED));
 	inflight_free(p);
@@ -91,6 +97,8 @@ static void caller_gets_the_result_of_its_own_command(void **state)
 	assert_int_equal(verdict, GUARD_OK);
 }
 
+/* A node withdraws an expired command by sending a no-op with the same id. The log may still have
+ * the command itself, and the caller then gets its result. */
 static void command_applied_before_its_withdrawal_is_not_a_rollback(void **state)
 {
 	withdraws = true;
@@ -136,6 +144,8 @@ static void on_stopped(void *ctx, int error)
 	*(int *)ctx = error;
 }
 
+/* The snapshot has a later log index (10), but lacks the revision of the put. The store must keep
+ * its content, and must not apply entry 11. */
 static void snapshot_with_an_older_revision_stops_the_applier(void **state)
 {
 	static struct histogram durations;
@@ -153,10 +163,11 @@ static void snapshot_with_an_older_revision_stops_the_applier(void **state)
 	mvcc_end(snapshot.m, /*time_ns=*/0);
 	assert_int_equal(mvcc_flush(snapshot.m), 0);
 
-	struct inflight *p = inflight_new(ORIGIN, EPOCH, SECOND, NULL);
+	struct inflight *p = inflight_new(ORIGIN, EPOCH, SECOND, /*numbered=*/NULL);
 	struct applier *a = applier_start(w->m, w->a, p, ORIGIN, EPOCH, &events);
 	applier_replace(a, snapshot.m);
-	applier_add(a, &(struct raft_entry){.term = 1, .index = 11, .type = RAFT_ENTRY_NOOP}, 1);
+	applier_add(a, &(struct raft_entry){.term = 1, .index = 11, .type = RAFT_ENTRY_NOOP},
+		    /*count=*/1);
 	applier_stop(a);
 	inflight_free(p);
 	assert_int_equal(error, -EBADMSG);

@@ -1,5 +1,12 @@
 /* Tests what apply guarantees for every command: it runs once, and has the same result on every
- * node and across restarts. */
+ * node and across restarts.
+ *
+ * A command's id is its node (origin), the boot of that node (epoch), and a sequence number.
+ * `low_water` says that the node has finished all commands with lower numbers.
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it. APPLY
+ * applies a command with these fields as the user w->uid, at first root, and returns its error.
+ * last_outcome has the result of the last command. restart_store closes and reopens the store. */
 #include "tests/unit/fixtures/apply_store.h"
 #include "tests/lib/shorthand.h"
 
@@ -30,6 +37,8 @@ static bool try_append(struct world *w, uint64_t origin, uint64_t epoch, uint64_
 	return w->last_outcome.fresh;
 }
 
+/* The duplicate still advances the applied index. The same number from another node is no
+ * duplicate. */
 static void duplicate_command_is_applied_once(void **state)
 {
 	struct world *w = *state;
@@ -40,6 +49,7 @@ static void duplicate_command_is_applied_once(void **state)
 	assert_content(w, "log", "xx");
 }
 
+/* Only the odd numbers are used before the restart, so only the even ones are new after it. */
 static void duplicates_are_detected_after_a_restart(void **state)
 {
 	struct world *w = *state;
@@ -67,6 +77,7 @@ static void a_command_of_an_older_boot_is_not_applied(void **state)
 	assert_content(w, "log", "xx");
 }
 
+/* The duplicate would succeed, because the directory exists by then. */
 static void failed_command_is_not_retried_by_its_duplicate(void **state)
 {
 	struct world *w = *state;
@@ -124,6 +135,8 @@ static int corrupt_pages_with(struct world *w, char mark)
 	return spoiled;
 }
 
+/* The file is large enough to be stored in blocks. After the failed write, even a command that
+ * reads no block is refused, because skipping an entry would make this node diverge. */
 static void corrupt_block_stops_apply_at_the_command_that_reads_it(void **state)
 {
 	struct world *w = *state;
@@ -164,6 +177,7 @@ static uint32_t random_below(struct rng *d, uint32_t sides)
 	return (d->random >> 8) % sides;
 }
 
+/* Returns a random path of one to three one-letter names, in `buffer`. */
 static struct span some_key(struct rng *d, char *buffer)
 {
 	int size = 0;
@@ -300,7 +314,8 @@ static struct writer dump_of(struct world *w)
 		assert_int_equal(mvcc_get(w->m, text(""), revision, &root), 0);
 		dump_record(&d, &root);
 		record_done(&root);
-		assert_int_equal(mvcc_range(w->m, text(""), text(""), revision, 0, dump_record, &d),
+		assert_int_equal(mvcc_range(w->m, text(""), text(""), revision, /*limit=*/0,
+					    dump_record, &d),
 				 0);
 	}
 	memset(writer_reserve(&sum, 64), 0, 64);
@@ -389,10 +404,13 @@ static void assert_tree_consistent(struct world *w)
 	assert_int_equal(mvcc_get(w->m, text(""), LATEST_REVISION, &root), 0);
 	check_record(w, &root);
 	record_done(&root);
-	assert_int_equal(mvcc_range(w->m, text(""), text(""), LATEST_REVISION, 0, check_record, w),
-			 0);
+	assert_int_equal(
+		mvcc_range(w->m, text(""), text(""), LATEST_REVISION, /*limit=*/0, check_record, w),
+		0);
 }
 
+/* Two stores get the same commands, and one of them is restarted now and then. At least an eighth
+ * of the commands must succeed, or the comparison would prove little. */
 static void random_commands_are_deterministic_across_restarts(void **state)
 {
 	enum { COMMANDS = 1500 };
@@ -431,6 +449,7 @@ static void random_commands_are_deterministic_across_restarts(void **state)
 
 /* --- time --- */
 
+/* Puts a key with a command that is dated `time_ns`. Returns the time that the revision gets. */
 static int64_t put_at(struct world *w, int64_t time_ns)
 {
 	assert_int_equal(APPLY(w, .type = COMMAND_PUT, .key = text("k"), .value = text("v"),
@@ -443,18 +462,18 @@ static void revision_times_increase_even_if_clocks_go_back(void **state)
 {
 	struct world *w = *state;
 	uint64_t first = mvcc_revision(w->m) + 1, rev;
-	assert_int_equal(put_at(w, 1000 * SECOND), 1000 * SECOND);
+	assert_int_equal(put_at(w, /*time_ns=*/1000 * SECOND), 1000 * SECOND);
 	/* A new leader's clock is behind, and then a clock briefly jumps ahead. A failed command
 	 * does not advance the time. */
-	assert_int_equal(put_at(w, 10 * SECOND), 1000 * SECOND + 1);
-	assert_int_equal(put_at(w, 1000 * SECOND), 1000 * SECOND + 2);
-	assert_int_equal(put_at(w, 5000 * SECOND), 5000 * SECOND);
+	assert_int_equal(put_at(w, /*time_ns=*/10 * SECOND), 1000 * SECOND + 1);
+	assert_int_equal(put_at(w, /*time_ns=*/1000 * SECOND), 1000 * SECOND + 2);
+	assert_int_equal(put_at(w, /*time_ns=*/5000 * SECOND), 5000 * SECOND);
 	assert_int_equal(
 		APPLY(w, .type = COMMAND_RMDIR, .key = text("k"), .time_ns = 9000 * SECOND),
 		-ENOTDIR);
-	assert_int_equal(put_at(w, 1001 * SECOND), 5000 * SECOND + 1);
+	assert_int_equal(put_at(w, /*time_ns=*/1001 * SECOND), 5000 * SECOND + 1);
 	restart_store(w);
-	assert_int_equal(put_at(w, 1002 * SECOND), 5000 * SECOND + 2);
+	assert_int_equal(put_at(w, /*time_ns=*/1002 * SECOND), 5000 * SECOND + 2);
 	/* Each revision is found by its own timestamp. */
 	const int64_t times[] = {1000 * SECOND, 1000 * SECOND + 1, 1000 * SECOND + 2,
 				 5000 * SECOND, 5000 * SECOND + 1, 5000 * SECOND + 2};
@@ -505,6 +524,8 @@ static void fast_clock_affects_only_the_times_of_files_it_writes(void **state)
 	assert_int_equal(record_of(w, "b").mtime_ns, 1005 * SECOND);
 }
 
+/* If the mtime stood still, tools that compare times would miss the change. So it advances by one
+ * nanosecond. */
 static void write_advances_mtime_even_if_the_clock_is_slightly_behind(void **state)
 {
 	struct world *w = *state;

@@ -1,4 +1,8 @@
-/* Tests the commands that change attributes: mode, owner, size, times and extended attributes. */
+/* Tests the commands that change attributes: mode, owner, size, times and extended attributes.
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it. APPLY
+ * applies a command with these fields as the user w->uid, at first root, and returns its error.
+ * last_outcome has the result of the last command. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include <stdint.h>
@@ -16,6 +20,7 @@ static int set_size(struct world *w, const char *key, uint64_t size)
 		     .set.size = size);
 }
 
+/* The file type in the requested mode is ignored. */
 static void a_mode_is_set_without_changing_the_type_or_the_content(void **state)
 {
 	struct world *w = *state;
@@ -53,16 +58,17 @@ static void setattr_size_behaves_like_truncate(void **state)
 	make_dir(w, "d");
 	APPLY(w, .type = COMMAND_SYMLINK, .key = text("l"), .key2 = text("f"));
 	struct record before = record_of(w, "f");
-	assert_int_equal(set_size(w, "f", 2), 0);
+	assert_int_equal(set_size(w, "f", /*size=*/2), 0);
 	assert_content(w, "f", "ab");
 	assert_true(record_of(w, "f").mtime_ns > before.mtime_ns);
-	assert_int_equal(set_size(w, "f", 4), 0);
+	assert_int_equal(set_size(w, "f", /*size=*/4), 0);
 	char *bytes = content_at(w, "f", LATEST_REVISION, &size);
 	assert_int_equal(size, 4);
 	assert_memory_equal(bytes, "ab\0\0", 4);
 	free(bytes);
+	/* Setting the same size changes only the times. */
 	before = record_of(w, "f");
-	assert_int_equal(set_size(w, "f", 4), 0);
+	assert_int_equal(set_size(w, "f", /*size=*/4), 0);
 	assert_true(record_of(w, "f").mtime_ns > before.mtime_ns);
 	assert_true(record_of(w, "f").ctime_ns > before.ctime_ns);
 	assert_int_equal(record_of(w, "f").flags, RECORD_ATTRIBUTES);
@@ -74,13 +80,14 @@ static void setattr_size_behaves_like_truncate(void **state)
 	assert_int_equal(APPLY(w, .type = COMMAND_SETATTR, .key = text("f")), 0);
 	assert_true(record_of(w, "f").ctime_ns > before.ctime_ns);
 	assert_int_equal(record_of(w, "f").mtime_ns, before.mtime_ns);
-	assert_int_equal(set_size(w, "d", 0), -EISDIR);
-	assert_int_equal(set_size(w, "l", 0), -EINVAL);
-	assert_int_equal(set_size(w, "none", 0), -ENOENT);
+	assert_int_equal(set_size(w, "d", /*size=*/0), -EISDIR);
+	assert_int_equal(set_size(w, "l", /*size=*/0), -EINVAL);
+	assert_int_equal(set_size(w, "none", /*size=*/0), -ENOENT);
 	assert_int_equal(APPLY(w, .type = COMMAND_SETATTR, .ino = 999, .set.mask = SET_SIZE),
 			 -ESTALE);
 }
 
+/* The sizes exceed one block (32 KiB), so the truncation cuts through the second block. */
 static void truncated_part_of_a_block_reads_as_zeros_after_extension(void **state)
 {
 	struct world *w = *state;
@@ -89,8 +96,8 @@ static void truncated_part_of_a_block_reads_as_zeros_after_extension(void **stat
 	memset(big, 'x', 70000);
 	big[70000] = 0;
 	put_file(w, "f", big);
-	set_size(w, "f", 40000);
-	set_size(w, "f", 70000);
+	set_size(w, "f", /*size=*/40000);
+	set_size(w, "f", /*size=*/70000);
 	memset(big + 40000, 0, 30000);
 	char *bytes = content_at(w, "f", LATEST_REVISION, &size);
 	assert_int_equal(size, 70000);
@@ -99,6 +106,7 @@ static void truncated_part_of_a_block_reads_as_zeros_after_extension(void **stat
 	free(big);
 }
 
+/* "Now" is the command's time_ns. */
 static void setattr_sets_times_to_a_given_value_or_to_now(void **state)
 {
 	struct world *w = *state;
@@ -120,6 +128,8 @@ static void setattr_sets_times_to_a_given_value_or_to_now(void **state)
 	assert_int_equal(f.ctime_ns, 300 * SECOND);
 }
 
+/* As in Linux, this holds even for root. A directory keeps set-group-ID, and so does a file that
+ * its group can't execute. */
 static void a_change_of_owner_clears_the_set_id_bits(void **state)
 {
 	struct world *w = *state;
@@ -153,8 +163,8 @@ static void a_change_of_owner_clears_the_set_id_bits(void **state)
 #define ALL_IDS (SET_UID | SET_GID)
 #define EMPTY_CHOWN 0 /* The mask of chown(-1, -1). */
 
-/* Sets the attributes in `mask` to the values that they have. Returns the number of new
- * revisions. */
+/* Sets the attributes in `mask` to the values that they have. Returns the number of new revisions.
+ * The command is issued in the store format `format`. */
 static uint64_t set_same(struct world *w, const char *key, uint32_t mask, uint32_t format)
 {
 	const struct record before = record_of(w, key);
@@ -170,6 +180,7 @@ static uint64_t set_same(struct world *w, const char *key, uint32_t mask, uint32
 	return mvcc_revision(w->m) - revision;
 }
 
+/* Setting a time still makes a revision, even if the time is the same. */
 static void unchanged_mode_or_owner_makes_no_revision_from_format_10_on(void **state)
 {
 	static const uint32_t masks[] = {SET_MODE, SET_UID,         SET_GID,
@@ -193,6 +204,7 @@ static void unchanged_mode_or_owner_makes_no_revision_from_format_10_on(void **s
 	assert_int_equal(set_same(w, "file", SET_MODE | SET_MTIME, MVCC_FORMAT_10), 1);
 }
 
+/* Clearing the bits is a change, so the chown makes a revision, unlike the chmod before it. */
 static void chown_to_the_same_owner_still_clears_the_set_id_bits(void **state)
 {
 	static const uint32_t masks[] = {SET_UID, SET_GID, EMPTY_CHOWN};
@@ -218,6 +230,7 @@ static int remove_xattr(struct world *w, const char *key, const char *name)
 	return APPLY(w, .type = COMMAND_REMOVEXATTR, .key = text(key), .key2 = text(name));
 }
 
+/* `expected` is NULL if the xattr must not exist. */
 static void assert_xattr(struct world *w, const char *key, const char *name, const char *expected)
 {
 	struct record r = {0};
@@ -231,6 +244,7 @@ static void assert_xattr(struct world *w, const char *key, const char *name, con
 	record_done(&r);
 }
 
+/* Each successful change is a new version of the file, and the xattrs follow a rename. */
 static void user_attributes_are_set_replaced_and_removed(void **state)
 {
 	struct world *w = *state;
@@ -254,6 +268,8 @@ static void user_attributes_are_set_replaced_and_removed(void **state)
 	assert_int_equal(set_xattr(w, "none", "user.a", "1", NO_FLAGS), -ENOENT);
 }
 
+/* A name may have 255 bytes, and all xattrs of a file 64 KiB together. A value that is replaced
+ * does not count twice. */
 static void setxattr_limits_name_length_and_total_size(void **state)
 {
 	struct world *w = *state;

@@ -1,4 +1,7 @@
-/* Tests COMMAND_COMPACT, and how other commands behave when history is gone. */
+/* Tests COMMAND_COMPACT, and how other commands behave when history is gone.
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it.
+ * last_outcome has the result of the last command. restart_store closes and reopens the store. */
 #include "tests/unit/fixtures/apply_store.h"
 
 static int put_value(struct world *w, const char *key, const char *value)
@@ -13,6 +16,7 @@ static int compact(struct world *w, uint64_t revision)
 		w, (struct command){.type = COMMAND_COMPACT, .compact.revision = revision});
 }
 
+/* An empty store has revision 1, so the three puts make the revisions 2 to 4. */
 static void compact_drops_older_revisions_without_creating_one(void **state)
 {
 	struct world *w = *state;
@@ -30,6 +34,8 @@ static void compact_drops_older_revisions_without_creating_one(void **state)
 	record_done(&r);
 }
 
+/* The puts make the revisions 2 and 3. -ENODATA means "already compacted", and -ENOENT "in the
+ * future". */
 static void compact_refuses_compacted_and_future_revisions(void **state)
 {
 	struct world *w = *state;
@@ -57,7 +63,9 @@ static void compact_without_a_revision_is_malformed(void **state)
 	writer_free(&bytes);
 }
 
-/* A write after a compaction of all history builds on the current version of the file. */
+/* A write after a compaction of all history builds on the current version of the file. Each round
+ * changes only the first half of the file, so the blocks at its end stay those of the first
+ * version. */
 static void writes_after_full_compaction_keep_the_files_content(void **state)
 {
 	struct world *w = *state;

@@ -1,4 +1,12 @@
-/* Tests that a user's held save reserves all the space that its publication can need. */
+/* Tests that a user's held save reserves all the space that its publication can need.
+ *
+ * "Publication" is the HOLD_END command that makes the save visible. It must not fail for lack of
+ * space, because the writer's close(2) has already succeeded. A save records the bytes that it may
+ * store (`cost`), and the live data that it may add (`growth`).
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it. APPLY
+ * applies a command with these fields as the user w->uid, at first root, and returns its error.
+ * last_outcome has the result of the last command. restart_store closes and reopens the store. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "store/machine/state/hold.h"
@@ -60,6 +68,7 @@ static struct command save_of(struct world *w, uint64_t number, uint64_t truncat
 				.hold.id.number = number};
 }
 
+/* USER holds a save of d/f that writes "y" at `offset`. */
 static int hold_one_byte_save(struct world *w, uint64_t number, uint64_t truncate_to,
 			      uint64_t offset)
 {
@@ -77,8 +86,8 @@ static uint64_t live_bytes(struct world *w)
 	return stats.live_bytes;
 }
 
-/* Root uses up the budget of the save, and the save's node dies. The save must be published all the
- * same, and take no more than it has reserved. */
+/* Root uses up the quota, and the store restarts. The one held save must be published all the same,
+ * and take no more than it has reserved. Its "y" must then be at `offset` of `key`. */
 static void assert_publishes_within_reserve(struct world *w, const char *key, uint64_t offset)
 {
 	size_t size;
@@ -96,53 +105,58 @@ static void assert_publishes_within_reserve(struct world *w, const char *key, ui
 	free(content);
 }
 
+/* The save makes the file as large as a record can hold, and each hard link has its own record. */
 static void held_save_is_published_after_its_file_gains_hard_links(void **state)
 {
 	struct world *w = *state;
-	put_size(w, "d/f", 1);
+	put_size(w, "d/f", /*size=*/1);
 	assert_int_equal(hold_one_byte_save(w, SAVE_ID, NO_TRUNCATE, MVCC_INLINE_MAX - 1), 0);
 	for (int i = 0; i < 100; i++)
 		assert_int_equal(add_link(w, i % 2 ? USER : 0, i), 0);
 	assert_publishes_within_reserve(w, "d/99", MVCC_INLINE_MAX - 1);
 }
 
+/* The new path has nearly the maximum length, and the record contains the path. */
 static void held_save_is_published_after_a_rename_to_a_long_path(void **state)
 {
 	struct world *w = *state;
 	char key[MVCC_KEY_MAX + 1] = "";
-	put_size(w, "d/f", 1);
+	put_size(w, "d/f", /*size=*/1);
 	assert_int_equal(hold_one_byte_save(w, SAVE_ID, TRUNCATE_TO_ZERO, /*offset=*/0), 0);
 	for (size_t i = 0; i < 4010; i++)
 		key[i] = i % 200 == 199 ? '/' : 'x';
-	put_size(w, key, 1);
+	put_size(w, key, /*size=*/1);
 	assert_int_equal(
 		AS(w, ROOT_UID, .type = COMMAND_RENAME, .key = text("d/f"), .key2 = text(key)), 0);
 	assert_publishes_within_reserve(w, key, /*offset=*/0);
 }
 
+/* The save now has to extend the file to 1 MiB again. */
 static void held_save_is_published_after_its_file_was_emptied(void **state)
 {
 	struct world *w = *state;
 	put_size(w, "d/f", MIB);
 	assert_int_equal(hold_one_byte_save(w, SAVE_ID, NO_TRUNCATE, MIB - 1), 0);
-	put_size(w, "d/f", 0);
+	put_size(w, "d/f", /*size=*/0);
 	assert_publishes_within_reserve(w, "d/f", MIB - 1);
 }
 
+/* The save's truncation keeps bytes that were appended meanwhile, so it has to store them again. */
 static void held_save_is_published_after_another_user_appended(void **state)
 {
 	struct world *w = *state;
-	put_size(w, "d/f", 1);
+	put_size(w, "d/f", /*size=*/1);
 	assert_int_equal(hold_one_byte_save(w, SAVE_ID, TRUNCATE_TO_ZERO, /*offset=*/0), 0);
 	assert_int_equal(append(w, USER + 1, MIB), 0);
 	assert_publishes_within_reserve(w, "d/f", /*offset=*/0);
 	assert_int_equal(record_of(w, "d/f").size, 1 + MIB);
 }
 
+/* A save can arrive in several commands, called parts. The second part here sets only the mtime. */
 static void held_save_keeps_its_reserved_space_after_a_part_without_data(void **state)
 {
 	struct world *w = *state;
-	put_size(w, "d/f", 1);
+	put_size(w, "d/f", /*size=*/1);
 	assert_int_equal(hold_one_byte_save(w, SAVE_ID, TRUNCATE_TO_ZERO, MIB), 0);
 	struct command times = save_of(w, SAVE_ID, TRUNCATE_TO_ZERO);
 	times.hold.parts = 1;
@@ -160,11 +174,12 @@ static uint64_t reserved_bytes(struct world *w)
 	return bytes;
 }
 
+/* Eight parts write the same 128 KiB, and each of them is stored. */
 static void overlapping_parts_of_a_held_save_each_reserve_space(void **state)
 {
 	struct world *w = *state;
 	const struct command_range range = {0, {zeros, MIB / 8}};
-	put_size(w, "d/f", 1);
+	put_size(w, "d/f", /*size=*/1);
 	struct command c = save_of(w, SAVE_ID, TRUNCATE_TO_ZERO);
 	c.write.ranges = &range;
 	c.write.ranges_count = 1;
@@ -179,7 +194,7 @@ static void held_saves_reserve_at_most_a_quarter_of_the_quota(void **state)
 {
 	struct world *w = *state;
 	uint64_t number = 1;
-	put_size(w, "d/f", 1);
+	put_size(w, "d/f", /*size=*/1);
 	while (hold_one_byte_save(w, number, TRUNCATE_TO_ZERO, /*offset=*/0) == 0)
 		number++;
 	assert_int_equal(w->last_outcome.result.error, -EBUSY);
@@ -197,7 +212,7 @@ static void a_member_that_has_lost_the_held_data_stops_applying(void **state)
 {
 	struct world *w = *state;
 	struct writer bytes = {0};
-	put_size(w, "d/f", 1);
+	put_size(w, "d/f", /*size=*/1);
 	assert_int_equal(hold_one_byte_save(w, SAVE_ID, NO_TRUNCATE, /*offset=*/0), 0);
 	const struct hold_entry *save = apply_holds(w->a)->entries[0];
 	mvcc_begin(w->m, ++w->index, /*term=*/1);

@@ -1,16 +1,24 @@
 /* Tests cluster configurations as replicated state: what apply stores of them, and what it forgets
- * about removed members. */
+ * about removed members.
+ *
+ * The metadata value "session/N" is the dedup window of node N: the record of which of its commands
+ * were applied. `origin` is the node that issued a command.
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it.
+ * last_outcome has the result of the last command. restart_store closes and reopens the store. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "raft/raft.h"
 
+/* Applies a configuration whose voters are the first `count` of `voters`. */
 static void set_voters(struct world *w, const uint64_t *voters, uint32_t count)
 {
 	struct raft_members m = {.voters_count = count, .context = "table", .context_size = 5};
 	struct writer bytes = {0};
 	memcpy(m.voters, voters, count * sizeof(*voters));
 	raft_members_encode(&bytes, &m);
-	assert_true(apply_members(w->a, ++w->index, 1, (struct span){bytes.data, bytes.size}));
+	assert_true(
+		apply_members(w->a, ++w->index, /*term=*/1, (struct span){bytes.data, bytes.size}));
 	assert_int_equal(mvcc_applied(w->m), w->index);
 	writer_free(&bytes);
 }
@@ -59,6 +67,8 @@ static void configuration_survives_a_restart(void **state)
 	free(value);
 }
 
+/* Without its window, node 2's duplicates could not be recognized, so all its commands are
+ * ignored. */
 static void removed_member_loses_its_session_and_its_commands_are_ignored(void **state)
 {
 	struct world *w = *state;
@@ -80,7 +90,9 @@ static void removed_member_loses_its_session_and_its_commands_are_ignored(void *
 	assert_true(try_put(w, /*origin=*/1, /*sequence=*/2, "goes on"));
 }
 
-/* Only a node that has installed a snapshot makes this query, about its own operations. */
+/* Only a node that has installed a snapshot makes this query, about its own operations. If the
+ * query created a window for node 7, the removal would delete that window, and the hash would
+ * differ from that of a second store which was never asked. */
 static void apply_has_seen_does_not_change_the_state_hash(void **state)
 {
 	struct world *w = *state;

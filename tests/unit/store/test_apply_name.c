@@ -1,4 +1,8 @@
-/* Tests the commands that create, remove and rename files and directories. */
+/* Tests the commands that create, remove and rename files and directories.
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it. APPLY
+ * applies a command with these fields as the user w->uid, at first root, and returns its error.
+ * put_file also creates missing directories. last_outcome has the result of the last command. */
 #include "tests/unit/fixtures/apply_store.h"
 
 static int run_on_key(struct world *w, uint8_t type, const char *key)
@@ -11,6 +15,7 @@ static int rename_to(struct world *w, const char *from, const char *to)
 	return rename_with_flags(w, from, to, NO_FLAGS);
 }
 
+/* A missing parent gives -ENOENT, and a file in its place -ENOTDIR. */
 static void parent_must_exist_and_be_a_directory(void **state)
 {
 	struct world *w = *state;
@@ -46,6 +51,7 @@ static void creating_an_existing_name_fails_with_eexist(void **state)
 	assert_int_equal(mvcc_revision(w->m), before);
 }
 
+/* RECORD_TOUCH marks a record in which only a directory's times and link count have changed. */
 static void mkdir_sets_attributes_and_updates_the_parent(void **state)
 {
 	struct world *w = *state;
@@ -73,6 +79,7 @@ static void mkdir_sets_attributes_and_updates_the_parent(void **state)
 	assert_int_equal(record_of(w, "").nlink, 2);
 }
 
+/* A chmod of the directory itself does count as a version. */
 static void creating_a_child_changes_directory_mtime_but_not_its_version(void **state)
 {
 	struct world *w = *state;
@@ -91,6 +98,8 @@ static void creating_a_child_changes_directory_mtime_but_not_its_version(void **
 	assert_int_equal(after.version, before.version + 1);
 }
 
+/* User 5 owns the sticky directory "d", and user 6 owns "d/f" and "d/sub". There, user 7 may remove
+ * or replace only "d/mine". "e" is an ordinary directory. */
 static void sticky_directory_lets_only_owners_remove_or_rename(void **state)
 {
 	struct world *w = *state;
@@ -124,6 +133,7 @@ static void sticky_directory_lets_only_owners_remove_or_rename(void **state)
 	assert_int_equal(run_on_key(w, COMMAND_RMDIR, "d/sub"), 0);
 }
 
+/* A subdirectory also inherits the set-group-ID bit, but a file does not. */
 static void children_of_a_setgid_directory_inherit_its_group(void **state)
 {
 	struct world *w = *state;
@@ -138,6 +148,8 @@ static void children_of_a_setgid_directory_inherit_its_group(void **state)
 	assert_int_equal(record_of(w, "d/f").mode & S_ISGID, 0);
 }
 
+/* A command with an earlier or equal time gets the previous time plus 1 ns. The failed rmdir does
+ * not advance the time. */
 static void times_never_run_backwards(void **state)
 {
 	struct world *w = *state;
@@ -166,6 +178,8 @@ static void rmdir_and_unlink_refuse_the_wrong_file_type(void **state)
 	assert_false(key_exists(w, "d"));
 }
 
+/* Only a device keeps its rdev. mknod makes neither directories nor symlinks, and a FIFO has no
+ * content to write. */
 static void symlinks_fifos_and_devices_can_be_created(void **state)
 {
 	struct world *w = *state;
@@ -192,6 +206,7 @@ static void symlinks_fifos_and_devices_can_be_created(void **state)
 	assert_int_equal(write_at(w, "p", NO_FLAGS, /*offset=*/0, "x"), -EINVAL);
 }
 
+/* Versions count per name, so the new name starts at version 1. */
 static void rename_keeps_the_inode_and_replaces_the_target(void **state)
 {
 	struct world *w = *state;
@@ -255,11 +270,14 @@ static void invalid_renames_fail_with_the_posix_errors(void **state)
 	assert_int_equal(rename_with_flags(w, "d/sub", "d", RENAME_EXCHANGE), -EINVAL);
 	assert_int_equal(rename_with_flags(w, "f", "x", RENAME_NOREPLACE | RENAME_EXCHANGE),
 			 -EINVAL);
+	/* The flag 4 is RENAME_WHITEOUT, which is not supported. */
 	assert_int_equal(rename_with_flags(w, "f", "x", 4), -EINVAL);
 	assert_int_equal(rename_to(w, "f", "f"), 0);
 	assert_int_equal(mvcc_revision(w->m), before);
 }
 
+/* The move replaces an empty directory. "from-not" only begins like the moved name. Each of the
+ * three directories that are counted ends with one subdirectory, and so with 3 links. */
 static void a_directory_moves_with_all_below_it_in_one_revision(void **state)
 {
 	struct world *w = *state;
@@ -319,6 +337,7 @@ static void rename_exchange_swaps_whole_subtrees(void **state)
 	key[mvcc_key_of(w->m, other, key)] = 0;
 	assert_string_equal(key, "d/a/both");
 	assert_int_equal(record_of(w, "d").nlink, 3);
+	/* Swapping a directory with a file moves a link from one parent to the other. */
 	assert_int_equal(rename_with_flags(w, "d/a", "e/file", RENAME_EXCHANGE), 0);
 	assert_content(w, "d/a", "file");
 	assert_content(w, "e/file/sub/only-b", "2");
@@ -326,6 +345,7 @@ static void rename_exchange_swaps_whole_subtrees(void **state)
 	assert_int_equal(record_of(w, "e").nlink, 4);
 }
 
+/* The path below "d" has exactly the maximum length, so "dd" is one byte too long. */
 static void a_move_that_would_make_a_key_too_long_is_refused(void **state)
 {
 	struct world *w = *state;
@@ -344,6 +364,8 @@ static void a_move_that_would_make_a_key_too_long_is_refused(void **state)
 	assert_content(w, deep, "x");
 }
 
+/* The count of 4 is two files and two directories. Afterwards the root has two subdirectories, and
+ * so 4 links. */
 static void recursive_delete_removes_the_subtree_but_not_similar_names(void **state)
 {
 	struct world *w = *state;
@@ -373,7 +395,8 @@ static void recursive_delete_removes_the_subtree_but_not_similar_names(void **st
 	assert_content(w, "nginx2/conf", "1");
 }
 
-/* Fills `out` with every command that creates, removes or moves a name in directory `d`. */
+/* Fills `out` with every command that creates, removes or moves a name in directory `d`. `d` is the
+ * inode number by which the commands find the directory. Returns their count. */
 static size_t commands_in_directory(uint64_t d, struct command *out)
 {
 	const struct command all[] = {
@@ -403,6 +426,7 @@ static size_t commands_in_directory(uint64_t d, struct command *out)
 	return sizeof(all) / sizeof(all[0]);
 }
 
+/* Creates the files that commands_in_directory uses, and returns the inode number of "d". */
 static uint64_t fill_directory(struct world *w)
 {
 	put_file(w, "other", "o");
@@ -421,6 +445,7 @@ static void assert_all_commands_stale(struct world *w, uint64_t d)
 	assert_int_equal(mvcc_revision(w->m), before);
 }
 
+/* The directory is first missing, then a file, and then another directory of the same name. */
 static void commands_fail_with_estale_if_their_directory_was_replaced(void **state)
 {
 	struct world *w = *state;
@@ -448,6 +473,7 @@ static void commands_succeed_if_their_directory_inode_matches(void **state)
 	}
 }
 
+/* A new directory takes the name "d", and must stay untouched. */
 static void commands_follow_their_directory_across_a_rename(void **state)
 {
 	struct world *w = *state;

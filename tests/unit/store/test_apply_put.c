@@ -1,4 +1,13 @@
-/* Tests COMMAND_PUT, transactions of many puts, and staged writes. */
+/* Tests COMMAND_PUT, transactions of many puts, and staged writes.
+ *
+ * A staged write sends its data ahead in STAGE commands. Their stage id is the sequence number that
+ * is set aside for the final command, so that command comes last in the log but has the lowest
+ * number. `low_water` says that the node has finished all commands with lower numbers.
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it. APPLY
+ * applies a command with these fields as the user w->uid, at first root, and returns its error.
+ * put_file also creates missing directories. last_outcome has the result of the last command.
+ * restart_store closes and reopens the store. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include <stdint.h>
@@ -16,6 +25,8 @@ static int commit_pairs(struct world *w, struct writer *pairs)
 	return err;
 }
 
+/* The file and its parents make one revision. The new directories belong to the caller, and are
+ * numbered from the top down. */
 static void a_put_makes_the_directories_that_are_missing(void **state)
 {
 	struct world *w = *state;
@@ -36,6 +47,7 @@ static void a_put_makes_the_directories_that_are_missing(void **state)
 	assert_true(record_of(w, "a").ino < record_of(w, "a/b").ino);
 }
 
+/* Each put counts as a version, even if the content is the same. */
 static void a_put_replaces_the_content_and_nothing_else(void **state)
 {
 	struct world *w = *state;
@@ -91,6 +103,8 @@ static void transaction_of_several_puts_makes_one_revision(void **state)
 	writer_free(&pairs);
 }
 
+/* Counts a record. Each record of a revision has its own `sub` number. These would reach 2000 if
+ * each put also stored its directory. */
 static int count_one(void *ctx, const struct record *r)
 {
 	uint64_t *subs = ctx;
@@ -99,6 +113,8 @@ static int count_one(void *ctx, const struct record *r)
 	return 0;
 }
 
+/* The keys go into ten subdirectories, five each of "d" and "e". "d" exists already, and so is only
+ * touched. "e" is new. */
 static void transaction_of_1000_puts_updates_each_directory_once(void **state)
 {
 	struct world *w = *state;
@@ -126,6 +142,7 @@ static void transaction_of_1000_puts_updates_each_directory_once(void **state)
 
 /* --- staged writes --- */
 
+/* Applies a command with this sequence number and low-water mark, and returns its error. */
 static int apply_as(struct world *w, uint64_t sequence, uint64_t low_water, struct command c)
 {
 	struct writer bytes = {0};
@@ -155,24 +172,26 @@ static int count_chunk(void *ctx, struct span data)
 	return 0;
 }
 
+/* Returns the size of the chunks that the store has for the stage id `number`. */
 static size_t staged_bytes(struct world *w, uint64_t epoch, uint64_t number)
 {
 	struct stage_id id = {ORIGIN, epoch, number};
 	size_t bytes = 0;
-	mvcc_begin(w->m, mvcc_applied(w->m), 1);
+	mvcc_begin(w->m, mvcc_applied(w->m), /*term=*/1);
 	int err = mvcc_stage_read(w->m, &id, count_chunk, &bytes);
 	mvcc_end(w->m, mvcc_last_time(w->m));
 	assert_true(err == 0 || err == -ENOENT);
 	return bytes;
 }
 
+/* The encoded ranges are split at an arbitrary byte. The write deletes the chunks. */
 static void a_staged_write_takes_its_ranges_from_the_chunks(void **state)
 {
 	struct world *w = *state;
 	struct writer ranges = {0};
 	const struct command_range two[] = {{0, text("hello")}, {10, text("world")}};
 	size_t size;
-	command_ranges_encode(&ranges, two, 2);
+	command_ranges_encode(&ranges, two, /*count=*/2);
 	uint64_t before = mvcc_revision(w->m);
 	stage_chunk(w, /*sequence=*/2, /*id=*/1, /*chunk=*/0, (struct span){ranges.data, 7});
 	stage_chunk(w, /*sequence=*/3, /*id=*/1, /*chunk=*/1,
@@ -195,6 +214,8 @@ static void a_staged_write_takes_its_ranges_from_the_chunks(void **state)
 	writer_free(&ranges);
 }
 
+/* The first write has no chunks, the second has a truncated list of ranges, and the put has one of
+ * its two chunks. That is the issuer's fault, so apply does not stop. */
 static void staged_write_with_missing_chunks_fails(void **state)
 {
 	struct world *w = *state;

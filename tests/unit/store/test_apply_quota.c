@@ -1,4 +1,13 @@
-/* Tests what commands cost in space, and how apply enforces their budget. */
+/* Tests what commands cost in space, and how apply enforces their budget.
+ *
+ * A command carries its limits in bytes, as a "budget" in which 0 means no limit. live_max limits
+ * the current files, revision_max the records of one command, and written_max the running total of
+ * all bytes ever stored (apply_written). `capacity` is the space for current files plus history.
+ * Each user gets only a share of that history once the running total exceeds written_free.
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it. APPLY
+ * applies a command with these fields as the user w->uid, at first root, and returns its error.
+ * last_outcome has the result of the last command. restart_store closes and reopens the store. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "store/machine/state/ledger.h"
@@ -12,6 +21,7 @@
 
 static const uint8_t zeros[2 * MIB];
 
+/* Returns `size` zeros. */
 static struct span bytes_of(size_t size)
 {
 	return (struct span){zeros, size};
@@ -82,6 +92,8 @@ static void compact_all(struct world *w)
 
 /* --- what is charged --- */
 
+/* For each file size, about 2 MiB of files are put, in transactions that fit into a log entry. The
+ * sizes lie around those at which LMDB or the store changes its layout. */
 static void live_bytes_approximate_the_space_used_in_lmdb(void **state)
 {
 	static const size_t sizes[] = {100, 1300, 2100, 4096, 4097, 40000};
@@ -111,8 +123,8 @@ static void owner_is_charged_per_hard_link_but_once_for_large_xattrs(void **stat
 {
 	struct world *w = *state;
 	w->uid = USER;
-	put_size(w, "f", 3000);
-	add_links(w, "f", 9);
+	put_size(w, "f", /*size=*/3000);
+	add_links(w, "f", /*count=*/9);
 	assert_in_range(mvcc_owned_bytes(w->m, USER), 40 * KIB, 41 * KIB);
 	set_attribute(w, "f", "user.a", bytes_of(60000));
 	uint64_t owned = mvcc_owned_bytes(w->m, USER);
@@ -125,10 +137,10 @@ static void owner_is_charged_per_hard_link_but_once_for_large_xattrs(void **stat
 
 static void create_sample_tree(struct world *w)
 {
-	put_size(w, "small", 10);
-	put_size(w, "large", 100000);
-	put_size(w, "linked", 10);
-	add_links(w, "linked", 20);
+	put_size(w, "small", /*size=*/10);
+	put_size(w, "large", /*size=*/100000);
+	put_size(w, "linked", /*size=*/10);
+	add_links(w, "linked", /*count=*/20);
 	fill_directory(w, "d", /*count=*/20, /*size=*/1800);
 	fill_directory(w, "e", /*count=*/1, /*size=*/10);
 	set_attribute(w, "d/0", "user.a", bytes_of(20000));
@@ -179,14 +191,16 @@ static void command_one_byte_over_its_budget_is_refused(void **state)
 	world_end(&twin);
 }
 
+/* Commands that were issued together carry the same limit. It has space for two of these puts, and
+ * a restart must not reset the total. */
 static void commands_in_flight_share_one_budget(void **state)
 {
 	struct world *w = *state;
 	const struct command_budget same = {.written_max = 250000};
-	assert_int_equal(put_within(w, "a", 100000, same), 0);
-	assert_int_equal(put_within(w, "a", 100000, same), 0);
+	assert_int_equal(put_within(w, "a", /*size=*/100000, same), 0);
+	assert_int_equal(put_within(w, "a", /*size=*/100000, same), 0);
 	restart_store(w);
-	assert_int_equal(put_within(w, "a", 100000, same), -ENOSPC);
+	assert_int_equal(put_within(w, "a", /*size=*/100000, same), -ENOSPC);
 }
 
 /* One user may take half of the shared space. */
@@ -196,7 +210,7 @@ static void xattrs_count_against_a_users_share(void **state)
 	struct command c = {.type = COMMAND_SETXATTR, .key = text("f"), .key2 = text("user.a")};
 	c.checks.budget.shared = 100000;
 	w->uid = USER;
-	put_size(w, "f", 1);
+	put_size(w, "f", /*size=*/1);
 	c.value = bytes_of(60000);
 	assert_int_equal(apply_without_truncate(w, c), -ENOSPC);
 	c.value = bytes_of(40000);
@@ -210,8 +224,8 @@ static void command_larger_than_revision_max_is_refused(void **state)
 	struct command rename = {.type = COMMAND_RENAME, .key = text("d"), .key2 = text("e")};
 	struct command chmod = {.type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_MODE};
 	fill_directory(w, "d", /*count=*/100, /*size=*/3000);
-	put_size(w, "f", 3000);
-	add_links(w, "f", 99);
+	put_size(w, "f", /*size=*/3000);
+	add_links(w, "f", /*count=*/99);
 	rename.checks.budget.revision_max = chmod.checks.budget.revision_max = 400 * KIB;
 	assert_int_equal(apply_without_truncate(w, rename), -ENOSPC);
 	assert_int_equal(apply_without_truncate(w, chmod), -ENOSPC);
@@ -221,12 +235,14 @@ static void command_larger_than_revision_max_is_refused(void **state)
 	assert_int_equal(apply_without_truncate(w, chmod), 0);
 }
 
+/* `none` has limits of one byte. The unlink of "linked.0" must store the new link count in the 20
+ * other records of that file. */
 static void delete_needs_no_budget_unless_it_rewrites_many_hard_links(void **state)
 {
 	struct world *w = *state;
 	const struct command_budget none = {1, 1, 0, 1, 1, 0};
 	create_sample_tree(w);
-	put_size(w, "linked", 4000);
+	put_size(w, "linked", /*size=*/4000);
 	assert_int_equal(
 		APPLY(w, .type = COMMAND_UNLINK, .key = text("small"), .checks.budget = none), 0);
 	assert_int_equal(APPLY(w, .type = COMMAND_SETATTR, .key = text("large"),
@@ -249,20 +265,22 @@ static int count_allowed_saves(struct world *w, uint32_t uid, const char *key,
 	const struct command_budget b = {.capacity = 2 * MIB, .written_free = written_free};
 	int count = 0, err = 0;
 	w->uid = uid;
-	while (count < 50 && (err = put_within(w, key, 100000, b)) == 0)
+	while (count < 50 && (err = put_within(w, key, /*size=*/100000, b)) == 0)
 		count++;
 	assert_int_equal(err, count < 50 ? -ENOSPC : 0);
 	return count;
 }
 
+/* Gives root an old version, which other users' history could push out. */
 static void root_makes_history(struct world *w)
 {
 	w->uid = 0;
-	put_size(w, "app", 1);
-	put_size(w, "app", 2);
+	put_size(w, "app", /*size=*/1);
+	put_size(w, "app", /*size=*/2);
 }
 
-/* The history has space for 20 versions. */
+/* The history has space for 20 versions. The first user gets half of that, also across a restart,
+ * and the next user half of the rest. */
 static void user_can_fill_only_half_of_the_free_history_space(void **state)
 {
 	struct world *w = *state;
@@ -288,6 +306,8 @@ static void write_by_root_is_not_charged_to_the_user_who_set_its_mtime(void **st
 	assert_int_equal(apply_without_truncate(w, touch), 0);
 }
 
+/* The user first uses up a share of 10 versions. Half a period gives back about half of it, and a
+ * compaction nearly all. */
 static void history_share_recovers_with_time_and_after_compaction(void **state)
 {
 	struct world *w = *state;
@@ -302,10 +322,12 @@ static void history_share_recovers_with_time_and_after_compaction(void **state)
 	assert_int_equal(count_allowed_saves(w, USER, "a", /*written_free=*/0), 9);
 }
 
+/* At first nobody else has an old version. Later the limit is off while written_free is not
+ * reached. */
 static void history_share_applies_only_if_others_could_lose_history(void **state)
 {
 	struct world *w = *state;
-	put_size(w, "app", 1);
+	put_size(w, "app", /*size=*/1);
 	assert_int_equal(count_allowed_saves(w, USER, "a", /*written_free=*/0), 50);
 	root_makes_history(w);
 	assert_int_equal(count_allowed_saves(w, USER, "a", /*written_free=*/UINT64_MAX), 50);
@@ -326,14 +348,16 @@ static void assert_attribute(struct world *w, const char *key, uint64_t revision
 	record_done(&r);
 }
 
+/* Changes of the directory, a chmod and a rename rewrite many records, but must not copy the 65 KB
+ * xattrs. Each xattr stays readable in its own revision, and after a compaction. */
 static void large_attributes_are_stored_once_and_have_their_history(void **state)
 {
 	struct world *w = *state;
 	static char first[65000], second[65000];
 	memset(first, 1, sizeof(first));
 	memset(second, 2, sizeof(second));
-	put_size(w, "d/f", 1);
-	add_links(w, "d/f", 20);
+	put_size(w, "d/f", /*size=*/1);
+	add_links(w, "d/f", /*count=*/20);
 	set_attribute(w, "d", "user.a", (struct span){first, sizeof(first)});
 	set_attribute(w, "d/f", "user.a", (struct span){first, sizeof(first)});
 	uint64_t before = mvcc_revision(w->m), used = used_bytes(w);
@@ -346,11 +370,13 @@ static void large_attributes_are_stored_once_and_have_their_history(void **state
 	assert_attribute(w, "e/f.7", LATEST_REVISION, (struct span){second, sizeof(second)});
 	assert_attribute(w, "d/f.7", before, (struct span){first, sizeof(first)});
 	compact_all(w);
+	/* This call only waits for the compaction. */
 	used_bytes(w);
 	assert_attribute(w, "e", LATEST_REVISION, (struct span){first, sizeof(first)});
 	assert_attribute(w, "e/f", LATEST_REVISION, (struct span){second, sizeof(second)});
 }
 
+/* Each file gets a large xattr, which is then replaced or deleted with the file. */
 static void compaction_frees_the_blocks_of_unused_xattrs(void **state)
 {
 	struct world *w = *state;
@@ -372,6 +398,8 @@ static void compaction_frees_the_blocks_of_unused_xattrs(void **state)
 
 /* --- open files --- */
 
+/* Returns the record of a file as if `uid` had opened it. That pins its blocks until
+ * record_done. */
 static struct record open_as(struct world *w, const char *key, uint64_t revision, uint32_t uid)
 {
 	struct record r = {0};
@@ -380,6 +408,8 @@ static struct record open_as(struct world *w, const char *key, uint64_t revision
 	return r;
 }
 
+/* A rename supersedes nothing, an append only the last block (32 KiB), and an unlink or a rewrite
+ * the whole file. A version that is opened in the past is charged immediately. */
 static void open_version_is_charged_to_its_reader_once_superseded(void **state)
 {
 	struct world *w = *state;
@@ -403,6 +433,8 @@ static void open_version_is_charged_to_its_reader_once_superseded(void **state)
 	record_done(&b);
 }
 
+/* The 16 xattrs would take 960 KB, far more than the limit here. The content is just large enough
+ * to be stored in a block, so that there is something to pin. */
 static void open_deleted_file_does_not_pin_its_xattrs(void **state)
 {
 	struct world *w = *state;
@@ -413,7 +445,7 @@ static void open_deleted_file_does_not_pin_its_xattrs(void **state)
 		held[i] = open_as(w, "f", LATEST_REVISION, USER);
 		assert_int_equal(APPLY(w, .type = COMMAND_UNLINK, .key = text("f")), 0);
 	}
-	put_size(w, "last", 1);
+	put_size(w, "last", /*size=*/1);
 	compact_all(w);
 	for (int i = 0; i < 10000 && (stats_of(w).compacted < mvcc_compact_revision(w->m) ||
 				      stats_of(w).used_bytes > 400 * KIB);
@@ -427,11 +459,12 @@ static void open_deleted_file_does_not_pin_its_xattrs(void **state)
 	assert_in_range(used, 1, 400 * KIB);
 }
 
+/* A truncation to any other size has to store something. */
 static void without_budget_only_truncation_to_zero_succeeds(void **state)
 {
 	struct world *w = *state;
 	const struct command_budget none = {.written_max = 1};
-	put_size(w, "f", 4 * MVCC_BLOCK_BYTES);
+	put_size(w, "f", /*size=*/4 * MVCC_BLOCK_BYTES);
 	assert_int_equal(APPLY(w, .type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_SIZE,
 			       .set.size = 3 * MVCC_BLOCK_BYTES, .checks.budget = none),
 			 -ENOSPC);
@@ -449,7 +482,7 @@ static void long_reserved_name_takes_several_slots(void **state)
 	for (size_t i = 0; i < 4000; i++)
 		key[i] = i % 200 == 199 ? '/' : 'x';
 	snprintf(key + 4000, 16, "first");
-	put_size(w, key, 1);
+	put_size(w, key, /*size=*/1);
 	w->uid = USER;
 	do
 		snprintf(key + 4000, 16, "%d", count++);
@@ -458,6 +491,8 @@ static void long_reserved_name_takes_several_slots(void **state)
 	assert_in_range(count, 120, 130);
 }
 
+/* Root, USER and a third user keep deleted files open. Only USER's deleted file becomes unreadable.
+ * The current file that USER has open does not. */
 static void revoke_pins_picks_the_non_root_user_who_pins_the_most(void **state)
 {
 	static const char *const names[] = {"d/root", "d/most", "d/less"};

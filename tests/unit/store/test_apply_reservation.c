@@ -1,4 +1,14 @@
-/* Tests reservations, which claim a name for an O_EXCL create until the file is written back. */
+/* Tests reservations, which claim a name for an O_EXCL create until the file is written back.
+ *
+ * A reservation is identified by its "token", the sequence number of the command that made it. It
+ * lasts for RESERVATION_NS (60 s), and takes a slot in a table of RESERVATIONS_MAX (4096). To
+ * "publish" is to write the file back with that token. ISSUE applies a command from a node, and
+ * returns its error.
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it. APPLY
+ * applies a command with these fields, and returns its error. put_file also creates missing
+ * directories. last_outcome has the result of the last command. restart_store closes and reopens
+ * the store. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "store/machine/state/reservation.h"
@@ -48,7 +58,7 @@ static int reserve_at(struct node *n, const char *key, int64_t time_ns)
 
 static int reserve(struct node *n, const char *key)
 {
-	return reserve_at(n, key, 0);
+	return reserve_at(n, key, /*time_ns=*/0);
 }
 
 /* Makes a reservation that must succeed, and returns its token. */
@@ -102,18 +112,20 @@ static int renew_at(struct node *n, uint64_t reservation, int64_t time_ns)
 		     .reserve.flags = RESERVE_RENEWS, .time_ns = time_ns);
 }
 
+/* The reservation is made near time 0. The renewal extends it to 110 s. */
 static void a_reservation_is_renewed_until_it_has_expired(void **state)
 {
 	struct world *w = *state;
 	struct node a = node_of(w, NODE_A), b = node_of(w, NODE_B);
 	uint64_t id = must_reserve(&a, "f");
-	assert_int_equal(renew_at(&a, id, 50 * SECOND), 0);
+	assert_int_equal(renew_at(&a, id, /*time_ns=*/50 * SECOND), 0);
 	restart_store(w);
-	assert_int_equal(reserve_at(&b, "f", 100 * SECOND), -EEXIST);
-	assert_int_equal(renew_at(&a, id, 111 * SECOND), -ENOENT);
-	assert_int_equal(reserve_at(&b, "f", 112 * SECOND), 0);
+	assert_int_equal(reserve_at(&b, "f", /*time_ns=*/100 * SECOND), -EEXIST);
+	assert_int_equal(renew_at(&a, id, /*time_ns=*/111 * SECOND), -ENOENT);
+	assert_int_equal(reserve_at(&b, "f", /*time_ns=*/112 * SECOND), 0);
 }
 
+/* Reserves a name for an open(O_CREAT) without O_EXCL, by this user and with this mode. */
 static int reserve_file(struct node *n, const char *key, uint32_t uid, uint32_t mode)
 {
 	return ISSUE(n, .type = COMMAND_RESERVE, .key = text(key), .uid = uid, .mode = mode,
@@ -140,6 +152,9 @@ static void reservation_can_be_handed_over_to_the_nodes_next_boot(void **state)
 	assert_int_equal(reserve(&b, "f"), 0);
 }
 
+/* COMMAND_NUMBERS allocates inode numbers to the node, and returns the first as its count. A "bare"
+ * command is encoded without checks or format. Version 0.8.0 drops the numbers after such a
+ * command, and all versions must agree. */
 static void inode_numbers_outlast_a_boot_unless_it_begins_with_a_bare_command(void **state)
 {
 	struct world *w = *state;
@@ -160,6 +175,8 @@ static void inode_numbers_outlast_a_boot_unless_it_begins_with_a_bare_command(vo
 	}
 }
 
+/* -EEXIST tells the second creator that it may write into the reserved file, and -EACCES that it
+ * may not. */
 static void second_creator_is_checked_against_the_reserved_files_mode(void **state)
 {
 	struct world *w = *state;
@@ -199,6 +216,8 @@ static void reserving_a_reserved_key_fails_with_eexist(void **state)
 	assert_int_equal(reserve(&b, "g"), 0);
 }
 
+/* Even the holder is refused, unless it names the reservation. An exchange finds no file to swap
+ * with. */
 static void exclusive_create_of_a_reserved_key_fails(void **state)
 {
 	struct world *w = *state;
@@ -238,6 +257,7 @@ static void reserved_key_cannot_become_a_directory(void **state)
 	assert_int_equal(reserve(&a, "f"), -EEXIST);
 }
 
+/* The cancel fails because the reservation is gone, so the name is free again after the unlink. */
 static void publishing_creates_the_file_and_releases_the_reservation(void **state)
 {
 	struct world *w = *state;
@@ -331,7 +351,7 @@ static void expired_reservation_can_still_be_published(void **state)
 {
 	struct world *w = *state;
 	struct node a = node_of(w, NODE_A);
-	assert_int_equal(reserve_at(&a, "f", 1000 * SECOND), 0);
+	assert_int_equal(reserve_at(&a, "f", /*time_ns=*/1000 * SECOND), 0);
 	uint64_t token = a.sequence;
 	assert_int_equal(APPLY(w, .type = COMMAND_MKDIR, .key = text("d"), .mode = 0755,
 			       .time_ns = 2000 * SECOND),
@@ -340,6 +360,7 @@ static void expired_reservation_can_still_be_published(void **state)
 	assert_content(w, "f", "late");
 }
 
+/* The cluster learns of the reboot only from the node's first command in the new epoch. */
 static void reboot_of_a_node_releases_its_reservations(void **state)
 {
 	struct world *w = *state;
@@ -357,6 +378,7 @@ static void reboot_of_a_node_releases_its_reservations(void **state)
 	assert_int_equal(reserve(&rebooted, "h"), -EEXIST);
 }
 
+/* This is a restart of the store that applies the commands. The holder's epoch stays the same. */
 static void reservations_outlive_a_restart(void **state)
 {
 	struct world *w = *state;
@@ -375,7 +397,7 @@ static void reservations_outlive_a_restart(void **state)
 	restart_store(w);
 	assert_int_equal(cancel(&a, kept), -ENOENT);
 	assert_int_equal(reserve(&b, "last"), 0);
-	assert_int_equal(reserve_at(&a, "ended", 3600 * SECOND), 0);
+	assert_int_equal(reserve_at(&a, "ended", /*time_ns=*/3600 * SECOND), 0);
 }
 
 /* This happens when a snapshot replaces a store that has reservations. */
@@ -394,6 +416,7 @@ static void apply_reload_restores_reservations_from_the_store(void **state)
 	assert_content(w, "kept", "mine");
 }
 
+/* The duplicate arrives after the cancel, and must not bring the reservation back. */
 static void an_operation_that_is_sent_twice_reserves_once(void **state)
 {
 	struct world *w = *state;
@@ -410,6 +433,7 @@ static void an_operation_that_is_sent_twice_reserves_once(void **state)
 	assert_int_equal(reserve(&a, "f"), 0);
 }
 
+/* The exchange swaps the two reservations along with their directories. */
 static void reservations_follow_a_renamed_directory(void **state)
 {
 	struct world *w = *state;
@@ -461,6 +485,8 @@ static void a_longer_path_stays_reserved_while_half_the_table_is_free(void **sta
 	assert_int_equal(kept_by_long_rename(&a, /*count=*/1100), RESERVATIONS_MAX / 2 - 1100);
 }
 
+/* Such a directory can be removed, or replaced by a rename. The reserved file then has no
+ * parent. */
 static void a_directory_with_nothing_but_reservations_is_empty(void **state)
 {
 	struct world *w = *state;
@@ -530,6 +556,8 @@ static void user_can_reserve_half_of_the_free_slots_and_root_all(void **state)
 	assert_int_equal(reserve_all(&a, ROOT_UID), RESERVATIONS_MAX / 4);
 }
 
+/* The first three have a bad slot number in their name, and get a well-formed value. The last has a
+ * truncated value. */
 static void malformed_reservation_record_fails_apply_open(void **state)
 {
 	(void)state;
@@ -574,20 +602,22 @@ static void leave_delegation(struct node *holder, int64_t time_ns)
 	writer_bytes(&record, "d", 1);
 	writer_u32(&record, 0);
 	writer_u8(&record, 1);
-	mvcc_begin(w->m, ++w->index, 1);
+	mvcc_begin(w->m, ++w->index, /*term=*/1);
 	mvcc_put_meta(w->m, text("reserve/0"), (struct span){record.data, record.size});
 	mvcc_end(w->m, mvcc_last_time(w->m));
 	writer_free(&record);
 	restart_store(w);
 }
 
+/* A delegation is a leftover of version 0.3.0. It must not block names in its directory, even for a
+ * command whose clock is from before the delegation. */
 static void an_expired_delegation_reserves_nothing(void **state)
 {
 	struct world *w = *state;
 	struct node holder = node_of(w, /*origin=*/2), other = node_of(w, /*origin=*/3);
 	leave_delegation(&holder, 100 * SECOND);
-	assert_int_equal(reserve_at(&other, "d/x", 103 * SECOND), 0);
-	assert_int_equal(reserve_at(&other, "d/y", 50 * SECOND), 0);
+	assert_int_equal(reserve_at(&other, "d/x", /*time_ns=*/103 * SECOND), 0);
+	assert_int_equal(reserve_at(&other, "d/y", /*time_ns=*/50 * SECOND), 0);
 }
 
 int main(void)

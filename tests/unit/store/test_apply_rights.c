@@ -1,11 +1,21 @@
 /* Tests the permission checks in apply, for commands whose issuer had not seen the latest
- * permissions. */
+ * permissions.
+ *
+ * A command's `rights` have the caller's credentials, and the permissions that the caller's kernel
+ * had cached when it allowed the call. If the file still has those, apply trusts the kernel.
+ * Otherwise it checks the credentials itself. caller.complete says that the list of groups is
+ * complete.
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it. APPLY
+ * applies a command with these fields as the user w->uid, at first root, and returns its error.
+ * last_outcome has the result of the last command. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #define ALICE 1000u
 #define BOB 1001u
 #define STAFF 50u
 
+/* Does so as root. */
 static void set_owner_and_mode(struct world *w, const char *key, uint32_t uid, uint32_t gid,
 			       uint32_t mode)
 {
@@ -55,6 +65,8 @@ static void apply_rechecks_permissions_only_if_they_have_changed(void **state)
 			 -EACCES);
 }
 
+/* Under both modes the answer depends on whether Alice is in STAFF, which her command doesn't say
+ * at first. */
 static void command_is_stale_if_it_lacks_groups_that_the_check_needs(void **state)
 {
 	struct world *w = *state;
@@ -72,6 +84,8 @@ static void command_is_stale_if_it_lacks_groups_that_the_check_needs(void **stat
 	assert_int_equal(as_alice(w, &rights, make), 0);
 }
 
+/* As in Linux, where such a move changes the directory's "..". Alice owns both parents, and root
+ * owns "a/d". */
 static void moving_a_directory_to_another_parent_needs_write_access_to_it(void **state)
 {
 	struct world *w = *state;
@@ -99,6 +113,7 @@ static void user_cannot_set_setuid_on_a_file_of_root(void **state)
 			 -EPERM);
 }
 
+/* Alice is not known to be in the new group. */
 static void chmod_drops_setgid_if_the_files_group_has_changed(void **state)
 {
 	struct world *w = *state;
@@ -113,6 +128,8 @@ static void chmod_drops_setgid_if_the_files_group_has_changed(void **state)
 	assert_int_equal(record_of(w, "f").mode, S_IFREG | 0750);
 }
 
+/* From format 10 on, a chmod that changes nothing makes no revision. That shortcut must not bypass
+ * the check. */
 static void chmod_to_the_same_mode_is_still_checked(void **state)
 {
 	struct world *w = *state;
@@ -132,6 +149,9 @@ static void chmod_to_the_same_mode_is_still_checked(void **state)
 	assert_int_equal(record_of(w, "f").mode, S_IFREG | 0750); /* She is not in the group. */
 }
 
+/* Alice's mount has created "f" locally, while another node created it in the cluster. Her write
+ * then either goes into the existing file, or fails with -EEXIST. `shared` says that other users
+ * have already used her file. All files and directories have her group. */
 static void racing_create_merges_unless_that_would_expose_its_content(void **state)
 {
 	static const struct {
@@ -189,7 +209,8 @@ static void racing_create_merges_unless_that_would_expose_its_content(void **sta
 	}
 }
 
-/* Version 0.3.0 applies such a command unchecked. To skip it would make this node diverge. */
+/* A `bare` command lacks the data for permission checks. Version 0.3.0 applies it unchecked, so
+ * skipping it would make this node diverge. */
 static void a_command_without_checks_stops_apply(void **state)
 {
 	struct world *w = *state;

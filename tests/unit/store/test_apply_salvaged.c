@@ -1,12 +1,19 @@
 /* Tests commands on a salvaged store, in which a directory has lost its record but not its
- * children. */
+ * children.
+ *
+ * Salvaging deletes the records that fail their checksums, so that a corrupt store can be
+ * opened.
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it. APPLY
+ * applies a command with these fields, and returns its error. put_file also creates missing
+ * directories. */
 #include "store/machine/mvcc/copy.h"
 #include "tests/unit/fixtures/apply_store.h"
 
 /* Takes one key out of the store, and leaves all other keys as they are. */
 static void drop_record(struct world *w, const char *key)
 {
-	mvcc_begin(w->m, ++w->index, 1);
+	mvcc_begin(w->m, ++w->index, /*term=*/1);
 	mvcc_tombstone(w->m, text(key));
 	mvcc_end(w->m, mvcc_last_time(w->m) + 1);
 }

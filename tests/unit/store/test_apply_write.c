@@ -1,4 +1,12 @@
-/* Tests COMMAND_WRITE: creation, ranges, appends, truncation and concurrent writers. */
+/* Tests COMMAND_WRITE: creation, ranges, appends, truncation and concurrent writers.
+ *
+ * write.base and write.base_size name the version of the file that the writer saw. result.merged
+ * says that the file has changed since. A command without write.truncate_to truncates to zero,
+ * except through APPLY and write_at.
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it. APPLY
+ * applies a command with these fields as the user w->uid, at first root, and returns its error.
+ * last_outcome has the result of the last command. restart_store closes and reopens the store. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include <stdint.h>
@@ -14,6 +22,8 @@ static int truncate_by_write(struct world *w, const char *key, uint64_t truncate
 						 .write.extend_to = extend_to});
 }
 
+/* The rest checks the new file's attributes, and that a write creates only regular files in
+ * existing directories. */
 static void write_creates_a_file_only_with_the_create_flag(void **state)
 {
 	struct world *w = *state;
@@ -40,6 +50,7 @@ static void write_creates_a_file_only_with_the_create_flag(void **state)
 			 -EINVAL);
 }
 
+/* Returns the bytes that LMDB uses. The restart makes that figure exact. */
 static uint64_t used_bytes(struct world *w)
 {
 	struct mvcc_stats stats;
@@ -90,6 +101,7 @@ static void writers_of_different_ranges_both_survive(void **state)
 	assert_int_equal(record_of(w, "f").version, 3);
 }
 
+/* Gaps read as zeros. The empty range at offset 20 does not extend the file. */
 static void overlapping_ranges_are_applied_in_order(void **state)
 {
 	struct world *w = *state;
@@ -115,6 +127,7 @@ static void append_ignores_its_offset(void **state)
 	assert_content(w, "log", "one\ntwo\nthree\n");
 }
 
+/* The append comes after the other ranges, and also after a truncation and an extension. */
 static void only_the_last_of_several_ranges_is_appended(void **state)
 {
 	struct world *w = *state;
@@ -162,6 +175,7 @@ static void truncation_comes_first_and_extension_last(void **state)
 	free(bytes);
 }
 
+/* Creating an empty file is a change, though. */
 static void write_that_changes_nothing_makes_no_revision(void **state)
 {
 	struct world *w = *state;
@@ -177,6 +191,7 @@ static void write_that_changes_nothing_makes_no_revision(void **state)
 	assert_int_equal(mvcc_revision(w->m), before + 1);
 }
 
+/* The inode number wins over the key, and even WRITE_CREATE does not bring a deleted inode back. */
 static void write_by_inode_follows_a_rename_and_fails_after_unlink(void **state)
 {
 	struct world *w = *state;
@@ -198,6 +213,7 @@ static void write_by_inode_follows_a_rename_and_fails_after_unlink(void **state)
 	assert_false(key_exists(w, "b"));
 }
 
+/* The first write is by root, which keeps the bits. */
 static void set_id_bits_do_not_survive_a_write_by_a_user(void **state)
 {
 	struct world *w = *state;
@@ -226,6 +242,8 @@ static void truncation_of_an_outdated_version_is_discarded(void **state)
 	assert_content(w, "f", "newer");
 }
 
+/* A write can carry attributes that were set on the open file. It succeeds without the forbidden
+ * ones. */
 static void write_ignores_a_chmod_by_a_user_who_is_not_the_owner(void **state)
 {
 	struct world *w = *state;
@@ -238,6 +256,7 @@ static void write_ignores_a_chmod_by_a_user_who_is_not_the_owner(void **state)
 	assert_int_equal(record_of(w, "f").mode, old.mode);
 }
 
+/* A write ignores SET_SIZE. */
 static void write_sets_attributes_and_content_in_one_version(void **state)
 {
 	struct world *w = *state;
@@ -254,6 +273,7 @@ static void write_sets_attributes_and_content_in_one_version(void **state)
 	assert_int_equal(f.version, 1);
 }
 
+/* Creates or writes a file. `changed_ns` is the time of the write(2) on the writer's clock. */
 static int write_changed(struct world *w, const char *key, int64_t changed_ns)
 {
 	const struct command_range range = {.data = text("x")};
@@ -286,6 +306,7 @@ static void write_uses_the_writers_time_only_if_it_is_plausible(void **state)
 	assert_int_equal(record_of(w, "d/f").ctime_ns, mvcc_last_time(w->m));
 }
 
+/* A sparse file of 32 GiB is still fine. */
 static void a_file_too_large_for_any_store_is_refused(void **state)
 {
 	struct world *w = *state;
@@ -315,6 +336,8 @@ static int write_new_append_end(struct world *w, const char *key, uint64_t ino, 
 						 .write.ranges_count = 2});
 }
 
+/* The appended bytes go between the writer's own data and its append. A writer that has seen them
+ * removes them. */
 static void truncation_keeps_concurrent_appends(void **state)
 {
 	struct world *w = *state;
@@ -351,6 +374,7 @@ static void concurrent_append_lands_after_the_zeros_of_an_extension(void **state
 	free(bytes);
 }
 
+/* The file thus stays as it is, and there is no revision. */
 static void truncating_an_empty_version_keeps_a_concurrent_append(void **state)
 {
 	struct world *w = *state;
@@ -367,6 +391,7 @@ static void truncating_an_empty_version_keeps_a_concurrent_append(void **state)
 	assert_content(w, "f", "hello");
 }
 
+/* Appends are kept only if nothing else has changed since the writer's version. */
 static void truncation_drops_appends_that_follow_a_concurrent_overwrite(void **state)
 {
 	struct world *w = *state;
@@ -379,6 +404,8 @@ static void truncation_drops_appends_that_follow_a_concurrent_overwrite(void **s
 	assert_content(w, "f", "newend");
 }
 
+/* Two writers save the same content over an empty file. The first save only made the file longer,
+ * but it must not be kept in addition to the second. */
 static void concurrent_rewrite_is_not_mistaken_for_an_append(void **state)
 {
 	struct world *w = *state;
@@ -431,6 +458,7 @@ static void concurrent_append_survives_rename_link_and_compaction(void **state)
 	assert_content(w, "g", "newthreeend");
 }
 
+/* The base belongs to a deleted file, so the first write creates a new one. */
 static void rewrite_keeps_nothing_of_a_recreated_file(void **state)
 {
 	struct world *w = *state;
@@ -528,6 +556,7 @@ static struct command_range append_before(struct world *w, struct model *m, stru
 	return range;
 }
 
+/* Applies one random write to both the file and the model. */
 static void edit_both(struct world *w, struct model *m)
 {
 	static uint8_t data[3][2 * MVCC_BLOCK_BYTES];
@@ -597,6 +626,8 @@ static void random_edits_match_a_model_and_preserve_old_versions(void **state)
 	}
 }
 
+/* Creates a file as a mount does that has chosen `ino` for it. Returns the inode number that the
+ * file gets. */
 static uint64_t create_with_ino(struct world *w, const char *key, uint64_t ino)
 {
 	const struct command_range range = {0, text("x")};

@@ -1,4 +1,14 @@
-/* Tests the users and roles of etcd's clients: state, checks in apply, tokens and passwords. */
+/* Tests the users and roles of etcd's clients: state, checks in apply, tokens and passwords.
+ *
+ * CHANGE applies a change of users or roles, and STEP a transaction of one step. Both act for the
+ * client `by`, on the keys below the directory ROOT, and return the error. `.reads` marks a step
+ * that returns values. -EKEYREJECTED means that a user is required, -EKEYEXPIRED that the token is
+ * outdated, and -EACCES that the user lacks the right. A client with NO_TOKEN has logged in with a
+ * certificate.
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it. APPLY
+ * applies a command with these fields, and returns its error. last_outcome has the result of the
+ * last command. restart_store closes and reopens the store. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "store/machine/auth/change.h"
@@ -17,7 +27,7 @@ enum { OUR_CLUSTER = 9, OTHER_CLUSTER = 10, LEASE_ID = 7 };
 #define CHANGE(w, by, ...) run_change(w, ROOT, by, (struct auth_change){__VA_ARGS__})
 #define STEP(w, by, ...) run_step(w, ROOT, by, (struct kv_step){__VA_ARGS__})
 
-static const struct command_client nobody;
+static const struct command_client nobody; /* A client that has not logged in. */
 
 static struct command_client client(const char *name, uint64_t token_revision)
 {
@@ -30,7 +40,7 @@ static struct command_client client(const char *name, uint64_t token_revision)
 static int run_payload(struct world *w, struct command c, struct writer *payload)
 {
 	c.format = MVCC_FORMAT_6;
-	c.value = writer_span(payload, 0, payload->size);
+	c.value = writer_span(payload, /*offset=*/0, payload->size);
 	int error = apply_without_truncate(w, c);
 	writer_free(&w->last_outcome.result.reply);
 	writer_free(payload);
@@ -55,6 +65,7 @@ static int run_step(struct world *w, const char *root, struct command_client by,
 			   &bytes);
 }
 
+/* Grants or revokes LEASE_ID, with a TTL of 60 s. */
 static int run_lease(struct world *w, uint8_t type, struct command_client by)
 {
 	return APPLY(w, .type = type, .format = MVCC_FORMAT_6, .client = by,
@@ -81,7 +92,8 @@ static void enable_auth(struct world *w)
 	assert_int_equal(CHANGE(w, nobody, AUTH_ENABLE, .secret = text("0123456789abcdef")), 0);
 }
 
-/* The user "app" may read and write the range ["a", "c"), and may only write "w". */
+/* The user "app" may read and write the range ["a", "c"), and may only write "w". Changes of users
+ * make no revision. Writes through a mount are not checked against these rights. */
 static void apply_checks_the_rights_of_writes_also_after_a_restart(void **state)
 {
 	struct world *w = *state;
@@ -109,6 +121,8 @@ static void apply_checks_the_rights_of_writes_also_after_a_restart(void **state)
 	assert_int_equal(put_file(w, ROOT "/file", "of a mount"), 0);
 }
 
+/* Once root has attached "/z", which "app" may not write, "app" can neither use nor revoke the
+ * lease. */
 static void a_lease_needs_the_right_to_write_all_its_keys(void **state)
 {
 	struct world *w = *state;
@@ -146,6 +160,9 @@ static void password_change_or_reenabling_auth_expires_tokens(void **state)
 	assert_int_equal(STEP(w, client("app", NO_TOKEN), KV_PUT, .range.key = text("a")), 0);
 }
 
+/* Another root above or below ROOT would reach the same files without a check, so it fails with
+ * -EKEYREVOKED. A sibling is fine. At most AUTH_REALMS_MAX roots can have users, and ROOT is one of
+ * them. */
 static void auth_on_one_etcd_root_blocks_overlapping_roots(void **state)
 {
 	struct world *w = *state;
@@ -164,6 +181,7 @@ static void auth_on_one_etcd_root_blocks_overlapping_roots(void **state)
 	}
 }
 
+/* The state is one value, so it must fit into one chunk of a snapshot, with some space to spare. */
 static void largest_auth_state_fits_a_snapshot_and_can_be_disabled(void **state)
 {
 	struct world *w = *state;
@@ -204,6 +222,7 @@ static const struct span keys[] = {{"a", 1}, {"a", 2},  {"b", 1},  {"b", 2},  {"
 				   {"d", 1}, {"aa", 2}, {"ba", 2}, {"ca", 2}, {"da", 2}};
 #define BOUNDS 6
 
+/* Returns a single key, a range between two keys, or one without an end (the end "\0"). */
 static struct kv_range random_range(unsigned *seed)
 {
 	unsigned from = (unsigned)rand_r(seed) % BOUNDS, to = (unsigned)rand_r(seed) % (BOUNDS + 1);
@@ -222,6 +241,8 @@ static bool grants_have(const struct auth_grant *grants, size_t count, uint8_t a
 	return false;
 }
 
+/* Compares auth_realm_covers with a check of each key, for six random grants in three roles. Reads
+ * and writes alternate (round % 2). */
 static void a_range_is_covered_if_each_of_its_keys_is(void **state)
 {
 	static const struct span roles[] = {{"1", 1}, {"2", 1}, {"3", 1}};
@@ -256,6 +277,7 @@ static void a_range_is_covered_if_each_of_its_keys_is(void **state)
 	}
 }
 
+/* The user may read from "b" to "e". Both ranges end before they start, and so have no keys. */
 static void a_reversed_range_is_denied_across_the_start_of_a_grant(void **state)
 {
 	struct auth_state s;
@@ -284,6 +306,8 @@ static bool verifies(const struct auth_state *s, uint64_t cluster_id, const char
 	return auth_token_verify(s, cluster_id, &t);
 }
 
+/* The token is valid with and without the prefix "Bearer ". Each character is changed in turn, and
+ * the token is cut off there. At the end the cluster's signing secret changes. */
 static void token_is_invalid_if_altered_or_from_another_cluster(void **state)
 {
 	struct auth_state s = {.revision = 5, .secret = {1}};
@@ -304,6 +328,7 @@ static void token_is_invalid_if_altered_or_from_another_cluster(void **state)
 	assert_false(verifies(&s, OUR_CLUSTER, token));
 }
 
+/* Each node counts the uses by itself. The token is used `here` every 300 s, and never `there`. */
 static void token_expires_after_five_minutes_without_use(void **state)
 {
 	struct auth_token_uses here = {0}, there = {0};
@@ -323,6 +348,7 @@ static void wake(void *ended)
 	sem_post(ended);
 }
 
+/* Waits for the next finished job. */
 static struct password_result next_result(struct passwords *p, sem_t *ended)
 {
 	struct password_result result;
@@ -331,6 +357,8 @@ static struct password_result next_result(struct passwords *p, sem_t *ended)
 	return result;
 }
 
+/* A job without a hash makes one, with cost 10. The last argument of passwords_submit is only a tag
+ * for the result. */
 static void password_check_needs_the_right_password_and_a_bcrypt_hash(void **state)
 {
 	/* The first hash is a test vector for "U*U". The others are too costly, or no bcrypt. */
@@ -355,6 +383,8 @@ static void password_check_needs_the_right_password_and_a_bcrypt_hash(void **sta
 	passwords_free(p);
 }
 
+/* Party 1 submits twice as many logins as the queue holds. By the time that party 2 gets its
+ * answer, most of those have been refused, and few have been checked. */
 static void login_flood_is_bounded_and_does_not_starve_other_clients(void **state)
 {
 	const struct span hash =

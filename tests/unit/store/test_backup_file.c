@@ -1,4 +1,8 @@
-/* Tests backup files. A file appears complete or not at all, and any changed byte is detected. */
+/* Tests backup files. A file appears complete or not at all, and any changed byte is detected.
+ *
+ * A `struct fixture` is a new store (`m`) at revision 1, which the tests change directly. Helpers
+ * such as put_file run one command each, and return the new revision. mvcc_flush commits the write
+ * buffer to LMDB. */
 #include "base/error.h"
 #include "tests/unit/fixtures/mvcc.h"
 
@@ -9,7 +13,7 @@
 
 enum { ALL_CHUNKS = 100 };
 
-static struct error why;
+static struct error why; /* The message of the last failed call. */
 
 static const char *file_path(const struct fixture *f)
 {
@@ -41,7 +45,7 @@ static int save(struct fixture *f, int chunks)
 	struct dump_position at = {0};
 	struct writer w = {0};
 	/* On a member, the first command has raised the format. */
-	mvcc_begin(f->m, mvcc_applied(f->m) + 1, 1);
+	mvcc_begin(f->m, mvcc_applied(f->m) + 1, /*term=*/1);
 	mvcc_raise_format(f->m, MVCC_FORMAT_LATEST);
 	mvcc_end(f->m, mvcc_last_time(f->m));
 	assert_int_equal(mvcc_flush(f->m), 0);
@@ -58,7 +62,8 @@ static int save(struct fixture *f, int chunks)
 	return backup_file_finish(file, &why);
 }
 
-/* Reads the whole file. Returns 0, or the first error, which must come with a one-line message. */
+/* Reads the whole file. Returns 0, or the first error, which must come with a one-line message.
+ * `out` may be NULL. */
 static int read_all(struct fixture *f, struct load_progress *out)
 {
 	struct backup_file *file;
@@ -123,6 +128,7 @@ static void incomplete_backup_leaves_no_file(void **state)
 	assert_int_equal(access(temporary_path(f), F_OK), -1);
 }
 
+/* The second backup is abandoned after a bad chunk. */
 static void failed_backup_keeps_the_previous_file(void **state)
 {
 	struct fixture *f = *state;
@@ -136,14 +142,14 @@ static void failed_backup_keeps_the_previous_file(void **state)
 	backup_file_abandon(file);
 	mvcc_dump_close(d);
 	assert_int_equal(access(temporary_path(f), F_OK), -1);
-	assert_int_equal(read_all(f, NULL), 0);
+	assert_int_equal(read_all(f, /*progress=*/NULL), 0);
 	/* A temporary file left by a dead process is overwritten. */
 	int fd = open(temporary_path(f), O_WRONLY | O_CREAT, 0600);
 	assert_int_equal(write(fd, "rubbish", 7), 7);
 	close(fd);
 	unlink(file_path(f));
 	assert_int_equal(save(f, ALL_CHUNKS), 0);
-	assert_int_equal(read_all(f, NULL), 0);
+	assert_int_equal(read_all(f, /*progress=*/NULL), 0);
 }
 
 static void put_bytes(struct fixture *f, const uint8_t *bytes, size_t size)
@@ -172,21 +178,21 @@ static void any_changed_missing_or_extra_byte_is_detected(void **state)
 	for (size_t i = 0; i < size * sizeof masks; i++) {
 		bytes[i % size] ^= masks[i / size];
 		put_bytes(f, bytes, size);
-		assert_int_equal(read_all(f, NULL), -EBADMSG);
+		assert_int_equal(read_all(f, /*progress=*/NULL), -EBADMSG);
 		bytes[i % size] ^= masks[i / size];
 	}
 	for (size_t i = 0; i < size; i++) {
 		put_bytes(f, bytes, i);
-		assert_int_equal(read_all(f, NULL), -EBADMSG);
+		assert_int_equal(read_all(f, /*progress=*/NULL), -EBADMSG);
 	}
 	bytes[size] = 0;
 	put_bytes(f, bytes, size + 1);
-	assert_int_equal(read_all(f, NULL), -EBADMSG);
+	assert_int_equal(read_all(f, /*progress=*/NULL), -EBADMSG);
 	assert_non_null(strstr(why.text, "trailing data"));
 	put_bytes(f, bytes, size);
-	assert_int_equal(read_all(f, NULL), 0);
+	assert_int_equal(read_all(f, /*progress=*/NULL), 0);
 	unlink(file_path(f));
-	assert_int_equal(read_all(f, NULL), -ENOENT);
+	assert_int_equal(read_all(f, /*progress=*/NULL), -ENOENT);
 	free(bytes);
 }
 
@@ -198,6 +204,7 @@ static int teardown(void **state)
 	return fixture_teardown(state);
 }
 
+/* Reading a directory serves as the I/O error. */
 static void read_error_is_not_reported_as_corruption(void **state)
 {
 	struct fixture *f = *state;

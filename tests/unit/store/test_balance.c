@@ -1,4 +1,8 @@
-/* Tests how a client picks an endpoint under each policy, and backs off from failed ones. */
+/* Tests how a client picks an endpoint under each policy, and backs off from failed ones.
+ *
+ * The second argument of balance_pick is a mask of the endpoints that the request has already
+ * tried, and should avoid. balance_started and balance_finished bracket a request. balance_ok and
+ * balance_failed report its outcome. */
 #include "store/wire/client/balance.h"
 
 #include <setjmp.h>
@@ -16,6 +20,7 @@ enum { ENDPOINTS = 3, AVOID_NONE = 0, AVOID_ALL = 7 };
 
 static const uint32_t equal_weights[] = {1, 1, 1};
 
+/* Makes successful requests one after another, and counts them per endpoint in `hits`. */
 static void pick_many(struct balance *b, unsigned *hits, unsigned picks)
 {
 	for (unsigned i = 0; i < picks; i++) {
@@ -62,6 +67,7 @@ static void random_gives_a_third_each_within_five_percent(void **state)
 		assert_in_range(hits[i], 9500, 10500);
 }
 
+/* "Spreads" means that no endpoint is picked three times in a row. `last` starts as no endpoint. */
 static void weighted_follows_the_weights_and_spreads_them(void **state)
 {
 	(void)state;
@@ -103,7 +109,7 @@ static void least_connections_avoids_a_slow_endpoint(void **state)
 		else
 			balance_finished(&b, at);
 		if (i % 100 == 99 && slow_out > 0) {
-			balance_finished(&b, 0);
+			balance_finished(&b, /*endpoint=*/0);
 			slow_out--;
 		}
 	}
@@ -124,6 +130,7 @@ static void least_connections_rotates_among_equal_endpoints(void **state)
 		assert_int_equal(hits[i], 1000);
 }
 
+/* After the backoff, the endpoint gets its third of the picks again. */
 static void failed_endpoint_is_skipped_until_its_backoff_expires(void **state)
 {
 	(void)state;
@@ -152,15 +159,16 @@ static void backoff_doubles_up_to_the_maximum_and_resets_on_success(void **state
 		assert_int_equal(b.endpoints[0].until_ns - now, expected);
 		now = b.endpoints[0].until_ns;
 		balance_started(&b, /*endpoint=*/0, now);
-		balance_finished(&b, 0);
+		balance_finished(&b, /*endpoint=*/0);
 		expected = expected * 2 < BALANCE_BACKOFF_MAX_NS ? expected * 2
 								 : BALANCE_BACKOFF_MAX_NS;
 	}
-	balance_ok(&b, 0);
+	balance_ok(&b, /*endpoint=*/0);
 	balance_failed(&b, /*endpoint=*/0, now);
 	assert_int_equal(b.endpoints[0].until_ns - now, BALANCE_BACKOFF_NS);
 }
 
+/* All 64 requests fail within the first backoff, so they must not double it. */
 static void requests_that_fail_together_are_one_failure(void **state)
 {
 	(void)state;
@@ -172,6 +180,8 @@ static void requests_that_fail_together_are_one_failure(void **state)
 	assert_int_equal(b.endpoints[0].failures, 1);
 }
 
+/* After the backoff, one request probes the endpoint. The others stay away until it has
+ * succeeded. */
 static void only_one_request_tries_a_failed_endpoint(void **state)
 {
 	(void)state;
@@ -185,8 +195,8 @@ static void only_one_request_tries_a_failed_endpoint(void **state)
 	balance_started(&b, /*endpoint=*/0, later);
 	for (unsigned i = 0; i < 20; i++)
 		assert_int_not_equal(balance_pick(&b, AVOID_NONE, later), 0);
-	balance_finished(&b, 0);
-	balance_ok(&b, 0);
+	balance_finished(&b, /*endpoint=*/0);
+	balance_ok(&b, /*endpoint=*/0);
 	unsigned hits = 0;
 	for (unsigned i = 0; i < 9; i++)
 		hits += balance_pick(&b, AVOID_NONE, later) == 0;
@@ -199,12 +209,12 @@ static void if_all_endpoints_failed_the_earliest_failure_is_retried(void **state
 	struct balance b;
 
 	balance_init(&b, BALANCE_ROUND_ROBIN, equal_weights, ENDPOINTS, /*seed=*/0);
-	balance_failed(&b, /*endpoint=*/0, 30 * MS);
-	balance_failed(&b, /*endpoint=*/1, 10 * MS);
-	balance_failed(&b, /*endpoint=*/2, 20 * MS);
-	assert_int_equal(balance_pick(&b, AVOID_NONE, 40 * MS), 1);
-	assert_int_equal(balance_pick(&b, 1u << 1, 40 * MS), 2);
-	assert_int_equal(balance_pick(&b, AVOID_ALL, 40 * MS), 1);
+	balance_failed(&b, /*endpoint=*/0, /*now_ns=*/30 * MS);
+	balance_failed(&b, /*endpoint=*/1, /*now_ns=*/10 * MS);
+	balance_failed(&b, /*endpoint=*/2, /*now_ns=*/20 * MS);
+	assert_int_equal(balance_pick(&b, AVOID_NONE, /*now_ns=*/40 * MS), 1);
+	assert_int_equal(balance_pick(&b, 1u << 1, /*now_ns=*/40 * MS), 2);
+	assert_int_equal(balance_pick(&b, AVOID_ALL, /*now_ns=*/40 * MS), 1);
 }
 
 static void an_avoided_endpoint_is_picked_only_if_no_other_is_left(void **state)

@@ -1,4 +1,7 @@
-/* Tests the shape of the trees that the writer of bbolt's files builds. */
+/* Tests the shape of the trees that the writer of bbolt's files builds.
+ *
+ * bbolt is etcd's database. A page has a header (number, flags, count and extra pages), and then an
+ * element per key, which points to the key's bytes. */
 #include "store/machine/bolt/format.h"
 #include "store/machine/bolt/write.h"
 
@@ -24,6 +27,7 @@ struct walk {
 	size_t (*value_size)(uint32_t number);
 };
 
+/* Returns a reader at an offset of the file. */
 static struct reader at(const struct walk *w, uint64_t offset)
 {
 	assert_true(offset < w->file.size);
@@ -65,6 +69,7 @@ static unsigned walk_tree(struct walk *w, uint64_t page)
 	return depth + 1;
 }
 
+/* Writes one bucket with this many keys, checks it, and returns the depth of its tree. */
 static unsigned assert_writes_valid_tree(uint32_t keys, size_t (*value_size)(uint32_t number))
 {
 	struct bolt_writer writer;
@@ -81,6 +86,8 @@ static unsigned assert_writes_valid_tree(uint32_t keys, size_t (*value_size)(uin
 	assert_int_equal(lseek(fd, 0, SEEK_END), writer.size);
 	void *map = mmap(NULL, writer.size, PROT_READ, MAP_SHARED, fd, 0);
 	struct walk w = {.file = {map, writer.size}, .value_size = value_size};
+	/* The meta page names the list of buckets. There, the root of the tree follows the one-byte
+	 * name "b". */
 	struct reader r = at(&w, BOLT_HEADER_BYTES + 4 * sizeof(uint32_t));
 	r = at(&w, reader_u64(&r) * PAGE + BOLT_HEADER_BYTES + BOLT_ELEMENT_BYTES + 1);
 	const unsigned depth = walk_tree(&w, reader_u64(&r));
@@ -121,6 +128,7 @@ static void trees_of_each_size_are_balanced_and_have_no_lone_child(void **state)
 	assert_int_equal(assert_writes_valid_tree(3000, mixed), 6);
 }
 
+/* Each write to /dev/full fails with ENOSPC. The oversized value is refused before any write. */
 static void bolt_write_end_returns_the_first_error(void **state)
 {
 	(void)state;

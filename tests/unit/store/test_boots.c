@@ -1,4 +1,13 @@
-/* Tests the handshake of store/node/cluster/rollback_guard.h between simulated processes. */
+/* Tests the handshake of store/node/cluster/rollback_guard.h between simulated processes.
+ *
+ * Each member remembers what the others had made durable, and tells them in "hello" messages. A
+ * process that learns that it has lost something gets a verdict other than GUARD_OK. An epoch names
+ * one boot, by a count and a random number. Each test starts with three members in term 2, whose
+ * logs end at index 10 and are committed up to 5. A position in a log is {term, index}.
+ *
+ * To "force" a member (`member down --force`) makes it the only voter. It skips many terms, and
+ * records that position as a force mark. A "split" is a split brain: both sides may have data of
+ * their own, so they ignore each other, and neither discards anything. */
 #include "store/node/cluster/rollback_guard.h"
 
 #include <setjmp.h>
@@ -25,7 +34,7 @@ struct process {
 	struct rollback_guard *boots;
 	struct rollback_guard_state state;
 	const struct raft_members *members; /* The configuration in the process's log. */
-	bool cut;
+	bool cut;                           /* The process can neither send nor receive. */
 };
 
 static struct process processes[PROCESSES];
@@ -41,7 +50,7 @@ static uint64_t losses;
 static struct writer recorded; /* This is the last hello that process 3 has received. */
 static const struct raft_members members = {.voters = {1, 2, 3}, .voters_count = 3};
 
-static void port_send(void *ctx, uint64_t to, const char *address, struct span payload)
+static void guard_send(void *ctx, uint64_t to, const char *address, struct span payload)
 {
 	const struct process *p = ctx;
 	if (p->cut)
@@ -57,27 +66,28 @@ static void port_send(void *ctx, uint64_t to, const char *address, struct span p
 	writer_raw(&queue[queued++].bytes, payload.data, payload.size);
 }
 
-static void port_state(void *ctx, struct rollback_guard_state *out)
+static void guard_state(void *ctx, struct rollback_guard_state *out)
 {
 	*out = ((struct process *)ctx)->state;
 }
 
-static const char *port_address(void *ctx)
+static const char *guard_address(void *ctx)
 {
 	return ctx == &processes[CLONE] ? "elsewhere" : "member";
 }
 
-static bool port_lacks(void *ctx, struct log_position entry)
+static bool guard_lacks(void *ctx, struct log_position entry)
 {
 	return entry.index > ((struct process *)ctx)->state.last.index;
 }
 
-static bool port_works_without(void *ctx, uint64_t id)
+static bool guard_works_without(void *ctx, uint64_t id)
 {
 	(void)id;
 	return ((struct process *)ctx)->state.only_voter;
 }
 
+/* Starts or restarts a process as the member `id`. */
 static void boot(size_t process, uint64_t id, uint64_t epoch)
 {
 	struct process *p = &processes[process];
@@ -86,11 +96,11 @@ static void boot(size_t process, uint64_t id, uint64_t epoch)
 						     .epoch = epoch,
 						     .election_ms = ELECTION_MS,
 						     .ctx = p,
-						     .send = port_send,
-						     .state = port_state,
-						     .address = port_address,
-						     .lacks = port_lacks,
-						     .works_without = port_works_without};
+						     .send = guard_send,
+						     .state = guard_state,
+						     .address = guard_address,
+						     .lacks = guard_lacks,
+						     .works_without = guard_works_without};
 	rollback_guard_free(p->boots);
 	p->members = &members;
 	p->boots = rollback_guard_new(&config, now_ns);
@@ -130,11 +140,13 @@ static enum rollback_guard_verdict verdict(size_t process)
 	return rollback_guard_verdict(processes[process].boots, &witness);
 }
 
+/* Returns whether `process` accepts messages from the boot `epoch` of the member `id`. */
 static bool accepts(size_t process, uint64_t id, uint64_t epoch)
 {
 	return rollback_guard_accepts(processes[process].boots, id, epoch);
 }
 
+/* Lets node 1 see that node 3 has stored the log up to `index`. */
 static void acknowledge(uint64_t term, uint64_t index)
 {
 	rollback_guard_note(processes[1].boots, &(struct raft_message){.type = RAFT_APPEND_REPLY,
@@ -174,6 +186,7 @@ static void restart_node_3_as_only_voter(void)
 	advance_ms(2);
 }
 
+/* Extra bytes at the end are accepted. Version 0.7.0 did not set FLAG_KNOWS_PAIRS. */
 static void hello_can_grow_and_one_of_0_7_0_is_recognized(void **state)
 {
 	enum { FLAGS_AT = 1, FLAG_KNOWS_PAIRS = 8 };
@@ -189,6 +202,7 @@ static void hello_can_grow_and_one_of_0_7_0_is_recognized(void **state)
 	writer_free(&hello);
 }
 
+/* GREETING_KNOWS_PAIRS is the state after a normal hello. */
 static void only_voter_is_greeted_by_a_partner_with_nothing_newer(void **state)
 {
 	(void)state;
@@ -215,6 +229,7 @@ static void only_voter_that_lacks_a_later_term_was_rolled_back(void **state)
 	assert_int_equal(verdict(NODE_3), GUARD_FORGOTTEN);
 }
 
+/* Node 1 has a newer entry. But it voted alone too, so that does not prove a rollback of node 3. */
 static void two_only_voters_report_a_split_and_keep_their_data(void **state)
 {
 	(void)state;
@@ -254,7 +269,7 @@ static void forced_member_accepts_a_partner_with_nothing_newer(void **state)
 	assert_false(rollback_guard_is_split(processes[NODE_3].boots, now_ns));
 }
 
-/* port_lacks does not notice entry 11, as if the log were trimmed. */
+/* guard_lacks does not notice entry 11, as if the log were trimmed. */
 static void commit_beyond_the_force_mark_is_a_split_on_both_members(void **state)
 {
 	(void)state;
@@ -287,6 +302,7 @@ static void commit_beyond_a_later_force_mark_is_a_split_even_with_other_voters(v
 	assert_true(rollback_guard_is_split(processes[NODE_3].boots, now_ns));
 }
 
+/* A term that is so much later means that the partner was forced as well. */
 static void forced_member_keeps_its_data_if_the_partner_has_a_much_later_term(void **state)
 {
 	(void)state;
@@ -302,13 +318,15 @@ static void split_is_still_reported_after_the_log_is_trimmed(void **state)
 	processes[NODE_1].state.last = (struct log_position){FORCED_TERM + 500, 21};
 	processes[NODE_1].state.commit = processes[NODE_1].state.last;
 	restart_node_3_after_a_force();
-	/* A second force, and entries enough that port_lacks no longer notices entry 21. */
+	/* A second force, and entries enough that guard_lacks no longer notices entry 21. */
 	processes[NODE_3].state.term = FORCED_TERM + 1000;
 	processes[NODE_3].state.last = (struct log_position){FORCED_TERM + 1000, 30};
 	advance_ms(5000);
 	assert_true(rollback_guard_is_split(processes[NODE_3].boots, now_ns));
 }
 
+/* Node 1 has an entry of the forced term, which only node 3 can have written, and has since
+ * lost. */
 static void return_to_a_time_after_a_force_is_a_rollback(void **state)
 {
 	(void)state;
@@ -318,6 +336,8 @@ static void return_to_a_time_after_a_force_is_a_rollback(void **state)
 	assert_int_equal(verdict(NODE_3), GUARD_FORGOTTEN);
 }
 
+/* Node 1 stops being the only voter, and node 3 takes that role. Then an old hello of node 1
+ * arrives again. */
 static void late_hello_of_the_former_only_voter_reports_no_split(void **state)
 {
 	(void)state;
@@ -366,7 +386,8 @@ static void assert_handshake_despite_losses(const struct raft_members *known, ui
 }
 
 /* A member that has just joined has an empty log, and knows no members. A member that was down for
- * long may not know the members that have joined since. */
+ * long may not know the members that have joined since. Each is tried with every pattern of losses
+ * among the first 8 hellos, and with the first 32 lost. */
 static void the_handshake_survives_the_loss_of_any_hellos(void **state)
 {
 	(void)state;
@@ -393,6 +414,7 @@ static void a_boot_with_a_repeated_count_is_refused(void **state)
 	}
 }
 
+/* Restarts node 3 with this term and last log index, and returns its verdict. */
 static enum rollback_guard_verdict restart_with(uint64_t term, uint64_t last)
 {
 	static uint32_t count = 6;
@@ -414,6 +436,7 @@ static void restart_that_lost_its_term_or_acknowledged_entries_is_detected(void 
 	assert_int_equal(restart_with(/*term=*/3, /*last=*/5), GUARD_OK);
 }
 
+/* Until the timeout, node 3 accepts nobody, because the silent voter might know of a rollback. */
 static void a_new_boot_waits_for_a_silent_voter_for_one_election_timeout(void **state)
 {
 	(void)state;
@@ -436,6 +459,7 @@ static void process_detects_that_its_memory_was_rolled_back(void **state)
 	assert_int_equal(verdict(NODE_3), GUARD_REWOUND);
 }
 
+/* The clone has node 3's id and data. While the original is cut off, it looks like a restart. */
 static void clone_is_detected_only_while_the_original_is_reachable(void **state)
 {
 	(void)state;
@@ -452,6 +476,8 @@ static void clone_is_detected_only_while_the_original_is_reachable(void **state)
 	assert_false(accepts(NODE_1, NODE_3, NEXT_EPOCH));
 }
 
+/* The epoch is so old that a current hello would reveal a rollback. But the recorded hello was
+ * meant for an earlier boot. */
 static void replayed_or_truncated_hello_is_ignored(void **state)
 {
 	(void)state;

@@ -1,4 +1,7 @@
-/* Tests the write buffer, which holds changes that are applied but not yet in LMDB. */
+/* Tests the write buffer, which holds changes that are applied but not yet in LMDB.
+ *
+ * A revision is {main, sub}: `main` counts commands, and `sub` the records of one command. A "meta
+ * value" is a named value that is no file, and a "stage" is the set of chunks of a staged write. */
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "store/machine/mvcc/buffer.h"
@@ -9,6 +12,8 @@ static void assert_span_is(struct span s, const char *wanted)
 	assert_memory_equal(s.data, wanted, s.size);
 }
 
+/* The revisions 10 to 999 have zero, one or two records each. A record's content is its
+ * revision. */
 static void a_record_is_found_under_its_revision_and_no_other(void **state)
 {
 	struct buffer b = {0};
@@ -17,8 +22,8 @@ static void a_record_is_found_under_its_revision_and_no_other(void **state)
 	assert_false(buffer_find_record(&b, (struct rev){1, 0}, &found));
 	for (uint64_t main = 10; main < 1000; main++)
 		for (uint32_t sub = 0; sub < main % 3; sub++)
-			snprintf(buffer_add_record(&b, (struct rev){main, sub}, 16), 16, "%d.%u",
-				 (int)main, sub);
+			snprintf(buffer_add_record(&b, (struct rev){main, sub}, /*size=*/16), 16,
+				 "%d.%u", (int)main, sub);
 	for (uint64_t main = 0; main < 1010; main++) {
 		for (uint32_t sub = 0; sub < 3; sub++) {
 			char wanted[16];
@@ -33,6 +38,8 @@ static void a_record_is_found_under_its_revision_and_no_other(void **state)
 	buffer_free(&b);
 }
 
+/* Five blocks of 39 files get a version at each even revision from 100 to 108. The content is
+ * "inode/block/revision". */
 static void the_newest_block_at_or_before_a_revision_is_found(void **state)
 {
 	struct buffer b = {0};
@@ -49,7 +56,7 @@ static void the_newest_block_at_or_before_a_revision_is_found(void **state)
 				buffer_put_block(&b,
 						 &(struct block_id){
 							 .ino = ino, .block = block, .main = main},
-						 text(data), NULL);
+						 text(data), /*shared=*/NULL);
 			}
 		}
 	}
@@ -65,7 +72,7 @@ static void the_newest_block_at_or_before_a_revision_is_found(void **state)
 				       &found));
 	/* A command may overwrite a block that it has already put. */
 	buffer_put_block(&b, &(struct block_id){.ino = 7, .block = 3, .main = 108}, text("again"),
-			 NULL);
+			 /*shared=*/NULL);
 	assert_true(buffer_find_block(&b, &(struct block_id){.ino = 7, .block = 3, .main = 108},
 				      &found));
 	assert_span_is(found, "again");
@@ -73,6 +80,7 @@ static void the_newest_block_at_or_before_a_revision_is_found(void **state)
 	buffer_free(&b);
 }
 
+/* An empty value marks a deletion, and is still found. */
 static void putting_a_meta_value_replaces_the_previous_one(void **state)
 {
 	struct buffer b = {0};
@@ -91,6 +99,7 @@ static void putting_a_meta_value_replaces_the_previous_one(void **state)
 	buffer_free(&b);
 }
 
+/* The second round replaces each value, by its name without the first letter. */
 static void a_hundred_thousand_meta_values_are_each_found(void **state)
 {
 	struct buffer b = {0};
@@ -112,6 +121,7 @@ static void a_hundred_thousand_meta_values_are_each_found(void **state)
 	buffer_free(&b);
 }
 
+/* b.stages has the three puts, and then the drop. A dead chunk is never written to LMDB. */
 static void dropping_a_stage_hides_its_chunks_and_queues_the_drop_for_lmdb(void **state)
 {
 	struct buffer b = {0};
@@ -123,7 +133,7 @@ static void dropping_a_stage_hides_its_chunks_and_queues_the_drop_for_lmdb(void 
 	buffer_put_stage(&b, &other, /*chunk=*/0, text("other"));
 	assert_true(buffer_find_stage(&b, &one, /*chunk=*/1, &found));
 	assert_span_is(found, "one");
-	buffer_drop_stage(&b, &one, 2);
+	buffer_drop_stage(&b, &one, /*chunks=*/2);
 	assert_false(buffer_find_stage(&b, &one, /*chunk=*/0, &found));
 	assert_false(buffer_find_stage(&b, &one, /*chunk=*/1, &found));
 	assert_true(buffer_find_stage(&b, &other, /*chunk=*/0, &found));
@@ -135,6 +145,7 @@ static void dropping_a_stage_hides_its_chunks_and_queues_the_drop_for_lmdb(void 
 	assert_false(buffer_has_changes(&b));
 }
 
+/* Small and very large pieces are mixed. Each is filled with its own byte, which must survive. */
 static void arena_allocations_are_aligned_and_do_not_overlap(void **state)
 {
 	struct arena a = {0};

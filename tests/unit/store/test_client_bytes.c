@@ -1,5 +1,10 @@
 /* Tests that each field of the client protocol has its fixed place on the wire, so that older and
- * newer programs understand each other. The bytes are in hex, with a space between wire fields. */
+ * newer programs understand each other. The bytes are in hex, with a space between wire fields.
+ *
+ * A request is: version, type, flags, two numbers and three strings. A response is: version, type,
+ * flags, error, revision, count, text, one more string, and the number of keys. Numbers are
+ * little-endian, and a string follows its u32 length. Newer fields "travel" in the place of older
+ * ones, because the layout can't grow. */
 #include "store/wire/rpc/protocol.h"
 
 #include <setjmp.h>
@@ -160,6 +165,7 @@ static void assert_bytes(const struct writer *w, const char *hex)
 	assert_memory_equal(w->data, bytes, size);
 }
 
+/* Decoding and encoding again must give the same bytes, which shows that the decoder agrees. */
 static void each_request_field_has_its_place(void **state)
 {
 	(void)state;
@@ -176,6 +182,7 @@ static void each_request_field_has_its_place(void **state)
 	}
 }
 
+/* The request is encoded as a GET of the dummy key "-" (2d). */
 static void check_of_the_quorum_travels_as_a_get(void **state)
 {
 	(void)state;
@@ -217,6 +224,8 @@ static void message_of_a_save_travels_as_the_key(void **state)
 	writer_free(&w);
 }
 
+/* The flag is encoded as a login name of the single byte 1, at the end. It must not show as a name
+ * after decoding. */
 static void rollback_of_an_unconfirmed_publish_travels_as_a_login_name(void **state)
 {
 	(void)state;
@@ -233,6 +242,7 @@ static void rollback_of_an_unconfirmed_publish_travels_as_a_login_name(void **st
 	writer_free(&w);
 }
 
+/* The value has the target of a rename ("t"), the author, and the message ("m"). */
 static void details_of_a_log_entry_travel_in_its_value(void **state)
 {
 	(void)state;
@@ -260,7 +270,9 @@ static struct rpc_request decode_frame(struct request_frame frame)
 	return r;
 }
 
-/* The handler refuses such a request, with the error that belongs to its type. */
+/* The handler refuses such a request, with the error that belongs to its type. So decoding
+ * succeeds, and only sets is_malformed. A WATCH has its revision in `first`, and may have a u32
+ * sub-revision in `value`, but not with revision 0. SAVES needs a query, and LOG does not. */
 static void bad_position_or_query_is_left_to_the_handler(void **state)
 {
 	(void)state;

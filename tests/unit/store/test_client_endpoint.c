@@ -1,4 +1,7 @@
-/* Tests the whole path of a request: a client, an endpoint and a single-node store. */
+/* Tests the whole path of a request: a client, an endpoint and a single-node store.
+ *
+ * setup starts all three, connected by the unix socket DATA/ctl. The tests that start them
+ * themselves use setup_bare, which only makes the data directory. */
 #include "base/error.h"
 #include "store/serve/api/endpoint.h"
 #include "store/node/server/internal.h"
@@ -54,6 +57,7 @@ static void start_store(void)
 	store_settle(store);
 }
 
+/* `tcp` is an additional HOST:PORT to listen on, or NULL. */
 static void start_endpoint(const char *tcp)
 {
 	int rc = endpoint_start(store, data, tcp, &endpoint, &why);
@@ -128,6 +132,7 @@ static int ask(struct client_call *call, const struct rpc_request *r)
 	return call->response.error;
 }
 
+/* Returns the revision of the put. */
 static uint64_t put(const char *key, const char *value)
 {
 	struct client_call call;
@@ -156,6 +161,7 @@ static void assert_value(const char *key, uint64_t rev, uint8_t flags, const cha
 	client_call_done(&call);
 }
 
+/* Makes a call, asserts that the text of its response contains `says`, and returns its error. */
 static int error_with_message(const struct rpc_request *r, const char *says)
 {
 	struct client_call call;
@@ -170,6 +176,7 @@ static int error_with_message(const struct rpc_request *r, const char *says)
 	return error;
 }
 
+/* The endpoint's metrics must count these requests too. */
 static void get_returns_the_value_at_each_revision(void **state)
 {
 	(void)state;
@@ -252,7 +259,8 @@ static void a_put_with_a_lease_is_refused_and_changes_nothing(void **state)
 	assert_value("k", LATEST_REVISION, NO_FLAGS, "v");
 }
 
-/* A type that lacks a function in the table of handlers would end the process. */
+/* A type that lacks a function in the table of handlers would end the process. The number of a
+ * retired type has the same request_info as 0, and is answered with type 0. */
 static void each_type_of_request_is_answered(void **state)
 {
 	(void)state;
@@ -266,6 +274,7 @@ static void each_type_of_request_is_answered(void **state)
 	}
 }
 
+/* The other two requests ask only for the count, and for two keys without their values. */
 static void a_prefix_lists_files_and_no_directories(void **state)
 {
 	(void)state;
@@ -379,6 +388,7 @@ static void value_of_3_mib_can_be_put_and_read(void **state)
 	free(value);
 }
 
+/* start_store sets max_file to 8 MiB. */
 static void a_value_over_max_file_is_refused(void **state)
 {
 	(void)state;
@@ -487,6 +497,7 @@ static void a_data_path_too_long_for_a_socket_works(void **state)
 	assert_value("k", LATEST_REVISION, NO_FLAGS, "v");
 }
 
+/* A failed start must leave no unix socket behind. An endpoint on TCP needs a secret. */
 static void endpoint_reports_a_port_in_use_and_starts_once_it_is_free(void **state)
 {
 	(void)state;
@@ -541,6 +552,7 @@ static void endpoint_restart_leaves_no_request_hanging(void **state)
 	}
 }
 
+/* The test pretends that the store's hash has differed from the other members' at log index 7. */
 static void diverged_node_refuses_reads_but_answers_status(void **state)
 {
 	(void)state;

@@ -1,4 +1,7 @@
-/* Tests a client against fake endpoints that answer, stall or die on demand. */
+/* Tests a client against fake endpoints that answer, stall or die on demand.
+ *
+ * With round robin and no seed, a client tries server 0 first. `may_have_applied` says that a write
+ * was sent but not answered. call.endpoint is the server that answered. */
 #include "base/clock.h"
 #include "base/error.h"
 #include "store/serve/api/listener.h"
@@ -52,6 +55,7 @@ struct server {
 static char base_dir[64];
 static struct server servers[SERVERS];
 
+/* Each answer has the arbitrary revision 7. */
 static void server_answer(struct server *s, const struct held *h)
 {
 	struct writer w = {0};
@@ -76,6 +80,7 @@ static void server_answer_due(struct server *s, int64_t now)
 	s->held_count = kept;
 }
 
+/* Receives one request, and holds it until its answer is due. Returns false if there is none. */
 static bool server_take(struct server *s, int64_t now)
 {
 	struct held *h = &s->held[s->held_count];
@@ -212,6 +217,7 @@ struct load {
 };
 static struct load load;
 
+/* The completion callback of the load. It reuses the finished call for the next read. */
 static void load_next(struct client_call *call)
 {
 	if (call->error || call->response.error)
@@ -225,6 +231,7 @@ static void load_next(struct client_call *call)
 	assert_int_equal(client_submit(load.client, call, &a_get), 0);
 }
 
+/* Runs `count` reads, `parallel` at a time, and returns how many have failed. */
 static unsigned count_failed_reads(struct client *c, unsigned count, unsigned parallel)
 {
 	static struct client_call calls[32];
@@ -255,13 +262,13 @@ static void reads_are_distributed_according_to_the_policy(void **state)
 {
 	(void)state;
 	start_all();
-	struct client *c = open_client(/*count=*/3, BALANCE_ROUND_ROBIN, 5 * SECOND);
+	struct client *c = open_client(/*count=*/3, BALANCE_ROUND_ROBIN, /*timeout_ns=*/5 * SECOND);
 	assert_int_equal(count_failed_reads(c, /*count=*/3000, /*parallel=*/16), 0);
 	for (unsigned i = 0; i < 3; i++)
 		assert_in_range(answers_from(c, i), 950, 1050);
 	client_close(c);
 
-	c = open_client(/*count=*/3, BALANCE_WEIGHTED, 5 * SECOND);
+	c = open_client(/*count=*/3, BALANCE_WEIGHTED, /*timeout_ns=*/5 * SECOND);
 	assert_int_equal(count_failed_reads(c, /*count=*/600, /*parallel=*/8), 0);
 	assert_in_range(answers_from(c, 0), 285, 315);
 	assert_in_range(answers_from(c, 1), 190, 210);
@@ -275,7 +282,8 @@ static void a_slowed_endpoint_gets_fewer_under_least_connections(void **state)
 	/* This server is so slow that the others are much faster even on a busy machine. */
 	servers[1].delay_ns = 300 * MS;
 	start_all();
-	struct client *c = open_client(/*count=*/3, BALANCE_LEAST_CONNECTIONS, 5 * SECOND);
+	struct client *c =
+		open_client(/*count=*/3, BALANCE_LEAST_CONNECTIONS, /*timeout_ns=*/5 * SECOND);
 	assert_int_equal(count_failed_reads(c, /*count=*/3000, /*parallel=*/9), 0);
 	assert_true(answers_from(c, 1) * 3 < answers_from(c, 0));
 	assert_true(answers_from(c, 1) * 3 < answers_from(c, 2));
@@ -291,7 +299,8 @@ static void no_read_fails_when_an_endpoint_is_killed(void **state)
 	/* Server 1 will not have answered yet, however late it is killed. */
 	servers[1].delay_ns = 60 * SECOND;
 	start_all();
-	struct client *c = open_client(/*count=*/3, BALANCE_ROUND_ROBIN, 30 * SECOND);
+	struct client *c =
+		open_client(/*count=*/3, BALANCE_ROUND_ROBIN, /*timeout_ns=*/30 * SECOND);
 	static struct client_call calls[12];
 	unsigned done = 0;
 	int64_t begin = clock_mono_ns();
@@ -321,7 +330,8 @@ static void read_skips_dead_endpoints_without_waiting_for_the_timeout(void **sta
 {
 	(void)state;
 	server_start(2);
-	struct client *c = open_client(/*count=*/3, BALANCE_ROUND_ROBIN, 30 * SECOND);
+	struct client *c =
+		open_client(/*count=*/3, BALANCE_ROUND_ROBIN, /*timeout_ns=*/30 * SECOND);
 	struct client_call call = any_call();
 	int64_t begin = clock_mono_ns();
 
@@ -336,7 +346,7 @@ static void an_endpoint_that_came_back_is_used_again(void **state)
 {
 	(void)state;
 	server_start(0);
-	struct client *c = open_client(/*count=*/2, BALANCE_ROUND_ROBIN, 5 * SECOND);
+	struct client *c = open_client(/*count=*/2, BALANCE_ROUND_ROBIN, /*timeout_ns=*/5 * SECOND);
 	assert_int_equal(count_failed_reads(c, /*count=*/20, /*parallel=*/4), 0);
 	assert_int_equal(answers_from(c, 1), 0);
 	server_start(1);
@@ -355,7 +365,7 @@ static void read_fails_over_from_a_stalled_endpoint(void **state)
 	server_start(0);
 	server_start(1);
 	/* Each endpoint gets half of the timeout, including the time to connect. */
-	struct client *c = open_client(/*count=*/2, BALANCE_ROUND_ROBIN, 4 * SECOND);
+	struct client *c = open_client(/*count=*/2, BALANCE_ROUND_ROBIN, /*timeout_ns=*/4 * SECOND);
 	struct client_call call = any_call();
 
 	assert_int_equal(client_call(c, &call, &a_get), 0);
@@ -365,12 +375,15 @@ static void read_fails_over_from_a_stalled_endpoint(void **state)
 	client_close(c);
 }
 
+/* The server dies after receiving the write. It may have applied it, so a retry could apply it
+ * twice. */
 static void a_write_that_was_sent_is_never_sent_again(void **state)
 {
 	(void)state;
 	servers[0].dies_on_request = true;
 	start_all();
-	struct client *c = open_client(/*count=*/3, BALANCE_ROUND_ROBIN, 30 * SECOND);
+	struct client *c =
+		open_client(/*count=*/3, BALANCE_ROUND_ROBIN, /*timeout_ns=*/30 * SECOND);
 	struct client_call call = any_call();
 	int64_t begin = clock_mono_ns();
 
@@ -387,6 +400,7 @@ static void a_write_that_was_sent_is_never_sent_again(void **state)
 	client_close(c);
 }
 
+/* Returns how often this thread has gone to sleep so far. */
 static long count_sleeps(void)
 {
 	struct rusage usage;
@@ -395,6 +409,7 @@ static long count_sleeps(void)
 	return usage.ru_nvcsw;
 }
 
+/* Polling would show as many sleeps in 200 ms. */
 static void a_waiting_call_sleeps_until_its_connection_is_lost(void **state)
 {
 	(void)state;
@@ -402,7 +417,8 @@ static void a_waiting_call_sleeps_until_its_connection_is_lost(void **state)
 
 	servers[0].delay_ns = 3600 * SECOND;
 	server_start(0);
-	struct client *c = open_client(/*count=*/1, BALANCE_ROUND_ROBIN, 20 * SECOND);
+	struct client *c =
+		open_client(/*count=*/1, BALANCE_ROUND_ROBIN, /*timeout_ns=*/20 * SECOND);
 	assert_int_equal(client_submit(c, &call, &a_put), 0);
 	while (atomic_load(&servers[0].puts) == 0)
 		assert_int_equal(client_run(c, MS), 0);
@@ -422,7 +438,7 @@ static void unanswered_write_times_out_and_is_not_retried(void **state)
 	servers[0].delay_ns = 60 * SECOND;
 	server_start(0);
 	server_start(1);
-	struct client *c = open_client(/*count=*/2, BALANCE_ROUND_ROBIN, 200 * MS);
+	struct client *c = open_client(/*count=*/2, BALANCE_ROUND_ROBIN, /*timeout_ns=*/200 * MS);
 	struct client_call call = any_call();
 	int64_t begin = clock_mono_ns();
 
@@ -438,7 +454,7 @@ static void unsent_write_fails_over_to_another_endpoint(void **state)
 {
 	(void)state;
 	server_start(1);
-	struct client *c = open_client(/*count=*/2, BALANCE_ROUND_ROBIN, 5 * SECOND);
+	struct client *c = open_client(/*count=*/2, BALANCE_ROUND_ROBIN, /*timeout_ns=*/5 * SECOND);
 	struct client_call call = any_call();
 
 	assert_int_equal(client_call(c, &call, &a_put), 0);
@@ -449,13 +465,14 @@ static void unsent_write_fails_over_to_another_endpoint(void **state)
 	client_close(c);
 }
 
+/* -EBUSY guarantees that the write was not applied. */
 static void write_fails_over_from_a_busy_endpoint(void **state)
 {
 	(void)state;
 	servers[0].error = -EBUSY;
 	server_start(0);
 	server_start(1);
-	struct client *c = open_client(/*count=*/2, BALANCE_ROUND_ROBIN, 5 * SECOND);
+	struct client *c = open_client(/*count=*/2, BALANCE_ROUND_ROBIN, /*timeout_ns=*/5 * SECOND);
 	struct client_call call = any_call();
 
 	assert_int_equal(client_call(c, &call, &a_put), 0);
@@ -465,13 +482,14 @@ static void write_fails_over_from_a_busy_endpoint(void **state)
 	client_close(c);
 }
 
+/* The cluster may still apply such a write. */
 static void a_write_that_timed_out_in_the_cluster_is_not_tried_elsewhere(void **state)
 {
 	(void)state;
 	servers[0].error = -ETIMEDOUT;
 	server_start(0);
 	server_start(1);
-	struct client *c = open_client(/*count=*/2, BALANCE_ROUND_ROBIN, 5 * SECOND);
+	struct client *c = open_client(/*count=*/2, BALANCE_ROUND_ROBIN, /*timeout_ns=*/5 * SECOND);
 	struct client_call call = any_call();
 
 	assert_int_equal(client_call(c, &call, &a_put), 0);
@@ -490,7 +508,7 @@ static void a_write_that_timed_out_in_the_cluster_is_not_tried_elsewhere(void **
 static void call_times_out_with_a_reason_if_no_endpoint_is_up(void **state)
 {
 	(void)state;
-	struct client *c = open_client(/*count=*/2, BALANCE_ROUND_ROBIN, 150 * MS);
+	struct client *c = open_client(/*count=*/2, BALANCE_ROUND_ROBIN, /*timeout_ns=*/150 * MS);
 	struct client_call call = any_call();
 	int64_t begin = clock_mono_ns();
 
@@ -502,7 +520,8 @@ static void call_times_out_with_a_reason_if_no_endpoint_is_up(void **state)
 	client_close(c);
 }
 
-/* Calls the first server's directory. Returns the error, which must come immediately. */
+/* Calls the first server's directory with a very long timeout, so a call that waits hangs the test.
+ * Returns the error if its message contains `words`, and otherwise 0. */
 static int call_error_with_message(const char *words)
 {
 	struct client *c = NULL;
@@ -520,6 +539,7 @@ static int call_error_with_message(const char *words)
 	return said ? error : 0;
 }
 
+/* First a child that runs as nobody (65534) is denied access. Then the directory is missing. */
 static void inaccessible_data_directory_fails_the_call_immediately(void **state)
 {
 	int status = -1;
@@ -551,7 +571,7 @@ static void one_call_too_many_is_refused(void **state)
 {
 	(void)state;
 	static struct client_call calls[CLIENT_CALLS_MAX + 1];
-	struct client *c = open_client(/*count=*/1, BALANCE_ROUND_ROBIN, 50 * MS);
+	struct client *c = open_client(/*count=*/1, BALANCE_ROUND_ROBIN, /*timeout_ns=*/50 * MS);
 	unsigned done = 0;
 
 	for (unsigned i = 0; i < CLIENT_CALLS_MAX; i++) {

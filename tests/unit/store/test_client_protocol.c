@@ -50,8 +50,8 @@ static void sample_response(struct writer *w)
 	const struct kv gone = {
 		.key = span_of("config/old"), .mod_revision = 10, .flags = KV_DELETED};
 
-	memcpy(kv_encode(&kvs, &kv, 5), "hello", 5);
-	kv_encode(&kvs, &gone, 0);
+	memcpy(kv_encode(&kvs, &kv, /*value_size=*/5), "hello", 5);
+	kv_encode(&kvs, &gone, /*value_size=*/0);
 	response_encode_head(w, &(struct response){.type = REQUEST_GET,
 						   .flags = PROTOCOL_MORE,
 						   .error = -ENODATA,
@@ -168,6 +168,7 @@ static void any_flipped_bit_decodes_or_is_refused_within_bounds(void **state)
 	writer_free(&w);
 }
 
+/* The version of the format is at offset 0, the type at 2, and the flags at 3. */
 static void unknown_formats_types_and_flags_are_refused(void **state)
 {
 	(void)state;
@@ -186,6 +187,7 @@ static void unknown_formats_types_and_flags_are_refused(void **state)
 	writer_free(&w);
 }
 
+/* The decoder must not allocate memory for that count. */
 static void key_count_larger_than_the_message_is_refused(void **state)
 {
 	(void)state;
@@ -225,7 +227,8 @@ static void request_writes_is_true_only_for_modifying_requests(void **state)
 	assert_string_equal(request_type_name(99), "malformed");
 }
 
-/* Older and newer programs talk to each other, so a number never changes its meaning. */
+/* Older and newer programs talk to each other, so a number never changes its meaning. Retired
+ * numbers are named "malformed". */
 static void request_type_numbers_are_stable(void **state)
 {
 	(void)state;
@@ -246,6 +249,7 @@ static void request_type_numbers_are_stable(void **state)
 	writer_free(&names);
 }
 
+/* `refusal` is the message with which a mirror refuses the type. Retired types are skipped. */
 static void mirror_serves_only_reads_and_its_own_reset(void **state)
 {
 	(void)state;
@@ -277,6 +281,7 @@ static void prefix_is_validated_like_a_key_except_for_its_last_segment(void **st
 	assert_false(prefix_valid((struct span){"a\0b", 3}));
 }
 
+/* prefix_end returns the length of that key, or 0 if no key follows. */
 static void prefix_end_returns_the_first_key_after_the_prefix(void **state)
 {
 	(void)state;

@@ -1,5 +1,9 @@
 /* Tests TCP clients of a cluster that has a secret: what a seal covers, which clients are accepted,
- * and that no request runs twice. */
+ * and that no request runs twice.
+ *
+ * A "sealed" message is encrypted and authenticated. A client first gets a session, and numbers its
+ * requests within it (`seq`). The endpoint's replay guard gives each message a verdict: PASS (run
+ * it), REPLY (only send the guard's own reply, such as a new session), REPLAYED or REFUSED. */
 #include "base/error.h"
 #include "store/serve/api/endpoint.h"
 #include "store/serve/api/listener.h"
@@ -46,11 +50,11 @@ struct scene {
 	struct secret *our_secret;
 	struct secret *wrong_secret;
 	struct replay_guard *guard;
-	struct writer message; /* The client's message. */
-	struct writer reply;
-	struct sealed_head sent;
-	struct sealed_head asked;
-	struct span passed;
+	struct writer message;    /* The client's message. */
+	struct writer reply;      /* The guard's answer. */
+	struct sealed_head sent;  /* The header that the client has sent. */
+	struct sealed_head asked; /* The header that the guard has decoded. */
+	struct span passed;       /* The body that the guard has let through. */
 };
 
 static int setup(void **state)
@@ -94,7 +98,7 @@ static void open_session(struct scene *s, uint8_t session[SEALED_SESSION_BYTES])
 	struct sealed_head got;
 	struct span text;
 	s->sent = (struct sealed_head){.kind = SEALED_HELLO};
-	sealed_encode(s->our_secret, &s->sent, NULL, none, none, &s->message);
+	sealed_encode(s->our_secret, &s->sent, /*request_nonce=*/NULL, none, none, &s->message);
 	assert_int_equal(guard_check(s), REPLAY_GUARD_REPLY);
 	assert_int_equal(sealed_decode(s->our_secret, s->reply.data, s->reply.size, s->sent.nonce,
 				       &got, &text),
@@ -104,14 +108,16 @@ static void open_session(struct scene *s, uint8_t session[SEALED_SESSION_BYTES])
 	memcpy(session, got.session, SEALED_SESSION_BYTES);
 }
 
+/* Seals BODY into s->message. */
 static void make_request(struct scene *s, const struct secret *secret,
 			 const uint8_t session[SEALED_SESSION_BYTES], uint64_t seq)
 {
 	s->sent = (struct sealed_head){.kind = SEALED_REQUEST, .seq = seq};
 	memcpy(s->sent.session, session, SEALED_SESSION_BYTES);
-	sealed_encode(secret, &s->sent, NULL, body, none, &s->message);
+	sealed_encode(secret, &s->sent, /*request_nonce=*/NULL, body, none, &s->message);
 }
 
+/* The plaintext must not appear in the message. The answer is sealed from two pieces. */
 static void sealed_request_and_its_answer_can_be_decrypted(void **state)
 {
 	struct scene *s = *state;
@@ -161,6 +167,8 @@ static void sealed_answer_is_valid_only_for_its_own_request(void **state)
 	writer_free(&copy);
 }
 
+/* Truncated requests are refused too. The refusals must not use up the number of the intact
+ * request. */
 static void sealed_request_with_any_flipped_bit_is_refused(void **state)
 {
 	struct scene *s = *state;
@@ -192,6 +200,7 @@ static void wrong_or_missing_secret_gets_a_plaintext_refusal(void **state)
 	assert_non_null(memmem(r.text.data, r.text.size, "--secret", 8));
 }
 
+/* Numbers may skip, but must increase. */
 static void replayed_or_reordered_request_is_rejected(void **state)
 {
 	struct scene *s = *state;
@@ -248,6 +257,7 @@ static void request_delayed_beyond_the_limit_is_rejected(void **state)
 	assert_int_equal(guard_check(s), REPLAY_GUARD_REPLY);
 }
 
+/* The guard keeps only REPLAY_GUARD_SESSIONS sessions, and twice as many are opened. */
 static void active_session_is_not_evicted_by_idle_sessions(void **state)
 {
 	struct scene *s = *state;
@@ -270,8 +280,8 @@ static void assert_part_accepted(struct scene *s, const uint8_t session[SEALED_S
 	struct span text;
 	s->sent = (struct sealed_head){.kind = SEALED_PART, .seq = seq};
 	memcpy(s->sent.session, session, SEALED_SESSION_BYTES);
-	sealed_encode(s->our_secret, &s->sent, NULL, (struct span){piece, strlen(piece)}, none,
-		      &s->message);
+	sealed_encode(s->our_secret, &s->sent, /*request_nonce=*/NULL,
+		      (struct span){piece, strlen(piece)}, none, &s->message);
 	assert_int_equal(guard_check(s), REPLAY_GUARD_REPLY);
 	assert_int_equal(sealed_decode(s->our_secret, s->reply.data, s->reply.size, s->sent.nonce,
 				       &got, &text),
@@ -385,6 +395,7 @@ static uint64_t refused_count(const struct node *n)
 	return status.requests_refused;
 }
 
+/* The value is large enough to be sent in many pieces. */
 static void a_client_with_the_secret_reads_and_writes(void **state)
 {
 	struct node *n = *state;
@@ -511,7 +522,8 @@ static void a_replayed_write_is_not_applied_again(void **state)
 	writer_free(&recorded);
 }
 
-/* nanomsg buffers a whole message before the endpoint can check its seal. */
+/* nanomsg buffers a whole message before the endpoint can check its seal. So it accepts only small
+ * pieces (64 KiB), or a stranger could use up its memory. */
 static void endpoint_disconnects_a_peer_that_announces_a_large_message(void **state)
 {
 	struct node *n = *state;
@@ -552,6 +564,7 @@ struct slow {
 	struct listener listener;
 };
 
+/* Answers each piece after 100 ms, until the request is complete. */
 static void *answer_slowly(void *arg)
 {
 	struct slow *slow = arg;
@@ -584,7 +597,8 @@ static void *answer_slowly(void *arg)
 	return NULL;
 }
 
-/* All pieces of the request together take longer than the timeout. */
+/* All pieces of the request together take longer than the timeout. The timeout is 1 s, and the 12
+ * pieces take 100 ms each. */
 static void timeout_applies_to_each_part_of_a_large_request(void **state)
 {
 	static char value[12 * SEALED_PIECE_MAX];

@@ -1,4 +1,7 @@
-/* Tests WATCH through a client and an endpoint. A WATCH request waits for future changes. */
+/* Tests WATCH through a client and an endpoint. A WATCH request waits for future changes.
+ *
+ * Each test has a store of one node, its endpoint and a client. The revision in a response is the
+ * one from which to watch next. */
 #include "base/error.h"
 #include "store/serve/api/endpoint.h"
 #include "store/wire/client/client.h"
@@ -44,7 +47,7 @@ static int setup(void **state)
 					    .quota = 1u << 30};
 	const struct client_config client_config = {.endpoints = data, .timeout_ns = 10 * SECOND};
 	if (store_open(&config, &store, &why) ||
-	    endpoint_start(store, data, NULL, &endpoint, &why) ||
+	    endpoint_start(store, data, /*client_address=*/NULL, &endpoint, &why) ||
 	    client_open(&client_config, &client, &why))
 		fail_msg("%s", why.text);
 	return 0;
@@ -65,6 +68,7 @@ static struct span text(const char *s)
 	return (struct span){s, strlen(s)};
 }
 
+/* Returns the revision of the put. */
 static uint64_t put(const char *key)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
@@ -79,6 +83,7 @@ static uint64_t put(const char *key)
 	return revision;
 }
 
+/* Submits a WATCH for the changes from the revision `rev` on, without waiting for the response. */
 static void start_watch(struct client_call *call, const char *key, uint8_t flags, uint64_t rev,
 			uint64_t wait_ms)
 {
@@ -141,6 +146,7 @@ static void watch_waits_for_the_next_change_of_its_key(void **state)
 	client_call_done(&call);
 }
 
+/* The last part checks that an invalid key is refused. */
 static void watch_that_times_out_returns_the_revision_to_resume_from(void **state)
 {
 	(void)state;
@@ -161,6 +167,7 @@ static void watch_that_times_out_returns_the_revision_to_resume_from(void **stat
 	client_call_done(&call);
 }
 
+/* The response then names the first revision that can be watched. */
 static void watch_from_a_compacted_revision_fails_even_if_cached(void **state)
 {
 	(void)state;
@@ -198,6 +205,7 @@ static void watch_from_a_compacted_revision_fails_even_if_cached(void **state)
 	client_call_done(&call);
 }
 
+/* Every second watch is on another key, and times out empty. */
 static void put_wakes_all_watches_of_its_key(void **state)
 {
 	(void)state;
@@ -237,6 +245,7 @@ static void stopping_the_endpoint_fails_pending_watches(void **state)
 	client_call_done(&call);
 }
 
+/* The test pretends that the store's hash has differed from the other members' at log index 7. */
 static void pending_watch_fails_when_the_node_diverges(void **state)
 {
 	(void)state;
@@ -275,7 +284,7 @@ static void call_that_failed_on_submit_can_be_cancelled(void **state)
 	assert_int_equal(client_open(&config, &client, &why), 0);
 	start_watch(&call, "k", NO_FLAGS, FROM_NOW, LONG_WAIT_MS);
 	client_cancel(client, &call);
-	assert_int_equal(client_run(client, 0), 0);
+	assert_int_equal(client_run(client, /*timeout_ns=*/0), 0);
 	client_call_done(&call);
 }
 

@@ -1,4 +1,7 @@
-/* Tests how a node estimates the cluster's time from the clocks that other members report. */
+/* Tests how a node estimates the cluster's time from the clocks that other members report.
+ *
+ * This node is member 1, and its clock shows DATE unless a test says otherwise. A note is {this
+ * node's monotonic time when it asked, the other member's wall clock}. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -22,6 +25,8 @@ static void report_clock(struct clocks *c, uint64_t id, int64_t ahead_ns)
 	clocks_record(c, id, &(struct clocks_note){now.mono_ns, DATE + ahead_ns}, now.mono_ns);
 }
 
+/* Asserts that a majority of the clocks shows DATE + least or later, and a majority DATE + most or
+ * earlier. `at` has this node's own clocks. */
 static void assert_offset_range(const struct clocks *c, const struct raft_members *members,
 				struct clocks_now at, int64_t least, int64_t most)
 {
@@ -31,6 +36,7 @@ static void assert_offset_range(const struct clocks *c, const struct raft_member
 	assert_int_equal(most_ns - DATE, most);
 }
 
+/* The answer arrives after 600 ns, so it is taken to be 300 ns old. */
 static void clock_estimate_corrects_for_half_the_round_trip(void **state)
 {
 	struct clocks c = {0};
@@ -44,16 +50,20 @@ static void clock_estimate_corrects_for_half_the_round_trip(void **state)
 	assert_int_equal(wall_ns, DATE + 10 * SECOND - 300);
 }
 
+/* The round trips are 2 s and -1 s. The limit is one second. */
 static void clock_report_with_a_long_or_negative_round_trip_is_ignored(void **state)
 {
 	struct clocks c = {0};
 	int64_t wall_ns;
 	(void)state;
-	clocks_record(&c, /*id=*/2, &(struct clocks_note){98 * SECOND, DATE}, 100 * SECOND);
-	clocks_record(&c, /*id=*/2, &(struct clocks_note){101 * SECOND, DATE}, 100 * SECOND);
+	clocks_record(&c, /*id=*/2, &(struct clocks_note){98 * SECOND, DATE},
+		      /*mono_ns=*/100 * SECOND);
+	clocks_record(&c, /*id=*/2, &(struct clocks_note){101 * SECOND, DATE},
+		      /*mono_ns=*/100 * SECOND);
 	assert_false(clocks_of(&c, /*id=*/2, 100 * SECOND, &wall_ns));
 }
 
+/* The result is the middle one of the three clocks. */
 static void one_wrong_clock_of_three_is_outvoted(void **state)
 {
 	const int64_t wrong[] = {30 * DAY, -30 * DAY};
@@ -76,13 +86,14 @@ static void two_disagreeing_clocks_give_a_range_that_spans_both(void **state)
 	struct clocks c = {0};
 	(void)state;
 	report_clock(&c, /*id=*/2, DAY);
-	assert_offset_range(&c, &two, now, 0, DAY);
+	assert_offset_range(&c, &two, now, /*least=*/0, DAY);
 	/* The third member has not reported its clock. */
-	assert_offset_range(&c, &three, now, 0, DAY);
+	assert_offset_range(&c, &three, now, /*least=*/0, DAY);
 	report_clock(&c, /*id=*/2, -DAY);
-	assert_offset_range(&c, &three, now, -DAY, 0);
+	assert_offset_range(&c, &three, now, -DAY, /*most=*/0);
 }
 
+/* This node is the learner. With one clock against one, nobody can tell which is right. */
 static void single_voter_does_not_outvote_a_learners_clock(void **state)
 {
 	const struct raft_members one = {
@@ -90,16 +101,17 @@ static void single_voter_does_not_outvote_a_learners_clock(void **state)
 	struct clocks c = {0};
 	(void)state;
 	report_clock(&c, /*id=*/2, DAY);
-	assert_offset_range(&c, &one, now, 0, DAY);
+	assert_offset_range(&c, &one, now, /*least=*/0, DAY);
 }
 
+/* Node 9 is no member, so its report does not count. */
 static void cluster_time_is_unknown_until_a_majority_reports(void **state)
 {
 	const struct raft_members alone = {.voters = {1}, .voters_count = 1};
 	struct clocks c = {0};
 	int64_t least_ns, most_ns;
 	(void)state;
-	assert_offset_range(&c, &alone, now, 0, 0);
+	assert_offset_range(&c, &alone, now, /*least=*/0, /*most=*/0);
 	assert_false(clocks_agree(&c, &three, /*self=*/1, now, &least_ns, &most_ns));
 	report_clock(&c, /*id=*/9, /*ahead_ns=*/0);
 	assert_false(clocks_agree(&c, &three, /*self=*/1, now, &least_ns, &most_ns));
@@ -132,6 +144,7 @@ static void notes_are_decoded_as_they_were_encoded(void **state)
 	assert_int_equal(clocks_decode((struct span){w.data, w.size}, &got), 0);
 	assert_memory_equal(&got, &note, sizeof(note));
 	assert_int_equal(clocks_decode((struct span){w.data, w.size - 1}, &got), -EBADMSG);
+	/* This makes the first time negative. */
 	w.data[7] = 0x80;
 	assert_int_equal(clocks_decode((struct span){w.data, w.size}, &got), -EBADMSG);
 	writer_free(&w);

@@ -1,4 +1,8 @@
-/* Tests the encoding of commands, and the rules that make a command valid. */
+/* Tests the encoding of commands, and the rules that make a command valid.
+ *
+ * `one_of_each` and the other commands get their id, time and user from encoded(). In the bytes,
+ * [1] is the type, and [2] and [3] are a mask of the parts that follow. A `bare` command is encoded
+ * without checks or format. */
 #include "store/machine/command/command.h"
 
 #include <setjmp.h>
@@ -169,6 +173,7 @@ static struct writer encoded(struct command c)
 	return w;
 }
 
+/* Decodes the first `size` bytes. */
 static int decode(const struct writer *w, size_t size, struct command *out)
 {
 	uint8_t *exact = malloc(size ? size : 1); /* A sanitizer sees any read past the end. */
@@ -257,6 +262,7 @@ static void truncated_or_padded_command_is_refused(void **state)
 	}
 }
 
+/* Each byte is replaced by 20 random values in turn. Whatever is accepted must be plausible. */
 static void decoding_a_corrupt_command_stays_within_bounds(void **state)
 {
 	struct command all[48];
@@ -297,6 +303,7 @@ static void identity_and_time_are_stamped_in_place(void **state)
 	assert_memory_equal(&c.id, &id, sizeof(id));
 	assert_int_equal(c.time_ns, 1234567890123);
 	assert_same(c.key, text("d"));
+	/* These 20 bytes end within the id. */
 	assert_int_equal(command_peek_id((struct span){w.data, 20}, &peeked), -EBADMSG);
 	writer_free(&w);
 }
@@ -313,6 +320,7 @@ static void negative_or_maximal_command_time_is_refused(void **state)
 	writer_free(&w);
 }
 
+/* A segment may have 255 bytes, and a key MVCC_KEY_MAX. */
 static void keys_are_relative_paths_without_empty_or_dot_segments(void **state)
 {
 	static const char *const good[] = {"a", "a/b", "..a", "a.", "a/...", "@", "a b", "a\xff"};
@@ -334,6 +342,7 @@ static void keys_are_relative_paths_without_empty_or_dot_segments(void **state)
 	assert_false(command_key_valid((struct span){longest, MVCC_KEY_MAX + 1}));
 }
 
+/* Encodes a command, and returns the error of decoding it. */
 static int decode_of(struct command c)
 {
 	struct writer w = encoded(c);
@@ -345,6 +354,7 @@ static int decode_of(struct command c)
 	return err;
 }
 
+/* An empty key names the root. A STAGE has no key, and a write by inode number needs none. */
 static void only_attribute_commands_may_target_the_root(void **state)
 {
 	(void)state;
@@ -359,6 +369,10 @@ static void only_attribute_commands_may_target_the_root(void **state)
 	assert_int_equal(decode_of((struct command){.type = COMMAND_WRITE, .ino = 5}), 0);
 }
 
+/* The cases are: a bad target; an empty symlink; links without an inode or a key; a NUL in a name;
+ * an unknown attribute; a flag of PUT on a write; an offset that overflows; flags that a PUT or its
+ * value excludes; a reservation with both a key and an id; and keys that are invalid despite a
+ * directory's inode number. */
 static void invalid_fields_are_refused(void **state)
 {
 	const struct command_range wraps = {UINT64_MAX - 1, {"abc", 3}};
@@ -416,6 +430,8 @@ static void the_retired_type_is_refused(void **state)
 	writer_free(&w);
 }
 
+/* Such commands get another error than malformed ones. Older members apply them, so they must not
+ * be skipped. */
 static void commands_that_only_old_versions_issue_are_too_old(void **state)
 {
 	const struct command old[] = {{.type = COMMAND_RMDIR, .key = text("a"), .bare = true},
@@ -464,7 +480,8 @@ static void formats_up_to_8_are_in_the_mask_and_later_ones_in_the_first_byte(voi
 	"\1\0\0\0\0\0\0\0\2\0\0\0\0\0\0\0\3\0\0\0\0\0\0\0\3\0\0\0\0\0\0\0"                         \
 	"\7\0\0\0\0\0\0\0\4\0\0\0\5\0\0\0"
 
-/* Version 0.6.0 issues these two commands without checks, in a cluster of any format. */
+/* Version 0.6.0 issues these two commands without checks, in a cluster of any format. A withdrawal
+ * is the no-op that a node sends in place of an expired command. */
 static void a_chunk_and_a_withdrawal_keep_their_bytes(void **state)
 {
 	static const char chunk[] =

@@ -1,5 +1,15 @@
 /* Tests compaction: retained data stays readable and unreachable data is deleted, whatever
- * interrupts the work. */
+ * interrupts the work.
+ *
+ * set_compact_revision only applies the command, and the backend thread deletes the data later.
+ * compact_to also waits for that. count_stored counts the records and blocks in LMDB. Reading at
+ * revision 0 reads the newest. A `struct model` remembers all that model_step has randomly put, and
+ * so knows what must remain (tests/unit/fixtures/compact.h).
+ *
+ * A `struct fixture` is a new store (`m`) at revision 1, which the tests change directly. Helpers
+ * such as put_file run one command each, and return the new revision. begin_command and end_command
+ * enclose a command of several changes. mvcc_flush commits the write buffer to LMDB. touch_dir
+ * updates a directory's link count, as a new entry does. */
 #include "base/error.h"
 #include "tests/unit/fixtures/compact.h"
 #include "tests/lib/shorthand.h"
@@ -10,6 +20,7 @@
 
 enum { LARGE_INO = 900 };
 
+/* The five commands make the revisions 2 to 6. */
 static void compact_revision_is_readable_but_older_revisions_are_not(void **state)
 {
 	struct fixture *f = *state;
@@ -56,7 +67,7 @@ static void history_is_the_same_before_and_after_background_deletion(void **stat
 	touch_dir(f, "d", /*nlink=*/3);
 	touch_dir(f, "d", /*nlink=*/4);
 	/* Without a flush, LMDB has not seen the compact revision, so nothing is deleted yet. */
-	set_compact_revision(f, 6);
+	set_compact_revision(f, /*revision=*/6);
 	for (int round = 0; round < 2; round++) {
 		assert_int_equal(mvcc_history(f->m, text("gone"), &versions, &count), -ENOENT);
 		assert_int_equal(mvcc_history(f->m, text("d"), &versions, &count), 0);
@@ -64,7 +75,7 @@ static void history_is_the_same_before_and_after_background_deletion(void **stat
 		assert_int_equal(versions[0].rev.main, 6);
 		free(versions);
 		assert_int_equal(mvcc_flush(f->m), 0);
-		await_compacted(f, 6);
+		await_compacted(f, /*revision=*/6);
 	}
 }
 
@@ -91,6 +102,8 @@ static void tombstone_is_kept_until_compaction_passes_its_revision(void **state)
 	assert_string_equal(content_or_error(f, "other", /*revision=*/0), "y");
 }
 
+/* The index keeps a "mark" for each version of a key, and sets NODE_MANY if it has several. The
+ * directory was created at revision 2, and touching it does not count as a modification. */
 static void compaction_keeps_one_record_of_a_busy_directory(void **state)
 {
 	struct fixture *f = *state;
@@ -181,7 +194,8 @@ static size_t run_and_kill(struct model *m)
 	size_t before = entries_left_by(child, env);
 	while (entries_left_by(child, env) == before && clock_mono_ns() < until_ns)
 		ppoll(NULL, 0, &(struct timespec){.tv_nsec = 500000}, NULL);
-	ppoll(NULL, 0, &(struct timespec){.tv_nsec = (long)model_random(m, 1500000)}, NULL);
+	ppoll(NULL, 0, &(struct timespec){.tv_nsec = (long)model_random(m, /*sides=*/1500000)},
+	      NULL);
 	kill(child, SIGKILL);
 	waitpid(child, NULL, 0);
 	size_t left = entries_left(env);
@@ -190,6 +204,8 @@ static size_t run_and_kill(struct model *m)
 	return left;
 }
 
+/* The child is killed again and again until only the necessary entries are left. At least three
+ * kills must have hit it in the middle of the work. */
 static void a_crash_at_any_point_of_compaction_leaves_a_correct_store(void **state)
 {
 	struct model m = {.f = *state, .seed = 1234567u};
@@ -225,6 +241,8 @@ static void put_blocks(struct fixture *f, uint64_t ino, char byte, uint32_t bloc
 	mvcc_put(f->m, &r);
 }
 
+/* Writes a version of the file "large", whose blocks are all filled with `byte`. Returns the
+ * revision. */
 static uint64_t write_blocks(struct fixture *f, uint64_t ino, char byte, uint32_t blocks)
 {
 	begin_command(f);
@@ -236,11 +254,13 @@ static void assert_filled_with(struct fixture *f, const struct record *r, char b
 {
 	char got;
 	for (uint64_t at = 0; at < r->size; at += MVCC_BLOCK_BYTES) {
-		assert_int_equal(mvcc_read(f->m, r, at, &got, 1), 1);
+		assert_int_equal(mvcc_read(f->m, r, at, &got, /*size=*/1), 1);
 		assert_int_equal(got, byte);
 	}
 }
 
+/* Two readers hold two versions of 20 blocks each, while the file is rewritten, deleted and
+ * compacted. */
 static void a_record_that_is_being_read_keeps_its_blocks(void **state)
 {
 	struct fixture *f = *state;
@@ -279,6 +299,8 @@ static void a_record_that_is_being_read_keeps_its_blocks(void **state)
 	assert_int_equal(blocks, 0);
 }
 
+/* A hole is an empty version of a block. If it went, the current file would show the old reader's
+ * block. */
 static void compaction_keeps_a_hole_that_hides_a_pinned_block(void **state)
 {
 	struct fixture *f = *state;
@@ -287,7 +309,7 @@ static void compaction_keeps_a_hole_that_hides_a_pinned_block(void **state)
 	write_blocks(f, LARGE_INO, 'a', /*blocks=*/2);
 	assert_int_equal(mvcc_get(f->m, text("large"), /*revision=*/0, &reader), 0);
 	begin_command(f); /* The file is truncated to one block, and extended again with zeros. */
-	mvcc_put_block(f->m, LARGE_INO, 1, (struct span){NULL, 0});
+	mvcc_put_block(f->m, LARGE_INO, /*block=*/1, (struct span){NULL, 0});
 	struct record r = {.mode = S_IFREG | 0644,
 			   .nlink = 1,
 			   .version = 2,
@@ -299,7 +321,7 @@ static void compaction_keeps_a_hole_that_hides_a_pinned_block(void **state)
 	compact_to(f, end_command(f));
 	assert_filled_with(f, &reader, 'a');
 	assert_int_equal(mvcc_get(f->m, text("large"), /*revision=*/0, &now), 0);
-	assert_int_equal(mvcc_read(f->m, &now, MVCC_BLOCK_BYTES, &byte, 1), 1);
+	assert_int_equal(mvcc_read(f->m, &now, MVCC_BLOCK_BYTES, &byte, /*size=*/1), 1);
 	assert_int_equal(byte, 0);
 	record_done(&now);
 	record_done(&reader);
@@ -358,6 +380,8 @@ static uint64_t busy_cycle(struct fixture *f, uint64_t *ino)
 	return last;
 }
 
+/* After ten cycles of writing and compacting, neither LMDB's file nor the index may keep
+ * growing. */
 static void pages_that_are_freed_are_used_again(void **state)
 {
 	struct fixture *f = *state;
@@ -374,6 +398,8 @@ static void pages_that_are_freed_are_used_again(void **state)
 	assert_int_equal(f->m->index.nodes.arena.bytes, nodes);
 }
 
+/* Each command is 1 ns after the previous one. The result 0 means that no such revision is
+ * known. */
 static void a_revision_is_found_by_its_time(void **state)
 {
 	struct fixture *f = *state;
@@ -395,6 +421,7 @@ static void a_revision_is_found_by_its_time(void **state)
 	assert_int_equal(mvcc_revision_by(f->m, first_ns + 9999), 0);
 }
 
+/* Returns the revision at a time, or a positive errno. */
 static uint64_t revision_at_or_errno(struct fixture *f, int64_t ns)
 {
 	uint64_t rev = 0;
@@ -402,6 +429,8 @@ static uint64_t revision_at_or_errno(struct fixture *f, int64_t ns)
 	return error ? (uint64_t)-error : rev;
 }
 
+/* ENOENT means that the time is before the first revision, and ENODATA that the revision is
+ * compacted. Each check runs again after a restart. */
 static void revision_at_returns_the_newest_revision_up_to_a_time(void **state)
 {
 	struct fixture *f = *state;
@@ -510,6 +539,7 @@ static void assert_compaction_fails(struct fixture *f, uint64_t revision)
 	assert_int_equal(s.error, -EIO);
 }
 
+/* The record moves to a revision under which the index does not know it. */
 static void a_record_that_the_index_lacks_is_a_disk_error(void **state)
 {
 	struct fixture *f = *state;
@@ -529,7 +559,7 @@ static void records_out_of_order_are_a_disk_error(void **state)
 }
 
 /* A snapshot can hold such a revision. So can a salvaged store, after a rename onto a lost
- * directory. */
+ * directory. The three records that remain are those of the root, "k" and "other". */
 static void compaction_keeps_the_later_of_two_records_in_one_revision(void **state)
 {
 	struct fixture *f = *state;

@@ -1,4 +1,14 @@
-/* Tests which history the leader deletes, on a real store with a simulated clock. */
+/* Tests which history the leader deletes, on a real store with a simulated clock.
+ *
+ * History that is older than a week has a budget of a sixteenth of the quota. Beyond that, or when
+ * the store is nearly full, the leader cuts the history of the names that cost most. Only as a last
+ * resort does it compact all paths. Many tests check that a small edit of "conf" survives.
+ *
+ * The fixture `l` is a leader with its own store, l->world.m, and a simulated clock. LEADER_APPLY
+ * applies a command that must succeed. It returns the store's revision, as do save_text and
+ * save_noise, which saves bytes that do not compress. leader_settle runs the compactor until it has
+ * nothing more to do. l->cuts and l->compactions count its commands. error_of_get and has_content
+ * read a key at a revision. */
 #include "tests/unit/fixtures/history.h"
 
 #include "base/clock.h"
@@ -39,21 +49,23 @@ static void nothing_is_deleted_for_its_age(void **state)
 	assert_true(has_content(l, "conf", spring, text("spring")));
 }
 
+/* With retain_extra off, the fixture's retention of 7 days applies to all paths. */
 static void explicit_retain_deletes_for_age(void **state)
 {
 	struct leader *l = *state;
 	l->config.retain_extra = false;
-	const uint64_t first = save_daily(l, "f", /*days=*/20, 8);
+	const uint64_t first = save_daily(l, "f", /*days=*/20, /*bytes=*/8);
 	leader_settle(l);
 	assert_int_equal(mvcc_compact_revision(l->world.m), first + 13);
 }
 
+/* The budget is 1 MiB. mvcc_key_floor is the revision at which the history of a key begins. */
 static void a_large_file_pays_for_itself_but_keeps_its_week(void **state)
 {
 	struct leader *l = *state;
 	leader_set_quota(l, 16 * MIB);
 	const uint64_t spring = edit_conf(l),
-		       first = save_daily(l, "conf.gz", /*days=*/30, 256 * KIB);
+		       first = save_daily(l, "conf.gz", /*days=*/30, /*bytes=*/256 * KIB);
 	leader_settle(l);
 	assert_true(has_content(l, "conf", spring, text("spring")));
 	/* 7/8 of the budget has room for three versions. The week has seven more. */
@@ -62,6 +74,7 @@ static void a_large_file_pays_for_itself_but_keeps_its_week(void **state)
 	assert_int_equal(l->cuts, 1);
 }
 
+/* Each version has another temporary name, as with `sed -i`. */
 static void a_file_that_is_renamed_into_place_needs_one_cut(void **state)
 {
 	struct leader *l = *state;
@@ -69,7 +82,7 @@ static void a_file_that_is_renamed_into_place_needs_one_cut(void **state)
 	leader_set_quota(l, 16 * MIB);
 	for (uint64_t i = 0; i < 30; i++) {
 		snprintf(name, sizeof(name), "sed%u", (unsigned)(i * 7 % 30));
-		save_noise(l, name, 256 * KIB, i);
+		save_noise(l, name, /*bytes=*/256 * KIB, i);
 		LEADER_APPLY(l, .type = COMMAND_RENAME, .key = text(name), .key2 = text("list"));
 		leader_advance_clock(l, DAY);
 	}
@@ -78,6 +91,7 @@ static void a_file_that_is_renamed_into_place_needs_one_cut(void **state)
 	assert_int_equal(l->cuts, 1);
 }
 
+/* The 52 costly files sort on both sides of "conf". */
 static void cheap_names_among_costly_ones_are_spared(void **state)
 {
 	struct leader *l = *state;
@@ -86,7 +100,7 @@ static void cheap_names_among_costly_ones_are_spared(void **state)
 	const uint64_t spring = edit_conf(l);
 	for (int i = 0; i < 52; i++) { /* No prefix takes a sixteenth of the budget. */
 		snprintf(name, sizeof(name), "%c.gz", (i < 26 ? 'A' : 'a') + i % 26);
-		save_daily(l, name, /*days=*/2, 40 * KIB);
+		save_daily(l, name, /*days=*/2, /*bytes=*/40 * KIB);
 	}
 	leader_settle(l);
 	assert_int_equal(error_of_get(l, "A.gz", spring + 2), -ENODATA);
@@ -99,6 +113,8 @@ static void open_root_to_users(struct leader *l)
 		     .mode = 01777);
 }
 
+/* The user's large files have names on both sides of root's "note50", so one wide cut would cover
+ * it. */
 static void a_user_cannot_steer_a_cut_onto_a_short_lived_file_of_root(void **state)
 {
 	struct leader *l = *state;
@@ -110,7 +126,7 @@ static void a_user_cannot_steer_a_cut_onto_a_short_lived_file_of_root(void **sta
 	l->world.uid = USER;
 	for (uint64_t i = 0; i < 10; i++) {
 		snprintf(name, sizeof(name), "note%c1", (char)('0' + i));
-		save_noise(l, name, 256 * KIB, i);
+		save_noise(l, name, /*bytes=*/256 * KIB, i);
 		LEADER_APPLY(l, .type = COMMAND_UNLINK, .key = text(name));
 	}
 	l->world.uid = ROOT_UID;
@@ -120,14 +136,16 @@ static void a_user_cannot_steer_a_cut_onto_a_short_lived_file_of_root(void **sta
 	assert_true(has_content(l, "note50", note, text("root's")));
 }
 
+/* Each rename stores the file again. That history must count as the user's, or root's "zone" would
+ * be cut for it. */
 static void a_user_who_renames_a_file_of_root_pays_for_that(void **state)
 {
 	struct leader *l = *state;
 	char from[32] = "home/a", to[32];
 	leader_set_quota(l, 16 * MIB);
-	const uint64_t zone = save_daily(l, "zone", /*days=*/3, 100 * KIB);
+	const uint64_t zone = save_daily(l, "zone", /*days=*/3, /*bytes=*/100 * KIB);
 	LEADER_APPLY(l, .type = COMMAND_MKDIR, .key = text("home"), .mode = 0777);
-	save_noise(l, from, 1500, /*seed=*/1);
+	save_noise(l, from, /*bytes=*/1500, /*seed=*/1);
 	l->world.uid = USER;
 	for (int i = 0; i < 600; i++) { /* Each prefix costs less than the zone. */
 		snprintf(to, sizeof(to), "home/%c%d", 'a' + i % 12, i);
@@ -141,7 +159,8 @@ static void a_user_who_renames_a_file_of_root_pays_for_that(void **state)
 	assert_int_equal(error_of_get(l, "zone", zone), 0);
 }
 
-/* The user puts a cheap name between each two costly ones, all with a long common prefix. */
+/* The user puts a cheap name between each two costly ones, all with a long common prefix. The table
+ * of cuts is limited to CUTS_BYTES_MAX, and must not get an entry for each name. */
 static void a_user_cannot_fill_the_table_with_long_names(void **state)
 {
 	struct leader *l = *state;
@@ -199,13 +218,15 @@ static void a_user_cannot_fill_the_table_by_moving_a_tree(void **state)
 	assert_true(has_content(l, "conf", spring, text("spring")));
 }
 
+/* The 7.5 MiB of "dump" are less than a week old, but fill the quota. They are cut, without a
+ * compaction. */
 static void a_full_quota_takes_young_history_of_its_cause(void **state)
 {
 	struct leader *l = *state;
 	leader_set_quota(l, 8 * MIB);
 	const uint64_t spring = edit_conf(l);
 	for (uint64_t i = 0; i < 30; i++)
-		save_noise(l, "dump", 256 * KIB, i);
+		save_noise(l, "dump", /*bytes=*/256 * KIB, i);
 	leader_settle(l);
 	assert_in_range(l->in.stats.used_bytes, 5 * MIB, 6 * MIB);
 	assert_true(has_content(l, "conf", spring, text("spring")));
@@ -236,6 +257,7 @@ static void run_draft_step(struct leader *l, struct draft_step step)
 	writer_free(&value);
 }
 
+/* A draft needs the history from its revision on, so nothing can be cut until its lease ends. */
 static void history_that_a_draft_holds_does_not_cost_all_paths_theirs(void **state)
 {
 	struct leader *l = *state;
@@ -245,7 +267,7 @@ static void history_that_a_draft_holds_does_not_cost_all_paths_theirs(void **sta
 		l, (struct draft_step){
 			   .verb = DRAFT_PUBLISH, .path = text("t"), .revision = now, .count = 1});
 	for (uint64_t i = 0; i < 30; i++)
-		save_noise(l, "dump", 256 * KIB, i);
+		save_noise(l, "dump", /*bytes=*/256 * KIB, i);
 	leader_settle(l);
 	assert_int_equal(l->cuts, 0);
 	LEADER_APPLY(l, .type = COMMAND_LEASE_REVOKE, .lease.id = 77);
@@ -254,7 +276,8 @@ static void history_that_a_draft_holds_does_not_cost_all_paths_theirs(void **sta
 	assert_true(has_content(l, "conf", spring, text("spring")));
 }
 
-/* No cut frees the records that have updated a directory for files that still exist. */
+/* No cut frees the records that have updated a directory for files that still exist. The xattr
+ * makes each of those records large. */
 static void all_paths_lose_history_if_no_cut_helps(void **state)
 {
 	struct leader *l = *state;
@@ -273,15 +296,17 @@ static void all_paths_lose_history_if_no_cut_helps(void **state)
 	assert_in_range(l->in.stats.used_bytes, MIB, 2 * MIB / 8 * 7);
 }
 
+/* Cuts need format 10, which an older member lacks. mvcc_whole_revision is 0 while no history is
+ * deleted. */
 static void a_mixed_cluster_makes_no_cuts_and_compacts_only_when_full(void **state)
 {
 	struct leader *l = *state;
 	l->in.format = MVCC_FORMAT_9;
 	leader_set_quota(l, 8 * MIB);
-	save_daily(l, "dump", /*days=*/20, 256 * KIB);
+	save_daily(l, "dump", /*days=*/20, /*bytes=*/256 * KIB);
 	leader_settle(l);
 	assert_int_equal(mvcc_whole_revision(l->world.m), 0);
-	save_daily(l, "dump", /*days=*/10, 256 * KIB);
+	save_daily(l, "dump", /*days=*/10, /*bytes=*/256 * KIB);
 	leader_settle(l);
 	assert_int_equal(l->cuts, 0);
 	assert_in_range(l->in.stats.used_bytes, 5 * MIB, 7 * MIB);
@@ -300,6 +325,7 @@ struct years {
 	int64_t slowest_ns[2]; /* The slowest command, without and with a search or sweep. */
 };
 
+/* Applies a command, and records its duration if it is the slowest so far. */
 static void timed(struct years *y, struct command c)
 {
 	struct leader *l = y->l;
@@ -321,6 +347,7 @@ static void save_by_rename(struct years *y, const char *key, struct span content
 	TIMED(y, .type = COMMAND_RENAME, .key = text(name), .key2 = text(key));
 }
 
+/* Returns what a person saves on this day, and writes the file's name to `key`. */
 static struct span persons_version(unsigned day, char key[32])
 {
 	const size_t size = day % 4 == 0 ? 6000 : 150;
@@ -343,6 +370,8 @@ static void put_as_etcd_client(struct years *y, unsigned number)
 	writer_free(&pair);
 }
 
+/* Simulates a day: one edit by a person, and many writes of a blocklist, a log and an etcd
+ * client. */
 static void pass_day(struct years *y, unsigned day)
 {
 	const size_t list_bytes = y->scale * 8 * KIB;
@@ -363,7 +392,7 @@ static void pass_day(struct years *y, unsigned day)
 	}
 }
 
-/* Restarts the store, prints its figures, and returns the size of its file. */
+/* Restarts the store, prints its figures, and returns the bytes that it uses. */
 static uint64_t measure(struct years *y, unsigned day)
 {
 	struct leader *l = y->l;
@@ -380,8 +409,9 @@ static uint64_t measure(struct years *y, unsigned day)
 	return l->in.stats.used_bytes;
 }
 
-/* With FULL_SCALE=1, the list has 2 MiB and changes 16 times a day, and the log and etcd's client
- * write 1,024 times a day each. That takes minutes. */
+/* Every edit by the person must stay readable, while the machines' writes are cut. The store may
+ * grow by only a third after the first year. With FULL_SCALE=1, the list has 2 MiB and changes 16
+ * times a day, and the log and etcd's client write 1,024 times a day each. That takes minutes. */
 static void three_years_keep_every_edit_and_level_off(void **state)
 {
 	struct years y = {.l = *state, .scale = getenv("FULL_SCALE") ? 256 : 1};

@@ -1,4 +1,14 @@
-/* Tests what cuts hide and delete, and how a path's history is erased. */
+/* Tests what cuts hide and delete, and how a path's history is erased.
+ *
+ * A cut has the keys in [start, end), and the revisions in [from, until). Reading there gives
+ * -ENODATA, except for the version of a file that is still current at `until`. An "erasure" is a
+ * cut that also removes the bytes from LMDB's file. erase_path starts one for a path, and
+ * await_reclaimed waits for the sweep.
+ *
+ * The fixture `l` is a leader with its own store, l->world.m, and a simulated clock. LEADER_APPLY
+ * applies a command that must succeed. It returns the store's revision, as do save_text and
+ * save_noise, which saves bytes that do not compress. error_of_get and has_content read a key at a
+ * revision. */
 #include "tests/unit/fixtures/history.h"
 
 #include "base/clock.h"
@@ -30,6 +40,7 @@ static void cut(struct leader *l, const char *start, const char *end, uint64_t f
 	assert_int_equal(try_cut(l, (struct cut){text(start), text(end), from, until, 0}), 0);
 }
 
+/* Returns the table of cuts, with each cut as "START-END:FROM-UNTIL ". */
 static const char *table_text(struct leader *l)
 {
 	static char out[512];
@@ -46,6 +57,7 @@ static const char *table_text(struct leader *l)
 	return out;
 }
 
+/* Returns whether the bytes are anywhere in LMDB's file, even in free pages. */
 static bool file_has(struct leader *l, struct span bytes)
 {
 	char path[512];
@@ -60,6 +72,7 @@ static bool file_has(struct leader *l, struct span bytes)
 	return found;
 }
 
+/* Returns whether a snapshot of the store would contain the bytes. */
 static bool dump_has(struct leader *l, struct span bytes)
 {
 	struct mvcc_dump *d;
@@ -90,6 +103,8 @@ static void rename_key(struct leader *l, const char *from, const char *to)
 	LEADER_APPLY(l, .type = COMMAND_RENAME, .key = text(from), .key2 = text(to));
 }
 
+/* The checks run before the sweep, after it, and after a restart. "d/file" never existed, but lies
+ * in the range. "d" can't be listed at revisions where the cut may hide one of its entries. */
 static void a_cut_hides_the_same_before_and_after_its_sweep(void **state)
 {
 	struct leader *l = *state;
@@ -118,6 +133,7 @@ static void a_cut_hides_the_same_before_and_after_its_sweep(void **state)
 	}
 }
 
+/* The first cut stays below "a". The second could hide an entry of the root, such as "c". */
 static void a_cut_across_two_subdirectories_hides_their_parent(void **state)
 {
 	struct leader *l = *state;
@@ -128,20 +144,23 @@ static void a_cut_across_two_subdirectories_hides_their_parent(void **state)
 	assert_int_equal(error_of_list(l, "", first), -ENODATA);
 }
 
+/* The last cut follows a compaction, which has made the cut of "b" unnecessary. */
 static void overlapping_cuts_are_joined_and_compacted_ones_forgotten(void **state)
 {
 	struct leader *l = *state;
 	for (int i = 0; i < 9; i++)
 		save_text(l, "z", "x");
-	cut(l, "b", "d", 3, 5);
-	cut(l, "f", "h", 2, 9);
-	cut(l, "c", "g", 4, 7);
+	cut(l, "b", "d", /*from=*/3, /*until=*/5);
+	cut(l, "f", "h", /*from=*/2, /*until=*/9);
+	cut(l, "c", "g", /*from=*/4, /*until=*/7);
 	assert_string_equal(table_text(l), "b-c:3-5 c-f:2-7 f-h:2-9 ");
 	LEADER_APPLY(l, .type = COMMAND_COMPACT, .compact.revision = 5);
-	cut(l, "c", "f", 8, 9);
+	cut(l, "c", "f", /*from=*/8, /*until=*/9);
 	assert_string_equal(table_text(l), "c-h:2-9 ");
 }
 
+/* The cases are: reversed keys, the root, reversed revisions, a future revision, and an unknown
+ * reason. */
 static void malformed_cuts_are_refused(void **state)
 {
 	struct leader *l = *state;
@@ -154,6 +173,7 @@ static void malformed_cuts_are_refused(void **state)
 	assert_string_equal(table_text(l), "");
 }
 
+/* Cuts with long keys are added until the table refuses them. */
 static void automatic_cuts_leave_room_for_erasures(void **state)
 {
 	struct leader *l = *state;
@@ -168,6 +188,8 @@ static void automatic_cuts_leave_room_for_erasures(void **state)
 	assert_int_equal(try_cut(l, c), 0);
 }
 
+/* All revisions of the temporary files are swept away. A time among them still finds a revision, in
+ * which the other files can be read. */
 static void temporary_files_leave_no_revisions_behind(void **state)
 {
 	struct leader *l = *state;
@@ -218,6 +240,8 @@ static void note_rename(void *ctx, const struct mvcc_event *e)
 	*(bool *)ctx |= e->type == MVCC_EVENT_RENAME && span_is(e->key, "sedA");
 }
 
+/* Only the temporary name is cut. mvcc_events refuses revisions before the end of a cut, but
+ * mvcc_past_events does not. */
 static void a_renamed_file_keeps_its_blocks_and_its_rename(void **state)
 {
 	struct leader *l = *state;
@@ -237,6 +261,8 @@ static void a_renamed_file_keeps_its_blocks_and_its_rename(void **state)
 	assert_true(renamed);
 }
 
+/* The first version belongs to the name "old", which is not cut. It is stored as a difference from
+ * a version that is. */
 static void a_delta_is_unpacked_before_its_base_goes(void **state)
 {
 	struct leader *l = *state;
@@ -253,6 +279,8 @@ static void a_delta_is_unpacked_before_its_base_goes(void **state)
 	assert_true(has_content(l, "old", first, (struct span){noise(LARGE, /*seed=*/1), LARGE}));
 }
 
+/* The old blocks stay for the name "old", so the cut must keep the holes that hide them from
+ * "f". */
 static void a_truncated_file_grows_with_zeros_after_a_cut(void **state)
 {
 	static const uint8_t zeros[LARGE];
@@ -267,12 +295,14 @@ static void a_truncated_file_grows_with_zeros_after_a_cut(void **state)
 	assert_true(has_content(l, "f", MVCC_NEWEST, (struct span){zeros, LARGE}));
 }
 
+/* Appends "KEY:VERSIONS " to a string. A "+" says that a current version of that name remains. */
 static void note_name(void *ctx, const struct cut_name *n)
 {
 	snprintf(strchr(ctx, '\0'), 64, "%.*s:%d%s ", (int)n->key.size, (const char *)n->key.data,
 		 (int)n->versions, n->remains ? "+" : "");
 }
 
+/* "envy" only begins like the path, so it keeps its history. */
 static void erasing_covers_earlier_names_and_editors_copies(void **state)
 {
 	struct leader *l = *state;
@@ -298,6 +328,7 @@ static void erasing_covers_earlier_names_and_editors_copies(void **state)
 	writer_free(&cuts);
 }
 
+/* The name "tmp" was also used to save "other", which must keep its history. */
 static void erasing_covers_the_saves_and_swap_files_of_an_earlier_name(void **state)
 {
 	struct leader *l = *state;
@@ -328,6 +359,7 @@ static void erasing_covers_the_swap_file_of_a_name_with_a_dot(void **state)
 	assert_false(file_has(l, text(SECRET)));
 }
 
+/* Both "g" and "f" were saved through "tmp". Erasing "f" must not take the later history of "g". */
 static void an_earlier_erasure_does_not_link_two_files_with_one_temporary_name(void **state)
 {
 	struct leader *l = *state;
@@ -353,6 +385,8 @@ static void count_event(void *ctx, const struct mvcc_event *e)
 	++*(int *)ctx;
 }
 
+/* The first rename stores about 200 records, and the cut covers all but that of "a". A "hollow"
+ * record is one that a cut has emptied, and that only says who changed which name. */
 static void one_remaining_record_keeps_few_hollow_ones(void **state)
 {
 	struct leader *l = *state;
@@ -376,6 +410,7 @@ static void one_remaining_record_keeps_few_hollow_ones(void **state)
 	assert_in_range(events, 1, 2);
 }
 
+/* "z" is not cut, and its blocks were written under another name before the compact revision. */
 static void a_file_that_an_exchange_moved_to_a_cut_name_keeps_its_blocks(void **state)
 {
 	struct leader *l = *state;
@@ -396,6 +431,7 @@ static void a_file_that_an_exchange_moved_to_a_cut_name_keeps_its_blocks(void **
 	assert_true(has_content(l, "z", end - 1, (struct span){noise(LARGE, /*seed=*/2), LARGE}));
 }
 
+/* The reader can still read its version, until record_done. */
 static void an_open_file_delays_the_erasure_but_stays_out_of_snapshots(void **state)
 {
 	struct leader *l = *state;
@@ -469,6 +505,7 @@ static void an_erasure_continues_after_a_restart(void **state)
 	assert_false(file_has(l, text(SECRET)));
 }
 
+/* The blocks must survive the cut, because "f" was not cut. They go with the history of "f". */
 static void compaction_frees_the_blocks_of_a_file_whose_last_name_was_cut(void **state)
 {
 	struct leader *l = *state;

@@ -1,5 +1,9 @@
 /* Tests the dedup window, which makes a repeated command harmless and tracks allocated inode
- * numbers. */
+ * numbers.
+ *
+ * Each node has one window. `epoch` names a boot of the node, and `sequence` numbers the commands
+ * of that boot. `low_water` says that the node has finished or abandoned all commands with lower
+ * numbers. The window covers COMMAND_WINDOW numbers from there. */
 #include "store/machine/state/dedup.h"
 
 #include <setjmp.h>
@@ -9,6 +13,7 @@
 #include <errno.h>
 #include <string.h>
 
+/* Returns true if the command is new, and marks it as applied. */
 static bool admit(struct dedup_window *s, uint64_t epoch, uint64_t sequence, uint64_t low_water)
 {
 	const struct command_id id = {s->origin, epoch, sequence, low_water};
@@ -67,6 +72,7 @@ static void dedup_rejects_a_sequence_beyond_the_window(void **state)
 	assert_true(admit(&s, /*epoch=*/1, 10 + COMMAND_WINDOW, /*low_water=*/11));
 }
 
+/* Returns the window after encoding and decoding. */
 static struct dedup_window reloaded(const struct dedup_window *s)
 {
 	struct writer w = {0};
@@ -114,6 +120,8 @@ static void reloaded_window_makes_the_same_decisions(void **state)
 	assert_in_range(s.low_water, low_water - 1, low_water);
 }
 
+/* Only the last 8 of 5000 commands are open. That takes 16 bytes, and one or two words of the
+ * bitmap. */
 static void encoded_window_grows_only_with_operations_in_flight(void **state)
 {
 	struct dedup_window s = {0};
@@ -145,6 +153,7 @@ static void dedup_has_seen_does_not_modify_the_window(void **state)
 	assert_true(admit(&s, /*epoch=*/3, /*sequence=*/11, /*low_water=*/5));
 }
 
+/* The first 16 bytes alone are valid: an epoch and a low-water mark, with an empty bitmap. */
 static void malformed_windows_are_refused(void **state)
 {
 	struct dedup_window s = {0};
@@ -167,23 +176,23 @@ static void allocated_inode_numbers_can_be_used_once(void **state)
 	struct dedup_window s = {.origin = 3};
 	assert_true(admit(&s, /*epoch=*/1, /*sequence=*/1, /*low_water=*/1));
 	assert_false(dedup_ino_available(&s, /*ino=*/100));
-	dedup_allocate_inos(&s, 100);
+	dedup_allocate_inos(&s, /*first=*/100);
 	assert_false(dedup_ino_available(&s, /*ino=*/99));
 	assert_true(dedup_ino_available(&s, /*ino=*/100));
 	assert_true(dedup_ino_available(&s, 100 + DEDUP_RANGE_INOS - 1));
 	assert_false(dedup_ino_available(&s, 100 + DEDUP_RANGE_INOS));
-	dedup_use_ino(&s, 163);
-	dedup_use_ino(&s, 100);
+	dedup_use_ino(&s, /*ino=*/163);
+	dedup_use_ino(&s, /*ino=*/100);
 	assert_false(dedup_ino_available(&s, /*ino=*/100));
 	assert_false(dedup_ino_available(&s, /*ino=*/163));
 	assert_true(dedup_ino_available(&s, /*ino=*/162));
 	/* The last two allocated ranges are valid, and a reload restores their whole state. */
-	dedup_allocate_inos(&s, 1000);
+	dedup_allocate_inos(&s, /*first=*/1000);
 	s = reloaded(&s);
 	assert_false(dedup_ino_available(&s, /*ino=*/163));
 	assert_true(dedup_ino_available(&s, /*ino=*/164));
 	assert_true(dedup_ino_available(&s, /*ino=*/1000));
-	dedup_allocate_inos(&s, 2000);
+	dedup_allocate_inos(&s, /*first=*/2000);
 	assert_false(dedup_ino_available(&s, /*ino=*/164));
 	assert_true(dedup_ino_available(&s, /*ino=*/1000));
 }
@@ -196,8 +205,8 @@ static void window_of_any_size_reloads_with_or_without_inode_ranges(void **state
 		for (uint64_t i = 1; i <= open; i += 3)
 			assert_true(admit(&s, /*epoch=*/1, i, /*low_water=*/1));
 		struct dedup_window without = reloaded(&s);
-		dedup_allocate_inos(&s, 7);
-		dedup_use_ino(&s, 9);
+		dedup_allocate_inos(&s, /*first=*/7);
+		dedup_use_ino(&s, /*ino=*/9);
 		struct dedup_window with = reloaded(&s);
 		for (uint64_t i = 1; i < 256; i++) {
 			assert_int_equal(dedup_has_seen(&with, s.epoch, i),

@@ -1,4 +1,12 @@
-/* Tests that only adopt's commit changes the definitions of copies, and that etcd omits them. */
+/* Tests that only adopt's commit changes the definitions of copies, and that etcd omits them.
+ *
+ * A definition is a file in the directory "@copies" that records the options of `tallyctl adopt`.
+ * The store protects that directory from format 10 on. `root` is the directory that an etcd client
+ * uses for its keys, and "" is the whole tree.
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it. APPLY
+ * applies a command with these fields, and returns its error. last_outcome has the result of the
+ * last command. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "store/machine/command/definitions.h"
@@ -10,7 +18,7 @@
 #define OWNER "root:root"
 
 static uint32_t format; /* The format of the next commands. */
-static uint64_t lease;
+static uint64_t lease;  /* Identifies the current draft. */
 
 #define APPLY_IN_FORMAT(w, ...) APPLY(w, .format = format, __VA_ARGS__)
 #define PUT(w, k, v) APPLY_IN_FORMAT(w, .type = COMMAND_PUT, .key = text(k), .value = text(v))
@@ -52,6 +60,7 @@ static void upload(struct world *w, const char *top, const char *owner, const ch
 	writer_free(&data);
 }
 
+/* Stores APP as `tallyctl adopt` does, and leaves `format` at 10. */
 static void define(struct world *w, const char *content)
 {
 	format = MVCC_FORMAT_10;
@@ -67,6 +76,7 @@ static int roll_back(struct world *w, const char *path, uint64_t revision, enum 
 	return error ? error : STEP(w, commit);
 }
 
+/* Applies an etcd transaction of one step, and returns its error. */
 static int transact(struct world *w, const char *root, struct kv_step s)
 {
 	struct writer bytes = {0};
@@ -101,6 +111,7 @@ static int count_keys(struct world *w, const char *root, struct kv_range range)
 	return count;
 }
 
+/* Returns the number of events that an etcd watch would see in the last revision. */
 static size_t count_last_events(struct world *w, const char *root)
 {
 	struct kv_space space = {.root = text(root)};
@@ -114,6 +125,7 @@ static size_t count_last_events(struct world *w, const char *root)
 	return count;
 }
 
+/* Once the store has format 10, even a command that was issued in format 9 is refused. */
 static void no_file_command_touches_definitions(void **state)
 {
 	struct world *w = *state;
@@ -157,6 +169,7 @@ static void no_file_command_touches_definitions(void **state)
 	assert_content(w, APP, "good");
 }
 
+/* The store is still in an older format when the put arrives. Similar names are not protected. */
 static void the_first_command_of_format_10_cannot_overwrite_a_definition(void **state)
 {
 	struct world *w = *state;
@@ -167,6 +180,8 @@ static void the_first_command_of_format_10_cannot_overwrite_a_definition(void **
 	assert_int_equal(PUT(w, "dir/@copies/app", "fine"), 0);
 }
 
+/* The refused cases are: a plain commit, one that can be undone by a timer, a tree without owner
+ * names, a publish of the whole tree, and rollbacks. */
 static void only_a_conditional_commit_with_an_owner_stores_definitions(void **state)
 {
 	struct world *w = *state;
@@ -201,6 +216,8 @@ static void a_rollback_of_everything_keeps_definitions(void **state)
 	assert_content(w, APP, "good");
 }
 
+/* "%%40copies" is the escaped name under which etcd's keys in "@copies" are stored from format 10
+ * on. */
 static void format_9_treats_the_directory_like_any_other(void **state)
 {
 	struct world *w = *state;
@@ -218,6 +235,8 @@ static void format_9_treats_the_directory_like_any_other(void **state)
 			 -EEXIST);
 }
 
+/* The file is "planted" in format 9, when anybody could write there. A hard link from that time
+ * must not reach the real definition. */
 static void a_planted_file_is_no_definition_and_keeps_no_link_to_one(void **state)
 {
 	struct world *w = *state;
@@ -256,6 +275,7 @@ static void etcd_neither_sees_nor_changes_definitions(void **state)
 	assert_content(w, APP, "good");
 }
 
+/* etcd's key is stored under an escaped name. */
 static void an_etcd_key_with_the_same_name_is_a_separate_file(void **state)
 {
 	struct world *w = *state;
@@ -272,6 +292,8 @@ static void an_etcd_key_with_the_same_name_is_a_separate_file(void **state)
 	assert_content(w, APP, "good");
 }
 
+/* A line that begins with a tab continues a value. The first match wins, and must fit with its
+ * NUL. */
 static void a_value_is_found_only_at_the_start_of_a_line(void **state)
 {
 	const struct span lines =

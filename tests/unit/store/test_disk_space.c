@@ -1,4 +1,8 @@
-/* Tests the estimate of how much more data fits on the members' disks. */
+/* Tests the estimate of how much more data fits on the members' disks.
+ *
+ * `left` is the space for new data. `left_with_reserve` adds the part of a disk's reserve that
+ * overwrites may use. The Raft log's share of a small disk is about a fifth. Writes are limited by
+ * the fullest disk among the majority of voters with the most free space. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -44,6 +48,7 @@ static void space_is_reserved_for_deleting_every_key(void **state)
 	assert_int_equal(disk_space_of(&d).left_with_reserve, left_with_reserve - 9 * MIB);
 }
 
+/* The log has no space to grow. At 21 MiB it is beyond its share, so trimming will free space. */
 static void a_full_log_stops_writes_unless_it_is_about_to_be_trimmed(void **state)
 {
 	struct disk_measurement d = {
@@ -54,6 +59,7 @@ static void a_full_log_stops_writes_unless_it_is_about_to_be_trimmed(void **stat
 	assert_true(disk_space_of(&d).left_with_reserve > 30 * MIB);
 }
 
+/* A log is long if it exceeds its share, or takes space that the disk needs soon. */
 static void log_counts_as_long_only_relative_to_disk_space(void **state)
 {
 	(void)state;
@@ -74,6 +80,7 @@ static void disk_marked_full_reports_no_free_space(void **state)
 	assert_int_equal(disk_space_of(&d).left, 0);
 }
 
+/* A segment takes a 32nd of the disk, but at least 1 MiB and at most WAL_SEGMENT_BYTES. */
 static void segments_of_the_log_are_smaller_on_a_small_disk(void **state)
 {
 	(void)state;
@@ -85,10 +92,11 @@ static void segments_of_the_log_are_smaller_on_a_small_disk(void **state)
 static const struct raft_members three_voters = {
 	.voters = {1, 2, 3}, .voters_count = 3, .learners = {4}, .learners_count = 1};
 
+/* Returns the member whose disk limits writes, or 0 if none has reported. */
 static uint64_t limiting_id(const struct disk_table *r, const struct raft_members *members,
 			    int64_t now_ns)
 {
-	return disk_table_limits(r, members, NULL, /*written=*/0, now_ns).fullest.id;
+	return disk_table_limits(r, members, /*assumed=*/NULL, /*written=*/0, now_ns).fullest.id;
 }
 
 static void majority_with_the_most_free_space_sets_the_limits(void **state)
@@ -122,10 +130,12 @@ static uint64_t limiting_member(struct disk_monitor *m, int64_t now_ns)
 	const struct disk_table_entry self = {
 		1, {.left = 100 * MIB, .left_with_reserve = 110 * MIB}, now_ns};
 	disk_table_record(&m->room, self.id, self.bytes, now_ns);
-	disk_monitor_receive(m, 3, (struct free_space){0}, now_ns);
+	disk_monitor_receive(m, /*id=*/3, (struct free_space){0}, now_ns);
 	return disk_monitor_limits(m, &three_voters, &self, now_ns).fullest.id;
 }
 
+/* For the first 3 s, this node may be the one that is cut off. So it assumes that member 2's disk
+ * is like its own, and the full member 3 is no part of the majority. */
 static void a_silent_voter_counts_as_down_only_after_3_seconds_of_contact(void **state)
 {
 	struct disk_monitor m = {0};
@@ -138,6 +148,7 @@ static void a_silent_voter_counts_as_down_only_after_3_seconds_of_contact(void *
 	}
 }
 
+/* Member 99 pushes out member 1. Of the voters 2 and 3, the latter has less space. */
 static void full_disk_table_evicts_the_oldest_report(void **state)
 {
 	struct disk_table r = {0};
@@ -154,6 +165,8 @@ static struct store_usage all_live(uint64_t bytes)
 	return (struct store_usage){.used = bytes, .live = bytes};
 }
 
+/* The store uses 300 MiB, and 600 are left. The limit is two fifths of that sum, unless the live
+ * data needs more. */
 static void history_leaves_space_for_a_snapshot(void **state)
 {
 	const struct free_space disk = {.left = 600 * MIB, .size = 1000 * MIB};
@@ -162,6 +175,7 @@ static void history_leaves_space_for_a_snapshot(void **state)
 	assert_int_equal(disk_history_limit(disk, all_live(300 * MIB)), 400 * MIB);
 }
 
+/* A disk counts as full once `left` is 0, even if it still has its reserve. */
 static void majority_is_full_only_if_most_voters_report_a_full_disk(void **state)
 {
 	struct disk_table r = {0};
@@ -174,6 +188,8 @@ static void majority_is_full_only_if_most_voters_report_a_full_disk(void **state
 	assert_true(disk_table_majority_is_full(&r, &three_voters, SECOND));
 }
 
+/* UINT64_MAX means no limit. The limit applies only while the voters 1 and 3 both have small disks,
+ * of which the store takes more than an eighth. */
 static void history_is_limited_only_if_a_majority_lacks_space(void **state)
 {
 	const struct free_space small = {.left = 10 * MIB, .size = 64 * MIB, .compacted = 99};
@@ -200,6 +216,8 @@ static void history_is_limited_only_if_a_majority_lacks_space(void **state)
 					     SECOND + DISK_FORGET_NS) == UINT64_MAX);
 }
 
+/* `written` is the running total of all bytes ever stored, at a member's report or now. written_max
+ * is the total at which the majority is full. */
 static void writes_that_a_member_has_not_seen_count_against_its_disk(void **state)
 {
 	struct disk_table r = {0};
@@ -209,17 +227,20 @@ static void writes_that_a_member_has_not_seen_count_against_its_disk(void **stat
 	disk_table_record(&r, /*id=*/2,
 			  (struct free_space){.left_with_reserve = 80, .written = 900}, SECOND);
 	assert_int_equal(
-		disk_table_limits(&r, &three_voters, NULL, /*written=*/900, SECOND).written_max,
+		disk_table_limits(&r, &three_voters, /*assumed=*/NULL, /*written=*/900, SECOND)
+			.written_max,
 		980);
 	/* Such writes count twice: for the log and for the store. */
 	assert_int_equal(
-		disk_table_limits(&r, &three_voters, NULL, /*written=*/930, SECOND).written_max,
+		disk_table_limits(&r, &three_voters, /*assumed=*/NULL, /*written=*/930, SECOND)
+			.written_max,
 		950);
 	/* A member that lags is no part of the majority. */
 	disk_table_record(&r, /*id=*/3,
 			  (struct free_space){.left_with_reserve = 40, .written = 1000}, SECOND);
 	assert_int_equal(
-		disk_table_limits(&r, &three_voters, NULL, /*written=*/1000, SECOND).written_max,
+		disk_table_limits(&r, &three_voters, /*assumed=*/NULL, /*written=*/1000, SECOND)
+			.written_max,
 		1040);
 }
 
@@ -265,6 +286,8 @@ static void disk_report_round_trips_and_is_refused_if_truncated(void **state)
 	writer_free(&w);
 }
 
+/* f_bfree counts all free blocks, and f_bavail those that users may take. The 4096 blocks are one
+ * segment of 16 MiB, but ext4 keeps some of f_bfree even from root. */
 static void ext4_internal_reserve_does_not_count_as_space_for_a_segment(void **state)
 {
 	(void)state;

@@ -1,5 +1,15 @@
 /* Tests drafts in apply: rollbacks of random histories, invalid or abandoned uploads, and the
- * undo. */
+ * undo.
+ *
+ * A draft begins with DRAFT_PUBLISH or DRAFT_ROLLBACK, and ends with a commit. STEP applies one
+ * such step, and returns its error. A draft is identified by a lease, and revoking that abandons
+ * the draft (-ESRCH afterwards). A commit with confirm_s leaves a pending "undo": unless the
+ * publish is confirmed, the end of the lease rolls it back. Most tests work on the tree "t".
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it. APPLY
+ * applies a command with these fields as the user w->uid, at first root, and returns its error.
+ * put_file also creates missing directories. last_outcome has the result of the last command.
+ * restart_store closes and reopens the store. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "base/crc32c.h"
@@ -15,9 +25,10 @@ enum { NO_QUOTA = 0, KEY_LEASE = 5 };
 
 static char filler[LARGE];
 static struct draft_outcome outcome; /* The outcome of the last step. */
-static uint32_t format;
-static bool other_draft; /* Steps go to a second draft. */
+static uint32_t format;              /* The format of the next steps. */
+static bool other_draft;             /* Steps go to a second draft. */
 
+/* `quota` limits the live data, and `space` is the free disk space, both in bytes. */
 static int step_within(struct world *w, uint64_t quota, uint64_t space, struct draft_step s)
 {
 	struct writer value = {0};
@@ -35,6 +46,7 @@ static int step_within(struct world *w, uint64_t quota, uint64_t space, struct d
 #define STEP(w, ...)                                                                               \
 	step_within(w, NO_QUOTA, /*space=*/UINT64_MAX, (struct draft_step){.verb = __VA_ARGS__})
 
+/* A commit that has much old content to copy does a part, and must be repeated. */
 static void roll_back(struct world *w, const char *path, uint64_t revision)
 {
 	assert_int_equal(STEP(w, DRAFT_ROLLBACK, .path = text(path), .revision = revision), 0);
@@ -69,6 +81,7 @@ static int revoke_draft_lease(struct world *w)
 	return APPLY(w, .type = COMMAND_LEASE_REVOKE, .lease.id = LEASE);
 }
 
+/* Asserts how many file blocks, and how many chunks of uploaded entries, are in LMDB. */
 static void assert_stored(struct world *w, uint64_t blocks, uint64_t chunks)
 {
 	struct mvcc_dump *dump;
@@ -88,6 +101,7 @@ static const char *const keys[] = {"t/a",   "t/b",     "t/a/a", "t/a/b", "t/a.b"
 #define KEYS 10u
 #define KEYS_INSIDE 8u
 
+/* Returns 0 if the key does not exist at that revision. */
 static uint64_t ino_at(struct world *w, const char *key, uint64_t revision)
 {
 	struct record r = {0};
@@ -122,6 +136,8 @@ static void change_something(struct world *w, unsigned *seed)
 		      .ino = ino_at(w, other, LATEST_REVISION));
 }
 
+/* Describes keys[i] at a revision, or writes "" if it is missing. `names` is a mask of its hard
+ * links on the same side of the border of "t". The first KEYS_INSIDE keys are inside. */
 static void describe(struct world *w, unsigned i, uint64_t revision, char out[128])
 {
 	struct record r = {0};
@@ -151,6 +167,8 @@ static int check_link_count(void *ctx, const struct record *r)
 	return 0;
 }
 
+/* Each round rolls "t" back by up to 18 revisions, in one new revision. Unchanged files keep their
+ * inode numbers, and a second rollback changes nothing. */
 static void rollback_restores_random_trees_and_touches_nothing_outside(void **state)
 {
 	struct world *w = *state;
@@ -189,10 +207,12 @@ static const struct tree_entry two_blocks = {.key = {"t/f", 3},
 					     .source = TREE_BLOCKS,
 					     .size = 2 * MVCC_BLOCK_BYTES};
 
+/* One of the two stored blocks belongs to "neighbour", and must stay. The final compaction would be
+ * refused if the draft still existed. */
 static void an_abandoned_upload_leaves_nothing(void **state)
 {
 	struct world *w = *state;
-	begin_publish(w, (struct tree_entry[]){directory, two_blocks}, 2);
+	begin_publish(w, (struct tree_entry[]){directory, two_blocks}, /*count=*/2);
 	assert_int_equal(send_block(w, /*entry=*/1, /*number=*/0), 0);
 	assert_int_equal(
 		APPLY(w, .type = COMMAND_PUT, .key = text("neighbour"), .value = {filler, 5000}),
@@ -213,14 +233,16 @@ static void assert_stale_and_begin_again(struct world *w)
 	assert_int_equal(STEP(w, DRAFT_COMMIT_IF_UNCHANGED), -ESTALE);
 	assert_int_equal(mvcc_revision(w->m), revision);
 	assert_int_equal(revoke_draft_lease(w), 0);
-	begin_publish(w, &directory, 1);
+	begin_publish(w, &directory, /*count=*/1);
 }
 
+/* The first commit is malformed, because this kind needs format 7. "t.beside" is outside the
+ * tree. */
 static void a_conditional_commit_fails_after_any_change_of_its_tree(void **state)
 {
 	struct world *w = *state;
 	assert_int_equal(put_file(w, "old/d/f", "1"), 0);
-	begin_publish(w, &directory, 1);
+	begin_publish(w, &directory, /*count=*/1);
 	assert_int_equal(STEP(w, DRAFT_COMMIT_IF_UNCHANGED), -EBADMSG);
 	format = MVCC_FORMAT_7;
 	assert_int_equal(put_file(w, "t/d/f", "1"), 0);
@@ -239,6 +261,8 @@ static void a_conditional_commit_fails_after_any_change_of_its_tree(void **state
 	format = 0;
 }
 
+/* mvcc_leap skips revisions, as a restore from a backup does. What a client saw before that may be
+ * lost. A rollback across the leap is still allowed. */
 static void a_publish_cannot_build_on_a_revision_from_before_a_restore(void **state)
 {
 	struct world *w = *state;
@@ -249,7 +273,7 @@ static void a_publish_cannot_build_on_a_revision_from_before_a_restore(void **st
 		assert_int_equal(
 			STEP(w, DRAFT_PUBLISH, .path = text("t"), .revision = seen, .count = 1),
 			-ESTALE);
-	begin_publish(w, &directory, 1);
+	begin_publish(w, &directory, /*count=*/1);
 	assert_int_equal(STEP(w, DRAFT_COMMIT), 0);
 	roll_back(w, "t", saved);
 	assert_true(key_exists(w, "t/f"));
@@ -258,22 +282,24 @@ static void a_publish_cannot_build_on_a_revision_from_before_a_restore(void **st
 static void commit_new_fails_if_the_tree_has_appeared_or_is_not_empty(void **state)
 {
 	struct world *w = *state;
-	begin_publish(w, &directory, 1);
+	begin_publish(w, &directory, /*count=*/1);
 	assert_int_equal(make_dir(w, "t"), 0);
 	assert_int_equal(STEP(w, DRAFT_COMMIT_NEW), -EEXIST);
 	assert_int_equal(revoke_draft_lease(w), 0);
-	begin_publish(w, &directory, 1);
+	begin_publish(w, &directory, /*count=*/1);
 	assert_int_equal(STEP(w, DRAFT_COMMIT_NEW), 0);
 	assert_int_equal(APPLY(w, .type = COMMAND_PUT, .key = text("t/f"), .value = text("x")), 0);
-	begin_publish(w, &directory, 1);
+	begin_publish(w, &directory, /*count=*/1);
 	assert_int_equal(STEP(w, DRAFT_COMMIT_NEW), -EEXIST);
 	assert_true(key_exists(w, "t/f"));
 }
 
+/* The refused blocks are out of order, of an unknown entry, and repeated. The file takes 64 KiB.
+ * The commit replaces the whole tree, including what was put meanwhile. */
 static void commit_needs_all_blocks_in_order_and_enough_quota(void **state)
 {
 	struct world *w = *state;
-	begin_publish(w, (struct tree_entry[]){directory, two_blocks}, 2);
+	begin_publish(w, (struct tree_entry[]){directory, two_blocks}, /*count=*/2);
 	assert_int_equal(send_block(w, /*entry=*/1, /*number=*/1), -EINVAL);
 	assert_int_equal(send_block(w, /*entry=*/2, /*number=*/0), -EINVAL);
 	assert_int_equal(send_block(w, /*entry=*/1, /*number=*/0), 0);
@@ -299,7 +325,7 @@ static void duplicate_unsorted_or_orphaned_entries_are_refused(void **state)
 			      (struct tree_entry[]){directory,
 						    {.key = text("t/b"), .mode = S_IFREG},
 						    {.key = text(wrong[i]), .mode = S_IFREG}},
-			      3);
+			      /*count=*/3);
 		assert_int_equal(STEP(w, DRAFT_COMMIT), -EINVAL);
 		assert_int_equal(revoke_draft_lease(w), 0);
 	}
@@ -309,14 +335,15 @@ static void duplicate_unsorted_or_orphaned_entries_are_refused(void **state)
 /* --- undoing --- */
 
 /* Revision 2 has the large file, and the publish at revision 3 deletes it. Without a confirmation,
- * revoking the draft's lease undoes the publish. */
+ * revoking the draft's lease undoes the publish. The undo copies the file in three steps, each with
+ * its own revoke, and survives restarts between them. */
 static void pending_undo_blocks_compaction_and_copies_large_files_in_steps(void **state)
 {
 	struct world *w = *state;
 	size_t size;
 	assert_int_equal(
 		APPLY(w, .type = COMMAND_PUT, .key = text("t/large"), .value = {filler, LARGE}), 0);
-	begin_publish(w, &directory, 1);
+	begin_publish(w, &directory, /*count=*/1);
 	assert_int_equal(STEP(w, DRAFT_COMMIT, .confirm_s = 60), 0);
 	assert_int_equal(APPLY(w, .type = COMMAND_COMPACT, .compact.revision = 3), -EALREADY);
 	assert_int_equal(APPLY(w, .type = COMMAND_COMPACT, .compact.revision = 2), 0);
@@ -335,6 +362,7 @@ static void pending_undo_blocks_compaction_and_copies_large_files_in_steps(void 
 	free(content);
 }
 
+/* Revision 3 has the file of 9000 bytes, which fits neither limit of 8000. */
 static void rollback_needs_free_space_and_restores_parent_directories(void **state)
 {
 	struct world *w = *state;
@@ -354,6 +382,8 @@ static void rollback_needs_free_space_and_restores_parent_directories(void **sta
 	assert_int_equal(record_of(w, "private").mode, S_IFDIR | 0700);
 }
 
+/* Revision 3 has "t/file" and the first "t/alive". Leased keys keep their newer content, and
+ * "t/file" stays a directory because a leased key is below it. */
 static void rollback_keeps_leased_keys_and_their_directories(void **state)
 {
 	struct world *w = *state;
@@ -388,13 +418,15 @@ static void rollback_keeps_leased_keys_and_their_directories(void **state)
 	assert_int_equal(w->last_outcome.result.count, 3);
 }
 
+/* The undo has to restore 9000 bytes. -EDQUOT refuses a publish whose undo would not fit. A failed
+ * undo can be repeated, and takes two steps here. */
 static void undo_needs_free_space_at_publish_and_when_it_runs(void **state)
 {
 	struct world *w = *state;
 	const struct draft_step commit = {.verb = DRAFT_COMMIT, .confirm_s = 60};
 	assert_int_equal(APPLY(w, .type = COMMAND_PUT, .key = text("t/f"), .value = {filler, 9000}),
 			 0);
-	begin_publish(w, &directory, 1);
+	begin_publish(w, &directory, /*count=*/1);
 	assert_int_equal(step_within(w, NO_QUOTA, /*space=*/8000, commit), -EDQUOT);
 	assert_int_equal(step_within(w, NO_QUOTA, /*space=*/99000, commit), 0);
 	assert_int_equal(APPLY(w, .type = COMMAND_LEASE_REVOKE, .lease.id = LEASE,
@@ -408,6 +440,7 @@ static void undo_needs_free_space_at_publish_and_when_it_runs(void **state)
 	assert_true(key_exists(w, "t/f"));
 }
 
+/* Asserts that the commit fails with `space` bytes free, and abandons the draft. */
 static void assert_needs_more_than(struct world *w, uint64_t space)
 {
 	assert_int_equal(step_within(w, NO_QUOTA, space, (struct draft_step){.verb = DRAFT_COMMIT}),
@@ -415,6 +448,8 @@ static void assert_needs_more_than(struct world *w, uint64_t space)
 	assert_int_equal(revoke_draft_lease(w), 0);
 }
 
+/* Space is needed to restore content, to store a file again with its xattr, and for the default ACL
+ * that new directories inherit. The rollback to revision 1 only deletes. */
 static void draft_needs_free_space_for_changes_but_not_for_deletions(void **state)
 {
 	struct world *w = *state;
@@ -426,12 +461,12 @@ static void draft_needs_free_space_for_changes_but_not_for_deletions(void **stat
 			 0);
 	assert_int_equal(put_file(w, "t/f", "x"), 0);
 	assert_int_equal(STEP(w, DRAFT_ROLLBACK, .path = text("t"), .revision = 2), 0);
-	assert_needs_more_than(w, 8000);
+	assert_needs_more_than(w, /*space=*/8000);
 	assert_int_equal(APPLY(w, .type = COMMAND_SETXATTR, .key = file.key, .key2 = text("user.x"),
 			       .value = {filler, 3000}),
 			 0);
-	begin_publish(w, (struct tree_entry[]){directory, file}, 2);
-	assert_needs_more_than(w, 3000);
+	begin_publish(w, (struct tree_entry[]){directory, file}, /*count=*/2);
+	assert_needs_more_than(w, /*space=*/3000);
 	assert_int_equal(STEP(w, DRAFT_ROLLBACK, .path = text("t"), .revision = 1), 0);
 	assert_int_equal(
 		step_within(w, /*quota=*/1, /*space=*/0, (struct draft_step){.verb = DRAFT_COMMIT}),
@@ -439,14 +474,15 @@ static void draft_needs_free_space_for_changes_but_not_for_deletions(void **stat
 	assert_int_equal(APPLY(w, .type = COMMAND_SETXATTR, .key2 = text(ACL_DEFAULT),
 			       .value = {acl, sizeof(acl) - 1}),
 			 0);
-	begin_publish(w, (struct tree_entry[]){directory, below}, 2);
+	begin_publish(w, (struct tree_entry[]){directory, below}, /*count=*/2);
 	assert_needs_more_than(w, 2 * (DRAFT_KEY_COST + sizeof(ACL_DEFAULT) + sizeof(acl)));
 }
 
+/* Revision 2 is the publish itself, so the undo must still remove "t". */
 static void rollback_to_the_published_revision_keeps_the_pending_undo(void **state)
 {
 	struct world *w = *state;
-	begin_publish(w, &directory, 1);
+	begin_publish(w, &directory, /*count=*/1);
 	assert_int_equal(STEP(w, DRAFT_COMMIT, .confirm_s = 60), 0);
 	assert_int_equal(put_file(w, "t/later", "x"), 0);
 	other_draft = true;
@@ -461,7 +497,7 @@ static void rollback_to_the_published_revision_keeps_the_pending_undo(void **sta
 static bool undo_outlasts_rollback(struct world *w, const char *path, int error)
 {
 	uint64_t before = mvcc_revision(w->m);
-	begin_publish(w, &directory, 1);
+	begin_publish(w, &directory, /*count=*/1);
 	assert_int_equal(STEP(w, DRAFT_COMMIT, .confirm_s = 60), 0);
 	assert_int_equal(APPLY(w, .type = COMMAND_DELETE, .key = text("t")), 0);
 	other_draft = true;
@@ -477,6 +513,7 @@ static bool undo_outlasts_rollback(struct world *w, const char *path, int error)
 	return undone;
 }
 
+/* The rollback must cover the published tree: "" and "t" do, but "u" and "t/part" don't. */
 static void a_rollback_with_nothing_to_change_cancels_the_undo(void **state)
 {
 	struct world *w = *state;

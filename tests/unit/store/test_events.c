@@ -1,4 +1,11 @@
-/* Tests the change events that the store derives from its history. */
+/* Tests the change events that the store derives from its history.
+ *
+ * mvcc_events reads one batch from the position `at`, which is {revision, record within it}, and
+ * advances that position. A new store has revision 1, so the first command makes revision 2.
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it. APPLY
+ * applies a command with these fields, and returns its error. put_file also creates missing
+ * directories. restart_store closes and reopens the store. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include <inttypes.h>
@@ -42,7 +49,9 @@ static void assert_events(struct world *w, uint64_t from, uint32_t records_max,
 	free(t);
 }
 
-/* Each line has a revision, then p (put), d (delete) or r (rename), and the keys. */
+/* Each line has a revision, then p (put), d (delete) or r (rename), and the keys. A "touch" is the
+ * change of a directory's times when it gains or loses an entry. Every batch size must give the
+ * same events. */
 static void events_report_every_change_in_order_except_directory_touches(void **state)
 {
 	struct world *w = *state;
@@ -101,6 +110,7 @@ static void events_are_the_same_before_and_after_a_flush(void **state)
 	assert_events(w, /*from=*/60, /*records_max=*/7, "60 p k\n");
 }
 
+/* A batch of 4 records has space for revision 2 (three records), but not also for revision 3. */
 static void event_batch_stops_at_a_revision_boundary(void **state)
 {
 	struct world *w = *state;
@@ -144,6 +154,8 @@ static void events_from_a_future_revision_start_when_it_exists(void **state)
 	assert_string_equal(t.text, "5 p k\n");
 }
 
+/* One revision deletes 9000 files and their directory. It is read from the write buffer, and then
+ * from LMDB. */
 static void huge_revision_reports_each_key_once(void **state)
 {
 	struct world *w = *state;

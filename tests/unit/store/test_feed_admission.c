@@ -1,4 +1,9 @@
-/* Tests which requests the feed answers: by their key, their paths and their position. */
+/* Tests which requests the feed answers: by their key, their paths and their position.
+ *
+ * The feed is the service from which mirrors fetch changes. Here it serves the store
+ * t.pair->member. A request states the mirror's position: its cluster, that cluster's random
+ * "birth" number, and the number and time of its last revision. A mirror's key has a label, by
+ * which it can be revoked. */
 #include "tests/unit/fixtures/mirror_store.h"
 
 #include "store/machine/mvcc/cut.h"
@@ -109,7 +114,7 @@ static int status_of_request(struct feed_request r)
 	struct writer body = {0}, sealed = {0};
 
 	keyring_secrets(t.keyring, keys);
-	assert_int_equal(mirror_secret_derive(&keys[0], "web", 0, &paths), 0);
+	assert_int_equal(mirror_secret_derive(&keys[0], "web", /*stamp=*/0, &paths), 0);
 	feed_request_encode(&body, &r);
 	exchange_seal_request_with(&keys[0], (struct span){body.data, body.size}, &t.exchange,
 				   &sealed);
@@ -121,6 +126,8 @@ static int status_of_request(struct feed_request r)
 	return run_feed();
 }
 
+/* The request waits for a change. That change must not reach it, and neither may a new request for
+ * the whole state. */
 static void a_key_that_is_revoked_during_a_long_poll_gets_nothing(void **state)
 {
 	struct feed_request r = request_from_current_revision();
@@ -149,7 +156,7 @@ static void feed_refuses_paths_that_its_store_lacks(void **state)
 }
 
 /* After the compaction, the time of the mirror's revision can no longer tell the two clusters
- * apart. */
+ * apart. The cluster id and the birth number still can. */
 static void a_position_in_a_wiped_cluster_is_refused(void **state)
 {
 	struct feed_request r = request_from_current_revision();
@@ -168,6 +175,8 @@ static void a_position_in_a_wiped_cluster_is_refused(void **state)
 	assert_int_equal(status_of_request(r), FEED_OTHER_CLUSTER);
 }
 
+/* A mirror with the same revision number but another time has followed another history. That is
+ * checked for the current revision, and then for an older one. */
 static void feed_refuses_a_position_whose_timestamp_differs(void **state)
 {
 	const struct feed_request r = request_from_current_revision();
@@ -186,7 +195,8 @@ static void feed_refuses_a_position_whose_timestamp_differs(void **state)
 	}
 }
 
-/* A mirror of 0.8.0 does not ask, and would reject the answer. */
+/* A mirror of 0.8.0 does not ask, and would reject the answer. An erasure tells mirrors to remove
+ * deleted history from their files too. */
 static void an_erasure_is_reported_only_to_a_mirror_that_asks(void **state)
 {
 	struct world *w = &t.pair->member;

@@ -1,5 +1,9 @@
 /* Tests which blocks the feed sends as deltas, and what a mirror does with deltas that are wrong.
- * The files hold noise, so only the right base can make them smaller. */
+ * The files hold noise, so only the right base can make them smaller.
+ *
+ * The fixture (struct pair) has a member's store, and a mirror of its paths "web" and "tls/web". A
+ * delta is a block's difference from a "base" file that the mirror already has. A transfer of more
+ * than SIZE bytes means that no deltas were used. */
 #include "tests/unit/fixtures/mirror_store.h"
 
 #include "store/mirroring/mirror/replay.h"
@@ -41,6 +45,7 @@ static size_t sync_mirror(struct pair *p)
 	return p->mirror.received.size;
 }
 
+/* Saves a file of SIZE bytes, and returns the bytes that the mirror needs for that alone. */
 static size_t bytes_sent_for_save(struct pair *p, const char *key, uint32_t mode, size_t shift)
 {
 	sync_mirror(p);
@@ -58,6 +63,8 @@ static unsigned count_deltas(const struct mirror_store *c, const struct writer *
 	return count;
 }
 
+/* "web/a" is a sibling that does not help. The second save is that of `sed -i` to a temporary
+ * name. */
 static void delta_base_is_the_old_version_or_a_sibling_file(void **state)
 {
 	struct pair *p = *state;
@@ -78,6 +85,7 @@ static void a_mirror_that_does_not_ask_gets_no_delta(void **state)
 	assert_true(bytes_sent_for_save(p, "web/hosts", 0644, /*shift=*/10) > SIZE);
 }
 
+/* The mirror does not have those files, and must learn nothing about them. */
 static void file_outside_the_mirrored_paths_is_never_a_delta_base(void **state)
 {
 	struct pair *p = *state;
@@ -121,6 +129,8 @@ static void delta_base_must_have_the_same_owner_and_permissions(void **state)
 	assert_true(bytes_sent_for_save(p, "web/secret.mine", 0600, /*shift=*/10) > SIZE);
 }
 
+/* The temporary files have mode 0600, and are named as rsync names them. A group may write to
+ * "web/open". */
 static void private_temporary_file_needs_a_base_that_only_its_owner_writes(void **state)
 {
 	struct pair *p = *state;
@@ -132,7 +142,8 @@ static void private_temporary_file_needs_a_base_that_only_its_owner_writes(void 
 			FEW_BYTES);
 }
 
-/* Any user can fill a directory like this, and all mirrors would wait for each search. */
+/* Any user can fill a directory like this, and all mirrors would wait for each search. The search
+ * stops before it reaches "web/last", which would be a good base. */
 static void search_for_a_delta_base_gives_up_on_large_xattrs(void **state)
 {
 	struct pair *p = *state;
@@ -141,7 +152,7 @@ static void search_for_a_delta_base_gives_up_on_large_xattrs(void **state)
 	for (int i = 0; i < 100; i++) {
 		snprintf(key, sizeof(key), "web/a%d", i);
 		save_noise(p, key, 0644, /*shift=*/0, /*size=*/1);
-		assert_int_equal(fill_xattr(&p->member, key, 60000, 'x'), 0);
+		assert_int_equal(fill_xattr(&p->member, key, /*size=*/60000, 'x'), 0);
 	}
 	save_noise(p, "web/last", 0644, /*shift=*/0, SIZE);
 	assert_true(bytes_sent_for_save(p, "web/sed123", 0644, /*shift=*/10) > SIZE);
@@ -160,6 +171,7 @@ static void deltas_stop_at_the_first_block_that_does_not_shrink(void **state)
 	assert_int_equal(count_deltas(&p->mirror, &p->mirror.received), 1);
 }
 
+/* Reads the next answer of the feed for the mirror. */
 static void next_page(struct pair *p, struct page *page)
 {
 	assert_int_equal(page_history(p->member.m, &p->mirror.paths, mvcc_revision(p->mirror.m),
@@ -168,6 +180,7 @@ static void next_page(struct pair *p, struct page *page)
 			 0);
 }
 
+/* Applies these items to the mirror, and returns the error. */
 static int replay(struct mirror_store *c, const struct writer *items)
 {
 	assert_int_equal(
@@ -178,6 +191,8 @@ static int replay(struct mirror_store *c, const struct writer *items)
 	return error;
 }
 
+/* The file has two blocks more than a page may have deltas. The mirror must refuse a page with one
+ * delta too many. */
 static void a_page_unpacks_to_a_bounded_size(void **state)
 {
 	struct pair *p = *state;
@@ -198,6 +213,8 @@ static void a_page_unpacks_to_a_bounded_size(void **state)
 	page_free(&page);
 }
 
+/* The mirror's copy of block 1 is overwritten with other noise. The next delta against it fails its
+ * checksum (-EILSEQ), and is not applied. A full copy repairs the mirror. */
 static void mirror_detects_a_corrupt_delta_base(void **state)
 {
 	struct pair *p = *state;
@@ -208,9 +225,9 @@ static void mirror_detects_a_corrupt_delta_base(void **state)
 	sync_mirror(p);
 	const struct record file = record_of(&p->member, "web/big");
 	mvcc_begin_at(c->m, mvcc_revision(c->m) + 1);
-	mvcc_put_block(c->m, file.ino, 1, (struct span){noise + LARGE, BLOCK});
+	mvcc_put_block(c->m, file.ino, /*block=*/1, (struct span){noise + LARGE, BLOCK});
 	mvcc_end(c->m, /*time_ns=*/0);
-	assert_int_equal(fill_xattr(&p->member, "web/big", 1, 'x'), 0);
+	assert_int_equal(fill_xattr(&p->member, "web/big", /*size=*/1, 'x'), 0);
 	assert_int_equal(mirror_store_follow(c, p->member.m), 0);
 
 	save_noise(p, "web/big", 0644, /*shift=*/10, SIZE);

@@ -1,4 +1,9 @@
-/* Tests the paths of a mirror, and what the pages of the feed hold for them. */
+/* Tests the paths of a mirror, and what the pages of the feed hold for them.
+ *
+ * The feed is the service from which mirrors fetch changes, and a page is one of its answers. The
+ * fixture (struct pair) has a member's store, and a mirror of its paths "web" and "tls/web".
+ * mirror_store_follow fetches the new revisions, and mirror_store_jump only the current state. Both
+ * leave the transferred bytes in mirror.received. Files outside the paths contain "HIDDEN". */
 #include "tests/unit/fixtures/mirror_store.h"
 
 #define BLOCK MVCC_BLOCK_BYTES
@@ -43,6 +48,8 @@ static void paths_cover_only_their_own_subtrees(void **state)
 	assert_false(covers("a", ""));
 }
 
+/* Paths are sorted, and those below another path are dropped. The decoder refuses any other
+ * order. */
 static void equal_sets_of_paths_have_one_encoding(void **state)
 {
 	struct mirror_paths a = paths_of("b a/x a-1 a a/y"), b = paths_of("a a-1 b");
@@ -72,6 +79,8 @@ static void full_copy_omits_outside_names_that_sort_between_mirrored_keys(void *
 	assert_mirror_equals_member(&p->mirror, p->member.m, mvcc_revision(p->member.m));
 }
 
+/* A cursor says where a page resumes, and comes from the mirror. All kinds of cursors are tried,
+ * for jumps and for the history. */
 static void forged_cursor_reveals_nothing_outside_the_mirrored_paths(void **state)
 {
 	static const char *const keys[] = {"", "db", "db/big", "tls", "tls/key", "tls0", "zzz"};
@@ -88,13 +97,15 @@ static void forged_cursor_reveals_nothing_outside_the_mirrored_paths(void **stat
 		for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
 			const struct feed_cursor c = {
 				.rev.main = last, .key = text(keys[i]), .part = part};
-			assert_int_equal(page_jump(w->m, &p->mirror.paths, 0, &c, &page), 0);
+			assert_int_equal(page_jump(w->m, &p->mirror.paths, /*base=*/0, &c, &page),
+					 0);
 			assert_false(contains(&page.items, "HIDDEN") ||
 				     contains(&page.items, "db"));
 		}
 		for (uint32_t i = 0; i < 4 * (last + 2); i++) {
 			const struct feed_cursor c = {.rev = {i / 4, i % 4}, .part = part};
-			page_history(w->m, &p->mirror.paths, 1, last, &c, /*deltas=*/NULL, &page);
+			page_history(w->m, &p->mirror.paths, /*after=*/1, last, &c, /*deltas=*/NULL,
+				     &page);
 			assert_false(contains(&page.items, "HIDDEN") ||
 				     contains(&page.items, "db"));
 		}
@@ -111,7 +122,7 @@ static void parent_of_a_mirrored_path_hides_other_children_and_xattrs(void **sta
 	assert_int_equal(make_dir(w, "tls/other") | put_file(w, "top", "x"), 0);
 	assert_int_equal(mirror_store_follow(&p->mirror, w->m), 0);
 	assert_int_equal(p->mirror.received.size, 0);
-	assert_int_equal(fill_xattr(w, "tls", 6, 'H'), 0);
+	assert_int_equal(fill_xattr(w, "tls", /*size=*/6, 'H'), 0);
 	assert_int_equal(mirror_store_follow(&p->mirror, w->m), 0);
 	assert_true(contains(&p->mirror.received, "tls"));
 	assert_false(contains(&p->mirror.received, "HHHHHH"));
@@ -131,6 +142,7 @@ static void a_file_above_the_paths_is_sent_as_a_tombstone(void **state)
 	assert_false(contains(&p->mirror.received, "HIDDEN"));
 }
 
+/* After a rename within the paths and a write of one byte, only one of the 20 blocks travels. */
 static void only_the_blocks_that_a_mirror_lacks_are_sent(void **state)
 {
 	struct pair *p = *state;
@@ -179,6 +191,7 @@ static void a_jump_sends_holes_that_compaction_has_deleted(void **state)
 	assert_mirror_equals_member(&p->mirror, w->m, mvcc_revision(w->m));
 }
 
+/* Of the three puts, only the second is inside. */
 static void a_barrier_waits_only_for_changes_inside_the_paths(void **state)
 {
 	struct pair *p = *state;

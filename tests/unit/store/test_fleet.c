@@ -1,4 +1,13 @@
-/* Tests the table of mirrors, its reports and its relay, and how tallyctl merges several tables. */
+/* Tests the table of mirrors, its reports and its relay, and how tallyctl merges several tables.
+ *
+ * A node keeps a row for each mirror that it hears from. A mirror that feeds others, such as
+ * "gate", reports its rows upstream. REQUEST(table, name, label, ...) records a request of a mirror
+ * that has the revision `.revision`. `.sequence` orders a mirror's requests. A label names a group
+ * of mirrors that share a key, and "site/web" is a sublabel of "site".
+ *
+ * Rows are asserted as NAME:LABEL:LAG, where LAG is the distance from REVISION. The marks are
+ * "silent" (no request for FLEET_SILENT_NS), "old" (uses the previous key) and "refused" (has
+ * another history). */
 #include "cmd/tallyctl/fleet/inventory.h"
 #include "store/mirroring/fleet/relay.h"
 
@@ -26,7 +35,7 @@ static uint64_t gate_sequence;
 static int tables_open(void **state)
 {
 	(void)state;
-	member = fleet_new(3000);
+	member = fleet_new(/*rows_max=*/3000);
 	gate = fleet_new(FLEET_ROWS_MAX);
 	labels = (struct labels){0};
 	now_ns = SECOND_NS;
@@ -77,6 +86,7 @@ static void hear(struct fleet *f, struct request q)
 
 #define REQUEST(f, ...) hear(f, (struct request){.name = __VA_ARGS__})
 
+/* Records that no revision above `after`, up to `last`, changes the label's path. */
 static void note_no_changes(struct fleet *f, const char *label, uint64_t after, uint64_t last)
 {
 	const struct mirror_paths paths = paths_of(label);
@@ -135,7 +145,7 @@ static void assert_merged_rows(struct fleet *f, struct fleet *other, const char 
 
 static void assert_name_label_lag(const char *expected)
 {
-	assert_merged_rows(member, NULL, expected);
+	assert_merged_rows(member, /*other=*/NULL, expected);
 }
 
 static size_t count_label(const char *label)
@@ -150,6 +160,7 @@ static size_t count_label(const char *label)
 	return count;
 }
 
+/* The revision of a refused mirror means nothing, so its lag is the maximum. */
 static void a_mirror_is_listed_then_silent_then_forgotten(void **state)
 {
 	(void)state;
@@ -182,6 +193,8 @@ static void replayed_mirror_request_does_not_update_its_row(void **state)
 	assert_name_label_lag("a:web:0:silent");
 }
 
+/* A mirror's sequence numbers start from its clock. A lower one is accepted once the row has gone
+ * silent. */
 static void a_mirror_whose_clock_was_set_back_is_heard_again(void **state)
 {
 	(void)state;
@@ -194,6 +207,8 @@ static void a_mirror_whose_clock_was_set_back_is_heard_again(void **state)
 	assert_merged_rows(gate, member, "a:site:0 gate:site:0");
 }
 
+/* A mirror advances only if it has the revision at which a quiet range begins. So "a" reaches 100,
+ * but "b" and "c" are one short. A mirror with no revision at all never advances. */
 static void changes_outside_a_mirrors_paths_do_not_count_as_lag(void **state)
 {
 	(void)state;
@@ -210,6 +225,8 @@ static void changes_outside_a_mirrors_paths_do_not_count_as_lag(void **state)
 	assert_name_label_lag("c:db:10 new:empty:100 a:web:0 b:web:11");
 }
 
+/* A quiet range of the member for the gate's path also counts for the mirrors below it, but only if
+ * it leaves no gap. */
 static void relayed_mirror_lags_until_its_upstream_reports_no_changes(void **state)
 {
 	(void)state;
@@ -224,6 +241,8 @@ static void relayed_mirror_lags_until_its_upstream_reports_no_changes(void **sta
 	assert_name_label_lag("gate:site:0 a:site/web:0");
 }
 
+/* A new revision, a change of key and the return from silence are changes. A mere later request is
+ * not. */
 static void only_changes_are_reported_between_full_reports(void **state)
 {
 	(void)state;
@@ -246,6 +265,8 @@ static void only_changes_are_reported_between_full_reports(void **state)
 	assert_name_label_lag("a:site:0 b:site:10:silent:old gate:site:0");
 }
 
+/* The reports 7 and 8 arrive after request 9. Replaying report 7 later must not make "a" look
+ * alive. */
 static void reordered_report_is_accepted_once(void **state)
 {
 	(void)state;
@@ -267,6 +288,7 @@ static void reordered_report_is_accepted_once(void **state)
 	writer_free(&second);
 }
 
+/* The gate has the label "site", so its rows for "db" and "site2" are ignored. */
 static void mirror_may_report_only_its_own_label_and_sublabels(void **state)
 {
 	(void)state;
@@ -279,6 +301,8 @@ static void mirror_may_report_only_its_own_label_and_sublabels(void **state)
 	assert_name_label_lag("a:db:10 a:site:0 gate:site:0 c:site/web:0");
 }
 
+/* "site" is revoked with the stamp 5. That hides the gate and the mirror below it, but not the
+ * mirror whose key was made afterwards. */
 static void mirror_with_a_revoked_key_is_unlisted_immediately(void **state)
 {
 	(void)state;
@@ -290,6 +314,7 @@ static void mirror_with_a_revoked_key_is_unlisted_immediately(void **state)
 	assert_name_label_lag("renewed:site:0 b:web:0");
 }
 
+/* "a" changes its upstream, and "relabelled" its label too. The newest row of each wins. */
 static void a_mirror_that_moved_is_listed_once(void **state)
 {
 	(void)state;
@@ -303,6 +328,7 @@ static void a_mirror_that_moved_is_listed_once(void **state)
 	assert_merged_rows(member, gate, "a:web:0:silent relabelled:web:0");
 }
 
+/* The member's table has 3000 rows. The 501st row of "site" is the gate itself. */
 static void a_flood_of_one_label_drops_only_its_own_rows(void **state)
 {
 	(void)state;
@@ -373,11 +399,15 @@ static void wire_page(void *ctx, uint32_t cursor, int64_t asked_ns, struct write
 	writer_u8(out, (uint8_t)cursor);
 }
 
+/* Counts the completions in op->sequence. */
 static void op_done(struct store_op *op)
 {
 	op->sequence++;
 }
 
+/* The relay asks member 2 for a page of its table. The first question is lost. An answer from
+ * another member is ignored, and a repeated one counts once. Then the table of questions overflows
+ * by one, and all others time out. */
 static void relay_resends_a_lost_query_until_it_times_out(void **state)
 {
 	(void)state;
@@ -386,21 +416,21 @@ static void relay_resends_a_lost_query_until_it_times_out(void **state)
 	struct relay r;
 
 	relay_init(&r, &(struct relay_ports){&wire, wire_send, wire_page}, 40);
-	relay_ask(&r, 2, /*cursor=*/9, &answered, /*now_ns=*/0);
+	relay_ask(&r, /*to=*/2, /*cursor=*/9, &answered, /*now_ns=*/0);
 	const int64_t again_ns = relay_run(&r, /*now_ns=*/0);
 	writer_clear(&wire);
 	relay_run(&r, again_ns);
-	relay_frame(&r, 2, (struct span){wire.data, wire.size}, /*now_ns=*/0);
-	relay_frame(&r, 3, (struct span){wire.data, wire.size}, /*now_ns=*/0);
+	relay_frame(&r, /*from=*/2, (struct span){wire.data, wire.size}, /*now_ns=*/0);
+	relay_frame(&r, /*from=*/3, (struct span){wire.data, wire.size}, /*now_ns=*/0);
 	assert_int_equal(answered.sequence, 0);
 	for (int copy = 0; copy < 2; copy++)
-		relay_frame(&r, 2, (struct span){wire.data, wire.size}, /*now_ns=*/0);
+		relay_frame(&r, /*from=*/2, (struct span){wire.data, wire.size}, /*now_ns=*/0);
 	assert_int_equal(answered.sequence, 1);
 	assert_true(answered.result.reply.size == 1 && answered.result.reply.data[0] == 9);
 
 	for (unsigned i = 0; i <= RELAY_QUESTIONS_MAX; i++) {
 		lost[i] = (struct store_op){.done = op_done};
-		relay_ask(&r, 2, /*cursor=*/0, &lost[i], /*now_ns=*/0);
+		relay_ask(&r, /*to=*/2, /*cursor=*/0, &lost[i], /*now_ns=*/0);
 	}
 	assert_int_equal(relay_run(&r, RELAY_TIMEOUT_NS), INT64_MAX);
 	for (unsigned i = 0; i <= RELAY_QUESTIONS_MAX; i++)

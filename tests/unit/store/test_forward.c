@@ -20,6 +20,7 @@ static bool count_command(void *ctx, struct span command)
 	return true;
 }
 
+/* Returns how many commands of the frame the leader of `term` accepts at that time. */
 static int count_accepted(const struct writer *frame, uint64_t term, int64_t now_ns)
 {
 	int count = 0;
@@ -27,8 +28,8 @@ static int count_accepted(const struct writer *frame, uint64_t term, int64_t now
 	return count;
 }
 
-/* The follower's clock is 8900 s ahead, so the deadlines are 102 s and 105 s on the leader's
- * clock. */
+/* The follower's clock is 8900 s ahead, so the deadlines are 102 s and 105 s on the leader's clock.
+ * The loop runs for the two types of message that carry the clock. */
 static void a_command_expires_by_the_leaders_clock(void **state)
 {
 	(void)state;
@@ -50,6 +51,8 @@ static void a_command_expires_by_the_leaders_clock(void **state)
 	}
 }
 
+/* The follower's estimate is of an older term, and the heartbeat has no clock. So the frame has
+ * only the command and its length. */
 static void leader_that_sends_no_clock_gets_commands_without_a_deadline(void **state)
 {
 	struct forward_clock clock = {.term = 6};

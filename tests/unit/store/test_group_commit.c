@@ -1,4 +1,7 @@
-/* Tests when the loop waits for more callers, so that their writes commit as a group. */
+/* Tests when the loop waits for more callers, so that their writes commit as a group.
+ *
+ * A group is full when it has `wanted` operations, which is half of those that were in flight. With
+ * fewer than 8 in flight, nothing waits. due_ns is when a group is sent even if it is not full. */
 #include "store/node/server/group_commit.h"
 
 #include <setjmp.h>
@@ -29,6 +32,7 @@ static void group_wakes_the_loop_only_for_its_first_and_last_caller(void **state
 	}
 }
 
+/* The group still expects the callers of the burst. After one timeout, it has adapted. */
 static void lone_caller_after_a_burst_waits_only_once(void **state)
 {
 	(void)state;
@@ -42,6 +46,7 @@ static void lone_caller_after_a_burst_waits_only_once(void **state)
 	assert_false(group_commit_waits(&g, /*in_flight=*/1, 1 + GROUP_COMMIT_MAX_NS));
 }
 
+/* The wait is 0.25 ms per wanted operation, but between 2 and 8 ms. */
 static void a_larger_group_has_more_time_to_fill(void **state)
 {
 	(void)state;

@@ -16,7 +16,7 @@ enum { WRONG_HASH = 77, OTHER_WRONG_HASH = 78, OWN_HASH_AT_512 = 1512 };
 /* This node's hash at entry i is 1000 + i, for the entries that it has applied. */
 static uint64_t applied = 5000;
 
-static int own(void *ctx, uint64_t index, uint64_t *hash)
+static int own_hash(void *ctx, uint64_t index, uint64_t *hash)
 {
 	(void)ctx;
 	if (index > applied)
@@ -30,10 +30,12 @@ static void receive_hash(struct divergence *d, uint64_t from, uint64_t index, ui
 	divergence_record(d, from, &(struct divergence_point){index, hash});
 }
 
+/* Returns the log index at which this node (member 1) has diverged, or 0. The voters are the
+ * members 1 to `voters`. */
 static uint64_t diverged_index(const struct divergence *d, uint32_t voters)
 {
 	static const uint64_t ids[] = {1, 2, 3, 4, 5};
-	return divergence_find(d, ids, voters, own, NULL);
+	return divergence_find(d, ids, voters, own_hash, NULL);
 }
 
 static void no_divergence_if_all_hashes_match(void **state)
@@ -92,6 +94,7 @@ static void hash_of_an_unapplied_entry_is_compared_once_it_is_applied(void **sta
 	applied = 5000;
 }
 
+/* Member 9 is no voter, and 4 and 5 are then removed. */
 static void hashes_of_learners_and_removed_members_are_ignored(void **state)
 {
 	struct divergence d = {0};
@@ -102,10 +105,12 @@ static void hashes_of_learners_and_removed_members_are_ignored(void **state)
 	assert_int_equal(diverged_index(&d, /*voters=*/3), 0);
 	receive_hash(&d, /*from=*/4, /*index=*/512, WRONG_HASH);
 	receive_hash(&d, /*from=*/5, /*index=*/512, WRONG_HASH);
-	divergence_retain(&d, kept, 3);
+	divergence_retain(&d, kept, /*count=*/3);
 	assert_int_equal(diverged_index(&d, /*voters=*/5), 0);
 }
 
+/* The table first overflows with members. Later, member 2's wrong hash is pushed out by its newer
+ * ones, so the majority is gone. */
 static void old_hashes_are_evicted_from_the_bounded_table(void **state)
 {
 	struct divergence d = {0};
@@ -121,6 +126,7 @@ static void old_hashes_are_evicted_from_the_bounded_table(void **state)
 	assert_int_equal(diverged_index(&d, /*voters=*/3), 0);
 }
 
+/* The malformed frames are truncated, padded, empty, have the index 0, or have a huge count. */
 static void hash_frame_round_trips_and_malformed_frames_are_refused(void **state)
 {
 	const struct divergence_point points[] = {
@@ -129,7 +135,7 @@ static void hash_frame_round_trips_and_malformed_frames_are_refused(void **state
 	struct writer w = {0};
 	uint32_t count = 0;
 	(void)state;
-	divergence_encode(&w, points, 3);
+	divergence_encode(&w, points, /*count=*/3);
 	assert_int_equal(divergence_decode((struct span){w.data, w.size}, got, &count), 0);
 	assert_int_equal(count, 3);
 	assert_memory_equal(got, points, sizeof(points));
@@ -139,10 +145,10 @@ static void hash_frame_round_trips_and_malformed_frames_are_refused(void **state
 	writer_u8(&w, 0);
 	assert_int_equal(divergence_decode((struct span){w.data, w.size}, got, &count), -EBADMSG);
 	writer_clear(&w);
-	divergence_encode(&w, points, 0);
+	divergence_encode(&w, points, /*count=*/0);
 	assert_int_equal(divergence_decode((struct span){w.data, w.size}, got, &count), -EBADMSG);
 	writer_clear(&w);
-	divergence_encode(&w, &(struct divergence_point){0, 5}, 1);
+	divergence_encode(&w, &(struct divergence_point){0, 5}, /*count=*/1);
 	assert_int_equal(divergence_decode((struct span){w.data, w.size}, got, &count), -EBADMSG);
 	writer_clear(&w);
 	writer_u32(&w, UINT32_MAX);

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-static char trail[256];
+static char trail[256]; /* "+NAME " for each before(), and "-NAME " for each after(). */
 
 struct note {
 	const char *name;
@@ -40,6 +40,7 @@ static void note_after(void *ctx, const struct hook_call *call)
 	trail_add("-", n->name);
 }
 
+/* Returns a hook that records its calls in `trail`, and whose before() returns n->answer. */
 static struct hook noting(struct note *n)
 {
 	return (struct hook){.before = note_before, .after = note_after, .ctx = n};
@@ -61,6 +62,7 @@ static void hooks_run_in_order_before_and_in_reverse_after(void **state)
 	assert_string_equal(trail, "+a +b +c -c -b -a ");
 }
 
+/* The refusing hook itself gets no after() call. */
 static void refusing_hook_stops_the_chain_and_unwinds_earlier_hooks(void **state)
 {
 	(void)state;
@@ -77,6 +79,7 @@ static void refusing_hook_stops_the_chain_and_unwinds_earlier_hooks(void **state
 	assert_string_equal(trail, "+a +b -a ");
 }
 
+/* hooks_after for the refused call must not free a slot. */
 static void limit_hook_refuses_requests_beyond_in_flight_max(void **state)
 {
 	(void)state;
@@ -119,6 +122,7 @@ static void watches_have_a_limit_of_their_own(void **state)
 	assert_int_equal(limit.in_flight, 0);
 }
 
+/* A request above bytes_max passes if it is alone. Otherwise it could never run. */
 static void limit_bounds_the_bytes_but_lets_one_large_request_through(void **state)
 {
 	(void)state;
@@ -135,6 +139,8 @@ static void limit_bounds_the_bytes_but_lets_one_large_request_through(void **sta
 	assert_int_equal(limit.bytes, 1);
 }
 
+/* latency[i] counts the requests that took up to 2^i microseconds, and 5 s lands in the last
+ * bucket. An unknown type counts as type 0. */
 static void count_adds_up_requests_errors_bytes_and_latency_by_type(void **state)
 {
 	(void)state;

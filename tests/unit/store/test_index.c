@@ -1,4 +1,8 @@
-/* Tests the in-memory index, which maps keys to revisions and inode numbers to keys. */
+/* Tests the in-memory index, which maps keys to revisions and inode numbers to keys.
+ *
+ * The index is a B+ tree with a node per key. A node has a "mark" for each revision of its key:
+ * {main revision, sub-revision and flags}. MARK_TOMBSTONE is a deletion, and MARK_TOUCH a change of
+ * only a directory's times. */
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "store/machine/mvcc/index.h"
@@ -15,6 +19,7 @@ static uint64_t next_random(void)
 	return random_state;
 }
 
+/* Adds a revision `main` of a key, as a regular file of 10 bytes. */
 static void add(struct index *x, const char *key, uint64_t main, uint64_t ino)
 {
 	index_put(x, text(key), (struct mark){main, 0},
@@ -49,6 +54,8 @@ static void assert_iterates_sorted(char **keys, size_t count)
 	index_free(&x);
 }
 
+/* The orders are ascending, descending, interleaved and scattered. The prefixes have bytes on both
+ * sides of "/". */
 static void index_iterates_in_byte_order_for_any_insertion_order(void **state)
 {
 	enum { COUNT = 30000 };
@@ -94,6 +101,8 @@ static void index_seek_forward_matches_index_seek(void **state)
 	index_free(&x);
 }
 
+/* The key is created at 10, deleted at 20, and created again at 30. `known` says that the index has
+ * the inode number for that revision. */
 static void a_revision_is_found_at_or_before_the_bound(void **state)
 {
 	struct index x = {0};
@@ -268,6 +277,8 @@ static void assert_matches_model(const struct index *x, const struct plain *plai
 
 enum model_change { GROW, SHRINK };
 
+/* GROW puts the key. SHRINK deletes it if it exists, and otherwise removes its oldest mark, as
+ * compaction does. */
 static void model_step(struct index *x, struct plain *p, uint64_t main, enum model_change change)
 {
 	if (p->marks > 0 && !p->live && change == SHRINK) {
@@ -285,6 +296,7 @@ static void model_step(struct index *x, struct plain *p, uint64_t main, enum mod
 	}
 }
 
+/* At the end all keys are removed, and the empty tree must work again. */
 static void random_inserts_and_removals_match_a_model(void **state)
 {
 	enum { KEYS = 9000, ROUNDS = 12, STEPS = 25000 };
@@ -381,7 +393,7 @@ static void removing_all_keys_in_any_order_empties_the_tree(void **state)
 	for (int order = 0; order < 3; order++) {
 		for (uint64_t k = 0; k < KEYS; k++) {
 			snprintf(key, sizeof key, "%08llu", (unsigned long long)k);
-			add_tombstone(&x, key, 1);
+			add_tombstone(&x, key, /*main=*/1);
 		}
 		for (uint64_t i = 0; i < KEYS; i++) {
 			uint64_t k = order == 0 ? i : order == 1 ? KEYS - 1 - i : i * 7919 % KEYS;
@@ -412,6 +424,7 @@ static void memory_of_removed_keys_is_reused(void **state)
 	index_free(&x);
 }
 
+/* The sanitizers replace malloc, so the figure is checked only without them. */
 static void key_of_32_bytes_takes_less_than_130_bytes_of_memory(void **state)
 {
 	enum { COUNT = 200000 };

@@ -1,4 +1,9 @@
-/* Tests the table of reads and writes in flight: sequence numbers, resending and timeouts. */
+/* Tests the table of reads and writes in flight: sequence numbers, resending and timeouts.
+ *
+ * A node may have COMMAND_WINDOW sequence numbers open at a time. The low-water mark is the lowest
+ * open one. A "held write" is the final command of a large write: it has its number, but is held
+ * back until its chunks ("parts") are sent. The inflight_take functions remove operations from the
+ * table, and return them as a list with their results set. */
 #include "store/node/server/inflight.h"
 
 #include <errno.h>
@@ -38,7 +43,7 @@ static struct store_op *new_write(void)
 	return op;
 }
 
-static uint64_t admitted;
+static uint64_t admitted; /* The sequence number that a held write last got. */
 
 static void note_admitted(void *staging, uint64_t sequence)
 {
@@ -48,7 +53,7 @@ static void note_admitted(void *staging, uint64_t sequence)
 
 struct sent {
 	int count;
-	int capacity;
+	int capacity; /* note_sent refuses commands after this many. */
 	struct command_id ids[8];
 	int64_t expires_ns; /* This field and the next describe the last command. */
 	uint8_t type;
@@ -85,7 +90,8 @@ static bool is_odd(void *ctx, uint64_t sequence)
 }
 
 /* A write that a snapshot covers ends with an unknown result. A chunk of a staged write ends with
- * success, because its only possible result is to be stored. */
+ * success, because its only possible result is to be stored. The snapshot here covers the odd
+ * sequence numbers. */
 static void snapshot_completes_only_the_writes_that_it_covers(void **state)
 {
 	(void)state;
@@ -103,7 +109,7 @@ static void snapshot_completes_only_the_writes_that_it_covers(void **state)
 	command_encode(&part->bytes, &chunk);
 	inflight_add_write(p, part, /*now_ns=*/0); /* This gets sequence number 5. */
 	inflight_send(p, /*now_ns=*/0, note_sent, &sent);
-	struct store_op *list = inflight_take_applied(p, is_odd, NULL);
+	struct store_op *list = inflight_take_applied(p, is_odd, /*ctx=*/NULL);
 	assert_ptr_equal(list, ops[0]);
 	assert_int_equal(list->result.error, -ETIMEDOUT);
 	assert_ptr_equal(list->next, ops[2]);
@@ -112,7 +118,7 @@ static void snapshot_completes_only_the_writes_that_it_covers(void **state)
 	assert_int_equal(part->result.error, 0);
 	assert_null(part->next);
 	assert_ptr_equal(inflight_take_write(p, /*sequence=*/2), ops[1]);
-	assert_null(inflight_take_applied(p, is_odd, NULL));
+	assert_null(inflight_take_applied(p, is_odd, /*ctx=*/NULL));
 	writer_free(&ops[0]->bytes);
 	writer_free(&ops[1]->bytes);
 	writer_free(&ops[2]->bytes);
@@ -154,8 +160,8 @@ static void write_is_sent_again_only_after_inflight_resend(void **state)
 	inflight_resend(p, SECOND); /* Resends only what was sent before that time. */
 	inflight_send(p, SECOND, note_sent, &sent);
 	assert_int_equal(sent.count, 1);
-	inflight_resend(p, 2 * SECOND);
-	inflight_send(p, 2 * SECOND, note_sent, &sent);
+	inflight_resend(p, /*before_ns=*/2 * SECOND);
+	inflight_send(p, /*now_ns=*/2 * SECOND, note_sent, &sent);
 	assert_int_equal(sent.count, 2);
 	assert_int_equal(sent.ids[1].sequence, 1);
 	drain_and_free(p);
@@ -202,6 +208,7 @@ static void writes_beyond_the_window_wait_for_the_oldest_to_complete(void **stat
 	drain_and_free(p);
 }
 
+/* A read needs both: Raft must confirm its id with a log index, and that index must be applied. */
 static void reads_are_released_in_order_of_id_and_index(void **state)
 {
 	struct inflight *p = inflight_new(ORIGIN, EPOCH, TIMEOUT_5_S, note_admitted);
@@ -209,10 +216,10 @@ static void reads_are_released_in_order_of_id_and_index(void **state)
 	(void)state;
 
 	inflight_add_read(p, a, /*now_ns=*/0);
-	inflight_assign_read_id(p, 10);
+	inflight_assign_read_id(p, /*read_id=*/10);
 	inflight_add_read(p, b, /*now_ns=*/0);
 	assert_true(inflight_has_new_reads(p));
-	inflight_assign_read_id(p, 11);
+	inflight_assign_read_id(p, /*read_id=*/11);
 	assert_false(inflight_has_new_reads(p));
 	assert_true(inflight_confirm_reads(p, /*read_id=*/10, /*index=*/100));
 	assert_null(inflight_take_reads(p, /*applied=*/99));
@@ -225,6 +232,7 @@ static void reads_are_released_in_order_of_id_and_index(void **state)
 	drain_and_free(p);
 }
 
+/* The reads time out at 5 s and 8 s, and both are to be interrupted at 6 s. */
 static void interrupt_takes_effect_at_its_time_unless_the_timeout_is_earlier(void **state)
 {
 	struct inflight *p = inflight_new(ORIGIN, EPOCH, TIMEOUT_5_S, note_admitted);
@@ -232,13 +240,13 @@ static void interrupt_takes_effect_at_its_time_unless_the_timeout_is_earlier(voi
 	(void)state;
 
 	inflight_add_read(p, late, /*now_ns=*/0);
-	inflight_add_read(p, soon, 3 * SECOND);
-	inflight_interrupt(p, late, 6 * SECOND);
-	inflight_interrupt(p, soon, 6 * SECOND);
-	assert_ptr_equal(inflight_take_overdue(p, 5 * SECOND), late);
+	inflight_add_read(p, soon, /*now_ns=*/3 * SECOND);
+	inflight_interrupt(p, late, /*at_ns=*/6 * SECOND);
+	inflight_interrupt(p, soon, /*at_ns=*/6 * SECOND);
+	assert_ptr_equal(inflight_take_overdue(p, /*now_ns=*/5 * SECOND), late);
 	assert_int_equal(late->result.error, -ETIMEDOUT);
 	assert_null(inflight_take_overdue(p, 6 * SECOND - 1));
-	assert_ptr_equal(inflight_take_overdue(p, 6 * SECOND), soon);
+	assert_ptr_equal(inflight_take_overdue(p, /*now_ns=*/6 * SECOND), soon);
 	assert_int_equal(soon->result.error, -EINTR);
 	assert_true(inflight_empty(p));
 	free(late);
@@ -253,14 +261,14 @@ static void a_late_operation_times_out_and_a_cancelled_one_is_interrupted(void *
 	(void)state;
 
 	inflight_add_read(p, late, /*now_ns=*/0);
-	inflight_add_write(p, cancelled, 3 * SECOND);
+	inflight_add_write(p, cancelled, /*now_ns=*/3 * SECOND);
 	assert_null(inflight_take_overdue(p, 5 * SECOND - 1));
-	assert_ptr_equal(inflight_take_overdue(p, 5 * SECOND), late);
+	assert_ptr_equal(inflight_take_overdue(p, /*now_ns=*/5 * SECOND), late);
 	assert_int_equal(late->result.error, -ETIMEDOUT);
 	assert_false(inflight_overdue(p));
 	inflight_cancel(p, cancelled);
 	assert_true(inflight_overdue(p));
-	assert_ptr_equal(inflight_take_overdue(p, 5 * SECOND), cancelled);
+	assert_ptr_equal(inflight_take_overdue(p, /*now_ns=*/5 * SECOND), cancelled);
 	assert_int_equal(cancelled->result.error, -EINTR);
 	assert_true(inflight_empty(p));
 	finished = 0;
@@ -272,7 +280,7 @@ static void a_late_operation_times_out_and_a_cancelled_one_is_interrupted(void *
 }
 
 /* A successor takes over a sent write whose caller has timed out, so that a retry can wait for the
- * same command. */
+ * same command. `inherited` tells a caller that the successor has taken over. */
 static void the_successor_of_a_write_that_timed_out_waits_for_the_same_command(void **state)
 {
 	struct inflight *p = inflight_new(ORIGIN, EPOCH, TIMEOUT_5_S, note_admitted);
@@ -282,26 +290,26 @@ static void the_successor_of_a_write_that_timed_out_waits_for_the_same_command(v
 
 	first->successor = successor;
 	inflight_add_write(p, first, /*now_ns=*/0);
-	inflight_add_write(p, new_write(), 4 * SECOND);
+	inflight_add_write(p, new_write(), /*now_ns=*/4 * SECOND);
 	inflight_send(p, /*now_ns=*/0, note_sent, &sent);
 	assert_false(inflight_join(p, successor, second,
 				   /*now_ns=*/0)); /* The first caller is still waiting. */
-	assert_ptr_equal(inflight_take_overdue(p, 5 * SECOND), first);
+	assert_ptr_equal(inflight_take_overdue(p, /*now_ns=*/5 * SECOND), first);
 	assert_int_equal(first->result.error, -ETIMEDOUT);
 	assert_true(first->inherited);
 	assert_null(first->next);
 
-	assert_true(inflight_join(p, successor, second, 6 * SECOND));
-	inflight_interrupt(p, second, 7 * SECOND);
-	assert_ptr_equal(inflight_take_overdue(p, 7 * SECOND), second);
+	assert_true(inflight_join(p, successor, second, /*now_ns=*/6 * SECOND));
+	inflight_interrupt(p, second, /*at_ns=*/7 * SECOND);
+	assert_ptr_equal(inflight_take_overdue(p, /*now_ns=*/7 * SECOND), second);
 	assert_int_equal(second->result.error, -EINTR);
 	assert_true(second->inherited);
 
 	inflight_resend(p, SECOND);
-	inflight_send(p, 8 * SECOND, note_sent, &sent);
+	inflight_send(p, /*now_ns=*/8 * SECOND, note_sent, &sent);
 	assert_int_equal(sent.ids[2].sequence, 1);
 	assert_ptr_equal(inflight_take_write(p, /*sequence=*/1), successor);
-	assert_false(inflight_join(p, successor, second, 8 * SECOND));
+	assert_false(inflight_join(p, successor, second, /*now_ns=*/8 * SECOND));
 	writer_free(&successor->bytes);
 	free(first);
 	free(successor);
@@ -317,7 +325,7 @@ static void a_write_that_was_never_sent_has_no_successor(void **state)
 
 	held->successor = successor;
 	inflight_add_chunked(p, held, /*parts=*/1, &admitted, /*now_ns=*/0);
-	assert_ptr_equal(inflight_take_overdue(p, 5 * SECOND), held);
+	assert_ptr_equal(inflight_take_overdue(p, /*now_ns=*/5 * SECOND), held);
 	assert_false(held->inherited);
 	assert_true(inflight_empty(p));
 	free(held);
@@ -357,6 +365,7 @@ static void held_write_pins_the_low_water_mark_and_is_sent_on_release(void **sta
 	drain_and_free(p);
 }
 
+/* The held write and its part take two numbers of the window in advance. */
 static void the_parts_of_a_held_write_never_wait_for_the_window(void **state)
 {
 	struct inflight *p = inflight_new(ORIGIN, EPOCH, TIMEOUT_5_S, note_admitted);
@@ -374,6 +383,8 @@ static void the_parts_of_a_held_write_never_wait_for_the_window(void **state)
 	drain_and_free(p);
 }
 
+/* The held write needs the whole window, so it gets its number only after the first write has
+ * ended. */
 static void held_write_waits_until_all_its_parts_fit_in_the_window(void **state)
 {
 	struct inflight *p = inflight_new(ORIGIN, EPOCH, TIMEOUT_5_S, note_admitted);
@@ -400,9 +411,9 @@ static void part_is_cancelled_if_its_held_write_has_timed_out(void **state)
 	(void)state;
 
 	inflight_add_chunked(p, held, /*parts=*/1, &admitted, /*now_ns=*/0);
-	assert_ptr_equal(inflight_take_overdue(p, 5 * SECOND), held);
+	assert_ptr_equal(inflight_take_overdue(p, /*now_ns=*/5 * SECOND), held);
 	inflight_add_chunk(p, part, /*sequence=*/1, /*part=*/0, 5 * SECOND);
-	assert_ptr_equal(inflight_take_overdue(p, 5 * SECOND), part);
+	assert_ptr_equal(inflight_take_overdue(p, /*now_ns=*/5 * SECOND), part);
 	assert_int_equal(part->result.error, -ECANCELED);
 	writer_free(&part->bytes);
 	free(part);
@@ -432,7 +443,7 @@ static void only_reads_that_allow_stale_data_complete_without_a_quorum(void **st
 
 	allow_stale->allow_stale = confirmed->allow_stale = true;
 	inflight_add_read(p, confirmed, /*now_ns=*/0);
-	inflight_assign_read_id(p, 1);
+	inflight_assign_read_id(p, /*read_id=*/1);
 	assert_true(inflight_confirm_reads(p, /*read_id=*/1, /*index=*/9));
 	inflight_add_read(p, strict, /*now_ns=*/0);
 	inflight_add_read(p, allow_stale, /*now_ns=*/0);
@@ -444,7 +455,7 @@ static void only_reads_that_allow_stale_data_complete_without_a_quorum(void **st
 	assert_true(allow_stale->unconfirmed);
 	assert_int_equal(allow_stale->result.error, 0);
 	assert_true(inflight_has_new_reads(p));
-	assert_ptr_equal(inflight_take_overdue(p, 5 * SECOND), strict);
+	assert_ptr_equal(inflight_take_overdue(p, /*now_ns=*/5 * SECOND), strict);
 	assert_false(inflight_has_new_reads(p));
 	free(strict);
 	free(allow_stale);
@@ -468,6 +479,8 @@ static void refusing_reads_leaves_the_retry_of_a_write_parked(void **state)
 	drain_and_free(p);
 }
 
+/* The caller's timeout is 4 s, and the command may enter a log until 6 s. From then on, a no-op
+ * with the same id is sent in its place, to learn the outcome. */
 static void an_overdue_write_is_not_sent_and_an_expired_one_is_withdrawn(void **state)
 {
 	(void)state;
@@ -479,21 +492,21 @@ static void an_overdue_write_is_not_sent_and_an_expired_one_is_withdrawn(void **
 	inflight_send(p, SECOND, note_sent, &sent);
 	assert_int_equal(sent.expires_ns, 6 * SECOND);
 
-	inflight_resend(p, INT64_MAX);
-	inflight_send(p, 4 * SECOND, note_sent, &sent);
+	inflight_resend(p, /*before_ns=*/INT64_MAX);
+	inflight_send(p, /*now_ns=*/4 * SECOND, note_sent, &sent);
 	assert_int_equal(sent.count, 1);
-	assert_ptr_equal(inflight_take_overdue(p, 4 * SECOND), op);
-	inflight_expire(p, successor, 0);
-	inflight_send(p, 5 * SECOND, note_sent, &sent);
+	assert_ptr_equal(inflight_take_overdue(p, /*now_ns=*/4 * SECOND), op);
+	inflight_expire(p, successor, /*began_ns=*/0);
+	inflight_send(p, /*now_ns=*/5 * SECOND, note_sent, &sent);
 	assert_int_equal(sent.count, 2);
 	assert_int_equal(sent.type, COMMAND_UNLINK);
 	assert_int_equal(sent.expires_ns, 6 * SECOND);
 
 	/* A later call that waits for the same command does not prolong it. */
-	assert_true(inflight_join(p, successor, op, 5 * SECOND));
-	inflight_expire(p, successor, 5 * SECOND);
-	inflight_resend(p, INT64_MAX);
-	inflight_send(p, 6 * SECOND, note_sent, &sent);
+	assert_true(inflight_join(p, successor, op, /*now_ns=*/5 * SECOND));
+	inflight_expire(p, successor, /*began_ns=*/5 * SECOND);
+	inflight_resend(p, /*before_ns=*/INT64_MAX);
+	inflight_send(p, /*now_ns=*/6 * SECOND, note_sent, &sent);
 	assert_int_equal(sent.type, INFLIGHT_WITHDRAWAL);
 	assert_int_equal(sent.ids[2].sequence, sent.ids[0].sequence);
 	free(successor);

@@ -1,4 +1,8 @@
-/* Tests join tokens and the handshake, also against an attacker with a recording and the token. */
+/* Tests join tokens and the handshake, also against an attacker with a recording and the token.
+ *
+ * A token has a pre-shared key (psk) that is derived from the cluster's key and the token's expiry.
+ * The joining machine sends a "knock", the member checks it and answers with a "hello", and both
+ * derive session keys. The member's reply in that session contains the cluster's key. */
 #include "store/serve/join/handshake.h"
 #include "tests/lib/shorthand.h"
 
@@ -76,6 +80,7 @@ static void recording_free(struct recording *r)
 	writer_free(&r->reply);
 }
 
+/* Returns the error with which a member answers the token at that time. */
 static int try_token(const struct token *t, int64_t wall_ns)
 {
 	struct writer w = {0};
@@ -119,6 +124,7 @@ static void token_with_any_typo_or_truncation_is_refused(void **state)
 	}
 }
 
+/* Changing the expiry invalidates the token's psk. */
 static void a_member_refuses_expired_foreign_and_prolonged_tokens(void **state)
 {
 	(void)state;
@@ -147,6 +153,7 @@ static void first_handshake_message_with_any_flipped_bit_is_refused(void **state
 	recording_free(&r);
 }
 
+/* The server answers with a psk that is wrong in one bit. */
 static void a_server_without_the_token_is_refused(void **state)
 {
 	(void)state;
@@ -164,6 +171,7 @@ static void a_server_without_the_token_is_refused(void **state)
 	writer_free(&w);
 }
 
+/* The replayed knock is accepted until the token expires, but leads to other session keys. */
 static void replayed_handshake_cannot_replay_the_join_request(void **state)
 {
 	(void)state;

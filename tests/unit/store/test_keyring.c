@@ -1,4 +1,10 @@
-/* Tests the keys of mirrors: their derivation, their file, and the messages that they encrypt. */
+/* Tests the keys of mirrors: their derivation, their file, and the messages that they encrypt.
+ *
+ * A mirror's key is derived from its parent's key and a "ticket", which has one component of its
+ * label, a revocation stamp, and the paths that it may read. Each request carries the chain of
+ * tickets, so any holder of an ancestor's key can derive the mirror's. A "grant" is the label and
+ * paths that result. `member` has the cluster's key, `stranger` that of another cluster, and
+ * `rotating_member` a new key followed by the old one. */
 #include "base/error.h"
 #include "store/mirroring/feed/keyring.h"
 #include "store/serve/join/handshake.h"
@@ -53,16 +59,18 @@ static struct mirror_secret first_key(struct keyring *k)
 	return keys[0];
 }
 
+/* Derives the key of a sublabel for the paths in `list`, or for all paths if that is "". */
 static struct mirror_secret derive_key(struct mirror_secret parent, const char *component,
 				       const char *list)
 {
 	const struct mirror_paths p = paths(list);
 
-	assert_int_equal(mirror_secret_derive(&parent, component, 7, &p), 0);
+	assert_int_equal(mirror_secret_derive(&parent, component, /*stamp=*/7, &p), 0);
 	return parent;
 }
 
-/* Loads a key file with this content, as a mirror's key or else as the cluster's. */
+/* Loads a key file with this content. It is read as a mirror's key, or as the cluster's if `out` is
+ * NULL. */
 static int load_key_file(struct span content, struct keyring **out)
 {
 	char file[] = "/tmp/tallyfs-key-XXXXXX";
@@ -77,6 +85,7 @@ static int load_key_file(struct span content, struct keyring **out)
 	return error;
 }
 
+/* Returns the keyring of a mirror with one or two keys. */
 static struct keyring *mirror_with(const struct mirror_secret *first,
 				   const struct mirror_secret *second)
 {
@@ -91,7 +100,7 @@ static struct keyring *mirror_with(const struct mirror_secret *first,
 	return k;
 }
 
-/* Sends a request with the key, and returns what the server says. */
+/* Sends a request with the key, and returns the server's error. `grant` may be NULL. */
 static int authenticate(struct keyring *server, struct mirror_secret key, struct grant *grant)
 {
 	struct exchange sent, received;
@@ -106,6 +115,7 @@ static int authenticate(struct keyring *server, struct mirror_secret key, struct
 	return error;
 }
 
+/* The cluster's key itself is no mirror's key. */
 static void a_member_learns_label_and_paths_from_the_request(void **state)
 {
 	(void)state;
@@ -118,23 +128,28 @@ static void a_member_learns_label_and_paths_from_the_request(void **state)
 	assert_string_equal(g.label.name, "site/web");
 	assert_true(g.label.stamps[0] == 7 && g.label.stamps[1] == 7);
 	assert_true(paths_equal(&g.paths, &expected));
-	assert_int_equal(authenticate(stranger, web, NULL), -EACCES);
-	assert_int_equal(authenticate(member, first_key(member), NULL), -EACCES);
+	assert_int_equal(authenticate(stranger, web, /*grant=*/NULL), -EACCES);
+	assert_int_equal(authenticate(member, first_key(member), /*grant=*/NULL), -EACCES);
 }
 
+/* The last key has the mirror's label but other paths, and so is a different key. */
 static void a_mirror_serves_only_its_own_key_and_keys_below(void **state)
 {
 	(void)state;
 	const struct mirror_secret root = first_key(member), site = derive_key(root, "site", "a b");
 	const struct mirror_secret web = derive_key(site, "web", "a");
-	struct keyring *at_site = mirror_with(&site, NULL), *at_web = mirror_with(&web, NULL);
+	struct keyring *at_site = mirror_with(&site, /*second=*/NULL),
+		       *at_web = mirror_with(&web, /*second=*/NULL);
 
-	assert_int_equal(authenticate(at_site, site, NULL), 0);
-	assert_int_equal(authenticate(at_site, web, NULL), 0);
-	assert_int_equal(authenticate(at_web, site, NULL), -EACCES);
-	assert_int_equal(authenticate(at_web, derive_key(site, "db", "a"), NULL), -EACCES);
-	assert_int_equal(authenticate(at_site, derive_key(root, "other", "a"), NULL), -EACCES);
-	assert_int_equal(authenticate(at_site, derive_key(root, "site", "a"), NULL), -EACCES);
+	assert_int_equal(authenticate(at_site, site, /*grant=*/NULL), 0);
+	assert_int_equal(authenticate(at_site, web, /*grant=*/NULL), 0);
+	assert_int_equal(authenticate(at_web, site, /*grant=*/NULL), -EACCES);
+	assert_int_equal(authenticate(at_web, derive_key(site, "db", "a"), /*grant=*/NULL),
+			 -EACCES);
+	assert_int_equal(authenticate(at_site, derive_key(root, "other", "a"), /*grant=*/NULL),
+			 -EACCES);
+	assert_int_equal(authenticate(at_site, derive_key(root, "site", "a"), /*grant=*/NULL),
+			 -EACCES);
 	keyring_free(at_site);
 	keyring_free(at_web);
 }
@@ -149,16 +164,17 @@ static void compromised_mirror_cannot_derive_a_key_for_more_paths(void **state)
 	assert_int_equal(mirror_secret_derive(&web, "x", /*stamp=*/0, &wider), -EACCES);
 	/* The attacker ignores the limits of its grant. */
 	web.grant = (struct grant){0};
-	assert_int_equal(authenticate(member, derive_key(web, "x", "a/b"), NULL), 0);
-	assert_int_equal(authenticate(member, derive_key(web, "x", "a b"), NULL), -EACCES);
-	assert_int_equal(authenticate(member, derive_key(web, "x", ""), NULL), -EACCES);
+	assert_int_equal(authenticate(member, derive_key(web, "x", "a/b"), /*grant=*/NULL), 0);
+	assert_int_equal(authenticate(member, derive_key(web, "x", "a b"), /*grant=*/NULL),
+			 -EACCES);
+	assert_int_equal(authenticate(member, derive_key(web, "x", ""), /*grant=*/NULL), -EACCES);
 	struct mirror_secret deep = web;
 	for (unsigned i = 0; i < LABEL_DEPTH_MAX; i++)
 		deep = derive_key(deep, "x", "a");
-	assert_int_equal(authenticate(member, deep, NULL), -EACCES);
+	assert_int_equal(authenticate(member, deep, /*grant=*/NULL), -EACCES);
 	/* The attacker has overheard the tickets of another key. */
 	memcpy(web.tickets, all.tickets, web.tickets_size = all.tickets_size);
-	assert_int_equal(authenticate(member, web, NULL), -EACCES);
+	assert_int_equal(authenticate(member, web, /*grant=*/NULL), -EACCES);
 }
 
 static void key_derivation_is_deterministic_and_tickets_are_encrypted(void **state)
@@ -198,6 +214,8 @@ static void each_changed_or_truncated_request_is_refused(void **state)
 	writer_free(&w);
 }
 
+/* Neither the request itself nor the answer to another request is accepted. An unencrypted denial
+ * gives -EACCES. */
 static void feed_answer_decrypts_only_for_its_own_request(void **state)
 {
 	(void)state;
@@ -223,6 +241,8 @@ static void feed_answer_decrypts_only_for_its_own_request(void **state)
 	writer_free(&answer);
 }
 
+/* `twin` is the same mirror's key under the new cluster key. The server reports which of its two
+ * keys was used. */
 static void both_keys_work_while_the_cluster_key_changes(void **state)
 {
 	(void)state;
@@ -237,7 +257,7 @@ static void both_keys_work_while_the_cluster_key_changes(void **state)
 	assert_int_equal(mirror_secret_descend_twin(&walked, &twin,
 						    (struct span){old.tickets, old.tickets_size}),
 			 0);
-	assert_int_equal(authenticate(member, twin, NULL), -EACCES);
+	assert_int_equal(authenticate(member, twin, /*grant=*/NULL), -EACCES);
 	struct keyring *mirror = mirror_with(&twin, &old);
 	for (int second = 0; second <= 1; second++) {
 		exchange_seal_request(mirror, second, text(""), &sent, &w);
@@ -251,6 +271,8 @@ static void both_keys_work_while_the_cluster_key_changes(void **state)
 	writer_free(&w);
 }
 
+/* The cases are a mirror's key in place of the cluster's, the reverse, and any truncation or
+ * typo. */
 static void a_wrong_key_file_is_explained(void **state)
 {
 	(void)state;
@@ -261,7 +283,7 @@ static void a_wrong_key_file_is_explained(void **state)
 
 	mirror_secret_format(&key, &w);
 	assert_memory_equal(w.data, "tallyfs-mirror:web:", 19);
-	assert_int_equal(load_key_file(bytes_of(&w), NULL), -EINVAL);
+	assert_int_equal(load_key_file(bytes_of(&w), /*out=*/NULL), -EINVAL);
 	assert_non_null(strstr(why.text, "this is a mirror's key"));
 	assert_int_equal(load_key_file(text(OLD), &k), -EINVAL);
 	assert_non_null(strstr(why.text, "does not take the cluster's key"));
@@ -291,7 +313,7 @@ static void the_largest_key_fits_its_file_and_its_token(void **state)
 	for (unsigned i = 0; i < LABEL_DEPTH_MAX; i++)
 		key = derive_key(key, component, list);
 	struct keyring *mirror = mirror_with(&key, &key);
-	assert_int_equal(authenticate(member, first_key(mirror), NULL), 0);
+	assert_int_equal(authenticate(member, first_key(mirror), /*grant=*/NULL), 0);
 	keyring_free(mirror);
 	token_issue_mirror(secret, /*expires_s=*/1, &key, &t);
 	while (t.addresses_count < TOKEN_ADDRESSES_MAX)
@@ -301,7 +323,7 @@ static void the_largest_key_fits_its_file_and_its_token(void **state)
 	assert_true(token_is_of(&parsed, secret));
 }
 
-/* Returns what the port says to the token. */
+/* Returns the error with which the members' port or the clients' port answers the token. */
 static int try_token(const struct token *t, enum port_kind port)
 {
 	struct writer w = {0};
@@ -310,11 +332,12 @@ static int try_token(const struct token *t, enum port_kind port)
 
 	handshake_knock(&h, t, "10.0.0.9:7701", &w);
 	int error = port == CLIENT_PORT ? handshake_check_mirror(secret, bytes_of(&w), &k)
-					: handshake_check(secret, bytes_of(&w), 0, &k);
+					: handshake_check(secret, bytes_of(&w), /*wall_ns=*/0, &k);
 	writer_free(&w);
 	return error;
 }
 
+/* Mirrors join through the clients' port, and members through the members' port. */
 static void join_token_with_a_changed_role_or_ticket_is_refused(void **state)
 {
 	(void)state;

@@ -1,4 +1,17 @@
-/* Tests etcd's keys on the store: their spelling, ranges, transactions, rights and events. */
+/* Tests etcd's keys on the store: their spelling, ranges, transactions, rights and events.
+ *
+ * An etcd client's keys are files below a directory, its `root`. "" is the whole tree. A name that
+ * can't be a plain file name is escaped with a leading "%", and the escaped name of a file ends in
+ * "=". That is also how both "a" and "a/b" can be keys. A directory that a put has created is
+ * "implicit".
+ *
+ * TXN applies a transaction of these steps, and returns its error. DELETE(k, e) deletes the range
+ * [k, e), or only k if e is "". `.number` is the lease of a put, or the revision of a KV_RANGE.
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it. APPLY
+ * applies a command with these fields as the user w->uid, at first root, and returns its error.
+ * put_file also creates missing directories. last_outcome has the result of the last command.
+ * restart_store closes and reopens the store. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "store/machine/kv/events.h"
@@ -21,7 +34,7 @@
 	run_steps(w, root, (struct kv_step[]){__VA_ARGS__},                                        \
 		  sizeof((struct kv_step[]){__VA_ARGS__}) / sizeof(struct kv_step))
 
-static const struct kv_range everything = {{"", 1}, {"", 1}};
+static const struct kv_range everything = {{"", 1}, {"", 1}}; /* From "\0", without an end. */
 
 static int run_steps(struct world *w, const char *root, struct kv_step *steps, uint32_t count)
 {
@@ -74,6 +87,7 @@ static uint64_t list_keys(const struct kv_space *space, const struct kv_request 
 	return result.count;
 }
 
+/* Asserts all keys below `root`, each followed by a space. */
 static void assert_keys(struct world *w, const char *root, const char *expected)
 {
 	struct kv_space space = {.root = text(root)};
@@ -106,6 +120,8 @@ static void assert_events(struct world *w, const char *root, const char *expecte
 	writer_free(&line);
 }
 
+/* Each case is {key, path}. The order matters: "a/b" and "d" are escaped because the plain name is
+ * taken. */
 static void keys_get_their_documented_paths(void **state)
 {
 	static const char *const cases[][2] = {{"x/y", "x/y"},
@@ -130,6 +146,7 @@ static void keys_get_their_documented_paths(void **state)
 	assert_keys(*state, "", "%x /s/pg @status a a/b app@3 bob@example.org d d/e t/ u/.. x/y ");
 }
 
+/* kv_key_of returns 0 if a path spells no key. Otherwise one key could have several paths. */
 static void non_canonical_escaped_name_is_not_a_key(void **state)
 {
 	static const char *const paths[] = {"%a",      "%%41=", "%%2f=", "%%2F=", "%a=/b",
@@ -140,6 +157,8 @@ static void non_canonical_escaped_name_is_not_a_key(void **state)
 		assert_int_equal(kv_key_of(text(paths[i]), key), 0);
 }
 
+/* Each byte 0xff takes three bytes when escaped, so 1000 of them fit into a path, and 1999 don't.
+ * The deletion must also remove the directories that the long name needed. */
 static void a_key_whose_path_is_too_long_is_refused(void **state)
 {
 	char key[2000] = {0};
@@ -178,6 +197,8 @@ static void plain_and_escaped_paths_of_one_key_cannot_coexist(void **state)
 	writer_free(&escaped);
 }
 
+/* "r/m" stays because of its chmod, and "r/f" because of the symlink. Those two give "r" its 4
+ * links. */
 static void empty_implicit_directories_are_removed_unless_modified(void **state)
 {
 	struct world *w = *state;
@@ -197,6 +218,9 @@ static void empty_implicit_directories_are_removed_unless_modified(void **state)
 	assert_int_equal(record_of(w, "r").nlink, 4);
 }
 
+/* `fork` says that the success branch begins at step 2, and the failure branch at step 3. The
+ * failing transactions put a key twice, put and delete it, keep the value of a missing key, read a
+ * future revision, or lack a step. None of them may leave "x" behind. */
 static void a_transaction_runs_one_branch_wholly_or_not_at_all(void **state)
 {
 	struct world *w = *state;
@@ -215,6 +239,8 @@ static void a_transaction_runs_one_branch_wholly_or_not_at_all(void **state)
 	assert_keys(w, "", "k ");
 }
 
+/* ".." and the symlink's name are escaped, and a put replaces a hard link instead of writing
+ * through it. */
 static void dot_dot_and_links_cannot_escape_the_etcd_root(void **state)
 {
 	struct world *w = *state;
@@ -239,6 +265,8 @@ static void dot_dot_and_links_cannot_escape_the_etcd_root(void **state)
 	assert_int_equal(TXN(w, "r/l", PUT("secret", "x", )), -ENOTDIR);
 }
 
+/* set_owner makes the group uid + 1. A put over a file clears its set-ID bits. In a sticky
+ * directory, it replaces another user's file by a new one. */
 static void put_derives_owner_and_mode_from_the_directory(void **state)
 {
 	struct world *w = *state;
@@ -258,7 +286,8 @@ static void put_derives_owner_and_mode_from_the_directory(void **state)
 	assert_int_equal(record_of(w, "r/d/k").mode, S_IFREG | 0622);
 }
 
-/* The node chooses the payer while the root exists. An rm -r can come before the put in the log. */
+/* The issuing node chose a uid to charge for an etcd user, while the root existed. An `rm -r` can
+ * come before the put in the log, which then has to create the root again. */
 static void a_new_root_does_not_belong_to_a_user_of_etcd(void **state)
 {
 	struct world *w = *state;
@@ -276,6 +305,8 @@ static void a_new_root_does_not_belong_to_a_user_of_etcd(void **state)
 	assert_int_equal(record_of(w, "above/r/k").uid, 0);
 }
 
+/* A reserved name is one that a mount is about to create. It keeps the implicit directory alive,
+ * and a key below it gets an escaped name. */
 static void transactions_respect_reservations_and_the_quota(void **state)
 {
 	struct world *w = *state;
@@ -295,6 +326,8 @@ static void transactions_respect_reservations_and_the_quota(void **state)
 	writer_free(&bytes);
 }
 
+/* A lease's scope stands for its root, and lease 1 has none. A chmod keeps a key's lease, but a
+ * write or a rename detaches it. */
 static void clients_use_only_the_leases_of_their_root(void **state)
 {
 	struct world *w = *state;
@@ -324,6 +357,7 @@ static void clients_use_only_the_leases_of_their_root(void **state)
 	assert_false(key_exists(w, "r/d"));
 }
 
+/* A symlink is no key, so renaming one over a key deletes that key. */
 static void file_changes_produce_etcd_events(void **state)
 {
 	struct world *w = *state;
@@ -348,6 +382,7 @@ static int put_in_format_8(struct world *w, const char *path)
 		     .format = MVCC_FORMAT_8);
 }
 
+/* ".k.swp" and "#k#" are files of editors. Renaming one to a normal name creates a key. */
 static void swap_files_are_no_keys_from_format_8_on(void **state)
 {
 	struct world *w = *state;
@@ -367,7 +402,9 @@ static void swap_files_are_no_keys_from_format_8_on(void **state)
 	assert_events(w, "", "");
 }
 
-/* The puts lack the mark of format 8, like those of a member that has not heard of it yet. */
+/* The puts lack the mark of format 8, like those of a member that has not heard of it yet. New keys
+ * get escaped names, so that the editor's ".k.swp" stays untouched. ".old.swp" is from before
+ * format 8, and stays a key. */
 static void etcd_client_can_put_a_key_named_like_a_swap_file(void **state)
 {
 	struct world *w = *state;
@@ -389,7 +426,8 @@ static void etcd_client_can_put_a_key_named_like_a_swap_file(void **state)
 }
 
 /* A restore makes the revision leap to the time in units of 100 us, so 500 s gives 5000000. If the
- * clock is behind, it leaps by 10^9. */
+ * clock is behind, it leaps by 10^9. The revisions that a leap skips are "lost". mvcc_without_gaps
+ * numbers the remaining ones consecutively. */
 static void revision_leap_hides_history_from_etcd_but_not_from_files(void **state)
 {
 	struct world *w = *state;
@@ -481,6 +519,9 @@ static int compact_keys(struct world *w, const char *root, uint64_t revision)
 		     .compact.revision = revision);
 }
 
+/* KV_COMPACT raises only the oldest revision that etcd's clients of that root may read. -ENODATA
+ * means "compacted", and -ERANGE "in the future". The store's own compaction, at the end, counts
+ * for all roots. */
 static void compact_hides_history_from_one_root_and_deletes_none(void **state)
 {
 	struct world *w = *state;
@@ -505,6 +546,8 @@ static void compact_hides_history_from_one_root_and_deletes_none(void **state)
 	assert_int_equal(TXN(w, "r", {.type = KV_RANGE, .number = 4}), -ENODATA);
 }
 
+/* An open view keeps its revision readable. The compaction can finish only after the view is
+ * closed. */
 static void a_view_outlives_a_compaction(void **state)
 {
 	struct world *w = *state;
@@ -532,6 +575,7 @@ static void a_view_outlives_a_compaction(void **state)
 	writer_free(&keys);
 }
 
+/* The characters are those that matter for escaping and for the order around "/". */
 static void random_key(unsigned *seed, char key[8])
 {
 	size_t size = 1 + (size_t)rand_r(seed) % 5;
@@ -540,6 +584,7 @@ static void random_key(unsigned *seed, char key[8])
 	key[size] = 0;
 }
 
+/* Each random range is compared with a filter over the list of all keys. */
 static void a_range_has_exactly_the_keys_between_its_ends(void **state)
 {
 	struct world *w = *state;
@@ -578,7 +623,8 @@ static void a_range_has_exactly_the_keys_between_its_ends(void **state)
 }
 
 /* Pages through a range with and without bookmarks, and requires equal keys and counts. Each page
- * begins after the last key, or with `overlaps` at it. Returns the turns with bookmarks. */
+ * begins after the last key, or with `overlaps` at it. Returns the turns with bookmarks. A bookmark
+ * remembers a range's count from the previous page, so that it needn't be counted again. */
 static size_t assert_pages(const struct kv_space *space, struct kv_request request,
 			   struct kv_bookmarks *bookmarks, bool overlaps)
 {

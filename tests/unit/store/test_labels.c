@@ -1,4 +1,13 @@
-/* Tests COMMAND_LABEL, and the table of revoked labels. */
+/* Tests COMMAND_LABEL, and the table of revoked labels.
+ *
+ * A label names a group of mirrors that share a key, and "site/web" is below "site". A key carries
+ * a "stamp" for its label and each one above: the time of that label's last revocation. A later
+ * revocation invalidates the key. The "birth number" tells a cluster from a wiped and recreated
+ * one.
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it. APPLY
+ * applies a command with these fields, and returns its error. restart_store closes and reopens the
+ * store. */
 #include "base/crc32c.h"
 #include "store/machine/state/labels.h"
 #include "store/mirroring/fleet/roster.h"
@@ -61,6 +70,7 @@ static void only_the_first_birth_command_sets_the_clusters_birth_number(void **s
 	assert_int_equal(mvcc_revision(w->m), revision);
 }
 
+/* A label can be revoked only if it, or one above it, was issued. */
 static void revoking_a_label_invalidates_earlier_keys_at_and_below_it(void **state)
 {
 	struct world *w = *state;
@@ -92,6 +102,8 @@ static void revocation_stamp_increases_even_if_the_clock_goes_back(void **state)
 	labels_done(&l);
 }
 
+/* Both tables are filled directly. The table of revocations keeps a slot for each issued label, so
+ * only new sublabels are refused. */
 static void an_issued_label_can_be_revoked_when_the_table_is_full(void **state)
 {
 	struct world *w = *state;
@@ -117,6 +129,7 @@ static void an_issued_label_can_be_revoked_when_the_table_is_full(void **state)
 	assert_int_equal(revoke_label(w, "l1"), 0);
 }
 
+/* A mirror is concerned by its own label, and by the labels above and below it. */
 static void a_mirror_learns_only_the_revocations_that_concern_it(void **state)
 {
 	(void)state;
@@ -167,6 +180,8 @@ static int record_mirror(struct world *w, struct label label, unsigned *number)
 	return error;
 }
 
+/* The hostile label fills the page. Three records remain: two of "db", and one with a new key of
+ * "web/x". */
 static void revoking_a_label_frees_its_mirrors_registry_space(void **state)
 {
 	struct world *w = *state;
@@ -184,7 +199,7 @@ static void revoking_a_label_frees_its_mirrors_registry_space(void **state)
 	assert_int_equal(revoke_label(w, "web"), 0);
 	assert_int_equal(record_mirror(w, new_key(w, "web/x"), &number), 0);
 	assert_int_equal(record_mirror(w, honest, &number), 0);
-	assert_int_equal(registry_load(w->m, 1, &page), 0);
+	assert_int_equal(registry_load(w->m, /*page=*/1, &page), 0);
 	for (struct reader r = reader_over(page.data, page.size); registry_next(&r, &record);)
 		kept++;
 	assert_int_equal(kept, 3);

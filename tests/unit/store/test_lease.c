@@ -1,4 +1,11 @@
-/* Tests leases: attached keys, renewal, expiry and restarts. */
+/* Tests leases: attached keys, renewal, expiry and restarts.
+ *
+ * Each renewal through the log raises a lease's count of renewals. The leader proposes an expiry as
+ * a revoke with the count that it saw, which fails with -ESTALE if the lease was renewed since.
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it. APPLY
+ * applies a command with these fields, and returns its error. last_outcome has the result of the
+ * last command. restart_store closes and reopens the store. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "store/machine/kv/txn.h"
@@ -64,7 +71,7 @@ static const char *keys_of(struct leased *x, uint64_t id)
 	uint32_t ttl_s;
 	int64_t remaining_ns;
 	size_t size = 0;
-	assert_int_equal(leases_get(x->l, id, 0, &ttl_s, &remaining_ns, &keys), 0);
+	assert_int_equal(leases_get(x->l, id, /*now_ns=*/0, &ttl_s, &remaining_ns, &keys), 0);
 	struct reader in = reader_over(keys.data, keys.size);
 	out[0] = '\0';
 	while (reader_left(&in) > 0) {
@@ -76,6 +83,8 @@ static const char *keys_of(struct leased *x, uint64_t id)
 	return intern(out);
 }
 
+/* A grant makes no revision, and returns the TTL as its count. The revoke returns the number of
+ * keys. */
 static void revoking_a_lease_deletes_its_keys_in_one_revision(void **state)
 {
 	struct leased *x = *state;
@@ -100,6 +109,8 @@ static void revoking_a_lease_deletes_its_keys_in_one_revision(void **state)
 	assert_false(key_exists(w, "a"));
 }
 
+/* Each key is named for what happens to it. Only a put with the same lease, and a chmod, keep it
+ * attached. */
 static void writing_or_moving_a_key_detaches_it_from_its_lease(void **state)
 {
 	struct leased *x = *state;
@@ -145,6 +156,8 @@ static void keys_below_a_renamed_directory_keep_their_lease(void **state)
 	assert_false(key_exists(&x->w, "c/k") || key_exists(&x->w, "c/sub/l"));
 }
 
+/* The first attempt fails because the lease does not exist. A transaction can use only a lease with
+ * the scope of its root directory. `.number` is the lease of a put. */
 static void transaction_attaches_and_detaches_leased_keys(void **state)
 {
 	struct leased *x = *state;
@@ -178,6 +191,8 @@ static void invalid_ttl_duplicate_id_and_unknown_lease_are_refused(void **state)
 	assert_int_equal(renew(x, LEASE_B), -ENOENT);
 }
 
+/* Two leases remain, with 8 bytes for each id. LEASE_A has the keys "c" and "d", and a count of 4:
+ * one for the grant, and three renewals. */
 static void leases_and_their_keys_survive_a_restart(void **state)
 {
 	struct leased *x = *state;
@@ -209,10 +224,12 @@ static void leases_and_their_keys_survive_a_restart(void **state)
 
 #define SECONDS(n) ((int64_t)((n)*SECOND))
 
+/* Runs the lease timers at that time. Returns the number of leases that should expire, and lists
+ * them in `due`. */
 static uint32_t count_due_at_second(struct leased *x, double at, uint64_t term,
 				    enum leases_role role, struct lease_due *due)
 {
-	return leases_tick(x->l, SECONDS(at), term, role, due, 8);
+	return leases_tick(x->l, SECONDS(at), term, role, due, /*max=*/8);
 }
 
 /* The TTL counts from the first tick after a grant or a renewal. */
@@ -271,6 +288,7 @@ static void the_time_of_a_lease_counts_from_the_end_of_the_election(void **state
 	assert_int_equal(count_due_at_second(x, 115, TERM_2, LEASES_AS_LEADER, due), 1);
 }
 
+/* leases_prolong renews only the leader's timer, without a command. */
 static void a_lease_is_prolonged_until_its_expiry_is_proposed(void **state)
 {
 	struct leased *x = *state;
@@ -303,6 +321,7 @@ static void a_late_expiry_spares_a_new_lease_with_the_same_id(void **state)
 	assert_int_equal(revoke_lease(x, LEASE_A, due[0].renewals), -ESTALE);
 }
 
+/* The timer starts at the first tick, so the whole TTL remains until then. */
 static void leases_get_returns_the_remaining_ttl(void **state)
 {
 	struct leased *x = *state;
@@ -326,6 +345,7 @@ static void leases_get_returns_the_remaining_ttl(void **state)
 	assert_true(remaining_ns == 0);
 }
 
+/* The multiplier scatters the ids, which must be listed in ascending order. */
 static void thousands_of_leases_can_be_granted_listed_and_revoked(void **state)
 {
 	struct leased *x = *state;

@@ -1,4 +1,12 @@
-/* Tests that rollbacks, publishes and renames of directories respect the keys that have a lease. */
+/* Tests that rollbacks, publishes and renames of directories respect the keys that have a lease.
+ *
+ * A leased key says that its owner is alive, so restoring or deleting it would be a lie. The tests
+ * work on the tree "t". A draft is identified by the lease DRAFT, and revoking that undoes a
+ * publish that is still unconfirmed.
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it. APPLY
+ * applies a command with these fields, and returns its error. last_outcome has the result of the
+ * last command. restart_store closes and reopens the store. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "store/machine/state/draft.h"
@@ -109,6 +117,8 @@ static void rollback_does_not_restore_keys_that_had_a_lease(void **state)
 	assert_string_equal(left_alone, "t/expired t/released t/taken ");
 }
 
+/* The old tree has other things at the leased names. What would need those names, including a
+ * second hard link, is left alone too. */
 static void rollback_does_not_replace_a_leased_key(void **state)
 {
 	struct world *w = *state;
@@ -145,18 +155,20 @@ static void a_new_hard_link_does_not_detach_a_key_in_a_rollback(void **state)
 	assert_false(key_exists(w, "t/k"));
 }
 
+/* The draft takes "t/k" from the revision at which it was still leased. */
 static void publish_does_not_restore_a_key_whose_lease_was_revoked_meanwhile(void **state)
 {
 	struct world *w = *state;
 	grant(w, KEY_LEASE);
 	put_with(w, "t/k", "alive", KEY_LEASE);
-	upload(w, "t/k", NULL);
+	upload(w, "t/k", /*value=*/NULL);
 	revoke_lease(w, KEY_LEASE);
 	step(w, (struct draft_step){.verb = DRAFT_COMMIT});
 	assert_false(key_exists(w, "t/k"));
 	assert_string_equal(left_alone, "t/k ");
 }
 
+/* A user may have copied the tree while the key was leased, and publishes that copy later. */
 static void publish_skips_a_copy_of_a_formerly_leased_key(void **state)
 {
 	struct world *w = *state;
@@ -180,6 +192,7 @@ static void publish_skips_a_copy_of_a_formerly_leased_key(void **state)
 	assert_string_equal(left_alone, "");
 }
 
+/* The two keys that it leaves alone are "t/first", which is gone, and "t/second", which is new. */
 static void undo_of_a_publish_neither_deletes_nor_restores_leased_keys(void **state)
 {
 	struct world *w = *state;
@@ -221,6 +234,8 @@ static void the_undo_of_a_publish_gives_no_key_a_second_path(void **state)
 	assert_content(w, "t/c", "old");
 }
 
+/* "d" ends up as "t", and "t" as "e". The final rollback shows that the moved records still name
+ * their leases. */
 static void keys_keep_their_leases_when_a_directory_above_moves(void **state)
 {
 	struct world *w = *state;

@@ -1,5 +1,10 @@
 /* Tests hard links: a change through one name shows under all names of the file, in one
- * revision. */
+ * revision.
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it. APPLY
+ * applies a command with these fields, and returns its error. put_file also creates missing
+ * directories. last_outcome has the result of the last command. restart_store closes and reopens
+ * the store. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "tests/lib/intern.h"
@@ -74,10 +79,11 @@ static const char *last_events(struct world *w)
 	struct event_log t;
 	struct rev from = {mvcc_revision(w->m), 0};
 	t = (struct event_log){.size = 0};
-	assert_int_equal(mvcc_events(w->m, &from, 1000, record_event, &t), 0);
+	assert_int_equal(mvcc_events(w->m, &from, /*records_max=*/1000, record_event, &t), 0);
 	return intern(t.text);
 }
 
+/* Versions count per name, and the new link count is a change of "f". */
 static void hard_link_shares_the_inode_and_content(void **state)
 {
 	struct world *w = *state;
@@ -98,6 +104,8 @@ static void hard_link_shares_the_inode_and_content(void **state)
 	assert_string_equal(names_of(w, "f"), "a d/g f ");
 }
 
+/* The first two name a file or a directory that is gone. A reserved name counts as taken. The end
+ * checks that a file with the maximum number of links can still be written. */
 static void invalid_links_fail_with_the_posix_errors(void **state)
 {
 	struct world *w = *state;
@@ -176,6 +184,8 @@ static int rewrite_from(struct world *w, const char *key, const char *data, stru
 						 .write.base_size = base.size});
 }
 
+/* Bytes that were only appended since the writer's version are kept. After a rewrite, nothing
+ * is. */
 static void truncation_keeps_a_concurrent_append_through_another_link(void **state)
 {
 	struct world *w = *state;
@@ -348,6 +358,8 @@ static void revoking_a_lease_deletes_only_the_leased_link(void **state)
 	assert_string_equal(names_of(w, "k"), "k l ");
 }
 
+/* Each change of the file is a version of all names that it has then. "a" has its creation, the
+ * link, the put and its deletion. */
 static void each_name_has_its_history(void **state)
 {
 	struct world *w = *state;
@@ -374,6 +386,7 @@ static void each_name_has_its_history(void **state)
 	free(new);
 }
 
+/* nominal_bytes counts MVCC_KEY_COST for each name, and the content once for the file. */
 static void the_quota_of_format_3_counts_content_once(void **state)
 {
 	struct world *w = *state;
@@ -392,6 +405,7 @@ static void the_quota_of_format_3_counts_content_once(void **state)
 	assert_int_equal(s.nominal_bytes, 2 * MVCC_KEY_COST + 7);
 }
 
+/* mvcc_extends returns 1 if the newer version has only been appended to. */
 static void mvcc_extends_recognizes_an_append_through_another_link(void **state)
 {
 	struct world *w = *state;

@@ -1,4 +1,13 @@
-/* Tests how apply grants, queues and releases locks. */
+/* Tests how apply grants, queues and releases locks.
+ *
+ * A lock belongs to a mount's lease, and to an owner on that mount. Ranges include their `end`. A
+ * "fenced" command fails with -EIO if its lease has ended, because its locks are then lost. A lease
+ * whose TTL has run out is revoked, unless it has only locks that nobody wants. It is then just
+ * "expired", and keeps them until somebody does.
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it. APPLY
+ * applies a command with these fields as the user w->uid, at first root, and returns its error.
+ * last_outcome has the result of the last command. restart_store closes and reopens the store. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "store/machine/state/lease.h"
@@ -22,6 +31,7 @@ struct locked {
 	struct leases *leases;
 };
 
+/* Makes apply use lock and lease tables that the test can read. */
 static void share(struct locked *x)
 {
 	x->l = locks_new();
@@ -69,6 +79,7 @@ static void restart(struct locked *x)
 
 enum lock_access { READ_LOCK, WRITE_LOCK };
 
+/* Returns an fcntl(2) lock on FILE_INO. Each owner has its own file handle and pid. */
 static struct lock posix_lock(uint64_t lease, uint64_t owner, enum lock_access access,
 			      uint64_t start, uint64_t end)
 {
@@ -85,14 +96,14 @@ static struct lock posix_lock(uint64_t lease, uint64_t owner, enum lock_access a
 
 static struct lock flock_of(uint64_t lease, enum lock_access access)
 {
-	struct lock l = posix_lock(lease, OWNER_1, access, 0, UINT64_MAX);
+	struct lock l = posix_lock(lease, OWNER_1, access, /*start=*/0, /*end=*/UINT64_MAX);
 	l.kind = LOCK_KIND_FLOCK;
 	return l;
 }
 
 #define QUEUED (-1000)
 
-/* Requests a lock. Returns 0 if it is granted, WAITS if the request is queued, or the error. */
+/* Requests a lock. Returns 0 if it is granted, QUEUED if the request is queued, or the error. */
 static int acquire(struct locked *x, struct lock l, uint64_t request)
 {
 	int err = APPLY(&x->w, .type = COMMAND_LOCK, .locking.lock = l,
@@ -107,6 +118,8 @@ static int release(struct locked *x, struct lock l)
 	return err < 0 ? err : (int)x->w.last_outcome.result.count;
 }
 
+/* Releases all locks that were set through the handle of `l`. Returns the number left on that
+ * handle, or the error. */
 static int drop_handle(struct locked *x, struct lock l)
 {
 	int err = APPLY(&x->w, .type = COMMAND_UNLOCK, .locking.lock = l,
@@ -138,6 +151,7 @@ static bool holds(struct locked *x, struct lock l)
 	return locks_holds(x->l, &l);
 }
 
+/* Locks make no revision. */
 static void flock_allows_one_writer_or_many_readers(void **state)
 {
 	struct locked *x = *state;
@@ -178,6 +192,8 @@ static void lock_waiters_are_granted_in_fifo_order(void **state)
 	assert_counts(x, /*held=*/1, /*waiting=*/0);
 }
 
+/* C's read lock would fit with A's, but B already waits for the bytes 0 to 4. Other bytes are free
+ * to take. */
 static void lock_request_cannot_overtake_a_conflicting_waiter(void **state)
 {
 	struct locked *x = *state;
@@ -206,6 +222,7 @@ static void lock_request_cannot_overtake_a_conflicting_waiter(void **state)
 	assert_true(holds(x, posix_lock(LEASE_C, OWNER_1, READ_LOCK, /*start=*/0, /*end=*/9)));
 }
 
+/* If the holder queued, it would wait for a waiter that waits for it. */
 static void lock_holder_can_upgrade_ahead_of_waiters(void **state)
 {
 	struct locked *x = *state;
@@ -223,13 +240,15 @@ static void lock_holder_can_upgrade_ahead_of_waiters(void **state)
 	assert_true(locks_waits(x->l, FILE_INO, LEASE_B, WAIT_1));
 }
 
+/* The pid 101 at the end is that of LEASE_A's OWNER_1. */
 static void ranges_are_split_joined_and_replaced(void **state)
 {
 	struct locked *x = *state;
-	assert_int_equal(acquire(x,
-				 posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/0, UINT64_MAX),
-				 NO_WAIT),
-			 0);
+	assert_int_equal(
+		acquire(x,
+			posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/0, /*end=*/UINT64_MAX),
+			NO_WAIT),
+		0);
 	assert_int_equal(
 		release(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/10, /*end=*/19)), 2);
 	assert_int_equal(acquire(x,
@@ -244,14 +263,16 @@ static void ranges_are_split_joined_and_replaced(void **state)
 				 posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, /*start=*/20, /*end=*/20),
 				 NO_WAIT),
 			 -EAGAIN);
-	assert_int_equal(
-		release(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, /*start=*/0, UINT64_MAX)), 0);
+	assert_int_equal(release(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, /*start=*/0,
+					       /*end=*/UINT64_MAX)),
+			 0);
 	assert_int_equal(acquire(x,
 				 posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/10, /*end=*/19),
 				 NO_WAIT),
 			 0);
 	assert_counts(x, /*held=*/1, /*waiting=*/0);
-	assert_true(holds(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/0, UINT64_MAX)));
+	assert_true(holds(
+		x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/0, /*end=*/UINT64_MAX)));
 	/* A part of the range is downgraded to shared. */
 	assert_int_equal(
 		acquire(x, posix_lock(LEASE_A, OWNER_1, READ_LOCK, /*start=*/100, /*end=*/199),
@@ -305,6 +326,7 @@ static void two_flocks_can_be_upgraded_one_after_the_other(void **state)
 	assert_true(holds(x, flock_of(LEASE_B, WRITE_LOCK)));
 }
 
+/* A waits for B, and B for C. C closes the cycle only if it asks to wait. */
 static void cycle_of_lock_waiters_fails_with_edeadlk(void **state)
 {
 	struct locked *x = *state;
@@ -352,7 +374,8 @@ static void cycle_of_lock_waiters_fails_with_edeadlk(void **state)
 	assert_int_equal(acquire(x, b, WAIT_3), -EDEADLK);
 }
 
-/* Several owners have the same pid only if they are open file descriptions. */
+/* Several owners have the same pid only if they are open file descriptions. The three requests form
+ * a cycle, but Linux does not report deadlocks of such locks either. */
 static void ofd_locks_are_exempt_from_deadlock_detection(void **state)
 {
 	struct locked *x = *state;
@@ -390,6 +413,8 @@ static void cancel_dequeues_a_waiter_or_reports_that_it_was_granted(void **state
 	assert_true(holds(x, flock_of(LEASE_B, READ_LOCK)));
 }
 
+/* LEASE_A holds three locks on two files, and has a waiter of its own, which is dropped. Its later
+ * commands fail with -EIO. */
 static void revoking_a_lease_passes_its_locks_to_the_waiters(void **state)
 {
 	struct locked *x = *state;
@@ -422,6 +447,7 @@ static void revoking_a_lease_passes_its_locks_to_the_waiters(void **state)
 	assert_int_equal(cancel(x, flock_of(LEASE_A, WRITE_LOCK), WAIT_1), -EIO);
 }
 
+/* The same owner locks the bytes 5 to 9 again through another handle, which takes them over. */
 static void last_close_releases_only_the_locks_of_its_handle(void **state)
 {
 	struct locked *x = *state;
@@ -478,6 +504,8 @@ static void rename_and_unlink_fenced_by_a_revoked_lease_fail(void **state)
 	assert_true(key_exists(&x->w, "g"));
 }
 
+/* The gaps keep the locks from being joined. Each lease has its own limit, and a new lock needs two
+ * free slots, because it may split another. */
 static void locks_are_bounded(void **state)
 {
 	struct locked *x = *state;
@@ -487,11 +515,13 @@ static void locks_are_bounded(void **state)
 					 NO_WAIT),
 				 0);
 	assert_int_equal(acquire(x,
-				 posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, UINT32_MAX, UINT32_MAX),
+				 posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/UINT32_MAX,
+					    /*end=*/UINT32_MAX),
 				 NO_WAIT),
 			 -ENOLCK);
 	assert_int_equal(acquire(x,
-				 posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, UINT32_MAX, UINT32_MAX),
+				 posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, /*start=*/UINT32_MAX,
+					    /*end=*/UINT32_MAX),
 				 NO_WAIT),
 			 0);
 	/* Unlocking the middle of a range splits one lock into two. */
@@ -501,8 +531,9 @@ static void locks_are_bounded(void **state)
 	assert_int_equal(
 		release(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/5, /*end=*/5)),
 		-ENOLCK);
-	assert_int_equal(
-		release(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/0, UINT32_MAX)), 0);
+	assert_int_equal(release(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, /*start=*/0,
+					       /*end=*/UINT32_MAX)),
+			 0);
 	assert_int_equal(
 		acquire(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, UINT32_MAX - 1, UINT32_MAX - 1),
 			NO_WAIT),
@@ -525,7 +556,8 @@ static uint32_t lock_until_refused(struct locked *x, uint32_t uid)
 	return count;
 }
 
-/* The limit always leaves space for two more locks, so a share may fall short by one or two. */
+/* The limit always leaves space for two more locks, so a share may fall short by one or two. A user
+ * may take half of what is free, and root all of it. */
 static void each_user_has_a_share_of_the_locks(void **state)
 {
 	struct locked *x = *state;
@@ -539,8 +571,9 @@ static void each_user_has_a_share_of_the_locks(void **state)
 			LOCKS_PER_LEASE_MAX / 4 + 2);
 	/* Other users can take the locks that one user releases. */
 	x->w.uid = 1;
-	assert_int_equal(
-		release(x, posix_lock(LEASE_A, OWNER_2, WRITE_LOCK, /*start=*/0, UINT64_MAX)), 0);
+	assert_int_equal(release(x, posix_lock(LEASE_A, OWNER_2, WRITE_LOCK, /*start=*/0,
+					       /*end=*/UINT64_MAX)),
+			 0);
 	assert_true(lock_until_refused(x, /*uid=*/2) > 0);
 }
 
@@ -564,6 +597,8 @@ struct model {
 	int count;
 };
 
+/* Returns true if a held lock, or one of the first `upto` waiters, blocks the request. An owner
+ * that holds a part of the range does not queue behind waiters. */
 static bool model_blocked(const struct model *m, const struct model_waiter *w, int upto)
 {
 	bool own = false;
@@ -596,6 +631,7 @@ static void model_remove(struct model *m, int i)
 	m->count--;
 }
 
+/* Grants all waiters that are no longer blocked, in order. */
 static void model_turn(struct model *m)
 {
 	for (int i = 0; i < m->count; i++) {
@@ -639,6 +675,7 @@ static void assert_like_model(struct locked *x, const struct model *m)
 	assert_int_equal(x->l->has.waiting_count, m->count);
 }
 
+/* Requests a lock, checks the answer against the model, and updates the model. */
 static void model_get(struct locked *x, struct model *m, struct model_waiter w)
 {
 	int rc = acquire(x, lock_of(&w), w.request);
@@ -654,6 +691,7 @@ static void model_get(struct locked *x, struct model *m, struct model_waiter w)
 	model_turn(m);
 }
 
+/* Revokes a lease and grants it again, and does the same in the model. */
 static void model_end_lease(struct locked *x, struct model *m, uint64_t id)
 {
 	assert_int_equal(revoke_lease(x, id), 0);
@@ -737,12 +775,15 @@ static enum lease_status lease_status(struct locked *x, uint64_t id)
 	return renewals(x, id) == 0 ? REVOKED : leases_expired(x->leases, id) ? EXPIRED : LIVE;
 }
 
+/* Applies the leader's command for a lease whose TTL has run out. It fails with -ESTALE unless the
+ * lease has `count` renewals. */
 static int expire_at(struct locked *x, uint64_t id, uint64_t count)
 {
 	return APPLY(&x->w, .type = COMMAND_LEASE_EXPIRE, .format = MVCC_FORMAT_6, .lease.id = id,
 		     .lease.renewals = count);
 }
 
+/* Lets the TTL of a lease run out, and returns what has become of the lease. */
 static enum lease_status expire(struct locked *x, uint64_t id)
 {
 	assert_int_equal(expire_at(x, id, renewals(x, id)), 0);
@@ -754,6 +795,8 @@ static void count_call(void *ctx)
 	++*(int *)ctx;
 }
 
+/* The expiry raises the store to format 6. The lease can still write and unlock, but can't get
+ * keys. */
 static void an_expired_lease_keeps_its_locks_also_after_a_restart(void **state)
 {
 	struct locked *x = *state;
@@ -781,6 +824,7 @@ static void an_expired_lease_keeps_its_locks_also_after_a_restart(void **state)
 	assert_int_equal(lease_status(x, LEASE_A), EXPIRED);
 }
 
+/* LEASE_C only waits, LEASE_A blocks a waiter, and LEASE_B has a key. */
 static void expiry_revokes_a_lease_unless_it_has_only_uncontended_locks(void **state)
 {
 	struct locked *x = *state;
@@ -798,6 +842,8 @@ static void expiry_revokes_a_lease_unless_it_has_only_uncontended_locks(void **s
 	assert_counts(x, /*held=*/0, /*waiting=*/0);
 }
 
+/* The listener is the mount, which has to answer its waiting callers. LEASE_C waited only behind
+ * LEASE_A's request. */
 static void expiry_drops_the_waiters_of_its_lease_and_wakes_the_listener(void **state)
 {
 	struct locked *x = *state;
@@ -824,6 +870,7 @@ static void expiry_drops_the_waiters_of_its_lease_and_wakes_the_listener(void **
 	assert_counts(x, /*held=*/3, /*waiting=*/0);
 }
 
+/* The lease loses all its locks, not only the conflicting one. */
 static void conflicting_lock_request_revokes_expired_leases(void **state)
 {
 	struct locked *x = *state;
@@ -842,6 +889,7 @@ static void conflicting_lock_request_revokes_expired_leases(void **state)
 	assert_int_equal(fenced_write(x, LEASE_A), -EIO);
 }
 
+/* The live LEASE_B makes the trylock fail anyway, so revoking LEASE_A would gain nothing. */
 static void failed_trylock_revokes_no_expired_lease_but_a_waiter_does(void **state)
 {
 	struct locked *x = *state;
@@ -858,6 +906,8 @@ static void failed_trylock_revokes_no_expired_lease_but_a_waiter_does(void **sta
 	assert_true(holds(x, flock_of(LEASE_C, WRITE_LOCK)));
 }
 
+/* A revoke names the count of renewals that its sender saw, and fails with -ESTALE if that has
+ * changed. */
 static void a_renewal_or_a_lock_revives_a_lease_and_voids_a_late_revoke(void **state)
 {
 	struct locked *x = *state;
@@ -889,6 +939,8 @@ static void a_renewal_or_a_lock_revives_a_lease_and_voids_a_late_revoke(void **s
 	assert_counts(x, /*held=*/0, /*waiting=*/0);
 }
 
+/* The other leases are revoked first, so that only LEASE_A can be due. A repeated expiry with the
+ * old count must not revoke it. */
 static void expired_lease_is_revoked_after_a_day_and_not_earlier(void **state)
 {
 	struct locked *x = *state;
@@ -900,11 +952,14 @@ static void expired_lease_is_revoked_after_a_day_and_not_earlier(void **state)
 	assert_int_equal(expire(x, LEASE_A), EXPIRED);
 	assert_int_equal(expire_at(x, LEASE_A, before), -ESTALE);
 	assert_int_equal(
-		leases_tick(x->leases, /*now_ns=*/0, /*term=*/1, LEASES_AS_LEADER, &due, 1), 0);
+		leases_tick(x->leases, /*now_ns=*/0, /*term=*/1, LEASES_AS_LEADER, &due, /*max=*/1),
+		0);
 	assert_false(leases_prolong(x->leases, LEASE_A, /*now_ns=*/5));
-	assert_int_equal(leases_tick(x->leases, day_ns - 1, /*term=*/1, LEASES_AS_LEADER, &due, 1),
-			 0);
-	assert_int_equal(leases_tick(x->leases, day_ns, /*term=*/1, LEASES_AS_LEADER, &due, 1), 1);
+	assert_int_equal(
+		leases_tick(x->leases, day_ns - 1, /*term=*/1, LEASES_AS_LEADER, &due, /*max=*/1),
+		0);
+	assert_int_equal(
+		leases_tick(x->leases, day_ns, /*term=*/1, LEASES_AS_LEADER, &due, /*max=*/1), 1);
 	assert_int_equal(expire_at(x, due.id, due.renewals), 0);
 	assert_int_equal(lease_status(x, LEASE_A), REVOKED);
 	assert_counts(x, /*held=*/0, /*waiting=*/0);
@@ -918,6 +973,7 @@ static int lock_new_file(struct locked *x, uint64_t lease)
 	return acquire(x, l, NO_WAIT);
 }
 
+/* The leases from 4 on are the user's. One more lock costs lease 5, and lease 6 is spared. */
 static void user_at_the_lock_limit_revokes_only_the_expired_leases_needed(void **state)
 {
 	struct locked *x = *state;
@@ -931,13 +987,13 @@ static void user_at_the_lock_limit_revokes_only_the_expired_leases_needed(void *
 		for (grew = false; lock_new_file(x, last) == 0;)
 			grew = true;
 	}
-	assert_true(expire(x, 5) == EXPIRED && expire(x, 6) == EXPIRED);
+	assert_true(expire(x, /*id=*/5) == EXPIRED && expire(x, /*id=*/6) == EXPIRED);
 	/* The end of other leases would not lift the limit for one lease. */
-	assert_int_equal(lock_new_file(x, 4), -ENOLCK);
-	assert_int_equal(lease_status(x, 5), EXPIRED);
+	assert_int_equal(lock_new_file(x, /*lease=*/4), -ENOLCK);
+	assert_int_equal(lease_status(x, /*id=*/5), EXPIRED);
 	assert_int_equal(lock_new_file(x, last), 0);
-	assert_true(lease_status(x, 4) == LIVE && lease_status(x, 5) == REVOKED &&
-		    lease_status(x, 6) == EXPIRED);
+	assert_true(lease_status(x, /*id=*/4) == LIVE && lease_status(x, /*id=*/5) == REVOKED &&
+		    lease_status(x, /*id=*/6) == EXPIRED);
 }
 
 static int grant(struct locked *x, uint64_t id)
@@ -959,6 +1015,9 @@ static void full_lease_table_evicts_an_expired_lease(void **state)
 	assert_int_equal(grant(x, LEASES_MAX + 2), -ENOSPC);
 }
 
+/* LEASE_A has a held save, which its revocation would lose. So apply skips a conflicting request as
+ * `blocked`, until the issuer has waited for the save and resends it as `settled`. A request
+ * without a conflict passes. */
 static void held_saves_are_settled_before_a_lock_request_revokes_a_lease(void **state)
 {
 	struct locked *x = *state;

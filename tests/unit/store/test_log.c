@@ -24,7 +24,7 @@ static void *log_a_line(void *ctx)
 }
 
 /* libfuse cancels its threads. A thread that is cancelled while it prints an error leaves the
- * stream locked. */
+ * stream locked. stderr is redirected into a pipe meanwhile. */
 static void a_line_is_logged_while_the_stream_of_stderr_is_locked(void **state)
 {
 	(void)state;
@@ -53,7 +53,8 @@ static void a_line_is_logged_while_the_stream_of_stderr_is_locked(void **state)
 	assert_non_null(strstr(line, "error: a line\n"));
 }
 
-/* A line may end with a path, and a part of a path could name another file. */
+/* A line may end with a path, and a part of a path could name another file. The line of 600 zeros
+ * exceeds the limit. stderr is redirected into a pipe. */
 static void truncated_log_line_ends_with_an_ellipsis(void **state)
 {
 	(void)state;

@@ -1,5 +1,11 @@
 /* Tests how nodes obtain their identity. The simulated network loses, duplicates and reorders
- * messages. Nodes crash at any moment, and disks are lost. */
+ * messages. Nodes crash at any moment, and disks are lost.
+ *
+ * The initial members are those in the option cluster=. Each data directory has a random number,
+ * its "incarnation". A "founder" is a node that runs under the id that derives from its name. A
+ * node may take that id only if a majority has recorded its incarnation, and no other for that
+ * name. Any other node must be admitted by a leader, for which it "needs a slot". `origin` is a
+ * hash of cluster=, and becomes the cluster id. Node i listens at "h:700i". */
 #include "store/node/cluster/membership.h"
 
 #include <errno.h>
@@ -50,12 +56,12 @@ struct world {
 	uint64_t random;
 	int64_t now_ns;
 	int count;
-	bool cut[NODES_MAX][NODES_MAX];
+	bool cut[NODES_MAX][NODES_MAX]; /* Frames from the first node to the second are lost. */
 	int loss_percent;
 	int crash_percent; /* The chance of a crash at each durable write. */
 	int durable_writes;
-	int crash_at; /* The number of the durable write that crashes, or -1 for none. */
-	bool crash_before;
+	int crash_at;      /* The number of the durable write that crashes, or -1 for none. */
+	bool crash_before; /* The crash comes before that write, and not after it. */
 	struct node nodes[NODES_MAX];
 	struct frame *frames;
 	int frames_count;
@@ -76,6 +82,7 @@ static bool percent(struct world *w, int p)
 
 /* --- callbacks --- */
 
+/* Queues a frame, which may be lost or duplicated. */
 static int port_send_to(void *ctx, const char *address, uint64_t to, struct span payload)
 {
 	struct node *n = ctx;
@@ -119,6 +126,7 @@ static void port_links(void *ctx, const struct peer_member *members, uint32_t co
 	}
 }
 
+/* Writes a node's identity to its disk, and may crash the node before or after that. */
 static int port_keep(void *ctx, const struct identity *identity)
 {
 	struct node *n = ctx;
@@ -138,6 +146,8 @@ static void port_foreign(void *ctx)
 
 /* --- nodes --- */
 
+/* Gives node `i` an empty data directory with the name "n<name>". Its cluster= lists n1 to
+ * n<first_count>. */
 static void set_new_disk(struct world *w, int i, int name, int first_count)
 {
 	struct identity *d = &w->nodes[i].disk;
@@ -213,6 +223,7 @@ static void stop_node(struct world *w, int i)
 	n->up = false;
 }
 
+/* Restarts a node that has crashed, or starts Raft on one that has got its id. */
 static void restart_or_start_raft(struct world *w, int i)
 {
 	struct node *n = &w->nodes[i];
@@ -224,6 +235,7 @@ static void restart_or_start_raft(struct world *w, int i)
 	}
 }
 
+/* Delivers a random one of the queued frames. */
 static void deliver(struct world *w)
 {
 	int pick = (int)(draw(w) % (uint64_t)w->frames_count);
@@ -304,7 +316,7 @@ static void bootstrap_is_immediate_if_all_initial_members_answer(void **state)
 	struct world *w = new_world(/*seed=*/1, /*nodes=*/3);
 	for (int i = 0; i < 3; i++)
 		start_node(w, i);
-	run_ms(w, 60);
+	run_ms(w, /*ms=*/60);
 	assert_int_equal(count_founders(w), 3);
 	for (int i = 0; i < 3; i++)
 		assert_int_equal(w->nodes[i].disk.cluster_id, 0xabc);
@@ -327,18 +339,19 @@ static void a_new_node_has_links_to_all_initial_members_until_it_runs_raft(void 
 	free_world(w);
 }
 
+/* One node of three is no majority. The third joins late, under its initial id. */
 static void a_majority_bootstraps_after_waiting_for_the_other_members(void **state)
 {
 	(void)state;
 	struct world *w = new_world(/*seed=*/2, /*nodes=*/3);
 	start_node(w, N1);
-	run_ms(w, 2000);
+	run_ms(w, /*ms=*/2000);
 	assert_int_equal(count_founders(w), 0);
 	start_node(w, N2);
-	run_ms(w, 40);
+	run_ms(w, /*ms=*/40);
 	assert_int_equal(count_founders(w), 2); /* The first node had waited long enough. */
 	start_node(w, N3);
-	run_ms(w, 60);
+	run_ms(w, /*ms=*/60);
 	assert_int_equal(count_founders(w), 3);
 	free_world(w);
 }
@@ -349,20 +362,21 @@ static void a_late_initial_member_waits_until_all_founders_answer(void **state)
 	struct world *w = new_world(/*seed=*/3, /*nodes=*/3);
 	start_node(w, N1);
 	start_node(w, N2);
-	run_ms(w, 600);
+	run_ms(w, /*ms=*/600);
 	assert_int_equal(count_founders(w), 2);
 	stop_node(w, N2);
 	start_node(w, N3);
-	run_ms(w, 3000);
+	run_ms(w, /*ms=*/3000);
 	/* n2 could have founded the cluster with an earlier n3 that has since lost its data. */
 	assert_false(is_founder(w, N3));
 	start_node(w, N2);
-	run_ms(w, 300);
+	run_ms(w, /*ms=*/300);
 	assert_true(is_founder(w, N3));
 	free_world(w);
 }
 
-/* If n1 and n3 lost their data, no other node would know that n3 had existed. */
+/* If n1 and n3 lost their data, no other node would know that n3 had existed. n2 and n3 reach only
+ * n1, and n4 and n5 are down. */
 static void a_founder_of_five_waits_until_two_others_have_recorded_it(void **state)
 {
 	(void)state;
@@ -370,11 +384,11 @@ static void a_founder_of_five_waits_until_two_others_have_recorded_it(void **sta
 	w->cut[N2][N3] = w->cut[N3][N2] = true;
 	for (int i = 0; i < 3; i++)
 		start_node(w, i);
-	run_ms(w, 2000);
+	run_ms(w, /*ms=*/2000);
 	assert_true(is_founder(w, N1));
 	assert_false(is_founder(w, N2) || is_founder(w, N3));
 	w->cut[N2][N3] = w->cut[N3][N2] = false;
-	run_ms(w, 500);
+	run_ms(w, /*ms=*/500);
 	assert_true(is_founder(w, N2) && is_founder(w, N3));
 	free_world(w);
 }
@@ -390,7 +404,7 @@ static void bootstrap_survives_a_crash_at_each_durable_write(void **state)
 				w->crash_before = before;
 				for (int i = 0; i < count; i++)
 					start_node(w, i);
-				run_ms(w, 4000);
+				run_ms(w, /*ms=*/4000);
 				if (count_founders(w) != count)
 					fail_msg("%d nodes, crash at %d: %d have begun", count, at,
 						 count_founders(w));
@@ -412,7 +426,7 @@ static void bootstrap_completes_despite_random_message_loss_and_crashes(void **s
 			start_node(w, i);
 		for (int round = 0; round < 300 && count_founders(w) < count; round++) {
 			int i = (int)(draw(w) % (uint64_t)count);
-			run_ms(w, 20);
+			run_ms(w, /*ms=*/20);
 			if (percent(w, 10) && w->nodes[i].up)
 				stop_node(w, i);
 			else if (!w->nodes[i].up)
@@ -422,7 +436,7 @@ static void bootstrap_completes_despite_random_message_loss_and_crashes(void **s
 		for (int i = 0; i < count; i++)
 			if (!w->nodes[i].up)
 				start_node(w, i);
-		run_ms(w, 2000);
+		run_ms(w, /*ms=*/2000);
 		if (count_founders(w) != count)
 			fail_msg("seed %d: %d of %d have begun", (int)seed, count_founders(w),
 				 count);
@@ -443,7 +457,7 @@ static void a_node_that_lost_its_data_never_reuses_its_initial_id(void **state)
 		bool lost[NODES_MAX] = {0};
 		for (int i = 0; i < count; i++)
 			start_node(w, i);
-		run_ms(w, 2000);
+		run_ms(w, /*ms=*/2000);
 		assert_int_equal(count_founders(w), count);
 		w->loss_percent = 20;
 		w->crash_percent = 10;
@@ -478,7 +492,7 @@ static void nodes_that_lost_their_data_do_not_bootstrap_again(void **state)
 		w->nodes[i].disk.lost = w->nodes[i].disk.notes.lost = true;
 		start_node(w, i);
 	}
-	run_ms(w, 3000);
+	run_ms(w, /*ms=*/3000);
 	assert_int_equal(count_founders(w), 0);
 	assert_int_equal(w->durable_writes, 0);
 	membership_health(w->nodes[N1].membership, text, sizeof(text));
@@ -493,14 +507,14 @@ static void health_suggests_recover_if_a_majority_lost_its_data(void **state)
 	char text[STORE_HEALTH_BYTES];
 	for (int i = 0; i < 3; i++)
 		start_node(w, i);
-	run_ms(w, 2000);
+	run_ms(w, /*ms=*/2000);
 	assert_int_equal(count_founders(w), 3);
 	for (int i = 1; i < 3; i++) {
 		stop_node(w, i);
 		set_new_disk(w, i, i + 1, /*founders=*/3);
 		start_node(w, i);
 	}
-	run_ms(w, 1000);
+	run_ms(w, /*ms=*/1000);
 	membership_health(w->nodes[N1].membership, text, sizeof(text));
 	assert_non_null(strstr(text, "lost their data"));
 	assert_non_null(strstr(text, "tallyctl recover"));
@@ -518,7 +532,7 @@ static void at_most_one_of_two_nodes_with_the_same_name_bootstraps(void **state)
 		w->loss_percent = 20;
 		for (int i = 3; i >= 0; i--)
 			start_node(w, i);
-		run_ms(w, 1500);
+		run_ms(w, /*ms=*/1500);
 		assert_true(is_founder(w, N1) && is_founder(w, N2));
 		assert_false(is_founder(w, N3) && is_founder(w, 3));
 		free_world(w);
@@ -527,6 +541,7 @@ static void at_most_one_of_two_nodes_with_the_same_name_bootstraps(void **state)
 
 /* --- with a leader: n1, the only voter --- */
 
+/* Ticks Raft and handles its output, with a disk that stores everything immediately. */
 static void run_raft(struct node *n)
 {
 	raft_tick(n->raft, (uint64_t)(n->world->now_ns / MS));
@@ -547,6 +562,7 @@ static void run_raft(struct node *n)
 	}
 }
 
+/* Returns a world in which n1 leads a cluster of its own. */
 static struct world *new_leader(void)
 {
 	struct world *w = new_world(/*seed=*/11, /*nodes=*/1);
@@ -577,6 +593,7 @@ static void note_done(struct store_op *op)
 	writer_free(&op->result.reply);
 }
 
+/* Submits an administrator's request to n1, and runs the world until it is answered. */
 static void submit_and_wait(struct world *w, struct request_result *a,
 			    const struct member_request *q)
 {
@@ -635,7 +652,8 @@ static struct member_request add_n2(void)
 }
 
 /* An incarnation is the random number of one data directory. The leader adds n2 under a placeholder
- * id, and replaces it with the incarnation that repeats the leader's challenge. */
+ * id, and replaces it with the incarnation that repeats the leader's challenge. JOIN_STRANGER means
+ * that no member has this name, and JOIN_RUNS that only the leader can admit the node. */
 static void joining_needs_a_fresh_challenge_for_each_incarnation(void **state)
 {
 	(void)state;
@@ -788,7 +806,7 @@ static void added_nodes_join_instead_of_bootstrapping_with_each_other(void **sta
 		submit_and_wait(w, &a, &q);
 		assert_int_equal(a.error, 0);
 		start_node(w, i);
-		run_with_leader(w, 3000);
+		run_with_leader(w, /*ms=*/3000);
 	}
 	for (int i = 1; i < 3; i++) {
 		assert_int_equal(w->nodes[i].disk.cluster_id, LEADERS_CLUSTER);
@@ -815,12 +833,14 @@ static void a_new_node_at_a_lost_members_address_may_bootstrap(void **state)
 		d->first[0] = (struct store_member){"n4", "h:7001"};
 		d->first[1] = (struct store_member){"n5", "h:7002"};
 		start_node(w, i);
-		run_with_leader(w, 3000);
+		run_with_leader(w, /*ms=*/3000);
 	}
 	assert_true(is_founder(w, N2) && is_founder(w, N3));
 	free_world(w);
 }
 
+/* The added member has answered the leader, so the joiner gets JOIN_ALIVE until that was two
+ * election timeouts ago. */
 static void a_joiner_cannot_replace_a_member_that_is_still_alive(void **state)
 {
 	(void)state;
@@ -848,7 +868,8 @@ static void a_joiner_cannot_replace_a_member_that_is_still_alive(void **state)
 	free_world(w);
 }
 
-/* Member 77 asks n1, the leader, to remove n3. Returns the challenge, if the answer is one. */
+/* Member 77 asks n1, the leader, to remove n3. Returns the challenge, if the answer is one. The
+ * request has effect only if it repeats a challenge that is still valid. */
 static uint64_t ask_removal(struct world *w, uint64_t number, uint64_t challenge)
 {
 	struct member_request q = {.type = MEMBER_REMOVE, .target = "n3"};
@@ -1019,6 +1040,7 @@ static void a_joiner_of_a_restored_cluster_ignores_old_members(void **state)
 	free_world(w);
 }
 
+/* A repeated removal is an error, though, and the last member can't be removed. */
 static void a_retried_member_add_succeeds_without_a_second_change(void **state)
 {
 	(void)state;
@@ -1053,7 +1075,7 @@ static void nodes_with_different_cluster_options_do_not_bootstrap(void **state)
 	w->nodes[N2].disk.origin = w->nodes[N3].disk.origin = 0xdef;
 	start_node(w, N1);
 	start_node(w, N2);
-	run_ms(w, 2000);
+	run_ms(w, /*ms=*/2000);
 	assert_int_equal(count_founders(w), 0);
 	membership_health(w->nodes[N1].membership, text, sizeof(text));
 	assert_non_null(strstr(text, "n2 was started with another cluster="));
@@ -1074,7 +1096,7 @@ static void members_with_format_1_data_do_not_vouch_for_a_new_founder(void **sta
 		restart_or_start_raft(w, i);
 	}
 	start_node(w, N3);
-	run_ms(w, 3000);
+	run_ms(w, /*ms=*/3000);
 	assert_false(is_founder(w, N3));
 	free_world(w);
 }

@@ -78,6 +78,8 @@ static void mirror_request_can_grow(void **state)
 	assert_int_equal(request.report.size, 0);
 }
 
+/* Version 0.7.0 does not set the flag that asks for revisions' messages, in the byte of
+ * "wishes". */
 static void mirror_of_0_7_0_is_refused_as_another_version(void **state)
 {
 	enum { CURSOR_BYTES = 20, REPORT_BYTES = 4, WISH_MESSAGES = 4 };

@@ -1,4 +1,10 @@
-/* Tests how changes reach a mirror's store: the journal, its replay, the jump and the check. */
+/* Tests how changes reach a mirror's store: the journal, its replay, the jump and the check.
+ *
+ * The fixture (struct pair) has a member's store, and a mirror of its paths "web" and "tls/web".
+ * The journal is the mirror's write-ahead log. It has batches of frames, and a batch is "sealed" by
+ * its last frame. A frame has a header of 8 bytes, and its checksum covers all earlier frames. The
+ * "check" compares a mirror's files with its upstream's. -EILSEQ means that they differ, and
+ * -EPROTO that the upstream has sent something invalid. */
 #include "base/clock.h"
 #include "base/error.h"
 #include "tests/unit/fixtures/mirror_store.h"
@@ -27,6 +33,7 @@ static void write_frames(struct mirror_store *c, const char *first)
 	assert_int_equal(journal_append(&c->journal, text("last"), JOURNAL_LAST), 0);
 }
 
+/* The journal is cut off at each byte in turn, and then has a bit flipped there. */
 static void a_torn_or_damaged_journal_is_emptied(void **state)
 {
 	struct mirror_store *c = &((struct pair *)*state)->mirror;
@@ -48,7 +55,8 @@ static void a_torn_or_damaged_journal_is_emptied(void **state)
 	}
 }
 
-/* A power cut can undo the truncation between two journals. */
+/* A power cut can undo the truncation between two journals. The old last frame then follows the new
+ * first one, which has the same size. */
 static void leftover_frame_of_an_earlier_journal_does_not_seal_a_new_one(void **state)
 {
 	struct mirror_store *c = &((struct pair *)*state)->mirror;
@@ -64,6 +72,7 @@ static off_t file_size(const struct mirror_store *c)
 	return lseek(c->journal.fd, 0, SEEK_END);
 }
 
+/* Seals a batch with this content, and advances past it as if it were applied. */
 static void commit_batch(struct mirror_store *c, const char *items)
 {
 	assert_int_equal(journal_append(&c->journal, text(items), JOURNAL_LAST), 0);
@@ -180,8 +189,8 @@ static void append_changes(struct pair *p, const struct item *more, size_t count
 	struct page page = {0};
 
 	assert_int_equal(page_history(p->member.m, &p->mirror.paths, mvcc_revision(p->mirror.m),
-				      mvcc_revision(p->member.m), &(struct feed_cursor){0}, NULL,
-				      &page),
+				      mvcc_revision(p->member.m), &(struct feed_cursor){0},
+				      /*deltas=*/NULL, &page),
 			 0);
 	for (size_t i = 0; i < count; i++)
 		item_encode(&page.items, &more[i]);
@@ -210,12 +219,14 @@ static void a_journal_may_be_replayed_twice(void **state)
 
 	assert_int_equal(fill_at(&p->member, "web/big", /*offset=*/0, 2 * BLOCK, 'a'), 0);
 	assert_int_equal(put_file(&p->member, "web/f", "two"), 0);
-	journal_changes(p, NULL, /*count=*/0);
+	journal_changes(p, /*more=*/NULL, /*count=*/0);
 	assert_int_equal(replay(&p->mirror), 0);
 	assert_int_equal(replay(&p->mirror), 0);
 	assert_mirror_equals_member(&p->mirror, p->member.m, mvcc_revision(p->member.m));
 }
 
+/* The lies are a revision that goes back, a key outside the paths, an invalid key, a block without
+ * a file, and an item that belongs in a jump. `again` changes a key twice in one revision. */
 static void one_invalid_item_rejects_the_whole_journal(void **state)
 {
 	struct pair *p = *state;
@@ -241,7 +252,8 @@ static void one_invalid_item_rejects_the_whole_journal(void **state)
 }
 
 /* The upstream declares a huge file, but sends no blocks. If the mirror accepted it, each later
- * check, jump and truncation would visit millions of blocks. */
+ * check, jump and truncation would visit millions of blocks. The second attempt sends only the last
+ * block. */
 static void a_file_grows_only_by_blocks_that_have_arrived(void **state)
 {
 	struct pair *p = *state;
@@ -311,7 +323,7 @@ static struct keyring *keyring_for(const struct mirror_store *c)
 	struct keyring *k;
 	struct error why;
 
-	assert_int_equal(mirror_secret_derive(&key, "web", 0, &c->paths), 0);
+	assert_int_equal(mirror_secret_derive(&key, "web", /*stamp=*/0, &c->paths), 0);
 	mirror_secret_format(&key, &line);
 	assert_int_equal(file_put(file, O_EXCL, line.data, line.size), 0);
 	assert_int_equal(chmod(file, 0600), 0);
@@ -320,6 +332,7 @@ static struct keyring *keyring_for(const struct mirror_store *c)
 	return k;
 }
 
+/* Stores the metadata that marks the store as a mirror's complete copy. */
 static void write_note(struct mirror_store *c)
 {
 	const struct copy_note note = {.exists = true, .paths = c->paths};
@@ -328,8 +341,9 @@ static void write_note(struct mirror_store *c)
 			 0);
 }
 
-/* Opens the copy as a daemon does, and stops it again. Asserts that it has the member's revision.
- * Returns true if the start has waited for the end of the hold. */
+/* Opens the mirror's store as a daemon does, and stops it again. Asserts that it has the member's
+ * revision. A restarted mirror changes no file for `hold_ns`, the "hold", while the kernel's caches
+ * expire. Returns true if the start has waited for that. */
 static bool start_waits_for_hold(struct pair *p, int64_t hold_ns)
 {
 	struct mirror_store *c = &p->mirror;
@@ -361,9 +375,9 @@ static void mirror_replays_its_journal_before_it_serves(void **state)
 
 	write_note(&p->mirror);
 	assert_int_equal(put_file(&p->member, "web/f", "two"), 0);
-	journal_changes(p, NULL, /*count=*/0);
+	journal_changes(p, /*more=*/NULL, /*count=*/0);
 	assert_int_equal(ftruncate(p->mirror.journal.fd, (off_t)p->mirror.journal.size), 0);
-	assert_true(start_waits_for_hold(p, 200 * MS));
+	assert_true(start_waits_for_hold(p, /*hold_ns=*/200 * MS));
 }
 
 /* The store has committed two of four batches. All but the first have a delta, whose base is gone
@@ -390,7 +404,7 @@ static void a_start_replays_applied_batches_without_a_hold(void **state)
 	}
 	mirror_store_end(&other);
 	mirror_store_compact(c, mvcc_revision(c->m));
-	assert_false(start_waits_for_hold(p, 30000 * MS));
+	assert_false(start_waits_for_hold(p, /*hold_ns=*/30000 * MS));
 }
 
 /* Gives the mirror a revision whose record is right, but whose second block is wrong. */
@@ -402,7 +416,7 @@ static void plant_wrong_block(struct pair *p)
 	assert_int_equal(mirror_store_follow(&p->mirror, p->member.m), 0);
 	assert_int_equal(mirror_store_check(&p->mirror, p->member.m), 0);
 	assert_int_equal(fill_at(&p->member, "web/big", /*offset=*/0, /*size=*/1, 'b'), 0);
-	journal_changes(p, &wrong, 1);
+	journal_changes(p, &wrong, /*count=*/1);
 	assert_int_equal(replay(&p->mirror), 0);
 }
 

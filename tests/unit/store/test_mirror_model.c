@@ -1,7 +1,10 @@
 /* Applies random commands to a member's store, and feeds two levels of mirrors from it, in one
  * process. Each revision that a mirror can read must equal the member's.
  *
- * MIRROR_STEPS=n sets the number of commands, and SEED=n chooses other commands. */
+ * MIRROR_STEPS=n sets the number of commands, and SEED=n chooses other commands.
+ *
+ * A mirror follows its upstream's revisions, or "jumps" to the current state if those were
+ * compacted. Its "check" compares its files with the upstream's. */
 #include "tests/unit/fixtures/mirror_store.h"
 
 #include "tests/lib/files.h"
@@ -54,6 +57,7 @@ static const char *existing_name(struct model *t)
 	return t->keys_count > 0 ? t->keys[pick(t, t->keys_count)] : "a";
 }
 
+/* Returns a size around the limits of inline content and of blocks. */
 static size_t any_size(struct model *t)
 {
 	static const unsigned limits[] = {100, 2 * MVCC_INLINE_MAX, 3 * BLOCK, 10 * BLOCK};
@@ -71,7 +75,7 @@ static void run_command_at_random(struct model *t)
 	const unsigned what = pick(t, 32);
 
 	if (what < 3)
-		fill_at(w, any, 0, size + 1, byte);
+		fill_at(w, any, /*offset=*/0, size + 1, byte);
 	else if (what < 7)
 		fill_at(w, old, offset, size + 1, byte);
 	else if (what < 10)
@@ -136,6 +140,7 @@ static void compact_at_random(struct model *t)
 
 enum feed_content { WITHOUT_DELTAS, WITH_DELTAS };
 
+/* The run must have needed at least one jump, or it has not tested them. */
 static void assert_mirrors_follow_random_commands(void **state, enum feed_content content)
 {
 	const char *steps = getenv("MIRROR_STEPS"), *seed = getenv("SEED");

@@ -1,9 +1,17 @@
 /* Tests that written data can be read: at every revision, before and after a commit, and after a
- * restart. */
+ * restart.
+ *
+ * Many tests have their assertions in a check_ function above them, which runs three times.
+ *
+ * A `struct fixture` is a new store (`m`) at revision 1, which the tests change directly. Helpers
+ * such as put_file run one command each, and return the new revision. begin_command and end_command
+ * enclose a command of several changes. mvcc_flush commits the write buffer to LMDB. touch_dir
+ * updates a directory's link count, as a new entry does. */
 #include "tests/lib/intern.h"
 #include "tests/unit/fixtures/mvcc.h"
 #include "tests/lib/shorthand.h"
 
+/* A command that changes no key makes no revision, but advances the applied index. */
 static void a_new_store_has_a_root_and_nothing_else(void **state)
 {
 	struct fixture *f = *state;
@@ -95,6 +103,7 @@ static void check_record(struct fixture *f)
 	record_done(&r);
 }
 
+/* The file is the second record of revision 2, so it gets the sub-revision 1. */
 static void mvcc_get_returns_every_field_that_was_put(void **state)
 {
 	struct fixture *f = *state;
@@ -149,6 +158,8 @@ static void check_touch(struct fixture *f)
 	assert_int_equal(mvcc_history(f->m, text("never"), &versions, &count), -ENOENT);
 }
 
+/* The directory is created at revision 2, and touched at 3 and 4. `stored` follows the touches, but
+ * `modified` and the history don't. */
 static void touching_a_directory_updates_it_without_adding_a_version(void **state)
 {
 	struct fixture *f = *state;
@@ -210,7 +221,7 @@ static void check_old_list(struct fixture *f)
 	assert_string_equal(names_in_dir(f, "d", /*rev=*/5), "b ");
 	assert_string_equal(names_in_dir(f, "d", /*rev=*/6), "a b ");
 	/* "a" was a file with inode 3, and is now a directory with inode 5. */
-	assert_int_equal(mvcc_list(f->m, text("d"), 4, &l), 0);
+	assert_int_equal(mvcc_list(f->m, text("d"), /*rev=*/4, &l), 0);
 	assert_int_equal(l.names[0].ino, 3);
 	assert_true(S_ISREG(l.names[0].mode));
 	mvcc_list_done(&l);
@@ -249,6 +260,8 @@ static int see(void *ctx, const struct record *r)
 	return ++s->count == s->stop_after;
 }
 
+/* Returns "KEY=VALUE " for the keys in [start, stop). The callback ends the scan after `stop_after`
+ * keys. An empty `stop`, and 0 for either number, mean no limit. */
 static const char *range(struct fixture *f, const char *start, const char *stop, uint64_t rev,
 			 uint64_t limit, size_t stop_after)
 {
@@ -268,19 +281,24 @@ static uint64_t count_of(struct fixture *f, const char *start, const char *stop,
 static void check_ranges(struct fixture *f)
 {
 	uint64_t count;
-	assert_string_equal(range(f, "", "", LATEST_REVISION, /*limit=*/0, 0),
+	assert_string_equal(range(f, "", "", LATEST_REVISION, /*limit=*/0, /*stop_after=*/0),
 			    "a=1 b=5 c/d=3 e=6 ");
-	assert_string_equal(range(f, "b", "e", LATEST_REVISION, /*limit=*/0, 0), "b=5 c/d=3 ");
-	assert_string_equal(range(f, "b", "", LATEST_REVISION, /*limit=*/2, 0), "b=5 c/d=3 ");
-	assert_string_equal(range(f, "bb", "", LATEST_REVISION, /*limit=*/0, 0), "c/d=3 e=6 ");
-	assert_string_equal(range(f, "", "", LATEST_REVISION, /*limit=*/0, 1), "a=1 ");
-	assert_string_equal(range(f, "", "", /*rev=*/5, /*limit=*/0, 0), "a=1 b=2 c/d=3 e=4 ");
-	assert_string_equal(range(f, "x", "", LATEST_REVISION, /*limit=*/0, 0), "");
-	assert_string_equal(range(f, "", "", /*rev=*/1, /*limit=*/0, 0), "");
+	assert_string_equal(range(f, "b", "e", LATEST_REVISION, /*limit=*/0, /*stop_after=*/0),
+			    "b=5 c/d=3 ");
+	assert_string_equal(range(f, "b", "", LATEST_REVISION, /*limit=*/2, /*stop_after=*/0),
+			    "b=5 c/d=3 ");
+	assert_string_equal(range(f, "bb", "", LATEST_REVISION, /*limit=*/0, /*stop_after=*/0),
+			    "c/d=3 e=6 ");
+	assert_string_equal(range(f, "", "", LATEST_REVISION, /*limit=*/0, /*stop_after=*/1),
+			    "a=1 ");
+	assert_string_equal(range(f, "", "", /*rev=*/5, /*limit=*/0, /*stop_after=*/0),
+			    "a=1 b=2 c/d=3 e=4 ");
+	assert_string_equal(range(f, "x", "", LATEST_REVISION, /*limit=*/0, /*stop_after=*/0), "");
+	assert_string_equal(range(f, "", "", /*rev=*/1, /*limit=*/0, /*stop_after=*/0), "");
 	assert_int_equal(count_of(f, "", "", LATEST_REVISION), 4);
 	assert_int_equal(count_of(f, "", "c", LATEST_REVISION), 2);
 	assert_int_equal(count_of(f, "", "", /*rev=*/3), 2);
-	assert_int_equal(mvcc_count(f->m, text(""), text(""), 99, &count), -ENOENT);
+	assert_int_equal(mvcc_count(f->m, text(""), text(""), /*rev=*/99, &count), -ENOENT);
 }
 
 static void mvcc_range_honours_its_bounds_revision_and_limit(void **state)
@@ -303,6 +321,7 @@ static int count_up(void *ctx, const struct record *r)
 	return 0;
 }
 
+/* Every second key is deleted, but is still visible at the revision `all`. */
 static void mvcc_range_visits_all_keys_of_a_large_range(void **state)
 {
 	struct fixture *f = *state;
@@ -332,7 +351,8 @@ static void mvcc_range_visits_all_keys_of_a_large_range(void **state)
 	assert_int_equal(count, 777);
 }
 
-/* One name in a hundred remains, so that existing and deleted names share the index's leaves. */
+/* One name in a hundred remains, so that existing and deleted names share the index's leaves. If
+ * deleted names counted against the limit of 101, the listing would have to be resumed. */
 static void a_listing_does_not_visit_deleted_names(void **state)
 {
 	struct fixture *f = *state;
@@ -355,6 +375,7 @@ static void a_listing_does_not_visit_deleted_names(void **state)
 	mvcc_list_done(&list);
 }
 
+/* Returns "KEY=VALUE " for the keys at `rev` that may differ from the revision `other`. */
 static const char *changed_keys(struct fixture *f, uint64_t rev, uint64_t other)
 {
 	struct seen s = {0};
@@ -386,6 +407,7 @@ static void mvcc_range_changed_omits_unchanged_keys_except_hard_links(void **sta
 	assert_string_equal(changed_keys(f, new, new + 1), "added=5 changed=6 linked=4 same=3 ");
 }
 
+/* The command's revision 4 can be read by its own thread, although the store is still at 3. */
 static void an_open_transaction_reads_its_own_changes(void **state)
 {
 	struct fixture *f = *state;
@@ -399,7 +421,8 @@ static void an_open_transaction_reads_its_own_changes(void **state)
 	assert_string_equal(content_or_error(f, "d/a", /*rev=*/4), "new");
 	assert_string_equal(content_or_error(f, "d/a", /*rev=*/3), "old");
 	assert_string_equal(names_in_dir(f, "d", LATEST_REVISION), "a b ");
-	assert_string_equal(range(f, "", "", LATEST_REVISION, /*limit=*/0, 0), "d= d/a=new d/b=b ");
+	assert_string_equal(range(f, "", "", LATEST_REVISION, /*limit=*/0, /*stop_after=*/0),
+			    "d= d/a=new d/b=b ");
 	assert_true(mvcc_has_children(f->m, text("d")));
 	assert_int_equal(mvcc_revision(f->m), 3);
 	void *value;
@@ -414,12 +437,13 @@ static void an_open_transaction_reads_its_own_changes(void **state)
 static void check_inodes(struct fixture *f)
 {
 	char key[MVCC_KEY_MAX];
-	assert_int_equal(mvcc_key_of(f->m, 2, key), 3);
+	assert_int_equal(mvcc_key_of(f->m, /*ino=*/2, key), 3);
 	assert_memory_equal(key, "new", 3);
-	assert_int_equal(mvcc_key_of(f->m, 3, key), -ENOENT);
-	assert_int_equal(mvcc_key_of(f->m, 4, key), -ENOENT);
+	assert_int_equal(mvcc_key_of(f->m, /*ino=*/3, key), -ENOENT);
+	assert_int_equal(mvcc_key_of(f->m, /*ino=*/4, key), -ENOENT);
 }
 
+/* "old" has inode 2 and "dead" inode 3. Inode 4 was never used. */
 static void the_key_of_an_inode_follows_a_rename(void **state)
 {
 	struct fixture *f = *state;
@@ -449,7 +473,8 @@ static void check_stats(struct fixture *f)
 	assert_in_range(s.db_bytes, 4096, 1 << 20);
 }
 
-/* Only "a" and "d" remain. */
+/* Only "a" and "d" remain. Each counts 256 bytes (MVCC_KEY_COST), and nominal_bytes adds the 6
+ * bytes of "a". */
 static void mvcc_stats_counts_only_live_keys(void **state)
 {
 	struct fixture *f = *state;
@@ -486,7 +511,8 @@ static void check_meta(struct fixture *f)
 	assert_string_equal(s.text, "a=two ");
 }
 
-/* An empty value deletes the entry. Metadata creates no revision. */
+/* An empty value deletes the entry. Metadata creates no revision. The store's own value "state" is
+ * not visible among them. */
 static void metadata_can_be_stored_replaced_and_deleted(void **state)
 {
 	struct fixture *f = *state;

@@ -1,9 +1,18 @@
-/* Tests the blocks of large files, and the staging of large writes. */
+/* Tests the blocks of large files, and the staging of large writes.
+ *
+ * A large file's content is in blocks, which are stored by inode, block number and revision. A
+ * missing or empty block is a hole. Many tests have their assertions in a check_ function above
+ * them, which runs three times.
+ *
+ * A `struct fixture` is a new store (`m`) at revision 1, which the tests change directly. Helpers
+ * such as put_file run one command each, and return the new revision. begin_command and end_command
+ * enclose a command of several changes. mvcc_flush commits the write buffer to LMDB. */
 #include "tests/lib/intern.h"
 #include "tests/unit/fixtures/mvcc.h"
 
 #define BLOCK MVCC_BLOCK_BYTES
 
+/* Puts the record of the file "large", without any blocks. */
 static void put_large(struct fixture *f, uint64_t ino, size_t size)
 {
 	struct record r = {.ino = ino,
@@ -35,7 +44,8 @@ static int byte_at(struct fixture *f, uint64_t rev, uint64_t offset)
 	return n == 0 ? -1 : byte;
 }
 
-/* A member of release 0.3.0 stores every block, and its hash must be the same. */
+/* A member of release 0.3.0 stores every block, and its hash must be the same. mvcc_keep_block
+ * stores nothing for a block that is unchanged. */
 static void mvcc_keep_block_and_mvcc_put_block_give_the_same_hash(void **state)
 {
 	struct mvcc_hash hashes[2];
@@ -58,6 +68,7 @@ static void mvcc_keep_block_and_mvcc_put_block_give_the_same_hash(void **state)
 	assert_int_equal(hashes[0].hash, hashes[1].hash);
 }
 
+/* Runs `check` against the write buffer, against LMDB, and after a restart. */
 static void assert_buffered_flushed_and_reopened(struct fixture *f,
 						 void (*check)(struct fixture *f))
 {
@@ -112,6 +123,7 @@ static void a_version_stores_the_blocks_that_it_changed_and_shares_the_others(vo
 	assert_buffered_flushed_and_reopened(f, check_versions);
 }
 
+/* The versions lie in LMDB and in different commits. The second block is never written. */
 static void each_version_reads_its_own_blocks_across_flushes(void **state)
 {
 	struct fixture *f = *state;
@@ -152,6 +164,7 @@ static void check_sparse(struct fixture *f)
 	record_done(&r);
 }
 
+/* Of 100 blocks, only the first 10 bytes of block 50 have data. */
 static void holes_in_a_sparse_file_read_as_zeros(void **state)
 {
 	struct fixture *f = *state;
@@ -181,6 +194,7 @@ static void a_small_file_is_read_from_its_record(void **state)
 	record_done(&r);
 }
 
+/* Returns whether the version `newer` of "large" is `older` with only bytes appended. */
 static bool extends(struct fixture *f, uint64_t older, uint64_t newer)
 {
 	struct record a = {0}, b = {0};
@@ -197,19 +211,19 @@ static void check_extended(struct fixture *f)
 {
 	/* The blocks at each revision are: 2: aaaa bb; 3: aaaa bbb; 4: aaaa bbbb c; 5: aaaa BBBB c;
 	 * 6: aaaa; 7: aaaa bb. */
-	assert_true(extends(f, 2, 2));
-	assert_true(extends(f, 2, 3));
-	assert_true(extends(f, 3, 4));
-	assert_true(extends(f, 2, 4));
-	assert_false(extends(f, 3, 2));
-	assert_false(extends(f, 4, 5));
-	assert_false(extends(f, 2, 5));
-	assert_false(extends(f, 5, 6));
-	assert_true(extends(f, 6, 7));
-	assert_true(extends(f, 2, 7));
-	assert_false(extends(f, 3, 7));
+	assert_true(extends(f, /*older=*/2, /*newer=*/2));
+	assert_true(extends(f, /*older=*/2, /*newer=*/3));
+	assert_true(extends(f, /*older=*/3, /*newer=*/4));
+	assert_true(extends(f, /*older=*/2, /*newer=*/4));
+	assert_false(extends(f, /*older=*/3, /*newer=*/2));
+	assert_false(extends(f, /*older=*/4, /*newer=*/5));
+	assert_false(extends(f, /*older=*/2, /*newer=*/5));
+	assert_false(extends(f, /*older=*/5, /*newer=*/6));
+	assert_true(extends(f, /*older=*/6, /*newer=*/7));
+	assert_true(extends(f, /*older=*/2, /*newer=*/7));
+	assert_false(extends(f, /*older=*/3, /*newer=*/7));
 	/* A full block is not compared. A rewrite of the block counts as a change. */
-	assert_false(extends(f, 4, 7));
+	assert_false(extends(f, /*older=*/4, /*newer=*/7));
 }
 
 /* Each row is the file's second block in one revision, from revision 2 on. */
@@ -269,6 +283,7 @@ static int collect(void *ctx, struct span data)
 	return 0;
 }
 
+/* Returns the chunks of a staged write joined together, or the name of an error. */
 static const char *staged(struct fixture *f, const struct stage_id *id)
 {
 	char all[256];
@@ -309,7 +324,7 @@ static void check_dropped(struct fixture *f)
 }
 
 /* The block starts at the last byte of the first chunk (all ones), and continues in the second (all
- * twos). */
+ * twos). "Borrowing" gives all chunks as one span without a copy, and needs their exact count. */
 static void borrowed_chunks_stay_valid_after_a_flush_and_a_stage_drop(void **state)
 {
 	static uint8_t chunk[256u << 10];
@@ -338,7 +353,8 @@ static void borrowed_chunks_stay_valid_after_a_flush_and_a_stage_drop(void **sta
 	assert_int_equal(byte_at(f, LATEST_REVISION, BLOCK - 1), 2);
 }
 
-/* A stage id is {origin, epoch, number}. */
+/* A stage id is {origin, epoch, number}. "Older" means below the given id, by epoch and then by
+ * number. */
 static void mvcc_stage_drop_removes_older_stages_of_the_same_origin(void **state)
 {
 	struct fixture *f = *state;

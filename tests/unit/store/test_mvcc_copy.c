@@ -1,4 +1,8 @@
-/* Tests what only a mirror's store has: gaps in its history, and inodes that come back. */
+/* Tests what only a mirror's store has: gaps in its history, and inodes that come back.
+ *
+ * The fixture (struct pair) has a member's store, and a mirror of its paths "web" and "tls/web".
+ * "db" is outside. The mirror uses the member's revision numbers, but stores only the revisions
+ * that concern it. */
 #include "tests/unit/fixtures/mirror_store.h"
 
 #include "store/machine/mvcc/internal.h"
@@ -27,13 +31,15 @@ static uint64_t leave_and_return(struct pair *p)
 {
 	struct world *w = &p->member;
 
-	assert_int_equal(fill_at(w, "web/big", 0, 4 * BLOCK, 'a'), 0);
-	assert_int_equal(fill_xattr(w, "web/big", 2000, 'x'), 0);
-	assert_int_equal(rename_with_flags(w, "web/big", "db/big", 0), 0);
-	assert_int_equal(rename_with_flags(w, "db/big", "web/big", 0), 0);
+	assert_int_equal(fill_at(w, "web/big", /*offset=*/0, 4 * BLOCK, 'a'), 0);
+	assert_int_equal(fill_xattr(w, "web/big", /*size=*/2000, 'x'), 0);
+	assert_int_equal(rename_with_flags(w, "web/big", "db/big", /*flags=*/0), 0);
+	assert_int_equal(rename_with_flags(w, "db/big", "web/big", /*flags=*/0), 0);
 	return mvcc_revision(w->m) - 1;
 }
 
+/* To the mirror, the file was deleted at `left`, but its blocks are needed again at left + 1. They
+ * go only when the real deletion at left + 2 is compacted. */
 static void mirror_compaction_keeps_blocks_of_a_file_moved_out_and_back(void **state)
 {
 	struct pair *p = *state;
@@ -48,16 +54,17 @@ static void mirror_compaction_keeps_blocks_of_a_file_moved_out_and_back(void **s
 	assert_int_equal(stored_blocks(p->mirror.m), 0);
 }
 
-/* The mirror follows web/ but not db/. */
+/* The mirror follows web/ but not db/. The blocks that the mirror still has from before must not
+ * show through the extension. */
 static void a_mirror_sees_a_truncation_made_outside_its_paths(void **state)
 {
 	struct pair *p = *state;
 	struct world *w = &p->member;
 
 	assert_int_equal(fill_at(w, "web/big", /*offset=*/0, 4 * BLOCK, 'a'), 0);
-	assert_int_equal(rename_with_flags(w, "web/big", "db/big", 0), 0);
+	assert_int_equal(rename_with_flags(w, "web/big", "db/big", /*flags=*/0), 0);
 	assert_int_equal(set_size(w, "db/big", BLOCK), 0);
-	assert_int_equal(rename_with_flags(w, "db/big", "web/big", 0), 0);
+	assert_int_equal(rename_with_flags(w, "db/big", "web/big", /*flags=*/0), 0);
 	assert_int_equal(set_size(w, "web/big", 4 * BLOCK), 0);
 	sync_mirror(p);
 	assert_mirror_equals_member(&p->mirror, w->m, mvcc_revision(w->m));

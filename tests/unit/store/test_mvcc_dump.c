@@ -1,5 +1,14 @@
 /* Tests dumping a store as a stream of chunks, and loading a store from the stream. Whatever
- * happens in between, the copy is either identical or refused. */
+ * happens in between, the copy is either identical or refused.
+ *
+ * A dump is the content of a snapshot. Its "manifest" describes it, with the number of entries of
+ * each LMDB database. A load goes into the directory f->dir + ".new", and resumes only if the
+ * stream has the same name. `g` is the loaded store.
+ *
+ * A `struct fixture` is a new store (`m`) at revision 1, which the tests change directly. Helpers
+ * such as put_file run one command each, and return the new revision. begin_command and end_command
+ * enclose a command of several changes. mvcc_flush commits the write buffer to LMDB. touch_dir
+ * updates a directory's link count, as a new entry does. */
 #include "base/error.h"
 #include "tests/unit/fixtures/mvcc.h"
 
@@ -63,7 +72,7 @@ static void write_sample_data(struct fixture *f)
 	big.modified.main = mvcc_next_revision(f->m);
 	big.version = 2;
 	mvcc_put(f->m, &big);
-	block_put(f, ino, /*block=*/20, 0xaa);
+	block_put(f, ino, /*block=*/20, /*byte=*/0xaa);
 	mvcc_put_block(f->m, ino, /*block=*/21, (struct span){NULL, 0});
 	end_command(f);
 	touch_dir(f, "d", /*nlink=*/5);
@@ -147,6 +156,7 @@ static struct mvcc_load *open_load(struct fixture *f, const struct stream *s)
 	return l;
 }
 
+/* Loads the chunks that `l` still lacks, and finishes and closes the load. */
 static void load_rest(struct mvcc_load *l, const struct stream *s)
 {
 	for (size_t i = mvcc_load_progress(l)->chunks; i < s->count; i++)
@@ -208,6 +218,8 @@ static int add_size(void *ctx, struct span data)
 	return 0;
 }
 
+/* Compares `g` with a store `f` that write_sample_data has filled. That has used the inode numbers
+ * up to 23. */
 static void assert_stores_equal(struct fixture *f, struct fixture *g)
 {
 	void *meta;
@@ -235,6 +247,8 @@ static void assert_stores_equal(struct fixture *f, struct fixture *g)
 	end_command(g);
 }
 
+/* mvcc_origin names the log entry of the snapshot from which a store was loaded, if there is
+ * one. */
 static void a_store_loaded_from_a_dump_is_the_same(void **state)
 {
 	struct fixture *f = *state, g;
@@ -285,6 +299,7 @@ static void a_dump_is_unaffected_by_later_writes(void **state)
 	free_stream(&before);
 }
 
+/* Finishing a load that is already complete is allowed too. */
 static void a_load_can_resume_after_any_chunk(void **state)
 {
 	struct fixture *f = *state, g;
@@ -344,6 +359,7 @@ static void a_crashed_load_resumes_from_its_last_commit(void **state)
 	free_stream(&s);
 }
 
+/* A stream with another name starts from the beginning, and one of another cluster is refused. */
 static void a_partial_load_cannot_be_opened_or_resumed_by_another_stream(void **state)
 {
 	struct fixture *f = *state, g = {0};
@@ -375,6 +391,7 @@ static bool keep_members(struct span meta)
 	return meta.size == 7 && memcmp(meta.data, "members", 7) == 0;
 }
 
+/* A restore founds a new cluster, and loads only the metadata that `keep` accepts. */
 static void a_restore_keeps_files_but_drops_sessions_and_staged_writes(void **state)
 {
 	struct fixture *f = *state, g;
@@ -408,6 +425,7 @@ static void a_restore_keeps_files_but_drops_sessions_and_staged_writes(void **st
 	free_stream(&s);
 }
 
+/* A missing chunk shows only at the end, in the counts of the manifest. */
 static void chunks_out_of_order_twice_or_missing_are_refused(void **state)
 {
 	struct fixture *f = *state, g;
@@ -445,6 +463,7 @@ static bool is_refused(const struct stream *s, size_t which, struct span instead
 	return dump_end_check(&m, &p, s->sum) != 0;
 }
 
+/* To save time, only every 97th byte is tried within the large block. */
 static void a_flipped_bit_or_truncation_in_a_dump_is_detected(void **state)
 {
 	struct fixture *f = *state;
@@ -517,7 +536,9 @@ static bool accepts_with_crc(const struct stream *s, uint8_t database, const voi
 	return taken;
 }
 
-/* After the database come the key and the value, each with its size. The first three are valid. */
+/* After the database come the key and the value, each with its size. The first three are valid. The
+ * others have an unknown database, a metadata key that does not begin with "u" and a name, a wrong
+ * size, or a bad checksum. */
 static void dump_chunk_check_refuses_malformed_entries(void **state)
 {
 	struct fixture *f = *state;
@@ -574,6 +595,7 @@ static int decode_manifest_of(struct state s)
 	return error;
 }
 
+/* No counter may exceed 2^62, and the compact revision may not be in the future. */
 static void a_manifest_with_impossible_counters_is_refused(void **state)
 {
 	const uint64_t most = UINT64_C(1) << 62;
@@ -635,9 +657,10 @@ static bool has_awaited_entries(void *ctx)
 static void await_stored_entries(struct fixture *f, enum backend_database which, uint64_t count)
 {
 	struct awaited a = {f, which, count};
-	assert_true(wait_until(has_awaited_entries, &a, 60000));
+	assert_true(wait_until(has_awaited_entries, &a, /*limit_ms=*/60000));
 }
 
+/* Compacts all history, without waiting for the deletions. */
 static void erase_history(struct fixture *f)
 {
 	uint64_t revision = mvcc_revision(f->m);
@@ -650,11 +673,12 @@ static void erase_history(struct fixture *f)
 static void put_orphan(struct fixture *f)
 {
 	begin_command(f);
-	mvcc_put_orphan_block(f->m, mvcc_next_ino(f->m), 0, text("orphan"));
+	mvcc_put_orphan_block(f->m, mvcc_next_ino(f->m), /*block=*/0, text("orphan"));
 	end_command(f);
 }
 
-/* The file "big" has 50 blocks. An orphan is a block without a record. */
+/* The file "big" has 50 blocks. An orphan is a block without a record. The view and the open file
+ * keep the data in LMDB. The dump must not pass it on. */
 static void a_dump_omits_compacted_data_that_is_still_on_disk(void **state)
 {
 	struct fixture *f = *state;
@@ -678,6 +702,7 @@ static void a_dump_omits_compacted_data_that_is_still_on_disk(void **state)
 	record_done(&open_file);
 }
 
+/* The first orphan is from before the compact revision, so its record can no longer come. */
 static void a_loaded_store_frees_erased_blocks_without_a_record(void **state)
 {
 	struct fixture *f = *state;

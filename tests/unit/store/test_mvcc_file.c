@@ -1,4 +1,11 @@
-/* Tests how much memory and disk the LMDB file takes. */
+/* Tests how much memory and disk the LMDB file takes.
+ *
+ * After a compaction has freed most of the file, the store shrinks it by copying it to data.new.
+ * The waits here take up to 6000 naps of 20 ms.
+ *
+ * A `struct fixture` is a new store (`m`) at revision 1, which the tests change directly. Helpers
+ * such as put_file run one command each, and return the new revision. begin_command and end_command
+ * enclose a command of several changes. mvcc_flush commits the write buffer to LMDB. */
 #include "store/machine/mvcc/dump.h"
 #include "store/node/monitor/disk_space.h"
 #include "tests/unit/fixtures/mvcc.h"
@@ -56,6 +63,8 @@ static uint64_t resident_bytes(void)
 	return sum * 1024;
 }
 
+/* A start and a dump each read the whole file of 32 MiB, which must not stay in the daemon's
+ * resident memory. */
 static void startup_and_dumps_release_the_mapped_pages(void **state)
 {
 	struct fixture *f = *state;
@@ -90,6 +99,7 @@ static uint64_t db_bytes(const struct fixture *f)
 	return stats.db_bytes;
 }
 
+/* Writes and reads continue meanwhile, and a dump stays open on the old file. */
 static void the_file_shrinks_after_a_compaction_while_it_is_used(void **state)
 {
 	struct fixture *f = *state;
@@ -136,7 +146,8 @@ static void the_file_shrinks_after_a_compaction_while_it_is_used(void **state)
 }
 
 /* The old file keeps its space until its last reader has finished. If the disk counted as full
- * meanwhile, all members would refuse writes and give up history. */
+ * meanwhile, all members would refuse writes and give up history. The disk has just enough space
+ * not to be full. The store must look twice without copying, and shrink once there is space. */
 static void the_file_does_not_shrink_if_the_disk_would_count_as_full(void **state)
 {
 	struct fixture *f = *state;

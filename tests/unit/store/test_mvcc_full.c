@@ -1,4 +1,12 @@
-/* Tests the store on a full disk. The store continues in memory, and catches up by itself. */
+/* Tests the store on a full disk. The store continues in memory, and catches up by itself.
+ *
+ * mvcc_durable is the last log index that would survive a power cut. A `struct model` remembers all
+ * that model_step has randomly put, and so knows what compaction must leave
+ * (tests/unit/fixtures/compact.h).
+ *
+ * A `struct fixture` is a new store (`m`) at revision 1, which the tests change directly. Helpers
+ * such as put_file run one command each, and return the new revision. begin_command and end_command
+ * enclose a command of several changes. mvcc_flush commits the write buffer to LMDB. */
 #include "tests/unit/fixtures/compact.h"
 
 #include <dlfcn.h>
@@ -87,7 +95,8 @@ static void a_commit_that_finds_no_space_makes_the_previous_one_durable(void **s
 	assert_int_equal(mvcc_durable(f->m), first);
 }
 
-/* Otherwise a restart would apply an entry twice, or not at all. */
+/* Otherwise a restart would apply an entry twice, or not at all. The disk has space for exactly one
+ * more transaction. */
 static void one_transaction_stores_an_entry_and_the_applied_index(void **state)
 {
 	struct fixture *f = *state;
@@ -103,7 +112,8 @@ static void one_transaction_stores_an_entry_and_the_applied_index(void **state)
 	assert_string_equal(content_or_error(f, "first", LATEST_REVISION), "1");
 }
 
-/* After a failed sync, pages of the previous commit may be lost. */
+/* After a failed sync, pages of the previous commit may be lost. So the store records an error,
+ * instead of waiting as it does when it is only `full`. */
 static void a_failed_sync_is_permanent_even_if_space_is_freed(void **state)
 {
 	struct fixture *f = *state;
@@ -137,6 +147,7 @@ static void compaction_completes_if_every_second_commit_gets_enospc(void **state
 	model_free(&m);
 }
 
+/* Writes four times what triggers a commit, so the thread blocks while nothing can be committed. */
 static void *overfill_write_buffer(void *arg)
 {
 	static char data[MVCC_BLOCK_BYTES];

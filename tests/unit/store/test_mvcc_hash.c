@@ -1,5 +1,10 @@
 /* Tests the hash of all changes to a store. It is equal for equal histories, whatever each store
- * has compacted, and different otherwise. */
+ * has compacted, and different otherwise.
+ *
+ * A `struct fixture` is a new store (`m`) at revision 1, which the tests change directly. Helpers
+ * such as put_file run one command each, and return the new revision. begin_command and end_command
+ * enclose a command of several changes. touch_dir updates a directory's link count, as a new entry
+ * does. */
 #include "tests/unit/fixtures/mvcc.h"
 
 struct pair {
@@ -44,6 +49,7 @@ static uint64_t hash_now(struct fixture *f)
 	return h.hash;
 }
 
+/* Makes one change of each kind. */
 static void put_all(struct fixture *f)
 {
 	static const uint8_t block[MVCC_BLOCK_BYTES] = {1, 2, 3};

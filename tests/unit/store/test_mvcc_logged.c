@@ -1,4 +1,11 @@
-/* Tests that commits to LMDB wait for the log, and that this wait ends. */
+/* Tests that commits to LMDB wait for the log, and that this wait ends.
+ *
+ * LMDB must never be ahead of the Raft log. mvcc_note_logged reports how far the log is durable,
+ * and f->index is the last applied entry.
+ *
+ * A `struct fixture` is a new store (`m`) at revision 1, which the tests change directly. Helpers
+ * such as put_file run one command each, and return the new revision. mvcc_flush commits the write
+ * buffer to LMDB. */
 #include "tests/unit/fixtures/mvcc.h"
 
 /* Takes 3 seconds, which is how long a commit waits. */

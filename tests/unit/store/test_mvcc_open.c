@@ -1,5 +1,12 @@
 /* Tests opening a store. A restart gives the same store. A foreign file is refused with a clear
- * one-line message, and is left unchanged. */
+ * one-line message, and is left unchanged.
+ *
+ * The "state" is the store's own record of its format, cluster and counters. mvcc_durable is the
+ * last log index that would survive a power cut.
+ *
+ * A `struct fixture` is a new store (`m`) at revision 1, which the tests change directly. Helpers
+ * such as put_file run one command each, and return the new revision. begin_command and end_command
+ * enclose a command of several changes. mvcc_flush commits the write buffer to LMDB. */
 #include "base/error.h"
 #include "tests/unit/fixtures/mvcc.h"
 
@@ -74,6 +81,7 @@ static void random_command(struct fixture *f)
 	end_command(f);
 }
 
+/* The counters continue too: no inode number or revision is used twice. */
 static void a_restart_changes_nothing_that_can_be_read(void **state)
 {
 	struct fixture *f = *state;
@@ -110,6 +118,7 @@ static void the_applied_index_is_durable_after_a_flush_and_never_ahead(void **st
 	assert_int_equal(mvcc_durable(f->m), 51);
 }
 
+/* Waits until the store has made exactly this many LMDB commits since it was opened. */
 static void await_commits(struct fixture *f, uint64_t commits)
 {
 	const struct timespec nap = {.tv_nsec = 1000000};
@@ -121,15 +130,17 @@ static void await_commits(struct fixture *f, uint64_t commits)
 	assert_int_equal(s.commits, commits);
 }
 
+/* The store's first change is committed without a flush. commit_soon applies an empty command that
+ * asks for the second commit. */
 static void a_commit_is_durable_only_after_the_next_commit_or_a_sync(void **state)
 {
 	struct fixture *f = *state;
 	const int64_t began_ns = clock_mono_ns();
 	put_file(f, "a", "1");
-	await_commits(f, 1);
+	await_commits(f, /*commits=*/1);
 	const uint64_t first = mvcc_durable(f->m);
 	commit_soon(f);
-	await_commits(f, 2);
+	await_commits(f, /*commits=*/2);
 	const uint64_t second = mvcc_durable(f->m);
 	/* After two quiet seconds, the store syncs by itself. */
 	if (clock_mono_ns() - began_ns < 2000000000) {
@@ -141,6 +152,8 @@ static void a_commit_is_durable_only_after_the_next_commit_or_a_sync(void **stat
 	assert_int_equal(mvcc_durable(f->m), 2);
 }
 
+/* "Lazy" means up to 30 s later. Even 1 MiB of changes waits while a staged write is unfinished,
+ * and is committed when that ends. */
 static void small_changes_and_unfinished_writes_wait_for_a_lazy_commit(void **state)
 {
 	static const uint8_t data[MVCC_INLINE_MAX];
@@ -157,18 +170,20 @@ static void small_changes_and_unfinished_writes_wait_for_a_lazy_commit(void **st
 		put_key(f, "b", S_IFREG | 0644, data, sizeof(data));
 	end_command(f);
 	assert_int_equal(atomic_load(&f->m->committer.urgency), COMMIT_LAZY);
-	await_commits(f, 1);
+	await_commits(f, /*commits=*/1);
 	begin_command(f);
 	mvcc_stage_drop_one(f->m, &id);
 	end_command(f);
-	await_commits(f, 2);
+	await_commits(f, /*commits=*/2);
 	/* A save of the same content changes nothing, but fills the log. */
 	mvcc_note_command_size(f->m, MVCC_COMMIT_LAZY_BYTES);
 	begin_command(f);
 	end_command(f);
-	await_commits(f, 3);
+	await_commits(f, /*commits=*/3);
 }
 
+/* Two calls say that space is short: mvcc_compact_soon directly, and mvcc_allocate_ahead by a
+ * preallocation of which the next put takes a quarter. */
 static void low_disk_space_triggers_an_early_commit(void **state)
 {
 	static const uint8_t data[MVCC_INLINE_MAX];
@@ -177,12 +192,12 @@ static void low_disk_space_triggers_an_early_commit(void **state)
 	assert_int_equal(mvcc_flush(f->m), 0);
 	put_file(f, "a", "small");
 	mvcc_compact_soon(f->m);
-	await_commits(f, 2);
+	await_commits(f, /*commits=*/2);
 	mvcc_allocate_ahead(f->m, 4 * sizeof(data));
 	begin_command(f);
 	put_key(f, "b", S_IFREG | 0644, data, sizeof(data));
 	end_command(f);
-	await_commits(f, 3);
+	await_commits(f, /*commits=*/3);
 }
 
 static void file_of(const struct fixture *f, char *path, size_t size)
@@ -248,6 +263,7 @@ static void overwrite_state(struct fixture *f, const void *bytes, size_t size)
 	mdb_env_close(env);
 }
 
+/* The state begins with the format as a u32. 99 could be a future format, but 0x02000002 can't. */
 static void a_store_of_another_format_is_refused(void **state)
 {
 	struct fixture *f = *state;
@@ -324,6 +340,7 @@ static void a_file_of_another_program_is_refused(void **state)
 	assert_open_fails(f, CLUSTER, -EBADMSG, "not a tallyfs store");
 }
 
+/* Puts files with names that are easy to find in LMDB's file, in one revision. */
 static void put_needle_files(struct fixture *f, int count)
 {
 	char key[32], value[1500];
@@ -386,6 +403,7 @@ static void note_loss(void *ctx, const char *line)
 	l->count++;
 }
 
+/* Salvages the closed store, which deletes what fails its checksum, and opens it. */
 static void salvage(struct fixture *f, struct losses *l)
 {
 	struct error why = {0};
@@ -394,11 +412,12 @@ static void salvage(struct fixture *f, struct losses *l)
 					   .map_bytes = (uint64_t)1 << 32,
 					   .no_sync = true};
 	const struct mvcc_salvage_events events = {l, note_loss};
-	if (mvcc_salvage(&config, NULL, &events, &why))
+	if (mvcc_salvage(&config, /*stand_in=*/NULL, &events, &why))
 		fail_msg("%s", why.text);
 	store_start(f);
 }
 
+/* One of the 100 records and one metadata value are damaged. A second salvage finds nothing. */
 static void salvage_drops_and_reports_only_the_damaged_entries(void **state)
 {
 	struct fixture *f = *state;
@@ -425,6 +444,8 @@ static void salvage_drops_and_reports_only_the_damaged_entries(void **state)
 	assert_int_equal(lost.count, 0);
 }
 
+/* Blocks are checked only when they are read. The newline in the name is replaced for the
+ * report. */
 static void a_damaged_block_gives_eio_and_other_files_stay_readable(void **state)
 {
 	struct fixture *f = *state;
@@ -490,6 +511,7 @@ static void mvcc_open_reports_an_unusable_directory(void **state)
 	assert_null(m);
 }
 
+/* The 3 MB of files do not fit into LMDB's map of 1 MiB, and stay in the write buffer. */
 static void a_full_map_stops_commits_but_not_reads(void **state)
 {
 	struct fixture *f = *state;

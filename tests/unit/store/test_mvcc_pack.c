@@ -1,5 +1,14 @@
 /* Tests that packed history takes little space, and that every version reads back as it was saved.
- * SEED=n chooses other changes for the random test. */
+ * SEED=n chooses other changes for the random test.
+ *
+ * To "pack" a replaced block is to store it as a delta against the block that replaced it, its
+ * "base". Deltas form chains that end at a plain block. The tests save the file "f", which has
+ * three blocks of noise. It is saved in place, by renaming a new file over it, or as vim does, by
+ * moving the old one away. A "version" is an index into t.saved.
+ *
+ * A `struct fixture` is a new store (`m`) at revision 1, which the tests change directly. Helpers
+ * such as put_file run one command each, and return the new revision. begin_command and end_command
+ * enclose a command of several changes. mvcc_flush commits the write buffer to LMDB. */
 #include "base/clock.h"
 #include "tests/unit/fixtures/compact.h"
 
@@ -51,7 +60,7 @@ static int setup_unpacked(void **state)
 	t.f = *state;
 	t.seed = 1;
 	t.size = FILE_BYTES_MAX;
-	noise_fill(t.data, sizeof t.data, 0);
+	noise_fill(t.data, sizeof t.data, /*seed=*/0);
 	use_format(MVCC_FORMAT_INODES);
 	return 0;
 }
@@ -88,7 +97,8 @@ static void put_record(const char *key, uint64_t ino, size_t size)
 	mvcc_put(t.f->m, &r);
 }
 
-/* Stores the blocks that differ from the file's last version `old`, which may be NULL. */
+/* Stores the blocks that differ from the file's last version `old`, which may be NULL. With the
+ * `ino` 0, the file is a new one. */
 static void write_file(const char *key, uint64_t ino, const struct saved *old)
 {
 	const size_t size = t.size > MVCC_INLINE_MAX ? t.size : 0;
@@ -113,6 +123,7 @@ static uint64_t inode_of(const char *key)
 
 enum old_name { KEEP_OLD_NAME, REMOVE_OLD_NAME };
 
+/* Gives the file `from` the name `to`, and records `size` as its size. */
 static void add_name(const char *from, const char *to, size_t size, enum old_name old_name)
 {
 	const uint64_t ino = inode_of(from);
@@ -129,11 +140,11 @@ static void save(enum how how)
 	if (how == IN_PLACE || !old) {
 		write_file("f", inode_of("f"), old);
 	} else if (how == BY_RENAME) {
-		write_file("new", 0, NULL);
+		write_file("new", /*ino=*/0, /*old=*/NULL);
 		add_name("new", "f", t.size, REMOVE_OLD_NAME);
 	} else {
 		add_name("f", "f~", old->size, REMOVE_OLD_NAME);
-		write_file("f", 0, NULL);
+		write_file("f", /*ino=*/0, /*old=*/NULL);
 		delete_key(t.f, "f~");
 	}
 	assert_true(t.count < VERSIONS_MAX);
@@ -173,6 +184,7 @@ static bool reads_back(const struct record *r, size_t i)
 	return true;
 }
 
+/* Returns how many versions that are not compacted give EIO. */
 static size_t unreadable_versions(void)
 {
 	size_t count = 0;
@@ -207,6 +219,8 @@ static int count_entry(void *ctx, struct span key, struct span value)
 	return 0;
 }
 
+/* Counts the entries of a database. `content` leaves out the notes about chains, and `packed`
+ * counts the deltas. */
 static struct census census_of(enum backend_database which, size_t wanted)
 {
 	struct census c = {.wanted = wanted};
@@ -220,7 +234,7 @@ static struct census census_of(enum backend_database which, size_t wanted)
 
 static struct census count_blocks(void)
 {
-	return census_of(BACKEND_BLOCKS, 0);
+	return census_of(BACKEND_BLOCKS, /*wanted=*/0);
 }
 
 #define DELETE_ENTRY (-1)
@@ -319,6 +333,8 @@ static void delta_chains_stay_short_if_the_ways_of_saving_alternate(void **state
 	assert_int_equal(unreadable_versions(), 0);
 }
 
+/* This test starts in a format from before packing. Afterwards, one save packs the three blocks
+ * that it replaces. */
 static void nothing_is_packed_until_all_members_can_read_it(void **state)
 {
 	(void)state;
@@ -330,6 +346,7 @@ static void nothing_is_packed_until_all_members_can_read_it(void **state)
 	assert_int_equal(count_blocks().packed, 3);
 }
 
+/* The replaced file's blocks are still current under the other name. */
 static void a_file_with_a_remaining_hard_link_is_not_packed(void **state)
 {
 	(void)state;
@@ -339,6 +356,7 @@ static void a_file_with_a_remaining_hard_link_is_not_packed(void **state)
 	assert_int_equal(count_blocks().packed, 0);
 }
 
+/* The size of a delta would reveal how similar another user's file is. */
 static void a_file_is_not_packed_against_that_of_another_owner(void **state)
 {
 	(void)state;
@@ -364,7 +382,7 @@ static void compaction_keeps_the_delta_bases_of_an_open_version(void **state)
 		compact_all();
 		assert_true(reads_back(&r, held));
 		record_done(&r);
-		await_content_blocks(3);
+		await_content_blocks(/*count=*/3);
 	}
 }
 
@@ -384,7 +402,7 @@ static void open_versions_of_a_sparse_file_do_not_stall_compaction(void **state)
 	assert_true(reads_back(&open[0], /*version=*/0));
 	for (size_t i = 0; i < sizeof open / sizeof *open; i++)
 		record_done(&open[i]);
-	await_content_blocks(3);
+	await_content_blocks(/*count=*/3);
 }
 
 static size_t cached_blocks(void)
@@ -414,27 +432,29 @@ static void reading_from_new_to_old_follows_no_chain(void **state)
 	(void)state;
 	save_edits(IN_PLACE, /*versions=*/5);
 	committer_pause(t.f->m);
-	const bool cached = version_reads_back(3);
+	const bool cached = version_reads_back(/*version=*/3);
 	memcpy(kept, cache->slots, sizeof kept);
 	memset(cache->slots, 0, sizeof kept);
 	damage(BACKEND_BLOCKS, /*entry=*/5, DELETE_ENTRY);
-	const bool readable_without_cache = version_reads_back(2);
+	const bool readable_without_cache = version_reads_back(/*version=*/2);
 	pack_cache_clear(cache);
 	memcpy(cache->slots, kept, sizeof kept);
-	const bool readable_with_cache =
-		version_reads_back(2) && version_reads_back(1) && version_reads_back(0);
+	const bool readable_with_cache = version_reads_back(/*version=*/2) &&
+					 version_reads_back(/*version=*/1) &&
+					 version_reads_back(/*version=*/0);
 	committer_resume(t.f->m); /* After a failure, the teardown would wait for this. */
 	assert_true(cached);
 	assert_false(readable_without_cache);
 	assert_true(readable_with_cache);
 }
 
+/* Reading one packed version caches its three blocks. */
 static void compaction_empties_the_cache_of_unpacked_blocks(void **state)
 {
 	(void)state;
 	save_edits(IN_PLACE, /*versions=*/3);
 	committer_pause(t.f->m);
-	const bool readable = version_reads_back(0);
+	const bool readable = version_reads_back(/*version=*/0);
 	const size_t before = cached_blocks();
 	committer_resume(t.f->m);
 	compact_all();
@@ -452,7 +472,7 @@ static void an_idle_store_frees_the_cache_of_unpacked_blocks(void **state)
 	(void)state;
 	save_edits(IN_PLACE, /*versions=*/3);
 	store_restart(t.f);
-	assert_true(version_reads_back(0));
+	assert_true(version_reads_back(/*version=*/0));
 	const int64_t end_ns = clock_mono_ns() + INT64_C(20000000000);
 	while (cached_blocks() > 0 && clock_mono_ns() < end_ns)
 		poll(NULL, 0, 5);
@@ -466,12 +486,13 @@ static void restart_as_mirror(void)
 	assert_int_equal(mvcc_open(&config, &t.f->m, &(struct error){0}), 0);
 }
 
+/* Stores block 0 of "f" for a revision whose record has not arrived yet. */
 static void put_first_block_ahead(uint64_t revision)
 {
 	const uint64_t ino = inode_of("f");
 	mvcc_begin_at(t.f->m, revision);
-	mvcc_put_block(t.f->m, ino, 0, (struct span){t.data, BLOCK});
-	mvcc_end(t.f->m, 0);
+	mvcc_put_block(t.f->m, ino, /*block=*/0, (struct span){t.data, BLOCK});
+	mvcc_end(t.f->m, /*time_ns=*/0);
 }
 
 /* A mirror commits a block of a revision, restarts, and stores it again with its record. */
@@ -485,7 +506,7 @@ static void a_mirror_reads_a_current_block_whose_base_is_not_visible_yet(void **
 	put_first_block_ahead(revision);
 	restart_as_mirror();
 	assert_int_equal(count_blocks().packed, 1);
-	assert_true(version_reads_back(0));
+	assert_true(version_reads_back(/*version=*/0));
 
 	put_first_block_ahead(revision);
 	mvcc_begin_at(t.f->m, revision);
@@ -509,20 +530,22 @@ static void a_mirror_packs_nothing_against_the_former_tail_of_a_returned_file(vo
 	delete_key(t.f, "f");
 	save_edits(BY_RENAME, /*versions=*/1);
 	t.size = BLOCK;
-	write_file("f", returning, NULL);
+	write_file("f", returning, /*old=*/NULL);
 	flush();
-	write_file("f", /*ino=*/0, NULL);
+	write_file("f", /*ino=*/0, /*old=*/NULL);
 	compact_to(t.f, t.saved[1].revision);
-	assert_true(version_reads_back(1));
+	assert_true(version_reads_back(/*version=*/1));
 }
 
+/* The entries are sorted by block and then by revision, so the third is a later version of block
+ * 0. */
 static void a_missing_delta_base_is_reported_as_damage(void **state)
 {
 	char key[MVCC_DAMAGED_BYTES];
 	(void)state;
 	save_edits(IN_PLACE, /*versions=*/4);
 	damage(BACKEND_BLOCKS, /*entry=*/3, DELETE_ENTRY);
-	struct record r = open_version(0);
+	struct record r = open_version(/*version=*/0);
 	assert_false(reads_back(&r, /*version=*/0));
 	record_done(&r);
 	assert_true(mvcc_damaged(t.f->m, key));
@@ -554,9 +577,9 @@ static void a_version_that_salvage_makes_current_outlives_compaction(void **stat
 	struct error why;
 	(void)state;
 	save_edits(BY_RENAME, /*versions=*/2);
-	damage(BACKEND_RECORDS, census_of(BACKEND_RECORDS, 0).entries, /*bit=*/0);
+	damage(BACKEND_RECORDS, census_of(BACKEND_RECORDS, /*wanted=*/0).entries, /*bit=*/0);
 	mvcc_close(t.f->m);
-	assert_int_equal(mvcc_salvage(&config, NULL,
+	assert_int_equal(mvcc_salvage(&config, /*stand_in=*/NULL,
 				      &(struct mvcc_salvage_events){.lost = ignore_loss}, &why),
 			 0);
 	store_start(t.f);
@@ -609,6 +632,8 @@ static size_t any_readable_version(void)
 	return i;
 }
 
+/* Flips a random bit of a block, and flips it back. Reads may fail in between, but must never give
+ * wrong bytes. */
 static void flip_bit_and_restore(void)
 {
 	flush();
@@ -622,6 +647,8 @@ static void flip_bit_and_restore(void)
 	committer_resume(t.f->m);
 }
 
+/* Between edits, the test opens versions, compacts, restarts, loads a snapshot and damages blocks.
+ * It must have packed some blocks to prove anything. */
 static void random_histories_equal_a_plain_model(void **state)
 {
 	struct held held[HELD] = {0};

@@ -1,5 +1,12 @@
 /* Tests replacing a store with a later state of itself while it is being read. Each reader sees the
- * old state or the new one, never a mixture. */
+ * old state or the new one, never a mixture.
+ *
+ * A record that was read stands for an open file. Its reads give -ESTALE if the new store no longer
+ * has the blocks of its version.
+ *
+ * A `struct fixture` is a new store (`m`) at revision 1, which the tests change directly. Helpers
+ * such as put_file run one command each, and return the new revision. begin_command and end_command
+ * enclose a command of several changes. mvcc_flush commits the write buffer to LMDB. */
 #include "base/error.h"
 #include "tests/unit/fixtures/mvcc.h"
 
@@ -127,6 +134,7 @@ static void install_snapshot_of_ahead(struct pair *p)
 	p->behind->now = p->ahead.now;
 }
 
+/* Equal hashes show that both stores have the same history, also after another write. */
 static void a_replaced_store_equals_the_snapshot_and_accepts_writes(void **state)
 {
 	struct pair *p = *state;
@@ -201,6 +209,7 @@ static void mvcc_replace_updates_the_used_space_immediately(void **state)
 	assert_true(stats.used_bytes >= BLOCKS * MVCC_BLOCK_BYTES);
 }
 
+/* Reads a version that put_large has written with `byte`, and checks it. Returns 0 or the error. */
 static int read_all(struct fixture *f, const struct record *r, uint8_t byte)
 {
 	static uint8_t got[BLOCKS * MVCC_BLOCK_BYTES];
@@ -213,6 +222,8 @@ static int read_all(struct fixture *f, const struct record *r, uint8_t byte)
 	return 0;
 }
 
+/* The snapshot is compacted after "changed" and "deleted" have changed, but before "changed late"
+ * has. */
 static void an_open_file_is_stale_only_if_the_snapshot_lacks_its_version(void **state)
 {
 	struct pair *p = *state;
@@ -250,6 +261,7 @@ static void an_open_file_is_stale_only_if_the_snapshot_lacks_its_version(void **
 	record_done(&changed);
 }
 
+/* Both files are rewritten, but the cut covers only the keys from "c" to "d". */
 static void a_cut_in_the_snapshot_makes_only_its_own_open_files_stale(void **state)
 {
 	struct pair *p = *state;
@@ -419,6 +431,8 @@ static void *keep_reading(void *arg)
 	return NULL;
 }
 
+/* Every second snapshot has compacted the version that the readers have, so they may get
+ * -ESTALE. */
 static void concurrent_readers_see_no_torn_file_during_mvcc_replace(void **state)
 {
 	struct pair *p = *state;

@@ -1,4 +1,11 @@
-/* Tests the store with one writer and many readers, while commits run all the time. */
+/* Tests the store with one writer and many readers, while commits run all the time.
+ *
+ * write_pair stores the same number in the keys aNN and bNN, in one command. So a reader that sees
+ * them differ at one revision has seen half a command.
+ *
+ * A `struct fixture` is a new store (`m`) at revision 1, which the tests change directly. Helpers
+ * such as put_file run one command each, and return the new revision. begin_command and end_command
+ * enclose a command of several changes. mvcc_flush commits the write buffer to LMDB. */
 #include "tests/unit/fixtures/mvcc.h"
 
 #include <pthread.h>
@@ -49,6 +56,7 @@ static int pair_in_range(void *ctx, const struct record *r)
 	return 0;
 }
 
+/* Checks in a loop that revisions and numbers never go back, and that both keys of a pair agree. */
 static void *reader(void *arg)
 {
 	struct race *race = arg;
@@ -83,6 +91,7 @@ static void *reader(void *arg)
 	return NULL;
 }
 
+/* Flushes in a loop, and checks the durable index each time. */
 static void *flusher(void *arg)
 {
 	struct race *race = arg;
@@ -155,6 +164,8 @@ static void concurrent_reads_are_atomic_and_monotonic_during_commits(void **stat
 	}
 }
 
+/* Checks in a loop that both blocks of "large" have the byte that write_large uses for that
+ * revision. */
 static void *block_reader(void *arg)
 {
 	struct race *race = arg;

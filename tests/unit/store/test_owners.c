@@ -1,4 +1,13 @@
-/* Tests the attribute with a copy's owner: its codecs, its format gate, and its inheritance. */
+/* Tests the attribute with a copy's owner: its codecs, its format gate, and its inheritance.
+ *
+ * A "copy" is a local directory that `tallyctl adopt` keeps in sync. Numeric ids differ between
+ * machines, so from format 10 on, each file has an xattr with "USER:GROUP" as names. A publish with
+ * an empty owner keeps the old one. TREE_OWNER_NONE marks a file that has no owner, although its
+ * name had one. Version 0.8.0 lists the owners in a file instead, the "record".
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it. APPLY
+ * applies a command with these fields, and returns its error. put_file also creates missing
+ * directories. last_outcome has the result of the last command. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "store/machine/history/change.h"
@@ -64,6 +73,7 @@ static const char *owner_of(struct world *w, const char *key)
 	return name;
 }
 
+/* Once the store has format 10, a command of format 9 may carry owners too. */
 static void format_9_refuses_owners_until_the_store_has_format_10(void **state)
 {
 	struct world *w = *state;
@@ -75,6 +85,8 @@ static void format_9_refuses_owners_until_the_store_has_format_10(void **state)
 	assert_string_equal(owner_of(w, "t/f"), "ann:staff");
 }
 
+/* A machine of 0.8.0 publishes owners only in the record. If it rewrites that, the attribute of a
+ * file that it has edited may be outdated. TREE_PAST leaves the record unchanged. */
 static void rewriting_the_record_removes_the_attribute_of_edited_files(void **state)
 {
 	struct world *w = *state;
@@ -94,6 +106,8 @@ static void rewriting_the_record_removes_the_attribute_of_edited_files(void **st
 	assert_string_equal(owner_of(w, "t/g"), "b:b");
 }
 
+/* The ways are a rename over it, a move to a backup name, a deletion followed by a rename, and a
+ * publish. */
 static void each_way_to_replace_a_file_keeps_its_owner(void **state)
 {
 	struct world *w = *state;
@@ -167,7 +181,8 @@ static void nothing_is_inherited_after_the_directory_has_changed_hands(void **st
 	assert_string_equal(owner_of(w, "t/f"), TREE_OWNER_NONE);
 }
 
-/* Cuts or compacts up to `until` revisions after the deletion of "t/f", and creates it again. */
+/* Cuts or compacts up to `until` revisions after the deletion of "t/f", and creates it again.
+ * Returns its owner. */
 static const char *owner_after_losing_history(struct world *w, uint8_t type, int until)
 {
 	struct writer cuts = {0};
@@ -185,14 +200,16 @@ static const char *owner_after_losing_history(struct world *w, uint8_t type, int
 	return owner_of(w, "t/f");
 }
 
+/* The deleted version stays readable only if the loss of history ends before the deletion. */
 static void only_a_version_that_is_still_readable_passes_its_owner_on(void **state)
 {
 	struct world *w = *state;
-	assert_string_equal(owner_after_losing_history(w, COMMAND_CUT, -1), "ann:staff");
-	assert_string_equal(owner_after_losing_history(w, COMMAND_CUT, 0), "");
-	assert_string_equal(owner_after_losing_history(w, COMMAND_CUT, 1), "");
-	assert_string_equal(owner_after_losing_history(w, COMMAND_COMPACT, -1), "ann:staff");
-	assert_string_equal(owner_after_losing_history(w, COMMAND_COMPACT, 0), "");
+	assert_string_equal(owner_after_losing_history(w, COMMAND_CUT, /*until=*/-1), "ann:staff");
+	assert_string_equal(owner_after_losing_history(w, COMMAND_CUT, /*until=*/0), "");
+	assert_string_equal(owner_after_losing_history(w, COMMAND_CUT, /*until=*/1), "");
+	assert_string_equal(owner_after_losing_history(w, COMMAND_COMPACT, /*until=*/-1),
+			    "ann:staff");
+	assert_string_equal(owner_after_losing_history(w, COMMAND_COMPACT, /*until=*/0), "");
 }
 
 static void an_entry_that_announces_an_empty_owner_is_malformed(void **state)
@@ -211,6 +228,7 @@ static void an_entry_that_announces_an_empty_owner_is_malformed(void **state)
 	writer_free(&bytes);
 }
 
+/* A name_change is one line of `tallyctl log`. Its two owners take a length each. */
 static void a_change_encodes_owners_only_if_it_has_one(void **state)
 {
 	(void)state;

@@ -1,4 +1,8 @@
-/* Tests that the store takes the space that the quota counts, whatever the kernel's page size. */
+/* Tests that the store takes the space that the quota counts, whatever the kernel's page size.
+ *
+ * page_size_pretend makes this program and LMDB believe in another size of memory pages.
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it. */
 #include "base/error.h"
 #include "tests/unit/fixtures/apply_store.h"
 #include "tests/unit/fixtures/page_size.h"
@@ -58,6 +62,7 @@ static void assert_counted(int page_bytes, size_t size)
 			 page_bytes, size, (double)taken / (double)counted);
 }
 
+/* The file sizes lie around the limits of LMDB's pages and of the store's blocks. */
 static void disk_usage_matches_the_quota_cost_for_every_page_size(void **state)
 {
 	static const size_t sizes[] = {100, 1000, 3000, 4200, 8160, 16400, 33000, 50000};

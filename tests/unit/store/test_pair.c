@@ -1,4 +1,9 @@
-/* Tests the hand-over and `member down` with two membership state machines on an in-memory Raft. */
+/* Tests the hand-over and `member down` with two membership state machines on an in-memory Raft.
+ *
+ * In a pair, a member that stops cleanly "hands over": it becomes a learner, and leaves its partner
+ * as the only voter. After a crash, `member down --force` does that from the survivor. A restarted
+ * only voter waits for its partner's "hello", in case the partner has continued alone.
+ * net_member_ids returns the voters' ids as digits, followed by any learners. */
 #include "base/clock.h"
 #include "store/node/cluster/membership.h"
 #include "tests/unit/fixtures/raft_net_members.h"
@@ -11,7 +16,7 @@ static struct node {
 	struct identity saved; /* The content of DATA/node. */
 	struct membership *membership;
 	enum greeting greeting; /* What this node's hellos have shown to its partner. */
-	bool full;
+	bool full;              /* The node's disk is full. */
 } nodes[N2 + 1];
 static bool answered;
 static char reply[MEMBER_WHY_BYTES];
@@ -116,6 +121,8 @@ static void on_done(struct store_op *op)
 	answered = true;
 }
 
+/* Submits a request on the member `id`, and runs until it is answered. Returns the error, and
+ * leaves the message in `reply`. */
 static int request(uint64_t id, struct member_request q)
 {
 	struct store_op op = {.done = on_done, .submitted_ns = (int64_t)net->now_ms * NS_PER_MS};
@@ -123,7 +130,7 @@ static int request(uint64_t id, struct member_request q)
 	member_request_encode(&q, &op.bytes);
 	membership_submit(nodes[id].membership, &op);
 	for (answered = false; !answered;)
-		run_ms(10);
+		run_ms(/*ms=*/10);
 	return op.result.error;
 }
 
@@ -134,6 +141,7 @@ static int hand_over(uint64_t id)
 	return request(id, q);
 }
 
+/* Runs `member down --force NAME` on the member `id`. */
 static int force_down(uint64_t id, const char *name)
 {
 	struct member_request q = {.type = MEMBER_DOWN, .force = true};
@@ -152,7 +160,7 @@ static int setup(void **unused)
 				     .count = 2};
 	struct writer context = {0};
 	const struct raft_members raft = members_raft(&pair, &context);
-	net = net_new_led_by_n1(2);
+	net = net_new_led_by_n1(/*nodes=*/2);
 	assert_int_equal(raft_change(net_raft(net, N1), &raft), 0);
 	writer_free(&context);
 	net_run_ms(net, ELECTION_MS);
@@ -175,10 +183,10 @@ static void leader_hands_over_and_votes_again_after_its_restart(void **unused)
 	(void)unused;
 	assert_int_equal(hand_over(N1), 0);
 	stop_member(N1);
-	run_ms(3000);
+	run_ms(/*ms=*/3000);
 	assert_int_equal(net_leader(net), N2);
 	start(N1);
-	run_ms(1000);
+	run_ms(/*ms=*/1000);
 	assert_false(net_status(net, N1).learner);
 }
 
@@ -192,15 +200,16 @@ static void member_keeps_its_vote_if_the_partner_is_full_or_silent(void **unused
 	assert_string_equal(net_member_ids(net, N1), "12");
 }
 
+/* The full disk keeps n2 a learner until it has announced its exit. */
 static void learner_that_has_caught_up_is_not_promoted_as_it_exits(void **unused)
 {
 	(void)unused;
 	nodes[N2].full = true;
 	assert_int_equal(force_down(N1, "n2"), 0);
-	run_ms(1000);
+	run_ms(/*ms=*/1000);
 	assert_int_equal(hand_over(N2), 0);
 	nodes[N2].full = false;
-	run_ms(1000);
+	run_ms(/*ms=*/1000);
 	assert_string_equal(net_member_ids(net, N1), "1,learners=2");
 }
 
@@ -218,6 +227,7 @@ static void member_down_refuses_a_working_partner_a_wrong_name_and_no_force(void
 	assert_string_equal(net_member_ids(net, N1), "12");
 }
 
+/* n1 may have committed entries alone, which n2 lacks. */
 static void member_down_is_refused_on_the_member_that_handed_over(void **unused)
 {
 	(void)unused;
@@ -234,7 +244,7 @@ static void restarted_only_voter_waits_for_member_down_or_a_hello(void **unused)
 	assert_int_equal(force_down(N1, "n2"), 0);
 	stop_member(N1);
 	start(N1);
-	run_ms(5000);
+	run_ms(/*ms=*/5000);
 	assert_int_equal(net_leader(net), NOBODY);
 	assert_int_equal(force_down(N1, "n2"), 0);
 	assert_int_equal(net_leader(net), N1);
@@ -258,6 +268,8 @@ static void removal_from_a_pair_leaves_a_single_node_that_starts_by_itself(void 
 	assert_int_equal(net_leader(net), N1);
 }
 
+/* n1 is still a member, because its removal could not commit. So the restarted n2 must not lead by
+ * itself. */
 static void only_voter_waits_for_a_recovered_founder_whose_removal_failed(void **unused)
 {
 	(void)unused;
@@ -269,7 +281,7 @@ static void only_voter_waits_for_a_recovered_founder_whose_removal_failed(void *
 	assert_int_equal(force_down(N2, "n1"), 0);
 	stop_member(N2);
 	start(N2);
-	run_ms(5000);
+	run_ms(/*ms=*/5000);
 	assert_int_equal(net_leader(net), NOBODY);
 }
 
@@ -277,7 +289,7 @@ static void node_file_follows_the_members_and_their_votes(void **unused)
 {
 	(void)unused;
 	const struct identity *saved = &nodes[N1].saved;
-	run_ms(100);
+	run_ms(/*ms=*/100);
 	assert_int_equal(saved->voting, VOTING_SHARED);
 	assert_int_equal(saved->peers_count, 1);
 	assert_string_equal(saved->peers[0].who.address, "h:2");
@@ -290,17 +302,19 @@ static void node_file_follows_the_members_and_their_votes(void **unused)
 	assert_int_equal(saved->peers_count, 0);
 }
 
+/* A failed write is repeated after a pause. */
 static void node_file_is_written_once_the_disk_has_space_again(void **unused)
 {
 	(void)unused;
 	nodes[N1].full = true;
-	run_ms(100);
+	run_ms(/*ms=*/100);
 	assert_int_equal(nodes[N1].saved.peers_count, 0);
 	nodes[N1].full = false;
-	run_ms(11000);
+	run_ms(/*ms=*/11000);
 	assert_int_equal(nodes[N1].saved.peers_count, 1);
 }
 
+/* The mark records the new term, and the last log index before the force. */
 static void force_skips_terms_and_is_marked_until_the_partner_votes(void **unused)
 {
 	(void)unused;
@@ -312,10 +326,11 @@ static void force_skips_terms_and_is_marked_until_the_partner_votes(void **unuse
 	assert_int_equal(mark->index, before.log_last);
 	assert_int_equal(membership_forced(nodes[N1].membership).at[0].term, mark->term);
 	start(N2);
-	run_ms(1000);
+	run_ms(/*ms=*/1000);
 	assert_int_equal(nodes[N1].saved.forced.count, 0);
 }
 
+/* Each round restarts n1, and gives it the marks from its disk. */
 static void many_forces_keep_the_first_mark_and_the_latest_ones(void **unused)
 {
 	(void)unused;
@@ -330,7 +345,7 @@ static void many_forces_keep_the_first_mark_and_the_latest_ones(void **unused)
 		stop_member(N1);
 		start(N1);
 		nodes[N1].identity.forced = on_disk;
-		run_ms(1000);
+		run_ms(/*ms=*/1000);
 	}
 	assert_int_equal(marks->count, FORCE_MARKS_MAX);
 	assert_int_equal(marks->at[0].index, first_index);

@@ -1,6 +1,9 @@
 /* Tests that three replicas in one process keep their promises to callers. The network loses,
  * duplicates and delays messages. Logs become durable late, and nodes crash. All randomness comes
- * from a seed, which a failure prints. */
+ * from a seed, which a failure prints.
+ *
+ * A replica is the loop that connects Raft with the table of operations in flight. The port_
+ * functions are its callbacks, and simulate the network, the log and the state machine. */
 #include "store/node/server/replica.h"
 
 #include <errno.h>
@@ -168,8 +171,8 @@ static bool known(const struct node *n, uint64_t id)
 	return false;
 }
 
-/* Stands in for the state machine. The key of a command is the operation's number in the test. Each
- * operation is applied once. */
+/* Stands in for the state machine. A command carries the operation's number in this test as its
+ * time_ns. Each operation is applied once. */
 static void port_apply(void *ctx, const struct raft_entry *entries, uint32_t count)
 {
 	struct node *n = ctx;
@@ -208,6 +211,8 @@ static bool port_never_full(void *ctx)
 	return false;
 }
 
+/* Checks that an operation completes only once, and that a read sees all writes that were
+ * acknowledged before it began. */
 static void op_done(struct store_op *op)
 {
 	struct test_op *t = (struct test_op *)op;
@@ -298,6 +303,7 @@ static void stop_node(struct node *n)
 	}
 }
 
+/* Writes a save to the node's log, replacing any conflicting entries. */
 static void make_durable(struct node *n, struct save *s)
 {
 	if (s->has_hard)
@@ -351,6 +357,7 @@ static void submit(struct world *w, struct node *n, bool is_read)
 	inflight_add_write(n->pending, &t->op, w->now_ns);
 }
 
+/* Advances the world by one millisecond. */
 static void step(struct world *w)
 {
 	w->now_ns += STEP_NS;
@@ -398,6 +405,8 @@ static bool has_majority(const struct world *w)
 
 enum node_faults { WITHOUT_CRASHES, WITH_CRASHES };
 
+/* Runs 4 s of random reads, writes and faults, and then 2 s without faults. All operations must
+ * have finished by then, and all nodes must have applied the same writes. */
 static void assert_random_history_is_consistent(uint64_t seed, enum node_faults faults)
 {
 	struct world *w = the_world = calloc(1, sizeof(*w));

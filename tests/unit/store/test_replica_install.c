@@ -49,6 +49,8 @@ static bool port_never_full(void *ctx)
 	return false;
 }
 
+/* The snapshot ends at entry 9, with three voters. Entry 10 adds a fourth, and arrives before the
+ * replica has run. It is in force, but not committed. */
 static void a_snapshot_does_not_commit_the_configuration_that_follows_it(void **unused)
 {
 	(void)unused;

@@ -1,5 +1,8 @@
 /* Tests how a snapshot passes through the replica. It keeps its place in the order of saves, and is
- * used only once it is durable. */
+ * used only once it is durable.
+ *
+ * This node is follower 1. replica_stored reports that a save is durable, and w->saves is the
+ * number of the last save. A snapshot resets the log, and has a save of its own without entries. */
 #include "store/node/server/log_trim.h"
 #include "store/node/server/replica.h"
 
@@ -112,7 +115,7 @@ static int setup(void **state)
 		.stamp_time = port_date,
 	};
 	assert_int_equal(raft_new(&config, &w->raft), 0);
-	w->pending = inflight_new(1, 1, 5 * SECOND, NULL);
+	w->pending = inflight_new(/*origin=*/1, /*epoch=*/1, 5 * SECOND, /*numbered=*/NULL);
 	w->replica = replica_new(w->raft, w->pending, &ports);
 	*state = w;
 	return 0;
@@ -151,7 +154,8 @@ static void leader_appends(struct world *w, uint64_t from, uint64_t to, uint64_t
 	replica_run(w->replica);
 }
 
-/* The trace shows "save COUNT", "apply FIRST+COUNT" and "reset INDEX,TERM". */
+/* The trace shows "save COUNT", "apply FIRST+COUNT" and "reset INDEX,TERM". A second snapshot is
+ * refused meanwhile with -EBUSY, and an outdated one with -EALREADY. */
 static void a_snapshot_is_installed_only_after_its_save_is_durable(void **state)
 {
 	struct world *w = *state;
@@ -203,6 +207,9 @@ static void a_replica_with_a_failed_disk_refuses_snapshots(void **state)
 	assert_int_equal(replica_install(w->replica, /*index=*/100, /*term=*/4, &three), -EBUSY);
 }
 
+/* trim_point returns the index below which the log may be deleted. `everywhere` is the last index
+ * that all members have, `recent` the first in the newest segments, and `held` that of a snapshot
+ * in flight. */
 static void trim_point_retains_entries_that_are_still_needed(void **state)
 {
 	(void)state;

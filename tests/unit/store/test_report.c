@@ -1,4 +1,8 @@
-/* Tests what `tallyctl status` derives from the members' reports. */
+/* Tests what `tallyctl status` derives from the members' reports.
+ *
+ * Each member sends a report about itself to the others. An "overview" is the set of reports that
+ * one node has. `matches` is the leader's list of {member, last index stored}. A "copy report" is
+ * the state of one path that `tallyctl adopt` manages. */
 #include "store/node/monitor/disk_space.h"
 #include "store/node/monitor/report.h"
 
@@ -42,7 +46,8 @@ static void a_stale_report_shows_neither_false_lag_nor_a_second_leader(void **st
 	}
 }
 
-/* The leader has committed 8000 entries. */
+/* The leader has committed 8000 entries. The member has applied 2000 of them. The result never
+ * reaches 100, and is unknown for a member that is down. */
 static void catch_up_percent_counts_entries_or_snapshot_bytes(void **state)
 {
 	(void)state;
@@ -75,6 +80,8 @@ static void an_overview_that_is_cut_short_is_refused(void **state)
 	writer_free(&again);
 }
 
+/* A report must not pass for a message about disk space either, which has the same kind of
+ * frame. */
 static void member_report_decode_allows_new_fields_but_not_bad_sizes(void **state)
 {
 	(void)state;
@@ -102,6 +109,8 @@ static void member_report_decode_allows_new_fields_but_not_bad_sizes(void **stat
 	writer_free(&w);
 }
 
+/* The reports of a machine must fit into 1024 bytes. The mark of an overflow is a last report with
+ * the outcome STOPPED. */
 static void copy_reports_put_failures_first_and_mark_an_overflow(void **state)
 {
 	static struct copy_report list[COPY_REPORTS_MAX];
@@ -148,6 +157,8 @@ static void each_outcome_travels_under_a_number_that_0_8_0_knows(void **state)
 	}
 }
 
+/* The bytes are the outcome, a revision, and a path with its length. The path may continue with a
+ * NUL, a kind, a revision and a "refinement" of the outcome. The last byte is an empty message. */
 static void a_report_without_a_known_refinement_keeps_its_plain_outcome(void **state)
 {
 	static const uint8_t of_0_8_0[] = {3, 9, 4, 'a', 0, 2, 0, 0};
@@ -166,6 +177,7 @@ static void a_report_without_a_known_refinement_keeps_its_plain_outcome(void **s
 	assert_false(copy_report_next(&r, &w));
 }
 
+/* A truncated command could name another path. The function returns how many bytes to keep. */
 static void a_shortened_message_keeps_no_part_of_a_command(void **state)
 {
 	(void)state;

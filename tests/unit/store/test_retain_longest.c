@@ -1,4 +1,11 @@
-/* Tests which retain= applies while the members differ. */
+/* Tests which retain= applies while the members differ.
+ *
+ * The leader deletes history for all members, so it must keep what any of them asks for. retain= is
+ * an age or a count of revisions. The default is a week with `extra`: older history stays too,
+ * within a budget of space.
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it. APPLY
+ * applies a command with these fields, and returns its error. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "store/node/server/retain_longest.h"
@@ -60,6 +67,8 @@ static void the_default_outlasts_any_age_and_budgets_only_what_is_older(void **s
 	assert_longest(*state, by_default, month, (struct retain_option){30 * DAY, .extra = true});
 }
 
+/* The store has one revision per day. Neither 20 revisions nor the default covers the other, so
+ * nothing is deleted then. */
 static void a_count_and_an_age_are_compared_by_what_they_keep(void **state)
 {
 	struct world *w = *state;
@@ -77,14 +86,23 @@ static void a_count_and_an_age_are_compared_by_what_they_keep(void **state)
 	assert_longest(w, many, by_default, unlimited);
 }
 
+/* The silent member gets 300 s to start, or 3 s if this node has the default, which deletes
+ * little. */
 static void a_member_that_has_not_reported_delays_deletion_only_for_a_while(void **state)
 {
 	struct world *w = *state;
 
-	assert_retains(retain_longest(week, pair(NULL), w->m, NOW, 299 * SECOND), unlimited);
-	assert_retains(retain_longest(week, pair(NULL), w->m, NOW, 300 * SECOND), week);
-	assert_retains(retain_longest(by_default, pair(NULL), w->m, NOW, SECOND), unlimited);
-	assert_retains(retain_longest(by_default, pair(NULL), w->m, NOW, 3 * SECOND), by_default);
+	assert_retains(
+		retain_longest(week, pair(/*theirs=*/NULL), w->m, NOW, /*uptime_ns=*/299 * SECOND),
+		unlimited);
+	assert_retains(
+		retain_longest(week, pair(/*theirs=*/NULL), w->m, NOW, /*uptime_ns=*/300 * SECOND),
+		week);
+	assert_retains(retain_longest(by_default, pair(/*theirs=*/NULL), w->m, NOW, SECOND),
+		       unlimited);
+	assert_retains(retain_longest(by_default, pair(/*theirs=*/NULL), w->m, NOW,
+				      /*uptime_ns=*/3 * SECOND),
+		       by_default);
 }
 
 static void the_last_report_of_a_member_that_is_down_counts_until_it_is_removed(void **state)
@@ -92,9 +110,9 @@ static void the_last_report_of_a_member_that_is_down_counts_until_it_is_removed(
 	struct world *w = *state;
 	struct report_monitor *reports = pair(&month);
 
-	assert_retains(retain_longest(week, reports, w->m, NOW, 100 * DAY), month);
+	assert_retains(retain_longest(week, reports, w->m, NOW, /*uptime_ns=*/100 * DAY), month);
 	reports->reported_to.raft.voters_count = 1;
-	assert_retains(retain_longest(week, reports, w->m, NOW, 100 * DAY), week);
+	assert_retains(retain_longest(week, reports, w->m, NOW, /*uptime_ns=*/100 * DAY), week);
 }
 
 static void a_week_that_version_0_8_reports_counts_as_the_default(void **state)

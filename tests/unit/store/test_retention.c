@@ -1,4 +1,8 @@
-/* Tests the retention rules: how much history is compacted, and when. */
+/* Tests the retention rules: how much history is compacted, and when.
+ *
+ * The view describes the store. compact_rev is the requested compact revision, and `compacted` how
+ * far the deletion has got. by_age is the newest revision that is older than retain_ns. r.last_ns
+ * is the time of the last compaction. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -45,6 +49,7 @@ static void compaction_waits_for_1000_revisions_or_ten_minutes(void **state)
 	assert_int_equal(retention_due(&r, &rules, &v), 16001);
 }
 
+/* The pause is 5 s without a new revision. */
 static void a_short_history_is_compacted_in_a_pause_or_after_100_revisions(void **state)
 {
 	const struct retention_rules rules = {.retain_revisions = 20};
@@ -88,7 +93,8 @@ static void retention_by_age_compacts_older_revisions(void **state)
 	assert_int_equal(retention_due(&r, &rules, &v), 4000);
 }
 
-/* Above 7/8 of the quota, an eighth of the history is compacted. Above the quota, half of it is. */
+/* Above 7/8 of the quota, an eighth of the history is compacted. Above the quota, half of it is.
+ * The history is the 8000 revisions from 1000 on, and later the 7000 from 2000 on. */
 static void history_is_compacted_in_steps_near_the_quota(void **state)
 {
 	const struct retention_rules rules = {.retain_ns = 7 * SECOND, .quota = 8000};
@@ -126,6 +132,7 @@ static void no_compaction_is_due_over_quota_if_no_history_is_left(void **state)
 	assert_int_equal(retention_due(&r, &rules, &v), 9001);
 }
 
+/* `extra` is the default without retain=. Such history is limited by cuts instead. */
 static void extra_history_is_never_due(void **state)
 {
 	const struct retention_rules rules = {.retain_ns = SECOND, .quota = 800, .extra = true};
@@ -134,7 +141,9 @@ static void extra_history_is_never_due(void **state)
 	assert_int_equal(retention_due(&(struct retention){0}, &rules, &v), NOT_DUE);
 }
 
-/* Lack of space has cut the history to one day, or 40 revisions. */
+/* Lack of space has cut the history to one day, or 40 revisions. `early` records that compaction:
+ * {revision, time, quota, limit}. The shortfall ends if the quota is raised, the rules ask for no
+ * more than is there, or a normal compaction follows. */
 static void retention_shortfall_clears_when_its_cause_is_gone(void **state)
 {
 	const int64_t day = 86400 * SECOND;

@@ -1,4 +1,11 @@
-/* Replays the revisions that real tools make, and checks NAME@-1, the log and undo on each. */
+/* Replays the revisions that real tools make, and checks NAME@-1, the log and undo on each.
+ *
+ * A "save" is a run of revisions by one user with pauses under a second, such as an editor's
+ * temporary file and rename. NAME@-1, `tallyctl log` and `tallyctl undo` treat it as one change. An
+ * undo is a draft that lists names, each with the revision to restore.
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it.
+ * put_file also creates missing directories. last_outcome has the result of the last command. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "store/serve/api/handler.h"
@@ -61,6 +68,7 @@ static int64_t now_ns;
 static struct answer answer;
 static struct name_change changes[CHANGES_MAX];
 
+/* Applies a command 10 ms after the previous one. */
 static int run_now(struct world *w, struct command c)
 {
 	c.time_ns = now_ns += SECOND / 100;
@@ -98,6 +106,7 @@ static void play_step(struct world *w, const char *step)
 	assert_int_equal(run_now(w, c), 0);
 }
 
+/* Runs steps that are separated by semicolons. The comment above `histories` lists them. */
 static void play(struct world *w, const char *steps)
 {
 	char copy[512], *rest = copy;
@@ -167,7 +176,8 @@ static int by_key(const void *a, const void *b)
 	return span_compare(x->key, y->key) ? span_compare(x->key, y->key) : x->role - y->role;
 }
 
-/* Sends the names of an undo, but does not commit them. Returns false if there is a conflict. */
+/* Sends the names of an undo, but does not commit them. Returns false if there is a conflict. It
+ * undoes the revision `rev`, or with 0 the last save of `path`. */
 static bool prepare_undo(struct world *w, const char *path, uint64_t rev)
 {
 	uint32_t count = query_changes(w, rev ? ASK_UNDO_REVISION : ASK_UNDO_PATH, path, rev),
@@ -212,6 +222,8 @@ static void assert_the_old_file(struct world *w, size_t others)
 	assert_int_equal(record_of(w, "d/f").mode, S_IFREG | 0644);
 }
 
+/* Asserts the content of d/f@-1. `may_read` limits the versions that the reader can open, and may
+ * be NULL. */
 static void assert_previous(struct world *w, bool (*may_read)(struct content_walk *, uint64_t),
 			    const char *content)
 {
@@ -238,6 +250,8 @@ static uint64_t assert_log_has_one_save(struct world *w, const struct history *h
 	return changes[at].revision[NEW];
 }
 
+/* Each history runs three times, and is undone by its directory, by its file, and by its
+ * revision. */
 static void every_tool_makes_one_save_that_can_be_undone(void **state)
 {
 	(void)state;
@@ -277,7 +291,8 @@ static void undo_of_a_directory_reverts_a_whole_save_but_of_a_file_one_write(voi
 	}
 }
 
-/* A user can give one large file many names, and each name would be compared. */
+/* A user can give one large file many names, and each name would be compared. Both versions have
+ * the same content. The last argument is the work done so far. */
 static void change_compare_assumes_a_difference_once_its_budget_is_spent(void **state)
 {
 	(void)state;
@@ -378,6 +393,7 @@ static void a_version_that_the_reader_cannot_open_is_never_compared(void **state
 	world_end(&w);
 }
 
+/* walk.work counts the records that were read. */
 static void finding_a_directorys_last_save_does_not_scan_later_revisions(void **state)
 {
 	enum { KEYS = 9000, LATER = 5000 };
@@ -404,6 +420,7 @@ static void finding_a_directorys_last_save_does_not_scan_later_revisions(void **
 	world_end(&w);
 }
 
+/* The check is repeated at each compact revision. */
 static void mvcc_history_part_returns_a_prefix_of_the_history(void **state)
 {
 	struct world w;
@@ -427,6 +444,7 @@ static void mvcc_history_part_returns_a_prefix_of_the_history(void **state)
 	world_end(&w);
 }
 
+/* The later chmods change nothing, and so are no saves. */
 static void undo_names_the_revision_that_the_log_shows(void **state)
 {
 	(void)state;
@@ -440,6 +458,8 @@ static void undo_names_the_revision_that_the_log_shows(void **state)
 	world_end(&w);
 }
 
+/* The steps `compacted` end at the compact revision, and the steps `kept` follow. A NULL path
+ * undoes the last revision. In the last two cases, the save to undo is complete. */
 static void a_save_whose_beginning_was_compacted_is_not_undone(void **state)
 {
 	(void)state;

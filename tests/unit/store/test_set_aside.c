@@ -1,4 +1,9 @@
-/* Tests what happens to a log and a store that a node has set aside. */
+/* Tests what happens to a log and a store that a node has set aside.
+ *
+ * A node sets damaged data aside as wal.damaged and store.damaged, and fetches a copy from the
+ * others. set_aside_clear runs once it has been admitted again. If the node may have been the only
+ * voter, nobody else has its data, which then moves to store.kept.N. `alone`, `shared` and
+ * `unrecorded` are what the node's identity says about who voted. */
 #include "store/datadir.h"
 #include "store/node/recovery/set_aside.h"
 #include "tests/lib/files.h"
@@ -61,6 +66,7 @@ static void data_is_deleted_if_another_member_voted(void **state)
 	assert_false(datadir_has(data, "store.kept.1"));
 }
 
+/* The data is kept before the node gets its new identity, under which it would be deleted. */
 static void data_is_kept_with_its_identity_if_the_voters_are_unknown(void **state)
 {
 	(void)state;
@@ -85,6 +91,7 @@ static void second_set_aside_of_an_only_voter_overwrites_nothing(void **state)
 	assert_true(file_is(in_data("store.kept.2/store/f"), "second"));
 }
 
+/* A crash has moved the log, but not yet the store. */
 static void interrupted_move_is_completed_in_the_same_directory(void **state)
 {
 	(void)state;

@@ -1,5 +1,12 @@
 /* Tests the export of snapshots to clients. A snapshot is read page by page, and a page can be
- * repeated if its response was lost. An idle export expires. */
+ * repeated if its response was lost. An idle export expires.
+ *
+ * An open export keeps LMDB from reusing pages. If the store grows meanwhile, the export "spills"
+ * its rest into a temporary file, and releases the store.
+ *
+ * A `struct fixture` is a new store (`m`) at revision 1, which the tests change directly.
+ * begin_command and end_command enclose a command of several changes. mvcc_flush commits the write
+ * buffer to LMDB. */
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "base/crc32c.h"
@@ -33,6 +40,7 @@ static uint64_t begin_dump(struct exports *d, int64_t now_ns)
 	return id;
 }
 
+/* Each page is fetched twice. Skipping a page is refused, and so is any page after the end. */
 static void an_export_is_complete_and_each_page_can_be_repeated(void **state)
 {
 	struct fixture *f = *state;
@@ -76,6 +84,7 @@ static void an_export_is_complete_and_each_page_can_be_repeated(void **state)
 	export_free(d);
 }
 
+/* An export expires after 60 s without use. Only ids[1] is used in between. */
 static void exports_are_limited_in_number_and_expire_when_idle(void **state)
 {
 	struct fixture *f = *state;
@@ -85,25 +94,25 @@ static void exports_are_limited_in_number_and_expire_when_idle(void **state)
 	uint32_t sum;
 	for (unsigned i = 0; i < EXPORT_MAX; i++)
 		ids[i] = begin_dump(d, /*now_ns=*/0);
-	assert_int_equal(export_begin(d, 30 * SECOND, &id, &w), -EBUSY);
-	assert_int_equal(export_page(d, 30 * SECOND, ids[1], /*page=*/0, &(struct dump_position){0},
-				     &w, &sum),
+	assert_int_equal(export_begin(d, /*now_ns=*/30 * SECOND, &id, &w), -EBUSY);
+	assert_int_equal(export_page(d, /*now_ns=*/30 * SECOND, ids[1], /*page=*/0,
+				     &(struct dump_position){0}, &w, &sum),
 			 0);
-	export_expire(d, 60 * SECOND);
-	assert_int_equal(export_page(d, 60 * SECOND, ids[0], /*page=*/0, &(struct dump_position){0},
-				     &w, &sum),
+	export_expire(d, /*now_ns=*/60 * SECOND);
+	assert_int_equal(export_page(d, /*now_ns=*/60 * SECOND, ids[0], /*page=*/0,
+				     &(struct dump_position){0}, &w, &sum),
 			 -ENOENT);
-	assert_int_equal(export_page(d, 60 * SECOND, ids[1], /*page=*/0, &(struct dump_position){0},
-				     &w, &sum),
+	assert_int_equal(export_page(d, /*now_ns=*/60 * SECOND, ids[1], /*page=*/0,
+				     &(struct dump_position){0}, &w, &sum),
 			 0);
-	assert_true(begin_dump(d, 60 * SECOND) > ids[EXPORT_MAX - 1]);
+	assert_true(begin_dump(d, /*now_ns=*/60 * SECOND) > ids[EXPORT_MAX - 1]);
 	/* No export lives for more than an hour, even if it is in use. */
 	for (int64_t s = 90; s < 3600; s += 30)
 		assert_int_equal(export_page(d, s * SECOND, ids[1], /*page=*/0,
 					     &(struct dump_position){0}, &w, &sum),
 				 0);
-	export_expire(d, 3600 * SECOND);
-	assert_int_equal(export_page(d, 3600 * SECOND, ids[1], /*page=*/0,
+	export_expire(d, /*now_ns=*/3600 * SECOND);
+	assert_int_equal(export_page(d, /*now_ns=*/3600 * SECOND, ids[1], /*page=*/0,
 				     &(struct dump_position){0}, &w, &sum),
 			 -ENOENT);
 	writer_free(&w);
@@ -125,7 +134,7 @@ static void write_until_exports_spill(struct fixture *f)
 	for (int i = 0; i < 8; i++)
 		write_sample_data(f);
 	assert_int_equal(mvcc_flush(f->m), 0);
-	assert_true(wait_until(has_no_readers, f->m->backend, 60000));
+	assert_true(wait_until(has_no_readers, f->m->backend, /*limit_ms=*/60000));
 }
 
 static void a_stalled_export_releases_the_store_and_stays_whole(void **state)
@@ -155,6 +164,7 @@ static void a_stalled_export_releases_the_store_and_stays_whole(void **state)
 	export_free(d);
 }
 
+/* The directory for temporary files is /dev/null here. */
 static void a_stalled_export_fails_if_it_cannot_spill_to_a_file(void **state)
 {
 	struct fixture *f = *state;

@@ -1,6 +1,15 @@
 /* Tests the transfer of a snapshot between two members. The network loses, duplicates and reorders
  * frames, and either end may go away and return. Both ends are state machines that run in simulated
- * time. */
+ * time.
+ *
+ * The sender offers a snapshot, the receiver pulls its chunks, and either side ends the transfer
+ * with TRANSFER_OVER and an outcome. w->ready is the received store, and run_ms returns early once
+ * it is set. sender_retain_index is the index after which the sender's log must be kept. A sender
+ * numbers its snapshots from (seed << 20) + 1.
+ *
+ * A `struct fixture` is a new store (`m`) at revision 1, which the tests change directly. Helpers
+ * such as put_file run one command each, and return the new revision. begin_command and end_command
+ * enclose a command of several changes. mvcc_flush commits the write buffer to LMDB. */
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "store/datadir.h"
@@ -252,6 +261,7 @@ static void run_ms(struct world *w, int64_t ms)
 		run_one_ms(w);
 }
 
+/* The setup's last put, number 999, went to "file 299". */
 static void assert_snapshot_received(struct world *w)
 {
 	void *meta;
@@ -261,8 +271,9 @@ static void assert_snapshot_received(struct world *w)
 	assert_non_null(w->ready);
 	assert_int_equal(w->ready_index, w->a.index);
 	assert_int_equal(mvcc_revision(w->ready), mvcc_revision(w->a.m));
-	assert_int_equal(
-		mvcc_count(w->ready, (struct span){NULL, 0}, (struct span){NULL, 0}, 0, &keys), 0);
+	assert_int_equal(mvcc_count(w->ready, (struct span){NULL, 0}, (struct span){NULL, 0},
+				    /*rev=*/0, &keys),
+			 0);
 	assert_int_equal(keys, 700);
 	assert_int_equal(mvcc_get(w->ready, text("file 299"), LATEST_REVISION, &r), 0);
 	assert_int_equal(*(const char *)r.data.data, 'a' + 999 % 26);
@@ -271,6 +282,7 @@ static void assert_snapshot_received(struct world *w)
 	free(meta);
 }
 
+/* Pretends that the received snapshot is installed, and tells the receiver. */
 static void finish_install(struct world *w)
 {
 	mvcc_close(w->ready);
@@ -286,7 +298,7 @@ static void a_snapshot_is_transferred_and_the_log_retained_meanwhile(void **stat
 	struct world *w = world_of(state);
 	assert_int_equal(sender_retain_index(w->sender), RETAINS_NOTHING);
 	sender_want(w->sender, RECEIVER);
-	run_ms(w, 3000);
+	run_ms(w, /*ms=*/3000);
 	assert_snapshot_received(w);
 	assert_int_equal(sender_retain_index(w->sender), w->a.index);
 	assert_int_equal(w->transfers_ended, 0);
@@ -312,7 +324,7 @@ static void the_sender_retains_the_log_until_the_receiver_catches_up(void **stat
 		run_one_ms(w);
 	/* The member caught up from its old log. The transfer continues. */
 	sender_caught_up(w->sender, RECEIVER);
-	run_ms(w, 3000);
+	run_ms(w, /*ms=*/3000);
 	assert_snapshot_received(w);
 	finish_install(w);
 	for (int i = 0; i < 10; i++)
@@ -324,6 +336,7 @@ static void the_sender_retains_the_log_until_the_receiver_catches_up(void **stat
 	assert_int_equal(sender_retain_index(w->sender), RETAINS_NOTHING);
 }
 
+/* The window is the RECEIVER_AHEAD chunks that a receiver may request in advance. */
 static void a_transfer_honours_its_rate_limit_and_window(void **state)
 {
 	struct world *w = world_of(state);
@@ -351,7 +364,7 @@ static void a_transfer_completes_despite_33_percent_frame_loss(void **state)
 		w->delay_ns = 30 * MS;
 		w->applied = 0;
 		sender_want(w->sender, RECEIVER);
-		run_ms(w, 120000);
+		run_ms(w, /*ms=*/120000);
 		assert_snapshot_received(w);
 		finish_install(w);
 		mvcc_load_remove(w->data);
@@ -367,6 +380,7 @@ static void a_transfer_completes_despite_33_percent_frame_loss(void **state)
 	}
 }
 
+/* The receiver restarts after every four chunks, and must keep more bytes each time. */
 static void a_restarted_receiver_resumes_the_transfer(void **state)
 {
 	struct world *w = world_of(state);
@@ -388,7 +402,7 @@ static void a_restarted_receiver_resumes_the_transfer(void **state)
 		assert_int_equal(stats.bytes, stats.resumed_bytes);
 		last = stats.resumed_bytes;
 	}
-	run_ms(w, 10000);
+	run_ms(w, /*ms=*/10000);
 	assert_snapshot_received(w);
 }
 
@@ -396,12 +410,12 @@ static void a_complete_snapshot_is_not_resent_after_a_receiver_restart(void **st
 {
 	struct world *w = world_of(state);
 	sender_want(w->sender, RECEIVER);
-	run_ms(w, 3000);
+	run_ms(w, /*ms=*/3000);
 	assert_snapshot_received(w);
 	stop_receiver(w);
 	start_receiver(w);
 	w->chunks = 0;
-	run_ms(w, 3000);
+	run_ms(w, /*ms=*/3000);
 	assert_snapshot_received(w);
 	assert_int_equal(w->chunks, 0);
 }
@@ -417,12 +431,12 @@ static void a_restarted_sender_starts_the_transfer_again(void **state)
 	start_sender(w);
 	sender_want(w->sender, RECEIVER);
 	w->chunks = 0;
-	run_ms(w, 10000);
+	run_ms(w, /*ms=*/10000);
 	assert_snapshot_received(w);
 	assert_in_range(w->chunks, 12, 24);
 }
 
-/* A whole snapshot has about 16 chunks. */
+/* A whole snapshot has about 16 chunks. stats.id is 0 once the receiver has given up. */
 static void a_receiver_times_out_but_keeps_its_chunks_for_resuming(void **state)
 {
 	struct world *w = world_of(state);
@@ -437,11 +451,12 @@ static void a_receiver_times_out_but_keeps_its_chunks_for_resuming(void **state)
 	assert_int_equal(stats.id, 0);
 	w->loss_percent = 0;
 	w->chunks = 0;
-	run_ms(w, 5000);
+	run_ms(w, /*ms=*/5000);
 	assert_snapshot_received(w);
 	assert_in_range(w->chunks, 1, 12);
 }
 
+/* An erasure removes history from all files, and the chunks may contain some of it. */
 static void an_erasure_drops_the_chunks_once_the_transfer_has_ended(void **state)
 {
 	struct world *w = world_of(state);
@@ -477,12 +492,14 @@ static void an_up_to_date_receiver_declines_the_snapshot(void **state)
 	struct world *w = world_of(state);
 	w->applied = w->a.index;
 	sender_want(w->sender, RECEIVER);
-	run_ms(w, 100);
+	run_ms(w, /*ms=*/100);
 	assert_int_equal(w->outcome, TRANSFER_NEEDLESS);
 	assert_int_equal(w->chunks, 0);
 	assert_int_equal(w->transfers_ended, 1);
 }
 
+/* The receiver is busy until the first snapshot is installed, and then no longer needs the
+ * second. */
 static void a_receiver_refuses_a_second_offer_during_a_transfer(void **state)
 {
 	struct world *w = world_of(state);
@@ -495,7 +512,7 @@ static void a_receiver_refuses_a_second_offer_during_a_transfer(void **state)
 		.kind = TRANSFER_OFFER, .id = 77, .manifest = mvcc_dump_manifest(d)};
 	receiver_frame(w->receiver, OTHER_SENDER, &f, w->now_ns);
 	assert_int_equal(w->outcome, TRANSFER_BUSY);
-	run_ms(w, 3000);
+	run_ms(w, /*ms=*/3000);
 	assert_snapshot_received(w);
 	w->outcome = NO_OUTCOME;
 	receiver_frame(w->receiver, OTHER_SENDER, &f, w->now_ns);
@@ -518,7 +535,7 @@ static void a_busy_receiver_is_offered_a_newer_snapshot_later(void **state)
 	assert_int_equal(w->transfers_ended, 0);
 	put_file(&w->a, "one more", "x");
 	assert_int_equal(mvcc_flush(w->a.m), 0);
-	run_ms(w, 5000);
+	run_ms(w, /*ms=*/5000);
 	assert_non_null(w->ready);
 	assert_int_equal(w->ready_index, w->a.index);
 }
@@ -544,6 +561,7 @@ static void a_sender_runs_at_most_two_transfers_at_a_time(void **state)
 	assert_int_equal(sender_retain_index(w->sender), first + 1);
 }
 
+/* OTHER_RECEIVER does not exist, so its transfer never gets beyond the offer. */
 static void losing_leadership_cancels_only_unstarted_transfers(void **state)
 {
 	struct world *w = world_of(state);
@@ -553,7 +571,7 @@ static void losing_leadership_cancels_only_unstarted_transfers(void **state)
 	sender_want(w->sender, OTHER_RECEIVER);
 	run_one_ms(w);
 	sender_step_down(w->sender);
-	run_ms(w, 3000);
+	run_ms(w, /*ms=*/3000);
 	assert_snapshot_received(w);
 	finish_install(w);
 	for (int i = 0; i < 100; i++)
@@ -574,12 +592,12 @@ static void a_former_leader_takes_no_new_snapshot(void **state)
 		.kind = TRANSFER_OVER, .id = w->seed * (1 << 20) + 1, .outcome = TRANSFER_BUSY};
 	sender_frame(w->sender, RECEIVER, &busy, w->now_ns);
 	assert_int_equal(w->transfers_ended, 1);
-	run_ms(w, 5000);
+	run_ms(w, /*ms=*/5000);
 	assert_null(w->ready);
 	assert_int_equal(sender_retain_index(w->sender), RETAINS_NOTHING);
 	/* Once the sender leads again, it takes a new snapshot. */
 	sender_want(w->sender, RECEIVER);
-	run_ms(w, 5000);
+	run_ms(w, /*ms=*/5000);
 	assert_snapshot_received(w);
 }
 
@@ -598,7 +616,7 @@ static void finished_transfers_do_not_block_a_new_one(void **state)
 		assert_int_equal(w->transfers_ended, n);
 	}
 	sender_want(w->sender, RECEIVER);
-	run_ms(w, 5000);
+	run_ms(w, /*ms=*/5000);
 	assert_snapshot_received(w);
 }
 
@@ -638,9 +656,9 @@ static void a_corrupted_transfer_is_discarded_and_retried(void **state)
 		assert_int_equal(access(dir, F_OK), -1);
 		assert_non_null(strstr(w->last_log_line, "could not be received"));
 		w->tamper = NULL;
-		run_ms(w, 4900);
+		run_ms(w, /*ms=*/4900);
 		assert_null(w->ready);
-		run_ms(w, 5000);
+		run_ms(w, /*ms=*/5000);
 		assert_snapshot_received(w);
 		finish_install(w);
 		assert_int_equal(mvcc_load_remove(dir), 0);
@@ -650,17 +668,19 @@ static void a_corrupted_transfer_is_discarded_and_retried(void **state)
 	}
 }
 
-/* A whole snapshot has about 16 chunks. */
+/* A whole snapshot has about 16 chunks. Each takes 4 s here, and the receiver normally asks again
+ * after 1 s. */
 static void chunks_are_rarely_resent_over_a_slow_link(void **state)
 {
 	struct world *w = world_of(state);
 	w->chunk_ns = 4000 * MS;
 	sender_want(w->sender, RECEIVER);
-	run_ms(w, 100000);
+	run_ms(w, /*ms=*/100000);
 	assert_snapshot_received(w);
 	assert_in_range(w->chunks, 12, 24);
 }
 
+/* Installing a snapshot begins a new log segment, and no disk has space for one of this size. */
 static void a_snapshot_that_leaves_no_space_for_the_log_is_refused(void **state)
 {
 	struct world *w = world_of(state);
@@ -668,11 +688,12 @@ static void a_snapshot_that_leaves_no_space_for_the_log_is_refused(void **state)
 	w->segment_bytes = UINT64_MAX / 2;
 	start_receiver(w);
 	sender_want(w->sender, RECEIVER);
-	run_ms(w, 3000);
+	run_ms(w, /*ms=*/3000);
 	assert_null(w->ready);
 	assert_int_equal(w->outcome, TRANSFER_FAILED);
 }
 
+/* TRANSFER_ID_ROOM is that report. */
 static void offers_back_off_until_the_receiver_reports_free_space(void **state)
 {
 	struct world *w = world_of(state);
@@ -692,7 +713,7 @@ static void offers_back_off_until_the_receiver_reports_free_space(void **state)
 	w->loss_percent = 0;
 	over.id = TRANSFER_ID_ROOM;
 	sender_frame(w->sender, RECEIVER, &over, w->now_ns);
-	run_ms(w, 3000);
+	run_ms(w, /*ms=*/3000);
 	assert_snapshot_received(w);
 }
 
@@ -715,20 +736,22 @@ static void flip_a_bit(struct mvcc *m)
 	assert_int_equal(mdb_txn_commit(txn), 0);
 }
 
+/* The sender tries again after five seconds. */
 static void a_sender_reports_its_damaged_store_instead_of_sending_it(void **state)
 {
 	struct world *w = world_of(state);
 	flip_a_bit(w->a.m);
 	sender_want(w->sender, RECEIVER);
-	run_ms(w, 4000);
+	run_ms(w, /*ms=*/4000);
 	assert_int_equal(w->damaged, 1);
 	assert_null(w->ready);
 	assert_int_equal(w->outcome, NO_OUTCOME); /* The receiver has refused nothing. */
-	run_ms(w, 5000);
+	run_ms(w, /*ms=*/5000);
 	assert_int_equal(w->damaged, 2);
 	assert_null(w->ready);
 }
 
+/* The last two frames have an unknown kind and an unknown outcome. */
 static void transfer_frames_round_trip_and_malformed_ones_are_refused(void **state)
 {
 	(void)state;

@@ -1,6 +1,10 @@
 /* Tests startup after a crash at each step of installing a snapshot. The log and the store must
  * match afterwards, without manual repair. A log and a store that do not belong together are still
- * refused. */
+ * refused.
+ *
+ * A snapshot is received into store.new. datadir_switch installs it by two renames: store to
+ * store.old, and store.new to store. The log is then reset to begin after the snapshot, and
+ * store.old is removed. */
 #include "base/error.h"
 #include "store/datadir.h"
 #include "store/machine/mvcc/dump.h"
@@ -113,9 +117,9 @@ static void make_node(struct fixture *f, uint64_t last, uint64_t applied)
 {
 	struct raft_hard_state hard = {.term = 4, .vote = 9};
 	open_log(f);
-	assert_int_equal(wal_save(f->wal, &hard, NULL, 0), 0);
+	assert_int_equal(wal_save(f->wal, &hard, /*entries=*/NULL, 0), 0);
 	for (uint64_t i = 1; i <= last; i++)
-		assert_int_equal(wal_save(f->wal, NULL,
+		assert_int_equal(wal_save(f->wal, /*hard=*/NULL,
 					  &(struct raft_entry){
 						  .term = 2, .index = i, .size = 900, .data = f},
 					  1),
@@ -156,6 +160,8 @@ static void receive_snapshot(struct fixture *f, uint64_t index, uint64_t term,
 	writer_free(&w);
 }
 
+/* Runs the steps of a node's start, and returns the result of checking the log against the
+ * store. */
 static int start(struct fixture *f)
 {
 	assert_int_equal(datadir_settle(f->data), 0);
@@ -164,6 +170,7 @@ static int start(struct fixture *f)
 	return startup_check_log(f->wal, f->store, f->data, &f->why);
 }
 
+/* The term and the vote of make_node must have survived the reset of the log. */
 static void assert_snapshot_installed(struct fixture *f, uint64_t index, uint64_t term)
 {
 	assert_int_equal(mvcc_applied(f->store), index);
@@ -228,7 +235,7 @@ static void startup_resets_a_log_that_ends_before_the_snapshot(void **state)
 	assert_snapshot_installed(f, /*index=*/100, /*term=*/3);
 }
 
-/* The log's entries have term 2. */
+/* The log's entries have term 2. A second start finds the same state. */
 static void startup_resets_a_log_that_conflicts_with_the_snapshot(void **state)
 {
 	struct fixture *f = *state;
@@ -286,6 +293,7 @@ static void startup_refuses_a_store_that_is_ahead_of_its_log(void **state)
 	assert_int_equal(wal_last(f->wal), 10);
 }
 
+/* A log may be reset only for a store that is exactly at its snapshot. */
 static void startup_refuses_a_snapshot_with_later_unlogged_entries(void **state)
 {
 	struct fixture *f = *state;

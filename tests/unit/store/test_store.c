@@ -1,4 +1,9 @@
-/* Tests a whole node with its log, store and threads, but without a mounted file system. */
+/* Tests a whole node with its log, store and threads, but without a mounted file system.
+ *
+ * Each test gets an empty data directory, DATA. start() opens it as a cluster of one node.
+ * `tallyctl recover` makes a new cluster from one member's data, and its "salvage" deletes what
+ * fails its checksum. A member of a larger cluster instead moves damaged data aside, and fetches a
+ * copy. */
 #include "base/error.h"
 #include "store/node/cluster/identity.h"
 
@@ -122,6 +127,7 @@ static struct command_result put(struct store *s, const char *key, const void *v
 	return put_as(s, /*uid=*/0, key, value, size);
 }
 
+/* Waits until the node has applied all that is committed, and returns the error. */
 static int barrier(struct store *s)
 {
 	struct waiting w = new_waiting();
@@ -251,6 +257,7 @@ static void small_writes_succeed_during_a_large_write(void **state)
 	free((void *)(uintptr_t)c.value.data);
 }
 
+/* The second file of 1000 bytes exceeds the quota because of each key's overhead. */
 static void a_value_over_max_file_or_quota_is_refused(void **state)
 {
 	struct store *s = NULL;
@@ -268,6 +275,7 @@ static void a_value_over_max_file_or_quota_is_refused(void **state)
 	store_close(s);
 }
 
+/* The first two files leave space for the third only within that reserve. */
 static void the_last_twentieth_of_the_quota_is_for_root(void **state)
 {
 	struct store *s = NULL;
@@ -301,6 +309,7 @@ static void a_large_write_reserves_only_its_own_size(void **state)
 	disk_bytes = 0;
 }
 
+/* The user's share of the disk of 64 MiB is too small for 30 MiB. */
 static void a_refused_large_write_releases_its_reserved_space(void **state)
 {
 	size_t size = 30 << 20;
@@ -389,6 +398,7 @@ static const char *last_event(int watch)
 	return intern(e->name);
 }
 
+/* The start fails because its listen= address does not resolve. */
 static void a_failed_first_start_leaves_the_data_directory_reusable(void **state)
 {
 	struct store *s = NULL;
@@ -453,7 +463,7 @@ static void assert_open_fails(int error, const char *words)
 }
 
 /* An empty store would hide the loss, so the node refuses to start. It runs as before once the data
- * is back. */
+ * is back. The failed start must not create files that would let the second attempt succeed. */
 static void a_single_node_refuses_to_start_if_its_data_is_missing(void **state)
 {
 	struct store *s = start();
@@ -475,6 +485,7 @@ static void a_single_node_refuses_to_start_if_its_data_is_missing(void **state)
 	store_close(s);
 }
 
+/* A restore writes an identity without a name, which the first start fills in. */
 static void a_restored_node_refuses_to_start_if_its_store_is_missing(void **state)
 {
 	(void)state;
@@ -542,7 +553,7 @@ static void lose_the_majority(const struct identity *me)
 					      .type = RAFT_ENTRY_COMMAND,
 					      .size = (uint32_t)put_bytes.size,
 					      .data = put_bytes.data}};
-	assert_int_equal(wal_save(w, NULL, entries, 2), 0);
+	assert_int_equal(wal_save(w, /*hard=*/NULL, entries, 2), 0);
 	wal_close(w);
 	writer_free(&context);
 	writer_free(&bytes);
@@ -581,6 +592,7 @@ static void note_loss(void *ctx, const char *line)
 	snprintf(l->lines + used, sizeof(l->lines) - used, "%s\n", line);
 }
 
+/* Asserts that the node refuses to start, and then recovers it. */
 static void recover_with_salvage(struct losses *lost)
 {
 	struct store *s = NULL;
@@ -593,6 +605,7 @@ static void recover_with_salvage(struct losses *lost)
 		fail_msg("%s", why.text);
 }
 
+/* First a record of the store is damaged, and then the header of the log. */
 static void recover_salvages_the_undamaged_data_of_a_single_node(void **state)
 {
 	struct losses lost = {""};
@@ -634,7 +647,7 @@ static void plant_undecodable(const char *name)
 	assert_int_equal(mvcc_open(&config, &m, &why), 0);
 	mvcc_begin(m, mvcc_applied(m) + 1, mvcc_applied_term(m));
 	mvcc_put_meta(m, (struct span){name, strlen(name)}, (struct span){"?", 1});
-	mvcc_end(m, 1);
+	mvcc_end(m, /*time_ns=*/1);
 	mvcc_close(m);
 }
 
@@ -650,7 +663,8 @@ static void assert_open_reports_undecodable(const struct store_config *config)
 	assert_int_equal(access(path("%s/store.damaged", data), F_OK), -1);
 }
 
-/* The other members probably hold the same record. If all set their data aside, none could lead. */
+/* The other members probably hold the same record. If all set their data aside, none could lead.
+ * The start is tried as a single node, and as one of two members. */
 static void undecodable_state_fails_startup_and_is_not_moved_aside(void **state)
 {
 	static const char *const names[] = {"session/7", "lease/7", "drafts", "lock/7"};
@@ -792,6 +806,7 @@ static void a_snapshot_of_a_damaged_store_fails_and_shows_in_health(void **state
 	store_close(s);
 }
 
+/* The recovered store has the key "a", and "late" from lose_the_majority. */
 static void assert_recovers_and_accepts_writes(void)
 {
 	struct restored got;
@@ -822,6 +837,7 @@ static uint64_t members_version(struct store *s)
 	return members.version;
 }
 
+/* Recovery is refused without a data directory, and while the node runs. */
 static void recover_creates_a_new_cluster_from_the_survivors_whole_log(void **state)
 {
 	struct restored got;
@@ -877,7 +893,7 @@ static uint64_t log_hand_over_and_promotion(uint64_t committed)
 						 .type = RAFT_ENTRY_CONFIG,
 						 .size = (uint32_t)bytes.size,
 						 .data = bytes.data};
-		assert_int_equal(wal_save(w, NULL, &entry, 1), 0);
+		assert_int_equal(wal_save(w, /*hard=*/NULL, &entry, 1), 0);
 		writer_free(&context);
 		writer_free(&bytes);
 	}
@@ -893,7 +909,8 @@ static void ignore_dropped(uint64_t index, const struct command *command)
 	(void)command;
 }
 
-/* n2 may have lost the promotion in a crash, and still work alone. */
+/* n2 may have lost the promotion in a crash, and still work alone. Dropping the entries from the
+ * hand-over on (`before`) does not help either. */
 static void recover_needs_force_while_a_promotion_is_uncommitted(void **state)
 {
 	struct restored got;
@@ -923,6 +940,7 @@ static bool has_no_leases(void *ctx)
 	return !leases_any(store_leases(ctx));
 }
 
+/* The thread that expires leases also sends the heartbeats, so it must never wait for the disk. */
 static void a_leader_watches_leases_without_reading_its_disk(void **state)
 {
 	(void)state;

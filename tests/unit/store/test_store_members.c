@@ -1,4 +1,8 @@
-/* Tests the table of members, and the changes that are allowed to it. */
+/* Tests the table of members, and the changes that are allowed to it.
+ *
+ * The table travels in the "context" of Raft's configuration. Each change makes a new table with
+ * the next version, and leaves the old one as it is. MEMBER_VOTES marks a member that is meant to
+ * vote once it has caught up. `added` is the id under which a member was first added. */
 #include "store/node/monitor/liveness.h"
 
 #include <errno.h>
@@ -80,6 +84,8 @@ static void the_member_table_survives_encoding_and_decoding(void **state)
 	assert_false(members_is_voter(&got, NEW_ID));
 }
 
+/* The bad contexts are truncated, name an unknown member, or have an extra byte. An empty
+ * configuration is valid. */
 static void malformed_contexts_are_refused(void **state)
 {
 	(void)state;
@@ -105,6 +111,7 @@ static void malformed_contexts_are_refused(void **state)
 	assert_int_equal(out.count, 0);
 }
 
+/* The refused members repeat the name, the address and the id. */
 static void a_new_member_starts_as_a_learner_and_must_be_unique(void **state)
 {
 	(void)state;
@@ -162,24 +169,26 @@ static void members_remove_refuses_the_last_voter(void **state)
 	assert_int_equal(members_remove(&m, UNKNOWN_ID, &next), -ENOENT);
 }
 
+/* A replacement readmits a member that has lost its data, as a learner. An empty address keeps the
+ * old one. */
 static void members_replace_changes_the_id_and_keeps_name_and_flags(void **state)
 {
 	(void)state;
 	struct members m = voters_abc(), next, again;
 	uint64_t old = id_of(&m, "b");
-	assert_int_equal(members_replace(&m, old, /*new_id=*/500, "", &next), 0);
+	assert_int_equal(members_replace(&m, old, /*new_id=*/500, /*address=*/"", &next), 0);
 	assert_null(members_find(&next, old));
 	assert_int_equal(next.version, m.version + 1);
-	const struct member *b = members_find(&next, 500);
+	const struct member *b = members_find(&next, /*id=*/500);
 	assert_string_equal(b->who.name, "b");
 	assert_string_equal(b->who.address, "h:2");
 	assert_int_equal(b->added, old);
 	assert_int_equal(b->flags, MEMBER_VOTES);
 	assert_int_equal(next.raft.voters_count, 2);
 	assert_int_equal(next.raft.learners_count, 1);
-	assert_int_equal(members_replace(&next, 500, /*new_id=*/501, "h:22", &again), 0);
-	assert_string_equal(members_find(&again, 501)->who.address, "h:22");
-	assert_int_equal(members_find(&again, 501)->added, old);
+	assert_int_equal(members_replace(&next, /*id=*/500, /*new_id=*/501, "h:22", &again), 0);
+	assert_string_equal(members_find(&again, /*id=*/501)->who.address, "h:22");
+	assert_int_equal(members_find(&again, /*id=*/501)->added, old);
 }
 
 static void a_joint_configuration_refuses_further_member_changes(void **state)
@@ -207,6 +216,7 @@ static void members_are_found_by_name_or_by_full_hex_id(void **state)
 	assert_null(members_by_name_or_id(&m, "0000000000000001"));
 }
 
+/* Returns a leader's status in which all members answer, and have the log up to `last`. */
 static struct raft_status leader_status(const struct members *m, uint64_t last)
 {
 	struct raft_status s = {.role = RAFT_LEADER, .log_last = last};
@@ -216,6 +226,7 @@ static struct raft_status leader_status(const struct members *m, uint64_t last)
 	return s;
 }
 
+/* The learner must also have answered recently, and not be receiving a snapshot. */
 static void a_learner_is_promoted_once_it_has_caught_up_and_only_if_it_is_to_vote(void **state)
 {
 	(void)state;
@@ -256,6 +267,7 @@ static void removing_a_voter_needs_a_live_majority_without_it(void **state)
 	assert_false(members_quorum_without(&m, a, &s)); /* Member a is up. */
 }
 
+/* This node is "a". The id 4711 is no member's. */
 static void liveness_lists_members_that_have_been_silent_too_long(void **state)
 {
 	(void)state;
@@ -268,7 +280,7 @@ static void liveness_lists_members_that_have_been_silent_too_long(void **state)
 	liveness_silent(&heard, &m, SECOND + LIVENESS_SILENT_NS, silent, sizeof(silent));
 	assert_string_equal(silent, "b c");
 	liveness_record(&heard, id_of(&m, "b"), 2 * SECOND);
-	liveness_record(&heard, 4711, 2 * SECOND);
+	liveness_record(&heard, /*id=*/4711, 2 * SECOND);
 	liveness_silent(&heard, &m, SECOND + LIVENESS_SILENT_NS, silent, sizeof(silent));
 	assert_string_equal(silent, "c");
 	/* A removed member is not reported as silent. */
@@ -303,6 +315,7 @@ static void the_member_list_is_sorted_and_shows_progress_on_the_leader(void **st
 	writer_free(&w);
 }
 
+/* A single node has no address until another one is to join it. */
 static void members_locate_sets_an_address_only_if_there_is_none(void **state)
 {
 	(void)state;

@@ -1,4 +1,13 @@
-/* Tests the watch hub: filters, batches, and watchers that start late or fall behind. */
+/* Tests the watch hub: filters, batches, and watchers that start late or fall behind.
+ *
+ * A watch is a position and a filter. It reads recent events from the hub's ring in memory, and
+ * older ones from the store. An event is the line "REVISION put|delete|rename KEY", with tabs. A
+ * batch ends before it exceeds the `soft` limit in bytes, but splits a revision only at the `hard`
+ * limit.
+ *
+ * A `struct world` is a new store (w->m) with the state machine that applies commands to it. APPLY
+ * applies a command with these fields, and returns its error. put_file also creates missing
+ * directories. */
 #include "base/escape.h"
 #include "tests/unit/fixtures/apply_store.h"
 
@@ -58,6 +67,7 @@ static const char *all_lines(struct watched *x, struct watch *w)
 	return lines_of(x, w, /*soft=*/4096, /*hard=*/65536);
 }
 
+/* A rename matches by its old or its new key. */
 static void a_watch_reports_only_events_for_its_key_or_prefix(void **state)
 {
 	struct watched *x = *state;
@@ -70,8 +80,8 @@ static void a_watch_reports_only_events_for_its_key_or_prefix(void **state)
 	put_file(w, "d/k", "1");
 	put_file(w, "d/kk", "1");
 	put_file(w, "other", "1");
-	rename_with_flags(w, "other", "d/k", 0);
-	rename_with_flags(w, "d/k", "away", 0);
+	rename_with_flags(w, "other", "d/k", /*flags=*/0);
+	rename_with_flags(w, "d/k", "away", /*flags=*/0);
 	APPLY(w, .type = COMMAND_UNLINK, .key = text("d/kk"));
 	assert_string_equal(all_lines(x, &key),
 			    "2\tput\td/k\n5\trename\tother\td/k\n6\trename\td/k\taway\n");
@@ -216,6 +226,7 @@ static void count_wake(struct watch_listener *l)
 	((struct counting_listener *)l)->count++;
 }
 
+/* watch_hub_applied ends a batch of applied commands. */
 static void listeners_wake_once_per_batch_with_changes(void **state)
 {
 	struct watched *x = *state;
@@ -253,6 +264,7 @@ static void check_line(struct writer *out, const struct mvcc_event *e)
 	writer_u64(out, e->rev.main);
 }
 
+/* Reads events until the last revision, and sets `wrong` at any gap or repetition. */
 static void *follow(void *arg)
 {
 	struct follower *f = arg;
@@ -274,6 +286,7 @@ static void *follow(void *arg)
 	return NULL;
 }
 
+/* Each thread has its own first revision and batch size. */
 static void many_watchers_each_see_every_revision_once_while_it_is_written(void **state)
 {
 	struct watched *x = *state;
@@ -293,6 +306,7 @@ static void many_watchers_each_see_every_revision_once_while_it_is_written(void 
 	}
 }
 
+/* The model is `ls -b`. UTF-8 stays as it is, except for control characters such as \302\205. */
 static void names_are_escaped_as_ls_does(void **state)
 {
 	(void)state;
