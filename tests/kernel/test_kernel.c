@@ -1,4 +1,9 @@
-/* Plays orders of requests on fs/, under the model of the kernel. README.md has the settings. */
+/* Plays orders of requests on fs/, under the model of the kernel. README.md has the settings.
+ *
+ * The model replaces the kernel's FUSE client, so no mount is needed. An "order" is one random
+ * interleaving of two callers' requests with another machine's changes. The model and the callers'
+ * programs check the results themselves, and orders_play() and daemon_run() return false after a
+ * violation. */
 #include "tests/kernel/order.h"
 #include "tests/kernel/two_changes.h"
 #include "tests/lib/cluster.h"
@@ -8,6 +13,7 @@
 
 #define SEEDS 100
 
+/* Returns the number in an environment variable, or `usual` if it is unset. */
 static uint64_t setting(const char *name, uint64_t usual)
 {
 	return getenv(name) ? strtoull(getenv(name), NULL, 10) : usual;
@@ -30,6 +36,8 @@ static void no_order_violates_a_rule(void **state)
 	assert_true(totals.changes > totals.orders);
 }
 
+/* The checksum covers a seed's whole trace. It must be equal for two runs of one seed, and differ
+ * from the seed before. */
 static void a_seed_repeats_its_orders_exactly(void **state)
 {
 	struct totals first = {0}, second = {0};
@@ -43,6 +51,8 @@ static void a_seed_repeats_its_orders_exactly(void **state)
 	}
 }
 
+/* two_changes_play tries one open(2) with two remote changes at each pair of moments. The four
+ * seeds cover two versions of the FUSE protocol, each on a linearizable and a serial mount. */
 static void an_open_survives_two_changes(void **state)
 {
 	(void)state;

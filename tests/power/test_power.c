@@ -7,7 +7,11 @@
  *
  * POWER_CUTS (cut points), POWER_IMAGES (per cut), POWER_OPS (per worker) and POWER_SEED lengthen
  * or vary the run. tests/README.md has an example. POWER_KEEP=1 keeps the directory of a failed
- * image. */
+ * image.
+ *
+ * The "journal" is the record of a daemon's writes, syncs and renames. A "load" runs workers on the
+ * mount, and marks in the journal what they were acknowledged. A "trial" builds the images from the
+ * journal, and checks each one. "Cut" means a power cut here, and not a deletion of history. */
 #include "raft/wal/wal.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
@@ -29,8 +33,8 @@
 #include <unistd.h>
 
 #define WORKERS 3u
-#define TRIM_WAIT_MS 20000
-#define BALLAST_MIB 72u /* A database file shrinks only if 64 MiB of it are free. */
+#define TRIM_WAIT_MS 20000 /* The longest wait for background work, such as trimming the log. */
+#define BALLAST_MIB 72u    /* A database file shrinks only if 64 MiB of it are free. */
 
 struct recording {
 	struct cluster *cluster;
@@ -43,6 +47,7 @@ struct recording {
 	unsigned long segment; /* The test waits until this segment of the log is trimmed. */
 };
 
+/* Returns the number in an environment variable, or `normal` if it is unset or empty. */
 static uint32_t setting(const char *name, uint32_t normal)
 {
 	const char *text = getenv(name);
@@ -64,6 +69,8 @@ static void recording_new(struct recording *r, const char *name)
 	assert_true(r->load.log_fd >= 0);
 }
 
+/* Starts the node with record.so preloaded, and waits for its mount. The gate is a lock that keeps
+ * a kill from falling between a call and its journal record. */
 static void start_recorded(struct recording *r)
 {
 	char library[PATH_MAX];
@@ -96,6 +103,7 @@ static int open_guard(int daemon)
 	return fd;
 }
 
+/* Kills the daemon between two recorded calls, and checks that its guard process exits too. */
 static void kill_recorded(struct recording *r)
 {
 	int daemon = r->cluster->nodes[r->node].pid;
@@ -108,6 +116,7 @@ static void kill_recorded(struct recording *r)
 	close(guard.fd);
 }
 
+/* Runs `ops` operations per worker, and kills the daemon when half of them are done. */
 static void run_killed(struct recording *r, uint32_t ops)
 {
 	r->load.kill_pid = r->cluster->nodes[r->node].pid;
@@ -153,6 +162,8 @@ static void recording_end(struct recording *r)
 	r->load.gate = NULL; /* The next recording reuses the workload. */
 }
 
+/* Checks the images of all cuts. `what` names the trial in the note. At least one image must keep
+ * only a part of the unsynced data. */
 static void run_trial(const struct trial *t, const char *what)
 {
 	struct trial_result result;
@@ -167,6 +178,7 @@ static void run_trial(const struct trial *t, const char *what)
 	assert_true(result.images > 0 && result.partial > 0);
 }
 
+/* The first test leaves its recording here, for the second to start from. */
 static struct recording recorded;
 static const struct progress nothing = {.load = &recorded.load};
 static struct trial whole_life;
@@ -181,10 +193,10 @@ static void record_whole_life(struct recording *r)
 	run_killed(r, 2 * ops);
 	start_recorded(r);
 	assert_int_equal(load_run(&r->load, WORKERS, ops), WORKERS * ops);
-	wait_until_trimmed(r, 1);
+	wait_until_trimmed(r, /*segment=*/1);
 	assert_int_equal(node_terminate(r->cluster, r->node), 0);
 	start_recorded(r);
-	assert_int_equal(load_run(&r->load, WORKERS, 8), WORKERS * 8);
+	assert_int_equal(load_run(&r->load, WORKERS, /*ops=*/8), WORKERS * 8);
 	kill_recorded(r);
 	recording_end(r);
 }
@@ -193,7 +205,7 @@ static void a_power_cut_at_any_moment_loses_nothing_that_was_acknowledged(void *
 {
 	(void)state;
 	skip_unless_mounts_work();
-	recorded.cluster = cluster_new(1, NULL);
+	recorded.cluster = cluster_new(1, DEFAULT_OPTIONS);
 	recording_new(&recorded, "disk");
 	record_whole_life(&recorded);
 	whole_life = (struct trial){.journal = &recorded.journal,
@@ -205,7 +217,8 @@ static void a_power_cut_at_any_moment_loses_nothing_that_was_acknowledged(void *
 	run_trial(&whole_life, "a node's life");
 }
 
-/* The recovery from one power cut is recorded, and then cut again. */
+/* The recovery from one power cut is recorded, and then cut again. The first cut is at 60% of the
+ * previous test's journal. */
 static void a_power_cut_during_the_recovery_from_another_loses_nothing(void **state)
 {
 	(void)state;
@@ -214,16 +227,16 @@ static void a_power_cut_during_the_recovery_from_another_loses_nothing(void **st
 
 	skip_unless_mounts_work();
 	assert_non_null(recorded.journal.events);
-	again.cluster = cluster_new(1, NULL);
+	again.cluster = cluster_new(1, DEFAULT_OPTIONS);
 	recording_new(&again, "again");
-	trial_image(&whole_life, 60, again.root, &at);
+	trial_image(&whole_life, /*percent=*/60, again.root, &at);
 	struct trial t = whole_life;
 	t.journal = &again.journal;
 	t.base = disk_new(again.root);
 	t.start = &at;
 	t.cuts_max /= 2;
 	start_recorded(&again);
-	assert_int_equal(load_run(&again.load, 1, 12), 12);
+	assert_int_equal(load_run(&again.load, /*workers=*/1, /*ops=*/12), 12);
 	kill_recorded(&again);
 	recording_end(&again);
 	at.load = &again.load;
@@ -253,27 +266,29 @@ static void write_ballast(const struct recording *r, unsigned mib)
 static void record_shrinking(struct recording *r)
 {
 	start_recorded(r);
-	assert_int_equal(load_run(&r->load, WORKERS, 8), WORKERS * 8);
+	assert_int_equal(load_run(&r->load, WORKERS, /*ops=*/8), WORKERS * 8);
 	assert_false(file_has_shrunk(r));
 	uint64_t revision = node_status_number(r->cluster, r->node, "revision");
 	assert_script_succeeds(r->cluster, formatted("ctl1 compact %d", (int)revision));
 	if (!wait_until(file_has_shrunk, r, TRIM_WAIT_MS))
 		cluster_fail("the database file did not shrink");
-	assert_int_equal(load_run(&r->load, WORKERS, 8), WORKERS * 8);
+	assert_int_equal(load_run(&r->load, WORKERS, /*ops=*/8), WORKERS * 8);
 	unsigned long segment = segment_number(r, NEWEST);
 	write_ballast(r, (WAL_SEGMENT_BYTES >> 20) + 1);
 	wait_until_trimmed(r, segment);
 	/* These writes give cuts at which the trim is on the disk. */
-	assert_int_equal(load_run(&r->load, WORKERS, 8), WORKERS * 8);
+	assert_int_equal(load_run(&r->load, WORKERS, /*ops=*/8), WORKERS * 8);
 	kill_recorded(r);
 	recording_end(r);
 }
 
+/* An unrecorded run first fills the store with history. Its compaction then makes the daemon copy
+ * the database to a smaller file. */
 static void a_power_cut_while_the_database_file_shrinks_loses_nothing(void **state)
 {
 	(void)state;
 	skip_unless_mounts_work();
-	struct recording r = {.cluster = cluster_new(1, NULL)};
+	struct recording r = {.cluster = cluster_new(1, DEFAULT_OPTIONS)};
 	recording_new(&r, "shrinks");
 	node_start(r.cluster, r.node);
 	write_ballast(&r, BALLAST_MIB);
@@ -292,6 +307,7 @@ static void a_power_cut_while_the_database_file_shrinks_loses_nothing(void **sta
 	load_free(&r.load);
 }
 
+/* True if the store has packed the similar versions of a file, as its size shows. */
 static bool is_packed(const struct recording *r)
 {
 	const uint64_t used = node_status_number(r->cluster, r->node, "used_bytes");
@@ -306,7 +322,7 @@ static void record_packing(struct recording *r)
 	r->load.edits = true;
 	start_recorded(r);
 	for (int round = 0; round < 3; round++) {
-		assert_int_equal(load_run(&r->load, 1, 21), 21);
+		assert_int_equal(load_run(&r->load, /*workers=*/1, /*ops=*/21), 21);
 		uint64_t revision = node_status_number(r->cluster, r->node, "revision");
 		if (round == 1)
 			assert_script_succeeds(r->cluster,
@@ -323,7 +339,7 @@ static void a_power_cut_while_history_is_packed_loses_no_version(void **state)
 {
 	(void)state;
 	skip_unless_mounts_work();
-	struct recording r = {.cluster = cluster_new(1, NULL)};
+	struct recording r = {.cluster = cluster_new(1, DEFAULT_OPTIONS)};
 	recording_new(&r, "packs");
 	record_packing(&r);
 	const struct trial t = {.journal = &r.journal,
@@ -349,15 +365,15 @@ static bool last_worker_is_erased(void *ctx)
 	return !file_has_first_save(l, l->workers_count - 1);
 }
 
-/* Records cuts, their sweeps and the copies of the LMDB file, with a restart in between. Every
- * second worker erases nothing. */
+/* Records erasures of history, their sweeps and the copies of the LMDB file, with a restart in
+ * between. Every second worker erases nothing. */
 static void record_erasures(struct recording *r)
 {
 	r->load.edits = true;
 	r->load.erases_through = r->cluster->nodes[r->node].data;
 	for (int round = 0; round < 2; round++) {
 		start_recorded(r);
-		assert_int_equal(load_run(&r->load, 2, 17), 2 * 17);
+		assert_int_equal(load_run(&r->load, /*workers=*/2, /*ops=*/17), 2 * 17);
 		if (!wait_until(last_worker_is_erased, &r->load, TRIM_WAIT_MS))
 			cluster_fail("the erased save is still in the database file");
 		assert_int_equal(node_terminate(r->cluster, r->node), 0);
@@ -366,11 +382,13 @@ static void record_erasures(struct recording *r)
 	recording_end(r);
 }
 
+/* The first trial prefers cuts near changes of names, as when the copied file is renamed. The
+ * second spreads them evenly. */
 static void a_power_cut_during_an_erasure_loses_no_other_version(void **state)
 {
 	(void)state;
 	skip_unless_mounts_work();
-	struct recording r = {.cluster = cluster_new(1, NULL)};
+	struct recording r = {.cluster = cluster_new(1, DEFAULT_OPTIONS)};
 	recording_new(&r, "erases");
 	record_erasures(&r);
 	struct trial t = {.journal = &r.journal,
@@ -420,10 +438,11 @@ static void record_mirror_life(struct recording *r, struct mirror_load *l)
 static struct trial mirror_recording_new(struct recording *r, const char *name)
 {
 	static const struct progress start = {.mirror = &followed};
-	struct cluster *c = mirrors_cluster(1, "");
-	const char *key_file = mirror_key_file(c, 0, "web --only " MIRROR_LOAD_PATH);
+	struct cluster *c = mirrors_cluster(1, DEFAULT_OPTIONS);
+	const char *key_file = mirror_key_file(c, /*node=*/0, "web --only " MIRROR_LOAD_PATH);
 
-	*r = (struct recording){.cluster = c, .node = mirror_add(c, key_file, "1", NULL)};
+	*r = (struct recording){
+		.cluster = c, .node = mirror_add(c, key_file, /*upstreams=*/"1", DEFAULT_OPTIONS)};
 	recording_new(r, name);
 	followed =
 		(struct mirror_load){.cluster = c, .key_file = key_file, .log_fd = r->load.log_fd};

@@ -1,5 +1,10 @@
 /* Runs SIM_SEEDS simulations (default 20) of one simulated minute each, and tests that a seed
- * replays exactly. `make sim` runs any number of seeds. */
+ * replays exactly. `make sim` runs any number of seeds.
+ *
+ * The simulator checks its invariants itself, and c.failed counts the seeds that have violated one.
+ * c.counts[] sums the events of all runs (happenings.h). The lower limits on them prove that the
+ * runs have reached those situations, so that a test can't pass by doing nothing. The first seed
+ * selects the kind of run. */
 #include "tests/sim/campaign.h"
 #include "tests/sim/simulation.h"
 
@@ -12,10 +17,11 @@
 #include <cmocka.h>
 
 #define SEEDS 20
-#define PAIRS 40
-#define PROMOTIONS 30
+#define PAIRS 40      /* The number of runs with two members. */
+#define PROMOTIONS 30 /* The number of runs that promote a learner. */
 #define CUT_SEEDS_MIN 12
 #define SEEDS_PER_CUT_SEED 32
+#define JOB_PER_PROCESSOR 0
 
 static uint64_t seeds_given(void)
 {
@@ -28,7 +34,7 @@ static void nothing_is_violated_in_any_schedule(void **state)
 	struct campaign c;
 	const uint64_t seeds = seeds_given();
 	(void)state;
-	campaign_run(&c, 1, seeds, 0);
+	campaign_run(&c, /*from=*/1, seeds, JOB_PER_PROCESSOR);
 	campaign_print(&c, stdout);
 	assert_int_equal(c.failed, 0);
 	assert_int_equal(c.runs, seeds);
@@ -52,11 +58,14 @@ static void nothing_is_violated_in_any_schedule(void **state)
 	assert_true(c.counts[HAPPENED_false_exit] > seeds / 2);
 }
 
+/* A member continues alone when the other hands its vote over, or when an operator forces it to.
+ * The runs must also include refused forces, power cuts during a change of voters, and disks that
+ * were rolled back. */
 static void a_pair_loses_nothing_when_one_member_continues_alone(void **state)
 {
 	struct campaign c;
 	(void)state;
-	campaign_run(&c, SIMULATION_PAIR_SEEDS, PAIRS, 0);
+	campaign_run(&c, SIMULATION_PAIR_SEEDS, PAIRS, JOB_PER_PROCESSOR);
 	campaign_print(&c, stdout);
 	assert_int_equal(c.failed, 0);
 	assert_int_equal(c.runs, PAIRS);
@@ -69,11 +78,14 @@ static void a_pair_loses_nothing_when_one_member_continues_alone(void **state)
 	assert_true(c.counts[HAPPENED_forced_old_disk] > 0);
 }
 
+/* In each run, a learner fetches a large backlog under a steady load. Its promotion must commit
+ * without waiting for that backlog, and not much later than the link allows. Some learners must
+ * need a snapshot. */
 static void a_promotion_over_a_slow_link_is_neither_early_nor_starved(void **state)
 {
 	struct campaign c;
 	(void)state;
-	campaign_run(&c, SIMULATION_PROMOTION_SEEDS, PROMOTIONS, 0);
+	campaign_run(&c, SIMULATION_PROMOTION_SEEDS, PROMOTIONS, JOB_PER_PROCESSOR);
 	campaign_print(&c, stdout);
 	assert_int_equal(c.failed, 0);
 	assert_int_equal(c.counts[HAPPENED_promoted], PROMOTIONS);
@@ -81,12 +93,14 @@ static void a_promotion_over_a_slow_link_is_neither_early_nor_starved(void **sta
 	assert_true(c.counts[HAPPENED_installed] > 0);
 }
 
+/* Clients cut the history of files, amid crashes, compactions, snapshots and full disks. Each read
+ * of an old revision must give its true content, or an error if a cut covers it. */
 static void the_past_is_right_or_hidden_whatever_meets_a_cut(void **state)
 {
 	struct campaign c;
 	const uint64_t seeds = seeds_given() / SEEDS_PER_CUT_SEED + CUT_SEEDS_MIN;
 	(void)state;
-	campaign_run(&c, SIMULATION_CUT_SEEDS, seeds, 0);
+	campaign_run(&c, SIMULATION_CUT_SEEDS, seeds, JOB_PER_PROCESSOR);
 	campaign_print(&c, stdout);
 	assert_int_equal(c.failed, 0);
 	assert_int_equal(c.runs, seeds);

@@ -1,5 +1,8 @@
 /* Tests the ordinary ways to save a file. Each makes one revision, which other machines see as soon
- * as the program has ended. The table names the ways that make more revisions. */
+ * as the program has ended. The table names the ways that make more revisions.
+ *
+ * The first of two nodes runs each shell command of the table, and the second reads the file. A
+ * save is "whole" if it makes one revision, so that no version has only a part of the content. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -18,6 +21,7 @@
 struct way {
 	const char *needs;  /* a program that may be missing, or NULL */
 	const char *script; /* writes WHOLE to $f. $g is a script that prints WHOLE. */
+	/* When the save is whole. WITHOUT_PIDS: only if the daemon can't see process IDs. */
 	enum { ALWAYS, WITHOUT_PIDS, NEVER } whole;
 };
 
@@ -81,7 +85,8 @@ static bool is_installed(const char *program)
 	return found;
 }
 
-/* Returns how many revisions of the file are neither the old content nor the whole new one. */
+/* Returns how many revisions of the file are neither the old content nor the whole new one. Sets
+ * *whole to the number of revisions with the whole new content. NAME@ lists a file's revisions. */
 static int count_partial(const char *name, int *whole)
 {
 	char names[1024], *rest;
@@ -98,7 +103,9 @@ static int count_partial(const char *name, int *whole)
 	return partial;
 }
 
-/* Node 0 writes, and node 1 reads. */
+/* Saves a file on node 0 with ways[i], and checks its content and revisions on node 1. `is_new`
+ * means that the file does not exist yet, and `pids` that the daemon can see its callers' process
+ * IDs. */
 static void assert_way_matches_table(struct cluster *c, size_t i, bool is_new, bool serial,
 				     bool pids)
 {
@@ -172,7 +179,8 @@ static void common_saves_make_one_revision_on_serial_mounts(void **state)
 					  (struct variant){.serial = true});
 }
 
-/* The kernel reports process ID 0 for all callers outside the daemon's PID namespace. */
+/* Only the writing node's daemon starts in a new PID namespace. The kernel reports process ID 0 for
+ * all callers outside the daemon's PID namespace. */
 static void common_saves_make_one_revision_across_pid_namespaces(void **state)
 {
 	(void)state;

@@ -1,4 +1,9 @@
-/* Tests bind mounts of single files, and other opens for which the kernel sends no LOOKUP. */
+/* Tests bind mounts of single files, and other opens for which the kernel sends no LOOKUP.
+ *
+ * Most tests save a file on the leader (`there`), and open it through a follower (`here`), whose
+ * file is bind-mounted at `bound`. Without a LOOKUP, the OPEN itself must pass the read barrier.
+ * The tests that use victim.h stop a daemon (the "victim") at a breakpoint; those need
+ * keep_mount=. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -49,7 +54,7 @@ static int teardown(void **state)
 	return cluster_teardown(state);
 }
 
-/* The versions grow and shrink in turn. */
+/* Returns the content of save number i. The versions grow and shrink in turn. */
 static const char *version(int i)
 {
 	return formatted("%0*d", i % 2 ? 3 : 5000 + i, i);
@@ -70,6 +75,9 @@ static void assert_content(const char *name, const char *text)
 	assert_string_equal(got, text);
 }
 
+/* Saves the file 40 times on the leader, and reads each version through the follower's bind mount.
+ * With MAY_LAG, it first waits for the follower to catch up. Some rounds call stat(2), which must
+ * not make the open stale. */
 static void assert_each_open_reads_latest_save(const char *options, enum mount_lag lag)
 {
 	struct stat st;
@@ -98,6 +106,8 @@ static void a_bound_file_is_up_to_date_at_each_open(void **state)
 {
 	(void)state;
 	assert_each_open_reads_latest_save(DEFAULT_OPTIONS, NEVER_LAGS);
+	/* An append through the bind mount, and a save on the follower itself, use the newest
+	 * version too. */
 	assert_int_equal(file_write(there, "a"), 0);
 	assert_int_equal(file_append(bound, "b"), 0);
 	assert_content(there, "ab");
@@ -132,6 +142,8 @@ static void file_reopened_through_proc_is_current(void **state)
 	close(fd);
 }
 
+/* A descriptor follows the leader's append, but not its rewrite. The bind mount shares the
+ * descriptor's inode, so it shows the rewrite only after the close. */
 static void an_open_descriptor_keeps_its_version_until_it_is_closed(void **state)
 {
 	char got[8] = "";
@@ -151,6 +163,8 @@ static void an_open_descriptor_keeps_its_version_until_it_is_closed(void **state
 	assert_content(bound, "second");
 }
 
+/* Returns 0 if the read yields only the bytes of "short", and -ERANGE if zeros follow them or it
+ * fails. */
 static int read_two_pages(int fd)
 {
 	char got[8192];
@@ -166,7 +180,8 @@ static bool has_grown(void *fd)
 	return fstat(*(int *)fd, &st) == 0 && st.st_size > 1;
 }
 
-/* With two nodes, the victim has received each save that has succeeded. */
+/* Starts two nodes. The other node creates "f" with 20,000 bytes, and "later" with one. With two
+ * nodes, the victim has received each save that has succeeded. */
 static void start_with_long_file(void)
 {
 	static const char zeros[20000];
@@ -176,7 +191,9 @@ static void start_with_long_file(void)
 	assert_int_equal(file_write(other_node_path("later"), "1"), 0);
 }
 
-/* The kernel learns the shorter size from the reply to the READ, unless an invalidation overtakes
+/* `fd` is open on "f", which has shrunk to "short". Holds the reply to its first READ while the
+ * other node changes the file, and asserts that the read does not get the old length. Closes `fd`.
+ * The kernel learns the shorter size from the reply to the READ, unless an invalidation overtakes
  * that reply. The file "later" shows when the daemon has handled the next change. */
 static void assert_no_zeros(int fd, enum remote_change change)
 {
@@ -231,7 +248,8 @@ static void chmod_during_first_read_of_a_shrunken_file_adds_no_zeros(void **stat
 	assert_no_zeros(fd, DURING_CHMOD);
 }
 
-static long barriers(void)
+/* Returns how many read barriers the follower has passed. */
+static long read_barrier_count(void)
 {
 	static const char name[] = "\ntallyfs_read_barriers_total ";
 	size_t size;
@@ -245,6 +263,7 @@ static long barriers(void)
 	return count;
 }
 
+/* The body of a thread. Returns NULL unless an open fails. */
 static void *open_often(void *name)
 {
 	for (int i = 0; i < OPENS; i++)
@@ -253,10 +272,11 @@ static void *open_often(void *name)
 	return NULL;
 }
 
+/* Returns the number of barriers that OPENERS threads cause with OPENS opens each. */
 static long barriers_of_opens(const char *name)
 {
 	pthread_t threads[OPENERS];
-	long before = barriers();
+	long before = read_barrier_count();
 	void *failed;
 
 	for (int i = 0; i < OPENERS; i++)
@@ -266,7 +286,7 @@ static long barriers_of_opens(const char *name)
 		assert_int_equal(pthread_join(threads[i], &failed), 0);
 		assert_null(failed);
 	}
-	return barriers() - before;
+	return read_barrier_count() - before;
 }
 
 /* A thread that is not scheduled for long between LOOKUP and OPEN passes a second barrier. */
@@ -279,6 +299,7 @@ static void open_costs_one_read_barrier_with_or_without_a_bind_mount(void **stat
 	assert_in_range(barriers_of_opens(here), OPENERS * OPENS, OPENERS * OPENS + OPENERS);
 }
 
+/* Binds and unbinds the file for 10 ms. */
 static void bind_for_a_while(const char *name)
 {
 	for (int64_t end_ns = clock_mono_ns() + 10000000; clock_mono_ns() < end_ns;) {
@@ -288,6 +309,9 @@ static void bind_for_a_while(const char *name)
 	}
 }
 
+/* The follower binds each file just after the leader has created it, which races with the daemon's
+ * replay of that create for inotify. Each bind must succeed, and each IN_CREATE must arrive in
+ * order. */
 static void with_inotify_a_new_file_can_be_bound_and_raises_its_event(void **state)
 {
 	const int files = 150;
@@ -315,15 +339,15 @@ static void with_inotify_a_new_file_can_be_bound_and_raises_its_event(void **sta
 }
 
 #define TEST(name) cmocka_unit_test_teardown(name, teardown)
-#define HELD(name) cmocka_unit_test_teardown(name, victim_teardown)
+#define VICTIM_TEST(name) cmocka_unit_test_teardown(name, victim_teardown)
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(a_bound_file_is_up_to_date_at_each_open),
 		TEST(bind_mounted_file_is_current_on_a_leased_mount),
-		HELD(a_save_during_the_first_read_of_a_shorter_version_adds_no_zeros),
-		HELD(chmod_during_first_read_of_a_shrunken_file_adds_no_zeros),
+		VICTIM_TEST(a_save_during_the_first_read_of_a_shorter_version_adds_no_zeros),
+		VICTIM_TEST(chmod_during_first_read_of_a_shrunken_file_adds_no_zeros),
 		TEST(bind_mounted_file_is_current_once_a_serial_mount_catches_up),
 		TEST(an_open_descriptor_keeps_its_version_until_it_is_closed),
 		TEST(open_costs_one_read_barrier_with_or_without_a_bind_mount),

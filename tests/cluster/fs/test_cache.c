@@ -1,5 +1,9 @@
 /* Tests the kernel's cache on a serial mount: what is cached, which requests that saves, and that
- * it is invalidated in time. */
+ * it is invalidated in time.
+ *
+ * The tests count FUSE requests in the mount's virtual file @metrics. cluster_settle() waits until
+ * every node has applied all changes and has notified its kernel.
+ * cluster_up_without_notifications() starts daemons that never notify it. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/linux.h"
@@ -33,45 +37,48 @@ static const char *const kinds[] = {"lookup",  "getattr",     "read", "flush", "
 				    "readdir", "readdirplus", "open", "forget"};
 #define KINDS (sizeof(kinds) / sizeof(kinds[0]))
 
-struct asked {
+/* `of` has a count of FUSE requests for each entry of kinds[]. */
+struct request_counts {
 	long of[KINDS];
 	long barriers;
 };
 
-static long figure(const char *text, const char *name)
+/* Returns the number that follows `name` in the text of @metrics, or 0 if there is none. */
+static long metric_value(const char *text, const char *name)
 {
 	const char *found = strstr(text, name);
 	return found ? strtol(found + strlen(name), NULL, 10) : 0;
 }
 
 /* Reads the request counters. That itself costs a small, constant number of requests. */
-static struct asked read_counters(const struct cluster *c, int node)
+static struct request_counts read_counters(const struct cluster *c, int node)
 {
 	static char text[256 << 10];
-	struct asked a;
+	struct request_counts a;
 	assert_true(file_read(at(c, node, "@metrics"), text, sizeof(text)) > 0);
 	for (size_t i = 0; i < KINDS; i++)
-		a.of[i] = figure(text,
-				 formatted("\ntallyfs_fuse_requests_total{op=\"%s\"} ", kinds[i]));
-	a.barriers = figure(text, "\ntallyfs_read_barriers_total ");
+		a.of[i] = metric_value(
+			text, formatted("\ntallyfs_fuse_requests_total{op=\"%s\"} ", kinds[i]));
+	a.barriers = metric_value(text, "\ntallyfs_read_barriers_total ");
 	return a;
 }
 
-/* Returns the requests that `work` caused. */
-static struct asked requests_caused_by(const struct cluster *c, int node,
-				       void (*work)(const struct cluster *c, int node))
+/* Returns the requests that `work` caused. Two extra readings measure the cost of a reading itself,
+ * which is subtracted. */
+static struct request_counts requests_caused_by(const struct cluster *c, int node,
+						void (*work)(const struct cluster *c, int node))
 {
 	read_counters(c, node);
-	struct asked first = read_counters(c, node), before = read_counters(c, node);
+	struct request_counts first = read_counters(c, node), before = read_counters(c, node);
 	work(c, node);
-	struct asked after = read_counters(c, node);
+	struct request_counts after = read_counters(c, node);
 	for (size_t i = 0; i < KINDS; i++)
 		after.of[i] -= before.of[i] + (before.of[i] - first.of[i]);
 	after.barriers -= before.barriers;
 	return after;
 }
 
-static long count_of(const struct asked *a, const char *kind)
+static long count_of(const struct request_counts *a, const char *kind)
 {
 	for (size_t i = 0; i < KINDS; i++)
 		if (strcmp(kinds[i], kind) == 0)
@@ -105,13 +112,15 @@ static void make_files(const struct cluster *c)
 	free(large);
 }
 
+/* Reads two files ROUNDS times each on `node`. Once they are cached, the daemon must get only the
+ * OPENs, and on an old kernel the FLUSH of each close. */
 static void assert_cached_reads_send_only_open(struct cluster *c, int node)
 {
 	make_files(c);
 	cluster_settle(c);
 	/* On the mount that wrote the files, requests go on until the kernel has been notified of
 	 * the changes. */
-	struct asked a = requests_caused_by(c, node, read_and_stat);
+	struct request_counts a = requests_caused_by(c, node, read_and_stat);
 	for (int i = 0;
 	     i < 100 && count_of(&a, "read") + count_of(&a, "lookup") + count_of(&a, "getattr") > 0;
 	     i++)
@@ -158,6 +167,8 @@ static void cache_attributes(const char *dir)
 	assert_int_equal(statx(AT_FDCWD, dir, AT_STATX_FORCE_SYNC, STATX_MODE, &st), 0);
 }
 
+/* This mount is linearizable, so the file's name needs a LOOKUP each time. The name and attributes
+ * of its directory stay cached. */
 static void stat_and_opendir_cost_one_request_and_one_read_barrier(void **state)
 {
 	(void)state;
@@ -167,7 +178,7 @@ static void stat_and_opendir_cost_one_request_and_one_read_barrier(void **state)
 	cluster_settle(c);
 	read_and_stat(c, node);
 	cache_attributes(at(c, node, "d"));
-	struct asked a = requests_caused_by(c, node, stat_repeatedly);
+	struct request_counts a = requests_caused_by(c, node, stat_repeatedly);
 	assert_int_equal(count_of(&a, "lookup"), ROUNDS);
 	assert_int_equal(count_of(&a, "getattr"), 0);
 	assert_int_equal(a.barriers, ROUNDS);
@@ -242,6 +253,8 @@ static void warm_cache(struct cluster *c, int node, const char *name, const char
 		assert_true(file_is(at(c, node, name), text));
 }
 
+/* N2 rewrites and finally deletes a file that N3 has cached. The test times how long N3 shows the
+ * old state. */
 static void a_remote_change_shows_within_100_ms(void **state)
 {
 	(void)state;
@@ -261,13 +274,13 @@ static void a_remote_change_shows_within_100_ms(void **state)
 			assert_int_equal(file_write(at(c, N2, "g"), new), 0);
 			assert_int_equal(rename(at(c, N2, "g"), at(c, N2, "f")), 0);
 		}
-		ms = ms_until_shown(c, /*node=*/2, "f", new);
+		ms = ms_until_shown(c, N3, "f", new);
 		most = ms > most ? ms : most;
 		memcpy(old, new, sizeof(old));
 	}
 	warm_cache(c, N3, "f", old);
 	assert_int_equal(unlink(at(c, N2, "f")), 0);
-	ms = ms_until_shown(c, /*node=*/2, "f", NULL);
+	ms = ms_until_shown(c, N3, "f", NULL);
 	most = ms > most ? ms : most;
 	note("a change on another node shows after at most %.1f ms", most);
 	/* The promised bound holds for an idle cluster. Allow more, because other tests may keep
@@ -307,6 +320,7 @@ static void remote_chmod_and_directory_rename_invalidate_the_cache(void **state)
 
 /* --- changes on this mount --- */
 
+/* Each kind of change follows a warm cache, and the next call checks it without a wait. */
 static void a_local_change_is_visible_immediately(void **state)
 {
 	(void)state;
@@ -458,6 +472,7 @@ static void attributes_of_an_open_file_change_in_place(void **state)
 	close(fd);
 }
 
+/* The mapping on N2 keeps its version after N1 has rewritten the file. */
 static void a_file_can_be_mapped_shared_for_reading(void **state)
 {
 	(void)state;
@@ -474,7 +489,8 @@ static void a_file_can_be_mapped_shared_for_reading(void **state)
 	munmap(map, 4096);
 }
 
-/* The kernel retries an open(2) after ESTALE only once. */
+/* The kernel retries an open(2) after ESTALE only once. So the writer's open must not be refused
+ * twice. */
 static void a_cached_file_can_be_rewritten_while_a_reader_has_it_open(void **state)
 {
 	(void)state;
@@ -492,9 +508,10 @@ static void a_cached_file_can_be_rewritten_while_a_reader_has_it_open(void **sta
 	}
 }
 
+/* True once the kernel of N2 has sent a FORGET. */
 static bool has_forgotten(void *cluster)
 {
-	struct asked a = read_counters(cluster, 1);
+	struct request_counts a = read_counters(cluster, N2);
 	return count_of(&a, "forget") > 0;
 }
 
@@ -502,14 +519,16 @@ static bool has_forgotten(void *cluster)
 static struct cluster *cluster_with_cached_files(void)
 {
 	linux_require(LINUX_PRUNE);
-	struct cluster *c = cluster_up(2, NULL);
+	struct cluster *c = cluster_up(2, DEFAULT_OPTIONS);
 	make_files(c);
 	assert_int_equal(access(at(c, N2, "d/large"), F_OK), 0);
-	stat_repeatedly(c, 1);
+	stat_repeatedly(c, N2);
 	assert_false(has_forgotten(c));
 	return c;
 }
 
+/* If the kernel finds a cached name outdated, it sends a second LOOKUP. So after N1's changes, the
+ * daemon of N2 asks its kernel to forget the file, and each stat(2) costs one LOOKUP. */
 static void many_remote_changes_cost_no_second_lookups(void **state)
 {
 	(void)state;
@@ -520,13 +539,14 @@ static void many_remote_changes_cost_no_second_lookups(void **state)
 	cluster_settle(c);
 	/* The kernel sends FORGET when it likes. */
 	assert_true(wait_until(has_forgotten, c, CLUSTER_WAIT_MS));
-	struct asked a = requests_caused_by(c, N2, stat_repeatedly);
+	struct request_counts a = requests_caused_by(c, N2, stat_repeatedly);
 	assert_int_equal(count_of(&a, "lookup"), ROUNDS);
 	assert_int_equal(a.barriers, ROUNDS);
 	assert_true(file_is(at(c, N2, "d/small"), "changed"));
 }
 
-/* Nobody looks these names up again, so the kernel would keep their inodes. */
+/* Runs `command`, in which $m1 is the mount of N1, and waits for a FORGET on N2. Nobody looks these
+ * names up again there, so the kernel would keep their inodes unless the daemon asked. */
 static void assert_kernel_forgets_inodes_after(const char *command)
 {
 	struct cluster *c = cluster_with_cached_files();
@@ -548,6 +568,8 @@ static void names_renamed_elsewhere_are_forgotten(void **state)
 
 #define TEST(body) cmocka_unit_test_teardown(body, cluster_teardown)
 
+/* The steps are in cache.sh. N2 makes the directory sticky, and N1's kernel still has the old mode.
+ * So the daemon itself must refuse a user's unlink of root's new, open file. */
 static void sticky_bit_applies_before_the_kernel_is_notified(void **state)
 {
 	(void)state;

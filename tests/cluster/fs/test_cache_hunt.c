@@ -40,6 +40,8 @@
 #define PART (LINE * 312) /* bytes per write */
 #define BYTES_MAX ((size_t)LINE * (LINES_MAX + 1))
 
+/* The state that all processes share. `begun` and `done` are each file's newest version whose write
+ * has begun or has completed. `shown` is the newest that a node has shown under a name. */
 struct hunt {
 	struct cluster *c;
 	bool linearizable;
@@ -59,6 +61,7 @@ struct hunt {
 	char why[512];
 };
 
+/* One writing or reading process, and the file that it currently works on. */
 struct actor {
 	struct hunt *h;
 	int node;
@@ -70,7 +73,7 @@ struct actor {
 };
 
 /* What a reader knows when its read begins. */
-struct look {
+struct read_start {
 	long floor;
 	long begun; /* the newest version if it is complete, or else -1 */
 };
@@ -80,6 +83,8 @@ static size_t length_of(long version)
 	return (size_t)LINE * (1 + (size_t)(version * 601) % LINES_MAX);
 }
 
+/* Stops the run. Only the first failure is described; `value` and `other` are details for its
+ * message. */
 static void record_failure(struct actor *a, const char *what, long value, long other)
 {
 	if (!atomic_flag_test_and_set(&a->h->told))
@@ -99,7 +104,7 @@ static bool should_continue(const struct hunt *h)
 
 /* --- writers --- */
 
-static size_t compose(char *text, long version)
+static size_t fill_version(char *text, long version)
 {
 	size_t size = length_of(version);
 	for (size_t at = 0; at < size; at += LINE)
@@ -153,7 +158,8 @@ static int put_in_place(struct actor *a, int flags, size_t size)
 	return error;
 }
 
-static int put(struct actor *a, size_t size)
+/* Saves a->text with O_TRUNC, by overwriting, or by a rename. Returns 0 or a negative errno. */
+static int save_in_random_way(struct actor *a, size_t size)
 {
 	char temporary[224];
 	/* The first file has two names, and is never replaced. */
@@ -171,7 +177,9 @@ static int put(struct actor *a, size_t size)
 	}
 }
 
-static void name_it(struct actor *a, int node)
+/* Sets a->name to the path of a->file on `node`. For the first file, it picks one of the two hard
+ * links. */
+static void choose_name(struct actor *a, int node)
 {
 	bool other = a->file == 0 && rand_r(&a->seed) % 2;
 	a->name_of = other ? FILES : a->file;
@@ -179,7 +187,7 @@ static void name_it(struct actor *a, int node)
 		 other ? ".link" : "");
 }
 
-static void write_on(struct actor *a)
+static void writer_loop(struct actor *a)
 {
 	struct hunt *h = a->h;
 	while (should_continue(h)) {
@@ -193,9 +201,9 @@ static void write_on(struct actor *a)
 		long version = ++h->begun[a->file];
 		const struct timespec pause = {.tv_nsec = rand_r(&a->seed) % 8000000};
 		a->node = node;
-		name_it(a, node);
-		size_t size = compose(a->text, version);
-		int error = put(a, size);
+		choose_name(a, node);
+		size_t size = fill_version(a->text, version);
+		int error = save_in_random_way(a, size);
 		if (error) {
 			record_failure(a, "cannot be written", version, error);
 			break;
@@ -213,16 +221,16 @@ static void write_on(struct actor *a)
 
 /* --- readers --- */
 
-static struct look look(const struct actor *a)
+static struct read_start begin_read(const struct actor *a)
 {
 	const struct hunt *h = a->h;
 	long done = h->done[a->file], begun = h->begun[a->file];
 	long floor = h->linearizable ? done : h->shown[a->node][a->name_of];
-	return (struct look){floor, begun == done ? begun : -1};
+	return (struct read_start){floor, begun == done ? begun : -1};
 }
 
 /* True if this machine cannot have written the file since the read began. */
-static bool undisturbed(const struct actor *a, const struct look *l)
+static bool undisturbed(const struct actor *a, const struct read_start *l)
 {
 	return a->file % NODES == a->node || l->begun == a->h->begun[a->file];
 }
@@ -249,6 +257,8 @@ static long version_of(struct actor *a, const char *text, size_t size, const cha
 	return version;
 }
 
+/* Checks that a version that was read is between the floor and the newest one, and counts the read.
+ * A negative version has been reported already. */
 static void accept(struct actor *a, long version, long floor, const char *how)
 {
 	if (version < 0)
@@ -295,7 +305,7 @@ static size_t written_up_to(const char *text, size_t size)
  *
  * During a truncation, the kernel may briefly use the old size and show zeros after the new end.
  * Old bytes can follow them, as on ext4. The zeros must be gone when the file is read again. */
-static void judge_half(struct actor *a, size_t size, const char *how)
+static void check_half_written(struct actor *a, size_t size, const char *how)
 {
 	size_t good = written_up_to(a->text, size), at = good;
 	double until = now_seconds() + 1;
@@ -314,15 +324,17 @@ static void judge_half(struct actor *a, size_t size, const char *how)
 	a->h->halves++;
 }
 
-/* Checks a read of the whole file. Returns its version, or 0 if the file was written meanwhile. */
-static long judge(struct actor *a, const struct look *l, ssize_t size, const char *how)
+/* Checks a read of the whole file. Returns its version, or 0 if the file was written meanwhile.
+ * Returns -1 after a failure. `size` is the result of the read into a->text, and `how` names it in
+ * a failure message. */
+static long check_read(struct actor *a, const struct read_start *l, ssize_t size, const char *how)
 {
 	if (size < 0) {
 		record_failure(a, "cannot be read", (long)size, 0);
 		return -1;
 	}
 	if (!undisturbed(a, l)) {
-		judge_half(a, (size_t)size, "a byte that nobody wrote");
+		check_half_written(a, (size_t)size, "a byte that nobody wrote");
 		return 0;
 	}
 	long version = version_of(a, a->text, (size_t)size, how);
@@ -330,7 +342,7 @@ static long judge(struct actor *a, const struct look *l, ssize_t size, const cha
 	return version;
 }
 
-static int open_it(struct actor *a)
+static int open_for_reading(struct actor *a)
 {
 	int fd = open(a->name, O_RDONLY | O_CLOEXEC);
 	if (fd < 0)
@@ -348,13 +360,13 @@ static off_t size_by_handle(struct actor *a, int fd)
 
 static void read_by_path(struct actor *a)
 {
-	struct look l = look(a);
-	int fd = open_it(a);
+	struct read_start l = begin_read(a);
+	int fd = open_for_reading(a);
 	if (fd < 0)
 		return;
 	ssize_t size = read_all(fd, a->text, rand_r(&a->seed) % 2 ? BYTES_MAX : 1000);
 	off_t said = size_by_handle(a, fd);
-	if (judge(a, &l, size, "read by path") > 0 && undisturbed(a, &l) && said != size)
+	if (check_read(a, &l, size, "read by path") > 0 && undisturbed(a, &l) && said != size)
 		record_failure(a, "not as long as it says", (long)size, (long)said);
 	close(fd);
 }
@@ -362,13 +374,13 @@ static void read_by_path(struct actor *a)
 /* Reads like a program that allocates its buffer first: only as many bytes as fstat(2) reported. */
 static void read_by_size(struct actor *a)
 {
-	struct look l = look(a);
-	int fd = open_it(a);
+	struct read_start l = begin_read(a);
+	int fd = open_for_reading(a);
 	if (fd < 0)
 		return;
 	off_t said = size_by_handle(a, fd);
 	ssize_t size = read(fd, a->text, said < (off_t)BYTES_MAX ? (size_t)said : BYTES_MAX);
-	if (judge(a, &l, size, "read by size") > 0 && size != said)
+	if (check_read(a, &l, size, "read by size") > 0 && size != said)
 		record_failure(a, "not as long as it said", (long)size, (long)said);
 	close(fd);
 }
@@ -386,7 +398,7 @@ static long version_of_size(const struct actor *a, off_t size, long version)
 static void stat_by_path(struct actor *a)
 {
 	struct stat st;
-	struct look l = look(a);
+	struct read_start l = begin_read(a);
 	if (stat(a->name, &st) != 0) {
 		record_failure(a, "has no attributes", errno, 0);
 		return;
@@ -402,16 +414,16 @@ static void stat_by_path(struct actor *a)
 }
 
 /* A descriptor keeps reading the version that it opened, whatever other machines write. */
-static void read_afresh(struct actor *a)
+static void reread_descriptor(struct actor *a)
 {
-	struct look l = look(a);
+	struct read_start l = begin_read(a);
 	long first = 0;
-	int fd = open_it(a);
+	int fd = open_for_reading(a);
 	if (fd < 0)
 		return;
 	for (int i = 0; i < 4; i++) {
 		const struct timespec pause = {.tv_nsec = rand_r(&a->seed) % 4000000};
-		long version = judge(a, &l, pread(fd, a->text, BYTES_MAX, 0), "read again");
+		long version = check_read(a, &l, pread(fd, a->text, BYTES_MAX, 0), "read again");
 		if (first && version > 0 && version != first && undisturbed(a, &l))
 			record_failure(a, "another version, by the same handle", version, first);
 		first = version > 0 ? version : 0;
@@ -420,10 +432,10 @@ static void read_afresh(struct actor *a)
 	close(fd);
 }
 
-static void map_it(struct actor *a)
+static void read_by_mapping(struct actor *a)
 {
-	struct look l = look(a);
-	int fd = open_it(a);
+	struct read_start l = begin_read(a);
+	int fd = open_for_reading(a);
 	if (fd < 0)
 		return;
 	size_t size = (size_t)size_by_handle(a, fd);
@@ -435,7 +447,7 @@ static void map_it(struct actor *a)
 	if (map != MAP_FAILED) {
 		bool whole = copy_mapped(map, size, a->text);
 		if (undisturbed(a, &l)) {
-			judge(a, &l, whole ? (ssize_t)size : -EFAULT, "mapped");
+			check_read(a, &l, whole ? (ssize_t)size : -EFAULT, "mapped");
 			a->h->mapped++;
 		}
 		munmap(map, size);
@@ -443,7 +455,9 @@ static void map_it(struct actor *a)
 	close(fd);
 }
 
-static void read_on(struct actor *a)
+/* Reads random files in random ways. A leased mount asks for a lease only when a thread makes a
+ * burst of BURST_READS reads. */
+static void reader_loop(struct actor *a)
 {
 	/* A writer may still wait for a leased read. */
 	while (should_continue(a->h) ||
@@ -451,16 +465,16 @@ static void read_on(struct actor *a)
 		const struct timespec pause = {.tv_nsec = rand_r(&a->seed) % 1000000};
 		/* Mostly pick the file whose reads are always checked on this node. */
 		a->file = rand_r(&a->seed) % 2 ? a->node : (int)(rand_r(&a->seed) % FILES);
-		name_it(a, a->node);
+		choose_name(a, a->node);
 		/* On a busy machine, each pause ends the burst. So these calls begin a new one. */
 		for (unsigned i = 0; a->h->leased && i < 2 * BURST_READS; i++)
 			stat(a->name, &(struct stat){0});
 		switch (rand_r(&a->seed) % 8) {
 		case 0:
-			read_afresh(a);
+			reread_descriptor(a);
 			break;
 		case 1:
-			map_it(a);
+			read_by_mapping(a);
 			break;
 		case 2:
 			stat_by_path(a);
@@ -482,7 +496,7 @@ static void make_files(struct hunt *h)
 {
 	static char text[BYTES_MAX + LINE];
 	for (int f = 0; f < FILES; f++) {
-		size_t size = compose(text, 1);
+		size_t size = fill_version(text, 1);
 		assert_int_equal(file_put(path("%s/f%d", h->c->nodes[0].mount, f), 0, text, size),
 				 0);
 		h->begun[f] = h->done[f] = 1;
@@ -493,7 +507,8 @@ static void make_files(struct hunt *h)
 	cluster_settle(h->c);
 }
 
-/* Puts a writer into a container, with its own mount and PID namespaces. */
+/* Puts a writer into a container, with its own mount and PID namespaces. Returns 0 in a new child,
+ * or 1 after an error. The calling process only waits for that child and exits. */
 static int enter_container(void)
 {
 	int status;
@@ -506,7 +521,7 @@ static int enter_container(void)
 	_exit(pid < 0 || waitpid(pid, &status, 0) != pid || status != 0);
 }
 
-/* Starts an actor in its own process. */
+/* Starts actor i in its own process. Actor 1, a writer, runs in a container. */
 static pid_t start(struct hunt *h, int i, unsigned seed, void (*work)(struct actor *a))
 {
 	static struct actor actor;
@@ -539,7 +554,7 @@ static void assert_concurrent_reads_are_consistent(struct cluster *c)
 	note("%s: seed %u", c->options, seed);
 	h->until = now_seconds() + scaled_count(4);
 	for (int i = 0; i < FILES + NODES * READERS; i++)
-		actors[i] = start(h, i, seed, i < FILES ? write_on : read_on);
+		actors[i] = start(h, i, seed, i < FILES ? writer_loop : reader_loop);
 	for (int i = 0; i < FILES + NODES * READERS; i++)
 		failed +=
 			actors[i] < 0 || waitpid(actors[i], &status, 0) != actors[i] || status != 0;

@@ -1,5 +1,12 @@
 /* test_crash.c: with keep_mount=, a crash is a stop. Writers continue without an error, no append
- * doubles, and no old save overwrites a newer one. */
+ * doubles, and no old save overwrites a newer one.
+ *
+ * keep_mount= starts a keeper, which holds the mount and a journal of each file's unpublished
+ * changes while no daemon runs. The tests kill and restart one daemon, the "victim" (victim.h),
+ * while they have files open on its mount. A breakpoint such as AT_SYNCING stops the daemon at a
+ * known point: AT_LOGGING is before a command reaches the Raft log, and AT_SYNCING is after that. A
+ * blocked_call makes a system call on another thread, because it waits for the daemon.
+ * CALL_FUNCTION passes .flags to .function. */
 #include "fs/keep/internal.h"
 #include "tests/lib/mirrors.h"
 #include "tests/lib/victim.h"
@@ -13,7 +20,9 @@
 
 enum { VICTIM, OTHER }; /* the nodes of victim_path() and other_node_path() */
 
+/* Calls wait out a restart, no timer publishes an open file, and elections are quick. */
 #define OPTIONS "keep_mount=60s,timeout=60s,publish_idle=0,election=200ms,heartbeat=20ms"
+/* The daemon logs these words when it discards written data. */
 #define DROPPED " is dropped, because "
 /* A slot holds 8 KiB of a request. The kernel sends this many bytes in one WRITE. */
 #define LARGE 100000u
@@ -41,7 +50,8 @@ static void assert_content(const char *name, const char *text)
 	free(found);
 }
 
-/* The path of a revision shows what the store has, whatever the mount has buffered or cached. */
+/* Asserts that the cluster has `text` in the victim's file. The path of a revision shows what the
+ * store has, whatever the mount has buffered or cached. */
 static void assert_published(const char *name, const char *text)
 {
 	uint64_t revision = node_status_number(victim.cluster, victim.node, "revision");
@@ -50,6 +60,7 @@ static void assert_published(const char *name, const char *text)
 	assert_content(victim_path(path("%s@%d", name, (int)revision)), text);
 }
 
+/* Asserts that the victim has dropped no data, and has never had to replace its mount. */
 static void assert_no_loss(void)
 {
 	assert_int_equal(victim_log_count(DROPPED), 0);
@@ -68,6 +79,8 @@ static int crash_at(const char *point, struct blocked_call call)
 
 /* --- Bytes that no command has carried yet --- */
 
+/* Four open files have different pending changes: a rewrite, an edit in place, an append, and a
+ * large new file with attributes. A restart must neither publish nor lose any of them. */
 static void unpublished_changes_outlive_two_crashes_in_a_row(void **state)
 {
 	const struct timespec times[2] = {{.tv_sec = 1000}, {.tv_sec = 2000}};
@@ -147,7 +160,9 @@ static void a_write_interrupted_by_a_crash_is_applied_once(void **state)
 	assert_no_loss();
 }
 
-/* The kernel counts a page as clean once the daemon has answered its WRITE. */
+/* The kernel counts a page as clean once the daemon has answered its WRITE. The three stores are
+ * one that the daemon has received, one that is still dirty in the kernel at the crash, and one
+ * after the crash. */
 static void mapped_pages_outlive_a_crash(void **state)
 {
 	(void)state;
@@ -182,6 +197,7 @@ static void unlinked_open_files_keep_their_content_after_a_crash(void **state)
 		victim_kill_and_restart();
 		assert_int_equal(write_text(fd, "c"), 0);
 		victim_kill_and_restart();
+		/* Drop the kernel's pages, so that the read reaches the daemon. */
 		assert_int_equal(posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED), 0);
 		assert_int_equal(pread(fd, text, sizeof(text) - 1, 0), 3);
 		assert_string_equal(text, "abc");
@@ -220,6 +236,8 @@ static void fsync_interrupted_by_a_crash_makes_exactly_one_revision(void **state
 	assert_no_loss();
 }
 
+/* The daemon dies while a close sends "2", and after another descriptor has appended "3". Each file
+ * is named after its breakpoint. */
 static void append_during_a_writeback_keeps_its_order_after_a_crash(void **state)
 {
 	const char *points[] = {AT_LOGGING, AT_SYNCING};
@@ -244,6 +262,8 @@ static void append_during_a_writeback_keeps_its_order_after_a_crash(void **state
 	assert_no_loss();
 }
 
+/* Makes one of five calls on the file whose name is the number `way`. Returns 0 or a negative
+ * errno. */
 static int change_file(int way)
 {
 	const char *name = victim_path(formatted("%d", way)), *other = path("%s.other", name);
@@ -371,6 +391,7 @@ static struct logger {
 	int seen;
 } logger;
 
+/* Appends numbered lines of 8 bytes to the descriptor, and syncs after every 16th. */
 static void *logger_run(void *fd)
 {
 	char line[16];
@@ -539,6 +560,8 @@ static void setattr_in_flight_at_a_crash_is_applied_after_a_held_save(void **sta
 	assert_no_loss();
 }
 
+/* RELEASE is the request that publishes a held save. The daemon dies after it has read that
+ * request. */
 static void a_closed_file_is_published_despite_a_crash_in_release(void **state)
 {
 	(void)state;
@@ -709,6 +732,7 @@ static void crash_recovery_does_not_repeat_a_committed_append(void **state)
 	assert_content(other_node_path("log"), "1a2b32c4");
 }
 
+/* Makes one more revision on the other node, and deletes all history before it. */
 static void compact_on_other(void)
 {
 	assert_int_equal(file_write(other_node_path("newest"), "x"), 0);
@@ -722,7 +746,9 @@ static bool other_has_half(void *ctx)
 	return file_is(other_node_path("half"), "one");
 }
 
-/* The cluster publishes the first part, which the next daemon can't recognize any more. */
+/* The victim dies with "one" held and "two" only in its journal. The cluster publishes the first
+ * part, which the next daemon can't recognize after a chmod and a compaction. So the rest is
+ * dropped, and the incomplete file must not be renamed into place. */
 static void a_partly_recovered_new_file_fails_close_and_rename(void **state)
 {
 	(void)state;
@@ -761,6 +787,8 @@ static void a_resumed_save_fails_if_its_first_part_was_compacted(void **state)
 	assert_int_equal(victim_log_count(DROPPED), 1);
 }
 
+/* The other node empties a log that is open on the victim, and compacts. Appends do not depend on
+ * the old content, so they must survive both a stop and a crash. */
 static void appends_survive_a_crash_after_the_open_version_is_compacted(void **state)
 {
 	(void)state;
@@ -780,6 +808,8 @@ static void appends_survive_a_crash_after_the_open_version_is_compacted(void **s
 	assert_no_loss();
 }
 
+/* The other node renames a file onto the name of the victim's unpublished file. That file can't be
+ * saved any more, but its descriptor must still read what it wrote. */
 static void a_new_file_replaced_remotely_stays_readable_after_a_crash(void **state)
 {
 	char text[8] = "";
@@ -796,6 +826,8 @@ static void a_new_file_replaced_remotely_stays_readable_after_a_crash(void **sta
 	close(fd);
 }
 
+/* Crashes the victim at four points of an open with O_EXCL, and once more afterwards. Until the
+ * close, the other node must neither see each file nor be able to take its name. */
 static void assert_reserved_names_to_last(void)
 {
 	const char *points[] = {AT_RECEIVED(FUSE_CREATE), AT_LOGGING, AT_SYNCING,
@@ -865,6 +897,7 @@ static void assert_loss_by_crash(int torn)
 	assert_int_equal(victim_log_count("mounting again"), 0);
 }
 
+/* The test corrupts the journal of "torn" in the keeper's memory while no daemon runs. */
 static void a_damaged_journal_loses_only_its_own_file(void **state)
 {
 	(void)state;
@@ -882,6 +915,7 @@ static void a_damaged_journal_loses_only_its_own_file(void **state)
 	assert_loss_by_crash(torn);
 }
 
+/* The first daemon is that of release 0.8.0. The daemons after it are today's. */
 static void a_crash_of_the_previous_release_loses_nothing(void **state)
 {
 	(void)state;
@@ -900,6 +934,7 @@ static void a_crash_of_the_previous_release_loses_nothing(void **state)
 	assert_published("log", "123");
 }
 
+/* Release 0.8.0 stops cleanly with "a" unpublished. Today's daemon takes over, and then crashes. */
 static void bytes_from_a_stop_of_the_previous_release_outlast_a_crash(void **state)
 {
 	(void)state;
@@ -928,6 +963,8 @@ static void a_member_of_the_previous_release_knows_the_reserved_names(void **sta
 
 static int held_dir;
 
+/* Opens and closes "f" in held_dir, and writes "saved" if the flags allow. Returns 0 or a negative
+ * errno. */
 static int open_in_held_dir(int flags)
 {
 	int fd = openat(held_dir, "f", flags | O_CLOEXEC, 0644);
@@ -1002,6 +1039,7 @@ static void a_directory_may_move_between_the_two_lookups_of_an_open(void **state
 
 /* --- Memory and waits --- */
 
+/* Returns the memory that the victim's keeper has allocated for journals and requests. */
 static int64_t keeper_bytes(void)
 {
 	struct keeper_message held;
@@ -1148,7 +1186,10 @@ static bool conf_is_readable(void *ctx)
 	return file_is(victim_path("conf"), "x");
 }
 
-/* The node has shown a revision that it can't know to be committed, so it may mount again. */
+/* With degraded=serial, a node without a quorum reads from its own store. Both nodes are killed,
+ * and only the victim restarts. It has shown a revision that it can't know to be committed, so it
+ * may mount again. Whichever it logs about "the mount on" its path, the older file must be
+ * readable. */
 static void a_degraded_member_serves_again_without_a_majority(void **state)
 {
 	(void)state;
@@ -1167,7 +1208,8 @@ static void a_degraded_member_serves_again_without_a_majority(void **state)
 	assert_true(wait_until(conf_is_readable, NULL, CLUSTER_WAIT_MS));
 }
 
-/* A create reserves its name in a directory that other users may write. */
+/* A create reserves its name in a directory that other users may write. Without O_EXCL, that
+ * reservation must fail neither the other node's create nor the victim's close. */
 static void two_kept_mounts_create_the_same_name(void **state)
 {
 	(void)state;

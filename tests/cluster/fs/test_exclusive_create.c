@@ -1,5 +1,9 @@
 /* Tests creates with O_EXCL: each name has one winner, and a file costs two commits.
- * EXCL_RACES=10000 makes a long run of the race. */
+ * EXCL_RACES=10000 makes a long run of the race.
+ *
+ * Such a create first reserves the name in the cluster, and the close then stores the file. Other
+ * machines can't see the file in between. The shell functions are in exclusive_create.sh, and $m1
+ * and $m2 are the mounts of N1 and N2. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -25,6 +29,7 @@ enum { N1, N2 }; /* node indexes */
 
 /* --- counting commits --- */
 
+/* Returns the number of Raft entries that the node has applied. */
 static uint64_t commits(const struct cluster *c, int node)
 {
 	char *text = file_load(path("%s/@metrics", c->nodes[node].mount), &(size_t){0});
@@ -35,8 +40,9 @@ static uint64_t commits(const struct cluster *c, int node)
 	return value;
 }
 
-/* The tree has 160 files of 2 commits each, 20 links of 3, and 21 directories of 4. The remaining
- * commits are for the cluster's own work, such as allocating inode numbers. */
+/* Runs the shell command `copy`, with the node's mount as $m, and counts the commits. The tree has
+ * 160 files of 2 commits each, 20 links of 3, and 21 directories of 4. The remaining commits are
+ * for the cluster's own work, such as allocating inode numbers. */
 static void assert_copy_is_within_commit_limit(struct cluster *c, int node, const char *copy)
 {
 	uint64_t before = commits(c, node);
@@ -74,6 +80,7 @@ static int create_lock_file_in_new_directory(struct cluster *c, int node, const 
 	return fd;
 }
 
+/* Writes through `fd` and closes it. The node `reader` must then find that content under `name`. */
 static void assert_saves(struct cluster *c, int fd, int reader, const char *name)
 {
 	assert_int_equal(write(fd, "holder", 6), 6);
@@ -163,6 +170,7 @@ static void racer_start(struct racer *r, const struct cluster *c, int node, cons
 	assert_int_equal(pthread_create(&r->thread, NULL, race, r), 0);
 }
 
+/* Waits until the racer has tried `done` names. */
 static void racer_await(const struct racer *r, int done)
 {
 	while (r->done < done && r->done < NAMES)
@@ -187,7 +195,9 @@ static void assert_one_winner_each(const struct racer *first, const struct racer
 	}
 }
 
-/* One node makes the directory, and creates the first files alone. The fault hits that node. */
+/* One node makes the directory, and creates the first files alone. The fault hits that node.
+ * Meanwhile a second node starts on the same names. `number` counts the races, and varies the nodes
+ * and the head start. */
 static void assert_race_has_one_winner_per_name(struct cluster *c, int number, enum fault fault)
 {
 	static struct racer first, second;

@@ -1,5 +1,14 @@
 /* Tests held saves: what other machines, readers and crashes can do to a file between its
- * closes. */
+ * closes.
+ *
+ * In a held save, the cluster has stored a file's new content, but hides it until the last close.
+ * If the writer's node stops answering, the cluster publishes what it holds. at(N1, "f") is a path
+ * on the mount of N1. In scripts, $m1 and $m2 are the mounts of N1 and N2, and $ctl runs tallyctl
+ * for N2. Longer scripts are in held.sh.
+ *
+ * writeback_idle=0 turns off the timer that publishes open files. allow_other and the chmod of
+ * c->dir let USER reach the mounts. A user other than root may fill half of quota=, which is that
+ * user's "share". */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/script.h"
@@ -40,6 +49,7 @@ static void write_and_close_dup(int fd, const char *text)
 	assert_int_equal(close(dup(fd)), 0);
 }
 
+/* Saves as `echo TEXT > NAME` does, but leaves out the last close. Returns the descriptor. */
 static int begin_held_save(int node, const char *name, const char *text)
 {
 	int fd = open(at(node, name), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
@@ -60,6 +70,7 @@ static void assert_shell_succeeds(const char *script)
 	run_result_free(&r);
 }
 
+/* Like file_is, for a text of any size. */
 static bool has_large(const char *name, const char *text)
 {
 	size_t size;
@@ -69,6 +80,7 @@ static bool has_large(const char *name, const char *text)
 	return same;
 }
 
+/* Returns the number of versions of the file that N2 lists. */
 static int count_versions(const char *name)
 {
 	char names[4096];
@@ -161,6 +173,8 @@ static void the_idle_timer_publishes_no_unfinished_save(void **state)
 	assert_int_equal(count_versions("f"), 2);
 }
 
+/* The script in held.sh saves on N1, and immediately reads, lists or overwrites through N2. Each of
+ * its ten saves of f must make one version. */
 static void a_closed_save_is_ordered_before_later_operations(void **state)
 {
 	(void)state;
@@ -169,6 +183,8 @@ static void a_closed_save_is_ordered_before_later_operations(void **state)
 	assert_int_equal(count_versions("f"), 10);
 }
 
+/* Right after a close, the file's version counter must include that save. The script in held.sh
+ * checks the same for NAME@-1 and @status. */
 static void a_serial_mount_shows_the_revision_of_its_own_save(void **state)
 {
 	(void)state;
@@ -200,6 +216,7 @@ static void publishing_a_held_new_file_keeps_the_directory_times(void **state)
 	assert_memory_equal(&held.st_mtim, &published.st_mtim, sizeof(held.st_mtim));
 }
 
+/* data1 is the data directory of N1, so tallyctl asks the node that has saved. */
 static void a_serial_get_sees_the_saves_of_its_own_machine(void **state)
 {
 	(void)state;
@@ -210,7 +227,8 @@ static void a_serial_get_sees_the_saves_of_its_own_machine(void **state)
 }
 
 /* N1 is killed with six saves open. The cluster publishes them, except the one without data, the
- * one that was unlinked, and the one that a later put replaces. */
+ * one that was unlinked, and the one that a later put replaces. Before the kill, N2 renames the
+ * directory of one save, and N3 restarts and so must reload the held saves. */
 static void a_held_save_survives_its_daemon(void **state)
 {
 	static char large[700001];
@@ -291,7 +309,9 @@ static void a_paused_daemon_does_not_republish_its_held_saves(void **state)
 	assert_true(file_is(at(N1, "done"), "later\n") && file_is(at(N2, "done"), "later\n"));
 }
 
-/* Both nodes save f. The save that is closed last wins, and no revision has half a save. */
+/* Both nodes save f. The save that is closed last wins, and no revision has half a save. Meanwhile
+ * N2 changes the mode of f, renames it to g, and deletes "gone", which N1's close must not bring
+ * back. */
 static void a_held_save_follows_remote_chmod_rename_and_unlink(void **state)
 {
 	(void)state;
@@ -312,6 +332,8 @@ static void a_held_save_follows_remote_chmod_rename_and_unlink(void **state)
 		"$m2/f@/* $m2/g@/* 2>/dev/null | grep .");
 }
 
+/* N1 saves "1" under a lock, and is paused for longer than lock_ttl. N2 gets the lock and writes
+ * "5". The last close on N1 must not undo that. */
 static void a_held_save_does_not_overwrite_the_next_lock_holder(void **state)
 {
 	(void)state;
@@ -331,6 +353,8 @@ static void a_held_save_does_not_overwrite_the_next_lock_holder(void **state)
 	assert_true(file_is(at(N2, "f"), "5") && file_is(at(N1, "f"), "5"));
 }
 
+/* Conditions for wait_until, which repeats a write until the cluster has a quorum again. This one
+ * writes on N2, and the next on N1. */
 static bool saves_newer(void *ctx)
 {
 	(void)ctx;
@@ -343,6 +367,8 @@ static bool appends_line(void *ctx)
 	return file_append(at(N1, "f"), "\n") == 0;
 }
 
+/* N1's close times out, because the others are paused. They then save "newer" without N1. When N1
+ * resumes, its failed save must not overwrite that. */
 static void a_held_save_that_timed_out_does_not_land_late(void **state)
 {
 	(void)state;
@@ -363,6 +389,8 @@ static void a_held_save_that_timed_out_does_not_land_late(void **state)
 	assert_shell_succeeds("grep -q ^newer $m2/f");
 }
 
+/* N1 has truncated f without writing, and is paused while N2 saves the file. Its close must not
+ * empty the file afterwards. */
 static void a_delayed_truncation_does_not_undo_a_newer_save(void **state)
 {
 	(void)state;
@@ -378,7 +406,8 @@ static void a_delayed_truncation_does_not_undo_a_newer_save(void **state)
 	assert_shell_succeeds("grep -q ^newer $m2/f");
 }
 
-/* N1 holds a save of 900 kB, while N2 fills the store with files of 300 kB. */
+/* N1 holds a save of 900 kB, while N2 fills the store with files of 300 kB. Without the
+ * reservation, up to 13 would fit in the 4 MiB. */
 static void a_held_save_reserves_its_space_in_the_quota(void **state)
 {
 	static char part[900001];
@@ -395,7 +424,7 @@ static void a_held_save_reserves_its_space_in_the_quota(void **state)
 }
 
 /* Each held save needs no additional space when it is stored. Then another machine truncates its
- * file. */
+ * file. The steps are in held.sh. */
 static void held_saves_cannot_exceed_a_users_share_of_the_quota(void **state)
 {
 	(void)state;
@@ -436,7 +465,9 @@ static void a_mount_reads_its_closed_save_under_any_name(void **state)
 	assert_true(file_is(at(N1, "t/moved/made"), "new\n"));
 }
 
-/* The names NAME and %NAME= exclude each other, because both spell one key of etcd's API. */
+/* The names NAME and %NAME= exclude each other, because both spell one key of etcd's API. Root has
+ * three unpublished files in a sticky directory. A user tries to take their other spellings
+ * (held.sh), and root's closes must still succeed. */
 static void a_user_cannot_displace_a_new_file_through_its_escaped_name(void **state)
 {
 	(void)state;
@@ -573,6 +604,7 @@ static void readahead_does_not_queue_requests(void **state)
 	assert_int_equal(count, PAGES);
 }
 
+/* Starts two nodes with a quick idle timer, and lets USER create t/f. */
 static void start_with_file_of_user(void)
 {
 	c = cluster_up(2, "timeout=20s,allow_other,writeback_idle=50ms");
@@ -588,6 +620,8 @@ static void assert_log_names_only_the_user(void)
 			      "0");
 }
 
+/* The user closes the file before the store, so the data arrives in the kernel's writeback of the
+ * page, and not in a call of the user. */
 static void a_write_through_mmap_is_attributed_to_its_user(void **state)
 {
 	(void)state;
@@ -628,7 +662,8 @@ static void an_mtime_published_by_the_idle_timer_is_attributed_to_its_user(void 
 	assert_log_names_only_the_user();
 }
 
-/* A rename publishes what another user is still writing. */
+/* A rename publishes what another user is still writing. Here root writes, so the file must keep
+ * its set-user-ID bit, and `tallyctl log` must show no put by USER. */
 static void a_write_is_not_attributed_to_the_user_who_renames_the_file(void **state)
 {
 	(void)state;
@@ -691,6 +726,7 @@ static void roots_rewrite_is_not_charged_to_an_earlier_writer(void **state)
 	assert_true(has_large(at(N2, "t/f"), content));
 }
 
+/* Root creates the file, and USER writes through root's descriptor. Root stays the owner. */
 static void the_log_names_a_user_who_fills_a_new_file_of_root(void **state)
 {
 	(void)state;
@@ -705,8 +741,9 @@ static void the_log_names_a_user_who_fills_a_new_file_of_root(void **state)
 	assert_shell_succeeds("test $(stat -c %u $m2/t/f) = 0");
 }
 
-/* The link makes the save store more. The limits that the save was held with have been used up by
- * then, although compaction has freed the space. */
+/* While a user's save is held on N1, root writes 6 MB through the quota of 4 MiB, and links the
+ * file. Then N1 dies. The link makes the save store more. The limits that the save was held with
+ * have been used up by then, although compaction has freed the space. */
 static void a_users_held_save_is_published_after_root_churns_the_quota(void **state)
 {
 	static char part[200001];

@@ -1,5 +1,9 @@
 /* Tests access to old revisions: every form of a revision path, and programs that are unaware of
- * them. It runs on linearizable and serial mounts, with one node and with three. */
+ * them. It runs on linearizable and serial mounts, with one node and with three.
+ *
+ * NAME@REV is a file at a revision, NAME@TIME at a time, and NAME@-1 its previous version. DIR/@REV
+ * is a whole old tree, and NAME@ lists the versions. Writes go through N1 unless a test says
+ * otherwise. The shell functions are in history.sh. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/script.h"
@@ -34,7 +38,8 @@ static const char *timestamp_in(int64_t ahead_seconds)
 			 tm.tm_mday, tm.tm_hour, tm.tm_min, tm.tm_sec, ts.tv_nsec);
 }
 
-static void shell(int status, const char *expected, const char *script)
+/* Runs a script, which must exit with `status` and, unless `expected` is NULL, print that text. */
+static void assert_shell_exits(int status, const char *expected, const char *script)
 {
 	struct run_result r;
 	run_shell(&r, "%s", script);
@@ -57,6 +62,7 @@ static uint64_t write_and_get_revision(struct cluster *c, int node, const char *
 
 /* --- times --- */
 
+/* ".." of d/@TIME must be today's d, even after the same old tree was reached as @TIME/d. */
 static void assert_parent_of_old_directory_is_live(const char *mount, const char *time)
 {
 	struct stat above, live;
@@ -68,6 +74,8 @@ static void assert_parent_of_old_directory_is_live(const char *mount, const char
 	assert_int_equal(above.st_ino, live.st_ino);
 }
 
+/* Writes three versions of d/key, notes a time after each, and deletes the file. On every node,
+ * each time must select its version in all three spellings. */
 static void assert_timestamps_select_versions(struct cluster *c)
 {
 	char before[40], times[3][40];
@@ -113,7 +121,7 @@ static void assert_timestamps_select_versions(struct cluster *c)
 	 * revision. */
 	uint64_t now = node_status_number(c, N1, "revision");
 	assert_int_equal(try_open(at(c, N1, path("@%s", timestamp_in(2))), O_RDONLY), -ENOENT);
-	write_and_get_revision(c, 0, "d/key", "later");
+	write_and_get_revision(c, N1, "d/key", "later");
 	assert_true(node_status_number(c, N1, "revision") > now);
 	assert_true(file_is(at(c, N1, path("d/key@%s", timestamp_in(0))), "later"));
 }
@@ -137,17 +145,19 @@ static void assert_recent_timestamps_are_not_cached(struct cluster *c)
 	note("of 50 times, the other node was behind at %d", behind);
 }
 
+/* Compacts up to the second of three versions. That one stays readable, by its number or a time,
+ * and everything earlier gives ENODATA. */
 static void assert_compacted_times_give_enodata(struct cluster *c)
 {
 	struct run_result r;
 	char early[40], late[40];
 
-	write_and_get_revision(c, 0, "gone", "1");
+	write_and_get_revision(c, N1, "gone", "1");
 	snprintf(early, sizeof(early), "%s", timestamp_in(0));
-	uint64_t floor = write_and_get_revision(c, 0, "gone", "2");
+	uint64_t floor = write_and_get_revision(c, N1, "gone", "2");
 	snprintf(late, sizeof(late), "%s", timestamp_in(0));
-	write_and_get_revision(c, 0, "gone", "3");
-	tallyctl(c, 0, &r, "compact", formatted("%llu", (unsigned long long)floor), NULL);
+	write_and_get_revision(c, N1, "gone", "3");
+	tallyctl(c, N1, &r, "compact", formatted("%llu", (unsigned long long)floor), NULL);
 	assert_int_equal(r.status, 0);
 	run_result_free(&r);
 	cluster_settle(c);
@@ -166,19 +176,20 @@ static void assert_compacted_times_give_enodata(struct cluster *c)
 	}
 }
 
-/* The kernel's cached dentries must not make a compacted tree accessible. */
+/* The kernel's cached dentries must not make a compacted tree accessible. Only a descriptor that
+ * was opened before the compaction still reads its version. */
 static void assert_compacted_trees_give_enodata(struct cluster *c)
 {
 	struct run_result r;
 
 	assert_int_equal(mkdir(at(c, N1, "old"), 0755), 0);
-	int then = (int)write_and_get_revision(c, 0, "old/f", "1");
-	int now = (int)write_and_get_revision(c, 0, "old/f", "2");
+	int then = (int)write_and_get_revision(c, N1, "old/f", "1");
+	int now = (int)write_and_get_revision(c, N1, "old/f", "2");
 	assert_true(file_is(at(c, N1, path("@%d/old/f", then)), "1"));
 	assert_int_equal(try_open(at(c, N1, path("@%d/old", then)), O_RDONLY | O_DIRECTORY), 0);
 	int fd = open(at(c, N1, path("@%d/old/f", then)), O_RDONLY | O_CLOEXEC);
 	assert_true(fd >= 0);
-	tallyctl(c, 0, &r, "compact", formatted("%d", now), NULL);
+	tallyctl(c, N1, &r, "compact", formatted("%d", now), NULL);
 	assert_int_equal(r.status, 0);
 	run_result_free(&r);
 	cluster_settle(c);
@@ -196,6 +207,7 @@ static void assert_compacted_trees_give_enodata(struct cluster *c)
 
 /* --- errors --- */
 
+/* No call may create a name that looks like a revision path. */
 static void assert_revision_names_are_reserved(struct cluster *c)
 {
 	static const char *const shapes[] = {"x@12345678",
@@ -206,7 +218,7 @@ static void assert_revision_names_are_reserved(struct cluster *c)
 					     "a@b@12345678",
 					     "x@watch"};
 
-	write_and_get_revision(c, 0, "plain", "p");
+	write_and_get_revision(c, N1, "plain", "p");
 	for (size_t i = 0; i < sizeof(shapes) / sizeof(*shapes); i++) {
 		const char *name = at(c, N1, shapes[i]);
 		assert_int_equal(try_open(name, O_WRONLY | O_CREAT | O_EXCL), -EINVAL);
@@ -221,7 +233,7 @@ static void assert_revision_names_are_reserved(struct cluster *c)
 	static const char *const ordinary[] = {"bob@example.com", "getty@tty1.service",
 					       "x@2001-11-22T10:00:00", "x@12@y", "x@+1"};
 	for (size_t i = 0; i < sizeof(ordinary) / sizeof(*ordinary); i++) {
-		write_and_get_revision(c, 0, ordinary[i], ordinary[i]);
+		write_and_get_revision(c, N1, ordinary[i], ordinary[i]);
 		assert_true(
 			file_is(at(c, N1,
 				   path("%s@%llu", ordinary[i],
@@ -233,7 +245,7 @@ static void assert_revision_names_are_reserved(struct cluster *c)
 static void assert_changes_to_old_revisions_give_erofs(struct cluster *c)
 {
 	assert_int_equal(mkdir(at(c, N1, "w"), 0755), 0);
-	uint64_t rev = write_and_get_revision(c, 0, "w/f", "text");
+	uint64_t rev = write_and_get_revision(c, N1, "w/f", "text");
 	assert_int_equal(setxattr(at(c, N1, "w/f"), "user.note", "n", 1, 0), 0);
 	rev++;
 	const char *files[] = {path("w/f@%d", (int)rev), path("w/@%d/f", (int)rev),
@@ -275,7 +287,7 @@ static void assert_changes_to_old_revisions_give_erofs(struct cluster *c)
 
 static void assert_invalid_revisions_give_enoent(struct cluster *c)
 {
-	int rev = (int)write_and_get_revision(c, 0, "n", "1");
+	int rev = (int)write_and_get_revision(c, N1, "n", "1");
 
 	assert_int_equal(try_open(at(c, N1, path("n@%d", rev + 1)), O_RDONLY), -ENOENT);
 	assert_int_equal(try_open(at(c, N1, path("@%d/n", rev + 1)), O_RDONLY), -ENOENT);
@@ -313,6 +325,8 @@ static void assert_tools_read_old_revision(struct cluster *c)
 	assert_script_prints(c, formatted("cd %s; assert_tools_read_revision %llu", m, then), "");
 }
 
+/* conf/sub/link points to ../app, which has "two" in the first generation and "TWO" in the
+ * second. */
 static void assert_symlinks_resolve_in_their_revision(struct cluster *c)
 {
 	unsigned long long then = make_tree(c);
@@ -333,6 +347,8 @@ static void assert_symlinks_resolve_in_their_revision(struct cluster *c)
 	}
 }
 
+/* In the first generation, conf/app has 8 bytes, the mode 0600 and an mtime in 2020, and conf/sub
+ * has no subdirectory. */
 static void assert_old_revision_has_old_attributes(struct cluster *c)
 {
 	unsigned long long then = make_tree(c);
@@ -368,21 +384,22 @@ static void assert_old_revision_has_old_attributes(struct cluster *c)
 static void assert_versions_are_listed(struct cluster *c)
 {
 	char names[256];
-	unsigned long long one = write_and_get_revision(c, 0, "listed", "1");
-	write_and_get_revision(c, 0, "another", "x");
-	unsigned long long two = write_and_get_revision(c, 0, "listed", "22");
+	unsigned long long one = write_and_get_revision(c, N1, "listed", "1");
+	write_and_get_revision(c, N1, "another", "x");
+	unsigned long long two = write_and_get_revision(c, N1, "listed", "22");
 	assert_int_equal(unlink(at(c, N1, "listed")), 0);
-	unsigned long long three = write_and_get_revision(c, 0, "listed", "333");
+	unsigned long long three = write_and_get_revision(c, N1, "listed", "333");
 	int last = c->count - 1;
 
 	cluster_settle(c);
 	/* The oldest version is listed first. */
-	shell(0, formatted("%llu\n%llu\n%llu\n", one, two, three),
-	      formatted("ls -U %s/listed@", c->nodes[last].mount));
-	shell(0, formatted("%llu 1\n%llu 2\n%llu 3\n", one, two, three),
-	      formatted("cd %s/listed@ && ls -lv | awk 'NR > 1 {print $9, $5}'",
-			c->nodes[last].mount));
-	shell(0, "122333", formatted("cd %s/listed@ && cat $(ls -U)", c->nodes[last].mount));
+	assert_shell_exits(0, formatted("%llu\n%llu\n%llu\n", one, two, three),
+			   formatted("ls -U %s/listed@", c->nodes[last].mount));
+	assert_shell_exits(0, formatted("%llu 1\n%llu 2\n%llu 3\n", one, two, three),
+			   formatted("cd %s/listed@ && ls -lv | awk 'NR > 1 {print $9, $5}'",
+				     c->nodes[last].mount));
+	assert_shell_exits(0, "122333",
+			   formatted("cd %s/listed@ && cat $(ls -U)", c->nodes[last].mount));
 	assert_true(file_is(at(c, last, "listed@-1"), "22"));
 	assert_true(file_is(at(c, last, "listed@-2"), "1"));
 	assert_int_equal(try_open(at(c, last, path("listed@/%llu", one + 1)), O_RDONLY), -ENOENT);
@@ -465,6 +482,8 @@ static void an_old_revision_keeps_its_mode_times_and_xattrs(void **state)
 	assert_old_revision_has_old_attributes(cluster_up(3, "consistency=serial"));
 }
 
+/* Only the node `left` survives. It must answer for the past without waiting for the timeout of 1
+ * s. */
 static void old_revisions_are_readable_without_a_quorum(void **state)
 {
 	(void)state;
@@ -499,6 +518,7 @@ static void rev_mark_replaces_the_at_sign(void **state)
 	node_spawn(c, /*node=*/0);
 	const char *m = c->nodes[N1].mount;
 	struct run_result r;
+	/* cluster_start would wait for @status, which this mount calls %status. */
 	run_shell(&r,
 		  "for i in $(seq 200); do grep -qs '^role: leader' %s/%%status && exit; sleep "
 		  "0.05; done; exit 1",

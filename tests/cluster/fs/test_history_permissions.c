@@ -1,5 +1,9 @@
 /* Tests that reading an old revision also needs today's permissions. A user who has since lost
- * access, in whatever way, cannot reach the old content. Also tests the option history=. */
+ * access, in whatever way, cannot reach the old content. Also tests the option history=.
+ *
+ * NAME@REV and @REV/PATH name a file at a revision, NAME@ lists its versions, and @watch streams
+ * changes. Root makes all changes on the first node. MAY and MAY_NOT then try an access as a user
+ * on every node: see assert_access(). allow_other lets users into the mount. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -22,6 +26,8 @@
 #define TEAM 2000 /* a group that Bob is in */
 #define WWW_DATA 33
 
+/* The access to try: read the file, list the directory, lstat(2), readlink(2), getxattr(2), or open
+ * a watch. */
 enum way { READ, LIST, LOOK, FOLLOW, VALUE, WATCH };
 
 /* Switches the file system user. Only root can reach a mount by its path, so callers first make the
@@ -57,6 +63,7 @@ static int watch(const char *name)
 	return error;
 }
 
+/* Returns 0 or a positive errno. */
 static int try_access(enum way way, const char *name)
 {
 	char text[64];
@@ -81,7 +88,8 @@ static int try_access(enum way way, const char *name)
 	return EINVAL;
 }
 
-/* Accesses a path as `uid` on each node. The result must be `error`. */
+/* Accesses a path as `uid` on each node. The result must be `error`. `format` and the arguments
+ * after it give the path within the mount, and `line` is for the failure message. */
 static void assert_access(struct cluster *c, int line, int error, uid_t uid, enum way way,
 			  const char *format, ...)
 {
@@ -119,6 +127,8 @@ static int run_as_root(struct cluster *c, const char *script)
 	return (int)node_status_number(c, 0, "revision");
 }
 
+/* Each form of path to an old version follows today's mode, ACL and group of k. After a deletion,
+ * its last permissions count. */
 static void assert_history_follows_file_mode(struct cluster *c)
 {
 	static const char *const names[] = {"k@%d", "@%d/k", "k@/%d", "k@-1"};
@@ -247,6 +257,8 @@ static void assert_watch_lines(int fd, const char *expected)
 	assert_string_equal(names, expected);
 }
 
+/* Bob watches the whole mount, and must see nothing of "closed". So a move out of that directory
+ * looks like a put, and a move into it like a delete. */
 static void a_watch_hides_names_that_its_reader_may_not_list(void **state)
 {
 	(void)state;
@@ -307,6 +319,8 @@ static int bob_opens_at(int dir, const char *name)
 	return error;
 }
 
+/* Bob opens both before root closes the directory. Afterwards the watch has no more events, and the
+ * listing fails. */
 static void open_watch_and_version_list_honour_a_later_chmod(void **state)
 {
 	(void)state;
@@ -361,7 +375,8 @@ static void a_watch_continues_after_many_hidden_events(void **state)
 }
 
 /* An overlay reads its layers with the credentials of its mounter, as an NFS server does with those
- * of a client. /proc shows the groups of the calling thread instead. */
+ * of a client. /proc shows the groups of the calling thread instead. Alice mounts the overlay, and
+ * is not in TEAM. So a caller in TEAM must not get the team's file through it. */
 static void access_through_overlayfs_ignores_the_callers_groups(void **state)
 {
 	(void)state;
@@ -392,7 +407,7 @@ static void access_through_overlayfs_ignores_the_callers_groups(void **state)
 /* --- the option history= --- */
 
 /* Tries each form of path as `uid`, just after root has tried it and so filled the kernel's caches.
- * `then` is a revision that has www/page. */
+ * `then` is a revision that has www/page. Each must give `error`, which is 0 for success. */
 static void assert_history_paths_give(struct cluster *c, int error, uid_t uid, int then)
 {
 	static const struct {
@@ -415,6 +430,7 @@ static void assert_history_paths_give(struct cluster *c, int error, uid_t uid, i
 	MAY(uid, READ, "@status");
 }
 
+/* Saves www/page twice, and returns the revision of the first save. */
 static int save_two_pages(struct cluster *c)
 {
 	int then = run_as_root(c, "mkdir -m 777 www; ln -s page www/link; echo draft >www/page");
@@ -423,6 +439,8 @@ static int save_two_pages(struct cluster *c)
 	return then;
 }
 
+/* System accounts have the uids 1 to 999, or 61184 to 65535 (systemd's dynamic users, and nobody).
+ * The daemon logs its hint about history=all only once. */
 static void by_default_system_accounts_get_no_old_version_even_on_a_serial_mount(void **state)
 {
 	static const uid_t people[] = {0, 1000, 61183, 65536};

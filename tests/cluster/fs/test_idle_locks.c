@@ -15,6 +15,7 @@
 #include <sys/inotify.h>
 #include <unistd.h>
 
+/* The lifetime of the mounts' locks and of the etcd lease, unless they are renewed. */
 #define TTL_S 3
 
 struct watched {
@@ -55,6 +56,7 @@ static bool data_is_at_rest(void *ctx)
 	return now_seconds() - w->changed > TTL_S * 2 / 3.0;
 }
 
+/* Locks the node's own file, fNODE, and returns the descriptor. */
 static int hold_with_flock(const struct cluster *c, int node)
 {
 	int fd = open(path("%s/f%d", c->nodes[node].mount, node), O_RDWR | O_CLOEXEC);
@@ -75,6 +77,9 @@ static long remaining_s(int node, const char *lease)
 	return seconds;
 }
 
+/* Each of three nodes holds a lock, and etcdctl keeps a lease alive through a follower. No data
+ * directory may change for longer than the TTL, and the locks and the lease must still be valid
+ * then. */
 static void idle_locks_and_lease_renewals_cause_no_disk_writes(void **state)
 {
 	(void)state;

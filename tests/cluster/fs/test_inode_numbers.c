@@ -1,6 +1,10 @@
 /* Tests the inode number of a file that another machine rewrites while it is open here. The kernel
  * model has the races (tests/kernel/scene_numbers.c). These tests cover what it lacks: listings,
- * fcntl(2) locks, mirrors and restarts. */
+ * fcntl(2) locks, mirrors and restarts.
+ *
+ * THERE writes the file, and HERE has it open. A descriptor keeps reading the old content, so the
+ * name gets a new number, which tells programs to reopen the file. The number stays if a descriptor
+ * here may write or lock the file. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mirrors.h"
@@ -90,6 +94,7 @@ static void number_changes_only_for_a_reader_of_old_content(void **state)
 	assert_number_changes_only_for_a_reader_of_old_content(cluster_up(2, DEFAULT_OPTIONS));
 }
 
+/* THERE is the only member, and HERE is its mirror, with a key named "web". */
 static void a_mirror_renumbers_files_as_a_member_does(void **state)
 {
 	(void)state;
@@ -147,6 +152,8 @@ static void an_sqlite_database_keeps_its_number_for_a_reader_without_locks(void 
 	close(reader);
 }
 
+/* keep_mount= keeps the descriptors valid while HERE restarts. A rewrite while its daemon is down
+ * must change the number again. */
 static void a_new_number_survives_a_restart_of_the_daemon(void **state)
 {
 	(void)state;

@@ -1,5 +1,10 @@
 /* Tests -o inotify. A change on another node raises the same events as on a local file system. A
- * change on this node raises them only once. */
+ * change on this node raises them only once.
+ *
+ * Most tests have two nodes. They watch the directory d on the first ("here"), and change files
+ * through the second ("there"). Events are compared as text, such as "create:f open:f". A prefix
+ * such as "1." marks an event of another watch that the test has added. The daemon raises a remote
+ * change's events by replaying the change as system calls on its own mount. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/linux.h"
@@ -19,7 +24,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define ASKED                                                                                      \
+#define WATCHED_EVENTS                                                                             \
 	(IN_CREATE | IN_OPEN | IN_MODIFY | IN_CLOSE_WRITE | IN_ATTRIB | IN_DELETE |                \
 	 IN_DELETE_SELF | IN_MOVED_FROM | IN_MOVED_TO | IN_MOVE_SELF)
 
@@ -51,7 +56,7 @@ static void watcher_open(struct watcher *w)
 
 static void watcher_add(struct watcher *w, int number, const char *name)
 {
-	w->watches[number] = inotify_add_watch(w->fd, name, ASKED);
+	w->watches[number] = inotify_add_watch(w->fd, name, WATCHED_EVENTS);
 	assert_true(w->watches[number] > 0);
 }
 
@@ -87,7 +92,8 @@ static void record_event(struct watcher *w, const struct inotify_event *e)
 				    e->len ? e->name : "", e->mask & IN_ISDIR ? "/" : "");
 }
 
-static bool take(struct watcher *w)
+/* Records the events that are queued. Returns false if there were none. */
+static bool read_events(struct watcher *w)
 {
 	char buffer[8192] __attribute__((aligned(__alignof__(struct inotify_event))));
 	ssize_t size = read(w->fd, buffer, sizeof(buffer));
@@ -118,7 +124,7 @@ static void wait_until_events(struct watcher *w,
 	struct pollfd p = {.fd = w->fd, .events = POLLIN};
 
 	for (;;) {
-		while (take(w))
+		while (read_events(w))
 			;
 		if (are(w, words))
 			return;
@@ -162,7 +168,7 @@ static void start_and_watch_d(struct world *x, const char *options)
 static void collect_events(struct world *x)
 {
 	cluster_settle(x->c);
-	while (take(&x->w))
+	while (read_events(&x->w))
 		;
 }
 
@@ -178,7 +184,8 @@ static void assert_events(struct world *x, const char *expected)
 	x->w.seen[0] = '\0';
 }
 
-static void shell(const char *mount, const char *script)
+/* Runs a script, which must succeed, in the directory `mount`. */
+static void run_in(const char *mount, const char *script)
 {
 	struct run_result r;
 
@@ -196,34 +203,34 @@ static void close_watch(struct world *x)
 /* Makes every kind of change on the mount `by`. The events must be the same for either mount. */
 static void assert_events_of_each_change(struct world *x, const char *by)
 {
-	shell(by, "echo one > d/f");
+	run_in(by, "echo one > d/f");
 	assert_events(x, "create:f open:f modify:f close_write:f");
-	shell(by, "echo two >> d/f");
+	run_in(by, "echo two >> d/f");
 	assert_events(x, "open:f modify:f close_write:f");
-	shell(by, "truncate -s 0 d/f");
+	run_in(by, "truncate -s 0 d/f");
 	assert_events(x, "open:f modify:f close_write:f");
-	shell(by, "chmod 600 d/f");
+	run_in(by, "chmod 600 d/f");
 	assert_events(x, "attrib:f");
-	shell(by, "mv d/f d/g");
+	run_in(by, "mv d/f d/g");
 	assert_events(x, "moved_from:f moved_to:g");
-	shell(by, "rm d/g");
+	run_in(by, "rm d/g");
 	assert_events(x, "delete:g");
-	shell(by, "mkdir d/sub");
+	run_in(by, "mkdir d/sub");
 	assert_events(x, "create:sub/");
-	shell(by, "mv d/sub d/bus");
+	run_in(by, "mv d/sub d/bus");
 	assert_events(x, "moved_from:sub/ moved_to:bus/");
-	shell(by, "rmdir d/bus");
+	run_in(by, "rmdir d/bus");
 	assert_events(x, "delete:bus/");
-	shell(by, "ln -s nowhere d/link");
+	run_in(by, "ln -s nowhere d/link");
 	assert_events(x, "create:link");
-	shell(by, "mkfifo d/fifo");
+	run_in(by, "mkfifo d/fifo");
 	assert_events(x, "create:fifo");
-	shell(by, "rm d/link d/fifo");
+	run_in(by, "rm d/link d/fifo");
 	assert_events(x, "delete:link delete:fifo");
-	shell(by, "echo out > out");
-	shell(by, "mv out d/in");
+	run_in(by, "echo out > out");
+	run_in(by, "mv out d/in");
 	assert_events(x, "moved_to:in");
-	shell(by, "mv d/in out && rm out");
+	run_in(by, "mv d/in out && rm out");
 	assert_events(x, "moved_from:in");
 }
 
@@ -236,7 +243,7 @@ static void assert_remote_events_match_local_ones(const char *options)
 	assert_events_of_each_change(&x, x.here);
 	assert_events_of_each_change(&x, x.there);
 	/* The kernel's cache must still be correct afterwards. */
-	shell(x.there, "echo last > d/f");
+	run_in(x.there, "echo last > d/f");
 	assert_events(&x, "create:f open:f modify:f close_write:f");
 	assert_true(file_is(path("%s/d/f", x.here), "last\n"));
 	close_watch(&x);
@@ -254,6 +261,8 @@ static void remote_changes_raise_events_on_a_serial_mount(void **state)
 	assert_remote_events_match_local_ones("inotify,consistency=serial");
 }
 
+/* The daemon replays events through a private, writable clone of the mount. Programs must not be
+ * able to write, not even by a remount in a user namespace. */
 static void a_read_only_mount_has_events_and_stays_read_only(void **state)
 {
 	struct world x;
@@ -265,17 +274,18 @@ static void a_read_only_mount_has_events_and_stays_read_only(void **state)
 	cluster_start(c);
 	world_watch(&x, c);
 	assert_events_of_each_change(&x, x.there);
-	shell(x.there, "echo one > d/f");
+	run_in(x.there, "echo one > d/f");
 	assert_events(&x, "create:f open:f modify:f close_write:f");
 	assert_int_equal(file_write(path("%s/d/f", x.here), "two\n"), -EROFS);
 	assert_true(mkdir(path("%s/d/sub", x.here), 0755) == -1 && errno == EROFS);
 	assert_true(access(path("%s/d/f", x.here), W_OK) == -1 && errno == EROFS);
-	shell(x.here, "unshare -Urm sh -c 'test -r d/f && ! mount -i -o remount,bind,rw \"$PWD\"'");
+	run_in(x.here,
+	       "unshare -Urm sh -c 'test -r d/f && ! mount -i -o remount,bind,rw \"$PWD\"'");
 	assert_events(&x, "");
 	/* The daemon's writable clone of the mount must not keep the file system alive after the
 	 * unmount. */
 	int daemon = pidfd_open(c->nodes[0].pid, 0);
-	shell("/", formatted("umount --lazy %s", x.here));
+	run_in("/", formatted("umount --lazy %s", x.here));
 	assert_int_equal(poll(&(struct pollfd){.fd = daemon, .events = POLLIN}, 1, CLUSTER_WAIT_MS),
 			 1);
 	close(daemon);
@@ -286,24 +296,24 @@ static void a_read_only_mount_has_events_and_stays_read_only(void **state)
 /* Watches the files themselves while the mount `by` changes them. */
 static void assert_events_of_watched_files(struct world *x, const char *by)
 {
-	shell(by, "echo 1 > d/f && echo 1 > d/old");
+	run_in(by, "echo 1 > d/f && echo 1 > d/old");
 	assert_events(x, "create:f open:f modify:f close_write:f create:old open:old modify:old "
 			 "close_write:old");
 	watcher_add(&x->w, 1, path("%s/d/f", x->here));
 	watcher_add(&x->w, 2, path("%s/d/old", x->here));
-	shell(by, "echo 2 >> d/f");
+	run_in(by, "echo 2 >> d/f");
 	assert_events(x, "open:f 1.open modify:f 1.modify close_write:f 1.close_write");
 	/* An atomic save renames another file over the watched file. */
-	shell(by, "echo 3 > d/.new && mv d/.new d/old");
+	run_in(by, "echo 3 > d/.new && mv d/.new d/old");
 	assert_events(
 		x,
 		"create:.new open:.new modify:.new close_write:.new moved_from:.new moved_to:old "
 		"2.attrib 2.delete_self");
-	shell(by, "mv d/f d/g");
+	run_in(by, "mv d/f d/g");
 	assert_events(x, "moved_from:f moved_to:g 1.move_self");
-	shell(by, "rm d/g");
+	run_in(by, "rm d/g");
 	assert_events(x, "1.attrib 1.delete_self delete:g");
-	shell(by, "rm d/old");
+	run_in(by, "rm d/old");
 	assert_events(x, "delete:old");
 }
 
@@ -324,7 +334,7 @@ static void watch_three_versions(struct world *x)
 	int kept[3];
 
 	for (int watch = 1; watch <= 3; watch++) {
-		shell(x->there, formatted("seq %d 9 > d/f", watch));
+		run_in(x->there, formatted("seq %d 9 > d/f", watch));
 		cluster_settle(x->c);
 		/* An open inode keeps its version, so the name gets a new inode. */
 		kept[watch - 1] = open(path("%s/d/f", x->here), O_RDONLY | O_CLOEXEC);
@@ -351,7 +361,7 @@ static void assert_each_watch_gets(struct world *x, const char *by, const char *
 	collect_events(x);
 	x->w.size = 0;
 	x->w.seen[0] = '\0';
-	shell(by, script);
+	run_in(by, script);
 	collect_events(x);
 	for (int watch = 1; watch <= 3; watch++)
 		if (occurrences(x->w.seen, formatted("%d.%s ", watch, event)) != 1)
@@ -367,7 +377,7 @@ static void assert_all_versions_get_events(struct world *x, const char *by)
 	assert_each_watch_gets(x, by, "echo more >> d/f", "close_write", "close_write:f ");
 	assert_each_watch_gets(x, by, "chmod 600 d/f", "attrib", "attrib:f ");
 	assert_each_watch_gets(x, by, "mv d/f d/g", "move_self", "moved_to:g ");
-	shell(by, "ln d/g d/f && rm d/g && mv d/f d/g");
+	run_in(by, "ln d/g d/f && rm d/g && mv d/f d/g");
 	collect_events(x);
 	assert_false(contains(&x->w, "delete_self"));
 	assert_each_watch_gets(x, by, "rm d/g", "delete_self", "delete:g ");
@@ -406,11 +416,11 @@ static void a_file_is_watched_without_its_directory(void **state)
 
 	(void)state;
 	start_and_watch_d(&x, "inotify");
-	shell(x.there, "mkdir e && echo 1 > e/f");
+	run_in(x.there, "mkdir e && echo 1 > e/f");
 	assert_events(&x, "");
 	watcher_add(&x.w, 1, path("%s/e/f", x.here));
 	for (int i = 0; i < 5; i++) {
-		shell(x.there, "echo 2 >> e/f");
+		run_in(x.there, "echo 2 >> e/f");
 		assert_events(&x, "1.open 1.modify 1.close_write");
 	}
 	close_watch(&x);
@@ -423,23 +433,24 @@ static void a_watch_follows_a_remote_rename_of_its_parent(void **state)
 
 	(void)state;
 	start_and_watch_d(&x, "inotify");
-	shell(x.there, "mkdir d/a d/a/b && echo 1 > d/a/b/f && echo 2 > d/a/g");
+	run_in(x.there, "mkdir d/a d/a/b && echo 1 > d/a/b/f && echo 2 > d/a/g");
 	assert_events(&x, "create:a/");
 	watcher_add(&x.w, 1, path("%s/d/a/b", x.here));
 	assert_events(&x, "");
-	shell(x.there, "mv d/a d/z");
+	run_in(x.there, "mv d/a d/z");
 	assert_events(&x, "moved_from:a/ moved_to:z/");
 	/* The watch follows the directory when it moves. */
-	shell(x.there, "echo 3 > d/z/b/f");
+	run_in(x.there, "echo 3 > d/z/b/f");
 	assert_events(&x, "1.open:f 1.modify:f 1.close_write:f");
 	assert_true(file_is(path("%s/d/z/b/f", x.here), "3\n"));
 	assert_int_equal(try_open(path("%s/d/a/b/f", x.here), O_RDONLY), -ENOENT);
 	assert_events(&x, "1.open:f");
-	shell(x.there, "rm -r d/z");
+	run_in(x.there, "rm -r d/z");
 	assert_events(&x, "1.delete:f 1.delete_self delete:z/");
 	close_watch(&x);
 }
 
+/* Runs `tallyctl VERB KEY LAST` for a node. `last` may be NULL. */
 static void ctl(struct world *x, int node, const char *verb, const char *key, const char *last)
 {
 	struct run_result r;
@@ -486,25 +497,27 @@ static void event_replay_touches_nothing_outside_the_mount(void **state)
 	start_and_watch_d(&x, "inotify");
 	outside = path("%s/outside", x.c->dir);
 	assert_int_equal(file_write(outside, "precious\n"), 0);
-	shell(x.there, "echo 1 > d/f && echo 1 > d/g");
+	run_in(x.there, "echo 1 > d/f && echo 1 > d/g");
 	assert_events(
 		&x,
 		"create:f open:f modify:f close_write:f create:g open:g modify:g close_write:g");
-	shell(x.here, formatted("mount --bind %s d/f", outside));
-	shell(x.there, "echo 2 > d/f && chmod 600 d/f && rm d/f");
-	shell(x.there, formatted("ln -sf %s d/g", outside));
-	shell(x.there, "touch d/end && rm d/end");
+	run_in(x.here, formatted("mount --bind %s d/f", outside));
+	run_in(x.there, "echo 2 > d/f && chmod 600 d/f && rm d/f");
+	run_in(x.there, formatted("ln -sf %s d/g", outside));
+	run_in(x.there, "touch d/end && rm d/end");
 	collect_events(&x);
 	assert_true(ends_with(&x.w, "delete:end "));
 	struct stat st;
 	assert_int_equal(stat(outside, &st), 0);
 	assert_int_equal(st.st_mode & 0777, 0644);
 	assert_true(file_is(outside, "precious\n"));
-	shell(x.c->dir, formatted("umount %s/d/f 2>/dev/null; true", x.here));
+	run_in(x.c->dir, formatted("umount %s/d/f 2>/dev/null; true", x.here));
 	assert_true(file_is(outside, "precious\n"));
 	close_watch(&x);
 }
 
+/* After a replay, a plain unmount must succeed. It fails if the daemon still has a file open on its
+ * own mount. */
 static void inotify_option_does_not_keep_the_mount_busy(void **state)
 {
 	struct world x;
@@ -512,7 +525,7 @@ static void inotify_option_does_not_keep_the_mount_busy(void **state)
 
 	(void)state;
 	start_and_watch_d(&x, "inotify");
-	shell(x.there, "echo 1 > d/f");
+	run_in(x.there, "echo 1 > d/f");
 	assert_events(&x, "create:f open:f modify:f close_write:f");
 	close_watch(&x);
 	run_shell(&r, "fusermount3 -u %s", x.here);
@@ -532,6 +545,7 @@ struct writer_thread {
 	char prefix;
 };
 
+/* Creates, renames and deletes LOAD_FILES files in d. Returns NULL unless a call fails. */
 static void *write_files(void *arg)
 {
 	struct writer_thread *t = arg;
@@ -657,7 +671,7 @@ static void each_remote_write_raises_close_write_and_latency_is_printed(void **s
 static int exchange_elsewhere(struct world *x)
 {
 	start_and_watch_d(x, "inotify");
-	shell(x->there, "mkdir -m 700 closed && touch closed/secret1 && mkdir -m 777 open");
+	run_in(x->there, "mkdir -m 700 closed && touch closed/secret1 && mkdir -m 777 open");
 	assert_events(x, "");
 	int closed = open(path("%s/closed", x->here), O_PATH | O_CLOEXEC);
 	assert_true(closed >= 0);
@@ -676,9 +690,9 @@ static void a_watch_leaks_no_names_after_a_directory_exchange(void **state)
 
 	(void)state;
 	close(exchange_elsewhere(&x));
-	shell(x.there, "cd open && touch secret2 && mv secret2 secret3 && rm secret1");
+	run_in(x.there, "cd open && touch secret2 && mv secret2 secret3 && rm secret1");
 	assert_events(&x, "");
-	shell(x.there, "mv open/secret3 d/shown && mv d/shown open/secret4");
+	run_in(x.there, "mv open/secret3 d/shown && mv d/shown open/secret4");
 	assert_events(&x, "moved_to:shown moved_from:shown");
 	close_watch(&x);
 }
@@ -692,7 +706,7 @@ static void event_replay_keeps_the_mode_of_an_exchanged_directory(void **state)
 
 	(void)state;
 	int closed = exchange_elsewhere(&x);
-	shell(x.there, "mkdir d/sub closed/in && mv d/sub closed/in/ && mkdir d/end");
+	run_in(x.there, "mkdir d/sub closed/in && mv d/sub closed/in/ && mkdir d/end");
 	collect_events(&x);
 	assert_true(ends_with(&x.w, "create:end/ "));
 	assert_int_equal(statx(closed, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_MODE, &st), 0);

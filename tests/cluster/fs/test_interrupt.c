@@ -19,11 +19,12 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+/* A call that is interrupted must return within this time, which is far below timeout=. */
 #define PROMPT_MS 3000
 
 static volatile sig_atomic_t alarms;
 
-static void count(int sig)
+static void count_alarm(int sig)
 {
 	(void)sig;
 	alarms++;
@@ -32,7 +33,7 @@ static void count(int sig)
 /* Starts a timer whose handler restarts calls, as git does to show its progress. */
 static void set_timer(int first_us, int every_us)
 {
-	struct sigaction action = {.sa_handler = count, .sa_flags = SA_RESTART};
+	struct sigaction action = {.sa_handler = count_alarm, .sa_flags = SA_RESTART};
 	const struct itimerval timer = {{0, every_us}, {0, first_us}};
 	alarms = 0;
 	sigaction(SIGALRM, &action, NULL);
@@ -47,6 +48,7 @@ static void set_timer(int first_us, int every_us)
 			_exit(__LINE__);                                                           \
 	} while (0)
 
+/* Runs in a child. Makes a dozen kinds of calls in `dir`, and exits if one fails. */
 static void make_many_calls(const char *dir, int round)
 {
 	char a[256], b[256];
@@ -82,7 +84,8 @@ static void frequent_caught_signals_fail_no_call(void **state)
 	}
 }
 
-/* SIGALRM arrives after 0.1 s. If it is caught, the call gets EINTR after a second of grace. */
+/* Two of three nodes are paused, so a create on the first one blocks. SIGALRM arrives after 0.1 s.
+ * If it is caught, the call gets EINTR after a second of grace. */
 static void a_signal_interrupts_a_call_that_waits_for_a_majority(void **state)
 {
 	(void)state;
@@ -118,7 +121,7 @@ static void a_signal_interrupts_a_call_that_waits_for_a_majority(void **state)
 static void sigstop_and_sigcont_fail_no_call(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, "");
+	struct cluster *c = cluster_up(3, DEFAULT_OPTIONS);
 	int status, stops = 0, pid = fork();
 
 	if (pid == 0) {
@@ -143,6 +146,7 @@ struct call {
 	long number;
 };
 
+/* True once the process is blocked in the system call with that number. */
 static bool is_in_call(void *ctx)
 {
 	const struct call *call = ctx;
@@ -185,7 +189,7 @@ static void assert_killable_after_interrupt(struct cluster *c, int pid, long num
 static void a_lock_waiter_can_be_killed_after_an_interrupt(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, "");
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	const char *name = path("%s/f", c->nodes[0].mount);
 	int holder = open(name, O_RDWR | O_CREAT | O_CLOEXEC, 0644);
 
@@ -197,10 +201,11 @@ static void a_lock_waiter_can_be_killed_after_an_interrupt(void **state)
 	close(holder);
 }
 
+/* A read of the virtual file f@watch blocks until f changes. */
 static void a_watcher_can_be_killed_after_an_interrupt(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, "");
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	char line[256];
 
 	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "x"), 0);

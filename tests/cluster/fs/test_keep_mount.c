@@ -1,5 +1,10 @@
 /* test_keep_mount.c: with keep_mount=, a mount and all that programs hold in it outlive the daemon.
- * model/test_model.c restarts daemons under load. */
+ * model/test_model.c restarts daemons under load.
+ *
+ * A second process, the keeper, holds the mount open while no daemon runs, and calls wait for the
+ * next daemon for up to keep_mount=. The tests restart one node, `kept`. here() is a path on its
+ * mount, and there() one on the next node's. If a daemon can't take a mount over, it mounts again,
+ * and old descriptors get ENOTCONN. */
 #include "fs/keep/internal.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
@@ -27,6 +32,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+/* Calls and locks outlast a restart, and no timer publishes an open file. */
 #define OPTIONS "keep_mount=60s,timeout=60s,lock_ttl=60s,writeback_idle=0"
 
 static struct cluster *c;
@@ -45,6 +51,7 @@ static void *starter_run(void *arg)
 	return arg;
 }
 
+/* Runs `job` on the starter thread, and waits for it. */
 static void starter_do(void (*job)(void))
 {
 	starter_job = job;
@@ -77,6 +84,8 @@ static void restart(int signal_number)
 	start_daemon();
 }
 
+/* Starts the nodes, and chooses a follower as `kept` if there is one. `options` is empty or begins
+ * with a comma. */
 static void start_cluster(int count, const char *options)
 {
 	c = cluster_up(count, formatted(OPTIONS "%s", options));
@@ -111,6 +120,7 @@ static int write_string(int fd, const char *text)
 	return result_of(write(fd, text, strlen(text)));
 }
 
+/* Makes one read(2) of up to `size` bytes, and returns them as a string. */
 static const char *next_bytes(int fd, size_t size)
 {
 	char text[256] = "";
@@ -129,6 +139,7 @@ static void assert_log(const char *words)
 		cluster_fail("the log lacks: %s", words);
 }
 
+/* Returns the pid of the kept node's keeper, or 0 if it has none. */
 static pid_t keeper_pid(void)
 {
 	const char *argv[] = {"pgrep", "-f", formatted(" " KEEPER_FLAG " %s$", c->nodes[kept].data),
@@ -207,6 +218,8 @@ static void open_writers_continue_after_the_daemon_is_killed(void **state)
 		    file_is(here("log"), "c3"));
 }
 
+/* A write at 2 MiB exceeds max_file=, which spoils the whole save. The next daemon must remember
+ * that. */
 static void a_refused_write_fails_the_close_after_a_kill(void **state)
 {
 	(void)state;
@@ -225,7 +238,8 @@ static bool takes_name(void *name)
 	return file_put(name, O_EXCL, "", 0) == 0;
 }
 
-/* The reservation outlives the daemon, and it would last for a minute. */
+/* O_EXCL reserves the name in the cluster for a minute, and that outlives the daemon. The close
+ * fails because no daemon starts within 100 ms. The next daemon must then free the name. */
 static void a_new_file_lost_in_a_crash_releases_its_reserved_name(void **state)
 {
 	(void)state;
@@ -237,6 +251,8 @@ static void a_new_file_lost_in_a_crash_releases_its_reserved_name(void **state)
 	assert_true(wait_until(takes_name, (void *)here("new"), CLUSTER_WAIT_MS));
 }
 
+/* Writes "a" to the file "held" as a shell's `>` does, up to the last close. The cluster stores the
+ * byte, but does not show it yet. */
 static int begin_held_save(void)
 {
 	int held = open_ok(here("held"), O_WRONLY | O_CREAT | O_TRUNC);
@@ -299,8 +315,9 @@ static bool mapper_run(const char *name, int line)
 	return munmap(map, 8) == 0 && close(fd) == 0;
 }
 
-/* The mappers are processes. A thread's page fault that waits for the next daemon would block the
- * fork(2) that starts this daemon. */
+/* Sixteen children keep writing mapped pages while the daemon restarts. They must all succeed, and
+ * so must the test's own held save. The mappers are processes. A thread's page fault that waits for
+ * the next daemon would block the fork(2) that starts this daemon. */
 static void busy_mappings_survive_a_restart_and_lose_no_other_save(void **state)
 {
 	pid_t mappers[MAPPERS];
@@ -331,6 +348,7 @@ static void busy_mappings_survive_a_restart_and_lose_no_other_save(void **state)
 	finish_held_save(held);
 }
 
+/* Writes one byte again and again, until writers_end is set. */
 static void *syncer_run(void *arg)
 {
 	const struct busy_file *f = arg;
@@ -422,6 +440,7 @@ static void *changer_run(void *arg)
 	return NULL;
 }
 
+/* True once the thread has failed, or has finished two more cycles since the last true result. */
 static bool changer_has_progressed(void *arg)
 {
 	static int seen;
@@ -455,6 +474,8 @@ static void a_change_in_flight_takes_effect_once(void **state)
 
 /* --- What programs hold --- */
 
+/* Through a kill and a stop, the test holds a dirty mapping, a half-read listing of 400 long names,
+ * a deleted file, an old version (map@REV) and @status. Each must go on where it was. */
 static void mappings_listings_and_old_versions_survive_restarts(void **state)
 {
 	int count = 0;
@@ -501,6 +522,8 @@ static const char *next_name(int dir)
 	return formatted("%s", entry.d_name);
 }
 
+/* "a" and "c" are still open, so only the mount knows them. The daemon restarts in the middle of
+ * the listing. */
 static void a_listing_with_a_new_file_skips_no_name(void **state)
 {
 	static const char *const names[] = {".", "..", "a", "b", "c", "d", ""};
@@ -588,6 +611,8 @@ static void locks_and_their_waiters_survive_restarts(void **state)
 		restart(i ? SIGKILL : SIGTERM);
 		assert_int_equal(result_of(flock(rival, LOCK_EX | LOCK_NB)), -EAGAIN);
 	}
+	/* Both files are released while no daemon runs. On an old kernel, even a reader's close(2)
+	 * waits for the daemon, so it comes later there. */
 	bool close_waits = !linux_has(LINUX_NO_FLUSH);
 	stop_daemon_with(SIGKILL);
 	assert_int_equal((close_waits ? 0 : close(held)) | flock(holder, LOCK_UN), 0);
@@ -601,7 +626,8 @@ static void locks_and_their_waiters_survive_restarts(void **state)
 	assert_int_equal(close(rival) | close(waiter) | close(holder) | close(probe), 0);
 }
 
-/* All machines of a cluster may shut down at once. */
+/* All machines of a cluster may shut down at once. The daemon must exit cleanly while the other two
+ * are paused, and its successor must still have the lock. */
 static void a_daemon_with_locks_stops_without_a_majority(void **state)
 {
 	(void)state;
@@ -620,6 +646,7 @@ static void a_daemon_with_locks_stops_without_a_majority(void **state)
 	assert_int_equal(close(held) | close(rival), 0);
 }
 
+/* Reads inotify events until one has this name, which must be short. */
 static void assert_event(int events, const char *name)
 {
 	_Alignas(struct inotify_event) char bytes[sizeof(struct inotify_event) * 2];
@@ -633,7 +660,8 @@ static void assert_event(int events, const char *name)
 	} while (strcmp(e->name, name) != 0);
 }
 
-/* Each restart falls into the middle of a line of @watch. */
+/* The other node makes a directory while the daemon is down. inotify must report it afterwards. A
+ * line of @watch is "REVISION\tput\tNAME", and each restart falls after its first tab. */
 static void assert_watches_report_changes_during_restarts(void)
 {
 	int lines = open_ok(here("@watch"), O_RDONLY), events = inotify_init1(IN_CLOEXEC);
@@ -738,6 +766,8 @@ static int open_root_and_stop_daemon(void)
 	return fd;
 }
 
+/* Between a stop and the next start, the test changes a mount option, deletes the data directory,
+ * or turns keep_mount= off. */
 static void other_options_or_other_data_get_a_new_mount(void **state)
 {
 	(void)state;
@@ -795,6 +825,7 @@ static void copy_data(const char *from, const char *to)
 	}
 }
 
+/* Copies the data of each node to DATA.old. restore_all copies it back. */
 static void back_up_all(void)
 {
 	for (int i = 0; i < c->count; i++)
@@ -824,6 +855,7 @@ static void while_all_are_stopped(void (*job)(void))
 		node_await_mount(c, (kept + i) % c->count);
 }
 
+/* Makes one more revision through `node`, and deletes all history before it. */
 static void compact_all(int node)
 {
 	struct run_result r;
@@ -836,6 +868,7 @@ static void compact_all(int node)
 	run_result_free(&r);
 }
 
+/* True once the kept node has the last file of write_secrets(). */
 static bool has_caught_up(void *ctx)
 {
 	struct run_result r;
@@ -857,6 +890,9 @@ static void run_without_mount(void)
 	c->nodes[kept].nomount = false;
 }
 
+/* Variants of the rollback tests. UNPUBLISHED: the open file is new and was never closed.
+ * COMPACTED: history is deleted afterwards. UNMOUNTED: the node first runs with nomount.
+ * MIRROR: the kept node is a mirror. SAME_ID: the backup has the mount's present id. */
 enum { PLAIN = 0, UNPUBLISHED = 1, COMPACTED = 2, UNMOUNTED = 4, MIRROR = 8, SAME_ID = 16 };
 
 static void up_member_or_mirror(bool mirror)
@@ -881,6 +917,8 @@ static bool doctor_warns_of_keeper(void *ctx)
 	return warns;
 }
 
+/* On a member and on a mirror, the keeper is killed under a running daemon. A restart must clear
+ * the warning. */
 static void health_and_doctor_report_a_dead_keeper(void **state)
 {
 	(void)state;
@@ -905,6 +943,7 @@ static void health_and_doctor_report_a_dead_keeper(void **state)
 	}
 }
 
+/* Creates the file "mine", and opens it on the kept node. `how` has the flags of the variant. */
 static int open_own_file(unsigned how)
 {
 	if (how & UNPUBLISHED)
@@ -915,6 +954,8 @@ static int open_own_file(unsigned how)
 	return open_ok(here("mine"), O_RDONLY);
 }
 
+/* Creates ten files through another node. After a rollback, they reuse revisions and inode
+ * numbers. */
 static void write_secrets(void)
 {
 	for (int i = 0; i < 10; i++)
@@ -998,7 +1039,9 @@ static void exchange_all(void)
 	}
 }
 
-/* The data that comes back is longer than what the mount has shown, and has earlier times. */
+/* The cluster is rolled back, a file is opened, and then the data from before the rollback is
+ * restored. The data that comes back is longer than what the mount has shown, and has earlier
+ * times. */
 static void undoing_a_rollback_disconnects_open_descriptors(void **state)
 {
 	(void)state;
@@ -1017,6 +1060,8 @@ static void undoing_a_rollback_disconnects_open_descriptors(void **state)
 	}
 }
 
+/* Deleted history must not be taken for a rollback: the open directory stays usable in each
+ * round. */
 static void a_kept_mount_survives_compaction_while_its_daemon_is_down(void **state)
 {
 	(void)state;
@@ -1058,6 +1103,8 @@ static void damage_records(enum kept_kind kind)
 	keeper_message_close(&held);
 }
 
+/* The keeper's memory has records of the mount's state. The test damages one kind at a time while
+ * no daemon runs. */
 static void damaged_records_get_a_new_mount(void **state)
 {
 	(void)state;

@@ -42,6 +42,8 @@ enum call {
 	REMOTE_DELETE
 };
 
+/* The calls to compare. Those without a name use the file that was opened last. REMOTE_ calls come
+ * from the other node. */
 static const struct step {
 	enum call call;
 	int flags;
@@ -89,6 +91,7 @@ static const struct step {
 	{.call = CLOSE},
 };
 
+/* What one step did: its result or negative errno, and the opcodes of its requests as text. */
 struct outcome {
 	int result;
 	char opcodes[128];
@@ -112,6 +115,7 @@ static void note_modelled(uint32_t opcode)
 	note_opcode(modelled, opcode);
 }
 
+/* Makes one step in the model. Returns its result or a negative errno. */
 static int call_model(const struct step *s)
 {
 	static const struct caller c = {.name = 'a', .pid = 1, .sent = note_modelled};
@@ -159,6 +163,7 @@ static int call_model(const struct step *s)
 	abort();
 }
 
+/* Runs in the model's daemon, and fills an array with one outcome for each step. */
 static void play_model(void *outcomes)
 {
 	modelled = outcomes;
@@ -218,7 +223,9 @@ static int call_kernel(const struct cluster *c, const struct step *s)
 	abort();
 }
 
-/* Reads the log's new lines. A line that is not complete stays for the next call. */
+/* Reads the log's new lines. A line that is not complete stays for the next call. Adds their
+ * opcodes to `o`, and stores the minor version of the FUSE protocol in *protocol if a line names
+ * it. */
 static void read_log(const char *name, size_t *offset, struct outcome *o, uint32_t *protocol)
 {
 	size_t size;
@@ -236,6 +243,8 @@ static void read_log(const char *name, size_t *offset, struct outcome *o, uint32
 	free(log);
 }
 
+/* Starts two nodes. The first has -d, and so logs each request; its single worker keeps them in
+ * order. */
 static struct cluster *start_with_debug_log(void)
 {
 	const char *argv[16];
@@ -256,6 +265,8 @@ static struct cluster *start_with_debug_log(void)
 	return c;
 }
 
+/* Plays all steps in the model, with the running kernel's protocol version. Then repeats each on a
+ * real mount, and compares the result and the requests. */
 static void each_call_sends_the_requests_of_the_model(void **state)
 {
 	struct cluster *c = start_with_debug_log();

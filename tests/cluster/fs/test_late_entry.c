@@ -1,4 +1,7 @@
-/* Tests that a late reply to a LOOKUP does not revive the name that a directory has left. */
+/* Tests that a late reply to a LOOKUP does not revive the name that a directory has left.
+ *
+ * A library that the daemons preload (tests/cluster/late_entry.c) delays one reply if it finds the
+ * FIFO DATA.gate. It deletes the FIFO, and waits until the test closes its end. */
 #include "tests/lib/files.h"
 #include "tests/lib/notifications.h"
 #include "tests/lib/run.h"
@@ -55,7 +58,8 @@ static int teardown(void **state)
 	return cluster_teardown(state);
 }
 
-/* N2's reply to a LOOKUP of "live" is held at a FIFO, while N1 exchanges that directory. */
+/* N2's reply to a LOOKUP of "live" is held at a FIFO, while N1 exchanges that directory. That reply
+ * names the old directory, but "live" must lead to the new one afterwards. */
 static void a_late_lookup_reply_does_not_revive_an_exchanged_name(void **state)
 {
 	(void)state;

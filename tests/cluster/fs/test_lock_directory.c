@@ -1,6 +1,11 @@
 /* Tests that a lost lock fences the directory of its file, for the user who held it.
  *
- * Each directory has the file "lock", and its neighbour "f", which holds "old". */
+ * A lock is lost when the lease of its mount ends, which the tests cause with `tallyctl lease
+ * revoke`. "Fenced" means that changes then fail with EIO until the lock's descriptor is closed,
+ * because the next holder may own the files by now.
+ *
+ * The node that holds the lock is the "victim" (victim.h). Each directory has the file "lock", and
+ * its neighbour "f", which holds "old". */
 #include "tests/lib/victim.h"
 
 #include <errno.h>
@@ -16,7 +21,9 @@
 
 enum { VICTIM, OTHER }; /* the nodes of victim_path() and other_node_path() */
 
+/* No timer publishes an open file, no call times out, and elections are quick. */
 #define OPTIONS "publish_idle=0,timeout=60s,heartbeat=40ms,election=200ms"
+/* The lease never expires by itself. */
 #define LASTING OPTIONS ",lock_ttl=1h"
 #define USER 1234
 
@@ -45,6 +52,7 @@ static int start_with_lock_in_d(void)
 	return lock_directory("d");
 }
 
+/* Revokes every lease of the cluster, by running tallyctl for `node`. */
 static void lose_locks_through(int node)
 {
 	victim_ctl(node, "lease list | sed 1d | cut -c-16 | xargs -n1 $ctl lease revoke");
@@ -55,13 +63,15 @@ static void revoke_lock_leases(void)
 	lose_locks_through(VICTIM);
 }
 
+/* Returns the victim's newest revision, once all background work is done. */
 static uint64_t revision(void)
 {
 	cluster_settle(victim.cluster);
 	return node_status_number(victim.cluster, VICTIM, "revision");
 }
 
-/* The kernel reports the last close a moment after close(2) has returned. */
+/* Closes the lost lock, which must lift the fence from `name`. The kernel reports the last close a
+ * moment after close(2) has returned. */
 static void assert_writable_after_close(int lock, const char *name)
 {
 	close(lock);
@@ -97,6 +107,7 @@ enum change {
 	CHANGES
 };
 
+/* Makes the change ALLOCATE or MAP, which needs a descriptor. Returns the first error, or 0. */
 static int change_open_file(const char *name, enum change kind)
 {
 	int fd = open(name, O_RDWR | O_CLOEXEC), error = negative_errno(fd);
@@ -196,6 +207,7 @@ static bool log_reaches(void *index)
 	return node_status_number(victim.cluster, VICTIM, "raft_index") >= *(uint64_t *)index;
 }
 
+/* Waits until the victim's Raft log has `count` entries after the index `since`. */
 static void await_commands(uint64_t since, uint64_t count)
 {
 	assert_true(wait_until(log_reaches, &(uint64_t){since + count}, CLUSTER_WAIT_MS));
@@ -216,7 +228,9 @@ static uint64_t lose_locks_unnoticed(void)
 	return index + 1;
 }
 
-/* Each change has a directory of its own, because the kernel lets one call at a time change one. */
+/* Sends the changes from `first` to before `end`, while the mount does not know of its loss yet. So
+ * the cluster itself must refuse them. Each change has a directory of its own, because the kernel
+ * lets one call at a time change one. */
 static void assert_in_flight_changes_give_eio(int first, int end)
 {
 	struct blocked_call *calls[CHANGES];
@@ -317,7 +331,9 @@ static bool is_answered(void *name)
 	return try_open(name, O_RDONLY) == 0;
 }
 
-/* The fsync of "g" times out, so its bytes are pending again when the lock ends. */
+/* The fsync of "g" times out, so its bytes are pending again when the lock ends. The victim is cut
+ * off meanwhile, so the cluster never learns of the close, and the lease is revoked. Both writes,
+ * to "f" and "g", were made under the lock and must be dropped. */
 static void writes_stay_fenced_if_the_lock_is_closed_during_a_partition(void **state)
 {
 	(void)state;
@@ -412,6 +428,8 @@ static void a_close_that_releases_a_lock_first_publishes_the_neighbours(void **s
 	assert_int_equal(negative_errno(close(late)), 0);
 }
 
+/* The write precedes both the crash and the lock. keep_mount= carries it over to the next
+ * daemon. */
 static void a_lost_lock_drops_writes_buffered_before_a_crash(void **state)
 {
 	(void)state;
@@ -426,7 +444,8 @@ static void a_lost_lock_drops_writes_buffered_before_a_crash(void **state)
 	close(lock);
 }
 
-/* The close of any descriptor releases the fcntl(2) locks of its process. */
+/* The close of any descriptor releases the fcntl(2) locks of its process. If the next daemon still
+ * counted that lock, the revocation would fence "f". */
 static void a_crash_brings_no_released_lock_back(void **state)
 {
 	(void)state;
@@ -488,6 +507,8 @@ static void another_users_mapping_does_not_bypass_the_fence(void **state)
 	close(lock);
 }
 
+/* Root opens "f", and USER then takes the lock. USER's write through root's descriptor must
+ * fail. */
 static void a_lost_lock_fences_a_descriptor_opened_before_setuid(void **state)
 {
 	(void)state;
@@ -508,6 +529,8 @@ static void a_lost_lock_fences_a_descriptor_opened_before_setuid(void **state)
 
 /* --- Names that change --- */
 
+/* The directory is renamed by the victim, and later by the other node. A new directory with its old
+ * name is not fenced. */
 static void the_fence_moves_with_its_directory(void **state)
 {
 	(void)state;
@@ -556,7 +579,8 @@ static void a_lost_lock_fences_open_files_that_were_deleted_remotely(void **stat
 
 /* --- What the fence leaves alone --- */
 
-/* Only the locked file itself is fenced for all users. */
+/* Root loses the lock, and only the locked file itself is fenced for all users. So USER may still
+ * change its neighbours, but may not write, replace or recreate "lock". */
 static void the_fence_spares_other_users_and_other_directories(void **state)
 {
 	(void)state;
@@ -590,6 +614,8 @@ static void the_fence_spares_other_users_and_other_directories(void **state)
 
 /* --- Restarts --- */
 
+/* While the victim is down, its lease is revoked, the directory is renamed, and the lock file is
+ * deleted. */
 static void the_fence_lasts_through_a_crash_and_two_restarts(void **state)
 {
 	(void)state;
@@ -616,6 +642,7 @@ static void the_fence_lasts_through_a_crash_and_two_restarts(void **state)
 	assert_writable_after_close(lock, "e/f");
 }
 
+/* The daemon of release 0.8.0 takes the lock, and today's daemon takes the mount over. */
 static void a_lock_from_the_previous_release_gets_the_fence(void **state)
 {
 	(void)state;
@@ -642,6 +669,8 @@ static int open_and_lock(int flags)
 static pthread_barrier_t steps;
 static int thread_lock;
 
+/* Runs in a thread. Takes the lock, tells the test so, and stays alive until the test has
+ * checked. */
 static int lock_and_stay(int flags)
 {
 	thread_lock = open_and_lock(flags);
@@ -655,6 +684,8 @@ static const char *doctor(void)
 	return victim_shell(VICTIM, "$ctl doctor; true");
 }
 
+/* Revokes the lock. The log and `tallyctl doctor` must name this process, and doctor must stop once
+ * `lock` is closed. */
 static void assert_named_until_closed(int lock)
 {
 	const char *words = formatted("process %d of user 0 has lost its lock on %s", (int)getpid(),

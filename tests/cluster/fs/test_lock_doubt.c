@@ -1,7 +1,13 @@
 /* Tests that only the cluster ends a lock, and only if another machine wants it.
  *
  * The outages of the first two tests last 4 seconds. LOCK_OUTAGE_SECONDS sets another length, and
- * also selects the default mount options. */
+ * also selects the default mount options.
+ *
+ * All locks of a mount belong to one lease, which expires after lock_ttl= without a renewal. An
+ * expired lease keeps its locks until another machine asks for one. The holder is the "victim"
+ * (victim.h). victim_up_on_hosts() starts three nodes in network namespaces, so that victim_link()
+ * can cut one off; its second argument has options for the victim alone. fsync(2) tells whether a
+ * lock is still held: it gives 0, EIO if the lock is lost, or ETIMEDOUT. */
 #include "tests/lib/victim.h"
 
 #include <errno.h>
@@ -17,7 +23,9 @@
 enum restart_cause { BY_STOP, BY_CRASH };
 enum { VICTIM, OTHER }; /* the nodes of victim_path() and other_node_path() */
 
+/* No timer publishes an open file, and elections are quick. */
 #define FAST "writeback_idle=0,heartbeat=40ms,election=200ms"
+/* The daemon logs these words when it discards written data. */
 #define DROPPED " is dropped, because "
 #define USER 1234
 
@@ -38,6 +46,7 @@ static int locked_file(const char *name)
 	return fd;
 }
 
+/* Takes an fcntl(2) lock of the whole file without waiting. Returns 0 or a negative errno. */
 static int lock_range(int fd, short type)
 {
 	return negative_errno(fcntl(fd, F_SETLK, &(struct flock){.l_type = type}));
@@ -53,7 +62,7 @@ static bool is_free(void *fd)
 	return flock(*(int *)fd, LOCK_EX | LOCK_NB) == 0;
 }
 
-/* The leases are those that the second node knows. */
+/* Returns the lines of `tallyctl lease list` on the second node, without the heading. */
 static const char *leases(void)
 {
 	return victim_shell(1 % victim.cluster->count, "$ctl --timeout 30s lease list | sed 1d");
@@ -83,7 +92,8 @@ static int fsync_when_connected(int fd)
 	return negative_errno(fsync(fd));
 }
 
-/* The victim must still have the lock of "f". */
+/* The victim must still have the lock of "f". The other node is refused, and a write under the lock
+ * is published. Closes `fd`. */
 static void assert_held(int fd)
 {
 	assert_int_equal(fsync_when_connected(fd), 0);
@@ -130,6 +140,8 @@ static void a_holder_keeps_its_lock_without_a_majority(void **state)
 	note("the lock has outlasted %u s without a majority", seconds);
 }
 
+/* The victim is cut off until its lease has expired, but nobody asks for its files. Afterwards it
+ * has both locks, and the write that it made meanwhile is published. */
 static void a_partitioned_holder_times_out_but_keeps_an_uncontended_lock(void **state)
 {
 	(void)state;
@@ -191,6 +203,7 @@ static bool has_returned(void *call)
 	return ((struct blocked_call *)call)->returned;
 }
 
+/* Waits for the call in its thread, and returns its result. */
 static int result_of(struct blocked_call *call)
 {
 	if (!wait_until(has_returned, call, CLUSTER_WAIT_MS))
@@ -198,8 +211,10 @@ static int result_of(struct blocked_call *call)
 	return blocked_call_join(call);
 }
 
-/* The lease can't expire here, so only the unlocks can end the waits. Each waiter returns the first
- * byte that it reads under the lock: 'o' of "old" or 'n' of "new". */
+/* The victim is cut off, and releases four locks that the other node waits for: by an unlock or a
+ * close, each with and without a write. The lease can't expire here, so only the unlocks can end
+ * the waits. Each waiter returns the first byte that it reads under the lock: 'o' of "old" or 'n'
+ * of "new". */
 static void an_unlock_during_a_partition_is_applied_after_its_writes(void **state)
 {
 	const char *names[] = {"clean", "dirty", "released", "closed"};
@@ -256,7 +271,9 @@ static bool has_left_the_queue(void *probe)
 	return !is_queued(probe);
 }
 
-/* The waiter must get the lock after the holder's write, and so read the 'n' of "new". */
+/* The victim waits for a lock, and is paused until its lease expires, which removes it from the
+ * queue. In the second round it also holds another lock, which it must keep. The waiter must get
+ * the lock after the holder's write, and so read the 'n' of "new". */
 static void a_lock_waiter_queues_again_after_its_daemon_was_paused(void **state)
 {
 	(void)state;
@@ -289,8 +306,9 @@ static bool is_queued_or_has_returned(void *probe)
 	return standby->returned || is_queued(probe);
 }
 
-/* The large files make the victim apply the grant long before the end of its lease. The waiter must
- * queue again, and so read the 'n' of "new". */
+/* The paused victim is granted the lock, and loses it again to the first holder when its lease
+ * expires. The large files make the victim apply the grant long before the end of its lease. The
+ * waiter must queue again, and so read the 'n' of "new". */
 static void a_paused_waiter_ignores_a_grant_that_has_expired(void **state)
 {
 	static char filler[100000];
@@ -379,7 +397,9 @@ static void any_users_conflicting_request_revokes_an_expired_lock(void **state)
 
 /* --- Restarts --- */
 
-/* The first daemon leaves the lock of a closed file in the cluster. */
+/* The victim locks two files, is cut off, closes "left", and restarts. So the first daemon leaves
+ * the lock of a closed file in the cluster. Once connected, the next daemon must release that lock,
+ * and keep the other. */
 static void assert_lock_survives_partitioned_restart(const char *options, enum restart_cause cause)
 {
 	victim_up_on_hosts(FAST ",lock_ttl=2s", formatted("timeout=2s,%s", options));
@@ -415,7 +435,8 @@ static void a_serial_mount_keeps_the_lock_through_a_crash_while_cut_off(void **s
 	assert_lock_survives_partitioned_restart("keep_mount=2s,consistency=serial", BY_CRASH);
 }
 
-/* The next daemon's store lacks the newest lock, and can't learn of it without the cluster. */
+/* The next daemon's store lacks the newest lock, and can't learn of it without the cluster. That
+ * lock is closed while the victim is cut off, and must still become free afterwards. */
 static void a_lock_taken_just_before_a_crash_is_released_by_close(void **state)
 {
 	const char *options = "timeout=2s,keep_mount=2s,consistency=serial";

@@ -21,6 +21,8 @@
 static struct cluster *c;
 static int candidates[3];
 
+/* Starts three nodes in network namespaces, extracts the script from the manual, and runs it with
+ * COMMAND on each node's mount. */
 static void candidates_up(const char *options)
 {
 	struct run_result r;
@@ -65,6 +67,7 @@ static bool is_replaced(void *host)
 	return primary() != *(int *)host;
 }
 
+/* Waits until a host other than `host` has started the command, and returns it. */
 static int await_successor_of(int host)
 {
 	if (!wait_until(is_replaced, &host, 2 * CLUSTER_WAIT_MS))
@@ -78,6 +81,7 @@ static void assert_clean_end(void)
 	assert_script_prints(c, "hostname | cmp - $m1/primary/name", "");
 	candidates_end();
 	assert_script_prints(c, "flock -w 20 running true", "");
+	/* This call fails the test if two commands ever ran at once. */
 	primary();
 }
 

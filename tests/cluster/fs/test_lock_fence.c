@@ -1,5 +1,9 @@
 /* Tests that a lost lock fences its file on the machine that held it, and that a read lock ends
- * with its process. */
+ * with its process.
+ *
+ * A lock is lost when the lease of its mount ends, which the tests cause with `tallyctl lease
+ * revoke`. "Fenced" means that changes to the file then fail with EIO until the lock is released,
+ * because the next holder may own the file by now. N1 holds the lock. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -16,8 +20,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { N1, N2 }; /* node indexes */
+enum { N1, N2, N3 }; /* node indexes */
 
+/* No timer publishes an open file, and the lease never expires by itself. */
 #define OPTIONS "writeback_idle=0,lock_ttl=1h"
 #define USER 1234
 
@@ -38,6 +43,7 @@ static int result_of(ssize_t result)
 	return result < 0 ? -errno : 0;
 }
 
+/* Locks the whole file with this fcntl(2) command. Returns 0 or a negative errno. */
 static int lock_all(int fd, int command, short type)
 {
 	return result_of(fcntl(fd, command, &(struct flock){.l_type = type}));
@@ -47,10 +53,10 @@ static int lock_all(int fd, int command, short type)
 static void revoke_lock_lease(const struct cluster *c)
 {
 	struct run_result list, r;
-	tallyctl(c, 0, &list, "lease", "list", NULL);
+	tallyctl(c, N1, &list, "lease", "list", NULL);
 	const char *line = list.out ? strchr(list.out, '\n') : NULL;
 	assert_non_null(line);
-	tallyctl(c, 0, &r, "lease", "revoke", formatted("%.16s", line + 1), NULL);
+	tallyctl(c, N1, &r, "lease", "revoke", formatted("%.16s", line + 1), NULL);
 	assert_int_equal(r.status, 0);
 	run_result_free(&r);
 	run_result_free(&list);
@@ -66,6 +72,7 @@ static int lock_file(const struct cluster *c)
 	return fd;
 }
 
+/* Asserts that N1 can neither write nor replace "f". */
 static void assert_fenced(const struct cluster *c)
 {
 	const char *f = at(c, N1, "f"), *tmp = at(c, N1, "sub/tmp");
@@ -124,6 +131,8 @@ static void the_fence_covers_the_name_of_a_file_that_was_replaced_or_removed(voi
 	close(locked);
 }
 
+/* The close of any descriptor releases an fcntl(2) lock, so the duplicate does not keep the
+ * fence. */
 static void closing_a_lost_fcntl_lock_lifts_its_fence(void **state)
 {
 	(void)state;
@@ -141,6 +150,8 @@ static void closing_a_lost_fcntl_lock_lifts_its_fence(void **state)
 	close(duplicate);
 }
 
+/* "X" is buffered under the lost lock. A new holder on the same mount then writes "Y", and only
+ * that byte may be published. */
 static void the_next_holder_does_not_publish_writes_of_a_lost_lock(void **state)
 {
 	(void)state;
@@ -233,6 +244,8 @@ static bool can_be_write_locked(void *fd)
 	return lock_all(*(int *)fd, F_SETLK, F_WRLCK) == 0;
 }
 
+/* The test keeps the descriptor open, and a reader's exit sends no FLUSH. So the daemon must notice
+ * the exit itself: immediately for a local request, and eventually for a remote one. */
 static void a_read_lock_is_released_when_its_process_exits(void **state)
 {
 	(void)state;
@@ -270,11 +283,11 @@ static void a_lock_waits_for_a_cluster_that_stalls_beyond_lock_ttl(void **state)
 	assert_int_equal(file_write(at(c, N1, "f"), "old"), 0);
 	int fd = open_ok(at(c, N1, "f"), O_RDONLY);
 	node_pause(c, N2);
-	node_pause(c, 2);
+	node_pause(c, N3);
 	assert_int_equal(pthread_create(&thread, NULL, take_lock, &fd), 0);
 	nanosleep(&(struct timespec){1, 500000000}, NULL);
 	node_resume(c, N2);
-	node_resume(c, 2);
+	node_resume(c, N3);
 	pthread_join(thread, &result);
 	close(fd);
 	assert_int_equal((intptr_t)result, 0);

@@ -21,6 +21,7 @@
 
 #define NONE_CUT (-1)
 
+/* The value of lock_ttl=: how long a host that is cut off keeps its lock. */
 #define TTL_S 2
 #define HOLD_MS 60
 #define NUMBERS_MAX 1000000u
@@ -31,7 +32,7 @@ static void pass_time(int ms)
 	nanosleep(&t, NULL);
 }
 
-static bool range(int fd, int command, short type)
+static bool lock_whole_file(int fd, int command, short type)
 {
 	struct flock l = {.l_type = type, .l_whence = SEEK_SET};
 	return fcntl(fd, command, &l) == 0;
@@ -68,13 +69,13 @@ static void counter(const char *file, const char *acknowledged, int host)
 	FILE *log = fopen(acknowledged, "ae");
 	for (;;) {
 		int fd = open(file, O_RDWR | O_CLOEXEC);
-		while (fd >= 0 && range(fd, F_SETLKW, F_WRLCK)) {
+		while (fd >= 0 && lock_whole_file(fd, F_SETLKW, F_WRLCK)) {
 			uint64_t number = count_up(fd, host);
 			if (!number)
 				break;
 			fprintf(log, "%" PRIu64 "\n", number);
 			fflush(log);
-			if (!range(fd, F_SETLK, F_UNLCK))
+			if (!lock_whole_file(fd, F_SETLK, F_UNLCK))
 				break;
 		}
 		if (fd >= 0)
@@ -103,7 +104,7 @@ static uint32_t gather(const struct cluster *c, int host, uint8_t *seen)
 	return count;
 }
 
-static uint32_t lines_of(const struct cluster *c, int host)
+static uint32_t count_acknowledged(const struct cluster *c, int host)
 {
 	uint64_t number;
 	uint32_t count = 0;
@@ -125,21 +126,22 @@ static bool all_have_progressed(void *ctx)
 {
 	const struct progress *p = ctx;
 	for (int i = 0; i < 3; i++)
-		if (i != p->cut && lines_of(p->c, i) <= p->from[i])
+		if (i != p->cut && count_acknowledged(p->c, i) <= p->from[i])
 			return false;
 	return true;
 }
 
+/* Waits until each host except `cut` has been acknowledged another number. */
 static void assert_progress(const struct cluster *c, int cut)
 {
 	struct progress p = {.c = c, .cut = cut};
 	for (int i = 0; i < 3; i++)
-		p.from[i] = lines_of(c, i);
+		p.from[i] = count_acknowledged(c, i);
 	if (!wait_until(all_have_progressed, &p, CLUSTER_WAIT_MS))
 		cluster_fail("somebody waits for a lock for ever");
 }
 
-static bool turned(void *ctx)
+static bool next_turn_has_begun(void *ctx)
 {
 	return shown->turns != *(unsigned *)ctx;
 }
@@ -148,7 +150,7 @@ static bool turned(void *ctx)
 static int holder_now(void)
 {
 	unsigned turns = shown->turns;
-	assert_true(wait_until(turned, &turns, CLUSTER_WAIT_MS));
+	assert_true(wait_until(next_turn_has_begun, &turns, CLUSTER_WAIT_MS));
 	return shown->holder - 1;
 }
 

@@ -1,5 +1,9 @@
 /* Tests flock(2) and fcntl(2) locks across nodes. A lock has one holder at a time, and is granted
- * in order. A write by a holder that has lost its lock never commits. */
+ * in order. A write by a holder that has lost its lock never commits.
+ *
+ * Most tests open one file on each of three nodes, as fds[N1] to fds[N3]. All locks of a mount
+ * belong to one lease, which ends if the mount can't renew it for lock_ttl=. publish_idle=0, the
+ * old name of writeback_idle=0, turns off the timer that publishes open files. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -58,6 +62,8 @@ static void close_all(int fds[3])
 
 /* --- a thread that waits for a lock --- */
 
+/* A thread that blocks until it has a write lock. `order` is 0 until its call returns, and then
+ * counts from 1. */
 struct waiter {
 	pthread_t thread;
 	_Atomic pid_t tid;
@@ -178,6 +184,7 @@ static bool a_waiter_has_returned(void *ctx)
 	return granted_so_far > 0;
 }
 
+/* N1 locks file a and N2 locks file b. Then each waits for the other's file. */
 static void a_deadlock_across_nodes_gives_edeadlk(void **state)
 {
 	(void)state;
@@ -256,6 +263,7 @@ static void a_cycle_of_ofd_locks_gives_no_edeadlk(void **state)
 	}
 }
 
+/* N1 holds the lock. N3 asks first and N2 second, and they must get it in that order. */
 static void lock_waiters_are_served_in_fifo_order(void **state)
 {
 	(void)state;
@@ -368,7 +376,7 @@ static void flock_command_is_a_mutex_across_nodes(void **state)
 }
 
 /* Increments a counter under a lock, through one descriptor that stays open throughout. One child
- * per node runs this function. */
+ * per node runs this function. Returns 0, or a number for the step that failed. */
 static int count_up(const char *file, int times)
 {
 	char text[32];
@@ -434,6 +442,7 @@ static void a_lock_refreshes_an_open_descriptor_on_a_serial_mount(void **state)
 	assert_true(file_is(path("%s/f", c->nodes[N2].mount), formatted("%d\n", 3 * each)));
 }
 
+/* With a TTL of an hour, only the stop of N1 can free the lock for N2. */
 static void a_clean_shutdown_releases_locks_immediately(void **state)
 {
 	(void)state;
@@ -449,6 +458,7 @@ static void a_clean_shutdown_releases_locks_immediately(void **state)
 	close_all(fds);
 }
 
+/* Returns the node's current Raft term. */
 static unsigned long term_at(const struct cluster *c, int node)
 {
 	size_t size;
@@ -462,7 +472,8 @@ static unsigned long term_at(const struct cluster *c, int node)
 }
 
 /* Kills a lock holder and checks when the next waiter gets the lock. The holder's last renewal is
- * at most a third of the TTL old. Each new leader restarts the full TTL. */
+ * at most a third of the TTL old. Each new leader restarts the full TTL. `round` picks the holder,
+ * and the result is the wait in seconds. */
 static double assert_lock_passes_on_after_ttl(struct cluster *c, int round, double ttl)
 {
 	int leader = cluster_leader(c), holder = (leader + round) % 3;
@@ -557,11 +568,12 @@ static void writes_of_a_holder_whose_lock_expired_fail_with_eio(void **state)
 	assert_true(file_is(path("%s/f", c->nodes[next].mount), "3"));
 }
 
+/* Runs tallyctl for N1 with three arguments. It must succeed. */
 static void ctl(const struct cluster *c, const char *command, const char *argument,
 		const char *more)
 {
 	struct run_result r;
-	tallyctl(c, 0, &r, command, argument, more, NULL);
+	tallyctl(c, N1, &r, command, argument, more, NULL);
 	if (r.status != 0)
 		cluster_fail("tallyctl %s %s: %s", command, argument, r.err);
 	run_result_free(&r);
@@ -572,15 +584,17 @@ static void ctl(const struct cluster *c, const char *command, const char *argume
 static void revoke_lock_lease(const struct cluster *c)
 {
 	struct run_result r;
-	tallyctl(c, 0, &r, "lease", "list", NULL);
+	tallyctl(c, N1, &r, "lease", "list", NULL);
 	const char *line = r.out ? strchr(r.out, '\n') : NULL;
 	assert_non_null(line);
+	/* After the heading, there must be just one id: 16 digits between two newlines. */
 	assert_int_equal(strlen(line), 18);
 	ctl(c, "lease", "revoke", formatted("%.16s", line + 1));
 	run_result_free(&r);
 }
 
-/* A shell does this when it opens the file with "9>" and then requests the lock. */
+/* A shell truncates a file when it opens it with "9>", and then requests the lock. `tallyctl put`
+ * stores new content meanwhile, and the unlock must not empty the file again. */
 static void a_truncation_before_flock_does_not_erase_a_later_put(void **state)
 {
 	(void)state;
@@ -594,6 +608,8 @@ static void a_truncation_before_flock_does_not_erase_a_later_put(void **state)
 	close(fd);
 }
 
+/* The "x" is still buffered when tallyctl replaces the content. After the lock, the descriptor must
+ * read both changes. */
 static void flock_merges_buffered_writes_with_the_newest_version(void **state)
 {
 	(void)state;
@@ -610,7 +626,7 @@ static void flock_merges_buffered_writes_with_the_newest_version(void **state)
 	assert_true(file_is(path("%s/f", c->nodes[N1].mount), "111x"));
 }
 
-static bool is_logged(void *ctx)
+static bool failure_is_logged(void *ctx)
 {
 	const struct cluster *c = ctx;
 	char *log = file_load(c->nodes[N1].log, &(size_t){0});
@@ -619,15 +635,17 @@ static bool is_logged(void *ctx)
 	return is;
 }
 
-static bool is_stored(void *ctx)
+static bool other_is_stored(void *ctx)
 {
 	struct run_result r;
-	tallyctl(ctx, 0, &r, "get", "other", NULL);
+	tallyctl(ctx, N1, &r, "get", "other", NULL);
 	bool is = r.status == 0 && strcmp(r.out, "text") == 0;
 	run_result_free(&r);
 	return is;
 }
 
+/* N2 removes the directory of N1's new file, so its writeback keeps failing. The idle timer must
+ * still publish the file "other". */
 static void a_failed_writeback_does_not_block_other_files(void **state)
 {
 	(void)state;
@@ -638,11 +656,11 @@ static void a_failed_writeback_does_not_block_other_files(void **state)
 	/* The idle timer skips a new file until its first writeback. */
 	assert_int_equal(fsync(fd) == 0 ? 0 : -errno, -ENOENT);
 	assert_int_equal(pwrite(fd, "new", 3, 0), 3);
-	assert_true(wait_until(is_logged, c, CLUSTER_WAIT_MS));
-	assert_false(is_stored(c));
+	assert_true(wait_until(failure_is_logged, c, CLUSTER_WAIT_MS));
+	assert_false(other_is_stored(c));
 	int other = open_on(c, N1, "other", O_WRONLY | O_CREAT | O_APPEND);
 	assert_int_equal(write(other, "text", 4), 4);
-	assert_true(wait_until(is_stored, c, CLUSTER_WAIT_MS));
+	assert_true(wait_until(other_is_stored, c, CLUSTER_WAIT_MS));
 	close(other);
 	close(fd);
 }
@@ -659,7 +677,7 @@ static int last_writer(int fd, int go_pipe, const void *data, size_t size)
 }
 
 /* The parent opens and locks the file, and the child writes to it. Neither of their closes
- * publishes the file. */
+ * publishes the file. So the waiter on N2 must not get the lock before all 3 MiB have arrived. */
 static void the_next_holder_sees_writes_made_before_the_last_close(void **state)
 {
 	(void)state;
@@ -790,7 +808,8 @@ static bool winner_is_known(void *ctx)
 	return false;
 }
 
-/* With -F, the winner is a single process. */
+/* Three nodes run flock(1) on one file, and the winner writes its number there. Each turn kills the
+ * winner, and the others must not have run until then. With -F, the winner is a single process. */
 static void an_election_with_flock_has_one_winner_and_then_the_next(void **state)
 {
 	(void)state;
@@ -816,6 +835,8 @@ static void an_election_with_flock_has_one_winner_and_then_the_next(void **state
 
 #define CLUSTER_TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
 
+/* A child locks and writes on N1, and kills itself. Right after waitpid(2), the lock must be free
+ * without a wait, on each node in turn. */
 static void a_killed_process_has_no_fcntl_lock_once_it_has_exited(void **state)
 {
 	(void)state;
@@ -851,7 +872,8 @@ static bool has_asked(void *ctx)
 		strtol(call, NULL, 10) == SYS_flock);
 }
 
-/* The first request is granted after its timeout, and the mount then releases that lock. */
+/* The first request is granted after its timeout, and the mount then releases that lock. That
+ * release must not take away the lock of the second request. */
 static void a_lock_that_is_requested_again_after_a_timeout_is_kept(void **state)
 {
 	(void)state;

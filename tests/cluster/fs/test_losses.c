@@ -1,5 +1,11 @@
 /* test_losses.c: a loss belongs to the file. A file that has lost its new content can't be put into
- * place, no read is short without an error, and the log reports it. */
+ * place, no read is short without an error, and the log reports it.
+ *
+ * In the usual case, USER rewrites the temporary file d/t on the "victim" node (victim.h), and the
+ * daemon has to drop that save. The mount then "marks" the file: rename(2) and link(2) fail with
+ * the original error, so that it can't replace "app". *state has further mount options for the
+ * test, such as ",consistency=serial". victim_restart() stops and starts the daemon with other
+ * options, and keep_mount= keeps all descriptors valid meanwhile. */
 #include "fs/fuse/losses.h"
 #include "tests/lib/victim.h"
 
@@ -43,6 +49,7 @@ static void start_cluster(int count, const char *options)
 	assert_int_equal(file_write(victim_path("app"), "old"), 0);
 }
 
+/* Creates d/t as USER, and opens it for the writer and for a reader. */
 static void save_open(void)
 {
 	setfsuid(USER);
@@ -61,6 +68,7 @@ static void save_write(size_t size)
 	assert_int_equal(written, size);
 }
 
+/* Writes at 4 MiB, where max_file= is 2 MiB. Returns 0 or a negative errno. */
 static int write_beyond_max_file(int fd)
 {
 	return negative_errno(pwrite(fd, "x", 1, 4 << 20));
@@ -79,7 +87,8 @@ static void assert_loss_is_logged(const char *reason, int error)
 	victim_await_log(line, 1);
 }
 
-/* The kernel may still have the pages, so a read can also give all that was written. */
+/* A read of the dropped data must fail with EIO, rather than end early. The kernel may still have
+ * the pages, so a read can also give all that was written. */
 static void assert_no_short_read(void)
 {
 	size_t done = 0;
@@ -130,6 +139,9 @@ static bool is_forgotten(void *id)
 	       node_id(victim_path("d/t")) != *(uint64_t *)id;
 }
 
+/* Checks the rules of this file after d/t has lost its save with `error`. The mark must outlast a
+ * crash, a stop and the kernel's forgetting of the inode. Only a complete rewrite removes it, and
+ * the loss is logged once. */
 static void assert_save_is_lost_with(int error)
 {
 	const char *t = victim_path("d/t");
@@ -176,6 +188,7 @@ static void a_write_beyond_max_file_drops_the_save_and_blocks_rename(void **stat
 	assert_save_is_lost_with(-EFBIG);
 }
 
+/* Other files fill the quota between the write and the close. */
 static void enospc_at_close_drops_the_save_and_blocks_rename(void **state)
 {
 	int count = 0;
@@ -198,7 +211,9 @@ static bool has_passed(void *deadline)
 	return now_seconds() > *(double *)deadline;
 }
 
-/* dpkg opens its empty lock files with O_TRUNC. Those lose nothing, unlike a file with content. */
+/* dpkg opens its empty lock files with O_TRUNC. Those lose nothing, unlike a file with content.
+ * Both truncations time out while the other node is down. Only that of "app" may be logged as
+ * dropped, and "lock" can still be renamed. */
 static void a_truncation_that_expires_is_no_loss_for_an_empty_file(void **state)
 {
 	start_cluster(2, *state);
@@ -239,6 +254,7 @@ static void a_timeout_at_close_drops_the_save_and_blocks_rename(void **state)
 	assert_save_is_lost_with(-ETIMEDOUT);
 }
 
+/* Revoking the mount's lease takes the writer's lock away. */
 static void a_lost_lock_drops_the_save_and_blocks_rename(void **state)
 {
 	start_cluster(1, *state);
@@ -251,6 +267,8 @@ static void a_lost_lock_drops_the_save_and_blocks_rename(void **state)
 	assert_save_is_lost_with(-EIO);
 }
 
+/* The close gives up after 50 ms without a daemon. The next daemon starts with the usual options
+ * again. */
 static void a_close_without_a_daemon_drops_the_save_and_blocks_rename(void **state)
 {
 	start_cluster(1, *state);
@@ -335,6 +353,8 @@ static void abandon_save_at(const char *point)
 	victim.cluster->nodes[0].options[0] = '\0';
 }
 
+/* At AT_SYNCING the command is in the Raft log already. So it commits when the daemon continues,
+ * and also after a crash. */
 static void a_save_that_commits_after_its_timeout_is_no_loss(void **state)
 {
 	start_cluster(1, *state);
@@ -353,7 +373,8 @@ static void a_save_that_commits_after_its_timeout_is_no_loss(void **state)
 	assert_int_equal(victim_log_count(DROPPED), 0);
 }
 
-/* The writer has got an error, so its save must not take effect much later. */
+/* The writer has got an error, so its save must not take effect much later. At AT_LOGGING the
+ * command is not in the Raft log yet. */
 static void a_crash_does_not_revive_a_save_that_has_timed_out(void **state)
 {
 	start_cluster(1, *state);
@@ -365,6 +386,7 @@ static void a_crash_does_not_revive_a_save_that_has_timed_out(void **state)
 
 /* --- New files, which lose their name with their content --- */
 
+/* Creates d/t with these further open flags, and writes until max_file= refuses the save. */
 static void lose_new_file(int flags)
 {
 	int fd = must_open(victim_path("d/t"), O_WRONLY | O_CREAT | flags);
@@ -410,6 +432,8 @@ static void assert_renamable_after_write_with(int flags)
 	assert_int_equal(rename(victim_path("d/t"), victim_path("app")), 0);
 }
 
+/* Repeating the create with the same flags clears the mark. Another user's new file of that name
+ * does not inherit it. */
 static void recreating_a_lost_file_allows_rename(void **state)
 {
 	const int flags[] = {O_TRUNC, O_EXCL, 0};
@@ -474,6 +498,8 @@ static void any_complete_rewrite_allows_rename_after_a_loss(void **state)
 	}
 }
 
+/* The other node's earlier rewrite does not clear the mark, nor do its later append, chmod, touch
+ * and renames. Its rewrite while the victim is down does. */
 static void only_a_rewrite_after_the_loss_allows_rename_again(void **state)
 {
 	start_cluster(3, *state);
@@ -519,7 +545,8 @@ static void replacing_or_deleting_a_file_clears_its_loss_mark(void **state)
 	assert_true(file_is(victim_path("app"), "newer"));
 }
 
-/* A user's oldest mark goes when that user's share of the table is full. */
+/* A user's oldest mark goes when that user's share of the table is full. So files that are deleted,
+ * before or after their loss, must leave no mark behind, or the mark of d/t would go. */
 static void losses_of_deleted_files_evict_no_loss_mark(void **state)
 {
 	start_cluster(1, *state);
@@ -541,6 +568,7 @@ static void losses_of_deleted_files_evict_no_loss_mark(void **state)
 	}
 }
 
+/* The log has reached max_file=, but has lost nothing that write(2) accepted. */
 static void a_log_with_a_refused_append_can_be_rotated(void **state)
 {
 	start_cluster(1, *state);

@@ -1,7 +1,12 @@
 /* Tests directories that a program holds while another machine renames or removes them, in each
  * mode of a mount. The changes are made on the first node, "there". The program runs "here".
  *
- * A mount that may lag is first given time to apply a change. Nothing waits for the kernel. */
+ * A mount that may lag is first given time to apply a change. Nothing waits for the kernel.
+ *
+ * main() runs every test once for each entry of modes[], and a test returns early in a mode where
+ * it does not apply. A mirror is read-only. Each test has its own directory, to which here() and
+ * there() refer. The expect_ macros (posix.h) record a failure and let the test go on, and
+ * run_rule() closes what it leaves open. */
 #include "tests/lib/files.h"
 #include "tests/lib/linux.h"
 #include "tests/lib/mirrors.h"
@@ -50,6 +55,7 @@ static const char *here(const char *name)
 	return path("%s/%d/%s", cluster->nodes[node].mount, number, name);
 }
 
+/* Waits until "here" has applied all changes, if this mode may lag. */
 static void await_changes_here(void)
 {
 	if (mode->mirror)
@@ -105,7 +111,8 @@ static int count_names(int dir)
 	return count;
 }
 
-/* Makes the call with this number in a directory whose file "f" holds "own". */
+/* Makes the call with this number in a directory whose file "f" holds "own". There are ten kinds of
+ * calls, of which a mirror gets the five that only read. */
 static void assert_call_works_in(int dir, int call)
 {
 	struct stat st;
@@ -214,6 +221,8 @@ static void a_path_resolves_to_the_new_directory_while_the_old_is_open(void)
 
 static atomic_bool moving;
 
+/* Renames a directory back and forth between two paths, until `moving` is cleared or a rename
+ * fails. */
 static void *keep_moving(void *names)
 {
 	char(*name)[PATH_MAX] = names;
@@ -308,6 +317,9 @@ static void a_descriptor_of_a_removed_directory_does_not_see_its_successor(void)
 	expect_errno(ENOENT, access(there("d/g"), F_OK));
 }
 
+/* Three files are still unpublished when the other node renames their grandparent and reuses its
+ * name. One has reserved its name with O_EXCL, and one is a held save. All must end up below the
+ * new path. */
 static void new_files_follow_their_directory(void)
 {
 	if (mode->mirror)
@@ -338,6 +350,7 @@ static void new_files_follow_their_directory(void)
 	expect_ok(rmdir(there("p/d")));
 }
 
+/* Waits for an inotify event with this name. No event may name the file "foreign". */
 static bool has_event_for(int watcher, const char *name)
 {
 	char buffer[4096] __attribute__((aligned(8)));
@@ -356,7 +369,7 @@ static bool has_event_for(int watcher, const char *name)
 }
 
 /* The next two functions send no request, so only the daemon can have moved the dentry. */
-static bool works_in(void *name)
+static bool cwd_is(void *name)
 {
 	char now[PATH_MAX];
 
@@ -366,7 +379,7 @@ static bool works_in(void *name)
 static void assert_cwd(const char *name)
 {
 	cluster_settle(cluster);
-	expect_true(works_in((void *)name));
+	expect_true(cwd_is((void *)name));
 }
 
 static void assert_no_cwd(void)
@@ -474,7 +487,8 @@ static void a_descriptor_works_when_the_kernel_cannot_move_its_dentry(void)
 	expect_true(has_text(a, "f", "outer"));
 }
 
-/* The kernel sends no rename whose source and target have one inode. */
+/* The kernel sends no rename whose source and target have one inode. So a cached old name could
+ * make a rename succeed without any effect. */
 static void rename_acts_on_current_names_after_a_remote_rename(void)
 {
 	for (int i = 0; i < scaled_count(40) && !mode->lags; i++) {
@@ -494,6 +508,8 @@ static void rename_acts_on_current_names_after_a_remote_rename(void)
 	}
 }
 
+/* The inotify watch on d must report its files after a rename and after an exchange, but not those
+ * of the directory that takes its place. */
 static void a_watch_follows_its_directory(void)
 {
 	if (!mode->inotify)
@@ -565,7 +581,7 @@ static void assert_cwd_stays_renamed(int watcher, const char *name)
 	snprintf(last, sizeof(last), "after-%s", name);
 	snprintf(expected, sizeof(expected), "%s", here(to));
 	expect_ok(rename(here(name), expected));
-	expect_true(wait_until(works_in, to, CLUSTER_WAIT_MS));
+	expect_true(wait_until(cwd_is, to, CLUSTER_WAIT_MS));
 	moving = true;
 	expect_equal(pthread_create(&checker, NULL, keep_checking_path, expected), 0);
 	bool replayed = file_write(there(last), "1") == 0 && has_event_for(watcher, last);
@@ -636,6 +652,8 @@ static void a_concurrent_inotify_replay_does_not_undo_a_local_rename(void)
 	}
 }
 
+/* Both tallyctl commands replace the tree "app". A descriptor of app/d must see the new file, and
+ * then the old one again. */
 static void publish_and_rollback_keep_a_held_directory(void)
 {
 	struct run_result r;
@@ -662,6 +680,7 @@ static void publish_and_rollback_keep_a_held_directory(void)
 	expect_true(has_text(dir, "f", "old"));
 }
 
+/* Runs one test in a new directory. The first test of a mode starts the cluster. */
 static void run_rule(void **state)
 {
 	const struct posix_rule *rule = *state;

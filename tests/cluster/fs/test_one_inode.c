@@ -1,5 +1,9 @@
 /* test_one_inode.c: on one machine an open file has one inode, so all programs there share its
- * pages and its unpublished bytes. */
+ * pages and its unpublished bytes.
+ *
+ * The files are open on the "victim" (victim.h), the first of three nodes. A file is "split" if its
+ * path and its descriptor lead to different inodes. writeback_idle=1h keeps the timer from
+ * publishing anything. */
 #include "base/clock.h"
 #include "tests/lib/victim.h"
 
@@ -14,6 +18,8 @@ enum { VICTIM, OTHER }; /* the nodes of victim_path() and other_node_path() */
 
 #define OPTIONS "timeout=60s,writeback_idle=1h"
 
+/* How a file is in use: open for reading, open for writing (so it may be mapped), with a buffered
+ * append, with a buffered rewrite, as a held save, or under constant fsync(2). */
 enum use { READ, MAPPED, APPENDED, REPLACED, HELD, SYNCING, USES };
 
 /* Each script runs beside a directory that has one file for each use. `place` is their new path. */
@@ -81,6 +87,8 @@ static uint64_t node_id(int fd, const char *name)
 	return id;
 }
 
+/* Writes between two closes of duplicates, as a shell does. The cluster then holds the save, but
+ * does not show it. */
 static void write_and_hold(int fd, const char *text)
 {
 	assert_int_equal(close(dup(fd)), 0);
@@ -88,6 +96,7 @@ static void write_and_hold(int fd, const char *text)
 	assert_int_equal(close(dup(fd)), 0);
 }
 
+/* Opens one file for each use, named by its number. Each reads as "new" on the victim. */
 static void open_files(const char *dir)
 {
 	const int flags[USES] = {
@@ -105,6 +114,8 @@ static void open_files(const char *dir)
 		CALL_FUNCTION, .function = sync_all_the_time, .flags = files[SYNCING]});
 }
 
+/* Runs each script of changes[] on `node`. After each, no file on the victim may be split or lose
+ * its bytes. */
 static void assert_inodes_survive_changes_by(int node)
 {
 	const char *here = victim_path(path("by%d", node));
@@ -156,6 +167,8 @@ static void a_writeback_in_flight_keeps_the_inode(void **state)
 	assert_int_equal(close_files(), 0);
 }
 
+/* Opens the file with `flags`, and maps it as MAP_SHARED or MAP_PRIVATE. Returns 0 or a negative
+ * errno. */
 static int try_mapping(const char *name, int flags, int kind)
 {
 	int fd = must_open(name, flags);
@@ -250,7 +263,8 @@ static void a_held_save_published_during_a_pause_keeps_its_inode(void **state)
 }
 
 /* The cluster publishes the held saves of a paused daemon, and another node overwrites one. Both
- * machines choose the same mtime, as `cp -p` can. */
+ * machines choose the same mtime, as `cp -p` can. The victim must continue its own save, and show
+ * the other node's content for the other file. */
 static void a_published_held_save_is_recognized_despite_equal_mtimes(void **state)
 {
 	const char *const names[] = {"kept", "overtaken"};
@@ -274,6 +288,8 @@ static void a_published_held_save_is_recognized_despite_equal_mtimes(void **stat
 	assert_true(file_is(victim_path("kept"), "12"));
 }
 
+/* The victim holds "1", and then truncates the file. During its pause the cluster publishes "1",
+ * which must not count as another machine's later save. */
 static void a_truncation_survives_the_publication_of_its_own_held_save(void **state)
 {
 	(void)state;

@@ -39,6 +39,8 @@ enum mount_consistency { LINEARIZABLE, SERIAL };
 #define DIGITS 15
 #define LENGTHS 2000
 
+/* The state that all processes share. `begun` and `done` are each name's newest version whose
+ * replacement has begun or has completed. `shown` is the newest that a node has shown. */
 struct shared {
 	struct cluster *c;
 	double until;
@@ -52,6 +54,7 @@ struct shared {
 	char why[512];
 };
 
+/* One writing or reading process. `what` is the index of the name that it works on. */
 struct actor {
 	struct shared *s;
 	int node;
@@ -119,14 +122,14 @@ static void replace(struct actor *a)
 	raise_to(&s->shown[a->node][a->what], version);
 }
 
-static void name_it(struct actor *a)
+static void set_path(struct actor *a)
 {
 	snprintf(a->name, sizeof(a->name), "%s/r%d", a->s->c->nodes[a->node].mount, a->what);
 }
 
-static void replace_on(struct actor *a)
+static void writer_loop(struct actor *a)
 {
-	name_it(a);
+	set_path(a);
 	while (should_continue(a->s))
 		replace(a);
 }
@@ -138,6 +141,7 @@ static long floor_of(const struct actor *a)
 	return a->s->serial ? a->s->shown[a->node][a->what] : a->s->done[a->what];
 }
 
+/* Checks that a version that was read is between the floor and the newest one. */
 static void accept(struct actor *a, long version, long floor, const char *how)
 {
 	if (version < floor)
@@ -147,7 +151,7 @@ static void accept(struct actor *a, long version, long floor, const char *how)
 	raise_to(&a->s->shown[a->node][a->what], version);
 }
 
-static void read_it(struct actor *a, int flags)
+static void check_open_and_read(struct actor *a, int flags)
 {
 	char *end;
 	long floor = floor_of(a);
@@ -171,7 +175,7 @@ static void read_it(struct actor *a, int flags)
 
 /* Checks the size from stat(2). Of all versions with that size, it assumes the one nearest to the
  * floor. */
-static void stat_it(struct actor *a)
+static void check_stat(struct actor *a)
 {
 	struct stat st;
 	long floor = floor_of(a);
@@ -186,7 +190,7 @@ static void stat_it(struct actor *a)
 		record_failure(a, "old, by stat", (long)st.st_size, floor);
 }
 
-static void follow_it(struct actor *a)
+static void check_readlink(struct actor *a)
 {
 	long floor = floor_of(a);
 	ssize_t size = readlink(a->name, a->text, sizeof(a->text) - 1);
@@ -198,7 +202,7 @@ static void follow_it(struct actor *a)
 	accept(a, strtol(a->text, NULL, 10), floor, "old, by readlink");
 }
 
-static void ask_of_it(struct actor *a)
+static void check_other_call(struct actor *a)
 {
 	char value[32];
 	const char *what;
@@ -220,26 +224,27 @@ static void ask_of_it(struct actor *a)
 		record_failure(a, what, errno, 0);
 }
 
-static void read_on(struct actor *a)
+static void reader_loop(struct actor *a)
 {
 	while (should_continue(a->s)) {
 		a->what = (int)(rand_r(&a->seed) % NAMES);
-		name_it(a);
+		set_path(a);
 		unsigned how = rand_r(&a->seed) % 8;
 		if (a->what == LINK)
-			follow_it(a);
+			check_readlink(a);
 		else if (how == 0)
-			ask_of_it(a);
+			check_other_call(a);
 		else if (how < 3)
-			stat_it(a);
+			check_stat(a);
 		else
-			read_it(a, how == 3 ? O_RDWR : O_RDONLY);
+			check_open_and_read(a, how == 3 ? O_RDWR : O_RDONLY);
 		a->s->calls++;
 	}
 }
 
 /* --- running the test --- */
 
+/* Starts actor i in its own process. The first NAMES actors write, and the others read. */
 static pid_t start(struct shared *s, int i, unsigned seed)
 {
 	static struct actor actor;
@@ -249,7 +254,7 @@ static pid_t start(struct shared *s, int i, unsigned seed)
 		return pid;
 	bool writes = i < NAMES;
 	actor = (struct actor){.s = s, .seed = seed + (unsigned)i, .what = i, .node = i % 2};
-	writes ? replace_on(&actor) : read_on(&actor);
+	writes ? writer_loop(&actor) : reader_loop(&actor);
 	_exit(0);
 }
 
@@ -258,7 +263,7 @@ static void make_all(struct shared *s)
 	static struct actor actor;
 	for (int i = 0; i < NAMES; i++) {
 		actor = (struct actor){.s = s, .what = i};
-		name_it(&actor);
+		set_path(&actor);
 		replace(&actor);
 	}
 	cluster_settle(s->c);

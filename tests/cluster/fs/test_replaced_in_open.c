@@ -102,7 +102,8 @@ static void watch_opens(const char *dir)
 	}
 }
 
-/* Returns the number of the kernel's attempts to open the file. */
+/* A child opens and reads d/f, and the file is replaced during each attempt. Returns the number of
+ * the kernel's attempts to open the file. */
 static int assert_opens(const struct scene *s)
 {
 	int attempts = 0, status;
@@ -139,6 +140,8 @@ static struct cluster *start_cluster(const char *options)
 	return c;
 }
 
+/* Tries all eight combinations of a local or remote replacement, root or a user, and reading or
+ * writing. */
 static void assert_opens_succeed_while_replaced(const char *options, int attempts_min)
 {
 	struct scene s = {.c = start_cluster(options)};

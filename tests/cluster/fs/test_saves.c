@@ -1,5 +1,10 @@
 /* Tests that no guess about the last close(2) decides about data. A call either waits for the
- * cluster, or it can't undo a later change. N1 saves, and the other nodes look or interfere. */
+ * cluster, or it can't undo a later change. N1 saves, and the other nodes look or interfere.
+ *
+ * The daemon can't tell which close is the last. After one that may not be, the cluster only holds
+ * the data, and shows it at the kernel's RELEASE or if the writer's node stops answering. Each test
+ * begins with "old" in the file f. writeback_idle=0 turns off the timer that publishes open
+ * files. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -215,6 +220,8 @@ static void a_writers_fchmod_does_not_undo_a_later_remote_chmod(void **state)
 	assert_int_equal(stat_of(N2, "f").st_mode & 07777, 0644);
 }
 
+/* A write beyond max_file= spoils the save of "half". A second descriptor's later append must land
+ * on the old content, or in an empty file. */
 static void an_idle_open_file_publishes_no_refused_save(void **state)
 {
 	const char *names[] = {"f", "new"}, *texts[] = {"old+", "+"};
@@ -254,6 +261,8 @@ static bool has_exited(void *ctx)
 	return access(path("/proc/%d", (int)o->thread), F_OK) != 0;
 }
 
+/* The daemon recognizes the opener's process by that thread. Without it, a child's close must still
+ * only hold the save. */
 static void a_save_stays_whole_after_the_opening_thread_has_exited(void **state)
 {
 	pthread_t thread;
@@ -292,6 +301,8 @@ static void a_buffered_truncation_does_not_erase_a_later_remote_save(void **stat
 	}
 }
 
+/* N1 keeps one descriptor open, and N2 rewrites the file before each ftruncate, fallocate or
+ * O_TRUNC there. Each call must act on N2's content. */
 static void a_truncation_applies_to_an_earlier_remote_save(void **state)
 {
 	(void)state;
@@ -313,6 +324,8 @@ static void a_truncation_applies_to_an_earlier_remote_save(void **state)
 	assert_content(N2, "f", "");
 }
 
+/* Both nodes create "new", and N2 closes first. N1's later ftruncate must empty that file, although
+ * its own is empty already. */
 static void a_truncation_applies_to_an_earlier_remote_create(void **state)
 {
 	(void)state;
@@ -367,6 +380,8 @@ static void a_truncation_applies_to_a_save_that_its_node_has_not_seen(void **sta
 	}
 }
 
+/* Both nodes open the file with O_TRUNC. The loser's late truncation must not erase what the winner
+ * wrote. */
 static void the_loser_of_a_lock_leaves_the_winners_pid_file(void **state)
 {
 	(void)state;
@@ -399,6 +414,8 @@ static void punch_hole_applies_to_a_longer_remote_version(void **state)
 
 /* --- a daemon stops --- */
 
+/* N1 stops with three files open and two just closed. The open ones keep their old content, and the
+ * name that O_EXCL has reserved is free again. */
 static void a_stop_publishes_closed_files_and_no_open_one(void **state)
 {
 	(void)state;
@@ -452,6 +469,8 @@ static void a_forced_unmount_empties_no_file(void **state)
 
 /* --- new files --- */
 
+/* The idle timer spares a file that was just created or emptied, so that a pausing writer does not
+ * expose half of it. */
 static void a_file_that_is_being_filled_stays_hidden(void **state)
 {
 	(void)state;
@@ -483,6 +502,8 @@ static void an_o_excl_save_continues_after_the_cluster_has_published_it(void **s
 	assert_content(N2, "excl", "ab");
 }
 
+/* Creates or opens a file for writing as `uid`, with no umask. Returns a descriptor or a negative
+ * errno. */
 static int open_as(uid_t uid, int node, const char *name, int flags, mode_t mode)
 {
 	mode_t mask = umask(0);
@@ -495,6 +516,8 @@ static int open_as(uid_t uid, int node, const char *name, int flags, mode_t mode
 	return fd < 0 ? -error : fd;
 }
 
+/* Root, and then another user, has an unpublished file in the sticky directory on N1. USER on N2
+ * must be refused as if that file were visible. */
 static void no_user_takes_the_name_of_a_new_file(void **state)
 {
 	(void)state;

@@ -1,6 +1,9 @@
 /* Tests the metric tallyfs_settled, and so cluster_settle, on which most other tests rely. The
  * daemons always run with delays here. Each test changes something on n1, settles, and then looks
- * once at what only background work can have brought about. */
+ * once at what only background work can have brought about.
+ *
+ * TEST_LAG_MS, which main() sets, delays each daemon's background threads. So these tests fail if
+ * cluster_settle returns too early. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 

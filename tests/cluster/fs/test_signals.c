@@ -1,5 +1,8 @@
 /* test_signals.c: a signal never drops what a program has written, whether the program dies of it
- * or catches it. test_interrupt.c has the signals in other calls. */
+ * or catches it. test_interrupt.c has the signals in other calls.
+ *
+ * The writer is a child process on node 0 of three, and node 1 checks the result. Pausing nodes 1
+ * and 2 makes the writer's call block. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -31,24 +34,25 @@ static char bytes[LARGE];
 
 /* The tests share one cluster. No timer publishes what a close has dropped, and no wait times
  * out. */
-static const char *on(int node, const char *name)
+static const char *path_on(int node, const char *name)
 {
 	if (!c)
 		c = cluster_up(3, "timeout=60s,lock_ttl=60s,writeback_idle=0");
 	return path("%s/%s", c->nodes[node].mount, name);
 }
 
+/* Asserts that nodes 0 and 1 both have the first `size` bytes of bytes[] in the file. */
 static void assert_bytes(const char *name, size_t size)
 {
 	for (int node = 0; node < 2; node++) {
 		size_t found = 0;
-		char *data = file_load(on(node, name), &found);
+		char *data = file_load(path_on(node, name), &found);
 		bool same = data && found == size && memcmp(data, bytes, size) == 0;
 		free(data);
 		if (!same)
 			cluster_fail(
 				"%s has %zu bytes, and lacks some of the %zu that were written",
-				on(node, name), found, size);
+				path_on(node, name), found, size);
 	}
 }
 
@@ -75,7 +79,7 @@ static void do_nothing(int signal_number)
 static struct writer_process writer_start(const char *name, int flags, size_t size,
 					  int (*last)(int fd))
 {
-	const char *file = on(0, name);
+	const char *file = path_on(0, name);
 	int ready[2], go[2];
 	char byte;
 
@@ -131,6 +135,7 @@ static bool is_in_call(void *ctx)
 	       sscanf(text, "%ld", &number) == 1 && number == call->number;
 }
 
+/* Waits until the process is blocked in the system call with that number. */
 static void await_call(int pid, long number)
 {
 	assert_true(wait_until(is_in_call, &(struct call){pid, number}, CLUSTER_WAIT_MS));
@@ -150,6 +155,8 @@ static void continue_majority(void)
 
 /* --- Programs that die --- */
 
+/* Tries each way to open a file with a small and a large write. The child is killed before it
+ * closes the file. */
 static void a_killed_writer_loses_nothing(void **state)
 {
 	static const int ways[] = {O_WRONLY, O_WRONLY | O_TRUNC, O_WRONLY | O_APPEND,
@@ -161,8 +168,9 @@ static void a_killed_writer_loses_nothing(void **state)
 		const int flags = ways[i / 2], signal_number = i % 3 ? SIGKILL : SIGTERM;
 		const size_t size = i % 2 ? LARGE : SMALL;
 		if (!(flags & O_EXCL))
-			assert_int_equal(
-				file_write(on(/*node=*/0, name), flags & O_APPEND ? "" : "old"), 0);
+			assert_int_equal(file_write(path_on(/*node=*/0, name),
+						    flags & O_APPEND ? "" : "old"),
+					 0);
 		struct writer_process w = writer_start(name, flags, size, NULL);
 		kill(w.pid, signal_number);
 		assert_writer_exits(w, 128 + signal_number);
@@ -173,7 +181,7 @@ static void a_killed_writer_loses_nothing(void **state)
 /* The successor reads through its own descriptor, at the moment when it gets the lock. */
 static void a_killed_holders_writes_commit_before_its_lock_is_released(void **state)
 {
-	const char *there = on(/*node=*/1, "locked");
+	const char *there = path_on(/*node=*/1, "locked");
 	struct writer_process w = writer_start("locked", O_RDWR, LARGE, NULL);
 	int successor = fork();
 
@@ -206,6 +214,7 @@ static void a_writer_that_is_killed_in_fsync_loses_nothing(void **state)
 
 /* --- Programs that catch a signal while the cluster does not answer --- */
 
+/* Raises SIGALRM every 0.1 s. */
 static void alarm_soon(void)
 {
 	setitimer(ITIMER_REAL, &(struct itimerval){{0, 100000}, {0, 100000}}, NULL);
@@ -245,7 +254,7 @@ static void an_interrupted_fsync_still_completes_its_writeback(void **state)
 	bool interrupted = wait_until(is_stopped, &w.pid, CLUSTER_WAIT_MS);
 	continue_majority();
 	bool published =
-		wait_until(is_large, (void *)on(/*node=*/1, "interrupted"), CLUSTER_WAIT_MS);
+		wait_until(is_large, (void *)path_on(/*node=*/1, "interrupted"), CLUSTER_WAIT_MS);
 	kill(w.pid, SIGKILL);
 	assert_writer_exits(w, 128 + SIGKILL);
 	assert_true(interrupted && published);

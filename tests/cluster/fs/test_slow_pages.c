@@ -1,4 +1,8 @@
-/* Tests that a user who causes slow or endless invalidations of pages does not stop root. */
+/* Tests that a user who causes slow or endless invalidations of pages does not stop root.
+ *
+ * An invalidation tells the kernel to drop a file's cached pages. A library that the daemon
+ * preloads (tests/cluster/stalled_invalidation.c) stalls one if it finds the FIFO DATA.gate. It
+ * deletes the FIFO, and waits until the test closes its end. */
 #include "tests/lib/files.h"
 #include "tests/lib/notifications.h"
 #include "tests/lib/run.h"
@@ -40,6 +44,8 @@ static void stall_next_invalidation(void)
 	assert_true(wait_until(is_gone, (void *)name, CLUSTER_WAIT_MS));
 }
 
+/* Starts one node, and stalls an invalidation of the file "user". Then runs `call_of_root` in a
+ * thread. */
 static void stall_invalidation_and_run_as_root(void *(*call_of_root)(void *unused))
 {
 	gate = users_file = -1;
@@ -95,6 +101,8 @@ static void *read_users_file(void *unused)
 	return unused;
 }
 
+/* Each invalidation ends only when the next is queued. Root's read of that file must still finish
+ * before the deadline. */
 static void endless_invalidations_starve_no_reader(void **state)
 {
 	(void)state;

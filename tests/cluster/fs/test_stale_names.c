@@ -328,6 +328,8 @@ static void make_version(const char *dir, const char *text)
 	assert_int_equal(mknod(path("%s/%s", sub, text), S_IFREG | 0644, 0), 0);
 }
 
+/* Fills the directory of one call: d/sub/f has "old", next/sub/f has "newer", and "private" is an
+ * empty directory. */
 static void make_versions(const struct scene *s, const char *dir)
 {
 	static const char *const owned[] = {".",       "private", "d",        "d/sub",
@@ -358,6 +360,7 @@ static bool is_waiting(void *pid)
 	       !strstr(text, ") R ");
 }
 
+/* Makes the call in a child, and returns its pid once it has blocked or ended. */
 static pid_t begin_call(const struct scene *s, const struct call *call, const char *dir)
 {
 	pid_t pid = fork();
@@ -399,6 +402,8 @@ static const char *judge(const struct replacement *r, const struct call *call, c
 	return NULL;
 }
 
+/* Makes each call on a follower, whose kernel has cached the path that `r` then replaces on the
+ * leader. Each call must act on the newer version only. */
 static void assert_calls_after(struct scene *s, const struct replacement *r,
 			       const struct call *calls, size_t count)
 {
@@ -469,7 +474,8 @@ static void a_change_by_path_ignores_a_stale_dentry_on_a_serial_mount(void **sta
 	assert_calls_after(&s, &replacements[1], file_changes, COUNT(file_changes));
 }
 
-/* The kernel repeats no call through a descriptor, so ESTALE would reach the program. */
+/* fchmod(2) must change the open file, although another node or this one has renamed it. The kernel
+ * repeats no call through a descriptor, so ESTALE would reach the program. */
 static void a_change_through_a_descriptor_stays_with_its_file(void **state)
 {
 	struct scene s = start_cluster("serial");
@@ -499,6 +505,8 @@ static void a_change_through_a_descriptor_stays_with_its_file(void **state)
 static const struct replacement exchanged_link = {"an exchange with a link", exchange_with_link,
 						  "next/sub", "link/sub", 0};
 
+/* Another node exchanges a cached directory with a symlink, another directory or a file. Each call
+ * must get what the path leads to afterwards. */
 static void a_call_below_a_replaced_directory_follows_the_new_path(void **state)
 {
 	static const struct replacement file = {"an exchange with a file", exchange_with_file, NULL,

@@ -1,5 +1,8 @@
 /* test_stop.c: a stop publishes the appends to open logs, and names each save that it leaves. A
- * shutdown of the machine first waits for services and saves. */
+ * shutdown of the machine first waits for services and saves.
+ *
+ * The scripts' functions are in stop.sh, and $m1 and $m2 are the mounts of N1 and N2. `eventually`
+ * repeats a command until it succeeds. */
 #include "tests/lib/files.h"
 #include "tests/lib/script.h"
 
@@ -14,6 +17,8 @@ enum { N1, N2 }; /* node indexes */
 static struct cluster *c;
 static int writer;
 
+/* Starts the nodes, and a writer on N1 that keeps three files open. It has appended 1 to "old" and
+ * 2 to "new", and has half rewritten "save". It finishes that save after SIGUSR1. */
 static void start_with_open_appends_and_save(int count, const char *options)
 {
 	c = cluster_up(count, formatted(OPTIONS "%s", options));
@@ -45,7 +50,6 @@ static void assert_files_logged_as(const char *words, const char *names)
 		formatted("%s\n", names));
 }
 
-/* The writer has appended 1 to "old" and 2 to "new", and has half rewritten "save". */
 static void a_stop_publishes_appends_and_logs_the_dropped_save(void **state)
 {
 	(void)state;
@@ -55,7 +59,6 @@ static void a_stop_publishes_appends_and_logs_the_dropped_save(void **state)
 	assert_files_logged_as("is dropped", "save");
 }
 
-/* The writer has appended 1 to "old" and 2 to "new". It finishes "save" after SIGUSR1. */
 static void a_stop_with_keep_mount_publishes_appends_and_keeps_the_save(void **state)
 {
 	(void)state;
@@ -69,6 +72,8 @@ static void a_stop_with_keep_mount_publishes_appends_and_keeps_the_save(void **s
 			     "old\n1\n2\nhalf\nrest\n");
 }
 
+/* A program appends lines until the stop fails a write, and puts their number into "accepted". N2
+ * must have exactly that many. */
 static void a_stop_loses_no_acknowledged_append(void **state)
 {
 	(void)state;
@@ -87,6 +92,8 @@ static void a_stop_without_a_majority_logs_each_unpublished_file(void **state)
 	assert_files_logged_as("is dropped|may be lost", "new old save");
 }
 
+/* N1 can publish nothing at its stop, so all three files wait in the keeper. The appends arrive
+ * once both nodes run again. */
 static void a_kept_mount_with_appends_restarts_without_a_majority(void **state)
 {
 	(void)state;
@@ -101,6 +108,9 @@ static void a_kept_mount_with_appends_restarts_without_a_majority(void **state)
 	assert_script_prints(c, "cd $m2; eventually grep -q 1 old; eventually grep -qs 2 new", "");
 }
 
+/* Runs the stop script of the systemd service with a fake systemctl. A plain stop leaves the
+ * keeper. During a shutdown, the script waits for the writer and for other services, and the mount
+ * then ends with the daemon. */
 static void a_shutdown_waits_for_saves_and_services_and_then_unmounts(void **state)
 {
 	(void)state;

@@ -1,4 +1,9 @@
-/* test_streams.c: an error fails one call of a log or a database, and an unlock does not fail. */
+/* test_streams.c: an error fails one call of a log or a database, and an unlock does not fail.
+ *
+ * A "stream" is any writing that does not replace the whole file. The programs run on the "victim"
+ * node (victim.h), and the other node shows what is published. Errors come from max_file=, from a
+ * full quota, or from killing the other node. keep_mount= keeps descriptors valid when the victim
+ * restarts. */
 #include "tests/lib/victim.h"
 
 #include <errno.h>
@@ -20,6 +25,7 @@ enum { VICTIM, OTHER }; /* the nodes of victim_path() and other_node_path() */
 #define OPTIONS                                                                                    \
 	"keep_mount=60s,timeout=60s,lock_ttl=1h,writeback_idle=0,max_file=2M,quota=4M,"            \
 	"election=200ms,heartbeat=20ms"
+/* The daemon logs these words when it discards written data. */
 #define DROPPED " is dropped, because "
 #define LARGE 600000
 
@@ -33,6 +39,8 @@ static void start_cluster(int count, const char *options)
 	assert_int_equal(mkdir(victim_path("junk"), 0755), 0);
 }
 
+/* Writes files of a third of LARGE until the quota is full, so that a pending write of LARGE bytes
+ * is refused. */
 static void fill_store(void)
 {
 	for (int i = 0;
@@ -45,6 +53,7 @@ static void free_space(void)
 	victim_ctl(VICTIM, "del --recursive junk");
 }
 
+/* Gives the victim a short timeout, and kills the other node, so that there is no quorum. */
 static void begin_outage(void)
 {
 	victim_restart("timeout=300ms");
@@ -117,6 +126,8 @@ static void a_refused_write_in_place_does_not_fail_later_writes(void **state)
 	assert_true(file_is(victim_path("f"), "new"));
 }
 
+/* After the fsync, two refused writes drop nothing. But the file is incomplete, so it may not
+ * replace "f". */
 static void a_missed_write_blocks_replacing_and_is_logged_once(void **state)
 {
 	(void)state;
@@ -150,6 +161,8 @@ static void a_new_file_next_to_an_fcntl_lock_survives_a_failed_write(void **stat
 	assert_int_equal(negative_errno(close(save)), -EFBIG);
 }
 
+/* One descriptor empties the file, and another fills it until max_file=. That incomplete file may
+ * not replace "f". */
 static void a_save_with_a_refused_append_replaces_nothing(void **state)
 {
 	(void)state;
@@ -217,6 +230,8 @@ static void a_late_write_at_the_end_erases_no_later_save(void **state)
 	assert_true(file_is(victim_path("f"), "a later save"));
 }
 
+/* Two open logs are deleted, one by the victim itself and one by the other node. Only the second
+ * counts as a loss. */
 static void dropped_appends_are_logged_only_after_a_remote_unlink(void **state)
 {
 	(void)state;
@@ -237,6 +252,8 @@ static bool appends_until_seen(void *fd)
 	return write_text(*(int *)fd, "line\n") == 0 && published_size("f") > 3;
 }
 
+/* A log is published after a few seconds, however busy it is. An overwrite and a new file wait for
+ * writeback_idle=. */
 static void only_appends_are_published_before_the_file_is_idle(void **state)
 {
 	(void)state;
@@ -251,7 +268,10 @@ static void only_appends_are_published_before_the_file_is_idle(void **state)
 	assert_int_equal(close(log) || close(save) || close(table), 0);
 }
 
-/* --- Unlocks. The state names the file whose lock covers the writes to "f". --- */
+/* --- Unlocks --- */
+
+/* *state names the locked file: "f" itself, or its neighbour "lock". Either lock covers the writes
+ * to "f" through `data`. `rival` is another descriptor that wants the lock. */
 
 static struct {
 	int lock, data, rival;
@@ -266,6 +286,8 @@ static void lock_and_write(const char *locked)
 	assert_int_equal(write(db.data, bytes, LARGE), LARGE);
 }
 
+/* The unlock returns 0, but is delayed because the writes can't be published. So the other node
+ * must not get the lock yet. */
 static void write_and_unlock_in_full_store(const char *locked)
 {
 	lock_and_write(locked);
@@ -315,6 +337,8 @@ static void writes_refused_at_close_are_dropped_and_free_the_lock(void **state)
 	assert_int_equal(close(db.rival), 0);
 }
 
+/* The unlock succeeds during the outage. Afterwards the other node gets the lock, and sees the
+ * writes. */
 static void an_unlock_needs_no_majority(void **state)
 {
 	lock_and_write(*state);
@@ -326,6 +350,8 @@ static void an_unlock_needs_no_majority(void **state)
 	assert_int_equal(close(db.rival) || close(db.data) || close(db.lock), 0);
 }
 
+/* No daemon runs, and calls give up after 50 ms. The unlock still succeeds, and the next daemon
+ * publishes the writes before it frees the lock. */
 static void an_unlock_needs_no_daemon(void **state)
 {
 	lock_and_write(*state);
@@ -341,6 +367,8 @@ static void an_unlock_needs_no_daemon(void **state)
 	assert_int_equal(close(db.rival) || close(db.data) || close(db.lock), 0);
 }
 
+/* The log was written before the lock was taken, so its pending bytes are not the lock's
+ * concern. */
 static void a_log_that_has_failed_earlier_delays_no_unlock(void **state)
 {
 	(void)state;

@@ -1,5 +1,8 @@
 /* Tests files that grow while they are open: tail -f and tail -F, their cost, and that no reader
- * sees mixed versions. */
+ * sees mixed versions.
+ *
+ * An open descriptor follows other nodes' appends, but keeps its content when they rewrite the
+ * file. In the helpers, `reader` and `writer` are node indexes. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
@@ -21,6 +24,7 @@
 enum { N1, N2, N3 }; /* node indexes */
 
 #define SERIAL "consistency=serial"
+/* The longest wait for an append to show. */
 #define SHOWN_MS 10000
 
 static const char *at(const struct cluster *c, int node, const char *name)
@@ -30,6 +34,8 @@ static const char *at(const struct cluster *c, int node, const char *name)
 
 /* --- tail(1) --- */
 
+/* A running tail(1). `log` is the file with its output, and `expected` is all that it should have
+ * printed so far. */
 struct tail {
 	int pid;
 	char log[160];
@@ -90,6 +96,7 @@ static void assert_prints_next(struct tail *t, const char *text)
 	assert_printed(t);
 }
 
+/* Appends `text` to the file, and waits until tail has printed it. */
 static void append(struct tail *t, const char *name, const char *text)
 {
 	assert_int_equal(file_append(name, text), 0);
@@ -201,6 +208,7 @@ static void tail_works_among_three_serial_mounts(void **state)
 
 /* --- handles --- */
 
+/* One read(2) must return exactly `text`. An empty text means the end of the file. */
 static void assert_next_read(int fd, const char *text)
 {
 	char got[256];
@@ -339,7 +347,7 @@ static long metric(const struct cluster *c, int node, const char *name)
 
 static long read_barriers(const struct cluster *c)
 {
-	return metric(c, 0, "\ntallyfs_read_barriers_total ");
+	return metric(c, N1, "\ntallyfs_read_barriers_total ");
 }
 
 static void open_read_and_close_cost_one_read_barrier(void **state)

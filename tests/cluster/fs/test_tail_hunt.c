@@ -35,6 +35,7 @@ enum mount_consistency { SERIAL, LINEARIZABLE };
 #define PART 6000 /* the most lines in one call */
 #define LAST_MS 10000
 
+/* The state that all processes share. */
 struct hunt {
 	struct cluster *c;
 	bool linearizable;
@@ -53,6 +54,7 @@ struct hunt {
 	char why[512];
 };
 
+/* One writing or reading process, and the file that it currently works on. */
 struct actor {
 	struct hunt *h;
 	int node;
@@ -74,6 +76,7 @@ struct held {
 	bool over;       /* The next generation was written in place. */
 };
 
+/* `done` and `floor` pack two numbers into one: generation * lines_per_generation + lines. */
 static const long lines_per_generation = 10000000;
 
 static void record_failure(struct actor *a, const char *what, long value, long other)
@@ -90,7 +93,7 @@ static void pause_up_to(struct actor *a, long ns)
 	nanosleep(&pause, NULL);
 }
 
-static void name_on(struct actor *a, int node)
+static void set_path(struct actor *a, int node)
 {
 	snprintf(a->name, sizeof(a->name), "%s/f%d", a->h->c->nodes[node].mount, a->file);
 }
@@ -104,6 +107,8 @@ static void line_of(char line[LINE + 1], long generation, long number)
 	memcpy(line, text, LINE + 1);
 }
 
+/* Fills `text` with `count` lines of a generation, from the line number `from`. Returns their size
+ * in bytes. */
 static size_t compose(char *text, long generation, long from, long count)
 {
 	for (long i = 0; i < count; i++)
@@ -122,7 +127,9 @@ static int begin_generation(struct actor *a, long generation, long count)
 	return error ? error : rename(temporary, a->name) == 0 ? 0 : -errno;
 }
 
-static void write_on(struct actor *a)
+/* Appends to the actor's file through changing nodes, and begins a new generation at every 15th
+ * write. */
+static void writer_loop(struct actor *a)
 {
 	struct hunt *h = a->h;
 	long generation = h->done[a->file] / lines_per_generation,
@@ -134,7 +141,7 @@ static void write_on(struct actor *a)
 		long count = rand_r(&a->seed) % 16 ? 1 + rand_r(&a->seed) % 30
 						   : 1 + rand_r(&a->seed) % PART;
 		a->node = (a->file + 1 + (int)(rand_r(&a->seed) % (NODES - 1))) % NODES;
-		name_on(a, a->node);
+		set_path(a, a->node);
 		if (writes % 15 == 5) {
 			lines = 0;
 			h->begun[a->file] = ++generation;
@@ -168,7 +175,7 @@ static bool is_over(struct actor *a, struct held *d)
 
 /* Checks only that the bytes are plausible. During a truncation, bytes after the new end may read
  * as zeros, as in the last page of a mapping. */
-static void judge_half(struct actor *a, const char *text, size_t size, const char *how)
+static void check_half_written(struct actor *a, const char *text, size_t size, const char *how)
 {
 	while (size > 0 && !text[size - 1])
 		size--;
@@ -188,7 +195,7 @@ static bool fits(struct actor *a, struct held *d, const char *text, size_t size,
 	if (d->generation < 0 && size >= LINE)
 		d->generation = strtol(text, NULL, 10);
 	if (is_over(a, d)) {
-		judge_half(a, text, size, how);
+		check_half_written(a, text, size, how);
 		return false;
 	}
 	if (size % LINE != 0)
@@ -204,7 +211,7 @@ static bool fits(struct actor *a, struct held *d, const char *text, size_t size,
 }
 
 /* Reads on to the current end of the file. */
-static void read_on(struct actor *a, struct held *d)
+static void read_to_end(struct actor *a, struct held *d)
 {
 	struct hunt *h = a->h;
 	long before = d->lines;
@@ -241,7 +248,7 @@ static void read_back(struct actor *a, struct held *d)
 }
 
 /* Maps the file at its current size, and checks the content. */
-static void map_it(struct actor *a, struct held *d)
+static void check_mapping(struct actor *a, struct held *d)
 {
 	struct stat st;
 	unsigned appends = a->h->appends[a->node][a->file];
@@ -270,7 +277,7 @@ static void map_it(struct actor *a, struct held *d)
 	munmap(map, size);
 }
 
-static void look_again(struct actor *a, struct held *d)
+static void check_in_random_way(struct actor *a, struct held *d)
 {
 	switch (rand_r(&a->seed) % 4) {
 	case 0:
@@ -278,10 +285,10 @@ static void look_again(struct actor *a, struct held *d)
 		break;
 	case 1:
 		if (a->maps)
-			map_it(a, d);
+			check_mapping(a, d);
 		break;
 	default:
-		read_on(a, d);
+		read_to_end(a, d);
 	}
 }
 
@@ -304,22 +311,23 @@ static void read_to_the_last(struct actor *a, struct held *d)
 		if (now_seconds() > until)
 			record_failure(a, "never sees the last of it", d->lines,
 				       done % lines_per_generation);
-		read_on(a, d);
+		read_to_end(a, d);
 		pause_up_to(a, 5000000);
 	}
 }
 
-static void follow_on(struct actor *a)
+/* Opens a random file, checks that descriptor up to 40 times, and repeats until the writers end. */
+static void reader_loop(struct actor *a)
 {
 	struct hunt *h = a->h;
 	while (!h->failed && h->writing) {
 		/* Mostly pick the file that this node never writes. */
 		a->file = rand_r(&a->seed) % 2 ? a->node : (int)(rand_r(&a->seed) % FILES);
-		name_on(a, a->node);
+		set_path(a, a->node);
 		struct held d = hold(a);
 		for (int i = rand_r(&a->seed) % 40; i >= 0 && !h->failed && !d.over && h->writing;
 		     i--) {
-			look_again(a, &d);
+			check_in_random_way(a, &d);
 			pause_up_to(a, 20000000);
 		}
 		if (!h->writing)
@@ -373,7 +381,7 @@ static void assert_readers_follow_growing_files(const char *options,
 	note("%s: seed %u", options, seed);
 	h->until = now_seconds() + scaled_count(2);
 	for (int i = 0; i < count; i++)
-		actors[i] = start(h, i, seed, i < FILES ? write_on : follow_on);
+		actors[i] = start(h, i, seed, i < FILES ? writer_loop : reader_loop);
 	for (int i = 0; i < count; i++)
 		failed +=
 			actors[i] < 0 || waitpid(actors[i], &status, 0) != actors[i] || status != 0;

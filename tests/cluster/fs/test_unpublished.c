@@ -1,5 +1,9 @@
 /* Tests data that is written but not yet written back: during an outage, and after a refused
- * write. */
+ * write.
+ *
+ * An outage kills or pauses all nodes but the writer's, and timeout=1s makes its calls fail
+ * quickly. A command that has timed out may still commit, or may expire. writeback_idle= sets the
+ * timer that publishes open files, and 0 turns it off. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/netns.h"
@@ -18,6 +22,7 @@
 #include <time.h>
 #include <unistd.h>
 
+/* The races delay a close by up to this time. */
 #define MAX_PAUSE_US 1000
 
 #define MAX_FILE 4096 /* the value of max_file=, in the tests that set it */
@@ -46,6 +51,7 @@ static void assert_eventually_contains(const char *name, const char *text)
 	}
 }
 
+/* Starts three nodes, and writes "old" to the file f. */
 static struct cluster *start_with_old_file(const char *options)
 {
 	skip_unless_mounts_work();
@@ -243,6 +249,8 @@ static void nothing_is_published_between_a_refused_write_and_the_close(void **st
 	assert_true(file_is(path("%s/f", there), "old"));
 }
 
+/* Both saves of 3 MiB fail. Neither the truncation of f nor the creation of "new" may be
+ * published. */
 static void a_save_over_the_quota_leaves_no_empty_file(void **state)
 {
 	(void)state;
@@ -258,6 +266,8 @@ static void a_save_over_the_quota_leaves_no_empty_file(void **state)
 	assert_int_equal(try_open(path("%s/new", c->nodes[1].mount), O_RDONLY), -ENOENT);
 }
 
+/* The file is still open, so the cluster takes b for empty. The mount itself must refuse the
+ * rename. */
 static void a_directory_with_a_new_file_in_it_is_not_replaced(void **state)
 {
 	(void)state;
@@ -306,7 +316,8 @@ static void a_close_after_ftruncate_publishes_the_empty_file(void **state)
 	assert_int_equal(close(duplicate), 0);
 }
 
-/* The duplicate keeps the closed file open, which simulates a late RELEASE. */
+/* The duplicate keeps the closed file open, which simulates a late RELEASE. A truncation must still
+ * be published immediately, and a later refused save must still be dropped. */
 static void a_late_release_does_not_delay_later_changes(void **state)
 {
 	(void)state;
@@ -402,6 +413,8 @@ static void a_refused_write_does_not_touch_what_others_wrote(void **state)
 	}
 }
 
+/* The fsync of "-one" times out during an outage. The close afterwards must neither lose nor repeat
+ * it. */
 static void a_line_that_timed_out_is_appended_once(void **state)
 {
 	(void)state;
@@ -431,7 +444,8 @@ static bool has_command_in_flight(void *ctx)
 	return found;
 }
 
-/* The writeback of "new" is already in flight when the next write is refused. */
+/* The writeback of "new" is already in flight when the next write is refused. So "new" arrives, but
+ * "-refused" must never do so, not even with a later write. */
 static void a_refused_close_drops_what_was_written_during_a_publication(void **state)
 {
 	(void)state;
@@ -509,6 +523,8 @@ static void *close_it(void *arg)
 	return NULL;
 }
 
+/* Four descriptors of one file are closed at once, with timeout=1s. Each must fail within 2 s,
+ * rather than wait for the others in turn. */
 static void concurrent_closes_without_a_quorum_share_one_timeout(void **state)
 {
 	(void)state;
@@ -574,6 +590,7 @@ struct late_close {
 	int result;
 };
 
+/* Runs in a thread, and closes a descriptor after a pause. */
 static void *close_late(void *arg)
 {
 	struct late_close *l = arg;

@@ -1,5 +1,8 @@
 /* Tests @watch. Each change below a directory is reported once and in order, to any number of
- * readers, however they wait. */
+ * readers, however they wait.
+ *
+ * DIR/@watch and NAME@watch are virtual files. A read returns a line for each change: the revision,
+ * the kind and the path, separated by tabs. A rename has both paths. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -70,11 +73,15 @@ static void must_write(const char *name, const char *text)
 		cluster_fail("writing %s: %s", name, strerror(-error));
 }
 
+/* Returns the newest revision of the first node. */
 static int revision(const struct cluster *c)
 {
 	return (int)node_status_number(c, 0, "revision");
 }
 
+/* Watches the root, a directory and a file, and makes nine revisions. Each watch must report only
+ * its part. Spaces, backslashes and newlines in names are escaped, and a renamed directory gives a
+ * line for each of its files too. */
 static void assert_watches_report_changes_in_order(const char *options)
 {
 	struct cluster *c = cluster_up(1, options);
@@ -160,7 +167,8 @@ static void watch_file_is_hidden_read_only_and_not_seekable(void **state)
 	close(fd);
 }
 
-/* The lines must have equal lengths, so this needs the one-digit revisions of a new cluster. */
+/* The lines must have equal lengths, so this needs the one-digit revisions of a new cluster. A
+ * buffer that is too small for one line gets a part of it. */
 static void watch_read_returns_as_many_whole_lines_as_fit(void **state)
 {
 	(void)state;
@@ -308,6 +316,7 @@ static char *read_until(int fd, const char *marker, char *got, size_t room)
 	return got;
 }
 
+/* Runs in a thread, and writes 60 files to a directory. Returns the first error, or NULL. */
 static void *write_many(void *ctx)
 {
 	const char *dir = ctx;
@@ -317,6 +326,8 @@ static void *write_many(void *ctx)
 	return (void *)(intptr_t)error;
 }
 
+/* Expects rising revisions, and a line for each write of the two threads and for the file
+ * "last". */
 static void assert_reported_once_in_order(const char *lines)
 {
 	unsigned long last = 0;
@@ -411,6 +422,7 @@ static void compact(const struct cluster *c, int rev)
 	run_result_free(&r);
 }
 
+/* @REV/@watch first replays all changes after REV, and then follows new ones. */
 static void watch_below_a_revision_path_starts_after_that_revision(void **state)
 {
 	(void)state;
@@ -479,6 +491,9 @@ static void write_and_await_watchers(const char *name, const char *text)
 	close(epoll);
 }
 
+/* Three watches stay unread while their events leave the node's memory and are compacted. `slow`
+ * and `begun` watch a file that has changed, but only `begun` was polled. The file of `quiet` has
+ * not changed. */
 static void compaction_fails_only_watches_with_unread_events(void **state)
 {
 	(void)state;
@@ -516,6 +531,7 @@ static void compaction_fails_only_watches_with_unread_events(void **state)
 	close(begun);
 }
 
+/* The numbers of readers that block in read(2), and that wait in epoll. */
 #define PARKED 200
 #define POLLED 1000
 
@@ -543,6 +559,7 @@ static void start_blocked_readers(struct parked *p, int count, const char *name)
 	}
 }
 
+/* Raises this process's limit of open files. */
 static void allow_files(rlim_t count)
 {
 	struct rlimit limit = {count, count};

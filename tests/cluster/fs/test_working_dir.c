@@ -1,6 +1,10 @@
 /* Tests that a working directory gets its new path without any call that uses this path.
  * test_moved_dirs.c tries the kinds of moves in each mode. This program tries restarts, mounts and
- * lost events, and holds the daemon at chosen points. */
+ * lost events, and holds the daemon at chosen points.
+ *
+ * Another node renames a directory, and the daemon must then move the kernel's dentry by a LOOKUP
+ * of its own. The tests in C hold the directory open on the "victim" (victim.h), and read its path
+ * from /proc. SCRIPT_OF_THIS_TEST runs the function with the test's name in working_dir.sh. */
 #include "tests/lib/linux.h"
 #include "tests/lib/mirrors.h"
 #include "tests/lib/script.h"
@@ -15,6 +19,8 @@
 
 enum { VICTIM, OTHER }; /* the nodes of victim_path() and other_node_path() */
 
+/* A shell works in "site" on the second node, while the first renames it to "old" and puts another
+ * directory in its place. */
 static void a_cwd_follows_a_remote_rename_on_a_read_only_mount(void **state)
 {
 	(void)state;
@@ -39,6 +45,7 @@ static void a_cwd_on_a_mirror_follows_a_compacted_rename(void **state)
 
 static int held = -1;
 
+/* Asserts the path that the kernel has for `held`, relative to the victim's mount. */
 static void assert_path_of_open_directory(const char *expected)
 {
 	char now[PATH_MAX] = "";
@@ -48,6 +55,7 @@ static void assert_path_of_open_directory(const char *expected)
 	assert_string_equal(now, victim_path(expected));
 }
 
+/* Starts three nodes, makes site/sub/f, and opens "site" on the victim as `held`. */
 static void start_and_open_site(const char *options)
 {
 	victim_cluster_up(3, options);
@@ -72,6 +80,8 @@ static void a_kept_mount_follows_a_move_that_no_daemon_has_seen(void **state)
 	assert_path_of_open_directory("old");
 }
 
+/* The daemon is killed just before it answers the LOOKUP that would move the dentry. The next
+ * daemon must finish the move. */
 static void a_kept_mount_follows_after_a_crash_in_its_own_lookup(void **state)
 {
 	(void)state;

@@ -1,5 +1,10 @@
 /* test_writeback_moves.c: programs can cause each move that a writeback or a held save may make.
- * The daemon asserts that it makes no other move, and logs each one with -d. */
+ * The daemon asserts that it makes no other move, and logs each one with -d.
+ *
+ * A "move" is a transition between the states that fs/sync/README.md draws, such as "dirty to
+ * sending". Each scenario below drives files on one node (victim.h) through some moves, and waits
+ * for them in the log. The only test then checks that none is missing. The breakpoint AT_LOGGING
+ * keeps a command in flight, and AT_LOOPING keeps it from being sent. */
 #include "fs/inode/held_state.h"
 #include "fs/inode/writeback_state.h"
 #include "tests/lib/victim.h"
@@ -21,6 +26,7 @@ enum { VICTIM, OTHER }; /* the nodes of victim_path() and other_node_path() */
  * flight. */
 #define LARGE 1500000
 
+/* A file under test, with two descriptors for writing. `ino` identifies it in the log. */
 struct subject {
 	const char *name;
 	int fd, second;
@@ -58,11 +64,12 @@ static void await_held_transition(const struct subject *s, const char *move)
 	victim_await_log(formatted("held save of inode %llu: %s\n", s->ino, move), 1);
 }
 
-static void writes(const struct subject *s)
+static void write_byte(const struct subject *s)
 {
 	assert_int_equal(pwrite(s->fd, "x", 1, 8192), 1);
 }
 
+/* The offset of 8 MiB is beyond max_file=. */
 static void assert_write_is_refused(const struct subject *s)
 {
 	assert_int_equal(negative_errno(pwrite(s->fd, "x", 1, 8 << 20)), -EFBIG);
@@ -86,7 +93,7 @@ static void a_write_is_refused(void)
 	const struct subject s = subject_new("refused");
 	int other = must_open(s.name, O_WRONLY);
 
-	writes(&s);
+	write_byte(&s);
 	assert_write_is_refused(&s);
 	await_transition(&s, "dirty to failed");
 	assert_int_equal(write_text(s.second, "x"), 0);
@@ -97,19 +104,21 @@ static void a_write_is_refused(void)
 	assert_close_fails(&s);
 
 	const struct subject given_up = subject_new("given-up");
-	writes(&given_up);
+	write_byte(&given_up);
 	assert_write_is_refused(&given_up);
 	assert_close_fails(&given_up);
 	await_transition(&given_up, "failed to clean");
 }
 
+/* If a second writer then closes its descriptor, the file leaves the failed state. `when` tells
+ * whether the first writer closes while the command is still in flight. */
 static void a_write_is_refused_during_a_writeback(enum writers writers, enum close_time when)
 {
 	const bool forgiven = writers == TWO_WRITERS, closes = when == CLOSE_DURING;
 	const struct subject s = subject_new(path("flying%d%d", forgiven, closes));
 
 	assert_int_equal(forgiven ? 0 : close(s.second), 0);
-	writes(&s);
+	write_byte(&s);
 	breakpoint_set(AT_LOGGING);
 	struct blocked_call *call =
 		blocked_call_start((struct blocked_call){CALL_CLOSE, .fd = dup(s.fd)});
@@ -138,7 +147,7 @@ static struct subject held_new(const char *name)
 	const struct subject s = subject_new(name);
 
 	assert_int_equal(close(dup(s.fd)), 0);
-	writes(&s);
+	write_byte(&s);
 	assert_int_equal(close(dup(s.fd)), 0);
 	await_held_transition(&s, "storing to open");
 	return s;
@@ -153,7 +162,7 @@ static void held_saves_are_committed(void)
 	await_held_transition(&synced, "open to none");
 	assert_int_equal(close(synced.fd) | close(synced.second), 0);
 
-	writes(&closed);
+	write_byte(&closed);
 	assert_int_equal(close(closed.fd), 0);
 	await_held_transition(&closed, "open to storing");
 	await_held_transition(&closed, "closed to committing-closed");
@@ -190,7 +199,7 @@ static struct subject mapped_new(const char *name)
 	return s;
 }
 
-static void writes_much(const struct subject *s)
+static void write_large(const struct subject *s)
 {
 	static const char bytes[LARGE];
 
@@ -198,7 +207,7 @@ static void writes_much(const struct subject *s)
 }
 
 /* A mapped page that is written after a close(2) starts a writeback of which no program hears. */
-static void sends_quietly(const struct subject *s)
+static void start_quiet_writeback(const struct subject *s)
 {
 	s->map[0]++;
 	assert_int_equal(
@@ -218,6 +227,8 @@ static void await_invalidation(const struct subject *s)
 	assert_true(wait_until(opens, (void *)s->name, CLUSTER_WAIT_MS));
 }
 
+/* Six files each start a writeback that no program waits for, and all time out. They differ in size
+ * and in when a write is refused, so that each takes another way through the retry states. */
 static void quiet_writebacks_time_out(void)
 {
 	const struct subject late = mapped_new("late"), small = mapped_new("small"),
@@ -225,7 +236,7 @@ static void quiet_writebacks_time_out(void)
 			     failed = mapped_new("failed"), dropped = mapped_new("dropped");
 
 	assert_int_equal(close(abandoned.second) | close(dropped.second), 0);
-	writes_much(&dropped);
+	write_large(&dropped);
 	assert_write_is_refused(&abandoned);
 	assert_write_is_refused(&dropped);
 	victim_restart("timeout=300ms");
@@ -235,12 +246,12 @@ static void quiet_writebacks_time_out(void)
 	breakpoint_set(AT_LOGGING);
 	breakpoint_set(AT_LOOPING);
 	breakpoint_await(AT_LOOPING);
-	writes_much(&large);
-	writes_much(&failed);
+	write_large(&large);
+	write_large(&failed);
 	for (size_t i = 0; i < sizeof(all) / sizeof(*all); i++) {
 		const char *sent = formatted("inode %llu: dirty to sending\n", all[i]->ino);
 		int before = victim_log_count(sent);
-		sends_quietly(all[i]);
+		start_quiet_writeback(all[i]);
 		victim_await_log(sent, before + 1);
 	}
 	assert_write_is_refused(&small);
@@ -262,7 +273,7 @@ static void quiet_writebacks_time_out(void)
 	assert_close_fails(&dropped);
 	await_transition(&dropped, "retry to clean");
 	await_transition(&large, "dirty to retry");
-	sends_quietly(&large);
+	start_quiet_writeback(&large);
 	await_transition(&large, "retry to sending-retry");
 	await_transition(&large, "sending-retry to retry");
 
@@ -284,7 +295,7 @@ static void the_timer_retries(void)
 	victim_restart("timeout=300ms,writeback_idle=0");
 	await_invalidation(&s);
 	breakpoint_set(AT_LOGGING);
-	sends_quietly(&s);
+	start_quiet_writeback(&s);
 	await_transition(&s, "sending to sending-retry");
 	breakpoint_clear(AT_LOGGING);
 	await_transition(&s, "retry to dirty");

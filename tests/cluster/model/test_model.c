@@ -12,6 +12,8 @@
 
 #define FAULTS 6
 
+/* The faults of one round, for each of the three tests. "Kept" mounts have keep_mount=. "Harsh"
+ * rounds also fill the store and take the majority away. */
 static const enum op faults[FAULTS] = {OP_STOP, OP_ISOLATE, OP_STOP, OP_KILL, OP_STOP, OP_PAUSE};
 static const enum op kept_faults[FAULTS] = {OP_KILL, OP_KILL, OP_HAND_OVER,
 					    OP_KILL, OP_KILL, OP_KILL};
@@ -23,6 +25,7 @@ struct tally {
 	int calls, kills, signals, no_room, timeouts, refused_renames;
 };
 
+/* Returns the number in an environment variable, or `otherwise` if it is unset or empty. */
 static int number_from(const char *variable, int otherwise)
 {
 	const char *given = getenv(variable);
@@ -42,6 +45,7 @@ static void count_round(struct tally *t)
 	}
 }
 
+/* In harsh runs, all machines but one get a short timeout. */
 static struct cluster *start_cluster(void **state, const char *base_options)
 {
 	const char *options = getenv("MODEL_OPTIONS");
@@ -57,6 +61,8 @@ static struct cluster *start_cluster(void **state, const char *base_options)
 	return c;
 }
 
+/* Runs the programs with a fault between each two batches of calls, and then checks the recorded
+ * history against the model. */
 static void run_round(struct cluster *c, const enum op *round_faults, int round, int seed)
 {
 	const int calls = history_mounts_are_kept ? 300 : 800;
@@ -71,6 +77,8 @@ static void run_round(struct cluster *c, const enum op *round_faults, int round,
 	model_check();
 }
 
+/* Runs rounds with rising seeds until `wanted` calls are made or, unless MODEL_GO_ON is set, until
+ * one breaks a guarantee. */
 static void assert_rounds_keep_guarantees(void **state, const char *options,
 					  const enum op *round_faults, int wanted)
 {

@@ -30,6 +30,8 @@ static int number_from(const char *variable, int otherwise)
 	return given && *given ? (int)strtol(given, NULL, 10) : otherwise;
 }
 
+/* The loop of a worker process. Each twin_run() makes the same random calls on the first node's
+ * mount and in a local directory, and is negative if their results differ. */
 static _Noreturn void work(void)
 {
 	const char *const tops[TWIN_SIDES] = {c->nodes[0].mount, c->dir, c->nodes[1].mount};
@@ -49,6 +51,7 @@ static _Noreturn void work(void)
 	_exit(0);
 }
 
+/* Each fault hits the first node, except KILL_LEADER. The node runs again when this returns. */
 static void inject(enum fault fault)
 {
 	const int node = fault == KILL_LEADER ? cluster_leader(c) : 0;
@@ -75,6 +78,7 @@ static bool has_reached(void *calls)
 	return shared->over || shared->calls >= *(int *)calls;
 }
 
+/* Six workers compare the two sides, and the next kind of fault comes after every 600 calls. */
 static void one_machine_sees_what_a_local_directory_shows(void **state)
 {
 	const int wanted = number_from("MODEL_TWIN_CALLS", scaled_count(16000));

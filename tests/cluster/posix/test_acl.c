@@ -27,6 +27,7 @@
 	"t/a; chmod 4750 t/d/b;"                                                                   \
 	"setfacl -m g:8:rx,d:u:7:rwx,d:m::rx t/d; setfacl -m u:9:- t/p; chmod 640 t/a;"
 
+/* Each of these runs on a mount and on tmpfs, and must print the same and leave the same files. */
 static const char *const scripts[] = {
 	"touch f; chmod 644 f; setfacl -m u:7:rw,g:8:r f",
 	"touch f; setfacl -m u:7:rw,g:8:r f; chmod 604 f",
@@ -123,9 +124,10 @@ static void acl_commands_on_a_serial_mount_behave_as_on_a_local_disk(void **stat
 	assert_scripts_match_local_disk("allow_other,consistency=serial");
 }
 
+/* TREE gives user 7 "rw" on t/a, and its chmod then narrows the mask to "r". */
 static void rsync_copies_acls_on_a_mount_with_default_options(void **state)
 {
-	struct cluster *c = cluster_up(1, "");
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	struct run_result r;
 
 	(void)state;
@@ -249,6 +251,8 @@ static void acl_set_on_another_node_is_eventually_enforced_on_a_serial_mount(voi
 	assert_remote_acls_grant_and_revoke_access("allow_other,consistency=serial");
 }
 
+/* Only n2 has the option. Its chmod must still keep the ACL that n1 has set, and change the
+ * mask. */
 static void a_mount_with_noacl_neither_shows_nor_sets_acls(void **state)
 {
 	skip_unless_mounts_work();

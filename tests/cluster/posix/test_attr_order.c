@@ -1,5 +1,8 @@
 /* Tests that the last change of an attribute wins, regardless of open descriptors and of writebacks
- * in flight. */
+ * in flight.
+ *
+ * "here" is the first node's mount, and "there" the second's. writeback_idle=0 keeps an open file's
+ * changes unpublished until its close. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
@@ -65,6 +68,8 @@ static void writers_close_keeps_attributes_that_others_set_later(void **state)
 	}
 }
 
+/* The bit is set here while the file has unpublished writes, and then cleared there. That later
+ * chmod must win. */
 static void a_close_does_not_bring_back_set_user_id(void **state)
 {
 	(void)state;

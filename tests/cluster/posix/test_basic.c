@@ -1,5 +1,9 @@
 /* Tests ordinary file system calls on one node: what each call does, and how many revisions it
- * makes. */
+ * makes.
+ *
+ * NAME@REV is a file at a revision, NAME@-1 its previous version, NAME@ the list of its versions,
+ * and @REV a whole old tree. cluster_shared() reuses the previous test's node with an empty tree,
+ * so revisions are counted from the test's start. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -96,7 +100,8 @@ static int open_exclusively(const char *name)
 	return fd < 0 ? -errno : fd;
 }
 
-/* Runs a script as another process on this mount, and returns its exit status. */
+/* Runs a script as another process on this mount, and returns its exit status. `name` replaces the
+ * %s in the script. */
 static int shell_status(const char *script, const char *name)
 {
 	struct run_result r;
@@ -186,7 +191,8 @@ static void o_excl_file_unlinked_before_close_makes_no_revision(void **state)
 	assert_int_equal(revision(c), before + 2);
 }
 
-/* execve(2) closes descriptors while its /proc entry is locked, and waits for the reply to
+/* Each shell inherits two new, open files and closes them at its exec, which must make no revision.
+ * execve(2) closes descriptors while its /proc entry is locked, and waits for the reply to
  * FLUSH. */
 static void fork_and_exec_do_not_publish_the_parents_open_files(void **state)
 {
@@ -518,6 +524,7 @@ static void open_descriptor_keeps_its_version_after_a_remote_rewrite(void **stat
 	close(fd);
 }
 
+/* tallyctl stores f while this mount's new file of that name is still open. */
 static void last_close_wins_when_two_machines_create_a_file(void **state)
 {
 	(void)state;
@@ -575,6 +582,7 @@ static void fallocate_makes_a_file_as_large_as_asked_for_and_never_smaller(void 
 	assert_int_equal(fallocate(fd, 0, 0, 2), 0);
 	assert_int_equal(fstat(fd, &st), 0);
 	assert_int_equal(st.st_size, 6);
+	/* The default of max_file= is 64 MiB. */
 	assert_int_equal(fallocate(fd, 0, 0, 65 << 20) < 0 ? errno : 0, EFBIG);
 	assert_int_equal(fallocate(fd, FALLOC_FL_KEEP_SIZE | FALLOC_FL_PUNCH_HOLE, 1, 1), 0);
 	assert_int_equal(close(fd), 0);
@@ -699,6 +707,7 @@ static void modes_times_links_and_fifos_are_kept(void **state)
 	assert_int_equal(utimensat(AT_FDCWD, f, times, 0), 0);
 	assert_int_equal(symlink("f", path("%s/l", mnt(c))), 0);
 	assert_int_equal(mkfifo(path("%s/p", mnt(c)), 0600), 0);
+	/* After a crash, everything must come from the disk rather than from a cache. */
 	node_kill(c, /*node=*/0);
 	node_start(c, /*node=*/0);
 	assert_int_equal(stat(path("%s/l", mnt(c)), &st), 0);

@@ -1,5 +1,6 @@
 # shellcheck shell=sh
-# The shell tests and scripts of test_basic.c.
+# The shell tests and scripts of test_basic.c. $m1 is the mount of the only node.
+# expect_output TEXT COMMAND... and expect_failure STATUS WORDS COMMAND... check a command.
 
 # TEST: cluster_shared 1
 mkdir_echo_cat_ls_mv_and_rm_work() {
@@ -19,6 +20,7 @@ mkdir_echo_cat_ls_mv_and_rm_work() {
 	expect_failure 1 "No such file or directory" cat nosuch
 }
 
+# Prints the current revision, and the attributes and ctime of all files below this directory.
 list_attributes() {
 	grep ^revision: "$m1/@status"
 	find . -printf '%p %m %U %G %C@\n'
@@ -51,6 +53,7 @@ chmod_and_chown_that_change_nothing_make_no_revision() {
 			os.close(fd)'
 	expect_output "$before" list_attributes
 
+	# A chown to the same owner does change something if it clears the set-user-ID bit.
 	chmod 4750 dir/setuid
 	chown 911 dir/setuid
 	expect_output 750 stat -c %a dir/setuid

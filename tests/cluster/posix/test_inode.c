@@ -94,6 +94,7 @@ static void assert_numbers_are_stable_and_unique(struct cluster *c)
 	qsort(all, count, sizeof(*all), by_value);
 	for (size_t i = 1; i < count; i++)
 		assert_true(all[i] != all[i - 1]);
+	/* Numbers stay small, although each mount takes them in batches. */
 	assert_true(all[count - 1] < 1 << 20);
 }
 
@@ -215,7 +216,8 @@ static int64_t open_handle(const char *mount, struct file_handle *h)
 	return result;
 }
 
-/* The next daemon may give the same node id to another file. */
+/* The next daemon may give the same node id to another file. The test gives an old handle the node
+ * id of another file, and the old generation must make the open fail. */
 static void a_file_handle_is_stale_after_a_restart(void **state)
 {
 	(void)state;

@@ -64,27 +64,29 @@ struct side {
 	const char *root;
 	int fds[OPEN_MAX]; /* -1 if not open */
 	bool synced;       /* Each write is synced at once. */
-	char said[SAID];
+	char said[SAID];   /* The result of the last call as text, which is what is compared. */
 };
 
-static unsigned below(unsigned short state[3], unsigned limit)
+static unsigned random_below(unsigned short state[3], unsigned limit)
 {
 	return (unsigned)nrand48(state) % limit;
 }
 
+/* Picks a path of one to three one-letter names. Few letters make the calls collide often. */
 static void pick_name(unsigned short state[3], char name[16])
 {
 	static const char *const ends[] = {"/", "/.", "/.."};
 	size_t size = 0;
-	unsigned parts = 1 + below(state, 5) / 4 + below(state, 10) / 9;
+	unsigned parts = 1 + random_below(state, 5) / 4 + random_below(state, 10) / 9;
 
 	for (unsigned i = 0; i < parts; i++)
 		size += (size_t)snprintf(name + size, 16 - size, "%s%c", i ? "/" : "",
-					 'a' + (char)below(state, 6));
-	if (parts > 1 && below(state, 15) == 0)
-		snprintf(name + size, 16 - size, "%s", ends[below(state, 3)]);
+					 'a' + (char)random_below(state, 6));
+	if (parts > 1 && random_below(state, 15) == 0)
+		snprintf(name + size, 16 - size, "%s", ends[random_below(state, 3)]);
 }
 
+/* Picks a random call. If the descriptor `which` is `open`, three of four calls use it. */
 static struct step pick(unsigned short state[3], enum callers callers, unsigned which, bool open)
 {
 	static const mode_t modes[] = {0644, 0755, 0600, 01777, 02755, 0444, 06755};
@@ -101,21 +103,22 @@ static struct step pick(unsigned short state[3], enum callers callers, unsigned 
 				   O_DIRECTORY,
 				   O_CREAT | O_APPEND,
 				   O_APPEND};
-	unsigned who = callers == SEVERAL_USERS ? below(state, 6) : 0;
-	struct step s = {.kind = (enum kind)(open && below(state, 4)
-						     ? CLOSE + below(state, KINDS - CLOSE)
-						     : below(state, CLOSE)),
+	unsigned who = callers == SEVERAL_USERS ? random_below(state, 6) : 0;
+	struct step s = {.kind = (enum kind)(open && random_below(state, 4)
+						     ? CLOSE + random_below(state, KINDS - CLOSE)
+						     : random_below(state, CLOSE)),
 			 .which = which,
 			 .uid = ids[who][0],
 			 .gid = ids[who][1],
-			 .mode = modes[below(state, 7)],
-			 .size = sizes[below(state, 6)]};
+			 .mode = modes[random_below(state, 7)],
+			 .size = sizes[random_below(state, 6)]};
 
 	pick_name(state, s.name);
 	pick_name(state, s.other);
-	s.flags = (int)below(state, 3) | more[below(state, 10)];
+	s.flags = (int)random_below(state, 3) | more[random_below(state, 10)];
 	for (int i = 0; i < 2; i++)
-		s.times[i] = (struct timespec){below(state, 1000000000), below(state, 1000000000)};
+		s.times[i] = (struct timespec){random_below(state, 1000000000),
+					       random_below(state, 1000000000)};
 	return s;
 }
 
@@ -132,6 +135,7 @@ static void say_stat(struct side *x, const struct stat *st)
 			 st->st_mode & 07777, st->st_uid, st->st_gid);
 }
 
+/* Describes the file's content from an offset on, by its size and a checksum. Returns 0 or -1. */
 static int say_content(struct side *x, int fd, off_t from)
 {
 	static char content[200000];
@@ -144,7 +148,7 @@ static int say_content(struct side *x, int fd, off_t from)
 	return got < 0 ? -1 : 0;
 }
 
-static int fill(int fd, unsigned size, off_t at)
+static int write_pattern(int fd, unsigned size, off_t at)
 {
 	static char content[70000];
 
@@ -152,6 +156,7 @@ static int fill(int fd, unsigned size, off_t at)
 	return fd < 0 || pwrite(fd, content, size, at) != (ssize_t)size ? -1 : 0;
 }
 
+/* Keeps the descriptor only if it belongs to a regular file. Returns 0 or -1. */
 static int open_file(struct side *x, const struct step *s, const char *name)
 {
 	struct stat st;
@@ -176,7 +181,8 @@ static int whole_file(struct side *x, const struct step *s, const char *name)
 
 	if (fd < 0)
 		return -1;
-	int rc = s->kind == READ ? say_content(x, fd, 0) : fill(fd, s->size, 0), error = errno;
+	int rc = s->kind == READ ? say_content(x, fd, 0) : write_pattern(fd, s->size, 0),
+	    error = errno;
 	if (x->synced)
 		fsync(fd);
 	close(fd);
@@ -198,7 +204,7 @@ static int read_in_child(struct side *x, const struct step *s, const char *name)
 	return errno ? -1 : 0;
 }
 
-static int look(struct side *x, const struct step *s, const char *name)
+static int stat_by_path(struct side *x, const struct step *s, const char *name)
 {
 	struct stat st;
 
@@ -244,7 +250,7 @@ static int by_path(struct side *x, const struct step *s, const char *name)
 	case STAT:
 	case LSTAT:
 	case TIMES:
-		return look(x, s, name);
+		return stat_by_path(x, s, name);
 	case LIST:
 		dir_names(name, x->said, SAID);
 		return 0;
@@ -304,7 +310,7 @@ static int by_descriptor(struct side *x, const struct step *s)
 		x->fds[s->which] = -1;
 		return close(fd);
 	case PWRITE:
-		return fill(fd, s->size, s->times[0].tv_sec % 10000);
+		return write_pattern(fd, s->size, s->times[0].tv_sec % 10000);
 	case PREAD:
 		return say_content(x, fd, s->times[0].tv_sec % 5000);
 	case FTRUNCATE:
@@ -328,6 +334,7 @@ static int by_descriptor(struct side *x, const struct step *s)
 	}
 }
 
+/* Makes one call on one side as the step's user, and leaves its result in x->said. */
 static void perform(struct side *x, const struct step *s)
 {
 	char said[64];
@@ -426,6 +433,8 @@ static void compare_open(struct side *here, struct side *local, int number)
 	}
 }
 
+/* Makes each random call in a local directory and then on a random node's mount, and compares the
+ * results. */
 static void assert_random_calls_match_local_disk(struct cluster *c, enum callers callers)
 {
 	bool trace = getenv("TRACE");
@@ -447,12 +456,13 @@ static void assert_random_calls_match_local_disk(struct cluster *c, enum callers
 	}
 	note("SEED=%u", seed);
 	for (int i = 0; i < calls; i++) {
-		unsigned which = others ? 0 : below(state, OPEN_MAX);
+		unsigned which = others ? 0 : random_below(state, OPEN_MAX);
 		struct step s = pick(state, callers, which, local->fds[which] >= 0);
 		/* An open file keeps its revision when other nodes change it, so close it first. */
 		if (s.kind == OPEN || (others && (s.kind == PUT || s.kind == TRUNCATE)))
 			close_both(here, local, which);
-		here->root = path("%s/x/y/z", c->nodes[below(state, (unsigned)c->count)].mount);
+		here->root =
+			path("%s/x/y/z", c->nodes[random_below(state, (unsigned)c->count)].mount);
 		perform(local, &s);
 		perform(here, &s);
 		if (trace)

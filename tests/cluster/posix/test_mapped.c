@@ -1,5 +1,8 @@
 /* Tests mmap(2). A mapping shows the revision of its descriptor and no other, whatever other
- * machines do to the file. */
+ * machines do to the file.
+ *
+ * In most tests, N2 maps the file f, and N1 is the other machine. Each version of f is SIZE bytes
+ * of one letter. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
@@ -14,7 +17,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define LINEARIZABLE NULL
+#define LINEARIZABLE NULL /* As mount options: the defaults. */
+/* The node that rewrites the file, as seen from N2. */
 #define REMOTE_WRITER 0
 #define LOCAL_WRITER 1
 
@@ -72,6 +76,7 @@ static void forget_pages(int fd, const char *text)
 	assert_int_equal(posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED), 0);
 }
 
+/* From the offset `from` to its end at SIZE, the file must have only `letter`. */
 static void assert_reads(int fd, off_t from, char letter)
 {
 	static char text[SIZE + 1];
@@ -173,7 +178,7 @@ static void new_mapping_of_an_open_file_shows_a_remote_append(void **state)
 static void assert_mappings_on_n2_after_rewrites(const char *options, int writer)
 {
 	static const char letters[] = "abcd";
-	const bool local = writer == 1;
+	const bool local = writer == LOCAL_WRITER;
 	const char *maps[4];
 	struct stat named = {0}, st;
 	struct cluster *c = cluster_shared(2, options);
@@ -263,6 +268,7 @@ static bool beats(void *ctx)
 	return stat(b->log, &st) == 0 && st.st_size > b->heard;
 }
 
+/* Waits until the running program has printed another line. */
 static void assert_runs(const struct cluster *c)
 {
 	struct beats b;
@@ -337,7 +343,9 @@ static void keep_truncating(const char *name, double until)
 	_exit(0);
 }
 
-/* The kernel writes back no page of the mapping during a truncation. */
+/* For a few seconds, two children on N1 write through a mapping and truncate, while one on N2
+ * appends. None may fail or hang. The kernel writes back no page of the mapping during a
+ * truncation. */
 static void concurrent_truncate_mapped_write_and_remote_append_all_succeed(void **state)
 {
 	(void)state;

@@ -1,4 +1,8 @@
-/* Tests files that programs on several machines map and lock, or read with O_DIRECT. */
+/* Tests files that programs on several machines map and lock, or read with O_DIRECT.
+ *
+ * Taking a lock refreshes a mapping, and releasing one publishes the bytes that changed. A file
+ * whose mapping changes in other ways under locks counts as shared memory, and only one machine may
+ * map it. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -16,6 +20,7 @@
 
 enum { N1, N2, N3 }; /* The indexes of the nodes. */
 
+/* No timer publishes an open file, so only locks, syncs and closes do. */
 #define OPTIONS "writeback_idle=0"
 #define PAGE 4096
 #define WORK_MS 120000
@@ -67,6 +72,7 @@ static void unmap(struct mapped m)
 	assert_int_equal(close(m.fd), 0);
 }
 
+/* Returns one byte of "f", as a new open on that node reads it. */
 static int byte_on(const struct cluster *c, int node, size_t offset)
 {
 	static char text[2 * PAGE];
@@ -191,7 +197,8 @@ static void a_mapping_takes_more_changes_than_a_command_has_ranges(void **state)
 	close(fd);
 }
 
-/* LMDB sets up its lock file like this. */
+/* N1 changes a page under a write lock, and downgrades to a read lock, as LMDB does with its lock
+ * file. Until N1 unlocks, only N1 may map the file. */
 static void shared_memory_is_mapped_on_one_machine_only(void **state)
 {
 	(void)state;

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# The shell tests and scripts of test_mapped_locks.c.
+# The shell tests and scripts of test_mapped_locks.c. $m1 to $m3 are the mounts of three nodes.
 
 # One tdbtool on each node stores 40 keys in the same database.
 # TEST: cluster_up 3 timeout=30s

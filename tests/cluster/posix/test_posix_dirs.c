@@ -1,4 +1,10 @@
-/* Tests reading a directory while entries are added and removed. */
+/* Tests reading a directory while entries are added and removed.
+ *
+ * Each test is a "rule" of posix.h. It runs as root in a new, empty working directory on a single
+ * node, with umask 0, first on a linearizable mount and then on a serial one. The expect_ macros
+ * record a failure and let the rule go on. posix_make() creates a file of a given type, and
+ * posix_stat() is lstat(2). posix_as() switches to a user with a primary and a supplementary
+ * group. */
 #include "tests/lib/files.h"
 #include "tests/lib/posix.h"
 
@@ -12,6 +18,7 @@
 
 #define MANY 500
 
+/* Creates the empty files n0000, n0001 and so on. */
 static void make_many(int count)
 {
 	for (int i = 0; i < count; i++)
@@ -197,6 +204,8 @@ static void assert_seekdir_finds_each_name(DIR *d, const struct places *p)
 	}
 }
 
+/* Four files are still open, so only the mount knows them when the positions are taken. Their names
+ * sort before, among and after the 70 stored ones. */
 static void telldir_positions_survive_the_writeback_of_new_files(void)
 {
 	static const char *const made[] = {"a", "n0030x", "n0063x", "z"};
@@ -290,6 +299,7 @@ static void getdents_with_a_tiny_buffer_returns_every_name_once(void)
 	}
 	for (int i = 0; i < 100; i++)
 		expect_equal(seen[i], 1);
+	/* A buffer of 8 bytes is too small for any entry. */
 	expect_errno(EINVAL, syscall(SYS_getdents64, (lseek(fd, 0, SEEK_SET), fd), buffer, 8));
 	expect_ok(close(fd));
 }

@@ -1,4 +1,10 @@
-/* Tests file contents: open flags, sizes, holes, unlinked files and mappings. */
+/* Tests file contents: open flags, sizes, holes, unlinked files and mappings.
+ *
+ * Each test is a "rule" of posix.h. It runs as root in a new, empty working directory on a single
+ * node, with umask 0, first on a linearizable mount and then on a serial one. The expect_ macros
+ * record a failure and let the rule go on. posix_make() creates a file of a given type, and
+ * posix_stat() is lstat(2). posix_as() switches to a user with a primary and a supplementary
+ * group. */
 #include "tests/lib/files.h"
 #include "tests/lib/posix.h"
 
@@ -144,6 +150,8 @@ static bool is_padded(const char *name, const char *data, size_t count, size_t s
 	return so;
 }
 
+/* Way 0 uses truncate(2) and the others ftruncate(2); way 2 also syncs. `kept` is how much of the
+ * original data all sizes so far have left. */
 static void truncate_shrinks_a_file_or_extends_it_with_zeros(void)
 {
 	static const size_t sizes[] = {1,     10, 0,       4095, 4096, 4097,  100, 40000, 32752,
@@ -172,6 +180,7 @@ static void truncate_shrinks_a_file_or_extends_it_with_zeros(void)
 	}
 }
 
+/* The default of max_file= is 64 MiB. */
 static void negative_sizes_and_sizes_over_max_file_are_refused(void)
 {
 	posix_create_file("f", "text", 4);
@@ -193,7 +202,8 @@ static void negative_sizes_and_sizes_over_max_file_are_refused(void)
 	expect_true(posix_file_is("f", "text", 4));
 }
 
-/* After a refused write, close(2) fails too, and no part of the change is stored. */
+/* After a refused write, close(2) fails too, and no part of the change is stored. The write at 64
+ * MiB exceeds max_file=. */
 static void after_a_refused_write_the_close_fails_and_nothing_changes(void)
 {
 	posix_create_file("f", "text", 4);
@@ -449,6 +459,8 @@ static void new_file_unlinked_before_its_close_stays_usable(void)
 	expect_errno(EOPNOTSUPP, open(".", O_TMPFILE | O_RDWR, 0600));
 }
 
+/* The file is unlinked in ways 0 and 1, and replaced by a rename in ways 2 and 3. The odd ways have
+ * it open for writing. */
 static void attributes_of_an_unlinked_file_can_be_changed(void)
 {
 	const struct timespec times[2] = {{1, 2}, {3, 4}};
@@ -628,6 +640,8 @@ static void assert_reads_half_then_append(void)
 	expect_ok(close(fd));
 }
 
+/* A child process reads "half" and appends "+". The parent's next write is at its own offset, 4,
+ * and so overwrites the "+". */
 static void others_see_a_new_file_before_it_is_closed(void)
 {
 	int fd = (int)expect_ok(open("new", O_RDWR | O_CREAT | O_EXCL, 0644));
@@ -706,6 +720,7 @@ static void exec_without_execute_permission_is_eacces(void)
 	expect_errno(EACCES, execl("./true", "true", (char *)NULL));
 }
 
+/* The default of quota= is 8 GiB. A file counts with its whole size, even if it is a hole. */
 static void statfs_reports_the_quota_and_its_use(void)
 {
 	struct statvfs st, then;

@@ -1,4 +1,10 @@
-/* Tests modes, owners and groups, and the permissions that follow from them. */
+/* Tests modes, owners and groups, and the permissions that follow from them.
+ *
+ * Each test is a "rule" of posix.h. It runs as root in a new, empty working directory on a single
+ * node, with umask 0, first on a linearizable mount and then on a serial one. The expect_ macros
+ * record a failure and let the rule go on. posix_make() creates a file of a given type, and
+ * posix_stat() is lstat(2). posix_as() switches to a user with a primary and a supplementary group.
+ * A loop over the types "< SYMLINK" covers all but symbolic links. */
 #include "tests/lib/files.h"
 #include "tests/lib/posix.h"
 
@@ -127,6 +133,7 @@ static void owner_may_chgrp_only_to_own_groups(void)
 		posix_failure_context("%s", posix_type_name(type));
 		create_owned(type, "f", ALICE, STAFF, 0644);
 		int64_t changed = posix_ctime("f");
+		/* CAROL's number serves as a group here. Alice is not in group 1. */
 		posix_as(ALICE, CAROL, GUESTS);
 		expect_errno(EPERM, lchown("f", BOB, (gid_t)-1));
 		expect_errno(EPERM, lchown("f", ALICE, 1));
@@ -178,6 +185,8 @@ static void chown_clears_setuid_and_setgid_except_on_directories(void)
 	}
 }
 
+/* Root gives the file the mode `before`. After this user has written a byte, the mode must be
+ * `after`. */
 static void assert_mode_before_and_after_write(uid_t uid, gid_t gid, const char *name,
 					       mode_t before, mode_t after)
 {
@@ -459,8 +468,8 @@ static void file_that_a_user_creates_setuid_keeps_the_bit(void)
 	expect_equal(posix_mode("f"), 04755);
 }
 
-/* Another user's change clears the set-ID bits, even if the size stays the same. The bits stay if
- * that user changes nothing. */
+/* Bob's ftruncate(2) clears the set-ID bits, even though the size stays the same. If root sets them
+ * after Bob's call, the writeback must not clear them again. */
 static void users_ftruncate_clears_setuid_but_not_after_a_later_fchmod(void)
 {
 	posix_create_file("f", "text", 4);

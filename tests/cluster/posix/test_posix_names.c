@@ -1,4 +1,9 @@
-/* Tests the calls that create, move and remove names, and the errors of each call. */
+/* Tests the calls that create, move and remove names, and the errors of each call.
+ *
+ * Each test is a "rule" of posix.h. It runs as root in a new, empty working directory on a single
+ * node, first on a linearizable mount and then on a serial one. The expect_ macros record a failure
+ * and let the rule go on. posix_make() creates a file of a given type, and posix_stat() is
+ * lstat(2). A loop over the types "< SYMLINK" covers all but symbolic links. */
 #include "tests/lib/files.h"
 #include "tests/lib/posix.h"
 
@@ -241,6 +246,7 @@ static void remove_path(char *name)
 	}
 }
 
+/* It works in the mount's root, so that the path is the whole key. */
 static void a_path_has_4095_bytes_at_most(void)
 {
 	expect_ok(chdir(".."));
@@ -269,7 +275,8 @@ static void a_path_has_4095_bytes_at_most(void)
 	free(name);
 }
 
-/* A key cannot be longer than a path, even if relative paths reach it. */
+/* A key cannot be longer than a path, even if relative paths reach it. Each level takes 101 bytes:
+ * a name of 100 digits, and a slash. */
 static void a_key_has_4095_bytes_at_most(void)
 {
 	int depth = 0;
@@ -443,6 +450,7 @@ static void rename_keeps_inode_and_attributes_and_updates_ctime(void)
 	}
 }
 
+/* Returns the errno of renaming one type over the other, or 0 if that is allowed. */
 static int rename_error(enum posix_type from, enum posix_type to)
 {
 	return from == DIRECTORY && to != DIRECTORY   ? ENOTDIR

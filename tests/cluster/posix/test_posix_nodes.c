@@ -1,4 +1,9 @@
-/* Tests POSIX rules across three nodes: a change on one node binds the users of the others. */
+/* Tests POSIX rules across three nodes: a change on one node binds the users of the others.
+ *
+ * enter_as_root() changes into a node's mount, so relative paths then refer to that node.
+ * posix_as() switches to a user with a primary and a supplementary group. The expect_ macros record
+ * a failure and let the test go on (posix.h). A descriptor called `there` is the root of the node
+ * that makes the changes. */
 #include "tests/lib/files.h"
 #include "tests/lib/posix.h"
 #include "tests/lib/run.h"
@@ -22,9 +27,9 @@ enum { N1, N2 }; /* The indexes of the nodes. */
 #define BOB 65533
 #define STAFF 65530
 #define SOON_MS 2000
-#define WAYS 60
-#define HERS 200
-#define TAKEN 30
+#define CHMOD_ROUNDS 60
+#define ALICES_DIRECTORIES 200
+#define REPLACE_ROUNDS 30
 
 static void enter_as_root(const struct cluster *c, int node)
 {
@@ -67,7 +72,7 @@ static void assert_same_stat_on_all_nodes(struct cluster *c, int node, const cha
 	enter_as_root(c, node);
 }
 
-static bool is_there(void *name)
+static bool exists(void *name)
 {
 	return lstat(name, &(struct stat){0}) == 0;
 }
@@ -92,6 +97,8 @@ static void settle_if(struct cluster *c, bool needed)
 		cluster_settle(c);
 }
 
+/* Creates, changes and renames each type on one node, and removes it on the next. All nodes must
+ * agree after each step. */
 static void assert_every_file_type_replicates(struct cluster *c, bool serial)
 {
 	char f[] = "f", g[] = "g";
@@ -104,7 +111,7 @@ static void assert_every_file_type_replicates(struct cluster *c, bool serial)
 		/* close(2) does not wait for the writeback of an empty file. */
 		enter_as_root(c, (node + 1) % c->count);
 		settle_if(c, serial || type == REGULAR);
-		expect_true(is_there(f));
+		expect_true(exists(f));
 		assert_same_stat_on_all_nodes(c, node, f, serial);
 		assert_same_stat_on_all_nodes(c, node, ".", serial);
 		expect_ok(lchown(f, ALICE, STAFF));
@@ -252,8 +259,8 @@ static void assert_former_owner_is_refused_immediately(struct cluster *c)
 	expect_ok(close(other));
 }
 
-/* The kernel refuses by its cached attributes, without a request. A notification corrects them
- * soon. */
+/* N1 gives two files to Bob, whom N2 has just refused. The kernel refuses by its cached attributes,
+ * without a request. A notification corrects them soon. */
 static void assert_new_owner_is_admitted(struct cluster *c, bool serial)
 {
 	char mine[] = "mine", sticky[] = "sticky/new";
@@ -284,8 +291,8 @@ static bool has_type(const char *name, mode_t type)
 	return lstat(name, &st) == 0 && (st.st_mode & S_IFMT) == type;
 }
 
-/* The kernel refuses by the cached file type, without a request. A notification corrects it
- * soon. */
+/* N1 replaces a directory with each other type, and the reverse, after N2 has cached the name. The
+ * kernel refuses by the cached file type, without a request. A notification corrects it soon. */
 static void assert_new_file_type_is_seen(struct cluster *c, bool serial)
 {
 	char name[] = "turns";
@@ -319,7 +326,7 @@ static void assert_new_file_type_is_seen(struct cluster *c, bool serial)
  * then find the new one by itself. */
 static void assert_replaced_directory_accepts_new_names(int there)
 {
-	for (int i = 0; i < TAKEN; i++) {
+	for (int i = 0; i < REPLACE_ROUNDS; i++) {
 		posix_failure_context("round %d", i);
 		expect_ok(mkdir("is", 0755));
 		expect_ok(mkdir("comes", 0755));
@@ -340,7 +347,7 @@ static void assert_replaced_directory_accepts_new_names(int there)
 /* The kernel opens a FIFO without a request, and such an open would wait for the other end. */
 static void assert_file_that_replaced_a_fifo_is_read(int there)
 {
-	for (int i = 0; i < TAKEN; i++) {
+	for (int i = 0; i < REPLACE_ROUNDS; i++) {
 		posix_failure_context("round %d", i);
 		posix_make(FIFO, "f");
 		posix_create_file("g", "text", 4);
@@ -377,7 +384,7 @@ struct attempt {
 	int result;
 };
 
-static bool opens_so(void *ctx)
+static bool open_gives_result(void *ctx)
 {
 	const struct attempt *a = ctx;
 	return try_open(a->name, a->flags) == a->result;
@@ -390,7 +397,7 @@ static void assert_open_result(const char *name, enum deadline deadline, int fla
 	struct attempt a = {name, flags, result};
 
 	if (deadline == EVENTUALLY)
-		wait_until(opens_so, &a, SOON_MS);
+		wait_until(open_gives_result, &a, SOON_MS);
 	expect_equal(try_open(name, flags), result);
 }
 
@@ -401,13 +408,13 @@ static void assert_chmod_of_any_component_is_enforced(struct cluster *c)
 
 	enter_as_root(c, leader);
 	const int there = (int)expect_ok(open(".", O_PATH | O_CLOEXEC));
-	for (int i = 0; i < WAYS; i++) {
+	for (int i = 0; i < CHMOD_ROUNDS; i++) {
 		expect_ok(mkdir(path("way%d", i), 0755));
 		expect_ok(mkdir(path("way%d/on", i), 0755));
 		posix_create_file(path("way%d/on/f", i), "text", 4);
 	}
 	enter_as_root(c, other);
-	for (int i = 0; i < WAYS; i++) {
+	for (int i = 0; i < CHMOD_ROUNDS; i++) {
 		const char *f = path("way%d/on/f", i), *closed = path(i % 3 == 0   ? "way%d"
 								      : i % 3 == 1 ? "way%d/on"
 										   : "way%d/on/f",
@@ -446,7 +453,7 @@ static void assert_access_is_not_shared_between_users(struct cluster *c)
 
 	expect_true(now != MAP_FAILED);
 	enter_as_root(c, leader);
-	for (int i = 0; i < HERS; i++) {
+	for (int i = 0; i < ALICES_DIRECTORIES; i++) {
 		expect_ok(mkdir(path("hers%d", i), 0750));
 		posix_create_file(path("hers%d/f", i), "text", 4);
 		expect_ok(chown(path("hers%d", i), ALICE, STAFF + 1));
@@ -458,7 +465,7 @@ static void assert_access_is_not_shared_between_users(struct cluster *c)
 		for (;;)
 			try_open(path("hers%d/f", *now), O_RDONLY);
 	}
-	for (int i = 0; i < HERS; i++) {
+	for (int i = 0; i < ALICES_DIRECTORIES; i++) {
 		const char *hers = path("hers%d", i), *f = path("hers%d/f", i);
 		posix_failure_context("%s", hers);
 		*now = i;
@@ -556,6 +563,8 @@ static void assert_open_file_survives_remote_unlink(struct cluster *c, bool seri
 	expect_errno(ENOENT, open("open", O_RDONLY));
 }
 
+/* Runs the scenarios above on three nodes. Those that allow no delay run only on linearizable
+ * mounts. */
 static void assert_changes_apply_on_other_nodes(enum mount_consistency consistency)
 {
 	const bool serial = consistency == SERIAL;

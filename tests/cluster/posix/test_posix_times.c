@@ -1,5 +1,12 @@
 /* Tests access, modification and change times: which calls set them, which do not, and who may set
- * them. */
+ * them.
+ *
+ * Each test is a "rule" of posix.h. It runs as root in a new, empty working directory on a single
+ * node, with umask 0, first on a linearizable mount and then on a serial one. The expect_ macros
+ * record a failure and let the rule go on. posix_make() creates a file of a given type, and
+ * posix_stat() is lstat(2). posix_as() switches to a user with a primary and a supplementary group.
+ * A loop over the types "< SYMLINK" covers all but symbolic links. posix_atime(), posix_mtime() and
+ * posix_ctime() are in nanoseconds. */
 #include "tests/lib/files.h"
 #include "tests/lib/posix.h"
 
@@ -58,6 +65,7 @@ static void utimensat_sets_both_times_to_the_nanosecond(void)
 	}
 }
 
+/* Times are stored as 64-bit nanoseconds, which reach about 9.2 billion seconds from 1970. */
 static void out_of_range_times_are_clamped(void)
 {
 	posix_make(REGULAR, "f");
@@ -123,6 +131,7 @@ static void setting_times_needs_ownership_or_write_permission(void)
 		uid_t uid;
 		gid_t gid;
 		mode_t mode;
+		/* The errno for setting explicit times and the current time, or 0. */
 		int given, now;
 	} cases[] = {
 		{ALICE, STAFF, 0644, 0, 0},    {ALICE, STAFF, 0444, 0, 0},
@@ -364,6 +373,7 @@ static const struct effect effects[] = {
 	{"utimensat to now", act_utime_now, NO_TIME, MTIME_AND_CTIME},
 };
 
+/* Asserts that exactly the times that `effect` names have advanced between two stats. */
 static void assert_times_changed(enum changed_times effect, const struct stat *before,
 				 const struct stat *after)
 {
@@ -379,6 +389,7 @@ static void assert_times_changed(enum changed_times effect, const struct stat *b
 		expect_true(m->tv_sec == M->tv_sec && m->tv_nsec == M->tv_nsec);
 }
 
+/* Runs each entry of effects[] on a new directory d, and compares the times of d and d/f. */
 static void each_call_updates_mtime_and_ctime_as_posix_requires(void)
 {
 	for (size_t i = 0; i < sizeof(effects) / sizeof(*effects); i++) {

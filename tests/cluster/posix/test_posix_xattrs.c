@@ -1,4 +1,10 @@
-/* Tests user attributes (xattr(7)): values, lists, limits, and the names that users may not set. */
+/* Tests user attributes (xattr(7)): values, lists, limits, and the names that users may not set.
+ *
+ * Each test is a "rule" of posix.h. It runs as root in a new, empty working directory on a single
+ * node, with umask 0, first on a linearizable mount and then on a serial one. The expect_ macros
+ * record a failure and let the rule go on. posix_make() creates a file of a given type, and
+ * posix_stat() is lstat(2). posix_as() switches to a user with a primary and a supplementary
+ * group. */
 #include "tests/lib/files.h"
 #include "tests/lib/posix.h"
 
@@ -74,6 +80,8 @@ static void xattr_calls_report_the_size_and_refuse_small_buffers(void)
 	expect_errno(ERANGE, listxattr("f", small, sizeof(small)));
 }
 
+/* All attributes of a file, with their names, must fit into 64 KiB, or the call gives ENOSPC. The
+ * kernel itself refuses a value over 64 KiB, and a name over 255 bytes. */
 static void xattr_names_and_values_have_size_limits(void)
 {
 	static const size_t sizes[] = {100, 4000, 4096, 10000, 65000};

@@ -2,7 +2,13 @@
  * a failing tool for /etc.
  *
  * Some tests run this program itself. `test_everyday save NAME TEXT` and `test_everyday busy DIR
- * SAVES` write as a Go program does. */
+ * SAVES` write as a Go program does.
+ *
+ * Each test runs on one and on three nodes, linearizable and serial (shape.h). here() is a path in
+ * the test's directory on the first node, and there() is the same on the last node. Scripts start
+ * in that directory, which is $HERE and $THERE for them; $BESIDE is a directory on the local disk.
+ * settle_if_serial() waits for replication, which a linearizable mount must not need. The directory
+ * "home" is the scripts' HOME. assert_step() also has the functions of everyday.sh. */
 #include "tests/cluster/programs/steps.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -109,6 +115,8 @@ static void *poller_run(void *ctx)
 	return NULL;
 }
 
+/* The body of `test_everyday busy`. WRITERS threads each make `saves` saves, while another thread
+ * waits in epoll. */
 static void busy(int epoll, const char *dir, int saves)
 {
 	struct writer writers[WRITERS];
@@ -156,6 +164,7 @@ static int busy_teardown(void **state)
 	return 0;
 }
 
+/* While the busy program runs, another process must be able to save and read a file every 0.1 s. */
 static void program_with_threads_and_epoll_does_not_block_the_mount(void **state)
 {
 	char saves[16];
@@ -177,7 +186,7 @@ static void program_with_threads_and_epoll_does_not_block_the_mount(void **state
 
 /* --- nothing committed is lost --- */
 
-static bool is_there(void *ctx)
+static bool has_content(void *ctx)
 {
 	const char *const *want = ctx;
 
@@ -188,7 +197,7 @@ static void await_content(const char *name, const char *text)
 {
 	const char *want[] = {name, text};
 
-	if (!wait_until(is_there, want, SOON_MS))
+	if (!wait_until(has_content, want, SOON_MS))
 		cluster_fail("%s does not hold %s", name, text);
 }
 
@@ -373,6 +382,8 @@ static int reader_end(void **state)
 	return 0;
 }
 
+/* Tries each way to save in each kind of namespace. f@ lists the file's versions, and must grow by
+ * one each time. A thread on the other node must read only whole saves meanwhile. */
 static void each_save_is_one_revision_also_from_containers(void **state)
 {
 	int saves = 0;
@@ -485,6 +496,8 @@ static void dotlockfile_and_lockfile_create_exclude_others(void **state)
 
 /* --- shared mappings --- */
 
+/* cdb(1) reads its database through mmap(2). The second part writes a file through a shared
+ * mapping. */
 static void a_database_is_read_and_written_through_mappings(void **state)
 {
 	(void)state;
@@ -526,6 +539,8 @@ static void a_database_is_read_and_written_through_mappings(void **state)
 	"pause()\n"                                                                                \
 	"print('ends')\n"
 
+/* SERVICE reports each pause on the FIFO "said", and continues when the test opens the FIFO
+ * "go". */
 static void the_output_of_a_running_service_can_be_read(void **state)
 {
 	(void)state;

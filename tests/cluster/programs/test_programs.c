@@ -1,5 +1,16 @@
 /* Tests common programs as Debian ships them: git, make, rsync, tar, cp, find, grep, sed, sqlite3
- * and flock. Each runs on one node, and its results are checked on another. */
+ * and flock. Each runs on one node, and its results are checked on another.
+ *
+ * Each test runs on one and on three nodes, linearizable and serial (shape.h). here() is a path in
+ * the test's directory on the first node, and there() is the same on the last node. Scripts start
+ * in that directory, which is $HERE and $THERE for them; $BESIDE is a directory on the local disk.
+ * settle_if_serial() waits for replication, which a linearizable mount must not need. The directory
+ * "home" is the scripts' HOME.
+ *
+ * assert_step() also has the functions of programs.sh. There, make_tree creates files of many
+ * types, modes and times, and matches_listing compares a copy's attributes with them.
+ * assert_file_versions() takes a name, the most revisions allowed, and the contents in its
+ * history. */
 #include "tests/cluster/programs/steps.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -25,7 +36,7 @@ static void sed_edits_in_place(void **state)
 	assert_file_on_both_nodes("f.old", "1\n2\n");
 	assert_stat_on_both_nodes("f", "%A %u %g", "-rw-r----- 12 34");
 	/* sed sets owner and mode before its new file gets the final name, so a save is one
-	 * revision. */
+	 * revision. The setup has made three more. */
 	assert_file_versions("f", 3 + 3, "one\ntwo\n", "one\n2\n", "1\n2\n", "1\nII\n", NULL);
 	assert_shell_prints("ls", "f\nf.old\nhome\n");
 }
@@ -155,6 +166,7 @@ static void tar_packs_and_unpacks_everything(void **state)
 	assert_file_versions("out/tree/file", /*versions_max=*/8, "text\n", NULL);
 }
 
+/* With -i, rsync prints a line for each file that differs, so an empty output means equal trees. */
 static void rsync_copies_what_differs(void **state)
 {
 	(void)state;
@@ -218,6 +230,7 @@ static void find_and_grep_see_a_tree_written_on_another_node(void **state)
 
 /* --- sqlite3 --- */
 
+/* The first step inserts 4 rows, and the three writers 18 more, which makes 22. */
 static void sqlite_keeps_a_database_that_several_processes_write(void **state)
 {
 	(void)state;

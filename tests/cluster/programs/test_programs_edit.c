@@ -1,5 +1,9 @@
 /* Tests saving in vim, emacs and nano, driven by keystrokes on a terminal. Each save is one
- * version, and appears whole on the other node with the file's mode and owner. */
+ * version, and appears whole on the other node with the file's mode and owner.
+ *
+ * Each test runs on one and on three nodes, linearizable and serial (shape.h). The editor works on
+ * the first node, here(), and a thread keeps reading on the last, there(). assert_file_versions()
+ * takes a name, the most revisions allowed, and the contents in its history. */
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
 #include "tests/lib/shape.h"
@@ -51,6 +55,7 @@ static bool is_content(void *ctx)
 	return file_is(c->name, c->text);
 }
 
+/* Starts an editor in the test's directory, and waits until its screen has the text `shows`. */
 static void begin_edit(const char *shows, const char *const argv[])
 {
 	assert_int_equal(terminal_start(&terminal, here("%s", ""), here("home"), argv), 0);
@@ -100,7 +105,7 @@ struct reader {
 	char odd[64]; /* content that was read but never saved */
 };
 
-static void look(struct reader *r)
+static void read_once(struct reader *r)
 {
 	char text[64];
 	ssize_t got = file_read(r->name, text, sizeof(text));
@@ -119,12 +124,14 @@ static void *reader_run(void *ctx)
 	struct reader *r = ctx;
 	const struct timespec nap = {.tv_nsec = 500000};
 	while (!r->stop) {
-		look(r);
+		read_once(r);
 		nanosleep(&nap, NULL);
 	}
 	return NULL;
 }
 
+/* Starts a thread that reads the file on the other node, and accepts only r->allowed. Does nothing
+ * on a cluster of one. */
 static void reader_begin(struct reader *r, const char *name)
 {
 	if (shape_cluster()->count == 1)
@@ -182,6 +189,7 @@ static void vim_saves_twice_and_each_save_is_a_version(void **state)
 			     NULL);
 	assert_gone_on_both_nodes(".f.swp");
 	assert_gone_on_both_nodes("f~");
+	/* vim creates a file of this name to test whether the directory is writable. */
 	assert_gone_on_both_nodes("4913");
 }
 
@@ -207,6 +215,7 @@ static void vim_saves_in_place_with_a_backup(void **state)
 	assert_int_equal(xattr_number(here("f"), "user.tallyfs.create_revision"), before);
 }
 
+/* The second vim runs on the other node, and must find the first one's swap file. */
 static void vim_makes_a_file_and_a_second_vim_is_warned(void **state)
 {
 	const char *const argv[] = {"vim", "new", NULL};

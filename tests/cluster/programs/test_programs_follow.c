@@ -1,5 +1,10 @@
 /* Tests tail -f on a file that another node appends to, truncates, renames and deletes. It also
- * tests what fstat(2) shows meanwhile. */
+ * tests what fstat(2) shows meanwhile.
+ *
+ * Each test runs on one and on three nodes, linearizable and serial (shape.h). log_append() writes
+ * to the file "log" on the first node, here(). tail follows it on the last node, there(), which
+ * scripts call $THERE. tail_expect() waits until tail's whole output is the given text, and
+ * tail_said() puts a diagnostic between two texts (logs.h). */
 #include "tests/lib/files.h"
 #include "tests/lib/logs.h"
 #include "tests/lib/run.h"
@@ -64,6 +69,8 @@ static bool assert_remote_tail_keeps_its_version(void)
 	return true;
 }
 
+/* tail sees a truncation only on the writer's own node. On three nodes, this test and the next two
+ * check instead that it keeps the old version. */
 static void tail_f_says_that_the_file_was_truncated(void **state)
 {
 	(void)state;
@@ -190,6 +197,8 @@ static bool has_no_name(void *ctx)
 	return fstat(*fd, &st) == 0 && st.st_nlink == 0;
 }
 
+/* The descriptor is open on the last node. It must stay with its file while the first node appends
+ * to it, renames it, reuses its old name, and finally renames another file over it. */
 static void fstat_tracks_remote_append_chmod_rename_and_replacement(void **state)
 {
 	struct stat st, named;

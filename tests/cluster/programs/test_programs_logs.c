@@ -1,5 +1,10 @@
 /* Tests log rotation. tail -F follows the name, and logrotate renames or copies and truncates,
- * while other processes append and follow. */
+ * while other processes append and follow.
+ *
+ * Each test runs on one and on three nodes, linearizable and serial (shape.h). log_append() and
+ * log_rotate() work on the file "log" on the first node, here(). tail follows it on the last node,
+ * there(), which scripts call $THERE. tail_expect_lines() waits until tail's whole output, without
+ * diagnostics, is the given text (logs.h). */
 #include "tests/lib/files.h"
 #include "tests/lib/logs.h"
 #include "tests/lib/run.h"
@@ -57,6 +62,7 @@ static void logrotate_renames_and_creates_and_tail_F_follows(void **state)
 	settle_if_serial();
 	tail_begin("-F", LAST_10_LINES);
 	tail_expect_lines("one\n");
+	/* On Debian, the user man is 6, and the group games is 60. */
 	log_rotate("create 0604 man games");
 	assert_file_on_both_nodes("log", "");
 	assert_stat_on_both_nodes("log", "%A %u %g", "-rw----r-- 6 60");
@@ -109,6 +115,7 @@ struct writer_there {
 	int error;
 };
 
+/* Appends and syncs numbered lines of 12 bytes on the last node, until it is stopped. */
 static void *writer_run(void *ctx)
 {
 	struct writer_there *w = ctx;
@@ -161,6 +168,7 @@ static bool has_written(void *ctx)
 	return w->error || w->lines >= 30;
 }
 
+/* True once the writer has added 30 lines since the first call of this wait. */
 static bool has_written_more(void *ctx)
 {
 	struct writer_there *w = ctx;

@@ -1,5 +1,10 @@
 /* Tests programs that save again and again by mkstemp(3) and rename(2). Readers on another node
- * must find whole versions in order, and never a missing file. */
+ * must find whole versions in order, and never a missing file.
+ *
+ * Each test runs on one and on three nodes, linearizable and serial (shape.h). here() is a path in
+ * the test's directory on the first node, and there() is the same on the last node. Scripts start
+ * in that directory, which is $HERE and $THERE for them; $BESIDE is a directory on the local disk.
+ * settle_if_serial() waits for replication, which a linearizable mount must not need. */
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
 #include "tests/lib/shape.h"
@@ -128,6 +133,8 @@ static void watcher_end(struct watcher *w)
 	"    os.symlink('version %03d\\n' % i, 'link.new')\n"                                      \
 	"    os.replace('link.new', 'link')\n"
 
+/* PROGRAM replaces a file and a symbolic link 100 times, while a thread reads both on the other
+ * node. config@ lists the file's versions, and must have one for each save. */
 static void saves_by_rename_show_readers_only_whole_versions(void **state)
 {
 	struct watcher w = {0};

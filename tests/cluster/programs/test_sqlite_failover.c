@@ -21,7 +21,7 @@
 
 #define OPTIONS "lock_ttl=1s,timeout=1s,keep_mount=60s,heartbeat=40ms,election=200ms"
 #define OUTAGE_S 1.5 /* This is longer than lock_ttl= and timeout=. */
-#define PACE_MS 10
+#define PACE_MS 10   /* The pause between two transactions. */
 #define COMMITS_MAX 1000000u
 
 /* Each transaction adds a numbered row, and counts it in `total`. Some also rewrite `filler`. That
@@ -61,7 +61,7 @@ static unsigned number_from(const char *variable, unsigned otherwise)
 	return text ? (unsigned)strtoul(text, NULL, 10) : otherwise;
 }
 
-static unsigned choose(unsigned count)
+static unsigned random_below(unsigned count)
 {
 	return (unsigned)rand_r(&seed) % count;
 }
@@ -104,6 +104,8 @@ static void wait_if_held(struct instance *s, enum place place)
 	s->held_at = NOWHERE;
 }
 
+/* Runs one transaction with the next number, and records whether sqlite3 has acknowledged it. Every
+ * third one spills. */
 static bool commit_one(struct instance *s)
 {
 	char sql[256];
@@ -184,6 +186,7 @@ static int teardown(void **state)
 
 /* --- Waiting and checking --- */
 
+/* The counts that an instance must reach. An attempt is a commit or a failure. */
 struct goal {
 	const struct instance *s;
 	unsigned commits, failures, attempts;
@@ -215,6 +218,7 @@ static bool is_held(void *ctx)
 	return s->held_at == s->hold_at;
 }
 
+/* Makes the instance wait at `place`, and returns once it does. NOWHERE lets it run. */
 static void hold(struct instance *s, enum place place)
 {
 	s->hold_at = (int)place;
@@ -279,7 +283,7 @@ static unsigned assert_database_is_complete(int node)
 }
 
 /* Starts a cluster, and the first instance on n1. */
-static void up(const char *mode)
+static void start_service(const char *mode)
 {
 	c = netns_cluster(3, OPTIONS);
 	cluster_start(c);
@@ -315,6 +319,7 @@ static void fault_end(enum fault fault, const struct instance *s)
 	await_machines();
 }
 
+/* Counts for the final note. They show what the random moves have covered. */
 struct figures {
 	unsigned left_running, in_transaction, refused, late_commits;
 };
@@ -324,25 +329,25 @@ struct figures {
 static void move(unsigned number, struct instance *old, struct instance *next, struct figures *f)
 {
 	const bool first = number < FAULTS;
-	const enum fault fault = first ? number : choose(FAULTS);
-	const bool killed = fault == KILL_SERVICE || (!first && choose(5) == 0);
-	const bool in_transaction = first || choose(2);
+	const enum fault fault = first ? number : random_below(FAULTS);
+	const bool killed = fault == KILL_SERVICE || (!first && random_below(5) == 0);
+	const bool in_transaction = first || random_below(2);
 
-	old->reopens = !first && choose(2);
+	old->reopens = !first && random_below(2);
 	hold(old, NOWHERE);
-	await_commits(old, 1 + choose(3));
+	await_commits(old, 1 + random_below(3));
 	if (in_transaction)
 		hold(old, IN_TRANSACTION);
-	pass_time(choose(2 * PACE_MS));
+	pass_time(random_below(2 * PACE_MS));
 	fault_begin(fault, old);
 	if (killed)
 		kill(old->pid, SIGKILL);
-	if (!first && choose(2))
+	if (!first && random_below(2))
 		old->hold_at = NOWHERE;
-	instance_start(next, (old->node + 1 + (int)choose(2)) % 3);
+	instance_start(next, (old->node + 1 + (int)random_below(2)) % 3);
 	await_commits(next, 3);
 	/* A successor that continues could write over the damage, and so hide it. */
-	if (first || choose(2))
+	if (first || random_below(2))
 		hold(next, BETWEEN_TRANSACTIONS);
 	const unsigned commits = old->commits;
 	fault_end(fault, old);
@@ -353,7 +358,7 @@ static void move(unsigned number, struct instance *old, struct instance *next, s
 	/* More attempts are only more load. In WAL mode, SQLite can spend 10 seconds on each. */
 	again.attempts += 3;
 	wait_until(is_reached, &again, 1000);
-	if (choose(2))
+	if (random_below(2))
 		kill(old->pid, SIGKILL);
 	if (!instance_end(old))
 		cluster_fail("the old instance on n%d does not end", old->node + 1);
@@ -370,7 +375,7 @@ static void assert_failovers_lose_no_commit(const char *mode)
 	const unsigned moves = number_from("SQLITE_MOVES", FAULTS);
 	struct figures f = {0};
 
-	up(mode);
+	start_service(mode);
 	for (unsigned i = 0; i < moves; i++)
 		move(i, &instances[i % 2], &instances[(i + 1) % 2], &f);
 	assert_true(instance_end(&instances[moves % 2]));
@@ -416,6 +421,8 @@ static void outage(struct instance *s, int machines, bool in_transaction)
 	hold(s, BETWEEN_TRANSACTIONS);
 }
 
+/* Cuts off all machines and only n1 in turn, sometimes within a transaction. The same connection
+ * must commit again afterwards, and leave no lock behind. */
 static void assert_service_survives_outages(const char *mode)
 {
 	struct instance *s = &instances[0];
@@ -423,7 +430,7 @@ static void assert_service_survives_outages(const char *mode)
 	/* In WAL mode, only the machine of the service can use the database. */
 	const int other = wal ? 0 : 1;
 
-	up(mode);
+	start_service(mode);
 	s->reopens = false;
 	for (int i = 0; i < scaled_count(6); i++) {
 		outage(s, i % 2 ? 1 : 3, i % 3 == 0);

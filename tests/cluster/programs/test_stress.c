@@ -13,6 +13,7 @@
 static const char *const modes[] = {"consistency=linearizable", "consistency=serial"};
 #define MODES (sizeof(modes) / sizeof(modes[0]))
 
+/* The tool must succeed, and print no word such as "fail", "error" or "Error". */
 static void assert_clean(const struct run_result *r)
 {
 	if (r->status != 0 || strstr(r->out, "fail") || strstr(r->out, "rror") || r->err_size > 0)

@@ -21,9 +21,10 @@
 #include <unistd.h>
 
 #define OPTIONS "keep_mount=60s,timeout=30s,lock_ttl=60s,quota=64M"
-#define STREAK 4 /* A program works if it accepts so many records in a row. */
-#define BEYOND_IDLE_MS 1500
+#define STREAK 4            /* A program works if it accepts so many records in a row. */
+#define BEYOND_IDLE_MS 1500 /* Longer than the default of writeback_idle=, one second. */
 
+/* Node indexes. The programs run HERE, and their records are checked THERE. */
 enum { HERE, THERE, THIRD };
 
 /* Each field names programs, as in "lmdb|sqlite-*". */
@@ -52,6 +53,7 @@ static struct progress *progress_of(const struct service *s)
 	return &progress[s - services];
 }
 
+/* True if the program's name matches one of the patterns in `names`. "!(x)" matches all but x. */
 static bool is_among(const struct service *s, const char *names)
 {
 	return names && fnmatch(path("@(%s)", names), s->program->name, FNM_EXTMATCH) == 0;
@@ -88,6 +90,8 @@ static void fail_if_blamed(void)
 
 /* --- Waiting --- */
 
+/* Waits until the condition holds for each program, and blames those for which it never does with
+ * the words `otherwise`. */
 static void await_all(bool (*condition)(void *service), const char *otherwise)
 {
 	const double end = now_seconds() + CLUSTER_WAIT_MS / 1000.0;
@@ -119,6 +123,7 @@ static bool may_be_slow(const struct service *s)
 	return is_among(s, "sqlite-wal*") && is_among(s, allowed.restart);
 }
 
+/* Waits until each program has answered `count` more requests, with or without success. */
 static void await_requests(int count)
 {
 	for (struct service *s = services; s < services + PROGRAMS; s++)
@@ -141,6 +146,7 @@ static const char *count_records(const struct service *s, int *counts)
 	return complaint;
 }
 
+/* True if the other machine has a record from after the fault, or if the program is no log. */
 static bool log_has_arrived(void *service)
 {
 	const struct service *s = service;
@@ -166,6 +172,8 @@ static bool drop_is_logged(const struct service *s)
 	return logged;
 }
 
+/* Blames the program if the other machine finds its files damaged, or a record twice or missing,
+ * unless `allowed` excuses that. */
 static void check_records(const struct service *s)
 {
 	int counts[SERVICE_RECORDS_MAX] = {0}, lost = 0, lost_after = 0, repeated = 0;
@@ -198,6 +206,8 @@ static void end_service(struct service *s)
 
 /* --- The course of each test --- */
 
+/* Returns once all programs work, and have been told that a fault is coming. `options` is empty or
+ * begins with a comma. */
 static void start_cluster_and_programs(const char *options)
 {
 	c = cluster_up(3, formatted(OPTIONS "%s", options));
@@ -237,6 +247,7 @@ static void wait_until_programs_fail(int ms, const char *victims)
 			blame(s, "has not met the fault");
 }
 
+/* Makes each program try three records of 100 kB. */
 static void write_large_records(void)
 {
 	for (struct service *s = services; s < services + PROGRAMS; s++)
@@ -244,6 +255,8 @@ static void write_large_records(void)
 	await_requests(4);
 }
 
+/* Does what an operator would: restarts a program that is marked to end, or deletes its stale lock
+ * files. */
 static void repair_if_allowed(struct service *s)
 {
 	if (s->ends) {
@@ -276,6 +289,8 @@ static bool may_restart(const struct service *s)
 	       (!required || (message && strstr(message, required)));
 }
 
+/* Call this after the fault has ended. It makes all the checks that the head of this file
+ * describes. */
 static void assert_programs_recover(void)
 {
 	if (!wait_until(can_write, (void *)path("%s/probe", c->nodes[HERE].mount), CLUSTER_WAIT_MS))
@@ -341,6 +356,7 @@ static bool add_ballast(int number, off_t size)
 	return !error;
 }
 
+/* Ever smaller holes fill the quota to its last page. The fault ends when they are deleted. */
 static void programs_recover_from_a_full_store(void **state)
 {
 	(void)state;
@@ -356,6 +372,7 @@ static void programs_recover_from_a_full_store(void **state)
 	assert_programs_recover();
 }
 
+/* The fault ends with a rolling restart that removes the limit. */
 static void programs_recover_from_exceeding_max_file(void **state)
 {
 	(void)state;
@@ -401,7 +418,9 @@ static void programs_recover_from_a_stop_longer_than_keep_mount(void **state)
 	assert_programs_recover();
 }
 
-/* A machine loses all its locks at once. The programs rest between two records meanwhile, so only
+/* The test locks a file in each program's directory, and pauses the daemon until another machine
+ * has taken one of these locks. Changes in those directories then fail until the test unlocks. A
+ * machine loses all its locks at once. The programs rest between two records meanwhile, so only
  * those that always hold a lock lose one of their own. */
 static void programs_recover_after_another_process_loses_its_lock(void **state)
 {

@@ -30,7 +30,7 @@ static struct cluster *cluster_with_container(const char *options)
 {
 	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(2, options);
-	spawn_in_container(c, 0);
+	spawn_in_container(c, N1);
 	node_spawn(c, N2);
 	node_await_mount(c, N1);
 	node_await_mount(c, N2);
@@ -38,6 +38,8 @@ static struct cluster *cluster_with_container(const char *options)
 	return c;
 }
 
+/* A caller without a process ID must still pass the read barrier. So once N2 is dead, a read on N1
+ * times out rather than return the cached file. */
 static void read_from_outside_the_pid_namespace_needs_a_majority(void **state)
 {
 	struct cluster *c = cluster_with_container("timeout=3s");
@@ -57,6 +59,8 @@ static bool mkdir_succeeds(void *dir)
 	return mkdirat(*(int *)dir, "new", 0700) == 0;
 }
 
+/* Alice may write d only through her supplementary group STAFF. The daemon can't read her groups
+ * from /proc, so it may refuse her just after the chown, but not for good. */
 static void supplementary_group_counts_from_outside_the_pid_namespace(void **state)
 {
 	struct cluster *c = cluster_with_container("allow_other,timeout=30s");

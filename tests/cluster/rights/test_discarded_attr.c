@@ -1,7 +1,12 @@
 /* Tests that rights end although the kernel never takes the new permissions, and that the daemon's
  * own check admits those whom the kernel would admit.
  *
- * Root acts on the first machine, "there", and a user on the second, "here". */
+ * Root acts on the first machine, "there", and a user on the second, "here".
+ *
+ * A preloaded library makes the kernel discard all new attributes, so each inode keeps its first
+ * mode and owner. All tests share the files of prepare(). posix_as() switches to a user with a
+ * primary and a supplementary group, and the expect_ macros record a failure and go on
+ * (posix.h). */
 #include "base/clock.h"
 #include "fs/cache/permission.h"
 #include "tests/lib/files.h"
@@ -44,7 +49,8 @@ static void set_there(const char *name, uid_t owner, gid_t group, mode_t mode)
 	expect_ok(chmod(there(name), mode));
 }
 
-/* Changes the permissions of a file that is open here, and returns the descriptor. */
+/* Changes the permissions of a file that is open here, and returns the descriptor. The file goes
+ * from root with the mode `old` to Bob and STAFF with `mode`. The kernel must still have `old`. */
 static int change_while_open(const char *name, mode_t old, mode_t mode)
 {
 	struct statx cached;
@@ -117,6 +123,7 @@ static void assert_access(void)
 	expect_ok(unlinkat(dir, "moved", 0));
 }
 
+/* Becomes `user`, with this one effective capability. */
 static void as_user_with(uid_t user, int capability)
 {
 	struct __user_cap_header_struct head = {_LINUX_CAPABILITY_VERSION_3, 0};
@@ -222,6 +229,8 @@ static void overlay_does_not_borrow_the_capabilities_of_its_reader(void)
 	posix_in_child(assert_overlay_of_carol_hides_private_file);
 }
 
+/* The set-group-ID directory now belongs to STAFF, while the kernel still has Alice's own group. So
+ * the daemon must clear the bit. */
 static void a_new_file_is_not_setgid_to_a_foreign_group(void)
 {
 	posix_as(ALICE, ALICE, ALICE);
@@ -229,7 +238,9 @@ static void a_new_file_is_not_setgid_to_a_foreign_group(void)
 	expect_equal(posix_mode(here("public/node")), 0755);
 }
 
-/* ENOEXEC shows that the kernel has opened the file. */
+/* The kernel's inode of the open file is still set-user-ID root, so its exec must be refused. The
+ * path leads to a new inode. The file is no valid program, so ENOEXEC shows that the kernel has
+ * opened it. */
 static void a_program_does_not_run_with_its_old_setuid(void)
 {
 	posix_as(ALICE, ALICE, ALICE);

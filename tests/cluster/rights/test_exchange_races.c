@@ -1,7 +1,11 @@
 /* Tests that a user gains no access by exchanging a directory of their own, "b", with root's "a".
  *
  * The store exchanges two directories a moment before the mount exchanges their inodes' paths. The
- * user's other threads make calls in that moment. */
+ * user's other threads make calls in that moment.
+ *
+ * Each test is a "rule" of posix.h. It starts as root in a new working directory on a single node,
+ * first on a linearizable mount and then on a serial one. The expect_ macros record a failure and
+ * go on. A descriptor stays with its directory, whichever name that has. */
 #include "tests/lib/files.h"
 #include "tests/lib/posix.h"
 
@@ -43,6 +47,8 @@ static void *fetch_acl(void *arg)
 	return NULL;
 }
 
+/* Bob has a descriptor of root's "a", and an ACL on his "b". If the kernel ever got that ACL for
+ * root's directory, he could open the key. */
 static void racing_exchange_does_not_apply_the_other_directorys_acl(void)
 {
 	int opened = -1;
@@ -128,7 +134,8 @@ static void *look_for_key(void *arg)
 	return NULL;
 }
 
-/* A LOOKUP on a serial mount passes no barrier, so an exchange can overlap it. */
+/* A LOOKUP on a serial mount passes no barrier, so an exchange can overlap it. Bob keeps opening
+ * "key" in his own empty directory, and must never get root's. */
 static void lookup_racing_an_exchange_finds_no_file_of_the_other_directory(void)
 {
 	expect_ok(mkdir("a", 0700));
@@ -279,6 +286,8 @@ static void assert_roots_saves_survive_exchanges(char *roots, char *bobs)
 	expect_ok(close(dir));
 }
 
+/* Each close must succeed, and put the file into root's directory, whichever name that has by
+ * then. */
 static void root_loses_no_new_file_in_a_directory_that_is_exchanged(void)
 {
 	assert_roots_saves_survive_exchanges((char[]){"a"}, (char[]){"b"});

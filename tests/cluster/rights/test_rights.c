@@ -2,7 +2,14 @@
  * meanwhile.
  *
  * Each test has its own directory on a cluster of two. Root acts on the first machine, "there", and
- * a user on the second, "here". Nothing waits for the change to arrive, unless the test says so. */
+ * a user on the second, "here". Nothing waits for the change to arrive, unless the test says so.
+ *
+ * A test starts as root, with umask 0, in a directory that all may write. as_alice() switches to
+ * Alice, who is also in the group STAFF, and root_puts_there() and assert_file_there() switch back
+ * to root. The expect_ macros record a failure and go on (posix.h). run_on_two() closes what a test
+ * leaves open. No timer publishes an open file, so its writes and fchmod(2) stay "pending" on its
+ * own machine until a sync or the close. A file or directory is "held" if the test has a descriptor
+ * of it. */
 #include "fs/cache/permission.h"
 #include "tests/lib/files.h"
 #include "tests/lib/posix.h"
@@ -48,6 +55,8 @@ static const char *here(const char *name)
 	return path("%s/%d/%s", cluster->nodes[1].mount, number, name);
 }
 
+/* Returns a path that reaches the descriptor's inode without a LOOKUP, and so with the attributes
+ * that the kernel has cached. */
 static const char *proc_fd_path(int fd)
 {
 	return path("/proc/self/fd/%d", fd);
@@ -84,6 +93,7 @@ static void assert_file_there(const char *name, const char *text, uid_t owner, m
 	expect_equal(posix_mode(there(name)), mode);
 }
 
+/* An ACL that lets the owner and Bob do everything. It makes the mode 0770. */
 static const struct posix_acl for_bob = POSIX_ACL_FOR(BOB);
 
 /* --- old attributes --- */
@@ -154,6 +164,8 @@ static void a_pending_mode_does_not_undo_a_later_one(void)
 	assert_file_there("f", "necret", ROOT, 0600);
 }
 
+/* The fchmod(2) looks like no change here, where the file still has 0600. It must reach the cluster
+ * immediately all the same. */
 static void fchmod_to_the_cached_mode_overrides_a_remote_chmod(void)
 {
 	root_puts_there("f", "old", ROOT, 0600);
@@ -181,6 +193,8 @@ static void pending_futimens_of_a_former_owner_does_not_fail_roots_write(void)
 	assert_file_there("f", "arw", ROOT, 0644);
 }
 
+/* Root creates f first, so Alice's fsync merges her new file into root's. After the unlink, no
+ * store could check her fchmod(2), and the mount must refuse it. */
 static void user_cannot_make_a_deleted_file_of_root_setuid(void)
 {
 	as_alice();
@@ -196,6 +210,8 @@ static void user_cannot_make_a_deleted_file_of_root_setuid(void)
 	expect_equal(st.st_mode & S_ISUID, 0);
 }
 
+/* Alice's new file merges into one that she owns, but whose group is BOB. She is not in that group,
+ * so she may not set the bit after the unlink either. */
 static void a_deleted_file_gets_no_setgid_for_another_group(void)
 {
 	struct stat st;
@@ -213,8 +229,8 @@ static void a_deleted_file_gets_no_setgid_for_another_group(void)
 	expect_equal(st.st_mode & S_ISGID, 0);
 }
 
-/* If the chgrp were discarded, the kernel would still cache the new group, and allow set-group-ID
- * for it. */
+/* The write beyond max_file= makes the close drop the content. If the chgrp were discarded, the
+ * kernel would still cache the new group, and allow set-group-ID for it. */
 static void a_writers_chgrp_is_not_discarded_with_its_content(void)
 {
 	root_puts_there("f", "1", ALICE, 0755);
@@ -244,6 +260,8 @@ static void writers_last_fchmod_overrides_an_earlier_remote_chmod(void)
 	assert_file_there("f", "new", ROOT, 0700);
 }
 
+/* Alice could only write the secret. The file is then rewritten and made readable, but her
+ * descriptor still has the old version. Reopening it must not show that. */
 static void wider_mode_does_not_expose_earlier_content(void)
 {
 	root_puts_there("f", "secret", ROOT, 0622);
@@ -263,7 +281,8 @@ static bool is_empty(int fd)
 	return st.stx_size == 0;
 }
 
-/* The kernel's pages still hold what the user wrote, and an O_PATH descriptor can execute them. */
+/* Alice's write clears the bit, and the last close discards her data. The kernel's pages still hold
+ * what the user wrote, and an O_PATH descriptor can execute them. */
 static void a_deleted_file_gets_no_setuid_back_at_its_last_close(void)
 {
 	root_puts_there("f", "", ROOT, 04777);
@@ -280,6 +299,8 @@ static void a_deleted_file_gets_no_setuid_back_at_its_last_close(void)
 	expect_equal(mode_of(held), 0777);
 }
 
+/* Both files lose permissions after their unlink. The last close discards pending changes, but must
+ * not bring the old modes back for an O_PATH descriptor. */
 static void deleted_file_keeps_its_narrowed_mode_after_its_last_close(void)
 {
 	root_puts_there("f", "", ROOT, 0644);
@@ -322,8 +343,9 @@ static bool runs_from_here(void *ctx)
 	       strstr(name, here("sleep"));
 }
 
-/* The daemon cannot distinguish a running program from an execve(2) that has yet to read the
- * mode. */
+/* Alice's program runs while root replaces its content and makes it set-user-ID. A lock would
+ * refresh the inode, which must keep the mode 0755. The daemon cannot distinguish a running program
+ * from an execve(2) that has yet to read the mode. */
 static void a_program_that_runs_gets_no_setuid_of_later_content(void)
 {
 	int status;
@@ -353,6 +375,7 @@ static void exec_of_an_outdated_setuid_program_fails_with_estale(void)
 	expect_errno(ENOEXEC, execl(here("f"), "f", (char *)NULL));
 }
 
+/* Makes a private file, and begins to overwrite it with "public". Returns the open descriptor. */
 static int overwrite_secret(const char *name)
 {
 	root_puts_there(name, "secret", ROOT, 0600);
@@ -367,7 +390,9 @@ static void chmod_and_chown(void)
 	expect_ok(chown(here("owner"), BOB, BOB));
 }
 
-/* cp -p sets the mode through an ACL. In a shell, a process other than the writer sets the mode. */
+/* cp -p sets the mode through an ACL. In a shell, a process other than the writer sets the mode.
+ * Each file is opened up while its new content is still pending. Bob must read only that content,
+ * and no secret in NAME@-1, the previous version. */
 static void wider_permissions_do_not_expose_overwritten_content(void)
 {
 	const char *const names[] = {"acl", "mode", "owner"};
@@ -384,6 +409,8 @@ static void wider_permissions_do_not_expose_overwritten_content(void)
 	}
 }
 
+/* The descriptor still has "a secret", which was replaced there. Making the file readable must not
+ * let Alice reopen that version. */
 static void writers_fchmod_does_not_expose_an_old_version(void)
 {
 	root_puts_there("f", "a secret", ROOT, 0600);
@@ -412,7 +439,8 @@ static void new_owner_of_a_truncated_deleted_file_cannot_read_its_old_content(vo
 	expect_true(!file_is(proc_fd_path(held), "secret"));
 }
 
-/* The kernel copies a write into its pages first. A refused write clears no set-ID bit. */
+/* The kernel copies a write into its pages first. A refused write clears no set-ID bit. So no
+ * reader may get the refused bytes from those pages. */
 static void a_refused_write_is_not_read(void)
 {
 	static char page[4096], got[sizeof(page)];
@@ -429,6 +457,7 @@ static void a_refused_write_is_not_read(void)
 	memset(page, 'a', sizeof(page));
 	expect_errno(EFBIG, pwrite(fd, page, sizeof(page), 0));
 	expect_ok(fsync(other));
+	/* The reply to this GETATTR waits until the old pages are dropped. */
 	mode_of(reader);
 	expect_ok(read(reader, got, sizeof(got)));
 	expect_equal(got[0], 0);
@@ -530,6 +559,8 @@ static void an_old_owner_does_not_reopen_a_busy_file(void)
 	munmap(w.page, size);
 }
 
+/* Root's descriptors stay open there. Their changes of permissions must bind Alice here
+ * immediately, although the truncation of "closed" is still pending. */
 static void writers_fchown_and_fchmod_revoke_access_before_its_close(void)
 {
 	root_puts_there("given", "old", ALICE, 0644);
@@ -545,6 +576,8 @@ static void writers_fchown_and_fchmod_revoke_access_before_its_close(void)
 	expect_true(file_is(here("closed"), "old"));
 }
 
+/* The kernel opens a FIFO without a request, so the daemon must tell it the new mode, even after
+ * the unlink. */
 static void a_held_fifo_gets_new_permissions(void)
 {
 	expect_ok(mkfifo(there("fifo"), 0666));
@@ -574,6 +607,8 @@ static void a_supplementary_group_counts_right_after_a_change(void)
 
 /* --- set-user-ID and set-group-ID --- */
 
+/* The kernel passes chown(-1, -1) on without a check, although it clears set-ID bits. Alice's calls
+ * must neither clear root's bits nor restore the cached mode 0666. */
 static void chown_without_ids_changes_no_file_of_another_user(void)
 {
 	root_puts_there("program", "1", ROOT, 06755);
@@ -588,6 +623,8 @@ static void chown_without_ids_changes_no_file_of_another_user(void)
 	assert_file_there("f", "2", ROOT, 0600);
 }
 
+/* The kernel here has cached 0666. The call must only clear the set-user-ID bit of the newest
+ * mode. */
 static void chown_without_ids_by_root_restores_no_cached_mode(void)
 {
 	root_puts_there("f", "1", ROOT, 0666);
@@ -624,6 +661,8 @@ static void truncating_an_empty_file_from_outside_its_group_clears_setgid(void)
 	assert_file_there("f", "", ROOT, 0666);
 }
 
+/* Root sets the ACL through a descriptor from before the rename. It changes the permission bits to
+ * 0770, and must keep the set-group-ID bit. */
 static void an_acl_leaves_setgid_on_a_directory_that_has_moved(void)
 {
 	expect_ok(mkdir(there("d"), 0777));
@@ -708,6 +747,8 @@ static void group_member_can_link_a_file_after_its_write_cleared_setgid(void)
 
 /* --- new files --- */
 
+/* When two machines create one name, the later file's writes normally go into the earlier file.
+ * Here Alice may not write root's file, so she gets EEXIST, and reads only her own data. */
 static void a_users_new_file_does_not_merge_into_roots(void)
 {
 	as_alice();
@@ -725,6 +766,8 @@ static void a_users_new_file_does_not_merge_into_roots(void)
 	assert_file_there("f", "secret", ROOT, 0600);
 }
 
+/* Root's open reserves the name, so Alice's create fails. Her rename does take the name, and root's
+ * secret must then not land in her file. */
 static void roots_new_file_does_not_merge_into_a_users(void)
 {
 	int fd = (int)expect_ok(open(there("f"), O_WRONLY | O_CREAT, 0600));
@@ -738,6 +781,8 @@ static void roots_new_file_does_not_merge_into_a_users(void)
 	assert_file_there("f", "alice", ALICE, 0644);
 }
 
+/* Alice has opened the new file while it was readable. A merge would let her descriptor read the
+ * private key. */
 static void once_readable_new_file_does_not_merge_into_a_private_file(void)
 {
 	root_puts_there("key", "a secret", ROOT, 0600);
@@ -829,6 +874,7 @@ static void a_harmless_change_of_its_directory_keeps_a_new_file(void)
 	assert_file_there("d/f", "1", ALICE, 0644);
 }
 
+/* The file is not published yet, but O_EXCL has reserved its name in the cluster. */
 static void a_directory_with_roots_new_file_is_not_empty(void)
 {
 	expect_ok(mkdir(there("d"), 0755));
@@ -838,6 +884,8 @@ static void a_directory_with_roots_new_file_is_not_empty(void)
 	expect_ok(fsync(fd));
 }
 
+/* "plain" is created without a default ACL, and published with one. For "heir" it is the
+ * reverse. */
 static void a_new_file_has_the_default_acl_of_its_creation(void)
 {
 	int plain = (int)expect_ok(open(here("plain"), O_WRONLY | O_CREAT, 0660));
@@ -970,6 +1018,8 @@ static void exchange_is_refused_if_an_ancestor_became_private_during_the_walk(vo
 	assert_eacces_after_chmod_700_of_ancestor(exchange_with_a_directory);
 }
 
+/* Alice works in app/tls, which root renames. Root then builds a private tree at the old path. Her
+ * relative calls must stay in the old, empty directory. */
 static void a_working_directory_shows_nothing_of_the_tree_in_its_place(void)
 {
 	expect_ok(mkdir(there("app"), 0755));
@@ -997,6 +1047,8 @@ static void a_working_directory_shows_nothing_of_the_tree_in_its_place(void)
 	expect_errno(ENODATA, getxattr(".", DEFAULT, NULL, 0));
 }
 
+/* The two open directories have no ACL. Those that take their paths have one, which Alice must not
+ * get. */
 static void a_working_directory_shows_no_acl_of_the_tree_in_its_place(void)
 {
 	expect_ok(mkdir(there("app"), 0755));
@@ -1011,6 +1063,7 @@ static void a_working_directory_shows_no_acl_of_the_tree_in_its_place(void)
 	expect_ok(mkdir(there("app/removed"), 0755));
 	expect_ok(setxattr(there("app/moved"), ACCESS, &for_bob, sizeof(for_bob), 0));
 	expect_ok(setxattr(there("app/removed"), ACCESS, &for_bob, sizeof(for_bob), 0));
+	/* This lookup passes a read barrier, so this machine has all the changes. */
 	expect_errno(ENOENT, access(here("barrier"), F_OK));
 	as_alice();
 	expect_true(fgetxattr(moved, ACCESS, NULL, 0) < 0);
@@ -1033,6 +1086,8 @@ static void chmod_is_enforced_on_a_directory_that_moved_away_and_back(void)
 	expect_errno(EACCES, open("key", O_RDONLY));
 }
 
+/* Each round replaces d there, and uses the cached path here. Root's chmod must make the new
+ * directory sticky, so the one that has just left is sticky only from the round before. */
 static void a_path_leads_into_a_directory_that_was_just_replaced(void)
 {
 	expect_ok(mkdir(there("d"), 0777));
@@ -1054,6 +1109,8 @@ static void a_path_leads_into_a_directory_that_was_just_replaced(void)
 	}
 }
 
+/* The open, public directory swaps names with a private one. Alice can still create in it, but
+ * can't reach the secret either through the descriptor or by path. */
 static void a_held_directory_keeps_its_own_rights_and_names(void)
 {
 	expect_ok(mkdir(there("d"), 0777));
@@ -1068,6 +1125,8 @@ static void a_held_directory_keeps_its_own_rights_and_names(void)
 	expect_errno(EACCES, open(here("d/secret"), O_PATH));
 }
 
+/* The descriptor must keep the mode 0700, after an exchange with a public directory, and after that
+ * one is renamed over it. */
 static void a_held_directory_shows_no_attributes_of_its_successor(void)
 {
 	expect_ok(mkdir(there("d"), 0700));
@@ -1095,6 +1154,8 @@ static void plant_link(void)
 	expect_ok(symlink(there("shadow"), there("e/f")));
 }
 
+/* If root's call went to the directory that now has the old path, it would follow the planted link,
+ * and make "shadow" writable for all. */
 static void fchmodat_follows_its_directory_through_a_remote_exchange(void)
 {
 	expect_ok(mkdir(there("d"), 0755));
@@ -1107,6 +1168,7 @@ static void fchmodat_follows_its_directory_through_a_remote_exchange(void)
 	expect_equal(posix_mode(there("shadow")), 0600);
 }
 
+/* "e", with the planted link, is renamed over the open directory. */
 static void a_call_in_a_removed_directory_follows_no_link_of_its_successor(void)
 {
 	expect_ok(mkdir(there("d"), 0755));
@@ -1133,6 +1195,8 @@ static void a_removed_directory_shows_no_name_of_the_directory_at_its_path(void)
 	expect_equal(posix_mode(there("shadow")), 0600);
 }
 
+/* The open directory is empty. Names such as f@now must not lead to the planted link in the
+ * directory that has taken its path. */
 static void a_moved_directory_shows_no_special_name_of_the_directory_at_its_path(void)
 {
 	expect_ok(mkdir(there("d"), 0755));
@@ -1148,6 +1212,8 @@ static void a_moved_directory_shows_no_special_name_of_the_directory_at_its_path
 	expect_equal(posix_mode(there("shadow")), 0600);
 }
 
+/* A rename publishes the pending writes of its files. Alice renames "f" in her directory, whose
+ * path root's "closed" has just taken. Root's half-written "f" in there must stay unpublished. */
 static void a_rename_publishes_no_file_of_the_directory_that_takes_its_path(void)
 {
 	expect_ok(mkdir(there("d"), 0777));
@@ -1200,6 +1266,9 @@ static void a_listing_leads_to_no_file_of_the_directory_that_takes_its_path(void
 	expect_equal(openat(listing, "f", O_RDONLY), -1);
 }
 
+/* NAME@watch is a virtual file that belongs to a path. After the exchange, Alice must get the same
+ * error whether root's directory has that name as a public file, as a private one, or not at
+ * all. */
 static void reopened_watch_reveals_nothing_of_a_private_directory_at_its_path(void)
 {
 	const char *names[] = {"public", "private", "missing"};
@@ -1233,6 +1302,8 @@ static void no_file_is_created_below_a_removed_directory(void)
 
 /* --- tallyctl publish --- */
 
+/* Runs `tallyctl publish` as root. It makes "tls" a directory with `dir_mode`, whose only file
+ * "key" has this text and mode. */
 static void publish(const char *text, mode_t dir_mode, mode_t mode)
 {
 	const char *tree = path("%s/tree%d", cluster->dir, number);
@@ -1248,6 +1319,7 @@ static void publish(const char *text, mode_t dir_mode, mode_t mode)
 	run_result_free(&r);
 }
 
+/* Locks the file, and compares its content. Closes `fd`. */
 static bool reads_under_lock(int fd, const char *expected)
 {
 	char text[32] = "";
@@ -1258,6 +1330,7 @@ static bool reads_under_lock(int fd, const char *expected)
 	return strcmp(text, expected) == 0;
 }
 
+/* Publishes a readable tls/key, and opens it as Alice. */
 static int open_placeholder(void)
 {
 	publish("placeholder", 0755, 0644);

@@ -23,8 +23,8 @@
 
 #define NODES 3
 #define USERS 3
-#define SLOTS 3
-#define RECENT 100
+#define SLOTS 3    /* How many files, and directories, each user keeps open on each node. */
+#define RECENT 100 /* A failure prints this many calls. */
 #define PATH_SIZE 256
 #define STAFF 61000u
 #define ACL "system.posix_acl_access"
@@ -88,6 +88,8 @@ struct call {
 	int opened[2];
 };
 
+/* The state of the run. `top` is the tree's root on each node and side. The counters are for the
+ * final note: "held" calls use a descriptor, and "late" ones have succeeded only on a retry. */
 static struct {
 	struct cluster *c;
 	unsigned seed;
@@ -127,6 +129,8 @@ static const char *local_path(const struct held *h, char out[PATH_SIZE])
 	return out;
 }
 
+/* Picks a random call with its user, node and arguments. A call that needs a descriptor becomes an
+ * open if its slot is empty. */
 static struct call pick_call(void)
 {
 	static const int flags[] = {O_RDONLY, O_RDONLY, O_WRONLY, O_RDWR};
@@ -161,6 +165,8 @@ static int write_and_sync(int fd)
 	return pwrite(fd, "x", 1, 0) == 1 ? fsync(fd) : -1;
 }
 
+/* Sets an ACL with one named user, whose identity and permissions come from the call's random mode.
+ * The tags are the owner, a user, the group, the mask and others. */
 static int set_acl(const struct call *c, int fd, const char *name)
 {
 	const struct __attribute__((packed)) {
@@ -205,6 +211,8 @@ static int call_on_file(const struct call *c, int fd, const char *name)
 	}
 }
 
+/* Makes the call on one side. The random uid and gid double as coin flips for O_EXCL and
+ * RENAME_EXCHANGE. */
 static int call_as_user(struct call *c, enum side side)
 {
 	const char *name = c->from ? c->name : path("%s/%s", t.top[c->node][side], c->name);
@@ -246,6 +254,7 @@ static int call_on(struct call *c, enum side side)
 
 /* --- comparing --- */
 
+/* Writes a file's mode, owner and ACL as text, and for a directory also its names. */
 static void describe(const char *name, char *out, size_t size)
 {
 	uint8_t acl[64] = {0};
@@ -395,6 +404,8 @@ static void fail_call(unsigned number, const char *what, int error)
 	cluster_fail("call %u: %s: %s", number, what, strerror(error));
 }
 
+/* Makes one random call on tallyfs and then on the local disk, and applies the rules at the head of
+ * this file. A descriptor that both sides have opened replaces the one in its slot. */
 static void assert_random_call_matches_local_disk(unsigned number)
 {
 	struct call c = pick_call();

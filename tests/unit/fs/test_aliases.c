@@ -1,4 +1,8 @@
-/* Tests the table of the inode numbers that rewritten files show. */
+/* Tests the table of the inode numbers that rewritten files show.
+ *
+ * A file gets an alias for its st_ino when another machine rewrites it under a local reader.
+ * aliases_renew gives it a new one for the versions from the revision `since` on. Aliases count
+ * down from 2^32 - 1, and the store's own numbers count up. */
 #include "fs/inode/aliases.h"
 
 #include <setjmp.h>
@@ -7,6 +11,8 @@
 
 #define INO 7
 
+/* Once the table has seen a stored number of 2^31, aliases count down from 2^63 - 1. This is the
+ * second one issued. */
 static void an_alias_fits_32_bits_until_the_store_needs_those_numbers(void **state)
 {
 	struct aliases t;
@@ -22,6 +28,7 @@ static void an_alias_fits_32_bits_until_the_store_needs_those_numbers(void **sta
 	aliases_done(&t);
 }
 
+/* A repeated renewal changes nothing. An older version gets a number of its own. */
 static void only_versions_since_the_rewrite_share_its_alias(void **state)
 {
 	struct aliases t;
@@ -37,7 +44,9 @@ static void only_versions_since_the_rewrite_share_its_alias(void **state)
 	aliases_done(&t);
 }
 
-/* An inode that a lock has moved to version 40 can still show an earlier alias. */
+/* Each restored pair is an alias and a version that shows it. The lower alias is the later one, and
+ * new aliases continue below it. An inode that a lock has moved to version 40 can still show an
+ * earlier alias. */
 static void a_restart_keeps_the_latest_alias_from_its_earliest_version(void **state)
 {
 	const uint64_t earlier = UINT32_MAX - 3, later = UINT32_MAX - 5;

@@ -1,4 +1,9 @@
-/* Tests the thread that passes the store's events to callbacks. */
+/* Tests the thread that passes the store's events to callbacks.
+ *
+ * Each test gets a new store, `struct world` (apply_store.h). put_file() and APPLY() apply commands
+ * to it directly, as if another machine had sent them, and text() makes a span of a string.
+ * watch_hub_applied() ends a batch of commands, and wakes the thread. The callbacks write a line
+ * for each event, with its revision, kind and key. The first change is revision 2. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "base/clock.h"
@@ -24,7 +29,7 @@ struct followed {
 	uint64_t lost_up_to;
 };
 
-static void note(void *ctx, const struct mvcc_event *e)
+static void record_event(void *ctx, const struct mvcc_event *e)
 {
 	struct followed *x = ctx;
 	pthread_mutex_lock(&x->lock);
@@ -76,7 +81,7 @@ static int follow_setup(void **state)
 	sem_init(&x->go, 0, 0);
 	x->again_ms = -1;
 	const struct event_callbacks events = {
-		.ctx = x, .event = note, .idle = note_idle, .lost = note_lost};
+		.ctx = x, .event = record_event, .idle = note_idle, .lost = note_lost};
 	assert_int_equal(event_thread_start(x->h, "follow", &events, &x->f), 0);
 	/* The thread has checked for events once, and checks again only when it is woken. */
 	wait_for(&x->idle, 1);
@@ -93,7 +98,7 @@ static int follow_teardown(void **state)
 	return teardown(state);
 }
 
-static const char *seen(struct followed *x)
+static const char *recorded_lines(struct followed *x)
 {
 	pthread_mutex_lock(&x->lock);
 	writer_u8(&x->lines, 0);
@@ -101,6 +106,7 @@ static const char *seen(struct followed *x)
 	return (const char *)x->lines.data;
 }
 
+/* The first put also creates the directory, so five commands make six events. */
 static void each_change_is_delivered_once_with_its_kind(void **state)
 {
 	struct followed *x = *state;
@@ -112,8 +118,9 @@ static void each_change_is_delivered_once_with_its_kind(void **state)
 	APPLY(w, .type = COMMAND_UNLINK, .key = text("d/l"));
 	watch_hub_applied(x->h);
 	wait_for(&x->seen, /*count=*/6);
-	assert_string_equal(seen(x), "new 2\tput\td\nnew 2\tput\td/k\n3\tput\td/k\nattributes "
-				     "4\tput\td/k\n5\trename\td/k\td/l\n6\tdelete\td/l\n");
+	assert_string_equal(recorded_lines(x),
+			    "new 2\tput\td\nnew 2\tput\td/k\n3\tput\td/k\nattributes "
+			    "4\tput\td/k\n5\trename\td/k\td/l\n6\tdelete\td/l\n");
 }
 
 static void no_event_is_delivered_before_its_batch_is_announced(void **state)
@@ -137,7 +144,7 @@ static void no_event_is_delivered_before_its_batch_is_announced(void **state)
 	assert_int_equal(sem_timedwait(&x->seen, &until), -1);
 	watch_hub_applied(x->h);
 	wait_for(&x->seen, /*count=*/1);
-	assert_string_equal(seen(x), "new 2\tput\ta\nnew 3\tput\tb\n");
+	assert_string_equal(recorded_lines(x), "new 2\tput\ta\nnew 3\tput\tb\n");
 }
 
 static void the_idle_callback_runs_again_after_the_delay_it_returns(void **state)
@@ -164,7 +171,7 @@ static void compacted_events_are_reported_lost_and_delivery_resumes(void **state
 	put_file(w, "b", "1");
 	watch_hub_applied(x->h);
 	wait_for(&x->seen, /*count=*/1);
-	assert_string_equal(seen(x), "new 12\tput\tb\n");
+	assert_string_equal(recorded_lines(x), "new 12\tput\tb\n");
 }
 
 int main(void)

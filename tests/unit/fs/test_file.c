@@ -1,5 +1,10 @@
 /* Tests struct file: one version of a file, the writes to it, and how they become the next
- * version. */
+ * version.
+ *
+ * Each test gets a new store, `struct world` (apply_store.h). put_file() and APPLY() apply commands
+ * to it directly, as if another machine had sent them, and text() makes a span of a string. A
+ * writeback has three steps: file_freeze sets the pending changes aside, their command is applied,
+ * and file_writeback_done ends it. After a failure, file_thaw makes them pending again. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "base/clock.h"
@@ -15,17 +20,18 @@ static void file_open(struct world *w, struct file *f, const char *key)
 {
 	struct record r = {0};
 	*f = (struct file){0};
-	assert_int_equal(mvcc_get(w->m, text(key), 0, &r), 0);
-	file_init(f, &r, 0);
+	assert_int_equal(mvcc_get(w->m, text(key), LATEST_REVISION, &r), 0);
+	file_init(f, &r, LATEST_REVISION);
 	assert_int_equal(file_load_record(f, w->m), 0);
 	record_done(&r);
 }
 
 static void write_text_at(struct file *f, uint64_t offset, const char *data)
 {
-	assert_int_equal(file_write_at(f, data, strlen(data), &offset, AT_OFFSET, 0), 0);
+	assert_int_equal(file_write_at(f, data, strlen(data), &offset, AT_OFFSET, ROOT), 0);
 }
 
+/* Appends as root. The data must land at the offset `expected_at`. */
 static void append(struct file *f, const char *data, uint64_t expected_at)
 {
 	uint64_t at = 0;
@@ -128,7 +134,8 @@ static void a_failed_writeback_is_merged_under_later_changes(void **state)
 	file_done(&f);
 }
 
-/* Both buffers have many separate ranges, and one command can't hold them all. */
+/* Both buffers have many separate ranges, and one command can't hold them all. So writes must be
+ * refused early enough that the two still fit together when the writeback fails. */
 static void a_failed_writeback_drops_no_accepted_write(void **state)
 {
 	struct world *w = *state;
@@ -185,7 +192,7 @@ static void a_truncation_spares_what_others_append_meanwhile(void **state)
 	file_open(w, &f, "f");
 	assert_int_equal(file_truncate(&f, 0, ROOT), 0);
 	write_text_at(&f, /*offset=*/0, "new");
-	assert_int_equal(rename_with_flags(w, "f", "g", 0), 0);
+	assert_int_equal(rename_with_flags(w, "f", "g", NO_FLAGS), 0);
 	assert_int_equal(write_at(w, "g", WRITE_APPEND, /*offset=*/0, "line"), 0);
 	write_back(w, &f);
 	assert_content(w, "g", "newline");
@@ -204,7 +211,7 @@ static mode_t mode_of_program(struct world *w, const char *key, uint32_t owner, 
 	struct file f = {0};
 	struct stat st;
 	uint64_t at = 0;
-	file_init(&f, &r, 0);
+	file_init(&f, &r, LATEST_REVISION);
 	assert_int_equal(file_write_at(&f, "code", 4, &at, AT_OFFSET, writer), 0);
 	file_stat(&f, &st);
 	file_freeze(&f);
@@ -246,7 +253,7 @@ static void a_truncation_to_the_same_size_is_a_change(void **state)
 static int switch_to_newest(struct world *w, struct file *f, const char *key)
 {
 	struct record r = {0};
-	assert_int_equal(mvcc_get(w->m, text(key), 0, &r), 0);
+	assert_int_equal(mvcc_get(w->m, text(key), LATEST_REVISION, &r), 0);
 	int taken = file_take_over(f, w->m, &r);
 	record_done(&r);
 	return taken;
@@ -261,7 +268,7 @@ static void an_open_file_switches_version_on_append_but_not_on_rewrite(void **st
 	assert_int_equal(write_at(w, "f", WRITE_APPEND, /*offset=*/0, "more\n"), 0);
 	assert_int_equal(switch_to_newest(w, &f, "f"), 1);
 	assert_local_content(w, &f, "line\nmore\n");
-	assert_int_equal(rename_with_flags(w, "f", "g", 0), 0);
+	assert_int_equal(rename_with_flags(w, "f", "g", NO_FLAGS), 0);
 	assert_int_equal(switch_to_newest(w, &f, "g"), 1);
 	put_file(w, "g", "another text");
 	assert_int_equal(switch_to_newest(w, &f, "g"), 0);
@@ -269,6 +276,7 @@ static void an_open_file_switches_version_on_append_but_not_on_rewrite(void **st
 	file_done(&f);
 }
 
+/* The truncation removes only the content that it has seen, so the later line stays. */
 static void a_remote_append_survives_a_buffered_truncation(void **state)
 {
 	struct world *w = *state;
@@ -314,7 +322,8 @@ static void a_version_that_was_compacted_is_not_opened(void **state)
 	file_done(&f);
 }
 
-/* The budget is 100 bytes for all users together. Root is not limited to a share. */
+/* The budget is 100 bytes for all users together. Root is not limited to a share. USER buffers 40
+ * bytes, and another user is then charged 30. */
 static void a_user_may_buffer_half_of_the_memory_that_others_leave(void **state)
 {
 	struct world *w = *state;
@@ -354,7 +363,8 @@ static void a_user_may_buffer_half_of_the_memory_that_others_leave(void **state)
 	budget_done(&u);
 }
 
-/* A mirror's repair deletes the old records, so an inode that refers to one needs a successor. */
+/* A mirror's repair deletes the old records, so an inode that refers to one needs a successor.
+ * `stored` is the revision under which the record is kept now. Only a file's version follows it. */
 static void a_file_that_was_copied_again_is_a_new_version(void **state)
 {
 	struct record r = {.mode = S_IFREG, .modified.main = 5, .stored.main = 5};

@@ -1,4 +1,9 @@
-/* Tests which old versions a user may access, and what that permission check costs. */
+/* Tests which old versions a user may access, and what that permission check costs.
+ *
+ * Each test gets a new store, `struct world` (apply_store.h). put_file() and APPLY() apply commands
+ * to it directly, as if another machine had sent them, and text() makes a span of a string. Root
+ * owns the files, and USER asks. An old version needs permission both at its revision and today,
+ * wherever the file is by now. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "fs/virtual/history_access.h"
@@ -18,7 +23,7 @@ struct asker {
 	unsigned refused;
 };
 
-static void *ask(void *arg)
+static void *keep_asking(void *arg)
 {
 	struct asker *a = arg;
 
@@ -27,7 +32,8 @@ static void *ask(void *arg)
 	return NULL;
 }
 
-/* If compaction hid a name, an open @watch file would miss an event. */
+/* If compaction hid a name, an open @watch file would miss an event. A thread keeps asking whether
+ * USER may see d/f at its first revision, while the file is rewritten and compacted. */
 static void compaction_hides_no_name(void **state)
 {
 	struct world *w = *state;
@@ -36,7 +42,7 @@ static void compaction_hides_no_name(void **state)
 
 	put_file(w, "d/f", "1");
 	a.revision = mvcc_revision(w->m);
-	assert_int_equal(pthread_create(&thread, NULL, ask, &a), 0);
+	assert_int_equal(pthread_create(&thread, NULL, keep_asking, &a), 0);
 	for (int i = 0; i < ROUNDS; i++) {
 		put_file(w, "d/f", "2");
 		assert_int_equal(
@@ -67,6 +73,8 @@ static void delete_key(struct world *w, const char *key)
 			 0);
 }
 
+/* Returns whether the user may have the access `want`, such as R_OK, to the key at revision
+ * `rev`. */
 static bool may_access(struct past_reader *p, const char *key, uint64_t rev, unsigned want)
 {
 	struct record r = {0};
@@ -203,6 +211,8 @@ static void an_owner_cannot_read_history_moved_to_a_private_directory(void **sta
 	assert_false(may_read(w, "f", then));
 }
 
+/* The old program stays readable, but must not run with its old bit. The kernel opens a device
+ * without asking, so even finding one, with no access bits, must fail. */
 static void old_setuid_programs_and_devices_are_unusable_after_chmod(void **state)
 {
 	struct world *w = *state;
@@ -222,6 +232,8 @@ static void old_setuid_programs_and_devices_are_unusable_after_chmod(void **stat
 	assert_false(may_access(&p, "disk", then, 0));
 }
 
+/* more_groups means that the list of groups is incomplete. So the user may be in the file's group,
+ * which the mode 0604 shuts out. */
 static void a_user_with_unknown_groups_is_denied_if_the_group_is_denied(void **state)
 {
 	struct world *w = *state;
@@ -234,6 +246,8 @@ static void a_user_with_unknown_groups_is_denied_if_the_group_is_denied(void **s
 
 #define DEPTH 300
 
+/* The key is a/a/.../a/f, and its top directory is renamed. p.reads counts the records that a check
+ * reads, which gives up and denies access at PAST_READS_MAX. */
 static void the_cost_of_an_access_check_is_linear_in_depth_and_bounded(void **state)
 {
 	struct world *w = *state;
@@ -278,7 +292,8 @@ static uint64_t leave_to_a_cut_name(struct world *w, const char *key)
 	return then;
 }
 
-/* The file may have been made private under its other name. */
+/* A cut has deleted the history of the name that the file was moved to, so it may have been made
+ * private there. An editor's backup name, with "~", is exempt. */
 static void a_move_to_a_cut_name_denies_access_unless_that_is_a_backup(void **state)
 {
 	struct world *w = *state;

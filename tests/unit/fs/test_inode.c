@@ -1,5 +1,9 @@
 /* Tests the inode table: what the kernel's node ids stand for, and how paths are built from
- * them. */
+ * them.
+ *
+ * inode_file() and inode_dir() act as a LOOKUP: they find or create an inode, and count one lookup,
+ * which inode_forget() takes back. inode_hold() and the functions that search take a reference,
+ * which inode_put() releases. An inode is freed when it has neither. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -21,7 +25,7 @@
 #include <string.h>
 
 enum { PLAIN_RENAME, EXCHANGE };
-#define THREAD 100
+#define THREAD 100 /* The id of a calling thread. */
 
 #define MANY 5000
 
@@ -29,7 +33,7 @@ static int setup(void **state)
 {
 	struct inodes *t = malloc(sizeof(*t));
 	assert_non_null(t);
-	inodes_init(t, UINT64_MAX);
+	inodes_init(t, /*dirty_max=*/UINT64_MAX);
 	*state = t;
 	return 0;
 }
@@ -47,6 +51,7 @@ static struct record version_of(uint64_t ino, uint64_t revision)
 		.ino = ino, .mode = S_IFREG | 0644, .nlink = 1, .modified = {.main = revision}};
 }
 
+/* Makes the inode of a new file that is not in the store yet. */
 static struct inode *create(struct inodes *t, struct inode *parent, const char *name, uint64_t ino)
 {
 	struct record r = version_of(ino, 0);
@@ -61,6 +66,7 @@ static struct inode *look_up_dir(struct inodes *t, struct inode *parent, const c
 	return inode_dir(t, parent, name, ino, INODE_NO_THREAD);
 }
 
+/* `dir` is the inode number of the expected parent. */
 static void assert_parent_and_name(struct inodes *t, struct inode *n, uint64_t dir,
 				   const char *name)
 {
@@ -194,7 +200,8 @@ static void a_directory_keeps_its_inode_unless_the_kernel_cannot_move_it(void **
 }
 
 /* leave_cached_name() returns true if the kernel's dentry must expire. Setting named_ns marks the
- * name as cached. */
+ * name as cached. The directory "a" is then found as "b", and the path of its child by the old name
+ * is still known. */
 static void a_moved_directory_expires_its_name_once_and_keeps_its_old_path(void **state)
 {
 	struct inodes *t = *state;
@@ -245,6 +252,7 @@ static void a_new_file_is_found_by_name_until_it_is_published(void **state)
 	inode_put(t, found);
 	assert_true(inode_has_created(t, d));
 	assert_false(inode_has_created(t, &t->root));
+	/* A listing gets the inode number in 8 bytes, and then the name with its NUL. */
 	inode_created_name(t, f, d, &names);
 	assert_int_equal(names.size, 8 + 2);
 	assert_string_equal((const char *)names.data + 8, "f");
@@ -273,6 +281,8 @@ static void a_lookup_during_a_writeback_returns_the_writers_inode(void **state)
 	assert_ptr_not_equal(inode_file(t, &after, VERSION_EXACT), n);
 }
 
+/* Below the moved directory "top", 15 names of 255 bytes still fit into a key, and a 16th does
+ * not. */
 static void an_overlong_former_path_gives_enametoolong(void **state)
 {
 	struct inodes *t = *state;

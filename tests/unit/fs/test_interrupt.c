@@ -75,6 +75,7 @@ static void a_blocked_or_ignored_signal_is_classified_as_ignored(void **state)
 	assert_int_equal(interrupt_for_pending(SIGCHLD, SIG_DFL, BLOCKED), INTERRUPT_IGNORED);
 }
 
+/* Pid 0 is a caller in another PID namespace, and no process has the other number. */
 static void an_interrupt_of_an_unknown_process_is_classified_as_fatal(void **state)
 {
 	(void)state;

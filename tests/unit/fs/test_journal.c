@@ -1,5 +1,9 @@
 /* test_journal.c: after any series of edits, writebacks and rewrites, a decoded journal gives the
- * content that the file's buffers give. */
+ * content that the file's buffers give.
+ *
+ * With keep_mount=, a file's journal lets the next daemon restore its unpublished changes. Each
+ * writeback adds a checkpoint to it. The test makes random changes both to a struct file and to a
+ * plain array, and replays the journal after every step. */
 #include "fs/keep/file_journal.h"
 #include "tests/unit/fixtures/mvcc.h"
 
@@ -15,21 +19,22 @@ static struct inode inode;
 static struct file *const file = &inode.file;
 static unsigned seed;
 
-/* The file as the cluster has it, and as a program on a local disk would see it. */
+/* The file as the cluster has it, as a program on a local disk would see it, and as it was when
+ * the last writeback began. */
 static struct image {
 	char bytes[FILE_MAX];
 	size_t size;
 } stored, expected, sent;
 
-static size_t below(size_t limit)
+static size_t random_below(size_t limit)
 {
 	return (size_t)rand_r(&seed) % limit;
 }
 
-static void edited(void *ctx, struct file *f, const struct file_edit *edit)
+static void edited(void *ctx, struct file *f, const struct file_edit *random_edit)
 {
 	(void)f;
-	file_journal_edit(ctx, &inode, edit);
+	file_journal_edit(ctx, &inode, random_edit);
 }
 
 static void resize(size_t size)
@@ -39,20 +44,21 @@ static void resize(size_t size)
 	expected.size = size;
 }
 
-static void edit(void)
+/* Makes an append, a write or a truncation, both in the file and in `expected`. */
+static void random_edit(void)
 {
-	size_t kind = below(8), size = 1 + below(below(4) ? 50 : 9000);
+	size_t kind = random_below(8), size = 1 + random_below(random_below(4) ? 50 : 9000);
 	bool appends = kind < 3;
-	uint64_t at = appends ? expected.size : below(expected.size + 100);
+	uint64_t at = appends ? expected.size : random_below(expected.size + 100);
 
 	if (kind == 7 || at + size > FILE_MAX) {
-		size = below(3) ? below(MIN(expected.size + 100, FILE_MAX)) : 0;
+		size = random_below(3) ? random_below(MIN(expected.size + 100, FILE_MAX)) : 0;
 		assert_int_equal(file_truncate(file, size, /*uid=*/0), 0);
 		resize(size);
 		return;
 	}
 	resize(MAX(expected.size, at + size));
-	for (size_t i = 0, first = below(256); i < size; i++)
+	for (size_t i = 0, first = random_below(256); i < size; i++)
 		expected.bytes[at + i] = (char)(first + i);
 	assert_int_equal(file_write_at(file, expected.bytes + at, size, &at,
 				       appends ? AT_END : AT_OFFSET, /*uid=*/0),
@@ -83,7 +89,7 @@ static void end_writeback(enum kept_outcome outcome)
 		file->st.st_size = (off_t)stored.size;
 		file_discard_sent(file);
 		inode.held.parts = 0;
-		rewrite(below(2) ? JOURNAL_FROM_BUFFER : JOURNAL_AFTER_SENT);
+		rewrite(random_below(2) ? JOURNAL_FROM_BUFFER : JOURNAL_AFTER_SENT);
 		return;
 	}
 	file_thaw_held(file);
@@ -126,15 +132,15 @@ static void assert_replay_matches_after_random_steps(void)
 	file->observer = &observer;
 	stored.size = expected.size = 0;
 	for (int step = 0; step < STEPS; step++) {
-		if (step == 0 || below(6))
-			edit();
+		if (step == 0 || random_below(6))
+			random_edit();
 		else if (!writeback_in_flight(&inode))
 			begin_writeback();
 		else
 			end_writeback((enum kept_outcome[]){KEPT_COMMITTED, KEPT_HELD,
-							    KEPT_FAILED}[below(3)]);
+							    KEPT_FAILED}[random_below(3)]);
 		file_journal_commit(&fs, &inode, 0);
-		if (file_journal_is_bloated(&inode) || below(30) == 0)
+		if (file_journal_is_bloated(&inode) || random_below(30) == 0)
 			rewrite(JOURNAL_COMPACT);
 		assert_replay(&stored, FROM_BEGINNING);
 		if (writeback_in_flight(&inode))

@@ -1,4 +1,9 @@
-/* test_loss_marks.c: no user can push another user's marks out of the table of lost saves. */
+/* test_loss_marks.c: no user can push another user's marks out of the table of lost saves.
+ *
+ * A file whose save was dropped gets a "mark" with that error. losses_check() returns the error if
+ * the file may not be renamed or linked, and losses_check_replacing() if it may not replace another
+ * file. `bars` limits a mark: BARS_WHILE_EMPTY applies while the file is empty, and BARS_REPLACING
+ * only to replacing. A new file that was dropped leaves its mark on its name. */
 #include "fs/fuse/mount.h"
 
 #include "fs/fuse/internal.h"
@@ -81,6 +86,7 @@ static void a_user_over_the_limit_evicts_only_their_own_loss_marks(void **state)
 		assert_int_equal(losses_check(&fs, ino), -ENOSPC);
 }
 
+/* Root's next mark pushes Alice's out. Her new one does not push out any of root's. */
 static void root_evicts_the_oldest_loss_mark_from_a_full_table(void **state)
 {
 	(void)state;
@@ -95,12 +101,14 @@ static void root_evicts_the_oldest_loss_mark_from_a_full_table(void **state)
 	assert_int_equal(losses_check(&fs, /*ino=*/10000), -ENOSPC);
 }
 
+/* Marks the name "t" in the directory `ino`. The lost file has the same number. */
 static void mark_name(uint64_t ino)
 {
 	losses_mark(&fs,
 		    (struct loss_mark){.ino = ino, .error = -EIO, .name = losses_name(ino, "t")});
 }
 
+/* There is one mark too many. The first name's goes, although the file's is older. */
 static void loss_marks_of_names_are_evicted_before_those_of_files(void **state)
 {
 	(void)state;
@@ -113,6 +121,7 @@ static void loss_marks_of_names_are_evicted_before_those_of_files(void **state)
 	assert_int_equal(losses_take_name(&fs, losses_name(3, "t"), /*uid=*/0).error, -EIO);
 }
 
+/* The test ages the mark by its whole lifetime. */
 static void the_mark_of_a_name_expires(void **state)
 {
 	(void)state;

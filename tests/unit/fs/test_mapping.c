@@ -1,4 +1,7 @@
-/* Tests how the daemon finds the bytes that a program has changed in a mapped page. */
+/* Tests how the daemon finds the bytes that a program has changed in a mapped page.
+ *
+ * The kernel writes back whole pages. So when an inode moves to a newer version, the daemon keeps a
+ * copy of each old page, its "base". Only the bytes that differ from the base count as written. */
 #include "tests/unit/fixtures/apply_store.h"
 #include "tests/unit/fixtures/page_size.h"
 
@@ -22,19 +25,20 @@ static void assert_append_survives(struct world *w, const char *key, size_t page
 	page_size_pretend((int)page_bytes);
 	fs.mvcc = w->m;
 	assert_int_equal(put_file(w, key, "old"), 0);
-	assert_int_equal(mvcc_get(w->m, text(key), 0, &r), 0);
-	file_init(&n.file, &r, 0);
+	assert_int_equal(mvcc_get(w->m, text(key), LATEST_REVISION, &r), 0);
+	file_init(&n.file, &r, LATEST_REVISION);
 	record_done(&r);
 	assert_int_equal(file_load_record(&n.file, w->m), 0);
 	budget_init(&budget, 1 << 20);
 	n.file.dirty_budget = &budget;
 	LIST_INSERT_HEAD(&n.open.writing, &h, writing);
 
-	assert_int_equal(write_at(w, key, 0, 3, memset(appended, 'a', APPENDED_BYTES)), 0);
-	assert_int_equal(mvcc_get(w->m, text(key), 0, &r), 0);
+	assert_int_equal(
+		write_at(w, key, NO_FLAGS, /*offset=*/3, memset(appended, 'a', APPENDED_BYTES)), 0);
+	assert_int_equal(mvcc_get(w->m, text(key), LATEST_REVISION, &r), 0);
 	mapping_save_bases(&fs, &n, &r, LOCKED_HERE);
 	file_switch_to(&n.file, &r);
-	assert_int_equal(mapping_write(&fs, &n, 0, page, page_bytes, 0), 0);
+	assert_int_equal(mapping_write(&fs, &n, /*offset=*/0, page, page_bytes, ROOT_UID), 0);
 
 	assert_int_equal(file_read_at(&n.file, w->m, 0, seen, 3), 3);
 	assert_memory_equal(seen, "Old", 3);

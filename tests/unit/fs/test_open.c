@@ -1,4 +1,8 @@
-/* Tests how much memory open directories, open files and inodes use, and how users are charged. */
+/* Tests how much memory open directories, open files and inodes use, and how users are charged.
+ *
+ * Each test gets a new store, `struct world` (apply_store.h). put_file() and APPLY() apply commands
+ * to it directly, as if another machine had sent them, and text() makes a span of a string. A
+ * "budget" is a limit on memory, of which one user may take half of what the others leave. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "fs/fuse/handle.h"
@@ -13,6 +17,8 @@
 #define USER 1000u
 #define NAMES 300
 
+/* Makes a mount's state on the store, with a budget of `open_bytes` for open files and
+ * directories. */
 static struct fs *fs_over(struct world *w, uint64_t open_bytes)
 {
 	struct fs *fs = calloc(1, sizeof(*fs));
@@ -48,7 +54,7 @@ static struct directory *open_dir_of_300_files(struct world *w, struct fs *fs)
 		assert_int_equal(put_file(w, name_of(i), ""), 0);
 	struct inode *n = inode_dir(&fs->inodes, &fs->inodes.root, "d", record_of(w, "d").ino,
 				    INODE_NO_THREAD);
-	struct directory *d = directory_open(fs, n, USER, 0);
+	struct directory *d = directory_open(fs, n, USER, /*opener=*/0);
 	assert_int_equal(directory_fill(fs, d), 0);
 	return d;
 }
@@ -69,6 +75,8 @@ static bool take(void *ctx, const char *name, const struct stat *st, off_t next)
 	return true;
 }
 
+/* Reads up to three entries from the offset `index`. directory_fill() starts a listing, as a rewind
+ * does. */
 static void assert_entries_at(struct fs *fs, struct directory *d, size_t index,
 			      const char *expected)
 {
@@ -77,7 +85,8 @@ static void assert_entries_at(struct fs *fs, struct directory *d, size_t index,
 	assert_string_equal(t.text, expected);
 }
 
-/* Entries are shown as NAME>NEXT_OFFSET. The offsets of a second listing begin at 2^24. */
+/* The first listing must keep showing the 200 files that are deleted after it began. Entries are
+ * shown as NAME>NEXT_OFFSET. The offsets of a second listing begin at 2^24. */
 static void a_listing_has_stable_offsets_without_storing_names(void **state)
 {
 	struct world *w = *state;
@@ -107,7 +116,8 @@ static void a_listing_has_stable_offsets_without_storing_names(void **state)
 	fs_end(fs);
 }
 
-/* Entries are shown as NAME>NEXT_OFFSET. The offsets of a second listing begin at 2^24. */
+/* d is renamed, and a new d gets the file "secret", which must never show. Entries are shown as
+ * NAME>NEXT_OFFSET. The offsets of a second listing begin at 2^24. */
 static void a_listing_survives_compaction_and_stays_with_its_directory(void **state)
 {
 	struct world *w = *state;
@@ -115,7 +125,7 @@ static void a_listing_survives_compaction_and_stays_with_its_directory(void **st
 	struct directory *d = open_dir_of_300_files(w, fs);
 	assert_entries_at(fs, d, /*index=*/2, "000>3 001>4 002>5 ");
 	assert_int_equal(APPLY(w, .type = COMMAND_UNLINK, .key = text(name_of(0))), 0);
-	assert_int_equal(rename_with_flags(w, "d", "old", 0), 0);
+	assert_int_equal(rename_with_flags(w, "d", "old", NO_FLAGS), 0);
 	put_file(w, "d/secret", "");
 	assert_int_equal(APPLY(w, .type = COMMAND_COMPACT, .compact.revision = mvcc_revision(w->m)),
 			 0);
@@ -131,10 +141,11 @@ static struct inode *inode_of_key(struct world *w, struct fs *fs, const char *ke
 	return inode_file(&fs->inodes, &r, VERSION_EXACT);
 }
 
+/* Opens the inode, and charges the handle to the user. Returns 0 or -ENFILE. */
 static int open_as(struct fs *fs, struct inode *n, uint32_t uid)
 {
 	struct handle *h;
-	assert_int_equal(handle_open(fs, n, 0, O_RDONLY, &h), 0);
+	assert_int_equal(handle_open(fs, n, /*opener=*/0, O_RDONLY, &h), 0);
 	return handle_charge(fs, h, uid);
 }
 
@@ -156,7 +167,8 @@ static void open_files_are_limited_per_user_but_not_for_root(void **state)
 	fs_end(fs);
 }
 
-/* Root can always take an eighth of the budget. */
+/* Twenty users each take all that they may, which leaves one byte. Root can always take an eighth
+ * of the budget. */
 static void users_cannot_exhaust_roots_reserve_of_a_budget(void **state)
 {
 	(void)state;
@@ -172,6 +184,8 @@ static void users_cannot_exhaust_roots_reserve_of_a_budget(void **state)
 	budget_done(&b);
 }
 
+/* A user is charged HANDLE_COST for an open file, so its record in memory must not include an xattr
+ * of 60 kB. */
 static void an_open_file_keeps_no_large_attributes(void **state)
 {
 	static const char large[60000];
@@ -190,6 +204,8 @@ static void an_open_file_keeps_no_large_attributes(void **state)
 	fs_end(fs);
 }
 
+/* USER makes inodes for ever new versions of one file, until the budget refuses. A sweep names only
+ * that user's inodes, and forgetting them must free all memory. */
 static void inodes_of_one_file_are_limited_per_user_and_can_be_swept(void **state)
 {
 	struct fs *fs = fs_over(*state, OPEN_BYTES_MAX);

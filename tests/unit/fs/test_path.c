@@ -1,4 +1,8 @@
-/* Tests the parsing of special file names: revisions, times, version lists and control files. */
+/* Tests the parsing of special file names: revisions, times, version lists and control files.
+ *
+ * NAME@120 is a revision, NAME@-1 counts versions back, NAME@TIME is a time, and NAME@ lists the
+ * versions. The "@" is the mark, PATH_MARK. path_parse() knows the reserved forms, which no file
+ * may have as its name. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -9,6 +13,8 @@
 
 #include "fs/inode/path.h"
 
+/* `base_len` is the length of the file's own name before the suffix. `number` is the revision or
+ * the count of versions, and is ignored for other shapes. */
 static void assert_parses_as(const char *name, enum path_shape shape, size_t base_len,
 			     uint64_t number)
 {
@@ -60,6 +66,7 @@ static void nothing_after_the_mark_lists_versions(void **state)
 	assert_parses_as("a@@", PATH_VERSIONS, /* base_len */ 2, 0);
 }
 
+/* The name must select this time since 1970. */
 static void assert_time(const char *name, int64_t seconds, int64_t ns)
 {
 	struct path_name p = path_parse(name, IN_SUBDIR, PATH_MARK);
@@ -90,6 +97,8 @@ static void only_complete_utc_timestamps_parse_as_times(void **state)
 		assert_parses_as(others[i], PATH_PLAIN, strlen(others[i]), 0);
 }
 
+/* A real file may be called app@10m, so only path_parse_unreserved() takes that for a time. "Now"
+ * is at 1,000 s, so ten minutes ago is 400 s, and 16m40s ago is 0. */
 static void dates_and_ages_are_times_but_not_reserved(void **state)
 {
 	static const char *const plain[] = {"a",     "10m",         "a@m",
@@ -149,6 +158,7 @@ static void timestamps_follow_the_gregorian_calendar(void **state)
 	}
 }
 
+/* Nanoseconds in 64 bits end on 11 April 2262. */
 static void timestamps_out_of_range_saturate(void **state)
 {
 	(void)state;

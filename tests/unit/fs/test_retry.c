@@ -1,4 +1,9 @@
-/* Tests the records of calling threads, and the states of a call that gets ESTALE. */
+/* Tests the records of calling threads, and the states of a call that gets ESTALE.
+ *
+ * The daemon "refuses" a call that used an outdated name with ESTALE, and the kernel then retries
+ * it once. A second ESTALE would reach the program, so the daemon keeps a record for each thread,
+ * in a table of CALLING_THREADS entries. retry_refuse() records a refusal, and retry_defer() one
+ * that is still to come. */
 #include "fs/stale/retry.h"
 
 #include <errno.h>
@@ -9,8 +14,11 @@
 #include <cmocka.h>
 
 enum { THREAD = 7, FILE_ID = 3, ROOT = 0, USER = 1000 };
+/* As a limit on a record's age, accepts all. */
 #define ANY_AGE INT64_MAX
 
+/* Ids that differ by the table's size share a set of entries. Neither thread may see or erase the
+ * other's record. */
 static void threads_whose_ids_collide_keep_their_records(void **state)
 {
 	static struct fs fs;
@@ -28,6 +36,8 @@ static void threads_whose_ids_collide_keep_their_records(void **state)
 	}
 }
 
+/* Eight times as many threads as fit each claim an entry, which must come empty. The refused thread
+ * must keep its own. */
 static void lookups_by_many_threads_evict_no_estale_record(void **state)
 {
 	static struct fs fs;

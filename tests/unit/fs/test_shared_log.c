@@ -1,5 +1,9 @@
 /* test_shared_log.c: the next process reads exactly what a log's writer has committed, notices
- * damage, and the memory of freed logs goes back to the system. */
+ * damage, and the memory of freed logs goes back to the system.
+ *
+ * The logs are chains of blocks in a pool of shared memory, and a log is known by its first block,
+ * counted from 1. The next process "adopts" the logs that it knows, and then "sweeps" the pool,
+ * which frees all other blocks. */
 #include "fs/keep/shared_log.h"
 
 #include <sched.h>
@@ -59,7 +63,8 @@ static int teardown(void **state)
 	return munmap(shared, MEMORY_BYTES) | close(memory_fd);
 }
 
-/* Each log holds the beginning of `pattern`. */
+/* Each log holds the beginning of `pattern`. This appends `size` more bytes of it, without a
+ * commit. */
 static void grow(struct shared_log *log, size_t size)
 {
 	shared_log_append(&pool, log, (struct span){pattern + log->size, size});
@@ -168,6 +173,7 @@ static void killing_the_writer_leaves_a_log_at_a_commit_boundary(void **state)
 	}
 }
 
+/* Block numbers that are out of range must count as damage too. */
 static void a_flipped_bit_invalidates_only_its_own_log(void **state)
 {
 	/* These are the length, the checksum, the links, and bytes of each block. */
@@ -192,6 +198,8 @@ static void a_flipped_bit_invalidates_only_its_own_log(void **state)
 	assert_int_equal(size_after_reopen(BLOCKS + 1), DAMAGED);
 }
 
+/* Only the four committed blocks of the second log stay. All other blocks can be used again,
+ * without harm to that log. */
 static void a_sweep_frees_all_but_the_adopted_logs(void **state)
 {
 	struct shared_log logs[3] = {0}, kept;
@@ -234,6 +242,8 @@ static void pages_of_a_freed_log_are_reused_until_trimmed(void **state)
 	}
 }
 
+/* With the blocks' headers, the append does not fit into the pool. At the end, all blocks must be
+ * free again. */
 static void an_overflowed_log_keeps_its_last_commit(void **state)
 {
 	(void)state;

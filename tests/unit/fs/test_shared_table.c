@@ -1,5 +1,8 @@
 /* test_shared_table.c: the records of keep_mount= survive a kill of their writer, and damage to
- * them is noticed. */
+ * them is noticed.
+ *
+ * A record is found by its kind and index. The table's memory has two halves, of which one is in
+ * use, and the word `head` has its end and a checksum. */
 #include "fs/keep/shared_table.h"
 
 #include <errno.h>
@@ -30,6 +33,7 @@ static struct memory *memory_new(void)
 		    -1, 0);
 }
 
+/* Opens the table as the next daemon would. Returns 0 or -EBADMSG. */
 static int check_memory(struct memory *m)
 {
 	struct shared_table t;
@@ -39,6 +43,7 @@ static int check_memory(struct memory *m)
 	return error;
 }
 
+/* Put number n stores n in the record n % RECORDS, with a size that also depends on n. */
 static _Noreturn void put_for_ever(struct memory *m, struct shared_table *t)
 {
 	for (;; m->puts++) {
@@ -48,6 +53,8 @@ static _Noreturn void put_for_ever(struct memory *m, struct shared_table *t)
 	}
 }
 
+/* Each round kills a child that keeps writing. The next round must find the latest put of each
+ * record, except the one that may have been in progress. */
 static void a_kill_loses_at_most_the_put_in_progress(void **state)
 {
 	struct memory *m = memory_new();
@@ -99,6 +106,7 @@ static void a_flipped_bit_or_an_overflow_makes_open_fail_with_ebadmsg(void **sta
 		m->head ^= UINT64_C(1) << bit;
 	}
 	assert_int_equal(check_memory(m), 0);
+	/* A record of a whole half does not fit. */
 	shared_table_put(&t, 0, /*index=*/0, (struct span){m->halves + HALF_BYTES, HALF_BYTES});
 	assert_int_equal(check_memory(m), -EBADMSG);
 	shared_table_close(&t);

@@ -9,6 +9,8 @@
 
 #include <cmocka.h>
 
+/* Returns whether the directory's name may be cached, this long after its old name has expired in
+ * the kernel. */
 static bool may_cache_after(int64_t since_expiry_ms)
 {
 	static struct inode dir = {.kind = INODE_DIR};
@@ -28,7 +30,9 @@ static void a_new_name_is_not_cached_while_a_request_may_still_get_estale(void *
 }
 
 /* The event of a move can come between stale_dir_found and the reply. If the name counted as cached
- * again, the directory would leave it twice, and a repeated call could get a second ESTALE. */
+ * again, the directory would leave it twice, and a repeated call could get a second ESTALE.
+ * named_ns is when the kernel last got the name, and left_ns when the directory left it.
+ * entry_param() builds the reply. */
 static void a_reply_does_not_renew_a_name_that_the_directory_has_left(void **state)
 {
 	static struct fs fs;

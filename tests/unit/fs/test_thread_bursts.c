@@ -1,5 +1,9 @@
 /* Tests which requests continue a thread's burst. The tests choose each time of arrival, so the
- * speed of the machine does not matter. */
+ * speed of the machine does not matter.
+ *
+ * With consistency=leased, a thread is in a burst once it has made BURST_READS reads, each within
+ * BURST_GAP_NS of the one before. thread_bursts_read() counts a read, and returns when its burst
+ * began, or 0. */
 #include "base/burst.h"
 #include "base/clock.h"
 #include "fs/fuse/thread_bursts.h"
@@ -13,7 +17,8 @@
 static struct store store = {.config.leased = true};
 static struct fs fs = {.store = &store};
 
-/* The thread reads in a burst, waits long for `slow`, and reads again at once. */
+/* The thread reads in a burst, waits long for `slow`, and reads again at once. Returns true if that
+ * is still the same burst. */
 static bool burst_outlasts(struct request *slow)
 {
 	struct request rq = {.fs = &fs, .req = (fuse_req_t)&fs, .pid = slow->pid};
@@ -30,8 +35,8 @@ static bool burst_outlasts(struct request *slow)
 	return thread_bursts_read(&rq) == began_ns;
 }
 
-/* A burst is a rapid series of reads by one thread. A slow request does not end it, unless the
- * request is `impatient`: one that waits for a lock or for @watch. */
+/* A slow request does not end a burst, unless it waits for a lock or for @watch. no_signal_grace
+ * marks such a request. */
 static void a_wait_for_a_change_or_a_lock_ends_a_burst(void **state)
 {
 	(void)state;
@@ -39,8 +44,8 @@ static void a_wait_for_a_change_or_a_lock_ends_a_burst(void **state)
 	assert_false(burst_outlasts(&(struct request){.pid = 1, .wait.no_signal_grace = true}));
 }
 
-/* Pid 0 stands both for callers in another PID namespace and for the kernel itself. Here, the
- * request with a stage is a caller's. */
+/* Pid 0 stands both for callers in another PID namespace and for the kernel itself. A request that
+ * has finished a wait for the store counts as a caller's. */
 static void kernel_requests_do_not_prolong_the_read_burst_of_pid_0(void **state)
 {
 	(void)state;

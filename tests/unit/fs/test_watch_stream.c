@@ -1,4 +1,7 @@
-/* Tests @watch files: which watchers a change matches, and how many lines a read returns. */
+/* Tests @watch files: which watchers a change matches, and how many lines a read returns.
+ *
+ * stream_read_size() takes the pending lines, their size in bytes, and the size of the read. It
+ * returns how many bytes the read gets. */
 #include "fs/virtual/watch_index.h"
 #include "fs/virtual/watch_stream.h"
 
@@ -35,6 +38,7 @@ static void count_match(void *ctx, struct key_watcher *w)
 	matches->all++;
 }
 
+/* Returns how often a change of `key` reaches the watcher `w`. */
 static int matches_of_watcher(struct watch_index *t, const char *key, const struct key_watcher *w)
 {
 	struct matches matches = {.of = w};
@@ -98,6 +102,7 @@ static void key_and_subtree_watchers_of_one_name_match_separately(void **state)
 	free(t);
 }
 
+/* Each of the three lines has 8 bytes. */
 static void a_read_gets_whole_lines_as_many_as_fit(void **state)
 {
 	(void)state;
@@ -121,6 +126,8 @@ static void a_line_that_is_longer_than_the_read_comes_in_pieces(void **state)
 	assert_int_equal(stream_read_size(lines + 7, 9, /* requested */ 1), 1);
 }
 
+/* The kernel splits a large read(2) into several requests. After a full reply it would send the
+ * next one, which would block. */
 static void a_read_of_a_page_or_more_is_left_one_byte_short(void **state)
 {
 	(void)state;

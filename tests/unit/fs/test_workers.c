@@ -1,4 +1,7 @@
-/* Tests the FUSE worker threads with a real libfuse session. A socket stands in for the kernel. */
+/* Tests the FUSE worker threads with a real libfuse session. A socket stands in for the kernel.
+ *
+ * Each request is a READLINK. For the inode QUICK it is answered immediately, and for STUCK it
+ * occupies its worker until the test releases it. */
 #include "fs/fuse/workers.h"
 
 #include "tests/lib/files.h"
@@ -22,6 +25,8 @@
 
 enum { QUICK = 1, STUCK };
 
+/* `thread` runs workers_serve(), and stores its `result`. `kernel` is the test's end of the socket,
+ * and a write to `end_fd` asks the workers to stop. */
 struct rig {
 	struct fuse_session *session;
 	pthread_t thread;
@@ -118,6 +123,7 @@ static struct rig *rig_start(void)
 	return r;
 }
 
+/* Waits until workers_serve() has returned `result`, and frees the rig. */
 static void assert_serve_returns(struct rig *r, int result)
 {
 	struct timespec until = deadline();
@@ -161,6 +167,8 @@ static void requests_are_served_while_any_worker_is_free(void **state)
 	assert_serve_returns(r, 0);
 }
 
+/* Bursts of up to 39 requests make the workers wake and sleep again and again. Afterwards all eight
+ * must still take a request. */
 static void no_request_or_worker_is_lost_between_bursts(void **state)
 {
 	(void)state;

@@ -1,4 +1,7 @@
-/* Tests the write buffer, mostly by comparing it with a file stored as a plain array. */
+/* Tests the write buffer, mostly by comparing it with a file stored as a plain array.
+ *
+ * A buffer holds the unpublished changes to a file, whose stored content is the "base": a
+ * truncation, ranges of bytes at fixed offsets, an extension, and a "tail" of appended bytes. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -57,6 +60,8 @@ static void assert_same(const struct plain *a, const struct plain *b)
 		assert_memory_equal(a->bytes, b->bytes, a->size);
 }
 
+/* The ranges must be sorted, and must not touch. The byte count must be right, and the memory at
+ * most about twice the reported cost. */
 static void assert_well_formed(const struct write_buffer *d)
 {
 	uint64_t bytes = d->tail.size, memory = d->tail.capacity + d->capacity * sizeof(*d->ranges);
@@ -179,6 +184,7 @@ static void merging_two_write_buffers_equals_applying_them_in_order(void **state
 	}
 }
 
+/* After a truncation to 0, a write into the appended bytes turns the tail into a range. */
 static void appends_stay_appends_until_an_offset_is_needed(void **state)
 {
 	(void)state;
@@ -210,6 +216,8 @@ static void truncation_to_zero_is_pending_only_for_a_nonempty_file(void **state)
 	write_buffer_done(&d);
 }
 
+/* Every second byte makes a range of its own. The last write fills a gap, and so joins two
+ * ranges. */
 static void more_ranges_than_a_command_holds_are_refused(void **state)
 {
 	(void)state;
