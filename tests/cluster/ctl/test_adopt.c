@@ -1,5 +1,8 @@
 /* Tests tallyctl adopt, and the messages about files that a mount hides. The tests without steps in
- * C are in test_adopt.sh. */
+ * C are in test_adopt.sh.
+ *
+ * Each test here starts its cluster, and then runs the shell function of its own name (__func__),
+ * which has the steps and must print nothing. */
 #include "tests/lib/files.h"
 #include "tests/lib/shell_tests.h"
 

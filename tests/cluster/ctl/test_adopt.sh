@@ -1,5 +1,20 @@
 # shellcheck shell=sh
 # The shell tests and scripts of test_adopt.c.
+#
+# `adopt PATH --name NAME` makes the local PATH a copy of the shared $m1/NAME. Later, `pull`
+# installs shared changes in it, and `publish` sends its local edits.
+#
+# - $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it. Likewise for
+#   n2 and so on.
+# - $ctl is the path of tallyctl, and ${ctl%ctl}fs that of the daemon.
+# - The line above a test gives its setup, its number of nodes, and any mount options.
+# - expect_said looks for one matching line in "said", where `quietly` puts its output.
+# - expect_words compares output with its lines joined by spaces.
+# - expect_failure takes an exit status and a part of the message.
+# - A running daemon holds a lock on DATA/lock, which begins with its pid.
+# - `remedy BEFORE [AFTER]` runs the command that the message in the file "said" proposes between
+#   those patterns.
+# - writeback_idle=0 keeps a slow machine from splitting a save into two revisions.
 . "$OLDPWD/tests/cluster/ctl/expect.sh"
 guard=$OLDPWD/cmd/tallyctl/setup/foreign_tables.sh
 chmod 755 .
@@ -19,6 +34,8 @@ fake_systemctl() {
 	PATH=$PWD/bin:$PATH
 }
 
+# The fake unit vpn is inactive, can't reload, and only groups other units. adopt must mention each.
+# Of the unit "plain", it says only one thing.
 # TEST: cluster_up 1 timeout=30s,writeback_idle=0
 adopt_describes_units_that_do_not_simply_reload() {
 	fake_systemctl
@@ -33,6 +50,7 @@ adopt_describes_units_that_do_not_simply_reload() {
 	expect_output 1 grep -c 'unit plain' said
 }
 
+# Naming a unit with one of the two options removes it from the other in the options file.
 # TEST: cluster_up 1 timeout=30s,writeback_idle=0
 unit_is_either_reloaded_or_restarted() {
 	fake_systemctl
@@ -45,6 +63,8 @@ unit_is_either_reloaded_or_restarted() {
 	expect_words 'reload = a' grep -h '^re' state1/copies/*.conf
 }
 
+# A recipe is a built-in test and reload for a known service. The three attempts have a mistyped
+# recipe, a missing unit, and a test (nft) that fails.
 # TEST: cluster_up 1 timeout=30s,writeback_idle=0
 recipe_that_cannot_apply_changes_nothing() {
 	fake_systemctl
@@ -59,6 +79,8 @@ recipe_that_cannot_apply_changes_nothing() {
 	expect_output '[]' on1 adopt --json
 }
 
+# $guard must fail if the loaded rules have a table or chain that conf and its includes do not
+# define. Each row has the expected status, and the family, table and chain that the fake nft lists.
 # TEST: cluster_up 1 timeout=30s,writeback_idle=0
 nftables_guard_detects_tables_and_chains_of_other_programs() {
 	mkdir bin
@@ -103,6 +125,7 @@ second_adopt_keeps_differing_files_until_a_forced_pull() {
 	ctl2 log --all web | awk '$1 + 0 { print $1 }' | uniq | output_is 2
 }
 
+# Each machine has a file of its own. The shared directory must get one of them, not both.
 # TEST: cluster_up 2 timeout=30s,writeback_idle=0
 only_one_of_two_concurrent_adopts_uploads_its_files() {
 	for name in p q r; do
@@ -115,6 +138,7 @@ only_one_of_two_concurrent_adopts_uploads_its_files() {
 	done
 }
 
+# The local f and g differ from the shared files, so each first adopt stops at a conflict.
 # TEST: cluster_up 1 timeout=30s,writeback_idle=0
 adopt_that_ends_in_a_conflict_keeps_its_name_and_options() {
 	mkdir $m1/etc
@@ -137,6 +161,8 @@ adopt_that_ends_in_a_conflict_keeps_its_name_and_options() {
 	expect_file $m1/etc/g mine
 }
 
+# The second adopt adds to the options of the first. The third repeats a pattern, and changes
+# nothing. Then the service (pull --follow) must run the reload of the first.
 # TEST: cluster_up 1 timeout=30s,writeback_idle=0
 repeated_adopt_merges_options_and_the_service_uses_them() {
 	echo 1 >f
@@ -243,6 +269,9 @@ join_prints_no_private_content_of_the_files_that_it_hides() {
 	expect_words "-secret open t +secret open $m1" grep '^.secret' said
 }
 
+# The shared app records the owner 1:1 for conf. Publishing src over it, with *.key excluded, must
+# change conf but not its owner, and neither add, change nor delete a key. The dry run must predict
+# it.
 # TEST: cluster_up 1 timeout=30s,writeback_idle=0
 publish_leaves_excluded_names_and_recorded_owners_alone() {
 	mkdir -p app/old/deep src/.git
@@ -266,6 +295,8 @@ publish_leaves_excluded_names_and_recorded_owners_alone() {
 	expect_refusal 'has excluded files' on1 publish src --to /app --exclude '*.key'
 }
 
+# In src, group 2 may write both files. In app, they belong to group 1, which may write only "open".
+# conf becomes writable for that group only with an explicit --chmod.
 # TEST: cluster_up 1 timeout=30s,writeback_idle=0
 publish_gives_a_recorded_group_no_new_write_access() {
 	mkdir app src
@@ -283,6 +314,8 @@ publish_gives_a_recorded_group_no_new_write_access() {
 	expect_output 664 stat -c %a $m1/app/conf
 }
 
+# A writer creates 25 excluded files while the empty src is published again and again. A publish may
+# give up, but must delete none of them.
 # TEST: cluster_up 1 timeout=30s,writeback_idle=0
 publish_keeps_concurrent_writes_to_excluded_names() {
 	mkdir src $m1/app
@@ -311,6 +344,7 @@ expect_prediction() {
 	expect_said "\"changed\":$changed"
 }
 
+# Both machines use the only node, so ctl2 is redefined.
 # TEST: cluster_up 1 timeout=30s,writeback_idle=0
 dry_runs_of_adopt_and_pull_predict_and_change_nothing() {
 	ctl2() { ctl1 "$@"; }

@@ -1,5 +1,8 @@
 /* Tests the client's load balancing. Reads spread over three endpoints as the policy says, and no
- * read fails when an endpoint does. */
+ * read fails when an endpoint does.
+ *
+ * cluster_settle waits until all nodes have applied everything and are idle. cluster_leader also
+ * waits for an election. */
 #include "base/error.h"
 #include "store/wire/client/client.h"
 #include "tests/lib/cluster.h"
@@ -29,10 +32,11 @@ static int end_cluster(void **state)
 	return cluster_teardown(state);
 }
 
+/* Starts three nodes with ports for clients, and writes the file k that all reads ask for. */
 static struct cluster *serving_cluster(void)
 {
 	skip_unless_mounts_work();
-	struct cluster *c = cluster_new(NODES, NULL);
+	struct cluster *c = cluster_new(NODES, DEFAULT_OPTIONS);
 	for (int i = 0; i < NODES; i++)
 		c->nodes[i].client_port = free_port();
 	struct error why = {0};
@@ -44,7 +48,8 @@ static struct cluster *serving_cluster(void)
 	return c;
 }
 
-/* `weights` may be NULL. */
+/* Opens a client of all nodes. `weights` has a suffix such as "*3" for each endpoint, or is
+ * NULL. */
 static struct client *client_of(const struct cluster *c, enum balance_policy policy,
 				const char *const *weights)
 {
@@ -148,13 +153,14 @@ static void assert_reads_per_endpoint(const struct client *client, const int *wa
 				     want[2]);
 }
 
+/* The loop runs twice: with linearizable reads, and with serial ones. */
 static void round_robin_gives_each_endpoint_a_third(void **state)
 {
 	(void)state;
 	struct cluster *c = serving_cluster();
 	static const int want[NODES] = {READS / 3, READS / 3, READS / 3};
 	for (int flags = 0; flags <= REQUEST_SERIAL; flags += REQUEST_SERIAL) {
-		struct client *client = client_of(c, BALANCE_ROUND_ROBIN, NULL);
+		struct client *client = client_of(c, BALANCE_ROUND_ROBIN, /*weights=*/NULL);
 		double begin = now_seconds();
 		assert_reads_succeed(client, flags);
 		assert_reads_per_endpoint(client, want,
@@ -171,7 +177,7 @@ static void random_balancing_gives_each_endpoint_about_a_third(void **state)
 	(void)state;
 	struct cluster *c = serving_cluster();
 	static const int want[NODES] = {READS / 3, READS / 3, READS / 3};
-	struct client *client = client_of(c, BALANCE_RANDOM, NULL);
+	struct client *client = client_of(c, BALANCE_RANDOM, /*weights=*/NULL);
 	assert_reads_succeed(client, REQUEST_SERIAL);
 	assert_reads_per_endpoint(client, want, 150); /* six standard deviations */
 	client_close(client);
@@ -217,7 +223,7 @@ static void least_connections_avoids_a_slow_endpoint(void **state)
 	int slow = (cluster_leader(c) + 1) % NODES;
 	struct slowing s = {.pid = c->nodes[slow].pid};
 	pthread_t thread;
-	struct client *client = client_of(c, BALANCE_LEAST_CONNECTIONS, NULL);
+	struct client *client = client_of(c, BALANCE_LEAST_CONNECTIONS, /*weights=*/NULL);
 	assert_int_equal(pthread_create(&thread, NULL, slow_down, &s), 0);
 	assert_reads_succeed(client, REQUEST_SERIAL);
 	atomic_store(&s.over, true);
@@ -240,6 +246,7 @@ static void kill_node(void *ctx)
 	node_kill(k->c, k->node);
 }
 
+/* For each policy, one node is killed after a third of the reads, and restarted after the last. */
 static void no_read_fails_when_an_endpoint_is_killed(void **state)
 {
 	(void)state;
@@ -250,7 +257,7 @@ static void no_read_fails_when_an_endpoint_is_killed(void **state)
 		struct killing k = {c, policy == BALANCE_ROUND_ROBIN
 					       ? cluster_leader(c)
 					       : (cluster_leader(c) + 1) % NODES};
-		struct client *client = client_of(c, (enum balance_policy)policy, NULL);
+		struct client *client = client_of(c, (enum balance_policy)policy, /*weights=*/NULL);
 		assert_reads_succeed_despite(client, LINEARIZABLE, OUTSTANDING, kill_node, &k);
 		client_close(client);
 		node_start(c, k.node);

@@ -1,6 +1,20 @@
 # shellcheck shell=sh
 # Tests that an install into an adopted copy survives being killed at any point. copy.sh explains
 # the variables and helpers.
+#
+# - $m1 is the mount of node n1.
+# - $ctl is the path of tallyctl.
+# - The line above a test gives its setup, its number of nodes, and any mount options.
+# - A copy is a local path that tallyctl keeps equal to shared files: here $copy, for $m1/app.
+# - `pull OPTION... -- RELOAD` updates it once. Its output goes to the file "said".
+# - install_old_abc_and_publish_new installs a, b and c as "old", and makes the shared ones "new".
+# - install_old_tree_and_publish_new installs the local tree old (a, x/gone, y), and publishes the
+#   tree new (a, the link x, y/added).
+# - $backdate ages the copy's files, only to spare the next install a wait.
+# - pull runs tallyctl under the command in $wrapper.
+# - recover_without_node only rolls back an unfinished install.
+# - Local files that a pull displaces are kept in state/*/replaced.
+# - expect_words compares output with its lines joined by spaces.
 . "$OLDPWD/tests/cluster/ctl/copy.sh"
 
 # kill_pull_at_each_sync VERIFY: kills a pull before each of its renames and syncs in turn. After
@@ -28,6 +42,7 @@ kill_pull_at_each_sync() {
 	[ $kills -gt 20 ] || wrong "only $kills kills"
 }
 
+# The verification passes, so a late kill must keep the new tree, as must the pull that finishes.
 # TEST: cluster_up 1
 killed_install_leaves_the_whole_old_or_new_tree() {
 	kill_pull_at_each_sync $VERIFY_PASSES
@@ -35,6 +50,7 @@ killed_install_leaves_the_whole_old_or_new_tree() {
 	expect_file loaded new
 }
 
+# The verification fails, so no kill may ever leave the new tree in place.
 # TEST: cluster_up 1
 killed_rollback_leaves_the_whole_old_tree() {
 	kill_pull_at_each_sync $VERIFY_FAILS
@@ -42,7 +58,8 @@ killed_rollback_leaves_the_whole_old_tree() {
 	expect_file loaded old
 }
 
-# A bind-mounted file can't be replaced by a rename, so it is overwritten and then truncated.
+# A bind-mounted file can't be replaced by a rename, so it is overwritten and then truncated. The
+# kill comes between these two steps, and leaves "new" followed by the rest of the old text.
 # TEST: cluster_up 1
 half_written_mount_point_is_restored_after_a_crash() {
 	echo the-old-text | tee outer $copy >$m1/app
@@ -59,7 +76,8 @@ half_written_mount_point_is_restored_after_a_crash() {
 	expect_output app ls -A etc
 }
 
-# A mount point is edited after a crash in which other files were waiting for their renames.
+# A mount point is edited after a crash in which other files were waiting for their renames. The
+# recovery must restore a and b, but keep the edit of the mount point c.
 # TEST: cluster_up 1
 edit_of_a_mount_point_is_not_mistaken_for_a_torn_write() {
 	mkdir $m1/app
@@ -76,7 +94,8 @@ edit_of_a_mount_point_is_not_mistaken_for_a_torn_write() {
 	expect_words 'old old mine' cat $copy/*
 }
 
-# The change widens the mode of `d`, narrows that of `e`, and renames `gone`.
+# The change widens the mode of `d`, narrows that of `e`, and renames `gone`. A pull that is killed
+# at its first sync may have narrowed e, but must have done nothing else.
 # TEST: cluster_up 1
 deletions_and_wider_modes_wait_for_the_sync() {
 	mkdir -p $m1/app/d $m1/app/e
@@ -96,7 +115,8 @@ deletions_and_wider_modes_wait_for_the_sync() {
 	expect_words '755 700' stat -c %a $copy/d $copy/e
 }
 
-# The journal of an interrupted install must not outlive its copy.
+# The journal of an interrupted install must not outlive its copy. The verification kills the pull.
+# Only the empty directory of options files may remain.
 # TEST: cluster_up 1
 unadopt_removes_a_damaged_state_directory() {
 	install_old_tree_and_publish_new

@@ -1,6 +1,22 @@
 # shellcheck shell=sh
 # Tests the installs and rollbacks of an adopted copy on a full or failing disk. copy.sh explains
 # the variables and helpers.
+#
+# - $m1 is the mount of node n1, and ctl1 runs tallyctl on it.
+# - $ctl is the path of tallyctl.
+# - The line above a test gives its setup, its number of nodes, and any mount options.
+# - A copy is a local path that tallyctl keeps equal to shared files: here $copy, for $m1/app.
+# - `pull OPTION... -- RELOAD` updates it once. Its output goes to the file "said".
+# - install_good_conf_and_other installs the files conf and other, both "good".
+# - The reload `sh load` copies both into the file "loaded", and fails on the word "bad".
+# - install_old_abc_and_publish_new installs a, b and c as "old", and makes the shared ones "new".
+# - install_old_tree_and_publish_new installs the local tree old (a, x/gone, y), and publishes the
+#   tree new (a, the link x, y/added).
+# - $backdate ages the copy's files, only to spare the next install a wait.
+# - pull runs tallyctl under the command in $wrapper.
+# - recover_without_node only rolls back an unfinished install.
+# - expect_said looks for one matching line in "said".
+# - expect_words compares output with its lines joined by spaces.
 . "$OLDPWD/tests/cluster/ctl/copy.sh"
 
 # Prints the calls of a pull that write or sync the copy, with their counts. An fsync counts only
@@ -13,7 +29,9 @@ traced_pull() {
 		s/^(fchmod|syncfs|rename).*/\1/p" trace | uniq -c)
 }
 
-# The copy spans two file systems. The two long names have the same CRC-32C.
+# The copy spans two file systems. The two long names have the same CRC-32C. A failed sync must
+# install no file. Four files then cost one syncfs per file system before their renames and one
+# after, while a single file costs only an fsync.
 # TEST: cluster_up 1
 install_syncs_all_files_before_it_renames_any() {
 	mkdir -p $m1/app/sub $copy/sub
@@ -34,7 +52,9 @@ install_syncs_all_files_before_it_renames_any() {
 	expect_output '1 fchmod 1 fsync 1 rename' traced_pull
 }
 
-# The install makes two calls of syncfs and fsync each, and three renames. Then a call fails.
+# The install makes two calls of syncfs and fsync each, and three renames. Then a call fails. That
+# call belongs to the rollback, which the failed verification has started. The old files must return
+# in each case, and only a failed fsync is reported.
 # TEST: cluster_up 1
 rollback_survives_failed_syncs_and_lost_temporary_files() {
 	install_old_abc_and_publish_new
@@ -53,7 +73,8 @@ rollback_survives_failed_syncs_and_lost_temporary_files() {
 	done
 }
 
-# The verification leaves one free page. Each file is written once.
+# The verification leaves one free page. Each file is written once. The rollback must restore all
+# three files, and the trace of failed writes must show no ENOSPC.
 # TEST: cluster_up 1
 rollback_needs_space_for_only_one_file() {
 	mount -t tmpfs -o size=1m,mode=755 disk etc
@@ -75,7 +96,9 @@ ebusy_on_an_ordinary_file_causes_no_write_in_place() {
 	expect_words 'old old old' cat $copy/*
 }
 
-# The disk of the copy and of the state gets one more free page in each round.
+# The disk of the copy and of the state gets one more free page in each round. Until the pull
+# succeeds, each failure must leave the old tree. Both the state and the copy must have run out of
+# space on the way.
 # TEST: cluster_up 1
 install_on_a_full_disk_leaves_the_old_tree() {
 	mount -t tmpfs -o size=4m,mode=755 disk etc
@@ -97,6 +120,7 @@ install_on_a_full_disk_leaves_the_old_tree() {
 	grep -q "$copy/.*No space" log
 }
 
+# No inode, ctime or revision may change, and neither a sync nor the reload may run.
 # TEST: cluster_up 1
 pull_without_changes_writes_nothing() {
 	install_old_tree_and_publish_new

@@ -1,6 +1,26 @@
 # shellcheck shell=sh
 # Tests that the local edits of an adopted copy are not lost, and the messages about them. copy.sh
 # explains the variables and helpers.
+#
+# `publish --confirm` rolls itself back unless it is confirmed in time. Its timer is a lease. A
+# draft here is an unpublished local edit.
+#
+# - $m1 is the mount of node n1, and ctl1 runs tallyctl on it.
+# - $ctl is the path of tallyctl.
+# - The line above a test gives its setup, its number of nodes, and any mount options.
+# - A copy is a local path that tallyctl keeps equal to shared files: here $copy, for $m1/app.
+# - `pull OPTION... -- RELOAD` updates it once, and start_service keeps doing so. Their output goes
+#   to the files "said" and "log".
+# - install_good_conf_and_other installs the files conf and other, both "good".
+# - The reload `sh load` copies both into the file "loaded", and fails on the word "bad".
+# - install_old_tree_and_publish_new installs the local tree old (a, x/gone, y), and publishes the
+#   tree new (a, the link x, y/added).
+# - $backdate ages the copy's files, only to spare the next install a wait.
+# - pull runs tallyctl under the command in $wrapper.
+# - Local files that a pull displaces are kept in state/*/replaced.
+# - expect_said looks for one matching line in "said", where `quietly` puts its output.
+# - expect_words compares output with its lines joined by spaces.
+# - expect_failure takes an exit status and a part of the message.
 . "$OLDPWD/tests/cluster/ctl/copy.sh"
 
 # TEST: cluster_up 1
@@ -27,7 +47,9 @@ pull_keeps_local_edits_and_refuses_unsafe_shared_files() {
 	expect_words 'mine own' cat $copy/a $copy/b
 }
 
-# x is a directory in the old tree, and a link in the new one.
+# x is a directory in the old tree, and a link in the new one. The local files in x first block the
+# pull, then survive a forced pull that is rolled back, and are finally moved to where the message
+# says.
 # TEST: cluster_up 1
 no_local_file_is_lost_when_its_directory_becomes_a_link() {
 	install_old_tree_and_publish_new
@@ -78,6 +100,8 @@ edit_during_a_rollback_is_kept() {
 	expect_file $copy/b mine
 }
 
+# The first pull ends in a conflict, so the copy has never had b. The forced publish must not take
+# that for a deletion.
 # TEST: cluster_up 1
 first_publish_deletes_no_file_that_the_copy_never_had() {
 	mkdir $m1/app $copy
@@ -90,6 +114,8 @@ first_publish_deletes_no_file_that_the_copy_never_had() {
 	expect_words 'mine theirs' cat $copy/*
 }
 
+# The publish of conf expires. The draft of conf yields to the rollback and is kept aside, while the
+# draft of other stays.
 # TEST: cluster_up 1
 rollback_of_confirm_replaces_only_drafts_of_its_files() {
 	install_good_conf_and_other
@@ -115,6 +141,8 @@ load_unconfirmed_change_and_let_it_roll_back() {
 	expect_file $m1/app/conf good
 }
 
+# The conflict in other holds back the later change, but the rollback of conf to "good" must be
+# loaded.
 # TEST: cluster_up 1
 rollback_of_confirm_is_loaded_despite_another_conflict() {
 	load_unconfirmed_change_and_let_it_roll_back
@@ -129,6 +157,8 @@ rollback_of_confirm_is_loaded_despite_another_conflict() {
 	expect_file $copy/conf draft
 }
 
+# The undo restores the same content as the expired timer did, but it is an ordinary change, so it
+# conflicts with the draft.
 # TEST: cluster_up 1
 earlier_rollback_of_confirm_replaces_no_draft() {
 	load_unconfirmed_change_and_let_it_roll_back
@@ -139,6 +169,7 @@ earlier_rollback_of_confirm_replaces_no_draft() {
 	expect_file $copy/conf draft
 }
 
+# Two copies have local edits. diff must show those, and not the latest revision (plain).
 # TEST: cluster_up 1
 diff_without_a_path_finds_the_local_edits() {
 	mkdir $copy
@@ -153,6 +184,7 @@ diff_without_a_path_finds_the_local_edits() {
 	expect_words '-old +new -other +edited' grep '^[-+][a-z]' said
 }
 
+# Both files are edited here. In the cluster, conf is changed and other is deleted.
 # TEST: cluster_up 1
 conflict_message_says_what_each_remedy_would_lose() {
 	install_good_conf_and_other
@@ -166,6 +198,8 @@ conflict_message_says_what_each_remedy_would_lose() {
 	grep -q 'other: not in the cluster, so pull --force would remove it' log
 }
 
+# The mistakes are --confirm on a copy that publishes its edits by itself, a mistyped path, a
+# private file, and a wrong value of --edits.
 # TEST: cluster_up 1
 likely_mistakes_with_publish_and_adopt_are_explained() {
 	install_good_conf_and_other
@@ -184,6 +218,7 @@ likely_mistakes_with_publish_and_adopt_are_explained() {
 	expect_words 'conf key other' ls $m1/app
 }
 
+# The node is missing first on the command line, and then in the copy's options file.
 # TEST: cluster_up 1
 pull_reports_a_missing_node_as_no_answer() {
 	configure
@@ -197,6 +232,7 @@ pull_reports_a_missing_node_as_no_answer() {
 		env -u TALLYCTL_ENDPOINTS $ctl "$@"
 }
 
+# The edits are a wrong value, an unknown key, another name, and a missing node.
 # TEST: cluster_up 1
 malformed_options_file_gives_one_line_and_changes_nothing() {
 	install_old_tree_and_publish_new
@@ -212,6 +248,7 @@ malformed_options_file_gives_one_line_and_changes_nothing() {
 	copy_equals old
 }
 
+# The bad draft of other would fail the test of the rollback, so it is moved aside.
 # TEST: cluster_up 1
 rollback_of_confirm_displaces_a_draft_that_fails_the_test() {
 	load_unconfirmed_change_and_let_it_roll_back
@@ -220,6 +257,8 @@ rollback_of_confirm_displaces_a_draft_that_fails_the_test() {
 	expect_words 'good good bad' cat loaded state/*/replaced/*$copy/other
 }
 
+# The later revision fails to load. The copy must fall back to "good", not to "risky", and keep its
+# draft.
 # TEST: cluster_up 1
 rollback_of_confirm_is_loaded_despite_a_bad_later_revision() {
 	load_unconfirmed_change_and_let_it_roll_back

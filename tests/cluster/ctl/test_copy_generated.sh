@@ -1,10 +1,21 @@
 # shellcheck shell=sh
 # Tests that the service of a copy slows down when its own commands write to the copy. copy.sh
 # explains the variables and helpers.
+#
+# The rest is the time for which the service waits before it publishes or reverts an edit. From the
+# third time in a row, it doubles from 2 seconds.
+#
+# - $m1 is the mount of node n1, and ctl1 runs tallyctl on it.
+# - The line above a test gives its setup, its number of nodes, and any mount options.
+# - A copy is a local path that tallyctl keeps equal to shared files: here $copy, for $m1/app.
+# - `pull OPTION... -- RELOAD` updates it once, and start_service keeps doing so. Their output goes
+#   to the files "said" and "log".
+# - install_good_conf_and_other installs the files conf and other, both "good".
 . "$OLDPWD/tests/cluster/ctl/copy.sh"
 
 has_run() { [ $(wc -l <runs) -ge $1 ]; }
 
+# expect_last_rest_of SECONDS: the last two runs must be at least that far apart.
 expect_last_rest_of() {
 	set -- $1 $(tail -n 2 runs)
 	[ $(($3 - $2)) -ge $1 ] || wrong "the runs were at $(cat runs)"

@@ -1,5 +1,20 @@
 # shellcheck shell=sh
 # The shell tests and scripts of test_copy_holds.c. copy.sh explains the variables and helpers.
+#
+# With `--edits publish`, the service sends local edits to the cluster. It holds back those that
+# look like an accident: an emptied file, or a directory that was removed and created again.
+#
+# - $m1 is the mount of node n1, and ctl1 runs tallyctl on it.
+# - The line above a test gives its setup, its number of nodes, and any mount options.
+# - A copy is a local path that tallyctl keeps equal to shared files: here $copy, for $m1/app.
+# - `pull OPTION... -- RELOAD` updates it once, and start_service keeps doing so. Their output goes
+#   to the files "said" and "log".
+# - install_good_conf_and_other installs the files conf and other, both "good".
+# - install_old_abc_and_publish_new installs a, b and c as "old", and makes the shared ones "new".
+# - pull runs tallyctl under the command in $wrapper.
+# - Local files that a pull displaces are kept in state/*/replaced.
+# - expect_said looks for one matching line in "said", where `quietly` puts its output.
+# - expect_words compares output with its lines joined by spaces.
 . "$OLDPWD/tests/cluster/ctl/copy.sh"
 
 status_says() { ctl1 status | grep -q "$1"; }
@@ -20,6 +35,8 @@ expect_hold_only_after_reinstall() {
 	expect_said "$copy was removed or replaced"
 }
 
+# conf has become empty, so only a manual publish sends it. The new empty file and the edit of other
+# go out.
 # TEST: cluster_up 1
 emptied_file_holds_back_only_itself() {
 	install_good_conf_and_other
@@ -46,6 +63,8 @@ advice_names_a_long_path_in_full() {
 	expect_said "tallyctl publish $copy/$long/f\$"
 }
 
+# Incoming files still arrive during the hold. A forced pull ends it, and so does a manual publish:
+# after each, the service publishes edits again.
 # TEST: cluster_up 1
 replaced_directory_is_not_published_until_it_is_settled() {
 	install_good_conf_and_other --edits publish
@@ -75,6 +94,7 @@ conflict_after_a_reinstall_advises_to_restore_the_directory() {
 	expect_said "removed or replaced.*pull $copy --force"
 }
 
+# The verification removes the whole copy and fails, so even the rollback finds no directory.
 # TEST: cluster_up 1
 forced_pull_restores_a_directory_that_was_purged_during_a_pass() {
 	mkdir -p $m1/app/sites
@@ -89,6 +109,8 @@ forced_pull_restores_a_directory_that_was_purged_during_a_pass() {
 	expect_file $copy/sites/shop new
 }
 
+# The script imitates certbot, which holds its lock file, edits conf, and later restores all files
+# that it has seen. The incoming change of other must wait for that.
 # TEST: cluster_up 1
 certbot_cannot_undo_an_incoming_change() {
 	install_good_conf_and_other --edits publish
@@ -113,6 +135,7 @@ certbot_cannot_undo_an_incoming_change() {
 	expect_words 'good theirs' cat $m1/app/conf $m1/app/other
 }
 
+# The reinstall comes after one pull, whose index is made a minute older than the new directory.
 # TEST: cluster_up 1
 reinstall_is_noticed_without_a_record_of_the_directories() {
 	install_good_conf_and_other
@@ -122,6 +145,7 @@ reinstall_is_noticed_without_a_record_of_the_directories() {
 	expect_said "$copy was removed or replaced"
 }
 
+# ext4 stores no birth times in inodes of 128 bytes.
 reinstall_is_noticed_without_birth_times() {
 	truncate -s 8M image
 	quietly mkfs.ext4 -I 128 image
@@ -131,6 +155,7 @@ reinstall_is_noticed_without_birth_times() {
 	expect_hold_only_after_reinstall
 }
 
+# An overlay and its remount change the identity of the directory, although nobody has removed it.
 # TEST: cluster_up 1
 overlay_copy_up_and_remount_are_no_reinstall() {
 	install_good_conf_and_other
@@ -146,6 +171,8 @@ overlay_copy_up_and_remount_are_no_reinstall() {
 	expect_hold_only_after_reinstall
 }
 
+# All three files conflict. Forcing a replaces only a, and the reload waits until b and c are forced
+# too. The unrelated file "draft" stays.
 # TEST: cluster_up 1
 forced_pull_settles_its_files_although_others_conflict() {
 	install_old_abc_and_publish_new
@@ -160,6 +187,8 @@ forced_pull_settles_its_files_although_others_conflict() {
 	expect_words 'newer new new mine' cat $copy/* loaded
 }
 
+# In the end the cluster is back at the old files, so nothing is left to install. The reload is due
+# all the same, because the forced pull has replaced a.
 # TEST: cluster_up 1
 forced_pull_is_loaded_after_the_other_conflicts_have_gone() {
 	install_old_abc_and_publish_new
@@ -182,6 +211,8 @@ displaced_files_keep_their_directories_and_modes() {
 	expect_words '750 741' stat -c %a $1 $1/script
 }
 
+# .tallyfs-owners~ records the owners of the shared files. It names a user that this machine lacks,
+# and the publish must keep that owner.
 # TEST: cluster_up 1
 missing_account_does_not_stop_publishing() {
 	install_good_conf_and_other
@@ -192,6 +223,7 @@ missing_account_does_not_stop_publishing() {
 	expect_output no-such-user:root stored_owner app/conf
 }
 
+# A pass is one pull. Of 25 new files, it names 20, and it still names the removed one.
 # TEST: cluster_up 1
 pass_lists_at_most_twenty_installed_files() {
 	install_good_conf_and_other
@@ -213,6 +245,8 @@ git_directory_is_left_alone_on_both_sides() {
 	expect_words 'theirs mine' cat $m1/app/.git/index $copy/.git/index
 }
 
+# An incoming change waits while certbot's lock file is locked, but not if that file belongs to a
+# user.
 # TEST: cluster_up 1
 ordinary_user_cannot_pose_as_certbot() {
 	install_good_conf_and_other

@@ -1,9 +1,12 @@
 /* Tests the publish of a copy that is interrupted before it knows whether it has committed. The
- * tests without steps in C are in test_copy_in_doubt.sh. */
+ * tests without steps in C are in test_copy_in_doubt.sh.
+ *
+ * Each test ends by running the shell function of its own name (__func__), which has the steps. */
 #include "tests/lib/files.h"
 #include "tests/lib/shell_tests.h"
 #include "tests/lib/wall_clock.h"
 
+/* The script sets the clock of n1, which wall_clocks allows. */
 static void abandoned_publish_keeps_its_timer_only_if_it_has_committed(void **state)
 {
 	(void)state;

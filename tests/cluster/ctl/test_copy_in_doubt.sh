@@ -1,5 +1,18 @@
 # shellcheck shell=sh
 # The shell tests and scripts of test_copy_in_doubt.c. copy.sh explains the variables and helpers.
+#
+# A publish uploads a draft, which holds a lease, commits it, and then records the commit in the
+# copy's state by a rename. So `lease list` shows an open draft. With --confirm, the lease stays as
+# the timer that rolls the publish back.
+#
+# - $m1 is the mount of node n1, and ctl1 runs tallyctl on it. Likewise for n2 and so on.
+# - $ctl is the path of tallyctl.
+# - The line above a test gives its setup, its number of nodes, and any mount options.
+# - A copy is a local path that tallyctl keeps equal to shared files: here $copy, for $m1/app.
+# - `pull OPTION... -- RELOAD` updates it once. Its output goes to the file "said".
+# - install_good_conf_and_other installs the files conf and other, both "good".
+# - `remedy BEFORE [AFTER]` runs the command that the message in the file "said" proposes between
+#   those patterns.
 . "$OLDPWD/tests/cluster/ctl/copy.sh"
 
 expect_leases() { expect_equal "found $1 leases" "$(ctl1 lease list | head -n 1)"; }
@@ -11,7 +24,8 @@ publish_killed_at() {
 		-e inject=$1:signal=KILL:when=$2 $ctl --timeout 30s publish $copy ${3:-} >said 2>&1
 }
 
-# The author takes an edit back, after a publish that may have succeeded without saying so.
+# The author takes an edit back, after a publish that may have succeeded without saying so. Each
+# round kills the publish before another rename. The pull must not bring the typo back.
 # TEST: cluster_up 1
 edit_after_an_unrecorded_publish_is_kept() {
 	install_good_conf_and_other
@@ -133,7 +147,8 @@ applied() { sed -n 's/^applied_index: //p' $m1/@status; }
 applied_after() { [ $(applied) -gt $1 ]; }
 
 # The commit of an abandoned publish arrives after a pull has found its draft open, and before the
-# pull revokes it. The undo takes several commands, because it restores a large file.
+# pull revokes it. The undo takes several commands, because it restores a large file. The pull's
+# revocation then undoes the publish, but the edit must survive as a local one.
 # TEST: cluster_up 1
 publish_that_commits_during_its_cancellation_is_undone() {
 	install_good_conf_and_other
@@ -156,7 +171,8 @@ publish_that_commits_during_its_cancellation_is_undone() {
 	expect_file $copy/other small
 }
 
-# All writes of the node fail from just before the commit.
+# All writes of the node fail from just before the commit. The publish can't know whether its commit
+# is durable, and must say so.
 disk_failure_during_a_publish_reports_an_unknown_outcome() {
 	install_good_conf_and_other
 	echo new >$copy/conf

@@ -1,14 +1,22 @@
 /* Tests publish and the history commands on the paths of an adopted copy. The tests without steps
- * in C are in test_copy_publish.sh. */
+ * in C are in test_copy_publish.sh.
+ *
+ * A copy's state refers to revisions of the cluster, which a restore may lose. The shell functions
+ * edit a in the copy etc1/app, after a snapshot in which a and b contain "1".
+ *
+ * - In scripts, $m1 is the mount of node n1, and $d1 its data directory.
+ * - assert_script_prints requires success and exactly the given output.
+ * - $ctl is the path of tallyctl.
+ * - writeback_idle=0 keeps a slow machine from splitting a save into two revisions. */
 #include "tests/lib/shell_tests.h"
 
 #define OPTIONS "timeout=30s,writeback_idle=0"
 
 static void restore_snapshot(struct cluster *c)
 {
-	assert_int_equal(node_terminate(c, 0), 0);
+	assert_int_equal(node_terminate(c, /*node=*/0), 0);
 	assert_script_prints(c, "rm -r $d1; $ctl snapshot restore snap $d1 >out", "");
-	node_start(c, 0);
+	node_start(c, /*node=*/0);
 }
 
 static void publish_sends_nothing_if_the_cluster_is_restored_during_its_test(void **state)

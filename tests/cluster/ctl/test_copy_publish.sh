@@ -1,6 +1,14 @@
 # shellcheck shell=sh
 # The shell tests and scripts of test_copy_publish.c. Machine N has its copies below etcN, and their
 # --test runs the file "hook" with the argument N.
+#
+# - $m1 is the mount of node n1, and ctl1 runs tallyctl on it. Likewise for n2 and so on.
+# - $ctl is the path of tallyctl.
+# - The line above a test gives its setup, its number of nodes, and any mount options.
+# - expect_said looks for one matching line in "said", where `quietly` puts its output.
+# - expect_words compares output with its lines joined by spaces.
+# - expect_failure takes an exit status and a part of the message.
+# - writeback_idle=0 keeps a slow machine from splitting a save into two revisions.
 . "$OLDPWD/tests/cluster/ctl/expect.sh"
 chmod 755 .
 
@@ -23,6 +31,8 @@ adopt_app_on_both_machines() {
 	adopt_on 2 app
 }
 
+# Machine 1 edits a, while b changes in the cluster. The publish must send a, keep their b, and
+# ignore the backup file a~. The dry run and the repetition make no revision.
 # TEST: cluster_up 2 timeout=30s,writeback_idle=0
 publish_sends_only_the_local_edits_in_one_revision() {
 	adopt_app_on_both_machines
@@ -67,6 +77,9 @@ publish_sends_links_and_deletions_but_no_new_private_file() {
 	expect_file $m1/app/d/f 2
 }
 
+# The reasons are, in order: a failed test, an edit during the test, a world-writable file, a
+# variant's name in the copy, a copy as the source of --to, a path that is no copy, too many
+# deletions, and a missing copy.
 # TEST: cluster_up 2 timeout=30s,writeback_idle=0
 refused_publish_makes_no_revision() {
 	adopt_app_on_both_machines
@@ -92,6 +105,7 @@ refused_publish_makes_no_revision() {
 	expect_output $before revision
 }
 
+# --force also recreates a shared directory that was deleted.
 # TEST: cluster_up 2 timeout=30s,writeback_idle=0
 publish_overwrites_a_change_of_another_machine_only_with_force() {
 	adopt_app_on_both_machines
@@ -125,6 +139,8 @@ publish_and_undo_on_a_node_with_a_variant_change_only_the_variant() {
 	expect_words 'new-common own' cat $m1/conf $m1/$variant
 }
 
+# A variant NAME##NODE replaces NAME on that node. Two variants here are written before their common
+# file, and so are outdated. Only the absolute link leads into the mount.
 # TEST: cluster_up 2 timeout=30s,writeback_idle=0
 doctor_names_links_into_the_mount_and_outdated_variants() {
 	adopt_app_on_both_machines
@@ -142,6 +158,7 @@ doctor_names_links_into_the_mount_and_outdated_variants() {
 	expect_words 3 grep -c -e 'is older' -e 'is a link' said
 }
 
+# log, show and blame must print the same for each spelling of the local path as for the shared one.
 # TEST: cluster_up 2 timeout=30s,writeback_idle=0
 history_commands_accept_adopted_paths_unless_edits_are_at_stake() {
 	adopt_app_on_both_machines

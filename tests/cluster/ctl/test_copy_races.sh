@@ -1,9 +1,18 @@
 # shellcheck shell=sh
 # Tests an adopted copy against busy processes. Each run interleaves differently. copy.sh explains
 # the variables and helpers.
+#
+# - $m1 is the mount of node n1.
+# - The line above a test gives its setup, its number of nodes, and any mount options.
+# - A copy is a local path that tallyctl keeps equal to shared files: here $copy, for $m1/app.
+# - `pull OPTION... -- RELOAD` updates it once, and start_service keeps doing so. Their output goes
+#   to the files "said" and "log".
+# - install_good_conf_and_other installs the files conf and other, both "good".
 . "$OLDPWD/tests/cluster/ctl/copy.sh"
 
-# A user owns the copy, and swaps its names and the temporary file for links.
+# A user owns the copy, and swaps its names and the temporary file for links. swap() is renameat2(2)
+# with AT_FDCWD (-100) and RENAME_EXCHANGE (2). A pull may fail, but must neither change nor read
+# the directory "outside".
 # TEST: cluster_up 1
 user_who_swaps_in_symlinks_reaches_nothing_outside_the_copy() {
 	mkdir -p new/sub outside
@@ -49,7 +58,8 @@ user_who_swaps_in_symlinks_reaches_nothing_outside_the_copy() {
 	! grep -rx secret etc state
 }
 
-# What a user keeps in the copy must neither block a change nor cause endless reloads.
+# What a user keeps in the copy must neither block a change nor cause endless reloads. The obstacles
+# are a file of 10 GiB, a path longer than PATH_MAX, and a file that changes all the time.
 # TEST: cluster_up 1
 huge_deep_and_busy_local_files_block_no_install() {
 	install_good_conf_and_other --edits revert

@@ -1,7 +1,12 @@
 /* Runs the random model of copies, tests/system/copies_random.py, on three members and a mirror.
  *
  * SEED=n repeats the random choices of a run, but not its timing. COPY_STEPS=n sets the number of
- * steps in each test. */
+ * steps in each test.
+ *
+ * - mirrors_cluster starts only members, which mirrors can then follow.
+ * - Each mirror becomes the next node, and the upstreams "1" mean that it follows n1.
+ * - cluster_leader also waits for an election.
+ * - scaled_count reduces a count in slow builds. */
 #include "tests/lib/files.h"
 #include "tests/lib/mirrors.h"
 #include "tests/lib/netns.h"
@@ -13,21 +18,23 @@
 
 #define POLL_MS 20
 
-/* The script asks for an outage, and for its end, by creating a file. Removing it is the answer. */
+/* The script asks for an outage, and for its end, by creating a file. Removing it is the answer.
+ * The outage kills n2 and n3, which are the majority. */
 static void serve_request(struct cluster *c, const char *kill_file, const char *start_file)
 {
 	if (access(kill_file, F_OK) == 0) {
-		node_kill(c, 1);
-		node_kill(c, 2);
+		node_kill(c, /*node=*/1);
+		node_kill(c, /*node=*/2);
 		assert_int_equal(unlink(kill_file), 0);
 	} else if (access(start_file, F_OK) == 0) {
-		node_start(c, 1);
-		node_start(c, 2);
+		node_start(c, /*node=*/1);
+		node_start(c, /*node=*/2);
 		cluster_leader(c);
 		assert_int_equal(unlink(start_file), 0);
 	}
 }
 
+/* Runs the script in `mode` for `full_steps` steps, and serves its requests until it exits. */
 static void assert_random_model_passes(const char *mode, int full_steps)
 {
 	const char *seed = getenv("SEED"), *steps = getenv("COPY_STEPS");
@@ -36,8 +43,8 @@ static void assert_random_model_passes(const char *mode, int full_steps)
 
 	/* The machines of the script are mount namespaces. */
 	netns_require();
-	struct cluster *c = mirrors_cluster(3, "timeout=30s");
-	mirror_up(c, mirror_key_file(c, 0, "model"), /*upstreams=*/"123", NULL);
+	struct cluster *c = mirrors_cluster(/*members=*/3, "timeout=30s");
+	mirror_up(c, mirror_key_file(c, /*node=*/0, "model"), /*upstreams=*/"123", DEFAULT_OPTIONS);
 	snprintf(log, sizeof(log), "%s/model.log", c->dir);
 	snprintf(kill_file, sizeof(kill_file), "%s/kill-majority", c->dir);
 	snprintf(start_file, sizeof(start_file), "%s/start-majority", c->dir);

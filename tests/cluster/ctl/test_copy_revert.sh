@@ -1,9 +1,22 @@
 # shellcheck shell=sh
 # Tests `--edits revert`, which undoes the local edits of an adopted copy. copy.sh explains the
 # variables and helpers.
+#
+# - $m1 is the mount of node n1, and ctl1 runs tallyctl on it. Likewise for n2 and so on.
+# - $ctl is the path of tallyctl.
+# - The line above a test gives its setup, its number of nodes, and any mount options.
+# - A copy is a local path that tallyctl keeps equal to shared files: here $copy, for $m1/app.
+# - `pull OPTION... -- RELOAD` updates it once, and start_service keeps doing so. Their output goes
+#   to the files "said" and "log".
+# - install_good_conf_and_other installs the files conf and other, both "good".
+# - The reload `sh load` copies both into the file "loaded", and fails on the word "bad".
+# - Local files that a pull displaces are kept in state/*/replaced.
+# - expect_words compares output with its lines joined by spaces.
 . "$OLDPWD/tests/cluster/ctl/copy.sh"
 
 # Files that --force has replaced are all kept. Only the backups of automatic reverts are limited.
+# The forced pull replaces 110 files, and the two rounds revert 220. The huge file can't be backed
+# up, so it stays.
 # TEST: cluster_up 1
 revert_skips_a_huge_file_and_keeps_only_100_backups() {
 	mkdir $m1/app $copy
@@ -21,7 +34,8 @@ revert_skips_a_huge_file_and_keeps_only_100_backups() {
 	expect_equal 100 $(find state/*/reverted -type f | wc -l)
 }
 
-# A revert must not load what this machine has published while the shared files are held back.
+# A revert must not load what this machine has published while the shared files are held back. The
+# world-writable shared file holds them back, so "untried" has never been installed by a pull.
 # TEST: cluster_up 1
 revert_loads_only_the_last_good_files() {
 	install_good_conf_and_other --edits revert
@@ -34,6 +48,8 @@ revert_loads_only_the_last_good_files() {
 	expect_words 'good good' cat loaded
 }
 
+# The shared "bad" fails to load and is rolled back ("are back"). A local edit must still be
+# reverted, and the copy must still count as failed.
 # TEST: cluster_up 1
 edits_are_reverted_while_the_shared_files_fail_to_load() {
 	install_good_conf_and_other --edits revert

@@ -1,6 +1,17 @@
 # shellcheck shell=sh
 # Tests that an adopted copy gives no user more rights, on this machine or on another. copy.sh
 # explains the variables and helpers.
+#
+# $user and $group are ordinary ids. Shared files belong to root. Their owner in the copies is
+# stored with each (stored_owner), or in the "record" .tallyfs-owners~, as 0.8.0 did.
+#
+# - $m1 is the mount of node n1, and ctl1 runs tallyctl on it.
+# - The line above a test gives its setup, its number of nodes, and any mount options.
+# - A copy is a local path that tallyctl keeps equal to shared files: here $copy, for $m1/app.
+# - `pull OPTION... -- RELOAD` updates it once, and start_service keeps doing so. Their output goes
+#   to the files "said" and "log".
+# - expect_words compares output with its lines joined by spaces.
+# - expect_failure takes an exit status and a part of the message.
 . "$OLDPWD/tests/cluster/ctl/copy.sh"
 
 # The user gets write access through an ACL, then as the owner, and then through the group.
@@ -20,6 +31,7 @@ pull_refuses_a_shared_file_that_a_user_can_write() {
 	expect_file $copy 1
 }
 
+# $name is the copy's shared path. Each directory above it becomes world-writable in turn.
 # TEST: cluster_up 1
 pull_refuses_shared_files_below_a_directory_that_a_user_can_write() {
 	mkdir -p $m1/a/b
@@ -37,7 +49,8 @@ pull_refuses_shared_files_below_a_directory_that_a_user_can_write() {
 	expect_pull_fails
 }
 
-# ACLs are not shared, so on other machines the mode alone decides who can read the file.
+# ACLs are not shared, so on other machines the mode alone decides who can read the file. Once the
+# shared mode is as wide as the ACL's mask, the publish is accepted.
 # TEST: cluster_up 1
 publish_refuses_a_file_that_only_its_acl_protects() {
 	echo secret >$copy
@@ -74,7 +87,8 @@ owners_are_shared_and_no_file_name_forges_one() {
 	expect_refusal no-such-user ctl1 pull $copy
 }
 
-# Root takes a directory away from a user, and later creates a file that the user once had.
+# Root takes a directory away from a user, and later creates a file that the user once had. The new
+# files must belong to root. Only "kept", which was never deleted, stays the user's.
 # TEST: cluster_up 1
 former_owner_of_a_directory_gets_no_later_file() {
 	mkdir -p $copy/home
@@ -93,7 +107,9 @@ former_owner_of_a_directory_gets_no_later_file() {
 	expect_words 'early kept late' ls $copy/home
 }
 
-# Root takes over the user's directory "kept", and deletes and recreates the directory "gone".
+# Root takes over the user's directory "kept", and deletes and recreates the directory "gone". The
+# takeover happens on a second machine (etc/other). On the first, the pull must drop the user's ACL,
+# and give the new gone/hook to root.
 # TEST: cluster_up 1
 former_owner_of_a_directory_keeps_no_acl_or_recorded_file() {
 	mkdir -p $copy/kept $copy/gone
@@ -115,7 +131,8 @@ former_owner_of_a_directory_keeps_no_acl_or_recorded_file() {
 	expect_output 0 stat -c %u $copy/gone/hook
 }
 
-# A user renames root's private directory to the name of his own shared one.
+# A user renames root's private directory to the name of his own shared one. The revert must not
+# give the directory the owner and mode of the name that it now has.
 # TEST: cluster_up 1
 user_cannot_get_a_directory_of_root_by_renaming_it() {
 	mkdir -p $copy/home/open $copy/home/closed.key
@@ -128,7 +145,9 @@ user_cannot_get_a_directory_of_root_by_renaming_it() {
 	expect_output '0 700' stat -c '%u %a' $copy/home/open
 }
 
-# The owner of a directory replaces root's secret in it, in order to read the next version.
+# The owner of a directory replaces root's secret in it, in order to read the next version. The
+# service must hold back both a replaced and a recreated secret. The chown of tls.key, which only
+# root can have done, is published.
 # TEST: cluster_up 1
 service_does_not_publish_a_new_reader_of_a_secret() {
 	mkdir -p $copy/home
@@ -160,6 +179,8 @@ adopt_home_with_an_old_record() {
 	ctl1 adopt $copy --name app >said 2>&1
 }
 
+# A publish stores the new owner with the file, which overrides the record. After the undo, the
+# record applies again. It never changes, and never shows in the history.
 # TEST: cluster_up 1
 old_record_counts_again_after_an_undo_and_is_not_rewritten() {
 	adopt_home_with_an_old_record /f
@@ -179,6 +200,8 @@ old_record_counts_again_after_an_undo_and_is_not_rewritten() {
 	expect_output '' sed -n /tallyfs-owners/p said
 }
 
+# Root takes f over, and then a new secret replaces it in the mount. The record's old line must not
+# apply to that.
 # TEST: cluster_up 1
 old_record_gives_the_former_owner_of_a_secret_no_later_file() {
 	adopt_home_with_an_old_record /f
@@ -192,6 +215,8 @@ old_record_gives_the_former_owner_of_a_secret_no_later_file() {
 	expect_output 0 stat -c %u $copy/home/f
 }
 
+# The record still lists home/deleted, which is gone. Once root owns home, a new file of that name
+# must be root's.
 # TEST: cluster_up 1
 old_record_gives_the_former_owner_of_a_directory_no_later_file() {
 	adopt_home_with_an_old_record /f /deleted
@@ -202,6 +227,8 @@ old_record_gives_the_former_owner_of_a_directory_no_later_file() {
 	expect_words "0 $user" stat -c %u $copy/home/deleted $copy/home/f
 }
 
+# The owner is stored in a hidden xattr. A copy of the file does not get it, but a save that
+# replaces the file keeps it.
 # TEST: cluster_up 1
 mount_neither_shows_nor_changes_the_owner() {
 	mkdir $copy

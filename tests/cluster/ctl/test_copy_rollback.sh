@@ -1,6 +1,24 @@
 # shellcheck shell=sh
 # Tests what a failed test, reload or verification leaves in an adopted copy. copy.sh explains the
 # variables and helpers.
+#
+# - $m1 is the mount of node n1, and ctl1 runs tallyctl on it.
+# - $ctl is the path of tallyctl.
+# - The line above a test gives its setup, its number of nodes, and any mount options.
+# - A copy is a local path that tallyctl keeps equal to shared files: here $copy, for $m1/app.
+# - `pull OPTION... -- RELOAD` updates it once, and start_service keeps doing so. Their output goes
+#   to the files "said" and "log".
+# - install_good_conf_and_other installs the files conf and other, both "good".
+# - The reload `sh load` copies both into the file "loaded", and fails on the word "bad".
+# - install_old_abc_and_publish_new installs a, b and c as "old", and makes the shared ones "new".
+# - install_old_tree_and_publish_new installs the local tree old (a, x/gone, y), and publishes the
+#   tree new (a, the link x, y/added).
+# - $backdate ages the copy's files, only to spare the next install a wait.
+# - recover_without_node only rolls back an unfinished install.
+# - Local files that a pull displaces are kept in state/*/replaced.
+# - expect_said looks for one matching line in "said", where `quietly` puts its output.
+# - expect_words compares output with its lines joined by spaces.
+# - expect_failure takes an exit status and a part of the message.
 . "$OLDPWD/tests/cluster/ctl/copy.sh"
 
 expect_good_files_loaded() {
@@ -8,6 +26,8 @@ expect_good_files_loaded() {
 	expect_words 'good good' cat loaded
 }
 
+# The arguments of the setup give a and x/gone the owner 71:72. After two failures, a plain pull
+# must install the new tree, and keep the owner and the local xattr of a.
 # TEST: cluster_up 1
 failed_test_or_reload_leaves_the_old_files() {
 	install_old_tree_and_publish_new '/a 71:72' '/x/gone 71:72'
@@ -28,6 +48,8 @@ failed_test_or_reload_leaves_the_old_files() {
 	expect_words '71:72 0:0' stat -c %u:%g $copy/a $copy/y/added
 }
 
+# The pull deletes d and replaces tool, and its verification fails. The verification runs again
+# after the rollback, so "seen" gets two modes of tool.
 # TEST: cluster_up 1
 rollback_restores_acls_xattrs_and_set_id_bits() {
 	mkdir -p $m1/app/d
@@ -50,7 +72,8 @@ rollback_restores_acls_xattrs_and_set_id_bits() {
 	expect_words '644 6644' cat seen # Only the old content has the set-ID bits.
 }
 
-# The test demands that the certificate ($1) and the key ($2) are equal.
+# The test demands that the certificate ($1) and the key ($2) are equal. So a new certificate alone
+# installs nothing, and the new key then installs both.
 # TEST: cluster_up 1
 paths_of_one_copy_are_tested_and_installed_together() {
 	mkdir etc/certs etc/keys
@@ -65,6 +88,8 @@ paths_of_one_copy_are_tested_and_installed_together() {
 	expect_words '2 2' cat "$@"
 }
 
+# The machine has never loaded the file that it publishes, so the next pull must verify and reload,
+# although it has nothing to install.
 # TEST: cluster_up 1
 publish_before_the_first_pull_is_loaded_and_verified() {
 	echo good >$m1/app
@@ -135,7 +160,9 @@ harmful_edit_is_removed_despite_large_files_and_signals() {
 	expect_bad_edit_is_removed -- sh -c 'grep -q bad loaded && kill $PPID; sleep 0.3; sh load'
 }
 
-# The second edit comes during the reload of the first, and is followed by a shutdown.
+# The second edit comes during the reload of the first, and is followed by a shutdown. The shutdown
+# rolls back to the last good files, but keeps the second edit. The service must publish that, and
+# reinstall the first edit of other.
 # TEST: cluster_up 1
 edit_made_before_a_rollback_does_not_conflict_with_its_predecessor() {
 	install_good_conf_and_other
@@ -149,7 +176,8 @@ edit_made_before_a_rollback_does_not_conflict_with_its_predecessor() {
 	expect_words 'first first' cat $copy/other $m1/app/other
 }
 
-# Installs a systemctl whose unit has the properties in the files of their names.
+# fake_unit UNIT_FILE_STATE ACTIVE_STATE: installs a systemctl whose unit has the properties in the
+# files of their names, or else 0. A restart makes it active.
 fake_unit() {
 	mkdir -p bin
 	cat >bin/systemctl <<-'END'
@@ -165,6 +193,7 @@ fake_unit() {
 	echo $2 >ActiveState
 }
 
+# Each row has the UnitFileState of a failed unit, and its expected ActiveState after the pull.
 # TEST: cluster_up 1
 failed_unit_is_started_unless_it_is_disabled() {
 	for row in 'disabled failed' 'masked failed' 'enabled active'; do
@@ -176,6 +205,8 @@ failed_unit_is_started_unless_it_is_disabled() {
 	done
 }
 
+# The file "calls" records the verbs of systemctl. daemon-reload must run only if the unit needs it,
+# and then even for an inactive unit, which is not restarted.
 # TEST: cluster_up 1
 daemon_reload_precedes_a_restart_and_its_rollback() {
 	fake_unit enabled active
@@ -195,6 +226,7 @@ daemon_reload_precedes_a_restart_and_its_rollback() {
 	expect_words daemon-reload cat calls
 }
 
+# Each row has UnitFileState, ActiveState, and doctor's finding, if any.
 # TEST: cluster_up 1
 doctor_reports_an_enabled_unit_that_is_down() {
 	fake_unit enabled active
@@ -209,6 +241,7 @@ doctor_reports_an_enabled_unit_that_is_down() {
 	done
 }
 
+# The reload has succeeded, so doctor must not blame the change or suggest an undo.
 # TEST: cluster_up 1
 status_reports_a_unit_that_fails_after_its_reload() {
 	fake_unit enabled active
@@ -225,7 +258,9 @@ status_reports_a_unit_that_fails_after_its_reload() {
 	eventually eval 'ctl1 status >said'
 }
 
-# A unit that systemd restarts is never "failed", unless it reaches its start limit.
+# A unit that systemd restarts is never "failed", unless it reaches its start limit. Each row has
+# ActiveState, SubState, NRestarts, the time of the last start (1 is long ago), and doctor's
+# finding, if any.
 # TEST: cluster_up 1
 doctor_reports_a_unit_that_keeps_crashing() {
 	fake_unit enabled active
@@ -245,6 +280,7 @@ doctor_reports_a_unit_that_keeps_crashing() {
 	done
 }
 
+# Both commands succeed, but mention the stopped unit. For a disabled one, that is normal.
 # TEST: cluster_up 1
 wait_and_status_name_an_enabled_unit_that_has_loaded_nothing() {
 	fake_unit enabled inactive
@@ -281,6 +317,7 @@ change_waits_for_a_unit_that_is_about_to_start() {
 }
 
 # Each job of this unit ends as soon as the copy waits for it, and the next one is queued at once.
+# The change must be installed once --max-time has passed.
 # TEST: cluster_up 1
 wait_for_a_unit_that_is_queued_again_and_again_ends() {
 	fake_unit enabled inactive
@@ -300,6 +337,7 @@ wait_for_a_unit_that_is_queued_again_and_again_ends() {
 	eventually file_is $copy new
 }
 
+# A nonzero Job means that systemd is about to start the unit.
 # TEST: cluster_up 1
 conflict_is_reported_while_a_unit_is_about_to_start() {
 	fake_unit enabled inactive
@@ -327,7 +365,9 @@ publish_that_revives_a_failed_unit_succeeds() {
 	quietly ctl1 status
 }
 
-# A unit is inactive after a reboot. If it has failed, the interrupted reload has broken it.
+# A unit is inactive after a reboot. If it has failed, the interrupted reload has broken it. The
+# reload kills the pull. Each row has UnitFileState, and the ActiveState before and after the
+# recovery.
 # TEST: cluster_up 1
 recovery_starts_no_disabled_unit() {
 	install_old_abc_and_publish_new
@@ -361,6 +401,8 @@ unit_that_a_local_edit_has_stopped_is_restarted() {
 	expect_bad_edit_is_removed --reload app
 }
 
+# The reload fails with the new and the old files. When the cluster returns to the old content,
+# nothing is left to install, but the copy stays failed until a reload succeeds.
 # TEST: cluster_up 1
 undo_reloads_if_the_rollback_did_not_help() {
 	install_good_conf_and_other

@@ -1,8 +1,24 @@
 # shellcheck shell=sh
 # Tests `tallyctl pull --follow`, the service that keeps an adopted copy up to date. copy.sh
 # explains the variables and helpers.
+#
+# With --rolling, the machines install a change in turns, and a failure pauses that rollout. With
+# `--edits publish` or `revert`, the service sends or undoes local edits.
+#
+# - $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it.
+# - $ctl is the path of tallyctl.
+# - The line above a test gives its setup, its number of nodes, and any mount options.
+# - A copy is a local path that tallyctl keeps equal to shared files: here $copy, for $m1/app.
+# - `pull OPTION... -- RELOAD` updates it once, and start_service keeps doing so. Their output goes
+#   to the files "said" and "log".
+# - install_good_conf_and_other installs the files conf and other, both "good".
+# - expect_said looks for one matching line in "said", where `quietly` puts its output.
+# - expect_words compares output with its lines joined by spaces.
+# - expect_failure takes an exit status and a part of the message.
 . "$OLDPWD/tests/cluster/ctl/copy.sh"
 
+# Two machines have the copies ${copy}1 and ${copy}2. At the end, a variant (app##n2) reaches only
+# its machine.
 # TEST: cluster_up 2
 rolling_install_stops_at_a_failure_but_not_at_a_conflict() {
 	echo 1 >$m1/app
@@ -26,7 +42,8 @@ rolling_install_stops_at_a_failure_but_not_at_a_conflict() {
 	eventually file_is ${copy}2 own
 }
 
-# The pull for another machine's change waits for the lock while a publish runs its test.
+# The pull for another machine's change waits for the lock while a publish runs its test. It must
+# then install that change and keep the published edit, with one reload.
 # TEST: cluster_up 1
 service_does_not_revert_the_publish_that_it_waited_for() {
 	mkdir $m1/app
@@ -100,6 +117,8 @@ unadopt_stops_the_service_and_leaves_no_state() {
 	expect_output '' find state $d1/watchers -mindepth 1 ! -name copies
 }
 
+# The service publishes the bad edit, whose verification fails, so the copy is rolled back while the
+# cluster keeps it. The next edit is then a conflict, until a manual publish.
 # TEST: cluster_up 1
 only_a_person_publishes_over_a_rollback() {
 	echo 1 >$m1/app
@@ -117,6 +136,7 @@ only_a_person_publishes_over_a_rollback() {
 	eventually file_is $m1/app 2
 }
 
+# The pull runs the reload twice, with the new and the old files. The service must add no third run.
 # TEST: cluster_up 1
 reload_that_also_fails_with_the_old_files_is_not_retried() {
 	install_good_conf_and_other
@@ -137,7 +157,8 @@ status_reports_an_edit_that_the_node_has_refused() {
 	eventually eval "ctl1 status | grep -q 'not published: the node'"
 }
 
-# The service is waiting for a change, and last read its options before the second adopt.
+# The service is waiting for a change, and last read its options before the second adopt. It must
+# still treat the change as a rollout, which the failed verification pauses.
 # TEST: cluster_up 1
 publish_right_after_adopt_rolling_is_rolled_out() {
 	mkdir $m1/app new
@@ -150,7 +171,9 @@ publish_right_after_adopt_rolling_is_rolled_out() {
 	eventually grep -q 'the rollout is paused' log
 }
 
-# The verification of the rollback fails, which pauses the rollout.
+# The verification of the rollback fails, which pauses the rollout. That is the rollback of an
+# unconfirmed publish, which revoking its lease starts. The next pull must install it despite the
+# pause.
 # TEST: cluster_up 1
 paused_rollout_does_not_hold_back_the_rollback_of_confirm() {
 	mkdir $m1/app new
@@ -195,7 +218,8 @@ crash_in_its_turn_pauses_the_rollout() {
 	expect_file $copy 1
 }
 
-# On a busy machine, status may give up after three seconds.
+# On a busy machine, status may give up after three seconds. Otherwise it must already show the
+# conflict that the service's first pull finds.
 # TEST: cluster_up 1
 status_waits_for_the_first_pass_of_a_service() {
 	mkdir $m1/app $copy

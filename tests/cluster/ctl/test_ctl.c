@@ -1,4 +1,6 @@
-/* Tests tallyctl as a user or a script sees it: its output and its exit status. */
+/* Tests tallyctl as a user or a script sees it: its output and its exit status.
+ *
+ * cluster_settle waits until all nodes have applied everything and are idle. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -73,6 +75,8 @@ static void get_selects_by_prefix_and_del_needs_recursive_for_a_directory(void *
 	assert_ctl(c, FAILED, "", "del", "d", "--recursive");
 }
 
+/* Runs tallyctl on a pseudo-terminal, which must show `text`. `environment` goes before the
+ * command. */
 static void assert_terminal_shows(struct cluster *c, const char *environment, const char *arguments,
 				  const char *text)
 {
@@ -87,6 +91,8 @@ static void assert_terminal_shows(struct cluster *c, const char *environment, co
 	assert_int_equal(terminal_end(&t, CLUSTER_WAIT_MS), 0);
 }
 
+/* NO_COLOR=1 and TERM=dumb turn colours off, but an empty NO_COLOR does not. A name with an escape
+ * sequence is escaped on a terminal, and exact in a pipe. */
 static void a_terminal_gets_headings_colours_and_no_control_characters(void **state)
 {
 	(void)state;
@@ -105,6 +111,8 @@ static void a_terminal_gets_headings_colours_and_no_control_characters(void **st
 	assert_ctl(c, OK, "a\033[2J\n", "get", "a", "--prefix", "--keys-only");
 }
 
+/* The bar shrinks to fit a narrow terminal. Without a terminal, assert_ctl requires an empty
+ * stderr. */
 static void only_a_terminal_gets_progress_bars(void **state)
 {
 	(void)state;
@@ -120,6 +128,8 @@ static void only_a_terminal_gets_progress_bars(void **state)
 		   path("%s/b", c->dir));
 }
 
+/* FAILED is for a missing key or revision and for an impossible key, BAD_USAGE for a wrong command
+ * line, and UNAVAILABLE for a port at which nothing listens. */
 static void each_kind_of_failure_has_its_exit_status(void **state)
 {
 	(void)state;
@@ -193,10 +203,13 @@ static void a_5_mb_value_from_stdin_reads_back_on_every_node(void **state)
 static bool misses_its_leader(void *ctx)
 {
 	char health[400];
-	return node_status_field(ctx, 0, "health", health, sizeof(health)) &&
+	return node_status_field(ctx, /*node=*/0, "health", health, sizeof(health)) &&
 	       strncmp(health, "no leader", 9) == 0;
 }
 
+/* After checking a healthy n1, also over TCP, the test kills n2 and n3. Status and a serial read
+ * must then answer, while a linearizable read and a write report that the cluster is
+ * unavailable. */
 static void status_and_health_answer_without_a_quorum(void **state)
 {
 	(void)state;

@@ -47,7 +47,7 @@ static const char *piped(const struct cluster *c, const char *arguments)
 
 static struct cluster *cluster_with_file(const char *name, const char *content)
 {
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	assert_int_equal(file_write(path("%s/%s", c->nodes[0].mount, name), content), 0);
 	return c;
 }
@@ -82,6 +82,8 @@ static void listings_escape_file_names_only_on_a_terminal(void **state)
 	assert_string_equal(piped(c, "get f --prefix --keys-only"), "f\n" CONTROLS "\n");
 }
 
+/* \302\233 is the control character U+009B. \302\240 is U+00A0, the first character after the
+ * controls, which stays as it is. */
 static void json_escapes_c1_controls(void **state)
 {
 	(void)state;
@@ -91,6 +93,7 @@ static void json_escapes_c1_controls(void **state)
 	assert_terminal_shows(c, "--output json log", "\"f\\u009bm\"");
 }
 
+/* A name that ends in @1 is reserved, so the publish fails with a message that quotes it. */
 static void error_messages_hide_control_characters(void **state)
 {
 	(void)state;

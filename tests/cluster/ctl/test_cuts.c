@@ -1,5 +1,10 @@
 /* Tests `tallyctl compact REV PATH`, and what the other commands do once a path has lost history.
- * The tests without steps in C are in test_cuts.sh. */
+ * The tests without steps in C are in test_cuts.sh.
+ *
+ * - In scripts, ctl1 runs tallyctl on node n1. Likewise for n2 and so on.
+ * - assert_script_prints requires success and exactly the given output.
+ * - SCRIPT_OF_THIS_TEST runs the shell function that has the test's name.
+ * - writeback_idle=0 keeps a slow machine from splitting a save into two revisions. */
 #include "tests/lib/shell_tests.h"
 
 #include <stdio.h>
@@ -7,18 +12,21 @@
 /* A slow machine must neither fail a write nor split it into two revisions. */
 #define OPTIONS "allow_other,timeout=30s,writeback_idle=0"
 
+/* n3 is off while the script erases the history of app/env. Once it is back, it must refuse the
+ * erased revision too, which the script has left in the file "leaked". */
 static void compact_names_a_member_that_is_off(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, OPTIONS);
 
-	assert_int_equal(node_terminate(c, 2), 0);
+	assert_int_equal(node_terminate(c, /*node=*/2), 0);
 	SCRIPT_OF_THIS_TEST(c);
-	node_start(c, 2);
+	node_start(c, /*node=*/2);
 	assert_script_prints(
 		c, "expect_refusal 'history of app/env' ctl3 get app/env --rev $(cat leaked)", "");
 }
 
+/* retain=N keeps the last N revisions. */
 static void the_longest_retain_applies_and_doctor_names_the_difference(void **state)
 {
 	(void)state;
@@ -31,6 +39,7 @@ static void the_longest_retain_applies_and_doctor_names_the_difference(void **st
 	SCRIPT_OF_THIS_TEST(c);
 }
 
+/* doctor must report the difference between retain=7d on n2, and no such option on n1. */
 static void doctor_tells_the_default_from_an_explicit_week(void **state)
 {
 	(void)state;

@@ -1,6 +1,23 @@
 # shellcheck shell=sh
 # The shell tests and scripts of test_cuts.c. copy.sh explains the variables and helpers of those
 # about copies.
+#
+# `erase PATH` makes a cut: it deletes all versions of that path but the current one.
+#
+# - $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it. Likewise for
+#   n2 and so on.
+# - $ctl is the path of tallyctl.
+# - The line above a test gives its setup, its number of nodes, and any mount options.
+# - A copy is a local path that tallyctl keeps equal to shared files: here $copy, for $m1/app.
+# - `pull OPTION... -- RELOAD` updates it once. Its output goes to the file "said".
+# - install_good_conf_and_other installs the files conf and other, both "good".
+# - The reload `sh load` copies both into the file "loaded", and fails on the word "bad".
+# - install_old_abc_and_publish_new installs a, b and c as "old", and makes the shared ones "new".
+# - Local files that a pull displaces are kept in state/*/replaced.
+# - expect_said looks for one matching line in "said", where `quietly` puts its output.
+# - expect_words compares output with its lines joined by spaces.
+# - expect_failure takes an exit status and a part of the message.
+# - writeback_idle=0 keeps a slow machine from splitting a save into two revisions.
 rm -rf etc none # One test runs two scripts.
 . "$OLDPWD/tests/cluster/ctl/copy.sh"
 
@@ -24,6 +41,8 @@ leak_and_fix() {
 	fixed=$(revision)
 }
 
+# A dry run and a refused prompt erase nothing. The real run makes the old app/env unreadable on
+# both nodes, while app/conf keeps that revision.
 # TEST: cluster_up 2 allow_other,timeout=30s,writeback_idle=0
 compact_with_a_path_erases_only_that_history() {
 	leak_and_fix
@@ -46,6 +65,7 @@ compact_with_a_path_erases_only_that_history() {
 	expect_failure 1 'No data available' cat $m1/app/env@$leaked
 }
 
+# The last refusal protects the old versions that an unconfirmed publish needs for its rollback.
 # TEST: cluster_up 1 allow_other,timeout=30s,writeback_idle=0
 compact_with_a_path_refuses_bad_requests() {
 	leak_and_fix
@@ -118,6 +138,8 @@ log_and_blame_say_where_the_history_begins() {
 # found TEXT: prints the revision and the path of each change that has added or removed TEXT.
 found() { ctl log -S $1 --json 2>said | grep -oP '"revision":\K\d+|"key":"\K[^"]+'; }
 
+# The erased hunter2 is not found, but the later hunter3 is. app/conf still has the changes that
+# added and removed "one".
 # TEST: cluster_up 1 allow_other,timeout=30s,writeback_idle=0
 a_search_crosses_a_cut_and_names_it() {
 	leak_and_fix
@@ -129,6 +151,8 @@ a_search_crosses_a_cut_and_names_it() {
 	found one | grep -c app/conf | output_is 2
 }
 
+# The cut erases the version on which the local edit of a is based. It must remain an ordinary
+# conflict.
 # TEST: cluster_up 1 allow_other,timeout=30s,writeback_idle=0
 an_edit_of_a_copy_survives_a_cut_of_its_base() {
 	install_old_abc_and_publish_new
@@ -160,6 +184,7 @@ an_edit_is_published_after_a_cut_of_another_file_of_the_copy() {
 history_bytes() { ctl status --json | grep -oP '"history_bytes":\K\d+'; }
 doctor_says() { ctl doctor >said 2>&1 || :; grep -q "$1" said; }
 
+# Five versions of 1 MB leave four in the history.
 # TEST: cluster_up 1 allow_other,timeout=30s,writeback_idle=0
 status_shows_the_size_of_the_history() {
 	for _ in 1 2 3 4 5; do
@@ -172,6 +197,7 @@ status_shows_the_size_of_the_history() {
 
 compact_revision() { sed -n 's/^compact_revision: //p' $m1/@status; }
 
+# The leader n1 has retain=5, but must keep the 30 revisions that n2 asks for.
 the_longest_retain_applies_and_doctor_names_the_difference() {
 	quietly ctl move-leader n1
 	eventually doctor_says 'n2 has retain=30, but n1 has retain=5$'
@@ -192,6 +218,8 @@ doctor_warns_while_a_program_has_an_erased_file_open() {
 	eventually grep -qx 'health: ok' $m1/@status
 }
 
+# The latest save below app is erased. `rollback -1` and undo must refuse, and not take the save of
+# app/conf before it instead.
 # TEST: cluster_up 1 allow_other,timeout=30s,writeback_idle=0
 counting_back_does_not_skip_erased_saves() {
 	leak_and_fix

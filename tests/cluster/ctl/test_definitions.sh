@@ -2,6 +2,16 @@
 # Tests the definitions of copies with adopt, unadopt and join, on loopback. The machines a, b and c
 # are directories, each with a node. A command on a machine sees that machine's directory "etc" as
 # $etc, so all have the same paths.
+#
+# A definition is the shared file @copies/NAME. It has a copy's options, and a line such as [b] for
+# each member that should follow it. `join --like a` adopts all that a has.
+#
+# - $ctl is the path of tallyctl.
+# - The line above a test gives its setup, its number of nodes, and any mount options.
+# - expect_said looks for one matching line in "said", where `quietly` puts its output.
+# - expect_words compares output with its lines joined by spaces.
+# - expect_failure takes an exit status and a part of the message.
+# - A running daemon holds a lock on DATA/lock, which begins with its pid.
 . "$OLDPWD/tests/cluster/ctl/expect.sh"
 chmod 755 .
 mkdir etc a a/etc b b/etc c c/etc
@@ -49,17 +59,20 @@ set_up() {
 
 token() { on a token | sed -n 's/^tallyctl join //p'; }
 
+# Runs join on a machine that is a member already.
 join_again() {
 	name=$1
 	shift
 	on $name join --no-service --data $name/data --config $name/conf "$@"
 }
 
+# members NAME...: founds the cluster on a, and joins the named machines.
 members() {
 	quietly set_up a init
 	for name; do quietly set_up $name join $(token); done
 }
 
+# follow MACHINE COPY: starts the service that keeps that copy up to date.
 follow() {
 	inside $1 $ctl pull --follow $etc/$2 --timeout 30s >>log 2>&1 &
 	services="$services $!"
@@ -72,6 +85,7 @@ define() {
 	quietly on a adopt $etc/$1 --name $1 -- cp $etc/$1/conf $etc/$1.loaded
 }
 
+# reports COPY MACHINE STATE: succeeds if status has such a row.
 reports() { on a status --verbose | grep -q "^$1 *$2 *$3"; }
 is_healthy() { on a status >/dev/null; }
 
@@ -83,6 +97,8 @@ answer() {
 	echo "$text" | (inside $name script -qec "$command" /dev/null) >said
 }
 
+# The definition contains a command, which b would run as root. b needs --yes or the answer y for
+# that; until then nothing is adopted or run.
 # TEST: empty_machines 3
 command_runs_only_after_root_has_agreed() {
 	members b
@@ -101,6 +117,8 @@ command_runs_only_after_root_has_agreed() {
 	expect_file b/etc/app.loaded shared
 }
 
+# a changes the definition. b differs until it adopts again, but honours the new exclude pattern
+# immediately. When a removes the test, b is warned.
 # TEST: empty_machines 3
 changed_option_is_reported_until_each_member_takes_it() {
 	members b
@@ -123,6 +141,8 @@ changed_option_is_reported_until_each_member_takes_it() {
 	expect_said 'warning: this removes the test'
 }
 
+# The options files are written by hand, as before there were definitions. b's service starts first
+# and creates the definition. a then differs from it, but keeps its own test.
 # TEST: empty_machines 3
 old_copies_define_themselves_and_keep_their_options() {
 	members b
@@ -138,6 +158,8 @@ old_copies_define_themselves_and_keep_their_options() {
 	expect_output 'test = true a' grep ^test a/state/copies/app.conf
 }
 
+# c has only the copy app, with a variant (conf##c) and a local option. It dies, and d replaces it.
+# d must get the same, and keep its own stock file aside.
 # TEST: empty_machines 3
 replacement_gets_the_copies_and_variants_of_the_dead_member() {
 	members b
@@ -174,6 +196,8 @@ replacement_gets_the_copies_and_variants_of_the_dead_member() {
 	expect_said '"changed": *false'
 }
 
+# While b's join waits at its question, a adds the path "more" to the definition. The answer does
+# not cover that.
 # TEST: empty_machines 3
 join_adopts_only_the_paths_that_it_has_shown() {
 	members b
@@ -194,6 +218,7 @@ join_adopts_only_the_paths_that_it_has_shown() {
 	[ ! -e b/etc/more ]
 }
 
+# The test of app needs the files of tls, which is adopted later.
 # TEST: empty_machines 3
 join_retries_a_copy_whose_test_needs_another() {
 	members b
@@ -206,6 +231,8 @@ join_retries_a_copy_whose_test_needs_another() {
 	expect_refusal 'no member or definition' join_again b --like nobody
 }
 
+# b leaves the definition, and then stops. a's unadopt works locally, and its repetition with a
+# quorum deletes the definition.
 # TEST: empty_machines 3
 unadopt_needs_no_quorum_and_the_last_one_deletes_the_definition() {
 	members b

@@ -1,4 +1,15 @@
-/* Tests tallyctl doctor, and the reasons that tallyctl status gives for a member that is down. */
+/* Tests tallyctl doctor, and the reasons that tallyctl status gives for a member that is down.
+ *
+ * doctor prints one finding per check, as "RESULT CHECK MESSAGE", and a remedy after "->".
+ * `printed` holds the output of the last command that the test has waited for.
+ *
+ * - In scripts, $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it.
+ *   Likewise for n2 and so on.
+ * - assert_script_prints requires success and exactly the given output.
+ * - `remedy BEFORE [AFTER]` runs the command that the message in the file "said" proposes between
+ *   those patterns.
+ * - With degraded=serial, a node without a quorum or a working disk reads its own replica instead
+ *   of failing. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/netns.h"
@@ -63,6 +74,7 @@ static void await_doctor_passes(int node, const char *pattern)
 		.node = node, .command = "doctor", .output = "text", .pattern = pattern});
 }
 
+/* Waits until doctor exits with 1, and prints a matching fault that has a remedy. */
 static void await_doctor_fault(int node, const char *pattern)
 {
 	await((struct awaited){.node = node,
@@ -72,6 +84,7 @@ static void await_doctor_fault(int node, const char *pattern)
 			       .pattern = formatted("^fault +%s.*\n +-> ", pattern)});
 }
 
+/* Waits until status on n1 reports the cluster as down (3), and prints a line that matches. */
 static void await_status_line(const char *pattern)
 {
 	await((struct awaited){.node = N1,
@@ -105,6 +118,8 @@ static void assert_all_checks_are_listed(void)
 		assert_printed(formatted("^(ok|skipped|warning|fault) +%s +[^ ]", checks[i]));
 }
 
+/* A single node without a mount or a key lacks the subject of several checks. A stopped one lacks
+ * more. */
 static void doctor_lists_each_skipped_check_with_its_reason(void **state)
 {
 	(void)state;
@@ -130,6 +145,8 @@ static void doctor_lists_each_skipped_check_with_its_reason(void **state)
 	assert_printed("^skipped +majority +this check needs a node that answers");
 }
 
+/* The script's four saves, of "a\nb", c, d and e, exceed max_file= and are dropped, which marks
+ * their files. The suggested search must find four lines in the daemon's log. */
 static void doctor_counts_dropped_saves_and_names_their_files(void **state)
 {
 	(void)state;
@@ -169,6 +186,8 @@ static void await_history_ok(int node)
 	assert_script_prints(c, formatted("grep ^health: $m%d/@status", node + 1), "health: ok\n");
 }
 
+/* A manual compaction causes no warning. Versions of the file "busy" then fill the quota, and the
+ * warning must name only such paths, also after a restart. Another manual compaction clears it. */
 static void doctor_warns_on_each_member_if_the_quota_shortens_the_history(void **state)
 {
 	(void)state;
@@ -186,6 +205,7 @@ static void doctor_warns_on_each_member_if_the_quota_shortens_the_history(void *
 	await_history_ok(N2);
 }
 
+/* 700 saves of 3,000 bytes exceed a quota of 2 MiB, but not one of 1 GiB. */
 static void the_history_warning_appears_and_clears_as_the_quota_changes(void **state)
 {
 	(void)state;
@@ -213,6 +233,8 @@ static int add_inotify_watch(const char *directory)
 	return fd;
 }
 
+/* Without the mount option inotify, a watch misses the changes of other machines. This test program
+ * is the watcher that doctor must name. */
 static void doctor_names_inotify_users_if_the_mount_lacks_the_option(void **state)
 {
 	struct run_result r;
@@ -248,7 +270,8 @@ static void doctor_names_inotify_users_if_the_mount_lacks_the_option(void **stat
 	close(fd);
 }
 
-/* The kernel lists all watches again for each copy of the descriptor. */
+/* The kernel lists all watches again for each copy of the descriptor. So 900 copies with 4,000
+ * watches take longer to read than the timeout allows. */
 static void doctor_skips_the_inotify_check_when_it_exceeds_the_timeout(void **state)
 {
 	int fds[900];
@@ -360,6 +383,8 @@ static void status_and_doctor_explain_why_a_member_is_down(void **state)
 	await_status_line("^n2: down: it belongs to another cluster");
 }
 
+/* n2 is wiped and founds its own cluster, first with the old key and then with a new one. n1 keeps
+ * sending to it, so the warning lasts until n1 stops. */
 static void doctor_warns_while_a_reinstalled_node_hears_its_old_cluster(void **state)
 {
 	(void)state;
@@ -385,6 +410,8 @@ static void doctor_warns_while_a_reinstalled_node_hears_its_old_cluster(void **s
 	assert_false(has_printed("^warning +keys"));
 }
 
+/* n3 drops what n2 sends to its Raft port. Both the bystander n1 and n3 itself must name that
+ * link. */
 static void doctor_finds_a_firewall_that_blocks_one_direction(void **state)
 {
 	struct run_result r;

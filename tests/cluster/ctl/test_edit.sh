@@ -1,6 +1,15 @@
 # shellcheck shell=sh
 # The shell tests and scripts of test_edit.c. Machine 1 has the copy etc/app, whose test rejects the
 # word "typo".
+#
+# - $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it. Likewise for
+#   n2 and so on.
+# - $ctl is the path of tallyctl.
+# - The line above a test gives its setup, its number of nodes, and any mount options.
+# - expect_said looks for one matching line in "said", where `quietly` puts its output.
+# - expect_words compares output with its lines joined by spaces.
+# - expect_failure takes an exit status and a part of the message.
+# - writeback_idle=0 keeps a slow machine from splitting a save into two revisions.
 . "$OLDPWD/tests/cluster/ctl/expect.sh"
 chmod 755 .
 umask 022
@@ -28,6 +37,8 @@ expect_kept() {
 	expect_output 700 stat -c %a ${kept%/*}
 }
 
+# The editor also leaves a backup file, and b has a local edit; neither may be published. The second
+# half edits a file in the mount, which is in no copy.
 # TEST: cluster_up 2 timeout=30s,writeback_idle=0
 edit_publishes_only_its_file_and_keeps_mode_and_owner() {
 	adopt_app
@@ -50,6 +61,7 @@ edit_publishes_only_its_file_and_keeps_mode_and_owner() {
 	expect_output '' ls tmp
 }
 
+# The variant b##n1 replaces b on n1, so the edit goes there, and the common b stays.
 # TEST: cluster_up 2 timeout=30s,writeback_idle=0
 edit_creates_files_and_follows_variants() {
 	adopt_app
@@ -65,6 +77,8 @@ edit_creates_files_and_follows_variants() {
 	expect_refusal 'excluded from its copy' ctl1 edit etc/app/a~
 }
 
+# edit creates files with mode 644 only. It must refuse where a new file should be more private or
+# inherit something, even if its directory is moved away during the edit.
 # TEST: cluster_up 2 timeout=30s,writeback_idle=0
 edit_creates_no_file_that_needs_other_permissions() {
 	adopt_app
@@ -104,6 +118,7 @@ failed_edit_changes_nothing_and_keeps_the_text_private() {
 	expect_words '1 1' cat etc/app/a $m2/app/a
 }
 
+# The editor itself makes the other change, on n2: of b, of a, and by creating the same new file.
 # TEST: cluster_up 2 timeout=30s,writeback_idle=0
 edit_conflicts_only_with_a_change_of_the_same_file() {
 	adopt_app
@@ -119,6 +134,7 @@ edit_conflicts_only_with_a_change_of_the_same_file() {
 	expect_file $m1/new theirs
 }
 
+# The local edit is made first during the editing, and is then there before it begins.
 # TEST: cluster_up 2 timeout=30s,writeback_idle=0
 edit_leaves_an_unpublished_edit_alone() {
 	adopt_app
@@ -129,6 +145,8 @@ edit_leaves_an_unpublished_edit_alone() {
 	expect_words 'local 1' cat etc/app/a $m2/app/a
 }
 
+# "fatal" passes the test and is published, but fails the reload here. The next edit starts from the
+# shared text.
 # TEST: cluster_up 2 timeout=30s,writeback_idle=0
 edit_exits_with_4_if_this_machine_rejects_the_change() {
 	adopt_app
@@ -140,6 +158,7 @@ edit_exits_with_4_if_this_machine_rejects_the_change() {
 	expect_file loaded fixed
 }
 
+# The editor first writes the typo, and fixes it when it runs again.
 # TEST: cluster_up 2 timeout=30s,writeback_idle=0
 edit_on_a_terminal_offers_another_try_and_asks_for_the_reason() {
 	adopt_app
@@ -151,6 +170,8 @@ edit_on_a_terminal_offers_another_try_and_asks_for_the_reason() {
 	expect_said 'my reason'
 }
 
+# n2 changes a, with a message. pull, publish and publish --force on machine 1 must name that
+# revision, and not the later one of b.
 # TEST: cluster_up 2 timeout=30s,writeback_idle=0
 conflicts_and_forced_publishes_name_the_other_change() {
 	adopt_app
@@ -171,6 +192,7 @@ conflicts_and_forced_publishes_name_the_other_change() {
 			$ctl --endpoints $d2 adopt $PWD/etc/second --name app --local --no-service"
 }
 
+# Edits both files, and forces a pull of a alone. a is restored and loaded, and b keeps its edit.
 discard_edit_offline() {
 	echo bad | tee etc/app/a etc/app/b >loaded
 	rm -rf state/*/replaced state/*/*/replaced

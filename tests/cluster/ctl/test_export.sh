@@ -1,6 +1,13 @@
 # shellcheck shell=sh
 # Tests tallyctl export with the real git. A change on another node always begins a new save, so
 # they take turns between $m1 and $m2 instead of pausing.
+#
+# - $m1 is the mount of node n1, and $d1 its data directory. Likewise for n2 and so on.
+# - $ctl is the path of tallyctl.
+# - The line above a test gives its setup, its number of nodes, and any mount options.
+# - expect_failure takes an exit status and a part of the message.
+# - writeback_idle=0 keeps a slow machine from splitting a save into two revisions.
+# - 4711 is the uid of an ordinary user.
 
 export GIT_CONFIG_GLOBAL=/dev/null GIT_CONFIG_NOSYSTEM=1
 ctl() { $ctl --timeout 30s --endpoints $d1 "$@"; }
@@ -27,6 +34,8 @@ commits_are() {
 		tr -s ' ' | sed 's/^% //; s/ % /\n/g; s/ $/\n/' | output_is "$@"
 }
 
+# The first commit is root's publish on n1, and the second a user's save on n2, which gets a default
+# message. The exporter's time zone must not show.
 # TEST: cluster_up 2 allow_other,timeout=30s,writeback_idle=0
 a_commit_has_the_author_time_message_and_revision_of_its_save() {
 	mkdir -m 777 site
@@ -48,6 +57,8 @@ a_commit_has_the_author_time_message_and_revision_of_its_save() {
 	expect_said 'exported 2 commits'
 }
 
+# The new export, from n2, must build on the same commit ids. Changes outside app, of times, or of
+# mode bits that git lacks make no commit.
 # TEST: cluster_up 2 allow_other,timeout=30s,writeback_idle=0
 a_later_export_from_another_member_repeats_the_commits() {
 	mkdir $m1/app
@@ -64,6 +75,8 @@ a_later_export_from_another_member_repeats_the_commits() {
 	commits_are repository 'A f' 'M f' 'D f'
 }
 
+# The first export runs while files are being created. Its commits must remain ancestors of the
+# second.
 # TEST: cluster_up 2 allow_other,timeout=30s,writeback_idle=0
 a_save_that_is_still_being_written_does_not_change_earlier_commits() {
 	mkdir site
@@ -105,6 +118,8 @@ odd_names_and_large_files_arrive_unchanged() {
 	cmp site/large single/large
 }
 
+# The arguments of commits_are are git's letters for added, modified and deleted. A change through
+# one hard link shows under each name in app.
 # TEST: cluster_up 2 allow_other,timeout=30s,writeback_idle=0
 renames_links_and_changes_of_type_give_the_right_trees() {
 	mkdir -p site/d
@@ -140,6 +155,7 @@ files_that_git_cannot_hold_are_left_out_and_named() {
 		output_is app/.GIT app/.f.swp app/.git/config app/fifo
 }
 
+# The compaction erases the first publish, so its secret must not be exported.
 # TEST: cluster_up 2 allow_other,timeout=30s,writeback_idle=0
 after_a_compaction_the_first_commit_is_the_oldest_tree() {
 	mkdir site
@@ -158,6 +174,8 @@ after_a_compaction_the_first_commit_is_the_oldest_tree() {
 	expect_said "the history begins after revision $oldest"
 }
 
+# The histories of env and gone are erased. env appears only with its current version, and gone
+# never.
 # TEST: cluster_up 2 allow_other,timeout=30s,writeback_idle=0
 a_cut_file_enters_with_its_oldest_version_and_is_named() {
 	mkdir site
@@ -203,6 +221,7 @@ git_rejects_a_stream_that_is_incomplete() {
 	expect_failure 1 'No space left' sh -c "$ctl --endpoints $d1 export app >/dev/full"
 }
 
+# 3,000 names of 250 bytes need many pages of the node's answers.
 # TEST: cluster_up 2 allow_other,timeout=30s,writeback_idle=0
 a_history_of_many_pages_is_exported_in_order() {
 	mkdir site

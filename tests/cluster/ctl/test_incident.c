@@ -1,4 +1,7 @@
-/* Tests what an operator asks in an incident: locks, doctor on a terminal, and a stopped node. */
+/* Tests what an operator asks in an incident: locks, doctor on a terminal, and a stopped node.
+ *
+ * Most steps are in test_incident.sh. SCRIPT_OF_THIS_TEST runs the function there that has the
+ * test's name. */
 #include "tests/lib/files.h"
 #include "tests/lib/shell_tests.h"
 
@@ -19,9 +22,10 @@ static struct cluster *cluster_with_helpers(int count, const char *options)
 static struct cluster *directory_with_helpers(void)
 {
 	skip_unless_mounts_work();
-	return with_helpers(cluster_new(1, NULL));
+	return with_helpers(cluster_new(1, DEFAULT_OPTIONS));
 }
 
+/* The listing makes sure that both nodes have joined before n2 stops. */
 static void status_leave_doctor_and_locks_report_a_stopped_member(void **state)
 {
 	(void)state;
@@ -31,6 +35,7 @@ static void status_leave_doctor_and_locks_report_a_stopped_member(void **state)
 	SCRIPT_OF_THIS_TEST(c);
 }
 
+/* Runs the shell function of this name, with a free port in $port. */
 static void leave_removes_the_configuration_of_a_crashed_node(void **state)
 {
 	(void)state;

@@ -1,5 +1,14 @@
 # shellcheck shell=sh
 # The shell tests and scripts of test_incident.c.
+#
+# `fails` requires that a command fails, and saves its output in "said". `tallyfs` is the daemon.
+#
+# - $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it. Likewise for
+#   n2 and so on.
+# - $ctl is the path of tallyctl.
+# - The line above a test gives its setup, its number of nodes, and any mount options.
+# - expect_failure takes an exit status and a part of the message.
+# - A running daemon holds a lock on DATA/lock, which begins with its pid.
 
 . ./remedy.sh
 export source_tree="${source_tree:-$OLDPWD}" ctl
@@ -42,6 +51,7 @@ tallyctl_locks_lists_holders_and_waiters() {
 	output_is <out 'held n2 root PID fcntl write 5-7 d/f'
 }
 
+# n2, one of two members, is stopped. It can't leave by itself, and must keep its data.
 status_leave_doctor_and_locks_report_a_stopped_member() {
 	expect_failure 3 'the node is stopped (n2' $ctl --endpoints $d2 --timeout 100ms status
 	expect_failure 1 'not the only member' ctl2 leave
@@ -71,6 +81,8 @@ leave_asks_for_confirmation_on_the_only_member() {
 	ls a.old.*/node >out
 }
 
+# With two nodes in fstab, leave must not guess. With one, status and leave find it without
+# --endpoints.
 # TEST: directory_with_helpers
 tallyctl_finds_a_stopped_node_in_fstab_if_it_is_the_only_one() {
 	tallyfs $PWD/a -o nomount,name=a

@@ -34,6 +34,8 @@ static bool is_there(void *ctx)
 	return try_open(ctx, O_RDONLY) == 0;
 }
 
+/* Two keys have leases of 2 s, and etcdctl renews that of "kept". The other key must expire, and
+ * "kept" only once the renewals stop. */
 static void a_key_expires_after_its_ttl_unless_the_lease_is_kept_alive(void **state)
 {
 	(void)state;
@@ -59,6 +61,7 @@ static void a_key_expires_after_its_ttl_unless_the_lease_is_kept_alive(void **st
 	note("a lease of 2 s ended after %.2f s", lived);
 }
 
+/* A new leader can't know when the lease was last renewed, so it must grant the whole TTL again. */
 static void a_new_leader_restarts_the_ttl_of_a_lease(void **state)
 {
 	(void)state;
@@ -80,6 +83,7 @@ static void a_new_leader_restarts_the_ttl_of_a_lease(void **state)
 	note("a lease of 3 s ended %.2f s after the death of its leader", lived);
 }
 
+/* Revision 2 is the put, so the revocation is revision 3. */
 static void tallyctl_lists_a_lease_and_revokes_it_with_its_keys(void **state)
 {
 	(void)state;

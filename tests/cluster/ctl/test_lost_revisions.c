@@ -1,5 +1,12 @@
 /* Tests that no path or command passes off the files of a backup as a revision that its restore has
- * lost. The tests of etcd's API are in etcd/test_etcd_data.c. */
+ * lost. The tests of etcd's API are in etcd/test_etcd_data.c.
+ *
+ * - In scripts, $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it.
+ *   Likewise for n2 and so on.
+ * - assert_script_prints requires success and exactly the given output.
+ * - $ctl is the path of tallyctl.
+ * - mirrors_cluster starts only members, which mirrors can then follow.
+ * - Each mirror becomes the next node, and the upstreams "1" mean that it follows n1. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mirrors.h"
@@ -10,7 +17,7 @@ enum { N1 }; /* Node indexes. */
 /* Restores a backup of revision 3, which loses the revisions 4 to 6. */
 static struct cluster *cluster_that_lost_revisions_4_to_6(void)
 {
-	struct cluster *c = mirrors_cluster(1, NULL);
+	struct cluster *c = mirrors_cluster(/*members=*/1, DEFAULT_OPTIONS);
 	assert_script_succeeds(c, "mkdir $m1/d; ctl1 put d/f kept; ctl1 snapshot save snap");
 	assert_script_succeeds(c, "for i in 4 5 6; do ctl1 put d/f lost$i; done");
 	assert_script_prints(c, "cat $m1/d/f@5", "lost5");
@@ -21,6 +28,7 @@ static struct cluster *cluster_that_lost_revisions_4_to_6(void)
 	return c;
 }
 
+/* These are the mount's ways to name revision 4 or 5, for a file, a directory or a watch. */
 static void paths_of_a_revision_lost_in_a_restore_fail_with_enodata(void **state)
 {
 	(void)state;
@@ -32,6 +40,7 @@ static void paths_of_a_revision_lost_in_a_restore_fail_with_enodata(void **state
 				    "No data available");
 }
 
+/* Afterwards the current file and the one of the backup must be unchanged. */
 static void commands_refuse_a_revision_lost_in_a_restore(void **state)
 {
 	(void)state;
@@ -59,6 +68,8 @@ static void commands_refuse_a_revision_lost_in_a_restore(void **state)
 	assert_script_prints(c, "cat $m1/d/f $m1/d/f@3", "newkept");
 }
 
+/* The mirror n2 starts after the restore, so to it the revision is simply older than its
+ * history. */
 static void a_mirror_refuses_a_revision_lost_in_a_restore(void **state)
 {
 	(void)state;

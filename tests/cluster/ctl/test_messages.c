@@ -1,4 +1,13 @@
-/* Tests the options --message and --wait, which publish, undo and rollback share. */
+/* Tests the options --message and --wait, which publish, undo and rollback share.
+ *
+ * - In scripts, $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it.
+ *   Likewise for n2 and so on.
+ * - assert_script_prints requires success and exactly the given output.
+ * - $ctl is the path of tallyctl.
+ * - mirrors_cluster starts only members, which mirrors can then follow.
+ * - Each mirror becomes the next node, and the upstreams "1" mean that it follows n1.
+ * - A mirror's key is made from "LABEL --only PATH", and limits it to that path.
+ * - mirror_sync waits until a mirror has every write. */
 #include "store/machine/state/draft.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
@@ -11,6 +20,8 @@
 
 enum { N1, N2 };
 
+/* A message must be one line without NUL, of at most MVCC_MESSAGE_MAX bytes. The step is the
+ * request that commits a publish. */
 static void a_node_rejects_a_step_with_an_invalid_message(void **state)
 {
 	(void)state;
@@ -26,10 +37,12 @@ static void a_node_rejects_a_step_with_an_invalid_message(void **state)
 	}
 }
 
+/* The script publishes top/web with the message "visible", and then top with "hidden". The mirror
+ * gets the new mode of top, but only the first message, also after a restart. */
 static void a_mirror_gets_only_the_messages_of_its_paths(void **state)
 {
 	(void)state;
-	struct cluster *c = mirrors_cluster(1, DEFAULT_OPTIONS);
+	struct cluster *c = mirrors_cluster(/*members=*/1, DEFAULT_OPTIONS);
 	assert_script_prints(c, "change top/web", "");
 	mirror_up(c, mirror_key_file(c, N1, "web --only top/web"), /*upstreams=*/"1",
 		  DEFAULT_OPTIONS);
@@ -40,6 +53,8 @@ static void a_mirror_gets_only_the_messages_of_its_paths(void **state)
 	assert_script_prints(c, "stat -c %a $m2/top; messages ctl2 log --all", "751\nvisible\n");
 }
 
+/* `change` publishes with a message, and `messages` prints those of a log, newest first. The
+ * restored n1 has no old log entries, so the new member n2 needs a snapshot. */
 static void messages_survive_a_restore_and_a_catch_up_by_snapshot(void **state)
 {
 	(void)state;

@@ -1,5 +1,10 @@
 # shellcheck shell=sh
 # The shell tests and scripts of test_messages.c.
+#
+# - $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it.
+# - $ctl is the path of tallyctl.
+# - The line above a test gives its setup, its number of nodes, and any mount options.
+# - expect_failure takes an exit status and a part of the message.
 
 # change PATH OPTION...: publishes a new version of the file PATH/f.
 change() {
@@ -12,6 +17,8 @@ change() {
 messages() { "$@" --json | grep -o '"message":"[^"]*"' | cut -d'"' -f4 | uniq; }
 has_message() { messages ctl1 log | grep -q "$1"; }
 
+# The revisions 2 to 6 have the messages "the first", the longest one allowed, "undone", "back" and
+# none. Compacting at 4 leaves only the changes after it.
 # TEST: cluster_up 1 timeout=30s
 publish_undo_and_rollback_record_a_message_until_compaction() {
 	longest=$(printf %0200d 0)
@@ -56,6 +63,8 @@ publish_inside_and_next_to_the_mirrored_path() {
 
 is_watched() { ctl1 publish tree --to app --verbose | grep -q '^1 of 1 on-change'; }
 
+# on-change runs a command after each change, which fails once the file "broken" exists. Status 4
+# means that a change is committed, but not in effect everywhere.
 # TEST: cluster_up 1 timeout=30s
 undo_and_rollback_wait_for_reloads_and_show_who_is_late() {
 	change app

@@ -1,4 +1,10 @@
-/* Tests tallyctl on-change: for which revisions it runs its command, and what it prints. */
+/* Tests tallyctl on-change: for which revisions it runs its command, and what it prints.
+ *
+ * on-change waits until changes have paused for --settle, runs --test if there is one, and then the
+ * command. It prints a line of JSON for each run. `said` holds its output, of which `seen` bytes
+ * have been checked.
+ *
+ * writeback_idle=0 keeps a slow machine from splitting a save into two revisions. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -57,6 +63,8 @@ static long long revision(void)
 	return (long long)node_status_number(c, N1, "revision");
 }
 
+/* Waits for the report of a run for revision `rev`, whose command or test has ended with
+ * `status`. */
 static void await_run(long long rev, const char *event, int status)
 {
 	await_output(formatted("{\"revision\":%lld,\"event\":\"%s\",\"exit_status\":%d}\n", rev,
@@ -102,6 +110,8 @@ static void unblock_command(void)
 	assert_int_equal(unlink(path("%s/hold", c->dir)), 0);
 }
 
+/* Stops on-change, which must exit with 0, and must have made no successful run that the test has
+ * not awaited. */
 static void terminate_on_change(void)
 {
 	int status;
@@ -151,7 +161,8 @@ static void changes_during_the_command_cause_exactly_one_more_run(void **state)
 	terminate_on_change();
 }
 
-/* A slow machine only delays the run, so it cannot fail this test. */
+/* Changes keep coming for 0.2 s, and the run must come no sooner than 0.5 s after the last. A slow
+ * machine only delays the run, so it cannot fail this test. */
 static void each_change_restarts_the_settle_delay(void **state)
 {
 	(void)state;
@@ -169,6 +180,8 @@ static void each_change_restarts_the_settle_delay(void **state)
 	terminate_on_change();
 }
 
+/* The test exits with 4 while conf/bad exists, and the command always with 7, so the reports show
+ * which one ran. */
 static void on_change_runs_the_command_only_if_the_latest_files_pass_the_test(void **state)
 {
 	(void)state;
@@ -189,6 +202,7 @@ static void on_change_runs_the_command_only_if_the_latest_files_pass_the_test(vo
 	assert_true(file_is(path("%s/runs", c->dir), "run\nrun\n"));
 }
 
+/* Runs tallyctl on n1 with up to four arguments, of which the last may be NULL. It must succeed. */
 static void ctl(const char *a, const char *b, const char *file, const char *data)
 {
 	struct run_result r;
@@ -197,6 +211,7 @@ static void ctl(const char *a, const char *b, const char *file, const char *data
 	run_result_free(&r);
 }
 
+/* on-change can't learn which files have changed in either case, so it must say why, and run. */
 static void on_change_runs_for_changes_missed_in_a_compaction_or_restore(void **state)
 {
 	(void)state;
@@ -224,6 +239,8 @@ static void on_change_runs_for_changes_missed_in_a_compaction_or_restore(void **
 	terminate_on_change();
 }
 
+/* `tallyctl recover` makes a new cluster from the data, which on-change must treat like a
+ * restore. */
 static void on_change_runs_after_a_recover_even_if_no_file_changed(void **state)
 {
 	(void)state;
@@ -236,6 +253,8 @@ static void on_change_runs_after_a_recover_even_if_no_file_changed(void **state)
 	terminate_on_change();
 }
 
+/* The mount is detached while the command is blocked, so the command misses its file and fails. It
+ * must run again for the same revision once the mount is back. */
 static void on_change_repeats_a_run_that_lost_the_mount(void **state)
 {
 	(void)state;
@@ -257,6 +276,7 @@ static void on_change_repeats_a_run_that_lost_the_mount(void **state)
 	terminate_on_change();
 }
 
+/* The command's shell survives SIGTERM, and reports how its blocked child has ended. */
 static void on_change_forwards_sigterm_to_the_children_of_the_command(void **state)
 {
 	(void)state;
@@ -298,6 +318,8 @@ static void start_as_unit(const char *watched)
 	pid = run_spawn((const char *[]){"sh", "-c", script, NULL}, path("%s/said", c->dir));
 }
 
+/* The service copies conf to "local". Editors' files and the patterns in OPTIONS must cause no run;
+ * await_run would notice one. */
 static void the_on_change_service_runs_at_start_and_ignores_temporary_files(void **state)
 {
 	(void)state;

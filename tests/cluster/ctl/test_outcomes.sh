@@ -2,6 +2,19 @@
 # Tests the exit status of publish, undo, rollback and edit in each outcome, and their grammar. The
 # nodes 1 to 3 stand for three machines with the copy "app". Every machine's test rejects "typo",
 # and that of machine 2 also rejects "bad".
+#
+# The statuses are 0 (in effect), 1 (refused), 2 (wrong usage), 3 (outcome unknown), and 4
+# (committed, but not in effect everywhere). `on N` runs tallyctl on machine N, whose copies are
+# below etcN.
+#
+# - $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it. Likewise for
+#   n2 and so on.
+# - $ctl is the path of tallyctl.
+# - The line above a test gives its setup, its number of nodes, and any mount options.
+# - expect_said looks for one matching line in "said", where `quietly` puts its output.
+# - expect_words compares output with its lines joined by spaces.
+# - expect_failure takes an exit status and a part of the message.
+# - A running daemon holds a lock on DATA/lock, which begins with its pid.
 . "$OLDPWD/tests/cluster/ctl/expect.sh"
 chmod 755 .
 export TMPDIR=$PWD # This is where a failed edit leaves its text.
@@ -33,6 +46,7 @@ follow() {
 	services="$services $!"
 }
 
+# Adopts app on all three machines with these options, and starts their services.
 set_up_app() {
 	mkdir etc1 etc2 etc3 etc1/app
 	echo good >etc1/app/f
@@ -92,6 +106,8 @@ expect_row() {
 }
 COMMANDS='publish publish-to edit undo rollback'
 
+# Machine 2 rejects "bad", which only a command that waits can notice. Then the service of machine 3
+# is stopped, which fails only an explicit --wait.
 # TEST: cluster_up 3 timeout=30s
 status_says_whether_a_change_is_committed_and_in_effect() {
 	set_up_app
@@ -152,7 +168,8 @@ member_that_is_down_fails_only_an_explicit_wait() {
 	expect_row 4 1 fine --wait --timeout 60s
 }
 
-# The command of each machine blocks until the file "go" exists.
+# The command of each machine blocks until the file "go" exists. The publish must print how to
+# confirm before it waits, and give up while there is still time to confirm.
 # TEST: cluster_up 3 timeout=30s
 confirm_command_comes_first_and_the_wait_takes_half_the_time() {
 	touch go
@@ -165,6 +182,8 @@ confirm_command_comes_first_and_the_wait_takes_half_the_time() {
 	expect_refusal 'no revision awaits' ctl1 confirm
 }
 
+# The typo in cron must keep app from being published too. Naming app/f leaves the edit of app/g
+# local.
 # TEST: cluster_up 3 timeout=30s
 publish_of_two_copies_tests_both_before_it_commits() {
 	mkdir -p etc1/app etc1/cron
@@ -187,6 +206,8 @@ publish_of_two_copies_tests_both_before_it_commits() {
 	expect_failure 2 'needs the path' on 1 pull --force
 }
 
+# A second argument used to be the target, and confirm a subcommand of publish. Each such use must
+# change nothing, and suggest the new form.
 # TEST: cluster_up 3 timeout=30s
 old_forms_of_publish_show_the_new_ones() {
 	mkdir -p etc1/app
@@ -201,6 +222,7 @@ old_forms_of_publish_show_the_new_ones() {
 	expect_output app ls $m1
 }
 
+# First a publish waits for its test, and then a read for a quorum.
 # TEST: cluster_up 3 timeout=30s
 terminal_shows_what_a_command_waits_for() {
 	mkdir etc1 etc1/app
@@ -227,6 +249,8 @@ terminal_shows_what_a_command_waits_for() {
 	wait $!
 }
 
+# The copy's reload publishes into app. Waiting for this copy to load that change would be a
+# deadlock.
 # TEST: cluster_up 3 timeout=30s
 publish_in_a_command_does_not_wait_for_its_own_copy() {
 	mkdir etc1 etc1/app tree
@@ -240,6 +264,8 @@ publish_in_a_command_does_not_wait_for_its_own_copy() {
 	eventually test -e returned
 }
 
+# $! is the service of machine 3, which is frozen. The cluster is healthy, but status must not say
+# that the copy is in sync.
 # TEST: cluster_up 3 timeout=30s
 status_does_not_call_a_hung_copy_in_sync() {
 	set_up_app
@@ -250,6 +276,7 @@ status_does_not_call_a_hung_copy_in_sync() {
 	expect_said '^Healthy: 3 members are up.$'
 }
 
+# The test fails on both machines, and prints a different pid on each.
 # TEST: cluster_up 3 timeout=30s
 status_prints_a_failure_with_different_numbers_once() {
 	mkdir etc1 etc2 etc1/app

@@ -1,4 +1,17 @@
-/* Tests how tallyctl finds its node, and what its paths, times and mistyped words mean. */
+/* Tests how tallyctl finds its node, and what its paths, times and mistyped words mean.
+ *
+ * The shell functions are in test_paths.sh. There, `tallyctl` has no --endpoints, and `isolated`
+ * runs a script that sees only this test's mounts. assert_fails takes the exit status and a part of
+ * the message.
+ *
+ * - In scripts, $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it.
+ *   Likewise for n2 and so on.
+ * - assert_script_prints requires success and exactly the given output.
+ * - $ctl is the path of tallyctl, and ${ctl%ctl}fs that of the daemon.
+ * - SCRIPT_OF_THIS_TEST runs the shell function that has the test's name.
+ * - node_pause sends SIGSTOP.
+ * - writeback_idle=0 keeps a slow machine from splitting a save into two revisions.
+ * - 4711 is the uid of an ordinary user. */
 #include "tests/lib/files.h"
 #include "tests/lib/shell_tests.h"
 
@@ -38,6 +51,8 @@ static void tallyctl_resolves_paths_and_symlinks_like_the_shell(void **state)
 	assert_prints("isolated assert_bind_mounts_resolve", "");
 }
 
+/* The script has published the local directory "new" as site. A relative path that could be either
+ * a key or a way into the mount is refused for writing. */
 static void a_relative_path_can_lead_into_a_mount(void **state)
 {
 	(void)state;
@@ -60,6 +75,7 @@ static void a_relative_path_can_lead_into_a_mount(void **state)
 	assert_prints("tallyctl put site@2026-11-22 4 >/dev/null; cat $m1/site/f", "1\n");
 }
 
+/* The script has written a, b and c to d/f, in the revisions 2 to 4. */
 static void only_commands_that_read_accept_the_path_of_an_old_version(void **state)
 {
 	(void)state;
@@ -90,6 +106,8 @@ static void start_two_clusters(const char *first, const char *second)
 	}
 }
 
+/* Two separate clusters each have a file f, which contains the node's number. Later n1 is paused
+ * and then killed: commands for it must time out, and n2 must be unaffected. */
 static void tallyctl_picks_the_node_by_path_then_cwd_then_the_only_mount(void **state)
 {
 	(void)state;
@@ -126,6 +144,8 @@ static void tallyctl_ignores_a_daemon_with_a_stale_device_number(void **state)
 	assert_fails("$ctl --timeout 100ms --endpoints $m1 get f", /*status=*/3, c->nodes[N1].data);
 }
 
+/* fsname= hides the data directory from the mount table, so tallyctl finds the daemon by the device
+ * number in its lock file. The test then makes both claim the same mount. */
 static void tallyctl_does_not_guess_between_daemons_with_the_same_fsname(void **state)
 {
 	(void)state;
@@ -136,6 +156,7 @@ static void tallyctl_does_not_guess_between_daemons_with_the_same_fsname(void **
 		     "fsname= hides the data directory");
 }
 
+/* Runs the shell function of this name, with the path of tallyfs in $daemon. */
 static void tallyctl_finds_a_node_without_a_mount(void **state)
 {
 	(void)state;
@@ -146,6 +167,8 @@ static void tallyctl_finds_a_node_without_a_mount(void **state)
 		      "");
 }
 
+/* in_fake_mount runs a script in $fake, a user's FUSE mount that poses as tallyfs. No way of naming
+ * it may be accepted, and it does not count as a running node. */
 static void tallyctl_does_not_trust_another_users_fuse_mount(void **state)
 {
 	(void)state;
@@ -230,6 +253,8 @@ static void a_mistyped_command_or_option_gets_a_suggestion(void **state)
 		     "did you mean 'allow_other'?");
 }
 
+/* The link 127.0.0.1:1 leads to the data directory. It works while it is root's. Once it is a
+ * user's, the name means the address, where nothing listens. */
 static void another_users_symlink_named_like_a_host_is_not_an_endpoint(void **state)
 {
 	(void)state;

@@ -1,5 +1,14 @@
 # shellcheck shell=sh
 # The shell tests and scripts of test_paths.c.
+#
+# - $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it. Likewise for
+#   n2 and so on.
+# - $ctl is the path of tallyctl.
+# - The line above a test gives its setup, its number of nodes, and any mount options.
+# - expect_failure takes an exit status and a part of the message.
+# - A running daemon holds a lock on DATA/lock, which begins with its pid.
+# - writeback_idle=0 keeps a slow machine from splitting a save into two revisions.
+# - 4711 is the uid of an ordinary user.
 
 export source_tree="${source_tree:-$OLDPWD}" ctl m1 m2 d1 d2
 # This tallyctl has no --endpoints, so it must find its node.
@@ -32,6 +41,7 @@ copy_device_number() {
 	echo $pid $device $rest >$2/lock
 }
 
+# Rolls back a deleted file through the dangling link to it, and then the deleted working directory.
 assert_deleted_paths_resolve() {
 	revision=$(tallyctl put web/gone 1 --endpoints $m1 | cut -d' ' -f2)
 	rm $m1/web/gone
@@ -43,6 +53,7 @@ assert_deleted_paths_resolve() {
 	expect_output a ls $m1/web/conf
 }
 
+# A path in a bind mount of web leads to keys below web, unless another mount covers it.
 assert_bind_mounts_resolve() {
 	mkdir bound
 	mount --bind $m1/web bound
@@ -53,6 +64,8 @@ assert_bind_mounts_resolve() {
 	expect_failure 1 'not in a tallyfs mount' tallyctl log conf
 }
 
+# Each keys_under shows which keys a spelling of a path selects. The file named 7 could be mistaken
+# for a revision.
 tallyctl_resolves_paths_and_symlinks_like_the_shell() {
 	mkdir -p $m1/web/conf $m1/conf
 	touch $m1/web/conf/a $m1/conf/db $m1/web/7
@@ -84,7 +97,8 @@ tallyctl_resolves_paths_and_symlinks_like_the_shell() {
 	expect_output 1 $ctl --endpoints $m1 get k
 }
 
-# The kernel first keeps the old path. It has none once that path is used again.
+# The kernel first keeps the old path. It has none once that path is used again. So "." must mean
+# old/d both before and after the lookup of the new live/d.
 # TEST: cluster_up 2 timeout=30s,writeback_idle=0
 a_path_follows_a_working_directory_that_another_machine_has_moved() {
 	mkdir -p $m1/live/d $m1/new/d
@@ -111,6 +125,7 @@ a_relative_path_can_lead_into_a_mount() {
 	expect_output 1 tallyctl get ./f
 }
 
+# This is the half that reads. The C test has the refusals.
 only_commands_that_read_accept_the_path_of_an_old_version() {
 	cd $m1
 	# These are the revisions 2, 3 and 4.
@@ -140,6 +155,8 @@ only_commands_that_read_accept_the_path_of_an_old_version() {
 	expect_output getty@a tallyctl get getty@ --prefix --keys-only
 }
 
+# Each daemon in turn claims the other's mount in its lock file. tallyctl must still reach the right
+# one.
 tallyctl_ignores_a_daemon_with_a_stale_device_number() {
 	echo 1 >$m1/f
 	echo 2 >$m2/f
@@ -160,6 +177,7 @@ tallyctl_finds_a_node_without_a_mount() {
 		expect_output "revision 2" tallyctl put k v'
 }
 
+# assert_f_at TIME TEXT checks all four ways to name f at that time.
 history_paths_and_the_rev_option_accept_the_same_times() {
 	assert_f_at() {
 		expect_output $2 cat f@$1

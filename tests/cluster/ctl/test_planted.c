@@ -1,4 +1,14 @@
-/* Tests that root's tools refuse the directories and names that another user controls. */
+/* Tests that root's tools refuse the directories and names that another user controls.
+ *
+ * The shell functions are in test_planted.sh. `try_node DATA [,OPTIONS]` starts a daemon and stops
+ * it again.
+ *
+ * - In scripts, $m1 is the mount of node n1, and ctl1 runs tallyctl on it.
+ * - assert_script_prints requires success and exactly the given output.
+ * - $ctl is the path of tallyctl.
+ * - SCRIPT_OF_THIS_TEST runs the shell function that has the test's name.
+ * - writeback_idle=0 keeps a slow machine from splitting a save into two revisions.
+ * - 4711 is the uid of an ordinary user. */
 #include "tests/lib/files.h"
 #include "tests/lib/shell_tests.h"
 
@@ -25,6 +35,8 @@ static void create_test_directory(void)
 	c = cluster_new(1, DEFAULT_OPTIONS);
 }
 
+/* In the sticky directory tmp, the user owns the directory a, the lock file in open, and the link
+ * l. The user can also replace what is in home, via (a link to it) and all. */
 static void a_data_directory_that_another_user_controls_is_refused(void **state)
 {
 	(void)state;
@@ -43,6 +55,7 @@ static void a_data_directory_that_another_user_controls_is_refused(void **state)
 	assert_prints("assert_safe_directories_are_accepted", "");
 }
 
+/* The user could replace the cluster's key or etcd's certificates by known ones. */
 static void the_daemon_refuses_key_files_in_another_users_directory(void **state)
 {
 	(void)state;
@@ -56,6 +69,8 @@ static void the_daemon_refuses_key_files_in_another_users_directory(void **state
 		/*status=*/1, "user 4711");
 }
 
+/* The user owns conf, home, and the link home/m. "-o wrong" keeps a daemon from starting if a check
+ * is missing. */
 static void init_refuses_config_data_and_mount_paths_of_another_user(void **state)
 {
 	(void)state;
@@ -82,6 +97,8 @@ static void an_endpoint_may_be_a_directory_of_the_user_who_called_sudo(void **st
 		"found\n");
 }
 
+/* Each refusal must name a way out: run as that user, write ./ before the name, or remove the
+ * member from another node. */
 static void refusing_an_untrusted_directory_suggests_an_alternative(void **state)
 {
 	(void)state;
@@ -93,6 +110,7 @@ static void refusing_an_untrusted_directory_suggests_an_alternative(void **state
 		     "member remove");
 }
 
+/* The user owns the shared directory u, and the local link home/conf. */
 static void adopt_refuses_paths_that_another_user_can_replace(void **state)
 {
 	(void)state;
@@ -128,6 +146,7 @@ static void recover_writes_the_node_file_with_mode_600_despite_the_umask(void **
 		      "600\n");
 }
 
+/* Runs the shell function of this name, with the path of the systemd helper in $service. */
 static void snapshot_rotation_does_not_count_another_users_files(void **state)
 {
 	char service[PATH_MAX];

@@ -1,5 +1,12 @@
 # shellcheck shell=sh
 # The shell tests and scripts of test_planted.c.
+#
+# - $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it.
+# - $ctl is the path of tallyctl, and ${ctl%ctl}fs that of the daemon.
+# - The line above a test gives its setup, its number of nodes, and any mount options.
+# - A running daemon holds a lock on DATA/lock, which begins with its pid.
+# - writeback_idle=0 keeps a slow machine from splitting a save into two revisions.
+# - 4711 is the uid of an ordinary user.
 
 unset SUDO_UID
 chmod 755 .
@@ -9,6 +16,8 @@ stop_node() { kill $(cut -d' ' -f1 $1/lock); flock $1/lock true; }
 # try_node DATA [,OPTIONS]: starts a daemon, and stops it again.
 try_node() { tallyfs $1 -o nomount$2; stop_node $1; }
 
+# The user's links must not have damaged the file "victim". A world-writable DATA is tightened, and
+# a user's is accepted under sudo.
 assert_safe_directories_are_accepted() {
 	expect_output kept cat victim
 	try_node tmp/own
@@ -52,6 +61,8 @@ doctor_and_leave_ignore_a_users_directory_named_like_a_host() {
 	kill $! # This fails if leave has killed the process.
 }
 
+# A remount keeps the options of the running daemon, which it finds through DATA/lock. The mount
+# must stay nosuid.
 # TEST: cluster_up 1 timeout=30s,writeback_idle=0
 remount_ignores_the_options_of_a_users_fake_daemon() {
 	# The fake is a shell whose command line reads "./tallyfs d m -o allow_suid".
@@ -104,6 +115,8 @@ tallyctl_does_not_follow_a_users_symlink_that_vanishes_in_a_race() {
 	expect_output kept cat $m1/f
 }
 
+# The service keeps the two newest snapshots. The user's files, dated 9999, must not push out
+# root's.
 snapshot_rotation_does_not_count_another_users_files() {
 	sed "s|@PREFIX@/bin/tallyctl|$ctl --timeout 30s|" $service >service
 	mkdir -m 1777 snapshots

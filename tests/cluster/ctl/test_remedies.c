@@ -1,4 +1,6 @@
-/* The setups and the teardown of the tests in test_remedies.sh. */
+/* The setups and the teardown of the tests in test_remedies.sh.
+ *
+ * assert_script_prints requires success and exactly the given output. */
 #include "tests/lib/files.h"
 #include "tests/lib/shell_tests.h"
 

@@ -1,9 +1,19 @@
 # shellcheck shell=sh
 # Runs the commands that messages propose, as they are printed. Remedies that need mirrors, tokens
 # or several members are tested where these are. test_remedies.c has the setups.
+#
+# - $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it. Likewise for
+#   n2 and so on.
+# - $ctl is the path of tallyctl.
+# - The line above a test gives its setup, its number of nodes, and any mount options.
+# - expect_failure takes an exit status and a part of the message.
+# - A running daemon holds a lock on DATA/lock, which begins with its pid.
+# - writeback_idle=0 keeps a slow machine from splitting a save into two revisions.
+# - keep_mount= keeps the mount while its daemon restarts.
 
 # `fails` saves a message. `remedy BEFORE [AFTER [SED]]` runs the command that this message has
-# between the two patterns, against the node in $at.
+# between the two patterns, against the node in $at. SED fills in its placeholders, or puts the
+# rest of a command line around it. `proposed` only prints the command.
 . ./remedy.sh
 export source_tree="${source_tree:-$OLDPWD}" ctl port1
 stop_node() { kill $(cut -d' ' -f1 $1/lock); flock -w 30 $1/lock true; }
@@ -41,6 +51,8 @@ commands_suggested_by_usage_errors_work() {
 	expect_output '' ls -A $m1/t
 }
 
+# The second half makes three publishes that await confirmation. The suggestions confirm a and b,
+# and undo c.
 # TEST: running_nodes 1 timeout=30s,writeback_idle=0
 commands_suggested_by_undo_and_publish_work() {
 	echo 1 >$m1/f
@@ -72,6 +84,8 @@ commands_suggested_by_undo_and_publish_work() {
 		output_is 1
 }
 
+# The command of on-change fails on the first node, which stops the rollout before the second runs
+# it.
 # TEST: running_nodes 2 timeout=30s,writeback_idle=0
 the_suggested_command_resumes_a_stopped_rollout() {
 	trap 'kill -KILL $pids; wait 2>/dev/null' EXIT
@@ -115,6 +129,7 @@ commands_suggested_for_private_and_hidden_files_work() {
 	expect_output hidden cat m/f
 }
 
+# The daemon stops, but its keeper still holds the mount.
 # TEST: stopped_nodes 1 timeout=30s,writeback_idle=0
 the_command_suggested_by_doctor_unmounts_a_kept_mount() {
 	mkdir m
@@ -194,6 +209,7 @@ the_suggested_member_add_commands_work() {
 	expect_output 1 cat a/f
 }
 
+# The test runs in a mount namespace with its own /etc/fstab and a small disk.
 # TEST: stopped_nodes 1 timeout=30s,writeback_idle=0
 commands_suggested_by_doctor_for_mounts_disks_and_ports_work() {
 	mkdir etc disk
@@ -242,6 +258,8 @@ paste_in() {
 	env -C "$1" PATH="${ctl%/*}:$PATH" sh -c "$text"
 }
 
+# A second cluster has a data directory whose name needs quoting. Its suggestions are pasted in $m1,
+# and must act on the second cluster, and leave $m1/f alone.
 # TEST: running_nodes 1 timeout=30s,writeback_idle=0
 suggested_commands_reach_their_own_cluster_from_another_mount() {
 	mkdir m src
@@ -272,6 +290,7 @@ suggested_commands_reach_their_own_cluster_from_another_mount() {
 	expect_output c cat $m1/f
 }
 
+# The copy's path is full of characters that the shell treats specially.
 # TEST: running_nodes 2 timeout=30s,writeback_idle=0
 commands_suggested_by_adopt_work_for_any_path() {
 	chmod 755 .
@@ -291,6 +310,8 @@ commands_suggested_by_adopt_work_for_any_path() {
 	expect_output 'exclude = cache' grep -h ^exclude state2/copies/*.conf
 }
 
+# The command of on-change fails after the typo. With one change in app, doctor suggests its undo,
+# which spares "other". With two, it must suggest none.
 # TEST: running_nodes 1 timeout=30s,writeback_idle=0
 doctor_names_a_revision_only_if_no_other_can_be_the_cause() {
 	ctl1 put app/f good >out
@@ -311,6 +332,8 @@ doctor_names_a_revision_only_if_no_other_can_be_the_cause() {
 	fails grep 'tallyctl undo' advice
 }
 
+# `backup status` must not write a backup named status. The list shows the finished snapshots of the
+# configured nodes.
 # TEST: running_nodes 1 timeout=30s,writeback_idle=0
 backup_lists_nightly_files_and_refuses_other_subcommands() {
 	for word in status ls restore verify; do

@@ -1,12 +1,19 @@
-/* Tests how the outcome of each `tallyctl on-change` reaches the operator. */
+/* Tests how the outcome of each `tallyctl on-change` reaches the operator.
+ *
+ * - SCRIPT_OF_THIS_TEST runs the shell function that has the test's name.
+ * - mirrors_cluster starts only members, which mirrors can then follow.
+ * - Each mirror becomes the next node, and the upstreams "1" mean that it follows n1.
+ * - mirror_sync waits until a mirror has every write.
+ * - node_pause sends SIGSTOP. */
 #include "tests/lib/mirrors.h"
 #include "tests/lib/shell_tests.h"
 
 enum { N1, N2, N3 }; /* Node indexes. */
 
+/* n1 and n2 are members. The mirror n3 follows n2, and n4 follows n3. */
 static void a_failed_test_on_a_second_level_mirror_is_reported_everywhere(void **state)
 {
-	struct cluster *c = mirrors_cluster(2, "");
+	struct cluster *c = mirrors_cluster(/*members=*/2, /*options=*/"");
 
 	(void)state;
 	mirror_sync(c, mirror_up(c, mirror_key_file(c, N1, "site"), /*upstreams=*/"2",
@@ -16,9 +23,10 @@ static void a_failed_test_on_a_second_level_mirror_is_reported_everywhere(void *
 	SCRIPT_OF_THIS_TEST(c);
 }
 
+/* n1 restarts while n3 is down, so it has never had a report of n3. */
 static void publish_wait_reports_a_member_that_was_down_before_a_restart(void **state)
 {
-	struct cluster *c = mirrors_cluster(3, "");
+	struct cluster *c = mirrors_cluster(/*members=*/3, /*options=*/"");
 
 	(void)state;
 	assert_int_equal(node_terminate(c, N3), 0);
@@ -31,7 +39,7 @@ static void publish_wait_reports_a_member_that_was_down_before_a_restart(void **
  * seconds, which is longer than the shortest wait of a publish. */
 static void publish_waits_for_the_first_report_of_a_member(void **state)
 {
-	struct cluster *c = mirrors_cluster(3, "");
+	struct cluster *c = mirrors_cluster(/*members=*/3, /*options=*/"");
 
 	(void)state;
 	assert_int_equal(node_terminate(c, N1), 0);

@@ -1,5 +1,16 @@
 # shellcheck shell=sh
 # The shell tests and scripts of test_reports.c.
+#
+# Each `on-change`, and each adopted copy, reports to its node how it has handled the last change.
+# `publish --wait` waits for these reports, and exits with 4 unless all are good.
+#
+# - $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it. Likewise for
+#   n2 and so on.
+# - $ctl is the path of tallyctl.
+# - The line above a test gives its setup, its number of nodes, and any mount options.
+# - expect_failure takes an exit status and a part of the message.
+# - A running daemon holds a lock on DATA/lock, which begins with its pid.
+# - mirrors_cluster starts only members, which mirrors can then follow.
 
 # Each script starts with the local tree "new" published as "app". It stops its own processes.
 trap '[ $? = 0 ] || cat log >&2 || :; kill $pids 2>/dev/null || :; wait' EXIT
@@ -19,6 +30,7 @@ start_on_change() {
 	in_background $ctl --endpoints $data on-change --settle 50ms "$@"
 }
 
+# copies_ok COUNT: succeeds if that many copies and on-changes, on members and mirrors, report "ok".
 copies_ok() {
 	reports=$(ctl1 status --json 2>&1 || :; ctl1 mirror list --json)
 	[ $(printf %s "$reports" | grep -o 'state":"ok' | wc -l) = $1 ]
@@ -35,6 +47,9 @@ publish_and_wait() {
 
 assert_no_problems() { expect_output '' problems err; }
 
+# The test on the mirror n4 rejects the word "secret", and prints it with a control character. The
+# failure must show in publish, status, doctor, the mirror list and the metrics, until a good
+# publish.
 a_failed_test_on_a_second_level_mirror_is_reported_everywhere() {
 	start_on_change $d2 $m2/app -- cp $m2/app/f loaded
 	eventually test -e $m4/app/f
@@ -66,6 +81,8 @@ a_failed_test_on_a_second_level_mirror_is_reported_everywhere() {
 	ctl1 status | problems | output_is
 }
 
+# The watcher of app/sub is killed, and stays registered. A change of f does not concern it, but one
+# of sub/g does. The other watcher excludes both, so its command never runs.
 # TEST: mirrors_cluster 1
 publish_wait_counts_a_killed_on_change_only_if_its_path_changed() {
 	start_on_change $d1 $m1/app --exclude f --exclude g -- false
@@ -92,6 +109,8 @@ publish_wait_counts_a_killed_on_change_only_if_its_path_changed() {
 	ls $d1/watchers | wc -l | output_is 1
 }
 
+# The copies a and b belong to two machines that share n1. Only b has a test, which rejects
+# "broken".
 # TEST: mirrors_cluster 1
 publish_wait_reports_edits_conflicts_and_failed_tests_of_copies() {
 	adopt_and_follow() {
@@ -123,6 +142,7 @@ publish_wait_reports_edits_conflicts_and_failed_tests_of_copies() {
 	expect_output 1 grep -c 'n1: .*failed.*broken' err
 }
 
+# No service runs for the adopted copy, so the cluster is degraded until the unadopt.
 # TEST: mirrors_cluster 1
 status_is_healthy_once_unadopt_has_returned() {
 	is_degraded() { ctl1 status | grep -q '^Degraded'; }
@@ -142,6 +162,7 @@ status_is_down_as_soon_as_the_majority_has_stopped() {
 	expect_output '"verdict":"down"' grep -o '"verdict":"[a-z]*"' out
 }
 
+# A follower is frozen directly before the command, which must exit with 1 all the same.
 # TEST: mirrors_cluster 3
 status_and_doctor_notice_a_member_that_has_just_stopped() {
 	for command in status doctor; do
@@ -156,6 +177,7 @@ status_and_doctor_notice_a_member_that_has_just_stopped() {
 	done
 }
 
+# The publish is not confirmed, but with n2 frozen, its rollback can't commit until n2 resumes.
 # TEST: mirrors_cluster 2
 status_says_that_a_rollback_without_a_quorum_is_overdue() {
 	mkdir unconfirmed
@@ -200,6 +222,8 @@ status_shows_a_copy_as_waiting_while_there_is_no_quorum() {
 	eventually copies_ok 1 2>out
 }
 
+# No file has changed. But a service may have failed to read its files during the outage, so it is
+# reloaded.
 # TEST: mirrors_cluster 2
 on_change_runs_its_command_after_an_outage_that_failed_a_read() {
 	reads_fail() { ! ls $m1/app >out 2>&1; }
@@ -212,6 +236,7 @@ on_change_runs_its_command_after_an_outage_that_failed_a_read() {
 	eventually test -e ran
 }
 
+# The command leaves a cat behind, whose output goes where that of on-change went.
 # TEST: mirrors_cluster 1
 a_background_child_can_still_print_after_on_change_exits() {
 	mkfifo input
@@ -223,6 +248,7 @@ a_background_child_can_still_print_after_on_change_exits() {
 	eventually grep -q alive log
 }
 
+# n3 is down, so it may have watchers that nobody knows. The publish must name it, and exit with 4.
 publish_wait_reports_a_member_that_was_down_before_a_restart() {
 	echo 2 >new/f
 	expect_output 'exit 4: 0 of 0 on-change' publish_and_wait
@@ -230,6 +256,7 @@ publish_wait_reports_a_member_that_was_down_before_a_restart() {
 	expect_output 1 grep -c 'silent: n3' err
 }
 
+# n3 is frozen at first. Once it resumes, the publish must succeed.
 publish_waits_for_the_first_report_of_a_member() {
 	echo 2 >new/f
 	publish_and_wait >result &
@@ -275,6 +302,8 @@ a_copy_installs_a_publish_immediately_but_paces_a_stream() {
 	[ $((second - first)) -ge 1000 ] || wrong 'the stream was not paced'
 }
 
+# Two machines have the same copy. They share one row while they are fine, and one message when both
+# fail. A change outside app does not advance the copy's revision.
 # TEST: mirrors_cluster 2
 short_status_has_one_row_per_copy_and_one_message_per_problem() {
 	rows() { ctl1 status | sed -n '/^COPY/,/^Last/p' | sed '1d; $d' | tr -s ' '; }
@@ -303,6 +332,7 @@ short_status_has_one_row_per_copy_and_one_message_per_problem() {
 		"n1 n2: app: failed at revision $bad: the test failed with status 1"
 }
 
+# doctor warns if the cluster has no recent backup, so one of three days ago does not count.
 # TEST: mirrors_cluster 2
 a_backup_on_one_member_satisfies_doctor_on_all() {
 	warns() { ctl$1 doctor | grep -q '^warning  *backup'; }
@@ -316,6 +346,7 @@ a_backup_on_one_member_satisfies_doctor_on_all() {
 	grep -q '^Last change: .*, by root on n1. Last backup: 3 days ago, on n1. History: ' said
 }
 
+# The publish has two paths, one very long, and a long message.
 # TEST: mirrors_cluster 1
 log_prints_a_message_once_and_fits_a_terminal() {
 	touch new/a new/sub/a-name-that-is-much-too-long-for-the-last-column-of-the-table

@@ -1,5 +1,16 @@
 /* Tests how the mount, tallyctl, the reports and mirrors treat the definitions of copies. These are
- * stored with raw drafts, so that the tests do not depend on adopt. */
+ * stored with raw drafts, so that the tests do not depend on adopt.
+ *
+ * The definition of a copy is the hidden file @copies/NAME, which only adopt may change. It has the
+ * copy's options, and a line such as [n2] for each member that should follow it.
+ *
+ * - In scripts, ctl1 runs tallyctl on node n1.
+ * - assert_script_prints requires success and exactly the given output.
+ * - SCRIPT_OF_THIS_TEST runs the shell function that has the test's name.
+ * - mirrors_cluster starts only members, which mirrors can then follow.
+ * - Each mirror becomes the next node, and the upstreams "1" mean that it follows n1.
+ * - A mirror's key is made from "LABEL --only PATH", and limits it to that path.
+ * - mirror_sync waits until a mirror has every write. */
 #include "store/machine/state/draft.h"
 #include "store/wire/client/client.h"
 #include "tests/lib/mirrors.h"
@@ -10,6 +21,7 @@
 
 enum { N1, N2, N3 }; /* Node indexes. */
 
+/* Sends a request that must succeed, and returns the revision of its response. */
 static uint64_t call(struct client *client, const struct rpc_request *r)
 {
 	struct client_call c = {.endpoint = CLIENT_ANY};
@@ -21,6 +33,7 @@ static uint64_t call(struct client *client, const struct rpc_request *r)
 	return revision;
 }
 
+/* Sends one step of the draft of @copies whose id is `lease`. */
 static void send_step(struct client *client, uint64_t lease, struct draft_step step)
 {
 	struct writer value = {0};
@@ -71,7 +84,7 @@ static void define(const struct cluster *c, const char *const *files)
 /* Revision 2 is a file. The next two revisions change only a definition. */
 static struct cluster *cluster_with_a_definition(void)
 {
-	struct cluster *c = mirrors_cluster(1, "");
+	struct cluster *c = mirrors_cluster(/*members=*/1, /*options=*/"");
 
 	assert_script_prints(c, "ctl1 put app/conf v1", "revision 2\n");
 	DEFINE(c, "@copies/app", "name = app\ntest = OLD SECRET\n");
@@ -79,9 +92,11 @@ static struct cluster *cluster_with_a_definition(void)
 	return c;
 }
 
+/* The definition lists n2, which has no such copy, and "gone", which is no member and does not
+ * count. Without n2's line, the cluster is healthy. */
 static void a_listed_member_without_the_copy_is_missing(void **state)
 {
-	struct cluster *c = mirrors_cluster(2, "");
+	struct cluster *c = mirrors_cluster(/*members=*/2, /*options=*/"");
 
 	(void)state;
 	DEFINE(c, "@copies/app", "path = /srv/app\nname = app\n[n2]\npath = /opt/app\n[gone]\n");
@@ -90,9 +105,11 @@ static void a_listed_member_without_the_copy_is_missing(void **state)
 	assert_script_prints(c, "eventually is_healthy", "");
 }
 
+/* n2 mirrors web and later, n3 (below n2) mirrors web/b, and n4 everything. The definition of web2,
+ * marked SECRET, may reach only n4. */
 static void a_limited_mirror_gets_only_its_own_definitions(void **state)
 {
-	struct cluster *c = mirrors_cluster(1, "");
+	struct cluster *c = mirrors_cluster(/*members=*/1, /*options=*/"");
 
 	(void)state;
 	DEFINE(c, "@copies/web-a", "name = web/a\n", "@copies/web2", "name = web2\n#SECRET\n");

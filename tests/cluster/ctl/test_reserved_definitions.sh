@@ -1,5 +1,11 @@
 # shellcheck shell=sh
 # The shell tests and scripts of test_reserved_definitions.c.
+#
+# In cluster_with_a_definition, revision 2 writes app/conf. Revisions 3 and 4 write the hidden
+# definition @copies/app, with "test = OLD SECRET" and then "test = SECRET".
+#
+# $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it. Likewise for n2
+# and so on. expect_failure takes an exit status and a part of the message.
 
 assert_unchanged() { ctl1 get @copies/app | grep . | output_is 'name = app' 'test = SECRET'; }
 is_healthy() { ctl1 status >out 2>&1; }
@@ -34,6 +40,8 @@ refusals_of_tallyctl_point_to_adopt() {
 	assert_unchanged
 }
 
+# Listings, diff, export, undo, rollback and publish of the whole tree must neither show nor change
+# @copies.
 # TEST: cluster_with_a_definition
 commands_on_everything_skip_definitions() {
 	expect_output app ls -A $m1
@@ -56,6 +64,8 @@ commands_on_everything_skip_definitions() {
 	assert_unchanged
 }
 
+# A user's watch sees only that @copies has changed. Root can read the history, and erase the old
+# secret.
 # TEST: cluster_with_a_definition
 only_root_reads_definitions_and_their_history() {
 	chmod 755 .
@@ -76,6 +86,7 @@ only_root_reads_definitions_and_their_history() {
 	assert_unchanged
 }
 
+# The definition says that n2 should have the copy at /opt/app, but n2 has not adopted it.
 a_listed_member_without_the_copy_is_missing() {
 	eventually grep -q '^tallyfs_copy_state{copy="app",state="missing"} 1' $m2/@metrics
 	eventually status_has "n2: app: missing"
@@ -88,6 +99,7 @@ a_listed_member_without_the_copy_is_missing() {
 	expect_failure 4 'n2: app: missing' ctl1 publish tree --to app --wait --timeout 1h
 }
 
+# n2 mirrors web and later, n3 only web/b, and n4 everything.
 a_limited_mirror_gets_only_its_own_definitions() {
 	ctl2 get --prefix --keys-only @copies/ | output_is @copies/later @copies/web-a
 	expect_failure 1 '' grep -rasl SECRET $d2 $d3

@@ -1,4 +1,11 @@
-/* Tests tallyctl on-change --rolling and --verify, with one on-change on each of three nodes. */
+/* Tests tallyctl on-change --rolling and --verify, with one on-change on each of three nodes.
+ *
+ * With --rolling, the nodes run the command one at a time, under a lease of --ttl seconds. If a
+ * node fails or dies in its turn, the others report "stopped" until the next change. --initial runs
+ * the command at the start too.
+ *
+ * In scripts, $m1 is the mount of node n1. assert_script_prints requires success and exactly the
+ * given output. cluster_settle waits until all nodes have applied everything and are idle. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -64,13 +71,15 @@ static bool has_run(void *unused)
 	return run_order()[0];
 }
 
+/* Waits for the first run of the command, and returns the index of its node. */
 static int first_runner(void)
 {
 	assert_true(wait_until(has_run, NULL, CLUSTER_WAIT_MS));
 	return run_order()[0] - '0';
 }
 
-/* Starts on-change for the whole tree, so that any write of its own would trigger it again. */
+/* Starts on-change for the whole tree, so that any write of its own would trigger it again.
+ * `option` and `another` are two further arguments. */
 static void start_on_change(int i, const char *option, const char *another)
 {
 	const char *const argv[] = {tallyctl_binary(),
@@ -103,6 +112,7 @@ static void start_rolling_on_all_nodes(const char *ttl)
 		start_on_change(i, "--rolling", ttl);
 }
 
+/* Runs tallyctl on n1 with two or three arguments. It must succeed. */
 static void ctl(const char *a, const char *b, const char *last)
 {
 	struct run_result r;
@@ -129,6 +139,7 @@ static int write_conf(const char *text)
 	return (int)node_status_number(c, N1, "revision");
 }
 
+/* Waits until all other nodes report that node `failed` has stopped the rollout of `revision`. */
 static void await_others_stopped_by(int failed, int revision)
 {
 	for (int i = 0; i < NODES; i++)
@@ -164,6 +175,7 @@ static void a_failure_stops_the_rollout_and_the_failed_node_retries_first(void *
 	assert_int_equal(node_status_number(c, N1, "revision"), revision);
 }
 
+/* The second change comes while the first node is blocked in its command. */
 static void a_change_during_a_rollout_reaches_every_node(void **state)
 {
 	(void)state;
@@ -183,6 +195,8 @@ static void a_change_during_a_rollout_reaches_every_node(void **state)
 	assert_int_equal(strlen(run_order()), 1 + NODES);
 }
 
+/* on-change is killed in its turn. Its lease expires, which stops the others, until an operator
+ * revokes it. */
 static void a_crash_stops_the_rollout_until_its_lease_is_revoked(void **state)
 {
 	char said[4096];
@@ -206,6 +220,8 @@ static void a_crash_stops_the_rollout_until_its_lease_is_revoked(void **state)
 	await_event((dead + 2) % NODES, revision, "verified");
 }
 
+/* n3 is down while another node fails the verification. It must not run the command when it
+ * returns. */
 static void a_rollout_skips_a_down_node_which_later_honours_the_stop(void **state)
 {
 	(void)state;
@@ -238,6 +254,7 @@ static void kill_on_change(int i, int signal)
 	assert_int_equal(unlink(path("%s/said%d", c->dir, i)), 0);
 }
 
+/* Neither an editor's temporary files nor a restarted on-change count as the next change. */
 static void editor_files_and_restarts_do_not_resume_a_stopped_rollout(void **state)
 {
 	(void)state;
@@ -256,7 +273,8 @@ static void compact(void)
 	ctl("compact", formatted("%d", (int)node_status_number(c, N1, "revision")), NULL);
 }
 
-/* Only n1 and n3 run on-change, and n3 misses each change. */
+/* Only n1 and n3 run on-change, and n3 misses each change. So n3 can't see in the history what has
+ * changed since the stop. */
 static void after_compaction_a_rollout_resumes_only_if_a_file_changed(void **state)
 {
 	(void)state;

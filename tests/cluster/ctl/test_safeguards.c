@@ -1,4 +1,7 @@
-/* Tests that a wrong guess with a command that changes files does no harm. */
+/* Tests that a wrong guess with a command that changes files does no harm.
+ *
+ * In scripts, $m1 is the mount of node n1, and ctl1 runs tallyctl on it. assert_script_prints
+ * requires success and exactly the given output. */
 #include "tests/lib/files.h"
 #include "tests/lib/shell_tests.h"
 #include "tests/lib/terminal.h"
@@ -30,6 +33,9 @@ static void assert_on_terminal(const char *arguments, const char *answer, int st
 		cluster_fail("%s shows: %s", arguments, shown);
 }
 
+/* Revision 2 publishes t with f and g. Every answer but yes must change nothing, so the first
+ * accepted command makes revision 3. --yes, --json, --dry-run and a redirection skip the
+ * question. */
 static void destructive_commands_ask_on_a_terminal_and_print_how_to_undo(void **state)
 {
 	(void)state;
@@ -90,6 +96,7 @@ static void log_without_results_suggests_what_was_meant(void **state)
 	assert_on_terminal("log --since '2200-01-01 10:00'", NO_PROMPT, DONE, "is in the future");
 }
 
+/* The script makes three versions of t/f, so there is no third one before the current. */
 static void history_commands_explain_a_wrong_revision_argument(void **state)
 {
 	(void)state;

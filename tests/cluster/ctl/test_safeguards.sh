@@ -1,5 +1,9 @@
 # shellcheck shell=sh
 # The shell tests and scripts of test_safeguards.c.
+#
+# $m1 is the mount of node n1, and ctl1 runs tallyctl on it. The line above a test gives its setup,
+# its number of nodes, and any mount options. expect_words compares output with its lines joined by
+# spaces.
 . "$OLDPWD/tests/cluster/ctl/expect.sh"
 
 # Revisions 2, 3 and 4 write "1", "2" and "3" to both t/f and t/g.
@@ -14,6 +18,7 @@ publish_three_versions() {
 # Prints the contents of t/f and t/g after a rollback with these arguments.
 after_rollback() { ctl1 rollback "$@" >said && cat $m1/t/*; }
 
+# The expected words are the contents of t/f and t/g. Each rollback builds on the previous one.
 # TEST: cluster_up 1 timeout=30s
 rollback_with_a_negative_number_counts_versions_back() {
 	publish_three_versions

@@ -2,6 +2,11 @@
 # Tests init, join, leave and backup on loopback, without namespaces or systemd. The machines a and
 # b are directories, each with the mount point "shared", the data directory "data", and the
 # configuration in "conf".
+#
+# - $ctl is the path of tallyctl.
+# - The line above a test gives its setup, its number of nodes, and any mount options.
+# - expect_failure takes an exit status and a part of the message.
+# - A running daemon holds a lock on DATA/lock, which begins with its pid.
 . "$OLDPWD/tests/cluster/ctl/expect.sh"
 chmod 755 .
 mkdir a b
@@ -31,6 +36,7 @@ set_up() {
 		-o timeout=30s,client=127.0.0.1:$(printenv CLIENT_PORT_$name)
 }
 
+# Prints the token of the join command that init has printed into "said".
 printed_token() { sed -n 's/^tallyctl join //p' said; }
 # A node may learn of a new membership only after the command that changed it has returned.
 members_are() { [ "$(on a member list | cut -d' ' -f2,4 | sort | xargs)" = "$1" ]; }
@@ -58,6 +64,8 @@ init_join_and_adopt_share_a_file_between_two_machines() {
 	expect_file b/app.conf mine
 }
 
+# A failed init must leave the directory as it was. A successful one imports f, and keeps the
+# original in shared.local.
 # TEST: empty_machines 2
 init_imports_the_files_in_the_mount_point_unless_it_fails() {
 	mkdir a/shared
@@ -89,6 +97,8 @@ init_founds_no_second_cluster_after_the_data_is_lost() {
 	expect_failure 1 'has lost its data' set_up a init
 }
 
+# init may be repeated, but its own configuration would not take effect, so it must refuse a new
+# option.
 # TEST: empty_machines 2
 options_of_a_node_in_fstab_are_not_changed_elsewhere() {
 	quietly set_up a init
@@ -141,6 +151,7 @@ leave_of_the_only_member_keeps_the_key_with_the_data() {
 	cmp key a/data.old.*/shared.key
 }
 
+# The machine a, which has a node, refuses the backup. The empty machine b restores it.
 # TEST: empty_machines 2
 init_from_a_backup_restores_files_key_and_options() {
 	quietly set_up a init -o retain=3d

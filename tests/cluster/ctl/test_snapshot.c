@@ -1,5 +1,11 @@
 /* Tests tallyctl snapshot: saving a running store to a file, checking the file, and restoring a
- * node from it. */
+ * node from it.
+ *
+ * - In scripts, $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it.
+ * - assert_script_prints requires success and exactly the given output.
+ * - $ctl is the path of tallyctl.
+ * - cluster_settle waits until all nodes have applied everything and are idle.
+ * - 4711 is the uid of an ordinary user. */
 #include "base/clock.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
@@ -85,6 +91,7 @@ static void restart_with_data(struct cluster *c, int node, const char *data)
 	node_start(c, node);
 }
 
+/* Makes seven revisions, which leave four keys: dir, dir/a, large and link. */
 static void write_history(const char *mount, const char *large, size_t large_size)
 {
 	assert_int_equal(mkdir(path("%s/dir", mount), 0750), 0);
@@ -105,6 +112,9 @@ static int lock_file(const char *name)
 	return fd;
 }
 
+/* Saves a snapshot while a file is locked, changes the file, and restores into a new directory,
+ * which works only once. The node must then have the files and old versions of the snapshot, no
+ * lock, and take new writes. */
 static void snapshot_restore_keeps_all_files_and_history(void **state)
 {
 	(void)state;
@@ -165,7 +175,8 @@ static void snapshot_restore_keeps_all_files_and_history(void **state)
 }
 
 /* The restored node has the name of a node whose commands had higher sequence numbers. Its new
- * commands must not be mistaken for duplicates. */
+ * commands must not be mistaken for duplicates. The leader's mount creates numbered files while a
+ * follower saves the snapshot, which must hold a prefix of them without gaps. */
 static void a_snapshot_taken_during_writes_is_consistent_and_writable(void **state)
 {
 	(void)state;
@@ -204,6 +215,7 @@ static void a_snapshot_taken_during_writes_is_consistent_and_writable(void **sta
 	c->count = 3;
 }
 
+/* The snapshot first has one bit flipped, and then lacks its last five bytes. */
 static void a_damaged_or_truncated_snapshot_is_refused(void **state)
 {
 	(void)state;
@@ -256,6 +268,8 @@ static void snapshot_save_without_a_quorum_needs_consistency_serial(void **state
 	run_result_free(&r);
 }
 
+/* A user has planted the temporary names of both commands: FILE.tmp, and DATA.restoring with a link
+ * to the live store. */
 static void save_and_restore_do_not_use_another_users_temporary_files(void **state)
 {
 	(void)state;
@@ -278,6 +292,8 @@ static void a_backup_does_not_replace_a_device_a_pipe_or_a_link(void **state)
 	assert_script_prints(c, "test -c null; test -p pipe; test -L stdout", "");
 }
 
+/* The script leaves a good snapshot in the file "piped". A backup contains the cluster's key, so a
+ * redirected one is made private, and refused in a mount. */
 static void backup_and_snapshot_take_a_dash_for_stdout_or_stdin(void **state)
 {
 	(void)state;

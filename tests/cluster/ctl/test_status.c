@@ -1,4 +1,11 @@
-/* Tests tallyctl status: what one node knows about all members, while they fail one by one. */
+/* Tests tallyctl status: what one node knows about all members, while they fail one by one.
+ *
+ * - In scripts, $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it.
+ *   Likewise for n2 and so on.
+ * - assert_script_prints requires success and exactly the given output.
+ * - $ctl is the path of tallyctl.
+ * - With degraded=serial, a node without a quorum or a working disk reads its own replica instead
+ *   of failing. */
 #include "store/store.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
@@ -29,6 +36,7 @@ static bool matches(void *ctx)
 	return a->t->text && regexec(&a->pattern, a->t->text + a->t->seen, 0, NULL, 0) == 0;
 }
 
+/* Waits until the terminal's output, from t->seen on, matches the extended regular expression. */
 static void await_match(struct terminal *t, const char *pattern)
 {
 	struct awaited a = {.t = t};
@@ -49,6 +57,7 @@ static void start_status_watch(struct cluster *c, struct terminal *t, const char
 	assert_int_equal(terminal_start(t, ".", c->dir, argv), 0);
 }
 
+/* Types Ctrl-C, after which the program must exit with 0. */
 static void interrupt(struct terminal *t)
 {
 	assert_true(terminal_type(t, "\003"));
@@ -57,6 +66,8 @@ static void interrupt(struct terminal *t)
 	assert_int_equal(status, 0);
 }
 
+/* n1 is watched while n3 and then n2 are killed. The verdict, the table, the JSON and the exit
+ * status (1, then 3) must follow. */
 static void status_watch_goes_from_healthy_to_degraded_to_down(void **state)
 {
 	(void)state;
@@ -118,6 +129,8 @@ static void status_watch_goes_from_healthy_to_degraded_to_down(void **state)
 	run_result_free(&r);
 }
 
+/* A publish with --confirm is rolled back at its deadline. n2 must show that revision and time,
+ * until it is confirmed. */
 static void status_shows_a_pending_rollback_on_another_member(void **state)
 {
 	(void)state;
@@ -137,7 +150,7 @@ static void the_verdict_is_down_if_no_node_answers(void **state)
 {
 	(void)state;
 	skip_unless_mounts_work();
-	assert_script_prints(cluster_new(1, ""),
+	assert_script_prints(cluster_new(1, /*options=*/""),
 			     "mkdir -p $d1; $ctl --endpoints $d1 --timeout 100ms status --json "
 			     ">said 2>err || echo $?; cut -d, -f1 said",
 			     "3\n{\"verdict\":\"down\"\n");

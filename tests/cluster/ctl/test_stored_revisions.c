@@ -1,4 +1,14 @@
-/* Tests which reads of a fixed revision a node answers without asking a quorum. */
+/* Tests which reads of a fixed revision a node answers without asking a quorum.
+ *
+ * An old revision never changes, so a member that has it needs no barrier. Exit status 3 of
+ * tallyctl means that it got no answer.
+ *
+ * - In scripts, $d1 is the data directory of node n1, and ctl1 runs tallyctl on it. Likewise for n2
+ *   and so on.
+ * - assert_script_prints requires success and exactly the given output.
+ * - $ctl is the path of tallyctl.
+ * - mirrors_cluster starts only members, which mirrors can then follow.
+ * - Each mirror becomes the next node, and the upstreams "1" mean that it follows n1. */
 #include "store/wire/client/client.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
@@ -7,6 +17,8 @@
 
 enum { N1, N2 }; /* Node indexes. */
 
+/* The two puts are the revisions 2 and 3. With n2 killed, n1 can't know whether a revision 4
+ * exists. */
 static void a_member_without_a_quorum_serves_only_revisions_that_it_has(void **state)
 {
 	(void)state;
@@ -27,7 +39,7 @@ static void a_member_without_a_quorum_serves_only_revisions_that_it_has(void **s
 static void a_linearizable_mirror_needs_its_upstream_for_a_stored_revision(void **state)
 {
 	(void)state;
-	struct cluster *c = mirrors_cluster(1, DEFAULT_OPTIONS);
+	struct cluster *c = mirrors_cluster(/*members=*/1, DEFAULT_OPTIONS);
 	mirror_up(c, mirror_key_file(c, N1, "all"), /*upstreams=*/"1", "consistency=linearizable");
 	assert_script_prints(c, "ctl1 put f x >said; ctl2 get f", "x");
 	const unsigned long revision = node_status_number(c, N2, "revision");
@@ -37,7 +49,8 @@ static void a_linearizable_mirror_needs_its_upstream_for_a_stored_revision(void 
 		/*status=*/3, "");
 }
 
-/* Returns whether n1 passes a barrier for this listing. */
+/* Asks n1 for the differences between the trees of two revisions, of which 0 is the current one.
+ * Returns whether n1's count of barriers has risen. */
 static bool listing_passes_barrier(struct cluster *c, uint64_t rev, uint64_t other_rev)
 {
 	const struct client_config config = {.endpoints = c->nodes[N1].data,
@@ -59,6 +72,7 @@ static bool listing_passes_barrier(struct cluster *c, uint64_t rev, uint64_t oth
 	return passed;
 }
 
+/* n1 has the revisions up to 3. */
 static void a_listing_skips_the_barrier_only_between_two_stored_revisions(void **state)
 {
 	(void)state;

@@ -1,8 +1,13 @@
 # shellcheck shell=sh
 # The shell tests and scripts of test_stored_revisions.c.
+#
+# $m1 is the mount of node n1, and ctl1 runs tallyctl on it. The line above a test gives its setup,
+# its number of nodes, and any mount options.
 
 barriers() { sed -n 's/^tallyfs_read_barriers_total //p' $m1/@metrics; }
 
+# Each command reads 30 files or versions, so one barrier for each would exceed the limit of 15. Any
+# output fails the test.
 # TEST: cluster_up 1
 history_commands_and_adopt_pass_no_barrier_per_file() {
 	export TALLYCTL_STATE=$PWD/state

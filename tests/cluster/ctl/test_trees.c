@@ -1,4 +1,16 @@
-/* Tests tallyctl log, diff, rollback and publish on real mounts. */
+/* Tests tallyctl log, diff, rollback and publish on real mounts.
+ *
+ * The shell functions are in trees.sh. A new cluster is at revision 1. A publish with --confirm is
+ * rolled back unless it is confirmed in time; its timer is a lease, so revoking that rolls it back
+ * too.
+ *
+ * - In scripts, $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it.
+ *   Likewise for n2 and so on.
+ * - assert_script_prints requires success and exactly the given output.
+ * - $ctl is the path of tallyctl, and ${ctl%ctl}fs that of the daemon.
+ * - SCRIPT_OF_THIS_TEST runs the shell function that has the test's name.
+ * - writeback_idle=0 keeps a slow machine from splitting a save into two revisions.
+ * - 4711 is the uid of an ordinary user. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -55,6 +67,8 @@ static void assert_eventually_succeeds(const char *script)
 		cluster_fail("never succeeded: %s", script);
 }
 
+/* The first script makes the revisions 2 to 6, as three users on three nodes, and assert_full_log
+ * lists their authors. Those must survive in a snapshot, without the other nodes. */
 static void log_shows_node_and_user_also_after_restore_and_compaction(void **state)
 {
 	(void)state;
@@ -79,6 +93,8 @@ static void log_shows_node_and_user_also_after_restore_and_compaction(void **sta
 	assert_prints("ctl1 compact 4 >/dev/null; ctl1 log --all 2>note | cut -c1", "6\n5\n");
 }
 
+/* The local tree a has every kind of file, and b is an edited copy. The test publishes a (revision
+ * 2) and b (3), checks how diff describes that, adds a file (4), and rolls back to a (5). */
 static void publish_copies_a_tree_exactly_and_rollback_restores_it(void **state)
 {
 	(void)state;
@@ -125,6 +141,8 @@ static void publish_copies_a_tree_exactly_and_rollback_restores_it(void **state)
 	assert_prints("assert_same_tree a/ $m1/etc/t", "");
 }
 
+/* The script compares many values of both options with rsync's result. The rest are malformed
+ * ones. */
 static void publish_chown_and_chmod_behave_like_rsync(void **state)
 {
 	(void)state;
@@ -144,6 +162,8 @@ static void publish_chown_and_chmod_behave_like_rsync(void **state)
 	assert_fails("ctl1 rollback t1 2 --chown 0", /*status=*/2, "usage");
 }
 
+/* The local tree a has 8 paths of 4711:4712. Publishing it over root's files must warn, unless
+ * --chown names the part that changes. A set-ID file that gets a new owner is warned of too. */
 static void publish_warns_if_an_owner_changes_without_chown(void **state)
 {
 	(void)state;
@@ -167,6 +187,7 @@ static void publish_warns_if_an_owner_changes_without_chown(void **state)
 		      "0 added, 1 changed, 0 deleted\n");
 }
 
+/* These commands write the cluster's key or data. Each script reaches a mount in another way. */
 static void backup_restore_and_init_refuse_to_write_into_a_mount(void **state)
 {
 	(void)state;
@@ -196,6 +217,8 @@ static void backup_restore_and_init_refuse_to_write_into_a_mount(void **state)
 	assert_prints("ctl1 log --all | awk '{print $NF}' | sort -u | xargs", "d empty out said\n");
 }
 
+/* The two puts make the revisions 2 and 3. After all refusals, the revision must still be 3, and no
+ * draft may have left its lease. */
 static void a_refused_publish_or_rollback_changes_nothing(void **state)
 {
 	(void)state;
@@ -260,6 +283,7 @@ static void an_unconfirmed_publish_is_reverted_even_if_the_leader_dies(void **st
 	assert_fails(formatted("ctl%d confirm 5", other), /*status=*/1, "awaits no confirmation");
 }
 
+/* The restore drops the rollback, so the published directory t stays for good. */
 static void a_restored_cluster_keeps_an_unconfirmed_publish(void **state)
 {
 	(void)state;
@@ -302,6 +326,7 @@ static void the_first_write_needs_only_a_majority_after_a_restart(void **state)
 		      "n1 root put t\n");
 }
 
+/* Each event is noted as + (created), - (deleted) or ~ (written), and the file's name. */
 static void publish_raises_inotify_events_for_changed_files(void **state)
 {
 	(void)state;
@@ -357,6 +382,8 @@ static bool listing_is_whole(const char *dir)
 	return count == FILES + 4 && ends[0] == ends[1];
 }
 
+/* Reads until it has made 100 reads after the change. Once it has seen the new tree, it must never
+ * see the old one. The first mistake goes into `wrong`. */
 static void *look(void *ctx)
 {
 	struct tree_reader *l = ctx;
@@ -383,6 +410,8 @@ static bool has_read_all(void *ctx)
 	return ((struct tree_reader *)ctx)->reads >= 100;
 }
 
+/* Runs `script` while a thread reads on each node. The get on n3, whose mount is serial, brings
+ * that node up to date. */
 static void assert_readers_switch_atomically(const char *script, const char *old, const char *fresh)
 {
 	static struct tree_reader tree_readers[3];
@@ -405,6 +434,7 @@ static void assert_readers_switch_atomically(const char *script, const char *old
 	assert_true(done);
 }
 
+/* The trees a and b have the same 5,000 names, whose content is the tree's letter. */
 static void publish_and_rollback_are_atomic_for_readers_on_all_nodes(void **state)
 {
 	(void)state;

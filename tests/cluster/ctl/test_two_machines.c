@@ -1,5 +1,20 @@
 /* Tests what tallyctl, health and the metrics say in each state of a pair, and that each wrong use
- * of `member down` gets one line and changes nothing. */
+ * of `member down` gets one line and changes nothing.
+ *
+ * A pair has no quorum with one member down. `member down OTHER --force` makes the survivor the
+ * only voter ("forces" it), and with the option handover, a member that stops cleanly gives up its
+ * vote. If both are forced, their histories diverge: a split brain. The shell functions are in
+ * two_machines.sh: is_whole means that n1 is healthy and not alone, and `says PATTERN COMMAND`
+ * searches tallyctl's output on n1.
+ *
+ * - In scripts, $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it.
+ *   Likewise for n2 and so on.
+ * - assert_script_prints requires success and exactly the given output.
+ * - $ctl is the path of tallyctl.
+ * - mirrors_cluster starts only members, which mirrors can then follow.
+ * - Each mirror becomes the next node, and the upstreams "1" mean that it follows n1.
+ * - mirror_sync waits until a mirror has every write.
+ * - node_pause sends SIGSTOP. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/disks.h"
 #include "tests/lib/files.h"
@@ -11,6 +26,7 @@
 
 enum { N1, N2, N3 };
 
+/* Starts a healthy pair, with "old" in the file f. */
 static struct cluster *pair_up(const char *options)
 {
 	struct cluster *c = cluster_up(2, options);
@@ -56,6 +72,7 @@ static void member_down_needs_the_partners_name_and_force(void **state)
 			     "");
 }
 
+/* n1 hands over, and n2 writes alone before it dies. Forcing n1 would lose that write. */
 static void member_down_is_refused_on_the_member_with_older_data(void **state)
 {
 	(void)state;
@@ -84,6 +101,8 @@ static void member_down_is_refused_on_a_removed_member(void **state)
 	assert_down_refused(c, "n2 --force", "this node was removed");
 }
 
+/* n1 is the only voter, but after its crash it waits for n2, which might have been forced
+ * meanwhile. The added n3 never runs. */
 static void member_down_of_a_third_member_does_not_end_the_wait_for_the_partner(void **state)
 {
 	(void)state;
@@ -97,6 +116,8 @@ static void member_down_of_a_third_member_does_not_end_the_wait_for_the_partner(
 	assert_script_succeeds(c, "ctl1 member down n2 --force; echo new >$m1/f");
 }
 
+/* n1 works alone after n2's handover. After a crash it waits for n2 instead, which might have been
+ * forced meanwhile. */
 static void a_member_is_reported_as_alone_until_its_partner_returns(void **state)
 {
 	(void)state;
@@ -113,6 +134,7 @@ static void a_member_is_reported_as_alone_until_its_partner_returns(void **state
 	assert_script_prints(c, "eventually is_whole", "");
 }
 
+/* Each member is forced while the other can't answer. Then they meet. */
 static void a_split_brain_is_reported_as_down_on_both_members(void **state)
 {
 	(void)state;
@@ -128,6 +150,8 @@ static void a_split_brain_is_reported_as_down_on_both_members(void **state)
 	assert_script_prints(c, "expect_split_brain ctl1; expect_split_brain ctl2", "");
 }
 
+/* n2's side of the split writes "lost", which an adopted copy of f installs. After n2 is wiped, the
+ * copy must change to "kept", although both sides have used the same revision numbers. */
 static void a_copy_is_compared_again_after_a_split_brain(void **state)
 {
 	(void)state;
@@ -149,10 +173,10 @@ static void a_copy_is_compared_again_after_a_split_brain(void **state)
  * mirror that has followed n2. */
 static struct cluster *split_and_repair_with_mirror(int kept_changes, int lost_changes)
 {
-	struct cluster *c = mirrors_cluster(2, NULL);
+	struct cluster *c = mirrors_cluster(/*members=*/2, DEFAULT_OPTIONS);
 	const char *key = mirror_key_file(c, N1, "web");
 
-	node_terminate(c, mirror_up(c, key, /*upstreams=*/"2", NULL));
+	node_terminate(c, mirror_up(c, key, /*upstreams=*/"2", DEFAULT_OPTIONS));
 	node_kill(c, N2);
 	assert_script_succeeds(
 		c, formatted("ctl1 member down n2 --force; put_times ctl1 %d kept", kept_changes));
@@ -170,6 +194,7 @@ static struct cluster *split_and_repair_with_mirror(int kept_changes, int lost_c
 	return c;
 }
 
+/* The mirror has a change of n2's discarded history, at a revision that the cluster has passed. */
 static void status_names_a_mirror_that_has_discarded_changes(void **state)
 {
 	(void)state;
@@ -179,6 +204,7 @@ static void status_names_a_mirror_that_has_discarded_changes(void **state)
 			     "kept");
 }
 
+/* The mirror has more revisions of n2's discarded history than the cluster has of its own. */
 static void status_names_a_mirror_that_is_ahead_of_the_cluster(void **state)
 {
 	(void)state;
@@ -188,6 +214,8 @@ static void status_names_a_mirror_that_is_ahead_of_the_cluster(void **state)
 			     "kept");
 }
 
+/* Handover works only with exactly two members. doctor must say so while n3 is listed, and each
+ * daemon must log it once, although the members change again. */
 static void a_third_member_without_a_vote_is_reported_to_turn_handover_off(void **state)
 {
 	(void)state;
@@ -204,7 +232,8 @@ static void a_third_member_without_a_vote_is_reported_to_turn_handover_off(void 
 	assert_script_prints(c, count, "1\n1\n");
 }
 
-/* Leaves f as "work" on n1, which was restored and forced, and as "newer" on n2. */
+/* Leaves f as "work" on n1, which was restored and forced, and as "newer" on n2. n1 goes back to an
+ * older copy of its data directory, so it lacks n2's write. */
 static struct cluster *pair_with_a_forced_old_disk(void)
 {
 	struct cluster *c = pair_up(NULL);
@@ -223,6 +252,7 @@ static struct cluster *pair_with_a_forced_old_disk(void)
 	return c;
 }
 
+/* The operator resolves the split by wiping n2. */
 static void a_restored_and_forced_member_keeps_its_work(void **state)
 {
 	(void)state;
@@ -235,6 +265,7 @@ static void a_restored_and_forced_member_keeps_its_work(void **state)
 	assert_script_prints(c, "eventually is_whole; cat $m2/f", "work");
 }
 
+/* The operator resolves the split by wiping n1. */
 static void the_partner_of_a_restored_and_forced_member_can_be_kept(void **state)
 {
 	(void)state;
@@ -245,6 +276,8 @@ static void the_partner_of_a_restored_and_forced_member_can_be_kept(void **state
 	assert_script_prints(c, "eventually is_whole; cat $m1/f", "newer");
 }
 
+/* n1 has the only copy of a write when its log is damaged. It rejoins with n2's data, but must keep
+ * its own in store.kept.1, from which recover can read. */
 static void damaged_data_of_an_only_voter_is_kept_and_named_by_doctor(void **state)
 {
 	(void)state;
@@ -304,7 +337,7 @@ static void health_names_a_partner_whose_disk_hangs(void **state)
 	assert_script_fails(c, "mkdir $m1/d", EXIT_FAILURE, "timed out");
 	node_await_health(c, N1, "disk of n2 hangs; repair it, or see: tallyctl member down n2");
 	assert_script_succeeds(c, "ctl1 member down n2 --force; expect_alone");
-	disk_delay_syncs(c, N2, 0);
+	disk_delay_syncs(c, N2, /*ms=*/0);
 	assert_script_prints(c, "eventually is_whole", "");
 }
 

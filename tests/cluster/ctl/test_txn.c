@@ -1,4 +1,6 @@
-/* Tests `tallyctl get` with `etcdctl txn`: several nodes change one key, and lose no update. */
+/* Tests `tallyctl get` with `etcdctl txn`: several nodes change one key, and lose no update.
+ *
+ * scaled_count reduces a count in slow builds. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/etcdctl.h"
 #include "tests/lib/files.h"
@@ -21,7 +23,8 @@ struct counting {
 	char why[300];
 };
 
-/* Increments a counter, repeating a compare-and-swap until it succeeds. */
+/* Increments a counter, repeating a compare-and-swap until it succeeds. Returns false after an
+ * error, or after 1,000 lost races. */
 static bool count_once(struct counting *g)
 {
 	char text[256];

@@ -1,4 +1,12 @@
-/* Tests tallyctl log, show, blame and undo after real tools, on real mounts. */
+/* Tests tallyctl log, show, blame and undo after real tools, on real mounts.
+ *
+ * A tool may need several revisions to save one file. The history commands group these into one
+ * "save". The shell functions are in test_undo.sh, and run in the mount of n1.
+ *
+ * - assert_script_prints requires success and exactly the given output.
+ * - SCRIPT_OF_THIS_TEST runs the shell function that has the test's name.
+ * - writeback_idle=0 keeps a slow machine from splitting a save into two revisions.
+ * - 4711 is the uid of an ordinary user. */
 #include "base/error.h"
 #include "store/wire/client/client.h"
 #include "store/machine/command/author.h"
@@ -96,6 +104,7 @@ static void an_edit_with_a_common_tool_counts_as_one_save(void **state)
 				cluster_fail("%s has stalled in each of %d runs", tools[i][0], n);
 }
 
+/* Each put comes from root over the local socket, but claims another user or login. */
 static void a_local_client_cannot_forge_the_author_of_a_write(void **state)
 {
 	(void)state;
@@ -130,6 +139,9 @@ static void history_commands_accept_git_and_journalctl_style_arguments(void **st
 	assert_script_prints(c, "assert_watch_covers_only_its_directory", "");
 }
 
+/* The script runs show and log with a pager that prefixes each line, and then in four ways that
+ * must not use it. `shown` lists the expected output in order. The escape character in f must not
+ * reach the terminal. */
 static void log_and_show_use_a_pager_and_local_time_on_a_terminal(void **state)
 {
 	(void)state;
@@ -158,6 +170,7 @@ static void log_and_show_use_a_pager_and_local_time_on_a_terminal(void **state)
 	assert_int_equal(terminal_end(&t, CLUSTER_WAIT_MS), 0);
 }
 
+/* The script kills n2 itself. node_kill only tells the fixture. */
 static void history_commands_work_without_a_quorum_and_warn(void **state)
 {
 	(void)state;

@@ -1,5 +1,13 @@
 # shellcheck shell=sh
 # The shell tests and scripts of test_undo.c.
+#
+# - $m1 is the mount of node n1, and $d1 its data directory. Likewise for n2 and so on.
+# - $ctl is the path of tallyctl.
+# - The line above a test gives its setup, its number of nodes, and any mount options.
+# - expect_failure takes an exit status and a part of the message.
+# - A running daemon holds a lock on DATA/lock, which begins with its pid.
+# - writeback_idle=0 keeps a slow machine from splitting a save into two revisions.
+# - 4711 is the uid of an ordinary user.
 
 # Each script starts in the mount of n1, where `ctl` finds its node. $tmp is a local directory.
 tmp=$PWD
@@ -7,6 +15,8 @@ cd "$m1"
 ctl() { $ctl --timeout 30s "$@"; }
 latest_revision() { ctl log . --all --limit 1 | cut -d' ' -f1; }
 
+# A tool has changed $1/f from "old" to "new". f@-1, the log and undo must treat that as one step,
+# whatever temporary files it used.
 assert_one_save() {
 	cd $1
 	expect_output old cat f@-1
@@ -77,7 +87,9 @@ undo_restores_every_file_type_and_can_itself_be_undone() {
 	expect_failure 1 'changed again' ctl undo $chmod_revision
 }
 
-# A user gains write access to root's file, and keeps it open while root restores it.
+# A user gains write access to root's file, and keeps it open while root restores it. Each of four
+# ways to gain access is combined with each of three ways to restore. A later write to the
+# descriptor must not reach the file.
 # TEST: cluster_up 1 allow_other,timeout=30s,writeback_idle=0
 a_users_open_descriptor_cannot_write_to_a_restored_file() {
 	mkdir $tmp/src
@@ -112,6 +124,8 @@ publish_and_replace_d() {
 	mkdir d/sub
 }
 
+# The secret was in a directory of root with mode 750. Its replacement has another owner, a wider
+# mode, or another group. Only a narrower one is accepted.
 # TEST: cluster_up 1 allow_other,timeout=30s,writeback_idle=0
 undo_refuses_to_restore_a_file_into_a_less_private_directory() {
 	mkdir -p $tmp/src/d/sub
@@ -141,6 +155,8 @@ too_many_expensive_history_lookups_fail_with_ebusy() {
 	expect_output '  69' setpriv --reuid 1234 tail -c4 f@-1
 }
 
+# Each change is made with another login uid, as after sudo. The login is shown only if root has
+# made the change.
 # TEST: cluster_up 1 allow_other,timeout=30s,writeback_idle=0
 blame_and_log_show_the_login_user_behind_root() {
 	logged_in_as() { sh -c "echo $1 >/proc/self/loginuid; $2"; }
@@ -187,6 +203,7 @@ history_commands_accept_git_and_journalctl_style_arguments() {
 	expect_output '' ctl log --since $(TZ=XYZ+9 date -Is -d +1hour) 2>/dev/null
 }
 
+# `log -f -n 2` must print the last two changes, and then each new one.
 assert_log_follows_new_changes() {
 	next_path() { read -r line; echo ${line##* }; }
 	mkfifo $tmp/pipe
@@ -201,6 +218,8 @@ assert_log_follows_new_changes() {
 	expect_output dd next_path
 }
 
+# d2 is created before d/e, and has the same prefix. Only the watch of the whole mount may report
+# it.
 assert_watch_covers_only_its_directory() {
 	first_event() {
 		rm $tmp/pipe
@@ -235,6 +254,7 @@ a_large_change_is_one_row_of_the_log() {
 	head -1 $tmp/pipe | cut -d' ' -f5- | output_is 'added top (3002 paths)'
 }
 
+# Each echo labels the next command, which must not use the pager.
 run_with_and_without_pager() {
 	unset SUDO_UID
 	export NO_COLOR=1 TZ=XYZ-9 TALLYCTL_ENDPOINTS=$d1 PAGER='sed "s/^/paged $LESSSECURE /"'
@@ -249,6 +269,8 @@ run_with_and_without_pager() {
 	SUDO_UID=1 PATH=/missing $ctl log
 }
 
+# With n2 killed, four commands fall back to n1's own data, and warn. An explicit linearizable log
+# must fail instead.
 history_commands_work_without_a_quorum_and_warn() {
 	mkdir -p d/e
 	cd d
@@ -273,6 +295,7 @@ history_commands_work_without_a_quorum_and_warn() {
 # Prints the columns from WHAT on.
 logged() { ctl log "$@" | cut -d' ' -f5-; }
 
+# -S finds the changes that add or remove a text, as in git. --grep searches the messages.
 # TEST: cluster_up 1 allow_other,timeout=30s,writeback_idle=0
 log_filters_combine() {
 	mkdir -p $tmp/app/cache
@@ -316,6 +339,8 @@ commit_and_publish() {
 	ctl publish . --to $m1/app -m $1 >/dev/null
 }
 
+# Each step is both a git commit and a publish, with the same message. `log -S` and the log of a
+# renamed file must then list the same messages as git.
 # TEST: cluster_up 1 allow_other,timeout=30s,writeback_idle=0
 log_finds_the_same_changes_as_git() {
 	git init -q $tmp/src
@@ -357,6 +382,7 @@ log_finds_the_same_changes_as_git() {
 	ctl log $m1/app/edited | sed 's/.* //' | diff $tmp/expected -
 }
 
+# The file has exactly 16 MiB. One more byte, or more than 2,000,000 lines, is too much.
 # TEST: cluster_up 1 allow_other,timeout=30s,writeback_idle=0
 diff_and_blame_show_lines_of_files_up_to_16_mib() {
 	mkdir $tmp/dir
@@ -380,6 +406,8 @@ diff_and_blame_show_lines_of_files_up_to_16_mib() {
 	ctl blame dir/list 2>&1 | output_is "$refusal"
 }
 
+# The file moves from dir/a to dir/b to moved/b, and gains a line three times. Its history must not
+# include the earlier dir/b.
 # TEST: cluster_up 1 allow_other,timeout=30s,writeback_idle=0
 log_and_blame_follow_renames() {
 	# A publish is never grouped with the changes that follow it.

@@ -1,5 +1,10 @@
 /* Tests that tallyctl watch reports every change once and in order, whatever happens to the node
- * that serves the watch. */
+ * that serves the watch.
+ *
+ * - In scripts, $d1 is the data directory of node n1, and ctl1 runs tallyctl on it.
+ * - assert_script_prints requires success and exactly the given output.
+ * - $ctl is the path of tallyctl.
+ * - scaled_count reduces a count in slow builds. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -34,6 +39,8 @@ static void assert_log_eventually_is(const char *log, const char *expected)
 	cluster_fail("the watcher said:\n%s\nand not:\n%s", got ? got : "nothing", expected);
 }
 
+/* Starts a watch of all keys that begin with `key`, from revision `rev` on. Its output goes to the
+ * file `log`. Returns its pid. */
 static int start_watch(const struct cluster *c, const char *endpoints, const char *log,
 		       const char *key, const char *rev)
 {
@@ -53,6 +60,7 @@ static void stop_watch(int pid)
 	assert_int_equal(status, 0);
 }
 
+/* Writes a key through that node, and returns the revision. */
 static unsigned long put(const struct cluster *c, int node, const char *key, const char *value)
 {
 	struct run_result r;
@@ -86,6 +94,8 @@ static void watch_prints_one_line_per_change_below_a_directory(void **state)
 	stop_watch(pid);
 }
 
+/* In each of nine rounds, one node is killed amid ten puts through the other two. The watcher must
+ * move to another endpoint, and print exactly the puts of k. */
 static void watch_misses_no_event_when_each_endpoint_is_killed_in_turn(void **state)
 {
 	(void)state;
@@ -147,6 +157,8 @@ static void watch_fails_if_its_start_revision_is_compacted(void **state)
 	stop_watch(pid);
 }
 
+/* The watcher has seen a revision that the snapshot lacks, so it can't continue after the
+ * restore. */
 static void watch_fails_if_restore_lost_its_revision(void **state)
 {
 	(void)state;

@@ -1,5 +1,11 @@
 /* Tests bad arguments and damaged data. tallyfs refuses them with one clear line and a nonzero exit
- * status, and loses no data. */
+ * status, and loses no data.
+ *
+ * - In scripts, $m1 is the mount of node n1.
+ * - assert_script_prints requires success and exactly the given output.
+ * - `remedy BEFORE [AFTER]` runs the command that the message in the file "said" proposes between
+ *   those patterns.
+ * - node_pause sends SIGSTOP. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -36,7 +42,7 @@ static void assert_start_is_refused(const char *data, const char *mount, const c
 		argv[k++] = "-o";
 		argv[k++] = options;
 	}
-	run_command(&r, argv, NULL, 0, REFUSAL_MS);
+	run_command(&r, argv, /*input=*/NULL, 0, REFUSAL_MS);
 	const char *end = strchr(r.err, '\n');
 	if (r.status <= 0 || r.status >= 126 || r.out_size != 0 || !end || end[1] != '\0' ||
 	    end == r.err || !strstr(r.err, about))
@@ -51,7 +57,7 @@ static void assert_start_is_refused(const char *data, const char *mount, const c
 static struct cluster *new_unstarted_node(void)
 {
 	skip_unless_mounts_work();
-	return cluster_new(1, NULL);
+	return cluster_new(1, DEFAULT_OPTIONS);
 }
 
 static void data_directory_that_is_a_file_is_refused(void **state)
@@ -113,6 +119,8 @@ static void a_mount_point_that_is_missing_or_no_directory_or_in_use_is_refused(v
 	assert_true(file_is(path("%s/f", c->nodes[N1].mount), "one"));
 }
 
+/* The first daemon is frozen, so a second one can't examine the mount point. It must give up, and
+ * its suggested umount must let a new daemon mount there. */
 static void a_mount_that_does_not_answer_is_refused_in_bounded_time(void **state)
 {
 	(void)state;
@@ -136,6 +144,7 @@ static void a_mount_that_does_not_answer_is_refused_in_bounded_time(void **state
 	node_kill(c, N1);
 }
 
+/* The killed daemon leaves a mount that gives ENOTCONN. The next start must replace it. */
 static void a_dead_mount_is_cleared(void **state)
 {
 	(void)state;
@@ -177,6 +186,7 @@ static void a_malformed_cluster_is_refused(void **state)
 	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "one"), 0);
 }
 
+/* The port is given first for Raft, and then for clients. */
 static void a_port_in_use_is_refused(void **state)
 {
 	(void)state;
@@ -274,7 +284,7 @@ static void find_newest_segment(const struct cluster *c, char *file, size_t file
 /* Fills a node with files, kills or stops it, and copies its DATA to "copy". */
 static struct cluster *node_with_files(enum node_exit how)
 {
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_up(1, DEFAULT_OPTIONS);
 	fill(c);
 	if (how == KILLED)
 		node_kill(c, N1);
@@ -317,6 +327,8 @@ static off_t offset_of(const char *file, const char *text)
 	return place;
 }
 
+/* After a clean stop and after a kill, one bit is flipped at each of four places in the used part
+ * of the log. */
 static void a_changed_byte_inside_the_log_is_refused(void **state)
 {
 	(void)state;
@@ -361,6 +373,7 @@ static void assert_refused_or_has_all_files(struct cluster *c)
 	assert_int_equal(node_terminate(c, N1), 0);
 }
 
+/* The segment is cut to four sizes, and finally removed. */
 static void a_truncated_log_segment_is_refused_or_loses_nothing(void **state)
 {
 	(void)state;
@@ -379,6 +392,7 @@ static void a_truncated_log_segment_is_refused_or_loses_nothing(void **state)
 	assert_restored_copy_has_all_files(c);
 }
 
+/* The node must start with all earlier files, and without the torn one. */
 static void a_torn_tail_of_the_log_is_cut_off(void **state)
 {
 	(void)state;
@@ -407,6 +421,7 @@ static void a_torn_tail_of_the_log_is_cut_off(void **state)
 	assert_int_equal(file_write(path("%s/after", c->nodes[N1].mount), "goes on"), 0);
 }
 
+/* The second half replaces the store by a file that is no database at all. */
 static void a_store_of_another_version_is_refused(void **state)
 {
 	(void)state;

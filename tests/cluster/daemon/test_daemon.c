@@ -1,5 +1,8 @@
 /* Tests how the daemon starts, runs in the background and exits. It keeps all data across a clean
- * exit and a kill. */
+ * exit and a kill.
+ *
+ * In scripts, $m1 is the mount of node n1, and $d1 its data directory. assert_script_prints
+ * requires success and exactly the given output. cluster_leader also waits for an election. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -58,6 +61,7 @@ static void restart_after_sigkill_keeps_all_closed_files(void **state)
 	assert_has_files(c, 200);
 }
 
+/* The patch overwrites a few bytes in the middle. Both versions must be right after the restart. */
 static void large_file_survives_sigkill_and_a_clean_restart(void **state)
 {
 	(void)state;
@@ -100,6 +104,8 @@ static void daemon_exits_cleanly_while_a_large_file_is_open(void **state)
 	assert_int_equal(try_open(path("%s/large", c->nodes[N1].mount), O_RDONLY), 0);
 }
 
+/* Without -f, tallyfs returns once the mount works. The second round must find the file of the
+ * first. */
 static void daemon_detaches_once_mounted_and_exits_when_unmounted(void **state)
 {
 	(void)state;
@@ -130,12 +136,14 @@ static int shell_status(const char *script)
 {
 	struct run_result r;
 	const char *const argv[] = {"sh", "-c", script, NULL};
-	run_command(&r, argv, NULL, 0, CLUSTER_WAIT_MS);
+	run_command(&r, argv, /*input=*/NULL, 0, CLUSTER_WAIT_MS);
 	int status = r.status;
 	run_result_free(&r);
 	return status;
 }
 
+/* With descriptors 0 to 2 closed, the daemon's files would get those numbers, and its messages
+ * would land in them. */
 static void closed_standard_streams_are_not_taken_for_the_stores_files(void **state)
 {
 	(void)state;
@@ -216,6 +224,8 @@ static bool a_mounted_node_leads(void *ctx)
 	return cluster_leader(ctx) != N3;
 }
 
+/* A witness is a member without a mount, here n3. It is made the leader, which takes one term
+ * unless it led already. A further term shows that it has handed over. */
 static void a_witness_hands_the_lead_to_a_member_with_a_mount(void **state)
 {
 	(void)state;

@@ -1,4 +1,11 @@
-/* Tests the HTTP port of metrics=, and the alert rules and the dashboard that use it. */
+/* Tests the HTTP port of metrics=, and the alert rules and the dashboard that use it.
+ *
+ * - In scripts, $d1 is the data directory of node n1, and ctl1 runs tallyctl on it.
+ * - assert_script_prints requires success and exactly the given output.
+ * - Each mirror becomes the next node, and the upstreams "1" mean that it follows n1.
+ * - mirror_sync waits until a mirror has every write.
+ * - With degraded=serial, a node without a quorum or a working disk reads its own replica instead
+ *   of failing. */
 #include "store/datadir.h"
 #include "store/mirroring/fleet/copy_report.h"
 #include "store/serve/http/server.h"
@@ -22,7 +29,7 @@ static char answer[1 << 18];
 static struct cluster *new_cluster_with_metrics_ports(int count)
 {
 	skip_unless_mounts_work();
-	struct cluster *c = cluster_new(count, NULL);
+	struct cluster *c = cluster_new(count, DEFAULT_OPTIONS);
 	for (int i = 0; i < count; i++) {
 		ports[i] = free_port();
 		snprintf(c->nodes[i].options, sizeof(c->nodes[i].options), "metrics=127.0.0.1:%d",
@@ -84,6 +91,8 @@ static void await(bool (*condition)(void *node), int node)
 		cluster_fail("n%d answers: %s", node + 1, answer);
 }
 
+/* n1 needs n2 for a quorum, so it is ready only while n2 runs, or with degraded=serial. /livez and
+ * /metrics always answer. n2 has no mount, and so no FUSE metrics. */
 static void readyz_succeeds_only_while_the_node_can_serve_reads(void **state)
 {
 	(void)state;
@@ -125,7 +134,7 @@ static struct cluster *member_and_mirror(void)
 	cluster_start(c);
 	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "x"), 0);
 	ports[1] = free_port();
-	mirror_sync(c, mirror_up(c, mirror_key_file(c, 0, "all"), /*upstreams=*/"1",
+	mirror_sync(c, mirror_up(c, mirror_key_file(c, /*node=*/0, "all"), /*upstreams=*/"1",
 				 formatted("metrics=127.0.0.1:%d", ports[1])));
 	return c;
 }
@@ -169,6 +178,8 @@ static int report_copy(struct cluster *c, const char *file)
 	return fd;
 }
 
+/* monitoring.py checks the rules against the metrics of a member and a mirror. Two fake reports of
+ * the same copy make the metrics of copies appear. */
 static void alerts_and_dashboard_fit_the_real_metrics(void **state)
 {
 	(void)state;
@@ -189,6 +200,8 @@ static void alerts_and_dashboard_fit_the_real_metrics(void **state)
 	run_result_free(&r);
 }
 
+/* One address takes all connections that the server allows, and another sends half a request. A
+ * third must still be served, and the server must close the others. */
 static void idle_http_connections_block_no_request_and_are_closed(void **state)
 {
 	(void)state;
@@ -213,6 +226,7 @@ static void idle_http_connections_block_no_request_and_are_closed(void **state)
 	}
 }
 
+/* Neither etcd's JSON paths nor the HTTP/2 greeting of gRPC are accepted. */
 static void metrics_port_does_not_serve_the_etcd_api(void **state)
 {
 	(void)state;

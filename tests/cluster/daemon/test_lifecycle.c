@@ -1,5 +1,8 @@
 /* Tests the end of a mount that is in use: by a signal, an unmount, an aborted connection or a
- * crash. No process hangs or is left behind, and the data of every successful close(2) survives. */
+ * crash. No process hangs or is left behind, and the data of every successful close(2) survives.
+ *
+ * cluster_settle waits until all nodes have applied everything and are idle. node_pause sends
+ * SIGSTOP. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -181,6 +184,8 @@ static void a_lazily_unmounted_mount_lives_until_its_last_file_is_closed(void **
 	}
 }
 
+/* The open file keeps the detached daemon alive. When it stops, it must not unmount the tmpfs that
+ * has taken its path. */
 static void stop_after_a_lazy_unmount_spares_a_new_mount_at_the_same_path(void **state)
 {
 	(void)state;
@@ -236,6 +241,8 @@ static bool replace_mount_of_stopped_daemon(void *c)
 	return replace_mount(c);
 }
 
+/* The frozen daemon's mount is replaced by a tmpfs that even has its device number. When it resumes
+ * and exits, the tmpfs must stay. */
 static void exiting_daemon_spares_a_new_mount_with_the_same_device_number(void **state)
 {
 	(void)state;
@@ -266,6 +273,8 @@ static bool replace_mount_of_slow_daemon(void *ctx)
 	return replace_mount(c);
 }
 
+/* With the option inotify, the daemon repeats changes on its own mount to raise events. It must not
+ * create the file in the tmpfs that has replaced that mount. */
 static void inotify_replay_spares_a_new_mount_with_the_same_device_number(void **state)
 {
 	(void)state;
@@ -291,12 +300,14 @@ static void assert_second_daemon_is_refused(struct cluster *c, const char *about
 	const char *const argv[] = {tallyfs_binary(), c->nodes[N1].data, c->nodes[N1].mount, NULL};
 	const char *daemon = formatted("process ID %d", c->nodes[N1].pid);
 	struct run_result r;
-	run_command(&r, argv, NULL, 0, CLUSTER_WAIT_MS);
+	run_command(&r, argv, /*input=*/NULL, 0, CLUSTER_WAIT_MS);
 	if (r.status != 1 || !strstr(r.err, daemon) || !strstr(r.err, about))
 		cluster_fail("status %d, and not %s and %s: %s", r.status, daemon, about, r.err);
 	run_result_free(&r);
 }
 
+/* The container's copy of the mount keeps the daemon running after the unmount. A second daemon
+ * must explain that. */
 static void a_daemon_that_another_mount_namespace_keeps_alive_is_named(void **state)
 {
 	(void)state;
@@ -320,6 +331,7 @@ static void a_daemon_that_another_mount_namespace_keeps_alive_is_named(void **st
 	c->nodes[N1].mount[strlen(m) - 1] = '1';
 }
 
+/* A second daemon is mounted on a directory in the mount of the first. */
 static void nested_daemon_exits_when_the_outer_mount_stops(void **state)
 {
 	(void)state;
@@ -385,6 +397,8 @@ static void assert_closed_files_exist(const struct cluster *c, int on, const str
 					     k);
 }
 
+/* Four threads create files on the leader while it stops. Each file whose close(2) has succeeded
+ * must be there, after a restart or on another node. */
 static void sigterm_under_load_loses_no_closed_file(void **state)
 {
 	static const struct {
@@ -415,6 +429,8 @@ static void sigterm_under_load_loses_no_closed_file(void **state)
 	}
 }
 
+/* Three files are open at the stop. The half-written "config" must keep its old content, "new" must
+ * not appear, and only "synced" is saved. */
 static void sigterm_discards_unsynced_writes_and_fails_their_close(void **state)
 {
 	(void)state;
@@ -477,6 +493,7 @@ static void childs_close_is_durable_while_the_parent_has_the_file_open(void **st
 	}
 }
 
+/* An open with O_EXCL on n1 reserves the name in the whole cluster, until n1 stops. */
 static void stop_releases_names_reserved_by_o_excl(void **state)
 {
 	(void)state;
@@ -492,6 +509,7 @@ static void stop_releases_names_reserved_by_o_excl(void **state)
 	assert_true(file_is(there, "whole"));
 }
 
+/* SIGHUP alone stops this daemon too. */
 static void burst_of_signals_stops_the_daemon_cleanly(void **state)
 {
 	static const int numbers[] = {SIGTERM, SIGTERM, SIGINT, SIGHUP, SIGTERM};
@@ -505,6 +523,7 @@ static void burst_of_signals_stops_the_daemon_cleanly(void **state)
 	assert_exits_cleanly(c, N1, PROMPT_MS);
 }
 
+/* The daemon inherits the ignored signal, as under nohup(1). */
 static void ignored_sighup_does_not_stop_the_daemon(void **state)
 {
 	(void)state;
@@ -566,6 +585,7 @@ static struct cluster *start_with_open_waiting_for_quorum(struct opener *o, pthr
 	return c;
 }
 
+/* The waiting open must end within timeout= and some slack. */
 static void sigterm_without_a_majority_stops_the_daemon_in_bounded_time(void **state)
 {
 	(void)state;
@@ -597,6 +617,8 @@ static void sigkill_fails_a_waiting_call_immediately(void **state)
 
 /* --- the kernel aborts the connection --- */
 
+/* The leader's connection is aborted through fusectl, in the middle of a save. The file must keep
+ * its old content. */
 static void aborted_fuse_connection_stops_the_daemon_and_leaves_no_dead_mount(void **state)
 {
 	(void)state;
@@ -629,6 +651,8 @@ static void aborted_fuse_connection_stops_the_daemon_and_leaves_no_dead_mount(vo
 
 /* --- after a crash --- */
 
+/* Open descriptors keep the first dead mount busy through three crashes. They stay disconnected,
+ * while the path works again each time. */
 static void daemon_restarts_over_a_dead_mount_that_is_still_in_use(void **state)
 {
 	(void)state;
@@ -661,7 +685,8 @@ static void daemon_restarts_over_a_dead_mount_that_is_still_in_use(void **state)
 }
 
 /* A lookup of a missing name holds the lock of its directory. Each notification about a name in
- * that directory waits for this lock. */
+ * that directory waits for this lock. Four shells keep making such lookups, while a publish of
+ * 5,000 names causes the notifications. */
 static void assert_stops_amid_blocked_invalidations(struct cluster *c)
 {
 	const struct cluster_node *n = &c->nodes[N1];

@@ -1,5 +1,9 @@
 /* Tests that options, help, man pages, completion and docs agree. tests/system/manuals.py does the
- * work. */
+ * work.
+ *
+ * mirrors_cluster starts only members, which mirrors can then follow. Each mirror becomes the next
+ * node, and the upstreams "1" mean that it follows n1. mirror_sync waits until a mirror has every
+ * write. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/mirrors.h"
 #include "tests/lib/run.h"
@@ -12,7 +16,7 @@ static void help_man_pages_completion_and_docs_agree(void **state)
 {
 	(void)state;
 	struct run_result r;
-	struct cluster *c = mirrors_cluster(2, DEFAULT_OPTIONS);
+	struct cluster *c = mirrors_cluster(/*members=*/2, DEFAULT_OPTIONS);
 	mirror_sync(c, mirror_up(c, mirror_key_file(c, /*node=*/0, "web"), /*upstreams=*/"1",
 				 DEFAULT_OPTIONS));
 	run_command(&r,

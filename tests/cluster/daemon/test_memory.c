@@ -56,6 +56,7 @@ static void close_all(int count)
 		close(descriptors[--count]);
 }
 
+/* A listing takes 25 kB, so keeping one for each of 2,000 descriptors would take 50 MB. */
 static void open_directories_do_not_keep_their_listings_in_memory(void **state)
 {
 	(void)state;
@@ -74,6 +75,8 @@ static void open_directories_do_not_keep_their_listings_in_memory(void **state)
 	assert_in_range(after, 0, before + 20);
 }
 
+/* Each open @metrics holds its text in memory. One user reaches a limit, which must not affect
+ * another user or root. */
 static void open_control_files_are_limited_per_user(void **state)
 {
 	(void)state;
@@ -97,7 +100,9 @@ static void open_control_files_are_limited_per_user(void **state)
 	assert_int_equal(root, 0);
 }
 
-/* Each name at each revision is an inode with a key of 3,800 bytes: 190 MiB for all of them. */
+/* Each name at each revision is an inode with a key of 3,800 bytes: 190 MiB for all of them. The
+ * test looks up 200 names at each of 200 revisions, and the daemon must make the kernel forget
+ * some. */
 static void lookups_of_many_old_versions_take_bounded_memory(void **state)
 {
 	(void)state;
@@ -126,6 +131,7 @@ static bool uses_little_memory(void *cluster)
 	return memory_mib(cluster) <= 30;
 }
 
+/* The daemon buffers 40 MiB of writes, and must then shrink to at most 30 MiB. */
 static void memory_is_released_after_large_writes(void **state)
 {
 	(void)state;

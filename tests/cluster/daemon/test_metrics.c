@@ -76,6 +76,8 @@ struct reading {
 	int samples;
 };
 
+/* Checks a "# TYPE" line. It must follow its family's HELP, appear once, and fit the family's
+ * name. */
 static void take_type(struct reading *r, const char *line)
 {
 	char family[128], type[16], name[160];
@@ -117,6 +119,7 @@ static void take_bucket(struct reading *r, const char *suffix, const char *label
 	}
 }
 
+/* Checks a line with a sample, which must belong to the current family. */
 static void take_sample(struct reading *r, const char *line)
 {
 	size_t name = strcspn(line, "{ ");
@@ -230,6 +233,8 @@ static double value_of(const char *text, const char *name)
 	return value < 0 ? 0 : value;
 }
 
+/* Returns by how much the metric has risen during the measurement, without the cost of reading
+ * @metrics. */
 static double increase_of(const struct measurement *a, const char *name)
 {
 	double own = value_of(a->before, name) - value_of(a->first, name);
@@ -251,7 +256,8 @@ static void assert_one_getattr_at_most(const struct measurement *a)
 		cluster_fail("%.0f GETATTRs, not one at most", asked);
 }
 
-/* Measures reads on the leader's mount. */
+/* Reads a cached file ten times on the leader's mount. Each read must cost one LOOKUP, one OPEN,
+ * one barrier and one round of heartbeats, and no READ. */
 static void assert_leader_read_costs_one_round(struct cluster *c)
 {
 	struct measurement a;
@@ -307,7 +313,8 @@ static void linearizable_read_costs_one_barrier_on_leader_and_follower(void **st
 }
 
 /* When the kernel checks permissions, it has cached the attributes of each directory in the path.
- * It sends requests only for the file. */
+ * It sends requests only for the file. So each of the 30 calls passes one barrier: 20 in the LOOKUP
+ * of f, and 10 in OPENDIR. */
 static void call_on_a_deep_path_costs_one_read_barrier(void **state)
 {
 	(void)state;
@@ -335,6 +342,7 @@ static void call_on_a_deep_path_costs_one_read_barrier(void **state)
 	measure_free(&a);
 }
 
+/* Five new files, a mkdir, an unlink and a rename make eight commands, and add five keys. */
 static void assert_writes_are_counted_once(struct cluster *c)
 {
 	struct measurement a;
@@ -360,6 +368,7 @@ static void assert_writes_are_counted_once(struct cluster *c)
 	measure_free(&a);
 }
 
+/* Names that end in a revision are reserved, and old versions are read-only. */
 static void assert_errors_are_counted(struct cluster *c)
 {
 	struct measurement a;
@@ -428,6 +437,7 @@ static void serial_read_needs_no_read_barrier(void **state)
 	measure_free(&a);
 }
 
+/* Kills all nodes but one follower. Its @status and @metrics must answer well within timeout=. */
 static void assert_control_files_need_no_quorum(const char *options)
 {
 	struct cluster *c = cluster_up(3, options);
@@ -483,6 +493,8 @@ static int list(const char *name)
 	return count;
 }
 
+/* Examines and reads five files at revision `then`, lists their directory, and tries three more
+ * forms of history paths. */
 static void read_old_revision(const char *m, unsigned long long then)
 {
 	struct stat st;
@@ -499,6 +511,8 @@ static void read_old_revision(const char *m, unsigned long long then)
 	assert_int_equal(lstat(path("%s/@%llu/link", m, then), &st), 0);
 }
 
+/* The third identical pass is measured, on a linearizable and on a serial mount. It must need no
+ * attributes, listings, content or barriers. */
 static void kernel_caches_data_of_old_revisions_but_repeats_lookups(void **state)
 {
 	(void)state;

@@ -1,5 +1,11 @@
 /* Tests the ways to mount: by mount(8) and fstab, on paths with odd names, and as an ordinary user.
- * It also tests which mount points are refused. */
+ * It also tests which mount points are refused.
+ *
+ * - In scripts, $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it.
+ * - assert_script_prints requires success and exactly the given output.
+ * - `remedy BEFORE [AFTER]` runs the command that the message in the file "said" proposes between
+ *   those patterns.
+ * - scaled_count reduces a count in slow builds. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
@@ -26,7 +32,7 @@
 static struct cluster *new_unstarted_node(void)
 {
 	skip_unless_mounts_work();
-	return cluster_new(1, NULL);
+	return cluster_new(1, DEFAULT_OPTIONS);
 }
 
 /* Runs a shell command that must exit with 0 and keep stderr empty. Returns its output. */
@@ -102,6 +108,7 @@ static bool nothing_is_mounted(void *ctx)
 	return stat(ctx, &st) == 0 && stat(above, &parent) == 0 && st.st_dev == parent.st_dev;
 }
 
+/* The node is mounted three times: plainly, with all generic options, and read-only. */
 static void mount_command_accepts_type_fuse_tallyfs_and_generic_options(void **state)
 {
 	(void)state;
@@ -138,7 +145,8 @@ static void mount_command_accepts_type_fuse_tallyfs_and_generic_options(void **s
 	stop_adopting_daemons();
 }
 
-/* Returns true if a node that has such a /dev/shm puts LMDB's lock file beside its data. */
+/* Mounts a tmpfs with these options on /dev/shm, and starts a node. Returns true if the node
+ * distrusts it, and puts LMDB's lock file next to its data instead. */
 static bool locks_beside_data(void **state, const char *options)
 {
 	struct cluster *c = new_unstarted_node();
@@ -157,6 +165,7 @@ static bool locks_beside_data(void **state, const char *options)
 	return beside;
 }
 
+/* Only root's directory with the sticky bit is safe. */
 static void dev_shm_is_not_used_if_other_users_can_swap_its_names(void **state)
 {
 	assert_false(locks_beside_data(state, "mode=1777"));
@@ -275,6 +284,9 @@ static void assert_lasting_flags(const struct cluster *c, const char *command, u
 	assert_daemons_exit_cleanly();
 }
 
+/* mount(8) passes suid and dev by default, so only allow_suid and allow_dev count. Each case is
+ * mounted through fstab, directly, and through the mount helper. A suid that is typed directly does
+ * count. */
 static void a_mount_is_nosuid_and_nodev_unless_allowed(void **state)
 {
 	static const struct {
@@ -307,6 +319,7 @@ static void a_mount_is_nosuid_and_nodev_unless_allowed(void **state)
 	stop_adopting_daemons();
 }
 
+/* "rw" marks the options as coming from mount(8), which adds suid by itself. */
 static void log_warns_that_suid_is_ignored(void **state)
 {
 	char log[8192];
@@ -338,7 +351,7 @@ static void daemon_with_relative_paths_outlives_its_working_directory(void **sta
 }
 
 /* Mounts on `name`, writes a file and kills the daemon. Then mounts again over the dead mount,
- * reads the file and unmounts. */
+ * reads the file and unmounts. `shown` is the directory to which `name` resolves. */
 static void assert_usable(struct cluster *c, const char *name, const char *shown)
 {
 	char as[PATH_MAX], real[PATH_MAX]; /* copies of `name` and `shown` */
@@ -349,7 +362,7 @@ static void assert_usable(struct cluster *c, const char *name, const char *shown
 	for (int round = 0; round < 2; round++) {
 		struct run_result r;
 		int status, pid;
-		run_command(&r, argv, NULL, 0, CLUSTER_WAIT_MS);
+		run_command(&r, argv, /*input=*/NULL, 0, CLUSTER_WAIT_MS);
 		if (r.status != 0 || (hides ? !strstr(r.err, "such as below") : r.err_size > 0))
 			cluster_fail("on %s: status %d, said: %s", as, r.status, r.err);
 		run_result_free(&r);
@@ -398,6 +411,7 @@ static void mount_point_may_have_an_odd_name_be_a_symlink_or_hold_files(void **s
 	stop_adopting_daemons();
 }
 
+/* With auto_unmount, a helper process unmounts after a crash. */
 static void generic_fuse_mount_options_work(void **state)
 {
 	(void)state;
@@ -480,7 +494,8 @@ static void daemon_stays_in_the_callers_process_group_until_it_has_mounted(void 
 	stop_adopting_daemons();
 }
 
-/* The daemon's whole process group is killed, as timeout(1) does it. */
+/* The daemon's whole process group is killed, as timeout(1) does it. The helper that unmounts must
+ * survive that. */
 static void auto_unmount_outlives_the_process_group(void **state)
 {
 	(void)state;
@@ -500,7 +515,8 @@ static void auto_unmount_outlives_the_process_group(void **state)
 	stop_adopting_daemons();
 }
 
-/* A user owns a directory above the mount point, and makes the path lead to another dead mount. */
+/* A user owns a directory above the mount point, and makes the path lead to another dead mount.
+ * After the daemon is killed, both mounts must still be there for the test to unmount. */
 static void auto_unmount_follows_no_symlink(void **state)
 {
 	(void)state;
@@ -524,7 +540,8 @@ static void auto_unmount_follows_no_symlink(void **state)
 }
 
 /* Each start fails one step later than the one before, until no step is left to fail. One of the
- * starts must say `once`. */
+ * starts must say `once`. The preloaded library lets GOOD_STEPS steps succeed. With DEATH=1, the
+ * next one kills the daemon. */
 static void assert_no_failed_start_leaves_a_mount(const char *environment, const char *options,
 						  const char *once)
 {
@@ -592,7 +609,7 @@ static void assert_refused(const char *data, const char *mount, const char *abou
 {
 	struct run_result r;
 	const char *const argv[] = {tallyfs_binary(), data, mount, NULL};
-	run_command(&r, argv, NULL, 0, CLUSTER_WAIT_MS);
+	run_command(&r, argv, /*input=*/NULL, 0, CLUSTER_WAIT_MS);
 	const char *end = strchr(r.err, '\n');
 	if (r.status != 1 || !end || end[1] || !strstr(r.err, about))
 		cluster_fail("tallyfs %s %s: status %d, said: %s", data, mount, r.status, r.err);
@@ -648,6 +665,8 @@ static void start_is_refused_if_a_fuse_request_timeout_sysctl_is_set(void **stat
 	}
 }
 
+/* Returns a command that runs `script` as the user nobody, with its directories in $DATA and
+ * $MNT. */
 static const char *as_nobody(const struct cluster *c, const char *script)
 {
 	const char *file = path("%s/script", c->dir);

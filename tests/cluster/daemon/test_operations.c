@@ -14,6 +14,7 @@ static void machines_change_their_addresses_and_names(void **state)
 	assert_system_test_passes("tests/system/addresses.py");
 }
 
+/* The machine gets its address only after the daemon has started. */
 static void late_address_opens_no_port_too_widely(void **state)
 {
 	(void)state;

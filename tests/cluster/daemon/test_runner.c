@@ -37,7 +37,7 @@ static void child_passes_fails_or_dies_as_runner_fate_says(void **state)
 static const char *run_with_fate(const char *fate, struct run_result *r)
 {
 	skip_unless_mounts_work();
-	const char *tmp = cluster_new(0, NULL)->dir;
+	const char *tmp = cluster_new(0, DEFAULT_OPTIONS)->dir;
 	char self[PATH_MAX];
 	assert_non_null(realpath("/proc/self/exe", self));
 	run_command(r,
@@ -106,6 +106,8 @@ static void runner_skips_tests_that_cannot_mount_unless_must_mount_is_set(void *
 				  "FAIL the tests must mount, but root can't mount");
 }
 
+/* For each way to fail, the report must name a directory with two files: the output, and the node's
+ * log. A long message must not be truncated. */
 static void runner_keeps_and_names_the_logs_of_a_failing_program(void **state)
 {
 	static const char *const fates[] = {"message", "assertion", "timeout", "killed"};

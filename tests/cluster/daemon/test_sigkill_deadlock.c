@@ -1,5 +1,7 @@
 /* Tests SIGKILL at the worst moment: a thread of the daemon is blocked in the kernel by a process
- * that waits for the daemon. The daemon must still exit, and no process may hang. */
+ * that waits for the daemon. The daemon must still exit, and no process may hang.
+ *
+ * cluster_settle waits until all nodes have applied everything and are idle. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -58,6 +60,7 @@ static void *change_here(void *arg)
 	return NULL;
 }
 
+/* Returns the thread's state letter from /proc, such as T for stopped. */
 static char state_of(int pid, const char *thread)
 {
 	char text[512];
@@ -112,6 +115,8 @@ static const char *kill_at_the_worst_moment(struct cluster *c)
 	return "killed, it did not end";
 }
 
+/* One thread changes a directory through n2, so that n1 must notify its kernel. Three threads keep
+ * that directory locked on n1, which is killed and restarted KILLS times. */
 static void assert_sigkill_ends_blocked_daemon(const char *options)
 {
 	struct cluster *c = cluster_up(3, options);
@@ -127,7 +132,7 @@ static void assert_sigkill_ends_blocked_daemon(const char *options)
 	for (int i = 0; i < KILLS && !problem; i++) {
 		problem = kill_at_the_worst_moment(c);
 		if (!problem)
-			node_start(c, 0);
+			node_start(c, /*node=*/0);
 	}
 	l.over = true;
 	for (size_t i = 0; i < 4; i++)

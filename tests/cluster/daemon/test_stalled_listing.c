@@ -1,6 +1,14 @@
 /* Tests a program that keeps a directory locked, because it lists it into memory that faults
  * slowly. The daemon's threads that need this lock then block in the kernel
- * (docs/security-details.md). */
+ * (docs/security-details.md).
+ *
+ * "here" is the mount of n1, and "there" that of n2. n1 has two such threads. One, named "names",
+ * expires the kernel's cached names (dentries). With the option inotify, another replays remote
+ * changes on the mount to raise events, which also moves the kernel's dentries. A late replay must
+ * not act on whatever has the name by then.
+ *
+ * node_pause sends SIGSTOP. writeback_idle=0 keeps a slow machine from splitting a save into two
+ * revisions. */
 #include "fs/cache/permission.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
@@ -80,6 +88,7 @@ static struct cluster *cluster_with_blocked_expiry(const char *options)
 	return c;
 }
 
+/* n1 can't expire any name, but must see each replacement and rename of n2 immediately. */
 static void stalled_listing_leaves_opens_in_other_directories_linearizable(void **state)
 {
 	(void)state;
@@ -117,7 +126,8 @@ static void replace_cached_dir(struct cluster *c, const char *name)
 	assert_int_equal(renameat2(AT_FDCWD, dirs[0], AT_FDCWD, dirs[1], RENAME_EXCHANGE), 0);
 }
 
-/* In these calls, the kernel ignores the error of a request that comes before the change. */
+/* In these calls, the kernel ignores the error of a request that comes before the change. Both must
+ * reach the file in the new directory. */
 static void chown_and_link_bypass_the_stale_dentry_of_a_replaced_directory(void **state)
 {
 	(void)state;
@@ -162,6 +172,8 @@ static void *expire_during_open(void *cluster)
 	return opening && expired ? c : NULL;
 }
 
+/* The open of b/f starts through the old directory's dentry, and waits, because n2 and n3 are
+ * frozen. */
 static void open_is_fresh_if_its_stale_dentry_expires_during_the_call(void **state)
 {
 	(void)state;
@@ -192,6 +204,7 @@ static void a_cached_symbolic_link_in_a_replaced_directory_is_not_followed(void 
 	assert_true(file_is(path("%s/a/l", here), "new"));
 }
 
+/* The old daemon's main thread has exited, but its blocked thread can't until the listing ends. */
 static void node_restarts_while_a_stalled_listing_blocks_its_old_daemon(void **state)
 {
 	(void)state;
@@ -293,7 +306,8 @@ static void *look_for_key(void *fd)
 	return close(key) == 0 ? fd : NULL;
 }
 
-/* The held directory is back at "a" at the replay of its move to "b", which is root's by then. */
+/* The held directory is back at "a" at the replay of its move to "b", which is root's by then. A
+ * user who holds the old directory open must never reach the key in the private one. */
 static void late_inotify_replay_does_not_expose_a_private_directory(void **state)
 {
 	(void)state;
@@ -408,7 +422,8 @@ static void a_reserved_name_is_published_between_two_late_replays(void **state)
 	assert_close_between_replays_publishes(O_EXCL, "new");
 }
 
-/* A move into a directory that has been replaced since is replayed as a removal. */
+/* A move into a directory that has been replaced since is replayed as a removal. n1 has an unsaved
+ * new file in "a" when the move of "a" into the old x is replayed. */
 static void a_new_file_outlasts_the_replayed_removal_of_its_directory(void **state)
 {
 	(void)state;

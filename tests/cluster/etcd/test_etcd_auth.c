@@ -1,4 +1,16 @@
-/* Tests etcd's users and roles on real clusters. users.py has the calls of the clients. */
+/* Tests etcd's users and roles on real clusters. users.py has the calls of the clients.
+ *
+ * enable_auth creates root and the restricted user app, and turns authentication on. etcd_root=
+ * limits a node's etcd clients to one directory, and authentication applies to that directory.
+ *
+ * - In scripts, $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it.
+ *   Likewise for n2 and so on.
+ * - assert_script_prints requires success and exactly the given output.
+ * - $ctl is the path of tallyctl.
+ * - Each mirror becomes the next node, and the upstreams "1" mean that it follows n1.
+ * - mirror_sync waits until a mirror has every write.
+ * - cluster_settle waits until all nodes have applied everything and are idle.
+ * - cluster_leader also waits for an election. */
 #include "tests/lib/files.h"
 #include "tests/lib/mirrors.h"
 #include "tests/lib/script.h"
@@ -17,6 +29,7 @@ enum { N1, N2 }; /* Node indexes. */
 
 static int ports[CLUSTER_NODES_MAX];
 
+/* Gives node i a port for etcd's API, without TLS. */
 static void serve(struct cluster *c, int i)
 {
 	ports[i] = free_port();
@@ -60,7 +73,7 @@ static void restart_with_etcd_root(struct cluster *c, int i, const char *root)
 static void etcd_permissions_and_tokens_apply_on_all_members_immediately(void **state)
 {
 	(void)state;
-	struct cluster *c = new_etcd_cluster(3, "");
+	struct cluster *c = new_etcd_cluster(3, /*options=*/"");
 	cluster_start(c);
 
 	assert_python_client_passes("enable_auth", "n1 n3");
@@ -76,10 +89,12 @@ static void etcd_permissions_and_tokens_apply_on_all_members_immediately(void **
 			     "1\n");
 }
 
+/* The client freezes the follower that serves a watch, while the user is deleted and created again
+ * on the leader. */
 static void a_watch_does_not_pass_to_a_new_user_of_the_same_name(void **state)
 {
 	(void)state;
-	struct cluster *c = new_etcd_cluster(3, "");
+	struct cluster *c = new_etcd_cluster(3, /*options=*/"");
 	cluster_start(c);
 
 	assert_python_client_passes("enable_auth", "n1");
@@ -92,7 +107,7 @@ static void a_watch_does_not_pass_to_a_new_user_of_the_same_name(void **state)
 static void a_node_whose_etcd_root_overlaps_a_protected_one_refuses_clients(void **state)
 {
 	(void)state;
-	struct cluster *c = new_etcd_cluster(3, "");
+	struct cluster *c = new_etcd_cluster(3, /*options=*/"");
 	cluster_start(c);
 
 	/* n1 protects "keys". n2 serves a directory below it, and n3 the whole tree. */
@@ -118,7 +133,7 @@ static void a_node_whose_etcd_root_overlaps_a_protected_one_refuses_clients(void
 static void etcd_users_survive_a_crash_and_are_not_sent_to_mirrors(void **state)
 {
 	(void)state;
-	struct cluster *c = new_etcd_cluster(1, "");
+	struct cluster *c = new_etcd_cluster(1, /*options=*/"");
 
 	cluster_secret(c);
 	c->nodes[N1].client_port = free_port();
@@ -137,10 +152,12 @@ static void etcd_users_survive_a_crash_and_are_not_sent_to_mirrors(void **state)
 	assert_script_prints(c, "! grep -rsqF '$2a$10$' $m1/a $d2 log1 log2", "");
 }
 
+/* The snapshot becomes a cluster of n1 alone, and the empty n2 gets the users in Raft's
+ * snapshot. */
 static void etcd_users_survive_a_restore_and_reach_a_new_member(void **state)
 {
 	(void)state;
-	struct cluster *c = new_etcd_cluster(2, "");
+	struct cluster *c = new_etcd_cluster(2, /*options=*/"");
 
 	cluster_start(c);
 	assert_python_client_passes("enable_auth", "n1");
@@ -173,6 +190,8 @@ static void damage_and_recover(struct cluster *c, const char *text)
 	cluster_leader(c);
 }
 
+/* With the users lost, the node must lock everybody out rather than let everybody in, until root
+ * disables authentication. */
 static void etcd_clients_are_refused_after_recover_finds_corrupt_users(void **state)
 {
 	(void)state;
@@ -190,6 +209,7 @@ static void etcd_clients_are_refused_after_recover_finds_corrupt_users(void **st
 	assert_python_client_passes("assert_all_clients_are_refused", "n1");
 }
 
+/* n3 never starts. */
 static void a_majority_of_a_new_cluster_can_enable_authentication(void **state)
 {
 	(void)state;
@@ -203,6 +223,8 @@ static void a_majority_of_a_new_cluster_can_enable_authentication(void **state)
 	assert_python_client_passes("enable_auth", "n1");
 }
 
+/* The user writes in one of four ways until it is refused. Root must then still have space for 300
+ * KiB, and its old version of f. */
 static void a_restricted_etcd_user_cannot_fill_the_quota_or_evict_history(void **state)
 {
 	static const char *const ways[] = {"add", "replace", "delete", "lease"};

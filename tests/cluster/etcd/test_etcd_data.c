@@ -1,4 +1,15 @@
-/* Tests what etcd's clients read, write and watch, and how that meets the mounts. */
+/* Tests what etcd's clients read, write and watch, and how that meets the mounts.
+ *
+ * The shell functions are in test_etcd_data.sh. They find etcd's API of the first and the last node
+ * at $first and $last.
+ *
+ * - In scripts, $d1 is the data directory of node n1, and ctl1 runs tallyctl on it.
+ * - assert_script_prints requires success and exactly the given output.
+ * - $ctl is the path of tallyctl.
+ * - SCRIPT_OF_THIS_TEST runs the shell function that has the test's name.
+ * - node_pause sends SIGSTOP.
+ * - With degraded=serial, a node without a quorum or a working disk reads its own replica instead
+ *   of failing. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/shell_tests.h"
@@ -40,7 +51,8 @@ static struct cluster *etcd_up(int count, const char *options)
 	return c;
 }
 
-/* Stops the node under a running `etcdctl watch`, and starts it again after `script`. */
+/* Stops the node under a running `etcdctl watch`, and starts it again after `script`. etcdctl must
+ * then exit with its status 5, and report a compaction. */
 static void assert_watch_is_canceled_by(struct cluster *c, const char *script)
 {
 	assert_script_prints(c, "start_etcdctl_watch", "");
@@ -52,6 +64,7 @@ static void assert_watch_is_canceled_by(struct cluster *c, const char *script)
 		"1\n");
 }
 
+/* etcd has no error for lost revisions. "Compacted" makes its clients read everything again. */
 static void restore_and_recover_cancel_etcd_watches_as_compacted(void **state)
 {
 	(void)state;
@@ -74,6 +87,8 @@ static void only_serializable_health_probes_succeed_without_a_quorum(void **stat
 	node_resume(c, N2);
 }
 
+/* n2 has lost its quorum. The script expects a default etcd read to time out, while the mount still
+ * answers. */
 static void degraded_serial_does_not_apply_to_etcd_reads(void **state)
 {
 	(void)state;
@@ -118,6 +133,7 @@ static void random_locks_and_elections_behave_as_in_etcd(void **state)
 	assert_same_results_as_real_etcd("tests/system/etcd_services.py");
 }
 
+/* etcd_leases.py has the steps. 600 is their number. */
 static void history_commands_at_random_respect_leases_and_locks(void **state)
 {
 	(void)state;

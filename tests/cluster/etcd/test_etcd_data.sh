@@ -1,5 +1,17 @@
 # shellcheck shell=sh
 # The shell tests and scripts of test_etcd_data.c.
+#
+# `etcd` and `put` ask the first node. `post` and open_watch_stream use the last one's JSON gateway,
+# where keys are in base64: $key_a is "a". A new cluster is at revision 1. etcd_root=r maps the keys
+# to files below r.
+#
+# - $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it. Likewise for
+#   n2 and so on.
+# - $ctl is the path of tallyctl.
+# - The line above a test gives its setup, its number of nodes, and any mount options.
+# - expect_failure takes an exit status and a part of the message.
+# - A running daemon holds a lock on DATA/lock, which begins with its pid.
+# - writeback_idle=0 keeps a slow machine from splitting a save into two revisions.
 
 # $first and $last are the etcd endpoints of the first and the last node.
 # etcdctl warns whenever it retries, so stderr is shown only after a failure.
@@ -62,6 +74,8 @@ etcd_clients_and_mounts_see_each_others_changes() {
 	etcd get big --print-value-only | head -c 1400000 | cmp big
 }
 
+# The flock holds a lease, which etcd's clients must not see, revoke or use. The key of an expired
+# lease goes with its directory.
 # TEST: etcd_up 1
 etcd_leases_expire_and_file_lock_leases_are_hidden_from_clients() {
 	exec 9>$m1/locked
@@ -78,6 +92,7 @@ etcd_leases_expire_and_file_lock_leases_are_hidden_from_clients() {
 	wait_for '[ ! -e $m1/d ]'
 }
 
+# Restoring a leased key would forge a lock or a heartbeat. So only app/setting may change.
 # TEST: etcd_up 1
 undo_and_rollback_skip_leased_keys_and_report_them() {
 	report_of() { ctl1 "$@" 2>&1 | sed "s|$m1/||" | grep 'lease\|changed'; }
@@ -109,6 +124,8 @@ undo_and_rollback_skip_leased_keys_and_report_them() {
 	expect_output setting ls $m1/moved
 }
 
+# app/dead/a had the lease and is deleted, and app/living/b has it now. Neither may be restored or
+# removed.
 # TEST: etcd_up 1
 a_dry_run_skips_the_same_leased_keys_as_the_real_run() {
 	report_of() {
@@ -148,6 +165,8 @@ rollback_refuses_to_give_a_leased_key_a_second_path() {
 	expect_failure 1 'would get two paths' ctl1 rollback app 2
 }
 
+# Quick changes through a mount count as one save, which omits temporary names such as b.tmp. Puts
+# must not.
 # TEST: etcd_up 1
 log_and_undo_treat_each_etcd_put_as_a_separate_change() {
 	for key in d/a d/b.tmp d/c; do put $key 1; done
@@ -163,6 +182,7 @@ log_and_undo_treat_each_etcd_put_as_a_separate_change() {
 	expect_output 1 cat $m1/d/c
 }
 
+# One stream has two watches. That from revision 3 gets its event, and that from 2 is cancelled.
 # TEST: etcd_up 1
 a_watch_can_start_at_the_compacted_revision_but_not_before() {
 	put a 1
@@ -178,6 +198,8 @@ a_watch_can_start_at_the_compacted_revision_but_not_before() {
 		output_is '"revision":"3"' '"watch_id":"-1"'
 }
 
+# The watch begins at revision 4, so it must get neither the put of revision 3, nor progress before
+# it.
 # TEST: etcd_up 1
 a_watch_from_a_future_revision_gets_no_earlier_event_or_progress() {
 	put a 1 # Revision 2.
@@ -199,6 +221,7 @@ start_etcdctl_watch() {
 	wait_for 'etcd put seen 1; grep PUT out'
 }
 
+# After a restore, etcd's clients can't read revision 2, but the mount and tallyctl still can.
 assert_history_is_compacted_only_for_etcd_clients() {
 	etcd get --rev 2 a 2>&1 | grep -c '^Error.*compacted' | output_is 1
 	expect_output 1 cat $m1/a@2
@@ -258,7 +281,8 @@ a_put_triggers_on_change_and_progress_notifications() {
 		output_is '"watch_id":"2"'
 }
 
-# The paused writer cannot say whether it has closed the file, so its save must come first.
+# The paused writer cannot say whether it has closed the file, so its save must come first. That
+# writer has a held save of k on n3. The put must return it as the previous value.
 # TEST: etcd_up 3 timeout=50s,writeback_idle=0
 a_put_is_ordered_after_a_pending_save_of_a_frozen_node() {
 	put k old
@@ -319,6 +343,7 @@ etcd_reads_use_the_read_lease_and_stay_fresh() {
 	done
 }
 
+# The C test has put 3 into a, and frozen n1.
 degraded_serial_does_not_apply_to_etcd_reads() {
 	wait_for 'grep "read_lease: none" $m2/@status'
 	post kv/range "{$key_a}" | grep -q 'timed out'

@@ -1,17 +1,21 @@
-/* Snapshots of etcd become data directories. tests/system/etcd_move_in.py has the steps. */
+/* Snapshots of etcd become data directories. tests/system/etcd_move_in.py has the steps.
+ *
+ * assert_script_prints requires success and exactly the given output. */
 #include "tests/lib/script.h"
 
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 
+/* Runs the scenario of $steps that *state names. Its other argument is the directory of the
+ * programs. */
 static void run_steps(void **state)
 {
 	char script[256];
 
 	skip_unless_mounts_work();
 	snprintf(script, sizeof(script), "python3 -B $steps ${ctl%%/*} %s", (const char *)*state);
-	assert_script_prints(cluster_new(1, ""), script, "");
+	assert_script_prints(cluster_new(1, /*options=*/""), script, "");
 }
 
 #define STEPS(name, steps)                                                                         \

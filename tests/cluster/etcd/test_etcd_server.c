@@ -1,5 +1,15 @@
 /* The server of etcd's API, as etcdctl and hostile clients see it.
- * ETCD_CHECK_PERF=1 adds `etcdctl check perf`, which takes a minute. */
+ * ETCD_CHECK_PERF=1 adds `etcdctl check perf`, which takes a minute.
+ *
+ * $tests is this folder, whose scripts and hostile.py have most steps. The keys are the files below
+ * the directory "keys". certificates.sh makes a client certificate for the name patroni.
+ *
+ * - In scripts, $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it.
+ * - assert_script_prints requires success and exactly the given output.
+ * - $ctl is the path of tallyctl, and ${ctl%ctl}fs that of the daemon.
+ * - SCRIPT_OF_THIS_TEST runs the shell function that has the test's name.
+ * - `remedy BEFORE [AFTER]` runs the command that the message in the file "said" proposes between
+ *   those patterns. */
 #include "tests/lib/faults.h"
 #include "tests/lib/files.h"
 #include "tests/lib/script.h"
@@ -34,12 +44,14 @@ static void start_with_etcd(struct cluster *c, enum transport transport)
 static struct cluster *tls_cluster(int count)
 {
 	skip_unless_mounts_work();
-	struct cluster *c = cluster_new(count, "");
+	struct cluster *c = cluster_new(count, /*options=*/"");
 	assert_script_prints(c, "sh $tests/certificates.sh", "");
 	start_with_etcd(c, TLS);
 	return c;
 }
 
+/* `members` checks etcdctl's view of the cluster, and `commands` its other commands. n3 is
+ * etcdctl's first endpoint. */
 static void etcdctl_works_over_tls_with_one_endpoint_dead(void **state)
 {
 	(void)state;
@@ -61,7 +73,8 @@ static void the_etcd_port_accepts_only_client_certificates_of_its_ca(void **stat
 	assert_script_prints(c, "python3 $tests/hostile.py strangers $e1", "");
 }
 
-/* Returns a node on which clients need no certificate. */
+/* Returns a node on which clients need no certificate. `script` can change the certificates before
+ * the node starts. */
 static struct cluster *node_with_optional_client_certs(const char *script)
 {
 	skip_unless_mounts_work();
@@ -96,11 +109,13 @@ static void a_renewed_certificate_is_loaded_and_doctor_warns_of_its_expiry(void 
 	SCRIPT_OF_THIS_TEST(c);
 }
 
+/* hostile.py attacks the port, and checks that a good client is still served. The node must warn
+ * that the port is open, and log that it has shed the flood. */
 static void malformed_requests_and_floods_do_not_affect_other_etcd_clients(void **state)
 {
 	(void)state;
 	skip_unless_mounts_work();
-	struct cluster *c = cluster_new(1, "");
+	struct cluster *c = cluster_new(1, /*options=*/"");
 
 	start_with_etcd(c, PLAIN_HTTP);
 	assert_script_prints(c, "grep -q 'etcd_tls=off: anybody .* every file below keys' log1",
@@ -115,17 +130,18 @@ static void the_json_gateway_speaks_http_1(void **state)
 {
 	(void)state;
 	skip_unless_mounts_work();
-	struct cluster *c = cluster_new(1, "");
+	struct cluster *c = cluster_new(1, /*options=*/"");
 
 	start_with_etcd(c, PLAIN_HTTP);
 	assert_script_prints(c, "python3 $tests/hostile.py http1 $e1", "");
 }
 
+/* A client that sends a login must also work while authentication is off. */
 static void lock_waiters_block_nobody_and_unsupported_calls_suggest_tallyctl(void **state)
 {
 	(void)state;
 	skip_unless_mounts_work();
-	struct cluster *c = cluster_new(1, "");
+	struct cluster *c = cluster_new(1, /*options=*/"");
 
 	start_with_etcd(c, PLAIN_HTTP);
 	/* More calls wait for a lock than may be in flight. The holder must still get through. */
@@ -139,7 +155,7 @@ static void small_requests_cost_bounded_time_and_memory(void **state)
 {
 	(void)state;
 	skip_unless_mounts_work();
-	struct cluster *c = cluster_new(1, "");
+	struct cluster *c = cluster_new(1, /*options=*/"");
 
 	start_with_etcd(c, PLAIN_HTTP);
 	assert_script_prints(
@@ -151,7 +167,7 @@ static void a_full_disk_refuses_puts_but_not_deletions(void **state)
 {
 	(void)state;
 	skip_unless_mounts_work();
-	struct cluster *c = cluster_new(1, "");
+	struct cluster *c = cluster_new(1, /*options=*/"");
 	const char *why = faults_disks(c, /*megabytes=*/256);
 
 	if (why) {
@@ -170,7 +186,7 @@ static void incomplete_etcd_options_are_refused(void **state)
 {
 	(void)state;
 	skip_unless_mounts_work();
-	struct cluster *c = cluster_new(1, "");
+	struct cluster *c = cluster_new(1, /*options=*/"");
 
 #define START "${ctl%ctl}fs $d1 -o nomount,"
 	assert_script_fails(c, START "etcd=127.0.0.1:1", /*status=*/1, "needs etcd_tls=");

@@ -1,4 +1,19 @@
-/* Tests how a mirror follows its upstreams: copies, jumps, failover, refusals, repair and reset. */
+/* Tests how a mirror follows its upstreams: copies, jumps, failover, refusals, repair and reset.
+ *
+ * The shell functions are in mirror.sh. A label such as site/web lies below site, whose mirror may
+ * feed it. In a mirror's @status, "jumps" counts the snapshots that it has fetched since its start.
+ * log2 is the log of n2.
+ *
+ * - In scripts, $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it.
+ *   Likewise for n2 and so on.
+ * - assert_script_prints requires success and exactly the given output.
+ * - mirrors_cluster starts only members, which mirrors can then follow.
+ * - Each mirror becomes the next node, and the upstreams "1" mean that it follows n1.
+ * - A mirror's key is made from "LABEL --only PATH", and limits it to that path.
+ * - mirror_sync waits until a mirror has every write.
+ * - node_pause sends SIGSTOP.
+ * - cluster_leader also waits for an election.
+ * - disk_fill takes all free space with the file DATA/ballast. */
 #include "tests/lib/disks.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mirrors.h"
@@ -34,18 +49,20 @@ static void await_file(const struct cluster *c, int i, const char *name, const c
 		cluster_fail("%s never holds %s", wanted.file, text);
 }
 
-/* Starts the member n1 with some files, and n2 as a mirror of `web` and `tls/web`. */
+/* Starts the member n1 with some files, and n2 as a mirror of `web` and `tls/web`. *key gets the
+ * path of the mirror's key file. */
 static struct cluster *member_and_mirror(const char **key)
 {
-	struct cluster *c = mirrors_cluster(1, "");
+	struct cluster *c = mirrors_cluster(/*members=*/1, /*options=*/"");
 
 	assert_script_prints(c, "create_mirrored_and_hidden_files", "");
 	*key = mirror_key_file(c, N1, "web --only web --only tls/web");
-	mirror_up(c, *key, /*upstreams=*/"1", NULL);
+	mirror_up(c, *key, /*upstreams=*/"1", DEFAULT_OPTIONS);
 	return c;
 }
 
-/* The key covers web and tls/web. All other files contain the word HIDDEN. */
+/* The key covers web and tls/web. All other files contain the word HIDDEN. The mirror must have
+ * none of them, even after files have moved out of its paths and back. */
 static void a_mirror_receives_only_the_paths_of_its_key(void **state)
 {
 	const char *key;
@@ -69,6 +86,8 @@ static void a_mirror_receives_only_the_paths_of_its_key(void **state)
 	assert_int_equal(node_status_number(c, N2, "jumps"), 1);
 }
 
+/* 9 MB move into the mirror's paths by one rename. The revision before it must show nothing of
+ * them. */
 static void a_large_change_reaches_a_mirror_as_one_revision(void **state)
 {
 	const char *key;
@@ -117,6 +136,8 @@ static void a_hard_linked_file_is_sent_to_a_mirror_once(void **state)
 	assert_script_prints(c, "diff -r $m1/web $m2/web; diff -r $m1/web $m3/web", "");
 }
 
+/* The mirror is killed, and the member compacts the changes that it misses. It must serve its old
+ * files while the member is frozen, and then catch up. */
 static void a_mirror_starts_offline_and_later_fetches_only_differences(void **state)
 {
 	const char *key;
@@ -144,9 +165,11 @@ static void a_mirror_starts_offline_and_later_fetches_only_differences(void **st
 	assert_in_range(node_status_number(c, N2, "received_bytes"), 1, 40000);
 }
 
+/* The mirror site (n4) may follow any of the three members, and feeds the leaf. The leaf is
+ * linearizable, so it must see each write immediately. */
 static void a_chain_of_mirrors_fails_over_when_its_upstream_member_dies(void **state)
 {
-	struct cluster *c = mirrors_cluster(3, "");
+	struct cluster *c = mirrors_cluster(/*members=*/3, /*options=*/"");
 	char upstream[128];
 
 	(void)state;
@@ -171,9 +194,11 @@ static void a_chain_of_mirrors_fails_over_when_its_upstream_member_dies(void **s
 	await_file(c, leaf, "web/f", "on");
 }
 
+/* twin has the key of site, and web a key below it; both follow site. Revoking site/web stops only
+ * web, and revoking site the other two. A new key and SIGHUP revive site. */
 static void revoking_a_key_stops_its_mirrors_at_every_level(void **state)
 {
-	struct cluster *c = mirrors_cluster(1, "");
+	struct cluster *c = mirrors_cluster(/*members=*/1, /*options=*/"");
 
 	(void)state;
 	assert_script_prints(c, "echo one >$m1/f", "");
@@ -199,7 +224,7 @@ static void revoking_a_key_stops_its_mirrors_at_every_level(void **state)
  * number distinguishes it from the old cluster. */
 static void a_mirror_refuses_a_wiped_cluster_until_it_is_reset(void **state)
 {
-	struct cluster *c = mirrors_cluster(3, "");
+	struct cluster *c = mirrors_cluster(/*members=*/3, /*options=*/"");
 
 	(void)state;
 	assert_script_prints(c, "echo old >$m1/f", "");
@@ -221,6 +246,8 @@ static void a_mirror_refuses_a_wiped_cluster_until_it_is_reset(void **state)
 	await_file(c, mirror, "f", "newer\n");
 }
 
+/* The member goes back to before the write of "two". It is first behind the mirror, and after new
+ * writes it has other changes under the same revisions. */
 static void a_mirror_refuses_a_member_that_runs_on_an_old_copy_of_its_data(void **state)
 {
 	const char *key;
@@ -241,6 +268,7 @@ static void a_mirror_refuses_a_member_that_runs_on_an_old_copy_of_its_data(void 
 	assert_script_prints(c, "cat $m2/web/f", "two\n");
 }
 
+/* n3 has the label "other", so the member feeds it, but the mirror n2 (label web) must not. */
 static void a_mirror_refuses_to_feed_a_mirror_with_an_unrelated_label(void **state)
 {
 	const char *key;
@@ -292,9 +320,11 @@ static void a_mirror_detects_and_repairs_a_corrupt_store_at_startup(void **state
 	assert_script_prints(c, "grep -c 'copy differs' log2", "1\n");
 }
 
+/* The ballast leaves 2 MB of the disk, too little for the file big, so the later change of f waits
+ * too. */
 static void a_mirror_with_a_full_disk_serves_old_files_and_recovers(void **state)
 {
-	struct cluster *c = mirrors_cluster(1, "");
+	struct cluster *c = mirrors_cluster(/*members=*/1, /*options=*/"");
 
 	(void)state;
 	assert_script_prints(c, "echo one >$m1/f", "");
@@ -316,7 +346,7 @@ static void a_mirror_with_a_full_disk_serves_old_files_and_recovers(void **state
 /* The disk has no space for the first byte of the journal. */
 static void a_mirror_recovers_from_a_full_disk_without_a_new_snapshot(void **state)
 {
-	struct cluster *c = mirrors_cluster(1, "");
+	struct cluster *c = mirrors_cluster(/*members=*/1, /*options=*/"");
 
 	(void)state;
 	assert_script_prints(c, "echo one >$m1/f", "");
@@ -340,10 +370,12 @@ static bool mirror_is_nearly_empty(void *c)
 	return node_status_number(c, N2, "used_bytes") < 500 << 10;
 }
 
-/* The store has free pages. The disk has space for a few batches, but not for their padding. */
+/* The store has free pages. The disk has space for a few batches, but not for their padding. The
+ * journal is the file in which a mirror keeps its latest revisions. The test frees pages by
+ * deleting big, and then leaves 24 KiB of the disk for ten changes. */
 static void a_mirror_trims_its_journal_to_keep_following_on_a_full_disk(void **state)
 {
-	struct cluster *c = mirrors_cluster(1, "");
+	struct cluster *c = mirrors_cluster(/*members=*/1, /*options=*/"");
 
 	(void)state;
 	assert_script_prints(c, "head -c 1M /dev/urandom >$m1/big", "");
@@ -388,12 +420,15 @@ static bool mirror_has_little_history(void *c)
 
 enum reserve_file { RESERVE_KEPT, RESERVE_DELETED };
 
+/* The mirror must delete history before its disk is full. Then another program fills the disk, and
+ * the mirror must free space by itself, and keep following without a snapshot. */
 static void assert_mirror_keeps_following_on_a_small_disk(enum reserve_file reserve)
 {
-	struct cluster *c = mirrors_cluster(1, "");
+	struct cluster *c = mirrors_cluster(/*members=*/1, /*options=*/"");
 
-	const int mirror = mirror_add(c, mirror_key_file(c, N1, "web"), /*upstreams=*/"1", NULL);
-	disk_mount(c->nodes[mirror].data, 56);
+	const int mirror =
+		mirror_add(c, mirror_key_file(c, N1, "web"), /*upstreams=*/"1", DEFAULT_OPTIONS);
+	disk_mount(c->nodes[mirror].data, /*megabytes=*/56);
 	node_start(c, mirror);
 	save_large_versions(c, 30);
 	assert_script_prints(
@@ -435,10 +470,12 @@ static bool mirror_has_small_file(void *c)
 	return node_status_number(c, N2, "db_bytes") < 17 << 20;
 }
 
-/* A store that has only grown has too few free pages for the commits of compaction. */
+/* A store that has only grown has too few free pages for the commits of compaction. The reserve is
+ * a file that the mirror deletes to get that space. After 40 MiB of versions, the store's file must
+ * shrink on a full disk. */
 static void an_idle_mirror_uses_its_reserve_to_delete_history(void **state)
 {
-	struct cluster *c = mirrors_cluster(1, "");
+	struct cluster *c = mirrors_cluster(/*members=*/1, /*options=*/"");
 
 	(void)state;
 	const int mirror =

@@ -1,5 +1,13 @@
 /* Counts the bytes that a changed line costs two levels of mirrors. Also tests the repair
- * after the base of a delta was damaged. */
+ * after the base of a delta was damaged.
+ *
+ * - In scripts, $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it.
+ *   Likewise for n2 and so on.
+ * - assert_script_prints requires success and exactly the given output.
+ * - mirrors_cluster starts only members, which mirrors can then follow.
+ * - Each mirror becomes the next node, and the upstreams "1" mean that it follows n1.
+ * - A mirror's key is made from "LABEL --only PATH", and limits it to that path.
+ * - mirror_sync waits until a mirror has every write. */
 #include "tests/lib/files.h"
 #include "tests/lib/mirrors.h"
 #include "tests/lib/script.h"
@@ -18,7 +26,7 @@ static const char *const saves[] = {
 /* Starts the member n1 with the file web/hosts, its mirror n2, and n3 as a mirror of n2. */
 static struct cluster *chain_with_file(int size)
 {
-	struct cluster *c = mirrors_cluster(1, "");
+	struct cluster *c = mirrors_cluster(/*members=*/1, /*options=*/"");
 
 	assert_script_succeeds(
 		c, formatted("mkdir local; lines() { base64 /dev/urandom 2>&- | head -c $1; };"
@@ -26,11 +34,13 @@ static struct cluster *chain_with_file(int size)
 			     "cp local/hosts next; ctl1 publish local --to web",
 			     size));
 	const char *key = mirror_key_file(c, N1, "web --only web");
-	mirror_up(c, key, /*upstreams=*/"1", NULL);
-	mirror_up(c, key, /*upstreams=*/"2", NULL);
+	mirror_up(c, key, /*upstreams=*/"1", DEFAULT_OPTIONS);
+	mirror_up(c, key, /*upstreams=*/"2", DEFAULT_OPTIONS);
 	return c;
 }
 
+/* Changes one line of a file of `size` bytes, in each way of `saves`, and counts what n2 and n3
+ * receive. Each mirror may have fetched only its first snapshot ("jumps"). */
 static void assert_edits_send_at_most_4_percent_of(int size)
 {
 	struct cluster *c = chain_with_file(size);
@@ -66,9 +76,11 @@ static void editing_a_line_of_a_5_mb_file_sends_mirrors_only_a_delta(void **stat
 	assert_edits_send_at_most_4_percent_of(5000000);
 }
 
+/* The mirror applies the next delta to wrong bytes, notices, and fetches a snapshot. Later deltas
+ * must work again. */
 static void a_delta_against_a_corrupt_file_causes_one_snapshot_transfer(void **state)
 {
-	struct cluster *c = mirrors_cluster(1, "");
+	struct cluster *c = mirrors_cluster(/*members=*/1, /*options=*/"");
 
 	(void)state;
 	assert_script_prints(c, "mkdir $m1/web; yes NEEDLE | head -c 20000 >$m1/web/f", "");

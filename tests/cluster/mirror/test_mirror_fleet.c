@@ -1,4 +1,14 @@
-/* Tests how operators see their mirrors: mirror list, status, publish --wait, and the metrics. */
+/* Tests how operators see their mirrors: mirror list, status, publish --wait, and the metrics.
+ *
+ * - In scripts, $m1 is the mount of node n1, and ctl1 runs tallyctl on it. Likewise for n2 and so
+ *   on.
+ * - assert_script_prints requires success and exactly the given output.
+ * - mirrors_cluster starts only members, which mirrors can then follow.
+ * - Each mirror becomes the next node, and the upstreams "1" mean that it follows n1.
+ * - A mirror's key is made from "LABEL --only PATH", and limits it to that path.
+ * - mirror_sync waits until a mirror has every write.
+ * - node_pause sends SIGSTOP.
+ * - cluster_leader also waits for an election. */
 #include "base/error.h"
 #include "store/config.h"
 #include "store/mirroring/fleet/row.h"
@@ -46,14 +56,15 @@ static void await_output(const struct cluster *c, const char *script, const char
 /* Starts the members n1 to n3, and these mirrors: n4 on n1, n5 on n4, and n6 on n2. */
 static struct cluster *cluster_with_two_levels_of_mirrors(const char **db_key)
 {
-	struct cluster *c = mirrors_cluster(3, "");
+	struct cluster *c = mirrors_cluster(/*members=*/3, /*options=*/"");
 
 	assert_script_prints(c, "mkdir $m1/web $m1/mail $m1/db new; echo 1 >new/f", "");
 	mirror_up(c, mirror_key_file(c, N1, "site --only web --only mail"), /*upstreams=*/"1",
-		  NULL);
-	mirror_up(c, mirror_key_file(c, N1, "site/web --only web"), /*upstreams=*/"4", NULL);
+		  DEFAULT_OPTIONS);
+	mirror_up(c, mirror_key_file(c, N1, "site/web --only web"), /*upstreams=*/"4",
+		  DEFAULT_OPTIONS);
 	*db_key = mirror_key_file(c, N1, "db --only db");
-	mirror_up(c, *db_key, /*upstreams=*/"2", NULL);
+	mirror_up(c, *db_key, /*upstreams=*/"2", DEFAULT_OPTIONS);
 	await_output(c, "ctl3" LIST_MIRROR_STATES,
 		     "n6 db current n4 site current n5 site/web current\n");
 	return c;
@@ -110,6 +121,8 @@ static void every_member_lists_all_mirrors_of_the_cluster(void **state)
 			     "n6 db current\n");
 }
 
+/* A second mirror of web (n7) joins n5 below n4, which makes four. With n5 frozen, a publish of
+ * mail must succeed, and one of web must name n5. */
 static void publish_wait_waits_only_for_mirrors_of_the_changed_path(void **state)
 {
 	const char *db_key;
@@ -133,9 +146,10 @@ static void publish_wait_waits_only_for_mirrors_of_the_changed_path(void **state
 	await_output(c, "ctl3 status | tail -1", "4 mirrors: 4 current, 0 behind, 0 silent\n");
 }
 
+/* The member starts again as a new cluster, and must list the mirror n2 without a lag. */
 static void a_mirror_of_a_wiped_cluster_is_listed_as_refused(void **state)
 {
-	struct cluster *c = mirrors_cluster(1, "");
+	struct cluster *c = mirrors_cluster(/*members=*/1, /*options=*/"");
 
 	(void)state;
 	assert_script_prints(c, "for i in 1 2 3 4 5; do echo $i >$m1/f; done", "");
@@ -180,12 +194,13 @@ static void report_fake_mirrors(const struct cluster *c, const char *key_file, i
 	keyring_free(keyring);
 }
 
-/* FLEET_MIRRORS=100000 makes a large run. */
+/* FLEET_MIRRORS=100000 makes a large run. The fake mirrors are reported to n1, and n2 must list
+ * them all. */
 static void mirror_list_shows_thousands_of_mirrors_of_another_member(void **state)
 {
 	const char *wanted = getenv("FLEET_MIRRORS");
 	const int count = wanted ? (int)strtol(wanted, NULL, 10) : 5000;
-	struct cluster *c = mirrors_cluster(2, "");
+	struct cluster *c = mirrors_cluster(/*members=*/2, /*options=*/"");
 	const char *key = mirror_key_file(c, N1, "site");
 
 	(void)state;

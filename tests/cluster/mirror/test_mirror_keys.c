@@ -1,5 +1,17 @@
 /* Attacks running nodes as the holder of a mirror's key, on each of their ports: with other
- * requests, and with forged tickets, positions and cursors. */
+ * requests, and with forged tickets, positions and cursors.
+ *
+ * The feed is the protocol by which a mirror follows (FEED_FOLLOW) or asks for a snapshot
+ * (FEED_JUMP). A position is the revision and cluster that the mirror claims to have, and a cursor
+ * its place within a long answer. Loops over i < 2 attack both the member and the mirror.
+ *
+ * - In scripts, $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it.
+ *   Likewise for n2 and so on.
+ * - assert_script_prints requires success and exactly the given output.
+ * - mirrors_cluster starts only members, which mirrors can then follow.
+ * - Each mirror becomes the next node, and the upstreams "1" mean that it follows n1.
+ * - A mirror's key is made from "LABEL --only PATH", and limits it to that path.
+ * - mirror_sync waits until a mirror has every write. */
 #include "base/clock.h"
 #include "base/error.h"
 #include "store/mirroring/feed/feed.h"
@@ -87,6 +99,7 @@ static int receive(struct feed_answer *a)
 	return error ? error : a->status;
 }
 
+/* Sends a request with this key, and returns the result of receive(). */
 static int ask(const struct mirror_secret *key, struct feed_request r, struct feed_answer *a)
 {
 	send_request(key, r);
@@ -124,11 +137,11 @@ static struct feed_position await_served_position(const struct mirror_secret *ke
  */
 static struct cluster *member_and_mirror(struct mirror_secret *key)
 {
-	struct cluster *c = mirrors_cluster(1, "");
+	struct cluster *c = mirrors_cluster(/*members=*/1, /*options=*/"");
 
 	assert_script_prints(c, "mkdir -p $m1/web $m1/db $m1/tls/web", "");
 	mirror_up(c, mirror_key_file(c, N1, "site --only web --only db --only tls"),
-		  /*upstreams=*/"1", NULL);
+		  /*upstreams=*/"1", DEFAULT_OPTIONS);
 	assert_script_prints(c, "create_hidden_and_shown_files", "");
 	mirror_sync(c, N2);
 	*key = load_key(mirror_key_file(c, N1, "site/web --only web --only tls/web"));
@@ -185,6 +198,8 @@ static void await_count(const struct cluster *c, int i, const char *field, uint6
 		cluster_fail("%s of %s stays below %d", field, c->nodes[i].name, (int)least);
 }
 
+/* The attacker uses the key's secret as if it were the cluster's, for every type of tallyctl's
+ * requests, and tries every unknown type of feed request. No revision may result. */
 static void a_mirror_key_authorizes_no_client_request(void **state)
 {
 	struct mirror_secret key;
@@ -280,6 +295,8 @@ static void assert_cursors_leak_nothing(const struct mirror_secret *key, struct 
 			}
 }
 
+/* The cursors cover every revision, and must reveal the key's own files (SHOWN) but no others. Then
+ * come four false positions, each with its own refusal. */
 static void forged_feed_cursors_reveal_no_file_outside_the_keys_paths(void **state)
 {
 	struct mirror_secret key;
@@ -332,10 +349,12 @@ static void a_revoked_key_and_keys_derived_from_it_are_refused(void **state)
 	}
 }
 
-/* The two labels have equally many revocations, in the same version of the table. */
+/* The two labels have equally many revocations, in the same version of the table. So the mirror
+ * can't tell by those numbers that its list is that of its old label. It must still refuse
+ * site/web. */
 static void a_mirror_with_a_new_label_learns_its_revocations(void **state)
 {
-	struct cluster *c = mirrors_cluster(1, "");
+	struct cluster *c = mirrors_cluster(/*members=*/1, /*options=*/"");
 	const char *old = mirror_key_file(c, N1, "old"), *site = mirror_key_file(c, N1, "site");
 	const struct mirror_secret key = load_key(mirror_key_file(c, N1, "site/web"));
 	struct feed_answer a;
@@ -361,10 +380,11 @@ static bool has_reloaded(void *log)
 	return found;
 }
 
-/* A barrier under the new key says nothing about the files that only the old key opens. */
+/* A barrier under the new key says nothing about the files that only the old key opens. After the
+ * key has lost db, a read of db/f may fail, but must not return "old". */
 static void a_mirror_serves_no_stale_read_of_a_path_removed_from_its_key(void **state)
 {
-	struct cluster *c = mirrors_cluster(1, "");
+	struct cluster *c = mirrors_cluster(/*members=*/1, /*options=*/"");
 	char seen[16];
 
 	(void)state;
@@ -382,9 +402,11 @@ static void a_mirror_serves_no_stale_read_of_a_path_removed_from_its_key(void **
 		assert_memory_equal(seen, "new", 3);
 }
 
+/* Keys derived from "web" open more long polls than the node has slots for. The label "db" must
+ * still be served. */
 static void a_flood_of_polls_from_one_label_does_not_block_other_labels(void **state)
 {
-	struct cluster *c = mirrors_cluster(1, "");
+	struct cluster *c = mirrors_cluster(/*members=*/1, /*options=*/"");
 	const struct mirror_secret key = load_key(mirror_key_file(c, N1, "web"));
 	const struct mirror_secret other = load_key(mirror_key_file(c, N1, "db"));
 	struct feed_answer a;
@@ -414,6 +436,7 @@ static void a_flood_of_polls_from_one_label_does_not_block_other_labels(void **s
 	assert_int_equal(request_snapshot(&other, &a), FEED_OK);
 }
 
+/* The new mirror has the label site/web, and may feed only that label and those below it. */
 static void a_mirror_refuses_keys_of_parent_sibling_and_unrelated_labels(void **state)
 {
 	struct mirror_secret key;
@@ -442,9 +465,11 @@ static const char *as_cluster_secret(const struct cluster *c, const struct mirro
 	return file;
 }
 
+/* The attacker tries the Raft port directly, then starts n2 with the key file, and then with the
+ * key's bytes as the cluster's secret. */
 static void a_mirror_key_cannot_be_used_to_act_as_a_member(void **state)
 {
-	struct cluster *c = mirrors_cluster(2, "");
+	struct cluster *c = mirrors_cluster(/*members=*/2, /*options=*/"");
 	const char *file = mirror_key_file(c, N1, "web");
 	const struct mirror_secret key = load_key(file);
 	struct feed_answer a;
@@ -471,7 +496,7 @@ static void a_mirror_key_gives_no_access_to_the_etcd_port(void **state)
 
 	(void)state;
 	skip_unless_mounts_work();
-	struct cluster *c = cluster_new(1, "");
+	struct cluster *c = cluster_new(1, /*options=*/"");
 	cluster_secret(c);
 	assert_non_null(realpath("tests/cluster/etcd/certificates.sh", script));
 	assert_script_prints(c, formatted("sh %s", script), "");

@@ -1,5 +1,12 @@
 /* Puts a lying upstream in the place of a member. The mirror must name each lie in `health`, and
- * keep serving what it has. */
+ * keep serving what it has.
+ *
+ * - In scripts, $m1 is the mount of node n1. Likewise for n2 and so on.
+ * - assert_script_prints requires success and exactly the given output.
+ * - mirrors_cluster starts only members, which mirrors can then follow.
+ * - Each mirror becomes the next node, and the upstreams "1" mean that it follows n1.
+ * - A mirror's key is made from "LABEL --only PATH", and limits it to that path.
+ * - mirror_sync waits until a mirror has every write. */
 #include "base/error.h"
 #include "store/serve/api/listener.h"
 #include "store/mirroring/feed/item.h"
@@ -115,6 +122,8 @@ static void lie_about_changes(struct feed_answer *a, struct writer *items)
 	}
 }
 
+/* Fills in a snapshot that is older than the mirror's state, or that has a file outside its
+ * paths. */
 static void lie_about_jump(struct feed_answer *a, struct writer *items)
 {
 	struct item root = {.type = ITEM_RECORD,
@@ -127,6 +136,8 @@ static void lie_about_jump(struct feed_answer *a, struct writer *items)
 		add_file(items, "db", 1);
 }
 
+/* Decrypts the mirror's request, and replies with the current lie. NEWER_FORMAT and FORGED_TAG
+ * change the encoded bytes. */
 static void answer(const struct listener_route *route, uint8_t *message, size_t size)
 {
 	struct writer head = {0}, items = {0}, sealed = {0};
@@ -174,6 +185,8 @@ static bool serve(void *ctx)
 	return false;
 }
 
+/* Answers the mirror's requests with this lie, until its health complains accordingly. With NO_LIE,
+ * it must become "ok". */
 static void serve_until_health_reflects(enum lie lie)
 {
 	fake.lie = lie;
@@ -199,9 +212,11 @@ static int teardown(void **state)
 	return cluster_teardown(state);
 }
 
+/* The mirror must be healthy before each lie, and have its file and revision unchanged after it. In
+ * the end it follows the real member again. */
 static void a_mirror_reports_and_ignores_each_invalid_answer_of_its_upstream(void **state)
 {
-	struct cluster *c = fake.c = mirrors_cluster(1, "");
+	struct cluster *c = fake.c = mirrors_cluster(/*members=*/1, /*options=*/"");
 	struct error why;
 
 	(void)state;

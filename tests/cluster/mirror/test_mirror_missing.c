@@ -1,4 +1,18 @@
-/* Tests the missing names that a mirror's kernel caches. n1 is the member, and n2 its mirror. */
+/* Tests the missing names that a mirror's kernel caches. n1 is the member, and n2 its mirror.
+ *
+ * The kernel remembers for up to two seconds that a name does not exist. The mirror must invalidate
+ * that, or wait for it to expire, before it reports a revision that creates the name. listing_stall
+ * holds the kernel's lock of a directory, which blocks invalidations in it. Names are relative to
+ * etc.
+ *
+ * - In scripts, $m1 is the mount of node n1, and ctl1 runs tallyctl on it.
+ * - assert_script_prints requires success and exactly the given output.
+ * - mirrors_cluster starts only members, which mirrors can then follow.
+ * - Each mirror becomes the next node, and the upstreams "1" mean that it follows n1.
+ * - A mirror's key is made from "LABEL --only PATH", and limits it to that path.
+ * - mirror_sync waits until a mirror has every write.
+ * - node_pause sends SIGSTOP.
+ * - keep_mount= keeps the mount while its daemon restarts. */
 #include "base/clock.h"
 #include "fs/fs.h"
 #include "tests/lib/files.h"
@@ -48,7 +62,7 @@ static const char *on_mirror(const char *name)
 
 static void start_member_and_mirror(const char *options)
 {
-	c = mirrors_cluster(1, NULL);
+	c = mirrors_cluster(/*members=*/1, DEFAULT_OPTIONS);
 	assert_script_prints(c, "mkdir -p $m1/etc/d/sub $m1/etc/other", "");
 	key_file = mirror_key_file(c, N1, "web --only etc");
 	mirror_up(c, key_file, /*upstreams=*/"1", options);
@@ -62,6 +76,7 @@ static void *probe(void *unused)
 	return unused;
 }
 
+/* Makes the prober open this name from now on, and starts its thread the first time. */
 static void probe_for(const char *name)
 {
 	if (!atomic_exchange(&prober.name, name))
@@ -76,6 +91,7 @@ static int teardown(void **state)
 	return cluster_teardown(state);
 }
 
+/* Returns the number of LOOKUPs that the mirror has received. */
 static long lookups(void)
 {
 	static const char line[] = "\ntallyfs_fuse_requests_total{op=\"lookup\"} ";
@@ -175,6 +191,7 @@ static void create_and_await_downstream(const char *name)
 	await_caught_up(N3);
 }
 
+/* Creates the name, and waits for an event on `fd`, which it closes. */
 static void create_and_read(const char *name, int fd)
 {
 	char event[4096];
@@ -220,6 +237,8 @@ static void create_and_await_on_change(const char *name)
 	assert_script_prints(c, formatted("assert_on_change_sees_new_file %s", name), "");
 }
 
+/* In each round, the kernel caches a new name as missing. The name must open as soon as
+ * `create_and_await` returns. `way` makes the names unique. */
 static void assert_new_files_are_found(const char *way, void (*create_and_await)(const char *name))
 {
 	for (int round = 0; round < ROUNDS; round++) {
@@ -231,6 +250,8 @@ static void assert_new_files_are_found(const char *way, void (*create_and_await)
 	}
 }
 
+/* The mirror can report it in @status, in @watch, by a barrier, to its own mirror n3, or to
+ * on-change. */
 static void a_new_file_opens_as_soon_as_the_mirror_reports_its_revision(void **state)
 {
 	(void)state;
@@ -354,6 +375,8 @@ static void replacing_a_directory_invalidates_its_cached_missing_names(void **st
 	assert_found_despite_lock("d/sub/new");
 }
 
+/* The paused mirror misses changes that are then compacted, so it must jump, and never sees the
+ * creation of d/new itself. */
 static void a_snapshot_transfer_invalidates_all_cached_missing_names(void **state)
 {
 	(void)state;
@@ -374,7 +397,8 @@ static void a_snapshot_transfer_invalidates_all_cached_missing_names(void **stat
 	mirror_await_status(c, N2, "jumps", formatted("%d", (int)jumps + 1));
 }
 
-/* The next daemon does not know which names the kernel has. */
+/* The next daemon does not know which names the kernel has. The daemon is stopped first by SIGTERM,
+ * and then by SIGKILL. */
 static void a_kept_mount_finds_files_created_while_its_daemon_was_down(void **state)
 {
 	(void)state;

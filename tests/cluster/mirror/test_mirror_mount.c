@@ -1,4 +1,19 @@
-/* Tests the mount and the ordinary commands on a mirror. n1 is the member, and n2 its mirror. */
+/* Tests the mount and the ordinary commands on a mirror. n1 is the member, and n2 its mirror.
+ *
+ * The shell functions are in test_mirror_mount.sh. The mirrored directory etc/web has the files f
+ * ("one"), big and sub/g. etc/db is outside.
+ *
+ * - In scripts, $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it.
+ *   Likewise for n2 and so on.
+ * - assert_script_prints requires success and exactly the given output.
+ * - $ctl is the path of tallyctl.
+ * - SCRIPT_OF_THIS_TEST runs the shell function that has the test's name.
+ * - mirrors_cluster starts only members, which mirrors can then follow.
+ * - Each mirror becomes the next node, and the upstreams "1" mean that it follows n1.
+ * - A mirror's key is made from "LABEL --only PATH", and limits it to that path.
+ * - mirror_sync waits until a mirror has every write.
+ * - node_pause sends SIGSTOP.
+ * - keep_mount= keeps the mount while its daemon restarts. */
 #include "base/error.h"
 #include "tests/lib/files.h"
 #include "tests/lib/linux.h"
@@ -22,7 +37,7 @@ enum { N1, N2 }; /* Node indexes. */
 /* Starts a member with a small tree, and a mirror of etc/web. */
 static struct cluster *member_and_mirror(const char *options)
 {
-	struct cluster *c = mirrors_cluster(1, NULL);
+	struct cluster *c = mirrors_cluster(/*members=*/1, DEFAULT_OPTIONS);
 
 	assert_script_prints(c, "create_tree", "");
 	mirror_up(c, mirror_key_file(c, N1, "web --only etc/web"), /*upstreams=*/"1", options);
@@ -48,6 +63,7 @@ static void a_mirror_with_inotify_is_read_only(void **state)
 			     "");
 }
 
+/* Runs the shell function of this name, which needs the number of the system call. */
 static void a_blocked_flock_on_a_mirror_can_be_interrupted_or_granted(void **state)
 {
 	struct cluster *c = member_and_mirror(DEFAULT_OPTIONS);
@@ -56,6 +72,7 @@ static void a_blocked_flock_on_a_mirror_can_be_interrupted_or_granted(void **sta
 	assert_script_prints(c, formatted("SYS_flock=%d; %s", SYS_flock, __func__), "");
 }
 
+/* An open @status must stay usable across the restarts too. */
 static void locks_on_a_mirror_survive_daemon_restarts_with_keep_mount(void **state)
 {
 	struct cluster *c = member_and_mirror("keep_mount=60s");
@@ -118,6 +135,7 @@ static void change_f_after_a_million_revisions(const char *data)
 	mvcc_close(m);
 }
 
+/* The mirror's store is edited offline, because a million real revisions would take too long. */
 static void log_on_a_mirror_skips_a_million_foreign_revisions_in_one_request(void **state)
 {
 	struct cluster *c = member_and_mirror(DEFAULT_OPTIONS);
@@ -131,6 +149,8 @@ static void log_on_a_mirror_skips_a_million_foreign_revisions_in_one_request(voi
 	SCRIPT_OF_THIS_TEST(c);
 }
 
+/* The file "first" holds a valid revision, so each command could succeed on a member. None may have
+ * had an effect. */
 static void member_only_commands_on_a_mirror_say_to_run_them_on_a_member(void **state)
 {
 	static const char *const commands[] = {"put etc/web/f x",

@@ -1,5 +1,14 @@
 # shellcheck shell=sh
 # The shell tests and scripts of test_mirror_mount.c.
+#
+# n2 mirrors etc/web of n1, which has the files f ("one"), big and sub/g. $member and $mirror are
+# that directory on each. etc/db is not mirrored.
+#
+# - $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it. Likewise for
+#   n2 and so on.
+# - $ctl is the path of tallyctl, and ${ctl%ctl}fs that of the daemon.
+# - expect_failure takes an exit status and a part of the message.
+# - A running daemon holds a lock on DATA/lock, which begins with its pid.
 
 member=$m1/etc/web mirror=$m2/etc/web
 # Passes a read barrier on the mirror.
@@ -56,6 +65,8 @@ assert_every_write_fails() {
 	ls | output_is big empty f sub
 }
 
+# tallyfs ignores a remount as rw. `mount -i` bypasses it and changes the kernel's flag, and the
+# daemon must still refuse each write.
 assert_read_only_even_after_remount_rw() {
 	mkdir $member/empty
 	chown 1234 $member $member/f
@@ -79,6 +90,7 @@ a_lock_on_a_mirror_blocks_only_processes_on_that_mirror() {
 	python3 -c 'import fcntl, sys; fcntl.lockf(sys.stdin, fcntl.LOCK_SH)' <$mirror/f
 }
 
+# An open file keeps its version, until a lock is taken. The last lock stays held.
 # TEST: member_and_default_mirror
 locking_an_open_file_on_a_mirror_refreshes_its_content() {
 	exec 3<$mirror/f
@@ -98,6 +110,7 @@ locking_an_open_file_on_a_mirror_refreshes_its_content() {
 	expect_output blocked try_flock -s $mirror/f
 }
 
+# Descriptor 3 holds a shared lock, so the exclusive lock of descriptor 4 first times out.
 a_blocked_flock_on_a_mirror_can_be_interrupted_or_granted() {
 	exec 3<$mirror/f 4<$mirror/f
 	flock -s 3
@@ -184,6 +197,8 @@ doctor_warns_of_a_mount_over_a_file() {
 	expect_output etc/web/sub/g warned_files ctl2
 }
 
+# f was "one", "two" and "three". $two and $three are those revisions, and $gap lies between them,
+# outside the mirrored path.
 a_mirror_serves_history_while_its_upstream_is_down() {
 	two=$(cat two) gap=$(cat gap) three=$(cat three)
 	cat $mirror/f $mirror/f@-1 $mirror/f@-2 | output_is three two one
@@ -222,6 +237,7 @@ write_versions_two_and_three() {
 	sync_mirror
 }
 
+# The member is frozen during the settle time, so the run must need nothing from it.
 # TEST: member_and_default_mirror
 on_change_runs_on_a_mirror_while_its_upstream_is_frozen() {
 	$ctl --endpoints $d2 on-change etc/web --settle 500ms -- cp $mirror/f seen 2>said &
@@ -233,6 +249,7 @@ on_change_runs_on_a_mirror_while_its_upstream_is_frozen() {
 	wait_for 'grep -q two seen'
 }
 
+# The metrics count the requests of both commands.
 log_on_a_mirror_skips_a_million_foreign_revisions_in_one_request() {
 	ctl2 log 2>note | awk '{print $NF}' | output_is etc/web/f etc/web/sub/g
 	ctl2 log --all 2>note | awk '{print $NF}' | output_is etc/web/f etc/web/sub/g
@@ -240,6 +257,8 @@ log_on_a_mirror_skips_a_million_foreign_revisions_in_one_request() {
 	grep -E 'requests_total.*"(log|saves)"' $m2/@metrics | cut -d' ' -f2 | output_is 3 1
 }
 
+# Moves the mirrored directory away and back, and then replaces its parent by a file. An open file
+# must stay readable.
 move_top_directory_out_and_back() {
 	exec 3<$mirror/big
 	mv $member $m1/web
@@ -271,6 +290,8 @@ move_working_directory_out_and_back() {
 	assert_after_sync 'grep -q back $mirror/sub/g'
 }
 
+# Outside the mirrored path, an open file counts as deleted (0 links). It gets its link back when it
+# returns.
 move_open_files_out_and_back() {
 	cd $mirror
 	exec 3<f 4<big
@@ -322,6 +343,8 @@ change_by_snapshot_transfer() {
 	sync_mirror
 }
 
+# The link "next" is a later change, which shows when the cached names have been refreshed.
+# Descriptors 3 and 4 keep their old versions.
 a_snapshot_transfer_refreshes_cached_names_but_not_open_files() {
 	ln -s old $member/link
 	sync_mirror
@@ -353,6 +376,7 @@ a_snapshot_transfer_raises_inotify_events_for_changed_files() {
 	output_is <events f
 }
 
+# The repair is the mirror's second snapshot. Saves outside its path continue meanwhile.
 cached_files_stay_readable_after_a_mirror_repairs_its_store() {
 	# The kernel caches these files while the frozen member delays the repair.
 	exec 3<$mirror/big
@@ -369,6 +393,8 @@ corrupt_one_byte_in_the_mirrors_store() {
 	printf X | dd of=$d2/store/data.mdb bs=1 seek=$at conv=notrunc status=none
 }
 
+# The mirror must deny the current file and its history as soon as a mode or an ACL closes etc or
+# the root.
 # TEST: member_and_default_mirror
 a_mirror_enforces_the_permissions_of_directories_above_its_paths() {
 	assert_allowed() { assert_after_sync 'as_user cat $mirror/f >/dev/null'; }

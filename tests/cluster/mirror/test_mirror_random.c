@@ -2,7 +2,16 @@
  * round also kills or freezes a node. Then trees and old revisions must equal the member's, and
  * neither the disk of a mirror nor the answers to its key may hold anything from outside.
  *
- * MIRROR_ROUNDS=n sets the number of rounds, and SEED=n chooses other changes. */
+ * MIRROR_ROUNDS=n sets the number of rounds, and SEED=n chooses other changes.
+ *
+ * - In scripts, $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it.
+ * - assert_script_prints requires success and exactly the given output.
+ * - mirrors_cluster starts only members, which mirrors can then follow.
+ * - Each mirror becomes the next node, and the upstreams "1" mean that it follows n1.
+ * - A mirror's key is made from "LABEL --only PATH", and limits it to that path.
+ * - cluster_settle waits until all nodes have applied everything and are idle.
+ * - node_pause sends SIGSTOP.
+ * - scaled_count reduces a count in slow builds. */
 #include "base/error.h"
 #include "store/mirroring/mirror/upstream.h"
 #include "tests/lib/files.h"
@@ -161,6 +170,7 @@ static void mark_briefly(void)
 	t.marked = revision_of(MEMBER);
 }
 
+/* Compacts the member's history up to `back` revisions before the newest. */
 static void compact(unsigned back)
 {
 	const uint64_t newest = revision_of(MEMBER), oldest = newest - MIN(back, newest);
@@ -200,6 +210,8 @@ static void change_tree(void)
 	}
 }
 
+/* Makes one change on the member. Many kinds may move a file across the border of the mirrored
+ * paths. */
 static void change_at_random(void)
 {
 	const char *old = at(MEMBER, existing_name(DIRECTORIES | FILES)),
@@ -258,6 +270,7 @@ static bool has_counter(void *node)
 	return counter_of(*(int *)node) == t.counter;
 }
 
+/* Increments the file "counter", which both mirrors have. */
 static void count(void)
 {
 	assert_int_equal(file_write(at(MEMBER, "counter"), formatted("%d VISIBLE", ++t.counter)),
@@ -272,6 +285,7 @@ static void count_and_await(int node)
 		cluster_fail("n%d does not follow", node + 1);
 }
 
+/* The tree at `top` on this mirror must equal the mirrored part of the member's. */
 static void compare(int node, const char *top)
 {
 	char *member = mirror_tree_describe(at(MEMBER, top), paths[node], ONLY_MIRRORED_ENTRIES);
@@ -286,6 +300,7 @@ static void compare(int node, const char *top)
 	t.compared++;
 }
 
+/* Compares the current tree, the oldest that both nodes have, and three random ones. */
 static void compare_with_history(int node)
 {
 	const uint64_t newest = revision_of(node);
@@ -357,6 +372,8 @@ static void search_traffic(int node)
 	keyring_free(key);
 }
 
+/* The mirror's data must contain the counter's word, which proves that the search works, and no
+ * marker word. */
 static void search_disk(int node)
 {
 	assert_script_prints(
@@ -368,7 +385,8 @@ static void search_disk(int node)
 
 /* --- faults --- */
 
-/* The upstream is frozen during the start, so the mirror has nothing but its own disk. */
+/* The upstream is frozen during the start, so the mirror has nothing but its own disk. Its counter
+ * must not be older than `counter_seen`, which it has shown before the kill. */
 static void restart_alone(int node, int counter_seen)
 {
 	node_pause(t.c, node - 1);
@@ -423,6 +441,7 @@ static void freeze(int node)
 	node_resume(t.c, node);
 }
 
+/* Six rounds apply each of the three faults to each of the two mirrors. */
 static void inject_fault_and_assert_mirrors_match(int round)
 {
 	static void (*const faults[])(int node) = {kill_while_following, kill_while_jumping,
@@ -442,7 +461,7 @@ static void inject_fault_and_assert_mirrors_match(int round)
 
 static void start_nodes(void)
 {
-	t.c = mirrors_cluster(1, "");
+	t.c = mirrors_cluster(/*members=*/1, /*options=*/"");
 	assert_script_prints(
 		t.c,
 		"cd $m1; mkdir -p a/a a/b b/a b/b HIDDEN; setfattr -n user.b -v HIDDEN .;"
@@ -456,6 +475,8 @@ static void start_nodes(void)
 	mirror_up(t.c, t.keys[LEAF], /*upstreams=*/"2", DEFAULT_OPTIONS);
 }
 
+/* At the end, each mirror checks its whole store against its upstream, and must never have needed a
+ * repair. */
 static void mirrors_match_the_member_and_leak_nothing_under_random_faults(void **state)
 {
 	const char *asked = getenv("MIRROR_ROUNDS"), *seed = getenv("SEED");

@@ -1,4 +1,16 @@
-/* Tests how a machine becomes a mirror: keys, tokens, join, and the other commands on a mirror. */
+/* Tests how a machine becomes a mirror: keys, tokens, join, and the other commands on a mirror.
+ *
+ * The shell functions are in test_mirror_setup.sh. `machine NAME join|init` sets up a machine with
+ * the mount point NAME, `ctl_on NAME` runs tallyctl there, and `token` prints a join token of n1. A
+ * mirror's key has a label, such as site/web below site, and may be limited with --only.
+ * assert_fails takes the exit status and a part of the message.
+ *
+ * - In scripts, $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it.
+ * - assert_script_prints requires success and exactly the given output.
+ * - $ctl is the path of tallyctl.
+ * - SCRIPT_OF_THIS_TEST runs the shell function that has the test's name.
+ * - `remedy BEFORE [AFTER]` runs the command that the message in the file "said" proposes between
+ *   those patterns. */
 #include "store/config.h"
 #include "tests/lib/files.h"
 #include "tests/lib/shell_tests.h"
@@ -20,6 +32,7 @@ static void assert_fails(const char *script, int status, const char *words)
 	assert_script_fails(c, script, status, words);
 }
 
+/* Starts no node. The scripts get four free ports and the version from prelude.sh. */
 static void create_test_directory(void)
 {
 	skip_unless_mounts_work();
@@ -115,6 +128,8 @@ static void mirror_key_revocations_survive_restore_and_recover(void **state)
 	assert_prints("ctl1 mirror key web | cmp - new", "");
 }
 
+/* The token in the file t is valid until its label is revoked, and the one in "brief" for a second.
+ * At the end, with the member down, a new machine can't join, but w1 can start again. */
 static void a_mirror_token_joins_many_machines_until_it_expires_or_is_revoked(void **state)
 {
 	(void)state;
@@ -135,6 +150,8 @@ static void a_mirror_token_joins_many_machines_until_it_expires_or_is_revoked(vo
 	assert_prints("stop w1.data; machine w1 join $(cat t) >/dev/null; cat w1/a/f", "new\n");
 }
 
+/* The mirror site has the path a, and feeds web, which has a/x. It can derive keys only within its
+ * own label and paths. Tokens from before the rotation are void. */
 static void a_relay_mirror_issues_keys_and_survives_a_cluster_key_rotation(void **state)
 {
 	(void)state;
@@ -150,6 +167,8 @@ static void a_relay_mirror_issues_keys_and_survives_a_cluster_key_rotation(void 
 	assert_fails("machine late join $(cat t)", /*status=*/1, "does not accept this token");
 }
 
+/* The mirror web has adopted a as the directory "local". leave must work with a revoked key and
+ * without the member. */
 static void doctor_adopt_and_leave_work_on_a_mirror_and_other_commands_refuse(void **state)
 {
 	(void)state;
@@ -172,6 +191,8 @@ static void doctor_adopt_and_leave_work_on_a_mirror_and_other_commands_refuse(vo
 		"web has left the cluster, and its node is stopped.\nweb:\n\nweb.conf:\n");
 }
 
+/* A reset drops the mirror's files and fetches those of its upstream. It is refused on a member,
+ * and without an upstream. The member is then wiped, and becomes a new cluster. */
 static void mirror_reset_returns_once_the_mount_shows_the_new_cluster(void **state)
 {
 	(void)state;
@@ -187,6 +208,7 @@ static void mirror_reset_returns_once_the_mount_shows_the_new_cluster(void **sta
 	SCRIPT_OF_THIS_TEST(c);
 }
 
+/* Nothing listens at $address1. */
 static void a_mirror_join_leaves_nothing_behind_if_no_upstream_answers(void **state)
 {
 	(void)state;
@@ -197,6 +219,7 @@ static void a_mirror_join_leaves_nothing_behind_if_no_upstream_answers(void **st
 	assert_prints("find . -maxdepth 1 -name 'web*'", "");
 }
 
+/* A token of another label is refused. */
 static void a_repeated_mirror_join_returns_once_the_new_key_is_in_effect(void **state)
 {
 	(void)state;
@@ -205,6 +228,8 @@ static void a_repeated_mirror_join_returns_once_the_new_key_is_in_effect(void **
 	assert_fails("machine web join $(token --mirror db)", /*status=*/1, "the copy of a mirror");
 }
 
+/* web follows site, which follows n1. After n1 is wiped, site still has the old cluster's files, so
+ * resetting web first would gain nothing. */
 static void mirror_reset_fails_until_the_upstream_mirror_is_reset(void **state)
 {
 	(void)state;
@@ -221,6 +246,8 @@ static void mirror_reset_fails_until_the_upstream_mirror_is_reset(void **state)
 		      "wiped");
 }
 
+/* The script has restored the backup "saved" as the machine two. A truncated or corrupt backup must
+ * leave nothing behind on the machine four. */
 static void init_from_a_backup_restores_files_history_key_and_options(void **state)
 {
 	(void)state;
@@ -241,6 +268,8 @@ static void init_from_a_backup_restores_files_history_key_and_options(void **sta
 	assert_prints("find . -maxdepth 1 -name 'four*'", "");
 }
 
+/* The files first, once and web hold the three tokens. "once" was used, and the other two are
+ * revoked. */
 static void tokens_can_be_listed_revoked_and_limited_to_one_use(void **state)
 {
 	(void)state;
@@ -257,6 +286,8 @@ static void tokens_can_be_listed_revoked_and_limited_to_one_use(void **state)
 	assert_prints("assert_a_new_token_adds_and_replaces_members", "");
 }
 
+/* The file t has a token of cluster two, which lacks the write of "lost". The mirror accepts it
+ * only once cluster one has stopped. */
 static void join_moves_a_mirror_to_another_cluster_only_if_its_own_is_gone(void **state)
 {
 	(void)state;
@@ -268,6 +299,8 @@ static void join_moves_a_mirror_to_another_cluster_only_if_its_own_is_gone(void 
 		      "lost\nsaved\n");
 }
 
+/* The member must remember the stopped mirror across its restart, so that publish --wait fails for
+ * it (status 4). */
 static void a_cloned_mirror_is_listed_as_missing_until_it_is_forgotten(void **state)
 {
 	(void)state;
@@ -283,6 +316,7 @@ static void a_cloned_mirror_is_listed_as_missing_until_it_is_forgotten(void **st
 	assert_prints("forget_the_clone_as_doctor_suggests", "");
 }
 
+/* The member is wiped twice, so that it refuses its mirrors: first one, and then eleven. */
 static void commands_suggested_for_a_revoked_or_refused_mirror_work(void **state)
 {
 	(void)state;

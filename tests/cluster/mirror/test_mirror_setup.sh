@@ -1,5 +1,15 @@
 # shellcheck shell=sh
 # The shell tests and scripts of test_mirror_setup.c.
+#
+# `fails` saves a command's error in "said". The member n1, if there is one, has the files a/f,
+# a/x/f and b/f, which contain the name of their directory.
+#
+# - $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it.
+# - $ctl is the path of tallyctl, and ${ctl%ctl}fs that of the daemon.
+# - expect_failure takes an exit status and a part of the message.
+# - A running daemon holds a lock on DATA/lock, which begins with its pid.
+# - `remedy BEFORE [AFTER]` runs the command that the message in the file "said" proposes between
+#   those patterns.
 
 # A machine NAME has the mount point NAME, and the directories NAME.data and NAME.conf.
 . ./prelude.sh
@@ -51,6 +61,7 @@ mirror_key_is_stable_until_revoked_and_checks_its_arguments() {
 	fails cmp k new
 }
 
+# The mirror must inherit rev_mark=%, which turns @status into %status.
 # TEST: only_a_directory
 a_mirror_token_carries_all_members_and_the_cluster_options() {
 	machine one init --address $address1 -o rev_mark=%,consistency=leased >out
@@ -112,6 +123,8 @@ join_w1_and_w2_with_token_t() {
 	cmp pid w1.data/lock
 }
 
+# The cluster first has both keys, and then only the new one. The mirrors renew theirs one at a
+# time, and a write must reach the lower mirror after each step.
 rotate_cluster_key_and_assert_writes_keep_arriving() {
 	write_arrives() { echo $1 >$m1/a/x/f; wait_for "grep -x $1 web/a/x/f"; }
 	renew_key() { ctl1 mirror key $2 --only $3 >$1.conf/$1.key; signal HUP $1.data; }
@@ -194,6 +207,7 @@ join_site_without_a_mount_and_web_below_it() {
 	machine web join $(cat t) -o mirror=$address1 >out
 }
 
+# The restored definition still lists this machine for the copy, whose service does not run.
 # TEST: only_a_directory
 status_lists_an_adopted_file_as_stopped_after_a_restore() {
 	chmod 755 .
@@ -231,6 +245,8 @@ init_from_a_backup_restores_files_history_key_and_options() {
 	expect_output 2 cat three/f
 }
 
+# The machine four first fails to join, because the member two is down. The error suggests --replace
+# two.
 assert_a_new_token_adds_and_replaces_members() {
 	ctl_on one member list | wc -l | output_is 2
 	token_from one >t
@@ -267,6 +283,7 @@ make_three_tokens_use_one_and_revoke_the_others() {
 	expect_output '[]' ctl_on one token list --json
 }
 
+# The mirror's token names only the member one, which leaves after two has joined.
 # TEST: only_a_directory
 a_mirror_follows_new_members_after_the_original_ones_leave() {
 	machine one init --address $address1 >out
@@ -314,6 +331,8 @@ forget_the_clone_as_doctor_suggests() {
 	ctl1 publish new --to a --wait --verbose | tail -n 1 | output_is '2 of 2 mirrors have it'
 }
 
+# twin and clone start from copies of web's data directory, and clone has another host name. It
+# stops once the member has stored its name.
 start_three_copies_of_a_mirror_and_stop_the_clone() {
 	$ctl --timeout 30s join $(token --mirror web) $PWD/web --data web.data --config web.conf \
 		--no-service >out
@@ -330,6 +349,7 @@ start_three_copies_of_a_mirror_and_stop_the_clone() {
 	stop clone.data
 }
 
+# The node runs in a namespace without systemd, and its mount point is removed while it is stopped.
 # TEST: only_a_directory
 commands_suggested_by_doctor_start_a_node_without_systemd() {
 	mkdir etc
@@ -367,6 +387,7 @@ start_ten_more_mirrors() {
 	done
 }
 
+# The member has been wiped. doctor on either side and recover must suggest the same command.
 assert_all_messages_suggest_the_same_working_reset() {
 	echo wiped >$m1/f
 	wait_for 'grep "mirror reset" web/@status'
@@ -400,6 +421,8 @@ revoke_a_mirror_and_rejoin_as_doctor_suggests() {
 	remedy 'see ' | mentions '^web '
 }
 
+# The key is first missing, then empty, the cluster's own, and truncated. Each error must name a
+# command that prints a good one.
 # TEST: member_with_client_port
 commands_suggested_for_a_bad_mirror_key_work() {
 	start_mirror() { tallyfs $PWD/web.data web -o mirror=$(cat client),secret=$PWD/key; }
@@ -443,6 +466,8 @@ commands_suggested_for_a_bad_mirror_key_work() {
 	expect_output 'revoked forgotten' ctl1 mirror revoke forgotten
 }
 
+# The joins fail for a used token (w2), a revoked one (w3), init instead of join (w4), and an
+# expired token (w5).
 # TEST: member_with_client_port
 commands_suggested_by_a_failed_mirror_join_work() {
 	join_as_suggested() {
@@ -486,6 +511,7 @@ commands_suggested_by_a_failed_mirror_join_work() {
 	machine w3 join $(cat foreign) >out
 }
 
+# The joins fail for a revoked token (two), and for an expired one (three).
 # TEST: only_a_directory
 commands_suggested_by_a_failed_member_join_or_leave_work() {
 	join_as_suggested() {

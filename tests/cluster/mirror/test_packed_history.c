@@ -1,6 +1,16 @@
 /* Saves versions of a large file on three members, which feed a site's mirror and its leaf. Each
  * version that is kept must read back right on each node, after kills, compaction, a snapshot and a
- * full disk. After a flipped bit, a version may give EIO instead. */
+ * full disk. After a flipped bit, a version may give EIO instead.
+ *
+ * The store packs similar old versions as deltas, so one version may depend on the blocks of
+ * another.
+ *
+ * - In scripts, $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it.
+ *   Likewise for n2 and so on.
+ * - assert_script_prints requires success and exactly the given output.
+ * - Each mirror becomes the next node, and the upstreams "1" mean that it follows n1.
+ * - A mirror's key is made from "LABEL --only PATH", and limits it to that path.
+ * - disk_fill takes all free space with the file DATA/ballast. */
 #include "store/machine/mvcc/pack/pack.h"
 #include "tests/lib/disks.h"
 #include "tests/lib/files.h"
@@ -33,6 +43,8 @@ static const char *version_path(int node, int i)
 	return path("%s/@%d/d/f", t.c->nodes[node].mount, (int)t.revisions[i]);
 }
 
+/* Saves `count` more versions of d/f through n1, in four ways by turns, and notes the revision of
+ * each. */
 static void save_versions(int count)
 {
 	static const char *const ways[] = {"cat new/f >$m1/d/f",
@@ -51,7 +63,7 @@ static void save_versions(int count)
 		assert_int_equal(file_put(path("%s/new/f", t.c->dir), O_TRUNC, data, FILE_BYTES),
 				 0);
 		assert_script_succeeds(t.c, formatted("%s; ls $m1/d", ways[t.count % 4]));
-		t.revisions[t.count] = node_status_number(t.c, 0, "revision");
+		t.revisions[t.count] = node_status_number(t.c, /*node=*/0, "revision");
 	}
 }
 
@@ -95,6 +107,7 @@ static void await_field(int node, const char *field, uint64_t least)
 		cluster_fail("%s of n%d does not reach %d", field, node + 1, (int)least);
 }
 
+/* Waits until the node has the newest version, and counts the kept ones that give EIO. */
 static int unreadable_versions(int node)
 {
 	int count = 0;
@@ -115,6 +128,7 @@ static void assert_all_nodes_read_all_versions(void)
 		assert_int_equal(unreadable_versions(node), 0);
 }
 
+/* Compacts all but the last `kept` versions. */
 static void compact(int kept)
 {
 	t.first = t.count - kept;
@@ -137,6 +151,7 @@ static void start_nodes(void)
 		  DEFAULT_OPTIONS);
 }
 
+/* While n1 is down, nothing is saved, because the saves go through it. */
 static void assert_versions_survive_killing_each_node(void)
 {
 	for (int node = 0; node < NODES; node++) {
@@ -158,6 +173,8 @@ static void assert_versions_survive_killing_each_node(void)
 
 enum disk { DISK_HAS_SPACE, DISK_IS_FULL };
 
+/* Each node keeps an old version open, which must stay readable after it is compacted. With
+ * DISK_IS_FULL, the victim's disk is full during the compaction. */
 static void assert_open_versions_survive_compaction(enum disk disk)
 {
 	const int held = t.first + 1;
@@ -227,6 +244,8 @@ static bool logs_are_trimmed(void *ctx)
 	return trimmed;
 }
 
+/* Some of the victim's versions, but not all, must give EIO. After it is wiped, a snapshot brings
+ * all back. */
 static void assert_flipped_bit_gives_eio_until_resync(void)
 {
 	save_versions(4);

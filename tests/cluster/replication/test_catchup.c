@@ -1,5 +1,8 @@
 /* Tests a node that was down for so long that the log no longer has the entries it needs. It gets a
- * snapshot while the other nodes continue, whichever node dies meanwhile. */
+ * snapshot while the other nodes continue, whichever node dies meanwhile.
+ *
+ * cluster_settle waits until all nodes have applied everything and are idle. node_pause sends
+ * SIGSTOP. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -85,6 +88,8 @@ static void wait_for_log(struct cluster *c, int node, const char *what)
 		cluster_fail("n%d did not say \"%s\"", node + 1, what);
 }
 
+/* The log is trimmed by whole segments, so it may keep somewhat more than the 64 MiB that it
+ * retains. */
 static bool log_is_short(void *ctx)
 {
 	const struct asked *a = ctx;
@@ -160,6 +165,8 @@ static void *keep_writing(void *arg)
 	return NULL;
 }
 
+/* A thread writes small files on the leader during the transfer, and at least ten must succeed. The
+ * node must then have all files, survive a restart, and keep no temporary store. */
 static void lagging_node_gets_a_snapshot_without_blocking_writes(void **state)
 {
 	(void)state;
@@ -194,6 +201,7 @@ static void lagging_node_gets_a_snapshot_without_blocking_writes(void **state)
 	     LARGE_FILES * 4, took, done, w.worst * 1000);
 }
 
+/* The second transfer must begin at an offset above 0. */
 static void snapshot_transfer_resumes_after_the_receiver_is_killed(void **state)
 {
 	(void)state;
@@ -230,7 +238,8 @@ static void snapshot_transfer_completes_after_the_leader_is_killed(void **state)
 }
 
 /* The node's kernel caches attributes and never looks up the root. The changes that it should be
- * notified of are compacted. */
+ * notified of are compacted. So only the installation of the snapshot can tell the kernel about the
+ * chmod. */
 static void installed_snapshot_invalidates_the_cached_mode_of_the_root(void **state)
 {
 	(void)state;

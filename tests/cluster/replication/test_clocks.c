@@ -1,4 +1,10 @@
-/* Tests what a leader with a wrong clock can do, and what the other nodes can do meanwhile. */
+/* Tests what a leader with a wrong clock can do, and what the other nodes can do meanwhile.
+ *
+ * - In scripts, ctl1 runs tallyctl on node n1.
+ * - assert_script_prints requires success and exactly the given output.
+ * - mirrors_cluster starts only members, which mirrors can then follow.
+ * - Each mirror becomes the next node, and the upstreams "1" mean that it follows n1.
+ * - mirror_sync waits until a mirror has every write. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mirrors.h"
@@ -26,7 +32,7 @@ static const char *at(const struct cluster *c, int node, const char *name)
 static struct cluster *start_with_settable_clocks(void)
 {
 	skip_unless_mounts_work();
-	struct cluster *c = cluster_new(3, NULL);
+	struct cluster *c = cluster_new(3, DEFAULT_OPTIONS);
 	wall_clocks(c);
 	cluster_start(c);
 	return c;
@@ -61,6 +67,8 @@ static bool is_dated_now(const char *name)
 	return labs((long)(st.st_mtim.tv_sec - time(NULL))) < 60;
 }
 
+/* A write gets its time from the node that submits it. The leader's clock jumps a month ahead, so
+ * its own writes fail with EIO, until the clock is right again. */
 static void leader_with_a_wrong_clock_refuses_only_its_own_writes(void **state)
 {
 	(void)state;
@@ -92,7 +100,7 @@ static void leader_with_a_wrong_clock_refuses_only_its_own_writes(void **state)
 /* Starts one member with a clock that the test can set, and writes revisions 2 and 3. */
 static struct cluster *start_with_history(const char *options)
 {
-	struct cluster *c = mirrors_cluster(1, options);
+	struct cluster *c = mirrors_cluster(/*members=*/1, options);
 	assert_int_equal(node_terminate(c, N1), 0);
 	wall_clocks(c);
 	node_start(c, N1);
@@ -100,6 +108,8 @@ static struct cluster *start_with_history(const char *options)
 	return c;
 }
 
+/* The member's clock jumps a month ahead before it writes g. The mirror then compacts up to
+ * revision 4, the last of the old ones, while the member still has revision 2. */
 static void by_default_a_member_keeps_a_month_of_history_but_its_mirror_does_not(void **state)
 {
 	(void)state;
@@ -114,6 +124,8 @@ static void by_default_a_member_keeps_a_month_of_history_but_its_mirror_does_not
 	assert_true(file_is(at(c, N1, "f@2"), "one"));
 }
 
+/* After a month, retain=7d compacts up to revision 3. The note appears only where the question
+ * reaches back that far. */
 static void log_and_blame_say_where_an_explicit_retention_has_cut_the_history(void **state)
 {
 	(void)state;

@@ -1,5 +1,8 @@
 /* Tests compaction: manual, by retain=, and near quota=. It also tests nodes whose store has
- * diverged from the others. */
+ * diverged from the others.
+ *
+ * cluster_settle waits until all nodes have applied everything and are idle. writeback_idle=0 keeps
+ * a slow machine from splitting a save into two revisions. */
 #include "base/crc32c.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
@@ -26,8 +29,10 @@
 
 enum { N1, N2, N3 }; /* The indexes of the nodes. */
 
-#define LARGE 300000
+#define LARGE 300000 /* The size of a file of several blocks, in bytes. */
 
+/* Runs `tallyctl A B [--rev REV]`, which must exit with `status`, and print `words`: on stdout
+ * after a success, and otherwise on stderr. */
 static void assert_tallyctl(struct cluster *c, int node, int status, const char *words,
 			    const char *a, const char *b, const char *rev)
 {
@@ -48,6 +53,8 @@ static void fill(char *data, char byte)
 	memset(data, byte, LARGE);
 }
 
+/* d/f gets the contents 1 to 5, and the compaction keeps the last two. On each node, every way to
+ * name an older version must fail with ENODATA. */
 static void compaction_removes_the_same_revisions_on_every_node(void **state)
 {
 	(void)state;
@@ -116,6 +123,8 @@ static bool field_has_reached_revision(void *ctx)
 	return node_status_number(w->c, N1, w->field) >= w->revision;
 }
 
+/* The open file is replaced four times, deleted and compacted. Once the store has deleted that
+ * history, the descriptor must still read the first version. */
 static void open_file_stays_readable_after_its_version_is_compacted(void **state)
 {
 	(void)state;
@@ -147,6 +156,7 @@ static void open_file_stays_readable_after_its_version_is_compacted(void **state
 	close(fd);
 }
 
+/* The file gets the contents 0 to 199, so 50 revisions before the last it held 149. */
 static void retain_option_compacts_history_automatically(void **state)
 {
 	(void)state;
@@ -213,6 +223,7 @@ static void quota_compacts_history_and_refuses_only_live_data(void **state)
 
 /* --- a node whose store has diverged --- */
 
+/* A stored record has the size of its key at offset 2, and the key at offset 112. */
 static bool is_record_of(const MDB_val *record, const char *key)
 {
 	const uint8_t *bytes = record->mv_data;
@@ -280,7 +291,8 @@ static int count_files_until_enospc(uid_t uid, const char *mount, const char *na
 }
 
 /* Ordinary users share 7.97 MB of the quota, and each may take half of the space that the others
- * leave. Each file has 0.5 MB. */
+ * leave. Each file has 0.5 MB. So Bob gets 7 files, also counted after a restart, and Alice 4 in
+ * the rest. Root may use all that is left. */
 static void no_user_takes_the_whole_quota(void **state)
 {
 	(void)state;
@@ -305,6 +317,8 @@ static void no_user_takes_the_whole_quota(void **state)
 	assert_int_equal(count_files_until_enospc(ROOT, m, "f"), 4);
 }
 
+/* Alice's share is about 4 MB. Each file of 3.5 MB fits while neither is stored, so only the second
+ * close can fail. */
 static void close_fails_if_two_open_files_together_exceed_the_users_share(void **state)
 {
 	(void)state;
@@ -325,6 +339,7 @@ static void close_fails_if_two_open_files_together_exceed_the_users_share(void *
 	assert_int_equal(errno, ENOSPC);
 }
 
+/* The file has 5 MiB of a quota of 8 MiB, so counting it twice would give ENOSPC. */
 static void quota_charges_a_file_for_its_size_however_it_is_written(void **state)
 {
 	(void)state;
@@ -384,6 +399,7 @@ static void quota_charges_a_file_for_its_size_however_it_is_written(void **state
 	free(data);
 }
 
+/* n3's store gets a wrong owner for f while n3 is stopped. */
 static void diverged_node_stops_serving_and_reports_it(void **state)
 {
 	(void)state;

@@ -37,6 +37,8 @@ static struct cluster *up_with_a_distant_leader(void)
 	return c;
 }
 
+/* n1 must step aside by itself and log the reason. Status on n2 must show a round trip of at least
+ * 400 ms for it. */
 static void a_distant_leader_hands_over_and_status_shows_why(void **state)
 {
 	(void)state;
@@ -52,6 +54,7 @@ static void a_distant_leader_hands_over_and_status_shows_why(void **state)
 	run_result_free(&r);
 }
 
+/* An operator's explicit choice of n1 turns the automatic handover off. */
 static void move_leader_keeps_a_distant_member_that_leads_already(void **state)
 {
 	(void)state;

@@ -1,11 +1,26 @@
 /* Tests that `tallyctl compact now PATH` takes a secret out of all data directories and new
- * backups, without any further write. */
+ * backups, without any further write.
+ *
+ * The shell functions are in erasure.sh. leak_secrets writes secrets into web/env and web/big,
+ * remove_secrets overwrites them, and erase_secrets cuts the history of both. is_clean searches the
+ * raw bytes of a directory for them. web/conf must keep its history.
+ *
+ * - In scripts, $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it.
+ *   Likewise for n2 and so on.
+ * - assert_script_prints requires success and exactly the given output.
+ * - $ctl is the path of tallyctl.
+ * - SCRIPT_OF_THIS_TEST runs the shell function that has the test's name.
+ * - mirrors_cluster starts only members, which mirrors can then follow.
+ * - Each mirror becomes the next node, and the upstreams "1" mean that it follows n1.
+ * - A mirror's key is made from "LABEL --only PATH", and limits it to that path.
+ * - cluster_settle waits until all nodes have applied everything and are idle. */
 #include "tests/lib/files.h"
 #include "tests/lib/mirrors.h"
 #include "tests/lib/script.h"
 
 enum { N1, N2, N3, N4, N5 }; /* Node indexes. */
 
+/* Also writes the revision that has the secrets into the file "leaked". */
 static void leak_secrets(struct cluster *c)
 {
 	assert_script_prints(c, "leak_secrets", "");
@@ -14,6 +29,8 @@ static void leak_secrets(struct cluster *c)
 		c, formatted("echo %d >leaked", (int)node_status_number(c, N1, "revision")), "");
 }
 
+/* n3 is off during the erasure, and n2 crashes directly after it. The others erase their logs too,
+ * so n3 needs a snapshot. */
 static void members_erase_a_secret_although_one_crashes_and_one_is_off(void **state)
 {
 	struct cluster *c = cluster_up(3, "timeout=30s");
@@ -55,6 +72,8 @@ static void a_new_backup_and_a_recovery_keep_the_cuts_but_not_the_secret(void **
 		c, "erase_secrets; eventually is_clean $d1; has_only_the_other_history $m1", "");
 }
 
+/* The table of cuts is damaged first in its value, and then in its key "ucuts". recover can't know
+ * which history was erased, so it must keep none. */
 static void a_salvage_that_loses_the_cuts_gives_up_all_history(void **state)
 {
 	static const char *const damages[] = {"s/ucuts../ucuts!!/gs", "s/ucuts/ucutt/g"};
@@ -72,6 +91,8 @@ static void a_salvage_that_loses_the_cuts_gives_up_all_history(void **state)
 	}
 }
 
+/* fill_the_table makes cuts until the cluster refuses another. That largest table must reach n3 in
+ * a snapshot, and fit a backup. */
 static void a_full_table_of_cuts_is_sent_and_restored(void **state)
 {
 	struct cluster *c = cluster_up(3, "timeout=30s");
@@ -88,9 +109,10 @@ static void a_full_table_of_cuts_is_sent_and_restored(void **state)
 		c, "ctl3 snapshot save snap 2>&1; $ctl snapshot restore snap restored 2>&1");
 }
 
+/* The member n1 and the mirror n2 keep the secret web/big open. The script has the steps. */
 static void an_open_version_is_erased_when_it_is_closed(void **state)
 {
-	struct cluster *c = mirrors_cluster(1, "timeout=30s");
+	struct cluster *c = mirrors_cluster(/*members=*/1, "timeout=30s");
 
 	(void)state;
 	mirror_up(c, mirror_key_file(c, N1, "site --only web"), /*upstreams=*/"1", DEFAULT_OPTIONS);
@@ -101,7 +123,7 @@ static void an_open_version_is_erased_when_it_is_closed(void **state)
 /* n2 feeds n3. n4 is off, but has all revisions. n5 lacks some, so it must jump. */
 static void mirrors_erase_a_secret_although_they_crash_or_are_off(void **state)
 {
-	struct cluster *c = mirrors_cluster(1, "timeout=30s");
+	struct cluster *c = mirrors_cluster(/*members=*/1, "timeout=30s");
 	const char *key = mirror_key_file(c, N1, "site --only web");
 
 	(void)state;

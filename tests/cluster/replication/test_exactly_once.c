@@ -1,5 +1,7 @@
 /* Tests that a write in flight when the leader dies is applied exactly once. The writer gets no
- * error. */
+ * error.
+ *
+ * cluster_leader also waits for an election. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -115,6 +117,8 @@ static bool have_all_begun(void *ctx)
 	return true;
 }
 
+/* Six writers use the two followers: four append through the mounts, and two put keys. The leader
+ * is killed while they run. Each node must then have each acknowledged write once. */
 static void writes_in_flight_succeed_exactly_once_when_the_leader_dies(void **state)
 {
 	(void)state;

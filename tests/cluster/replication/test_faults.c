@@ -2,7 +2,12 @@
  * is checked after each fault. `make faults` runs more of the same.
  *
  * Five members must also stay linearizable under partitions, one-way links and membership changes,
- * with and without members of the previous release. FAULT_PASSES=n repeats those faults. */
+ * with and without members of the previous release. FAULT_PASSES=n repeats those faults.
+ *
+ * Leased nodes have consistency=leased. The second argument of assert_survives chooses the victim,
+ * where there is a choice.
+ *
+ * scaled_count reduces a count in slow builds. */
 #include "tests/lib/fault_run.h"
 #include "tests/lib/run.h"
 
@@ -22,6 +27,8 @@ enum { N1 }; /* The index of the first node. */
 
 static struct fault_run run;
 
+/* Starts the hosts. `leased` and `previous` are masks of nodes. The times say how long the load
+ * runs before, during and after each fault. */
 static void up_with(int nodes, uint32_t leased, uint32_t previous)
 {
 	run = (struct fault_run){
@@ -39,6 +46,8 @@ static void start_hosts_under_load(int nodes)
 	up_with(nodes, TWO_LEASED, NO_OLD_NODES);
 }
 
+/* Injects and heals one fault under load, unless this machine can't. No write may be lost or
+ * repeated, no read stale, and the nodes must converge (fault_run.h). */
 static void assert_survives(enum fault_kind kind, uint32_t random)
 {
 	const char *why = fault_missing(run.cluster, kind);

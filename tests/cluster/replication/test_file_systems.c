@@ -1,5 +1,19 @@
 /* Tests what depends on the file system of DATA: starting on a full disk, and copy-on-write. The
- * step `disks` of `.ci/run full` runs this program with each TEST_DISK_FS (tests/lib/disks.h). */
+ * step `disks` of `.ci/run full` runs this program with each TEST_DISK_FS (tests/lib/disks.h).
+ *
+ * - In scripts, $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it.
+ *   Likewise for n2 and so on.
+ * - assert_script_prints requires success and exactly the given output.
+ * - SCRIPT_OF_THIS_TEST runs the shell function that has the test's name.
+ * - `remedy BEFORE [AFTER]` runs the command that the message in the file "said" proposes between
+ *   those patterns.
+ * - mirrors_cluster starts only members, which mirrors can then follow.
+ * - Each mirror becomes the next node, and the upstreams "1" mean that it follows n1.
+ * - cluster_settle waits until all nodes have applied everything and are idle.
+ * - With degraded=serial, a node without a quorum or a working disk reads its own replica instead
+ *   of failing.
+ * - keep_mount= keeps the mount while its daemon restarts.
+ * - disk_fill takes all free space with the file DATA/ballast. */
 #include "fs/keep/keeper.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/disks.h"
@@ -28,6 +42,8 @@ static struct cluster *start_on_disk_of_mib(int megabytes, const char *options)
 	return c;
 }
 
+/* The node is stopped and killed by turns, in the last two rounds together with its keeper. Each
+ * time it must start on a full disk, and have the sockets for tallyctl and the keeper. */
 static void a_full_member_starts_with_its_sockets(void **state)
 {
 	(void)state;
@@ -48,7 +64,7 @@ static void a_full_member_starts_with_its_sockets(void **state)
 static void a_full_mirror_starts(void **state)
 {
 	(void)state;
-	struct cluster *c = mirrors_cluster(1, "");
+	struct cluster *c = mirrors_cluster(/*members=*/1, /*options=*/"");
 	assert_script_prints(c, "echo old >$m1/kept", "");
 	const int mirror = mirror_add(c, mirror_key_file(c, /*node=*/0, "web"), /*upstreams=*/"1",
 				      DEFAULT_OPTIONS);
@@ -82,6 +98,8 @@ static bool socket_exists(void *data)
 	return access(path("%s/ctl", (char *)data), F_OK) == 0;
 }
 
+/* ctl.reserve is the spare inode for the socket. Without it, the node must serve reads, and create
+ * the socket once inodes are free. */
 static void a_member_without_inodes_starts_and_gets_its_socket_later(void **state)
 {
 	(void)state;
@@ -128,6 +146,7 @@ static bool saves_large_file(void *mount)
 	return file_put(path("%s/large", (char *)mount), O_TRUNC, data, sizeof(data)) == 0;
 }
 
+/* Twice: fills the disk, deletes those files, and waits until a file of 4 MiB fits again. */
 static void assert_deleting_frees_a_full_store(struct cluster *c)
 {
 	for (int round = 0; round < 2; round++) {
@@ -137,6 +156,8 @@ static void assert_deleting_frees_a_full_store(struct cluster *c)
 	}
 }
 
+/* The data files are rewritten as copy-on-write files, as an older version has left them. The node
+ * must survive a full disk with those, and doctor's command must convert them. */
 static void on_btrfs_old_data_stays_writable_and_doctor_converts_it(void **state)
 {
 	(void)state;

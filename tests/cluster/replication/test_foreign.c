@@ -33,6 +33,7 @@ static bool has_counted(void *ctx)
 	       strtoull(text, NULL, 10) >= w->at_least;
 }
 
+/* 200 messages of random bytes go to the Raft port of n1. */
 static void frames_that_are_garbage_are_counted_and_ignored(void **state)
 {
 	(void)state;
@@ -58,6 +59,7 @@ static void frames_that_are_garbage_are_counted_and_ignored(void **state)
 	assert_true(file_is(path("%s/f", c->nodes[N2].mount), "well"));
 }
 
+/* The stranger keeps campaigning. Its requests must not raise the term of n1. */
 static void frames_of_another_cluster_are_counted_and_ignored(void **state)
 {
 	(void)state;

@@ -1,5 +1,14 @@
 /* Tests what a cluster reports, and what keeps working, while a member's disk completes no sync.
- * test_ways_to_save.c has the saves that begin during that time. */
+ * test_ways_to_save.c has the saves that begin during that time.
+ *
+ * In a pair, every commit needs both disks. disk_delay_syncs with 0 ends the hang.
+ *
+ * - In scripts, $m1 is the mount of node n1, and ctl1 runs tallyctl on it. Likewise for n2 and so
+ *   on.
+ * - assert_script_prints requires success and exactly the given output.
+ * - cluster_settle waits until all nodes have applied everything and are idle.
+ * - With degraded=serial, a node without a quorum or a working disk reads its own replica instead
+ *   of failing. */
 #include "tests/lib/disks.h"
 #include "tests/lib/files.h"
 #include "tests/lib/script.h"
@@ -40,10 +49,11 @@ static void stall_commits(struct cluster *c)
 
 static void resume_commits(struct cluster *c)
 {
-	disk_delay_syncs(c, N2, 0);
+	disk_delay_syncs(c, N2, /*ms=*/0);
 	node_await_health(c, N1, "ok");
 }
 
+/* The probes are @status, @metrics, tallyctl status and doctor, and etcd's /health. */
 static void every_probe_reports_stalled_commits(void **state)
 {
 	(void)state;
@@ -62,6 +72,8 @@ static void every_probe_reports_stalled_commits(void **state)
 	assert_script_succeeds(c, "until ctl1 status; do sleep 0.1; done");
 }
 
+/* Once the stall is known, n1 refuses changes before they reach the log, so none may appear after
+ * it. Reads keep working. */
 static void changes_refused_during_a_stall_never_take_effect(void **state)
 {
 	(void)state;
@@ -78,6 +90,7 @@ static void changes_refused_during_a_stall_never_take_effect(void **state)
 	assert_script_prints(c, "mkdir $m1/later; test ! -x $m2/f; cat $m2/f", "old\n");
 }
 
+/* A write to a file that was open before the stall is buffered, and saved afterwards. */
 static void open_log_loses_no_line_during_a_stall(void **state)
 {
 	(void)state;
@@ -124,6 +137,7 @@ static void drop_rest_of_save(struct cluster *c, int fd)
 	cluster_settle(c);
 }
 
+/* The save has failed as a whole, so its first part must stay invisible when it commits. */
 static void first_part_of_a_dropped_save_replaces_no_file_after_a_stall(void **state)
 {
 	(void)state;
@@ -142,6 +156,8 @@ static void first_part_of_a_dropped_save_creates_no_file_after_a_stall(void **st
 	assert_script_prints(c, "ls $m1; ls $m2", "f\nf\n");
 }
 
+/* The command in the log holds the whole content, so it may take effect although close(2) has timed
+ * out. */
 static void complete_save_that_timed_out_is_published_after_a_stall(void **state)
 {
 	(void)state;
@@ -173,6 +189,8 @@ static bool watch_has_seen_the_change(void *c)
 	return watch_has_printed(c, "changed");
 }
 
+/* n3 applies what the others have committed, so its watch continues while its disk hangs. It must
+ * end only when n3 gets no more entries. */
 static void etcd_watch_ends_only_when_its_hung_member_falls_behind(void **state)
 {
 	(void)state;
@@ -194,7 +212,7 @@ static void etcd_watch_ends_only_when_its_hung_member_falls_behind(void **state)
 	assert_script_prints(c, "head -c 8M /dev/urandom >$m1/large", "");
 	assert_true(await_child_exit(pid, CLUSTER_WAIT_MS, &status));
 	assert_true(watch_has_printed(c, "no leader"));
-	disk_delay_syncs(c, N3, 0);
+	disk_delay_syncs(c, N3, /*ms=*/0);
 }
 
 int main(void)

@@ -1,5 +1,8 @@
 /* Tests SIGKILL of any node under load. No data whose close(2) returned 0 is ever lost, and the
- * other nodes continue. */
+ * other nodes continue.
+ *
+ * cluster_settle waits until all nodes have applied everything and are idle. scaled_count reduces a
+ * count in slow builds. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -49,6 +52,7 @@ static void file_name(const struct writer_state *w, int number, char *out, size_
 	snprintf(out, size, "r%d/w%d-%d", w->round, w->node, number);
 }
 
+/* Writes one new file, whose content is its name, and the next value of the hot file. */
 static void write_once(struct writer_state *w)
 {
 	char name[64];
@@ -97,7 +101,8 @@ static bool enough_written(void *ctx)
 	return true;
 }
 
-/* Checks through one mount that every acknowledged write of this round is there. */
+/* Checks through one mount that every acknowledged write of this round is there. The hot file may
+ * also hold the value of a write that failed. */
 static void assert_acknowledged_writes_on(const struct cluster *c, int node)
 {
 	for (int i = 0; i < NODES; i++) {
@@ -158,6 +163,8 @@ static double kill_under_load(struct cluster *c, int round, int victim)
 	return first - at;
 }
 
+/* Every other round kills the leader, and the rest take the nodes in turn. After the victim's
+ * restart, each node must have every acknowledged write. */
 static void a_kill_of_any_node_under_load_loses_nothing_acknowledged(void **state)
 {
 	(void)state;

@@ -1,4 +1,6 @@
-/* Tests that the content of a large file is written twice: to the log, and to the store. */
+/* Tests that the content of a large file is written twice: to the log, and to the store.
+ *
+ * writeback_idle=0 keeps a slow machine from splitting a save into two revisions. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -27,13 +29,13 @@ static uint64_t bytes_written(const struct cluster *c)
 static bool store_has_grown(void *ctx)
 {
 	const struct growth *g = ctx;
-	return node_status_number(g->cluster, 0, "db_bytes") >= g->db_bytes;
+	return node_status_number(g->cluster, /*node=*/0, "db_bytes") >= g->db_bytes;
 }
 
 /* With `held`, a duplicate of the descriptor is closed first, as a shell does. */
 static void assert_save_writes_each_byte_twice(struct cluster *c, const char *data, bool held)
 {
-	struct growth g = {c, node_status_number(c, 0, "db_bytes") + FILE_BYTES};
+	struct growth g = {c, node_status_number(c, /*node=*/0, "db_bytes") + FILE_BYTES};
 	uint64_t before = bytes_written(c);
 	int fd = open(path("%s/large", c->nodes[0].mount), O_WRONLY | O_CREAT | O_TRUNC, 0644);
 	if (held)
@@ -46,6 +48,8 @@ static void assert_save_writes_each_byte_twice(struct cluster *c, const char *da
 		cluster_fail("each byte was written %.2f times", times);
 }
 
+/* The three rounds create the file, overwrite it, and overwrite it as a held save. The last content
+ * must survive a crash. */
 static void new_overwritten_and_held_files_reach_the_store_once(void **state)
 {
 	(void)state;

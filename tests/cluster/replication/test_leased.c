@@ -1,4 +1,10 @@
-/* Tests consistency=leased: a burst of reads needs no round trip, and is never stale. */
+/* Tests consistency=leased: a burst of reads needs no round trip, and is never stale.
+ *
+ * A node takes a read lease when reads follow each other within BURST_GAP_NS, and then reads
+ * without a barrier. A lease is safe only while the node's clock runs. A paused virtual machine
+ * breaks that, so a thread or connection that is new since the lease began must not use it.
+ *
+ * node_pause sends SIGSTOP. */
 #include "base/burst.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
@@ -41,6 +47,7 @@ static long leased_reads(int node)
 	return strtol(strstr(text, name) + strlen(name), NULL, 10);
 }
 
+/* Reads in a burst, and returns true if at least a third of the reads have used a lease. */
 static bool reads_alone(void *ctx)
 {
 	int node = *(int *)ctx;
@@ -63,6 +70,7 @@ static void await_lease(int node)
 	assert_true(wait_until(reads_alone, &node, CLUSTER_WAIT_MS));
 }
 
+/* Starts the nodes, writes "first" to f, and waits until each node has read under a lease. */
 static void start_with_leases(int nodes, const char *timeout)
 {
 	char text[16];
@@ -166,6 +174,8 @@ static void leased_read_sees_a_save_on_another_node_immediately(void **state)
 	}
 }
 
+/* Each node has a reader that uses its lease. f is replaced and appended to by turns, and has 10 +
+ * i bytes after save i. No later read may return fewer. */
 static void busy_readers_see_each_save_under_their_leases(void **state)
 {
 	(void)state;
@@ -188,6 +198,7 @@ static void busy_readers_see_each_save_under_their_leases(void **state)
 		assert_int_equal(readers[node].old_reads, 0);
 }
 
+/* First the leader, and then a follower, is frozen with a lease while the others save f. */
 static void paused_lease_holder_reads_nothing_stale_when_it_resumes(void **state)
 {
 	(void)state;
@@ -222,6 +233,7 @@ static void lease_expires_and_reads_fail_without_a_majority(void **state)
 	assert_int_equal(try_open(file_on(node), O_RDONLY), -ETIMEDOUT);
 }
 
+/* Each read comes after a gap, so the reads never form a burst. */
 static void a_member_with_only_rare_reads_takes_no_lease(void **state)
 {
 	(void)state;
@@ -239,6 +251,7 @@ static void a_member_with_only_rare_reads_takes_no_lease(void **state)
 	}
 }
 
+/* Counts in old_reads the opens that do not time out. */
 static void *count_opens(void *ctx)
 {
 	struct busy_reader *r = ctx;
@@ -254,7 +267,8 @@ static bool holds_lease_after_reads(void *ctx)
 	return !has_no_lease(ctx);
 }
 
-/* The node's clock stands still, so its lease never ends. But the majority is gone. */
+/* The node's clock stands still, so its lease never ends. But the majority is gone. So each read of
+ * a new thread must time out. `behind_leader` is THE_LEADER or A_FOLLOWER. */
 static void assert_new_thread_ignores_lease_of_paused(int behind_leader)
 {
 	skip_unless_mounts_work();
@@ -308,6 +322,8 @@ static bool gets_use_lease(void *port)
 	return leased_gets(*(int *)port) > (long)BURST_READS;
 }
 
+/* Writing "paused" to clock0 stops the clock of n1, so its lease never ends. A new connection must
+ * not use it. */
 static void new_etcd_connection_uses_no_lease_from_before_a_pause(void **state)
 {
 	(void)state;

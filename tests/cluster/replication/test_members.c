@@ -1,5 +1,18 @@
 /* Tests membership changes. Clusters grow, shrink, lose machines for good, and take back machines
- * that have lost all their data. */
+ * that have lost all their data.
+ *
+ * A node's option cluster= lists the members that it contacts at its first start. A learner gets
+ * the log but has no vote, and an added node is promoted once it has caught up, unless --learner
+ * was given.
+ *
+ * - In scripts, $d1 is the data directory of node n1, and ctl1 runs tallyctl on it. Likewise for n2
+ *   and so on.
+ * - assert_script_prints requires success and exactly the given output.
+ * - `remedy BEFORE [AFTER]` runs the command that the message in the file "said" proposes between
+ *   those patterns.
+ * - cluster_settle waits until all nodes have applied everything and are idle.
+ * - node_pause sends SIGSTOP.
+ * - cluster_leader also waits for an election. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -173,6 +186,8 @@ static void add_and_start_member(struct cluster *c, int i)
 	await_role(c, i, c->nodes[i].name, "voter");
 }
 
+/* A thread writes through n1 all the time, and no write may fail. The removals are requested on n1
+ * and n2 by turns. */
 static void a_cluster_grows_from_one_to_five_and_shrinks_again_under_load(void **state)
 {
 	(void)state;
@@ -227,6 +242,8 @@ static void assert_silent(const struct cluster *c, int viewer, const char *dead)
 	run_result_free(&r);
 }
 
+/* Of the three members n1 to n3, a follower dies, and the others must report it as silent. n4
+ * replaces it. */
 static void member_remove_and_add_replace_a_dead_member(void **state)
 {
 	(void)state;
@@ -272,6 +289,8 @@ static void member_remove_and_add_replace_a_dead_member(void **state)
 	run_result_free(&r);
 }
 
+/* Under its old id, the node could vote twice in a term, or deny entries that it has
+ * acknowledged. */
 static void follower_that_lost_its_data_rejoins_under_a_new_id(void **state)
 {
 	(void)state;
@@ -325,6 +344,8 @@ static void replace_in_data_files(const struct cluster *c, int node, const char 
 	run_result_free(&r);
 }
 
+/* The damage is first in the store, and then in the log's magic number. The node must get a new id
+ * each time, and delete the damaged data once it has caught up. */
 static void node_with_damaged_data_rejoins_with_a_fresh_copy(void **state)
 {
 	(void)state;
@@ -360,7 +381,7 @@ static void node_with_damaged_data_rejoins_with_a_fresh_copy(void **state)
 static struct cluster *cluster_grown_to(int count)
 {
 	skip_unless_mounts_work();
-	struct cluster *c = cluster_new(count, NULL);
+	struct cluster *c = cluster_new(count, DEFAULT_OPTIONS);
 	set_cluster_option(c, N1, 1);
 	node_start(c, N1);
 	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "what a bit"), 0);
@@ -375,6 +396,8 @@ static struct cluster *cluster_grown_to(int count)
 	return c;
 }
 
+/* n1's cluster= names only itself, but it is no longer the only voter. So it must fetch a fresh
+ * copy, and need not keep the damaged one. */
 static void first_member_replaces_its_damaged_data(void **state)
 {
 	(void)state;
@@ -387,7 +410,8 @@ static void first_member_replaces_its_damaged_data(void **state)
 	assert_int_equal(access(path("%s/store.kept.1", c->nodes[N1].data), F_OK), -1);
 }
 
-/* Its cluster= still names n1. */
+/* n2 has the only copy, although its cluster= still names the removed n1. It must refuse to start,
+ * and suggest recover. */
 static void last_member_leaves_its_damaged_data_in_place(void **state)
 {
 	(void)state;
@@ -458,6 +482,7 @@ static void a_node_without_its_data_cannot_cause_a_lost_write(void **state)
 		assert_true(file_is(path("%s/precious", c->nodes[i].mount), "acknowledged"));
 }
 
+/* The others' term must not change. The removed node still serves its old data to a serial read. */
 static void removed_node_reports_its_removal_and_causes_no_election(void **state)
 {
 	(void)state;
@@ -482,6 +507,7 @@ static void removed_node_reports_its_removal_and_causes_no_election(void **state
 	assert_int_equal(node_terminate(c, gone), 0);
 }
 
+/* move-leader takes first a name, and then an id. The last leader then removes itself. */
 static void leadership_moves_and_a_leader_that_is_removed_hands_over_first(void **state)
 {
 	(void)state;
@@ -499,6 +525,8 @@ static void leadership_moves_and_a_leader_that_is_removed_hands_over_first(void 
 	assert_int_equal(file_write(path("%s/f", c->nodes[next].mount), "x"), 0);
 }
 
+/* n4 is added as a learner. With the follower b dead, removing a would leave no majority. With a
+ * dead too, the leader and the learner can't write. */
 static void invalid_membership_changes_are_refused_with_the_reason(void **state)
 {
 	(void)state;
@@ -539,7 +567,9 @@ static void invalid_membership_changes_are_refused_with_the_reason(void **state)
 	await_role(c, a, "n4", "voter");
 }
 
-/* n1 and n2 are lost with their disks. n3 runs alone for a while, and is then killed. */
+/* n1 and n2 are lost with their disks. n3 runs alone for a while, and is then killed. Each of ten
+ * files has two versions. Adding and removing n4 only gives the old cluster many membership
+ * changes. */
 static void recover_starts_a_new_cluster_from_the_only_survivor(void **state)
 {
 	(void)state;
@@ -617,7 +647,8 @@ static bool has_applied_some(void *ctx)
 	       strtoull(text, NULL, 10) > 0;
 }
 
-/* The joining node's small disk stops it halfway through catching up. */
+/* The joining node's small disk stops it halfway through catching up. Restarted without the leader,
+ * it must time out rather than serve the half, although its mount is serial. */
 static void interrupted_join_never_serves_a_partial_tree(void **state)
 {
 	static const char data[200000];
@@ -686,6 +717,7 @@ static void a_node_that_joins_is_mounted_once_it_has_the_files(void **state)
 	assert_result(&r, __LINE__, /*status=*/1, "no member answers");
 }
 
+/* Each node has founded its own cluster. Adding n2 would destroy its files. */
 static void a_node_with_a_cluster_of_its_own_is_not_added(void **state)
 {
 	(void)state;

@@ -1,4 +1,9 @@
-/* Tests partial network failures: no quorum, late frames, slow links and single broken links. */
+/* Tests partial network failures: no quorum, late frames, slow links and single broken links.
+ *
+ * netns_cut(A, B) drops the packets from A to B.
+ *
+ * node_pause sends SIGSTOP. cluster_leader also waits for an election. With degraded=serial, a node
+ * without a quorum or a working disk reads its own replica instead of failing. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/netns.h"
@@ -34,7 +39,8 @@ static bool can_write(void *name)
 	return file_write(name, "again") == 0;
 }
 
-/* Reads and changes on the first node must fail without each waiting for its own timeout. */
+/* Reads and changes on the first node must fail without each waiting for its own timeout. Each open
+ * must give `read_error`, and each mkdir ETIMEDOUT. */
 static void assert_calls_on_n1_do_not_wait(const struct cluster *c, int read_error)
 {
 	double begin = now_seconds();
@@ -67,6 +73,7 @@ static void calls_fail_fast_after_the_majority_was_silent_for_the_timeout(void *
 	assert_true(wait_until(can_write, (void *)file_on(c, N1), CLUSTER_WAIT_MS));
 }
 
+/* Only two of the five nodes ever start. */
 static void calls_fail_fast_on_a_new_node_that_never_had_a_quorum(void **state)
 {
 	(void)state;
@@ -77,6 +84,8 @@ static void calls_fail_fast_on_a_new_node_that_never_had_a_quorum(void **state)
 	assert_calls_on_n1_do_not_wait(c, -ETIMEDOUT);
 }
 
+/* The release of the lock can't commit without n2 and n3, and lock_ttl= keeps it from expiring. n1
+ * must stop in less than timeout= all the same. */
 static void an_unanswered_unlock_does_not_delay_the_stop(void **state)
 {
 	(void)state;
@@ -126,6 +135,7 @@ static bool has_a_command(void *node)
 	return pending_commands(node) > 0;
 }
 
+/* True once the node can write again, and has no command pending. */
 static bool is_settled(void *ctx)
 {
 	const struct cluster_node *node = ctx;
@@ -137,8 +147,9 @@ static bool can_write_newer(void *name)
 	return file_write(name, "newer") == 0;
 }
 
-/* With WRITEBACK_WHEN_IDLE, the idle timer has begun to write back a part of the save before the
- * close. */
+/* The follower `late` loses the other two nodes, so its save times out. It is then frozen while
+ * they return and write "newer", which its old save must not overwrite. With WRITEBACK_WHEN_IDLE,
+ * the idle timer has begun to write back a part of the save before the close. */
 static void assert_failed_save_never_replaces_a_newer_one(enum first_writeback first)
 {
 	struct cluster *c = cluster_up(3, LATE_OPTIONS);
@@ -179,7 +190,8 @@ static void a_save_that_timed_out_is_not_repeated_in_the_background(void **state
 	assert_failed_save_never_replaces_a_newer_one(WRITEBACK_WHEN_IDLE);
 }
 
-/* Only the old leader can be elected, because the member that comes back lacks its last entry. */
+/* Only the old leader can be elected, because the member that comes back lacks its last entry. It
+ * must drop that entry, whose save has timed out, instead of committing it. */
 static void timed_out_entry_of_an_isolated_leader_never_takes_effect(void **state)
 {
 	(void)state;
@@ -197,7 +209,9 @@ static void timed_out_entry_of_an_isolated_leader_never_takes_effect(void **stat
 	assert_true(file_is(file_on(c, a), "one"));
 }
 
-/* The frame waits in the leader's socket. The long election timeout keeps the leader in office. */
+/* The frame waits in the leader's socket. The long election timeout keeps the leader in office.
+ * n2's save times out while the leader n1 is frozen. When n1 resumes, the file must keep "again",
+ * which can_write has written. */
 static void a_forwarded_change_that_arrives_late_is_dropped(void **state)
 {
 	(void)state;
@@ -246,6 +260,8 @@ static uint64_t bytes_sent(int host)
 	return bytes;
 }
 
+/* A follower's link takes two seconds for the save of 1 MiB. It must not forward the command again
+ * meanwhile. */
 static void save_over_a_slow_link_is_sent_only_once(void **state)
 {
 	(void)state;
@@ -264,6 +280,8 @@ static void save_over_a_slow_link_is_sent_only_once(void **state)
 	assert_in_range(bytes_sent(slow), sizeof(content), sizeof(content) * 3 / 2);
 }
 
+/* The leader's packets to one follower are dropped. Only the third node reaches both, so it must
+ * take over. */
 static void broken_link_to_the_leader_moves_leadership_to_the_third_node(void **state)
 {
 	(void)state;
@@ -287,6 +305,8 @@ static int begin_held_save(struct cluster *c, int node)
 	return fd;
 }
 
+/* A listing, a change and a read each ask the holder whether its save is complete. None may publish
+ * it. */
 static void assert_old_file(const struct cluster *c, int node)
 {
 	char names[64];
@@ -304,6 +324,8 @@ static void assert_held_save_completes(const struct cluster *c, int fd, int read
 	assert_true(file_is(file_on(c, reader), "first second"));
 }
 
+/* Three nodes can't talk to the holder of a save directly, and must not conclude that it is
+ * dead. */
 static void broken_links_publish_no_half_of_a_save(void **state)
 {
 	(void)state;
@@ -322,7 +344,9 @@ static void broken_links_publish_no_half_of_a_save(void **state)
 	assert_held_save_completes(c, fd, (leader + 4) % 5);
 }
 
-/* The long election timeout keeps the leader in office for longer than it waits for a holder. */
+/* The long election timeout keeps the leader in office for longer than it waits for a holder. The
+ * leader first loses the holder of a save, and then the third node too. It must not publish the
+ * save's first half, then or after the links are back. */
 static void a_leader_with_broken_links_publishes_no_half_of_a_save(void **state)
 {
 	(void)state;
@@ -376,6 +400,7 @@ static bool doctor_names_the_third(void *c)
 	return named;
 }
 
+/* netns_lose makes n3 drop that share of its incoming packets. */
 static void doctor_names_a_member_that_loses_packets(void **state)
 {
 	(void)state;
@@ -473,6 +498,8 @@ static bool first_node_reads_from_a_failed_disk(void *c)
 #define EXT4_SHUTDOWN _IOR('X', 125, uint32_t)
 #define EXT4_SHUTDOWN_NO_FLUSH 2
 
+/* The ioctl makes n1's ext4 fail all further I/O. n1 notices at the next write of the cluster. It
+ * must keep reading, and refuse writes. */
 static void degraded_reads_work_after_the_disk_has_failed(void **state)
 {
 	(void)state;

@@ -6,7 +6,14 @@
  * promotions, so that faults can interrupt them.
  *
  * PAIR_OUTAGES=n sets the number of outages per test. SEED=n starts with the outage that has this
- * seed. The random choices repeat, but the timing does not. */
+ * seed. The random choices repeat, but the timing does not.
+ *
+ * With handover, a member that stops cleanly gives up its vote, and is promoted again when it
+ * returns. `member down --force` makes a member the only voter. pair.story lists the events so far,
+ * for failure messages.
+ *
+ * node_pause sends SIGSTOP. keep_mount= keeps the mount while its daemon restarts. scaled_count
+ * reduces a count in slow builds. */
 #include "fs/keep/keeper.h"
 #include "tests/lib/disks.h"
 #include "tests/lib/fault_run.h"
@@ -95,6 +102,7 @@ static void reap(int node)
 		cluster_fail("%s: %s exited with status %d", pair.story, n->name, status);
 }
 
+/* Makes sure that the node's daemon runs: resumes it, or starts it again. */
 static void bring_up(int node)
 {
 	resume(node);
@@ -106,7 +114,7 @@ static void bring_up(int node)
 	node_spawn(pair.cluster, node);
 }
 
-/* Also ends a partition. */
+/* Delays each message and each sync of both nodes. This also ends a partition. */
 static void set_delays(int network_ms, int sync_ms)
 {
 	pair.step_ms = network_ms + sync_ms;
@@ -225,6 +233,8 @@ static void freeze(int node)
 	n->stopped = n->pid > 0 && kill(n->pid, SIGSTOP) == 0;
 }
 
+/* Applies one random fault to the node. Crashes and power cuts are twice as likely as the
+ * others. */
 static void strike(int node)
 {
 	static void (*const faults[])(int) = {stop_cleanly, crash,     crash,
@@ -233,6 +243,7 @@ static void strike(int node)
 	faults[draw(sizeof(faults) / sizeof(*faults))](node);
 }
 
+/* Strikes either node at a random step of the change of voters that has just begun. */
 static void interrupt_change(void)
 {
 	pass_time(draw(CHANGE_STEPS * pair.step_ms));
@@ -358,6 +369,8 @@ static void end_outage(void)
 	assert_no_split_reported(N2);
 }
 
+/* Applies the faults of one seed under load. Only the node `forced` may continue alone, because
+ * forcing both would split the brain. */
 static void assert_survives_outage(int seed)
 {
 	static void (*const faults[])(int) = {strike,
@@ -426,6 +439,7 @@ static void assert_survives_outages(int default_seed)
 	     pair.run.writes, pair.run.reads);
 }
 
+/* The argument of assert_survives_outages is the first seed. */
 static void a_pair_survives_random_faults(void **state)
 {
 	(void)state;

@@ -1,5 +1,14 @@
 /* Tests nodes that are cut off (stopped, but not dead). They answer late or not at all, and never
- * with data that has since been overwritten. */
+ * with data that has since been overwritten.
+ *
+ * - In scripts, $d1 is the data directory of node n1.
+ * - assert_script_prints requires success and exactly the given output.
+ * - cluster_settle waits until all nodes have applied everything and are idle.
+ * - node_pause sends SIGSTOP.
+ * - cluster_leader also waits for an election.
+ * - With degraded=serial, a node without a quorum or a working disk reads its own replica instead
+ *   of failing.
+ * - scaled_count reduces a count in slow builds. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/netns.h"
@@ -39,7 +48,8 @@ static void *read_now(void *arg)
 }
 
 /* Stops the leader and lets the other nodes overwrite f. Then starts reads on the old leader's
- * mount, and continues the old leader. */
+ * mount, and continues the old leader. Each read must return the new text or time out. Returns how
+ * many were answered. */
 static int assert_deposed_leader_reads_fresh(struct cluster *c, int round)
 {
 	pthread_t threads[READERS];
@@ -81,6 +91,8 @@ static int assert_deposed_leader_reads_fresh(struct cluster *c, int round)
 	return answered;
 }
 
+/* degraded=serial allows stale reads only after about two seconds without a quorum. The old leader
+ * reaches the others as soon as it resumes, so that must not apply. */
 static void a_deposed_leader_never_answers_a_stale_linearizable_read(void **state)
 {
 	(void)state;
@@ -94,6 +106,8 @@ static void a_deposed_leader_never_answers_a_stale_linearizable_read(void **stat
 	assert_true(answered > 0);
 }
 
+/* The read begins before the new write, so either value is correct. A later read must see the new
+ * one. */
 static void read_on_a_paused_leader_returns_a_written_value_or_times_out(void **state)
 {
 	(void)state;
@@ -121,6 +135,7 @@ static void read_on_a_paused_leader_returns_a_written_value_or_times_out(void **
 	}
 }
 
+/* All appends must succeed, and the log must have as many lines, none of them twice. */
 static void a_write_that_outlives_its_leader_takes_effect_exactly_once(void **state)
 {
 	(void)state;
@@ -174,6 +189,8 @@ static void continue_all(struct cluster *c)
 	cluster_leader(c);
 }
 
+/* On a node without a quorum, open, stat and mkdir must time out in bounded time, while @status
+ * answers immediately. */
 static void assert_calls_time_out(struct cluster *c, int node)
 {
 	struct stat st;
@@ -194,7 +211,8 @@ static void assert_calls_time_out(struct cluster *c, int node)
 	assert_true(now_seconds() - begin < 0.5);
 }
 
-/* Each call waits for the outcome of the same command. */
+/* n1 loses its quorum after a write. Both fsyncs wait for the outcome of the same command, and time
+ * out. Once the quorum is back, the line must be there exactly once. */
 static void fsync_fails_until_the_line_is_known_to_be_appended(void **state)
 {
 	(void)state;
@@ -217,6 +235,8 @@ static void fsync_fails_until_the_line_is_known_to_be_appended(void **state)
 	assert_true(file_is(f, "one\ntwo\n"));
 }
 
+/* First the linearizable n1 is left alone, and then the serial n3. A write needs a quorum on
+ * either. */
 static void without_a_quorum_linearizable_times_out_and_serial_answers(void **state)
 {
 	(void)state;
@@ -299,7 +319,9 @@ static struct cluster *hosts_up(void)
 	return c;
 }
 
-/* Only the first read may have to wait to find out that no other node is reachable. */
+/* Only the first read may have to wait to find out that no other node is reachable. Later reads on
+ * n1 must be fast, although a write is timing out. Once its link is back, its reads must be
+ * linearizable again. */
 static void isolated_host_serves_old_data_with_degraded_serial(void **state)
 {
 	(void)state;
@@ -399,6 +421,7 @@ static void control_files_never_wait_for_the_cluster(void **state)
 	assert_true(file_is(path("%s/f", m), "value"));
 }
 
+/* The leader's calls time out while both followers are stopped. */
 static void cluster_recovers_after_both_followers_restart(void **state)
 {
 	(void)state;

@@ -1,5 +1,11 @@
 /* Tests that no change takes more space than it was admitted for. It works through the mount, with
- * real quotas and disks. */
+ * real quotas and disks.
+ *
+ * quota= limits the size of the store, with its history. An ordinary user's share is about half of
+ * the space that the others leave, and root has a reserve.
+ *
+ * In scripts, $d1 is the data directory of node n1. assert_script_prints requires success and
+ * exactly the given output. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/disks.h"
 #include "tests/lib/files.h"
@@ -110,14 +116,15 @@ static struct cluster *start_with_16_mb_of_zones_on_40_mib(void)
 	assert_script_prints(c, "publish_four_trees", "");
 	assert_int_equal(node_terminate(c, N1), 0);
 	assert_script_prints(c, "cp -a $d1 saved; umount -l $d1", "");
-	disk_mount(c->nodes[N1].data, 40);
+	disk_mount(c->nodes[N1].data, /*megabytes=*/40);
 	assert_script_prints(c, "copy_saved_data_to_disk", "");
 	cluster_start(c);
 	assert_int_equal(chdir(c->nodes[N1].mount), 0);
 	return c;
 }
 
-/* A rename stores each small file of the tree again. Half of the tree fits. */
+/* A rename stores each small file of the tree again. Half of the tree fits. So the rename must
+ * succeed once two of the four zones are deleted. */
 static void a_rename_that_the_disk_cannot_take_is_refused(void **state)
 {
 	(void)state;
@@ -160,7 +167,9 @@ static void xattrs_count_towards_the_users_share(void **state)
 	assert_in_range(files, 15, 16);
 }
 
-/* Each touch stores all 51 names of the file again, which adds about 200 KB of history. */
+/* Each touch stores all 51 names of the file again, which adds about 200 KB of history. The user
+ * must be refused before that pushes root's previous version of app out. Another user can still
+ * write. */
 static void user_gets_enospc_before_roots_history_is_compacted(void **state)
 {
 	(void)state;
@@ -184,6 +193,7 @@ static void user_gets_enospc_before_roots_history_is_compacted(void **state)
 	assert_true(file_is("app@-1", "good"));
 }
 
+/* The 100 versions add up to 30 MB. Nobody else has history, so compaction may delete them. */
 static void sole_user_can_rewrite_a_file_without_exceeding_the_quota(void **state)
 {
 	(void)state;
@@ -194,6 +204,8 @@ static void sole_user_can_rewrite_a_file_without_exceeding_the_quota(void **stat
 	}
 }
 
+/* An unconfirmed publish blocks compaction, because its rollback needs the history. So first the
+ * user and then root run out of space, until it is confirmed. */
 static void history_that_an_unconfirmed_publish_keeps_has_a_limit(void **state)
 {
 	(void)state;
@@ -240,6 +252,8 @@ static uint64_t free_bytes(void)
 	return st.f_bfree * st.f_frsize;
 }
 
+/* Root's deleted file of 2 MiB stays in the store while root has it open. The user has opened it
+ * too, but closed it, and must still be able to write 2.25 MiB. */
 static void a_user_does_not_pay_for_what_only_root_keeps_open(void **state)
 {
 	(void)state;
@@ -264,6 +278,8 @@ static bool is_stale(void *ctx)
 	return pread(*(int *)ctx, &byte, 1, 0) < 0 && errno == ESTALE;
 }
 
+/* A user keeps each of twelve versions of root's file open, which would exceed the quota. Root's
+ * writes must succeed, so the oldest descriptor goes stale. */
 static void a_reader_cannot_fill_the_store_with_old_versions_of_root(void **state)
 {
 	(void)state;

@@ -1,5 +1,8 @@
 /* Tests the main job on real input: three members take a copy of this machine's /etc through cp -a,
- * while the leader is killed or its disk hangs. */
+ * while the leader is killed or its disk hangs.
+ *
+ * assert_script_prints requires success and exactly the given output. cluster_settle waits until
+ * all nodes have applied everything and are idle. */
 #include "tests/lib/disks.h"
 #include "tests/lib/files.h"
 #include "tests/lib/script.h"
@@ -10,7 +13,7 @@
 
 static bool copy_has_begun(void *cluster)
 {
-	return node_status_number(cluster, 0, "revision") >= FAULT_REVISION;
+	return node_status_number(cluster, /*node=*/0, "revision") >= FAULT_REVISION;
 }
 
 /* Starts cp -a on the node `writer`, and returns its pid once it has copied the first files. */
@@ -41,9 +44,10 @@ static void assert_all_members_have_the_original(struct cluster *c)
 	cluster_settle(c);
 	assert_script_prints(c, "assert_all_trees_equal_the_original", "");
 	assert_script_prints(c, "assert_history_is_equal_complete_and_readable", "");
-	note("%d revisions", (int)node_status_number(c, 0, "revision"));
+	note("%d revisions", (int)node_status_number(c, /*node=*/0, "revision"));
 }
 
+/* cp writes through a follower, and must notice nothing. */
 static void a_real_etc_survives_the_death_of_the_leader(void **state)
 {
 	(void)state;
@@ -57,6 +61,7 @@ static void a_real_etc_survives_the_death_of_the_leader(void **state)
 	assert_all_members_have_the_original(c);
 }
 
+/* cp writes through a follower, and must finish while the old leader's disk still hangs. */
 static void a_real_etc_survives_a_hang_of_the_leaders_disk(void **state)
 {
 	(void)state;
@@ -70,7 +75,7 @@ static void a_real_etc_survives_a_hang_of_the_leaders_disk(void **state)
 	disk_delay_syncs(c, leader, DISK_HANGS_MS);
 	assert_copy_still_runs_and_succeeds(c, pid);
 	node_await_health(c, leader, "disk has stalled");
-	disk_delay_syncs(c, leader, 0);
+	disk_delay_syncs(c, leader, /*ms=*/0);
 	assert_all_members_have_the_original(c);
 }
 

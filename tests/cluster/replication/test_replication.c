@@ -1,5 +1,8 @@
 /* Tests three nodes without failures. Each mount reads what the others write, races have one
- * winner, and no write is torn or lost. */
+ * winner, and no write is torn or lost.
+ *
+ * cluster_settle waits until all nodes have applied everything and are idle. cluster_leader also
+ * waits for an election. scaled_count reduces a count in slow builds. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -28,6 +31,8 @@ struct racer {
 	int error;    /* the first unexpected error */
 };
 
+/* Runs `work` for `count` rounds in one thread per node, and waits for all. race_done frees the
+ * results. */
 static void race(struct cluster *c, int count, void *(*work)(void *), struct racer *racers)
 {
 	pthread_t threads[NODES];
@@ -160,6 +165,7 @@ static void *append_lines(void *arg)
 	return NULL;
 }
 
+/* The file must have each node's lines whole, and in their order. */
 static void no_line_that_three_nodes_append_is_lost_or_torn(void **state)
 {
 	(void)state;
@@ -189,7 +195,8 @@ static void no_line_that_three_nodes_append_is_lost_or_torn(void **state)
 	note("append: %d lines of three nodes in %.1f s", lines, now_seconds() - begin);
 }
 
-/* tests/kernel plays the races with the kernel's caches. These rounds meet a follower that lags. */
+/* The writer and the reader change in each round, so some rounds meet a follower that lags.
+ * tests/kernel plays the races with the kernel's caches. */
 static void a_read_anywhere_right_after_a_close_elsewhere_sees_the_value(void **state)
 {
 	(void)state;
@@ -214,6 +221,7 @@ static void a_read_anywhere_right_after_a_close_elsewhere_sees_the_value(void **
 	     now_seconds() - begin);
 }
 
+/* n2 has d open while n1 removes it and creates another d. */
 static void descriptor_of_a_replaced_directory_cannot_change_the_new_one(void **state)
 {
 	(void)state;
@@ -236,6 +244,7 @@ static void descriptor_of_a_replaced_directory_cannot_change_the_new_one(void **
 	close(dir);
 }
 
+/* Each round changes a file on one node ("there"), and checks immediately on the next ("here"). */
 static void stat_readdir_and_getxattr_see_remote_changes_immediately(void **state)
 {
 	(void)state;
@@ -261,6 +270,8 @@ static void stat_readdir_and_getxattr_see_remote_changes_immediately(void **stat
 	}
 }
 
+/* All nodes have the file open, and each overwrites its own four bytes. No close may undo another's
+ * write. */
 static void writers_of_different_ranges_on_different_nodes_merge(void **state)
 {
 	(void)state;
@@ -317,6 +328,8 @@ static void *watch_for_torn_content(void *arg)
 	return NULL;
 }
 
+/* n1 and n2 replace the file by turns, with 5,000 times a and 60,000 times b. All readers use
+ * n3. */
 static void readers_never_see_torn_or_empty_content(void **state)
 {
 	(void)state;
@@ -389,6 +402,8 @@ static int create_whole(const char *name, const void *data)
 	return close(fd) < 0 ? -errno : error;
 }
 
+/* n1 creates each file, with O_EXCL and with cp by turns, while n2 and n3 try to read it. Each file
+ * must take exactly one revision; the error 1000 means that it did not. */
 static void a_reader_elsewhere_never_sees_a_new_file_empty(void **state)
 {
 	(void)state;
@@ -433,6 +448,8 @@ static void a_reader_elsewhere_never_sees_a_new_file_empty(void **state)
 	assert_true(expecters[0].seen + expecters[1].seen > 0);
 }
 
+/* O_EXCL reserves the name in the cluster at open(2), although the file appears elsewhere only at
+ * its close. An unlink ends the reservation. */
 static void a_name_reserved_on_one_node_is_refused_on_the_others(void **state)
 {
 	(void)state;
@@ -472,6 +489,8 @@ static void a_name_reserved_on_one_node_is_refused_on_the_others(void **state)
 	cluster_settle(c);
 }
 
+/* The nodes write rising numbers in turn. The serial n3 may lag, but must never go back, nor miss
+ * its own write. */
 static void serial_mount_reads_its_own_writes_and_is_monotonic(void **state)
 {
 	(void)state;

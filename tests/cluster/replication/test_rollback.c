@@ -1,4 +1,10 @@
-/* Tests machines that are rolled back to a snapshot of their disk, and clones of machines. */
+/* Tests machines that are rolled back to a snapshot of their disk, and clones of machines.
+ *
+ * A rolled-back member has forgotten votes and entries that it has promised to keep, so it must
+ * rejoin under a new id.
+ *
+ * cluster_settle waits until all nodes have applied everything and are idle. node_pause sends
+ * SIGSTOP. cluster_leader also waits for an election. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -19,6 +25,7 @@ struct sight {
 	const char *text;
 };
 
+/* Returns the path of `name` in the mount of node i. */
 static const char *in(const struct cluster *c, int i, const char *name)
 {
 	return path("%s/%s", c->nodes[i].mount, name);
@@ -99,7 +106,7 @@ static void make_leader(struct cluster *c, int i)
 static void follower_rejoins_after_each_restore_of_the_same_disk_snapshot(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, "");
+	struct cluster *c = cluster_up(3, /*options=*/"");
 	int leader = cluster_leader(c), victim = (leader + 1) % 3;
 	const char *first_id = id_of(c, victim);
 	write_f0_to_f9(c, leader, "old");
@@ -134,7 +141,7 @@ static bool put_succeeds(void *ctx)
 static struct cluster *start_and_write_past_disk_snapshot(int victim, const char **old_id)
 {
 	skip_unless_mounts_work();
-	struct cluster *c = cluster_new(3, "");
+	struct cluster *c = cluster_new(3, /*options=*/"");
 	cluster_secret(c);
 	cluster_start(c);
 	*old_id = id_of(c, victim);
@@ -146,6 +153,8 @@ static struct cluster *start_and_write_past_disk_snapshot(int victim, const char
 	return c;
 }
 
+/* The restored n3 reuses the ids of its earlier commands. Its put must really be applied, and not
+ * dropped as a duplicate. */
 static void write_on_a_restored_leader_is_not_mistaken_for_an_old_entry(void **state)
 {
 	(void)state;
@@ -188,7 +197,8 @@ static void restored_node_that_starts_first_rejoins_while_mounted(void **state)
 	assert_true(file_is(in(c, N3, "f9"), "new"));
 }
 
-/* Runs node 3 as a clone of node 2. The cluster must refuse the clone. */
+/* Starts the fourth node as a clone of n3, listening on `host`. The cluster must refuse the clone,
+ * while n3 keeps working. */
 static void assert_clone_of_n3_is_refused(struct cluster *c, const char *host)
 {
 	struct run_result r;
@@ -214,11 +224,12 @@ static void assert_clone_of_n3_is_refused(struct cluster *c, const char *host)
 	assert_true(file_is(in(c, N1, "after"), host));
 }
 
+/* The original n3 is first a follower, and then the leader. */
 static void a_clone_is_refused_and_the_original_stays(void **state)
 {
 	(void)state;
 	skip_unless_mounts_work();
-	struct cluster *c = cluster_new(4, "");
+	struct cluster *c = cluster_new(4, /*options=*/"");
 	cluster_secret(c);
 	for (int i = 0; i < 4; i++)
 		snprintf(c->nodes[i].cluster, sizeof(c->nodes[i].cluster),
@@ -239,10 +250,12 @@ static void a_clone_is_refused_and_the_original_stays(void **state)
 	assert_string_equal(id_of(c, N3), id);
 }
 
+/* Neither single restarts, nor a crash of all, nor restoring all three snapshots together may cause
+ * the message. */
 static void restarting_or_restoring_all_nodes_is_not_reported_as_a_rollback(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, "");
+	struct cluster *c = cluster_up(3, /*options=*/"");
 	for (int i = 0; i < 3; i++) {
 		write_f0_to_f9(c, i, "before");
 		if (i == 0)

@@ -1,5 +1,8 @@
 /* Tests secret=. Nodes and clients with the secret are admitted, others are refused, and the
- * counters show it. */
+ * counters show it.
+ *
+ * cluster_leader also waits for an election. With degraded=serial, a node without a quorum or a
+ * working disk reads its own replica instead of failing. */
 #include "base/fd_limit.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
@@ -41,7 +44,7 @@ static const char *write_secret(struct cluster *c, const char *name, const char 
 static struct cluster *new_cluster_with_secret(int count)
 {
 	skip_unless_mounts_work();
-	struct cluster *c = cluster_new(count, NULL);
+	struct cluster *c = cluster_new(count, DEFAULT_OPTIONS);
 	cluster_secret(c);
 	return c;
 }
@@ -61,6 +64,7 @@ static bool has_counted(void *ctx)
 	       strtoull(text, NULL, 10) >= w->at_least;
 }
 
+/* Waits until that counter in the node's @status has reached 3. */
 static void wait_counted(const struct cluster *c, int node, const char *field)
 {
 	struct counted w = {c, node, field, 3};
@@ -103,7 +107,8 @@ static bool health_contains(void *ctx)
 }
 
 /* Starts the third of three nodes with other options. It must stay outside the cluster, and both
- * sides must count the refused frames under `field`. */
+ * sides must count the refused frames under `field`. `content` is its secret, or NO_SECRET, and
+ * `health` what it must report. */
 static struct cluster *assert_n3_is_refused(const char *options, const char *content,
 					    const char *field, const char *health)
 {
@@ -167,6 +172,8 @@ static void a_node_without_a_secret_cannot_join(void **state)
 			     "they have a secret=, and this node has none");
 }
 
+/* Runs `tallyctl get f`, with a key file or NO_SECRET. Checks the status, stdout, and that stderr
+ * contains `says`. */
 static void assert_get_of_f(const char *endpoint, const char *secret, int status, const char *out,
 			    const char *says)
 {
@@ -181,6 +188,7 @@ static void assert_get_of_f(const char *endpoint, const char *secret, int status
 	run_result_free(&r);
 }
 
+/* The local socket in the data directory needs no secret. */
 static void tallyctl_needs_the_secret_over_tcp(void **state)
 {
 	(void)state;
@@ -236,6 +244,8 @@ struct awaited {
 	int written;
 };
 
+/* True once the node has logged `times` reloads of its key, and the load has reached `written`
+ * writes. */
 static bool has_read_again(void *ctx)
 {
 	const struct awaited *a = ctx;
@@ -275,6 +285,8 @@ static void change_key(struct cluster *c, struct load *l, int step, const char *
 	}
 }
 
+/* A key file may have two keys, of which the first is used for sending. The three steps add the new
+ * key, put it first, and remove the old one. */
 static void secret_is_rotated_under_load_without_a_failed_request(void **state)
 {
 	(void)state;
@@ -367,7 +379,8 @@ static int open_idle_connections(int port, int *fds)
 	return CROWD;
 }
 
-/* Both nodes are needed for the quorum, and both must open new log segments. */
+/* Both nodes are needed for the quorum, and both must open new log segments. Each gets more
+ * connections than it may have descriptors. 20 MiB of writes exceed a segment. */
 static void flood_of_idle_connections_does_not_stop_the_cluster(void **state)
 {
 	(void)state;

@@ -3,7 +3,9 @@
  * Root writes all the while.
  *
  * ROOM_SECONDS is the length of both runs together, 14 by default. ROOM_SEED repeats the users'
- * choices. */
+ * choices.
+ *
+ * cluster_settle waits until all nodes have applied everything and are idle. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/disks.h"
 #include "tests/lib/files.h"
@@ -196,13 +198,15 @@ static void root_tidies(struct cluster *c, unsigned round)
 	struct run_result r;
 	if (round % 4 == 3) {
 		const char *tree = path("%u/%s", 1000 + round % 3, round % 8 == 3 ? "long" : "d0");
-		tallyctl(c, 0, &r, "del", tree, "--recursive", NULL);
+		tallyctl(c, /*node=*/0, &r, "del", tree, "--recursive", NULL);
 		if (r.status != 0 && !strstr(r.err, "no such key"))
 			cluster_fail("root cannot delete: %s", r.err);
 		run_result_free(&r);
 	}
-	tallyctl(c, 0, &r, "compact",
-		 formatted("%llu", (unsigned long long)node_status_number(c, 0, "revision")), NULL);
+	tallyctl(c, /*node=*/0, &r, "compact",
+		 formatted("%llu",
+			   (unsigned long long)node_status_number(c, /*node=*/0, "revision")),
+		 NULL);
 	run_result_free(&r);
 }
 
@@ -212,6 +216,8 @@ struct peaks {
 	unsigned writes;
 };
 
+/* Writes through all nodes in turn, which must never fail, and tidies up every two seconds. Records
+ * the largest store and memory in *most. */
 static void root_works(struct cluster *c, double seconds, struct peaks *most)
 {
 	double begin = now_seconds();
@@ -247,7 +253,7 @@ static void remove_users_files(struct cluster *c)
 {
 	for (unsigned uid = 1000; uid < 1000 + USERS / 2; uid++) {
 		struct run_result r;
-		tallyctl(c, 0, &r, "del", formatted("%u", uid), "--recursive", NULL);
+		tallyctl(c, /*node=*/0, &r, "del", formatted("%u", uid), "--recursive", NULL);
 		if (r.status != 0)
 			cluster_fail("root cannot delete: %s", r.err);
 		run_result_free(&r);
@@ -256,6 +262,8 @@ static void remove_users_files(struct cluster *c)
 		assert_true(wait_until(nothing_waits, c->nodes[i].mount, CLUSTER_WAIT_MS));
 }
 
+/* The store may exceed `quota` by a quarter, and the daemon's memory must stay within its
+ * documented bound. */
 static void assert_random_load_respects_limits(uint64_t quota)
 {
 	pid_t users[USERS];
@@ -267,7 +275,7 @@ static void assert_random_load_respects_limits(uint64_t quota)
 	struct cluster *c = cluster_new(
 		NODES, formatted("allow_other,timeout=30s,quota=%llu", (unsigned long long)quota));
 	for (int i = 0; i < NODES; i++)
-		disk_mount(c->nodes[i].data, 96);
+		disk_mount(c->nodes[i].data, /*megabytes=*/96);
 	cluster_start(c);
 	start_users(c, t, users);
 	root_works(c, number_from("ROOM_SECONDS", 14) / 2.0, &most);
@@ -281,7 +289,8 @@ static void assert_random_load_respects_limits(uint64_t quota)
 	     "file %.1f MiB, daemon %.0f MiB",
 	     (unsigned long long)(quota / MIB), (unsigned long long)t->done,
 	     (unsigned long long)t->refused, most.writes, (double)most.used / MIB,
-	     (double)node_status_number(c, 0, "db_bytes") / MIB, (double)most.memory / MIB);
+	     (double)node_status_number(c, /*node=*/0, "db_bytes") / MIB,
+	     (double)most.memory / MIB);
 	assert_true(t->done > 0);
 	assert_in_range(most.used, 1, quota + quota / 4);
 	/* Sanitizers retain freed memory. */
@@ -300,6 +309,7 @@ static void random_user_load_stays_within_the_quota_and_never_blocks_root(void *
 	assert_random_load_respects_limits(quota);
 }
 
+/* The quota is far larger than the disks, so they are the limit. */
 static void random_user_load_on_small_disks_never_blocks_root(void **state)
 {
 	(void)state;

@@ -3,7 +3,18 @@
  * newest format.
  *
  * tests/fixtures/make.sh made all of them. It did the same work in two directories. In data.tar.gz,
- * "stored" is in the store, and "logged" is only in the log. */
+ * "stored" is in the store, and "logged" is only in the log.
+ *
+ * A format is the version of the commands and records that a cluster writes. The variables since_*
+ * describe data that was created by that release, and upgraded ever since.
+ *
+ * - In scripts, $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it.
+ *   Likewise for n2 and so on.
+ * - assert_script_prints requires success and exactly the given output.
+ * - $ctl is the path of tallyctl.
+ * - mirrors_cluster starts only members, which mirrors can then follow.
+ * - Each mirror becomes the next node, and the upstreams "1" mean that it follows n1.
+ * - A mirror's key is made from "LABEL --only PATH", and limits it to that path. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
@@ -116,6 +127,7 @@ static const char *on_node(const struct cluster *c, const char *script)
 	return shell(formatted("%s; %s; cd %s && %s", program, ctl, n->mount, script));
 }
 
+/* Runs each script of the list in the directory "stored", and then each in "logged". */
 static void assert_outputs(const struct cluster *c, const struct expectation *list, size_t count)
 {
 	static const char *const places[] = {"d=stored r=2", "d=logged r=27"};
@@ -144,7 +156,7 @@ static void assert_readable_and_writable(struct cluster *c, const struct fixture
 	on_node(c, formatted("ctl lease revoke %s && ! test -e stored/leased", old->stored_lease));
 	on_node(c, "test -e logged/leased");
 	on_node(c, formatted("ctl lease revoke %s && ! test -e logged/leased", old->logged_lease));
-	node_kill(c, 0);
+	node_kill(c, /*node=*/0);
 	cluster_start(c);
 	ASSERT_OUTPUTS(c, new_state);
 }
@@ -191,7 +203,8 @@ static uint64_t live_bytes(const struct cluster *c)
 	return strtoull(on_node(c, "sed -n 's/^tallyfs_store_live_bytes //p' @metrics"), NULL, 10);
 }
 
-/* Version 0.2.0 stored the 20,000 bytes of an attribute under each of the file's two names. */
+/* Version 0.2.0 stored the 20,000 bytes of an attribute under each of the file's two names. A chmod
+ * stores it only once, which frees space, and so must work although the quota refuses a mkdir. */
 static void old_attributes_are_converted_even_above_the_quota(void **state)
 {
 	(void)state;
@@ -317,7 +330,7 @@ static void a_data_directory_of_0_5_0_is_refused_and_left_unchanged(void **state
 static void a_mirror_of_0_3_0_is_refused_until_its_data_is_removed(void **state)
 {
 	(void)state;
-	struct cluster *c = mirrors_cluster(1, DEFAULT_OPTIONS);
+	struct cluster *c = mirrors_cluster(/*members=*/1, DEFAULT_OPTIONS);
 	const char *key = mirror_key_file(c, N1, "all");
 	int mirror = mirror_up(c, key, /*upstreams=*/"1", DEFAULT_OPTIONS);
 	assert_int_equal(node_terminate(c, mirror), 0);
@@ -356,7 +369,7 @@ static void a_store_of_lmdb_1_0_is_refused_and_left_unchanged(void **state)
 {
 	(void)state;
 	const char *const refusal = "data.mdb: made by another version of LMDB";
-	struct cluster *c = mirrors_cluster(1, DEFAULT_OPTIONS);
+	struct cluster *c = mirrors_cluster(/*members=*/1, DEFAULT_OPTIONS);
 	const char *key = mirror_key_file(c, N1, "all");
 	int mirror = mirror_up(c, key, /*upstreams=*/"1", DEFAULT_OPTIONS);
 	assert_int_equal(node_terminate(c, mirror), 0);
@@ -379,6 +392,7 @@ static void assert_format_10(const struct cluster *c, int i)
 	assert_int_equal(node_status_number(c, i, "revision"), revision);
 }
 
+/* n3 never starts. */
 static void a_new_cluster_has_the_newest_format_before_its_last_member_starts(void **state)
 {
 	(void)state;

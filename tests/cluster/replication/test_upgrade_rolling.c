@@ -6,7 +6,20 @@
  * tests are skipped.
  *
  * Each node has one client, which pauses only while its own node restarts. A majority is always up,
- * so every operation must succeed, and the test knows exactly what the files must hold. */
+ * so every operation must succeed, and the test knows exactly what the files must hold.
+ *
+ * The shell functions are in upgrade_rolling.sh. A cluster writes format 9, that of 0.8.0, until
+ * all its members are upgraded, and then format 10.
+ *
+ * - In scripts, $m1 is the mount of node n1, and ctl1 runs tallyctl on it. Likewise for n2 and so
+ *   on.
+ * - assert_script_prints requires success and exactly the given output.
+ * - $ctl is the path of tallyctl.
+ * - Each mirror becomes the next node, and the upstreams "1" mean that it follows n1.
+ * - A mirror's key is made from "LABEL --only PATH", and limits it to that path.
+ * - mirror_sync waits until a mirror has every write.
+ * - keep_mount= keeps the mount while its daemon restarts.
+ * - scaled_count reduces a count in slow builds. */
 #include "store/config.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
@@ -184,6 +197,7 @@ static void spawn_version(struct cluster *c, int i, enum version version)
 	c->nodes[i].pid = pid;
 }
 
+/* Starts node i with the old or the new programs, and waits for its mount. */
 static void start_version(struct cluster *c, int i, enum version version)
 {
 	char running[32];
@@ -193,6 +207,7 @@ static void start_version(struct cluster *c, int i, enum version version)
 	assert_string_equal(running, version == OLD ? OLD_VERSION : TALLYFS_VERSION);
 }
 
+/* Restarts member i as `version`, while its client pauses. Then all clients must make progress. */
 static void restart(struct cluster *c, int i, enum stop how, enum version version)
 {
 	client_stop(&clients[i]);
@@ -262,6 +277,7 @@ static void assert_log(const char *name)
 		assert_int_equal(next[i], clients[i].passes);
 }
 
+/* Checks through one mount that each pass of each client has left exactly its own writes. */
 static void assert_all_writes(const char *mount)
 {
 	int total = 0;
@@ -281,6 +297,7 @@ static void assert_all_writes(const char *mount)
 	assert_true(file_is(path("%s/counter", mount), formatted("%d", total)));
 }
 
+/* True if all members have the same state hash, and are healthy. */
 static bool equal_and_healthy(void *ctx)
 {
 	const struct cluster *c = ctx;
@@ -353,7 +370,8 @@ static void assert_rolling_upgrade_loses_no_write(int leader)
 {
 	const int last = NODES - 1;
 	struct cluster *c = old_cluster_with_clients();
-	const int mirror = mirror_add(c, mirror_key_file(c, N1, "all"), FROM_ALL_MEMBERS, NULL);
+	const int mirror =
+		mirror_add(c, mirror_key_file(c, N1, "all"), FROM_ALL_MEMBERS, DEFAULT_OPTIONS);
 	start_version(c, mirror, OLD);
 	for (int i = 0; i < last; i++) {
 		restart(c, i, TERMINATE, NEW);
@@ -397,7 +415,10 @@ static void a_rolling_upgrade_under_a_new_leader_loses_no_write(void **state)
 	assert_rolling_upgrade_loses_no_write(leader);
 }
 
-/* Upgrades the members, and then the mirror. Both versions of tallyctl publish owners meanwhile. */
+/* Upgrades the members, and then the mirror. Both versions of tallyctl publish owners meanwhile.
+ * Owners must stay in the old record file while any old version could read them, and move to
+ * attributes only then. The number after expect_owners_in_the_record makes each round's uids
+ * new. */
 static void copies_keep_their_owners_through_an_upgrade(void **state)
 {
 	(void)state;
@@ -422,7 +443,8 @@ static void copies_keep_their_owners_through_an_upgrade(void **state)
 	assert_equal_and_healthy(c);
 }
 
-/* n1 and n2 issue commands of format 7 until they have heard n3, which gets those from the log. */
+/* n1 and n2 found the cluster with the old version, and n2 is upgraded. n3 then starts for the
+ * first time, with the new one, and must apply their old commands from the log. */
 static void a_cluster_is_upgraded_before_its_last_founder_starts(void **state)
 {
 	(void)state;
@@ -537,7 +559,9 @@ static bool file_is_there(void *name)
 	return access(name, F_OK) == 0;
 }
 
-/* A shell has its working directory, a half-read file and a lock in the mount of each node. */
+/* A shell has its working directory, a half-read file and a lock in the mount of each node. After
+ * all daemons are upgraded, each lock must still block another node, and each shell must read its
+ * second line and append both. */
 static void kept_mounts_keep_open_files_and_locks_across_an_upgrade(void **state)
 {
 	(void)state;
@@ -626,6 +650,9 @@ static void let_load_run(const struct cluster *c, const char *const *programs, s
 	}
 }
 
+/* The three members and the mirror are upgraded in turn, while shell loops save, read, put and
+ * watch. Each mount must keep its id, and each acknowledged write must be stored, mirrored and
+ * watched. */
 static void an_upgrade_under_load_replaces_no_mount_and_loses_no_write(void **state)
 {
 	(void)state;
@@ -718,6 +745,9 @@ static void take_over_copy(struct cluster *c, int follower)
 	terminate_running_process(follower);
 }
 
+/* The members and the mirror are upgraded in turn, then the mirror crashes, and finally the service
+ * of an adopted copy is upgraded. The programs in SERVICES and two readers of @watch must miss
+ * nothing. */
 static void open_logs_locks_watches_and_a_copy_outlast_the_upgrade(void **state)
 {
 	(void)state;
@@ -788,6 +818,8 @@ static void restart_with_handover(struct cluster *c, int i, enum version version
 	assert_script_prints(c, formatted("echo n%d >>$m%d/web/f", i + 1, i + 1), "");
 }
 
+/* With the option handover, a member that stops cleanly lets the other work alone. First the old n1
+ * does so, and then the new n2, which must keep the old format. */
 static void a_pair_hands_over_in_both_directions_during_its_upgrade(void **state)
 {
 	(void)state;
@@ -836,6 +868,8 @@ static void a_node_of_the_old_version_joins_a_leader_of_this_one(void **state)
 	assert_node_joins(NEW_LEADER, OLD);
 }
 
+/* Writes and edits a file named `word`. Both mirrors must get it, and n3 without a second
+ * snapshot. */
 static void assert_mirrors_follow(struct cluster *c, const char *word)
 {
 	assert_script_prints(
@@ -868,6 +902,8 @@ static void mirrors_follow_the_other_version_and_are_upgraded(void **state)
 	assert_mirrors_follow(c, "five");
 }
 
+/* Neither an expired publish nor working alone may raise the format while n1 is old. Afterwards,
+ * the old tallyctl and old mirrors must still read revisions that have a message. */
 static void format_10_needs_all_members_upgraded_and_old_readers_still_work(void **state)
 {
 	(void)state;
@@ -905,6 +941,8 @@ static void restart_n2_with(struct cluster *c, const char *options)
 	start_version(c, N2, NEW);
 }
 
+/* A cut needs format 10. So when web/busy exceeds n2's new quota, all paths lose their history, and
+ * doctor must say so. */
 static void a_mixed_cluster_makes_no_cut_and_says_if_all_paths_lose_history(void **state)
 {
 	(void)state;
@@ -935,7 +973,8 @@ static void abandon_lock(struct cluster *c)
 		cluster_fail("the list of leases never shows an expired one");
 }
 
-/* The cluster begins with both versions. The leader is new, and only n2 is old. */
+/* The cluster begins with both versions. The leader is new, and only n2 is old. The lock of a dead
+ * node outlasts its lease, until an operator revokes it or another node asks for the lock. */
 static void an_expired_lock_lease_stays_listed_during_and_after_an_upgrade(void **state)
 {
 	(void)state;

@@ -1,5 +1,18 @@
 /* Tries the ordinary ways to save a file (ways_to_save.sh) in each state that can refuse a save.
- * Exit status 0 must mean that the file is saved, and a failure must leave the old content. */
+ * Exit status 0 must mean that the file is saved, and a failure must leave the old content.
+ *
+ * `try_all MOUNT` tries each way on a file of its own, `accepted` prints the ways that have exited
+ * with 0, and `judge` those whose file does not match their status. n1 leads at the start.
+ *
+ * - In scripts, $m1 is the mount of node n1, $d1 its data directory, and ctl1 runs tallyctl on it.
+ *   Likewise for n2 and so on.
+ * - assert_script_prints requires success and exactly the given output.
+ * - cluster_settle waits until all nodes have applied everything and are idle.
+ * - node_pause sends SIGSTOP.
+ * - With degraded=serial, a node without a quorum or a working disk reads its own replica instead
+ *   of failing.
+ * - keep_mount= keeps the mount while its daemon restarts.
+ * - disk_fill takes all free space with the file DATA/ballast. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/disks.h"
 #include "tests/lib/files.h"
@@ -37,7 +50,7 @@ static void start_on_small_disks(int members, const char *options)
 	skip_unless_mounts_work();
 	c = cluster_new(members, options);
 	for (int i = 0; i < c->count; i++)
-		disk_mount(c->nodes[i].data, 40);
+		disk_mount(c->nodes[i].data, /*megabytes=*/40);
 	start();
 }
 
@@ -114,6 +127,7 @@ static void restarted_healthy_member_accepts_every_way_to_save(void **state)
 	assert_files_match_statuses("just restarted", NO_MISMATCH);
 }
 
+/* Removing n2 is refused too, because the full n3 would then be needed for every write. */
 static void saves_are_refused_with_one_member_full_and_one_down(void **state)
 {
 	(void)state;
@@ -128,7 +142,9 @@ static void saves_are_refused_with_one_member_full_and_one_down(void **state)
 	assert_files_match_statuses("one is full and one down", NO_MISMATCH);
 }
 
-/* Deleting must work here, so the new file of install(1) must be admitted too. */
+/* Deleting must work here, so the new file of install(1) must be admitted too. install deletes its
+ * target first. Likewise, spare1 and spare2 may be written again after their deletion, but no third
+ * file. */
 static void full_majority_accepts_only_saves_that_replace_a_deleted_file(void **state)
 {
 	(void)state;
@@ -174,7 +190,7 @@ static void assert_hung_disk_refuses_all(int hung, int writer, const char *state
 				writer + 1),
 		      NONE_ACCEPTED);
 	assert_prints(formatted("cat $m%d/cp", writer + 1), "old\n");
-	disk_delay_syncs(c, hung, 0);
+	disk_delay_syncs(c, hung, /*ms=*/0);
 	for (int i = 0; i < c->count; i++)
 		if (c->nodes[i].pid == 0)
 			node_start(c, i);
@@ -203,6 +219,7 @@ static void three_members_refuse_saves_with_one_disk_hung_and_one_down(void **st
 	assert_hung_disk_refuses_all(N2, N1, "three members, one hangs and one is down");
 }
 
+/* n1 and n2 are a quorum without n3. */
 static void hung_disk_outside_the_quorum_refuses_only_its_own_members_saves(void **state)
 {
 	(void)state;
@@ -212,7 +229,7 @@ static void hung_disk_outside_the_quorum_refuses_only_its_own_members_saves(void
 	node_await_health(c, N3, "disk has stalled");
 	assert_prints("try_all $m3; accepted", NONE_ACCEPTED);
 	assert_prints("try_all $m2; cat status.* | sort -u", ALL_EXIT_WITH_0);
-	disk_delay_syncs(c, N3, 0);
+	disk_delay_syncs(c, N3, /*ms=*/0);
 	assert_files_match_statuses("three members, one hangs", NO_MISMATCH);
 }
 
@@ -220,9 +237,9 @@ static void slow_disk_refuses_nothing(void **state)
 {
 	(void)state;
 	up_with_disk_delays(2, "election=3s");
-	disk_delay_syncs(c, N2, 400);
+	disk_delay_syncs(c, N2, /*ms=*/400);
 	assert_prints("try_all $m1; cat status.* | sort -u", ALL_EXIT_WITH_0);
-	disk_delay_syncs(c, N2, 0);
+	disk_delay_syncs(c, N2, /*ms=*/0);
 	assert_files_match_statuses("a needed disk is slow", NO_MISMATCH);
 }
 

@@ -36,6 +36,7 @@ static const char *get(const char *name)
 	return text;
 }
 
+/* The fields are the directory, the instance, DATA, the mount point and the options. */
 static void a_new_configuration_has_comments_and_reads_back(void **state)
 {
 	static struct service_conf c = {".", "m", "/data", "/a b", "name=n1", ""};
@@ -50,6 +51,8 @@ static void a_new_configuration_has_comments_and_reads_back(void **state)
 	assert_int_equal(service_conf_delete(&c), 0);
 }
 
+/* Only the last OPTIONS line counts, as in a shell. The rewrite merges the two, and keeps the
+ * comment and KEEP. */
 static void new_options_preserve_the_lines_of_the_operator(void **state)
 {
 	static struct service_conf c = {.dir = ".", .instance = "m"};
@@ -63,6 +66,8 @@ static void new_options_preserve_the_lines_of_the_operator(void **state)
 	assert_int_equal(service_conf_delete(&c), 0);
 }
 
+/* The patterns in `covering` ignore a/shared, and those in `others` do not. An added name is
+ * escaped, and keeps the last line (*.old) intact. */
 static void gitignore_is_understood_and_extended_but_never_created(void **state)
 {
 	static const char *const covering[] = {"/a/shared\n", "shared/", "a/shared/*", "/a/",

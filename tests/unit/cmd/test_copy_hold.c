@@ -9,6 +9,8 @@
 
 #include <sys/stat.h>
 
+/* The adopted directory is /b. A digest stands for a directory's identity, so a different one means
+ * that it was created again. */
 static void directory_is_replaced_if_it_or_most_subdirectories_are_new(void **state)
 {
 	static const char *const paths[] = {"/a", "/b", "/b/1", "/b/2", "/b/3", "/b/4"};

@@ -1,4 +1,7 @@
-/* Tests the decisions of a copy, from tables. */
+/* Tests the decisions of a copy, from tables.
+ *
+ * A copy is a local path that a service keeps equal to shared files. The service publishes or
+ * reverts local edits (an "action") once the files have been unchanged for a while, the "rest". */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,6 +14,8 @@
 #define COUNT(rows) (sizeof(rows) / sizeof(*(rows)))
 #define START_NS (1000 * NS_PER_S)
 
+/* Each row has what has happened to a systemd unit after a reload, the expected verdict, and what
+ * systemd shows: ActiveState, SubState and further facts. */
 static void unit_fails_by_a_crash_but_not_by_an_operators_command(void **state)
 {
 	static const struct {
@@ -50,6 +55,8 @@ static void unit_fails_by_a_crash_but_not_by_an_operators_command(void **state)
 			fail_msg("%s", rows[i].event);
 }
 
+/* Each row has the step that failed, and the retry after a first and a second failure. An update
+ * that a signal has interrupted is always retried later. */
 static void failure_that_disturbed_the_service_is_not_retried(void **state)
 {
 	static const struct {
@@ -73,6 +80,8 @@ static void failure_that_disturbed_the_service_is_not_retried(void **state)
 	}
 }
 
+/* `last` is the outcome of the last update, and `blocked` means an outage or a paused rollout.
+ * While updates work, they revert the edits themselves. */
 static void edits_are_reverted_separately_only_while_updates_are_stalled(void **state)
 {
 	static const struct {
@@ -119,6 +128,8 @@ static int seconds_until_rest(enum copy_edits edits, int actions, int quiet_s, i
 	return NEVER;
 }
 
+/* publish_s and revert_s are the expected rests with either value of --edits. The other columns are
+ * the arguments of seconds_until_rest. */
 static void rest_doubles_up_to_a_limit_and_is_reset_by_a_quiet_time(void **state)
 {
 	static const struct {
@@ -144,6 +155,8 @@ static void rest_doubles_up_to_a_limit_and_is_reset_by_a_quiet_time(void **state
 	}
 }
 
+/* Edits that have waited for 15 seconds are reported. So are three actions in a row, until 30 quiet
+ * seconds have passed. */
 static void long_rest_and_long_wait_are_reported(void **state)
 {
 	const struct copy_pace busy = {.waiting_ns = START_NS};

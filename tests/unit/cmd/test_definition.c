@@ -1,5 +1,9 @@
 /* Tests how `adopt` merges a machine's options with the definition of a copy. Each test states the
- * definition, the options file and the command line, and expects the texts that result. */
+ * definition, the options file and the command line, and expects the texts that result.
+ *
+ * The definition `d` is shared by all machines. It has the common options, and then a line such as
+ * [n2] for each member, with that member's differences. `o` holds the options of this machine, n2.
+ * The scopes LOCAL and ALL stand for --local and --all. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -44,12 +48,15 @@ static void given(const char *text, const char *local)
 	writer_free(&lines);
 }
 
+/* Runs the merge of an adopt whose command line has set the keys in `typed`; their values are in
+ * `o` already. Returns 0, or the keys that contradict the definition. */
 static unsigned merge(enum definition_scope scope, unsigned typed)
 {
 	return definition_merge(&d, &o,
 				&(struct definition_request){.scope = scope, .typed = typed});
 }
 
+/* Does the same for a machine that does not have the copy yet. */
 static unsigned merge_first(enum definition_scope scope, unsigned typed)
 {
 	return definition_merge(
@@ -72,6 +79,7 @@ static const char *without_defaults(const char *text)
 	return out;
 }
 
+/* Returns the text of the definition as n2 would store it. */
 static const char *stored(void)
 {
 	definition_encode(&d, "n2");
@@ -131,6 +139,7 @@ static void repeating_a_local_option_leaves_it_local(void **state)
 	assert_string_equal(stored(), "edits = publish\n[n2]\n");
 }
 
+/* An empty value in n2's section overrides the common one. */
 static void local_absence_of_commands_outlasts_a_new_common_one(void **state)
 {
 	(void)state;
@@ -145,6 +154,8 @@ static void local_absence_of_commands_outlasts_a_new_common_one(void **state)
 	assert_string_equal(options_file(), "");
 }
 
+/* With no key typed, --all makes the options file the common definition, and --local stores its
+ * differences for n2. */
 static void all_and_local_without_options_stand_for_the_file(void **state)
 {
 	(void)state;
@@ -158,6 +169,7 @@ static void all_and_local_without_options_stand_for_the_file(void **state)
 	assert_string_equal(stored(), "test = t\nexclude = a\n[n2]\ncommand = c\ntest =\n");
 }
 
+/* n2 excludes "database", which the definition lacks. That becomes a local pattern. */
 static void definition_never_removes_a_pattern(void **state)
 {
 	(void)state;
@@ -167,6 +179,7 @@ static void definition_never_removes_a_pattern(void **state)
 	assert_string_equal(stored(), "exclude = cache\n[n1]\n[n2]\nexclude = database\n");
 }
 
+/* A pattern that was local becomes common only if it is typed with --all. */
 static void new_pattern_is_shared_without_the_local_ones(void **state)
 {
 	(void)state;
@@ -182,6 +195,7 @@ static void new_pattern_is_shared_without_the_local_ones(void **state)
 	assert_string_equal(stored(), "exclude = typed\n[n2]\nexclude = mine\n");
 }
 
+/* `kept` names the keys that the machine must not take from the definition. */
 static void kept_keys_are_not_taken(void **state)
 {
 	(void)state;
@@ -191,6 +205,8 @@ static void kept_keys_are_not_taken(void **state)
 	assert_string_equal(options_file(), "command = c\n");
 }
 
+/* definition_enlist lists a copy from before there were definitions. Its other differences are not
+ * stored, and so get reported. */
 static void old_copy_owns_only_its_paths_and_edits(void **state)
 {
 	(void)state;
@@ -231,6 +247,7 @@ static void value_cannot_forge_the_line_of_a_member(void **state)
 	assert_false(definition_lists(&d, "n"));
 }
 
+/* n4 gets the section of n3. Removing n3 must spare n30. */
 static void lines_move_to_another_name(void **state)
 {
 	char name[STORE_NAME_MAX];
@@ -249,6 +266,7 @@ static void lines_move_to_another_name(void **state)
 	assert_false(definition_next_member(&d, &at, name));
 }
 
+/* A key of a later version matters only in n2's own section, and not in that of n1. */
 static void unknown_key_makes_the_definition_unusable(void **state)
 {
 	(void)state;
@@ -258,6 +276,8 @@ static void unknown_key_makes_the_definition_unusable(void **state)
 	assert_non_null(strstr(d.wanted.problem, "unknown key"));
 }
 
+/* A recipe is a built-in set of commands. The definition keeps its name through a change of
+ * patterns, but not of the test. */
 static void recipe_is_remembered_until_the_commands_change(void **state)
 {
 	(void)state;

@@ -1,4 +1,6 @@
-/* Tests what tallyctl doctor concludes from the status of members and mirrors. */
+/* Tests what tallyctl doctor concludes from the status of members and mirrors.
+ *
+ * An overview is what one node knows about all members, from their reports. */
 #include "cmd/tallyctl/doctor/checks.h"
 
 #include <setjmp.h>
@@ -20,6 +22,8 @@ static bool doctor_says(const struct overview *v, const char *words)
 	return found;
 }
 
+/* n2 first has no report, then the same as n1, and then an unknown clock. Neither report has a disk
+ * size. */
 static void a_member_without_a_report_is_not_said_to_agree(void **state)
 {
 	static struct overview v = {
@@ -45,6 +49,7 @@ static void a_member_without_a_report_is_not_said_to_agree(void **state)
 	assert_true(doctor_says(&v, "the size of the disk of n2 is unknown"));
 }
 
+/* A delay counts from 100 ms on, and only if it is several times that of the others. */
 static void doctor_calls_a_member_slow_only_relative_to_the_others(void **state)
 {
 	static struct overview v = {
@@ -64,6 +69,7 @@ static void doctor_calls_a_member_slow_only_relative_to_the_others(void **state)
 	assert_true(doctor_says(&v, "n1 is slow: its disk"));
 }
 
+/* Returns true if doctor's remedy for a mirror with this @status contains `words`. */
 static bool proposes(const char *status, const char *words)
 {
 	struct findings f = {.list = json_array()};
@@ -78,6 +84,8 @@ static bool proposes(const char *status, const char *words)
 #define CUT_OFF(why) "health: not following: " why "\n"
 #define CODE(name) "health: x\nhealth_code: " name "\n"
 
+/* The health text is always "x". The last mirror has an unknown code, so it gets the general
+ * advice, whatever its text says. */
 static void advice_depends_on_the_health_code_and_not_on_the_text(void **state)
 {
 	static struct overview v = {.node = "n1",
@@ -119,6 +127,7 @@ static unsigned warnings_about_saves(const char *status)
 	return f.warnings;
 }
 
+/* A day has 86,400 seconds. A marked file is one whose last save was dropped. */
 static void doctor_warns_of_dropped_saves_for_a_day_and_of_marked_files_always(void **state)
 {
 #define DROPPED "dropped_saves: 1\ndropped_reasons: lock: 1\ndropped_seconds_ago: "

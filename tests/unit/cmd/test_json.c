@@ -17,6 +17,8 @@ static void assert_converts(const char *text, const char *expected)
 	json_decref(status);
 }
 
+/* Each line of @status becomes a number, a string or an array by its name alone. An unknown field
+ * is a string. "none" is an empty list of members, but a valid path. */
 static void type_of_a_status_field_does_not_depend_on_its_value(void **state)
 {
 	(void)state;
@@ -33,6 +35,7 @@ static void type_of_a_status_field_does_not_depend_on_its_value(void **state)
 	assert_converts("silent: none", "{\"silent\":[]}");
 }
 
+/* The argument is one nanosecond before 1970. */
 static void time_before_1970_has_a_positive_fraction(void **state)
 {
 	json_t *time = ctl_json_time(-1);

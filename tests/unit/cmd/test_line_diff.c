@@ -26,6 +26,7 @@ static void assert_diff(const char *from, const char *to, const char *hunks)
 	line_diff_free(&d);
 }
 
+/* With three lines of context, changes share a hunk if at most six lines lie between them. */
 static void hunks_have_the_unified_format(void **state)
 {
 	(void)state;
@@ -68,6 +69,8 @@ static void release(struct writer texts[2], struct line_diff *d)
 	writer_free(&texts[1]);
 }
 
+/* `best` is the textbook table of the lengths of common subsequences. Each line is one letter and a
+ * newline. */
 static void the_unchanged_lines_are_a_longest_common_subsequence(void **state)
 {
 	(void)state;
@@ -87,6 +90,8 @@ static void the_unchanged_lines_are_a_longest_common_subsequence(void **state)
 	}
 }
 
+/* A complete search would match over half of the 50,000 lines, so a low count shows that it has
+ * given up. */
 static void an_expensive_search_ends_early_with_a_valid_result(void **state)
 {
 	(void)state;

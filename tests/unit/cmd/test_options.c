@@ -34,6 +34,7 @@ static int parse_list(const char *list, struct options *o)
 	return options_parse(5, argv, o, &why);
 }
 
+/* The options in `list` must be refused, with a message of one line that contains `word`. */
 static void assert_refused(const char *list, const char *word)
 {
 	static struct options o;
@@ -67,6 +68,8 @@ static void durations_take_units_and_default_to_seconds(void **state)
 	assert_int_equal(duration_parse("99999999999999999999", &ns), -ERANGE);
 }
 
+/* listen=:9 takes the host from this member's address in cluster=. That needs a secret unless it is
+ * on loopback. */
 static void port_without_a_host_passes_the_same_checks(void **state)
 {
 	static struct options o;
@@ -79,6 +82,8 @@ static void port_without_a_host_passes_the_same_checks(void **state)
 	assert_refused("metrics=:0", "HOST:PORT");
 }
 
+/* It is the old name of writeback_idle=. A joining machine gets the options in `inherited`, and may
+ * know only that name. */
 static void publish_idle_is_an_alias_that_older_joiners_inherit(void **state)
 {
 	static struct options o;
@@ -331,6 +336,7 @@ static void remote_peers_and_client_ports_need_a_secret(void **state)
 	assert_int_equal(parse_list("client=0.0.0.0:7701,secret=x", &o), 0);
 }
 
+/* mount_words has those that are passed on to the kernel. */
 static void standard_mount_options_are_accepted(void **state)
 {
 	static struct options o;
@@ -390,6 +396,7 @@ static void remount_accepts_the_options_that_the_kernel_reports(void **state)
 	assert_refused("remount=yes", "remount");
 }
 
+/* Returns 0 if a daemon with the options `running` accepts a remount with those in `list`. */
 static int check_remount(const char *running, const char *list)
 {
 	static struct options o;
@@ -423,6 +430,7 @@ static void a_remount_may_repeat_any_option_and_change_few(void **state)
 	}
 }
 
+/* A machine that joins gets the options in `inherited`. name= belongs to one machine. */
 static void per_machine_options_are_not_inherited_by_joining_nodes(void **state)
 {
 	static struct options o;
@@ -432,6 +440,7 @@ static void per_machine_options_are_not_inherited_by_joining_nodes(void **state)
 	assert_string_equal(o.inherited.list, "retain=3d,noexec,noacl");
 }
 
+/* libfuse needs a comma within a value escaped. A remount can't change a context. */
 static void selinux_contexts_are_passed_on_with_their_commas(void **state)
 {
 	static struct options o;

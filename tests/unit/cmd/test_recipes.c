@@ -1,4 +1,7 @@
-/* Tests the built-in recipes of `tallyctl adopt`, and how they combine with typed options. */
+/* Tests the built-in recipes of `tallyctl adopt`, and how they combine with typed options.
+ *
+ * A recipe has the paths of a known service, and the commands that test, reload and verify it.
+ * Typed options are those of the command line. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -32,6 +35,7 @@ static void built_in_recipes_are_valid_and_sorted(void **state)
 	}
 }
 
+/* Each row has the text of a recipe, and the expected problem, if any. */
 static void recipe_accepts_only_its_own_keys(void **state)
 {
 	static const char *const rows[][2] = {
@@ -55,6 +59,7 @@ static void recipe_accepts_only_its_own_keys(void **state)
 	}
 }
 
+/* `first` and `second` are the paths of the copy. One match is enough. */
 static void recipe_matches_paths_at_or_below_its_own(void **state)
 {
 	static const struct {
@@ -76,6 +81,8 @@ static void recipe_matches_paths_at_or_below_its_own(void **state)
 	}
 }
 
+/* The recipe's values are in lower case, and typed ones in upper case. A typed command, or another
+ * unit than the recipe's (names_unit), replaces its command, reload and verification together. */
 static void typed_options_replace_those_of_a_recipe(void **state)
 {
 	static const struct {
@@ -126,6 +133,7 @@ static int exit_status_of(const char *script)
 	return child_run(&(struct ctl_options){0}, (char *[]){"sh", "-c", (char *)script, NULL}, 0);
 }
 
+/* Two recipes apply to one copy. An `exit 0` or a comment in the first must not skip the second. */
 static void joined_scripts_run_until_one_fails(void **state)
 {
 	struct copy_options a = {
@@ -161,6 +169,8 @@ static void recipe_is_recognized_among_joined_ones(void **state)
 	recipe_set_free(&set);
 }
 
+/* The ssh recipe's scripts use a mark file in /run. A script that names this file, but is not
+ * today's, comes from an older version. */
 static void old_script_is_recognized_by_its_mark(void **state)
 {
 	const struct recipe *r = recipe_find("ssh");

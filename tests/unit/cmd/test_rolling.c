@@ -1,4 +1,7 @@
-/* Tests how the stop of a rollout is compared with revisions. */
+/* Tests how the stop of a rollout is compared with revisions.
+ *
+ * A failure stops a rolling update at a revision, until a later change. A restore makes the
+ * revision leap far ahead. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -21,6 +24,8 @@ static void rollout_stop_recovers_its_full_revision_from_32_bits(void **state)
 	assert_int_equal(rolling_stop_revision(TAG | (uint32_t)leap, leap - 1), leap);
 }
 
+/* The stop was at revision 7. Whatever the low bits of the leap are, it must count as older than
+ * the first change after it. */
 static void rollout_stop_from_before_a_restore_precedes_the_next_change(void **state)
 {
 	const uint64_t first = UINT64_C(18000000000000);

@@ -40,6 +40,7 @@ static void each_time_format_is_parsed_and_round_trips(void **state)
 	}
 }
 
+/* 2026-03-29 02:30 falls into the hour that daylight saving time skips. */
 static void other_words_and_impossible_times_are_refused(void **state)
 {
 	(void)state;

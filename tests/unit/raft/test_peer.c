@@ -1,4 +1,7 @@
-/* Tests the exchange of frames between members over real loopback sockets. */
+/* Tests the exchange of frames between members over real loopback sockets.
+ *
+ * Each member sends over its own connection, and a frame carries the sender's boot epoch. A raw
+ * socket plays a member that can send anything. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -139,6 +142,7 @@ struct small_frame {
 	uint8_t bytes[PEER_FRAME_HEAD_BYTES + 4];
 };
 
+/* Returns an unencrypted frame with the payload "data". */
 static struct small_frame frame_of(uint64_t from, uint64_t to, uint64_t epoch)
 {
 	struct small_frame f = {{0}};
@@ -197,6 +201,8 @@ static void a_frame_reaches_the_member_it_is_for(void **state)
 	assert_int_equal(peer_net_receive(p->net[A], &f), 0);
 }
 
+/* A sends eight frames of the largest size while B reads nothing. Polling A lets it send its
+ * backlog. */
 static void a_burst_over_a_busy_connection_arrives_whole_and_in_order(void **state)
 {
 	struct pair *p = *state;
@@ -232,6 +238,8 @@ static void a_burst_over_a_busy_connection_arrives_whole_and_in_order(void **sta
 	free(big);
 }
 
+/* A sends until its backlog is full, and one frame is dropped. All others must arrive, although A
+ * is polled only when its descriptor is readable. */
 static void the_fd_becomes_readable_when_the_send_backlog_can_drain(void **state)
 {
 	struct pair *p = *state;
@@ -281,6 +289,7 @@ static void frames_for_an_offline_member_are_dropped_instead_of_queued(void **st
 	peer_frame_done(&f);
 }
 
+/* A node has no link to itself either. */
 static void peer_net_send_refuses_oversized_frames_and_unknown_peers(void **state)
 {
 	struct pair *p = *state;
@@ -295,6 +304,8 @@ static void peer_net_send_refuses_oversized_frames_and_unknown_peers(void **stat
 	free(big);
 }
 
+/* Waits until the counter at offset `field` of struct peer_stats is `value`. No frame may be
+ * accepted, or refused for another reason. */
 static void assert_counter_reaches(struct peer_net *n, size_t field, uint64_t value)
 {
 	int64_t until = clock_mono_ns() + WAIT_MS * INT64_C(1000000);
@@ -351,6 +362,7 @@ static void malformed_bytes_are_counted_and_dropped(void **state)
 	nn_close(s);
 }
 
+/* 9 is no member. The third frame claims to come from the receiver itself. */
 static void a_frame_for_another_node_or_from_no_member_is_foreign(void **state)
 {
 	struct pair *p = *state;
@@ -385,6 +397,8 @@ static void a_frame_of_an_older_boot_is_stale(void **state)
 	nn_close(s);
 }
 
+/* Garbage within the limit is counted. 2 MiB exceed PEER_PAYLOAD_MAX, so nanomsg closes that
+ * connection, and B must still get through. */
 static void a_message_too_large_for_the_transport_does_no_harm(void **state)
 {
 	struct pair *p = *state;
@@ -418,7 +432,8 @@ static int take_connection(int listener, int wait_ms)
 	return fd;
 }
 
-/* Sends frames for `during_ms`. Returns true if a second connection arrived meanwhile. */
+/* Sends frames for `during_ms`. Returns true if a second connection arrived meanwhile. Member 2
+ * keeps answering over the socket `answers`, unless that is -1. */
 static bool reconnects_within(struct pair *p, int listener, int during_ms, int answers)
 {
 	int64_t until = clock_mono_ns() + during_ms * INT64_C(1000000);
@@ -611,6 +626,7 @@ static void peer_net_set_members_removes_and_adds_links(void **state)
 	peer_frame_done(&f);
 }
 
+/* B listens at a new address, which A reaches only after peer_net_set_members. */
 static void a_link_reconnects_when_the_members_address_changes(void **state)
 {
 	struct pair *p = *state;
@@ -640,6 +656,8 @@ static void one_invalid_member_address_does_not_block_the_other_links(void **sta
 	send_text(p->net[A], ID_B, "y");
 }
 
+/* The node 99 is no member, and at first has no cluster id. Of its three frames, only the join
+ * request may arrive, whichever id it is sent to. */
 static void a_non_member_may_send_only_join_and_member_list_frames(void **state)
 {
 	struct pair *p = *state;
@@ -709,6 +727,8 @@ static int greet_watch(int listener, struct exit_watch *w, const char *address)
 	return fd;
 }
 
+/* The watch keeps a connection to a member. It reports an exit if that closes, and a new one is
+ * refused. The test plays the member. */
 static void an_exit_is_reported_once_and_a_reset_connection_never(void **state)
 {
 	const char *address = ((struct pair *)*state)->address[B];

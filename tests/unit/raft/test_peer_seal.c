@@ -1,5 +1,8 @@
 /* Tests sealed frames between members: which frames are accepted, and the window that rejects
- * replays. */
+ * replays.
+ *
+ * A sealed frame is encrypted and authenticated with the cluster's secret. `epoch` identifies the
+ * sender's boot, and `seq` numbers its frames within that. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -207,6 +210,7 @@ static void a_sealed_frame_with_a_modified_header_is_refused(void **state)
 	}
 }
 
+/* UNSEALED means that only one side has a secret. */
 static void a_frame_decodes_only_with_the_senders_secret(void **state)
 {
 	struct scene *s = *state;
@@ -361,6 +365,8 @@ static void frames_on_a_recreated_link_do_not_count_as_replays(void **state)
 
 /* --- the replay window, compared with a table of all sequence numbers --- */
 
+/* A number is refused if it was taken before, or lies a whole window below the highest. A new epoch
+ * starts afresh. */
 static void the_replay_window_refuses_repeated_and_too_old_numbers(void **state)
 {
 	struct peer_window w = {0};

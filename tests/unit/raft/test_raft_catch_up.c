@@ -1,5 +1,18 @@
 /* Tests when a learner has caught up (catch_up.c). N1 is the only voter. The tests play the learner
- * N2, and decide when its acknowledgements arrive. */
+ * N2, and decide when its acknowledgements arrive.
+ *
+ * A learner may be promoted if its backlog is below 64 KiB, or no larger than its last round. A
+ * round ends when it has stored all that the log held at the round's start, and is slow if it takes
+ * longer than the election timeout. After ten slow rounds that did not shrink, waiting would not
+ * help.
+ *
+ * - The cluster runs in memory (raft_net.h), and nothing happens by itself.
+ * - net_run_until_idle delivers and syncs everything while the clock stands still; net_run_ms also
+ *   lets time pass.
+ * - net_ack_append tells N1 that a member has stored the log up to an index.
+ * - The configuration "12,learners=3" has the voters N1 and N2, and the learner N3.
+ * - A joiner is a running node that has no configuration yet.
+ * - Heartbeats are due every 50 ms, and the election timeout is 500 ms. */
 #include "tests/unit/fixtures/raft_net_members.h"
 
 enum { KIB = 1024, LARGE_BYTES = 100 * KIB, SLOW_ROUNDS_MAX = 10 };
@@ -32,7 +45,8 @@ static void acknowledge_after(struct net *n, uint64_t ms, uint64_t index)
 	net_run_until_idle(n);
 }
 
-/* Plays a round in which the learner stores up to `index`, while as much is written again. */
+/* Plays a round in which the learner stores up to `index`, while as much is written again. The
+ * round takes `ms`. Returns the new end of the log. */
 static uint64_t play_round(struct net *n, uint64_t ms, uint64_t index)
 {
 	const uint64_t last = write_entries(n, 1, LARGE_BYTES);
@@ -40,6 +54,8 @@ static uint64_t play_round(struct net *n, uint64_t ms, uint64_t index)
 	return last;
 }
 
+/* Tries to make N2 a voter. Returns 0, or -ESTALE if it has not caught up, which the status must
+ * predict. */
 static int promote(struct net *n)
 {
 	const bool caught_up = net_status(n, N1).members[1].caught_up;
@@ -80,6 +96,7 @@ static void a_backlog_as_large_as_a_quick_round_does_not_delay_a_promotion(void 
 	net_free(n);
 }
 
+/* The backlog is now twice as large as the round. */
 static void a_burst_after_a_quick_round_delays_a_promotion(void **unused)
 {
 	(void)unused;
@@ -103,6 +120,7 @@ static void a_learner_that_keeps_up_in_slow_rounds_is_promoted_in_the_end(void *
 	net_free(n);
 }
 
+/* Each round is smaller than the last, so waiting still helps. */
 static void a_learner_that_still_gains_in_slow_rounds_is_not_promoted(void **unused)
 {
 	(void)unused;
@@ -117,6 +135,7 @@ static void a_learner_that_still_gains_in_slow_rounds_is_not_promoted(void **unu
 	net_free(n);
 }
 
+/* The backlog is always larger than the last round. */
 static void a_learner_that_falls_further_behind_is_never_promoted(void **unused)
 {
 	(void)unused;

@@ -1,7 +1,23 @@
 /* Tests the rules of docs/design/early-commit.md. Member 1 leads, and member 2 has forwarded the
- * write. */
+ * write.
+ *
+ * Among three voters, the leader and that follower are a majority. So the leader announces what it
+ * has synced, and the follower commits as soon as it has synced too, before the leader knows.
+ *
+ * - The cluster runs in memory (raft_net.h), and nothing happens by itself.
+ * - Sent messages wait in n->wire, and net_deliver(n, 0) delivers the oldest.
+ * - A member's writes become durable at net_sync_disk.
+ * - net_run_until_idle delivers and syncs everything while the clock stands still; net_run_ms also
+ *   lets time pass.
+ * - net_inject hands a member a message that the test has made up.
+ * - The configuration "12,learners=3" has the voters N1 and N2, and the learner N3.
+ * - A node's read_id is that of its last confirmed read, which may be served once read_index is
+ *   applied.
+ * - Heartbeats are due every 50 ms, and the election timeout is 500 ms. */
 #include "tests/unit/fixtures/raft_net_members.h"
 
+/* N1 restarts to take up abandon_ms, after which a leader without a quorum drops uncommitted
+ * commands. */
 static struct net *new_led_by_n1(uint32_t count)
 {
 	struct net *n = net_new(count);
@@ -55,6 +71,8 @@ static void acquire_lease(struct net *n, uint64_t id)
 	assert_int_equal(raft_lease(net_raft(n, id)).stamp, asked);
 }
 
+/* The leader syncs first for one write, and N2 first for the next. The leader never gets N2's
+ * acknowledgement. */
 static void a_follower_commits_early_once_it_and_the_leader_have_synced(void **state)
 {
 	(void)state;
@@ -74,6 +92,7 @@ static void a_follower_commits_early_once_it_and_the_leader_have_synced(void **s
 	net_free(n);
 }
 
+/* N2 has synced two entries, and the leader only the first. */
 static void early_commit_covers_only_entries_that_the_leader_has_synced(void **state)
 {
 	(void)state;
@@ -96,7 +115,7 @@ static void assert_no_early_commit(struct net *n)
 	net_free(n);
 }
 
-/* They are not among four voters, or if the writer N2 is a learner. */
+/* They are no majority of four voters, nor if the writer N2 is a learner. */
 static void early_commit_needs_leader_and_writer_to_be_a_majority(void **state)
 {
 	(void)state;
@@ -133,6 +152,8 @@ static void early_commit_is_off_if_another_member_holds_a_read_lease(void **stat
 	}
 }
 
+/* N3 asks before the write, and gets the lease after N2 has committed it. Reads under that lease
+ * must wait for its index. */
 static void a_new_read_lease_covers_an_early_committed_write(void **state)
 {
 	(void)state;
@@ -149,6 +170,8 @@ static void a_new_read_lease_covers_an_early_committed_write(void **state)
 	net_free(n);
 }
 
+/* N2 may have acknowledged the write to its client. So no read is confirmed until N3's disk lets
+ * the leader commit it too. */
 static void a_read_on_any_member_waits_for_an_early_committed_write(void **state)
 {
 	(void)state;
@@ -198,6 +221,8 @@ static void a_read_waits_for_the_write_of_a_member_that_is_being_removed(void **
 	net_free(n);
 }
 
+/* No follower has synced the write, so nobody can have committed it, and reads need not wait for
+ * it. */
 static void reads_complete_while_the_disks_of_both_followers_hang(void **state)
 {
 	(void)state;

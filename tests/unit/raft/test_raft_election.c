@@ -1,9 +1,26 @@
 /* Tests elections: sections 3.4 and 3.6 of the Raft dissertation, pre-vote (9.6) and check-quorum
- * (6.2, 4.2.3). */
+ * (6.2, 4.2.3).
+ *
+ * A precandidate has asked for pre-votes, and becomes a candidate once a majority grants them.
+ *
+ * - The cluster runs in memory (raft_net.h), and nothing happens by itself.
+ * - Sent messages wait in n->wire, and net_deliver(n, 0) delivers the oldest.
+ * - A member's writes become durable at net_sync_disk.
+ * - net_run_until_idle delivers and syncs everything while the clock stands still; net_run_ms also
+ *   lets time pass.
+ * - n->cut[A][B] drops the messages from A to B.
+ * - net_inject hands a member a message that the test has made up.
+ * - After net_elect_n1_by_hand, the test plays the other members, and N1's log ends with one
+ *   uncommitted entry of its own term.
+ * - net_set_log_terms gives a member one entry for each digit, of that term.
+ * - A node's read_id is that of its last confirmed read, which may be served once read_index is
+ *   applied.
+ * - Heartbeats are due every 50 ms, and the election timeout is 500 ms. */
 #include "tests/unit/fixtures/raft_net.h"
 
 #include <errno.h>
 
+/* The one entry in the log is the new leader's first. */
 static void a_cluster_elects_one_leader_that_all_follow(void **unused)
 {
 	(void)unused;
@@ -21,6 +38,7 @@ static void a_cluster_elects_one_leader_that_all_follow(void **unused)
 	net_free(n);
 }
 
+/* The command, too, is applied only once it is synced. */
 static void a_single_member_leads_at_its_first_tick_once_its_vote_is_stored(void **unused)
 {
 	(void)unused;
@@ -38,6 +56,7 @@ static void a_single_member_leads_at_its_first_tick_once_its_vote_is_stored(void
 	net_free(n);
 }
 
+/* Over 200 seeds, the waits must cover nearly the whole range from 500 to 1,000 ms. */
 static void a_follower_campaigns_at_random_between_one_and_two_election_timeouts(void **unused)
 {
 	(void)unused;
@@ -57,6 +76,8 @@ static void a_follower_campaigns_at_random_between_one_and_two_election_timeouts
 	assert_true(most < 1000 && most > 950);
 }
 
+/* Over 200 seeds, the waits after a heartbeat must cover nearly the whole range from 500 to 750
+ * ms. */
 static void a_follower_gives_up_its_leader_within_one_and_a_half_election_timeouts(void **unused)
 {
 	(void)unused;
@@ -107,6 +128,7 @@ static void when_the_leader_dies_another_is_elected_within_two_timeouts(void **u
 	}
 }
 
+/* N1 never wins a pre-vote, so it never starts a term. */
 static void without_a_majority_no_leader_is_elected_and_the_term_stays(void **unused)
 {
 	(void)unused;
@@ -119,6 +141,7 @@ static void without_a_majority_no_leader_is_elected_and_the_term_stays(void **un
 	net_free(n);
 }
 
+/* N2 asks twice, and gets the vote both times. N3 asks in between. */
 static void a_member_votes_once_per_term(void **unused)
 {
 	(void)unused;
@@ -178,6 +201,8 @@ static void a_vote_given_later_in_a_term_is_stored(void **unused)
 	net_free(n);
 }
 
+/* N1's last entry has index 3 and term 2. Each case gives the candidate's last entry, and is tried
+ * as a vote and as a pre-vote. */
 static void a_vote_goes_only_to_a_log_that_is_at_least_as_up_to_date(void **unused)
 {
 	(void)unused;
@@ -272,6 +297,7 @@ static void a_candidate_rejected_by_a_majority_becomes_a_follower(void **unused)
 	net_free(n);
 }
 
+/* Of five members, N1 needs the pre-votes of two others. */
 static void a_repeated_vote_counts_once(void **unused)
 {
 	(void)unused;
@@ -304,6 +330,7 @@ static void a_candidate_that_hears_a_leader_of_its_term_follows_it(void **unused
 	net_free(n);
 }
 
+/* N2 has answered, so after a heartbeat interval only the others are asked again. */
 static void a_candidate_resends_unanswered_vote_requests(void **unused)
 {
 	(void)unused;
@@ -364,6 +391,8 @@ static void a_member_that_was_cut_off_comes_back_without_disturbing_the_leader(v
 	net_free(n);
 }
 
+/* N1 ignores an ordinary vote or pre-vote request altogether, but grants one with the transfer
+ * flag. */
 static void a_member_with_a_live_leader_votes_only_in_a_leader_transfer(void **unused)
 {
 	(void)unused;
@@ -448,6 +477,7 @@ static void a_leader_with_a_hung_disk_steps_down_if_the_others_can_commit(void *
 	net_free(n);
 }
 
+/* N3 lacks an entry that N1 could read only from its disk. */
 static void a_leader_whose_disk_hangs_steps_down_if_a_follower_needs_that_disk(void **unused)
 {
 	(void)unused;
@@ -463,7 +493,8 @@ static void a_leader_whose_disk_hangs_steps_down_if_a_follower_needs_that_disk(v
 	net_free(n);
 }
 
-/* The leader's disk hangs. The disk of member 2 also hangs, once it has stored `x`. */
+/* The leader's disk hangs. The disk of member 2 also hangs, once it has stored `x`. So only x
+ * commits, and no other leader could commit y either. */
 static void a_leader_with_a_hung_disk_stays_if_the_others_cannot_commit(void **unused)
 {
 	(void)unused;
@@ -488,6 +519,8 @@ static void a_leader_with_a_hung_disk_stays_if_the_others_cannot_commit(void **u
 	net_free(n);
 }
 
+/* After a jump of its clock, the followers' replies may still be queued. One arrives after the
+ * first pause, and none after the second. */
 static void a_paused_leader_waits_one_heartbeat_before_stepping_down(void **unused)
 {
 	(void)unused;
@@ -512,6 +545,7 @@ static void a_paused_leader_waits_one_heartbeat_before_stepping_down(void **unus
 	net_free(n);
 }
 
+/* The reply has round 0, so that it confirms no read of the old leader. */
 static void a_leader_of_an_old_term_is_answered_with_the_new_one(void **unused)
 {
 	(void)unused;
@@ -551,6 +585,8 @@ static void a_candidate_of_an_old_term_is_refused_with_the_new_one(void **unused
 	net_free(n);
 }
 
+/* N3 restarts in term 40. Its replies depose the leader, and all must then agree on one of a later
+ * term. */
 static void a_member_with_a_higher_term_rejoins_after_a_new_election(void **unused)
 {
 	(void)unused;
@@ -618,6 +654,7 @@ static int try_raft_new(struct raft_config c)
 	return rc;
 }
 
+/* Gives member `to` a message of this term from the next of three members. */
 static void inject_term(struct net *n, uint64_t to, uint8_t type, uint64_t term)
 {
 	net_inject(n, (struct raft_message){.type = type,
@@ -648,8 +685,9 @@ static void a_message_with_an_implausibly_high_term_is_ignored(void **unused)
 	net_free(n);
 }
 
-/* The other members have not seen the corrupt term, and their limit is relative to their own
- * term. */
+/* The other members have not seen the corrupt term, and their limit is relative to their own term.
+ * So the member that was away must catch up with a jump beyond that limit. The fixture's table of
+ * leaders is moved to the new terms. */
 static void the_cluster_recovers_from_the_largest_accepted_term_jump(void **unused)
 {
 	(void)unused;
@@ -674,6 +712,8 @@ static void the_cluster_recovers_from_the_largest_accepted_term_jump(void **unus
 	net_free(n);
 }
 
+/* The cases are: id 0, no members, a duplicate voter, a heartbeat as long as the election timeout,
+ * no appends in flight, and a log that begins at 0 or beyond the applied index. */
 static void raft_new_refuses_an_invalid_config(void **unused)
 {
 	(void)unused;
@@ -703,6 +743,7 @@ static void raft_new_refuses_an_invalid_config(void **unused)
 	assert_int_equal(try_raft_new(c), -EINVAL);
 }
 
+/* raft_leader_gone tells each follower that the leader's process has exited. */
 static struct net *cluster_whose_leader_has_exited(uint32_t count)
 {
 	struct net *n = net_new_led_by_n1(count);
@@ -712,6 +753,7 @@ static struct net *cluster_whose_leader_has_exited(uint32_t count)
 	return n;
 }
 
+/* A heartbeat of the dead N1 still arrives at N2, which must win the next term within 10 ms. */
 static void an_exited_leader_is_replaced_immediately_despite_its_late_messages(void **state)
 {
 	(void)state;
@@ -727,6 +769,8 @@ static void an_exited_leader_is_replaced_immediately_despite_its_late_messages(v
 	}
 }
 
+/* All followers campaign together, the highest id first. The lowest must win, without time
+ * passing. */
 static void simultaneous_prevotes_after_a_leaders_exit_do_not_split_the_vote(void **state)
 {
 	(void)state;
@@ -741,6 +785,8 @@ static void simultaneous_prevotes_after_a_leaders_exit_do_not_split_the_vote(voi
 	}
 }
 
+/* Too few followers are told that N1 has exited. Their reads must still complete, and the term must
+ * stay. */
 static void false_reports_of_an_exit_to_a_minority_depose_no_leader(void **state)
 {
 	(void)state;

@@ -64,6 +64,7 @@ static void wake(struct net *n, uint64_t id)
 	net_tick_node(n, id);
 }
 
+/* Runs a command of the form VERB A WORD, where A is a member's id, or the time of a tick. */
 static void command_on(struct net *n, const char *verb, uint64_t a, const char *word)
 {
 	uint64_t b = strtoull(word, NULL, 10);
@@ -181,6 +182,7 @@ static char *run_scenario(const char *text)
 	return result;
 }
 
+/* Fails the test, and shows the first line in which the texts differ. */
 static void first_difference(const char *expected, const char *found)
 {
 	int line = 1;

@@ -1,5 +1,24 @@
 /* Tests changes of several voters at a time: joint consensus, section 4.3 of the Raft
- * dissertation. */
+ * dissertation.
+ *
+ * In the joint configuration "145,outgoing=123", each decision needs a majority of both sets. A
+ * second entry leaves it. net_partition separates the listed members from all others.
+ *
+ * - The cluster runs in memory (raft_net.h), and nothing happens by itself.
+ * - Sent messages wait in n->wire, and net_deliver(n, 0) delivers the oldest.
+ * - A member's writes become durable at net_sync_disk.
+ * - net_run_until_idle delivers and syncs everything while the clock stands still; net_run_ms also
+ *   lets time pass.
+ * - n->cut[A][B] drops the messages from A to B.
+ * - net_inject hands a member a message that the test has made up.
+ * - After net_elect_n1_by_hand, the test plays the other members, and N1's log ends with one
+ *   uncommitted entry of its own term.
+ * - net_ack_append tells N1 that a member has stored the log up to an index.
+ * - The configuration "12,learners=3" has the voters N1 and N2, and the learner N3.
+ * - A joiner is a running node that has no configuration yet.
+ * - A node's read_id is that of its last confirmed read, which may be served once read_index is
+ *   applied.
+ * - Heartbeats are due every 50 ms, and the election timeout is 500 ms. */
 #include "tests/unit/fixtures/raft_net_members.h"
 
 /* Member 1 leads 2 and 3. Members 4 and 5 are running, and become learners if `config` says so. */
@@ -26,6 +45,7 @@ static struct net *changing_123_to_145_in_partition(const char *side)
 	return n;
 }
 
+/* The change takes two entries: the joint configuration, and the new one. */
 static void changing_several_voters_uses_a_joint_configuration(void **unused)
 {
 	(void)unused;
@@ -57,6 +77,7 @@ static void changing_one_voter_needs_no_joint_configuration(void **unused)
 	net_free(n);
 }
 
+/* The context is opaque data of the caller that travels with a configuration. */
 static void one_change_can_promote_demote_and_set_the_context(void **unused)
 {
 	(void)unused;
@@ -94,6 +115,7 @@ static void the_old_majority_alone_cannot_commit_in_a_joint_configuration(void *
 	net_free(n);
 }
 
+/* Only N1 of the old voters has the entry. The link to N2 completes their majority. */
 static void the_new_majority_alone_cannot_commit_in_a_joint_configuration(void **unused)
 {
 	(void)unused;
@@ -151,6 +173,7 @@ static void an_election_in_a_joint_configuration_needs_both_majorities(void **un
 	net_free(n);
 }
 
+/* N2 and N3 are a majority of the outgoing voters. */
 static void a_candidate_that_either_majority_refuses_has_lost(void **unused)
 {
 	(void)unused;
@@ -194,6 +217,8 @@ static void a_new_leader_completes_the_joint_change_of_a_crashed_one(void **unus
 	net_free(n);
 }
 
+/* Only 1, 4 and 5 have the joint entry. N2 and N3 elect a leader without it, which overwrites
+ * it. */
 static void a_new_leader_reverts_an_uncommitted_joint_configuration(void **unused)
 {
 	(void)unused;
@@ -222,6 +247,7 @@ static void a_joint_configuration_is_left_only_after_it_commits(void **unused)
 	net_free(n);
 }
 
+/* N1 restarts with the joint entry uncommitted, and is elected again by hand. */
 static void a_new_leader_stays_joint_until_it_commits_in_its_own_term(void **unused)
 {
 	(void)unused;
@@ -262,6 +288,8 @@ static void a_new_leader_stays_joint_until_it_commits_in_its_own_term(void **unu
 	net_free(n);
 }
 
+/* N2's reply commits the joint entry. A change is refused both before the leaving entry is
+ * appended, and before that commits. */
 static void raft_change_is_busy_until_the_joint_change_has_finished(void **unused)
 {
 	(void)unused;
@@ -279,6 +307,7 @@ static void raft_change_is_busy_until_the_joint_change_has_finished(void **unuse
 	net_free(n);
 }
 
+/* The read completes only when the link to N3 gives the outgoing voters a majority too. */
 static void reads_are_confirmed_by_both_majorities(void **unused)
 {
 	(void)unused;
@@ -330,6 +359,8 @@ static void all_voters_may_be_replaced(void **unused)
 	net_free(n);
 }
 
+/* All members get the joint entry, but N1 hears no acknowledgement, and crashes. RAFT_TIMEOUT_NOW
+ * makes N2 campaign first. */
 static void an_outgoing_voter_can_be_elected_and_complete_the_change(void **unused)
 {
 	(void)unused;

@@ -1,4 +1,17 @@
-/* Tests read leases, with one test for each rule of raft/core/read_lease.c. */
+/* Tests read leases, with one test for each rule of raft/core/read_lease.c.
+ *
+ * A member with a lease reads without asking anybody, once it has applied the lease's index. For
+ * that, a majority promises not to vote for RAFT_PROMISE_MS, and the leader commits nothing that
+ * the holder has not acknowledged. n->committed is the highest index that any member has
+ * committed.
+ *
+ * - The cluster runs in memory (raft_net.h), and nothing happens by itself.
+ * - Sent messages wait in n->wire, and net_deliver(n, 0) delivers the oldest.
+ * - net_run_until_idle delivers and syncs everything while the clock stands still; net_run_ms also
+ *   lets time pass.
+ * - n->cut[A][B] drops the messages from A to B.
+ * - net_inject hands a member a message that the test has made up.
+ * - Heartbeats are due every 50 ms, and the election timeout is 500 ms. */
 #include "base/burst.h"
 #include "base/clock.h"
 #include "store/node/server/read_lease.h"
@@ -28,7 +41,7 @@ static uint64_t acquire_lease(struct net *n, uint64_t id)
 }
 
 /* Asserts that nothing commits until the promise for a lease requested at `asked` has ended. An
- * entry must then commit within `slack_ms`. */
+ * entry must then commit within `slack_ms`. `before` is the commit index until then. */
 static void assert_commit_waits_for_lease(struct net *n, uint64_t before, uint64_t asked,
 					  uint64_t slack_ms)
 {
@@ -67,6 +80,7 @@ static void an_unreachable_lease_holder_delays_only_the_first_write(void **state
 	net_free(n);
 }
 
+/* With three of five members cut off, N1 gets no lease, and N2 no renewal. */
 static void a_lease_needs_a_majority_of_replies_after_its_request(void **state)
 {
 	(void)state;
@@ -103,6 +117,7 @@ static void a_heartbeat_reply_without_a_promise_grants_no_lease(void **state)
 	net_free(n);
 }
 
+/* N3's request reaches the leader, but no entry reaches N3. */
 static void a_lagging_member_gets_no_lease_that_would_delay_writes(void **state)
 {
 	(void)state;
@@ -118,6 +133,7 @@ static void a_lagging_member_gets_no_lease_that_would_delay_writes(void **state)
 	net_free(n);
 }
 
+/* N3 is cut off between its request and the grant, while x commits. */
 static void a_lease_index_includes_commits_that_the_holder_missed(void **state)
 {
 	(void)state;
@@ -145,6 +161,7 @@ static void a_lease_requested_before_a_restart_is_ignored(void **state)
 	net_free(n);
 }
 
+/* The holder N3 is cut off, so the new leader must commit nothing until its lease has ended. */
 static void a_leader_transfer_waits_for_leases_to_expire(void **state)
 {
 	(void)state;
@@ -221,6 +238,7 @@ static void a_former_leader_honours_a_lease_that_it_granted(void **state)
 	net_free(n);
 }
 
+/* The change waits for N2's lease, and N2's second request must not extend that wait. */
 static void a_membership_change_waits_for_leases_and_blocks_renewals(void **state)
 {
 	(void)state;
@@ -252,6 +270,8 @@ static void no_lease_is_granted_in_the_middle_of_a_joint_change(void **state)
 	net_free(n);
 }
 
+/* Each stamp is a time long ago, so each lease has expired when it arrives. due_ns, the time of the
+ * next request, must move by more than a second only after several of them. */
 static void lease_requests_back_off_after_repeated_expired_grants(void **state)
 {
 	(void)state;
@@ -284,6 +304,7 @@ static void a_read_burst_survives_slow_replies_but_not_an_idle_gap(void **state)
 	assert_int_equal(burst_read(&b, now_ns, now_ns), 0);
 }
 
+/* Lets N2 renew its lease at this time, and returns true if it has sent a request. */
 static bool requests_lease_at_ms(struct read_lease *l, struct net *n, int64_t ms)
 {
 	read_lease_renew(l, net_raft(n, N2), ms * 1000000, ms * 1000000);
@@ -291,6 +312,9 @@ static bool requests_lease_at_ms(struct read_lease *l, struct net *n, int64_t ms
 	return l->asked_ns == ms * 1000000;
 }
 
+/* read_lease_serves notes a read, with the start of its burst, or 0 for none. A lone read asks for
+ * no lease, a burst for one, and the same burst not again immediately. After 1,000 remote writes,
+ * even a burst must wait. */
 static void a_lease_is_requested_for_read_bursts_unless_writes_are_frequent(void **state)
 {
 	(void)state;
@@ -319,6 +343,8 @@ static void a_lease_is_requested_for_read_bursts_unless_writes_are_frequent(void
 	net_free(n);
 }
 
+/* N1 is only cut off, and still reads under its lease. The new leader must not commit before that
+ * has ended. */
 static void false_reports_of_the_leaders_exit_do_not_cut_its_lease_short(void **state)
 {
 	(void)state;

@@ -1,4 +1,8 @@
-/* Tests the raft core's view of the log: terms, the window of entries, truncation and trimming. */
+/* Tests the raft core's view of the log: terms, the window of entries, truncation and trimming.
+ *
+ * The view knows the term of every entry, in runs of equal terms, and returns 0 for an unknown one.
+ * Only the newest entries, the window, are in memory with their data. base_term is the term of the
+ * entry before the first. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -35,6 +39,7 @@ static void an_empty_log_ends_before_its_first_entry(void **unused)
 	log_view_free(&l);
 }
 
+/* The log has the entries 11 to 19, in four runs. */
 static void the_term_of_every_entry_is_known(void **unused)
 {
 	(void)unused;
@@ -81,6 +86,8 @@ static void log_view_evict_honours_its_byte_limit_and_index(void **unused)
 	log_view_free(&l);
 }
 
+/* The slots of evicted entries must be reused, so the array does not grow with the 200,000
+ * appends. */
 static void the_entry_cache_stays_small_under_constant_eviction(void **unused)
 {
 	(void)unused;
@@ -96,6 +103,7 @@ static void the_entry_cache_stays_small_under_constant_eviction(void **unused)
 	log_view_free(&l);
 }
 
+/* The argument is the first index that is removed. */
 static void log_view_truncate_removes_the_tail_and_its_terms(void **unused)
 {
 	(void)unused;
@@ -114,6 +122,7 @@ static void log_view_truncate_removes_the_tail_and_its_terms(void **unused)
 	log_view_free(&l);
 }
 
+/* The argument of log_view_trim is the new first index. A lower one changes nothing. */
 static void trimming_keeps_the_term_before_the_first_entry(void **unused)
 {
 	(void)unused;

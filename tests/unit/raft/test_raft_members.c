@@ -1,5 +1,25 @@
 /* Tests members that join, become learners or voters, and leave, one at a time: chapter 4 of the
- * Raft dissertation. */
+ * Raft dissertation.
+ *
+ * net_partition separates the listed members from all others. In a member's status, `learner` is
+ * true whenever it has no vote, also after its removal.
+ *
+ * - The cluster runs in memory (raft_net.h), and nothing happens by itself.
+ * - Sent messages wait in n->wire, and net_deliver(n, 0) delivers the oldest.
+ * - A member's writes become durable at net_sync_disk.
+ * - net_run_until_idle delivers and syncs everything while the clock stands still; net_run_ms also
+ *   lets time pass.
+ * - n->cut[A][B] drops the messages from A to B.
+ * - net_inject hands a member a message that the test has made up.
+ * - After net_elect_n1_by_hand, the test plays the other members, and N1's log ends with one
+ *   uncommitted entry of its own term.
+ * - net_ack_append tells N1 that a member has stored the log up to an index.
+ * - net_set_log_terms gives a member one entry for each digit, of that term.
+ * - The configuration "12,learners=3" has the voters N1 and N2, and the learner N3.
+ * - A joiner is a running node that has no configuration yet.
+ * - A node's read_id is that of its last confirmed read, which may be served once read_index is
+ *   applied.
+ * - Heartbeats are due every 50 ms, and the election timeout is 500 ms. */
 #include "tests/unit/fixtures/raft_net_members.h"
 
 static struct net *led_by_n1_with_joiner_n4(void)
@@ -68,6 +88,7 @@ static void raft_ready_reports_a_new_configuration_once(void **unused)
 	net_free(n);
 }
 
+/* The context is opaque data of the caller that travels with a configuration. */
 static void a_change_of_the_context_alone_reaches_everybody(void **unused)
 {
 	(void)unused;
@@ -146,6 +167,7 @@ static void a_learner_receives_the_log_but_does_not_count(void **unused)
 	net_free(n);
 }
 
+/* The leader reaches only the learner. */
 static void a_learner_confirms_no_read(void **unused)
 {
 	(void)unused;
@@ -170,6 +192,7 @@ static void a_learner_reads_like_any_follower(void **unused)
 	net_free(n);
 }
 
+/* Not even RAFT_TIMEOUT_NOW, a leader's order to campaign, makes it a candidate. */
 static void a_learner_never_campaigns_but_notices_that_its_leader_is_gone(void **unused)
 {
 	(void)unused;
@@ -196,6 +219,7 @@ static void a_learner_never_campaigns_but_notices_that_its_leader_is_gone(void *
 	net_free(n);
 }
 
+/* A transfer to NOBODY picks the most advanced member, which must be a voter. */
 static void leadership_is_never_handed_to_a_learner(void **unused)
 {
 	(void)unused;
@@ -213,6 +237,8 @@ static void leadership_is_never_handed_to_a_learner(void **unused)
 	net_free(n);
 }
 
+/* After a restart, N1 may have promised the learner a read lease, so it waits RAFT_PROMISE_MS. Then
+ * it needs the learner for nothing. */
 static void a_sole_voter_leads_without_its_learner_once_leases_expire(void **unused)
 {
 	(void)unused;
@@ -304,6 +330,7 @@ static void a_member_votes_for_a_candidate_that_it_does_not_know(void **unused)
 	net_free(n);
 }
 
+/* N4 is cut off while it is promoted. */
 static void a_learner_votes_since_it_may_be_a_voter_without_knowing(void **unused)
 {
 	(void)unused;
@@ -326,6 +353,8 @@ static void a_learner_votes_since_it_may_be_a_voter_without_knowing(void **unuse
 	net_free(n);
 }
 
+/* The leader N7 is not in N1's configuration. Its reply counts, but not that of another
+ * stranger. */
 static void a_follower_reads_from_a_leader_that_it_does_not_know(void **unused)
 {
 	(void)unused;
@@ -363,6 +392,7 @@ static void a_second_membership_change_waits_for_the_first_to_commit(void **unus
 	net_free(n);
 }
 
+/* Index 3 is the leader's own first entry. */
 static void a_new_leader_changes_nothing_before_it_has_committed_in_its_own_term(void **unused)
 {
 	(void)unused;
@@ -461,6 +491,8 @@ static void a_learner_that_was_never_heard_is_not_promoted(void **unused)
 	net_free(n);
 }
 
+/* After 400 ms, N4 still counts as recently heard. After 550 ms, more than an election timeout, it
+ * does not. */
 static void a_learner_that_fell_silent_is_not_promoted(void **unused)
 {
 	(void)unused;
@@ -491,6 +523,7 @@ static void a_learner_that_lags_is_not_promoted(void **unused)
 	net_free(n);
 }
 
+/* With N3 down, the commit needs N4. */
 static void a_promoted_learner_counts_and_can_lead(void **unused)
 {
 	(void)unused;
@@ -588,6 +621,7 @@ static void the_last_member_leads_if_the_removed_leader_crashes(void **unused)
 	net_free(n);
 }
 
+/* The change is joint, so it needs N2's disk as well. */
 static void removal_from_a_pair_waits_until_the_leaver_has_stored_it(void **unused)
 {
 	(void)unused;
@@ -630,6 +664,7 @@ static void a_leader_that_removed_itself_is_elected_again_if_nobody_else_can_be(
 	net_free(n);
 }
 
+/* N1 restarts with its own removal uncommitted, and campaigns. It needs both N2 and N3. */
 static void a_removed_candidate_does_not_count_its_own_vote(void **unused)
 {
 	(void)unused;
@@ -671,6 +706,7 @@ static void votes_of_non_members_do_not_count(void **unused)
 	net_free(n);
 }
 
+/* The configurations are garbage, empty, and without any member. */
 static void an_append_with_a_malformed_configuration_is_dropped(void **unused)
 {
 	(void)unused;
@@ -832,6 +868,7 @@ static void the_ack_of_a_removed_member_does_not_count_for_a_commit(void **unuse
 	net_free(n);
 }
 
+/* The leader tries to tell N3 of its removal, but gives up after two election timeouts. */
 static void a_leader_stops_sending_to_an_unreachable_removed_member(void **unused)
 {
 	(void)unused;
@@ -896,6 +933,7 @@ static void raft_status_distinguishes_voters_from_learners(void **unused)
 	net_free(n);
 }
 
+/* `everywhere` is the last index that all members have stored. The new N4 has nothing at first. */
 static void a_new_member_resets_the_index_stored_everywhere(void **unused)
 {
 	(void)unused;

@@ -40,6 +40,7 @@ static int encode_and_decode(struct raft_members m)
 	return rc;
 }
 
+/* The encoding has a header of 4 bytes, seven ids, and the context with its length. */
 static void a_configuration_is_read_as_it_was_written(void **unused)
 {
 	(void)unused;
@@ -68,6 +69,7 @@ static void raft_members_has_finds_voters_outgoing_voters_and_learners(void **un
 	assert_false(raft_members_has(&joint, 0));
 }
 
+/* One byte too many is refused too. */
 static void a_configuration_cut_short_anywhere_is_refused(void **unused)
 {
 	(void)unused;

@@ -53,6 +53,8 @@ static int decode(const void *bytes, size_t size, struct raft_message *out)
 	return rc;
 }
 
+/* The encoding has the type and flags, nine numbers, the count, a header of 13 bytes per entry, and
+ * the data. */
 static void a_message_is_read_as_it_was_written(void **unused)
 {
 	(void)unused;
@@ -106,6 +108,7 @@ static void every_type_and_flag_survives_the_wire(void **unused)
 	}
 }
 
+/* A refusal must leave `out` unchanged. One byte too many is refused too. */
 static void a_message_cut_short_anywhere_is_refused(void **unused)
 {
 	(void)unused;
@@ -154,6 +157,8 @@ static void raft_message_decode_refuses_invalid_fields(void **unused)
 	assert_patch_refused(/*offset=*/87, &huge, /*size=*/4);
 }
 
+/* Three random bytes of a valid message are overwritten, and every other time it is truncated
+ * too. */
 static void garbage_is_refused_or_read_within_its_bounds(void **unused)
 {
 	(void)unused;
@@ -174,6 +179,7 @@ static void garbage_is_refused_or_read_within_its_bounds(void **unused)
 	writer_free(&w);
 }
 
+/* 512 KiB is the transport's PEER_PAYLOAD_MAX. */
 static void the_largest_append_fits_a_frame(void **unused)
 {
 	(void)unused;

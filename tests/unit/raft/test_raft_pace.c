@@ -1,4 +1,14 @@
-/* Tests which messages a leader under load delays (raft/core/pace.c). */
+/* Tests which messages a leader under load delays (raft/core/pace.c).
+ *
+ * Under load, the leader sends immediately only to the members that formed the last majority, here
+ * N2. The others get a batch every PACE_MS. n->appends counts all append messages.
+ *
+ * - The cluster runs in memory (raft_net.h), and nothing happens by itself.
+ * - net_run_until_idle delivers and syncs everything while the clock stands still; net_run_ms also
+ *   lets time pass.
+ * - A node's read_id is that of its last confirmed read, which may be served once read_index is
+ *   applied.
+ * - Heartbeats are due every 50 ms, and the election timeout is 500 ms. */
 #include "tests/unit/fixtures/raft_net.h"
 
 enum { LIGHT_LOAD = 10, HEAVY_LOAD = 30 }; /* Numbers of writes. Only the second starts pacing. */
@@ -23,6 +33,8 @@ static struct net *after_writes(int count)
 	return n;
 }
 
+/* Advances the clock to the leader's next deadline, which must be the next batch, and lets it send
+ * that. */
 static void pass_to_deadline(struct net *n)
 {
 	assert_in_range(raft_deadline_ms(net_raft(n, N1)), n->now_ms + 1, n->now_ms + PACE_MS);
@@ -39,6 +51,7 @@ static void pacing_delays_nothing_under_light_load(void **state)
 	net_free(n);
 }
 
+/* The write commits with one append to N2. That to N3 follows at the deadline. */
 static void under_load_appends_beyond_the_majority_are_delayed(void **state)
 {
 	(void)state;
@@ -53,6 +66,8 @@ static void under_load_appends_beyond_the_majority_are_delayed(void **state)
 	net_free(n);
 }
 
+/* The read must wait only for the next batch, and the following write must commit without any
+ * wait. */
 static void pacing_switches_to_the_other_follower_if_one_crashes(void **state)
 {
 	(void)state;

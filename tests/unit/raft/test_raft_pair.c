@@ -1,4 +1,15 @@
-/* Tests the rules by which one member of a pair becomes the only voter. */
+/* Tests the rules by which one member of a pair becomes the only voter.
+ *
+ * To go alone is to become the only voter without the partner's consent, as `tallyctl member down`
+ * does. That is allowed only for a member that must have every committed entry.
+ *
+ * - The cluster runs in memory (raft_net.h), and nothing happens by itself.
+ * - Sent messages wait in n->wire, and net_deliver(n, 0) delivers the oldest.
+ * - net_run_ms lets time pass, and delivers and syncs everything.
+ * - net_inject hands a member a message that the test has made up.
+ * - The configuration "12,learners=3" has the voters N1 and N2, and the learner N3.
+ * - A joiner is a running node that has no configuration yet.
+ * - Heartbeats are due every 50 ms, and the election timeout is 500 ms. */
 #include "tests/unit/fixtures/raft_net_members.h"
 
 static void go_alone(struct net *n, uint64_t id)
@@ -8,6 +19,7 @@ static void go_alone(struct net *n, uint64_t id)
 	net_handle_ready(n, net_node(n, id));
 }
 
+/* The old leader's uncommitted entry must be overwritten. */
 static void follower_goes_alone_and_the_old_leader_returns_as_a_learner(void **unused)
 {
 	(void)unused;
@@ -24,6 +36,7 @@ static void follower_goes_alone_and_the_old_leader_returns_as_a_learner(void **u
 	net_free(n);
 }
 
+/* N1 may still read under its lease, so N2 must not lead before its promise has ended. */
 static void going_alone_waits_for_the_read_lease_of_the_partner(void **unused)
 {
 	(void)unused;
@@ -40,6 +53,7 @@ static void going_alone_waits_for_the_read_lease_of_the_partner(void **unused)
 	net_free(n);
 }
 
+/* N2 has the entry that removes it, so N1 may already be committing without it. */
 static void outgoing_voter_of_a_joint_removal_may_not_go_alone(void **unused)
 {
 	(void)unused;
@@ -53,6 +67,7 @@ static void outgoing_voter_of_a_joint_removal_may_not_go_alone(void **unused)
 	net_free(n);
 }
 
+/* N2 has the entry of its promotion. Until that commits, N1 may have committed entries alone. */
 static void member_may_not_go_alone_before_its_promotion_is_committed(void **unused)
 {
 	(void)unused;
@@ -77,6 +92,7 @@ static void member_of_three_may_not_go_alone(void **unused)
 	net_free(n);
 }
 
+/* raft_leave announces N2's shutdown, after which it acknowledges nothing as a learner. */
 static void stopping_learner_is_not_promoted(void **unused)
 {
 	(void)unused;
@@ -87,6 +103,8 @@ static void stopping_learner_is_not_promoted(void **unused)
 	net_free(n);
 }
 
+/* raft_hold forbids elections, even on RAFT_TIMEOUT_NOW. The deadline must lie in the future, so
+ * that the caller does not spin. */
 static void held_only_voter_starts_no_election_until_it_is_released(void **unused)
 {
 	(void)unused;
@@ -107,6 +125,7 @@ static void held_only_voter_starts_no_election_until_it_is_released(void **unuse
 	net_free(n);
 }
 
+/* Such a leader has gone alone too. Following it would overwrite committed entries. */
 static void only_voter_ignores_another_leader(void **unused)
 {
 	(void)unused;

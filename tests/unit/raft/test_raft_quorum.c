@@ -49,6 +49,7 @@ static void quorum_reached_agrees_with_brute_force(void **unused)
 	}
 }
 
+/* Each array has one vote per member: y for granted, n for rejected, and x for no answer yet. */
 static void an_election_is_pending_until_a_majority_is_won_or_impossible(void **unused)
 {
 	(void)unused;

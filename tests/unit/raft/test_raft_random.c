@@ -5,7 +5,16 @@
  *
  * The simulated network asserts the invariants at every step. This file checks that reads are never
  * stale, and that the cluster recovers once the faults end. RAFT_SEEDS=FROM-TO picks the seeds. A
- * failure prints its seed. */
+ * failure prints its seed.
+ *
+ * - The cluster runs in memory (raft_net.h), and nothing happens by itself.
+ * - Sent messages wait in n->wire, and net_deliver(n, 0) delivers the oldest.
+ * - A member's writes become durable at net_sync_disk.
+ * - net_run_until_idle delivers and syncs everything while the clock stands still; net_run_ms also
+ *   lets time pass.
+ * - n->cut[A][B] drops the messages from A to B.
+ * - A joiner is a running node that has no configuration yet.
+ * - Heartbeats are due every 50 ms, and the election timeout is 500 ms. */
 #include "tests/unit/fixtures/raft_net.h"
 
 #define STEPS 6000
@@ -46,6 +55,7 @@ static uint64_t known_commit(struct net *n)
 	return commit;
 }
 
+/* Called when a member confirms all its reads up to `read_id`, at `index`. */
 static void check_read(struct net *n, struct net_node *node, uint64_t read_id, uint64_t index)
 {
 	uint32_t kept = 0;
@@ -62,6 +72,8 @@ static void check_read(struct net *n, struct net_node *node, uint64_t read_id, u
 	reads_count[node->id] = kept;
 }
 
+/* Begins a read. As in the other actions, its effects are sometimes left for later, so that they
+ * are batched. */
 static void act_read(struct net *n, uint64_t id)
 {
 	if (!net_raft(n, id) || reads_count[id] == READS_MAX)
@@ -88,6 +100,7 @@ static void act_propose(struct net *n, uint64_t id)
 		net_handle_ready(n, net_node(n, id));
 }
 
+/* Takes a message, usually the oldest. 5 percent are lost, and 5 percent duplicated. */
 static void act_wire(struct net *n)
 {
 	if (n->wire.count == 0)
@@ -111,6 +124,7 @@ static void act_wire(struct net *n)
 	net_deliver(n, at);
 }
 
+/* Crashes a running member, or starts one that is down. */
 static void act_crash(struct net *n, uint64_t id)
 {
 	if (net_raft(n, id)) {
@@ -124,6 +138,7 @@ static void act_crash(struct net *n, uint64_t id)
 	}
 }
 
+/* With changing members, the trim may pass what others have stored, which forces snapshots. */
 static void act_trim(struct net *n, uint64_t id)
 {
 	uint64_t back = random_below(30), applied = net_node(n, id)->applied;
@@ -135,6 +150,7 @@ static void act_trim(struct net *n, uint64_t id)
 
 /* --- membership --- */
 
+/* Removes `id` from the list. */
 static void set_out(uint64_t *ids, uint32_t *count, uint64_t id)
 {
 	for (uint32_t i = 0; i < *count; i++)
@@ -248,6 +264,8 @@ static void act_rare(struct net *n, uint64_t id)
 	}
 }
 
+/* Takes one random step. Of 1,000 steps, 550 deliver messages, 150 complete a save, 100 let time
+ * pass, 100 propose, and 50 read. The rest are changes and faults. */
 static void act(struct net *n)
 {
 	uint64_t id = 1 + random_below(n->count), what = random_below(1000);
@@ -281,6 +299,8 @@ static void act(struct net *n)
 	}
 }
 
+/* Ends all faults. A leader must emerge, all logs must agree, and each member's reads must
+ * complete. */
 static void heal_and_agree(struct net *n)
 {
 	memset(n->cut, 0, sizeof(n->cut));
@@ -390,6 +410,8 @@ static void demote_lagging(struct net *n, uint64_t leader)
 	run_reading(n, 200);
 }
 
+/* Deposes the leader of five to seven members six times. Depending on the seed, members are first
+ * changed at random, or the lagging ones demoted. */
 static void assert_fresh_reads_while_deposing(uint64_t seed)
 {
 	seed_now = seed;

@@ -1,5 +1,21 @@
 /* Tests linearizable reads: section 6.4 of the Raft dissertation. Also tests which replies
- * acknowledge a heartbeat round (etcd #20418). */
+ * acknowledge a heartbeat round (etcd #20418).
+ *
+ * The leader confirms a read with a numbered round of heartbeats, which a majority must answer. In
+ * a follower's request and its reply, `round` carries the read id instead.
+ *
+ * - The cluster runs in memory (raft_net.h), and nothing happens by itself.
+ * - Sent messages wait in n->wire.
+ * - A member's writes become durable at net_sync_disk.
+ * - net_run_until_idle delivers and syncs everything while the clock stands still; net_run_ms also
+ *   lets time pass.
+ * - net_inject hands a member a message that the test has made up.
+ * - After net_elect_n1_by_hand, the test plays the other members, and N1's log ends with one
+ *   uncommitted entry of its own term.
+ * - net_ack_append tells N1 that a member has stored the log up to an index.
+ * - A node's read_id is that of its last confirmed read, which may be served once read_index is
+ *   applied.
+ * - Heartbeats are due every 50 ms, and the election timeout is 500 ms. */
 #include "tests/unit/fixtures/raft_net.h"
 
 static struct raft_message heartbeat_reply(uint64_t from, uint64_t term, uint64_t round)
@@ -52,6 +68,7 @@ static void a_single_member_confirms_a_read_immediately(void **unused)
 	net_free(n);
 }
 
+/* Those heartbeats were sent before the read began, so their replies prove nothing about it. */
 static void a_heartbeat_reply_of_an_earlier_round_confirms_no_read(void **unused)
 {
 	(void)unused;
@@ -72,6 +89,7 @@ static void a_heartbeat_reply_of_an_earlier_round_confirms_no_read(void **unused
 	net_free(n);
 }
 
+/* N1 leads twice. The replies from its first term try every round number that it may have used. */
 static void a_heartbeat_reply_of_an_earlier_term_confirms_no_read(void **unused)
 {
 	(void)unused;
@@ -113,6 +131,7 @@ static void no_read_is_served_before_the_leader_has_committed_in_its_term(void *
 	net_free(n);
 }
 
+/* x commits at index 2 during the round. The read began before that, and need not wait for it. */
 static void the_read_index_is_the_commit_index_when_the_round_began(void **unused)
 {
 	(void)unused;
@@ -129,6 +148,7 @@ static void the_read_index_is_the_commit_index_when_the_round_began(void **unuse
 	net_free(n);
 }
 
+/* The two messages are one heartbeat for each follower. */
 static void a_batch_of_reads_shares_one_heartbeat_round(void **unused)
 {
 	(void)unused;
@@ -224,6 +244,8 @@ static void a_follower_sends_one_request_for_a_batch_of_reads(void **unused)
 	net_free(n);
 }
 
+/* The reply to the first read may have been sent before the second began, even if it arrives
+ * twice. */
 static void a_read_index_reply_does_not_confirm_later_reads(void **unused)
 {
 	(void)unused;

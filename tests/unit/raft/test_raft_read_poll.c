@@ -1,4 +1,23 @@
-/* Tests how a follower confirms its reads by polling the voters. Member 1 leads, and 2 reads. */
+/* Tests how a follower confirms its reads by polling the voters. Member 1 leads, and 2 reads.
+ *
+ * The follower asks the leader for its commit index, and at the same time enough other voters for
+ * their term to make a majority. That saves the leader's round of heartbeats.
+ *
+ * - The cluster runs in memory (raft_net.h), and nothing happens by itself.
+ * - Sent messages wait in n->wire, and net_deliver(n, 0) delivers the oldest.
+ * - A member's writes become durable at net_sync_disk.
+ * - net_run_until_idle delivers and syncs everything while the clock stands still; net_run_ms also
+ *   lets time pass.
+ * - n->cut[A][B] drops the messages from A to B.
+ * - net_inject hands a member a message that the test has made up.
+ * - After net_elect_n1_by_hand, the test plays the other members, and N1's log ends with one
+ *   uncommitted entry of its own term.
+ * - net_ack_append tells N1 that a member has stored the log up to an index.
+ * - net_set_log_terms gives a member one entry for each digit, of that term.
+ * - The configuration "12,learners=3" has the voters N1 and N2, and the learner N3.
+ * - A node's read_id is that of its last confirmed read, which may be served once read_index is
+ *   applied.
+ * - Heartbeats are due every 50 ms, and the election timeout is 500 ms. */
 #include "tests/unit/fixtures/raft_net_members.h"
 
 /* Reads without letting time pass, and returns the number of messages that it took. */
@@ -74,6 +93,7 @@ static void a_follower_read_polls_only_a_majority(void **unused)
 	}
 }
 
+/* N2 reaches only the leader, which must then confirm each read by its own heartbeats. */
 static void voters_that_never_answer_delay_no_read(void **unused)
 {
 	(void)unused;
@@ -86,6 +106,8 @@ static void voters_that_never_answer_delay_no_read(void **unused)
 	net_free(n);
 }
 
+/* In the end a read costs four messages again: a request and a reply, for the leader and one live
+ * voter. */
 static void a_crashed_voter_delays_one_read_and_is_no_longer_polled(void **unused)
 {
 	(void)unused;
@@ -101,7 +123,7 @@ static void a_crashed_voter_delays_one_read_and_is_no_longer_polled(void **unuse
 	net_free(n);
 }
 
-/* The voters are N1, N4 and N5. */
+/* The voters are N1, N4 and N5. So the leader and N4 are a majority, but not the leader and N3. */
 static void a_learners_poll_reply_does_not_confirm_a_read(void **unused)
 {
 	(void)unused;
@@ -114,6 +136,7 @@ static void a_learners_poll_reply_does_not_confirm_a_read(void **unused)
 	net_free(n);
 }
 
+/* N3's reply with the old read id must not count toward the majority of the new read. */
 static void a_poll_reply_from_before_a_restart_confirms_no_read(void **unused)
 {
 	(void)unused;
@@ -128,6 +151,8 @@ static void a_poll_reply_from_before_a_restart_confirms_no_read(void **unused)
 	net_free(n);
 }
 
+/* The poll began among five voters. N1, N2 and N3 would be a majority, but after the change, the
+ * read must start again. */
 static void a_poll_is_not_decided_by_a_later_configuration(void **unused)
 {
 	(void)unused;
@@ -143,6 +168,8 @@ static void a_poll_is_not_decided_by_a_later_configuration(void **unused)
 	net_free(n);
 }
 
+/* The follower's commit index shows which configuration it knows. The change is the entry before +
+ * 1. */
 static void a_leader_allows_polling_only_with_the_same_committed_config(void **unused)
 {
 	(void)unused;

@@ -1,5 +1,21 @@
 /* Tests replication: sections 3.5 and 3.6 of the Raft dissertation, and pipelining and durability
- * (10.2). */
+ * (10.2).
+ *
+ * In an append, log_index and log_term describe the entry before the new ones. In its reply,
+ * log_index is the last entry acknowledged.
+ *
+ * - The cluster runs in memory (raft_net.h), and nothing happens by itself.
+ * - Sent messages wait in n->wire, and net_deliver(n, 0) delivers the oldest.
+ * - A member's writes become durable at net_sync_disk.
+ * - net_run_until_idle delivers and syncs everything while the clock stands still; net_run_ms also
+ *   lets time pass.
+ * - n->cut[A][B] drops the messages from A to B.
+ * - net_inject hands a member a message that the test has made up.
+ * - After net_elect_n1_by_hand, the test plays the other members, and N1's log ends with one
+ *   uncommitted entry of its own term.
+ * - net_ack_append tells N1 that a member has stored the log up to an index.
+ * - net_set_log_terms gives a member one entry for each digit, of that term.
+ * - Heartbeats are due every 50 ms, and the election timeout is 500 ms. */
 #include "tests/unit/fixtures/raft_net.h"
 
 #include <errno.h>
@@ -26,6 +42,7 @@ static void only_a_leader_takes_proposals(void **unused)
 	net_free(n);
 }
 
+/* One Ready has both the save of the two entries, and an append of them for each follower. */
 static void a_leader_sends_and_saves_proposals_in_parallel(void **unused)
 {
 	(void)unused;
@@ -58,6 +75,7 @@ static void a_new_leader_appends_a_no_op(void **unused)
 	net_free(n);
 }
 
+/* Of five members, the leader needs two others. N2's second acknowledgement does not count. */
 static void an_entry_is_committed_once_a_majority_has_it_on_disk(void **unused)
 {
 	(void)unused;
@@ -87,7 +105,8 @@ static void a_leader_counts_itself_only_up_to_what_it_has_stored(void **unused)
 	net_free(n);
 }
 
-/* Figure 3.7 of the dissertation (figure 8 of the paper). */
+/* Figure 3.7 of the dissertation (figure 8 of the paper). Entry 2 is of an older term, so it
+ * commits only with the leader's own entry 3. */
 static void a_leader_commits_only_entries_of_its_own_term_by_counting(void **unused)
 {
 	(void)unused;
@@ -151,6 +170,7 @@ static void an_entry_is_applied_only_once_it_is_stored_here(void **unused)
 	net_free(n);
 }
 
+/* The hint names the last entry at which the logs could match. */
 static void a_mismatched_append_is_rejected_with_a_hint(void **unused)
 {
 	(void)unused;
@@ -183,6 +203,7 @@ static void a_mismatched_append_is_rejected_with_a_hint(void **unused)
 	net_free(n);
 }
 
+/* Entry 2 matches and stays stored. The new entry 3 replaces the old 3 and 4. */
 static void a_conflicting_tail_is_replaced(void **unused)
 {
 	(void)unused;
@@ -228,6 +249,7 @@ static void a_delayed_append_does_not_truncate_later_entries(void **unused)
 	net_free(n);
 }
 
+/* An append of only committed entries is then acknowledged with the commit index. */
 static void an_append_that_overlaps_committed_entries_adds_the_new_ones(void **unused)
 {
 	(void)unused;
@@ -256,6 +278,7 @@ static void an_append_that_overlaps_committed_entries_adds_the_new_ones(void **u
 	net_free(n);
 }
 
+/* The leader has committed up to 4, but the append shows only that entry 1 is the same here. */
 static void a_follower_commits_no_further_than_an_append_proves_to_match(void **unused)
 {
 	(void)unused;
@@ -294,6 +317,7 @@ static void an_append_with_inconsistent_indexes_or_terms_is_dropped(void **unuse
 	net_free(n);
 }
 
+/* The limit on appends shows that the leader does not probe blindly. */
 static void logs_that_diverged_agree_after_backing_off_a_term_at_a_time(void **unused)
 {
 	(void)unused;
@@ -374,6 +398,7 @@ static void a_leader_limits_the_bytes_in_flight_to_a_follower(void **unused)
 	net_free(n);
 }
 
+/* Nine entries of 100 kB must reach N2 in three appends. */
 static void large_entries_are_split_into_appends_that_fit_a_frame(void **unused)
 {
 	(void)unused;
@@ -472,6 +497,7 @@ static void followers_learn_of_a_commit_without_waiting_for_a_heartbeat(void **u
 	net_free(n);
 }
 
+/* N3 has acknowledged nothing, so its log may hold other entries at those indexes. */
 static void a_heartbeats_commit_index_is_capped_at_the_match_index(void **unused)
 {
 	(void)unused;
@@ -488,6 +514,7 @@ static void a_heartbeats_commit_index_is_capped_at_the_match_index(void **unused
 	net_free(n);
 }
 
+/* The fixture allows 1 MiB of uncommitted entries. */
 static void proposals_over_the_uncommitted_limit_are_refused_until_some_commit(void **unused)
 {
 	(void)unused;
@@ -521,6 +548,7 @@ static void entries_older_than_the_cache_are_fetched_for_a_follower_that_is_behi
 	net_free(n);
 }
 
+/* A fetch reads entries that have left the tiny cache from the leader's disk. */
 static void a_failed_fetch_from_the_log_is_retried(void **unused)
 {
 	(void)unused;
@@ -600,6 +628,7 @@ static void an_idle_leader_skips_heartbeats_while_all_members_answer(void **unus
 	}
 }
 
+/* `everywhere` is the last index that all members have stored. It waits for the isolated N3. */
 static void all_members_learn_the_index_that_is_stored_everywhere(void **unused)
 {
 	(void)unused;
@@ -616,6 +645,7 @@ static void all_members_learn_the_index_that_is_stored_everywhere(void **unused)
 	net_free(n);
 }
 
+/* The first save has the old entries 1 to 3, of which only entry 1 is still in the log. */
 static void syncing_overwritten_entries_does_not_advance_the_stored_index(void **unused)
 {
 	(void)unused;
@@ -662,6 +692,8 @@ static void a_restarted_member_applies_each_remaining_entry_once(void **unused)
 	net_free(n);
 }
 
+/* The log continues at index 11, after an entry of term 2, and the member's term is 5. The
+ * configuration entry lacks its data. */
 static void raft_restore_refuses_a_wrong_index_term_or_type(void **unused)
 {
 	(void)unused;
@@ -692,6 +724,7 @@ static void raft_restore_refuses_a_wrong_index_term_or_type(void **unused)
 	raft_free(r);
 }
 
+/* A new commit index alone normally causes no write. Two requests must cause exactly one. */
 static void a_commit_index_is_saved_once_on_request(void **state)
 {
 	struct net *n = net_new_led_by_n1(3);

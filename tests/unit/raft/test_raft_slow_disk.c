@@ -1,5 +1,18 @@
 /* Tests the rules of docs/design/slow-disk.md. Member 1 leads, and a disk stores nothing until the
- * test says so. */
+ * test says so.
+ *
+ * A member may apply an entry that a majority has synced, before its own disk has it. raft_logged
+ * is the last applied index that is durable on the member itself.
+ *
+ * - The cluster runs in memory (raft_net.h), and nothing happens by itself.
+ * - Sent messages wait in n->wire, and net_deliver(n, 0) delivers the oldest.
+ * - A member's writes become durable at net_sync_disk.
+ * - net_run_until_idle delivers and syncs everything while the clock stands still; net_run_ms also
+ *   lets time pass.
+ * - n->cut[A][B] drops the messages from A to B.
+ * - net_inject hands a member a message that the test has made up.
+ * - The configuration "12,learners=3" has the voters N1 and N2, and the learner N3.
+ * - Heartbeats are due every 50 ms, and the election timeout is 500 ms. */
 #include "tests/unit/fixtures/raft_net_members.h"
 
 #include <errno.h>
@@ -23,6 +36,7 @@ static void sync_and_deliver(struct net *n, uint64_t id)
 	deliver_all(n);
 }
 
+/* The slow member is first the leader, and then N2. `3 - slow` is the other of the two. */
 static void a_member_applies_a_committed_entry_before_its_own_sync(void **state)
 {
 	(void)state;
@@ -55,6 +69,7 @@ static void raft_apply_waits_delays_apply_until_the_local_sync(void **state)
 	net_free(n);
 }
 
+/* N3's acknowledgement commits the entry. N2's late one must cause no further message. */
 static void a_commit_costs_a_slow_follower_one_message(void **state)
 {
 	(void)state;
@@ -72,6 +87,8 @@ static void a_commit_costs_a_slow_follower_one_message(void **state)
 	net_free(n);
 }
 
+/* N2 has an unsynced entry of the old leader. The new leader announces a commit at that index, but
+ * of its own term. */
 static void a_follower_with_another_entry_at_that_index_commits_nothing(void **state)
 {
 	(void)state;
@@ -99,6 +116,7 @@ static void a_follower_with_another_entry_at_that_index_commits_nothing(void **s
 	net_free(n);
 }
 
+/* N2 has applied the entry, but loses it in the crash, and must get it again. */
 static void a_member_reapplies_an_unsynced_entry_after_a_crash(void **state)
 {
 	(void)state;
@@ -114,6 +132,7 @@ static void a_member_reapplies_an_unsynced_entry_after_a_crash(void **state)
 	net_free(n);
 }
 
+/* N3 is cut off while its removal commits. */
 static void a_removed_member_that_lost_the_entry_still_gets_it(void **state)
 {
 	(void)state;
@@ -147,6 +166,7 @@ static void a_snapshot_is_refused_until_all_applied_entries_are_synced(void **st
 	net_free(n);
 }
 
+/* Entry 10 is committed, but must wait until the snapshot before it is durable. */
 static void nothing_is_applied_while_a_snapshot_is_installed(void **state)
 {
 	(void)state;

@@ -1,6 +1,25 @@
 /* Tests the core's handling of members that need entries which were trimmed from the log: chapter 5
  * of the Raft dissertation. The driver transfers the snapshot itself. Here a snapshot is only an
- * index, a term and a configuration. */
+ * index, a term and a configuration.
+ *
+ * The driver is the code that calls Raft. n->snapshots lists the transfers in flight. net_run_ms
+ * delivers them, and net_lose_snapshot ends one without delivering it. The last argument of
+ * install_on_n1 is the snapshot's configuration.
+ *
+ * - The cluster runs in memory (raft_net.h), and nothing happens by itself.
+ * - Sent messages wait in n->wire, and net_deliver(n, 0) delivers the oldest.
+ * - A member's writes become durable at net_sync_disk.
+ * - net_run_until_idle delivers and syncs everything while the clock stands still; net_run_ms also
+ *   lets time pass.
+ * - net_inject hands a member a message that the test has made up.
+ * - After net_elect_n1_by_hand, the test plays the other members, and N1's log ends with one
+ *   uncommitted entry of its own term.
+ * - net_set_log_terms gives a member one entry for each digit, of that term.
+ * - The configuration "12,learners=3" has the voters N1 and N2, and the learner N3.
+ * - A joiner is a running node that has no configuration yet.
+ * - A node's read_id is that of its last confirmed read, which may be served once read_index is
+ *   applied.
+ * - Heartbeats are due every 50 ms, and the election timeout is 500 ms. */
 #include "tests/unit/fixtures/raft_net_members.h"
 
 static void commit_some(struct net *n, uint64_t leader, int count)
@@ -146,6 +165,8 @@ static void a_failed_snapshot_transfer_is_retried(void **unused)
 	net_free(n);
 }
 
+/* The leader does not know whether the snapshot has arrived, so it sends an empty append to find
+ * out. */
 static void after_a_transfer_the_leader_probes_from_the_end_of_its_log(void **unused)
 {
 	(void)unused;
@@ -182,6 +203,8 @@ static void replication_resumes_when_the_snapshot_is_acknowledged(void **unused)
 	net_free(n);
 }
 
+/* N3 has installed the first snapshot, and falls behind the trimmed log again while that transfer
+ * is still open. */
 static void a_second_snapshot_waits_for_the_first_transfer_to_finish(void **unused)
 {
 	(void)unused;
@@ -243,6 +266,8 @@ static void a_new_leader_starts_its_own_snapshot_transfer(void **unused)
 	net_free(n);
 }
 
+/* The cache is tiny, so the leader must fetch N3's entries from its disk. It trims them before the
+ * fetch completes. */
 static void trimming_entries_during_their_fetch_triggers_a_snapshot(void **unused)
 {
 	(void)unused;
@@ -330,6 +355,7 @@ static void a_follower_acknowledges_a_snapshot_only_after_syncing_it(void **unus
 	net_free(n);
 }
 
+/* raft_step, unlike net_inject, leaves the effects pending, so one Ready has both. */
 static void a_snapshot_and_the_entries_after_it_share_one_save(void **unused)
 {
 	(void)unused;
@@ -357,7 +383,8 @@ static void a_snapshot_and_the_entries_after_it_share_one_save(void **unused)
 	net_free(n);
 }
 
-/* The old log has the entries 1 to 4, of which two are committed. */
+/* The old log has the entries 1 to 4, of which two are committed. N1 restarts before and after the
+ * snapshot's save is durable, and must have only the old state or only the new. */
 static void installing_a_snapshot_is_atomic_across_a_crash(void **unused)
 {
 	(void)unused;
@@ -470,6 +497,7 @@ static void a_snapshot_of_a_later_term_raises_the_members_term(void **unused)
 	net_free(n);
 }
 
+/* The reply acknowledges the snapshot's index, once that is durable. */
 static void appends_from_before_the_snapshot_change_nothing(void **unused)
 {
 	(void)unused;
@@ -562,6 +590,7 @@ static void a_candidate_that_installs_a_snapshot_becomes_a_follower(void **unuse
 	}
 }
 
+/* The last two configurations have no voter, and a duplicate one. */
 static void raft_install_refuses_invalid_arguments(void **unused)
 {
 	(void)unused;
@@ -634,6 +663,7 @@ static void a_pending_read_survives_a_snapshot_install(void **unused)
 
 /* --- leader and follower together --- */
 
+/* At the end, the new voter must survive a restart, and help to replace the crashed N1. */
 static void a_joiner_gets_a_snapshot_learns_and_becomes_a_voter(void **unused)
 {
 	(void)unused;
@@ -687,6 +717,8 @@ static void a_learner_that_is_being_sent_a_snapshot_is_not_promoted(void **unuse
 	net_free(n);
 }
 
+/* N3 misses both changes, and their entries are trimmed, so it learns the configuration from the
+ * snapshot. */
 static void a_member_that_was_away_while_several_were_replaced_catches_up(void **unused)
 {
 	(void)unused;

@@ -1,4 +1,18 @@
-/* Tests leadership transfer: section 3.10 of the Raft dissertation. */
+/* Tests leadership transfer: section 3.10 of the Raft dissertation.
+ *
+ * The leader stops taking proposals, brings the target up to date, and sends it RAFT_TIMEOUT_NOW,
+ * which starts an election immediately.
+ *
+ * - The cluster runs in memory (raft_net.h), and nothing happens by itself.
+ * - A member's writes become durable at net_sync_disk.
+ * - net_run_until_idle delivers and syncs everything while the clock stands still; net_run_ms also
+ *   lets time pass.
+ * - n->cut[A][B] drops the messages from A to B.
+ * - net_inject hands a member a message that the test has made up.
+ * - After net_elect_n1_by_hand, the test plays the other members, and N1's log ends with one
+ *   uncommitted entry of its own term.
+ * - net_ack_append tells N1 that a member has stored the log up to an index.
+ * - Heartbeats are due every 50 ms, and the election timeout is 500 ms. */
 #include "tests/unit/fixtures/raft_net.h"
 
 #include <errno.h>
@@ -16,6 +30,7 @@ static void leadership_moves_to_the_member_named_without_waiting_for_a_timeout(v
 	net_free(n);
 }
 
+/* N2 has missed x, so N3 must be chosen. */
 static void a_transfer_without_a_target_picks_the_most_caught_up_member(void **unused)
 {
 	(void)unused;
@@ -83,6 +98,8 @@ static void a_lost_timeout_now_message_is_resent(void **unused)
 	net_free(n);
 }
 
+/* -EAGAIN means that the caller does not lead. -ENOENT is for the leader itself, a stranger, or no
+ * other voter. */
 static void raft_transfer_needs_a_leader_and_another_voter(void **unused)
 {
 	(void)unused;

@@ -1,5 +1,13 @@
 /* Tests the write-ahead log through its public interface: saved data is still there after the log
- * is reopened. */
+ * is reopened.
+ *
+ * The hard state is Raft's term, vote and commit index. The epoch counts the opens of the log. The
+ * base term is that of the entry before the first. A frame is what one save writes. A segment's
+ * name has its first index from the tenth character on, in hex.
+ *
+ * The fixture (fixtures/wal.h) is a log in its own directory, with segments of 16 KiB unless a test
+ * sets segment_bytes. Test entries have data that follows from their index and term.
+ * assert_log_entries checks those from `from` up to, but not including, `end`. */
 #include "tests/unit/fixtures/wal.h"
 #include "tests/lib/shorthand.h"
 
@@ -128,6 +136,7 @@ static void a_frame_larger_than_a_segment_gets_one_of_its_own(void **state)
 	assert_log_entries(f, /*from=*/4, /*end=*/5, /*term=*/1);
 }
 
+/* segment_bytes 0 selects the default size. */
 static void a_save_of_many_megabytes_is_kept_whole(void **state)
 {
 	struct fixture *f = *state;
@@ -191,6 +200,8 @@ static void entries_full_of_zeros_survive_like_any_other(void **state)
 	free(zeros);
 }
 
+/* Each entry's term equals its index. A segment holds about ten entries, so the trim stops somewhat
+ * before 60. Trimmed entries count as committed. */
 static void trimming_drops_whole_segments_and_remembers_the_term_before(void **state)
 {
 	struct fixture *f = *state;
@@ -224,6 +235,8 @@ static void trimming_drops_whole_segments_and_remembers_the_term_before(void **s
 	assert_log_entries(f, first, /*end=*/101, ANY_TERM);
 }
 
+/* The result is the first index of the newest segments that fit the limit. The current segment
+ * always counts. */
 static void wal_first_within_returns_the_index_that_fits_a_byte_limit(void **state)
 {
 	struct fixture *f = *state;
@@ -284,6 +297,8 @@ static void trimming_never_loses_the_term_before_a_replaced_tail(void **state)
 	assert_int_equal(wal_base_term(f->wal), 2);
 }
 
+/* A trim never removes the current segment, so wal_split_after starts a new one. It does nothing
+ * for an index beyond the log. */
 static void a_split_lets_a_trim_remove_the_last_entry(void **state)
 {
 	struct fixture *f = *state;
@@ -387,7 +402,9 @@ static void wal_read_stops_at_its_byte_limit_or_when_the_callback_asks(void **st
 	assert_int_equal(wal_read(f->wal, /*lo=*/1, /*hi=*/21, SIZE_MAX, count_until, &left), 77);
 }
 
-/* wal_prepare writes one slice of the next segment, and returns 1 while more remain. */
+/* wal_prepare writes one slice of the next segment, and returns 1 while more remain. The prepared
+ * segment counts in wal_bytes, so moving into it adds nothing. Its successor is left half written
+ * as next.tmp. */
 static void a_prepared_segment_is_used_and_a_partial_one_is_removed(void **state)
 {
 	struct fixture *f = *state;
@@ -410,6 +427,7 @@ static void a_prepared_segment_is_used_and_a_partial_one_is_removed(void **state
 	assert_log_entries(f, /*from=*/1, /*end=*/6, /*term=*/1);
 }
 
+/* The refused opens must not count as boots. */
 static void a_log_of_another_cluster_or_node_is_refused(void **state)
 {
 	struct fixture *f = *state;
@@ -446,7 +464,9 @@ static void wal_open_reports_a_path_that_is_not_a_directory(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
-/* The oldest segment that remains then begins after the last entry. */
+/* A directory in the place of the second segment makes the trim fail there. The oldest segment that
+ * remains then begins after the last entry. The error must stick, and the new entries stay
+ * readable. */
 static void a_trim_that_fails_halfway_through_a_replaced_tail_is_a_disk_error(void **state)
 {
 	struct fixture *f = *state;

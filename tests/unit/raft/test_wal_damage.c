@@ -1,5 +1,12 @@
 /* Tests recovery of a damaged log. A tail that a crash can leave is truncated. Damage that no crash
- * can cause is refused. */
+ * can cause is refused.
+ *
+ * A crash can only leave sectors of the last frame unwritten, and those read as zeros. A frame
+ * begins with "wFRM" at a multiple of 64 bytes, so one with an entry of 100 bytes takes 192.
+ *
+ * The fixture (fixtures/wal.h) is a log in its own directory, with segments of 16 KiB unless a test
+ * sets segment_bytes. Test entries have data that follows from their index and term.
+ * assert_log_entries checks those from `from` up to, but not including, `end`. */
 #include "base/crc32c.h"
 #include "tests/unit/fixtures/wal.h"
 #include "tests/lib/shorthand.h"
@@ -84,6 +91,7 @@ static void assert_open_fails(struct fixture *f, const char *said)
 	assert_null(strchr(f->why.text, '\n'));
 }
 
+/* At some of the cuts, the test also checks that the log takes a new entry 3. */
 static void a_last_frame_torn_at_any_byte_is_truncated(void **state)
 {
 	struct fixture *f = *state;
@@ -110,6 +118,8 @@ static void a_last_frame_torn_at_any_byte_is_truncated(void **state)
 	free(t.data);
 }
 
+/* The bits of `written` choose the sectors that have reached the disk, in every combination but
+ * all. The second open checks the repair of the first. */
 static void a_last_frame_with_any_sectors_missing_is_truncated(void **state)
 {
 	struct fixture *f = *state;
@@ -135,6 +145,8 @@ static void a_last_frame_with_any_sectors_missing_is_truncated(void **state)
 	free(t.data);
 }
 
+/* Even an entry of zeros must let the log tell a flipped bit from a sector that was never
+ * written. */
 static void an_all_zero_entry_is_truncated_if_torn_but_refused_if_corrupt(void **state)
 {
 	struct fixture *f = *state;
@@ -199,6 +211,7 @@ static void a_flipped_bit_in_a_complete_last_frame_is_refused(void **state)
 	free(t.data);
 }
 
+/* The header's fields take 72 bytes, of which the first 12 are the magic number and the format. */
 static void a_flipped_bit_in_a_segments_head_is_refused(void **state)
 {
 	struct fixture *f = *state;
@@ -221,6 +234,7 @@ static void a_flipped_bit_in_padding_is_refused(void **state)
 	free(t.data);
 }
 
+/* A segment gets its full size when it is created, so no crash can change that. */
 static void a_truncated_segment_is_refused(void **state)
 {
 	struct fixture *f = *state;
@@ -256,6 +270,7 @@ static void a_missing_middle_segment_is_refused(void **state)
 	assert_open_fails(f, "segment 00000003 is missing");
 }
 
+/* The rename changes the last digit of the first index in the name. */
 static void a_renamed_segment_is_refused(void **state)
 {
 	struct fixture *f = *state;
@@ -268,6 +283,7 @@ static void a_renamed_segment_is_refused(void **state)
 	assert_open_fails(f, "was renamed");
 }
 
+/* In the last segment, this would look like a crash. */
 static void an_earlier_segment_without_its_last_frame_is_refused(void **state)
 {
 	struct fixture *f = *state;
@@ -312,6 +328,7 @@ static void garbage_after_the_last_frame_is_refused(void **state)
 	free(t.data);
 }
 
+/* A frame is written only after the one before it is synced. 4416 is the offset of the second. */
 static void a_missing_frame_before_a_whole_one_is_refused(void **state)
 {
 	struct fixture *f = *state;
@@ -401,6 +418,7 @@ static void an_unfinished_segment_is_removed(void **state)
 	assert_int_equal(access(path, F_OK), -1);
 }
 
+/* Byte 8 of the header is the format, and its checksum is at 68. */
 static void an_unknown_log_format_is_refused_and_named(void **state)
 {
 	struct fixture *f = *state;
@@ -414,6 +432,7 @@ static void an_unknown_log_format_is_refused_and_named(void **state)
 	free(t.data);
 }
 
+/* The flipped bit is in the second of three entries. */
 static void a_refused_log_is_left_as_it_was(void **state)
 {
 	struct fixture *f = *state;
@@ -429,6 +448,7 @@ static void a_refused_log_is_left_as_it_was(void **state)
 	free(t.data);
 }
 
+/* The read must deliver the entries before the damaged byte, and then fail. */
 static void wal_read_detects_damage_that_occurs_after_open(void **state)
 {
 	struct fixture *f = *state;

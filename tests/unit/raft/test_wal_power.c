@@ -1,6 +1,9 @@
 /* Tests crash safety of the log on a simulated disk. Before each disk operation in turn, the
  * process is killed or the power is cut. The power is cut again before each operation of the
- * recovery. Each time, the log must open with everything that it acknowledged. */
+ * recovery. Each time, the log must open with everything that it acknowledged.
+ *
+ * An effect is one write, sync or rename on that disk (wal_memory.h). memory_cut takes the
+ * percentage of unsynced sectors that survive, and `dice` chooses them. */
 #include "base/error.h"
 #include "raft/wal/internal.h"
 #include "tests/unit/fixtures/wal_memory.h"
@@ -106,6 +109,7 @@ static int check_entry(void *ctx, const struct raft_entry *e)
 		       : 1;
 }
 
+/* Returns true if the open log has exactly this state, in a later epoch. */
 static bool holds(struct promise *p)
 {
 	struct raft_hard_state hard = wal_hard_state(w);
@@ -133,7 +137,8 @@ static bool reset(uint64_t index, uint64_t term)
 }
 
 /* The log must hold the acknowledged state, with or without the save in flight. What it holds
- * counts as acknowledged from now on. */
+ * counts as acknowledged from now on. The arguments only describe the crash for a failure
+ * message. */
 static void adopt(const char *when, uint64_t first, uint64_t second)
 {
 	if (holds(&attempted))
@@ -193,6 +198,7 @@ static void run_workload(void)
 	close_log();
 }
 
+/* Opens the log after a kill, checks it, and saves some more, until the disk dies again. */
 static void recover(uint64_t first, uint64_t second)
 {
 	bool ok = open_log();
@@ -203,6 +209,8 @@ static void recover(uint64_t first, uint64_t second)
 	close_log();
 }
 
+/* Runs the workload on an empty disk, which is full at effect `full_at`, and dead from effect
+ * `dies_at` on. UINT64_MAX means never. */
 static void run_workload_with_enospc(uint64_t full_at, uint64_t dies_at)
 {
 	memory_format();
@@ -258,7 +266,8 @@ static void acknowledged_saves_survive_a_power_cut_during_recovery(void **state)
 		}
 }
 
-/* The log continues unharmed, whichever part of the failed write had reached the disk. */
+/* The log continues unharmed, whichever part of the failed write had reached the disk. The power is
+ * cut one to eight effects later, or at the end. */
 static void acknowledged_saves_survive_enospc_followed_by_a_power_cut(void **state)
 {
 	(void)state;

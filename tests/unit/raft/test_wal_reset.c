@@ -1,5 +1,11 @@
 /* Tests resetting the log after a snapshot. Nothing of the old log remains visible, and a crash
- * during the reset leaves either the old log or the new one. */
+ * during the reset leaves either the old log or the new one.
+ *
+ * A reset writes the new segment as next.tmp, renames it, and then removes the old segments.
+ *
+ * The fixture (fixtures/wal.h) is a log in its own directory, with segments of 16 KiB unless a test
+ * sets segment_bytes. Test entries have data that follows from their index and term.
+ * assert_log_entries checks those from `from` up to, but not including, `end`. */
 #include "tests/unit/fixtures/wal.h"
 #include "tests/lib/shorthand.h"
 
@@ -67,6 +73,8 @@ static void save_vote(struct fixture *f, uint64_t term, uint64_t who)
 	assert_int_equal(wal_save(f->wal, &hard, NULL, 0), 0);
 }
 
+/* The log must hold no entry, and continue after this one. The vote for member 3 in term 7, which
+ * the callers have saved, must survive. */
 static void assert_log_empty_after(struct fixture *f, uint64_t index, uint64_t term)
 {
 	assert_int_equal(wal_first(f->wal), index + 1);
@@ -137,6 +145,7 @@ static void wal_reset_also_drops_entries_after_the_snapshot(void **state)
 	assert_log_entries(f, wal_first(f->wal), /*end=*/13, /*term=*/7);
 }
 
+/* The test builds that state by hand, from copies of the old and the new segments. */
 static void a_crash_before_the_rename_in_wal_reset_leaves_the_old_log(void **state)
 {
 	struct fixture *f = *state;
@@ -160,6 +169,7 @@ static void a_crash_before_the_rename_in_wal_reset_leaves_the_old_log(void **sta
 	free_image(&new);
 }
 
+/* The crash leaves any number of the old segments. The open must remove them. */
 static void a_crash_after_the_rename_in_wal_reset_leaves_the_new_log(void **state)
 {
 	struct fixture *f = *state;

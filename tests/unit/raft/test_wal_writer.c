@@ -1,4 +1,11 @@
-/* Tests the log's writer thread: ordering, group commit, fetches and failures. */
+/* Tests the log's writer thread: ordering, group commit, fetches and failures.
+ *
+ * A fetch reads the entries from `lo` up to `hi` for the member `to`. A reset replaces the log
+ * after a snapshot, which the callback `resetting` installs.
+ *
+ * The fixture (fixtures/wal.h) is a log in its own directory, with segments of 16 KiB unless a test
+ * sets segment_bytes. Test entries have data that follows from their index and term.
+ * assert_log_entries checks those from `from` up to, but not including, `end`. */
 #include "tests/unit/fixtures/wal.h"
 
 #include "base/clock.h"
@@ -145,6 +152,7 @@ static void wait_for(struct reported *t, const uint64_t *field, uint64_t value)
 		fail_msg("%" PRIu64 " after %d s, not %" PRIu64, seen, WAIT_S, value);
 }
 
+/* Queues a save of one entry, and then overwrites its data, which the writer must have copied. */
 static void queue_entry(struct wal_writer *w, uint64_t save_id, uint64_t index, uint64_t term,
 			uint32_t size)
 {
@@ -197,6 +205,7 @@ static void saves_are_durable_in_order_and_share_syncs_under_load(void **state)
 	assert_log_entries(f, /*from=*/1, COUNT + 1, /*term=*/1);
 }
 
+/* Each term rewrites the log from index 1. The last, term 50, has 18 entries. */
 static void replaced_tails_keep_their_order_when_saves_are_merged(void **state)
 {
 	struct fixture *f = *state;
@@ -229,6 +238,7 @@ static void stopping_stores_what_is_queued(void **state)
 	assert_log_entries(f, /*from=*/1, /*end=*/101, /*term=*/1);
 }
 
+/* 5,000 bytes hold ten entries. The second fetch is beyond the log, and gets none. */
 static void a_fetch_sees_the_saves_before_it(void **state)
 {
 	struct fixture *f = *state;
@@ -309,6 +319,7 @@ static void wal_writer_trim_advances_the_first_index_in_the_stats(void **state)
 	assert_log_entries(f, s.first, /*end=*/101, /*term=*/1);
 }
 
+/* Once the first segment of 2 MiB is half full, the writer must prepare the second. */
 static void the_next_segment_is_ready_before_it_is_needed(void **state)
 {
 	struct fixture *f = *state;
@@ -359,6 +370,7 @@ static void a_disk_error_is_reported_once_and_fails_later_saves(void **state)
 	assert_true(wal_last(f->wal) >= stored);
 }
 
+/* The snapshot must be installed before any later save is reported. */
 static void a_reset_comes_between_the_saves_around_it(void **state)
 {
 	struct fixture *f = *state;
@@ -413,6 +425,7 @@ static void wait_until_full(struct wal_writer *w)
 	assert_true(s.full);
 }
 
+/* Once there is space again, the waiting saves must complete without an error. */
 static void a_full_disk_blocks_saves_but_not_fetches(void **state)
 {
 	struct fixture *f = *state;
@@ -492,6 +505,7 @@ static void a_full_disk_does_not_keep_the_writer_from_stopping(void **state)
 	assert_true(wal_last(f->wal) >= stored);
 }
 
+/* stats.room is the allocated space that the log can still use on a full disk. */
 static void half_a_segment_is_allocated_ahead_under_large_frames(void **state)
 {
 	struct fixture *f = *state;
