@@ -32,6 +32,7 @@
 
 #define BLOCK MVCC_BLOCK_BYTES
 #define ROUND_CHANGES 40
+#define USAGE_ERROR 2 /* An exit status of tallyctl. */
 
 /* The member feeds the site's mirror, which feeds the leaf. These are the indexes of the nodes. */
 enum { MEMBER, SITE, LEAF, NODES };
@@ -197,8 +198,11 @@ static void change_tree(void)
 		script_run(
 			t.c, &r,
 			formatted("rm -rf copy; cp -a %s copy; seq %u >copy/b || :; ctl1 publish "
-				  "copy %s",
+				  "copy --to %s --no-wait",
 				  at(MEMBER, existing_name(DIRECTORIES)), pick(20000), file));
+	/* Random paths are often refused, but the command line itself must be valid. */
+	if (r.status == USAGE_ERROR)
+		cluster_fail("tallyctl said: %s", r.err);
 	run_result_free(&r);
 	if (revision_of(MEMBER) == newest)
 		return;
