@@ -1,6 +1,7 @@
 /* request.c: passes requests to the store, handles their interrupts, and sends their replies. A
  * request never blocks a thread: it pushes its next "step", a callback that runs after the wait.
- * KEEP records a change for a restarted daemon. A background request has no FUSE `req`. */
+ * KEEP records a change for a restarted daemon. A background request has no FUSE `req`. A "parked"
+ * request waits without a timeout, for a file lock or for @watch events. */
 #include "fs/fuse/request.h"
 
 #include "base/alloc.h"

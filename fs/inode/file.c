@@ -286,6 +286,8 @@ int file_admit(struct file *f, struct store *s, uint32_t uid, uint64_t size, uin
 	return error;
 }
 
+/* Checks the growth again at writeback, because file_admit ignores other open files, with which the
+ * writer (part.uid) could exceed a user's share of the quota. Root has no such share. */
 int file_admit_sent(const struct file *f, struct store *s)
 {
 	uint64_t size = size_with_sent(f), stored = (uint64_t)f->st.st_size;

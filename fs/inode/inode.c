@@ -418,6 +418,8 @@ static bool dir_can_move(const struct inode *n, const struct inode *parent, pid_
 {
 	if (n->parent != parent)
 		return !is_at_or_below(parent, n);
+	/* The table moves `n` before the kernel tries, so a repeated LOOKUP finds it in `parent`.
+	 * moved_by is the mover's thread id + 1; 0 means no move, and -1 one not yet tried. */
 	return n->dir.moved_by <= 0 || n->dir.moved_by != thread + 1;
 }
 

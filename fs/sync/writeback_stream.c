@@ -33,12 +33,13 @@
 
 /* --- Replacing saves --- */
 
-/* Call this when `thread` has emptied the file through `h`, or has opened it empty. */
+/* Makes the next writes of `h` a replacing save, when `thread` has emptied the file through `h`, or
+ * has opened it empty. `orphaned` numbers the writeback that has changes of closed handles. */
 void writeback_begin_replacing(struct fs *fs, struct handle *h, pid_t thread)
 {
 	struct inode *n = h->inode;
 
-	h->fills = true;
+	h->fills = true; /* Its writes are the whole content, even if they are a stream. */
 	/* A database's journal, created beside the file that it has locked, is a stream. */
 	if ((h->kept.flags & (O_ACCMODE | O_TRUNC)) == O_RDWR &&
 	    fence_has_record_lock(fs, h, thread))

@@ -390,17 +390,17 @@ static void status_rollback(struct span status, uint64_t revision, json_t *list)
 		       shown, path ? ": " : "", revision, when, revision, paste_node());
 }
 
-/* Asks the node for its pending rollbacks and the size of its history. After a failure, the text of
- * the response has neither. */
-static void status_fetch_own(struct ctl *ctl, struct client_call *call)
+/* Asks the node for its status text, which has the size of its history. STATUS_ROLLBACKS adds the
+ * pending rollbacks. After a failure, the text of the response has neither. */
+static void status_fetch_details(struct ctl *ctl, struct client_call *call)
 {
 	const struct rpc_request r = {.type = REQUEST_STATUS, .detail = STATUS_ROLLBACKS};
 
-	client_call_done(call);
+	client_call_done(call); /* Frees the previous response, so that `call` can be reused. */
 	ctl_call_interruptible(ctl, call, &r);
 }
 
-/* Shows each pending rollback in the response of status_fetch_own, or adds it to `list`. */
+/* Shows each pending rollback in the response of status_fetch_details, or adds it to `list`. */
 static void status_rollbacks(const struct client_call *call, json_t *list)
 {
 	char revisions[512] = "", *at = revisions;
@@ -410,7 +410,7 @@ static void status_rollbacks(const struct client_call *call, json_t *list)
 		status_rollback(call->response.text, revision, list);
 }
 
-/* Shows the size of the history from the response of status_fetch_own, or sets it in
+/* Shows the size of the history from the response of status_fetch_details, or sets it in
  * `object` unless that is NULL. Version 0.8.0 does not report it. */
 static void status_history(const struct client_call *call, json_t *object)
 {
@@ -510,7 +510,7 @@ static void status_print_activity(const struct inventory *c, const struct overvi
 static void status_print_text(struct ctl *ctl, struct client_call *call, const struct overview *v,
 			      const struct inventory *mirrors)
 {
-	status_fetch_own(ctl, call);
+	status_fetch_details(ctl, call);
 	status_table(v, ctl->options);
 	if (ctl->options->verbose)
 		status_history(call, NULL);
@@ -568,7 +568,7 @@ static int status_print(struct ctl *ctl, int endpoint, struct overview *v)
 		status = mirror_status_print(ctl, &call, &mirrors, object);
 	} else if (json) {
 		json_object_update_new(object, status_json(v, &mirrors));
-		status_fetch_own(ctl, &call);
+		status_fetch_details(ctl, &call);
 		status_rollbacks(&call, rollbacks);
 		status_history(&call, object);
 	} else {

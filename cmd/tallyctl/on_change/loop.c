@@ -381,9 +381,9 @@ static void loop_act_in_turn(struct change_loop *l)
 {
 	if (l->missed && !loop_find_last(l))
 		return;
-	/* The rollback of `publish --confirm` may end a lockout, in which nobody could resume the
-	 * rollout. A copy can risk it after a failure elsewhere, because it restores its files if
-	 * need be. */
+	/* No stop holds back an `urgent` revision. The rollback of `publish --confirm` is one, as
+	 * the operator may be locked out (of SSH, say), and unable to resume the rollout. This is
+	 * safe only for a copy, which restores its files if the rollback fails here too. */
 	if (l->copy_id && loop_read_author(l, l->changed).undoes_unconfirmed)
 		l->rolling.urgent = l->changed;
 	enum rolling_verdict verdict = rolling_try_turn(&l->rolling, l->cluster_id, l->changed);

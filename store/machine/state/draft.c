@@ -31,6 +31,7 @@ static struct span draft_path_decode(struct reader *r)
 	return path;
 }
 
+/* A message is the reason that the user gives with -m. It is one line, for `tallyctl log`. */
 bool draft_message_valid(struct span message)
 {
 	const char *text = message.data;

@@ -13,12 +13,13 @@
  * would cause endless repairs. */
 #define AFTER_REPAIR_NS (600000 * MS)
 
-/* Returns true if a check should start. The mirror must have caught up, and not just have been
- * repaired. Known damage in the store starts one early, unless the next is due soon anyway. */
+/* Returns true if a check should start. The upstream must have answered on this connection, and the
+ * mirror must have caught up, and not just have been repaired. Known damage in the store starts one
+ * early, but never before a failed check's retry, which jitter keeps below 2 * CHECK_AGAIN_NS. */
 bool follow_check_is_due(struct subscriber *f)
 {
 	const int64_t since_repair_ns = clock_wall_ns() - f->m->note.repaired_ns;
-	char key[MVCC_DAMAGED_BYTES];
+	char key[MVCC_DAMAGED_BYTES]; /* Receives the damaged key, which is not needed. */
 
 	return f->source.answers > 0 && !f->behind &&
 	       (since_repair_ns < 0 || since_repair_ns > AFTER_REPAIR_NS) &&

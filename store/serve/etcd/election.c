@@ -89,7 +89,7 @@ void etcd_campaign(struct etcd_call *call)
 {
 	const Etcd__CampaignRequest *r = (const void *)call->request;
 
-	if (queue_name(call, r->name))
+	if (queue_name(call, r->name)) /* Sets the prefix, or answers the call with an error. */
 		queue_require(call, AUTH_READ_WRITE, campaign_lease);
 }
 

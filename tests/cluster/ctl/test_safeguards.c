@@ -96,7 +96,8 @@ static void log_without_results_suggests_what_was_meant(void **state)
 	assert_on_terminal("log --since '2200-01-01 10:00'", NO_PROMPT, DONE, "is in the future");
 }
 
-/* The script makes three versions of t/f, so there is no third one before the current. */
+/* The script makes three versions of t and t/f, so rollback can't go 3 or 12 back. '' stands for an
+ * unset shell variable: rollback reads it as the revision of the path "2", and watch as a key. */
 static void history_commands_explain_a_wrong_revision_argument(void **state)
 {
 	(void)state;

@@ -255,8 +255,9 @@ static void assert_new_files_are_found(const char *way, void (*create_and_await)
 static void a_new_file_opens_as_soon_as_the_mirror_reports_its_revision(void **state)
 {
 	(void)state;
-	/* Without a delay, the thread that expires the names would usually win the race, even if
-	 * the mirror did not wait for it. This test runs last, since the delay stays. */
+	/* TEST_LAG_MS preloads lag.so, which delays the daemons' background threads by up to 50 ms.
+	 * Otherwise the thread that expires the names would usually win the race, even if the
+	 * mirror did not wait for it. This test runs last, since the variable stays set. */
 	skip_unless_preload_works();
 	setenv("TEST_LAG_MS", "50", 1);
 	start_member_and_mirror(DEFAULT_OPTIONS);

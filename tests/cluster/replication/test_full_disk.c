@@ -1,5 +1,8 @@
 /* Tests nodes on small disks that fill up, by writes to the mounts or by other files on the disk.
- * No case may need a restart. */
+ * No case may need a restart. disk_fill takes all free space with the file "ballast". In scripts,
+ * $m1 is the mount of n1, $d1 its data directory, and ctl1 runs tallyctl on it. timeout= is how
+ * long a call waits for the cluster, and keep_mount= keeps the mount while its daemon restarts.
+ * With degraded=serial, a node that can't keep up reads its stale store instead of failing. */
 #include "store/node/snapshot/send.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/disks.h"
@@ -158,7 +161,8 @@ static bool third_node_follows(void *c)
 	return cluster_leader(c) != N3;
 }
 
-/* Fills the disk of the third node while it leads, and saves more than its log can take. */
+/* Fills the disk of n3 while it leads, so that it hands over, and saves more than its log can take.
+ * The file "kept" then changes from "old" to "new", which n3 therefore misses. */
 static void fill_third_member(struct cluster *c)
 {
 	assert_script_prints(c, "echo old >$m1/kept; ctl1 move-leader n3 >/dev/null; cat $m3/kept",
@@ -187,7 +191,7 @@ static void a_full_member_fails_only_its_own_calls(void **state)
 	const int pids[] = {c->nodes[N1].pid, c->nodes[N2].pid, c->nodes[N3].pid};
 	assert_int_equal(file_write(path("%s/own", c->nodes[N3].mount), "own"), -ENOSPC);
 	assert_script_fails(c, "cat $m3/kept", /*status=*/1, "No space left");
-	assert_int_equal(set_xattr_as_user(c->nodes[N1].mount), 0);
+	assert_int_equal(set_xattr_as_user(c->nodes[N1].mount), 0); /* Even a user can write. */
 	assert_int_equal(unlink(path("%s/ballast", c->nodes[N3].data)), 0);
 	cluster_settle(c);
 	await_health(c, ALL_NODES, "ok");
@@ -195,7 +199,7 @@ static void a_full_member_fails_only_its_own_calls(void **state)
 	assert_no_daemon_has_exited(c, pids);
 }
 
-/* The file "kept" was changed from "old" to "new" after the disk of n3 had filled up. */
+/* The leader is n1 or n2 (index 0 or 1). The other, 1 - leader, needs n3's vote to succeed it. */
 static void a_full_member_reads_serially_deletes_nothing_and_votes(void **state)
 {
 	(void)state;
@@ -263,7 +267,7 @@ static void restarted_full_member_takes_over_its_mount_without_a_commit(void **s
 	fill_third_member(c);
 	assert_script_prints(c, "ls -l $m3 >before", "");
 	assert_int_equal(node_terminate(c, N3), 0);
-	node_spawn(c, N3);
+	node_spawn(c, N3); /* This is the second restart, and so the second takeover. */
 	assert_true(wait_until(has_taken_over_twice, c->nodes[N3].log, CLUSTER_WAIT_MS));
 	assert_script_prints(c, "cat $m3/kept", "old\n");
 }
@@ -276,18 +280,19 @@ static void a_healthy_member_restarts_while_another_has_a_full_disk(void **state
 	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(3, "keep_mount=5m,timeout=5m");
 	for (int i = 0; i < c->count; i++)
-		disk_mount(c->nodes[i].data, i < 2 ? 4096 : 40);
+		disk_mount(c->nodes[i].data, /*megabytes=*/i < 2 ? 4096 : 40);
 	cluster_start(c);
 	fill_third_member(c);
 	assert_script_prints(c, "ctl1 --timeout 30s move-leader n1", "leader n1\n");
 	for (int round = 0; round < 4; round++) {
 		assert_int_equal(node_terminate(c, N2), 0);
-		node_spawn(c, N2);
+		node_spawn(c, N2); /* Does not wait, so the saves meet the new daemon's start. */
 		for (int i = 0; i < 50; i++)
 			assert_int_equal(file_write(path("%s/saved", c->nodes[N2].mount), "1"), 0);
 	}
 }
 
+/* Reads and deletions still work, because deleting is how one frees space. */
 static void a_majority_of_full_disks_refuses_writes(void **state)
 {
 	(void)state;
@@ -431,7 +436,7 @@ static void dead_follower_with_a_small_disk_does_not_limit_roots_writes(void **s
 	struct cluster *c = up_with_small_followers(1);
 	assert_true(wait_until(doctor_names_small_disk, c, CLUSTER_WAIT_MS));
 	node_kill(c, SMALL);
-	for (int i = 0; i < 20; i++) {
+	for (int i = 0; i < 20; i++) { /* More history than the disk of n3 could hold. */
 		memset(data, 'a' + i, sizeof(data));
 		assert_int_equal(
 			file_put(path("%s/often", c->nodes[N1].mount), O_TRUNC, data, sizeof(data)),
@@ -458,7 +463,8 @@ static bool log_is_trimmed(void *c)
 	       node_status_number(c, N2, "wal_bytes") <= trimmed_log_bytes();
 }
 
-/* All disks are equal, and a snapshot does not fit beside the old store of the third node. */
+/* All disks are equal, and a snapshot does not fit beside the old store (20 MiB) of n3. The others
+ * accept writes even once its disk is full, and n3 catches up when that disk is enlarged. */
 static void member_without_space_for_a_snapshot_blocks_no_writes(void **state)
 {
 	(void)state;
@@ -534,6 +540,8 @@ static bool shell_succeeds(const struct cluster *c, const char *line)
 	return succeeds;
 }
 
+/* Two log files are open on n3, the second with O_APPEND, while its disk is frozen. n3 writes "b"
+ * to both, after n1 has appended "-" to the second. With "c", they hold "abc" and "a-bc". */
 static void open_logs_stay_writable_after_a_snapshot_delivers_their_writes(void **state)
 {
 	(void)state;

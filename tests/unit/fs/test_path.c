@@ -97,8 +97,9 @@ static void only_complete_utc_timestamps_parse_as_times(void **state)
 		assert_parses_as(others[i], PATH_PLAIN, strlen(others[i]), 0);
 }
 
-/* A real file may be called app@10m, so only path_parse_unreserved() takes that for a time. "Now"
- * is at 1,000 s, so ten minutes ago is 400 s, and 16m40s ago is 0. */
+/* A real file may be called app@10m, so only path_parse_unreserved() takes that for a time.
+ * path_parse_revision() parses a bare suffix. Times count from 1970, and "now" is at 1,000 s: 10m
+ * ago is 400 s, and 16m40s ago is 0. A huge age must not wrap. `plain` has no valid suffixes. */
 static void dates_and_ages_are_times_but_not_reserved(void **state)
 {
 	static const char *const plain[] = {"a",     "10m",         "a@m",
@@ -111,7 +112,7 @@ static void dates_and_ages_are_times_but_not_reserved(void **state)
 	struct path_name p = path_parse_unreserved("app@10m", PATH_MARK, now_ns);
 	assert_true(p.shape == PATH_TIME && p.base_len == 3 && p.time_ns == INT64_C(400000000000));
 	assert_true(path_parse_revision("2026-11-22", /*now_ns=*/0).time_ns ==
-		    INT64_C(1795305600000000000));
+		    INT64_C(1795305600000000000)); /* 00:00 UTC of that day */
 	assert_true(path_parse_revision("2026-02-30", /*now_ns=*/0).no_date);
 	assert_true(path_parse_revision("99999999999999999999999d", now_ns).time_ns < 0);
 	assert_true(path_parse_revision("16m40s", now_ns + 1).time_ns == 1);

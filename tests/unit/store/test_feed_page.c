@@ -191,7 +191,8 @@ static void a_jump_sends_holes_that_compaction_has_deleted(void **state)
 	assert_mirror_equals_member(&p->mirror, w->m, mvcc_revision(w->m));
 }
 
-/* Of the three puts, only the second is inside. */
+/* page_last_change finds the revision that a mirror's barrier `needs`: the last one in (had,
+ * had + 3] that changes its paths. Each put makes one revision, and only web/f is inside. */
 static void a_barrier_waits_only_for_changes_inside_the_paths(void **state)
 {
 	struct pair *p = *state;
