@@ -19,6 +19,7 @@
 #include <sys/param.h>
 
 #define USER 1000
+#define LONG_NAME_BYTES 100 /* The bounds of a cut are not yet shortened at this length. */
 
 /* Saves "conf" twice, and returns the revision of the version "spring". */
 static uint64_t edit_conf(struct leader *l)
@@ -216,6 +217,53 @@ static void a_user_cannot_fill_the_table_by_moving_a_tree(void **state)
 	}
 	assert_int_not_equal(l->cuts, 0);
 	assert_true(has_content(l, "conf", spring, text("spring")));
+}
+
+/* Cuts as many of the names "u00...01", "u00...02", ... as automatic cuts have room for. */
+static void fill_table_of_cuts(struct leader *l)
+{
+	struct mvcc *m = l->world.m;
+	struct writer list = {0};
+	char name[LONG_NAME_BYTES + 1];
+	size_t count = 0;
+	while (list.size < CUTS_BYTES_MAX / 4 * 3) {
+		snprintf(name, sizeof(name), "u%0*zu", LONG_NAME_BYTES - 1, ++count);
+		cut_encode(&list, &(struct cut){.start = {name, LONG_NAME_BYTES},
+						.end = {name, LONG_NAME_BYTES + 1},
+						.from = 1,
+						.until = mvcc_revision(m),
+						.reason = CUT_BUDGET});
+	}
+	struct span cuts = span_of_writer(&list);
+	assert_int_equal(mvcc_cut_check(m, cuts), -E2BIG);
+	while (mvcc_cut_check(m, cuts) == -E2BIG)
+		cuts.size -= list.size / count;
+	LEADER_APPLY(l, .type = COMMAND_CUT, .value = cuts);
+	writer_free(&list);
+}
+
+/* The user's file fills the quota, and the table has no room for a cut of that name alone. A wide
+ * cut replaces the earlier ones. Without it, the leader would have to compact all paths. */
+static void a_full_table_of_cuts_is_absorbed_by_a_wide_cut(void **state)
+{
+	struct leader *l = *state;
+	struct writer table = {0};
+	char name[LONG_NAME_BYTES + 1] = {0};
+	memset(name, 'u', LONG_NAME_BYTES);
+	leader_set_quota(l, 8 * MIB);
+	open_root_to_users(l);
+	const uint64_t spring = edit_conf(l);
+	fill_table_of_cuts(l);
+	l->world.uid = USER;
+	for (uint64_t i = 0; i < 30; i++)
+		save_noise(l, name, /*bytes=*/256 * KIB, i);
+	l->world.uid = ROOT_UID;
+	leader_settle(l);
+	assert_int_equal(l->compactions, 0);
+	assert_true(has_content(l, "conf", spring, text("spring")));
+	mvcc_cuts_below(l->world.m, (struct span){0}, &table);
+	assert_in_range(table.size, 1, KIB);
+	writer_free(&table);
 }
 
 /* The 7.5 MiB of "dump" are less than a week old, but fill the quota. They are cut, without a
@@ -450,6 +498,7 @@ int main(void)
 		TEST(a_user_who_renames_a_file_of_root_pays_for_that),
 		TEST(a_user_cannot_fill_the_table_with_long_names),
 		TEST(a_user_cannot_fill_the_table_by_moving_a_tree),
+		TEST(a_full_table_of_cuts_is_absorbed_by_a_wide_cut),
 		TEST(a_full_quota_takes_young_history_of_its_cause),
 		TEST(a_store_that_is_full_of_current_files_keeps_its_small_history),
 		TEST(history_that_a_draft_holds_does_not_cost_all_paths_theirs),
