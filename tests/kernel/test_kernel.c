@@ -68,12 +68,30 @@ static void an_open_survives_two_changes(void **state)
 	}
 }
 
+/* The first change makes the kernel repeat a link(2). The second must not cause another ESTALE,
+ * which would reach the program. */
+static void a_link_survives_two_changes(void **state)
+{
+	(void)state;
+	for (uint64_t seed = 1; seed <= 4; seed++) {
+		const struct setup s = {.seed = seed,
+					.protocol =
+						seed <= 2 ? PROTOCOL_PRUNE : PROTOCOL_ONE_LOOKUP,
+					.serial = seed % 2 == 0,
+					.play = two_changes_play_links};
+		unsigned orders = 0;
+		assert_true(daemon_run(&s, &orders, sizeof(orders)));
+		assert_true(orders > 10);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(no_order_violates_a_rule),
 		cmocka_unit_test(a_seed_repeats_its_orders_exactly),
 		cmocka_unit_test(an_open_survives_two_changes),
+		cmocka_unit_test(a_link_survives_two_changes),
 	};
 
 	if (getenv("SEED"))

@@ -1,5 +1,5 @@
-/* two_changes.c: the first change can make the kernel repeat an open. The second change must not
- * fail that repetition. */
+/* two_changes.c: the first change can make the kernel repeat an open or a link. The second change
+ * must not fail that repetition. */
 #include "tests/kernel/two_changes.h"
 
 #include "tests/kernel/order.h"
@@ -328,4 +328,43 @@ void two_changes_play(void *count)
 	play_locked_page(++number);
 	for (int i = 0; i < 30; i++)
 		play_overtaken_append(++number);
+}
+
+/* The old file keeps a name, so a link(2) that has found it can still succeed. */
+static void exchange_file(void)
+{
+	remote_rename(spare_file, file, RENAME_EXCHANGE);
+}
+
+/* A repeated link(2) finds its file, and then looks up the new name. That LOOKUP fails, but does
+ * not end the call. Returns whether the link has lasted until the second change. */
+static bool play_link(unsigned first, unsigned second, unsigned *count)
+{
+	static const struct race race = {.changes = {exchange_file, exchange_file}};
+	const unsigned number = ++*count;
+	const struct caller racer = {'a', FIRST_PID + number, OWNER, change_if_due, NULL};
+	char new_name[PATH_BYTES];
+	struct fuse_attr attr;
+
+	trace_clear();
+	make_directories(number);
+	snprintf(new_name, sizeof(new_name), "d%u/link", number);
+	remote_save(file, "first");
+	remote_save(spare_file, "second");
+	task_sleep(100 * MS);
+	MUST(sys_stat(&holder, file, &attr));
+	plan = (struct plan){.race = &race, .at = {first, second}};
+	MUST(sys_link(&racer, file, new_name));
+	REQUIRE(remote_read(new_name, 0).ino, "a has made no link");
+	wire_drain();
+	cache_drop();
+	wire_drain();
+	return plan.occasions > second;
+}
+
+void two_changes_play_links(void *count)
+{
+	for (unsigned first = 0; play_link(first, first, count); first++)
+		for (unsigned second = first + 1; play_link(first, second, count);)
+			second++;
 }

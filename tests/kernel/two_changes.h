@@ -1,8 +1,9 @@
-/* two_changes.h: plays one open(2) with two remote changes, at each pair of occasions. */
+/* two_changes.h: plays one open(2) or link(2) with two remote changes, at each pair of occasions. */
 #ifndef TALLY_TESTS_KERNEL_TWO_CHANGES_H
 #define TALLY_TESTS_KERNEL_TWO_CHANGES_H
 
-/* This is a `play` function for daemon_run. It adds its orders to the unsigned at `count`. */
+/* These are `play` functions for daemon_run. They add their orders to the unsigned at `count`. */
 void two_changes_play(void *count);
+void two_changes_play_links(void *count);
 
 #endif
