@@ -276,9 +276,9 @@ static void record_shrinking(struct recording *r)
 	unsigned long segment = segment_number(r, NEWEST);
 	write_ballast(r, (WAL_SEGMENT_BYTES >> 20) + 1);
 	wait_until_trimmed(r, segment);
-	/* These writes give cuts at which the trim is on the disk. */
 	assert_int_equal(load_run(&r->load, WORKERS, /*ops=*/8), WORKERS * 8);
-	kill_recorded(r);
+	/* A clean stop waits for the sync of the trim, so the last cut finds it on the disk. */
+	assert_int_equal(node_terminate(r->cluster, r->node), 0);
 	recording_end(r);
 }
 

@@ -81,7 +81,8 @@ static void thin_out(bool *chosen, uint32_t events, uint32_t *count, uint32_t ma
 }
 
 /* Marks the events after which the power is cut. The first events and those near name changes take
- * priority. The remainder of cuts_max is spread evenly over the other events. */
+ * priority. The remainder of cuts_max is spread evenly over the other events. The last event is
+ * always added. */
 static bool *choose_cuts(const struct trial *t, uint32_t *count)
 {
 	const struct journal *j = t->journal;
@@ -104,6 +105,7 @@ static bool *choose_cuts(const struct trial *t, uint32_t *count)
 		if (is_moment(&j->events[i]) && !chosen[i] && (seen++ + t->seed) % step == 0)
 			*count += mark(chosen, i, j->count);
 	thin_out(chosen, j->count, count, t->cuts_max, t->seed);
+	*count += mark(chosen, j->count - 1, j->count);
 	return chosen;
 }
 

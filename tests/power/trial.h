@@ -2,7 +2,10 @@
  * Each cut produces disk images, and a node is started on each image.
  *
  * Each rename gets one more image, with all new names and none of the unsynced writes. A sample
- * could miss a file that is renamed before it is durable. */
+ * could miss a file that is renamed before it is durable.
+ *
+ * The power is always cut after the last event too. A sync that is missing altogether may do harm
+ * only late, as when the log has been trimmed, and a small sample could end before that. */
 #ifndef TALLY_TESTS_POWER_TRIAL_H
 #define TALLY_TESTS_POWER_TRIAL_H
 
@@ -15,8 +18,8 @@ struct trial {
 	struct disk *base;
 	const char *data;             /* The path of DATA, relative to the recorded directory. */
 	const struct progress *start; /* The workload's progress before the journal began. */
-	/* The maximum number of cuts. The first events and those near name changes take
-	 * priority. */
+	/* The maximum number of cuts, besides the one after the last event. The first events and
+	 * those near name changes take priority. */
 	uint32_t cuts_max;
 	bool evenly; /* If true, no event takes priority. */
 	/* The number of images per cut, besides the two with none and all of the uncertain
