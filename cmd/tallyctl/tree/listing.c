@@ -112,6 +112,8 @@ void listing_free(struct listing *l)
 
 const struct listing_item *listing_find(const struct listing *l, struct span key)
 {
+	if (l->count == 0)
+		return NULL; /* bsearch(3) must not get a NULL array. */
 	return bsearch(&(struct listing_item){.entry.key = key}, l->items, l->count,
 		       sizeof(*l->items), listing_by_key);
 }
