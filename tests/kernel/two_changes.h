@@ -1,4 +1,4 @@
-/* two_changes.h: plays one open(2) or link(2) with two remote changes, at each pair of occasions. */
+/* two_changes.h: plays an open(2) or link(2) with two remote changes, at each pair of occasions. */
 #ifndef TALLY_TESTS_KERNEL_TWO_CHANGES_H
 #define TALLY_TESTS_KERNEL_TWO_CHANGES_H
 

@@ -776,7 +776,8 @@ static int fetch_snapshot(struct store *s)
 	while (!a.head.error && (a.head.flags & PROTOCOL_MORE)) {
 		handler_read(s, &r, &a);
 		r.from = (struct span){from, a.head.next.size};
-		memcpy(from, a.head.next.data, a.head.next.size);
+		if (a.head.next.size > 0) /* The last page has no such position. */
+			memcpy(from, a.head.next.data, a.head.next.size);
 		r.page_number++;
 	}
 	error_set(&why, "%.*s", (int)a.text.size, (const char *)a.text.data);
