@@ -131,8 +131,8 @@ static void handle(struct span bytes)
 			check_answer(&r, &a);
 	} else if (request_writes(r.type)) {
 		if (handler_command(the_node(), &r, &c, &a) == 0) {
-			/* The store sets these flags before it encodes a command. */
-			c.format = MVCC_FORMAT_7;
+			/* store_submit sets the format before it encodes a command. */
+			c.format = store_format(the_node());
 			command_encode(&w, &c);
 			FUZZ_CHECK(command_decode((struct span){w.data, w.size}, &c) == 0);
 			command_done(&c);
