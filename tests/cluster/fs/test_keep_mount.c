@@ -475,7 +475,7 @@ static void a_change_in_flight_takes_effect_once(void **state)
 /* --- What programs hold --- */
 
 /* Through a kill and a stop, the test holds a dirty mapping, a half-read listing of 400 long names,
- * a deleted file, an old version (map@REV) and @status. Each must go on where it was. */
+ * a deleted file, an old version (map@REV) and @status. Each must continue where it was. */
 static void mappings_listings_and_old_versions_survive_restarts(void **state)
 {
 	int count = 0;

@@ -5,7 +5,7 @@
  *
  * main() runs every test once for each entry of modes[], and a test returns early in a mode where
  * it does not apply. A mirror is read-only. Each test has its own directory, to which here() and
- * there() refer. The expect_ macros (posix.h) record a failure and let the test go on, and
+ * there() refer. The expect_ macros (posix.h) record a failure and let the test continue, and
  * run_rule() closes what it leaves open. */
 #include "tests/lib/files.h"
 #include "tests/lib/linux.h"

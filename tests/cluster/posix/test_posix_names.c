@@ -2,7 +2,7 @@
  *
  * Each test is a "rule" of posix.h. It runs as root in a new, empty working directory on a single
  * node, first on a linearizable mount and then on a serial one. The expect_ macros record a failure
- * and let the rule go on. posix_make() creates a file of a given type, and posix_stat() is
+ * and let the rule continue. posix_make() creates a file of a given type, and posix_stat() is
  * lstat(2). A loop over the types "< SYMLINK" covers all but symbolic links. */
 #include "tests/lib/files.h"
 #include "tests/lib/posix.h"

@@ -2,8 +2,8 @@
  *
  * enter_as_root() changes into a node's mount, so relative paths then refer to that node.
  * posix_as() switches to a user with a primary and a supplementary group. The expect_ macros record
- * a failure and let the test go on (posix.h). A descriptor called `there` is the root of the node
- * that makes the changes. */
+ * a failure and let the test continue (posix.h). A descriptor called `there` is the root of the
+ * node that makes the changes. */
 #include "tests/lib/files.h"
 #include "tests/lib/posix.h"
 #include "tests/lib/run.h"

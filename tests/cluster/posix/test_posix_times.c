@@ -3,7 +3,7 @@
  *
  * Each test is a "rule" of posix.h. It runs as root in a new, empty working directory on a single
  * node, with umask 0, first on a linearizable mount and then on a serial one. The expect_ macros
- * record a failure and let the rule go on. posix_make() creates a file of a given type, and
+ * record a failure and let the rule continue. posix_make() creates a file of a given type, and
  * posix_stat() is lstat(2). posix_as() switches to a user with a primary and a supplementary group.
  * A loop over the types "< SYMLINK" covers all but symbolic links. posix_atime(), posix_mtime() and
  * posix_ctime() are in nanoseconds. */

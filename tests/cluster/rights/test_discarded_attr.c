@@ -5,7 +5,7 @@
  *
  * A preloaded library makes the kernel discard all new attributes, so each inode keeps its first
  * mode and owner. All tests share the files of prepare(). posix_as() switches to a user with a
- * primary and a supplementary group, and the expect_ macros record a failure and go on
+ * primary and a supplementary group, and the expect_ macros record a failure and continue
  * (posix.h). */
 #include "base/clock.h"
 #include "fs/cache/permission.h"

@@ -6,10 +6,10 @@
  *
  * A test starts as root, with umask 0, in a directory that all may write. as_alice() switches to
  * Alice, who is also in the group STAFF, and root_puts_there() and assert_file_there() switch back
- * to root. The expect_ macros record a failure and go on (posix.h). run_on_two() closes what a test
- * leaves open. No timer publishes an open file, so its writes and fchmod(2) stay "pending" on its
- * own machine until a sync or the close. A file or directory is "held" if the test has a descriptor
- * of it. */
+ * to root. The expect_ macros record a failure and continue (posix.h). run_on_two() closes what a
+ * test leaves open. No timer publishes an open file, so its writes and fchmod(2) stay "pending" on
+ * its own machine until a sync or the close. A file or directory is "held" if the test has a
+ * descriptor of it. */
 #include "fs/cache/permission.h"
 #include "tests/lib/files.h"
 #include "tests/lib/posix.h"

@@ -94,8 +94,8 @@ static int rewrite_all(struct backend *from, struct rewrite *w)
 	return error ? error : backend_sync(w->to);
 }
 
-/* Opens the copy in `to`, or returns -EINTR once gives_up() is true. After the rename there is no
- * way back, so a failed sync of the directory is reported separately, in *sync_error. */
+/* Opens the copy in `to`, or returns -EINTR once gives_up() is true. The rename can't be
+ * undone, so a failed sync of the directory is reported separately, in *sync_error. */
 int backend_rewrite(struct backend *from, struct backend *to, bool (*gives_up)(void *ctx),
 		    void *ctx, int *sync_error)
 {
