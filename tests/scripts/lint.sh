@@ -25,7 +25,7 @@ echo "$sourced" | check_shell -e SC2034,SC2154,SC2164,SC3043 || bad=1
 echo "$texts" | grep '\.py$' | xargs pyflakes3 || bad=1
 
 # A folder includes only from itself and from the folders before it in this list. Tests may include
-# anything. docs/architecture.md says what each folder is for.
+# anything. Each layer's README.md says what its folders are for.
 order="base raft/core raft/wal raft/transport
 store/machine/mvcc store store/machine/command store/machine/history store/machine/state
 store/machine/kv store/machine/auth store/machine/apply store/machine/watch store/machine/bolt
