@@ -7,8 +7,8 @@
 
 /* Finds the newest such rollback that has changed some of `changes` since the cluster last had
  * their version in c->base. Lists them in the empty `out`, as it has left them, and returns its
- * revision. Returns 0 if the history has none, or after an error, which it prints. `s` must have
- * the copy's origin. */
+ * revision, or the end of a cut that covers it. Returns 0 if the history has none, or after an
+ * error, which it prints. `s` must have the copy's origin. */
 uint64_t copy_find_undone(struct ctl *ctl, const struct copy *c, const struct copy_source *s,
 			  const struct copy_files *changes, struct copy_files *out);
 

@@ -157,6 +157,38 @@ rollback_of_confirm_is_loaded_despite_another_conflict() {
 	expect_file $copy/conf draft
 }
 
+# Before this machine has seen the rollback, the whole copy loses its history. The later changes are
+# ordinary conflicts, but the rollback of conf must still replace the draft, and only once.
+# TEST: cluster_up 1
+rollback_of_confirm_is_loaded_after_a_cut() {
+	load_unconfirmed_change_and_let_it_roll_back
+	echo mine | tee $copy/conf >$copy/other
+	echo later | ctl1 put app/other >said
+	quietly ctl1 compact now app --yes
+	for text in 1 2; do echo $text | ctl1 put elsewhere >said; done
+	quietly ctl1 compact now elsewhere --yes
+	echo later | ctl1 put app/conf >said
+	expect_pull_fails -- sh load
+	expect_said "conflict in $copy/other"
+	expect_words 'good mine' cat loaded
+	expect_words mine find state/*/replaced -type f -exec cat {} +
+	echo draft >$copy/conf
+	expect_pull_fails -- sh load
+	expect_file $copy/conf draft
+}
+
+# The last change of conf is an ordinary one, so a cut must not make it count as the rollback.
+# TEST: cluster_up 1
+rollback_of_confirm_before_a_cut_replaces_no_later_draft() {
+	load_unconfirmed_change_and_let_it_roll_back
+	pull -- sh load
+	echo draft >$copy/conf
+	for key in conf other; do echo later | ctl1 put app/$key >said; done
+	quietly ctl1 compact now app/other --yes
+	expect_pull_fails -- sh load
+	expect_file $copy/conf draft
+}
+
 # The undo restores the same content as the expired timer did, but it is an ordinary change, so it
 # conflicts with the draft.
 # TEST: cluster_up 1
