@@ -35,6 +35,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+/* How often a commit is tried if history keeps being deleted under it. */
+#define ATTEMPTS_MAX 5
+
 struct edit {
 	struct ctl ctl;
 	struct ctl_options options; /* Those of `ctl`. The reason becomes their message. */
@@ -295,18 +298,51 @@ static int review(struct edit *e)
 	return CTL_DONE;
 }
 
-/* Commits the new text. Only its content and time differ from the entry of step 1. */
+/* A commit compares the file with the revision of step 1, so it also fails if that has lost its
+ * history meanwhile. Returns true if the file is unchanged, and moves to the newest revision. */
+static bool renew_revision(struct edit *e, int *status)
+{
+	struct listing now = {0};
+	*status = listing_fetch_now(&e->ctl, e->result.path, &now);
+	const bool renews =
+		*status == CTL_DONE && now.revision != e->shared.revision &&
+		span_equal(span_of_writer(&now.bytes), span_of_writer(&e->shared.bytes));
+
+	if (renews)
+		e->shared.revision = now.revision;
+	listing_free(&now);
+	return renews;
+}
+
+/* Commits `wanted`, unless the file has changed since step 1. */
+static int commit(struct edit *e, const struct listing *wanted)
+{
+	struct publish_update update = {.path = e->result.path,
+					.shared = &e->shared,
+					.wanted = wanted,
+					.read = publish_read_writer,
+					.ctx = &e->texts[NEW]};
+	char other[CHANGES_DESCRIPTION_BYTES];
+	bool stale = false;
+	int status, attempts = 0;
+
+	do {
+		update.lease = random_nonzero();
+		status = publish_if_unchanged(&e->ctl, &update, &e->result, &stale);
+	} while (stale && ++attempts < ATTEMPTS_MAX && renew_revision(e, &status));
+	if (!stale)
+		return status;
+	/* If the file could not be fetched again, it is still certain that nothing was saved. */
+	return status != CTL_DONE
+		       ? CTL_REFUSED
+		       : ctl_refuse("%s: conflict with %s", e->path,
+				    changes_describe_last(&e->ctl, update.path, 0, other));
+}
+
+/* Saves the new text. Only its content and time differ from the entry of step 1. */
 static int save(struct edit *e)
 {
 	struct listing wanted = {0};
-	const struct publish_update update = {.path = e->result.path,
-					      .shared = &e->shared,
-					      .wanted = &wanted,
-					      .lease = random_nonzero(),
-					      .read = publish_read_writer,
-					      .ctx = &e->texts[NEW]};
-	char other[CHANGES_DESCRIPTION_BYTES];
-	bool stale = false;
 
 	e->entry.source = TREE_DIGESTS;
 	e->entry.data = (struct span){e->digests, sizeof(e->digests)};
@@ -318,11 +354,8 @@ static int save(struct edit *e)
 	if (status == CTL_DONE && e->shared.count == 0)
 		status = check_new_file(e);
 	if (status == CTL_DONE && (status = listing_index(&wanted)) == CTL_DONE)
-		status = publish_if_unchanged(&e->ctl, &update, &e->result, &stale);
+		status = commit(e, &wanted);
 	listing_free(&wanted);
-	if (stale)
-		return ctl_refuse("%s: conflict with %s", e->path,
-				  changes_describe_last(&e->ctl, update.path, 0, other));
 	/* The commit skips a key with a lease, and has said so. */
 	return status == CTL_DONE && e->result.outcome.leased > 0 ? CTL_REFUSED : status;
 }

@@ -134,6 +134,24 @@ edit_conflicts_only_with_a_change_of_the_same_file() {
 	expect_file $m1/new theirs
 }
 
+# While the editor is open, the revision that edit has read loses its history: first that of all
+# paths, and then that of the directory. Only the last case is a conflict.
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
+edit_survives_a_compaction_while_the_editor_is_open() {
+	adopt_app
+	on_n2="$ctl --endpoints $d2"
+	change_b="for i in 1 2; do echo \$\$ \$i | $on_n2 put app/b; done"
+	editor_runs "$change_b; $on_n2 compact now --yes; echo 2 >\$1"
+	quietly ctl1 edit etc/app/a
+	change_both="echo 3 | $on_n2 put app/a; $change_b"
+	editor_runs "$change_both; $on_n2 compact now app --yes; echo 3 >\$1"
+	quietly ctl1 edit etc/app/new
+	expect_words '3 3' cat etc/app/new $m2/app/new
+	editor_runs "echo 4 | $on_n2 put app/a; $on_n2 compact now --yes; echo mine >\$1"
+	expect_kept mine 'conflict with a change' etc/app/a
+	expect_file $m1/app/a 4
+}
+
 # The local edit is made first during the editing, and is then there before it begins.
 # TEST: cluster_up 2 timeout=30s,writeback_idle=0
 edit_leaves_an_unpublished_edit_alone() {
