@@ -66,8 +66,9 @@ struct export_save {
 struct exporter {
 	struct ctl *ctl;
 	struct span path;
-	uint64_t oldest; /* The compact revision when the export began, or 1. */
-	uint64_t end;    /* The revision whose tree the last commit gets. */
+	uint64_t oldest;    /* The compact revision when the export began, or 1. */
+	uint64_t end;       /* The revision whose tree the last commit gets. */
+	struct writer cuts; /* The cuts below the path when the export began. */
 	struct hash_table by_key;
 	struct export_name *names;
 	struct export_save save;
@@ -348,6 +349,18 @@ static int export_check_oldest(struct exporter *x)
 	return status;
 }
 
+/* Fails if there is a new cut, because the versions that it hid have looked like deletions. */
+static int export_check_cuts(struct exporter *x)
+{
+	struct writer now = {0};
+	int status = cuts_read(x->ctl, x->path, &now);
+
+	if (status == CTL_DONE && !span_equal(span_of_writer(&now), span_of_writer(&x->cuts)))
+		status = export_overtaken();
+	writer_free(&now);
+	return status;
+}
+
 /* Returns true if the last commit has the file of a listing. */
 static bool export_has(const struct exporter *x, const struct tree_entry *e)
 {
@@ -401,7 +414,8 @@ static int export_run(struct exporter *x)
 	if (status == CTL_DONE)
 		status = export_last_tree(x, &tree);
 	listing_free(&tree);
-	if (status != CTL_DONE || (status = export_check_oldest(x)) != CTL_DONE)
+	if (status != CTL_DONE || (status = export_check_oldest(x)) != CTL_DONE ||
+	    (status = export_check_cuts(x)) != CTL_DONE)
 		return status;
 	if (ferror(stdout) || puts(FAST_IMPORT_END) == EOF || fflush(stdout) != 0)
 		return CTL_REFUSED; /* main reports the error. */
@@ -440,8 +454,9 @@ int ctl_export(struct ctl *ctl)
 		status = ctl_call(ctl, &call, &(struct rpc_request){.type = REQUEST_STATUS});
 	x.oldest = MAX(ctl_status_number(call.response.text, "compact_revision"), 1);
 	client_call_done(&call);
-	if (status == CTL_DONE)
+	if (status == CTL_DONE && (status = cuts_read(ctl, x.path, &x.cuts)) == CTL_DONE)
 		status = export_run(&x);
+	writer_free(&x.cuts);
 	for (struct export_name *n; (n = x.names); free(n))
 		x.names = n->next;
 	hash_table_free(&x.by_key);

@@ -21,6 +21,17 @@ static bool cuts_fetch(struct ctl *ctl, struct client_call *call, struct span pa
 	return ctl_call_quietly(ctl, call, &r) == 0;
 }
 
+int cuts_read(struct ctl *ctl, struct span path, struct writer *out)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	const int status = cuts_fetch(ctl, &call, path) ? CTL_DONE : ctl_report_failure(ctl, &call);
+	const struct span cuts = cuts_of_status(&call.response);
+
+	writer_raw(out, cuts.data, cuts.size);
+	client_call_done(&call);
+	return status;
+}
+
 bool cuts_all_end_by(struct ctl *ctl, struct span path, uint64_t revision)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};

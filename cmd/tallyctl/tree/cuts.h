@@ -14,6 +14,9 @@ uint64_t cuts_end_below(struct ctl *ctl, struct span path);
 /* Returns true if a node confirms that no such cut ends after `revision`. Use this before a change,
  * because cuts_end_below also returns 0 if no node answers. */
 bool cuts_all_end_by(struct ctl *ctl, struct span path, uint64_t revision);
+/* Appends the encoded cuts at or below `path`. Unlike the others, it prints a failure, and returns
+ * an enum ctl_exit. */
+int cuts_read(struct ctl *ctl, struct span path, struct writer *out);
 /* Says on standard error where the history of `path`, or of names below it, begins after a cut. */
 void cuts_note(struct ctl *ctl, struct span path);
 

@@ -221,6 +221,25 @@ git_rejects_a_stream_that_is_incomplete() {
 	expect_failure 1 'No space left' sh -c "$ctl --endpoints $d1 export app >/dev/full"
 }
 
+# The second version of big fills the pipe, so the cut comes after the first commit with env. The
+# later versions of env can't be read any more, which must not pass for its deletion.
+# TEST: cluster_up 2 allow_other,timeout=30s,writeback_idle=0
+export_fails_if_a_cut_overtakes_it() {
+	mkdir site
+	for version in 1 2 3 4; do
+		head -c 1000000 /dev/urandom >site/big
+		echo $version >site/env
+		publish site --to app
+	done
+	{ ctl export app 2>said || echo $? >status; } | {
+		head -c 1200000
+		ctl compact now app/env --yes >/dev/null 2>&1
+		cat
+	} >overtaken
+	expect_said 'history was deleted during the export'
+	output_is 1 <status
+}
+
 # 3,000 names of 250 bytes need many pages of the node's answers.
 # TEST: cluster_up 2 allow_other,timeout=30s,writeback_idle=0
 a_history_of_many_pages_is_exported_in_order() {
