@@ -15,6 +15,7 @@
 #include "cmd/tallyctl/service/node_config.h"
 #include "cmd/tallyctl/table.h"
 #include "cmd/tallyctl/tree/changes.h"
+#include "cmd/tallyctl/tree/cuts.h"
 #include "store/node/monitor/report.h"
 #include "store/wire/rpc/address.h"
 
@@ -490,7 +491,9 @@ static void status_print_activity(const struct inventory *c, const struct overvi
 	struct changes log = {.limit = 1};
 	char text[256];
 
-	if (c->ctl && changes_fetch(c->ctl, &log) == CTL_DONE && log.count > 0) {
+	/* The log leaves out the changes of cut files, so a newer one may be missing. */
+	if (c->ctl && changes_fetch(c->ctl, &log) == CTL_DONE && log.count > 0 &&
+	    cuts_all_end_by(c->ctl, log.path, log.all[0].revision[NEW])) {
 		status_print_age("change", log.all[0].time_ns / NS_PER_S);
 		struct author a = changes_with_names(&log.all[0].author);
 		const char *user = a.login[0] ? a.login : a.user;

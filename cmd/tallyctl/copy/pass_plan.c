@@ -200,12 +200,12 @@ static bool pass_end_in_conflict(struct pass *p)
 		return pass_end(p, COPY_CONFLICT, "%s", why.text);
 	if (!p->result->quiet)
 		pass_print_conflicts(p);
-	if (related && p->result->mode != PASS_REVERT)
+	if (related && p->result->mode != PASS_REVERT &&
+	    strcmp(copy_source_describe_change(p->ctl, p->copy, &p->source, first->path, other),
+		   CHANGES_UNKNOWN) != 0)
 		pass_end(p, COPY_CONFLICT,
 			 "held back by a conflict in %s with %s, and tallyctl diff %s", first->path,
-			 copy_source_describe_change(p->ctl, p->copy, &p->source, first->path,
-						     other),
-			 shell_word(top).text);
+			 other, shell_word(top).text);
 	else if (p->copy->origin)
 		pass_end(p, COPY_CONFLICT, "held back by a conflict in %s; see tallyctl diff %s",
 			 first->path, shell_word(top).text);

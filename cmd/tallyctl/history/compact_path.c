@@ -1,10 +1,13 @@
 /* tallyctl compact REV PATH: deletes the history of one file or directory, such as a leaked
  * password, and says where old versions may survive. */
-#include "cmd/tallyctl/fleet/inventory.h"
+#include "base/escape.h"
+#include "cmd/tallyctl/fleet/copy_walk.h"
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/question.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/table.h"
+#include "store/machine/command/definitions.h"
+#include "store/machine/command/tree.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -86,8 +89,36 @@ static void warn_of_machine(json_t *names, const char *kind, const char *name, c
 		ctl_message("warning: the %s %s %s", kind, name, why);
 }
 
+/* Returns true if an adopted copy that overlaps `path` may not have installed its newest files. */
+static bool copy_is_behind(const struct copy_report *r, struct span path)
+{
+	const struct span name = span_of_string(r->path);
+
+	return r->kind != COPY_KIND_ON_CHANGE && (tree_has(name, path) || tree_has(path, name)) &&
+	       (r->outcome == COPY_REPORT_WAITING || r->outcome == COPY_REPORT_STOPPED ||
+		r->outcome >= COPY_REPORT_CONFLICT);
+}
+
+/* Warns once of each running machine that has such a copy, and adds it to `names`. */
+static void warn_of_copies(const struct inventory *c, struct span path, json_t *names)
+{
+	const char *named = NULL;
+	char why[400];
+
+	for (struct copy_walk at = {.inventory = c}; copy_walk_next(&at);) {
+		if (at.silent || at.machine == named || !copy_is_behind(&at.copy, path))
+			continue;
+		snprintf(why, sizeof(why),
+			 "may keep an old version until its copy %.200s (%s) is in sync: see "
+			 "tallyctl status",
+			 at.copy.path, copy_report_outcome_name(at.copy.outcome));
+		escape_message(why);
+		warn_of_machine(names, at.is_mirror ? "mirror" : "member", named = at.machine, why);
+	}
+}
+
 /* Warns of the members and mirrors that keep the versions for now. Returns their names. */
-static json_t *warn_of_machines(struct ctl *ctl)
+static json_t *warn_of_machines(struct ctl *ctl, struct span path)
 {
 	static const char off[] = "is off or unreachable: it erases its data when it returns";
 	struct client_call call = {.endpoint = CLIENT_ANY};
@@ -111,6 +142,7 @@ static json_t *warn_of_machines(struct ctl *ctl)
 		else if (strcmp(row->sender.version, "0.8.0") == 0)
 			warn_of_machine(names, "mirror", name, "runs 0.8.0, which erases nothing");
 	}
+	warn_of_copies(&c, path, names);
 	if (json_array_size(names) > LISTED_MAX)
 		ctl_message("warning: %zu more machines keep their data: see tallyctl mirror list",
 			    json_array_size(names) - LISTED_MAX);
@@ -120,19 +152,23 @@ static json_t *warn_of_machines(struct ctl *ctl)
 }
 
 /* Says what stays, and what else is lost. Returns the machines that keep the versions for now. */
-static json_t *print_limits(struct ctl *ctl, const struct response *plan, uint64_t revision)
+static json_t *print_limits(struct ctl *ctl, const struct response *plan,
+			    const struct rpc_request *r)
 {
 	fflush(stdout);
 	ctl_message("note: the version at revision %" PRIu64 " and later ones stay, so remove a "
 		    "secret from the file first",
-		    revision);
+		    r->rev);
 	ctl_message("note: the directories above it can't be listed or rolled back at the erased "
 		    "revisions, and etcd's watchers and mirrors lose all earlier history");
 	ctl_message("note: this does not reach older backups and exports, data that was set aside "
 		    "(such as store.kept.N), replaced/ and reverted/ of an adopted copy, or a copy "
-		    "that is stopped or in conflict");
+		    "that is not in sync");
+	if (key_is_definition(r->key))
+		ctl_message("note: other members and mirrors keep the old options in "
+			    "/etc/tallyfs/copies until you run `tallyctl adopt PATH` there");
 	warn_of_remaining_names(plan);
-	return warn_of_machines(ctl);
+	return warn_of_machines(ctl, r->key);
 }
 
 /* Shows the plan, asks, and commits it. `r` is the request that gave the plan. */
@@ -145,7 +181,7 @@ static int run_plan(struct ctl *ctl, const struct client_call *planned, struct r
 
 	if (previews && !o->json)
 		print_names(plan, "would delete");
-	json_t *laggards = previews ? print_limits(ctl, plan, r.rev) : NULL;
+	json_t *laggards = previews ? print_limits(ctl, plan, &r) : NULL;
 	int status = o->dry_run ? CTL_DONE
 				: question_ask(ctl, "You can't undo this. Erase them everywhere?");
 	r.type = REQUEST_CUT;
@@ -160,7 +196,7 @@ static int run_plan(struct ctl *ctl, const struct client_call *planned, struct r
 		putchar('\n');
 	}
 	if (status == CTL_DONE && !previews)
-		laggards = print_limits(ctl, plan, r.rev);
+		laggards = print_limits(ctl, plan, &r);
 	if (status == CTL_DONE && o->json)
 		ctl_json_result(plan->count > 0, "{s:o, s:o, s:o, s:o, s:O}", "revision",
 				o->dry_run ? json_null() : ctl_json_u64(call.response.revision),

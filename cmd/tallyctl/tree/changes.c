@@ -130,7 +130,7 @@ const char *changes_describe_last(struct ctl *ctl, struct span key, uint64_t rev
 
 	while (changes_fetch(ctl, &log) == CTL_DONE && log.count == 0 && log.more)
 		continue;
-	snprintf(out, CHANGES_DESCRIPTION_BYTES, "a change in the cluster");
+	snprintf(out, CHANGES_DESCRIPTION_BYTES, CHANGES_UNKNOWN);
 	if (log.count > 0) {
 		const struct author a = changes_with_names(&log.all->author);
 		const struct span message = changes_message(log.all);

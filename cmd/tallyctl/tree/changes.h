@@ -32,9 +32,9 @@ bool changes_made_by(const struct author *a, const char *user);
 /* Returns the message of a change, which may be empty. */
 struct span changes_message(const struct name_change *c);
 #define CHANGES_DESCRIPTION_BYTES 512
+#define CHANGES_UNKNOWN "a change in the cluster"
 /* Returns `out` with the last change of `key` up to `revision` (0 means now), as in: revision 12 by
- * ann on n2, "the reason"; see tallyctl show 12. Without history, it says "a change in the
- * cluster". */
+ * ann on n2, "the reason"; see tallyctl show 12. Without history, it says CHANGES_UNKNOWN. */
 const char *changes_describe_last(struct ctl *ctl, struct span key, uint64_t revision,
 				  char out[CHANGES_DESCRIPTION_BYTES]);
 /* Adds the cells REV, TIME, NODE and USER. A time of 0 is unknown. */

@@ -159,7 +159,7 @@ an_edit_of_a_copy_survives_a_cut_of_its_base() {
 	echo mine >$copy/a
 	erase app
 	expect_pull_fails
-	grep -q "$copy/a" said
+	expect_said "conflict in $copy/a; see tallyctl diff"
 	expect_failure 1 "$copy/a" ctl publish $copy
 	expect_words 'mine new' cat $copy/a $m1/app/a
 	ctl diff $copy >said 2>&1 || :
@@ -246,4 +246,36 @@ blame_says_if_an_earlier_name_has_lost_its_history() {
 	erase app/env
 	quietly ctl blame env
 	expect_said 'env was renamed from app/env in revision'
+}
+
+# The newest save is erased, so status must not present the one before it as the last change.
+# TEST: cluster_up 1 allow_other,timeout=30s,writeback_idle=0
+status_names_no_last_change_that_a_cut_has_outdated() {
+	leak_and_fix
+	echo again >site/env
+	publish_tree site
+	erase app/env
+	quietly ctl status
+	expect_said '^Last backup'
+	put conf two
+	quietly ctl status
+	expect_said '^Last change'
+}
+
+# The conflict in conf holds back the fix of other, so this machine still has the secret.
+# TEST: cluster_up 1 allow_other,timeout=30s,writeback_idle=0
+compact_names_a_copy_that_has_not_installed_the_fix() {
+	install_good_conf_and_other
+	put app/other hunter2
+	put elsewhere 1
+	pull
+	echo mine >$copy/conf
+	put app/conf theirs
+	put app/other fixed
+	start_service
+	eventually eval 'ctl status | grep -q "n1: app: conflict"'
+	ctl compact now app/other --json >result 2>said
+	expect_said 'warning: the member n1 .* copy app (conflict)'
+	grep -o '"silent".*' result | output_is '"silent":["n1"]}'
+	ctl compact now elsewhere --json 2>said | grep -o '"silent".*' | output_is '"silent":[]}'
 }

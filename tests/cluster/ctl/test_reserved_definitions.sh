@@ -81,6 +81,7 @@ only_root_reads_definitions_and_their_history() {
 		ctl1 $command | grep -q 'test = SECRET'
 	done
 	ctl1 compact 4 @copies/app --yes >out 2>&1
+	grep -q 'keep the old options' out
 	ctl1 log -p @copies >out 2>&1
 	expect_failure 1 '' grep OLD out
 	assert_unchanged
