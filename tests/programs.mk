@@ -110,7 +110,7 @@ $(CLUSTER) $(POWER) $(FAULTS_PROGRAM): | $(BUILD)/tests/cluster/lag.so
 $(BUILD)/tests/cluster/lag.so: private override SAN =
 $(call cluster_tests,pair_random): \
 	| $(BUILD)/tests/cluster/slow_disk.so $(BUILD)/tests/bench/compare/wire
-$(call cluster_tests,ways_to_save hung_disk real_etc two_machines): \
+$(call cluster_tests,ways_to_save full_disk hung_disk real_etc two_machines): \
 	| $(BUILD)/tests/cluster/slow_disk.so
 $(call cluster_tests,cache): | $(BUILD)/tests/cluster/no_notifications.so
 $(call cluster_tests,slow_pages): | $(BUILD)/tests/cluster/stalled_invalidation.so

@@ -212,6 +212,30 @@ static void a_full_member_reads_serially_deletes_nothing_and_votes(void **state)
 	assert_true(file_is(path("%s/kept", c->nodes[1 - leader].mount), "new\n"));
 }
 
+/* The entries that wait for the disk of n3 must not need more space than its log has, because its
+ * vote would wait behind them. A full btrfs is slow enough for this. The small files take most of a
+ * log segment, and a large one is more than the rest. */
+static void a_full_member_votes_after_its_disk_was_slow(void **state)
+{
+	(void)state;
+	skip_unless_mounts_work();
+	struct cluster *c = cluster_new(3, "timeout=30s");
+	for (int i = 0; i < c->count; i++)
+		disk_mount(c->nodes[i].data, /*megabytes=*/40);
+	disks_allow_delays(c);
+	cluster_start(c);
+	assert_script_prints(c, "ctl1 --timeout 30s move-leader n1", "leader n1\n");
+	disk_fill(c->nodes[N3].data);
+	await_health(c, N1, "ok, but n3 is full");
+	disk_delay_syncs(c, N3, DISK_HANGS_MS);
+	assert_script_succeeds(c, "for i in $(seq 9); do head -c 100K /dev/urandom >$m1/$i; done\n"
+				  "for i in 1 2 3; do head -c 400K /dev/urandom >$m1/$i; done");
+	disk_delay_syncs(c, N3, /*ms=*/0);
+	int leader = cluster_leader(c);
+	node_kill(c, leader);
+	assert_int_equal(cluster_leader(c), 1 - leader);
+}
+
 /* All writes of the cluster wait during each attempt to hand over. */
 static void a_full_member_that_lags_is_not_asked_to_lead(void **state)
 {
@@ -583,6 +607,7 @@ int main(void)
 		STORY(users_who_fill_the_disks_stop_neither_readers_nor_root),
 		STORY(a_full_member_fails_only_its_own_calls),
 		STORY(a_full_member_reads_serially_deletes_nothing_and_votes),
+		STORY(a_full_member_votes_after_its_disk_was_slow),
 		STORY(a_full_member_that_lags_is_not_asked_to_lead),
 		STORY(clients_leave_a_full_member),
 		STORY(restarted_full_member_takes_over_its_mount_without_a_commit),

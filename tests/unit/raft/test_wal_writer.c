@@ -275,7 +275,8 @@ static void a_fetch_for_one_member_too_many_is_dropped(void **state)
 	pthread_mutex_unlock(&t.lock);
 	wait_for(&t, &t.stored_calls, 1);
 	wal_writer_stop(w);
-	assert_in_range(t.fetched_calls, RAFT_MEMBERS_MAX, 2 * RAFT_MEMBERS_MAX);
+	assert_int_equal(t.fetched_calls, RAFT_MEMBERS_MAX);
+	assert_int_equal(t.fetched_to, RAFT_MEMBERS_MAX);
 	assert_int_equal(t.failed_calls, 0);
 }
 
@@ -527,6 +528,36 @@ static void half_a_segment_is_allocated_ahead_under_large_frames(void **state)
 	assert_log_entries(f, /*from=*/1, /*end=*/13, /*term=*/1);
 }
 
+/* A full member accepts entries while there is room. On a slow disk, they wait in the queue. */
+static void queued_saves_count_against_the_room(void **state)
+{
+	struct fixture *f = *state;
+	struct reported t;
+	struct wal_writer_stats before, queued, after;
+	enum { COUNT = 4, ENTRY_BYTES = 100000, HEADERS_BYTES = 1000 };
+	f->segment_bytes = 1 << 20;
+	open_wal(f);
+	struct wal_writer *w = start(f, &t);
+	wal_writer_stats(w, &before);
+	/* The held lock blocks the thread's first report, and so all later writes. */
+	pthread_mutex_lock(&t.lock);
+	queue_entry(w, /*save_id=*/1, /*index=*/1, /*term=*/1, ENTRY_BYTES);
+	do {
+		wal_writer_stats(w, &queued);
+		sched_yield();
+	} while (queued.room > before.room - ENTRY_BYTES);
+	for (uint64_t i = 2; i <= COUNT; i++)
+		queue_entry(w, i, i, /*term=*/1, ENTRY_BYTES);
+	wal_writer_stats(w, &queued);
+	pthread_mutex_unlock(&t.lock);
+	wait_for(&t, &t.stored, COUNT);
+	wal_writer_stats(w, &after);
+	wal_writer_stop(w);
+	assert_true(before.room - queued.room >= COUNT * ENTRY_BYTES);
+	assert_in_range(before.room - after.room, COUNT * ENTRY_BYTES,
+			COUNT * ENTRY_BYTES + HEADERS_BYTES);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
 int main(void)
@@ -542,6 +573,7 @@ int main(void)
 		TEST(wal_writer_trim_advances_the_first_index_in_the_stats),
 		TEST(the_next_segment_is_ready_before_it_is_needed),
 		TEST(half_a_segment_is_allocated_ahead_under_large_frames),
+		TEST(queued_saves_count_against_the_room),
 		TEST(a_reset_comes_between_the_saves_around_it),
 		TEST(a_failed_snapshot_install_keeps_the_log_and_stops_the_writer),
 		TEST(a_disk_error_is_reported_once_and_fails_later_saves),
