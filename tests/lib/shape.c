@@ -11,6 +11,7 @@
 
 #define VERSIONS_MAX 64
 #define SHAPES 4
+#define ANY_NODES 0
 
 static const struct {
 	const char *name;
@@ -37,14 +38,20 @@ static int shape_end(void **state)
 	return cluster_teardown(state);
 }
 
-int shape_run(const struct CMUnitTest *tests, size_t count)
+int shape_run_on(int nodes, const struct CMUnitTest *tests, size_t count)
 {
 	int failed = 0;
 
 	for (current = scaled_count(2 * SHAPES) == 1 ? SHAPES / 2 : 0; current < SHAPES; current++)
-		failed += _cmocka_run_group_tests(shapes[current].name, tests, count, NULL,
-						  shape_end);
+		if (nodes == ANY_NODES || nodes == shapes[current].nodes)
+			failed += _cmocka_run_group_tests(shapes[current].name, tests, count, NULL,
+							  shape_end);
 	return failed;
+}
+
+int shape_run(const struct CMUnitTest *tests, size_t count)
+{
+	return shape_run_on(ANY_NODES, tests, count);
 }
 
 struct cluster *shape_cluster(void)

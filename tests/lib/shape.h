@@ -18,6 +18,8 @@
 /* Runs the tests on each shape, and returns the number of failures for main() to return. If
  * sanitizers make the tests slow, only the three-node shapes run. */
 int shape_run(const struct CMUnitTest *tests, size_t count);
+/* Does the same, but only on the shapes with this many nodes. */
+int shape_run_on(int nodes, const struct CMUnitTest *tests, size_t count);
 
 struct cluster *shape_cluster(void);
 /* Creates a directory for a test below the mount's root. here() and there() then refer to it. */

@@ -3,10 +3,10 @@
  *
  * A mount that may lag is first given time to apply a change. Nothing waits for the kernel.
  *
- * main() runs every test once for each entry of modes[], and a test returns early in a mode where
- * it does not apply. A mirror is read-only. Each test has its own directory, to which here() and
- * there() refer. The expect_ macros (posix.h) record a failure and let the test continue, and
- * run_rule() closes what it leaves open. */
+ * main() runs every test once for each entry of modes[] that has what the test needs. A mirror is
+ * read-only. Each test has its own directory, to which here() and there() refer. The expect_ macros
+ * (posix.h) record a failure and let the test continue, and run_rule() closes what it leaves
+ * open. */
 #include "tests/lib/files.h"
 #include "tests/lib/linux.h"
 #include "tests/lib/mirrors.h"
@@ -322,8 +322,6 @@ static void a_descriptor_of_a_removed_directory_does_not_see_its_successor(void)
  * new path. */
 static void new_files_follow_their_directory(void)
 {
-	if (mode->mirror)
-		return;
 	expect_ok(mkdir(here("p"), 0755));
 	expect_ok(mkdir(here("p/d"), 0755));
 	int plain = (int)expect_ok(open(here("p/d/plain"), O_WRONLY | O_CREAT, 0644));
@@ -491,7 +489,7 @@ static void a_descriptor_works_when_the_kernel_cannot_move_its_dentry(void)
  * make a rename succeed without any effect. */
 static void rename_acts_on_current_names_after_a_remote_rename(void)
 {
-	for (int i = 0; i < scaled_count(40) && !mode->lags; i++) {
+	for (int i = 0; i < scaled_count(40); i++) {
 		char from[16], to[16];
 		snprintf(from, sizeof(from), "a%d", i);
 		snprintf(to, sizeof(to), "b%d", i);
@@ -512,8 +510,6 @@ static void rename_acts_on_current_names_after_a_remote_rename(void)
  * of the directory that takes its place. */
 static void a_watch_follows_its_directory(void)
 {
-	if (!mode->inotify)
-		return;
 	if (mode->mirror)
 		linux_require(LINUX_MOUNT_SETATTR);
 	expect_ok(mkdir(there("p"), 0755));
@@ -536,8 +532,6 @@ static void a_watch_follows_its_directory(void)
 /* The exchange moves no dentry, so the kernel has the rename's target under its source's name. */
 static void a_rename_into_an_exchanged_directory_raises_its_event(void)
 {
-	if (!mode->inotify)
-		return;
 	if (mode->mirror)
 		linux_require(LINUX_MOUNT_SETATTR);
 	expect_ok(mkdir(there("a"), 0755));
@@ -601,8 +595,6 @@ static void a_late_inotify_replay_does_not_undo_a_local_rename(void)
 	struct run_result r;
 	char tree[PATH_MAX];
 
-	if (!mode->inotify || mode->mirror)
-		return;
 	snprintf(tree, sizeof(tree), "%s/many", cluster->dir);
 	expect_ok(mkdir(tree, 0755));
 	for (int i = 0; i < 1000; i++)
@@ -627,8 +619,6 @@ static void a_concurrent_inotify_replay_does_not_undo_a_local_rename(void)
 {
 	char name[16], other[16];
 
-	if (!mode->inotify || mode->mirror)
-		return;
 	expect_ok(mkdir(there("p"), 0755));
 	int watcher = (int)expect_ok(inotify_init());
 	expect_ok(inotify_add_watch(watcher, here(""), IN_CREATE));
@@ -713,6 +703,14 @@ static void run_rule(void **state)
 	posix_finish();
 }
 
+enum { ANY_MODE = 0, NEEDS_WRITES = 1, NEEDS_NO_LAG = 2, NEEDS_INOTIFY = 4 };
+
+static bool mode_has(unsigned needs)
+{
+	return !(needs & NEEDS_WRITES && mode->mirror) && !(needs & NEEDS_NO_LAG && mode->lags) &&
+	       !(needs & NEEDS_INOTIFY && !mode->inotify);
+}
+
 #define TEST(body)                                                                                 \
 	{                                                                                          \
 		.name = #body, .test_func = run_rule, .teardown_func = posix_leave,                \
@@ -721,30 +719,40 @@ static void run_rule(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {
-		TEST(a_directory_descriptor_follows_remote_renames),
-		TEST(a_path_resolves_to_the_new_directory_while_the_old_is_open),
-		TEST(no_call_fails_while_its_directory_keeps_moving),
-		TEST(threads_open_one_file_while_its_directory_is_moved),
-		TEST(a_descriptor_of_a_removed_directory_does_not_see_its_successor),
-		TEST(new_files_follow_their_directory),
-		TEST(getcwd_follows_a_move_into_an_uncached_private_directory),
-		TEST(getcwd_follows_exchanges_and_chains_of_moves_above_it),
-		TEST(getcwd_fails_in_a_removed_directory),
-		TEST(getcwd_follows_to_a_name_that_another_directory_had),
-		TEST(a_descriptor_works_when_the_kernel_cannot_move_its_dentry),
-		TEST(rename_acts_on_current_names_after_a_remote_rename),
-		TEST(a_watch_follows_its_directory),
-		TEST(a_rename_into_an_exchanged_directory_raises_its_event),
-		TEST(a_late_inotify_replay_does_not_undo_a_local_rename),
-		TEST(a_concurrent_inotify_replay_does_not_undo_a_local_rename),
-		TEST(publish_and_rollback_keep_a_held_directory),
+	const struct {
+		struct CMUnitTest test;
+		unsigned needs;
+	} all[] = {
+		{TEST(a_directory_descriptor_follows_remote_renames), ANY_MODE},
+		{TEST(a_path_resolves_to_the_new_directory_while_the_old_is_open), ANY_MODE},
+		{TEST(no_call_fails_while_its_directory_keeps_moving), ANY_MODE},
+		{TEST(threads_open_one_file_while_its_directory_is_moved), ANY_MODE},
+		{TEST(a_descriptor_of_a_removed_directory_does_not_see_its_successor), ANY_MODE},
+		{TEST(new_files_follow_their_directory), NEEDS_WRITES},
+		{TEST(getcwd_follows_a_move_into_an_uncached_private_directory), ANY_MODE},
+		{TEST(getcwd_follows_exchanges_and_chains_of_moves_above_it), ANY_MODE},
+		{TEST(getcwd_fails_in_a_removed_directory), ANY_MODE},
+		{TEST(getcwd_follows_to_a_name_that_another_directory_had), ANY_MODE},
+		{TEST(a_descriptor_works_when_the_kernel_cannot_move_its_dentry), ANY_MODE},
+		{TEST(rename_acts_on_current_names_after_a_remote_rename), NEEDS_NO_LAG},
+		{TEST(a_watch_follows_its_directory), NEEDS_INOTIFY},
+		{TEST(a_rename_into_an_exchanged_directory_raises_its_event), NEEDS_INOTIFY},
+		{TEST(a_late_inotify_replay_does_not_undo_a_local_rename),
+		 NEEDS_INOTIFY | NEEDS_WRITES},
+		{TEST(a_concurrent_inotify_replay_does_not_undo_a_local_rename),
+		 NEEDS_INOTIFY | NEEDS_WRITES},
+		{TEST(publish_and_rollback_keep_a_held_directory), ANY_MODE},
 	};
 	int failed = 0;
 
 	for (mode = modes; mode < modes + sizeof(modes) / sizeof(*modes); mode++) {
+		struct CMUnitTest tests[sizeof(all) / sizeof(*all)];
+		size_t count = 0;
+		for (size_t i = 0; i < sizeof(all) / sizeof(*all); i++)
+			if (mode_has(all[i].needs))
+				tests[count++] = all[i].test;
 		cluster = NULL;
-		failed += cmocka_run_group_tests_name(mode->name, tests, NULL, cluster_teardown);
+		failed += _cmocka_run_group_tests(mode->name, tests, count, NULL, cluster_teardown);
 	}
 	return failed;
 }

@@ -150,31 +150,34 @@ static bool is_padded(const char *name, const char *data, size_t count, size_t s
 	return so;
 }
 
-/* Way 0 uses truncate(2) and the others ftruncate(2); way 2 also syncs. `kept` is how much of the
- * original data all sizes so far have left. */
+/* `kept` is how much of the original data all sizes so far have left. */
 static void truncate_shrinks_a_file_or_extends_it_with_zeros(void)
 {
 	static const size_t sizes[] = {1,     10, 0,       4095, 4096, 4097,  100, 40000, 32752,
 				       32753, 5,  1234567, 567,  567,  70000, 0,   3};
 	static char data[100];
+	enum { BY_PATH, THEN_CLOSE, THEN_SYNC, STILL_OPEN, WAYS };
 
 	memset(data, 'd', sizeof(data));
-	for (int way = 0; way < 4; way++) {
+	for (int way = 0; way < WAYS; way++) {
 		posix_create_file("f", data, sizeof(data));
 		size_t kept = sizeof(data);
 		for (size_t i = 0; i < sizeof(sizes) / sizeof(*sizes); i++) {
 			posix_failure_context("way %d, size %zu", way, sizes[i]);
 			int fd = (int)expect_ok(open("f", O_RDWR));
-			if (way == 0)
+			if (way == BY_PATH)
 				expect_ok(truncate("f", (off_t)sizes[i]));
 			else
 				expect_ok(ftruncate(fd, (off_t)sizes[i]));
-			if (way == 2)
+			if (way == THEN_SYNC)
 				expect_ok(fsync(fd));
-			expect_ok(close(fd));
+			if (way != STILL_OPEN)
+				expect_ok(close(fd));
 			kept = sizes[i] < kept ? sizes[i] : kept;
 			expect_equal(posix_stat("f").st_size, sizes[i]);
 			expect_true(is_padded("f", data, kept, sizes[i]));
+			if (way == STILL_OPEN)
+				expect_ok(close(fd));
 		}
 		expect_ok(unlink("f"));
 	}

@@ -1,7 +1,7 @@
 /* Tests tail -f on a file that another node appends to, truncates, renames and deletes. It also
  * tests what fstat(2) shows meanwhile.
  *
- * Each test runs on one and on three nodes, linearizable and serial (shape.h). log_append() writes
+ * Most tests run on one and on three nodes, linearizable and serial (shape.h). log_append() writes
  * to the file "log" on the first node, here(). tail follows it on the last node, there(), which
  * scripts call $THERE. tail_expect() waits until tail's whole output is the given text, and
  * tail_said() puts a diagnostic between two texts (logs.h). */
@@ -51,11 +51,11 @@ static void assert_second_tail_prints(const char *text)
 }
 
 /* On another machine, tail keeps the version that it has open, even while the new content grows. A
- * new open reads the new content. Returns false, and checks nothing, on a cluster of one. */
-static bool assert_remote_tail_keeps_its_version(void)
+ * new open reads the new content. */
+static void remote_tail_f_keeps_its_version_of_a_truncated_file(void **state)
 {
-	if (shape_cluster()->count == 1)
-		return false;
+	(void)state;
+	enter_new_test_dir("tail-remote");
 	log_append(LONG_LINE);
 	settle_if_serial();
 	tail_begin("-f", LAST_10_LINES);
@@ -66,17 +66,13 @@ static bool assert_remote_tail_keeps_its_version(void)
 	assert_second_tail_prints("new\nnewer\n");
 	tail_expect(LONG_LINE);
 	assert_int_equal(tail_end(), 128 + SIGTERM);
-	return true;
 }
 
-/* tail sees a truncation only on the writer's own node. On three nodes, this test and the next two
- * check instead that it keeps the old version. */
+/* tail sees a truncation only on the writer's own node. */
 static void tail_f_says_that_the_file_was_truncated(void **state)
 {
 	(void)state;
 	enter_new_test_dir("tail-cut");
-	if (assert_remote_tail_keeps_its_version())
-		return;
 	log_append(LONG_LINE);
 	tail_begin("-f", LAST_10_LINES);
 	tail_expect(LONG_LINE);
@@ -93,8 +89,6 @@ static void tail_f_that_began_at_the_end_says_that_the_file_was_truncated(void *
 {
 	(void)state;
 	enter_new_test_dir("tail-end");
-	if (assert_remote_tail_keeps_its_version())
-		return;
 	log_append(LONG_LINE);
 	settle_if_serial();
 	tail_begin("-f", FROM_THE_END);
@@ -114,8 +108,6 @@ static void tail_f_reports_the_truncation_of_a_large_file(void **state)
 	static char large[100000];
 	(void)state;
 	enter_new_test_dir("tail-large");
-	if (assert_remote_tail_keeps_its_version())
-		return;
 	memset(large, 'x', sizeof(large) - 1);
 	for (size_t i = 99; i < sizeof(large) - 1; i += 100)
 		large[i] = '\n';
@@ -245,13 +237,20 @@ static void fstat_tracks_remote_append_chmod_rename_and_replacement(void **state
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {
-		TEST(tail_f_prints_what_is_appended),
+	const struct CMUnitTest local[] = {
 		TEST(tail_f_says_that_the_file_was_truncated),
 		TEST(tail_f_that_began_at_the_end_says_that_the_file_was_truncated),
 		TEST(tail_f_reports_the_truncation_of_a_large_file),
+	};
+	const struct CMUnitTest remote[] = {
+		TEST(remote_tail_f_keeps_its_version_of_a_truncated_file),
+	};
+	const struct CMUnitTest tests[] = {
+		TEST(tail_f_prints_what_is_appended),
 		TEST(tail_f_follows_its_file_through_rename_and_unlink),
 		TEST(fstat_tracks_remote_append_chmod_rename_and_replacement),
 	};
-	return shape_run(tests, sizeof(tests) / sizeof(*tests));
+	return shape_run(tests, sizeof(tests) / sizeof(*tests)) +
+	       shape_run_on(/*nodes=*/1, local, sizeof(local) / sizeof(*local)) +
+	       shape_run_on(/*nodes=*/3, remote, sizeof(remote) / sizeof(*remote));
 }
