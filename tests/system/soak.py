@@ -1,10 +1,10 @@
 """soak.py WORK --build BUILD: runs a mixed load for SOAK_MINUTES (120), with one fault per minute.
 
 Three members and a mirror each have an ext4 disk, an adopted directory and the programs of
-soak_load.py. The run fails on a stale read, a lost write, members that differ, or a cluster that
-does not recover from a fault. It also fails if memory or descriptors grow in its second half, or if
-deleted files still take disk space at its end. A restart would hide a leak of memory, so only n2
-and n3 are ever killed, and their processes are not measured.
+soak_load.py. The run fails on a stale read, a lost write, members that differ, an erased secret
+that stays on a disk, or a cluster that does not recover from a fault. It also fails if memory or
+descriptors grow in its second half, or if deleted files still take disk space at its end. A restart
+would hide a leak of memory, so only n2 and n3 are ever killed, and they are not measured.
 
 With SOAK_PAIR=1, there are two members with `handover`, and n1 often works alone.
 """
@@ -13,6 +13,7 @@ import contextlib
 import json
 import os
 import random
+import shutil
 import statistics
 import subprocess
 import sys
@@ -41,6 +42,7 @@ LEFT_KIB_MAX = 512
 
 def set_up():
     RESULTS.mkdir()
+    (RESULTS / "erased").touch()
     for machine in n.values():
         machine.run(f"truncate -s 1G {machine.disk}/image; mkfs.ext4 -q {machine.disk}/image; "
                     f"mount -o loop {machine.disk}/image /var/lib; mkdir /etc/app")
@@ -146,12 +148,20 @@ def measure_until(end):
     return lowest
 
 
+def check_erasures():
+    """Waits until no disk has any of the secrets that the load has erased so far."""
+    secrets = shutil.copy(RESULTS / "erased", RESULTS / "erased-so-far")
+    for machine in n.values():
+        machine.until(f"grep -rlFf {secrets} /var/lib/tallyfs && exit 1; [ $? = 1 ]")
+
+
 def run_minute(minute, fault, victim):
     end = time.monotonic() + 60
     with fault(victim):
         time.sleep(random.uniform(2, 20))
     for machine in n.values():
         machine.until("tallyctl status --health")
+    check_erasures()
     figures = measure_until(end)
     assert all(load.poll() is None for load in loads), "a program of the load has failed"
     print(f"{minute:3} {victim.name} {fault.__name__:11}",

@@ -132,6 +132,22 @@ def administer(turn):
         counts[f"tallyctl {command.split()[0]}{' failed' if status else ''}"] += 1
 
 
+def erase_secret(turn):
+    """Cuts the history of one file. soak.py then searches the disks for the secret."""
+    secret, file, neighbour = os.urandom(16).hex(), OWN / "secret", OWN / "public"
+    for text in secret, "revoked":
+        file.write_text(text)
+        neighbour.write_text(f"{turn} {len(text)}")
+    if subprocess.call(["tallyctl", "compact", "now", file], stdin=subprocess.DEVNULL,
+                       stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL):
+        raise OSError("the cut failed")
+    with open(RESULTS / "erased", "a") as erased:
+        print(secret, file=erased)
+    with contextlib.suppress(OSError):
+        assert (OWN / "secret@-1").read_text() != secret, "the secret can still be read"
+    assert (OWN / "public@-1").read_text() == f"{turn} {len(secret)}"
+
+
 def repeat(program, pause_s):
     for turn in itertools.count(1):
         if (RESULTS / "stop").exists():
@@ -152,7 +168,8 @@ def exit_on_exception(failure):
 PAUSES_S = {browse: 2}
 if sys.argv[2] == "member":
     PAUSES_S |= {edit: 0.2, read_fresh: 0.1, count_under_lock: 1, churn: 1, append: 0.2,
-                 run_script: 0.5, etcd_register: 1, etcd_watch: 1, administer: 20}
+                 run_script: 0.5, etcd_register: 1, etcd_watch: 1, administer: 20,
+                 erase_secret: 60}
 threading.excepthook = exit_on_exception
 threads = [threading.Thread(target=repeat, args=item) for item in PAUSES_S.items()]
 for thread in threads:
