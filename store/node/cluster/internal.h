@@ -40,7 +40,10 @@ struct probe {
 	 * earlier probe does not match it. */
 	uint64_t id;
 	int64_t began_ns;
+	/* Whether the last request was sent, and when one last was. An earlier success proves
+	 * nothing, because the connection may have been to a machine that has since lost power. */
 	bool reached;
+	int64_t reached_ns;
 	bool answered;
 	/* The cluster id in the probed node's answer; 0 if that node belongs to no cluster yet. */
 	uint64_t cluster_id;

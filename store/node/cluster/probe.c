@@ -23,7 +23,7 @@ static struct probe *probe_of(struct membership *m, uint64_t id)
 		if (m->probes[i].began_ns < oldest->began_ns)
 			oldest = &m->probes[i];
 	}
-	*oldest = (struct probe){.id = id, .began_ns = m->now_ns};
+	*oldest = (struct probe){.id = id, .began_ns = m->now_ns, .reached_ns = m->now_ns};
 	return oldest;
 }
 
@@ -45,8 +45,10 @@ static void send_probe(struct membership *m, struct probe *g, const char *addres
 		memcpy(a.who.address, m->identity->address, sizeof(a.who.address));
 	writer_clear(&m->payload);
 	join_request_encode(&a, &m->payload);
-	g->reached |= m->callbacks.send_to(m->callbacks.ctx, address, g->id,
-					   span_of_writer(&m->payload)) == 0;
+	g->reached = m->callbacks.send_to(m->callbacks.ctx, address, g->id,
+					  span_of_writer(&m->payload)) == 0;
+	if (g->reached)
+		g->reached_ns = m->now_ns;
 }
 
 /* Judges the node that has answered at the new address of a member. It must be that member, and
@@ -103,7 +105,7 @@ int membership_probe_address(void *ctx, const struct member_request *q, char why
 		return -EHOSTUNREACH;
 	}
 	/* No node listens at the address. A member may be added before it is started. */
-	if (!g->reached && waited_ns >= NOBODY_NS)
+	if (!g->reached && m->now_ns - g->reached_ns >= NOBODY_NS)
 		return 0;
 	send_probe(m, g, q->who.address, NOT_YET_ADDED);
 	return -EINPROGRESS;

@@ -57,6 +57,7 @@ struct world {
 	int64_t now_ns;
 	int count;
 	bool cut[NODES_MAX][NODES_MAX]; /* Frames from the first node to the second are lost. */
+	bool half_open[NODES_MAX];      /* The next frame to that node is sent, but lost. */
 	int loss_percent;
 	int crash_percent; /* The chance of a crash at each durable write. */
 	int durable_writes;
@@ -89,6 +90,10 @@ static int port_send_to(void *ctx, const char *address, uint64_t to, struct span
 	struct world *w = n->world;
 	(void)to;
 	int target = (int)strtol(strchr(address, ':') + 1, NULL, 10) - 7000;
+	if (target < w->count && w->half_open[target]) {
+		w->half_open[target] = false;
+		return 0;
+	}
 	if (n->doomed || target >= w->count || w->cut[n->number][target] ||
 	    payload.size > sizeof(w->frames[0].data))
 		return -EAGAIN;
@@ -741,6 +746,20 @@ static void member_add_refuses_a_node_that_listens_but_never_answers(void **stat
 	free_world(w);
 }
 
+/* The leader still has a connection to a machine that lost power at this address. Sending over it
+ * succeeds until the new machine there resets it. */
+static void member_add_does_not_take_a_dead_connection_for_a_node(void **state)
+{
+	(void)state;
+	struct world *w = new_leader();
+	struct request_result a;
+	struct member_request q = add_n2();
+	w->half_open[N2] = true;
+	submit_and_wait(w, &a, &q);
+	assert_int_equal(a.error, 0);
+	free_world(w);
+}
+
 static void assert_health(struct world *w, int i, const char *words)
 {
 	char text[STORE_HEALTH_BYTES];
@@ -1119,6 +1138,7 @@ int main(void)
 		cmocka_unit_test(joining_needs_a_fresh_challenge_for_each_incarnation),
 		cmocka_unit_test(member_add_refuses_a_node_of_another_cluster),
 		cmocka_unit_test(member_add_refuses_a_node_that_listens_but_never_answers),
+		cmocka_unit_test(member_add_does_not_take_a_dead_connection_for_a_node),
 		cmocka_unit_test(both_nodes_report_that_they_belong_to_different_clusters),
 		cmocka_unit_test(added_nodes_join_instead_of_bootstrapping_with_each_other),
 		cmocka_unit_test(a_new_node_at_a_lost_members_address_may_bootstrap),
