@@ -57,6 +57,12 @@ static inline bool copy_report_is_running(enum copy_report_outcome outcome)
 	return outcome != COPY_REPORT_STOPPED && outcome != COPY_REPORT_MISSING;
 }
 
+/* Returns true if the service of an adopted copy wrote the report, and runs 0.8.0. */
+static inline bool copy_report_is_from_old_service(const struct copy_report *report)
+{
+	return report->kind > COPY_KIND_ON_CHANGE && report->kind < COPY_KIND_ADOPTED;
+}
+
 const char *copy_report_outcome_name(enum copy_report_outcome outcome);
 /* Returns how much of a message to keep in `max` bytes. A suggested command is never cut, because
  * the rest could name a parent directory. */

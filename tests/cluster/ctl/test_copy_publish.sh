@@ -51,7 +51,9 @@ publish_sends_only_the_local_edits_in_one_revision() {
 	expect_output 0:0 stat -c %u:%g $m2/app/a # Shared files always belong to root.
 	expect_file $m2/app/b theirs
 	expect_words 'a b d' ls $m2/app
-	expect_output $((before + 1)) revision
+	# The file had no stored owner, so a revision before the edits records only the old one.
+	expect_output $((before + 2)) revision
+	expect_file $m2/app/a@$((before + 1)) 1
 }
 
 # TEST: cluster_up 2 timeout=30s,writeback_idle=0

@@ -200,6 +200,33 @@ old_record_counts_again_after_an_undo_and_is_not_rewritten() {
 	expect_output '' sed -n /tallyfs-owners/p said
 }
 
+# The file was made in the mount, so it stores no owner, like each single file that 0.8.0 shared.
+# TEST: cluster_up 1
+undo_reverts_the_first_chown_of_a_file_without_an_owner() {
+	echo old >$m1/app
+	ctl1 adopt $copy --name app >said 2>&1
+	echo new >$copy
+	chown $user:$group $copy
+	ctl1 publish --no-wait $copy >said
+	ctl1 pull $copy 2>said
+	ctl1 undo --no-wait app >said
+	ctl1 pull $copy 2>said
+	expect_file $copy old
+	expect_output 0:0 stat -c %u:%g $copy
+}
+
+# Only this machine's file was the user's. The others must not give it to that user for a moment.
+# TEST: cluster_up 1
+first_chown_does_not_share_a_local_users_ownership() {
+	echo 1 | tee $m1/app >$copy
+	chown $user $copy
+	ctl1 adopt $copy --name app >said 2>&1
+	chown 0 $copy
+	ctl1 publish --no-wait $copy >said
+	ctl1 log --all -p app >said
+	expect_output '' sed -n "/$user:/p" said
+}
+
 # Root takes f over, and then a new secret replaces it in the mount. The record's old line must not
 # apply to that.
 # TEST: cluster_up 1
