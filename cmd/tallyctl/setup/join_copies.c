@@ -84,6 +84,21 @@ static int name_variant(struct ctl *ctl, const struct listing_item *old, struct 
 	return CTL_DONE;
 }
 
+/* For the variant of a removed member, which an unfinished --replace leaves behind. */
+static int name_orphan(struct ctl *ctl, const struct listing_item *old, struct span owner,
+		       const char *key)
+{
+	const struct span name = old->entry.key;
+	const size_t model = (size_t)(strstr(key, COPY_VARIANT) - key) + strlen(COPY_VARIANT);
+
+	(void)ctl, (void)owner;
+	ctl_message("warning: the variant %.*s belongs to a former member; if this machine "
+		    "replaces it, run: tallyctl join --replace %.*s",
+		    (int)name.size, (const char *)name.data, (int)(name.size - model),
+		    (const char *)name.data + model);
+	return CTL_DONE;
+}
+
 /* One member that takes over the copies of another. */
 struct inheritance {
 	struct setup *setup;
@@ -172,6 +187,10 @@ static int list_like_model(struct definitions *all, void *ctx)
 	if (is_like && !all->writable)
 		return ctl_refuse("--like works once all members run this version; until then, "
 				  "leave it out, and adopt each path");
+	if (!all->writable)
+		ctl_message("warning: while a member runs 0.8.0, the cluster does not know the "
+			    "copies of %s, so adopt each of its paths here",
+			    h->model);
 	for (struct definition *d = all->items; d < all->items + all->count; d++) {
 		known |= definition_lists(d, h->model);
 		if (status != CTL_DONE || d->listed || !definition_lists(d, h->model))
@@ -230,7 +249,12 @@ int join_retire_replaced(struct setup *s)
 	const struct overview_member *m = find_member(&members, h.model);
 	if (m && (m == overview_self(&members) ? !is_witness(s) : overview_is_up(m)))
 		return CTL_DONE;
-	return update_definitions(&h, unlist_model);
+	const int status = update_definitions(&h, unlist_model);
+	if (status != CTL_DONE)
+		ctl_message("this machine does not have the copies of %s yet; to finish, run: "
+			    "tallyctl join --replace %s",
+			    h.model, h.model);
+	return status;
 }
 
 /* --- adopting --- */
@@ -290,6 +314,20 @@ static void show_copy(const struct copy_options *o)
 			copy_options_names(known).text);
 	adopt_warn_of_recipe(o, &stock);
 	copy_options_free(&stock);
+}
+
+/* Warns of variants whose members the definition still lists, although they have been removed. */
+static void warn_of_orphans(struct setup *s, const struct definition *d)
+{
+	char name[STORE_NAME_MAX];
+	struct overview members;
+	const struct inheritance h = {s, &members, name, name_orphan};
+
+	if (!ctl_overview(&s->ctl, &members))
+		return;
+	for (size_t at = 0; definition_next_member(d, &at, name);)
+		if (!find_member(&members, name))
+			visit_variants(&h, &d->wanted);
 }
 
 /* Adopts each copy in `todo`, and sets its item to NULL if that works. One copy's test may need the
@@ -392,9 +430,11 @@ int join_adopt_copies(struct setup *s, json_t *list)
 			status = adopt_refuse_definition(d);
 		else if (d->listed && needs_adopting(s, &local, d->wanted.name, &status))
 			todo[i] = d;
-		if (todo[i])
-			show_copy(&d->wanted);
-		asks |= todo[i] != NULL;
+		if (!todo[i])
+			continue;
+		show_copy(&d->wanted);
+		warn_of_orphans(s, d);
+		asks = true;
 	}
 	if (asks && adopt_agrees(&s->ctl, "Adopt these copies, move local files that differ aside, "
 					  "and run the commands as root?")) {

@@ -183,7 +183,11 @@ replacement_gets_the_copies_and_variants_of_the_dead_member() {
 	quietly on a publish pending --to app --confirm 10m
 	revision=$(sed -n 's/^Revision \([0-9]*\).*/\1/p' said)
 	expect_failure 1 confirm join_again d --replace c --yes
+	expect_failure 1 'run: tallyctl join --replace c' join_again d --replace c --yes
 	eventually reports app d missing
+	# That report suggests a plain join, which would install the common file.
+	quietly join_again d
+	expect_said 'app/conf##c.*tallyctl join --replace c'
 	quietly on a confirm $revision
 	quietly join_again d --replace c --yes --json
 	expect_said '"copies": *\[{"name": *"app", *"adopted": *true}\]'

@@ -437,6 +437,7 @@ static void copies_keep_their_owners_through_an_upgrade(void **state)
 	assert_script_prints(c, "eventually ctl1 compact now app/f >said 2>&1",
 			     ""); /* It needs format 10. */
 	assert_script_prints(c, formatted("%s expect_owners_in_the_record 20", old), "");
+	assert_script_prints(c, formatted("%s expect_undo_of_a_file_reverts_chown 777", old), "");
 	assert_int_equal(node_terminate(c, mirror), 0);
 	start_version(c, mirror, NEW);
 	assert_script_prints(c, formatted("%s expect_owners_in_attributes", old), "");
@@ -941,6 +942,20 @@ static void restart_n2_with(struct cluster *c, const char *options)
 	start_version(c, N2, NEW);
 }
 
+static void a_mixed_cluster_refuses_local_options_and_warns_of_an_unshared_owner(void **state)
+{
+	(void)state;
+	assert_script_prints(mixed_pair(), "expect_mixed_cluster_says_what_it_cannot_record", "");
+}
+
+static void a_replacement_in_a_mixed_cluster_warns_that_it_gets_no_copies(void **state)
+{
+	(void)state;
+	struct cluster *c = mixed_pair();
+	assert_script_prints(
+		c, formatted("expect_replacement_warns %d %d", free_port(), free_port()), "");
+}
+
 /* A cut needs format 10. So when web/busy exceeds n2's new quota, all paths lose their history, and
  * doctor must say so. */
 static void a_mixed_cluster_makes_no_cut_and_says_if_all_paths_lose_history(void **state)
@@ -1027,6 +1042,8 @@ int main(void)
 		STORY(a_node_of_the_old_version_joins_a_leader_of_this_one),
 		STORY(mirrors_follow_the_other_version_and_are_upgraded),
 		STORY(format_10_needs_all_members_upgraded_and_old_readers_still_work),
+		STORY(a_mixed_cluster_refuses_local_options_and_warns_of_an_unshared_owner),
+		STORY(a_replacement_in_a_mixed_cluster_warns_that_it_gets_no_copies),
 		STORY(a_mixed_cluster_makes_no_cut_and_says_if_all_paths_lose_history),
 		STORY(an_expired_lock_lease_stays_listed_during_and_after_an_upgrade),
 	};

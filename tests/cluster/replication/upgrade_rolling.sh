@@ -159,6 +159,41 @@ expect_chown_arrives() {
 	expect_output $3 stat -c %u $2/f
 }
 
+# expect_undo_of_a_file_reverts_chown UID: an undo of one file does not restore the record.
+expect_undo_of_a_file_reverts_chown() {
+	before=$(stat -c %u new/f)
+	chown $1 new/f
+	with new publish
+	with new pull
+	ctl1 undo --no-wait app/f >said
+	with new pull
+	expect_output $before stat -c %u new/f
+}
+
+# Nothing can store a single file's owner or a member's own options yet.
+expect_mixed_cluster_says_what_it_cannot_record() {
+	export TALLYCTL_STATE=$PWD/state-single
+	chmod 755 .
+	touch single
+	ctl2 adopt $PWD/single --name single --no-service >said 2>&1
+	expect_failure 1 'leave it out' ctl2 adopt $PWD/single --no-service --local --test true
+	chown 7 single
+	ctl2 publish --no-wait $PWD/single >said 2>&1
+	grep -q 'warning: .* run chown on the other' said || wrong "$(cat said)"
+	ctl2 unadopt $PWD/single >said 2>&1
+}
+
+# expect_replacement_warns PORT CLIENT_PORT: n4 replaces n3, which is down.
+expect_replacement_warns() {
+	ctl1 member add n3 127.0.0.1:1 >said 2>&1
+	trap 'kill $(cut -d" " -f1 new/lock); flock new/lock true' EXIT
+	token=$(ctl2 token | sed -n 's/^tallyctl join //p')
+	TALLYCTL_STATE=$PWD/state $ctl --timeout 30s join $token $PWD/shared \
+		--replace n3 --yes --name n4 --no-service --data new --config conf \
+		--address 127.0.0.1:$1 -o client=127.0.0.1:$2 >said 2>&1 || wrong "$(cat said)"
+	grep -q 'warning: .* copies of n3, so adopt' said || wrong "$(cat said)"
+}
+
 expect_owners_in_the_record() {
 	expect_chown_arrives old new 50$1
 	expect_chown_arrives new old 60$1
@@ -170,6 +205,10 @@ mirror_is_upgraded() {
 
 expect_owners_in_attributes() {
 	eventually mirror_is_upgraded
+	TALLYCTL_STATE=$PWD/state-old $old pull --follow $PWD/old >said-service 2>&1 &
+	eventually doctor_says '^warning +copies +n1: .* still runs 0.8.0'
+	kill -KILL $!
+	wait $! 2>said || :
 	# The record is still written for a copy that last reported with 0.8.0.
 	expect_chown_arrives new old 6999
 	with old unadopt
