@@ -159,11 +159,12 @@ static json_t *print_limits(struct ctl *ctl, const struct response *plan,
 	ctl_message("note: the version at revision %" PRIu64 " and later ones stay, so remove a "
 		    "secret from the file first",
 		    r->rev);
-	ctl_message("note: the directories above it can't be listed or rolled back at the erased "
-		    "revisions, and etcd's watchers and mirrors lose all earlier history");
+	ctl_message("note: diff, rollback and ls of the directories above it will fail for every "
+		    "earlier revision that had it, even before a leak, but other files can still "
+		    "be named one by one; etcd's watchers and mirrors lose all earlier history");
 	ctl_message("note: this does not reach older backups and exports, data that was set aside "
-		    "(such as store.kept.N), replaced/ and reverted/ of an adopted copy, or a copy "
-		    "that is not in sync");
+		    "(such as store.kept.N), replaced/ and reverted/ of an adopted copy, a copy "
+		    "that is not in sync, or failed edits in /var/tmp/tallyctl-edit.*");
 	if (key_is_definition(r->key))
 		ctl_message("note: other members and mirrors keep the old options in "
 			    "/etc/tallyfs/copies until you run `tallyctl adopt PATH` there");

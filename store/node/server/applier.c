@@ -5,10 +5,14 @@
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/clock.h"
+#include "base/escape.h"
+#include "base/log.h"
 #include "raft/wal/wal.h"
+#include "store/machine/mvcc/cut.h"
 #include "store/node/recovery/poison.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,6 +22,7 @@
 #define REPLACE 0xff
 /* A queue that has grown beyond this size is freed after use. */
 #define BUFFER_KEEP_BYTES (2u << 20)
+#define LOGGED_ERASURES_MAX 8u
 
 /* Queued entries are in one buffer, each as a struct raft_entry and its data, padded to 8 bytes.
  * The apply thread swaps the buffer out, and processes it without the mutex. */
@@ -77,6 +82,27 @@ static void report_stopped(struct applier *a, int error)
 	a->events.stopped(a->events.ctx, error);
 }
 
+/* An erasure makes no revision, so each member's log is the only record of when it happened. */
+static void log_erasure(struct span command)
+{
+	char names[CUT_TEXT_BYTES];
+	unsigned count = 0;
+	struct command c;
+	if (command_decode(command, &c) < 0)
+		return;
+	struct reader r = reader_over(c.value.data, c.value.size);
+	for (struct cut cut; cut_next(&r, &cut) && count < LOGGED_ERASURES_MAX;) {
+		if (cut.reason != CUT_ERASE || cut.from == cut.until)
+			continue;
+		cut_describe(&cut, names);
+		escape_message(names);
+		log_info("erasing the history of %s before revision %" PRIu64 "%s", names,
+			 cut.until,
+			 ++count == LOGGED_ERASURES_MAX ? ", and maybe of more paths" : "");
+	}
+	command_done(&c);
+}
+
 /* Applies one committed entry, on the apply thread. Every member does this for every entry, but
  * only the process that issued the command has a caller waiting, whose op->done runs here. A resent
  * command can be in the log twice, and only its first application (`fresh`) completes the
@@ -96,6 +122,8 @@ static void apply_one(struct applier *a, const struct raft_entry *e)
 	histogram_add(a->events.durations, clock_mono_ns() - began_ns);
 	if (outcome.stopped)
 		report_stopped(a, outcome.result.error);
+	if (outcome.type == COMMAND_CUT && outcome.fresh && outcome.result.error == 0)
+		log_erasure(command);
 	if (outcome.blocked && outcome.id.origin == a->self && outcome.id.epoch == a->epoch)
 		a->events.blocked(a->events.ctx, outcome.id.sequence, outcome.own_hold);
 	bool own = outcome.fresh && outcome.id.origin == a->self && outcome.id.epoch == a->epoch;

@@ -183,7 +183,8 @@ int handler_cut_command(struct store *s, const struct rpc_request *r, struct com
 void handler_cut_done(struct store *s, const struct rpc_request *r,
 		      const struct command_result *result, struct answer *out)
 {
-	char path[NAME_BYTES_MAX];
+	const struct author *a = &r->author;
+	char path[NAME_BYTES_MAX], user[USERS_NAME_BYTES];
 
 	if (result->error) {
 		if (result->error != -EALREADY ||
@@ -195,5 +196,8 @@ void handler_cut_done(struct store *s, const struct rpc_request *r,
 	snprintf(path, sizeof(path), "%.*s", (int)r->key.size,
 		 r->key.size ? (const char *)r->key.data : "");
 	escape_message(path);
-	log_info("erased the history of %s before revision %" PRIu64 " on request", path, r->rev);
+	snprintf(user, sizeof(user), "%s", a->login[0] ? a->login : a->user);
+	escape_message(user);
+	log_info("erased the history of %s before revision %" PRIu64 " on request%s%s", path,
+		 r->rev, user[0] ? " of " : "", user);
 }

@@ -436,7 +436,7 @@ enum request_access {
 	 * consistency=serial makes it serial. */
 	READS_FILES,
 	WRITES_STORE,   /* The request becomes a command that makes no revision. */
-	WRITES_FILES,   /* The request can make a revision, so the client names its author. */
+	WRITES_FILES,   /* The request can make or erase revisions, so it names its author. */
 	WRITES_MEMBERS, /* The request changes the membership or the leader. */
 };
 

@@ -5,6 +5,7 @@
  * - assert_script_prints requires success and exactly the given output.
  * - SCRIPT_OF_THIS_TEST runs the shell function that has the test's name.
  * - writeback_idle=0 keeps a slow machine from splitting a save into two revisions. */
+#include "tests/lib/files.h"
 #include "tests/lib/shell_tests.h"
 
 #include <stdio.h>
@@ -13,7 +14,8 @@
 #define OPTIONS "allow_other,timeout=30s,writeback_idle=0"
 
 /* n3 is off while the script erases the history of app/env. Once it is back, it must refuse the
- * erased revision too, which the script has left in the file "leaked". */
+ * erased revision too, which the script has left in the file "leaked". Its log must name the path,
+ * and that of n1 also the user. */
 static void compact_names_a_member_that_is_off(void **state)
 {
 	(void)state;
@@ -24,6 +26,11 @@ static void compact_names_a_member_that_is_off(void **state)
 	node_start(c, /*node=*/2);
 	assert_script_prints(
 		c, "expect_refusal 'history of app/env' ctl3 get app/env --rev $(cat leaked)", "");
+	assert_script_prints(
+		c, formatted("grep -c 'app/env .* on request of .' %s", c->nodes[0].log), "1\n");
+	assert_script_prints(
+		c, formatted("grep -c 'erasing the history of app/env ' %s", c->nodes[2].log),
+		"1\n");
 }
 
 /* retain=N keeps the last N revisions. */
