@@ -80,6 +80,13 @@ struct ctl_publish_options {
 	bool force; /* Local edits win a conflict. */
 };
 
+/* `edit`, in addition to struct ctl_commit_options. Each names a change to merge. */
+struct ctl_edit_options {
+	bool merge;         /* The unpublished edit of the local file. */
+	const char *undo;   /* The opposite of this revision, or NULL. */
+	const char *resume; /* The private file of an earlier edit, or NULL. */
+};
+
 /* `on-change`. */
 struct ctl_on_change_options {
 	bool initial;

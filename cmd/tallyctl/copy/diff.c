@@ -126,6 +126,8 @@ static void warn_of_conflict(const struct copy_options *o, const char *path)
 	ctl_message("warning: these edits are in conflict with newer shared files; to compare the "
 		    "two, run: diff -ru %s %s",
 		    copy_shown_key(o, span_of_string(key), shared), path);
+	ctl_message("to see how to keep both changes, run: tallyctl pull %s",
+		    shell_word(path).text);
 }
 
 /* Lists the local files of a copy, and for one that has had no good pass also the shared ones.

@@ -5,8 +5,10 @@
  * 3. Show the diff, and ask for the reason.
  * 4. Commit just that key, unless it has changed since step 1, and wait for the machines.
  *
+ * With --merge, --undo or --resume, the private file starts as a merge (merge.h).
+ *
  * The local file is not written here. A pass installs the revision, as on any other machine, so a
- * crash leaves nothing half done. The copy is locked only for the test. */
+ * crash leaves nothing half done. The copy is not locked while the editor runs. */
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "base/random.h"
@@ -15,8 +17,10 @@
 #include "cmd/tallyctl/copy/content.h"
 #include "cmd/tallyctl/copy/diff.h"
 #include "cmd/tallyctl/copy/load.h"
+#include "cmd/tallyctl/copy/merge.h"
 #include "cmd/tallyctl/copy/pull.h"
 #include "cmd/tallyctl/copy/view.h"
+#include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/question.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/tree/changes.h"
@@ -26,6 +30,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
+#include <inttypes.h>
 #include <linux/magic.h>
 #include <signal.h>
 #include <sodium.h>
@@ -49,6 +54,9 @@ struct edit {
 	char path[COPY_KEY_BYTES]; /* The file in that copy, or else in the mount. */
 	bool refuses_secrets;      /* True in a copy that was adopted without --private. */
 	struct writer texts[SIDES];
+	bool merges; /* True if the private file starts with `merge` applied. */
+	struct merge merge;
+	uint64_t undone;                        /* The revision of --undo, or 0. */
 	uint8_t digests[2 * TREE_DIGEST_BYTES]; /* Those of the new text, as in a listing. */
 	/* The private file. Its directory has mode 0700, which also hides swap and backup files. */
 	char directory[PATH_MAX];
@@ -93,10 +101,10 @@ static int refuse_if_edited(const struct edit *e)
 	size_t count = 0;
 	const int status = e->id[0] ? copy_count_edits(e->id, e->path, &count) : CTL_DONE;
 
-	if (count == 0)
+	if (count == 0 || e->options.edit.merge)
 		return status;
-	return ctl_refuse("%s has an unpublished edit: send it with `tallyctl publish %s`, or "
-			  "discard it with `tallyctl pull %s --force`",
+	return ctl_refuse("%s has an unpublished edit: send it with `tallyctl publish %s`, include "
+			  "it with --merge, or discard it with `tallyctl pull %s --force`",
 			  e->path, shell_word(e->path).text, shell_word(e->path).text);
 }
 
@@ -170,6 +178,28 @@ static int download(struct edit *e)
 				   : check_new_file(e);
 }
 
+/* Reads the change that the options name, if any. */
+static int read_merge(struct edit *e)
+{
+	const struct ctl_edit_options *o = &e->options.edit;
+
+	if (o->merge + !!o->undo + !!o->resume > 1)
+		return ctl_misuse("give only one of --merge, --undo and --resume");
+	if (!(e->merges = o->merge || o->undo || o->resume))
+		return CTL_DONE;
+	if (o->resume)
+		return merge_read_kept(&e->merge, o->resume);
+	if (e->shared.count == 0)
+		return ctl_refuse("%s is not in the cluster, so there is nothing to merge",
+				  e->path);
+	if (o->merge)
+		return e->id[0] ? merge_read_local(&e->merge, e->id, e->path)
+				: ctl_refuse("%s is in no copy, so it has no local edit", e->path);
+	const int status = revision_arg_resolve(&e->ctl, o->undo, &e->undone);
+	return status == CTL_DONE ? merge_read_undo(&e->merge, &e->ctl, e->result.path, e->undone)
+				  : status;
+}
+
 /* --- the editor --- */
 
 static const char *variable_or(const char *name, const char *fallback)
@@ -179,7 +209,7 @@ static const char *variable_or(const char *name, const char *fallback)
 	return value && value[0] ? value : fallback;
 }
 
-/* Writes the old text to e->file, for the editor. */
+/* Writes the old text or the merge to e->file, for the editor. */
 static int create_private_file(struct edit *e)
 {
 	/* Unlike /tmp, /var/tmp keeps the text across a reboot. */
@@ -187,6 +217,8 @@ static int create_private_file(struct edit *e)
 		 variable_or("TMPDIR", "/var/tmp"));
 	int error = mkdtemp(e->directory) ? 0 : -errno;
 	snprintf(e->file, sizeof(e->file), "%s/%.*s", e->directory, NAME_MAX, basename(e->path));
+	if (!error && e->merges)
+		return merge_write(&e->merge, &e->texts[OLD], e->file);
 	if (!error)
 		error = copy_write_file(AT_FDCWD, e->file, &e->texts[OLD], COPY_NO_SYNC);
 	return error ? ctl_refuse("%s: %s; try another TMPDIR", e->file, strerror(-error))
@@ -281,6 +313,14 @@ static int test_text(struct edit *e)
 	return status;
 }
 
+static int check_text(struct edit *e)
+{
+	if (e->merges && merge_has_markers(&e->texts[NEW]))
+		return ctl_refuse("both changes touch the same lines: choose between `<<<<<<< "
+				  "yours` and `>>>>>>> shared`, and remove those markers");
+	return e->id[0] ? test_text(e) : CTL_DONE;
+}
+
 /* Shows the diff, and on a terminal asks for the reason. That is also the last chance to cancel. */
 static int review(struct edit *e)
 {
@@ -344,6 +384,10 @@ static int save(struct edit *e)
 {
 	struct listing wanted = {0};
 
+	if (e->undone && e->options.commit.message.size == 0) {
+		snprintf(e->reason, sizeof(e->reason), PUBLISH_UNDO_MESSAGE, e->undone);
+		e->options.commit.message = span_of_string(e->reason);
+	}
 	e->entry.source = TREE_DIGESTS;
 	e->entry.data = (struct span){e->digests, sizeof(e->digests)};
 	e->entry.size = e->texts[NEW].size;
@@ -360,15 +404,44 @@ static int save(struct edit *e)
 	return status == CTL_DONE && e->result.outcome.leased > 0 ? CTL_REFUSED : status;
 }
 
+/* Saves the merge of a local edit. The lock keeps the service from seeing the new revision before
+ * the record, and reporting a conflict. If the record fails, it does, and so the wait fails. */
+static int save_merged(struct edit *e)
+{
+	struct copy c;
+	int status = copy_open_recovered(&e->options, e->id, &c);
+
+	if (status == CTL_DONE && is_changed(e))
+		status = save(e);
+	if (status == CTL_DONE && merge_record(&e->merge, &c, e->path) == CTL_DONE)
+		copy_note_manual_run(&c);
+	copy_close(&c);
+	return status;
+}
+
+/* Keeps the text of step 1 too, because only with it can the edit be merged with a later change. */
+static void offer_resume(const struct edit *e)
+{
+	char original[sizeof(e->file) + sizeof(MERGE_ORIGINAL)];
+
+	snprintf(original, sizeof(original), "%s" MERGE_ORIGINAL, e->file);
+	if (copy_write_file(AT_FDCWD, original, &e->texts[OLD], COPY_NO_SYNC) == 0)
+		ctl_message("to continue, and keep any other change too: tallyctl edit %s --resume "
+			    "%s%s",
+			    shell_word(e->path).text, shell_word(e->file).text, paste_node());
+}
+
 /* Waits like publish, and then updates the local copy, because its service may not be running. */
 static int report(struct edit *e)
 {
 	struct copy_pass pass = {.quiet = true, .skips_rejected = true};
 
+	/* A merge that leaves the shared text as it is still has to replace the local edit. */
+	const bool pulls = !e->options.commit.no_wait && (is_changed(e) || e->options.edit.merge);
 	e->options.commit.no_wait |= !is_changed(e);
 	const int status = publish_report(&e->ctl, &e->result, e->ctl.location->whole_path, NULL);
 	fflush(stdout);
-	if (status != CTL_DONE || !e->id[0] || e->options.commit.no_wait ||
+	if (status != CTL_DONE || !e->id[0] || !pulls ||
 	    copy_pull(&e->ctl, e->id, &pass) == CTL_DONE)
 		return status;
 	ctl_message("%s is not in effect here: %s", e->path,
@@ -381,13 +454,17 @@ static int edit_and_save(struct edit *e)
 {
 	int status;
 
-	while ((status = run_editor(e)) == CTL_DONE && e->id[0] && is_changed(e) &&
-	       (status = test_text(e)) != CTL_DONE)
+	while ((status = run_editor(e)) == CTL_DONE && is_changed(e) &&
+	       (status = check_text(e)) != CTL_DONE)
 		if (ctl_interrupted() || !question_wanted(&e->ctl) ||
 		    !question_is_answered_yes("Edit again?"))
 			break;
-	if (status == CTL_DONE && is_changed(e) && (status = review(e)) == CTL_DONE)
-		status = save(e);
+	if (status == CTL_DONE && is_changed(e))
+		status = review(e);
+	if (status == CTL_DONE && e->options.edit.merge)
+		status = save_merged(e);
+	else if (status == CTL_DONE && is_changed(e) && (status = save(e)) == CTL_REFUSED)
+		offer_resume(e);
 	if (status != CTL_DONE) {
 		ctl_message("%s; your text is in %s",
 			    status == CTL_REFUSED ? "nothing was saved" : "the outcome is unknown",
@@ -395,6 +472,8 @@ static int edit_and_save(struct edit *e)
 		return status;
 	}
 	nftw(e->directory, remove_entry, 1, FTW_DEPTH | FTW_PHYS);
+	if (e->options.edit.resume)
+		merge_remove_kept(e->options.edit.resume);
 	return report(e);
 }
 
@@ -407,11 +486,13 @@ int ctl_edit(struct ctl *ctl)
 	snprintf(e.path, sizeof(e.path), "%s", ctl->location->whole_path);
 	if (status == CTL_DONE && (status = refuse_local_file(ctl->location)) == CTL_DONE &&
 	    (status = find_copy(&e)) == CTL_DONE && (status = download(&e)) == CTL_DONE &&
-	    (status = refuse_if_edited(&e)) == CTL_DONE &&
+	    (status = refuse_if_edited(&e)) == CTL_DONE && (status = read_merge(&e)) == CTL_DONE &&
 	    (status = create_private_file(&e)) == CTL_DONE)
 		status = edit_and_save(&e);
 	listing_free(&e.shared);
-	writer_free(&e.texts[OLD]);
-	writer_free(&e.texts[NEW]);
+	for (int side = OLD; side < SIDES; side++) {
+		writer_free(&e.texts[side]);
+		writer_free(&e.merge.texts[side]);
+	}
 	return status;
 }

@@ -8,6 +8,7 @@
 #include "base/shell_word.h"
 #include "cmd/tallyctl/copy/hold.h"
 #include "cmd/tallyctl/copy/local.h"
+#include "cmd/tallyctl/copy/merge.h"
 #include "cmd/tallyctl/copy/unconfirmed.h"
 
 #include <string.h>
@@ -216,6 +217,8 @@ static bool pass_end_in_conflict(struct pass *p)
 			 first->path, shell_word(top).text, shell_word(top).text);
 	if (p->result->quiet)
 		return false;
+	if (related && p->result->mode != PASS_REVERT && !p->source.mirror)
+		merge_advise(p->copy, &p->source.files, first);
 	/* Without a common base, each edit is a conflict, and only the whole copy can be sent. */
 	const struct copy_file whole = {.path = (char *)top}, *named = related ? first : &whole;
 	advise_force("to take the shared files", "pull", named,

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 /* Decodes the response into c->all, and records where the next page starts. */
 static int changes_decode(struct changes *c)
@@ -109,6 +110,12 @@ bool changes_made_by(const struct author *author, const char *user)
 	if (ctl_number_parse(user, &uid))
 		return a.uid == uid || (a.login_uid != 0 && a.login_uid == uid);
 	return strcmp(a.user, user) == 0 || strcmp(a.login, user) == 0;
+}
+
+bool changes_edits_content(const struct name_change *c)
+{
+	return c->aspects & ASPECT_CONTENT && S_ISREG(c->entry[OLD].mode) &&
+	       S_ISREG(c->entry[NEW].mode);
 }
 
 /* Returns a change's message. The rollback of `publish --confirm` stores only a flag instead. */

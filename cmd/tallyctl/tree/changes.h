@@ -29,6 +29,8 @@ void changes_note_start(struct ctl *ctl);
 struct author changes_with_names(const struct author *a);
 /* Returns true if the author, or the person who logged in, has this name or uid. */
 bool changes_made_by(const struct author *a, const char *user);
+/* Returns true if a change has given an existing regular file another content. */
+bool changes_edits_content(const struct name_change *c);
 /* Returns the message of a change, which may be empty. */
 struct span changes_message(const struct name_change *c);
 #define CHANGES_DESCRIPTION_BYTES 512

@@ -58,9 +58,11 @@ int publish_report(struct ctl *ctl, const struct published *p, const char *shown
 /* Does that for --json. It takes over `files`, and `own` with the command's additional fields. */
 int publish_print_json(struct ctl *ctl, const struct published *p, json_t *files, json_t *own);
 
+/* The message of an undo without -m, as a format for the revision that it reverts. */
+#define PUBLISH_UNDO_MESSAGE "undo of revision %" PRIu64
 /* Restores each of the listed paths to an earlier state, all in one revision, for `tallyctl undo`.
  * Prints no result. Returns CTL_DONE, or prints the error and returns an exit status. */
-int publish_names(struct ctl *ctl, const struct draft_name *names, uint32_t count,
+int publish_names(struct ctl *ctl, const struct draft_name *names, uint32_t count, uint64_t undone,
 		  struct published *out);
 /* Makes `path` what it was at `revision`. On a terminal, it asks before it deletes anything. Prints
  * the result or the error, and returns an exit status. */

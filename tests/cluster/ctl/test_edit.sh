@@ -210,6 +210,112 @@ conflicts_and_forced_publishes_name_the_other_change() {
 			$ctl --endpoints $d2 adopt $PWD/etc/second --name app --local --no-service"
 }
 
+# The file a has the lines 1 to 9.
+adopt_nine_lines() {
+	adopt_app
+	seq 9 >etc/app/a
+	quietly ctl1 publish etc/app
+}
+
+# Runs the command that the last failure has printed after the words $1.
+tallyctl() { $ctl --timeout 30s --endpoints $d1 "$@"; }
+follow_advice() {
+	advice=$(printf '%s\n' "$printed" | sed -n "s/.*$1: //p")
+	[ -n "$advice" ] || wrong "no '$1' in: $printed"
+	quietly eval "$advice"
+}
+
+# The cluster changes a twice, so the common version is not the previous one. Its history is gone.
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
+edit_merges_a_local_edit_with_the_changes_of_the_cluster() {
+	adopt_nine_lines
+	sed -i s/9/mine/ etc/app/a
+	sed -i s/1/one/ $m2/app/a
+	sed -i s/3/three/ $m2/app/a
+	quietly ctl1 compact now app/a --yes
+	expect_failure 1 "both changes: tallyctl edit $PWD/etc/app/a --merge" ctl1 pull etc/app
+	expect_failure 1 conflict ctl1 publish etc/app
+	editor_runs :
+	follow_advice 'to keep both changes'
+	for file in $m2/app/a etc/app/a loaded; do
+		expect_words 'one 2 three 4 5 6 7 8 mine' cat $file
+	done
+	expect_output '' ctl1 diff etc/app
+	expect_output '' ls tmp
+	expect_refusal 'no edit of only its content' ctl1 edit etc/app/a --merge
+}
+
+# Markers are never published, and neither side loses a change made while the editor is open.
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
+merge_loses_no_overlapping_or_concurrent_change() {
+	adopt_nine_lines
+	sed -i s/5/mine/ etc/app/a
+	sed -i s/5/theirs/ $m2/app/a
+	editor_runs :
+	expect_failure 1 'touch the same lines' ctl1 edit etc/app/a --merge
+	resolve="sed -i '/^[<=>]/d' \$1"
+	editor_runs "$resolve; sed -i s/1/one/ $m2/app/a"
+	expect_failure 1 'conflict with revision' ctl1 edit etc/app/a --merge
+	expect_words '1 2 3 4 mine 6 7 8 9' cat etc/app/a
+	editor_runs "$resolve; sed -i s/9/again/ etc/app/a"
+	expect_failure 4 conflict ctl1 edit etc/app/a --merge
+	editor_runs :
+	quietly ctl1 edit etc/app/a --merge
+	expect_words 'one 2 3 4 mine theirs 6 7 8 again' cat $m2/app/a
+	cmp $m2/app/a etc/app/a
+}
+
+# The edit is refused first because of a change on n2, and then because of an unconfirmed publish.
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
+refused_edit_can_be_resumed_and_keeps_both_changes() {
+	adopt_nine_lines
+	editor_runs "sed -i s/1/theirs/ $m2/app/a; sed -i s/9/mine/ \$1"
+	expect_failure 1 'conflict with revision' ctl1 edit etc/app/a
+	editor_runs :
+	follow_advice 'any other change too'
+	expect_words 'theirs 2 3 4 5 6 7 8 mine' cat $m2/app/a
+	expect_output '' ls tmp
+	echo risky >etc/app/b
+	quietly ctl1 publish etc/app --confirm 10m
+	editor_runs 'sed -i s/5/five/ $1'
+	expect_failure 1 'is unconfirmed' ctl1 edit etc/app/a
+	quietly eval "$(printf %s "$printed" | grep -o 'tallyctl lease revoke [^`]*')"
+	editor_runs :
+	follow_advice 'any other change too'
+	expect_words 'theirs 2 3 4 five 6 7 8 mine 1' cat $m2/app/a $m2/app/b
+}
+
+# One revision changes a and b, and adds c. Later ones change a and c again.
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
+refused_undo_prints_commands_that_keep_later_changes() {
+	adopt_nine_lines
+	sed -i s/1/bad/ etc/app/a etc/app/b
+	echo new >etc/app/c
+	number=$(ctl1 publish etc/app --verbose --no-wait | sed -n 's/^revision //p')
+	sed -i s/9/later/ $m1/app/a
+	echo later >$m1/app/c
+	expect_failure 1 'changed again' ctl1 undo $number
+	editor_runs :
+	follow_advice 'to keep the later changes'
+	follow_advice 'to revert another file of that change'
+	follow_advice 'to discard the later changes too'
+	expect_words '1 2 3 4 5 6 7 8 later 1' cat $m2/app/a $m2/app/b
+	expect_words 'a b' ls $m2/app
+	quietly ctl1 log app/a
+	expect_said "undo of revision $number"
+}
+
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
+undo_and_rollback_say_what_they_are_unless_given_a_message() {
+	echo 1 | ctl1 put f >/dev/null
+	echo 2 | ctl1 put f >/dev/null
+	quietly ctl1 undo 3
+	quietly ctl1 rollback f 3
+	quietly ctl1 undo f -m 'my reason'
+	ctl2 log f | head -3 | sed 's/.* f //' |
+		output_is 'my reason' 'rollback to revision 3' 'undo of revision 3'
+}
+
 # Edits both files, and forces a pull of a alone. a is restored and loaded, and b keeps its edit.
 discard_edit_offline() {
 	echo bad | tee etc/app/a etc/app/b >loaded
