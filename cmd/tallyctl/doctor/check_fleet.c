@@ -63,6 +63,17 @@ static uint64_t find_breaking_change(struct ctl *ctl, const struct copy_report *
 	return is_sole_cause ? revision : 0;
 }
 
+/* Returns a machine on which the same copy is in sync, or NULL. */
+static const char *find_working_machine(const struct copy_walk *failed)
+{
+	for (struct copy_walk at = {.inventory = failed->inventory}; copy_walk_next(&at);)
+		if (!at.silent && at.copy.outcome == COPY_REPORT_OK &&
+		    at.copy.kind == failed->copy.kind &&
+		    strcmp(at.copy.path, failed->copy.path) == 0)
+			return at.machine;
+	return NULL;
+}
+
 /* Reports a copy's problem. Local edits and differing options are only warnings. */
 static void report_copy_problem(struct findings *f, struct ctl *ctl, struct copy_walk *at)
 {
@@ -70,6 +81,7 @@ static void report_copy_problem(struct findings *f, struct ctl *ctl, struct copy
 	const bool can_undo =
 		!at->is_mirror && !at->inventory->of_mirror && at->inventory->overview.leader;
 	const uint64_t breaking = can_undo ? find_breaking_change(ctl, &at->copy) : 0;
+	const char *working = find_working_machine(at);
 
 	findings_add(f, outcome <= COPY_REPORT_DIFFERS ? FINDING_WARNING : FINDING_FAULT, "copies",
 		     "%s", copy_walk_describe(at));
@@ -82,6 +94,13 @@ static void report_copy_problem(struct findings *f, struct ctl *ctl, struct copy
 		findings_remedy(f,
 				"no change is known to have caused this, so run `tallyctl doctor` "
 				"on that machine");
+	else if (outcome == COPY_REPORT_FAILED && working && at->copy.kind == COPY_KIND_ADOPTED)
+		findings_remedy(
+			f,
+			"the same files work on %s, so add what the failing machine lacks, such "
+			"as an account, and pull there; or undo the change, which `tallyctl "
+			"log` shows",
+			working);
 	else if (outcome == COPY_REPORT_FAILED)
 		findings_remedy(f, "correct the files in the mount, or undo the bad change, which "
 				   "may be an earlier one; see `tallyctl log`");

@@ -128,10 +128,12 @@ void outcome_report(struct outcome_file *f, uint64_t revision, enum copy_report_
 	if (!outcome_file_still_linked(f))
 		outcome_close(f);
 	else if (!f->warned && w->revision == revision && w->outcome == outcome &&
+		 w->only_installed == f->only_installed &&
 		 span_is((struct span){message, size}, w->message))
 		return;
 	w->revision = revision;
 	w->outcome = outcome;
+	w->only_installed = f->only_installed;
 	w->good_revision = outcome == COPY_REPORT_OK ? revision : w->good_revision;
 	snprintf(w->message, sizeof(w->message), "%.*s", (int)size, message);
 	copy_report_file_encode(w, bytes);

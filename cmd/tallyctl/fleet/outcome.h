@@ -20,6 +20,7 @@ struct outcome_file {
 	int directory;
 	int fd;
 	bool warned;
+	bool only_installed; /* The caller sets this for its next reports. */
 	struct copy_report written;
 };
 

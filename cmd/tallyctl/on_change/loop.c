@@ -425,6 +425,7 @@ static void loop_report_outcome(struct change_loop *l)
 
 	if (!l->changed && l->sub == 0)
 		l->handled = l->seen;
+	l->report.only_installed = l->only_installed;
 	if (change_loop_is_paused(l)) {
 		snprintf(stop, sizeof(stop), "a failure on %s has paused the rollout",
 			 l->rolling.failed[0] ? l->rolling.failed : "another machine");
@@ -437,18 +438,40 @@ static void loop_report_outcome(struct change_loop *l)
 	}
 }
 
-/* Starts the watch at the current revision. Unless the loop runs once, it starts reporting too. */
+/* Starts the watch at the current revision. A copy's service waits for a quorum, as after a boot,
+ * and reports that it does, because it would otherwise count as stopped. */
+static bool loop_start_watch(struct change_loop *l)
+{
+	const bool is_service = l->copy_id && !l->once;
+
+	while (change_loop_check_node(l)) {
+		if (is_service && !l->report.copy_id) {
+			outcome_begin(&l->report, l->ctl, l->key, l->copy_id);
+			outcome_report(&l->report, 0, COPY_REPORT_WAITING, "");
+		}
+		if (loop_read(l, 0))
+			return true;
+		if (!is_service || l->status != CTL_NO_ANSWER)
+			return false;
+		l->status = CTL_DONE;
+		ctl_pause(POLL_MS);
+	}
+	return false;
+}
+
+/* Starts the watch. Unless the loop runs once, it starts reporting too. */
 static void loop_begin(struct change_loop *l, const char *shown)
 {
 	l->call.endpoint = CLIENT_ANY;
 	l->rolling = (struct rolling){.ctl = l->ctl, .path = l->key};
-	if (!change_loop_check_node(l) || !loop_read(l, 0))
+	if (!loop_start_watch(l))
 		return;
 	if (l->initial && !l->changed)
 		change_loop_request(l);
 	if (l->once)
 		return;
-	outcome_begin(&l->report, l->ctl, l->key, l->copy_id);
+	if (!l->copy_id)
+		outcome_begin(&l->report, l->ctl, l->key, NULL);
 	loop_report_outcome(l);
 	loop_print(l, "watching %s", shown);
 }

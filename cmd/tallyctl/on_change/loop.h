@@ -51,8 +51,9 @@ struct change_loop {
 	enum copy_report_outcome outcome; /* The outcome to report, and its reason. */
 	char message[512];
 	bool failed_later; /* True if the outcome is a failure that came after a successful run. */
-	bool done;         /* Makes the loop return. */
-	int status;        /* The loop's result. Any value but CTL_DONE also makes it return. */
+	bool only_installed; /* As in struct copy_report. */
+	bool done;           /* Makes the loop return. */
+	int status;          /* The loop's result. Any value but CTL_DONE also makes it return. */
 	struct rolling rolling;
 	/* The revision at which the watch continues, or 0 before the watch has begun. */
 	uint64_t next;

@@ -220,10 +220,12 @@ enum service_health service_health(const char *unit)
 		return SERVICE_FINE;
 	if (strcmp(state, "inactive") == 0)
 		return service_has(unit, "UnitFileState", "enabled") ? SERVICE_STOPPED
-								     : SERVICE_FINE;
+								     : SERVICE_STANDBY;
 	const bool failed = strcmp(state, "failed") == 0 ||
 			    has_just_crashed(unit, strcmp(state, "activating") == 0);
-	return failed && !service_is_disabled(unit) ? SERVICE_FAILED : SERVICE_FINE;
+	if (!failed)
+		return SERVICE_FINE;
+	return service_is_disabled(unit) ? SERVICE_STANDBY : SERVICE_FAILED;
 }
 
 bool daemon_runs(const char *data)

@@ -31,7 +31,8 @@ bool service_property(const char *unit, const char *name, char out[SERVICE_VALUE
 bool service_has(const char *unit, const char *name, const char *pattern);
 
 enum service_health {
-	SERVICE_FINE,    /* It runs, is not meant to run on this machine, or is unknown. */
+	SERVICE_FINE,    /* It runs, or is unknown. */
+	SERVICE_STANDBY, /* It is down, and need not run on this machine. */
 	SERVICE_STOPPED, /* It is enabled, but inactive. */
 	SERVICE_FAILED   /* It is not disabled, and has failed, or has crashed seconds ago. */
 };

@@ -26,6 +26,7 @@ struct adoption {
 	struct copy_options agreed; /* The options that root has last agreed to, if any. */
 	struct definitions definitions;
 	unsigned redefined;       /* The keys that change for other listed machines too. */
+	bool missed_loads;        /* True if installs so far have lacked the right reload. */
 	bool joins;               /* True if this is a part of `join`. */
 	uint64_t import_revision; /* 0 unless files are imported. */
 	bool changed;             /* True if an option or a file has changed. */

@@ -21,6 +21,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <time.h>
+
+#define BACKUP_AGE_S (24 * 3600u)
 
 /* --- variants --- */
 
@@ -244,6 +247,12 @@ int join_retire_replaced(struct setup *s)
 		return CTL_DONE;
 	if (!ctl_overview(&s->ctl, &members))
 		return ctl_give_up("the node does not answer: run this command again");
+	if (overview_last_backup(&members)->report.backup_s + BACKUP_AGE_S < (uint64_t)time(NULL))
+		setup_print(
+			&s->ctl,
+			"No member reports a backup in the last day. If %s made them, enable its "
+			"timer again; see tallyctl help tasks/backup",
+			h.model);
 	/* A member that is up keeps its lines. That includes this one if it reuses the old name,
 	 * unless it is a witness, which runs none of the old machine's services. */
 	const struct overview_member *m = find_member(&members, h.model);
@@ -440,6 +449,9 @@ int join_adopt_copies(struct setup *s, json_t *list)
 					  "and run the commands as root?")) {
 		const int adopted = adopt_all(s, todo, count);
 		status = status == CTL_DONE ? adopted : status;
+	} else if (asks) {
+		ctl_message(
+			"nothing was adopted, because that needs a yes on a terminal, or --yes");
 	}
 	if (report_copies(&all, todo, list))
 		ctl_message("the cluster is degraded until this member has these copies: run "

@@ -191,9 +191,27 @@ static bool name_unknown_members(const struct copy_wait *w, const struct overvie
 	return found;
 }
 
-/* Names the copies that lack the change, and returns false if that fails the command. `loaded` gets
- * the machines on which all copies have handled it. */
-bool copy_wait_print(struct copy_wait *w, const struct inventory *c, json_t *loaded, json_t *result)
+/* Prints a line about a copy that lacks the change, or has a remark. */
+static void name_copy(const struct copy_wait *w, struct copy_walk *at, enum verdict verdict)
+{
+	const struct copy_report *x = &at->copy;
+	const char *prefix = at->silent ? "silent: " : verdict == LATE ? "late: " : "";
+
+	if (verdict == HANDLED && x->outcome == COPY_REPORT_DRIFT && !x->only_installed &&
+	    w->published->changed)
+		prefix = "local edits were loaded too: ";
+	if (at->silent && verdict == LOST && x->kind == COPY_KIND_ADOPTED &&
+	    x->outcome <= COPY_REPORT_STOPPED)
+		ctl_message("silent: %s: %s: the machine does not answer, and will catch up when "
+			    "it is back",
+			    at->machine, x->path);
+	else
+		ctl_message("%s%s", prefix, copy_walk_describe(at));
+}
+
+/* Names the copies that lack the change, and returns false if that fails the command. */
+bool copy_wait_print(struct copy_wait *w, const struct inventory *c, struct reached *reached,
+		     json_t *result)
 {
 	json_t *others = json_array();
 	const bool strict = w->ctl->options->commit.wait;
@@ -206,25 +224,26 @@ bool copy_wait_print(struct copy_wait *w, const struct inventory *c, json_t *loa
 		if (verdict == IGNORED)
 			continue;
 		if (verdict != HANDLED || copy_walk_is_notable(&at))
-			ctl_message("%s%s",
-				    at.silent         ? "silent: "
-				    : verdict == LATE ? "late: "
-						      : "",
-				    copy_walk_describe(&at));
+			name_copy(w, &at, verdict);
 		handled += verdict == HANDLED;
 		if (verdict == HANDLED)
-			json_object_set_new_nocheck(loaded, at.machine, json_null());
+			json_object_set_new_nocheck(at.copy.only_installed ? reached->installed
+									   : reached->loaded,
+						    at.machine, json_null());
 		if (verdict != HANDLED || differs)
 			json_array_append_new(others, copy_walk_json(&at));
 		fails |= verdict == LATE || verdict == REFUSED ||
 			 (strict && (verdict == LOST || differs));
 	}
 	size_t count = handled;
-	for (struct copy_walk at = {.inventory = c}; copy_walk_next(&at);)
-		if (classify_copy(w, &at) > HANDLED) {
-			json_object_del(loaded, at.machine);
-			count++;
-		}
+	for (struct copy_walk at = {.inventory = c}; copy_walk_next(&at);) {
+		const bool lacks = classify_copy(w, &at) > HANDLED;
+		if (lacks || json_object_get(reached->loaded, at.machine))
+			json_object_del(reached->installed, at.machine);
+		if (lacks)
+			json_object_del(reached->loaded, at.machine);
+		count += lacks;
+	}
 	if (result)
 		json_object_update_new(result, json_pack("{s:o, s:O}", "handled",
 							 ctl_json_u64(handled), "copies", others));

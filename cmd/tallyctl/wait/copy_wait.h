@@ -17,6 +17,12 @@ struct copy_wait {
 	bool is_at_work; /* copy_wait_list sets this if a copy is handling the change. */
 };
 
+/* The machines on which all copies have handled a change, as the keys of two objects. */
+struct reached {
+	json_t *loaded;    /* A command or a reload has run. */
+	json_t *installed; /* The files are there, but no service was reloaded. */
+};
+
 /* Asks each member that is up for a fresh status report, which the next inventory then has. Members
  * with late copies answer as soon as those change, or after a fraction of a second. */
 void copy_wait_ask(struct copy_wait *w, const struct inventory *c, int endpoint);
@@ -26,9 +32,9 @@ bool copy_wait_knows_all(struct copy_wait *w, const struct inventory *c);
 /* Adds the machines whose affected copies can still report to `awaited`, as keys. */
 void copy_wait_list(struct copy_wait *w, const struct inventory *c, json_t *awaited);
 /* Names the copies that have not handled the change, and returns false if one of them makes the
- * command fail. Adds the machines on which all have handled it to `loaded`, as keys. The counts go
- * into `result` unless that is NULL, and are printed with --verbose. */
-bool copy_wait_print(struct copy_wait *w, const struct inventory *c, json_t *loaded,
+ * command fail. Fills in `reached`. The counts go into `result` unless that is NULL, and are
+ * printed with --verbose. */
+bool copy_wait_print(struct copy_wait *w, const struct inventory *c, struct reached *reached,
 		     json_t *result);
 
 #endif

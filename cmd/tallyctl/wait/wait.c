@@ -119,10 +119,11 @@ static void print_machines(json_t *machines)
 }
 
 /* Prints the one line that says where the revision is in effect. */
-static void print_summary(const struct awaited_change *p, json_t *loaded, size_t mirrors,
+static void print_summary(const struct awaited_change *p, struct reached machines, size_t mirrors,
 			  int status)
 {
-	const bool is_loaded = json_object_size(loaded) > 0;
+	const bool is_loaded = json_object_size(machines.loaded) > 0;
+	const bool is_installed = json_object_size(machines.installed) > 0;
 
 	if (!p->changed) {
 		puts(status == CTL_DONE
@@ -130,8 +131,16 @@ static void print_summary(const struct awaited_change *p, json_t *loaded, size_t
 			     : "Nothing to change, but the files are not in effect everywhere.");
 		return;
 	}
-	printf("Revision %" PRIu64 " is %s", p->revision, is_loaded ? "loaded on " : "saved");
-	print_machines(loaded);
+	printf("Revision %" PRIu64 " is %s", p->revision,
+	       is_loaded      ? "loaded on "
+	       : is_installed ? ""
+			      : "saved");
+	print_machines(machines.loaded);
+	if (is_installed) {
+		fputs(is_loaded ? ", and installed on " : "installed on ", stdout);
+		print_machines(machines.installed);
+		fputs(" (no service was reloaded)", stdout);
+	}
 	if (mirrors > 0)
 		printf(", and %zu %s up to date", mirrors,
 		       mirrors == 1 ? "mirror is" : "mirrors are");
@@ -143,8 +152,8 @@ static int wait_print(struct copy_wait *w, const struct inventory *c, bool is_ov
 {
 	const struct ctl_options *o = w->ctl->options;
 	const uint64_t revision = w->published->revision;
-	json_t *loaded = json_object();
-	const bool handled = copy_wait_print(w, c, loaded, result);
+	struct reached machines = {json_object(), json_object()};
+	const bool handled = copy_wait_print(w, c, &machines, result);
 	json_t *mirrors = wait_name_mirrors(c, revision);
 	const size_t reached =
 		(size_t)json_integer_value(json_object_get(mirrors, "current_count"));
@@ -157,9 +166,10 @@ static int wait_print(struct copy_wait *w, const struct inventory *c, bool is_ov
 	else if (o->verbose)
 		printf("%zu of %zu mirrors have it\n", reached, c->count);
 	else
-		print_summary(w->published, loaded, reached, status);
+		print_summary(w->published, machines, reached, status);
 	json_decref(mirrors);
-	json_decref(loaded);
+	json_decref(machines.loaded);
+	json_decref(machines.installed);
 	return status;
 }
 
@@ -236,7 +246,7 @@ int wait_for_change(struct ctl *ctl, const struct awaited_change *p, json_t *res
 	else if (status != CTL_DONE)
 		inventory_report_failure(ctl, &call);
 	if (!fetched && !result && !ctl->options->verbose)
-		print_summary(p, NULL, 0, status);
+		print_summary(p, (struct reached){0}, 0, status);
 	json_decref(w.needed);
 	json_decref(w.answers);
 	inventory_done(&c);

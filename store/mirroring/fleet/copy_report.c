@@ -1,7 +1,8 @@
 /* Encodes the reports of copies: the state of each path that a machine has adopted (tallyctl adopt)
  * or watches (tallyctl on-change). A `text` is a varint length followed by that many bytes.
  *   report   u8 outcome, varint revision, text path, text message
- *   path     the key; optionally a zero byte, u8 kind, varint good revision, u8 refinement
+ *   path     the key; optionally a zero byte, u8 kind, varint good revision, u8 refinement,
+ *            and then optionally u8 1 for `only_installed`
  *   file     u32 CRC-32C of the rest, a report, zeros up to COPY_REPORT_FILE_BYTES
  *
  * The outcome is an index into plain_outcomes, because 0.8.0 rejects other numbers. It ignores the
@@ -76,6 +77,8 @@ static void copy_report_encode(struct writer *out, const struct copy_report *w, 
 	while (plain_outcomes[number] > w->outcome)
 		number--;
 	writer_u8(&path, plain_outcomes[number] != w->outcome);
+	if (w->only_installed)
+		writer_u8(&path, 1);
 	const bool extended = w->kind != COPY_KIND_UNKNOWN && path.size < sizeof(w->path);
 	writer_u8(out, number);
 	writer_varint(out, w->revision);
@@ -97,6 +100,7 @@ bool copy_report_next(struct reader *r, struct copy_report *out)
 	    (out->outcome == COPY_REPORT_DRIFT || out->outcome == COPY_REPORT_STOPPED))
 		out->outcome = out->outcome == COPY_REPORT_DRIFT ? COPY_REPORT_DIFFERS
 								 : COPY_REPORT_MISSING;
+	out->only_installed = reader_u8(&more) == 1;
 	text_decode(r, out->message, sizeof(out->message));
 	return !r->failed && number < PLAIN_OUTCOMES && out->revision <= INT64_MAX;
 }

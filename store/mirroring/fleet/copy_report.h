@@ -39,6 +39,7 @@ struct copy_report {
 	char message[COPY_REPORT_MESSAGE_MAX + 1];
 	enum copy_kind kind;
 	uint64_t good_revision; /* With COPY_REPORT_FAILED: the last revision that worked, or 0. */
+	bool only_installed;    /* No service was reloaded, as the copy has none or it is down. */
 };
 
 /* The encoded reports of all copies on one machine. */

@@ -32,6 +32,8 @@
 #define BURST_MAX 8
 /* A read can overlap a write, and then fails the checksum. */
 #define READS_MAX 3
+/* A copy's service can't start before the node, and systemd tries it only every two seconds. */
+#define SERVICES_START_NS (10 * NS_PER_S)
 
 struct copy_report_thread {
 	struct store *store;
@@ -40,6 +42,7 @@ struct copy_report_thread {
 	int stop_fd; /* This eventfd is readable once the thread must end. */
 	int inotify_fd;
 	unsigned burst; /* The events that count against BURST_MAX. */
+	int64_t started_ns;
 };
 
 /* Reads one status file, or returns false. Retries, because a concurrent write can break the
@@ -51,6 +54,7 @@ static bool read_report(const struct copy_report_thread *t, DIR *directory, cons
 		openat(dirfd(directory), name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
 	struct flock lock = {.l_type = F_RDLCK};
 	uint8_t bytes[COPY_REPORT_FILE_BYTES];
+	const bool is_early = clock_mono_ns() - t->started_ns < SERVICES_START_NS;
 	bool valid = false;
 
 	if (fd < 0)
@@ -63,8 +67,11 @@ static bool read_report(const struct copy_report_thread *t, DIR *directory, cons
 		if (strncmp(name, COPY_REPORT_ADOPTED_PREFIX, strlen(COPY_REPORT_ADOPTED_PREFIX)) ==
 		    0)
 			snprintf(out->message, sizeof(out->message),
-				 "its service is not running; adopt its path again to start it, or "
-				 "unadopt the copy");
+				 "its service is not running; %sadopt its path again to start it, "
+				 "or unadopt the copy",
+				 is_early ? "the node has just started, so wait ten seconds, and "
+					    "only then "
+					  : "");
 		else
 			snprintf(out->message, sizeof(out->message),
 				 "start it again, or remove %.150s/%.20s", t->directory, name);
@@ -198,6 +205,7 @@ int copy_report_thread_start(struct store *s, const char *data, struct copy_repo
 	struct copy_report_thread *t = xcalloc(1, sizeof(*t));
 
 	t->store = s;
+	t->started_ns = clock_mono_ns();
 	t->inotify_fd = -1;
 	datadir_path(data, DATADIR_COPY_REPORTS, t->directory);
 	t->stop_fd = eventfd(0, EFD_CLOEXEC);

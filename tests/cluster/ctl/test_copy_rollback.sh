@@ -291,6 +291,7 @@ wait_and_status_name_an_enabled_unit_that_has_loaded_nothing() {
 	echo second >new/f
 	quietly ctl1 publish new --to app --wait --timeout 60s
 	expect_said 'the unit app is not running'
+	expect_said 'is installed on n1 (no service was reloaded)'
 	quietly ctl1 status
 	expect_said 'the unit app is not running'
 	fake_unit disabled inactive

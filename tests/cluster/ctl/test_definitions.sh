@@ -108,6 +108,7 @@ command_runs_only_after_root_has_agreed() {
 	quietly on b adopt $etc/app --dry-run
 	quietly join_again b --like a
 	expect_said 'command = cp'
+	expect_said 'nothing was adopted'
 	expect_failure 1 '' answer n b adopt $etc/app
 	[ ! -e b/etc/app.loaded ]
 	expect_output '[]' on b adopt --json
@@ -139,6 +140,32 @@ changed_option_is_reported_until_each_member_takes_it() {
 	quietly on a adopt $etc/app --all
 	quietly on b adopt $etc/app --yes
 	expect_said 'warning: this removes the test'
+}
+
+# b installs a change before it has taken the command that a has added.
+# TEST: empty_machines 3
+taking_a_reload_loads_what_was_installed_without_it() {
+	members b
+	mkdir a/etc/app
+	echo first >a/etc/app/conf
+	quietly on a adopt $etc/app --name app
+	expect_said "On each other machine, run: tallyctl adopt $etc/app"
+	quietly on b adopt $etc/app --yes
+	follow a app
+	follow b app
+	eventually is_healthy
+	quietly on a adopt $etc/app -- cp $etc/app/conf $etc/loaded
+	[ ! -e a/etc/loaded ]
+	expect_failure 1 'b: app: differs' on a status
+
+	echo second >a/etc/app/conf
+	quietly on a publish $etc/app
+	expect_said 'is loaded on a, and installed on b (no service was reloaded)'
+	quietly on b adopt $etc/app --yes
+	expect_file b/etc/loaded second
+	rm b/etc/loaded
+	quietly on b adopt $etc/app --yes
+	[ ! -e b/etc/loaded ]
 }
 
 # The options files are written by hand, as before there were definitions. b's service starts first
@@ -184,6 +211,7 @@ replacement_gets_the_copies_and_variants_of_the_dead_member() {
 	revision=$(sed -n 's/^Revision \([0-9]*\).*/\1/p' said)
 	expect_failure 1 confirm join_again d --replace c --yes
 	expect_failure 1 'run: tallyctl join --replace c' join_again d --replace c --yes
+	echo "$printed" | grep -q 'If c made them, enable its timer'
 	eventually reports app d missing
 	# That report suggests a plain join, which would install the common file.
 	quietly join_again d

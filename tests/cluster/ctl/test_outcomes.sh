@@ -112,7 +112,7 @@ COMMANDS='publish publish-to edit undo rollback'
 status_says_whether_a_change_is_committed_and_in_effect() {
 	set_up_app
 	expect_row 0 1 fine
-	expect_said '^Revision [0-9]* is loaded on n1, n2 and n3.$'
+	expect_said '^Revision [0-9]* is installed on n1, n2 and n3 (no service was reloaded).$'
 	expect_row 4 1 bad
 	expect_said 'n2: .*test failed'
 	expect_row 0 1 bad --no-wait
@@ -158,12 +158,12 @@ status_3_means_that_the_outcome_is_unknown() {
 
 # TEST: cluster_up 3 timeout=30s
 member_that_is_down_fails_only_an_explicit_wait() {
-	set_up_app
+	set_up_app -- true
 	COMMANDS=publish
 	eventually ctl1 move-leader n1 >said
 	kill -STOP $(daemon_pid $d3)
 	expect_row 0 1 fine --timeout 60s
-	expect_said 'n3: '
+	expect_said 'silent: n3: app: .*will catch up'
 	expect_said 'loaded on n1 and n2'
 	expect_row 4 1 fine --wait --timeout 60s
 }
@@ -289,4 +289,50 @@ status_prints_a_failure_with_different_numbers_once() {
 	echo typo >$m1/app/f
 	is_shown_once() { { on 1 status || :; } | grep -q '^n1 n2: app: failed.*pid'; }
 	eventually is_shown_once
+}
+
+# TEST: cluster_up 3 timeout=30s
+publish_says_that_local_edits_elsewhere_were_loaded_too() {
+	set_up_app -- true
+	echo unfinished >etc2/app/other
+	quietly attempt publish fine
+	expect_said '^Revision [0-9]* is loaded on n1, n2 and n3.$'
+	expect_said 'local edits were loaded too: n2: app: drift'
+}
+
+# TEST: cluster_up 3 timeout=30s
+status_is_healthy_as_soon_as_a_pull_has_solved_the_problem() {
+	set_up_app
+	echo mine >etc2/app/f
+	expect_failure 4 conflict attempt publish fine
+	quietly on 2 pull etc2/app --force
+	quietly on 1 status
+}
+
+# As after a boot, the service starts while its node has no quorum.
+# TEST: cluster_up 3 timeout=30s
+service_that_starts_without_a_quorum_is_waiting() {
+	mkdir etc1 etc1/app
+	echo good >etc1/app/f
+	adopt_on 1 app
+	kill -STOP $(daemon_pid $d2) $(daemon_pid $d3)
+	eventually eval '! ctl1 get app/f --timeout 1s >said 2>&1'
+	become 1 pull --follow $PWD/etc1/app --timeout 1s >log 2>&1 &
+	services=$!
+	eventually grep -q tallyctl: log
+	expect_failure 3 'app   waiting' on 1 status
+	kill -CONT $(daemon_pid $d2) $(daemon_pid $d3)
+	eventually on 1 status >said
+}
+
+# Only machine 2 rejects the files. It has never been in sync, so no single change is to blame.
+# TEST: cluster_up 3 timeout=30s
+doctor_says_that_the_same_files_work_elsewhere() {
+	mkdir etc1 etc2 etc1/app
+	echo good >etc1/app/f
+	adopt_on 1 app
+	expect_failure 1 'test failed' on 2 adopt $PWD/etc2/app --name app --local --test false
+	follow 1 app
+	follow 2 app
+	eventually eval "on 2 doctor | grep -q 'the same files work on n1'"
 }
