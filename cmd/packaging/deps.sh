@@ -110,6 +110,7 @@ need_small_tools() {
 	program inotifywait inotify-tools
 	program setfacl acl
 	program getfattr attr
+	program script bsdutils
 }
 
 need_tests() {
