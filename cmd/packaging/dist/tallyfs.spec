@@ -8,6 +8,8 @@ License: The owner of tallyfs has not chosen a licence yet
 AutoReqProv: no
 # Without ss and pgrep, adopt would skip some recipes. SUSE has the second name of each pair.
 Requires: (iproute or iproute2), (procps-ng or procps)
+# tallyctl edit merges with diff3.
+Requires: diffutils
 Recommends: fuse3
 
 # Old releases of rpm can read gzip. The files are packed as they are.

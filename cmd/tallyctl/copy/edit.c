@@ -187,15 +187,19 @@ static int read_merge(struct edit *e)
 		return ctl_misuse("give only one of --merge, --undo and --resume");
 	if (!(e->merges = o->merge || o->undo || o->resume))
 		return CTL_DONE;
-	if (o->resume)
-		return merge_read_kept(&e->merge, o->resume);
-	if (e->shared.count == 0)
+	int status = o->resume ? merge_read_kept(&e->merge, o->resume) : CTL_DONE;
+	if (status != CTL_DONE)
+		return status;
+	/* Only a new file may be missing. A deleted one would return without its permissions. */
+	if (e->shared.count == 0 && (!o->resume || e->merge.texts[OLD].size > 0))
 		return ctl_refuse("%s is not in the cluster, so there is nothing to merge",
 				  e->path);
+	if (o->resume)
+		return CTL_DONE;
 	if (o->merge)
-		return e->id[0] ? merge_read_local(&e->merge, e->id, e->path)
+		return e->id[0] ? merge_read_local(&e->merge, e->id, e->path, e->result.path)
 				: ctl_refuse("%s is in no copy, so it has no local edit", e->path);
-	const int status = revision_arg_resolve(&e->ctl, o->undo, &e->undone);
+	status = revision_arg_resolve(&e->ctl, o->undo, &e->undone);
 	return status == CTL_DONE ? merge_read_undo(&e->merge, &e->ctl, e->result.path, e->undone)
 				  : status;
 }
@@ -419,7 +423,8 @@ static int save_merged(struct edit *e)
 	return status;
 }
 
-/* Keeps the text of step 1 too, because only with it can the edit be merged with a later change. */
+/* Keeps the text of step 1 too, because only with it can the edit be merged with a later change.
+ * The command names the shared file, because the local path may lead to another variant. */
 static void offer_resume(const struct edit *e)
 {
 	char original[sizeof(e->file) + sizeof(MERGE_ORIGINAL)];
@@ -428,7 +433,8 @@ static void offer_resume(const struct edit *e)
 	if (copy_write_file(AT_FDCWD, original, &e->texts[OLD], COPY_NO_SYNC) == 0)
 		ctl_message("to continue, and keep any other change too: tallyctl edit %s --resume "
 			    "%s%s",
-			    shell_word(e->path).text, shell_word(e->file).text, paste_node());
+			    shell_word(e->ctl.location->whole_path).text, shell_word(e->file).text,
+			    paste_node());
 }
 
 /* Waits like publish, and then updates the local copy, because its service may not be running. */
@@ -463,7 +469,9 @@ static int edit_and_save(struct edit *e)
 		status = review(e);
 	if (status == CTL_DONE && e->options.edit.merge)
 		status = save_merged(e);
-	else if (status == CTL_DONE && is_changed(e) && (status = save(e)) == CTL_REFUSED)
+	else if (status == CTL_DONE && is_changed(e))
+		status = save(e);
+	if (status == CTL_REFUSED && !e->options.edit.merge)
 		offer_resume(e);
 	if (status != CTL_DONE) {
 		ctl_message("%s; your text is in %s",

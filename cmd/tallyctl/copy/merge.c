@@ -2,6 +2,7 @@
  * the editor, so nothing is ever merged unseen. */
 #include "cmd/tallyctl/copy/merge.h"
 
+#include "base/path_trust.h"
 #include "base/shell_word.h"
 #include "cmd/tallyctl/copy/content.h"
 #include "cmd/tallyctl/copy/local.h"
@@ -25,7 +26,7 @@ static bool is_edit_of_content(const struct copy_file *base, const struct copy_f
 	       copy_file_aspects(base, here) == ASPECT_CONTENT;
 }
 
-int merge_read_local(struct merge *m, const char *id, const char *path)
+int merge_read_local(struct merge *m, const char *id, const char *path, struct span key)
 {
 	struct copy c;
 	struct copy_files local = {0};
@@ -40,6 +41,11 @@ int merge_read_local(struct merge *m, const char *id, const char *path)
 		status = ctl_refuse("%s has no edit of only its content to merge; see tallyctl "
 				    "diff %s",
 				    path, shell_word(path).text);
+	else if (status == CTL_DONE && base->variant &&
+		 !memmem(key.data, key.size, COPY_VARIANT, strlen(COPY_VARIANT)))
+		status = ctl_refuse("the edit of %s belongs to this machine's variant, so it can't "
+				    "be merged into the common file",
+				    path);
 	if (status == CTL_DONE) {
 		int error = copy_content_get(&c, base, &m->texts[OLD]);
 		if (error || (error = copy_local_read(here, &m->texts[NEW])))
@@ -74,15 +80,25 @@ int merge_read_undo(struct merge *m, struct ctl *ctl, struct span key, uint64_t 
 	return status;
 }
 
+/* Once a directory in /var/tmp is gone, any user can create one of that name. That user could then
+ * choose the text, and with a symlink also the file that merge_remove_kept deletes. */
+static int read_trusted(const char *file, struct writer *out)
+{
+	struct error why;
+
+	if (path_trust_content(file, &why) < 0)
+		return ctl_refuse("%s", why.text);
+	const int error = copy_read_file(AT_FDCWD, file, out);
+	return error ? ctl_refuse("%s: %s", file, strerror(-error)) : CTL_DONE;
+}
+
 int merge_read_kept(struct merge *m, const char *file)
 {
 	char original[PATH_MAX];
-	int error = copy_read_file(AT_FDCWD, file, &m->texts[NEW]);
+	const int status = read_trusted(file, &m->texts[NEW]);
 
 	snprintf(original, sizeof(original), "%s" MERGE_ORIGINAL, file);
-	if (!error)
-		error = copy_read_file(AT_FDCWD, file = original, &m->texts[OLD]);
-	return error ? ctl_refuse("%s: %s", file, strerror(-error)) : CTL_DONE;
+	return status == CTL_DONE ? read_trusted(original, &m->texts[OLD]) : status;
 }
 
 void merge_remove_kept(const char *file)
@@ -167,9 +183,10 @@ void merge_advise(const struct copy *c, const struct copy_files *shared,
 		  const struct copy_file *here)
 {
 	const struct copy_file *there = copy_files_find(shared, here->path);
+	const struct copy_file *base = copy_files_find(&c->base, here->path);
 
-	if (there && S_ISREG(there->mode) &&
-	    is_edit_of_content(copy_files_find(&c->base, here->path), here))
+	if (there && S_ISREG(there->mode) && is_edit_of_content(base, here) &&
+	    (there->variant || !base->variant))
 		ctl_message("to keep both changes: tallyctl edit %s --merge",
 			    shell_word(here->path).text);
 }

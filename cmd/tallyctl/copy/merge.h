@@ -15,8 +15,8 @@ struct merge {
 	struct copy_file local[SIDES]; /* The same for an unpublished edit, without the paths. */
 };
 
-/* Reads the unpublished edit of `path` in the copy `id`. */
-int merge_read_local(struct merge *m, const char *id, const char *path);
+/* Reads the unpublished edit of `path` in the copy `id`, to be merged into `key`. */
+int merge_read_local(struct merge *m, const char *id, const char *path, struct span key);
 /* Reads the opposite of what `revision` did to `key`. */
 int merge_read_undo(struct merge *m, struct ctl *ctl, struct span key, uint64_t revision);
 /* Reads the text that a failed edit has left in `file`. */

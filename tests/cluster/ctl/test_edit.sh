@@ -285,6 +285,54 @@ refused_edit_can_be_resumed_and_keeps_both_changes() {
 	expect_words 'theirs 2 3 4 five 6 7 8 mine 1' cat $m2/app/a $m2/app/b
 }
 
+# The edit of n1's variant must not reach the common file, nor an edit of that file the variant.
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
+merge_and_resume_keep_a_variant_and_its_common_file_apart() {
+	adopt_nine_lines
+	seq 8 >"$m1/app/a##n1"
+	quietly ctl1 pull etc/app
+	editor_runs "sed -i s/1/theirs/ $m2/app/a; sed -i s/5/common/ \$1"
+	expect_failure 1 'conflict with revision' ctl1 edit $m1/app/a
+	editor_runs :
+	follow_advice 'any other change too'
+	sed -i s/3/secret/ etc/app/a
+	expect_refusal variant ctl1 edit $m1/app/a --merge
+	quietly ctl1 edit etc/app/a --merge
+	expect_words '1 2 secret 4 5 6 7 8' cat "$m2/app/a##n1"
+	sed -i s/7/secret/ etc/app/a
+	rm "$m1/app/a##n1"
+	expect_refusal variant ctl1 edit etc/app/a --merge
+	expect_words 'theirs 2 3 4 common 6 7 8 9' cat $m2/app/a
+	expect_failure 1 conflict ctl1 pull etc/app
+	case $printed in *--merge*) wrong "it suggests a merge that is refused: $printed" ;; esac
+}
+
+# Anybody can create the directory of a kept text again, once it has been removed.
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
+resume_follows_a_failed_test_and_trusts_no_other_user() {
+	adopt_app
+	editor_runs 'echo typo >$1'
+	expect_kept typo 'the test failed' etc/app/a
+	editor_runs 'sed -i s/typo/right/ $1'
+	for planted in ${kept%/*} $kept $kept.orig; do
+		chown 7 $planted
+		expect_refusal 'could mislead root' ctl1 edit etc/app/a --resume $kept
+		chown 0 $planted
+	done
+	quietly ctl1 edit etc/app/a --resume $kept
+	expect_file $m2/app/a right
+}
+
+# A new file would get mode 644.
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
+resume_does_not_expose_a_private_file_that_was_deleted() {
+	(umask 077 && echo old >$m1/key)
+	editor_runs "rm $m2/key; echo secret >\$1"
+	expect_kept secret 'conflict with revision' $m1/key
+	editor_runs 'echo secret >$1'
+	expect_refusal 'not in the cluster' ctl1 edit $m1/key --resume $kept
+}
+
 # One revision changes a and b, and adds c. Later ones change a and c again.
 # TEST: cluster_up 2 timeout=30s,writeback_idle=0
 refused_undo_prints_commands_that_keep_later_changes() {
