@@ -175,7 +175,8 @@ static void check_options(struct findings *f, const struct overview_member *self
 					"set the same value on all members, and restart one "
 					"node at a time%s",
 					strncmp(ours, "retain=", strlen("retain=")) == 0
-						? "; until then, the longest applies"
+						? "; until then, the longest applies, unless the "
+						  "leader runs 0.8.0"
 						: "");
 		}
 		ours += our_size + (ours[our_size] == ',');
