@@ -148,6 +148,7 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
 	/* Linux 6.18 (protocol 7.45) repeats a failed LOOKUP, and Linux 7.3 (7.46) does not. See
 	 * findings/fuse-hidden-error-unmounts.sh. */
 	fs->kernel.lookup_repeats = conn->proto_minor < 46;
+	fs->kernel.rename_unlinks = conn->proto_minor >= 35;
 	fs->kernel.skips_flush = conn->proto_minor >= 35; /* FOPEN_NOFLUSH */
 	fs->kernel.prunes = conn->proto_minor >= 45;      /* FUSE_NOTIFY_PRUNE */
 	conn->max_write = MAX_WRITE;

@@ -24,6 +24,9 @@ struct kernel_features {
 	atomic_bool prunes; /* The kernel supports FUSE_NOTIFY_PRUNE. */
 	/* True if the kernel sends a second LOOKUP after the revalidation of a dentry fails. */
 	atomic_bool lookup_repeats;
+	/* True if a rename lowers the link count of the file that it replaces, as since Linux 5.16.
+	 * Otherwise the kernel raises no IN_DELETE_SELF for that file, and fs/inotify must. */
+	atomic_bool rename_unlinks;
 };
 
 struct fs {

@@ -389,7 +389,7 @@ static void recognise_lookup(fuse_req_t req, fuse_ino_t parent, const char *name
 		if (n->ino)
 			f = replay_inode(fs, inode_of(fs, parent), n, s->before, n->ino, n->mode,
 					 s->new_name.name ? REPLAYS_RENAME : REPLAYS_OTHER_CALL);
-		if (f.inode)
+		if (f.inode && (n == &s->name || fs->kernel.rename_unlinks))
 			inode_note_notified(f.inode, s->at);
 	} else if (s->on) {
 		f = evict(fs, inode_of(fs, parent), name,

@@ -357,7 +357,6 @@ static void note_inotify_raised(struct fs *fs, uint64_t ino, uint64_t revision)
  * moved or removed one of the file's names. */
 static void update_inodes_of_file(struct request *rq, uint64_t ino)
 {
-	note_inotify_raised(rq->fs, ino, rq->op.result.revision);
 	stale_name_changed_here(rq->fs, ino, rq->op.result.revision);
 	revalidate_names(rq->fs, ino);
 }
@@ -383,8 +382,10 @@ static void note_removing(struct fs *fs, uint64_t ino, enum removal_phase phase)
 
 static void unlink_done(struct request *rq, int error)
 {
-	if (!error && rq->unlink.ino)
+	if (!error && rq->unlink.ino) {
+		note_inotify_raised(rq->fs, rq->unlink.ino, rq->op.result.revision);
 		update_inodes_of_file(rq, rq->unlink.ino);
+	}
 	note_removing(rq->fs, rq->unlink.ino, REMOVAL_ENDS);
 	request_reply(rq, error);
 }
@@ -584,6 +585,9 @@ static void rename_done(struct request *rq, int error)
 	dentry_moved(fs, moved, s->new_dir, s->new_name);
 	if (s->flags & RENAME_EXCHANGE)
 		dentry_moved(fs, s->replaced_ino, rq->inode, rq->name);
+	note_inotify_raised(fs, moved, rq->op.result.revision);
+	if (s->replaced_ino && (s->flags & RENAME_EXCHANGE || fs->kernel.rename_unlinks))
+		note_inotify_raised(fs, s->replaced_ino, rq->op.result.revision);
 	update_inodes_of_file(rq, moved);
 	if (s->replaced_ino)
 		update_inodes_of_file(rq, s->replaced_ino);
