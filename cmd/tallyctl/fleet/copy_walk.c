@@ -5,6 +5,7 @@
 #include "base/escape.h"
 #include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/table.h"
+#include "store/machine/command/tree.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -13,25 +14,51 @@
 
 #define MACHINES_COLUMNS 60
 
+/* Returns the last change of `path` in the page of the log that ends at `revision`, or 0. */
+static uint64_t newest_in_log(struct ctl *ctl, struct span path, uint64_t revision)
+{
+	const struct rpc_request r = {
+		.type = REQUEST_LOG, .key = path, .rev = revision, .limit = 1, .omits_query = true};
+	struct client_call call = {0};
+	const bool found = !ctl_call_quietly(ctl, &call, &r) && call.response.kvs_count > 0;
+	const uint64_t newest = found ? call.response.kvs[0].mod_revision : 0;
+
+	client_call_done(&call);
+	return newest;
+}
+
+/* Returns the revision of the newest file at or below `path`, or 0. It needs no history, but misses
+ * deletions. It reads one page of keys, so that a huge directory does not slow `status` down. */
+static uint64_t newest_file(struct ctl *ctl, struct span path)
+{
+	const struct rpc_request r = {
+		.type = REQUEST_GET, .flags = REQUEST_PREFIX | REQUEST_KEYS_ONLY, .key = path};
+	struct client_call call = {0};
+	uint64_t newest = 0;
+
+	if (!ctl_call_quietly(ctl, &call, &r))
+		for (uint32_t i = 0; i < call.response.kvs_count; i++)
+			if (tree_has(path, call.response.kvs[i].key))
+				newest = MAX(newest, call.response.kvs[i].mod_revision);
+	client_call_done(&call);
+	return newest;
+}
+
 /* Returns the last revision up to `revision` that changed the copy's path, or else `fallback`. */
 static uint64_t last_change(const struct inventory *c, const struct copy_report *w,
 			    uint64_t revision, uint64_t fallback)
 {
-	const struct rpc_request r = {.type = REQUEST_LOG,
-				      .key = span_of_string(w->path),
-				      .rev = revision,
-				      .limit = 1,
-				      .omits_query = true};
-	struct client_call call = {0};
+	const struct span path = span_of_string(w->path);
 	char key[sizeof(w->path) + 24];
 
 	snprintf(key, sizeof(key), "%" PRIu64 " %s", revision, w->path);
 	if (c->ctl && revision > 0 && !json_object_get(c->changes, key)) {
-		const bool found = !ctl_call_quietly(c->ctl, &call, &r) && call.response.kvs_count;
-		json_object_set_new_nocheck(
-			c->changes, key,
-			ctl_json_u64(found ? call.response.kvs[0].mod_revision : 0));
-		client_call_done(&call);
+		uint64_t found = newest_in_log(c->ctl, path, revision);
+		/* The change may be compacted, or lie before that page. */
+		if (found == 0)
+			found = newest_file(c->ctl, path);
+		json_object_set_new_nocheck(c->changes, key,
+					    ctl_json_u64(found <= revision ? found : 0));
 	}
 	const uint64_t last = (uint64_t)json_integer_value(json_object_get(c->changes, key));
 	return last ? last : fallback;

@@ -276,6 +276,21 @@ status_does_not_call_a_hung_copy_in_sync() {
 	expect_said '^Healthy: 3 members are up.$'
 }
 
+# As above, but the log no longer has the change. The newest file, apple, is in no copy.
+# TEST: cluster_up 3 timeout=30s
+status_finds_a_hung_copy_after_a_compaction() {
+	set_up_app
+	kill -STOP $!
+	echo better >$m1/app/f
+	for text in 1 2; do echo $text | quietly on 1 put apple; done
+	quietly on 1 compact now --yes
+	shows_only_hung_copy() {
+		on 1 status >said && grep -q '^app  *waiting .* n3$' said &&
+			grep -q '^app  *ok .* n1 n2$' said
+	}
+	eventually shows_only_hung_copy
+}
+
 # The test fails on both machines, and prints a different pid on each.
 # TEST: cluster_up 3 timeout=30s
 status_prints_a_failure_with_different_numbers_once() {
