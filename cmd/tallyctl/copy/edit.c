@@ -191,7 +191,7 @@ static int read_merge(struct edit *e)
 	if (status != CTL_DONE)
 		return status;
 	/* Only a new file may be missing. A deleted one would return without its permissions. */
-	if (e->shared.count == 0 && (!o->resume || e->merge.texts[OLD].size > 0))
+	if (e->shared.count == 0 && !e->merge.creates_file)
 		return ctl_refuse("%s is not in the cluster, so there is nothing to merge",
 				  e->path);
 	if (o->resume)
@@ -377,10 +377,10 @@ static int commit(struct edit *e, const struct listing *wanted)
 	if (!stale)
 		return status;
 	/* If the file could not be fetched again, it is still certain that nothing was saved. */
-	return status != CTL_DONE
-		       ? CTL_REFUSED
-		       : ctl_refuse("%s: conflict with %s", e->path,
-				    changes_describe_last(&e->ctl, update.path, 0, other));
+	if (status != CTL_DONE)
+		return CTL_REFUSED;
+	changes_describe_last(&e->ctl, update.path, 0, other);
+	return ctl_refuse("%s: conflict with %s", e->path, other);
 }
 
 /* Saves the new text. Only its content and time differ from the entry of step 1. */
@@ -430,7 +430,8 @@ static void offer_resume(const struct edit *e)
 	char original[sizeof(e->file) + sizeof(MERGE_ORIGINAL)];
 
 	snprintf(original, sizeof(original), "%s" MERGE_ORIGINAL, e->file);
-	if (copy_write_file(AT_FDCWD, original, &e->texts[OLD], COPY_NO_SYNC) == 0)
+	if (e->shared.count == 0 ||
+	    copy_write_file(AT_FDCWD, original, &e->texts[OLD], COPY_NO_SYNC) == 0)
 		ctl_message("to continue, and keep any other change too: tallyctl edit %s --resume "
 			    "%s%s",
 			    shell_word(e->ctl.location->whole_path).text, shell_word(e->file).text,

@@ -8,6 +8,7 @@
 #include "cmd/tallyctl/copy/local.h"
 #include "cmd/tallyctl/tree/diff.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <inttypes.h>
@@ -98,7 +99,10 @@ int merge_read_kept(struct merge *m, const char *file)
 	const int status = read_trusted(file, &m->texts[NEW]);
 
 	snprintf(original, sizeof(original), "%s" MERGE_ORIGINAL, file);
-	return status == CTL_DONE ? read_trusted(original, &m->texts[OLD]) : status;
+	m->creates_file = access(original, F_OK) != 0 && errno == ENOENT;
+	if (status != CTL_DONE || m->creates_file)
+		return status;
+	return read_trusted(original, &m->texts[OLD]);
 }
 
 void merge_remove_kept(const char *file)

@@ -6,13 +6,15 @@
 #include "cmd/tallyctl/copy/state.h"
 #include "cmd/tallyctl/tree/changes.h"
 
-/* The text that an edit began with is kept next to the edited one, with this suffix. */
+/* The text that an edit began with is kept next to the edited one, with this suffix. The edit of a
+ * new file has none. */
 #define MERGE_ORIGINAL ".orig"
 
 /* It starts zeroed. One of the three merge_read functions fills it, and the caller frees it. */
 struct merge {
 	struct writer texts[SIDES];    /* The file before and after the change. */
 	struct copy_file local[SIDES]; /* The same for an unpublished edit, without the paths. */
+	bool creates_file;             /* True if the file did not exist before the change. */
 };
 
 /* Reads the unpublished edit of `path` in the copy `id`, to be merged into `key`. */

@@ -202,8 +202,7 @@ static bool pass_end_in_conflict(struct pass *p)
 	if (!p->result->quiet)
 		pass_print_conflicts(p);
 	if (related && p->result->mode != PASS_REVERT &&
-	    strcmp(copy_source_describe_change(p->ctl, p->copy, &p->source, first->path, other),
-		   CHANGES_UNKNOWN) != 0)
+	    copy_source_describe_change(p->ctl, p->copy, &p->source, first->path, other))
 		pass_end(p, COPY_CONFLICT,
 			 "held back by a conflict in %s with %s, and tallyctl diff %s", first->path,
 			 other, shell_word(top).text);

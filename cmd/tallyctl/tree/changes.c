@@ -129,16 +129,17 @@ struct span changes_message(const struct name_change *c)
 			: "rolled back: publish --confirm was cancelled");
 }
 
-const char *changes_describe_last(struct ctl *ctl, struct span key, uint64_t revision,
-				  char out[CHANGES_DESCRIPTION_BYTES])
+bool changes_describe_last(struct ctl *ctl, struct span key, uint64_t revision,
+			   char out[CHANGES_DESCRIPTION_BYTES])
 {
 	struct changes log = {
 		.path = key, .query.question = ASK_LOG, .revision = revision, .limit = 1};
 
 	while (changes_fetch(ctl, &log) == CTL_DONE && log.count == 0 && log.more)
 		continue;
-	snprintf(out, CHANGES_DESCRIPTION_BYTES, CHANGES_UNKNOWN);
-	if (log.count > 0) {
+	const bool is_known = log.count > 0;
+	snprintf(out, CHANGES_DESCRIPTION_BYTES, "a change in the cluster");
+	if (is_known) {
 		const struct author a = changes_with_names(&log.all->author);
 		const struct span message = changes_message(log.all);
 		const char *user = a.login_uid != 0 && a.login[0] ? a.login : a.user;
@@ -151,7 +152,7 @@ const char *changes_describe_last(struct ctl *ctl, struct span key, uint64_t rev
 			 found);
 	}
 	changes_done(&log);
-	return out;
+	return is_known;
 }
 
 /* Adds a cell with the name of a node or user, or "-" if it is unknown. */

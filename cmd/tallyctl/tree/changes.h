@@ -34,11 +34,11 @@ bool changes_edits_content(const struct name_change *c);
 /* Returns the message of a change, which may be empty. */
 struct span changes_message(const struct name_change *c);
 #define CHANGES_DESCRIPTION_BYTES 512
-#define CHANGES_UNKNOWN "a change in the cluster"
-/* Returns `out` with the last change of `key` up to `revision` (0 means now), as in: revision 12 by
- * ann on n2, "the reason"; see tallyctl show 12. Without history, it says CHANGES_UNKNOWN. */
-const char *changes_describe_last(struct ctl *ctl, struct span key, uint64_t revision,
-				  char out[CHANGES_DESCRIPTION_BYTES]);
+/* Describes the last change of `key` up to `revision` (0 means now), as in: revision 12 by ann on
+ * n2, "the reason"; see tallyctl show 12. If the history lacks it, writes "a change in the cluster"
+ * and returns false. */
+bool changes_describe_last(struct ctl *ctl, struct span key, uint64_t revision,
+			   char out[CHANGES_DESCRIPTION_BYTES]);
 /* Adds the cells REV, TIME, NODE and USER. A time of 0 is unknown. */
 void changes_cells(struct table *t, uint64_t revision, int64_t time_ns, const struct author *a);
 /* Returns a JSON object with the revision, time, node and user of a change. */

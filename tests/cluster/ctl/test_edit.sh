@@ -323,14 +323,27 @@ resume_follows_a_failed_test_and_trusts_no_other_user() {
 	expect_file $m2/app/a right
 }
 
-# A new file would get mode 644.
+# A new file would get mode 644. An empty file must not be mistaken for one that never existed.
 # TEST: cluster_up 2 timeout=30s,writeback_idle=0
 resume_does_not_expose_a_private_file_that_was_deleted() {
-	(umask 077 && echo old >$m1/key)
-	editor_runs "rm $m2/key; echo secret >\$1"
-	expect_kept secret 'conflict with revision' $m1/key
-	editor_runs 'echo secret >$1'
-	expect_refusal 'not in the cluster' ctl1 edit $m1/key --resume $kept
+	for old in old ''; do
+		(umask 077 && printf %s "$old" >$m1/key)
+		editor_runs "rm $m2/key; echo secret >\$1"
+		expect_kept secret 'conflict with revision' $m1/key
+		editor_runs 'echo secret >$1'
+		expect_refusal 'not in the cluster' ctl1 edit $m1/key --resume $kept
+		rm -r ${kept%/*}
+	done
+}
+
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
+resume_creates_a_new_file() {
+	adopt_app
+	editor_runs 'echo typo >$1'
+	expect_kept typo 'the test failed' etc/app/new
+	editor_runs 'sed -i s/typo/right/ $1'
+	quietly ctl1 edit etc/app/new --resume $kept
+	expect_file $m2/app/new right
 }
 
 # One revision changes a and b, and adds c. Later ones change a and c again.
