@@ -5,7 +5,6 @@
 #include "base/escape.h"
 #include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/table.h"
-#include "store/machine/command/tree.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -13,6 +12,17 @@
 #include <sys/param.h>
 
 #define MACHINES_COLUMNS 60
+
+bool copy_path_covers(struct span path, struct span key)
+{
+	if (path.size == 0)
+		return true;
+	if (key.size < path.size || memcmp(key.data, path.data, path.size) != 0)
+		return false;
+	const char *rest = (const char *)key.data + path.size;
+	return key.size == path.size || rest[0] == '/' ||
+	       (key.size > path.size + 2 && memcmp(rest, "##", 2) == 0);
+}
 
 /* Returns the last change of `path` in the page of the log that ends at `revision`, or 0. */
 static uint64_t newest_in_log(struct ctl *ctl, struct span path, uint64_t revision)
@@ -27,39 +37,55 @@ static uint64_t newest_in_log(struct ctl *ctl, struct span path, uint64_t revisi
 	return newest;
 }
 
-/* Returns the revision of the newest file at or below `path`, or 0. It needs no history, but misses
- * deletions. It reads one page of keys, so that a huge directory does not slow `status` down. */
-static uint64_t newest_file(struct ctl *ctl, struct span path)
+/* Returns the last revision up to `revision` of the files that `path` covers now, or 0. It reads
+ * one page of keys, so that a huge directory does not slow `status` down. */
+static uint64_t newest_file(struct ctl *ctl, struct span path, uint64_t revision)
 {
 	const struct rpc_request r = {
 		.type = REQUEST_GET, .flags = REQUEST_PREFIX | REQUEST_KEYS_ONLY, .key = path};
 	struct client_call call = {0};
+	const struct response *page = &call.response;
 	uint64_t newest = 0;
 
 	if (!ctl_call_quietly(ctl, &call, &r))
-		for (uint32_t i = 0; i < call.response.kvs_count; i++)
-			if (tree_has(path, call.response.kvs[i].key))
-				newest = MAX(newest, call.response.kvs[i].mod_revision);
+		for (uint32_t i = 0; i < page->kvs_count; i++)
+			if (copy_path_covers(path, page->kvs[i].key) &&
+			    page->kvs[i].mod_revision <= revision)
+				newest = MAX(newest, page->kvs[i].mod_revision);
 	client_call_done(&call);
 	return newest;
+}
+
+/* Asks the node for last_change, and returns 0 if it finds none. The files show changes that the
+ * log has lost, and the log shows deletions. The variant of a single file is not below its path, so
+ * it needs a request of its own. That is made only for members, as there may be many mirrors. */
+static uint64_t fetch_last_change(const struct inventory *c, const struct copy_report *w,
+				  uint64_t revision)
+{
+	const struct span path = span_of_string(w->path);
+	const uint64_t logged = newest_in_log(c->ctl, path, revision);
+	uint64_t last = newest_file(c->ctl, path, revision);
+	char variant[sizeof(w->path) + 2 + STORE_NAME_MAX];
+
+	for (size_t i = 0; i < c->overview.count; i++) {
+		snprintf(variant, sizeof(variant), "%s##%s", w->path,
+			 c->overview.members[i].who.name);
+		const uint64_t found = newest_in_log(c->ctl, span_of_string(variant), revision);
+		last = MAX(last, found);
+	}
+	return MAX(last, logged);
 }
 
 /* Returns the last revision up to `revision` that changed the copy's path, or else `fallback`. */
 static uint64_t last_change(const struct inventory *c, const struct copy_report *w,
 			    uint64_t revision, uint64_t fallback)
 {
-	const struct span path = span_of_string(w->path);
 	char key[sizeof(w->path) + 24];
 
 	snprintf(key, sizeof(key), "%" PRIu64 " %s", revision, w->path);
-	if (c->ctl && revision > 0 && !json_object_get(c->changes, key)) {
-		uint64_t found = newest_in_log(c->ctl, path, revision);
-		/* The change may be compacted, or lie before that page. */
-		if (found == 0)
-			found = newest_file(c->ctl, path);
+	if (c->ctl && revision > 0 && !json_object_get(c->changes, key))
 		json_object_set_new_nocheck(c->changes, key,
-					    ctl_json_u64(found <= revision ? found : 0));
-	}
+					    ctl_json_u64(fetch_last_change(c, w, revision)));
 	const uint64_t last = (uint64_t)json_integer_value(json_object_get(c->changes, key));
 	return last ? last : fallback;
 }

@@ -19,6 +19,8 @@ struct copy_walk {
 	char text[2048];
 };
 
+/* Returns true if `key` is `path`, is below it, or is a per-node variant of it (PATH##NODE). */
+bool copy_path_covers(struct span path, struct span key);
 /* Returns true if a member is up, but its first report has not arrived yet. */
 bool overview_lacks_report(const struct overview *v);
 /* Moves to the next copy. Returns false at the end. */

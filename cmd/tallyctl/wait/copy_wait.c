@@ -13,18 +13,6 @@
 
 enum verdict { IGNORED, HANDLED, LATE, LOST, REFUSED };
 
-/* Returns true if `key` is `path`, is below it, or is a per-node variant of it (PATH##NODE). */
-static bool covers(struct span path, struct span key)
-{
-	if (path.size == 0)
-		return true;
-	if (key.size < path.size || memcmp(key.data, path.data, path.size) != 0)
-		return false;
-	const char *rest = (const char *)key.data + path.size;
-	return key.size == path.size || rest[0] == '/' ||
-	       (key.size > path.size + 2 && memcmp(rest, "##", 2) == 0);
-}
-
 /* Returns false only if the history shows that the published revision did not touch `path`. An
  * error counts as a change, and so does a response that makes no progress. */
 static bool may_have_changed(const struct copy_wait *w, struct span path)
@@ -43,8 +31,8 @@ static bool may_have_changed(const struct copy_wait *w, struct span path)
 		found = client_call(w->ctl->client, &call, &r) != 0 || page->error;
 		for (uint32_t i = 0; !found && i < page->kvs_count; i++)
 			found = page->kvs[i].mod_revision == revision &&
-				(covers(path, page->kvs[i].key) ||
-				 covers(path, page->kvs[i].renamed_to));
+				(copy_path_covers(path, page->kvs[i].key) ||
+				 copy_path_covers(path, page->kvs[i].renamed_to));
 		more = page->revision <= revision;
 		found |= more && page->next_sub == 0;
 		r.sub = (uint32_t)page->next_sub;
@@ -74,12 +62,12 @@ static json_int_t needed_revision(struct copy_wait *w, const char *watched)
 	const struct awaited_change *p = w->published;
 	const struct span path = span_of_string(watched);
 	const json_t *known = json_object_get(w->needed, watched);
-	const bool whole = covers(path, p->path);
+	const bool whole = copy_path_covers(path, p->path);
 	json_int_t needed = NOT_CONCERNED;
 
 	if (known)
 		return json_integer_value(known);
-	if (!whole && !covers(p->path, path))
+	if (!whole && !copy_path_covers(p->path, path))
 		return NOT_CONCERNED;
 	if (!p->changed)
 		needed = (json_int_t)last_change(w, whole ? p->path : path);

@@ -291,6 +291,28 @@ status_finds_a_hung_copy_after_a_compaction() {
 	eventually shows_only_hung_copy
 }
 
+# The variant of a single file is next to its key, and not below it. n2 rejects its variant, and the
+# service of n3 is frozen when its variant is deleted.
+# TEST: cluster_up 3 timeout=30s
+status_counts_the_variants_of_a_single_file() {
+	mkdir etc1 etc2 etc3
+	echo good >etc1/conf
+	for n in 1 2 3; do
+		adopt_on $n conf
+		follow $n conf
+	done
+	status_shows() { on 1 status >said || :; grep -q "$1" said; }
+	echo own | quietly on 1 put 'conf##n3'
+	eventually file_is etc3/conf own
+	echo bad | quietly on 1 put 'conf##n2'
+	revision=$(sed -n 's/^revision: //p' $m1/@status)
+	eventually status_shows "n2: conf: failed at revision $revision:"
+	eventually status_shows "^conf  *ok  *$revision .*n3$"
+	kill -STOP $!
+	rm "$m1/conf##n3"
+	eventually status_shows '^conf  *waiting .* n3$'
+}
+
 # The test fails on both machines, and prints a different pid on each.
 # TEST: cluster_up 3 timeout=30s
 status_prints_a_failure_with_different_numbers_once() {
