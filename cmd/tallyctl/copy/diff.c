@@ -206,7 +206,7 @@ int copy_diff_all(struct ctl *ctl, const struct copy_list *all)
 	return status;
 }
 
-int copy_count_edits(const char *id, const char *below, size_t *out)
+static int count_edits(const char *id, const char *below, size_t *out)
 {
 	struct comparison d = {0};
 	struct copy_files edits = {0};
@@ -218,4 +218,18 @@ int copy_count_edits(const char *id, const char *below, size_t *out)
 	copy_files_free(&edits);
 	comparison_free(&d);
 	return status == CTL_CONTINUE ? CTL_DONE : status;
+}
+
+int copy_count_edits(const char *id, const char *below, size_t *out)
+{
+	struct copy locked;
+	int status = count_edits(id, below, out);
+
+	if (status != CTL_DONE || *out == 0)
+		return status;
+	/* Files that a running pass has installed look like edits until it has recorded them. */
+	copy_lock(id, &locked);
+	status = count_edits(id, below, out);
+	copy_close(&locked);
+	return status;
 }

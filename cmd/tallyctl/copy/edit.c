@@ -99,9 +99,11 @@ static int find_copy(struct edit *e)
 static int refuse_if_edited(const struct edit *e)
 {
 	size_t count = 0;
-	const int status = e->id[0] ? copy_count_edits(e->id, e->path, &count) : CTL_DONE;
 
-	if (count == 0 || e->options.edit.merge)
+	if (!e->id[0] || e->options.edit.merge)
+		return CTL_DONE;
+	const int status = copy_count_edits(e->id, e->path, &count);
+	if (count == 0)
 		return status;
 	return ctl_refuse("%s has an unpublished edit: send it with `tallyctl publish %s`, include "
 			  "it with --merge, or discard it with `tallyctl pull %s --force`",
@@ -192,8 +194,10 @@ static int read_merge(struct edit *e)
 		return status;
 	/* Only a new file may be missing. A deleted one would return without its permissions. */
 	if (e->shared.count == 0 && !e->merge.creates_file)
-		return ctl_refuse("%s is not in the cluster, so there is nothing to merge",
-				  e->path);
+		return ctl_refuse("%s is not in the cluster, so there is nothing to merge; if it "
+				  "was deleted, restore it first: tallyctl undo %s%s",
+				  e->path, shell_word(e->ctl.location->whole_path).text,
+				  paste_node());
 	if (o->resume)
 		return CTL_DONE;
 	if (o->merge)

@@ -332,8 +332,31 @@ resume_does_not_expose_a_private_file_that_was_deleted() {
 		expect_kept secret 'conflict with revision' $m1/key
 		editor_runs 'echo secret >$1'
 		expect_refusal 'not in the cluster' ctl1 edit $m1/key --resume $kept
-		rm -r ${kept%/*}
+		follow_advice 'restore it first'
+		quietly ctl1 edit $m1/key --resume $kept
+		expect_output 600 stat -c %a $m2/key
+		expect_file $m2/key secret
 	done
+}
+
+# While its reload runs, a pass has installed the new files, but has not recorded them yet.
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
+edit_does_not_take_a_running_install_for_a_local_edit() {
+	mkdir -p etc/app
+	echo 1 >etc/app/a
+	quietly ctl1 adopt $PWD/etc/app --name app --local -- flock $PWD/gate true
+	exec 9>gate
+	flock 9
+	echo 2 >$m1/app/a
+	ctl1 pull etc/app >pulled 2>&1 &
+	eventually file_is etc/app/a 2
+	editor_runs 'echo 3 >>$1'
+	ctl1 edit etc/app/a >edited 2>&1 &
+	eventually test -s edited # It says that it waits, or else it refuses.
+	flock -u 9
+	wait $! || wrong "$(cat edited)"
+	wait
+	expect_words '2 3' cat etc/app/a
 }
 
 # TEST: cluster_up 2 timeout=30s,writeback_idle=0
