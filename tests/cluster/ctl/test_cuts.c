@@ -24,6 +24,8 @@ static void compact_names_a_member_that_is_off(void **state)
 	assert_int_equal(node_terminate(c, /*node=*/2), 0);
 	SCRIPT_OF_THIS_TEST(c);
 	node_start(c, /*node=*/2);
+	/* Unlike a read of an old revision, this one waits until n3 has caught up. */
+	assert_script_prints(c, "ctl3 get app/env", "fixed\n");
 	assert_script_prints(
 		c, "expect_refusal 'history of app/env' ctl3 get app/env --rev $(cat leaked)", "");
 	assert_script_prints(

@@ -58,9 +58,10 @@ compact_with_a_path_erases_only_that_history() {
 	grep -o '"changed":[a-z]*\|"path".*' result | output_is '"changed":true' \
 		'"path":"app/env","files":['"$file"'],"silent":[]}'
 	for node in ctl1 ctl2; do
+		# Only this first read waits until the node has applied the erasure.
+		expect_output fixed $node get app/env
 		expect_refusal compacted $node get app/env --rev $leaked
 		expect_output one $node get app/conf --rev $leaked
-		expect_output fixed $node get app/env
 	done
 	expect_failure 1 'No data available' cat $m1/app/env@$leaked
 }
