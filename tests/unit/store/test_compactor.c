@@ -108,6 +108,47 @@ static void cheap_names_among_costly_ones_are_spared(void **state)
 	assert_true(has_content(l, "conf", spring, text("spring")));
 }
 
+/* The old versions of conf0 to conf9 take 300 KiB together, and those of each log only 160 KiB. */
+static void costly_files_go_before_a_costlier_group_of_cheap_ones(void **state)
+{
+	struct leader *l = *state;
+	char name[32];
+	leader_set_quota(l, 16 * MIB);
+	const uint64_t first = mvcc_revision(l->world.m) + 1;
+	for (int i = 0; i < 10; i++) {
+		snprintf(name, sizeof(name), "conf%d", i);
+		save_daily(l, name, /*days=*/3, /*bytes=*/15 * KIB);
+	}
+	for (int i = 0; i < 5; i++) {
+		snprintf(name, sizeof(name), "log%d", i);
+		save_daily(l, name, /*days=*/3, /*bytes=*/80 * KIB);
+	}
+	leader_advance_clock(l, 7 * DAY);
+	leader_settle(l);
+	assert_int_equal(l->cuts, 1);
+	assert_int_equal(error_of_get(l, "conf0", first), 0);
+}
+
+/* Each dump is deleted after three days, so most of these cheap names are gone. They count as the
+ * versions of the few that exist, and so go before "zone", which costs more than any of them. */
+static void rotated_files_go_before_a_large_file_that_costs_less(void **state)
+{
+	struct leader *l = *state;
+	char name[32];
+	leader_set_quota(l, 16 * MIB);
+	const uint64_t first = save_daily(l, "zone", /*days=*/2, /*bytes=*/80 * KIB);
+	for (int day = 0; day < 80; day++) {
+		snprintf(name, sizeof(name), "dump%02d", day);
+		save_daily(l, name, /*days=*/1, /*bytes=*/15 * KIB);
+		snprintf(name, sizeof(name), "dump%02d", day - 3);
+		if (day >= 3)
+			LEADER_APPLY(l, .type = COMMAND_UNLINK, .key = text(name));
+	}
+	leader_settle(l);
+	assert_int_equal(l->cuts, 1);
+	assert_int_equal(error_of_get(l, "zone", first), 0);
+}
+
 static void open_root_to_users(struct leader *l)
 {
 	LEADER_APPLY(l, .type = COMMAND_SETATTR, .key = text(""), .set.mask = SET_MODE,
@@ -494,6 +535,8 @@ int main(void)
 		TEST(a_large_file_pays_for_itself_but_keeps_its_week),
 		TEST(a_file_that_is_renamed_into_place_needs_one_cut),
 		TEST(cheap_names_among_costly_ones_are_spared),
+		TEST(costly_files_go_before_a_costlier_group_of_cheap_ones),
+		TEST(rotated_files_go_before_a_large_file_that_costs_less),
 		TEST(a_user_cannot_steer_a_cut_onto_a_short_lived_file_of_root),
 		TEST(a_user_who_renames_a_file_of_root_pays_for_that),
 		TEST(a_user_cannot_fill_the_table_with_long_names),

@@ -127,7 +127,8 @@ static void list_name(const void *node, VISIT visit, void *ctx)
 	if (n->first == UINT64_MAX) /* It has nothing to lose. */
 		n->until_max = c->horizon;
 	else
-		n->lasted |= !c->versions[n->last].deletion;
+		n->exists = !c->versions[n->last].deletion;
+	n->lasted |= n->exists;
 	c->names[c->names_count++] = n;
 }
 

@@ -20,7 +20,8 @@ struct catalog_name {
 	/* The user who has caused most of its cost, or else has made its newest version. */
 	uint32_t uid;
 	uint64_t votes; /* By how much that user leads. */
-	bool lasted;    /* It exists at the horizon, or has once existed for a day. */
+	bool exists;    /* It exists at the horizon. */
+	bool lasted;    /* It exists, or has once existed for a day. */
 	uint64_t cost;  /* The sum of the costs of its versions. */
 	/* The chooser sets the remaining fields. The name needs a cut that ends at `until`, unless
 	 * that is 0. It may share a cut with its neighbours that ends as late as `until_max`. */

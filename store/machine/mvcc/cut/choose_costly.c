@@ -37,6 +37,7 @@ struct culprits {
 	uint32_t uid;
 	struct catalog_name **low, **high;
 	uint64_t cost;
+	uint64_t files; /* How many of them exist and have a cost. */
 };
 
 static uint32_t costliest_user(const struct catalog *c)
@@ -57,23 +58,32 @@ static int byte_at(const struct catalog_name *n, size_t depth)
 	return depth < n->key.size ? ((const uint8_t *)n->key.data)[depth] : 0;
 }
 
-/* Searches the names in `c`, which share `depth` bytes, for the longest prefixes
- * that cost at least `least`. *best becomes the costliest of those. So a single costly file is
- * chosen before a directory of cheap ones, even if that takes more in all. */
+/* Deleted names, such as temporary files and rotated dumps, count towards the remaining files. */
+static uint64_t cost_per_file(const struct culprits *c)
+{
+	return c->cost / MAX(c->files, 1);
+}
+
+/* Searches the names in `c`, which share `depth` bytes, for the longest prefixes that cost at least
+ * `least`. *best becomes the one with the highest cost per file. So a single costly file is chosen
+ * before a directory of cheap ones, even if that takes more in all. */
 static void find_prefix(const struct culprits *c, size_t depth, uint64_t least,
 			struct culprits *best)
 {
 	bool narrows = false;
 	for (struct catalog_name **n = c->low; n < c->high && c->high - c->low > 1;) {
 		struct culprits part = {.uid = c->uid, .low = n};
-		for (; n < c->high && byte_at(*n, depth) == byte_at(*part.low, depth); n++)
-			part.cost += (*n)->uid == c->uid ? (*n)->cost : 0;
+		for (; n < c->high && byte_at(*n, depth) == byte_at(*part.low, depth); n++) {
+			const uint64_t cost = (*n)->uid == c->uid ? (*n)->cost : 0;
+			part.cost += cost;
+			part.files += cost > 0 && (*n)->exists;
+		}
 		part.high = n;
 		narrows |= part.cost >= least;
-		if (part.cost >= least && part.cost > best->cost)
+		if (part.cost >= least && part.cost > cost_per_file(best))
 			find_prefix(&part, depth + 1, least, best);
 	}
-	if (!narrows)
+	if (!narrows && cost_per_file(c) >= cost_per_file(best))
 		*best = *c;
 }
 
