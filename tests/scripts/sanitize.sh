@@ -19,9 +19,10 @@ export TEST_SCALE=10 TEST_TIMEOUT=600
 # Sanitized programs work more than others, so fewer run side by side. The extra job makes up for
 # the programs that only wait for timeouts.
 export JOBS="${JOBS:-$((2 * $(nproc) + 1))}"
-# The thread sanitizer makes some code 20 times slower. These two then need all processors.
+# The thread sanitizer makes some code 20 times slower. These three then need all processors.
 if [ "$kind" = thread ]; then
-	export ALONE="cluster/etcd/test_etcd_move_in cluster/recovery/test_recovery"
+	export ALONE="cluster/etcd/test_etcd_move_in cluster/etcd/test_etcd_server"
+	ALONE="$ALONE cluster/recovery/test_recovery"
 	TEST_TIMEOUT=1200
 fi
 
