@@ -440,6 +440,7 @@ static struct replay_name name_at(struct fs *fs, const struct split_path *p, str
 	if (mvcc_get(fs->mvcc, key, rev, &r) == 0) {
 		n.ino = r.ino;
 		n.mode = r.mode;
+		n.nlink = r.nlink;
 	}
 	record_done(&r);
 	n.parent = p->parent;

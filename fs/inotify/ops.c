@@ -18,6 +18,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 /* A call may use a dentry for this long after its LOOKUP. */
@@ -120,8 +121,9 @@ static struct found replay_inode(struct fs *fs, struct inode *parent, const stru
 		pthread_mutex_lock(&f.inode->file.lock);
 		file_stat(&f.inode->file, &f.st);
 		pthread_mutex_unlock(&f.inode->file.lock);
-		/* An old version's count could make an unlink look like that of the last name. */
-		f.st.st_nlink = r.nlink;
+		/* The count of an older or a newer version could make an unlink look like that of
+		 * the last name, which would end the watches. */
+		f.st.st_nlink = MAX(r.nlink, n->nlink);
 	}
 	record_done(&r);
 	return f;

@@ -408,6 +408,28 @@ static void a_watch_on_an_old_version_gets_events_on_a_serial_kept_mount(void **
 	close_watch(&x);
 }
 
+/* The watching node is paused, so it replays the unlink when f is again the file's only name. The
+ * restart makes its kernel forget e, because a dentry of the other name could hide the event. */
+static void a_late_replay_ends_no_watch_on_a_file_that_survives(void **state)
+{
+	struct cluster *c = cluster_up(3, "inotify,timeout=30s");
+	struct world x;
+
+	(void)state;
+	run_in(c->nodes[1].mount, "mkdir e");
+	cluster_settle(c);
+	assert_int_equal(node_terminate(c, /*node=*/0), 0);
+	node_start(c, /*node=*/0);
+	world_watch(&x, c);
+	watch_three_versions(&x);
+	collect_events(&x);
+	node_pause(x.c, /*i=*/0);
+	run_in(x.there, "ln d/f e/g && rm d/f && mv e/g d/f");
+	node_resume(x.c, /*i=*/0);
+	assert_each_watch_gets(&x, x.there, "echo more >> d/f", "close_write", "close_write:f ");
+	close_watch(&x);
+}
+
 /* A watch on a file keeps no directory in the kernel's cache. The prefix "1." marks the events of
  * watch 1. */
 static void a_file_is_watched_without_its_directory(void **state)
@@ -742,6 +764,7 @@ int main(void)
 		TEST(a_watched_file_gets_move_self_and_delete_self),
 		TEST(a_watch_on_an_old_version_gets_each_later_event_once),
 		TEST(a_watch_on_an_old_version_gets_events_on_a_serial_kept_mount),
+		TEST(a_late_replay_ends_no_watch_on_a_file_that_survives),
 		TEST(a_file_is_watched_without_its_directory),
 		TEST(a_watch_follows_a_remote_rename_of_its_parent),
 		TEST(changes_by_tallyctl_raise_events),
