@@ -32,7 +32,7 @@ OPTIONS = "retain=1m,etcd=127.0.0.1:2379,etcd_tls=off,etcd_root=etcd"
 if PAIR:
     OPTIONS += ",handover"
 DAEMON = "read daemon rest </var/lib/tallyfs/lock; "
-# How much a figure in the last quarter of the run may exceed the two quarters before it.
+# How much a figure may grow from the third quarter of the run to the fourth.
 GROWTH_MAX = {"KiB": 0.03, "fds": 0.1}
 # The limit on disk use under load, which writes over 10 MiB per minute to the log and the database.
 DISK_KIB_MAX = 160 << 10
@@ -207,14 +207,12 @@ def check_disks(samples):
 
 
 def check_growth(samples):
-    """A leak makes each quarter higher than the one before it. Without a leak, the third can be low
-    by chance, so the last quarter is compared with the higher of the second and the third."""
     quarter, grown = len(samples) // 4, []
-    parts = samples[-3 * quarter:-2 * quarter], samples[-2 * quarter:-quarter], samples[-quarter:]
     for key in (key for key in samples[0] if key[1] in GROWTH_MAX):
-        second, third, last = (statistics.mean(sample[key] for sample in part) for part in parts)
-        print(*key, f"mean in the last three quarters: {second:.0f}, {third:.0f}, {last:.0f}")
-        if last > max(second, third) * (1 + GROWTH_MAX[key[1]]):
+        third, fourth = (statistics.mean(sample[key] for sample in part)
+                         for part in (samples[-2 * quarter:-quarter], samples[-quarter:]))
+        print(*key, f"mean: {third:.0f} in the third quarter, {fourth:.0f} in the last")
+        if fourth > third * (1 + GROWTH_MAX[key[1]]):
             grown.append(key)
     assert not grown, f"still growing: {grown}"
 
