@@ -55,6 +55,13 @@ bool held_save_has_content(const struct inode *n)
 void held_save_note_change(struct inode *n)
 {
 	n->held.changed = true;
+	n->held.repeats = false;
+}
+
+void held_save_ask_recheck(struct inode *n)
+{
+	ASSERT(held_save_is_current(n) && held_save_has_parts(n));
+	n->held.changed = n->held.repeats = true;
 }
 
 /* Advances the mtime and ctime of a new file's directory at close(2), although the file is
@@ -129,6 +136,7 @@ int held_save_prepare(struct fs *fs, struct inode *n, const struct handle *by)
 	ASSERT(!held_save_is_storing(n) && !held_save_is_committing(n));
 	ASSERT(!held->next);
 	int error = rebuffer_if_split(fs, n);
+	held->repeats |= held_save_is_current(n) && held_save_has_parts(n);
 	if (by)
 		held_save_prepare_part(fs, n, by);
 	else if (held_save_is_current(n))
@@ -219,13 +227,14 @@ static void held_save_note_part(struct fs *fs, struct inode *n)
 	held->mtime_ns = n->file.sent_written_ns;
 	held->ctime_ns = n->file.sent_changed_ns;
 	held->parts = held->from > 0 ? held->parts + 1 : 1;
+	held->ended = false;
 }
 
 /* Gives up the save that held_save_send_next sent early. Its changes are still pending. */
 static void held_save_disown_next(struct inode *n)
 {
 	n->held.next = NULL;
-	n->held.changed = true;
+	held_save_note_change(n);
 }
 
 /* Returns the save to its open or closed state when a command finishes, whatever the outcome. */
@@ -233,7 +242,7 @@ static void held_save_command_done(struct inode *n)
 {
 	if (held_save_is_storing(n) || held_save_is_committing(n))
 		held_save_move(n, held_save_is_closed(n) ? HELD_CLOSED : HELD_OPEN);
-	n->held.only_marks = false;
+	n->held.only_marks = n->held.repeats = false;
 	n->held.next = NULL;
 }
 
@@ -267,7 +276,7 @@ static void held_save_failed(struct fs *fs, struct inode *n, int error)
 		 * commit its copy by the id, which works even if this mount can't find the file. */
 		held_save_end(fs, n, SAVE_COMMIT);
 	} else {
-		n->held.changed = true;
+		held_save_note_change(n);
 		n->file.changed_from = 0;
 	}
 }
@@ -280,6 +289,24 @@ void held_save_settle(struct fs *fs, struct inode *n, int error, uint64_t revisi
 		held_save_stored(fs, n, revision);
 	else
 		held_save_committed(fs, n);
+}
+
+bool held_save_settle_if_ended(struct fs *fs, struct inode *n)
+{
+	if (!n->held.repeats || store_has_held_save(fs->store, n->held.number))
+		return false;
+	n->held.ended = true;
+	held_save_command_done(n);
+	return true;
+}
+
+bool held_save_finds_by_ino(struct fs *fs, const struct inode *n)
+{
+	struct rev stored;
+
+	return held_save_is_committing(n) && held_save_has_parts(n) &&
+	       !store_has_held_save(fs->store, n->held.number) &&
+	       mvcc_locate_inode(fs->mvcc, n->ino, &stored) == 0;
 }
 
 /* Ends the save here, and returns the command that makes the cluster commit or discard it. */

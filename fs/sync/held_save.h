@@ -38,6 +38,9 @@ bool held_save_is_possible(const struct inode *n, const struct handle *h);
 bool held_save_has_content(const struct inode *n);
 /* Notes that the held save no longer stands for the pending changes, so they are sent again. */
 void held_save_note_change(struct inode *n);
+/* Makes the next close send a part without data, so that the cluster checks a new file's name
+ * again. The held save must be current, and have parts. */
+void held_save_ask_recheck(struct inode *n);
 /* Prepares the file's next write command. Call it before file_freeze. With a handle `by`, the
  * changes are held until that handle's RELEASE; with NULL, they are committed. Returns -EIO if the
  * first part of the save was committed after a crash, and has since been compacted. The caller must
@@ -51,6 +54,13 @@ void held_save_fill(const struct inode *n, struct command *c);
 /* Call this with the result of each write command of a file. The save becomes open or closed again,
  * or ends if the command committed the file. `revision` is valid only on success. */
 void held_save_settle(struct fs *fs, struct inode *n, int error, uint64_t revision);
+/* Call this first if the command has failed. Returns true if it added nothing to the stored parts,
+ * and the cluster has ended those already. The call then replaces held_save_settle. The save stays
+ * current, so its data is not sent again, and committing it only asks what became of it. */
+bool held_save_settle_if_ended(struct fs *fs, struct inode *n);
+/* Returns whether the command in flight asks that of a new file, which the store has by now. The
+ * command must then name the file by its inode number, because it may have been renamed. */
+bool held_save_finds_by_ino(struct fs *fs, const struct inode *n);
 /* Returns whether the content of the record `r` is the file's own held save, which the cluster
  * committed because this daemon was unresponsive. The pending changes still contain that save. */
 bool held_save_was_forced(struct fs *fs, struct inode *n, const struct record *r);

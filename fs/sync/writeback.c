@@ -67,14 +67,37 @@ struct flight {
 	/* The detached request if it was not needed, or NULL if it has received the outcome. */
 	struct request *standby;
 	struct request *next_save; /* The request of a held save that was sent ahead, or NULL. */
+	/* True if the cluster has ended the held save, and must still be asked for the outcome. */
+	bool asks_outcome;
 };
+
+/* Returns whether a command's failure may only mean that the cluster has committed its held save
+ * already. A new file may have another name by now, and a Raft snapshot hides the result. */
+static bool may_hide_commit(const struct request *rq, const struct flight *flight)
+{
+	return !rq->inode->file.version || (rq->op.decided && flight->state != WRITEBACK_ABANDONED);
+}
+
+/* Passes the outcome of a command to the file's held save. Data that the cluster has committed must
+ * not be sent again, because it would undo what other machines have done since. */
+static void settle_held_save(struct request *rq, struct flight *flight, int error)
+{
+	struct inode *n = rq->inode;
+	bool has_asked = held_save_has_ended(n) && held_save_is_committing(n);
+	bool is_refusal = !is_unanswered(error) && error != -ECANCELED && error != -EIO;
+
+	if (error && may_hide_commit(rq, flight) && held_save_settle_if_ended(rq->fs, n))
+		flight->asks_outcome = rq->op.decided || (is_refusal && !has_asked);
+	else
+		held_save_settle(rq->fs, n, error, rq->op.result.revision);
+}
 
 /* Takes the file out of its sending state when `rq` gets the command's outcome, and returns what
  * the settle_ functions need to know about that command. */
 static struct flight end_sending(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
-	const struct flight flight = {
+	struct flight flight = {
 		.state = n->writeback.state,
 		.purpose = held_save_is_storing(n) ? FLIGHT_HOLDS : FLIGHT_COMMITS,
 		.standby = writeback_uses_request(n, rq) ? NULL : n->writeback.detached,
@@ -86,7 +109,7 @@ static struct flight end_sending(struct request *rq, int error)
 		       : flight.state == WRITEBACK_SENDING_RETRY ? WRITEBACK_RETRY
 								 : WRITEBACK_FAILED);
 	n->writeback.detached = NULL;
-	held_save_settle(rq->fs, n, error, rq->op.result.revision);
+	settle_held_save(rq, &flight, error);
 	return flight;
 }
 
@@ -363,12 +386,13 @@ static bool learn_groups(const struct request *rq, struct inode *n)
 
 /* Returns whether a rejected command is rebuilt and resent immediately. That happens if the cluster
  * can't build on the held parts (-ERANGE), has no space for a held save (-EBUSY), or needs the
- * groups of the file's creator (-EAGAIN). */
+ * groups of the file's creator (-EAGAIN). It also happens if the held save has ended. */
 static bool must_resend_now(struct request *rq, const struct flight *flight, int error)
 {
 	if (flight->state == WRITEBACK_ABANDONED)
 		return false;
-	return error == -ERANGE || (error == -EBUSY && flight->purpose == FLIGHT_HOLDS) ||
+	return flight->asks_outcome || error == -ERANGE ||
+	       (error == -EBUSY && flight->purpose == FLIGHT_HOLDS) ||
 	       (error == -EAGAIN && learn_groups(rq, rq->inode));
 }
 
@@ -416,12 +440,12 @@ static void resume_all(struct request *rq, struct request *waiting, int error)
 /* Makes the changes pending again, and resends them for one of the reasons in must_resend_now. */
 static void settle_retried(struct request *rq, const struct flight *flight, int error)
 {
-	/* The cluster has reached its limit of held saves, so the retry commits the changes. */
-	if (error == -EBUSY)
+	bool was_held = flight->purpose == FLIGHT_HOLDS || flight->asks_outcome || error == -ERANGE;
+
+	/* The retry commits if the cluster is at its limit of held saves, or has ended this one. */
+	if (error == -EBUSY || flight->asks_outcome)
 		rq->writeback_wait.holds = false;
-	restore_pending(rq->inode, flight->purpose == FLIGHT_HOLDS || error == -ERANGE
-					   ? file_thaw_held
-					   : file_thaw);
+	restore_pending(rq->inode, was_held ? file_thaw_held : file_thaw);
 	send_writeback(rq);
 }
 
@@ -575,7 +599,7 @@ static int fill_write_command(struct request *rq, struct command *c, char key[IN
 {
 	struct inode *n = rq->inode;
 
-	if (n->file.version) {
+	if (n->file.version || held_save_finds_by_ino(rq->fs, n)) {
 		c->ino = n->ino;
 		fill_setter(&n->file.sent_attr, &c->checks.rights);
 	} else {
@@ -731,6 +755,11 @@ void writeback_by_handle(struct request *rq, request_step *after)
 	writeback_start_if(rq, handle_allows, after);
 }
 
+static bool is_new_and_held(const struct inode *n)
+{
+	return !n->file.version && held_save_has_parts(n) && held_save_is_current(n);
+}
+
 /* If a new file's directory has changed since its save was held, resends the save so that the
  * cluster checks the name again. A barrier error is ignored, because the save is already stored. */
 static void recheck_held_name(struct request *rq, int error)
@@ -741,11 +770,11 @@ static void recheck_held_name(struct request *rq, int error)
 	uint64_t ino;
 
 	pthread_mutex_lock(&n->file.lock);
-	if (!error && !n->file.version && held_save_is_current(n) && !writeback_in_flight(n) &&
+	if (!error && is_new_and_held(n) && !writeback_in_flight(n) &&
 	    (writeback_new_key(rq->fs, n, key, &ino) < 0 ||
 	     file_newest_record(rq->fs->mvcc, ino, &dir) != 0 ||
 	     dir.modified.main > held_save_revision(n)))
-		held_save_note_change(n);
+		held_save_ask_recheck(n);
 	pthread_mutex_unlock(&n->file.lock);
 	record_done(&dir);
 	writeback_start_if(rq, rq->writeback_wait.condition, request_pop(rq));
@@ -757,7 +786,7 @@ void writeback_at_close(struct request *rq, writeback_condition *condition, requ
 	struct inode *n = rq->inode;
 
 	pthread_mutex_lock(&n->file.lock);
-	bool held = !n->file.version && held_save_has_parts(n) && held_save_is_current(n);
+	bool held = is_new_and_held(n);
 	pthread_mutex_unlock(&n->file.lock);
 	rq->writeback_wait.condition = condition;
 	request_push(rq, after);

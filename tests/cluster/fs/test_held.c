@@ -309,6 +309,87 @@ static void a_paused_daemon_does_not_republish_its_held_saves(void **state)
 	assert_true(file_is(at(N1, "done"), "later\n") && file_is(at(N2, "done"), "later\n"));
 }
 
+/* What N2 does to d/f after the cluster has published it, and the files that must remain. */
+static const struct later_change {
+	const char *script, *files;
+} later_changes[] = {
+	{"echo later > d/f; chmod 700 d", "d/f:later"},
+	{"echo later > d/f; mv d e", "e/f:later"},
+	{"echo later > d/t; mv d/t d/f", "d/f:later"},
+	{"mv d/f d/g; echo later > d/g", "d/g:later"},
+	{"mv d/f d/g; echo later > d/f", "d/f:later d/g:held"},
+	{"mv d/f d/g; mkdir d/f", "d/g:held"},
+	{"mv d/f g; rmdir d", "g:held"},
+	{"mv d/f d/g; mv d e", "e/g:held"},
+	{"rm d/f", ""},
+	{"rm d/f; mv d e", ""},
+};
+#define LATER_CHANGES ((int)(sizeof(later_changes) / sizeof(later_changes[0])))
+
+/* Starts a shell that makes the later changes once the FIFO `go` is opened. It must start before
+ * the saves, or it would close their descriptors and so wait for the paused node. */
+static int start_later_changes(const char *go)
+{
+	char script[4096];
+	int size = snprintf(script, sizeof(script), "set -ex; cat %s", go);
+
+	assert_int_equal(mkfifo(go, 0600), 0);
+	for (int i = 0; i < LATER_CHANGES; i++)
+		size += snprintf(script + size, sizeof(script) - (size_t)size,
+				 "; cd %s/%d; grep held d/f; %s", c->nodes[N2].mount, i,
+				 later_changes[i].script);
+	return run_spawn((const char *[]){"sh", "-c", script, NULL}, path("%s/sh.log", c->dir));
+}
+
+/* N1 has a held save of a new file for each of the later changes, in directories 0, 1, ..., and is
+ * paused. Each file is then ended by `finish`, which returns 0 or -1 as close(2) does. */
+static void assert_later_changes_survive(int (*finish)(int fd))
+{
+	int fds[LATER_CHANGES], status;
+
+	c = cluster_up(3, "timeout=20s,writeback_idle=0");
+	for (int i = 0; i < LATER_CHANGES; i++)
+		assert_shell_succeeds(formatted("mkdir -p $m1/%d/d", i));
+	int shell = start_later_changes(path("%s/go", c->dir));
+	for (int i = 0; i < LATER_CHANGES; i++)
+		fds[i] = begin_held_save(N1, path("%d/d/f", i), "held\n");
+	node_pause(c, N1);
+	assert_int_equal(try_open(path("%s/go", c->dir), O_WRONLY), 0);
+	assert_true(await_child_exit(shell, CLUSTER_WAIT_MS, &status));
+	node_resume(c, N1);
+	assert_int_equal(status, 0);
+	for (int i = 0; i < LATER_CHANGES; i++) {
+		bool is_deleted = !later_changes[i].files[0];
+		if (finish(fds[i]) != 0 && !(is_deleted && errno == ENOENT))
+			cluster_fail("after `%s`: %s", later_changes[i].script, strerror(errno));
+	}
+	cluster_settle(c);
+	for (int i = 0; i < LATER_CHANGES; i++)
+		assert_shell_succeeds(formatted(
+			"for m in $m1 $m2; do cd $m/%d; found=$(grep -r . | sort | xargs); "
+			"echo $found; test \"$found\" = '%s'; done",
+			i, later_changes[i].files));
+}
+
+static int sync_and_close(int fd)
+{
+	int synced = fsync(fd);
+	return close(fd) != 0 ? -1 : synced;
+}
+
+/* The writer's mount still takes the file for new, and so knows it only by its first name. */
+static void closing_a_new_file_that_was_published_undoes_no_later_change(void **state)
+{
+	(void)state;
+	assert_later_changes_survive(close);
+}
+
+static void syncing_a_new_file_that_was_published_undoes_no_later_change(void **state)
+{
+	(void)state;
+	assert_later_changes_survive(sync_and_close);
+}
+
 /* Both nodes save f. The save that is closed last wins, and no revision has half a save. Meanwhile
  * N2 changes the mode of f, renames it to g, and deletes "gone", which N1's close must not bring
  * back. */
@@ -839,6 +920,8 @@ int main(void)
 		TEST(a_serial_mount_gets_the_save_of_a_dead_daemon),
 		TEST(a_single_node_finds_its_save_after_a_crash),
 		TEST(a_paused_daemon_does_not_republish_its_held_saves),
+		TEST(closing_a_new_file_that_was_published_undoes_no_later_change),
+		TEST(syncing_a_new_file_that_was_published_undoes_no_later_change),
 		TEST(a_held_save_follows_remote_chmod_rename_and_unlink),
 		TEST(a_held_save_does_not_overwrite_the_next_lock_holder),
 		TEST(a_held_save_that_timed_out_does_not_land_late),

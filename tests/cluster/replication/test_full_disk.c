@@ -19,6 +19,7 @@
 #include <string.h>
 #include <sys/fsuid.h>
 #include <sys/ioctl.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/wait.h>
@@ -537,14 +538,32 @@ static bool second_log_is_trimmed(void *c)
 	       strtoull(bytes, NULL, 10) <= trimmed_log_bytes();
 }
 
-/* Lets the frozen third node write to its logs, while it lags too far to get their entries. Nothing
- * may fail the test here, because that daemon could not be stopped. */
-static bool write_beyond_log(struct cluster *c, const int logs[2])
+/* Saves "held" in a new file as a shell does. A mapping delays the RELEASE that commits it. */
+static void *save_until_unmapped(const char *name)
+{
+	int fd = open(name, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
+	assert_true(close(dup(fd)) == 0 && write(fd, "held", 4) == 4);
+	void *mapping = mmap(NULL, 1, PROT_READ, MAP_PRIVATE, fd, 0);
+	assert_true(mapping != MAP_FAILED && close(fd) == 0);
+	return mapping;
+}
+
+static bool save_is_visible(void *mount)
+{
+	return file_is(path("%s/saved", (char *)mount), "held");
+}
+
+/* Lets the frozen third node commit its save and write to its logs, while it lags too far to get
+ * their entries. Nothing may fail the test here, because that daemon could not be stopped. */
+static bool write_beyond_log(struct cluster *c, const int logs[2], void *save)
 {
 	static char data[60000];
 	char *m = c->nodes[N1].mount;
 	for (int i = 0; i < 300; i++)
 		setxattr(path("%s/0", m), "user.none", data, sizeof(data), XATTR_REPLACE);
+	if (munmap(save, 1) != 0 || !wait_until(save_is_visible, m, CLUSTER_WAIT_MS) ||
+	    file_write(path("%s/saved", m), "newer") != 0)
+		return false;
 	if (file_put(path("%s/1", m), O_APPEND, "-", 1) != 0 || write(logs[0], "b", 1) != 1 ||
 	    write(logs[1], "b", 1) != 1 || !wait_until(logs_have_grown, m, CLUSTER_WAIT_MS))
 		return false;
@@ -565,7 +584,8 @@ static bool shell_succeeds(const struct cluster *c, const char *line)
 }
 
 /* Two log files are open on n3, the second with O_APPEND, while its disk is frozen. n3 writes "b"
- * to both, after n1 has appended "-" to the second. With "c", they hold "abc" and "a-bc". */
+ * to both, after n1 has appended "-" to the second. With "c", they hold "abc" and "a-bc".
+ * n3 also commits the save of a new file, which n1 then overwrites. n3 must not repeat its save. */
 static void open_logs_stay_writable_after_a_snapshot_delivers_their_writes(void **state)
 {
 	(void)state;
@@ -586,9 +606,10 @@ static void open_logs_stay_writable_after_a_snapshot_delivers_their_writes(void 
 		logs[i] = open(path("%s/%d", c->nodes[N3].mount, i), flags, 0644);
 		assert_true(write(logs[i], "a", 1) == 1 && fsync(logs[i]) == 0);
 	}
+	void *save = save_until_unmapped(path("%s/saved", c->nodes[N3].mount));
 	int disk = open(c->nodes[N3].data, O_RDONLY | O_CLOEXEC);
 	assert_int_equal(ioctl(disk, FIFREEZE, 0), 0);
-	bool written = write_beyond_log(c, logs);
+	bool written = write_beyond_log(c, logs, save);
 	assert_int_equal(ioctl(disk, FITHAW, 0) || close(disk), 0);
 	assert_true(written);
 	assert_int_equal(file_write(path("%s/later", c->nodes[N3].mount), "later"), 0);
@@ -598,6 +619,9 @@ static void open_logs_stay_writable_after_a_snapshot_delivers_their_writes(void 
 			     formatted("grep -q 'installed a snapshot' %s; cat $m2/[01] $m3/[01]",
 				       c->nodes[N3].log),
 			     "abca-bcabca-bc");
+	assert_script_succeeds(c, "eventually grep -qx 'tallyfs_dirty_files 0' $m3/@metrics");
+	assert_script_prints(c, "cat $m3/saved $m2/saved", "newernewer");
+	assert_script_succeeds(c, formatted("! grep 'is dropped' %s", c->nodes[N3].log));
 }
 
 int main(void)
