@@ -57,9 +57,6 @@ void store_lease_barrier(struct store *s, uint64_t lease, struct store_op *op);
  * store/machine/state/hold.h). The writer's close(2) may have returned already. So a read without a
  * barrier must first call store_await_held_saves, to see this machine's own writes. */
 bool store_has_held_saves(struct store *s);
-/* Returns whether that is so of the mount's held save `number`, as far as this node has applied the
- * log. Any thread may call it. */
-bool store_has_held_save(struct store *s, uint64_t number);
 /* Works like store_barrier, but also succeeds while this node has no quorum. */
 void store_await_held_saves(struct store *s, struct store_op *op);
 /* Returns whether this node has recently been without a quorum. Operations may then time out. With

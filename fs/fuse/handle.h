@@ -71,8 +71,8 @@ struct handle {
 	bool timed_out;
 	/* True after the handle's first FLUSH, that is, after a descriptor was closed. */
 	bool flushed;
-	/* True if the cluster committed the first part of this handle's save when an earlier daemon
-	 * crashed. The rest must not be sent alone (held_save_prepare). */
+	/* True if the cluster committed the first part of this handle's save while its daemon was
+	 * dead or silent. The rest must not be sent alone (held_save_prepare). */
 	bool resumes;
 	/* The error that cost this handle its replacing save or an overwrite, or 0. Once it is set,
 	 * every write, fsync(2) and close(2) fails. */

@@ -133,6 +133,19 @@ void attr_change_show(const struct attr_change *a, struct stat *st)
 		st->st_mtim = attr_time(a->mtime_ns);
 }
 
+void attr_change_subtract(struct attr_change *pending, const struct attr_change *set)
+{
+	uint32_t same = (pending->mode == set->mode ? SET_MODE : 0) |
+			(pending->uid == set->uid ? SET_UID : 0) |
+			(pending->gid == set->gid ? SET_GID : 0) |
+			(pending->atime_ns == set->atime_ns ? SET_ATIME : 0) |
+			(pending->mtime_ns == set->mtime_ns ? SET_MTIME : 0);
+
+	pending->mask &= ~(set->mask & same);
+	if (!pending->mask)
+		*pending = (struct attr_change){0};
+}
+
 void attr_change_command(const struct attr_change *a, struct command *c)
 {
 	ASSERT(!(a->mask & SET_SIZE));

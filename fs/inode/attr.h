@@ -47,6 +47,8 @@ struct attr_change attr_change_from(const struct stat *attr, int to_set);
 /* Merges a later attribute change of a file into an earlier one. A later change of the owner clears
  * set-user-ID in the earlier mode. Do not use this for directories. */
 void attr_change_merge(struct attr_change *into, const struct attr_change *later);
+/* Removes from `pending` the attributes to which `set` gives the same values. */
+void attr_change_subtract(struct attr_change *pending, const struct attr_change *set);
 /* Replaces each request for the current time (UTIME_NOW) by `now_ns`. */
 void attr_change_resolve(struct attr_change *a, int64_t now_ns);
 /* Applies a change to `st`, after attr_change_resolve. A change of the owner clears set-user-ID. */

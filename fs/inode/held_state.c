@@ -70,11 +70,6 @@ bool held_save_is_current(const struct inode *n)
 	return held_save_exists(n) && !n->held.changed;
 }
 
-bool held_save_has_ended(const struct inode *n)
-{
-	return n->held.ended;
-}
-
 bool held_save_is_cut_short(const struct inode *n)
 {
 	return n->held.cut_short;

@@ -44,11 +44,8 @@ struct held_save {
 	 * does if a program has set the mtime. */
 	int64_t mtime_ns, ctime_ns;
 	uint64_t forced; /* The revision of the last such version that was noticed, or 0. */
-	/* True if the cluster is known to have committed or refused the stored parts. */
-	bool ended;
 
 	/* --- The command in flight. --- */
-	bool repeats;    /* True if this command, or the next one, adds nothing to the parts. */
 	bool only_marks; /* True if the command only marks the file as being saved. */
 	uint64_t from;   /* The command omits the bytes before this offset, which are stored. */
 	/* In HELD_COMMITTING_CLOSED, this request may already carry the file's next held save. */
@@ -75,8 +72,6 @@ bool held_save_is_current(const struct inode *n);
 bool held_save_is_cut_short(const struct inode *n);
 /* Returns whether the cluster has stored content, which it can commit without this mount. */
 bool held_save_has_parts(const struct inode *n);
-/* Returns whether the cluster is known to have committed or refused that content already. */
-bool held_save_has_ended(const struct inode *n);
 /* Returns the store's revision when it last accepted the save. */
 uint64_t held_save_revision(const struct inode *n);
 /* Returns whether the command in flight leaves out the file's content. A mark does, and so does the

@@ -296,10 +296,22 @@ void kept_file_record(struct fs *fs, struct inode *n)
 	file_rewrite(fs, n, JOURNAL_FROM_BUFFER);
 }
 
+static bool has_idle_checkpoint(const struct inode *n)
+{
+	return n->journal && n->journal->newest && !writeback_in_flight(n) && !held_save_exists(n);
+}
+
+void kept_file_withdrawn(struct fs *fs, struct inode *n)
+{
+	if (!is_final(n) && has_idle_checkpoint(n))
+		kept_file_record(fs, n);
+}
+
 void kept_file_hand_over(struct fs *fs, struct inode *n)
 {
-	/* Drop a checkpoint that can no longer commit, so the next daemon need not look for it. */
-	if (n->journal && n->journal->newest && !writeback_in_flight(n) && !held_save_exists(n))
+	/* Drop a checkpoint that can no longer commit, so the next daemon need not look for it.
+	 * That of a held save may have committed, unless kept_file_withdrawn has dropped it. */
+	if (has_idle_checkpoint(n) && !n->journal->held)
 		kept_file_record(fs, n);
 	else
 		kept_file_changed(fs, n);

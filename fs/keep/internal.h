@@ -185,6 +185,8 @@ void kept_file_settled(struct fs *fs, struct inode *n, enum kept_outcome outcome
 void kept_file_dropped(struct fs *fs, struct inode *n);
 /* Records a restored file, with a new journal. */
 void kept_file_record(struct fs *fs, struct inode *n);
+/* Call this when the cluster has discarded the file's held save, so that it can't commit. */
+void kept_file_withdrawn(struct fs *fs, struct inode *n);
 /* Records the file for the last time. Only the next daemon may then write its changes back. */
 void kept_file_hand_over(struct fs *fs, struct inode *n);
 /* Frees the journal of an inode that is about to be freed. */

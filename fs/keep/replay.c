@@ -98,20 +98,6 @@ static bool search_history(struct search *s)
 	return s->found == last || (!error && s->fs->keep->settled);
 }
 
-/* Removes from `pending` the attributes that a committed command has already set. */
-static void forget_attr(struct attr_change *pending, const struct attr_change *set)
-{
-	uint32_t same = (pending->mode == set->mode ? SET_MODE : 0) |
-			(pending->uid == set->uid ? SET_UID : 0) |
-			(pending->gid == set->gid ? SET_GID : 0) |
-			(pending->atime_ns == set->atime_ns ? SET_ATIME : 0) |
-			(pending->mtime_ns == set->mtime_ns ? SET_MTIME : 0);
-
-	pending->mask &= ~(set->mask & same);
-	if (!pending->mask)
-		*pending = (struct attr_change){0};
-}
-
 /* Switches the file to the committed version `r`. A new file also drops its creation state. */
 static void switch_to_committed(struct inode *n, struct record *r)
 {
@@ -137,7 +123,7 @@ static int replay_content(struct fs *fs, struct inode *n, struct file_journal_co
 
 	if (s.found >= 0) {
 		switch_to_committed(n, &s.record);
-		forget_attr(&n->file.attr, &content->checkpoints[s.found].attr);
+		attr_change_subtract(&n->file.attr, &content->checkpoints[s.found].attr);
 		n->journal->holder = content->checkpoints[s.found].holder;
 		file_journal_skip(content, (uint32_t)s.found);
 	}

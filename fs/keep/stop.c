@@ -93,6 +93,18 @@ static bool may_be_closed(struct stop *s, struct inode *n)
 	return h && held_save_is_current(n) && !is_known_open(s, h);
 }
 
+/* If the cluster no longer had the held save, it may have committed it while this node was silent.
+ * The next daemon must then look for it in the history. */
+static void withdrawal_done(struct request *rq, int error)
+{
+	if (!error && rq->op.result.count > 0) {
+		pthread_mutex_lock(&rq->inode->file.lock);
+		kept_file_withdrawn(rq->fs, rq->inode);
+		pthread_mutex_unlock(&rq->inode->file.lock);
+	}
+	request_reply(rq, error);
+}
+
 /* Cancels an open file's held save. Returns true if it did, or if a writeback is in flight. */
 static bool withdraw_held_save(struct stop *s, struct inode *n)
 {
@@ -100,8 +112,10 @@ static bool withdraw_held_save(struct stop *s, struct inode *n)
 
 	if (writeback_in_flight(n))
 		return true;
-	if (holds)
-		held_save_end(s->fs, n, SAVE_DISCARD);
+	if (holds) {
+		const struct command discard = held_save_take(s->fs, n, SAVE_DISCARD);
+		request_submit(request_for_inode(s->fs, n), &discard, withdrawal_done);
+	}
 	return holds;
 }
 

@@ -55,13 +55,6 @@ bool held_save_has_content(const struct inode *n)
 void held_save_note_change(struct inode *n)
 {
 	n->held.changed = true;
-	n->held.repeats = false;
-}
-
-void held_save_ask_recheck(struct inode *n)
-{
-	ASSERT(held_save_is_current(n) && held_save_has_parts(n));
-	n->held.changed = n->held.repeats = true;
 }
 
 /* Advances the mtime and ctime of a new file's directory at close(2), although the file is
@@ -78,8 +71,8 @@ static void held_save_touch_parent(struct fs *fs, struct inode *n)
 	inode_put(&fs->inodes, parent);
 }
 
-/* If a daemon crash made the cluster commit the first part of a save, buffers the whole file again.
- * Sent alone, the rest could land in the middle of what another machine has saved since. */
+/* If a crash or a pause made the cluster commit the first part of a save, buffers the whole file
+ * again. Sent alone, the rest could land in the middle of what another machine has saved since. */
 static int rebuffer_if_split(struct fs *fs, struct inode *n)
 {
 	const struct write_buffer *w = &n->file.written;
@@ -136,7 +129,6 @@ int held_save_prepare(struct fs *fs, struct inode *n, const struct handle *by)
 	ASSERT(!held_save_is_storing(n) && !held_save_is_committing(n));
 	ASSERT(!held->next);
 	int error = rebuffer_if_split(fs, n);
-	held->repeats |= held_save_is_current(n) && held_save_has_parts(n);
 	if (by)
 		held_save_prepare_part(fs, n, by);
 	else if (held_save_is_current(n))
@@ -227,14 +219,13 @@ static void held_save_note_part(struct fs *fs, struct inode *n)
 	held->mtime_ns = n->file.sent_written_ns;
 	held->ctime_ns = n->file.sent_changed_ns;
 	held->parts = held->from > 0 ? held->parts + 1 : 1;
-	held->ended = false;
 }
 
 /* Gives up the save that held_save_send_next sent early. Its changes are still pending. */
 static void held_save_disown_next(struct inode *n)
 {
 	n->held.next = NULL;
-	held_save_note_change(n);
+	n->held.changed = true;
 }
 
 /* Returns the save to its open or closed state when a command finishes, whatever the outcome. */
@@ -242,7 +233,7 @@ static void held_save_command_done(struct inode *n)
 {
 	if (held_save_is_storing(n) || held_save_is_committing(n))
 		held_save_move(n, held_save_is_closed(n) ? HELD_CLOSED : HELD_OPEN);
-	n->held.only_marks = n->held.repeats = false;
+	n->held.only_marks = false;
 	n->held.next = NULL;
 }
 
@@ -276,7 +267,7 @@ static void held_save_failed(struct fs *fs, struct inode *n, int error)
 		 * commit its copy by the id, which works even if this mount can't find the file. */
 		held_save_end(fs, n, SAVE_COMMIT);
 	} else {
-		held_save_note_change(n);
+		n->held.changed = true;
 		n->file.changed_from = 0;
 	}
 }
@@ -291,22 +282,38 @@ void held_save_settle(struct fs *fs, struct inode *n, int error, uint64_t revisi
 		held_save_committed(fs, n);
 }
 
-bool held_save_settle_if_ended(struct fs *fs, struct inode *n)
+bool held_save_adds_no_data(const struct inode *n)
 {
-	if (!n->held.repeats || store_has_held_save(fs->store, n->held.number))
-		return false;
-	n->held.ended = true;
-	held_save_command_done(n);
-	return true;
+	return held_save_has_parts(n) && n->held.from == UINT64_MAX;
 }
 
-bool held_save_finds_by_ino(struct fs *fs, const struct inode *n)
+void held_save_settle_unanswered(struct inode *n)
 {
-	struct rev stored;
+	ASSERT(held_save_adds_no_data(n));
+	if (n->held.next)
+		held_save_disown_next(n);
+	if (!held_save_is_committing(n))
+		held_save_note_change(n);
+	held_save_command_done(n);
+}
 
-	return held_save_is_committing(n) && held_save_has_parts(n) &&
-	       !store_has_held_save(fs->store, n->held.number) &&
-	       mvcc_locate_inode(fs->mvcc, n->ino, &stored) == 0;
+void held_save_settle_found(struct fs *fs, struct inode *n)
+{
+	bool replaces = !n->file.version || n->file.sent.truncate_to == 0;
+	const struct handle *writer = held_save_is_storing(n) && replaces ? n->held.by : NULL;
+
+	held_save_committed(fs, n);
+	for (struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing)) {
+		if (h != writer)
+			continue;
+		h->resumes = true;
+		KEEP(fs, handle_changed, fs, h);
+	}
+}
+
+struct save_trace held_save_trace(const struct inode *n)
+{
+	return (struct save_trace){n->held.revision, n->held.mtime_ns, n->held.ctime_ns};
 }
 
 /* Ends the save here, and returns the command that makes the cluster commit or discard it. */

@@ -14,6 +14,13 @@
 #include "fs/fuse/handle.h"
 #include "fs/fuse/request.h"
 
+/* Identifies the version that a save has made, in the history of the store. */
+struct save_trace {
+	uint64_t after; /* The version has a higher revision than this. */
+	/* It has this mtime, or this ctime if a program has set the mtime. */
+	int64_t mtime_ns, ctime_ns;
+};
+
 /* These register and remove the callback by which the store asks which held files are open. */
 void held_save_start(struct fs *fs);
 void held_save_stop(struct fs *fs);
@@ -38,9 +45,6 @@ bool held_save_is_possible(const struct inode *n, const struct handle *h);
 bool held_save_has_content(const struct inode *n);
 /* Notes that the held save no longer stands for the pending changes, so they are sent again. */
 void held_save_note_change(struct inode *n);
-/* Makes the next close send a part without data, so that the cluster checks a new file's name
- * again. The held save must be current, and have parts. */
-void held_save_ask_recheck(struct inode *n);
 /* Prepares the file's next write command. Call it before file_freeze. With a handle `by`, the
  * changes are held until that handle's RELEASE; with NULL, they are committed. Returns -EIO if the
  * first part of the save was committed after a crash, and has since been compacted. The caller must
@@ -54,13 +58,17 @@ void held_save_fill(const struct inode *n, struct command *c);
 /* Call this with the result of each write command of a file. The save becomes open or closed again,
  * or ends if the command committed the file. `revision` is valid only on success. */
 void held_save_settle(struct fs *fs, struct inode *n, int error, uint64_t revision);
-/* Call this first if the command has failed. Returns true if it added nothing to the stored parts,
- * and the cluster has ended those already. The call then replaces held_save_settle. The save stays
- * current, so its data is not sent again, and committing it only asks what became of it. */
-bool held_save_settle_if_ended(struct fs *fs, struct inode *n);
-/* Returns whether the command in flight asks that of a new file, which the store has by now. The
- * command must then name the file by its inode number, because it may have been renamed. */
-bool held_save_finds_by_ino(struct fs *fs, const struct inode *n);
+/* Returns whether the command in flight has no data beyond the parts that the cluster has stored.
+ * It then commits them, sets attributes, or has a new file's name checked again. */
+bool held_save_adds_no_data(const struct inode *n);
+/* Call this instead of held_save_settle if such a command has expired or got no answer. The save
+ * stays as it is, so that its data is not sent again. */
+void held_save_settle_unanswered(struct inode *n);
+/* Call this instead of held_save_settle if the history shows all data of the command as committed
+ * already. If the writer may have more to write, its handle `resumes` the save. */
+void held_save_settle_found(struct fs *fs, struct inode *n);
+/* Returns the trace that the stored parts leave in the history, if the cluster commits them. */
+struct save_trace held_save_trace(const struct inode *n);
 /* Returns whether the content of the record `r` is the file's own held save, which the cluster
  * committed because this daemon was unresponsive. The pending changes still contain that save. */
 bool held_save_was_forced(struct fs *fs, struct inode *n, const struct record *r);

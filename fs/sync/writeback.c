@@ -67,37 +67,14 @@ struct flight {
 	/* The detached request if it was not needed, or NULL if it has received the outcome. */
 	struct request *standby;
 	struct request *next_save; /* The request of a held save that was sent ahead, or NULL. */
-	/* True if the cluster has ended the held save, and must still be asked for the outcome. */
-	bool asks_outcome;
 };
-
-/* Returns whether a command's failure may only mean that the cluster has committed its held save
- * already. A new file may have another name by now, and a Raft snapshot hides the result. */
-static bool may_hide_commit(const struct request *rq, const struct flight *flight)
-{
-	return !rq->inode->file.version || (rq->op.decided && flight->state != WRITEBACK_ABANDONED);
-}
-
-/* Passes the outcome of a command to the file's held save. Data that the cluster has committed must
- * not be sent again, because it would undo what other machines have done since. */
-static void settle_held_save(struct request *rq, struct flight *flight, int error)
-{
-	struct inode *n = rq->inode;
-	bool has_asked = held_save_has_ended(n) && held_save_is_committing(n);
-	bool is_refusal = !is_unanswered(error) && error != -ECANCELED && error != -EIO;
-
-	if (error && may_hide_commit(rq, flight) && held_save_settle_if_ended(rq->fs, n))
-		flight->asks_outcome = rq->op.decided || (is_refusal && !has_asked);
-	else
-		held_save_settle(rq->fs, n, error, rq->op.result.revision);
-}
 
 /* Takes the file out of its sending state when `rq` gets the command's outcome, and returns what
  * the settle_ functions need to know about that command. */
-static struct flight end_sending(struct request *rq, int error)
+static struct flight end_sending(struct request *rq)
 {
 	struct inode *n = rq->inode;
-	struct flight flight = {
+	const struct flight flight = {
 		.state = n->writeback.state,
 		.purpose = held_save_is_storing(n) ? FLIGHT_HOLDS : FLIGHT_COMMITS,
 		.standby = writeback_uses_request(n, rq) ? NULL : n->writeback.detached,
@@ -109,8 +86,14 @@ static struct flight end_sending(struct request *rq, int error)
 		       : flight.state == WRITEBACK_SENDING_RETRY ? WRITEBACK_RETRY
 								 : WRITEBACK_FAILED);
 	n->writeback.detached = NULL;
-	settle_held_save(rq, &flight, error);
 	return flight;
+}
+
+/* Makes the changes of a failed command pending again. A held save that is still current keeps its
+ * chmod and chown, because close(2) has reported success for them. */
+static void restore_failed(struct inode *n)
+{
+	restore_pending(n, held_save_is_current(n) ? file_thaw_held : file_thaw);
 }
 
 /* Moves the pending changes to `sent`. `detached` gets the outcome if no caller waits for it. */
@@ -170,7 +153,7 @@ static void requeue_sent(struct request *rq, int error, bool abandoned)
 			writeback_fail(fs, n, error, reason_of(n, error));
 		writeback_drop_sent(fs, n, error, rq->op.decided, abandoned);
 	}
-	restore_pending(n, file_thaw);
+	restore_failed(n);
 	writeback_drop_unlocked(fs, n);
 	/* The file may have been deleted and closed during the writeback. */
 	writeback_drop_deleted(fs, n);
@@ -386,13 +369,12 @@ static bool learn_groups(const struct request *rq, struct inode *n)
 
 /* Returns whether a rejected command is rebuilt and resent immediately. That happens if the cluster
  * can't build on the held parts (-ERANGE), has no space for a held save (-EBUSY), or needs the
- * groups of the file's creator (-EAGAIN). It also happens if the held save has ended. */
+ * groups of the file's creator (-EAGAIN). */
 static bool must_resend_now(struct request *rq, const struct flight *flight, int error)
 {
 	if (flight->state == WRITEBACK_ABANDONED)
 		return false;
-	return flight->asks_outcome || error == -ERANGE ||
-	       (error == -EBUSY && flight->purpose == FLIGHT_HOLDS) ||
+	return error == -ERANGE || (error == -EBUSY && flight->purpose == FLIGHT_HOLDS) ||
 	       (error == -EAGAIN && learn_groups(rq, rq->inode));
 }
 
@@ -440,12 +422,12 @@ static void resume_all(struct request *rq, struct request *waiting, int error)
 /* Makes the changes pending again, and resends them for one of the reasons in must_resend_now. */
 static void settle_retried(struct request *rq, const struct flight *flight, int error)
 {
-	bool was_held = flight->purpose == FLIGHT_HOLDS || flight->asks_outcome || error == -ERANGE;
-
-	/* The retry commits if the cluster is at its limit of held saves, or has ended this one. */
-	if (error == -EBUSY || flight->asks_outcome)
+	/* The cluster has reached its limit of held saves, so the retry commits the changes. */
+	if (error == -EBUSY)
 		rq->writeback_wait.holds = false;
-	restore_pending(rq->inode, was_held ? file_thaw_held : file_thaw);
+	restore_pending(rq->inode, flight->purpose == FLIGHT_HOLDS || error == -ERANGE
+					   ? file_thaw_held
+					   : file_thaw);
 	send_writeback(rq);
 }
 
@@ -461,7 +443,7 @@ static void settle_failed(struct request *rq, const struct flight *flight, int e
 	if (flight->purpose == FLIGHT_HOLDS)
 		n->writeback.generation++;
 	if (interrupted)
-		restore_pending(n, file_thaw);
+		restore_failed(n);
 	else
 		requeue_sent(rq, error, flight->state == WRITEBACK_ABANDONED);
 	KEEP(fs, file_settled, fs, n, KEPT_FAILED);
@@ -522,25 +504,118 @@ static void settle_committed(struct request *rq, const struct flight *flight)
 	resume_all(rq, waiting, 0);
 }
 
+/* Returns the attributes that the command in flight sets, and that `version` does not have. A
+ * command that commits a held save unchanged has none that are new. */
+static struct attr_change attributes_left(const struct inode *n, const struct record *version)
+{
+	const struct attr_change stored = {.mask = UINT32_MAX,
+					   .mode = version->mode & 07777,
+					   .uid = version->uid,
+					   .gid = version->gid,
+					   .atime_ns = version->atime_ns,
+					   .mtime_ns = version->mtime_ns};
+	struct attr_change left = {0};
+
+	if (!held_save_is_committing(n))
+		left = n->file.sent_attr;
+	attr_change_subtract(&left, &stored);
+	return left;
+}
+
+/* Returns whether the cluster may have committed the command's data without this mount's knowledge.
+ * The command then fails, or finds whichever file has a new file's name by now. If a program has
+ * written more since, its whole save is sent again, as the one that is closed last. */
+static bool may_be_committed(const struct request *rq, int error)
+{
+	const struct file *f = &rq->inode->file;
+
+	if (!write_buffer_empty(&f->written) || f->unlinked || error == -ESHUTDOWN)
+		return false;
+	return error ? error != -ESTALE || !f->version
+		     : !f->version && rq->op.result.merged && !held_save_is_storing(rq->inode);
+}
+
+/* Handles a command whose data is committed already, as `version`. Sending that data again would
+ * undo what other machines have done since. So only the attributes `left` are sent. */
+static void settle_found(struct request *rq, const struct flight *flight,
+			 const struct record *version, struct attr_change left)
+{
+	struct fs *fs = rq->fs;
+	struct inode *n = rq->inode;
+	const bool sends_rest = left.mask && flight->state != WRITEBACK_ABANDONED;
+
+	rq->op.result = writeback_result_of(version);
+	rq->op.result.merged = true;
+	held_save_settle_found(fs, n);
+	if (flight->purpose == FLIGHT_HOLDS)
+		n->writeback.generation++;
+	int error = switch_to_committed(fs, n, &rq->op.result);
+	if (error) {
+		settle_failed(rq, flight, error);
+		return;
+	}
+	if (sends_rest) {
+		attr_change_merge(&left, &n->file.attr);
+		n->file.attr = left;
+		n->writeback.save.lease = n->writeback.sent_lease;
+	}
+	KEEP(fs, file_settled, fs, n, KEPT_COMMITTED);
+	writeback_clear_failure(fs, n);
+	writeback_update(fs, n);
+	if (sends_rest) {
+		rq->writeback_wait.holds = false;
+		send_writeback(rq);
+		return;
+	}
+	struct request *waiting = unlock_and_take_waiters(n);
+	revalidate_inode(fs, n);
+	resume_all(rq, waiting, 0);
+}
+
+/* Handles the outcome as the cluster has reported it. */
+static void settle_reported(struct request *rq, const struct flight *flight, int error)
+{
+	struct inode *n = rq->inode;
+	bool is_undecided =
+		error == -ECANCELED || error == -EINTR || (error == -ETIMEDOUT && !rq->op.decided);
+
+	if (is_undecided && held_save_adds_no_data(n) && flight->state != WRITEBACK_ABANDONED)
+		held_save_settle_unanswered(n);
+	else
+		held_save_settle(rq->fs, n, error, rq->op.result.revision);
+	if (must_resend_now(rq, flight, error))
+		settle_retried(rq, flight, error);
+	else if (error)
+		settle_failed(rq, flight, error_for_programs(n, error));
+	else if (flight->purpose == FLIGHT_HOLDS)
+		settle_held(rq, flight);
+	else
+		settle_committed(rq, flight);
+}
+
 /* Handles the outcome of a writeback or a hold (held_save.h), and resumes the requests that were
  * queued behind it. It normally runs on a store thread, but send_writeback calls it directly for a
  * command that could not be sent. `rq` need not be the request that started the writeback: after a
  * timeout or signal, it is the detached background request or a later one that joined it.  */
 static void settle_writeback(struct request *rq, int error)
 {
-	pthread_mutex_lock(&rq->inode->file.lock);
-	if (error == -ETIMEDOUT && rq->op.decided &&
-	    writeback_find_result(rq->fs, rq->inode, &rq->op.result))
+	const bool is_unknown = error == -ETIMEDOUT && rq->op.decided;
+	struct inode *n = rq->inode;
+	struct record version = {0};
+
+	pthread_mutex_lock(&n->file.lock);
+	if (is_unknown && writeback_find_result(rq->fs, n, &rq->op.result))
 		error = 0;
-	const struct flight flight = end_sending(rq, error);
-	if (must_resend_now(rq, &flight, error))
-		settle_retried(rq, &flight, error);
-	else if (error)
-		settle_failed(rq, &flight, error_for_programs(rq->inode, error));
-	else if (flight.purpose == FLIGHT_HOLDS)
-		settle_held(rq, &flight);
+	bool found =
+		may_be_committed(rq, error) && writeback_find_data(rq->fs, n, is_unknown, &version);
+	const struct attr_change left = attributes_left(n, &version);
+	const struct flight flight = end_sending(rq);
+	/* Attributes reach a file of another creator only through the checks of a merge. */
+	if (found && (!left.mask || version.ino == n->ino))
+		settle_found(rq, &flight, &version, left);
 	else
-		settle_committed(rq, &flight);
+		settle_reported(rq, &flight, error);
+	record_done(&version);
 	if (flight.standby)
 		request_end(flight.standby);
 }
@@ -599,7 +674,7 @@ static int fill_write_command(struct request *rq, struct command *c, char key[IN
 {
 	struct inode *n = rq->inode;
 
-	if (n->file.version || held_save_finds_by_ino(rq->fs, n)) {
+	if (n->file.version) {
 		c->ino = n->ino;
 		fill_setter(&n->file.sent_attr, &c->checks.rights);
 	} else {
@@ -755,13 +830,20 @@ void writeback_by_handle(struct request *rq, request_step *after)
 	writeback_start_if(rq, handle_allows, after);
 }
 
-static bool is_new_and_held(const struct inode *n)
+/* Returns whether the file is new, and another file has taken its name in the store. */
+static bool has_lost_its_name(const struct request *rq)
 {
-	return !n->file.version && held_save_has_parts(n) && held_save_is_current(n);
+	char key[INODE_KEY_SIZE];
+	struct rev stored;
+	uint64_t ino;
+	int size = rq->inode->file.version ? 0 : writeback_new_key(rq->fs, rq->inode, key, &ino);
+
+	return size > 0 &&
+	       mvcc_locate(rq->fs->mvcc, (struct span){key, (size_t)size}, &ino, &stored) == 0;
 }
 
-/* If a new file's directory has changed since its save was held, resends the save so that the
- * cluster checks the name again. A barrier error is ignored, because the save is already stored. */
+/* If a new file's directory has changed since its save was held, or its name is taken, has the
+ * cluster check the name again. A barrier error is ignored, because the save is already stored. */
 static void recheck_held_name(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
@@ -770,11 +852,11 @@ static void recheck_held_name(struct request *rq, int error)
 	uint64_t ino;
 
 	pthread_mutex_lock(&n->file.lock);
-	if (!error && is_new_and_held(n) && !writeback_in_flight(n) &&
+	if (!error && !n->file.version && held_save_is_current(n) && !writeback_in_flight(n) &&
 	    (writeback_new_key(rq->fs, n, key, &ino) < 0 ||
 	     file_newest_record(rq->fs->mvcc, ino, &dir) != 0 ||
-	     dir.modified.main > held_save_revision(n)))
-		held_save_ask_recheck(n);
+	     dir.modified.main > held_save_revision(n) || has_lost_its_name(rq)))
+		held_save_note_change(n);
 	pthread_mutex_unlock(&n->file.lock);
 	record_done(&dir);
 	writeback_start_if(rq, rq->writeback_wait.condition, request_pop(rq));
@@ -786,7 +868,7 @@ void writeback_at_close(struct request *rq, writeback_condition *condition, requ
 	struct inode *n = rq->inode;
 
 	pthread_mutex_lock(&n->file.lock);
-	bool held = is_new_and_held(n);
+	bool held = !n->file.version && held_save_has_parts(n) && held_save_is_current(n);
 	pthread_mutex_unlock(&n->file.lock);
 	rq->writeback_wait.condition = condition;
 	request_push(rq, after);
@@ -794,18 +876,6 @@ void writeback_at_close(struct request *rq, writeback_condition *condition, requ
 		request_barrier(rq, recheck_held_name);
 	else
 		writeback_start_if(rq, condition, request_pop(rq));
-}
-
-/* Returns whether the file is new, and another file has taken its name in the store. */
-static bool has_lost_its_name(const struct request *rq)
-{
-	char key[INODE_KEY_SIZE];
-	struct rev stored;
-	uint64_t ino;
-	int size = rq->inode->file.version ? 0 : writeback_new_key(rq->fs, rq->inode, key, &ino);
-
-	return size > 0 &&
-	       mvcc_locate(rq->fs->mvcc, (struct span){key, (size_t)size}, &ino, &stored) == 0;
 }
 
 static void merge_before_truncation(struct request *rq, int error)

@@ -208,7 +208,7 @@ static void give_up_in_flight(struct fs *fs, struct inode *n, const struct handl
 static void give_up_idle(struct fs *fs, struct inode *n, bool commits, const struct handle *told)
 {
 	bool shared = handle_others_write(n, told);
-	bool is_copied = commits && held_save_has_parts(n) && !held_save_has_ended(n);
+	bool is_copied = commits && held_save_has_parts(n);
 
 	if (!is_copied)
 		report_loss(fs, n, n->file.written.bytes);

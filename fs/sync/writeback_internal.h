@@ -26,6 +26,13 @@ bool writeback_may_be_stored(struct fs *fs, const struct inode *n);
  * `result`. This is needed when the node caught up by snapshot, and so never applied the
  * command. */
 bool writeback_find_result(struct fs *fs, const struct inode *n, struct command_result *result);
+/* Returns whether the history has the data of the command in flight, although this mount has not
+ * seen it commit. That happens to a held save that the cluster has committed for this daemon, and
+ * to a new file whose result a snapshot has hidden (`is_unknown`). If so, `version` gets that
+ * version of the file, which the caller must release. */
+bool writeback_find_data(struct fs *fs, struct inode *n, bool is_unknown, struct record *version);
+/* Returns the result of a command that has made `version`. It refers to none of its memory. */
+struct command_result writeback_result_of(const struct record *version);
 /* Writes the current path of a new file, and the inode number of its directory. Returns the length,
  * or a negative errno if the directory was removed. */
 int writeback_new_key(struct fs *fs, struct inode *n, char key[INODE_KEY_SIZE], uint64_t *dir);

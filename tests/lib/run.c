@@ -22,6 +22,11 @@ double now_seconds(void)
 	return (double)clock_mono_ns() / 1e9;
 }
 
+bool time_has_passed(void *deadline)
+{
+	return now_seconds() > *(double *)deadline;
+}
+
 void note(const char *format, ...)
 {
 	va_list args;

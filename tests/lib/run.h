@@ -38,6 +38,8 @@ bool await_child_exit(int pid, int limit_ms, int *status);
 bool wait_until(bool (*condition)(void *ctx), void *ctx, int limit_ms);
 /* Returns the monotonic clock in seconds. */
 double now_seconds(void);
+/* A condition for wait_until. `deadline` points to a double, which is a value of now_seconds. */
+bool time_has_passed(void *deadline);
 /* Prints a line that the test runner shows in its report. */
 void note(const char *format, ...) __attribute__((format(printf, 1, 2)));
 

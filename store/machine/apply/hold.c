@@ -59,8 +59,8 @@ const struct command *plan_hold_begin(struct plan *p, const struct command *c)
 /* Reached only if the save is not published. plan_commit_hold then drops it. */
 int apply_hold_end(struct plan *p, const struct command *c)
 {
-	(void)p;
 	(void)c;
+	p->done = p->hold.entry != NULL;
 	return 0;
 }
 

@@ -221,17 +221,6 @@ bool hold_sync_has_own(struct hold_sync *s)
 	return found;
 }
 
-bool hold_sync_has_own_number(struct hold_sync *s, uint64_t number)
-{
-	struct hold_table *table = apply_holds(s->node.apply);
-	const struct hold_id id = {s->node.self, s->node.epoch, number};
-
-	pthread_mutex_lock(&table->mutex);
-	bool found = hold_find(table, &id) != NULL;
-	pthread_mutex_unlock(&table->mutex);
-	return found;
-}
-
 bool hold_sync_needed(struct hold_sync *s, struct store_op *op)
 {
 	if (apply_holds(s->node.apply)->count == 0)

@@ -45,8 +45,6 @@ void hold_sync_free(struct hold_sync *s);
 
 /* Returns whether this node's mount has a held save. Any thread may call it, after the start. */
 bool hold_sync_has_own(struct hold_sync *s);
-/* Like hold_sync_has_own, for the held save with this number. */
-bool hold_sync_has_own_number(struct hold_sync *s, uint64_t number);
 /* Returns whether a read has to wait for a write that is stored but not applied yet (a held save).
  * The caller must have paused the apply thread (applier.h). */
 bool hold_sync_needed(struct hold_sync *s, struct store_op *op);

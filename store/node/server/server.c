@@ -679,11 +679,6 @@ bool store_has_held_saves(struct store *s)
 	return atomic_load(&s->is_started) && hold_sync_has_own(s->hold_sync);
 }
 
-bool store_has_held_save(struct store *s, uint64_t number)
-{
-	return hold_sync_has_own_number(s->hold_sync, number);
-}
-
 void store_await_held_saves(struct store *s, struct store_op *op)
 {
 	begin_read(s, op, READ_MAY_BE_STALE);

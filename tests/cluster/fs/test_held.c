@@ -358,11 +358,9 @@ static void assert_later_changes_survive(int (*finish)(int fd))
 	assert_true(await_child_exit(shell, CLUSTER_WAIT_MS, &status));
 	node_resume(c, N1);
 	assert_int_equal(status, 0);
-	for (int i = 0; i < LATER_CHANGES; i++) {
-		bool is_deleted = !later_changes[i].files[0];
-		if (finish(fds[i]) != 0 && !(is_deleted && errno == ENOENT))
+	for (int i = 0; i < LATER_CHANGES; i++)
+		if (finish(fds[i]) != 0)
 			cluster_fail("after `%s`: %s", later_changes[i].script, strerror(errno));
-	}
 	cluster_settle(c);
 	for (int i = 0; i < LATER_CHANGES; i++)
 		assert_shell_succeeds(formatted(
@@ -377,6 +375,12 @@ static int sync_and_close(int fd)
 	return close(fd) != 0 ? -1 : synced;
 }
 
+static int touch_and_close(int fd)
+{
+	int touched = futimens(fd, NULL);
+	return close(fd) != 0 ? -1 : touched;
+}
+
 /* The writer's mount still takes the file for new, and so knows it only by its first name. */
 static void closing_a_new_file_that_was_published_undoes_no_later_change(void **state)
 {
@@ -388,6 +392,27 @@ static void syncing_a_new_file_that_was_published_undoes_no_later_change(void **
 {
 	(void)state;
 	assert_later_changes_survive(sync_and_close);
+}
+
+static void touching_a_new_file_that_was_published_undoes_no_later_change(void **state)
+{
+	(void)state;
+	assert_later_changes_survive(touch_and_close);
+}
+
+/* N2 creates the reserved name with N1's inode number. That number alone must not make N1 believe
+ * that its own save was published. */
+static void the_last_close_reports_that_a_directory_has_taken_the_name(void **state)
+{
+	(void)state;
+	c = cluster_up(2, "timeout=20s,writeback_idle=0");
+	assert_shell_succeeds("mkdir -m 777 $m1/d");
+	int fd = begin_held_save(N1, "d/f", "held\n");
+	assert_int_equal(file_write(at(N2, "d/f"), "other\n"), 0);
+	assert_int_equal(rename(at(N2, "d/f"), at(N2, "d/g")), 0);
+	assert_int_equal(mkdir(at(N2, "d/f"), 0755), 0);
+	assert_int_equal(close(fd) < 0 ? errno : 0, EISDIR);
+	assert_true(file_is(at(N1, "d/g"), "other\n"));
 }
 
 /* Both nodes save f. The save that is closed last wins, and no revision has half a save. Meanwhile
@@ -922,6 +947,8 @@ int main(void)
 		TEST(a_paused_daemon_does_not_republish_its_held_saves),
 		TEST(closing_a_new_file_that_was_published_undoes_no_later_change),
 		TEST(syncing_a_new_file_that_was_published_undoes_no_later_change),
+		TEST(touching_a_new_file_that_was_published_undoes_no_later_change),
+		TEST(the_last_close_reports_that_a_directory_has_taken_the_name),
 		TEST(a_held_save_follows_remote_chmod_rename_and_unlink),
 		TEST(a_held_save_does_not_overwrite_the_next_lock_holder),
 		TEST(a_held_save_that_timed_out_does_not_land_late),

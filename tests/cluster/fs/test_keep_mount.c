@@ -285,6 +285,23 @@ static void a_reader_keeps_a_held_save_after_a_kill(void **state)
 	close(held);
 }
 
+/* The daemon's withdrawal of the save comes too late, so the next daemon must not send it again. */
+static void a_restart_does_not_repeat_a_save_that_was_published_in_a_pause(void **state)
+{
+	(void)state;
+	start_cluster(3, "");
+	assert_int_equal(file_write(here("held"), "old"), 0);
+	int held = begin_held_save();
+	node_pause(c, kept);
+	assert_true(file_is(there("held"), "a"));
+	assert_int_equal(file_write(there("held"), "later"), 0);
+	node_resume(c, kept);
+	restart(SIGTERM);
+	assert_int_equal(close(held), 0);
+	cluster_settle(c);
+	assert_true(file_is(there("held"), "later"));
+}
+
 #define MAPPERS 16
 #define SYNCERS 64
 
@@ -1128,6 +1145,7 @@ int main(void)
 		TEST(a_refused_write_fails_the_close_after_a_kill),
 		TEST(a_new_file_lost_in_a_crash_releases_its_reserved_name),
 		TEST(busy_mappings_survive_a_restart_and_lose_no_other_save),
+		TEST(a_restart_does_not_repeat_a_save_that_was_published_in_a_pause),
 		TEST(a_held_save_survives_a_restart_under_constant_sync_writes),
 		TEST(a_change_in_flight_takes_effect_once),
 		TEST(a_reader_keeps_a_held_save_after_a_kill),

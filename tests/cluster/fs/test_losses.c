@@ -206,11 +206,6 @@ static void enospc_at_close_drops_the_save_and_blocks_rename(void **state)
 	assert_save_is_lost_with(-ENOSPC);
 }
 
-static bool has_passed(void *deadline)
-{
-	return now_seconds() > *(double *)deadline;
-}
-
 /* dpkg opens its empty lock files with O_TRUNC. Those lose nothing, unlike a file with content.
  * Both truncations time out while the other node is down. Only that of "app" may be logged as
  * dropped, and "lock" can still be renamed. */
@@ -228,7 +223,7 @@ static void a_truncation_that_expires_is_no_loss_for_an_empty_file(void **state)
 	victim_await_log("no leader: ", outages + 1);
 	assert_int_equal(negative_errno(close(lock)), -ETIMEDOUT);
 	assert_int_equal(negative_errno(close(app)), -ETIMEDOUT);
-	assert_true(wait_until(has_passed, &(double){now_seconds() + 1}, CLUSTER_WAIT_MS));
+	assert_true(wait_until(time_has_passed, &(double){now_seconds() + 1}, CLUSTER_WAIT_MS));
 	victim_spawn_other(OTHER);
 	victim_await_log(formatted("again: %s\n", victim_path("app")), /*count=*/1);
 	victim_restart("");
@@ -247,7 +242,7 @@ static void a_timeout_at_close_drops_the_save_and_blocks_rename(void **state)
 	save_write(SMALL);
 	assert_int_equal(negative_errno(close(save.writer)), -ETIMEDOUT);
 	/* The command expires after 1.5 times timeout=. Only a majority can confirm that. */
-	assert_true(wait_until(has_passed, &(double){now_seconds() + 0.45}, CLUSTER_WAIT_MS));
+	assert_true(wait_until(time_has_passed, &(double){now_seconds() + 0.45}, CLUSTER_WAIT_MS));
 	victim_spawn_other(OTHER);
 	assert_loss_is_logged("the cluster did not answer in time", -ETIMEDOUT);
 	victim_restart("");

@@ -62,11 +62,6 @@ static void begin_outage(void)
 	victim_await_log("no leader: ", outages + 1);
 }
 
-static bool has_passed(void *deadline)
-{
-	return now_seconds() > *(double *)deadline;
-}
-
 static bool victim_answers(void *ctx)
 {
 	(void)ctx;
@@ -76,7 +71,7 @@ static bool victim_answers(void *ctx)
 /* The outage lasts until the commands that have timed out have expired. */
 static void end_outage(void)
 {
-	assert_true(wait_until(has_passed, &(double){now_seconds() + 0.45}, CLUSTER_WAIT_MS));
+	assert_true(wait_until(time_has_passed, &(double){now_seconds() + 0.45}, CLUSTER_WAIT_MS));
 	victim_spawn_other(OTHER);
 	assert_true(wait_until(victim_answers, NULL, CLUSTER_WAIT_MS));
 	victim_restart("");

@@ -483,6 +483,59 @@ static void submount_survives_and_path_walk_waits_once_without_a_quorum(void **s
 	assert_false(gone);
 }
 
+struct member {
+	struct cluster *c;
+	int node;
+};
+
+static bool has_no_leader(void *ctx)
+{
+	const struct member *m = ctx;
+	char leader[STATUS_SIZE];
+	return node_status_field(m->c, m->node, "leader", leader, sizeof(leader)) &&
+	       strcmp(leader, "none") == 0;
+}
+
+static bool has_held_save(void *name)
+{
+	return file_is(name, "held");
+}
+
+static bool has_later_save(void *name)
+{
+	return file_is(name, "later");
+}
+
+/* The other nodes publish a held save of a node that is cut off, and overwrite it. The writer's
+ * commit of that save expires, but its close must not send the data again. */
+static void an_expired_fsync_does_not_repeat_a_published_save(void **state)
+{
+	(void)state;
+	struct cluster *c = netns_cluster(NODES, "timeout=2s,writeback_idle=0");
+	char here[PATH_MAX], there[PATH_MAX];
+	cluster_start(c);
+	int cut = (cluster_leader(c) + 1) % NODES;
+	snprintf(here, sizeof(here), "%s/f", c->nodes[cut].mount);
+	snprintf(there, sizeof(there), "%s/f", c->nodes[(cut + 1) % NODES].mount);
+	assert_int_equal(file_write(here, "old"), 0);
+	int fd = open(here, O_WRONLY | O_TRUNC | O_CLOEXEC);
+	assert_true(close(dup(fd)) == 0 && write(fd, "held", 4) == 4 && close(dup(fd)) == 0);
+	netns_link(cut, LINK_DOWN);
+	assert_true(wait_until(has_held_save, there, CLUSTER_WAIT_MS));
+	assert_int_equal(file_write(there, "later"), 0);
+	/* Without a leader, the command is never sent, so it can't arrive late either. */
+	assert_true(wait_until(has_no_leader, &(struct member){c, cut}, CLUSTER_WAIT_MS));
+	assert_int_equal(fsync(fd) < 0 ? errno : 0, ETIMEDOUT);
+	/* The command expires after 1.5 times timeout=. Only a majority can confirm that. */
+	assert_true(wait_until(time_has_passed, &(double){now_seconds() + 3}, CLUSTER_WAIT_MS));
+	netns_link(cut, LINK_UP);
+	assert_true(wait_until(has_later_save, here, CLUSTER_WAIT_MS));
+	cluster_settle(c);
+	assert_int_equal(close(fd), 0);
+	cluster_settle(c);
+	assert_true(file_is(there, "later"));
+}
+
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
@@ -491,6 +544,7 @@ int main(void)
 		STORY(read_on_a_paused_leader_returns_a_written_value_or_times_out),
 		STORY(a_write_that_outlives_its_leader_takes_effect_exactly_once),
 		STORY(fsync_fails_until_the_line_is_known_to_be_appended),
+		STORY(an_expired_fsync_does_not_repeat_a_published_save),
 		STORY(without_a_quorum_linearizable_times_out_and_serial_answers),
 		STORY(a_serial_mount_restarts_alone_with_its_recent_saves),
 		STORY(isolated_host_serves_old_data_with_degraded_serial),
