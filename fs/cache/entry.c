@@ -125,6 +125,15 @@ uint64_t entry_parent_at(struct fs *fs, struct span key, uint64_t revision)
 	return ino;
 }
 
+bool entry_was_at(struct fs *fs, struct span key, uint64_t revision, uint64_t dir, const char *name)
+{
+	const char *text = key.data, *slash = memrchr(text, '/', key.size);
+	size_t from = slash ? (size_t)(slash - text) + 1 : 0;
+
+	return span_equal((struct span){text + from, key.size - from}, span_of_string(name)) &&
+	       entry_parent_at(fs, key, revision) == dir;
+}
+
 struct fuse_entry_param entry_param(struct fs *fs, struct inode *n, const struct stat *st,
 				    double name_seconds, double attr_seconds)
 {

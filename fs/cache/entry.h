@@ -47,6 +47,9 @@ uint64_t entry_ino(struct fs *fs, const struct inode *parent, const char *name);
 /* Returns the inode number of the directory that contained `key` at `revision`, or 0. If `revision`
  * is 0 or was compacted, the newest revision counts. */
 uint64_t entry_parent_at(struct fs *fs, struct span key, uint64_t revision);
+/* Returns whether the path `key` was `name` in the directory numbered `dir` at `revision`. */
+bool entry_was_at(struct fs *fs, struct span key, uint64_t revision, uint64_t dir,
+		  const char *name);
 
 /* Builds an entry reply with these cache timeouts, and records the lookup in the inode. */
 struct fuse_entry_param entry_param(struct fs *fs, struct inode *n, const struct stat *st,

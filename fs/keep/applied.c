@@ -61,17 +61,6 @@ static void change_parse(struct change *c)
 	c->exchanges = c->slot->in.opcode == FUSE_RENAME2 && rename->flags & RENAME_EXCHANGE;
 }
 
-/* Returns whether the path `key` was `name` in the directory numbered `dir` at `revision`. */
-bool kept_is_entry(struct fs *fs, struct span key, uint64_t revision, uint64_t dir,
-		   const char *name)
-{
-	const char *text = key.data, *slash = memrchr(text, '/', key.size);
-	size_t from = slash ? (size_t)(slash - text) + 1 : 0;
-
-	return span_equal((struct span){text + from, key.size - from}, span_of_string(name)) &&
-	       entry_parent_at(fs, key, revision) == dir;
-}
-
 /* Returns whether the record has all the attributes that the SETATTR asks for. A time of "now" is
  * unknown, so a record passes for ATIME_NOW if its atime equals its mtime. */
 static bool has_attributes(const struct fuse_setattr_in *set, const struct record *r)
@@ -133,20 +122,20 @@ static bool is_change(const struct change *c, const struct mvcc_event *e)
 	case MAKES:
 		return e->type == MVCC_EVENT_PUT && e->created &&
 		       S_ISDIR(e->mode) == (c->slot->in.opcode == FUSE_MKDIR) &&
-		       kept_is_entry(c->fs, e->key, revision, c->inode->ino, c->name);
+		       entry_was_at(c->fs, e->key, revision, c->inode->ino, c->name);
 	case REMOVES:
 		return e->type == MVCC_EVENT_DELETE &&
-		       kept_is_entry(c->fs, e->key, revision - 1, c->inode->ino, c->name);
+		       entry_was_at(c->fs, e->key, revision - 1, c->inode->ino, c->name);
 	case RENAMES:
 		/* The history shows an exchange as new files under both names. */
 		if (c->exchanges)
 			return e->type == MVCC_EVENT_PUT &&
-			       kept_is_entry(c->fs, e->key, revision, c->new_parent->ino,
-					     c->new_name) &&
+			       entry_was_at(c->fs, e->key, revision, c->new_parent->ino,
+					    c->new_name) &&
 			       replaces_file(c->fs, e);
 		return e->type == MVCC_EVENT_RENAME &&
-		       kept_is_entry(c->fs, e->key, revision - 1, c->inode->ino, c->name) &&
-		       kept_is_entry(c->fs, e->to, revision, c->new_parent->ino, c->new_name);
+		       entry_was_at(c->fs, e->key, revision - 1, c->inode->ino, c->name) &&
+		       entry_was_at(c->fs, e->to, revision, c->new_parent->ino, c->new_name);
 	default:
 		return e->type == MVCC_EVENT_PUT && e->ino == c->inode->ino &&
 		       reflects_attr_change(c, e);

@@ -45,7 +45,7 @@ struct kept_state {
 	_Atomic uint64_t lease;    /* The id of the newest lock lease, or 0. */
 	_Atomic int64_t alive_ns;  /* The monotonic time at which the daemon was last at work. */
 	atomic_uint root_getattrs; /* A copy of page_inval_root_getattrs. */
-	atomic_uint stopped;  /* This is 1 if the daemon has ended with no command in flight. */
+	atomic_uint stopped;  /* This is 1 if the daemon has ended with nothing left to commit. */
 	atomic_uint attempts; /* The number of daemons in a row that died early (crash_loop.c). */
 	/* The subprocess that each recent daemon has last used to raise inotify events. */
 	_Atomic pid_t replay_tids[KEPT_REPLAY_THREADS];
@@ -98,6 +98,8 @@ struct keep {
 	struct writer init;        /* The kernel's INIT request. */
 	struct writer options;     /* The options in which two daemons must agree, as text. */
 	bool inherits;
+	/* True if the cluster has not answered when the stopping daemon withdrew a held save. */
+	atomic_bool withdrawal_failed;
 	bool owns; /* True while the keeper holds the mount for this daemon. */
 	/* True if no command of the earlier daemon can still take effect, and this node has applied
 	 * all that did. */
@@ -264,8 +266,5 @@ void kept_request_postpone(void);
 /* Answers a request that the earlier daemon had begun, and returns true, if its change took effect
  * or its outcome is unknown. An applied SETATTR is instead turned into a GETATTR, to be run. */
 bool kept_answer_if_applied(struct fs *fs, struct request_slot *slot);
-/* Returns whether `key` was `name` in the directory `dir` at this revision. */
-bool kept_is_entry(struct fs *fs, struct span key, uint64_t revision, uint64_t dir,
-		   const char *name);
 
 #endif

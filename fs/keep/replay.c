@@ -9,6 +9,7 @@
 
 #include "base/alloc.h"
 #include "base/clock.h"
+#include "fs/cache/entry.h"
 #include "fs/fuse/own_revisions.h"
 
 #include <errno.h>
@@ -65,7 +66,7 @@ static bool is_of_file(const struct search *s, const struct mvcc_event *e)
 	uint64_t dir = s->content->checkpoints[0].dir;
 
 	return e->ino == n->ino ||
-	       (dir && n->name && kept_is_entry(s->fs, e->key, e->rev.main, dir, n->name));
+	       (dir && n->name && entry_was_at(s->fs, e->key, e->rev.main, dir, n->name));
 }
 
 static void compare_event(void *ctx, const struct mvcc_event *e)

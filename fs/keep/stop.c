@@ -97,7 +97,9 @@ static bool may_be_closed(struct stop *s, struct inode *n)
  * The next daemon must then look for it in the history. */
 static void withdrawal_done(struct request *rq, int error)
 {
-	if (!error && rq->op.result.count > 0) {
+	if (error) {
+		rq->fs->keep->withdrawal_failed = true;
+	} else if (rq->op.result.count > 0) {
 		pthread_mutex_lock(&rq->inode->file.lock);
 		kept_file_withdrawn(rq->fs, rq->inode);
 		pthread_mutex_unlock(&rq->inode->file.lock);
@@ -200,7 +202,7 @@ bool keep_hand_over(struct fs *fs, int64_t end_ns)
 	kept_inodes_record(fs, kept_file_hand_over);
 	kept_retries_record(fs);
 	shared_table_seal(&k->records);
-	k->state->stopped = drained;
+	k->state->stopped = drained && !k->withdrawal_failed;
 	lock_lease_stop(lock_lease_of(fs));
 	writeback_log_kept(fs);
 	log_info("%s stays mounted, and waits for the next daemon", fs->config.mountpoint);

@@ -226,6 +226,7 @@ static void held_save_disown_next(struct inode *n)
 {
 	n->held.next = NULL;
 	n->held.changed = true;
+	n->file.changed_from = 0; /* The stored parts are those of the previous save. */
 }
 
 /* Returns the save to its open or closed state when a command finishes, whatever the outcome. */
@@ -284,14 +285,13 @@ void held_save_settle(struct fs *fs, struct inode *n, int error, uint64_t revisi
 
 bool held_save_adds_no_data(const struct inode *n)
 {
-	return held_save_has_parts(n) && n->held.from == UINT64_MAX;
+	return held_save_has_parts(n) && n->held.from == UINT64_MAX &&
+	       n->file.sent_written_ns == n->held.mtime_ns;
 }
 
 void held_save_settle_unanswered(struct inode *n)
 {
-	ASSERT(held_save_adds_no_data(n));
-	if (n->held.next)
-		held_save_disown_next(n);
+	ASSERT(held_save_adds_no_data(n) && !held_save_is_closed(n));
 	if (!held_save_is_committing(n))
 		held_save_note_change(n);
 	held_save_command_done(n);

@@ -61,8 +61,8 @@ void held_save_settle(struct fs *fs, struct inode *n, int error, uint64_t revisi
 /* Returns whether the command in flight has no data beyond the parts that the cluster has stored.
  * It then commits them, sets attributes, or has a new file's name checked again. */
 bool held_save_adds_no_data(const struct inode *n);
-/* Call this instead of held_save_settle if such a command has expired or got no answer. The save
- * stays as it is, so that its data is not sent again. */
+/* Call this instead of held_save_settle if such a command has expired or got no answer, while the
+ * file is open. The save stays as it is, so that its data is not sent again. */
 void held_save_settle_unanswered(struct inode *n);
 /* Call this instead of held_save_settle if the history shows all data of the command as committed
  * already. If the writer may have more to write, its handle `resumes` the save. */

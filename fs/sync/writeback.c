@@ -559,11 +559,12 @@ static void settle_found(struct request *rq, const struct flight *flight,
 		n->file.attr = left;
 		n->writeback.save.lease = n->writeback.sent_lease;
 	}
+	if (sends_rest && rq->writeback_wait.holds)
+		rq->handle->wrote = writeback_next(n); /* The attributes are held for it. */
 	KEEP(fs, file_settled, fs, n, KEPT_COMMITTED);
 	writeback_clear_failure(fs, n);
 	writeback_update(fs, n);
 	if (sends_rest) {
-		rq->writeback_wait.holds = false;
 		send_writeback(rq);
 		return;
 	}
@@ -579,7 +580,8 @@ static void settle_reported(struct request *rq, const struct flight *flight, int
 	bool is_undecided =
 		error == -ECANCELED || error == -EINTR || (error == -ETIMEDOUT && !rq->op.decided);
 
-	if (is_undecided && held_save_adds_no_data(n) && flight->state != WRITEBACK_ABANDONED)
+	if (is_undecided && held_save_adds_no_data(n) && !held_save_is_closed(n) &&
+	    flight->state != WRITEBACK_ABANDONED)
 		held_save_settle_unanswered(n);
 	else
 		held_save_settle(rq->fs, n, error, rq->op.result.revision);

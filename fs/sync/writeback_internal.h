@@ -29,7 +29,7 @@ bool writeback_find_result(struct fs *fs, const struct inode *n, struct command_
 /* Returns whether the history has the data of the command in flight, although this mount has not
  * seen it commit. That happens to a held save that the cluster has committed for this daemon, and
  * to a new file whose result a snapshot has hidden (`is_unknown`). If so, `version` gets that
- * version of the file, which the caller must release. */
+ * version of the file. The caller must release it in any case. */
 bool writeback_find_data(struct fs *fs, struct inode *n, bool is_unknown, struct record *version);
 /* Returns the result of a command that has made `version`. It refers to none of its memory. */
 struct command_result writeback_result_of(const struct record *version);

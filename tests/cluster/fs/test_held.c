@@ -400,6 +400,33 @@ static void touching_a_new_file_that_was_published_undoes_no_later_change(void *
 	assert_later_changes_survive(touch_and_close);
 }
 
+/* A copy with the same name and mtime is not the published save. After a late fchmod, the rest of
+ * the save must still replace the other machine's content, and not be mixed with it. */
+static void a_save_continues_whole_after_its_first_part_was_published(void **state)
+{
+	struct stat st;
+
+	(void)state;
+	c = cluster_up(3, "timeout=20s,writeback_idle=0");
+	assert_shell_succeeds("mkdir $m1/copy");
+	int fd = begin_held_save(N1, "f", "held");
+	int copy = open(at(N1, "copy/f"), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+	assert_true(fstat(fd, &st) == 0 && write(copy, "copy", 4) == 4);
+	assert_int_equal(futimens(copy, (struct timespec[]){st.st_atim, st.st_mtim}), 0);
+	assert_int_equal(close(copy), 0);
+	node_pause(c, N1);
+	assert_true(file_is(at(N2, "f"), "held"));
+	assert_int_equal(file_write(at(N2, "f"), "0123456789"), 0);
+	node_resume(c, N1);
+	assert_int_equal(fchmod(fd, 0640), 0);
+	write_and_close_dup(fd, "");
+	assert_true(file_is(at(N2, "f"), "0123456789"));
+	write_and_close_dup(fd, "more");
+	assert_int_equal(close(fd), 0);
+	assert_true(file_is(at(N2, "f"), "heldmore") && file_is(at(N2, "copy/f"), "copy"));
+	assert_true(stat(at(N2, "f"), &st) == 0 && (st.st_mode & 0777) == 0640);
+}
+
 /* N2 creates the reserved name with N1's inode number. That number alone must not make N1 believe
  * that its own save was published. */
 static void the_last_close_reports_that_a_directory_has_taken_the_name(void **state)
@@ -948,6 +975,7 @@ int main(void)
 		TEST(closing_a_new_file_that_was_published_undoes_no_later_change),
 		TEST(syncing_a_new_file_that_was_published_undoes_no_later_change),
 		TEST(touching_a_new_file_that_was_published_undoes_no_later_change),
+		TEST(a_save_continues_whole_after_its_first_part_was_published),
 		TEST(the_last_close_reports_that_a_directory_has_taken_the_name),
 		TEST(a_held_save_follows_remote_chmod_rename_and_unlink),
 		TEST(a_held_save_does_not_overwrite_the_next_lock_holder),
