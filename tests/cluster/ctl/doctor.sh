@@ -11,7 +11,10 @@ save_four_files_larger_than_max_file() {
 	expect_failure 1 '' grep marked $m1/@status
 }
 
+# doctor warns only while the store takes more than half of the quota. The file "large" keeps that
+# true, however much history the last cut happens to delete.
 exceed_quota_with_versions_of_busy_and_spool() {
+	head -c 4200K /dev/urandom >$m1/large
 	mkdir $m1/spool
 	for i in $(seq 24); do
 		head -c 400K /dev/urandom >$m1/busy
