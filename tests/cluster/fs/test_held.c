@@ -326,38 +326,54 @@ static const struct later_change {
 };
 #define LATER_CHANGES ((int)(sizeof(later_changes) / sizeof(later_changes[0])))
 
-/* Starts a shell that makes the later changes once the FIFO `go` is opened. It must start before
- * the saves, or it would close their descriptors and so wait for the paused node. */
-static int start_later_changes(const char *go)
+/* Starts a shell that runs `script` in N2's mount once run_script_in_pause tells it to. It must
+ * start before the saves, or it would close their descriptors and so wait for the paused node. */
+static int prepare_script(const char *script)
+{
+	const char *shell = "set -ex; cat $1/go; cd $2; eval \"$3\"";
+
+	assert_int_equal(mkfifo(path("%s/go", c->dir), 0600), 0);
+	return run_spawn(
+		(const char *[]){"sh", "-c", shell, "sh", c->dir, c->nodes[N2].mount, script, NULL},
+		path("%s/sh.log", c->dir));
+}
+
+/* Pauses N1 until the script of prepare_script has ended. */
+static void run_script_in_pause(int shell)
+{
+	int status;
+
+	node_pause(c, N1);
+	assert_int_equal(try_open(path("%s/go", c->dir), O_WRONLY), 0);
+	assert_true(await_child_exit(shell, CLUSTER_WAIT_MS, &status));
+	node_resume(c, N1);
+	assert_int_equal(status, 0);
+}
+
+static int prepare_later_changes(void)
 {
 	char script[4096];
-	int size = snprintf(script, sizeof(script), "set -ex; cat %s", go);
+	int size = 0;
 
-	assert_int_equal(mkfifo(go, 0600), 0);
 	for (int i = 0; i < LATER_CHANGES; i++)
 		size += snprintf(script + size, sizeof(script) - (size_t)size,
-				 "; cd %s/%d; grep held d/f; %s", c->nodes[N2].mount, i,
-				 later_changes[i].script);
-	return run_spawn((const char *[]){"sh", "-c", script, NULL}, path("%s/sh.log", c->dir));
+				 "(cd %d; grep held d/f; %s); ", i, later_changes[i].script);
+	return prepare_script(script);
 }
 
 /* N1 has a held save of a new file for each of the later changes, in directories 0, 1, ..., and is
  * paused. Each file is then ended by `finish`, which returns 0 or -1 as close(2) does. */
 static void assert_later_changes_survive(int (*finish)(int fd))
 {
-	int fds[LATER_CHANGES], status;
+	int fds[LATER_CHANGES];
 
 	c = cluster_up(3, "timeout=20s,writeback_idle=0");
 	for (int i = 0; i < LATER_CHANGES; i++)
 		assert_shell_succeeds(formatted("mkdir -p $m1/%d/d", i));
-	int shell = start_later_changes(path("%s/go", c->dir));
+	int shell = prepare_later_changes();
 	for (int i = 0; i < LATER_CHANGES; i++)
 		fds[i] = begin_held_save(N1, path("%d/d/f", i), "held\n");
-	node_pause(c, N1);
-	assert_int_equal(try_open(path("%s/go", c->dir), O_WRONLY), 0);
-	assert_true(await_child_exit(shell, CLUSTER_WAIT_MS, &status));
-	node_resume(c, N1);
-	assert_int_equal(status, 0);
+	run_script_in_pause(shell);
 	for (int i = 0; i < LATER_CHANGES; i++)
 		if (finish(fds[i]) != 0)
 			cluster_fail("after `%s`: %s", later_changes[i].script, strerror(errno));
@@ -398,6 +414,22 @@ static void touching_a_new_file_that_was_published_undoes_no_later_change(void *
 {
 	(void)state;
 	assert_later_changes_survive(touch_and_close);
+}
+
+/* The history no longer shows the publication, but the file exists and has been saved since. */
+static void a_new_file_is_not_repeated_after_its_publication_was_compacted(void **state)
+{
+	(void)state;
+	c = cluster_up(3, "timeout=20s,writeback_idle=0");
+	int shell = prepare_script(
+		formatted("grep held f; echo later > f; %s --endpoints %s compact now",
+			  tallyctl_binary(), c->nodes[N2].data));
+	int fd = begin_held_save(N1, "f", "held\n");
+	run_script_in_pause(shell);
+	cluster_settle(c);
+	assert_int_equal(touch_and_close(fd), 0);
+	cluster_settle(c);
+	assert_true(file_is(at(N1, "f"), "later\n") && file_is(at(N2, "f"), "later\n"));
 }
 
 /* A copy with the same name and mtime is not the published save. After a late fchmod, the rest of
@@ -975,6 +1007,7 @@ int main(void)
 		TEST(closing_a_new_file_that_was_published_undoes_no_later_change),
 		TEST(syncing_a_new_file_that_was_published_undoes_no_later_change),
 		TEST(touching_a_new_file_that_was_published_undoes_no_later_change),
+		TEST(a_new_file_is_not_repeated_after_its_publication_was_compacted),
 		TEST(a_save_continues_whole_after_its_first_part_was_published),
 		TEST(the_last_close_reports_that_a_directory_has_taken_the_name),
 		TEST(a_held_save_follows_remote_chmod_rename_and_unlink),

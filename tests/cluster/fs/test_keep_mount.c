@@ -285,21 +285,49 @@ static void a_reader_keeps_a_held_save_after_a_kill(void **state)
 	close(held);
 }
 
-/* The daemon's withdrawal of the save comes too late, so the next daemon must not send it again. */
-static void a_restart_does_not_repeat_a_save_that_was_published_in_a_pause(void **state)
+/* Pauses `kept` with a held save, which the other nodes publish and then overwrite. */
+static int begin_overtaken_save(void)
 {
-	(void)state;
-	start_cluster(3, "");
 	assert_int_equal(file_write(here("held"), "old"), 0);
 	int held = begin_held_save();
 	node_pause(c, kept);
 	assert_true(file_is(there("held"), "a"));
 	assert_int_equal(file_write(there("held"), "later"), 0);
-	node_resume(c, kept);
-	restart(SIGTERM);
+	return held;
+}
+
+static void assert_close_keeps_later_save(int held)
+{
 	assert_int_equal(close(held), 0);
 	cluster_settle(c);
 	assert_true(file_is(there("held"), "later"));
+}
+
+/* The daemon's withdrawal of the save comes too late, so the next daemon must not send it again. */
+static void a_restart_does_not_repeat_a_save_that_was_published_in_a_pause(void **state)
+{
+	(void)state;
+	start_cluster(3, "");
+	int held = begin_overtaken_save();
+	node_resume(c, kept);
+	restart(SIGTERM);
+	assert_close_keeps_later_save(held);
+}
+
+/* Nobody answers the withdrawal, so the daemon can't know whether the save was published. */
+static void a_stop_without_a_quorum_does_not_repeat_a_published_save(void **state)
+{
+	(void)state;
+	start_cluster(3, ",timeout=10s");
+	int held = begin_overtaken_save();
+	for (int i = 1; i < c->count; i++)
+		node_pause(c, (kept + i) % c->count);
+	node_resume(c, kept);
+	stop_daemon_with(SIGTERM);
+	for (int i = 1; i < c->count; i++)
+		node_resume(c, (kept + i) % c->count);
+	start_daemon();
+	assert_close_keeps_later_save(held);
 }
 
 #define MAPPERS 16
@@ -1146,6 +1174,7 @@ int main(void)
 		TEST(a_new_file_lost_in_a_crash_releases_its_reserved_name),
 		TEST(busy_mappings_survive_a_restart_and_lose_no_other_save),
 		TEST(a_restart_does_not_repeat_a_save_that_was_published_in_a_pause),
+		TEST(a_stop_without_a_quorum_does_not_repeat_a_published_save),
 		TEST(a_held_save_survives_a_restart_under_constant_sync_writes),
 		TEST(a_change_in_flight_takes_effect_once),
 		TEST(a_reader_keeps_a_held_save_after_a_kill),
