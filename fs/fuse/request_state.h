@@ -59,6 +59,8 @@ struct writeback_wait {
 	bool deferred;
 	/* True if the request has joined a writeback that another request started. */
 	bool joined;
+	/* The attributes (enum command_set) that this request sets, if it is a SETATTR. */
+	uint32_t sets;
 	/* The sequence number (writeback_next) of the writeback that the request awaits. */
 	uint64_t generation;
 	/* The file's count of `lock_losses` when the request began to await that writeback. */

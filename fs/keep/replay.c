@@ -9,8 +9,8 @@
 
 #include "base/alloc.h"
 #include "base/clock.h"
-#include "fs/cache/entry.h"
 #include "fs/fuse/own_revisions.h"
+#include "fs/sync/writeback.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -28,7 +28,8 @@ struct search {
 
 /* Returns the index of the checkpoint whose command wrote `r`, or -1. It matches by ctime, and else
  * by mtime, because the store changes a ctime that would go backwards. Programs can set any mtime,
- * so that match counts only for this node's writes, and picks the earliest checkpoint. */
+ * so that match counts only for this node's writes, and picks the earliest checkpoint. An mtime
+ * that the writer has chosen never selects another inode, which the writer could then read. */
 static int checkpoint_of(const struct search *s, const struct record *r)
 {
 	const struct checkpoint *all = s->content->checkpoints;
@@ -40,6 +41,7 @@ static int checkpoint_of(const struct search *s, const struct record *r)
 	for (int i = 0; i < count && !(r->flags & RECORD_ATTRIBUTES); i++)
 		if (all[i].mtime_ns && r->mtime_ns == all[i].mtime_ns &&
 		    r->stored.main > all[i].revision &&
+		    (r->ino == s->n->ino || !(all[i].attr.mask & SET_MTIME)) &&
 		    own_revisions_is_of_node(s->fs, r->stored.main, NULL))
 			return i;
 	return -1;
@@ -65,8 +67,7 @@ static bool is_of_file(const struct search *s, const struct mvcc_event *e)
 	const struct inode *n = s->n;
 	uint64_t dir = s->content->checkpoints[0].dir;
 
-	return e->ino == n->ino ||
-	       (dir && n->name && entry_was_at(s->fs, e->key, e->rev.main, dir, n->name));
+	return e->ino == n->ino || writeback_may_have_merged(s->fs, n, e, dir, n->name);
 }
 
 static void compare_event(void *ctx, const struct mvcc_event *e)
@@ -125,6 +126,9 @@ static int replay_content(struct fs *fs, struct inode *n, struct file_journal_co
 	if (s.found >= 0) {
 		switch_to_committed(n, &s.record);
 		attr_change_subtract(&n->file.attr, &content->checkpoints[s.found].attr);
+		/* A chmod or chown that is left has failed, or runs again. At close(2), it could
+		 * reach content that another machine has saved by then. */
+		n->file.attr.mask &= ~(uint32_t)SET_PERMISSIONS;
 		n->journal->holder = content->checkpoints[s.found].holder;
 		file_journal_skip(content, (uint32_t)s.found);
 	}

@@ -476,8 +476,11 @@ static void setattr_file(struct request *rq, int error)
 	 * committed. So attributes are pending only together with content. */
 	waits = waits || writeback_in_flight(n);
 	enum route route = joins_content(rq, &is_writer) ? ROUTE_CLOSE : ROUTE_AHEAD;
+	/* The cluster may publish a held save at any time. By close(2), a chmod or chown could then
+	 * reach content that another machine has saved. */
+	bool is_urgent = a.mask & SET_PERMISSIONS && held_save_has_parts(n);
 	if (route == ROUTE_CLOSE && !deleted && is_new)
-		route = is_writer ? ROUTE_CLOSE : ROUTE_NOW;
+		route = is_writer && !is_urgent ? ROUTE_CLOSE : ROUTE_NOW;
 	if (!deleted && !is_new && a.mask & SET_PERMISSIONS &&
 	    (route == ROUTE_CLOSE || file_overwrites(&n->file)))
 		route = route_permissions(rq->fs, n, &a, route == ROUTE_CLOSE);
@@ -487,6 +490,7 @@ static void setattr_file(struct request *rq, int error)
 	if (pends && !deleted)
 		writeback_note_change(rq->fs, n, NULL, rq->uid);
 	pthread_mutex_unlock(&n->file.lock);
+	rq->writeback_wait.sets = pends ? a.mask : 0;
 	if (error)
 		request_reply(rq, error);
 	else if (waits)

@@ -505,9 +505,12 @@ static void settle_committed(struct request *rq, const struct flight *flight)
 }
 
 /* Returns the attributes that the command in flight sets, and that `version` does not have. A
- * command that commits a held save unchanged has none that are new. */
-static struct attr_change attributes_left(const struct inode *n, const struct record *version)
+ * command that commits a held save unchanged has none that are new. A chmod or chown counts only
+ * while its call `rq` still waits, because the file may have other content by now. An earlier one
+ * was a part of the held save, or has failed. */
+static struct attr_change attributes_left(const struct request *rq, const struct record *version)
 {
+	const struct inode *n = rq->inode;
 	const struct attr_change stored = {.mask = UINT32_MAX,
 					   .mode = version->mode & 07777,
 					   .uid = version->uid,
@@ -518,6 +521,7 @@ static struct attr_change attributes_left(const struct inode *n, const struct re
 
 	if (!held_save_is_committing(n))
 		left = n->file.sent_attr;
+	left.mask &= ~(uint32_t)SET_PERMISSIONS | rq->writeback_wait.sets;
 	attr_change_subtract(&left, &stored);
 	return left;
 }
@@ -610,10 +614,9 @@ static void settle_writeback(struct request *rq, int error)
 		error = 0;
 	bool found =
 		may_be_committed(rq, error) && writeback_find_data(rq->fs, n, is_unknown, &version);
-	const struct attr_change left = attributes_left(n, &version);
+	const struct attr_change left = attributes_left(rq, &version);
 	const struct flight flight = end_sending(rq);
-	/* Attributes reach a file of another creator only through the checks of a merge. */
-	if (found && (!left.mask || version.ino == n->ino))
+	if (found)
 		settle_found(rq, &flight, &version, left);
 	else
 		settle_reported(rq, &flight, error);

@@ -432,8 +432,8 @@ static void a_new_file_is_not_repeated_after_its_publication_was_compacted(void 
 	assert_true(file_is(at(N1, "f"), "later\n") && file_is(at(N2, "f"), "later\n"));
 }
 
-/* A copy with the same name and mtime is not the published save. After a late fchmod, the rest of
- * the save must still replace the other machine's content, and not be mixed with it. */
+/* A copy with the same name and mtime is not the published save. After a late futimens, the rest
+ * of the save must still replace the other machine's content, and not be mixed with it. */
 static void a_save_continues_whole_after_its_first_part_was_published(void **state)
 {
 	struct stat st;
@@ -450,13 +450,53 @@ static void a_save_continues_whole_after_its_first_part_was_published(void **sta
 	assert_true(file_is(at(N2, "f"), "held"));
 	assert_int_equal(file_write(at(N2, "f"), "0123456789"), 0);
 	node_resume(c, N1);
-	assert_int_equal(fchmod(fd, 0640), 0);
+	assert_int_equal(futimens(fd, NULL), 0);
 	write_and_close_dup(fd, "");
 	assert_true(file_is(at(N2, "f"), "0123456789"));
 	write_and_close_dup(fd, "more");
 	assert_int_equal(close(fd), 0);
 	assert_true(file_is(at(N2, "f"), "heldmore") && file_is(at(N2, "copy/f"), "copy"));
-	assert_true(stat(at(N2, "f"), &st) == 0 && (st.st_mode & 0777) == 0640);
+}
+
+/* If they waited for close(2), a chmod or chown would reach what N2 has written meanwhile. */
+static void permissions_of_a_held_new_file_do_not_reach_a_later_save(void **state)
+{
+	static const struct {
+		mode_t before, asked;
+		uid_t owner;
+	} changes[] = {{0755, 04755, 0}, {0600, 0644, 0}, {0600, 0600, USER}, {0644, 0640, 0}};
+	int fds[4];
+
+	(void)state;
+	c = cluster_up(3, "timeout=20s,writeback_idle=0,allow_suid");
+	int shell = prepare_script("for f in [0-3]; do grep held $f; chown 0 $f; chmod 600 $f; "
+				   "echo later > $f; done");
+	for (int i = 0; i < 4; i++) {
+		fds[i] = begin_held_save(N1, path("%d", i), "");
+		assert_int_equal(fchmod(fds[i], changes[i].before), 0);
+		write_and_close_dup(fds[i], "held\n");
+		assert_int_equal(fchown(fds[i], changes[i].owner, 0), 0);
+		assert_int_equal(fchmod(fds[i], changes[i].asked), 0);
+	}
+	run_script_in_pause(shell);
+	cluster_settle(c);
+	for (int i = 0; i < 4; i++)
+		assert_int_equal(close(fds[i]), 0);
+	assert_shell_succeeds("cd $m2; ls -ln; for f in 0 1 2 3; do "
+			      "test $(cat $f):$(stat -c %a:%u $f) = later:600:0; done");
+}
+
+static int narrow_and_close(int fd)
+{
+	int narrowed = fchmod(fd, 0600);
+	return close(fd) != 0 ? -1 : narrowed;
+}
+
+static void chmod_of_a_new_file_that_was_published_undoes_no_later_change(void **state)
+{
+	(void)state;
+	assert_later_changes_survive(narrow_and_close);
+	assert_shell_succeeds("test -z \"$(find $m2 -name g -type f ! -perm 600)\"");
 }
 
 /* N2 creates the reserved name with N1's inode number. That number alone must not make N1 believe
@@ -1009,6 +1049,8 @@ int main(void)
 		TEST(touching_a_new_file_that_was_published_undoes_no_later_change),
 		TEST(a_new_file_is_not_repeated_after_its_publication_was_compacted),
 		TEST(a_save_continues_whole_after_its_first_part_was_published),
+		TEST(permissions_of_a_held_new_file_do_not_reach_a_later_save),
+		TEST(chmod_of_a_new_file_that_was_published_undoes_no_later_change),
 		TEST(the_last_close_reports_that_a_directory_has_taken_the_name),
 		TEST(a_held_save_follows_remote_chmod_rename_and_unlink),
 		TEST(a_held_save_does_not_overwrite_the_next_lock_holder),

@@ -22,6 +22,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/file.h>
+#include <sys/fsuid.h>
 #include <sys/inotify.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
@@ -251,16 +252,21 @@ static void a_new_file_lost_in_a_crash_releases_its_reserved_name(void **state)
 	assert_true(wait_until(takes_name, (void *)here("new"), CLUSTER_WAIT_MS));
 }
 
-/* Writes "a" to the file "held" as a shell's `>` does, up to the last close. The cluster stores the
- * byte, but does not show it yet. */
-static int begin_held_save(void)
+/* Writes "a" to the file as a shell's `>` does, up to the last close. The cluster stores the byte,
+ * but does not show it yet. */
+static int begin_held_save_of(const char *name)
 {
-	int held = open_ok(here("held"), O_WRONLY | O_CREAT | O_TRUNC);
+	int held = open_ok(here(name), O_WRONLY | O_CREAT | O_TRUNC);
 
 	assert_int_equal(close(dup(held)), 0);
 	assert_int_equal(write_string(held, "a"), 0);
 	assert_int_equal(close(dup(held)), 0);
 	return held;
+}
+
+static int begin_held_save(void)
+{
+	return begin_held_save_of("held");
 }
 
 static void finish_held_save(int held)
@@ -328,6 +334,76 @@ static void a_stop_without_a_quorum_does_not_repeat_a_published_save(void **stat
 		node_resume(c, (kept + i) % c->count);
 	start_daemon();
 	assert_close_keeps_later_save(held);
+}
+
+/* A chmod that was restored from the journal would reach whatever the file contains at close(2). */
+static void a_chmod_before_a_crash_does_not_reach_a_later_save(void **state)
+{
+	struct stat st;
+
+	(void)state;
+	start_cluster(3, "");
+	int untouched = begin_held_save_of("untouched"), overwritten = begin_held_save();
+	assert_true(fchmod(untouched, 0755) == 0 && fchmod(overwritten, 0755) == 0);
+	stop_daemon_with(SIGKILL);
+	assert_true(file_is(there("held"), "a"));
+	assert_true(chmod(there("held"), 0600) == 0 && file_write(there("held"), "later") == 0);
+	start_daemon();
+	assert_int_equal(close(untouched), 0);
+	assert_close_keeps_later_save(overwritten);
+	assert_true(stat(there("held"), &st) == 0 && (st.st_mode & 0777) == 0600);
+	assert_true(stat(there("untouched"), &st) == 0 && (st.st_mode & 0777) == 0755);
+	assert_true(file_is(there("untouched"), "a"));
+}
+
+#define USER 54321
+
+/* A user puts a file of their own under the name of root's new file, with the mtime of root's save.
+ * The next daemon must not take it for that save, or root would go on writing to it. */
+static void a_restart_does_not_take_another_users_file_for_a_new_one(void **state)
+{
+	struct stat st;
+
+	(void)state;
+	start_cluster(3, ",allow_other");
+	assert_true(chmod(here(""), 0777) == 0 && file_write(here("bait"), "") == 0);
+	assert_true(chown(here("bait"), USER, USER) == 0 && chmod(here("bait"), 0666) == 0);
+	int bait = open_ok(here("bait"), O_WRONLY);
+	int held = open(here("held"), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+	assert_true(close(dup(held)) == 0 && write_string(held, "a") == 0 && close(dup(held)) == 0);
+	assert_true(fstat(held, &st) == 0 && rename(there("bait"), there("held")) == 0);
+	setfsuid(USER);
+	bool forged = write_string(bait, "bait") == 0 &&
+		      futimens(bait, (struct timespec[]){st.st_mtim, st.st_mtim}) == 0 &&
+		      close(bait) == 0;
+	setfsuid(0);
+	assert_true(forged);
+	restart(SIGKILL);
+	assert_int_equal(result_of(fsync(held)), -EEXIST);
+	write_string(held, "secret");
+	close(held);
+	assert_true(file_is(there("held"), "bait"));
+}
+
+/* The reverse: a new file gets the mtime of another file, which then takes its name. */
+static void a_restart_does_not_move_a_descriptor_to_a_file_with_its_mtime(void **state)
+{
+	struct stat other;
+	struct statx st;
+
+	(void)state;
+	start_cluster(3, "");
+	assert_true(file_write(here("other"), "secret") == 0 && stat(here("other"), &other) == 0);
+	int held = begin_held_save();
+	assert_int_equal(futimens(held, (struct timespec[]){other.st_mtim, other.st_mtim}), 0);
+	assert_true(close(dup(held)) == 0 && unlink(here("held")) == 0);
+	assert_int_equal(file_write(here("held"), "x"), 0);
+	assert_int_equal(
+		renameat2(AT_FDCWD, here("other"), AT_FDCWD, here("held"), RENAME_EXCHANGE), 0);
+	restart(SIGKILL);
+	assert_int_equal(statx(held, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_SIZE, &st), 0);
+	assert_int_equal(st.stx_size, strlen("a"));
+	close(held);
 }
 
 #define MAPPERS 16
@@ -1175,6 +1251,9 @@ int main(void)
 		TEST(busy_mappings_survive_a_restart_and_lose_no_other_save),
 		TEST(a_restart_does_not_repeat_a_save_that_was_published_in_a_pause),
 		TEST(a_stop_without_a_quorum_does_not_repeat_a_published_save),
+		TEST(a_chmod_before_a_crash_does_not_reach_a_later_save),
+		TEST(a_restart_does_not_take_another_users_file_for_a_new_one),
+		TEST(a_restart_does_not_move_a_descriptor_to_a_file_with_its_mtime),
 		TEST(a_held_save_survives_a_restart_under_constant_sync_writes),
 		TEST(a_change_in_flight_takes_effect_once),
 		TEST(a_reader_keeps_a_held_save_after_a_kill),
