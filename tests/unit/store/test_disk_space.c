@@ -263,6 +263,20 @@ static void a_long_log_leaves_the_store_space_to_commit(void **state)
 	assert_true(disk_log_growth_max(&d) > 0);
 }
 
+/* On a slow disk, the same space would otherwise be granted at each measurement. */
+static void entries_take_space_before_they_are_written_or_applied(void **state)
+{
+	struct disk_measurement d = {.size = 24 * MIB, .free = 12 * MIB, .log = 12 * MIB};
+	(void)state;
+	assert_int_equal(disk_log_growth_max(&d), 0);
+	d = (struct disk_measurement){.size = 24 * MIB,
+				      .free = 22 * MIB,
+				      .log = 2 * MIB,
+				      .queued = 10 * MIB,
+				      .flushed = true};
+	assert_int_equal(disk_log_growth_max(&d), 0);
+}
+
 static void disk_report_round_trips_and_is_refused_if_truncated(void **state)
 {
 	struct writer w = {0};
@@ -317,6 +331,7 @@ int main(void)
 		cmocka_unit_test(history_is_limited_only_if_a_majority_lacks_space),
 		cmocka_unit_test(writes_that_a_member_has_not_seen_count_against_its_disk),
 		cmocka_unit_test(a_long_log_leaves_the_store_space_to_commit),
+		cmocka_unit_test(entries_take_space_before_they_are_written_or_applied),
 		cmocka_unit_test(ext4_internal_reserve_does_not_count_as_space_for_a_segment),
 		cmocka_unit_test(disk_report_round_trips_and_is_refused_if_truncated),
 	};
