@@ -430,6 +430,12 @@ static void history_is_compacted_to_fit_the_small_disks_of_followers(void **stat
 	await_health(c, ALL_NODES, "ok");
 }
 
+static bool small_follower_has_caught_up(void *c)
+{
+	return node_status_number(c, SMALL, "applied_index") >=
+	       node_status_number(c, N1, "applied_index");
+}
+
 /* The follower gets all the writes together when it resumes. They must fit on its disk, and its log
  * must leave the store enough space to commit them. */
 static void a_small_follower_catches_up_after_a_burst(void **state)
@@ -440,8 +446,12 @@ static void a_small_follower_catches_up_after_a_burst(void **state)
 	int error = rewrite_beyond_disk_size(c->nodes[N1].mount, SHORT_RETRY_MS);
 	assert_true(error == 0 || error == ENOSPC);
 	node_resume(c, SMALL);
+	/* A commit of the store may fill the disk. btrfs then writes only about 1 MB per second
+	 * (findings/btrfs-full-commits-per-page.sh), and frees nothing until it has finished. */
+	const int stall_ms = disk_is("btrfs") ? 60000 : 0;
+	assert_true(wait_until(small_follower_has_caught_up, c, CLUSTER_WAIT_MS + stall_ms));
 	cluster_settle(c);
-	assert_int_equal(rewrite_beyond_disk_size(c->nodes[N1].mount, LONG_RETRY_MS), 0);
+	assert_int_equal(rewrite_beyond_disk_size(c->nodes[N1].mount, LONG_RETRY_MS + stall_ms), 0);
 	await_health(c, ALL_NODES, "ok");
 }
 
