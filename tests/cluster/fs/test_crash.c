@@ -538,14 +538,16 @@ static void setattr_in_flight_at_a_crash_is_applied_after_a_held_save(void **sta
 	victim_cluster_up(1, OPTIONS);
 	for (int way = 0; way < 6; way++) {
 		const char *name = formatted("%d", way);
-		int fd = changed_fd = begin_held_save(name, "a");
+		int fd = changed_fd = begin_held_save(name, "");
 		assert_int_equal(restore_attribute(BY_FCHMOD) || restore_attribute(BY_FCHOWN), 0);
+		assert_int_equal(write_text(fd, "a") || close(dup(fd)), 0);
 		assert_int_equal(restore_attribute(BY_FUTIMENS), 0);
 		/* In the last way, nothing is pending behind the held save. */
 		if (way < 5) {
 			assert_int_equal(close(dup(fd)), 0);
+			if (way == BY_FCHMOD || way == BY_FCHOWN) /* These publish the save. */
+				assert_int_equal(fchmod(fd, 0600) || fchown(fd, 56, 78), 0);
 			assert_int_equal(write_text(fd, "draft") || futimens(fd, times), 0);
-			assert_int_equal(fchmod(fd, 0600) || fchown(fd, 56, 78), 0);
 		}
 		assert_int_equal(crash_behind_close(way < 5 ? AT_LOGGING : AT_SYNCING, way), 0);
 		assert_int_equal(close(fd), 0);
