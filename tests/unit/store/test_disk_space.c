@@ -277,6 +277,30 @@ static void entries_take_space_before_they_are_written_or_applied(void **state)
 	assert_int_equal(disk_log_growth_max(&d), 0);
 }
 
+static void a_backlog_leaves_freed_space_to_a_waiting_store(void **state)
+{
+	struct disk_measurement d = {
+		.size = 24 * MIB, .free = 4 * MIB, .log = 12 * MIB, .full = true, .lags = true};
+	(void)state;
+	assert_int_equal(disk_log_growth_max(&d), 0);
+	d.log = 2 * MIB;
+	assert_in_range(disk_log_growth_max(&d), MIB, 4 * MIB);
+}
+
+/* A member that drops appends never rejects one, so a new leader would offer it no snapshot, even
+ * after the operator has freed space. Its log is long because it ends in uncommitted entries. */
+static void a_member_whose_snapshot_failed_still_accepts_appends(void **state)
+{
+	const struct disk_measurement d = {.size = 40 * MIB,
+					   .free = 24 * MIB,
+					   .log = 10 * MIB,
+					   .snapshot_failed = true,
+					   .lags = true};
+	(void)state;
+	assert_true(disk_log_growth_max(&d) > 0);
+	assert_int_equal(disk_space_of(&d).left_with_reserve, 0);
+}
+
 static void disk_report_round_trips_and_is_refused_if_truncated(void **state)
 {
 	struct writer w = {0};
@@ -332,6 +356,8 @@ int main(void)
 		cmocka_unit_test(writes_that_a_member_has_not_seen_count_against_its_disk),
 		cmocka_unit_test(a_long_log_leaves_the_store_space_to_commit),
 		cmocka_unit_test(entries_take_space_before_they_are_written_or_applied),
+		cmocka_unit_test(a_backlog_leaves_freed_space_to_a_waiting_store),
+		cmocka_unit_test(a_member_whose_snapshot_failed_still_accepts_appends),
 		cmocka_unit_test(ext4_internal_reserve_does_not_count_as_space_for_a_segment),
 		cmocka_unit_test(disk_report_round_trips_and_is_refused_if_truncated),
 	};
