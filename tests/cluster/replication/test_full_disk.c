@@ -446,8 +446,8 @@ static void a_small_follower_catches_up_after_a_burst(void **state)
 	int error = rewrite_beyond_disk_size(c->nodes[N1].mount, SHORT_RETRY_MS);
 	assert_true(error == 0 || error == ENOSPC);
 	node_resume(c, SMALL);
-	/* A commit of the store may fill the disk. btrfs then writes only about 1 MB per second
-	 * (findings/btrfs-full-commits-per-page.sh), and frees nothing until it has finished. */
+	/* btrfs can set a third of this disk aside for metadata, and returns that only after 30
+	 * seconds. The store may have to wait for it. */
 	const int stall_ms = disk_is("btrfs") ? 60000 : 0;
 	assert_true(wait_until(small_follower_has_caught_up, c, CLUSTER_WAIT_MS + stall_ms));
 	cluster_settle(c);

@@ -277,6 +277,28 @@ static void entries_take_space_before_they_are_written_or_applied(void **state)
 	assert_int_equal(disk_log_growth_max(&d), 0);
 }
 
+/* Other files have taken the space that is set aside for the log. A member that has just resumed
+ * does not know yet that it lags. */
+static void a_backlog_cannot_take_the_logs_whole_share_at_once(void **state)
+{
+	const struct disk_measurement d = {
+		.size = 64 * MIB, .free = 16 * MIB, .log = 2 * MIB, .flushed = true};
+	(void)state;
+	assert_in_range(disk_log_growth_max(&d), MIB, 4 * MIB);
+}
+
+/* No entry of a batch is applied or trimmed until all of it is written, so a batch that does not
+ * fit would wait for ever. */
+static void the_log_queues_no_more_than_it_can_write(void **state)
+{
+	struct disk_measurement d = {
+		.size = 64 * MIB, .free = 4 * MIB, .reusable = 40 * MIB, .log = 4 * MIB};
+	(void)state;
+	assert_in_range(disk_log_growth_max(&d), MIB, 2 * MIB);
+	d.queued = 4 * MIB;
+	assert_int_equal(disk_log_growth_max(&d), 0);
+}
+
 static void a_backlog_leaves_freed_space_to_a_waiting_store(void **state)
 {
 	struct disk_measurement d = {
@@ -356,6 +378,8 @@ int main(void)
 		cmocka_unit_test(writes_that_a_member_has_not_seen_count_against_its_disk),
 		cmocka_unit_test(a_long_log_leaves_the_store_space_to_commit),
 		cmocka_unit_test(entries_take_space_before_they_are_written_or_applied),
+		cmocka_unit_test(a_backlog_cannot_take_the_logs_whole_share_at_once),
+		cmocka_unit_test(the_log_queues_no_more_than_it_can_write),
 		cmocka_unit_test(a_backlog_leaves_freed_space_to_a_waiting_store),
 		cmocka_unit_test(a_member_whose_snapshot_failed_still_accepts_appends),
 		cmocka_unit_test(ext4_internal_reserve_does_not_count_as_space_for_a_segment),
