@@ -146,12 +146,14 @@ static bool saves_large_file(void *mount)
 	return file_put(path("%s/large", (char *)mount), O_TRUNC, data, sizeof(data)) == 0;
 }
 
-/* Twice: fills the disk, deletes those files, and waits until a file of 4 MiB fits again. */
+/* Twice: fills the disk, deletes those files, and waits until a file of 4 MiB fits again. It also
+ * deletes a tenth of the files b0, b1 and so on. btrfs frees only whole extents, so those files
+ * keep up to a third of the disk in use for nothing, and a round may have too few of its own. */
 static void assert_deleting_frees_a_full_store(struct cluster *c)
 {
 	for (int round = 0; round < 2; round++) {
 		note("%d files fit", fill_store(c->nodes[N1].mount, (char)('c' + round)));
-		assert_script_prints(c, "rm -f $m1/[cd]*", "");
+		assert_script_prints(c, formatted("rm -f $m1/[cd]* $m1/b*%d", 6 + round), "");
 		assert_true(wait_until(saves_large_file, c->nodes[N1].mount, 2 * CLUSTER_WAIT_MS));
 	}
 }
