@@ -299,6 +299,34 @@ static void the_log_queues_no_more_than_it_can_write(void **state)
 	assert_int_equal(disk_log_growth_max(&d), 0);
 }
 
+/* A leader keeps up to 1 GiB of log, all of it durable, for a member that receives a snapshot. */
+static void a_log_kept_for_a_snapshot_does_not_slow_a_disk_with_space(void **state)
+{
+	const struct disk_measurement d = {
+		.size = 4096 * MIB, .free = 800 * MIB, .log = 832 * MIB, .buffered = 1};
+	(void)state;
+	assert_in_range(disk_log_growth_max(&d), 100 * MIB, 400 * MIB);
+}
+
+/* Only a long log makes the store commit a small change at once, instead of after 30 seconds. */
+static void a_log_that_waits_for_a_commit_counts_as_long(void **state)
+{
+	struct disk_measurement d = {.buffered = 1};
+	unsigned waiting = 0;
+	(void)state;
+	for (d.size = 16 * MIB; d.size <= 8192 * MIB; d.size *= 2) {
+		for (d.log = 0; d.log < d.size; d.log += d.size / 64) {
+			for (d.free = 0; d.free + d.log < d.size; d.free += d.size / 64) {
+				if (disk_log_growth_max(&d) > 0)
+					continue;
+				assert_true(disk_log_is_long(&d));
+				waiting++;
+			}
+		}
+	}
+	assert_true(waiting > 0);
+}
+
 static void a_backlog_leaves_freed_space_to_a_waiting_store(void **state)
 {
 	struct disk_measurement d = {
@@ -380,6 +408,8 @@ int main(void)
 		cmocka_unit_test(entries_take_space_before_they_are_written_or_applied),
 		cmocka_unit_test(a_backlog_cannot_take_the_logs_whole_share_at_once),
 		cmocka_unit_test(the_log_queues_no_more_than_it_can_write),
+		cmocka_unit_test(a_log_kept_for_a_snapshot_does_not_slow_a_disk_with_space),
+		cmocka_unit_test(a_log_that_waits_for_a_commit_counts_as_long),
 		cmocka_unit_test(a_backlog_leaves_freed_space_to_a_waiting_store),
 		cmocka_unit_test(a_member_whose_snapshot_failed_still_accepts_appends),
 		cmocka_unit_test(ext4_internal_reserve_does_not_count_as_space_for_a_segment),
