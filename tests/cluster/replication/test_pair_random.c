@@ -22,6 +22,7 @@
 #include "tests/lib/run.h"
 #include "tests/lib/wire.h"
 
+#include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
 #include <signal.h>
@@ -40,6 +41,8 @@
 #define CHANGE_STEPS 6
 #define PROGRESS_WRITES 12
 #define POLL_MS 30
+/* More descriptors than the main thread ever has open at once. */
+#define MAIN_DESCRIPTORS 32
 
 enum { N1, N2, NOBODY };
 
@@ -335,11 +338,20 @@ static void start_writers_except(int node)
 	pair.writing = true;
 }
 
+/* Keeps the load off the numbers that the main thread will use in its own table of descriptors.
+ * ThreadSanitizer knows only one table, and reports a race if both tables use the same number. */
+static void occupy_low_descriptors(void)
+{
+	for (int i = 0; i < MAIN_DESCRIPTORS; i++)
+		assert_true(open("/dev/null", O_RDONLY | O_CLOEXEC) >= 0);
+}
+
 static void begin_outage(int seed)
 {
 	noise_fill(&pair.random, sizeof(pair.random), (uint64_t)seed);
 	pair.story = formatted("SEED=%d", seed);
 	pair.run.load.seed = (uint32_t)seed;
+	occupy_low_descriptors();
 	pair.load = mixed_begin(pair.cluster, &pair.run.load, pair.run.rounds);
 	/* Leave the table of descriptors to the load, before its writers begin. Otherwise each new
 	 * process would close their files, and so wait for a daemon that is paused or down. */
