@@ -21,7 +21,7 @@
 #define STORE_UPSTREAMS_MAX 16
 #define STORE_QUOTA_DEFAULT "8G"
 
-#define TALLYFS_VERSION "0.9.0"
+#define TALLYFS_VERSION "0.10.0"
 
 struct keyring;
 

@@ -25,7 +25,7 @@ check-long: deps previous
 
 # The programs of the last release, for the rolling upgrade. Without that commit, its test skips.
 # The benchmark's baseline is the same commit, compiled with the CFLAGS of this build.
-PREVIOUS_COMMIT := 6be4f793
+PREVIOUS_COMMIT := ca33f173
 PREVIOUS_SOURCE = $(@D)/source
 previous: $(BUILD)/previous/tallyfs
 $(BUILD)/previous/tallyfs: private PREVIOUS_CFLAGS = -O1

@@ -140,7 +140,7 @@ void peer_net_become(struct peer_net *n, uint64_t cluster_id, uint64_t self, uin
  * most PEER_UPGRADES_MAX. An older release of tallyfs that knows fewer upgrades drops these frames
  * as malformed. */
 void peer_net_upgrade(struct peer_net *n, uint8_t upgrades);
-#define PEER_UPGRADES_MAX 8u
+#define PEER_UPGRADES_MAX 9u
 /* Sends a frame to any address, even a non-member's. `to` only fills the frame's header. Returns
  * -EAGAIN until the connection is up, and -EINVAL for an unusable address. A few connections to
  * non-members are cached. */

@@ -412,7 +412,7 @@ static void status_rollbacks(const struct client_call *call, json_t *list)
 }
 
 /* Shows the size of the history from the response of status_fetch_details, or sets it in
- * `object` unless that is NULL. Version 0.8.0 does not report it. */
+ * `object` unless that is NULL. */
 static void status_history(const struct client_call *call, json_t *object)
 {
 	char digits[24], size[QUANTITY_TEXT_BYTES];

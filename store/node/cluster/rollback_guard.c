@@ -7,8 +7,8 @@
  *
  *   u8     JOIN_HELLO
  *   u8     flags: 1 requests an answer, 2 tells the receiver that it is a clone, 4 the sender votes
- *          and the receiver does not, 8 the sender follows the rules for pairs (since 0.8.0),
- *          16 the sender was forced, and lacks changes of the receiver (since 0.9.0)
+ *          and the receiver does not, 8 always set, because 0.9.0 drops a hello without it,
+ *          16 the sender was forced, and lacks changes of the receiver
  *   u64    each field of struct hello from cluster_id to state.commit.index, in order
  *   bytes  address: a u32 length, then the text
  *
@@ -152,12 +152,6 @@ static bool hello_decode(struct span bytes, struct hello *h)
 	for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++)
 		*numbers[i] = reader_u64(&r);
 	return reader_text(&r, h->address, sizeof(h->address)) && h->from != 0 && h->epoch != 0;
-}
-
-bool rollback_guard_is_too_old(struct span payload)
-{
-	struct hello h;
-	return hello_decode(payload, &h) && !(h.flags & FLAG_KNOWS_PAIRS);
 }
 
 /* --- the table of peers --- */

@@ -89,9 +89,6 @@ struct rollback_guard *rollback_guard_new(const struct rollback_guard_config *co
 /* Frees the state of the rollback detection. `b` may be NULL. */
 void rollback_guard_free(struct rollback_guard *b);
 
-/* Returns true if the payload of a PEER_JOIN frame is a hello of version 0.7.0 or older. The caller
- * drops it, so that no message of that member is ever accepted. */
-bool rollback_guard_is_too_old(struct span payload);
 /* Handles the payload of a PEER_JOIN frame from another node. Returns false if the payload is not a
  * hello, the handshake message of this module. */
 bool rollback_guard_receive(struct rollback_guard *b, struct span payload, int64_t now_ns);

@@ -5,6 +5,9 @@
  * frame without hashes: u32 0, then u32 the format. */
 #include "store/node/monitor/cluster_version.h"
 
+#include "store/node/monitor/disk_space.h"
+#include "store/node/monitor/report.h"
+
 #include <sys/param.h>
 
 #define OFFER_EVERY_NS INT64_C(200000000)
@@ -85,12 +88,33 @@ void cluster_version_open(struct cluster_version *v)
 	upgrade_to(v, MVCC_FORMAT_OLDEST);
 }
 
-/* Notes the sender's format. Returns false if the sender is too old to read this node's answer. */
-bool cluster_version_note_join(struct cluster_version *v, const struct peer_frame *frame)
+/* Returns true for a report that lacks fields. Only that tells a member of 0.8.0 from a member of
+ * 0.9.0 that still uses format 9. */
+static bool is_short_report(const struct peer_frame *frame)
 {
-	const bool is_older = MVCC_FORMAT + frame->upgrades < MVCC_FORMAT_OLDEST;
-	v->heard_older |= is_older;
-	return !is_older || cluster_version_format(v) == MVCC_FORMAT_OLDEST;
+	struct free_space space;
+	struct member_report report;
+
+	return frame->kind == PEER_REPORT && disk_space_decode(frame->payload, &space) < 0 &&
+	       member_report_decode(frame->payload, &report) < 0;
+}
+
+/* This version never marks a frame with less than format 10. Version 0.9.0 uses format 9 until it
+ * is a member, and 0.8.0 marks nothing until then. */
+enum sender_version cluster_version_of_sender(struct cluster_version *v,
+					      const struct peer_frame *frame)
+{
+	const uint32_t format = MVCC_FORMAT + frame->upgrades;
+
+	if (format >= MVCC_FORMAT_OLDEST)
+		return SENDER_COMPATIBLE;
+	if (format < MVCC_FORMAT_9 || is_short_report(frame))
+		return SENDER_UNSUPPORTED;
+	if (frame->kind != PEER_JOIN && frame->kind != PEER_MEMBERS)
+		return SENDER_UNDECIDED;
+	v->heard_older = true;
+	return cluster_version_format(v) == MVCC_FORMAT_OLDEST ? SENDER_COMPATIBLE
+							       : SENDER_PREVIOUS;
 }
 
 /* A new cluster starts with the latest format, unless a node of an older version was heard. */

@@ -23,15 +23,26 @@ struct cluster_version {
 	struct upgrade_offer offers[STORE_MEMBERS_MAX];
 	/* The monotonic time at which this node next announces its newest format. */
 	int64_t offer_ns;
-	bool heard_older; /* A PEER_JOIN frame has come from version 0.8.0 or older. */
+	bool heard_older; /* A PEER_JOIN frame has come from version 0.9.0, before it was a member. */
 	_Atomic uint32_t format;
 };
 
 /* Marks this node's frames with MVCC_FORMAT_OLDEST. Call it before the node sends any. */
 void cluster_version_open(struct cluster_version *v);
-/* Takes note of a PEER_JOIN frame. Version 0.8.0 marks no frames until it is a member, which shows
- * its age. Returns false if the sender is too old to read this node's answer. */
-bool cluster_version_note_join(struct cluster_version *v, const struct peer_frame *frame);
+
+enum sender_version {
+	SENDER_COMPATIBLE,
+	/* A member that still uses format 9. If it runs 0.9.0, it switches to format 10 as soon as
+	 * it hears this node, and sends again what matters. */
+	SENDER_UNDECIDED,
+	SENDER_PREVIOUS,    /* A node of 0.9.0 that asks to join, but the cluster has format 11. */
+	SENDER_UNSUPPORTED, /* A node of 0.8.0 or older. */
+};
+
+/* Returns what a frame shows about its sender. Call it for each frame, and drop the frame unless
+ * the sender is compatible. It remembers a node of 0.9.0 for cluster_version_found. */
+enum sender_version cluster_version_of_sender(struct cluster_version *v,
+					      const struct peer_frame *frame);
 /* Switches to the newest format, unless a node of an older version has taken part in founding the
  * cluster. Call it if this node has just founded one. */
 void cluster_version_found(struct cluster_version *v);

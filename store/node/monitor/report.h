@@ -101,7 +101,7 @@ struct retain_option {
 	uint64_t revisions;
 	bool extra;
 };
-/* Reads retain= from r->options. Version 0.8.0 reports its default as 7d, so that counts as it. */
+/* Reads retain= from r->options. `extra` marks the default. */
 struct retain_option member_report_retain(const struct member_report *r);
 
 /* Returns the entry of the node that has collected the overview. */

@@ -246,31 +246,29 @@ static void handle_replica_frame(struct store *s, const struct peer_frame *frame
 	disk_monitor_note_received(&s->monitors.disks, frame->payload.size);
 }
 
-/* Returns true for a PEER_JOIN frame from a node whose version can't work with this one. That node
- * drops this node's frames, so only this node can tell the operator why it gets no answer. */
+/* Returns true for a frame that must be dropped because of its sender's version. Such a node drops
+ * this node's frames too, so only this node can tell the operator why it gets no answer. */
 static bool refuse_too_old(struct store *s, const struct peer_frame *frame)
 {
+	const enum sender_version sender = cluster_version_of_sender(&s->monitors.version, frame);
 	struct join_request asked;
-	if (frame->kind != PEER_JOIN)
+
+	if (sender == SENDER_COMPATIBLE)
 		return false;
-	const bool is_before_0_8 = rollback_guard_is_too_old(frame->payload);
-	const bool reads_answer = cluster_version_note_join(&s->monitors.version, frame);
-	const bool has_no_id = join_request_decode(frame->payload, &asked) == 0 && asked.id == 0;
-	if (!is_before_0_8 && (reads_answer || !has_no_id))
-		return false;
-	if (clock_mono_ns() < s->loop.log_too_old_ns)
+	if (sender == SENDER_UNDECIDED || clock_mono_ns() < s->loop.log_too_old_ns)
+		return true;
+	const struct member *one = members_find(membership_now(s->membership), frame->from);
+	if (frame->kind == PEER_JOIN && join_request_decode(frame->payload, &asked) == 0)
+		log_warn("%s cannot join, because it runs tallyfs %s or older and this cluster "
+			 "uses a newer format: upgrade it to " TALLYFS_VERSION,
+			 asked.who.name, sender == SENDER_PREVIOUS ? "0.9.0" : "0.8.0");
+	else if (one && sender == SENDER_UNSUPPORTED)
+		log_warn("%s runs tallyfs 0.8.0 or older, which cannot work with this version: "
+			 "upgrade it to " TALLYFS_VERSION,
+			 one->who.name);
+	else
 		return true;
 	s->loop.log_too_old_ns = clock_mono_ns() + TOO_OLD_NS;
-	if (is_before_0_8) {
-		const struct member *one = members_find(membership_now(s->membership), frame->from);
-		log_warn("%s runs tallyfs 0.7.0 or older, which cannot work with this version: "
-			 "upgrade all members to 0.8.0 first",
-			 one ? one->who.name : "a member");
-	} else {
-		log_warn("%s cannot join, because it runs tallyfs 0.8.0 or older and this cluster "
-			 "uses a newer format: upgrade it to " TALLYFS_VERSION,
-			 asked.who.name);
-	}
 	return true;
 }
 
@@ -752,7 +750,7 @@ static void run_replica_turn(struct store *s, struct turns *t, int64_t now_ns)
 		shorten_log(s, &t->status, &t->trimmed);
 		history_watch_erasure(s, now_ns);
 		if (t->status.role == RAFT_LEADER)
-			compactor_tick(&s->compactor, store_format(s));
+			compactor_tick(&s->compactor);
 		else
 			compactor_stop(&s->compactor);
 		t->disk_check_ns = now_ns;

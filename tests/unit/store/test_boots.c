@@ -186,8 +186,8 @@ static void restart_node_3_as_only_voter(void)
 	advance_ms(2);
 }
 
-/* Extra bytes at the end are accepted. Version 0.7.0 did not set FLAG_KNOWS_PAIRS. */
-static void hello_can_grow_and_one_of_0_7_0_is_recognized(void **state)
+/* Extra bytes at the end are accepted. Version 0.9.0 requires FLAG_KNOWS_PAIRS. */
+static void hello_can_grow_and_has_the_flag_that_0_9_0_requires(void **state)
 {
 	enum { FLAGS_AT = 1, FLAG_KNOWS_PAIRS = 8 };
 	struct writer hello = {0};
@@ -196,9 +196,7 @@ static void hello_can_grow_and_one_of_0_7_0_is_recognized(void **state)
 	writer_u64(&hello, 99);
 	assert_true(
 		rollback_guard_receive(processes[NODE_3].boots, span_of_writer(&hello), now_ns));
-	assert_false(rollback_guard_is_too_old(span_of_writer(&hello)));
-	hello.data[FLAGS_AT] &= (uint8_t)~FLAG_KNOWS_PAIRS;
-	assert_true(rollback_guard_is_too_old(span_of_writer(&hello)));
+	assert_true(hello.data[FLAGS_AT] & FLAG_KNOWS_PAIRS);
 	writer_free(&hello);
 }
 
@@ -524,7 +522,7 @@ int main(void)
 		STORY(process_detects_that_its_memory_was_rolled_back),
 		STORY(clone_is_detected_only_while_the_original_is_reachable),
 		STORY(replayed_or_truncated_hello_is_ignored),
-		STORY(hello_can_grow_and_one_of_0_7_0_is_recognized),
+		STORY(hello_can_grow_and_has_the_flag_that_0_9_0_requires),
 		STORY(a_candidate_needs_the_entries_that_members_have_reported),
 		STORY(only_voter_is_greeted_by_a_partner_with_nothing_newer),
 		STORY(only_voter_that_lacks_a_committed_entry_was_rolled_back),

@@ -385,22 +385,6 @@ static void all_paths_lose_history_if_no_cut_helps(void **state)
 	assert_in_range(l->in.stats.used_bytes, MIB, 2 * MIB / 8 * 7);
 }
 
-/* Cuts need format 10, which an older member lacks. mvcc_whole_revision is 0 while no history is
- * deleted. */
-static void a_mixed_cluster_makes_no_cuts_and_compacts_only_when_full(void **state)
-{
-	struct leader *l = *state;
-	l->in.format = MVCC_FORMAT_9;
-	leader_set_quota(l, 8 * MIB);
-	save_daily(l, "dump", /*days=*/20, /*bytes=*/256 * KIB);
-	leader_settle(l);
-	assert_int_equal(mvcc_whole_revision(l->world.m), 0);
-	save_daily(l, "dump", /*days=*/10, /*bytes=*/256 * KIB);
-	leader_settle(l);
-	assert_int_equal(l->cuts, 0);
-	assert_in_range(l->in.stats.used_bytes, 5 * MIB, 7 * MIB);
-}
-
 /* --- Three years --- */
 
 #define YEARS 3
@@ -546,7 +530,6 @@ int main(void)
 		TEST(a_store_that_is_full_of_current_files_keeps_its_small_history),
 		TEST(history_that_a_draft_holds_does_not_cost_all_paths_theirs),
 		TEST(all_paths_lose_history_if_no_cut_helps),
-		TEST(a_mixed_cluster_makes_no_cuts_and_compacts_only_when_full),
 		TEST(three_years_keep_every_edit_and_level_off),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -91,10 +91,8 @@ static void member_report_decode_allows_new_fields_but_not_bad_sizes(void **stat
 	member_report_encode(&w, &r);
 	assert_int_equal(member_report_decode((struct span){w.data, w.size}, &r), 0);
 	assert_int_equal(r.backup_s, 7);
-	w.size -= 12; /* Version 0.8.0 sends neither backup_s nor consistency. */
-	/* The options and the links follow the matches, and then 35 bytes of other fields. */
-	size_t matches_at = w.size - 41, links_at = w.size - 36;
-	assert_int_equal(member_report_decode((struct span){w.data, w.size}, &r), 0);
+	/* The options and the links follow the matches, and then 47 bytes of other fields. */
+	size_t matches_at = w.size - 53, links_at = w.size - 48;
 	assert_int_equal(member_report_decode((struct span){w.data, w.size - 1}, &r), -EBADMSG);
 	assert_int_equal(member_report_decode((struct span){w.data, matches_at + 1}, &r), -EBADMSG);
 	assert_int_equal(disk_space_decode((struct span){w.data, w.size}, &room), -EBADMSG);
@@ -136,8 +134,8 @@ static void copy_reports_put_failures_first_and_mark_an_overflow(void **state)
 	}
 }
 
-/* Version 0.8.0 reads only the first byte, and rejects numbers above 5. */
-static void each_outcome_travels_under_a_number_that_0_8_0_knows(void **state)
+/* The first byte has only the numbers 0 to 5, and version 0.9.0 rejects others. */
+static void each_outcome_travels_under_a_number_that_0_9_0_knows(void **state)
 {
 	static const uint8_t numbers[] = {
 		[COPY_REPORT_OK] = 0,       [COPY_REPORT_WAITING] = 1, [COPY_REPORT_DRIFT] = 2,
@@ -191,7 +189,7 @@ static void a_shortened_message_keeps_no_part_of_a_command(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(each_outcome_travels_under_a_number_that_0_8_0_knows),
+		cmocka_unit_test(each_outcome_travels_under_a_number_that_0_9_0_knows),
 		cmocka_unit_test(a_report_without_a_known_refinement_keeps_its_plain_outcome),
 		cmocka_unit_test(a_shortened_message_keeps_no_part_of_a_command),
 		cmocka_unit_test(a_stale_report_shows_neither_false_lag_nor_a_second_leader),

@@ -115,14 +115,6 @@ static void the_last_report_of_a_member_that_is_down_counts_until_it_is_removed(
 	assert_retains(retain_longest(week, reports, w->m, NOW, /*uptime_ns=*/100 * DAY), week);
 }
 
-static void a_week_that_version_0_8_reports_counts_as_the_default(void **state)
-{
-	(void)state;
-	const struct member_report old = {.options = "quota=8G,retain=7d,heartbeat=100ms"};
-
-	assert_retains(member_report_retain(&old), by_default);
-}
-
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -133,7 +125,6 @@ int main(void)
 		TEST(a_count_and_an_age_are_compared_by_what_they_keep),
 		TEST(a_member_that_has_not_reported_delays_deletion_only_for_a_while),
 		TEST(the_last_report_of_a_member_that_is_down_counts_until_it_is_removed),
-		cmocka_unit_test(a_week_that_version_0_8_reports_counts_as_the_default),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
