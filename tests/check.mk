@@ -11,6 +11,7 @@
 #   make coverage         runs `make test`, and prints the share of each folder's lines that ran
 #   make compile_commands.json   tells editors how each file is compiled
 #   make lint, format     check and fix the style
+#   make tidy             runs clang-tidy on the C files that are newer than version 0.9.0
 #   make check-syntax     checks that all tests compile, without building them
 #   make asan, tsan       run the tests under sanitizers; they take T= and TESTS=
 #   make sim              runs the simulator: SEED=n [TRACE=1] replays,
@@ -126,6 +127,11 @@ lint:
 	@$(DEPS) lint
 	@tests/scripts/lint.sh
 
+tidy: $(ETCD_PB).h $(BUILD)/topics.inc $(RECIPE_INC)
+	@$(DEPS) tidy
+	@tests/tidy/run.sh $(ALL_CFLAGS) -I$(BUILD) \
+		$(if $(filter llhttp,$(HTTP_PARSER)),-DHAVE_LLHTTP)
+
 # .ci/run builds only some of the tests, and the unit tests without warnings. This finds the errors
 # and most of the warnings in all tests, in a fraction of the time that building them takes.
 check-syntax: $(ETCD_PB).h
@@ -147,4 +153,4 @@ compile_commands.json: $(ETCD_PB).h $(BUILD)/topics.inc $(RECIPE_INC)
 			n++ ? "," : "", top, $$NF, $$0 } END { print "\n]"; exit !n }' >$@
 
 .PHONY: deps test coverage list-short check check-programs check-all asan asan-programs tsan lint \
-	check-syntax format sim compile_commands.json
+	tidy check-syntax format sim compile_commands.json

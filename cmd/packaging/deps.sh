@@ -1,8 +1,8 @@
 #!/bin/sh
 # deps.sh [--check] [TASK]: installs the Debian packages that TASK needs and this system lacks.
 #
-# TASK is build, demo, unit, check, tests (the default), lint, fuzz, stress, disks, etcd, deb,
-# static, dist, check_dist, examples, systems, kernels, model, site or peers. With --check, or
+# TASK is build, demo, unit, check, tests (the default), lint, tidy, fuzz, stress, disks, etcd,
+# deb, static, dist, check_dist, examples, systems, kernels, model, site or peers. With --check, or
 # without apt, the script installs nothing. It then names what is missing in one line, and fails. It
 # prints nothing if all is there.
 set -eu
@@ -145,6 +145,11 @@ need_check() {
 }
 
 need_lint() { for name in clang-format shellcheck pyflakes3; do program $name; done; }
+
+need_tidy() {
+	need_unit
+	program "${CLANG_TIDY:-clang-tidy}"
+}
 
 need_model() {
 	program spin

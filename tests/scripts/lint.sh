@@ -225,7 +225,7 @@ END { exit found }' $texts || bad=1
 # Exempt are tables and code blocks in Markdown, what a mutant quotes or names, and data:
 # JSON, golden traces and the fixtures of each release.
 # shellcheck disable=SC2046,SC2086
-wrapped=$(grep -Il '' $texts $(find findings -type f | sort) .clang-format .gitignore |
+wrapped=$(grep -Il '' $texts $(find findings -type f | sort) .clang-format .clang-tidy .gitignore |
 	grep -Ev '\.json$|/golden/|^tests/fixtures/[^/]+/')
 # shellcheck disable=SC2086
 awk '
