@@ -1,12 +1,15 @@
 /* Commits a write buffer to LMDB in one transaction. The buffer holds records (versions of keys),
  * file blocks, "metas" (small named values), and "stages" (chunks of unfinished large writes). */
+#include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/crc32c.h"
+#include "base/numbers.h"
 #include "store/machine/mvcc/backend/backend.h"
 
 #include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -71,15 +74,39 @@ static int commit_records(struct backend *b, MDB_txn *txn, const struct buffer *
 	return rc;
 }
 
+struct inode_range {
+	uint64_t from, end;
+};
+
+static int compare_inode_with_range(const void *ino, const void *range)
+{
+	const uint64_t number = *(const uint64_t *)ino;
+	const struct inode_range *r = range;
+	return (number >= r->end) - (number < r->from);
+}
+
+/* Stores the blocks, except those that commit_dropped would delete in the same transaction. */
 static int commit_blocks(struct backend *b, MDB_txn *txn, const struct buffer *changes)
 {
+	const size_t count = changes->dropped.size / sizeof(struct inode_range);
+	struct inode_range *dropped = xcalloc(count + 1, sizeof *dropped);
+	struct reader r = reader_over(changes->dropped.data, changes->dropped.size);
 	int rc = 0;
+	for (size_t i = 0; i < count; i++) {
+		dropped[i].from = reader_u64(&r);
+		dropped[i].end = reader_u64(&r);
+	}
+	qsort(dropped, count, sizeof *dropped, compare_u64); /* The ranges do not overlap. */
 	for (uint32_t i = 0; i < changes->blocks_count && rc == 0; i++) {
 		const struct buffer_block *block = &changes->blocks[i];
 		uint8_t key[BLOCK_KEY_BYTES];
+		if (bsearch(&block->id.ino, dropped, count, sizeof *dropped,
+			    compare_inode_with_range))
+			continue;
 		backend_block_key(key, &block->id, block->crc);
 		rc = lmdb_put(txn, b->blocks, key, sizeof key, block->data);
 	}
+	free(dropped);
 	return rc;
 }
 

@@ -4,6 +4,7 @@
 #include "store/machine/mvcc/backend/backend.h"
 #include "store/machine/mvcc/backend/directory.h"
 #include "store/machine/mvcc/backend/empty_file.h"
+#include "store/machine/mvcc/backend/page_walk.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -17,9 +18,6 @@
 
 #define MAP_BYTES_DEFAULT ((uint64_t)1 << 40)
 #define MAP_BYTES_MIN ((uint64_t)1 << 28)
-/* LMDB may leave a few unused pages at the end of its file unwritten. A file that lacks more pages
- * than this was truncated. */
-#define PAGES_UNWRITTEN_MAX 256u
 /* The space to preallocate for lock.mdb, which is more than LMDB's reader table needs. */
 #define LOCK_BYTES 65536
 #define ALIAS_TEMPLATE "/dev/shm/tallyfs-lock.XXXXXX"
@@ -91,23 +89,31 @@ static int env_open(struct backend *b, const struct opening *o)
 	return 0;
 }
 
-/* Rejects a truncated LMDB file, because reading the map beyond its end would raise SIGBUS. */
+/* Rejects a truncated LMDB file, because reading the map beyond its end would raise SIGBUS.
+ *
+ * A short file alone proves nothing: LMDB never writes pages that one transaction allocates and
+ * frees again, so a sound file can end any number of pages before its last one. Such a file is
+ * extended, which spares the next start this check. */
 static int check_length(struct backend *b, const struct opening *o)
 {
 	struct stat st;
 	mdb_filehandle_t fd;
 	if (mdb_env_get_fd(b->env, &fd) || fstat(fd, &st))
 		return open_fail(o, -EIO, "cannot determine its size");
-	MDB_stat stat;
-	mdb_env_stat(b->env, &stat);
-	uint64_t pages = backend_file_bytes(b) / stat.ms_psize;
-	if ((uint64_t)st.st_size + (uint64_t)PAGES_UNWRITTEN_MAX * stat.ms_psize >=
-	    pages * stat.ms_psize)
+	const uint64_t bytes = backend_file_bytes(b);
+	if ((uint64_t)st.st_size >= bytes)
 		return 0;
-	return error_fail(o->why, -EBADMSG,
-			  "%s: truncated: %" PRIu64 " bytes long, but %" PRIu64
-			  " are in use; " BACKEND_REMEDY,
-			  o->file, (uint64_t)st.st_size, pages * stat.ms_psize);
+	const int error = page_walk_check(fd);
+	if (error == -EBADMSG)
+		return error_fail(o->why, error,
+				  "%s: truncated: %" PRIu64 " bytes long, but %" PRIu64
+				  " are in use; " BACKEND_REMEDY,
+				  o->file, (uint64_t)st.st_size, bytes);
+	if (error)
+		return open_fail(o, error, strerror(-error));
+	if (!o->peeks) /* The store also works if this fails. */
+		(void)!ftruncate(fd, (off_t)bytes);
+	return 0;
 }
 
 /* Decodes the store's global counters, and refuses an unknown format or another cluster's store. */

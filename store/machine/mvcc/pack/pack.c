@@ -3,9 +3,7 @@
  * and size, and is limited. A file's "note" records the weight of chains that enter it from other
  * files.
  *
- * Packing has its own transaction, so a full disk never makes the commit itself fail. Also, LMDB
- * does not write pages that one transaction fills and frees again. The file could then end before
- * its last page, and backend_open would refuse it as truncated. */
+ * Packing has its own transaction, so a full disk never makes the commit itself fail. */
 #include "base/alloc.h"
 #include "base/crc32c.h"
 #include "base/delta.h"
