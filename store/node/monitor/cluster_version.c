@@ -5,15 +5,15 @@
  * frame without hashes: u32 0, then u32 the format. */
 #include "store/node/monitor/cluster_version.h"
 
-#include "store/node/monitor/disk_space.h"
-#include "store/node/monitor/report.h"
-
 #include <sys/param.h>
 
 #define OFFER_EVERY_NS INT64_C(200000000)
 /* A member's announcement of its newest command format expires after this time, because the member
  * may have been downgraded. */
 #define OFFER_LASTS_NS INT64_C(2000000000)
+/* A member sends two hellos per second. If they keep format 9 for BEHIND_NS_MAX, it is too old. */
+#define HELLO_GAP_NS_MAX INT64_C(2000000000)
+#define BEHIND_NS_MAX INT64_C(3000000000)
 
 _Static_assert(MVCC_FORMAT + PEER_UPGRADES_MAX == MVCC_FORMAT_LATEST,
 	       "frames can name each format");
@@ -88,17 +88,6 @@ void cluster_version_open(struct cluster_version *v)
 	upgrade_to(v, MVCC_FORMAT_OLDEST);
 }
 
-/* Returns true for a report that lacks fields. Only that tells a member of 0.8.0 from a member of
- * 0.9.0 that still uses format 9. */
-static bool is_short_report(const struct peer_frame *frame)
-{
-	struct free_space space;
-	struct member_report report;
-
-	return frame->kind == PEER_REPORT && disk_space_decode(frame->payload, &space) < 0 &&
-	       member_report_decode(frame->payload, &report) < 0;
-}
-
 /* This version never marks a frame with less than format 10. Version 0.9.0 uses format 9 until it
  * is a member, and 0.8.0 marks nothing until then. */
 enum sender_version cluster_version_of_sender(struct cluster_version *v,
@@ -108,13 +97,29 @@ enum sender_version cluster_version_of_sender(struct cluster_version *v,
 
 	if (format >= MVCC_FORMAT_OLDEST)
 		return SENDER_COMPATIBLE;
-	if (format < MVCC_FORMAT_9 || is_short_report(frame))
+	if (format < MVCC_FORMAT_9)
 		return SENDER_UNSUPPORTED;
-	if (frame->kind != PEER_JOIN && frame->kind != PEER_MEMBERS)
-		return SENDER_UNDECIDED;
+	if (frame->kind != PEER_JOIN)
+		return SENDER_COMPATIBLE;
 	v->heard_older = true;
 	return cluster_version_format(v) == MVCC_FORMAT_OLDEST ? SENDER_COMPATIBLE
 							       : SENDER_PREVIOUS;
+}
+
+/* A member of 0.9.0 can still have format 9 too, but leaves it as soon as it hears this node. */
+bool cluster_version_is_hello_of_0_8_0(struct cluster_version *v, const struct peer_frame *hello,
+				       int64_t now_ns)
+{
+	if (MVCC_FORMAT + hello->upgrades >= MVCC_FORMAT_OLDEST)
+		return false;
+	if (v->behind.id == 0 || now_ns - v->behind.last_ns > HELLO_GAP_NS_MAX) {
+		v->behind.id = hello->from;
+		v->behind.first_ns = now_ns;
+	}
+	if (v->behind.id != hello->from)
+		return false;
+	v->behind.last_ns = now_ns;
+	return now_ns - v->behind.first_ns >= BEHIND_NS_MAX;
 }
 
 /* A new cluster starts with the latest format, unless a node of an older version was heard. */

@@ -24,6 +24,11 @@ struct cluster_version {
 	/* The monotonic time at which this node next announces its newest format. */
 	int64_t offer_ns;
 	bool heard_older; /* A PEER_JOIN frame has come from version 0.9.0, before it was a member. */
+	/* A member whose hellos still have format 9, and when the first and the last one came. */
+	struct {
+		uint64_t id;
+		int64_t first_ns, last_ns;
+	} behind;
 	_Atomic uint32_t format;
 };
 
@@ -32,9 +37,6 @@ void cluster_version_open(struct cluster_version *v);
 
 enum sender_version {
 	SENDER_COMPATIBLE,
-	/* A member that still uses format 9. If it runs 0.9.0, it switches to format 10 as soon as
-	 * it hears this node, and sends again what matters. */
-	SENDER_UNDECIDED,
 	SENDER_PREVIOUS,    /* A node of 0.9.0 that asks to join, but the cluster has format 11. */
 	SENDER_UNSUPPORTED, /* A node of 0.8.0 or older. */
 };
@@ -43,6 +45,10 @@ enum sender_version {
  * the sender is compatible. It remembers a node of 0.9.0 for cluster_version_found. */
 enum sender_version cluster_version_of_sender(struct cluster_version *v,
 					      const struct peer_frame *frame);
+/* Returns true if this hello (rollback_guard.h) shows that a member runs 0.8.0. Such a member can't
+ * read this node's hellos, so none of its other frames are accepted. */
+bool cluster_version_is_hello_of_0_8_0(struct cluster_version *v, const struct peer_frame *hello,
+				       int64_t now_ns);
 /* Switches to the newest format, unless a node of an older version has taken part in founding the
  * cluster. Call it if this node has just founded one. */
 void cluster_version_found(struct cluster_version *v);

@@ -246,18 +246,15 @@ static void handle_replica_frame(struct store *s, const struct peer_frame *frame
 	disk_monitor_note_received(&s->monitors.disks, frame->payload.size);
 }
 
-/* Returns true for a frame that must be dropped because of its sender's version. Such a node drops
- * this node's frames too, so only this node can tell the operator why it gets no answer. */
-static bool refuse_too_old(struct store *s, const struct peer_frame *frame)
+/* Logs which machine to upgrade, at most once per minute. It drops this node's frames, so only this
+ * node can tell the operator why it gets no answer. */
+static void log_too_old(struct store *s, const struct peer_frame *frame, enum sender_version sender)
 {
-	const enum sender_version sender = cluster_version_of_sender(&s->monitors.version, frame);
+	const struct member *one = members_find(membership_now(s->membership), frame->from);
 	struct join_request asked;
 
-	if (sender == SENDER_COMPATIBLE)
-		return false;
-	if (sender == SENDER_UNDECIDED || clock_mono_ns() < s->loop.log_too_old_ns)
-		return true;
-	const struct member *one = members_find(membership_now(s->membership), frame->from);
+	if (clock_mono_ns() < s->loop.log_too_old_ns)
+		return;
 	if (frame->kind == PEER_JOIN && join_request_decode(frame->payload, &asked) == 0)
 		log_warn("%s cannot join, because it runs tallyfs %s or older and this cluster "
 			 "uses a newer format: upgrade it to " TALLYFS_VERSION,
@@ -267,9 +264,18 @@ static bool refuse_too_old(struct store *s, const struct peer_frame *frame)
 			 "upgrade it to " TALLYFS_VERSION,
 			 one->who.name);
 	else
-		return true;
+		return;
 	s->loop.log_too_old_ns = clock_mono_ns() + TOO_OLD_NS;
-	return true;
+}
+
+/* Returns true for a frame that must be dropped because of its sender's version. */
+static bool refuse_too_old(struct store *s, const struct peer_frame *frame)
+{
+	const enum sender_version sender = cluster_version_of_sender(&s->monitors.version, frame);
+
+	if (sender != SENDER_COMPATIBLE)
+		log_too_old(s, frame, sender);
+	return sender != SENDER_COMPATIBLE;
 }
 
 /* Handles a frame of the handshake that detects rolled-back or cloned machines (rollback_guard.h).
@@ -279,6 +285,8 @@ static bool handle_hello(struct store *s, const struct peer_frame *frame)
 	if (frame->kind != PEER_JOIN || !s->guard ||
 	    !rollback_guard_receive(s->guard, frame->payload, clock_mono_ns()))
 		return false;
+	if (cluster_version_is_hello_of_0_8_0(&s->monitors.version, frame, clock_mono_ns()))
+		log_too_old(s, frame, SENDER_UNSUPPORTED);
 	loop_guard_run(s, clock_mono_ns());
 	return true;
 }

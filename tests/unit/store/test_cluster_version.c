@@ -1,6 +1,5 @@
 /* Tests which frames a node takes from other versions, and which format a new cluster gets. */
 #include "store/node/monitor/cluster_version.h"
-#include "store/node/monitor/report.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -12,18 +11,24 @@
 
 static const struct peers no_network;
 
-static enum sender_version hear(struct cluster_version *v, enum peer_kind kind, uint32_t format,
-				struct span payload)
+static struct peer_frame join_frame(uint64_t from, uint32_t format)
 {
-	const struct peer_frame frame = {
-		.kind = kind, .upgrades = (uint8_t)(format - MVCC_FORMAT), .payload = payload};
-
-	return cluster_version_of_sender(v, &frame);
+	return (struct peer_frame){
+		.kind = PEER_JOIN, .from = from, .upgrades = (uint8_t)(format - MVCC_FORMAT)};
 }
 
 static enum sender_version hear_join(struct cluster_version *v, uint32_t format)
 {
-	return hear(v, PEER_JOIN, format, (struct span){0});
+	const struct peer_frame frame = join_frame(/*from=*/0, format);
+
+	return cluster_version_of_sender(v, &frame);
+}
+
+static bool is_too_old_at(struct cluster_version *v, uint64_t member, uint32_t format, int second)
+{
+	const struct peer_frame hello = join_frame(member, format);
+
+	return cluster_version_is_hello_of_0_8_0(v, &hello, second * INT64_C(1000000000));
 }
 
 static void founders_of_this_version_start_with_format_11(void **state)
@@ -60,23 +65,28 @@ static void a_node_of_0_9_0_cannot_join_a_cluster_of_format_11(void **state)
 	assert_int_equal(hear_join(&v, MVCC_FORMAT_10), SENDER_COMPATIBLE);
 }
 
-static void only_a_short_report_shows_that_a_member_of_format_9_is_too_old(void **state)
+static void members_that_stay_at_format_9_are_too_old(void **state)
 {
-	enum { FIELDS_SINCE_0_9_0_BYTES = 12 };
 	struct cluster_version v = {.peers = &no_network};
-	struct writer w = {0};
 
 	(void)state;
-	cluster_version_open(&v);
-	member_report_encode(&w, &(struct member_report){0});
-	assert_int_equal(hear(&v, PEER_RAFT, MVCC_FORMAT_9, (struct span){0}), SENDER_UNDECIDED);
-	assert_int_equal(hear(&v, PEER_REPORT, MVCC_FORMAT_9, span_of_writer(&w)),
-			 SENDER_UNDECIDED);
-	w.size -= FIELDS_SINCE_0_9_0_BYTES;
-	assert_int_equal(hear(&v, PEER_REPORT, MVCC_FORMAT_9, span_of_writer(&w)),
-			 SENDER_UNSUPPORTED);
-	assert_int_equal(hear(&v, PEER_RAFT, MVCC_FORMAT_8, (struct span){0}), SENDER_UNSUPPORTED);
-	writer_free(&w);
+	for (int second = 100; second < 103; second++) {
+		assert_false(is_too_old_at(&v, /*member=*/2, MVCC_FORMAT_9, second));
+		assert_false(is_too_old_at(&v, /*member=*/3, MVCC_FORMAT_9, second));
+	}
+	assert_true(is_too_old_at(&v, /*member=*/2, MVCC_FORMAT_9, 103));
+}
+
+/* Each starts with format 9, and leaves it after a second. */
+static void members_of_0_9_0_that_start_in_turn_are_not_too_old(void **state)
+{
+	struct cluster_version v = {.peers = &no_network};
+
+	(void)state;
+	for (int second = 100; second < 110; second++) {
+		assert_false(is_too_old_at(&v, /*member=*/(uint64_t)second, MVCC_FORMAT_9, second));
+		assert_false(is_too_old_at(&v, /*member=*/100, MVCC_FORMAT_10, second + 1));
+	}
 }
 
 int main(void)
@@ -85,7 +95,8 @@ int main(void)
 		cmocka_unit_test(founders_of_this_version_start_with_format_11),
 		cmocka_unit_test(a_founder_of_0_9_0_keeps_the_cluster_at_format_10),
 		cmocka_unit_test(a_node_of_0_9_0_cannot_join_a_cluster_of_format_11),
-		cmocka_unit_test(only_a_short_report_shows_that_a_member_of_format_9_is_too_old),
+		cmocka_unit_test(members_that_stay_at_format_9_are_too_old),
+		cmocka_unit_test(members_of_0_9_0_that_start_in_turn_are_not_too_old),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
