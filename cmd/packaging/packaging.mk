@@ -20,12 +20,6 @@ install: all
 	$(call configured,644,tallyfs-on-change@.service,$(UNITDIR))
 	$(call configured,644,tallyfs-backup@.service,$(UNITDIR))
 	$(call configured,644,tallyfs-backup@.timer,$(UNITDIR))
-# The same units under their names of 0.7.0, for timers that are already enabled.
-	set -e; cd $(DESTDIR)$(UNITDIR); for type in service timer; do \
-		sed '/tallyfs-snapshot@/d; s/=tallyfs-backup/=tallyfs-snapshot/' \
-			tallyfs-backup@.$$type | \
-			install -m 644 /dev/stdin tallyfs-snapshot@.$$type; \
-	done
 	[ ! -w $(DESTDIR)/etc/needrestart/conf.d ] || install -m 644 \
 		cmd/packaging/debian/needrestart.conf $(DESTDIR)/etc/needrestart/conf.d/tallyfs.conf
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/tallyfs CHANGELOG.md SECURITY.md

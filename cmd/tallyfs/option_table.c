@@ -418,8 +418,6 @@ const struct option_rule option_table[] = {
 
 const struct option_rule *option_find(const char *name)
 {
-	if (strcmp(name, "publish_idle") == 0) /* Its name up to 0.7.0. */
-		name = "writeback_idle";
 	for (const struct option_rule *r = option_table; r->name; r++)
 		if (strcmp(r->name, name) == 0)
 			return r;

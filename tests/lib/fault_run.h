@@ -12,7 +12,7 @@ struct fault_run {
 	struct cluster *cluster;
 	struct mixed_config load;
 	uint32_t leased; /* One bit for each node with consistency=leased. */
-	/* One bit for each node that runs 0.8.0 until a fault restarts it. */
+	/* One bit for each node that runs 0.9.0 until a fault restarts it. */
 	uint32_t previous;
 	bool etcd;     /* If true, the clients of etcd_load.h take part too. */
 	int before_ms; /* How long the load runs before the fault, during it, and after healing. */

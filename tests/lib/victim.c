@@ -138,7 +138,7 @@ const char *previous_tallyfs(void)
 		given && *given ? path("%s/tallyfs", given) : build_file("previous/tallyfs");
 
 	if (access(program, X_OK) < 0) {
-		printf("# skip: the programs of 0.8.0 are missing: make previous\n");
+		printf("# skip: the programs of 0.9.0 are missing: make previous\n");
 		skip();
 	}
 	return program;

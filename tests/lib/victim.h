@@ -30,7 +30,7 @@ void victim_cluster_up(int count, const char *options);
 void victim_choose(struct cluster *c, int node);
 /* Like victim_cluster_up, for three hosts (netns.h). Only the victim gets the options `own`. */
 void victim_up_on_hosts(const char *options, const char *own);
-/* Like victim_cluster_up, with the daemon of 0.8.0. It skips the test if that daemon is missing.
+/* Like victim_cluster_up, with the daemon of 0.9.0. It skips the test if that daemon is missing.
  * `make previous` builds it, or TALLYFS_PREVIOUS names its folder. */
 void victim_up_previous(int count, const char *options);
 /* Returns the path of that daemon, or skips the test. */

@@ -327,7 +327,7 @@ def check_promised_files():
     files = "\n".join(tag + " " + text for page in ("tallyfs.8", "tallyctl.1")
                       for tag, text in man_entries(page, "FILES").items())
     units = find(r"tallyfs[a-z-]*@\.\w+", files.replace("@NAME", "@"))
-    same("the units in the man pages", units - {"tallyfs-snapshot@.timer"},  # an old name
+    same("the units in the man pages", units,
          promised("units", {name for name in os.listdir(system) if "@" in name}))
     variables = find(r"\$\{?([A-Z_]+)", read(system + "service")) - {"MAINPID"}
     same("the units' keys in the man pages", find(r"\b([A-Z_]+)=", files),

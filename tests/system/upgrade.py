@@ -1,7 +1,7 @@
 """Tests the manual's upgrade from the previous release's package, which is /previous.deb in TREE.
 
 A pair and then three members are upgraded, each with a mirror, copies and the backup timer. The
-copies have files that root does not own, and only the first member's copy has a test.
+copies have files that root does not own, and a test. The timer is enabled under its old name.
 See tests/system/README.md.
 """
 import contextlib
@@ -92,32 +92,6 @@ def options_are(expected):
         machine.prints(OPTIONS, text)
 
 
-def differ(*members):
-    """Waits until status is degraded, and shows the copies of exactly these members as differs."""
-    names = " ".join(member.name for member in members)
-    machines[0].until(f"""out=$(tallyctl status) && exit 1; echo "$out"
-        [ "$(echo "$out" | grep -w differs | grep -ow 'n[0-9]' | sort -u | xargs)" = '{names}' ]""")
-
-
-def settle_the_options(before):
-    """The options of whichever member was listed first are the definition, until `adopt --all`."""
-    first, *others, _ = machines
-    for member in first, *others:
-        first.until(f"grep -Fx '[{member.name}]' /etc/shared/@copies/app")
-    differ(*(others if TEST in first.run("cat /etc/shared/@copies/app") else [first]))
-    copies_sync()
-    first.run("tallyctl adopt /etc/app --all")
-    differ(*others)
-    for member in others:
-        member.fails("tallyctl adopt /etc/app", "--yes")
-    options_are(before)
-    for member in others:
-        member.run("tallyctl adopt /etc/app --yes")
-        assert TEST in member.run(OPTIONS)
-    first.until("tallyctl status")
-    copies_sync()
-
-
 def pass_a_night(machine, backups):
     """Makes both timers due, without starting either. `backups` is the expected total."""
     due = time.strftime("%F %T UTC", time.gmtime(time.time() + 3))
@@ -146,10 +120,13 @@ def set_up(size):
     mirror.run(first.run("tallyctl token --mirror site").splitlines()[-1])
     first.run("mkdir /etc/app; install -m 644 -o www-data -g adm /etc/hostname /etc/app/data")
     for machine in machines:
-        test = f"--test '{TEST}'" if machine is first else ""
+        options = f"--test '{TEST}' -- cp /etc/app/conf /run/loaded" if machine is first else ""
         machine.run(f"""mkdir -p /etc/app; echo 0 >/etc/app/conf
-                        tallyctl adopt /etc/app {test} -- cp /etc/app/conf /run/loaded""")
+                        tallyctl adopt /etc/app --yes {options}""")
         mirror.until("[ -e /etc/shared/app/conf ]")
+    drop_in = first.file("/etc/systemd/system/tallyfs-snapshot@shared.service.d/keep.conf")
+    drop_in.parent.mkdir()
+    drop_in.write_text("[Service]\nEnvironment=KEEP=100\n")
     first.run(f"systemctl enable --now {OLD_TIMER}")
     pass_a_night(first, 1)
 
@@ -167,7 +144,9 @@ def upgrade(machine):
 
 
 def backups_go_on(machine):
-    """Enabling the timer under its new name too must not double the backups."""
+    """The package has replaced the old timer. Enabling the new one again changes nothing."""
+    machine.prints(f"systemctl is-enabled {NEW_TIMER}", "enabled")
+    machine.run("systemctl show -P Environment tallyfs-backup@shared | grep -w KEEP=100")
     for backups, command in (2, ":"), (3, f"systemctl enable --now {NEW_TIMER}"):
         machine.run(command)
         names = pass_a_night(machine, backups)
@@ -189,7 +168,6 @@ try:
                 upgrade(machine)
                 copies_sync()
                 options_are(options)
-        settle_the_options(options)
         backups_go_on(machines[0])
         for machine in machines:
             machine.run("tallyctl doctor")

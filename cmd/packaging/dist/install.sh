@@ -51,6 +51,7 @@ install_files() {
 	sync "$LIST" /usr/local/bin/tallyfs /usr/local/bin/tallyctl
 	echo "$old" | grep -vxF "$new" | remove
 	echo "$new" >$LIST
+	replace_snapshot_timers
 	reload_units
 	echo "installed $version"
 	[ -z "$old" ] || echo "a node runs the old version until: systemctl restart tallyfs@NAME"

@@ -29,6 +29,7 @@ cp -a "%{stage}/." "%{buildroot}"
 
 %post
 %include %{hooks}
+replace_snapshot_timers
 reload_units
 
 # The argument is the number of versions that stay installed.

@@ -9,12 +9,56 @@ reload_units() {
 	fi
 }
 
+# copy_drop_ins NAME TYPE: gives tallyfs-backup@NAME.TYPE the drop-ins of its old name, which may
+# say where the backups go and how many stay. A file that this replaces is kept with a tilde.
+copy_drop_ins() {
+	to=$units/tallyfs-backup@$1.$2.d
+	for file in "$units/tallyfs-snapshot@.$2.d"/*.conf "$units/tallyfs-snapshot@$1.$2.d"/*.conf
+	do
+		[ -f "$file" ] || continue
+		new=$to/${file##*/}
+		mkdir -p "$to"
+		[ ! -e "$new" ] || [ -e "$new~" ] || cp -p "$new" "$new~"
+		cp -p "$file" "$new"
+		sed -i 's/tallyfs-snapshot@/tallyfs-backup@/g' "$new"
+	done
+	for file in "$units/tallyfs-snapshot@.$2" "$units/tallyfs-snapshot@$1.$2"; do
+		[ ! -f "$file" ] || echo "$file is no longer used: put its settings into $to"
+	done
+}
+
+# Call this after an installation or upgrade. Up to 0.9.0, the backup timer also existed as
+# tallyfs-snapshot@. Wherever that is enabled, this enables tallyfs-backup@ instead, so that no
+# backup ends silently.
+replace_snapshot_timers() {
+	root=${DPKG_ROOT:-}
+	units=$root/etc/systemd/system
+	for link in "$units"/*.wants/tallyfs-snapshot@*.timer; do
+		[ -L "$link" ] || continue
+		old=${link##*/} name=${link##*@}
+		name=${name%.timer}
+		timer=tallyfs-backup@$name.timer
+		copy_drop_ins "$name" service
+		copy_drop_ins "$name" timer
+		if ! systemctl --quiet --root="$root/" enable "$timer"; then
+			echo "the nightly backup of $name has ended: enable $timer" >&2
+			continue
+		fi
+		rm "$link"
+		echo "$timer replaces $old"
+		[ -d "$root/run/systemd/system" ] || continue
+		systemctl --system stop "$old" || true
+		reload_units
+		systemctl --system reset-failed "$old" 2>/dev/null || true
+		systemctl --system start "$timer" || true
+	done
+}
+
 # Call this before a removal, but not before an upgrade. The argument is the program that stops
 # units.
 stop_units() {
 	if [ -d /run/systemd/system ]; then
-		"$1" stop 'tallyfs-snapshot@*.timer' 'tallyfs-snapshot@*.service' \
-			'tallyfs-backup@*.timer' 'tallyfs-backup@*.service' \
+		"$1" stop 'tallyfs-backup@*.timer' 'tallyfs-backup@*.service' \
 			'tallyfs-copy@*.service' 'tallyfs-copy-repair@*.service' \
 			'tallyfs-on-change@*.service' 'tallyfs@*.service' \
 			'tallyfs-keeper@*.service' || true

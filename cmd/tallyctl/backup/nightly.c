@@ -28,16 +28,14 @@ static void find_directory(const char *environment, struct nightly *n)
 	}
 }
 
-/* Finds the units and the directory. tallyfs-snapshot@, from 0.7.0, counts while it is enabled. As
- * in the unit, SNAPSHOTS= in the node's file overrides that of a drop-in. */
+/* Finds the units and the directory. As in the unit, SNAPSHOTS= in the node's file overrides that
+ * of a drop-in. */
 static void find_settings(const char *instance, struct nightly *n)
 {
 	struct service_conf c = {.dir = SERVICE_CONF_DIR};
 	char environment[SERVICE_VALUE_BYTES];
 
-	snprintf(n->timer, sizeof(n->timer), "tallyfs-snapshot@%s.timer", instance);
-	snprintf(n->service, sizeof(n->service), "tallyfs-%s@%s",
-		 service_is_enabled(n->timer) ? "snapshot" : "backup", instance);
+	snprintf(n->service, sizeof(n->service), "tallyfs-backup@%s", instance);
 	snprintf(n->timer, sizeof(n->timer), "%s.timer", n->service);
 	snprintf(n->directory, sizeof(n->directory), "/var/backups/tallyfs/%s", instance);
 	snprintf(c.instance, sizeof(c.instance), "%s", instance);

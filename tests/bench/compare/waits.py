@@ -37,9 +37,8 @@ def spawn(stack, *command, **options):
 
 
 def follow(stack, node, path, *more):
-    # The two ends of a route have different options. Before 0.9.0, all options were local.
-    local = ["--local"] if "--local" in run(*tallyctl_on(node), "adopt", "--help") else []
-    adopt(node, path, *local, *more)
+    # The two ends of a route have different options.
+    adopt(node, path, "--local", *more)
     log = path.with_suffix(".log")
     with open(log, "w") as file:
         spawn(stack, *tallyctl_on(node), "pull", path, "--follow", stdout=file, stderr=file)

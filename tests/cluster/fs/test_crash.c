@@ -21,7 +21,7 @@
 enum { VICTIM, OTHER }; /* the nodes of victim_path() and other_node_path() */
 
 /* Calls wait out a restart, no timer publishes an open file, and elections are quick. */
-#define OPTIONS "keep_mount=60s,timeout=60s,publish_idle=0,election=200ms,heartbeat=20ms"
+#define OPTIONS "keep_mount=60s,timeout=60s,writeback_idle=0,election=200ms,heartbeat=20ms"
 /* The daemon logs these words when it discards written data. */
 #define DROPPED " is dropped, because "
 /* A slot holds 8 KiB of a request. The kernel sends this many bytes in one WRITE. */
@@ -417,7 +417,7 @@ static void repeated_crashes_neither_lose_nor_duplicate_appended_lines(void **st
 	size_t size;
 
 	(void)state;
-	victim_cluster_up(1, OPTIONS ",publish_idle=5ms");
+	victim_cluster_up(1, OPTIONS ",writeback_idle=5ms");
 	int fd = must_open(victim_path("log"), O_WRONLY | O_CREAT | O_APPEND);
 	assert_int_equal(pthread_create(&logger.thread, NULL, logger_run, &fd), 0);
 	for (int i = 0; i < scaled_count(20) && !logger.error; i++) {
@@ -917,7 +917,7 @@ static void a_damaged_journal_loses_only_its_own_file(void **state)
 	assert_loss_by_crash(torn);
 }
 
-/* The first daemon is that of release 0.8.0. The daemons after it are today's. */
+/* The first daemon is that of release 0.9.0. The daemons after it are today's. */
 static void a_crash_of_the_previous_release_loses_nothing(void **state)
 {
 	(void)state;
@@ -936,7 +936,7 @@ static void a_crash_of_the_previous_release_loses_nothing(void **state)
 	assert_published("log", "123");
 }
 
-/* Release 0.8.0 stops cleanly with "a" unpublished. Today's daemon takes over, and then crashes. */
+/* Release 0.9.0 stops cleanly with "a" unpublished. Today's daemon takes over, and then crashes. */
 static void bytes_from_a_stop_of_the_previous_release_outlast_a_crash(void **state)
 {
 	(void)state;

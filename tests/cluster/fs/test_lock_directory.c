@@ -22,7 +22,7 @@
 enum { VICTIM, OTHER }; /* the nodes of victim_path() and other_node_path() */
 
 /* No timer publishes an open file, no call times out, and elections are quick. */
-#define OPTIONS "publish_idle=0,timeout=60s,heartbeat=40ms,election=200ms"
+#define OPTIONS "writeback_idle=0,timeout=60s,heartbeat=40ms,election=200ms"
 /* The lease never expires by itself. */
 #define LASTING OPTIONS ",lock_ttl=1h"
 #define USER 1234
@@ -642,7 +642,7 @@ static void the_fence_lasts_through_a_crash_and_two_restarts(void **state)
 	assert_writable_after_close(lock, "e/f");
 }
 
-/* The daemon of release 0.8.0 takes the lock, and today's daemon takes the mount over. */
+/* The daemon of release 0.9.0 takes the lock, and today's daemon takes the mount over. */
 static void a_lock_from_the_previous_release_gets_the_fence(void **state)
 {
 	(void)state;

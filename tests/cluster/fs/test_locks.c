@@ -2,7 +2,7 @@
  * in order. A write by a holder that has lost its lock never commits.
  *
  * Most tests open one file on each of three nodes, as fds[N1] to fds[N3]. All locks of a mount
- * belong to one lease, which ends if the mount can't renew it for lock_ttl=. publish_idle=0, the
+ * belong to one lease, which ends if the mount can't renew it for lock_ttl=. writeback_idle=0, the
  * old name of writeback_idle=0, turns off the timer that publishes open files. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
@@ -598,7 +598,7 @@ static void revoke_lock_lease(const struct cluster *c)
 static void a_truncation_before_flock_does_not_erase_a_later_put(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, "publish_idle=0");
+	struct cluster *c = cluster_up(1, "writeback_idle=0");
 	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "old"), 0);
 	int fd = open_on(c, N1, "f", O_WRONLY | O_TRUNC);
 	assert_int_equal(try_flock(fd, LOCK_EX), 0);
@@ -613,7 +613,7 @@ static void a_truncation_before_flock_does_not_erase_a_later_put(void **state)
 static void flock_merges_buffered_writes_with_the_newest_version(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, "publish_idle=0");
+	struct cluster *c = cluster_up(1, "writeback_idle=0");
 	char text[8] = "";
 	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "0000"), 0);
 	int fd = open_on(c, N1, "f", O_RDWR);
@@ -649,7 +649,7 @@ static bool other_is_stored(void *ctx)
 static void a_failed_writeback_does_not_block_other_files(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(2, "publish_idle=20ms");
+	struct cluster *c = cluster_up(2, "writeback_idle=20ms");
 	assert_int_equal(mkdir(path("%s/d", c->nodes[N1].mount), 0755), 0);
 	int fd = open_on(c, N1, "d/f", O_RDWR | O_CREAT);
 	assert_int_equal(rmdir(path("%s/d", c->nodes[N2].mount)), 0);
@@ -681,7 +681,7 @@ static int last_writer(int fd, int go_pipe, const void *data, size_t size)
 static void the_next_holder_sees_writes_made_before_the_last_close(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, "publish_idle=0");
+	struct cluster *c = cluster_up(3, "writeback_idle=0");
 	static char data[3 << 20];
 	struct waiter w;
 	int fds[3], go_pipe[2], status = -1;
@@ -709,7 +709,7 @@ static void the_next_holder_sees_writes_made_before_the_last_close(void **state)
 static void closing_a_lock_publishes_what_another_descriptor_wrote_under_it(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, "publish_idle=0");
+	struct cluster *c = cluster_up(3, "writeback_idle=0");
 	struct waiter w;
 	int fds[3];
 	struct stat st;
@@ -731,7 +731,7 @@ static void closing_a_lock_publishes_what_another_descriptor_wrote_under_it(void
 static void retrying_fsync_does_not_commit_writes_of_a_lost_lock(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, "publish_idle=0,lock_ttl=1h");
+	struct cluster *c = cluster_up(1, "writeback_idle=0,lock_ttl=1h");
 	const char *f = path("%s/f", c->nodes[N1].mount);
 	assert_int_equal(file_write(f, "old"), 0);
 	for (int cuts = 0; cuts < 2; cuts++) {
@@ -753,7 +753,7 @@ static void retrying_fsync_does_not_commit_writes_of_a_lost_lock(void **state)
 static void a_file_can_be_written_again_after_its_lock_was_lost(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, "publish_idle=0,lock_ttl=1h");
+	struct cluster *c = cluster_up(1, "writeback_idle=0,lock_ttl=1h");
 	const char *f = path("%s/f", c->nodes[N1].mount);
 	assert_int_equal(file_write(f, "old"), 0);
 	int fd = open_on(c, N1, "f", O_RDWR);

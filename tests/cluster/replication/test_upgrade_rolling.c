@@ -1,4 +1,4 @@
-/* Tests a rolling upgrade of three nodes from version 0.8.0 to today's programs, while clients
+/* Tests a rolling upgrade of three nodes from version 0.9.0 to today's programs, while clients
  * write through the mounts and etcd's API, and a mirror follows. Also tests new clusters, new
  * members and mirrors with both versions.
  *
@@ -8,8 +8,8 @@
  * Each node has one client, which pauses only while its own node restarts. A majority is always up,
  * so every operation must succeed, and the test knows exactly what the files must hold.
  *
- * The shell functions are in upgrade_rolling.sh. A cluster writes format 9, that of 0.8.0, until
- * all its members are upgraded, and then format 10.
+ * The shell functions are in upgrade_rolling.sh. A cluster writes format 10, that of 0.9.0, until
+ * all its members are upgraded, and then format 11.
  *
  * - In scripts, $m1 is the mount of node n1, and ctl1 runs tallyctl on it. Likewise for n2 and so
  *   on.
@@ -44,9 +44,9 @@
 #define NODES 3
 #define SCRIPTS "tests/cluster/replication/upgrade_rolling.sh"
 #define FROM_ALL_MEMBERS "123" /* The upstreams of a mirror. */
-#define OLD_VERSION "0.8.0"
+#define OLD_VERSION "0.9.0"
 /* On a slow machine, no lock may run out, and no idle file may get an extra version. */
-#define OPTIONS "election=1s,timeout=25s,lock_ttl=60s,publish_idle=0"
+#define OPTIONS "election=1s,timeout=25s,lock_ttl=60s,writeback_idle=0"
 
 enum { N1, N2, N3, N4 };
 enum version { OLD, NEW };
@@ -416,9 +416,7 @@ static void a_rolling_upgrade_under_a_new_leader_loses_no_write(void **state)
 }
 
 /* Upgrades the members, and then the mirror. Both versions of tallyctl publish owners meanwhile.
- * Owners must stay in the old record file while any old version could read them, and move to
- * attributes only then. The number after expect_owners_in_the_record makes each round's uids
- * new. */
+ * The number after expect_chown_arrives_both_ways makes each round's uids new. */
 static void copies_keep_their_owners_through_an_upgrade(void **state)
 {
 	(void)state;
@@ -429,18 +427,17 @@ static void copies_keep_their_owners_through_an_upgrade(void **state)
 	start_version(c, mirror, OLD);
 	assert_script_prints(c, formatted("%s adopt_with_both_versions", old), "");
 	for (int i = 0; i < NODES; i++) {
-		assert_script_prints(c, formatted("%s expect_owners_in_the_record 1%d", old, i),
+		assert_script_prints(c, formatted("%s expect_chown_arrives_both_ways 1%d", old, i),
 				     "");
 		assert_int_equal(node_terminate(c, i), 0);
 		start_version(c, i, NEW);
 	}
-	assert_script_prints(c, "eventually ctl1 compact now app/f >said 2>&1",
-			     ""); /* It needs format 10. */
-	assert_script_prints(c, formatted("%s expect_owners_in_the_record 20", old), "");
+	assert_script_prints(c, "eventually has_format 11 1", "");
+	assert_script_prints(c, formatted("%s expect_chown_arrives_both_ways 20", old), "");
 	assert_script_prints(c, formatted("%s expect_undo_of_a_file_reverts_chown 777", old), "");
 	assert_int_equal(node_terminate(c, mirror), 0);
 	start_version(c, mirror, NEW);
-	assert_script_prints(c, formatted("%s expect_owners_in_attributes", old), "");
+	assert_script_prints(c, formatted("%s expect_chown_arrives_both_ways 30", old), "");
 	assert_equal_and_healthy(c);
 }
 
@@ -462,8 +459,7 @@ static void a_cluster_is_upgraded_before_its_last_founder_starts(void **state)
 	start_version(c, N2, NEW);
 	assert_script_succeeds(c, "ctl2 snapshot save new && $ctl snapshot status new");
 	start_version(c, N3, NEW);
-	assert_script_prints(c, "echo two >>$m3/f; echo three >>$m1/f; expect_format_9 $m2 $m3",
-			     "");
+	assert_script_prints(c, "echo two >>$m3/f; echo three >>$m1/f; expect_format 10 2 3", "");
 	assert_script_prints(c, "cat $m2/f; seq 200000 | cmp - $m3/e/large", "one\ntwo\nthree\n");
 	assert_equal_and_healthy(c);
 }
@@ -483,7 +479,7 @@ static void an_old_cluster_keeps_its_format_for_a_member_that_has_not_started(vo
 	}
 	assert_script_succeeds(
 		c, "mkdir tree; echo one >tree/f; ctl1 publish tree --to web -m why 2>&1");
-	assert_script_prints(c, "expect_format_9 $m1 $m2", "");
+	assert_script_prints(c, "expect_format 10 1 2", "");
 	start_version(c, N3, OLD);
 	assert_script_prints(c, "cat $m3/web/f", "one\n");
 	assert_equal_and_healthy(c);
@@ -498,7 +494,7 @@ static void a_cluster_that_both_versions_found_has_the_old_format(void **state)
 	start_version(c, N2, OLD);
 	node_await_mount(c, N1);
 	start_version(c, N3, NEW);
-	assert_script_prints(c, "expect_format_9 $m1 $m2 $m3", "");
+	assert_script_prints(c, "expect_format 10 1 2 3", "");
 	assert_equal_and_healthy(c);
 }
 
@@ -512,8 +508,8 @@ static void an_old_node_cannot_join_a_new_cluster_until_it_is_upgraded(void **st
 	node_await_mount(c, N1);
 	spawn_version(c, N3, OLD);
 	assert_script_prints(
-		c, "eventually grep -q 'n3 cannot join, because it runs tallyfs 0.8.0' log1", "");
-	assert_script_prints(c, "has_format_10 $m1; echo one >$m1/f; test ! -e $m3/f", "");
+		c, "eventually grep -q 'n3 cannot join, because it runs tallyfs 0.9.0' log1", "");
+	assert_script_prints(c, "echo one >$m1/f; expect_format 11 1; test ! -e $m3/f", "");
 	node_kill(c, N3);
 	start_version(c, N3, NEW);
 	assert_script_prints(c, "cat $m3/f", "one\n");
@@ -834,7 +830,7 @@ static void a_pair_hands_over_in_both_directions_during_its_upgrade(void **state
 	assert_equal_and_healthy(c);
 
 	assert_int_equal(node_terminate(c, N1), 0);
-	assert_script_prints(c, "echo new alone >>$m2/web/f; expect_format_9 $m2", "");
+	assert_script_prints(c, "echo new alone >>$m2/web/f; expect_format 10 2", "");
 	start_version(c, N1, OLD);
 	assert_script_prints(c, "cat $m1/web/f", "one\ntwo\nn1\nn2\nold alone\nnew alone\n");
 	assert_equal_and_healthy(c);
@@ -897,6 +893,7 @@ static void mirrors_follow_the_other_version_and_are_upgraded(void **state)
 
 	assert_int_equal(node_terminate(c, N1), 0);
 	start_version(c, N1, NEW);
+	assert_script_prints(c, "eventually has_format 11 2", "");
 	assert_mirrors_follow(c, "four");
 	assert_int_equal(node_terminate(c, N4), 0);
 	start_version(c, N4, NEW);
@@ -904,27 +901,27 @@ static void mirrors_follow_the_other_version_and_are_upgraded(void **state)
 }
 
 /* Neither an expired publish nor working alone may raise the format while n1 is old. Afterwards,
- * the old tallyctl and old mirrors must still read revisions that have a message. */
-static void format_10_needs_all_members_upgraded_and_old_readers_still_work(void **state)
+ * the old tallyctl and old mirrors must still read revisions, and such mirrors must erase. */
+static void format_11_needs_all_members_upgraded_and_old_readers_still_work(void **state)
 {
 	(void)state;
 	struct cluster *c = mixed_pair();
 	const char *key = mirror_key_file(c, N1, "web --only web");
 	start_version(c, mirror_add(c, key, /*upstreams=*/"2", DEFAULT_OPTIONS), OLD);
-	assert_script_prints(c, "mkdir tree; echo new >tree/f; expect_format_9 $m1 $m2", "");
+	assert_script_prints(c, "mkdir tree; echo new >tree/f; expect_format 10 1 2", "");
 	assert_script_succeeds(
 		c, "ctl2 publish tree --to web --confirm 1s; eventually grep -qs two $m1/web/f");
 
 	/* The old member must be able to return after its partner has worked alone. */
 	node_kill(c, N1);
 	assert_script_succeeds(c, "eventually ctl2 member down n1 --force --yes 2>&1");
-	assert_script_prints(c, "expect_format_9 $m2; echo alone >$m2/web/f", "");
+	assert_script_prints(c, "expect_format 10 2; echo alone >$m2/web/f", "");
 	start_version(c, N1, OLD);
 	assert_script_prints(c, "cat $m1/web/f", "alone\n");
 
 	assert_int_equal(node_terminate(c, N1), 0);
 	start_version(c, N1, NEW);
-	assert_script_prints(c, "eventually has_format_10 $m1; eventually has_format_10 $m2", "");
+	assert_script_prints(c, "eventually has_format 11 1; eventually has_format 11 2", "");
 	assert_script_succeeds(c, "ctl2 publish tree --to web -m $(printf %0200d 7) 2>&1");
 	assert_script_prints(c, "ctl1 log -n 1 web/f | grep -c 007$", "1\n");
 	assert_script_prints(c, formatted("expect_readable_history '%s'", old_program("tallyctl")),
@@ -933,43 +930,20 @@ static void format_10_needs_all_members_upgraded_and_old_readers_still_work(void
 	mirror_sync(c, N3);
 	mirror_sync(c, N4);
 	assert_script_prints(c, "cat $m3/web/f $m4/web/f $m3/web/f@-1", "new\nnew\nalone\n");
+	assert_script_succeeds(c, "ctl1 compact now web/f --yes 2>&1");
+	assert_script_prints(c, "eventually test ! -e $m3/web/f@-1; cat $m3/web/f", "new\n");
 }
 
-static void restart_n2_with(struct cluster *c, const char *options)
-{
-	assert_int_equal(node_terminate(c, N2), 0);
-	snprintf(c->nodes[N2].options, sizeof(c->nodes[N2].options), "%s", options);
-	start_version(c, N2, NEW);
-}
-
-static void a_mixed_cluster_refuses_local_options_and_warns_of_an_unshared_owner(void **state)
-{
-	(void)state;
-	assert_script_prints(mixed_pair(), "expect_mixed_cluster_says_what_it_cannot_record", "");
-}
-
-static void a_replacement_in_a_mixed_cluster_warns_that_it_gets_no_copies(void **state)
+/* 0.9.0 has all that these commands need, so a mixed cluster must refuse none of them. */
+static void copies_tokens_and_erasures_work_with_both_versions_in_a_mixed_cluster(void **state)
 {
 	(void)state;
 	struct cluster *c = mixed_pair();
+	assert_script_prints(c, "expect_commands_of_0_9_0_work $ctl $d1 a", "");
 	assert_script_prints(
-		c, formatted("expect_replacement_warns %d %d", free_port(), free_port()), "");
-}
-
-/* A cut needs format 10. So when web/busy exceeds n2's new quota, all paths lose their history, and
- * doctor must say so. */
-static void a_mixed_cluster_makes_no_cut_and_says_if_all_paths_lose_history(void **state)
-{
-	(void)state;
-	struct cluster *c = mixed_pair();
-	assert_script_prints(c, "expect_no_cut_in_a_mixed_cluster", "");
-	assert_script_prints(
-		c, "for i in $(seq 20); do head -c 400K /dev/urandom >$m2/web/busy; done", "");
-	restart_n2_with(c, "quota=4M");
-	assert_script_prints(c, "expect_warning_that_all_paths_lose_history", "");
-	restart_n2_with(c, "");
-	assert_script_prints(c, "eventually doctor_says '^ok +history +all paths have lost their'",
-			     "");
+		c, formatted("expect_commands_of_0_9_0_work '%s' $d2 b", old_program("tallyctl")),
+		"");
+	assert_script_prints(c, "eventually doctor_says '^ok +options '", "");
 }
 
 /* Kills n3 while it holds a lock, and waits until n1 lists its lease as expired. */
@@ -1041,10 +1015,8 @@ int main(void)
 		STORY(a_node_of_this_version_joins_a_leader_of_the_old_one),
 		STORY(a_node_of_the_old_version_joins_a_leader_of_this_one),
 		STORY(mirrors_follow_the_other_version_and_are_upgraded),
-		STORY(format_10_needs_all_members_upgraded_and_old_readers_still_work),
-		STORY(a_mixed_cluster_refuses_local_options_and_warns_of_an_unshared_owner),
-		STORY(a_replacement_in_a_mixed_cluster_warns_that_it_gets_no_copies),
-		STORY(a_mixed_cluster_makes_no_cut_and_says_if_all_paths_lose_history),
+		STORY(format_11_needs_all_members_upgraded_and_old_readers_still_work),
+		STORY(copies_tokens_and_erasures_work_with_both_versions_in_a_mixed_cluster),
 		STORY(an_expired_lock_lease_stays_listed_during_and_after_an_upgrade),
 	};
 	script_use(SCRIPTS);

@@ -88,16 +88,21 @@ expect_complete_logs_and_watches() {
 	expect_equal 0 "$(cat log[1-4] | grep -c 'is dropped')"
 }
 
-# has_format_10 MOUNT: only in that format does a chmod that changes nothing leave the ctime.
-has_format_10() {
-	before=$(stat -c %.9Z "$1")
-	chmod u+r "$1" || wrong "chmod $1"
-	[ "$(stat -c %.9Z "$1")" = "$before" ]
+# has_format FORMAT NODE: a store takes the format of its commands. A snapshot has it at byte 22,
+# in the state of its manifest.
+has_format() {
+	ctl$2 put format-probe "$1" >said
+	rm -f probe.snap
+	ctl$2 snapshot save probe.snap >said 2>&1
+	[ "$(od -An -tu4 -j22 -N4 probe.snap)" -eq "$1" ]
 }
 
-expect_format_9() {
-	for mount; do
-		if has_format_10 "$mount"; then wrong "$mount has format 10"; fi
+# expect_format FORMAT NODE...
+expect_format() {
+	format=$1
+	shift
+	for node; do
+		has_format $format $node || wrong "n$node does not have format $format"
 	done
 }
 
@@ -114,27 +119,8 @@ doctor_says() {
 	grep -qE "$1" said
 }
 
-# n1 runs the old version, which would take a new field of a compaction for a full one.
-expect_no_cut_in_a_mixed_cluster() {
-	expect_failure 1 'upgrade all members' ctl2 compact now web/f
-	expect_failure 1 '0.9.0' ctl1 compact now web/f
-	expect_output one cat "$m1/web/f@-1"
-	eventually doctor_says '^ok +options '
-}
-
-# Without cuts, a full quota shortens the history of all paths.
-expect_warning_that_all_paths_lose_history() {
-	eventually ctl2 move-leader n2 >said
-	eventually doctor_says '^warning +history .* quota was full: for all paths, .*: web/busy \('
-	ctl2 status --health | grep -q 'healthy.*; warning: the history is shorter'
-	ctl2 status --health --json | grep -q '"warning":"the history is'
-	grep -q '^health: ok, but the history is' "$m2/@status"
-	expect_output 3 grep -cE '^tallyfs_(healthy 1|history_short 1|history_seconds [0-9]+)$' \
-		"$m2/@metrics"
-}
-
 # with old|new COMMAND...: runs that version of tallyctl for its own copy of "app", which is the
-# directory of that name. $old is the program of 0.8.0.
+# directory of that name. $old is the program of 0.9.0.
 with() {
 	version=$1 program=$ctl
 	shift
@@ -159,7 +145,7 @@ expect_chown_arrives() {
 	expect_output $3 stat -c %u $2/f
 }
 
-# expect_undo_of_a_file_reverts_chown UID: an undo of one file does not restore the record.
+# expect_undo_of_a_file_reverts_chown UID
 expect_undo_of_a_file_reverts_chown() {
 	before=$(stat -c %u new/f)
 	chown $1 new/f
@@ -170,55 +156,31 @@ expect_undo_of_a_file_reverts_chown() {
 	expect_output $before stat -c %u new/f
 }
 
-# Nothing can store a single file's owner or a member's own options yet.
-expect_mixed_cluster_says_what_it_cannot_record() {
-	export TALLYCTL_STATE=$PWD/state-single
-	chmod 755 .
-	touch single
-	ctl2 adopt $PWD/single --name single --no-service >said 2>&1
-	expect_failure 1 'leave it out' ctl2 adopt $PWD/single --no-service --local --test true
-	chown 7 single
-	ctl2 publish --no-wait $PWD/single >said 2>&1
-	grep -q 'warning: .* run chown on the other' said || wrong "$(cat said)"
-	ctl2 unadopt $PWD/single >said 2>&1
-}
-
-# expect_replacement_warns PORT CLIENT_PORT: n4 replaces n3, which is down.
-expect_replacement_warns() {
-	ctl1 member add n3 127.0.0.1:1 >said 2>&1
-	trap 'kill $(cut -d" " -f1 new/lock); flock new/lock true' EXIT
-	token=$(ctl2 token | sed -n 's/^tallyctl join //p')
-	TALLYCTL_STATE=$PWD/state $ctl --timeout 30s join $token $PWD/shared \
-		--replace n3 --yes --name n4 --no-service --data new --config conf \
-		--address 127.0.0.1:$1 -o client=127.0.0.1:$2 >said 2>&1 || wrong "$(cat said)"
-	grep -q 'warning: .* copies of n3, so adopt' said || wrong "$(cat said)"
-}
-
-expect_owners_in_the_record() {
+expect_chown_arrives_both_ways() {
 	expect_chown_arrives old new 50$1
 	expect_chown_arrives new old 60$1
+	expect_output f ls -A $m1/app
 }
 
-mirror_is_upgraded() {
-	ctl1 mirror list >said && ! grep -q '0\.8\.0' said
-}
+succeeds() { "$@" >said 2>&1 || wrong "$*: $(cat said)"; }
 
-expect_owners_in_attributes() {
-	eventually mirror_is_upgraded
-	TALLYCTL_STATE=$PWD/state-old $old pull --follow $PWD/old >said-service 2>&1 &
-	eventually doctor_says '^warning +copies +n1: .* still runs 0.8.0'
-	kill -KILL $!
-	wait $! 2>said || :
-	# The record is still written for a copy that last reported with 0.8.0.
-	expect_chown_arrives new old 6999
-	with old unadopt
-	record=$(cat $m1/app/.tallyfs-owners~)
-	chown 7000 new/f
-	with new publish
-	expect_output "$record" cat $m1/app/.tallyfs-owners~
-	$old --endpoints $d1 log -p app >said
-	# The old version changes only the record, which the attribute must not hide.
-	rm -r old
-	with old adopt --name app --no-service
-	expect_chown_arrives old new 8000
+# expect_commands_of_0_9_0_work TALLYCTL DATA NAME: NAME is that of a new copy with a single file.
+expect_commands_of_0_9_0_work() {
+	export TALLYCTL_STATE=$PWD/state-$3
+	run="$1 --timeout 30s --endpoints $2"
+	chmod 755 .
+	echo secret >$3
+	succeeds $run adopt $PWD/$3 --name $3 --no-service
+	succeeds $run adopt $PWD/$3 --no-service --local --test true
+	chown 7 $3
+	echo public >$3
+	succeeds $run publish --no-wait $PWD/$3
+	succeeds $run log -p $3
+	grep -q ':root' said || wrong "no owner: $(cat said)"
+	expect_output secret $run get $3@-1
+	succeeds $run unadopt $PWD/$3
+	succeeds $run compact now $3 --yes
+	test ! -e $m1/$3@-1
+	succeeds $run token --once
+	succeeds $run token --mirror site-$3
 }

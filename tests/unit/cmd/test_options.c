@@ -82,18 +82,6 @@ static void port_without_a_host_passes_the_same_checks(void **state)
 	assert_refused("metrics=:0", "HOST:PORT");
 }
 
-/* It is the old name of writeback_idle=. A joining machine gets the options in `inherited`, and may
- * know only that name. */
-static void publish_idle_is_an_alias_that_older_joiners_inherit(void **state)
-{
-	static struct options o;
-
-	(void)state;
-	assert_int_equal(parse_list("publish_idle=2ms", &o), 0);
-	assert_int_equal(o.writeback_idle_ns, 2000000);
-	assert_string_equal(o.inherited.list, "publish_idle=2ms");
-}
-
 static void sizes_count_in_powers_of_1024(void **state)
 {
 	uint64_t bytes;
@@ -491,7 +479,6 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(durations_take_units_and_default_to_seconds),
 		cmocka_unit_test(port_without_a_host_passes_the_same_checks),
-		cmocka_unit_test(publish_idle_is_an_alias_that_older_joiners_inherit),
 		cmocka_unit_test(sizes_count_in_powers_of_1024),
 		cmocka_unit_test(addresses_are_host_and_port),
 		cmocka_unit_test(is_loopback_accepts_only_loopback_addresses),

@@ -1,0 +1,65 @@
+/* Tests what the packages do after an installation (cmd/packaging/system/hooks.sh). The steps are
+ * in package_hooks.sh, and work on a temporary root directory. */
+#include "tests/lib/run.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+static void assert_prints(const char *script, const char *expected)
+{
+	struct run_result r;
+
+	run_shell(&r, "command -v systemctl");
+	const int is_missing = r.status;
+	run_result_free(&r);
+	if (is_missing) {
+		printf("# skip: systemctl is missing\n");
+		skip();
+	}
+	run_shell(&r, ". tests/unit/cmd/package_hooks.sh; %s", script);
+	assert_string_equal(r.err, "");
+	assert_string_equal(r.out, expected);
+	assert_int_equal(r.status, 0);
+	run_result_free(&r);
+}
+
+static void an_upgrade_replaces_each_enabled_snapshot_timer(void **state)
+{
+	(void)state;
+	assert_prints("enable_old a; enable_old b; upgrade; upgrade; ls timers.target.wants",
+		      "tallyfs-backup@a.timer replaces tallyfs-snapshot@a.timer\n"
+		      "tallyfs-backup@b.timer replaces tallyfs-snapshot@b.timer\n"
+		      "tallyfs-backup@a.timer\ntallyfs-backup@b.timer\n");
+}
+
+static void an_upgrade_enables_no_timer_that_was_disabled(void **state)
+{
+	(void)state;
+	assert_prints("drop_in snapshot@a.service old; upgrade; find . -name '*backup*'", "");
+}
+
+/* Without a drop-in that sets KEEP=, the new timer would delete all but 14 backups. */
+static void the_new_timer_gets_the_drop_ins_of_the_old_one(void **state)
+{
+	(void)state;
+	assert_prints("enable_old a; drop_in snapshot@a.service old;"
+		      "drop_in snapshot@.timer common; drop_in backup@a.service new;"
+		      "upgrade >/dev/null; grep -r = tallyfs-backup@* | LC_ALL=C sort",
+		      "tallyfs-backup@a.service.d/override.conf:Description=old\n"
+		      "tallyfs-backup@a.service.d/override.conf~:Description=new\n"
+		      "tallyfs-backup@a.timer.d/override.conf:Description=common\n");
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(an_upgrade_replaces_each_enabled_snapshot_timer),
+		cmocka_unit_test(an_upgrade_enables_no_timer_that_was_disabled),
+		cmocka_unit_test(the_new_timer_gets_the_drop_ins_of_the_old_one),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
