@@ -44,7 +44,7 @@ struct handover {
 	_Atomic uint64_t forgotten[HANDOVER_IDS]; /* The lookups that the kernel has forgotten. */
 	_Atomic uint64_t released[HANDOVER_IDS];  /* The id of a handle that was closed. */
 	/* The id of a handle whose write or close has failed. Its bits are inverted if no mapped
-	 * page was refused. A keeper of 0.5.0, which may still run, never inverts them. */
+	 * page was refused. */
 	_Atomic uint64_t refused[HANDOVER_IDS];
 	_Alignas(HANDOVER_SLOT_BYTES / 2) struct request_slot slots[HANDOVER_REQUESTS];
 	char state[HANDOVER_STATE_BYTES]; /* Only daemons use this part (internal.h). */

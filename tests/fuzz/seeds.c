@@ -649,7 +649,6 @@ static void feed_requests(struct mvcc *m)
 					       .sender = {1, 1, FEED_STORE_FIRST, "web1", "0.3.0"},
 					       .position = feed_store_position(m, FEED_STORE_FIRST),
 					       .wait_ms = i % 2 * 1000,
-					       .deltas = i < 4,
 					       .cursor = cursors[i % 3]};
 		writer_clear(&body);
 		feed_request_encode(&body, &r);

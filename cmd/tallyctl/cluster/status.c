@@ -359,7 +359,9 @@ static int status_report_failure(struct ctl *ctl, const struct client_call *call
 		return CTL_NO_ANSWER;
 	if (call->error || call->response.error)
 		return ctl_report_failure(ctl, call);
-	return ctl_refuse("status: the node's answer is malformed");
+	return ctl_refuse(
+		"status: the node's answer is malformed; if it is older than 0.9.0, upgrade "
+		"and restart it");
 }
 
 /* Prints the pending rollback of an unconfirmed revision, or appends it to `list` unless that is

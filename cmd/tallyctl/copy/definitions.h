@@ -13,7 +13,7 @@ struct definitions {
 	/* The name of this machine's node. It is empty for a mirror or a remote node, where a copy
 	 * can take options from a definition, but is never listed in one. */
 	char member[STORE_NAME_MAX];
-	/* False without a `member`, and until all members run 0.9.0. Changes are dropped then. */
+	/* False without a `member`, or if that is older than 0.9.0. Changes are dropped then. */
 	bool writable;
 	struct definition *items;
 	size_t count;

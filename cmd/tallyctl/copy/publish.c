@@ -7,11 +7,9 @@
 #include "cmd/tallyctl/copy/send.h"
 
 #include <fcntl.h>
-#include <linux/magic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/vfs.h>
 #include <unistd.h>
 
 /* --- checking the arguments --- */
@@ -47,46 +45,6 @@ static int suggest_paths(const struct ctl_options *options)
 	return CTL_USAGE;
 }
 
-/* Returns true if `path` is in a copy, and is on disk or was there at the last sync. */
-static bool is_file_of_copy(const char *path)
-{
-	char real[PATH_MAX];
-	struct copy_options o;
-	struct copy c;
-
-	if (!copy_find(path, &o, real))
-		return false;
-	copy_read(o.id, &c);
-	const bool known = faccessat(AT_FDCWD, real, F_OK, AT_SYMLINK_NOFOLLOW) == 0 ||
-			   copy_files_find(&c.base, real);
-	copy_close(&c);
-	copy_options_free(&o);
-	return known;
-}
-
-/* Until 0.8.0, these were `publish confirm REV` and `publish DIR PATH`. */
-static int refuse_old_forms(const struct ctl *ctl)
-{
-	char *const *args = ctl->args;
-	struct statfs fs;
-
-	if (strcmp(args[0], "confirm") == 0 && !is_file_of_copy(args[0]))
-		return ctl_misuse("confirm is now a command of its own: run tallyctl confirm %s",
-				  args[1] ? shell_word(args[1]).text : "");
-	if (ctl->args_count != 2 || (is_file_of_copy(args[0]) && is_file_of_copy(args[1])))
-		return CTL_DONE;
-	/* Most likely, two copies were meant, and following the advice below would destroy one. */
-	if (is_file_of_copy(args[0]) && statfs(args[1], &fs) == 0 && fs.f_type != FUSE_SUPER_MAGIC)
-		return ctl_misuse("%s is not in an adopted copy; `tallyctl adopt` lists them. "
-				  "Replacing a shared directory now needs --to",
-				  args[1]);
-	return ctl_misuse(
-		"%s is not in an adopted copy; to replace the shared %s with a directory, "
-		"run: tallyctl publish %s --to %s",
-		args[is_file_of_copy(args[0])], args[1], shell_word(args[0]).text,
-		shell_word(args[1]).text);
-}
-
 int ctl_publish_begin(struct ctl *ctl)
 {
 	const struct ctl_publish_options *o = &ctl->options->publish;
@@ -100,8 +58,6 @@ int ctl_publish_begin(struct ctl *ctl)
 		return CTL_CONTINUE;
 	if (ctl->args_count == 0)
 		return suggest_paths(ctl->options);
-	if (refuse_old_forms(ctl) != CTL_DONE)
-		return CTL_USAGE;
 	if (o->excludes[0])
 		return ctl_misuse(
 			"--exclude needs --to; for a copy, publish only the paths that you "

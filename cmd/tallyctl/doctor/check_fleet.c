@@ -121,24 +121,6 @@ static void report_copy_problem(struct findings *f, struct ctl *ctl, struct copy
 			outcome == COPY_REPORT_CONFLICT ? " --force" : "");
 }
 
-/* Warns of the first service that a member's upgrade has not restarted. Such a service does not
- * list its member in the copy's definition, so a replacement would not get the copy. */
-static void check_old_services(struct findings *f, const struct inventory *c)
-{
-	for (struct copy_walk at = {.inventory = c}; copy_walk_next(&at) && !at.is_mirror;) {
-		const char *version = c->overview.members[at.next_machine - 1].report.version;
-		if (at.silent || !copy_report_is_running(at.copy.outcome) ||
-		    !copy_report_is_from_old_service(&at.copy) || strverscmp(version, "0.9.0") < 0)
-			continue;
-		findings_add(f, FINDING_WARNING, "copies",
-			     "%s: a copy's service still runs 0.8.0, so join --replace or --like "
-			     "would miss that copy",
-			     at.machine);
-		findings_remedy(f, "on that machine, run `systemctl try-restart 'tallyfs-copy@*'`");
-		return;
-	}
-}
-
 void check_copy_reports(struct findings *f, struct ctl *ctl)
 {
 	struct client_call call = {.endpoint = 0};
@@ -154,7 +136,6 @@ void check_copy_reports(struct findings *f, struct ctl *ctl)
 			findings_add(f, FINDING_SKIPPED, "copies",
 				     "more are in the state '%s': see `tallyctl mirror list`",
 				     copy_report_outcome_name(at.copy.outcome));
-	check_old_services(f, &c);
 	if (copy_walk_next(&(struct copy_walk){.inventory = &c}))
 		findings_pass(f, "copies", "no machine reports a problem");
 	inventory_done(&c);

@@ -143,14 +143,12 @@ static void check_version(struct findings *f, const struct overview_member *self
 			   "restart one node at a time");
 }
 
-/* Returns an option of `m` as its user has written it. The default is reported as retain=7d, and
- * must stay so for a comparison with version 0.8.0, which does not tell the two apart. */
-static struct span option_as_given(struct span option, const struct overview_member *m,
-				   const struct overview_member *other)
+/* Returns an option of `m` as its user has written it. The default is reported as retain=7d with
+ * retain_extra=1. */
+static struct span option_as_given(struct span option, const struct overview_member *m)
 {
 	const bool is_default = span_equal(option, span_of_string("retain=7d")) &&
-				strstr(m->report.options, "retain_extra=1") &&
-				strstr(other->report.options, "retain_extra=");
+				strstr(m->report.options, "retain_extra=1");
 
 	return is_default ? span_of_string("no retain=") : option;
 }
@@ -164,9 +162,8 @@ static void check_options(struct findings *f, const struct overview_member *self
 
 	while (*ours && *theirs && strncmp(ours, "handover=", strlen("handover=")) != 0) {
 		const size_t our_size = strcspn(ours, ","), their_size = strcspn(theirs, ",");
-		const struct span our = option_as_given((struct span){ours, our_size}, self, m);
-		const struct span their =
-			option_as_given((struct span){theirs, their_size}, m, self);
+		const struct span our = option_as_given((struct span){ours, our_size}, self);
+		const struct span their = option_as_given((struct span){theirs, their_size}, m);
 		if (!span_equal(our, their)) {
 			findings_add(f, FINDING_FAULT, "options", "%s has %.*s, but %s has %.*s",
 				     m->who.name, (int)their.size, (const char *)their.data,
@@ -175,8 +172,7 @@ static void check_options(struct findings *f, const struct overview_member *self
 					"set the same value on all members, and restart one "
 					"node at a time%s",
 					strncmp(ours, "retain=", strlen("retain=")) == 0
-						? "; until then, the longest applies, unless the "
-						  "leader runs 0.8.0"
+						? "; until then, the longest applies"
 						: "");
 		}
 		ours += our_size + (ours[our_size] == ',');

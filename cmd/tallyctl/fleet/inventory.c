@@ -159,5 +159,7 @@ int inventory_report_failure(struct ctl *ctl, const struct client_call *call)
 {
 	if (call->error || call->response.error)
 		return ctl_report_failure(ctl, call);
-	return ctl_refuse("the node's list of mirrors is malformed");
+	return ctl_refuse(
+		"the node's list of machines is malformed; if it is older than 0.9.0, upgrade "
+		"and restart it");
 }

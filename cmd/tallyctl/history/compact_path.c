@@ -139,8 +139,6 @@ static json_t *warn_of_machines(struct ctl *ctl, struct span path)
 					"does not follow, so it keeps its data");
 		else if (fleet_row_is_silent(row))
 			warn_of_machine(names, "mirror", name, off);
-		else if (strcmp(row->sender.version, "0.8.0") == 0)
-			warn_of_machine(names, "mirror", name, "runs 0.8.0, which erases nothing");
 	}
 	warn_of_copies(&c, path, names);
 	if (json_array_size(names) > LISTED_MAX)
@@ -241,10 +239,7 @@ int ctl_compact_path(struct ctl *ctl, uint64_t revision)
 			"the link first to erase its own history",
 			ctl->args[1]);
 	const int error = ctl_call_quietly(ctl, &call, &r);
-	if (!error && call.response.error == -EBADMSG) /* 0.8.0 does not know the request. */
-		status = ctl_refuse("compact: a path needs version 0.9.0 on every member: upgrade "
-				    "all members first");
-	else if (error || call.response.error)
+	if (error || call.response.error)
 		status = ctl_report_failure(ctl, &call);
 	else
 		status = run_plan(ctl, &call, r);

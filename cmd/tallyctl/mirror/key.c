@@ -43,10 +43,8 @@ static void note_missing_paths(struct ctl *ctl)
 /* Gets a key for `label` into call->response, or a token for that key if `ttl_s` is not 0. */
 int mirror_issue(struct ctl *ctl, const char *label, uint64_t ttl_s, struct client_call *call)
 {
-	struct rpc_request r = {.type = REQUEST_MIRROR_KEY,
-				.key = span_of_string(label),
-				.can_register = ttl_s > 0,
-				.ttl_s = ttl_s};
+	struct rpc_request r = {
+		.type = REQUEST_MIRROR_KEY, .key = span_of_string(label), .ttl_s = ttl_s};
 	struct client_call record = {.endpoint = CLIENT_ANY};
 	struct writer paths = {0};
 	int status = check_label(label);

@@ -153,7 +153,7 @@ int adopt_recipes(const char *const *names, struct copy *c, struct copy_options 
 	}
 	if (copy_options_lists(names, "none") && c->options.test && !typed->test)
 		ctl_message("this copy keeps its commands; to drop them, add --local or --all");
-	/* Remember --recipe none in a file, because 0.8.0 would reject a new key in the options. */
+	/* A file of its own remembers --recipe none. */
 	if (c->locked && copy_options_lists(names, "none"))
 		(void)!mknodat(c->fd, COPY_NO_RECIPE, S_IFREG | 0600, 0);
 	else if (c->locked && names[0])

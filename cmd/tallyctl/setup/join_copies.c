@@ -187,13 +187,6 @@ static int list_like_model(struct definitions *all, void *ctx)
 	bool known = find_member(h->members, h->model);
 	int status = CTL_DONE;
 
-	if (is_like && !all->writable)
-		return ctl_refuse("--like works once all members run this version; until then, "
-				  "leave it out, and adopt each path");
-	if (!all->writable)
-		ctl_message("warning: while a member runs 0.8.0, the cluster does not know the "
-			    "copies of %s, so adopt each of its paths here",
-			    h->model);
 	for (struct definition *d = all->items; d < all->items + all->count; d++) {
 		known |= definition_lists(d, h->model);
 		if (status != CTL_DONE || d->listed || !definition_lists(d, h->model))

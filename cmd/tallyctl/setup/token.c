@@ -16,7 +16,7 @@
 #define PREFIX_BYTES (sizeof(REGISTRY_TOKEN_PREFIX) - 1)
 
 /* Records a new token under `name`, so that it can be listed, revoked or limited to one use. The
- * value is a --once byte and any mirror label. An older node's token needs no record. */
+ * value is a --once byte and any mirror label. */
 static int token_record(struct ctl *ctl, struct span text, char name[TOKEN_RECORD_NAME_BYTES])
 {
 	const bool once = ctl->options->token.once;
@@ -24,12 +24,8 @@ static int token_record(struct ctl *ctl, struct span text, char name[TOKEN_RECOR
 	struct token t;
 
 	snprintf(word, sizeof(word), "%.*s", (int)text.size, (const char *)text.data);
-	if (token_parse(word, &t) != 0 || !token_needs_record(&t.terms)) {
-		if (once)
-			ctl_message(
-				"--once does not work with this node's token: check its version");
-		return once ? CTL_REFUSED : CTL_DONE;
-	}
+	if (token_parse(word, &t) != 0)
+		return ctl_refuse("the node has sent a malformed token: check its version");
 	snprintf(value + 1, LABEL_BYTES, "%s",
 		 ctl->options->token.mirror ? ctl->options->token.mirror : "");
 	const struct registry_record record = {token_record_name(&t.terms, name),
@@ -41,7 +37,7 @@ static int token_record(struct ctl *ctl, struct span text, char name[TOKEN_RECOR
 int setup_print_token(struct ctl *ctl, uint64_t ttl_s, enum token_occasion occasion)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	const struct rpc_request r = {.type = REQUEST_TOKEN, .can_register = true, .ttl_s = ttl_s};
+	const struct rpc_request r = {.type = REQUEST_TOKEN, .ttl_s = ttl_s};
 	const char *label = ctl->options->token.mirror;
 	int status = label ? mirror_issue(ctl, label, ttl_s, &call) : ctl_call(ctl, &call, &r);
 	struct span text = call.response.text;

@@ -37,7 +37,6 @@ int changes_fetch(struct ctl *ctl, struct changes *c)
 	changes_done(c);
 	int error = ctl_call_quietly(ctl, &c->call,
 				     &(struct rpc_request){.type = REQUEST_SAVES,
-							   .wants_owners = true,
 							   .key = c->path,
 							   .rev = c->revision,
 							   .limit = c->limit,

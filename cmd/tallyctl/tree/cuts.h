@@ -1,7 +1,7 @@
 /* cuts.h: asks a node which paths have lost history (store/machine/mvcc/cut.h).
  *
  * The answer only adds detail to a command's result, so a failure counts as "none", and prints
- * nothing. A node of version 0.8.0 and a mirror have no cuts. */
+ * nothing. A mirror has no cuts. */
 #ifndef TALLY_CMD_TALLYCTL_TREE_CUTS_H
 #define TALLY_CMD_TALLYCTL_TREE_CUTS_H
 

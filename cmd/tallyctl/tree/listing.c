@@ -22,7 +22,6 @@ int listing_fetch(struct ctl *ctl, struct span path, uint64_t revision, uint64_t
 {
 	char next[PROTOCOL_KEY_MAX];
 	struct rpc_request r = {.type = REQUEST_TREE,
-				.wants_owners = true,
 				.key = path,
 				.rev = revision,
 				.other_rev = other,

@@ -28,8 +28,8 @@ struct listing {
 	/* True if the listed path exists in the cluster, even if the node has omitted all its
 	 * entries as unchanged. */
 	bool exists;
-	/* True if the cluster can store owners (tree_entry.owner) and definitions, which it can
-	 * once all members run 0.9.0. It is false on a mirror. */
+	/* True if the node can store owners (tree_entry.owner) and definitions. It is false on a
+	 * mirror, and on a node that is too old for this program. */
 	bool stores_owners;
 	/* The borrowed directory of a local listing, or NULL for a listing from the cluster. */
 	const struct local_tree *tree;

@@ -21,7 +21,7 @@ enum item_type {
 	ITEM_RECORD = 2,   /* A key gets a new record, or a tombstone. */
 	ITEM_BLOCK = 3,    /* A block of the last record. Empty data stands for a hole. */
 	ITEM_SAME = 4,     /* The mirror has this key's record and blocks already. */
-	ITEM_DELTA = 5,    /* Takes the place of an ITEM_BLOCK, if the mirror asks (deltas.h). */
+	ITEM_DELTA = 5,    /* Can take the place of an ITEM_BLOCK (deltas.h). */
 	ITEM_MESSAGE = 6   /* The message of the current revision, if the mirror asks. */
 };
 

@@ -86,8 +86,6 @@ struct feed_request {
 	uint64_t labels_version; /* The version of the mirror's table of revoked labels. */
 	uint32_t wait_ms;
 	bool everything;
-	bool deltas;   /* True if the answer to FEED_FOLLOW may have ITEM_DELTA. */
-	bool erasures; /* True if the answer may have an erasure_id, which 0.8.0 would reject. */
 	struct feed_cursor cursor;
 	struct span report; /* The content of a FEED_REPORT. */
 };

@@ -5,8 +5,8 @@
  *            and then optionally u8 1 for `only_installed`
  *   file     u32 CRC-32C of the rest, a report, zeros up to COPY_REPORT_FILE_BYTES
  *
- * The outcome is an index into plain_outcomes, because 0.8.0 rejects other numbers. It ignores the
- * refinement, which is 1 to turn "drift" into "differs", or "stopped" into "missing".
+ * The outcome is an index into plain_outcomes, and other numbers are rejected. The
+ * refinement is 1 to turn "drift" into "differs", or "stopped" into "missing".
  *
  * In a valid report, the outcome is known, the revision is below 2^63, and the texts fit. */
 #include "store/mirroring/fleet/copy_report.h"

@@ -25,7 +25,7 @@ enum copy_report_outcome {
 	COPY_REPORT_FAILED,
 };
 
-/* These numbers are sent. The copies of version 0.8.0 use 2 to 4. */
+/* These numbers are sent. A stored report of 0.8.0 has 2 to 4 for an adopted copy. */
 enum copy_kind {
 	COPY_KIND_UNKNOWN, /* The path left no space for the kind. */
 	COPY_KIND_ON_CHANGE,
@@ -56,12 +56,6 @@ static inline struct span copy_reports_span(const struct copy_reports *all)
 static inline bool copy_report_is_running(enum copy_report_outcome outcome)
 {
 	return outcome != COPY_REPORT_STOPPED && outcome != COPY_REPORT_MISSING;
-}
-
-/* Returns true if the service of an adopted copy wrote the report, and runs 0.8.0. */
-static inline bool copy_report_is_from_old_service(const struct copy_report *report)
-{
-	return report->kind > COPY_KIND_ON_CHANGE && report->kind < COPY_KIND_ADOPTED;
 }
 
 const char *copy_report_outcome_name(enum copy_report_outcome outcome);

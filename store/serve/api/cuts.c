@@ -102,16 +102,6 @@ bool handler_refuses_draft(struct store *s, uint64_t revision, struct answer *ou
 	return out->head.error != 0;
 }
 
-static bool refuses_old_members(struct store *s, struct answer *out)
-{
-	if (store_format(s) >= MVCC_FORMAT_10)
-		return false;
-	answer_refuse(out, -EOPNOTSUPP,
-		      "compact: a path needs version 0.9.0 on every member: upgrade all members "
-		      "first");
-	return true;
-}
-
 static void refuse_cut(struct store *s, const struct rpc_request *r, int error, struct answer *out)
 {
 	if (error == -E2BIG)
@@ -154,7 +144,7 @@ void handler_cut_plan(struct store *s, const struct rpc_request *r, struct answe
 	struct mvcc *m = store_mvcc(s);
 	int error;
 
-	if (refuses_old_members(s, out) || handler_refuses_lost(s, r->rev, out))
+	if (handler_refuses_lost(s, r->rev, out))
 		return;
 	if (r->rev == 0 || !command_key_valid(r->key))
 		error = -EINVAL;
@@ -173,7 +163,7 @@ int handler_cut_command(struct store *s, const struct rpc_request *r, struct com
 {
 	if (r->cuts.size == 0 || r->cuts.size > CUTS_BYTES_MAX)
 		refuse_cut(s, r, -EINVAL, out);
-	else if (!refuses_old_members(s, out))
+	else
 		handler_refuses_lost(s, r->rev, out);
 	c->type = COMMAND_CUT;
 	c->value = r->cuts;

@@ -68,6 +68,12 @@ bool handler_refuses(struct store *s, const struct rpc_request *r, struct answer
 {
 	const struct request_info *info = request_info(r->type);
 
+	if (r->is_from_old_client) {
+		answer_refuse(out, -EPROTONOSUPPORT,
+			      "this tallyctl is older than 0.9.0, and cannot work with the node: "
+			      "upgrade it to " TALLYFS_VERSION ", and restart its services");
+		return true;
+	}
 	if (!store_mirror(s) || !info->refusal || mirror_serves_variant(r))
 		return false;
 	answer_refuse(out, -EROFS, "this machine is a mirror, so %s", info->refusal);

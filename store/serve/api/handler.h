@@ -19,7 +19,6 @@ struct answer {
 	struct writer kvs;
 	struct writer text;
 	char extra[PROTOCOL_KEY_MAX]; /* For head.next, head.warning and the like. */
-	bool with_owners;             /* For TREE and SAVES: the request has `wants_owners`. */
 };
 
 void answer_clear(struct answer *a);

@@ -45,8 +45,8 @@ static void add_upstreams(struct store *s, struct token *t)
 		add_address(t, u.addresses[i]);
 }
 
-/* Issues a token for a mirror with the secret `mirror`, or for a member if that is NULL. It can be
- * revoked only if the client will record it in the registry (r->can_register). */
+/* Issues a token for a mirror with the secret `mirror`, or for a member if that is NULL. It is valid
+ * only once the client has recorded it in the registry, so that it can be revoked. */
 void handler_token(struct store *s, const struct rpc_request *r, const struct mirror_secret *mirror,
 		   struct answer *out)
 {
@@ -79,8 +79,7 @@ void handler_token(struct store *s, const struct rpc_request *r, const struct mi
 				     : "token: start this node with secret= and listen= first");
 		return;
 	}
-	token_set_needs_record(key, r->can_register ? TOKEN_NEEDS_RECORD : TOKEN_NEEDS_NO_RECORD,
-			       &t);
+	token_set_needs_record(key, TOKEN_NEEDS_RECORD, &t);
 	token_format(&t, text);
 	writer_raw(&out->text, text, strlen(text));
 	out->head.expires_s = expires_s;

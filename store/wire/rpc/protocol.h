@@ -58,8 +58,7 @@ enum request_type {
 	 * A mirror with consistency=serial passes a read barrier only with `needs_quorum`.
 	 * So does a member that has `rev`. Without a barrier, the response's revision may lag.
 	 *
-	 * With `reads_part`, the value of one regular file is the part that begins at `offset`.
-	 * Release 0.8.0 ignores the offset, and sends the whole file or -EFBIG. */
+	 * With `reads_part`, the value of one regular file is the part that begins at `offset`. */
 	REQUEST_GET = 1,
 	/* Writes `value` to `key`. A `lease_id` is refused. */
 	REQUEST_PUT = 2,
@@ -89,7 +88,7 @@ enum request_type {
 	 * unconfirmed. It has the deadline in nanoseconds since 1970, a space, and the path.
 	 *
 	 * With STATUS_CUTS and STATUS_DISK_USAGE, the value of the only kv is the list of cuts
-	 * (store/machine/mvcc/cut.h) at or below `key`. Version 0.8.0 sends no kv.
+	 * (store/machine/mvcc/cut.h) at or below `key`.
 	 */
 	REQUEST_STATUS = 5,
 	/* Checks the health of the node. A known problem is returned immediately as an error.
@@ -168,9 +167,8 @@ enum request_type {
 	 */
 	REQUEST_SNAPSHOT = 22,
 	/* Issues a join token (store/serve/join/token.h) that lasts `ttl_s`. The response has the
-	 * token in `text`, and its expiry in `expires_s`, in seconds since 1970. With
-	 * `can_register`, the node may issue a token that is valid only after the client has
-	 * recorded it in the registry (token_needs_record). */
+	 * token in `text`, and its expiry in `expires_s`, in seconds since 1970. The token is valid
+	 * only after the client has recorded it in the registry (token_needs_record). */
 	REQUEST_TOKEN = 23,
 	/*
 	 * Lists up to `limit` changes at or below `key`, from revision `rev` backwards. An empty
@@ -252,8 +250,7 @@ enum request_type {
 	 * lose versions. The kvs are the first names: each value has the u64 `versions` and the u8
 	 * `remains` of a struct cut_name. */
 	REQUEST_CUT_PLAN = 41,
-	/* Commits `cuts`, which CUT_PLAN has returned for `key` and `rev`. This is no
-	 * variant of COMPACT, because 0.8.0 would ignore the path, and delete all history. */
+	/* Commits `cuts`, which CUT_PLAN has returned for `key` and `rev`. */
 	REQUEST_CUT = 42
 };
 /*
@@ -323,7 +320,8 @@ struct rpc_request {
 	bool omits_query; /* LOG: sends no `query`, which the node takes as a zeroed one. */
 	/* The decoder has found an invalid `sub` in a WATCH, or an invalid `query` in a SAVES. */
 	bool is_malformed;
-	bool wants_owners;   /* TREE, SAVES: asks for the values of TREE_OWNER too. */
+	/* The decoder has found that a client older than 0.9.0 would misread the answer. */
+	bool is_from_old_client;
 	uint64_t other_rev;  /* TREE */
 	struct span entries; /* TREE */
 	uint64_t time_ns;    /* REVISION: a time since 1970. */
@@ -345,7 +343,6 @@ struct rpc_request {
 	uint64_t snapshot_id; /* SNAPSHOT */
 	uint64_t page_number; /* SNAPSHOT */
 	bool releases;        /* SNAPSHOT */
-	bool can_register;    /* TOKEN, MIRROR_KEY */
 	struct span paths;    /* MIRROR_KEY, MIRROR_ISSUE: see store/mirroring/feed/paths.h. */
 	uint64_t member_id;   /* FLEET */
 	uint64_t cursor;      /* FLEET */
@@ -388,7 +385,7 @@ struct log_event {
 
 enum response_flag {
 	PROTOCOL_MORE = 1,
-	/* Answers `wants_owners`: the node is a member, and its cluster can commit owners. */
+	/* A member sets this in a listing, because tallyctl 0.9.0 publishes no owners otherwise. */
 	PROTOCOL_STORES_OWNERS = 2
 };
 

@@ -88,7 +88,6 @@ static void take_answer(struct follower *f, const struct feed_answer *a)
 	}
 	r->labels_version = UINT64_MAX;
 	r->wait_ms = a->more ? 0 : POLL_MS;
-	r->deltas = r->type == FEED_FOLLOW;
 	f->pause_ns = 0;
 	f->due_ns = a->more ? 0 : f->upstream.link.sent_ns + PACE_NS;
 }

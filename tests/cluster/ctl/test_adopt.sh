@@ -56,7 +56,7 @@ unit_is_either_reloaded_or_restarted() {
 	fake_systemctl
 	echo one >app
 	quietly on1 adopt app --name app --reload a --reload b
-	expect_failure 1 '' grep restart state1/copies/*.conf # 0.8.0 would reject the key.
+	expect_failure 1 '' grep restart state1/copies/*.conf
 	quietly on1 adopt app --restart a
 	expect_words 'reload = b restart = a' grep -h '^re' state1/copies/*.conf
 	quietly on1 adopt app --reload a

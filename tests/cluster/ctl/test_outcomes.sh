@@ -206,20 +206,17 @@ publish_of_two_copies_tests_both_before_it_commits() {
 	expect_failure 2 'needs the path' on 1 pull --force
 }
 
-# A second argument used to be the target, and confirm a subcommand of publish. Each such use must
-# change nothing, and suggest the new form.
+# Only --to names a target, so a second path must be a copy too.
 # TEST: cluster_up 3 timeout=30s
-old_forms_of_publish_show_the_new_ones() {
-	mkdir -p etc1/app
+publish_of_a_path_outside_the_copies_sends_nothing() {
+	mkdir -p etc1/app etc1/other
 	touch etc1/app/f
 	adopt_on 1 app
-	expect_failure 2 'tallyctl publish etc1 --to site' on 1 publish etc1 site
-	expect_failure 2 'tallyctl confirm 7' on 1 publish confirm 7
-	mkdir etc1/other
-	expect_failure 2 'tallyctl adopt` lists them' on 1 publish etc1/app etc1/other
-	cd etc1/app
-	TALLYCTL_STATE=$OLDPWD/state1 expect_failure 2 '--to released' ctl1 publish . released
+	echo edit >etc1/app/f
+	expect_failure 1 'other is not in an adopted copy' on 1 publish etc1/app etc1/other
+	expect_failure 1 'released' on 1 publish etc1/app released
 	expect_output app ls $m1
+	expect_output '' cat $m1/app/f
 }
 
 # First a publish waits for its test, and then a read for a quorum.

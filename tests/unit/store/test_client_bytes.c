@@ -64,7 +64,7 @@ static const struct {
 	 "0100 16 00 0100000000000000 0200000000000000 00000000 0100000066 00000000"},
 	{{.type = REQUEST_SNAPSHOT, .snapshot_id = 1, .releases = true},
 	 "0100 16 08 0100000000000000 0000000000000000 00000000 00000000 00000000"},
-	{{.type = REQUEST_TOKEN, .can_register = true, .ttl_s = 2},
+	{{.type = REQUEST_TOKEN, .ttl_s = 2},
 	 "0100 17 00 0100000000000000 0200000000000000 00000000 00000000 00000000"},
 	{{.type = REQUEST_LOG,
 	  .rev = 1,
@@ -75,15 +75,10 @@ static const struct {
 	{{.type = REQUEST_LOG, .omits_query = true},
 	 "0100 18 00 0000000000000000 0000000000000000 00000000 00000000 00000000"},
 	{{.type = REQUEST_SAVES,
-	  .wants_owners = true,
 	  .query = {.question = ASK_CONTENTS, .sub = 1, .since = 2, .since_ns = 3}},
 	 "0100 1d 10 0000000000000000 0000000000000000 00000000 00000000 "
 	 "15000000020100000002000000000000000300000000000000"},
-	{{.type = REQUEST_TREE,
-	  .wants_owners = true,
-	  .rev = 1,
-	  .other_rev = 2,
-	  .entries = {"v", 1}},
+	{{.type = REQUEST_TREE, .rev = 1, .other_rev = 2, .entries = {"v", 1}},
 	 "0100 19 10 0100000000000000 0200000000000000 00000000 00000000 0100000076"},
 	{{.type = REQUEST_REVISION, .rev = 1, .time_ns = 2},
 	 "0100 1a 00 0100000000000000 0200000000000000 00000000 00000000 00000000"},
@@ -93,7 +88,7 @@ static const struct {
 	 "0100 1e 00 0000000000000000 0200000000000000 00000000 00000000 00000000"},
 	{{.type = REQUEST_MIRROR_ISSUE, .paths = {"v", 1}},
 	 "0100 1f 00 0000000000000000 0000000000000000 00000000 00000000 0100000076"},
-	{{.type = REQUEST_MIRROR_KEY, .can_register = true, .ttl_s = 2, .paths = {"v", 1}},
+	{{.type = REQUEST_MIRROR_KEY, .ttl_s = 2, .paths = {"v", 1}},
 	 "0100 20 00 0100000000000000 0200000000000000 00000000 00000000 0100000076"},
 	{{.type = REQUEST_FLEET, .member_id = 1, .cursor = 2},
 	 "0100 22 00 0100000000000000 0200000000000000 00000000 00000000 00000000"},
@@ -289,10 +284,41 @@ static void bad_position_or_query_is_left_to_the_handler(void **state)
 			     .is_malformed);
 }
 
+/* Version 0.9.0 probes paths without the flag that asks for owners. */
+static void only_a_client_older_than_0_9_0_is_marked_as_old(void **state)
+{
+	struct writer contents = {0};
+
+	(void)state;
+	change_query_encode(&contents, &(struct change_query){.question = ASK_CONTENTS});
+	const struct span query = span_of_writer(&contents);
+	const struct request_frame of_0_9_0[] = {
+		{.type = REQUEST_TREE, .flags = REQUEST_RECURSIVE},
+		{.type = REQUEST_TREE, .flags = REQUEST_KEYS_ONLY},
+		{.type = REQUEST_TREE, .value = {"entries", 7}},
+		{.type = REQUEST_SAVES, .flags = REQUEST_RECURSIVE, .value = query},
+		{.type = REQUEST_SAVES, .second = 1, .value = query},
+		{.type = REQUEST_TOKEN, .first = 1, .second = 60},
+		{.type = REQUEST_MIRROR_KEY},
+	};
+	const struct request_frame older[] = {
+		{.type = REQUEST_TREE},
+		{.type = REQUEST_SAVES, .value = query},
+		{.type = REQUEST_TOKEN, .second = 60},
+		{.type = REQUEST_MIRROR_KEY, .second = 60},
+	};
+	for (size_t i = 0; i < sizeof(of_0_9_0) / sizeof(*of_0_9_0); i++)
+		assert_false(decode_frame(of_0_9_0[i]).is_from_old_client);
+	for (size_t i = 0; i < sizeof(older) / sizeof(*older); i++)
+		assert_true(decode_frame(older[i]).is_from_old_client);
+	writer_free(&contents);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(each_request_field_has_its_place),
+		cmocka_unit_test(only_a_client_older_than_0_9_0_is_marked_as_old),
 		cmocka_unit_test(check_of_the_quorum_travels_as_a_get),
 		cmocka_unit_test(each_response_field_has_its_place),
 		cmocka_unit_test(message_of_a_save_travels_as_the_key),

@@ -195,9 +195,8 @@ static void feed_refuses_a_position_whose_timestamp_differs(void **state)
 	}
 }
 
-/* A mirror of 0.8.0 does not ask, and would reject the answer. An erasure tells mirrors to remove
- * deleted history from their files too. */
-static void an_erasure_is_reported_only_to_a_mirror_that_asks(void **state)
+/* An erasure tells mirrors to remove deleted history from their files too. */
+static void an_erasure_is_reported_to_a_mirror_that_follows(void **state)
 {
 	struct world *w = &t.pair->member;
 	struct feed_request r = request_from_current_revision();
@@ -206,9 +205,6 @@ static void an_erasure_is_reported_only_to_a_mirror_that_asks(void **state)
 	mvcc_begin(w->m, ++w->index, /*term=*/1);
 	mvcc_erase(w->m, w->index);
 	mvcc_end(w->m, /*time_ns=*/0);
-	assert_int_equal(status_of_request(r), FEED_OK);
-	assert_int_equal(t.erasure_id, 0);
-	r.erasures = true;
 	assert_int_equal(status_of_request(r), FEED_OK);
 	assert_int_equal(t.erasure_id, w->index);
 }
@@ -221,7 +217,7 @@ int main(void)
 		TEST(feed_refuses_paths_that_its_store_lacks),
 		TEST(a_position_in_a_wiped_cluster_is_refused),
 		TEST(feed_refuses_a_position_whose_timestamp_differs),
-		TEST(an_erasure_is_reported_only_to_a_mirror_that_asks),
+		TEST(an_erasure_is_reported_to_a_mirror_that_follows),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -78,18 +78,18 @@ static void mirror_request_can_grow(void **state)
 	assert_int_equal(request.report.size, 0);
 }
 
-/* Version 0.7.0 does not set the flag that asks for revisions' messages, in the byte of
- * "wishes". */
-static void mirror_of_0_7_0_is_refused_as_another_version(void **state)
+/* Version 0.8.0 does not ask for erasures, in the byte of "wishes". An upstream of 0.9.0 needs all
+ * three wishes. */
+static void mirror_of_0_8_0_is_refused_as_another_version(void **state)
 {
-	enum { CURSOR_BYTES = 20, REPORT_BYTES = 4, WISH_MESSAGES = 4 };
+	enum { CURSOR_BYTES = 20, REPORT_BYTES = 4, DELTAS = 2, MESSAGES = 4, ERASURES = 8 };
 	struct writer w = {0};
 	struct feed_request request;
 	(void)state;
 	feed_request_encode(&w, &follow);
 	uint8_t *wishes = w.data + w.size - REPORT_BYTES - CURSOR_BYTES - 1;
-	assert_int_equal(*wishes, WISH_MESSAGES);
-	*wishes = 0;
+	assert_int_equal(*wishes, DELTAS | MESSAGES | ERASURES);
+	*wishes = DELTAS | MESSAGES;
 	assert_int_equal(feed_request_decode(span_of_writer(&w), &request), -EPROTONOSUPPORT);
 	writer_free(&w);
 }
@@ -101,7 +101,7 @@ int main(void)
 		cmocka_unit_test(request_and_reply_of_tallyctl_join_can_grow),
 		cmocka_unit_test(history_query_can_grow),
 		cmocka_unit_test(mirror_request_can_grow),
-		cmocka_unit_test(mirror_of_0_7_0_is_refused_as_another_version),
+		cmocka_unit_test(mirror_of_0_8_0_is_refused_as_another_version),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
