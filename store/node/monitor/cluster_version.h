@@ -23,7 +23,7 @@ struct cluster_version {
 	struct upgrade_offer offers[STORE_MEMBERS_MAX];
 	/* The monotonic time at which this node next announces its newest format. */
 	int64_t offer_ns;
-	bool heard_older; /* A PEER_JOIN frame has come from version 0.9.0, before it was a member. */
+	bool heard_older; /* A node of 0.9.0 has asked to join. */
 	/* A member whose hellos still have format 9, and when the first and the last one came. */
 	struct {
 		uint64_t id;

@@ -45,8 +45,8 @@ static void add_upstreams(struct store *s, struct token *t)
 		add_address(t, u.addresses[i]);
 }
 
-/* Issues a token for a mirror with the secret `mirror`, or for a member if that is NULL. It is valid
- * only once the client has recorded it in the registry, so that it can be revoked. */
+/* Issues a token for a mirror with the secret `mirror`, or for a member if that is NULL. It is
+ * valid only once the client has recorded it in the registry, so that it can be revoked. */
 void handler_token(struct store *s, const struct rpc_request *r, const struct mirror_secret *mirror,
 		   struct answer *out)
 {
