@@ -70,7 +70,7 @@ bool handler_refuses(struct store *s, const struct rpc_request *r, struct answer
 
 	if (r->is_from_old_client) {
 		answer_refuse(out, -EPROTONOSUPPORT,
-			      "this tallyctl is older than 0.9.0, and cannot work with the node: "
+			      "this program is older than 0.9.0, and cannot work with the node: "
 			      "upgrade it to " TALLYFS_VERSION ", and restart its services");
 		return true;
 	}
