@@ -4,6 +4,8 @@
 
 #include "store/machine/command/command.h"
 
+#include <sys/queue.h>
+
 /* Names what a mount is about to read after a read barrier: the file `ino`, or if `ino` is 0, the
  * path `key` and its directory entries. */
 struct store_scope {
@@ -13,6 +15,18 @@ struct store_scope {
 	bool may_miss_own_save;
 	size_t key_size;
 	char key[MVCC_KEY_MAX + 1];
+};
+
+/* A write's place under the node's limit on content in flight (store/node/server/send_limit.h). */
+struct store_turn {
+	TAILQ_ENTRY(store_op) link;
+	bool waits;
+	uint64_t flow; /* 0 for a command that is not limited. */
+	/* The positions, in bytes of its flow, at which this command starts and its write ends. */
+	uint64_t start;
+	uint64_t end;
+	uint64_t bytes;           /* What the command counts against the limit. */
+	uint64_t bytes_in_flight; /* What all commands counted when this one got its turn. */
 };
 
 /* An operation in flight. The caller owns the memory, and keeps it valid until `done` is called. */
@@ -49,6 +63,7 @@ struct store_op {
 	 * chunks. */
 	uint32_t chunks_count;
 	void *staging;
+	struct store_turn turn;
 	uint8_t kind;
 	uint8_t state;
 	bool interrupted;

@@ -34,12 +34,14 @@ struct admission_verdict {
 	int error; /* 0, or the negative errno that refuses the command. The rest is then zero. */
 	bool changes_files;     /* The command may make a revision, and so needs an author. */
 	bool needs_chunks;      /* The command is a write that is too large for one log entry. */
+	bool may_use_chunks;    /* It fits into one entry, but chunks are better on a slow link. */
 	bool must_wait;         /* The command must wait in the throttle until there is space. */
 	struct space_need need; /* It is set for each command that stores something. */
 };
 
 /* Decides what becomes of a command that is about to be proposed, and writes its space limits into
- * it. A command that is admitted counts against the free space from now on, so call this once. */
+ * it. A command that is admitted counts against the free space from now on, so call this once. One
+ * that needs chunks may wait long for its turn, and must call admission_claim_space then. */
 struct admission_verdict admission_decide(struct admission *a, struct command *c);
 /* Returns false if a write must wait for space. Otherwise counts its content against the log's free
  * space. `disk_limit` comes from admission_disk_limit. */

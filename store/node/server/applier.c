@@ -10,6 +10,7 @@
 #include "raft/wal/wal.h"
 #include "store/machine/mvcc/cut.h"
 #include "store/node/recovery/poison.h"
+#include "store/node/server/send_limit.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -41,7 +42,8 @@ struct applier {
 	uint64_t self;
 	uint64_t epoch;
 	struct applier_events events;
-	bool stopped; /* The disk has failed, so nothing more is applied. */
+	int64_t content_ns; /* When the last entry was applied that is not small (send_limit.h). */
+	bool stopped;       /* The disk has failed, so nothing more is applied. */
 };
 
 /* Returns true if the applied command is not the one that `op` submitted, despite the same sequence
@@ -127,7 +129,11 @@ static void apply_one(struct applier *a, const struct raft_entry *e)
 	if (outcome.blocked && outcome.id.origin == a->self && outcome.id.epoch == a->epoch)
 		a->events.blocked(a->events.ctx, outcome.id.sequence, outcome.own_hold);
 	bool own = outcome.fresh && outcome.id.origin == a->self && outcome.id.epoch == a->epoch;
-	struct store_op *op = own ? inflight_take_write(a->pending, outcome.id.sequence) : NULL;
+	struct store_op *op = own ? inflight_complete_write(a->pending, outcome.id.sequence,
+							    began_ns, a->content_ns)
+				  : NULL;
+	if (e->size > SEND_LIMIT_SMALL_BYTES)
+		a->content_ns = began_ns;
 	if (outcome.id.origin == a->self)
 		check_for_rollback(a, op, &outcome);
 	if (!op) {
@@ -217,6 +223,8 @@ static void *applier_run(void *arg)
 		a->reads = false;
 		pthread_mutex_unlock(&a->mutex);
 		apply_all(a, &full);
+		if (inflight_awaits_turn(a->pending))
+			waker_wake(a->events.waker);
 		a->events.applied(a->events.ctx);
 		a->events.reads(a->events.ctx,
 				inflight_take_reads(a->pending, mvcc_applied(a->mvcc)));

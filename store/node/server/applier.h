@@ -6,6 +6,7 @@
 #include "store/machine/apply/apply.h"
 #include "store/node/cluster/rollback_guard.h"
 #include "store/node/server/inflight.h"
+#include "store/node/server/waker.h"
 
 struct applier;
 
@@ -28,6 +29,8 @@ struct applier_events {
 	void (*blocked)(void *ctx, uint64_t sequence, uint64_t own_hold);
 	/* The applier records here how long each entry takes, without its callbacks. */
 	struct histogram *durations;
+	/* Wakes the loop after a batch if writes wait for their turn, which may have come now. */
+	struct waker *waker;
 };
 
 /* Starts the apply thread. `self` and `epoch` identify this node's own commands. All pointers are

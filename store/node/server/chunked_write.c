@@ -1,9 +1,9 @@
 /* chunked_write.c: sends a large write as chunks (COMMAND_STAGE), and then one final command.
  *
- * Only a few chunks are in flight at a time, so heartbeats and small writes pass between them. The
- * final command gets its sequence number first. That number identifies the chunks, and keeps the
- * state machine from dropping them. Each applied chunk extends the deadline, so timeout= does not
- * limit the size of a file.
+ * A write queues only a few chunks at a time, and each waits for its turn (send_limit.h). The final
+ * command gets its sequence number first. That number identifies the chunks, and keeps the state
+ * machine from dropping them. Each applied chunk extends the deadline, so timeout= does not limit
+ * the size of a file.
  *
  * A write that waits for space (throttle.c) also has a struct staging, even without chunks. */
 #include "store/node/server/chunked_write.h"
@@ -19,6 +19,11 @@
 
 #define CHUNK_BYTES (256u << 10)
 #define BYTES_AT_ONCE (1u << 20)
+/* On a slow link, chunks shrink with the send limit, because nothing can overtake a chunk. They
+ * stay large enough for the write to need at most SLOW_CHUNKS_MAX sequence numbers. */
+#define CHUNKS_PER_LIMIT 4u
+#define SLOW_CHUNK_BYTES (64u << 10)
+#define SLOW_CHUNKS_MAX 512u
 /* In a small store, a large write is split into chunks of the size of a file block, which fit into
  * freed LMDB pages. A larger chunk needs more adjacent free pages, and would grow LMDB's file far
  * beyond a small quota. */
@@ -34,6 +39,7 @@ struct chunk {
 	/* `op` must be the first field, because its callback casts the pointer to struct chunk. */
 	struct store_op op;
 	struct staging *staging;
+	size_t size;
 };
 
 struct staging {
@@ -45,10 +51,11 @@ struct staging {
 	struct writer last_bytes;
 	struct admission_verdict verdict;
 	struct writer content; /* The data that is sent in chunks. */
-	size_t chunk_bytes;
+	size_t chunk_bytes_min;
+	size_t chunk_bytes_max;
 	size_t sent;
 	uint32_t next_chunk;
-	uint32_t in_flight;
+	size_t in_flight; /* The bytes in chunks that are queued or sent, but not applied. */
 	uint64_t counted; /* The disk space that is reserved for this write, in bytes. */
 	int error;
 };
@@ -68,7 +75,9 @@ static void staging_free(struct staging *g)
 /* Submits the next chunk as a command of its own. The caller holds g->mutex. */
 static void send_chunk(struct staging *g)
 {
-	size_t size = MIN(g->content.size - g->sent, g->chunk_bytes);
+	const size_t wanted = inflight_bytes_max(g->owner->pending) / CHUNKS_PER_LIMIT;
+	const size_t size = MIN(g->content.size - g->sent,
+				MAX(g->chunk_bytes_min, MIN(wanted, g->chunk_bytes_max)));
 	struct command c = {.type = COMMAND_STAGE,
 			    .write.truncate_to = COMMAND_NO_TRUNCATE,
 			    .value = {g->content.data + g->sent, size},
@@ -76,12 +85,13 @@ static void send_chunk(struct staging *g)
 			    .stage.chunk = g->next_chunk++};
 	struct chunk *k = xcalloc(1, sizeof(*k));
 	k->staging = g;
+	k->size = size;
 	k->op.done = chunk_done;
 	/* Each chunk takes one of the sequence numbers that the final command has reserved. */
 	ASSERT(c.stage.chunk < g->last.stage.chunk);
 	command_encode(&k->op.bytes, &c);
 	g->sent += size;
-	g->in_flight++;
+	g->in_flight += size;
 	inflight_add_chunk(g->owner->pending, &k->op, g->sequence, c.stage.chunk, clock_mono_ns());
 }
 
@@ -96,8 +106,7 @@ static bool send_more_chunks(struct staging *g)
 		g->error =
 			admission_reserve_disk(g->owner->admission, 2 * g->content.size - g->sent,
 					       &g->counted, g->last.uid);
-	while (g->error == 0 && g->in_flight < BYTES_AT_ONCE / g->chunk_bytes &&
-	       g->sent < g->content.size)
+	while (g->error == 0 && g->in_flight < BYTES_AT_ONCE && g->sent < g->content.size)
 		send_chunk(g);
 	return g->in_flight == 0;
 }
@@ -109,6 +118,7 @@ static void send_final_command(struct staging *g)
 	if (g->error == 0) {
 		struct writer bytes = {0};
 		ASSERT(g->sent == g->content.size);
+		g->last.stage.chunk = g->next_chunk;
 		command_encode(&bytes, &g->last);
 		inflight_release(g->owner->pending, g->sequence, &bytes, clock_mono_ns());
 	} else {
@@ -128,8 +138,8 @@ static void chunk_done(struct store_op *op)
 	struct staging *g = k->staging;
 
 	pthread_mutex_lock(&g->mutex);
-	ASSERT(g->in_flight > 0);
-	g->in_flight--;
+	ASSERT(g->in_flight >= k->size);
+	g->in_flight -= k->size;
 	if (op->result.error < 0 && g->error == 0)
 		g->error = op->result.error;
 	bool over = send_more_chunks(g);
@@ -182,14 +192,20 @@ void chunked_write_numbered(void *staging, uint64_t sequence)
 		return;
 	}
 	g->sequence = g->last.stage.id = sequence;
-	if (g->verdict.must_wait)
-		throttle_add(g->owner->throttle, g, &g->verdict.need);
-	else
-		start_sending(g);
+	struct chunked_writes *owner = g->owner;
+	const uint64_t disk_limit = admission_disk_limit(owner->admission, g->last.uid);
+	if (!g->verdict.must_wait &&
+	    admission_claim_space(owner->admission, &g->verdict.need, disk_limit)) {
+		chunked_write_resume(g, disk_limit);
+	} else {
+		throttle_add(owner->throttle, g, &g->verdict.need);
+		waker_wake(owner->waker); /* The next write may take its turn. */
+	}
 }
 
 /* Moves a large write's data out of its command `last` into g->content, from where it is sent in
- * chunks. The command then only states the number of chunks, and is sent after them. */
+ * chunks. The command then only states the number of chunks, and is sent after them. Until that
+ * number is known, it has the highest possible one. */
 static void split_off_content(struct staging *g, struct command *last)
 {
 	if (last->type == COMMAND_WRITE)
@@ -197,8 +213,10 @@ static void split_off_content(struct staging *g, struct command *last)
 	else
 		writer_raw(&g->content, last->value.data, last->value.size);
 	last->write.flags |= WRITE_STAGED;
-	g->chunk_bytes = stage_chunk_bytes(g->owner, g->content.size);
-	last->stage.chunk = (uint32_t)howmany(g->content.size, g->chunk_bytes);
+	g->chunk_bytes_max = stage_chunk_bytes(g->owner, g->content.size);
+	g->chunk_bytes_min = MIN(MAX(SLOW_CHUNK_BYTES, howmany(g->content.size, SLOW_CHUNKS_MAX)),
+				 g->chunk_bytes_max);
+	last->stage.chunk = (uint32_t)howmany(g->content.size, g->chunk_bytes_min);
 	last->write.ranges = NULL;
 	last->write.ranges_count = 0;
 	last->value = (struct span){NULL, 0};
@@ -224,13 +242,14 @@ void chunked_write_submit(struct chunked_writes *owner, const struct command *c,
 	struct staging *g = xcalloc(1, sizeof(*g));
 	pthread_mutex_init(&g->mutex, NULL);
 	g->owner = owner;
-	g->chunk_bytes = CHUNK_BYTES;
 	g->verdict = *verdict;
 	int error = copy_final_command(g, c);
 	if (error < 0) {
 		staging_free(g);
 		inflight_add_failed(owner->pending, op, error);
 	} else {
-		inflight_add_chunked(owner->pending, op, g->last.stage.chunk, g, clock_mono_ns());
+		const struct inflight_content content = {verdict->need.content, verdict->need.uid};
+		inflight_add_chunked(owner->pending, op, g->last.stage.chunk, g, content,
+				     clock_mono_ns());
 	}
 }

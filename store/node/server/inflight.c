@@ -5,6 +5,7 @@
 
 #include "base/alloc.h"
 #include "base/assertion.h"
+#include "store/node/server/send_limit.h"
 
 #include <errno.h>
 #include <pthread.h>
@@ -13,8 +14,8 @@
 
 enum { KIND_READ = 1, KIND_WRITE = 2 };
 enum {
-	STATE_NEW,           /* The operation is not sent yet, or must be sent again. */
-	STATE_AWAITS_CHUNKS, /* The final command of a large write, until its chunks are stored. */
+	STATE_NEW,      /* The operation is not sent yet, or must be sent again. */
+	STATE_WITHHELD, /* A write that waits for its chunks, for space or for its turn. */
 	STATE_SENT,
 	STATE_CONFIRMED /* A read that has its read index, and waits until that is applied. */
 };
@@ -25,6 +26,11 @@ enum {
 #define DEADLINE_NONE INT64_MAX
 
 #define NUMBERED_MAX 16
+/* Writes with content leave a part of the dedup window to small commands, and those that are sent
+ * in chunks leave a part to the others too. */
+#define WINDOW_FOR_CONTENT (COMMAND_WINDOW / 8 * 7)
+#define WINDOW_FOR_CHUNKS (COMMAND_WINDOW / 8 * 5)
+_Static_assert(INFLIGHT_CHUNKS_MAX < WINDOW_FOR_CHUNKS, "the largest write must fit");
 
 struct queue {
 	struct store_op *head;
@@ -41,6 +47,9 @@ struct inflight {
 	struct queue writes; /* The writes, ordered by sequence number. */
 	/* The writes that have no sequence number yet, because this node's dedup window is full. */
 	struct queue waiting;
+	/* The writes that have no sequence number yet, because they wait for their turn. */
+	struct queue limited;
+	struct send_limit limit;
 	/* The operations that wait for a held save (hold_sync.c). */
 	struct queue parked;
 	/* The operations that have passed their barrier, and ask the leader about a lease. */
@@ -51,7 +60,7 @@ struct inflight {
 	struct store_op *window[COMMAND_WINDOW];
 	uint64_t next_sequence;
 	/* The search for writes to send starts at this sequence number. Each earlier write has been
-	 * sent, or is withheld until its chunks are stored (inflight_release). */
+	 * sent, or is withheld. */
 	uint64_t unsent_from;
 	_Atomic int64_t deferred_ns; /* Until then, the newest write may wait for another. */
 	uint64_t new_reads;          /* The number of reads without a read id. */
@@ -108,6 +117,7 @@ struct inflight *inflight_new(uint64_t origin, uint64_t epoch, int64_t timeout_n
 	p->timeout_ns = timeout_ns;
 	p->numbered = numbered;
 	p->next_sequence = p->unsent_from = 1;
+	send_limit_init(&p->limit, timeout_ns);
 	return p;
 }
 
@@ -115,7 +125,8 @@ void inflight_free(struct inflight *p)
 {
 	if (!p)
 		return;
-	ASSERT(!p->reads.head && !p->writes.head && !p->waiting.head);
+	ASSERT(!p->reads.head && !p->writes.head && !p->waiting.head && !p->limited.head);
+	ASSERT(p->limit.bytes == 0);
 	pthread_mutex_destroy(&p->mutex);
 	free(p);
 }
@@ -130,6 +141,7 @@ static void init_operation(struct inflight *p, struct store_op *op, uint8_t kind
 	op->sent_ns = op->resend_ns = 0;
 	op->chunks_count = 0;
 	op->staging = NULL;
+	op->turn = (struct store_turn){0};
 	op->blocked = op->withdrawn = op->interrupted = op->unconfirmed = op->inherited =
 		op->decided = false;
 	op->result = (struct command_result){0};
@@ -202,10 +214,13 @@ static uint64_t lowest_open_sequence(const struct inflight *p)
 	return p->writes.head ? p->writes.head->sequence : p->next_sequence;
 }
 
-static bool window_has_room(const struct inflight *p, uint32_t chunks_count)
+static bool window_has_room(const struct inflight *p, const struct store_op *op)
 {
+	const uint64_t size = op->turn.flow == 0     ? COMMAND_WINDOW
+			      : op->chunks_count > 0 ? WINDOW_FOR_CHUNKS
+						     : WINDOW_FOR_CONTENT;
 	return p->origin != 0 &&
-	       p->next_sequence + chunks_count - lowest_open_sequence(p) < COMMAND_WINDOW;
+	       p->next_sequence + op->chunks_count - lowest_open_sequence(p) < size;
 }
 
 /* Writes the id by which apply detects duplicates into the encoded command. */
@@ -220,8 +235,9 @@ static void stamp_command_id(struct inflight *p, const struct store_op *op)
 	command_stamp_id(op->bytes.data, &id);
 }
 
-/* Gives a write its sequence number, and reserves the following numbers for its chunks. */
-static void enter_window(struct inflight *p, struct store_op *op)
+/* Gives a write its sequence number, and reserves the following numbers for its chunks. A large one
+ * is listed in `large`, so that the caller can tell it its number after releasing the mutex. */
+static void enter_window(struct inflight *p, struct store_op *op, struct numbered_writes *large)
 {
 	op->sequence = p->next_sequence;
 	p->next_sequence += 1 + op->chunks_count;
@@ -231,21 +247,65 @@ static void enter_window(struct inflight *p, struct store_op *op)
 	queue_push(&p->writes, op);
 	if (op->bytes.size > 0)
 		stamp_command_id(p, op);
+	if (op->staging) {
+		large->of[large->count].staging = op->staging;
+		large->of[large->count++].sequence = op->sequence;
+	}
 }
 
-/* Numbers the waiting writes that fit into the window. Large ones are listed in `large`, so that
- * the caller can give them their numbers after it has released the mutex. */
+/* Numbers the waiting writes that fit into the window. */
 static void fill_window(struct inflight *p, struct numbered_writes *large)
 {
-	while (p->waiting.head && window_has_room(p, p->waiting.head->chunks_count) &&
+	while (p->waiting.head && window_has_room(p, p->waiting.head) &&
 	       large->count < NUMBERED_MAX) {
 		struct store_op *op = p->waiting.head;
 		queue_remove(&p->waiting, op);
-		enter_window(p, op);
-		if (op->staging) {
-			large->of[large->count].staging = op->staging;
-			large->of[large->count++].sequence = op->sequence;
+		enter_window(p, op, large);
+	}
+}
+
+static void mark_unsent(struct inflight *p, struct store_op *op)
+{
+	op->state = STATE_NEW;
+	if (p->unsent_from > op->sequence)
+		p->unsent_from = op->sequence;
+}
+
+/* Restarts the timeout of a write that has not been sent, from the last progress of the others. */
+static void extend_wait(const struct inflight *p, struct store_op *op)
+{
+	const int64_t deadline_ns = p->limit.progress_ns + p->timeout_ns;
+	if (!op->interrupted && op->deadline_ns > DEADLINE_PASSED && op->deadline_ns < deadline_ns)
+		op->deadline_ns = deadline_ns;
+}
+
+/* Lets the waiting writes proceed in turn, as far as the send limit allows. Those without room in
+ * the window are passed over, because the chunks behind them may be what makes room.
+ *
+ * A large write ends the round, so that it can queue its chunks before the next one starts. With
+ * `large` NULL, it keeps waiting. Only the loop thread starts large writes, for the same reason. */
+static void grant_turns(struct inflight *p, struct numbered_writes *large)
+{
+	bool passed_over = false;
+	for (struct store_op *op = TAILQ_FIRST(&p->limit.waiting), *next; op; op = next) {
+		const bool is_new = op->sequence == 0, starts = is_new && op->staging;
+		next = TAILQ_NEXT(op, turn.link);
+		if (is_new && (!window_has_room(p, op) || (starts && passed_over))) {
+			passed_over = true;
+			continue;
 		}
+		if (!send_limit_allows(&p->limit, op) ||
+		    (starts && (!large || large->count == NUMBERED_MAX)))
+			return;
+		send_limit_grant(&p->limit, op);
+		extend_wait(p, op);
+		if (is_new) {
+			queue_remove(&p->limited, op);
+			enter_window(p, op, large);
+		}
+		if (starts)
+			return;
+		mark_unsent(p, op);
 	}
 }
 
@@ -272,22 +332,59 @@ void inflight_adopt(struct inflight *p, uint64_t origin, uint64_t epoch)
 	} while (large.count == NUMBERED_MAX);
 }
 
-static void queue_write(struct inflight *p, struct store_op *op)
+static void queue_write(struct inflight *p, struct store_op *op, struct inflight_content content,
+			int64_t now_ns)
 {
 	struct numbered_writes large = {.count = 0};
 	pthread_mutex_lock(&p->mutex);
-	queue_push(&p->waiting, op);
-	fill_window(p, &large);
+	if (content.bytes > SEND_LIMIT_SMALL_BYTES) {
+		queue_push(&p->limited, op);
+		send_limit_add(&p->limit, op, content.uid, content.bytes, now_ns);
+		grant_turns(p, NULL);
+	} else {
+		if (op->deferred && !op->staging)
+			p->deferred_ns = now_ns + STORE_DEFER_NS;
+		queue_push(&p->waiting, op);
+		fill_window(p, &large);
+	}
 	pthread_mutex_unlock(&p->mutex);
 	notify_numbered(p, &large);
 }
 
 void inflight_add_write(struct inflight *p, struct store_op *op, int64_t now_ns)
 {
+	inflight_add_content(p, op, (struct inflight_content){0}, now_ns);
+}
+
+void inflight_add_content(struct inflight *p, struct store_op *op, struct inflight_content content,
+			  int64_t now_ns)
+{
 	init_operation(p, op, KIND_WRITE, now_ns);
-	if (op->deferred)
-		p->deferred_ns = now_ns + STORE_DEFER_NS;
-	queue_write(p, op);
+	queue_write(p, op, content, now_ns);
+}
+
+bool inflight_awaits_turn(struct inflight *p)
+{
+	pthread_mutex_lock(&p->mutex);
+	bool any = !TAILQ_EMPTY(&p->limit.waiting);
+	pthread_mutex_unlock(&p->mutex);
+	return any;
+}
+
+uint64_t inflight_bytes_max(struct inflight *p)
+{
+	pthread_mutex_lock(&p->mutex);
+	uint64_t bytes = p->limit.bytes_max;
+	pthread_mutex_unlock(&p->mutex);
+	return bytes;
+}
+
+bool inflight_is_tight(struct inflight *p)
+{
+	pthread_mutex_lock(&p->mutex);
+	bool tight = send_limit_is_tight(&p->limit);
+	pthread_mutex_unlock(&p->mutex);
+	return tight;
 }
 
 int64_t inflight_deferred_ns(struct inflight *p)
@@ -312,13 +409,13 @@ static bool is_deferred(struct inflight *p, const struct store_op *op, int64_t n
 }
 
 void inflight_add_chunked(struct inflight *p, struct store_op *op, uint32_t chunks_count,
-			  void *staging, int64_t now_ns)
+			  void *staging, struct inflight_content content, int64_t now_ns)
 {
 	init_operation(p, op, KIND_WRITE, now_ns);
-	op->state = STATE_AWAITS_CHUNKS;
+	op->state = STATE_WITHHELD;
 	op->chunks_count = chunks_count;
 	op->staging = staging;
-	queue_write(p, op);
+	queue_write(p, op, content, now_ns);
 }
 
 static struct store_op *find_write(const struct inflight *p, uint64_t sequence)
@@ -347,11 +444,14 @@ static void queue_insert(struct queue *q, struct store_op *op)
 	q->count++;
 }
 
-static void mark_unsent(struct inflight *p, struct store_op *op)
+/* Lets `op` be sent as a part of `write`: in its turn if that write is limited, or else now. */
+static void send_part(struct inflight *p, struct store_op *op, struct store_op *write)
 {
-	op->state = STATE_NEW;
-	if (p->unsent_from > op->sequence)
-		p->unsent_from = op->sequence;
+	op->state = STATE_WITHHELD;
+	if (write->turn.flow != 0)
+		send_limit_add_part(&p->limit, op, write);
+	else
+		mark_unsent(p, op);
 }
 
 void inflight_add_chunk(struct inflight *p, struct store_op *op, uint64_t sequence, uint32_t chunk,
@@ -359,13 +459,14 @@ void inflight_add_chunk(struct inflight *p, struct store_op *op, uint64_t sequen
 {
 	init_operation(p, op, KIND_WRITE, now_ns);
 	pthread_mutex_lock(&p->mutex);
-	if (find_write(p, sequence)) {
+	struct store_op *write = find_write(p, sequence);
+	if (write) {
 		op->sequence = sequence + 1 + chunk;
 		ASSERT(!p->window[op->sequence % COMMAND_WINDOW]);
 		p->window[op->sequence % COMMAND_WINDOW] = op;
 		queue_insert(&p->writes, op);
 		stamp_command_id(p, op);
-		mark_unsent(p, op);
+		send_part(p, op, write);
 	} else {
 		queue_refused(p, op, -ECANCELED);
 	}
@@ -384,11 +485,14 @@ void inflight_release(struct inflight *p, uint64_t sequence, struct writer *byte
 {
 	pthread_mutex_lock(&p->mutex);
 	struct store_op *op = find_write(p, sequence);
-	if (op && op->state == STATE_AWAITS_CHUNKS && op->deadline_ns > DEADLINE_CANCELLED) {
+	if (op && op->state == STATE_WITHHELD && op->deadline_ns > DEADLINE_CANCELLED) {
 		op->bytes = *bytes;
 		*bytes = (struct writer){0};
 		stamp_command_id(p, op);
-		mark_unsent(p, op);
+		if (op->chunks_count > 0)
+			mark_unsent(p, op); /* The content has gone ahead. */
+		else
+			send_part(p, op, op);
 		restart_timeout(p, op, now_ns);
 	}
 	pthread_mutex_unlock(&p->mutex);
@@ -455,6 +559,7 @@ bool inflight_time_out(struct inflight *p, enum time_out_scope scope)
 	if (scope == TIME_OUT_READS_AND_WRITES) {
 		time_out(p, &p->writes);
 		time_out(p, &p->waiting);
+		time_out(p, &p->limited);
 	}
 	bool any = p->cancelled > 0;
 	pthread_mutex_unlock(&p->mutex);
@@ -519,6 +624,7 @@ void inflight_send(struct inflight *p, int64_t now_ns,
 	struct numbered_writes large = {.count = 0};
 	pthread_mutex_lock(&p->mutex);
 	fill_window(p, &large);
+	grant_turns(p, &large);
 	if (p->unsent_from < lowest_open_sequence(p))
 		p->unsent_from = lowest_open_sequence(p);
 	for (; p->unsent_from < p->next_sequence; p->unsent_from++) {
@@ -565,6 +671,7 @@ void inflight_begin_term(struct inflight *p, uint64_t term)
 	pthread_mutex_lock(&p->mutex);
 	cancel_earlier_terms(p, &p->writes, term);
 	cancel_earlier_terms(p, &p->waiting, term);
+	cancel_earlier_terms(p, &p->limited, term);
 	pthread_mutex_unlock(&p->mutex);
 }
 
@@ -720,6 +827,7 @@ static void leave_window(struct inflight *p, struct store_op *op)
 	ASSERT(p->window[op->sequence % COMMAND_WINDOW] == op);
 	p->window[op->sequence % COMMAND_WINDOW] = NULL;
 	queue_remove(&p->writes, op);
+	send_limit_remove(&p->limit, op);
 }
 
 struct store_op *inflight_take_write(struct inflight *p, uint64_t sequence)
@@ -728,6 +836,19 @@ struct store_op *inflight_take_write(struct inflight *p, uint64_t sequence)
 	struct store_op *op = find_write(p, sequence);
 	if (op)
 		leave_window(p, op);
+	pthread_mutex_unlock(&p->mutex);
+	return op;
+}
+
+struct store_op *inflight_complete_write(struct inflight *p, uint64_t sequence, int64_t now_ns,
+					 int64_t content_ns)
+{
+	pthread_mutex_lock(&p->mutex);
+	struct store_op *op = find_write(p, sequence);
+	if (op) {
+		send_limit_measure(&p->limit, op, now_ns, content_ns);
+		leave_window(p, op);
+	}
 	pthread_mutex_unlock(&p->mutex);
 	return op;
 }
@@ -753,7 +874,7 @@ struct store_op *inflight_take_applied(struct inflight *p,
 	pthread_mutex_lock(&p->mutex);
 	for (struct store_op *op = p->writes.head, *next; op; op = next) {
 		next = op->next;
-		if (op->state == STATE_AWAITS_CHUNKS || !applied(ctx, op->sequence))
+		if (op->state == STATE_WITHHELD || !applied(ctx, op->sequence))
 			continue;
 		leave_window(p, op);
 		op->decided = !is_chunk(op); /* The snapshot does not tell a command's result. */
@@ -775,6 +896,9 @@ static void transfer_command(struct inflight *p, struct store_op *from, struct s
 	op->blocked = from->blocked;
 	op->bytes = from->bytes;
 	from->bytes = (struct writer){0};
+	ASSERT(!from->turn.waits);
+	op->turn = from->turn;
+	from->turn.bytes = 0; /* The command still counts against the send limit. */
 	leave_window(p, from);
 	p->window[op->sequence % COMMAND_WINDOW] = op;
 	queue_insert(&p->writes, op);
@@ -799,7 +923,7 @@ bool inflight_join(struct inflight *p, struct store_op *successor, struct store_
  * when all operations are being failed (now_ns is INT64_MAX). */
 static void end_write(struct inflight *p, struct store_op *op, int64_t now_ns)
 {
-	op->inherited = op->successor && op->state != STATE_AWAITS_CHUNKS && now_ns != INT64_MAX;
+	op->inherited = op->successor && op->state != STATE_WITHHELD && now_ns != INT64_MAX;
 	if (!op->inherited) {
 		leave_window(p, op);
 		return;
@@ -817,6 +941,8 @@ static void take_overdue_from(struct inflight *p, struct queue *from, int64_t no
 {
 	for (struct store_op *op = from->head, *next; op; op = next) {
 		next = op->next;
+		if (from == &p->waiting || from == &p->limited || op->state == STATE_WITHHELD)
+			extend_wait(p, op);
 		if (op->deadline_ns > now_ns)
 			continue;
 		/* A lease renewal that became a write still has KIND_READ, so go by the queue. */
@@ -827,6 +953,7 @@ static void take_overdue_from(struct inflight *p, struct queue *from, int64_t no
 			end_write(p, op, now_ns);
 		else
 			queue_remove(from, op);
+		send_limit_remove(&p->limit, op);
 		op->result.error = op->deadline_ns > DEADLINE_CANCELLED && !op->interrupted
 					   ? -ETIMEDOUT
 				   : from == &p->failed ? op->refusal
@@ -844,6 +971,7 @@ struct store_op *inflight_take_overdue(struct inflight *p, int64_t now_ns)
 	take_overdue_from(p, &p->lease_ops, now_ns, &taken);
 	take_overdue_from(p, &p->writes, now_ns, &taken);
 	take_overdue_from(p, &p->waiting, now_ns, &taken);
+	take_overdue_from(p, &p->limited, now_ns, &taken);
 	take_overdue_from(p, &p->failed, now_ns, &taken);
 	ASSERT(p->new_reads <= p->reads.count);
 	ASSERT(!p->failed.head);
@@ -887,7 +1015,7 @@ void inflight_counts(struct inflight *p, size_t *reads, size_t *writes)
 {
 	pthread_mutex_lock(&p->mutex);
 	*reads = p->reads.count;
-	*writes = p->writes.count + p->waiting.count;
+	*writes = p->writes.count + p->waiting.count + p->limited.count;
 	pthread_mutex_unlock(&p->mutex);
 }
 
@@ -895,7 +1023,7 @@ bool inflight_empty(struct inflight *p)
 {
 	pthread_mutex_lock(&p->mutex);
 	bool empty = !p->reads.head && !p->writes.head && !p->waiting.head && !p->failed.head &&
-		     !p->parked.head && !p->lease_ops.head;
+		     !p->parked.head && !p->lease_ops.head && !p->limited.head;
 	pthread_mutex_unlock(&p->mutex);
 	return empty;
 }

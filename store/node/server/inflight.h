@@ -7,7 +7,11 @@
  *
  * Writes get their sequence number here. At most COMMAND_WINDOW numbers are open at a time, because
  * the dedup table remembers that many. Further writes wait in order. Reads form a queue along which
- * read ids, read indexes and deadlines all increase. */
+ * read ids, read indexes and deadlines all increase.
+ *
+ * Writes with content also wait for their turn under a limit on the bytes in flight (send_limit.h),
+ * so later commands can overtake them. All other writes are sent in the order of their arrival. The
+ * timeout of a waiting write restarts whenever content of this node is applied. */
 #ifndef TALLY_STORE_NODE_SERVER_INFLIGHT_H
 #define TALLY_STORE_NODE_SERVER_INFLIGHT_H
 
@@ -18,7 +22,16 @@
  * -ENOENT. A command that op->successor takes over never has this type. */
 #define INFLIGHT_WITHDRAWAL COMMAND_RESERVE
 
+/* The chunks of a write and its final command must fit into a part of the dedup window. */
+#define INFLIGHT_CHUNKS_MAX (COMMAND_WINDOW / 2 + 64)
+
 struct inflight;
+
+/* How much content a write has, and which user's share of the link it takes. */
+struct inflight_content {
+	uint64_t bytes;
+	uint32_t uid;
+};
 
 /* Creates the table of operations in flight. Sequence numbers start at 1 each time the node starts.
  * The callback `numbered` tells a large write its sequence number (inflight_add_chunked), and runs
@@ -45,12 +58,20 @@ bool inflight_has_lease_ops(struct inflight *p);
 /* Adds a write whose encoded command is in op->bytes. The command gets its id once a sequence
  * number is free in the dedup window. */
 void inflight_add_write(struct inflight *p, struct store_op *op, int64_t now_ns);
+/* Works like inflight_add_write, but the write first waits for its turn, unless it is small. */
+void inflight_add_content(struct inflight *p, struct store_op *op, struct inflight_content content,
+			  int64_t now_ns);
+/* Returns whether a write waits for its turn, which a later inflight_send will give it. */
+bool inflight_awaits_turn(struct inflight *p);
+/* These return the current limit on the content in flight, and send_limit_is_tight. */
+uint64_t inflight_bytes_max(struct inflight *p);
+bool inflight_is_tight(struct inflight *p);
 /* Adds the final command of a write that is sent in chunks. The command is withheld until
  * inflight_release. `chunks_count` more sequence numbers are reserved, so the chunks never wait for
  * a number. The table's `numbered` callback later gets `staging` and the command's sequence number,
  * or 0 if the write ends before it has one. */
 void inflight_add_chunked(struct inflight *p, struct store_op *op, uint32_t chunks_count,
-			  void *staging, int64_t now_ns);
+			  void *staging, struct inflight_content content, int64_t now_ns);
 /* Adds one chunk of a large write to the table. `sequence` identifies that write, and `chunk`
  * counts its chunks from 0. Each chunk has its own deadline. */
 void inflight_add_chunk(struct inflight *p, struct store_op *op, uint64_t sequence, uint32_t chunk,
@@ -126,6 +147,10 @@ struct store_op *inflight_take_stale_reads(struct inflight *p);
 /* Removes and returns the reads that accept no stale data, with `error` as their result. */
 struct store_op *inflight_take_fresh_reads(struct inflight *p, int error);
 struct store_op *inflight_take_write(struct inflight *p, uint64_t sequence);
+/* Works like inflight_take_write, for a write that was applied. The send limit learns from
+ * the two times (send_limit_measure). */
+struct store_op *inflight_complete_write(struct inflight *p, uint64_t sequence, int64_t now_ns,
+					 int64_t content_ns);
 /* Returns whether this boot of the node has assigned the sequence number. */
 bool inflight_has_issued(struct inflight *p, uint64_t sequence);
 /* Removes and returns the writes in flight that a newly installed snapshot already contains,

@@ -310,6 +310,7 @@ int store_start_replica(struct store *s, struct error *why)
 {
 	struct wal_writer_events events = loop_wal_events(s);
 	struct applier_events applier_events = loop_applier_events(s);
+	applier_events.waker = &s->waker;
 	ASSERT(!s->replica);
 	ASSERT(s->identity.id != 0);
 	ASSERT(s->identity.cluster_id != 0);
@@ -807,7 +808,8 @@ void store_submit(struct store *s, const struct command *c, struct store_op *op)
 	    begin_lease_op(s, c->lease.id, LEASE_ASK_RENEWAL, op))
 		return;
 	struct command stamped = *c;
-	const struct admission_verdict verdict = stamp_and_admit(s, &stamped);
+	struct admission_verdict verdict = stamp_and_admit(s, &stamped);
+	verdict.needs_chunks |= verdict.may_use_chunks && inflight_is_tight(s->pending);
 	op->bytes = (struct writer){0};
 	atomic_fetch_add_explicit(&s->counts.commands, 1, memory_order_relaxed);
 	if (verdict.error) {
@@ -815,8 +817,9 @@ void store_submit(struct store *s, const struct command *c, struct store_op *op)
 	} else if (verdict.needs_chunks || verdict.must_wait) {
 		chunked_write_submit(&s->chunked, &stamped, &verdict, op);
 	} else {
+		const struct inflight_content content = {verdict.need.content, verdict.need.uid};
 		command_encode(&op->bytes, &stamped);
-		inflight_add_write(s->pending, op, clock_mono_ns());
+		inflight_add_content(s->pending, op, content, clock_mono_ns());
 		if (!group_commit_add(&s->loop.gather))
 			return; /* The loop is awake already, or waits for this group to fill. */
 	}

@@ -109,6 +109,24 @@ def large(work):
         pairs.expect("write_amplification", "<= 3")
 
 
+def parallel(work):
+    """Copies many files at once, which the limit on content in flight must not slow down."""
+    with old_and_new() as sides:
+        for count, kib in (32, 4096), (128, 256), (512, 16):
+            source = work / f"{kib}k"
+            source.mkdir()
+            for i in range(scaled(count)):
+                (source / str(i)).write_bytes(os.urandom(kib << 10))
+
+            def measure(cluster, turn):
+                target = cluster.follower().mount / f"{kib}k{turn}"
+                target.mkdir()
+                return timed(f"ls | xargs -P32 -I@ cp @ {target}", source)
+
+            title = f"{scaled(count)} files of {kib} KiB, 32 at a time"
+            Pairs(title, sides, measure).expect_speedup(AS_FAST)
+
+
 def read_latencies_ms(path, is_done):
     """Reads a file every 5 ms until is_done() is true, and returns how long each read took."""
     latencies = []
@@ -346,6 +364,6 @@ def kept(work):
 
 
 PARTS = {part.__name__.replace("_", "-"): part for part in
-         (trees, walks, large, join, lock, memory, defaults, restart, kept, packing,
+         (trees, walks, large, parallel, join, lock, memory, defaults, restart, kept, packing,
           loopback, loopback_five, busy_crash, *RESOURCE_PARTS, *NETWORK_PARTS,
           *SCALE_PARTS, *WAIT_PARTS, *COST_PARTS)}

@@ -280,6 +280,25 @@ static void save_over_a_slow_link_is_sent_only_once(void **state)
 	assert_in_range(bytes_sent(slow), sizeof(content), sizeof(content) * 3 / 2);
 }
 
+/* The copies need 13 s on the leader's link, which is more than twice timeout=. */
+static void parallel_copies_over_a_slow_link_do_not_time_out(void **state)
+{
+	(void)state;
+	struct cluster *c = hosts_up("timeout=5s,election=2s");
+	const int leader = cluster_leader(c);
+	const char *mount = c->nodes[(leader + 1) % 3].mount;
+	if (!shell_succeeds(formatted("ip netns exec %s tc qdisc add dev eth0 root tbf rate 20mbit "
+				      "burst 64k latency 50ms",
+				      netns_name(leader)))) {
+		printf("# skip: tc can't limit the rate of a link\n");
+		skip();
+	}
+	/* Each number is a file's size in KiB, so some files are sent in chunks and some whole. */
+	assert_true(shell_succeeds(formatted("(seq 1000 1007; seq 20 130) | xargs -P0 -I@ "
+					     "dd if=/dev/urandom of=%s/@ bs=@K count=1 status=none",
+					     mount)));
+}
+
 /* The leader's packets to one follower are dropped. Only the third node reaches both, so it must
  * take over. */
 static void broken_link_to_the_leader_moves_leadership_to_the_third_node(void **state)
@@ -529,6 +548,7 @@ int main(void)
 		STORY(timed_out_entry_of_an_isolated_leader_never_takes_effect),
 		STORY(a_forwarded_change_that_arrives_late_is_dropped),
 		STORY(save_over_a_slow_link_is_sent_only_once),
+		STORY(parallel_copies_over_a_slow_link_do_not_time_out),
 		STORY(broken_link_to_the_leader_moves_leadership_to_the_third_node),
 		STORY(broken_links_publish_no_half_of_a_save),
 		STORY(a_leader_with_broken_links_publishes_no_half_of_a_save),

@@ -18,6 +18,8 @@ enum { ORIGIN = 7, EPOCH = 3 };
 
 #define SECOND 1000000000ll
 #define TIMEOUT_5_S (5 * SECOND)
+/* test_send_limit.c has the writes that wait for their turn. */
+#define UNLIMITED ((struct inflight_content){0})
 
 static int finished;
 
@@ -324,7 +326,7 @@ static void a_write_that_was_never_sent_has_no_successor(void **state)
 	(void)state;
 
 	held->successor = successor;
-	inflight_add_chunked(p, held, /*parts=*/1, &admitted, /*now_ns=*/0);
+	inflight_add_chunked(p, held, /*parts=*/1, &admitted, UNLIMITED, /*now_ns=*/0);
 	assert_ptr_equal(inflight_take_overdue(p, /*now_ns=*/5 * SECOND), held);
 	assert_false(held->inherited);
 	assert_true(inflight_empty(p));
@@ -342,7 +344,7 @@ static void held_write_pins_the_low_water_mark_and_is_sent_on_release(void **sta
 		.type = COMMAND_UNLINK, .key = {"k", 1}, .write.truncate_to = COMMAND_NO_TRUNCATE};
 	(void)state;
 
-	inflight_add_chunked(p, new_op(), /*parts=*/2, &sent, /*now_ns=*/0);
+	inflight_add_chunked(p, new_op(), /*parts=*/2, &sent, UNLIMITED, /*now_ns=*/0);
 	assert_int_equal(admitted, 1);
 	inflight_add_write(p, new_write(),
 			   /*now_ns=*/0); /* Numbers 2 and 3 are reserved for the chunks. */
@@ -372,7 +374,7 @@ static void the_parts_of_a_held_write_never_wait_for_the_window(void **state)
 	struct sent sent = {.capacity = 2 * COMMAND_WINDOW};
 	(void)state;
 
-	inflight_add_chunked(p, new_op(), /*parts=*/1, &sent, /*now_ns=*/0);
+	inflight_add_chunked(p, new_op(), /*parts=*/1, &sent, UNLIMITED, /*now_ns=*/0);
 	for (uint32_t i = 0; i < COMMAND_WINDOW; i++)
 		inflight_add_write(p, new_write(), /*now_ns=*/0);
 	inflight_send(p, /*now_ns=*/0, note_sent, &sent);
@@ -394,7 +396,7 @@ static void held_write_waits_until_all_its_parts_fit_in_the_window(void **state)
 
 	inflight_add_write(p, new_write(), /*now_ns=*/0);
 	admitted = 0;
-	inflight_add_chunked(p, held, COMMAND_WINDOW - 1, &sent, /*now_ns=*/0);
+	inflight_add_chunked(p, held, COMMAND_WINDOW - 1, &sent, UNLIMITED, /*now_ns=*/0);
 	assert_int_equal(admitted, 0);
 	first = inflight_take_write(p, /*sequence=*/1);
 	inflight_send(p, /*now_ns=*/0, note_sent, &sent);
@@ -410,7 +412,7 @@ static void part_is_cancelled_if_its_held_write_has_timed_out(void **state)
 	struct store_op *held = new_op(), *part = new_write();
 	(void)state;
 
-	inflight_add_chunked(p, held, /*parts=*/1, &admitted, /*now_ns=*/0);
+	inflight_add_chunked(p, held, /*parts=*/1, &admitted, UNLIMITED, /*now_ns=*/0);
 	assert_ptr_equal(inflight_take_overdue(p, /*now_ns=*/5 * SECOND), held);
 	inflight_add_chunk(p, part, /*sequence=*/1, /*part=*/0, 5 * SECOND);
 	assert_ptr_equal(inflight_take_overdue(p, /*now_ns=*/5 * SECOND), part);
