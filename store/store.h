@@ -150,6 +150,10 @@ uint64_t store_quota(const struct store *s, uint32_t uid);
  * leave root's reserve free, and stay within their share (store/machine/state/user_share.h). */
 int store_admit(struct store *s, uint64_t bytes, uint32_t uid);
 int store_admit_value(struct store *s, struct span key, uint64_t size, uint32_t uid);
+/* Whatever max_file= says, one command has at most STORE_SAVE_BYTES_MAX of content, and apply lets
+ * no file grow beyond STORE_FILE_BYTES_MAX. A command that exceeds either fails with -EFBIG. */
+#define STORE_SAVE_BYTES_MAX (UINT64_C(512) << 20)
+#define STORE_FILE_BYTES_MAX (UINT64_C(1) << 40)
 /* What a file's pending changes would take if they were written back now. Sizes are in bytes. */
 struct store_save {
 	uint32_t uid;

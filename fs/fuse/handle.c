@@ -350,3 +350,11 @@ void handle_id_reserve(struct fs *fs, uint64_t id)
 {
 	node_ids_reserve(&fs->fuse->handles.ids, id);
 }
+
+int handle_admit(struct fs *fs, const struct handle *h, struct file *f, uint32_t uid, uint64_t size,
+		 uint64_t bytes)
+{
+	if (h && h->resumes && size > STORE_SAVE_BYTES_MAX)
+		return -EFBIG;
+	return file_admit(f, fs->store, uid, size, bytes);
+}

@@ -180,5 +180,9 @@ struct handle *handles_first(struct fs *fs);
 void *handle_id_search(struct fs *fs, uint64_t id);
 /* Makes the next handle or open directory get this id (node_ids_reserve). */
 void handle_id_reserve(struct fs *fs, uint64_t id);
+/* Works like file_admit, for a change through the handle `h`, which may be NULL. A save that the
+ * handle `resumes` is sent again as a whole file, so all of the file must fit into one command. */
+int handle_admit(struct fs *fs, const struct handle *h, struct file *f, uint32_t uid, uint64_t size,
+		 uint64_t bytes);
 
 #endif

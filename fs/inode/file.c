@@ -261,6 +261,14 @@ static struct store_save describe_save(const struct file *f, uint32_t uid, uint6
 		.growth = (int64_t)(live_cost(f, size) - before)};
 }
 
+/* Returns whether one command could still carry all changes after writing `bytes` more, up to the
+ * offset `end`. Those in flight count too, because they return if their writeback fails. */
+static bool fits_one_save(const struct file *f, uint64_t end, uint64_t bytes)
+{
+	return f->unlinked || MAX(end, file_size(f)) <= STORE_SAVE_BYTES_MAX ||
+	       f->sent.bytes + f->written.bytes + bytes <= STORE_SAVE_BYTES_MAX;
+}
+
 /* Returns 0, and charges `uid`, if that user may write `bytes` bytes that result in this `size`. */
 int file_admit(struct file *f, struct store *s, uint32_t uid, uint64_t size, uint64_t bytes)
 {
@@ -271,7 +279,8 @@ int file_admit(struct file *f, struct store *s, uint32_t uid, uint64_t size, uin
 		error = 0;
 	if (error)
 		return error;
-	if (size > store_settings(s)->max_file)
+	if (size > MIN(store_settings(s)->max_file, STORE_FILE_BYTES_MAX) ||
+	    !fits_one_save(f, size, bytes))
 		return -EFBIG;
 	if (!budget_allows(f->dirty_budget, uid, bytes))
 		return -ENOSPC;

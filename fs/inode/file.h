@@ -141,9 +141,10 @@ bool file_truncates_stored(const struct file *f);
 bool file_overwrites(const struct file *f);
 
 /* Checks whether `uid` may write `bytes` bytes that give the file this `size`. On success the
- * file's dirty data is charged to `uid`. Returns -EFBIG if the size exceeds max_file=, or -ENOSPC
- * if the change exceeds the user's share of memory (budget.h). It also returns the errors of
- * store_writable and store_admit_save, so that write(2) fails early if close(2) certainly would.
+ * file's dirty data is charged to `uid`. Returns -EFBIG if the size exceeds max_file=, or the
+ * unsaved data STORE_SAVE_BYTES_MAX. Returns -ENOSPC if the change exceeds the user's share of
+ * memory (budget.h). It also returns the errors of store_writable and store_admit_save, so that
+ * write(2) fails early if close(2) certainly would.
  * A stall (store_is_stalled) may end before then, so it is no error here. */
 int file_admit(struct file *f, struct store *s, uint32_t uid, uint64_t size, uint64_t bytes);
 

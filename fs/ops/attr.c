@@ -329,7 +329,7 @@ static void truncate_file(struct request *rq, int error)
 	}
 	error = fence_write(fs, n, h, rq->uid);
 	if (!error)
-		error = file_admit(&n->file, fs->store, rq->uid, size, 0);
+		error = handle_admit(fs, h, &n->file, rq->uid, size, 0);
 	if (!error)
 		revalidate_before_truncation(fs, n, size);
 	bool shrinks = size == 0 || size < file_size(&n->file);

@@ -181,8 +181,7 @@ static int write_to_buffer(fuse_req_t req, struct handle *h, const struct fuse_f
 	if (!error)
 		error = file->writepage && locks_lost(fs, h)
 				? -EIO
-				: file_admit(&n->file, fs->store, h->uid, end + data.size,
-					     data.size);
+				: handle_admit(fs, h, &n->file, h->uid, end + data.size, data.size);
 	if (!error && file->writepage) {
 		error = mapping_write(fs, n, *at, data.data, data.size, h->uid);
 	} else if (!error) {
@@ -245,7 +244,7 @@ static int punch_hole(struct fs *fs, struct handle *h, uint64_t offset, uint64_t
 		return 0;
 	if (size > end - offset)
 		size = end - offset;
-	int error = file_admit(&n->file, fs->store, h->uid, end, size);
+	int error = handle_admit(fs, h, &n->file, h->uid, end, size);
 	if (error)
 		return error;
 	permission_before_write(fs, n, caller);
@@ -282,7 +281,7 @@ static void fallocate_file(struct request *rq, int error)
 			punch_hole(fs, rq->handle, offset, rq->io.size, fuse_req_ctx(rq->req)),
 			FROM_SYSTEM_CALL);
 	else if (end > file_size(&n->file) &&
-		 !(error = file_admit(&n->file, fs->store, rq->handle->uid, end, 0))) {
+		 !(error = handle_admit(fs, rq->handle, &n->file, rq->handle->uid, end, 0))) {
 		permission_before_write(fs, n, fuse_req_ctx(rq->req));
 		error = record_write_result(fs, rq->handle, file_truncate(&n->file, end, rq->uid),
 					    FROM_SYSTEM_CALL);

@@ -20,6 +20,9 @@ struct admission {
 	atomic_uint replacements; /* How many files root has deleted, and not replaced yet. */
 };
 
+/* What each range adds to a write's content: at least its encoded offset and length. */
+#define ADMISSION_RANGE_BYTES 16u
+
 /* The space that a write needs, in bytes. */
 struct space_need {
 	uint64_t content; /* File content takes space in both the log and the store. */

@@ -32,8 +32,9 @@
 /* A write above this size is split into large chunks even in a small store. Each chunk takes a
  * sequence number, and a node may have only COMMAND_WINDOW numbers in flight. */
 #define SMALL_CONTENT_BYTES (16u << 20)
-/* The chunks and the final command must fit in the dedup window, so a write is at most 512 MiB. */
-#define CHUNKS_MAX (COMMAND_WINDOW / 2)
+_Static_assert(STORE_SAVE_BYTES_MAX + COMMAND_RANGES_MAX * ADMISSION_RANGE_BYTES <
+		       INFLIGHT_CHUNKS_MAX * CHUNK_BYTES,
+	       "each save that write(2) accepts must fit into the dedup window");
 
 struct chunk {
 	/* `op` must be the first field, because its callback casts the pointer to struct chunk. */
@@ -235,7 +236,8 @@ static int copy_final_command(struct staging *g, const struct command *c)
 void chunked_write_submit(struct chunked_writes *owner, const struct command *c,
 			  const struct admission_verdict *verdict, struct store_op *op)
 {
-	if (howmany(verdict->need.content, CHUNK_BYTES) > CHUNKS_MAX) {
+	if (verdict->need.content >
+	    STORE_SAVE_BYTES_MAX + c->write.ranges_count * ADMISSION_RANGE_BYTES) {
 		inflight_add_failed(owner->pending, op, -EFBIG);
 		return;
 	}

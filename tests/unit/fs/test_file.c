@@ -9,11 +9,15 @@
 
 #include "base/clock.h"
 #include "fs/inode/file.h"
+#include "store/machine/apply/content.h"
+#include "store/store.h"
 
 #include <stdint.h>
 
 #define ROOT 0u
 #define USER 1000u
+
+_Static_assert(STORE_FILE_BYTES_MAX == CONTENT_BYTES_MAX, "write(2) refuses what apply would");
 
 /* Opens the current version of the file that `key` names. */
 static void file_open(struct world *w, struct file *f, const char *key)
