@@ -114,7 +114,8 @@ $(call cluster_tests,ways_to_save full_disk hung_disk real_etc two_machines): \
 	| $(BUILD)/tests/cluster/slow_disk.so
 $(call cluster_tests,cache): | $(BUILD)/tests/cluster/no_notifications.so
 $(call cluster_tests,slow_pages): | $(BUILD)/tests/cluster/stalled_invalidation.so
-$(call cluster_tests,bind_mounts crash lock_directory losses working_dir writeback_moves): \
+$(call cluster_tests,bind_mounts crash held_history lock_directory losses working_dir \
+	writeback_moves): \
 	| $(BUILD)/tests/cluster/breakpoints.so
 $(call cluster_tests,late_entry): | $(BUILD)/tests/cluster/late_entry.so
 $(call cluster_tests,discarded_attr): | $(BUILD)/tests/cluster/discarded_attr.so

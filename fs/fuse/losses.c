@@ -26,6 +26,7 @@ static const struct {
 	[LOSS_CRASH] = {"crash", "it can't be recovered from the previous daemon"},
 	[LOSS_UNMOUNT] = {"unmount", "the file was still open at unmount"},
 	[LOSS_DELETED] = {"deleted", "another machine has deleted or replaced the file"},
+	[LOSS_UNKNOWN] = {"unknown", "it may have taken effect already"},
 };
 
 const char *loss_reason_name(enum loss_reason reason)
@@ -39,6 +40,8 @@ static const char *advice_for(enum loss_reason reason)
 		return "the lock's next holder may own the file now";
 	if (reason == LOSS_DELETED)
 		return "later writes are lost too, so make the writer reopen the file";
+	if (reason == LOSS_UNKNOWN)
+		return "check the file before you write it again";
 	return "write the file again";
 }
 

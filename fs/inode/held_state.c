@@ -80,6 +80,11 @@ bool held_save_has_parts(const struct inode *n)
 	return n->held.parts > 0;
 }
 
+uint64_t held_save_number(const struct inode *n)
+{
+	return n->held.number;
+}
+
 uint64_t held_save_revision(const struct inode *n)
 {
 	return n->held.revision;

@@ -72,6 +72,8 @@ bool held_save_is_current(const struct inode *n);
 bool held_save_is_cut_short(const struct inode *n);
 /* Returns whether the cluster has stored content, which it can commit without this mount. */
 bool held_save_has_parts(const struct inode *n);
+/* Returns the id by which commands name the save, or 0 if there is none. */
+uint64_t held_save_number(const struct inode *n);
 /* Returns the store's revision when it last accepted the save. */
 uint64_t held_save_revision(const struct inode *n);
 /* Returns whether the command in flight leaves out the file's content. A mark does, and so does the

@@ -43,13 +43,14 @@ enum save_kind {
 /* Why a save was dropped. */
 enum loss_reason {
 	LOSS_REFUSED, /* This mount or the cluster refused a write, e.g. for lack of space. */
-	LOSS_TIMEOUT, /* The cluster did not answer in time, or the outcome is unknown. */
+	LOSS_TIMEOUT, /* The cluster did not answer in time. */
 	LOSS_LOCK,    /* The save was made under a lock that is lost. */
 	LOSS_NAME,    /* Another machine has taken the name or the directory of a new file. */
 	LOSS_KEEPER,  /* The keeper has refused a write or a close, because no daemon came. */
 	LOSS_CRASH,   /* A daemon has ended, and the next one can't restore the save. */
 	LOSS_UNMOUNT, /* The mount has ended while the file was open. */
 	LOSS_DELETED, /* Another machine has deleted or replaced the file. */
+	LOSS_UNKNOWN, /* The save may have been committed, so it must not be sent again. */
 	LOSS_REASONS
 };
 

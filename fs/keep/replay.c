@@ -3,101 +3,56 @@
  *
  * The last daemon may have died with a command in flight, or with an unfinished (held) save, which
  * the cluster has committed since. Sending those bytes again would double an append, or undo a
- * later save of another machine. So the store's history is searched for those timestamps, and only
- * what follows the last committed checkpoint is restored. */
+ * later save of another machine. So the store is asked about each checkpoint (save_outcome.h). What
+ * follows the last committed one is restored only if it is certain that it was not committed. */
 #include "fs/keep/file_journal.h"
 
 #include "base/alloc.h"
 #include "base/clock.h"
-#include "fs/fuse/own_revisions.h"
 #include "fs/sync/writeback.h"
+#include "store/node/server/save_io.h"
 
 #include <errno.h>
 #include <stdlib.h>
 
-#define BATCH_RECORDS 4096u
-
 /* The search for the last checkpoint that was committed. */
 struct search {
-	struct fs *fs;
-	const struct inode *n;
-	const struct file_journal_content *content;
 	int found;            /* The index of that checkpoint, or -1. */
 	struct record record; /* The record that its command has made. */
 };
 
-/* Returns the index of the checkpoint whose command wrote `r`, or -1. It matches by ctime, and else
- * by mtime, because the store changes a ctime that would go backwards. Programs can set any mtime,
- * so that match counts only for this node's writes, and picks the earliest checkpoint. An mtime
- * that the writer has chosen never selects another inode, which the writer could then read. */
-static int checkpoint_of(const struct search *s, const struct record *r)
+static struct save_trace trace_of(const struct inode *n, const struct file_journal_content *content,
+				  int index)
 {
-	const struct checkpoint *all = s->content->checkpoints;
-	int count = (int)s->content->checkpoints_count;
+	const struct checkpoint *all = content->checkpoints, *p = &all[index];
+	/* A command that only adds attributes has the mtime of the one before it. */
+	const bool has_own_mtime = index == 0 || p->mtime_ns != all[index - 1].mtime_ns;
 
-	for (int i = count; i-- > 0;)
-		if (r->ctime_ns == all[i].ctime_ns && r->stored.main > all[i].revision)
-			return i;
-	for (int i = 0; i < count && !(r->flags & RECORD_ATTRIBUTES); i++)
-		if (all[i].mtime_ns && r->mtime_ns == all[i].mtime_ns &&
-		    r->stored.main > all[i].revision &&
-		    (r->ino == s->n->ino || !(all[i].attr.mask & SET_MTIME)) &&
-		    own_revisions_is_of_node(s->fs, r->stored.main, NULL))
-			return i;
-	return -1;
+	return (struct save_trace){.ino = n->ino,
+				   .dir = n->name && !n->file.unlinked ? all[0].dir : 0,
+				   .name = n->name,
+				   .author_uid = writeback_author(n),
+				   .after = p->revision,
+				   .ctime_ns = p->ctime_ns,
+				   .mtime_ns = has_own_mtime ? p->mtime_ns : 0,
+				   .is_mtime_chosen = p->attr.mask & SET_MTIME};
 }
 
-/* Keeps `r` in the search if it matches a later checkpoint than any so far, and else frees it. */
-static void compare_record(struct search *s, struct record *r)
+/* Finds the last committed checkpoint. Returns false if a later one may be committed too. */
+static bool find_committed(struct fs *fs, const struct inode *n,
+			   const struct file_journal_content *content, struct search *s)
 {
-	int index = checkpoint_of(s, r);
+	bool is_known = true;
 
-	if (index <= s->found) {
-		record_done(r);
-		return;
+	for (int i = (int)content->checkpoints_count; s->found < 0 && i-- > 0;) {
+		const struct save_trace trace = trace_of(n, content, i);
+		const enum save_outcome outcome = store_save_outcome(fs->store, &trace, &s->record);
+		if (outcome == SAVE_COMMITTED)
+			s->found = i;
+		else if (outcome != SAVE_NOT_COMMITTED || !fs->keep->settled)
+			is_known = false;
 	}
-	record_done(&s->record);
-	s->record = *r;
-	s->found = index;
-}
-
-/* A new file may have merged into another one with its name. */
-static bool is_of_file(const struct search *s, const struct mvcc_event *e)
-{
-	const struct inode *n = s->n;
-	uint64_t dir = s->content->checkpoints[0].dir;
-
-	return e->ino == n->ino || writeback_may_have_merged(s->fs, n, e, dir, n->name);
-}
-
-static void compare_event(void *ctx, const struct mvcc_event *e)
-{
-	struct search *s = ctx;
-	struct record r = {0};
-
-	if (e->type == MVCC_EVENT_PUT && is_of_file(s, e) &&
-	    mvcc_get_stored(s->fs->mvcc, e->rev, &r) == 0)
-		compare_record(s, &r);
-}
-
-/* Returns whether the history shows which checkpoint was committed. */
-static bool search_history(struct search *s)
-{
-	struct mvcc *m = s->fs->mvcc;
-	const int last = (int)s->content->checkpoints_count - 1;
-	const uint64_t since = s->content->checkpoints[0].revision, end = mvcc_revision(m);
-	struct rev from = {since + 1, 0};
-	struct record newest = {0};
-	int error = 0;
-
-	while (!error && s->found < last && from.main <= end)
-		error = mvcc_events(m, &from, BATCH_RECORDS, compare_event, s);
-	/* After a compaction, the file's newest version can still tell. */
-	if (error && file_newest_record(m, s->n->ino, &newest) == 0) {
-		error = file_version_of(&newest) <= since ? 0 : error;
-		compare_record(s, &newest);
-	}
-	return s->found == last || (!error && s->fs->keep->settled);
+	return is_known;
 }
 
 /* Switches the file to the committed version `r`. A new file also drops its creation state. */
@@ -120,9 +75,11 @@ static void switch_to_committed(struct inode *n, struct record *r)
 /* Restores the changes after the last committed checkpoint. -ETIMEDOUT means it is unknown. */
 static int replay_content(struct fs *fs, struct inode *n, struct file_journal_content *content)
 {
-	struct search s = {.fs = fs, .n = n, .content = content, .found = -1};
-	bool known = content->checkpoints_count == 0 || search_history(&s), fits = true;
+	struct search s = {.found = -1};
+	bool known = find_committed(fs, n, content, &s), fits = true;
 
+	if (!known)
+		writeback_note_unknown(n);
 	if (s.found >= 0) {
 		switch_to_committed(n, &s.record);
 		attr_change_subtract(&n->file.attr, &content->checkpoints[s.found].attr);

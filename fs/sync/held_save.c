@@ -289,9 +289,11 @@ bool held_save_adds_no_data(const struct inode *n)
 	       n->file.sent_written_ns == n->held.mtime_ns;
 }
 
-void held_save_settle_unanswered(struct inode *n)
+void held_save_settle_kept(struct inode *n)
 {
-	ASSERT(held_save_adds_no_data(n) && !held_save_is_closed(n));
+	ASSERT(held_save_adds_no_data(n));
+	if (n->held.next)
+		held_save_disown_next(n);
 	if (!held_save_is_committing(n))
 		held_save_note_change(n);
 	held_save_command_done(n);
@@ -313,7 +315,15 @@ void held_save_settle_found(struct fs *fs, struct inode *n)
 
 struct save_trace held_save_trace(const struct inode *n)
 {
-	return (struct save_trace){n->held.revision, n->held.mtime_ns, n->held.ctime_ns};
+	/* An existing file refuses a held save only if its lock is lost. A new file's inode number
+	 * is used only by its own save, unless another creator has found its name reserved. */
+	const bool is_sure = n->file.version ? !writeback_sent_lease(n) : !n->creation.reservation;
+
+	return (struct save_trace){.after = n->held.revision,
+				   .ctime_ns = n->held.ctime_ns,
+				   .mtime_ns = n->held.mtime_ns,
+				   .hold = n->held.number,
+				   .is_published_if_file_exists = is_sure};
 }
 
 /* Ends the save here, and returns the command that makes the cluster commit or discard it. */

@@ -13,13 +13,7 @@
 
 #include "fs/fuse/handle.h"
 #include "fs/fuse/request.h"
-
-/* Identifies the version that a save has made, in the history of the store. */
-struct save_trace {
-	uint64_t after; /* The version has a higher revision than this. */
-	/* It has this mtime, or this ctime if a program has set the mtime. */
-	int64_t mtime_ns, ctime_ns;
-};
+#include "store/node/server/save_io.h"
 
 /* These register and remove the callback by which the store asks which held files are open. */
 void held_save_start(struct fs *fs);
@@ -61,13 +55,13 @@ void held_save_settle(struct fs *fs, struct inode *n, int error, uint64_t revisi
 /* Returns whether the command in flight has no data beyond the parts that the cluster has stored.
  * It then commits them, sets attributes, or has a new file's name checked again. */
 bool held_save_adds_no_data(const struct inode *n);
-/* Call this instead of held_save_settle if such a command has expired or got no answer, while the
- * file is open. The save stays as it is, so that its data is not sent again. */
-void held_save_settle_unanswered(struct inode *n);
+/* Call this instead of held_save_settle if such a command has failed, and the cluster still holds
+ * the parts. The save stays as it is, so that its data is not sent again. */
+void held_save_settle_kept(struct inode *n);
 /* Call this instead of held_save_settle if the history shows all data of the command as committed
  * already. If the writer may have more to write, its handle `resumes` the save. */
 void held_save_settle_found(struct fs *fs, struct inode *n);
-/* Returns the trace that the stored parts leave in the history, if the cluster commits them. */
+/* Returns the trace of the stored parts, without the fields that identify the file. */
 struct save_trace held_save_trace(const struct inode *n);
 /* Returns whether the content of the record `r` is the file's own held save, which the cluster
  * committed because this daemon was unresponsive. The pending changes still contain that save. */

@@ -67,11 +67,12 @@ struct flight {
 	/* The detached request if it was not needed, or NULL if it has received the outcome. */
 	struct request *standby;
 	struct request *next_save; /* The request of a held save that was sent ahead, or NULL. */
+	enum verdict verdict;
 };
 
 /* Takes the file out of its sending state when `rq` gets the command's outcome, and returns what
  * the settle_ functions need to know about that command. */
-static struct flight end_sending(struct request *rq)
+static struct flight end_sending(struct request *rq, enum verdict verdict)
 {
 	struct inode *n = rq->inode;
 	const struct flight flight = {
@@ -79,6 +80,7 @@ static struct flight end_sending(struct request *rq)
 		.purpose = held_save_is_storing(n) ? FLIGHT_HOLDS : FLIGHT_COMMITS,
 		.standby = writeback_uses_request(n, rq) ? NULL : n->writeback.detached,
 		.next_save = held_save_next(n),
+		.verdict = verdict,
 	};
 
 	writeback_move(&rq->fs->inodes, n,
@@ -133,7 +135,7 @@ static enum loss_reason reason_of(const struct inode *n, int error)
 
 /* Handles a failed command. Its changes become pending again, unless writeback_drop_sent drops
  * them. If the cluster did not answer, the requests that have waited decide on the next state. */
-static void requeue_sent(struct request *rq, int error, bool abandoned)
+static void requeue_sent(struct request *rq, const struct flight *flight, int error)
 {
 	struct fs *fs = rq->fs;
 	struct inode *n = rq->inode;
@@ -148,10 +150,14 @@ static void requeue_sent(struct request *rq, int error, bool abandoned)
 		writeback_drop_removed(fs, n, f->sent.bytes);
 		f->unlinked = true;
 		f->st.st_nlink = 0;
+	} else if (flight->verdict == VERDICT_UNKNOWN) {
+		writeback_drop_unknown(fs, n);
+	} else if (flight->verdict == VERDICT_REMOVED) {
+		writeback_drop_new_file(fs, n, error, LOSS_DELETED);
 	} else {
 		if (!is_unanswered(error) && error != -ECANCELED)
 			writeback_fail(fs, n, error, reason_of(n, error));
-		writeback_drop_sent(fs, n, error, rq->op.decided, abandoned);
+		writeback_drop_sent(fs, n, error, flight->state == WRITEBACK_ABANDONED);
 	}
 	restore_failed(n);
 	writeback_drop_unlocked(fs, n);
@@ -445,7 +451,7 @@ static void settle_failed(struct request *rq, const struct flight *flight, int e
 	if (interrupted)
 		restore_failed(n);
 	else
-		requeue_sent(rq, error, flight->state == WRITEBACK_ABANDONED);
+		requeue_sent(rq, flight, error);
 	KEEP(fs, file_settled, fs, n, KEPT_FAILED);
 	if (!has_waiting_request(rq, flight) && n->writeback.state != WRITEBACK_RETRY &&
 	    error != -ESHUTDOWN)
@@ -526,19 +532,6 @@ static struct attr_change attributes_left(const struct request *rq, const struct
 	return left;
 }
 
-/* Returns whether the cluster may have committed the command's data without this mount's knowledge.
- * The command then fails, or finds whichever file has a new file's name by now. If a program has
- * written more since, its whole save is sent again, as the one that is closed last. */
-static bool may_be_committed(const struct request *rq, int error)
-{
-	const struct file *f = &rq->inode->file;
-
-	if (!write_buffer_empty(&f->written) || f->unlinked || error == -ESHUTDOWN)
-		return false;
-	return error ? error != -ESTALE || !f->version
-		     : !f->version && rq->op.result.merged && !held_save_is_storing(rq->inode);
-}
-
 /* Handles a command whose data is committed already, as `version`. Sending that data again would
  * undo what other machines have done since. So only the attributes `left` are sent. */
 static void settle_found(struct request *rq, const struct flight *flight,
@@ -577,16 +570,28 @@ static void settle_found(struct request *rq, const struct flight *flight,
 	resume_all(rq, waiting, 0);
 }
 
-/* Handles the outcome as the cluster has reported it. */
+/* Returns the error that the verdict implies, for a command whose result is `error`. */
+static int error_of_verdict(enum verdict verdict, int error)
+{
+	switch (verdict) {
+	case VERDICT_NOT_COMMITTED:
+		return -ERANGE; /* The held parts are gone, so all data must be sent. */
+	case VERDICT_REMOVED:
+		return -ENOENT;
+	case VERDICT_UNKNOWN:
+		return -ETIMEDOUT;
+	default:
+		return error;
+	}
+}
+
+/* Handles a command whose data was not found to be committed. */
 static void settle_reported(struct request *rq, const struct flight *flight, int error)
 {
 	struct inode *n = rq->inode;
-	bool is_undecided =
-		error == -ECANCELED || error == -EINTR || (error == -ETIMEDOUT && !rq->op.decided);
 
-	if (is_undecided && held_save_adds_no_data(n) && !held_save_is_closed(n) &&
-	    flight->state != WRITEBACK_ABANDONED)
-		held_save_settle_unanswered(n);
+	if (flight->verdict == VERDICT_STILL_HELD)
+		held_save_settle_kept(n);
 	else
 		held_save_settle(rq->fs, n, error, rq->op.result.revision);
 	if (must_resend_now(rq, flight, error))
@@ -605,21 +610,20 @@ static void settle_reported(struct request *rq, const struct flight *flight, int
  * timeout or signal, it is the detached background request or a later one that joined it.  */
 static void settle_writeback(struct request *rq, int error)
 {
-	const bool is_unknown = error == -ETIMEDOUT && rq->op.decided;
 	struct inode *n = rq->inode;
 	struct record version = {0};
 
 	pthread_mutex_lock(&n->file.lock);
-	if (is_unknown && writeback_find_result(rq->fs, n, &rq->op.result))
+	if (error == -ETIMEDOUT && rq->op.decided &&
+	    writeback_find_result(rq->fs, n, &rq->op.result))
 		error = 0;
-	bool found =
-		may_be_committed(rq, error) && writeback_find_data(rq->fs, n, is_unknown, &version);
+	const enum verdict verdict = writeback_judge(rq, error, &version);
 	const struct attr_change left = attributes_left(rq, &version);
-	const struct flight flight = end_sending(rq);
-	if (found)
+	const struct flight flight = end_sending(rq, verdict);
+	if (verdict == VERDICT_COMMITTED)
 		settle_found(rq, &flight, &version, left);
 	else
-		settle_reported(rq, &flight, error);
+		settle_reported(rq, &flight, error_of_verdict(verdict, error));
 	record_done(&version);
 	if (flight.standby)
 		request_end(flight.standby);
@@ -847,8 +851,10 @@ static bool has_lost_its_name(const struct request *rq)
 	       mvcc_locate(rq->fs->mvcc, (struct span){key, (size_t)size}, &ino, &stored) == 0;
 }
 
-/* If a new file's directory has changed since its save was held, or its name is taken, has the
- * cluster check the name again. A barrier error is ignored, because the save is already stored. */
+/* Has the cluster check a new file's name again, if its directory has changed since its save was
+ * held, or its name is taken. The same goes for a save that has ended without this mount, because
+ * only close(2) can report that it has failed, or that its outcome is unknown. A barrier error is
+ * ignored, because the save is already stored. */
 static void recheck_held_name(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
@@ -858,7 +864,8 @@ static void recheck_held_name(struct request *rq, int error)
 
 	pthread_mutex_lock(&n->file.lock);
 	if (!error && !n->file.version && held_save_is_current(n) && !writeback_in_flight(n) &&
-	    (writeback_new_key(rq->fs, n, key, &ino) < 0 ||
+	    (!store_holds_save(rq->fs->store, held_save_number(n)) ||
+	     writeback_new_key(rq->fs, n, key, &ino) < 0 ||
 	     file_newest_record(rq->fs->mvcc, ino, &dir) != 0 ||
 	     dir.modified.main > held_save_revision(n) || has_lost_its_name(rq)))
 		held_save_note_change(n);

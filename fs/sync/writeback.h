@@ -114,10 +114,11 @@ void writeback_begin_sending(struct fs *fs, struct inode *n, struct request *det
 /* Returns whether `rq` is the background request of the file's command in flight. */
 bool writeback_uses_request(const struct inode *n, const struct request *rq);
 
-/* Returns whether the event `e` of another inode may be the commit of the new file `n`, which has
- * merged into an existing `name` in the directory `dir`. The caller holds n->file.lock. */
-bool writeback_may_have_merged(struct fs *fs, const struct inode *n, const struct mvcc_event *e,
-			       uint64_t dir, const char *name);
+/* Returns the user whom the history names for a new file's commit. The caller holds file.lock. */
+uint32_t writeback_author(const struct inode *n);
+
+/* Notes that restored changes may have been committed, which is logged when they are dropped. */
+void writeback_note_unknown(struct inode *n);
 
 /* This struct has what the next daemon needs to know of a file's writeback (fs/keep). */
 struct writeback_kept {

@@ -8,8 +8,9 @@
  *   unwanted              The cluster has refused a writeback, or its command has expired after a
  *                         timeout, and the writers have closed the file.
  *   truncation            A truncation has failed, and its caller has got the error.
- *   sent                  A command has expired, or its result is unknown. Resending it could
- *                         undo later saves. Or a new file has lost its name.
+ *   sent, unknown         A command has expired, or may have taken effect. Resending it could
+ *                         undo later saves.
+ *   new_file              A new file has lost its name, or was committed and then deleted.
  *   unlocked              The bytes were written under a lock that is lost (fs/locks/fence.h).
  *   for_unlock            The bytes are still refused after their last close, and keep a lock held.
  *   removed               Another machine has deleted or replaced the file.
@@ -382,28 +383,46 @@ static bool sent_changes_nothing(struct fs *fs, const struct inode *n)
 	return is_empty;
 }
 
-/* `is_unknown` means that the failed command may have taken effect, and `abandoned` that its
- * writers had got an error and closed the file. -ECANCELED means that it has expired. */
-void writeback_drop_sent(struct fs *fs, struct inode *n, int error, bool is_unknown, bool abandoned)
+void writeback_drop_new_file(struct fs *fs, struct inode *n, int error, enum loss_reason reason)
+{
+	/* The descriptors keep the content, as those of any deleted file do. */
+	n->writeback.save.error = error;
+	n->writeback.save.reason = reason;
+	report_loss(fs, n, n->file.sent.bytes + n->file.written.bytes);
+	fail_writers(fs, n, error, FAIL_ALL_WRITERS);
+	unlink_new_file(fs, n);
+	page_inval_attr(fs, n);
+}
+
+void writeback_drop_unknown(struct fs *fs, struct inode *n)
 {
 	struct file *f = &n->file;
-	bool expired = error == -ECANCELED && abandoned && f->version;
 
-	/* Version 0 is a file that was never committed. These errors deny it its name. */
+	/* A new log stays open for appends, which reach whichever file has its name. */
+	if (!f->version && !f->sent.tail.size) {
+		writeback_drop_new_file(fs, n, -ETIMEDOUT, LOSS_UNKNOWN);
+		return;
+	}
+	n->writeback.save.error = -ETIMEDOUT;
+	n->writeback.save.reason = LOSS_UNKNOWN;
+	n->writeback.sent_lease = 0;
+	fail_writers(fs, n, -ETIMEDOUT, SPARE_APPENDERS);
+	report_loss(fs, n, f->sent.bytes);
+	drop_buffer(fs, n, &f->sent);
+}
+
+/* -ECANCELED means that the command has expired. Version 0 is a file that was never committed. */
+void writeback_drop_sent(struct fs *fs, struct inode *n, int error, bool abandoned)
+{
+	struct file *f = &n->file;
+
 	if (!f->version && (error == -EEXIST || error == -EACCES)) {
-		/* The descriptors keep the content, as those of any deleted file do. */
-		writeback_fail(fs, n, error, LOSS_NAME);
-		report_loss(fs, n, f->sent.bytes + f->written.bytes);
-		fail_writers(fs, n, error, FAIL_ALL_WRITERS);
-		unlink_new_file(fs, n);
-		page_inval_attr(fs, n);
-	} else if (expired || (is_unknown && (f->version || f->sent.tail.size))) {
+		writeback_drop_new_file(fs, n, error, LOSS_NAME);
+	} else if (error == -ECANCELED && abandoned && f->version) {
 		/* Resending the command could undo later saves, or append the data twice. */
 		writeback_note_error(n, -ETIMEDOUT, LOSS_TIMEOUT);
 		n->writeback.sent_lease = 0;
-		if (!expired)
-			fail_writers(fs, n, error, SPARE_APPENDERS);
-		if (!(expired && sent_changes_nothing(fs, n)))
+		if (!sent_changes_nothing(fs, n))
 			report_loss(fs, n, f->sent.bytes);
 		drop_buffer(fs, n, &f->sent);
 	}

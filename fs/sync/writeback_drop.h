@@ -34,10 +34,13 @@ void writeback_drop_at_unmount(struct fs *fs, struct inode *n, bool connected);
 /* Only the files writeback*.c call the rest. */
 
 /* Drops the changes of a failed command (`sent`) if they must not be resent; otherwise the caller
- * makes them pending again. `is_unknown` is true if the command may have taken effect, and
- * `abandoned` if its writers had got an error and closed the file (WRITEBACK_ABANDONED). */
-void writeback_drop_sent(struct fs *fs, struct inode *n, int error, bool is_unknown,
-			 bool abandoned);
+ * makes them pending again. `abandoned` is true if its writers had got an error and closed the
+ * file (WRITEBACK_ABANDONED). */
+void writeback_drop_sent(struct fs *fs, struct inode *n, int error, bool abandoned);
+/* Drops the changes of a command (`sent`) that may have been committed. Writers get ETIMEDOUT. */
+void writeback_drop_unknown(struct fs *fs, struct inode *n);
+/* Unlinks a new file whose command has failed, so that it is never sent. Writers get `error`. */
+void writeback_drop_new_file(struct fs *fs, struct inode *n, int error, enum loss_reason reason);
 /* Drops the changes of a failed writeback that no program awaits, except appends safe to retry. */
 void writeback_drop_unwanted(struct fs *fs, struct inode *n);
 /* Drops refused changes whose writers are gone, because they keep an unlock waiting. */

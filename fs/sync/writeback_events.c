@@ -244,6 +244,12 @@ void writeback_restore(struct inode *n, const struct writeback_kept *kept)
 						.unsent_ns = clock_mono_ns()};
 }
 
+void writeback_note_unknown(struct inode *n)
+{
+	n->writeback.save.error = -EIO;
+	n->writeback.save.reason = LOSS_UNKNOWN;
+}
+
 /* Resumes restored changes, for which a writer had got an error (`failed`) or a retry was due. */
 void writeback_resume(struct fs *fs, struct inode *n, bool failed, bool retried)
 {

@@ -25,12 +25,20 @@ bool writeback_may_be_stored(struct fs *fs, const struct inode *n);
 /* Returns whether the history shows that the command in flight was committed, and if so fills in
  * `result`. This is needed when the node caught up by snapshot, and so never applied the
  * command. */
-bool writeback_find_result(struct fs *fs, const struct inode *n, struct command_result *result);
-/* Returns whether the history has the data of the command in flight, although this mount has not
- * seen it commit. That happens to a held save that the cluster has committed for this daemon, and
- * to a new file whose result a snapshot has hidden (`is_unknown`). If so, `version` gets that
- * version of the file. The caller must release it in any case. */
-bool writeback_find_data(struct fs *fs, struct inode *n, bool is_unknown, struct record *version);
+bool writeback_find_result(struct fs *fs, struct inode *n, struct command_result *result);
+
+/* What has become of the changes of a command that has ended. */
+enum verdict {
+	VERDICT_AS_REPORTED,   /* The result is right. After an error, they may be sent again. */
+	VERDICT_COMMITTED,     /* Their data is committed, whatever the result says. */
+	VERDICT_NOT_COMMITTED, /* Their held save has ended in vain, so they must be sent again. */
+	VERDICT_STILL_HELD,    /* The command has failed, but the held save has their data. */
+	VERDICT_REMOVED, /* They continue a new file that was committed, and has been deleted. */
+	VERDICT_UNKNOWN  /* They may have been committed, and must never be sent again. */
+};
+/* Judges the command in flight, for which `rq` has got the result `error`. With VERDICT_COMMITTED,
+ * `version` has the data. The caller passes it zeroed, and must release it in any case. */
+enum verdict writeback_judge(struct request *rq, int error, struct record *version);
 /* Returns the result of a command that has made `version`. It refers to none of its memory. */
 struct command_result writeback_result_of(const struct record *version);
 /* Writes the current path of a new file, and the inode number of its directory. Returns the length,

@@ -8,6 +8,7 @@
 #include "tests/sim/cuts.h"
 #include "tests/sim/heap.h"
 #include "tests/sim/past_reads.h"
+#include "tests/sim/paused_saves.h"
 #include "tests/sim/remains.h"
 #include "tests/sim/trees.h"
 
@@ -280,10 +281,8 @@ static struct span any_key(void)
 	return key;
 }
 
-static void cut_for_path(struct machine *m)
+static void erase_path(struct machine *m, struct span path, uint64_t revision)
 {
-	const struct span path = one_in(2) ? any_file() : any_key();
-	const uint64_t revision = recent_revision(m, one_in(2) ? 1 : 100);
 	struct writer list = {0};
 
 	if (cuts_for_path(store_mvcc(m->store), path, revision, &list, NULL, NULL) == 0 &&
@@ -292,6 +291,27 @@ static void cut_for_path(struct machine *m)
 		propose(m, &list);
 	}
 	writer_free(&list);
+}
+
+static void cut_for_path(struct machine *m)
+{
+	const struct span path = one_in(2) ? any_file() : any_key();
+
+	erase_path(m, path, recent_revision(m, one_in(2) ? 1 : 100));
+}
+
+/* Random changes seldom meet a paused writer's file. This removes or replaces it, and then erases
+ * its history or that of any file. */
+static void remove_and_erase(struct machine *m, const char *name)
+{
+	const struct span key = span_of_string(name);
+
+	if (one_in(2))
+		run(m, (struct command){.type = COMMAND_UNLINK, .key = key});
+	else
+		run(m, (struct command){.type = COMMAND_RENAME, .key = any_file(), .key2 = key});
+	if (!m->stopping)
+		erase_path(m, one_in(3) ? any_file() : key, recent_revision(m, 1));
 }
 
 /* --- rollbacks and undos, for which apply reads the past --- */
@@ -412,6 +432,8 @@ void cuts_change(struct machine *m)
 {
 	if (one_in(cuts.cut_every))
 		(one_in(cuts.erase_every) ? cut_for_path : cut_for_goal)(m);
+	else if (machine_settings.paused_saves && one_in(6))
+		paused_saves_run(m, ANY(files), remove_and_erase);
 	else if (one_in(10))
 		restore(m);
 	else if (one_in(3))

@@ -17,6 +17,7 @@
 #include "tests/sim/mirrors.h"
 #include "tests/sim/network.h"
 #include "tests/sim/pairs.h"
+#include "tests/sim/paused_saves.h"
 #include "tests/sim/promotions.h"
 #include "tests/sim/remains.h"
 #include "tests/sim/revisions.h"
@@ -107,7 +108,9 @@ static void begin_cluster(void)
 	if (world_seed() / SIMULATION_PAIR_SEEDS == 1)
 		choose_pair();
 	machine_settings.retain_revisions = one_in(2) ? (uint64_t)draw_between(1, 60) : 0;
-	if (world_seed() / SIMULATION_PAIR_SEEDS == SIMULATION_CUT_SEEDS / SIMULATION_PAIR_SEEDS)
+	const uint64_t first_seed = world_seed() - world_seed() % SIMULATION_PAIR_SEEDS;
+	machine_settings.paused_saves = first_seed == SIMULATION_PAUSE_SEEDS;
+	if (first_seed == SIMULATION_CUT_SEEDS || machine_settings.paused_saves)
 		choose_cuts();
 	if (drift_given || one_in(3))
 		begin_leases();
@@ -143,6 +146,7 @@ static void begin_clients(void)
 	revisions_begin();
 	cut_model_begin();
 	cuts_begin();
+	paused_saves_begin();
 }
 
 /* Runs until all members have applied everything, or for at most 100 ms past `at`. The leader still

@@ -13,6 +13,8 @@
 #define SIMULATION_PROMOTION_SEEDS 2000000u
 /* As many seeds, starting at this one, have cuts (cuts.h). Half of them have mirrors. */
 #define SIMULATION_CUT_SEEDS 3000000u
+/* As many seeds, starting at this one, have cuts and paused writers (paused_saves.h). */
+#define SIMULATION_PAUSE_SEEDS 4000000u
 
 /* Call this once per process. */
 void simulation_setup(void);

@@ -20,6 +20,7 @@
 #define PAIRS 40      /* The number of runs with two members. */
 #define PROMOTIONS 30 /* The number of runs that promote a learner. */
 #define CUT_SEEDS_MIN 12
+#define PAUSE_SEEDS 12
 #define SEEDS_PER_CUT_SEED 32
 #define JOB_PER_PROCESSOR 0
 
@@ -121,6 +122,23 @@ static void the_past_is_right_or_hidden_whatever_meets_a_cut(void **state)
 	assert_true(c.counts[HAPPENED_mirror_jump] > 0);
 }
 
+/* Writers pause with a held save, while others change the file and delete its history. The runs
+ * must reach every answer to the question whether the save was committed. */
+static void a_paused_writer_never_repeats_its_held_save(void **state)
+{
+	struct campaign c;
+	(void)state;
+	campaign_run(&c, SIMULATION_PAUSE_SEEDS, PAUSE_SEEDS, JOB_PER_PROCESSOR);
+	campaign_print(&c, stdout);
+	assert_int_equal(c.failed, 0);
+	assert_int_equal(c.runs, PAUSE_SEEDS);
+	assert_true(c.counts[HAPPENED_save_found] > 3 * PAUSE_SEEDS);
+	assert_true(c.counts[HAPPENED_save_found_after_cut] > PAUSE_SEEDS);
+	assert_true(c.counts[HAPPENED_save_unknown] > PAUSE_SEEDS / 2);
+	assert_true(c.counts[HAPPENED_save_absent] > 0);
+	assert_true(c.counts[HAPPENED_save_still_held] > 0);
+}
+
 static void a_seed_replays_exactly(void **state)
 {
 	(void)state;
@@ -141,6 +159,7 @@ int main(void)
 		cmocka_unit_test(a_promotion_over_a_slow_link_is_neither_early_nor_starved),
 		cmocka_unit_test(nothing_is_violated_in_any_schedule),
 		cmocka_unit_test(the_past_is_right_or_hidden_whatever_meets_a_cut),
+		cmocka_unit_test(a_paused_writer_never_repeats_its_held_save),
 		cmocka_unit_test(a_pair_loses_nothing_when_one_member_continues_alone),
 	};
 	simulation_setup();
