@@ -33,6 +33,8 @@ static int damage_at(struct error *why, const struct image *m, uint64_t offset, 
 static int check_owner(const struct wal *w, const struct image *m, const struct wal_head *h,
 		       struct error *why)
 {
+	if (w->disk.read_only)
+		return 0;
 	if (h->cluster_id != w->cluster_id)
 		return error_fail(why, -EPERM,
 				  "%s belongs to cluster %016" PRIx64 ", not to %016" PRIx64
@@ -110,7 +112,7 @@ static int check_segment_tail(struct wal *w, const struct image *m, uint64_t off
 		if (tail == WAL_TAIL_DAMAGED)
 			return damage_at(why, m, offset,
 					 "a frame that was already synced has a bad checksum");
-		if (tail == WAL_TAIL_CLEAN)
+		if (tail == WAL_TAIL_CLEAN || w->disk.read_only)
 			return 0;
 		int rc = wal_file_zero(w->fd, offset, m->size);
 		if (rc == 0)
@@ -193,7 +195,7 @@ static int read_segment_file(struct wal *w, struct image *m, const struct wal_se
 
 	wal_segment_name(s, name);
 	snprintf(m->path, sizeof(m->path), "%s/%s", w->disk.path, name);
-	*fd = wal_disk_open_segment(&w->disk, s, O_RDWR);
+	*fd = wal_disk_open_segment(&w->disk, s, w->disk.read_only ? O_RDONLY : O_RDWR);
 	uint64_t size = 0;
 	int rc = *fd < 0 ? *fd : wal_file_size(*fd, &size);
 	if (rc == 0 && size > UINT32_MAX)

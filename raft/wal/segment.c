@@ -138,7 +138,8 @@ int wal_disk_list(struct wal_disk *d, struct wal_segment **out, uint32_t *count)
 		close(fd);
 		return rc;
 	}
-	wal_disk_remove_temporary(d);
+	if (!d->read_only)
+		wal_disk_remove_temporary(d);
 	int rc = read_names(dir, out, count);
 	closedir(dir);
 	return rc;

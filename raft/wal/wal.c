@@ -129,10 +129,16 @@ static int sync_existing_log(struct wal *w, struct error *why)
 	return 0;
 }
 
-int wal_open(const struct wal_config *config, struct wal **out, struct error *why)
+static struct wal *wal_new(void)
 {
 	struct wal *w = xcalloc(1, sizeof(*w));
 	w->disk.dir_fd = w->fd = w->next_segment.fd = w->window.fd = -1;
+	return w;
+}
+
+int wal_open(const struct wal_config *config, struct wal **out, struct error *why)
+{
+	struct wal *w = wal_new();
 	w->cluster_id = config->cluster_id;
 	w->node_id = config->node_id;
 	w->segment_bytes = config->segment_bytes ? config->segment_bytes : WAL_SEGMENT_BYTES;
@@ -170,6 +176,17 @@ int wal_open(const struct wal_config *config, struct wal **out, struct error *wh
 		w->hard.commit = w->index.first - 1;
 	*out = w;
 	return 0;
+}
+
+void wal_peek(const char *dir, wal_entry_fn *fn, void *ctx)
+{
+	struct wal *w = wal_new();
+	w->disk.read_only = true;
+	if (access(dir, F_OK) == 0 && wal_disk_open(&w->disk, dir) == 0)
+		wal_replay(w, NULL);
+	if (w->index.count > 0)
+		wal_read(w, w->index.first, w->last + 1, SIZE_MAX, fn, ctx);
+	wal_close(w);
 }
 
 int wal_exists(const char *dir)

@@ -162,13 +162,13 @@ static void add_entry(struct listing *wanted, struct span key, uint32_t mode, st
 	tree_entry_encode(&wanted->bytes, &e);
 }
 
-/* Lists the directory with the first `count` definitions. */
-static int list_wanted(const struct definitions *all, size_t count, struct listing *out)
+/* Lists the directory with all definitions. */
+static int list_wanted(const struct definitions *all, struct listing *out)
 {
 	char key[KEY_BYTES];
 
 	add_entry(out, span_of_string(DEFINITIONS_DIR), S_IFDIR | 0700, (struct span){0});
-	for (const struct definition *d = all->items; d < all->items + count; d++)
+	for (const struct definition *d = all->items; d < all->items + all->count; d++)
 		if (d->text.size > 0)
 			add_entry(out, key_of(d->id, key), S_IFREG | 0600,
 				  writer_span(&d->text, 0, d->text.size - 1));
@@ -206,35 +206,27 @@ static int commit(struct ctl *ctl, struct definitions *all, const struct listing
 			  "definitions of copies: see tallyctl lease list, and revoke it");
 }
 
-/* Deletes the foreign files in a commit of their own. A definition must not reuse the inode of one,
- * because a user may still have that open. */
-static int clear_foreign(struct ctl *ctl, struct definitions *all, size_t fetched, bool *stale)
+/* Returns true if a user's older file or directory has the name, until the leader renames it. */
+static bool awaits_rename(const struct definitions *all)
 {
-	struct listing wanted = {0};
-	int status = list_wanted(all, fetched, &wanted);
+	const struct listing_item *top =
+		listing_find(&all->listing, span_of_string(DEFINITIONS_DIR));
 
-	if (status == CTL_DONE && (status = commit(ctl, all, &wanted, stale)) == CTL_DONE)
-		ctl_message("warning: " DEFINITIONS_DIR " now holds the definitions of copies, so "
-			    "its earlier files were deleted; revision %" PRIu64 " has them",
-			    all->listing.revision);
-	*stale |= status == CTL_DONE;
-	listing_free(&wanted);
-	return status;
+	return top && is_foreign(top);
 }
 
-/* Commits the edited definitions. The first `fetched` of them were in the cluster before. */
-static int save(struct ctl *ctl, struct definitions *all, size_t fetched, bool *stale)
+/* Commits the edited definitions. */
+static int save(struct ctl *ctl, struct definitions *all, bool *stale)
 {
 	struct listing wanted = {0};
-	bool has_foreign = false;
-	int status = list_wanted(all, all->count, &wanted);
+	int status = list_wanted(all, &wanted);
 
-	for (size_t i = 0; i < all->listing.count; i++)
-		has_foreign |= is_foreign(&all->listing.items[i]);
 	all->changed = status == CTL_DONE && has_changes(all, &wanted);
-	if (all->changed && !ctl->options->dry_run)
-		status = has_foreign ? clear_foreign(ctl, all, fetched, stale)
-				     : commit(ctl, all, &wanted, stale);
+	if (all->changed && !ctl->options->dry_run) {
+		*stale = awaits_rename(all);
+		if (!*stale)
+			status = commit(ctl, all, &wanted, stale);
+	}
 	listing_free(&wanted);
 	return status;
 }
@@ -251,15 +243,18 @@ int definitions_update(struct ctl *ctl, const char *message, struct definitions 
 	for (int i = 0; i < ATTEMPTS_MAX; i++) {
 		bool stale = false;
 		int status = definitions_fetch(ctl, NULL, all);
-		const size_t fetched = all->count;
 		if (status == CTL_DONE)
 			status = edit(all, ctx);
 		if (status == CTL_DONE && all->writable)
-			status = save(&with_message, all, fetched, &stale);
+			status = save(&with_message, all, &stale);
 		if (!stale)
 			return status;
 		ctl_pause((int64_t)(random_nonzero() % PAUSE_MS_MAX));
 	}
+	if (awaits_rename(all))
+		return ctl_refuse(DEFINITIONS_DIR
+				  " at the top of the mount holds older files, and is "
+				  "renamed once all members run 0.10.0; repeat this command then");
 	return ctl_refuse("the definitions of copies keep changing; `tallyctl log " DEFINITIONS_DIR
 			  "` shows who writes them");
 }

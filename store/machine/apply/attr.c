@@ -111,7 +111,7 @@ int apply_setattr(struct plan *p, const struct command *c)
 		return err;
 	p->target = at;
 	/* An empty mask is chown(-1, -1), which clears the set-ID bits except on a directory. */
-	if (c->set.mask == 0 && change_is_dir(at))
+	if (c->set.mask == 0 && (change_is_dir(at) || c->bare))
 		return 0;
 	if (c->format >= MVCC_FORMAT_10 && changes_nothing(c, &at->record))
 		return 0;

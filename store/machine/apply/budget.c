@@ -131,7 +131,7 @@ bool plan_budget_allows(struct plan *p, const struct command *c, struct hold_roo
 
 int plan_check_budget(struct plan *p, const struct command *c)
 {
-	if (plan_is_empty(p))
+	if (plan_is_empty(p) || c->bare)
 		return 0;
 	plan_each_change(p, plan_cost_change);
 	if (budget_is_reserved(p, c))
@@ -152,7 +152,7 @@ void plan_commit_budget(struct plan *p, const struct command *c)
 	const struct command_budget *b = p->budget;
 	struct ledger *l = p->ledger;
 	struct mvcc_stats stats;
-	if (budget_stored_bytes(&p->cost) == 0)
+	if (budget_stored_bytes(&p->cost) == 0 || c->bare)
 		return;
 	l->written += budget_stored_bytes(&p->cost) + budget_tombstones(&p->cost);
 	if (p->cost.replaces)

@@ -77,6 +77,16 @@ int plan_check_lease(struct plan *p, uint64_t id)
 	return id == 0 || leases_renewals(p->leases, id, &ttl_s) > 0 ? 0 : -ENOENT;
 }
 
+uint64_t plan_recorded_lease(struct plan *p, uint64_t id)
+{
+	return id != 0 && p->before_format_5 && leases_scope(p->leases, id) == 0 ? 0 : id;
+}
+
+uint64_t plan_moved_lease(struct plan *p, struct span from)
+{
+	return p->before_format_5 ? 0 : leases_of_key(p->leases, from);
+}
+
 static void detach_all(struct plan *p, const struct writer *keys)
 {
 	struct reader in = reader_over(keys->data, keys->size);
@@ -90,7 +100,7 @@ static void move_attached(struct plan *p)
 {
 	struct writer attached = {0};
 	for (struct reader in = reader_over(p->moves.data, p->moves.size); reader_left(&in) > 0;) {
-		uint64_t id = leases_of_key(p->leases, reader_bytes(&in, MVCC_KEY_MAX));
+		uint64_t id = plan_moved_lease(p, reader_bytes(&in, MVCC_KEY_MAX));
 		const struct span to = reader_bytes(&in, MVCC_KEY_MAX);
 		if (id == 0)
 			continue;
@@ -119,7 +129,7 @@ void plan_commit_lease(struct plan *p, const struct change *at)
  * count, so a late expiry of an earlier lease with the same id has no effect. */
 static uint64_t first_renewal_count(const struct plan *p)
 {
-	return mvcc_applied(p->m) + 1;
+	return p->bare ? 1 : mvcc_applied(p->m) + 1;
 }
 
 /* Revoking must come last, because it frees key names that the plan still points to. */

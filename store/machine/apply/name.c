@@ -22,6 +22,8 @@ static void resolve_dir(struct mvcc *m, uint64_t ino, struct span *key, char *pa
 
 void name_resolve_dirs(struct mvcc *m, struct command *c, char paths[2][MVCC_KEY_MAX + 1])
 {
+	if (command_is_before_format_5(c))
+		return;
 	resolve_dir(m, c->dir_ino, &c->key, paths[0]);
 	resolve_dir(m, c->dir2_ino, &c->key2, paths[1]);
 }

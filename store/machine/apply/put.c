@@ -15,7 +15,7 @@ static int put_whole(struct plan *p, const struct command *c, struct span key, s
 	struct change *parent;
 	bool changed;
 	/* The lease of a draft ends without deleting any key, so no key may rely on it. */
-	if (lease != 0 && draft_cache_has(p->drafts, lease))
+	if (lease != 0 && !p->before_format_5 && draft_cache_has(p->drafts, lease))
 		return -ENOENT;
 	/* The same holds for an expired lease (expired_lease.c). */
 	int err = lease != 0 && leases_expired(p->leases, lease) ? -ENOENT

@@ -19,14 +19,17 @@
 #define WEIGHT_BYTES 256u
 
 /* Returns how many times a reserved name of this length counts towards RESERVATIONS_MAX. */
-static uint32_t reserve_weight(size_t key_size)
+static uint32_t reserve_weight(const struct plan *p, size_t key_size)
 {
-	return 1 + (uint32_t)key_size / WEIGHT_BYTES;
+	return p->bare ? 1 : 1 + (uint32_t)key_size / WEIGHT_BYTES;
 }
 
-static bool slot_is_live(const struct plan *p, uint32_t slot)
+bool plan_slot_is_live(const struct plan *p, uint32_t slot)
 {
-	return reservation_is_live(&p->reservations->slots[slot], p->dedup, p->time_ns);
+	const struct reservation *r = &p->reservations->slots[slot];
+	if (r->delegation)
+		return p->before_format_5 && reservation_is_live(r, p->dedup, p->delegation_ns);
+	return reservation_is_live(r, p->dedup, p->time_ns);
 }
 
 /* Returns another caller's live reservation of `key`, or NULL. */
@@ -35,7 +38,7 @@ const struct reservation *plan_reserved(struct plan *p, const struct command *c,
 	const struct reservations *all = p->reservations;
 	uint32_t slot = reservations_find(all, key, 0);
 	for (; slot < RESERVATIONS_MAX; slot = reservations_find(all, key, slot + 1))
-		if (slot_is_live(p, slot) && !reservation_is_own(&all->slots[slot], c))
+		if (plan_slot_is_live(p, slot) && !reservation_is_own(&all->slots[slot], c))
 			return &all->slots[slot];
 	return NULL;
 }
@@ -46,10 +49,10 @@ bool plan_reserved_by_other_user(struct plan *p, struct span key, enum reserved_
 	const struct reservations *all = p->reservations;
 	for (uint32_t slot = 0; slot < all->end; slot++) {
 		const struct reservation *r = &all->slots[slot];
-		if (!r->key.data || r->uid == uid ||
+		if (!r->key.data || r->delegation || r->uid == uid ||
 		    !(scope == BELOW_KEY ? key_is_below(r->key, key) : span_equal(r->key, key)))
 			continue;
-		if (slot_is_live(p, slot))
+		if (plan_slot_is_live(p, slot))
 			return true;
 	}
 	return false;
@@ -85,10 +88,10 @@ bool plan_unreserve_own(struct plan *p, const struct command *c)
 static uint32_t rename_weight_max(const struct plan *p)
 {
 	const struct reservations *all = p->reservations;
-	uint32_t room = RESERVATIONS_MAX / 2;
+	uint32_t room = p->before_format_5 ? 0 : RESERVATIONS_MAX / 2;
 	for (uint32_t slot = 0; slot < all->end; slot++)
-		if (all->slots[slot].key.data && slot_is_live(p, slot))
-			room -= MIN(room, reserve_weight(all->slots[slot].key.size));
+		if (all->slots[slot].key.data && plan_slot_is_live(p, slot))
+			room -= MIN(room, reserve_weight(p, all->slots[slot].key.size));
 	return room;
 }
 
@@ -100,9 +103,9 @@ static void move_reservation(struct plan *p, uint32_t slot, struct span from, st
 {
 	struct span key = p->reservations->slots[slot].key;
 	size_t rest = key.size - from.size;
-	uint32_t weight = reserve_weight(to.size + rest);
-	uint32_t more = weight - MIN(weight, reserve_weight(key.size));
-	if (to.size + rest > MVCC_KEY_MAX || more > (slot_is_live(p, slot) ? *room : 0)) {
+	uint32_t weight = reserve_weight(p, to.size + rest);
+	uint32_t more = weight - MIN(weight, reserve_weight(p, key.size));
+	if (to.size + rest > MVCC_KEY_MAX || more > (plan_slot_is_live(p, slot) ? *room : 0)) {
 		writer_u32(&p->unreserved, slot);
 		return;
 	}
@@ -148,7 +151,9 @@ void plan_commit_reserved(struct plan *p)
 				   (uint32_t)(p->renewed - p->reservations->slots), p->time_ns,
 				   p->bequeaths);
 	if (p->reserve)
-		reservations_add(p->reservations, p->m, p->reserve, &p->reserved_file, p->time_ns);
+		reservations_add(p->reservations, p->m, p->reserve, &p->reserved_file,
+				 p->reserve->type == COMMAND_DELEGATE ? p->delegation_ns
+								      : p->time_ns);
 }
 
 /* Plans to drop all expired reservations of file names. Returns true if the user may then add a
@@ -160,8 +165,8 @@ static bool sweep_reservations(struct plan *p, uint32_t uid, uint32_t more)
 	for (uint32_t slot = 0; slot < all->end; slot++) {
 		if (!all->slots[slot].key.data)
 			continue;
-		if (slot_is_live(p, slot)) {
-			uint32_t counts = reserve_weight(all->slots[slot].key.size);
+		if (plan_slot_is_live(p, slot)) {
+			uint32_t counts = reserve_weight(p, all->slots[slot].key.size);
 			left += counts;
 			own += all->slots[slot].uid == uid ? counts : 0;
 		} else {
@@ -171,12 +176,12 @@ static bool sweep_reservations(struct plan *p, uint32_t uid, uint32_t more)
 	return user_share_allows(uid, own, left, RESERVATIONS_MAX, more);
 }
 
-/* Returns -EBUSY if the user's share of the table is used up. */
-static int plan_add_reservation(struct plan *p, const struct command *c)
+int plan_add_reservation(struct plan *p, const struct command *c)
 {
 	ASSERT(!p->reserve);
 	uint32_t count = p->reservations->count;
-	uint32_t most = count * reserve_weight(MVCC_KEY_MAX), more = reserve_weight(c->key.size);
+	uint32_t most = count * reserve_weight(p, MVCC_KEY_MAX),
+		 more = reserve_weight(p, c->key.size);
 	/* Skip the scan if the share suffices even in the worst case, in which all reservations are
 	 * this user's and have the longest paths. */
 	bool roomy = user_share_allows(c->uid, most, most, RESERVATIONS_MAX, more);
@@ -260,7 +265,7 @@ static int plan_reservation(struct plan *p, const struct command *c)
 static int plan_renewal(struct plan *p, const struct command *c)
 {
 	uint32_t slot = own_slot(p, c);
-	if (slot == RESERVATIONS_MAX || !slot_is_live(p, slot))
+	if (slot == RESERVATIONS_MAX || !plan_slot_is_live(p, slot))
 		return -ENOENT;
 	p->renewed = &p->reservations->slots[slot];
 	p->bequeaths = c->reserve.flags & RESERVE_BEQUEATHS; /* It will survive a restart. */

@@ -60,7 +60,7 @@ int spelling_check(struct plan *p, const struct command *c)
 	/* A transaction of etcd's API needs no check for duplicate keys, because it has chosen its
 	 * file names itself. A LEASE_REVOKE may roll back an unconfirmed publish, which must not
 	 * fail because of a name. */
-	if (c->type == COMMAND_KV || command_may_revoke(c->type))
+	if (c->bare || c->type == COMMAND_KV || command_may_revoke(c->type))
 		return 0;
 	/* A long escaped key is split over nested directories. Renaming one of them is refused,
 	 * because it would change how all paths below it decode into keys. */

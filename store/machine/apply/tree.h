@@ -112,7 +112,7 @@ struct span swap_owner(const struct swap *s, const struct wanted *w, const struc
 /* Returns true if a file that `tallyctl publish` replaces keeps the extended attributes of its
  * current record `now`. A user's file or directory does not pass its ACLs on to another owner.
  * The root directory does, because it has no parent to inherit from. */
-bool swap_keeps_xattrs(const struct record *now, const struct record *want);
+bool swap_keeps_xattrs(const struct swap *s, const struct record *now, const struct record *want);
 /* Marks the entries that a commit leaves alone because of a lease, and reports them in
  * the outcome. `unwanted` must be complete. A disk error sets p->broken. */
 void swap_leave_leased(struct swap *s);

@@ -79,7 +79,7 @@ static int names_check_child(void *ctx, const struct record *r)
 	const struct plan *p = c->swap->p;
 	if (names_have(c->names, r->key))
 		return 0;
-	c->unlisted = !leases_has_key(p->leases, r->key);
+	c->unlisted = p->before_format_5 || !leases_has_key(p->leases, r->key);
 	return c->unlisted ? 1 : swap_diff_present(c->swap, r);
 }
 

@@ -9,6 +9,7 @@
 #include "store/machine/mvcc/copy.h"
 
 #include <ctype.h>
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -78,6 +79,17 @@ const char *copy_id_of_path(const char *path, char out[COPY_ID_BYTES])
 bool definitions_hide(struct mvcc *m, struct span key)
 {
 	return key_is_definition(key) && (mvcc_format(m) >= MVCC_FORMAT_10 || mvcc_is_sparse(m));
+}
+
+int definitions_dir_is_foreign(struct mvcc *m, uint64_t revision)
+{
+	struct record r;
+	const int error = mvcc_get(m, span_of_string(DEFINITIONS_DIR), revision, &r);
+	if (error)
+		return error == -ENOENT ? 0 : error;
+	const bool is_foreign = tree_owner(r.xattrs).size == 0;
+	record_done(&r);
+	return is_foreign;
 }
 
 /* Returns the malloc'ed text, or NULL. Only a file with an owner name is a real definition. */

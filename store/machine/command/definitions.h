@@ -20,6 +20,8 @@
 
 #define DEFINITIONS_DIR "@copies"
 #define COPY_ID_BYTES 128
+/* From this format on, a foreign DEFINITIONS_DIR can be renamed, and adopt can't replace it. */
+#define FORMAT_RENAMES_OLD_COPIES MVCC_FORMAT_11
 
 /* Returns true for the key DEFINITIONS_DIR, and for the keys below it. */
 bool key_is_definition(struct span key);
@@ -36,6 +38,9 @@ const char *copy_id_of_path(const char *path, char out[COPY_ID_BYTES]);
 /* Returns true if the key is for definitions only, and listings must omit it. Before format 10,
  * DEFINITIONS_DIR is an ordinary name. A mirror can't know the format, and always hides it. */
 bool definitions_hide(struct mvcc *m, struct span key);
+/* Returns 1 if DEFINITIONS_DIR is foreign at a revision or MVCC_NEWEST: a user's file or directory
+ * from before format 10. Otherwise returns 0, or an error of mvcc_get. */
+int definitions_dir_is_foreign(struct mvcc *m, uint64_t revision);
 /* Returns the malloc'ed text of a record in DEFINITIONS_DIR, or NULL if it is no definition. */
 char *definition_read(struct mvcc *m, const struct record *r);
 

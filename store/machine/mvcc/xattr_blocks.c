@@ -5,6 +5,7 @@
  * Attributes use the highest block numbers, which file content never reaches. Compaction and
  * snapshots treat these blocks like content. */
 #include "base/assertion.h"
+#include "store/machine/mvcc/dump.h"
 #include "store/machine/mvcc/internal.h"
 
 #include <errno.h>
@@ -36,7 +37,7 @@ static bool xattr_block_equals(struct mvcc *m, const struct block_id *id, struct
 /* Returns true if the xattrs are in blocks. Unused blocks become holes, which clears old ones. */
 bool xattr_blocks_put(struct mvcc *m, const struct record *r)
 {
-	if (r->flags & RECORD_TOMBSTONE)
+	if (r->flags & RECORD_TOMBSTONE || m->state.format == FORMAT_AUTHORS)
 		return false;
 	bool in_blocks = r->xattrs.size > MVCC_XATTRS_INLINE_MAX;
 	const struct index_node *before = ino_index_find(&m->index.inodes, r->ino);

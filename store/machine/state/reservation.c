@@ -1,6 +1,6 @@
 /* reservation.c: a reservation claims a name from open(O_CREAT) until the file is stored. Each is
  * the metadata value "reserve/SLOT", with SLOT in decimal. A new one takes the lowest free slot. A
- * "delegation" is a leftover from version 0.3.0, which is loaded but reserves nothing.
+ * "delegation" comes from version 0.3.0 (store/machine/apply/delegation.c).
  *
  * u64 origin, u64 epoch, u64 sequence, i64 time_ns, bytes key,
  * u32 uid (missing in older values, which means 0),
@@ -20,6 +20,7 @@
 
 #define PREFIX "reserve/"
 #define NAME_BYTES 24
+#define DELEGATION_NS INT64_C(3000000000)
 
 enum { TAG_DELEGATION = 1, TAG_FILE = 2 };
 
@@ -125,7 +126,9 @@ static bool boot_still_runs(const struct reservation *r, const struct dedup_tabl
 bool reservation_is_live(const struct reservation *r, const struct dedup_table *dedup,
 			 int64_t now_ns)
 {
-	return !r->delegation && now_ns - r->time_ns < RESERVATION_NS && boot_still_runs(r, dedup);
+	const int64_t age_ns = now_ns - r->time_ns;
+	const bool young = r->delegation ? llabs(age_ns) < DELEGATION_NS : age_ns < RESERVATION_NS;
+	return young && boot_still_runs(r, dedup);
 }
 
 /* Writes a slot's metadata value, or deletes it if `one` is NULL. */
@@ -162,6 +165,7 @@ void reservations_add(struct reservations *r, struct mvcc *m, const struct comma
 					.sequence = c->reserve.id ? c->reserve.id : c->id.sequence,
 					.time_ns = time_ns,
 					.uid = c->uid,
+					.delegation = c->type == COMMAND_DELEGATE,
 					.file = *file,
 					.key = c->key};
 	uint32_t slot = 0;

@@ -6,7 +6,7 @@
  * no effect, but occupies its slot until a command finds and removes it.
  *
  * A store can still hold a delegation, with which version 0.3.0 reserved all free names below a
- * directory for three seconds. It counts as an expired reservation.
+ * directory for three seconds. For commands from format 5 on, it counts as expired.
  *
  * Only the apply thread uses these functions. Private to store/. */
 #ifndef TALLY_STORE_MACHINE_STATE_RESERVATION_H
@@ -55,7 +55,7 @@ bool reservation_is_live(const struct reservation *r, const struct dedup_table *
 			 int64_t now_ns);
 
 /* Call the functions below between mvcc_begin and mvcc_end. */
-/* Adds the reservation of the RESERVE command `c`. The table needs a free slot. */
+/* Adds the reservation of the RESERVE or DELEGATE `c`. The table needs a free slot. */
 void reservations_add(struct reservations *r, struct mvcc *m, const struct command *c,
 		      const struct permissions *file, int64_t time_ns);
 /* These functions change a reservation's time or key, or remove the reservation. They ignore a free

@@ -25,7 +25,6 @@ bool mirror_identity_read(const char *data, struct mirror_identity *out)
 	const int fields = fscanf(f, "tallyfs-mirror 1 id %" SCNx64 " name %63s machine %" SCNx64,
 				  &out->id, out->name, &out->machine);
 	fclose(f);
-	out->has_machine = fields == 3;
 	return fields >= 2;
 }
 

@@ -14,7 +14,6 @@ struct mirror_identity {
 	uint64_t id;
 	char name[STORE_NAME_MAX];
 	uint64_t machine;
-	bool has_machine; /* False if version 0.3.0 wrote the file, which lacks that line. */
 };
 
 /* Reads DATA/mirror without locking DATA. Returns false if the file is missing or malformed. */

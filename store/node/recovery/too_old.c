@@ -1,16 +1,29 @@
-/* too_old.c: refuses a data directory whose format this version can't read. It only reads the
- * store, so that the version that wrote it can still open it. */
+/* too_old.c: refuses a data directory that this version can't use. It only reads the store and the
+ * log, so that the version that wrote them can still open them. */
 #include "store/node/recovery/too_old.h"
 
+#include "raft/wal/wal.h"
 #include "store/datadir.h"
 #include "store/machine/command/command.h"
-#include "store/mirroring/mirror/identity.h"
+#include "store/machine/mvcc/dump.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <sys/file.h>
+#include <sys/param.h>
 #include <unistd.h>
 
-/* Returns true if the entry holds a command from before format 6. */
+/* The releases that apply the removed kinds of command, by their format. */
+static const char *const releases[] = {[FORMAT_AUTHORS] = "0.2.0",
+				       [MVCC_FORMAT_CHECKS] = "0.3.0",
+				       [MVCC_FORMAT_INODES] = "0.4.0",
+				       [MVCC_FORMAT_6] = "0.5.0"};
+
+struct log_survey {
+	uint32_t format;       /* The newest format in the store and the log. */
+	uint64_t last_removed; /* The index of the last command of a removed kind, or 0. */
+};
+
 bool too_old_to_send(const struct raft_entry *entry)
 {
 	struct command c;
@@ -20,7 +33,9 @@ bool too_old_to_send(const struct raft_entry *entry)
 	if (rc < 0)
 		return rc == -EPROTONOSUPPORT;
 	command_done(&c);
-	return !c.bare && c.format < MVCC_FORMAT_6;
+	/* Every version issues chunks and withdrawals without a format. */
+	return c.format < MVCC_FORMAT_6 && c.type != COMMAND_STAGE &&
+	       c.reserve.id != COMMAND_NOTHING.reserve.id;
 }
 
 /* Returns the directory that will be the store once interrupted renames are completed. */
@@ -31,36 +46,53 @@ static const char *store_folder(const char *data)
 	return datadir_has(data, DATADIR_NEW) ? DATADIR_NEW : DATADIR_OLD;
 }
 
-/* A cluster that began with 0.6.0 can still have format 6 under 0.7.0, like a store of 0.5.0. But
- * only versions up to 0.5.0 always leave LMDB's lock file next to the store. */
-static bool member_is_too_old(const char *dir, const struct mvcc_summary *store)
+static int survey_entry(void *ctx, const struct raft_entry *entry)
 {
-	return mvcc_is_too_old(store->format, store->revision) &&
-	       (store->format < MVCC_FORMAT_6 || datadir_has(dir, "lock.mdb"));
+	struct log_survey *s = ctx;
+	const struct span bytes = {entry->data, entry->size};
+	struct command c = {0};
+	if (entry->type != RAFT_ENTRY_COMMAND)
+		return 0;
+	s->format = MAX(s->format, command_peek_format(bytes));
+	if (command_decode(bytes, &c) == -EPROTONOSUPPORT)
+		s->last_removed = entry->index;
+	command_done(&c);
+	return 0;
 }
 
-/* Checks a member or a mirror. Only a mirror of version 0.3.0 lacks `has_machine`. */
+/* Refuses a log with a command of a removed kind after the index `applied`. Once this version has
+ * written to the log, the release that can apply the command would misread it. */
+static int check_log(const char *data, uint32_t store_format, uint64_t applied, struct error *why)
+{
+	char dir[DATADIR_PATH_BYTES];
+	struct log_survey s = {.format = MAX(store_format, FORMAT_AUTHORS)};
+	datadir_path(data, DATADIR_LOG, dir);
+	wal_peek(dir, survey_entry, &s);
+	if (s.last_removed <= applied || s.format > MVCC_FORMAT_6)
+		return 0;
+	return error_fail(why, -EPROTONOSUPPORT,
+			  "%s: log entry %" PRIu64 " is a txn or conditional chmod, which this "
+			  "version cannot apply; nothing was changed: start tallyfs %s on all "
+			  "members, list the mount, and stop them cleanly; if an upgraded member "
+			  "already leads, empty this directory instead",
+			  data, s.last_removed, releases[s.format]);
+}
+
+/* A missing store has applied nothing. A damaged one is left to the code that opens it. */
 static int check_formats(const char *data, struct error *why)
 {
 	char dir[DATADIR_PATH_BYTES];
-	struct mvcc_summary store;
-	struct mirror_identity mirror;
+	struct mvcc_summary store = {0};
 	struct error unreadable = {0};
+	uint64_t applied = 0;
 	datadir_path(data, store_folder(data), dir);
 	int rc = mvcc_peek(dir, &store, &unreadable);
 	if (rc == -EPROTONOSUPPORT)
 		return error_fail(why, rc, "%s", unreadable.text);
-	if (!mirror_identity_read(data, &mirror))
-		return rc == 0 && member_is_too_old(dir, &store)
-			       ? error_fail(why, -EPROTONOSUPPORT, "%s: " MVCC_TOO_OLD_TEXT, data)
-			       : 0;
-	if (mirror.has_machine)
+	if ((rc < 0 && rc != -ENOENT) || store.format > MVCC_FORMAT_6)
 		return 0;
-	return error_fail(why, -EPROTONOSUPPORT,
-			  "%s: a mirror's copy in the format of tallyfs 0.3.0; upgrade through "
-			  "0.6.0: start this mirror with 0.4.0 and then with 0.6.0, "
-			  "or empty this directory",
-			  data);
+	mvcc_peek_applied(dir, &applied);
+	return check_log(data, store.format, applied, why);
 }
 
 int too_old_check(const char *data, struct error *why)

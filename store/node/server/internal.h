@@ -21,6 +21,7 @@
 #include "store/node/server/hold_sync.h"
 #include "store/node/server/lease_expiry.h"
 #include "store/node/server/lease_renewal.h"
+#include "store/node/server/old_copies.h"
 #include "store/node/server/read_lease.h"
 #include "store/node/server/replica.h"
 #include "store/node/server/status.h"
@@ -73,6 +74,7 @@ struct loop {
 	atomic_bool requests_dropped; /* All membership requests must be cancelled. */
 	struct group_commit gather;
 	struct lease_renewal renewal;
+	struct old_copies old_copies;
 	struct fleet *fleet; /* The table of mirrors, which the loop shows to other members. */
 	struct relay relay;
 	int copies_fd;                  /* See store_copy_reports_fd. */

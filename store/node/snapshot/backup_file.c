@@ -296,11 +296,6 @@ static int read_head(struct backup_file *f, struct error *why)
 	if (!head_matches_format(bytes, HEAD_BYTES + size, format) ||
 	    dump_manifest_decode((struct span){f->manifest_bytes.data, size}, &f->manifest))
 		return backup_damaged(f, why, "its header has a bad checksum");
-	if (mvcc_is_too_old(f->manifest.format, f->manifest.revision))
-		return error_at_path(
-			why, -EPROTONOSUPPORT, f->path,
-			"in the format of tallyfs 0.5.0 or older; upgrade through 0.6.0: "
-			"restore it with that version, change a file, and save it again");
 	return 0;
 }
 

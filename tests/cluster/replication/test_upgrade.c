@@ -2,8 +2,9 @@
  * the files in them. They must refuse data that they cannot read. A new cluster must start in the
  * newest format.
  *
- * tests/fixtures/make.sh made all of them. It did the same work in two directories. In data.tar.gz,
- * "stored" is in the store, and "logged" is only in the log.
+ * tests/fixtures/make.sh made most of them. It did the same work in two directories. In
+ * data.tar.gz, "stored" is in the store, and "logged" is only in the log. make_format.sh describes
+ * format.tar.gz.
  *
  * A format is the version of the commands and records that a cluster writes. The variables since_*
  * describe data that was created by that release, and upgraded ever since.
@@ -32,7 +33,7 @@
 #define FROM_0_7_0 "tests/fixtures/0.7.0"
 #define FROM_0_6_0 "tests/fixtures/0.6.0"
 #define FROM_0_5_0 "tests/fixtures/0.5.0"
-#define REMEDY "upgrade through 0.6.0"
+#define FROM_0_4_0 "tests/fixtures/0.4.0"
 /* The fixtures grow older every day, so history is kept by count and not by age. */
 #define OPTIONS "allow_other,retain=1000,timeout=25s"
 #define AS(uid) "setpriv --reuid " #uid " --regid " #uid " --clear-groups "
@@ -175,12 +176,10 @@ static void a_data_directory_of_0_8_0_is_readable_and_writable(void **state)
 	assert_readable_and_writable(node_with_data(FROM_0_8_0 "/data.tar.gz"), &fresh_0_8_0);
 }
 
-/* A new cluster of 0.6.0 has the records of 0.5.0 at first, but no lock.mdb. */
-static void a_new_cluster_with_format_6_is_read_and_backed_up(void **state)
+static void a_data_directory_of_0_5_0_is_read_and_backed_up(void **state)
 {
 	(void)state;
 	struct cluster *c = node_with_data(FROM_0_5_0 "/data.tar.gz");
-	assert_script_prints(c, "rm $d1/store/lock.mdb", "");
 	cluster_start(c);
 	ASSERT_OUTPUTS(c, old_state);
 	assert_script_succeeds(c, "ctl1 snapshot save new && $ctl snapshot status new");
@@ -314,45 +313,71 @@ static void assert_refused_and_unchanged(const struct cluster *c, int i, const c
 	assert_string_equal(shell(sums), before);
 }
 
-static void a_data_directory_of_0_5_0_is_refused_and_left_unchanged(void **state)
+/* Gives a new node one of the data directories in a release's format.tar.gz. */
+static struct cluster *node_with_part(const char *release, const char *folder)
+{
+	skip_unless_mounts_work();
+	struct cluster *c = cluster_new(1, OPTIONS);
+	shell(formatted("tar -C %s -xzf %s/format.tar.gz --strip-components=2 ./%s",
+			c->nodes[0].data, release, folder));
+	return c;
+}
+
+static void an_unapplied_txn_is_refused_and_left_unchanged(void **state)
 {
 	(void)state;
-	struct cluster *c = node_with_data(FROM_0_5_0 "/data.tar.gz");
-	assert_refused_and_unchanged(c, N1, "name=n1", REMEDY);
+	const char *const remedy = "start tallyfs 0.4.0";
+	struct cluster *c = node_with_part(FROM_0_4_0, "txn");
+	assert_refused_and_unchanged(c, N1, "name=n1", remedy);
 	/* A node that knows other members would move damaged data aside. */
 	assert_refused_and_unchanged(c, N1, "name=n1,cluster=n1=127.0.0.1:1/n2=127.0.0.1:2",
-				     REMEDY);
-	assert_script_prints(c, "mv $d1/wal wal", "");
-	assert_refused_and_unchanged(c, N1, "name=n1", REMEDY);
+				     remedy);
 }
 
 /* The stores of mirrors are alike in all versions. Only 0.3.0 does not record the machine. */
-static void a_mirror_of_0_3_0_is_refused_until_its_data_is_removed(void **state)
+static void a_mirror_of_0_3_0_keeps_its_data(void **state)
 {
 	(void)state;
 	struct cluster *c = mirrors_cluster(/*members=*/1, DEFAULT_OPTIONS);
 	const char *key = mirror_key_file(c, N1, "all");
 	int mirror = mirror_up(c, key, /*upstreams=*/"1", DEFAULT_OPTIONS);
+	assert_script_prints(c, "echo old >$m1/f", "");
+	mirror_sync(c, mirror);
 	assert_int_equal(node_terminate(c, mirror), 0);
-	assert_script_prints(c, "sed -i /^machine/d $d2/mirror", "");
-	assert_refused_and_unchanged(
-		c, mirror,
-		formatted("name=n2,mirror=127.0.0.1:%d,secret=%s", c->nodes[0].client_port, key),
-		REMEDY);
-	assert_script_prints(c, "rm -r $d2/*; echo new >$m1/f", "");
+	assert_script_prints(c, "sed -i /^machine/d $d2/mirror; echo new >$m1/f", "");
 	node_start(c, mirror);
-	assert_script_prints(c, "cat $m2/f", "new\n");
+	mirror_sync(c, mirror);
+	assert_script_prints(c, "cat $m2/f@-1 $m2/f", "old\nnew\n");
 }
 
-static void a_snapshot_of_0_5_0_is_refused(void **state)
+static void a_snapshot_of_0_5_0_is_restored(void **state)
 {
 	(void)state;
 	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(1, OPTIONS);
 	shell(formatted("gzip -dc " FROM_0_5_0 "/snapshot.gz >%s/snapshot", c->dir));
-	assert_script_fails(c, "$ctl snapshot status snapshot", EXIT_FAILURE, REMEDY);
-	assert_script_fails(c, "$ctl snapshot restore snapshot $d1", EXIT_FAILURE, REMEDY);
-	assert_script_prints(c, "ls $d1", "");
+	assert_script_succeeds(c, "$ctl snapshot restore snapshot $d1");
+	cluster_start(c);
+	ASSERT_OUTPUTS(c, old_state);
+}
+
+static bool has_logged_rename(void *ctx)
+{
+	const struct cluster_node *n = ctx;
+	char log[16384] = "";
+	file_read(n->log, log, sizeof(log));
+	return strstr(log, "renamed @copies at the top of the mount to _copies.2 in revision 4");
+}
+
+/* Revision 2 made the file "_copies", and revision 3 made "@copies/notes". */
+static void a_users_older_copies_is_renamed_and_stays_in_the_history(void **state)
+{
+	(void)state;
+	struct cluster *c = node_with_part(FROM_0_8_0, "copies-stored");
+	cluster_start(c);
+	assert_true(wait_until(has_logged_rename, &c->nodes[0], CLUSTER_WAIT_MS));
+	assert_script_prints(c, "cd $m1; echo */*; cat */notes", "_copies.2/notes\nprecious");
+	assert_script_prints(c, "cd $m1/@3; echo */*; cat */notes", "@copies/notes\nprecious");
 }
 
 /* Replaces the start of node i's store by that of LMDB 1.0: a page header of 24 bytes with the flag
@@ -416,12 +441,13 @@ int main(void)
 		STORY(replaying_a_log_of_formats_5_to_7_rebuilds_the_same_store),
 		STORY(a_new_member_gets_a_snapshot_instead_of_old_commands),
 		STORY(a_snapshot_of_0_8_0_is_restored),
-		STORY(a_new_cluster_with_format_6_is_read_and_backed_up),
+		STORY(a_data_directory_of_0_5_0_is_read_and_backed_up),
 		STORY(replaying_a_log_of_formats_6_to_8_rebuilds_the_same_store),
 		STORY(replaying_a_log_of_formats_7_to_9_rebuilds_the_same_store),
-		STORY(a_data_directory_of_0_5_0_is_refused_and_left_unchanged),
-		STORY(a_mirror_of_0_3_0_is_refused_until_its_data_is_removed),
-		STORY(a_snapshot_of_0_5_0_is_refused),
+		STORY(an_unapplied_txn_is_refused_and_left_unchanged),
+		STORY(a_mirror_of_0_3_0_keeps_its_data),
+		STORY(a_snapshot_of_0_5_0_is_restored),
+		STORY(a_users_older_copies_is_renamed_and_stays_in_the_history),
 		STORY(a_store_of_lmdb_1_0_is_refused_and_left_unchanged),
 		STORY(a_new_cluster_has_the_newest_format_before_its_last_member_starts),
 	};

@@ -209,10 +209,10 @@ static void racing_create_merges_unless_that_would_expose_its_content(void **sta
 	}
 }
 
-/* A `bare` command lacks the data for permission checks. Version 0.3.0 applies it unchecked, so
- * skipping it would make this node diverge. */
-static void a_command_without_checks_stops_apply(void **state)
+/* Other members may have applied a `tallyctl txn`, so skipping it would make this node diverge. */
+static void a_command_of_a_removed_kind_stops_apply(void **state)
 {
+	enum { TYPE_TXN = 17 };
 	struct world *w = *state;
 	struct writer bytes = {0};
 
@@ -220,6 +220,7 @@ static void a_command_without_checks_stops_apply(void **state)
 						 .id = {ORIGIN, 1, 1, 1},
 						 .key = text("d"),
 						 .bare = true});
+	bytes.data[1] = TYPE_TXN;
 	apply_bytes(w, (struct span){bytes.data, bytes.size});
 	writer_free(&bytes);
 	assert_true(w->last_outcome.stopped);
@@ -266,7 +267,7 @@ int main(void)
 		STORY(chmod_drops_setgid_if_the_files_group_has_changed),
 		STORY(chmod_to_the_same_mode_is_still_checked),
 		STORY(racing_create_merges_unless_that_would_expose_its_content),
-		STORY(a_command_without_checks_stops_apply),
+		STORY(a_command_of_a_removed_kind_stops_apply),
 		STORY(rights_are_decoded_as_they_were_encoded),
 	};
 

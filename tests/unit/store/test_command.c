@@ -432,24 +432,16 @@ static void the_retired_type_is_refused(void **state)
 
 /* Such commands get another error than malformed ones. Older members apply them, so they must not
  * be skipped. */
-static void commands_that_only_old_versions_issue_are_too_old(void **state)
+static void commands_of_removed_kinds_are_not_malformed(void **state)
 {
-	const struct command old[] = {{.type = COMMAND_RMDIR, .key = text("a"), .bare = true},
-				      {.type = COMMAND_RESERVE, .key = text("a"), .bare = true},
-				      {.type = COMMAND_RESERVE, .reserve.id = 1, .bare = true}};
 	struct command c = {.type = COMMAND_WRITE, .ino = 5, .set.mask = SET_MODE};
 	(void)state;
-	for (size_t i = 0; i < sizeof(old) / sizeof(old[0]); i++)
-		assert_int_equal(decode_of(old[i]), -EPROTONOSUPPORT);
 	assert_int_equal(decode_of(c), 0);
 	struct writer w = encoded(c);
 	w.data[w.size - 24] = 5; /* The chmod depends on the permissions of inode 5. */
 	assert_int_equal(decode(&w, w.size, &c), -EPROTONOSUPPORT);
 	w.data[w.size - 24] = 0;
 	w.data[1] = 17; /* The command is a transaction of tallyctl. */
-	assert_int_equal(decode(&w, w.size, &c), -EPROTONOSUPPORT);
-	w.data[1] = COMMAND_WRITE;
-	w.data[3] ^= 0x40; /* The command has format 4. */
 	assert_int_equal(decode(&w, w.size, &c), -EPROTONOSUPPORT);
 	writer_free(&w);
 }
@@ -568,7 +560,7 @@ int main(void)
 		cmocka_unit_test(only_attribute_commands_may_target_the_root),
 		cmocka_unit_test(invalid_fields_are_refused),
 		cmocka_unit_test(the_retired_type_is_refused),
-		cmocka_unit_test(commands_that_only_old_versions_issue_are_too_old),
+		cmocka_unit_test(commands_of_removed_kinds_are_not_malformed),
 		cmocka_unit_test(a_chunk_and_a_withdrawal_keep_their_bytes),
 		cmocka_unit_test(xattrs_are_sorted_by_name),
 	};

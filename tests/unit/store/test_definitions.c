@@ -259,6 +259,62 @@ static void a_planted_file_is_no_definition_and_keeps_no_link_to_one(void **stat
 	record_done(&r);
 }
 
+static int rename_away(struct world *w, uint32_t flags)
+{
+	return APPLY_IN_FORMAT(w, .type = COMMAND_RENAME, .key = text("@copies"),
+			       .key2 = text("new"), .rename.flags = flags);
+}
+
+/* A member of 0.9.0 refuses the rename, so format 10 must refuse it too. */
+static void a_users_older_directory_is_renamed_only_from_format_11_on(void **state)
+{
+	struct world *w = *state;
+
+	format = MVCC_FORMAT_9;
+	assert_int_equal(PUT(w, APP, "mine"), 0);
+	format = MVCC_FORMAT_10;
+	assert_int_equal(rename_away(w, RENAME_NOREPLACE), -EPERM);
+	format = FORMAT_RENAMES_OLD_COPIES;
+	assert_int_equal(rename_away(w, RENAME_NOREPLACE), 0);
+	assert_content(w, "new/app", "mine");
+}
+
+static void a_users_older_file_is_renamed_but_not_exchanged(void **state)
+{
+	struct world *w = *state;
+
+	format = MVCC_FORMAT_9;
+	assert_int_equal(PUT(w, "@copies", "mine"), 0);
+	assert_int_equal(PUT(w, "new", "other"), 0);
+	format = FORMAT_RENAMES_OLD_COPIES;
+	assert_int_equal(rename_away(w, RENAME_EXCHANGE), -EPERM);
+	assert_int_equal(rename_away(w, RENAME_NOREPLACE), -EEXIST);
+	assert_int_equal(APPLY_IN_FORMAT(w, .type = COMMAND_UNLINK, .key = text("new")), 0);
+	assert_int_equal(rename_away(w, RENAME_NOREPLACE), 0);
+	assert_content(w, "new", "mine");
+}
+
+static void real_definitions_cannot_be_renamed(void **state)
+{
+	struct world *w = *state;
+
+	define(w, "good");
+	format = FORMAT_RENAMES_OLD_COPIES;
+	assert_int_equal(rename_away(w, RENAME_NOREPLACE), -EPERM);
+}
+
+static void adopt_does_not_replace_a_users_older_directory(void **state)
+{
+	struct world *w = *state;
+
+	format = MVCC_FORMAT_9;
+	assert_int_equal(PUT(w, APP, "mine"), 0);
+	format = FORMAT_RENAMES_OLD_COPIES;
+	upload(w, "@copies", OWNER, "good");
+	assert_int_equal(STEP(w, DRAFT_COMMIT_IF_UNCHANGED), -EPERM);
+	assert_content(w, APP, "mine");
+}
+
 static void etcd_neither_sees_nor_changes_definitions(void **state)
 {
 	struct world *w = *state;
@@ -317,6 +373,10 @@ int main(void)
 		STORY(a_rollback_of_everything_keeps_definitions),
 		STORY(format_9_treats_the_directory_like_any_other),
 		STORY(a_planted_file_is_no_definition_and_keeps_no_link_to_one),
+		STORY(a_users_older_directory_is_renamed_only_from_format_11_on),
+		STORY(a_users_older_file_is_renamed_but_not_exchanged),
+		STORY(real_definitions_cannot_be_renamed),
+		STORY(adopt_does_not_replace_a_users_older_directory),
 		STORY(etcd_neither_sees_nor_changes_definitions),
 		STORY(an_etcd_key_with_the_same_name_is_a_separate_file),
 		cmocka_unit_test(a_value_is_found_only_at_the_start_of_a_line),
