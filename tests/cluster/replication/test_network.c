@@ -8,6 +8,7 @@
 #include "tests/lib/files.h"
 #include "tests/lib/netns.h"
 #include "tests/lib/run.h"
+#include "tests/lib/victim.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -283,8 +284,13 @@ static void save_over_a_slow_link_is_sent_only_once(void **state)
 /* The copies need 13 s on the leader's link, which is more than twice timeout=. */
 static void parallel_copies_over_a_slow_link_do_not_time_out(void **state)
 {
+	enum { COPIES = 32 };
+	static char content[1 << 20];
+	struct blocked_call *calls[COPIES];
+	int fds[COPIES], failures = 0;
+
 	(void)state;
-	struct cluster *c = hosts_up("timeout=5s,election=2s");
+	struct cluster *c = hosts_up("timeout=5s,election=2s,writeback_idle=0");
 	const int leader = cluster_leader(c);
 	const char *mount = c->nodes[(leader + 1) % 3].mount;
 	if (!shell_succeeds(formatted("ip netns exec %s tc qdisc add dev eth0 root tbf rate 20mbit "
@@ -293,10 +299,17 @@ static void parallel_copies_over_a_slow_link_do_not_time_out(void **state)
 		printf("# skip: tc can't limit the rate of a link\n");
 		skip();
 	}
-	/* Each number is a file's size in KiB, so some files are sent in chunks and some whole. */
-	assert_true(shell_succeeds(formatted("(seq 1000 1007; seq 20 130) | xargs -P0 -I@ "
-					     "dd if=/dev/urandom of=%s/@ bs=@K count=1 status=none",
-					     mount)));
+	/* Every other file is large enough to be sent in chunks. */
+	for (int i = 0; i < COPIES; i++) {
+		const size_t size = i % 2 ? sizeof(content) : 32 << 10;
+		fds[i] = must_open(path("%s/%d", mount, i), O_WRONLY | O_CREAT);
+		assert_int_equal(write(fds[i], content, size), size);
+	}
+	for (int i = 0; i < COPIES; i++)
+		calls[i] = blocked_call_start((struct blocked_call){CALL_FSYNC, .fd = fds[i]});
+	for (int i = 0; i < COPIES; i++)
+		failures += (blocked_call_join(calls[i]) != 0) | (close(fds[i]) != 0);
+	assert_int_equal(failures, 0);
 }
 
 /* The leader's packets to one follower are dropped. Only the third node reaches both, so it must
@@ -305,9 +318,9 @@ static void broken_link_to_the_leader_moves_leadership_to_the_third_node(void **
 {
 	(void)state;
 	struct cluster *c = hosts_up("timeout=1s");
-	int leader = cluster_leader(c), victim = (leader + 1) % 3;
-	netns_cut(leader, victim);
-	assert_true(wait_until(can_write, (void *)file_on(c, victim), CLUSTER_WAIT_MS));
+	int leader = cluster_leader(c), cut_off = (leader + 1) % 3;
+	netns_cut(leader, cut_off);
+	assert_true(wait_until(can_write, (void *)file_on(c, cut_off), CLUSTER_WAIT_MS));
 	assert_int_equal(cluster_leader(c), (leader + 2) % 3);
 	assert_true(wait_until(can_write, (void *)file_on(c, leader), CLUSTER_WAIT_MS));
 }
