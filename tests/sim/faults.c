@@ -434,6 +434,12 @@ static void next(void *arg, uint64_t tag)
 	at(world_now() + 1 + (int64_t)draw_below((uint64_t)faults_apart_ns * 2), next, NULL, 0);
 }
 
+void faults_pause(struct machine *m, int64_t ns)
+{
+	if (!healed && world_now() <= faults_until_ns && !copies_need_calm())
+		machine_pause(m, ns);
+}
+
 /* --- faults of mirrors --- */
 
 static void probably_cut(uint32_t from, uint32_t to)

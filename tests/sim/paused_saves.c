@@ -3,6 +3,7 @@
 #include "store/machine/mvcc/cut.h"
 #include "store/node/server/save_io.h"
 #include "tests/sim/clients.h"
+#include "tests/sim/faults.h"
 #include "tests/sim/paused_saves.h"
 #include "tests/sim/revisions.h"
 
@@ -157,7 +158,7 @@ void paused_saves_run(struct machine *m, const char *key,
 	}
 	/* The machine never reports this file as open, so a sleeping writer is silent too. */
 	if (error == 0 && one_in(4))
-		machine_pause(m, draw_between(1000, 4000) * MS);
+		faults_pause(m, draw_between(1000, 4000) * MS);
 	fiber_sleep(draw_between(0, 6000) * MS);
 	if (!m->stopping && one_in(2))
 		disturb(m, key);
