@@ -1,5 +1,6 @@
 /* Plans and runs the workload of load.h. */
 #include "tests/power/load.h"
+#include "store/machine/mvcc/mvcc.h"
 #include "tests/power/record.h"
 
 #include <fcntl.h>
@@ -22,6 +23,10 @@
 #define ERASE_EVERY 8u
 #define LARGE_BYTES_MIN (500u << 10)
 #define LARGE_BYTES_MAX (900u << 10)
+#define TREE_LARGE_FILES 4u
+/* The last block is so small that a line more needs no new page at the end of the LMDB file. */
+#define TREE_LARGE_BYTES (25 * MVCC_BLOCK_BYTES + 100)
+#define TREE_SMALL_BYTES 12000u
 
 static uint32_t next(uint64_t *state, uint32_t n)
 {
@@ -232,6 +237,57 @@ uint32_t load_run(struct load *l, uint32_t count, uint32_t ops)
 	for (uint32_t i = 0; i < count; i++)
 		pthread_join(jobs[i].thread, NULL);
 	return atomic_load(&done);
+}
+
+/* Three kinds of version take turns. The first replaces the large files, and adds or deletes the
+ * last file. The second appends a line to every other small file, whose packing leaves scattered
+ * free pages in LMDB. The third appends a line to each large file. That change fits the free pages,
+ * so a transaction that stored and dropped the upload would leave the file's end unwritten. */
+struct load_file load_tree_file(uint32_t version, uint32_t slot)
+{
+	const uint32_t round = version / 3, turn = version % 3;
+	struct load_file f = {.there = true, .seed = slot, .size = TREE_SMALL_BYTES};
+
+	if (slot < TREE_LARGE_FILES) {
+		f.seed += round * LOAD_TREE_FILES;
+		f.size = TREE_LARGE_BYTES + (turn == 2 ? LOAD_LINE_BYTES : 0);
+	} else if (slot == LOAD_TREE_FILES - 1) {
+		f.there = round % 2 == 0;
+	} else if (slot % 2 == 0) {
+		f.size += (round + (turn > 0)) * LOAD_LINE_BYTES;
+	}
+	return f;
+}
+
+static bool check_out(const char *dir, uint32_t version)
+{
+	dir_remove(dir);
+	bool ok = mkdir(dir, 0755) == 0;
+	for (uint32_t slot = 0; ok && slot < LOAD_TREE_FILES; slot++) {
+		const struct load_file f = load_tree_file(version, slot);
+		const struct load_op op = {.kind = LOAD_CREATE, .seed = f.seed, .size = f.size};
+		ok = !f.there || put_content(path("%s/f%u", dir, slot), O_EXCL, &op);
+	}
+	return ok;
+}
+
+bool load_publish(struct load *l, const char *dir, const char *data)
+{
+	const uint32_t version = l->publishes++;
+	struct run_result r;
+
+	if (!check_out(dir, version))
+		return false;
+	mark(l, RECORD_BEGUN, /*worker=*/0, version);
+	run_shell(&r, "%s --endpoints %s publish --yes --no-wait %s --to " LOAD_TREE,
+		  tallyctl_binary(), data, dir);
+	const bool ok = r.status == 0;
+	if (ok)
+		mark(l, RECORD_DONE, /*worker=*/0, version);
+	else
+		fputs(r.err, stderr);
+	run_result_free(&r);
+	return ok;
 }
 
 void load_free(struct load *l)

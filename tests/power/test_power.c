@@ -33,6 +33,7 @@
 #include <unistd.h>
 
 #define WORKERS 3u
+#define PUBLISHES 7u
 #define TRIM_WAIT_MS 20000 /* The longest wait for background work, such as trimming the log. */
 #define BALLAST_MIB 72u    /* A database file shrinks only if 64 MiB of it are free. */
 
@@ -404,6 +405,41 @@ static void a_power_cut_during_an_erasure_loses_no_other_version(void **state)
 	load_free(&r.load);
 }
 
+/* Records publishes with a restart after each. A clean stop commits the publish to LMDB in one
+ * transaction, and a kill leaves that to the replay of the log. */
+static void record_publishes(struct recording *r)
+{
+	const char *checkout = path("%s/checkout", r->cluster->dir);
+
+	for (uint32_t i = 0; i < PUBLISHES; i++) {
+		start_recorded(r);
+		assert_true(load_publish(&r->load, checkout, r->cluster->nodes[r->node].data));
+		if (i % 3 == 0 && i > 0)
+			kill_recorded(r);
+		else
+			assert_int_equal(node_terminate(r->cluster, r->node), 0);
+	}
+	recording_end(r);
+}
+
+static void a_power_cut_keeps_each_acknowledged_publish_whole_and_once(void **state)
+{
+	(void)state;
+	skip_unless_mounts_work();
+	struct recording r = {.cluster = cluster_new(1, DEFAULT_OPTIONS)};
+	recording_new(&r, "publishes");
+	record_publishes(&r);
+	const struct trial t = {.journal = &r.journal,
+				.data = "data",
+				.start = &(struct progress){.load = &r.load},
+				.cuts_max = setting("POWER_CUTS", 260) / 2,
+				.evenly = true,
+				.images = setting("POWER_IMAGES", 1),
+				.seed = setting("POWER_SEED", 1)};
+	run_trial(&t, "publishes");
+	journal_free(&r.journal);
+}
+
 static struct mirror_load followed;
 
 /* Records a first copy, single revisions, a kill, and several revisions at once. Then follow a
@@ -511,6 +547,9 @@ int main(void)
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_power_cut_during_an_erasure_loses_no_other_version,
 					  cluster_teardown),
+		cmocka_unit_test_teardown(
+			a_power_cut_keeps_each_acknowledged_publish_whole_and_once,
+			cluster_teardown),
 		cmocka_unit_test_teardown(a_power_cut_takes_nothing_back_that_a_mirror_has_shown,
 					  mirror_teardown),
 		cmocka_unit_test_teardown(a_power_cut_while_a_mirror_packs_keeps_its_current_files,

@@ -16,6 +16,7 @@
 #include <string.h>
 
 #define BARRIER_SECONDS 20
+#define EMPTY_REVISION 1u /* The revision of a new store. */
 
 void progress_feed(struct progress *p, const struct event *e)
 {
@@ -23,7 +24,8 @@ void progress_feed(struct progress *p, const struct event *e)
 	if (e->kind == RECORD_BEGUN) {
 		p->begun[w] = op + 1;
 	} else if (e->kind == RECORD_DONE) {
-		load_apply(&p->states[w], &p->load->workers[w]->ops[op]);
+		if (p->load->publishes == 0)
+			load_apply(&p->states[w], &p->load->workers[w]->ops[op]);
 		p->done[w] = op + 1;
 	} else if (e->kind == RECORD_SEEN) {
 		p->seen = e->offset;
@@ -91,12 +93,10 @@ static uint8_t *load_key(struct store *s, const char *key, ssize_t *size)
 	return load_key_at(s, key, 0, size);
 }
 
-static bool holds(struct store *s, uint32_t worker, uint32_t slot, uint64_t revision,
-		  const struct load_file *f)
+static bool key_holds(struct store *s, const char *key, uint64_t revision,
+		      const struct load_file *f)
 {
-	char key[64];
 	ssize_t size;
-	snprintf(key, sizeof(key), "w%u/f%u", worker, slot);
 	uint8_t *data = load_key_at(s, key, revision, &size);
 	bool ok = f->there ? size == (ssize_t)f->size : size == -ENOENT;
 	if (ok && f->there) {
@@ -109,6 +109,14 @@ static bool holds(struct store *s, uint32_t worker, uint32_t slot, uint64_t revi
 	}
 	free(data);
 	return ok;
+}
+
+static bool holds(struct store *s, uint32_t worker, uint32_t slot, uint64_t revision,
+		  const struct load_file *f)
+{
+	char key[64];
+	snprintf(key, sizeof(key), "w%u/f%u", worker, slot);
+	return key_holds(s, key, revision, f);
 }
 
 /* Returns the first slot that differs from `state`, LOAD_SLOTS if the directory differs, or -1 if
@@ -362,6 +370,31 @@ static bool check_shared(const struct progress *p, struct store *s, struct error
 	return ok;
 }
 
+/* --- publishes --- */
+
+/* Checks that each revision after the first is exactly one publish, whole and in order. */
+static bool check_publishes(const struct progress *p, struct store *s, struct error *why)
+{
+	const uint64_t count = mvcc_revision(store_mvcc(s)) - EMPTY_REVISION;
+	char key[32];
+
+	if (count < p->done[0] || count > p->begun[0]) {
+		error_set(why, "%" PRIu64 " new revisions after %u to %u publishes", count,
+			  p->done[0], p->begun[0]);
+		return false;
+	}
+	for (uint32_t version = 0; version < count; version++)
+		for (uint32_t slot = 0; slot < LOAD_TREE_FILES; slot++) {
+			const struct load_file f = load_tree_file(version, slot);
+			snprintf(key, sizeof(key), LOAD_TREE "/f%u", slot);
+			if (!key_holds(s, key, EMPTY_REVISION + 1 + version, &f)) {
+				error_set(why, "%s is not as publish %u left it", key, version);
+				return false;
+			}
+		}
+	return true;
+}
+
 static bool check_all(const struct progress *p, struct store *s, struct error *why)
 {
 	int rc = barrier(s);
@@ -369,6 +402,8 @@ static bool check_all(const struct progress *p, struct store *s, struct error *w
 		error_set(why, "no barrier passes: %s", strerror(-rc));
 		return false;
 	}
+	if (p->load->publishes > 0)
+		return check_publishes(p, s, why);
 	for (uint32_t w = 0; w < p->load->workers_count; w++)
 		if (!check_worker(p, s, w, why) ||
 		    (p->load->erases_through ? !check_erasures(p, s, w, why)
