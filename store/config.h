@@ -91,7 +91,8 @@ struct store_config {
 	 * state, and then stops replicating. The owner closes the store, which moves the data
 	 * aside, and opens it again. The callback runs on a thread of the store and must not block.
 	 * It may be NULL. A mirror calls it when a new copy can't replace the open store, as after
-	 * a reset. */
+	 * a reset. A member calls it to release DATA for `tallyctl recover`; the owner then waits
+	 * while datadir_recovery_is_announced. */
 	void (*went_back)(void *ctx);
 	void *went_back_ctx;
 	/* An optional callback for messages on the Raft port that are not Raft frames, such as a

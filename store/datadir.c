@@ -14,12 +14,15 @@
 #include <ftw.h>
 #include <linux/magic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#define RECOVER_LOCK "recover.lock"
+#define OVERRULED "overruled"
 /* XFS creates no file unless about 256 KiB are free. */
 #define SOCKET_RESERVE_BYTES (1 << 20)
 #define SOCKET_RESERVE_STEP_BYTES (32 << 10)
@@ -193,12 +196,16 @@ static int folder_rename(const char *data, const char *from, const char *to)
 	return rename(a, b) < 0 ? -errno : 0;
 }
 
-void datadir_forget_mount(const char *data)
+static void remove_file(const char *data, const char *name)
 {
 	char path[DATADIR_PATH_BYTES];
-
-	datadir_path(data, DATADIR_KEPT_MOUNT, path);
+	datadir_path(data, name, path);
 	unlink(path);
+}
+
+void datadir_forget_mount(const char *data)
+{
+	remove_file(data, DATADIR_KEPT_MOUNT);
 }
 
 int datadir_switch(const char *data)
@@ -218,10 +225,62 @@ int datadir_drop_old(const char *data)
 	return mvcc_load_remove(path);
 }
 
+bool datadir_has_aside(const char *data)
+{
+	return datadir_has(data, DATADIR_STORE_ASIDE) || datadir_has(data, DATADIR_LOG_ASIDE);
+}
+
 void datadir_drop_aside(const char *data)
 {
 	datadir_remove(data, DATADIR_STORE_ASIDE);
 	datadir_remove(data, DATADIR_LOG_ASIDE);
+	remove_file(data, DATADIR_NODE_ASIDE);
+}
+
+/* Returns the name of the file that says whose data directory this is. */
+static const char *identity_file(const char *data)
+{
+	return datadir_has(data, DATADIR_MIRROR) ? DATADIR_MIRROR : "node";
+}
+
+/* Gives an identity file a second name. It is only ever replaced, so that preserves it. */
+static int identity_link(const char *data, const char *name, const char *to_dir, const char *to)
+{
+	char a[DATADIR_PATH_BYTES], b[DATADIR_PATH_BYTES];
+	datadir_path(data, name, a);
+	datadir_path(to_dir, to, b);
+	return link(a, b) < 0 && errno != EEXIST ? -errno : 0;
+}
+
+int datadir_mark_replaceable(const char *data)
+{
+	int rc = identity_link(data, identity_file(data), data, DATADIR_NODE_ASIDE);
+	return rc < 0 ? rc : dir_sync_entries(data);
+}
+
+int datadir_mark_overruled(const char *data)
+{
+	char store[DATADIR_PATH_BYTES];
+	datadir_path(data, DATADIR_STORE_ASIDE, store);
+	int rc = identity_link(data, "node", data, DATADIR_STORE_ASIDE "/" OVERRULED);
+	return rc < 0 ? rc : dir_sync_entries(store);
+}
+
+unsigned datadir_find_overruled(const char *data)
+{
+	char mark[sizeof(((struct dirent *)NULL)->d_name) + 32];
+	unsigned number = 0;
+	DIR *d = opendir(data);
+	for (struct dirent *e; d && number == 0 && (e = readdir(d));) {
+		snprintf(mark, sizeof(mark), "%s/" DATADIR_STORE "/" OVERRULED, e->d_name);
+		if (strncmp(e->d_name, DATADIR_KEPT_PREFIX, strlen(DATADIR_KEPT_PREFIX)) == 0 &&
+		    datadir_has(data, mark))
+			number = (unsigned)strtoul(e->d_name + strlen(DATADIR_KEPT_PREFIX), NULL,
+						   10);
+	}
+	if (d)
+		closedir(d);
+	return number;
 }
 
 /* Durably renames from_dir/from to to_dir/to. */
@@ -237,38 +296,47 @@ static int folder_move(const char *from_dir, const char *from, const char *to_di
 /* Moves the set-aside log and store, with the node file, to the first unused store.kept.N. */
 int datadir_keep_aside(const char *data)
 {
-	char kept[PATH_MAX + 32], from[DATADIR_PATH_BYTES], to[DATADIR_PATH_BYTES];
+	char kept[PATH_MAX + 32];
 	const bool has_log = datadir_has(data, DATADIR_LOG_ASIDE),
-		   has_store = datadir_has(data, DATADIR_STORE_ASIDE);
+		   has_store = datadir_has(data, DATADIR_STORE_ASIDE),
+		   has_node = datadir_has(data, DATADIR_NODE_ASIDE);
+	const char *node = identity_file(data);
 	unsigned number = 0;
-	if (!has_log && !has_store)
-		return 0;
-	do {
-		snprintf(kept, sizeof(kept), "%s/" DATADIR_KEPT_PREFIX "%u", data, ++number);
-	} while (datadir_has(kept, DATADIR_STORE) || (has_log && datadir_has(kept, DATADIR_LOG)));
-	int rc = mkdir(kept, 0700) < 0 && errno != EEXIST ? -errno : dir_sync_entries(data);
-	datadir_path(data, "node", from);
-	datadir_path(kept, "node", to);
-	/* DATA/node is only ever replaced, so a link preserves it. */
-	if (rc == 0 && link(from, to) < 0 && errno != EEXIST)
-		rc = -errno;
+	int rc = 0;
+	if (has_log || has_store) {
+		do {
+			snprintf(kept, sizeof(kept), "%s/" DATADIR_KEPT_PREFIX "%u", data,
+				 ++number);
+		} while (datadir_has(kept, DATADIR_STORE) ||
+			 (has_log && datadir_has(kept, DATADIR_LOG)));
+		rc = mkdir(kept, 0700) < 0 && errno != EEXIST ? -errno : dir_sync_entries(data);
+		if (rc == 0)
+			rc = identity_link(data, has_node ? DATADIR_NODE_ASIDE : node, kept, node);
+	}
 	if (rc == 0 && has_log)
 		rc = folder_move(data, DATADIR_LOG_ASIDE, kept, DATADIR_LOG);
 	if (rc == 0 && has_store)
 		rc = folder_move(data, DATADIR_STORE_ASIDE, kept, DATADIR_STORE);
-	return rc;
+	if (rc < 0 || !has_node)
+		return rc;
+	remove_file(data, DATADIR_NODE_ASIDE); /* It must not vouch for later data. */
+	return dir_sync_entries(data);
 }
 
 int datadir_set_aside(const char *data)
 {
-	int rc = 0;
-	if (datadir_has(data, DATADIR_LOG))
+	/* An earlier call may have failed after its first rename. */
+	const bool resumes =
+		datadir_has(data, DATADIR_LOG_ASIDE) && !datadir_has(data, DATADIR_LOG) &&
+		!(datadir_has(data, DATADIR_STORE_ASIDE) && datadir_has(data, DATADIR_STORE));
+	int rc = resumes ? 0 : datadir_keep_aside(data);
+	if (rc == 0 && datadir_has(data, DATADIR_LOG))
 		rc = folder_rename(data, DATADIR_LOG, DATADIR_LOG_ASIDE);
 	if (rc == 0 && datadir_has(data, DATADIR_STORE))
 		rc = folder_rename(data, DATADIR_STORE, DATADIR_STORE_ASIDE);
-	if (rc == 0)
-		rc = dir_sync_entries(data);
-	return rc;
+	if (rc == 0 && datadir_has(data, DATADIR_EMPTY))
+		rc = folder_rename(data, DATADIR_EMPTY, DATADIR_STORE);
+	return rc < 0 ? rc : dir_sync_entries(data);
 }
 
 /* After a crash between the two renames, datadir_settle sets the store aside again. */
@@ -281,7 +349,42 @@ int datadir_put_back(const char *data)
 	int rc = folder_rename(data, DATADIR_STORE_ASIDE, DATADIR_STORE);
 	if (rc == 0 && datadir_has(data, DATADIR_LOG_ASIDE))
 		rc = folder_rename(data, DATADIR_LOG_ASIDE, DATADIR_LOG);
+	if (rc == 0 && datadir_has(data, DATADIR_NODE_ASIDE))
+		rc = folder_rename(data, DATADIR_NODE_ASIDE, "node");
+	remove_file(data, DATADIR_NODE_ASIDE); /* rename(2) leaves two names of one file alone. */
 	return rc < 0 ? rc : dir_sync_entries(data);
+}
+
+int datadir_announce_recovery(const char *data)
+{
+	char path[DATADIR_PATH_BYTES];
+	datadir_path(data, RECOVER_LOCK, path);
+	const int fd = open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+	if (fd < 0)
+		return -errno;
+	/* This waits at most for a daemon's test below, because all recoveries share the lock. */
+	flock(fd, LOCK_SH);
+	return fd;
+}
+
+void datadir_end_recovery(const char *data, int fd)
+{
+	if (fd < 0)
+		return;
+	remove_file(data, RECOVER_LOCK);
+	close(fd);
+}
+
+bool datadir_recovery_is_announced(const char *data)
+{
+	char path[DATADIR_PATH_BYTES];
+	datadir_path(data, RECOVER_LOCK, path);
+	const int fd = datadir_has(data, RECOVER_LOCK) ? open(path, O_RDWR | O_CLOEXEC) : -1;
+	if (fd < 0)
+		return false;
+	const bool locked = flock(fd, LOCK_EX | LOCK_NB) < 0 && errno == EWOULDBLOCK;
+	close(fd);
+	return locked;
 }
 
 int datadir_commit_recovery(const char *data)
@@ -303,6 +406,20 @@ static int folder_replace(const char *data, const char *folder, const char *with
 	return rc < 0 ? rc : dir_sync_entries(data);
 }
 
+/* Makes the data that a recovery has replaced the first unused store.kept.N, if it was saved. */
+static int keep_original(const char *data)
+{
+	char kept[32];
+	unsigned number = 0;
+	if (!datadir_has(data, DATADIR_RECOVERED "/" DATADIR_ORIGINAL))
+		return 0;
+	do {
+		snprintf(kept, sizeof(kept), DATADIR_KEPT_PREFIX "%u", ++number);
+	} while (datadir_has(data, kept));
+	int rc = folder_rename(data, DATADIR_RECOVERED "/" DATADIR_ORIGINAL, kept);
+	return rc < 0 ? rc : dir_sync_entries(data);
+}
+
 /* Moves the log and store that `tallyctl recover` built in DATA/recovered into place, if its `node`
  * file has been moved out, which commits the recovery. Safe to repeat after a crash. */
 static int install_recovered(const char *data)
@@ -314,6 +431,8 @@ static int install_recovered(const char *data)
 	int rc = errno == ENOENT ? dir_sync_entries(data) : -errno;
 	if (rc == 0)
 		rc = dir_sync_parent(path);
+	if (rc == 0)
+		rc = keep_original(data);
 	if (rc == 0)
 		rc = folder_replace(data, DATADIR_LOG, DATADIR_RECOVERED "/" DATADIR_LOG,
 				    DATADIR_RECOVERED "/wal.old");
@@ -359,6 +478,8 @@ int datadir_settle(const char *data)
 		rc = folder_rename(data, DATADIR_STORE, DATADIR_STORE_ASIDE);
 	if (rc < 0)
 		return rc;
+	if (datadir_has(data, DATADIR_EMPTY))
+		datadir_remove(data, DATADIR_EMPTY);
 	if (!datadir_has(data, DATADIR_OLD)) /* No snapshot installation was interrupted. */
 		return 0;
 	if (!datadir_has(data, DATADIR_STORE))

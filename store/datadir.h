@@ -4,9 +4,12 @@
  *   store.new      a snapshot that is being received, or waits to be installed
  *   store.old      the store that a snapshot has replaced, until it is removed
  *   wal            the Raft log
- *   store.damaged  an unreadable store, set aside until the node has rejoined its cluster
+ *   store.empty    what a node uses in place of its damaged store, while it waits for admission
+ *   store.damaged  a damaged or outdated store, set aside until the node has a new copy
  *   wal.damaged    the log that was set aside with that store
- *   store.kept.N   node, wal and store that an only voter has set aside; N counts from 1
+ *   node.damaged   the node file of those two, if the cluster has all their changes
+ *   store.kept.N   a data directory that may have changes which the cluster lacks; N counts from 1
+ *   recover.lock   locked while `tallyctl recover` runs
  *   recovery       the copy of node, wal and store on which `tallyctl recover` works
  *   recovered      that copy when it is finished, until its parts are in their places
  *   watchers       a report of each copy and `on-change` (cmd/tallyctl/fleet/outcome.h)
@@ -35,9 +38,13 @@
 #define DATADIR_LOG "wal"
 #define DATADIR_LOG_ASIDE "wal.damaged"
 #define DATADIR_STORE_ASIDE "store.damaged"
+#define DATADIR_NODE_ASIDE "node.damaged"
+#define DATADIR_EMPTY "store.empty"
 #define DATADIR_KEPT_PREFIX "store.kept."
 #define DATADIR_RECOVERY "recovery"
 #define DATADIR_RECOVERED "recovered"
+/* Inside those two: the data as it was, which becomes a store.kept.N. */
+#define DATADIR_ORIGINAL "original"
 #define DATADIR_MIRROR "mirror"
 #define DATADIR_UPSTREAMS "upstreams"
 #define DATADIR_JOURNAL "journal"
@@ -87,23 +94,38 @@ void datadir_forget_mount(const char *data);
 int datadir_switch(const char *data);
 /* Removes store.old. */
 int datadir_drop_old(const char *data);
-/* Durably renames log and store to *.damaged, which must not exist. The node then counts as having
- * lost its data. */
+/* Durably renames log and store to *.damaged, and store.empty, which may be open, to store. The
+ * node then counts as having lost its data. Data that was set aside earlier is kept. */
 int datadir_set_aside(const char *data);
-/* Durably renames the *.damaged directories back. The node must have no log and an empty store. */
+bool datadir_has_aside(const char *data);
+/* Durably replaces log and store by the *.damaged directories, and DATA/node by node.damaged if
+ * that exists. */
 int datadir_put_back(const char *data);
-/* Removes wal.damaged and store.damaged. */
+/* Durably notes that the cluster has all changes of the data that was set aside, by giving the
+ * present DATA/node the second name node.damaged. */
+int datadir_mark_replaceable(const char *data);
+/* Durably notes in store.damaged that the partner of a pair has continued without this data. */
+int datadir_mark_overruled(const char *data);
+/* Returns the N of a store.kept.N with such data, or 0 if there is none. */
+unsigned datadir_find_overruled(const char *data);
+/* Removes the data that was set aside. */
 void datadir_drop_aside(const char *data);
-/* Durably moves wal.damaged and store.damaged, if they exist, to a new store.kept.N. That is a data
- * directory with the present DATA/node, and only the operator removes it. After a crash, the next
- * call completes the move. */
+/* Durably moves the data that was set aside, if there is any, to a new store.kept.N. That is a data
+ * directory with its own node file, and only the operator removes it. After a crash, the next call
+ * completes the move. */
 int datadir_keep_aside(const char *data);
+
+/* Announces a recovery until datadir_end_recovery. A daemon whose cluster can have no quorum then
+ * releases DATA, and waits. Returns a descriptor, or a negative errno. */
+int datadir_announce_recovery(const char *data);
+void datadir_end_recovery(const char *data, int fd);
+bool datadir_recovery_is_announced(const char *data);
 /* Replaces DATA/node by that of DATA/recovery. This rename is the commit point of the recovery,
  * after which datadir_settle moves the log and the store. After an error, the node has its old
  * data. */
 int datadir_commit_recovery(const char *data);
-/* Completes the renames that a crash has interrupted. Removes store.old, and a recovery that was
- * not committed. Call it at startup. */
+/* Completes the renames that a crash has interrupted. Removes store.old, store.empty, and a
+ * recovery that was not committed. Call it at startup. */
 int datadir_settle(const char *data);
 
 #endif

@@ -10,14 +10,15 @@ static const char *const names[] = {
 	"catching_up",   "two_clusters",    "wrong_clock",  "disk_full",   "quorum_full",
 	"quota_reached", "commits_stalled", "behind",       "disk_failed", "damaged",
 	"diverged",      "log_too_old",     "no_upstream",  "key_refused", "upstream_behind",
-	"other_history", "erasing"};
+	"other_history", "erasing",         "quorum_lost",  "kept_changes"};
 _Static_assert(sizeof(names) / sizeof(*names) == HEALTH_CODES, "one name per code, in order");
 
 /* Besides HEALTH_OK, these codes are only warnings: the node still serves normally. */
 bool health_is_ok(enum health_code code)
 {
 	return code == HEALTH_OK || code == HEALTH_MEMBER_FULL || code == HEALTH_HISTORY_QUOTA ||
-	       code == HEALTH_HISTORY_DISK || code == HEALTH_KEEPER_DEAD || code == HEALTH_ERASING;
+	       code == HEALTH_HISTORY_DISK || code == HEALTH_KEEPER_DEAD ||
+	       code == HEALTH_ERASING || code == HEALTH_KEPT_CHANGES;
 }
 
 const char *health_name(enum health_code code)

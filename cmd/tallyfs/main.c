@@ -28,6 +28,7 @@
 #include "cmd/tallyfs/remount.h"
 #include "cmd/tallyfs/setup_child.h"
 #include "fs/fs.h"
+#include "store/datadir.h"
 #include "store/node/recovery/poison.h"
 #include "store/serve/api/endpoint.h"
 #include "store/machine/command/users.h"
@@ -428,8 +429,11 @@ static int daemon_mount(struct daemon *d)
 static int daemon_open_store(struct daemon *d, const struct store_config *config)
 {
 	int tries = 0;
-	int error = store_open(config, &d->store, &d->why);
 
+	while (datadir_recovery_is_announced(d->data))
+		if (catch_up_cancelled(&d->background, &d->stop_signals))
+			return error_fail(&d->why, -EINTR, "stopped while tallyctl recover ran");
+	int error = store_open(config, &d->store, &d->why);
 	while (error == -EBUSY && pidfile_wait_for_exit(&tries))
 		error = store_open(config, &d->store, &d->why);
 	if (!error) {

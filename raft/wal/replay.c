@@ -11,9 +11,7 @@
 
 /* The advice in error messages about a corrupt log. It never suggests deleting the log, because the
  * member would forget its votes and acknowledgements. */
-#define REMEDY                                                                                     \
-	"replace this node's data (tallyctl help replace); nothing is lost if the other members "  \
-	"have a quorum"
+#define REMEDY "see \"Damaged data\" in tallyctl help failures"
 
 /* The content of one segment file, read into memory. */
 struct image {
@@ -26,6 +24,15 @@ struct image {
 static int damage_at(struct error *why, const struct image *m, uint64_t offset, const char *what)
 {
 	return error_fail(why, -EBADMSG, "%s is damaged at offset %" PRIu64 ": %s; " REMEDY,
+			  m->path, offset, what);
+}
+
+/* Reports content that passes its checksum. That is no proof of damage: this code may be wrong. */
+static int impossible_at(struct error *why, const struct image *m, uint64_t offset,
+			 const char *what)
+{
+	return error_fail(why, -EUCLEAN,
+			  "%s passes its checksums, but at offset %" PRIu64 ", %s; " REMEDY,
 			  m->path, offset, what);
 }
 
@@ -93,10 +100,8 @@ static int check_follows(const struct wal *w, const struct image *m, const struc
 				  " to %" PRIu64 " are missing or differ; " REMEDY,
 				  m->path, w->seq, h->seq);
 	if (!h->resets_log && (h->first != w->last + 1 || h->base_term != w->last_term))
-		return error_fail(why, -EBADMSG,
-				  "%s begins with entry %" PRIu64
-				  ", and the segment before it ends with %" PRIu64 "; " REMEDY,
-				  m->path, h->first, w->last);
+		return impossible_at(why, m, 0,
+				     "its first entry does not follow the segment before it");
 	return 0;
 }
 
@@ -145,9 +150,8 @@ static int scan_frames(struct wal *w, struct image *m, struct error *why)
 		uint8_t *payload = m->data + offset + WAL_FRAME_HEAD_BYTES;
 		wal_frame_mask(payload, f.size, f.mask);
 		if (wal_apply_frame(w, s, offset, (struct span){payload, f.size}) != 0)
-			return damage_at(why, m, offset,
-					 "this frame holds an entry that does not follow the ones "
-					 "before it");
+			return impossible_at(why, m, offset,
+					     "an entry does not follow the ones before it");
 		w->seq++;
 		w->prev = f.crc;
 		w->offset = offset += wal_frame_extent(f.size);

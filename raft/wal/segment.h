@@ -17,7 +17,7 @@
 struct wal_disk {
 	int dir_fd;
 	char *path;
-	bool read_only; /* No file may change, not even by a repair after a crash (wal_peek). */
+	bool read_only; /* No file may change, not even by a repair after a crash (wal_inspect). */
 };
 
 /* One segment of the log. Its file name has the segment number and the first index in hexadecimal,

@@ -150,7 +150,7 @@ int wal_open(const struct wal_config *config, struct wal **out, struct error *wh
 	int rc = open_disk(w, config->dir, why);
 	if (rc == 0)
 		rc = wal_replay(w, why);
-	if (rc == -EBADMSG && config->salvage) {
+	if ((rc == -EBADMSG || rc == -EUCLEAN) && config->salvage) {
 		struct wal_config rest = *config;
 		rest.salvage = false; /* Cut off the damage, and retry only once. */
 		rc = wal_cut_damage(w);
@@ -178,15 +178,20 @@ int wal_open(const struct wal_config *config, struct wal **out, struct error *wh
 	return 0;
 }
 
-void wal_peek(const char *dir, wal_entry_fn *fn, void *ctx)
+int wal_inspect(const char *dir, struct wal **out, bool *whole)
 {
 	struct wal *w = wal_new();
 	w->disk.read_only = true;
-	if (access(dir, F_OK) == 0 && wal_disk_open(&w->disk, dir) == 0)
-		wal_replay(w, NULL);
-	if (w->index.count > 0)
-		wal_read(w, w->index.first, w->last + 1, SIZE_MAX, fn, ctx);
-	wal_close(w);
+	int rc = access(dir, F_OK) == 0 ? wal_disk_open(&w->disk, dir) : -errno;
+	if (rc == 0)
+		rc = wal_replay(w, NULL);
+	if (w->segments_count == 0 || (rc != 0 && rc != -EBADMSG && rc != -EUCLEAN)) {
+		wal_close(w);
+		return rc != 0 ? rc : -ENOENT;
+	}
+	*out = w;
+	*whole = rc == 0;
+	return 0;
 }
 
 int wal_exists(const char *dir)
@@ -235,6 +240,11 @@ uint64_t wal_first(const struct wal *w)
 uint64_t wal_last(const struct wal *w)
 {
 	return w->last;
+}
+
+uint64_t wal_last_term(const struct wal *w)
+{
+	return w->last_term;
 }
 
 uint64_t wal_base_term(const struct wal *w)

@@ -66,11 +66,6 @@ int wal_save(struct wal *w, const struct raft_hard_state *hard, const struct raf
 	return w->error;
 }
 
-uint64_t wal_last_term(const struct wal *w)
-{
-	return w->last_term;
-}
-
 static int count_key(void *ctx, const struct record *r)
 {
 	uint64_t *count = ctx;

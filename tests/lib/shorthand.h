@@ -16,7 +16,6 @@ int keyring_new_of(const struct mirror_secret *key, struct keyring **out);
  * durable when the call returns 0. After an error, all later saves fail. */
 int wal_save(struct wal *w, const struct raft_hard_state *hard, const struct raft_entry *entries,
 	     uint32_t count);
-uint64_t wal_last_term(const struct wal *w);
 
 /* Counts the keys in [start, end) that exist at a revision. Fails like mvcc_range. */
 int mvcc_count(struct mvcc *m, struct span start, struct span end, uint64_t rev_main,

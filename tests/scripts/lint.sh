@@ -70,7 +70,7 @@ BEGIN {
 	split("errno inttypes limits stdbool stddef stdint stdlib string", pure, " ")
 	for (i in pure) allowed[pure[i] ".h"] = 1
 	mvcc = "store/machine/mvcc"
-	split("mvcc view dump cost copy cut leap", names, " ")
+	split("mvcc view dump cost copy cut leap rescue", names, " ")
 	for (i in names) public[mvcc] = public[mvcc] " " mvcc "/" names[i] ".h "
 	public["raft/core"] = " "
 }

@@ -4,6 +4,7 @@
 #include "tests/sim/copies.h"
 #include "tests/sim/disk.h"
 #include "tests/sim/network.h"
+#include "tests/sim/pairs.h"
 
 #define LOOK_NS (100 * MS)
 /* Faults that began before a rollback end within this time. */
@@ -33,6 +34,11 @@ bool copies_need_calm(void)
 void copies_went_back(void *machine)
 {
 	struct machine *m = machine;
+	if (m->store && atomic_load(&m->store->health.boot_verdict) == GUARD_OVERRULED) {
+		pairs_note_overruled(m);
+		machine_stop(m);
+		return;
+	}
 	happened(HAPPENED_found_older, m->number, 0, 0);
 	if (!m->damaged && !(m == copies.source && copies.went_back))
 		violated("machine %u takes its data for older than it was, but was not rolled back",

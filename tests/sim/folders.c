@@ -72,6 +72,8 @@ static bool exists(const char *path)
 		return log_disk_exists(m);
 	if (is_called(path, "wal.damaged"))
 		return m->log_aside;
+	if (is_called(path, "node.damaged"))
+		return m->aside_is_replaceable;
 	if (is_called(path, "node"))
 		return node_file_exists(m) && !m->is_mirror;
 	return store_disk_has(m, path);
@@ -125,11 +127,12 @@ int __wrap_rename(const char *from, const char *to)
 	return 0;
 }
 
-/* Only the node file of kept data is linked, and nothing here reads it again. */
+/* Only the node file of old data is linked, and nothing here reads it again. */
 int __wrap_link(const char *from, const char *to)
 {
-	(void)from, (void)to;
+	(void)from;
 	machine_effect(machine_now());
+	machine_now()->aside_is_replaceable |= is_called(to, "node.damaged");
 	return 0;
 }
 
@@ -212,6 +215,10 @@ int __wrap_unlink(const char *path)
 	machine_effect(machine_now());
 	if (is_called(path, "node")) {
 		node_file_removed(machine_now());
+		return 0;
+	}
+	if (is_called(path, "node.damaged")) {
+		machine_now()->aside_is_replaceable = false;
 		return 0;
 	}
 	if (is_called(path, "snapshot.XXXXXX"))

@@ -105,7 +105,8 @@ int mdb_env_stat(MDB_env *env, MDB_stat *stat)
 
 int mdb_env_info(MDB_env *env, MDB_envinfo *info)
 {
-	*info = (MDB_envinfo){.me_last_pgno = env->file->bytes / PAGE,
+	*info = (MDB_envinfo){.me_mapsize = (size_t)1 << 41,
+			      .me_last_pgno = env->file->bytes / PAGE,
 			      .me_last_txnid = env->file->last};
 	return 0;
 }

@@ -25,17 +25,18 @@ struct machine_fd {
 };
 
 struct machine {
-	uint32_t number;  /* Counts from 1. It also selects the heap and the node's name. */
-	bool is_mirror;   /* The daemon runs as a mirror (mirrors.h). */
-	bool running;     /* A daemon is running or starting. */
-	bool stopping;    /* The daemon was asked to stop cleanly. */
-	bool lost;        /* The disk is too damaged to start from. */
-	bool rejoins;     /* The machine lost its data, and is not a voter again yet. */
-	bool idle;        /* The machine belongs to no cluster now. */
-	bool damaged;     /* A bit was flipped on the disk. */
-	bool log_aside;   /* The daemon found damage, and set its log aside as wal.damaged. */
-	bool disk_faulty; /* A sync failed or the disk was full during this boot. */
-	bool disk_failed; /* A sync failed during this boot. */
+	uint32_t number; /* Counts from 1. It also selects the heap and the node's name. */
+	bool is_mirror;  /* The daemon runs as a mirror (mirrors.h). */
+	bool running;    /* A daemon is running or starting. */
+	bool stopping;   /* The daemon was asked to stop cleanly. */
+	bool lost;       /* The disk is too damaged to start from. */
+	bool rejoins;    /* The machine lost its data, and is not a voter again yet. */
+	bool idle;       /* The machine belongs to no cluster now. */
+	bool damaged;    /* A bit was flipped on the disk. */
+	bool log_aside;  /* The daemon found damage, and set its log aside as wal.damaged. */
+	bool aside_is_replaceable; /* The file node.damaged exists. */
+	bool disk_faulty;          /* A sync failed or the disk was full during this boot. */
+	bool disk_failed;          /* A sync failed during this boot. */
 	/* For a machine that joins a running cluster, a bitmask of the machines in its cluster=
 	 * option. 0 means the initial members. */
 	uint32_t joins_by;

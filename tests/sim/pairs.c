@@ -51,6 +51,13 @@ void pairs_note_usurper(struct machine *m)
 	pair.usurper = m;
 }
 
+void pairs_note_overruled(struct machine *m)
+{
+	happened(HAPPENED_overruled, m->number, 0, 0);
+	if (pair.usurper != pairs_partner(m))
+		violated("machine %u gives its data up, but its partner was not forced", m->number);
+}
+
 static bool is_forcing(const struct machine *m)
 {
 	return m->running && boots_of(m)->forcing == m->boots;

@@ -22,5 +22,7 @@ bool pairs_both_vote(void);
 int pairs_force(struct machine *m);
 /* Notes that the machine has the only vote without its partner's consent. */
 void pairs_note_usurper(struct machine *m);
+/* Reports that `m` sets its data aside, because its forced partner lacks its last entries. */
+void pairs_note_overruled(struct machine *m);
 
 #endif

@@ -52,9 +52,9 @@ static void print_next_steps(const char *data)
 		"WARNING: This node is now a cluster of its own.\n"
 		"Changes that had not reached it are lost.\n"
 		"Never start another old member with its old data: it could serve the old files.\n"
-		"Next:\n"
+		"Members that wait with damaged data join this node by themselves. For the rest:\n"
 		"  1. On each other member, stop the node and its mount, and move its data away.\n"
-		"  2. Start this node.\n"
+		"  2. Start this node, unless it is running.\n"
 		"  3. Here, run: tallyctl --endpoints %s token\n"
 		"  4. On each other member, run: tallyctl join TOKEN\n"
 		"  5. On each mirror, run: tallyctl mirror reset\n"
@@ -95,15 +95,22 @@ int ctl_recover(struct ctl *ctl)
 			 data) != CTL_DONE)
 		return CTL_REFUSED;
 	poison_watch(); /* If applying a log entry crashes this process, report which one. */
+	/* Without the announcement, as on a full disk, the node has to be stopped first. */
+	const int announcement = datadir_has(data, "node") ? datadir_announce_recovery(data) : -1;
 	int tries = 0;
 	int rc = store_recover(data, &options, &got, &why);
 	while (rc == -EBUSY && pidfile_wait_for_exit(&tries))
 		rc = store_recover(data, &options, &got, &why);
+	datadir_end_recovery(data, announcement);
 	if (rc == -EBUSY)
 		pidfile_describe_owner(data, &why);
 	if (rc < 0)
 		return ctl_refuse("%s", why.text);
 	ctl_print_restored(ctl, &got);
+	if (got.kept_original)
+		ctl_message("the data as it was before stays in %s/" DATADIR_KEPT_PREFIX
+			    "N, until you delete it",
+			    data);
 	print_next_steps(data);
 	return CTL_DONE;
 }

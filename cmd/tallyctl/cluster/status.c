@@ -57,6 +57,16 @@ static const struct {
 	[VERDICT_DOWN] = {"down", COLOUR_RED, CTL_NO_ANSWER},
 };
 
+/* Returns the verdict if the node reports an outage that never ends by itself, or else NULL. */
+static const char *status_needs_operator(const struct overview_member *self)
+{
+	if (self->report.health_code == HEALTH_SPLIT_BRAIN)
+		return "Down: split brain. The members share no changes.";
+	if (self->report.health_code == HEALTH_QUORUM_LOST)
+		return "Down: too many members have lost their data for a quorum.";
+	return NULL;
+}
+
 /* Judges the members, or the mirror that was asked, and writes one sentence about them. */
 static enum verdict status_verdict(const struct overview *v, char *text, size_t size)
 {
@@ -78,8 +88,8 @@ static enum verdict status_verdict(const struct overview *v, char *text, size_t 
 				   : "Healthy: this mirror follows its upstream.");
 		return unhealthy ? VERDICT_DEGRADED : VERDICT_HEALTHY;
 	}
-	if (self->report.health_code == HEALTH_SPLIT_BRAIN) {
-		snprintf(text, size, "Down: split brain. The members share no changes.");
+	if (status_needs_operator(self)) {
+		snprintf(text, size, "%s", status_needs_operator(self));
 		return VERDICT_DOWN;
 	}
 	if (voters > 0 && voters_up <= voters / 2) {
@@ -126,7 +136,7 @@ static void status_print_verdict(struct ctl *ctl, int endpoint, const struct ove
 
 	printf("%s%s%s\n", colour_code(verdicts[verdict].colour), summary,
 	       colour_code(COLOUR_NONE));
-	if (verdict == VERDICT_DOWN && overview_self(v)->report.health_code != HEALTH_SPLIT_BRAIN)
+	if (verdict == VERDICT_DOWN && !status_needs_operator(overview_self(v)))
 		terminal_print_wrapped(
 			0, paste_add_node((char[PATH_MAX]){SERIAL_READ_ADVICE}, PATH_MAX));
 	if (!isatty(STDOUT_FILENO) || (verdict == VERDICT_HEALTHY && !ctl->options->verbose))

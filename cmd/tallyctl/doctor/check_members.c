@@ -100,6 +100,11 @@ static void check_health(struct findings *f, const struct overview_member *m)
 		findings_remedy(f, "restart the programs there that have the file open, or free "
 				   "disk space; the node then finishes by itself");
 	}
+	if (code == HEALTH_KEPT_CHANGES) {
+		findings_add(f, FINDING_WARNING, "health", "%s: %s", m->who.name,
+			     health_warning_text(health));
+		findings_remedy(f, "run `tallyctl doctor` on %s", m->who.name);
+	}
 	if (!health[0] || health_is_ok(code))
 		return;
 	bool is_temporary = code == HEALTH_CATCHING_UP;

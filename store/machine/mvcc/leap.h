@@ -8,6 +8,8 @@
 
 #include "store/machine/mvcc/mvcc.h"
 
+#define LEAPS_META "leaps" /* The name of the metadata value that lists them. */
+
 /* Makes a revision that changes no file, and raises the store to format 8. Its number comes from
  * the time `now_ns`, so it also exceeds the revisions of earlier restores of the same backup,
  * unless those have averaged more than 10,000 revisions per second.

@@ -3,7 +3,9 @@
 #include "base/error.h"
 #include "base/escape.h"
 #include "store/machine/mvcc/internal.h"
+#include "store/machine/mvcc/leap.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -13,6 +15,8 @@ struct salvage {
 	struct backend backend;
 	const struct mvcc_salvage_events *events;
 	const struct mvcc_stand_in *stand_in;
+	struct state state;
+	bool drops_own_tables; /* The tables that mvcc_open decodes go, even if they look intact. */
 	bool needs_stand_in;
 	bool lost_cuts;
 	uint64_t dropped;
@@ -38,15 +42,36 @@ static void salvage_report_record(struct salvage *s, const uint8_t *key, struct 
 	salvage_report(s, what, r.key);
 }
 
-/* Returns true if a record or metadata value fails its checksum, and reports it as lost. For a
- * metadata value, also notes whether it needs the stand-in. */
+static bool salvage_record_is_usable(const struct salvage *s, const MDB_val *key,
+				     struct span stored)
+{
+	const uint8_t *k = key->mv_data;
+	struct record_outline r;
+	struct span bytes;
+	if (key->mv_size != RECORD_KEY_BYTES || backend_check_record(stored, &bytes) != 0)
+		return false;
+	const struct rev rev = {backend_key_u64(k), backend_key_u32(k + 8)};
+	return record_is_possible(&s->state, rev, bytes, &r);
+}
+
+/* Returns true for the metadata that describes the history, or is local to this node. */
+static bool is_own_table(struct span key)
+{
+	return *(const char *)key.data == 'l' || span_equal(key, span_of_string("u" CUTS_META)) ||
+	       span_equal(key, span_of_string("u" LEAPS_META));
+}
+
+/* Returns true if mvcc_open refuses an entry, and reports it as lost. For a metadata value, also
+ * notes whether it needs the stand-in. */
 static bool salvage_is_corrupt(struct salvage *s, MDB_dbi dbi, const MDB_val *key,
 			       const MDB_val *value)
 {
 	struct span stored = {value->mv_data, value->mv_size}, rest;
 	const char *name = key->mv_data;
+	if (dbi == s->backend.stages) /* Only an unfinished write uses them. */
+		return key->mv_size != STAGE_KEY_BYTES;
 	if (dbi == s->backend.records) {
-		if (key->mv_size == RECORD_KEY_BYTES && backend_check_record(stored, &rest) == 0)
+		if (salvage_record_is_usable(s, key, stored))
 			return false;
 		salvage_report_record(s, key->mv_data, stored);
 		return true;
@@ -55,7 +80,7 @@ static bool salvage_is_corrupt(struct salvage *s, MDB_dbi dbi, const MDB_val *ke
 		/* backend_open has already verified the global counters. */
 		return false;
 	if (backend_check_keyed(name, key->mv_size, stored, &rest) == 0)
-		return false;
+		return s->drops_own_tables && is_own_table((struct span){name, key->mv_size});
 	const struct span noted = {name + 1, key->mv_size - 1}; /* Without the prefix byte. */
 	salvage_report(s, "the metadata entry ", noted);
 	/* If only its name is corrupt, the table of cuts passes the check under the right name. */
@@ -110,13 +135,15 @@ static int salvage_all(struct salvage *s)
 	rc = salvage_database(s, txn, s->backend.records);
 	if (rc == 0)
 		rc = salvage_database(s, txn, s->backend.metas);
+	if (rc == 0)
+		rc = salvage_database(s, txn, s->backend.stages);
 	if (rc == 0 && s->needs_stand_in)
 		rc = salvage_put_stand_in(s, txn);
 	return backend_write_end(&s->backend, txn, rc);
 }
 
-int mvcc_salvage(const struct mvcc_config *config, const struct mvcc_stand_in *stand_in,
-		 const struct mvcc_salvage_events *events, struct error *why)
+static int salvage_pass(struct salvage *s, const struct mvcc_config *config,
+			const struct mvcc_stand_in *stand_in, struct error *why)
 {
 	const struct backend_config backend = {.dir = config->dir,
 					       .map_bytes = config->map_bytes,
@@ -124,19 +151,38 @@ int mvcc_salvage(const struct mvcc_config *config, const struct mvcc_stand_in *s
 					       .no_sync = config->no_sync};
 	const struct state fresh = {.format = MVCC_FORMAT, .cluster_id = config->cluster_id};
 	const struct buffer nothing = {0};
-	struct salvage s = {.events = events};
-	struct state state;
-	int error = backend_open(&s.backend, &backend, &fresh, &nothing, &state, why);
+	int error = backend_open(&s->backend, &backend, &fresh, &nothing, &s->state, why);
 	if (!error) {
-		s.stand_in = stand_in && state.format >= stand_in->format ? stand_in : NULL;
-		error = salvage_all(&s);
+		s->stand_in = stand_in && s->state.format >= stand_in->format ? stand_in : NULL;
+		error = salvage_all(s);
 		if (!error) /* Expands deltas in current files. */
-			error = pack_restore_current(&s.backend);
+			error = pack_restore_current(&s->backend);
 		if (!error)
-			error = backend_sync(&s.backend);
+			error = backend_sync(&s->backend);
 		if (error)
 			error_set(why, "%s: %s", config->dir, strerror(-error));
 	}
-	backend_close(&s.backend);
+	backend_close(&s->backend);
+	return error;
+}
+
+static bool has_impossible_table(const struct mvcc_config *config)
+{
+	struct mvcc *m;
+	const int error = mvcc_open(config, &m, NULL);
+	if (!error)
+		mvcc_close(m);
+	return error == -EUCLEAN;
+}
+
+int mvcc_salvage(const struct mvcc_config *config, const struct mvcc_stand_in *stand_in,
+		 const struct mvcc_salvage_events *events, struct error *why)
+{
+	struct salvage s = {.events = events};
+	int error = salvage_pass(&s, config, stand_in, why);
+	if (!error && has_impossible_table(config)) {
+		s = (struct salvage){.events = events, .drops_own_tables = true, .lost_cuts = true};
+		error = salvage_pass(&s, config, stand_in, why);
+	}
 	return !error && s.lost_cuts ? MVCC_LOST_CUTS : error;
 }

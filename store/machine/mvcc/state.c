@@ -31,17 +31,22 @@ bool state_is_known(const struct state *s)
 	return s->format >= MVCC_FORMAT && s->format <= MVCC_FORMAT_LATEST;
 }
 
-/* For a state with an unknown format version: returns true if the checksum matches once a known
- * version is substituted. The version field is then corrupt, rather than from a newer release. */
-static bool state_was_known(struct span bytes)
+/* Returns true if the checksum at the end is right for a state that begins with this version. */
+static bool state_has_format(struct span bytes, uint32_t format)
 {
 	const uint8_t *data = bytes.data;
 	if (bytes.size < 8)
 		return false;
 	struct reader end = reader_over(data + bytes.size - 4, 4);
-	uint32_t checksum = reader_u32(&end);
+	return reader_u32(&end) == crc32c(crc32c(0, &format, 4), data + 4, bytes.size - 8);
+}
+
+/* For a state with an unknown format version: returns true if the checksum matches once a known
+ * version is substituted. The version field is then corrupt, rather than from a newer release. */
+static bool state_was_known(struct span bytes)
+{
 	for (uint32_t format = MVCC_FORMAT; format <= MVCC_FORMAT_LATEST; format++)
-		if (checksum == crc32c(crc32c(0, &format, 4), data + 4, bytes.size - 8))
+		if (state_has_format(bytes, format))
 			return true;
 	return false;
 }
@@ -62,8 +67,9 @@ int state_decode(struct span bytes, struct state *out)
 		if (reader_u32(&r) != crc32c(0, bytes.data, bytes.size < 4 ? 0 : bytes.size - 4) ||
 		    !reader_done(&r))
 			return -EBADMSG;
-	} else if (s.format > UINT8_MAX || state_was_known(bytes)) {
-		/* The version is corrupt: implausibly high, or a damaged known one. */
+	} else if ((s.format > UINT8_MAX && !state_has_format(bytes, s.format)) ||
+		   state_was_known(bytes)) {
+		/* The version is corrupt: it fails the checksum, and is huge or was a known one. */
 		return -EBADMSG;
 	}
 	if (r.failed)

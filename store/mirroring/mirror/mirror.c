@@ -64,7 +64,8 @@ static int disk_failure(const struct mirror *m, int error, struct error *why)
 	return error;
 }
 
-/* Opens the store. A damaged one is removed, since a mirror has nothing that its upstreams lack. */
+/* Opens the store. A damaged one stays in place until an upstream answers (follow_old_store.c),
+ * because it may be the last copy. Meanwhile the mirror uses an empty one. */
 static int open_store(struct mirror *m, struct error *why)
 {
 	const char *data = m->config->data;
@@ -79,8 +80,10 @@ static int open_store(struct mirror *m, struct error *why)
 	error = mvcc_open(&config, &m->mvcc, why);
 	if (error == -EBADMSG) {
 		log_error("the store in %s is damaged, so this mirror fetches a new copy", data);
-		datadir_remove(data, DATADIR_STORE);
+		datadir_path(data, DATADIR_EMPTY, dir);
 		error = mvcc_open(&config, &m->mvcc, why);
+	} else if (error == -EUCLEAN) {
+		error_append(why, "; to fetch a new copy, move %s away", dir);
 	}
 	return error ? error : disk_failure(m, read_meta(m), why);
 }

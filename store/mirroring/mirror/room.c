@@ -28,14 +28,18 @@
 #define WAIT_NS (2000 * MS)
 #define WAIT_STEP_MS 5
 
-/* Returns the free bytes of the disk. A disk that reports no size sets no limit. */
+/* Returns the free bytes of the disk, or of LMDB's map if that has fewer. A disk that reports no
+ * size sets no limit. */
 static uint64_t disk_free_bytes(const struct mirror *m)
 {
+	struct mvcc_stats stats;
 	struct statvfs disk;
 
+	mvcc_stats(m->mvcc, &stats);
+	const uint64_t in_map = sub_or_zero(stats.map_bytes, stats.db_bytes);
 	if (fstatvfs(m->lock_fd, &disk) != 0 || disk.f_blocks == 0)
-		return INT64_MAX;
-	return (uint64_t)disk.f_bavail * disk.f_frsize;
+		return in_map;
+	return MIN((uint64_t)disk.f_bavail * disk.f_frsize, in_map);
 }
 
 static uint64_t history_bytes(const struct mvcc_stats *s)

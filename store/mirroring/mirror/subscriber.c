@@ -13,9 +13,6 @@
 #include <string.h>
 #include <sys/param.h>
 
-/* An upstream counts as failed if it is this late with an answer. */
-#define GRACE_NS (2000 * MS)
-#define BULK_PATIENCE_NS (FEED_WAIT_NS_MAX + GRACE_NS)
 #define DISK_PAUSE_NS (1000 * MS)
 /* After a disk error, the mirror pauses for this many times the duration of the work that was
  * lost. The pause has a limit, because a frozen disk can make that work last for hours. */

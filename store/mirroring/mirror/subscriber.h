@@ -4,9 +4,14 @@
 #ifndef TALLY_STORE_MIRRORING_MIRROR_SUBSCRIBER_H
 #define TALLY_STORE_MIRRORING_MIRROR_SUBSCRIBER_H
 
+#include "store/mirroring/feed/feed.h"
 #include "store/mirroring/mirror/check.h"
 #include "store/mirroring/mirror/jump.h"
 #include "store/mirroring/mirror/source.h"
+
+/* An upstream counts as failed if it is this late with an answer. */
+#define GRACE_NS (2000 * MS)
+#define BULK_PATIENCE_NS (FEED_WAIT_NS_MAX + GRACE_NS)
 
 #define CHECK_NS (3600000 * MS)
 
@@ -76,6 +81,12 @@ bool subscriber_accepts_any(const struct subscriber *f);
  * cluster, adopts its member list and its revoked secrets (labels). Otherwise FEED_OK becomes
  * FEED_OTHER_CLUSTER. Returns -EINTR if a reloaded secret has changed the mirrored paths. */
 int subscriber_ask(struct subscriber *f, struct feed_request *r, struct feed_answer *a);
+
+/* These functions replace a damaged store (follow_old_store.c). The first returns true if the
+ * upstream, whose position is `head`, has yet to be asked about that store, and then asks it. */
+bool follow_judge_old_store(struct subscriber *f, const struct feed_position *head);
+/* Deletes the damaged store if the cluster has all its changes. Returns true if there was one. */
+bool follow_drop_old_store(struct subscriber *f);
 
 /* Fetches one page of a jump, and switches to the new store after the last (follow_jump.c). */
 void follow_jump_turn(struct subscriber *f);

@@ -7,9 +7,11 @@
  * length followed by the data.
  *
  *   request  u8 JOIN_REQUEST, u64 incarnation, u64 origin, u64 cluster id, u64 id, u64 challenge,
- *            u8 needs_slot (0 or 1), bytes name, bytes address
+ *            u8 needs_slot (0 or 1), bytes name, bytes address;
+ *            optionally u64 cluster id, term, index and time of the last change, bytes DATA
  *   answer   u8 JOIN_ANSWER, u64 requester's incarnation, u64 incarnation, u64 cluster id,
- *            u64 challenge, u8 verdict, bytes name, bytes members
+ *            u64 challenge, u8 verdict, bytes name, bytes members;
+ *            optionally u8 has_last_change
  *
  * In a valid message, the requester's incarnation is not 0, and the name has 1 to STORE_NAME_MAX
  * - 1 bytes. The verdict is known. Later bytes are ignored. */
@@ -32,6 +34,27 @@ void join_request_encode(const struct join_request *a, struct writer *w)
 	writer_u8(w, a->needs_slot);
 	writer_string(w, a->who.name);
 	writer_string(w, a->who.address);
+	if (a->last.cluster_id == 0)
+		return;
+	writer_u64(w, a->last.cluster_id);
+	writer_u64(w, a->last.at.term);
+	writer_u64(w, a->last.at.index);
+	writer_u64(w, (uint64_t)a->last.time_ns);
+	writer_string(w, a->data);
+}
+
+/* Reads the optional end of a request. Bytes that don't form one are ignored. */
+static void read_last_change(struct reader *r, struct join_request *a)
+{
+	struct last_change last = {.cluster_id = reader_u64(r)};
+	char data[JOIN_DATA_BYTES];
+	last.at.term = reader_u64(r);
+	last.at.index = reader_u64(r);
+	last.time_ns = (int64_t)reader_u64(r);
+	if (!reader_text(r, data, sizeof(data)) || r->failed || last.cluster_id == 0)
+		return;
+	a->last = last;
+	snprintf(a->data, sizeof(a->data), "%s", data);
 }
 
 int join_request_decode(struct span bytes, struct join_request *out)
@@ -52,6 +75,7 @@ int join_request_decode(struct span bytes, struct join_request *out)
 		return -EBADMSG;
 	if (r.failed || wants > 1 || a.incarnation == 0 || a.who.name[0] == '\0')
 		return -EBADMSG;
+	read_last_change(&r, &a);
 	*out = a;
 	return 0;
 }
@@ -66,6 +90,8 @@ void join_answer_encode(const struct join_answer *a, struct writer *w)
 	writer_u8(w, a->verdict);
 	writer_string(w, a->name);
 	writer_bytes(w, a->members.data, a->members.size);
+	if (a->has_last_change)
+		writer_u8(w, 1);
 }
 
 int join_answer_decode(struct span bytes, struct join_answer *out)
@@ -85,6 +111,7 @@ int join_answer_decode(struct span bytes, struct join_answer *out)
 	if (r.failed || a.asked == 0 || a.name[0] == '\0' || a.verdict == 0 ||
 	    a.verdict > JOIN_LAST)
 		return -EBADMSG;
+	a.has_last_change = reader_u8(&r) == 1;
 	*out = a;
 	return 0;
 }

@@ -20,6 +20,7 @@
 #define TALLY_STORE_NODE_CLUSTER_BOOTSTRAP_H
 
 #include "store/node/cluster/members.h"
+#include "store/node/cluster/rollback_guard.h"
 
 /* The answer to a join request. */
 enum join_verdict {
@@ -47,6 +48,19 @@ enum join_verdict {
 	JOIN_LAST = 9
 };
 
+#define LAST_CHANGE_UNKNOWN (-1)
+#define JOIN_DATA_BYTES 128
+
+/* The last change of files in a node's data. The leader stamps each command with the time in
+ * nanoseconds, which its revision then has. So a history with a revision of that time has this
+ * change, and all changes before it. Ids and log positions prove no such thing, because a cluster
+ * that is founded again or rolled back repeats them. */
+struct last_change {
+	uint64_t cluster_id; /* 0 if the node has no data. */
+	struct log_position at;
+	int64_t time_ns; /* 0 if the data has no change, or LAST_CHANGE_UNKNOWN. */
+};
+
 /* A join request, which a new node repeats until it has a member id. A member without a leader also
  * sends it, to learn whether it was removed. A leader sends it to probe the address of a new
  * member. */
@@ -63,6 +77,9 @@ struct join_request {
 	 * the receiver is already in the leader's configuration. */
 	bool needs_slot;
 	struct store_member who;
+	/* How far the sender's old data reaches. A member gives only the end of its log. */
+	struct last_change last;
+	char data[JOIN_DATA_BYTES]; /* The sender's data directory, unless its path is too long. */
 };
 
 struct join_answer {
@@ -81,6 +98,8 @@ struct join_answer {
 	char name[STORE_NAME_MAX];
 	/* The responder's configuration as an encoded struct raft_members, or empty. */
 	struct span members;
+	/* With JOIN_GRANTED: the responder's history has the last change of the request. */
+	bool has_last_change;
 };
 
 /* The first byte of a PEER_JOIN payload. bootstrap.c describes requests and answers, and

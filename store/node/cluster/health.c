@@ -5,48 +5,6 @@
 #include <stdio.h>
 #include <string.h>
 
-void membership_note_wiped(struct membership *m, const char *name)
-{
-	struct wiped *w = &m->wiped[0];
-	for (uint32_t i = 0; i < STORE_MEMBERS_MAX; i++) {
-		if (strcmp(m->wiped[i].name, name) == 0) {
-			w = &m->wiped[i];
-			break;
-		}
-		if (m->wiped[i].at_ns < w->at_ns)
-			w = &m->wiped[i];
-	}
-	snprintf(w->name, sizeof(w->name), "%s", name);
-	w->at_ns = m->now_ns;
-}
-
-bool membership_is_wiped(const struct membership *m, const char *name)
-{
-	for (uint32_t i = 0; i < STORE_MEMBERS_MAX; i++)
-		if (strcmp(m->wiped[i].name, name) == 0)
-			return m->now_ns - m->wiped[i].at_ns <= WIPED_NS;
-	return false;
-}
-
-/* Counts and lists the voters that have lost their data, and wait to be admitted again. */
-static uint32_t count_wiped(const struct membership *m, char *names, size_t size)
-{
-	uint32_t count = 0;
-	size_t at = 0;
-	names[0] = '\0';
-	for (uint32_t i = 0; i < STORE_MEMBERS_MAX; i++) {
-		const struct wiped *w = &m->wiped[i];
-		const struct member *one = w->name[0] ? members_named(&m->now, w->name) : NULL;
-		if (!one || !members_is_voter(&m->now, one->id) || m->now_ns - w->at_ns > WIPED_NS)
-			continue;
-		count++;
-		if (at < size)
-			at += (size_t)snprintf(names + at, size - at, "%s%s", at > 0 ? ", " : "",
-					       w->name);
-	}
-	return count;
-}
-
 /* Writes why a member is not working normally, if so. Wiped voters have lost their data. */
 static enum health_code member_health(const struct membership *m, char *out, size_t size)
 {
@@ -54,7 +12,7 @@ static enum health_code member_health(const struct membership *m, char *out, siz
 	char names[100];
 	raft_status(m->raft, &status);
 	uint32_t voters = m->now.raft.voters_count;
-	uint32_t wiped = count_wiped(m, names, sizeof(names));
+	uint32_t wiped = membership_count_wiped(m, names, sizeof(names));
 	if (m->removed) {
 		snprintf(out, size,
 			 "removed from the cluster (as of its configuration %" PRIu64
@@ -75,6 +33,8 @@ static enum health_code member_health(const struct membership *m, char *out, siz
 		membership_probe_health(m, out, size);
 		return membership_is_split(m) ? HEALTH_TWO_CLUSTERS : HEALTH_OK;
 	}
+	if (membership_describe_lost_quorum(m, out, size))
+		return HEALTH_QUORUM_LOST;
 	/* `recover` on this node would give up the changes that the only voter has set aside. */
 	if (wiped > 0 && voters == 1)
 		snprintf(out, size,
@@ -108,6 +68,9 @@ enum health_code membership_health(const struct membership *m, char *out, size_t
 	}
 	if (m->identity->id != 0)
 		return m->raft ? member_health(m, out, size) : HEALTH_OK;
+	if (m->identity->lost && m->join.challenge == 0 &&
+	    membership_describe_lost_quorum(m, out, size))
+		return HEALTH_QUORUM_LOST;
 	join_waits_for(&m->join, out, size);
 	return m->join.last == JOIN_ALIVE || m->join.last == JOIN_DIFFERS ? HEALTH_REFUSED
 									  : HEALTH_JOINING;

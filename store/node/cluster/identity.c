@@ -74,6 +74,7 @@ static bool parse_id(struct identity *i, const char *line)
 	int size = 0;
 	if (sscanf(line, "id %" SCNx64 " %15s%n", &i->id, word, &size) < 1)
 		return false;
+	i->forced.unheard = strstr(line, " unheard") != NULL;
 	for (struct force_marks *f = &i->forced; f->count < FORCE_MARKS_MAX; f->count++) {
 		struct log_position *mark = &f->at[f->count];
 		line += size;
@@ -119,6 +120,12 @@ static int parse_line(struct identity *i, const char *line)
 	    sscanf(line, "peer %" SCNx64 " %63s %127s", &p->id, p->who.name, p->who.address) == 3) {
 		i->peers_count++;
 		return p->id != 0 ? 0 : -EBADMSG;
+	}
+	if (i->former_count < STORE_MEMBERS_MAX &&
+	    sscanf(line, "former %" SCNx64 " %63s", &i->former_cluster_id,
+		   i->former[i->former_count]) == 2) {
+		i->former_count++;
+		return 0;
 	}
 	return parse_note(i, line);
 }
@@ -175,7 +182,8 @@ static void print_id(struct writer *w, const struct identity *i)
 	for (uint32_t k = 0; k < i->forced.count; k++)
 		snprintf(marks + strlen(marks), sizeof(marks) - strlen(marks),
 			 " %" PRIu64 " %" PRIu64, i->forced.at[k].term, i->forced.at[k].index);
-	writer_line(w, "id %016" PRIx64 "%s%s%s", i->id, word[0] ? " " : "", word, marks);
+	writer_line(w, "id %016" PRIx64 "%s%s%s%s", i->id, word[0] ? " " : "", word, marks,
+		    i->forced.count > 0 && i->forced.unheard ? " unheard" : "");
 }
 
 static void print_node_file(struct writer *w, const struct identity *i)
@@ -199,6 +207,8 @@ static void print_node_file(struct writer *w, const struct identity *i)
 	for (uint32_t p = 0; p < i->peers_count; p++)
 		writer_line(w, "peer %016" PRIx64 " %s %s", i->peers[p].id, i->peers[p].who.name,
 			    i->peers[p].who.address);
+	for (uint32_t f = 0; f < i->former_count; f++)
+		writer_line(w, "former %016" PRIx64 " %s", i->former_cluster_id, i->former[f]);
 	for (uint32_t n = 0; n < i->notes.count; n++)
 		writer_line(w, "noted %s %016" PRIx64 "%s", i->notes.of[n].name,
 			    i->notes.of[n].incarnation, i->notes.of[n].founder ? " founder" : "");
@@ -358,6 +368,8 @@ static int load_or_create_identity(const struct store_config *config, struct ide
 	if (rc < 0)
 		return rc;
 	i->origin = origin_of(i);
+	if (strlen(config->data) < sizeof(i->data))
+		memcpy(i->data, config->data, strlen(config->data) + 1);
 	if (!find_self(i, config->listen))
 		return error_fail(why, -EINVAL,
 				  "name=%s is not among the members in cluster=", i->name);

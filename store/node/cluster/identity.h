@@ -6,7 +6,7 @@
  *   cluster 5f3a...                cluster id, 16 hex digits; missing until the node has joined
  *   id 81c0... only-voter 7014 52  member id; missing until the node has joined. The word is an
  *                                  enum identity_voting, and the numbers are a struct force_marks.
- *                                  Both are optional, and 0.8.0 ignores them.
+ *                                  Both are optional, as is "unheard" after them.
  *   name n1
  *   incarnation 93ab...            random number, drawn when DATA was new (bootstrap.h)
  *   unused                         present until the log exists: the id has promised nothing
@@ -15,6 +15,7 @@
  *   renumbered n2 10.1.0.2:7701    from `tallyctl renumber`, until the configuration has it
  *   peer 77de... n2 10.0.0.2:7701  another member, in the latest configuration
  *   admitted 7                     the version of the configuration that admitted this node
+ *   former 5f3a... n2              a voter of the cluster from which this node was recovered
  *   noted n2 4be1... founder       another node's incarnation; "founder" is optional
  *
  * The initial members are the Raft configuration until the store holds one. They all derive the
@@ -79,6 +80,15 @@ struct identity {
 	/* True if the node has lost its data, and waits to be admitted again. DATA/node still
 	 * holds the old identity. */
 	bool lost;
+	/* With `lost`: the last change of the data that the node has given up, if it has any. */
+	struct last_change last;
+	/* True in the identity that such a node is about to get, if the cluster has that change. */
+	bool cluster_has_last_change;
+	char data[JOIN_DATA_BYTES]; /* The path of DATA for messages, or empty if it is too long. */
+	/* After `tallyctl recover`: the former cluster, and the names of its other voters. */
+	uint64_t former_cluster_id;
+	char former[STORE_MEMBERS_MAX][STORE_NAME_MAX];
+	uint32_t former_count;
 	bool existing; /* A copy of store_config.existing. DATA/node does not record it. */
 };
 

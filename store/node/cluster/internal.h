@@ -15,7 +15,6 @@
 #define RESEND_NS (100 * MS)
 #define DEPARTED_NS (10000 * MS)
 #define DEPARTED_MAX 8u
-#define WIPED_NS (2000 * MS)
 #define PROBES_MAX 8u
 
 enum { GOSSIP = 1, REQUEST = 2, RESULT = 3, CHALLENGE = 4 };
@@ -27,9 +26,9 @@ struct departed {
 	int64_t until_ns;
 };
 
-/* A member that has lost its data, and has recently requested to be admitted again. */
-struct wiped {
-	char name[STORE_NAME_MAX];
+/* The last join request of a node that has no leader, or has lost its data. */
+struct survivor {
+	struct join_request asked;
 	int64_t at_ns;
 };
 
@@ -88,7 +87,7 @@ struct membership {
 	uint64_t record_index;
 	bool roster_unsaved; /* True if the last attempt to record them has failed. */
 	struct departed departed[DEPARTED_MAX];
-	struct wiped wiped[STORE_MEMBERS_MAX];
+	struct survivor survivors[STORE_MEMBERS_MAX];
 	struct probe probes[PROBES_MAX];
 	/* On the leader: a member at whose address a node of another cluster answers. The name is
 	 * empty if there is no such member. */
@@ -143,10 +142,13 @@ bool membership_renumber_due(const struct membership *m, const struct raft_statu
 void membership_roster_changed(struct membership *m);
 /* Writes the members to DATA/node, if that is due and they have changed. */
 void membership_record_roster(struct membership *m, const struct raft_status *status);
-/* Adds a mark of `member down --force` to DATA/node, or keeps trying to. */
-void membership_record_force(struct membership *m, struct log_position mark);
+/* Adds a mark of `member down --force` to DATA/node, or keeps trying to. `greeting` is the
+ * partner's. */
+void membership_record_force(struct membership *m, struct log_position mark,
+			     enum greeting greeting);
 
 /* --- join.c --- */
+void membership_make_request(const struct membership *m, struct join_request *out);
 /* Sends a join request to every known address, including one where a member may have moved. */
 void membership_ask_all(struct membership *m);
 /* Does the periodic work of a node without a member id: sends join requests, or founds the
@@ -207,11 +209,20 @@ int membership_down(struct membership *m, const struct raft_status *status,
 bool membership_pair_health(const struct membership *m, const struct raft_status *status, char *out,
 			    size_t size);
 
-/* --- health.c --- */
-/* Records that a member has lost its data and asks to rejoin. A new name evicts the oldest. */
-void membership_note_wiped(struct membership *m, const char *name);
-/* Returns true if that was recorded recently. */
+/* --- survivors.c --- */
+/* Records the join request of another node. A new name evicts the oldest. */
+void membership_note_survivor(struct membership *m, const struct join_request *a);
+/* Returns true if that node has recently asked to rejoin, because it has lost its data. */
 bool membership_is_wiped(const struct membership *m, const char *name);
+/* Counts the voters that have lost their data, and lists their names as far as they fit. */
+uint32_t membership_count_wiped(const struct membership *m, char *names, size_t size);
+/* For a node without a leader: returns true if too few voters are left for a quorum, and some node
+ * has data to recover. Then writes the command that does so. */
+bool membership_describe_lost_quorum(const struct membership *m, char *out, size_t size);
+/* Returns true if the requester waits with damaged data of the cluster from which this node was
+ * recovered, and was a voter there. A leader then adds it as a member. */
+bool membership_add_former(struct membership *m, const struct join_request *a);
+
 /* Returns the leader's `status`, with `recent` set only for members that can store new entries. */
 struct raft_status membership_usable(const struct membership *m, const struct raft_status *status);
 

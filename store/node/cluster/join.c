@@ -5,6 +5,7 @@
 #include "base/assertion.h"
 #include "store/node/cluster/internal.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
@@ -31,14 +32,29 @@ static void request_join_from(struct membership *m, const struct members *t)
 				t->table[i].id);
 }
 
+void membership_make_request(const struct membership *m, struct join_request *out)
+{
+	const struct identity *me = m->identity;
+	struct raft_status status;
+	join_make_request(&m->join, out);
+	out->cluster_id = me->cluster_id;
+	out->id = me->id;
+	out->last = me->last;
+	memcpy(out->data, me->data, sizeof(out->data));
+	if (!m->raft)
+		return;
+	raft_status(m->raft, &status);
+	out->last = (struct last_change){me->cluster_id,
+					 {raft_term_at(m->raft, status.log_last), status.log_last},
+					 LAST_CHANGE_UNKNOWN};
+}
+
 void membership_ask_all(struct membership *m)
 {
 	const struct identity *me = m->identity;
 	const struct members *known = m->gossiped.version > m->now.version ? &m->gossiped : &m->now;
 	struct join_request a;
-	join_make_request(&m->join, &a);
-	a.cluster_id = me->cluster_id;
-	a.id = me->id;
+	membership_make_request(m, &a);
 	/* A member gets its answers where it listens now. A node without an id names the address
 	 * under which it wants to be admitted. */
 	const char *here = me->id && m->callbacks.listens_at
@@ -100,6 +116,8 @@ static void become_member(struct membership *m, const struct join_answer *a)
 	wanted.id = wanted.incarnation;
 	wanted.unused = true;
 	wanted.lost = false;
+	wanted.cluster_has_last_change = a->has_last_change;
+	wanted.former_count = 0;
 	/* Only initial members keep notes of who has used each name, and this node has a new id. */
 	wanted.notes = (struct join_notes){0};
 	wanted.admitted = m->gossiped.version;
@@ -277,24 +295,38 @@ static enum join_verdict note_incarnation(struct membership *m, const struct joi
 	return verdict;
 }
 
+/* Answers a node that is now a member, and tells it whether its old data is still needed. */
+static enum join_verdict grant_join(struct membership *m, const struct join_request *a,
+				    struct join_answer *out)
+{
+	if (!membership_is_committed(m))
+		return JOIN_WAIT;
+	if (a->last.cluster_id != m->identity->cluster_id || !m->callbacks.find_change)
+		return JOIN_GRANTED;
+	const int found = m->callbacks.find_change(m->callbacks.ctx, a->last.time_ns);
+	out->has_last_change = found == 0;
+	return found == -EAGAIN ? JOIN_WAIT : JOIN_GRANTED;
+}
+
 /* Answers a node without a member id. It was admitted if its incarnation is its member's id. If it
  * does not ask for admission (needs_slot), it may be an initial member that starts late. */
 static enum join_verdict decide_join(struct membership *m, const struct join_request *a,
-				     uint64_t *challenge)
+				     struct join_answer *out)
 {
 	const struct member *one = members_named(&m->now, a->who.name);
+	if (!one && m->raft && membership_add_former(m, a))
+		return JOIN_WAIT;
 	if (!one) {
 		m->callbacks.foreign(m->callbacks.ctx);
 		return JOIN_STRANGER;
 	}
 	if (one->id == a->incarnation)
-		return membership_is_committed(m) ? JOIN_GRANTED : JOIN_WAIT;
+		return grant_join(m, a, out);
 	bool is_initial = identity_is_initial(m->identity) && a->origin == m->identity->origin &&
 			  one->id == members_initial_id(a->who.name);
 	if (!a->needs_slot)
 		return is_initial ? note_incarnation(m, a) : JOIN_RUNS;
-	membership_note_wiped(m, a->who.name);
-	return readmit_member(m, a, one, challenge);
+	return readmit_member(m, a, one, &out->challenge);
 }
 
 static void send_join_answer(struct membership *m, const struct join_request *asked,
@@ -331,6 +363,7 @@ void membership_handle_join(struct membership *m, const struct join_request *a)
 	struct join_answer out = {0};
 	if (a->incarnation == m->identity->incarnation)
 		return;
+	membership_note_survivor(m, a);
 	if (a->id != 0 && a->cluster_id != m->identity->cluster_id) {
 		/* Another cluster's leader asks which cluster this node belongs to (probe.c). */
 		out.verdict = JOIN_STRANGER;
@@ -349,7 +382,7 @@ void membership_handle_join(struct membership *m, const struct join_request *a)
 									 : JOIN_DIFFERS);
 		hurry_join_request(m);
 	} else if (m->now.count > 0) {
-		out.verdict = (uint8_t)decide_join(m, a, &out.challenge);
+		out.verdict = (uint8_t)decide_join(m, a, &out);
 	} else {
 		return;
 	}

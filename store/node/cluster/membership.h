@@ -46,6 +46,9 @@ struct membership_callbacks {
 	enum greeting (*greeting)(void *ctx, uint64_t id);
 	/* Reports that `member down` makes this node continue without `name`. It may be NULL. */
 	void (*forced)(void *ctx, const char *name);
+	/* Returns 0 if this node's history has the change with this time (struct last_change), and
+	 * -EAGAIN if it has yet to apply entries that may hold it. The callback may be NULL. */
+	int (*find_change)(void *ctx, int64_t time_ns);
 };
 
 struct membership;

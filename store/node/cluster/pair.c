@@ -118,14 +118,15 @@ struct force_marks membership_forced(const struct membership *m)
 
 /* Begins a history that the partner cannot mistake for its own, in case this disk is an old copy.
  * The mark is written before any entry of that history. */
-static void mark_force(struct membership *m)
+static void mark_force(struct membership *m, const struct member *other)
 {
 	struct raft_status status;
 	const uint64_t random = membership_challenge(m, m->identity->id);
 	raft_skip_terms(m->raft, FORCE_SKIP_TERMS_MIN + random % FORCE_SKIP_TERMS_RANGE);
 	raft_status(m->raft, &status);
 	membership_record_force(
-		m, (struct log_position){.term = status.term, .index = status.log_last});
+		m, (struct log_position){.term = status.term, .index = status.log_last},
+		greeting(m, other->id));
 }
 
 /* Makes this node the only voter if it is not yet, and ends its wait for a hello. */
@@ -134,7 +135,7 @@ static void continue_without(struct membership *m, const struct member *other)
 	struct members next;
 	if (m->callbacks.forced)
 		m->callbacks.forced(m->callbacks.ctx, other->who.name);
-	mark_force(m);
+	mark_force(m, other);
 	m->released = true;
 	membership_hold(m);
 	if (raft_is_only_voter(m->raft))

@@ -8,7 +8,8 @@
  *   u8     JOIN_HELLO
  *   u8     flags: 1 requests an answer, 2 tells the receiver that it is a clone, 4 the sender votes
  *          and the receiver does not, 8 always set, because 0.9.0 drops a hello without it,
- *          16 the sender was forced, and lacks changes of the receiver
+ *          16 the sender was forced, and lacks changes of the receiver, 32 those changes may
+ *          be uncommitted, so the receiver should keep them and rejoin
  *   u64    each field of struct hello from cluster_id to state.commit.index, in order
  *   bytes  address: a u32 length, then the text
  *
@@ -48,7 +49,8 @@ enum {
 	FLAG_CLONE = 2,
 	FLAG_WITHOUT_YOU = 4,
 	FLAG_KNOWS_PAIRS = 8,
-	FLAG_FORKED = 16
+	FLAG_FORKED = 16,
+	FLAG_DOUBTFUL = 32
 };
 
 /* What one member remembers about another, so that it can detect a rollback of that member. */
@@ -89,6 +91,7 @@ struct boot_peer {
 	uint64_t heard_serial;
 	uint64_t passed_epoch;
 	uint64_t forked_epoch; /* The last boot of the member that has shown a fork, or 0. */
+	bool only_doubtful;    /* That boot has shown only what shows_doubtful_entries describes. */
 	/* True if the member has said that it accepts messages from this node's current run. */
 	bool accepts_self;
 	enum greeting greeting;
@@ -238,7 +241,7 @@ static void send_hello(struct rollback_guard *b, const struct boot_peer *p, uint
 	if (c->works_without && c->works_without(c->ctx, p->id))
 		h.flags |= FLAG_WITHOUT_YOU;
 	if (p->forked_epoch != 0 && p->forked_epoch == h.heard_epoch)
-		h.flags |= FLAG_FORKED;
+		h.flags |= FLAG_FORKED | (p->only_doubtful ? FLAG_DOUBTFUL : 0);
 	snprintf(h.address, sizeof(h.address), "%s", c->address(c->ctx));
 	writer_clear(&b->payload);
 	hello_encode(&h, &b->payload);
@@ -312,6 +315,8 @@ static enum rollback_guard_verdict check_own_record(const struct rollback_guard 
 	b->config.state(b->config.ctx, &now);
 	if (h->flags & FLAG_CLONE)
 		return GUARD_CLONE;
+	if ((h->flags & FLAG_DOUBTFUL) && !now.only_voter)
+		return GUARD_OVERRULED;
 	if (wal_epoch_conflicts(b->config.epoch, h->record.epoch))
 		return GUARD_REPEATED;
 	if (h->heard_serial > b->serial)
@@ -324,6 +329,16 @@ static enum rollback_guard_verdict check_own_record(const struct rollback_guard 
 	    (b->config.lacks(b->config.ctx, h->state.commit) || h->state.last.term > now.term))
 		return GUARD_FORGOTTEN;
 	return GUARD_OK;
+}
+
+/* Returns true if a log that ends in `term` reaches `index` without knowing of a force before it. A
+ * mark still shows that after this node has trimmed that part of its log. */
+static bool is_beyond_a_mark(const struct force_marks *marks, uint64_t term, uint64_t index)
+{
+	for (uint32_t i = 0; i < marks->count; i++)
+		if (term < marks->at[i].term && index > marks->at[i].index)
+			return true;
+	return false;
 }
 
 /* Returns true if this node was forced on an old copy of its data, so that it and the sender each
@@ -341,12 +356,19 @@ static bool shows_fork(const struct rollback_guard *b, const struct hello *h,
 		return false;
 	if (its_term >= now.last.term && its_term - now.last.term < FORCE_SKIP_TERMS_MIN)
 		return false;
-	/* A mark still shows a missing entry after that part of the log has been trimmed. */
-	for (uint32_t i = 0; i < now.forced.count; i++)
-		if (its_term < now.forced.at[i].term &&
-		    h->state.commit.index > now.forced.at[i].index)
-			return true;
-	return now.only_voter && verdict != GUARD_OK;
+	return is_beyond_a_mark(&now.forced, its_term, h->state.commit.index) ||
+	       (now.only_voter && verdict != GUARD_OK);
+}
+
+/* Returns true if the sender has entries that this node lacked when it was forced, and that may
+ * have been acknowledged. Usually they were not, and Raft would drop them. But this disk may be an
+ * old copy, and the sender records a commit up to a second late. */
+static bool shows_doubtful_entries(const struct rollback_guard *b, const struct hello *h)
+{
+	struct rollback_guard_state now;
+	b->config.state(b->config.ctx, &now);
+	return now.forced.unheard &&
+	       is_beyond_a_mark(&now.forced, h->state.last.term, h->state.last.index);
 }
 
 /* Detects a clone of a member, when two processes have used the same member id. After a normal
@@ -398,8 +420,14 @@ static void receive_hello(struct rollback_guard *b, const struct hello *h, int64
 	const struct boot_peer before = *p;
 	if (h->heard_epoch == b->config.epoch) {
 		const enum rollback_guard_verdict verdict = check_own_record(b, h);
-		if (shows_fork(b, h, verdict))
+		if (shows_fork(b, h, verdict)) {
 			p->forked_epoch = h->epoch;
+			p->only_doubtful = false;
+		} else if (p->forked_epoch != h->epoch && p->record.epoch != h->epoch &&
+			   verdict == GUARD_OK && shows_doubtful_entries(b, h)) {
+			p->forked_epoch = h->epoch;
+			p->only_doubtful = true;
+		}
 		b->verdict = p->forked_epoch == h->epoch ? GUARD_OK : verdict;
 		b->witness = h->from;
 		if (b->verdict != GUARD_OK)

@@ -32,6 +32,9 @@ struct force_marks {
 	/* Each has the term to which the node skipped, and the index of the last entry before that
 	 * term. The oldest comes first. */
 	struct log_position at[FORCE_MARKS_MAX];
+	/* At one of them, the node had not heard from its partner since its start. So nothing has
+	 * shown that its disk was not an old copy. */
+	bool unheard;
 };
 
 /* The current state of this node's log. */
@@ -53,6 +56,9 @@ enum rollback_guard_verdict {
 	/* This process was resumed from a memory snapshot. The proof is that another member has
 	 * seen later handshake messages from it than it remembers sending. */
 	GUARD_REWOUND,
+	/* The partner was forced, and lacks this node's last entries. They may have been
+	 * acknowledged, so the node keeps its data and fetches the partner's. */
+	GUARD_OVERRULED,
 	/* This node is a clone: the members accept another running node with the same member id. */
 	GUARD_CLONE
 };

@@ -83,12 +83,13 @@ void membership_record_roster(struct membership *m, const struct raft_status *st
 		save_roster(m);
 }
 
-void membership_record_force(struct membership *m, struct log_position mark)
+void membership_record_force(struct membership *m, struct log_position mark, enum greeting greeting)
 {
 	struct force_marks marks = membership_forced(m);
 	/* A restore is most likely before the first force, or before one of the latest. */
 	if (marks.count == FORCE_MARKS_MAX)
 		memmove(&marks.at[1], &marks.at[2], (--marks.count - 1) * sizeof(*marks.at));
+	marks.unheard = (marks.count > 0 && marks.unheard) || greeting == GREETING_NONE;
 	marks.at[marks.count++] = mark;
 	m->identity->voting = VOTING_ALONE;
 	m->identity->forced = marks;

@@ -6,7 +6,7 @@
  *    cluster id, and a configuration with one member.
  * 3. A new, empty log begins after the store's applied index.
  * 4. The node file gets the new identity.
- * 5. The copy replaces the original (store/datadir.h).
+ * 5. The copy replaces the original (store/datadir.h), which is kept if anything was dropped.
  *
  * The node gets a new member id, so its new commands cannot be mistaken for duplicates of its old
  * commands. */
@@ -17,6 +17,7 @@
 #include "base/random.h"
 #include "store/machine/apply/apply.h"
 #include "store/node/cluster/identity.h"
+#include "store/node/cluster/membership.h"
 #include "store/datadir.h"
 #include "store/machine/mvcc/dump.h"
 #include "store/machine/mvcc/leap.h"
@@ -37,9 +38,10 @@ struct survivor {
 	const struct recover_options *options;
 	/* The cluster id, member id and name that the node has after the recovery. */
 	struct identity me;
-	uint64_t former_cluster_id;
-	uint64_t former_id;
+	struct identity was;             /* The identity before the recovery. */
+	struct members members;          /* The last configuration in the store and the log. */
 	char only_voter[STORE_NAME_MAX]; /* The member that may be working alone, or empty. */
+	bool has_partial_copy;           /* The node was still joining, but has some files. */
 	struct mvcc *store;
 	/* The Raft log of the old cluster, until the recovery replaces it with an empty log. */
 	struct wal *log;
@@ -62,8 +64,7 @@ static int survivor_plan(struct survivor *s)
 			s->why, -ENODATA,
 			"%s: this node has never been in a cluster, so there is nothing to recover",
 			s->data);
-	s->former_cluster_id = was.cluster_id;
-	s->former_id = was.id;
+	s->was = was;
 	s->me = (struct identity){.lock_fd = was.lock_fd,
 				  .cluster_id = random_nonzero(),
 				  .incarnation = random_nonzero(),
@@ -94,9 +95,9 @@ static int survivor_open_log(struct survivor *s, uint64_t cluster_id, uint64_t i
 /* Opens the store and the old log. */
 static int survivor_open(struct survivor *s)
 {
-	int rc = survivor_open_store(s, s->former_cluster_id);
+	int rc = survivor_open_store(s, s->was.cluster_id);
 	if (rc == 0)
-		rc = survivor_open_log(s, s->former_cluster_id, s->former_id);
+		rc = survivor_open_log(s, s->was.cluster_id, s->was.id);
 	if (rc == 0)
 		rc = startup_check_log(s->log, s->store, s->data, s->why);
 	/* A full disk must fail the recovery, and not make it wait. */
@@ -148,7 +149,8 @@ static void survivor_note_vote(struct survivor *s, struct span configuration,
 	struct members m;
 	if (raft_members_decode(configuration, &raft) < 0 || members_decode(&raft, &m) < 0)
 		return;
-	const struct member *me = members_find(&m, s->former_id);
+	s->members = m;
+	const struct member *me = members_find(&m, s->was.id);
 	if (me && (me->flags & MEMBER_VOTES) && raft.voters_count == 1 && raft.voters[0] != me->id)
 		memcpy(s->only_voter, members_find(&m, raft.voters[0])->who.name, STORE_NAME_MAX);
 	else if (state == COMMITTED)
@@ -193,6 +195,7 @@ static int survivor_apply_log(struct survivor *s)
 	const struct span key = {APPLY_MEMBERS, strlen(APPLY_MEMBERS)};
 	void *applied = NULL;
 	size_t size = 0;
+	membership_initial(&s->was, &s->members);
 	if (mvcc_get_meta(s->store, key, &applied, &size) == 0)
 		survivor_note_vote(s, (struct span){applied, size}, COMMITTED);
 	free(applied);
@@ -201,6 +204,41 @@ static int survivor_apply_log(struct survivor *s)
 		return 0;
 	int rc = wal_read(s->log, next, wal_last(s->log) + 1, SIZE_MAX, survivor_apply, s);
 	return rc < 0 ? survivor_error(s, rc, DATADIR_LOG) : 0;
+}
+
+static bool has_replaceable_data(const char *data)
+{
+	return datadir_has(data, DATADIR_NODE_ASIDE) && datadir_has_aside(data);
+}
+
+/* Returns -EINPROGRESS for a node that was admitted, but has not received the cluster's data up to
+ * its admission. --force accepts an earlier state, but never an empty one. */
+static int survivor_check_join(struct survivor *s)
+{
+	const bool has_others = s->was.first_count > 1 || s->was.peers_count > 0;
+	const bool is_empty = mvcc_revision(s->store) == 1;
+	const bool unfinished =
+		(has_others && mvcc_applied(s->store) == 0) ||
+		(s->members.version < s->was.admitted && !members_find(&s->members, s->was.id));
+	if (!unfinished || (s->options->force && !is_empty && !has_replaceable_data(s->data)))
+		return 0;
+	s->has_partial_copy = !is_empty;
+	return error_fail(s->why, -EINPROGRESS,
+			  "%s: this node was still joining, and has %s; recover another member, or "
+			  "a directory " DATADIR_KEPT_PREFIX "N in this one%s",
+			  s->data, is_empty ? "no files" : "only a part of the changes",
+			  is_empty ? "" : ", or add --force");
+}
+
+/* Lists the other voters, which may be waiting with damaged data (survivors.c). */
+static void survivor_note_former(struct survivor *s)
+{
+	s->me.former_cluster_id = s->was.cluster_id;
+	for (uint32_t i = 0; i < s->members.count; i++) {
+		const struct member *one = &s->members.table[i];
+		if ((one->flags & MEMBER_VOTES) && strcmp(one->who.name, s->me.name) != 0)
+			memcpy(s->me.former[s->me.former_count++], one->who.name, STORE_NAME_MAX);
+	}
 }
 
 /* Refuses a node that has handed its vote over, because the other member may still be working. */
@@ -262,7 +300,10 @@ static int survivor_run(struct survivor *s)
 	if (rc == 0)
 		rc = survivor_apply_log(s);
 	if (rc == 0)
+		rc = survivor_check_join(s);
+	if (rc == 0)
 		rc = survivor_check_vote(s);
+	survivor_note_former(s);
 	if (rc == 0 && (rc = mvcc_leap(s->store, clock_wall_ns())) < 0)
 		survivor_error(s, rc, DATADIR_STORE);
 	if (rc == 0)
@@ -272,7 +313,8 @@ static int survivor_run(struct survivor *s)
 	return rc < 0 ? rc : survivor_persist(s);
 }
 
-/* Runs the steps 2 to 4 on the directory `data`, after salvaging it if that was requested. */
+/* Runs the steps 2 to 4 on the directory `data`, after salvaging it if that was requested. Sets
+ * out->kept_original if it refuses a part of a copy that has files. */
 static int recover_in_place(const char *data, const struct recover_options *options,
 			    struct restored *out, struct error *why)
 {
@@ -286,14 +328,48 @@ static int recover_in_place(const char *data, const struct recover_options *opti
 	rc = survivor_run(&s);
 	if (rc == 0) {
 		mvcc_stats(s.store, &stats);
-		*out = (struct restored){s.me.cluster_id, mvcc_revision(s.store), stats.keys};
+		out->cluster_id = s.me.cluster_id;
+		out->revision = mvcc_revision(s.store);
+		out->keys = stats.keys;
 	}
+	out->kept_original |= s.has_partial_copy;
 	apply_close(s.apply);
 	wal_close(s.log);
 	if (s.store)
 		mvcc_close(s.store);
 	identity_close(&s.me);
 	return rc;
+}
+
+/* Passes losses on to the caller, and notes that there were any. */
+struct loss_watch {
+	const struct mvcc_salvage_events *events;
+	struct restored *result;
+};
+
+static void note_loss(void *ctx, const char *line)
+{
+	const struct loss_watch *w = ctx;
+	w->result->kept_original = true;
+	w->events->lost(w->events->ctx, line);
+}
+
+/* Recovers the working copy. If the node has replaceable old data, and its new copy is unfinished,
+ * the old data is used. Sets out->kept_original if the result lacks anything that the copy had. */
+static int recover_best(const char *copy, const struct recover_options *options,
+			struct restored *out, struct error *why)
+{
+	struct loss_watch watch = {options->salvage, out};
+	const struct mvcc_salvage_events events = {&watch, note_loss};
+	struct recover_options watched = *options;
+	watched.salvage = options->salvage ? &events : NULL;
+	*out = (struct restored){.kept_original = options->before != 0};
+	int rc = recover_in_place(copy, &watched, out, why);
+	if (rc != -EINPROGRESS || !has_replaceable_data(copy))
+		return rc;
+	rc = datadir_put_back(copy);
+	return rc < 0 ? error_at_path(why, rc, copy, strerror(-rc))
+		      : recover_in_place(copy, &watched, out, why);
 }
 
 /* Recovers a copy of the data directory, and replaces the original only if that succeeds.
@@ -308,8 +384,10 @@ static int recover_through_copy(const char *data, const struct recover_options *
 		return error_fail(why, rc, "%s: cannot move the log and the store into place: %s",
 				  data, strerror(-rc));
 	rc = working_copy_make(data, why);
-	if (rc == 0 && (rc = recover_in_place(copy, options, out, why)) < 0)
+	if (rc == 0 && (rc = recover_best(copy, options, out, why)) < 0)
 		working_copy_name_originals(data, why);
+	if (rc == 0 && out->kept_original)
+		rc = working_copy_keep_original(data, why);
 	if (rc == 0 && (rc = datadir_commit_recovery(data)) < 0)
 		error_set(why, "%s/node: %s", data, strerror(-rc));
 	int settled = datadir_settle(data);

@@ -9,7 +9,7 @@
 struct recover_options {
 	const char *address; /* The node's new address (HOST:PORT), or NULL to keep the old one. */
 	uint64_t before;     /* The index of the first log entry to leave out, or 0 for none. */
-	bool force;          /* Recover even if another member has the only vote. */
+	bool force;          /* Accept a node that has handed its vote over, or is joining. */
 	/* Reports each entry that `before` leaves out. `command` is NULL if the entry holds
 	 * none. */
 	void (*dropped)(uint64_t index, const struct command *command);
@@ -23,7 +23,8 @@ struct recover_options {
  *
  * The recovery is atomic: after a crash, the node starts with its old data or as the new cluster.
  * On failure, the function returns a negative errno, writes one line to `why`, and has changed
- * nothing. -EBUSY means that a daemon is running, and -ERANGE that `before` is not possible. */
+ * nothing. -EBUSY means that a daemon is running, -ERANGE that `before` is not possible,
+ * and -EINPROGRESS that the node was still joining. */
 int store_recover(const char *data, const struct recover_options *options, struct restored *out,
 		  struct error *why);
 

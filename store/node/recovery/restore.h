@@ -12,6 +12,7 @@ struct restored {
 	uint64_t cluster_id; /* The random id of the new cluster that the restore has created. */
 	uint64_t revision;
 	uint64_t keys;
+	bool kept_original; /* A recovery has dropped something, and kept the data as it was. */
 };
 
 /* Creates DATA, which must be missing or empty, with all keys and all history of the snapshot. The

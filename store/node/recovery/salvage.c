@@ -8,7 +8,9 @@
 #include "store/machine/auth/state.h"
 #include "store/machine/mvcc/cut.h"
 #include "store/machine/mvcc/dump.h"
+#include "store/machine/mvcc/rescue.h"
 #include "store/machine/state/draft.h"
+#include "store/node/recovery/salvage_tables.h"
 #include "store/node/recovery/startup_check.h"
 #include "store/node/recovery/too_old.h"
 
@@ -30,8 +32,8 @@ struct salvage {
 	struct error *why;
 };
 
-/* Moves the log and the store back to their usual directories. A node that found damage at startup
- * has renamed both, to wait for a copy from other members. */
+/* Moves the log and the store back to their usual directories. A node that waits for a copy from
+ * other members may have set both aside. */
 static int salvage_settle(const struct salvage *s)
 {
 	char dir[DATADIR_PATH_BYTES];
@@ -59,65 +61,93 @@ static void salvage_drop_history(struct salvage *s)
 	s->events->lost(s->events->ctx, "the history of all files");
 }
 
-/* Opens the store. If it is damaged, first deletes the records that fail their checksums. Lost
- * authentication settings are replaced by ones that admit nobody (auth_stand_in). */
-static int salvage_open_store(struct salvage *s)
+static struct mvcc_log_range readable_log(const struct salvage *s)
+{
+	char dir[DATADIR_PATH_BYTES];
+	struct wal *log;
+	bool whole;
+	datadir_path(s->data, DATADIR_LOG, dir);
+	if (wal_inspect(dir, &log, &whole) < 0)
+		return (struct mvcc_log_range){0};
+	const struct mvcc_log_range range = {wal_first(log), wal_last(log), wal_last_term(log)};
+	wal_close(log);
+	return range;
+}
+
+/* Opens the store. If it is refused, first rebuilds its file, since LMDB can't delete entries from
+ * malformed pages, and then deletes the damaged entries. */
+static int salvage_open_store(struct salvage *s, const struct mvcc_stand_in *closed)
 {
 	char dir[DATADIR_PATH_BYTES];
 	datadir_path(s->data, DATADIR_STORE, dir);
 	const struct mvcc_config config = {.dir = dir, .cluster_id = s->cluster_id};
-	int rc = mvcc_open(&config, &s->store, s->why);
-	if (rc != -EBADMSG)
+	int rc = mvcc_rescue_has_bad_pages(dir) ? -EBADMSG : mvcc_open(&config, &s->store, s->why);
+	if (rc != -EBADMSG && rc != -EUCLEAN)
 		return rc;
+	const struct mvcc_log_range log = readable_log(s);
+	const int rescued = mvcc_rescue(&config, &log, closed, s->events, s->why);
+	const int salvaged = rescued < 0 || !datadir_has(s->data, DATADIR_STORE)
+				     ? rescued
+				     : mvcc_salvage(&config, closed, s->events, s->why);
+	rc = salvaged < 0 ? salvaged : mvcc_open(&config, &s->store, s->why);
+	if (rc == 0 && (rescued == MVCC_LOST_CUTS || salvaged == MVCC_LOST_CUTS))
+		salvage_drop_history(s);
+	return rc;
+}
+
+/* Makes the store usable. Lost authentication settings are replaced by ones that admit nobody
+ * (auth_stand_in). */
+static int salvage_store(struct salvage *s)
+{
 	char name[AUTH_META_NAME_BYTES];
 	const struct mvcc_stand_in closed = auth_stand_in(name);
-	const int salvaged = mvcc_salvage(&config, &closed, s->events, s->why);
-	rc = salvaged < 0 ? salvaged : mvcc_open(&config, &s->store, s->why);
-	if (rc < 0 || salvaged != MVCC_LOST_CUTS)
+	int rc = salvage_open_store(s, &closed);
+	if (rc < 0)
 		return rc;
-	salvage_drop_history(s);
 	mvcc_stop_waiting(s->store); /* A full disk must fail the salvage, and not make it wait. */
-	rc = mvcc_flush(s->store);
-	return rc < 0 ? error_fail(s->why, rc, "%s: %s", dir, strerror(-rc)) : 0;
+	rc = salvage_tables(s->store, &closed, s->events);
+	if (rc == 0)
+		rc = mvcc_flush(s->store);
+	return rc < 0 ? error_fail(s->why, rc, "%s/store: %s", s->data, strerror(-rc)) : 0;
 }
 
 static int salvage_check_data(const struct salvage *s)
 {
-	int rc = startup_check_data(s->store, s->data, s->why);
-	if (rc == -ENODATA)
-		error_set(s->why,
+	if (startup_check_data(s->store, s->data, NULL) != -ENODATA)
+		return 0;
+	return error_fail(s->why, -ENODATA,
 			  "%s: has neither a log nor a store, so there is nothing to recover",
 			  s->data);
-	return rc;
 }
 
-/* Truncates a damaged log. The store has all changes but those of about the last 30
- * seconds (MVCC_COMMIT_LAZY_MS), so only these can be lost. */
+/* Truncates a damaged log, and empties one that does not continue the store. The store has all
+ * changes but those of about the last 30 seconds (MVCC_COMMIT_LAZY_MS), so only these can be lost,
+ * unless it is an old copy. */
 static int salvage_log(struct salvage *s)
 {
 	char dir[DATADIR_PATH_BYTES], line[160];
 	struct wal *log = NULL;
 	datadir_path(s->data, DATADIR_LOG, dir);
 	struct wal_config config = {.dir = dir, .cluster_id = s->cluster_id, .node_id = s->id};
+	const uint64_t applied = mvcc_applied(s->store);
 	int rc = wal_open(&config, &log, s->why);
-	config.salvage = rc == -EBADMSG;
-	if (!config.salvage) {
-		wal_close(log);
-		return rc;
-	}
-	rc = wal_open(&config, &log, s->why);
+	config.salvage = rc == -EBADMSG || rc == -EUCLEAN;
+	if (config.salvage)
+		rc = wal_open(&config, &log, s->why);
 	if (rc < 0)
 		return rc;
-	uint64_t applied = mvcc_applied(s->store);
-	if (wal_last(log) < applied)
-		rc = wal_reset(log, applied, mvcc_applied_term(s->store));
-	snprintf(line, sizeof(line),
-		 "the log from entry %llu on: changes of up to 30 s before the node crashed",
-		 (unsigned long long)wal_last(log) + 1);
-	s->events->lost(s->events->ctx, line);
-	wal_close(log);
-	if (rc < 0)
+	const bool store_is_old = wal_first(log) > applied + 1;
+	rc = startup_check_log(log, s->store, s->data, s->why);
+	const bool resets = rc == -EBADMSG && applied > 0;
+	if (resets && (rc = wal_reset(log, applied, mvcc_applied_term(s->store))) < 0)
 		error_set(s->why, "%s: %s", dir, strerror(-rc));
+	snprintf(line, sizeof(line), "the log from entry %llu on: %s",
+		 (unsigned long long)wal_last(log) + 1,
+		 store_is_old ? "all changes that are newer than the store"
+			      : "changes of up to 30 s before the node crashed");
+	if (rc == 0 && (config.salvage || resets))
+		s->events->lost(s->events->ctx, line);
+	wal_close(log);
 	return rc;
 }
 
@@ -167,7 +197,7 @@ int store_salvage(const char *data, const struct mvcc_salvage_events *events, st
 	if (s.id != 0)
 		rc = salvage_settle(&s);
 	if (rc == 0 && s.id != 0)
-		rc = salvage_open_store(&s);
+		rc = salvage_store(&s);
 	if (rc == 0 && s.store)
 		rc = salvage_check_data(&s);
 	if (rc == 0 && s.store)

@@ -9,8 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define RECOVER_LOST                                                                               \
-	"if it is lost and another member leads, empty DATA and start this node with cluster="
+#define RECOVER_LOST "if it is lost, see \"When a start is refused\" in tallyctl help failures"
 
 static int note_term(void *ctx, const struct raft_entry *entry)
 {

@@ -66,15 +66,21 @@ static int check_log(const char *data, uint32_t store_format, uint64_t applied, 
 {
 	char dir[DATADIR_PATH_BYTES];
 	struct log_survey s = {.format = MAX(store_format, FORMAT_AUTHORS)};
+	struct wal *log;
+	bool whole;
 	datadir_path(data, DATADIR_LOG, dir);
-	wal_peek(dir, survey_entry, &s);
+	if (wal_inspect(dir, &log, &whole) < 0)
+		return 0;
+	if (wal_first(log) <= wal_last(log))
+		wal_read(log, wal_first(log), wal_last(log) + 1, SIZE_MAX, survey_entry, &s);
+	wal_close(log);
 	if (s.last_removed <= applied || s.format > MVCC_FORMAT_6)
 		return 0;
 	return error_fail(why, -EPROTONOSUPPORT,
 			  "%s: log entry %" PRIu64 " is a txn or conditional chmod, which this "
 			  "version cannot apply; nothing was changed: start tallyfs %s on all "
 			  "members, list the mount, and stop them cleanly; if an upgraded member "
-			  "already leads, empty this directory instead",
+			  "already leads, move this directory away instead",
 			  data, s.last_removed, releases[s.format]);
 }
 

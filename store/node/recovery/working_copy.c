@@ -47,7 +47,22 @@ static int copy_file(const char *from_dir, const char *to_dir, const char *name)
 	return rc;
 }
 
-static int copy_folder(const char *data, const char *copy, const char *folder)
+/* Gives a regular file a second name. */
+static int link_file(const char *from_dir, const char *to_dir, const char *name)
+{
+	char from[DATADIR_PATH_BYTES], to[DATADIR_PATH_BYTES];
+	struct stat st;
+	datadir_path(from_dir, name, from);
+	datadir_path(to_dir, name, to);
+	if (stat(from, &st) == 0 && !S_ISREG(st.st_mode))
+		return 0;
+	/* The log may be on another disk, behind a symlink. */
+	return link(from, to) == 0 ? 0 : copy_file(from_dir, to_dir, name);
+}
+
+typedef int copy_fn(const char *from_dir, const char *to_dir, const char *name);
+
+static int copy_folder(const char *data, const char *copy, const char *folder, copy_fn *fn)
 {
 	char from[DATADIR_PATH_BYTES], to[DATADIR_PATH_BYTES];
 	datadir_path(data, folder, from);
@@ -62,7 +77,7 @@ static int copy_folder(const char *data, const char *copy, const char *folder)
 			rc = -errno;
 			break;
 		}
-		rc = copy_file(from, to, e->d_name);
+		rc = fn(from, to, e->d_name);
 	}
 	closedir(d);
 	return rc < 0 ? rc : dir_sync_entries(to);
@@ -77,26 +92,47 @@ static bool is_mount_point(const char *data, const char *folder)
 	       st.stx_attributes & STATX_ATTR_MOUNT_ROOT;
 }
 
-int working_copy_make(const char *data, struct error *why)
+static const char *const folders[] = {DATADIR_LOG, DATADIR_STORE, DATADIR_LOG_ASIDE,
+				      DATADIR_STORE_ASIDE};
+
+/* Makes the data directory DATA/`name`, and fills it with the results of `fn`. */
+static int copy_data(const char *data, const char *name, copy_fn *fn, struct error *why)
 {
-	static const char *const folders[] = {DATADIR_LOG, DATADIR_STORE, DATADIR_LOG_ASIDE,
-					      DATADIR_STORE_ASIDE};
 	char copy[DATADIR_PATH_BYTES];
-	datadir_path(data, DATADIR_RECOVERY, copy);
-	int rc = mkdir(copy, 0700) < 0 ? -errno : copy_file(data, copy, "node");
-	for (size_t i = 0; rc == 0 && i < sizeof(folders) / sizeof(*folders); i++) {
-		if (is_mount_point(data, folders[i]))
-			return error_fail(why, -EXDEV,
-					  "%s/%s: a mount point can't be replaced: copy the data "
-					  "directory to one disk, and recover it there",
-					  data, folders[i]);
-		rc = copy_folder(data, copy, folders[i]);
-	}
+	datadir_path(data, name, copy);
+	int rc = mkdir(copy, 0700) < 0 ? -errno : fn(data, copy, "node");
+	if (rc == 0 && datadir_has(data, DATADIR_NODE_ASIDE))
+		rc = fn(data, copy, DATADIR_NODE_ASIDE);
+	for (size_t i = 0; rc == 0 && i < sizeof(folders) / sizeof(*folders); i++)
+		rc = copy_folder(data, copy, folders[i], fn);
+	if (rc == 0)
+		rc = dir_sync_entries(copy);
 	if (rc < 0)
 		error_set(why,
 			  "%s: cannot copy log and store: %s; free space for a copy, or move the "
 			  "directory to another disk",
 			  data, strerror(-rc));
+	return rc;
+}
+
+int working_copy_make(const char *data, struct error *why)
+{
+	for (size_t i = 0; i < sizeof(folders) / sizeof(*folders); i++)
+		if (is_mount_point(data, folders[i]))
+			return error_fail(why, -EXDEV,
+					  "%s/%s: a mount point can't be replaced: copy the data "
+					  "directory to one disk, and recover it there",
+					  data, folders[i]);
+	return copy_data(data, DATADIR_RECOVERY, copy_file, why);
+}
+
+int working_copy_keep_original(const char *data, struct error *why)
+{
+	char copy[DATADIR_PATH_BYTES];
+	int rc = copy_data(data, DATADIR_RECOVERY "/" DATADIR_ORIGINAL, link_file, why);
+	datadir_path(data, DATADIR_RECOVERY, copy);
+	if (rc == 0 && (rc = dir_sync_entries(copy)) < 0)
+		error_set(why, "%s: %s", data, strerror(-rc));
 	return rc;
 }
 

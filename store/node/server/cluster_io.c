@@ -2,7 +2,7 @@
  * once the node has a member id, and publishes the cluster's status to other threads. */
 #include "base/clock.h"
 #include "base/log.h"
-#include "store/node/recovery/set_aside.h"
+#include "store/datadir.h"
 #include "store/node/server/internal.h"
 
 #include <errno.h>
@@ -43,7 +43,7 @@ static void membership_cb_links(void *ctx, const struct peer_member *members, ui
 static int persist_identity(void *ctx, const struct identity *identity)
 {
 	struct store *s = ctx;
-	int rc = s->identity.lost ? set_aside_keep_if_unique(&s->identity, s->config.data) : 0;
+	int rc = s->identity.lost ? loop_old_data_admitted(s, identity) : 0;
 	if (rc == 0)
 		rc = identity_persist(identity, s->config.data);
 	if (rc < 0)
@@ -132,7 +132,8 @@ void loop_cluster_open(struct store *s)
 						       membership_cb_is_usable,
 						       membership_cb_answers,
 						       membership_cb_greeting,
-						       membership_cb_forced};
+						       membership_cb_forced,
+						       loop_find_change};
 	/* The seed must differ between nodes and between runs. */
 	uint64_t salt =
 		s->identity.incarnation ^ (uint64_t)clock_wall_ns() ^ (uint64_t)(uintptr_t)s << 20;
@@ -200,6 +201,8 @@ static void start_replica_late(struct store *s, int64_t now_ns)
 		cluster_version_found(&s->monitors.version);
 	int rc = store_start_replica(s, &why);
 	if (rc == -ENOSPC && !s->wal) {
+		if (datadir_has(s->config.data, DATADIR_NODE_ASIDE)) /* It is replaceable. */
+			datadir_drop_aside(s->config.data);
 		log_warn("%s; this node will retry", why.text);
 		s->loop.begin_again_ns = now_ns + BEGIN_AGAIN_NS;
 		return;
@@ -343,6 +346,7 @@ void loop_cluster_tick(struct store *s, int64_t now_ns)
 	    membership_now(s->membership)->version != s->status.cluster.members.version ||
 	    membership_now(s->membership)->count != s->status.cluster.members.count)
 		publish_cluster_status(s, now_ns);
+	loop_old_data_run(s, now_ns);
 }
 
 void loop_cluster_close(struct store *s)

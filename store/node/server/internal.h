@@ -40,8 +40,8 @@
 /* This advice tells the operator to keep the damaged data at first. It may be the only full copy
  * until another member leads. */
 #define STORE_DAMAGED_ADVICE                                                                       \
-	"keep DATA until another member leads, then stop this node, remove its DATA and start it " \
-	"with cluster="
+	"keep DATA until another member leads, then stop this node, move its DATA away and start " \
+	"it with cluster="
 
 /* The health of a node whose apply thread has met a command that is too old. */
 #define STORE_LOG_TOO_OLD                                                                          \
@@ -88,7 +88,20 @@ struct loop {
 	int64_t begin_again_ns;
 	/* Since when the log has had erased content (mvcc_erasure), or 0 if it has none. */
 	int64_t erasing_ns;
+	bool yields;      /* The node restarts, to let `tallyctl recover` have DATA. */
 	int listen_error; /* The result of the last attempt to listen at a new address. */
+};
+
+/* A log and a store that the node has given up (set_aside.h). */
+struct old_data {
+	bool unreadable; /* This start fails, because one of them is damaged. */
+	/* The node has started with them, and perhaps with both still in wal/ and store/. It then
+	 * uses store.empty until it is admitted. These two flags never change. */
+	bool found, in_place;
+	bool replaceable;         /* They are set aside, until the node has caught up. */
+	uint64_t caught_up_index; /* The applied index when it had caught up, or 0. */
+	atomic_uint overruled;    /* The result of datadir_find_overruled. */
+	int64_t look_again_ns;    /* While that is not 0, it is looked up again at this time. */
 };
 
 struct store {
@@ -97,7 +110,7 @@ struct store {
 	struct identity identity;
 	/* A copy of the node's name that any thread may read. */
 	char author_node[AUTHOR_NODE_BYTES];
-	bool unreadable; /* The node cannot start, because its log or its store is damaged. */
+	struct old_data old;
 
 	/* The state machine. Only the apply thread changes the leases and locks. */
 	struct mvcc *mvcc;
@@ -181,6 +194,20 @@ void loop_cluster_close(struct store *s);
 /* Decides at startup whether this node has to catch up with the cluster, and whether it `joins`: it
  * has lost its data, or was added to an existing cluster and has an empty log. */
 void loop_begin_catch_up(struct store *s);
+
+/* --- old_data_io.c: damaged or outdated data that waits for its replacement --- */
+
+/* Gives up the member id, because the log and the store are damaged, set aside or lost. */
+int loop_old_data_open(struct store *s, struct error *why);
+/* Disposes of the old data. Call it before DATA/node gets the identity `admitted`. */
+int loop_old_data_admitted(struct store *s, const struct identity *admitted);
+/* Looks for old data that an earlier run has left. Call it when the replica starts. */
+void loop_old_data_start(struct store *s);
+/* Deletes replaceable data when that is due, and yields DATA to a recovery that the cluster needs.
+ * The loop calls it in each turn. */
+void loop_old_data_run(struct store *s, int64_t now_ns);
+/* The membership's callback find_change. */
+int loop_find_change(void *ctx, int64_t time_ns);
 
 /* --- status_io.c --- */
 

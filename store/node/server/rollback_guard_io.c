@@ -3,6 +3,7 @@
  * runs (boots). Setting health.disk_error takes a node that fails the check out of service. */
 #include "base/clock.h"
 #include "base/log.h"
+#include "store/datadir.h"
 #include "store/node/recovery/set_aside.h"
 #include "store/node/server/internal.h"
 
@@ -101,6 +102,8 @@ static const char *rollback_evidence_text(enum rollback_guard_verdict verdict)
 		return "knows a later start of this node";
 	case GUARD_REWOUND:
 		return "has messages that this process has not sent yet";
+	case GUARD_OVERRULED:
+		return "was forced on data that may be an old copy";
 	default:
 		return "knows that this node had stored more than it has now";
 	}
@@ -112,8 +115,12 @@ bool loop_guard_health(struct store *s, char *out, size_t size)
 	if (verdict == GUARD_CLONE)
 		snprintf(out, size,
 			 "refused: this node is a clone of %s, which runs elsewhere; stop this "
-			 "node, remove its data directory, and add it under a new name",
+			 "node, move its data directory away, and add it under a new name",
 			 s->author_node);
+	else if (verdict == GUARD_OVERRULED)
+		snprintf(out, size,
+			 "possible split brain: the partner has continued without the last changes "
+			 "of this node; keeping them, and asking to be readmitted");
 	else if (verdict != GUARD_OK)
 		snprintf(out, size,
 			 "this node went back to older data, as after a rollback to a snapshot; "
@@ -163,7 +170,9 @@ void loop_guard_close(struct store *s)
 	rollback_guard_free(s->guard);
 	if (verdict == GUARD_OK || verdict == GUARD_CLONE)
 		return;
-	int rc = set_aside_data(&s->identity, s->config.data);
+	int rc = set_aside_data(s->config.data);
+	if (rc == 0 && verdict == GUARD_OVERRULED)
+		rc = datadir_mark_overruled(s->config.data);
 	if (rc < 0)
 		log_error("%s: cannot set the older data aside: %s; move wal/ and store/ away by "
 			  "hand",

@@ -70,7 +70,7 @@ static int open_log(struct store *s, struct error *why)
 	config.boot_random = (uint32_t)random_nonzero() | 1; /* 0 would mean no random part. */
 	config.segment_bytes = store_segment_bytes(s);
 	int rc = wal_open(&config, &s->wal, why);
-	s->unreadable = rc == -EBADMSG;
+	s->old.unreadable = rc == -EBADMSG;
 	if (rc == 0)
 		s->epoch = wal_epoch(s->wal);
 	return rc;
@@ -87,12 +87,11 @@ static int open_apply(struct store *s, const char *dir, struct error *why)
 	if (rc == 0)
 		rc = apply_share_locks(s->apply, s->locks);
 	if (rc == -EBADMSG)
-		error_set(why,
-			  "%s/data.mdb: this version of tallyfs cannot decode a record that passes "
-			  "its checksum; "
-			  "see \"Damaged data\" in tallyctl help failures",
-			  dir);
-	else if (rc == -EPROTONOSUPPORT)
+		return error_fail(why, -EUCLEAN,
+				  "%s/data.mdb: " MVCC_IMPOSSIBLE_TEXT
+				  "; see \"Damaged data\" in tallyctl help failures",
+				  dir);
+	if (rc == -EPROTONOSUPPORT)
 		error_set(why, "%s/data.mdb: " MVCC_TOO_OLD_TEXT, dir);
 	else if (rc < 0)
 		error_set(why, "%s/data.mdb: cannot be read: %s", dir, strerror(-rc));
@@ -104,13 +103,15 @@ static int open_mvcc(struct store *s, struct error *why)
 {
 	char dir[DATADIR_PATH_BYTES];
 	int rc = datadir_settle(s->config.data);
+	if (rc == 0)
+		rc = set_aside_take_back(&s->identity, s->config.data);
 	if (rc < 0)
 		return error_fail(why, rc, "%s: cannot move the store into place: %s",
 				  s->config.data, strerror(-rc));
-	datadir_path(s->config.data, DATADIR_STORE, dir);
+	datadir_path(s->config.data, s->old.in_place ? DATADIR_EMPTY : DATADIR_STORE, dir);
 	struct mvcc_config config = {.dir = dir, .cluster_id = s->identity.cluster_id};
 	rc = mvcc_open(&config, &s->mvcc, why);
-	s->unreadable = rc == -EBADMSG;
+	s->old.unreadable = rc == -EBADMSG;
 	if (rc < 0)
 		return rc;
 	s->dumps = export_new(s->mvcc, s->config.data, (uint64_t)clock_wall_ns());
@@ -203,17 +204,17 @@ static int open_net(struct store *s, struct error *why)
  * readmitted. */
 static int check_data(struct store *s, struct error *why)
 {
-	if (s->identity.id == 0 || s->identity.unused)
+	const bool never_ran = s->identity.id == 0 || s->identity.unused;
+	if (never_ran && s->old.in_place) { /* It has promised nothing, and needs no new id. */
+		const int rc = set_aside_data(s->config.data);
+		return rc < 0 ? error_at_path(why, rc, s->config.data, strerror(-rc)) : 0;
+	}
+	if (never_ran)
 		return 0;
+	if (s->old.in_place)
+		return loop_old_data_open(s, why);
 	int rc = startup_check_data(s->mvcc, s->config.data, why);
-	if (rc != -ENODATA)
-		return rc;
-	rc = identity_forget(&s->identity, &s->config, why);
-	if (rc == 0)
-		log_warn(
-			"%s has lost the data of this node: asking the other members to readmit it",
-			s->config.data);
-	return rc;
+	return rc == -ENODATA ? loop_old_data_open(s, why) : rc;
 }
 
 /* Opens the log and Raft. The membership comes from the store and from later log entries. */
@@ -341,8 +342,7 @@ int store_start_replica(struct store *s, struct error *why)
 	loop_guard_open(s);
 	loop_make_replica(s);
 	atomic_store(&s->is_started, true);
-	/* A failure leaves the old data where it is, and the next start tries again. */
-	set_aside_clear(&s->identity, s->config.data);
+	loop_old_data_start(s);
 	return 0;
 }
 
@@ -442,19 +442,6 @@ static bool knows_other_members(const struct identity *i, const struct store_con
 	return config->members_count > 1 || i->first_count > 1 || i->peers_count > 0;
 }
 
-/* Moves a damaged log and store aside, and reopens the node so that it rejoins under a new id. The
- * old id is unsafe, because the lost data may hold votes or acknowledged entries. */
-static int open_without_damaged(const struct store_config *config, const struct identity *me,
-				struct store **out, struct error *why)
-{
-	log_error("%s", why->text);
-	int rc = set_aside_data(me, config->data);
-	if (rc < 0)
-		return error_fail(why, rc, "%s: cannot set the damaged data aside: %s",
-				  config->data, strerror(-rc));
-	return store_open(config, out, why);
-}
-
 static void advise_recovery(const char *data, struct error *why)
 {
 	error_append(why, "; if this node is alone, `tallyctl recover %s` saves what can be read",
@@ -464,18 +451,30 @@ static void advise_recovery(const char *data, struct error *why)
 void store_note_opening(struct store *s)
 {
 	uint64_t applied = store_index(s), logged = s->wal ? wal_last(s->wal) : 0;
+	struct mvcc_stats stats;
 
+	mvcc_stats(s->mvcc, &stats);
+	if (stats.map_bytes < s->config.quota)
+		log_warn("the address space limits the store to %llu MiB, which is less than "
+			 "quota=, "
+			 "so its disk counts as full there; raise ulimit -v or LimitAS=",
+			 (unsigned long long)(stats.map_bytes >> 20));
 	s->opening = (struct store_opening){.index = applied,
 					    .revision = mvcc_revision(s->mvcc),
 					    .committed = s->status.raft.commit,
 					    .unapplied = logged > applied ? logged - applied : 0};
 }
 
+enum start_with { START_WITH_DATA, START_WITHOUT_DATA };
+
 /* Opens a cluster member and starts its threads. If its data is damaged and it knows other members,
- * it starts again without that data, to get a copy from them. */
-static int open_member(const struct store_config *config, struct store **out, struct error *why)
+ * it starts again without that data, to get a copy from them under a new id. The old id is unsafe,
+ * because the damaged data may hold votes or acknowledged entries. */
+static int open_member(const struct store_config *config, enum start_with how, struct store **out,
+		       struct error *why)
 {
 	struct store *s = store_new(config);
+	s->old.in_place = how == START_WITHOUT_DATA;
 	int rc = identity_open(config, &s->identity, why);
 	if (rc == 0)
 		rc = open_mvcc(s, why);
@@ -503,14 +502,17 @@ static int open_member(const struct store_config *config, struct store **out, st
 		char *data = xstrdup(config->data);
 		/* Keep DATA locked until the files of this failed start are removed. */
 		s->identity.lock_fd = -1;
-		const bool damaged = s->unreadable;
-		const bool replaceable = damaged && knows_other_members(&identity, config);
+		const bool damaged = s->old.unreadable;
+		const bool rejoins =
+			damaged && how == START_WITH_DATA && knows_other_members(&identity, config);
 		teardown(s);
 		identity_withdraw(&identity, data);
 		identity_close(&identity);
 		free(data);
-		if (replaceable)
-			return open_without_damaged(config, &identity, out, why);
+		if (rejoins) {
+			log_error("%s", why->text);
+			return open_member(config, START_WITHOUT_DATA, out, why);
+		}
 		if (damaged)
 			advise_recovery(config->data, why);
 		return rc;
@@ -525,7 +527,7 @@ int store_open(const struct store_config *config, struct store **out, struct err
 	if (rc < 0)
 		return rc;
 	if (config->upstreams_count == 0)
-		return open_member(config, out, why);
+		return open_member(config, START_WITH_DATA, out, why);
 	struct store *s = store_new(config);
 	rc = mirror_io_open(s, why);
 	if (rc < 0)

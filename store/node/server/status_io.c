@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/numbers.h"
+#include "store/datadir.h"
 #include "store/mirroring/mirror/mirror.h"
 #include "store/node/server/history_io.h"
 #include "store/node/server/internal.h"
@@ -189,6 +190,20 @@ static bool describe_hung_partner(struct store *s, const struct raft_status *raf
 	return hangs;
 }
 
+/* Writes a warning and returns true until the operator has deleted data that a force overruled. */
+static bool describe_kept_changes(struct store *s, struct store_status *out)
+{
+	const unsigned number = atomic_load(&s->old.overruled);
+	if (number != 0)
+		set_health(out, HEALTH_KEPT_CHANGES,
+			   STORE_WARNING
+			   "after a possible split brain, " DATADIR_KEPT_PREFIX
+			   "%u in this node's DATA has a change that the cluster lacks; "
+			   "see \"Kept data\" in tallyctl help failures",
+			   number);
+	return number != 0;
+}
+
 /* Sets the health to the most serious problem, or "ok". */
 static void describe_health(struct store *s, const struct raft_status *raft,
 			    const struct cluster_status *shown, const struct mvcc_stats *mvcc,
@@ -245,7 +260,7 @@ static void describe_health(struct store *s, const struct raft_status *raft,
 			   "quota reached: %" PRIu64 " bytes of live data, quota=%" PRIu64
 			   "; delete files or raise quota=",
 			   mvcc->live_bytes + mvcc->pinned_bytes, s->config.quota);
-	else if (!describe_full_member(s, shown, out))
+	else if (!describe_full_member(s, shown, out) && !describe_kept_changes(s, out))
 		out->health_code = history_health(s, out->health);
 }
 
@@ -484,7 +499,7 @@ void store_progress(struct store *s, struct store_progress *out)
 	if (atomic_load(&s->is_started))
 		snapshots_taken(s->snapshots, &taken, &total);
 	*out = (struct store_progress){.complete = store_complete(s),
-				       .joins = s->catch_up.joins,
+				       .joins = s->catch_up.joins && !s->old.found,
 				       .heard = net.received > 0};
 	out->unchecked = atomic_load(&s->health.boot_unchecked) &&
 			 atomic_load(&s->health.boot_verdict) != GUARD_CLONE;

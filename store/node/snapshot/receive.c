@@ -374,7 +374,8 @@ int64_t receiver_deadline_ns(const struct receiver *k)
 
 void receiver_stats(const struct receiver *k, struct receiver_stats *out)
 {
-	*out = (struct receiver_stats){.id = k->id, .stuck_at = k->stuck_at};
+	*out = (struct receiver_stats){
+		.id = k->id, .stuck_at = k->stuck_at, .lacks_space = k->lacked_bytes > 0};
 	if (k->state == IDLE)
 		return;
 	out->bytes = k->load ? mvcc_load_progress(k->load)->bytes : k->manifest.bytes;

@@ -59,6 +59,7 @@ struct receiver_stats {
 	uint64_t total_bytes; /* The estimated size of the whole snapshot. */
 	/* The first log index that this node had not applied when a transfer last failed, or 0. */
 	uint64_t stuck_at;
+	bool lacks_space; /* That transfer failed, and the disk is too small for it. */
 };
 
 struct receiver;

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/thread.h"
+#include "store/datadir.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -38,6 +39,7 @@ struct snapshots {
 	_Atomic uint64_t taken;
 	_Atomic uint64_t total;
 	_Atomic uint64_t stuck_at; /* The first unapplied index when a transfer last failed. */
+	atomic_bool lacks_space;
 
 	pthread_mutex_t mutex; /* The mutex guards all fields below. */
 	pthread_cond_t work;
@@ -54,6 +56,7 @@ struct snapshots {
 	bool leads;
 	bool lost_lead;
 	bool drops_partial;
+	bool drops_aside;
 	bool settled;
 	struct mvcc *unwanted;
 	struct mvcc *ready;
@@ -153,6 +156,7 @@ struct work {
 	size_t caught_up_count;
 	bool lost_lead;
 	bool drops_partial;
+	bool drops_aside;
 	bool settled;
 	struct mvcc *unwanted;
 };
@@ -170,7 +174,8 @@ static bool wait_for_input(struct snapshots *t)
 {
 	int64_t deadline_ns = deadline_of(t);
 	while (!t->stop && t->in.count == 0 && t->wanted_count == 0 && t->caught_up_count == 0 &&
-	       !t->lost_lead && !t->drops_partial && !t->settled && clock_mono_ns() < deadline_ns) {
+	       !t->lost_lead && !t->drops_partial && !t->drops_aside && !t->settled &&
+	       clock_mono_ns() < deadline_ns) {
 		if (deadline_ns == INT64_MAX)
 			pthread_cond_wait(&t->work, &t->mutex);
 		else
@@ -190,10 +195,11 @@ static void dequeue_input(struct snapshots *t, struct work *w)
 	w->caught_up_count = t->caught_up_count;
 	w->lost_lead = t->lost_lead;
 	w->drops_partial = t->drops_partial;
+	w->drops_aside = t->drops_aside;
 	w->settled = t->settled;
 	w->unwanted = t->unwanted;
 	t->wanted_count = t->caught_up_count = 0;
-	t->lost_lead = t->drops_partial = t->settled = false;
+	t->lost_lead = t->drops_partial = t->drops_aside = t->settled = false;
 	t->unwanted = NULL;
 }
 
@@ -219,6 +225,8 @@ static void process_input(struct snapshots *t, struct work *w)
 	}
 	if (w->drops_partial)
 		receiver_drop_partial(t->receiver);
+	if (w->drops_aside)
+		datadir_drop_aside(t->config.data);
 	if (w->lost_lead)
 		sender_step_down(t->sender);
 	for (size_t i = 0; i < w->caught_up_count; i++)
@@ -235,6 +243,7 @@ static void process_input(struct snapshots *t, struct work *w)
 	atomic_store(&t->taken, stats.bytes);
 	atomic_store(&t->total, stats.total_bytes);
 	atomic_store(&t->stuck_at, stats.stuck_at);
+	atomic_store(&t->lacks_space, stats.lacks_space);
 }
 
 static void *snapshot_thread_main(void *arg)
@@ -335,6 +344,14 @@ void snapshots_drop_partial(struct snapshots *t)
 	pthread_mutex_unlock(&t->mutex);
 }
 
+void snapshots_drop_aside(struct snapshots *t)
+{
+	pthread_mutex_lock(&t->mutex);
+	t->drops_aside = true;
+	pthread_cond_signal(&t->work);
+	pthread_mutex_unlock(&t->mutex);
+}
+
 void snapshots_lead(struct snapshots *t, bool leads)
 {
 	pthread_mutex_lock(&t->mutex);
@@ -361,6 +378,11 @@ void snapshots_taken(const struct snapshots *t, uint64_t *taken, uint64_t *total
 bool snapshots_stuck(const struct snapshots *t)
 {
 	return mvcc_applied(t->config.mvcc) < atomic_load(&t->stuck_at);
+}
+
+bool snapshots_lack_space(const struct snapshots *t)
+{
+	return atomic_load(&t->lacks_space);
 }
 
 void snapshots_deliver(struct snapshots *t, const struct snapshots_events *events)

@@ -39,6 +39,8 @@ void snapshots_lead(struct snapshots *t, bool leads);
 void snapshots_caught_up(struct snapshots *t, uint64_t member);
 /* Asks the thread to call receiver_drop_partial. */
 void snapshots_drop_partial(struct snapshots *t);
+/* Asks the thread to call datadir_drop_aside. */
+void snapshots_drop_aside(struct snapshots *t);
 /* Returns the index after which the Raft log must retain all entries for snapshot transfers. It is
  * a recent value of sender_retain_index. */
 uint64_t snapshots_retain_index(const struct snapshots *t);
@@ -49,6 +51,8 @@ void snapshots_taken(const struct snapshots *t, uint64_t *taken, uint64_t *total
 /* Returns whether this node has failed to receive a snapshot, and has applied nothing since. Any
  * thread may call this. */
 bool snapshots_stuck(const struct snapshots *t);
+/* Returns whether a snapshot has not fitted on the disk. Any thread may call this. */
+bool snapshots_lack_space(const struct snapshots *t);
 
 /* The callbacks through which snapshots_deliver passes the thread's output to the replica loop. */
 struct snapshots_events {

@@ -21,6 +21,12 @@ expect_no_quorum() {
 	expect_line 'help two-machines' doctor
 }
 
+# n2 has rejoined and warns of the changes that it has kept, or else both members refuse each other.
+has_settled_with_a_split_brain() {
+	says '^n2: ok, but after a possible split brain, store.kept.1 ' status ||
+		{ says 'Down: split' status && ctl2 status 2>&1 | grep -q 'Down: split'; }
+}
+
 expect_split_brain() {
 	expect_failure 3 'Down: split brain' "$1" status
 	expect_failure 1 'each member has continued without the other' "$1" doctor

@@ -20,6 +20,7 @@
 #include <sys/fsuid.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/wait.h>
@@ -634,6 +635,28 @@ static void open_logs_stay_writable_after_a_snapshot_delivers_their_writes(void 
 	assert_script_succeeds(c, formatted("! grep 'is dropped' %s", c->nodes[N3].log));
 }
 
+/* LMDB's map gets 512 MiB of this address space, which is far less than the disk and the quota. */
+static void a_store_that_fills_its_address_space_counts_as_a_full_disk(void **state)
+{
+	struct rlimit was;
+	(void)state;
+#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
+	skip(); /* A sanitizer needs terabytes of address space. */
+#endif
+	skip_unless_mounts_work();
+	struct cluster *c = cluster_new(1, "timeout=30s");
+	assert_int_equal(getrlimit(RLIMIT_AS, &was), 0);
+	assert_int_equal(setrlimit(RLIMIT_AS, &(struct rlimit){1020u << 20, was.rlim_max}), 0);
+	node_spawn(c, N1);
+	assert_int_equal(setrlimit(RLIMIT_AS, &was), 0);
+	node_await_mount(c, N1);
+	assert_script_succeeds(
+		c, "head -c 8M /dev/urandom >large; n=0\n"
+		   "while [ $n -lt 75 ] && cp large $m1/f$n 2>said; do n=$((n + 1)); done\n"
+		   "grep -q 'No space left' said; rm $m1/f0");
+	assert_script_succeeds(c, formatted("grep -q 'raise ulimit -v' %s", c->nodes[N1].log));
+}
+
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
@@ -653,6 +676,7 @@ int main(void)
 		STORY(dead_follower_with_a_small_disk_does_not_limit_roots_writes),
 		STORY(member_without_space_for_a_snapshot_blocks_no_writes),
 		STORY(open_logs_stay_writable_after_a_snapshot_delivers_their_writes),
+		STORY(a_store_that_fills_its_address_space_counts_as_a_full_disk),
 	};
 	script_use("tests/cluster/replication/full_disk.sh");
 	return cmocka_run_group_tests(tests, NULL, NULL);

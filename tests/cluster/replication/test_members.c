@@ -371,6 +371,10 @@ static void node_with_damaged_data_rejoins_with_a_fresh_copy(void **state)
 		memcpy(before, id, sizeof(before));
 		assert_true(
 			file_is(path("%s/f", c->nodes[lost].mount), "what a bit was flipped in"));
+		assert_script_succeeds(
+			c, formatted("while test -e $d%d/node.damaged; do sleep 0.01; done",
+				     lost + 1));
+		assert_int_equal(access(path("%s/store.kept.1", c->nodes[lost].data), F_OK), -1);
 		assert_int_equal(access(path("%s/store.damaged", c->nodes[lost].data), F_OK), -1);
 		assert_int_equal(access(path("%s/wal.damaged", c->nodes[lost].data), F_OK), -1);
 	}

@@ -249,11 +249,11 @@ static void two_only_voters_report_a_split_and_keep_their_data(void **state)
 static void restart_node_3_after_a_force(void)
 {
 	processes[NODE_2].cut = true;
-	processes[NODE_3].state =
-		(struct rollback_guard_state){.term = FORCED_TERM,
-					      .last = {FORCED_TERM, 20},
-					      .commit = {FORCED_TERM, 20},
-					      .forced = {1, {{.term = FORCED_TERM, .index = 10}}}};
+	processes[NODE_3].state = (struct rollback_guard_state){
+		.term = FORCED_TERM,
+		.last = {FORCED_TERM, 20},
+		.commit = {FORCED_TERM, 20},
+		.forced = {.count = 1, .at = {{.term = FORCED_TERM, .index = 10}}}};
 	restart_node_3_as_only_voter();
 	advance_ms(1000);
 }
@@ -265,6 +265,37 @@ static void forced_member_accepts_a_partner_with_nothing_newer(void **state)
 	restart_node_3_after_a_force();
 	assert_true(accepts(NODE_3, NODE_1, INITIAL_EPOCH));
 	assert_false(rollback_guard_is_split(processes[NODE_3].boots, now_ns));
+}
+
+/* Node 1 has entry 11, and does not know that it was committed. Node 3 had heard from it before the
+ * force, so its disk is no old copy, and the entry was never acknowledged. */
+static void forced_member_accepts_uncommitted_entries_if_its_disk_was_checked(void **state)
+{
+	(void)state;
+	processes[NODE_1].state.commit.index = 10;
+	processes[NODE_1].state.last.index = 11;
+	restart_node_3_after_a_force();
+	assert_true(accepts(NODE_3, NODE_1, INITIAL_EPOCH));
+	assert_int_equal(verdict(NODE_1), GUARD_OK);
+}
+
+static void partner_keeps_uncommitted_entries_if_the_forced_disk_may_be_old(void **state)
+{
+	(void)state;
+	processes[NODE_1].state.commit.index = 10;
+	processes[NODE_1].state.last.index = 11;
+	processes[NODE_2].cut = true;
+	processes[NODE_3].state = (struct rollback_guard_state){
+		.term = FORCED_TERM,
+		.last = {FORCED_TERM, 20},
+		.commit = {FORCED_TERM, 20},
+		.forced = {
+			.count = 1, .at = {{.term = FORCED_TERM, .index = 10}}, .unheard = true}};
+	restart_node_3_as_only_voter();
+	advance_ms(1000);
+	assert_false(accepts(NODE_3, NODE_1, INITIAL_EPOCH));
+	assert_int_equal(verdict(NODE_1), GUARD_OVERRULED);
+	assert_int_equal(verdict(NODE_3), GUARD_OK);
 }
 
 /* guard_lacks does not notice entry 11, as if the log were trimmed. */
@@ -292,7 +323,8 @@ static void commit_beyond_a_later_force_mark_is_a_split_even_with_other_voters(v
 		.term = FORCED_TERM,
 		.last = {FORCED_TERM, 20},
 		.commit = {FORCED_TERM, 20},
-		.forced = {2, {{.term = 300, .index = 2}, {.term = FORCED_TERM, .index = 10}}}};
+		.forced = {.count = 2,
+			   .at = {{.term = 300, .index = 2}, {.term = FORCED_TERM, .index = 10}}}};
 	advance_ms(5000);
 	assert_false(processes[NODE_3].state.only_voter);
 	assert_int_equal(verdict(NODE_3), GUARD_OK);
@@ -529,6 +561,8 @@ int main(void)
 		STORY(only_voter_that_lacks_a_later_term_was_rolled_back),
 		STORY(two_only_voters_report_a_split_and_keep_their_data),
 		STORY(forced_member_accepts_a_partner_with_nothing_newer),
+		STORY(forced_member_accepts_uncommitted_entries_if_its_disk_was_checked),
+		STORY(partner_keeps_uncommitted_entries_if_the_forced_disk_may_be_old),
 		STORY(commit_beyond_the_force_mark_is_a_split_on_both_members),
 		STORY(commit_beyond_a_later_force_mark_is_a_split_even_with_other_voters),
 		STORY(forced_member_keeps_its_data_if_the_partner_has_a_much_later_term),

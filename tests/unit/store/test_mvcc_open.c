@@ -525,7 +525,9 @@ static void a_full_map_stops_commits_but_not_reads(void **state)
 	assert_int_equal(mvcc_flush(f->m), -ENOSPC);
 	struct mvcc_stats s;
 	mvcc_stats(f->m, &s);
-	assert_int_equal(s.error, -ENOSPC);
+	assert_true(s.full); /* As on a full disk, the store has not failed. */
+	assert_int_equal(s.error, 0);
+	assert_int_equal(s.map_bytes, 1 << 20);
 	assert_int_equal(s.keys, 2001);
 	struct record r = {0};
 	assert_int_equal(mvcc_get(f->m, text("needle00001"), LATEST_REVISION, &r), 0);

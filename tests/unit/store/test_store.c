@@ -2,7 +2,7 @@
  *
  * Each test gets an empty data directory, DATA. start() opens it as a cluster of one node.
  * `tallyctl recover` makes a new cluster from one member's data, and its "salvage" deletes what
- * fails its checksum. A member of a larger cluster instead moves damaged data aside, and fetches a
+ * fails its checksum. A member of a larger cluster instead gives damaged data up, and fetches a
  * copy. */
 #include "base/error.h"
 #include "store/node/cluster/identity.h"
@@ -654,7 +654,7 @@ static void plant_undecodable(const char *name)
 static void assert_open_reports_undecodable(const struct store_config *config)
 {
 	struct store *s;
-	assert_int_equal(store_open(config, &s, &why), -EBADMSG);
+	assert_int_equal(store_open(config, &s, &why), -EUCLEAN);
 	assert_string_equal(why.text,
 			    formatted("%s/store/data.mdb: this version of tallyfs cannot decode a "
 				      "record that passes its checksum; "
@@ -685,8 +685,8 @@ static void undecodable_state_fails_startup_and_is_not_moved_aside(void **state)
 	}
 }
 
-/* The member has moved its data aside, and no other member is left to send it a copy. */
-static void recover_salvages_data_that_startup_moved_aside(void **state)
+/* The member waits with its damaged data, and no other member is left to send it a copy. */
+static void recover_salvages_data_that_startup_has_given_up(void **state)
 {
 	struct losses lost = {""};
 	const struct mvcc_salvage_events events = {&lost, note_loss};
@@ -994,7 +994,7 @@ int main(void)
 		TEST(a_snapshot_of_a_damaged_store_fails_and_shows_in_health),
 		TEST(undecodable_state_fails_startup_and_is_not_moved_aside),
 		TEST(recover_salvages_the_undamaged_data_of_a_single_node),
-		TEST(recover_salvages_data_that_startup_moved_aside),
+		TEST(recover_salvages_data_that_startup_has_given_up),
 		TEST(recover_needs_force_while_a_promotion_is_uncommitted),
 		TEST(recover_needs_no_force_after_a_committed_promotion),
 		TEST(a_node_without_any_data_is_not_recovered),

@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 int backend_errno(int rc)
@@ -139,6 +140,21 @@ uint64_t backend_file_bytes(struct backend *b)
 	if (mdb_env_info(b->env, &info) || mdb_env_stat(b->env, &stat))
 		return 0;
 	return ((uint64_t)info.me_last_pgno + 1) * stat.ms_psize;
+}
+
+uint64_t backend_map_bytes(struct backend *b)
+{
+	MDB_envinfo info;
+	return mdb_env_info(b->env, &info) == 0 ? info.me_mapsize : 0;
+}
+
+void backend_extend(struct backend *b)
+{
+	const uint64_t bytes = backend_file_bytes(b);
+	struct stat st;
+	int fd;
+	if (mdb_env_get_fd(b->env, &fd) == 0 && fstat(fd, &st) == 0 && (uint64_t)st.st_size < bytes)
+		(void)!ftruncate(fd, (off_t)bytes);
 }
 
 void backend_close(struct backend *b)

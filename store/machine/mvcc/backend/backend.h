@@ -31,9 +31,7 @@
 #define BACKEND_READERS_MAX 256
 #define BACKEND_META_NAME_MAX 500u
 /* The advice at the end of each error message about a corrupt LMDB file. */
-#define BACKEND_REMEDY                                                                             \
-	"replace this node's data (tallyctl help replace); nothing is lost if the other members "  \
-	"have a quorum"
+#define BACKEND_REMEDY "see \"Damaged data\" in tallyctl help failures"
 
 struct backend {
 	MDB_env *env;
@@ -93,8 +91,12 @@ void backend_remove_copy(const char *dir);
 int backend_commit(struct backend *b, const struct buffer *changes, const struct state *state);
 /* Syncs LMDB's meta page. Without this sync, a power cut can undo the last commit. */
 int backend_sync(struct backend *b);
+/* Extends the file to its last allocated page, if it ends earlier. An error is harmless. */
+void backend_extend(struct backend *b);
 /* Returns the size of the LMDB file up to its last allocated page. */
 uint64_t backend_file_bytes(struct backend *b);
+/* Returns the size of the memory map, which is less than asked for if address space is short. */
+uint64_t backend_map_bytes(struct backend *b);
 /* Sets *out to the size of the LMDB file minus its free pages. *staged is the part that holds
  * chunks of large writes that span several log entries. Only the thread that writes to LMDB may
  * call this function. */

@@ -223,12 +223,12 @@ int backend_write(struct backend *b, MDB_txn *txn, const struct buffer *changes,
 	return rc;
 }
 
-/* Returns true if an LMDB error means that the disk is full. LMDB reports a short write on a full
- * disk as EIO. */
+/* Returns true if an LMDB error means that the disk or the map is full. LMDB reports a short write
+ * on a full disk as EIO. */
 static bool is_disk_full_error(struct backend *b, int rc)
 {
 	struct statvfs st;
-	if (rc == ENOSPC || rc == EDQUOT)
+	if (rc == ENOSPC || rc == EDQUOT || rc == MDB_MAP_FULL)
 		return true;
 	return rc == EIO && fstatvfs(b->fd, &st) == 0 && st.f_bavail * st.f_frsize < FULL_BYTES;
 }
@@ -240,7 +240,7 @@ int backend_write_end(struct backend *b, MDB_txn *txn, int rc)
 {
 	if (rc) {
 		mdb_txn_abort(txn);
-		return backend_errno(rc);
+		return rc == MDB_MAP_FULL ? -EAGAIN : backend_errno(rc);
 	}
 	rc = mdb_txn_commit(txn);
 	if (rc && is_disk_full_error(b, rc) && fsync(b->fd) == 0)

@@ -111,8 +111,8 @@ static int check_length(struct backend *b, const struct opening *o)
 				  o->file, (uint64_t)st.st_size, bytes);
 	if (error)
 		return open_fail(o, error, strerror(-error));
-	if (!o->peeks) /* The store also works if this fails. */
-		(void)!ftruncate(fd, (off_t)bytes);
+	if (!o->peeks)
+		backend_extend(b);
 	return 0;
 }
 
@@ -174,7 +174,7 @@ static int open_existing(struct backend *b, const struct opening *o, struct stat
 	if (rc == 0)
 		rc = mdb_get(txn, b->metas, &key, &value);
 	if (rc)
-		error = open_fail(o, -EBADMSG, "not a tallyfs store; move it away to start empty");
+		error = open_fail(o, -EBADMSG, "not a tallyfs store; " BACKEND_REMEDY);
 	else
 		error = check_state(o, value, out);
 	if (!error && open_databases(b, txn, 0))

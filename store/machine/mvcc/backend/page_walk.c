@@ -23,6 +23,7 @@ struct walk {
 	const char *database;   /* The database to visit, or NULL for all. */
 	page_walk_entry_fn *fn; /* If this is NULL, no value is read. */
 	void *ctx;
+	bool found;   /* The walk has reached a database that it wants. */
 	bool skipped; /* A page is missing or malformed. */
 };
 
@@ -73,6 +74,7 @@ static int walk_database(struct walk *w, struct span name, struct span rest, uns
 	if (rest.size < sizeof tree)
 		return skip_part(w);
 	memcpy(&tree, rest.data, sizeof tree);
+	w->found = true;
 	return walk_page(w, tree.root, depth + 1);
 }
 
@@ -177,5 +179,6 @@ int page_walk_entries(int fd, const struct lmdb_meta_page *meta, const char *dat
 		      page_walk_entry_fn *fn, void *ctx)
 {
 	struct walk w = {.fd = fd, .database = database, .fn = fn, .ctx = ctx};
-	return walk_tree(&w, meta, meta->databases.root);
+	const int error = walk_tree(&w, meta, meta->databases.root);
+	return !error && !w.found ? -EBADMSG : error;
 }

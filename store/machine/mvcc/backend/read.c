@@ -317,16 +317,18 @@ struct meta_walk {
 	void *ctx;
 };
 
-/* Passes on a verified metadata value. Keys without the prefix 'u' are the store's own. */
+/* Verifies a metadata value, and passes it on unless it is the store's own, without the 'u'. */
 static int walk_meta(void *ctx, struct span key, struct span value)
 {
 	struct meta_walk *walk = ctx;
 	const char *k = key.data;
 	struct span bytes;
-	if (key.size == 0 || k[0] != 'u')
+	if (span_equal(key, span_of_string(META_STATE)))
 		return 0;
 	int error = backend_check_keyed(key.data, key.size, value, &bytes);
-	return error ? error : walk->fn(walk->ctx, (struct span){k + 1, key.size - 1}, bytes);
+	return error || k[0] != 'u'
+		       ? error
+		       : walk->fn(walk->ctx, (struct span){k + 1, key.size - 1}, bytes);
 }
 
 int backend_each_meta(struct backend *b, MDB_txn *txn,

@@ -15,7 +15,7 @@
 /* Clients in Lua write numbers with 14 significant digits, and can't name a larger revision. */
 #define LUA_REVISION_MAX UINT64_C(99999999999999)
 
-static const struct span name = {"leaps", 5};
+static const struct span name = {LEAPS_META, sizeof LEAPS_META - 1};
 
 int leaps_load(struct mvcc *m)
 {
