@@ -432,7 +432,7 @@ static int daemon_open_store(struct daemon *d, const struct store_config *config
 
 	while (datadir_recovery_is_announced(d->data))
 		if (catch_up_cancelled(&d->background, &d->stop_signals))
-			return error_fail(&d->why, -EINTR, "stopped while tallyctl recover ran");
+			return error_fail(&d->why, -EINTR, "stopped during a recovery");
 	int error = store_open(config, &d->store, &d->why);
 	while (error == -EBUSY && pidfile_wait_for_exit(&tries))
 		error = store_open(config, &d->store, &d->why);

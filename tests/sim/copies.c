@@ -34,7 +34,7 @@ bool copies_need_calm(void)
 void copies_went_back(void *machine)
 {
 	struct machine *m = machine;
-	if (m->store && atomic_load(&m->store->health.boot_verdict) == GUARD_OVERRULED) {
+	if (m->opened && atomic_load(&m->opened->health.boot_verdict) == GUARD_OVERRULED) {
 		pairs_note_overruled(m);
 		machine_stop(m);
 		return;

@@ -180,13 +180,14 @@ static void *daemon_main(void *arg)
 	struct error why = {0};
 
 	describe(m, &config);
+	m->opened = NULL;
 	int error = store_open(&config, &s, &why);
 	if (error) {
 		refused(m, error, why.text);
 		machine_die(m, DEATH_KILL);
 		fiber_abandon();
 	}
-	m->store = s;
+	m->store = m->opened = s;
 	happened(HAPPENED_up, m->number, s->epoch, 0);
 	if (m->is_mirror)
 		mirrors_start_readers(m);

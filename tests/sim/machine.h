@@ -25,15 +25,16 @@ struct machine_fd {
 };
 
 struct machine {
-	uint32_t number; /* Counts from 1. It also selects the heap and the node's name. */
-	bool is_mirror;  /* The daemon runs as a mirror (mirrors.h). */
-	bool running;    /* A daemon is running or starting. */
-	bool stopping;   /* The daemon was asked to stop cleanly. */
-	bool lost;       /* The disk is too damaged to start from. */
-	bool rejoins;    /* The machine lost its data, and is not a voter again yet. */
-	bool idle;       /* The machine belongs to no cluster now. */
-	bool damaged;    /* A bit was flipped on the disk. */
-	bool log_aside;  /* The daemon found damage, and set its log aside as wal.damaged. */
+	uint32_t number;      /* Counts from 1. It also selects the heap and the node's name. */
+	bool is_mirror;       /* The daemon runs as a mirror (mirrors.h). */
+	bool running;         /* A daemon is running or starting. */
+	bool stopping;        /* The daemon was asked to stop cleanly. */
+	bool lost;            /* The disk is too damaged to start from. */
+	bool rejoins;         /* The machine lost its data, and is not a voter again yet. */
+	bool idle;            /* The machine belongs to no cluster now. */
+	bool damaged;         /* A bit was flipped on the disk. */
+	bool log_aside;       /* The daemon found damage, and set its log aside as wal.damaged. */
+	struct store *opened; /* The last value of `store`, which is still valid while it closes. */
 	bool aside_is_replaceable; /* The file node.damaged exists. */
 	bool disk_faulty;          /* A sync failed or the disk was full during this boot. */
 	bool disk_failed;          /* A sync failed during this boot. */

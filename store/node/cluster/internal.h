@@ -214,6 +214,8 @@ bool membership_pair_health(const struct membership *m, const struct raft_status
 void membership_note_survivor(struct membership *m, const struct join_request *a);
 /* Returns true if that node has recently asked to rejoin, because it has lost its data. */
 bool membership_is_wiped(const struct membership *m, const char *name);
+/* Returns true if, besides, its old data is known to have no change of `term` or a later one. */
+bool membership_waits_since_before(const struct membership *m, const char *name, uint64_t term);
 /* Counts the voters that have lost their data, and lists their names as far as they fit. */
 uint32_t membership_count_wiped(const struct membership *m, char *names, size_t size);
 /* For a node without a leader: returns true if too few voters are left for a quorum, and some node

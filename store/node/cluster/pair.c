@@ -59,11 +59,17 @@ bool membership_is_alone(const struct membership *m)
  * meanwhile, or NULL. This does not use partner(), as a third member may have been added. */
 const struct member *membership_awaited(const struct membership *m)
 {
+	const struct force_marks *marks = &m->identity->forced;
 	if (m->released || !raft_is_only_voter(m->raft))
 		return NULL;
 	for (uint32_t i = 0; i < m->now.count; i++) {
 		const struct member *one = &m->now.table[i];
-		if (is_due_to_vote(m, one) && greeting(m, one->id) == GREETING_NONE)
+		/* A member that has set its data aside sends no hello, but it may still show that
+		 * it has not worked since this node was forced. */
+		const bool is_behind =
+			marks->count > 0 &&
+			membership_waits_since_before(m, one->who.name, marks->at[0].term);
+		if (is_due_to_vote(m, one) && greeting(m, one->id) == GREETING_NONE && !is_behind)
 			return one;
 	}
 	return NULL;

@@ -91,7 +91,8 @@ struct boot_peer {
 	uint64_t heard_serial;
 	uint64_t passed_epoch;
 	uint64_t forked_epoch; /* The last boot of the member that has shown a fork, or 0. */
-	bool only_doubtful;    /* That boot has shown only what shows_doubtful_entries describes. */
+	/* If that boot has shown only doubtful entries: the first hello that tells it so. Else 0. */
+	uint64_t doubtful_serial;
 	/* True if the member has said that it accepts messages from this node's current run. */
 	bool accepts_self;
 	enum greeting greeting;
@@ -241,7 +242,7 @@ static void send_hello(struct rollback_guard *b, const struct boot_peer *p, uint
 	if (c->works_without && c->works_without(c->ctx, p->id))
 		h.flags |= FLAG_WITHOUT_YOU;
 	if (p->forked_epoch != 0 && p->forked_epoch == h.heard_epoch)
-		h.flags |= FLAG_FORKED | (p->only_doubtful ? FLAG_DOUBTFUL : 0);
+		h.flags |= FLAG_FORKED | (p->doubtful_serial ? FLAG_DOUBTFUL : 0);
 	snprintf(h.address, sizeof(h.address), "%s", c->address(c->ctx));
 	writer_clear(&b->payload);
 	hello_encode(&h, &b->payload);
@@ -422,11 +423,11 @@ static void receive_hello(struct rollback_guard *b, const struct hello *h, int64
 		const enum rollback_guard_verdict verdict = check_own_record(b, h);
 		if (shows_fork(b, h, verdict)) {
 			p->forked_epoch = h->epoch;
-			p->only_doubtful = false;
+			p->doubtful_serial = 0;
 		} else if (p->forked_epoch != h->epoch && p->record.epoch != h->epoch &&
 			   verdict == GUARD_OK && shows_doubtful_entries(b, h)) {
 			p->forked_epoch = h->epoch;
-			p->only_doubtful = true;
+			p->doubtful_serial = b->serial + 1;
 		}
 		b->verdict = p->forked_epoch == h->epoch ? GUARD_OK : verdict;
 		b->witness = h->from;
@@ -435,7 +436,10 @@ static void receive_hello(struct rollback_guard *b, const struct hello *h, int64
 		const bool forked = p->forked_epoch == h->epoch || (h->flags & FLAG_FORKED);
 		if (forked || shows_split(b, h)) {
 			/* A late hello may date from before its sender handed the vote over. */
-			if (forked || h->heard_serial > b->shared_serial)
+			const bool is_recent = h->heard_serial > b->shared_serial;
+			/* A member with doubtful entries rejoins when it is told, unless it is 0.9.0. */
+			const bool stays = h->heard_serial >= p->doubtful_serial;
+			if (forked ? stays || (h->flags & FLAG_FORKED) : is_recent)
 				b->split_until_ns = now_ns + SPLIT_NS;
 			p->heard_epoch = h->epoch;
 			p->heard_serial = h->serial;

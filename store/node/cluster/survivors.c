@@ -47,6 +47,13 @@ bool membership_is_wiped(const struct membership *m, const char *name)
 	return has_lost_data(request_of(m, name));
 }
 
+bool membership_waits_since_before(const struct membership *m, const char *name, uint64_t term)
+{
+	const struct join_request *a = request_of(m, name);
+	return has_lost_data(a) && a->last.cluster_id == m->identity->cluster_id &&
+	       a->last.time_ns != LAST_CHANGE_UNKNOWN && a->last.at.term < term;
+}
+
 /* Lists the voters. A node that has lost its data may not know which members vote, and then lists
  * all that DATA/node names. Returns their number. */
 static uint32_t list_voters(const struct membership *m, const char *names[STORE_MEMBERS_MAX + 1])

@@ -63,7 +63,7 @@ void loop_old_data_run(struct store *s, int64_t now_ns)
 {
 	if (s->status.cluster.health_code == HEALTH_QUORUM_LOST && s->config.went_back &&
 	    !s->loop.yields && datadir_recovery_is_announced(s->config.data)) {
-		log_info("this node pauses for tallyctl recover");
+		log_info("this node pauses while its data is recovered");
 		s->loop.yields = true;
 		s->config.went_back(s->config.went_back_ctx);
 	}
