@@ -29,7 +29,9 @@ static bool hold_build_write(struct plan *p)
 	c->hold.parts = ph->entry->parts;
 	if (!hold_creates(ph->entry))
 		return true;
-	/* The new file keeps its inode number, so that its writer finds it again. */
+	/* From format 5 on, the new file keeps its inode number, so that its writer finds it. */
+	if (command_is_before_format_5(c))
+		c->ino = 0;
 	int size = hold_key(ph->entry, p->m, p->ino_key);
 	c->key = (struct span){p->ino_key, (size_t)MAX(size, 0)};
 	return size > 0;

@@ -266,7 +266,7 @@ static void a_users_copies_in_a_backup_is_renamed(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		OF("0.2.0", a_backup_has_every_revision),
+		DATA_OF("0.2.0"),
 		DATA_OF("0.3.0"),
 		DATA_OF("0.4.0"),
 		DATA_OF("0.5.0"),

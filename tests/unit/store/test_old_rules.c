@@ -76,6 +76,23 @@ static void a_delegation_does_not_affect_later_formats(void **state)
 	assert_true(key_exists(w, "d/other"));
 }
 
+/* From format 5 on, a WRITE without data yields to a save that its writer has not seen. */
+static void format_4_empties_a_file_despite_a_later_save(void **state)
+{
+	struct world *w = *state;
+
+	assert_int_equal(put_file(w, "f", "seen"), 0);
+	struct command empty = {.type = COMMAND_WRITE,
+				.ino = record_of(w, "f").ino,
+				.write = {.truncate_to = 0, .base = mvcc_revision(w->m)}};
+	assert_int_equal(put_file(w, "f", "later"), 0);
+	assert_int_equal(apply_command(w, empty), 0);
+	assert_content(w, "f", "later");
+	empty.format = MVCC_FORMAT_CHECKS;
+	assert_int_equal(apply_command(w, empty), 0);
+	assert_content(w, "f", "");
+}
+
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -84,6 +101,7 @@ int main(void)
 		STORY(format_4_reserves_a_name_under_any_id),
 		STORY(a_delegation_skips_another_nodes_create_for_three_seconds),
 		STORY(a_delegation_does_not_affect_later_formats),
+		STORY(format_4_empties_a_file_despite_a_later_save),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
