@@ -152,10 +152,4 @@ uint64_t mvcc_applied_term(const struct mvcc *m);
  * the store did not come from a snapshot. */
 bool mvcc_origin(const struct mvcc *m, uint64_t *index, uint64_t *term);
 
-/* The format of release 0.2.0, which a store gets with its first author. Its tombstones have no
- * file type, and its records hold even large attributes inline. */
-#define FORMAT_AUTHORS 3u
-/* Works like mvcc_peek, but reads the log index of the last applied command. */
-int mvcc_peek_applied(const char *dir, uint64_t *out);
-
 #endif

@@ -5,7 +5,6 @@
  * Attributes use the highest block numbers, which file content never reaches. Compaction and
  * snapshots treat these blocks like content. */
 #include "base/assertion.h"
-#include "store/machine/mvcc/dump.h"
 #include "store/machine/mvcc/internal.h"
 
 #include <errno.h>

@@ -5,7 +5,6 @@
 #include "raft/wal/wal.h"
 #include "store/datadir.h"
 #include "store/machine/command/command.h"
-#include "store/machine/mvcc/dump.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -90,15 +89,13 @@ static int check_formats(const char *data, struct error *why)
 	char dir[DATADIR_PATH_BYTES];
 	struct mvcc_summary store = {0};
 	struct error unreadable = {0};
-	uint64_t applied = 0;
 	datadir_path(data, store_folder(data), dir);
 	int rc = mvcc_peek(dir, &store, &unreadable);
 	if (rc == -EPROTONOSUPPORT)
 		return error_fail(why, rc, "%s", unreadable.text);
 	if ((rc < 0 && rc != -ENOENT) || store.format > MVCC_FORMAT_6)
 		return 0;
-	mvcc_peek_applied(dir, &applied);
-	return check_log(data, store.format, applied, why);
+	return check_log(data, store.format, store.applied, why);
 }
 
 int too_old_check(const char *data, struct error *why)

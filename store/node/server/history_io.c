@@ -78,8 +78,6 @@ void history_watch_erasure(struct store *s, int64_t now_ns)
 	const bool overdue = state == ERASURE_PINNED ||
 			     now_ns - s->health.erasure_began_ns > ERASURE_PATIENCE_NS;
 	atomic_store(&s->health.erasure_overdue, overdue ? (int)state : ERASURE_DONE);
-	if (s->status.raft.role == RAFT_LEADER)
-		old_copies_tick(&s->loop.old_copies, s, now_ns);
 }
 
 void history_describe_erasure(struct store *s, struct store_status *out)

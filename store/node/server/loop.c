@@ -746,6 +746,8 @@ static void run_replica_turn(struct store *s, struct turns *t, int64_t now_ns)
 	lease_expiry_tick(&s->expiry, &t->status, now_ns);
 	lease_renewal_run(&s->loop.renewal, now_ns);
 	hold_sync_run(s->hold_sync, &t->status, now_ns);
+	if (t->status.role == RAFT_LEADER && !t->failed)
+		old_copies_tick(&s->loop.old_copies, s, now_ns);
 	if (now_ns - t->housekeeping_ns >= HOUSEKEEPING_NS) {
 		run_each_second(s, &t->status, &t->trimmed);
 		t->housekeeping_ns = now_ns;

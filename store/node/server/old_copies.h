@@ -19,7 +19,7 @@ struct old_copies {
 };
 
 /* Proposes the rename if it is needed and all members can apply it, and logs the result. The
- * leader's loop calls this several times a second. `now_ns` is the monotonic time. */
+ * leader's loop calls this in each turn. `now_ns` is the monotonic time. */
 void old_copies_tick(struct old_copies *o, struct store *s, int64_t now_ns);
 
 #endif
