@@ -22,7 +22,8 @@ static struct cluster *c;
 
 static int sync_twice_and_close(int fd)
 {
-	int failed = fsync(fd) | fsync(fd);
+	int failed = fsync(fd);
+	failed |= fsync(fd);
 	return close(fd) | failed;
 }
 
