@@ -91,7 +91,7 @@ struct boot_peer {
 	uint64_t heard_serial;
 	uint64_t passed_epoch;
 	uint64_t forked_epoch; /* The last boot of the member that has shown a fork, or 0. */
-	/* If that boot has shown only doubtful entries: the first hello that tells it so. Else 0. */
+	/* If that boot has shown only doubtful entries: the first hello that says so, or 0. */
 	uint64_t doubtful_serial;
 	/* True if the member has said that it accepts messages from this node's current run. */
 	bool accepts_self;
@@ -437,7 +437,7 @@ static void receive_hello(struct rollback_guard *b, const struct hello *h, int64
 		if (forked || shows_split(b, h)) {
 			/* A late hello may date from before its sender handed the vote over. */
 			const bool is_recent = h->heard_serial > b->shared_serial;
-			/* A member with doubtful entries rejoins when it is told, unless it is 0.9.0. */
+			/* Except in 0.9.0, a member with doubtful entries rejoins once told. */
 			const bool stays = h->heard_serial >= p->doubtful_serial;
 			if (forked ? stays || (h->flags & FLAG_FORKED) : is_recent)
 				b->split_until_ns = now_ns + SPLIT_NS;

@@ -9,6 +9,7 @@
 #include "store/machine/mvcc/cut.h"
 #include "store/mirroring/feed/feed.h"
 #include "tests/lib/shorthand.h"
+#include "tests/unit/fixtures/history.h"
 
 #define BIRTH 77
 #define UNANSWERED 255
@@ -195,6 +196,30 @@ static void feed_refuses_a_position_whose_timestamp_differs(void **state)
 	}
 }
 
+/* The cut deletes the mirror's revision, so the member no longer knows the time of that one. */
+static void feed_accepts_a_position_at_a_compact_revision_that_was_cut(void **state)
+{
+	struct world *w = &t.pair->member;
+	struct writer cuts = {0};
+
+	(void)state;
+	assert_int_equal(put_file(w, "web/f", "one"), 0);
+	assert_int_equal(put_file(w, "web/f", "two"), 0);
+	const struct feed_request r = request_from_current_revision();
+	assert_int_equal(put_file(w, "web/f", "three"), 0);
+	assert_int_equal(put_file(w, "web/f", "four"), 0);
+	assert_int_equal(cuts_for_path(w->m, text("web/f"), mvcc_revision(w->m), &cuts, NULL, NULL),
+			 0);
+	assert_int_equal(apply_command(w, (struct command){.type = COMMAND_CUT,
+							   .format = MVCC_FORMAT_LATEST,
+							   .value = span_of_writer(&cuts)}),
+			 0);
+	writer_free(&cuts);
+	await_reclaimed(w->m);
+	member_compact(w, r.position.revision);
+	assert_int_equal(status_of_request(r), FEED_COMPACTED);
+}
+
 /* An erasure tells mirrors to remove deleted history from their files too. */
 static void an_erasure_is_reported_to_a_mirror_that_follows(void **state)
 {
@@ -217,6 +242,7 @@ int main(void)
 		TEST(feed_refuses_paths_that_its_store_lacks),
 		TEST(a_position_in_a_wiped_cluster_is_refused),
 		TEST(feed_refuses_a_position_whose_timestamp_differs),
+		TEST(feed_accepts_a_position_at_a_compact_revision_that_was_cut),
 		TEST(an_erasure_is_reported_to_a_mirror_that_follows),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
