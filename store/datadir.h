@@ -9,7 +9,7 @@
  *   wal.damaged    the log that was set aside with that store
  *   node.damaged   the node file of those two, if the cluster has all their changes
  *   store.kept.N   a data directory that may have changes which the cluster lacks; N counts from 1
- *   recover.lock   locked while `tallyctl recover` runs
+ *   recover.lock   locked while `tallyctl recover` works on the data of a running node
  *   recovery       the copy of node, wal and store on which `tallyctl recover` works
  *   recovered      that copy when it is finished, until its parts are in their places
  *   watchers       a report of each copy and `on-change` (cmd/tallyctl/fleet/outcome.h)

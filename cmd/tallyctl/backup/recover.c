@@ -95,10 +95,10 @@ int ctl_recover(struct ctl *ctl)
 			 data) != CTL_DONE)
 		return CTL_REFUSED;
 	poison_watch(); /* If applying a log entry crashes this process, report which one. */
-	/* Without the announcement, as on a full disk, the node has to be stopped first. */
-	const int announcement = datadir_has(data, "node") ? datadir_announce_recovery(data) : -1;
 	int tries = 0;
 	int rc = store_recover(data, &options, &got, &why);
+	/* A node that waits for this command releases DATA when it sees the announcement. */
+	const int announcement = rc == -EBUSY ? datadir_announce_recovery(data) : -1;
 	while (rc == -EBUSY && pidfile_wait_for_exit(&tries))
 		rc = store_recover(data, &options, &got, &why);
 	datadir_end_recovery(data, announcement);
