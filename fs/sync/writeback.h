@@ -76,7 +76,7 @@ void writeback_expedite(struct fs *fs, struct inode *n);
 /* Clears the failed state, so that the idle timer resumes. The caller holds n->file.lock. */
 void writeback_clear_failure(struct fs *fs, struct inode *n);
 /* Returns whether the idle timer should start a writeback: after idle_ns without a change, or for
- * appends that have become too old. The caller holds n->file.lock. */
+ * changes that have become too old. The caller holds n->file.lock. */
 bool writeback_is_due(const struct inode *n, int64_t idle_ns, int64_t now_ns, bool retries_only);
 /* Returns whether all pending changes come from handles that had a write refused. The caller holds
  * n->file.lock. */

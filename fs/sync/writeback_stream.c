@@ -24,6 +24,10 @@
  * while a write(2) may be half done, so that another machine's append does not split a line. */
 #define APPEND_AGE_NS INT64_C(3000000000)
 #define APPEND_AGE_MAX_NS INT64_C(4250000000)
+/* The timer sends any other change at this age, as Linux writes dirty pages to a local disk. It
+ * waits as much longer for a write(2) that may be half done. */
+#define CHANGE_AGE_NS INT64_C(30000000000)
+#define CHANGE_AGE_MAX_NS (CHANGE_AGE_NS + APPEND_AGE_MAX_NS - APPEND_AGE_NS)
 /* Each byte of a failed writeback delays its retry by this long: 1 s per 4 MB. */
 #define RETRY_NS_PER_BYTE 250
 /* After ENOSPC, a closed file waits another eighth of its age, but at most this long. */
@@ -235,7 +239,7 @@ void writeback_tick(struct fs *fs, struct inode *n)
 		writeback_drop_unwanted(fs, n); /* No writer is left to retry. */
 }
 
-/* Returns whether the timer sends the file now: it was idle for `idle_ns`, or has old appends. */
+/* Returns whether the timer sends the file now: it was idle for `idle_ns`, or has old changes. */
 bool writeback_is_due(const struct inode *n, int64_t idle_ns, int64_t now_ns, bool retries_only)
 {
 	const struct inode_writeback *w = &n->writeback;
@@ -244,7 +248,10 @@ bool writeback_is_due(const struct inode *n, int64_t idle_ns, int64_t now_ns, bo
 
 	if (!retries && (w->state != WRITEBACK_DIRTY || retries_only))
 		return false;
-	if (now_ns - w->written_ns >= idle_ns && (retries || !filling))
+	bool is_old =
+		w->unsent_ns &&
+		now_ns - w->unsent_ns >= (n->file.mid_write ? CHANGE_AGE_MAX_NS : CHANGE_AGE_NS);
+	if ((is_old || now_ns - w->written_ns >= idle_ns) && (retries || !filling))
 		return true;
 	return now_ns - w->unsent_ns >= (n->file.mid_write ? APPEND_AGE_MAX_NS : APPEND_AGE_NS) &&
 	       writeback_only_appends(n);
