@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "base/assertion.h"
+#include "base/escape.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -14,6 +15,7 @@
 #include <unistd.h>
 
 #define KEY_BYTES SECRET_KEY_BYTES
+#define BYTE_ORDER_MARK "\xef\xbb\xbf"
 
 _Static_assert(KEY_BYTES == crypto_aead_xchacha20poly1305_ietf_KEYBYTES, "the key of XChaCha20");
 _Static_assert(SECRET_NONCE_BYTES == crypto_aead_xchacha20poly1305_ietf_NPUBBYTES,
@@ -146,6 +148,53 @@ static ssize_t read_secret_bytes(int fd, uint8_t *buffer, size_t size)
 	return (ssize_t)at;
 }
 
+/* Returns true for UTF-8 without control characters, apart from tabs and line ends. A key of random
+ * bytes is hardly ever that. */
+static bool is_text(const uint8_t *at, const uint8_t *end)
+{
+	for (size_t size; at < end; at += size) {
+		size = escape_utf8_size(at, (size_t)(end - at));
+		if (size == 0 || *at == 0x7f ||
+		    (*at < ' ' && *at != '\t' && *at != '\n' && *at != '\r'))
+			return false;
+	}
+	return true;
+}
+
+/* Returns a line without its byte order mark and the blanks around it. */
+static struct span trim_line(const uint8_t *at, const uint8_t *end)
+{
+	const size_t mark_size = strlen(BYTE_ORDER_MARK);
+
+	if ((size_t)(end - at) >= mark_size && memcmp(at, BYTE_ORDER_MARK, mark_size) == 0)
+		at += mark_size;
+	while (at < end && (*at == ' ' || *at == '\t'))
+		at++;
+	while (at < end && (end[-1] == ' ' || end[-1] == '\t'))
+		end--;
+	return (struct span){at, (size_t)(end - at)};
+}
+
+/* Removes what editors and configuration management add to a text file, so that a well-known
+ * comment never becomes a key. Returns the new size. Each remaining line ends with a newline, so
+ * the text can grow by one byte. */
+static size_t keep_key_lines(uint8_t *text, size_t size)
+{
+	size_t kept = 0;
+
+	for (size_t start = 0, end = 0; start < size; start = ++end) {
+		while (end < size && text[end] != '\n' && text[end] != '\r')
+			end++;
+		const struct span line = trim_line(text + start, text + end);
+		if (line.size == 0 || *(const char *)line.data == '#')
+			continue;
+		memmove(text + kept, line.data, line.size);
+		kept += line.size;
+		text[kept++] = '\n';
+	}
+	return kept;
+}
+
 static int read_secret_file(int fd, const char *file, struct span *out, struct error *why)
 {
 	int error = check_secret_file(fd, file, why);
@@ -160,6 +209,8 @@ static int read_secret_file(int fd, const char *file, struct span *out, struct e
 		return secret_fail(why, (int)size, file, strerror((int)-size));
 	}
 	*out = (struct span){content, (size_t)size};
+	if (out->size <= SECRET_FILE_MAX + 1 && is_text(content, content + size))
+		out->size = keep_key_lines(content, out->size);
 	return 0;
 }
 
@@ -202,8 +253,10 @@ static int load_keys(const char *file, struct derived_keys **out, struct error *
 				    "this is a mirror's key, not the cluster's; it works only for "
 				    "a node with the option mirror=");
 	else if (derive_keys(content, out) != 0)
-		error = secret_fail(why, -EINVAL, file,
-				    "too short for a secret: at least 16 bytes");
+		error = secret_fail(
+			why, -EINVAL, file,
+			"too short for a secret: at least 16 bytes, not counting comment "
+			"lines, which begin with #");
 	secret_file_free(content);
 	return error;
 }

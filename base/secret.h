@@ -42,7 +42,8 @@ struct secret;
  *
  * The file must be a regular file of mode 0600 or stricter, owned by this user or by root. It must
  * hold at least SECRET_BYTES_MIN bytes, not counting a final newline. Two lines of printable ASCII,
- * each of that length, are two keys. Any other content is one key. */
+ * each of that length, are two keys. Any other content is one key. These rules apply to what
+ * secret_file_read returns. */
 int secret_load(const char *file, struct secret **out, struct error *why);
 /* Reads the secret file again and replaces the keys of `s`, which other threads may be using.
  * Returns the number of keys. Only one thread may reload at a time.
@@ -73,7 +74,10 @@ unsigned secret_keys(const struct secret *s, enum secret_use use,
 
 /* Reads the bytes of a secret file into locked memory, to hand them to a new member. Checks the
  * file's type, owner and mode like secret_load. secret_file_free wipes and frees the bytes, and
- * accepts a zeroed span. */
+ * accepts a zeroed span.
+ *
+ * A text file, which is UTF-8 without control characters, loses its blank lines, comment lines (#),
+ * byte order mark, CRs, and the blanks around each line. Any other file is returned unchanged. */
 int secret_file_read(const char *file, struct span *out, struct error *why);
 void secret_file_free(struct span content);
 

@@ -52,6 +52,7 @@ install_files() {
 	echo "$old" | grep -vxF "$new" | remove
 	echo "$new" >$LIST
 	replace_snapshot_timers
+	warn_of_changed_keys
 	reload_units
 	echo "installed $version"
 	[ -z "$old" ] || echo "a node runs the old version until: systemctl restart tallyfs@NAME"

@@ -30,6 +30,7 @@ cp -a "%{stage}/." "%{buildroot}"
 %post
 %include %{hooks}
 replace_snapshot_timers
+warn_of_changed_keys
 reload_units
 
 # The argument is the number of versions that stay installed.

@@ -54,6 +54,33 @@ replace_snapshot_timers() {
 	done
 }
 
+# Succeeds if FILE is a cluster's key in a text file, and has something that secret_file_read
+# removes.
+has_ignored_text() (
+	export LC_ALL=C
+	[ -f "$1" ] && ! grep -q tallyfs-mirror: "$1" &&
+		[ "$(tr -d '\t\n\r -~\200-\377' <"$1" | wc -c)" = 0 ] || return 1
+	! command -v iconv >/dev/null || iconv -f UTF-8 -t UTF-8 "$1" >/dev/null 2>&1 || return 1
+	grep -Eq "^(#|\$|[[:blank:]])|[[:blank:]]\$|$(printf '\r|^\357\273\277')" "$1"
+)
+
+# Call this after an installation or upgrade. Up to 0.9.0, comments and blanks were part of a key,
+# so a node with such a file would lose contact with the others at its next restart.
+warn_of_changed_keys() {
+	root=${DPKG_ROOT:-}
+	{
+		for file in "$root"/etc/tallyfs/*.key; do echo "${file#"$root"}"; done
+		grep -hs '^[^#]*secret=' "$root"/etc/tallyfs/*.conf "$root/etc/fstab" |
+			sed "s/.*secret=\([^,'\"[:space:]]*\).*/\1/"
+	} | sort -u | while read -r file; do
+		has_ignored_text "$root$file" || continue
+		echo "warning: $file has comments, blanks or CRs, which were part of the key up" \
+			"to tallyfs 0.9.0. If you upgrade from such a version, the key changes:" \
+			"install this one on all members, restart them all at once, and give the" \
+			"mirrors new tokens. See tallyctl help upgrade." >&2
+	done
+}
+
 # Call this before a removal, but not before an upgrade. The argument is the program that stops
 # units.
 stop_units() {

@@ -158,15 +158,15 @@ static void missing_short_long_or_irregular_key_file_is_refused(void **state)
 	assert_load_fails(-EINVAL, "not a file");
 }
 
-/* Only one newline is dropped. A second one is part of the key. */
+/* In a binary file, only one newline is dropped. A second one is part of the key. */
 static void a_newline_at_the_end_of_the_file_does_not_count(void **state)
 {
 	(void)state;
-	struct secret *plain = secret_of(KEY);
-	write_file(KEY "\n", 0600);
+	struct secret *plain = secret_of("\x01" KEY);
+	write_file("\x01" KEY "\n", 0600);
 	struct secret *with_newline = loaded();
 	assert_true(opens(with_newline, SECRET_PEER, seal(plain, SECRET_PEER)));
-	write_file(KEY "\n\n", 0600);
+	write_file("\x01" KEY "\n\n", 0600);
 	struct secret *with_two = loaded();
 	assert_false(opens(with_two, SECRET_PEER, seal(plain, SECRET_PEER)));
 	secret_free(plain);
@@ -282,6 +282,36 @@ static void other_content_with_newlines_is_one_key(void **state)
 	}
 }
 
+static bool is_same_key(const char *content, const char *other)
+{
+	struct secret *a = secret_of(content), *b = secret_of(other);
+	const bool same = opens(a, SECRET_PEER, seal(b, SECRET_PEER)) &&
+			  opens(b, SECRET_PEER, seal(a, SECRET_PEER));
+	secret_free(a);
+	secret_free(b);
+	return same;
+}
+
+static void comments_and_blanks_in_a_text_file_are_no_part_of_a_key(void **state)
+{
+	(void)state;
+	assert_true(is_same_key("# Ansible managed\n" KEY "\n", KEY));
+	assert_true(is_same_key(KEY "\n\t# g\xc3\xa9r\xc3\xa9 par Ansible", KEY));
+	assert_true(is_same_key("\xef\xbb\xbf# note\r\n\r\n " KEY "\t\r\n\n", KEY));
+	assert_true(is_same_key("# new\n" KEY "\r\n\n# old\n" OTHER_KEY, KEY "\n" OTHER_KEY));
+	assert_false(is_same_key(KEY " # the rest of a passphrase", KEY));
+	write_file("# Ansible managed\n\n", 0600);
+	assert_load_fails(-EINVAL, "comment");
+}
+
+static void every_byte_of_a_binary_key_counts(void **state)
+{
+	(void)state;
+	assert_false(is_same_key("#\x01\n" KEY, KEY));
+	assert_false(is_same_key("#\xff\n" KEY, KEY));
+	assert_false(is_same_key(" \xff" KEY "\r", "\xff" KEY));
+}
+
 /* The rotation adds the new key, moves it to the front, and drops the old one. secret_reload
  * returns the number of keys. */
 static void secret_reload_rotates_keys_and_refuses_an_unrelated_key(void **state)
@@ -324,6 +354,8 @@ int main(void)
 		STORY(sealing_the_same_twice_gives_different_bytes),
 		STORY(two_lines_are_two_keys_and_the_first_one_seals),
 		STORY(other_content_with_newlines_is_one_key),
+		STORY(comments_and_blanks_in_a_text_file_are_no_part_of_a_key),
+		STORY(every_byte_of_a_binary_key_counts),
 		STORY(secret_reload_rotates_keys_and_refuses_an_unrelated_key),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

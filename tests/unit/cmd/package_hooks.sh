@@ -22,3 +22,25 @@ drop_in() {
 }
 
 upgrade() { replace_snapshot_timers; }
+
+# key PATH FORMAT: writes a key file.
+key() {
+	mkdir -p "$DPKG_ROOT${1%/*}"
+	# shellcheck disable=SC2059
+	printf "$2" >"$DPKG_ROOT$1"
+}
+
+changed_keys() { warn_of_changed_keys 2>&1 | cut -d' ' -f2; }
+
+write_keys_of_all_kinds() {
+	key /etc/tallyfs/plain.key 'first-key\nsecond-key\n'
+	key /etc/tallyfs/binary.key '#\001\n key\r'
+	key /etc/tallyfs/latin.key '#\377\nkey'
+	key /etc/tallyfs/mirror.key 'tallyfs-mirror:key\r\n'
+	key /etc/tallyfs/comment.key '# Ansible managed\nkey\n'
+	key /etc/tallyfs/mark.key '\357\273\277key\n'
+	key /srv/crlf 'key\r\n'
+	key /srv/blank 'key\n\n'
+	echo "OPTIONS='name=a,secret=/srv/crlf'" >"$DPKG_ROOT/etc/tallyfs/a.conf"
+	echo '/data /mnt tallyfs secret=/srv/blank 0 0' >"$DPKG_ROOT/etc/fstab"
+}

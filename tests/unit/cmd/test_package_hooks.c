@@ -54,12 +54,20 @@ static void the_new_timer_gets_the_drop_ins_of_the_old_one(void **state)
 		      "tallyfs-backup@a.timer.d/override.conf:Description=common\n");
 }
 
+static void an_upgrade_names_the_key_files_whose_key_changes(void **state)
+{
+	(void)state;
+	assert_prints("changed_keys; write_keys_of_all_kinds; changed_keys",
+		      "/etc/tallyfs/comment.key\n/etc/tallyfs/mark.key\n/srv/blank\n/srv/crlf\n");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(an_upgrade_replaces_each_enabled_snapshot_timer),
 		cmocka_unit_test(an_upgrade_enables_no_timer_that_was_disabled),
 		cmocka_unit_test(the_new_timer_gets_the_drop_ins_of_the_old_one),
+		cmocka_unit_test(an_upgrade_names_the_key_files_whose_key_changes),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
