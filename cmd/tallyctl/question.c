@@ -2,8 +2,10 @@
 #include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/question.h"
 
+#include <fcntl.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdio_ext.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -11,6 +13,19 @@ bool question_wanted(const struct ctl *ctl)
 {
 	return !ctl->options->yes && !ctl->options->json && isatty(STDIN_FILENO) &&
 	       isatty(STDOUT_FILENO) && isatty(STDERR_FILENO);
+}
+
+void question_use_terminal(void)
+{
+	if (isatty(STDIN_FILENO) || !isatty(STDOUT_FILENO) || !isatty(STDERR_FILENO))
+		return;
+	const int terminal = open("/dev/tty", O_RDONLY | O_CLOEXEC);
+	if (terminal < 0)
+		return;
+	__fpurge(stdin); /* What is left of the data is no answer. */
+	clearerr(stdin);
+	dup2(terminal, STDIN_FILENO);
+	close(terminal);
 }
 
 bool question_read_line(const char *prompt, char out[QUESTION_ANSWER_BYTES])

@@ -9,6 +9,9 @@
 
 /* Returns true if all three standard streams are terminals, without --yes and --json. */
 bool question_wanted(const struct ctl *ctl);
+/* Lets questions use /dev/tty from now on, if standard output and error are terminals. Call it once
+ * standard input has delivered its data. */
+void question_use_terminal(void);
 /* Prompts for a line, and drops its newline. Returns false after Ctrl-D or a caught signal. */
 bool question_read_line(const char *prompt, char out[QUESTION_ANSWER_BYTES]);
 /* Prints the question and " [y/N] ", and reads the answer, whether a question is wanted or not. */

@@ -40,8 +40,8 @@ printf 'passwd: compat\ngroup: compat\nhosts: files dns\n' >n2/etc/nsswitch.conf
 echo "note: busybox alone, $(on 2 'getconf GNU_LIBC_VERSION'), $(on 3 'getconf GNU_LIBC_VERSION')"
 
 join=$(on 1 'tallyctl init /etc/shared' | grep '^tallyctl join ')
-on 2 "$join"
-on 3 "$join"
+on 2 "echo ${join##* } | tallyctl join -"
+on 3 "echo ${join##* } | tallyctl join -"
 for writer in 1 2 3; do
 	on $writer "echo colour=$writer >/etc/shared/app"
 	for reader in 1 2 3; do [ "$(on $reader 'cat /etc/shared/app')" = colour=$writer ]; done

@@ -36,8 +36,8 @@ boot 1 "$1"
 boot 2 "$2"
 boot 3 "$3"
 join=$(on 1 'tallyctl init /etc/shared' | grep '^tallyctl join ')
-on 2 "$join"
-on 3 "$join"
+on 2 "echo ${join##* } | tallyctl join -"
+on 3 "echo ${join##* } | tallyctl join -"
 on 3 'timeout 60 sh -c "until tallyctl status; do sleep 0.2; done"'
 
 on 1 'mkdir /copy; tar -C /etc -c --exclude=./shared . | tar -C /copy -xp --numeric-owner

@@ -180,7 +180,7 @@ def move_in():
     await_lost_store()
     token = ""
     for block in others:
-        token = (re.findall(r"tallyctl join (\S+)", follow(block, token)) or [token])[-1]
+        token = (re.findall(r"tallyctl join - <<< (\S+)", follow(block, token)) or [token])[-1]
 
 
 def move_back():

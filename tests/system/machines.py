@@ -79,8 +79,9 @@ class Machine:
 
     def attempt(self, script):
         """Returns the exit status and the output."""
+        interpreter = "bash" if "<<<" in script else "sh"  # The printed join command needs it.
         command = ["nsenter", "-t", str(self.pid), "-m", "-u", "-i", "-n", "-p",
-                   "sh", "-ec", self.prelude + script]
+                   interpreter, "-ec", self.prelude + script]
         with tempfile.TemporaryFile("a+", dir=self.work) as out:
             status = subprocess.call(command, stdin=subprocess.DEVNULL, stdout=out, stderr=out,
                                      timeout=LIMIT_S)

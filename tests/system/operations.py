@@ -71,7 +71,7 @@ def follow(title, *which, token="", index=""):
             out = machine.run('scp() { echo scp "$@"; }\n' + commands.replace("TOKEN", token))
             for source, number, target in re.findall(r"^scp -p (\S+) n(\d):(\S+)$", out, re.M):
                 shutil.copy(machine.file(source), n[int(number)].file(target))
-        token = [token, *re.findall(r"^tallyctl join (\S+)$", out, re.M)][-1]
+        token = [token, *re.findall(r"^tallyctl join - <<< (\S+)$", out, re.M)][-1]
     return out
 
 

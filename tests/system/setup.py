@@ -33,7 +33,7 @@ def addresses():
 def new_token(machine=1, options=""):
     out = n[machine].run("tallyctl token " + options)
     assert out.startswith("tallyctl join "), out
-    return out.split()[2]
+    return out.split()[-1]
 
 
 def refused(machine, command, words):
@@ -91,7 +91,7 @@ def init_makes_the_files_the_first_revision():
     out = n[1].run("tallyctl init /etc/shared "
                    "-o retain=3d,timeout=30s,metrics=10.0.0.1:7702,degraded=fail,snapshot_rate=64M,"
                    "etcd=:2379,etcd_tls=off,etcd_root=/etc/shared/keys")
-    assert len(out.split("\ntallyctl join ")[1]) == 48 and "/etc/shared.local" in out, out
+    assert len(out.split("\ntallyctl join - <<< ")[1]) == 48 and "/etc/shared.local" in out, out
     n[1].prints("stat -c %a /etc/shared/conf/a /etc/tallyfs/shared.key; "
                 "grep ^revision /etc/shared/@status", "640\n600\nrevision: 2")
     before = n[1].run("cat /etc/tallyfs/* /var/lib/tallyfs/lock")

@@ -72,7 +72,7 @@ def volumes_serve_as_data_and_mount_point():
 
 
 def containers_join_and_show_no_token():
-    token = n[1].run("tallyctl token").split()[2]
+    token = n[1].run("tallyctl token").split()[-1]
     n[2].run(f"start TALLYCTL_TOKEN={token} TALLYCTL_NAME=n2 {JOIN}")
     n[3].run(f"echo tallyctl join {token} >/run/token; start TALLYCTL_TOKEN_FILE=/run/token "
              "tallyctl join --foreground --witness --name n3")
@@ -121,14 +121,14 @@ def a_container_waits_for_its_name():
 def a_wiped_founder_only_joins():
     n[1].run(f"stop KILL; rm -r /var/lib/tallyfs/*; start {JOIN}")
     ends(1, "2", "give a token")
-    token = n[2].run("tallyctl token").split()[2]
+    token = n[2].run("tallyctl token").split()[-1]
     n[1].run(f"move 10.0.0.11; start TALLYCTL_TOKEN={token} {JOIN} --name n1 --replace n1")
     logs(1, "has joined")
     n[1].prints(f"cat {MOUNT}/f", "two")
 
 
 def a_killed_set_up_is_completed_by_the_next_start():
-    token = n[1].run("tallyctl token").split()[2]
+    token = n[1].run("tallyctl token").split()[-1]
     start = f"start TALLYCTL_TOKEN={token} {JOIN} --name n4"
     for file in "config/m.conf", "node":
         n[4].run(f"{start}; until [ -e /var/lib/tallyfs/{file} ]; do :; done; stop KILL")
@@ -141,7 +141,7 @@ def a_killed_set_up_is_completed_by_the_next_start():
 
 
 def a_mirror_keeps_its_name_and_can_be_wiped():
-    token = n[1].run("tallyctl token --mirror web").split()[2]
+    token = n[1].run("tallyctl token --mirror web").split()[-1]
     n[4].run(f"start TALLYCTL_TOKEN={token} {JOIN}")
     logs(4, "is a mirror with the label web")
     name = n[4].run("grep -o 'box[0-9]* is a mirror' /run/log").split()[0]
@@ -178,7 +178,7 @@ def no_process_id_crosses_a_namespace():
         n[i].run("mkdir -p /run/box; chmod 755 /run; mount -t tmpfs -o mode=755 tmpfs /run/box; "
                  "mount --make-shared /run/box")
     n[1].run(f"tallyctl init {MOUNT}")
-    token = n[1].run("tallyctl token --mirror web").split()[2]
+    token = n[1].run("tallyctl token --mirror web").split()[-1]
     box = "unshare --pid --fork --mount-proc --propagation unchanged"
     n[2].run(f"""mkdir -m 700 /run/d
                  {box} sh -c 'sleep 1000 & tallyfs --keeper /run/d -f; kill -0 $! && kill -9 $!
@@ -202,7 +202,7 @@ def leave_distinguishes_container_and_host():
     for i in 1, 2:
         boot(i)
     n[1].run("tallyctl init /etc/shared")
-    token = n[1].run("tallyctl token --mirror web").split()[2]
+    token = n[1].run("tallyctl token --mirror web").split()[-1]
     start = f"start TALLYCTL_TOKEN={token} sh -e /run/enter {JOIN} -o keep_mount=30s"
     n[2].run(f"""tallyctl join {token}; mkdir -p /run/box /run/d; chmod 755 /run
                  mount -t tmpfs -o mode=755 tmpfs /run/box; mount --make-shared /run/box

@@ -1,5 +1,6 @@
 /* Reads the TALLYCTL_* environment variables that can replace arguments of `init` and `join`. */
 #include "base/error.h"
+#include "cmd/tallyctl/question.h"
 #include "cmd/tallyctl/setup/setup.h"
 
 #include <errno.h>
@@ -54,7 +55,9 @@ static int read_token_line(const char *argument, char line[LINE_BYTES], struct e
 				  strerror(errno));
 	if (!fgets(line, LINE_BYTES, f))
 		line[0] = '\0';
-	if (!text)
+	if (text)
+		question_use_terminal();
+	else
 		fclose(f);
 	return 0;
 }

@@ -1,5 +1,6 @@
 /* tallyctl token: prints the command with which another machine joins, and lists and revokes
- * tokens. */
+ * tokens. That command has the token on standard input, because every user can see the arguments
+ * of a sudo or ssh in front of it. */
 #include "base/clock.h"
 #include "cmd/lib/timestamp.h"
 #include "cmd/tallyctl/locate/outside.h"
@@ -53,7 +54,7 @@ int setup_print_token(struct ctl *ctl, uint64_t ttl_s, enum token_occasion occas
 				 ctl_json_string_or_null(name + PREFIX_BYTES), "created",
 				 occasion == TOKEN_AFTER_INIT ? json_true() : NULL);
 	else if (status == CTL_DONE)
-		printf("tallyctl join %.*s\n", (int)text.size, (const char *)text.data);
+		printf("tallyctl join - <<< %.*s\n", (int)text.size, (const char *)text.data);
 	client_call_done(&call);
 	return status;
 }

@@ -57,7 +57,7 @@ set_up() {
 		-o timeout=30s,client=127.0.0.1:$(printenv CLIENT_PORT_$name)
 }
 
-token() { on a token | sed -n 's/^tallyctl join //p'; }
+token() { on a token | sed -n 's/^tallyctl join - <<< //p'; }
 
 # Runs join on a machine that is a member already.
 join_again() {
@@ -183,6 +183,16 @@ old_copies_define_themselves_and_keep_their_options() {
 	done
 	eventually reports app a differs
 	expect_output 'test = true a' grep ^test a/state/copies/app.conf
+}
+
+# TEST: empty_machines 2
+join_asks_on_the_terminal_although_the_token_came_through_a_pipe() {
+	members b
+	define app
+	on a token >line
+	answer y b join - --like a --no-service --data b/data --config b/conf '<line'
+	expect_said 'y/N'
+	diff -r a/etc/app b/etc/app
 }
 
 # c has only the copy app, with a variant (conf##c) and a local option. It dies, and d replaces it.

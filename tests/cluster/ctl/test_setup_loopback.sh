@@ -37,7 +37,7 @@ set_up() {
 }
 
 # Prints the token of the join command that init has printed into "said".
-printed_token() { sed -n 's/^tallyctl join //p' said; }
+printed_token() { sed -n 's/^tallyctl join - <<< //p' said; }
 # A node may learn of a new membership only after the command that changed it has returned.
 members_are() { [ "$(on a member list | cut -d' ' -f2,4 | sort | xargs)" = "$1" ]; }
 
@@ -171,4 +171,14 @@ backup_refuses_a_destination_in_the_mount() {
 	quietly set_up a init
 	expect_failure 1 "the cluster's key" on a backup a/shared/saved
 	expect_output '' ls a/shared
+}
+
+# The arguments of sudo or ssh are visible to all users, so the token must not be among them.
+# TEST: empty_machines 2
+printed_join_command_has_the_token_on_standard_input() {
+	quietly set_up a init
+	line=$(tail -n 1 said)
+	expect_output 'join -' bash -c "tallyctl() { cat >input; echo \$*; }; $line"
+	quietly set_up b join - <input
+	eventually members_are 'a voter b voter'
 }

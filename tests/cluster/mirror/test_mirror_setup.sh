@@ -33,8 +33,8 @@ machine() {
 		--config $_name.conf --no-service "$@"
 }
 
-token() { ctl1 token "$@" | cut -d' ' -f3; }
-token_from() { _issuer=$1; shift; ctl_on $_issuer token "$@" | cut -d' ' -f3; }
+token() { ctl1 token "$@" | cut -d' ' -f5; }
+token_from() { _issuer=$1; shift; ctl_on $_issuer token "$@" | cut -d' ' -f5; }
 wait_for() { eventually eval "{ $1; } >/dev/null 2>&1"; }
 signal() { kill -$1 $(cut -d' ' -f1 $2/lock); }
 stop() { signal TERM $1; flock -w 30 $1/lock true; }
@@ -65,7 +65,7 @@ mirror_key_is_stable_until_revoked_and_checks_its_arguments() {
 # TEST: only_a_directory
 a_mirror_token_carries_all_members_and_the_cluster_options() {
 	machine one init --address $address1 -o rev_mark=%,consistency=leased >out
-	token=$(tail -n 1 out | cut -d' ' -f3)
+	token=$(tail -n 1 out | cut -d' ' -f5)
 	machine two join $token --address $address2 >out
 	mkdir one/a one/b
 	echo 1 >one/a/f
