@@ -1,4 +1,4 @@
-/* Warns of owners or groups that `publish` would change. `shared` is the cluster's listing. */
+/* Keeps owners that `publish` would change, or warns of them. `shared` is the cluster's listing. */
 #include "cmd/tallyctl/tree/owners.h"
 
 #include "base/alloc.h"
@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #define ACCOUNT_BYTES 64
 
@@ -84,6 +85,37 @@ static bool owners_warn_of(const struct listing *local, const struct listing *sh
 		    account_text(first, kind, before),
 		    account_text(listing_find(local, first->entry.key), kind, after), more);
 	return true;
+}
+
+/* Returns an entry with the owner and group that all existing names of a local file have, or NULL.
+ * `first` is the first of its hard links. */
+static const struct tree_entry *owners_find_common(const struct listing_item *first,
+						   const struct listing *shared)
+{
+	const struct tree_entry *common = NULL;
+
+	for (const struct listing_item *name = first; name; name = name->next) {
+		const struct listing_item *there = listing_find(shared, name->entry.key);
+		if (there && common &&
+		    (there->entry.uid != common->uid || there->entry.gid != common->gid))
+			return NULL;
+		common = there ? &there->entry : common;
+	}
+	return common;
+}
+
+void owners_keep_shared(struct listing *local, const struct listing *shared)
+{
+	const struct tree_entry caller = {.uid = geteuid(), .gid = getegid()};
+
+	for (struct listing_item *item = local->items; item < local->items + local->count; item++) {
+		const struct tree_entry *from = item == item->first
+							? owners_find_common(item, shared)
+							: &item->first->entry;
+		item->entry.uid = (from ? from : &caller)->uid;
+		item->entry.gid = (from ? from : &caller)->gid;
+		item->entry.mode &= ~(uint32_t)(S_ISUID | S_ISGID);
+	}
 }
 
 void owners_warn_changed(const struct listing *local, const struct listing *shared, bool groups)

@@ -182,3 +182,27 @@ printed_join_command_has_the_token_on_standard_input() {
 	quietly set_up b join - <input
 	eventually members_are 'a voter b voter'
 }
+
+# The directory "checkout" belongs to the user 4711, and "cron.d" in the mount to root.
+# TEST: empty_machines 2
+publish_of_a_users_checkout_gives_that_user_no_file() {
+	umask 022
+	quietly set_up a init
+	mkdir a/shared/cron.d checkout
+	touch a/shared/cron.d/job a/shared/cron.d/web checkout/job checkout/web checkout/new
+	chown 33:34 a/shared/cron.d/web
+	chown -R 4711:4711 checkout
+	chmod 6755 checkout/new
+	files() { (cd a/shared/cron.d && stat -c %u:%g:%a . job web new); }
+	quietly on a publish checkout --to /cron.d
+	expect_words '0:0:755 0:0:644 33:34:644 0:0:755' files
+	quietly on a publish checkout --to /cron.d --chown :5
+	expect_words '0:5:755 0:5:644 33:5:644 0:5:755' files
+	# One file can't keep two owners.
+	ln -f checkout/web checkout/job
+	quietly on a publish checkout --to /cron.d
+	expect_words '0:5:755 0:0:644 0:0:644 0:5:755' files
+	chown 0 checkout
+	quietly on a publish checkout --to /cron.d
+	expect_words '0:4711:755 4711:4711:644 4711:4711:644 4711:4711:6755' files
+}

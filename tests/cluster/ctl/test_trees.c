@@ -175,12 +175,13 @@ static void publish_warns_if_an_owner_changes_without_chown(void **state)
 		      "changed new/x (mode 0750 -> 0754)\n");
 	assert_warns(
 		"ctl1 publish a --to new --dry-run >out",
-		"owner of new changes from root (0) to no name (4711), and likewise for 7 more");
-	assert_warns("ctl1 publish a --to new --chown :0 --json >out", "the owner of new changes");
+		"owner of new/d changes from root (0) to no name (4711), and likewise for 6 more");
+	assert_warns("ctl1 publish a --to new --chown :0 --json >out",
+		     "the owner of new/d changes");
 	assert_prints("cut -d, -f5 out; ctl1 publish a --to new --chown :0 | grep Nothing",
-		      "\"modified\":8\nNothing to change.\n");
+		      "\"modified\":7\nNothing to change.\n");
 	assert_warns("ctl1 publish a --to new >out", "the group of new changes");
-	assert_warns("ctl1 publish a --to / --dry-run >out", "the owner of / changes");
+	assert_warns("ctl1 publish a --to / --dry-run >out", "the group of / changes");
 	assert_warns("chmod u+s a/s; ctl1 publish a --to new --chown 0 >out",
 		     "new/s keeps its set-ID bit");
 	assert_prints("ctl1 publish a --to new --chown 0 --chmod Fug-s | grep added",

@@ -73,6 +73,7 @@ create_tree_a_owned_by_4711() {
 	ln -s f a/link
 	mkfifo a/fifo
 	chown -hR 4711:4712 a
+	chown 0 a # publish copies owners only from a directory of root.
 	chmod 640 a/f
 	chmod 750 a/x
 	chmod 3750 a/d
