@@ -26,9 +26,10 @@ struct ctl_setup_options {
 	char mount_options[CTL_MOUNT_OPTIONS_BYTES]; /* All -o options, joined by commas. */
 	bool foreground;                             /* Become the daemon. */
 	const char *from;                            /* init: the backup to restore. */
-	const char *replace;                         /* join: the failed member to replace. */
-	const char *like;                            /* join: the member whose copies to adopt. */
-	bool witness;                                /* join: vote, but do not mount. */
+	const char *keep_key; /* init: the key file of the restored cluster. */
+	const char *replace;  /* join: the failed member to replace. */
+	const char *like;     /* join: the member whose copies to adopt. */
+	bool witness;         /* join: vote, but do not mount. */
 };
 
 /* `token`. Its --only is in struct ctl_mirror_options. */

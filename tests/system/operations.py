@@ -501,7 +501,9 @@ def restore():
 def restore_by_hand():
     follow("backup")
     n[1].run("rm /etc/shared/hello")
+    old_key = n[1].run(f"cat {KEY}")
     follow("by-hand: Restore")
+    assert n[1].run(f"cat {KEY}") != old_key
     voters(1, 2, 3)
     share(1, 2, 3)
 

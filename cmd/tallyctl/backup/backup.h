@@ -9,19 +9,11 @@
 
 struct backup_file;
 
-struct backup_settings {
-	/* The content of the cluster's key file. It is empty if the node had none. */
-	struct writer secret;
-	char options
-		[BACKUP_OPTIONS_BYTES]; /* The mount options that do not depend on the machine. */
-};
-
-/* Encodes the cluster's key and mount options for a new backup. `begun` is the call that started
- * the snapshot; its response has the key file's path and the options. The caller wipes `out`. */
-int backup_collect(const struct ctl *ctl, const struct client_call *begun, struct writer *out);
-/* Reads the settings of a backup into the zeroed *out, whose secret the caller wipes. They stay
- * empty for a plain snapshot. */
-int backup_read(const char *path, struct backup_settings *out);
+/* Encodes the mount options that do not depend on the machine, for a new backup. `begun` is the
+ * call that started the snapshot. */
+int backup_collect(const struct client_call *begun, struct writer *out);
+/* Reads those options from a backup. Pass an empty string, which stays for a plain snapshot. */
+int backup_read(const char *path, char options[BACKUP_OPTIONS_BYTES]);
 /* Opens a backup or snapshot for reading its chunks. The path "-" is standard input. After
  * backup_read, this returns the file that it has opened. The caller closes the file. */
 int backup_open(const char *path, struct backup_file **out);

@@ -1,5 +1,5 @@
 /* tallyctl snapshot and backup: download the store of a running node page by page into a file, and
- * check or restore such a file offline. A backup also has the key and the mount options. */
+ * check or restore such a file offline. A backup also has the mount options. */
 #include "base/clock.h"
 #include "base/error.h"
 #include "cmd/tallyctl/backup/backup.h"
@@ -55,7 +55,7 @@ static void print_snapshot_summary(const struct ctl *ctl, const struct snapshot_
 
 enum download_kind {
 	DOWNLOAD_SNAPSHOT,
-	DOWNLOAD_BACKUP /* The file also gets the key and the mount options. */
+	DOWNLOAD_BACKUP /* The file also gets the mount options. */
 };
 
 /* A snapshot download in progress. All pages must come from the node that took the snapshot. */
@@ -121,11 +121,11 @@ static int download_begin(struct download *f, const char *path)
 	const struct response *r = &f->call.response;
 	struct writer settings = {0};
 	if (f->kind == DOWNLOAD_BACKUP)
-		status = backup_collect(f->ctl, &f->call, &settings);
+		status = backup_collect(&f->call, &settings);
 	if (!status &&
 	    backup_file_create(path, r->text, span_of_writer(&settings), &f->file, &f->why))
 		status = download_failed(f);
-	writer_wipe(&settings);
+	writer_free(&settings);
 	if (status)
 		return status;
 	/* The snapshot goes to a duplicate of stdout, so send the summary to stderr. */
@@ -174,7 +174,7 @@ static int download_pages(struct download *f)
 }
 
 /* If stdout is a regular file, removes access for group and others. The shell creates the file of
- * `backup - >FILE` with its umask, which usually lets all users read the key. */
+ * `backup - >FILE` with its umask, which usually lets all users read the files. */
 static int make_output_private(void)
 {
 	struct stat st;
@@ -187,22 +187,21 @@ static int make_output_private(void)
 			  strerror(errno));
 }
 
-/* Refuses a terminal, or a file in a tallyfs mount. `secret` describes the content for messages. */
-static int check_destination(const struct ctl *ctl, const char *path, const char *secret)
+/* Refuses a terminal, or a file in a tallyfs mount. */
+static int check_destination(const struct ctl *ctl, const char *path)
 {
 	if (!backup_path_is_stream(path))
-		return outside_require(ctl->options, path, secret);
+		return outside_require(ctl->options, path, STORE_SECRETS);
 	if (!isatty(STDOUT_FILENO))
-		return outside_require_output(secret) == CTL_DONE ? make_output_private()
-								  : CTL_REFUSED;
+		return outside_require_output(STORE_SECRETS) == CTL_DONE ? make_output_private()
+									 : CTL_REFUSED;
 	return ctl_misuse(
 		"standard output is a terminal: pipe it into a command, or give a file name");
 }
 
 static int snapshot_save_command(struct ctl *ctl, const char *path, enum download_kind kind)
 {
-	int status = check_destination(
-		ctl, path, kind == DOWNLOAD_BACKUP ? "the cluster's key" : STORE_SECRETS);
+	int status = check_destination(ctl, path);
 	if (status != CTL_DONE)
 		return status;
 	struct download f = {.ctl = ctl,

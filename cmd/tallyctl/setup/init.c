@@ -1,6 +1,7 @@
 /* tallyctl init: makes this machine a new cluster of one, empty or from a backup (--from). Files
  * that are in the mount point already are moved to the directory s->kept. The option
  * SETUP_UNFINISHED stays in the configuration until the end, so that a killed `init` can resume. */
+#include "base/error.h"
 #include "base/shell_word.h"
 #include "cmd/tallyctl/backup/backup.h"
 #include "cmd/tallyctl/tree/import.h"
@@ -28,7 +29,7 @@ static void make_key(struct writer *out)
 }
 
 /* Writes the key and configuration of the first member, and starts its daemon. */
-static int install_first_node(struct setup *s, const struct backup_settings *settings)
+static int install_first_node(struct setup *s, struct span key, const char *options)
 {
 	char own[PATH_MAX + 512], kept[sizeof(s->kept)] = "", client[SETUP_CLIENT_BYTES];
 	/* A restored cluster does not import the files of the mount point. */
@@ -41,26 +42,63 @@ static int install_first_node(struct setup *s, const struct backup_settings *set
 	 * listen= instead, it would keep its old address after a later `tallyctl member update`. */
 	snprintf(own, sizeof(own), "cluster=%s=%s%s," SETUP_UNFINISHED "=%s", s->who.name,
 		 s->who.address, client, kept);
-	status = setup_install(s, span_of_writer(&settings->secret), own, settings->options);
+	status = setup_install(s, key, own, options);
 	return status == CTL_DONE ? setup_start(s) : status;
 }
 
-/* Starts the first member, with the key and options of the backup in --from, or a new key. */
+/* Appends the content of the file in --keep-key, if that is a valid key of a cluster. */
+static int read_kept_key(const char *file, struct writer *out)
+{
+	struct secret *valid = NULL;
+	struct span content = {0};
+	struct error why;
+
+	if (secret_load(file, &valid, &why) != 0)
+		return ctl_refuse("--keep-key: %s", why.text);
+	secret_free(valid);
+	if (secret_file_read(file, &content, &why) != 0)
+		return ctl_refuse("--keep-key: %s", why.text);
+	writer_raw(out, content.data, content.size);
+	secret_file_free(content);
+	return CTL_DONE;
+}
+
+/* Starts the first member, with the options of the backup in --from. A restored cluster gets a new
+ * key too, because it has forgotten the mirrors and tokens that were revoked after the backup. */
 static int install_new_cluster(struct setup *s)
 {
-	struct backup_settings settings = {0};
-	int status = s->given->from ? backup_read(s->given->from, &settings) : CTL_DONE;
-	const bool has_key = settings.secret.size > 0;
+	char options[BACKUP_OPTIONS_BYTES] = "";
+	struct writer key = {0};
+	int status = CTL_DONE;
 
-	if (!has_key)
-		make_key(&settings.secret);
+	if (s->given->keep_key)
+		status = read_kept_key(s->given->keep_key, &key);
+	else
+		make_key(&key);
+	if (status == CTL_DONE && s->given->from)
+		status = backup_read(s->given->from, options);
 	if (status == CTL_DONE)
-		status = install_first_node(s, &settings);
-	if (status == CTL_DONE && s->given->from && !has_key && !backup_is_of_etcd(s->given->from))
-		setup_print(&s->ctl, "%s holds no key, so the cluster has a new one.",
-			    backup_name(s->given->from));
-	writer_wipe(&settings.secret);
+		status = install_first_node(s, span_of_writer(&key), options);
+	writer_wipe(&key);
 	return status;
+}
+
+static void describe_restore(const struct setup *s)
+{
+	const char *name = backup_name(s->given->from);
+
+	if (backup_is_of_etcd(s->given->from)) {
+		setup_print(&s->ctl, "It has the keys, history, leases and users of %s.", name);
+		return;
+	}
+	setup_print(&s->ctl,
+		    "It has the files of %s. If you have mirrors, see tallyctl help restore.",
+		    name);
+	setup_print(&s->ctl, "%s",
+		    s->given->keep_key ? "It keeps its key, so revoke again what you have revoked "
+					 "since the backup."
+				       : "It has a new key, so each other member and each mirror "
+					 "must join again.");
 }
 
 static int import_kept_files(struct setup *s)
@@ -122,14 +160,8 @@ static int init_new(struct setup *s)
 		return status;
 	}
 	setup_describe(s, "is a new cluster");
-	if (s->given->from && backup_is_of_etcd(s->given->from))
-		setup_print(&s->ctl, "It has the keys, history, leases and users of %s.",
-			    backup_name(s->given->from));
-	else if (s->given->from)
-		setup_print(
-			&s->ctl,
-			"It has the files of %s. If you have mirrors, see tallyctl help restore.",
-			backup_name(s->given->from));
+	if (s->given->from)
+		describe_restore(s);
 	if (s->given->from && !s->is_child)
 		join_advise_copies(s);
 	if (s->kept[0] && s->given->from)
@@ -202,6 +234,9 @@ int ctl_init(struct ctl *ctl)
 	bool creates_cluster = false;
 	int status = setup_begin(&s, ctl);
 
+	if (status == CTL_DONE && s.given->keep_key && !s.given->from)
+		status = ctl_misuse(
+			"--keep-key needs --from: only a restored cluster has had a key");
 	if (status == CTL_DONE)
 		status = setup_path(&s, ctl->args[0], mountpoint);
 	if (status == CTL_DONE)

@@ -256,7 +256,7 @@ static int read_settings(struct backup_file *f, uint8_t magic[8], struct error *
 	    !read_exactly(f, writer_reserve(&f->settings, size), size) ||
 	    !read_exactly(f, &crc, sizeof(crc)) || crc != crc32c(0, f->settings.data, size) ||
 	    !read_exactly(f, magic, 8))
-		return backup_damaged(f, why, "its key and options have a bad checksum");
+		return backup_damaged(f, why, "its options have a bad checksum");
 	return 0;
 }
 

@@ -153,23 +153,37 @@ leave_of_the_only_member_keeps_the_key_with_the_data() {
 
 # The machine a, which has a node, refuses the backup. The empty machine b restores it.
 # TEST: empty_machines 2
-init_from_a_backup_restores_files_key_and_options() {
+init_from_a_backup_restores_files_and_options_under_a_new_key() {
 	quietly set_up a init -o retain=3d
 	head -c 5M /dev/urandom | tee expected >a/shared/large # A download of several pages.
 	quietly on a backup saved
 	expect_output 600 stat -c %a saved
 	expect_failure 1 'already set up' set_up a init --from saved
 	quietly set_up b init --from saved
+	expect_said 'new key.*mirror must join again'
 	cmp expected b/shared/large
-	cmp a/conf/shared.key b/conf/shared.key
+	expect_failure 1 differ cmp a/conf/shared.key b/conf/shared.key
 	grep -q retain=3d b/conf/shared.conf
 }
 
-# A backup contains the cluster's key, and all mirrors could read it there.
+# TEST: empty_machines 2
+backup_has_no_key_and_a_restore_keeps_one_only_on_request() {
+	quietly set_up a init
+	on a backup - >saved 2>said
+	expect_failure 1 '' grep -qFf a/conf/shared.key saved
+	expect_failure $USAGE_ERROR 'needs --from' set_up b init --keep-key a/conf/shared.key
+	(umask 077; echo short >short)
+	expect_failure 1 'too short' set_up b init --from saved --keep-key short
+	expect_output '' ls b
+	quietly set_up b init --from saved --keep-key a/conf/shared.key
+	cmp a/conf/shared.key b/conf/shared.key
+}
+
+# A backup contains all files, and all mirrors could read it there.
 # TEST: empty_machines 2
 backup_refuses_a_destination_in_the_mount() {
 	quietly set_up a init
-	expect_failure 1 "the cluster's key" on a backup a/shared/saved
+	expect_failure 1 "all files" on a backup a/shared/saved
 	expect_output '' ls a/shared
 }
 

@@ -248,7 +248,7 @@ static void mirror_reset_fails_until_the_upstream_mirror_is_reset(void **state)
 
 /* The script has restored the backup "saved" as the machine two. A truncated or corrupt backup must
  * leave nothing behind on the machine four. */
-static void init_from_a_backup_restores_files_history_key_and_options(void **state)
+static void init_from_a_backup_restores_files_history_and_options(void **state)
 {
 	(void)state;
 	create_test_directory();
@@ -256,15 +256,11 @@ static void init_from_a_backup_restores_files_history_key_and_options(void **sta
 	assert_fails("machine two init --from saved", /*status=*/1, "is already set up");
 	assert_fails("head -c -9 saved | machine four init --from - --address 127.0.0.1",
 		     /*status=*/1, "standard input is damaged");
-	/* A backup has the node's own key, whatever --secret names. */
-	assert_prints("ctl_on two --secret three.conf/three.key backup again >/dev/null\n"
-		      "grep -cFf two.conf/two.key again",
-		      "1\n");
 	assert_fails("head -c -9 saved >cut; machine four init --from cut --address 127.0.0.1",
 		     /*status=*/1, "is damaged");
 	assert_fails("printf '!' | dd of=cut bs=1 seek=20 conv=notrunc status=none\n"
 		     "machine four init --from cut --address 127.0.0.1",
-		     /*status=*/1, "key and options have a bad checksum");
+		     /*status=*/1, "its options have a bad checksum");
 	assert_prints("find . -maxdepth 1 -name 'four*'", "");
 }
 
@@ -350,7 +346,7 @@ int main(void)
 		TEST(mirror_reset_returns_once_the_mount_shows_the_new_cluster),
 		TEST(a_mirror_join_leaves_nothing_behind_if_no_upstream_answers),
 		TEST(a_repeated_mirror_join_returns_once_the_new_key_is_in_effect),
-		TEST(init_from_a_backup_restores_files_history_key_and_options),
+		TEST(init_from_a_backup_restores_files_history_and_options),
 		TEST(tokens_can_be_listed_revoked_and_limited_to_one_use),
 		TEST(join_moves_a_mirror_to_another_cluster_only_if_its_own_is_gone),
 		TEST(a_cloned_mirror_is_listed_as_missing_until_it_is_forgotten),

@@ -221,7 +221,7 @@ status_lists_an_adopted_file_as_stopped_after_a_restore() {
 	wait_for 'ctl_on one status | grep "hosts: stopped"'
 }
 
-init_from_a_backup_restores_files_history_key_and_options() {
+init_from_a_backup_restores_files_history_and_options() {
 	machine one init --address $address1 -o retain=30d >out
 	echo 1 >one/f
 	echo 2 >one/f
@@ -237,11 +237,11 @@ init_from_a_backup_restores_files_history_key_and_options() {
 	cat two/f two/f@-1 | output_is 2 1
 	expect_output f ls two
 	expect_output local ls two.local
-	cmp one.conf/one.key two.conf/two.key
+	fails cmp one.conf/one.key two.conf/two.key
 	expect_output retain=30d grep -o retain=30d two.conf/two.conf
 
-	# A plain snapshot has the files, but no key.
-	machine three init --from plain --address $address3 | mentions 'no key'
+	# A plain snapshot has the files too.
+	machine three init --from plain --address $address3 | mentions 'new key'
 	expect_output 2 cat three/f
 }
 
