@@ -28,10 +28,24 @@
 
 #define FUSE_MAGIC 0x65735546
 #define ARGV_MAX 16
+/* Removes the directory $0, in which `init` and `join` may have left immutable mount points. */
+#define DIR_REMOVE_SCRIPT                                                                          \
+	"rm -rf --one-file-system \"$0\" 2>/dev/null || { "                                        \
+	"find \"$0\" -xdev -type d -empty -exec chattr -f -i {} +; "                               \
+	"rm -rf --one-file-system \"$0\"; }"
 
 static struct cluster *live; /* The current cluster, for the signal handler and teardown. */
 static bool shared;          /* True if cluster_shared has started the current cluster. */
 static pid_t owner;          /* The process that has created the current cluster. */
+
+static void remove_test_directory(const char *dir)
+{
+	struct run_result r;
+
+	run_shell(&r, "sh -c '%s' '%s'", DIR_REMOVE_SCRIPT, dir);
+	fputs(r.err, stderr);
+	run_result_free(&r);
+}
 
 static void end_now(int sig)
 {
@@ -47,9 +61,9 @@ static void end_now(int sig)
 	}
 	if (live && live->on_end)
 		live->on_end();
-	/* dir_remove is not async-signal-safe, so run rm directly. */
+	/* Only fork and exec are async-signal-safe. */
 	if (live && fork() == 0) {
-		execl("/bin/rm", "rm", "-rf", "--one-file-system", live->dir, (char *)NULL);
+		execl("/bin/sh", "sh", "-c", DIR_REMOVE_SCRIPT, live->dir, (char *)NULL);
 		_exit(127);
 	}
 	signal(sig, SIG_DFL);
@@ -704,7 +718,7 @@ int cluster_teardown(void **state)
 	unmount_below(c->dir);
 	if (c->on_end)
 		c->on_end();
-	dir_remove(c->dir);
+	remove_test_directory(c->dir);
 	live = NULL;
 	shared = false;
 	free(c);

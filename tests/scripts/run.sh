@@ -125,6 +125,7 @@ chmod 711 "$scratch" # tests act as other users too
 : >"$scratch/kept"
 workers=
 trap 'kill $workers 2>/dev/null; wait
+	find "$scratch" -xdev -type d -empty -exec chattr -i {} + 2>/dev/null
 	rm -rf --one-file-system "$scratch"' EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM

@@ -323,8 +323,8 @@ def start_and_stop_and_logs():
 
 def find_a_fault():
     n[1].until(take("find-a-fault", 0)[1])
-    n[2].run("systemctl stop tallyfs-keeper@shared; touch /etc/shared/stray; "
-             f"chmod 644 {KEY}")
+    n[2].run("systemctl stop tallyfs-keeper@shared; chattr -i /etc/shared; "
+             f"touch /etc/shared/stray; chmod 644 {KEY}")
     status, out = n[2].attempt("tallyctl doctor")
     for words in ("`systemctl start tallyfs@shared`", "its key file", "hidden below /etc/shared",
                   "n1 accepts connections"):
@@ -338,7 +338,11 @@ def find_a_fault():
 
 
 def guard_the_mount_point():
-    follow("services: Guard the mount point")
+    # init and join have guarded n1 and n3. The service has guarded n2 again, after find_a_fault.
+    for i in 1, 2, 3:
+        n[i].run("systemctl stop tallyfs-keeper@shared")
+        n[i].fails("touch /etc/shared/below-the-guard", "Operation not permitted")
+        n[i].run("systemctl start tallyfs@shared")
     share(1, 2, 3)
 
 
@@ -610,7 +614,9 @@ def purge_spares_shared_files():
 
 def uninstall():
     if not args.tree:
-        n[1].run("systemctl stop tallyfs-keeper@shared")
+        # The stand-in for apt-get does nothing.
+        hooks = (HERE.parents[1] / "cmd/packaging/system/hooks.sh").read_text()
+        n[1].run(hooks + "systemctl stop tallyfs-keeper@shared; release_mount_points")
     follow("uninstall")
     if args.tree:
         n[1].run("! grep ^tally /proc/[0-9]*/comm 2>/dev/null | grep .")

@@ -83,7 +83,7 @@ def a_killed_init_is_finished_by_the_next():
     n[3].attempt(STOP)
     n[3].prints("tallyctl init /etc/shared >/dev/null; cat /etc/shared/a; "
                 "grep -c ,existing /etc/tallyfs/shared.conf", "one\n1")
-    n[3].run(STOP + "rm -r /etc/shared* /etc/tallyfs /var/lib/tallyfs")
+    n[3].run(STOP + "chattr -i /etc/shared; rm -r /etc/shared* /etc/tallyfs /var/lib/tallyfs")
 
 
 def init_makes_the_files_the_first_revision():

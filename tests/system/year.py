@@ -139,7 +139,7 @@ def purge_nginx():
 
 def mend_a_stopped_node():
     machine = members[3]
-    machine.run("systemctl stop tallyfs-keeper@shared; rmdir /etc/shared")
+    machine.run("systemctl stop tallyfs-keeper@shared; chattr -i /etc/shared; rmdir /etc/shared")
     machine.run(remedy(machine, "the mount point /etc/shared is missing")[0])
     start, show_log = remedy(machine, "not run")
     assert "signal 15" in machine.run(show_log)

@@ -63,6 +63,7 @@ install_files() {
 uninstall_files() {
 	[ -e $LIST ] || refuse "this installer has not installed tallyfs here"
 	stop_units systemctl
+	release_mount_points
 	# A package that was installed since then owns the files outside /usr/local.
 	below=/
 	[ ! -e /usr/bin/tallyfs ] || below=/usr/local/

@@ -10,7 +10,7 @@ AutoReqProv: no
 Requires: (iproute or iproute2), (procps-ng or procps)
 # tallyctl edit merges with diff3.
 Requires: diffutils
-Recommends: fuse3
+Recommends: fuse3, e2fsprogs
 
 # Old releases of rpm can read gzip. The files are packed as they are.
 %global _binary_payload w9.gzdio
@@ -40,6 +40,7 @@ reload_units
 
 %postun
 %include %{hooks}
+[ "$1" != 0 ] || release_mount_points
 reload_units
 
 %files

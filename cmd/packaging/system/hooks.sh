@@ -81,6 +81,16 @@ warn_of_changed_keys() {
 	done
 }
 
+# Call this when tallyfs is removed for good, after its nodes have stopped. The mount points become
+# ordinary directories again.
+release_mount_points() {
+	root=${DPKG_ROOT:-}
+	sed -n "s/^[[:blank:]]*MOUNTPOINT=[\"']\{0,1\}\(\/[^\"']*\).*/\1/p" \
+		"$root"/etc/tallyfs/*.conf 2>/dev/null | while read -r directory; do
+		chattr -i "$root$directory/." 2>/dev/null || :
+	done
+}
+
 # Call this before a removal, but not before an upgrade. The argument is the program that stops
 # units.
 stop_units() {

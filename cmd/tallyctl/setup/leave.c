@@ -87,8 +87,10 @@ static int dismantle(struct ctl *ctl, const char *name, const char *data,
 	int status = daemon_terminate(data);
 	if (status != CTL_DONE)
 		return status;
-	if (config && config->mountpoint[0])
+	if (config && config->mountpoint[0]) {
 		mountpoint_detach_dead(config->mountpoint);
+		setup_release_mountpoint(config->mountpoint);
+	}
 	int error = config ? service_conf_delete(config) : 0;
 	if (error)
 		return ctl_refuse("%s has left, but its files in %s could not be removed: %s", name,

@@ -341,6 +341,7 @@ int setup_start(struct setup *s)
 		status = make_directory(s, c->mountpoint, 0755);
 	if (status != CTL_DONE)
 		return status;
+	setup_guard_mountpoint(s);
 	/* The first start is never left to systemd, which would hide an error and retry forever. */
 	s->launched = s->changed = true;
 	struct join_progress bar = {&s->options, .mirror = setup_is_mirror(s)};
@@ -455,11 +456,15 @@ int setup_ensure_running(struct setup *s)
 		/* A new container may lack the mount point. An existing mount would block. */
 		if (!setup_is_in_tallyfs(s->config.mountpoint))
 			status = make_directory(s, s->config.mountpoint, 0755);
-		return status == CTL_DONE ? start_in_foreground(s) : status;
+		if (status != CTL_DONE)
+			return status;
+		setup_guard_mountpoint(s);
+		return start_in_foreground(s);
 	}
 	const bool starts = !daemon_runs(s->config.data);
 	s->changed |= starts;
 	s->restarted |= starts;
+	setup_guard_mountpoint(s);
 	if (starts)
 		status = setup_wants_service(s) ? service_enable(&s->config)
 						: daemon_launch(&s->config);
@@ -486,6 +491,8 @@ void setup_undo(struct setup *s)
 		data_delete(s->config.data);
 	if (s->configured)
 		service_conf_delete(&s->config);
+	if (s->guarded)
+		setup_release_mountpoint(s->config.mountpoint);
 	for (unsigned i = s->made_count; i-- > 0;)
 		rmdir(s->made[i]);
 	if (s->kept[0] && rename(s->kept, s->config.mountpoint) != 0)

@@ -39,6 +39,7 @@ struct setup {
 	char *made[SETUP_MADE_MAX]; /* The directories that were created, in this order. */
 	unsigned made_count;
 	bool configured;
+	bool guarded;  /* True if this command has made the mount point immutable. */
 	bool launched; /* True once DATA may hold something of the new node. */
 	bool enabled;
 };
@@ -109,6 +110,13 @@ int setup_save(struct setup *s);
 bool setup_is_mirror(const struct setup *s);
 /* Returns true if systemd can run the node, and the user has not asked for something else. */
 bool setup_wants_service(const struct setup *s);
+
+/* mount_point.c: the directory below the mount. Both functions do nothing while tallyfs is mounted
+ * there, and where the file system or the process lacks the immutable attribute. */
+
+/* Makes the mount point immutable if it is empty. */
+void setup_guard_mountpoint(struct setup *s);
+void setup_release_mountpoint(const char *mountpoint);
 
 /* repeat.c: `init` or `join` on a node that is already set up. */
 

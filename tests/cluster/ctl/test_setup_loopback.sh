@@ -17,7 +17,8 @@ stop_nodes() {
 		[ ! -e $lock ] || flock $lock true
 	done
 }
-trap stop_nodes EXIT
+release_mount_points() { chattr -i a/shared b/shared 2>/dev/null || :; }
+trap 'stop_nodes; release_mount_points' EXIT
 
 # on MACHINE ARGUMENT...: runs tallyctl there.
 on() {
@@ -219,4 +220,35 @@ publish_of_a_users_checkout_gives_that_user_no_file() {
 	chown 0 checkout
 	quietly on a publish checkout --to /cron.d
 	expect_words '0:4711:755 4711:4711:644 4711:4711:644 4711:4711:6755' files
+}
+
+# expect_guarded DIR: a write fails, if the file system of this test has the immutable attribute.
+expect_guarded() {
+	mkdir -p probe
+	if chattr +i probe 2>/dev/null && chattr -i probe; then
+		expect_failure 1 'not permitted' touch $1/hidden
+	else
+		rmdir $1 && mkdir $1
+	fi
+}
+
+# TEST: empty_machines 2
+bare_mount_point_refuses_writes_until_the_machine_leaves() {
+	mkdir b/shared
+	quietly set_up a init
+	token=$(printed_token)
+	expect_failure 1 '' set_up b join $token -o metrics=127.0.0.1:$RAFT_PORT_a
+	rmdir b/shared
+	quietly set_up b join $token
+	quietly on b leave
+	rmdir b/shared
+	stop_nodes
+	expect_guarded a/shared
+	# A machine that an earlier release has set up gets the guard with its next start.
+	release_mount_points
+	quietly set_up a init
+	stop_nodes
+	expect_guarded a/shared
+	quietly on a leave
+	rmdir a/shared
 }

@@ -271,7 +271,7 @@ assert_one_of_two_racing_joins_gets_a_single_use_token() {
 }
 
 make_three_tokens_use_one_and_revoke_the_others() {
-	machine one init --address $address1 | tail -n 1 | cut -d' ' -f3 >first
+	machine one init --address $address1 | tail -n 1 | cut -d' ' -f5 >first
 	token_from one --once >once
 	token_from one --mirror web >web
 	ctl_on one token list | awk '{ print $2, $3, $4 }' |
@@ -365,6 +365,7 @@ commands_suggested_by_doctor_start_a_node_without_systemd() {
 		echo kept >deep/m/f
 		umount deep/m
 		flock one.data/lock true
+		chattr -i deep/m 2>/dev/null || :
 		rm -r deep
 
 		expect_failure 1 '' tallyctl doctor
@@ -410,7 +411,7 @@ revoke_a_mirror_and_rejoin_as_doctor_suggests() {
 	wait_for 'grep revoked web/@status'
 	fails ctl_on web doctor
 	join_command=$(remedy '-> run `' '' s/LABEL/web/)
-	machine web ${join_command#tallyctl} >out
+	machine web join ${join_command##* } >out
 	ctl_on web doctor >out
 
 	fails ctl_on web status --hash
@@ -472,7 +473,7 @@ commands_suggested_for_a_bad_mirror_key_work() {
 commands_suggested_by_a_failed_mirror_join_work() {
 	join_as_suggested() {
 		join_command=$(remedy 'run ' ' (on a member|again)' s/LABEL/web/)
-		machine $1 ${join_command#tallyctl} >out
+		machine $1 join ${join_command##* } >out
 		expect_output a cat $1/a/f
 	}
 	leave_as_suggested() {
@@ -516,7 +517,7 @@ commands_suggested_by_a_failed_mirror_join_work() {
 commands_suggested_by_a_failed_member_join_or_leave_work() {
 	join_as_suggested() {
 		join_command=$(remedy 'run ' ' on a member')
-		machine $1 ${join_command#tallyctl} --address $2 >out
+		machine $1 join ${join_command##* } --address $2 >out
 		expect_output 1 cat $1/f
 	}
 	remove_three() {

@@ -44,3 +44,14 @@ write_keys_of_all_kinds() {
 	echo "OPTIONS='name=a,secret=/srv/crlf'" >"$DPKG_ROOT/etc/tallyfs/a.conf"
 	echo '/data /mnt tallyfs secret=/srv/blank 0 0' >"$DPKG_ROOT/etc/fstab"
 }
+
+# Prints what a purge would run.
+release_two_mount_points() {
+	mkdir -p "$DPKG_ROOT/etc/tallyfs"
+	echo MOUNTPOINT=/etc/shared >"$DPKG_ROOT/etc/tallyfs/a.conf"
+	echo "MOUNTPOINT='/srv/two words'" >"$DPKG_ROOT/etc/tallyfs/b.conf"
+	echo '#MOUNTPOINT=/old' >"$DPKG_ROOT/etc/tallyfs/witness.conf"
+	# shellcheck disable=SC2317
+	chattr() { echo "$1 ${2#"$DPKG_ROOT"}"; }
+	release_mount_points
+}

@@ -1,4 +1,4 @@
-#include "cmd/tallyfs/immutable.h"
+#include "cmd/lib/immutable.h"
 
 #include <linux/fs.h>
 #include <sys/ioctl.h>

@@ -1,9 +1,9 @@
 /* immutable.h: the attribute that `chattr +i` sets.
  *
- * When the daemon replaces its own mount, it makes the underlying mount point directory immutable.
- * So no program can save a file on the local disk between the unmount and the new mount. */
-#ifndef TALLY_CMD_TALLYFS_IMMUTABLE_H
-#define TALLY_CMD_TALLYFS_IMMUTABLE_H
+ * The directory below a mount is immutable, so that no program can save a file on the local disk
+ * while nothing is mounted. */
+#ifndef TALLY_CMD_LIB_IMMUTABLE_H
+#define TALLY_CMD_LIB_IMMUTABLE_H
 
 #include <stdbool.h>
 
