@@ -16,6 +16,7 @@
  *   ctl.reserve    on XFS, space for creating the sockets `ctl` and `keeper` on a full disk
  *   last_backup    an empty file, whose mtime is when the node last served a backup
  *   kept_mount     the id of the mount that has shown this data (fs/keep/history.c)
+ *   unsaved        files that the cluster could not store (store/node/recovery/unsaved.h)
  *
  * A mirror has no log, but the files `mirror`, `upstreams`, `journal` and `reserve`
  * (store/mirroring/mirror).
@@ -53,6 +54,7 @@
 #define DATADIR_SOCKET_RESERVE "ctl.reserve"
 #define DATADIR_LAST_BACKUP "last_backup"
 #define DATADIR_KEPT_MOUNT "kept_mount"
+#define DATADIR_UNSAVED "unsaved"
 /* tallyctl can store the key and configuration here, so that one volume holds the whole node. */
 #define DATADIR_CONFIG "config"
 /* This file has the path in --config, so that `tallyctl leave` finds it without a daemon. */

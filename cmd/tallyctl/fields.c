@@ -5,9 +5,9 @@
 #include <string.h>
 
 static const char *const names[VALUE_TYPES] = {
-	[VALUE_BOOLEAN] =
-		"adopted auth changed confirmed created current healthy more old_key once private "
-		"rolling",
+	[VALUE_BOOLEAN] = "adopted auth changed confirmed created current healthy more old_key "
+			  "once partial private "
+			  "rolling",
 	[VALUE_NUMBER] =
 		"added applied_index behind_count catch_up_percent changes checks clock_offset_ms "
 		"commit_index compact_revision confirm_seconds count create_revision "
@@ -34,7 +34,7 @@ static const char *const names[VALUE_TYPES] = {
 	[VALUE_STRINGS] =
 		"behind differs exclude expired forgotten leases marked_paths paths reload restart "
 		"silent unanswered",
-	[VALUE_OBJECTS] = "copies files findings kvs locks members pending_rollbacks",
+	[VALUE_OBJECTS] = "copies files findings kvs locks members pending_rollbacks unsaved",
 };
 
 /* Returns an object that maps each name to its type, because a listing has millions of fields. */

@@ -28,6 +28,7 @@ static bool is_datadir_entry(const char *name)
 					    "store",
 					    "keeper",
 					    DATADIR_KEPT_MOUNT,
+					    DATADIR_UNSAVED,
 					    DATADIR_SOCKET_RESERVE,
 					    DATADIR_COPY_REPORTS,
 					    DATADIR_CONFIG,

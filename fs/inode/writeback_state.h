@@ -83,6 +83,8 @@ struct inode_writeback {
 	/* Each writeback of the file has a sequence number. These are the number of the last one
 	 * that was sent, and of the last one that succeeded. */
 	uint64_t generation, committed;
+	/* True if no change has followed the last unsaved_copy of the file. */
+	bool is_copied;
 	/* Counts how often pending changes were dropped for a lost lock. */
 	uint32_t lock_losses;
 	/* The number of the writeback with the last change of a handle that is closed, or 0. No

@@ -11,6 +11,7 @@
 #include "fs/fuse/mountpoint.h"
 #include "fs/fuse/subprocess.h"
 #include "fs/sync/idle_timer.h"
+#include "store/node/server/unsaved_writer.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -447,6 +448,8 @@ static int take_over(struct fs *fs)
 	kept_handles_refuse(fs);
 	k->state->stopped = 0;
 	k->state->alive_ns = clock_mono_ns();
+	if (k->state->id)
+		unsaved_writer_withdraw(store_unsaved(fs->store), k->state->id);
 	begin_recording(fs);
 	record_mount(fs);
 	/* A writer must be recorded as failed before its file is recorded as clean. */

@@ -198,13 +198,13 @@ bool keep_hand_over(struct fs *fs, int64_t end_ns)
 	pthread_mutex_unlock(&k->slots_lock);
 	k->state->alive_ns = clock_mono_ns();
 	connection_leave(fs);
+	writeback_log_kept(fs, k->state->id);
 	kept_handles_record(fs);
 	kept_inodes_record(fs, kept_file_hand_over);
 	kept_retries_record(fs);
 	shared_table_seal(&k->records);
 	k->state->stopped = drained && !k->withdrawal_failed;
 	lock_lease_stop(lock_lease_of(fs));
-	writeback_log_kept(fs);
 	log_info("%s stays mounted, and waits for the next daemon", fs->config.mountpoint);
 	return true;
 }

@@ -27,10 +27,11 @@
  * A replacing save fills an empty file, as `generate > f` does, and is all or nothing. A held save
  * is a hidden copy that the cluster stores at close(2), and commits unless this mount withdraws it.
  *
- * report_loss() logs a loss and "marks" the file, so that rename(2) and link(2) of it fail
- * (losses.h). drop_buffer() makes the kernel's inode unreadable, because its readers would
- * otherwise find less than was written. New opens get another inode, with the content that the
- * cluster has. A "fenced" handle can't write any more. KEEP records state for the next daemon. */
+ * report_loss() logs a loss, copies the file to DATA/unsaved, and "marks" it, so that it can't be
+ * put into place (losses.h). drop_buffer() makes the kernel's inode unreadable, because its readers
+ * would otherwise find less than was written. New opens get another inode, with the content that
+ * the cluster has. A "fenced" handle can't write any more. KEEP records state for the next
+ * daemon. */
 #include "fs/sync/writeback_drop.h"
 
 #include "base/log.h"
@@ -39,6 +40,7 @@
 #include "fs/locks/fence.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/sync/held_save.h"
+#include "fs/sync/writeback_unsaved.h"
 #include "fs/sync/writeback_internal.h"
 
 #include <errno.h>
@@ -110,6 +112,7 @@ static void report_loss(struct fs *fs, struct inode *n, uint64_t bytes)
 
 	writeback_path(fs, n, path);
 	losses_report(fs, path, save->uid, bytes, save->reason, save->error);
+	unsaved_copy(fs, n, save->reason, NULL);
 	if (save->reason != LOSS_NAME && save->reason != LOSS_DELETED)
 		mark_incomplete(fs, n, bytes);
 }
@@ -194,6 +197,8 @@ static void give_up_in_flight(struct fs *fs, struct inode *n, const struct handl
 	struct file *f = &n->file;
 	const bool has_rest = !write_buffer_empty(&f->written);
 
+	if (has_rest)
+		unsaved_copy(fs, n, n->writeback.save.reason, told);
 	if (f->attr.mask || has_rest)
 		report_loss(fs, n, f->written.bytes);
 	drop_buffer(fs, n, &f->written);
@@ -211,8 +216,10 @@ static void give_up_idle(struct fs *fs, struct inode *n, bool commits, const str
 	bool shared = handle_others_write(n, told);
 	bool is_copied = commits && held_save_has_parts(n);
 
-	if (!is_copied)
+	if (!is_copied) {
+		unsaved_copy(fs, n, n->writeback.save.reason, told);
 		report_loss(fs, n, n->file.written.bytes);
+	}
 	drop_buffer(fs, n, &n->file.written);
 	if (commits)
 		held_save_end(fs, n, SAVE_COMMIT);

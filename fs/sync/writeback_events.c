@@ -78,6 +78,7 @@ void writeback_note_change(struct fs *fs, struct inode *n, struct handle *h, uin
 	if (n->writeback.state == WRITEBACK_CLEAN || writeback_is_retried(n))
 		save->error = 0;
 	save->uid = uid;
+	n->writeback.is_copied = false;
 	/* Filling a file that was empty counts as a rewrite, even without a truncation. */
 	if (h && h->replaces && !h->appends && !h->refused && n->writeback.state == WRITEBACK_CLEAN)
 		save->kind = SAVE_REWRITES;

@@ -3,6 +3,7 @@
 
 #include "base/log.h"
 #include "fs/fuse/connection.h"
+#include "fs/sync/writeback_unsaved.h"
 #include "fs/sync/writeback_drop.h"
 
 #include <stdlib.h>
@@ -48,30 +49,40 @@ static void log_save(struct fs *fs, struct inode *n, const char *fate)
 		 path);
 }
 
-static void log_if_left_to_keeper(struct fs *fs, struct inode *n)
+static void log_if_left_to_keeper(struct fs *fs, struct inode *n, uint64_t kept_mount)
 {
 	pthread_mutex_lock(&n->file.lock);
 	if (writeback_state_of(n) != WRITEBACK_CLEAN)
 		log_save(fs, n, "waits for the next daemon, and is lost if unmounted before then");
+	unsaved_copy_for_keeper(fs, n, kept_mount);
 	pthread_mutex_unlock(&n->file.lock);
 }
 
-void writeback_log_kept(struct fs *fs)
+void writeback_log_kept(struct fs *fs, uint64_t kept_mount)
 {
-	each_dirty(fs, log_if_left_to_keeper);
+	struct inode **dirty;
+	size_t count = inodes_changed(&fs->inodes, &dirty);
+
+	for (size_t i = 0; i < count; i++) {
+		log_if_left_to_keeper(fs, dirty[i], kept_mount);
+		inode_put(&fs->inodes, dirty[i]);
+	}
+	free(dirty);
 }
 
-/* Drops the file's changes at unmount. A command in flight may still commit, so is only logged. */
+/* Drops the file's changes at unmount. A command in flight may still commit, so is no loss yet. */
 static void drop_or_log_at_unmount(struct fs *fs, struct inode *n)
 {
 	bool connected = connection_is_open(fs);
 
 	pthread_mutex_lock(&n->file.lock);
-	if (writeback_in_flight(n))
+	if (writeback_in_flight(n)) {
 		log_save(fs, n,
 			 "may be lost, because the cluster has not answered; check the file");
-	else
+		unsaved_copy(fs, n, LOSS_UNKNOWN, NULL);
+	} else {
 		writeback_drop_at_unmount(fs, n, connected);
+	}
 	pthread_mutex_unlock(&n->file.lock);
 }
 

@@ -105,6 +105,11 @@ static void check_health(struct findings *f, const struct overview_member *m)
 			     health_warning_text(health));
 		findings_remedy(f, "run `tallyctl doctor` on %s", m->who.name);
 	}
+	if (code == HEALTH_UNSAVED) {
+		findings_add(f, FINDING_WARNING, "health", "%s: %s", m->who.name,
+			     health_warning_text(health));
+		findings_remedy(f, "restore or discard each of them there");
+	}
 	if (!health[0] || health_is_ok(code))
 		return;
 	bool is_temporary = code == HEALTH_CATCHING_UP;

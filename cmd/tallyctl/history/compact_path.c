@@ -2,6 +2,7 @@
  * password, and says where old versions may survive. */
 #include "base/escape.h"
 #include "cmd/tallyctl/fleet/copy_walk.h"
+#include "cmd/tallyctl/history/unsaved.h"
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/question.h"
 #include "cmd/tallyctl/revision_arg.h"
@@ -12,6 +13,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -130,6 +132,12 @@ static json_t *warn_of_machines(struct ctl *ctl, struct span path)
 	for (unsigned i = 0; knows_members && i < v.count; i++)
 		if (!overview_is_up(&v.members[i]))
 			warn_of_machine(names, "member", v.members[i].who.name, off);
+	for (unsigned i = 0; knows_members && i < v.count; i++)
+		if (v.members[i].report.health_code == HEALTH_UNSAVED &&
+		    &v.members[i] != overview_self(&v))
+			ctl_message("note: the member %s has unsaved files, and may keep those of "
+				    "new files: check `tallyctl unsaved` there afterwards",
+				    v.members[i].who.name);
 	if (!inventory_fetch(ctl, &call, &c) || !knows_members)
 		ctl_message("warning: some machines may be off: see tallyctl status");
 	for (const struct fleet_row *row = c.rows; row < c.rows + c.count; row++) {
@@ -171,15 +179,18 @@ static json_t *print_limits(struct ctl *ctl, const struct response *plan,
 }
 
 /* Shows the plan, asks, and commits it. `r` is the request that gave the plan. */
-static int run_plan(struct ctl *ctl, const struct client_call *planned, struct rpc_request r)
+static int run_plan(struct ctl *ctl, const struct client_call *planned, struct rpc_request r,
+		    const struct unsaved_files *unsaved)
 {
 	const struct ctl_options *o = ctl->options;
 	const struct response *plan = &planned->response;
 	struct client_call call = {.endpoint = planned->endpoint};
 	const bool previews = o->dry_run || question_wanted(ctl);
 
-	if (previews && !o->json)
+	if (previews && !o->json) {
 		print_names(plan, "would delete");
+		unsaved_files_print(unsaved, "would delete");
+	}
 	json_t *laggards = previews ? print_limits(ctl, plan, &r) : NULL;
 	int status = o->dry_run ? CTL_DONE
 				: question_ask(ctl, "You can't undo this. Erase them everywhere?");
@@ -187,9 +198,13 @@ static int run_plan(struct ctl *ctl, const struct client_call *planned, struct r
 	r.cuts = plan->text;
 	if (status == CTL_DONE && !o->dry_run && r.cuts.size > 0)
 		status = ctl_call(ctl, &call, &r);
+	if (status == CTL_DONE && !o->dry_run)
+		status = unsaved_files_remove(ctl, unsaved);
 	if (status == CTL_DONE && !o->dry_run && !o->json) {
-		if (!previews)
+		if (!previews) {
 			print_names(plan, "deleted");
+			unsaved_files_print(unsaved, "deleted");
+		}
 		printf("compacted revision %" PRIu64 " of ", r.rev);
 		terminal_print_name(r.key);
 		putchar('\n');
@@ -197,11 +212,13 @@ static int run_plan(struct ctl *ctl, const struct client_call *planned, struct r
 	if (status == CTL_DONE && !previews)
 		laggards = print_limits(ctl, plan, &r);
 	if (status == CTL_DONE && o->json)
-		ctl_json_result(plan->count > 0, "{s:o, s:o, s:o, s:o, s:O}", "revision",
+		ctl_json_result(plan->count > 0 || unsaved->count > 0,
+				"{s:o, s:o, s:o, s:o, s:O, s:o}", "revision",
 				o->dry_run ? json_null() : ctl_json_u64(call.response.revision),
 				"compact_revision", ctl_json_u64(r.rev), "path",
 				ctl_json_string(span_of_string(ctl->location->whole_path)), "files",
-				names_json(plan), "silent", laggards);
+				names_json(plan), "silent", laggards, "unsaved",
+				unsaved_files_json(unsaved));
 	json_decref(laggards);
 	client_call_done(&call);
 	return status;
@@ -239,10 +256,18 @@ int ctl_compact_path(struct ctl *ctl, uint64_t revision)
 			"the link first to erase its own history",
 			ctl->args[1]);
 	const int error = ctl_call_quietly(ctl, &call, &r);
-	if (error || call.response.error)
-		status = ctl_report_failure(ctl, &call);
-	else
-		status = run_plan(ctl, &call, r);
+	const bool is_planned = !error && !call.response.error;
+	struct unsaved_files unsaved;
+	status = unsaved_files_of_erasure(
+		ctl, r.key, is_planned ? call.response.text : (struct span){0}, &unsaved);
+	/* A new file that was never stored has no history, but may be among the unsaved files. */
+	const bool is_only_unsaved = !error && call.response.error == -ENOENT && unsaved.count > 0;
+	if (is_only_unsaved)
+		call.response.text.size = 0; /* It has the refusal, and no cuts. */
+	if (status == CTL_DONE)
+		status = is_planned || is_only_unsaved ? run_plan(ctl, &call, r, &unsaved)
+						       : ctl_report_failure(ctl, &call);
+	free(unsaved.all);
 	client_call_done(&call);
 	return status;
 }

@@ -11,6 +11,7 @@
 #include "store/machine/mvcc/cut.h"
 #include "store/node/recovery/poison.h"
 #include "store/node/server/send_limit.h"
+#include "store/node/server/unsaved_writer.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -85,7 +86,7 @@ static void report_stopped(struct applier *a, int error)
 }
 
 /* An erasure makes no revision, so each member's log is the only record of when it happened. */
-static void log_erasure(struct span command)
+static void report_erasure(struct applier *a, struct span command, uint64_t index)
 {
 	char names[CUT_TEXT_BYTES];
 	unsigned count = 0;
@@ -102,6 +103,8 @@ static void log_erasure(struct span command)
 			 cut.until,
 			 ++count == LOGGED_ERASURES_MAX ? ", and maybe of more paths" : "");
 	}
+	if (a->events.unsaved && mvcc_erasure(a->mvcc).id == index)
+		unsaved_writer_erase(a->events.unsaved, c.value, index);
 	command_done(&c);
 }
 
@@ -125,7 +128,7 @@ static void apply_one(struct applier *a, const struct raft_entry *e)
 	if (outcome.stopped)
 		report_stopped(a, outcome.result.error);
 	if (outcome.type == COMMAND_CUT && outcome.fresh && outcome.result.error == 0)
-		log_erasure(command);
+		report_erasure(a, command, e->index);
 	if (outcome.blocked && outcome.id.origin == a->self && outcome.id.epoch == a->epoch)
 		a->events.blocked(a->events.ctx, outcome.id.sequence, outcome.own_hold);
 	bool own = outcome.fresh && outcome.id.origin == a->self && outcome.id.epoch == a->epoch;

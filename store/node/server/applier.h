@@ -31,6 +31,8 @@ struct applier_events {
 	struct histogram *durations;
 	/* Wakes the loop after a batch if writes wait for their turn, which may have come now. */
 	struct waker *waker;
+	/* This learns of each erasure that is applied. It may be NULL. */
+	struct unsaved_writer *unsaved;
 };
 
 /* Starts the apply thread. `self` and `epoch` identify this node's own commands. All pointers are

@@ -16,6 +16,7 @@
 #include "store/node/server/internal.h"
 #include "store/machine/state/lock.h"
 #include "base/thread.h"
+#include "store/node/server/unsaved_writer.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -312,6 +313,7 @@ int store_start_replica(struct store *s, struct error *why)
 	struct wal_writer_events events = loop_wal_events(s);
 	struct applier_events applier_events = loop_applier_events(s);
 	applier_events.waker = &s->waker;
+	applier_events.unsaved = s->health.unsaved;
 	ASSERT(!s->replica);
 	ASSERT(s->identity.id != 0);
 	ASSERT(s->identity.cluster_id != 0);
@@ -335,6 +337,7 @@ int store_start_replica(struct store *s, struct error *why)
 							   .segment_bytes = store_segment_bytes(s),
 							   .ctx = s,
 							   .wake = wake});
+	unsaved_writer_resume(s->health.unsaved);
 	s->applier = applier_start(s->mvcc, s->apply, s->pending, s->identity.id, s->epoch,
 				   &applier_events);
 	connect_replica_parts(s);
@@ -383,6 +386,7 @@ static void teardown(struct store *s)
 {
 	if (!s->loop.ended)
 		end_threads(s);
+	unsaved_writer_free(s->health.unsaved);
 	snapshots_free(s->snapshots);
 	if (s->loop.incoming)
 		mvcc_close(s->loop.incoming);
@@ -425,6 +429,7 @@ static struct store *store_new(const struct store_config *config)
 	s->leases = leases_new();
 	s->locks = locks_new();
 	s->hold_sync = hold_sync_new();
+	s->health.unsaved = unsaved_writer_new(s);
 	store_fleet_open(s);
 	s->waker.fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	pthread_mutex_init(&s->loop.fetched_mutex, NULL);
@@ -632,6 +637,12 @@ void store_stop(struct store *s)
 	hand_over_vote(s);
 	transfer_leadership(s);
 	end_threads(s);
+	unsaved_writer_flush(s->health.unsaved);
+}
+
+struct unsaved_writer *store_unsaved(struct store *s)
+{
+	return s->health.unsaved;
 }
 
 void store_close(struct store *s)

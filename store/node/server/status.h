@@ -55,7 +55,9 @@ struct node_health {
 	atomic_bool disk_stalls; /* The log has waited for the disk for STORE_STALL_S seconds. */
 	atomic_bool damaged;     /* Some data in the store has failed its checksum. */
 	bool (*_Atomic keeper_is_dead)(void); /* From store_watch_keeper, or NULL. */
-	atomic_int boot_verdict;              /* An enum rollback_guard_verdict. */
+	struct unsaved_writer
+		*unsaved;        /* It counts the files in DATA/unsaved. This never changes. */
+	atomic_int boot_verdict; /* An enum rollback_guard_verdict. */
 	/* The other members have not yet confirmed that this node's data was not rolled back to an
 	 * earlier state. */
 	atomic_bool boot_unchecked;

@@ -9,6 +9,7 @@
 #include "store/node/server/internal.h"
 #include "store/node/server/metrics.h"
 #include "store/machine/state/draft.h"
+#include "store/node/server/unsaved_writer.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -278,6 +279,23 @@ static void describe_keeper(struct store *s, struct store_status *out)
 		set_health(out, HEALTH_KEEPER_DEAD, STORE_KEEPER_DEAD);
 }
 
+/* Warns of unsaved files. Every user can read this text, so it has no path. */
+static void describe_unsaved(struct store *s, struct store_status *out)
+{
+	const struct unsaved_counts counts = unsaved_writer_counts(s->health.unsaved);
+	char refused[64] = "";
+
+	if (counts.kept == 0 || !health_is_ok(out->health_code))
+		return;
+	if (counts.refused)
+		snprintf(refused, sizeof(refused), ", and had no space for %u more",
+			 counts.refused);
+	set_health(out, HEALTH_UNSAVED,
+		   STORE_WARNING
+		   "this node keeps %u unsaved file%s%s; run `tallyctl unsaved` on %s",
+		   counts.kept, counts.kept == 1 ? "" : "s", refused, s->author_node);
+}
+
 /* Appends a warning to any health message while reads may be stale. */
 static void describe_reads(struct store *s, struct store_status *out)
 {
@@ -350,6 +368,7 @@ void store_status(struct store *s, struct store_status *out)
 		describe_health(s, &raft, &shown, &mvcc, out);
 	history_describe_erasure(s, out);
 	describe_keeper(s, out);
+	describe_unsaved(s, out);
 	describe_reads(s, out);
 }
 

@@ -56,7 +56,7 @@ compact_with_a_path_erases_only_that_history() {
 	file='{"deleted":2,"current":false,"key":"app/env"}'
 	ctl compact now app/env --json >result 2>said
 	grep -o '"changed":[a-z]*\|"path".*' result | output_is '"changed":true' \
-		'"path":"app/env","files":['"$file"'],"silent":[]}'
+		'"path":"app/env","files":['"$file"'],"silent":[],"unsaved":[]}'
 	for node in ctl1 ctl2; do
 		# Only this first read waits until the node has applied the erasure.
 		expect_output fixed $node get app/env

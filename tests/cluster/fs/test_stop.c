@@ -57,6 +57,7 @@ static void a_stop_publishes_appends_and_logs_the_dropped_save(void **state)
 	assert_int_equal(node_terminate(c, N1), 0);
 	assert_script_prints(c, "cd $m2; cat old new save", "old\n1\n2\nold\n");
 	assert_files_logged_as("is dropped", "save");
+	assert_script_prints(c, "cat $d1/unsaved/*/content", "half\n");
 }
 
 static void a_stop_with_keep_mount_publishes_appends_and_keeps_the_save(void **state)
@@ -66,7 +67,10 @@ static void a_stop_with_keep_mount_publishes_appends_and_keeps_the_save(void **s
 	assert_int_equal(node_terminate(c, N1), 0);
 	assert_script_prints(c, "cd $m2; cat old new save", "old\n1\n2\nold\n");
 	assert_files_logged_as("waits for the next daemon", "save");
+	/* The keeper may get no other daemon, so it must not have the only copy. */
+	assert_script_prints(c, "cat $d1/unsaved/*/content", "half\n");
 	node_start(c, N1);
+	assert_script_prints(c, "ctl1 unsaved", "");
 	kill(writer, SIGUSR1);
 	assert_script_prints(c, "cd $m2; eventually grep -q rest save; cat old new save",
 			     "old\n1\n2\nhalf\nrest\n");

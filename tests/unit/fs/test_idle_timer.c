@@ -14,10 +14,11 @@
 static bool is_due_after(struct inode *n, int64_t seconds)
 {
 	const int64_t now_ns = START_NS + seconds * NS_PER_S;
+	const bool retries_only = false;
 
 	n->writeback.unsent_ns = START_NS;
 	n->writeback.written_ns = now_ns;
-	return writeback_is_due(n, /*idle_ns=*/NS_PER_S, now_ns, /*retries_only=*/false);
+	return writeback_is_due(n, /*idle_ns=*/NS_PER_S, now_ns, retries_only);
 }
 
 static void busy_overwrites_are_sent_after_30_seconds(void **state)

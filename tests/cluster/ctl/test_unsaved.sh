@@ -1,0 +1,131 @@
+# shellcheck shell=sh
+# Tests tallyctl unsaved. A save is dropped by removing its directory on n2, or by revoking the
+# lease of its lock. $m1 is the mount of n1, $d1 its data directory, and ctl1 runs tallyctl on it.
+
+has_entries() { [ "$(ctl1 unsaved | wc -l)" = $1 ]; }
+entry() { ctl1 unsaved | cut -d' ' -f$1; }
+
+# lose_directory DIR [UID [NAMES]]: writes "text" to the new file DIR/new, while n2 removes DIR.
+lose_directory() {
+	mkdir -m 755 $m1/$1
+	chown ${2:-0} $m1/$1
+	python3 -c '
+import os, sys
+os.setegid(int(sys.argv[3]))
+os.seteuid(int(sys.argv[3]))
+for name in sys.argv[4:]:
+    os.write(os.open(sys.argv[1] + "/" + name, os.O_WRONLY | os.O_CREAT, 0o6750), b"text\n")
+os.seteuid(0)
+os.rmdir(sys.argv[2])' $m1/$1 $m2/$1 ${2:-0} ${3:-new}
+}
+
+# lose_lock FILE: overwrites the start of FILE with "new" under a lock that is then revoked.
+lose_lock() {
+	python3 -c '
+import fcntl, os, subprocess, sys
+fd = os.open(sys.argv[1], os.O_WRONLY)
+fcntl.flock(fd, fcntl.LOCK_EX)
+os.write(fd, b"new")
+ctl = [sys.argv[2], "--endpoints", sys.argv[3], "lease"]
+for lease in subprocess.check_output(ctl + ["list"]).split()[3:]:
+    subprocess.check_output(ctl + ["revoke", lease])
+try:
+    os.close(fd)
+    sys.exit("the close has succeeded")
+except OSError:
+    pass' "$1" $ctl $d1
+}
+
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
+a_file_whose_directory_is_removed_is_kept_and_restored() {
+	lose_directory dir
+	eventually has_entries 1
+	expect_output '0:0 6750 5 name whole dir/new' entry 3-
+	expect_failure 1 'run `tallyctl unsaved' ctl1 status
+	grep -qx 'health_code: unsaved' $m1/@status
+	ctl1 status --health >/dev/null
+	ctl1 unsaved diff $m1/dir/new | grep -qx +text
+	expect_failure 1 'its directory is gone' ctl1 unsaved restore "$(entry 1)"
+	mkdir $m1/dir
+	ctl1 unsaved restore "$(entry 1)" >/dev/null
+	expect_output text cat $m2/dir/new
+	expect_output 6750 stat -c %a $m2/dir/new
+	has_entries 0
+	ctl1 status >/dev/null
+}
+
+# TEST: cluster_up 1 timeout=30s,writeback_idle=0
+restore_refuses_a_file_that_has_changed_since() {
+	echo 'old rest' | tee $m1/same >$m1/changed
+	lose_lock $m1/same
+	lose_lock $m1/changed
+	eventually has_entries 2
+	ctl1 unsaved restore same >/dev/null 2>&1
+	expect_output 'new rest' cat $m1/same
+	echo later >$m1/changed
+	expect_failure 1 'has changed since' ctl1 unsaved restore changed
+	expect_output later cat $m1/changed
+	expect_failure 1 'names no unsaved file' ctl1 unsaved discard ../wal
+	expect_failure 2 usage ctl1 unsaved discard
+	ctl1 unsaved discard changed >/dev/null
+	ctl1 status >/dev/null
+}
+
+# TEST: cluster_up 2 allow_other,timeout=30s,writeback_idle=0
+restore_gives_a_user_no_privilege() {
+	chmod 755 .
+	lose_directory private 1234
+	eventually has_entries 1
+	expect_output 700 stat -c %a $d1/unsaved
+	expect_failure 1 '' grep private $m1/@status
+	mkdir -m 777 $m1/other
+	ln -s other $m1/private
+	expect_failure 1 'its directory is gone' ctl1 unsaved restore private/new
+	rm $m1/private
+	mkdir -m 755 $m1/private
+	expect_failure 1 'may not write there' ctl1 unsaved restore private/new
+	chown 1234 $m1/private
+	ctl1 unsaved restore private/new >/dev/null
+	expect_output '1234 750' stat -c '%u %a' $m2/private/new
+}
+
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
+an_erasure_deletes_the_entries_of_its_path() {
+	lose_directory dir
+	for name in here there other; do
+		echo old >$m1/$name
+		lose_lock $m1/$name
+	done
+	eventually has_entries 4
+	ctl1 compact now here --dry-run 2>&1 | grep -q '^would delete the unsaved file .* of here$'
+	has_entries 4
+	ctl1 compact now here 2>&1 | grep -q '^deleted the unsaved file .* of here$'
+	ctl1 compact now dir/new 2>&1 | grep -q '^deleted the unsaved file .* of dir/new$'
+	ctl2 compact now there >/dev/null 2>&1
+	eventually has_entries 1
+	expect_output other entry 8
+}
+
+# TEST: cluster_up 1 timeout=30s,writeback_idle=0,max_file=1M
+refused_and_deleted_saves_leave_no_entry() {
+	expect_failure 1 'too large' dd if=/dev/zero of=$m1/large bs=600k count=2
+	echo old >$m1/deleted
+	(
+		exec >>$m1/deleted
+		echo more
+		ctl1 del deleted >/dev/null
+	)
+	echo old >$m1/kept
+	lose_lock $m1/kept
+	eventually has_entries 1
+	expect_output kept entry 8
+}
+
+# TEST: cluster_up 2 allow_other,timeout=30s,writeback_idle=0
+a_user_gets_only_half_of_the_entries() {
+	chmod 755 .
+	lose_directory many 1234 "$(seq 514)"
+	eventually grep -q 'keeps 512 unsaved files, and had no space for 2 more' $m1/@status
+	lose_directory dir
+	eventually has_entries 513
+}
