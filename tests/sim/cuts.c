@@ -285,7 +285,9 @@ static void erase_path(struct machine *m, struct span path, uint64_t revision)
 {
 	struct writer list = {0};
 
-	if (cuts_for_path(store_mvcc(m->store), path, revision, &list, NULL, NULL) == 0 &&
+	if (cuts_for_path(store_mvcc(m->store),
+			  &(struct cut_target){.path = path, .revision = revision}, &list, NULL,
+			  NULL) == 0 &&
 	    !m->damaged) {
 		check_choice(m, path, revision, span_of_writer(&list));
 		propose(m, &list);

@@ -300,3 +300,15 @@ int record_make_hollow(struct span bytes, struct writer *out)
 	record_stamp(to, (int64_t)get64((const uint8_t *)bytes.data + AT_TIME));
 	return 0;
 }
+
+int record_drop_message(struct span bytes, struct writer *out)
+{
+	struct span author, message;
+	if (!find_commit(bytes, &author, &message))
+		return -EIO;
+	const size_t size = bytes.size - record_commit_bytes(author, message);
+	uint8_t *to = writer_reserve(out, size + author.size);
+	put_span(put_span(to, (struct span){bytes.data, size}), author);
+	to[AT_FLAGS] &= (uint8_t)~RECORD_MESSAGE;
+	return 0;
+}

@@ -151,7 +151,13 @@ void handler_cut_plan(struct store *s, const struct rpc_request *r, struct answe
 	else if (r->rev > mvcc_revision(m))
 		error = -ENOENT;
 	else
-		error = cuts_for_path(m, r->key, r->rev, &out->text, plan_add_name, out);
+		error = cuts_for_path(m, &(struct cut_target){r->key, r->rev, r->renamed},
+				      &out->text, plan_add_name, out);
+	const size_t cuts_size = cuts_without_messages(span_of_writer(&out->text)).size;
+	if (cuts_size < out->text.size && store_format(s) < FORMAT_ERASES_MESSAGES) {
+		out->text.size = cuts_size;
+		out->head.flags |= PROTOCOL_KEEPS_MESSAGES;
+	}
 	if (error || out->text.size > CUTS_BYTES_MAX)
 		refuse_cut(s, r, error ? error : -E2BIG, out);
 	else

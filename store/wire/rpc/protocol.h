@@ -248,7 +248,7 @@ enum request_type {
 	/* Returns in `text` the cuts (store/machine/mvcc/cut.h) that delete the history of the path
 	 * `key` before revision `rev`, and changes nothing. `count` is the number of names that
 	 * lose versions. The kvs are the first names: each value has the u64 `versions` and the u8
-	 * `remains` of a struct cut_name. */
+	 * `remains` of a struct cut_name. The plan also covers the names in `renamed`. */
 	REQUEST_CUT_PLAN = 41,
 	/* Commits `cuts`, which CUT_PLAN has returned for `key` and `rev`. */
 	REQUEST_CUT = 42
@@ -331,6 +331,7 @@ struct rpc_request {
 	struct span value;    /* PUT, REGISTER */
 	struct span step;     /* DRAFT */
 	struct span cuts;     /* CUT */
+	struct span renamed;  /* CUT_PLAN: see struct cut_target. */
 	uint64_t lease_id;    /* LEASE_GRANT, LEASE_REVOKE, LEASE_KEEPALIVE, DRAFT, PUT */
 	uint64_t ttl_s;       /* LEASE_GRANT, TOKEN, MIRROR_KEY */
 
@@ -386,7 +387,9 @@ struct log_event {
 enum response_flag {
 	PROTOCOL_MORE = 1,
 	/* A member sets this in a listing, because tallyctl 0.9.0 publishes no owners otherwise. */
-	PROTOCOL_STORES_OWNERS = 2
+	PROTOCOL_STORES_OWNERS = 2,
+	/* CUT_PLAN: messages stay, because some member is too old to erase them. */
+	PROTOCOL_KEEPS_MESSAGES = 4
 };
 
 struct response {

@@ -9,6 +9,7 @@
  * applies a command that must succeed. It returns the store's revision, as do save_text and
  * save_noise, which saves bytes that do not compress. error_of_get and has_content read a key at a
  * revision. */
+#include "store/machine/mvcc/cut/messages.h"
 #include "tests/unit/fixtures/history.h"
 
 #include "base/clock.h"
@@ -316,9 +317,15 @@ static void erasing_covers_earlier_names_and_editors_copies(void **state)
 	LEADER_APPLY(l, .type = COMMAND_UNLINK, .key = text(".env.swp"));
 	save_text(l, "env~", "harmless");
 	const uint64_t now = save_text(l, "env", "fixed");
-	assert_int_equal(cuts_for_path(l->world.m, text("env"), now, &cuts, note_name, names), 0);
+	assert_int_equal(cuts_for_path(l->world.m,
+				       &(struct cut_target){.path = text("env"), .revision = now},
+				       &cuts, note_name, names),
+			 0);
 	assert_string_equal(names, ".env.swp:1 env:1 env~:0+ sedX:1 ");
-	assert_int_equal(cuts_for_path(l->world.m, text("en"), now, &cuts, NULL, NULL), -ENOENT);
+	assert_int_equal(cuts_for_path(l->world.m,
+				       &(struct cut_target){.path = text("en"), .revision = now},
+				       &cuts, NULL, NULL),
+			 -ENOENT);
 	assert_int_equal(mvcc_flush(l->world.m), 0);
 	assert_true(file_has(l, text(SECRET)));
 	erase_path(l, "env");
@@ -505,6 +512,84 @@ static void an_erasure_continues_after_a_restart(void **state)
 	assert_false(file_has(l, text(SECRET)));
 }
 
+/* Stores the record of `key` again, in a revision with a message. */
+static uint64_t save_with_message(struct leader *l, const char *key, const char *message)
+{
+	struct mvcc *m = l->world.m;
+	struct record r = {0};
+	save_text(l, key, "content");
+	assert_int_equal(mvcc_get(m, text(key), MVCC_NEWEST, &r), 0);
+	mvcc_begin(m, ++l->world.index, /*term=*/1);
+	mvcc_set_message(m, text(message));
+	mvcc_put(m, &r);
+	mvcc_end(m, mvcc_last_time(m));
+	record_done(&r);
+	return mvcc_revision(m);
+}
+
+static const char *message_of(struct leader *l, uint64_t revision)
+{
+	static struct mvcc_commit commit;
+	assert_int_equal(mvcc_commit_of(l->world.m, revision, &commit), 0);
+	return commit.message;
+}
+
+static void a_message_goes_with_an_erasure_but_not_with_an_automatic_cut(void **state)
+{
+	struct leader *l = *state;
+	const uint64_t other = save_with_message(l, "log", "harmless");
+	const uint64_t leak = save_with_message(l, "env", SECRET);
+	cut(l, "env", "log0", 1, leak);
+	await_reclaimed(l->world.m);
+	assert_string_equal(message_of(l, leak), SECRET);
+	erase_path(l, "env");
+	assert_string_equal(message_of(l, leak), "");
+	assert_int_equal(mvcc_flush(l->world.m), 0);
+	leader_restart(l);
+	await_erasure(l, ERASURE_DONE);
+	assert_false(file_has(l, text(SECRET)));
+	assert_string_equal(message_of(l, other), "harmless");
+	assert_true(has_content(l, "env", leak, text("content")));
+}
+
+/* Version 0.9.0 refuses such a list, so its log must replay alike. */
+static void a_command_of_format_10_erases_no_message(void **state)
+{
+	struct leader *l = *state;
+	struct writer list = {0};
+	const struct cut_target env = {.path = text("env"),
+				       .revision = save_with_message(l, "env", SECRET)};
+	assert_int_equal(cuts_for_path(l->world.m, &env, &list, NULL, NULL), 0);
+	const struct span all = span_of_writer(&list);
+	assert_int_equal(
+		APPLY(&l->world, .type = COMMAND_CUT, .format = MVCC_FORMAT_10, .value = all),
+		-EINVAL);
+	assert_int_equal(APPLY(&l->world, .type = COMMAND_CUT, .format = MVCC_FORMAT_10,
+			       .value = cuts_without_messages(all)),
+			 0);
+	await_erasure(l, ERASURE_DONE);
+	assert_string_equal(message_of(l, env.revision), SECRET);
+	writer_free(&list);
+}
+
+static void a_full_set_of_erased_messages_raises_its_floor(void **state)
+{
+	struct writer even = {0}, one = {0}, both = {0};
+	(void)state;
+	for (uint64_t i = 1; i <= MESSAGES_LISTED_MAX + 1; i++)
+		messages_add(&even, 2 * i);
+	messages_add(&one, 101);
+	messages_unite(span_of_writer(&even), span_of_writer(&one), /*floor=*/0, &both);
+	const struct span set = span_of_writer(&both);
+	assert_true(messages_are_valid(set));
+	assert_true(messages_have(set, 3) && messages_have(set, 6) && messages_have(set, 101));
+	assert_false(messages_have(set, 5) || messages_have(set, messages_last(set) + 1));
+	assert_false(messages_are_valid((struct span){set.data, set.size - 1}));
+	writer_free(&even);
+	writer_free(&one);
+	writer_free(&both);
+}
+
 /* The blocks must survive the cut, because "f" was not cut. They go with the history of "f". */
 static void compaction_frees_the_blocks_of_a_file_whose_last_name_was_cut(void **state)
 {
@@ -550,6 +635,9 @@ int main(void)
 		TEST(an_open_file_delays_the_erasure_but_stays_out_of_snapshots),
 		TEST(a_crash_while_an_erased_file_is_open_repeats_the_sweep),
 		TEST(an_erasure_continues_after_a_restart),
+		TEST(a_message_goes_with_an_erasure_but_not_with_an_automatic_cut),
+		TEST(a_command_of_format_10_erases_no_message),
+		TEST(a_full_set_of_erased_messages_raises_its_floor),
 		TEST(compaction_frees_the_blocks_of_a_file_whose_last_name_was_cut),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

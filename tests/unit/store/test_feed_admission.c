@@ -208,7 +208,10 @@ static void feed_accepts_a_position_at_a_compact_revision_that_was_cut(void **st
 	const struct feed_request r = request_from_current_revision();
 	assert_int_equal(put_file(w, "web/f", "three"), 0);
 	assert_int_equal(put_file(w, "web/f", "four"), 0);
-	assert_int_equal(cuts_for_path(w->m, text("web/f"), mvcc_revision(w->m), &cuts, NULL, NULL),
+	assert_int_equal(cuts_for_path(w->m,
+				       &(struct cut_target){.path = text("web/f"),
+							    .revision = mvcc_revision(w->m)},
+				       &cuts, NULL, NULL),
 			 0);
 	assert_int_equal(apply_command(w, (struct command){.type = COMMAND_CUT,
 							   .format = MVCC_FORMAT_LATEST,

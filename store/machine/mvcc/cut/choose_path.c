@@ -47,6 +47,12 @@ static struct span original_of(struct span key, size_t form, char to[MVCC_KEY_MA
 	return (struct span){to, dir + end - start};
 }
 
+static struct catalog_name *find_name(const struct catalog *c, struct span key)
+{
+	const size_t at = BISECT(i, c->names_count, key_compare(c->names[i]->key, key) < 0);
+	return at < c->names_count && span_equal(c->names[at]->key, key) ? c->names[at] : NULL;
+}
+
 /* Returns the revision up to which a name is in the path, or is the copy of one of its names. */
 static uint64_t own_until(const struct catalog *c, struct span path, struct span key)
 {
@@ -56,10 +62,9 @@ static uint64_t own_until(const struct catalog *c, struct span path, struct span
 		const struct span original = original_of(key, form, text);
 		if (original.size == 0)
 			continue;
-		const size_t at =
-			BISECT(i, c->names_count, key_compare(c->names[i]->key, original) < 0);
-		if (at < c->names_count && span_equal(c->names[at]->key, original))
-			until = MAX(until, c->names[at]->left);
+		const struct catalog_name *n = find_name(c, original);
+		if (n)
+			until = MAX(until, n->left);
 		if (span_equal(original, path))
 			until = c->horizon;
 	}
@@ -78,6 +83,24 @@ static bool find_own_names(struct catalog *c, struct span path)
 		n->until_max = MAX(n->until_max, until);
 	}
 	return changed;
+}
+
+/* Makes the names in `renamed` (struct cut_target) own names up to their rename. Returns -EINVAL if
+ * that list is malformed. */
+static int add_renamed_names(struct catalog *c, struct span renamed)
+{
+	struct reader r = reader_over(renamed.data, renamed.size);
+	while (reader_left(&r) > 0 && !r.failed) {
+		const struct span key = reader_bytes(&r, MVCC_KEY_MAX);
+		const uint64_t revision = reader_u64(&r), until = MIN(revision, c->horizon);
+		struct catalog_name *n = find_name(c, key);
+		if (!n)
+			continue;
+		n->own_until = MAX(n->own_until, until);
+		n->until_max = MAX(n->until_max, until);
+		n->left = MAX(n->left, until);
+	}
+	return r.failed ? -EINVAL : 0;
 }
 
 /* The set of inodes is a tree of tsearch(3), whose items are versions. */
@@ -114,8 +137,19 @@ static void free_nothing(void *version)
 	(void)version; /* The catalog owns it. */
 }
 
-/* Sets `until` for the own names and their aliases. */
-static void cut_files(struct catalog *c, struct span path)
+/* Adds a revision to the set `messages`, if it has a message or may have one. */
+static void add_message(struct mvcc *m, uint64_t revision, struct writer *messages)
+{
+	struct mvcc_commit commit;
+	if (revision <= mvcc_compact_revision(m) ||
+	    revision == messages_last(span_of_writer(messages)))
+		return;
+	if (mvcc_commit_of(m, revision, &commit) != 0 || commit.message[0])
+		messages_add(messages, revision);
+}
+
+/* Sets `until` for the own names and their aliases, and collects the messages of their versions. */
+static void cut_files(struct catalog *c, struct span path, struct writer *messages)
 {
 	void *inodes = NULL;
 	trace_files(c, &inodes);
@@ -127,7 +161,10 @@ static void cut_files(struct catalog *c, struct span path)
 	for (const struct catalog_version *v = c->versions; v < c->versions + c->versions_count;
 	     v++) {
 		struct catalog_name *n = v->name;
-		if (v->hollow || (v->main > n->own_until && !tfind(v, &inodes, order_inodes)))
+		if (v->main > n->own_until && !tfind(v, &inodes, order_inodes))
+			continue;
+		add_message(c->m, v->main, messages);
+		if (v->hollow)
 			continue;
 		if (version_is_cut_by(v, c->horizon))
 			n->until = v->end;
@@ -176,28 +213,34 @@ static void encode_empty_cut(struct span path, struct writer *list)
 	cut_encode(list, &(struct cut){path, {end, path.size + 1}, .reason = CUT_ERASE});
 }
 
-int cuts_for_path(struct mvcc *m, struct span path, uint64_t revision, struct writer *out,
+int cuts_for_path(struct mvcc *m, const struct cut_target *target, struct writer *out,
 		  void (*fn)(void *ctx, const struct cut_name *n), void *ctx)
 {
+	const struct span path = target->path;
 	ASSERT(path.size > 0 && path.size <= MVCC_KEY_MAX);
-	struct catalog c = {.m = m, .horizon = revision};
-	struct writer list = {0};
+	struct catalog c = {.m = m, .horizon = target->revision};
+	struct writer list = {0}, messages = {0};
 	int error = catalog_read(&c);
+	if (!error)
+		error = add_renamed_names(&c, target->renamed);
 	mvcc_cuts_below(m, path, &list);
 	if (!error && !find_own_names(&c, path) && list.size == 0)
 		error = -ENOENT;
 	writer_clear(&list);
 	if (!error) {
-		cut_files(&c, path);
+		cut_files(&c, path, &messages);
 		error = encode_cuts(&c, &list) ? 0 : -E2BIG;
 	}
 	if (!error && list.size == 0)
 		encode_empty_cut(path, &list);
+	if (!error && (messages.size > 0 || mvcc_compact_revision(m) > 0))
+		messages_unite(span_of_writer(&messages), (struct span){0}, 0, &list);
 	if (!error && !(error = mvcc_cut_check(m, span_of_writer(&list))))
 		writer_raw(out, list.data, list.size);
 	if (!error && fn)
 		report_names(&c, span_of_writer(&list), fn, ctx);
 	writer_free(&list);
+	writer_free(&messages);
 	catalog_free(&c);
 	return error;
 }

@@ -1,7 +1,7 @@
 /* sweep.h: deletes the records and blocks that cuts have made unreadable. It runs on the backend
  * thread in bounded steps, like compaction, and the two never overlap.
  *
- * A sweep has five phases. Blocks go before their records, and a delta is unpacked before its base
+ * A sweep has six phases. Blocks go before their records, and a delta is unpacked before its base
  * goes. So a sweep can simply start again after a crash, and stores nothing until it ends. */
 #ifndef TALLY_STORE_MACHINE_MVCC_CUT_SWEEP_H
 #define TALLY_STORE_MACHINE_MVCC_CUT_SWEEP_H
@@ -13,6 +13,7 @@ struct index_node;
 
 enum sweep_phase {
 	SWEEP_IDLE,
+	SWEEP_MESSAGES,     /* Removes erased messages from their records. */
 	SWEEP_FIND_READERS, /* Lists the records that stay and have blocks. */
 	SWEEP_FIND_BLOCKS,  /* Lists the blocks that none of these records reads. */
 	SWEEP_UNPACK,       /* Unpacks the other deltas whose base is in that list. */
@@ -32,7 +33,7 @@ struct unread_block {
 	bool pinned;
 };
 
-enum record_fate { FATE_STAYS, FATE_HOLLOW, FATE_GOES };
+enum record_fate { FATE_STAYS, FATE_HOLLOW, FATE_GOES, FATE_LOSES_MESSAGE };
 
 struct swept_record {
 	struct rev rev;
@@ -100,6 +101,7 @@ bool sweep_pinned_has(const struct writer *pinned, const struct block_id *id);
 
 /* --- The phases, for sweep.c. Each does one step, and advances pass.phase when it is done. --- */
 
+int sweep_messages(struct mvcc *m, struct sweep_pass *p);
 int sweep_find_readers(struct mvcc *m, struct sweep_pass *p);
 int sweep_find_blocks(struct mvcc *m, struct sweep_pass *p);
 int sweep_unpack(struct mvcc *m, struct sweep_pass *p);

@@ -316,23 +316,24 @@ static void remove_from_index(struct mvcc *m, struct sweep_pass *p)
 	}
 }
 
-/* Deletes a record, and stores its hollow form if that is its fate. Deleting first lets LMDB merge
- * nearly empty pages. Returns an LMDB code. */
+/* Deletes a record, and stores the shorter form that its fate may ask for. Deleting first lets LMDB
+ * merge nearly empty pages. Returns an LMDB code. */
 static int change_record(struct backend *b, MDB_txn *txn, const struct swept_record *r,
 			 uint64_t *gap_bytes)
 {
 	uint8_t key[RECORD_KEY_BYTES];
-	struct writer hollow = {0};
+	struct writer shorter = {0};
 	struct span bytes;
 	if (backend_find_record(b, txn, r->rev, &bytes) ||
-	    (r->fate == FATE_HOLLOW && record_make_hollow(bytes, &hollow)))
+	    (r->fate == FATE_HOLLOW && record_make_hollow(bytes, &shorter)) ||
+	    (r->fate == FATE_LOSES_MESSAGE && record_drop_message(bytes, &shorter)))
 		return EIO;
-	*gap_bytes += bytes.size < COST_PAGE_BYTES / 2 ? bytes.size - hollow.size : 0;
+	*gap_bytes += bytes.size < COST_PAGE_BYTES / 2 ? bytes.size - shorter.size : 0;
 	backend_record_key(key, r->rev);
 	int rc = mdb_del(txn, b->records, &(MDB_val){sizeof key, key}, NULL);
-	if (rc == 0 && hollow.size > 0)
-		rc = backend_put_record(b, txn, r->rev, span_of_writer(&hollow));
-	writer_free(&hollow);
+	if (rc == 0 && shorter.size > 0)
+		rc = backend_put_record(b, txn, r->rev, span_of_writer(&shorter));
+	writer_free(&shorter);
 	return rc;
 }
 
@@ -367,4 +368,40 @@ int sweep_records(struct mvcc *m, struct sweep_pass *p)
 	else if (result != SCAN_BATCH_FULL)
 		p->phase = SWEEP_DONE;
 	return 0;
+}
+
+/* --- Removing erased messages --- */
+
+static int visit_message(void *ctx, struct rev rev, struct span bytes)
+{
+	struct record_scan *s = ctx;
+	struct sweep_pass *p = s->p;
+	/* A mirror gets no list of messages. It has compacted its history past all of them. */
+	const uint64_t floor = s->m->sparse ? s->m->committer.compaction.done : 0;
+	struct record_outline r;
+	p->record_at = rev;
+	if (rev.main > MAX(floor, messages_last(p->table.messages)))
+		return SCAN_STOP;
+	if (++s->visits == VISITS_MAX || p->batch_count == CHANGES_MAX)
+		return SCAN_BATCH_FULL;
+	const int error = record_peek(bytes, &r);
+	if (error || !(r.flags & RECORD_MESSAGE) ||
+	    (rev.main > floor && !messages_have(p->table.messages, rev.main)))
+		return error;
+	ARRAY_RESERVE(p->batch, p->batch_capacity, p->batch_count + 1);
+	p->batch[p->batch_count++] = (struct swept_record){.rev = rev, .fate = FATE_LOSES_MESSAGE};
+	return SCAN_CONTINUE;
+}
+
+/* Finds the next batch of records with an erased message, or else changes the previous batch. */
+int sweep_messages(struct mvcc *m, struct sweep_pass *p)
+{
+	if (p->batch_count > 0)
+		return change_batch(m, p);
+	const int result = scan_records(&(struct record_scan){.m = m, .p = p}, visit_message);
+	if (result >= 0 && result != SCAN_BATCH_FULL && p->batch_count == 0) {
+		p->record_at = (struct rev){0, 0};
+		p->phase = SWEEP_FIND_READERS;
+	}
+	return MIN(result, 0);
 }

@@ -4,15 +4,17 @@
 #define TALLY_STORE_MACHINE_MVCC_CUT_TABLE_H
 
 #include "store/machine/mvcc/cut.h"
+#include "store/machine/mvcc/cut/messages.h"
 
 /* A zeroed table is empty. */
 struct cuts {
 	struct writer value; /* The metadata value, into which the items point. */
 	struct cut *items;   /* They are sorted by key, never overlap, and are never empty. */
 	size_t count;
-	uint64_t serial;  /* The number of times that the table has been written. */
-	uint64_t erasure; /* See mvcc_erasure.id. */
-	uint64_t until;   /* The end of the newest cut, or 0. */
+	struct span messages; /* See messages.h. It points into `value` too. */
+	uint64_t serial;      /* The number of times that the table has been written. */
+	uint64_t erasure;     /* See mvcc_erasure.id. */
+	uint64_t until;       /* The end of the newest cut, or 0. */
 };
 
 /* Replaces the table by a copy of the metadata value. Returns -EIO if that is malformed. */
