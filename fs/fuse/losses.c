@@ -4,15 +4,18 @@
  * mark also has a digest of its `name`. KEEP records a change for a restarted daemon. */
 #include "fs/fuse/losses.h"
 
+#include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/clock.h"
 #include "base/crc32c.h"
 #include "base/log.h"
 #include "fs/fuse/internal.h"
 #include "store/machine/command/author.h"
+#include "store/machine/command/tree.h"
 #include "store/machine/state/user_share.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 static const struct {
@@ -130,6 +133,7 @@ void losses_mark(struct fs *fs, struct loss_mark mark)
 	} else {
 		enum loss_bars had = t->marks[slot].bars;
 		mark.bars = had == BARS_ALL || mark.bars == BARS_ALL ? BARS_ALL : had | mark.bars;
+		mark.is_partial |= t->marks[slot].is_partial;
 		mark.name = mark.name ? mark.name : t->marks[slot].name;
 	}
 	if (slot < LOSSES_MARKS_MAX)
@@ -246,7 +250,7 @@ struct loss_mark losses_take_name(struct fs *fs, uint64_t name, uint32_t uid)
 }
 
 /* Returns the mark's error if the file must not be renamed or linked to an unused name, or 0. */
-int losses_check(struct fs *fs, uint64_t ino)
+static int check_file(struct fs *fs, uint64_t ino)
 {
 	losses_review(fs, ino);
 	const struct loss_mark mark = losses_get(fs, ino);
@@ -256,6 +260,35 @@ int losses_check(struct fs *fs, uint64_t ino)
 
 	record_done(&r);
 	return refilled || mark.bars == BARS_REPLACING ? 0 : mark.error;
+}
+
+/* Returns the error of a marked file below the directory with the key `dir`, or 0. */
+static int check_below(struct fs *fs, struct span dir)
+{
+	uint64_t *inos = xcalloc(LOSSES_MARKS_MAX, sizeof(*inos));
+	const uint32_t count = losses_marked(fs, inos);
+	char key[MVCC_KEY_MAX];
+	int error = 0;
+
+	for (uint32_t i = 0; i < count && !error; i++) {
+		const int size = mvcc_key_of(fs->mvcc, inos[i], key);
+		if (size > 0 && tree_has(dir, (struct span){key, (size_t)size}))
+			error = check_file(fs, inos[i]);
+	}
+	free(inos);
+	return error;
+}
+
+int losses_check(struct fs *fs, uint64_t ino)
+{
+	char key[MVCC_KEY_MAX];
+	struct record r = {0};
+	const bool is_dir = ino && losses_has_marks(fs) &&
+			    file_newest_record(fs->mvcc, ino, &r) == 0 && S_ISDIR(r.mode);
+	const int size = is_dir ? mvcc_key_of(fs->mvcc, ino, key) : 0;
+
+	record_done(&r);
+	return size > 0 ? check_below(fs, (struct span){key, (size_t)size}) : check_file(fs, ino);
 }
 
 int losses_check_replacing(struct fs *fs, uint64_t ino)

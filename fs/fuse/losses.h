@@ -5,6 +5,9 @@
  * mount. The mark is cleared when this mount writes back a complete content, or when anyone else
  * rewrites the file (losses_review). fs/sync/writeback_drop.c decides when a save is dropped.
  *
+ * A directory above a marked file can't be renamed either. Unless the file still has its whole old
+ * content, it also can't be opened for reading, which stops cp(1) and `sed -i`.
+ *
  * A new file loses its name with its content. A later step of the script, such as `echo end >> t`,
  * would create the name again without a mark. So the mark stays with the name for a while.
  *
@@ -40,6 +43,8 @@ struct loss_mark {
 	uint32_t uid; /* This user wrote the save that was dropped. */
 	int error;    /* The negative errno of the save. */
 	enum loss_bars bars;
+	/* True if the stored content is what is left of the save. A restart forgets this. */
+	bool is_partial;
 	int64_t made_ns; /* The monotonic time at which the mark was made. */
 	uint64_t name;   /* The digest of the name that a new file has lost, or 0 (losses_name). */
 	uint64_t revision; /* Only a rewrite after this revision clears the mark. */
@@ -74,7 +79,8 @@ uint64_t losses_name(uint64_t dir, const char *name);
 /* Removes and returns the mark that this user has left on a name. Its `ino` is 0 if there is none,
  * or if it is older than LOSSES_NAME_NS. */
 struct loss_mark losses_take_name(struct fs *fs, uint64_t name, uint32_t uid);
-/* Returns the mark's error if the file must not be renamed or linked to an unused name, or 0. */
+/* Returns the mark's error if the file must not be renamed or linked to an unused name, or 0. For a
+ * directory, it returns that of a file below it. */
 int losses_check(struct fs *fs, uint64_t ino);
 /* Returns the mark's error if the file must not be renamed over another file, or 0. */
 int losses_check_replacing(struct fs *fs, uint64_t ino);

@@ -177,6 +177,17 @@ static bool sent_is_complete(const struct inode *n, uint64_t size)
 	return kind != SAVE_FILLS && sent->count == 1 && sent->ranges[0].size == size;
 }
 
+/* A late part of a lost save, or a script's next step, can become a marked file's content. */
+static void note_partial(struct fs *fs, const struct inode *n)
+{
+	const struct file *f = &n->file;
+	struct loss_mark mark = losses_get(fs, n->ino);
+
+	mark.is_partial = f->st.st_size ? f->sent.truncate_to == 0 : f->sent.bytes > 0;
+	if (mark.ino && mark.bars == BARS_ALL && mark.is_partial)
+		losses_mark(fs, mark);
+}
+
 /* Records that the changes in `sent` are committed. Unless a writer is still refilling the file,
  * later changes count as plain edits. Otherwise losing them would flag a log file as incomplete
  * (losses.h) merely because it was once truncated. */
@@ -192,6 +203,8 @@ static void note_committed(struct fs *fs, struct inode *n, uint64_t size)
 		writeback_move(&fs->inodes, n, WRITEBACK_DIRTY);
 	if (sent_is_complete(n, size))
 		losses_unmark(fs, n->ino);
+	else
+		note_partial(fs, n);
 	while (h && !h->fills)
 		h = LIST_NEXT(h, writing);
 	if (!h && !writeback_has_orphans(n) && n->file.written.truncate_to != 0)

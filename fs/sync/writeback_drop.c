@@ -57,6 +57,12 @@ static bool is_gone(struct fs *fs, const struct inode *n)
 	return n->file.unlinked && !writeback_may_be_stored(fs, n);
 }
 
+/* Returns whether the cluster still has all the content that the changes were to replace. */
+static bool has_old_content(const struct file *f)
+{
+	return f->st.st_size > 0 && (f->sent.truncate_to == 0 || f->written.truncate_to == 0);
+}
+
 /* Marks the file as incomplete after losing `bytes` bytes that were to be its new content. */
 static void mark_incomplete(struct fs *fs, struct inode *n, uint64_t bytes)
 {
@@ -72,6 +78,7 @@ static void mark_incomplete(struct fs *fs, struct inode *n, uint64_t bytes)
 	losses_mark(fs, (struct loss_mark){.ino = n->ino,
 					   .uid = save->uid,
 					   .error = save->error,
+					   .is_partial = bytes && !has_old_content(&n->file),
 					   .bars = edits ? BARS_WHILE_EMPTY : BARS_ALL});
 }
 
@@ -272,6 +279,18 @@ int writeback_take_error(struct fs *fs, struct handle *h, bool *told)
 	return h->fenced && (h->refused == -EIO || handle_has_changes(h)) ? h->refused : lost;
 }
 
+int writeback_check_readable(struct fs *fs, struct inode *n, int flags)
+{
+	if ((flags & (O_ACCMODE | O_TRUNC)) != O_RDONLY || !losses_get(fs, n->ino).is_partial ||
+	    !losses_check(fs, n->ino))
+		return 0;
+	pthread_mutex_lock(&n->file.lock);
+	/* The mark stays until a rewrite is committed, which close(2) does not always wait for. */
+	const bool is_rewritten = n->writeback.save.kind == SAVE_REWRITES;
+	pthread_mutex_unlock(&n->file.lock);
+	return is_rewritten ? 0 : -EIO;
+}
+
 /* --- The cases in which data is dropped --- */
 
 /* Handles a refused write(2), or mapped page (`is_page`). It marks a file that was being filled. If
@@ -288,10 +307,12 @@ void writeback_refuse(struct fs *fs, struct handle *h, int error, enum loss_reas
 	bool was_marked = losses_get(fs, n->ino).ino;
 	/* The file can no longer be complete, even if an earlier part of it is committed. */
 	if ((fills || n->file.st.st_size == 0) && !is_gone(fs, n))
-		losses_mark(fs, (struct loss_mark){.ino = n->ino,
-						   .uid = h->uid,
-						   .error = error,
-						   .bars = aborts ? BARS_ALL : BARS_REPLACING});
+		losses_mark(fs,
+			    (struct loss_mark){.ino = n->ino,
+					       .uid = h->uid,
+					       .error = error,
+					       .is_partial = aborts && !has_old_content(&n->file),
+					       .bars = aborts ? BARS_ALL : BARS_REPLACING});
 	if (!aborts && !was_marked && losses_get(fs, n->ino).ino)
 		writeback_warn(fs, n, "has missed a write", error,
 			       "it can't be renamed over another file until it is rewritten");

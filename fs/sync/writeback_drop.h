@@ -31,6 +31,10 @@ void writeback_drop_at_restart(struct fs *fs, struct inode *n);
  * if that is unknown because the kernel may have dropped the RELEASE (`connected` is false). */
 void writeback_drop_at_unmount(struct fs *fs, struct inode *n, bool connected);
 
+/* Returns -EIO if open(2) with these flags would read what is left of a dropped save (losses.h), or
+ * 0. The caller must not hold n->file.lock. */
+int writeback_check_readable(struct fs *fs, struct inode *n, int flags);
+
 /* Only the files writeback*.c call the rest. */
 
 /* Drops the changes of a failed command (`sent`) if they must not be resent; otherwise the caller
