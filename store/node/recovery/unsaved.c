@@ -184,7 +184,7 @@ int unsaved_list(const char *data, struct unsaved **out)
 	struct writer entries = {0};
 	const int count = scan(data, &entries);
 
-	if (count > 0)
+	if (count > 0 && entries.data)
 		qsort(entries.data, (size_t)count, sizeof(**out), compare_times);
 	if (count >= 0)
 		*out = (void *)entries.data;
