@@ -205,6 +205,7 @@ static bool request_start_op(struct request *rq, struct request *detached, const
 	memset(&rq->op, 0, sizeof(rq->op));
 	rq->op.done = wait == store_await_readable ? request_read_done : request_op_done;
 	rq->op.scope = request_scope;
+	rq->op.caller_waits = true;
 	rq->op.deferred = rq->writeback_wait.deferred;
 	if (wait == store_await_readable)
 		rq->op.burst_ns = thread_bursts_read(rq);

@@ -21,7 +21,9 @@ struct store_scope {
 struct store_turn {
 	TAILQ_ENTRY(store_op) link;
 	bool waits;
-	uint64_t flow; /* 0 for a command that is not limited. */
+	uint64_t flow;          /* 0 for a command that is not limited. */
+	uint64_t content_bytes; /* The content of the whole write, or 0 if it is not limited. */
+	uint16_t account;       /* Whose sequence numbers the write counts as, or 0 (inflight.c). */
 	/* The positions, in bytes of its flow, at which this command starts and its write ends. */
 	uint64_t start;
 	uint64_t end;
@@ -94,6 +96,10 @@ struct store_op {
 	/* The caller of store_submit sets this to let the command wait up to STORE_DEFER_NS. It can
 	 * then share a Raft round trip and an fsync with the next command. */
 	bool deferred;
+	/* The caller of store_submit sets this if it waits for the result however long that takes.
+	 * The timeout then restarts while the write waits behind others that make progress. It must
+	 * not be set for a client, which may have given up, and relies on the time limit. */
+	bool caller_waits;
 	/* The leader may set this to its Raft term before store_submit. The command then enters the
 	 * log in this term or never, and a later term fails the operation with -EINTR. */
 	uint64_t only_in_term;

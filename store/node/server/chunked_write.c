@@ -2,8 +2,8 @@
  *
  * A write queues only a few chunks at a time, and each waits for its turn (send_limit.h). The final
  * command gets its sequence number first. That number identifies the chunks, and keeps the state
- * machine from dropping them. Each applied chunk extends the deadline, so timeout= does not limit
- * the size of a file.
+ * machine from dropping them. Each applied chunk extends the deadline (inflight_extend), so
+ * timeout= does not limit the size of a file.
  *
  * A write that waits for space (throttle.c) also has a struct staging, even without chunks. */
 #include "store/node/server/chunked_write.h"
@@ -88,6 +88,7 @@ static void send_chunk(struct staging *g)
 	k->staging = g;
 	k->size = size;
 	k->op.done = chunk_done;
+	k->op.caller_waits = true; /* A chunk has no effect without the final command. */
 	/* Each chunk takes one of the sequence numbers that the final command has reserved. */
 	ASSERT(c.stage.chunk < g->last.stage.chunk);
 	command_encode(&k->op.bytes, &c);

@@ -11,6 +11,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 enum { KIND_READ = 1, KIND_WRITE = 2 };
 enum {
@@ -26,8 +27,12 @@ enum {
 #define DEADLINE_NONE INT64_MAX
 
 #define NUMBERED_MAX 16
-/* Writes with content leave a part of the dedup window to small commands, and those that are sent
- * in chunks leave a part to the others too. */
+/* Each user has two accounts of sequence numbers, for small and for limited writes. Users whose ids
+ * are equal modulo USERS_MAX share them. Account 0 is for the commands that are never paced. */
+#define USERS_MAX 1021
+#define LONG_WRITE_BYTES (1u << 20)
+/* Writes with content leave a part of the dedup window to small commands, and long writes leave a
+ * part to the others too. */
 #define WINDOW_FOR_CONTENT (COMMAND_WINDOW / 8 * 7)
 #define WINDOW_FOR_CHUNKS (COMMAND_WINDOW / 8 * 5)
 _Static_assert(INFLIGHT_CHUNKS_MAX < WINDOW_FOR_CHUNKS, "the largest write must fit");
@@ -59,6 +64,10 @@ struct inflight {
 	/* The writes, indexed by sequence number modulo COMMAND_WINDOW. */
 	struct store_op *window[COMMAND_WINDOW];
 	uint64_t next_sequence;
+	/* The account of each sequence number from `counted_from` on, and how many each one has. */
+	uint16_t account_of[COMMAND_WINDOW];
+	uint16_t taken[1 + 2 * USERS_MAX];
+	uint64_t counted_from;
 	/* The search for writes to send starts at this sequence number. Each earlier write has been
 	 * sent, or is withheld. */
 	uint64_t unsent_from;
@@ -116,7 +125,7 @@ struct inflight *inflight_new(uint64_t origin, uint64_t epoch, int64_t timeout_n
 	p->epoch = epoch;
 	p->timeout_ns = timeout_ns;
 	p->numbered = numbered;
-	p->next_sequence = p->unsent_from = 1;
+	p->next_sequence = p->unsent_from = p->counted_from = 1;
 	send_limit_init(&p->limit, timeout_ns);
 	return p;
 }
@@ -214,11 +223,45 @@ static uint64_t lowest_open_sequence(const struct inflight *p)
 	return p->writes.head ? p->writes.head->sequence : p->next_sequence;
 }
 
+/* Returns whether a write has so many chunks that it can take many seconds on a slow link. */
+static bool is_long(const struct store_op *op)
+{
+	return op->chunks_count > 0 && op->turn.content_bytes > LONG_WRITE_BYTES;
+}
+
+/* Returns the account of a write. Locks, leases and the node's own commands have none, so they keep
+ * their order and are never paced. Long writes have WINDOW_FOR_CHUNKS instead. */
+static uint16_t account_for(const struct store_op *op, uint32_t uid)
+{
+	const uint8_t type = command_peek_type(span_of_writer(&op->bytes));
+	const bool changes_files = type <= COMMAND_DELETE || type == COMMAND_LINK ||
+				   type == COMMAND_KV || op->turn.flow != 0;
+	if (!changes_files || is_long(op))
+		return 0;
+	return (uint16_t)(1 + 2 * (uid % USERS_MAX) + (op->turn.flow != 0));
+}
+
+/* Returns whether a write must wait because its user is using up the window. The window cannot move
+ * past a long write, so the free numbers must last until that ends. An account may have a quarter
+ * as many numbers as are still free when the long write starts, and equally many when it ends. A
+ * busy user thus advances with the long write, and always leaves numbers for the others. */
+static bool is_paced(const struct inflight *p, const struct store_op *op)
+{
+	const struct store_op *oldest = p->writes.head;
+	if (op->turn.account == 0 || !oldest || !is_long(oldest) || oldest->state != STATE_WITHHELD)
+		return false;
+	const struct store_turn *t = &oldest->turn;
+	const uint64_t sent = t->content_bytes - (t->end - MIN(t->start, t->end));
+	const uint64_t free_count = COMMAND_WINDOW - (p->next_sequence - oldest->sequence);
+	return p->taken[op->turn.account] >
+	       free_count * (t->content_bytes + 3 * sent) / (4 * t->content_bytes);
+}
+
 static bool window_has_room(const struct inflight *p, const struct store_op *op)
 {
-	const uint64_t size = op->turn.flow == 0     ? COMMAND_WINDOW
-			      : op->chunks_count > 0 ? WINDOW_FOR_CHUNKS
-						     : WINDOW_FOR_CONTENT;
+	const uint64_t size = op->turn.flow == 0 ? COMMAND_WINDOW
+			      : is_long(op)      ? WINDOW_FOR_CHUNKS
+						 : WINDOW_FOR_CONTENT;
 	return p->origin != 0 &&
 	       p->next_sequence + op->chunks_count - lowest_open_sequence(p) < size;
 }
@@ -240,7 +283,10 @@ static void stamp_command_id(struct inflight *p, const struct store_op *op)
 static void enter_window(struct inflight *p, struct store_op *op, struct numbered_writes *large)
 {
 	op->sequence = p->next_sequence;
-	p->next_sequence += 1 + op->chunks_count;
+	for (uint32_t i = 0; i <= op->chunks_count; i++) {
+		p->account_of[p->next_sequence++ % COMMAND_WINDOW] = op->turn.account;
+		p->taken[op->turn.account]++;
+	}
 	ASSERT(!p->writes.tail || p->writes.tail->sequence < op->sequence);
 	ASSERT(!p->window[op->sequence % COMMAND_WINDOW]);
 	p->window[op->sequence % COMMAND_WINDOW] = op;
@@ -256,9 +302,11 @@ static void enter_window(struct inflight *p, struct store_op *op, struct numbere
 /* Numbers the waiting writes that fit into the window. */
 static void fill_window(struct inflight *p, struct numbered_writes *large)
 {
-	while (p->waiting.head && window_has_room(p, p->waiting.head) &&
-	       large->count < NUMBERED_MAX) {
-		struct store_op *op = p->waiting.head;
+	for (struct store_op *op = p->waiting.head, *next;
+	     op && window_has_room(p, op) && large->count < NUMBERED_MAX; op = next) {
+		next = op->next;
+		if (is_paced(p, op))
+			continue;
 		queue_remove(&p->waiting, op);
 		enter_window(p, op, large);
 	}
@@ -275,7 +323,8 @@ static void mark_unsent(struct inflight *p, struct store_op *op)
 static void extend_wait(const struct inflight *p, struct store_op *op)
 {
 	const int64_t deadline_ns = p->limit.progress_ns + p->timeout_ns;
-	if (!op->interrupted && op->deadline_ns > DEADLINE_PASSED && op->deadline_ns < deadline_ns)
+	if (op->caller_waits && !op->interrupted && op->deadline_ns > DEADLINE_PASSED &&
+	    op->deadline_ns < deadline_ns)
 		op->deadline_ns = deadline_ns;
 }
 
@@ -290,7 +339,9 @@ static void grant_turns(struct inflight *p, struct numbered_writes *large)
 	for (struct store_op *op = TAILQ_FIRST(&p->limit.waiting), *next; op; op = next) {
 		const bool is_new = op->sequence == 0, starts = is_new && op->staging;
 		next = TAILQ_NEXT(op, turn.link);
-		if (is_new && (!window_has_room(p, op) || (starts && passed_over))) {
+		if (is_new && is_paced(p, op))
+			continue;
+		if (is_new && (!window_has_room(p, op) || (is_long(op) && passed_over))) {
 			passed_over = true;
 			continue;
 		}
@@ -340,10 +391,12 @@ static void queue_write(struct inflight *p, struct store_op *op, struct inflight
 	if (content.bytes > SEND_LIMIT_SMALL_BYTES) {
 		queue_push(&p->limited, op);
 		send_limit_add(&p->limit, op, content.uid, content.bytes, now_ns);
+		op->turn.account = account_for(op, content.uid);
 		grant_turns(p, NULL);
 	} else {
 		if (op->deferred && !op->staging)
 			p->deferred_ns = now_ns + STORE_DEFER_NS;
+		op->turn.account = account_for(op, content.uid);
 		queue_push(&p->waiting, op);
 		fill_window(p, &large);
 	}
@@ -473,10 +526,11 @@ void inflight_add_chunk(struct inflight *p, struct store_op *op, uint64_t sequen
 	pthread_mutex_unlock(&p->mutex);
 }
 
-/* Restarts an operation's timeout, unless its caller was interrupted. */
+/* Restarts an operation's timeout, unless its caller was interrupted. A client relies on the time
+ * limit of a write, so only a long one gets more time. */
 static void restart_timeout(const struct inflight *p, struct store_op *op, int64_t now_ns)
 {
-	if (!op->interrupted)
+	if (!op->interrupted && (op->caller_waits || is_long(op)))
 		op->deadline_ns = now_ns + p->timeout_ns;
 }
 
@@ -828,6 +882,8 @@ static void leave_window(struct inflight *p, struct store_op *op)
 	p->window[op->sequence % COMMAND_WINDOW] = NULL;
 	queue_remove(&p->writes, op);
 	send_limit_remove(&p->limit, op);
+	while (p->counted_from < lowest_open_sequence(p))
+		p->taken[p->account_of[p->counted_from++ % COMMAND_WINDOW]]--;
 }
 
 struct store_op *inflight_take_write(struct inflight *p, uint64_t sequence)

@@ -11,7 +11,9 @@
  *
  * Writes with content also wait for their turn under a limit on the bytes in flight (send_limit.h),
  * so later commands can overtake them. All other writes are sent in the order of their arrival. The
- * timeout of a waiting write restarts whenever content of this node is applied. */
+ * exception is a user whose changes are paced, because a large write keeps the window from moving.
+ * With op->caller_waits, the timeout of a waiting write restarts whenever content of this node is
+ * applied. */
 #ifndef TALLY_STORE_NODE_SERVER_INFLIGHT_H
 #define TALLY_STORE_NODE_SERVER_INFLIGHT_H
 
@@ -79,7 +81,8 @@ void inflight_add_chunk(struct inflight *p, struct store_op *op, uint64_t sequen
 /* Gives a write from inflight_add_chunked its encoded command and a new deadline, and lets it be
  * sent. The function takes ownership of `bytes`, even if the write has ended. */
 void inflight_release(struct inflight *p, uint64_t sequence, struct writer *bytes, int64_t now_ns);
-/* Restarts the timeout of a write. Returns false if the write has ended. */
+/* Restarts the timeout of a write that has op->caller_waits or more than 1 MiB of content. Returns
+ * false if the write has ended. */
 bool inflight_extend(struct inflight *p, uint64_t sequence, int64_t now_ns);
 /* Makes `op` wait for the command that `successor` took over from a timed-out operation. Returns
  * false if that command is no longer in flight. See store_join in store.h. */

@@ -54,6 +54,7 @@ void send_limit_add(struct send_limit *l, struct store_op *op, uint32_t uid, uin
 		last = TAILQ_PREV(last, send_queue, turn.link);
 	const uint64_t start = MAX(l->position, last ? last->turn.end : 0);
 	op->turn = (struct store_turn){.flow = flow, .start = start, .end = start + content_bytes};
+	op->turn.content_bytes = content_bytes;
 	insert(l, op);
 }
 

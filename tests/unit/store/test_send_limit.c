@@ -21,7 +21,7 @@
 /* A leader with 20 Mbit/s sends each byte to two followers. */
 #define SLOW_BYTES_PER_S 1250000
 #define FAST_BYTES_PER_S 1000000000
-#define WRITES_MAX 8192
+#define WRITES_MAX 16384
 
 enum { COPIER = 1001, OTHER = 1002 };
 
@@ -95,6 +95,7 @@ static struct write *new_write(void)
 	assert_true(net->writes_count < WRITES_MAX);
 	struct write *w = &net->writes[net->writes_count++];
 	w->op.done = note_done;
+	w->op.caller_waits = true;
 	return w;
 }
 
@@ -289,7 +290,9 @@ static void large_writes_leave_sequence_numbers_for_the_others(void **state)
 	run_ms(100);
 	assert_int_equal(net->numbered_count, 20);
 	await_ms(submit(OTHER, 1, 4 * KIB));
-	await_ms(submit(OTHER, 1000, 0));
+	/* A single user with that many writes would be paced. */
+	for (uint32_t user = 0; user < 10; user++)
+		await_ms(submit(OTHER + user, 100, 0));
 	assert_int_equal(count_results(0), 1001);
 }
 
@@ -345,6 +348,112 @@ static void a_command_that_outlives_its_caller_still_counts(void **state)
 	assert_int_equal(count_results(0), 2);
 }
 
+/* Queues one chunk of 120 KiB for a write from submit_withheld. */
+static struct write *submit_chunk(const struct write *large, uint32_t index)
+{
+	struct write *chunk = new_write();
+	encode_put(&chunk->op.bytes, 120 * KIB);
+	inflight_add_chunk(net->table, &chunk->op, large->op.sequence, index, net->now_ns);
+	return chunk;
+}
+
+/* COPIER sends a write of 60 MiB, while 32 of its threads save `bytes` in a loop. Returns the
+ * longest time that OTHER needs meanwhile for a small and a limited write. */
+static int64_t longest_wait_in_flood_ms(size_t bytes)
+{
+	enum { CHUNKS = 512, THREADS = 32 };
+	const struct write *large = submit_withheld(CHUNKS, (size_t)CHUNKS * 120 * KIB);
+	const struct write *threads[THREADS] = {0};
+	int64_t longest_ms = 0;
+
+	step();
+	for (uint32_t i = 0; i < CHUNKS; i++) {
+		const struct write *chunk = submit_chunk(large, i);
+		for (size_t t = 0; t < THREADS; t++)
+			if (!threads[t] || threads[t]->done_ns != 0)
+				threads[t] = submit(COPIER, 1, bytes);
+		await_ms(chunk);
+		if (i % 10 != 0)
+			continue;
+		const int64_t began_ns = net->now_ns;
+		await_ms(submit(OTHER, 1, 10));
+		await_ms(submit(OTHER, 1, 4 * KIB));
+		longest_ms = MAX(longest_ms, (net->now_ns - began_ns) / NS_PER_MS);
+	}
+	return longest_ms;
+}
+
+static void a_flood_of_small_writes_during_a_large_one_delays_no_other_user(void **state)
+{
+	(void)state;
+	assert_in_range(longest_wait_in_flood_ms(1), 1, 500);
+	assert_int_equal(count_results(-ETIMEDOUT), 0);
+}
+
+static void a_flood_of_limited_writes_during_a_large_one_delays_no_other_user(void **state)
+{
+	(void)state;
+	assert_in_range(longest_wait_in_flood_ms(2 * KIB), 1, 500);
+	assert_int_equal(count_results(-ETIMEDOUT), 0);
+}
+
+static void a_paced_user_follows_the_large_write_and_its_locks_pass(void **state)
+{
+	const struct write *large = submit_withheld(/*chunks=*/512, (size_t)512 * 120 * KIB);
+	struct write *lock = new_write();
+
+	(void)state;
+	step();
+	submit(COPIER, COMMAND_WINDOW, 1);
+	run_ms(1000);
+	const size_t before = count_results(0);
+	command_encode(
+		&lock->op.bytes,
+		&(struct command){.type = COMMAND_LOCK, .write.truncate_to = COMMAND_NO_TRUNCATE});
+	inflight_add_content(net->table, &lock->op, (struct inflight_content){0, COPIER},
+			     net->now_ns);
+	assert_in_range(await_ms(lock), 1, 10);
+	for (uint32_t i = 0; i < 10; i++)
+		await_ms(submit_chunk(large, i));
+	assert_in_range(count_results(0) - before - 11, 20, 50);
+}
+
+static void a_short_write_in_chunks_passes_large_ones_that_wait_for_numbers(void **state)
+{
+	(void)state;
+	for (int i = 0; i < 21; i++)
+		submit_withheld(/*chunks=*/127, 4096 * KIB);
+	run_ms(100);
+	const struct write *save = submit_withheld(/*chunks=*/2, 120 * KIB);
+	step();
+	assert_int_not_equal(save->op.sequence, 0);
+}
+
+static void the_write_of_a_client_times_out_while_others_progress(void **state)
+{
+	(void)state;
+	submit(COPIER, 400, 64 * KIB);
+	struct write *put = submit(COPIER, 1, 64 * KIB);
+	put->op.caller_waits = false;
+	assert_int_equal(await_ms(put), TIMEOUT_NS / NS_PER_MS);
+	assert_int_equal(put->op.result.error, -ETIMEDOUT);
+	assert_int_equal(put->op.sequence, 0);
+}
+
+static void its_own_chunks_extend_the_write_of_a_client_only_if_it_is_large(void **state)
+{
+	struct write *put = submit_withheld(/*chunks=*/10, 600 * KIB);
+	struct write *large = submit_withheld(/*chunks=*/64, 4096 * KIB);
+
+	(void)state;
+	put->op.caller_waits = large->op.caller_waits = false;
+	run_ms(4000);
+	assert_true(inflight_extend(net->table, put->op.sequence, net->now_ns));
+	assert_true(inflight_extend(net->table, large->op.sequence, net->now_ns));
+	assert_int_equal(await_ms(put), 1000);
+	assert_int_equal(await_ms(large), 4000);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -362,6 +471,12 @@ int main(void)
 		TEST(chunks_wait_for_their_turn_and_keep_the_next_large_write_waiting),
 		TEST(writes_that_have_waited_for_space_are_limited_too),
 		TEST(a_command_that_outlives_its_caller_still_counts),
+		TEST(a_flood_of_small_writes_during_a_large_one_delays_no_other_user),
+		TEST(a_flood_of_limited_writes_during_a_large_one_delays_no_other_user),
+		TEST(a_paced_user_follows_the_large_write_and_its_locks_pass),
+		TEST(a_short_write_in_chunks_passes_large_ones_that_wait_for_numbers),
+		TEST(the_write_of_a_client_times_out_while_others_progress),
+		TEST(its_own_chunks_extend_the_write_of_a_client_only_if_it_is_large),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
