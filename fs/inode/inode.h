@@ -164,6 +164,8 @@ struct inode_open {
 	_Atomic uint32_t direct_handles;
 	/* The number of handles that have ever requested a lock on a part of the file. */
 	uint32_t range_lockers;
+	/* True once any handle has requested a lock (fs/sync/renumber.h). */
+	bool was_locked;
 	/* The open handles of users other than root. One of these users is charged for keeping the
 	 * file's version from compaction. */
 	LIST_HEAD(, handle) of_users;

@@ -334,6 +334,7 @@ static void locks_restore(struct fs *fs, struct handle *h, struct lock *lock, bo
 {
 	lock->ino = h->inode->ino;
 	lock->handle = h->lock_number;
+	h->inode->open.was_locked |= h->lock_number != 0; /* Release 0.9.0 does not record it. */
 	h->lock_lease = lock->lease;
 	h->locked = lock->lease != 0;
 	/* A handle without locks gets a new number. The cleanup in locks.c may come late, and must

@@ -34,8 +34,20 @@ static bool can_lock(struct request *rq)
 	return false;
 }
 
+static void note_locked(struct fs *fs, struct inode *n)
+{
+	pthread_mutex_lock(&n->file.lock);
+	if (!n->open.was_locked) {
+		n->open.was_locked = true;
+		KEEP(fs, file_changed, fs, n);
+	}
+	pthread_mutex_unlock(&n->file.lock);
+}
+
 static void lock_or_unlock(struct request *rq, bool unlock)
 {
+	if (!unlock && rq->inode->kind == INODE_FILE)
+		note_locked(rq->fs, rq->inode);
 	if (store_mirror(rq->fs->store)) {
 		mirror_locks_serve(rq, unlock);
 		return;

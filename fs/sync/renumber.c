@@ -16,6 +16,8 @@ struct usage {
 	/* The oldest open version that has shown the file's current number, or UINT64_MAX. */
 	uint64_t oldest_open;
 	bool needs_stable_number;
+	bool locks_ranges;
+	bool was_locked; /* True if an open version has been locked. */
 };
 
 static void note_usage(struct usage *u, struct inode *n, struct alias current)
@@ -24,8 +26,9 @@ static void note_usage(struct usage *u, struct inode *n, struct alias current)
 	if (n->open.handles && n->file.version && n->file.version >= current.since)
 		u->oldest_open = MIN(u->oldest_open, n->file.version);
 	/* An inode with a writeback is about to get the version that it has written. */
-	u->needs_stable_number |= n->open.writers || n->open.range_lockers ||
-				  writeback_state_of(n) != WRITEBACK_CLEAN;
+	u->needs_stable_number |= n->open.writers || writeback_state_of(n) != WRITEBACK_CLEAN;
+	u->locks_ranges |= n->open.range_lockers > 0;
+	u->was_locked |= n->open.handles && n->open.was_locked;
 	pthread_mutex_unlock(&n->file.lock);
 }
 
@@ -42,16 +45,31 @@ static bool is_sqlite_database(struct fs *fs, const struct record *r)
 	       memcmp(head, magic, sizeof(magic)) == 0;
 }
 
-static void renumber_if_rewritten(struct fs *fs, uint64_t ino, struct usage u)
+/* Returns the revision of the file's last rewrite. It returns 0 if the file must not look replaced,
+ * because it is locked here or is a database. */
+static uint64_t rewrite_to_show(struct fs *fs, uint64_t ino)
 {
 	struct record r = {0};
+	const bool shows = file_newest_record(fs->mvcc, ino, &r) == 0 && !fence_exists(fs, ino) &&
+			   !mirror_locks_exist(fs, ino) && !is_sqlite_database(fs, &r);
+	const uint64_t revision = shows ? r.rewritten : 0;
 
-	if (u.oldest_open == UINT64_MAX || u.needs_stable_number)
-		return;
-	if (file_newest_record(fs->mvcc, ino, &r) == 0 && r.rewritten > u.oldest_open &&
-	    !fence_exists(fs, ino) && !mirror_locks_exist(fs, ino) && !is_sqlite_database(fs, &r))
-		aliases_renew(&fs->inodes.aliases, ino, r.rewritten);
 	record_done(&r);
+	return revision;
+}
+
+/* Takes the link from a version that was locked, if it is older than the revision `rewritten`. */
+static void show_no_link(struct fs *fs, struct inode *n, uint64_t rewritten)
+{
+	pthread_mutex_lock(&n->file.lock);
+	if (n->open.was_locked && n->open.handles && n->file.version < rewritten &&
+	    n->file.st.st_nlink && writeback_state_of(n) == WRITEBACK_CLEAN) {
+		n->file.st.st_nlink = 0;
+		KEEP(fs, file_changed, fs, n);
+		if (!n->version.shrunk) /* See supersede in revalidate.c. */
+			page_inval_attr(fs, n);
+	}
+	pthread_mutex_unlock(&n->file.lock);
 }
 
 /* Makes the inode show the file's current number, unless its version is older than that. */
@@ -76,8 +94,14 @@ static void renumber_file(struct fs *fs, uint64_t ino, struct alias current)
 
 	for (size_t i = 0; i < count; i++)
 		note_usage(&usage, found[i], current);
-	renumber_if_rewritten(fs, ino, usage);
+	const bool may_renumber = usage.oldest_open != UINT64_MAX && !usage.needs_stable_number;
+	const uint64_t rewritten = (may_renumber || usage.was_locked) && !usage.locks_ranges
+					   ? rewrite_to_show(fs, ino)
+					   : 0;
+	if (may_renumber && rewritten > usage.oldest_open)
+		aliases_renew(&fs->inodes.aliases, ino, rewritten);
 	for (size_t i = 0; i < count; i++) {
+		show_no_link(fs, found[i], rewritten);
 		show_current_number(fs, found[i]);
 		inode_put(&fs->inodes, found[i]);
 	}

@@ -176,6 +176,58 @@ static void a_new_number_survives_a_restart_of_the_daemon(void **state)
 	close(second);
 }
 
+static nlink_t links_of_descriptor(int fd)
+{
+	struct stat st;
+
+	assert_int_equal(fstat(fd, &st), 0);
+	return st.st_nlink;
+}
+
+/* Like Postfix, the reader locks the file for each use, and calls fstat(2) in between. */
+static int open_and_lock_once(const struct cluster *c, int flags)
+{
+	int fd = open_here(c, flags);
+
+	assert_int_equal(flock(fd, LOCK_SH) || flock(fd, LOCK_UN), 0);
+	return fd;
+}
+
+/* The kernel would end the inotify watches of the reader that takes no locks. The other one
+ * may write, which keeps the number from changing, but not the link count. */
+static void only_an_old_version_that_was_locked_shows_no_link(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(2, DEFAULT_OPTIONS);
+	save_there(c, "one");
+	int plain = open_here(c, O_RDONLY);
+	save_there(c, "two");
+	int locker = open_and_lock_once(c, O_RDWR);
+	assert_int_equal(file_append(file_on(c, THERE), ", and an append is followed"), 0);
+	cluster_settle(c);
+	assert_int_equal(links_of_descriptor(locker), 1);
+	save_there(c, "three");
+	assert_int_equal(links_of_descriptor(locker), 0);
+	assert_int_equal(links_of_descriptor(plain), 1);
+	assert_int_equal(flock(locker, LOCK_SH), 0);
+	assert_int_equal(links_of_descriptor(locker), 1);
+	close(locker);
+	close(plain);
+}
+
+static void a_locked_version_shows_no_link_after_a_restart_of_the_daemon(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(3, "keep_mount=30s");
+	save_there(c, "one");
+	int locker = open_and_lock_once(c, O_RDONLY);
+	node_kill(c, HERE);
+	node_start(c, HERE);
+	save_there(c, "two");
+	assert_int_equal(links_of_descriptor(locker), 0);
+	close(locker);
+}
+
 #define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
 
 int main(void)
@@ -187,6 +239,8 @@ int main(void)
 		TEST(number_stays_while_a_reader_uses_range_locks),
 		TEST(an_sqlite_database_keeps_its_number_for_a_reader_without_locks),
 		TEST(a_new_number_survives_a_restart_of_the_daemon),
+		TEST(only_an_old_version_that_was_locked_shows_no_link),
+		TEST(a_locked_version_shows_no_link_after_a_restart_of_the_daemon),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
