@@ -166,7 +166,8 @@ void entry_reply(struct request *rq, struct inode *n, const struct stat *st, dou
 			n->dentry.first_walked_ns = n->dentry.looked_up_ns;
 		n->dentry.walked_ns = n->dentry.looked_up_ns;
 	}
-	if (n->kind == INODE_FILE && rq->fs->config.linearizable)
+	/* A temporary inode does not count, because the kernel may repeat this LOOKUP. */
+	if (n->kind == INODE_FILE && rq->fs->config.linearizable && !rq->stale_dir.defers_refusal)
 		last_lookup_note(rq, n);
 	prune_charge(rq, n);
 	request_record_reply(rq, 0);

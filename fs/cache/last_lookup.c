@@ -14,13 +14,13 @@ static pid_t record_id(const struct request *rq, const struct inode *n)
 	return rq->pid ? rq->pid : -1 - (pid_t)(n->number % CALLING_THREADS);
 }
 
-/* Returns the caller's last LOOKUP if that has found rq->inode, and otherwise NULL. */
-static struct last_lookup *find_last_lookup(const struct request *rq)
+/* Returns the caller's last LOOKUP if that has found `n`, and otherwise NULL. */
+static struct last_lookup *find_last_lookup(const struct request *rq, const struct inode *n)
 {
-	struct calling_thread *c = calling_thread_find(&rq->fs->callers, record_id(rq, rq->inode));
+	struct calling_thread *c = calling_thread_find(&rq->fs->callers, record_id(rq, n));
 	struct last_lookup *last = c ? &c->last_lookup : NULL;
 
-	return last && last->at_ns != 0 && last->number == rq->inode->number ? last : NULL;
+	return last && last->at_ns != 0 && last->number == n->number ? last : NULL;
 }
 
 void last_lookup_note(const struct request *rq, const struct inode *n)
@@ -33,15 +33,15 @@ void last_lookup_note(const struct request *rq, const struct inode *n)
 	last->at_ns = c->claimed_ns;
 }
 
-bool last_lookup_matches(const struct request *rq)
+bool last_lookup_matches(const struct request *rq, const struct inode *n)
 {
-	return find_last_lookup(rq) != NULL;
+	return find_last_lookup(rq, n) != NULL;
 }
 
 /* Returns whether the caller's LOOKUP of this file is so recent that its barrier covers `rq`. */
 bool last_lookup_counts(const struct request *rq)
 {
-	const struct last_lookup *last = find_last_lookup(rq);
+	const struct last_lookup *last = find_last_lookup(rq, rq->inode);
 
 	if (!last)
 		return false;
@@ -52,7 +52,7 @@ bool last_lookup_counts(const struct request *rq)
 bool last_lookup_take(const struct request *rq)
 {
 	bool counts = last_lookup_counts(rq);
-	struct last_lookup *last = find_last_lookup(rq);
+	struct last_lookup *last = find_last_lookup(rq, rq->inode);
 
 	if (last)
 		last->at_ns = 0;

@@ -17,8 +17,8 @@ void last_lookup_note(const struct request *rq, const struct inode *n);
 /* Returns whether the calling thread has looked up rq->inode so recently that no second read
  * barrier is needed. The time limit is longer if no Raft log entry has arrived since. */
 bool last_lookup_counts(const struct request *rq);
-/* Returns whether rq->inode is the last file that the calling thread has looked up, at any time. */
-bool last_lookup_matches(const struct request *rq);
+/* Returns whether `n` is the last file that the calling thread has looked up, at any time. */
+bool last_lookup_matches(const struct request *rq, const struct inode *n);
 /* Works like last_lookup_counts, and forgets the LOOKUP, because each counts for one open only. */
 bool last_lookup_take(const struct request *rq);
 

@@ -253,6 +253,8 @@ struct inode_dentry {
 	/* The revision at which the file's name was valid when the kernel last got a dentry for it.
 	 * A later rename makes that dentry stale. */
 	_Atomic uint64_t named_revision;
+	/* The store's revision before the last LOOKUP that returned the inode. */
+	_Atomic uint64_t found_revision;
 	/* The inode_name_hash of the name under which the kernel last got the inode. */
 	_Atomic uint64_t name_hash;
 	/* These are the fields of the struct entry_id of that name. */

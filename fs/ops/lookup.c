@@ -11,6 +11,7 @@
 #include "fs/fuse/offload.h"
 #include "fs/stale/retry.h"
 #include "fs/stale/stale_dir.h"
+#include "fs/stale/stale_name.h"
 #include "fs/sync/held_save.h"
 #include "fs/sync/renumber.h"
 #include "fs/sync/revalidate.h"
@@ -128,6 +129,31 @@ static void lookup_as_time(struct request *rq)
 }
 
 static void lookup_live(struct request *rq, int error);
+static void lookup_now(struct request *rq, int error);
+
+/* Gives the LOOKUP a temporary inode in place of `found`, so that the kernel sends a RENAME. Any
+ * other call gets ESTALE for that inode, and its retry gets the usual one. So an open file is never
+ * split into two inodes. */
+static void lookup_temporary(struct request *rq, struct inode *found)
+{
+	inode_forget(&rq->fs->inodes, found, 1);
+	rq->stale_dir.defers_refusal = true;
+	lookup_now(rq, 0);
+}
+
+/* Records what the result of a LOOKUP means for the kernel's retry after ESTALE. */
+static void note_walk(struct request *rq, const struct inode *found, int error)
+{
+	/* A failed walk ends the call, except that link(2) finds its file and then expects the new
+	 * name to be missing. */
+	if (error && error != -ESTALE && retry_is_walking(rq->fs, rq->pid, INT64_MAX))
+		retry_end_call(rq->fs, rq->pid);
+	if (!error && found->kind != INODE_DIR)
+		retry_note_file(rq->fs, rq->pid, rq->inode, rq->name, found->id);
+	/* The LOOKUP of a path's last name ends the kernel's retry of a call after ESTALE. */
+	if (!error && found->kind != INODE_DIR && found->type != S_IFLNK)
+		retry_end_walk(rq->fs, rq->pid);
+}
 
 /* Finds an ordinary name in local state, checks the caller's permission, and replies. */
 static void lookup_now(struct request *rq, int error)
@@ -156,22 +182,21 @@ static void lookup_now(struct request *rq, int error)
 		found = revalidate_entry(rq, rq->name, &r, &rq->reply.attr);
 		permission_follow_since(rq->fs, found, revision);
 	}
-	if (!error)
+	if (!error && !rq->stale_dir.defers_refusal && stale_name_may_be_source(rq, found)) {
+		record_done(&r);
+		lookup_temporary(rq, found);
+		return;
+	}
+	if (!error) {
+		found->dentry.found_revision = revision;
 		renumber_if_needed(rq->fs, found);
+	}
 	if (error == -ENOENT && may_name_a_time(rq)) {
 		record_done(&r);
 		lookup_as_time(rq);
 		return;
 	}
-	/* A failed walk ends the call, except that link(2) finds its file and then expects the new
-	 * name to be missing. */
-	if (error && error != -ESTALE && retry_is_walking(rq->fs, rq->pid, INT64_MAX))
-		retry_end_call(rq->fs, rq->pid);
-	if (!error && found->kind != INODE_DIR)
-		retry_note_file(rq->fs, rq->pid, rq->inode, rq->name, found->id);
-	/* The LOOKUP of a path's last name ends the kernel's retry of a call after ESTALE. */
-	if (!error && found->kind != INODE_DIR && found->type != S_IFLNK)
-		retry_end_walk(rq->fs, rq->pid);
+	note_walk(rq, found, error);
 	if (error == -ETIMEDOUT)
 		lookup_timed_out(rq);
 	else if (error == -ENOENT)

@@ -255,7 +255,7 @@ static void open_without_lookup(struct request *rq, int error)
 static void open_named(struct request *rq)
 {
 	bool linearizable = rq->fs->config.linearizable;
-	rq->open.maybe_by_path = last_lookup_matches(rq);
+	rq->open.maybe_by_path = last_lookup_matches(rq, rq->inode);
 	bool lacks_lookup = linearizable && !last_lookup_take(rq) && rq->inode->file.version;
 	request_step *next = lacks_lookup   ? open_without_lookup
 			     : linearizable ? open_after_page_inval

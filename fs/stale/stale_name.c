@@ -4,6 +4,7 @@
 #include "fs/stale/stale_name.h"
 
 #include "fs/cache/entry.h"
+#include "fs/cache/last_lookup.h"
 #include "fs/fuse/handle.h"
 #include "fs/stale/retry.h"
 #include "fs/stale/stale_dir.h"
@@ -155,6 +156,16 @@ int stale_name_check_shrunk(const struct request *rq, bool by_path)
 	if (retry_refused_file(rq->fs, rq->pid, INT64_MAX, NULL))
 		retry_end_call(rq->fs, rq->pid);
 	return 0;
+}
+
+bool stale_name_may_be_source(const struct request *rq, const struct inode *n)
+{
+	if (n->kind != INODE_FILE || n->file.version <= n->dentry.found_revision ||
+	    n->dentry.name_hash == inode_name_hash(rq->inode, rq->name))
+		return false;
+	/* A retry can't be refused again. Its source, if it has one, has ended the walk. */
+	return (last_lookup_matches(rq, n) || entry_may_be_cached(rq, n)) &&
+	       !retry_is_walking(rq->fs, rq->pid, REPEAT_NS + request_age_ns(rq));
 }
 
 static void stale_name_checked(struct request *rq, int error)

@@ -29,6 +29,12 @@ int stale_name_check_open(const struct request *rq, enum file_use use);
  * ends the retry of the open, so call it for a writer too, with `by_path` false. */
 int stale_name_check_shrunk(const struct request *rq, bool by_path);
 
+/* Returns whether the LOOKUP `rq`, which has found `n`, may be for the target of a rename(2) whose
+ * source is `n` under a name that another machine has just taken from it. The kernel reports
+ * success for two names of one inode, without asking, so this LOOKUP must return another inode.
+ * This applies to every kind of mount. */
+bool stale_name_may_be_source(const struct request *rq, const struct inode *n);
+
 /* Returns the error for a link(2) whose file `n` has lost its last name during the call. That is
  * -ESTALE, or -ENOENT as on a local disk if the kernel may have repeated the call already. */
 int stale_name_refuse_deleted(const struct request *rq, const struct inode *n);

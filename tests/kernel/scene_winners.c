@@ -218,7 +218,15 @@ static void count_claim(int error)
 
 static void claim_here(const struct caller *c)
 {
+	struct open_file f;
+	/* An open file keeps its inode through a rename, with or without unsent writes. */
+	const bool opened = draw(3) && sys_open(c, job, O_RDWR, &f) == 0;
+
+	if (opened && draw(2))
+		MUST(sys_write(c, &f, "JOB", 3));
 	count_claim(sys_rename(c, job, claimed));
+	if (opened)
+		MUST(sys_close(c, &f));
 }
 
 static void claim_there(void)

@@ -11,6 +11,7 @@
 
 #include <dirent.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
@@ -228,6 +229,21 @@ static void a_locked_version_shows_no_link_after_a_restart_of_the_daemon(void **
 	close(locker);
 }
 
+/* The thread's two lookups look like those of a rename(2), whose target gets another inode. */
+static void a_file_that_is_renamed_elsewhere_keeps_its_unsent_writes(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(2, "writeback_idle=0");
+	const char *new_name = path("%s/g", c->nodes[HERE].mount);
+	save_there(c, "one");
+	int writer = open_here(c, O_RDWR);
+	assert_int_equal(write(writer, "unsent", 6), 6);
+	assert_int_equal(access(file_on(c, HERE), F_OK), 0);
+	assert_int_equal(rename(file_on(c, THERE), path("%s/g", c->nodes[THERE].mount)), 0);
+	assert_true(file_is(new_name, "unsent"));
+	assert_int_equal(close(writer), 0);
+}
+
 #define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
 
 int main(void)
@@ -239,6 +255,7 @@ int main(void)
 		TEST(number_stays_while_a_reader_uses_range_locks),
 		TEST(an_sqlite_database_keeps_its_number_for_a_reader_without_locks),
 		TEST(a_new_number_survives_a_restart_of_the_daemon),
+		TEST(a_file_that_is_renamed_elsewhere_keeps_its_unsent_writes),
 		TEST(only_an_old_version_that_was_locked_shows_no_link),
 		TEST(a_locked_version_shows_no_link_after_a_restart_of_the_daemon),
 	};
