@@ -151,6 +151,7 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
 	fs->kernel.rename_unlinks = conn->proto_minor >= 35;
 	fs->kernel.skips_flush = conn->proto_minor >= 35; /* FOPEN_NOFLUSH */
 	fs->kernel.prunes = conn->proto_minor >= 45;      /* FUSE_NOTIFY_PRUNE */
+	fs->kernel.may_export = conn->proto_minor < 40 || keep_inherits(fs);
 	conn->max_write = MAX_WRITE;
 	/* max_background is as high as possible, because the kernel delays RELEASE requests beyond
 	 * that limit. A file's changes may become visible only at RELEASE (held_save.h), so RELEASE

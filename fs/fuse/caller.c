@@ -52,6 +52,37 @@ pid_t caller_process(pid_t thread)
 	return process;
 }
 
+struct caller_family caller_family(pid_t thread)
+{
+	FILE *f = open_proc_file(thread, "status");
+	struct caller_family c = {0};
+	char line[128];
+
+	if (!f)
+		return c;
+	while (!c.has_memory && fgets(line, sizeof(line), f)) {
+		if (strncmp(line, "State:\t", 7) == 0)
+			c.runs = line[7] != 'Z' && line[7] != 'X';
+		else if (strncmp(line, "Tgid:", 5) == 0)
+			c.process = (pid_t)strtol(line + 5, NULL, 10);
+		else if (strncmp(line, "PPid:", 5) == 0)
+			c.parent = (pid_t)strtol(line + 5, NULL, 10);
+		else if (strncmp(line, "NSpgid:", 7) == 0)
+			c.group = (pid_t)strtol(line + 7, NULL, 10);
+		c.has_memory = strncmp(line, "VmPeak:", 7) == 0;
+	}
+	fclose(f);
+	return c;
+}
+
+bool caller_is_kernel_thread(pid_t thread)
+{
+	if (thread <= 0 || getpgid(thread) != 0)
+		return false;
+	const struct caller_family c = caller_family(thread);
+	return c.runs && !c.has_memory;
+}
+
 /* Parses /proc/PID/status. Groups and capabilities count only if the thread runs as `uid`. They are
  * `hidden` if the file is unreadable, or a thread of root acts for `uid`, as in an NFS server. */
 static struct caller_status caller_read_status(pid_t thread, uint32_t uid)

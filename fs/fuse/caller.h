@@ -31,4 +31,17 @@ bool caller_is_hidden(uint32_t uid, pid_t thread);
 /* Returns the id of the thread's process, or 0 if the thread has ended or can't be seen. */
 pid_t caller_process(pid_t thread);
 
+/* A thread's relatives. An id is 0 if it lies outside the daemon's PID namespace. */
+struct caller_family {
+	pid_t process, parent, group;
+	bool runs;       /* False for a zombie. */
+	bool has_memory; /* False for a zombie too. */
+};
+/* Returns zeros if the thread has ended or can't be seen. It reads /proc/PID/status, because
+ * /proc/PID/stat can wait for an execve(2) that waits for this daemon. */
+struct caller_family caller_family(pid_t thread);
+/* Returns whether the thread belongs to the kernel, as those of an NFS server do. For most other
+ * threads, it takes one system call. */
+bool caller_is_kernel_thread(pid_t thread);
+
 #endif

@@ -23,7 +23,8 @@
 /* The kernel queues INIT during mount(2), so this limit is reached only if something is broken. */
 #define INIT_WAIT_MS 10000
 
-/* The kernel headers of Debian 12 lack these parts of protocols 7.38 and 7.45. */
+/* The kernel headers of Debian 12 lack these parts of protocols 7.38, 7.40 and 7.45. */
+#define NO_EXPORT_SUPPORT (1u << (38 - 32)) /* In flags2. */
 #define EXPIRE_ONLY 1
 struct notify_entry {
 	uint64_t parent;
@@ -73,7 +74,7 @@ static int connection_divert_reply(struct fuse_session *session, const struct fu
 	return error;
 }
 
-/* Forwards libfuse's INIT reply to the kernel, with two flags that libfuse before 3.17 can't
+/* Forwards libfuse's INIT reply to the kernel, with flags that libfuse before 3.17 can't
  * request. This is done with every version, so that the kernel always gets the same flags. */
 static int connection_amend_init(struct fuse_session *session, int pipe_fd)
 {
@@ -90,6 +91,9 @@ static int connection_amend_init(struct fuse_session *session, int pipe_fd)
 	if (reply.head.error)
 		return reply.head.error;
 	reply.init.flags |= FUSE_PARALLEL_DIROPS | FUSE_HANDLE_KILLPRIV_V2;
+	/* An NFS server opens files by handle and keeps them open, so it would send old content. */
+	if (reply.init.flags & FUSE_INIT_EXT)
+		reply.init.flags2 |= NO_EXPORT_SUPPORT;
 	return write(fuse_session_fd(session), &reply, (size_t)size) < 0 ? -errno : 0;
 }
 

@@ -27,6 +27,9 @@ struct kernel_features {
 	/* True if a rename lowers the link count of the file that it replaces, as since Linux 5.16.
 	 * Otherwise the kernel raises no IN_DELETE_SELF for that file, and fs/inotify must. */
 	atomic_bool rename_unlinks;
+	/* True if the kernel may give out file handles: before Linux 6.9, or if an earlier daemon
+	 * has made the mount. */
+	atomic_bool may_export;
 };
 
 struct fs {

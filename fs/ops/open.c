@@ -241,12 +241,13 @@ static bool may_lack_lookup(struct request *rq)
 	return n->open.writers || thread == 0 || thread != rq->pid;
 }
 
-/* Opens a file that was reached without a LOOKUP, after a read barrier. The caller can't get
- * another inode, so this one switches to the newest version, even if its size differs. */
+/* Opens a file that was reached without a recent LOOKUP, after a read barrier. The caller may be
+ * unable to get another inode, so this one switches to the newest version, even if its size
+ * differs. If it is in use, stale_name_check_outdated decides. */
 static void open_without_lookup(struct request *rq, int error)
 {
-	if (!error)
-		revalidate_newest(rq->fs, rq->inode, SIZE_MAY_CHANGE);
+	if (!error && !revalidate_newest(rq->fs, rq->inode, SIZE_MAY_CHANGE))
+		error = stale_name_check_outdated(rq, rq->open.maybe_by_path);
 	open_after_page_inval(rq, error);
 }
 
@@ -318,6 +319,11 @@ void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	rq->inode = inode_of(fs, ino);
 	rq->inode->dentry.walked_ns = 0; /* Tells fs/inotify that the path walk is over. */
 	rq->open.file = *file;
+	/* Where the mount can be exported, an NFS server gets no file (connection_amend_init). */
+	if (fs->kernel.may_export && caller_is_kernel_thread(rq->pid)) {
+		request_reply(rq, -EOPNOTSUPP);
+		return;
+	}
 	switch (rq->inode->kind) {
 	case INODE_CONTROL:
 		held_save_await_closed(rq, open_control);

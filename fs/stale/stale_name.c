@@ -105,6 +105,26 @@ static bool stale_name_is_pinned(const struct request *rq)
 	return refused_file(rq, NULL) == rq->inode->number;
 }
 
+/* Returns whether the inode is pinned, and no LOOKUP has returned it since the ESTALE. */
+static bool stale_name_lacks_lookup(const struct request *rq)
+{
+	int64_t refused_ns = 0;
+
+	return refused_file(rq, &refused_ns) == rq->inode->number &&
+	       rq->inode->dentry.looked_up_ns < refused_ns;
+}
+
+/* Returns whether the open inode may switch to a newer version. A running program would crash. */
+static bool may_switch(const struct request *rq)
+{
+	struct inode *n = rq->inode;
+
+	pthread_mutex_lock(&n->file.lock);
+	const bool may = !n->open.executors && !n->file.lost_size;
+	pthread_mutex_unlock(&n->file.lock);
+	return may && !revalidate_is_deleted(rq->fs, n);
+}
+
 /* Returns whether the thread has just got ESTALE, and the file `n` was looked up since. */
 static bool stale_name_follows_refusal(const struct request *rq, const struct inode *n)
 {
@@ -130,6 +150,8 @@ int stale_name_check_open(const struct request *rq, enum file_use use)
 		!revalidate_newest(rq->fs, rq->inode,
 				   stale_name_is_pinned(rq) ? SIZE_MAY_CHANGE : SIZE_MUST_STAY);
 
+	if (stale && stale_name_lacks_lookup(rq) && may_switch(rq))
+		revalidate_refresh(rq->fs, rq->inode);
 	/* A reader that is already retrying after ESTALE for a directory accepts the version that
 	 * it found. A writer can't, because no read barrier came before its LOOKUP. */
 	if (stale && !writes && retry_was_for_dir(rq->fs, rq->pid) &&
@@ -146,6 +168,17 @@ static bool stale_name_may_be_repeated(const struct request *rq)
 	return refused_file(rq, NULL) ||
 	       (retry_was_for_dir(rq->fs, rq->pid) &&
 		rq->arrived_ns - retry_refused_ns(rq->fs, rq->pid) < REPEAT_NS);
+}
+
+int stale_name_check_outdated(const struct request *rq, bool by_path)
+{
+	if (!may_switch(rq))
+		return 0;
+	if (!stale_name_may_be_repeated(rq))
+		return retry_refuse(rq->fs, rq->pid, (struct refusal){.file = rq->inode->number});
+	if (!by_path || stale_name_lacks_lookup(rq))
+		revalidate_refresh(rq->fs, rq->inode);
+	return 0;
 }
 
 /* Refuses an open by path, once, if the inode has shrunk and the kernel may have its old size. */

@@ -23,6 +23,11 @@ enum file_use { FOR_READING, FOR_WRITING };
 /* Checks whether an OPEN reached rq->inode through an outdated dentry, with consistency=serial. It
  * uses this node's state, without a read barrier. Returns 0 or -ESTALE. */
 int stale_name_check_open(const struct request *rq, enum file_use use);
+/* Call this for an OPEN on a linearizable mount if rq->inode is outdated and in use. It returns
+ * -ESTALE once, so that a call by path gets a new inode, and the other descriptors keep their
+ * version. If the retry comes without a LOOKUP, the inode switches to the newest version. A call
+ * that can't be refused does that unless it may have come `by_path`. */
+int stale_name_check_outdated(const struct request *rq, bool by_path);
 /* Returns -ESTALE if a reader may have come by path to an inode that has switched to a shorter
  * version, and otherwise 0. The kernel may still have the old size for that inode, and the repeated
  * call gets a new one. Only linearizable mounts have such calls (fs/cache/README.md). A result of 0

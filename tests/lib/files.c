@@ -199,3 +199,13 @@ void noise_fill(void *data, size_t size, uint64_t seed)
 		memcpy((char *)data + at, &x, size - at < sizeof(x) ? size - at : sizeof(x));
 	}
 }
+
+int file_identify(int fd, const char *name, struct file_handle *out)
+{
+	const int handle_fid = 0x200; /* AT_HANDLE_FID, since Linux 6.5. */
+	int mount, result = name_to_handle_at(fd, name, out, &mount, AT_EMPTY_PATH | handle_fid);
+
+	if (result != 0 && errno == EINVAL)
+		result = name_to_handle_at(fd, name, out, &mount, AT_EMPTY_PATH);
+	return result != 0 ? -errno : 0;
+}

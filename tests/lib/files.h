@@ -13,6 +13,11 @@ const char *formatted(const char *format, ...) __attribute__((format(printf, 1, 
 /* Does the same, for a string that is a path. */
 #define path(...) formatted(__VA_ARGS__)
 
+struct file_handle;
+/* Calls name_to_handle_at(2) with AT_EMPTY_PATH, for a handle that only identifies the file. It
+ * begins with the kernel's node id, in 8 bytes. Returns 0 or a negative errno. */
+int file_identify(int fd, const char *name, struct file_handle *out);
+
 /* Opens the file with `flags` and O_WRONLY|O_CREAT|O_CLOEXEC, writes the data, and closes it.
  * Returns 0, or the negative errno of the first failed call. */
 int file_put(const char *name, int flags, const void *data, size_t size);

@@ -142,25 +142,59 @@ static void file_reopened_through_proc_is_current(void **state)
 	close(fd);
 }
 
-/* A descriptor follows the leader's append, but not its rewrite. The bind mount shares the
- * descriptor's inode, so it shows the rewrite only after the close. */
-static void an_open_descriptor_keeps_its_version_until_it_is_closed(void **state)
+/* The bind mount shares the descriptor's inode, so an open moves both to the newest version. */
+static void assert_open_moves_a_descriptor(const char *options)
+{
+	char got[8] = "";
+
+	start_cluster_with_file(options);
+	assert_int_equal(mount(here, bound, NULL, MS_BIND, NULL), 0);
+	int fd = open(bound, O_RDONLY | O_CLOEXEC);
+	assert_int_equal(file_append(there, "+"), 0);
+	cluster_settle(c);
+	assert_content(bound, "first+");
+	assert_int_equal(file_write(there, "second"), 0);
+	cluster_settle(c);
+	assert_content(here, "second");
+	assert_int_equal(pread(fd, got, sizeof(got) - 1, 0), 6);
+	assert_string_equal(got, "first+");
+	assert_content(bound, "second");
+	assert_int_equal(pread(fd, got, sizeof(got) - 1, 0), 6);
+	assert_string_equal(got, "second");
+	close(fd);
+}
+
+static void a_bound_file_is_up_to_date_while_it_is_open(void **state)
+{
+	(void)state;
+	assert_open_moves_a_descriptor(DEFAULT_OPTIONS);
+}
+
+static void a_bound_file_is_up_to_date_while_it_is_open_on_a_serial_mount(void **state)
+{
+	(void)state;
+	assert_open_moves_a_descriptor("consistency=serial");
+}
+
+/* The file is rewritten between the LOOKUP and the OPEN of a second reader. */
+static void a_slow_open_by_path_leaves_an_earlier_reader_its_version(void **state)
 {
 	char got[8] = "";
 
 	(void)state;
-	start_cluster_with_file(DEFAULT_OPTIONS);
-	assert_int_equal(mount(here, bound, NULL, MS_BIND, NULL), 0);
-	int fd = open(bound, O_RDONLY | O_CLOEXEC);
-	assert_int_equal(file_append(there, "+"), 0);
-	assert_content(bound, "first+");
-	assert_int_equal(file_write(there, "second"), 0);
-	assert_int_equal(try_open(bound, O_RDONLY), 0);
-	assert_int_equal(read(fd, got, sizeof(got) - 1), 6);
-	assert_string_equal(got, "first+");
-	close(fd);
-	cluster_settle(c);
-	assert_content(bound, "second");
+	victim_cluster_up(2, "keep_mount=60s");
+	assert_int_equal(file_write(other_node_path("f"), "first"), 0);
+	int early = must_open(victim_path("f"), O_RDONLY);
+	breakpoint_set(AT_RECEIVED(FUSE_OPEN));
+	struct blocked_call *opener = blocked_call_start((struct blocked_call){
+		.kind = CALL_OPEN, .text = victim_path("f"), .flags = O_RDONLY});
+	breakpoint_await(AT_RECEIVED(FUSE_OPEN));
+	assert_int_equal(file_write(other_node_path("f"), "other"), 0);
+	breakpoint_clear(AT_RECEIVED(FUSE_OPEN));
+	assert_int_equal(close(blocked_call_join(opener)), 0);
+	assert_int_equal(read(early, got, sizeof(got) - 1), 5);
+	assert_string_equal(got, "first");
+	close(early);
 }
 
 /* Returns 0 if the read yields only the bytes of "short", and -ERANGE if zeros follow them or it
@@ -349,7 +383,9 @@ int main(void)
 		VICTIM_TEST(a_save_during_the_first_read_of_a_shorter_version_adds_no_zeros),
 		VICTIM_TEST(chmod_during_first_read_of_a_shrunken_file_adds_no_zeros),
 		TEST(bind_mounted_file_is_current_once_a_serial_mount_catches_up),
-		TEST(an_open_descriptor_keeps_its_version_until_it_is_closed),
+		TEST(a_bound_file_is_up_to_date_while_it_is_open),
+		TEST(a_bound_file_is_up_to_date_while_it_is_open_on_a_serial_mount),
+		VICTIM_TEST(a_slow_open_by_path_leaves_an_earlier_reader_its_version),
 		TEST(open_costs_one_read_barrier_with_or_without_a_bind_mount),
 		TEST(with_inotify_a_new_file_can_be_bound_and_raises_its_event),
 		TEST(file_reopened_through_proc_is_current),

@@ -127,7 +127,7 @@ static uint64_t node_id(const char *name)
 	} handle = {.head.handle_bytes = MAX_HANDLE_SZ};
 	uint64_t id;
 
-	assert_int_equal(name_to_handle_at(AT_FDCWD, name, &handle.head, &(int){0}, 0), 0);
+	assert_int_equal(file_identify(AT_FDCWD, name, &handle.head), 0);
 	memcpy(&id, handle.head.f_handle, sizeof(id));
 	return id;
 }

@@ -79,10 +79,8 @@ static uint64_t node_id(int fd, const char *name)
 		char room[MAX_HANDLE_SZ];
 	} u = {.handle.handle_bytes = 64};
 	uint64_t id;
-	int mount;
 
-	assert_int_equal(
-		negative_errno(name_to_handle_at(fd, name, &u.handle, &mount, AT_EMPTY_PATH)), 0);
+	assert_int_equal(file_identify(fd, name, &u.handle), 0);
 	memcpy(&id, u.handle.f_handle, sizeof(id));
 	return id;
 }

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/utsname.h>
 #include <unistd.h>
 
 enum { N1 }; /* The index of the first node. */
@@ -197,10 +198,9 @@ static void inode_numbers_are_stable_and_unique_on_three_linearizable_nodes(void
 static struct file_handle *handle_for(const char *name)
 {
 	struct file_handle *h = calloc(1, sizeof(*h) + MAX_HANDLE_SZ);
-	int mount_id;
 	assert_non_null(h);
 	h->handle_bytes = MAX_HANDLE_SZ;
-	assert_int_equal(name_to_handle_at(AT_FDCWD, name, h, &mount_id, 0), 0);
+	assert_int_equal(file_identify(AT_FDCWD, name, h), 0);
 	return h;
 }
 
@@ -216,6 +216,25 @@ static int64_t open_handle(const char *mount, struct file_handle *h)
 	return result;
 }
 
+static bool kernel_refuses_exports(void)
+{
+	struct utsname system;
+
+	assert_int_equal(uname(&system), 0);
+	return strverscmp(system.release, "6.9") >= 0;
+}
+
+/* exportfs(8) needs what name_to_handle_at(2) needs. */
+static void the_mount_gives_out_no_file_handles_since_linux_6_9(void **state)
+{
+	(void)state;
+	const char *m = cluster_up(1, DEFAULT_OPTIONS)->nodes[N1].mount;
+	struct file_handle *h = handle_for(m);
+	const int error = name_to_handle_at(AT_FDCWD, m, h, &(int){0}, 0) ? errno : 0;
+	free(h);
+	assert_int_equal(error, kernel_refuses_exports() ? EOPNOTSUPP : 0);
+}
+
 /* The next daemon may give the same node id to another file. The test gives an old handle the node
  * id of another file, and the old generation must make the open fail. */
 static void a_file_handle_is_stale_after_a_restart(void **state)
@@ -226,7 +245,9 @@ static void a_file_handle_is_stale_after_a_restart(void **state)
 	assert_int_equal(file_write(path("%s/motd", m), "motd"), 0);
 	assert_int_equal(file_write(path("%s/key", m), "key"), 0);
 	struct file_handle *old = handle_for(path("%s/motd", m));
-	assert_int_equal(open_handle(m, old), number_at(path("%s/motd", m)));
+	assert_int_equal(open_handle(m, old), kernel_refuses_exports()
+						      ? -ESTALE
+						      : (int64_t)number_at(path("%s/motd", m)));
 	assert_int_equal(node_terminate(c, N1), 0);
 	node_start(c, N1);
 	struct file_handle *key = handle_for(path("%s/key", m));
@@ -244,6 +265,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(inode_numbers_are_stable_and_unique_on_one_node),
+		TEST(the_mount_gives_out_no_file_handles_since_linux_6_9),
 		TEST(a_file_handle_is_stale_after_a_restart),
 		TEST(inode_numbers_are_stable_and_unique_on_three_serial_nodes),
 		TEST(inode_numbers_are_stable_and_unique_on_three_linearizable_nodes),

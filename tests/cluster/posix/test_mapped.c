@@ -122,8 +122,8 @@ static void mapping_and_descriptor_keep_their_version_after_a_remote_rewrite(voi
 	close(fd);
 }
 
-/* A /proc/self/fd link leads to the node id of its descriptor, and so to the same version. */
-static void reopening_through_proc_gives_the_mapped_version(void **state)
+/* A /proc/self/fd link leads to its descriptor's node id, so both move to the newest version. */
+static void reopening_through_proc_moves_the_mapping_to_the_newest_version(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_shared(2, DEFAULT_OPTIONS);
@@ -132,12 +132,6 @@ static void reopening_through_proc_gives_the_mapped_version(void **state)
 	const char *text = map(fd);
 	assert_true(is_filled_with(text, SIZE, 'a'));
 	assert_int_equal(file_write(at(c, N1, "f"), pages_of('b')), 0);
-	for (int i = 0; i < 3; i++) {
-		int again = open(path("/proc/self/fd/%d", fd), O_RDONLY | O_CLOEXEC);
-		assert_true(again >= 0);
-		assert_reads(again, 0, 'a');
-		close(again);
-	}
 	/* A path leads to the newest version. */
 	int other = open_at(c, N2, "f");
 	const char *new = map(other);
@@ -145,6 +139,13 @@ static void reopening_through_proc_gives_the_mapped_version(void **state)
 	assert_true(is_filled_with(text, SIZE, 'a'));
 	unmap(new);
 	close(other);
+	for (int i = 0; i < 3; i++) {
+		int again = open(path("/proc/self/fd/%d", fd), O_RDONLY | O_CLOEXEC);
+		assert_true(again >= 0);
+		assert_reads(again, 0, 'b');
+		close(again);
+	}
+	assert_true(is_filled_with(text, SIZE, 'b'));
 	assert_int_equal(rename(at(c, N1, "f"), at(c, N1, "g")), 0);
 	assert_int_equal(open(at(c, N2, "f"), O_RDONLY), -1);
 	assert_int_equal(errno, ENOENT);
@@ -376,7 +377,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(mapping_and_descriptor_keep_their_version_after_a_remote_rewrite),
-		TEST(reopening_through_proc_gives_the_mapped_version),
+		TEST(reopening_through_proc_moves_the_mapping_to_the_newest_version),
 		TEST(new_mapping_of_an_open_file_shows_a_remote_append),
 		TEST(mappings_keep_their_versions_after_remote_rewrites),
 		TEST(mappings_show_local_rewrites),
