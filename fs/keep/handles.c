@@ -97,6 +97,16 @@ static void handle_fields(struct fields *c, struct handle *h, struct lock *lock,
 		stream_writer_fields(c, h);
 }
 
+/* Encodes or decodes the job of a handle's fence. A record of release 0.9.0 ends before it, and
+ * then `job` stays unchanged. */
+static void job_fields(struct fields *c, struct job *job)
+{
+	if (c->decodes && !reader_left(&c->in))
+		return;
+	FIELD(c, job->holder);
+	FIELD(c, job->group);
+}
+
 static void position_fields(struct fields *c, struct stream_position *p)
 {
 	FIELD(c, p->from.main);
@@ -189,6 +199,10 @@ static void handle_put(struct fs *fs, struct handle *h)
 			lock = (struct lock){.kind = LOCK_KIND_FLOCK,
 					     .exclusive = h->mirror_flock == LOCK_EX};
 		handle_fields(&c, h, &lock, &has_fence);
+		if (has_fence) {
+			struct job job = fence_job(fs, h);
+			job_fields(&c, &job);
+		}
 	}
 	kept_put(fs, KEPT_HANDLE, h->id, &c);
 }
@@ -369,7 +383,10 @@ static struct handle *file_reopen(struct fs *fs, struct inode *n, const struct o
 	h->flushed |= !fs->keep->state->stopped;
 	/* The cluster may have committed the first part of this handle's save at the crash. */
 	h->resumes |= h->fills && n->journal && n->journal->holder == o->id;
+	struct job job = job_of(lock.exclusive ? (pid_t)lock.pid : 0);
+	job_fields(c, &job);
 	locks_restore(fs, h, &lock, has_fence && !c->in.failed);
+	fence_set_job(fs, h, job);
 	/* A lock on a new file that is lost would exclude nobody. */
 	h->kept.lost |= n->recorded & RECORDED_LOST && !n->file.version && !n->file.st.st_size;
 	return h;

@@ -1,8 +1,9 @@
 /* fence.c: keeps a machine that has lost a lock from overwriting the next holder's data. Each
  * handle with locks has a fence, which covers the locked file, and that user's changes in its
- * directory. A covered change names the lease that owns the mount's locks, and the cluster rejects
- * it if the lease has ended. The fence is then "lost", and further changes fail with EIO. An
- * entry_id is a name in a directory. KEEP records a change for a restarted daemon. */
+ * directory. That of an exclusive lock also covers its holder's job (job.h) in the whole mount. A
+ * covered change names the lease that owns the mount's locks, and the cluster rejects it if the
+ * lease has ended. The fence is then "lost", and further changes fail with EIO. An entry_id is a
+ * name in a directory. KEEP records a change for a restarted daemon. */
 #include "fs/locks/fence.h"
 
 #include "base/alloc.h"
@@ -35,6 +36,7 @@ struct fence {
 	struct lock lock;
 	struct entry_id entry; /* The file was opened by this name. */
 	bool for_all;          /* True if the fence covers the file and its name for all users. */
+	struct job job;        /* The job that took the handle's last exclusive lock, or zeros. */
 };
 
 LIST_HEAD(fence_list, fence);
@@ -47,6 +49,7 @@ struct fences {
 	 * time. */
 	_Atomic uint64_t lease;
 	struct fence_list all, by_ino[FENCE_BUCKETS], by_dir[FENCE_BUCKETS];
+	struct job_cache *callers; /* This has its own mutex. */
 };
 
 struct fences *fences_new(void)
@@ -54,6 +57,7 @@ struct fences *fences_new(void)
 	struct fences *t = xcalloc(1, sizeof(*t));
 
 	pthread_mutex_init(&t->lock, NULL);
+	t->callers = job_cache_new();
 	return t;
 }
 
@@ -65,6 +69,7 @@ void fences_free(struct fences *t)
 		next = LIST_NEXT(f, link);
 		free(f);
 	}
+	job_cache_free(t->callers);
 	pthread_mutex_destroy(&t->lock);
 	free(t);
 }
@@ -138,7 +143,8 @@ struct check {
 	/* The change counts for two users: the caller, and the opener of the descriptor. A daemon
 	 * may open its files as root, and lock them after it has given up its privileges. */
 	uint32_t caller, opener;
-	bool holds; /* True if the change comes through a handle that holds a valid lock. */
+	pid_t thread; /* The calling thread, or 0 if it is unknown. */
+	bool holds;   /* True if the change comes through a handle that holds a valid lock. */
 	/* The other fields are the result. */
 	uint64_t lease; /* The change must name this lease, unless it is 0. */
 	uint64_t group;
@@ -181,6 +187,56 @@ static void check_place(struct fs *fs, struct check *c, uint64_t ino, struct ent
 	pthread_mutex_unlock(&t->lock);
 }
 
+/* What check_jobs needs of a fence, once it has released the table's mutex. */
+struct job_fence {
+	struct job job;
+	uint64_t lease, group;
+	bool is_lost;
+};
+
+/* Appends a struct job_fence for each job whose fence could add something to the result of `c`. A
+ * change that a fence covers already needs no second valid one. */
+static void collect_jobs(struct fs *fs, const struct check *c, uint64_t ino, struct writer *out)
+{
+	struct fences *t = fs->locks->fences;
+	struct job_fence last = {0};
+
+	pthread_mutex_lock(&t->lock);
+	for (const struct fence *f = LIST_FIRST(&t->all); f; f = LIST_NEXT(f, link)) {
+		if (!f->job.holder ||
+		    (f->job.holder == last.job.holder && f->lock.lease == last.lease))
+			continue;
+		const bool lost = f->lock.lease != c->lease && is_lost(fs, f);
+		if (lost ? c->holds && f->lock.ino == ino : c->group != 0)
+			continue;
+		last = (struct job_fence){f->job, f->lock.lease, group_of(f), lost};
+		writer_raw(out, &last, sizeof(last));
+	}
+	pthread_mutex_unlock(&t->lock);
+}
+
+/* Checks a change against the fences of the caller's jobs, whatever its place and its user. Call it
+ * after check_place. `ino` is the changed file, or 0. */
+static void check_jobs(struct fs *fs, struct check *c, uint64_t ino)
+{
+	struct writer found = {0};
+
+	if (c->thread > 0 && !c->error)
+		collect_jobs(fs, c, ino, &found);
+	const struct job_fence *jobs = (const void *)found.data;
+	for (size_t i = 0; i < found.size / sizeof(*jobs); i++) {
+		if (!job_includes(fs->locks->fences->callers, jobs[i].job, c->thread))
+			continue;
+		if (jobs[i].is_lost) {
+			c->error = -EIO;
+		} else if (!c->group) {
+			c->lease = jobs[i].lease;
+			c->group = jobs[i].group;
+		}
+	}
+	writer_free(&found);
+}
+
 /* Checks a change of `n` under each of its names: those in the store, and the one by which the
  * program knows it. Another machine may have moved or removed that one. `h` may be NULL. */
 static void check_inode(struct fs *fs, struct check *c, const struct inode *n,
@@ -191,20 +247,21 @@ static void check_inode(struct fs *fs, struct check *c, const struct inode *n,
 	if (!fence_any(fs))
 		return;
 	check_place(fs, c, n->ino, h ? h->opened_as : inode_entry(n));
-	if (n->ino == MVCC_ROOT_INO || mvcc_names_of(fs->mvcc, n->ino, &list) != 0)
-		return;
+	if (n->ino != MVCC_ROOT_INO)
+		mvcc_names_of(fs->mvcc, n->ino, &list);
 	for (size_t i = 0; i < MIN(list.count, NAMES_CHECKED_MAX); i++) {
 		const struct span key = {list.names[i].name, list.names[i].size};
 		check_place(fs, c, n->ino, entry_of_key(fs, key));
 	}
 	mvcc_list_done(&list);
+	check_jobs(fs, c, n->ino);
 }
 
 /* Checks a change of the content of `n`. The caller holds n->file.lock. */
 static struct check check_write(struct fs *fs, const struct inode *n, const struct handle *h,
-				uint32_t uid)
+				uint32_t uid, pid_t thread)
 {
-	struct check c = {.caller = uid, .opener = h ? h->uid : uid};
+	struct check c = {.caller = uid, .opener = h ? h->uid : uid, .thread = thread};
 
 	c.holds = c.locked = h && h->locked;
 	c.lease = c.holds ? h->lock_lease : 0;
@@ -217,7 +274,7 @@ static struct check check_write(struct fs *fs, const struct inode *n, const stru
 
 int fence_check(struct fs *fs, const struct handle *h, uint32_t uid, bool *locked)
 {
-	const struct check c = check_write(fs, h->inode, h, uid);
+	const struct check c = check_write(fs, h->inode, h, uid, /*thread=*/0);
 
 	*locked = c.locked;
 	return c.error;
@@ -247,9 +304,9 @@ static void tag_with_lease(struct fs *fs, struct inode *n, const struct check *c
  * the lease of any lock that covers them, and the state machine rejects their writeback if that
  * lease has ended. Safety rests on that rejection; the EIO here only reports a known loss early.
  * Older pending changes made under a lost lock are dropped here. */
-int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid)
+int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid, pid_t thread)
 {
-	const struct check c = check_write(fs, n, h, uid);
+	const struct check c = check_write(fs, n, h, uid, thread);
 
 	if (c.error)
 		return c.error;
@@ -264,9 +321,10 @@ int fence_page(struct fs *fs, struct inode *n)
 	struct check c = {0};
 
 	for (; h; h = LIST_NEXT(h, writing)) {
-		if (!h->mappable || (last && last->uid == h->uid))
+		if (!h->mappable || (last && last->uid == h->uid && last->opener == h->opener))
 			continue;
 		c.caller = c.opener = h->uid;
+		c.thread = h->opener;
 		check_inode(fs, &c, n, last = h);
 	}
 	if (!c.error)
@@ -274,9 +332,10 @@ int fence_page(struct fs *fs, struct inode *n)
 	return c.error;
 }
 
-int fence_attributes(struct fs *fs, const struct inode *n, uint32_t uid, uint64_t *lease)
+int fence_attributes(struct fs *fs, const struct inode *n, uint32_t uid, pid_t thread,
+		     uint64_t *lease)
 {
-	struct check c = {.caller = uid, .opener = uid};
+	struct check c = {.caller = uid, .opener = uid, .thread = thread};
 
 	check_inode(fs, &c, n, NULL);
 	*lease = c.lease;
@@ -284,29 +343,31 @@ int fence_attributes(struct fs *fs, const struct inode *n, uint32_t uid, uint64_
 }
 
 static struct check check_name(struct fs *fs, const struct inode *parent, const char *name,
-			       uint32_t uid)
+			       uint32_t uid, pid_t thread)
 {
-	struct check c = {.caller = uid, .opener = uid};
+	struct check c = {.caller = uid, .opener = uid, .thread = thread};
 
-	if (fence_any(fs))
-		check_place(fs, &c, entry_ino(fs, parent, name),
-			    entry_id_of(parent->ino, span_of_string(name)));
+	if (!fence_any(fs))
+		return c;
+	check_place(fs, &c, entry_ino(fs, parent, name),
+		    entry_id_of(parent->ino, span_of_string(name)));
+	check_jobs(fs, &c, /*ino=*/0);
 	return c;
 }
 
 /* Checks a change of a name. If a lock covers it, *lease gets the lease that the command needs. */
 int fence_name(struct fs *fs, const struct inode *parent, const char *name, uint32_t uid,
-	       uint64_t *lease)
+	       pid_t thread, uint64_t *lease)
 {
-	const struct check c = check_name(fs, parent, name, uid);
+	const struct check c = check_name(fs, parent, name, uid, thread);
 
 	*lease = c.lease ? c.lease : *lease;
 	return c.error;
 }
 
-void fence_created(struct fs *fs, struct inode *n, uint32_t uid, uint64_t lease)
+void fence_created(struct fs *fs, struct inode *n, uint32_t uid, pid_t thread, uint64_t lease)
 {
-	struct check c = check_write(fs, n, NULL, uid);
+	struct check c = check_write(fs, n, NULL, uid, thread);
 
 	/* The lease may have ended since fence_name, and then the cluster must refuse the file. */
 	writeback_set_lease(
@@ -353,6 +414,22 @@ static const struct fence *find_covering(struct fences *t, const struct inode *n
 	return NULL;
 }
 
+/* Keeps pending changes tied to `lease` after their fence has ended, if a job that has written them
+ * still has a lock. The caller holds n->file.lock. */
+static void tie_to_job(struct fs *fs, struct inode *n, uint64_t lease)
+{
+	struct check c = {.lease = lease};
+
+	for (const struct handle *h = LIST_FIRST(&n->open.writing); h && !c.group;
+	     h = LIST_NEXT(h, writing)) {
+		c.thread = handle_has_changes(h) ? h->opener : 0;
+		check_jobs(fs, &c, n->ino);
+	}
+	if (c.group)
+		writeback_set_lease(n,
+				    (struct write_fence){.lease = c.lease, .fenced_by = c.group});
+}
+
 /* Ties pending changes to the lease if a fence covers them now, and unties them if none does. */
 void fence_refresh(struct fs *fs, struct inode *n)
 {
@@ -374,6 +451,8 @@ void fence_refresh(struct fs *fs, struct inode *n)
 					       .fenced_by = f ? group_of(f) : 0,
 					       .under_lock = !ended && writeback_is_under_lock(n)});
 	pthread_mutex_unlock(&t->lock);
+	if (ended && !f && fence_any(fs))
+		tie_to_job(fs, n, lease);
 	if (f || ended)
 		KEEP(fs, file_changed, fs, n);
 }
@@ -425,7 +504,8 @@ static void refuse_mapped_pages(struct fs *fs, struct handle *h, const void *ctx
 	if (n->kind != INODE_FILE)
 		return;
 	pthread_mutex_lock(&n->file.lock);
-	if (h->mappable && !(h->locked && h->lock_lease != f->lock.lease) && covers_handle(f, h)) {
+	if (h->mappable && !(h->locked && h->lock_lease != f->lock.lease) &&
+	    (covers_handle(f, h) || job_includes(fs->locks->fences->callers, f->job, h->opener))) {
 		n->mapping.error = -EIO;
 		page_inval(fs, n);
 	}
@@ -505,6 +585,14 @@ void fence_add(struct fs *fs, struct handle *h, const struct lock *lock, uint32_
 	pthread_mutex_unlock(&file->lock);
 }
 
+void fence_set_job(struct fs *fs, struct handle *h, struct job job)
+{
+	pthread_mutex_lock(&fs->locks->fences->lock);
+	if (h->fence)
+		h->fence->job = job;
+	pthread_mutex_unlock(&fs->locks->fences->lock);
+}
+
 void fence_add_closed(struct fs *fs, const struct lock *lock, uint64_t dir)
 {
 	struct fences *t = fs->locks->fences;
@@ -535,8 +623,10 @@ void fence_close(struct fs *fs, struct handle *h)
 		handles_each(fs, refuse_mapped_pages, &copy);
 	pthread_mutex_lock(&h->inode->file.lock);
 	pthread_mutex_lock(&t->lock);
-	if (h->fence)
+	if (h->fence) {
 		h->fence->handle = NULL;
+		h->fence->job = (struct job){0};
+	}
 	h->fence = NULL;
 	h->lock_number = h->lock_lease = 0;
 	h->locked = false;
@@ -699,6 +789,14 @@ struct lock fence_lock(struct fs *fs, const struct handle *h)
 	lock.exclusive = h->fence && h->fence->for_all;
 	pthread_mutex_unlock(&fs->locks->fences->lock);
 	return lock;
+}
+
+struct job fence_job(struct fs *fs, const struct handle *h)
+{
+	pthread_mutex_lock(&fs->locks->fences->lock);
+	const struct job job = h->fence ? h->fence->job : (struct job){0};
+	pthread_mutex_unlock(&fs->locks->fences->lock);
+	return job;
 }
 
 bool fence_is_last(struct fs *fs, const struct handle *h)

@@ -8,6 +8,8 @@
  *   in which that file was opened.
  * - For other users, it covers only the locked file and the name by which it was opened. It does so
  *   only if the lock is exclusive, and the lock's user may write the file.
+ * - An exclusive lock also covers its holder's job (job.h) in the whole mount, whatever the user.
+ *   That part ends when the program lets go, even if the cluster has not confirmed it yet.
  *
  * Each command that changes what a fence covers names the lock's lease (lock_lease.h), and the
  * cluster rejects it if that lease has ended. Once the mount knows of that end, the fence is lost,
@@ -21,6 +23,7 @@
 #define TALLY_FS_LOCKS_FENCE_H
 
 #include "fs/fuse/handle.h"
+#include "fs/fuse/job.h"
 #include "fs/fuse/request.h"
 
 struct fences *fences_new(void);
@@ -30,6 +33,8 @@ void fences_free(struct fences *t);
 
 /* Call this after the user `uid` was granted `lock` through the handle. */
 void fence_add(struct fs *fs, struct handle *h, const struct lock *lock, uint32_t uid);
+/* Makes the handle's fence, if it has one, cover `job` in place of any earlier job. */
+void fence_set_job(struct fs *fs, struct handle *h, struct job job);
 /* Restores the fence of a handle that an earlier daemon has closed, but not unlocked. */
 void fence_add_closed(struct fs *fs, const struct lock *lock, uint64_t dir);
 /* Call this at a restart with the earlier daemon's lease, once its fences are restored. */
@@ -61,6 +66,8 @@ bool fence_has_record_lock(struct fs *fs, const struct handle *h, pid_t thread);
 /* Returns a lock from which fence_add would make the handle's fence. It is zeroed if the handle has
  * no fence. */
 struct lock fence_lock(struct fs *fs, const struct handle *h);
+/* Returns the job that the handle's fence covers, or zeros. */
+struct job fence_job(struct fs *fs, const struct handle *h);
 /* Returns whether the handle's fence covers its file for all users. */
 bool fence_is_for_all(struct fs *fs, const struct handle *h);
 
@@ -82,26 +89,28 @@ struct lost_fence {
 size_t fence_list_lost(struct fs *fs, struct lost_fence *out, size_t max);
 
 /* --- Checking. Each function returns -EIO if a lost fence covers the change, and otherwise 0. A
- * parameter `lease` receives the lease that the command must name, if there is one. --- */
+ * parameter `lease` receives the lease that the command must name, if there is one. `thread` is
+ * the caller. --- */
 
 /* Call this before a change of `n` by the user `uid` becomes pending, with n->file.lock held. `h`
  * is the handle that makes the change, or NULL. A handle with a valid lock is exempt from lost
  * fences on its own file and name. A handle whose writes were dropped gets that error again. */
-int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid);
+int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid, pid_t thread);
 /* Ties the pending changes of `n` to the lease if a fence now covers them, and unties them if their
  * fences have ended. Locks and unlocks do not update dirty files, so call this before using the
  * file's lease. The caller holds n->file.lock. */
 void fence_refresh(struct fs *fs, struct inode *n);
 /* Works like fence_write, for a mapped page. The kernel does not tell which user has changed the
- * page. So the check covers the user of each handle that allows a writable mapping. */
+ * page. So the check covers the opener of each handle that allows a writable mapping. */
 int fence_page(struct fs *fs, struct inode *n);
 /* Call this before a command changes the attributes of the file or directory `n`. */
-int fence_attributes(struct fs *fs, const struct inode *n, uint32_t uid, uint64_t *lease);
+int fence_attributes(struct fs *fs, const struct inode *n, uint32_t uid, pid_t thread,
+		     uint64_t *lease);
 /* Call this before a user creates, removes or replaces `name` in `parent`. */
 int fence_name(struct fs *fs, const struct inode *parent, const char *name, uint32_t uid,
-	       uint64_t *lease);
+	       pid_t thread, uint64_t *lease);
 /* Call this for the new file `n` with the lease from fence_name, and with n->file.lock held. */
-void fence_created(struct fs *fs, struct inode *n, uint32_t uid, uint64_t lease);
+void fence_created(struct fs *fs, struct inode *n, uint32_t uid, pid_t thread, uint64_t lease);
 /* Checks a write through the handle without making one. *locked tells whether a fence covers the
  * file as the locked one, and not only as its neighbour. The caller holds file.lock. */
 int fence_check(struct fs *fs, const struct handle *h, uint32_t uid, bool *locked);

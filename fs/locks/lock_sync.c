@@ -119,6 +119,9 @@ static bool has_own_fenced_changes(const struct request *rq)
 	if (!rq->ask->closes &&
 	    (h->appends || h->opened_as.dir != rq->ask->sync.dir || !writeback_is_stream(n)))
 		return false;
+	/* A job's fence covers the whole mount, but no save elsewhere may appear half done. */
+	if (h->opened_as.dir != rq->ask->sync.dir && !writeback_is_stream(n))
+		return false;
 	if (!handle_writes(n, rq->pid, rq->uid) && caller_process(h->opener)) {
 		rq->ask->sync.stranger = h->opener;
 		return false;

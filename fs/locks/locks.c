@@ -9,6 +9,7 @@
 #include "base/assertion.h"
 #include "base/clock.h"
 #include "fs/cache/page_inval.h"
+#include "fs/fuse/caller.h"
 #include "fs/locks/delayed_unlock.h"
 #include "fs/locks/fence.h"
 #include "fs/locks/internal.h"
@@ -187,6 +188,16 @@ static void claim_mapping_and_reply(struct request *rq, int error)
 
 static void cancel_lock_request(struct fs *fs, const struct lock_ask *ask, struct request *caller);
 
+/* Returns the process that holds the request's lock. For flock(2), that is the one that opened the
+ * file, if it still exists: in `exec 9>f; flock 9`, the caller exits immediately. */
+static pid_t holder_of(const struct request *rq)
+{
+	const pid_t named = (pid_t)rq->ask->lock.pid;
+	const pid_t holder = named ? named : caller_process(rq->handle->opener);
+
+	return holder ? holder : caller_process(rq->pid);
+}
+
 /* Switches the inode to the file's newest version, so that the new lock holder reads what the
  * previous holder wrote. A writeback in flight must end first. */
 static void refresh_locked_inode(struct request *rq, int error)
@@ -197,6 +208,8 @@ static void refresh_locked_inode(struct request *rq, int error)
 	} else if (revalidate_refresh(rq->fs, rq->inode)) {
 		delayed_unlock_cancel(rq->fs, rq->ask->request);
 		fence_add(rq->fs, rq->handle, &rq->ask->lock, rq->uid);
+		if (rq->ask->lock.exclusive)
+			fence_set_job(rq->fs, rq->handle, job_of(holder_of(rq)));
 		page_inval_await(rq, rq->inode, claim_mapping_and_reply);
 	} else {
 		writeback_await(rq, refresh_locked_inode);
@@ -769,6 +782,10 @@ static void unlock_later(struct request *rq)
 			    ? delayed_unlock_add(rq->fs, &u, 0)
 			    : 0;
 
+	/* What the job writes from now on does not rely on the lock. */
+	if (!error && covers_whole_file(&u.lock) &&
+	    fence_lock(rq->fs, rq->handle).owner == u.lock.owner)
+		fence_set_job(rq->fs, rq->handle, (struct job){0});
 	request_reply(rq, rq->ask->closes ? rq->ask->error : error);
 }
 

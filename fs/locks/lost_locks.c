@@ -54,7 +54,8 @@ void lost_locks_log(struct fs *fs)
 
 	for (size_t i = 0; i < MIN(count, LOCKS_SHOWN); i++) {
 		describe(fs, &lost[i], &text);
-		log_warn("%s; that user's changes in its directory fail with EIO: stop the "
+		log_warn("%s; that user's changes in its directory fail with EIO, as do all of the "
+			 "job's if the lock was exclusive: stop the "
 			 "process, its children, and all that have the file open",
 			 (const char *)text.data);
 	}

@@ -254,7 +254,7 @@ static void setattr_submit(struct request *rq, int error)
 	if (!error)
 		error = store_writable(rq->fs->store);
 	if (!error)
-		error = fence_attributes(rq->fs, n, rq->uid, &c.checks.fence);
+		error = fence_attributes(rq->fs, n, rq->uid, rq->pid, &c.checks.fence);
 	if (error) {
 		request_reply(rq, error);
 		return;
@@ -327,7 +327,7 @@ static void truncate_file(struct request *rq, int error)
 		writeback_await(rq, truncate_file);
 		return;
 	}
-	error = fence_write(fs, n, h, rq->uid);
+	error = fence_write(fs, n, h, rq->uid, rq->pid);
 	if (!error)
 		error = handle_admit(fs, h, &n->file, rq->uid, size, 0);
 	if (!error)
@@ -470,7 +470,7 @@ static void setattr_file(struct request *rq, int error)
 	}
 	bool waits = !n->file.version && !writeback_note_user(n, rq->uid);
 	pthread_mutex_lock(&n->file.lock);
-	error = fence_write(rq->fs, n, NULL, rq->uid);
+	error = fence_write(rq->fs, n, NULL, rq->uid, rq->pid);
 	bool deleted = n->file.unlinked, is_new = !n->file.version;
 	/* The change waits for a writeback in flight, whose outcome decides when the change is
 	 * committed. So attributes are pending only together with content. */

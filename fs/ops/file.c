@@ -168,10 +168,11 @@ static int write_to_buffer(fuse_req_t req, struct handle *h, const struct fuse_f
 	struct inode *n = h->inode;
 	/* The kernel writes a mapped page with the flags of an arbitrary handle, so O_APPEND is
 	 * ignored for such a page. */
+	const struct fuse_ctx *caller = fuse_req_ctx(req);
 	bool append = file->flags & O_APPEND && !file->writepage;
 	int error = fs->ending        ? -ENOTCONN
 		    : file->writepage ? fence_page(fs, n)
-				      : fence_write(fs, n, h, fuse_req_ctx(req)->uid);
+				      : fence_write(fs, n, h, caller->uid, caller->pid);
 	uint64_t offset = *at, end = append ? file_size(&n->file) : *at;
 
 	if (append && fills_by_appending(h)) {
@@ -271,7 +272,7 @@ static void fallocate_file(struct request *rq, int error)
 	}
 	pthread_mutex_lock(&n->file.lock);
 	revalidate_before_truncation(fs, n, COMMAND_NO_TRUNCATE); /* Get the newest size. */
-	if (fence_write(fs, n, rq->handle, rq->uid) != 0)
+	if (fence_write(fs, n, rq->handle, rq->uid, rq->pid) != 0)
 		error = -EIO;
 	else if (end > file_size(&n->file) && writeback_in_flight(n))
 		waits = true;

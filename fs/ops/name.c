@@ -73,7 +73,8 @@ static void submit_named(struct request *rq, struct command *c, request_step *ne
 	char key[INODE_KEY_SIZE];
 	int size = entry_key(rq->fs, rq->inode, rq->name, key);
 	int error = size < 0 ? size
-			     : fence_name(rq->fs, rq->inode, rq->name, rq->uid, &c->checks.fence);
+			     : fence_name(rq->fs, rq->inode, rq->name, rq->uid, rq->pid,
+					  &c->checks.fence);
 
 	if (error) {
 		next(rq, error);
@@ -670,9 +671,10 @@ static void rename_submit(struct request *rq, int error)
 		attach_moved_dir_rights(rq, s->new_dir, s->new_name, &c);
 	}
 	s->replaced_ino = entry_ino(rq->fs, s->new_dir, s->new_name);
-	error = fence_name(rq->fs, rq->inode, rq->name, rq->uid, &c.checks.fence);
+	error = fence_name(rq->fs, rq->inode, rq->name, rq->uid, rq->pid, &c.checks.fence);
 	if (!error)
-		error = fence_name(rq->fs, s->new_dir, s->new_name, rq->uid, &c.checks.fence);
+		error = fence_name(rq->fs, s->new_dir, s->new_name, rq->uid, rq->pid,
+				   &c.checks.fence);
 	if (error) {
 		request_reply(rq, error);
 		return;

@@ -122,7 +122,7 @@ static int open_file(struct request *rq, struct inode *n, int flags, struct hand
 	error = n->open.executors ? -ETXTBSY
 		: writeback_in_flight(n) && !held_save_admits_next(n)
 			? -EAGAIN
-			: fence_write(rq->fs, n, *out, rq->uid);
+			: fence_write(rq->fs, n, *out, rq->uid, rq->pid);
 	/* No write may follow to report the error, as in `: > f`. */
 	if (!error)
 		error = store_writable(rq->fs->store);
@@ -446,7 +446,7 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 	 * another machine may write to the same name meanwhile. */
 	if (rq->create.file.flags & O_TRUNC)
 		file_truncate(&n->file, 0, 0); /* As uid 0, which keeps set-ID bits. */
-	fence_created(rq->fs, n, rq->uid, lease);
+	fence_created(rq->fs, n, rq->uid, rq->pid, lease);
 	inherit_loss_mark(rq, n);
 	writeback_note_truncation(n, rq->create.file.flags & O_APPEND);
 	writeback_note_change(rq->fs, n, NULL, rq->uid);
@@ -465,7 +465,7 @@ static int read_parent_for_create(struct request *rq, struct record *dir, uint64
 
 	if (!error)
 		error = permission_check(rq, rq->inode, dir, W_OK | X_OK);
-	return error ? error : fence_name(rq->fs, rq->inode, rq->name, rq->uid, lease);
+	return error ? error : fence_name(rq->fs, rq->inode, rq->name, rq->uid, rq->pid, lease);
 }
 
 static void reserve_name(struct request *rq);
@@ -554,8 +554,9 @@ static void reserve_name(struct request *rq)
 	struct command c = request_command(rq, COMMAND_RESERVE);
 	char key[INODE_KEY_SIZE];
 	int size = entry_key(rq->fs, rq->inode, rq->name, key);
-	int error =
-		size < 0 ? size : fence_name(rq->fs, rq->inode, rq->name, rq->uid, &c.checks.fence);
+	int error = size < 0 ? size
+			     : fence_name(rq->fs, rq->inode, rq->name, rq->uid, rq->pid,
+					  &c.checks.fence);
 	struct inode *new_file =
 		error ? NULL : inode_created_at(&rq->fs->inodes, rq->inode, rq->name);
 

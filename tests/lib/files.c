@@ -7,11 +7,17 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <sched.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
@@ -208,4 +214,28 @@ int file_identify(int fd, const char *name, struct file_handle *out)
 	if (result != 0 && errno == EINVAL)
 		result = name_to_handle_at(fd, name, out, &mount, AT_EMPTY_PATH);
 	return result != 0 ? -errno : 0;
+}
+
+int file_lock_outside_job(const char *name, int flags)
+{
+	int *shared = mmap(NULL, sizeof(*shared), PROT_READ | PROT_WRITE,
+			   MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+
+	if (shared == MAP_FAILED)
+		return -errno;
+	*shared = -ECHILD;
+	/* This is fork(2) with shared descriptors. s390 swaps the first two arguments. */
+#ifdef __s390__
+	const pid_t child = (pid_t)syscall(SYS_clone, 0, CLONE_FILES | SIGCHLD, 0, 0, 0);
+#else
+	const pid_t child = (pid_t)syscall(SYS_clone, CLONE_FILES | SIGCHLD, 0, 0, 0, 0);
+#endif
+	if (child == 0) {
+		const int fd = open(name, flags | O_CLOEXEC);
+		*shared = fd < 0 || setpgid(0, 0) != 0 || flock(fd, LOCK_EX) != 0 ? -errno : fd;
+		syscall(SYS_exit, 0);
+	}
+	const int result = child < 0 || waitpid(child, NULL, 0) < 0 ? -errno : *shared;
+	munmap(shared, sizeof(*shared));
+	return result;
 }

@@ -13,6 +13,11 @@ const char *formatted(const char *format, ...) __attribute__((format(printf, 1, 
 /* Does the same, for a string that is a path. */
 #define path(...) formatted(__VA_ARGS__)
 
+/* Opens the file, and takes an exclusive flock(2). A child in its own process group does both and
+ * exits, so the caller gets the descriptor without belonging to the lock's job. Returns the
+ * descriptor, or a negative errno. */
+int file_lock_outside_job(const char *name, int flags);
+
 struct file_handle;
 /* Calls name_to_handle_at(2) with AT_EMPTY_PATH, for a handle that only identifies the file. It
  * begins with the kernel's node id, in 8 bytes. Returns 0 or a negative errno. */

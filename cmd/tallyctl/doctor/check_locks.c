@@ -20,7 +20,9 @@ void check_locks(struct findings *f, struct span status)
 		if (!text[0])
 			break;
 		findings_add(f, FINDING_WARNING, "locks",
-			     "%s; that user's changes in its directory fail with EIO", text);
+			     "%s; that user's changes in its directory fail with EIO, as do all of "
+			     "the job's if the lock was exclusive",
+			     text);
 		findings_remedy(f, "on its machine, stop that process, its children, and any "
 				   "others that have the file open; ls -l /proc/*/fd shows them");
 	}

@@ -1,4 +1,5 @@
-/* Tests that a lost lock fences the directory of its file, for the user who held it.
+/* Tests that a lost lock fences the directory of its file, for the user who held it, and
+ * the whole mount for the job that held it.
  *
  * A lock is lost when the lease of its mount ends, which the tests cause with `tallyctl lease
  * revoke`. "Fenced" means that changes then fail with EIO until the lock's descriptor is closed,
@@ -15,7 +16,9 @@
 #include <sys/file.h>
 #include <sys/fsuid.h>
 #include <sys/mman.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
@@ -27,7 +30,8 @@ enum { VICTIM, OTHER }; /* the nodes of victim_path() and other_node_path() */
 #define LASTING OPTIONS ",lock_ttl=1h"
 #define USER 1234
 
-/* Makes the directory, and returns the descriptor by which the victim holds its lock. */
+/* Makes the directory, and returns the descriptor by which the victim holds its lock. The test
+ * does not belong to the lock's job, so only the directory is fenced for it. */
 static int lock_directory(const char *dir)
 {
 	const char *top = other_node_path(dir);
@@ -41,8 +45,8 @@ static int lock_directory(const char *dir)
 			 0);
 	assert_int_equal(setxattr(path("%s/f", top), "user.old", "1", 1, 0), 0);
 	cluster_settle(victim.cluster);
-	int fd = must_open(victim_path(path("%s/lock", dir)), O_RDWR);
-	assert_int_equal(negative_errno(flock(fd, LOCK_EX)), 0);
+	int fd = file_lock_outside_job(victim_path(path("%s/lock", dir)), O_RDWR);
+	assert_true(fd >= 0);
 	return fd;
 }
 
@@ -577,6 +581,136 @@ static void a_lost_lock_fences_open_files_that_were_deleted_remotely(void **stat
 	assert_writable_after_close(lock, "d/f");
 }
 
+/* --- The holder's job --- */
+
+/* Takes the lock again, which makes the test's process its holder. */
+static int hold(int lock)
+{
+	assert_int_equal(flock(lock, LOCK_UN) || flock(lock, LOCK_EX), 0);
+	return lock;
+}
+
+static void a_lost_exclusive_lock_fences_its_holder_in_the_whole_mount(void **state)
+{
+	(void)state;
+	victim_choose(cluster_shared(2, LASTING), 0);
+	close(lock_directory("elsewhere"));
+	int lock = hold(lock_directory("d")), pending = must_open(victim_path("d/sub/f"), O_WRONLY);
+	assert_int_equal(write_text(pending, "new"), 0);
+	revoke_lock_leases();
+	assert_each_change_gives_eio("elsewhere");
+	assert_writable_after_close(lock, "elsewhere/f");
+	assert_int_equal(negative_errno(close(pending)), -EIO);
+	assert_true(file_is(other_node_path("d/sub/f"), "old"));
+}
+
+/* The write is tied to the inner lock, which ends first. */
+static void a_write_stays_fenced_while_its_job_has_another_lock(void **state)
+{
+	(void)state;
+	int outer = hold(start_with_lock_in_d()), inner = hold(lock_directory("e"));
+	int pending = must_open(victim_path("e/sub/f"), O_WRONLY);
+	assert_int_equal(write_text(pending, "new") || flock(inner, LOCK_UN) || close(inner), 0);
+	revoke_lock_leases();
+	assert_writable_after_close(outer, "d/f");
+	assert_int_equal(negative_errno(close(pending)), -EIO);
+	assert_true(file_is(other_node_path("e/sub/f"), "old"));
+}
+
+static void a_page_that_the_job_has_dirtied_elsewhere_is_dropped_after_the_unlock(void **state)
+{
+	(void)state;
+	int lock = hold(start_with_lock_in_d()), fd = must_open(victim_path("d/sub/f"), O_RDWR);
+	char *map = mmap(NULL, 3, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+	assert_ptr_not_equal(map, MAP_FAILED);
+	revoke_lock_leases();
+	map[0] = 'X';
+	assert_int_equal(negative_errno(flock(lock, LOCK_UN)), -EIO);
+	munmap(map, 3);
+	assert_int_equal(negative_errno(close(fd)), -EIO);
+	assert_true(file_is(other_node_path("d/sub/f"), "old"));
+	close(lock);
+}
+
+static void a_close_that_releases_a_lock_publishes_no_unfinished_save_elsewhere(void **state)
+{
+	(void)state;
+	int lock = start_with_lock_in_d();
+	assert_int_equal(flock(lock, LOCK_UN) || lockf(lock, F_LOCK, 0), 0);
+	int save = must_open(victim_path("d/sub/f"), O_WRONLY | O_TRUNC);
+	assert_int_equal(write_text(save, "half") || close(lock), 0);
+	assert_true(file_is(other_node_path("d/sub/f"), "old"));
+	assert_int_equal(write_text(save, " and half") || close(save), 0);
+	assert_true(file_is(other_node_path("d/sub/f"), "half and half"));
+}
+
+/* A child of the test holds the lock in "d", in a process group of its own. The test talks to that
+ * child's child, the worker, through a socket. */
+enum holder { HOLDER_WAITS, HOLDER_EXITS };
+
+static _Noreturn void run_job(int socket, const char *lock, const char *target, enum holder holder)
+{
+	int error = setpgid(0, 0) || flock(open(lock, O_RDONLY | O_CLOEXEC), LOCK_EX);
+	char go;
+
+	if (fork() > 0)
+		_exit(holder == HOLDER_WAITS && wait(NULL) < 0);
+	error = error || (holder == HOLDER_WAITS && setsid() < 0);
+	setfsuid(USER);
+	while (write(socket, &error, sizeof(error)) > 0 && read(socket, &go, 1) == 1)
+		error = file_write(target, "late");
+	_exit(0);
+}
+
+static int job_result(int socket)
+{
+	int error = 0;
+
+	assert_int_equal(read(socket, &error, sizeof(error)), sizeof(error));
+	return error;
+}
+
+/* The worker has another user than the holder. The test itself is the bystander. */
+static void assert_only_the_job_is_fenced(enum holder holder)
+{
+	int ends[2];
+
+	victim_cluster_up(1, LASTING ",keep_mount=60s");
+	close(lock_directory("d"));
+	const char *lock = victim_path("d/lock"), *target = victim_path("d/sub/f");
+	assert_int_equal(chmod(target, 0666) || chmod(victim.cluster->dir, 0711), 0);
+	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends), 0);
+	const pid_t child = fork();
+	if (child == 0 && close(ends[0]) == 0)
+		run_job(ends[1], lock, target, holder);
+	close(ends[1]);
+	assert_int_equal(job_result(ends[0]), 0);
+	if (holder == HOLDER_EXITS)
+		assert_int_equal(waitpid(child, NULL, 0), child);
+	assert_int_equal(write_text(ends[0], "1") || job_result(ends[0]), 0);
+	victim_kill_and_restart();
+	revoke_lock_leases();
+	assert_int_equal(file_write(target, "bystander") || write_text(ends[0], "2"), 0);
+	const int late = job_result(ends[0]);
+	close(ends[0]);
+	if (holder == HOLDER_WAITS)
+		assert_int_equal(waitpid(child, NULL, 0), child);
+	assert_int_equal(late, -EIO);
+	assert_true(file_is(target, "bystander"));
+}
+
+static void a_lost_lock_fences_the_job_in_another_session_but_no_bystander(void **state)
+{
+	(void)state;
+	assert_only_the_job_is_fenced(HOLDER_WAITS);
+}
+
+static void a_lost_lock_fences_the_job_of_a_holder_that_has_exited(void **state)
+{
+	(void)state;
+	assert_only_the_job_is_fenced(HOLDER_EXITS);
+}
+
 /* --- What the fence leaves alone --- */
 
 /* Root loses the lock, and only the locked file itself is fenced for all users. So USER may still
@@ -706,7 +840,8 @@ static void the_log_and_doctor_name_the_process_even_if_a_thread_took_the_lock(v
 	struct blocked_call call = {CALL_FUNCTION, .function = lock_and_stay, .flags = O_RDWR};
 
 	(void)state;
-	assert_named_until_closed(start_with_lock_in_d());
+	close(start_with_lock_in_d());
+	assert_named_until_closed(open_and_lock(O_RDWR));
 	pthread_barrier_init(&steps, NULL, 2);
 	struct blocked_call *thread = blocked_call_start(call);
 	pthread_barrier_wait(&steps);
@@ -731,6 +866,12 @@ int main(void)
 		OWN(a_lock_from_the_previous_release_gets_the_fence),
 		OWN(a_lost_lock_drops_writes_buffered_before_a_crash),
 		OWN(a_crash_brings_no_released_lock_back),
+		OWN(a_lost_lock_fences_the_job_in_another_session_but_no_bystander),
+		OWN(a_lost_lock_fences_the_job_of_a_holder_that_has_exited),
+		SHARED(a_lost_exclusive_lock_fences_its_holder_in_the_whole_mount),
+		SHARED(a_write_stays_fenced_while_its_job_has_another_lock),
+		SHARED(a_page_that_the_job_has_dirtied_elsewhere_is_dropped_after_the_unlock),
+		SHARED(a_close_that_releases_a_lock_publishes_no_unfinished_save_elsewhere),
 		SHARED(a_lost_lock_fences_its_directory_until_it_is_closed),
 		SHARED(a_lost_lock_drops_writes_buffered_before_it_was_granted),
 		SHARED(a_lost_lock_drops_unpublished_new_files_in_its_directory),

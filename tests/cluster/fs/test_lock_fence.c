@@ -67,8 +67,8 @@ static int lock_file(const struct cluster *c)
 {
 	assert_int_equal(file_write(at(c, N1, "f"), "old"), 0);
 	assert_int_equal(mkdir(at(c, N1, "sub"), 0755), 0);
-	int fd = open_ok(at(c, N1, "f"), O_RDONLY);
-	assert_int_equal(flock(fd, LOCK_EX), 0);
+	int fd = file_lock_outside_job(at(c, N1, "f"), O_RDONLY);
+	assert_true(fd >= 0);
 	return fd;
 }
 
@@ -213,11 +213,10 @@ static void a_lost_lock_of_a_read_only_user_does_not_fence_others(void **state)
 	(void)state;
 	struct cluster *c = cluster_up(1, OPTIONS);
 	assert_int_equal(file_write(at(c, N1, "f"), "old"), 0);
-	int locked = open_ok(at(c, N1, "f"), O_RDONLY);
-	assert_int_equal(seteuid(USER), 0);
-	int result = flock(locked, LOCK_EX);
+	assert_int_equal(chmod(c->dir, 0711) || seteuid(USER), 0);
+	int locked = file_lock_outside_job(at(c, N1, "f"), O_RDONLY);
 	assert_int_equal(seteuid(0), 0);
-	assert_int_equal(result, 0);
+	assert_true(locked >= 0);
 	revoke_lock_lease(c);
 	assert_int_equal(file_write(at(c, N1, "f"), "next"), 0);
 	close(locked);
