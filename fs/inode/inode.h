@@ -162,7 +162,7 @@ struct inode_open {
 	uint32_t executors;
 	/* The number of handles that were opened with O_DIRECT. */
 	_Atomic uint32_t direct_handles;
-	/* The number of handles that have ever requested a lock on a part of the file. */
+	/* The number of handles that have locked a part of the file before FORMAT_DATABASES. */
 	uint32_t range_lockers;
 	/* True once any handle has requested a lock (fs/sync/renumber.h). */
 	bool was_locked;

@@ -74,7 +74,8 @@ static void set_range(struct lock *to, const struct flock *from)
 }
 
 /* Notes that the handle locks parts of the file, as a database does. The file then keeps its inode
- * number between transactions too (fs/sync/renumber.h), even if it is encrypted. */
+ * number between transactions too (fs/sync/renumber.h). This is needed only while the store's
+ * format is too old to mark databases. */
 static void note_range_locker(struct handle *h)
 {
 	pthread_mutex_lock(&h->inode->file.lock);
@@ -90,7 +91,8 @@ void op_setlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file, struc
 
 	set_range(&rq->ask->lock, lock);
 	rq->ask->waits = waits;
-	if (lock->l_len && rq->inode->kind == INODE_FILE)
+	if (lock->l_len && rq->inode->kind == INODE_FILE &&
+	    mvcc_format(rq->fs->mvcc) < FORMAT_DATABASES)
 		note_range_locker(rq->handle);
 	lock_or_unlock(rq, lock->l_type == F_UNLCK);
 }

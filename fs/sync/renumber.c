@@ -35,14 +35,16 @@ static void note_usage(struct usage *u, struct inode *n, struct alias current)
 /* SQLite identifies a file by the number that it has at open(2), long before its first lock. If two
  * connections of one process saw different numbers, each would release the other's locks, and
  * updates would be lost. A connection that has not been used yet looks like any other reader, so
- * only the file's header can tell. */
-static bool is_sqlite_database(struct fs *fs, const struct record *r)
+ * only the file can tell. The header stands in for the flag until the first write that sets it, as
+ * in a database of release 0.9.0. */
+static bool is_database(struct fs *fs, const struct record *r)
 {
 	static const char magic[] = "SQLite format 3";
 	char head[sizeof(magic)];
 
-	return mvcc_read(fs->mvcc, r, 0, head, sizeof(head)) == sizeof(head) &&
-	       memcmp(head, magic, sizeof(magic)) == 0;
+	return r->flags & RECORD_DATABASE ||
+	       (mvcc_read(fs->mvcc, r, 0, head, sizeof(head)) == sizeof(head) &&
+		memcmp(head, magic, sizeof(magic)) == 0);
 }
 
 /* Returns the revision of the file's last rewrite. It returns 0 if the file must not look replaced,
@@ -51,7 +53,7 @@ static uint64_t rewrite_to_show(struct fs *fs, uint64_t ino)
 {
 	struct record r = {0};
 	const bool shows = file_newest_record(fs->mvcc, ino, &r) == 0 && !fence_exists(fs, ino) &&
-			   !mirror_locks_exist(fs, ino) && !is_sqlite_database(fs, &r);
+			   !mirror_locks_exist(fs, ino) && !is_database(fs, &r);
 	const uint64_t revision = shows ? r.rewritten : 0;
 
 	record_done(&r);

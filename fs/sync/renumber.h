@@ -7,8 +7,8 @@
  *
  * The number does not change while the file is open for writing or locked on this mount, because
  * SQLite would take its database for a different file. It changes afterwards, unless the file is a
- * database, whose readers get the newest content with each lock. An append needs no new number,
- * because open files follow it.
+ * database (RECORD_DATABASE), whose readers get the newest content with each lock. An append needs
+ * no new number, because open files follow it.
  *
  * A lock moves a descriptor to the newest content, which does not fit what its program has cached.
  * Postfix asks fstat(2) whether to reopen a table, so an old version that was ever locked also

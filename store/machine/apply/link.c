@@ -180,7 +180,8 @@ static void commit_follower(struct plan *p, const struct change *put, uint32_t n
 	next.lease = put && put->replaced ? 0 : r->lease;
 	if (!put && nlink != r->nlink)
 		next.ctime_ns = plan_ctime(p, r->ctime_ns);
-	next.flags = !put || put->created || put->attributes ? RECORD_ATTRIBUTES : 0;
+	next.flags &= RECORD_DATABASE;
+	next.flags |= !put || put->created || put->attributes ? RECORD_ATTRIBUTES : 0;
 	plan_commit_record(p, &next, KEY_NEXT_VERSION);
 	if (put && put->replaced)
 		leases_detach(p->leases, p->m, r->key);

@@ -377,6 +377,20 @@ bool locks_conflict(struct locks *l, const struct lock *want, struct lock *out)
 	return found;
 }
 
+bool locks_has_write_range(struct locks *l, uint64_t ino)
+{
+	bool has = false;
+
+	pthread_mutex_lock(&l->lock);
+	const struct locked_file *f = table_file(&l->has, ino);
+	for (uint32_t i = 0; f && i < f->held.count && !has; i++) {
+		const struct lock *held = &f->held.items[i]->lock;
+		has = held->exclusive && (held->start > 0 || held->end < INT64_MAX);
+	}
+	pthread_mutex_unlock(&l->lock);
+	return has;
+}
+
 bool locks_waits(struct locks *l, uint64_t ino, uint64_t lease, uint64_t request)
 {
 	pthread_mutex_lock(&l->lock);

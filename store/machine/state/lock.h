@@ -84,6 +84,8 @@ bool lock_overlaps(const struct lock *a, const struct lock *b);
 /* Finds the conflicting lock with the lowest start offset, as for F_GETLK. Returns false if
  * there is none. */
 bool locks_conflict(struct locks *l, const struct lock *want, struct lock *out);
+/* Returns true if anybody has a write lock on less than the whole file. */
+bool locks_has_write_range(struct locks *l, uint64_t ino);
 bool locks_waits(struct locks *l, uint64_t ino, uint64_t lease, uint64_t request);
 /* Returns true if the owner of `want` holds a lock of that type on the whole range. */
 bool locks_holds(struct locks *l, const struct lock *want);

@@ -25,7 +25,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#define FLAGS (RECORD_TOMBSTONE | RECORD_TOUCH | RECORD_ATTRIBUTES)
+#define FLAGS (RECORD_TOMBSTONE | RECORD_TOUCH | RECORD_ATTRIBUTES | RECORD_DATABASE)
 /* The block numbers of a file of this size fit easily into 32 bits. */
 #define FILE_BYTES_MAX (UINT64_C(1) << 44)
 

@@ -86,6 +86,7 @@ struct feed_request {
 	uint64_t labels_version; /* The version of the mirror's table of revoked labels. */
 	uint32_t wait_ms;
 	bool everything;
+	bool rejects_database_flag; /* True for a mirror of 0.9.0 (RECORD_DATABASE). */
 	struct feed_cursor cursor;
 	struct span report; /* The content of a FEED_REPORT. */
 };

@@ -112,7 +112,10 @@ static bool add_file(struct reading *r, const struct item *file, struct known kn
 	if (*part == 0) {
 		if (is_full(r))
 			return false;
-		item_encode(&r->page->items, file);
+		struct item sent = *file;
+		if (r->page->omits_database_flag)
+			sent.record.flags &= (uint8_t)~RECORD_DATABASE;
+		item_encode(&r->page->items, &sent);
 		*part = 1;
 	}
 	for (; !r->error && !known.linked && *part <= record_blocks(&file->record); ++*part) {

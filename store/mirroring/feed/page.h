@@ -12,6 +12,8 @@
 
 /* The result of a call. A zeroed page is ready for use, and a page can be used again. */
 struct page {
+	/* The caller sets this before a call, to leave RECORD_DATABASE out of all records. */
+	bool omits_database_flag;
 	struct writer items;
 	/* True if the page ends before what was asked for. */
 	bool more;

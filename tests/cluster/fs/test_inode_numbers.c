@@ -8,10 +8,12 @@
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mirrors.h"
+#include "tests/lib/victim.h"
 
 #include <dirent.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
@@ -119,21 +121,81 @@ static void number_changes_once_the_last_writer_closes_on_a_serial_mount(void **
 	close(reader);
 }
 
-/* A read-only connection of SQLite holds no lock between its transactions. */
-static void number_stays_while_a_reader_uses_range_locks(void **state)
+static void write_under_range_lock(struct cluster *c)
+{
+	const struct flock range = {.l_type = F_WRLCK, .l_start = 1 << 30, .l_len = 1};
+	int writer = open(file_on(c, THERE), O_RDWR | O_CLOEXEC);
+
+	assert_int_equal(fcntl(writer, F_SETLK, &range), 0);
+	assert_int_equal(pwrite(writer, "two", 3, 0), 3);
+	assert_int_equal(close(writer), 0);
+}
+
+/* The reader is like a connection of SQLCipher that has made no query yet. */
+static void assert_a_database_keeps_its_number(struct cluster *c)
+{
+	save_there(c, "one");
+	int reader = open_here(c, O_RDONLY);
+	write_under_range_lock(c);
+	assert_int_equal(number_of_name(c), number_of_descriptor(reader));
+	const char *moved = path("%s.moved", file_on(c, THERE));
+	assert_int_equal(rename(file_on(c, THERE), moved) || chmod(moved, 0600) ||
+				 link(moved, file_on(c, THERE)) || unlink(moved),
+			 0);
+	save_there(c, "three");
+	assert_int_equal(number_of_name(c), number_of_descriptor(reader));
+	close(reader);
+}
+
+static void a_file_once_written_under_a_range_lock_keeps_its_number(void **state)
+{
+	(void)state;
+	assert_a_database_keeps_its_number(cluster_up(2, DEFAULT_OPTIONS));
+}
+
+static struct cluster *member_and_mirror(const char *mirror_program)
+{
+	struct cluster *c = mirrors_cluster(1, DEFAULT_OPTIONS);
+	const char *key = mirror_key_file(c, THERE, "web"),
+		   *usual = formatted("%s", tallyfs_binary());
+
+	setenv("TALLYFS", mirror_program, 1);
+	const int mirror = mirror_up(c, key, /*upstreams=*/"1", DEFAULT_OPTIONS);
+	setenv("TALLYFS", usual, 1);
+	assert_int_equal(mirror, HERE);
+	return c;
+}
+
+static void a_database_keeps_its_number_on_a_mirror(void **state)
+{
+	(void)state;
+	assert_a_database_keeps_its_number(member_and_mirror(tallyfs_binary()));
+}
+
+/* Release 0.9.0 rejects a record that is marked as a database. */
+static void a_mirror_of_the_previous_release_follows_a_database(void **state)
+{
+	(void)state;
+	struct cluster *c = member_and_mirror(previous_tallyfs());
+	save_there(c, "one");
+	write_under_range_lock(c);
+	cluster_settle(c);
+	assert_true(file_is(file_on(c, HERE), "two"));
+}
+
+/* Locks that only read don't make a file a database. */
+static void a_reader_with_range_locks_sees_a_new_number(void **state)
 {
 	struct flock range = {.l_type = F_RDLCK, .l_start = 1 << 30, .l_len = 1};
 
 	(void)state;
 	struct cluster *c = cluster_up(2, DEFAULT_OPTIONS);
 	save_there(c, "one");
-	int reader = open_here(c, O_RDONLY), database = open_here(c, O_RDONLY);
-	assert_int_equal(fcntl(database, F_SETLK, &range), 0);
+	int reader = open_here(c, O_RDONLY);
+	assert_int_equal(fcntl(reader, F_SETLK, &range), 0);
 	range.l_type = F_UNLCK;
-	assert_int_equal(fcntl(database, F_SETLK, &range), 0);
+	assert_int_equal(fcntl(reader, F_SETLK, &range), 0);
 	save_there(c, "two");
-	assert_int_equal(number_of_name(c), number_of_descriptor(database));
-	close(database);
 	assert_int_not_equal(number_of_name(c), number_of_descriptor(reader));
 	close(reader);
 }
@@ -252,7 +314,10 @@ int main(void)
 		TEST(number_changes_only_for_a_reader_of_old_content),
 		TEST(a_mirror_renumbers_files_as_a_member_does),
 		TEST(number_changes_once_the_last_writer_closes_on_a_serial_mount),
-		TEST(number_stays_while_a_reader_uses_range_locks),
+		TEST(a_file_once_written_under_a_range_lock_keeps_its_number),
+		TEST(a_database_keeps_its_number_on_a_mirror),
+		TEST(a_mirror_of_the_previous_release_follows_a_database),
+		TEST(a_reader_with_range_locks_sees_a_new_number),
 		TEST(an_sqlite_database_keeps_its_number_for_a_reader_without_locks),
 		TEST(a_new_number_survives_a_restart_of_the_daemon),
 		TEST(a_file_that_is_renamed_elsewhere_keeps_its_unsent_writes),
