@@ -2,6 +2,7 @@
  * password, and says where old versions may survive. */
 #include "base/escape.h"
 #include "cmd/tallyctl/fleet/copy_walk.h"
+#include "cmd/tallyctl/history/old_names.h"
 #include "cmd/tallyctl/history/unsaved.h"
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/question.h"
@@ -171,6 +172,9 @@ static json_t *print_limits(struct ctl *ctl, const struct response *plan,
 	ctl_message("note: this does not reach older backups and exports, data that was set aside "
 		    "(such as store.kept.N), replaced/ and reverted/ of an adopted copy, a copy "
 		    "that is not in sync, or failed edits in /var/tmp/tallyctl-edit.*");
+	if (plan->flags & PROTOCOL_KEEPS_MESSAGES)
+		ctl_message("warning: messages of -m stay while a member runs 0.9.0: run this "
+			    "command again after the upgrade");
 	if (key_is_definition(r->key))
 		ctl_message("note: other members and mirrors keep the old options in "
 			    "/etc/tallyfs/copies until you run `tallyctl adopt PATH` there");
@@ -239,6 +243,7 @@ int ctl_compact_path(struct ctl *ctl, uint64_t revision)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	struct rpc_request r = {.type = REQUEST_CUT_PLAN, .rev = revision};
+	struct writer renamed = {0};
 	int status = ctl_tree_path(ctl->args[1], &r.key);
 
 	if (status != CTL_DONE)
@@ -255,7 +260,14 @@ int ctl_compact_path(struct ctl *ctl, uint64_t revision)
 			"%.300s is a symbolic link: give the path of its target, or delete "
 			"the link first to erase its own history",
 			ctl->args[1]);
+	if ((status = old_names_find(ctl, r.key, &renamed)) != CTL_DONE) {
+		writer_free(&renamed);
+		return status;
+	}
+	r.renamed = span_of_writer(&renamed);
 	const int error = ctl_call_quietly(ctl, &call, &r);
+	r.renamed = (struct span){0};
+	writer_free(&renamed);
 	const bool is_planned = !error && !call.response.error;
 	struct unsaved_files unsaved;
 	status = unsaved_files_of_erasure(

@@ -12,6 +12,52 @@ revision() { sed -n 's/^revision: //p' $m1/@status; }
 erase() { quietly ctl compact now "$@" --yes; }
 publish_site() { quietly ctl publish site --to /app --no-wait "$@"; }
 
+# The file is first "a", then "b" through a publish, "c" through mv, and "sub/d" through a publish.
+# Another file later takes the name "a".
+rename_a_leaked_file() {
+	mkdir -p site/sub
+	{ seq 20; echo hunter2; } >site/a
+	publish_site
+	leaked=$(revision)
+	mv site/a site/b
+	publish_site
+	mv $m1/app/b $m1/app/c
+	mv site/b site/sub/d
+	publish_site
+	seq 20 >site/sub/d
+	echo innocent >site/a
+	publish_site
+	reused=$(revision)
+	echo changed >site/a
+	publish_site
+}
+
+# TEST: cluster_up 1 allow_other,timeout=30s,writeback_idle=0
+erasure_follows_renames_by_publish_up_to_the_rename() {
+	rename_a_leaked_file
+	erase app/sub/d
+	for name in a b c sub/d; do expect_said "^deleted 1 version of app/$name\$"; done
+	expect_failure 1 'No data available' cat $m1/app/a@$leaked
+	expect_file $m1/app/a@$reused innocent
+	erase app/sub/d
+}
+
+# TEST: cluster_up 1 allow_other,timeout=30s,writeback_idle=0
+erasure_of_a_directory_follows_a_file_that_was_published_into_it() {
+	rename_a_leaked_file
+	erase app/sub
+	expect_failure 1 'No data available' cat $m1/app/a@$leaked
+	expect_file $m1/app/a@$reused innocent
+}
+
+# TEST: cluster_up 1 allow_other,timeout=30s,writeback_idle=0
+erasure_works_although_the_old_name_was_erased_before() {
+	rename_a_leaked_file
+	erase app/c
+	erase app/sub/d
+	expect_said '^deleted 1 version of app/sub/d$'
+}
+
 messages() { ctl log --all 2>/dev/null | grep -o 'note-[a-z]*' | sort -u; }
 has_erased_notes() { ! grep -rqsaE 'note-(leak|fix|only)' $1; }
 
