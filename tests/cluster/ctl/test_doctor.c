@@ -154,7 +154,7 @@ static void doctor_counts_dropped_saves_and_names_their_files(void **state)
 	await_doctor_passes(N1, "^ok +saves +this node has dropped no save");
 	assert_script_prints(
 		c, "grep -oP '^tallyfs_dropped_saves_total.reason=.\\K\\w+(?=.. 0$)' $m1/@metrics",
-		"refused\ntimeout\nlock\nname\nkeeper\ncrash\nunmount\ndeleted\n");
+		"refused\ntimeout\nlock\nname\nkeeper\ncrash\nunmount\ndeleted\nunknown\n");
 	assert_script_prints(c, "save_four_files_larger_than_max_file", "");
 	await_doctor_passes(N1, "^warning +saves +this node has dropped 4 saves .*\\(refused: 4\\)"
 				".*\n +-> search .* for \"is dropped\"");
