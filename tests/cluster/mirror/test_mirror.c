@@ -495,6 +495,22 @@ static void an_idle_mirror_uses_its_reserve_to_delete_history(void **state)
 		cluster_fail("the mirror keeps its history");
 }
 
+/* The file has only one version, so the erasure cuts nothing. */
+static void an_erased_message_leaves_the_files_of_a_mirror(void **state)
+{
+	const char *key;
+	struct cluster *c = member_and_mirror(&key);
+
+	(void)state;
+	assert_script_succeeds(
+		c, "mkdir site; echo 1 >site/f; ctl1 publish site --to /web/a -m hunter2");
+	await_file(c, N2, "web/a/f", "1\n");
+	assert_script_succeeds(c, "grep -rqa hunter2 $d2; ctl1 compact now /web/a/f 2>said");
+	assert_script_succeeds(c, "is_erased() { ! grep -rqsa hunter2 $d2; }\n"
+				  "eventually is_erased");
+	await_file(c, N2, "web/a/f", "1\n");
+}
+
 static void members_and_mirrors_refuse_each_others_data(void **state)
 {
 	const char *key;
@@ -531,6 +547,7 @@ int main(void)
 		TEST(a_mirror_deletes_history_to_fit_its_disk),
 		TEST(a_mirror_without_a_reserve_releases_free_pages_on_a_full_disk),
 		TEST(an_idle_mirror_uses_its_reserve_to_delete_history),
+		TEST(an_erased_message_leaves_the_files_of_a_mirror),
 		TEST(members_and_mirrors_refuse_each_others_data),
 	};
 	script_use("tests/cluster/mirror/mirror.sh");
