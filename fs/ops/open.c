@@ -23,6 +23,7 @@
 #include "fs/sync/held_save.h"
 #include "fs/sync/revalidate.h"
 #include "fs/sync/writeback.h"
+#include "fs/sync/writeback_drop.h"
 #include "fs/virtual/control.h"
 #include "fs/virtual/history_access.h"
 #include "fs/virtual/watch_file.h"
@@ -184,6 +185,8 @@ static void open_now(struct request *rq, int error)
 
 	if (!error && rq->inode->kind == INODE_FILE)
 		error = check_access(rq);
+	if (!error && rq->inode->kind == INODE_FILE)
+		error = writeback_check_readable(rq->fs, rq->inode, flags);
 	if (!error && opens_for_writing(flags))
 		error = entry_check_protected(rq->fs, rq->inode, NULL);
 	/* Reads pass their barrier during a stall, and a shell ignores an error from close(2). */

@@ -129,3 +129,25 @@ a_user_gets_only_half_of_the_entries() {
 	lose_directory dir
 	eventually has_entries 513
 }
+
+# The lost save of "whole" was never visible, so its old content stays readable.
+# TEST: cluster_up 1 timeout=30s,writeback_idle=0,max_file=1M
+an_incomplete_file_cannot_be_spread() {
+	mkdir $m1/stage $m1/stage/sub $m1/stage2
+	: >$m1/stage/sub/tmp
+	echo old | tee $m1/app >$m1/whole
+	sync $m1/stage/sub/tmp
+	lose_lock $m1/stage/sub/tmp
+	expect_failure 1 'too large' dd if=/dev/zero of=$m1/whole bs=600k count=2
+	echo end >>$m1/stage/sub/tmp
+	expect_failure 1 'Input/output error' cp $m1/stage/sub/tmp $m1/app
+	expect_failure 2 'Input/output error' sed -i s/a/b/ $m1/stage/sub/tmp
+	expect_failure 1 'Input/output error' mv $m1/stage $m1/live
+	expect_output old cat $m1/app
+	expect_output old cat $m1/whole
+	mv $m1/stage2 $m1/live2
+	echo again >$m1/stage/sub/tmp
+	cp $m1/stage/sub/tmp $m1/app
+	sync $m1/stage/sub/tmp
+	mv $m1/stage $m1/live
+}

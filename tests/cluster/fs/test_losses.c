@@ -147,7 +147,9 @@ static void assert_save_is_lost_with(int error)
 	const char *t = victim_path("d/t");
 
 	assert_no_short_read();
-	assert_true(file_is(t, ""));
+	const int fresh = must_open(t, O_RDWR); /* A read-only open may be refused. */
+	assert_int_equal(read(fresh, found, sizeof(found)), 0);
+	assert_int_equal(close(fresh), 0);
 	assert_no_short_read();
 	assert_rename_and_link_fail_with(error);
 	victim_kill_and_restart();
@@ -185,6 +187,7 @@ static void a_write_beyond_max_file_drops_the_save_and_blocks_rename(void **stat
 {
 	start_cluster(1, *state);
 	lose_by_refused_write();
+	assert_int_equal(try_open(victim_path("d/t"), O_RDONLY), -EIO);
 	assert_save_is_lost_with(-EFBIG);
 }
 
