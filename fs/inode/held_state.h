@@ -44,9 +44,14 @@ struct held_save {
 	 * does if a program has set the mtime. */
 	int64_t mtime_ns, ctime_ns;
 	uint64_t forced; /* The revision of the last such version that was noticed, or 0. */
+	/* The size and CRC of the stored content. The size is 0 unless that is one range at 0. */
+	uint64_t size;
+	uint32_t crc;
 
 	/* --- The command in flight. --- */
 	bool only_marks; /* True if the command only marks the file as being saved. */
+	bool probes;     /* True if the command is a probe (held_save_is_probing). */
+	bool may_resend; /* True if the next command needs no probe. */
 	uint64_t from;   /* The command omits the bytes before this offset, which are stored. */
 	/* In HELD_COMMITTING_CLOSED, this request may already carry the file's next held save. */
 	struct request *next;

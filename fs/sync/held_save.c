@@ -8,6 +8,7 @@
 
 #include "base/assertion.h"
 #include "base/clock.h"
+#include "base/crc32c.h"
 #include "fs/cache/page_inval.h"
 #include "fs/sync/internal.h"
 #include "fs/sync/writeback.h"
@@ -15,6 +16,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 /* A close normally waits for the file's previous writeback before it sends the new changes. It need
  * not wait if they replace the whole content with at most this many bytes. A larger save takes so
@@ -71,19 +73,42 @@ static void held_save_touch_parent(struct fs *fs, struct inode *n)
 	inode_put(&fs->inodes, parent);
 }
 
-/* If a crash or a pause made the cluster commit the first part of a save, buffers the whole file
- * again. Sent alone, the rest could land in the middle of what another machine has saved since. */
-static int rebuffer_if_split(struct fs *fs, struct inode *n)
+bool held_save_is_split(const struct inode *n)
 {
-	const struct write_buffer *w = &n->file.written;
 	const struct handle *h = LIST_FIRST(&n->open.writing);
 
 	while (h && !h->resumes)
 		h = LIST_NEXT(h, writing);
-	if (h && w->count && w->truncate_to != 0 && !w->tail.size &&
-	    !writeback_is_committed(n, h->wrote))
-		return file_buffer_all(&n->file, fs->mvcc);
-	return 0;
+	return h && !writeback_is_committed(n, h->wrote);
+}
+
+/* If a crash or a pause made the cluster commit the first part of a save, the whole file must be
+ * buffered again. Sent alone, the rest could land in the middle of what another machine has saved
+ * since. A file that is too large for one save gets a stricter check instead (may_resume). */
+static bool needs_rebuffering(const struct inode *n)
+{
+	const struct write_buffer *w = &n->file.written;
+
+	return held_save_is_split(n) && w->count && w->truncate_to != 0 && !w->tail.size &&
+	       file_size(&n->file) <= STORE_SAVE_BYTES_MAX;
+}
+
+bool held_save_is_probing(const struct inode *n)
+{
+	return n->held.probes;
+}
+
+void held_save_allow_resend(struct inode *n)
+{
+	n->held.may_resend = true;
+}
+
+/* Returns whether the next command would carry bytes that the cluster has stored before. */
+static bool held_save_would_resend(const struct inode *n)
+{
+	if (held_save_has_parts(n))
+		return n->file.changed_from == 0 || needs_rebuffering(n);
+	return held_save_is_split(n) && n->file.written.count;
 }
 
 void held_save_end_resumed(struct fs *fs, struct inode *n)
@@ -128,7 +153,9 @@ int held_save_prepare(struct fs *fs, struct inode *n, const struct handle *by)
 
 	ASSERT(!held_save_is_storing(n) && !held_save_is_committing(n));
 	ASSERT(!held->next);
-	int error = rebuffer_if_split(fs, n);
+	held->probes = !held->may_resend && held_save_would_resend(n);
+	int error = !held->probes && needs_rebuffering(n) ? file_buffer_all(&n->file, fs->mvcc) : 0;
+	held->may_resend = false;
 	if (by)
 		held_save_prepare_part(fs, n, by);
 	else if (held_save_is_current(n))
@@ -153,6 +180,13 @@ void held_save_fill(const struct inode *n, struct command *c)
 	struct command_range *ranges = (struct command_range *)c->write.ranges;
 	uint32_t flags = held_save_command_flags(n), count = 0;
 
+	if (held->probes) { /* It builds on more parts than any save can have. */
+		c->write.flags = (c->write.flags & ~(uint32_t)WRITE_APPEND) | WRITE_NAMES_HOLD;
+		c->write.ranges_count = 0;
+		c->hold.id.number = held->number ? held->number : UINT64_MAX;
+		c->hold.parts = UINT32_MAX;
+		return;
+	}
 	if (!held_save_exists(n))
 		return;
 	/* command_decode refuses an append that is held, or that builds on held parts. */
@@ -206,6 +240,33 @@ bool held_save_was_forced(struct fs *fs, struct inode *n, const struct record *r
 	return whole && held->forced == r->rewritten;
 }
 
+bool held_save_matches(struct fs *fs, const struct inode *n, const struct record *r)
+{
+	char bytes[16 << 10];
+	uint32_t crc = 0;
+
+	if (!r->size || r->size != n->held.size)
+		return false;
+	for (uint64_t at = 0; at < r->size; at += sizeof(bytes)) {
+		const size_t size = MIN(sizeof(bytes), r->size - at);
+		if (mvcc_read(fs->mvcc, r, at, bytes, size) != (ssize_t)size)
+			return false;
+		crc = crc32c(crc, bytes, size);
+	}
+	return crc == n->held.crc;
+}
+
+/* Updates the CRC for held_save_matches. A part that only adds bytes continues the previous CRC. */
+static void held_save_note_content(struct held_save *held, const struct write_buffer *sent)
+{
+	const uint64_t known = held->from >= held->size ? held->size : 0;
+
+	held->size = sent->count == 1 && sent->ranges[0].offset == 0 ? sent->ranges[0].size : 0;
+	if (held->size > known)
+		held->crc = crc32c(known ? held->crc : 0,
+				   (const char *)sent->ranges[0].data + known, held->size - known);
+}
+
 /* Records that the cluster has stored another part. If it replaces the earlier parts, first check
  * whether those were forced, because only their timestamps, overwritten here, can reveal that. */
 static void held_save_note_part(struct fs *fs, struct inode *n)
@@ -216,6 +277,7 @@ static void held_save_note_part(struct fs *fs, struct inode *n)
 	if (held->parts > 0 && held->from == 0 && file_newest_record(fs->mvcc, n->ino, &r) == 0)
 		held_save_was_forced(fs, n, &r);
 	record_done(&r);
+	held_save_note_content(held, &n->file.sent);
 	held->mtime_ns = n->file.sent_written_ns;
 	held->ctime_ns = n->file.sent_changed_ns;
 	held->parts = held->from > 0 ? held->parts + 1 : 1;
@@ -234,7 +296,7 @@ static void held_save_command_done(struct inode *n)
 {
 	if (held_save_is_storing(n) || held_save_is_committing(n))
 		held_save_move(n, held_save_is_closed(n) ? HELD_CLOSED : HELD_OPEN);
-	n->held.only_marks = false;
+	n->held.only_marks = n->held.probes = false;
 	n->held.next = NULL;
 }
 

@@ -44,6 +44,17 @@ void held_save_note_change(struct inode *n);
  * first part of the save was committed after a crash, and has since been compacted. The caller must
  * then fail the command without sending it. */
 int held_save_prepare(struct fs *fs, struct inode *n, const struct handle *by);
+/* Returns whether the command in flight is a probe, which replaces any command that would carry
+ * held bytes again. The cluster may have published those, and their version may have been erased
+ * since. A probe has no data, and the cluster always refuses it, normally with -ERANGE. This node
+ * has then applied all earlier commands, so writeback_judge can decide from its own store. */
+bool held_save_is_probing(const struct inode *n);
+/* Lets the next command carry held bytes again. It must be sent before file.lock is released. */
+void held_save_allow_resend(struct inode *n);
+/* Returns whether a writer has continued a save whose first part is the inode's version. */
+bool held_save_is_split(const struct inode *n);
+/* Returns whether the version `r` has exactly the content of the stored parts. */
+bool held_save_matches(struct fs *fs, const struct inode *n, const struct record *r);
 /* Call this when all changes of the file were committed deliberately. It ends a save that a crash
  * has split (`resumes` in struct handle), so later writes no longer resend its first part. */
 void held_save_end_resumed(struct fs *fs, struct inode *n);

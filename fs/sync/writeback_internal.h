@@ -31,13 +31,14 @@ bool writeback_find_result(struct fs *fs, struct inode *n, struct command_result
 enum verdict {
 	VERDICT_AS_REPORTED,   /* The result is right. After an error, they may be sent again. */
 	VERDICT_COMMITTED,     /* Their data is committed, whatever the result says. */
-	VERDICT_NOT_COMMITTED, /* Their held save has ended in vain, so they must be sent again. */
+	VERDICT_NOT_COMMITTED, /* They have not taken effect, and are sent again immediately. */
 	VERDICT_STILL_HELD,    /* The command has failed, but the held save has their data. */
 	VERDICT_REMOVED, /* They continue a new file that was committed, and has been deleted. */
 	VERDICT_UNKNOWN  /* They may have been committed, and must never be sent again. */
 };
 /* Judges the command in flight, for which `rq` has got the result `error`. With VERDICT_COMMITTED,
- * `version` has the data. The caller passes it zeroed, and must release it in any case. */
+ * `version` has the data. The caller passes it zeroed, and must release it in any case. If
+ * the cluster has published an earlier part of a new file, the inode may switch to that file. */
 enum verdict writeback_judge(struct request *rq, int error, struct record *version);
 /* Returns the result of a command that has made `version`. It refers to none of its memory. */
 struct command_result writeback_result_of(const struct record *version);

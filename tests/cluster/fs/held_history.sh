@@ -6,6 +6,10 @@ overwrite() { printf later >d/f; }
 replace() { printf later >d/t && mv d/t d/f; }
 move_file() { mv d/f d/g && printf later >d/g; }
 move_dir() { mv d e && printf later >e/f; }
+rename_file() { mv d/f d/g; }
+narrow() { chmod 600 d/f; }
+# The new content has the size and the mtime of the old one.
+disguise() { touch -r d/f d/t && printf public >d/f && touch -r d/t d/f && rm d/t; }
 delete() { rm d/f; }
 delete_dir() { rm -r d; }
 

@@ -198,6 +198,133 @@ static void further_writes_do_not_bring_back_a_removed_file(void **state)
 			     "erased:later overwritten:secret+ replaced:later\n");
 }
 
+static int append(int fd)
+{
+	return write(fd, "+", 1) == 1 ? 0 : -1;
+}
+
+static int append_and_hold(int fd)
+{
+	int failed = append(fd);
+	return close(dup(fd)) | failed;
+}
+
+static int overwrite_start(int fd)
+{
+	return pwrite(fd, "S", 1, 0) == 1 ? 0 : -1;
+}
+
+static int shorten(int fd)
+{
+	return ftruncate(fd, 5);
+}
+
+static const struct {
+	int (*call)(int fd);
+	const char *content;
+} edits[] = {{append, "secret+"},
+	     {append_and_hold, "secret+"},
+	     {overwrite_start, "Secret"},
+	     {shorten, "secre"}};
+/* `keeps` is the name under which the writer's content must end up. Otherwise `files` remain. */
+static const struct {
+	const char *name, *keeps, *files;
+} fates[] = {{"keep", "d/f", NULL},
+	     {"narrow", "d/f", NULL},
+	     {"rename_file", "d/g", NULL},
+	     {"overwrite", NULL, "d/f:later"},
+	     {"disguise", NULL, "d/f:public"},
+	     {"replace", NULL, "d/f:later"},
+	     {"delete", NULL, ""}};
+#define CONTINUED (COUNT(edits) * COUNT(fates) * COUNT(kinds))
+
+static const char *continued_dir(int i)
+{
+	return path("t/%s-%d-%s", fates[i / COUNT(edits) % COUNT(fates)].name, i,
+		    kinds[i / COUNT(edits) / COUNT(fates)]);
+}
+
+static void further_edits_bring_back_no_erased_save(void **state)
+{
+	int fds[CONTINUED], failed[CONTINUED];
+
+	(void)state;
+	start_cluster(OPTIONS);
+	assert_int_equal(mkdir(at(N1, "t"), 0755), 0);
+	for (int i = 0; i < CONTINUED; i++) {
+		const char *dir = continued_dir(i);
+		assert_int_equal(mkdir(at(N1, dir), 0755), 0);
+		assert_int_equal(mkdir(at(N1, path("%s/d", dir)), 0755), 0);
+		if (strstr(dir, "existing"))
+			assert_int_equal(file_write(at(N1, path("%s/d/f", dir)), "old"), 0);
+		fds[i] = begin_held_save(path("%s/d/f", dir), strstr(dir, "reserved") ? O_EXCL : 0);
+	}
+	run_in_pause("change_all; erase t");
+	for (int i = 0; i < CONTINUED; i++) {
+		failed[i] = edits[i % COUNT(edits)].call(fds[i]);
+		failed[i] |= close(fds[i]);
+	}
+	cluster_settle(c);
+	assert_script_succeeds(c, "eventually grep -qx 'tallyfs_dirty_files 0' $m1/@metrics");
+	for (int i = 0; i < CONTINUED; i++) {
+		const int fate = i / COUNT(edits) % COUNT(fates);
+		const char *dir = continued_dir(i), *keeps = fates[fate].keeps;
+		const char *files = keeps ? path("%s:%s", keeps, edits[i % COUNT(edits)].content)
+					  : fates[fate].files;
+		/* As on a local disk, the writer of a file that is gone need not get an error. */
+		const bool may_succeed = strstr(dir, "existing") &&
+					 (strstr(dir, "replace") || strstr(dir, "delete"));
+		/* A truncation may also act on the later content, which sends no old bytes. */
+		const bool cuts_later = edits[i % COUNT(edits)].call == shorten && !failed[i] &&
+					(strstr(dir, "overwrite") || strstr(dir, "disguise"));
+		if (cuts_later && strstr(dir, "disguise"))
+			files = "d/f:publi";
+		if (keeps ? failed[i] : !failed[i] && !may_succeed && !cuts_later)
+			cluster_fail("the writer in %s got %d", dir, failed[i]);
+		assert_script_succeeds(c, formatted("has_files %s '%s'", dir, files));
+	}
+}
+
+static void further_writes_follow_a_renamed_file(void **state)
+{
+	(void)state;
+	start_cluster(OPTIONS);
+	int fd = begin_held_save("f", O_EXCL);
+	run_in_pause("grep -q secret f; mv f g; printf later >f");
+	assert_int_equal(append(fd) | close(fd), 0);
+	cluster_settle(c);
+	assert_script_succeeds(c, "eventually has_files . 'f:later g:secret+'");
+}
+
+/* The restarted daemon knows that the save is published, and keeps that version open. */
+static void a_save_that_is_erased_after_a_restart_does_not_return(void **state)
+{
+	(void)state;
+	start_cluster(OPTIONS ",keep_mount=60s");
+	int fd = begin_held_save("f", 0);
+	run_in_crash("grep -q secret f");
+	assert_true(file_is(at(N1, "f"), "secret"));
+	run_in_pause("printf later >f; erase f");
+	assert_int_equal(append(fd) | close(fd), -1);
+	assert_script_succeeds(c, "has_files . f:later");
+}
+
+static void a_large_sparse_save_is_completed_after_a_crash(void **state)
+{
+	const off_t offset = 600 << 20;
+	struct stat st;
+
+	(void)state;
+	start_cluster(OPTIONS ",keep_mount=60s,max_file=1G");
+	int fd = begin_held_save("f", 0);
+	assert_int_equal(pwrite(fd, "tail", 4, offset), 4);
+	run_in_crash("grep -q secret f");
+	assert_int_equal(negative_errno(close(fd)), 0);
+	assert_int_equal(stat(at(N2, "f"), &st), 0);
+	assert_int_equal(st.st_size, offset + 4);
+	assert_script_prints(c, "head -c 6 $m2/f; tail -c 4 $m2/f", "secrettail");
+}
+
 /* The cluster can't publish the save while a directory has its name. The history proves that, so
  * the mount sends the save again. */
 static void a_save_that_the_cluster_could_not_publish_is_sent_again(void **state)
@@ -246,6 +373,10 @@ int main(void)
 		TEST(close_reports_an_unknown_outcome),
 		TEST(an_empty_file_merges_without_an_error_after_an_erasure),
 		TEST(further_writes_do_not_bring_back_a_removed_file),
+		TEST(further_edits_bring_back_no_erased_save),
+		TEST(further_writes_follow_a_renamed_file),
+		TEST(a_save_that_is_erased_after_a_restart_does_not_return),
+		TEST(a_large_sparse_save_is_completed_after_a_crash),
 		TEST(a_save_that_the_cluster_could_not_publish_is_sent_again),
 	};
 
