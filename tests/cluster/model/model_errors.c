@@ -85,6 +85,12 @@ static bool reads_lost_bytes(const struct call *read)
 	return false;
 }
 
+/* What is left of a dropped save can be neither read, nor opened read-only. */
+static bool needs_content(const struct call *c)
+{
+	return c->op == OP_READ || (c->op == OP_OPEN && !call_opens_for_writing(c));
+}
+
 /* Returns true for the errors that the manual allows. Other parts judge some of them. */
 static bool error_is_expected(const struct call *c)
 {
@@ -97,7 +103,7 @@ static bool error_is_expected(const struct call *c)
 	case EAGAIN:
 		return c->op == OP_LOCK;
 	case EIO:
-		return may_lose_lock(c->open) || (c->op == OP_READ && reads_lost_bytes(c));
+		return may_lose_lock(c->open) || (needs_content(c) && reads_lost_bytes(c));
 	case ETIMEDOUT:
 		return may_time_out(c) || may_be_refused(c);
 	case ENOSPC:
