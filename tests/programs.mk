@@ -37,6 +37,7 @@ SIM_WRAP  := malloc calloc realloc reallocarray free strdup strndup mkdtemp mkos
 	cond_init cond_destroy cond_wait cond_timedwait cond_signal cond_broadcast \
 	rwlock_init rwlock_destroy rwlock_rdlock rwlock_wrlock rwlock_unlock) \
 	wal_open wal_append wal_reset wal_inspect mvcc_rescue_position mvcc_rescue_unwritten_pages \
+	mvcc_rescue_has_bad_pages page_walk_check_databases \
 	raft_new raft_restore raft_ready raft_read raft_stored raft_status trim_point \
 	mvcc_begin mvcc_end mvcc_put_meta mvcc_put_block mvcc_keep_block mvcc_stage_put \
 	mvcc_replace leases_revoke apply_entry apply_share_leases apply_share_locks \

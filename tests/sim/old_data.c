@@ -12,6 +12,8 @@ int __real_wal_inspect(const char *dir, struct wal **out, bool *whole);
 int __wrap_wal_inspect(const char *dir, struct wal **out, bool *whole);
 int __wrap_mvcc_rescue_position(const char *dir, struct mvcc_position *out);
 uint64_t __wrap_mvcc_rescue_unwritten_pages(const char *dir);
+bool __wrap_mvcc_rescue_has_bad_pages(const char *dir);
+int __wrap_page_walk_check_databases(int fd, const char *const *names);
 
 int __wrap_wal_inspect(const char *dir, struct wal **out, bool *whole)
 {
@@ -32,5 +34,17 @@ int __wrap_mvcc_rescue_position(const char *dir, struct mvcc_position *out)
 uint64_t __wrap_mvcc_rescue_unwritten_pages(const char *dir)
 {
 	(void)dir;
+	return 0;
+}
+
+bool __wrap_mvcc_rescue_has_bad_pages(const char *dir)
+{
+	(void)dir;
+	return false;
+}
+
+int __wrap_page_walk_check_databases(int fd, const char *const *names)
+{
+	(void)fd, (void)names;
 	return 0;
 }

@@ -221,19 +221,13 @@ static void files_survive_a_damaged_state(void **state)
 	assert_true(has_lost("the store's state"));
 }
 
-/* LMDB would crash on this page, so the node is not started first. */
-static void other_files_survive_a_malformed_page(void **state)
+static void other_files_survive_a_page_on_which_lmdb_would_crash(void **state)
 {
-	const struct mvcc_salvage_events events = {NULL, note_loss};
-	struct restored got;
-	struct error why;
 	(void)state;
 	trim_log();
 	destroy_pages_with("file 7 ");
-	if (store_recover(data, &(struct recover_options){.salvage = &events}, &got, &why) < 0)
-		fail_msg("%s", why.text);
+	assert_in_range(recover_after_refusal(-EBADMSG), FILES - 2, FILES - 1);
 	assert_true(has_lost("some pages of the store"));
-	assert_in_range(count_intact_files(), FILES - 2, FILES - 1);
 }
 
 static void store_without_any_readable_file_is_left_as_it_is(void **state)
@@ -298,7 +292,7 @@ int main(void)
 		STORY(whole_log_rebuilds_a_truncated_store),
 		STORY(one_meta_page_is_enough),
 		STORY(files_survive_a_damaged_state),
-		STORY(other_files_survive_a_malformed_page),
+		STORY(other_files_survive_a_page_on_which_lmdb_would_crash),
 		STORY(store_without_any_readable_file_is_left_as_it_is),
 		STORY(record_from_the_future_is_refused_and_then_dropped),
 		STORY(undecodable_table_of_cuts_costs_only_the_history),

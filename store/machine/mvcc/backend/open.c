@@ -116,6 +116,21 @@ static int check_length(struct backend *b, const struct opening *o)
 	return 0;
 }
 
+/* Rejects a file whose malformed pages would crash LMDB at every start. A start reads the databases
+ * that are checked anyway. The blocks are left out, because they can be many times as large. */
+static int check_pages(struct backend *b, const struct opening *o)
+{
+	static const char *const peeked[] = {"metas", NULL};
+	static const char *const loaded[] = {"metas", "records", "stages", NULL};
+	mdb_filehandle_t fd;
+	int error = backend_errno(mdb_env_get_fd(b->env, &fd));
+	if (!error)
+		error = page_walk_check_databases(fd, o->peeks ? peeked : loaded);
+	if (error == -EBADMSG)
+		return open_fail(o, error, "some of its pages are damaged; " BACKEND_REMEDY);
+	return error ? open_fail(o, error, strerror(-error)) : 0;
+}
+
 /* Decodes the store's global counters, and refuses an unknown format or another cluster's store. */
 static int check_state(const struct opening *o, MDB_val stored, struct state *out)
 {
@@ -165,11 +180,13 @@ static int open_existing(struct backend *b, const struct opening *o, struct stat
 	int rc = mdb_env_stat(b->env, &stat);
 	if (rc == 0 && stat.ms_entries == 0)
 		return -ENOENT;
+	int error = check_pages(b, o);
+	if (error)
+		return error;
 	if (rc == 0)
 		rc = mdb_txn_begin(b->env, NULL, MDB_RDONLY, &txn);
 	if (rc)
 		return open_fail(o, backend_errno(rc), mdb_strerror(rc));
-	int error;
 	rc = mdb_dbi_open(txn, "metas", 0, &b->metas);
 	if (rc == 0)
 		rc = mdb_get(txn, b->metas, &key, &value);

@@ -165,14 +165,28 @@ int page_walk_read_metas(int fd, struct lmdb_meta_page out[META_PAGES])
 	return count;
 }
 
-int page_walk_check(int fd)
+/* Checks the list of free pages, and one database or, for NULL, all. */
+static int check_pages(int fd, const char *database)
 {
 	struct lmdb_meta_page metas[META_PAGES];
-	struct walk w = {.fd = fd};
+	struct walk w = {.fd = fd, .database = database};
 	if (page_walk_read_metas(fd, metas) != META_PAGES)
 		return -EBADMSG;
 	const int error = walk_tree(&w, &metas[0], metas[0].free_pages.root);
 	return error ? error : walk_tree(&w, &metas[0], metas[0].databases.root);
+}
+
+int page_walk_check(int fd)
+{
+	return check_pages(fd, NULL);
+}
+
+int page_walk_check_databases(int fd, const char *const *names)
+{
+	int error = 0;
+	for (; *names && !error; names++)
+		error = check_pages(fd, *names);
+	return error;
 }
 
 int page_walk_entries(int fd, const struct lmdb_meta_page *meta, const char *database,

@@ -13,6 +13,8 @@ int page_walk_read_metas(int fd, struct lmdb_meta_page out[META_PAGES]);
 
 /* Returns 0 if the file has every page that LMDB can reach, and -EBADMSG if it does not. */
 int page_walk_check(int fd);
+/* Does the same, but leaves out the databases that are not among `names`, which ends with NULL. */
+int page_walk_check_databases(int fd, const char *const *names);
 
 /* The spans are valid only during the call. A nonzero result ends the walk. */
 typedef int page_walk_entry_fn(void *ctx, struct span key, struct span value);

@@ -107,6 +107,7 @@ struct candidate {
 	bool has_state;
 	bool complete; /* It has its state, and no page of it is missing. */
 	bool lacks_metas;
+	bool lacks_files;
 	uint64_t records;
 	/* The stored state if there is one, or else what the records and blocks show of it. */
 	struct state state;
@@ -148,6 +149,7 @@ static struct candidate survey(const struct source *s, int which)
 			continue;
 		c.complete = false;
 		c.lacks_metas |= i == BACKEND_METAS;
+		c.lacks_files |= i != BACKEND_METAS;
 	}
 	c.has_state = read_state(s, which, &stored);
 	c.complete = c.complete && c.has_state && c.records > 0;
@@ -265,9 +267,11 @@ static int copy_incomplete(const struct mvcc_config *config, const struct source
 	const int error = replace_by_copy(config, s, from);
 	if (error)
 		return error;
-	events->lost(events->ctx,
-		     from->has_state ? "some pages of the store: files can be missing or old"
-				     : "the store's state: changes of up to 30 s before a crash");
+	if (from->has_state || from->lacks_files)
+		events->lost(events->ctx, "some pages of the store: files can be missing or old");
+	if (!from->has_state)
+		events->lost(events->ctx,
+			     "the store's state: changes of up to 30 s before a crash");
 	if (from->lacks_metas)
 		events->lost(events->ctx, s->stand_in->loss);
 	return MVCC_LOST_CUTS;
