@@ -406,16 +406,21 @@ static int folder_replace(const char *data, const char *folder, const char *with
 	return rc < 0 ? rc : dir_sync_entries(data);
 }
 
+void datadir_unused_kept(const char *data, char name[DATADIR_KEPT_BYTES])
+{
+	unsigned number = 0;
+	do {
+		snprintf(name, DATADIR_KEPT_BYTES, DATADIR_KEPT_PREFIX "%u", ++number);
+	} while (datadir_has(data, name));
+}
+
 /* Makes the data that a recovery has replaced the first unused store.kept.N, if it was saved. */
 static int keep_original(const char *data)
 {
-	char kept[32];
-	unsigned number = 0;
+	char kept[DATADIR_KEPT_BYTES];
 	if (!datadir_has(data, DATADIR_RECOVERED "/" DATADIR_ORIGINAL))
 		return 0;
-	do {
-		snprintf(kept, sizeof(kept), DATADIR_KEPT_PREFIX "%u", ++number);
-	} while (datadir_has(data, kept));
+	datadir_unused_kept(data, kept);
 	int rc = folder_rename(data, DATADIR_RECOVERED "/" DATADIR_ORIGINAL, kept);
 	return rc < 0 ? rc : dir_sync_entries(data);
 }

@@ -42,6 +42,7 @@
 #define DATADIR_NODE_ASIDE "node.damaged"
 #define DATADIR_EMPTY "store.empty"
 #define DATADIR_KEPT_PREFIX "store.kept."
+#define DATADIR_KEPT_BYTES 32
 #define DATADIR_RECOVERY "recovery"
 #define DATADIR_RECOVERED "recovered"
 /* Inside those two: the data as it was, which becomes a store.kept.N. */
@@ -110,6 +111,8 @@ int datadir_mark_replaceable(const char *data);
 int datadir_mark_overruled(const char *data);
 /* Returns the N of a store.kept.N with such data, or 0 if there is none. */
 unsigned datadir_find_overruled(const char *data);
+/* Writes the first name store.kept.N that is unused. */
+void datadir_unused_kept(const char *data, char name[DATADIR_KEPT_BYTES]);
 /* Removes the data that was set aside. */
 void datadir_drop_aside(const char *data);
 /* Durably moves the data that was set aside, if there is any, to a new store.kept.N. That is a data

@@ -108,9 +108,8 @@ int ctl_recover(struct ctl *ctl)
 		return ctl_refuse("%s", why.text);
 	ctl_print_restored(ctl, &got);
 	if (got.kept_original)
-		ctl_message("the data as it was before stays in %s/" DATADIR_KEPT_PREFIX
-			    "N, until you delete it",
-			    data);
+		ctl_message("the data as it was before stays in %s/%s, until you delete it", data,
+			    got.kept);
 	print_next_steps(data);
 	return CTL_DONE;
 }

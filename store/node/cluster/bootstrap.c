@@ -8,7 +8,8 @@
  *
  *   request  u8 JOIN_REQUEST, u64 incarnation, u64 origin, u64 cluster id, u64 id, u64 challenge,
  *            u8 needs_slot (0 or 1), bytes name, bytes address;
- *            optionally u64 cluster id, term, index and time of the last change, bytes DATA
+ *            optionally u64 cluster id, term, index and time of the last change,
+ *            u8 is_partial, bytes DATA
  *   answer   u8 JOIN_ANSWER, u64 requester's incarnation, u64 incarnation, u64 cluster id,
  *            u64 challenge, u8 verdict, bytes name, bytes members;
  *            optionally u8 has_last_change
@@ -40,6 +41,7 @@ void join_request_encode(const struct join_request *a, struct writer *w)
 	writer_u64(w, a->last.at.term);
 	writer_u64(w, a->last.at.index);
 	writer_u64(w, (uint64_t)a->last.time_ns);
+	writer_u8(w, a->last.is_partial);
 	writer_string(w, a->data);
 }
 
@@ -51,6 +53,7 @@ static void read_last_change(struct reader *r, struct join_request *a)
 	last.at.term = reader_u64(r);
 	last.at.index = reader_u64(r);
 	last.time_ns = (int64_t)reader_u64(r);
+	last.is_partial = reader_u8(r) == 1;
 	if (!reader_text(r, data, sizeof(data)) || r->failed || last.cluster_id == 0)
 		return;
 	a->last = last;

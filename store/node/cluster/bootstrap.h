@@ -59,6 +59,7 @@ struct last_change {
 	uint64_t cluster_id; /* 0 if the node has no data. */
 	struct log_position at;
 	int64_t time_ns; /* 0 if the data has no change, or LAST_CHANGE_UNKNOWN. */
+	bool is_partial; /* The store has lost pages, and the log can't build it again. */
 };
 
 /* A join request, which a new node repeats until it has a member id. A member without a leader also

@@ -16,8 +16,8 @@ static enum health_code member_health(const struct membership *m, char *out, siz
 	if (m->removed) {
 		snprintf(out, size,
 			 "removed from the cluster (as of its configuration %" PRIu64
-			 "); only serial reads still work; to rejoin, start with an empty data "
-			 "directory",
+			 "); only serial reads still work; to rejoin, stop this node, and move "
+			 "its data directory away",
 			 m->gossiped.version > m->now.version ? m->gossiped.version
 							      : m->now.version);
 		return HEALTH_REMOVED;

@@ -218,6 +218,8 @@ bool membership_is_wiped(const struct membership *m, const char *name);
 bool membership_waits_since_before(const struct membership *m, const char *name, uint64_t term);
 /* Counts the voters that have lost their data, and lists their names as far as they fit. */
 uint32_t membership_count_wiped(const struct membership *m, char *names, size_t size);
+/* Returns true if so many voters have lost their data that no quorum is possible. */
+bool membership_has_lost_quorum(const struct membership *m);
 /* For a node without a leader: returns true if too few voters are left for a quorum, and some node
  * has data to recover. Then writes the command that does so. */
 bool membership_describe_lost_quorum(const struct membership *m, char *out, size_t size);

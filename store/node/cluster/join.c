@@ -44,9 +44,10 @@ void membership_make_request(const struct membership *m, struct join_request *ou
 	if (!m->raft)
 		return;
 	raft_status(m->raft, &status);
-	out->last = (struct last_change){me->cluster_id,
-					 {raft_term_at(m->raft, status.log_last), status.log_last},
-					 LAST_CHANGE_UNKNOWN};
+	out->last = (struct last_change){
+		.cluster_id = me->cluster_id,
+		.at = {raft_term_at(m->raft, status.log_last), status.log_last},
+		.time_ns = LAST_CHANGE_UNKNOWN};
 }
 
 void membership_ask_all(struct membership *m)

@@ -186,9 +186,10 @@ static void tick_member(struct membership *m)
 	}
 	if (status.role != RAFT_LEADER)
 		m->stray.name[0] = '\0';
+	/* Members that have lost their data must hear at once how far this one has come. */
 	if (status.role == RAFT_LEADER)
 		tick_leader(m, &status);
-	else if (m->now_ns - m->leader_ns >= 2 * m->election_ns)
+	else if (m->now_ns - m->leader_ns >= 2 * m->election_ns || membership_has_lost_quorum(m))
 		tick_leaderless(m);
 	membership_run_requests(m, &status);
 	membership_follow_address(m);

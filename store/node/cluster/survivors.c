@@ -13,6 +13,9 @@
 
 /* A request counts for this long. Its sender repeats it ten times as often. */
 #define SURVIVOR_NS (2000 * MS)
+#define ADVICE                                                                                     \
+	"no quorum is possible, because the data of %s is damaged or lost; %s%s has come "         \
+	"furthest, so run there: `tallyctl recover %s`"
 
 void membership_note_survivor(struct membership *m, const struct join_request *a)
 {
@@ -96,16 +99,31 @@ uint32_t membership_count_wiped(const struct membership *m, char *names, size_t 
 	return count;
 }
 
+/* A member of 0.9.0 does not say how far its log reaches. */
+static bool is_sound_without_position(const struct join_request *a)
+{
+	return a->id != 0 && a->last.cluster_id == 0;
+}
+
 /* Returns true if `a` is the better node to recover. A sound member reports the end of its log, and
- * a damaged one its last change. So a sound member wins if it has that change. */
+ * a damaged one its last change. So a sound member wins if it has that change. A store that lacks
+ * pages can lack any file, which is worse than lacking the last changes. */
 static bool is_further(const struct join_request *a, const struct join_request *b)
 {
+	if (is_sound_without_position(a) != is_sound_without_position(b))
+		return is_sound_without_position(a);
+	if ((a->last.at.index == 0) != (b->last.at.index == 0))
+		return b->last.at.index == 0;
+	if (a->last.is_partial != b->last.is_partial)
+		return b->last.is_partial;
 	if (a->last.at.term != b->last.at.term)
 		return a->last.at.term > b->last.at.term;
 	if (a->last.at.index != b->last.at.index)
 		return a->last.at.index > b->last.at.index;
 	if (has_lost_data(a) != has_lost_data(b))
 		return has_lost_data(b);
+	if ((a->last.time_ns == LAST_CHANGE_UNKNOWN) != (b->last.time_ns == LAST_CHANGE_UNKNOWN))
+		return b->last.time_ns == LAST_CHANGE_UNKNOWN;
 	return strcmp(a->who.name, b->who.name) < 0;
 }
 
@@ -116,32 +134,56 @@ static const struct join_request *find_furthest(const struct membership *m,
 	const struct join_request *best = own;
 	for (const struct survivor *s = m->survivors; s < m->survivors + STORE_MEMBERS_MAX; s++) {
 		const struct join_request *a = request_of(m, s->asked.who.name);
-		if (a && (!own->last.cluster_id || a->last.cluster_id == own->last.cluster_id) &&
+		if (!a)
+			continue;
+		const uint64_t cluster_id = a->id != 0 ? a->cluster_id : a->last.cluster_id;
+		if ((!own->last.cluster_id || cluster_id == own->last.cluster_id) &&
 		    is_further(a, best))
 			best = a;
 	}
 	return best;
 }
 
-bool membership_describe_lost_quorum(const struct membership *m, char *out, size_t size)
+bool membership_has_lost_quorum(const struct membership *m)
 {
 	const char *voters[STORE_MEMBERS_MAX + 1];
 	const uint32_t count = list_voters(m, voters);
-	struct join_request own;
-	char names[60];
+	char names[1];
 	const uint32_t wiped = membership_count_wiped(m, names, sizeof(names));
 	/* One of two voters can continue alone. Without a configuration, learners count too. */
 	const bool needs_majority = count == 2 || (!m->raft && m->gossiped.count == 0);
-	if (needs_majority ? wiped <= count / 2 : count - wiped > count / 2)
+	return needs_majority ? wiped > count / 2 : wiped > 0 && count - wiped <= count / 2;
+}
+
+/* Returns the name of a voter whose data could not be compared, or NULL. */
+static const char *find_silent(const struct membership *m)
+{
+	const char *voters[STORE_MEMBERS_MAX + 1];
+	const uint32_t count = list_voters(m, voters);
+	for (uint32_t i = 0; i < count; i++)
+		if (strcmp(voters[i], m->identity->name) != 0 && !request_of(m, voters[i]))
+			return voters[i];
+	return NULL;
+}
+
+bool membership_describe_lost_quorum(const struct membership *m, char *out, size_t size)
+{
+	struct join_request own;
+	char names[60], caveat[STORE_NAME_MAX + 40] = "";
+	if (!membership_has_lost_quorum(m))
 		return false;
 	membership_make_request(m, &own);
 	const struct join_request *best = find_furthest(m, &own);
-	if (best->last.at.index == 0)
+	if (best->last.at.index == 0 && !is_sound_without_position(best))
 		return false;
-	snprintf(out, size,
-		 "no quorum is possible, because the data of %s is damaged or lost; %s has come "
-		 "furthest, so run there: `tallyctl recover %s`",
-		 names, best->who.name, best->data[0] ? shell_word(best->data).text : "DATA");
+	membership_count_wiped(m, names, sizeof(names));
+	const char *silent = find_silent(m);
+	if (silent)
+		snprintf(caveat, sizeof(caveat), "start %s if you can, or else: ", silent);
+	/* A command whose path is cut off would name another directory. */
+	if (!best->data[0] || (size_t)snprintf(out, size, ADVICE, names, caveat, best->who.name,
+					       shell_word(best->data).text) >= size)
+		snprintf(out, size, ADVICE, names, caveat, best->who.name, "DATA");
 	return true;
 }
 

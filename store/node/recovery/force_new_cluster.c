@@ -386,6 +386,7 @@ static int recover_through_copy(const char *data, const struct recover_options *
 	rc = working_copy_make(data, why);
 	if (rc == 0 && (rc = recover_best(copy, options, out, why)) < 0)
 		working_copy_name_originals(data, why);
+	datadir_unused_kept(data, out->kept);
 	if (rc == 0 && out->kept_original)
 		rc = working_copy_keep_original(data, why);
 	if (rc == 0 && (rc = datadir_commit_recovery(data)) < 0)

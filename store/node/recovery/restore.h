@@ -3,6 +3,7 @@
 #define TALLY_STORE_NODE_RECOVERY_RESTORE_H
 
 #include "base/error.h"
+#include "store/datadir.h"
 #include "store/machine/command/op.h"
 #include "store/config.h"
 
@@ -13,6 +14,7 @@ struct restored {
 	uint64_t revision;
 	uint64_t keys;
 	bool kept_original; /* A recovery has dropped something, and kept the data as it was. */
+	char kept[DATADIR_KEPT_BYTES]; /* The name of that data in DATA. */
 };
 
 /* Creates DATA, which must be missing or empty, with all keys and all history of the snapshot. The

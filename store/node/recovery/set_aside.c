@@ -7,6 +7,8 @@
 #include "store/machine/command/command.h"
 #include "store/machine/mvcc/rescue.h"
 
+#include <errno.h>
+
 /* Versions up to 0.9.0 call a store truncated if its file lacks more pages than this. */
 #define OLD_UNWRITTEN_PAGES_MAX 256u
 
@@ -61,43 +63,49 @@ static int note_change(void *ctx, const struct raft_entry *e)
 	return 0;
 }
 
-/* Finds the last change in the readable part of a log, or else where the log begins. Returns false
- * if that part is not the whole log. */
-static bool read_log(const char *dir, struct last_change *last)
+enum log_state { LOG_MISSING, LOG_DAMAGED, LOG_TRIMMED, LOG_COMPLETE };
+
+/* Finds the last change in the readable part of a log, or else where the log begins. */
+static enum log_state read_log(const char *dir, struct last_change *last)
 {
 	struct wal *log;
 	bool whole;
-	if (wal_inspect(dir, &log, &whole) < 0)
-		return false;
-	last->at = (struct log_position){wal_base_term(log), wal_first(log) - 1};
-	last->time_ns = wal_first(log) == 1 ? 0 : LAST_CHANGE_UNKNOWN;
-	if (wal_first(log) <= wal_last(log) &&
-	    wal_read(log, wal_first(log), wal_last(log) + 1, SIZE_MAX, note_change, last) != 0)
+	const int rc = wal_inspect(dir, &log, &whole);
+	if (rc < 0)
+		return rc == -ENOENT ? LOG_MISSING : LOG_DAMAGED;
+	const uint64_t first = wal_first(log);
+	last->at = (struct log_position){wal_base_term(log), first - 1};
+	last->time_ns = first == 1 ? 0 : LAST_CHANGE_UNKNOWN;
+	if (first <= wal_last(log) &&
+	    wal_read(log, first, wal_last(log) + 1, SIZE_MAX, note_change, last) != 0)
 		whole = false;
 	wal_close(log);
-	return whole;
+	if (!whole)
+		return LOG_DAMAGED;
+	return first == 1 ? LOG_COMPLETE : LOG_TRIMMED;
 }
 
 struct last_change set_aside_last_change(const struct identity *me, const char *data,
 					 enum old_data_place place)
 {
-	const char *log = place == OLD_DATA_ASIDE ? DATADIR_LOG_ASIDE : DATADIR_LOG;
+	const char *log_name = place == OLD_DATA_ASIDE ? DATADIR_LOG_ASIDE : DATADIR_LOG;
 	struct last_change last = {.cluster_id = me->cluster_id, .time_ns = LAST_CHANGE_UNKNOWN};
 	struct mvcc_position store;
 	char dir[DATADIR_PATH_BYTES];
 
-	datadir_path(data, log, dir);
-	const bool log_is_whole = read_log(dir, &last);
+	datadir_path(data, log_name, dir);
+	const enum log_state log = read_log(dir, &last);
 	datadir_path(data, place == OLD_DATA_ASIDE ? DATADIR_STORE_ASIDE : DATADIR_STORE, dir);
-	if (mvcc_rescue_position(dir, &store) < 0) {
-		last.time_ns = log_is_whole ? last.time_ns : LAST_CHANGE_UNKNOWN;
-		return last;
-	}
+	const bool has_store = mvcc_rescue_position(dir, &store) == 0;
+	last.is_partial = log != LOG_COMPLETE && (!has_store || mvcc_rescue_has_bad_pages(dir));
 	/* The store knows which of the commands that it has applied made a revision. */
-	if (last.at.index <= store.applied)
+	if (has_store && last.at.index <= store.applied)
 		last.time_ns = store.time_ns;
-	if (!log_is_whole && last.at.index < store.applied)
+	if (has_store && (log == LOG_MISSING || log == LOG_DAMAGED) &&
+	    last.at.index < store.applied)
 		last.at = (struct log_position){store.term, store.applied};
+	if (log == LOG_DAMAGED) /* Any change may follow the damage. */
+		last.time_ns = LAST_CHANGE_UNKNOWN;
 	return last;
 }
 

@@ -88,7 +88,7 @@ int loop_find_change(void *ctx, int64_t time_ns)
 {
 	struct store *s = ctx;
 	struct raft_status raft;
-	struct mvcc_commit commit;
+	struct mvcc_commit commit, previous;
 	uint64_t revision;
 	if (time_ns <= 0)
 		return time_ns == 0 ? 0 : -ENOENT;
@@ -98,5 +98,9 @@ int loop_find_change(void *ctx, int64_t time_ns)
 	const bool found = mvcc_revision_at(s->mvcc, time_ns, &revision) == 0 &&
 			   mvcc_commit_of(s->mvcc, revision, &commit) == 0 &&
 			   commit.time_ns == time_ns;
-	return found ? 0 : -ENOENT;
+	/* While the clock is behind, each revision gets the time of the previous one plus 1 ns. Two
+	 * histories can then have the same times. */
+	const bool is_counted = found && mvcc_commit_of(s->mvcc, revision - 1, &previous) == 0 &&
+				previous.time_ns == time_ns - 1;
+	return found && !is_counted ? 0 : -ENOENT;
 }

@@ -77,6 +77,7 @@ static void one_command_of_status_brings_back_members_that_are_all_damaged(void 
 						"output_is 1; remedy 'run there: `' >told 2>&1");
 	assert_script_succeeds(c, "grep -q 'damaged and lost: revision . of victim' told");
 	assert_script_succeeds(c, "eventually all_are_healthy");
+	assert_script_succeeds(c, "ctl1 log >told; grep -q before told && grep -q after told");
 	for (int i = 0; i < c->count; i++) {
 		node_await_mount(c, i);
 		assert_true(has(c, i, "before", "1") && has(c, i, "after", "2"));
@@ -115,6 +116,38 @@ static void status_names_the_member_that_has_the_last_change(void **state)
 	assert_script_succeeds(c, "eventually advises_to_recover $d2");
 	node_spawn(c, N3); /* It has that change too, and no damage. */
 	assert_script_succeeds(c, "eventually advises_to_recover $d3");
+}
+
+/* n1 has the first name, and reaches as far as the others, but half of its store is gone. */
+static void status_prefers_a_member_whose_store_has_all_its_pages(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(3, DEFAULT_OPTIONS);
+	save(c, N1, "victim", "the bad sector");
+	assert_script_succeeds(c, "store_large_file 1M");
+	stop_all(c);
+	store_file_truncate(store_of(c, N1), store_file_size(store_of(c, N1)) / 2);
+	store_file_flip(store_of(c, N2), "the bad sector");
+	store_file_flip(store_of(c, N3), "the bad sector");
+	spawn_all(c);
+	assert_script_succeeds(c, "eventually advises_to_recover $d2");
+}
+
+/* Only n3's log has the last save, behind a damaged entry. n1 and n2 go back to before it. */
+static void data_with_a_damaged_log_is_kept(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(3, DEFAULT_OPTIONS);
+	save(c, N1, "old", "1");
+	stop_all(c);
+	assert_script_succeeds(c, "cp -a $d1 old1; cp -a $d2 old2; cp -a $d3/store old3");
+	cluster_start(c);
+	save(c, N1, "precious", "the last copy");
+	stop_all(c);
+	assert_script_succeeds(c, "rm -r $d1 $d2 $d3/store; mv old1 $d1; mv old2 $d2\n"
+				  "mv old3 $d3/store; sed -i s/tallywal/tallyWal/ $d3/wal/*.wal");
+	spawn_all(c);
+	assert_script_succeeds(c, "eventually all_are_healthy; test -d $d3/store.kept.1/wal");
 }
 
 /* The operator has emptied n1 and n2, which have founded a cluster with the same id. It has more
@@ -256,6 +289,8 @@ int main(void)
 		STORY(one_command_of_status_brings_back_members_that_are_all_damaged),
 		STORY(condemned_data_stays_in_place_and_votes_again_once_it_opens),
 		STORY(status_names_the_member_that_has_the_last_change),
+		STORY(status_prefers_a_member_whose_store_has_all_its_pages),
+		STORY(data_with_a_damaged_log_is_kept),
 		STORY(damaged_data_is_kept_if_the_cluster_has_another_history),
 		STORY(recover_uses_the_old_data_until_the_new_copy_has_arrived),
 		STORY(recover_refuses_the_empty_store_of_an_unfinished_join),

@@ -345,7 +345,7 @@ static void replace_in_data_files(const struct cluster *c, int node, const char 
 }
 
 /* The damage is first in the store, and then in the log's magic number. The node must get a new id
- * each time, and delete the damaged data once it has caught up. */
+ * each time, and delete the damaged store once it has caught up. Nobody knows what the log had. */
 static void node_with_damaged_data_rejoins_with_a_fresh_copy(void **state)
 {
 	(void)state;
@@ -374,7 +374,8 @@ static void node_with_damaged_data_rejoins_with_a_fresh_copy(void **state)
 		assert_script_succeeds(
 			c, formatted("while test -e $d%d/node.damaged; do sleep 0.01; done",
 				     lost + 1));
-		assert_int_equal(access(path("%s/store.kept.1", c->nodes[lost].data), F_OK), -1);
+		const char *kept = path("%s/store.kept.1", c->nodes[lost].data);
+		assert_int_equal(access(kept, F_OK) == 0, round == 1);
 		assert_int_equal(access(path("%s/store.damaged", c->nodes[lost].data), F_OK), -1);
 		assert_int_equal(access(path("%s/wal.damaged", c->nodes[lost].data), F_OK), -1);
 	}
