@@ -65,10 +65,10 @@ const struct member *membership_awaited(const struct membership *m)
 	for (uint32_t i = 0; i < m->now.count; i++) {
 		const struct member *one = &m->now.table[i];
 		/* A member that has set its data aside sends no hello, but it may still show that
-		 * it has not worked since this node was forced. */
-		const bool is_behind =
-			marks->count > 0 &&
-			membership_waits_since_before(m, one->who.name, marks->at[0].term);
+		 * it has not worked since this node was last forced. */
+		const bool is_behind = marks->count > 0 &&
+				       membership_waits_since_before(
+					       m, one->who.name, marks->at[marks->count - 1].term);
 		if (is_due_to_vote(m, one) && greeting(m, one->id) == GREETING_NONE && !is_behind)
 			return one;
 	}
