@@ -279,6 +279,7 @@ compact_names_a_copy_that_has_not_installed_the_fix() {
 	eventually eval 'ctl status | grep -q "n1: app: conflict"'
 	ctl compact now app/other --json >result 2>said
 	expect_said 'warning: the member n1 .* copy app (conflict)'
-	grep -o '"silent".*' result | output_is '"silent":["n1"]}'
-	ctl compact now elsewhere --json 2>said | grep -o '"silent".*' | output_is '"silent":[]}'
+	grep -o '"silent".*' result | output_is '"silent":["n1"],"unsaved":[]}'
+	ctl compact now elsewhere --json 2>said | grep -o '"silent".*' |
+		output_is '"silent":[],"unsaved":[]}'
 }
