@@ -74,6 +74,7 @@ struct inode_writeback {
 	struct writeback_save save;
 	uint64_t sent_lease;    /* The command in flight took this value from save.lease. */
 	uint64_t sent_revision; /* The store's revision when the command in flight was sent. */
+	uint64_t held_since;    /* The same when the cluster first held these changes, or 0. */
 	/* Identifies the fences that supplied those leases (fs/locks/fence.c), or is 0. */
 	_Atomic uint64_t fenced_by;
 	/* True if the file itself was locked when it was changed, and not only a neighbour. */

@@ -197,6 +197,7 @@ static void note_committed(struct fs *fs, struct inode *n, uint64_t size)
 	const struct handle *h = LIST_FIRST(&n->open.writing);
 
 	w->committed = w->generation;
+	w->held_since = 0;
 	w->save.error = 0;
 	writeback_end_replacing(fs, n, w->committed);
 	if (w->state == WRITEBACK_RETRY)

@@ -55,6 +55,20 @@ static bool read_content(struct fs *fs, struct file *f, void *content)
 	return is_whole;
 }
 
+/* Returns whether the key was erased after the cluster got this save, which may then be the very
+ * content that had to go. */
+static bool is_erased_since_sent(struct fs *fs, const struct inode *n, const struct unsaved *u)
+{
+	const struct inode_writeback *w = &n->writeback;
+	const uint64_t sent = w->held_since ? w->held_since : w->sent_revision;
+	struct writer cuts = {0};
+
+	mvcc_cuts_below(fs->mvcc, span_of_string(u->key), &cuts);
+	const bool is_erased = unsaved_is_erased_by(u, span_of_writer(&cuts), sent + 1);
+	writer_free(&cuts);
+	return is_erased;
+}
+
 static void copy(struct fs *fs, struct inode *n, enum loss_reason reason, struct unsaved *u)
 {
 	struct file *f = &n->file;
@@ -68,6 +82,8 @@ static void copy(struct fs *fs, struct inode *n, enum loss_reason reason, struct
 		return;
 	file_stat(f, &st);
 	find_key(fs, n, u->key);
+	if (reason == LOSS_UNKNOWN && is_erased_since_sent(fs, n, u))
+		return;
 	snprintf(u->reason, sizeof(u->reason), "%s", loss_reason_name(reason));
 	u->time_ns = clock_wall_ns();
 	u->size = file_size(f);

@@ -349,6 +349,22 @@ static void close_reports_an_unknown_outcome(void **state)
 	assert_script_prints(c, "ls $m1; ls $m2", "");
 }
 
+/* Both outcomes are unknown. Unsaved files are written in the order of their drops. */
+static void an_erased_save_is_not_kept_as_an_unsaved_file(void **state)
+{
+	(void)state;
+	start_cluster(OPTIONS);
+	const int erased = begin_held_save("erased", 0),
+		  compacted = begin_held_save("compacted", 0);
+	run_in_pause("grep secret compacted; rm compacted; $ctl compact now; "
+		     "grep secret erased; rm erased; erase erased");
+	assert_int_equal(negative_errno(close(erased)), -ETIMEDOUT);
+	assert_int_equal(negative_errno(close(compacted)), -ETIMEDOUT);
+	victim_await_log("is dropped, because it may have taken effect already", 2);
+	victim_await_log("the unsaved file compacted is kept", 1);
+	assert_script_prints(c, "grep -rl secret $d1/unsaved | wc -l", "1\n");
+}
+
 /* N1 is not paused. Its empty file leaves no trace, because N2 has created the name first. */
 static void an_empty_file_merges_without_an_error_after_an_erasure(void **state)
 {
@@ -371,6 +387,7 @@ int main(void)
 		TEST(a_restart_repeats_no_save_whose_history_was_erased),
 		TEST(a_restart_drops_no_save_because_another_file_was_erased),
 		TEST(close_reports_an_unknown_outcome),
+		TEST(an_erased_save_is_not_kept_as_an_unsaved_file),
 		TEST(an_empty_file_merges_without_an_error_after_an_erasure),
 		TEST(further_writes_do_not_bring_back_a_removed_file),
 		TEST(further_edits_bring_back_no_erased_save),
