@@ -37,6 +37,7 @@
 #include "base/log.h"
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
+#include "fs/fuse/own_revisions.h"
 #include "fs/locks/fence.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/sync/held_save.h"
@@ -75,10 +76,12 @@ static void mark_incomplete(struct fs *fs, struct inode *n, uint64_t bytes)
 	if (edits && (n->file.st.st_size || !(bytes || n->file.lost_size)))
 		return;
 	save->kind = edits ? SAVE_EDITS : SAVE_FILLS;
+	/* An outcome is unknown if later versions hide it, and those are not this save's remains. */
+	const bool is_partial = bytes && save->reason != LOSS_UNKNOWN && !has_old_content(&n->file);
 	losses_mark(fs, (struct loss_mark){.ino = n->ino,
 					   .uid = save->uid,
 					   .error = save->error,
-					   .is_partial = bytes && !has_old_content(&n->file),
+					   .is_partial = is_partial,
 					   .bars = edits ? BARS_WHILE_EMPTY : BARS_ALL});
 }
 
@@ -279,10 +282,21 @@ int writeback_take_error(struct fs *fs, struct handle *h, bool *told)
 	return h->fenced && (h->refused == -EIO || handle_has_changes(h)) ? h->refused : lost;
 }
 
+/* Returns whether the stored content is another machine's. It may have arrived before the drop. */
+static bool is_written_elsewhere(struct fs *fs, const struct inode *n)
+{
+	struct record r = {0};
+	const bool is_elsewhere = file_newest_record(fs->mvcc, n->ino, &r) == 0 && r.size > 0 &&
+				  !own_revisions_is_of_node(fs, r.rewritten, NULL);
+
+	record_done(&r);
+	return is_elsewhere;
+}
+
 int writeback_check_readable(struct fs *fs, struct inode *n, int flags)
 {
 	if ((flags & (O_ACCMODE | O_TRUNC)) != O_RDONLY || !losses_get(fs, n->ino).is_partial ||
-	    !losses_check(fs, n->ino))
+	    !losses_check(fs, n->ino) || is_written_elsewhere(fs, n))
 		return 0;
 	pthread_mutex_lock(&n->file.lock);
 	/* The mark stays until a rewrite is committed, which close(2) does not always wait for. */

@@ -207,6 +207,7 @@ replacement_gets_the_copies_and_variants_of_the_dead_member() {
 	quietly on c adopt $etc/app --yes --local --edits revert
 	stop_node c
 	eventually reports c '[^ ]* *down'
+	chattr -i c/shared 2>/dev/null || :
 	rm -r c
 	mkdir -p d/etc/app
 	echo stock >d/etc/app/stock
