@@ -209,7 +209,7 @@ static void old_data_goes_first_if_the_disk_cannot_hold_both_copies(void **state
 	(void)state;
 	skip_unless_mounts_work();
 	struct cluster *c = cluster_new(3, DEFAULT_OPTIONS);
-	disk_mount(c->nodes[N3].data, /*megabytes=*/200);
+	disk_mount(c->nodes[N3].data, /*megabytes=*/320);
 	cluster_start(c);
 	save(c, N1, "victim", "the bad sector");
 	assert_script_succeeds(c, "store_large_file 60M");
