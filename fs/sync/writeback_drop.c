@@ -212,7 +212,11 @@ static void give_up_in_flight(struct fs *fs, struct inode *n, const struct handl
 	if (f->attr.mask || has_rest)
 		report_loss(fs, n, f->written.bytes);
 	drop_buffer(fs, n, &f->written);
-	if (writeback_has_orphans(n))
+	/* A probe stands in for a commit, which has yet to be sent. Only after a timeout would that
+	 * be too late. */
+	const bool has_yet_to_commit = held_save_is_probing(n) && !held_save_is_storing(n) &&
+				       n->writeback.save.error != -ETIMEDOUT;
+	if (writeback_has_orphans(n) || has_yet_to_commit)
 		return;
 	writeback_move(&fs->inodes, n, WRITEBACK_ABANDONED);
 	if (has_rest || (told && told->refused))

@@ -4,6 +4,7 @@
 source_tree=$OLDPWD
 
 # Stops the daemon with pid $1 under a busy appender. "accepted" gets the number of its lines.
+# The processes with the other pids are paused meanwhile.
 append_until_daemon_stops() {
 	python3 -c '
 import os
@@ -14,8 +15,12 @@ try:
 except OSError:
     print(lines)' 3>>$m1/log >accepted &
 	eventually test -s $m1/log
-	kill $1
+	daemon=$1
+	shift
+	for pid; do kill -STOP $pid; done
+	kill $daemon
 	wait
+	for pid; do kill -CONT $pid; done
 }
 
 # This stand-in prints the file that has the name of its verb, and counts its calls.

@@ -9,7 +9,7 @@
 #include <signal.h>
 #include <string.h>
 
-enum { N1, N2 }; /* node indexes */
+enum { N1, N2, N3 }; /* node indexes */
 
 /* No timer publishes anything, so only the stop can. */
 #define OPTIONS "writeback_idle=0,timeout=30s"
@@ -87,6 +87,19 @@ static void a_stop_loses_no_acknowledged_append(void **state)
 	assert_script_prints(c, "wc -l <$m2/log | diff - accepted", "");
 }
 
+/* The others pause until the writer has ended, so the stop's command is in flight at its close. */
+static void a_stop_loses_no_append_whose_writer_ends_first(void **state)
+{
+	(void)state;
+	c = cluster_up(3, OPTIONS);
+	assert_script_prints(c,
+			     formatted("append_until_daemon_stops %d %d %d", c->nodes[N1].pid,
+				       c->nodes[N2].pid, c->nodes[N3].pid),
+			     "");
+	assert_int_equal(node_terminate(c, N1), 0);
+	assert_script_prints(c, "wc -l <$m2/log | diff - accepted", "");
+}
+
 static void a_stop_without_a_majority_logs_each_unpublished_file(void **state)
 {
 	(void)state;
@@ -136,6 +149,7 @@ int main(void)
 		cmocka_unit_test_teardown(
 			a_stop_with_keep_mount_publishes_appends_and_keeps_the_save, teardown),
 		cmocka_unit_test_teardown(a_stop_loses_no_acknowledged_append, teardown),
+		cmocka_unit_test_teardown(a_stop_loses_no_append_whose_writer_ends_first, teardown),
 		cmocka_unit_test_teardown(a_stop_without_a_majority_logs_each_unpublished_file,
 					  teardown),
 		cmocka_unit_test_teardown(a_kept_mount_with_appends_restarts_without_a_majority,
