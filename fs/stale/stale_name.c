@@ -114,13 +114,15 @@ static bool stale_name_lacks_lookup(const struct request *rq)
 	       rq->inode->dentry.looked_up_ns < refused_ns;
 }
 
-/* Returns whether the open inode may switch to a newer version. A running program would crash. */
+/* Returns whether the open inode may switch to a newer version. A running program would crash, and
+ * the kernel could apply a set-ID bit of the old version to the new content. */
 static bool may_switch(const struct request *rq)
 {
 	struct inode *n = rq->inode;
 
 	pthread_mutex_lock(&n->file.lock);
-	const bool may = !n->open.executors && !n->file.lost_size;
+	const bool may = !n->open.executors && !n->file.lost_size &&
+			 !(n->file.st.st_mode & (S_ISUID | S_ISGID));
 	pthread_mutex_unlock(&n->file.lock);
 	return may && !revalidate_is_deleted(rq->fs, n);
 }
