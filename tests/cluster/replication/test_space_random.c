@@ -111,6 +111,8 @@ static int user_keeps_open(struct user *u)
 	if (*kept > 0)
 		close(*kept);
 	*kept = open(u->file, O_RDONLY | O_CLOEXEC);
+	if (*kept < 0 && errno == EIO) /* A save of this file was dropped for lack of space. */
+		return -ENOSPC;
 	return *kept < 0 ? -errno : draw(u, 2) == 0 ? errno_of(unlink(u->file)) : user_writes(u);
 }
 
