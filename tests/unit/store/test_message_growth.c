@@ -78,17 +78,18 @@ static void mirror_request_can_grow(void **state)
 	assert_int_equal(request.report.size, 0);
 }
 
-/* Version 0.8.0 does not ask for erasures, in the byte of "wishes". An upstream of 0.9.0 needs all
- * three wishes. */
+/* Version 0.8.0 does not ask for erasures, in the byte of "wishes". An upstream of 0.9.0 needs the
+ * first three wishes. */
 static void mirror_of_0_8_0_is_refused_as_another_version(void **state)
 {
-	enum { CURSOR_BYTES = 20, REPORT_BYTES = 4, DELTAS = 2, MESSAGES = 4, ERASURES = 8 };
+	enum { CURSOR_BYTES = 20, REPORT_BYTES = 4 };
+	enum { DELTAS = 2, MESSAGES = 4, ERASURES = 8, DATABASE_FLAG = 16 };
 	struct writer w = {0};
 	struct feed_request request;
 	(void)state;
 	feed_request_encode(&w, &follow);
 	uint8_t *wishes = w.data + w.size - REPORT_BYTES - CURSOR_BYTES - 1;
-	assert_int_equal(*wishes, DELTAS | MESSAGES | ERASURES);
+	assert_int_equal(*wishes, DELTAS | MESSAGES | ERASURES | DATABASE_FLAG);
 	*wishes = DELTAS | MESSAGES;
 	assert_int_equal(feed_request_decode(span_of_writer(&w), &request), -EPROTONOSUPPORT);
 	writer_free(&w);
