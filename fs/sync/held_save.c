@@ -305,8 +305,6 @@ static void held_save_stored(struct fs *fs, struct inode *n, uint64_t revision)
 	if (!n->held.only_marks)
 		held_save_note_part(fs, n);
 	n->held.revision = revision;
-	if (!n->writeback.held_since)
-		n->writeback.held_since = revision;
 	held_save_command_done(n);
 }
 

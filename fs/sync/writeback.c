@@ -487,6 +487,8 @@ static void settle_held(struct request *rq, const struct flight *flight)
 	struct fs *fs = rq->fs;
 	struct inode *n = rq->inode;
 
+	if (!n->writeback.held_since)
+		n->writeback.held_since = rq->op.result.revision;
 	restore_pending(n, file_thaw_held);
 	KEEP(fs, file_settled, fs, n, KEPT_HELD);
 	writeback_update(fs, n);

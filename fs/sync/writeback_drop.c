@@ -76,7 +76,7 @@ static void mark_incomplete(struct fs *fs, struct inode *n, uint64_t bytes)
 	if (edits && (n->file.st.st_size || !(bytes || n->file.lost_size)))
 		return;
 	save->kind = edits ? SAVE_EDITS : SAVE_FILLS;
-	/* An outcome is unknown if later versions hide it, and those are not this save's remains. */
+	/* An outcome is unknown if later versions hide it. Those are not the save's remains. */
 	const bool is_partial = bytes && save->reason != LOSS_UNKNOWN && !has_old_content(&n->file);
 	losses_mark(fs, (struct loss_mark){.ino = n->ino,
 					   .uid = save->uid,
