@@ -50,6 +50,7 @@ struct inotify {
 	pthread_mutex_t replay_lock;
 	struct event_replay replay;
 	struct dir_mover dir_mover;
+	struct exec_gate exec_gate;
 	/* Only the replay thread uses the fields below. */
 	struct deleted_dir *deleted_dir;
 	/* The writable clone of a read-only mount, or -1. It lasts for one batch of events. */
@@ -76,6 +77,11 @@ void inotify_replay_unlock(struct inotify *i)
 struct dir_mover *inotify_dir_mover(struct inotify *i)
 {
 	return &i->dir_mover;
+}
+
+struct exec_gate *inotify_exec_gate(struct inotify *i)
+{
+	return &i->exec_gate;
 }
 
 void inotify_seen(struct inotify *i)
@@ -201,8 +207,11 @@ static int call_as_replay_thread(void *ctx)
 static int call_mount(struct inotify *i, struct call c)
 {
 	c.i = i;
+	if (c.what == MAKE || c.what == MODIFY)
+		exec_gate_close(&i->exec_gate, i->replay.ino); /* Only this thread sets that. */
 	int error = connection_call(i->fs, call_as_replay_thread, &c, i->clone);
 	i->fs->replay_tid = -1;
+	exec_gate_open(&i->exec_gate);
 	return error;
 }
 
@@ -881,6 +890,7 @@ struct inotify *inotify_start(struct fs *fs, uint64_t after)
 	i->passed = after;
 	pthread_mutex_init(&i->replay_lock, NULL);
 	dir_mover_init(&i->dir_mover, fs);
+	exec_gate_init(&i->exec_gate);
 	if (fs->config.inotify)
 		own_revisions_start(fs);
 	inotify_recognise(fs->operations, &i->operations, fs->config.inotify);
@@ -919,6 +929,7 @@ void inotify_end(struct inotify *i)
 	moved_dirs_serve(i->fs, NULL);
 	event_thread_end(i->event_thread);
 	dir_mover_done(&i->dir_mover);
+	exec_gate_done(&i->exec_gate);
 	close_clone(i);
 	while (i->deleted_dir) {
 		struct deleted_dir *next = i->deleted_dir->next;

@@ -9,6 +9,7 @@
 #define TALLY_FS_INOTIFY_INTERNAL_H
 
 #include "fs/inotify/dir_mover.h"
+#include "fs/inotify/exec_gate.h"
 #include "fs/inotify/inotify.h"
 
 #include <sys/stat.h>
@@ -52,6 +53,7 @@ struct event_replay {
 struct event_replay *inotify_replay_lock(struct inotify *i);
 void inotify_replay_unlock(struct inotify *i);
 struct dir_mover *inotify_dir_mover(struct inotify *i);
+struct exec_gate *inotify_exec_gate(struct inotify *i);
 /* Records that a FUSE handler has recognised the STATFS request that the replay thread sends as a
  * test at startup. */
 void inotify_seen(struct inotify *i);

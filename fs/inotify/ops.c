@@ -12,6 +12,7 @@
 #include "fs/cache/dentry_inval.h"
 #include "fs/cache/entry.h"
 #include "fs/cache/permission.h"
+#include "fs/fuse/handle.h"
 #include "fs/ops/ops.h"
 #include "fs/sync/revalidate.h"
 
@@ -504,6 +505,8 @@ static void recognise_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info
 	struct fs *fs = fs_of(req);
 
 	if (!inotify_is_replay(req)) {
+		if (file->flags & OPEN_EXEC)
+			exec_gate_pass(inotify_exec_gate(fs->inotify), inode_of(fs, ino)->ino);
 		fs_of(req)->plain.open(req, ino, file);
 		return;
 	}
