@@ -18,10 +18,10 @@
 struct walk {
 	int fd;
 	uint32_t page_bytes;
-	uint64_t pages;         /* The number of whole pages in the file. */
-	uint64_t visits_left;   /* This ends a walk through damaged pages that form a circle. */
-	const char *database;   /* The database to visit, or NULL for all. */
-	page_walk_entry_fn *fn; /* If this is NULL, no value is read. */
+	uint64_t pages;       /* The number of whole pages in the file. */
+	uint64_t visits_left; /* This ends a walk through damaged pages that form a circle. */
+	const char *const *databases; /* Those to visit, ended by NULL. NULL stands for all. */
+	page_walk_entry_fn *fn;       /* If this is NULL, no value is read. */
 	void *ctx;
 	bool found;   /* The walk has reached a database that it wants. */
 	bool skipped; /* A page is missing or malformed. */
@@ -65,11 +65,19 @@ static int walk_overflow(struct walk *w, struct span key, struct span rest, uint
 	return error;
 }
 
+static bool is_wanted(const struct walk *w, struct span name)
+{
+	for (const char *const *d = w->databases; d && *d; d++)
+		if (span_equal(name, span_of_string(*d)))
+			return true;
+	return !w->databases;
+}
+
 /* Visits the database with this name, if it is wanted. `rest` begins with its struct lmdb_tree. */
 static int walk_database(struct walk *w, struct span name, struct span rest, unsigned depth)
 {
 	struct lmdb_tree tree;
-	if (w->database && !span_equal(name, span_of_string(w->database)))
+	if (!is_wanted(w, name))
 		return 0;
 	if (rest.size < sizeof tree)
 		return skip_part(w);
@@ -165,11 +173,10 @@ int page_walk_read_metas(int fd, struct lmdb_meta_page out[META_PAGES])
 	return count;
 }
 
-/* Checks the list of free pages, and one database or, for NULL, all. */
-static int check_pages(int fd, const char *database)
+int page_walk_check_databases(int fd, const char *const *names)
 {
 	struct lmdb_meta_page metas[META_PAGES];
-	struct walk w = {.fd = fd, .database = database};
+	struct walk w = {.fd = fd, .databases = names};
 	if (page_walk_read_metas(fd, metas) != META_PAGES)
 		return -EBADMSG;
 	const int error = walk_tree(&w, &metas[0], metas[0].free_pages.root);
@@ -178,21 +185,14 @@ static int check_pages(int fd, const char *database)
 
 int page_walk_check(int fd)
 {
-	return check_pages(fd, NULL);
-}
-
-int page_walk_check_databases(int fd, const char *const *names)
-{
-	int error = 0;
-	for (; *names && !error; names++)
-		error = check_pages(fd, *names);
-	return error;
+	return page_walk_check_databases(fd, NULL);
 }
 
 int page_walk_entries(int fd, const struct lmdb_meta_page *meta, const char *database,
 		      page_walk_entry_fn *fn, void *ctx)
 {
-	struct walk w = {.fd = fd, .database = database, .fn = fn, .ctx = ctx};
+	const char *const databases[] = {database, NULL};
+	struct walk w = {.fd = fd, .databases = databases, .fn = fn, .ctx = ctx};
 	const int error = walk_tree(&w, meta, meta->databases.root);
 	return !error && !w.found ? -EBADMSG : error;
 }
