@@ -15,7 +15,7 @@ x-member: &member
                "cluster=n1=n1/n2=n2/n3=n3,secret=/run/secrets/key,${FIRST:-existing}"]
   pid: host
   devices: [/dev/fuse]
-  cap_add: [SYS_ADMIN]
+  cap_add: [SYS_ADMIN, SYS_PTRACE] # To mount, and to see which readers are servers.
   security_opt: ["apparmor=unconfined"] # The default profile forbids mounts.
   secrets: [key]
   restart: unless-stopped

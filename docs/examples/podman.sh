@@ -16,9 +16,10 @@ node() {
 	podman stop --ignore "$name" >/dev/null
 	podman rm --ignore "$name" >/dev/null
 	# The name is the address, because each container gets a new IP address. The default profile
-	# of AppArmor forbids mounts.
+	# of AppArmor forbids mounts. SYS_PTRACE shows the node which readers are servers.
 	podman run -d --name "$name" --network tallyfs --pid host \
-		--device /dev/fuse --cap-add SYS_ADMIN --security-opt apparmor=unconfined \
+		--device /dev/fuse --cap-add SYS_ADMIN,SYS_PTRACE \
+		--security-opt apparmor=unconfined \
 		-v "$name:/var/lib/tallyfs" -v "/srv/tallyfs/$name:/mnt:rshared" \
 		-e TALLYCTL_NAME="$name" -e TALLYCTL_ADDRESS="$name" -e TALLYCTL_TOKEN \
 		--entrypoint tallyctl localhost/tallyfs "$@" --foreground >/dev/null

@@ -21,7 +21,7 @@ struct caller_status {
 	bool hidden;           /* See caller_is_hidden. */
 };
 
-static FILE *open_proc_file(pid_t thread, const char *file)
+FILE *caller_open(pid_t thread, const char *file)
 {
 	char name[64];
 
@@ -40,7 +40,7 @@ void caller_init(struct credentials *c, const struct fs *fs, uint32_t uid, uint3
 
 pid_t caller_process(pid_t thread)
 {
-	FILE *f = open_proc_file(thread, "status");
+	FILE *f = caller_open(thread, "status");
 	char line[128];
 	int process = 0;
 
@@ -54,14 +54,17 @@ pid_t caller_process(pid_t thread)
 
 struct caller_family caller_family(pid_t thread)
 {
-	FILE *f = open_proc_file(thread, "status");
+	FILE *f = caller_open(thread, "status");
 	struct caller_family c = {0};
 	char line[128];
 
 	if (!f)
 		return c;
 	while (!c.has_memory && fgets(line, sizeof(line), f)) {
-		if (strncmp(line, "State:\t", 7) == 0)
+		if (strncmp(line, "Name:\t", 6) == 0)
+			snprintf(c.name, sizeof(c.name), "%.*s", (int)strcspn(line + 6, "\n"),
+				 line + 6);
+		else if (strncmp(line, "State:\t", 7) == 0)
 			c.runs = line[7] != 'Z' && line[7] != 'X';
 		else if (strncmp(line, "Tgid:", 5) == 0)
 			c.process = (pid_t)strtol(line + 5, NULL, 10);
@@ -69,6 +72,8 @@ struct caller_family caller_family(pid_t thread)
 			c.parent = (pid_t)strtol(line + 5, NULL, 10);
 		else if (strncmp(line, "NSpgid:", 7) == 0)
 			c.group = (pid_t)strtol(line + 7, NULL, 10);
+		else if (strncmp(line, "NSsid:", 6) == 0)
+			c.session = (pid_t)strtol(line + 6, NULL, 10);
 		c.has_memory = strncmp(line, "VmPeak:", 7) == 0;
 	}
 	fclose(f);
@@ -87,7 +92,7 @@ bool caller_is_kernel_thread(pid_t thread)
  * `hidden` if the file is unreadable, or a thread of root acts for `uid`, as in an NFS server. */
 static struct caller_status caller_read_status(pid_t thread, uint32_t uid)
 {
-	FILE *f = open_proc_file(thread, "status");
+	FILE *f = caller_open(thread, "status");
 	uint32_t real = UINT32_MAX, fsuid = UINT32_MAX;
 	struct caller_status status = {0};
 	char *line = NULL;
@@ -187,7 +192,7 @@ static bool caller_shares_user_namespace(pid_t thread)
 /* Returns whether `id` is mapped in the thread's user namespace. `map` is uid_map or gid_map. */
 static bool namespace_has_id(pid_t thread, const char *map, uint32_t id)
 {
-	FILE *f = open_proc_file(thread, map);
+	FILE *f = caller_open(thread, map);
 	uint32_t first, count;
 	bool found = false;
 

@@ -11,6 +11,13 @@
 #include "store/machine/command/acl.h"
 #include "store/machine/command/rights.h"
 
+#include <stdio.h>
+
+#define CALLER_NAME_SIZE 32
+
+/* Opens a file in the thread's directory of /proc for reading. Returns NULL and sets errno. */
+FILE *caller_open(pid_t thread, const char *file);
+
 /* Sets the uid and the primary group in `c`. caller_complete adds the supplementary groups. */
 void caller_init(struct credentials *c, const struct fs *fs, uint32_t uid, uint32_t gid);
 /* Adds the thread's supplementary groups, unless `c` already has them or /proc can't be read. */
@@ -33,9 +40,10 @@ pid_t caller_process(pid_t thread);
 
 /* A thread's relatives. An id is 0 if it lies outside the daemon's PID namespace. */
 struct caller_family {
-	pid_t process, parent, group;
-	bool runs;       /* False for a zombie. */
-	bool has_memory; /* False for a zombie too. */
+	pid_t process, parent, group, session;
+	char name[CALLER_NAME_SIZE]; /* As in ps(1). The thread can choose it freely. */
+	bool runs;                   /* False for a zombie. */
+	bool has_memory;             /* False for a zombie too. */
 };
 /* Returns zeros if the thread has ended or can't be seen. It reads /proc/PID/status, because
  * /proc/PID/stat can wait for an execve(2) that waits for this daemon. */

@@ -61,14 +61,15 @@ struct fs {
 	bool keeps_mountpoint;
 	/* True during shutdown. Writes and closes then fail with ENOTCONN. */
 	atomic_bool ending;
-	/* True once the log has explained why history= refused a caller. */
+	/* True once the log has explained why history= refused a system account. */
 	atomic_bool history_refusal_logged;
 
-	/* All folders share the next two fields. Each of the others is private to the folder that
+	/* All folders share the next three fields. Each of the others is private to the folder that
 	 * creates and frees it. */
 
 	struct inodes inodes;
 	struct calling_threads callers;
+	struct servers *servers;
 	struct fs_fuse *fuse;
 	struct fs_cache *cache;
 	struct streams *streams; /* The open @watch files (fs/virtual). */

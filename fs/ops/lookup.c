@@ -118,12 +118,20 @@ static bool may_name_a_time(const struct request *rq)
 	return path_parse_unreserved(rq->name, rq->fs->config.rev_mark, 0).shape != PATH_PLAIN;
 }
 
+static void lookup_as_time_checked(struct request *rq, int error)
+{
+	if (error)
+		request_reply(rq, error == -EACCES ? -ENOENT : error);
+	else
+		offload(rq, lookup_revision);
+}
+
 /* Looks up such a name once it is known that no file has it. A user whom history= refuses may still
  * create that file, which needs ENOENT. No negative dentry is cached, since others may succeed. */
 static void lookup_as_time(struct request *rq)
 {
 	if (history_admits(rq->fs, rq->uid))
-		offload(rq, lookup_revision);
+		history_check_caller(rq, HISTORY_ENTER, lookup_as_time_checked);
 	else
 		request_reply(rq, -ENOENT);
 }
@@ -270,16 +278,9 @@ static bool shows_history(enum path_shape shape)
 
 /* Dispatches a LOOKUP by the syntax of its name, with a read barrier where one is needed. The
  * offload_ calls move the costly history lookups to a separate thread. */
-static void lookup_in_live(struct request *rq)
+static void lookup_by_shape(struct request *rq, const struct path_name *p)
 {
-	struct path_name p = entry_parse(rq->fs, rq->inode, rq->name);
-	int error = shows_history(p.shape) ? history_check_user(rq->fs, rq->uid) : 0;
-
-	if (error) {
-		request_reply(rq, error);
-		return;
-	}
-	switch (p.shape) {
+	switch (p->shape) {
 	case PATH_PLAIN:
 		if (!call_has_timed_out(rq))
 			request_read(rq, lookup_live);
@@ -290,7 +291,7 @@ static void lookup_in_live(struct request *rq)
 	case PATH_TIME:
 		/* Root reads a past revision locally. Other users need a read barrier, because
 		 * current permissions decide what they may read. */
-		if (rq->uid == 0 && history_reached(rq->fs, &p))
+		if (rq->uid == 0 && history_reached(rq->fs, p))
 			lookup_revision(rq, store_readable(rq->fs->store));
 		else
 			offload_read(rq, lookup_revision);
@@ -304,12 +305,32 @@ static void lookup_in_live(struct request *rq)
 	case PATH_STATUS:
 	case PATH_MEMBERS:
 	case PATH_METRICS:
-		control_lookup(rq, p.shape);
+		control_lookup(rq, p->shape);
 		break;
 	case PATH_WATCH:
 		request_read(rq, lookup_watch);
 		break;
 	}
+}
+
+static void lookup_history_checked(struct request *rq, int error)
+{
+	const struct path_name p = entry_parse(rq->fs, rq->inode, rq->name);
+
+	if (error)
+		request_reply(rq, error);
+	else
+		lookup_by_shape(rq, &p);
+}
+
+static void lookup_in_live(struct request *rq)
+{
+	const struct path_name p = entry_parse(rq->fs, rq->inode, rq->name);
+
+	if (shows_history(p.shape))
+		history_check_caller(rq, HISTORY_ENTER, lookup_history_checked);
+	else
+		lookup_by_shape(rq, &p);
 }
 
 /* Continues once the files just closed here are committed, or that wait has timed out. */

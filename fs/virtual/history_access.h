@@ -34,6 +34,16 @@ bool history_admits(const struct fs *fs, uint32_t uid);
  * working directory or a descriptor that it has inherited from another user. */
 int history_check_user(struct fs *fs, uint32_t uid);
 
+enum history_use {
+	HISTORY_ENTER, /* The LOOKUP of a special name in the current tree. */
+	/* A request for an inode that such a LOOKUP has led to. One system call sends several, so a
+	 * thread that was just admitted is not inspected again. */
+	HISTORY_CONTINUE
+};
+/* Applies all of history=: it checks the user, and with history=users refuses servers too
+ * (fs/fuse/servers.h). `next` gets -EACCES for a refusal, and may run on the offload thread. */
+void history_check_caller(struct request *rq, enum history_use use, request_step *next);
+
 /* A user who reads old revisions, for one request or for the life of an open @watch. */
 struct past_reader {
 	struct mvcc *m;
@@ -48,7 +58,7 @@ struct past_reader past_reader_of(const struct request *rq);
 void past_reader_done(struct past_reader *p);
 
 /* Calls `next` on a thread that may run the permission checks for old revisions. Root needs no
- * check, and continues at once. Other users pass a read barrier, so that remote permission changes
+ * such check. Other users pass a read barrier, so that remote permission changes
  * count (offload_read). If history= refuses the caller, it replies with EACCES instead. */
 void past_dispatch(struct request *rq, request_step *next);
 /* Does mvcc_get with a permission check, for a reader other than root. `want` has bits as for

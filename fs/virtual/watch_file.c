@@ -145,18 +145,25 @@ static void open_stream(struct request *rq, int error)
 	request_end(rq);
 }
 
+static void open_checked(struct request *rq, int error)
+{
+	if (error)
+		request_reply(rq, error);
+	else
+		offload_read(rq, open_stream);
+}
+
 void watch_file_open(struct request *rq)
 {
 	bool writes =
 		(rq->open.file.flags & O_ACCMODE) != O_RDONLY || (rq->open.file.flags & O_TRUNC);
-	int error = writes ? -EROFS : history_check_user(rq->fs, rq->uid);
 
-	if (error)
-		request_reply(rq, error);
+	if (writes)
+		request_reply(rq, -EROFS);
 	else if (rq->inode->virt.rev)
 		past_dispatch(rq, open_stream);
 	else
-		offload_read(rq, open_stream);
+		history_check_caller(rq, HISTORY_CONTINUE, open_checked);
 }
 
 /* `error` is ignored, because the stream itself checks whether the store is readable. */

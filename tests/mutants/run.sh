@@ -47,8 +47,9 @@ run() {
 	rm -rf "$out.logs" && mkdir "$out.logs"
 	# A shell lets a background job ignore INT and QUIT, but tests send these signals.
 	# In a shared mount namespace, another test's copy of that namespace keeps a mount alive.
+	# In the caller's session, a test would get no old versions if a CI runner above it listens.
 	TEST_ONLY=$only TMPDIR=$scratch TEST_LOGS=$out.logs CMOCKA_MESSAGE_OUTPUT=TAP \
-		timeout -k 5 "${TEST_TIMEOUT:-600}" env --default-signal=INT,QUIT \
+		setsid timeout -k 5 "${TEST_TIMEOUT:-600}" env --default-signal=INT,QUIT \
 		unshare --mount "$build/tests/${1%%:*}" >"$out" 2>&1 &
 	child=$!
 	tail -n +1 -f -s 0.1 --pid=$child "$out" |

@@ -5,7 +5,7 @@
 set -u
 cd "$(dirname "$0")/../.." || exit 2
 PATH="$(realpath "${BUILD:-build}"):$PATH"
-no_mount='' unmount=umount lazily=-l
+no_mount='' prefix='' unmount=umount lazily=-l
 if [ $EUID = 0 ]; then no_mount=$(tests/scripts/can-mount.sh)
 else unmount="fusermount3 -u" lazily=-z
 fi
@@ -37,7 +37,8 @@ die() { printf '\nTHE DEMO FAILED: %s\n' "$*" >&2; exit 1; }
 expect() {
 	local out status
 	printf '$ %s\n' "$2"
-	out=$(LC_ALL=C timeout --foreground 60 bash -c "$2" 2>&1)
+	# shellcheck disable=SC2086 # $prefix is a command or nothing.
+	out=$(LC_ALL=C timeout --foreground 60 $prefix bash -c "$2" 2>&1)
 	status=$?
 	[ -z "$out" ] || printf '%s\n' "$out"
 	[ $status = "$1" ] || die "the exit status is $status instead of $1"
@@ -128,7 +129,8 @@ files_and_history() {
 
 	say "Every save is a revision. Read an old one, see who changed it, and undo that."
 	run "$(put 2 red)"
-	run "$(get 3 "$revision")" color=green
+	# Old versions are refused in the session of a server, such as an IDE or a CI runner.
+	prefix="setsid --wait" run "$(get 3 "$revision")" color=green
 	run "tallyctl log --limit 1 config/app" "* n2 * config/app"
 	run "tallyctl undo config/app"
 	run "$(get 3)" color=green

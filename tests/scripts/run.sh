@@ -37,9 +37,10 @@ run() {
 	begin=$(date +%s.%N) only=
 	case $1 in *:*) only="TEST_ONLY=${1#*:}" ;; esac
 	mkdir "$logs"
+	# In the caller's session, a test would get no old versions if a CI runner above it listens.
 	# shellcheck disable=SC2086
 	TEST_LOGS=$logs CMOCKA_MESSAGE_OUTPUT=TAP env ${only:+"$only"} \
-		timeout -k 10 "$limit" ${RUN_PREFIX:-} "$program" >"$out" 2>&1 &
+		setsid timeout -k 10 "$limit" ${RUN_PREFIX:-} "$program" >"$out" 2>&1 &
 	child=$!
 	wait $child
 	status=$?

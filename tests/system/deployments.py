@@ -137,10 +137,23 @@ def refuses_saves_while_away(app):
     assert "not permitted" in result.stderr, f"a save went to the host's disk: {result.stderr}"
 
 
+def only_tools_read_old_versions(app):
+    """The reader is another user than the node's, whom only SYS_PTRACE lets it inspect."""
+    run("cd /srv/tallyfs/n1/shared; echo old >page; echo new >page")
+    assert run(f"podman exec -u 1000 {app} cat /mnt/shared/page@-1") == "old"
+    assert run("cat /srv/tallyfs/n1/shared/page@-1") == "old"
+    run(f"podman exec -d {app} httpd -f -p 127.0.0.1:8080 -h /mnt/shared")
+    fetch = f"podman exec {app} wget -qO- http://127.0.0.1:8080/page"
+    assert until(fetch) == "new"
+    assert "404" in attempt(fetch + "@-1").stderr, "a web server has sent an old version"
+    passed("tools read an old version, and a web server does not")
+
+
 def podman():
     prepare_containers()
     script = f"sh {EXAMPLES}/podman.sh"
     run(f"{script} create")
+    only_tools_read_old_versions("app")
     replace_each_member(str, "app", lambda member: run(f"{script} start {member}"))
     errors = attempt("podman logs app").stderr
     assert not errors, f"a call failed in spite of the keeper: {errors}"
@@ -175,6 +188,7 @@ def compose():
             if not command.startswith("docker-compose"):
                 result = attempt(f"touch /srv/tallyfs/{member}/shared/early")
                 assert "Read-only" in result.stderr, "a member without `existing` took a save"
+    only_tools_read_old_versions("x_app_1")
     replace_each_member(container, "x_app_1",
                         lambda member: run(f"docker-compose up -d --force-recreate {member}"))
 

@@ -8,6 +8,7 @@
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
 
+#include <arpa/inet.h>
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -456,12 +457,25 @@ static void by_default_system_accounts_get_no_old_version_even_on_a_serial_mount
 	run_as_root(c, formatted("test $(grep -c 'set history=all' %s) = 1", c->nodes[0].log));
 }
 
-static void history_all_admits_system_accounts(void **state)
+static int listen_on_loopback(void)
+{
+	const struct sockaddr_in any_port = {.sin_family = AF_INET,
+					     .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+	const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+	assert_int_equal(bind(fd, (const struct sockaddr *)&any_port, sizeof(any_port)), 0);
+	assert_int_equal(listen(fd, 1), 0);
+	return fd;
+}
+
+static void history_all_admits_system_accounts_and_servers(void **state)
 {
 	struct cluster *c = cluster_up(1, "history=all");
+	const int listener = listen_on_loopback();
 
 	(void)state;
 	assert_history_paths_give(c, 0, WWW_DATA, save_two_pages(c));
+	close(listener);
 }
 
 static void history_off_refuses_root_and_keeps_the_names_reserved(void **state)
@@ -493,6 +507,34 @@ static void a_system_account_gets_nothing_through_an_inherited_directory(void **
 	close(changes);
 	for (size_t i = 0; i < sizeof(errors) / sizeof(*errors); i++)
 		assert_int_equal(errors[i], EACCES);
+}
+
+/* The test program becomes a server while it holds old inodes. A reader in another session keeps
+ * its access, and fills the kernel's caches. */
+static void a_server_gets_no_old_version_by_any_path(void **state)
+{
+	struct cluster *c = cluster_up(1, "consistency=serial");
+	const int then = save_two_pages(c);
+	const int old = open(path("%s/www@%d", c->nodes[0].mount, then), O_PATH | O_CLOEXEC);
+	const int page = openat(old, "page", O_RDONLY | O_CLOEXEC);
+	const int changes = open(path("%s/@watch", c->nodes[0].mount), O_PATH | O_CLOEXEC);
+	const int listener = listen_on_loopback();
+
+	(void)state;
+	run_as_root(c, formatted("setsid -w grep -r draft www@%d www/page@ www/page@-1", then));
+	run_as_root(c, "! cat www/page@-1 && echo saved >dump@2026-11-22");
+	assert_history_paths_give(c, EACCES, /*uid=*/0, then);
+	assert_history_paths_give(c, EACCES, ALICE, then);
+	assert_int_equal(try_access(READ, path("/proc/self/fd/%d/page", old)), EACCES);
+	assert_int_equal(try_access(LIST, path("/proc/self/fd/%d", old)), EACCES);
+	assert_int_equal(try_access(READ, path("/proc/self/fd/%d", page)), EACCES);
+	assert_int_equal(try_access(WATCH, path("/proc/self/fd/%d", changes)), EACCES);
+	run_as_root(c, formatted("grep 'cat .* was refused .* listens' %s", c->nodes[0].log));
+	close(listener);
+	assert_history_paths_give(c, 0, /*uid=*/0, then);
+	close(changes);
+	close(page);
+	close(old);
 }
 
 static void an_open_watch_ends_when_a_restart_turns_history_off(void **state)
@@ -529,12 +571,15 @@ int main(void)
 		cmocka_unit_test_teardown(
 			by_default_system_accounts_get_no_old_version_even_on_a_serial_mount,
 			cluster_teardown),
-		cmocka_unit_test_teardown(history_all_admits_system_accounts, cluster_teardown),
+		cmocka_unit_test_teardown(history_all_admits_system_accounts_and_servers,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(history_off_refuses_root_and_keeps_the_names_reserved,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(
 			a_system_account_gets_nothing_through_an_inherited_directory,
 			cluster_teardown),
+		cmocka_unit_test_teardown(a_server_gets_no_old_version_by_any_path,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(an_open_watch_ends_when_a_restart_turns_history_off,
 					  cluster_teardown),
 	};
