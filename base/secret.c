@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #define KEY_BYTES SECRET_KEY_BYTES
+#define KEY_TEXT_BYTES sodium_base64_ENCODED_LEN(KEY_BYTES, sodium_base64_VARIANT_ORIGINAL)
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 
 _Static_assert(KEY_BYTES == crypto_aead_xchacha20poly1305_ietf_KEYBYTES, "the key of XChaCha20");
@@ -353,6 +354,18 @@ unsigned secret_keys(const struct secret *s, enum secret_use use,
 void secret_random(void *out, size_t size)
 {
 	randombytes_buf(out, size);
+}
+
+void secret_generate(struct writer *out)
+{
+	uint8_t random[KEY_BYTES];
+	char *key = writer_reserve(out, KEY_TEXT_BYTES);
+
+	secret_random(random, sizeof(random));
+	sodium_bin2base64(key, KEY_TEXT_BYTES, random, sizeof(random),
+			  sodium_base64_VARIANT_ORIGINAL);
+	sodium_memzero(random, sizeof(random));
+	key[KEY_TEXT_BYTES - 1] = '\n'; /* It replaces the NUL. */
 }
 
 bool secret_equal(const void *a, const void *b, size_t size)

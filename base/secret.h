@@ -83,6 +83,8 @@ void secret_file_free(struct span content);
 
 /* Fills `out` with cryptographically secure random bytes. */
 void secret_random(void *out, size_t size);
+/* Appends the content of a new secret file: a random key as one line of base64. */
+void secret_generate(struct writer *out);
 /* Compares two byte strings in constant time. */
 bool secret_equal(const void *a, const void *b, size_t size);
 

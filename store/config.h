@@ -59,16 +59,16 @@ struct store_config {
 	uint64_t retain_revisions;
 	/* History older than retain_ns stays, within a budget (retention.h). */
 	bool retain_extra;
-	/* The key that encrypts traffic, borrowed until store_close. With NULL, only loopback is
-	 * allowed. */
+	/* The key that encrypts traffic, borrowed until store_close. It is NULL only on a mirror,
+	 * or on a node without an address. */
 	const struct secret *secret;
 	/* The keys of the feed for mirrors (store/mirroring/feed/keyring.h), borrowed until
 	 * store_close. It is NULL on a member without `secret`. A mirror has a keyring, and no
 	 * `secret`. */
 	struct keyring *keyring;
 	/* The absolute path of the key file, and the mount options that do not depend on the
-	 * machine. The store only passes them on to `tallyctl backup`. Each is NULL, or borrowed
-	 * until store_close. */
+	 * machine. The store only names the file in messages, and passes both on to `tallyctl
+	 * backup`. Each is NULL, or borrowed until store_close. */
 	const char *secret_file;
 	const char *shared_options;
 	/* The addresses from the option mirror=. The node is a mirror if there are any. */

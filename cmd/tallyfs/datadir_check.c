@@ -3,6 +3,7 @@
 #include "cmd/tallyfs/datadir_check.h"
 
 #include "cmd/lib/etcd_root.h"
+#include "cmd/tallyfs/default_key.h"
 #include "store/datadir.h"
 
 #include <dirent.h>
@@ -17,23 +18,25 @@
  * the store itself rejects them if the identity file DATA/node is missing. */
 static bool is_datadir_entry(const char *name)
 {
-	static const char *const names[] = {".",
-					    "..",
-					    "lost+found",
-					    "lock",
-					    "node.new",
-					    "ctl",
-					    "mirror",
-					    "wal",
-					    "store",
-					    "keeper",
-					    DATADIR_KEPT_MOUNT,
-					    DATADIR_UNSAVED,
-					    DATADIR_SOCKET_RESERVE,
-					    DATADIR_COPY_REPORTS,
-					    DATADIR_CONFIG,
-					    DATADIR_CONFIG_PATH,
-					    NULL};
+	static const char *const names[] = {
+		".",
+		"..",
+		"lost+found",
+		"lock",
+		"node.new",
+		"ctl",
+		"mirror",
+		"wal",
+		"store",
+		"keeper",
+		DATADIR_KEPT_MOUNT,
+		DATADIR_UNSAVED,
+		DATADIR_SOCKET_RESERVE,
+		DATADIR_COPY_REPORTS,
+		DATADIR_CONFIG,
+		DATADIR_CONFIG_PATH,
+		DEFAULT_KEY_IN_HOME, /* If DATA is the home directory. */
+		NULL};
 
 	for (size_t i = 0; names[i]; i++) {
 		if (strcmp(name, names[i]) == 0)

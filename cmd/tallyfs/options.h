@@ -79,8 +79,11 @@ struct options {
 /* Parses the command line. On an error, returns -EINVAL and writes one line into `why`. With -h or
  * -V, the paths and the combination of options are not checked. The function uses getopt, so it may
  * reorder argv and is not thread-safe. */
+int options_read(int argc, char **argv, struct options *out, struct error *why);
+/* Like options_read, for this process's own arguments. If they start a member without secret=, it
+ * gets its user's key file, which may have to be created (default_key.h). */
 int options_parse(int argc, char **argv, struct options *out, struct error *why);
-/* Compares the command line of a remount, which options_parse has accepted, with the options of the
+/* Compares the command line of a remount, which options_read has accepted, with the options of the
  * running daemon. Returns -EINVAL if it changes an option that needs a new mount. `why` then names
  * this option. */
 int options_check_remount(int argc, char **argv, const struct options *running, struct error *why);

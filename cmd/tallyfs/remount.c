@@ -29,7 +29,7 @@ static bool read_running_options(const char *data, struct options *out)
 		fclose(f);
 	for (char *at = line; at < line + size && argc < ARGUMENTS_MAX; at += strlen(at) + 1)
 		argv[argc++] = at;
-	return argc > 0 && options_parse(argc, argv, out, NULL) == 0;
+	return argc > 0 && options_read(argc, argv, out, NULL) == 0;
 }
 
 int remount(const struct options *o, int argc, char **argv, struct error *why)

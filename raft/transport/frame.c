@@ -1,7 +1,6 @@
 /* frame.c: encodes, encrypts and verifies the frames between members. peer.c has the format. */
 #include "raft/transport/frame.h"
 
-#include "base/crc32c.h"
 #include "raft/transport/peer.h"
 
 #include <string.h>
@@ -22,33 +21,17 @@ struct image {
 	uint64_t to;
 	uint64_t epoch;
 	uint64_t seq;
-	uint32_t reserved2;
-	uint32_t crc;
+	uint64_t reserved2;
 };
 _Static_assert(sizeof(struct image) == PEER_FRAME_HEAD_BYTES,
 	       "the header is sent as it lies in memory");
-
-static uint32_t frame_crc(const struct image *i, const uint8_t *payload)
-{
-	return crc32c(crc32c(0, i, offsetof(struct image, crc)), payload, i->size);
-}
-
-size_t peer_frame_payload(const struct secret *secret)
-{
-	return PEER_FRAME_HEAD_BYTES + (secret ? SECRET_NONCE_BYTES : 0);
-}
-
-size_t peer_frame_bytes(const struct secret *secret, size_t payload_bytes)
-{
-	return peer_frame_payload(secret) + payload_bytes + (secret ? SECRET_TAG_BYTES : 0);
-}
 
 void peer_frame_encode(const struct peer_frame_head *h, const struct secret *secret, uint8_t *frame)
 {
 	struct image i = {
 		.magic = MAGIC,
 		.format = PEER_FRAME_FORMAT,
-		.seal = secret ? PEER_SEAL_XCHACHA20_POLY1305 : PEER_SEAL_NONE,
+		.seal = PEER_SEAL_XCHACHA20_POLY1305,
 		.kind = h->kind,
 		.upgrades = h->upgrades,
 		.size = h->size,
@@ -58,14 +41,10 @@ void peer_frame_encode(const struct peer_frame_head *h, const struct secret *sec
 		.epoch = h->epoch,
 		.seq = h->seq,
 	};
-	uint8_t *payload = frame + peer_frame_payload(secret);
+	uint8_t *payload = frame + PEER_FRAME_PAYLOAD_AT;
 	uint8_t *nonce = frame + sizeof(i);
 
-	if (!secret)
-		i.crc = frame_crc(&i, payload);
 	memcpy(frame, &i, sizeof(i));
-	if (!secret)
-		return;
 	secret_random(nonce, SECRET_NONCE_BYTES);
 	secret_seal(secret, SECRET_PEER, nonce, (struct span){frame, sizeof(i)}, payload, i.size);
 }
@@ -82,22 +61,6 @@ static bool fields_valid(const struct image *i)
 	       i->reserved1 == 0 && i->reserved2 == 0;
 }
 
-/* Checks a frame's authentication tag, or its CRC if there is no secret. The header is untrusted
- * until then. */
-static enum peer_frame_verdict verify_frame(const struct image *i, uint8_t *frame,
-					    const struct secret *secret)
-{
-	const uint8_t *nonce = frame + sizeof(*i);
-	uint8_t *payload = frame + peer_frame_payload(secret);
-
-	if (!secret)
-		return i->crc == frame_crc(i, payload) ? PEER_FRAME_GOOD : PEER_FRAME_MALFORMED;
-	if (!secret_open(secret, SECRET_PEER, nonce, (struct span){frame, sizeof(*i)}, payload,
-			 i->size))
-		return PEER_FRAME_FORGED;
-	return i->crc == 0 ? PEER_FRAME_GOOD : PEER_FRAME_MALFORMED;
-}
-
 enum peer_frame_verdict peer_frame_decode(uint8_t *frame, size_t size, const struct secret *secret,
 					  struct peer_frame_head *out)
 {
@@ -108,13 +71,14 @@ enum peer_frame_verdict peer_frame_decode(uint8_t *frame, size_t size, const str
 	memcpy(&i, frame, sizeof(i));
 	if (!is_known(&i))
 		return PEER_FRAME_MALFORMED;
-	if ((i.seal == PEER_SEAL_NONE) != (secret == NULL))
+	if (i.seal == PEER_SEAL_NONE)
 		return PEER_FRAME_UNSEALED;
-	if (i.size > PEER_PAYLOAD_MAX || size != peer_frame_bytes(secret, i.size))
+	if (i.size > PEER_PAYLOAD_MAX || size != PEER_FRAME_BYTES(i.size))
 		return PEER_FRAME_MALFORMED;
-	enum peer_frame_verdict verdict = verify_frame(&i, frame, secret);
-	if (verdict != PEER_FRAME_GOOD)
-		return verdict;
+	/* The header is untrusted until the tag, which also covers it, has been verified. */
+	if (!secret_open(secret, SECRET_PEER, frame + sizeof(i), (struct span){frame, sizeof(i)},
+			 frame + PEER_FRAME_PAYLOAD_AT, i.size))
+		return PEER_FRAME_FORGED;
 	if (!fields_valid(&i))
 		return PEER_FRAME_MALFORMED;
 	*out = (struct peer_frame_head){

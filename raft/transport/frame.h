@@ -1,5 +1,5 @@
 /* frame.h: encodes and decodes a frame, which is one network message between cluster members. A
- * sealed frame is encrypted and authenticated. peer.c describes the format. Private to
+ * frame is encrypted and authenticated. peer.c describes the format. Private to
  * raft/transport. */
 #ifndef TALLY_RAFT_TRANSPORT_FRAME_H
 #define TALLY_RAFT_TRANSPORT_FRAME_H
@@ -11,6 +11,9 @@
 #include <stdint.h>
 
 #define PEER_FRAME_HEAD_BYTES 64u
+/* The offset of the payload in a frame, and the size of a whole frame. */
+#define PEER_FRAME_PAYLOAD_AT (PEER_FRAME_HEAD_BYTES + SECRET_NONCE_BYTES)
+#define PEER_FRAME_BYTES(payload_bytes) (PEER_FRAME_PAYLOAD_AT + (payload_bytes) + SECRET_TAG_BYTES)
 #define PEER_FRAME_FORMAT 1u
 #define PEER_SEAL_NONE 0u
 #define PEER_SEAL_XCHACHA20_POLY1305 1u
@@ -26,19 +29,14 @@ struct peer_frame_head {
 	uint64_t seq;
 };
 
-/* Returns the size of a whole frame. `secret` is NULL for an unencrypted frame. */
-size_t peer_frame_bytes(const struct secret *secret, size_t payload_bytes);
-/* Returns the offset of the payload in a frame. */
-size_t peer_frame_payload(const struct secret *secret);
-/* Writes the header, and encrypts or checksums the frame. The caller has already copied the
- * payload into `frame`. */
+/* Writes the header, and encrypts the frame. The caller has already copied the payload into it. */
 void peer_frame_encode(const struct peer_frame_head *h, const struct secret *secret,
 		       uint8_t *frame);
 
 enum peer_frame_verdict {
 	PEER_FRAME_GOOD,
-	PEER_FRAME_MALFORMED, /* The frame is truncated, has an unknown format, or fails its CRC. */
-	/* The frame is unencrypted although this node has a secret, or the reverse. */
+	PEER_FRAME_MALFORMED, /* The frame is truncated, or has an unknown format. */
+	/* The frame is unencrypted, as from a node of 0.9.0 without secret=. */
 	PEER_FRAME_UNSEALED,
 	/* Authentication failed: the sender has another secret, or the frame was altered. */
 	PEER_FRAME_FORGED

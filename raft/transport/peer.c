@@ -2,7 +2,7 @@
  *
  *  0  u32  magic "tlyP"
  *  4  u8   format (1)
- *  5  u8   seal: 0 for none, 1 for XChaCha20-Poly1305 (base/secret.h)
+ *  5  u8   seal: 1 for XChaCha20-Poly1305 (base/secret.h); 0, for none, is refused
  *  6  u8   kind
  *  7  u8   upgrades of the store format that the sender has made (0 to PEER_UPGRADES_MAX)
  *  8  u32  payload size
@@ -12,15 +12,13 @@
  * 32  u64  receiver
  * 40  u64  the sender's boot epoch
  * 48  u64  seq, which rises with each frame of the sender in that epoch
- * 56  u32  zero
- * 60  u32  CRC32C of bytes 0..59 and the payload; 0 with seal 1
- * 64       payload
+ * 56  u64  zero
+ * 64       a random nonce of 24 bytes
+ * 88       the encrypted payload, and a tag of 16 bytes that also covers the header
  *
- * With seal 1, a random nonce of 24 bytes precedes the encrypted payload. A tag of 16 bytes follows
- * it, and also covers the header. A frame with an unknown seal, kind or format is malformed.
+ * A frame with an unknown seal, kind or format is malformed.
  *
- * An encrypted frame is accepted only once (replay_window.h). docs/design/encryption.md has the
- * exceptions.
+ * A frame is accepted only once (replay_window.h). docs/design/encryption.md has the exceptions.
  *
  * Frames for a busy connection wait in a short queue per member. They are dropped if the queue is
  * full or there is no connection. A link reconnects after 2 s of sending without any reply. */
@@ -33,7 +31,6 @@
 #include "base/clock.h"
 #include "base/conn_limit.h"
 #include "base/listen_port.h"
-#include "base/loopback.h"
 #include "raft/transport/address.h"
 #include "raft/transport/frame.h"
 #include "raft/transport/outbound.h"
@@ -90,8 +87,7 @@ struct link {
 	char address[PEER_ADDRESS_BYTES];
 	int socket;  /* The nanomsg PUSH socket to the peer. */
 	int send_fd; /* This descriptor is readable when the socket can accept a frame. */
-	/* The sliding window that detects replayed frames from this peer. Without a cluster secret,
-	 * only the peer's boot epoch in it is used. */
+	/* The sliding window that detects replayed frames from this peer. */
 	struct peer_window window;
 	/* The nanomsg endpoint id of the connection, or -1 before the first connect. */
 	int connection;
@@ -187,16 +183,6 @@ static int address_error(struct error *why, int error, const char *option, const
 	return error_fail(why, error, "%s%s: %s", option, address, what);
 }
 
-/* Without a secret, refuses all but loopback, so unencrypted frames never leave the machine. */
-static int check_address_allowed(const struct peer_net *n, const char *option, const char *address,
-				 struct error *why)
-{
-	if (n->secret || is_loopback(address))
-		return 0;
-	return address_error(why, -EACCES, option, address,
-			     "not a loopback address, so it needs secret=");
-}
-
 static int epoll_update(struct peer_net *n, int operation, int fd)
 {
 	struct epoll_event event = {.events = EPOLLIN};
@@ -239,8 +225,7 @@ static int bind_listener(struct peer_net *n, const char *listen, const char *url
 	set_option(socket, NN_SOL_SOCKET, NN_RCVBUF, BUFFER_BYTES);
 	/* nanomsg buffers a message of up to this size for each connection, even an
 	 * unauthenticated one. */
-	set_option(socket, NN_SOL_SOCKET, NN_RCVMAXSIZE,
-		   (int)peer_frame_bytes(n->secret, PEER_PAYLOAD_MAX));
+	set_option(socket, NN_SOL_SOCKET, NN_RCVMAXSIZE, (int)PEER_FRAME_BYTES(PEER_PAYLOAD_MAX));
 	set_option(socket, NN_TCP, NN_TCP_NODELAY, 1);
 	tcp_url_set_family(socket, url);
 	rc = nn_bind(socket, url) < 0 ? -errno
@@ -293,11 +278,9 @@ static int open_listener(struct peer_net *n, const struct peer_config *config, s
 	if (!peer_address_valid(listen))
 		return address_error(why, -EINVAL, "listen=", listen,
 				     "not an address of the form HOST:PORT");
-	int rc = check_address_allowed(n, "listen=", listen, why);
-	if (rc != 0)
-		return rc;
+	int rc = 0;
 	n->port = (struct listen_port){.kind = PORT_MEMBER,
-				       .may_widen = config->is_member_address && n->secret,
+				       .may_widen = config->is_member_address,
 				       .bind = bind_port,
 				       .ctx = n};
 	if (!config->address_may_be_late && (rc = host_port_resolve_local(listen, numeric)) == 0)
@@ -313,7 +296,7 @@ static void replace_lost_listener(struct peer_net *n)
 {
 	char all[HOST_PORT_NUMERIC_BYTES], source[HOST_PORT_NUMERIC_BYTES], url[PEER_URL_BYTES];
 
-	if (!n->secret || n->links_count == 0 || !n->links[0].url[0] ||
+	if (n->links_count == 0 || !n->links[0].url[0] ||
 	    host_port_can_bind(peer_url_address(n->listen_url)) != -EADDRNOTAVAIL)
 		return;
 	snprintf(all, sizeof(all), "*%s", strrchr(n->listen_url, ':'));
@@ -328,15 +311,12 @@ int peer_net_listen(struct peer_net *n, const char *address, struct error *why)
 {
 	char url[PEER_URL_BYTES], all[PEER_URL_BYTES];
 
-	int rc = check_address_allowed(n, "listen=", address, why);
-	if (rc != 0)
-		return rc;
 	if (!n->listen_lookup || strcmp(n->listen_wanted, address) != 0) {
 		resolver_release(n->listen_lookup);
 		n->listen_lookup = resolver_start(address, host_port_resolve_local);
 		snprintf(n->listen_wanted, sizeof(n->listen_wanted), "%s", address);
 	}
-	rc = peer_lookup_url(n->listen_lookup, url);
+	int rc = peer_lookup_url(n->listen_lookup, url);
 	if (rc == -EAGAIN)
 		return rc;
 	resolver_release(n->listen_lookup);
@@ -484,9 +464,6 @@ static int open_link(struct peer_net *n, const struct peer_member *m, struct err
 	if (!peer_address_valid(m->address) || strlen(m->address) >= sizeof(l->address))
 		return address_error(why, -EINVAL, "member address ", m->address,
 				     "not of the form HOST:PORT");
-	int rc = check_address_allowed(n, "member address ", m->address, why);
-	if (rc != 0)
-		return rc;
 	*l = (struct link){.id = m->id, .connection = -1, .tcp_fd = -1};
 	memcpy(l->address, m->address, strlen(m->address) + 1);
 	l->socket = nn_socket(AF_SP, NN_PUSH);
@@ -518,6 +495,8 @@ static int open_all(struct peer_net *n, const struct peer_config *config, struct
 int peer_net_open(const struct peer_config *config, struct peer_net **out, struct error *why)
 {
 	ASSERT(config->members_count <= PEER_MEMBERS_MAX);
+	if (!config->secret)
+		return address_error(why, -EACCES, "listen=", config->listen, "it needs secret=");
 	struct peer_net *n = xcalloc(1, sizeof(*n));
 	n->links = xcalloc(LINKS_MAX, sizeof(*n->links));
 	n->cluster_id = config->cluster_id;
@@ -706,12 +685,11 @@ static struct queued build_frame(struct peer_net *n, uint64_t to, enum peer_kind
 		.seq = ++n->seq,
 	};
 	ASSERT(kind >= PEER_RAFT && kind <= PEER_FLEET);
-	struct queued q = {.size = peer_frame_bytes(n->secret, payload.size)};
+	struct queued q = {.size = PEER_FRAME_BYTES(payload.size)};
 	q.message = nn_allocmsg(q.size, 0);
 	alloc_check(q.message);
 	if (payload.size > 0)
-		memcpy((uint8_t *)q.message + peer_frame_payload(n->secret), payload.data,
-		       payload.size);
+		memcpy((uint8_t *)q.message + PEER_FRAME_PAYLOAD_AT, payload.data, payload.size);
 	peer_frame_encode(&head, n->secret, q.message);
 	return q;
 }
@@ -767,20 +745,13 @@ void peer_net_count_foreign(struct peer_net *n)
 }
 
 /* Returns true if the frame is neither replayed nor from an earlier boot of its sender. Otherwise
- * counts it in the statistics. Without a secret only the boot epoch is checked, because any sender
- * could forge sequence numbers. */
+ * counts it in the statistics. */
 static bool is_new(struct peer_net *n, struct link *l, const struct peer_frame_head *head)
 {
-	enum peer_window_verdict verdict = PEER_WINDOW_NEW;
+	enum peer_window_verdict verdict = PEER_WINDOW_OLD_EPOCH;
 
-	if (n->accepts && !n->accepts(n->ctx, head->from, head->epoch))
-		verdict = PEER_WINDOW_OLD_EPOCH;
-	else if (n->secret)
+	if (!n->accepts || n->accepts(n->ctx, head->from, head->epoch))
 		verdict = replay_window_accept(&l->window, head->epoch, head->seq);
-	else if (head->epoch < l->window.epoch)
-		verdict = PEER_WINDOW_OLD_EPOCH;
-	else
-		l->window.epoch = head->epoch;
 	if (verdict != PEER_WINDOW_NEW)
 		count(verdict == PEER_WINDOW_OLD_EPOCH ? &n->stale : &n->replayed);
 	return verdict == PEER_WINDOW_NEW;
@@ -847,7 +818,7 @@ int peer_net_receive(struct peer_net *n, struct peer_frame *out)
 			.kind = head.kind,
 			.upgrades = head.upgrades,
 			.known = head.kind != PEER_JOIN && find_link(n, head.from) != NULL,
-			.payload = {(uint8_t *)message + peer_frame_payload(n->secret), head.size},
+			.payload = {(uint8_t *)message + PEER_FRAME_PAYLOAD_AT, head.size},
 			.memory = message,
 		};
 		return 1;

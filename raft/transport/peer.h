@@ -1,10 +1,9 @@
 /* peer.h: sends frames between members over nanomsg. A node binds one PULL socket, and connects
  * one PUSH socket (a link) to each other member.
  *
- * Delivery is best effort, because Raft retransmits. With a secret, each frame is sealed
- * (encrypted and authenticated) and accepted at most once. Without a secret it has a CRC32C.
- * Nodes with and without a secret reject each other's frames. Misdirected, corrupt and replayed
- * frames are dropped and counted, and never answered. peer.c describes the format.
+ * Delivery is best effort, because Raft retransmits. Each frame is sealed (encrypted and
+ * authenticated) and accepted at most once. Misdirected, corrupt and replayed frames are dropped
+ * and counted, and never answered. peer.c describes the format.
  *
  * One thread owns a struct peer_net, but any thread may call peer_net_stats. Create it after the
  * daemon's last fork, because nanomsg starts threads. */
@@ -60,7 +59,7 @@ struct peer_config {
 	const char *listen; /* The HOST:PORT to listen on. */
 	/* True if `listen` is also the address to which other members connect. If its host name
 	 * resolves to 127.0.1.1 here, or the machine lacks the address, the transport then listens
-	 * on all addresses, provided that a secret is set. */
+	 * on all addresses. */
 	bool is_member_address;
 	/* True if a missing address or an unknown name in `listen` is no error. peer_net_receive
 	 * then binds the address when it arrives, and must be called at least once per second. */
@@ -68,8 +67,7 @@ struct peer_config {
 	/* The members to connect to, borrowed for the call. An entry for `self` is skipped. */
 	const struct peer_member *members;
 	uint32_t members_count;
-	/* The cluster secret, borrowed until close. With NULL, frames are unencrypted and only
-	 * loopback addresses are allowed. */
+	/* The cluster secret, borrowed until close. */
 	const struct secret *secret;
 	/* An optional callback that decides whether to accept frames from one boot epoch, that is
 	 * one process run, of a member. It runs before replay detection records the frame. It is
@@ -103,11 +101,11 @@ struct peer_stats {
 	/* Counts frames from another cluster, from a non-member, or for another node. The counter
 	 * stays 0 until this node has joined or founded a cluster. */
 	uint64_t foreign;
-	uint64_t malformed; /* Counts frames with an unknown format or a wrong CRC. */
+	uint64_t malformed; /* Counts frames with an unknown format or a wrong size. */
 	/* Counts frames dropped because they come from an earlier run of their sender, or from a
 	 * run that the `accepts` callback rejected. */
 	uint64_t stale;
-	/* Counts frames dropped because only one of the two nodes has a secret. */
+	/* Counts frames dropped because they were not encrypted. */
 	uint64_t unsealed;
 	/* Counts frames that failed authentication, because of another secret or tampering. */
 	uint64_t forged;
@@ -117,8 +115,8 @@ struct peer_stats {
 struct peer_net;
 
 /* Starts listening, and connects to the members. On failure, returns a negative errno and writes
- * a message to `why`. -EADDRINUSE means that the port is taken. -EACCES means that a
- * non-loopback address lacks a secret. */
+ * a message to `why`. -EADDRINUSE means that the port is taken. -EACCES means that there
+ * is no secret. */
 int peer_net_open(const struct peer_config *config, struct peer_net **out, struct error *why);
 /* Moves the listener to a new member address. Never blocks: returns -EAGAIN during a DNS lookup, so
  * call it again. Other errors are those of peer_net_open, and leave the old listener open. If the

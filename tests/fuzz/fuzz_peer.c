@@ -1,8 +1,7 @@
-/* Fuzzes the decoder of peer frames with raw bytes, with valid CRCs and with a secret. It also
+/* Fuzzes the decoder of peer frames with raw bytes, and with bytes that have a valid tag. It also
  * fuzzes the replay window. */
 #include "tests/fuzz/fuzz.h"
 
-#include "base/crc32c.h"
 #include "raft/transport/frame.h"
 #include "raft/transport/peer.h"
 #include "raft/transport/replay_window.h"
@@ -16,26 +15,26 @@ static struct secret *secret(void)
 	return s;
 }
 
-/* A valid frame without a key must encode to the same bytes again. */
-static void decode(const uint8_t *data, size_t size, const struct secret *key)
+/* With `seal`, the input is encrypted first, so that the checks behind the tag are reached. A valid
+ * frame must then encode to the same header again. */
+static void decode(const uint8_t *data, size_t size, bool seal)
 {
 	struct peer_frame_head h;
-	uint8_t *frame = malloc(size + 1), *again = malloc(size + 1);
+	uint8_t *frame = malloc(size + 1);
 
 	memcpy(frame, data, size);
-	enum peer_frame_verdict verdict = peer_frame_decode(frame, size, key, &h);
-	/* No input has a valid authentication tag by chance. */
-	FUZZ_CHECK(!key || verdict != PEER_FRAME_GOOD);
-	if (verdict == PEER_FRAME_GOOD) {
-		FUZZ_CHECK(size == peer_frame_bytes(key, h.size) && h.size <= PEER_PAYLOAD_MAX);
-		if (!key) {
-			memcpy(again, data, size);
-			peer_frame_encode(&h, NULL, again);
-			FUZZ_CHECK(memcmp(again, data, size) == 0);
-		}
+	if (seal && size >= PEER_FRAME_BYTES(0))
+		secret_seal(secret(), SECRET_PEER, frame + PEER_FRAME_HEAD_BYTES,
+			    (struct span){frame, PEER_FRAME_HEAD_BYTES},
+			    frame + PEER_FRAME_PAYLOAD_AT, size - PEER_FRAME_BYTES(0));
+	if (peer_frame_decode(frame, size, secret(), &h) == PEER_FRAME_GOOD) {
+		FUZZ_CHECK(seal); /* No input has a valid authentication tag by chance. */
+		FUZZ_CHECK(size == PEER_FRAME_BYTES(h.size) && h.size <= PEER_PAYLOAD_MAX);
+		FUZZ_CHECK(memcmp(frame, data, size - SECRET_TAG_BYTES) == 0);
+		peer_frame_encode(&h, secret(), frame);
+		FUZZ_CHECK(memcmp(frame, data, PEER_FRAME_HEAD_BYTES) == 0);
 	}
 	free(frame);
-	free(again);
 }
 
 static void window(struct reader in)
@@ -58,16 +57,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		return 0;
 	uint8_t mode = data[0] % 4;
 	data++, size--;
-	if (mode == 0) {
-		decode(data, size, NULL);
-	} else if (mode == 1) {
-		fuzz_weak_crc = true;
-		decode(data, size, NULL);
-		fuzz_weak_crc = false;
-	} else if (mode == 2) {
-		decode(data, size, secret());
-	} else {
+	if (mode == 3)
 		window(reader_over(data, size));
-	}
+	else
+		decode(data, size, mode != 2);
 	return 0;
 }

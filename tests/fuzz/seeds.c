@@ -64,18 +64,12 @@ static void peer(void)
 				    .to = 2,
 				    .epoch = 3,
 				    .seq = 4};
-	for (int weak = 0; weak < 2; weak++) {
-		fuzz_weak_crc = weak;
-		memcpy(frame + PEER_FRAME_HEAD_BYTES, "hello", 5);
-		peer_frame_encode(&h, NULL, frame);
-		seed("peer", (uint8_t)weak, frame, peer_frame_bytes(NULL, 5));
-	}
-	fuzz_weak_crc = false;
 	struct secret *s;
 	FUZZ_CHECK(secret_new((struct span){"a secret that is another", 24}, &s) == 0);
-	memcpy(frame + peer_frame_payload(s), "hello", 5);
+	memcpy(frame + PEER_FRAME_PAYLOAD_AT, "hello", 5);
 	peer_frame_encode(&h, s, frame);
-	seed("peer", 2, frame, peer_frame_bytes(s, 5));
+	seed("peer", 0, frame, PEER_FRAME_BYTES(5));
+	seed("peer", 2, frame, PEER_FRAME_BYTES(5));
 	secret_free(s);
 	seed("peer", 3, "\1\1\0\1\2\0\1\1\0\2\1\0\1\377\0", 15);
 }

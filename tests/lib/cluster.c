@@ -142,12 +142,21 @@ struct cluster *cluster_new(int count, const char *options)
 	return c;
 }
 
+/* Returns the path of the cluster's key file, and creates the file on first use. */
+static const char *key_file(const struct cluster *c)
+{
+	const char *file = path("%s/secret", c->dir);
+	if (access(file, F_OK) != 0) {
+		assert_int_equal(file_write(file, "what all of us know\n"), 0);
+		assert_int_equal(chmod(file, 0600), 0);
+	}
+	return file;
+}
+
 const char *cluster_secret(struct cluster *c)
 {
 	size_t at = strlen(c->options);
-	snprintf(c->secret, sizeof(c->secret), "%s/secret", c->dir);
-	assert_int_equal(file_write(c->secret, "what all of us know\n"), 0);
-	assert_int_equal(chmod(c->secret, 0600), 0);
+	snprintf(c->secret, sizeof(c->secret), "%s", key_file(c));
 	snprintf(c->options + at, sizeof(c->options) - at, "%ssecret=%s", at ? "," : "", c->secret);
 	return c->secret;
 }
@@ -213,6 +222,10 @@ void node_argv(const struct cluster *c, int i, const char **argv)
 		at += (size_t)snprintf(options + at, sizeof(options) - at, ",%s", c->options);
 	if (n->options[0])
 		at += (size_t)snprintf(options + at, sizeof(options) - at, ",%s", n->options);
+	/* Without secret=, a member would create a key file in /var/lib or in HOME. */
+	if ((strstr(options, ",cluster=") || strstr(options, ",listen=")) &&
+	    !strstr(options, ",secret="))
+		snprintf(options + at, sizeof(options) - at, ",secret=%s", key_file(c));
 	int k = 0;
 	if (n->netns[0]) {
 		/* `ip netns exec` would create a mount namespace, which hides the mount from the

@@ -71,7 +71,8 @@ struct cluster *cluster_new(int count, const char *options);
 /* Creates the directories of one more node, and returns its index. */
 int cluster_add_node(struct cluster *c);
 /* Gives all nodes the option secret=, which client_port needs. Call this before starting them.
- * Returns the path of the key file, which is valid as long as the cluster exists. */
+ * Returns the path of the key file, which is valid as long as the cluster exists. A node that
+ * listens for members gets this key in any case, unless its options name another. */
 const char *cluster_secret(struct cluster *c);
 /* Starts every node, and waits until all are mounted and a leader is elected. */
 void cluster_start(struct cluster *c);

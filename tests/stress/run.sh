@@ -93,11 +93,13 @@ since() { echo "$1 $(date +%s.%N)" | awk '{ print $2 - $1 }'; }
 start() {
 	base=$((20000 + $$ % 10000)) pids=
 	members=n1=127.0.0.1:$base/n2=127.0.0.1:$((base + 1))/n3=127.0.0.1:$((base + 2))
+	mkdir -p "$dir"
+	(umask 077; echo what all of us know >"$dir/key")
 	for i in 1 2 3; do
 		mkdir -p "$dir/d$i" "$dir/m$i"
 		"$build/tallyfs" "$dir/d$i" "$dir/m$i" -f \
 			-o "name=n$i,cluster=$members,consistency=$mode,max_file=256M" \
-			2>>"$dir/log$i" &
+			-o "secret=$dir/key" 2>>"$dir/log$i" &
 		pids="$pids $!"
 	done
 	for i in 1 2 3; do

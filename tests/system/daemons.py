@@ -6,12 +6,25 @@ The caller waits for whatever it needs of the daemon, such as status(mount). For
 service manager starts on a machine of its own, see machines.py.
 """
 import re
+import secrets
 import subprocess
 from pathlib import Path
 
 
+def key_option(data):
+    """Returns secret= with a key file next to `data`, which the nodes in that directory share."""
+    file = Path(data).absolute().with_name("members.key")
+    if not file.exists():
+        file.touch(0o600)
+        file.write_text(secrets.token_hex(32))
+    return f"secret={file}"
+
+
 def tallyfs_command(program, data, mount, *options):
     """Returns the command of a node that stays in the foreground. `mount` may be None."""
+    listed = "," + ",".join(options)
+    if ",cluster=" in listed and ",secret=" not in listed:  # Leave no key in /var/lib or HOME.
+        options = (*options, key_option(data))
     if mount is None:
         return [program, data, "-f", "-o", ",".join(("nomount", *options))]
     return [program, data, mount, "-f", *(("-o", ",".join(options)) if options else ())]

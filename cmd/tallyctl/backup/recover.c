@@ -58,7 +58,7 @@ static void print_next_steps(const char *data)
 		"  3. Here, run: tallyctl --endpoints %s token\n"
 		"  4. On each other member, run: tallyctl join TOKEN\n"
 		"  5. On each mirror, run: tallyctl mirror reset\n"
-		"A cluster without secret= has no tokens. In place of steps 3 and 4, add each\n"
+		"If you set up the cluster by hand, then in place of steps 3 and 4, add each\n"
 		"machine with: tallyctl --endpoints %s member add NAME HOST:PORT\n"
 		"Before you start a machine, change its cluster=: it must name that machine and "
 		"this node.\n"

@@ -9,24 +9,8 @@
 #include "cmd/tallyctl/setup/join_copies.h"
 #include "store/serve/join/token.h"
 
-#include <sodium.h>
 #include <stdio.h>
 #include <string.h>
-
-#define KEY_BYTES 32
-#define KEY_TEXT_BYTES sodium_base64_ENCODED_LEN(KEY_BYTES, sodium_base64_VARIANT_ORIGINAL)
-
-/* Appends a random cluster key as one line of base64. The newline replaces the NUL. */
-static void make_key(struct writer *out)
-{
-	uint8_t random[KEY_BYTES];
-	char *key = writer_reserve(out, KEY_TEXT_BYTES);
-
-	secret_random(random, sizeof(random));
-	sodium_bin2base64(key, KEY_TEXT_BYTES, random, sizeof(random),
-			  sodium_base64_VARIANT_ORIGINAL);
-	key[KEY_TEXT_BYTES - 1] = '\n';
-}
 
 /* Writes the key and configuration of the first member, and starts its daemon. */
 static int install_first_node(struct setup *s, struct span key, const char *options)
@@ -74,7 +58,7 @@ static int install_new_cluster(struct setup *s)
 	if (s->given->keep_key)
 		status = read_kept_key(s->given->keep_key, &key);
 	else
-		make_key(&key);
+		secret_generate(&key);
 	if (status == CTL_DONE && s->given->from)
 		status = backup_read(s->given->from, options);
 	if (status == CTL_DONE)

@@ -83,7 +83,7 @@ const char *link_state_text(uint8_t state)
 		[LINK_REFUSED] = "connection refused, or no route to it",
 		[LINK_NO_ANSWER] = "no answer from its address",
 		[LINK_WRONG_SECRET] = "wrong key: its secret= differs",
-		[LINK_SECRET_MISSING] = "wrong key: only one side has a secret=",
+		[LINK_SECRET_MISSING] = "wrong key: it runs 0.9.0 or older without secret=",
 		[LINK_OTHER_CLUSTER] = "it belongs to another cluster"};
 
 	return state < LINK_STATES ? texts[state] : "";

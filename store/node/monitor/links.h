@@ -17,7 +17,7 @@ enum link_state {
 	LINK_NO_ANSWER = 4,  /* Attempts to connect get no answer. */
 	/* In the following states the connection is up, but this node rejects frames. */
 	LINK_WRONG_SECRET = 5,
-	LINK_SECRET_MISSING = 6, /* Only one of the two nodes has a secret. */
+	LINK_SECRET_MISSING = 6, /* The other node's frames are not encrypted. */
 	LINK_OTHER_CLUSTER = 7,
 	LINK_STATES
 };

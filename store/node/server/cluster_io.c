@@ -15,6 +15,8 @@
 #define ANSWERS_NS INT64_C(1500000000)
 /* A replica that found no disk space for its log retries after this time. */
 #define BEGIN_AGAIN_NS NS_PER_S
+/* Refused frames are logged again only after a pause of this length. */
+#define REFUSALS_PAUSE_NS (60 * NS_PER_S)
 
 /* --- the membership's callbacks --- */
 
@@ -233,6 +235,12 @@ static void log_health(struct store *s, const char *health, int64_t now_ns)
 	s->status.health_logged = true;
 }
 
+/* Returns true if a frame was refused at `now_ns`, and none shortly before it, at `last_ns`. */
+static bool refusals_begin(int64_t last_ns, int64_t now_ns)
+{
+	return now_ns != last_ns && (last_ns == 0 || now_ns - last_ns >= REFUSALS_PAUSE_NS);
+}
+
 /* Copies the transport's authentication failures and unresolved addresses into the status. */
 static void read_transport_status(struct store *s, struct cluster_status *now)
 {
@@ -244,6 +252,10 @@ static void read_transport_status(struct store *s, struct cluster_status *now)
 		net.forged > s->status.frames_forged ? now->at_ns : s->status.cluster.forged_ns;
 	now->unsealed_ns = net.unsealed > s->status.frames_unsealed ? now->at_ns
 								    : s->status.cluster.unsealed_ns;
+	if (refusals_begin(s->status.cluster.forged_ns, now->forged_ns) ||
+	    refusals_begin(s->status.cluster.unsealed_ns, now->unsealed_ns))
+		log_warn("refused a node that lacks the key in %s: all members need the same key",
+			 s->config.secret_file);
 	s->status.frames_forged = net.forged;
 	s->status.frames_unsealed = net.unsealed;
 	snprintf(now->unresolved, sizeof(now->unresolved), "%s", unresolved ? unresolved : "");

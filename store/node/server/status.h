@@ -25,12 +25,10 @@ struct cluster_status {
 	char silent[STORE_HEALTH_BYTES];
 	/* The address of a member whose host name does not resolve, or an empty string. */
 	char unresolved[128];
-	int64_t forged_ns; /* The time of the last frame that failed authentication, or 0. */
-	/* The time of the last frame that showed that only one of two nodes has the option secret=
-	 * set, or 0. */
-	int64_t unsealed_ns;
-	int64_t at_ns; /* The monotonic time at which this status was published. */
-	bool begins;   /* The node is new, and has not found a running cluster. */
+	int64_t forged_ns;   /* The time of the last frame that failed authentication, or 0. */
+	int64_t unsealed_ns; /* The time of the last frame that was not encrypted, or 0. */
+	int64_t at_ns;       /* The monotonic time at which this status was published. */
+	bool begins;         /* The node is new, and has not found a running cluster. */
 };
 
 /* The status that the loop thread publishes. Other threads read `raft` and `cluster` under the
@@ -44,8 +42,7 @@ struct status_board {
 	bool health_logged; /* The current text of cluster.health has been logged. */
 	/* The transport's count of frames that failed authentication, at the last update. */
 	uint64_t frames_forged;
-	/* The transport's count of frames refused because only one side has a secret=, at the last
-	 * update. */
+	/* The transport's count of frames that were not encrypted, at the last update. */
 	uint64_t frames_unsealed;
 };
 

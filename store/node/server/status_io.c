@@ -43,13 +43,13 @@ static bool describe_secrets(const struct store *s, const struct cluster_status 
 {
 	const char *why = NULL;
 	if (is_recent(shown, shown->forged_ns))
-		why = "their secret= differs from this node's";
+		why = "their key differs from this node's";
 	else if (is_recent(shown, shown->unsealed_ns))
-		why = s->config.secret ? "this node has a secret=, and they have none"
-				       : "they have a secret=, and this node has none";
+		why = "they run 0.9.0 or older without secret=, and lack this node's key";
 	if (why)
 		set_health(out, HEALTH_WRONG_SECRET,
-			   "no leader: other nodes refuse this node's messages: %s", why);
+			   "no leader: other nodes refuse this node's messages: %s in %s", why,
+			   s->config.secret_file);
 	return why;
 }
 

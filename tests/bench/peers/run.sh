@@ -103,9 +103,10 @@ await_mount() {
 start_tallyfs() {
 	port=$((port + 3))
 	local members=n0=127.0.0.1:$port/n1=127.0.0.1:$((port + 1))/n2=127.0.0.1:$((port + 2))
+	(umask 077; echo what all of us know >"$scratch/key")
 	for i in 0 1 2; do
 		mkdir -p "$scratch/$1/$i"
-		command[$1$i]="$2 $scratch/$1/data$i $scratch/$1/$i -f"
+		command[$1$i]="$2 $scratch/$1/data$i $scratch/$1/$i -f -o secret=$scratch/key"
 		command[$1$i]+=" -o name=n$i,cluster=$members,consistency=$3${OPTIONS:+,$OPTIONS}"
 		[ "$1" != api ] || command[$1$i]+=,etcd=127.0.0.1:247$i,etcd_tls=off
 		start_node "$1$i"

@@ -186,9 +186,10 @@ commands_suggested_by_startup_errors_work() {
 # TEST: stopped_nodes 1 timeout=30s,writeback_idle=0
 the_suggested_member_add_commands_work() {
 	a=127.0.0.1:$port1 b=127.0.0.1:$port2 at=a.data
-	start_a() { tallyfs a.data a -o name=a,cluster=a=$a,timeout=30s; }
-	start_b() { tallyfs b.data -f -o nomount,name=b,cluster=a=$a/b=$b >log 2>&1 & }
+	start_a() { tallyfs a.data a -o name=a,cluster=a=$a,timeout=30s,secret=key; }
+	start_b() { tallyfs b.data -f -o nomount,name=b,cluster=a=$a/b=$b,secret=key >log 2>&1 & }
 	mkdir a b
+	(umask 077; echo what all of us know >key)
 	start_a
 	echo 1 >a/f
 	# The log of b says how to add it.
@@ -221,7 +222,8 @@ commands_suggested_by_doctor_for_mounts_disks_and_ports_work() {
 		mount --bind etc /etc
 		mount -t tmpfs -o size=48m disk disk
 		mkdir disk/m
-		at=$PWD/disk/data options=name=a,cluster=a=127.0.0.1:$port1
+		at=$PWD/disk/data options=name=a,cluster=a=127.0.0.1:$port1,secret=$PWD/key
+		(umask 077; echo what all of us know >key)
 		echo "$at $PWD/disk/m tallyfs $options" >/etc/fstab
 		tallyfs $at -o nomount,$options
 		stop_node $at
@@ -234,7 +236,7 @@ commands_suggested_by_doctor_for_mounts_disks_and_ports_work() {
 		fails touch disk/m/local
 
 		# The disk is nearly full. The remedy frees the old versions.
-		tallyfs $at disk/m -o timeout=30s
+		tallyfs $at disk/m -o timeout=30s,secret=key
 		for i in 1 2 3; do head -c 1M /dev/urandom >disk/m/f; done
 		wait_for '[ $(field used_bytes) -gt 3000000 ]'
 		wait_for '! tallyctl doctor >said && grep "^fault  *disks" said'
@@ -243,7 +245,7 @@ commands_suggested_by_doctor_for_mounts_disks_and_ports_work() {
 		stop_node $at
 
 		# Another daemon has the port, and the disk is read-only.
-		tallyfs b.data -o nomount,name=b,cluster=b=127.0.0.1:$port1
+		tallyfs b.data -o nomount,name=b,cluster=b=127.0.0.1:$port1,secret=key
 		mount -o remount,ro disk
 		fails tallyctl doctor
 		remedy '-> `(?=.*has the port)' |

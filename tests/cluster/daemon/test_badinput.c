@@ -197,10 +197,10 @@ static void a_port_in_use_is_refused(void **state)
 	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	assert_int_equal(bind(fd, (struct sockaddr *)&at, sizeof(at)), 0);
 	assert_int_equal(listen(fd, 1), 0);
-	assert_start_is_refused(
-		c->nodes[N1].data, c->nodes[N1].mount,
-		path("name=n1,cluster=n1=127.0.0.1:%d/n2=127.0.0.1:%d", port, free_port()),
-		formatted("%d", port));
+	assert_start_is_refused(c->nodes[N1].data, c->nodes[N1].mount,
+				path("name=n1,cluster=n1=127.0.0.1:%d/n2=127.0.0.1:%d,secret=%s",
+				     port, free_port(), cluster_secret(c)),
+				formatted("%d", port));
 	assert_start_is_refused(c->nodes[N1].data, c->nodes[N1].mount,
 				formatted("client=127.0.0.1:%d,secret=%s", port, cluster_secret(c)),
 				"in use");
@@ -232,8 +232,8 @@ static void unknown_and_malformed_options_are_refused_by_name(void **state)
 	for (size_t i = 0; i < sizeof(later) / sizeof(later[0]); i++)
 		assert_start_is_refused(c->nodes[N1].data, c->nodes[N1].mount, later[i],
 					"not supported yet");
-	/* Without secret=, messages are not protected. So client= is refused, and peers must be on
-	 * loopback. */
+	/* Clients and other machines lack the default key. So client= is refused, and peers must be
+	 * on loopback. */
 	assert_start_is_refused(c->nodes[N1].data, c->nodes[N1].mount, "client=127.0.0.1:7799",
 				"client=127.0.0.1:7799 needs secret=");
 	assert_start_is_refused(

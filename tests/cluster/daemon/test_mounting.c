@@ -482,9 +482,9 @@ static void daemon_stays_in_the_callers_process_group_until_it_has_mounted(void 
 	const struct cluster_node *n = c->nodes;
 	adopt_background_daemons();
 	const char *group = assert_shell(
-		formatted("setsid tallyfs %s %s -o name=n1,existing,timeout=10m,"
+		formatted("setsid tallyfs %s %s -o name=n1,existing,timeout=10m,secret=%s,"
 			  "cluster=n1=127.0.0.1:%d/n2=127.0.0.1:%d >/dev/null 2>&1 & echo $!",
-			  n[0].data, n[0].mount, n[0].port, n[1].port));
+			  n[0].data, n[0].mount, cluster_secret(c), n[0].port, n[1].port));
 	assert_true(wait_until(daemon_has_opened_its_store, c, CLUSTER_WAIT_MS));
 	const char *members = assert_shell(formatted("pgrep -c -x tallyfs -g %s", group));
 	assert_shell(formatted("pkill -f '^tallyfs %s '", n[0].data));

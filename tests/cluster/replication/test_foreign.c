@@ -70,8 +70,8 @@ static void frames_of_another_cluster_are_counted_and_ignored(void **state)
 	/* Start a node of another cluster, which lists our first node as its second member. */
 	const char *data = path("%s/stranger", c->dir);
 	const char *options = path("nomount,name=x,cluster=x=127.0.0.1:%d/"
-				   "n1=127.0.0.1:%d,election=100ms,heartbeat=20ms",
-				   free_port(), c->nodes[N1].port);
+				   "n1=127.0.0.1:%d,election=100ms,heartbeat=20ms,secret=%s",
+				   free_port(), c->nodes[N1].port, cluster_secret(c));
 	const char *const argv[] = {tallyfs_binary(), data, "-f", "-o", options, NULL};
 	int pid = run_spawn(argv, path("%s/stranger.log", c->dir));
 	assert_true(pid > 0);

@@ -107,8 +107,8 @@ static bool health_contains(void *ctx)
 }
 
 /* Starts the third of three nodes with other options. It must stay outside the cluster, and both
- * sides must count the refused frames under `field`. `content` is its secret, or NO_SECRET, and
- * `health` what it must report. */
+ * sides must count the refused frames under `field`. `content` is its secret, and `health` what
+ * it must report. */
 static struct cluster *assert_n3_is_refused(const char *options, const char *content,
 					    const char *field, const char *health)
 {
@@ -118,11 +118,8 @@ static struct cluster *assert_n3_is_refused(const char *options, const char *con
 	c->options[0] = '\0';
 	for (int i = 0; i < 2; i++)
 		snprintf(c->nodes[i].options, sizeof(c->nodes[i].options), "secret=%s", ours);
-	if (content)
-		snprintf(c->nodes[N3].options, sizeof(c->nodes[N3].options), "secret=%s,%s",
-			 write_secret(c, "other", content), options);
-	else
-		snprintf(c->nodes[N3].options, sizeof(c->nodes[N3].options), "%s", options);
+	snprintf(c->nodes[N3].options, sizeof(c->nodes[N3].options), "secret=%s,%s",
+		 write_secret(c, "other", content), options);
 	for (int i = 0; i < 3; i++)
 		node_start(c, i);
 	wait_counted(c, N1, field);
@@ -148,9 +145,9 @@ static struct cluster *assert_n3_is_refused(const char *options, const char *con
 static void a_node_with_another_secret_cannot_join(void **state)
 {
 	(void)state;
-	struct cluster *c = assert_n3_is_refused(
-		"timeout=1s", "what only one of us knows", "frames_forged",
-		"other nodes refuse this node's messages: their secret= differs");
+	struct cluster *c =
+		assert_n3_is_refused("timeout=1s", "what only one of us knows", "frames_forged",
+				     "other nodes refuse this node's messages: their key differs");
 	/* With the wrong secret, the node is cut off again. It serves its own state, and reports
 	 * that. */
 	assert_int_equal(node_terminate(c, N3), 0);
@@ -159,17 +156,11 @@ static void a_node_with_another_secret_cannot_join(void **state)
 	node_start(c, N3);
 	assert_true(file_is(path("%s/f", c->nodes[N3].mount), "without it"));
 	struct said old = {c, N3,
-			   "their secret= differs from this node's; reads are answered "
-			   "from this node's own state"};
+			   formatted("their key differs from this node's in %s/other; reads are "
+				     "answered from this node's own state",
+				     c->dir)};
 	if (!wait_until(health_contains, &old, CLUSTER_WAIT_MS))
 		cluster_fail("the health of n3 does not say that reads may be old");
-}
-
-static void a_node_without_a_secret_cannot_join(void **state)
-{
-	(void)state;
-	assert_n3_is_refused("timeout=1s", NO_SECRET, "frames_unsealed",
-			     "they have a secret=, and this node has none");
 }
 
 /* Runs `tallyctl get f`, with a key file or NO_SECRET. Checks the status, stdout, and that stderr
@@ -415,7 +406,6 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(members_with_the_same_secret_replicate_and_refuse_no_frame),
 		STORY(a_node_with_another_secret_cannot_join),
-		STORY(a_node_without_a_secret_cannot_join),
 		STORY(tallyctl_needs_the_secret_over_tcp),
 		STORY(flood_of_idle_connections_does_not_stop_the_cluster),
 		STORY(secret_is_rotated_under_load_without_a_failed_request),

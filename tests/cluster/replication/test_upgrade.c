@@ -293,6 +293,12 @@ static void a_snapshot_of_0_8_0_is_restored(void **state)
 	assert_readable_and_writable(c, &restored);
 }
 
+static const char *options_of_a_pair(struct cluster *c)
+{
+	return formatted("name=n1,cluster=n1=127.0.0.1:1/n2=127.0.0.1:2,secret=%s",
+			 cluster_secret(c));
+}
+
 /* Starts node i with `options`, and expects a refusal that changes nothing in its DATA. */
 static void assert_refused_and_unchanged(const struct cluster *c, int i, const char *options,
 					 const char *words)
@@ -330,8 +336,7 @@ static void an_unapplied_txn_is_refused_and_left_unchanged(void **state)
 	struct cluster *c = node_with_part(FROM_0_4_0, "txn");
 	assert_refused_and_unchanged(c, N1, "name=n1", remedy);
 	/* A node that knows other members would move damaged data aside. */
-	assert_refused_and_unchanged(c, N1, "name=n1,cluster=n1=127.0.0.1:1/n2=127.0.0.1:2",
-				     remedy);
+	assert_refused_and_unchanged(c, N1, options_of_a_pair(c), remedy);
 }
 
 /* The stores of mirrors are alike in all versions. Only 0.3.0 does not record the machine. */
@@ -403,8 +408,7 @@ static void a_store_of_lmdb_1_0_is_refused_and_left_unchanged(void **state)
 	write_header_of_lmdb_1_0(c, mirror);
 	assert_refused_and_unchanged(c, N1, "name=n1", refusal);
 	/* A node that knows other members would move damaged data aside. */
-	assert_refused_and_unchanged(c, N1, "name=n1,cluster=n1=127.0.0.1:1/n2=127.0.0.1:2",
-				     refusal);
+	assert_refused_and_unchanged(c, N1, options_of_a_pair(c), refusal);
 	assert_refused_and_unchanged(
 		c, mirror, formatted("name=n2,mirror=127.0.0.1:1,secret=%s", key), refusal);
 }

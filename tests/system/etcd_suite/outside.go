@@ -51,6 +51,8 @@ func (c *cluster) outsideLaunch(t testutil.TB) {
 		o.options = fmt.Sprintf("name=n%d,cluster=%s,etcd=%s,etcd_tls=off,%s", i,
 			strings.Join(peers, "/"), o.address, "heartbeat=20ms,election=200ms")
 		os.MkdirAll(o.directory+"/mount", 0755)
+		os.WriteFile(o.directory+"/key", []byte("what all of us know\n"), 0600)
+		o.options += ",secret=" + o.directory + "/key"
 		if err := m.outsideStart(); err != nil {
 			t.Fatal(err)
 		}

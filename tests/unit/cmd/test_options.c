@@ -31,7 +31,7 @@ static int parse_list(const char *list, struct options *o)
 	strncpy(text, list, sizeof(text) - 1);
 	text[sizeof(text) - 1] = '\0';
 	why.text[0] = '\0';
-	return options_parse(5, argv, o, &why);
+	return options_read(5, argv, o, &why);
 }
 
 /* The options in `list` must be refused, with a message of one line that contains `word`. */
@@ -149,7 +149,7 @@ static void without_options_the_defaults_hold(void **state)
 	char *argv[] = {program, data, mnt, NULL};
 
 	(void)state;
-	assert_int_equal(options_parse(3, argv, &o, &why), 0);
+	assert_int_equal(options_read(3, argv, &o, &why), 0);
 	assert_string_equal(o.data, "/data");
 	assert_string_equal(o.mountpoint, "/mnt");
 	assert_false(o.store.serial);
@@ -462,15 +462,15 @@ static void flags_and_paths_may_come_in_any_order(void **state)
 	char *unknown[] = {program, data, mnt, bad, NULL};
 
 	(void)state;
-	assert_int_equal(options_parse(5, argv, &o, &why), 0);
+	assert_int_equal(options_read(5, argv, &o, &why), 0);
 	assert_true(o.foreground && o.read_only);
 	assert_string_equal(o.mountpoint, "/mnt");
-	assert_int_equal(options_parse(3, witness, &o, &why), 0);
+	assert_int_equal(options_read(3, witness, &o, &why), 0);
 	assert_true(o.nomount);
-	assert_int_equal(options_parse(4, both, &o, &why), -EINVAL);
-	assert_int_equal(options_parse(2, one, &o, &why), -EINVAL);
+	assert_int_equal(options_read(4, both, &o, &why), -EINVAL);
+	assert_int_equal(options_read(2, one, &o, &why), -EINVAL);
 	assert_non_null(strstr(why.text, "MOUNTPOINT"));
-	assert_int_equal(options_parse(4, unknown, &o, &why), -EINVAL);
+	assert_int_equal(options_read(4, unknown, &o, &why), -EINVAL);
 	assert_non_null(strstr(why.text, "'-x'"));
 }
 

@@ -35,11 +35,12 @@ enum { ID_A = 1, ID_B = 2 };
 #define WAIT_MS 10000
 #define STEP_MS 20
 
+static struct secret *secret; /* The key of all members. */
+
 /* Members 1 and 2, which know each other. */
 struct pair {
 	char address[2][64];
 	struct peer_member members[2];
-	struct secret *secret; /* NULL if there is no secret. */
 	struct peer_net *net[2];
 };
 
@@ -53,7 +54,7 @@ static int open_net(struct pair *p, int which, uint64_t cluster, uint64_t epoch,
 		.listen = p->address[which],
 		.members = p->members,
 		.members_count = 2,
-		.secret = p->secret,
+		.secret = secret,
 	};
 	return peer_net_open(&config, out, why);
 }
@@ -73,6 +74,7 @@ static int setup(void **state)
 		free_address(p->address[i]);
 		p->members[i] = (struct peer_member){(uint64_t)i + 1, p->address[i]};
 	}
+	assert_int_equal(secret_new((struct span){"sixteen bytes it", 16}, &secret), 0);
 	*state = p;
 	return 0;
 }
@@ -82,7 +84,7 @@ static int teardown(void **state)
 	struct pair *p = *state;
 	peer_net_close(p->net[A]);
 	peer_net_close(p->net[B]);
-	secret_free(p->secret);
+	secret_free(secret);
 	free(p);
 	return 0;
 }
@@ -139,12 +141,13 @@ static void push(int socket, const void *bytes, size_t size)
 }
 
 struct small_frame {
-	uint8_t bytes[PEER_FRAME_HEAD_BYTES + 4];
+	uint8_t bytes[PEER_FRAME_BYTES(4)];
 };
 
-/* Returns an unencrypted frame with the payload "data". */
+/* Returns a frame with the payload "data", and a sequence number of its own. */
 static struct small_frame frame_of(uint64_t from, uint64_t to, uint64_t epoch)
 {
+	static uint64_t seq;
 	struct small_frame f = {{0}};
 	struct peer_frame_head h = {.kind = PEER_RAFT,
 				    .size = 4,
@@ -152,9 +155,9 @@ static struct small_frame frame_of(uint64_t from, uint64_t to, uint64_t epoch)
 				    .from = from,
 				    .to = to,
 				    .epoch = epoch,
-				    .seq = 1};
-	memcpy(f.bytes + PEER_FRAME_HEAD_BYTES, "data", 4);
-	peer_frame_encode(&h, NULL, f.bytes);
+				    .seq = ++seq};
+	memcpy(f.bytes + PEER_FRAME_PAYLOAD_AT, "data", 4);
+	peer_frame_encode(&h, secret, f.bytes);
 	return f;
 }
 
@@ -338,8 +341,8 @@ static void malformed_bytes_are_counted_and_dropped(void **state)
 	open_member(p, A, CLUSTER, /*epoch=*/1);
 	int s = open_raw_socket(p->address[A]);
 	uint64_t bad = 0;
-	/* A flipped bit in any byte of the header or the payload is refused. */
-	for (size_t i = 0; i < sizeof(good.bytes); i++) {
+	/* A flipped bit in the magic or the format is refused. test_peer_seal.c flips the rest. */
+	for (size_t i = 0; i < 5; i++) {
 		struct small_frame broken = good;
 		broken.bytes[i] ^= (uint8_t)(1u << i % 8);
 		push(s, broken.bytes, sizeof(broken.bytes));
@@ -554,7 +557,6 @@ static void an_address_of_another_machine_cannot_be_listened_on(void **state)
 	struct pair *p = *state;
 	struct error why;
 	snprintf(p->address[A], sizeof(p->address[A]), "192.0.2.1:7701");
-	assert_int_equal(secret_new((struct span){"sixteen bytes it", 16}, &p->secret), 0);
 	assert_int_equal(open_net(p, A, CLUSTER, /*epoch=*/1, &p->net[A], &why), -EADDRNOTAVAIL);
 	assert_string_equal(why.text,
 			    "listen=192.0.2.1:7701: this machine does not have that address");
@@ -584,7 +586,8 @@ static void a_node_without_a_cluster_id_counts_no_frame_as_foreign(void **state)
 	struct pair *p = *state;
 	struct peer_frame f;
 	struct error why;
-	struct peer_config config = {.cluster_id = 0, .self = 99, .listen = p->address[A]};
+	struct peer_config config = {
+		.cluster_id = 0, .self = 99, .listen = p->address[A], .secret = secret};
 	assert_int_equal(peer_net_open(&config, &p->net[A], &why), 0);
 	int s = open_raw_socket(p->address[A]);
 	struct small_frame raw = frame_of(/*from=*/2, /*to=*/1, /*epoch=*/1);
@@ -596,7 +599,7 @@ static void a_node_without_a_cluster_id_counts_no_frame_as_foreign(void **state)
 				       .to = 99,
 				       .epoch = 1,
 				       .seq = 2};
-	peer_frame_encode(&join, /*secret=*/NULL, raw.bytes);
+	peer_frame_encode(&join, secret, raw.bytes);
 	push(s, raw.bytes, sizeof(raw.bytes));
 	assert_true(receive(p->net[A], &f, WAIT_MS));
 	assert_int_equal(f.kind, PEER_JOIN);
@@ -667,7 +670,7 @@ static void a_non_member_may_send_only_join_and_member_list_frames(void **state)
 	free_address(address);
 	open_member(p, A, CLUSTER, /*epoch=*/1);
 	struct peer_config config = {
-		.cluster_id = 0, .self = 99, .listen = address, .secret = p->secret};
+		.cluster_id = 0, .self = 99, .listen = address, .secret = secret};
 	assert_int_equal(peer_net_open(&config, &p->net[B], &why), 0);
 	int64_t until = clock_mono_ns() + WAIT_MS * INT64_C(1000000);
 	bool heard = false;

@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
+#include "base/crc32c.h"
 #include "base/error.h"
 #include "raft/transport/frame.h"
 #include "raft/transport/peer.h"
@@ -25,8 +26,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-
-#define NO_SECRET NULL
 
 #define CLUSTER 0xabcu
 #define WAIT_MS 10000
@@ -111,9 +110,21 @@ static struct frame frame_of(const struct secret *secret, uint64_t epoch, uint64
 				    .to = 1,
 				    .epoch = epoch,
 				    .seq = seq};
-	struct frame f = {.size = peer_frame_bytes(secret, sizeof(PAYLOAD))};
-	memcpy(f.bytes + peer_frame_payload(secret), PAYLOAD, sizeof(PAYLOAD));
+	struct frame f = {.size = PEER_FRAME_BYTES(sizeof(PAYLOAD))};
+	memcpy(f.bytes + PEER_FRAME_PAYLOAD_AT, PAYLOAD, sizeof(PAYLOAD));
 	peer_frame_encode(&h, secret, f.bytes);
+	return f;
+}
+
+/* Returns a frame as a node of 0.9.0 without secret= sends it: seal 0, a CRC, and plain text. */
+static struct frame unsealed_frame_of(const struct scene *s, uint64_t epoch, uint64_t seq)
+{
+	struct frame f = frame_of(s->ours, epoch, seq);
+	f.bytes[5] = PEER_SEAL_NONE;
+	const uint32_t crc = crc32c(crc32c(0, f.bytes, 60), PAYLOAD, sizeof(PAYLOAD));
+	memcpy(f.bytes + 60, &crc, sizeof(crc));
+	memcpy(f.bytes + PEER_FRAME_HEAD_BYTES, PAYLOAD, sizeof(PAYLOAD));
+	f.size = PEER_FRAME_HEAD_BYTES + sizeof(PAYLOAD);
 	return f;
 }
 
@@ -168,7 +179,7 @@ static void a_sealed_frame_hides_its_payload_and_opens_for_the_same_secret(void 
 	assert_null(memmem(f.bytes, f.size, PAYLOAD, 6));
 	assert_int_equal(peer_frame_decode(f.bytes, f.size, s->ours, &h), PEER_FRAME_GOOD);
 	assert_int_equal(h.seq, 1);
-	assert_memory_equal(f.bytes + peer_frame_payload(s->ours), PAYLOAD, sizeof(PAYLOAD));
+	assert_memory_equal(f.bytes + PEER_FRAME_PAYLOAD_AT, PAYLOAD, sizeof(PAYLOAD));
 }
 
 static void a_sealed_frame_with_any_bit_flipped_or_truncated_is_refused(void **state)
@@ -210,24 +221,19 @@ static void a_sealed_frame_with_a_modified_header_is_refused(void **state)
 	}
 }
 
-/* UNSEALED means that only one side has a secret. */
 static void a_frame_decodes_only_with_the_senders_secret(void **state)
 {
 	struct scene *s = *state;
 	assert_int_equal(verdict(frame_of(s->theirs, /*epoch=*/1, /*seq=*/1), s->ours),
 			 PEER_FRAME_FORGED);
-	assert_int_equal(verdict(frame_of(NO_SECRET, /*epoch=*/1, /*seq=*/1), s->ours),
+	assert_int_equal(verdict(unsealed_frame_of(s, /*epoch=*/1, /*seq=*/1), s->ours),
 			 PEER_FRAME_UNSEALED);
-	assert_int_equal(verdict(frame_of(s->ours, /*epoch=*/1, /*seq=*/1), NO_SECRET),
-			 PEER_FRAME_UNSEALED);
-	assert_int_equal(verdict(frame_of(NO_SECRET, /*epoch=*/1, /*seq=*/1), NO_SECRET),
-			 PEER_FRAME_GOOD);
 }
 
 static void a_member_with_a_secret_refuses_unsealed_and_forged_frames(void **state)
 {
 	struct scene *s = *state;
-	struct frame bare = frame_of(NO_SECRET, /*epoch=*/9, /*seq=*/1),
+	struct frame bare = unsealed_frame_of(s, /*epoch=*/9, /*seq=*/1),
 		     wrong = frame_of(s->theirs, /*epoch=*/9, /*seq=*/2),
 		     good = frame_of(s->ours, /*epoch=*/1, /*seq=*/1);
 	struct frame touched = frame_of(s->ours, /*epoch=*/1, /*seq=*/2);
@@ -242,18 +248,6 @@ static void a_member_with_a_secret_refuses_unsealed_and_forged_frames(void **sta
 	assert_int_equal(stats.unsealed, 1);
 	assert_int_equal(stats.forged, 2);
 	assert_int_equal(stats.foreign + stats.malformed + stats.stale + stats.replayed, 0);
-	assert_int_equal(stats.received, 1);
-}
-
-static void a_member_without_a_secret_refuses_sealed_frames(void **state)
-{
-	struct scene *s = *state;
-	struct frame sealed = frame_of(s->ours, /*epoch=*/1, /*seq=*/1),
-		     bare = frame_of(NO_SECRET, /*epoch=*/1, /*seq=*/1);
-	listen_with(s, NO_SECRET);
-	push(s, &sealed);
-	struct peer_stats stats = stats_after(s, &bare);
-	assert_int_equal(stats.unsealed, 1);
 	assert_int_equal(stats.received, 1);
 }
 
@@ -286,27 +280,13 @@ static void a_replayed_sealed_frame_is_refused(void **state)
 	assert_int_equal(stats.received, 5);
 }
 
-static void without_a_secret_only_loopback_is_used(void **state)
+static void no_port_is_opened_without_a_secret(void **state)
 {
 	struct scene *s = *state;
 	struct error why;
-	const struct peer_member members[2] = {{1, s->address}, {2, "10.1.2.3:7701"}};
-	struct peer_config config = {.cluster_id = CLUSTER,
-				     .self = 1,
-				     .epoch = 1,
-				     .listen = s->address,
-				     .members = members,
-				     .members_count = 2};
+	struct peer_config config = {.cluster_id = CLUSTER, .self = 1, .listen = s->address};
 	assert_int_equal(peer_net_open(&config, &s->net, &why), -EACCES);
-	assert_string_equal(
-		why.text,
-		"member address 10.1.2.3:7701: not a loopback address, so it needs secret=");
-	config.members_count = 1;
-	config.listen = "0.0.0.0:7701";
-	assert_int_equal(peer_net_open(&config, &s->net, &why), -EACCES);
-	assert_non_null(strstr(why.text, "listen=0.0.0.0:7701"));
-	config.listen = s->address;
-	config.members_count = 2;
+	assert_non_null(strstr(why.text, "needs secret="));
 	config.secret = s->ours;
 	assert_int_equal(peer_net_open(&config, &s->net, &why), 0);
 }
@@ -408,9 +388,8 @@ int main(void)
 		STORY(a_sealed_frame_with_a_modified_header_is_refused),
 		STORY(a_frame_decodes_only_with_the_senders_secret),
 		STORY(a_member_with_a_secret_refuses_unsealed_and_forged_frames),
-		STORY(a_member_without_a_secret_refuses_sealed_frames),
 		STORY(a_replayed_sealed_frame_is_refused),
-		STORY(without_a_secret_only_loopback_is_used),
+		STORY(no_port_is_opened_without_a_secret),
 		STORY(frames_on_a_recreated_link_do_not_count_as_replays),
 		STORY(the_replay_window_refuses_repeated_and_too_old_numbers),
 	};

@@ -137,7 +137,11 @@ static int barrier(struct store *s)
 
 static struct store_config one_node(void)
 {
+	static struct secret *secret;
+	if (!secret)
+		assert_int_equal(secret_new(span_of_string("what all of us know"), &secret), 0);
 	return (struct store_config){.data = data,
+				     .secret = secret,
 				     .name = "n1",
 				     /* A slow disk must not fail these tests. */
 				     .timeout_ns = 30000000000,
