@@ -186,7 +186,7 @@ def replace_all_members():
     new = boot(11, 12, 13)
     members.pop(1).power_off()
     join = remedy(member(), "n1")[0]
-    new[11].run(join.replace("tallyctl join TOKEN", token("--once")) + " --yes")
+    new[11].run(join.replace("tallyctl join - <<< TOKEN", token("--once")) + " --yes")
     members[11] = new[11]
     for old in 2, 3:
         new[old + 10].run(token("--once") + f" --like n{old} --yes")

@@ -56,7 +56,7 @@ static void print_next_steps(const char *data)
 		"  1. On each other member, stop the node and its mount, and move its data away.\n"
 		"  2. Start this node, unless it is running.\n"
 		"  3. Here, run: tallyctl --endpoints %s token\n"
-		"  4. On each other member, run: tallyctl join TOKEN\n"
+		"  4. On each other member, run: tallyctl join - <<< TOKEN\n"
 		"  5. On each mirror, run: tallyctl mirror reset\n"
 		"If you set up the cluster by hand, then in place of steps 3 and 4, add each\n"
 		"machine with: tallyctl --endpoints %s member add NAME HOST:PORT\n"

@@ -31,8 +31,8 @@ static void link_remedy(struct findings *f, uint8_t state, const char *from,
 		findings_remedy(f,
 				"check that %s is powered on and has the address %s, and that "
 				"firewalls let %s connect to it by TCP; if it is gone for good, "
-				"run `tallyctl join TOKEN --replace %s` on a new machine (this "
-				"needs a quorum)",
+				"run `tallyctl join - <<< TOKEN --replace %s` on a new machine "
+				"(this needs a quorum)",
 				to->name, to->address, from, to->name);
 }
 

@@ -183,7 +183,7 @@ static int init_again(struct setup *s)
 			    setup_node_state(s),
 			    s->is_child ? "" : " For a new token, run tallyctl token.");
 	if (s->removed)
-		ctl_message("this node was removed from the cluster: run tallyctl join "
+		ctl_message("this node was removed from the cluster: run tallyctl join - <<< "
 			    "TOKEN, or `tallyctl leave --endpoints %s`",
 			    shell_word(s->config.data).text);
 	return status;

@@ -542,7 +542,7 @@ commands_suggested_by_a_failed_member_join_or_leave_work() {
 	# A removed member is advised to join again, or to leave. Try both.
 	join_three="machine three join $(token_from one) --address $address3"
 	remove_three
-	remedy 'run ' ', or' "s|tallyctl join TOKEN|$join_three|" >out
+	remedy 'run ' ', or' "s|tallyctl join - <<< TOKEN|$join_three|" >out
 	expect_output 1 cat three/f
 	remove_three
 	at=three.data

@@ -598,7 +598,7 @@ static void recover_starts_a_new_cluster_from_the_only_survivor(void **state)
 	tallyctl(c, N3, &r, "recover", c->nodes[N3].data, NULL);
 	if (r.status != 0 || !strstr(r.out, "keys: 10\n") ||
 	    !strstr(r.err, "Never start another old member") ||
-	    !strstr(r.err, "tallyctl join TOKEN") ||
+	    !strstr(r.err, "tallyctl join - <<< TOKEN") ||
 	    !strstr(r.err, "cluster=: it must name that machine and this node"))
 		cluster_fail("recover: status %d: %s%s", r.status, r.out, r.err);
 	run_result_free(&r);
