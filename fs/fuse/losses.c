@@ -67,8 +67,8 @@ void losses_report_unnamed(struct fs *fs, uint64_t count)
 {
 	fs->fuse->losses.counts[LOSS_UNMOUNT] += count;
 	fs->fuse->losses.reported_ns = clock_mono_ns();
-	log_error("%llu saves are dropped with the old mount on %s; rewrite the files that were "
-		  "open there",
+	log_error("%llu saves are dropped with the old mount on %s; restore the files that were "
+		  "open there with `tallyctl unsaved`, or rewrite them",
 		  (unsigned long long)count, fs->config.mountpoint);
 }
 
