@@ -85,6 +85,7 @@ static _Noreturn void run_child(int (*work)(const char *root), const char *root,
 {
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	sigprocmask(SIG_SETMASK, mask, NULL);
+	setsid(); /* Old versions are refused in the session of a CI runner that listens. */
 	/* In a private namespace, mounts vanish with the processes, even if the parent is killed
 	 * too. Some systems forbid this, and the benchmark works without it. */
 	if (unshare(CLONE_NEWNS) == 0)

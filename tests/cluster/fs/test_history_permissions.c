@@ -14,10 +14,12 @@
 #include <fcntl.h>
 #include <grp.h>
 #include <poll.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/fsuid.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 #include <sys/xattr.h>
 #include <sys/mount.h>
 #include <unistd.h>
@@ -537,6 +539,54 @@ static void a_server_gets_no_old_version_by_any_path(void **state)
 	close(old);
 }
 
+/* Opens a file, and stops. Once continued, it closes the file in execve(2). Its child reads `old`
+ * for a second from then on, and reports through `report` whether that has always worked. */
+static _Noreturn void exec_above_a_reader(const char *file, const char *old, int report)
+{
+	int go[2];
+	bool ok = pipe(go) == 0;
+
+	if (fork() == 0) {
+		ok = ok && read(go[0], &ok, 1) == 1;
+		for (const double end = now_seconds() + 1; ok && now_seconds() < end;)
+			ok = try_access(READ, old) == 0;
+		_exit(write(report, &ok, 1) != 1);
+	}
+	ok = ok && write(open(file, O_CREAT | O_WRONLY | O_CLOEXEC, 0600), "x", 1) == 1;
+	raise(SIGSTOP);
+	if (write(go[1], &ok, 1) == 1)
+		execlp("true", "true", NULL);
+	_exit(1);
+}
+
+/* Some files in /proc wait for the end of an execve(2), which can itself wait for a daemon. */
+static void a_server_check_does_not_wait_for_a_parent_in_execve(void **state)
+{
+	struct cluster *c = cluster_up(3, "consistency=serial");
+	const char *old = path("%s/www/page@%d", c->nodes[0].mount, save_two_pages(c));
+	int report[2], status;
+	bool ok = false;
+
+	(void)state;
+	assert_int_equal(try_access(READ, old), 0);
+	assert_int_equal(pipe2(report, O_CLOEXEC), 0);
+	const pid_t parent = fork();
+	if (parent == 0)
+		exec_above_a_reader(path("%s/new", c->nodes[1].mount), old, report[1]);
+	assert_int_equal(waitpid(parent, &status, WUNTRACED), parent);
+	node_pause(c, /*i=*/1);
+	kill(parent, SIGCONT);
+	const int ready = poll(&(struct pollfd){report[0], POLLIN, 0}, 1, CLUSTER_WAIT_MS);
+	const bool was_in_execve = waitpid(parent, &status, WNOHANG) == 0;
+	node_resume(c, /*i=*/1);
+	assert_true(ready == 1 && was_in_execve);
+	assert_int_equal(waitpid(parent, &status, 0), parent);
+	assert_int_equal(read(report[0], &ok, 1), 1);
+	assert_true(ok);
+	close(report[0]);
+	close(report[1]);
+}
+
 static void an_open_watch_ends_when_a_restart_turns_history_off(void **state)
 {
 	struct cluster *c = cluster_up(1, "keep_mount=30s");
@@ -579,6 +629,8 @@ int main(void)
 			a_system_account_gets_nothing_through_an_inherited_directory,
 			cluster_teardown),
 		cmocka_unit_test_teardown(a_server_gets_no_old_version_by_any_path,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_server_check_does_not_wait_for_a_parent_in_execve,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(an_open_watch_ends_when_a_restart_turns_history_off,
 					  cluster_teardown),

@@ -54,6 +54,20 @@ static void read_from_outside_the_pid_namespace_needs_a_majority(void **state)
 			 -ETIMEDOUT);
 }
 
+/* The daemon can't tell whether such a caller is a server. */
+static void a_caller_outside_the_pid_namespace_gets_no_old_version(void **state)
+{
+	struct cluster *c = cluster_with_container(DEFAULT_OPTIONS);
+	char text[8];
+
+	(void)state;
+	assert_int_equal(file_write(path("%s/f", c->nodes[N2].mount), "1"), 0);
+	assert_int_equal(file_write(path("%s/f", c->nodes[N2].mount), "2"), 0);
+	assert_true(file_is(path("%s/f@-1", c->nodes[N2].mount), "1"));
+	assert_int_equal(file_read(path("%s/f@-1", c->nodes[N1].mount), text, sizeof(text)),
+			 -EACCES);
+}
+
 static bool mkdir_succeeds(void *dir)
 {
 	return mkdirat(*(int *)dir, "new", 0700) == 0;
@@ -80,6 +94,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(read_from_outside_the_pid_namespace_needs_a_majority,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_caller_outside_the_pid_namespace_gets_no_old_version,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(supplementary_group_counts_from_outside_the_pid_namespace,
 					  posix_teardown),
