@@ -6,6 +6,7 @@
  * on every node: see assert_access(). allow_other lets users into the mount. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
+#include "tests/lib/mirrors.h"
 #include "tests/lib/run.h"
 
 #include <arpa/inet.h>
@@ -539,6 +540,20 @@ static void a_server_gets_no_old_version_by_any_path(void **state)
 	close(old);
 }
 
+static void a_mirror_refuses_a_server_too(void **state)
+{
+	struct cluster *c = mirrors_cluster(1, DEFAULT_OPTIONS);
+
+	(void)state;
+	mirror_up(c, mirror_key_file(c, /*i=*/0, "web"), "1", NULL);
+	save_two_pages(c);
+	MAY(/*uid=*/0, READ, "www/page@-1");
+	const int listener = listen_on_loopback();
+	MAY_NOT(/*uid=*/0, READ, "www/page@-1");
+	MAY_NOT(/*uid=*/0, WATCH, "www/@watch");
+	close(listener);
+}
+
 /* Opens a file, and stops. Once continued, it closes the file in execve(2). Its child reads `old`
  * for a second from then on, and reports through `report` whether that has always worked. */
 static _Noreturn void exec_above_a_reader(const char *file, const char *old, int report)
@@ -632,6 +647,7 @@ int main(void)
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_server_check_does_not_wait_for_a_parent_in_execve,
 					  cluster_teardown),
+		cmocka_unit_test_teardown(a_mirror_refuses_a_server_too, cluster_teardown),
 		cmocka_unit_test_teardown(an_open_watch_ends_when_a_restart_turns_history_off,
 					  cluster_teardown),
 	};
