@@ -26,6 +26,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 LIST_HEAD(waiter_list, lock_ask);
 
@@ -189,11 +190,17 @@ static void claim_mapping_and_reply(struct request *rq, int error)
 static void cancel_lock_request(struct fs *fs, const struct lock_ask *ask, struct request *caller);
 
 /* Returns the process that holds the request's lock. For flock(2), that is the one that opened the
- * file, if it still exists: in `exec 9>f; flock 9`, the caller exits immediately. */
+ * file, if it still exists: in `exec 9>f; flock 9`, the caller exits immediately. But a caller in
+ * another session is a daemon that has left the opener, which may exit at any time. */
 static pid_t holder_of(const struct request *rq)
 {
 	const pid_t named = (pid_t)rq->ask->lock.pid;
-	const pid_t holder = named ? named : caller_process(rq->handle->opener);
+	const pid_t opener = rq->handle->opener;
+
+	if (named)
+		return named;
+	const bool has_left = opener > 0 && rq->pid > 0 && getsid(opener) != getsid(rq->pid);
+	const pid_t holder = has_left ? 0 : caller_process(opener);
 
 	return holder ? holder : caller_process(rq->pid);
 }

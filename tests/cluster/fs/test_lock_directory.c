@@ -711,6 +711,41 @@ static void a_lost_lock_fences_the_job_of_a_holder_that_has_exited(void **state)
 	assert_only_the_job_is_fenced(HOLDER_EXITS);
 }
 
+/* A program opens its PID file and forks a daemon, which locks it. The program exits only then. */
+static _Noreturn void run_daemon(int socket, const char *lock, const char *target)
+{
+	const int fd = open(lock, O_RDONLY | O_CLOEXEC);
+	char go;
+
+	if (fork() > 0)
+		_exit(pause());
+	int error = setsid() < 0 || flock(fd, LOCK_EX);
+	while (write(socket, &error, sizeof(error)) > 0 && read(socket, &go, 1) == 1)
+		error = file_write(target, "late");
+	_exit(0);
+}
+
+static void a_lost_lock_fences_a_daemon_whose_parent_opened_the_file(void **state)
+{
+	int ends[2];
+
+	(void)state;
+	close(start_with_lock_in_d());
+	const char *lock = victim_path("d/lock"), *target = victim_path("d/sub/f");
+	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends), 0);
+	const pid_t child = fork();
+	if (child == 0 && close(ends[0]) == 0)
+		run_daemon(ends[1], lock, target);
+	close(ends[1]);
+	const int locked = job_result(ends[0]);
+	assert_int_equal(kill(child, SIGKILL) || waitpid(child, NULL, 0) != child || locked, 0);
+	revoke_lock_leases();
+	assert_int_equal(write_text(ends[0], "1"), 0);
+	const int late = job_result(ends[0]);
+	close(ends[0]);
+	assert_int_equal(late, -EIO);
+}
+
 /* --- What the fence leaves alone --- */
 
 /* Root loses the lock, and only the locked file itself is fenced for all users. So USER may still
@@ -868,6 +903,7 @@ int main(void)
 		OWN(a_crash_brings_no_released_lock_back),
 		OWN(a_lost_lock_fences_the_job_in_another_session_but_no_bystander),
 		OWN(a_lost_lock_fences_the_job_of_a_holder_that_has_exited),
+		SHARED(a_lost_lock_fences_a_daemon_whose_parent_opened_the_file),
 		SHARED(a_lost_exclusive_lock_fences_its_holder_in_the_whole_mount),
 		SHARED(a_write_stays_fenced_while_its_job_has_another_lock),
 		SHARED(a_page_that_the_job_has_dirtied_elsewhere_is_dropped_after_the_unlock),
