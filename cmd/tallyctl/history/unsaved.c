@@ -5,6 +5,7 @@
 #include "cmd/tallyctl/copy/content.h"
 #include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/question.h"
+#include "cmd/tallyctl/service/node_config.h"
 #include "cmd/tallyctl/table.h"
 #include "cmd/tallyctl/tree/diff.h"
 #include "cmd/tallyctl/tree/listing.h"
@@ -249,6 +250,9 @@ int ctl_unsaved(struct ctl *ctl)
 		return ctl_usage(ctl->options);
 	if (diffs && ctl->options->json)
 		return ctl_misuse("unsaved diff has no JSON output: leave out --json");
+	const char *node = ctl->options->endpoints;
+	if (address_is_local(node) && access_is_denied(node))
+		return ctl_refuse("unsaved needs root, or the user who owns %s", node);
 	int status = load(ctl, &f);
 	if (status == CTL_DONE && !f.data)
 		status = ctl_misuse(

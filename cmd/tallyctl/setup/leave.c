@@ -13,6 +13,7 @@
 #include "fs/fs.h"
 #include "store/datadir.h"
 #include "store/node/recovery/renumber.h"
+#include "store/node/recovery/unsaved.h"
 
 #include <errno.h>
 #include <libgen.h>
@@ -96,8 +97,14 @@ static int dismantle(struct ctl *ctl, const char *name, const char *data,
 		return ctl_refuse("%s has left, but its files in %s could not be removed: %s", name,
 				  config->dir, strerror(-error));
 	setup_print(ctl, "%s has left the cluster, and its node is stopped.", name);
+	const char *kept = data_set_aside(data, old) == 0 ? old : data;
+	const int unsaved = unsaved_count(kept);
 	setup_print(ctl, "Its copy of the files is in %s. Delete that when you no longer need it.",
-		    data_set_aside(data, old) == 0 ? old : data);
+		    kept);
+	if (unsaved > 0)
+		ctl_message("warning: %d unsaved %s, which no other machine has, %s in %s/%s",
+			    unsaved, unsaved == 1 ? "file" : "files", unsaved == 1 ? "is" : "are",
+			    kept, DATADIR_UNSAVED);
 	if (!config)
 		setup_print(ctl, "Delete its key too, and its line in /etc/fstab if it has one.");
 	else if (config->mountpoint[0])

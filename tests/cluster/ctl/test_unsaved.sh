@@ -130,6 +130,21 @@ a_user_gets_only_half_of_the_entries() {
 	eventually has_entries 513
 }
 
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
+leave_says_that_the_old_data_has_unsaved_files() {
+	lose_directory dir
+	eventually has_entries 1
+	ctl1 leave --yes >said 2>&1
+	grep -qF "1 unsaved file, which no other machine has, is in $(echo $d1.old.*)/unsaved" said
+}
+
+# TEST: cluster_up 1 timeout=30s
+a_user_is_told_that_only_root_can_list_the_entries() {
+	chmod 755 .
+	cp $ctl tallyctl
+	expect_failure 1 'needs root' setpriv --reuid 1234 ./tallyctl --endpoints $d1 unsaved
+}
+
 # The lost save of "whole" was never visible, so its old content stays readable.
 # TEST: cluster_up 1 timeout=30s,writeback_idle=0,max_file=1M
 an_incomplete_file_cannot_be_spread() {
