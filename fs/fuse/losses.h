@@ -43,7 +43,7 @@ struct loss_mark {
 	uint32_t uid; /* This user wrote the save that was dropped. */
 	int error;    /* The negative errno of the save. */
 	enum loss_bars bars;
-	/* True if the stored content is what is left of the save. A restart forgets this. */
+	/* True if the stored content is what is left of the save. */
 	bool is_partial;
 	int64_t made_ns; /* The monotonic time at which the mark was made. */
 	uint64_t name;   /* The digest of the name that a new file has lost, or 0 (losses_name). */

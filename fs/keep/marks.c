@@ -14,6 +14,9 @@ static void mark_fields(struct fields *c, struct loss_mark *mark)
 	FIELD(c, mark->bars);
 	FIELD(c, mark->made_ns);
 	FIELD(c, mark->name);
+	/* A record of release 0.9.0 ends here. */
+	if (c->decodes ? reader_left(&c->in) > 0 : mark->is_partial)
+		FIELD(c, mark->is_partial);
 	fields_check(c, mark->ino != 0 && mark->bars <= BARS_BOTH && mark->error < 0 &&
 				mark->error > -KEPT_ERRNO_END);
 }

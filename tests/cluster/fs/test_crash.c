@@ -1099,8 +1099,13 @@ static void refused_writes_do_not_fill_the_keepers_memory(void **state)
 	/* The table of records grows too, until it is compacted. */
 	assert_in_range(keeper_bytes() - before, 0, 3 << 20);
 	victim_kill_and_restart();
-	assert_content(victim_path("f"), "a");
+	/* The file is incomplete, so a read-only open would be refused. */
+	int reader = must_open(victim_path("f"), O_RDWR);
+	char found[4] = "";
+	assert_int_equal(read(reader, found, sizeof(found)), 1);
+	assert_string_equal(found, "a");
 	assert_int_equal(negative_errno(close(fd)), -EFBIG);
+	close(reader);
 }
 
 static bool keeper_is_above(void *limit)

@@ -139,6 +139,14 @@ static bool is_forgotten(void *id)
 	       node_id(victim_path("d/t")) != *(uint64_t *)id;
 }
 
+static void assert_is_empty(const char *name)
+{
+	const int fd = must_open(name, O_RDWR); /* A read-only open may be refused. */
+
+	assert_int_equal(read(fd, found, sizeof(found)), 0);
+	assert_int_equal(close(fd), 0);
+}
+
 /* Checks the rules of this file after d/t has lost its save with `error`. The mark must outlast a
  * crash, a stop and the kernel's forgetting of the inode. Only a complete rewrite removes it, and
  * the loss is logged once. */
@@ -147,14 +155,12 @@ static void assert_save_is_lost_with(int error)
 	const char *t = victim_path("d/t");
 
 	assert_no_short_read();
-	const int fresh = must_open(t, O_RDWR); /* A read-only open may be refused. */
-	assert_int_equal(read(fresh, found, sizeof(found)), 0);
-	assert_int_equal(close(fresh), 0);
+	assert_is_empty(t);
 	assert_no_short_read();
 	assert_rename_and_link_fail_with(error);
 	victim_kill_and_restart();
 	assert_no_short_read();
-	assert_true(file_is(t, ""));
+	assert_is_empty(t);
 	assert_int_equal(close(save.reader), 0);
 	assert_true(wait_until(is_forgotten, &(uint64_t){node_id(t)}, CLUSTER_WAIT_MS));
 	assert_rename_and_link_fail_with(error);
@@ -596,6 +602,19 @@ static void a_file_filled_by_a_refused_append_cannot_replace_another(void **stat
 	assert_true(file_is(victim_path("app"), "old"));
 }
 
+static void what_is_left_of_a_save_stays_unreadable_after_a_restart(void **state)
+{
+	start_cluster(1, *state);
+	save_open();
+	save_write(SMALL);
+	assert_int_equal(write_beyond_max_file(save.writer), -EFBIG);
+	assert_int_equal(negative_errno(close(save.writer)), -EFBIG);
+	close(save.reader);
+	victim_await_log(DROPPED, 1);
+	victim_kill_and_restart();
+	assert_int_equal(negative_errno(open(victim_path("d/t"), O_RDONLY | O_CLOEXEC)), -EIO);
+}
+
 #define TEST(name) cmocka_unit_test_prestate_setup_teardown(name, NULL, victim_teardown, "")
 #define SERIAL(name)                                                                               \
 	{                                                                                          \
@@ -625,6 +644,7 @@ int main(void)
 		TEST(only_a_rewrite_after_the_loss_allows_rename_again),
 		TEST(replacing_or_deleting_a_file_clears_its_loss_mark),
 		TEST(losses_of_deleted_files_evict_no_loss_mark),
+		TEST(what_is_left_of_a_save_stays_unreadable_after_a_restart),
 		TEST(a_log_with_a_refused_append_can_be_rotated),
 		TEST(a_file_filled_by_a_refused_append_cannot_replace_another),
 	};

@@ -215,9 +215,10 @@ static void start_quiet_writeback(const struct subject *s)
 		0);
 }
 
+/* A read-only open fails once a write to the file was refused. */
 static bool opens(void *name)
 {
-	return try_open(name, O_RDONLY) == 0;
+	return try_open(name, O_RDWR) == 0;
 }
 
 /* A new daemon invalidates the file's pages, and no page starts a writeback meanwhile. An open
