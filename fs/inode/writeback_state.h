@@ -67,6 +67,8 @@ struct writeback_save {
 	/* The last error of the pending changes, or 0, and its reason. */
 	int error;
 	enum loss_reason reason;
+	/* The id of an unsaved file that has these changes in case of a crash, or 0. */
+	uint32_t early_copy;
 };
 
 struct inode_writeback {
@@ -86,6 +88,8 @@ struct inode_writeback {
 	uint64_t generation, committed;
 	/* True if no change has followed the last unsaved_copy of the file. */
 	bool is_copied;
+	/* The writeback with this number has the last change that is in save.early_copy. */
+	uint64_t early_copy_number;
 	/* Counts how often pending changes were dropped for a lost lock. */
 	uint32_t lock_losses;
 	/* The number of the writeback with the last change of a handle that is closed, or 0. No

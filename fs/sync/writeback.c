@@ -17,6 +17,7 @@
 #include "fs/sync/held_save.h"
 #include "fs/sync/revalidate.h"
 #include "fs/sync/writeback_drop.h"
+#include "fs/sync/writeback_unsaved.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -199,6 +200,8 @@ static void note_committed(struct fs *fs, struct inode *n, uint64_t size)
 	w->committed = w->generation;
 	w->held_since = 0;
 	w->save.error = 0;
+	if (w->committed >= w->early_copy_number)
+		unsaved_remove_early(fs, n);
 	writeback_end_replacing(fs, n, w->committed);
 	if (w->state == WRITEBACK_RETRY)
 		writeback_move(&fs->inodes, n, WRITEBACK_DIRTY);

@@ -10,6 +10,7 @@
 #include "fs/sync/idle_timer.h"
 #include "fs/sync/revalidate.h"
 #include "fs/sync/writeback_drop.h"
+#include "fs/sync/writeback_unsaved.h"
 
 #include <errno.h>
 #include <sys/param.h>
@@ -32,6 +33,7 @@ void writeback_update(struct fs *fs, struct inode *n)
 	if (file_pending(&n->file) || writeback_in_flight(n))
 		return;
 	held_save_end(fs, n, SAVE_DISCARD);
+	unsaved_remove_early(fs, n);
 	/* Nothing is pending. Also forget the lock lease, as the next writer may hold no lock. */
 	n->writeback.save = (struct writeback_save){0};
 	n->writeback.orphaned = 0;
@@ -188,6 +190,8 @@ void writeback_release(struct fs *fs, struct handle *h)
 		    (writeback_in_flight(n) || file_pending(&n->file)))
 			n->writeback.orphaned = MAX(n->writeback.orphaned, h->wrote);
 	}
+	if (h->writes && h->timed_out && !held)
+		unsaved_copy_early(fs, n, h);
 	/* Another handle's close, or the idle timer, writes back any later changes. */
 	n->open.writers -= h->writes;
 	h->writes = false;

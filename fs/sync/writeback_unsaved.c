@@ -2,6 +2,7 @@
 #include "fs/sync/writeback_unsaved.h"
 
 #include "base/clock.h"
+#include "base/random.h"
 #include "fs/sync/writeback_internal.h"
 #include "store/node/server/unsaved_writer.h"
 
@@ -69,21 +70,32 @@ static bool is_erased_since_sent(struct fs *fs, const struct inode *n, const str
 	return is_erased;
 }
 
-static void copy(struct fs *fs, struct inode *n, enum loss_reason reason, struct unsaved *u)
+static void set_id(struct unsaved *u, uint32_t id)
 {
+	snprintf(u->id, sizeof(u->id), "%08x", id);
+}
+
+/* Returns whether the file has bytes that need a copy. */
+static bool lacks_copy(const struct inode *n)
+{
+	const struct file *f = &n->file;
+
+	return !f->unlinked && !n->writeback.is_copied && (f->sent.bytes || f->written.bytes) &&
+	       !is_refused_save(n);
+}
+
+/* Completes the entry `u`, which has its key, and queues it. Returns its id, which is that of the
+ * early copy if there is one. */
+static uint32_t add_entry(struct fs *fs, struct inode *n, enum loss_reason reason,
+			  struct unsaved *u)
+{
+	const uint32_t early = n->writeback.save.early_copy;
+	const uint32_t id = early ? early : (uint32_t)(1 + random_nonzero() % UINT32_MAX);
 	struct file *f = &n->file;
-	const bool is_exempt = f->unlinked || reason == LOSS_DELETED;
 	struct stat st;
 
-	if (is_exempt || n->writeback.is_copied || !(f->sent.bytes || f->written.bytes))
-		return;
-	n->writeback.is_copied = true;
-	if (is_refused_save(n))
-		return;
+	set_id(u, id);
 	file_stat(f, &st);
-	find_key(fs, n, u->key);
-	if (reason == LOSS_UNKNOWN && is_erased_since_sent(fs, n, u))
-		return;
 	snprintf(u->reason, sizeof(u->reason), "%s", loss_reason_name(reason));
 	u->time_ns = clock_wall_ns();
 	u->size = file_size(f);
@@ -98,6 +110,51 @@ static void copy(struct fs *fs, struct inode *n, enum loss_reason reason, struct
 	void *content = u->size <= UNSAVED_BYTES_MAX ? calloc(1, u->size + 1) : NULL;
 	u->is_partial |= !content || !read_content(fs, f, content) || f->lost_size;
 	unsaved_writer_add(store_unsaved(fs->store), u, content);
+	return id;
+}
+
+void unsaved_copy_early(struct fs *fs, struct inode *n, const struct handle *closed)
+{
+	struct inode_writeback *w = &n->writeback;
+	struct unsaved u = {.is_partial = handle_others_write(n, closed)};
+
+	if (!lacks_copy(n))
+		return;
+	find_key(fs, n, u.key);
+	if (is_erased_since_sent(fs, n, &u))
+		return;
+	w->save.early_copy = add_entry(fs, n, LOSS_TIMEOUT, &u);
+	w->early_copy_number = n->file.written.bytes ? writeback_next(n) : w->generation;
+	KEEP(fs, file_changed, fs, n);
+}
+
+void unsaved_remove_early(struct fs *fs, struct inode *n)
+{
+	if (!n->writeback.save.early_copy)
+		return;
+	struct unsaved u = {0};
+
+	set_id(&u, n->writeback.save.early_copy);
+	unsaved_writer_remove(store_unsaved(fs->store), &u);
+	n->writeback.save.early_copy = 0;
+}
+
+/* Makes the final copy. An early one stays if it can't be renewed, as after a failed restart. */
+static void copy(struct fs *fs, struct inode *n, enum loss_reason reason, struct unsaved *u)
+{
+	if (n->file.unlinked || reason == LOSS_DELETED) {
+		unsaved_remove_early(fs, n);
+		return;
+	}
+	if (lacks_copy(n)) {
+		find_key(fs, n, u->key);
+		if (reason == LOSS_UNKNOWN && is_erased_since_sent(fs, n, u))
+			unsaved_remove_early(fs, n);
+		else
+			add_entry(fs, n, reason, u);
+	}
+	n->writeback.is_copied |= n->file.sent.bytes || n->file.written.bytes;
+	n->writeback.save.early_copy = 0;
 }
 
 void unsaved_copy(struct fs *fs, struct inode *n, enum loss_reason reason,
@@ -115,5 +172,9 @@ void unsaved_copy_for_keeper(struct fs *fs, struct inode *n, uint64_t kept_mount
 {
 	struct unsaved u = {.is_partial = handle_others_write(n, NULL), .kept_mount = kept_mount};
 
-	copy(fs, n, LOSS_UNMOUNT, &u);
+	/* The next daemon takes an early copy over, because the outage may continue. */
+	if (n->writeback.save.early_copy)
+		unsaved_copy_early(fs, n, NULL);
+	else
+		copy(fs, n, LOSS_UNMOUNT, &u);
 }

@@ -10,6 +10,12 @@
  * save, or if it has not changed since its last copy. */
 void unsaved_copy(struct fs *fs, struct inode *n, enum loss_reason reason,
 		  const struct handle *closed);
+/* Copies changes whose last close, that of `closed`, has timed out. They may still be committed,
+ * but their shell has exited with 0, and the outage can last until this machine is reset. If they
+ * are dropped, unsaved_copy replaces this copy. */
+void unsaved_copy_early(struct fs *fs, struct inode *n, const struct handle *closed);
+/* Removes the early copy, if any, because its changes are committed or their file is deleted. */
+void unsaved_remove_early(struct fs *fs, struct inode *n);
 /* Copies changes that are left to the keeper, because no daemon may follow. One that takes over the
  * mount with the id `kept_mount` removes the copy. */
 void unsaved_copy_for_keeper(struct fs *fs, struct inode *n, uint64_t kept_mount);

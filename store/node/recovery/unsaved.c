@@ -11,7 +11,6 @@
 
 #include "base/dir_sync.h"
 #include "base/durable_file.h"
-#include "base/random.h"
 #include "store/machine/command/tree.h"
 
 #include <dirent.h>
@@ -128,13 +127,14 @@ static int build_temporary(const char *data, const struct unsaved *u, struct spa
 	return error ? error : dir_sync_entries(data);
 }
 
-int unsaved_write(const char *data, struct unsaved *u, struct span content)
+int unsaved_write(const char *data, const struct unsaved *u, struct span content)
 {
 	char from[DATADIR_PATH_BYTES], to[DATADIR_PATH_BYTES];
 
-	snprintf(u->id, sizeof(u->id), "%08x", (unsigned)random_nonzero());
 	remove_entry(data, TEMPORARY); /* A crash may have left it. */
 	int error = build_temporary(data, u, content);
+	if (!error)
+		error = remove_entry(data, u->id);
 	if (!error && rename(path_of(data, TEMPORARY, "", from), path_of(data, u->id, "", to)) != 0)
 		error = -errno;
 	if (error)

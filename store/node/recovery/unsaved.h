@@ -29,8 +29,8 @@ struct unsaved {
 	uint64_t kept_mount;
 };
 
-/* Adds an entry with a new id, atomically and durably. Only one thread may call this. */
-int unsaved_write(const char *data, struct unsaved *u, struct span content);
+/* Adds an entry, or replaces the one with its id, durably. Only one thread may call this. */
+int unsaved_write(const char *data, const struct unsaved *u, struct span content);
 /* Reads all entries into the malloc'ed array *out, oldest first. Returns their count. */
 int unsaved_list(const char *data, struct unsaved **out);
 /* Returns the number of entries, without reading them. */

@@ -11,6 +11,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 #include <sys/queue.h>
 #include <sys/statvfs.h>
@@ -24,8 +25,9 @@
 struct job {
 	STAILQ_ENTRY(job) link;
 	struct unsaved entry;
+	enum { JOB_ADD, JOB_REMOVE, JOB_ERASE } kind;
 	void *content;
-	uint64_t erasure; /* If this log index is not 0, the job is to apply `cuts` instead. */
+	uint64_t erasure; /* The log index of the erasure that has the `cuts`. */
 	struct writer cuts;
 };
 
@@ -78,7 +80,8 @@ static int check_disk(const char *data, const struct unsaved *u)
 		return -errno;
 	const int count = unsaved_list(data, &all);
 	for (int i = 0; i < count; i++)
-		usage_add(&used, &all[i], u->writer);
+		if (strcmp(all[i].id, u->id) != 0)
+			usage_add(&used, &all[i], u->writer);
 	free(all);
 	const struct disk_measurement measured = {.size = disk.f_blocks * disk.f_frsize,
 						  .free = disk.f_bavail * disk.f_frsize};
@@ -96,9 +99,9 @@ static void log_refusal(const struct unsaved *u, int error)
 
 /* --- The thread --- */
 
-static int write_entry(const char *data, struct job *j)
+static int write_entry(const char *data, const struct job *j)
 {
-	struct unsaved *u = &j->entry;
+	const struct unsaved *u = &j->entry;
 	int error = check_disk(data, u);
 
 	if (!error)
@@ -109,6 +112,16 @@ static int write_entry(const char *data, struct job *j)
 		log_warn("the unsaved file %s is kept as %s; see `tallyctl unsaved`", u->key,
 			 u->id);
 	return error;
+}
+
+static void remove_entry(const char *data, const struct unsaved *u)
+{
+	const int error = unsaved_remove(data, u);
+
+	if (error)
+		log_error("cannot remove the unsaved file %s: %s", u->id, strerror(-error));
+	else
+		log_info("the unsaved file %s is no longer needed, and is removed", u->id);
 }
 
 /* Removes the entries from before the erasure `index` that `cuts` cover. If that is NULL, the
@@ -144,8 +157,10 @@ static void work(struct unsaved_writer *w)
 	struct job *j = STAILQ_FIRST(&w->jobs);
 
 	pthread_mutex_unlock(&w->mutex);
-	const bool is_refused = j && !j->erasure && write_entry(data_of(w), j) != 0;
-	if (j && j->erasure)
+	const bool is_refused = j && j->kind == JOB_ADD && write_entry(data_of(w), j) != 0;
+	if (j && j->kind == JOB_REMOVE)
+		remove_entry(data_of(w), &j->entry);
+	if (j && j->kind == JOB_ERASE)
 		erase_entries(w, &j->cuts, j->erasure);
 	const uint64_t erasure = mvcc_erasure(store_mvcc(w->store)).id;
 	if (erasure != w->erasure_seen)
@@ -158,7 +173,7 @@ static void work(struct unsaved_writer *w)
 	if (!j)
 		return;
 	STAILQ_REMOVE_HEAD(&w->jobs, link);
-	w->queued -= !j->erasure;
+	w->queued -= j->kind == JOB_ADD;
 	pthread_cond_broadcast(&w->changed);
 	writer_free(&j->cuts);
 	free(j->content);
@@ -243,7 +258,7 @@ static void enqueue(struct unsaved_writer *w, const struct job *job)
 	struct job *j = memcpy(xmalloc(sizeof(*j)), job, sizeof(*j));
 
 	STAILQ_INSERT_TAIL(&w->jobs, j, link);
-	w->queued += !j->erasure;
+	w->queued += j->kind == JOB_ADD;
 }
 
 void unsaved_writer_add(struct unsaved_writer *w, const struct unsaved *u, void *content)
@@ -259,7 +274,7 @@ void unsaved_writer_add(struct unsaved_writer *w, const struct unsaved *u, void 
 	if (error)
 		w->refused++;
 	else
-		enqueue(w, &(struct job){.entry = *u, .content = content});
+		enqueue(w, &(struct job){.kind = JOB_ADD, .entry = *u, .content = content});
 	pthread_mutex_unlock(&w->mutex);
 	if (error) {
 		log_refusal(u, error);
@@ -267,9 +282,17 @@ void unsaved_writer_add(struct unsaved_writer *w, const struct unsaved *u, void 
 	}
 }
 
+void unsaved_writer_remove(struct unsaved_writer *w, const struct unsaved *u)
+{
+	pthread_mutex_lock(&w->mutex);
+	if (w->stored + w->queued > 0 && wake(w) == 0)
+		enqueue(w, &(struct job){.kind = JOB_REMOVE, .entry = *u});
+	pthread_mutex_unlock(&w->mutex);
+}
+
 void unsaved_writer_erase(struct unsaved_writer *w, struct span cuts, uint64_t index)
 {
-	struct job job = {.erasure = index};
+	struct job job = {.kind = JOB_ERASE, .erasure = index};
 
 	pthread_mutex_lock(&w->mutex);
 	if (w->stored + w->queued > 0 && wake(w) == 0) {

@@ -29,8 +29,11 @@ void unsaved_writer_flush(struct unsaved_writer *w);
 void unsaved_writer_free(struct unsaved_writer *w);
 
 /* Queues an entry, and takes over the malloc'ed `content` of u->size bytes. That is NULL if the
- * file is too large to copy. If a limit or the disk refuses the entry, the log says so. */
+ * file is too large to copy. If a limit or the disk refuses the entry, the log says so. Otherwise
+ * it replaces an earlier entry with the same id. */
 void unsaved_writer_add(struct unsaved_writer *w, const struct unsaved *u, void *content);
+/* Queues the removal of the entry with the id of `u`. */
+void unsaved_writer_remove(struct unsaved_writer *w, const struct unsaved *u);
 /* Queues the removal of the entries that the cuts of the log entry `index` erase. */
 void unsaved_writer_erase(struct unsaved_writer *w, struct span cuts, uint64_t index);
 /* Removes the entries with this nonzero `kept_mount`, whose changes this daemon has taken over. It

@@ -2,7 +2,7 @@
  * unsaved`. Each round begins a shell save on N1, injects a random fault while its program pauses,
  * and lets it finish. The scripts are in test_no_silent_loss.sh.
  *
- * N1 is never killed: without a keeper, a killed daemon loses what it has only in memory
+ * No round kills N1: without a keeper, a killed daemon loses what it has only in memory
  * (docs/reference/saves.md). Nor is a stored file deleted, which is exempt too.
  *
  * UNSAVED_SEED repeats a run, and UNSAVED_ROUNDS sets its length. */
@@ -68,11 +68,65 @@ static void every_save_that_exits_with_0_is_stored_or_listed(void **state)
 			  &seed);
 }
 
+/* Round 0 creates its file, round 1 replaces one, and round 2 appends. N2 is then down. */
+static struct cluster *time_out_three_saves(const char *options)
+{
+	struct cluster *c = cluster_up(2, formatted(OPTIONS ",writeback_idle=60s%s", options));
+
+	assert_script_succeeds(c, "begin_save 0 0 0; begin_save 1 1 0; begin_save 2 1 1");
+	node_kill(c, N2);
+	assert_script_succeeds(c, "end_save 0; end_save 1; end_save 2; eventually has_entries 3");
+	return c;
+}
+
+static void saves_that_have_timed_out_survive_a_crash_during_the_outage(void **state)
+{
+	struct cluster *c = time_out_three_saves("");
+
+	(void)state;
+	node_kill(c, N1);
+	node_spawn(c, N1);
+	node_start(c, N2);
+	node_await_mount(c, N1);
+	assert_script_succeeds(c, "check_save 0; check_save 1; check_save 2");
+}
+
+/* The append is retried, and the other two may still commit. */
+static void assert_each_save_is_stored_or_listed_once(struct cluster *c)
+{
+	assert_script_succeeds(c, "eventually is_stored 2; eventually has_each_text_once");
+}
+
+static void a_save_that_commits_after_its_timeout_loses_its_entry(void **state)
+{
+	struct cluster *c = time_out_three_saves("");
+
+	(void)state;
+	node_start(c, N2);
+	assert_each_save_is_stored_or_listed_once(c);
+}
+
+static void the_next_daemon_of_a_kept_mount_adds_no_second_entry(void **state)
+{
+	struct cluster *c = time_out_three_saves(",keep_mount=60s");
+
+	(void)state;
+	node_kill(c, N1);
+	node_spawn(c, N1);
+	node_start(c, N2);
+	node_await_mount(c, N1);
+	assert_each_save_is_stored_or_listed_once(c);
+}
+
+#define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(every_save_that_exits_with_0_is_stored_or_listed,
-					  cluster_teardown),
+		TEST(every_save_that_exits_with_0_is_stored_or_listed),
+		TEST(saves_that_have_timed_out_survive_a_crash_during_the_outage),
+		TEST(a_save_that_commits_after_its_timeout_loses_its_entry),
+		TEST(the_next_daemon_of_a_kept_mount_adds_no_second_entry),
 	};
 
 	return RUN_SHELL_AND_C_TESTS(tests);

@@ -44,9 +44,17 @@ revoke_leases() {
 	done
 }
 
+has_entries() { [ "$(ctl1 unsaved | wc -l)" = $1 ]; }
+
+has_each_text_once() {
+	[ "$(cat $m2/*/file $d1/unsaved/*/content 2>/dev/null | grep text | sort | xargs)" = \
+		"text-0. text-1. text-2." ]
+}
+
+is_stored() { ctl2 get $1/file 2>/dev/null | grep -qxF "text-$1."; }
+
 is_stored_or_listed() {
-	ctl2 get $1/file 2>/dev/null | grep -qxF "text-$1." ||
-		ctl1 unsaved diff $1/file 2>/dev/null | grep -qxF "+text-$1."
+	is_stored $1 || ctl1 unsaved diff $1/file 2>/dev/null | grep -qxF "+text-$1."
 }
 
 check_save() { [ "$(cat $1.status)" != 0 ] || eventually is_stored_or_listed $1; }
