@@ -154,9 +154,9 @@ static void file_fields(struct fields *c, struct inode *n, uint32_t *journal)
 	FIELD(c, n->version.had_set_id);
 	FIELD(c, n->open.was_locked);
 	FIELD(c, w.save.early_copy);
-	/* Two unused fields keep the layout compatible with other versions of the daemon. */
-	for (int i = 0; i < 2; i++)
-		FIELD(c, (uint64_t){0});
+	FIELD(c, w.is_copied);
+	/* An unused field keeps the layout compatible with other versions of the daemon. */
+	FIELD(c, (uint64_t){0});
 	if (c->decodes && fields_check(c, w.lost <= 0 && w.lost > -KEPT_ERRNO_END)) {
 		inode_note_set_id(n, n->file.st.st_mode);
 		n->mapping.wrote = mapping_wrote;

@@ -124,7 +124,7 @@ void writeback_note_unknown(struct inode *n);
 struct writeback_kept {
 	struct writeback_save save;
 	uint64_t fenced_by;
-	bool failed, retried, abandoned, has_orphans, under_lock;
+	bool failed, retried, abandoned, has_orphans, under_lock, is_copied;
 	int lost;
 };
 /* Returns the file's writeback state, for the next daemon to pass to writeback_restore. */

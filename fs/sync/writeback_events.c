@@ -230,6 +230,7 @@ struct writeback_kept writeback_keep(const struct inode *n)
 				      .retried = writeback_is_retried(n),
 				      .abandoned = n->writeback.state == WRITEBACK_ABANDONED,
 				      .has_orphans = writeback_has_orphans(n),
+				      .is_copied = n->writeback.is_copied,
 				      .lost = n->writeback.lost};
 
 	if (writeback_sent_lease(n))
@@ -244,6 +245,7 @@ void writeback_restore(struct inode *n, const struct writeback_kept *kept)
 						.fenced_by = kept->fenced_by,
 						.under_lock = kept->under_lock,
 						.orphaned = kept->has_orphans,
+						.is_copied = kept->is_copied,
 						.lost = kept->lost,
 						.written_ns = clock_mono_ns(),
 						.unsent_ns = clock_mono_ns()};

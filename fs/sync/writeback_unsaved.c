@@ -172,9 +172,12 @@ void unsaved_copy_for_keeper(struct fs *fs, struct inode *n, uint64_t kept_mount
 {
 	struct unsaved u = {.is_partial = handle_others_write(n, NULL), .kept_mount = kept_mount};
 
-	/* The next daemon takes an early copy over, because the outage may continue. */
-	if (n->writeback.save.early_copy)
+	/* The next daemon takes an early copy over, because the outage may continue. It removes any
+	 * other, which therefore does not count for `is_copied`. */
+	if (n->writeback.save.early_copy) {
 		unsaved_copy_early(fs, n, NULL);
-	else
-		copy(fs, n, LOSS_UNMOUNT, &u);
+	} else if (lacks_copy(n)) {
+		find_key(fs, n, u.key);
+		add_entry(fs, n, LOSS_UNMOUNT, &u);
+	}
 }

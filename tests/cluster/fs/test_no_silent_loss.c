@@ -14,7 +14,7 @@
 
 enum { N1, N2 }; /* node indexes; N2 is needed for the quorum */
 enum fault { LOST_QUORUM, STOP, STOP_WITHOUT_QUORUM, REMOVED_DIRECTORY, LOST_LOCK, FAULTS };
-enum { FORM_LOCKED = 4, FORMS }; /* the forms of begin_save */
+enum { FORM_LOCKED = 4, FORMS }; /* the forms of begin_save that rounds choose from */
 
 #define OPTIONS "timeout=1s,election=200ms,heartbeat=20ms"
 
@@ -68,12 +68,12 @@ static void every_save_that_exits_with_0_is_stored_or_listed(void **state)
 			  &seed);
 }
 
-/* Round 0 creates its file, round 1 replaces one, and round 2 appends. N2 is then down. */
+/* Round 0 creates its file, round 1 replaces one in two parts, and round 2 appends. */
 static struct cluster *time_out_three_saves(const char *options)
 {
 	struct cluster *c = cluster_up(2, formatted(OPTIONS ",writeback_idle=60s%s", options));
 
-	assert_script_succeeds(c, "begin_save 0 0 0; begin_save 1 1 0; begin_save 2 1 1");
+	assert_script_succeeds(c, "begin_save 0 0 0; begin_save 1 1 5; begin_save 2 1 1");
 	node_kill(c, N2);
 	assert_script_succeeds(c, "end_save 0; end_save 1; end_save 2; eventually has_entries 3");
 	return c;

@@ -22,6 +22,7 @@ begin_save() {
 	2) save="{ ./generate $1; /bin/true; } >$file" ;;
 	3) save="exec 3>$file; ./generate $1 >&3" ;;
 	4) save="flock $m1/$1 sh -c './generate $1 >$file'" ;;
+	5) save="{ ./generate $1; echo rest; } >$file" ;;
 	esac
 	(
 		status=0
