@@ -92,6 +92,7 @@ static const char usage[] =
 	"                        the initial members; used only when DATA is new\n"
 	"  secret=FILE           the key of the cluster, or of this mirror;\n"
 	"                        required for client= and non-loopback addresses\n"
+	"                        (~/.tallyfs.key; for root, /var/lib/tallyfs.key)\n"
 	"  listen=HOST:PORT      accept other nodes here (the address in cluster=)\n"
 	"  client=HOST:PORT      accept tallyctl and mirrors here\n"
 	"  mirror=HOST:PORT/...  be a read-only mirror of these nodes (their client=)\n"
@@ -128,7 +129,7 @@ struct daemon {
 	/* The absolute path of the secret file, or an empty string for none. */
 	char secret_file[PATH_MAX];
 	char mount_words[OPTIONS_WORDS_MAX];
-	struct secret *secret; /* The cluster's key, or NULL on a mirror and without secret=. */
+	struct secret *secret; /* The cluster's key, or NULL on a mirror and without a file. */
 	struct keyring *keyring;
 	struct rekey rekey;
 	struct daemonize background;
@@ -138,8 +139,7 @@ struct daemon {
 	struct etcd_paths etcd_paths;
 	/* The server for etcd's API, or NULL without the option etcd=. */
 	struct http_server *etcd;
-	/* The server that admits machines for `tallyctl join`, or NULL without the option
-	 * secret=. */
+	/* The server that admits machines for `tallyctl join`, or NULL without `secret`. */
 	struct join_server *join;
 	struct fs *fs;
 	/* The device number of the mount. It is 0 without a mount, or if it is unknown. */
@@ -300,8 +300,8 @@ static int check_paths(struct daemon *d)
 	return error ? error : datadir_check_unused(d->data, d->mountpoint, &d->why);
 }
 
-/* Blocks signals for sigwait, here and in all later threads, and fills d->stop_signals. With the
- * option secret=, SIGHUP reloads the key instead of stopping the daemon. With etcd_tls= it must not
+/* Blocks signals for sigwait, here and in all later threads, and fills d->stop_signals. With a
+ * secret file, SIGHUP reloads the key instead of stopping the daemon. With etcd_tls= it must not
  * stop the daemon either, which notices new certificates by itself. Otherwise a SIGHUP that
  * nohup(1) ignores is left unblocked, so that it stays ignored. */
 static void block_signals(struct daemon *d)

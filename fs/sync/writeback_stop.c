@@ -53,7 +53,7 @@ static void log_if_left_to_keeper(struct fs *fs, struct inode *n, uint64_t kept_
 {
 	pthread_mutex_lock(&n->file.lock);
 	if (writeback_state_of(n) != WRITEBACK_CLEAN)
-		log_save(fs, n, "waits for the next daemon, and is lost if unmounted before then");
+		log_save(fs, n, "waits for the next daemon, or else for `tallyctl unsaved`");
 	unsaved_copy_for_keeper(fs, n, kept_mount);
 	pthread_mutex_unlock(&n->file.lock);
 }

@@ -174,7 +174,7 @@ static void assert_save_is_lost_with(int error)
 	victim_kill_and_restart();
 	assert_int_equal(link(t, victim_path("link")) || rename(t, victim_path("app")), 0);
 	assert_true(file_is(victim_path("app"), "new"));
-	int kept = victim_log_count(formatted("if unmounted before then: %s\n", t));
+	int kept = victim_log_count(formatted("`tallyctl unsaved`: %s\n", t));
 	assert_int_equal(victim_log_count(formatted(": %s\n", t)) - kept, 1);
 }
 
