@@ -21,7 +21,7 @@ enum cow_reason cow_reason_of(int fd);
 void cow_disable(const char *dir);
 
 /* btrfs reports freed blocks only after its next transaction commit, up to 30 seconds later
- * (findings/btrfs-frees-space-late.sh). This starts that commit, if `fd` is on btrfs. */
+ * (tests/assumptions/btrfs-frees-space-late.sh). This starts that commit, if `fd` is on btrfs. */
 void cow_show_freed_space(int fd);
 
 #endif

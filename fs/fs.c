@@ -1,5 +1,5 @@
 /* fs.c: mounts, serves and unmounts the file system, and wires the modules of fs/ together. With
- * keep_mount=, a small "keeper" process (fs/keep) holds the mount open between two daemons, so a
+ * keep_mount=, a small "keeper" process (ext/keep_mount) holds the mount open between two daemons, so a
  * daemon may inherit its mount at startup, and hand it over at shutdown. */
 #include "fs/fs.h"
 
@@ -23,16 +23,16 @@
 #include "fs/fuse/request.h"
 #include "fs/fuse/workers.h"
 #include "fs/inotify/inotify.h"
-#include "fs/keep/keep.h"
+#include "ext/keep_mount/keep.h"
 #include "fs/locks/part.h"
 #include "fs/ops/directory.h"
 #include "fs/ops/ops.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/locks/mirror_locks.h"
-#include "fs/sync/held_save.h"
-#include "fs/sync/part.h"
-#include "fs/sync/revalidate.h"
-#include "fs/sync/writeback.h"
+#include "fs/writeback/held_save.h"
+#include "fs/writeback/part.h"
+#include "fs/writeback/revalidate.h"
+#include "fs/writeback/writeback.h"
 #include "fs/virtual/watch_stream.h"
 
 #include <errno.h>
@@ -146,7 +146,7 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
 	struct fs *fs = userdata;
 
 	/* Linux 6.18 (protocol 7.45) repeats a failed LOOKUP, and Linux 7.3 (7.46) does not. See
-	 * findings/fuse-hidden-error-unmounts.sh. */
+	 * tests/assumptions/fuse-hidden-error-unmounts.sh. */
 	fs->kernel.lookup_repeats = conn->proto_minor < 46;
 	fs->kernel.rename_unlinks = conn->proto_minor >= 35;
 	fs->kernel.skips_flush = conn->proto_minor >= 35; /* FOPEN_NOFLUSH */

@@ -70,7 +70,7 @@ struct fs;
 void fs_check_kept_mount(struct store *s);
 /* Mounts the file system. Requests wait until fs_serve runs. On failure nothing stays mounted, and
  * `why` explains the error in one line. If a keeper holds the mount of an earlier daemon, that
- * mount is taken over or replaced (fs/keep/README.md). Returns -EINTR if `cancelled` gives up. */
+ * mount is taken over or replaced (ext/keep_mount/README.md). Returns -EINTR if `cancelled` gives up. */
 int fs_mount(struct store *s, const struct fs_config *config, struct fs **out, struct error *why);
 /* Returns the device number of the mount, or 0 if it is unknown. */
 dev_t fs_device(const struct fs *fs);

@@ -4,7 +4,7 @@
 
 #include "base/secret.h"
 
-#include "store/health.h"
+#include "store/health_code.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -62,7 +62,7 @@ struct store_config {
 	/* The key that encrypts traffic, borrowed until store_close. It is NULL only on a mirror,
 	 * or on a node without an address. */
 	const struct secret *secret;
-	/* The keys of the feed for mirrors (store/mirroring/feed/keyring.h), borrowed until
+	/* The keys of the feed for mirrors (ext/mirror/feed/keyring.h), borrowed until
 	 * store_close. It is NULL on a member without `secret`. A mirror has a keyring, and no
 	 * `secret`. */
 	struct keyring *keyring;

@@ -6,7 +6,7 @@
 #include "base/dir_sync.h"
 #include "base/durable_file.h"
 #include "base/path_trust.h"
-#include "store/machine/mvcc/dump.h"
+#include "store/mvcc/dump.h"
 
 #include <dirent.h>
 #include <errno.h>

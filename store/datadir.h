@@ -12,14 +12,14 @@
  *   recover.lock   locked while `tallyctl recover` works on the data of a running node
  *   recovery       the copy of node, wal and store on which `tallyctl recover` works
  *   recovered      that copy when it is finished, until its parts are in their places
- *   watchers       a report of each copy and `on-change` (cmd/tallyctl/fleet/outcome.h)
+ *   watchers       a report of each copy and `on-change` (ext/reports/ctl/outcome.h)
  *   ctl.reserve    on XFS, space for creating the sockets `ctl` and `keeper` on a full disk
  *   last_backup    an empty file, whose mtime is when the node last served a backup
- *   kept_mount     the id of the mount that has shown this data (fs/keep/history.c)
- *   unsaved        files that the cluster could not store (store/node/recovery/unsaved.h)
+ *   kept_mount     the id of the mount that has shown this data (ext/keep_mount/history.c)
+ *   unsaved        files that the cluster could not store (store/recovery/unsaved.h)
  *
  * A mirror has no log, but the files `mirror`, `upstreams`, `journal` and `reserve`
- * (store/mirroring/mirror).
+ * (ext/mirror/follow).
  *
  * Installing a snapshot takes two renames, and so does setting log and store aside. After a
  * crash between the renames, the next start completes the second one. */

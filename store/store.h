@@ -1,6 +1,6 @@
 /* store.h: the replicated store, as the file system and the client API use it.
  *
- * Reads (store/machine/mvcc/mvcc.h) use this node's local state, which may be stale. A linearizable
+ * Reads (store/mvcc/mvcc.h) use this node's local state, which may be stale. A linearizable
  * reader first waits for store_barrier. Its reads then include every write that had completed on
  * any node before the barrier began. A write is a command, which store_submit proposes. The write
  * is complete once this node has applied it.
@@ -12,10 +12,10 @@
 #define TALLY_STORE_STORE_H
 
 #include "base/error.h"
-#include "store/machine/command/command.h"
-#include "store/machine/command/op.h"
+#include "store/command/command.h"
+#include "store/command/op.h"
 #include "store/config.h"
-#include "store/machine/mvcc/mvcc.h"
+#include "store/mvcc/mvcc.h"
 
 struct store;
 struct auth_table;
@@ -54,7 +54,7 @@ void store_await_readable(struct store *s, struct store_op *op);
  * leases_get on a follower knows only of the renewals that this node has made. */
 void store_lease_barrier(struct store *s, uint64_t lease, struct store_op *op);
 /* Returns whether a write from this node's mount is stored but not applied yet (a held save,
- * store/machine/state/hold.h). The writer's close(2) may have returned already. So a read without a
+ * store/tables/hold.h). The writer's close(2) may have returned already. So a read without a
  * barrier must first call store_await_held_saves, to see this machine's own writes. */
 bool store_has_held_saves(struct store *s);
 /* Works like store_barrier, but also succeeds while this node has no quorum. */
@@ -76,7 +76,7 @@ uint64_t store_log_last(struct store *s);
  * but it enters no log more than half a timeout later.
  *
  * A LEASE_KEEPALIVE enters the log only to revive an expired lease
- * (store/node/server/lease_renewal.h). If it succeeds, the lease does not expire within its TTL
+ * (store/replica/lease_renewal.h). If it succeeds, the lease does not expire within its TTL
  * from the start of this call. It fails with -ENOENT if the lease no longer exists. */
 void store_submit(struct store *s, const struct command *c, struct store_op *op);
 /* Immediately sends any command that is being delayed for batching (op->deferred). */
@@ -103,7 +103,7 @@ void store_cancel(struct store *s, struct store_op *op);
 void store_interrupt(struct store *s, struct store_op *op, int64_t at_ns);
 
 /* Registers the callback through which the store asks the mount which of its held saves
- * (store/machine/state/hold.h) belong to files that are still open. `ask` must not block, and NULL
+ * (store/tables/hold.h) belong to files that are still open. `ask` must not block, and NULL
  * removes it. Answer each call with one store_answer_holds, from any thread. A file counts as open
  * only if its last close(2) had not returned when `ask` was called. The cluster publishes the other
  * held saves after a second. */
@@ -124,7 +124,7 @@ struct store_opening {
 	uint64_t unapplied; /* The number of log entries after `index`. */
 };
 struct store_opening store_opening(const struct store *s);
-/* Returns the mirror that this node is (store/mirroring/mirror/mirror.h), or NULL on a member. On a
+/* Returns the mirror that this node is (ext/mirror/follow/mirror.h), or NULL on a member. On a
  * mirror, each command and each change of the membership fails with -EROFS. */
 struct mirror *store_mirror(struct store *s);
 /* Returns the table of snapshots that clients are downloading. */
@@ -147,7 +147,7 @@ const struct store_config *store_settings(const struct store *s);
 uint64_t store_quota(const struct store *s, uint32_t uid);
 /* These two functions return -ENOSPC if a write would take the live data beyond store_quota. The
  * first checks `bytes` more, and the second a new value for `key`. Users other than root must also
- * leave root's reserve free, and stay within their share (store/machine/state/user_share.h). */
+ * leave root's reserve free, and stay within their share (store/tables/user_share.h). */
 int store_admit(struct store *s, uint64_t bytes, uint32_t uid);
 int store_admit_value(struct store *s, struct span key, uint64_t size, uint32_t uid);
 /* Whatever max_file= says, one command has at most STORE_SAVE_BYTES_MAX of content, and apply lets

@@ -4,7 +4,7 @@
 #define TALLY_CMD_TALLYCTL_OVERRIDE_H
 
 #include "base/error.h"
-#include "store/machine/command/tree.h"
+#include "store/command/tree.h"
 
 #define OVERRIDE_CLAUSES_MAX 32
 

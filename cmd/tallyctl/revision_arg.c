@@ -5,7 +5,7 @@
 #include "base/duration.h"
 #include "cmd/lib/timestamp.h"
 #include "fs/inode/path.h"
-#include "store/machine/command/command.h"
+#include "store/command/command.h"
 
 #include <errno.h>
 #include <fnmatch.h>

@@ -4,7 +4,7 @@
  * point with auto_unmount, and otherwise NULL. */
 #include "cmd/tallyfs/abort_helper.h"
 
-#include "cmd/tallyfs/keep_mount.h"
+#include "ext/keep_mount/daemon/keep_mount.h"
 #include "fs/fs.h"
 
 #include <errno.h>

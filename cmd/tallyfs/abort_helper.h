@@ -10,7 +10,7 @@
  * that `killall tallyfs` does not kill it.
  *
  * With the option auto_unmount, the helper then detaches the dead mount. fusermount3 would do that
- * only if it wins a race (findings/fusermount-auto-unmount-order.sh).
+ * only if it wins a race (tests/assumptions/fusermount-auto-unmount-order.sh).
  *
  * If the keeper of DATA holds the mount, the helper does all this only if the keeper dies too. */
 #ifndef TALLY_CMD_TALLYFS_ABORT_HELPER_H

@@ -20,7 +20,7 @@
 #include "cmd/tallyfs/daemonize.h"
 #include "cmd/tallyfs/datadir_check.h"
 #include "cmd/tallyfs/hidden_files.h"
-#include "cmd/tallyfs/keep_mount.h"
+#include "ext/keep_mount/daemon/keep_mount.h"
 #include "cmd/tallyfs/machine.h"
 #include "cmd/tallyfs/notify.h"
 #include "cmd/tallyfs/options.h"
@@ -29,12 +29,12 @@
 #include "cmd/tallyfs/setup_child.h"
 #include "fs/fs.h"
 #include "store/datadir.h"
-#include "store/node/recovery/poison.h"
-#include "store/serve/api/endpoint.h"
-#include "store/machine/command/users.h"
-#include "store/mirroring/feed/keyring.h"
-#include "store/node/cluster/identity.h"
-#include "store/serve/join/server.h"
+#include "store/recovery/poison.h"
+#include "store/endpoint/endpoint.h"
+#include "store/command/users.h"
+#include "ext/mirror/feed/keyring.h"
+#include "store/members/identity.h"
+#include "ext/setup/join/server.h"
 
 #include <errno.h>
 #include <fcntl.h>

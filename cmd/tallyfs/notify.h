@@ -3,7 +3,7 @@
 #ifndef TALLY_CMD_TALLYFS_NOTIFY_H
 #define TALLY_CMD_TALLYFS_NOTIFY_H
 
-#include "store/serve/api/readiness.h"
+#include "store/endpoint/readiness.h"
 
 #include <pthread.h>
 

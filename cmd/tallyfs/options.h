@@ -4,7 +4,7 @@
 #define TALLY_CMD_TALLYFS_OPTIONS_H
 
 #include "base/error.h"
-#include "cmd/tallyfs/etcd_options.h"
+#include "ext/etcd/daemon/etcd_options.h"
 #include "cmd/tallyfs/inherited.h"
 #include "fs/fs.h"
 

@@ -2,7 +2,7 @@
 #ifndef TALLY_CMD_TALLYFS_REKEY_H
 #define TALLY_CMD_TALLYFS_REKEY_H
 
-#include "store/mirroring/feed/keyring.h"
+#include "ext/mirror/feed/keyring.h"
 
 #include <pthread.h>
 #include <stdatomic.h>

@@ -12,9 +12,9 @@
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
 #include "fs/cache/prune.h"
-#include "fs/stale/stale_dir.h"
-#include "store/machine/command/definitions.h"
-#include "store/machine/kv/key.h"
+#include "fs/renamed/stale_dir.h"
+#include "store/command/definitions.h"
+#include "store/command/key_spelling.h"
 
 #include <errno.h>
 #include <limits.h>

@@ -27,7 +27,7 @@ enum spelling_scope {
 	AMONG_NEW_FILES,
 	AMONG_ALL_FILES /* Regular files in the store count too. */
 };
-/* An etcd key has a plain and an escaped file name (store/machine/kv/key.h), and only one may
+/* An etcd key has a plain and an escaped file name (store/command/key_spelling.h), and only one may
  * exist. Returns -EEXIST if a file has the other form of `name`. */
 int entry_check_spelling(struct fs *fs, struct inode *parent, const char *name,
 			 enum spelling_scope scope);

@@ -7,7 +7,7 @@
 #ifndef TALLY_FS_CACHE_EVENT_THREAD_H
 #define TALLY_FS_CACHE_EVENT_THREAD_H
 
-#include "store/machine/watch/watch.h"
+#include "store/watch/watch.h"
 
 struct event_thread;
 

@@ -12,8 +12,8 @@
 #include "fs/cache/entry.h"
 #include "fs/cache/internal.h"
 #include "fs/fuse/connection.h"
-#include "fs/stale/stale_dir.h"
-#include "store/mirroring/mirror/mirror.h"
+#include "fs/renamed/stale_dir.h"
+#include "ext/mirror/follow/mirror.h"
 #include "base/numbers.h"
 
 #include <errno.h>

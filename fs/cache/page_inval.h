@@ -32,7 +32,7 @@ void page_inval_attr(struct fs *fs, struct inode *n);
  * reading the attributes. It is false for the first GETATTR of the root. A cached reply could need
  * an invalidation, and the kernel drops a reply that an invalidation overtakes. The root would then
  * keep its initial mode 0, and the caller would get EACCES
- * (findings/fuse-first-root-getattr-lost.sh). */
+ * (tests/assumptions/fuse-first-root-getattr-lost.sh). */
 bool page_inval_attr_may_cache(struct fs *fs, struct inode *n);
 /* Call this when the permissions of the directory `n` change. The kernel discards a reply that an
  * invalidation overtakes, and then checks the call against the old permissions. So this pauses
@@ -41,7 +41,7 @@ void page_inval_new_permissions(struct inode *n);
 /* Returns whether that pause is in effect. `n` may be any inode. */
 bool page_inval_attr_is_paused(const struct inode *n);
 
-/* These get and set the count of the root's GETATTR requests, which fs/keep passes on. */
+/* These get and set the count of the root's GETATTR requests, which ext/keep_mount passes on. */
 unsigned page_inval_root_getattrs(const struct fs *fs);
 void page_inval_set_root_getattrs(struct fs *fs, unsigned count);
 

@@ -10,7 +10,7 @@
 #include "fs/cache/internal.h"
 #include "fs/cache/page_inval.h"
 #include "fs/fuse/caller.h"
-#include "store/machine/command/acl.h"
+#include "store/command/acl.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -8,8 +8,8 @@
 #define TALLY_FS_FUSE_CALLER_H
 
 #include "fs/fuse/mount.h"
-#include "store/machine/command/acl.h"
-#include "store/machine/command/rights.h"
+#include "store/command/acl.h"
+#include "store/command/rights.h"
 
 #include <stdio.h>
 

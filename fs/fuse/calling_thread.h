@@ -36,7 +36,7 @@ struct inode_event {
 	_Atomic int64_t at_ns;
 };
 
-/* The thread's last ESTALE, and what decides about the next one (fs/stale/retry.h). */
+/* The thread's last ESTALE, and what decides about the next one (fs/renamed/retry.h). */
 struct retry {
 	_Atomic enum retry_state state;
 	_Atomic int64_t refused_ns; /* The time of the last ESTALE, or 0. It stays in RETRY_IDLE. */

@@ -60,7 +60,7 @@ static int connection_divert_reply(struct fuse_session *session, const struct fu
 {
 	int fd = fuse_session_fd(session);
 	/* F_DUPFD_CLOEXEC would mislead the thread sanitizer. See
-	 * findings/tsan-forgets-fcntl-duplicates.sh. */
+	 * tests/assumptions/tsan-forgets-fcntl-duplicates.sh. */
 	int device = dup(fd);
 
 	if (device < 0)

@@ -32,7 +32,7 @@ struct handle {
 	 * writes are then the file's whole content, so losing them marks the file (losses.h). */
 	bool fills;
 	/* During an all-or-nothing ("replacing") save, the sequence number of the writeback that
-	 * completes it. It is 0 for a stream, such as a log (fs/sync/writeback_stream.c). */
+	 * completes it. It is 0 for a stream, such as a log (fs/writeback/writeback_stream.c). */
 	uint64_t replaces;
 	bool syncs;        /* True with O_SYNC, O_DSYNC, or the mount option `sync`. */
 	int64_t opened_ns; /* The monotonic time of the open(2). Only writers set it. */
@@ -172,7 +172,7 @@ void handles_each(struct fs *fs, void (*visit)(struct fs *fs, struct handle *h, 
 uint64_t handle_id_add(struct fs *fs, void *open);
 void handle_id_remove(struct fs *fs, uint64_t id);
 
-/* The next three functions take no lock. fs/keep calls them before the workers start. */
+/* The next three functions take no lock. ext/keep_mount calls them before the workers start. */
 
 /* Returns the newest handle, whose `link` leads to the others, or NULL. */
 struct handle *handles_first(struct fs *fs);

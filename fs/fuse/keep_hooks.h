@@ -1,11 +1,11 @@
-/* keep_hooks.h: hooks through which fs/keep records what the next daemon needs to take over the
- * mount (keep_mount=, see fs/keep/README.md). They let lower folders call it without including it.
+/* keep_hooks.h: hooks through which ext/keep_mount records what the next daemon needs to take over the
+ * mount (keep_mount=, see ext/keep_mount/README.md). They let lower folders call it without including it.
  *
  * Each hook runs before the kernel learns of the change, and none of them waits. */
 #ifndef TALLY_FS_FUSE_KEEP_HOOKS_H
 #define TALLY_FS_FUSE_KEEP_HOOKS_H
 
-#include "store/machine/mvcc/mvcc.h"
+#include "store/mvcc/mvcc.h"
 
 struct command;
 struct fs;
@@ -21,7 +21,7 @@ struct stream_position {
 	uint64_t taken;  /* The number of their bytes that were read. */
 };
 
-/* The state of an open file that only the next daemon needs (fs/keep). */
+/* The state of an open file that only the next daemon needs (ext/keep_mount). */
 struct handle_kept {
 	int flags;          /* The flags of open(2). */
 	uint64_t opened_by; /* The kernel's id of the request that opened the file. */

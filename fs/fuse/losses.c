@@ -10,9 +10,9 @@
 #include "base/crc32c.h"
 #include "base/log.h"
 #include "fs/fuse/internal.h"
-#include "store/machine/command/author.h"
-#include "store/machine/command/tree.h"
-#include "store/machine/state/user_share.h"
+#include "store/command/author.h"
+#include "store/command/tree.h"
+#include "store/tables/user_share.h"
 
 #include <stdio.h>
 #include <stdlib.h>

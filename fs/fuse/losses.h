@@ -3,7 +3,7 @@
  * A script that writes a temporary file and renames it may not notice a failed save. So a file that
  * has lost its new content is marked by inode number, and rename(2) and link(2) of it fail on this
  * mount. The mark is cleared when this mount writes back a complete content, or when anyone else
- * rewrites the file (losses_review). fs/sync/writeback_drop.c decides when a save is dropped.
+ * rewrites the file (losses_review). fs/writeback/writeback_drop.c decides when a save is dropped.
  *
  * A directory above a marked file can't be renamed either. Unless the file still has its whole old
  * content, it also can't be opened for reading, which stops cp(1) and `sed -i`.

@@ -4,7 +4,7 @@
 
 #include "base/alloc.h"
 #include "fs/fuse/internal.h"
-#include "store/machine/command/author.h"
+#include "store/command/author.h"
 
 #include <pthread.h>
 #include <stdlib.h>

@@ -40,7 +40,7 @@ struct queue_wait {
 /* Returns whether the request may start a writeback now. The caller holds rq->inode->file.lock. */
 typedef bool writeback_condition(const struct request *rq);
 
-/* The wait for a writeback of rq->inode (fs/sync/writeback.h). */
+/* The wait for a writeback of rq->inode (fs/writeback/writeback.h). */
 struct writeback_wait {
 	/* The condition under which the request may start a writeback, or NULL if it always may. */
 	writeback_condition *condition;
@@ -67,7 +67,7 @@ struct writeback_wait {
 	uint32_t lock_losses;
 };
 
-/* The check whether the call came through a directory's outdated name (fs/stale/stale_dir.h). */
+/* The check whether the call came through a directory's outdated name (fs/renamed/stale_dir.h). */
 struct stale_dir_wait {
 	unsigned use; /* The enum stale_dir_use of the check. */
 	/* The check covers rq->inode and these two, which are not references and may be NULL. */
@@ -192,7 +192,7 @@ union job_state {
 	uint64_t follow_revision; /* revalidate.c has yet to apply this change to rq->inode. */
 	uint64_t hold_number;     /* held_save_send_next stores the held save with this id. */
 	uint64_t unlock_id;       /* delayed_unlock.c sends the unlock with this id. */
-	/* fs/keep/locks.c releases the locks that an earlier daemon has left behind. */
+	/* ext/keep_mount/locks.c releases the locks that an earlier daemon has left behind. */
 	struct lock_sweep {
 		uint64_t lease;
 		struct writer known; /* The sorted ids of the handles whose locks stay. */

@@ -3,7 +3,7 @@
 #ifndef TALLY_FS_INODE_ATTR_H
 #define TALLY_FS_INODE_ATTR_H
 
-#include "store/machine/command/command.h"
+#include "store/command/command.h"
 
 #include <sys/stat.h>
 #include <time.h>

@@ -4,7 +4,7 @@
 
 #include "base/alloc.h"
 #include "base/assertion.h"
-#include "store/machine/state/user_share.h"
+#include "store/tables/user_share.h"
 
 #include <stdlib.h>
 

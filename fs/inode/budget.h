@@ -1,5 +1,5 @@
 /* budget.h: a memory limit that all users share, with the usage of each user.
- * store/machine/state/user_share.h defines how much one user may take.
+ * store/tables/user_share.h defines how much one user may take.
  *
  * A mount has three budgets: for dirty data, for open files, and for inodes. Any thread may call
  * these functions. They take no lock but the budget's own (fs/LOCKING.md). */

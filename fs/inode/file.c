@@ -9,8 +9,8 @@
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/clock.h"
-#include "store/machine/command/acl.h"
-#include "store/machine/mvcc/cost.h"
+#include "store/command/acl.h"
+#include "store/mvcc/cost.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -315,7 +315,7 @@ ssize_t file_read_at(const struct file *f, struct mvcc *m, uint64_t offset, void
 		return 0;
 	if (size > end - offset)
 		size = (size_t)(end - offset);
-	/* An open file's version can be lost in a daemon restart (fs/keep). */
+	/* An open file's version can be lost in a daemon restart (ext/keep_mount). */
 	if (!f->version && offset < stored_size)
 		return -ESTALE;
 	if (f->loaded && offset < stored_size) {

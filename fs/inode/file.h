@@ -3,7 +3,7 @@
  * All programs on this mount that have the inode open share this state, as on a local disk. Two
  * write buffers overlay the stored version. `sent` holds the changes of the writeback in flight,
  * and is immutable. `written` holds later changes, which are called pending. A writeback starts by
- * moving `written` to `sent` (fs/sync/writeback.h).
+ * moving `written` to `sent` (fs/writeback/writeback.h).
  *
  * Every function needs f->lock, unless its comment says otherwise. Errors are negative errnos, and
  * leave the file unchanged. */
@@ -59,7 +59,7 @@ struct file {
 	struct budget *dirty_budget;
 	/* The memory that this file currently counts against the budget for dirty data. */
 	struct budget_part part;
-	uint64_t journal_bytes; /* The file's journal (fs/keep) takes this much of `part`. */
+	uint64_t journal_bytes; /* The file's journal (ext/keep_mount) takes this much of `part`. */
 	const struct file_observer *observer; /* This may be NULL. */
 	struct attr_change sent_attr; /* The attribute changes of the writeback in flight. */
 	struct attr_change attr;      /* The pending attribute changes. */
@@ -192,7 +192,7 @@ void file_thaw(struct file *f);
  * yet (a held save). Unlike file_thaw, it retains all attribute changes. */
 void file_thaw_held(struct file *f);
 /* These discard the pending changes, and those of a failed writeback (`sent`). Only
- * fs/sync/writeback_drop.c calls them. */
+ * fs/writeback/writeback_drop.c calls them. */
 void file_discard(struct file *f);
 void file_discard_sent(struct file *f);
 /* Switches the file to the version in `r`, and takes ownership of `r`. Local changes stay on top of

@@ -1,7 +1,7 @@
 /* held_state.h: the state of a file's held save, which is a copy of the pending changes that the
  * cluster stores but does not show yet.
  *
- * fs/sync/held_save.c owns a held save, and makes each change to it. All other code asks the
+ * fs/writeback/held_save.c owns a held save, and makes each change to it. All other code asks the
  * functions below. The caller of each function holds the file's lock. */
 #ifndef TALLY_FS_INODE_HELD_STATE_H
 #define TALLY_FS_INODE_HELD_STATE_H
@@ -13,7 +13,7 @@ struct handle;
 struct inode;
 struct request;
 
-/* held_state.c lists the allowed transitions, and fs/sync/README.md draws them. A "mark" is a hold
+/* held_state.c lists the allowed transitions, and fs/writeback/README.md draws them. A "mark" is a hold
  * without content, sent after a bare truncation, which only flags the file as being saved. */
 enum held_state {
 	HELD_NONE, /* The file has no held save. */

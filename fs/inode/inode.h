@@ -105,7 +105,7 @@ struct inode_dir {
 	 * The table's lock guards it. */
 	struct inode_place *renamed_to;
 	/* The next four fields describe the last time that the directory left a name which the
-	 * kernel had cached (fs/stale/stale_dir.h). They are set under the table's lock. */
+	 * kernel had cached (fs/renamed/stale_dir.h). They are set under the table's lock. */
 	_Atomic int64_t left_ns;    /* The monotonic time when the daemon noticed it, or 0. */
 	char *left_path;            /* The malloc'ed path that the kernel had for the directory. */
 	atomic_uint expiring;       /* The number of queued expiries of that name. */
@@ -164,7 +164,7 @@ struct inode_open {
 	_Atomic uint32_t direct_handles;
 	/* The number of handles that have locked a part of the file before FORMAT_DATABASES. */
 	uint32_t range_lockers;
-	/* True once any handle has requested a lock (fs/sync/renumber.h). */
+	/* True once any handle has requested a lock (fs/writeback/renumber.h). */
 	bool was_locked;
 	/* The open handles of users other than root. One of these users is charged for keeping the
 	 * file's version from compaction. */
@@ -200,7 +200,7 @@ struct inode_version {
 	/* True if lookups must not return this inode any more (inode_unhash). */
 	atomic_bool unhashed;
 	/* True once the inode has been opened. Only the first open asks the store whether a newer
-	 * version exists (fs/sync/revalidate.c). */
+	 * version exists (fs/writeback/revalidate.c). */
 	atomic_bool opened;
 	/* True if the next open must invalidate the kernel's attributes (revalidate_forget). */
 	atomic_bool recreated;
@@ -323,9 +323,9 @@ struct inode {
 	/* --- INODE_FILE and INODE_PAST. --- */
 	struct file file;
 	struct inode_open open;
-	/* Flags that say what fs/keep has recorded of the file. file.lock guards them. */
+	/* Flags that say what ext/keep_mount has recorded of the file. file.lock guards them. */
 	uint16_t recorded;
-	/* The malloc'ed state of the file's journal (fs/keep), or NULL. file.lock guards it. */
+	/* The malloc'ed state of the file's journal (ext/keep_mount), or NULL. file.lock guards it. */
 	struct file_journal *journal;
 
 	/* --- INODE_FILE. --- */

@@ -6,7 +6,7 @@
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/huge_pages.h"
-#include "store/machine/command/command.h"
+#include "store/command/command.h"
 
 #include <errno.h>
 #include <stdlib.h>

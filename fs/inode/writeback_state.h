@@ -1,7 +1,7 @@
 /* writeback_state.h: the state machine for sending a file's local changes to the cluster.
- * fs/sync/README.md draws it.
+ * fs/writeback/README.md draws it.
  *
- * Only this module and fs/sync/writeback*.c use the fields of struct inode_writeback. The caller of
+ * Only this module and fs/writeback/writeback*.c use the fields of struct inode_writeback. The caller of
  * each function holds the file's lock, unless the function reads only atomic fields. */
 #ifndef TALLY_FS_INODE_WRITEBACK_STATE_H
 #define TALLY_FS_INODE_WRITEBACK_STATE_H
@@ -54,7 +54,7 @@ enum loss_reason {
 	LOSS_REASONS
 };
 
-/* This part of a writeback's state outlives the daemon (fs/keep). */
+/* This part of a writeback's state outlives the daemon (ext/keep_mount). */
 struct writeback_save {
 	enum save_kind kind;
 	uint32_t uid; /* This user made the last change to the file. */

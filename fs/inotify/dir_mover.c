@@ -16,7 +16,7 @@
 #include "fs/fuse/connection.h"
 #include "fs/inotify/calls.h"
 #include "fs/ops/ops.h"
-#include "fs/stale/stale_dir.h"
+#include "fs/renamed/stale_dir.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -18,7 +18,7 @@
 #include "fs/fuse/own_revisions.h"
 #include "fs/inotify/calls.h"
 #include "fs/inotify/private_mount.h"
-#include "fs/sync/revalidate.h"
+#include "fs/writeback/revalidate.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -14,7 +14,7 @@
 #include "fs/cache/permission.h"
 #include "fs/fuse/handle.h"
 #include "fs/ops/ops.h"
-#include "fs/sync/revalidate.h"
+#include "fs/writeback/revalidate.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -9,9 +9,9 @@
 #include "fs/locks/internal.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/locks/locks.h"
-#include "fs/sync/writeback.h"
-#include "store/machine/state/lock.h"
-#include "store/machine/state/user_share.h"
+#include "fs/writeback/writeback.h"
+#include "store/tables/lock.h"
+#include "store/tables/user_share.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -24,7 +24,7 @@
 struct delayed {
 	LIST_ENTRY(delayed) link;
 	struct unlock unlock;
-	uint64_t id;        /* The low half is the slot of the record in fs/keep. */
+	uint64_t id;        /* The low half is the slot of the record in ext/keep_mount. */
 	uint64_t waits_for; /* The id of the request that holds this unlock back, or 0. */
 	bool sent;          /* True while a command carries the unlock. */
 };

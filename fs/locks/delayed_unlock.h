@@ -10,7 +10,7 @@
 #define TALLY_FS_LOCKS_DELAYED_UNLOCK_H
 
 #include "fs/fuse/mount.h"
-#include "store/machine/command/file_lock.h"
+#include "store/command/file_lock.h"
 
 struct unlock {
 	struct lock lock; /* The range to release. `uid` is the user of the lock's fence. */

@@ -3,7 +3,7 @@
 #include "fs/locks/expired_lease.h"
 
 #include "fs/locks/lock_lease.h"
-#include "store/machine/state/lease.h"
+#include "store/tables/lease.h"
 
 #include <errno.h>
 

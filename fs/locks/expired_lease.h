@@ -1,6 +1,6 @@
 /* expired_lease.h: revokes another machine's expired lease when its locks are in the way.
  *
- * An expired lease keeps its locks until another machine wants one (store/machine/state/lease.h). A
+ * An expired lease keeps its locks until another machine wants one (store/tables/lease.h). A
  * lock command revokes such a lease automatically. F_GETLK and open(2) only read the lock table, so
  * they must revoke it explicitly. */
 #ifndef TALLY_FS_LOCKS_EXPIRED_LEASE_H

@@ -13,8 +13,8 @@
 #include "fs/fuse/caller.h"
 #include "fs/locks/internal.h"
 #include "fs/locks/lock_lease.h"
-#include "fs/sync/writeback_drop.h"
-#include "store/machine/state/lock.h"
+#include "fs/writeback/writeback_drop.h"
+#include "store/tables/lock.h"
 
 #include <errno.h>
 #include <stdlib.h>

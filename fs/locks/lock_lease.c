@@ -10,9 +10,9 @@
 #include "fs/locks/fence.h"
 #include "fs/locks/internal.h"
 #include "fs/locks/lock_request.h"
-#include "fs/sync/held_save.h"
-#include "store/machine/state/lease.h"
-#include "store/machine/state/lock.h"
+#include "fs/writeback/held_save.h"
+#include "store/tables/lease.h"
+#include "store/tables/lock.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -10,7 +10,7 @@
 #include "fs/locks/internal.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/locks/lock_request.h"
-#include "store/machine/state/lock.h"
+#include "store/tables/lock.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -3,7 +3,7 @@
 #define TALLY_FS_LOCKS_LOCK_REQUEST_H
 
 #include "fs/fuse/request.h"
-#include "store/machine/state/lock.h"
+#include "store/tables/lock.h"
 
 #include <sys/queue.h>
 

@@ -8,8 +8,8 @@
 #include "fs/fuse/caller.h"
 #include "fs/locks/fence.h"
 #include "fs/locks/lock_request.h"
-#include "fs/sync/revalidate.h"
-#include "fs/sync/writeback.h"
+#include "fs/writeback/revalidate.h"
+#include "fs/writeback/writeback.h"
 
 #include <stdlib.h>
 

@@ -19,10 +19,10 @@
 #include "fs/locks/lost_locks.h"
 #include "fs/locks/mapping_claim.h"
 #include "fs/locks/mirror_locks.h"
-#include "fs/sync/revalidate.h"
-#include "fs/sync/writeback.h"
-#include "fs/sync/writeback_drop.h"
-#include "store/machine/state/lock.h"
+#include "fs/writeback/revalidate.h"
+#include "fs/writeback/writeback.h"
+#include "fs/writeback/writeback_drop.h"
+#include "store/tables/lock.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -8,7 +8,7 @@
 #include "fs/cache/page_inval.h"
 #include "fs/fuse/offload.h"
 #include "fs/locks/locks.h"
-#include "fs/sync/revalidate.h"
+#include "fs/writeback/revalidate.h"
 
 #include <errno.h>
 #include <stdlib.h>

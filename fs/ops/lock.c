@@ -74,7 +74,7 @@ static void set_range(struct lock *to, const struct flock *from)
 }
 
 /* Notes that the handle locks parts of the file, as a database does. The file then keeps its inode
- * number between transactions too (fs/sync/renumber.h). This is needed only while the store's
+ * number between transactions too (fs/writeback/renumber.h). This is needed only while the store's
  * format is too old to mark databases. */
 static void note_range_locker(struct handle *h)
 {

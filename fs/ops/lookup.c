@@ -1,6 +1,6 @@
 /* lookup.c: LOOKUP and FORGET. A "live" name is in the current tree, unlike NAME@120. If a call has
  * used an outdated cached name, the daemon "refuses" it with ESTALE, and the kernel repeats its
- * path "walk" (fs/stale/retry.h). A "deferred" refusal is left to the call's next request. */
+ * path "walk" (fs/renamed/retry.h). A "deferred" refusal is left to the call's next request. */
 #include "fs/ops/ops.h"
 
 #include "base/clock.h"
@@ -9,12 +9,12 @@
 #include "fs/cache/permission.h"
 #include "fs/cache/prune.h"
 #include "fs/fuse/offload.h"
-#include "fs/stale/retry.h"
-#include "fs/stale/stale_dir.h"
-#include "fs/stale/stale_name.h"
-#include "fs/sync/held_save.h"
-#include "fs/sync/renumber.h"
-#include "fs/sync/revalidate.h"
+#include "fs/renamed/retry.h"
+#include "fs/renamed/stale_dir.h"
+#include "fs/renamed/stale_name.h"
+#include "fs/writeback/held_save.h"
+#include "fs/writeback/renumber.h"
+#include "fs/writeback/revalidate.h"
 #include "fs/virtual/control.h"
 #include "fs/virtual/history.h"
 #include "fs/virtual/history_access.h"

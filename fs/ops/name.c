@@ -11,12 +11,12 @@
 #include "fs/cache/entry.h"
 #include "fs/cache/permission.h"
 #include "fs/locks/fence.h"
-#include "fs/stale/retry.h"
-#include "fs/stale/stale_dir.h"
-#include "fs/stale/stale_name.h"
-#include "fs/sync/held_save.h"
-#include "fs/sync/revalidate.h"
-#include "fs/sync/writeback.h"
+#include "fs/renamed/retry.h"
+#include "fs/renamed/stale_dir.h"
+#include "fs/renamed/stale_name.h"
+#include "fs/writeback/held_save.h"
+#include "fs/writeback/revalidate.h"
+#include "fs/writeback/writeback.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -772,7 +772,7 @@ static bool target_has_new_files(struct request *rq)
 
 /* Returns whether a LOOKUP of this call has passed a read barrier that covers the source. If that
  * is a cached directory, the target's LOOKUP will do. But the target may be a cached directory too,
- * as in an exchange (findings/fuse-exchange-skips-target-lookup.sh). */
+ * as in an exchange (tests/assumptions/fuse-exchange-skips-target-lookup.sh). */
 static bool rename_has_looked_up(struct request *rq)
 {
 	bool source_may_be_cached = rq->rename.source && rq->rename.source->kind == INODE_DIR;

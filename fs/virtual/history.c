@@ -5,9 +5,9 @@
 #include "base/clock.h"
 #include "fs/cache/entry.h"
 #include "fs/virtual/history_access.h"
-#include "store/machine/history/content.h"
-#include "store/machine/mvcc/cut.h"
-#include "store/machine/mvcc/leap.h"
+#include "store/history/content.h"
+#include "store/mvcc/cut.h"
+#include "store/mvcc/leap.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -21,7 +21,7 @@
 #define TALLY_FS_VIRTUAL_HISTORY_ACCESS_H
 
 #include "fs/fuse/request.h"
-#include "store/machine/command/acl.h"
+#include "store/command/acl.h"
 
 /* A permission check for an old revision denies access if it needs to read more than about this
  * many records. The limit suffices for the deepest path, even after a rename. */

@@ -10,7 +10,7 @@
 #include "fs/cache/event_thread.h"
 #include "fs/fuse/interrupt.h"
 #include "fs/virtual/watch_index.h"
-#include "store/machine/state/user_share.h"
+#include "store/tables/user_share.h"
 
 #include <errno.h>
 #include <poll.h>

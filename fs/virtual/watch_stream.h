@@ -1,6 +1,6 @@
 /* watch_stream.h: the event streams behind open @watch files, with one line for each change.
  *
- * A stream is a position in the store's history and a filter (store/machine/watch/watch.h). It
+ * A stream is a position in the store's history and a filter (store/watch/watch.h). It
  * buffers only the lines that its reader is about to read. A blocked read is a parked request, and
  * uses no thread.
  *
@@ -17,7 +17,7 @@
 #include "fs/virtual/history_access.h"
 
 /* A mount can have this many open streams. Each user gets a share
- * (store/machine/state/user_share.h). */
+ * (store/tables/user_share.h). */
 #define STREAMS_MAX 4096u
 #define STREAM_BYTES 32768u
 /* If the event lines of one revision exceed this size, the stream delivers them in pieces. */

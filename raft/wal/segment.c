@@ -20,7 +20,7 @@
 #define TEMPORARY "next.tmp"
 #define NAME_LENGTH 29
 /* Zeros are written in small pieces, because ext4 caches each piece as one folio. The write and the
- * sync of a frame visit all blocks of its folio (findings/ext4-counts-whole-folios.sh). */
+ * sync of a frame visit all blocks of its folio (tests/assumptions/ext4-counts-whole-folios.sh). */
 #define ZERO_BYTES (32u << 10)
 
 static int write_error(void)

@@ -1,7 +1,7 @@
 /* history.c: implements the benchmark that history.h describes. */
 #include "tests/bench/history.h"
 #include "base/error.h"
-#include "store/wire/client/client.h"
+#include "store/client/client.h"
 #include "tests/bench/report.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"

@@ -2,7 +2,7 @@
 #include "tests/fuzz/etcd_node.h"
 
 #include "base/error.h"
-#include "store/serve/http/server.h"
+#include "ext/etcd/http/server.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <arpa/inet.h>

@@ -2,8 +2,8 @@
 #include "tests/fuzz/feed_store.h"
 
 #include "base/error.h"
-#include "store/machine/apply/apply.h"
-#include "store/machine/state/labels.h"
+#include "store/apply/apply.h"
+#include "ext/mirror/tables/labels.h"
 #include "tests/fuzz/fuzz.h"
 
 #define HIDDEN FEED_STORE_HIDDEN

@@ -5,8 +5,8 @@
 #ifndef TALLY_TESTS_FUZZ_FEED_STORE_H
 #define TALLY_TESTS_FUZZ_FEED_STORE_H
 
-#include "store/mirroring/feed/message.h"
-#include "store/mirroring/feed/paths.h"
+#include "ext/mirror/feed/message.h"
+#include "ext/mirror/feed/paths.h"
 
 #define FEED_STORE_HIDDEN "HIDDEN"
 /* Older revisions are compacted. fuzz_mirror.c begins with a copy of this revision. */

@@ -5,9 +5,9 @@
 #include "base/error.h"
 #include "tests/fuzz/fuzz.h"
 
-#include "store/node/cluster/member_request.h"
-#include "store/serve/api/handler.h"
-#include "store/serve/api/replay_guard.h"
+#include "store/members/member_request.h"
+#include "store/endpoint/handler.h"
+#include "store/endpoint/replay_guard.h"
 #include "tests/lib/shorthand.h"
 
 #include <errno.h>

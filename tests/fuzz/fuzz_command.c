@@ -6,11 +6,11 @@
 #include "base/error.h"
 #include "tests/fuzz/fuzz.h"
 
-#include "store/machine/apply/apply.h"
-#include "store/machine/auth/change.h"
-#include "store/machine/command/acl.h"
-#include "store/machine/kv/txn.h"
-#include "store/machine/state/draft.h"
+#include "store/apply/apply.h"
+#include "ext/etcd/users/change.h"
+#include "store/command/acl.h"
+#include "ext/etcd/keys/txn.h"
+#include "store/tables/draft.h"
 
 #include <errno.h>
 #include <sys/stat.h>

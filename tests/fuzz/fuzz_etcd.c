@@ -5,7 +5,7 @@
 #include "tests/fuzz/etcd_node.h"
 #include "tests/fuzz/fuzz.h"
 
-#include "store/serve/http/protobuf.h"
+#include "ext/etcd/http/protobuf.h"
 
 #include <sys/socket.h>
 #include <unistd.h>

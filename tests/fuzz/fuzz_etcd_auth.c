@@ -8,8 +8,8 @@
 #include "tests/fuzz/etcd_node.h"
 #include "tests/fuzz/fuzz.h"
 
-#include "store/serve/http/json.h"
-#include "store/serve/http/protobuf.h"
+#include "ext/etcd/http/json.h"
+#include "ext/etcd/http/protobuf.h"
 
 #include <poll.h>
 #include <sys/socket.h>

@@ -5,9 +5,9 @@
  * no answer may hold anything from outside the key's paths. */
 #include "tests/fuzz/fuzz.h"
 
-#include "store/mirroring/feed/feed.h"
-#include "store/mirroring/feed/item.h"
-#include "store/mirroring/fleet/fleet.h"
+#include "ext/mirror/feed/feed.h"
+#include "ext/mirror/feed/item.h"
+#include "ext/mirror/fleet/fleet.h"
 #include "tests/fuzz/feed_store.h"
 #include "tests/lib/shorthand.h"
 

@@ -1,9 +1,9 @@
 /* Fuzzes all that the join protocol reads: tokens, knocks, hellos, and messages. */
 #include "tests/fuzz/fuzz.h"
 
-#include "store/serve/join/message.h"
+#include "ext/setup/join/message.h"
 #include "tests/lib/shorthand.h"
-#include "store/serve/join/connection.h"
+#include "ext/setup/join/connection.h"
 
 #include <sodium.h>
 #include <sys/socket.h>

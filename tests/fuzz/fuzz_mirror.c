@@ -8,12 +8,12 @@
 #include "tests/fuzz/fuzz.h"
 
 #include "store/datadir.h"
-#include "store/mirroring/feed/page.h"
-#include "store/mirroring/mirror/check.h"
-#include "store/mirroring/mirror/jump.h"
-#include "store/mirroring/mirror/replay.h"
-#include "store/machine/mvcc/copy.h"
-#include "store/machine/state/labels.h"
+#include "ext/mirror/feed/page.h"
+#include "ext/mirror/follow/check.h"
+#include "ext/mirror/follow/jump.h"
+#include "ext/mirror/follow/replay.h"
+#include "store/mvcc/copy.h"
+#include "ext/mirror/tables/labels.h"
 #include "tests/fuzz/feed_store.h"
 
 #include <sys/param.h>
@@ -54,7 +54,7 @@ static int open_store(struct copy *c)
 	return mvcc_open(&(struct mvcc_config){.dir = dir, .sparse = true}, &c->m, &why);
 }
 
-/* --- the steps, which do what store/mirroring/mirror/follow*.c do with an answer --- */
+/* --- the steps, which do what ext/mirror/follow/follow*.c do with an answer --- */
 
 static void compact_to(struct mvcc *m, uint64_t revision)
 {

@@ -3,10 +3,10 @@
  * and a member must be able to open and to send the resulting store. */
 #include "tests/fuzz/fuzz.h"
 
-#include "store/machine/apply/apply.h"
-#include "store/machine/bolt/format.h"
-#include "store/machine/mvcc/dump.h"
-#include "store/node/move_in/move_in.h"
+#include "store/apply/apply.h"
+#include "ext/etcd/bolt/format.h"
+#include "store/mvcc/dump.h"
+#include "ext/etcd/import/move_in.h"
 
 #include <unistd.h>
 

@@ -4,7 +4,7 @@
  * Before each value are a flag that gives it a packed block's checksum, and the CRC for its key. */
 #include "tests/fuzz/fuzz.h"
 
-#include "store/machine/mvcc/pack/pack.h"
+#include "store/mvcc/pack/pack.h"
 
 #include <errno.h>
 

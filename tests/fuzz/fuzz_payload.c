@@ -8,14 +8,14 @@
 
 #include "base/clock.h"
 #include "fs/inode/path.h"
-#include "store/node/cluster/bootstrap.h"
-#include "store/node/cluster/member_request.h"
-#include "store/mirroring/fleet/fleet.h"
-#include "store/node/monitor/clock_skew.h"
-#include "store/node/server/lease_renewal.h"
-#include "store/node/server/replica.h"
-#include "store/node/snapshot/receive.h"
-#include "store/machine/state/dedup.h"
+#include "store/members/bootstrap.h"
+#include "store/members/member_request.h"
+#include "ext/mirror/fleet/fleet.h"
+#include "store/health/clock_skew.h"
+#include "store/replica/lease_renewal.h"
+#include "store/replica/replica.h"
+#include "store/snapshot/receive.h"
+#include "store/tables/dedup.h"
 
 #include <errno.h>
 

@@ -6,8 +6,8 @@
 #include "base/error.h"
 #include "tests/fuzz/fuzz.h"
 
-#include "store/node/snapshot/backup_file.h"
-#include "store/node/snapshot/protocol.h"
+#include "store/snapshot/backup_file.h"
+#include "store/snapshot/protocol.h"
 
 #include <errno.h>
 

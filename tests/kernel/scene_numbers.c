@@ -1,5 +1,5 @@
 /* scene_numbers.c: one inode number never stands for two contents, and the number changes for no
- * other reason (fs/sync/renumber.h). */
+ * other reason (fs/writeback/renumber.h). */
 #include "tests/kernel/order.h"
 #include "tests/kernel/walk.h"
 

@@ -1,6 +1,6 @@
 /* cluster.c: implements the functions that cluster.h describes. */
 #include "tests/lib/cluster.h"
-#include "fs/keep/keeper.h"
+#include "ext/keep_mount/keeper.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
 #include "tests/lib/lag.h"

@@ -2,7 +2,7 @@
 #include "tests/lib/fault_run.h"
 
 #include "base/error.h"
-#include "store/wire/client/client.h"
+#include "store/client/client.h"
 #include "tests/lib/etcd_load.h"
 #include "tests/lib/files.h"
 #include "tests/lib/leased_reads.h"

@@ -3,7 +3,7 @@
 #ifndef TALLY_TESTS_LIB_MIXED_ACTOR_H
 #define TALLY_TESTS_LIB_MIXED_ACTOR_H
 
-#include "store/wire/client/client.h"
+#include "store/client/client.h"
 #include "tests/lib/lincheck.h"
 #include "tests/lib/mixed_load.h"
 

@@ -3,7 +3,7 @@
 
 #include "base/error.h"
 #include "raft/wal/internal.h"
-#include "store/machine/kv/txn.h"
+#include "ext/etcd/keys/txn.h"
 
 #include <assert.h>
 #include <errno.h>

@@ -4,8 +4,8 @@
 
 #include "base/secret.h"
 #include "raft/wal/wal.h"
-#include "store/mirroring/feed/keyring.h"
-#include "store/machine/mvcc/mvcc.h"
+#include "ext/mirror/feed/keyring.h"
+#include "store/mvcc/mvcc.h"
 
 /* Loads a secret from a temporary file with this content. Returns 0 or a negative errno. */
 int secret_new(struct span content, struct secret **out);

@@ -1,6 +1,6 @@
 /* Plans and runs the workload of load.h. */
 #include "tests/power/load.h"
-#include "store/machine/mvcc/mvcc.h"
+#include "store/mvcc/mvcc.h"
 #include "tests/power/record.h"
 
 #include <fcntl.h>

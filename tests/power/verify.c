@@ -1,7 +1,7 @@
 /* Implements verify.h: compares a recovered store with the workload's expected files. */
 #include "base/error.h"
-#include "store/machine/mvcc/cut.h"
-#include "store/mirroring/feed/keyring.h"
+#include "store/mvcc/cut.h"
+#include "ext/mirror/feed/keyring.h"
 #include "store/store.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"

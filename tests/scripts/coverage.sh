@@ -1,5 +1,5 @@
 #!/bin/sh
-# coverage.sh BUILD: prints a line such as "fs/stale 83%" for each folder of the product. The figure
+# coverage.sh BUILD: prints a line such as "fs/renamed 83%" for each folder of the product. The figure
 # is the share of the lines in the folder's own C files that have run, rounded down.
 set -u
 find base raft store fs cmd -name '*.c' | while read -r file; do

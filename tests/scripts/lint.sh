@@ -27,14 +27,14 @@ echo "$texts" | grep '\.py$' | xargs pyflakes3 || bad=1
 # A folder includes only from itself and from the folders before it in this list. Tests may include
 # anything. Each layer's README.md says what its folders are for.
 order="base raft/core raft/wal raft/transport
-store/machine/mvcc store store/machine/command store/machine/history store/machine/state
-store/machine/kv store/machine/auth store/machine/apply store/machine/watch store/machine/bolt
-store/wire/rpc store/wire/client
-store/mirroring/feed store/mirroring/fleet store/mirroring/mirror
-store/node/cluster store/node/snapshot store/node/recovery store/node/monitor store/node/server
-store/node/move_in
-store/serve/join store/serve/api store/serve/auth store/serve/etcd store/serve/http
-fs/inode fs/fuse fs/cache fs/virtual fs/sync fs/stale fs/locks fs/ops fs/inotify fs/keep fs
+store/mvcc store store/command store/history store/tables
+ext/etcd/keys ext/etcd/users store/apply store/watch ext/etcd/bolt
+store/protocol store/client
+ext/mirror/feed ext/mirror/fleet ext/mirror/follow
+store/members store/snapshot store/recovery store/health store/replica
+ext/etcd/import
+ext/setup/join store/endpoint ext/etcd/login ext/etcd/api ext/etcd/http
+fs/inode fs/fuse fs/cache fs/virtual fs/writeback fs/renamed fs/locks fs/ops fs/inotify ext/keep_mount fs
 cmd/lib cmd/tallyfs cmd/tallyctl
 $(printf 'cmd/tallyctl/%s ' locate service fleet mirror wait tree on_change copy history keys \
 	cluster backup setup doctor cli)
@@ -44,7 +44,7 @@ cmd/packaging"
 awk -v order="$(echo $order)" '
 function layer(path) { return substr(path, 1, index(path, "/") - 1) }
 # The folders of store/ are one level deeper than the others. A folder below one of the list,
-# such as store/machine/mvcc/backend, counts as a part of its parent.
+# such as store/mvcc/backend, counts as a part of its parent.
 function folder(path,    part, count) {
 	count = split(path, part, "/")
 	if (path ~ /^(store|cmd\/tallyctl)\// && count > 3) return part[1] "/" part[2] "/" part[3]
@@ -60,16 +60,16 @@ BEGIN {
 	for (i = split(order, folders, " "); i > 0; i--) ranks[folders[i]] = i
 	# The header of a layer ranks with the folder that implements it.
 	home["raft/raft.h"] = "raft/core"
-	home["store/store.h"] = "store/node/server"
+	home["store/store.h"] = "store/replica"
 	home["cmd/tallyctl/main.c"] = "cmd/tallyctl/cli"
 	home["fs/fs.h"] = "fs/inode"
 	# Earlier folders of fs/ may ask these five modules.
-	home["fs/stale/stale_dir.h"] = "fs/cache"
-	home["fs/locks/fence.h"] = home["fs/locks/lock_lease.h"] = "fs/sync"
-	home["fs/locks/mirror_locks.h"] = "fs/sync"
+	home["fs/renamed/stale_dir.h"] = "fs/cache"
+	home["fs/locks/fence.h"] = home["fs/locks/lock_lease.h"] = "fs/writeback"
+	home["fs/locks/mirror_locks.h"] = "fs/writeback"
 	split("errno inttypes limits stdbool stddef stdint stdlib string", pure, " ")
 	for (i in pure) allowed[pure[i] ".h"] = 1
-	mvcc = "store/machine/mvcc"
+	mvcc = "store/mvcc"
 	split("mvcc view dump cost copy cut leap rescue", names, " ")
 	for (i in names) public[mvcc] = public[mvcc] " " mvcc "/" names[i] ".h "
 	public["raft/core"] = " "
@@ -196,18 +196,18 @@ END { exit found }' $sources || bad=1
 # dropped.
 if grep -rn 'writeback\.[a-z_]\{3\}' fs --include='*.c' | grep -v '^fs/[a-z]*/writeback[a-z_]*\.c:'
 then
-	echo "use the functions of fs/inode/writeback_state.h or fs/sync/writeback.h"
+	echo "use the functions of fs/inode/writeback_state.h or fs/writeback/writeback.h"
 	bad=1
 fi
 if grep -rnE '(->|\.)held\.[a-z]|struct held_save' fs --include='*.c' |
 	grep -vE '^fs/(sync/held_save|inode/held_state|keep/keeper)\.c:'
 then
-	echo "use the functions of fs/inode/held_state.h or fs/sync/held_save.h"
+	echo "use the functions of fs/inode/held_state.h or fs/writeback/held_save.h"
 	bad=1
 fi
 if grep -rn 'file_discard' fs --include='*.c' | grep -v '^fs/inode/file\.c:\|/writeback_drop\.c:'
 then
-	echo "only fs/sync/writeback_drop.c drops bytes"
+	echo "only fs/writeback/writeback_drop.c drops bytes"
 	bad=1
 fi
 
@@ -245,9 +245,9 @@ FILENAME ~ /\.mutants$/ && /^([-+]|kill) / { next }
 END { exit found }' $wrapped || bad=1
 
 # Only the files that wire the server together see struct store, and the struct stays small.
-for file in $(grep -rl '#include "store/node/server/internal.h"' base raft store fs cmd); do
+for file in $(grep -rl '#include "store/replica/internal.h"' base raft store fs cmd); do
 	case $file in
-	store/node/server/server.c | store/node/server/loop.c | store/node/server/*_io.c) ;;
+	store/replica/server.c | store/replica/loop.c | store/replica/*_io.c) ;;
 	*) echo "$file: only server.c, loop.c and the _io files include server/internal.h"; bad=1 ;;
 	esac
 done
@@ -257,7 +257,7 @@ limit_fields() {
 	[ "$fields" -ge 1 ] && [ "$fields" -le "$3" ] ||
 		{ echo "$1: struct $2 has $fields fields; at most $3"; bad=1; }
 }
-limit_fields store/node/server/internal.h store 40
+limit_fields store/replica/internal.h store 40
 # An option of one command belongs in its struct in cmd/tallyctl/command_options.h.
 limit_fields cmd/tallyctl/ctl.h ctl_options 35
 # New state of fs/ belongs in the internal.h of its folder, which no other header may pass on.

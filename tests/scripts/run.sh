@@ -22,7 +22,7 @@ PATH=$PATH:/usr/local/bin:/usr/sbin:/sbin
 
 # These programs run alone, at the end. test_metrics counts requests exactly, and the kernel repeats
 # some requests when processor time is short.
-alone=" cluster/daemon/test_metrics ${ALONE:-} "
+alone=" cluster/metrics/test_metrics ${ALONE:-} "
 
 # Detaches what is mounted below TMPDIR; true if there was something.
 unmount_left() {

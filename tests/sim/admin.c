@@ -1,6 +1,6 @@
 /* Implements admin.h: a simulated administrator that changes members and replaces disks. */
-#include "store/node/cluster/member_request.h"
-#include "store/node/cluster/membership.h"
+#include "store/members/member_request.h"
+#include "store/members/membership.h"
 #include "tests/sim/admin.h"
 #include "tests/sim/checks.h"
 #include "tests/sim/copies.h"

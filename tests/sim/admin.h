@@ -3,7 +3,7 @@
 #ifndef TALLY_TESTS_SIM_ADMIN_H
 #define TALLY_TESTS_SIM_ADMIN_H
 
-#include "store/node/cluster/member_request.h"
+#include "store/members/member_request.h"
 #include "tests/sim/machine.h"
 
 enum admin_mode {

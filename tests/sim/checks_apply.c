@@ -1,6 +1,6 @@
 /* Checks state machine safety: each entry writes the same data on all machines, and only committed
  * entries are applied. */
-#include "store/machine/mvcc/internal.h"
+#include "store/mvcc/internal.h"
 #include "tests/sim/checks_view.h"
 #include "tests/sim/past_reads.h"
 #include "tests/sim/revisions.h"

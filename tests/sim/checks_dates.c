@@ -1,6 +1,6 @@
 /* Checks runs in which one machine's wall clock is wrong. Revisions must have correct times,
  * history must last as long as retain= says, and the other machines must stay writable. */
-#include "store/machine/mvcc/internal.h"
+#include "store/mvcc/internal.h"
 #include "tests/sim/checks_view.h"
 
 /* Correct clocks differ by up to 4 s. A machine may also pause that long between timestamping a

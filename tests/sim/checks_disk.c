@@ -2,8 +2,8 @@
  * the simulation. */
 #include "base/error.h"
 #include "raft/wal/internal.h"
-#include "store/machine/mvcc/internal.h"
-#include "store/node/server/log_trim.h"
+#include "store/mvcc/internal.h"
+#include "store/replica/log_trim.h"
 #include "tests/sim/checks_view.h"
 
 #include <sys/param.h>

@@ -1,6 +1,6 @@
 /* Checks each command of the workload of locks.h on each machine, by comparing the tables of leases
  * and locks before and after apply. The rules here use none of the product's functions. */
-#include "store/machine/state/lock_internal.h"
+#include "store/tables/lock_internal.h"
 #include "tests/sim/checks_view.h"
 #include "tests/sim/locks.h"
 

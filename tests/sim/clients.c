@@ -1,6 +1,6 @@
 /* Implements clients.h: runs random operations, and records them for the linearizability
  * checker. */
-#include "store/machine/kv/txn.h"
+#include "ext/etcd/keys/txn.h"
 #include "tests/lib/lincheck.h"
 #include "tests/sim/admin.h"
 #include "tests/sim/clients.h"
@@ -494,7 +494,7 @@ static void save_held(struct client *c, uint64_t key)
 
 /* Keys 0 and 1 are renamed to each other, and the others get held saves. A command on two keys is
  * not linearizable with a close that overlaps it ("Held saves" in
- * store/machine/state/README.md). */
+ * store/tables/README.md). */
 static void change(struct client *c, uint64_t key)
 {
 	uint64_t what = draw_below(100);

@@ -125,7 +125,7 @@ static void reconnect(const struct machine *m)
 }
 
 /* Rolls the source back. Sometimes the other machines restart too, and so lose their records of the
- * source (store/node/cluster/rollback_guard.h). */
+ * source (store/members/rollback_guard.h). */
 static void roll_back(void *arg, uint64_t tag)
 {
 	bool all = one_in(3);

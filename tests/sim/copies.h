@@ -1,7 +1,7 @@
 /* copies.h: rolls machines back to a snapshot of their disk, and starts clones from such snapshots.
  *
  * A rollback is safe only if the other voters answer the node's first hellos ("Rollbacks and
- * clones" in store/node/cluster/README.md). So a rollback waits until the other faults have ended,
+ * clones" in store/members/README.md). So a rollback waits until the other faults have ended,
  * and no new fault begins until the node has caught up. A clone may run during any fault. */
 #ifndef TALLY_TESTS_SIM_COPIES_H
 #define TALLY_TESTS_SIM_COPIES_H

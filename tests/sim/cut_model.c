@@ -1,6 +1,6 @@
 /* Implements cut_model.h. It also checks that no cut passes a draft. */
-#include "store/machine/mvcc/internal.h"
-#include "store/machine/state/draft.h"
+#include "store/mvcc/internal.h"
+#include "store/tables/draft.h"
 #include "tests/sim/checks_view.h"
 #include "tests/sim/cut_model.h"
 #include "tests/sim/heap.h"

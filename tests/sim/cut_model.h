@@ -5,7 +5,7 @@
 #ifndef TALLY_TESTS_SIM_CUT_MODEL_H
 #define TALLY_TESTS_SIM_CUT_MODEL_H
 
-#include "store/machine/mvcc/cut.h"
+#include "store/mvcc/cut.h"
 #include "tests/sim/revisions.h"
 
 /* How far a store has got. The past that can be read depends on nothing else. */

@@ -1,7 +1,7 @@
 /* Implements cuts.h. The files are similar, so that the store packs their old blocks. */
 #include "base/numbers.h"
-#include "store/machine/apply/plan.h"
-#include "store/machine/state/draft.h"
+#include "store/apply/plan.h"
+#include "store/tables/draft.h"
 #include "tests/sim/checks_view.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/cut_model.h"

@@ -1,5 +1,5 @@
 /* disk.h: a machine's simulated disk, with its WAL (raft/wal/segment.h) and its store
- * (store/machine/mvcc/backend/backend.h). The disk tracks both what the daemon sees and what would
+ * (store/mvcc/backend/backend.h). The disk tracks both what the daemon sees and what would
  * survive a power cut. */
 #ifndef TALLY_TESTS_SIM_DISK_H
 #define TALLY_TESTS_SIM_DISK_H

@@ -1,6 +1,6 @@
-/* Implements feed_links.h, and on top of it store/mirroring/mirror/link.h and listener_reply. */
-#include "store/serve/api/feed_thread.h"
-#include "store/mirroring/mirror/link.h"
+/* Implements feed_links.h, and on top of it ext/mirror/follow/link.h and listener_reply. */
+#include "ext/mirror/endpoint/feed_thread.h"
+#include "ext/mirror/follow/link.h"
 #include "tests/sim/feed_links.h"
 #include "tests/sim/heap.h"
 #include "tests/sim/network.h"

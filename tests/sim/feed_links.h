@@ -1,6 +1,6 @@
 /* feed_links.h: the simulated TCP connections between mirrors and their upstreams.
  *
- * feed_links.c replaces store/mirroring/mirror/link.c and the listener on the port client=. A cut
+ * feed_links.c replaces ext/mirror/follow/link.c and the listener on the port client=. A cut
  * link or a lost packet delays a message, as TCP does. A message may also vanish, or break its
  * connection. The peer notices at once that a daemon has ended, but does not notice a power cut. */
 #ifndef TALLY_TESTS_SIM_FEED_LINKS_H

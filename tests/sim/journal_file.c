@@ -1,6 +1,6 @@
 /* Simulates a mirror's DATA/journal. A mirror has no log, so the journal is the only file of its
  * log_files.h, and a power cut tears it in the same ways. */
-#include "store/mirroring/mirror/journal.h"
+#include "ext/mirror/follow/journal.h"
 #include "tests/sim/log_files.h"
 
 #include <errno.h>

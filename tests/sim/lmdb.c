@@ -72,7 +72,7 @@ void mdb_env_close(MDB_env *env)
 int mdb_env_get_fd(MDB_env *env, mdb_filehandle_t *fd)
 {
 	(void)env;
-	/* store/machine/mvcc/backend/open.c checks the file's length. See __wrap_fstat. */
+	/* store/mvcc/backend/open.c checks the file's length. See __wrap_fstat. */
 	*fd = -1;
 	return 0;
 }

@@ -1,6 +1,6 @@
 /* Implements the files of the simulated LMDB. As with MDB_NOMETASYNC, a power cut may undo the last
  * commit unless it was synced. It never undoes an earlier commit. */
-#include "store/machine/mvcc/record.h"
+#include "store/mvcc/record.h"
 #include "tests/sim/heap.h"
 #include "tests/sim/lmdb_file.h"
 

@@ -1,6 +1,6 @@
 /* Replaces backend_rewrite, which finds its directory through /proc. The copy takes time, can fail
  * and can be cancelled, but its rename is atomic and durable. tests/power tests the real one. */
-#include "store/machine/mvcc/backend/backend.h"
+#include "store/mvcc/backend/backend.h"
 #include "tests/sim/heap.h"
 #include "tests/sim/lmdb_file.h"
 

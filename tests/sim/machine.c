@@ -1,6 +1,6 @@
 /* Implements machine.h: a machine's clocks, and the start, stop and crash of its daemon. */
 #include "base/error.h"
-#include "store/machine/mvcc/internal.h"
+#include "store/mvcc/internal.h"
 #include "tests/sim/checks.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/copies.h"

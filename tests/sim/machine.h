@@ -3,7 +3,7 @@
 #ifndef TALLY_TESTS_SIM_MACHINE_H
 #define TALLY_TESTS_SIM_MACHINE_H
 
-#include "store/node/server/internal.h"
+#include "store/replica/internal.h"
 #include "tests/sim/fiber.h"
 
 /* The machines for members, their copies and clones come first, and then the mirrors. */

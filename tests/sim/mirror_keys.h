@@ -3,7 +3,7 @@
 #ifndef TALLY_TESTS_SIM_MIRROR_KEYS_H
 #define TALLY_TESTS_SIM_MIRROR_KEYS_H
 
-#include "store/mirroring/feed/keyring.h"
+#include "ext/mirror/feed/keyring.h"
 
 /* The keyrings of a site's mirror, and of a mirror with fewer paths that the first can feed. */
 struct site_keys {

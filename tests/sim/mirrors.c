@@ -1,6 +1,6 @@
 /* Implements mirrors.h: the configuration of the mirrors, their readers, and their checks. */
-#include "store/machine/mvcc/internal.h"
-#include "store/mirroring/mirror/mirror.h"
+#include "store/mvcc/internal.h"
+#include "ext/mirror/follow/mirror.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/mirror_keys.h"
 #include "tests/sim/mirrors.h"

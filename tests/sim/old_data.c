@@ -1,8 +1,8 @@
 /* Replaces the functions that read a log or a store which a node has given up. The simulated LMDB
  * has no pages, and a log that is set aside loses its content. */
 #include "raft/wal/wal.h"
-#include "store/machine/mvcc/backend/backend.h"
-#include "store/machine/mvcc/rescue.h"
+#include "store/mvcc/backend/backend.h"
+#include "store/mvcc/rescue.h"
 #include "tests/sim/disk.h"
 
 #include <errno.h>

@@ -1,8 +1,8 @@
 /* Implements past_reads.h. A read may overlap with commands. So it must fail if its data was hidden
  * at the store's position before the read, and may fail if that is so at the position after it. */
-#include "store/machine/apply/plan.h"
-#include "store/machine/command/tree.h"
-#include "store/machine/mvcc/internal.h"
+#include "store/apply/plan.h"
+#include "store/command/tree.h"
+#include "store/mvcc/internal.h"
 #include "tests/sim/checks_view.h"
 #include "tests/sim/cut_model.h"
 #include "tests/sim/past_reads.h"

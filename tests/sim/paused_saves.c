@@ -1,7 +1,7 @@
 /* Implements paused_saves.h. Each save gives its file a mode that nothing else uses, by which the
  * full history of revisions.h shows whether it was applied. */
-#include "store/machine/mvcc/cut.h"
-#include "store/node/server/save_io.h"
+#include "store/mvcc/cut.h"
+#include "store/replica/save_io.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/paused_saves.h"

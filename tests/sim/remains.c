@@ -1,6 +1,6 @@
 /* Implements remains.h by looking up the model's deleted versions in the traces of a file
  * (lmdb_file.h). */
-#include "store/machine/mvcc/internal.h"
+#include "store/mvcc/internal.h"
 #include "tests/sim/admin.h"
 #include "tests/sim/checks_view.h"
 #include "tests/sim/cut_model.h"

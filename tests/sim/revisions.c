@@ -1,5 +1,5 @@
 /* Implements revisions.h with a list of keys, each of which has a list of versions. */
-#include "store/machine/mvcc/internal.h"
+#include "store/mvcc/internal.h"
 #include "tests/sim/checks_view.h"
 #include "tests/sim/heap.h"
 #include "tests/sim/revisions.h"

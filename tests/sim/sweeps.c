@@ -1,7 +1,7 @@
 /* Aims faults at the sweep, in runs with cuts. A sweep of so small a store takes a few
  * milliseconds, so random faults and snapshots would seldom meet one. */
-#include "store/machine/mvcc/dump.h"
-#include "store/machine/mvcc/internal.h"
+#include "store/mvcc/dump.h"
+#include "store/mvcc/internal.h"
 #include "tests/sim/disk.h"
 #include "tests/sim/faults.h"
 

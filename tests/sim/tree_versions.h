@@ -3,7 +3,7 @@
 #ifndef TALLY_TESTS_SIM_TREE_VERSIONS_H
 #define TALLY_TESTS_SIM_TREE_VERSIONS_H
 
-#include "store/machine/state/draft.h"
+#include "store/tables/draft.h"
 #include "tests/sim/machine.h"
 
 #define TREE_PATH ((struct span){"tree", 4})
@@ -13,7 +13,7 @@
 /* Encodes a version as data for DRAFT_ENTRIES and DRAFT_BLOCKS. Returns the number of entries. */
 uint32_t tree_version_encode(uint32_t version, struct writer *entries, struct writer *blocks);
 /* Reads which version a machine has at a revision. A mix of versions is a violation. Returns 0, or
- * an error of store/machine/mvcc/mvcc.h. Call it on a thread of the machine. */
+ * an error of store/mvcc/mvcc.h. Call it on a thread of the machine. */
 int tree_version_read(struct machine *m, uint64_t revision, uint32_t *version);
 
 #endif

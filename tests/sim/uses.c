@@ -3,8 +3,8 @@
  * One transaction always writes the same value to a pair of keys, so no reader may see them differ.
  * All hard links of a file must show the same content at every revision. All watchers must receive
  * the same events for a revision, in order and without gaps. */
-#include "store/machine/kv/txn.h"
-#include "store/machine/watch/watch.h"
+#include "ext/etcd/keys/txn.h"
+#include "store/watch/watch.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/heap.h"
 #include "tests/sim/trees.h"

@@ -323,7 +323,7 @@ def check_promised_commands():
 
 
 def check_promised_files():
-    system, options = "cmd/packaging/system/", "cmd/tallyctl/copy/options.c"
+    system, options = "cmd/packaging/system/", "ext/adopt/copy/options.c"
     files = "\n".join(tag + " " + text for page in ("tallyfs.8", "tallyctl.1")
                       for tag, text in man_entries(page, "FILES").items())
     units = find(r"tallyfs[a-z-]*@\.\w+", files.replace("@NAME", "@"))
@@ -341,7 +341,7 @@ def check_promised_health():
     tables = "".join(find(r"^\| `health_code` .*\n((?:\|.*\n)+)", MANUAL))
     same("the manual's health codes",
          find(r"`(\w+)`", " ".join(find(r"^\|(.*?)\|", tables))) | {"ok"},
-         promised("health codes", find(r'"(\w+)"', c_table("store/health.c", "names"))))
+         promised("health codes", find(r'"(\w+)"', c_table("store/health_code.c", "names"))))
 
 
 def read_metrics():
@@ -391,7 +391,7 @@ def check_promised_fields():
         if types.get(name) == "number":
             same(f"{name} in @status is a number", bool(re.fullmatch(r"[\d.]+", value)), True)
     # Some fields appear only in certain states.
-    names = find(r"^\w+", status) | find(r'\(out, "(\w+):', read("store/node/server/status_io.c"))
+    names = find(r"^\w+", status) | find(r'\(out, "(\w+):', read("store/replica/status_io.c"))
     fields = promised("status fields", {f"{name} {types.get(name)}" for name in names})
     documented("status fields", first_words(fields), " ".join(find(r"`(\w+)`", MANUAL)))
 

@@ -26,7 +26,7 @@ class Scenario:
 
     The steps write versions 1 to 7 of one file. In `text` and `ask`, <N> stands for the version.
     """
-    recipe = None      # the file in cmd/tallyctl/recipes
+    recipe = None      # the file in ext/adopt/recipes
     package = None     # the Debian package, if its name is not the recipe's
     units = None       # what systemctl starts and stops, if there is a daemon
     path = None        # what is adopted

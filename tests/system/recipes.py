@@ -61,7 +61,7 @@ def main():
     parser.add_argument("words", nargs="*")
     options = parser.parse_args()
     scenarios = find_scenarios()
-    for recipe in os.listdir(PROJECT / "cmd/tallyctl/recipes"):
+    for recipe in os.listdir(PROJECT / "ext/adopt/recipes"):
         if not any(scenario.recipe == recipe for scenario in scenarios.values()):
             sys.exit(f"the recipe {recipe} has no scenario: add one to {HERE}/recipe_scenarios.py")
     for word in options.words:

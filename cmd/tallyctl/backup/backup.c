@@ -2,8 +2,8 @@
  * file is empty, except in backups of 0.9.0 and earlier, and is never used. */
 #include "cmd/tallyctl/backup/backup.h"
 
-#include "store/machine/bolt/read.h"
-#include "store/node/snapshot/backup_file.h"
+#include "ext/etcd/bolt/read.h"
+#include "store/snapshot/backup_file.h"
 
 #include <limits.h>
 #include <string.h>

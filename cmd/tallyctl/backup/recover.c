@@ -8,8 +8,8 @@
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
-#include "store/node/recovery/force_new_cluster.h"
-#include "store/node/recovery/poison.h"
+#include "store/recovery/force_new_cluster.h"
+#include "store/recovery/poison.h"
 #include "cmd/tallyctl/question.h"
 
 #include <errno.h>

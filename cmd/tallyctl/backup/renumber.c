@@ -4,7 +4,7 @@
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
-#include "store/node/recovery/renumber.h"
+#include "store/recovery/renumber.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -2,7 +2,7 @@
 #include "cmd/tallyctl/backup/backup.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/progress.h"
-#include "store/node/snapshot/backup_file.h"
+#include "store/snapshot/backup_file.h"
 
 #include <inttypes.h>
 #include <stdio.h>

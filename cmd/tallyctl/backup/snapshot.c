@@ -4,11 +4,11 @@
 #include "base/error.h"
 #include "cmd/tallyctl/backup/backup.h"
 #include "cmd/tallyctl/ctl.h"
-#include "cmd/tallyctl/backup/etcd_snapshot.h"
+#include "ext/etcd/ctl/etcd_snapshot.h"
 #include "cmd/tallyctl/locate/outside.h"
 #include "cmd/tallyctl/progress.h"
-#include "store/node/recovery/restore.h"
-#include "store/node/snapshot/backup_file.h"
+#include "store/recovery/restore.h"
+#include "store/snapshot/backup_file.h"
 
 #include <errno.h>
 #include <inttypes.h>

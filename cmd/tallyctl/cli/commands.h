@@ -2,7 +2,7 @@
 #ifndef TALLY_CMD_TALLYCTL_CLI_COMMANDS_H
 #define TALLY_CMD_TALLYCTL_CLI_COMMANDS_H
 
-#include "cmd/tallyctl/cli/option_values.h"
+#include "cmd/tallyctl/option_values.h"
 #include "cmd/tallyctl/locate/locate.h"
 
 #include <stddef.h>

@@ -9,7 +9,7 @@
 #include "cmd/tallyctl/cli/topics.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/locate/mount_table.h"
-#include "cmd/tallyctl/copy/recipe.h"
+#include "ext/adopt/copy/recipe.h"
 
 #include <glob.h>
 #include <string.h>

@@ -5,7 +5,7 @@
 #include "base/clock.h"
 #include "cmd/tallyctl/cli/advice.h"
 #include "cmd/tallyctl/cli/help.h"
-#include "cmd/tallyctl/cli/option_values.h"
+#include "cmd/tallyctl/option_values.h"
 #include "cmd/tallyctl/revision_arg.h"
 
 #include <getopt.h>

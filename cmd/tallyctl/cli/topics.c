@@ -3,7 +3,7 @@
 
 #include "cmd/tallyctl/cli/commands.h"
 #include "cmd/tallyctl/cli/paragraph.h"
-#include "cmd/tallyctl/copy/recipe.h"
+#include "ext/adopt/copy/recipe.h"
 
 #include <string.h>
 

@@ -2,7 +2,7 @@
 #ifndef TALLY_CMD_TALLYCTL_CLUSTER_CAPACITY_H
 #define TALLY_CMD_TALLYCTL_CLUSTER_CAPACITY_H
 
-#include "store/node/monitor/report.h"
+#include "store/health/report.h"
 
 /* Returns whether the store can outgrow the disk of `m`: a majority of voters have clearly larger
  * disks (by over 1/7), and quota= is 0 or above a third of this disk. A third is the safe limit,

@@ -2,7 +2,7 @@
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/table.h"
-#include "store/wire/rpc/lock_row.h"
+#include "store/protocol/lock_row.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -4,7 +4,7 @@
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/table.h"
 #include "cmd/tallyctl/question.h"
-#include "store/node/monitor/report.h"
+#include "store/health/report.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -8,16 +8,16 @@
 #include "cmd/lib/timestamp.h"
 #include "cmd/tallyctl/cluster/status_endpoints.h"
 #include "cmd/tallyctl/ctl.h"
-#include "cmd/tallyctl/fleet/copy_walk.h"
-#include "cmd/tallyctl/fleet/fresh_reports.h"
-#include "cmd/tallyctl/mirror/list.h"
+#include "ext/mirror/inventory/copy_walk.h"
+#include "ext/mirror/inventory/fresh_reports.h"
+#include "ext/mirror/ctl/list.h"
 #include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/service/node_config.h"
 #include "cmd/tallyctl/table.h"
 #include "cmd/tallyctl/tree/changes.h"
 #include "cmd/tallyctl/tree/cuts.h"
-#include "store/node/monitor/report.h"
-#include "store/wire/rpc/address.h"
+#include "store/health/report.h"
+#include "store/protocol/address.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -1,15 +1,15 @@
 /* tallyctl compact REV PATH: deletes the history of one file or directory, such as a leaked
  * password, and says where old versions may survive. */
 #include "base/escape.h"
-#include "cmd/tallyctl/fleet/copy_walk.h"
+#include "ext/mirror/inventory/copy_walk.h"
 #include "cmd/tallyctl/history/old_names.h"
 #include "cmd/tallyctl/history/unsaved.h"
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/question.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/table.h"
-#include "store/machine/command/definitions.h"
-#include "store/machine/command/tree.h"
+#include "store/command/definitions.h"
+#include "store/command/tree.h"
 
 #include <errno.h>
 #include <inttypes.h>

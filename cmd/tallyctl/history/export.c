@@ -22,7 +22,7 @@
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/tree/listing.h"
-#include "store/machine/command/definitions.h"
+#include "store/command/definitions.h"
 
 #include <errno.h>
 #include <inttypes.h>

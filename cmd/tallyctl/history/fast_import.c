@@ -2,7 +2,7 @@
 #include "cmd/tallyctl/history/fast_import.h"
 
 #include "base/clock.h"
-#include "store/machine/mvcc/mvcc.h"
+#include "store/mvcc/mvcc.h"
 
 #include <inttypes.h>
 #include <stdio.h>

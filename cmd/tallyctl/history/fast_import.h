@@ -3,7 +3,7 @@
 #ifndef TALLY_CMD_TALLYCTL_HISTORY_FAST_IMPORT_H
 #define TALLY_CMD_TALLYCTL_HISTORY_FAST_IMPORT_H
 
-#include "store/machine/command/author.h"
+#include "store/command/author.h"
 
 /* Returns the mode that git gives a file with this st_mode, or 0 if git can't hold the file because
  * of its type, or would refuse to check out its path. */

@@ -1,5 +1,5 @@
 /* tallyctl rollback: finds the revision that the user means, and restores a path to it. */
-#include "cmd/tallyctl/copy/arguments.h"
+#include "ext/adopt/copy/arguments.h"
 #include "cmd/tallyctl/history/version_arg.h"
 #include "cmd/tallyctl/tree/publish.h"
 #include "cmd/tallyctl/tree/listing.h"

@@ -4,7 +4,7 @@
 #ifndef TALLY_CMD_TALLYCTL_HISTORY_SUMMARY_H
 #define TALLY_CMD_TALLYCTL_HISTORY_SUMMARY_H
 
-#include "store/machine/history/change.h"
+#include "store/history/change.h"
 
 /* A save of up to this many paths fits on a screen, and is listed in full. */
 #define SUMMARY_LISTED_MAX 20u

@@ -2,14 +2,14 @@
 #include "cmd/tallyctl/history/unsaved.h"
 
 #include "base/clock.h"
-#include "cmd/tallyctl/copy/content.h"
+#include "ext/adopt/copy/content.h"
 #include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/question.h"
 #include "cmd/tallyctl/service/node_config.h"
 #include "cmd/tallyctl/table.h"
 #include "cmd/tallyctl/tree/diff.h"
 #include "cmd/tallyctl/tree/listing.h"
-#include "store/wire/rpc/address.h"
+#include "store/protocol/address.h"
 
 #include <fcntl.h>
 #include <inttypes.h>

@@ -4,7 +4,7 @@
 #define TALLY_CMD_TALLYCTL_HISTORY_UNSAVED_H
 
 #include "cmd/tallyctl/ctl.h"
-#include "store/node/recovery/unsaved.h"
+#include "store/recovery/unsaved.h"
 
 struct unsaved_files {
 	const char *data;    /* The node's data directory, or NULL if it is on another machine. */

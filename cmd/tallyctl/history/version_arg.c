@@ -9,7 +9,7 @@
 #include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "fs/inode/path.h"
-#include "store/machine/command/command.h"
+#include "store/command/command.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -2,9 +2,9 @@
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/revision_arg.h"
-#include "store/machine/command/command.h"
-#include "store/machine/command/tree.h"
-#include "store/machine/watch/watch.h"
+#include "store/command/command.h"
+#include "store/command/tree.h"
+#include "store/watch/watch.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -7,7 +7,7 @@
 #include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/locate/path_walk.h"
 #include "cmd/tallyctl/revision_arg.h"
-#include "store/node/cluster/identity.h"
+#include "store/members/identity.h"
 
 #include <errno.h>
 #include <stdio.h>

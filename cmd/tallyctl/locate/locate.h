@@ -7,7 +7,7 @@
 #define TALLY_CMD_TALLYCTL_LOCATE_LOCATE_H
 
 #include "cmd/tallyctl/ctl.h"
-#include "store/mirroring/feed/paths.h"
+#include "ext/mirror/feed/paths.h"
 
 #include <limits.h>
 

@@ -5,7 +5,7 @@
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/progress.h"
-#include "fs/keep/keeper.h"
+#include "ext/keep_mount/keeper.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -5,7 +5,7 @@
 
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/table.h"
-#include "store/machine/history/change.h"
+#include "store/history/change.h"
 
 /* One page of changes. The caller sets the fields up to `limit`, and zeroes the rest. */
 struct changes {

@@ -1,7 +1,7 @@
 /* Asks a node for the cuts below a path, which are ranges of deleted history, and explains them. */
 #include "cmd/tallyctl/tree/cuts.h"
 
-#include "store/machine/mvcc/cut.h"
+#include "store/mvcc/cut.h"
 
 #include <inttypes.h>
 #include <stdio.h>

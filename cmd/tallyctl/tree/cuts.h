@@ -1,4 +1,4 @@
-/* cuts.h: asks a node which paths have lost history (store/machine/mvcc/cut.h).
+/* cuts.h: asks a node which paths have lost history (store/mvcc/cut.h).
  *
  * The answer only adds detail to a command's result, so a failure counts as "none", and prints
  * nothing. A mirror has no cuts. */

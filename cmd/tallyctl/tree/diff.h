@@ -4,7 +4,7 @@
 #define TALLY_CMD_TALLYCTL_TREE_DIFF_H
 
 #include "cmd/tallyctl/ctl.h"
-#include "store/machine/history/change.h"
+#include "store/history/change.h"
 
 #include <stdio.h>
 

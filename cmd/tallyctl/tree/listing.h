@@ -7,7 +7,7 @@
 #define TALLY_CMD_TALLYCTL_TREE_LISTING_H
 
 #include "cmd/tallyctl/ctl.h"
-#include "store/machine/command/tree.h"
+#include "store/command/tree.h"
 
 struct listing_item {
 	/* The attributes of the file. `entry.data` holds the digests of its content and its

@@ -1,5 +1,5 @@
 /* Predicts which keys a commit skips because of a lease, and sets `left` for them, as
- * store/machine/apply/tree_leases.c would. `now` is the current tree, and `wanted` its replacement.
+ * store/apply/tree_leases.c would. `now` is the current tree, and `wanted` its replacement.
  * A listing's "marked" keys are its files with a lease, and its implicit directories, which exist
  * only to hold their entries. item->first is a file's first hard link. */
 #include "cmd/tallyctl/tree/listing.h"

@@ -1,7 +1,7 @@
 /* Reads local files and directory trees without following links. */
 #include "cmd/tallyctl/tree/local_walk.h"
 
-#include "store/machine/command/acl.h"
+#include "store/command/acl.h"
 
 #include <dirent.h>
 #include <errno.h>

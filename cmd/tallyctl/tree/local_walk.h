@@ -9,7 +9,7 @@
 #ifndef TALLY_CMD_TALLYCTL_TREE_LOCAL_WALK_H
 #define TALLY_CMD_TALLYCTL_TREE_LOCAL_WALK_H
 
-#include "store/machine/command/tree.h"
+#include "store/command/tree.h"
 
 #include <limits.h>
 #include <sys/stat.h>

@@ -3,7 +3,7 @@
 #define TALLY_CMD_TALLYCTL_TREE_PUBLISH_H
 
 #include "cmd/tallyctl/tree/listing.h"
-#include "store/machine/state/draft.h"
+#include "store/tables/draft.h"
 
 /* The result of a commit. */
 struct published {

@@ -3,7 +3,7 @@
  * Usage: followers KEY_FILE COUNT BELOW HOST:PORT...
  *
  * Each follower fetches a first copy and then follows, with the timing of
- * store/mirroring/mirror/follow.c. It drops what it receives. All begin at the first address, and
+ * ext/mirror/follow/follow.c. It drops what it receives. All begin at the first address, and
  * turn to the next after a failure.
  *
  * Each follower pretends to feed BELOW mirrors, and reports all of them after each long poll. At
@@ -15,8 +15,8 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/fd_limit.h"
-#include "store/mirroring/fleet/row.h"
-#include "store/mirroring/mirror/upstream.h"
+#include "ext/mirror/fleet/row.h"
+#include "ext/mirror/follow/upstream.h"
 
 #include <errno.h>
 #include <inttypes.h>

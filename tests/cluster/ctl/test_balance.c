@@ -4,7 +4,7 @@
  * cluster_settle waits until all nodes have applied everything and are idle. cluster_leader also
  * waits for an election. */
 #include "base/error.h"
-#include "store/wire/client/client.h"
+#include "store/client/client.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"

@@ -19,7 +19,7 @@
 # - expect_failure takes an exit status and a part of the message.
 # - writeback_idle=0 keeps a slow machine from splitting a save into two revisions.
 rm -rf etc none # One test runs two scripts.
-. "$OLDPWD/tests/cluster/ctl/copy.sh"
+. "$OLDPWD/tests/cluster/adopt/copy.sh"
 
 ctl() { $ctl --timeout 30s --endpoints $d1 "$@"; }
 revision() { sed -n 's/^revision: //p' $m1/@status; }

@@ -8,7 +8,7 @@
  * - Each mirror becomes the next node, and the upstreams "1" mean that it follows n1.
  * - A mirror's key is made from "LABEL --only PATH", and limits it to that path.
  * - mirror_sync waits until a mirror has every write. */
-#include "store/machine/state/draft.h"
+#include "store/tables/draft.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
 #include "tests/lib/mirrors.h"

@@ -9,7 +9,7 @@
  * - $ctl is the path of tallyctl.
  * - mirrors_cluster starts only members, which mirrors can then follow.
  * - Each mirror becomes the next node, and the upstreams "1" mean that it follows n1. */
-#include "store/wire/client/client.h"
+#include "store/client/client.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mirrors.h"

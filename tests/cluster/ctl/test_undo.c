@@ -8,8 +8,8 @@
  * - writeback_idle=0 keeps a slow machine from splitting a save into two revisions.
  * - 4711 is the uid of an ordinary user. */
 #include "base/error.h"
-#include "store/wire/client/client.h"
-#include "store/machine/command/author.h"
+#include "store/client/client.h"
+#include "store/command/author.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"

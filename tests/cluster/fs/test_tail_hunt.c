@@ -257,7 +257,7 @@ static void check_mapping(struct actor *a, struct held *d)
 		return;
 	}
 	/* During a write(2) on the same mount, Linux reports a size that mappings do not have yet
-	 * (findings/fuse-fstat-runs-ahead-of-mappings.sh). */
+	 * (tests/assumptions/fuse-fstat-runs-ahead-of-mappings.sh). */
 	if (appends % 2 || appends != a->h->appends[a->node][a->file])
 		return;
 	size_t size = (size_t)st.st_size;

@@ -1,7 +1,7 @@
 /* test_writeback_moves.c: programs can cause each move that a writeback or a held save may make.
  * The daemon asserts that it makes no other move, and logs each one with -d.
  *
- * A "move" is a transition between the states that fs/sync/README.md draws, such as "dirty to
+ * A "move" is a transition between the states that fs/writeback/README.md draws, such as "dirty to
  * sending". Each scenario below drives files on one node (victim.h) through some moves, and waits
  * for them in the log. The only test then checks that none is missing. The breakpoint AT_LOGGING
  * keeps a command in flight, and AT_LOOPING keeps it from being sent. */

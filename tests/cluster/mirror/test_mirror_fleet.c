@@ -11,8 +11,8 @@
  * - cluster_leader also waits for an election. */
 #include "base/error.h"
 #include "store/config.h"
-#include "store/mirroring/fleet/row.h"
-#include "store/mirroring/mirror/upstream.h"
+#include "ext/mirror/fleet/row.h"
+#include "ext/mirror/follow/upstream.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mirrors.h"
 #include "tests/lib/script.h"

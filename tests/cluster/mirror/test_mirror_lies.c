@@ -8,10 +8,10 @@
  * - A mirror's key is made from "LABEL --only PATH", and limits it to that path.
  * - mirror_sync waits until a mirror has every write. */
 #include "base/error.h"
-#include "store/serve/api/listener.h"
-#include "store/mirroring/feed/item.h"
-#include "store/mirroring/feed/keyring.h"
-#include "store/mirroring/feed/message.h"
+#include "store/endpoint/listener.h"
+#include "ext/mirror/feed/item.h"
+#include "ext/mirror/feed/keyring.h"
+#include "ext/mirror/feed/message.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mirrors.h"
 #include "tests/lib/script.h"

@@ -21,7 +21,7 @@
 #include "tests/lib/shell_tests.h"
 #include "tests/lib/victim.h"
 
-#include "store/machine/mvcc/copy.h"
+#include "store/mvcc/copy.h"
 
 #include <fcntl.h>
 #include <signal.h>

@@ -13,7 +13,7 @@
  * - node_pause sends SIGSTOP.
  * - scaled_count reduces a count in slow builds. */
 #include "base/error.h"
-#include "store/mirroring/mirror/upstream.h"
+#include "ext/mirror/follow/upstream.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mirror_tree.h"
 #include "tests/lib/mirrors.h"

@@ -11,7 +11,7 @@
  * - Each mirror becomes the next node, and the upstreams "1" mean that it follows n1.
  * - A mirror's key is made from "LABEL --only PATH", and limits it to that path.
  * - disk_fill takes all free space with the file DATA/ballast. */
-#include "store/machine/mvcc/pack/pack.h"
+#include "store/mvcc/pack/pack.h"
 #include "tests/lib/disks.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mirrors.h"

@@ -14,7 +14,7 @@
  *   of failing.
  * - keep_mount= keeps the mount while its daemon restarts.
  * - disk_fill takes all free space with the file DATA/ballast. */
-#include "fs/keep/keeper.h"
+#include "ext/keep_mount/keeper.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/disks.h"
 #include "tests/lib/files.h"

@@ -2,7 +2,7 @@
  * on. */
 #include "base/error.h"
 #include "raft/transport/peer.h"
-#include "store/node/cluster/members.h"
+#include "store/members/members.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"

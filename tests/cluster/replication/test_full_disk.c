@@ -3,7 +3,7 @@
  * $m1 is the mount of n1, $d1 its data directory, and ctl1 runs tallyctl on it. timeout= is how
  * long a call waits for the cluster, and keep_mount= keeps the mount while its daemon restarts.
  * With degraded=serial, a node that can't keep up reads its stale store instead of failing. */
-#include "store/node/snapshot/send.h"
+#include "store/snapshot/send.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/disks.h"
 #include "tests/lib/files.h"

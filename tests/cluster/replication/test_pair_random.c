@@ -14,7 +14,7 @@
  *
  * node_pause sends SIGSTOP. keep_mount= keeps the mount while its daemon restarts. scaled_count
  * reduces a count in slow builds. */
-#include "fs/keep/keeper.h"
+#include "ext/keep_mount/keeper.h"
 #include "tests/lib/disks.h"
 #include "tests/lib/fault_run.h"
 #include "tests/lib/files.h"

@@ -4,7 +4,7 @@
  *
  * assert_script_prints requires success and exactly the given output. cluster_settle waits until
  * all nodes have applied everything and are idle. */
-#include "fs/keep/keeper.h"
+#include "ext/keep_mount/keeper.h"
 #include "tests/lib/disks.h"
 #include "tests/lib/faults.h"
 #include "tests/lib/files.h"

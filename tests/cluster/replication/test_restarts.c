@@ -9,7 +9,7 @@
  * tests, and RESTART_ROUNDS=n sets their length. The seed does not decide which changes share an
  * LMDB transaction, or how far an interrupted publish gets. */
 #include "base/alloc.h"
-#include "store/machine/mvcc/mvcc.h"
+#include "store/mvcc/mvcc.h"
 #include "tests/lib/etcdctl.h"
 #include "tests/lib/files.h"
 #include "tests/lib/script.h"

@@ -30,7 +30,7 @@
 #define FILES 12
 #define KEPT_MAX 24
 #define MIB (UINT64_C(1) << 20)
-/* The sum of the table in store/node/server/README.md, with an index of 8 MiB. */
+/* The sum of the table in store/replica/README.md, with an index of 8 MiB. */
 #define MEMORY_BYTES_MAX (316 * MIB)
 
 /* Counters in memory that the user processes share with the test. */

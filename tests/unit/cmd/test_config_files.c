@@ -5,7 +5,7 @@
 #include <stdint.h>
 #include <cmocka.h>
 
-#include "cmd/tallyctl/service/etckeeper.h"
+#include "ext/setup/ctl/etckeeper.h"
 #include "cmd/tallyctl/service/service_conf.h"
 
 #include <errno.h>

@@ -9,7 +9,7 @@
 
 #include "base/clock.h"
 #include "fs/inode/file.h"
-#include "store/machine/apply/content.h"
+#include "store/apply/content.h"
 #include "store/store.h"
 
 #include <stdint.h>

@@ -7,7 +7,7 @@
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "fs/virtual/history_access.h"
-#include "store/machine/mvcc/cut.h"
+#include "store/mvcc/cut.h"
 
 #include <pthread.h>
 #include <stdatomic.h>

@@ -1,7 +1,7 @@
 /* Tests when the idle timer sends a file whose writer never pauses. The file's first change is at
  * START_NS, and its last one is always just now. */
 #include "base/clock.h"
-#include "fs/sync/writeback.h"
+#include "fs/writeback/writeback.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -15,8 +15,8 @@
 #include "fs/fuse/handle.h"
 #include "fs/fuse/part.h"
 #include "fs/inode/inode.h"
-#include "fs/sync/part.h"
-#include "fs/sync/writeback.h"
+#include "fs/writeback/part.h"
+#include "fs/writeback/writeback.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -4,7 +4,7 @@
  * it once. A second ESTALE would reach the program, so the daemon keeps a record for each thread,
  * in a table of CALLING_THREADS entries. retry_refuse() records a refusal, and retry_defer() one
  * that is still to come. */
-#include "fs/stale/retry.h"
+#include "fs/renamed/retry.h"
 
 #include <errno.h>
 #include <setjmp.h>

@@ -1,7 +1,7 @@
 /* Tests when the kernel may cache the name of a directory that another machine has moved. */
 #include "base/clock.h"
 #include "fs/cache/entry.h"
-#include "fs/stale/stale_dir.h"
+#include "fs/renamed/stale_dir.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

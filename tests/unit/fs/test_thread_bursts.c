@@ -7,7 +7,7 @@
 #include "base/burst.h"
 #include "base/clock.h"
 #include "fs/fuse/thread_bursts.h"
-#include "store/node/server/internal.h"
+#include "store/replica/internal.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

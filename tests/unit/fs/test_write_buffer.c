@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "fs/inode/write_buffer.h"
-#include "store/machine/command/command.h"
+#include "store/command/command.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -14,7 +14,7 @@
  * - Heartbeats are due every 50 ms, and the election timeout is 500 ms. */
 #include "base/burst.h"
 #include "base/clock.h"
-#include "store/node/server/read_lease.h"
+#include "store/replica/read_lease.h"
 #include "tests/unit/fixtures/raft_net.h"
 
 enum { NO_LEASE }; /* Any other stamp is the time at which the lease was requested. */

@@ -7,7 +7,7 @@
  * A `struct world` is a new store (w->m) with the state machine that applies commands to it. APPLY
  * applies a command with these fields as the user w->uid, at first root, and returns its error.
  * put_file also creates missing directories. last_outcome has the result of the last command. */
-#include "store/machine/command/acl.h"
+#include "store/command/acl.h"
 #include "tests/unit/fixtures/apply_store.h"
 
 #include <linux/posix_acl.h>

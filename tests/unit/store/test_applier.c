@@ -5,7 +5,7 @@
  * rolled back: GUARD_REPEATED means its data directory, and GUARD_REWOUND its memory.
  *
  * A `struct world` is a new store (w->m) with the state machine that applies commands to it. */
-#include "store/node/server/applier.h"
+#include "store/replica/applier.h"
 #include "tests/unit/fixtures/apply_store.h"
 
 enum { CALLERS_SEQUENCE = 1, UNISSUED_SEQUENCE = 2 };

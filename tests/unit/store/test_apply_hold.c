@@ -9,7 +9,7 @@
  * last_outcome has the result of the last command. restart_store closes and reopens the store. */
 #include "tests/unit/fixtures/apply_store.h"
 
-#include "store/machine/state/hold.h"
+#include "store/tables/hold.h"
 
 enum { SAVE_ID = 1, TRUNCATE_TO_ZERO = 0 };
 

@@ -10,7 +10,7 @@
  * last_outcome has the result of the last command. restart_store closes and reopens the store. */
 #include "tests/unit/fixtures/apply_store.h"
 
-#include "store/machine/state/ledger.h"
+#include "store/tables/ledger.h"
 #include "tests/lib/shorthand.h"
 
 #include <time.h>

@@ -11,7 +11,7 @@
  * the store. */
 #include "tests/unit/fixtures/apply_store.h"
 
-#include "store/machine/state/reservation.h"
+#include "store/tables/reservation.h"
 
 enum { NODE_A = 11, NODE_B = 12 };
 enum { ALICE = 7, BOB = 8 };

@@ -7,7 +7,7 @@
  * A `struct world` is a new store (w->m) with the state machine that applies commands to it. APPLY
  * applies a command with these fields, and returns its error. put_file also creates missing
  * directories. */
-#include "store/machine/mvcc/copy.h"
+#include "store/mvcc/copy.h"
 #include "tests/unit/fixtures/apply_store.h"
 
 /* Takes one key out of the store, and leaves all other keys as they are. */

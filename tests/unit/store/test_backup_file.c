@@ -6,7 +6,7 @@
 #include "base/error.h"
 #include "tests/unit/fixtures/mvcc.h"
 
-#include "store/node/snapshot/backup_file.h"
+#include "store/snapshot/backup_file.h"
 #include "tests/lib/intern.h"
 
 #include <fcntl.h>

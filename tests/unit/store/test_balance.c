@@ -3,7 +3,7 @@
  * The second argument of balance_pick is a mask of the endpoints that the request has already
  * tried, and should avoid. balance_started and balance_finished bracket a request. balance_ok and
  * balance_failed report its outcome. */
-#include "store/wire/client/balance.h"
+#include "store/client/balance.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

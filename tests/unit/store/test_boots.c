@@ -1,4 +1,4 @@
-/* Tests the handshake of store/node/cluster/rollback_guard.h between simulated processes.
+/* Tests the handshake of store/members/rollback_guard.h between simulated processes.
  *
  * Each member remembers what the others had made durable, and tells them in "hello" messages. A
  * process that learns that it has lost something gets a verdict other than GUARD_OK. An epoch names
@@ -8,7 +8,7 @@
  * To "force" a member (`member down --force`) makes it the only voter. It skips many terms, and
  * records that position as a force mark. A "split" is a split brain: both sides may have data of
  * their own, so they ignore each other, and neither discards anything. */
-#include "store/node/cluster/rollback_guard.h"
+#include "store/members/rollback_guard.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

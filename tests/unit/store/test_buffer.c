@@ -4,7 +4,7 @@
  * value" is a named value that is no file, and a "stage" is the set of chunks of a staged write. */
 #include "tests/unit/fixtures/mvcc.h"
 
-#include "store/machine/mvcc/buffer.h"
+#include "store/mvcc/buffer.h"
 
 static void assert_span_is(struct span s, const char *wanted)
 {

@@ -5,7 +5,7 @@
  * flags, error, revision, count, text, one more string, and the number of keys. Numbers are
  * little-endian, and a string follows its u32 length. Newer fields "travel" in the place of older
  * ones, because the layout can't grow. */
-#include "store/wire/rpc/protocol.h"
+#include "store/protocol/protocol.h"
 
 #include <setjmp.h>
 #include <sodium.h>

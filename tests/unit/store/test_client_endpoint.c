@@ -3,10 +3,10 @@
  * setup starts all three, connected by the unix socket DATA/ctl. The tests that start them
  * themselves use setup_bare, which only makes the data directory. */
 #include "base/error.h"
-#include "store/serve/api/endpoint.h"
-#include "store/node/server/internal.h"
+#include "store/endpoint/endpoint.h"
+#include "store/replica/internal.h"
 
-#include "store/wire/client/client.h"
+#include "store/client/client.h"
 #include "tests/lib/port.h"
 #include "tests/lib/shorthand.h"
 #include "tests/lib/files.h"

@@ -4,9 +4,9 @@
  * was sent but not answered. call.endpoint is the server that answered. */
 #include "base/clock.h"
 #include "base/error.h"
-#include "store/serve/api/listener.h"
-#include "store/wire/client/client.h"
-#include "store/wire/rpc/address.h"
+#include "store/endpoint/listener.h"
+#include "store/client/client.h"
+#include "store/protocol/address.h"
 
 #include <errno.h>
 #include <poll.h>

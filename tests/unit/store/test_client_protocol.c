@@ -1,5 +1,5 @@
 /* Tests the encoding of client requests and responses, and the refusal of malformed ones. */
-#include "store/wire/rpc/protocol.h"
+#include "store/protocol/protocol.h"
 
 #include <errno.h>
 #include <setjmp.h>

@@ -5,11 +5,11 @@
  * requests within it (`seq`). The endpoint's replay guard gives each message a verdict: PASS (run
  * it), REPLY (only send the guard's own reply, such as a new session), REPLAYED or REFUSED. */
 #include "base/error.h"
-#include "store/serve/api/endpoint.h"
-#include "store/serve/api/listener.h"
-#include "store/serve/api/replay_guard.h"
-#include "store/wire/client/channel.h"
-#include "store/wire/client/client.h"
+#include "store/endpoint/endpoint.h"
+#include "store/endpoint/listener.h"
+#include "store/endpoint/replay_guard.h"
+#include "store/client/channel.h"
+#include "store/client/client.h"
 #include "tests/lib/port.h"
 #include "tests/lib/shorthand.h"
 #include "tests/lib/files.h"

@@ -3,9 +3,9 @@
  * Each test has a store of one node, its endpoint and a client. The revision in a response is the
  * one from which to watch next. */
 #include "base/error.h"
-#include "store/serve/api/endpoint.h"
-#include "store/wire/client/client.h"
-#include "store/node/server/internal.h"
+#include "store/endpoint/endpoint.h"
+#include "store/client/client.h"
+#include "store/replica/internal.h"
 #include "tests/lib/files.h"
 
 #include <errno.h>

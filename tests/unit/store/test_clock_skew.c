@@ -10,7 +10,7 @@
 #include <cmocka.h>
 #include <errno.h>
 
-#include "store/node/monitor/clock_skew.h"
+#include "store/health/clock_skew.h"
 
 #define SECOND INT64_C(1000000000)
 #define DAY (86400 * SECOND)

@@ -1,5 +1,5 @@
 /* Tests which frames a node takes from other versions, and which format a new cluster gets. */
-#include "store/node/monitor/cluster_version.h"
+#include "store/health/cluster_version.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -3,7 +3,7 @@
  * `one_of_each` and the other commands get their id, time and user from encoded(). In the bytes,
  * [1] is the type, and [2] and [3] are a mask of the parts that follow. A `bare` command is encoded
  * without checks or format. */
-#include "store/machine/command/command.h"
+#include "store/command/command.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -12,7 +12,7 @@
 #include "tests/unit/fixtures/history.h"
 
 #include "base/clock.h"
-#include "store/machine/state/draft.h"
+#include "store/tables/draft.h"
 #include "tests/lib/shorthand.h"
 
 #include <malloc.h>

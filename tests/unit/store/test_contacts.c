@@ -5,7 +5,7 @@
  * a voter that has had more contacts for 3 s, or that is much nearer to a majority. It pauses for
  * 10 s between attempts, and for up to 600 s if they don't help. A witness is a member without a
  * mount, which leads only if it must. */
-#include "store/node/monitor/contacts.h"
+#include "store/health/contacts.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -9,13 +9,13 @@
  * applies a command that must succeed. It returns the store's revision, as do save_text and
  * save_noise, which saves bytes that do not compress. error_of_get and has_content read a key at a
  * revision. */
-#include "store/machine/mvcc/cut/messages.h"
+#include "store/mvcc/cut/messages.h"
 #include "tests/unit/fixtures/history.h"
 
 #include "base/clock.h"
-#include "store/machine/mvcc/copy.h"
-#include "store/machine/mvcc/dump.h"
-#include "store/machine/mvcc/view.h"
+#include "store/mvcc/copy.h"
+#include "store/mvcc/dump.h"
+#include "store/mvcc/view.h"
 
 #include <fcntl.h>
 #include <poll.h>

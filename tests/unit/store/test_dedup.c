@@ -4,7 +4,7 @@
  * Each node has one window. `epoch` names a boot of the node, and `sequence` numbers the commands
  * of that boot. `low_water` says that the node has finished or abandoned all commands with lower
  * numbers. The window covers COMMAND_WINDOW numbers from there. */
-#include "store/machine/state/dedup.h"
+#include "store/tables/dedup.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

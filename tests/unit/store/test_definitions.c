@@ -9,10 +9,10 @@
  * last command. */
 #include "tests/unit/fixtures/apply_store.h"
 
-#include "store/machine/command/definitions.h"
-#include "store/machine/kv/events.h"
-#include "store/machine/kv/txn.h"
-#include "store/machine/state/draft.h"
+#include "store/command/definitions.h"
+#include "ext/etcd/keys/events.h"
+#include "ext/etcd/keys/txn.h"
+#include "store/tables/draft.h"
 
 #define APP "@copies/app"
 #define OWNER "root:root"

@@ -13,7 +13,7 @@
 #include <sys/statvfs.h>
 
 #include "raft/wal/wal.h"
-#include "store/node/monitor/disk_space.h"
+#include "store/health/disk_space.h"
 
 #define MIB (UINT64_C(1) << 20)
 #define SECOND INT64_C(1000000000)

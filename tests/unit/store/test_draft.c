@@ -13,10 +13,10 @@
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "base/crc32c.h"
-#include "store/machine/command/acl.h"
-#include "store/machine/mvcc/dump.h"
-#include "store/machine/mvcc/leap.h"
-#include "store/machine/state/draft.h"
+#include "store/command/acl.h"
+#include "store/mvcc/dump.h"
+#include "store/mvcc/leap.h"
+#include "store/tables/draft.h"
 
 enum { NO_QUOTA = 0, KEY_LEASE = 5 };
 

@@ -1,6 +1,6 @@
 /* Tests that a forwarded command expires by the leader's clock, whatever the follower's clock
  * says. */
-#include "store/node/server/forward.h"
+#include "store/replica/forward.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

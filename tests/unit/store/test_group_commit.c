@@ -2,7 +2,7 @@
  *
  * A group is full when it has `wanted` operations, which is half of those that were in flight. With
  * fewer than 8 in flight, nothing waits. due_ns is when a group is sent even if it is not full. */
-#include "store/node/server/group_commit.h"
+#include "store/replica/group_commit.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

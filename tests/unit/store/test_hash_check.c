@@ -9,7 +9,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "store/node/monitor/hash_check.h"
+#include "store/health/hash_check.h"
 
 enum { WRONG_HASH = 77, OTHER_WRONG_HASH = 78, OWN_HASH_AT_512 = 1512 };
 

@@ -1,5 +1,5 @@
 /* Tests the chain of hooks around a request, and the hooks that limit and count requests. */
-#include "store/serve/api/hooks.h"
+#include "store/endpoint/hooks.h"
 
 #include <errno.h>
 #include <setjmp.h>

@@ -5,7 +5,7 @@
  * only a directory's times. */
 #include "tests/unit/fixtures/mvcc.h"
 
-#include "store/machine/mvcc/index.h"
+#include "store/mvcc/index.h"
 
 #include <malloc.h>
 

@@ -4,7 +4,7 @@
  * open one. A "held write" is the final command of a large write: it has its number, but is held
  * back until its chunks ("parts") are sent. The inflight_take functions remove operations from the
  * table, and return them as a list with their results set. */
-#include "store/node/server/inflight.h"
+#include "store/replica/inflight.h"
 
 #include <errno.h>
 #include <setjmp.h>

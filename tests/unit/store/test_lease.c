@@ -8,7 +8,7 @@
  * last command. restart_store closes and reopens the store. */
 #include "tests/unit/fixtures/apply_store.h"
 
-#include "store/machine/kv/txn.h"
+#include "ext/etcd/keys/txn.h"
 #include "tests/lib/intern.h"
 #include "tests/lib/shorthand.h"
 

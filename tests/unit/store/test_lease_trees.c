@@ -9,7 +9,7 @@
  * last command. restart_store closes and reopens the store. */
 #include "tests/unit/fixtures/apply_store.h"
 
-#include "store/machine/state/draft.h"
+#include "store/tables/draft.h"
 
 enum { NO_LEASE = 0, NO_CONFIRM = 0 };
 

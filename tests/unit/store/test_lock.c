@@ -10,9 +10,9 @@
  * last_outcome has the result of the last command. restart_store closes and reopens the store. */
 #include "tests/unit/fixtures/apply_store.h"
 
-#include "store/machine/state/lease.h"
-#include "store/machine/state/lock.h"
-#include "store/machine/state/lock_internal.h"
+#include "store/tables/lease.h"
+#include "store/tables/lock.h"
+#include "store/tables/lock_internal.h"
 
 #include <stdint.h>
 

@@ -6,7 +6,7 @@
  * node may take that id only if a majority has recorded its incarnation, and no other for that
  * name. Any other node must be admitted by a leader, for which it "needs a slot". `origin` is a
  * hash of cluster=, and becomes the cluster id. Node i listens at "h:700i". */
-#include "store/node/cluster/membership.h"
+#include "store/members/membership.h"
 
 #include <errno.h>
 #include <setjmp.h>

@@ -1,11 +1,11 @@
 /* Tests that messages can grow: a decoder ignores bytes after the last field that it knows, but
  * still refuses a message that lacks a byte. test_client_protocol.c, test_report.c, test_contacts.c
  * and test_boots.c do the same for their messages. */
-#include "store/machine/history/change.h"
-#include "store/mirroring/feed/message.h"
-#include "store/node/cluster/bootstrap.h"
-#include "store/serve/join/message.h"
-#include "store/wire/rpc/protocol.h"
+#include "store/history/change.h"
+#include "ext/mirror/feed/message.h"
+#include "store/members/bootstrap.h"
+#include "ext/setup/join/message.h"
+#include "store/protocol/protocol.h"
 
 #include <errno.h>
 #include <setjmp.h>

@@ -5,7 +5,7 @@
  * that concern it. */
 #include "tests/unit/fixtures/mirror_store.h"
 
-#include "store/machine/mvcc/internal.h"
+#include "store/mvcc/internal.h"
 
 #define BLOCK MVCC_BLOCK_BYTES
 

@@ -13,10 +13,10 @@
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "base/crc32c.h"
-#include "store/machine/mvcc/dump.h"
-#include "store/machine/mvcc/dump_chunk.h"
-#include "store/machine/mvcc/internal.h"
-#include "store/machine/mvcc/state.h"
+#include "store/mvcc/dump.h"
+#include "store/mvcc/dump_chunk.h"
+#include "store/mvcc/internal.h"
+#include "store/mvcc/state.h"
 #include "tests/lib/shorthand.h"
 #include "tests/lib/run.h"
 

@@ -6,8 +6,8 @@
  * A `struct fixture` is a new store (`m`) at revision 1, which the tests change directly. Helpers
  * such as put_file run one command each, and return the new revision. begin_command and end_command
  * enclose a command of several changes. mvcc_flush commits the write buffer to LMDB. */
-#include "store/machine/mvcc/dump.h"
-#include "store/node/monitor/disk_space.h"
+#include "store/mvcc/dump.h"
+#include "store/health/disk_space.h"
 #include "tests/unit/fixtures/mvcc.h"
 
 #include <malloc.h>

@@ -12,8 +12,8 @@
 
 #include "base/clock.h"
 #include "base/crc32c.h"
-#include "store/machine/mvcc/internal.h"
-#include "store/machine/mvcc/state.h"
+#include "store/mvcc/internal.h"
+#include "store/mvcc/state.h"
 
 #include <fcntl.h>
 #include <lmdb.h>

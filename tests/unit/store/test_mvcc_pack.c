@@ -12,8 +12,8 @@
 #include "base/clock.h"
 #include "tests/unit/fixtures/compact.h"
 
-#include "store/machine/mvcc/dump.h"
-#include "store/machine/mvcc/pack/pack.h"
+#include "store/mvcc/dump.h"
+#include "store/mvcc/pack/pack.h"
 #include "tests/lib/files.h"
 
 #include <sys/param.h>

@@ -10,8 +10,8 @@
 #include "base/error.h"
 #include "tests/unit/fixtures/mvcc.h"
 
-#include "store/machine/mvcc/cut.h"
-#include "store/machine/mvcc/dump.h"
+#include "store/mvcc/cut.h"
+#include "store/mvcc/dump.h"
 
 #include <pthread.h>
 #include <stdatomic.h>

@@ -4,9 +4,9 @@
  * Members that stop at different points of the log must still agree, although the old release has
  * applied a part for one and this release applies it for another. So replay must also reach the
  * running hash that the old release had. */
-#include "store/machine/command/tree.h"
-#include "store/node/recovery/restore.h"
-#include "store/node/snapshot/backup_file.h"
+#include "store/command/tree.h"
+#include "store/recovery/restore.h"
+#include "store/snapshot/backup_file.h"
 #include "store/store.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"

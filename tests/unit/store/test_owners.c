@@ -10,9 +10,9 @@
  * directories. last_outcome has the result of the last command. */
 #include "tests/unit/fixtures/apply_store.h"
 
-#include "store/machine/history/change.h"
-#include "store/machine/mvcc/cut.h"
-#include "store/machine/state/draft.h"
+#include "store/history/change.h"
+#include "store/mvcc/cut.h"
+#include "store/tables/draft.h"
 
 #define RECORD "t/" COPY_OWNERS
 #define DIRECTORY(who)                                                                             \

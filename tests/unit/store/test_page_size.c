@@ -7,7 +7,7 @@
 #include "tests/unit/fixtures/apply_store.h"
 #include "tests/unit/fixtures/page_size.h"
 
-#include "store/machine/mvcc/dump.h"
+#include "store/mvcc/dump.h"
 #include "tests/lib/files.h"
 
 #include <lmdb.h>

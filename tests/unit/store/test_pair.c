@@ -5,7 +5,7 @@
  * only voter waits for its partner's "hello", in case the partner has continued alone.
  * net_member_ids returns the voters' ids as digits, followed by any learners. */
 #include "base/clock.h"
-#include "store/node/cluster/membership.h"
+#include "store/members/membership.h"
 #include "tests/unit/fixtures/raft_net_members.h"
 
 #define STORY(test) cmocka_unit_test_setup_teardown(test, setup, teardown)

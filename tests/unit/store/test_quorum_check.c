@@ -1,5 +1,5 @@
 /* Tests when a node may report that it cannot reach a majority. */
-#include "store/node/monitor/quorum_check.h"
+#include "store/health/quorum_check.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

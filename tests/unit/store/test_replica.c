@@ -4,7 +4,7 @@
  *
  * A replica is the loop that connects Raft with the table of operations in flight. The port_
  * functions are its callbacks, and simulate the network, the log and the state machine. */
-#include "store/node/server/replica.h"
+#include "store/replica/replica.h"
 
 #include <errno.h>
 #include <setjmp.h>

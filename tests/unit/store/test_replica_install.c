@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "store/node/server/replica.h"
+#include "store/replica/replica.h"
 
 struct reported {
 	uint32_t in_force; /* Both fields are numbers of voters. */

@@ -3,8 +3,8 @@
  *
  * This node is follower 1. replica_stored reports that a save is durable, and w->saves is the
  * number of the last save. A snapshot resets the log, and has a save of its own without entries. */
-#include "store/node/server/log_trim.h"
-#include "store/node/server/replica.h"
+#include "store/replica/log_trim.h"
+#include "store/replica/replica.h"
 
 #include <errno.h>
 #include <setjmp.h>

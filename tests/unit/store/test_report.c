@@ -3,8 +3,8 @@
  * Each member sends a report about itself to the others. An "overview" is the set of reports that
  * one node has. `matches` is the leader's list of {member, last index stored}. A "copy report" is
  * the state of one path that `tallyctl adopt` manages. */
-#include "store/node/monitor/disk_space.h"
-#include "store/node/monitor/report.h"
+#include "store/health/disk_space.h"
+#include "store/health/report.h"
 
 #include <errno.h>
 #include <string.h>

@@ -8,10 +8,10 @@
  * put_file also creates missing directories. last_outcome has the result of the last command. */
 #include "tests/unit/fixtures/apply_store.h"
 
-#include "store/serve/api/handler.h"
-#include "store/machine/history/change.h"
-#include "store/machine/history/content.h"
-#include "store/machine/state/draft.h"
+#include "store/endpoint/handler.h"
+#include "store/history/change.h"
+#include "store/history/content.h"
+#include "store/tables/draft.h"
 
 #define CHANGES_MAX 64
 

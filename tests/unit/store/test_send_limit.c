@@ -2,10 +2,10 @@
  *
  * `net` models the way of a command through the cluster: commands queue on one link of a given
  * rate, and are applied a fixed delay after they have crossed it. Time is simulated. */
-#include "store/node/server/send_limit.h"
+#include "store/replica/send_limit.h"
 
 #include "base/clock.h"
-#include "store/node/server/inflight.h"
+#include "store/replica/inflight.h"
 
 #include <errno.h>
 #include <setjmp.h>

@@ -6,7 +6,7 @@
  * identity says about who voted. `proved` and `unproved` say whether the cluster has the data's
  * last change. */
 #include "store/datadir.h"
-#include "store/node/recovery/set_aside.h"
+#include "store/recovery/set_aside.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
 

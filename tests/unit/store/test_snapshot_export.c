@@ -10,8 +10,8 @@
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "base/crc32c.h"
-#include "store/machine/mvcc/internal.h"
-#include "store/node/snapshot/export.h"
+#include "store/mvcc/internal.h"
+#include "store/snapshot/export.h"
 #include "tests/lib/run.h"
 
 #define SECOND INT64_C(1000000000)

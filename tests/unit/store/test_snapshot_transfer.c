@@ -13,9 +13,9 @@
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "store/datadir.h"
-#include "store/machine/mvcc/internal.h"
-#include "store/node/snapshot/receive.h"
-#include "store/node/snapshot/send.h"
+#include "store/mvcc/internal.h"
+#include "store/snapshot/receive.h"
+#include "store/snapshot/send.h"
 #include "tests/lib/shorthand.h"
 #include "tests/lib/files.h"
 

@@ -2,7 +2,7 @@
  *
  * STALL_CLUSTER means that the leader can't commit, and STALL_NODE that only this node can't keep
  * up. In the sample `waiting`, two entries are not committed yet. */
-#include "store/node/monitor/stall.h"
+#include "store/health/stall.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -7,8 +7,8 @@
  * store.old is removed. */
 #include "base/error.h"
 #include "store/datadir.h"
-#include "store/machine/mvcc/dump.h"
-#include "store/node/recovery/startup_check.h"
+#include "store/mvcc/dump.h"
+#include "store/recovery/startup_check.h"
 #include "tests/lib/intern.h"
 #include "tests/lib/shorthand.h"
 #include "tests/lib/files.h"

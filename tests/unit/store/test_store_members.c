@@ -3,7 +3,7 @@
  * The table travels in the "context" of Raft's configuration. Each change makes a new table with
  * the next version, and leaves the old one as it is. MEMBER_VOTES marks a member that is meant to
  * vote once it has caught up. `added` is the id under which a member was first added. */
-#include "store/node/monitor/liveness.h"
+#include "store/health/liveness.h"
 
 #include <errno.h>
 #include <setjmp.h>

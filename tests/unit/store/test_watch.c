@@ -11,7 +11,7 @@
 #include "base/escape.h"
 #include "tests/unit/fixtures/apply_store.h"
 
-#include "store/machine/watch/watch.h"
+#include "store/watch/watch.h"
 #include "tests/lib/intern.h"
 
 #include <pthread.h>

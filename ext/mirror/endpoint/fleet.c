@@ -1,0 +1,28 @@
+/* Handles the requests for pages of a node's table of mirrors (ext/mirror/fleet), which
+ * tallyctl lists. */
+#include "store/endpoint/handler.h"
+#include "ext/mirror/endpoint/fleet_io.h"
+
+#include <errno.h>
+#include <string.h>
+
+void handler_fleet(struct store *s, const struct rpc_request *r, struct answer *out)
+{
+	store_fleet_page(s, (uint32_t)r->cursor, &out->text);
+}
+
+/* Passes on the page that this node has fetched from another member for the client. */
+void handler_fleet_relayed(struct store *s, const struct rpc_request *r,
+			   const struct command_result *result, struct answer *out)
+{
+	(void)s;
+	(void)r;
+	if (result->error) {
+		/* Report a timeout as -EHOSTDOWN, because the client retries after -ETIMEDOUT. */
+		answer_refuse(out, result->error == -ETIMEDOUT ? -EHOSTDOWN : result->error,
+			      "mirror list: cannot query another member: %s",
+			      strerror(-result->error));
+		return;
+	}
+	writer_raw(&out->text, result->reply.data, result->reply.size);
+}

@@ -1,0 +1,183 @@
+/* writeback_unsaved.c: decides which dropped saves are kept in DATA/unsaved, and describes them. */
+#include "fs/writeback/writeback_unsaved.h"
+
+#include "base/clock.h"
+#include "base/random.h"
+#include "fs/writeback/writeback_internal.h"
+#include "store/replica/unsaved_writer.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+/* Returns whether all pending bytes belong to replacing saves that write(2) has refused. */
+static bool is_refused_save(const struct inode *n)
+{
+	for (const struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing))
+		if (handle_has_changes(h) && (!h->replaces || h->fenced))
+			return false;
+	return writeback_is_refused(n);
+}
+
+/* Writes the file's path. The store can't name a new file whose directory another machine has
+ * removed, but the inode table still has that directory. */
+static void find_key(struct fs *fs, struct inode *n, char key[INODE_KEY_SIZE])
+{
+	struct inode *top = inode_parent(&fs->inodes, n);
+	char path[INODE_KEY_SIZE];
+	uint64_t dir;
+
+	while (top && top != &fs->inodes.root) {
+		struct inode *above = inode_parent(&fs->inodes, top);
+		inode_put(&fs->inodes, top);
+		top = above;
+	}
+	if (top && writeback_new_key(fs, n, path, &dir) < 0 && inode_path(&fs->inodes, n, path) > 0)
+		snprintf(key, INODE_KEY_SIZE, "%s", path + 1);
+	else
+		writeback_path(fs, n, key);
+	inode_put(&fs->inodes, top);
+}
+
+/* Fills the zeroed `content`, and returns whether all of it could be read. */
+static bool read_content(struct fs *fs, struct file *f, void *content)
+{
+	const uint64_t stored = (uint64_t)f->st.st_size, size = file_size(f);
+	const bool is_emptied = f->sent.truncate_to == 0 || f->written.truncate_to == 0;
+	const size_t wanted = is_emptied ? 0 : stored < size ? stored : size;
+	struct record r = {0};
+	const bool is_whole =
+		!wanted || ((f->loaded || mvcc_get_stored(fs->mvcc, f->stored, &r) == 0) &&
+			    mvcc_read(fs->mvcc, f->loaded ? &f->record : &r, 0, content, wanted) ==
+				    (ssize_t)wanted);
+
+	record_done(&r);
+	write_buffer_overlay(&f->sent, stored, 0, content, size);
+	write_buffer_overlay(&f->written, write_buffer_size(&f->sent, stored), 0, content, size);
+	return is_whole;
+}
+
+/* Returns whether the key was erased after the cluster got this save, which may then be the very
+ * content that had to go. */
+static bool is_erased_since_sent(struct fs *fs, const struct inode *n, const struct unsaved *u)
+{
+	const struct inode_writeback *w = &n->writeback;
+	const uint64_t sent = w->held_since ? w->held_since : w->sent_revision;
+	struct writer cuts = {0};
+
+	mvcc_cuts_below(fs->mvcc, span_of_string(u->key), &cuts);
+	const bool is_erased = unsaved_is_erased_by(u, span_of_writer(&cuts), sent + 1);
+	writer_free(&cuts);
+	return is_erased;
+}
+
+static void set_id(struct unsaved *u, uint32_t id)
+{
+	snprintf(u->id, sizeof(u->id), "%08x", id);
+}
+
+/* Returns whether the file has bytes that need a copy. */
+static bool lacks_copy(const struct inode *n)
+{
+	const struct file *f = &n->file;
+
+	return !f->unlinked && !n->writeback.is_copied && (f->sent.bytes || f->written.bytes) &&
+	       !is_refused_save(n);
+}
+
+/* Completes the entry `u`, which has its key, and queues it. Returns its id, which is that of the
+ * early copy if there is one. */
+static uint32_t add_entry(struct fs *fs, struct inode *n, enum loss_reason reason,
+			  struct unsaved *u)
+{
+	const uint32_t early = n->writeback.save.early_copy;
+	const uint32_t id = early ? early : (uint32_t)(1 + random_nonzero() % UINT32_MAX);
+	struct file *f = &n->file;
+	struct stat st;
+
+	set_id(u, id);
+	file_stat(f, &st);
+	snprintf(u->reason, sizeof(u->reason), "%s", loss_reason_name(reason));
+	u->time_ns = clock_wall_ns();
+	u->size = file_size(f);
+	u->writer = writeback_user(n);
+	u->uid = st.st_uid;
+	u->gid = st.st_gid;
+	/* A new file's ACL is not kept. Its mask would otherwise give rights to the group. */
+	u->mode = st.st_mode & (f->inherited.size ? 07707u : 07777u);
+	u->version = f->version;
+	u->applied = mvcc_applied(fs->mvcc);
+	u->floor = mvcc_key_floor(fs->mvcc, span_of_string(u->key));
+	void *content = u->size <= UNSAVED_BYTES_MAX ? calloc(1, u->size + 1) : NULL;
+	u->is_partial |= !content || !read_content(fs, f, content) || f->lost_size;
+	unsaved_writer_add(store_unsaved(fs->store), u, content);
+	return id;
+}
+
+void unsaved_copy_early(struct fs *fs, struct inode *n, const struct handle *closed)
+{
+	struct inode_writeback *w = &n->writeback;
+	struct unsaved u = {.is_partial = handle_others_write(n, closed)};
+
+	if (!lacks_copy(n))
+		return;
+	find_key(fs, n, u.key);
+	if (is_erased_since_sent(fs, n, &u))
+		return;
+	w->save.early_copy = add_entry(fs, n, LOSS_TIMEOUT, &u);
+	w->early_copy_number = n->file.written.bytes ? writeback_next(n) : w->generation;
+	KEEP(fs, file_changed, fs, n);
+}
+
+void unsaved_remove_early(struct fs *fs, struct inode *n)
+{
+	if (!n->writeback.save.early_copy)
+		return;
+	struct unsaved u = {0};
+
+	set_id(&u, n->writeback.save.early_copy);
+	unsaved_writer_remove(store_unsaved(fs->store), &u);
+	n->writeback.save.early_copy = 0;
+}
+
+/* Makes the final copy. An early one stays if it can't be renewed, as after a failed restart. */
+static void copy(struct fs *fs, struct inode *n, enum loss_reason reason, struct unsaved *u)
+{
+	if (n->file.unlinked || reason == LOSS_DELETED) {
+		unsaved_remove_early(fs, n);
+		return;
+	}
+	if (lacks_copy(n)) {
+		find_key(fs, n, u->key);
+		if (reason == LOSS_UNKNOWN && is_erased_since_sent(fs, n, u))
+			unsaved_remove_early(fs, n);
+		else
+			add_entry(fs, n, reason, u);
+	}
+	n->writeback.is_copied |= n->file.sent.bytes || n->file.written.bytes;
+	n->writeback.save.early_copy = 0;
+}
+
+void unsaved_copy(struct fs *fs, struct inode *n, enum loss_reason reason,
+		  const struct handle *closed)
+{
+	/* A close that fails for these reasons need not be the writer's last. */
+	const bool is_cut_off =
+		reason == LOSS_UNMOUNT || reason == LOSS_KEEPER || (closed && closed->refused);
+	struct unsaved u = {.is_partial = handle_others_write(n, is_cut_off ? NULL : closed)};
+
+	copy(fs, n, reason, &u);
+}
+
+void unsaved_copy_for_keeper(struct fs *fs, struct inode *n, uint64_t kept_mount)
+{
+	struct unsaved u = {.is_partial = handle_others_write(n, NULL), .kept_mount = kept_mount};
+
+	/* The next daemon takes an early copy over, because the outage may continue. It removes any
+	 * other, which therefore does not count for `is_copied`. */
+	if (n->writeback.save.early_copy) {
+		unsaved_copy_early(fs, n, NULL);
+	} else if (lacks_copy(n)) {
+		find_key(fs, n, u.key);
+		add_entry(fs, n, LOSS_UNMOUNT, &u);
+	}
+}
