@@ -1,6 +1,6 @@
 /* fs.c: mounts, serves and unmounts the file system, and wires the modules of fs/ together. With
- * keep_mount=, a small "keeper" process (ext/keep_mount) holds the mount open between two daemons, so a
- * daemon may inherit its mount at startup, and hand it over at shutdown. */
+ * keep_mount=, a small "keeper" process (ext/keep_mount) holds the mount open between two daemons,
+ * so a daemon may inherit its mount at startup, and hand it over at shutdown. */
 #include "fs/fs.h"
 
 #include "base/alloc.h"
@@ -23,7 +23,7 @@
 #include "fs/fuse/request.h"
 #include "fs/fuse/workers.h"
 #include "fs/inotify/inotify.h"
-#include "ext/keep_mount/keep.h"
+#include "fs/ext.h"
 #include "fs/locks/part.h"
 #include "fs/ops/directory.h"
 #include "fs/ops/ops.h"

@@ -64,13 +64,10 @@ struct fs_config {
 
 struct fs;
 
-/* Call this immediately after store_open, even if no mount follows. If the keeper's mount has
- * served revisions that the data directory lacks, this ensures that no daemon takes that mount
- * over, even after the data directory has caught up. */
-void fs_check_kept_mount(struct store *s);
 /* Mounts the file system. Requests wait until fs_serve runs. On failure nothing stays mounted, and
  * `why` explains the error in one line. If a keeper holds the mount of an earlier daemon, that
- * mount is taken over or replaced (ext/keep_mount/README.md). Returns -EINTR if `cancelled` gives up. */
+ * mount is taken over or replaced (ext/keep_mount/README.md). Returns -EINTR if `cancelled` gives
+ * up. */
 int fs_mount(struct store *s, const struct fs_config *config, struct fs **out, struct error *why);
 /* Returns the device number of the mount, or 0 if it is unknown. */
 dev_t fs_device(const struct fs *fs);

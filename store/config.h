@@ -20,6 +20,7 @@
 #define STORE_HEALTH_BYTES 320
 #define STORE_UPSTREAMS_MAX 16
 #define STORE_QUOTA_DEFAULT "8G"
+#define STORE_RESERVE 20u /* One twentieth of store_quota is reserved for root, as on ext4. */
 
 #define TALLYFS_VERSION "0.10.0"
 

@@ -18,7 +18,7 @@
 #include "store/mvcc/mvcc.h"
 
 struct store;
-struct auth_table;
+struct apply;
 struct leases;
 struct mirror;
 struct watch_hub;
@@ -131,8 +131,6 @@ struct mirror *store_mirror(struct store *s);
 struct exports *store_dumps(struct store *s);
 /* Returns the leases that this node has applied, for reading only. */
 struct leases *store_leases(struct store *s);
-/* Returns the users and roles of etcd's clients, for reading only. Returns NULL on a mirror. */
-struct auth_table *store_auth(struct store *s);
 /* Returns the locks that this node has applied, for reading only. */
 struct locks *store_locks(struct store *s);
 /* Returns the hub that delivers each change to watchers as this node applies it. */
@@ -154,18 +152,10 @@ int store_admit_value(struct store *s, struct span key, uint64_t size, uint32_t 
  * no file grow beyond STORE_FILE_BYTES_MAX. A command that exceeds either fails with -EFBIG. */
 #define STORE_SAVE_BYTES_MAX (UINT64_C(512) << 20)
 #define STORE_FILE_BYTES_MAX (UINT64_C(1) << 40)
-/* What a file's pending changes would take if they were written back now. Sizes are in bytes. */
-struct store_save {
-	uint32_t uid;
-	bool is_new;    /* True if the file is not in the store yet. */
-	uint64_t bytes; /* The content that is to be sent. */
-	uint64_t cost;  /* The space for the new records and blocks (mvcc/cost.h). */
-	int64_t growth; /* The change in the cost of the live data. */
-};
 /* Returns -ENOSPC if the quota, the disks or the user's share would refuse this save. Shells ignore
  * errors from close(2), so each write(2) asks here first. */
 int store_admit_save(struct store *s, const struct store_save *save);
-#define STORE_RESERVE 20u /* One twentieth of store_quota is reserved for root, as on ext4. */
+
 /* Returns 0 if this node's state may be read, or -EIO if its data differs from the majority's. It
  * also returns -EIO if the machine was rolled back to an earlier state, or is a clone of a
  * member. */

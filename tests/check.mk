@@ -5,6 +5,7 @@
 #                         OPTIMIZED=1 uses the optimized programs
 #   make check-all        runs all tests, on the optimized programs; it takes T= and TESTS= too,
 #                         and ALL_ROUNDS=1 does not shorten the random tests
+#   make check-core       builds both programs without ext/, and runs the quick tests of the core
 #   make list-short       prints the tests that .ci/run runs
 #   make deps             installs the Debian packages that the tests need
 #   make test             runs the unit tests, the simulator and the kernel's model, without root
@@ -87,10 +88,19 @@ SUBMAKE_FLAGS = $(if $V,,-s) --no-print-directory -j$$(nproc)
 check: check-programs
 	@$(RUN_TESTS) $(call chosen_in,$(CHECK_BUILD))
 
-# .ci/run builds with check-programs and asan-programs before it runs any test.
+# .ci/run builds with the targets *-programs before it runs any test.
 check-programs:
 	@$(DEPS) $(if $(mounting),$(if $(needs_all_tools),tests,check),unit)
 	@$(MAKE) $(SUBMAKE_FLAGS) $(if $(OPTIMIZED),,$(QUICK_FLAGS)) $(call goals_in,$(CHECK_BUILD))
+
+# These are the quick tests of `make check` that use no feature.
+CORE_TESTS = $(shell sed -n 's/^\([a-z][^ ]*\).*/\1/p' tests/core/tests.list)
+CORE_FLAGS = --no-print-directory QUICK_BUILD=$(BUILD)-core TESTS="$(CORE_TESTS)" \
+	STAND_INS="$(filter-out tests/core/test_%,$(wildcard tests/core/*.c))"
+check-core:
+	@$(MAKE) $(CORE_FLAGS) check
+core-programs:
+	@$(MAKE) $(CORE_FLAGS) check-programs
 
 check-all:
 	@$(DEPS) $(if $(mounting),tests,unit)
@@ -139,7 +149,7 @@ check-syntax: $(ETCD_PB).h
 		-DCMOCKA_DISABLE_DEPRECATION_WARNINGS -fsyntax-only
 
 format:
-	@find base raft store fs cmd tests -name '*.[ch]' -exec clang-format -i {} +
+	@find $(LAYERS) tests -name '*.[ch]' -exec clang-format -i {} +
 
 sim: $(BUILD)/tests/sim/sim
 	@$(BUILD)/tests/sim/sim
@@ -147,10 +157,10 @@ sim: $(BUILD)/tests/sim/sim
 # The commands are those of a dry run. Editors also need the generated headers.
 compile_commands.json: $(ETCD_PB).h $(BUILD)/topics.inc $(RECIPE_INC)
 	@echo "  GEN  $@"
-	@$(MAKE) -nB LTO= $(call objects,$(LIB_SRC) $(sort $(shell find cmd tests -name '*.c'))) | \
+	@$(MAKE) -nB LTO= $(call objects,$(sort $(shell find $(LAYERS) tests -name '*.c'))) | \
 		sed 's/[\\"]/\\&/g' | awk -v top='$(CURDIR)' 'BEGIN { printf "[" } / -MP -c / { \
 		printf "%s\n{\"directory\": \"%s\", \"file\": \"%s\", \"command\": \"%s\"}", \
 			n++ ? "," : "", top, $$NF, $$0 } END { print "\n]"; exit !n }' >$@
 
-.PHONY: deps test coverage list-short check check-programs check-all asan asan-programs tsan lint \
-	tidy check-syntax format sim compile_commands.json
+.PHONY: deps test coverage list-short check check-programs check-core core-programs check-all \
+	asan asan-programs tsan lint tidy check-syntax format sim compile_commands.json

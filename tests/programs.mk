@@ -5,7 +5,8 @@
 TEST_LINKER := $(if $(shell command -v ld.gold),-fuse-ld=gold)
 cluster_tests  = $(foreach name,$1,$(filter %/test_$(name),$(CLUSTER)))
 
-TESTLIB_OBJ := $(call objects,$(wildcard tests/lib/*.c))
+TESTLIB_OBJ := $(call objects, \
+	$(filter-out $(if $(STAND_INS),%/features.c),$(wildcard tests/lib/*.c)))
 UNIT      := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/unit/*/test_*.c))
 # A cluster test program has a C file, a shell file, or both: see tests/lib/shell_tests.h.
 programs_from = $(sort $(addprefix $(BUILD)/,$(basename $1)))
@@ -19,13 +20,14 @@ SLOWEST   := $(POWER) $(KERNEL) \
 	$(call cluster_tests,operations programs replication posix_nodes catchup kill members \
 	faults recovery)
 ALL_TESTS := $(SLOWEST) $(filter-out $(SLOWEST),$(CLUSTER) $(BUILD)/tests/sim/test_sim $(UNIT))
+ALL_TESTS += $(if $(STAND_INS),$(BUILD)/tests/core/test_core)
 # These tests repeat in rounds. `make check-all` runs a quarter of the rounds, `check-long` all.
 SCALED    := $(or $(shell grep -lw scaled_count tests/cluster/*/*.c),$(error no test has rounds))
 LONG      := $(SCALED:%.c=$(BUILD)/%) $(BUILD)/tests/cluster/fs/test_lock_doubt
 SIM       := $(BUILD)/tests/sim/sim $(BUILD)/tests/sim/test_sim
 SIM_OBJ   := $(patsubst %.c,$(BUILD)/%.o,$(filter-out tests/sim/sim.c tests/sim/test_sim.c, \
 	$(wildcard tests/sim/*.c)) $(wildcard tests/lib/lincheck*.c) \
-	tests/lib/only.c tests/lib/shorthand.c)
+	tests/lib/only.c tests/lib/shorthand.c tests/lib/features.c)
 # The simulator replaces or observes these functions: first the system's, then tallyfs's own.
 SIM_WRAP  := malloc calloc realloc reallocarray free strdup strndup mkdtemp mkostemp \
 	clock_gettime read write close poll eventfd getrandom \
@@ -52,7 +54,7 @@ $(CLUSTER:=.o): private OBJECT_OPT = -O0
 
 TEST_LINKED := $(TESTLIB_OBJ) $(BUILD)/libcmd.a $(BUILD)/libtally.a
 LINK_TEST = $(LINK) $(TEST_LINKER) $(SAN) $(LDFLAGS) -o $@ $(filter %.o,$^) $(filter %.a,$^) \
-	$(LIBS) -lcmocka
+	$(LIBS) -ljansson -lcmocka
 $(BUILD)/tests/%: $(BUILD)/tests/%.o $(TEST_LINKED)
 	@echo "  LD   $@"
 	$(Q)$(LINK_TEST)

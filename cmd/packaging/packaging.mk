@@ -44,7 +44,7 @@ deb:
 	@$(DEPS) deb
 	@rm -rf $(BUILD)/deb $(BUILD)/tallyfs*.deb
 	@mkdir -p $(BUILD)/deb/tallyfs
-	@cp -R Makefile *.md base raft store fs cmd docs cmd/packaging/debian $(BUILD)/deb/tallyfs
+	@cp -R Makefile *.md $(LAYERS) docs cmd/packaging/debian $(BUILD)/deb/tallyfs
 	cd $(BUILD)/deb/tallyfs && \
 		env -u MAKEFLAGS -u BUILD CC="$(CC)" dpkg-buildpackage --build=binary --no-sign
 	lintian --fail-on error,warning $(BUILD)/deb/*.changes

@@ -7,12 +7,11 @@
 #include "cmd/tallyctl/cli/options.h"
 #include "cmd/tallyctl/cli/page.h"
 #include "cmd/tallyctl/cli/search.h"
-#include "cmd/tallyctl/cluster/status.h"
-#include "ext/adopt/copy/arguments.h"
-#include "ext/doctor/doctor.h"
+#include "cmd/tallyctl/ext.h"
 #include "cmd/tallyctl/history/reading.h"
 #include "cmd/tallyctl/history/version_arg.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
+#include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/pager.h"
 #include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/service/node_config.h"
@@ -21,7 +20,6 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 /* Looks up the command, and checks its arguments. On a usage error, prints it and returns NULL. */
@@ -36,14 +34,9 @@ static const struct ctl_command *find_command(const struct command_line *line)
 	}
 	if (o->args_count - 1 < e->arguments_min || o->args_count - 1 > e->arguments_max) {
 		/* `rollback PATH@REV` gets specific advice instead of the usage. */
-		if (e->run != ctl_rollback || o->args_count != 2 ||
+		if (e->path != MARK_PATH_AND_REVISION || o->args_count != 2 ||
 		    !version_arg_refuse(e->name, o->args[1]))
 			ctl_usage(o);
-		return NULL;
-	}
-	/* `adopt` without a PATH lists the copies, so of its own options only --verbose fits. */
-	if (e->run == ctl_adopt && o->args_count == 1 && line->own_count > o->verbose) {
-		ctl_usage(o);
 		return NULL;
 	}
 	return e;
@@ -86,10 +79,8 @@ static int print_requested_help(const struct ctl_options *o)
 		ctl_full_help();
 	else if (strcmp(word, "topics") == 0)
 		topics_list();
-	else if (strcmp(word, "recipes") == 0)
-		topics_list_recipes();
-	else if (topic_recipe_text(word))
-		fputs(topic_recipe_text(word), stdout);
+	else if (recipes_print_help(word))
+		return CTL_DONE;
 	else if (o->args_count == 1 && topic_find(word))
 		page_show(topic_find(word));
 	else
@@ -117,7 +108,7 @@ static int flush_output(int status)
 
 static enum version_use version_use_of(const struct ctl_command *command)
 {
-	if (command->run == ctl_get || command->run == ctl_watch)
+	if (command->reads_keys)
 		return VERSIONS_OF_KEY;
 	return command->reads_history ? VERSIONS_OF_PATH : VERSIONS_REFUSED;
 }
@@ -139,9 +130,9 @@ static int connect_and_run(struct ctl_options *o, const struct ctl_command *e)
 
 	if (status != CTL_DONE)
 		return status;
-	/* The only endpoint is a missing directory, as during a restore. For `pull`, that is an
-	 * outage (CTL_NO_ANSWER) and not a usage error. */
-	if (e->run == ctl_pull && strchr(o->endpoints, '/') && !strchr(o->endpoints, ',') &&
+	/* The only endpoint is a missing directory, as during a restore. That can be an outage
+	 * (CTL_NO_ANSWER) instead of a usage error. */
+	if (e->expects_outage && strchr(o->endpoints, '/') && !strchr(o->endpoints, ',') &&
 	    access(o->endpoints, F_OK) < 0 && errno == ENOENT)
 		return ctl_give_up("%s is missing: start or restore its node", o->endpoints);
 	if (o->secret && secret_load(o->secret, &ctl.secret, &why)) {
@@ -177,6 +168,25 @@ static int connect_and_run(struct ctl_options *o, const struct ctl_command *e)
 	return flush_output(status);
 }
 
+/* Runs a command that needs a node. `offline` is the same command line without a client. */
+static int find_node_and_run(struct ctl_options *o, const struct ctl_command *e,
+			     struct ctl *offline)
+{
+	if (e->choose_node)
+		e->choose_node(o);
+	const char *stopped_data = o->endpoints ? NULL : node_config_only_stopped();
+	/* Without root, a running node that has no mount looks stopped, so connect anyway to get
+	 * the real error. */
+	if (stopped_data && access_is_denied(stopped_data))
+		o->endpoints = stopped_data;
+	if (o->endpoints || !node_config_report_stopped(stopped_data)) {
+		const int status = connect_and_run(o, e);
+		if (status != CTL_NO_ANSWER || !e->expects_outage)
+			return status;
+	}
+	return e->without_node ? flush_output(e->without_node(offline)) : CTL_USAGE;
+}
+
 /* Parses the command line, and runs the command offline or against a node. */
 int main(int argc, char **argv)
 {
@@ -208,30 +218,5 @@ int main(int argc, char **argv)
 	int status = e->begin ? e->begin(&offline) : CTL_CONTINUE;
 	if (status != CTL_CONTINUE)
 		return flush_output(status);
-	if ((e->run == ctl_recover || e->run == ctl_renumber) && access_is_denied(o->args[1]))
-		return ctl_refuse("%s needs root, or the user who owns %s", o->args[0], o->args[1]);
-	/* These commands write DATA/node, which must be closed to other users. */
-	if (e->run == ctl_recover || e->run == ctl_renumber)
-		umask(077);
-	/* These commands need no connection to a running node. */
-	if (e->run == ctl_init || e->run == ctl_join || e->run == ctl_recover ||
-	    e->run == ctl_renumber || (e->run == ctl_snapshot && !ctl_snapshot_needs_node(o)))
-		return e->run(&offline);
-	if (e->run == ctl_doctor)
-		doctor_find_stopped_node(o);
-	const char *stopped_data = o->endpoints ? NULL : node_config_only_stopped();
-	/* `leave` works on the data directory of a stopped node. And without root, a running node
-	 * that has no mount looks stopped, so connect anyway to get the real error. */
-	if (stopped_data && (e->run == ctl_leave || access_is_denied(stopped_data)))
-		o->endpoints = stopped_data;
-	if (o->endpoints || !node_config_report_stopped(stopped_data))
-		status = connect_and_run(o, e);
-	else if (e->run == ctl_status && !o->status.health && !o->status.hash && !o->status.raw)
-		status = status_unreachable(o);
-	else
-		status = e->run == ctl_pull ? CTL_NO_ANSWER : CTL_USAGE;
-	if (status != CTL_NO_ANSWER || e->run != ctl_pull || !o->pull.force || ctl_interrupted())
-		return status;
-	ctl_message("could not reach the cluster, so this machine's last good files are used");
-	return flush_output(ctl_pull(&offline));
+	return e->offline ? e->run(&offline) : find_node_and_run(o, e, &offline);
 }

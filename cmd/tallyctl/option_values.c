@@ -1,4 +1,4 @@
-/* Parses options into the fields that commands.c names. A parser returns false for a malformed
+/* Parses options into the variables that their rows name. A parser returns false for a malformed
  * value. To give a more specific message, it calls option_error, which takes precedence. */
 #include "cmd/tallyctl/option_values.h"
 
@@ -118,8 +118,7 @@ bool option_parse_timeout(const struct option_value *v)
 	return option_parse_duration(v);
 }
 
-/* Appends the value to its array. Returns false if that has `max` values already. */
-static bool list_append(const struct option_value *v, size_t max)
+bool option_append(const struct option_value *v, size_t max)
 {
 	const char **list = v->field;
 	size_t count = 0;
@@ -154,30 +153,12 @@ bool option_parse_exclude(const struct option_value *v)
 {
 	if (strchr(v->text, '/'))
 		option_refuse_slash(v->line, v->text);
-	return list_append(v, CTL_EXCLUDES_MAX);
-}
-
-bool option_parse_unit(const struct option_value *v)
-{
-	if (!list_append(v, CTL_RELOADS_MAX))
-		option_error(v->line,
-			     strcmp(v->name, "--reload") == 0
-				     ? "too many units: reload the others with a COMMAND"
-				     : "too many units: restart the others with a COMMAND",
-			     v->name);
-	return v->text[0] != '\0';
-}
-
-bool option_parse_recipe(const struct option_value *v)
-{
-	if (!list_append(v, CTL_RECIPES_MAX))
-		option_error(v->line, "too many recipes: give each only once", v->name);
-	return v->text[0] != '\0';
+	return option_append(v, CTL_EXCLUDES_MAX);
 }
 
 bool option_parse_only(const struct option_value *v)
 {
-	if (!list_append(v, CTL_ONLY_MAX))
+	if (!option_append(v, CTL_ONLY_MAX))
 		option_error(v->line, "too many paths: specify their parent directories instead",
 			     v->name);
 	return v->text[0] != '\0';
@@ -226,12 +207,4 @@ bool option_parse_message(const struct option_value *v)
 	if (!draft_message_valid(*message))
 		option_error(v->line, "must be one line of 1 to 200 bytes", v->name);
 	return true;
-}
-
-bool option_parse_mount_options(const struct option_value *v)
-{
-	char *all = v->field;
-	const size_t used = strlen(all), left = CTL_MOUNT_OPTIONS_BYTES - used;
-
-	return (size_t)snprintf(all + used, left, "%s%s", used ? "," : "", v->text) < left;
 }

@@ -1,10 +1,14 @@
 /* Draws the progress bar of tallyctl. */
 #include "base/clock.h"
+#include "base/escape.h"
 #include "cmd/lib/quantity.h"
+#include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/progress.h"
 #include "cmd/tallyctl/table.h"
 
 #include <inttypes.h>
+#include <limits.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -136,4 +140,19 @@ void progress_break(void)
 		return;
 	fputc('\n', stderr);
 	bar.label = NULL;
+}
+
+void ctl_print_step(const struct ctl *ctl, const char *format, ...)
+{
+	char text[3 * PATH_MAX];
+	va_list args;
+
+	va_start(args, format);
+	vsnprintf(text, sizeof(text), format, args);
+	va_end(args);
+	escape_message(text);
+	const bool logs = ctl->options->json || ctl->options->foreground;
+	fprintf(logs ? stderr : stdout, "%s\n", text);
+	/* A later step may fork, and its child must inherit no buffered line. */
+	fflush(stdout);
 }

@@ -4,7 +4,7 @@
  * point with auto_unmount, and otherwise NULL. */
 #include "cmd/tallyfs/abort_helper.h"
 
-#include "ext/keep_mount/daemon/keep_mount.h"
+#include "cmd/tallyfs/ext.h"
 #include "fs/fs.h"
 
 #include <errno.h>

@@ -19,8 +19,8 @@
 #include "cmd/tallyfs/complete.h"
 #include "cmd/tallyfs/daemonize.h"
 #include "cmd/tallyfs/datadir_check.h"
+#include "cmd/tallyfs/ext.h"
 #include "cmd/tallyfs/hidden_files.h"
-#include "ext/keep_mount/daemon/keep_mount.h"
 #include "cmd/tallyfs/machine.h"
 #include "cmd/tallyfs/notify.h"
 #include "cmd/tallyfs/options.h"
@@ -32,9 +32,7 @@
 #include "store/recovery/poison.h"
 #include "store/endpoint/endpoint.h"
 #include "store/command/users.h"
-#include "ext/mirror/feed/keyring.h"
 #include "store/members/identity.h"
-#include "ext/setup/join/server.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -121,48 +119,6 @@ static const char usage[] =
 	"  context=C, fscontext=C, defcontext=C, rootcontext=C\n"
 	"                        SELinux labels, as in mount(8)\n"
 	"  ro, fsname=NAME, max_read=N, and options of mount(8)\n";
-
-struct daemon {
-	struct options options;
-	char mountpoint[PATH_MAX]; /* The absolute path of the mount point. */
-	char data[PATH_MAX];       /* The absolute path of the data directory. */
-	/* The absolute path of the secret file, or an empty string for none. */
-	char secret_file[PATH_MAX];
-	char mount_words[OPTIONS_WORDS_MAX];
-	struct secret *secret; /* The cluster's key, or NULL on a mirror and without a file. */
-	struct keyring *keyring;
-	struct rekey rekey;
-	struct daemonize background;
-	struct abort_helper abort_helper;
-	struct store *store;
-	struct endpoint *endpoint;
-	struct etcd_paths etcd_paths;
-	/* The server for etcd's API, or NULL without the option etcd=. */
-	struct http_server *etcd;
-	/* The server that admits machines for `tallyctl join`, or NULL without `secret`. */
-	struct join_server *join;
-	struct fs *fs;
-	/* The device number of the mount. It is 0 without a mount, or if it is unknown. */
-	dev_t device;
-	struct readiness readiness;
-	struct notify notify;
-	struct pages pages;
-	struct fs *_Atomic measured_fs; /* The same as `fs`, for the threads that serve /metrics. */
-	struct http_server *metrics;    /* The server of the option metrics=, or NULL. */
-	/* True if the store has found that this node's disk or machine was rolled back to an
-	 * earlier state. The daemon must then close the store and open it again. */
-	atomic_bool rolled_back;
-	/* True if the daemon has restarted in this process, and its old, disconnected mount still
-	 * covers the mount point. */
-	bool dead_mount;
-	/* True if a keeper held the mount at the start. Nothing may then touch the mount point. */
-	bool kept;
-	sigset_t stop_signals;
-	int64_t mount_began_ns; /* When fs_mount began, or 0 once the delay was reported. */
-	/* A descriptor of the mount point directory that the mount hides, or -1. */
-	int hidden_dir_fd;
-	struct error why;
-};
 
 /* Refuses a path whose last component belongs to another user. A directory above it that another
  * user can change gives only a warning, because an existing node must still start after an
@@ -295,8 +251,7 @@ static int check_paths(struct daemon *d)
 	if (!error && !d->options.nomount)
 		error = prepare_mountpoint(d);
 	if (!error)
-		error = etcd_options_resolve(&d->options.etcd, d->mountpoint, &d->etcd_paths,
-					     &d->why);
+		error = ext_resolve_paths(d);
 	return error ? error : datadir_check_unused(d->data, d->mountpoint, &d->why);
 }
 
@@ -306,7 +261,7 @@ static int check_paths(struct daemon *d)
  * nohup(1) ignores is left unblocked, so that it stays ignored. */
 static void block_signals(struct daemon *d)
 {
-	const bool reloads = d->secret_file[0] || d->etcd_paths.tls_dir[0];
+	const bool reloads = d->secret_file[0] || d->ignores_hangup;
 	sigset_t *stops = &d->stop_signals;
 	struct sigaction hangup;
 	sigset_t blocked;
@@ -437,7 +392,7 @@ static int daemon_open_store(struct daemon *d, const struct store_config *config
 	while (error == -EBUSY && pidfile_wait_for_exit(&tries))
 		error = store_open(config, &d->store, &d->why);
 	if (!error) {
-		fs_check_kept_mount(d->store); /* Refuse a kept mount that is ahead of DATA. */
+		ext_store_opened(d);
 		pidfile_write(d->data, 0, "");
 	} else if (error == -EBUSY) {
 		pidfile_describe_owner(d->data, &d->why);
@@ -445,32 +400,14 @@ static int daemon_open_store(struct daemon *d, const struct store_config *config
 	return error;
 }
 
-static void write_metrics(void *ctx, struct writer *out)
+/* Notifies systemd, but only in the foreground. In the background, NOTIFY_SOCKET is inherited from
+ * whichever service ran mount(8), and is not meant for this daemon. */
+static int start_notifying(struct daemon *d)
 {
-	struct daemon *d = ctx;
+	int error = d->options.foreground ? notify_start(&d->notify, &d->readiness) : 0;
 
-	fs_metrics(d->store, d->measured_fs, d->endpoint, out);
-}
-
-/* Starts the metrics server and systemd notifications, which work while the node catches up. */
-static int start_reporting(struct daemon *d, const char *own_host_port)
-{
-	const struct options *o = &d->options;
-	char whole[HOST_BYTES];
-	/* metrics=:PORT takes this node's own host (own_address), and never a wildcard. */
-	const bool port_only = o->metrics[0] == ':' &&
-			       host_port_join(own_host_port, o->metrics, whole, sizeof(whole)) == 0;
-	const struct http_config port = {
-		.address = port_only ? whole : o->metrics, .pages = &d->pages, .pages_only = true};
-
-	d->readiness.store = d->store;
-	d->readiness.needs_quorum = !o->store.serial;
-	int error = o->metrics[0] ? http_server_start(d->store, &port, &d->metrics, &d->why) : 0;
-	/* Notify systemd only in the foreground. In the background, NOTIFY_SOCKET is inherited from
-	 * whichever service ran mount(8), and is not meant for this daemon. */
-	if (!error && o->foreground && (error = notify_start(&d->notify, &d->readiness)))
-		error_set(&d->why, "cannot start a thread: %s", strerror(-error));
-	return error;
+	return error ? error_fail(&d->why, error, "cannot start a thread: %s", strerror(-error))
+		     : 0;
 }
 
 /* The store calls this if the node's disk was rolled back. It triggers an in-process restart. */
@@ -482,36 +419,15 @@ static void on_disk_rollback(void *ctx)
 	kill(getpid(), SIGNAL_RESTART);
 }
 
-/* Creates the server that answers `tallyctl join`, with the key and options that it hands out. */
-static void prepare_joins(struct daemon *d, struct store_config *config)
-{
-	struct options *o = &d->options;
-
-	/* Pass on etcd_root= relative to the mount, as other machines may mount elsewhere. */
-	if (d->etcd_paths.root[0])
-		inherited_add(&o->inherited, "etcd_root", d->etcd_paths.root);
-	d->join = join_server_new(&(struct join_offer){
-		.secret = d->secret,
-		.secret_file = d->secret_file,
-		.mountpoint = o->nomount ? o->inherited.mountpoint : d->mountpoint,
-		.options = o->inherited.list});
-	config->other_message = join_server_knock;        /* New members ask on the Raft port. */
-	config->other_request = join_server_knock_mirror; /* New mirrors ask on client=. */
-	config->other_ctx = d->join;
-}
-
-/* Loads secret=, and starts the thread that reloads it on SIGHUP. On a mirror (a node with
- * upstreams), the file is a keyring. A member derives its keyring from the cluster's key. */
+/* Loads a member's secret=, and starts the thread that reloads the file on SIGHUP. */
 static int load_keys(struct daemon *d)
 {
 	if (!d->secret_file[0])
 		return 0;
 	int error = d->options.store.upstreams_count > 0
-			    ? keyring_load(d->secret_file, &d->keyring, &d->why)
+			    ? 0
 			    : secret_load(d->secret_file, &d->secret, &d->why);
-	if (d->secret)
-		d->keyring = keyring_of_member(d->secret);
-	if (!error && (error = rekey_start(&d->rekey, d->secret, d->keyring, d->secret_file)))
+	if (!error && (error = rekey_start(&d->rekey, d->secret, d->secret_file)))
 		error_set(&d->why, "cannot start a thread: %s", strerror(-error));
 	return error;
 }
@@ -574,21 +490,15 @@ static int daemon_start(struct daemon *d)
 	/* Delay a mirror's updates until the previous daemon's negative dentries have expired. */
 	if (d->kept && fs_caches_missing_names(!config.serial, d->options.inotify))
 		config.mirror_hold_ns = FS_MISSING_NAME_NS;
-	d->pages = (struct pages){&d->readiness, write_metrics, d, clock_wall_ns()};
+	snprintf(d->own_address, sizeof(d->own_address), "%s", own_address(d, own));
 	int error = d->options.foreground ? await_own_name(d) : 0;
-	if (!error)
-		error = etcd_options_complete(&d->options.etcd, own_address(d, own),
-					      config.etcd_url, &d->why);
 	if (!error)
 		error = load_keys(d);
 	config.secret = d->secret;
-	config.keyring = d->keyring;
-	if (!error && d->secret)
-		prepare_joins(d, &config);
+	if (!error)
+		error = ext_configure(d, &config);
 	if (!error)
 		error = daemon_open_store(d, &config);
-	if (!error && d->join)
-		join_server_start(d->join, d->store);
 	if (!error)
 		store_settle(d->store); /* Wait until the log is replayed. */
 	/* Serve clients before the mount, so that tallyctl can show the progress of catching up. */
@@ -596,11 +506,12 @@ static int daemon_start(struct daemon *d)
 		error = endpoint_start(d->store, d->data,
 				       d->options.client[0] ? d->options.client : NULL,
 				       &d->endpoint, &d->why);
+	d->readiness.store = d->store;
+	d->readiness.needs_quorum = !config.serial;
 	if (!error)
-		error = etcd_options_start(&d->options.etcd, &d->etcd_paths, d->store, d->endpoint,
-					   &d->pages, &d->etcd, &d->why);
+		error = ext_serve(d);
 	if (!error)
-		error = start_reporting(d, own_address(d, own));
+		error = start_notifying(d);
 	if (!error && !d->options.nomount)
 		error = catch_up(d->store, &d->background, &d->stop_signals, &d->why);
 	if (!error && !d->options.nomount)
@@ -685,11 +596,9 @@ static void free_fs_or_exit(struct daemon *d)
 static void daemon_stop(struct daemon *d)
 {
 	notify_stop(&d->notify);
-	http_server_stop(d->metrics);
 	bool thread_stuck = d->fs && !fs_unmount(d->fs);
-	http_server_stop(d->etcd);
+	ext_stop();
 	endpoint_stop(d->endpoint);
-	join_server_stop(d->join);
 	if (d->store)
 		store_stop(d->store);
 	/* A thread is stuck in the kept mount until the next daemon serves it, so exit now. */
@@ -700,9 +609,8 @@ static void daemon_stop(struct daemon *d)
 	if (d->fs)
 		free_fs_or_exit(d);
 	store_close(d->store);
-	join_server_free(d->join);
 	rekey_stop(&d->rekey);
-	keyring_free(d->keyring);
+	ext_free();
 	secret_free(d->secret);
 }
 
@@ -755,13 +663,9 @@ static bool should_restart(const struct daemon *d)
 static void daemon_reset(struct daemon *d)
 {
 	d->secret = NULL;
-	d->keyring = NULL;
 	d->store = NULL;
 	d->endpoint = NULL;
-	d->etcd = NULL;
-	d->metrics = NULL;
 	d->measured_fs = NULL;
-	d->join = NULL;
 	d->fs = NULL;
 	d->device = 0;
 	d->rolled_back = false;

@@ -4,7 +4,6 @@
 #define TALLY_CMD_TALLYFS_OPTIONS_H
 
 #include "base/error.h"
-#include "ext/etcd/daemon/etcd_options.h"
 #include "cmd/tallyfs/inherited.h"
 #include "fs/fs.h"
 
@@ -13,6 +12,16 @@
 #define OPTIONS_TEXT_MAX 1024
 #define OPTIONS_CONTEXTS 4
 #define OPTIONS_CONTEXT_MAX 512
+
+#define ETCD_PORT 2379 /* The default port of etcd=. */
+
+/* Each field is the value of an option, or empty if it was not given. */
+struct etcd_options {
+	char address[STORE_ADDRESS_MAX];
+	char root[PATH_MAX];
+	char tls[PATH_MAX];
+	char client_certs[sizeof("required")];
+};
 
 struct options {
 	bool foreground;

@@ -4,6 +4,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "base/thread.h"
+#include "cmd/tallyfs/ext.h"
 
 #include <signal.h>
 
@@ -11,7 +12,7 @@ static void reload_secret_file(struct rekey *r)
 {
 	struct error why;
 	int count = r->secret ? secret_reload(r->secret, r->file, &why)
-			      : keyring_reload(r->keyring, r->file, &why);
+			      : ext_reload_keys(r->file, &why);
 
 	if (count < 0)
 		log_error("%s; the old keys stay in use", why.text);
@@ -37,10 +38,9 @@ static void *rekey_run(void *arg)
 	}
 }
 
-int rekey_start(struct rekey *r, struct secret *secret, struct keyring *keyring, const char *file)
+int rekey_start(struct rekey *r, struct secret *secret, const char *file)
 {
 	r->secret = secret;
-	r->keyring = keyring;
 	r->file = file;
 	int error = thread_start(&r->thread, "rekey", rekey_run, r);
 

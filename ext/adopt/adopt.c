@@ -13,6 +13,7 @@
 #include "ext/adopt/adopt.h"
 
 #include "base/shell_word.h"
+#include "cmd/tallyctl/command.h"
 #include "ext/adopt/copy/copies.h"
 #include "ext/adopt/copy/pull.h"
 #include "ext/adopt/copy/send.h"
@@ -27,22 +28,28 @@
 #include "ext/adopt/adopt_definition.h"
 #include "ext/adopt/adopt_internal.h"
 #include "ext/adopt/copy_service.h"
-#include "ext/setup/ctl/setup.h"
 
 #include <errno.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
+static struct ctl_adopt_options adopt_given;
+
 /* Lists the copies, or checks the arguments before any node is contacted. */
-int ctl_adopt_begin(struct ctl *ctl)
+static int ctl_adopt_begin(struct ctl *ctl)
 {
-	const struct ctl_adopt_options *o = &ctl->options->adopt;
+	const struct ctl_adopt_options *o = &adopt_given;
 	struct copy_options existing;
 	char real[PATH_MAX];
 
+	adopt_given.command = ctl->options->child;
+	/* Without a PATH, only --verbose fits. */
+	if (ctl->args_count == 0 && ctl->options->own_count > ctl->options->verbose)
+		return ctl_usage(ctl->options);
 	if (ctl->args_count == 0)
 		return adopt_list_copies(ctl);
 	if (ctl->args_count > COPY_PATHS_MAX)
@@ -106,7 +113,7 @@ static int read_paths(struct adoption *a, const char *const *paths)
 /* Turns --name into a key. */
 static int read_name(struct adoption *a)
 {
-	const char *name = a->ctl->options->adopt.name;
+	const char *name = a->given->name;
 	struct span key;
 
 	if (!name)
@@ -190,8 +197,8 @@ static int open_copy(struct adoption *a)
 /* Refuses a unit that systemd does not know, unless the copy had it before this command. */
 static int check_unit(const struct adoption *a, const char *unit)
 {
-	const bool restarts = copy_options_lists(a->ctl->options->adopt.restarts, unit);
-	const bool typed = restarts || copy_options_lists(a->ctl->options->adopt.reloads, unit);
+	const bool restarts = copy_options_lists(a->given->restarts, unit);
+	const bool typed = restarts || copy_options_lists(a->given->reloads, unit);
 	char state[SERVICE_VALUE_BYTES];
 
 	if (!typed && (copy_options_lists(a->base.reloads, unit) ||
@@ -239,16 +246,16 @@ static int import_paths(struct adoption *a)
 	const int status =
 		a->copy.origin || a->joins ? CTL_DONE : copy_send(a->ctl, &a->copy, &request);
 
-	if (request.test_failed && a->recipes.count > 0 && !a->ctl->options->adopt.test)
+	if (request.test_failed && a->recipes.count > 0 && !a->given->test)
 		ctl_message("the recipe's test rejects the present files; correct them, "
 			    "give your own --test, or use --recipe none");
 	a->changed |= request.count > 0;
 	a->import_revision = request.count > 0 ? request.result.revision : 0;
 	if (request.count > 0 && !a->ctl->options->dry_run)
-		setup_print(a->ctl, "Imported the local files as revision %" PRIu64 ".%s%s",
-			    request.result.revision,
-			    advises ? " On each other machine, run: tallyctl adopt " : "",
-			    advises ? shell_word(a->copy.options.paths[0]).text : "");
+		ctl_print_step(a->ctl, "Imported the local files as revision %" PRIu64 ".%s%s",
+			       request.result.revision,
+			       advises ? " On each other machine, run: tallyctl adopt " : "",
+			       advises ? shell_word(a->copy.options.paths[0]).text : "");
 	return status;
 }
 
@@ -284,13 +291,13 @@ static int define_copy(struct definitions *all, void *ctx)
 		return ctl_refuse(
 			"this machine's node is older than 0.9.0, and cannot work with this "
 			"tallyctl: upgrade the node, and restart it");
-	if (!all->writable && a->ctl->options->adopt.all)
+	if (!all->writable && a->given->all)
 		return ctl_refuse("--all needs a member: run this command on one");
 	if ((status = adopt_merge_definition(a, d, all->member)) != CTL_DONE ||
 	    (status = check_options(a)) != CTL_DONE || (status = import_paths(a)) != CTL_DONE ||
 	    !all->writable)
 		return status;
-	if (d->own_keys & OPTION_EXCLUDE && !had_own_patterns && !a->ctl->options->adopt.local)
+	if (d->own_keys & OPTION_EXCLUDE && !had_own_patterns && !a->given->local)
 		ctl_message("this machine keeps its pattern %s, which the definition lacks; to "
 			    "share it, run adopt --all",
 			    d->own.excludes[0]);
@@ -362,13 +369,13 @@ static void print_result(const struct adoption *a, const struct copy_options *o,
 		puts("Most settings of a unit take effect only at its restart. To add one: "
 		     "--restart UNIT");
 	if (mirror_owns_data(o->node) || o->edits == EDITS_REVERT)
-		setup_print(a->ctl, "To change the files, edit %s on a member.", shared);
+		ctl_print_step(a->ctl, "To change the files, edit %s on a member.", shared);
 	else if (o->edits == EDITS_PUBLISH)
-		setup_print(a->ctl, "Edit %s or %s. Changes are published automatically.", shared,
-			    o->paths[0]);
+		ctl_print_step(a->ctl, "Edit %s or %s. Changes are published automatically.",
+			       shared, o->paths[0]);
 	else
-		setup_print(a->ctl, "Edit %s, or edit %s and run: tallyctl publish %s", shared,
-			    o->paths[0], shell_word(o->paths[0]).text);
+		ctl_print_step(a->ctl, "Edit %s, or edit %s and run: tallyctl publish %s", shared,
+			       o->paths[0], shell_word(o->paths[0]).text);
 }
 
 /* Syncs once, and starts the service even if that fails, so that the failure gets reported. */
@@ -460,11 +467,11 @@ static int adopt(struct adoption *a, const char *const *paths)
 	return status;
 }
 
-int ctl_adopt(struct ctl *ctl)
+static int ctl_adopt(struct ctl *ctl)
 {
 	static struct adoption a;
 
-	a = (struct adoption){.ctl = ctl, .copy.fd = -1};
+	a = (struct adoption){.ctl = ctl, .given = &adopt_given, .copy.fd = -1};
 	const int status = adopt(&a, (const char *const *)ctl->args);
 	return status == CTL_DONE && !ctl->options->dry_run ? start_copy(&a) : status;
 }
@@ -478,14 +485,91 @@ int adopt_as_shown(struct ctl *join, const struct copy_options *shown)
 					    .timeout_ns = given->timeout_ns,
 					    .json = given->json,
 					    .yes = given->yes,
-					    .setup.foreground = given->setup.foreground,
-					    .no_service =
-						    given->no_service || given->setup.foreground,
-					    .adopt.name = shown->name};
+					    .foreground = given->foreground,
+					    .no_service = given->no_service || given->foreground};
+	const struct ctl_adopt_options name_only = {.name = shown->name};
 	struct ctl ctl = {.options = &options, .client = join->client};
 
-	a = (struct adoption){.ctl = &ctl, .copy.fd = -1, .joins = true};
+	a = (struct adoption){.ctl = &ctl, .given = &name_only, .copy.fd = -1, .joins = true};
 	copy_options_clone(shown, &a.agreed);
 	const int status = adopt(&a, shown->paths);
 	return status == CTL_DONE ? start_joined_copy(&a) : status;
 }
+
+static bool option_parse_unit(const struct option_value *v)
+{
+	if (!option_append(v, CTL_RELOADS_MAX))
+		option_error(v->line,
+			     strcmp(v->name, "--reload") == 0
+				     ? "too many units: reload the others with a COMMAND"
+				     : "too many units: restart the others with a COMMAND",
+			     v->name);
+	return v->text[0] != '\0';
+}
+
+static bool option_parse_recipe(const struct option_value *v)
+{
+	if (!option_append(v, CTL_RECIPES_MAX))
+		option_error(v->line, "too many recipes: give each only once", v->name);
+	return v->text[0] != '\0';
+}
+
+static const struct ctl_option adopt_options[] = {
+	{"name", "NAME", "the name in the mount (default: PATH without /etc/)",
+	 OWN(adopt_given.name)},
+	{"recipe", "RECIPE", "use this recipe, or none (default: by PATH); may be repeated",
+	 OWN_AS(adopt_given.recipes, recipe)},
+	{"test", "CMD", "install a change only if this shell command succeeds",
+	 OWN(adopt_given.test)},
+	{"reload", "UNIT", "reload this systemd unit after a change; may be repeated",
+	 OWN_AS(adopt_given.reloads, unit)},
+	{"restart", "UNIT", "restart this unit, as most unit settings need; may be repeated",
+	 OWN_AS(adopt_given.restarts, unit)},
+	{"verify", "CMD", "run this shell command last, and roll back if it fails",
+	 OWN(adopt_given.verify)},
+	{"edits", "keep|publish|revert", "what to do with local edits (default: keep)",
+	 OWN(adopt_given.edits)},
+	{"exclude", "PATTERN", "do not share names that match; may be repeated",
+	 OWN_AS(adopt_given.excludes, exclude)},
+	{"private", NULL, "also share new files that are not world-readable",
+	 OWN(adopt_given.private)},
+	{"rolling", NULL, "update one member at a time, and stop at the first failure",
+	 OWN(adopt_given.rolling)},
+	{"max-time", "T", "kill a command after T, and roll back (default: 5m)",
+	 OWN(adopt_given.max_time_ns)},
+	{"local", NULL, "use the given options, or else the present ones, on this machine only",
+	 OWN(adopt_given.local)},
+	{"all", NULL, "make the given options, or else the present ones, those of all machines",
+	 OWN(adopt_given.all)},
+	{"no-service", NULL, "print the service's command instead of starting it",
+	 FIELD(no_service)},
+	{"dry-run", NULL, "only list what would change, and run no command", FIELD(dry_run)},
+	{"verbose", NULL, "also list the options and the installed files", FIELD(verbose)},
+	{0},
+};
+const struct ctl_command adopt_command = {
+	.name = "adopt",
+	.arguments = "[PATH...] [-- COMMAND...]",
+	.arguments_max = INT_MAX,
+	.options = adopt_options,
+	.begin = ctl_adopt_begin,
+	.run = ctl_adopt,
+	.child = CHILD_AFTER_DASHES,
+	.path = MARK_COPY,
+	.heading = "Share files, and react to changes",
+	.everyday = true,
+	.summary = "keep local files, such as /etc/nginx, in sync with the cluster",
+	.help = "Turns the files or directories PATH into a local copy of shared files, and\n"
+		"imports the files that the cluster does not have yet. From then on, a service\n"
+		"tests and installs each change, runs COMMAND, and reloads the units. If any\n"
+		"step fails, it restores the previous files. Common services need no options,\n"
+		"because a recipe supplies them: see tallyctl help recipes.\n"
+		"The cluster records the options. On other machines, a plain adopt shows them,\n"
+		"and asks before it uses their commands; without a terminal, that needs --yes.\n"
+		"Several PATHs form a single copy, which needs --name. To change the options,\n"
+		"run adopt again. Without PATH, adopt lists the copies on this machine.\n"
+		"See also diff, publish, pull and unadopt.\n",
+	.example = "  tallyctl adopt /etc/nginx\n"
+		   "  tallyctl adopt /etc/app --test 'app -t' --reload app\n"
+		   "  tallyctl adopt /etc/nginx /etc/letsencrypt --name web --private\n",
+};

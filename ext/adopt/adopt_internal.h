@@ -9,6 +9,7 @@
 /* The options of the copy point into this struct. */
 struct adoption {
 	struct ctl *ctl;
+	const struct ctl_adopt_options *given;
 	struct copy copy;
 	char id[COPY_ID_BYTES];
 	char paths[COPY_PATHS_MAX][PATH_MAX];

@@ -16,7 +16,7 @@
 /* Returns true if the command line removes the test, command, reload and verification. */
 static bool drops_commands(const struct adoption *a)
 {
-	const struct ctl_adopt_options *given = &a->ctl->options->adopt;
+	const struct ctl_adopt_options *given = a->given;
 
 	return copy_options_lists(given->recipes, "none") &&
 	       (!a->copy.recorded || given->local || given->all);
@@ -37,7 +37,7 @@ static void remove_units(const char **list, const char *const *units)
 /* Merges the options that a recipe can supply. Those of a recipe count as if they were typed. */
 static int merge_commands(struct adoption *a)
 {
-	const struct ctl_adopt_options *given = &a->ctl->options->adopt;
+	const struct ctl_adopt_options *given = a->given;
 	struct copy_options *o = &a->copy.options;
 	struct copy_options typed = {.test = given->test, .verify = given->verify};
 
@@ -69,7 +69,7 @@ static int merge_commands(struct adoption *a)
  * patterns are never dropped, because that could publish a file that was meant to stay secret. */
 static int merge_typed(struct adoption *a)
 {
-	const struct ctl_adopt_options *given = &a->ctl->options->adopt;
+	const struct ctl_adopt_options *given = a->given;
 	struct copy_options *o = &a->copy.options;
 	const int64_t max_time_ms = (given->max_time_ns + NS_PER_MS - 1) / NS_PER_MS;
 	const bool whole_seconds = max_time_ms % 1000 == 0;
@@ -104,7 +104,7 @@ int adopt_merge_command_line(struct adoption *a)
 /* Returns the keys that the command line sets, directly or through what it does to a recipe. */
 static unsigned typed_keys(const struct adoption *a)
 {
-	const struct ctl_adopt_options *g = &a->ctl->options->adopt;
+	const struct ctl_adopt_options *g = a->given;
 	const bool names_recipe = g->recipes[0] && !copy_options_lists(g->recipes, "none");
 	const unsigned direct =
 		(g->test ? OPTION_TEST : 0) | (g->command ? OPTION_COMMAND : 0) |
@@ -120,7 +120,7 @@ static unsigned typed_keys(const struct adoption *a)
 /* Returns the copy's definition, or a new one. An existing copy's member is listed in it. */
 struct definition *adopt_find_or_define(struct adoption *a, struct definitions *all)
 {
-	const bool starts_from_base = a->copy.recorded || a->ctl->options->adopt.local;
+	const bool starts_from_base = a->copy.recorded || a->given->local;
 	struct definition *d = definitions_find(all, a->asked.name);
 
 	if (!d)
@@ -133,7 +133,7 @@ struct definition *adopt_find_or_define(struct adoption *a, struct definitions *
 /* Merges a->asked and the definition into the copy's options, and into `d`. */
 static int merge_definition(struct adoption *a, struct definition *d, const char *member)
 {
-	const struct ctl_adopt_options *given = &a->ctl->options->adopt;
+	const struct ctl_adopt_options *given = a->given;
 	struct copy_options *o = &a->copy.options;
 	struct definition_request r = {.scope = given->all     ? SCOPE_ALL
 						: given->local ? SCOPE_LOCAL
@@ -169,14 +169,13 @@ static int confirm_options(struct adoption *a)
 					    .is_first = !a->copy.recorded};
 
 	/* Announce no default recipe whose commands the definition has replaced. */
-	if (copy_options_differ(o, &a->asked) & OPTIONS_COMMANDS &&
-	    !a->ctl->options->adopt.recipes[0])
+	if (copy_options_differ(o, &a->asked) & OPTIONS_COMMANDS && !a->given->recipes[0])
 		a->recipes.count = 0;
 	/* The PATHs are those that were shown, but resolved, and patterns need no agreement. */
 	if (a->agreed.name &&
 	    !(copy_options_differ(o, &a->agreed) & ~(OPTION_PATH | OPTION_EXCLUDE)))
 		return CTL_DONE;
-	adopt_announce_recipes(&a->recipes, &a->ctl->options->adopt);
+	adopt_announce_recipes(&a->recipes, a->given);
 	copy_options_free(&a->agreed);
 	copy_options_clone(o, &a->agreed);
 	return adopt_confirm(a->ctl, &change);

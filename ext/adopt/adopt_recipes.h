@@ -5,6 +5,24 @@
 #include "ext/adopt/copy/state.h"
 #include "ext/adopt/copy/recipe.h"
 
+/* The options of `adopt`. Most become those of the copy (copy/options.h). */
+struct ctl_adopt_options {
+	const char *name; /* The name of the copy in the mount. */
+	const char *recipes[CTL_RECIPES_MAX + 1];
+	const char *test;
+	char **command; /* The words after "--". */
+	const char *reloads[CTL_RELOADS_MAX + 1];
+	const char *restarts[CTL_RELOADS_MAX + 1];
+	const char *verify;
+	const char *edits;
+	const char *excludes[CTL_EXCLUDES_MAX + 1]; /* Patterns of names that are not shared. */
+	bool private;
+	bool rolling;
+	int64_t max_time_ns;
+	bool local; /* The options are for this machine only. */
+	bool all;   /* The options are for all machines. */
+};
+
 /* Returns true if a new copy with these PATHs would get the recipe. Prints nothing. */
 bool adopt_would_use(const struct recipe *r, const struct copy_options *copy);
 /* Chooses the recipes for `c` into `set`, and adds their scripts and units to `typed`. `names` has

@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "base/shell_word.h"
+#include "cmd/tallyctl/command.h"
 #include "ext/adopt/copy/copies.h"
 #include "ext/adopt/copy/definitions.h"
 #include "ext/adopt/copy/pass.h"
@@ -12,7 +13,6 @@
 #include "ext/reports/ctl/outcome.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/service/service.h"
-#include "ext/setup/ctl/setup.h"
 #include "store/protocol/address.h"
 
 #include <stdio.h>
@@ -95,12 +95,12 @@ int copy_service_start(struct ctl *ctl, const struct copy_options *o)
 			return ctl_refuse("the copy is recorded, but its service does not report; "
 					  "see: journalctl -u '%s'",
 					  unit);
-		setup_print(ctl, "Its service is %s.", unit);
+		ctl_print_step(ctl, "Its service is %s.", unit);
 	} else if (!copy_service_is_reporting(o)) {
 		copy_quote_words(
 			(const char *[]){"tallyctl", "pull", o->paths[0], "--follow", NULL}, &line);
-		setup_print(ctl, "No service was started, so keep this running: %s",
-			    (char *)line.data);
+		ctl_print_step(ctl, "No service was started, so keep this running: %s",
+			       (char *)line.data);
 		writer_free(&line);
 	}
 	for (int polls = 0;
@@ -180,9 +180,9 @@ static int unadopt(const struct ctl *ctl, const char *id, const char *path)
 	else if (!c.locked)
 		status = copy_options_refuse(&c.options);
 	if (status == CTL_DONE && (status = copy_remove(&c)) == CTL_DONE) {
-		setup_print(ctl, "%s is no longer a copy. Its files stay.", path);
+		ctl_print_step(ctl, "%s is no longer a copy. Its files stay.", path);
 		for (size_t i = 1; c.options.paths[i]; i++)
-			setup_print(ctl, "The same applies to %s.", c.options.paths[i]);
+			ctl_print_step(ctl, "The same applies to %s.", c.options.paths[i]);
 		copy_service_forget_report(c.options.node, id);
 	}
 	copy_close(&c);
@@ -261,9 +261,9 @@ static int tell_node(const struct ctl *ctl, const char *data, struct resignation
 				 ? definitions_update(&node, "unadopt", &all, resign, r)
 				 : CTL_NO_ANSWER;
 	if (status == CTL_DONE && r->was_last)
-		setup_print(ctl,
-			    "No member follows it any more, so its definition is deleted. To see "
-			    "it, run: tallyctl log -p " DEFINITIONS_DIR);
+		ctl_print_step(
+			ctl, "No member follows it any more, so its definition is deleted. To see "
+			     "it, run: tallyctl log -p " DEFINITIONS_DIR);
 	for (int ms = 0; ms < 1000 && status == CTL_DONE && r->name[0] &&
 			 listed_state(&node, r->name) >= COPY_REPORT_DRIFT;
 	     ms += START_POLL_MS)
@@ -284,7 +284,7 @@ static bool unadopt_missing(const struct ctl *ctl, const char *path)
 	const bool done = data && tell_node(ctl, data, &r) == CTL_DONE && r.done;
 
 	if (done)
-		setup_print(ctl, "This member is no longer meant to follow %s.", path);
+		ctl_print_step(ctl, "This member is no longer meant to follow %s.", path);
 	free(nodes);
 	return done;
 }
@@ -320,7 +320,7 @@ static int unadopt_argument(const struct ctl *ctl)
 	return status;
 }
 
-int ctl_unadopt(struct ctl *ctl)
+static int ctl_unadopt(struct ctl *ctl)
 {
 	char path[PATH_MAX];
 	struct copy_options o = {0};
@@ -334,3 +334,17 @@ int ctl_unadopt(struct ctl *ctl)
 	copy_options_free(&o);
 	return status;
 }
+
+const struct ctl_command unadopt_command = {
+	.name = "unadopt",
+	.arguments = "PATH",
+	.arguments_min = 1,
+	.arguments_max = 1,
+	.begin = ctl_unadopt,
+	.path = MARK_COPY,
+	.summary = "stop syncing an adopted copy, but keep its files",
+	.help = "Stops and disables the copy's service, and deletes its settings. Neither the\n"
+		"local nor the shared files change, and other machines continue to sync.\n"
+		"This also works for a copy that status reports as missing on this member.\n",
+	.example = "  tallyctl unadopt /etc/nginx\n",
+};

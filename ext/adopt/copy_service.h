@@ -1,6 +1,6 @@
 /* copy_service.h: starts and stops the service that keeps an adopted copy in sync. */
-#ifndef TALLY_EXT_ADOPT_COPY_SERVICE_H
-#define TALLY_EXT_ADOPT_COPY_SERVICE_H
+#ifndef TALLY_EXT_ADOPT_COPY_SERVICE_CTL_H
+#define TALLY_EXT_ADOPT_COPY_SERVICE_CTL_H
 
 #include "ext/adopt/copy/options.h"
 

@@ -1,6 +1,6 @@
 /* tallyctl doctor: asks one node for its view of the cluster, and runs all checks. */
-#include "ext/doctor/doctor.h"
 
+#include "cmd/tallyctl/command.h"
 #include "ext/doctor/checks.h"
 #include "ext/mirror/inventory/copy_walk.h"
 #include "ext/mirror/inventory/fresh_reports.h"
@@ -20,8 +20,9 @@
 #define FRESH_REPORTS_MS 1500
 #define NEEDS_ANSWER "this check needs a node that answers"
 
-/* Points o->endpoints at a configured node, because ctl_locate finds only those that run. */
-void doctor_find_stopped_node(struct ctl_options *o)
+/* Points o->endpoints at the data directory of a configured node that does not run. This happens
+ * if the user has named its mount point, or has named nothing and no node runs. */
+static void doctor_find_stopped_node(struct ctl_options *o)
 {
 	static struct node_config config;
 	struct local_node *nodes;
@@ -238,7 +239,7 @@ static void doctor_check_cluster(struct ctl *ctl, struct findings *f,
 	doctor_check_losses(ctl, f);
 }
 
-int ctl_doctor(struct ctl *ctl)
+static int ctl_doctor(struct ctl *ctl)
 {
 	static struct node_config config;
 	static struct overview overview;
@@ -293,3 +294,24 @@ int ctl_doctor(struct ctl *ctl)
 			NEEDS_ANSWER);
 	return doctor_finish(ctl, &f);
 }
+
+static const struct ctl_option doctor_options[] = {
+	{"verbose", NULL, "also list the checks that passed or were skipped", FIELD(verbose),
+	 .letter = 'v'},
+	{0},
+};
+const struct ctl_command doctor_command = {
+	.name = "doctor",
+	.arguments = "",
+	.options = doctor_options,
+	.run = ctl_doctor,
+	.choose_node = doctor_find_stopped_node,
+	.everyday = true,
+	.summary = "check for problems, and explain how to fix them",
+	.help = "Checks the keys, the network in both directions, clocks, disks, versions,\n"
+		"options that differ between members, files hidden below the mount point, the\n"
+		"number of voters, nightly backups, access to etcd's port, and etckeeper.\n"
+		"Run it as root. It also works without a quorum, and while the local node is\n"
+		"stopped. The exit status is 1 if it finds a fault; warnings don't count.\n",
+	.example = "  tallyctl doctor\n",
+};

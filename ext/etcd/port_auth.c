@@ -1,7 +1,8 @@
 /* Handles `tallyctl etcd-auth`. Authentication is on or off for each root (etcd_root=) of keys. */
+#include "ext/etcd/apply/commands.h"
+#include "ext/etcd/port_auth.h"
 #include "ext/etcd/users/change.h"
-#include "ext/etcd/users/table.h"
-#include "store/endpoint/handler.h"
+#include "store/replica/ext_io.h"
 
 #include <errno.h>
 #include <sys/stat.h>
@@ -64,4 +65,9 @@ void handler_port_auth_done(struct store *s, const struct rpc_request *r,
 			      handler_error_text(result->error));
 	else
 		out->head.revision = result->revision;
+}
+
+struct auth_table *store_auth(struct store *s)
+{
+	return store_ext_tables(s) ? &store_ext_tables(s)->etcd->table : NULL;
 }

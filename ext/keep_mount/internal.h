@@ -8,7 +8,7 @@
 #include "ext/keep_mount/handover.h"
 #include "ext/keep_mount/shared_log.h"
 #include "ext/keep_mount/shared_table.h"
-#include "ext/keep_mount/keep.h"
+#include "fs/ext.h"
 #include "ext/keep_mount/keeper.h"
 
 /* Raise this number with any change to struct kept_state, to a record, or to the reply to INIT. The

@@ -64,4 +64,10 @@ int keeper_send(int socket, const struct keeper_message *m);
 /* Waits up to 10 seconds for a message from the same user, with both descriptors or none. */
 int keeper_receive(int socket, struct keeper_message *out);
 
+struct store;
+/* Call this immediately after store_open, even if no mount follows. If the keeper's mount has
+ * served revisions that the data directory lacks, this ensures that no daemon takes that mount
+ * over, even after the data directory has caught up. */
+void fs_check_kept_mount(struct store *s);
+
 #endif

@@ -1,13 +1,19 @@
 /* The pages /metrics, /livez and /readyz. They show no file and change nothing, so the port of
  * metrics= needs no authentication. */
-#include "ext/etcd/http/internal.h"
+#include "ext/metrics/pages.h"
+
+#include "base/host_port.h"
+#include "ext/etcd/api/service.h"
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
+
+static const struct pages *sources;
 
 static void page_write_metric(struct writer *out, const char *name, const char *type,
 			      const char *help, double value)
@@ -52,11 +58,10 @@ static void page_write_process(struct writer *out, int64_t started_ns)
 
 static void page_metrics(struct etcd_call *call)
 {
-	const struct pages *pages = call_of(call)->server->pages;
 	struct writer text = {0};
 
-	pages->write_metrics(pages->ctx, &text);
-	page_write_process(&text, pages->started_ns);
+	sources->write_metrics(sources->ctx, &text);
+	page_write_process(&text, sources->started_ns);
 	writer_u8(&text, 0);
 	etcd_call_send_page(call, 200, "text/plain; version=0.0.4; charset=utf-8",
 			    (char *)text.data);
@@ -71,7 +76,7 @@ static void page_ok(struct etcd_call *call)
 static void page_answer_ready(struct etcd_call *call, const struct command_result *probe)
 {
 	char why[STORE_HEALTH_BYTES + 1] = "ok";
-	bool ready = readiness_evaluate(call_of(call)->server->pages->readiness, probe->error, why);
+	bool ready = readiness_evaluate(sources->readiness, probe->error, why);
 
 	memcpy(why + strlen(why), "\n", 2);
 	etcd_call_send_page(call, ready ? 200 : 503, PLAIN_TEXT_TYPE, why);
@@ -79,11 +84,10 @@ static void page_answer_ready(struct etcd_call *call, const struct command_resul
 
 static void page_ready(struct etcd_call *call)
 {
-	readiness_probe(call_of(call)->server->pages->readiness,
-			etcd_call_await(call, page_answer_ready));
+	readiness_probe(sources->readiness, etcd_call_await(call, page_answer_ready));
 }
 
-const struct etcd_method page_methods[] = {
+static const struct etcd_method page_methods[] = {
 	{.name = "metrics", .json_paths = {"/metrics"}, .uncounted = true, .request = page_metrics},
 	{.name = "livez",
 	 .json_paths = {"/livez", "/livez/serializable_read"},
@@ -92,3 +96,20 @@ const struct etcd_method page_methods[] = {
 	{.name = "readyz", .json_paths = {"/readyz"}, .uncounted = true, .request = page_ready},
 	{0},
 };
+
+const struct etcd_method *pages_open(const struct pages *from)
+{
+	sources = from;
+	return page_methods;
+}
+
+int pages_serve(const char *address, const char *own, struct http_server **out, struct error *why)
+{
+	char whole[HOST_BYTES];
+	const bool port_only =
+		address[0] == ':' && host_port_join(own, address, whole, sizeof(whole)) == 0;
+	const struct http_config port = {
+		.address = port_only ? whole : address, .pages = page_methods, .pages_only = true};
+
+	return http_server_start(sources->readiness->store, &port, out, why);
+}

@@ -6,11 +6,12 @@
 #ifndef TALLY_EXT_REPORTS_COPY_REPORT_H
 #define TALLY_EXT_REPORTS_COPY_REPORT_H
 
-#include "base/codec.h"
+#include "store/health/report.h"
 
+/* The file name prefix for the report of an adopted path, as opposed to an `on-change`. */
+#define COPY_REPORT_ADOPTED_PREFIX "copy-"
 #define COPY_REPORT_MESSAGE_MAX 200u
 #define COPY_REPORT_FILE_BYTES 1024u
-#define COPY_REPORTS_BYTES_MAX 1024u
 #define COPY_REPORTS_MAX 256u
 
 /* The outcomes from COPY_REPORT_DRIFT on are problems, which need an operator. */
@@ -40,12 +41,6 @@ struct copy_report {
 	enum copy_kind kind;
 	uint64_t good_revision; /* With COPY_REPORT_FAILED: the last revision that worked, or 0. */
 	bool only_installed;    /* No service was reloaded, as the copy has none or it is down. */
-};
-
-/* The encoded reports of all copies on one machine. */
-struct copy_reports {
-	uint16_t size;
-	uint8_t bytes[COPY_REPORTS_BYTES_MAX];
 };
 
 static inline struct span copy_reports_span(const struct copy_reports *all)

@@ -2,8 +2,8 @@
 #include "ext/setup/join/token.h"
 #include "base/clock.h"
 #include "base/host_port.h"
-#include "store/endpoint/handler.h"
 #include "ext/mirror/endpoint/upstreams.h"
+#include "ext/setup/token_request.h"
 #include "store/health/report.h"
 
 #include <errno.h>
@@ -47,8 +47,8 @@ static void add_upstreams(struct store *s, struct token *t)
 
 /* Issues a token for a mirror with the secret `mirror`, or for a member if that is NULL. It is
  * valid only once the client has recorded it in the registry, so that it can be revoked. */
-void handler_token(struct store *s, const struct rpc_request *r, const struct mirror_secret *mirror,
-		   struct answer *out)
+static void handler_token(struct store *s, const struct rpc_request *r,
+			  const struct mirror_secret *mirror, struct answer *out)
 {
 	const struct secret *key = store_settings(s)->secret;
 	/* Round up, so that the token lasts at least as long as requested. */
@@ -88,4 +88,9 @@ void handler_token(struct store *s, const struct rpc_request *r, const struct mi
 void handler_member_token(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	handler_token(s, r, NULL, out);
+}
+
+void handler_mirror_token(struct store *s, const struct rpc_request *r, struct answer *out)
+{
+	handler_mirror_key(s, r, handler_token, out);
 }

@@ -1,9 +1,9 @@
 /* dentry_inval.h: a thread that expires the kernel's dentries after remote changes.
  *
  * The kernel blocks such a notification until creations and lookups in the same directory are
- * answered. So a request may wait for this thread only for a limited time. fs/writeback/revalidate.c
- * fills its queue. If the queue is full, names of files are dropped, and their dentries time out
- * after ENTRY_NAME_SECONDS. */
+ * answered. So a request may wait for this thread only for a limited time.
+ * fs/writeback/revalidate.c fills its queue. If the queue is full, names of files are dropped, and
+ * their dentries time out after ENTRY_NAME_SECONDS. */
 #ifndef TALLY_FS_CACHE_DENTRY_INVAL_H
 #define TALLY_FS_CACHE_DENTRY_INVAL_H
 

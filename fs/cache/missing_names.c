@@ -13,7 +13,7 @@
 #include "fs/cache/internal.h"
 #include "fs/fuse/connection.h"
 #include "fs/renamed/stale_dir.h"
-#include "ext/mirror/follow/mirror.h"
+#include "store/ext.h"
 #include "base/numbers.h"
 
 #include <errno.h>

@@ -31,9 +31,9 @@ static bool kernel_has_inode(struct inodes *t, uint64_t ino)
 }
 
 /* When the kernel prunes the last cached child of a directory, it forgets the directory too
- * (tests/assumptions/fuse-prune-takes-ancestors.sh). So one file of each directory is never pruned. That
- * protection fails if the file has moved to another directory. A forgotten directory would get no
- * inotify events, so nothing is pruned with -o inotify. */
+ * (tests/assumptions/fuse-prune-takes-ancestors.sh). So one file of each directory is never pruned.
+ * That protection fails if the file has moved to another directory. A forgotten directory would get
+ * no inotify events, so nothing is pruned with -o inotify. */
 void prune_superseded(struct fs *fs, struct inode *n, struct span key)
 {
 	if (fs->config.inotify)

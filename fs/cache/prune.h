@@ -13,8 +13,8 @@
 #define PRUNE_BYTES (UINT64_C(128) << 20)
 
 /* Asks the kernel to forget `n`, whose file at `key` was rewritten, renamed or deleted. The caller
- * holds a reference, but not the file's lock. Only the event thread of fs/writeback/revalidate.c calls
- * this. */
+ * holds a reference, but not the file's lock. Only the event thread of fs/writeback/revalidate.c
+ * calls this. */
 void prune_superseded(struct fs *fs, struct inode *n, struct span key);
 
 /* Charges the memory of an inode that the kernel is about to get to the calling user's budget, if

@@ -1,5 +1,6 @@
-/* keep_hooks.h: hooks through which ext/keep_mount records what the next daemon needs to take over the
- * mount (keep_mount=, see ext/keep_mount/README.md). They let lower folders call it without including it.
+/* keep_hooks.h: hooks through which ext/keep_mount records what the next daemon needs to take over
+ * the mount (keep_mount=, see ext/keep_mount/README.md). They let lower folders call it without
+ * including it.
  *
  * Each hook runs before the kernel learns of the change, and none of them waits. */
 #ifndef TALLY_FS_FUSE_KEEP_HOOKS_H

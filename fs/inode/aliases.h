@@ -1,8 +1,9 @@
 /* aliases.h: the inode numbers that files show on this mount in place of those in the store.
  *
  * A file normally shows its inode number in the store as st_ino. It gets an alias when another
- * machine rewrites it while a reader here keeps the old content (fs/writeback/renumber.h). The alias
- * outlives the file's inodes, so that the number does not change back when the kernel forgets them.
+ * machine rewrites it while a reader here keeps the old content (fs/writeback/renumber.h). The
+ * alias outlives the file's inodes, so that the number does not change back when the kernel forgets
+ * them.
  *
  * The store's numbers count up from 1, and aliases count down from 2^32 - 1, because a larger
  * number gives EOVERFLOW to 32-bit programs without large file support. Once either has reached

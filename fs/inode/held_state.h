@@ -13,8 +13,8 @@ struct handle;
 struct inode;
 struct request;
 
-/* held_state.c lists the allowed transitions, and fs/writeback/README.md draws them. A "mark" is a hold
- * without content, sent after a bare truncation, which only flags the file as being saved. */
+/* held_state.c lists the allowed transitions, and fs/writeback/README.md draws them. A "mark" is a
+ * hold without content, sent after a bare truncation, which only flags the file as being saved. */
 enum held_state {
 	HELD_NONE, /* The file has no held save. */
 	/* In the next three states, the handle whose close(2) has begun the save is still open. */

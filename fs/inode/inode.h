@@ -325,7 +325,8 @@ struct inode {
 	struct inode_open open;
 	/* Flags that say what ext/keep_mount has recorded of the file. file.lock guards them. */
 	uint16_t recorded;
-	/* The malloc'ed state of the file's journal (ext/keep_mount), or NULL. file.lock guards it. */
+	/* The malloc'ed state of the file's journal (ext/keep_mount), or NULL. file.lock guards
+	 * it. */
 	struct file_journal *journal;
 
 	/* --- INODE_FILE. --- */

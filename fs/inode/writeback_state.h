@@ -1,8 +1,8 @@
 /* writeback_state.h: the state machine for sending a file's local changes to the cluster.
  * fs/writeback/README.md draws it.
  *
- * Only this module and fs/writeback/writeback*.c use the fields of struct inode_writeback. The caller of
- * each function holds the file's lock, unless the function reads only atomic fields. */
+ * Only this module and fs/writeback/writeback*.c use the fields of struct inode_writeback. The
+ * caller of each function holds the file's lock, unless the function reads only atomic fields. */
 #ifndef TALLY_FS_INODE_WRITEBACK_STATE_H
 #define TALLY_FS_INODE_WRITEBACK_STATE_H
 

@@ -19,7 +19,8 @@ struct fs_sync {
 	atomic_uint holds;
 	/* The number of this daemon's markers (held_save.h) that are yet to come back. */
 	atomic_uint markers;
-	/* True once a stop withdraws held saves (ext/keep_mount). Mapped pages are then not held. */
+	/* True once a stop withdraws held saves (ext/keep_mount). Mapped pages are then not
+	 * held. */
 	atomic_bool withdraws;
 };
 

@@ -139,8 +139,8 @@ void writeback_resume(struct fs *fs, struct inode *n, bool failed, bool retried)
 /* The next three functions are for shutdown. This one starts the writeback of every file that
  * cannot be half saved, because it is closed or has only appends. */
 void writeback_send_complete(struct fs *fs);
-/* Logs each file whose changes pass to the next daemon (ext/keep_mount), and copies it to DATA/unsaved
- * until a daemon takes over the mount with this id. */
+/* Logs each file whose changes pass to the next daemon (ext/keep_mount), and copies it to
+ * DATA/unsaved until a daemon takes over the mount with this id. */
 void writeback_log_kept(struct fs *fs, uint64_t kept_mount);
 /* Drops and logs all changes that are left at unmount, and withdraws the held saves of open files.
  * If the connection was lost, the kernel may have dropped the RELEASE of any file, so all held

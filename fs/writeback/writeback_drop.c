@@ -14,7 +14,8 @@
  *   unlocked              The bytes were written under a lock that is lost (fs/locks/fence.h).
  *   for_unlock            The bytes are still refused after their last close, and keep a lock held.
  *   removed               Another machine has deleted or replaced the file.
- *   by_keeper             The keeper, which holds the mount between daemons (ext/keep_mount), gave up
+ *   by_keeper             The keeper, which holds the mount between daemons (ext/keep_mount), gave
+ * up
  *                         waiting for one, and refused a replacing save or a page.
  *   at_restart            The previous daemon left the save in a state that can't be restored.
  *   at_unmount            The mount ends while the file is open.

@@ -17,7 +17,8 @@ bool writeback_may_retry_closed(struct fs *fs, const struct inode *n);
 /* Schedules a retry by the idle timer, with a backoff. Only the first failure is logged. */
 void writeback_retry_later(struct fs *fs, struct inode *n, int error);
 /* Call this after each state change. It makes a file with pending changes dirty, resets one with
- * nothing pending or in flight to clean, and records the state for the next daemon (ext/keep_mount). */
+ * nothing pending or in flight to clean, and records the state for the next daemon
+ * (ext/keep_mount). */
 void writeback_update(struct fs *fs, struct inode *n);
 /* Returns whether the cluster has the file or may still get it, by committing a held save of a file
  * that is new on this mount. */

@@ -7,6 +7,7 @@
 #include "raft/raft.h"
 #include "store/apply/apply.h"
 #include "store/apply/commands.h"
+#include "store/ext.h"
 #include "store/tables/draft.h"
 #include "store/tables/lock.h"
 #include "store/tables/reservation.h"
@@ -27,7 +28,6 @@ struct apply {
 	struct draft_cache drafts;
 	struct hold_table holds;
 	struct ledger ledger;
-	struct auth_table auth;
 	/* The total bytes that commands have ever stored, copied from the ledger for other threads
 	 * to read. It is updated only once a command's revision is visible. */
 	_Atomic uint64_t written;
@@ -67,11 +67,7 @@ static int (*const commands[])(struct plan *p, const struct command *c) = {
 	[COMMAND_DRAFT] = apply_draft,
 	[COMMAND_HOLD_END] = apply_hold_end,
 	[COMMAND_DELEGATE] = apply_delegate,
-	[COMMAND_KV] = apply_kv,
-	[COMMAND_LABEL] = apply_label,
-	[COMMAND_KV_COMPACT] = apply_kv_compact,
 	[COMMAND_LEASE_EXPIRE] = apply_lease_revoke,
-	[COMMAND_AUTH] = apply_auth,
 	[COMMAND_COMPACT_EARLY] = apply_compact,
 	[COMMAND_CUT] = apply_cut,
 };
@@ -114,7 +110,7 @@ static int load_tables(struct apply *a)
 	if (err == 0)
 		err = locks_load(a->plan.locks, a->m);
 	if (err == 0)
-		err = auth_table_load(&a->auth, a->m);
+		err = ext_tables_load(a->plan.ext, a->m);
 	if (err == 0)
 		err = ledger_load(a->m, &a->ledger);
 	atomic_store(&a->written, a->ledger.written);
@@ -123,7 +119,7 @@ static int load_tables(struct apply *a)
 
 int apply_load_auth(struct apply *a, struct mvcc *next)
 {
-	return auth_table_load(&a->auth, next);
+	return ext_tables_load(a->plan.ext, next);
 }
 
 /* Reads the tables again after a snapshot has replaced the store. A failure stops all applying. */
@@ -157,8 +153,7 @@ int apply_open(struct mvcc *m, struct apply **out)
 	a->plan.drafts = &a->drafts;
 	a->plan.ledger = &a->ledger;
 	a->plan.holds = &a->holds;
-	a->plan.auth.table = &a->auth;
-	auth_table_init(&a->auth);
+	a->plan.ext = ext_tables_new();
 	pthread_mutex_init(&a->holds.mutex, NULL);
 	pthread_mutex_init(&a->drafts.mutex, NULL);
 	a->plan.leases = a->own_leases = leases_new();
@@ -178,7 +173,7 @@ void apply_close(struct apply *a)
 		return;
 	plan_free(&a->plan);
 	hold_table_clear(&a->holds);
-	auth_table_done(&a->auth);
+	ext_tables_free(a->plan.ext);
 	pthread_mutex_destroy(&a->holds.mutex);
 	pthread_mutex_destroy(&a->drafts.mutex);
 	reservations_done(&a->reservations);
@@ -203,11 +198,6 @@ struct draft_cache *apply_drafts(struct apply *a)
 struct hold_table *apply_holds(struct apply *a)
 {
 	return &a->holds;
-}
-
-struct auth_table *apply_auth_table(struct apply *a)
-{
-	return &a->auth;
 }
 
 uint64_t apply_written(struct apply *a)
@@ -266,16 +256,16 @@ static int check_stage(const struct dedup_window *window, const struct command *
 /* Runs the checks that all commands share, and then the planning function of the command's type. */
 static int plan_command(struct plan *p, const struct command *c)
 {
-	ASSERT(c->type < sizeof(commands) / sizeof(commands[0]));
+	const bool is_own = c->type < sizeof(commands) / sizeof(commands[0]) && commands[c->type];
 	int err = name_check_dirs(p, c);
 	if (err == 0)
 		err = rights_check(p, c);
 	if (err == 0)
-		err = plan_check_client(p, c);
+		err = ext_check_command(p, c);
 	if (err == 0 && c->checks.fence) /* The caller relies on file locks. */
 		err = plan_check_fence(p, c);
 	if (err == 0)
-		err = commands[c->type](p, c);
+		err = is_own ? commands[c->type](p, c) : ext_plan_command(p, c);
 	return err != 0 ? err : spelling_check(p, c);
 }
 

@@ -56,9 +56,6 @@ struct draft_cache *apply_drafts(struct apply *a);
 /* Returns the table of held saves, the writes that are stored but not applied yet. The table lives
  * as long as `a`. Any thread may call this. */
 struct hold_table *apply_holds(struct apply *a);
-/* Returns the users and roles of etcd's clients. The table lives as long as `a`. Any thread may
- * call this. */
-struct auth_table *apply_auth_table(struct apply *a);
 /* Returns the total bytes that commands have ever stored (ledger.h). Any thread may call this. */
 uint64_t apply_written(struct apply *a);
 /* Makes apply use the caller's lease table `l`, so that other threads can read the leases. The

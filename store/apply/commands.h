@@ -28,9 +28,6 @@ int apply_delegate(struct plan *p, const struct command *c);
 int64_t delegation_time(const struct plan *p, const struct command *c);
 /* Returns true if `c` must be skipped because of a delegation. Call it before planning. */
 bool delegation_blocks(struct plan *p, const struct command *c);
-/* Decodes an etcd transaction, checks the client's rights, and plans its changes and reply. */
-int apply_kv(struct plan *p, const struct command *c);
-int apply_label(struct plan *p, const struct command *c);
 int apply_lease_grant(struct plan *p, const struct command *c);
 int apply_lease_revoke(struct plan *p, const struct command *c);
 /* Plans to renew a lease, and returns its TTL in p->done. */
@@ -38,8 +35,6 @@ int apply_lease_keepalive(struct plan *p, const struct command *c);
 /* Fails if the revision is in the future, already compacted, or past one that a publish needs. */
 int apply_compact(struct plan *p, const struct command *c);
 int apply_cut(struct plan *p, const struct command *c);
-/* Plans etcd's Compact. Fails for a future revision, or one that is already hidden or deleted. */
-int apply_kv_compact(struct plan *p, const struct command *c);
 /* Decodes one step of a publish, rollback or undo, and calls the function that plans it. */
 int apply_draft(struct plan *p, const struct command *c);
 /* Returns true if the key is reserved for the definitions of copies when `c` is applied. */
@@ -119,19 +114,8 @@ void content_changed(const struct command *c, struct record *r);
  * if needed. *out is valid until the command ends. Returns -EIO if a chunk is missing. */
 int staged_join(struct plan *p, const struct command *c, struct span *out);
 
-/* Checks the etcd client's rights before a command is planned, if any root has authentication
- * enabled. Sets p->auth.rights, against which apply_kv checks the steps of a transaction. */
-int plan_check_client(struct plan *p, const struct command *c);
-/* Plans a change to etcd's users or roles. All but a forced disable need full rights. */
-int apply_auth(struct plan *p, const struct command *c);
-
-/* These two functions serve import.c. The second plans the changes of apply_import. */
 struct apply;
-struct import_revision;
 /* Returns the state machine's plan, for import.c. */
 struct plan *apply_plan(struct apply *a);
-/* Plans the puts and deletes of one imported etcd revision. See apply_import for the errors. */
-int kv_import(struct plan *p, const struct command *c, const struct import_revision *r,
-	      size_t *failed);
 
 #endif

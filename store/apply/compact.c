@@ -2,7 +2,6 @@
  * entry on every node. Each node deletes the old history later, at its own pace. etcd's Compact
  * raises a floor instead, which only hides history from the clients of one root. */
 #include "store/apply/commands.h"
-#include "ext/etcd/keys/floor.h"
 #include "store/mvcc/cut.h"
 #include "store/tables/draft.h"
 
@@ -35,21 +34,5 @@ int apply_cut(struct plan *p, const struct command *c)
 	if (cuts_until(c->value) > draft_cache_oldest(p->drafts)) /* A draft needs that history. */
 		return -EALREADY;
 	p->cuts = c->value;
-	return 0;
-}
-
-/* Plans to raise the floor of the root c->key, unless the revision is already hidden or deleted. */
-int apply_kv_compact(struct plan *p, const struct command *c)
-{
-	uint64_t revision = c->compact.revision, deleted_below = mvcc_whole_revision(p->m);
-	int64_t floor;
-	int err = plan_check_read(p, kv_floor_get(p->m, c->key, &floor));
-	if (err < 0)
-		return err;
-	if (revision > mvcc_revision(p->m))
-		return -ERANGE;
-	if ((int64_t)revision <= floor || (deleted_below > 0 && revision <= deleted_below))
-		return -ENODATA;
-	p->kv_compact = c;
 	return 0;
 }

@@ -8,7 +8,7 @@
 #include "store/apply/plan.h"
 #include "store/command/acl.h"
 #include "store/command/tree.h"
-#include "ext/etcd/keys/floor.h"
+#include "store/ext.h"
 #include "store/mvcc/cut.h"
 
 #include <errno.h>
@@ -102,12 +102,10 @@ void plan_reset(struct plan *p)
 	p->compact_rev = 0;
 	p->cuts = (struct span){0};
 	p->early.revision = 0;
-	p->kv_compact = NULL;
 	p->budget = NULL;
 	p->cost = (struct plan_cost){0};
 	plan_reset_draft(p);
-	plan_reset_label(p);
-	plan_reset_auth(p);
+	ext_plan_reset(p);
 	plan_reset_hold(p);
 }
 
@@ -539,14 +537,11 @@ void plan_commit(struct plan *p)
 	commit_leases(p);
 	plan_commit_locks(p);
 	plan_commit_draft(p);
-	plan_commit_label(p);
-	plan_commit_auth(p);
+	ext_plan_commit(p);
 	if (p->compact_rev > 0)
 		mvcc_compact(p->m, p->compact_rev);
 	if (p->cuts.size > 0)
 		mvcc_cut(p->m, p->cuts);
 	if (p->early.revision > 0)
 		early_compaction_set(p->m, &p->early);
-	if (p->kv_compact)
-		kv_floor_set(p->m, p->kv_compact->key, p->kv_compact->compact.revision);
 }

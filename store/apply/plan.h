@@ -13,10 +13,8 @@
 #define TALLY_STORE_APPLY_PLAN_H
 
 #include "base/hash_table.h"
-#include "ext/etcd/users/rights.h"
 #include "store/tables/early_compaction.h"
 #include "store/tables/hold.h"
-#include "ext/mirror/tables/labels.h"
 #include "store/tables/lease.h"
 #include "store/tables/ledger.h"
 #include "store/tables/lock.h"
@@ -150,26 +148,10 @@ struct plan_hold {
 	struct command_range *joined;
 };
 
-/* The part of a plan that concerns the labels of mirrors (label.c). */
-struct plan_label {
-	const struct command *command; /* The command, if it is a COMMAND_LABEL; else NULL. */
-	char name[LABEL_BYTES];
-	struct labels table; /* The table of revoked labels, as the command leaves it. */
-	struct writer page;  /* The page of the registry, as the command leaves it. */
-};
-
-struct plan_auth {
-	struct auth_table *table;
-	struct auth_view view;
-	struct auth_rights rights; /* The rights of the command's client (plan_check_client). */
-	struct writer changed; /* The encoded state that a COMMAND_AUTH leaves, if it differs. */
-};
-
 struct plan {
-	struct plan_auth auth;
+	struct ext_tables *ext; /* See store/ext.h. */
 	struct hold_table *holds;
 	struct plan_hold hold;
-	struct plan_label label;
 	struct mvcc *m;
 	/* The names reserved by open(O_EXCL). Planning does not change this table. */
 	struct reservations *reservations;
@@ -211,8 +193,7 @@ struct plan {
 	bool swap;            /* True for RENAME_EXCHANGE, where keys move in both directions. */
 	uint64_t compact_rev; /* The new compact revision, or 0 if the command does not compact. */
 	struct span cuts;     /* The list of a CUT, or else empty. */
-	struct early_compaction early;    /* early.revision is 0, except in a COMPACT_EARLY. */
-	const struct command *kv_compact; /* The command, if it is a KV_COMPACT; else NULL. */
+	struct early_compaction early; /* early.revision is 0, except in a COMPACT_EARLY. */
 	/* The command, if it grants, renews or revokes a lease; else NULL. */
 	const struct command *lease;
 	uint64_t expires;           /* The lease that becomes expired and keeps its locks, or 0. */
@@ -423,12 +404,6 @@ int plan_end_draft(struct plan *p, const struct command *c);
 /* Stores the planned step of a `tallyctl publish` or `rollback`, and saves the table of drafts. */
 void plan_commit_draft(struct plan *p);
 void plan_reset_draft(struct plan *p);
-/* Stores the planned COMMAND_LABEL, if any: an issued label, a registry page or the table. */
-void plan_commit_label(struct plan *p);
-void plan_reset_label(struct plan *p);
-/* Stores the users and roles that a COMMAND_AUTH has planned. */
-void plan_commit_auth(struct plan *p);
-void plan_reset_auth(struct plan *p);
 
 /* Plans to delete an existing directory with all keys below it, and adds their number to *count. */
 int plan_delete_tree(struct plan *p, struct change *parent, struct change *dir, uint64_t *count);

@@ -111,4 +111,13 @@ struct store_op {
 	bool decided;
 };
 
+/* What a file's pending changes would take if they were written back now. Sizes are in bytes. */
+struct store_save {
+	uint32_t uid;
+	bool is_new;    /* True if the file is not in the store yet. */
+	uint64_t bytes; /* The content that is to be sent. */
+	uint64_t cost;  /* The space for the new records and blocks (mvcc/cost.h). */
+	int64_t growth; /* The change in the cost of the live data. */
+};
+
 #endif

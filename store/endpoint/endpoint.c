@@ -12,13 +12,10 @@
 #include "base/random.h"
 #include "store/datadir.h"
 #include "store/mvcc/leap.h"
-#include "ext/mirror/feed/keyring.h"
 #include "store/members/identity.h"
 #include "store/members/member_request.h"
-#include "ext/mirror/endpoint/fleet_io.h"
 #include "store/replica/history_io.h"
-#include "ext/mirror/endpoint/copy_report_thread.h"
-#include "ext/mirror/endpoint/feed_thread.h"
+#include "store/ext.h"
 #include "store/endpoint/handler.h"
 #include "store/endpoint/listener.h"
 #include "store/endpoint/local_author.h"
@@ -94,10 +91,7 @@ struct endpoint {
 	/* Authenticates the requests that arrive over TCP, and rejects replays. */
 	struct replay_guard *replay_guard;
 	struct writer sealed;
-	/* The thread that reads the reports of `tallyctl on-change`. */
-	struct copy_report_thread *copies;
-	/* The thread that answers mirrors. It is NULL if the node has no TCP port or no keyring. */
-	struct feed_thread *feed;
+	struct ext_endpoint *ext;
 	struct long_polls long_polls;
 	bool (*mount_present)(void *ctx);
 	void (*mount_losses)(void *ctx, struct writer *out);
@@ -348,13 +342,9 @@ static bool start_read(struct endpoint *e, struct pending_request *incoming)
 	case REQUEST_STATUS:
 		answer_status(e, r);
 		return false;
-	case REQUEST_FLEET:
-		/* Wait for another member's table of mirrors, or for fresh reports of copies. */
-		if (r->member_id == 0 &&
-		    (!(r->cursor & FLEET_CURSOR_FRESH) || store_mirror(e->store)))
-			break; /* This node's own table is read below. */
-		store_fleet_ask(e->store, r->member_id, (uint32_t)r->cursor,
-				&pending_request_add(e, incoming)->op);
+	}
+	if (ext_must_ask(e->store, r)) {
+		ext_ask(e->store, r, &pending_request_add(e, incoming)->op);
 		return true;
 	}
 	if (handler_needs_barrier(e->store, r)) {
@@ -436,14 +426,9 @@ static bool authenticate_request(struct endpoint *e, struct pending_request *inc
 	/* On the unix socket, the file mode is the only access check. */
 	if (incoming->listener == &e->listeners[UNIX_LISTENER])
 		return true;
-	if (answer_mirror_join(e, incoming))
+	if (answer_mirror_join(e, incoming) ||
+	    ext_endpoint_takes(e->ext, &incoming->route, incoming->body))
 		return false;
-	/* A mirror lacks the cluster's secret, so it can't decrypt RPCs over TCP. It passes all
-	 * messages to the feed, which denies those that are not feed requests. */
-	if (e->feed && (exchange_is_request(incoming->body) || store_mirror(e->store))) {
-		feed_thread_add(e->feed, &incoming->route, incoming->body);
-		return false;
-	}
 	enum replay_guard_verdict verdict =
 		replay_guard_check(e->replay_guard, incoming->message, size, &incoming->sealed,
 				   &incoming->body, &e->sealed);
@@ -660,8 +645,6 @@ static int listen_tcp(struct endpoint *e, const char *address, bool may_widen)
 		listener_close(&e->listeners[TCP_LISTENER]);
 		return rc;
 	}
-	if (store_settings(e->store)->keyring)
-		e->feed = feed_thread_new(e->store, &e->listeners[TCP_LISTENER]);
 	e->listeners_count++;
 	return 0;
 }
@@ -700,8 +683,7 @@ static int bind_tcp(struct endpoint *e, const char *data_dir, const char *addres
 
 static void endpoint_free(struct endpoint *e)
 {
-	copy_report_thread_stop(e->copies);
-	feed_thread_free(e->feed);
+	ext_endpoint_stop(e->ext);
 	long_polls_close(&e->long_polls);
 	for (unsigned i = 0; i < e->listeners_count; i++)
 		listener_close(&e->listeners[i]);
@@ -757,7 +739,9 @@ int endpoint_start(struct store *s, const char *data_dir, const char *client_add
 	if (rc == 0 && client_address)
 		rc = bind_tcp(e, data_dir, client_address, why);
 	if (rc == 0) {
-		rc = copy_report_thread_start(s, data_dir, &e->copies);
+		const bool has_tcp = e->listeners_count == LISTENERS_MAX;
+		rc = ext_endpoint_start(s, data_dir, has_tcp ? &e->listeners[TCP_LISTENER] : NULL,
+					&e->ext);
 		if (rc == 0)
 			rc = -pthread_create(&e->thread, NULL, endpoint_run, e);
 		if (rc)

@@ -4,17 +4,12 @@
 #include "store/endpoint/handler.h"
 
 #include "base/assertion.h"
+#include "store/ext.h"
 
 #include <errno.h>
 #include <string.h>
 
-/* A read has `read`. A write has `done`, and `command` unless it changes the membership. The
- * endpoint itself serves WATCH. */
-static const struct {
-	handler_read_fn *read;
-	handler_command_fn *command;
-	handler_done_fn *done;
-} handlers[REQUEST_TYPES] = {
+static const struct handler handlers[REQUEST_TYPES] = {
 	[REQUEST_GET] = {.read = handler_get},
 	[REQUEST_LOG] = {.read = handler_history},
 	[REQUEST_SAVES] = {.read = handler_history},
@@ -27,12 +22,6 @@ static const struct {
 	[REQUEST_HEALTH] = {.read = handler_health},
 	[REQUEST_HASH] = {.read = handler_hash},
 	[REQUEST_MEMBER_LIST] = {.read = handler_member_list},
-	[REQUEST_TOKEN] = {.read = handler_member_token},
-	[REQUEST_MIRROR_KEY] = {.read = handler_mirror_key},
-	[REQUEST_MIRROR_RESET] = {.read = handler_mirror_reset},
-	[REQUEST_FLEET] = {.read = handler_fleet, .done = handler_fleet_relayed},
-	[REQUEST_REGISTRY] = {.read = handler_registry},
-	[REQUEST_ETCD_AUTH] = {.read = handler_port_auth},
 	[REQUEST_CUT_PLAN] = {.read = handler_cut_plan},
 
 	[REQUEST_PUT] = {NULL, handler_put_command, handler_key_done},
@@ -43,10 +32,6 @@ static const struct {
 	[REQUEST_LEASE_KEEPALIVE] = {NULL, handler_lease_command, handler_lease_done},
 	[REQUEST_COMPACT] = {NULL, handler_compact_command, handler_compact_done},
 	[REQUEST_CUT] = {NULL, handler_cut_command, handler_cut_done},
-	[REQUEST_MIRROR_ISSUE] = {NULL, handler_label_command, handler_label_done},
-	[REQUEST_MIRROR_REVOKE] = {NULL, handler_label_command, handler_label_done},
-	[REQUEST_REGISTER] = {NULL, handler_register_command, handler_label_done},
-	[REQUEST_ETCD_AUTH_DISABLE] = {NULL, handler_port_auth_command, handler_port_auth_done},
 
 	[REQUEST_MEMBER_ADD] = {.done = handler_member_done},
 	[REQUEST_MEMBER_PROMOTE] = {.done = handler_member_done},
@@ -55,6 +40,12 @@ static const struct {
 	[REQUEST_MEMBER_UPDATE] = {.done = handler_member_done},
 	[REQUEST_MOVE_LEADER] = {.done = handler_member_done},
 };
+
+static const struct handler *handler_of(const struct rpc_request *r)
+{
+	const struct handler *own = &handlers[r->type];
+	return own->read || own->done ? own : ext_handler(r);
+}
 
 /* Returns true for the two variants that a mirror serves although it refuses their request type:
  * making a secret key (with a TTL, it would be a token), and the report on the members. */
@@ -134,24 +125,24 @@ bool handler_read_blocked(struct store *s, const struct rpc_request *r, struct a
 
 void handler_read(struct store *s, const struct rpc_request *r, struct answer *out)
 {
-	ASSERT(r->type < REQUEST_TYPES && handlers[r->type].read);
+	ASSERT(r->type < REQUEST_TYPES && handler_of(r)->read);
 	answer_clear(out);
 	const bool has_revision = request_info(r->type)->access == READS_FILES && r->rev != 0;
 	if (!handler_read_blocked(s, r, out) &&
 	    !(has_revision && handler_refuses_lost(s, r->rev, out)))
-		handlers[r->type].read(s, r, out);
+		handler_of(r)->read(s, r, out);
 	out->head.text = span_of_writer(&out->text);
 }
 
 int handler_command(struct store *s, const struct rpc_request *r, struct command *c,
 		    struct answer *out)
 {
-	ASSERT(r->type < REQUEST_TYPES && handlers[r->type].command);
+	ASSERT(r->type < REQUEST_TYPES && handler_of(r)->command);
 	*c = (struct command){
 		.write.truncate_to = COMMAND_NO_TRUNCATE, .mode = 0644, .author = r->author};
 	if (!c->author.known) /* Otherwise the store would name root. */
 		c->author = (struct author){.known = true, .uid = AUTHOR_NOBODY};
-	return handlers[r->type].command(s, r, c, out);
+	return handler_of(r)->command(s, r, c, out);
 }
 
 /* Builds the error response for a read whose barrier failed, with the node's health if relevant. */
@@ -178,8 +169,8 @@ void handler_done(struct store *s, const struct rpc_request *r, const struct com
 {
 	ASSERT(r->type < REQUEST_TYPES);
 	answer_clear(out);
-	if (handlers[r->type].done)
-		handlers[r->type].done(s, r, result, out);
+	if (handler_of(r)->done)
+		handler_of(r)->done(s, r, result, out);
 	else if (result->error)
 		refuse_failed_barrier(s, r, result->error, out);
 	else

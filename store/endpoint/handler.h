@@ -70,25 +70,25 @@ typedef int handler_command_fn(struct store *s, const struct rpc_request *r, str
 typedef void handler_done_fn(struct store *s, const struct rpc_request *r,
 			     const struct command_result *result, struct answer *out);
 
+/* A read has `read`. A write has `done`, and `command` unless it changes the membership. The
+ * endpoint itself serves WATCH. */
+struct handler {
+	handler_read_fn *read;
+	handler_command_fn *command;
+	handler_done_fn *done;
+};
+
 handler_read_fn handler_get, handler_history, handler_lease_list, handler_locks, handler_status,
-	handler_health, handler_hash, handler_member_list, handler_member_token, handler_mirror_key,
-	handler_mirror_reset, handler_fleet, handler_registry, handler_port_auth, handler_cut_plan;
+	handler_health, handler_hash, handler_member_list, handler_cut_plan;
 /* The request that starts a snapshot download waits for a disk commit. */
 handler_read_fn handler_snapshot;
 handler_command_fn handler_put_command, handler_delete_command, handler_compact_command,
-	handler_draft_command, handler_grant_command, handler_lease_command, handler_label_command,
-	handler_register_command, handler_port_auth_command, handler_cut_command;
+	handler_draft_command, handler_grant_command, handler_lease_command, handler_cut_command;
 handler_done_fn handler_key_done, handler_compact_done, handler_draft_done, handler_lease_done,
-	handler_label_done, handler_member_done, handler_fleet_relayed, handler_port_auth_done,
-	handler_cut_done;
+	handler_member_done, handler_cut_done;
 
 /* --- what several handlers share --- */
 
-/* Answers with a token for a mirror with the secret `mirror`, or for a member if `mirror` is
- * NULL. */
-struct mirror_secret;
-void handler_token(struct store *s, const struct rpc_request *r, const struct mirror_secret *mirror,
-		   struct answer *out);
 /* Answers a SAVES request, which lists past changes for `tallyctl log`, `show`, `blame` and `undo`.
  * Returns 0, or a negative errno for which the caller must still build the error response. */
 int handler_saves(struct mvcc *m, const struct rpc_request *r, struct answer *out);

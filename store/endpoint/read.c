@@ -1,7 +1,6 @@
-/* Handles the read requests GET, STATUS, HEALTH, HASH, MEMBER_LIST and MIRROR_RESET. */
+/* Handles the read requests GET, STATUS, HEALTH, HASH and MEMBER_LIST. */
 #include "store/command/definitions.h"
 #include "store/endpoint/handler.h"
-#include "ext/mirror/follow/mirror.h"
 #include "store/health/report.h"
 
 #include <errno.h>
@@ -242,14 +241,4 @@ void handler_member_list(struct store *s, const struct rpc_request *r, struct an
 	store_overview(s, &overview);
 	overview_encode(&out->text, &overview);
 	out->head.count = overview.count;
-}
-
-/* Lets a mirror accept a different history, from an upstream that answers within r->wait_ms. */
-void handler_mirror_reset(struct store *s, const struct rpc_request *r, struct answer *out)
-{
-	if (store_mirror(s))
-		mirror_reset(store_mirror(s), (uint32_t)r->wait_ms);
-	else
-		answer_refuse(out, -EINVAL,
-			      "mirror reset: this node is a member: run this on the mirror");
 }

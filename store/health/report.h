@@ -6,9 +6,9 @@
 #ifndef TALLY_STORE_HEALTH_REPORT_H
 #define TALLY_STORE_HEALTH_REPORT_H
 
+#include "base/codec.h"
 #include "store/config.h"
 #include "store/command/op.h"
-#include "ext/reports/copy_report.h"
 #include "store/members/members.h"
 #include "store/health/contacts.h"
 #include "store/health/links.h"
@@ -16,6 +16,14 @@
 #include "store/health/peers.h"
 
 #include <pthread.h>
+
+#define COPY_REPORTS_BYTES_MAX 1024u
+
+/* The reports of all copies on one machine. The store only carries them, and ext/ encodes them. */
+struct copy_reports {
+	uint16_t size;
+	uint8_t bytes[COPY_REPORTS_BYTES_MAX];
+};
 
 /* A member counts as down after this time without a frame. */
 #define OVERVIEW_DOWN_NS INT64_C(3000000000)

@@ -344,7 +344,7 @@ struct rpc_request {
 	uint64_t snapshot_id; /* SNAPSHOT */
 	uint64_t page_number; /* SNAPSHOT */
 	bool releases;        /* SNAPSHOT */
-	struct span paths;    /* MIRROR_KEY, MIRROR_ISSUE: see ext/mirror/feed/paths.h. */
+	struct span paths;    /* MIRROR_KEY, MIRROR_ISSUE: see store/command/paths.h. */
 	uint64_t member_id;   /* FLEET */
 	uint64_t cursor;      /* FLEET */
 	uint64_t expires_ns;  /* REGISTER */

@@ -5,7 +5,7 @@
 #include "raft/wal/wal.h"
 #include "store/members/identity.h"
 #include "store/datadir.h"
-#include "ext/etcd/users/state.h"
+#include "store/ext.h"
 #include "store/mvcc/cut.h"
 #include "store/mvcc/dump.h"
 #include "store/mvcc/rescue.h"
@@ -96,16 +96,15 @@ static int salvage_open_store(struct salvage *s, const struct mvcc_stand_in *clo
 }
 
 /* Makes the store usable. Lost authentication settings are replaced by ones that admit nobody
- * (auth_stand_in). */
+ * (ext_stand_in). */
 static int salvage_store(struct salvage *s)
 {
-	char name[AUTH_META_NAME_BYTES];
-	const struct mvcc_stand_in closed = auth_stand_in(name);
-	int rc = salvage_open_store(s, &closed);
+	const struct mvcc_stand_in *closed = ext_stand_in();
+	int rc = salvage_open_store(s, closed);
 	if (rc < 0)
 		return rc;
 	mvcc_stop_waiting(s->store); /* A full disk must fail the salvage, and not make it wait. */
-	rc = salvage_tables(s->store, &closed, s->events);
+	rc = salvage_tables(s->store, closed, s->events);
 	if (rc == 0)
 		rc = mvcc_flush(s->store);
 	return rc < 0 ? error_fail(s->why, rc, "%s/store: %s", s->data, strerror(-rc)) : 0;

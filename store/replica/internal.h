@@ -9,14 +9,13 @@
 #include "raft/wal/wal.h"
 #include "store/members/identity.h"
 #include "store/members/membership.h"
-#include "ext/mirror/fleet/relay.h"
 #include "store/health/monitors.h"
+#include "store/replica/ext_io.h"
 #include "store/space/admission.h"
 #include "store/replica/applier.h"
 #include "store/replica/catch_up.h"
 #include "store/replica/chunked_write.h"
 #include "store/space/compactor.h"
-#include "ext/mirror/endpoint/fleet_io.h"
 #include "store/replica/group_commit.h"
 #include "store/replica/hold_sync.h"
 #include "store/replica/lease_expiry.h"
@@ -32,10 +31,8 @@
 /* A disk counts as stalled after this many seconds without finishing a write to the Raft log. */
 #define STORE_STALL_S 3
 
-/* The store_op.kind of a membership request, and of store_fleet_ask. inflight.c defines the other
- * kinds. */
+/* The store_op.kind of a membership request. inflight.c defines the other kinds. */
 #define OP_MEMBERS 3
-#define OP_FLEET 4
 
 /* This advice tells the operator to keep the damaged data at first. It may be the only full copy
  * until another member leads. */
@@ -75,12 +72,7 @@ struct loop {
 	struct group_commit gather;
 	struct lease_renewal renewal;
 	struct old_copies old_copies;
-	struct fleet *fleet; /* The table of mirrors, which the loop shows to other members. */
-	struct relay relay;
-	int copies_fd;                  /* See store_copy_reports_fd. */
-	int64_t copies_asked_ns;        /* The time of the last question that has written it. */
-	_Atomic int64_t copies_read_ns; /* When the last reading of DATA/watchers began. */
-	atomic_bool copies_awaited;     /* The next reading must wake the loop. */
+	struct ext_node *ext;
 	struct mvcc *incoming; /* A snapshot that Raft has accepted, and that is being installed. */
 	/* When this node last gave up leadership because its store is damaged. */
 	int64_t gave_way_ns;
@@ -236,20 +228,12 @@ bool loop_guard_health(struct store *s, char *out, size_t size);
  * data directory still locked. */
 void loop_guard_close(struct store *s);
 
-/* --- fleet_io.c --- */
-
-/* Sends an extra status report, and returns the fleet_cursor_of its copies. */
-uint32_t loop_send_fresh_report(struct store *s);
-void store_fleet_open(struct store *s);
-void store_fleet_close(struct store *s);
-
 /* --- mirror_io.c --- */
 
 /* Opens the node as a mirror, and starts its threads. A mirror runs no Raft, and has no log. */
 int mirror_io_open(struct store *s, struct error *why);
 /* These functions supply a mirror's part of store_status, store_status_text and store_progress. */
 void mirror_io_status(struct store *s, struct store_status *out);
-void mirror_io_status_text(struct store *s, struct writer *out);
 void mirror_io_progress(struct store *s, struct store_progress *out);
 
 /* --- snapshot_io.c --- */

@@ -314,7 +314,7 @@ static void handle_frames(struct store *s)
 		else if (frame.kind == PEER_LEASE && s->replica)
 			lease_renewal_frame(&s->loop.renewal, frame.from, frame.payload);
 		else if (frame.kind == PEER_FLEET)
-			relay_frame(&s->loop.relay, frame.from, frame.payload, clock_mono_ns());
+			ext_node_frame(s->loop.ext, frame.from, frame.payload);
 		else if (!monitors_receive(&s->monitors, &frame) && s->replica)
 			handle_replica_frame(s, &frame);
 		if (frame.known)
@@ -794,7 +794,7 @@ static void *loop_run(void *arg)
 			run_replica_turn(s, &t, now_ns);
 		else
 			wait_for_identity(s, &t, now_ns);
-		wait_for_work(s, relay_run(&s->loop.relay, now_ns));
+		wait_for_work(s, ext_node_run(s->loop.ext, now_ns));
 	}
 	return NULL;
 }

@@ -2,8 +2,6 @@
  * upstream (ext/mirror/follow). Raft, the log and the apply thread are not started. */
 #include "base/clock.h"
 #include "base/thread.h"
-#include "ext/mirror/follow/identity.h"
-#include "ext/mirror/follow/mirror.h"
 #include "store/replica/internal.h"
 
 #include <inttypes.h>
@@ -49,14 +47,15 @@ static void on_restart(void *ctx)
 static void end_reads(struct store *s, int64_t *cut_off_ns)
 {
 	const int64_t now_ns = clock_mono_ns();
-	struct mirror_status status;
+	struct store_status status;
+	uint64_t received;
+	const bool cut_off = mirror_describe(s->mirror, &status, &received);
 
-	mirror_status(s->mirror, &status);
-	atomic_store(&s->monitors.liveness.cut_off, status.cut_off);
-	*cut_off_ns = !status.cut_off ? 0 : *cut_off_ns != 0 ? *cut_off_ns : now_ns;
-	if (status.cut_off)
+	atomic_store(&s->monitors.liveness.cut_off, cut_off);
+	*cut_off_ns = !cut_off ? 0 : *cut_off_ns != 0 ? *cut_off_ns : now_ns;
+	if (cut_off)
 		inflight_finish(inflight_take_stale_reads(s->pending));
-	if (status.cut_off && now_ns - *cut_off_ns > s->config.timeout_ns)
+	if (cut_off && now_ns - *cut_off_ns > s->config.timeout_ns)
 		inflight_time_out(s->pending, TIME_OUT_READS); /* A mirror has no writes. */
 	inflight_finish(inflight_take_overdue(s->pending, now_ns));
 }
@@ -103,12 +102,7 @@ int mirror_io_open(struct store *s, struct error *why)
 
 bool store_read_name(const char *data, char name[STORE_NAME_MAX])
 {
-	struct mirror_identity identity;
-
-	if (!mirror_identity_read(data, &identity))
-		return identity_read_name(data, name);
-	memcpy(name, identity.name, sizeof(identity.name));
-	return true;
+	return mirror_read_name(data, name) || identity_read_name(data, name);
 }
 
 struct mirror *store_mirror(struct store *s)
@@ -118,42 +112,15 @@ struct mirror *store_mirror(struct store *s)
 
 void mirror_io_status(struct store *s, struct store_status *out)
 {
-	struct mirror_status m;
-
-	mirror_status(s->mirror, &m);
-	out->id = m.id;
+	mirror_describe(s->mirror, out, &(uint64_t){0});
 	out->cluster_id = store_complete(s) ? mvcc_cluster_id(s->mvcc) : 0;
-	memcpy(out->name, m.name, sizeof(out->name));
-	memcpy(out->health, m.health, sizeof(out->health));
-	out->health_code = m.health_code;
-	snprintf(out->role, sizeof(out->role), "mirror");
-}
-
-void mirror_io_status_text(struct store *s, struct writer *out)
-{
-	struct mirror_status m;
-
-	mirror_status(s->mirror, &m);
-	writer_line(out, "label: %s", m.label);
-	writer_raw(out, "paths: ", strlen("paths: "));
-	paths_print(&m.paths, out);
-	writer_u8(out, '\n');
-	writer_line(out, "upstream: %s", m.upstream);
-	writer_line(out, "seconds_since_current: %.1f",
-		    (double)(clock_mono_ns() - m.current_ns) / 1e9);
-	writer_line(out, "received_bytes: %" PRIu64, m.received_bytes);
-	writer_line(out, "jumps: %" PRIu64, m.jumps);
-	writer_line(out, "checks: %" PRIu64, m.checks);
 }
 
 void mirror_io_progress(struct store *s, struct store_progress *out)
 {
-	struct mirror_status m;
+	struct store_status m;
 
-	mirror_status(s->mirror, &m);
-	*out = (struct store_progress){.complete = store_complete(s),
-				       .joins = true,
-				       .heard = true,
-				       .moved = m.received_bytes};
+	*out = (struct store_progress){.complete = store_complete(s), .joins = true, .heard = true};
+	mirror_describe(s->mirror, &m, &out->moved);
 	memcpy(out->health, m.health, sizeof(out->health));
 }

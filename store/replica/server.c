@@ -9,7 +9,6 @@
 #include "base/shell_word.h"
 #include "store/mvcc/copy.h"
 #include "store/datadir.h"
-#include "ext/mirror/follow/mirror.h"
 #include "store/recovery/set_aside.h"
 #include "store/recovery/startup_check.h"
 #include "store/recovery/too_old.h"
@@ -408,7 +407,7 @@ static void teardown(struct store *s)
 	inflight_free(s->pending);
 	loop_guard_close(s);
 	hold_sync_free(s->hold_sync);
-	store_fleet_close(s);
+	ext_node_free(s->loop.ext);
 	identity_close(&s->identity);
 	if (s->waker.fd >= 0)
 		close(s->waker.fd);
@@ -430,7 +429,7 @@ static struct store *store_new(const struct store_config *config)
 	s->locks = locks_new();
 	s->hold_sync = hold_sync_new();
 	s->health.unsaved = unsaved_writer_new(s);
-	store_fleet_open(s);
+	s->loop.ext = ext_node_new(s);
 	s->waker.fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	pthread_mutex_init(&s->loop.fetched_mutex, NULL);
 	pthread_mutex_init(&s->status.mutex, NULL);
@@ -861,7 +860,7 @@ void store_cancel(struct store *s, struct store_op *op)
 	 * down. */
 	if (op->kind == OP_MEMBERS)
 		atomic_store(&s->loop.requests_dropped, true);
-	else if (op->kind != OP_FLEET)
+	else if (op->kind != OP_EXT)
 		inflight_cancel(s->pending, op);
 	waker_wake(&s->waker);
 }
@@ -896,11 +895,6 @@ struct exports *store_dumps(struct store *s)
 struct leases *store_leases(struct store *s)
 {
 	return s->leases;
-}
-
-struct auth_table *store_auth(struct store *s)
-{
-	return s->mirror ? NULL : apply_auth_table(s->apply);
 }
 
 struct locks *store_locks(struct store *s)

@@ -4,7 +4,6 @@
 #include "base/log.h"
 #include "base/numbers.h"
 #include "store/datadir.h"
-#include "ext/mirror/follow/mirror.h"
 #include "store/replica/history_io.h"
 #include "store/replica/internal.h"
 #include "store/replica/metrics.h"
@@ -490,7 +489,7 @@ void store_status_text(struct store *s, struct writer *out)
 		writer_line(out, "read_lease: %s",
 			    read_lease_is_valid(&s->read_lease, &(uint64_t){0}) ? "held" : "none");
 	if (s->mirror) {
-		mirror_io_status_text(s, out);
+		mirror_status_text(s->mirror, out);
 		return;
 	}
 	status_unconfirmed(s, out);
@@ -556,7 +555,7 @@ static void build_own_report(struct store *s, struct member_report *r)
 	if (atomic_load(&s->is_started))
 		snapshots_taken(s->snapshots, &r->snapshot_taken_bytes, &r->snapshot_bytes);
 	member_report_set_options(r, &s->config);
-	fleet_own_copies(s->loop.fleet, &r->copies);
+	ext_node_report(s->loop.ext, r);
 	memcpy(r->etcd_url, s->config.etcd_url, sizeof(r->etcd_url));
 	r->timer_delay_ms = s->monitors.timer_delay.median_ms;
 	r->disk_delay_ms = s->monitors.disk_delay.median_ms;
@@ -645,8 +644,8 @@ void store_overview(struct store *s, struct overview *out)
 			overview_describe(s, m, now, &out->members[out->count++]);
 	pthread_mutex_unlock(&s->status.mutex);
 	if (s->mirror) {
-		struct mirror_status mirror;
-		mirror_status(s->mirror, &mirror);
+		struct store_status mirror;
+		mirror_io_status(s, &mirror);
 		memcpy(out->node, mirror.name, sizeof(out->node));
 		memcpy(out->members[0].who.name, mirror.name, sizeof(out->node));
 	}
@@ -667,14 +666,11 @@ void loop_send_report(struct store *s, int64_t now_ns)
 	report_monitor_send(reports, &own);
 }
 
-uint32_t loop_send_fresh_report(struct store *s)
+void store_send_report(struct store *s, struct member_report *out)
 {
-	struct member_report own;
-
-	build_own_report(s, &own);
+	build_own_report(s, out);
 	if (s->net)
-		report_monitor_send(&s->monitors.reports, &own);
-	return fleet_cursor_of(&own.copies);
+		report_monitor_send(&s->monitors.reports, out);
 }
 
 /* --- metrics --- */

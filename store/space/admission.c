@@ -11,14 +11,14 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/numbers.h"
-#include "ext/etcd/keys/txn.h"
+#include "store/config.h"
+#include "store/ext.h"
 #include "store/mvcc/cost.h"
 #include "store/mvcc/cut.h"
 #include "store/space/retention.h"
 #include "store/tables/draft.h"
 #include "store/tables/ledger.h"
 #include "store/tables/user_share.h"
-#include "store/store.h"
 
 #include <errno.h>
 #include <sys/param.h>
@@ -538,7 +538,7 @@ static size_t content_in_one_entry(const struct command *c)
 	if (c->type == COMMAND_DRAFT)
 		return draft_step_decode(c->value, &step) == 0 ? step.data.size : 0;
 	if (c->type == COMMAND_KV && !admission_needs_chunks(c))
-		return kv_txn_put_bytes(c->value);
+		return ext_content_bytes(c);
 	if (c->type == COMMAND_SETXATTR && c->uid != 0)
 		return c->xattr_name.size + c->value.size;
 	return (c->type == COMMAND_WRITE || c->type == COMMAND_PUT) && !admission_needs_chunks(c)

@@ -4,6 +4,7 @@
 #ifndef TALLY_STORE_SPACE_ADMISSION_H
 #define TALLY_STORE_SPACE_ADMISSION_H
 
+#include "store/command/op.h"
 #include "store/health/clock_skew.h"
 #include "store/health/disk_space.h"
 #include "store/health/stall.h"
@@ -61,7 +62,6 @@ int admission_check_clock(const struct admission *a);
 uint64_t admission_quota(const struct admission *a, uint32_t uid);
 int admission_check_bytes(struct admission *a, uint64_t bytes, uint32_t uid);
 int admission_check_value(struct admission *a, struct span key, uint64_t size, uint32_t uid);
-struct store_save;
 int admission_check_save(struct admission *a, const struct store_save *save);
 
 /* Returns the count of all bytes ever stored (apply_written) at which a member's disk is full for

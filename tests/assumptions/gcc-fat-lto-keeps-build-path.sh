@@ -36,7 +36,7 @@ try() {
 	source=$1 name=$2
 	shift 2
 	PATH=$bin:$PATH x86_64-linux-gnu-gcc-12 -g -O2 "$@" -ffile-prefix-map="$tmp"=. -c "$source"
-	"$bin/x86_64-linux-gnu-readelf" -p .debug_line_str a.o >strings
+	"$bin/x86_64-linux-gnu-readelf" -p .debug_line_str a.o >./strings
 	if grep -qF "$tmp" strings; then
 		echo "$source, $name: has the build directory"
 	else

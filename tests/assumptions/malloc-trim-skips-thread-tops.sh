@@ -74,6 +74,7 @@ END
 cc -Wall -Wextra -fno-builtin -pthread trim.c -o trim
 libraries=$(echo libc/lib/*-linux-*)
 for mode in main thread 'thread, block in use above' 'thread, fixed threshold'; do
+	# shellcheck disable=SC2211
 	"$libraries"/ld-linux-*.so.* --library-path "$libraries" ./trim "$mode"
 done >seen
 cat seen

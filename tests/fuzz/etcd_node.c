@@ -3,6 +3,7 @@
 
 #include "base/error.h"
 #include "ext/etcd/http/server.h"
+#include "ext/metrics/pages.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <arpa/inet.h>
@@ -39,7 +40,7 @@ static void start(void)
 	char text[32];
 	struct error why;
 	const struct http_config etcd = {
-		.address = text, .pages = &pages, .root = "", .counters = &counters};
+		.address = text, .pages = pages_open(&pages), .root = "", .counters = &counters};
 	uint16_t port = 12379;
 
 	FUZZ_CHECK(store_open(&config, &node, &why) == 0);

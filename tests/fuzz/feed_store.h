@@ -6,7 +6,7 @@
 #define TALLY_TESTS_FUZZ_FEED_STORE_H
 
 #include "ext/mirror/feed/message.h"
-#include "ext/mirror/feed/paths.h"
+#include "store/command/paths.h"
 
 #define FEED_STORE_HIDDEN "HIDDEN"
 /* Older revisions are compacted. fuzz_mirror.c begins with a copy of this revision. */

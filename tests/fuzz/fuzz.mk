@@ -8,7 +8,7 @@ FUZZ     := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/fuzz/fuzz_*.c))
 FUZZ_LINKED := $(addprefix $(BUILD)/,tests/fuzz/fuzz.o tests/fuzz/feed_store.o \
 	tests/fuzz/etcd_node.o tests/lib/intern.o tests/lib/shorthand.o libfuzzed.a)
 # The targets reach little of fs/ and cmd/, so the rest is not compiled for them.
-$(BUILD)/libfuzzed.a: $(filter-out $(BUILD)/fs/%,$(LIB_OBJ)) \
+$(BUILD)/libfuzzed.a: $(filter-out $(BUILD)/fs/% $(BUILD)/ext/keep_mount/%,$(LIB_OBJ)) \
 	$(call objects,fs/inode/path.c $(wildcard cmd/lib/*.c))
 
 fuzz:

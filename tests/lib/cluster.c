@@ -1,6 +1,6 @@
 /* cluster.c: implements the functions that cluster.h describes. */
 #include "tests/lib/cluster.h"
-#include "ext/keep_mount/keeper.h"
+#include "tests/lib/features.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
 #include "tests/lib/lag.h"
@@ -715,7 +715,7 @@ int cluster_teardown(void **state)
 		}
 	}
 	for (int i = 0; i < c->count; i++)
-		keeper_end(c->nodes[i].data);
+		end_keeper(c->nodes[i].data);
 	/* A daemon that refused to start may still be exiting after it has reported the error. */
 	if (!wait_until(nothing_left, c->dir, 2000)) {
 		int stray = find_daemon_by_argument(c->dir);

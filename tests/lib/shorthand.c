@@ -3,7 +3,6 @@
 
 #include "base/error.h"
 #include "raft/wal/internal.h"
-#include "ext/etcd/keys/txn.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -14,7 +13,7 @@
 #include <unistd.h>
 
 /* Makes a private file in memory, and returns its descriptor or a negative errno. */
-static int key_file_new(struct span content, char path[32])
+int key_file_new(struct span content, char path[32])
 {
 	int fd = memfd_create("secret", MFD_CLOEXEC);
 	if (fd < 0)
@@ -34,21 +33,6 @@ int secret_new(struct span content, struct secret **out)
 	if (fd < 0)
 		return fd;
 	int error = secret_load(file, out, &why);
-	close(fd);
-	return error;
-}
-
-int keyring_new_of(const struct mirror_secret *key, struct keyring **out)
-{
-	char file[32];
-	struct error why;
-	struct writer line = {0};
-	mirror_secret_format(key, &line);
-	int fd = key_file_new((struct span){line.data, line.size}, file);
-	writer_free(&line);
-	if (fd < 0)
-		return fd;
-	int error = keyring_load(file, out, &why);
 	close(fd);
 	return error;
 }
@@ -78,20 +62,4 @@ int mvcc_count(struct mvcc *m, struct span start, struct span end, uint64_t rev_
 {
 	*out = 0;
 	return mvcc_range(m, start, end, rev_main, 0, count_key, out);
-}
-
-struct writer txn_of_pairs(const struct writer *pairs)
-{
-	struct reader in = reader_over(pairs->data, pairs->size);
-	struct kv_txn t = {0};
-	struct writer out = {0};
-	while (reader_left(&in) > 0 && t.count < KV_STEPS_MAX) {
-		struct kv_step put = {.type = KV_PUT, .range.key = reader_bytes(&in, MVCC_KEY_MAX)};
-		put.value = reader_bytes(&in, UINT32_MAX);
-		kv_txn_add(&t, &put);
-	}
-	assert(reader_done(&in));
-	kv_txn_encode(&out, &t);
-	kv_txn_done(&t);
-	return out;
 }

@@ -4,13 +4,12 @@
 
 #include "base/secret.h"
 #include "raft/wal/wal.h"
-#include "ext/mirror/feed/keyring.h"
 #include "store/mvcc/mvcc.h"
 
+/* Makes a temporary file of mode 600 that lasts until the returned descriptor is closed. */
+int key_file_new(struct span content, char path[32]);
 /* Loads a secret from a temporary file with this content. Returns 0 or a negative errno. */
 int secret_new(struct span content, struct secret **out);
-/* Loads a mirror's keyring from a temporary file with this key, in the same way. */
-int keyring_new_of(const struct mirror_secret *key, struct keyring **out);
 
 /* Appends a hard state, which may be NULL, and entries, without the WAL writer thread. They are
  * durable when the call returns 0. After an error, all later saves fail. */
@@ -20,9 +19,5 @@ int wal_save(struct wal *w, const struct raft_hard_state *hard, const struct raf
 /* Counts the keys in [start, end) that exist at a revision. Fails like mvcc_range. */
 int mvcc_count(struct mvcc *m, struct span start, struct span end, uint64_t rev_main,
 	       uint64_t *out);
-
-/* Encodes a transaction that puts `pairs`, which are length-prefixed keys and values in turn. The
- * caller frees the result. */
-struct writer txn_of_pairs(const struct writer *pairs);
 
 #endif

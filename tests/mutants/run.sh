@@ -80,6 +80,7 @@ try() {
 	# shellcheck disable=SC2086
 	layer=$(basename "$(grep -l "^$name: " $lists)" .mutants)
 	[ -d "$layer" ] || layer="raft store"
+	layer="$layer ext"
 	if grep -aqF "$test does not pass without" "$scratch/unsound"; then
 		echo "BROKEN $name ($test does not pass without a mutant)"
 		return
@@ -148,7 +149,7 @@ make -j"$(nproc)" $(targets $tests | sort -u) >"$scratch/make" 2>&1 ||
 for worker in $(seq "$jobs"); do
 	tree=$scratch/tree.$worker
 	mkdir -p "$tree/$build"
-	cp -a base raft store fs cmd docs tests Makefile "$tree/"
+	cp -a base raft store fs cmd ext docs tests Makefile "$tree/"
 	(cd "$build" && find . -name '*.[oadch]' -exec cp -a --parents -t "$tree/$build" {} +)
 done
 # shellcheck disable=SC2086

@@ -36,7 +36,7 @@ try() {
 	local platform=$1 tree=$work/$1 name
 	step "$platform-bootstrap" tests/system/bootstrap.sh "$2" "$tree" make mount || return
 	mkdir "$tree/src"
-	cp -R Makefile ./*.md base raft store fs cmd docs tests "$tree/src"
+	cp -R Makefile ./*.md base raft store fs cmd ext docs tests "$tree/src"
 	for name in "${@:3}"; do
 		step "$platform-$name" tests/platforms/enter.sh "$tree" \
 			/src/tests/platforms/steps.sh "$name" || return

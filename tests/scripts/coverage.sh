@@ -1,8 +1,8 @@
 #!/bin/sh
-# coverage.sh BUILD: prints a line such as "fs/renamed 83%" for each folder of the product. The figure
-# is the share of the lines in the folder's own C files that have run, rounded down.
+# coverage.sh BUILD: prints a line such as "fs/renamed 83%" for each folder of the product. The
+# figure is the share of the lines in the folder's own C files that have run, rounded down.
 set -u
-find base raft store fs cmd -name '*.c' | while read -r file; do
+find base raft store fs cmd ext -name '*.c' | while read -r file; do
 	[ ! -e "$1/${file%.c}.gcno" ] || echo "$1/${file%.c}.gcno"
 done | LC_ALL=C xargs gcov --no-output 2>/dev/null | awk -F "[':% ]+" '
 	/^File / { folder = $2; if (!sub(/\/[^\/]*\.c$/, "", folder)) folder = ""; next }

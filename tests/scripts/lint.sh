@@ -5,8 +5,8 @@
 # "file:line: what" for each finding, and then fails.
 set -u
 cd "$(dirname "$0")/../.." || exit 2
-sources=$(find base raft store fs cmd tests -name '*.[ch]' | sort)
-texts=$(find base raft store fs cmd tests docs .ci Makefile ./*.md -type f ! -name '*.gz' \
+sources=$(find base raft store fs cmd ext tests -name '*.[ch]' | sort)
+texts=$(find base raft store fs cmd ext tests docs .ci Makefile ./*.md -type f ! -name '*.gz' \
 	2>/dev/null | sort)
 bad=0
 
@@ -24,33 +24,38 @@ echo "$programs" | check_shell || bad=1
 echo "$sourced" | check_shell -e SC2034,SC2154,SC2164,SC3043 || bad=1
 echo "$texts" | grep '\.py$' | xargs pyflakes3 || bad=1
 
-# A folder includes only from itself and from the folders before it in this list. Tests may include
-# anything. Each layer's README.md says what its folders are for.
-order="base raft/core raft/wal raft/transport
-store/mvcc store store/command store/history store/tables
-ext/etcd/keys ext/etcd/users store/apply store/watch ext/etcd/bolt
-store/protocol store/client
-ext/mirror/feed ext/mirror/fleet ext/mirror/follow
-store/members store/snapshot store/recovery store/health store/replica
-ext/etcd/import
-ext/setup/join store/endpoint ext/etcd/login ext/etcd/api ext/etcd/http
-fs/inode fs/fuse fs/cache fs/virtual fs/writeback fs/renamed fs/locks fs/ops fs/inotify ext/keep_mount fs
+# A folder includes only from itself and from the folders before it in this list. So the core
+# includes nothing from ext/, and neither the folders nor the features form a circle. Tests may
+# include anything. Each layer's README.md says what its folders are for.
+below() { top=$1; shift; for name; do printf '%s/%s ' "$top" "$name"; done; }
+order="base $(below raft core wal transport)
+store/mvcc store $(below store command history tables apply watch protocol client members snapshot \
+	recovery health space replica endpoint)
+$(below fs inode fuse cache virtual writeback renamed locks ops inotify) fs
 cmd/lib cmd/tallyfs cmd/tallyctl
-$(printf 'cmd/tallyctl/%s ' locate service fleet mirror wait tree on_change copy history keys \
-	cluster backup setup doctor cli)
-cmd/packaging"
+$(below cmd/tallyctl locate service tree history keys cluster backup cli)
+cmd/packaging
+ext/keep_mount ext/keep_mount/daemon
+$(below ext/etcd keys users bolt apply import login api http) ext/etcd $(below ext/etcd daemon ctl)
+ext/metrics
+ext/reports ext/reports/ctl
+$(below ext/mirror tables feed fleet follow endpoint inventory ctl)
+$(below ext/adopt wait on_change copy) ext/adopt
+ext/setup/join ext/setup ext/setup/ctl
+ext/doctor
+ext"
 
 # shellcheck disable=SC2086
 awk -v order="$(echo $order)" '
 function layer(path) { return substr(path, 1, index(path, "/") - 1) }
-# The folders of store/ are one level deeper than the others. A folder below one of the list,
-# such as store/mvcc/backend, counts as a part of its parent.
+# A part of a folder, such as store/mvcc/backend, counts as that folder.
 function folder(path,    part, count) {
 	count = split(path, part, "/")
-	if (path ~ /^(store|cmd\/tallyctl)\// && count > 3) return part[1] "/" part[2] "/" part[3]
+	if (path ~ /^(ext|cmd\/tallyctl)\// && count > 3) return part[1] "/" part[2] "/" part[3]
 	return count > 2 ? part[1] "/" part[2] : part[1]
 }
 function rank(path) { return ranks[path in home ? home[path] : folder(path)] }
+function is_ctl(path) { return path ~ /^(cmd\/tallyctl|ext\/(adopt|doctor|.*\/(ctl|inventory)))/ }
 function say(what) { printf "%s:%d: %s\n", FILENAME, FNR, what; found = 1 }
 function is_private(header) {
 	if (folder(header) in public) return !index(public[folder(header)], " " header " ")
@@ -63,6 +68,8 @@ BEGIN {
 	home["store/store.h"] = "store/replica"
 	home["cmd/tallyctl/main.c"] = "cmd/tallyctl/cli"
 	home["fs/fs.h"] = "fs/inode"
+	home["fs/ext.h"] = "fs/fuse"
+	home["ext/tables.h"] = "ext/keep_mount"
 	# Earlier folders of fs/ may ask these five modules.
 	home["fs/renamed/stale_dir.h"] = "fs/cache"
 	home["fs/locks/fence.h"] = home["fs/locks/lock_lease.h"] = "fs/writeback"
@@ -80,11 +87,13 @@ FNR == 1 && !rank(FILENAME) { say("add " folder(FILENAME) " to the order of fold
 	split($0, part, "\""); header = part[2]; here = folder(FILENAME); there = folder(header)
 	if (header !~ /\//)
 		say("include \"" header "\" by its path from the root")
+	else if (layer(header) == "ext" && layer(FILENAME) != "ext")
+		say("the core must not include " header ": declare the call in an ext.h")
 	else if (!rank(header) || rank(header) > rank(FILENAME))
 		say(here "/ comes before " there "/, so it must not include " header)
-	else if (layer(header) == "raft" && layer(FILENAME) ~ /^(fs|cmd)$/)
+	else if (layer(header) == "raft" && (layer(FILENAME) ~ /^(fs|cmd)$/ || is_ctl(here)))
 		say(here "/ must not include " header)
-	else if (here ~ /^cmd\/tallyctl/ && there == "cmd/tallyfs")
+	else if (is_ctl(here) && there == "cmd/tallyfs")
 		say("tallyctl must not include " header ": move what both use to cmd/lib")
 	else if (here != there && is_private(header) && !(here ~ /^raft/ && there == "raft/core"))
 		say(header " is private to " there "/")
@@ -97,14 +106,16 @@ FNR == 1 && !rank(FILENAME) { say("add " folder(FILENAME) " to the order of fold
 	if (folder(FILENAME) == "raft/core" && !(header in allowed))
 		say("raft/core is pure: it must not include <" header ">")
 	if (header == "assert.h") say("use ASSERT of base/assertion.h, which is always on")
-	if (header ~ /^fuse/ && from != "fs" && from != "cmd") say(from "/ must not see FUSE")
+	if (header ~ /^fuse/ && from != "fs" && from != "cmd" && FILENAME !~ /^ext\/keep_mount/)
+		say(from "/ must not see FUSE")
 	if (header == "lmdb.h" && folder(FILENAME) != mvcc) say("only " mvcc " sees LMDB")
 }
 END { exit found }' $sources || bad=1
 
 # Files of tallyctl share headers, so the order is also checked on their calls. The first pass finds
 # the definitions. The second prints each caller and callee, among which tsort finds any circle.
-ctl=$(find cmd/tallyctl -name '*.c' ! -name main.c | sort)
+ctl=$(find cmd/tallyctl ext/adopt ext/doctor ext/*/ctl ext/mirror/inventory -name '*.c' \
+	! -name main.c | sort)
 # shellcheck disable=SC2086
 calls=$(awk -v order=" $(echo $order) " '
 function rank(path) { sub(/\/[^\/]*$/, "", path); return index(order, " " path " ") }
@@ -115,6 +126,8 @@ second && !/^[ \t]*\/?\* / && !/^#/ {
 	gsub(/"([^"\\]|\\.)*"|\/\*.*|(struct |\.|->)[a-z0-9_]+/, "")
 	for (i = split($0, word, /[^A-Za-z0-9_]+/); i > 0; i--) {
 		if (!(word[i] in defined)) continue
+		# Such a call goes through cmd/tallyctl/ext.h.
+		if (FILENAME ~ /^cmd/ && defined[word[i]] ~ /^ext/) continue
 		print FILENAME, defined[word[i]]
 		if (rank(defined[word[i]]) <= rank(FILENAME)) continue
 		printf "%s:%d: %s() is in a later folder\n", FILENAME, FNR, word[i] >"/dev/stderr"
@@ -194,18 +207,20 @@ END { exit found }' $sources || bad=1
 
 # The state of a writeback and of a held save is private, and one file decides when bytes are
 # dropped.
-if grep -rn 'writeback\.[a-z_]\{3\}' fs --include='*.c' | grep -v '^fs/[a-z]*/writeback[a-z_]*\.c:'
+if grep -rn 'writeback\.[a-z_]\{3\}' fs ext/keep_mount --include='*.c' |
+	grep -v '^fs/[a-z]*/writeback[a-z_]*\.c:'
 then
 	echo "use the functions of fs/inode/writeback_state.h or fs/writeback/writeback.h"
 	bad=1
 fi
-if grep -rnE '(->|\.)held\.[a-z]|struct held_save' fs --include='*.c' |
-	grep -vE '^fs/(sync/held_save|inode/held_state|keep/keeper)\.c:'
+if grep -rnE '(->|\.)held\.[a-z]|struct held_save' fs ext/keep_mount --include='*.c' |
+	grep -vE '^(fs/writeback/held_save|fs/inode/held_state|ext/keep_mount/keeper)\.c:'
 then
 	echo "use the functions of fs/inode/held_state.h or fs/writeback/held_save.h"
 	bad=1
 fi
-if grep -rn 'file_discard' fs --include='*.c' | grep -v '^fs/inode/file\.c:\|/writeback_drop\.c:'
+if grep -rn 'file_discard' fs ext/keep_mount --include='*.c' |
+	grep -v '^fs/inode/file\.c:\|/writeback_drop\.c:'
 then
 	echo "only fs/writeback/writeback_drop.c drops bytes"
 	bad=1
@@ -225,7 +240,7 @@ END { exit found }' $texts || bad=1
 # Exempt are tables and code blocks in Markdown, what a mutant quotes or names, and data:
 # JSON, golden traces and the fixtures of each release.
 # shellcheck disable=SC2046,SC2086
-wrapped=$(grep -Il '' $texts $(find findings -type f | sort) .clang-format .clang-tidy .gitignore |
+wrapped=$(grep -Il '' $texts .clang-format .clang-tidy .gitignore |
 	grep -Ev '\.json$|/golden/|^tests/fixtures/[^/]+/')
 # shellcheck disable=SC2086
 awk '
@@ -245,10 +260,10 @@ FILENAME ~ /\.mutants$/ && /^([-+]|kill) / { next }
 END { exit found }' $wrapped || bad=1
 
 # Only the files that wire the server together see struct store, and the struct stays small.
-for file in $(grep -rl '#include "store/replica/internal.h"' base raft store fs cmd); do
+for file in $(grep -rl '#include "store/replica/internal.h"' base raft store fs cmd ext); do
 	case $file in
 	store/replica/server.c | store/replica/loop.c | store/replica/*_io.c) ;;
-	*) echo "$file: only server.c, loop.c and the _io files include server/internal.h"; bad=1 ;;
+	*) echo "$file: only server.c, loop.c and the _io files include its internal.h"; bad=1 ;;
 	esac
 done
 limit_fields() {
@@ -258,13 +273,13 @@ limit_fields() {
 		{ echo "$1: struct $2 has $fields fields; at most $3"; bad=1; }
 }
 limit_fields store/replica/internal.h store 40
-# An option of one command belongs in its struct in cmd/tallyctl/command_options.h.
-limit_fields cmd/tallyctl/ctl.h ctl_options 35
+# An option of one command belongs beside its code (OWN in cmd/tallyctl/command.h).
+limit_fields cmd/tallyctl/ctl.h ctl_options 30
 # New state of fs/ belongs in the internal.h of its folder, which no other header may pass on.
 limit_fields fs/fuse/mount.h fs 30
 # The state of one FUSE operation belongs in its own struct, in fs/fuse/request_state.h.
 limit_fields fs/fuse/request.h request 34
-if grep -rnE '#include "fs/(fuse|cache|sync|locks)/internal\.h"' fs --include='*.h'; then
+if grep -rnE '#include "fs/(fuse|cache|writeback|locks)/internal\.h"' fs --include='*.h'; then
 	echo "only .c files include the state of their folder"
 	bad=1
 fi
@@ -274,12 +289,13 @@ for folder in $order; do
 	[ "$count" -le 40 ] || { echo "$folder: $count .c files; at most 40"; bad=1; }
 done
 
-# Each planted bug quotes a piece of code that its layer has exactly once, whatever the white space.
+# Each planted bug quotes a piece of code that its layer and ext/ have exactly once, whatever the
+# white space.
 for file in tests/mutants/*.mutants; do
 	layers=$(basename "$file" .mutants)
 	[ -d "$layers" ] || layers="raft store"
 	# shellcheck disable=SC2086
-	find $layers -name '*.c' -exec cat {} + | tr -d ' \t\n' | awk '
+	find $layers ext -name '*.c' -exec cat {} + | tr -d ' \t\n' | awk '
 	NR == FNR { code = $0; next }
 	/^[a-z0-9-]+: / { name = $1 }
 	/^- / {

@@ -3,7 +3,7 @@
 #ifndef TALLY_TESTS_SIM_CLIENTS_H
 #define TALLY_TESTS_SIM_CLIENTS_H
 
-#include "ext/mirror/feed/paths.h"
+#include "store/command/paths.h"
 #include "tests/sim/machine.h"
 
 struct client_habits {

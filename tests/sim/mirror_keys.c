@@ -1,5 +1,6 @@
 /* Implements mirror_keys.h. The paths are chosen so that the clients' renames and links cross their
  * border. */
+#include "tests/lib/features.h"
 #include "tests/lib/shorthand.h"
 #include "tests/sim/mirror_keys.h"
 

@@ -5,7 +5,7 @@
 #ifndef TALLY_TESTS_SIM_REVISIONS_H
 #define TALLY_TESTS_SIM_REVISIONS_H
 
-#include "ext/mirror/feed/paths.h"
+#include "store/command/paths.h"
 #include "tests/sim/machine.h"
 
 /* These values stand in for the hash of a version. */

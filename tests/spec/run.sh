@@ -80,7 +80,7 @@ for file in *.pml; do
 		grep -qx "$rule" "${file%.pml}.tried" || fail "$file: no search removes $rule"
 	done
 	for function in $(grep -o '/\*.*' "$file" | grep -oE '[a-z_]+\(\)' | tr -d '()'); do
-		grep -qw "$function" "$top"/raft/core/*.c "$top"/store/node/*/*.c ||
+		grep -qw "$function" "$top"/raft/core/*.c "$top"/store/*/*.c ||
 			fail "$file: $function() is gone"
 	done
 done

@@ -9,7 +9,7 @@
 set -eu
 list=tests/tidy/exempt.list
 
-new=$(find base raft store fs cmd tests -name '*.c' | LC_ALL=C sort | awk '
+new=$(find base raft store fs cmd ext tests -name '*.c' | LC_ALL=C sort | awk '
 function name(path) { sub(/.*\//, "", path); return path }
 NR == FNR { listed[$0] = 1; gone[name($0)]++; next }
 $0 in listed { gone[name($0)]--; next }

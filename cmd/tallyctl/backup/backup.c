@@ -2,11 +2,13 @@
  * file is empty, except in backups of 0.9.0 and earlier, and is never used. */
 #include "cmd/tallyctl/backup/backup.h"
 
-#include "ext/etcd/bolt/read.h"
+#include "cmd/tallyctl/ext.h"
+#include "cmd/tallyctl/service/node_config.h"
 #include "store/snapshot/backup_file.h"
 
 #include <limits.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 /* The file whose settings backup_read has read. It stays open for the restore, because a pipe can
@@ -30,7 +32,7 @@ int backup_collect(const struct client_call *begun, struct writer *out)
 
 bool backup_is_of_etcd(const char *path)
 {
-	return !backup_path_is_stream(path) && bolt_detect(path);
+	return !backup_path_is_stream(path) && etcd_snapshot_detect(path);
 }
 
 const char *backup_name(const char *path)
@@ -73,4 +75,13 @@ int backup_read(const char *path, char options[BACKUP_OPTIONS_BYTES])
 		ctl_message("%s: its options are malformed", backup_name(path));
 	already_open = file;
 	return valid ? CTL_DONE : CTL_REFUSED;
+}
+
+int backup_begin_on_data(struct ctl *ctl)
+{
+	if (access_is_denied(ctl->args[0]))
+		return ctl_refuse("%s needs root, or the user who owns %s", ctl->options->args[0],
+				  ctl->args[0]);
+	umask(077); /* These commands write DATA/node, which must be closed to other users. */
+	return CTL_CONTINUE;
 }

@@ -21,5 +21,8 @@ int backup_open(const char *path, struct backup_file **out);
 bool backup_is_of_etcd(const char *path);
 /* Returns what messages call the backup that is read from `path`. */
 const char *backup_name(const char *path);
+/* The `begin` of a command that changes DATA, its first argument. Returns CTL_CONTINUE or a
+ * refusal. */
+int backup_begin_on_data(struct ctl *ctl);
 
 #endif

@@ -2,6 +2,8 @@
  * loss. */
 #include "base/error.h"
 #include "base/shell_word.h"
+#include "cmd/tallyctl/backup/backup.h"
+#include "cmd/tallyctl/command.h"
 #include "store/config.h"
 #include "store/datadir.h"
 #include "base/host_port.h"
@@ -17,6 +19,13 @@
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+
+/* The options. Each is zero or NULL if it was not given. */
+static struct {
+	const char *address; /* This machine's new HOST[:PORT], as it was typed. */
+	uint64_t before;     /* The index of the first log entry to discard. */
+	bool force;          /* Recover even if the other member of a pair had the only vote. */
+} given;
 
 static void print_lost_record(void *ctx, const char *line)
 {
@@ -66,13 +75,13 @@ static void print_next_steps(const char *data)
 		node.text, node.text);
 }
 
-int ctl_recover(struct ctl *ctl)
+static int ctl_recover(struct ctl *ctl)
 {
 	const char *data = ctl->args[0];
 	struct error why;
 	struct restored got;
 	const struct mvcc_salvage_events events = {NULL, print_lost_record};
-	const char *typed = ctl->options->recover.address;
+	const char *typed = given.address;
 	char address[STORE_ADDRESS_MAX];
 	if (mirror_owns_data(data))
 		return ctl_refuse(
@@ -82,8 +91,8 @@ int ctl_recover(struct ctl *ctl)
 	if (typed && host_port_parse_known(typed, HOST_PORT_MEMBER, address, sizeof(address)))
 		return ctl_misuse("--address: '%s' is not HOST:PORT or a known host", typed);
 	const struct recover_options options = {.address = typed ? address : NULL,
-						.before = ctl->options->recover.before,
-						.force = ctl->options->recover.force,
+						.before = given.before,
+						.force = given.force,
 						.dropped = print_dropped_entry,
 						.salvage = &events};
 	if (question_ask(ctl,
@@ -113,3 +122,27 @@ int ctl_recover(struct ctl *ctl)
 	print_next_steps(data);
 	return CTL_DONE;
 }
+
+static const struct ctl_option recover_options[] = {
+	{"address", "HOST[:PORT]", "this machine's address, if it has changed", OWN(given.address)},
+	{"before", "INDEX", "discard this log entry and all later ones, if it crashes the members",
+	 OWN_AS(given.before, positive)},
+	{"force", NULL, "even if the other member of a pair had the only vote", OWN(given.force)},
+	{0},
+};
+const struct ctl_command recover_command = {
+	.name = "recover",
+	.arguments = "DATA",
+	.arguments_min = 1,
+	.arguments_max = 1,
+	.options = recover_options,
+	.begin = backup_begin_on_data,
+	.run = ctl_recover,
+	.offline = true,
+	.summary = "rebuild a cluster from one surviving member",
+	.help = "Turns the node in DATA into a new one-node cluster. Use this only if a majority\n"
+		"of the members is permanently lost, because changes that had not reached this\n"
+		"node are lost too. Stop the node first, unless tallyctl status names this\n"
+		"command. Read tallyctl help lost-majority first.\n",
+	.example = "  tallyctl recover /var/lib/tallyfs\n",
+};

@@ -2,6 +2,8 @@
 #include "base/error.h"
 #include "cmd/lib/cluster_option.h"
 #include "cmd/lib/pidfile.h"
+#include "cmd/tallyctl/backup/backup.h"
+#include "cmd/tallyctl/command.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
 #include "store/recovery/renumber.h"
@@ -25,7 +27,7 @@ static void print_new_addresses(const struct ctl *ctl, const struct store_config
 		ctl_json_changed("{s:o}", "members", members);
 }
 
-int ctl_renumber(struct ctl *ctl)
+static int ctl_renumber(struct ctl *ctl)
 {
 	const char *data = ctl->args[0];
 	struct store_config list = {0};
@@ -49,3 +51,18 @@ int ctl_renumber(struct ctl *ctl)
 	print_new_addresses(ctl, &list);
 	return CTL_DONE;
 }
+
+const struct ctl_command renumber_command = {
+	.name = "renumber",
+	.arguments = "DATA NAME=HOST[:PORT]/...",
+	.arguments_min = 2,
+	.arguments_max = 2,
+	.begin = backup_begin_on_data,
+	.run = ctl_renumber,
+	.offline = true,
+	.summary = "give a stopped node the new addresses of all members",
+	.help = "Use this when a majority of the machines change their addresses at the same\n"
+		"time. Stop the nodes, run renumber with the same list on every machine, and\n"
+		"start them again. No data is lost.\n",
+	.example = "  tallyctl renumber /var/lib/tallyfs n1=10.1.0.1/n2=10.1.0.2/n3=10.1.0.3\n",
+};

@@ -3,8 +3,10 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "cmd/tallyctl/backup/backup.h"
+#include "cmd/tallyctl/backup/nightly.h"
+#include "cmd/tallyctl/command.h"
 #include "cmd/tallyctl/ctl.h"
-#include "ext/etcd/ctl/etcd_snapshot.h"
+#include "cmd/tallyctl/ext.h"
 #include "cmd/tallyctl/locate/outside.h"
 #include "cmd/tallyctl/progress.h"
 #include "store/recovery/restore.h"
@@ -22,6 +24,8 @@
 #define ERASURE_WAIT_NS (60 * NS_PER_S)
 #define ERASURE_POLL_MS 200
 #define STORE_SECRETS "all files and the hashes of passwords"
+
+static struct etcd_restore_options given;
 
 struct snapshot_summary {
 	uint64_t revision;
@@ -255,7 +259,7 @@ static int snapshot_status_command(struct ctl *ctl, const char *path)
 
 static int snapshot_restore_command(struct ctl *ctl, const char *path, const char *data)
 {
-	const bool for_etcd = ctl->options->snapshot.etcd_root || ctl->options->snapshot.quota;
+	const bool for_etcd = given.etcd_root || given.quota;
 	struct restored got;
 	if (for_etcd && backup_path_is_stream(path))
 		return ctl_misuse(
@@ -265,28 +269,22 @@ static int snapshot_restore_command(struct ctl *ctl, const char *path, const cha
 	if (outside_require(ctl->options, data, STORE_SECRETS))
 		return CTL_REFUSED;
 	if (for_etcd || backup_is_of_etcd(path))
-		return etcd_snapshot_restore(ctl, path, data);
+		return etcd_snapshot_restore(ctl, path, data, &given);
 	int status = ctl_restore(path, data, &got);
 	if (status == CTL_DONE)
 		ctl_print_restored(ctl, &got);
 	return status;
 }
 
-bool ctl_snapshot_needs_node(const struct ctl_options *o)
-{
-	return o->args_count < 2 || strcmp(o->args[1], "save") == 0;
-}
-
-int ctl_backup(struct ctl *ctl)
+static int ctl_backup(struct ctl *ctl)
 {
 	return snapshot_save_command(ctl, ctl->args[0], DOWNLOAD_BACKUP);
 }
 
-int ctl_snapshot(struct ctl *ctl)
+static int ctl_snapshot(struct ctl *ctl)
 {
 	char **a = ctl->args;
-	if ((ctl->options->snapshot.etcd_root || ctl->options->snapshot.quota) &&
-	    strcmp(a[0], "restore") != 0)
+	if ((given.etcd_root || given.quota) && strcmp(a[0], "restore") != 0)
 		return ctl_misuse("only snapshot restore takes --etcd-root and --quota");
 	if (strcmp(a[0], "save") == 0 && ctl->args_count == 2)
 		return snapshot_save_command(ctl, a[1], DOWNLOAD_SNAPSHOT);
@@ -296,3 +294,60 @@ int ctl_snapshot(struct ctl *ctl)
 		return snapshot_restore_command(ctl, a[1], a[2]);
 	return ctl_usage(ctl->options);
 }
+
+static const struct ctl_option backup_options[] = {
+	{"consistency", "serial|linearizable",
+	 "serial works without a quorum, but may save stale data", FIELD_AS(serial, consistency)},
+	{0},
+};
+const struct ctl_command backup_command = {
+	.name = "backup",
+	.arguments = "FILE | list",
+	.arguments_min = 1,
+	.arguments_max = 1,
+	.options = backup_options,
+	.begin = ctl_backup_begin,
+	.run = ctl_backup,
+	.heading = "Back up and recover",
+	.everyday = true,
+	.summary = "save the files and history; to restore, see help restore",
+	.help = "Writes the files, their history, and the cluster's options to FILE, or to\n"
+		"standard output if FILE is -. FILE must be outside any tallyfs mount.\n"
+		"The backup has no key, but is not encrypted, so keep it secret. To restore it,\n"
+		"run \"tallyctl init MOUNTPOINT --from FILE\".\n"
+		"list shows the nightly backups on this machine, oldest first.\n",
+	.example = "  tallyctl backup /var/backups/shared.snap\n",
+};
+
+/* Only `snapshot save` needs a node. The other forms work on a file. */
+static int ctl_snapshot_begin(struct ctl *ctl)
+{
+	return strcmp(ctl->args[0], "save") == 0 ? CTL_CONTINUE : ctl_snapshot(ctl);
+}
+
+static const struct ctl_option snapshot_options[] = {
+	{"consistency", "serial|linearizable",
+	 "serial works without a quorum, but may save stale data", FIELD_AS(serial, consistency)},
+	{"etcd-root", "DIR", "the directory for etcd's keys, as in the node's etcd_root=",
+	 OWN_AS(given.etcd_root, text_or_empty), .action = "restore"},
+	{"quota", "SIZE", "the node's quota=, if etcd's data needs more than 8G", OWN(given.quota),
+	 .action = "restore"},
+	{0},
+};
+const struct ctl_command snapshot_command = {
+	.name = "snapshot",
+	.arguments = "save FILE | restore FILE DATA | status FILE",
+	.arguments_min = 2,
+	.arguments_max = 3,
+	.options = snapshot_options,
+	.begin = ctl_snapshot_begin,
+	.run = ctl_snapshot,
+	.summary = "save, check or restore the data without the options",
+	.help = "save     writes all files and their history to FILE.\n"
+		"restore  creates the data directory DATA of a new one-node cluster from FILE.\n"
+		"status   checks that FILE is intact.\n"
+		"restore and status also accept etcd snapshots. For regular backups, use\n"
+		"\"tallyctl backup\", which includes the options.\n"
+		"Give - as FILE to use standard output or standard input.\n",
+	.example = "  tallyctl snapshot save /var/backups/shared.snap\n",
+};

@@ -84,11 +84,11 @@ static void suggest_command(const char *word, char *out, size_t size)
 	struct suggestion s = {.typed = word};
 	size_t used = 0;
 
-	for (size_t i = 0; ctl_commands[i] && used < size; i++) {
-		if (ctl_command_has_action(ctl_commands[i], word))
+	for (size_t i = 0; ctl_commands()[i] && used < size; i++) {
+		if (ctl_command_has_action(ctl_commands()[i], word))
 			used += (size_t)snprintf(out + used, size - used, "%s%s %s",
-						 used ? " or " : "", ctl_commands[i]->name, word);
-		suggestion_consider(&s, ctl_commands[i]->name);
+						 used ? " or " : "", ctl_commands()[i]->name, word);
+		suggestion_consider(&s, ctl_commands()[i]->name);
 	}
 	suggestion_consider(&s, "help");
 	suggestion_consider(&s, "version");
@@ -154,11 +154,9 @@ void advise_option(const struct ctl_command *command, const char *typed, char *o
 
 	snprintf(name, sizeof(name), "%.*s", (int)strcspn(start, "="), start);
 	const char *meant = suggest_option(name, command ? command->options : NULL);
-	if (command && (command->run == ctl_join || command->run == ctl_init) &&
-	    strcmp(name, "mirror") == 0)
-		snprintf(out, size,
-			 "unknown option: for a mirror, join with a token from tallyctl token "
-			 "--mirror LABEL");
+	if (command && command->missing_option.name &&
+	    strcmp(name, command->missing_option.name) == 0)
+		snprintf(out, size, "unknown option: %s", command->missing_option.advice);
 	else if (meant)
 		snprintf(out, size, "unknown option: did you mean --%s?", meant);
 	else if (is_number && command && command->reads_history)

@@ -7,9 +7,10 @@
 #include "cmd/tallyctl/cli/commands.h"
 #include "cmd/tallyctl/cli/options.h"
 #include "cmd/tallyctl/cli/topics.h"
+#include "cmd/tallyctl/ext.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
+#include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/locate/mount_table.h"
-#include "ext/adopt/copy/recipe.h"
 
 #include <glob.h>
 #include <string.h>
@@ -87,14 +88,6 @@ static void ask_node(struct ctl_options o, const char *typed, const struct rpc_r
 	secret_free(ctl.secret);
 }
 
-/* Offers the name of each recipe after `prefix`, and one `other` word. */
-static void offer_recipes(const char *typed, const char *prefix, const char *other)
-{
-	completion_offer(typed, "%s", other);
-	for (const struct recipe *r = recipe_list(); r->name; r++)
-		completion_offer(typed, "%s%s", prefix, r->name);
-}
-
 static bool cwd_is_in_tallyfs(void)
 {
 	struct mount_table table;
@@ -127,7 +120,7 @@ static void complete_value(const struct ctl_options *o, const char *typed, const
 	if (key)
 		ask_node(*o, typed, &keys, offer_keys);
 	else if (strcmp(value, "RECIPE") == 0)
-		offer_recipes(typed, "", "none");
+		recipes_offer(typed, "", "none");
 	else if (strcmp(value, "NAME|ID") == 0)
 		ask_node(*o, typed, &(struct rpc_request){.type = REQUEST_MEMBER_LIST},
 			 offer_members);
@@ -199,10 +192,10 @@ int ctl_complete(int argc, char **argv)
 		completion_begin(typed, o->help ? "topics" : "help");
 		if (o->help) {
 			completion_offer(typed, "all");
-			offer_recipes(typed, "recipes/", "recipes");
+			recipes_offer(typed, "recipes/", "recipes");
 		}
-		for (size_t i = 0; ctl_commands[i]; i++)
-			completion_offer(typed, "%s", ctl_commands[i]->name);
+		for (size_t i = 0; ctl_commands()[i]; i++)
+			completion_offer(typed, "%s", ctl_commands()[i]->name);
 		for (const struct topic *t = topics; o->help && t->path; t++)
 			completion_offer(typed, "%s", topic_name(t));
 	}

@@ -119,19 +119,19 @@ static void print_summary(FILE *to, const struct ctl_command *command)
 void ctl_short_help(FILE *to)
 {
 	fprintf(to, USAGE "\n");
-	for (size_t i = 0; ctl_commands[i]; i++)
-		if (ctl_commands[i]->everyday)
-			print_summary(to, ctl_commands[i]);
+	for (size_t i = 0; ctl_commands()[i]; i++)
+		if (ctl_commands()[i]->everyday)
+			print_summary(to, ctl_commands()[i]);
 	fprintf(to, "\n" MORE_HELP);
 }
 
 void ctl_full_help(void)
 {
 	printf(USAGE);
-	for (size_t i = 0; ctl_commands[i]; i++) {
-		if (ctl_commands[i]->heading)
-			printf("\n%s:\n", ctl_commands[i]->heading);
-		print_summary(stdout, ctl_commands[i]);
+	for (size_t i = 0; ctl_commands()[i]; i++) {
+		if (ctl_commands()[i]->heading)
+			printf("\n%s:\n", ctl_commands()[i]->heading);
+		print_summary(stdout, ctl_commands()[i]);
 	}
 	printf("\nOptions:\n");
 	print_options(stdout, ctl_common_options);

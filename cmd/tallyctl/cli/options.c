@@ -1,4 +1,4 @@
-/* Parses the command line of tallyctl with the tables of commands.c. */
+/* Parses the command line of tallyctl with the tables of its commands. */
 #include "cmd/tallyctl/cli/options.h"
 
 #include "base/assertion.h"
@@ -57,8 +57,8 @@ static void getopt_table_fill(struct getopt_table *t, const struct ctl_command *
 	t->own_count = t->count;
 	getopt_table_add(t, ctl_common_options);
 	t->accepted_count = t->count;
-	for (size_t i = 0; ctl_commands[i]; i++)
-		getopt_table_add(t, ctl_commands[i]->options);
+	for (size_t i = 0; ctl_commands()[i]; i++)
+		getopt_table_add(t, ctl_commands()[i]->options);
 	opterr = 0;
 	optind = 1;
 }
@@ -79,10 +79,11 @@ static const struct ctl_command *find_command(int argc, char **argv)
 static void option_store(struct command_line *line, const struct ctl_option *row, const char *text)
 {
 	char name[64];
-	const struct option_value value = {.line = line,
-					   .name = name,
-					   .text = text,
-					   .field = (char *)&line->options + row->offset};
+	const struct option_value value = {
+		.line = line,
+		.name = name,
+		.text = text,
+		.field = row->own ? row->own : (char *)&line->options + row->offset};
 
 	snprintf(name, sizeof(name), "--%s", row->name);
 	if (!row->parse(&value) && !line->wrong[0])
@@ -123,7 +124,7 @@ static void option_take(struct command_line *line, const struct getopt_table *t,
 
 	if (code >= OPTION_CODE_FIRST)
 		snprintf(typed, sizeof(typed), "--%s", row->name);
-	line->own_count += i < t->own_count;
+	line->options.own_count += i < t->own_count;
 	line->unfinished = row->value && !text ? row : NULL;
 	if (i >= t->accepted_count)
 		option_unknown(line, t, typed);
@@ -146,18 +147,13 @@ static void take_option_words(struct ctl_options *o)
 	}
 }
 
-/* Returns true if the next argument starts the child command of `on-change`. */
-static bool command_begins(char **args, int count)
-{
-	return count >= 2 && strcmp(args[0], "on-change") == 0;
-}
-
 /* Parses the options, and moves the other arguments to the front of argv. getopt_long is not
  * allowed to reorder argv, because it would take the options of a child command. */
 static void parse_arguments(int argc, char **argv, const struct ctl_command *command,
 			    struct command_line *line)
 {
 	struct ctl_options *o = &line->options;
+	const enum ctl_child child = command ? command->child : CHILD_NONE;
 	struct getopt_table table;
 	int unknown = 0; /* The index of the last unknown option in argv. */
 
@@ -183,11 +179,10 @@ static void parse_arguments(int argc, char **argv, const struct ctl_command *com
 			option_take(line, &table, code, optarg);
 		if (code != -1)
 			continue;
-		bool rest = ended || command_begins(o->args, o->args_count);
+		bool rest = ended || (child == CHILD_AFTER_PATH && o->args_count >= 2);
 		line->options_ended = rest;
-		if (ended && command && command->run == ctl_adopt && o->args_count >= 2) {
-			/* adopt PATH -- COMMAND */
-			o->adopt.command = optind < argc ? argv + optind : NULL;
+		if (ended && child == CHILD_AFTER_DASHES && o->args_count >= 2) {
+			o->child = optind < argc ? argv + optind : NULL;
 			break;
 		}
 		/* getopt_long stopped at an argument. Take it, or all the rest after "--". */
@@ -208,7 +203,6 @@ void command_line_parse(int argc, char **argv, struct command_line *out)
 		.options = {.endpoints = endpoints && *endpoints ? endpoints : NULL,
 			    .secret = secret && *secret ? secret : NULL,
 			    .timeout_ns = TIMEOUT_DEFAULT_NS,
-			    .on_change.settle_ns = CTL_SETTLE_DEFAULT_NS,
 			    .key.rev = "0"}};
 	parse_arguments(argc, argv, command, out);
 	take_option_words(o);

@@ -3,7 +3,6 @@
 
 #include "cmd/tallyctl/cli/commands.h"
 #include "cmd/tallyctl/cli/paragraph.h"
-#include "ext/adopt/copy/recipe.h"
 
 #include <string.h>
 
@@ -35,7 +34,7 @@ const char *topic_name(const struct topic *t)
 
 	if (ctl_command_find(t->path))
 		return t->long_path;
-	if (strcmp(name, "recipes") == 0) /* That word selects topics_list_recipes. */
+	if (strcmp(name, "recipes") == 0) /* That word lists the recipes of adopt. */
 		return t->path;
 	return ctl_command_find(name) || topic_find(name) != t ? t->path : name;
 }
@@ -61,23 +60,4 @@ void topics_list(void)
 		putchar('\n');
 	}
 	printf("  %-20s %s\n", "recipes", "The services that adopt can test and load by itself");
-}
-
-void topics_list_recipes(void)
-{
-	printf("usage: tallyctl help recipes/NAME\n\n"
-	       "adopt takes its default options from a recipe, at or below these paths:\n");
-	for (const struct recipe *r = recipe_list(); r->name; r++) {
-		printf("  recipes/%-12s", r->name);
-		for (const char *const *path = r->options->paths; *path; path++)
-			printf(" %s", *path);
-		putchar('\n');
-	}
-}
-
-const char *topic_recipe_text(const char *name)
-{
-	const struct recipe *r = strncmp(name, "recipes/", 8) == 0 ? recipe_find(name + 8) : NULL;
-
-	return r ? r->text : NULL;
 }

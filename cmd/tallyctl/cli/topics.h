@@ -16,9 +16,5 @@ const struct topic *topic_find(const char *name);
 const char *topic_name(const struct topic *t);
 const char *topic_title(const struct topic *t);
 void topics_list(void);
-/* Lists the recipes of `adopt` with their paths. */
-void topics_list_recipes(void);
-/* Returns the text of a topic such as "recipes/nginx", or NULL. */
-const char *topic_recipe_text(const char *name);
 
 #endif

@@ -1,4 +1,5 @@
 /* tallyctl locks: lists the cluster's file locks and their waiters. */
+#include "cmd/tallyctl/command.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/table.h"
@@ -102,7 +103,7 @@ static int print_rows(const struct response *response, bool current, bool json)
 			    : "the list is too long and was truncated: give a path to narrow it");
 }
 
-int ctl_locks(struct ctl *ctl)
+static int ctl_locks(struct ctl *ctl)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	struct rpc_request r = {.type = REQUEST_LOCKS};
@@ -128,3 +129,17 @@ int ctl_locks(struct ctl *ctl)
 	client_call_done(&call);
 	return status;
 }
+
+const struct ctl_command locks_command = {
+	.name = "locks",
+	.arguments = "[PATH]",
+	.arguments_max = 1,
+	.run = ctl_locks,
+	.path = MARK_PATH_FIRST,
+	.summary = "show who holds or waits for file locks",
+	.help = "Lists the locks at or below PATH, and the processes that wait for them. The\n"
+		"columns are STATE NODE USER PID KIND MODE BYTES PATH.\n"
+		"STATE is held, waiting, or expired if the holder's machine has stopped\n"
+		"responding. Unknown values are shown as a dash.\n",
+	.example = "  tallyctl locks /etc/shared/backup\n",
+};

@@ -1,6 +1,7 @@
 /* tallyctl member and move-leader: these commands list and change the members of the cluster. */
 #include "base/host_port.h"
 #include "cmd/lib/cluster_option.h"
+#include "cmd/tallyctl/command.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/table.h"
 #include "cmd/tallyctl/question.h"
@@ -10,6 +11,12 @@
 #include <string.h>
 
 #define FIELDS_MAX 6
+
+/* The options. Each is zero or NULL if it was not given. */
+static struct {
+	bool learner; /* member add: the member does not vote until it is promoted. */
+	bool force;   /* member down: the user says that the other has not continued alone. */
+} given;
 
 /* Converts a line of @members to JSON. The line is: ID NAME ADDRESS voter|learner HEARD [MATCH]. */
 static json_t *member_json(const char *line, size_t size)
@@ -136,7 +143,7 @@ static int member_address_command(struct ctl *ctl, uint8_t type, const char *ver
 	const struct rpc_request r = {.type = type,
 				      .key = span_of_string(ctl->args[1]),
 				      .address = span_of_string(address),
-				      .stays_learner = ctl->options->member.learner};
+				      .stays_learner = given.learner};
 	return request_member_change(ctl, &r, verb);
 }
 
@@ -145,17 +152,16 @@ static int member_name_command(struct ctl *ctl, uint8_t type, const char *verb)
 {
 	const struct rpc_request r = {.type = type,
 				      .key = span_of_string(ctl->args[1]),
-				      .force = type == REQUEST_MEMBER_DOWN &&
-					       ctl->options->member.force};
+				      .force = type == REQUEST_MEMBER_DOWN && given.force};
 	return request_member_change(ctl, &r, verb);
 }
 
-int ctl_member(struct ctl *ctl)
+static int ctl_member(struct ctl *ctl)
 {
 	const char *what = ctl->args[0];
 	if (strcmp(what, "add") == 0)
 		return member_address_command(ctl, REQUEST_MEMBER_ADD, "added");
-	if (ctl->options->member.learner)
+	if (given.learner)
 		return ctl_usage(ctl->options);
 	if (strcmp(what, "update") == 0)
 		return member_address_command(ctl, REQUEST_MEMBER_UPDATE, "updated");
@@ -170,9 +176,49 @@ int ctl_member(struct ctl *ctl)
 	return ctl_usage(ctl->options);
 }
 
-int ctl_move_leader(struct ctl *ctl)
+static int ctl_move_leader(struct ctl *ctl)
 {
 	const struct rpc_request r = {.type = REQUEST_MOVE_LEADER,
 				      .key = span_of_string(ctl->args[0])};
 	return request_member_change(ctl, &r, "leader");
 }
+
+static const struct ctl_option member_options[] = {
+	{"learner", NULL, "the new member does not vote until you promote it", OWN(given.learner),
+	 .action = "add"},
+	{"force", NULL, "the other member has not continued alone", OWN(given.force),
+	 .action = "down"},
+	{0},
+};
+const struct ctl_command member_command = {
+	.name = "member",
+	.arguments = "list | add NAME HOST[:PORT] | update NAME|ID HOST[:PORT] | promote NAME|ID | "
+		     "remove NAME|ID | down NAME|ID",
+	.arguments_min = 1,
+	.arguments_max = 3,
+	.options = member_options,
+	.run = ctl_member,
+	.heading = "Manage members and mirrors",
+	.summary = "list, add, update, promote or remove members",
+	.help = "Lists or changes the members of the cluster. New machines normally use\n"
+		"\"tallyctl join\" instead. After \"member add\", start the new node yourself; it\n"
+		"copies the data and then becomes a voter. \"member update\" changes a member's\n"
+		"address, either before or after its machine has moved.\n"
+		"To remove a working machine, run \"tallyctl leave\" on it. For a dead one, run\n"
+		"\"member remove\" on another member, or see \"tallyctl help replace\".\n"
+		"\"member down\" continues without the other member of a pair. Never force it on\n"
+		"both in the same outage: see \"tallyctl help two-machines\".\n",
+	.example = "  tallyctl member add n4 10.0.0.4:7701\n",
+};
+
+const struct ctl_command move_leader_command = {
+	.name = "move-leader",
+	.arguments = "NAME|ID",
+	.arguments_min = 1,
+	.arguments_max = 1,
+	.run = ctl_move_leader,
+	.summary = "make another member the leader",
+	.help = "Transfers leadership to the given voter, for example before you stop the\n"
+		"current leader. It remains the leader even if it is far from the others.\n",
+	.example = "  tallyctl move-leader n2\n",
+};

@@ -7,10 +7,9 @@
 #include "cmd/lib/quantity.h"
 #include "cmd/lib/timestamp.h"
 #include "cmd/tallyctl/cluster/status_endpoints.h"
+#include "cmd/tallyctl/command.h"
 #include "cmd/tallyctl/ctl.h"
-#include "ext/mirror/inventory/copy_walk.h"
-#include "ext/mirror/inventory/fresh_reports.h"
-#include "ext/mirror/ctl/list.h"
+#include "cmd/tallyctl/ext.h"
 #include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/service/node_config.h"
 #include "cmd/tallyctl/table.h"
@@ -30,6 +29,14 @@
 
 #define WATCH_MS 1000
 #define CLEAR_SCREEN "\033[H\033[J"
+
+/* The options. Each selects another display, so at most one may be set. */
+static struct {
+	bool watch;
+	bool health;
+	bool hash;
+	bool raw;
+} given;
 
 /* Returns the health problem that a member has reported about itself. The text is empty if the
  * member is down, because its last report is stale. */
@@ -78,9 +85,7 @@ static enum verdict status_verdict(const struct overview *v, char *text, size_t 
 		voters_up += m->voter && overview_is_up(m);
 		down += !overview_is_up(m);
 		unhealthy +=
-			status_is_unhealthy(m) ||
-			(overview_is_up(m) &&
-			 copy_reports_count_problems(copy_reports_span(&m->report.copies)) > 0);
+			status_is_unhealthy(m) || (overview_is_up(m) && followers_have_problem(m));
 	}
 	if (strcmp(self->report.role, "mirror") == 0) {
 		snprintf(text, size,
@@ -274,8 +279,7 @@ static void status_set_round_trip(json_t *object, const char *name, int64_t trip
 }
 
 /* Unknown values become null. An empty version means that there is no report from the member. */
-static json_t *status_member_json(const struct overview *v, const struct overview_member *m,
-				  const struct inventory *c)
+static json_t *status_member_json(const struct overview *v, const struct overview_member *m)
 {
 	const struct member_report *r = &m->report;
 	json_t *object = json_pack("{s:o}", "id", ctl_json_hex(m->id));
@@ -305,11 +309,10 @@ static json_t *status_member_json(const struct overview *v, const struct overvie
 	status_set_round_trip(object, "majority_round_trip_us", r->majority_us);
 	if (!overview_is_up(m))
 		status_set_text(object, "reason", overview_down_reason(v, m));
-	copies_add_json(object, c, copy_reports_span(&r->copies));
 	return object;
 }
 
-static json_t *status_json(const struct overview *v, const struct inventory *mirrors)
+static json_t *status_json(const struct overview *v, const struct followers *followers)
 {
 	const char *leader = "";
 	json_t *members = json_array();
@@ -317,13 +320,13 @@ static json_t *status_json(const struct overview *v, const struct inventory *mir
 	for (const struct overview_member *m = v->members; m < v->members + v->count; m++) {
 		if (m->id == v->leader)
 			leader = m->who.name;
-		json_array_append_new(members, status_member_json(v, m, mirrors));
+		json_array_append_new(members, status_member_json(v, m));
 	}
 	json_t *object = json_pack("{s:o}", "cluster_id", ctl_json_hex(v->cluster_id));
 	status_set_text(object, "node", v->node);
 	status_set_text(object, "leader", leader);
 	json_object_set_new(object, "members", members);
-	mirror_summary_set(object, mirrors);
+	followers_add_json(followers, v, object);
 	return object;
 }
 
@@ -353,7 +356,7 @@ static bool status_fetch(struct ctl *ctl, struct client_call *call, struct overv
 	return answered != CLIENT_ANY;
 }
 
-int status_unreachable(const struct ctl_options *o)
+static int status_unreachable(const struct ctl_options *o)
 {
 	if (o->json)
 		ctl_json_print_line(json_pack("{s:s, s:[], s:n, s:n, s:n, s:[], s:n}", "verdict",
@@ -439,46 +442,16 @@ static void status_history(const struct client_call *call, json_t *object)
 		printf("\nThe history takes about %s.\n", quantity_size_text(bytes, size));
 }
 
-/* Returns true if a copy or a mirror serves wrong files, and then writes one sentence about it. */
-static bool status_find_follower_problem(const struct inventory *c, char *text, size_t size)
+/* Writes the short verdict of a healthy cluster, in which `count` copies are in sync. */
+static void status_count_healthy(size_t count, const struct overview *v, char *text, size_t size)
 {
-	for (size_t i = 0; i < c->count; i++) {
-		const struct fleet_row *row = &c->rows[i];
-		if (!row->refused || fleet_row_is_silent(row))
-			continue;
-		snprintf(text, size,
-			 "Degraded: the mirror %s has another history; save any newer files from "
-			 "it, "
-			 "and run `tallyctl mirror reset` there.",
-			 row->sender.name);
-		return true;
-	}
-	if (!copy_walk_next_problem(&(struct copy_walk){.inventory = c}))
-		return false;
-	snprintf(text, size, "Degraded: a copy has a problem.");
-	return true;
-}
-
-/* Writes the short verdict of a healthy cluster. A copy that is still updating is not in sync. */
-static void status_count_healthy(const struct inventory *c, const struct overview *v, char *text,
-				 size_t size)
-{
-	json_t *synced = json_object();
 	char copies[64] = "";
 
-	for (struct copy_walk at = {.inventory = c}; copy_walk_next(&at);)
-		if (at.copy.kind != COPY_KIND_ON_CHANGE)
-			json_object_set_new_nocheck(synced, at.copy.path, json_true());
-	for (struct copy_walk at = {.inventory = c}; copy_walk_next(&at);)
-		if (!at.silent && at.copy.outcome != COPY_REPORT_OK)
-			json_object_del(synced, at.copy.path);
-	const size_t count = json_object_size(synced);
 	if (count > 0)
 		snprintf(copies, sizeof(copies), ", and %zu %s in sync", count,
 			 count == 1 ? "copy is" : "copies are");
 	snprintf(text, size, "Healthy: %u %s up%s.", v->count,
 		 v->count == 1 ? "member is" : "members are", copies);
-	json_decref(synced);
 }
 
 /* Prints the start of a sentence such as "Last backup: 7 hours ago". */
@@ -495,8 +468,7 @@ static void status_print_age(const char *what, int64_t time_s)
 }
 
 /* Prints the last change and backup, and the size of the history from the node's `status`. */
-static void status_print_activity(const struct inventory *c, const struct overview *v,
-				  struct span status)
+static void status_print_activity(struct ctl *history, const struct overview *v, struct span status)
 {
 	const struct overview_member *backup = overview_last_backup(v);
 	const uint64_t bytes = ctl_status_number(status, "history_bytes");
@@ -504,8 +476,8 @@ static void status_print_activity(const struct inventory *c, const struct overvi
 	char text[256];
 
 	/* The log leaves out the changes of cut files, so a newer one may be missing. */
-	if (c->ctl && changes_fetch(c->ctl, &log) == CTL_DONE && log.count > 0 &&
-	    cuts_all_end_by(c->ctl, log.path, log.all[0].revision[NEW])) {
+	if (history && changes_fetch(history, &log) == CTL_DONE && log.count > 0 &&
+	    cuts_all_end_by(history, log.path, log.all[0].revision[NEW])) {
 		status_print_age("change", log.all[0].time_ns / NS_PER_S);
 		struct author a = changes_with_names(&log.all[0].author);
 		const char *user = a.login[0] ? a.login : a.user;
@@ -523,16 +495,16 @@ static void status_print_activity(const struct inventory *c, const struct overvi
 }
 
 static void status_print_text(struct ctl *ctl, struct client_call *call, const struct overview *v,
-			      const struct inventory *mirrors)
+			      const struct followers *followers)
 {
 	status_fetch_details(ctl, call);
 	status_table(v, ctl->options);
 	if (ctl->options->verbose)
 		status_history(call, NULL);
-	copies_print(mirrors, ctl->options);
+	followers_print(followers, FOLLOWERS_COPIES);
 	if (!ctl->options->verbose)
-		status_print_activity(mirrors, v, call->response.text);
-	mirror_summary_print(mirrors);
+		status_print_activity(followers->history, v, call->response.text);
+	followers_print(followers, FOLLOWERS_MIRRORS);
 	status_rollbacks(call, NULL);
 }
 
@@ -540,7 +512,7 @@ static void status_print_text(struct ctl *ctl, struct client_call *call, const s
 static int status_print(struct ctl *ctl, int endpoint, struct overview *v)
 {
 	struct client_call call = {.endpoint = endpoint, .no_failover = true};
-	struct inventory mirrors;
+	struct followers followers;
 	char summary[256];
 	const bool json = ctl->options->json;
 	enum verdict verdict = status_verdict(v, summary, sizeof(summary));
@@ -558,41 +530,34 @@ static int status_print(struct ctl *ctl, int endpoint, struct overview *v)
 		}
 		endpoint = call.endpoint;
 	}
-	if (!inventory_fetch(ctl, &call, &mirrors))
-		inventory_done(&mirrors); /* Empties the list: the status is printed without it. */
-	client_call_done(&call);
-	/* The history is read without a quorum, but only from a node that has caught up. */
-	struct ctl serial = *ctl;
-	serial.serial = true;
-	serial.serial_endpoint = call.endpoint;
-	mirrors.ctl = mirrors.revision && overview_self(v)->report.complete ? &serial : NULL;
-	mirrors.changes = json_object();
-	if (verdict == VERDICT_HEALTHY &&
-	    status_find_follower_problem(&mirrors, summary, sizeof(summary)))
+	followers_fetch(ctl, &call, v, &followers);
+	if (verdict == VERDICT_HEALTHY && followers.problem[0]) {
 		verdict = VERDICT_DEGRADED;
-	if (verdict == VERDICT_HEALTHY && !ctl->options->verbose && !mirrors.of_mirror)
-		status_count_healthy(&mirrors, v, summary, sizeof(summary));
+		snprintf(summary, sizeof(summary), "%s", followers.problem);
+	}
+	if (verdict == VERDICT_HEALTHY && !ctl->options->verbose && !followers.of_mirror)
+		status_count_healthy(followers.copies_in_sync, v, summary, sizeof(summary));
 	json_t *rollbacks = json_array();
 	json_t *object = json_pack("{s:s, s:o}", "verdict", verdicts[verdict].name,
 				   "pending_rollbacks", rollbacks);
 	if (!json)
 		status_print_verdict(ctl, endpoint, v, verdict, summary);
-	else if (verdict != VERDICT_HEALTHY && !ctl->options->status.watch)
+	else if (verdict != VERDICT_HEALTHY && !given.watch)
 		ctl_message("%s", summary);
 	if (strcmp(overview_self(v)->report.role, "mirror") == 0) {
-		status = mirror_status_print(ctl, &call, &mirrors, object);
+		status = followers_print_mirror(ctl, &call, &followers, object);
 	} else if (json) {
-		json_object_update_new(object, status_json(v, &mirrors));
+		json_object_update_new(object, status_json(v, &followers));
 		status_fetch_details(ctl, &call);
 		status_rollbacks(&call, rollbacks);
 		status_history(&call, object);
 	} else {
-		status_print_text(ctl, &call, v, &mirrors);
+		status_print_text(ctl, &call, v, &followers);
 	}
 	if (json && status == CTL_DONE)
 		ctl_json_print_line(json_incref(object));
 	json_decref(object);
-	inventory_done(&mirrors);
+	followers_done(&followers);
 	client_call_done(&call);
 	return status == CTL_DONE ? verdicts[verdict].exit_status
 				  : status_unreachable(ctl->options);
@@ -615,7 +580,7 @@ static void status_title(const struct overview *v, bool first)
 static int status_members(struct ctl *ctl)
 {
 	static char screen[16384];
-	bool watch = ctl->options->status.watch;
+	bool watch = given.watch;
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	struct overview v;
 	int status = CTL_DONE;
@@ -629,7 +594,7 @@ static int status_members(struct ctl *ctl)
 		if (ctl_interrupted())
 			break;
 		if (found)
-			fresh_reports_await(ctl, call.endpoint, &v);
+			followers_refresh(ctl, call.endpoint, &v);
 		if (watch && !ctl->options->json && (found || !first))
 			status_title(found ? &v : NULL, first);
 		status = found ? status_print(ctl, call.endpoint, &v)
@@ -644,15 +609,46 @@ static int status_members(struct ctl *ctl)
 	return ctl_interrupted() ? CTL_DONE : status;
 }
 
-int ctl_status(struct ctl *ctl)
+static int ctl_status(struct ctl *ctl)
 {
-	const struct ctl_status_options *o = &ctl->options->status;
-
-	if (o->watch + o->health + o->hash + o->raw > 1)
+	if (given.watch + given.health + given.hash + given.raw > 1)
 		return ctl_misuse("status: give only one of --watch, --health, --hash and --raw");
-	if (o->health)
+	if (given.health)
 		return status_endpoints(ctl, REQUEST_HEALTH);
-	if (o->hash)
+	if (given.hash)
 		return status_endpoints(ctl, REQUEST_HASH);
-	return o->raw ? status_endpoints(ctl, REQUEST_STATUS) : status_members(ctl);
+	return given.raw ? status_endpoints(ctl, REQUEST_STATUS) : status_members(ctl);
 }
+
+static int status_without_node(struct ctl *ctl)
+{
+	return given.health || given.hash || given.raw ? CTL_USAGE
+						       : status_unreachable(ctl->options);
+}
+
+static const struct ctl_option status_options[] = {
+	{"watch", NULL, "refresh every second until you interrupt it", OWN(given.watch)},
+	{"health", NULL, "check that each endpoint can serve; exit with 1 if one can't",
+	 OWN(given.health)},
+	{"hash", NULL, "print each endpoint's data hash, revision and log index", OWN(given.hash)},
+	{"raw", NULL, "print each endpoint's @status file, without using the mount",
+	 OWN(given.raw)},
+	{"verbose", NULL, "also show lag, clocks and sizes, and each copy on each machine",
+	 FIELD(verbose)},
+	{0},
+};
+const struct ctl_command status_command = {
+	.name = "status",
+	.arguments = "",
+	.options = status_options,
+	.run = ctl_status,
+	.without_node = status_without_node,
+	.heading = "Find faults",
+	.everyday = true,
+	.summary = "show the health of the cluster and of each member",
+	.help = "Says whether the cluster is healthy, and shows the members, the copies, any\n"
+		"problems, and the last change and backup.\n"
+		"Any node can answer, even without a leader. The exit status is 0 if the cluster\n"
+		"is healthy, 1 if it is degraded, and 3 if it is down or if no node answers.\n",
+	.example = "  tallyctl status --watch\n",
+};

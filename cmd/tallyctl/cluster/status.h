@@ -6,8 +6,4 @@
 	"Without a quorum, you can still read this node's possibly stale data: run "               \
 	"`tallyctl get --consistency serial KEY`, or mount with degraded=serial."
 
-struct ctl_options;
-/* Prints the JSON of `status` for a node that does not answer, and returns the exit status. */
-int status_unreachable(const struct ctl_options *o);
-
 #endif

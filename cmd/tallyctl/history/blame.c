@@ -2,6 +2,8 @@
  * the previous one, newest first, until all lines are accounted for. It follows renames. */
 #include "base/alloc.h"
 #include "cmd/lib/line_diff.h"
+#include "cmd/tallyctl/command.h"
+#include "cmd/tallyctl/history/reading.h"
 #include "cmd/tallyctl/tree/diff.h"
 #include "cmd/tallyctl/tree/cuts.h"
 #include "cmd/tallyctl/history/rename.h"
@@ -216,7 +218,7 @@ static int blame_list(struct blame *b, struct span path, uint64_t revision)
 	return status;
 }
 
-int ctl_blame(struct ctl *ctl)
+static int ctl_blame(struct ctl *ctl)
 {
 	struct blame b = {.ctl = ctl, .contents = xcalloc(CONTENTS_MAX, sizeof(*b.contents))};
 	struct span path;
@@ -234,3 +236,18 @@ int ctl_blame(struct ctl *ctl)
 	free(b.contents);
 	return status;
 }
+
+const struct ctl_command blame_command = {
+	.name = "blame",
+	.arguments = "FILE",
+	.arguments_min = 1,
+	.arguments_max = 1,
+	.options = (const struct ctl_option[]){HISTORY_CONSISTENCY, {0}},
+	.run = ctl_blame,
+	.reads_history = true,
+	.path = MARK_PATH_FIRST,
+	.summary = "show who last changed each line of a file",
+	.help = "Prints each line of FILE with the change that introduced it. The columns are\n"
+		"REV TIME NODE USER LINE.\n",
+	.example = "  tallyctl blame nginx/site.conf\n",
+};

@@ -1,7 +1,6 @@
 /* tallyctl compact REV PATH: deletes the history of one file or directory, such as a leaked
  * password, and says where old versions may survive. */
-#include "base/escape.h"
-#include "ext/mirror/inventory/copy_walk.h"
+#include "cmd/tallyctl/ext.h"
 #include "cmd/tallyctl/history/old_names.h"
 #include "cmd/tallyctl/history/unsaved.h"
 #include "cmd/tallyctl/locate/locate.h"
@@ -9,7 +8,7 @@
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/table.h"
 #include "store/command/definitions.h"
-#include "store/command/tree.h"
+#include "store/health/report.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -92,69 +91,28 @@ static void warn_of_machine(json_t *names, const char *kind, const char *name, c
 		ctl_message("warning: the %s %s %s", kind, name, why);
 }
 
-/* Returns true if an adopted copy that overlaps `path` may not have installed its newest files. */
-static bool copy_is_behind(const struct copy_report *r, struct span path)
-{
-	const struct span name = span_of_string(r->path);
-
-	return r->kind != COPY_KIND_ON_CHANGE && (tree_has(name, path) || tree_has(path, name)) &&
-	       (r->outcome == COPY_REPORT_WAITING || r->outcome == COPY_REPORT_STOPPED ||
-		r->outcome >= COPY_REPORT_CONFLICT);
-}
-
-/* Warns once of each running machine that has such a copy, and adds it to `names`. */
-static void warn_of_copies(const struct inventory *c, struct span path, json_t *names)
-{
-	const char *named = NULL;
-	char why[400];
-
-	for (struct copy_walk at = {.inventory = c}; copy_walk_next(&at);) {
-		if (at.silent || at.machine == named || !copy_is_behind(&at.copy, path))
-			continue;
-		snprintf(why, sizeof(why),
-			 "may keep an old version until its copy %.200s (%s) is in sync: see "
-			 "tallyctl status",
-			 at.copy.path, copy_report_outcome_name(at.copy.outcome));
-		escape_message(why);
-		warn_of_machine(names, at.is_mirror ? "mirror" : "member", named = at.machine, why);
-	}
-}
-
 /* Warns of the members and mirrors that keep the versions for now. Returns their names. */
 static json_t *warn_of_machines(struct ctl *ctl, struct span path)
 {
-	static const char off[] = "is off or unreachable: it erases its data when it returns";
-	struct client_call call = {.endpoint = CLIENT_ANY};
 	json_t *names = json_array();
-	struct inventory c;
 	struct overview v;
 
 	const bool knows_members = ctl_overview(ctl, &v);
 	for (unsigned i = 0; knows_members && i < v.count; i++)
 		if (!overview_is_up(&v.members[i]))
-			warn_of_machine(names, "member", v.members[i].who.name, off);
+			warn_of_machine(names, "member", v.members[i].who.name, LAGGARD_IS_OFF);
 	for (unsigned i = 0; knows_members && i < v.count; i++)
 		if (v.members[i].report.health_code == HEALTH_UNSAVED &&
 		    &v.members[i] != overview_self(&v))
 			ctl_message("note: the member %s has unsaved files, and may keep those of "
 				    "new files: check `tallyctl unsaved` there afterwards",
 				    v.members[i].who.name);
-	if (!inventory_fetch(ctl, &call, &c) || !knows_members)
+	if (!followers_find_laggards(ctl, path, &(struct laggards){warn_of_machine, names}) ||
+	    !knows_members)
 		ctl_message("warning: some machines may be off: see tallyctl status");
-	for (const struct fleet_row *row = c.rows; row < c.rows + c.count; row++) {
-		const char *name = row->sender.name[0] ? row->sender.name : row->label.name;
-		if (row->refused)
-			warn_of_machine(names, "mirror", name,
-					"does not follow, so it keeps its data");
-		else if (fleet_row_is_silent(row))
-			warn_of_machine(names, "mirror", name, off);
-	}
-	warn_of_copies(&c, path, names);
 	if (json_array_size(names) > LISTED_MAX)
 		ctl_message("warning: %zu more machines keep their data: see tallyctl mirror list",
 			    json_array_size(names) - LISTED_MAX);
-	inventory_done(&c);
-	client_call_done(&call);
 	return names;
 }
 

@@ -15,6 +15,8 @@
 #include "base/clock.h"
 #include "base/escape.h"
 #include "base/hash_table.h"
+#include "cmd/tallyctl/command.h"
+#include "cmd/tallyctl/history/reading.h"
 #include "cmd/tallyctl/tree/changes.h"
 #include "cmd/tallyctl/tree/cuts.h"
 #include "cmd/tallyctl/history/fast_import.h"
@@ -429,7 +431,7 @@ static int export_run(struct exporter *x)
 	return CTL_DONE;
 }
 
-int ctl_export_begin(struct ctl *ctl)
+static int ctl_export_begin(struct ctl *ctl)
 {
 	if (ctl->options->json)
 		return ctl_misuse("export writes a stream for git fast-import, and has no --json");
@@ -439,7 +441,7 @@ int ctl_export_begin(struct ctl *ctl)
 	return CTL_CONTINUE;
 }
 
-int ctl_export(struct ctl *ctl)
+static int ctl_export(struct ctl *ctl)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	struct exporter x = {.ctl = ctl, .end = ctl->location->revision};
@@ -462,3 +464,22 @@ int ctl_export(struct ctl *ctl)
 	hash_table_free(&x.by_key);
 	return status;
 }
+
+const struct ctl_command export_command = {
+	.name = "export",
+	.arguments = "PATH",
+	.arguments_min = 1,
+	.arguments_max = 1,
+	.options = (const struct ctl_option[]){HISTORY_CONSISTENCY, {0}},
+	.begin = ctl_export_begin,
+	.run = ctl_export,
+	.reads_history = true,
+	.path = MARK_PATH_FIRST,
+	.summary = "write the history of a path for git fast-import",
+	.help = "Writes the history of PATH as a stream for \"git fast-import\", with one commit\n"
+		"per save on the branch main. A later export repeats these commits, unless\n"
+		"history was deleted. Private files are included, but git can't hold their\n"
+		"owners and modes, so protect the repository. Create that first, as with\n"
+		"\"git init -b main review\".\n",
+	.example = "  tallyctl export nginx | git -C review fast-import\n",
+};

@@ -9,4 +9,12 @@
  * Returns an enum ctl_exit, and has printed any error. */
 int reading_begin(struct ctl *ctl);
 
+/* The row of --consistency in the options of a command that reads the history. */
+/* clang-format off */
+#define HISTORY_CONSISTENCY \
+	{"consistency", "serial|linearizable", \
+	 "serial does not wait for a quorum; linearizable fails without one", \
+	 FIELD_AS(serial, consistency)}
+/* clang-format on */
+
 #endif

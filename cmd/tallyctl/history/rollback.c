@@ -1,5 +1,6 @@
 /* tallyctl rollback: finds the revision that the user means, and restores a path to it. */
-#include "ext/adopt/copy/arguments.h"
+#include "cmd/tallyctl/command.h"
+#include "cmd/tallyctl/ext.h"
 #include "cmd/tallyctl/history/version_arg.h"
 #include "cmd/tallyctl/tree/publish.h"
 #include "cmd/tallyctl/tree/listing.h"
@@ -7,7 +8,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-int ctl_rollback(struct ctl *ctl)
+static int ctl_rollback(struct ctl *ctl)
 {
 	uint64_t revision = 0;
 	struct span path;
@@ -31,3 +32,25 @@ int ctl_rollback(struct ctl *ctl)
 	json_decref(files);
 	return status;
 }
+
+static const struct ctl_option rollback_options[] = {
+	{"dry-run", NULL, "only list what would change", FIELD(dry_run)},
+	COMMIT_OPTIONS,
+	{0},
+};
+const struct ctl_command rollback_command = {
+	.name = "rollback",
+	.arguments = "PATH REV",
+	.arguments_min = 2,
+	.arguments_max = 2,
+	.options = rollback_options,
+	.run = ctl_rollback,
+	.path = MARK_PATH_AND_REVISION,
+	.everyday = true,
+	.summary = "restore a file or directory to an earlier revision",
+	.help = "Restores PATH to its state at REV, in one new revision. Files that were added\n"
+		"since then are deleted. Give / as PATH to roll back everything.\n"
+		"REV can be a revision (120), a time (2026-11-22T10:00:00Z), an age (10m), or -1\n"
+		"for the state before the latest change. It may also come before PATH.\n",
+	.example = "  tallyctl rollback nginx 120\n",
+};

@@ -2,7 +2,8 @@
 #include "cmd/tallyctl/history/unsaved.h"
 
 #include "base/clock.h"
-#include "ext/adopt/copy/content.h"
+#include "base/read_whole.h"
+#include "cmd/tallyctl/command.h"
 #include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/question.h"
 #include "cmd/tallyctl/service/node_config.h"
@@ -13,6 +14,7 @@
 
 #include <fcntl.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 
@@ -208,7 +210,7 @@ static int use_content(struct ctl *ctl, const struct unsaved_files *f, const cha
 	int status;
 
 	unsaved_content_path(f->data, f->all, path);
-	const int error = copy_read_file(AT_FDCWD, path, &texts[NEW]);
+	const int error = read_whole(AT_FDCWD, path, &texts[NEW]);
 	if (error)
 		status = ctl_refuse("cannot read %s: %s", path, strerror(-error));
 	else if (!f->all->key[0] || texts[NEW].size != f->all->size)
@@ -238,7 +240,7 @@ static int discard(struct ctl *ctl, const struct unsaved_files *f)
 	return status;
 }
 
-int ctl_unsaved(struct ctl *ctl)
+static int ctl_unsaved(struct ctl *ctl)
 {
 	const char *action = ctl->args_count > 0 ? ctl->args[0] : "list";
 	const bool lists = strcmp(action, "list") == 0, discards = strcmp(action, "discard") == 0;
@@ -265,3 +267,18 @@ int ctl_unsaved(struct ctl *ctl)
 	free(f.all);
 	return status;
 }
+
+const struct ctl_command unsaved_command = {
+	.name = "unsaved",
+	.arguments = "list | diff ID | restore ID | discard ID",
+	.arguments_max = 2,
+	.run = ctl_unsaved,
+	.summary = "list, restore or discard files that could not be saved",
+	.help = "If the cluster cannot store what a program has written, the node keeps that\n"
+		"file on its own disk. This lists those files, with the columns ID TIME OWNER\n"
+		"MODE BYTES REASON CONTENT PATH. CONTENT is partial if the writer may not have\n"
+		"finished. \"diff\" compares one with the cluster's file. \"restore\" stores it,\n"
+		"unless the file has changed since, and \"discard\" deletes it. A PATH that is\n"
+		"listed only once can stand for its ID.\n",
+	.example = "  tallyctl unsaved restore 5f0c91d2\n",
+};

@@ -1,4 +1,5 @@
 /* tallyctl get: prints a file, or the files whose keys have a prefix. */
+#include "cmd/tallyctl/command.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/revision_arg.h"
@@ -98,7 +99,7 @@ static uint8_t get_flags(const struct ctl_options *o)
 			 (o->key.count_only ? REQUEST_COUNT_ONLY : 0));
 }
 
-int ctl_get(struct ctl *ctl)
+static int ctl_get(struct ctl *ctl)
 {
 	const struct ctl_options *o = ctl->options;
 	struct get_output out = {.options = o};
@@ -145,3 +146,32 @@ int ctl_get(struct ctl *ctl)
 	get_output_end(&out);
 	return CTL_DONE;
 }
+
+static const struct ctl_option get_options[] = {
+	{"prefix", NULL,
+	 "match all keys that start with KEY; for a directory, add a trailing slash",
+	 FIELD(key.prefix)},
+	{"rev", "N", "read as of a revision (120), a time, or an age (10m)",
+	 FIELD_AS(key.rev, revision_or_zero)},
+	{"consistency", "serial|linearizable",
+	 "serial works without a quorum, but may return stale data", FIELD_AS(serial, consistency)},
+	{"limit", "N", "print at most N keys", FIELD(key.limit)},
+	{"keys-only", NULL, "print only the keys, not their contents", FIELD(key.keys_only)},
+	{"count-only", NULL, "print only the number of keys", FIELD(key.count_only)},
+	{0},
+};
+const struct ctl_command get_command = {
+	.name = "get",
+	.arguments = "KEY",
+	.arguments_min = 1,
+	.arguments_max = 1,
+	.options = get_options,
+	.run = ctl_get,
+	.reads_keys = true,
+	.path = MARK_KEY_FIRST,
+	.heading = "Use files as keys, without a mount",
+	.summary = "print or list files without using the mount",
+	.help = "Prints the contents of the file KEY. A key is the file's path relative to the\n"
+		"mount point, without a leading slash.\n",
+	.example = "  tallyctl get conf/ --prefix --keys-only\n",
+};

@@ -1,4 +1,5 @@
 /* tallyctl lease: lists and revokes leases. */
+#include "cmd/tallyctl/command.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/question.h"
@@ -91,7 +92,7 @@ static int lease_list_command(struct ctl *ctl)
 	return status;
 }
 
-int ctl_lease(struct ctl *ctl)
+static int ctl_lease(struct ctl *ctl)
 {
 	const char *what = ctl->args[0];
 
@@ -101,3 +102,16 @@ int ctl_lease(struct ctl *ctl)
 		return lease_list_command(ctl);
 	return ctl_misuse("lease: expected list or revoke ID");
 }
+
+const struct ctl_command lease_command = {
+	.name = "lease",
+	.arguments = "list | revoke ID",
+	.arguments_min = 1,
+	.arguments_max = 2,
+	.run = ctl_lease,
+	.summary = "list or revoke leases",
+	.help = "\"lease list\" prints the IDs of all leases. They belong to locks, unconfirmed\n"
+		"publishes, on-change --rolling, and etcd clients. \"lease revoke\" cancels a\n"
+		"lease and deletes its keys.\n",
+	.example = "  tallyctl lease list\n",
+};

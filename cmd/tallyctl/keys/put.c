@@ -1,4 +1,5 @@
 /* tallyctl put and del: these commands write and delete a key. */
+#include "cmd/tallyctl/command.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/question.h"
 
@@ -48,7 +49,7 @@ static int write_and_print(struct ctl *ctl, const struct rpc_request *r, const c
 	return rc;
 }
 
-int ctl_put(struct ctl *ctl)
+static int ctl_put(struct ctl *ctl)
 {
 	struct writer from_stdin = {0};
 	const char *value = ctl->args_count > 1 ? ctl->args[1] : "-";
@@ -97,7 +98,7 @@ static int del_confirm(struct ctl *ctl, struct span key)
 	return status;
 }
 
-int ctl_del(struct ctl *ctl)
+static int ctl_del(struct ctl *ctl)
 {
 	bool recursive = ctl->options->key.recursive;
 	struct rpc_request r = {.type = REQUEST_DELETE,
@@ -113,3 +114,35 @@ int ctl_del(struct ctl *ctl)
 	int status = recursive && question_wanted(ctl) ? del_confirm(ctl, r.key) : CTL_DONE;
 	return status == CTL_DONE ? write_and_print(ctl, &r, "deleted") : status;
 }
+
+const struct ctl_command put_command = {
+	.name = "put",
+	.arguments = "KEY [VALUE | -]",
+	.arguments_min = 1,
+	.arguments_max = 2,
+	.run = ctl_put,
+	.path = MARK_KEY_FIRST,
+	.summary = "write a file",
+	.help = "Writes VALUE to the file KEY, creating missing directories. If VALUE is - or is\n"
+		"omitted, put reads standard input.\n",
+	.example = "  tallyctl put conf/app colour=green\n",
+};
+
+static const struct ctl_option del_options[] = {
+	{"recursive", NULL, "also delete everything below KEY", FIELD(key.recursive)},
+	/* etcdctl has this option. `del` takes it only to advise --recursive. */
+	{"prefix", NULL, NULL, FIELD(key.prefix)},
+	{0},
+};
+const struct ctl_command del_command = {
+	.name = "del",
+	.arguments = "KEY",
+	.arguments_min = 1,
+	.arguments_max = 1,
+	.options = del_options,
+	.run = ctl_del,
+	.path = MARK_KEY_FIRST,
+	.summary = "delete a file or a directory",
+	.help = "Deletes KEY. Its earlier versions remain in the history.\n",
+	.example = "  tallyctl del conf --recursive\n",
+};

@@ -1,4 +1,5 @@
 /* tallyctl watch: prints a line for each change as it happens, until the user interrupts it. */
+#include "cmd/tallyctl/command.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/revision_arg.h"
@@ -128,7 +129,7 @@ static void watch_whole_tree(const struct ctl *ctl, struct rpc_request *r)
 	}
 }
 
-int ctl_watch(struct ctl *ctl)
+static int ctl_watch(struct ctl *ctl)
 {
 	const struct ctl_key_options *o = &ctl->options->key;
 	struct revision_arg given;
@@ -151,3 +152,25 @@ int ctl_watch(struct ctl *ctl)
 	ctl_catch_interrupts();
 	return watch_until_interrupted(ctl, &r);
 }
+
+static const struct ctl_option watch_options[] = {
+	{"prefix", NULL,
+	 "match all keys that start with KEY; for a directory, add a trailing slash",
+	 FIELD(key.prefix)},
+	{"rev", "N", "start at a revision (120), a time, or an age (10m)",
+	 FIELD_AS(key.rev, revision_or_zero)},
+	{0},
+};
+const struct ctl_command watch_command = {
+	.name = "watch",
+	.arguments = "KEY",
+	.arguments_min = 1,
+	.arguments_max = 1,
+	.options = watch_options,
+	.run = ctl_watch,
+	.reads_keys = true,
+	.path = MARK_KEY_FIRST,
+	.summary = "print changes as they happen",
+	.help = "Prints one line per change at or below KEY, until you interrupt it.\n",
+	.example = "  tallyctl watch nginx\n",
+};

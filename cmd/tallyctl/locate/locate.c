@@ -392,8 +392,8 @@ static int translate_all_only(struct search *s)
 	int status = CTL_DONE;
 	bool whole = false;
 
-	for (unsigned i = 0; status == CTL_DONE && s->options->mirror.only[i]; i++)
-		status = translate_only(s, s->options->mirror.only[i], &whole);
+	for (unsigned i = 0; status == CTL_DONE && s->options->only[i]; i++)
+		status = translate_only(s, s->options->only[i], &whole);
 	if (whole)
 		s->out->only.size = 0;
 	return status;

@@ -6,29 +6,10 @@
 #ifndef TALLY_CMD_TALLYCTL_LOCATE_LOCATE_H
 #define TALLY_CMD_TALLYCTL_LOCATE_LOCATE_H
 
-#include "cmd/tallyctl/ctl.h"
-#include "ext/mirror/feed/paths.h"
+#include "cmd/tallyctl/command.h"
+#include "store/command/paths.h"
 
 #include <limits.h>
-
-/* Tells which argument of a command names a file, and whether it is a PATH or a KEY. A relative
- * PATH starts at the working directory, and a KEY at the cluster's root. Outside a mount, a
- * PATH starts at the root too, unless it leads into a mount. */
-enum ctl_path_mark {
-	MARK_NONE,
-	MARK_KEY_FIRST,
-	MARK_PATH_FIRST,
-	MARK_FILE, /* The first argument is a PATH. In a copy, it means the shared file. */
-	/* The last argument is a PATH, unless it is a revision or a time, as in `diff 120 130`. */
-	MARK_PATH_OR_REVISION_LAST,
-	/* The two arguments are a PATH and a revision or -N. ctl_locate puts the PATH first. */
-	MARK_PATH_AND_REVISION,
-	/* The second argument, if any, is a PATH. In a copy, it means the shared file. */
-	MARK_PATH_AFTER_REVISION,
-	/* The first argument is a local path, and stays one. Its copy, if any, selects the node. */
-	MARK_COPY,
-	MARK_COPY_OR_TO, /* The value of --to is a PATH. Without it, this is like MARK_COPY. */
-};
 
 struct ctl_location {
 	/* The endpoints to connect to. Each mount point that the user gave is replaced by its

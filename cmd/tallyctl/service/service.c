@@ -5,7 +5,6 @@
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/progress.h"
-#include "ext/keep_mount/keeper.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -383,13 +382,4 @@ int daemon_stop_for_restart(const char *data)
 		poll(NULL, 0, CHECK_MS);
 	}
 	return CTL_DONE;
-}
-
-/* Stops the daemon, and first its keeper, so that the mount is not held open. */
-int daemon_terminate(const char *data)
-{
-	if (daemon_check_reachable(data) != CTL_DONE)
-		return CTL_REFUSED;
-	keeper_end(data);
-	return daemon_stop_for_restart(data);
 }

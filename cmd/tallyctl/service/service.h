@@ -59,7 +59,5 @@ bool daemon_is_detached(const char *data);
 int daemon_check_reachable(const char *data);
 /* Stops the daemon of this data directory, if one runs, and waits until it exits. */
 int daemon_stop_for_restart(const char *data);
-/* Works like daemon_stop_for_restart, but also unmounts a mount that keep_mount= holds open. */
-int daemon_terminate(const char *data);
 
 #endif

@@ -5,6 +5,7 @@
 #include "ext/adopt/copy/arguments.h"
 
 #include "base/shell_word.h"
+#include "cmd/tallyctl/command.h"
 #include "ext/adopt/copy/copies.h"
 #include "ext/adopt/copy/diff.h"
 #include "ext/adopt/copy/load.h"
@@ -15,10 +16,18 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+/* The options of `pull`. At most one may be set. */
+static struct {
+	bool force;  /* Discard local edits. */
+	bool follow; /* Keep the copy in sync until interrupted. */
+	bool repair; /* Only roll back an install that a crash has interrupted. */
+} pull_given;
 
 bool copy_locate(const char *path, struct copied_path *out)
 {
@@ -96,7 +105,7 @@ int copy_refuse_if_edited(const struct ctl *ctl)
 /* Locks a copy, and rolls back an interrupted install. --repair restores only the files. */
 int copy_open_recovered(const struct ctl_options *o, const char *id, struct copy *c)
 {
-	if (copy_lock(id, c) && o->pull.repair)
+	if (copy_lock(id, c) && pull_given.repair)
 		return copy_repair(c);
 	const int status = copy_options_refuse(&c->options);
 	return status == CTL_DONE && !o->dry_run ? copy_recover(o, c) : status;
@@ -115,17 +124,16 @@ int copy_recover_first(const struct ctl *ctl, const char *path)
 				   ? copy_open_to_read(argument.id, &c)
 				   : copy_open_recovered(ctl->options, argument.id, &c);
 	/* The service (--follow) must start even if that has failed, to report the failure. */
-	const bool continues =
-		ctl->options->pull.follow ? !c.options.problem[0] : status == CTL_DONE;
+	const bool continues = pull_given.follow ? !c.options.problem[0] : status == CTL_DONE;
 	if (continues && argument.is_part && c.origin && !copy_files_find(&c.base, argument.path) &&
 	    faccessat(AT_FDCWD, argument.path, F_OK, AT_SYMLINK_NOFOLLOW) < 0)
 		ctl_message("warning: %s: %s", argument.path, strerror(errno));
 	copy_close(&c);
-	return continues && !ctl->options->pull.repair ? CTL_CONTINUE : status;
+	return continues && !pull_given.repair ? CTL_CONTINUE : status;
 }
 
 /* Shows the local edits of all copies, or those at the only argument if that is in a copy. */
-int ctl_diff_begin(struct ctl *ctl)
+int copy_diff_begin(struct ctl *ctl)
 {
 	const char *path = ctl->args[0];
 	struct copy_options o;
@@ -145,22 +153,20 @@ int ctl_diff_begin(struct ctl *ctl)
 	return copy_diff(ctl, real);
 }
 
-int ctl_pull_begin(struct ctl *ctl)
+static int ctl_pull_begin(struct ctl *ctl)
 {
-	const struct ctl_pull_options *o = &ctl->options->pull;
-
-	if (ctl->args_count == 0 && (o->force || o->follow || o->repair))
+	if (ctl->args_count == 0 && (pull_given.force || pull_given.follow || pull_given.repair))
 		return ctl_misuse("pull --%s needs the path of a copy; `tallyctl adopt` lists them",
-				  o->force    ? "force"
-				  : o->follow ? "follow"
-					      : "repair");
+				  pull_given.force    ? "force"
+				  : pull_given.follow ? "follow"
+						      : "repair");
 	if (ctl->args_count == 0)
 		return CTL_CONTINUE;
-	if (ctl->args_count > 1 && !o->force)
+	if (ctl->args_count > 1 && !pull_given.force)
 		return ctl_misuse("pull takes several paths only with --force: give one");
-	if (ctl->options->dry_run && (o->follow || o->repair))
+	if (ctl->options->dry_run && (pull_given.follow || pull_given.repair))
 		return ctl_misuse("--dry-run can't be used with --follow or --repair");
-	if (o->force + o->follow + o->repair <= 1)
+	if (pull_given.force + pull_given.follow + pull_given.repair <= 1)
 		return copy_recover_first(ctl, ctl->args[0]);
 	return ctl_misuse("give only one of --force, --follow and --repair; to discard all future "
 			  "edits, use adopt --edits revert");
@@ -238,7 +244,7 @@ static int pull_all(struct ctl *ctl)
 	return status;
 }
 
-int ctl_pull(struct ctl *ctl)
+static int ctl_pull(struct ctl *ctl)
 {
 	struct copy_argument argument;
 	struct copy_files forced = {0};
@@ -247,16 +253,51 @@ int ctl_pull(struct ctl *ctl)
 		return pull_all(ctl);
 	if (copy_find_argument(ctl->args[0], &argument) != CTL_DONE)
 		return CTL_REFUSED;
-	if (ctl->options->pull.follow)
+	if (pull_given.follow)
 		return copy_follow(ctl, argument.id);
-	int status = ctl->options->pull.force ? list_forced(ctl, argument.id, &forced) : CTL_DONE;
+	int status = pull_given.force ? list_forced(ctl, argument.id, &forced) : CTL_DONE;
 	/* The edit may be what has cut this machine off, so don't wait for the whole timeout. */
-	if (status == CTL_DONE && ctl->options->pull.force && ctl->client &&
-	    !copy_reaches_cluster(ctl, 0))
+	if (status == CTL_DONE && pull_given.force && ctl->client && !copy_reaches_cluster(ctl, 0))
 		status = CTL_NO_ANSWER;
 	if (status == CTL_DONE)
 		status = pull_copy(ctl, argument.id, argument.path,
-				   ctl->options->pull.force ? &forced : NULL);
+				   pull_given.force ? &forced : NULL);
 	copy_files_free(&forced);
 	return status;
 }
+
+static int pull_without_node(struct ctl *ctl)
+{
+	if (!pull_given.force || ctl_interrupted())
+		return CTL_NO_ANSWER;
+	ctl_message("could not reach the cluster, so this machine's last good files are used");
+	return ctl_pull(ctl);
+}
+
+static const struct ctl_option pull_options[] = {
+	{"force", NULL, "discard local edits at or below PATH, and print where they were saved",
+	 OWN(pull_given.force)},
+	{"follow", NULL, "keep the copy in sync until interrupted, as its service does",
+	 OWN(pull_given.follow)},
+	{"repair", NULL, "only roll back an install that was interrupted by a crash",
+	 OWN(pull_given.repair)},
+	{"dry-run", NULL, "only list what would change, and run no command", FIELD(dry_run)},
+	{0},
+};
+const struct ctl_command pull_command = {
+	.name = "pull",
+	.arguments = "[PATH...]",
+	.arguments_max = INT_MAX,
+	.options = pull_options,
+	.begin = ctl_pull_begin,
+	.run = ctl_pull,
+	.without_node = pull_without_node,
+	.expects_outage = true,
+	.path = MARK_COPY,
+	.everyday = true,
+	.summary = "update an adopted copy now, or discard its local edits",
+	.help = "Tests, installs and loads the cluster's latest changes for the adopted copy\n"
+		"that contains PATH, or for all copies. Local edits are kept unless you give\n"
+		"--force, which needs a PATH. Without a quorum, it restores the last good files.\n",
+	.example = "  tallyctl pull /etc/nginx/nginx.conf --force\n",
+};

@@ -2,17 +2,10 @@
 #ifndef TALLY_EXT_ADOPT_COPY_ARGUMENTS_H
 #define TALLY_EXT_ADOPT_COPY_ARGUMENTS_H
 
+#include "cmd/tallyctl/ext.h"
 #include "ext/adopt/copy/state.h"
 #include "cmd/tallyctl/locate/locate.h"
 
-/* If `path` is in a usable copy, fills `out` with its key and node, and returns true. */
-bool copy_locate(const char *path, struct copied_path *out);
-/* Appends ##NODE to the key if the path argument names a copy of this node's variant. Returns an
- * enum ctl_exit, and has printed any error. */
-int copy_locate_variant(struct ctl *ctl, struct ctl_location *l);
-/* Refuses `undo` or `rollback` of a local path that has unpublished edits, because the user then
- * probably means those. Returns an enum ctl_exit. */
-int copy_refuse_if_edited(const struct ctl *ctl);
 /* Returns true if `ctl` is connected to the node of a copy that has no problem. */
 bool copy_uses_node(const struct copy_options *o, const struct ctl *ctl);
 

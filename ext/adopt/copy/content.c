@@ -3,6 +3,7 @@
 #include "ext/adopt/copy/content.h"
 
 #include "base/alloc.h"
+#include "base/read_whole.h"
 #include "ext/adopt/copy/local.h"
 
 #include <dirent.h>
@@ -18,21 +19,6 @@
 #define HEX_BYTES (2 * TREE_DIGEST_BYTES + 1)
 /* So many contents get an fsync each. A changed file has an old and a new content. */
 #define SINGLE_SYNCS_MAX (2 * COPY_SINGLE_SYNCS_MAX)
-
-int copy_read_file(int dir, const char *name, struct writer *out)
-{
-	char block[65536];
-	ssize_t got;
-	int fd = openat(dir, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
-
-	if (fd < 0)
-		return -errno;
-	while ((got = read(fd, block, sizeof(block))) > 0)
-		writer_raw(out, block, (size_t)got);
-	int error = got < 0 ? -errno : 0;
-	close(fd);
-	return error;
-}
 
 int copy_write_all(int fd, const struct writer *bytes)
 {
@@ -113,7 +99,7 @@ int copy_content_get(const struct copy *c, const struct copy_file *f, struct wri
 	char path[sizeof(FOLDER) + HEX_BYTES];
 
 	content_path(f, path);
-	int error = copy_read_file(c->fd, path, out);
+	int error = read_whole(c->fd, path, out);
 	if (error)
 		return error == -ENOENT ? -EBADMSG : error;
 	return content_check(f, out);

@@ -24,8 +24,6 @@ int copy_content_sync(struct copy *c);
 /* Removes the contents that neither file list of the state (c->good, c->base) refers to. */
 void copy_content_prune(const struct copy *c);
 
-/* Appends the whole file `name` in the directory `dir` to `out`. */
-int copy_read_file(int dir, const char *name, struct writer *out);
 /* Creates or overwrites a private file. After a failure, the file does not exist. */
 int copy_write_file(int dir, const char *name, const struct writer *bytes, enum copy_sync sync);
 int copy_write_all(int fd, const struct writer *bytes);

@@ -2,12 +2,10 @@
 #ifndef TALLY_EXT_ADOPT_COPY_DIFF_H
 #define TALLY_EXT_ADOPT_COPY_DIFF_H
 
+#include "cmd/tallyctl/ext.h"
 #include "ext/adopt/copy/copies.h"
 #include "ext/adopt/copy/files.h"
 
-/* Runs `tallyctl diff PATH` for a local path. Only a copy that has had no good pass needs a node.
- * For that, it returns CTL_CONTINUE if `ctl` has no client. Otherwise returns an exit status. */
-int copy_diff(struct ctl *ctl, const char *path);
 /* Runs `tallyctl diff` without arguments, and without a node. Returns an exit status. */
 int copy_diff_all(struct ctl *ctl, const struct copy_list *all);
 /* Counts the unpublished edits of a copy at or below a path. One that has had no good pass has

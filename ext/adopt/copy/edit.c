@@ -12,7 +12,9 @@
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "base/random.h"
+#include "base/read_whole.h"
 #include "base/shell_word.h"
+#include "cmd/tallyctl/command.h"
 #include "ext/adopt/copy/arguments.h"
 #include "ext/adopt/copy/content.h"
 #include "ext/adopt/copy/diff.h"
@@ -39,6 +41,13 @@
 #include <sys/vfs.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+/* The options. Each is zero or NULL if it was not given. */
+static struct {
+	bool merge;         /* The unpublished edit of the local file. */
+	const char *undo;   /* The opposite of this revision, or NULL. */
+	const char *resume; /* The private file of an earlier edit, or NULL. */
+} given;
 
 /* How often a commit is tried if history keeps being deleted under it. */
 #define ATTEMPTS_MAX 5
@@ -100,7 +109,7 @@ static int refuse_if_edited(const struct edit *e)
 {
 	size_t count = 0;
 
-	if (!e->id[0] || e->options.edit.merge)
+	if (!e->id[0] || given.merge)
 		return CTL_DONE;
 	const int status = copy_count_edits(e->id, e->path, &count);
 	if (count == 0)
@@ -183,13 +192,12 @@ static int download(struct edit *e)
 /* Reads the change that the options name, if any. */
 static int read_merge(struct edit *e)
 {
-	const struct ctl_edit_options *o = &e->options.edit;
 
-	if (o->merge + !!o->undo + !!o->resume > 1)
+	if (given.merge + !!given.undo + !!given.resume > 1)
 		return ctl_misuse("give only one of --merge, --undo and --resume");
-	if (!(e->merges = o->merge || o->undo || o->resume))
+	if (!(e->merges = given.merge || given.undo || given.resume))
 		return CTL_DONE;
-	int status = o->resume ? merge_read_kept(&e->merge, o->resume) : CTL_DONE;
+	int status = given.resume ? merge_read_kept(&e->merge, given.resume) : CTL_DONE;
 	if (status != CTL_DONE)
 		return status;
 	/* Only a new file may be missing. A deleted one would return without its permissions. */
@@ -198,12 +206,12 @@ static int read_merge(struct edit *e)
 				  "was deleted, restore it first: tallyctl undo %s%s",
 				  e->path, shell_word(e->ctl.location->whole_path).text,
 				  paste_node());
-	if (o->resume)
+	if (given.resume)
 		return CTL_DONE;
-	if (o->merge)
+	if (given.merge)
 		return e->id[0] ? merge_read_local(&e->merge, e->id, e->path, e->result.path)
 				: ctl_refuse("%s is in no copy, so it has no local edit", e->path);
-	status = revision_arg_resolve(&e->ctl, o->undo, &e->undone);
+	status = revision_arg_resolve(&e->ctl, given.undo, &e->undone);
 	return status == CTL_DONE ? merge_read_undo(&e->merge, &e->ctl, e->result.path, e->undone)
 				  : status;
 }
@@ -266,7 +274,7 @@ static int run_editor(struct edit *e)
 			"the editor (%s) failed or was interrupted; look for its swap file in %s",
 			command, e->directory);
 	writer_clear(&e->texts[NEW]);
-	const int error = copy_read_file(AT_FDCWD, e->file, &e->texts[NEW]);
+	const int error = read_whole(AT_FDCWD, e->file, &e->texts[NEW]);
 	crypto_generichash(e->digests, TREE_DIGEST_BYTES, e->texts[NEW].data, e->texts[NEW].size,
 			   NULL, 0);
 	return error ? ctl_refuse("%s: %s", e->file, strerror(-error)) : CTL_DONE;
@@ -448,7 +456,7 @@ static int report(struct edit *e)
 	struct copy_pass pass = {.quiet = true, .skips_rejected = true};
 
 	/* A merge that leaves the shared text as it is still has to replace the local edit. */
-	const bool pulls = !e->options.commit.no_wait && (is_changed(e) || e->options.edit.merge);
+	const bool pulls = !e->options.commit.no_wait && (is_changed(e) || given.merge);
 	e->options.commit.no_wait |= !is_changed(e);
 	const int status = publish_report(&e->ctl, &e->result, e->ctl.location->whole_path, NULL);
 	fflush(stdout);
@@ -472,11 +480,11 @@ static int edit_and_save(struct edit *e)
 			break;
 	if (status == CTL_DONE && is_changed(e))
 		status = review(e);
-	if (status == CTL_DONE && e->options.edit.merge)
+	if (status == CTL_DONE && given.merge)
 		status = save_merged(e);
 	else if (status == CTL_DONE && is_changed(e))
 		status = save(e);
-	if (status == CTL_REFUSED && !e->options.edit.merge)
+	if (status == CTL_REFUSED && !given.merge)
 		offer_resume(e);
 	if (status != CTL_DONE) {
 		ctl_message("%s; your text is in %s",
@@ -485,12 +493,12 @@ static int edit_and_save(struct edit *e)
 		return status;
 	}
 	nftw(e->directory, remove_entry, 1, FTW_DEPTH | FTW_PHYS);
-	if (e->options.edit.resume)
-		merge_remove_kept(e->options.edit.resume);
+	if (given.resume)
+		merge_remove_kept(given.resume);
 	return report(e);
 }
 
-int ctl_edit(struct ctl *ctl)
+static int ctl_edit(struct ctl *ctl)
 {
 	struct edit e = {.ctl = *ctl, .options = *ctl->options};
 	int status = ctl_tree_path(ctl->args[0], &e.result.path);
@@ -509,3 +517,32 @@ int ctl_edit(struct ctl *ctl)
 	}
 	return status;
 }
+
+static const struct ctl_option edit_options[] = {
+	{"merge", NULL, "keep both your unpublished edit and the cluster's change",
+	 OWN(given.merge)},
+	{"undo", "REV", "revert that revision in FILE, and keep later changes",
+	 OWN_AS(given.undo, revision)},
+	{"resume", "KEPT", "continue with the text that a refused edit has kept",
+	 OWN(given.resume)},
+	COMMIT_OPTIONS,
+	{0},
+};
+const struct ctl_command edit_command = {
+	.name = "edit",
+	.arguments = "FILE",
+	.arguments_min = 1,
+	.arguments_max = 1,
+	.options = edit_options,
+	.run = ctl_edit,
+	.path = MARK_FILE,
+	.everyday = true,
+	.summary = "edit, test and publish one file, like visudo",
+	.help = "Opens a private copy of FILE, which is in an adopted copy or in the mount, in\n"
+		"$VISUAL or $EDITOR. It then runs the copy's test, shows the diff, saves the file\n"
+		"unless someone else has changed it meanwhile, and waits like publish.\n"
+		"After a failure, your text stays in /var/tmp/tallyctl-edit.*, or below $TMPDIR.\n"
+		"With --merge, --undo or --resume, the editor opens a merge for you to review.\n",
+	.example = "  tallyctl edit app.conf\n"
+		   "  tallyctl edit /etc/nginx/nginx.conf -m 'add the shop'\n",
+};

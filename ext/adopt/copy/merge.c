@@ -3,6 +3,7 @@
 #include "ext/adopt/copy/merge.h"
 
 #include "base/path_trust.h"
+#include "base/read_whole.h"
 #include "base/shell_word.h"
 #include "ext/adopt/copy/content.h"
 #include "ext/adopt/copy/local.h"
@@ -89,7 +90,7 @@ static int read_trusted(const char *file, struct writer *out)
 
 	if (path_trust_content(file, &why) < 0)
 		return ctl_refuse("%s", why.text);
-	const int error = copy_read_file(AT_FDCWD, file, out);
+	const int error = read_whole(AT_FDCWD, file, out);
 	return error ? ctl_refuse("%s: %s", file, strerror(-error)) : CTL_DONE;
 }
 

@@ -11,6 +11,8 @@
 
 #include <limits.h>
 
+#define CTL_RELOADS_MAX 32
+#define CTL_RECIPES_MAX 32
 #define COPY_PATHS_MAX 64
 #define COPY_NEEDS_MAX 8
 #define COPY_FILE_BYTES (PATH_MAX + COPY_ID_BYTES + 32)

@@ -1,5 +1,5 @@
-/* tallyctl publish: sends the edits of one or more copies, or with --to a whole directory. Each
- * copy becomes a revision of its own, but all are tested before the first is committed. */
+/* tallyctl publish without --to: sends the edits of one or more copies. Each copy becomes a
+ * revision of its own, but all are tested before the first is committed. */
 #include "base/alloc.h"
 #include "base/shell_word.h"
 #include "ext/adopt/copy/arguments.h"
@@ -45,17 +45,11 @@ static int suggest_paths(const struct ctl_options *options)
 	return CTL_USAGE;
 }
 
-int ctl_publish_begin(struct ctl *ctl)
+int copy_publish_begin(struct ctl *ctl)
 {
 	const struct ctl_publish_options *o = &ctl->options->publish;
 	int status = CTL_CONTINUE;
 
-	if (o->to && ctl->args_count != 1)
-		return ctl_misuse("--to needs exactly one local directory");
-	if (o->to && o->force)
-		return ctl_misuse("--force is only for a copy; to publish one, leave out --to");
-	if (o->to)
-		return CTL_CONTINUE;
 	if (ctl->args_count == 0)
 		return suggest_paths(ctl->options);
 	if (o->excludes[0])
@@ -171,7 +165,7 @@ static int report_parts(struct ctl *ctl, struct part *parts, size_t count, int s
 }
 
 /* Runs `publish` without --to: tests all copies, commits each, and then waits for all. */
-static int publish_copies(struct ctl *ctl)
+int copy_publish(struct ctl *ctl)
 {
 	struct part *parts = xcalloc((size_t)ctl->args_count, sizeof(*parts));
 	size_t count = 0, committed = 0;
@@ -199,7 +193,7 @@ static int publish_copies(struct ctl *ctl)
 
 /* Refuses `publish DIR --to PATH` if DIR belongs to a copy, and PATH overlaps that copy's
  * source. */
-static int refuse_whole_publish(const char *directory, struct span path)
+int copy_refuse_whole_publish(const char *directory, struct span path)
 {
 	char real[PATH_MAX];
 	struct copy_options o;
@@ -214,16 +208,4 @@ static int refuse_whole_publish(const char *directory, struct span path)
 			    o.name, shell_word(real).text);
 	copy_options_free(&o);
 	return overlaps ? CTL_REFUSED : CTL_DONE;
-}
-
-int ctl_publish(struct ctl *ctl)
-{
-	struct span path;
-
-	if (!ctl->options->publish.to)
-		return publish_copies(ctl);
-	int status = publish_path(ctl->options->publish.to, &path);
-	if (status == CTL_DONE)
-		status = refuse_whole_publish(ctl->args[0], path);
-	return status == CTL_DONE ? publish_directory(ctl, path) : status;
 }

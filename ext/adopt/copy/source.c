@@ -11,7 +11,7 @@
 #include "cmd/tallyctl/tree/diff.h"
 #include "cmd/tallyctl/tree/publish.h"
 #include "store/command/command.h"
-#include "ext/mirror/feed/paths.h"
+#include "store/command/paths.h"
 
 #include <string.h>
 #include <sys/stat.h>

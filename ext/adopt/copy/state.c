@@ -19,6 +19,7 @@
 #include "base/dir_sync.h"
 #include "base/durable_file.h"
 #include "base/path_trust.h"
+#include "base/read_whole.h"
 #include "ext/adopt/copy/content.h"
 
 #include <errno.h>
@@ -58,7 +59,7 @@ uint64_t copy_state_stamp(const char *id)
 
 int copy_record_read(const struct copy *c, const char *name, struct writer *out)
 {
-	int error = copy_read_file(c->fd, name, out);
+	int error = read_whole(c->fd, name, out);
 
 	if (error || out->size < sizeof(uint32_t))
 		return error ? error : -EBADMSG;

@@ -6,8 +6,11 @@
 #ifndef TALLY_EXT_ADOPT_ON_CHANGE_LOOP_H
 #define TALLY_EXT_ADOPT_ON_CHANGE_LOOP_H
 
+#include "base/clock.h"
 #include "ext/reports/ctl/outcome.h"
 #include "ext/adopt/on_change/rolling.h"
+
+#define CTL_SETTLE_DEFAULT_NS NS_PER_S
 
 struct change_loop;
 

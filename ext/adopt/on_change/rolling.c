@@ -23,6 +23,8 @@
 #define TURN_TTL_S 15
 #define RETRY_MS 100
 
+uint64_t rolling_given_ttl_s;
+
 enum lease_kind { KIND_TURN = 1, KIND_STOP, KIND_SUSPECT };
 
 /* The state of a rolling run, as read from the cluster's leases. It covers all `on-change
@@ -53,9 +55,9 @@ static uint64_t rolling_suspect_id(const struct rolling *r, const char *name)
 	return rolling_id(r, KIND_SUSPECT, crc32c(0, name, strlen(name)));
 }
 
-static uint64_t rolling_ttl_s(const struct rolling *r)
+static uint64_t rolling_ttl_s(void)
 {
-	return r->ctl->options->on_change.ttl_s ? r->ctl->options->on_change.ttl_s : TURN_TTL_S;
+	return rolling_given_ttl_s ? rolling_given_ttl_s : TURN_TTL_S;
 }
 
 /* Sends a request, and returns the error of the call or of its response. */
@@ -160,7 +162,7 @@ static enum rolling_verdict rolling_decide(struct rolling *r)
 	if (!suspect_is_up || state.suspect == r->suspect)
 		return ROLLING_GO;
 	if (r->yield_ns == 0)
-		r->yield_ns = clock_mono_ns() + (int64_t)rolling_ttl_s(r) * NS_PER_S;
+		r->yield_ns = clock_mono_ns() + (int64_t)rolling_ttl_s() * NS_PER_S;
 	return clock_mono_ns() < r->yield_ns ? ROLLING_WAIT : ROLLING_GO;
 }
 
@@ -176,7 +178,7 @@ enum rolling_verdict rolling_try_turn(struct rolling *r, uint64_t cluster_id, ui
 	if (verdict != ROLLING_GO)
 		return verdict;
 	secret_random(&random, sizeof(random));
-	if (keepalive_start(r->ctl, rolling_id(r, KIND_TURN, random), rolling_ttl_s(r), &r->turn))
+	if (keepalive_start(r->ctl, rolling_id(r, KIND_TURN, random), rolling_ttl_s(), &r->turn))
 		return ROLLING_WAIT;
 	verdict = rolling_decide(r);
 	if (verdict != ROLLING_GO) {

@@ -76,4 +76,7 @@ static inline uint64_t rolling_stop_revision(uint64_t id, uint64_t now)
 	return newest - (uint32_t)(newest - id);
 }
 
+/* The value of --ttl: how long a rollout waits for a dead machine. It is 0 for the default. */
+extern uint64_t rolling_given_ttl_s;
+
 #endif

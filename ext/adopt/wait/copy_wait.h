@@ -3,7 +3,7 @@
 #define TALLY_EXT_ADOPT_WAIT_COPY_WAIT_H
 
 #include "ext/mirror/inventory/inventory.h"
-#include "ext/adopt/wait/wait.h"
+#include "cmd/tallyctl/ext.h"
 
 struct copy_wait {
 	struct ctl *ctl;

@@ -1,7 +1,7 @@
 /* Polls the members after a commit, until each mirror has the revision or has gone silent, and the
  * copies (adopted paths and `on-change` commands) have handled it. With --wait, the wait is
  * "strict": it gives absent machines a moment to appear, and fails if they don't. */
-#include "ext/adopt/wait/wait.h"
+#include "cmd/tallyctl/ext.h"
 
 #include "base/clock.h"
 #include "base/escape.h"

@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "ext/etcd/api/methods.h"
+#include "ext/etcd/apply/commands.h"
 
 #include <string.h>
 

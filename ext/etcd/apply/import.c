@@ -2,7 +2,7 @@
  * a template command that supplies their key directory, time, owner and author. */
 #include "ext/etcd/apply/import.h"
 
-#include "store/apply/commands.h"
+#include "ext/etcd/apply/commands.h"
 #include "store/mvcc/copy.h"
 
 /* Updates the root directory, because the search by time needs a record in each revision. */

@@ -13,11 +13,13 @@
  *   -ENOTDIR       The root, or a path above it, is no directory.
  *   -EBUSY         An open(O_EXCL) has reserved the name of a new key.
  *   -E2BIG         The transaction deletes too many keys. */
-#include "store/apply/commands.h"
+#include "ext/etcd/apply/commands.h"
 #include "store/apply/content.h"
 #include "ext/etcd/apply/import.h"
 #include "store/command/acl.h"
+#include "ext/etcd/keys/floor.h"
 #include "ext/etcd/keys/txn.h"
+#include "store/mvcc/cut.h"
 #include "store/tables/user_share.h"
 
 #include <errno.h>
@@ -330,7 +332,7 @@ int apply_kv(struct plan *p, const struct command *c)
 	int err = c->write.flags & WRITE_STAGED ? staged_join(p, c, &bytes) : 0;
 	if (err == 0)
 		err = kv_txn_decode(bytes, &t.txn);
-	if (err == 0 && !auth_allows_txn(&p->auth.rights, &t.txn, p->leases))
+	if (err == 0 && !auth_allows_txn(&p->ext->etcd->rights, &t.txn, p->leases))
 		err = -EACCES;
 	mvcc_view_open(p->m, &t.space.view);
 	if (err == 0)
@@ -393,4 +395,20 @@ int kv_import(struct plan *p, const struct command *c, const struct import_revis
 	mvcc_view_close(&t.space.view);
 	writer_free(&t.path);
 	return err;
+}
+
+/* Plans to raise the floor of the root c->key, unless the revision is already hidden or deleted. */
+int apply_kv_compact(struct plan *p, const struct command *c)
+{
+	uint64_t revision = c->compact.revision, deleted_below = mvcc_whole_revision(p->m);
+	int64_t floor;
+	int err = plan_check_read(p, kv_floor_get(p->m, c->key, &floor));
+	if (err < 0)
+		return err;
+	if (revision > mvcc_revision(p->m))
+		return -ERANGE;
+	if ((int64_t)revision <= floor || (deleted_below > 0 && revision <= deleted_below))
+		return -ENODATA;
+	p->ext->etcd->compact = c;
+	return 0;
 }

@@ -1,5 +1,6 @@
 /* tallyctl etcd-auth disable: turns off the authentication of the clients of etcd. */
 #include "base/escape.h"
+#include "cmd/tallyctl/command.h"
 #include "cmd/tallyctl/ctl.h"
 
 #include <stdio.h>
@@ -73,7 +74,7 @@ static int auth_disable_one(struct ctl *ctl, const struct response *list)
 	return status;
 }
 
-int ctl_etcd_auth(struct ctl *ctl)
+static int ctl_etcd_auth(struct ctl *ctl)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
 
@@ -85,3 +86,16 @@ int ctl_etcd_auth(struct ctl *ctl)
 	client_call_done(&call);
 	return status;
 }
+
+const struct ctl_command etcd_auth_command = {
+	.name = "etcd-auth",
+	.arguments = "disable [DIR]",
+	.arguments_min = 1,
+	.arguments_max = 2,
+	.run = ctl_etcd_auth,
+	.summary = "turn off password authentication for etcd clients",
+	.help = "Turns off etcd's authentication, for example when the password of etcd's root\n"
+		"user is lost. Users and roles are kept. If authentication is on for several\n"
+		"etcd_root= directories, give the one you mean as DIR.\n",
+	.example = "  tallyctl etcd-auth disable\n",
+};

@@ -5,6 +5,7 @@
 #include "cmd/lib/quantity.h"
 #include "cmd/tallyctl/progress.h"
 #include "cmd/tallyctl/service/service_conf.h"
+#include "ext/etcd/bolt/read.h"
 #include "ext/etcd/import/move_in.h"
 
 #include <inttypes.h>
@@ -64,9 +65,9 @@ static int restore(struct move_in *request, const char *root, const char *quota,
 	return error ? CTL_REFUSED : CTL_DONE;
 }
 
-int etcd_snapshot_restore(const struct ctl *ctl, const char *path, const char *data)
+int etcd_snapshot_restore(const struct ctl *ctl, const char *path, const char *data,
+			  const struct etcd_restore_options *o)
 {
-	const struct ctl_snapshot_options *o = &ctl->options->snapshot;
 	char root[PATH_MAX];
 	struct restored got;
 
@@ -108,4 +109,9 @@ int etcd_snapshot_restore_for(const char *path, const char *data, const char *mo
 	const bool has_quota = option_list_get(mount_options, "quota", value);
 	return restore(&(struct move_in){.file = path, .quota_option = "-o quota="}, root,
 		       has_quota ? value : STORE_QUOTA_DEFAULT, data, &(struct restored){0});
+}
+
+bool etcd_snapshot_detect(const char *path)
+{
+	return bolt_detect(path);
 }

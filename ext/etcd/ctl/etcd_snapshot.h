@@ -3,11 +3,8 @@
 #ifndef TALLY_EXT_ETCD_CTL_ETCD_SNAPSHOT_H
 #define TALLY_EXT_ETCD_CTL_ETCD_SNAPSHOT_H
 
-#include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/ext.h"
 
-int etcd_snapshot_status(const struct ctl *ctl, const char *path);
-/* Runs `tallyctl snapshot restore`. It also reports an interruption. */
-int etcd_snapshot_restore(const struct ctl *ctl, const char *path, const char *data);
 /* Imports the snapshot into `data` for `init --from`, with etcd_root= and quota= of the options. */
 int etcd_snapshot_restore_for(const char *path, const char *data, const char *mount_options,
 			      const char *mountpoint);

@@ -76,8 +76,8 @@ int etcd_options_resolve(const struct etcd_options *o, const char *mountpoint,
 }
 
 int etcd_options_start(const struct etcd_options *o, const struct etcd_paths *paths,
-		       struct store *store, struct endpoint *endpoint, const struct pages *pages,
-		       struct http_server **out, struct error *why)
+		       struct store *store, struct endpoint *endpoint,
+		       const struct etcd_method *pages, struct http_server **out, struct error *why)
 {
 	const struct http_config config = {.address = o->address,
 					   .pages = pages,

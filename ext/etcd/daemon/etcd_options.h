@@ -2,19 +2,11 @@
 #ifndef TALLY_EXT_ETCD_DAEMON_ETCD_OPTIONS_H
 #define TALLY_EXT_ETCD_DAEMON_ETCD_OPTIONS_H
 
-#include "base/error.h"
+#include "cmd/tallyfs/options.h"
 #include "store/endpoint/endpoint.h"
 #include "ext/etcd/http/server.h"
 
 #include <limits.h>
-
-/* Each field is the value of an option, or empty if it was not given. */
-struct etcd_options {
-	char address[STORE_ADDRESS_MAX];
-	char root[PATH_MAX];
-	char tls[PATH_MAX];
-	char client_certs[sizeof("required")];
-};
 
 /* The paths that the options name, resolved before the daemon changes its directory. */
 struct etcd_paths {
@@ -38,7 +30,8 @@ int etcd_options_resolve(const struct etcd_options *o, const char *mountpoint,
 			 struct etcd_paths *out, struct error *why);
 /* Starts the server if etcd= was given. Its calls count in the metrics of `endpoint`. */
 int etcd_options_start(const struct etcd_options *o, const struct etcd_paths *paths,
-		       struct store *store, struct endpoint *endpoint, const struct pages *pages,
-		       struct http_server **out, struct error *why);
+		       struct store *store, struct endpoint *endpoint,
+		       const struct etcd_method *pages, struct http_server **out,
+		       struct error *why);
 
 #endif

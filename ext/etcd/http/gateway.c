@@ -284,12 +284,13 @@ static const struct etcd_method *find_method(const struct etcd_method *table, un
 }
 
 /* The port of etcd= has the pages too, unless one of its methods has the same path. */
-static const struct etcd_method *route(bool pages_only, unsigned http_method, const char *path)
+static const struct etcd_method *route(const struct http_server *s, unsigned http_method,
+				       const char *path)
 {
 	const struct etcd_method *m =
-		pages_only ? NULL : find_method(etcd_methods, http_method, path);
+		s->pages_only ? NULL : find_method(etcd_methods, http_method, path);
 
-	return m ? m : find_method(page_methods, http_method, path);
+	return m ? m : find_method(s->pages, http_method, path);
 }
 
 /* Converts the JSON body into gRPC messages for the call. A page such as /metrics has no request
@@ -412,7 +413,7 @@ static int on_message_complete(llhttp_t *parser)
 	g->owes_continue = false;
 	g->keep_alive = llhttp_should_keep_alive(parser) && !pages_only;
 	g->chunked = parser->http_major == 1 && parser->http_minor >= 1;
-	g->call = call_open(c, route(pages_only, parser->method, path));
+	g->call = call_open(c, route(c->server, parser->method, path));
 	g->call->public.serializable = serializable;
 	g->call->needs_leader = g->request.needs_leader;
 	call_set_token(g->call, (struct span){g->request.token, g->request.token_size});

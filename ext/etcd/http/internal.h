@@ -52,7 +52,6 @@ struct protocol {
 	void (*close)(struct conn *c); /* Frees c->session. */
 };
 extern const struct protocol grpc_protocol, gateway_protocol;
-extern const struct etcd_method page_methods[];
 
 struct call {
 	/* The part of a call that methods see. Its `method` is NULL if no method has the requested
@@ -166,7 +165,7 @@ struct shared_barrier {
 struct http_server {
 	struct etcd_service service;
 	const char *name; /* The name of the option and of the thread: "etcd" or "metrics". */
-	const struct pages *pages;
+	const struct etcd_method *pages;
 	bool pages_only;
 	pthread_t thread;
 	int epoll_fd;

@@ -8,9 +8,8 @@
 
 #include "base/error.h"
 #include "store/endpoint/hooks.h"
-#include "store/endpoint/readiness.h"
+#include "store/store.h"
 
-#define ETCD_PORT 2379 /* The default port of etcd=. */
 /* The limit on connections, unless a quarter of the limit on file descriptors is lower. */
 #define ETCD_CONNECTIONS_MAX 4096u
 #define ETCD_STREAMS_MAX 1024u       /* The limit on concurrent calls of one connection. */
@@ -20,18 +19,10 @@
 #define PAGES_CONNECTIONS_MAX 256u   /* The limit on connections to the port of metrics=. */
 #define PAGES_IDLE_S 5 /* Such a connection is closed after this time without traffic. */
 
-/* The sources of /readyz and /metrics, which the daemon provides. */
-struct pages {
-	struct readiness *readiness;
-	/* This function writes the text of /metrics, and must not block. */
-	void (*write_metrics)(void *ctx, struct writer *out);
-	void *ctx;
-	int64_t started_ns; /* The wall-clock time at which the daemon started. */
-};
-
 struct http_config {
-	const char *address;       /* HOST:PORT */
-	const struct pages *pages; /* The struct must outlive the server. */
+	const char *address; /* HOST:PORT */
+	/* The pages, such as /metrics. A row without a name ends the table. */
+	const struct etcd_method *pages;
 	bool pages_only; /* True for the port of metrics=, which ignores the fields below. */
 	/* The path of the directory that holds the keys (etcd_root=), without a slash at either
 	 * end. */

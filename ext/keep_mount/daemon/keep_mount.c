@@ -1,6 +1,6 @@
 /* Starts and queries the keeper: a separate process that holds the FUSE connection open, so that
  * the mount survives a restart of the daemon (keep_mount=). */
-#include "ext/keep_mount/daemon/keep_mount.h"
+#include "cmd/tallyfs/ext.h"
 
 #include "base/log.h"
 #include "base/path_trust.h"

@@ -5,8 +5,6 @@
 
 #include "cmd/tallyctl/ctl.h"
 
-/* Runs the subcommand that the first argument names. */
-int ctl_mirror(struct ctl *ctl);
 int ctl_mirror_key(struct ctl *ctl);
 int ctl_mirror_revoke(struct ctl *ctl);
 int ctl_mirror_reset(struct ctl *ctl);

@@ -4,7 +4,7 @@
 
 #include "cmd/tallyctl/ctl.h"
 #include "store/config.h"
-#include "ext/mirror/feed/paths.h"
+#include "store/command/paths.h"
 
 /* What a mirror has last said about itself. */
 struct mirror_poll {

@@ -7,9 +7,6 @@
 
 #include "store/store.h"
 
-/* The file name prefix for the report of an adopted path, as opposed to an `on-change`. */
-#define COPY_REPORT_ADOPTED_PREFIX "copy-"
-
 struct copy_report_thread;
 
 /* Starts the thread, which borrows the store. Returns 0 or a negative errno. */

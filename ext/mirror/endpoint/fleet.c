@@ -1,7 +1,8 @@
 /* Handles the requests for pages of a node's table of mirrors (ext/mirror/fleet), which
  * tallyctl lists. */
-#include "store/endpoint/handler.h"
 #include "ext/mirror/endpoint/fleet_io.h"
+#include "ext/mirror/endpoint/handlers.h"
+#include "ext/mirror/follow/mirror.h"
 
 #include <errno.h>
 #include <string.h>
@@ -25,4 +26,14 @@ void handler_fleet_relayed(struct store *s, const struct rpc_request *r,
 		return;
 	}
 	writer_raw(&out->text, result->reply.data, result->reply.size);
+}
+
+/* Lets a mirror accept a different history, from an upstream that answers within r->wait_ms. */
+void handler_mirror_reset(struct store *s, const struct rpc_request *r, struct answer *out)
+{
+	if (store_mirror(s))
+		mirror_reset(store_mirror(s), (uint32_t)r->wait_ms);
+	else
+		answer_refuse(out, -EINVAL,
+			      "mirror reset: this node is a member: run this on the mirror");
 }

@@ -1,44 +1,58 @@
 /* fleet_io.c: connects the table of mirrors (ext/mirror/fleet) to the store and to the other
  * members. */
+#include "base/alloc.h"
 #include "base/clock.h"
-#include "store/replica/internal.h"
+#include "ext/mirror/endpoint/fleet_io.h"
+#include "ext/mirror/fleet/relay.h"
+#include "store/health/report.h"
+#include "store/replica/ext_io.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
 /* A question that waits for the copies to change ends with their first reading after this. */
 #define HOLD_NS (100 * NS_PER_MS)
 
+struct ext_node {
+	struct fleet *fleet; /* The table of mirrors, which the loop shows to other members. */
+	struct relay relay;
+	int copies_fd;                  /* See store_copy_reports_fd. */
+	int64_t copies_asked_ns;        /* The time of the last question that has written it. */
+	_Atomic int64_t copies_read_ns; /* When the last reading of DATA/watchers began. */
+	atomic_bool copies_awaited;     /* The next reading must wake the loop. */
+};
+
 struct fleet *store_fleet(struct store *s)
 {
-	return s->loop.fleet;
+	return store_ext(s)->fleet;
 }
 
 int store_copy_reports_fd(struct store *s)
 {
-	return s->loop.copies_fd;
+	return store_ext(s)->copies_fd;
 }
 
 void store_set_copy_reports(struct store *s, const struct copy_reports *own, int64_t began_ns)
 {
-	fleet_set_own_copies(s->loop.fleet, own);
-	s->loop.copies_read_ns = began_ns;
-	if (atomic_exchange(&s->loop.copies_awaited, false))
-		waker_wake(&s->waker);
+	fleet_set_own_copies(store_ext(s)->fleet, own);
+	store_ext(s)->copies_read_ns = began_ns;
+	if (atomic_exchange(&store_ext(s)->copies_awaited, false))
+		store_wake(s);
 }
 
 /* If the table of revoked labels can't be read, it stays empty, and all mirrors are shown. */
 void store_fleet_page(struct store *s, uint32_t cursor, struct writer *out)
 {
-	struct fleet_page page = {.revision = mvcc_revision(s->mvcc)};
+	struct fleet_page page = {.revision = mvcc_revision(store_mvcc(s))};
 	struct labels labels = {0};
 	struct writer rows = {0};
 
-	labels_load(s->mvcc, &labels);
-	page.of_mirror = s->mirror != NULL;
+	labels_load(store_mvcc(s), &labels);
+	page.of_mirror = store_mirror(s) != NULL;
 	page.unused = labels.birth == 0; /* No mirror has ever connected. */
-	page.next = fleet_list(s->loop.fleet, &(struct fleet_view){&labels, clock_mono_ns()},
+	page.next = fleet_list(store_ext(s)->fleet, &(struct fleet_view){&labels, clock_mono_ns()},
 			       cursor, &rows);
 	page.rows = span_of_writer(&rows);
 	fleet_page_encode(out, &page);
@@ -48,35 +62,33 @@ void store_fleet_page(struct store *s, uint32_t cursor, struct writer *out)
 
 void store_fleet_ask(struct store *s, uint64_t member, uint32_t cursor, struct store_op *op)
 {
-	op->kind = OP_FLEET;
-	if (!s->net && member != RELAY_SELF) {
+	op->kind = OP_EXT;
+	if (!store_has_network(s) && member != RELAY_SELF) {
 		op->result = (struct command_result){.error = -EOPNOTSUPP};
 		op->done(op);
 		return;
 	}
-	relay_ask(&s->loop.relay, member, cursor, op, clock_mono_ns());
-	waker_wake(&s->waker);
+	relay_ask(&store_ext(s)->relay, member, cursor, op, clock_mono_ns());
+	store_wake(s);
 }
 
 struct fleet_counts store_fleet_counts(struct store *s)
 {
 	struct labels labels = {0};
 
-	if (fleet_is_empty(s->loop.fleet))
+	if (fleet_is_empty(store_ext(s)->fleet))
 		return (struct fleet_counts){0};
-	const uint64_t revision = mvcc_revision(s->mvcc);
-	labels_load(s->mvcc, &labels);
+	const uint64_t revision = mvcc_revision(store_mvcc(s));
+	labels_load(store_mvcc(s), &labels);
 	const struct fleet_counts counts = fleet_count(
-		s->loop.fleet, &(struct fleet_view){&labels, clock_mono_ns()}, revision);
+		store_ext(s)->fleet, &(struct fleet_view){&labels, clock_mono_ns()}, revision);
 	labels_done(&labels);
 	return counts;
 }
 
 static void relay_cb_send(void *ctx, uint64_t to, struct span payload)
 {
-	struct store *s = ctx;
-
-	peers_send(&s->monitors.peers, to, PEER_FLEET, payload);
+	store_send_ext(ctx, to, payload);
 }
 
 /* Answers a request for a fresh report on this node's adopted paths (copies), once another thread
@@ -85,15 +97,18 @@ static void answer_fresh(struct store *s, uint32_t cursor, int64_t asked_ns, str
 {
 	struct copy_reports own;
 
-	s->loop.copies_awaited = true;
-	if (asked_ns > s->loop.copies_asked_ns) {
-		s->loop.copies_asked_ns = asked_ns;
-		eventfd_write(s->loop.copies_fd, 1);
+	store_ext(s)->copies_awaited = true;
+	if (asked_ns > store_ext(s)->copies_asked_ns) {
+		store_ext(s)->copies_asked_ns = asked_ns;
+		eventfd_write(store_ext(s)->copies_fd, 1);
 	}
-	const int64_t held_ns = s->loop.copies_read_ns - asked_ns;
-	fleet_own_copies(s->loop.fleet, &own);
-	if (held_ns > (fleet_cursor_of(&own) == cursor ? HOLD_NS : 0))
-		fleet_page_encode(out, &(struct fleet_page){.next = loop_send_fresh_report(s)});
+	const int64_t held_ns = store_ext(s)->copies_read_ns - asked_ns;
+	fleet_own_copies(store_ext(s)->fleet, &own);
+	if (held_ns > (fleet_cursor_of(&own) == cursor ? HOLD_NS : 0)) {
+		struct member_report sent;
+		store_send_report(s, &sent);
+		fleet_page_encode(out, &(struct fleet_page){.next = fleet_cursor_of(&sent.copies)});
+	}
 }
 
 static void relay_cb_page(void *ctx, uint32_t cursor, int64_t asked_ns, struct writer *out)
@@ -104,18 +119,37 @@ static void relay_cb_page(void *ctx, uint32_t cursor, int64_t asked_ns, struct w
 		store_fleet_page(ctx, cursor, out);
 }
 
-void store_fleet_open(struct store *s)
+struct ext_node *ext_node_new(struct store *s)
 {
-	s->loop.fleet = fleet_new(FLEET_ROWS_MAX);
-	s->loop.copies_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-	relay_init(&s->loop.relay, &(struct relay_ports){s, relay_cb_send, relay_cb_page},
+	struct ext_node *x = xcalloc(1, sizeof(*x));
+
+	x->fleet = fleet_new(FLEET_ROWS_MAX);
+	x->copies_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	relay_init(&x->relay, &(struct relay_ports){s, relay_cb_send, relay_cb_page},
 		   (uint64_t)clock_wall_ns());
+	return x;
 }
 
-void store_fleet_close(struct store *s)
+void ext_node_free(struct ext_node *x)
 {
-	if (s->loop.copies_fd >= 0)
-		close(s->loop.copies_fd);
-	relay_done(&s->loop.relay);
-	fleet_free(s->loop.fleet);
+	if (x->copies_fd >= 0)
+		close(x->copies_fd);
+	relay_done(&x->relay);
+	fleet_free(x->fleet);
+	free(x);
+}
+
+void ext_node_frame(struct ext_node *x, uint64_t from, struct span payload)
+{
+	relay_frame(&x->relay, from, payload, clock_mono_ns());
+}
+
+int64_t ext_node_run(struct ext_node *x, int64_t now_ns)
+{
+	return relay_run(&x->relay, now_ns);
+}
+
+void ext_node_report(struct ext_node *x, struct member_report *r)
+{
+	fleet_own_copies(x->fleet, &r->copies);
 }

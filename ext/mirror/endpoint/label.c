@@ -2,9 +2,9 @@
  * as site/web, and a set of permitted paths, and is derived from the secret of the parent label. A
  * grant is such a label with its paths. A definition is the stored file with the options of
  * `tallyctl adopt` for one directory (a copy); a mirror that adopts the directory reads it. */
+#include "ext/mirror/endpoint/handlers.h"
 #include "store/command/definitions.h"
 #include "store/command/tree.h"
-#include "store/endpoint/handler.h"
 #include "ext/mirror/feed/keyring.h"
 
 #include <errno.h>
@@ -153,10 +153,10 @@ static void ask_to_record(struct mvcc *m, const struct grant *g, struct answer *
 /* Answers with the mirror's secret (two during a rotation), or with a join token if a TTL is
  * given. */
 static void answer_key(struct store *s, const struct rpc_request *r, const struct wanted *w,
-		       struct keyring *keyring, struct answer *out)
+		       handler_token_fn *answer_token, struct answer *out)
 {
 	struct mirror_secret keys[SECRET_KEYS_MAX];
-	const unsigned count = keyring_secrets(keyring, keys);
+	const unsigned count = keyring_secrets(store_settings(s)->keyring, keys);
 	struct answer ignored = {0};
 
 	if (derive_wanted(store_mvcc(s), w, &keys[0], out) != 0) {
@@ -164,7 +164,7 @@ static void answer_key(struct store *s, const struct rpc_request *r, const struc
 		return;
 	}
 	if (r->ttl_s > 0) {
-		handler_token(s, r, &keys[0], out);
+		answer_token(s, r, &keys[0], out);
 	} else {
 		mirror_secret_format(&keys[0], &out->text);
 		if (count > 1 && derive_wanted(store_mvcc(s), w, &keys[1], &ignored) == 0)
@@ -176,16 +176,16 @@ static void answer_key(struct store *s, const struct rpc_request *r, const struc
 	keyring_secrets_wipe(keys);
 }
 
-void handler_mirror_key(struct store *s, const struct rpc_request *r, struct answer *out)
+void handler_mirror_key(struct store *s, const struct rpc_request *r,
+			handler_token_fn *answer_token, struct answer *out)
 {
-	struct keyring *keyring = store_settings(s)->keyring;
 	struct wanted w;
 
-	if (!keyring)
+	if (!store_settings(s)->keyring)
 		answer_refuse(out, -EINVAL,
 			      "mirrors need the cluster's key: start this node with secret=");
 	else if (wanted_decode(r, &w, out))
-		answer_key(s, r, &w, keyring, out);
+		answer_key(s, r, &w, answer_token, out);
 }
 
 int handler_label_command(struct store *s, const struct rpc_request *r, struct command *c,

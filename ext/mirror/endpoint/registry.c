@@ -1,7 +1,7 @@
 /* Handles the requests that read and change the registry: the replicated records of join tokens and
  * known mirrors, which are stored in numbered pages. */
+#include "ext/mirror/endpoint/handlers.h"
 #include "ext/mirror/fleet/roster.h"
-#include "store/endpoint/handler.h"
 
 #include <errno.h>
 #include <string.h>

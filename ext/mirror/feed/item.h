@@ -11,7 +11,7 @@
 #ifndef TALLY_EXT_MIRROR_FEED_ITEM_H
 #define TALLY_EXT_MIRROR_FEED_ITEM_H
 
-#include "ext/mirror/feed/paths.h"
+#include "store/command/paths.h"
 
 /* The error for a mirror's data that is damaged, or differs from its upstream's. */
 #define FEED_DATA_MISMATCH (-EILSEQ)

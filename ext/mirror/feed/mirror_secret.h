@@ -8,7 +8,7 @@
 #ifndef TALLY_EXT_MIRROR_FEED_MIRROR_SECRET_H
 #define TALLY_EXT_MIRROR_FEED_MIRROR_SECRET_H
 
-#include "ext/mirror/feed/paths.h"
+#include "store/command/paths.h"
 #include "ext/mirror/tables/labels.h"
 
 #define MIRROR_SECRET_BYTES 32u

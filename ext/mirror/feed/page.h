@@ -8,7 +8,7 @@
 
 #include "ext/mirror/feed/deltas.h"
 #include "ext/mirror/feed/message.h"
-#include "ext/mirror/feed/paths.h"
+#include "store/command/paths.h"
 
 /* The result of a call. A zeroed page is ready for use, and a page can be used again. */
 struct page {

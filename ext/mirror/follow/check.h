@@ -6,7 +6,7 @@
 #ifndef TALLY_EXT_MIRROR_FOLLOW_CHECK_H
 #define TALLY_EXT_MIRROR_FOLLOW_CHECK_H
 
-#include "ext/mirror/feed/paths.h"
+#include "store/command/paths.h"
 
 struct check {
 	uint64_t revision;

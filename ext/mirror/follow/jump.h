@@ -10,7 +10,7 @@
 #define TALLY_EXT_MIRROR_FOLLOW_JUMP_H
 
 #include "ext/mirror/feed/message.h"
-#include "ext/mirror/feed/paths.h"
+#include "store/command/paths.h"
 
 struct jump;
 

@@ -5,7 +5,7 @@
 #ifndef TALLY_EXT_MIRROR_FOLLOW_REPLAY_H
 #define TALLY_EXT_MIRROR_FOLLOW_REPLAY_H
 
-#include "ext/mirror/feed/paths.h"
+#include "store/command/paths.h"
 #include "ext/mirror/follow/journal.h"
 #include "store/observer.h"
 

@@ -2,7 +2,7 @@
  * which a mirror gets access). It also sets the random "birth" number that distinguishes this
  * cluster from a wiped one, and changes the registry of join tokens and mirrors. A table records
  * the revoked labels, each with the time ("stamp") of its revocation. */
-#include "store/apply/commands.h"
+#include "ext/mirror/tables/label.h"
 #include "ext/mirror/tables/registry.h"
 
 #include <errno.h>
@@ -16,7 +16,7 @@ static int plan_issue(struct plan *p, const struct command *c)
 
 	if (c->value.size == 0 || c->value.size > LABEL_PATHS_BYTES_MAX)
 		return -EINVAL;
-	int error = plan_check_read(p, label_issued_load(p->m, p->label.name, NULL));
+	int error = plan_check_read(p, label_issued_load(p->m, p->ext->label->name, NULL));
 	if (error != -ENOENT)
 		return error;
 	const int count = labels_issued(p->m, &names);
@@ -45,7 +45,7 @@ static int issued_depth(struct plan *p, const char *name)
  * label. */
 static int plan_revoke(struct plan *p)
 {
-	struct plan_label *l = &p->label;
+	struct plan_label *l = p->ext->label;
 	const int depth = issued_depth(p, l->name);
 
 	if (depth <= 0)
@@ -60,9 +60,9 @@ static int plan_revoke(struct plan *p)
 /* Sets the cluster's birth number, unless it has one already. */
 static int plan_birth(struct plan *p, const struct command *c)
 {
-	if (p->label.table.birth == 0) {
-		p->label.table.birth = c->label.birth;
-		p->label.table.version++;
+	if (p->ext->label->table.birth == 0) {
+		p->ext->label->table.birth = c->label.birth;
+		p->ext->label->table.version++;
 	}
 	return 0;
 }
@@ -74,14 +74,14 @@ static int plan_register(struct plan *p, const struct command *c)
 
 	if (c->label_name.size == 0 || c->label_name.size > REGISTRY_NAME_BYTES)
 		return -EINVAL;
-	int error =
-		registry_plan(p->m, &change, &p->label.table, (uint64_t)p->time_ns, &p->label.page);
+	int error = registry_plan(p->m, &change, &p->ext->label->table, (uint64_t)p->time_ns,
+				  &p->ext->label->page);
 	return error == -ENOSPC ? error : plan_check_read(p, error);
 }
 
 int apply_label(struct plan *p, const struct command *c)
 {
-	struct plan_label *l = &p->label;
+	struct plan_label *l = p->ext->label;
 	int error = plan_check_read(p, labels_load(p->m, &l->table));
 
 	if (error)
@@ -101,7 +101,7 @@ int apply_label(struct plan *p, const struct command *c)
 
 void plan_commit_label(struct plan *p)
 {
-	const struct plan_label *l = &p->label;
+	const struct plan_label *l = p->ext->label;
 
 	if (l->command && l->command->label.action == LABEL_ISSUE)
 		label_issued_store(p->m, l->name, l->command->value);
@@ -113,7 +113,7 @@ void plan_commit_label(struct plan *p)
 
 void plan_reset_label(struct plan *p)
 {
-	labels_done(&p->label.table);
-	writer_free(&p->label.page);
-	p->label.command = NULL;
+	labels_done(&p->ext->label->table);
+	writer_free(&p->ext->label->page);
+	p->ext->label->command = NULL;
 }

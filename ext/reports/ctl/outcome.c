@@ -9,7 +9,6 @@
 
 #include "base/crc32c.h"
 #include "store/datadir.h"
-#include "ext/mirror/endpoint/copy_report_thread.h"
 #include "store/protocol/address.h"
 
 #include <errno.h>

@@ -4,6 +4,7 @@
 #include "base/error.h"
 #include "base/shell_word.h"
 #include "cmd/tallyctl/backup/backup.h"
+#include "cmd/tallyctl/command.h"
 #include "cmd/tallyctl/tree/import.h"
 #include "cmd/tallyctl/service/service.h"
 #include "ext/setup/ctl/join_copies.h"
@@ -72,17 +73,18 @@ static void describe_restore(const struct setup *s)
 	const char *name = backup_name(s->given->from);
 
 	if (backup_is_of_etcd(s->given->from)) {
-		setup_print(&s->ctl, "It has the keys, history, leases and users of %s.", name);
+		ctl_print_step(&s->ctl, "It has the keys, history, leases and users of %s.", name);
 		return;
 	}
-	setup_print(&s->ctl,
-		    "It has the files of %s. If you have mirrors, see tallyctl help restore.",
-		    name);
-	setup_print(&s->ctl, "%s",
-		    s->given->keep_key ? "It keeps its key, so revoke again what you have revoked "
-					 "since the backup."
-				       : "It has a new key, so each other member and each mirror "
-					 "must join again.");
+	ctl_print_step(&s->ctl,
+		       "It has the files of %s. If you have mirrors, see tallyctl help restore.",
+		       name);
+	ctl_print_step(&s->ctl, "%s",
+		       s->given->keep_key
+			       ? "It keeps its key, so revoke again what you have revoked "
+				 "since the backup."
+			       : "It has a new key, so each other member and each mirror "
+				 "must join again.");
 }
 
 static int import_kept_files(struct setup *s)
@@ -123,8 +125,9 @@ int setup_continue_init(struct setup *s)
 	if (status == CTL_DONE)
 		status = init_finish(s);
 	if (status == CTL_DONE)
-		setup_print(&s->ctl, "%s is set up now.%s%s", s->config.mountpoint,
-			    s->kept[0] ? " A copy of its earlier files is kept in " : "", s->kept);
+		ctl_print_step(&s->ctl, "%s is set up now.%s%s", s->config.mountpoint,
+			       s->kept[0] ? " A copy of its earlier files is kept in " : "",
+			       s->kept);
 	return status;
 }
 
@@ -151,9 +154,10 @@ static int init_new(struct setup *s)
 	if (s->kept[0] && s->given->from)
 		setup_report_kept_files(s);
 	else if (s->kept[0])
-		setup_print(&s->ctl,
-			    "The existing files became the first revision. A copy is kept in %s.",
-			    s->kept);
+		ctl_print_step(
+			&s->ctl,
+			"The existing files became the first revision. A copy is kept in %s.",
+			s->kept);
 	return CTL_DONE;
 }
 
@@ -177,11 +181,11 @@ static int init_again(struct setup *s)
 	const int status = setup_resume(s);
 
 	if (status == CTL_DONE)
-		setup_print(&s->ctl, "%s %s, and %s.%s", s->config.mountpoint,
-			    s->restarted || s->is_child ? "was set up earlier"
-							: "is already set up",
-			    setup_node_state(s),
-			    s->is_child ? "" : " For a new token, run tallyctl token.");
+		ctl_print_step(&s->ctl, "%s %s, and %s.%s", s->config.mountpoint,
+			       s->restarted || s->is_child ? "was set up earlier"
+							   : "is already set up",
+			       setup_node_state(s),
+			       s->is_child ? "" : " For a new token, run tallyctl token.");
 	if (s->removed)
 		ctl_message("this node was removed from the cluster: run tallyctl join - <<< "
 			    "TOKEN, or `tallyctl leave --endpoints %s`",
@@ -211,7 +215,7 @@ static int init_or_resume(struct setup *s, const char *mountpoint, bool *creates
 	return *creates_cluster ? setup_continue_init(s) : init_again(s);
 }
 
-int ctl_init(struct ctl *ctl)
+static int ctl_init(struct ctl *ctl)
 {
 	char mountpoint[PATH_MAX];
 	struct setup s;
@@ -227,7 +231,7 @@ int ctl_init(struct ctl *ctl)
 		status = init_or_resume(&s, mountpoint, &creates_cluster);
 	/* With --foreground the output goes to a log, which must not contain a token. */
 	if (status == CTL_DONE && creates_cluster && !setup_in_foreground(&s)) {
-		setup_print(&s.ctl, "Within 24 hours, run this as root on each other machine:");
+		ctl_print_step(&s.ctl, "Within 24 hours, run this as root on each other machine:");
 		status = setup_print_token(&s.ctl, TOKEN_TTL_S_DEFAULT, TOKEN_AFTER_INIT);
 	} else if (status == CTL_DONE && s.options.json) {
 		ctl_json_result(s.changed, "{s:n, s:n, s:n, s:b}", "token", "expires", "id",
@@ -235,3 +239,31 @@ int ctl_init(struct ctl *ctl)
 	}
 	return setup_end(&s, status);
 }
+
+static const struct ctl_option init_options[] = {
+	{"from", "FILE",
+	 "restore this backup or etcd snapshot; - reads a backup from standard input",
+	 OWN(setup_options.from)},
+	{"keep-key", "FILE", "with --from, use this key file instead of a new key",
+	 OWN(setup_options.keep_key)},
+	SETUP_OPTIONS,
+	{0},
+};
+const struct ctl_command init_command = {
+	.name = "init",
+	.arguments = "MOUNTPOINT",
+	.arguments_min = 1,
+	.arguments_max = 1,
+	.options = init_options,
+	.run = ctl_init,
+	.offline = true,
+	.missing_option = {"mirror", SETUP_MIRROR_ADVICE},
+	.heading = "Set up machines",
+	.everyday = true,
+	.summary = "create a new cluster on this machine",
+	.help = "Creates a cluster with this machine as its first member, and mounts it at\n"
+		"MOUNTPOINT. Files that are already in MOUNTPOINT become the first revision.\n"
+		"When it is done, init prints the command that other machines run to "
+		"join.\n" SETUP_HELP,
+	.example = "  tallyctl init /etc/shared\n",
+};

@@ -6,6 +6,7 @@
 #include "base/error.h"
 #include "cmd/lib/cluster_option.h"
 #include "cmd/tallyctl/cluster/capacity.h"
+#include "cmd/tallyctl/command.h"
 #include "cmd/tallyctl/service/service.h"
 #include "ext/setup/ctl/join_copies.h"
 #include "store/members/identity.h"
@@ -124,7 +125,7 @@ static int become_voter(struct joining *j, unsigned *voters)
 	if (status != CTL_DONE)
 		return status;
 	if (old_is_there)
-		setup_print(&s->ctl, "%s is no longer a member.", old_name);
+		ctl_print_step(&s->ctl, "%s is no longer a member.", old_name);
 	return change_member(s, REQUEST_MEMBER_PROMOTE, v.node, -EEXIST,
 			     clock_mono_ns() + patience_ns + PROMOTE_COPY_TIMES * copy_ns);
 }
@@ -377,8 +378,8 @@ static void warn_of_small_disks(struct setup *s)
 static void report_joined(struct setup *s, bool again, unsigned voters)
 {
 	if (again)
-		setup_print(&s->ctl, "%s is already a member, and %s.", s->who.name,
-			    setup_node_state(s));
+		ctl_print_step(&s->ctl, "%s is already a member, and %s.", s->who.name,
+			       setup_node_state(s));
 	else
 		setup_describe(s, "has joined");
 	if (s->kept[0])
@@ -503,7 +504,7 @@ static int join_by_role(struct joining *j, int error, const struct error *why)
 	return join_member(j);
 }
 
-int ctl_join(struct ctl *ctl)
+static int ctl_join(struct ctl *ctl)
 {
 	struct joining j = {.connection = {.fd = -1, .cancelled = setup_is_interrupted}};
 	/* A token has no slash, so a single argument with one is the mount point. */
@@ -518,3 +519,35 @@ int ctl_join(struct ctl *ctl)
 	return setup_end(&j.setup,
 			 status == CTL_DONE ? join_by_role(&j, token_error, &why) : status);
 }
+
+static const struct ctl_option join_options[] = {
+	{"replace", "NAME", "replace this failed member, and adopt its copies",
+	 OWN(setup_options.replace)},
+	{"like", "NAME", "adopt the same copies as this member", OWN(setup_options.like)},
+	{"witness", NULL, "count towards the quorum, but do not mount the files",
+	 OWN(setup_options.witness)},
+	SETUP_OPTIONS,
+	{0},
+};
+const struct ctl_command join_command = {
+	.name = "join",
+	.arguments = "[TOKEN] [MOUNTPOINT]",
+	.arguments_max = 2,
+	.options = join_options,
+	.run = ctl_join,
+	.offline = true,
+	.missing_option = {"mirror", SETUP_MIRROR_ADVICE},
+	.everyday = true,
+	.summary = "add this machine to an existing cluster",
+	.help = "Fetches the cluster's key, starts the node, and waits until the files can be\n"
+		"read. The mount point and the options default to those of the cluster.\n"
+		"Then shows the copies that this member should follow, and asks whether to adopt\n"
+		"them, because their commands run as root. Without a terminal, that needs --yes.\n"
+		"Get TOKEN by running \"tallyctl token\" on a member. To hide it from other "
+		"users,\n"
+		"give - and pass it on standard input, or set TALLYCTL_TOKEN or\n"
+		"TALLYCTL_TOKEN_FILE. A machine that has already joined needs no "
+		"token.\n" SETUP_HELP,
+	.example = "  tallyctl join - <<< AcBxNGv3kX0aT5mVq8Zr1uYw7LhEo2sdiQAKAAABFR4x9Kfe\n"
+		   "  tallyctl join - <<< TOKEN --like n2\n",
+};

@@ -71,7 +71,7 @@ static int move_variant(struct ctl *ctl, const struct listing_item *old, struct 
 		status = create_variant(ctl, &there, &e, old->entry.key);
 	if (status == CTL_DONE && (there.count == 0 || listing_same_content(old, there.items)) &&
 	    (status = ctl_call(ctl, &call, &removal)) == CTL_DONE)
-		setup_print(ctl, "The variant %s is now this machine's.", key);
+		ctl_print_step(ctl, "The variant %s is now this machine's.", key);
 	client_call_done(&call);
 	listing_free(&there);
 	return status;
@@ -82,8 +82,9 @@ static int name_variant(struct ctl *ctl, const struct listing_item *old, struct 
 			const char *key)
 {
 	(void)owner;
-	setup_print(ctl, "There is a variant %.*s. If this machine needs one too, save it as %s.",
-		    (int)old->entry.key.size, (const char *)old->entry.key.data, key);
+	ctl_print_step(ctl,
+		       "There is a variant %.*s. If this machine needs one too, save it as %s.",
+		       (int)old->entry.key.size, (const char *)old->entry.key.data, key);
 	return CTL_DONE;
 }
 
@@ -241,7 +242,7 @@ int join_retire_replaced(struct setup *s)
 	if (!ctl_overview(&s->ctl, &members))
 		return ctl_give_up("the node does not answer: run this command again");
 	if (overview_last_backup(&members)->report.backup_s + BACKUP_AGE_S < (uint64_t)time(NULL))
-		setup_print(
+		ctl_print_step(
 			&s->ctl,
 			"No member reports a backup in the last day. If %s made them, enable its "
 			"timer again; see tallyctl help tasks/backup",
@@ -349,7 +350,7 @@ static int adopt_all(struct setup *s, const struct definition **todo, size_t cou
 				status = result;
 				continue;
 			}
-			setup_print(&s->ctl, "The copy %s is in sync.", todo[i]->wanted.name);
+			ctl_print_step(&s->ctl, "The copy %s is in sync.", todo[i]->wanted.name);
 			again |= status != CTL_DONE;
 			todo[i] = NULL;
 		}
@@ -377,10 +378,10 @@ static void advise_like(struct setup *s, const struct definitions *all)
 			writer_raw(&names, name, strlen(name));
 		}
 	if (json_object_get(seen, all->member))
-		setup_print(&s->ctl, "To adopt the copies of %s again, run: tallyctl join",
-			    all->member);
+		ctl_print_step(&s->ctl, "To adopt the copies of %s again, run: tallyctl join",
+			       all->member);
 	else if (names.size > 0)
-		setup_print(
+		ctl_print_step(
 			&s->ctl,
 			"To adopt the same copies as another machine (%.*s), run: tallyctl join "
 			"--like NAME",

@@ -208,7 +208,7 @@ static int repair_mirror(struct mirror_join *j)
 	mirror_poll_until_verdict(&s->ctl, &now);
 	/* If an upstream refuses the mirror's copy, only a reset helps. */
 	if (now.cluster_id != j->reply.cluster_id || now.health_code == HEALTH_OTHER_HISTORY) {
-		setup_print(
+		ctl_print_step(
 			&s->ctl,
 			"The cluster has a different history, so the mirror replaces its copy.");
 		return mirror_reset_and_wait(&s->ctl, &now);
@@ -261,15 +261,16 @@ static void report_mirror(struct mirror_join *j, enum mirror_start start, bool r
 
 	store_read_name(s->config.data, name);
 	if (start == MIRROR_RESUMED)
-		setup_print(&s->ctl, "%s is already a mirror, and %s.%s", name, setup_node_state(s),
-			    renewed ? " It now uses this token's key." : "");
+		ctl_print_step(&s->ctl, "%s is already a mirror, and %s.%s", name,
+			       setup_node_state(s),
+			       renewed ? " It now uses this token's key." : "");
 	else if (!s->config.mountpoint[0])
-		setup_print(&s->ctl, "%s is a mirror with the label %s. It mounts nothing.", name,
-			    label);
+		ctl_print_step(&s->ctl, "%s is a mirror with the label %s. It mounts nothing.",
+			       name, label);
 	else
-		setup_print(&s->ctl,
-			    "%s is a mirror with the label %s. The files are in %s, read-only.",
-			    name, label, s->config.mountpoint);
+		ctl_print_step(&s->ctl,
+			       "%s is a mirror with the label %s. The files are in %s, read-only.",
+			       name, label, s->config.mountpoint);
 	if (start == MIRROR_INSTALLED)
 		setup_describe_service(s);
 	if (s->kept[0])

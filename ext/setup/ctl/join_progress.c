@@ -56,8 +56,7 @@ void join_progress_poll(void *progress)
 	if (p->next_ns == 0)
 		p->next_ns = clock_mono_ns() + QUIET_NS;
 	/* In the foreground, the terminal shows the daemon's log. */
-	if (clock_mono_ns() < p->next_ns || options.setup.foreground ||
-	    !terminal_capable(STDERR_FILENO))
+	if (clock_mono_ns() < p->next_ns || options.foreground || !terminal_capable(STDERR_FILENO))
 		return;
 	/* If the node does not answer, the bar stays as it is. The caller reports failures. */
 	options.timeout_ns = POLL_NS;

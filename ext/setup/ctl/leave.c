@@ -2,6 +2,7 @@
 #include "base/error.h"
 #include "base/path_trust.h"
 #include "base/secret.h"
+#include "cmd/tallyctl/command.h"
 #include "cmd/tallyctl/service/node_config.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/question.h"
@@ -96,17 +97,19 @@ static int dismantle(struct ctl *ctl, const char *name, const char *data,
 	if (error)
 		return ctl_refuse("%s has left, but its files in %s could not be removed: %s", name,
 				  config->dir, strerror(-error));
-	setup_print(ctl, "%s has left the cluster, and its node is stopped.", name);
+	ctl_print_step(ctl, "%s has left the cluster, and its node is stopped.", name);
 	const char *kept = data_set_aside(data, old) == 0 ? old : data;
 	const int unsaved = unsaved_count(kept);
-	setup_print(ctl, "Its copy of the files is in %s. Delete that when you no longer need it.",
-		    kept);
+	ctl_print_step(ctl,
+		       "Its copy of the files is in %s. Delete that when you no longer need it.",
+		       kept);
 	if (unsaved > 0)
 		ctl_message("warning: %d unsaved %s, which no other machine has, %s in %s/%s",
 			    unsaved, unsaved == 1 ? "file" : "files", unsaved == 1 ? "is" : "are",
 			    kept, DATADIR_UNSAVED);
 	if (!config)
-		setup_print(ctl, "Delete its key too, and its line in /etc/fstab if it has one.");
+		ctl_print_step(ctl,
+			       "Delete its key too, and its line in /etc/fstab if it has one.");
 	else if (config->mountpoint[0])
 		links_warn(config->mountpoint);
 	return CTL_DONE;
@@ -136,10 +139,10 @@ static int leave_as_mirror(struct ctl *ctl, const char *data)
 	ctl_catch_interrupts();
 	int status = dismantle(ctl, name, data, configured ? &config : NULL);
 	if (status == CTL_DONE)
-		setup_print(ctl,
-			    "The members will report it as missing until you run `tallyctl "
-			    "mirror forget %s` on one of them",
-			    name);
+		ctl_print_step(ctl,
+			       "The members will report it as missing until you run `tallyctl "
+			       "mirror forget %s` on one of them",
+			       name);
 	if (status == CTL_DONE && ctl->options->json)
 		ctl_json_changed("{s:s}", "left", name);
 	return status;
@@ -217,7 +220,7 @@ static int refuse_while_alone(const struct overview *v)
 			  v->node, partner, partner);
 }
 
-int ctl_leave(struct ctl *ctl)
+static int ctl_leave(struct ctl *ctl)
 {
 	struct service_conf config;
 	struct overview v;
@@ -267,3 +270,24 @@ int ctl_leave(struct ctl *ctl)
 		ctl_json_changed("{s:s}", "left", v.node);
 	return status;
 }
+
+/* `leave` also works on the data directory of a stopped node. */
+static void choose_stopped_node(struct ctl_options *o)
+{
+	if (!o->endpoints)
+		o->endpoints = node_config_only_stopped();
+}
+
+const struct ctl_command leave_command = {
+	.name = "leave",
+	.arguments = "",
+	.run = ctl_leave,
+	.choose_node = choose_stopped_node,
+	.everyday = true,
+	.summary = "remove this machine from its cluster",
+	.help = "Removes this machine from the cluster, stops its node, and deletes its key and\n"
+		"configuration. The data directory is renamed and kept until you delete it.\n"
+		"The last member can leave too, even if its node is stopped. The cluster then no\n"
+		"longer exists.\n",
+	.example = "  tallyctl leave\n",
+};

@@ -125,7 +125,7 @@ static void report_move(struct setup *s)
 {
 	s->moves = false;
 	s->changed = true;
-	setup_print(&s->ctl, "%s now has the address %s.", s->who.name, s->who.address);
+	ctl_print_step(&s->ctl, "%s now has the address %s.", s->who.name, s->who.address);
 }
 
 bool setup_move_running(struct setup *s)

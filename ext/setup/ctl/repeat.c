@@ -222,6 +222,6 @@ int setup_repeat(struct setup *s, const char *mountpoint)
 	const bool exists = daemon_runs(s->config.data) || store_read_name(s->config.data, name);
 	status = exists ? restart(s) : setup_save(s);
 	if (status == CTL_DONE)
-		setup_print(&s->ctl, "The node now uses the new configuration.");
+		ctl_print_step(&s->ctl, "The node now uses the new configuration.");
 	return status;
 }

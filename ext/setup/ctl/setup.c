@@ -9,6 +9,7 @@
 #include "base/error.h"
 #include "base/path_trust.h"
 #include "cmd/tallyctl/locate/mount_table.h"
+#include "ext/keep_mount/keeper.h"
 #include "ext/mirror/ctl/mirror_poll.h"
 #include "ext/adopt/copy_service.h"
 #include "ext/setup/ctl/data.h"
@@ -73,7 +74,7 @@ int setup_begin(struct setup *s, const struct ctl *ctl)
 {
 	*s = (struct setup){.ctl = *ctl, .options = *ctl->options};
 	s->ctl.options = &s->options;
-	s->given = &s->options.setup;
+	s->given = &setup_options;
 	s->options.endpoints = s->config.data;
 	ctl_catch_interrupts();
 	signal(SIGPIPE, SIG_IGN);
@@ -379,7 +380,7 @@ static int clear_data(struct setup *s)
 		ctl_message("cannot move %s aside (%s): empty it, and run this command again", data,
 			    strerror(-error));
 	else
-		setup_print(&s->ctl, "This node's earlier data is now in %s.", path);
+		ctl_print_step(&s->ctl, "This node's earlier data is now in %s.", path);
 	return error ? CTL_REFUSED : CTL_DONE;
 }
 
@@ -397,7 +398,7 @@ int setup_reinstall(struct setup *s, const char *cluster)
 
 bool setup_wants_service(const struct setup *s)
 {
-	return !s->options.no_service && !s->given->foreground && service_possible(&s->config);
+	return !s->options.no_service && !s->options.foreground && service_possible(&s->config);
 }
 
 /* Stops the daemon that this command launched, and has systemd run it instead, if wanted. */
@@ -422,10 +423,10 @@ static void hide_from_etckeeper(const struct setup *s)
 	if (!etckeeper_ignores(ETCKEEPER_DIR, name)) {
 		const int error = etckeeper_ignore(ETCKEEPER_DIR, name);
 		if (!error)
-			setup_print(&s->ctl,
-				    "Added /%s to /etc/.gitignore, so that etckeeper leaves the "
-				    "mount alone.",
-				    name);
+			ctl_print_step(&s->ctl,
+				       "Added /%s to /etc/.gitignore, so that etckeeper leaves the "
+				       "mount alone.",
+				       name);
 		else if (error != -ENOENT)
 			ctl_message("warning: cannot add /%s to /etc/.gitignore (%s); add that "
 				    "line yourself",
@@ -497,4 +498,13 @@ void setup_undo(struct setup *s)
 		rmdir(s->made[i]);
 	if (s->kept[0] && rename(s->kept, s->config.mountpoint) != 0)
 		ctl_message("the files of %s are now in %s", s->config.mountpoint, s->kept);
+}
+
+/* Stops the daemon, and first its keeper, so that the mount is not held open. */
+int daemon_terminate(const char *data)
+{
+	if (daemon_check_reachable(data) != CTL_DONE)
+		return CTL_REFUSED;
+	keeper_end(data);
+	return daemon_stop_for_restart(data);
 }

@@ -5,6 +5,7 @@
 
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/service/service_conf.h"
+#include "ext/setup/ctl/options.h"
 #include "ext/setup/join/token.h"
 #include "store/health/report.h"
 
@@ -21,7 +22,7 @@ struct setup {
 	/* The command context whose client talks to the new node, once that node runs. */
 	struct ctl ctl;
 	struct ctl_options options; /* The user's options, with the new node as the endpoint. */
-	struct ctl_setup_options *given; /* Short for &options.setup. */
+	struct ctl_setup_options *given; /* Short for &setup_options. */
 	struct service_conf config;
 	struct store_member who;
 	char listen[PATH_MAX]; /* The address to bind: that of -o listen=, or who.address. */
@@ -148,7 +149,7 @@ int setup_move_late(struct setup *s);
 
 static inline bool setup_in_foreground(const struct setup *s)
 {
-	return s->given->foreground;
+	return s->options.foreground;
 }
 
 /* Makes sure that no daemon uses DATA. Stops a daemon that runs in the background. */
@@ -173,9 +174,6 @@ int setup_take_token(char *argument, struct token *out, struct error *why);
 /* Removes the variables, so that no other program inherits them. */
 void setup_clear_environment(void);
 
-/* Prints a line for the user. With --json or --foreground, the line goes to stderr. */
-void setup_print(const struct ctl *ctl, const char *format, ...)
-	__attribute__((format(printf, 2, 3)));
 /* Tells the user about the new node. `what` is a verb phrase, such as "has joined". */
 void setup_describe(const struct setup *s, const char *what);
 /* Returns the words that tell whether the node was running already, or had to be started. */
@@ -201,5 +199,8 @@ enum token_occasion {
 
 /* Asks the node for a token, and prints the command that joins with it. */
 int setup_print_token(struct ctl *ctl, uint64_t ttl_s, enum token_occasion occasion);
+
+/* Works like daemon_stop_for_restart, but also unmounts a mount that keep_mount= holds open. */
+int daemon_terminate(const char *data);
 
 #endif

@@ -3,6 +3,7 @@
  * of a sudo or ssh in front of it. */
 #include "base/clock.h"
 #include "cmd/lib/timestamp.h"
+#include "cmd/tallyctl/command.h"
 #include "cmd/tallyctl/locate/outside.h"
 #include "ext/mirror/ctl/mirror.h"
 #include "ext/mirror/ctl/registry.h"
@@ -16,19 +17,25 @@
 
 #define PREFIX_BYTES (sizeof(REGISTRY_TOKEN_PREFIX) - 1)
 
+/* The options. Each is zero or NULL if it was not given. */
+static struct {
+	bool once;
+	uint64_t ttl_s;
+	const char *mirror; /* The label of the mirrors that may join, or NULL for members. */
+} given;
+
 /* Records a new token under `name`, so that it can be listed, revoked or limited to one use. The
  * value is a --once byte and any mirror label. */
 static int token_record(struct ctl *ctl, struct span text, char name[TOKEN_RECORD_NAME_BYTES])
 {
-	const bool once = ctl->options->token.once;
+	const bool once = given.once;
 	char word[TOKEN_TEXT_BYTES], value[1 + LABEL_BYTES] = {once};
 	struct token t;
 
 	snprintf(word, sizeof(word), "%.*s", (int)text.size, (const char *)text.data);
 	if (token_parse(word, &t) != 0)
 		return ctl_refuse("the node has sent a malformed token: check its version");
-	snprintf(value + 1, LABEL_BYTES, "%s",
-		 ctl->options->token.mirror ? ctl->options->token.mirror : "");
+	snprintf(value + 1, LABEL_BYTES, "%s", given.mirror ? given.mirror : "");
 	const struct registry_record record = {token_record_name(&t.terms, name),
 					       t.terms.expires_s * NS_PER_S,
 					       {value, 1 + strlen(value + 1)}};
@@ -39,7 +46,7 @@ int setup_print_token(struct ctl *ctl, uint64_t ttl_s, enum token_occasion occas
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	const struct rpc_request r = {.type = REQUEST_TOKEN, .ttl_s = ttl_s};
-	const char *label = ctl->options->token.mirror;
+	const char *label = given.mirror;
 	int status = label ? mirror_issue(ctl, label, ttl_s, &call) : ctl_call(ctl, &call, &r);
 	struct span text = call.response.text;
 	char name[TOKEN_RECORD_NAME_BYTES] = "";
@@ -137,24 +144,23 @@ static int token_revoke(struct ctl *ctl, const char *which)
 
 static int token_make(struct ctl *ctl)
 {
-	const struct ctl_token_options *o = &ctl->options->token;
-	const uint64_t ttl_s = o->ttl_s ? o->ttl_s : TOKEN_TTL_S_DEFAULT;
+	const uint64_t ttl_s = given.ttl_s ? given.ttl_s : TOKEN_TTL_S_DEFAULT;
 
-	if (ctl->options->mirror.only[0] && !o->mirror)
+	if (ctl->options->only[0] && !given.mirror)
 		return ctl_misuse("--only needs --mirror LABEL: a member has all files");
 	if (ttl_s <= TOKEN_TTL_S_MAX)
 		return setup_print_token(ctl, ttl_s, TOKEN_ON_REQUEST);
 	return ctl_misuse("--ttl: a token lasts at most %ud", TOKEN_TTL_S_MAX / 86400);
 }
 
-int ctl_token(struct ctl *ctl)
+static int ctl_token(struct ctl *ctl)
 {
 	const struct ctl_options *o = ctl->options;
 
 	if (ctl->args_count == 0)
 		return token_make(ctl);
 	/* The options describe a new token, so `list` and `revoke` take none. */
-	if (o->token.once || o->token.ttl_s || o->token.mirror || o->mirror.only[0])
+	if (given.once || given.ttl_s || given.mirror || o->only[0])
 		return ctl_usage(o);
 	if (ctl->args_count == 1 && strcmp(ctl->args[0], "list") == 0)
 		return token_list(ctl);
@@ -162,3 +168,28 @@ int ctl_token(struct ctl *ctl)
 		return token_revoke(ctl, ctl->args[1]);
 	return ctl_usage(o);
 }
+
+static const struct ctl_option token_options[] = {
+	{"once", NULL, "let only one machine join with the token", OWN(given.once)},
+	{"ttl", "T", "how long the token is valid (default: 24h)", OWN_AS(given.ttl_s, seconds)},
+	{"mirror", "LABEL", "let machines join as read-only mirrors with this label",
+	 OWN_AS(given.mirror, text_or_empty)},
+	{"only", "PATH", "limit the mirrors to this file or directory; may be repeated",
+	 FIELD_AS(only, only)},
+	{0},
+};
+const struct ctl_command token_command = {
+	.name = "token",
+	.arguments = " | list | revoke ID",
+	.arguments_max = 2,
+	.options = token_options,
+	.run = ctl_token,
+	.everyday = true,
+	.summary = "print the command that lets another machine join",
+	.help = "Prints \"tallyctl join - <<< TOKEN\", to run on the new machine. Keep the\n"
+		"token secret: until it expires, anyone who has it can join the cluster, and\n"
+		"then read and change all files.\n"
+		"\"token list\" shows the valid tokens, and \"token revoke\" cancels one.\n",
+	.example = "  tallyctl token --ttl 10m\n"
+		   "  tallyctl token --mirror web --only nginx --only tls/web\n",
+};

@@ -15,7 +15,7 @@ static void assert_checked(const char *change, const char *expected)
 
 	run_shell(&r,
 		  "set -e; top=$PWD dir=$(mktemp -d); trap 'rm -r $dir' EXIT; cd $dir;"
-		  "mkdir -p base raft store fs cmd tests/tidy;"
+		  "mkdir -p base raft store fs cmd ext tests/tidy;"
 		  "printf '%%s\\n' base/old.c fs/open.c | tee tests/tidy/exempt.list | xargs touch;"
 		  "%s; CLANG_TIDY=echo $top/tests/tidy/run.sh >said;"
 		  "sed -n 's/.* \\([^ ]*\\) -- .*/\\1/p' said | sort",

@@ -7,6 +7,7 @@
  * A `struct world` is a new store (w->m) with the state machine that applies commands to it. APPLY
  * applies a command with these fields as the user w->uid, at first root, and returns its error.
  * last_outcome has the result of the last command. restart_store closes and reopens the store. */
+#include "tests/lib/features.h"
 #include "tests/unit/fixtures/apply_store.h"
 #include "tests/lib/shorthand.h"
 

@@ -13,6 +13,7 @@
 
 #include "base/clock.h"
 #include "store/tables/draft.h"
+#include "tests/lib/features.h"
 #include "tests/lib/shorthand.h"
 
 #include <malloc.h>

@@ -3,6 +3,7 @@
  * Each member sends a report about itself to the others. An "overview" is the set of reports that
  * one node has. `matches` is the leader's list of {member, last index stored}. A "copy report" is
  * the state of one path that `tallyctl adopt` manages. */
+#include "ext/reports/copy_report.h"
 #include "store/health/disk_space.h"
 #include "store/health/report.h"
 

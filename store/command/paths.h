@@ -2,8 +2,8 @@
  *
  * A path is a key of the store. It stands for that key and for all keys below it. The functions are
  * pure, so any thread may call them. */
-#ifndef TALLY_EXT_MIRROR_FEED_PATHS_H
-#define TALLY_EXT_MIRROR_FEED_PATHS_H
+#ifndef TALLY_STORE_COMMAND_PATHS_H
+#define TALLY_STORE_COMMAND_PATHS_H
 
 #include "store/mvcc/mvcc.h"
 

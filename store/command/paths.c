@@ -1,6 +1,6 @@
 /* Builds the sets of paths that mirrors may read; an empty set means the whole tree. A key is
  * inside a set (at or below one of its paths), above it (an ancestor of one), or outside. */
-#include "ext/mirror/feed/paths.h"
+#include "store/command/paths.h"
 
 #include "base/assertion.h"
 #include "base/escape.h"

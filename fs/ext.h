@@ -1,11 +1,14 @@
-/* keep.h: keep_mount=, which passes a mount from one daemon to the next. README.md explains how.
- *
- * Only fs/fs.c calls these functions, in the order of this file, and all but keep_receive and
- * keep_process on one thread. They need fs->keep, unless their comment says otherwise. */
-#ifndef TALLY_EXT_KEEP_MOUNT_KEEP_H
-#define TALLY_EXT_KEEP_MOUNT_KEEP_H
+/* ext.h: all calls from the mount into ext/. */
+#ifndef TALLY_FS_EXT_H
+#define TALLY_FS_EXT_H
 
 #include "fs/fuse/mount.h"
+
+/* --- keep_mount=, which passes a mount from one daemon to the next ---
+ *
+ * Only fs/fs.c calls these functions, in this order, and all but keep_receive and keep_process on
+ * one thread. They need fs->keep, unless their comment says otherwise. keep_start sets the hooks of
+ * fs/fuse/keep_hooks.h. */
 
 /* Asks the keeper for an earlier daemon's mount, and waits until the store can serve it. An
  * unusable mount is detached, with a warning. Sets fs->keep if keep_mount= is on. Returns -EINTR if
@@ -39,5 +42,13 @@ bool keep_hand_over(struct fs *fs, int64_t end_ns);
 void keep_release(struct fs *fs);
 /* Frees fs->keep, which may be NULL. No hook may run any more. */
 void keep_free(struct fs *fs);
+
+/* --- metrics, which any thread may write --- */
+
+struct store_metrics;
+/* Appends the metrics that a mirror has in place of a member's. */
+void ext_mirror_metrics(struct mirror *m, const struct store_metrics *f, struct writer *out);
+/* Appends the metrics of this node's copies, and of the mirrors that it serves. */
+void ext_metrics(struct store *s, struct writer *out);
 
 #endif

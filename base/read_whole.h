@@ -1,0 +1,11 @@
+/* read_whole.h: reads a file into memory. */
+#ifndef TALLY_BASE_READ_WHOLE_H
+#define TALLY_BASE_READ_WHOLE_H
+
+#include "base/codec.h"
+
+/* Appends the whole file `name` in the directory `dir` to `out`. It does not follow a symbolic
+ * link. Returns 0 or a negative errno. */
+int read_whole(int dir, const char *name, struct writer *out);
+
+#endif
