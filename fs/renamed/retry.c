@@ -174,6 +174,13 @@ bool retry_is_deferred(struct fs *fs, pid_t thread, uint64_t node_id, int64_t li
 	       is_within(r->deferred.at_ns, limit_ns);
 }
 
+bool retry_has_deferred(struct fs *fs, pid_t thread, int64_t limit_ns)
+{
+	const struct retry *r = find_retry(fs, thread);
+
+	return r && r->deferred.inode && is_within(r->deferred.at_ns, limit_ns);
+}
+
 void retry_note_gave_up(struct fs *fs, pid_t thread)
 {
 	find_or_add(fs, thread)->gave_up_ns = clock_mono_ns();

@@ -61,6 +61,8 @@ bool retry_may_have_found(struct fs *fs, pid_t thread, uint64_t node_id);
 /* Records that the thread's next request for the file with this node id must get ESTALE. */
 void retry_defer(struct fs *fs, pid_t thread, uint64_t node_id);
 bool retry_is_deferred(struct fs *fs, pid_t thread, uint64_t node_id, int64_t limit_ns);
+/* Returns whether a refusal is deferred, for whichever file. */
+bool retry_has_deferred(struct fs *fs, pid_t thread, int64_t limit_ns);
 /* Records that the thread has timed out waiting for a stale name to expire. */
 void retry_note_gave_up(struct fs *fs, pid_t thread);
 /* Returns whether it has done so after `since_ns`, and has got no ESTALE after `since_ns`. */

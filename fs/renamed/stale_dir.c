@@ -240,12 +240,21 @@ bool stale_dir_is_possible(const struct request *rq, struct inode *n)
 	return stale != NULL;
 }
 
+/* Returns how long before the request its call may have passed a cached name. A call whose refusal
+ * was deferred is older, because its earlier LOOKUPs have waited here for an expiry. */
+static int64_t in_flight_ns_of(const struct request *rq)
+{
+	if (rq->stale_dir.use == STALE_DIR_DESCRIPTOR)
+		return 0;
+	return retry_has_deferred(rq->fs, rq->pid, IN_FLIGHT_NS) ? 2 * IN_FLIGHT_NS : IN_FLIGHT_NS;
+}
+
 /* Runs find_stale on each directory of the request, and returns the first result. */
 static struct inode *find_any_stale(const struct request *rq)
 {
 	struct inode *const dirs[] = {rq->inode, rq->stale_dir.new_parent, rq->stale_dir.child};
 	struct inode *first = NULL;
-	int64_t in_flight_ns = rq->stale_dir.use == STALE_DIR_DESCRIPTOR ? 0 : IN_FLIGHT_NS;
+	const int64_t in_flight_ns = in_flight_ns_of(rq);
 
 	for (size_t i = 0; i < sizeof(dirs) / sizeof(*dirs); i++) {
 		struct inode *stale = find_stale(rq, dirs[i], in_flight_ns);

@@ -36,6 +36,14 @@ static void no_order_violates_a_rule(void **state)
 	assert_true(totals.changes > totals.orders);
 }
 
+/* In one order of this seed, two LOOKUPs of a rename(2) each wait half a second for an expiry, so
+ * its RENAME arrives more than a second after the target's directory has moved. */
+static void a_slow_rename_avoids_a_directory_that_has_moved(void **state)
+{
+	(void)state;
+	assert_true(orders_play(/*seed=*/450, &(struct totals){0}));
+}
+
 /* The checksum covers a seed's whole trace. It must be equal for two runs of one seed, and differ
  * from the seed before. */
 static void a_seed_repeats_its_orders_exactly(void **state)
@@ -89,6 +97,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(no_order_violates_a_rule),
+		cmocka_unit_test(a_slow_rename_avoids_a_directory_that_has_moved),
 		cmocka_unit_test(a_seed_repeats_its_orders_exactly),
 		cmocka_unit_test(an_open_survives_two_changes),
 		cmocka_unit_test(a_link_survives_two_changes),
