@@ -1,5 +1,5 @@
 /* tallyctl adopt: makes local files a "copy" that is kept in sync with shared ones
- * (copy/README.md), or lists the copies. The steps are:
+ * (README.md), or lists the copies. The steps are:
  *
  * 1. Merge the command line into the options file, or for a new copy into this machine's recipes.
  * 2. Merge the result with the cluster's definition, and ask before taking its commands.

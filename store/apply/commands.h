@@ -92,7 +92,7 @@ int name_check_available(struct plan *p, const struct command *c, struct change 
  * file or the directory. */
 int name_removable(const struct command *c, const struct change *parent, const struct change *at);
 /* A key of etcd's API can be stored under a plain or an escaped file name
- * (ext/etcd/keys/README.md). Returns -EEXIST if the planned changes make both exist. Returns
+ * (ext/etcd/README.md). Returns -EEXIST if the planned changes make both exist. Returns
  * -EINVAL if they rename a directory that holds a part of a long escaped name. */
 int spelling_check(struct plan *p, const struct command *c);
 /* A directory that a put of etcd's API has created counts its entries, so that it can be removed

@@ -1,5 +1,5 @@
 /* spelling.c: keeps an etcd key from existing under both of its "spellings", the plain and the
- * escaped path (ext/etcd/keys/README.md).
+ * escaped path (ext/etcd/README.md).
  *
  * The rule holds in the whole store, because any directory can become a node's etcd_root=. */
 #include "store/apply/commands.h"

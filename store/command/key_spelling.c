@@ -1,6 +1,7 @@
-/* key.c: converts between etcd keys and paths. Each slash-separated segment of a key has a plain or
- * an escaped "spelling" (README.md). An escaped name starts with '%', writes special bytes as %XX,
- * and ends with '=' for a file. A long one is split into nested "pieces", joined by "+/%". */
+/* key_spelling.c: converts between etcd keys and paths. Each slash-separated segment of a key has a
+ * plain or an escaped "spelling" (ext/etcd/README.md). An escaped name starts with '%', writes
+ * special bytes as %XX, and ends with '=' for a file. A long one is split into nested "pieces",
+ * joined by "+/%". */
 #include "store/command/key_spelling.h"
 
 #include <limits.h>

@@ -1,4 +1,5 @@
-/* key.h: the spelling of etcd's keys as paths. README.md has the rules. All functions are pure.
+/* key_spelling.h: the spelling of etcd's keys as paths. ext/etcd/README.md has the rules. All
+ * functions are pure.
  *
  * A key is any nonempty string of bytes. Its slashes divide it into segments, which may be empty.
  * etcd orders keys as span_compare does.

@@ -152,7 +152,7 @@ struct record {
 	uint64_t lease;
 	/* The number of entries of an implicit directory, or 0 for any other. A put of etcd's API
 	 * makes such a directory, which is removed with its last entry
-	 * (ext/etcd/keys/README.md). */
+	 * (ext/etcd/README.md). */
 	uint64_t implicit_entries;
 	uint64_t size;
 	int64_t atime_ns;

@@ -1,4 +1,4 @@
-/* policy.h: the decisions of a copy. README.md draws them.
+/* policy.h: the decisions of a copy. ../README.md draws them.
  *
  * These functions read no clock and do no I/O. Their callers gather the facts, and carry out the
  * result. All times are monotonic. */

@@ -10,7 +10,7 @@
 
 #define COPY_INDEX "index"
 #define COPY_DIRECTORIES "directories" /* See hold.c. */
-/* An empty file that exists while the services may not use the installed files. See README.md. */
+/* An empty file that exists while the services may not use the installed files (../README.md). */
 #define COPY_RELOAD_DUE "reload-due"
 #define COPY_NO_RECIPE "no-recipe" /* An empty file that exists after --recipe none. */
 /* The files of rollback_journal.c in the state directory. */

@@ -2,7 +2,7 @@
  * without TLS. The metrics= port serves only /metrics, /livez and /readyz, in HTTP/1.
  *
  * One thread does all the work of a port. The store never waits for that thread, so no client can
- * delay the mount. README.md describes the thread, and how the limits below are enforced. */
+ * delay the mount. ../README.md describes the thread, and how the limits below are enforced. */
 #ifndef TALLY_EXT_ETCD_HTTP_SERVER_H
 #define TALLY_EXT_ETCD_HTTP_SERVER_H
 

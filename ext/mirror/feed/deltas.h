@@ -1,7 +1,7 @@
 /* deltas.h: sends a block as its difference from a file that the mirror has, and unpacks it there.
  *
  * That file is the base. It is inside the mirror's paths, in the revision before the block's own.
- * Each block is compared with the base's block of the same number. README.md explains which file
+ * Each block is compared with the base's block of the same number. ../README.md explains which file
  * becomes the base, and why. */
 #ifndef TALLY_EXT_MIRROR_FEED_DELTAS_H
 #define TALLY_EXT_MIRROR_FEED_DELTAS_H

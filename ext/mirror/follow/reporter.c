@@ -1,5 +1,5 @@
 /* The thread that reports this mirror's copies (its adopted paths), and the mirrors
- * that it feeds, to its upstream, for `tallyctl mirror list` (ext/mirror/fleet/README.md).
+ * that it feeds, to its upstream, for `tallyctl mirror list` (ext/mirror/README.md).
  *
  * It has a connection of its own, so a report delays neither changes nor read barriers. */
 #include "ext/mirror/follow/reporter.h"

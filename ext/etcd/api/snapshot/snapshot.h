@@ -1,4 +1,4 @@
-/* snapshot.h: the method Snapshot of the service Maintenance. README.md has the design.
+/* snapshot.h: the method Snapshot of the service Maintenance. ext/etcd/README.md has the design.
  * All functions run on the etcd thread. */
 #ifndef TALLY_EXT_ETCD_API_SNAPSHOT_SNAPSHOT_H
 #define TALLY_EXT_ETCD_API_SNAPSHOT_SNAPSHOT_H
