@@ -132,7 +132,7 @@ $(call cluster_tests,model model_twin): \
 $(call cluster_tests,recovery): \
 	$(call objects,$(addprefix tests/cluster/recovery/,programs.c service.c))
 
-$(filter $(BUILD)/tests/unit/cmd/%,$(UNIT)): \
+$(filter $(foreach folder,cmd adopt doctor mirror,$(BUILD)/tests/unit/$(folder)/%),$(UNIT)): \
 	private LIBS += $(shell $(PKG_CONFIG) --libs $(CTL_PKGS))
 
 .PHONY: tests

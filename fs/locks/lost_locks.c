@@ -1,5 +1,6 @@
-/* lost_locks.c: reports, in the log and to tallyctl doctor (rpc/protocol.h), which processes have
- * lost a lock because the mount's lease ended. Their writes fail until they close the file. */
+/* lost_locks.c: reports, in the log and to tallyctl doctor (store/protocol/protocol.h), which
+ * processes have lost a lock because the mount's lease ended. Their writes fail until they close
+ * the file. */
 #include "fs/locks/lost_locks.h"
 
 #include "base/escape.h"

@@ -1,5 +1,6 @@
 /* losses_text.c: reports to tallyctl doctor the saves that the mount has dropped, and the files
- * that are "marked" as incomplete and so can't be renamed. rpc/protocol.h has the format. */
+ * that are "marked" as incomplete and so can't be renamed. store/protocol/protocol.h has the
+ * format. */
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "base/escape.h"

@@ -1,8 +1,8 @@
 /* unsaved.h: the entries of DATA/unsaved, which keep files that the cluster could not store.
  *
  * An entry is a directory, named by its id, with the files `content` and `about`. Only the owner of
- * DATA can read it. The daemon adds entries (server/unsaved_writer.h), and tallyctl reads them.
- * Both may remove one. The functions wait for the disk, and return negative errno values. */
+ * DATA can read it. The daemon adds entries (store/replica/unsaved_writer.h), and tallyctl reads
+ * them. Both may remove one. The functions wait for the disk, and return negative errno values. */
 #ifndef TALLY_STORE_RECOVERY_UNSAVED_H
 #define TALLY_STORE_RECOVERY_UNSAVED_H
 

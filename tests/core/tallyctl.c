@@ -1,5 +1,5 @@
-/* Stand-ins for cmd/tallyctl/ext.h, with which `make check-core` links. Those that abort can be reached
- * only with a feature. */
+/* Stand-ins for cmd/tallyctl/ext.h, with which `make check-core` links. Those that abort can be
+ * reached only with a feature. */
 #include "cmd/tallyctl/ext.h"
 
 #include <stdlib.h>

@@ -1,5 +1,5 @@
-/* Stand-ins for cmd/tallyfs/ext.h, with which `make check-core` links. Those that abort can be reached
- * only with a feature. */
+/* Stand-ins for cmd/tallyfs/ext.h, with which `make check-core` links. Those that abort can be
+ * reached only with a feature. */
 #include "cmd/tallyfs/ext.h"
 
 #include <errno.h>

@@ -73,7 +73,13 @@ COMMANDS = {name: run("tallyctl", name, "--help").stdout
 USAGE = {name: " | ".join(" ".join(form.split()[2:])
                           for form in re.split(r"usage:| or:", text.split("\n\n")[0])[1:])
          for name, text in COMMANDS.items()}
-ROWS = find(r'\{"([a-z-]+)",\s+(NULL|"[^"]+"),[\s\\]+"', read("cmd/tallyctl/cli/commands.c"))
+SOURCES = sorted(name for layer in ("base", "raft", "store", "fs", "cmd", "ext")
+                 for name in glob.glob(layer + "/**/*.[ch]", recursive=True))
+# The tables of tallyctl's commands and options, and the macros with their shared parts.
+TABLE = (r"(?ms)^(?:static )?const struct ctl_(?:command \w+|option \w+\[\]) = \{.*?^\};"
+         r"|^#define (?:SETUP|COMMIT|HISTORY)_(?:OPTIONS|HELP|CONSISTENCY)\b.*?[^\\]$")
+ROWS = {row for name in SOURCES for table in find(TABLE, read(name))
+        for row in find(r'\{"([a-z-]+)",\s+(NULL|"[^"]+"),[\s\\]+"', table)}
 PARSED = {"--" + name for name, _ in ROWS}
 # Each command is run with each option. A sanitized program starts slowly, so it gets a tenth.
 TRIED = set(sorted(PARSED - COMMON)[::10 if "ASAN_OPTIONS" in os.environ else 1])
@@ -229,13 +235,11 @@ def check_links():
 
 def messages():
     """The string constants of the programs, without the help texts of tallyctl."""
-    for layer in "base", "raft", "store", "fs", "cmd":
-        for name in glob.glob(layer + "/**/*.[ch]", recursive=True):
-            if name == "cmd/tallyctl/cli/commands.c":
-                continue
-            for parts in find(r"(?s:/\*.*?\*/)|'(?:\\.|[^'])'"
-                              r'|((?:"(?:\\.|[^"\\])*"(?:[\s\\]|PRI\w+)*)+)', read(name)):
-                yield name, "".join(re.findall(r'"((?:\\.|[^"\\])*)"', parts))
+    for name in SOURCES:
+        for parts in find(r"(?s:/\*.*?\*/)|'(?:\\.|[^'])'"
+                          r'|((?:"(?:\\.|[^"\\])*"(?:[\s\\]|PRI\w+)*)+)',
+                          re.sub(TABLE, "", read(name))):
+            yield name, "".join(re.findall(r'"((?:\\.|[^"\\])*)"', parts))
 
 
 def check_commands_in_messages():

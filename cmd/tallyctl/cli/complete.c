@@ -1,4 +1,4 @@
-/* Shell completion for tallyctl, driven by the tables of commands.c. An argument's name in the
+/* Shell completion for tallyctl, driven by the commands' tables. An argument's name in the
  * usage, such as KEY or FILE, determines what is offered. */
 #include "cmd/tallyctl/cli/complete.h"
 

@@ -1,4 +1,4 @@
-/* help.h: prints usage and help from the tables of commands.c, within 80 columns. */
+/* help.h: prints usage and help from the commands' tables, within 80 columns. */
 #ifndef TALLY_CMD_TALLYCTL_CLI_HELP_H
 #define TALLY_CMD_TALLYCTL_CLI_HELP_H
 

@@ -28,7 +28,7 @@ struct ctl_location {
 	const char *typed; /* The path argument as the user wrote it, or NULL if there is none. */
 	/* The revision that a path argument such as app@-1 names, or 0 (history/version_arg.h). */
 	uint64_t revision;
-	/* The remaining fields are private to locate.c, copy/arguments.c and version_arg.c. */
+	/* The remaining fields are private to locate.c, version_arg.c and copy_locate_variant. */
 	char **slot; /* The element of the command's arguments that holds the path, or NULL. */
 	/* True if a command that writes got a path such as shared/app, which is a valid key too. */
 	bool ambiguous;

@@ -1,6 +1,6 @@
 /* auth.c: checks the rights of etcd clients, and applies changes to their users and roles. A "root"
  * is the directory that holds a client's keys (c->key). Only etcd's leases have a "scope", which
- * identifies their root. For the errors, see auth/rights.h and auth/change.h. */
+ * identifies their root. For the errors, see users/rights.h and users/change.h. */
 #include "ext/etcd/apply/commands.h"
 #include "ext/etcd/keys/floor.h"
 #include "ext/etcd/users/change.h"
