@@ -119,8 +119,8 @@ bool loop_guard_health(struct store *s, char *out, size_t size)
 			 s->author_node);
 	else if (verdict == GUARD_OVERRULED)
 		snprintf(out, size,
-			 "possible split brain: the partner has continued without the last changes "
-			 "of this node; keeping them, and asking to be readmitted");
+			 "the partner may have continued without the last changes of this node; "
+			 "keeping them, and asking to be readmitted");
 	else if (verdict != GUARD_OK)
 		snprintf(out, size,
 			 "this node went back to older data, as after a rollback to a snapshot; "
