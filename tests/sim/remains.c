@@ -43,16 +43,26 @@ static void search_record(struct search *s, struct span key, const struct key_ve
 			 (unsigned long long)v->revision, s->when);
 }
 
+/* Returns true if `v` differs from the readable version `kept` only by the times of a directory. A
+ * sweep may remove the records of such times, and compaction must then keep `v` in their place. */
+static bool stands_in_for(const struct key_version *v, const struct key_version *kept)
+{
+	return kept && S_ISDIR(v->mode) && v->ino == kept->ino && v->modified == kept->modified;
+}
+
 /* Also collects the versions for search_blocks. */
 static void search_records(struct search *s, struct position p)
 {
 	for (const struct key_history *h = revisions_keys(); h; h = h->next) {
+		const struct key_version *kept = NULL;
 		uint64_t end = UINT64_MAX;
 		for (const struct key_version *v = h->newest; v; end = v->revision, v = v->older) {
 			if (v->mode == 0)
 				continue;
 			const bool deleted = cut_model_deletes(p, h, v, end);
-			if (deleted)
+			if (!deleted)
+				kept = v;
+			else if (!stands_in_for(v, kept))
 				search_record(s, h->key, v);
 			s->deleted += deleted;
 			s->versions = checks_reach(s->versions, &s->capacity, s->count,
