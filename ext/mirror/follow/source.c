@@ -195,6 +195,7 @@ int source_ask(struct source *s, const struct feed_request *r, int64_t patience_
 	if (error)
 		return error;
 	s->answers++;
+	s->answered_ns = clock_mono_ns();
 	pthread_mutex_lock(&m->lock);
 	m->status.received_bytes += out->items.size;
 	pthread_mutex_unlock(&m->lock);

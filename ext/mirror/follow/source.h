@@ -15,8 +15,9 @@ struct source {
 	struct mirror_addresses addresses;
 	unsigned index; /* The index of the chosen upstream in `addresses`. */
 	char address[HOST_PORT_NUMERIC_BYTES];
-	uint64_t serial;  /* The number of connections so far. */
-	uint64_t answers; /* The number of answers on this connection. */
+	uint64_t serial;     /* The number of connections so far. */
+	uint64_t answers;    /* The number of answers on this connection. */
+	int64_t answered_ns; /* When the last answer arrived, on any connection. */
 	/* A bit for each upstream. It is set if requests to that upstream use the second secret in
 	 * the secret file. */
 	uint32_t second_secrets;

@@ -14,8 +14,8 @@
 #include <sys/param.h>
 
 #define DISK_PAUSE_NS (1000 * MS)
-/* After a disk error, the mirror pauses for this many times the duration of the work that was
- * lost. The pause has a limit, because a frozen disk can make that work last for hours. */
+/* After a disk error, the mirror pauses for this many times the duration of the download that was
+ * lost. The pause has a limit, because a frozen disk can make a download last for hours. */
 #define DISK_PAUSES 3
 #define DISK_PAUSE_NS_MAX (300000 * MS)
 
@@ -81,8 +81,8 @@ void subscriber_disk_failed(struct subscriber *f, int error)
 	const bool full = error == -ENOSPC || error == -EDQUOT;
 	/* A complete batch stays in the journal. Other work is lost, so the pause is longer. */
 	const bool kept = f->reason == JUMP_NONE && f->m->journal.sealed;
-	const int64_t pause_ns =
-		kept ? 0 : MIN(DISK_PAUSES * (now_ns - f->work_began_ns), DISK_PAUSE_NS_MAX);
+	const int64_t download_ns = f->source.answered_ns - f->work_began_ns;
+	const int64_t pause_ns = kept ? 0 : MIN(DISK_PAUSES * download_ns, DISK_PAUSE_NS_MAX);
 
 	subscriber_drop_revision(f);
 	source_close(&f->source);
