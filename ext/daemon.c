@@ -96,12 +96,17 @@ int ext_serve(struct daemon *d)
 	return error;
 }
 
-void ext_stop(void)
+void ext_stop_reporting(void)
 {
 	http_server_stop(ext.metrics);
+	ext.metrics = NULL;
+}
+
+void ext_stop(void)
+{
 	http_server_stop(ext.etcd);
 	join_server_stop(ext.join);
-	ext.metrics = ext.etcd = NULL;
+	ext.etcd = NULL;
 }
 
 void ext_free(void)

@@ -93,7 +93,8 @@ struct ctl_command {
 	struct {
 		const char *name, *advice;
 	} missing_option;
-	bool offline; /* True if `run` needs no node, and gets no client. */
+	bool offline;              /* True if `run` needs no node, and gets no client. */
+	const char *online_action; /* The one form of such a command that needs a node, or NULL. */
 	/* True if `without_node` also runs if the node's directory is missing, or after
 	 * CTL_NO_ANSWER. */
 	bool expects_outage;

@@ -65,9 +65,10 @@ int wait_for_change(struct ctl *ctl, const struct awaited_change *p, json_t *res
 struct laggards {
 	void (*add)(json_t *names, const char *kind, const char *name, const char *why);
 	json_t *names;
+	bool has_members; /* True if the members that are off have been added. */
 };
-/* Finds the followers that will not erase `path` now. Returns false if some may be missing. */
-bool followers_find_laggards(struct ctl *ctl, struct span path, const struct laggards *out);
+/* Finds the followers that will not erase `path` now. It warns if some may be missing. */
+void followers_find_laggards(struct ctl *ctl, struct span path, const struct laggards *out);
 
 /* Gives the members' copies a moment to report, and updates *v. */
 void followers_refresh(struct ctl *ctl, int endpoint, struct overview *v);

@@ -184,7 +184,8 @@ static int find_node_and_run(struct ctl_options *o, const struct ctl_command *e,
 		if (status != CTL_NO_ANSWER || !e->expects_outage)
 			return status;
 	}
-	return e->without_node ? flush_output(e->without_node(offline)) : CTL_USAGE;
+	const int status = e->without_node ? e->without_node(offline) : CTL_USAGE;
+	return status == CTL_NO_ANSWER ? status : flush_output(status);
 }
 
 /* Parses the command line, and runs the command offline or against a node. */
@@ -218,5 +219,7 @@ int main(int argc, char **argv)
 	int status = e->begin ? e->begin(&offline) : CTL_CONTINUE;
 	if (status != CTL_CONTINUE)
 		return flush_output(status);
-	return e->offline ? e->run(&offline) : find_node_and_run(o, e, &offline);
+	const bool needs_node =
+		!e->offline || (e->online_action && strcmp(o->args[1], e->online_action) == 0);
+	return needs_node ? find_node_and_run(o, e, &offline) : e->run(&offline);
 }

@@ -20,7 +20,10 @@ void ext_store_opened(struct daemon *d);
 int ext_serve(struct daemon *d);
 /* Reads a mirror's secret= again, as secret_reload does for a member. */
 int ext_reload_keys(const char *file, struct error *why);
-/* Stops all servers of ext/, while the endpoint and the store still run. */
+/* Closes the port of metrics=, so that a node that is stopping does not look ready. */
+void ext_stop_reporting(void);
+/* Stops the other servers, after the mount has ended, while the endpoint and the store still
+ * run. */
 void ext_stop(void);
 /* Frees what the store has borrowed from ext/. The store must be closed. */
 void ext_free(void);

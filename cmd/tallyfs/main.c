@@ -419,15 +419,18 @@ static void on_disk_rollback(void *ctx)
 	kill(getpid(), SIGNAL_RESTART);
 }
 
-/* Loads a member's secret=, and starts the thread that reloads the file on SIGHUP. */
-static int load_keys(struct daemon *d)
+/* Loads the keys, lets ext/ complete `config`, and only then starts the thread that reloads the
+ * keys on SIGHUP, which may be pending already. */
+static int configure(struct daemon *d, struct store_config *config)
 {
-	if (!d->secret_file[0])
-		return 0;
-	int error = d->options.store.upstreams_count > 0
-			    ? 0
-			    : secret_load(d->secret_file, &d->secret, &d->why);
-	if (!error && (error = rekey_start(&d->rekey, d->secret, d->secret_file)))
+	const bool has_key = d->secret_file[0] && config->upstreams_count == 0;
+	int error = has_key ? secret_load(d->secret_file, &d->secret, &d->why) : 0;
+
+	config->secret = d->secret;
+	if (!error)
+		error = ext_configure(d, config);
+	if (!error && d->secret_file[0] &&
+	    (error = rekey_start(&d->rekey, d->secret, d->secret_file)))
 		error_set(&d->why, "cannot start a thread: %s", strerror(-error));
 	return error;
 }
@@ -493,10 +496,7 @@ static int daemon_start(struct daemon *d)
 	snprintf(d->own_address, sizeof(d->own_address), "%s", own_address(d, own));
 	int error = d->options.foreground ? await_own_name(d) : 0;
 	if (!error)
-		error = load_keys(d);
-	config.secret = d->secret;
-	if (!error)
-		error = ext_configure(d, &config);
+		error = configure(d, &config);
 	if (!error)
 		error = daemon_open_store(d, &config);
 	if (!error)
@@ -596,6 +596,7 @@ static void free_fs_or_exit(struct daemon *d)
 static void daemon_stop(struct daemon *d)
 {
 	notify_stop(&d->notify);
+	ext_stop_reporting();
 	bool thread_stuck = d->fs && !fs_unmount(d->fs);
 	ext_stop();
 	endpoint_stop(d->endpoint);

@@ -67,9 +67,8 @@ int wait_for_change(struct ctl *ctl, const struct awaited_change *p, json_t *res
 	return CTL_DONE;
 }
 
-bool followers_find_laggards(struct ctl *ctl, struct span path, const struct laggards *out)
+void followers_find_laggards(struct ctl *ctl, struct span path, const struct laggards *out)
 {
-	return true;
 }
 
 void followers_refresh(struct ctl *ctl, int endpoint, struct overview *v)

@@ -39,6 +39,10 @@ int ext_reload_keys(const char *file, struct error *why)
 	abort();
 }
 
+void ext_stop_reporting(void)
+{
+}
+
 void ext_stop(void)
 {
 }

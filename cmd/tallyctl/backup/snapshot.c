@@ -319,12 +319,6 @@ const struct ctl_command backup_command = {
 	.example = "  tallyctl backup /var/backups/shared.snap\n",
 };
 
-/* Only `snapshot save` needs a node. The other forms work on a file. */
-static int ctl_snapshot_begin(struct ctl *ctl)
-{
-	return strcmp(ctl->args[0], "save") == 0 ? CTL_CONTINUE : ctl_snapshot(ctl);
-}
-
 static const struct ctl_option snapshot_options[] = {
 	{"consistency", "serial|linearizable",
 	 "serial works without a quorum, but may save stale data", FIELD_AS(serial, consistency)},
@@ -340,8 +334,9 @@ const struct ctl_command snapshot_command = {
 	.arguments_min = 2,
 	.arguments_max = 3,
 	.options = snapshot_options,
-	.begin = ctl_snapshot_begin,
 	.run = ctl_snapshot,
+	.offline = true,
+	.online_action = "save",
 	.summary = "save, check or restore the data without the options",
 	.help = "save     writes all files and their history to FILE.\n"
 		"restore  creates the data directory DATA of a new one-node cluster from FILE.\n"

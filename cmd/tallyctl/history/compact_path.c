@@ -107,9 +107,8 @@ static json_t *warn_of_machines(struct ctl *ctl, struct span path)
 			ctl_message("note: the member %s has unsaved files, and may keep those of "
 				    "new files: check `tallyctl unsaved` there afterwards",
 				    v.members[i].who.name);
-	if (!followers_find_laggards(ctl, path, &(struct laggards){warn_of_machine, names}) ||
-	    !knows_members)
-		ctl_message("warning: some machines may be off: see tallyctl status");
+	followers_find_laggards(ctl, path,
+				&(struct laggards){warn_of_machine, names, knows_members});
 	if (json_array_size(names) > LISTED_MAX)
 		ctl_message("warning: %zu more machines keep their data: see tallyctl mirror list",
 			    json_array_size(names) - LISTED_MAX);

@@ -34,12 +34,13 @@ static void find_copies(const struct inventory *c, struct span path, const struc
 	}
 }
 
-bool followers_find_laggards(struct ctl *ctl, struct span path, const struct laggards *out)
+void followers_find_laggards(struct ctl *ctl, struct span path, const struct laggards *out)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	struct inventory c;
-	const bool is_whole = inventory_fetch(ctl, &call, &c);
 
+	if (!inventory_fetch(ctl, &call, &c) || !out->has_members)
+		ctl_message("warning: some machines may be off: see tallyctl status");
 	for (const struct fleet_row *row = c.rows; row < c.rows + c.count; row++) {
 		const char *name = row->sender.name[0] ? row->sender.name : row->label.name;
 		if (row->refused)
@@ -51,5 +52,4 @@ bool followers_find_laggards(struct ctl *ctl, struct span path, const struct lag
 	find_copies(&c, path, out);
 	inventory_done(&c);
 	client_call_done(&call);
-	return is_whole;
 }

@@ -29,8 +29,8 @@ void join_server_start(struct join_server *j, struct store *s);
  * thread may call this. It never blocks. */
 bool join_server_knock(void *server, struct span message);
 /* Handles a message from the port of client=, which may be the first message of a machine with a
- * mirror's token (mirror.h). Returns true if `answer` holds the reply. Call it only between
- * join_server_start and join_server_stop. It never blocks. */
+ * mirror's token (mirror.h). Returns true if `answer` holds the reply. Call it only after
+ * join_server_start, and while the store runs. It never blocks. */
 bool join_server_knock_mirror(void *server, struct span message, struct writer *answer);
 /* Aborts all joins in progress. Call it before store_stop. It can block for several timeout=
  * periods. */
