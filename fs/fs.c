@@ -29,6 +29,7 @@
 #include "fs/ops/ops.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/locks/mirror_locks.h"
+#include "fs/virtual/servers.h"
 #include "fs/writeback/held_save.h"
 #include "fs/writeback/part.h"
 #include "fs/writeback/revalidate.h"
@@ -375,6 +376,7 @@ static int mount_once(struct store *s, const struct fs_config *config, struct fs
 	fs->config = *config;
 	choose_operations(fs);
 	fs->streams = streams_new(s);
+	fs->servers = servers_new();
 	uint64_t dirty_max = fs->settings->max_file * DIRTY_LIMIT_FILES;
 	inodes_init(&fs->inodes,
 		    dirty_max > DIRTY_LIMIT_BYTES_MIN ? dirty_max : DIRTY_LIMIT_BYTES_MIN);
@@ -561,5 +563,6 @@ void fs_free(struct fs *fs)
 	fs_sync_free(fs);
 	fs_cache_free(fs);
 	fs_fuse_free(fs);
+	servers_free(fs->servers);
 	free(fs);
 }

@@ -17,7 +17,7 @@
 /* Who may use the paths of old versions, and @watch (the option history=). File permissions apply
  * in addition. */
 enum fs_history {
-	FS_HISTORY_USERS, /* Everybody except system accounts and servers (fs/fuse/servers.h). */
+	FS_HISTORY_USERS, /* Everybody except system accounts and servers (fs/virtual/servers.h). */
 	FS_HISTORY_ALL,
 	FS_HISTORY_OFF /* Nobody, not even root. */
 };

@@ -5,14 +5,12 @@
 #include "fs/fuse/internal.h"
 #include "fs/fuse/metrics.h"
 #include "fs/fuse/own_revisions.h"
-#include "fs/fuse/servers.h"
 
 #include <stdlib.h>
 
 void fs_fuse_init(struct fs *fs, uint64_t open_bytes_max,
 		  void (*file_closed)(struct fs *fs, struct inode *n))
 {
-	fs->servers = servers_new();
 	fs->fuse = xcalloc(1, sizeof(*fs->fuse));
 	fs->fuse->metrics = metrics_new();
 	fs->fuse->broken_pipe = -1;
@@ -33,5 +31,4 @@ void fs_fuse_free(struct fs *fs)
 	own_revisions_free(fs);
 	metrics_free(fs->fuse->metrics);
 	free(fs->fuse);
-	servers_free(fs->servers);
 }

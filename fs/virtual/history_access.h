@@ -41,7 +41,7 @@ enum history_use {
 	HISTORY_CONTINUE
 };
 /* Applies all of history=: it checks the user, and with history=users refuses servers too
- * (fs/fuse/servers.h). `next` gets -EACCES for a refusal, and may run on the offload thread. */
+ * (fs/virtual/servers.h). `next` gets -EACCES for a refusal, and may run on the offload thread. */
 void history_check_caller(struct request *rq, enum history_use use, request_step *next);
 
 /* A user who reads old revisions, for one request or for the life of an open @watch. */

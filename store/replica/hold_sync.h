@@ -12,7 +12,7 @@
 #include "store/health/peers.h"
 #include "store/health/quorum_check.h"
 #include "store/replica/applier.h"
-#include "store/space/submitter.h"
+#include "store/retention/submitter.h"
 #include "store/replica/waker.h"
 #include "store/store.h"
 

@@ -15,7 +15,7 @@
 #include "store/replica/applier.h"
 #include "store/replica/catch_up.h"
 #include "store/replica/chunked_write.h"
-#include "store/space/compactor.h"
+#include "store/retention/compactor.h"
 #include "store/replica/group_commit.h"
 #include "store/replica/hold_sync.h"
 #include "store/replica/lease_expiry.h"

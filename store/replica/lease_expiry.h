@@ -7,7 +7,7 @@
 
 #include "store/apply/apply.h"
 #include "store/health/clock_skew.h"
-#include "store/space/submitter.h"
+#include "store/retention/submitter.h"
 #include "store/tables/lease.h"
 
 struct lease_expiry {

@@ -15,7 +15,7 @@
 #include "store/ext.h"
 #include "store/mvcc/cost.h"
 #include "store/mvcc/cut.h"
-#include "store/space/retention.h"
+#include "store/retention/retention.h"
 #include "store/tables/draft.h"
 #include "store/tables/ledger.h"
 #include "store/tables/user_share.h"

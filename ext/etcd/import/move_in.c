@@ -6,7 +6,7 @@
 #include "store/mvcc/dump.h"
 #include "store/health/disk_space.h"
 #include "ext/etcd/import/replay.h"
-#include "store/space/retention.h"
+#include "store/retention/retention.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -4,7 +4,7 @@
 
 #include "base/clock.h"
 #include "ext/etcd/keys/space.h"
-#include "store/space/retention.h"
+#include "store/retention/retention.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -1,8 +1,8 @@
 /* Tests which callers count as servers. Each test runs in a child process that has a session of its
  * own and no inherited socket. A `caller` is a process below it, which waits to be judged. */
 #include "base/log.h"
-#include "fs/fuse/servers.h"
-#include "fs/fuse/sockets.h"
+#include "fs/virtual/servers.h"
+#include "fs/virtual/sockets.h"
 #include "tests/lib/cluster.h"
 
 #include <arpa/inet.h>

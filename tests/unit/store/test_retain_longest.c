@@ -8,7 +8,7 @@
  * applies a command with these fields, and returns its error. */
 #include "tests/unit/fixtures/apply_store.h"
 
-#include "store/space/retain_longest.h"
+#include "store/retention/retain_longest.h"
 
 #define DAY (86400 * SECOND)
 #define NOW (20000 * DAY)

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "store/space/retention.h"
+#include "store/retention/retention.h"
 
 enum { NOT_DUE }; /* Any other result of retention_due is the revision to compact to. */
 

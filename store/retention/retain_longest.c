@@ -1,5 +1,5 @@
 /* retain_longest.c: compares the members' retain= options. */
-#include "store/space/retain_longest.h"
+#include "store/retention/retain_longest.h"
 
 #include "base/clock.h"
 #include "base/numbers.h"

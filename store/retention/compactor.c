@@ -2,7 +2,7 @@
  * history of all paths (retention.c), and a cut that of some, which a search thread chooses. By
  * default (retain.extra), history older than retain= stays while it fits a "budget" of bytes.
  * "Excess" is history well beyond that budget. Cuts need format 10. */
-#include "store/space/compactor.h"
+#include "store/retention/compactor.h"
 
 #include "base/assertion.h"
 #include "base/clock.h"
@@ -13,7 +13,7 @@
 #include "store/command/author.h"
 #include "store/mvcc/leap.h"
 #include "store/tables/draft.h"
-#include "store/space/retain_longest.h"
+#include "store/retention/retain_longest.h"
 
 #include <errno.h>
 #include <inttypes.h>

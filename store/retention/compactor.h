@@ -3,15 +3,15 @@
  *
  * retain= deletes the history of all paths by age or by count. Size is limited by cuts instead
  * (store/mvcc/cut.h), so that the paths which take the space pay for it. */
-#ifndef TALLY_STORE_SPACE_COMPACTOR_H
-#define TALLY_STORE_SPACE_COMPACTOR_H
+#ifndef TALLY_STORE_RETENTION_COMPACTOR_H
+#define TALLY_STORE_RETENTION_COMPACTOR_H
 
 #include "store/mvcc/cut.h"
 #include "store/health/clock_skew.h"
 #include "store/health/disk_space.h"
 #include "store/health/report.h"
-#include "store/space/retention.h"
-#include "store/space/submitter.h"
+#include "store/retention/retention.h"
+#include "store/retention/submitter.h"
 
 #include <pthread.h>
 

@@ -5,8 +5,8 @@
  * Unix listener, because editors and agents have one.
  *
  * No function sends a request to any file system but /proc. */
-#ifndef TALLY_FS_FUSE_SOCKETS_H
-#define TALLY_FS_FUSE_SOCKETS_H
+#ifndef TALLY_FS_VIRTUAL_SOCKETS_H
+#define TALLY_FS_VIRTUAL_SOCKETS_H
 
 #include <stdint.h>
 #include <sys/types.h>

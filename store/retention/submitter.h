@@ -1,6 +1,6 @@
 /* submitter.h: lets a part of the server propose commands without depending on server.c. */
-#ifndef TALLY_STORE_SPACE_SUBMITTER_H
-#define TALLY_STORE_SPACE_SUBMITTER_H
+#ifndef TALLY_STORE_RETENTION_SUBMITTER_H
+#define TALLY_STORE_RETENTION_SUBMITTER_H
 
 #include "store/command/op.h"
 

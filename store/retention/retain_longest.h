@@ -2,8 +2,8 @@
  *
  * The leader deletes history for all members. If it followed its own option, one election could
  * delete what the others were told to keep. */
-#ifndef TALLY_STORE_SPACE_RETAIN_LONGEST_H
-#define TALLY_STORE_SPACE_RETAIN_LONGEST_H
+#ifndef TALLY_STORE_RETENTION_RETAIN_LONGEST_H
+#define TALLY_STORE_RETENTION_RETAIN_LONGEST_H
 
 #include "store/health/report.h"
 

@@ -2,7 +2,7 @@
  * they exceed retain=, or early when the store is "tight": above 7/8 of its quota. By default
  * (`extra`), history older than retain= stays while it fits a "budget" of bytes. The "safe" bytes
  * are the part of that budget that stays even when space is short. */
-#include "store/space/retention.h"
+#include "store/retention/retention.h"
 
 #include <sys/param.h>
 

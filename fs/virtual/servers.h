@@ -5,8 +5,8 @@
  * (sockets.h). A CGI program has only pipes, so the caller's ancestors in its session count too,
  * and the session's leader. Logins, terminals, cron jobs and containers each begin a session, so
  * the daemon that has started them does not count. */
-#ifndef TALLY_FS_FUSE_SERVERS_H
-#define TALLY_FS_FUSE_SERVERS_H
+#ifndef TALLY_FS_VIRTUAL_SERVERS_H
+#define TALLY_FS_VIRTUAL_SERVERS_H
 
 #include <stdbool.h>
 #include <sys/types.h>

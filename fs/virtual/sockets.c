@@ -1,6 +1,6 @@
 /* sockets.c: finds a thread's sockets in /proc/TID/fd, and their states in the tables of
  * /proc/PID/net (proc_net(5)). Each table shows one protocol of one network namespace. */
-#include "fs/fuse/sockets.h"
+#include "fs/virtual/sockets.h"
 
 #include "base/alloc.h"
 #include "base/clock.h"

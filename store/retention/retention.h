@@ -5,8 +5,8 @@
  *
  * Near the quota, the oldest history is deleted early. This module does no I/O. The leader's
  * compactor calls it ten times a second. */
-#ifndef TALLY_STORE_SPACE_RETENTION_H
-#define TALLY_STORE_SPACE_RETENTION_H
+#ifndef TALLY_STORE_RETENTION_RETENTION_H
+#define TALLY_STORE_RETENTION_RETENTION_H
 
 #include "store/tables/early_compaction.h"
 

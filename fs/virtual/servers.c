@@ -1,11 +1,11 @@
 /* servers.c: judges a caller and its relatives by their sockets, and logs the refusals. */
-#include "fs/fuse/servers.h"
+#include "fs/virtual/servers.h"
 
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "fs/fuse/caller.h"
-#include "fs/fuse/sockets.h"
+#include "fs/virtual/sockets.h"
 
 #include <pthread.h>
 #include <stdlib.h>
