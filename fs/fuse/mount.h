@@ -80,7 +80,7 @@ struct fs {
 	struct inotify *inotify;
 	/* The state of keep_mount=, and its hooks. Both are NULL without the option. */
 	struct keep *keep;
-	const struct keep_hooks *keep_hooks;
+	const struct keep_hooks *_Atomic keep_hooks; /* Background requests may precede this. */
 };
 
 static inline struct fs *fs_of(fuse_req_t req)
