@@ -331,6 +331,8 @@ static void borrowed_chunks_stay_valid_after_a_flush_and_a_stage_drop(void **sta
 	struct fixture *f = *state;
 	struct stage_id id = {1, 2, 3};
 	struct span all;
+	commit_soon(f); /* Otherwise the store's first commit could take the chunks. */
+	assert_int_equal(mvcc_flush(f->m), 0);
 	begin_command(f);
 	for (uint32_t i = 0; i < 2; i++)
 		mvcc_stage_put(
