@@ -107,9 +107,6 @@ static void a_descriptor_gives_no_rights_to_a_file_that_root_took_over(void)
 	int fd = (int)expect_ok(open(here("f"), O_RDONLY));
 	root_puts_there("f", "reviewed", ROOT, 0600);
 	as_alice();
-	expect_errno(EACCES, open(proc_fd_path(fd), O_WRONLY | O_TRUNC));
-	expect_errno(EACCES, open(proc_fd_path(fd), O_RDONLY));
-	expect_errno(EACCES, truncate(proc_fd_path(fd), 0));
 	expect_errno(EPERM, fchmod(fd, 04755));
 	expect_errno(EPERM, fchmod(fd, 0666));
 	expect_errno(EPERM, fchown(fd, ALICE, STAFF));
@@ -119,6 +116,10 @@ static void a_descriptor_gives_no_rights_to_a_file_that_root_took_over(void)
 	expect_errno(EPERM, fsetxattr(fd, ACCESS, &for_bob, sizeof(for_bob), 0));
 	expect_errno(EPERM,
 		     linkat(AT_FDCWD, proc_fd_path(fd), AT_FDCWD, here("g"), AT_SYMLINK_FOLLOW));
+	/* These come last, because an open switches the inode to root's version. */
+	expect_errno(EACCES, open(proc_fd_path(fd), O_WRONLY | O_TRUNC));
+	expect_errno(EACCES, open(proc_fd_path(fd), O_RDONLY));
+	expect_errno(EACCES, truncate(proc_fd_path(fd), 0));
 	assert_file_there("f", "reviewed", ROOT, 0600);
 }
 
