@@ -7,6 +7,7 @@
  * here may write or lock the file. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
+#include "tests/lib/linux.h"
 #include "tests/lib/mirrors.h"
 #include "tests/lib/victim.h"
 
@@ -281,6 +282,8 @@ static void only_an_old_version_that_was_locked_shows_no_link(void **state)
 static void a_locked_version_shows_no_link_after_a_restart_of_the_daemon(void **state)
 {
 	(void)state;
+	/* Otherwise starting the daemon would close `locker`, and so wait for the daemon. */
+	linux_require(LINUX_NO_FLUSH);
 	struct cluster *c = cluster_up(3, "keep_mount=30s");
 	save_there(c, "one");
 	int locker = open_and_lock_once(c, O_RDONLY);
