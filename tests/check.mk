@@ -47,9 +47,9 @@ test_names  = $(1:$(BUILD)/tests/%=%)
 listed      = $(shell sed -n 's/^$1 \+\([^ ]*\).*/\1/p' tests/quick.list)
 QUICK_TESTS = $(call listed,+) $(filter-out $(call listed,-),$(call test_names,$(UNIT)))
 # The tests of adopt, publish, init, join, leave and backup that involve no chance, longest first.
-TALLYCTL_TESTS = $(addprefix cluster/ctl/test_,copy_generated copy_crash copy_rollback \
+TALLYCTL_TESTS = $(addprefix cluster/adopt/test_,copy_generated copy_crash copy_rollback \
 	copy_service copy_in_doubt copy_disk copy_rights copy_edits copy_revert copy_publish \
-	adopt setup_loopback)
+	adopt) cluster/setup/test_setup_loopback
 # .ci/run runs these tests. They include the test that each mutant names, unless its whole program
 # runs anyway. test_manuals guards the documents, but needs shells that `make check` lacks.
 SHORT_BASE  = $(call test_names,$(POWER)) $(TALLYCTL_TESTS) \

@@ -146,9 +146,7 @@ class Cluster:
         shutil.rmtree(self.dir)
 
     def tallyctl(self, *words, **options):
-        if "publish" in words and self.build == BASELINE:  # It has no --to, and does not wait.
-            words = [word for word in words if word != "--to"]
-        elif "publish" in words and "--wait" not in words:
+        if "publish" in words and "--wait" not in words:
             words += ("--no-wait",)
         return run(self.build / "tallyctl", "--endpoints", self.leader.data,
                    "--timeout", f"{WAIT_S}s", *words, **options)
