@@ -19,8 +19,10 @@ struct ancestry {
 	pid_t thread;
 	int64_t read_ns;
 	unsigned count;
-	/* The thread's process, its parent, and so on, and the process group of each. */
-	pid_t processes[ANCESTORS_MAX], groups[ANCESTORS_MAX];
+	/* The thread's process, its parent, and so on. */
+	struct ancestor {
+		pid_t process, group, session;
+	} line[ANCESTORS_MAX];
 };
 
 struct job_cache {
@@ -62,8 +64,8 @@ static void ancestry_get(struct job_cache *cache, pid_t thread, struct ancestry 
 	*out = (struct ancestry){.thread = thread, .read_ns = now_ns};
 	for (pid_t at = thread; at > 0 && out->count < ANCESTORS_MAX; out->count++) {
 		const struct caller_family family = caller_family(at);
-		out->processes[out->count] = family.process;
-		out->groups[out->count] = family.group;
+		out->line[out->count] =
+			(struct ancestor){family.process, family.group, family.session};
 		at = family.parent;
 	}
 	pthread_mutex_lock(&cache->lock);
@@ -71,9 +73,26 @@ static void ancestry_get(struct job_cache *cache, pid_t thread, struct ancestry 
 	pthread_mutex_unlock(&cache->lock);
 }
 
+static bool ancestry_has(const struct ancestry *a, pid_t process)
+{
+	for (unsigned i = 0; i < a->count; i++)
+		if (a->line[i].process == process)
+			return true;
+	return false;
+}
+
+/* A process stays in the session in which it was forked, unless it starts its own. So a parent in
+ * another session has adopted it. */
+static bool is_adopted(const struct ancestry *a, unsigned i)
+{
+	const struct ancestor *p = &a->line[i];
+
+	return p->session != p->process && i + 1 < a->count && p[1].session != p->session;
+}
+
 bool job_includes(struct job_cache *cache, struct job job, pid_t thread)
 {
-	struct ancestry caller;
+	struct ancestry caller, holder;
 	bool in_group = false;
 
 	if (job.holder <= 0 || thread <= 0)
@@ -81,10 +100,18 @@ bool job_includes(struct job_cache *cache, struct job job, pid_t thread)
 	if (thread == job.holder)
 		return true;
 	ancestry_get(cache, thread, &caller);
+	if (caller.count == ANCESTORS_MAX || ancestry_has(&caller, job.holder))
+		return true;
 	for (unsigned i = 0; i < caller.count; i++) {
-		if (caller.processes[i] == job.holder)
+		if (!job.group || caller.line[i].group != job.group)
+			continue;
+		in_group = true;
+		if (!is_adopted(&caller, i))
+			continue;
+		/* An orphan that has started the holder is not its descendant. */
+		ancestry_get(cache, job.holder, &holder);
+		if (!ancestry_has(&holder, caller.line[i].process))
 			return true;
-		in_group |= job.group && caller.groups[i] == job.group;
 	}
-	return caller.count == ANCESTORS_MAX || (in_group && !caller_family(job.holder).runs);
+	return in_group && !caller_family(job.holder).runs;
 }

@@ -1,9 +1,9 @@
 /* job.h: decides whether a calling thread belongs to the job of a lock's holder.
  *
- * A job is the holder's process and its descendants, under any user and in any session. A holder
- * can exit and leave its descriptor to its children, which then get another parent. From then on,
- * the members of its process group stand in for it. A caller that the daemon can't see in /proc
- * belongs to no job.
+ * A job is the holder's process and its descendants, under any user and in any session. Linux
+ * forgets an orphan's descent, so each orphan in the holder's process group counts as a descendant.
+ * A holder can exit and leave its descriptor to its children. From then on, all members of that
+ * group stand in for it. A caller that the daemon can't see in /proc belongs to no job.
  *
  * Any thread may call these functions. They read /proc, so don't hold the mutex of the fences. */
 #ifndef TALLY_FS_FUSE_JOB_H

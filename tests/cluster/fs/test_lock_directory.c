@@ -646,15 +646,23 @@ static void a_close_that_releases_a_lock_publishes_no_unfinished_save_elsewhere(
 
 /* A child of the test holds the lock in "d", in a process group of its own. The test talks to that
  * child's child, the worker, through a socket. */
-enum holder { HOLDER_WAITS, HOLDER_EXITS };
+enum holder { HOLDER_WAITS, HOLDER_EXITS, HOLDER_WAITS_FOR_ORPHAN };
 
 static _Noreturn void run_job(int socket, const char *lock, const char *target, enum holder holder)
 {
 	int error = setpgid(0, 0) || flock(open(lock, O_RDONLY | O_CLOEXEC), LOCK_EX);
+	int alive[2];
 	char go;
 
+	error = error || pipe(alive);
+	/* The pipe ends with the last descendant. */
 	if (fork() > 0)
-		_exit(holder == HOLDER_WAITS && wait(NULL) < 0);
+		_exit(holder != HOLDER_EXITS && (close(alive[1]) || read(alive[0], &go, 1)));
+	const pid_t parent = getpid();
+	if (holder == HOLDER_WAITS_FOR_ORPHAN && fork() > 0)
+		_exit(0);
+	while (getppid() == parent)
+		sched_yield();
 	error = error || (holder == HOLDER_WAITS && setsid() < 0);
 	setfsuid(USER);
 	while (write(socket, &error, sizeof(error)) > 0 && read(socket, &go, 1) == 1)
@@ -693,7 +701,7 @@ static void assert_only_the_job_is_fenced(enum holder holder)
 	assert_int_equal(file_write(target, "bystander") || write_text(ends[0], "2"), 0);
 	const int late = job_result(ends[0]);
 	close(ends[0]);
-	if (holder == HOLDER_WAITS)
+	if (holder != HOLDER_EXITS)
 		assert_int_equal(waitpid(child, NULL, 0), child);
 	assert_int_equal(late, -EIO);
 	assert_true(file_is(target, "bystander"));
@@ -709,6 +717,12 @@ static void a_lost_lock_fences_the_job_of_a_holder_that_has_exited(void **state)
 {
 	(void)state;
 	assert_only_the_job_is_fenced(HOLDER_EXITS);
+}
+
+static void a_lost_lock_fences_an_orphan_of_a_holder_that_still_runs(void **state)
+{
+	(void)state;
+	assert_only_the_job_is_fenced(HOLDER_WAITS_FOR_ORPHAN);
 }
 
 /* A program opens its PID file and forks a daemon, which locks it. The program exits only then. */
@@ -903,6 +917,7 @@ int main(void)
 		OWN(a_crash_brings_no_released_lock_back),
 		OWN(a_lost_lock_fences_the_job_in_another_session_but_no_bystander),
 		OWN(a_lost_lock_fences_the_job_of_a_holder_that_has_exited),
+		OWN(a_lost_lock_fences_an_orphan_of_a_holder_that_still_runs),
 		SHARED(a_lost_lock_fences_a_daemon_whose_parent_opened_the_file),
 		SHARED(a_lost_exclusive_lock_fences_its_holder_in_the_whole_mount),
 		SHARED(a_write_stays_fenced_while_its_job_has_another_lock),
