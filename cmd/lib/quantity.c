@@ -1,33 +1,38 @@
 /* Parses and formats sizes such as 64M, in powers of 1024. A size below 10 prints one decimal. */
 #include "cmd/lib/quantity.h"
 
+#include "base/decimal.h"
+
+#include <ctype.h>
 #include <errno.h>
+#include <fnmatch.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
+
+#define UNITS "BKMGTPE"
 
 int quantity_size(const char *text, uint64_t *bytes)
 {
-	static const char *const units[] = {"", "K", "M", "G"};
-	char *end;
+	struct decimal number;
+	int64_t size;
 
-	if (*text < '0' || *text > '9')
+	/* GB is refused, because it is a power of 1000 to some programs, and of 1024 to others. */
+	if (!decimal_take(&text, &number) ||
+	    fnmatch("*( )?(b|[kmgtpe]?(i|ib))", text, FNM_EXTMATCH | FNM_CASEFOLD) != 0)
 		return -EINVAL;
-	const uint64_t n = strtoull(text, &end, 10);
-	for (size_t i = 0; i < sizeof(units) / sizeof(*units); i++) {
-		if (strcmp(end, units[i]) != 0)
-			continue;
-		if (n > (uint64_t)INT64_MAX >> (10 * i))
-			return -ERANGE;
-		*bytes = n << (10 * i);
-		return 0;
-	}
-	return -EINVAL;
+	text += strspn(text, " ");
+	const int power = *text ? (int)strcspn(UNITS, (char[]){(char)toupper(*text), '\0'}) : 0;
+	if (power == 0 && number.billionths > 0)
+		return -EINVAL;
+	if (!decimal_scale(number, INT64_C(1) << (10 * power), &size))
+		return -ERANGE;
+	*bytes = (uint64_t)size;
+	return 0;
 }
 
 const char *quantity_size_text(uint64_t bytes, char text[QUANTITY_TEXT_BYTES])
 {
-	const char *unit = "BKMGTPE";
+	const char *unit = UNITS;
 	double size = (double)bytes;
 
 	for (; size >= 1024; unit++)

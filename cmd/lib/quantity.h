@@ -4,7 +4,8 @@
 
 #include <stdint.h>
 
-/* Parses a size such as 64M, where K, M and G are powers of 1024. Returns 0, -EINVAL or -ERANGE. */
+/* Parses a size such as 64M, 8g, 1.5Gi or 8GiB. All units are powers of 1024. Returns 0, -EINVAL or
+ * -ERANGE. */
 int quantity_size(const char *text, uint64_t *bytes);
 /* quantity_size_text returns `text` with a size such as 512B, 64G, or 1.5M (a decimal below 10). */
 #define QUANTITY_TEXT_BYTES 16

@@ -29,8 +29,8 @@ bool option_parse_flag(const struct option_value *v)
 /* Accepts only the words `no` and `yes`, and sets *out to true for `yes`. */
 static bool choice_parse(const char *text, const char *no, const char *yes, bool *out)
 {
-	*out = strcmp(text, yes) == 0;
-	return *out || strcmp(text, no) == 0;
+	*out = strcasecmp(text, yes) == 0;
+	return *out || strcasecmp(text, no) == 0;
 }
 
 bool option_parse_output(const struct option_value *v)
@@ -61,8 +61,8 @@ bool option_parse_revision(const struct option_value *v)
 
 	if (option_parse_text_or_empty(v) && revision_arg_parse(v->text, &(struct revision_arg){0}))
 		return true;
-	snprintf(what, sizeof(what), "malformed value \"%.40s\": write " REVISION_ARG_EXAMPLES,
-		 v->text);
+	snprintf(what, sizeof(what), "malformed value \"%.40s\": %s", v->text,
+		 revision_arg_advice(v->text));
 	option_error(v->line, what, v->name);
 	return false;
 }

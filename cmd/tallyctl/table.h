@@ -7,7 +7,7 @@
 #define TALLY_CMD_TALLYCTL_TABLE_H
 
 #include "base/codec.h"
-#include "cmd/lib/timestamp.h"
+#include "base/timestamp.h"
 
 #include <stdbool.h>
 

@@ -3,12 +3,11 @@
 #include "fs/inode/path.h"
 
 #include "base/duration.h"
+#include "base/timestamp.h"
 
 #include <errno.h>
-#include <stdio.h>
-#include <stdlib.h>
+#include <fnmatch.h>
 #include <string.h>
-#include <time.h>
 
 /* Parses a string that has only decimal digits. A value that overflows becomes UINT64_MAX. */
 static bool parse_number(const char *s, uint64_t *number)
@@ -46,45 +45,16 @@ static bool is_time(const char *s)
 	return strcmp(s, "Z") == 0;
 }
 
-static int number_at(const char *s, size_t digits_count)
+/* Fills in the time of `p`, and returns true if the text has a year and a zone. */
+static bool read_time(const char *s, struct path_name *p)
 {
-	int n = 0;
+	struct timestamp t;
+	const bool valid = timestamp_parse(s, /*now_ns=*/0, TIMESTAMP_UTC, &t);
 
-	for (size_t i = 0; i < digits_count; i++)
-		n = n * 10 + (s[i] - '0');
-	return n;
-}
-
-/* Converts the optional fraction that ends a valid time, such as ".25Z", to nanoseconds. */
-static int64_t fraction_ns(const char *s)
-{
-	int64_t ns = 0;
-
-	if (*s != '.')
-		return 0;
-	for (int64_t unit = 100000000; *++s != 'Z'; unit /= 10)
-		ns += (*s - '0') * unit;
-	return ns;
-}
-
-/* Parses a time that is_time has accepted. A leap second counts as the next second, as in POSIX. */
-static void read_time(const char *s, struct path_name *p)
-{
-	const int month = number_at(s + 5, 2) - 1;
-	struct tm date = {
-		.tm_year = number_at(s, 4) - 1900, .tm_mon = month, .tm_mday = number_at(s + 8, 2)};
-	int64_t hour = number_at(s + 11, 2), minute = number_at(s + 14, 2);
-	int64_t second = number_at(s + 17, 2);
-	int64_t midnight = timegm(&date);
-
-	/* timegm(3) normalizes an impossible date, which moves it into another month. */
-	p->no_date = date.tm_mon != month || hour > 23 || minute > 59 || second > 60;
-	if (p->no_date)
-		return;
-	int64_t seconds = midnight + (hour * 60 + minute) * 60 + second;
-	if (__builtin_mul_overflow(seconds, INT64_C(1000000000), &p->time_ns) ||
-	    __builtin_add_overflow(p->time_ns, fraction_ns(s + 19), &p->time_ns))
-		p->time_ns = seconds < 0 ? INT64_MIN : INT64_MAX;
+	p->no_date = t.problem != NULL;
+	p->time_ns = t.ns;
+	p->end_ns = t.end_ns;
+	return valid && t.absolute;
 }
 
 /* Identifies a control file by the text `after` the @. Only @watch exists outside the root. */
@@ -130,22 +100,26 @@ struct path_name path_parse(const char *name, enum name_parent parent, char mark
 struct path_name path_parse_revision(const char *text, int64_t now_ns)
 {
 	struct path_name p = {.shape = PATH_TIME};
-	char midnight[sizeof("2026-11-22T00:00:00Z") + 1];
 	int64_t age_ns = INT64_MAX; /* This remains if the age is out of range. */
 
-	/* Try `text` as a date. An 11th character is copied so that longer text fails is_time. */
-	snprintf(midnight, sizeof(midnight), "%.11sT00:00:00Z", text);
 	if (parse_number(text, &p.number))
 		p.shape = PATH_REVISION;
-	else if (is_time(text) || is_time(midnight))
-		read_time(is_time(text) ? text : midnight, &p);
-	else if (duration_parse(text, &age_ns) != -EINVAL)
-		p.time_ns = now_ns - age_ns;
+	else if (path_is_date(text))
+		read_time(text, &p);
+	else if (duration_has_unit(text) && duration_parse(text, &age_ns) != -EINVAL)
+		p.time_ns = p.end_ns = now_ns - age_ns;
 	else if (strcmp(text, "now") == 0)
 		p.now = true;
-	else
-		p.shape = PATH_PLAIN;
+	/* A time needs a zone, because the daemon doesn't know the caller's. Without a colon, as in
+	 * dump@20261122T100000Z, it is most likely meant as a file's name. */
+	else if (!strchr(text, ':') || !read_time(text, &p))
+		return (struct path_name){.shape = PATH_PLAIN};
 	return p;
+}
+
+bool path_is_date(const char *text)
+{
+	return fnmatch("[0-9][0-9][0-9][0-9]-[0-9][0-9]-[0-9][0-9]", text, 0) == 0;
 }
 
 /* Parses a suffix such as @10m, which is not reserved: a real file may have such a name. */

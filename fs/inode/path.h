@@ -36,6 +36,7 @@ struct path_name {
 	bool now;
 	/* The time of a PATH_TIME since 1970, clamped to the range of int64_t. */
 	int64_t time_ns;
+	int64_t end_ns; /* The last moment that it includes; see struct timestamp. */
 };
 
 /* Only the root directory has @status, @members and @metrics. */
@@ -44,13 +45,15 @@ enum name_parent { IN_SUBDIR, IN_ROOT };
  * its last `mark` character. */
 struct path_name path_parse(const char *name, enum name_parent parent, char mark);
 
-/* Parses the forms that paths and tallyctl share: a revision ("120"), a time
- * ("2026-11-22T10:00:00Z"), a date at 00:00 UTC, an age before `now_ns` ("10m"), or "now". The
+/* Parses the forms that paths and tallyctl share: a revision ("120"), a time with its zone
+ * ("2026-11-22T10:00:00+01:00"), a date at 00:00 UTC, an age before `now_ns` ("10m"), or "now". The
  * shape is PATH_REVISION or PATH_TIME, or PATH_PLAIN for other text. `now_ns` is not negative. */
 struct path_name path_parse_revision(const char *text, int64_t now_ns);
+/* Returns true for a date alone, such as 2026-11-22. */
+bool path_is_date(const char *text);
 
-/* Parses a file name whose suffix after the last `mark` is an age, a date or "now", such as
- * NAME@10m or NAME@2026-11-22. Unlike NAME@120, such names are also allowed for real files. So the
+/* Parses a file name whose suffix after the last `mark` is an age, a date, a time with an offset or
+ * "now", such as NAME@10m. Unlike NAME@120, such names are also allowed for real files. So the
  * caller uses the result only if no file has the name. */
 struct path_name path_parse_unreserved(const char *name, char mark, int64_t now_ns);
 

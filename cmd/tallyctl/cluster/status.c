@@ -5,7 +5,7 @@
 #include "base/clock.h"
 #include "base/escape.h"
 #include "cmd/lib/quantity.h"
-#include "cmd/lib/timestamp.h"
+#include "base/timestamp.h"
 #include "cmd/tallyctl/cluster/status_endpoints.h"
 #include "cmd/tallyctl/command.h"
 #include "cmd/tallyctl/ctl.h"

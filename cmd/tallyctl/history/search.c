@@ -29,22 +29,20 @@ int search_until(struct ctl *ctl, uint64_t *revision)
 	struct revision_arg until, since = {0};
 	const struct ctl_log_options *o = &ctl->options->log;
 
-	if (!o->until || !revision_arg_parse(o->until, &until))
+	if (!o->until)
 		return CTL_DONE;
-	/* log prints whole seconds, and a time that is copied from a row must include that row. */
-	if (until.time_ns > 0 && until.time_ns % NS_PER_S == 0)
-		until.time_ns += MIN(NS_PER_S - 1, INT64_MAX - until.time_ns);
-	if (o->since)
-		revision_arg_parse(o->since, &since);
+	int status = revision_arg_read(ctl, o->until, &until);
+	if (status != CTL_DONE ||
+	    (o->since && (status = revision_arg_read(ctl, o->since, &since)) != CTL_DONE))
+		return status;
 	if ((until.revision && until.revision < since.revision) ||
-	    (until.time_ns && until.time_ns < since.time_ns))
+	    (until.end_ns && until.end_ns < since.time_ns))
 		return ctl_misuse("--until %s is before --since %s: swap them", o->until, o->since);
-	const struct rpc_request r = {.type = REQUEST_REVISION, .time_ns = (uint64_t)until.time_ns};
+	const struct rpc_request r = {.type = REQUEST_REVISION, .time_ns = (uint64_t)until.end_ns};
 	const int error = ctl_call_quietly(ctl, &call, &r), node_error = call.response.error;
 	/* A time before the history begins gives revision 1, which has no changes. */
 	const bool early = !error && (node_error == -ENOENT || node_error == -ENODATA);
-	const int status =
-		(error || node_error) && !early ? ctl_report_failure(ctl, &call) : CTL_DONE;
+	status = (error || node_error) && !early ? ctl_report_failure(ctl, &call) : CTL_DONE;
 	uint64_t last = early ? 1 : call.response.revision;
 
 	last = until.revision ? MIN(until.revision, last) : last;

@@ -136,6 +136,10 @@ static bool split(const char *text, struct versioned_path *out)
 			p = path_parse_unreserved(name, PATH_MARK, clock_wall_ns());
 		if (p.shape != PATH_PLAIN && p.shape != PATH_WATCH && size < sizeof(name)) {
 			split_at(text, at, at + p.base_len, out);
+			/* A date in a path is in UTC, and the @ keeps it so as an argument. */
+			if (path_is_date(out->version))
+				snprintf(out->version, sizeof(out->version), "%s",
+					 name + p.base_len);
 			return true;
 		}
 		at += size;

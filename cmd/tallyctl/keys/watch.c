@@ -132,18 +132,13 @@ static void watch_whole_tree(const struct ctl *ctl, struct rpc_request *r)
 static int ctl_watch(struct ctl *ctl)
 {
 	const struct ctl_key_options *o = &ctl->options->key;
-	struct revision_arg given;
 	struct rpc_request r = {.type = REQUEST_WATCH,
 				.flags = o->prefix ? REQUEST_PREFIX : 0,
 				.key = span_of_string(ctl->args[0])};
-	int status = revision_arg_number(ctl, o->rev, &r.rev);
+	int status = revision_arg_first(ctl, o->rev, &r.rev);
 
 	if (status != CTL_DONE)
 		return status;
-	/* A time in --rev selects the last revision made before that time. So the watch begins at
-	 * the following revision. */
-	if (revision_arg_parse(o->rev, &given) && given.revision == 0)
-		r.rev++;
 	if (ctl->location->revision)
 		r.rev = ctl->location->revision + 1;
 	/* An empty key is probably an unset shell variable, unless it comes from a mount point. */

@@ -3,7 +3,7 @@
 #include "cmd/tallyctl/tree/changes.h"
 
 #include "base/alloc.h"
-#include "cmd/lib/timestamp.h"
+#include "base/timestamp.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -2,7 +2,7 @@
  * tokens. That command has the token on standard input, because every user can see the arguments
  * of a sudo or ssh in front of it. */
 #include "base/clock.h"
-#include "cmd/lib/timestamp.h"
+#include "base/timestamp.h"
 #include "cmd/tallyctl/command.h"
 #include "cmd/tallyctl/locate/outside.h"
 #include "ext/mirror/ctl/mirror.h"

@@ -16,6 +16,7 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -93,8 +94,53 @@ static void sizes_count_in_powers_of_1024(void **state)
 	assert_true(bytes == UINT64_C(8) << 30);
 	assert_int_equal(quantity_size("10", &bytes), 0);
 	assert_true(bytes == 10);
-	assert_int_equal(quantity_size("10k", &bytes), -EINVAL);
 	assert_int_equal(quantity_size("99999999999G", &bytes), -ERANGE);
+}
+
+/* A value of -1 means that the form is refused. */
+static void each_form_of_a_size_or_duration_has_one_meaning(void **state)
+{
+	static const struct {
+		const char *text;
+		int64_t bytes, ms;
+	} forms[] = {{"10k", 10240, -1},        {"1.5Ki", 1536, -1},
+		     {"2 MiB", 2 << 20, -1},    {"1t", 1LL << 40, -1},
+		     {"512B", 512, -1},         {"1M", 1 << 20, -1},
+		     {"1m", 1 << 20, 60000},    {"0.5s", -1, 500},
+		     {".1", -1, 100},           {"1.5H", -1, 5400000},
+		     {" 2 Mins\r", -1, 120000}, {"8GB", -1, -1},
+		     {"1,5G", -1, -1},          {"1.", -1, -1},
+		     {"1.2.3s", -1, -1},        {"1 2", -1, -1},
+		     {"0x10", -1, -1},          {"1e3", -1, -1}};
+	uint64_t bytes;
+	int64_t ns;
+
+	(void)state;
+	for (size_t i = 0; i < sizeof(forms) / sizeof(*forms); i++)
+		if ((quantity_size(forms[i].text, &bytes) ? -1 : (int64_t)bytes) !=
+			    forms[i].bytes ||
+		    (duration_parse(forms[i].text, &ns) ? -1 : ns / 1000000) != forms[i].ms)
+			fail_msg("'%s' was misread", forms[i].text);
+}
+
+/* A printed size is rounded by at most 5%. */
+static void printed_sizes_and_durations_read_back(void **state)
+{
+	char text[64];
+	unsigned seed = 1;
+	uint64_t bytes;
+	int64_t ns;
+
+	(void)state;
+	for (int i = 0; i < 10000; i++) {
+		const int number = rand_r(&seed);
+		const uint64_t size = (uint64_t)number << 30 >> i % 61;
+		assert_int_equal(quantity_size(quantity_size_text(size, text), &bytes), 0);
+		assert_in_range(bytes, size - size / 20, size + size / 19);
+		snprintf(text, sizeof(text), "%d.%03ds", number / 1000, number % 1000);
+		assert_int_equal(duration_parse(text, &ns), 0);
+		assert_int_equal(ns, number * INT64_C(1000000));
+	}
 }
 
 /* Returns the canonical form of an address, or "bad". */
@@ -479,6 +525,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(durations_take_units_and_default_to_seconds),
 		cmocka_unit_test(port_without_a_host_passes_the_same_checks),
+		cmocka_unit_test(each_form_of_a_size_or_duration_has_one_meaning),
+		cmocka_unit_test(printed_sizes_and_durations_read_back),
 		cmocka_unit_test(sizes_count_in_powers_of_1024),
 		cmocka_unit_test(addresses_are_host_and_port),
 		cmocka_unit_test(is_loopback_accepts_only_loopback_addresses),

@@ -102,9 +102,18 @@ static void only_complete_utc_timestamps_parse_as_times(void **state)
  * ago is 400 s, and 16m40s ago is 0. A huge age must not wrap. `plain` has no valid suffixes. */
 static void dates_and_ages_are_times_but_not_reserved(void **state)
 {
-	static const char *const plain[] = {"a",     "10m",         "a@m",
-					    "a@10x", "a@10m.timer", "a@-1m",
-					    "a@Now", "a@1.5h",      "a@2026-11-22x"};
+	static const char *const plain[] = {"a",
+					    "10m",
+					    "a@m",
+					    "a@10x",
+					    "a@10m.timer",
+					    "a@-1m",
+					    "a@Now",
+					    "a@1.5",
+					    "a@2026-11-22x",
+					    "a@10:00Z",
+					    "a@2026-11-22T10:00:00",
+					    "a@20261122T100000Z"};
 	const int64_t now_ns = INT64_C(1000) * 1000000000;
 
 	(void)state;
@@ -116,6 +125,8 @@ static void dates_and_ages_are_times_but_not_reserved(void **state)
 	assert_true(path_parse_revision("2026-02-30", /*now_ns=*/0).no_date);
 	assert_true(path_parse_revision("99999999999999999999999d", now_ns).time_ns < 0);
 	assert_true(path_parse_revision("16m40s", now_ns + 1).time_ns == 1);
+	p = path_parse_unreserved("app@2026-11-22T11:00:00+01:00", PATH_MARK, now_ns);
+	assert_true(p.time_ns == INT64_C(1795341600000000000) && p.end_ns == p.time_ns + 999999999);
 	assert_true(path_parse_revision("now", now_ns).now);
 	for (size_t i = 0; i < sizeof(plain) / sizeof(*plain); i++)
 		assert_int_equal(path_parse_unreserved(plain[i], PATH_MARK, /*now_ns=*/0).shape,
