@@ -4,6 +4,7 @@
 #include "base/host_port.h"
 
 #include <errno.h>
+#include <fnmatch.h>
 #include <string.h>
 
 bool cluster_option_name(const char *name)
@@ -17,6 +18,12 @@ bool cluster_option_name(const char *name)
 			return false;
 	}
 	return true;
+}
+
+bool cluster_option_new_name(const char *name)
+{
+	return cluster_option_name(name) &&
+	       fnmatch("[[:alnum:]._]*([[:alnum:]._-])", name, FNM_EXTMATCH) == 0;
 }
 
 const struct store_member *cluster_option_find(const struct store_config *c, const char *name)

@@ -4,10 +4,12 @@
 
 #include "base/clock.h"
 #include "base/duration.h"
+#include "cmd/lib/setting.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "store/tables/draft.h"
 #include "store/tables/lease.h"
 
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -17,7 +19,7 @@
 void option_error(struct command_line *line, const char *what, const char *text)
 {
 	if (!line->wrong[0])
-		snprintf(line->wrong, sizeof(line->wrong), "%s: %.150s", text, what);
+		snprintf(line->wrong, sizeof(line->wrong), "%s: %.200s", text, what);
 }
 
 bool option_parse_flag(const struct option_value *v)
@@ -149,11 +151,25 @@ static void option_refuse_slash(struct command_line *line, const char *text)
 			 "%s: write a name without a slash instead of \"%s\"", rule, text);
 }
 
+/* Quotes get this far from OPTIONS= of a unit, which no shell has read. */
 bool option_parse_exclude(const struct option_value *v)
 {
-	if (strchr(v->text, '/'))
-		option_refuse_slash(v->line, v->text);
-	return option_append(v, CTL_EXCLUDES_MAX);
+	static char patterns[CTL_EXCLUDES_MAX][2 * NAME_MAX];
+	static size_t count;
+	char *pattern = patterns[count++ % CTL_EXCLUDES_MAX], what[200];
+	struct option_value unquoted = *v;
+
+	if ((size_t)snprintf(pattern, sizeof(*patterns), "%s", v->text) >= sizeof(*patterns))
+		return false;
+	const char *wrong = setting_unquote(pattern);
+	if (strchr(pattern, '/'))
+		option_refuse_slash(v->line, pattern);
+	if (wrong || (wrong = setting_check_pattern(pattern))) {
+		snprintf(what, sizeof(what), "%.40s: %s", v->text, wrong);
+		option_error(v->line, what, v->name);
+	}
+	unquoted.text = pattern;
+	return option_append(&unquoted, CTL_EXCLUDES_MAX);
 }
 
 bool option_parse_only(const struct option_value *v)

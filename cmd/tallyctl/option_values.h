@@ -7,7 +7,7 @@
 /* The options, and what else the parser has found out. */
 struct command_line {
 	struct ctl_options options;
-	char wrong[160]; /* The first error in the command line, or an empty string. */
+	char wrong[240]; /* The first error in the command line, or an empty string. */
 	/* Completion needs these two. */
 	const struct ctl_option *unfinished; /* The last option if it lacks its value, or NULL. */
 	bool options_ended; /* True if further words would be arguments, as after "--". */

@@ -739,8 +739,10 @@ int main(int argc, char **argv)
 		puts("tallyfs " TALLYFS_VERSION);
 		return 0;
 	}
-	if (!error && d.options.check)
+	if (!error && d.options.check) {
+		options_warn(&d.options);
 		return 0;
+	}
 	if (!error && d.options.remount) {
 		error = remount(&d.options, argc, argv, &d.why);
 		if (!error)
@@ -760,7 +762,7 @@ int main(int argc, char **argv)
 	start_abort_helper(&d, argc, argv);
 	log_setup(d.options.name, d.options.debug ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO,
 		  d.options.foreground ? LOG_TO_STDERR : LOG_TO_SYSLOG);
-	options_warn_ignored(&d.options);
+	options_warn(&d.options);
 	fd_limit_raise();
 	limit_free_memory(d.options.store.upstreams_count > 0);
 	poison_watch(); /* On a crash, log which Raft entry was being applied. */

@@ -149,8 +149,9 @@ static int set_size(struct options *o, const struct option_rule *r, const char *
 	if (require_value(value, r->name, why))
 		return -EINVAL;
 	if (quantity_size(value, to) || *to == 0)
-		return error_fail(why, -EINVAL, "option %s: '%s' is not a size (such as 64M)",
-				  r->name, value);
+		return error_fail(why, -EINVAL,
+				  "option %s: '%s' is not a size (such as 64M or 8GiB)", r->name,
+				  value);
 	return 0;
 }
 
@@ -309,8 +310,8 @@ static int set_retain(struct options *o, const struct option_rule *r, const char
 
 	if (require_value(value, r->name, why))
 		return -EINVAL;
-	int error = value[strspn(value, "0123456789")] ? duration_parse(value, &ns)
-						       : quantity_size(value, &revisions);
+	int error = duration_has_unit(value) ? duration_parse(value, &ns)
+					     : quantity_size(value, &revisions);
 	if (error || (ns <= 0 && revisions == 0))
 		return error_fail(why, -EINVAL,
 				  "option retain: '%s' is neither a time (such as 7d, 12h) nor a "
@@ -338,8 +339,7 @@ static int set_max_read(struct options *o, const struct option_rule *r, const ch
 {
 	uint64_t n;
 
-	if (!value || value[strspn(value, "0123456789")] || quantity_size(value, &n) || n < 4096 ||
-	    n > UINT32_MAX)
+	if (!value || quantity_size(value, &n) || n < 4096 || n > UINT32_MAX)
 		return option_reject(why, r->name, "must be a number of bytes, at least 4096");
 	/* The kernel reads whole pages, so round up to one. Refusing would break a machine with
 	 * larger pages that inherits this value when it joins. */

@@ -4,6 +4,7 @@
 #define TALLY_CMD_TALLYFS_OPTIONS_H
 
 #include "base/error.h"
+#include "cmd/lib/option_list.h"
 #include "cmd/tallyfs/inherited.h"
 #include "fs/fs.h"
 
@@ -78,6 +79,7 @@ struct options {
 	/* The path of the file with the cluster's secret key, or an empty string for none. */
 	char secret[PATH_MAX];
 	struct etcd_options etcd;
+	char typed[NODE_OPTIONS_BYTES]; /* The options of all -o, with the last value of each. */
 	/* The mount options that a machine inherits if it joins the cluster through this node. */
 	struct inherited inherited;
 	/* The configuration of the store, without its fields `data` and `secret`. Its strings point
@@ -106,7 +108,7 @@ int options_check_remount(int argc, char **argv, const struct options *running, 
 void options_mount_words(const struct options *o, char out[OPTIONS_WORDS_MAX]);
 /* Returns whether the kernel gets the option `sync`. */
 bool options_are_synchronous(const struct options *o);
-/* Logs a warning if the option suid or dev was given and has no effect. */
-void options_warn_ignored(const struct options *o);
+/* Logs the options that are ignored, and the numbers that may not mean what their author thinks. */
+void options_warn(const struct options *o);
 
 #endif

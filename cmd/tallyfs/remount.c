@@ -56,7 +56,7 @@ int remount(const struct options *o, int argc, char **argv, struct error *why)
 			 "allow_suid and allow_dev only if you give them again",
 			 why->text);
 	log_setup(o->name, LOG_LEVEL_WARN, LOG_TO_SYSLOG);
-	options_warn_ignored(&wanted);
+	options_warn(&wanted);
 	options_mount_words(&wanted, words);
 	return mountpoint_remount(o->mountpoint, wanted.read_only, words, why);
 }

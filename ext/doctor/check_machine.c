@@ -3,6 +3,7 @@
 #include "base/error.h"
 #include "base/shell_word.h"
 #include "cmd/lib/quantity.h"
+#include "cmd/tallyctl/service/service_conf.h"
 #include "ext/doctor/checks.h"
 #include "store/datadir.h"
 #include "ext/mirror/feed/keyring.h"
@@ -211,9 +212,20 @@ static void check_set_aside(struct findings *f, const struct node_config *c)
 		closedir(data);
 }
 
+static void check_node_file(struct findings *f)
+{
+	struct error why;
+
+	if (service_conf_check(SERVICE_CONF_DIR, &why) == 0)
+		return;
+	findings_add(f, FINDING_WARNING, "options", "%.400s", why.text);
+	findings_remedy(f, "correct the file before the node restarts");
+}
+
 /* `answers` is true if the node runs. A running member reports its own disk, but a mirror can't. */
 void check_machine(struct findings *f, const struct node_config *c, bool answers)
 {
+	check_node_file(f);
 	check_key_file(f, c);
 	check_copy_on_write(f, c);
 	check_set_aside(f, c);

@@ -1,6 +1,7 @@
 /* The checks of doctor that compare the members' status reports. In a pair (two members) with the
  * option `handover`, one gives up its vote before a reboot, and the other works alone. */
 #include "base/clock.h"
+#include "base/shell_word.h"
 #include "cmd/lib/quantity.h"
 #include "cmd/tallyctl/cluster/capacity.h"
 #include "cmd/tallyctl/cluster/status.h"
@@ -220,7 +221,7 @@ static void check_third_member(struct findings *f, const struct overview *v)
 		     "handover is off, because %s is a third member without a vote",
 		     third->who.name);
 	findings_remedy(f, "start and promote it, or run `tallyctl member remove %s`",
-			third->who.name);
+			shell_word(third->who.name).text);
 }
 
 static void check_small_disk(struct findings *f, const struct overview *v,

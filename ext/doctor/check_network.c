@@ -1,4 +1,5 @@
 /* The checks of doctor for keys and addresses: which member does not reach which, and why. */
+#include "base/shell_word.h"
 #include "ext/doctor/checks.h"
 #include "ext/doctor/probe.h"
 
@@ -33,7 +34,7 @@ static void link_remedy(struct findings *f, uint8_t state, const char *from,
 				"firewalls let %s connect to it by TCP; if it is gone for good, "
 				"run `tallyctl join - <<< TOKEN --replace %s` on a new machine "
 				"(this needs a quorum)",
-				to->name, to->address, from, to->name);
+				to->name, to->address, from, shell_word(to->name).text);
 }
 
 /* Says what to check if two members run, but the messages of `from` don't reach `to`. */

@@ -19,6 +19,7 @@
 #include "store/members/bootstrap.h"
 
 #include "base/assertion.h"
+#include "base/shell_word.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -320,7 +321,7 @@ void join_waits_for(const struct join *j, char *out, size_t size)
 			 j->self.name, j->last_name);
 	else if (j->last == JOIN_STRANGER)
 		snprintf(out, size, "not a member: waits for tallyctl member add %s %s",
-			 j->self.name, j->self.address);
+			 shell_word(j->self.name).text, j->self.address);
 	else if (j->last == JOIN_DIFFERS)
 		snprintf(out, size,
 			 "%s was started with another cluster=; use the same list on all initial "

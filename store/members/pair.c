@@ -2,6 +2,7 @@
  * leader promotes it again like any new member. A stopping member hands its vote over; after a
  * crash, `member down --force` (a "force") takes it. A greeting is the other's first hello
  * (rollback_guard.c) since this node started. */
+#include "base/shell_word.h"
 #include "store/members/internal.h"
 
 #include <errno.h>
@@ -209,12 +210,12 @@ bool membership_pair_health(const struct membership *m, const struct raft_status
 		return false; /* Only `recover` helps, as in a larger cluster. */
 	if (wiped)
 		snprintf(out, size, "no leader: %s lost its data; see: tallyctl member down %s",
-			 name, name);
+			 name, shell_word(name).text);
 	else if (may_continue)
 		snprintf(out, size,
 			 "no leader: a majority of the 2 members does not answer; start %s, or "
 			 "see: tallyctl member down %s",
-			 name, name);
+			 name, shell_word(name).text);
 	else
 		snprintf(out, size, "no leader: waiting for %s, which may have newer files", name);
 	return true;

@@ -2,6 +2,7 @@
  * once the node has a member id, and publishes the cluster's status to other threads. */
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/shell_word.h"
 #include "store/datadir.h"
 #include "store/replica/internal.h"
 
@@ -286,7 +287,7 @@ static void log_handover_off(const struct members *was, const struct members *no
 			"handover is off, because %s is a third member without a vote, so a reboot "
 			"causes an outage until it votes; start and promote it, or run: tallyctl "
 			"member remove %s",
-			third->who.name, third->who.name);
+			third->who.name, shell_word(third->who.name).text);
 }
 
 /* Copies the membership's state to where other threads can read it, and logs what changed. */

@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/numbers.h"
+#include "base/shell_word.h"
 #include "store/datadir.h"
 #include "store/replica/history_io.h"
 #include "store/replica/internal.h"
@@ -186,7 +187,7 @@ static bool describe_hung_partner(struct store *s, const struct raft_status *raf
 		set_health(out, raft->leader == 0 ? HEALTH_NO_LEADER : HEALTH_COMMITS_STALLED,
 			   "%s: the disk of %s hangs; repair it, or see: tallyctl member down %s",
 			   raft->leader == 0 ? "no leader" : "commits have stalled",
-			   other->who.name, other->who.name);
+			   other->who.name, shell_word(other->who.name).text);
 	return hangs;
 }
 

@@ -230,6 +230,18 @@ static void entry(void)
 	writer_free(&w);
 }
 
+static void typed(void)
+{
+	static const char *const texts[] = {
+		"Sun, 22 Nov 2026 10:00:07.5 PM +01:00", "ro, Quota = 8G,context=\"a,b\"",
+		"# c\r\n DATA = '/a b'\nOPTIONS=\"a\\\"\",\\\n b\n",
+		"path = /a\nname = a\nnode = /d\ntest = a\n\tb\nexclude = '*.a' # c\n",
+		"2.days.ago"};
+
+	for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++)
+		seed("typed", (uint8_t)i, texts[i], strlen(texts[i]));
+}
+
 /* Writes an encoded command as a seed, and adds it to the sequence `all`. */
 static void seed_command(struct writer *all, struct writer *command)
 {
@@ -838,6 +850,7 @@ int main(int argc, char **argv)
 	wal();
 	command();
 	entry();
+	typed();
 	client();
 	draft();
 	undo();

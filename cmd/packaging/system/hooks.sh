@@ -85,7 +85,7 @@ warn_of_changed_keys() {
 # ordinary directories again.
 release_mount_points() {
 	root=${DPKG_ROOT:-}
-	sed -n "s/^[[:blank:]]*MOUNTPOINT=[\"']\{0,1\}\(\/[^\"']*\).*/\1/p" \
+	sed -n "s/^[[:blank:]]*MOUNTPOINT[[:blank:]]*=[[:blank:]\"']*\(\/[^\"'\r]*\).*/\1/p" \
 		"$root"/etc/tallyfs/*.conf 2>/dev/null | while read -r directory; do
 		chattr -i "$root$directory/." 2>/dev/null || :
 	done

@@ -134,9 +134,9 @@ static int member_address_command(struct ctl *ctl, uint8_t type, const char *ver
 
 	if (ctl->args_count != 3)
 		return ctl_usage(ctl->options);
-	if (!cluster_option_name(ctl->args[1]))
-		return ctl_misuse("member %s: '%s' is not a valid node name", ctl->args[0],
-				  ctl->args[1]);
+	if (!(type == REQUEST_MEMBER_ADD ? cluster_option_new_name
+					 : cluster_option_name)(ctl->args[1]))
+		return ctl_misuse("member %s: " CLUSTER_NAME_RULE, ctl->args[0], ctl->args[1]);
 	if (host_port_parse_known(ctl->args[2], HOST_PORT_MEMBER, address, sizeof(address)))
 		return ctl_misuse("member %s: '%s' is not HOST:PORT or a known host", ctl->args[0],
 				  ctl->args[2]);

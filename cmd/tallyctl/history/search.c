@@ -11,6 +11,7 @@
 #include "cmd/tallyctl/history/rename.h"
 #include "cmd/tallyctl/progress.h"
 #include "cmd/tallyctl/revision_arg.h"
+#include "store/health/report.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -100,6 +101,7 @@ static bool search_admits(struct search *s, const struct name_change *c)
 	const struct span message = changes_message(c);
 
 	s->seen++;
+	s->node_seen |= o->node && strcmp(c->author.node, o->node) == 0;
 	s->revision = c->revision[NEW];
 	search_progress(s);
 	return (!o->user || changes_made_by(&c->author, o->user)) &&
@@ -268,8 +270,27 @@ int search_revision(struct search *s, const struct name_change *c, struct span t
 	return status;
 }
 
+/* An empty log must not look as if a machine with a mistyped name had changed nothing. */
+void search_check_node(struct ctl *ctl)
+{
+	const char *node = ctl->options->log.node;
+	char names[(STORE_MEMBERS_MAX + 1) * (STORE_NAME_MAX + 1)] = "", *end = names;
+	struct overview v;
+
+	if (!node || !ctl_overview(ctl, &v))
+		return;
+	for (unsigned i = 0; i < v.count; i++) {
+		if (strcmp(v.members[i].who.name, node) == 0)
+			return;
+		end = stpcpy(stpcpy(end, " "), v.members[i].who.name);
+	}
+	ctl_message("warning: --node %s matches no member; the names are%s", node, names);
+}
+
 void search_report(const struct search *s)
 {
+	if (!s->node_seen && !s->ctl->options->log.follow)
+		search_check_node(s->ctl);
 	if (s->unreadable == 0)
 		return;
 	fflush(stdout);

@@ -16,6 +16,7 @@ struct search {
 	uint64_t seen;       /* The number of changes so far, whether they matched or not. */
 	uint64_t revision;   /* The revision of the last of them. */
 	uint64_t unreadable; /* The number of changes that -S skipped for deleted history. */
+	bool node_seen;      /* True once a change has matched --node. */
 	int64_t progress_ns; /* When the progress is next due. Private to search.c. */
 };
 
@@ -25,6 +26,8 @@ static inline bool search_requested(const struct ctl_options *o)
 	return o->log.search || o->log.grep;
 }
 
+/* Warns if --node names no member. */
+void search_check_node(struct ctl *ctl);
 /* Lowers *revision, where 0 is the newest, to the last one that --until admits. */
 int search_until(struct ctl *ctl, uint64_t *revision);
 /* Moves the matching changes of one save to the front, and lowers *count to their number. */

@@ -24,10 +24,12 @@ static bool paths_match(const char *data, const char *mountpoint, const char *pa
 	       (realpath(data, real) && strcmp(path, real) == 0);
 }
 
-static void read_options(const char *list, struct node_config *c)
+static void read_options(const char *typed, struct node_config *c)
 {
-	char value[PATH_MAX];
+	char list[NODE_OPTIONS_BYTES], value[PATH_MAX];
 
+	snprintf(list, sizeof(list), "%s", typed);
+	option_list_normalize(list);
 	option_list_get(list, "secret", c->secret);
 	c->inotify |= option_list_get(list, "inotify", value);
 	if (option_list_get(list, "etcd_client_certs", value))
@@ -54,9 +56,10 @@ static bool find_service(const char *path, struct node_config *out)
 	if (service_manager_runs())
 		snprintf(out->start, sizeof(out->start), "systemctl start tallyfs@%s", c.instance);
 	else
-		snprintf(out->start, sizeof(out->start),
-			 "(. " SERVICE_CONF_DIR "/%s.conf; tallyfs \"$DATA\"%s -o \"$OPTIONS\")",
-			 c.instance, c.mountpoint[0] ? " \"$MOUNTPOINT\"" : "");
+		snprintf(out->start, sizeof(out->start), "tallyfs %s %s -o %s",
+			 shell_word(c.data).text,
+			 c.mountpoint[0] ? shell_word(c.mountpoint).text : "",
+			 shell_word(c.options).text);
 	if (service_manager_runs())
 		/* The keeper is the process that holds the mount open across daemon restarts. */
 		snprintf(out->unmount, sizeof(out->unmount), "systemctl stop tallyfs-keeper@%s",

@@ -1,8 +1,11 @@
-/* Reads and writes a node's configuration, in the syntax that systemd and sh(1) have in common. */
+/* Reads and writes a node's configuration, by the rules of systemd's EnvironmentFile=. */
 #include "cmd/tallyctl/service/service_conf.h"
 
+#include "base/clock.h"
 #include "base/durable_file.h"
 #include "base/path_trust.h"
+#include "cmd/tallyctl/locate/path_walk.h"
+#include "cmd/tallyctl/service/env_file.h"
 
 #include <ctype.h>
 #include <dirent.h>
@@ -30,115 +33,84 @@ void service_conf_name(struct service_conf *c, const char *mountpoint)
 			*at = '_';
 }
 
-bool option_list_get(const char *list, const char *name, char value[PATH_MAX])
+/* Resolves a path as those of the command line are, so that the two can be compared. */
+static void normalize_path(char path[PATH_MAX])
 {
-	size_t name_size = strlen(name);
-	bool found = false;
+	struct mount_table mounts;
+	char real[PATH_MAX];
 
-	for (const char *at = list; *at; at += strspn(at, ",")) {
-		size_t size = strcspn(at, ",");
-		if (strcspn(at, ",=") == name_size && strncmp(at, name, name_size) == 0) {
-			size_t skip = name_size + (size > name_size);
-			snprintf(value, PATH_MAX, "%.*s", (int)(size - skip), at + skip);
-			found = true;
-		}
-		at += size;
-	}
-	return found;
+	mount_table_read(&mounts);
+	if (path[0] && path_walk(&mounts, path, NS_PER_S, LINKS_TRUSTED, real) == 0)
+		strcpy(path, real);
+	mount_table_free(&mounts);
 }
 
-bool option_list_has(const char *list, const char *name)
+/* Stores the value of an assignment, if it is one of the node's. Returns what is wrong, or NULL. */
+static const char *store_setting(struct service_conf *c, const struct env_line *line)
 {
-	char value[PATH_MAX];
+	const struct {
+		const char *name;
+		char *value;
+		size_t size;
+	} fields[] = {{"DATA", c->data, sizeof(c->data)},
+		      {"MOUNTPOINT", c->mountpoint, sizeof(c->mountpoint)},
+		      {"SNAPSHOTS", c->backups, sizeof(c->backups)},
+		      {"OPTIONS", c->options, sizeof(c->options)}};
 
-	return option_list_get(list, name, value);
-}
-
-void option_list_remove(char *list, const char *name)
-{
-	for (char *at = list; *at;) {
-		char *next = at + strcspn(at, ",");
-		if (strcspn(at, ",=") != strlen(name) || strncmp(at, name, strlen(name)) != 0)
-			at = next + (*next != '\0');
-		else if (*next)
-			memmove(at, next + 1, strlen(next));
-		else
-			*(at -= at > list) = '\0'; /* The last option: cut at its comma. */
-	}
-}
-
-void option_list_append(char *list, const char *options, size_t size)
-{
-	size_t used = strlen(list);
-
-	if (size > 0)
-		snprintf(list + used, NODE_OPTIONS_BYTES - used, "%s%.*s", used ? "," : "",
-			 (int)size, options);
-}
-
-/* Adds each option of `given` to `list`, replacing another value or its opposite (ro and rw, X and
- * noX). An option that already has the same value keeps its position. */
-static void merge_in_order(char *list, const char *given)
-{
-	char name[64], opposite[sizeof(name) + 2], current[PATH_MAX];
-
-	for (const char *at = given; *(at += strspn(at, ",")); at += strcspn(at, ",")) {
-		const size_t size = strcspn(at, ","), name_size = strcspn(at, ",=");
-		const size_t skip = name_size + (size > name_size);
-		snprintf(name, sizeof(name), "%.*s", (int)name_size, at);
-		if (strcmp(name, "ro") == 0 || strcmp(name, "rw") == 0)
-			snprintf(opposite, sizeof(opposite), "%s", name[1] == 'o' ? "rw" : "ro");
-		else if (strncmp(name, "no", 2) == 0)
-			snprintf(opposite, sizeof(opposite), "%s", name + 2);
-		else
-			snprintf(opposite, sizeof(opposite), "no%s", name);
-		option_list_remove(list, opposite);
-		if (option_list_get(list, name, current) &&
-		    span_equal(span_of_string(current), (struct span){at + skip, size - skip}))
+	for (size_t i = 0; i < sizeof(fields) / sizeof(*fields); i++) {
+		char *value = fields[i].value;
+		if (strcasecmp(line->name, fields[i].name) != 0)
 			continue;
-		option_list_remove(list, name);
-		option_list_append(list, at, size);
+		if (strcmp(line->name, fields[i].name) != 0)
+			return "systemd would ignore this name: write it in capitals";
+		if ((size_t)snprintf(value, fields[i].size, "%s", line->value) >= fields[i].size)
+			return "the value is too long";
+		if (line->has_comment)
+			return "systemd would take the comment as part of the value: move it to "
+			       "its "
+			       "own line";
+		if (value != c->options && *value && *value != '/')
+			return "give an absolute path, without ~ or variables";
 	}
+	return NULL;
 }
 
-void option_list_merge(char *list, const char *given)
-{
-	char deduplicated[NODE_OPTIONS_BYTES] = "";
-
-	/* An option that `given` itself overrides must not move anything in the list. */
-	merge_in_order(deduplicated, given);
-	merge_in_order(list, deduplicated);
-}
-
-/* If the line assigns to `name`, copies the value without its quotes. */
-static void read_setting(const char *line, const char *name, char *out, size_t out_size)
-{
-	if (strncmp(line, name, strlen(name)) != 0)
-		return;
-	const char *value = line + strlen(name);
-	int size = (int)strcspn(value, "\n");
-	int quoted = size >= 2 && strchr("'\"", value[0]) && value[size - 1] == value[0];
-	snprintf(out, out_size, "%.*s", size - 2 * quoted, value + quoted);
-}
-
+/* Reads all lines, even after a wrong one, so that the node can still be found. */
 int service_conf_read(struct service_conf *c)
 {
-	char path[NODE_FILE_BYTES], *line = NULL;
-	size_t size = 0;
-	FILE *f = fopen(service_conf_path(c, "conf", path), "re");
+	char path[NODE_FILE_BYTES];
+	struct env_file file;
+	const int error = env_file_open(service_conf_path(c, "conf", path), &file);
 
-	if (!f)
-		return -errno;
-	c->data[0] = c->mountpoint[0] = c->options[0] = c->backups[0] = '\0';
-	while (getline(&line, &size, f) > 0) {
-		read_setting(line, "SNAPSHOTS=", c->backups, sizeof(c->backups));
-		read_setting(line, "DATA=", c->data, sizeof(c->data));
-		read_setting(line, "MOUNTPOINT=", c->mountpoint, sizeof(c->mountpoint));
-		read_setting(line, "OPTIONS=", c->options, sizeof(c->options));
+	c->data[0] = c->mountpoint[0] = c->options[0] = c->backups[0] = c->problem[0] = '\0';
+	for (struct env_line line; !error && env_file_next(&file, &line);) {
+		const char *wrong = store_setting(c, &line);
+		if ((line.problem || wrong) && !c->problem[0])
+			snprintf(c->problem, sizeof(c->problem), "line %u: %s", line.number,
+				 line.problem ? line.problem : wrong);
 	}
-	free(line);
-	fclose(f);
-	return c->data[0] ? 0 : -EINVAL;
+	env_file_close(&file);
+	if (!error && !c->data[0] && !c->problem[0])
+		snprintf(c->problem, sizeof(c->problem), "DATA= is missing");
+	normalize_path(c->data);
+	normalize_path(c->mountpoint);
+	option_list_normalize(c->options);
+	return error ? error : (c->data[0] ? 0 : -EINVAL);
+}
+
+/* Reads the next file of c->dir that ends in .conf, and sets *error to the result. */
+static bool read_next(DIR *dir, struct service_conf *c, int *error)
+{
+	for (struct dirent *e; dir && (e = readdir(dir));) {
+		const char *dot = strrchr(e->d_name, '.');
+		if (!dot || strcmp(dot, ".conf") != 0)
+			continue;
+		snprintf(c->instance, sizeof(c->instance), "%.*s", (int)(dot - e->d_name),
+			 e->d_name);
+		*error = service_conf_read(c);
+		return true;
+	}
+	return false;
 }
 
 bool service_conf_find(struct service_conf *c,
@@ -148,17 +120,33 @@ bool service_conf_find(struct service_conf *c,
 	DIR *dir = path_trust_content(c->dir, NULL) == 0 ? opendir(c->dir) : NULL;
 	bool found = false;
 
-	for (struct dirent *e; dir && !found && (e = readdir(dir));) {
-		const char *dot = strrchr(e->d_name, '.');
-		if (!dot || strcmp(dot, ".conf") != 0)
-			continue;
-		snprintf(c->instance, sizeof(c->instance), "%.*s", (int)(dot - e->d_name),
-			 e->d_name);
-		found = service_conf_read(c) == 0 && wanted(c, ctx);
-	}
+	for (int error; !found && read_next(dir, c, &error);)
+		found = !error && wanted(c, ctx);
 	if (dir)
 		closedir(dir);
+	/* Another node's options must not pass for those of a new one. */
+	if (!found)
+		c->options[0] = '\0';
 	return found;
+}
+
+int service_conf_check(const char *directory, struct error *why)
+{
+	struct service_conf c;
+	char path[NODE_FILE_BYTES];
+	DIR *dir = path_trust_content(directory, NULL) == 0 ? opendir(directory) : NULL;
+	int result = 0;
+
+	snprintf(c.dir, sizeof(c.dir), "%s", directory);
+	/* A file without DATA= and without a key may be another program's. */
+	for (int error; !result && read_next(dir, &c, &error);)
+		if (c.problem[0] &&
+		    (!error || access(service_conf_path(&c, "key", path), F_OK) == 0))
+			result = error_at_path(why, -EINVAL, service_conf_path(&c, "conf", path),
+					       c.problem);
+	if (dir)
+		closedir(dir);
+	return result;
 }
 
 bool service_conf_has_data(const struct service_conf *c, const void *data)
@@ -169,17 +157,6 @@ bool service_conf_has_data(const struct service_conf *c, const void *data)
 bool service_conf_mounts_at(const struct service_conf *c, const void *mountpoint)
 {
 	return !mountpoint || strcmp(c->mountpoint, mountpoint) == 0;
-}
-
-static void write_setting(struct writer *w, const char *name, const char *value)
-{
-	size_t quotes = strpbrk(value, " \t\"\\$`;&|<>()~#") ? 1 : 0;
-
-	writer_raw(w, name, strlen(name));
-	writer_raw(w, "'", quotes);
-	writer_raw(w, value, strlen(value));
-	writer_raw(w, "'", quotes);
-	writer_u8(w, '\n');
 }
 
 struct setting {
@@ -204,35 +181,32 @@ struct setting {
 	"#     existing  never create a new cluster, even if DATA is empty\n"
 
 /* Copies the old file with new values, so that the operator's comments and settings survive. */
-static void copy_lines(struct writer *w, FILE *old, struct setting *settings)
+static void copy_lines(struct writer *w, struct env_file *old, struct setting *settings)
 {
-	char *line = NULL;
-	size_t size = 0;
-
-	while (getline(&line, &size, old) > 0) {
+	for (struct env_line line; env_file_next(old, &line);) {
 		struct setting *s = settings;
-		while (s->name && strncmp(line, s->name, strlen(s->name)) != 0)
+		while (s->name && strcmp(line.name, s->name) != 0)
 			s++;
 		if (!s->name) {
-			writer_raw(w, line, strcspn(line, "\n"));
+			writer_raw(w, line.text.data, line.text.size);
 			writer_u8(w, '\n');
 		} else if (s->value && !s->written) {
-			write_setting(w, s->name, s->value);
+			env_file_write(w, s->name, s->value);
 			s->written = true;
 		}
 	}
-	free(line);
 }
 
 /* Writes the content of NAME.conf. `old` is the present file, or NULL for a new one. */
-static struct span write_settings(struct writer *w, const struct service_conf *c, FILE *old)
+static struct span write_settings(struct writer *w, const struct service_conf *c,
+				  struct env_file *old)
 {
 	struct setting settings[] = {
-		{.name = "DATA=", .value = c->data, .comment = CONF_DATA},
-		{.name = "MOUNTPOINT=",
+		{.name = "DATA", .value = c->data, .comment = CONF_DATA},
+		{.name = "MOUNTPOINT",
 		 .value = c->mountpoint[0] ? c->mountpoint : NULL,
 		 .comment = CONF_MOUNTPOINT},
-		{.name = "OPTIONS=", .value = c->options, .comment = CONF_OPTIONS},
+		{.name = "OPTIONS", .value = c->options, .comment = CONF_OPTIONS},
 		{0},
 	};
 	char header[sizeof(CONF_HEADER) + sizeof(c->instance)];
@@ -246,7 +220,7 @@ static struct span write_settings(struct writer *w, const struct service_conf *c
 		if (!s->value || s->written)
 			continue;
 		writer_raw(w, s->comment, strlen(s->comment));
-		write_setting(w, s->name, s->value);
+		env_file_write(w, s->name, s->value);
 	}
 	return span_of_writer(w);
 }
@@ -280,14 +254,12 @@ int service_conf_replace(const struct service_conf *c)
 {
 	char path[NODE_FILE_BYTES];
 	struct writer w = {0};
-	FILE *old = fopen(service_conf_path(c, "conf", path), "re");
+	struct env_file old;
+	int error = env_file_open(service_conf_path(c, "conf", path), &old);
 
-	if (!old && errno != ENOENT)
-		return -errno;
-	const struct span content = write_settings(&w, c, old);
-	const int error = old && ferror(old) ? -EIO : replace_file(c, "conf", 0644, content);
-	if (old)
-		fclose(old);
+	if (!error || error == -ENOENT)
+		error = replace_file(c, "conf", 0644, write_settings(&w, c, error ? NULL : &old));
+	env_file_close(&old);
 	writer_free(&w);
 	return error;
 }

@@ -4,11 +4,12 @@
 #define TALLY_CMD_TALLYCTL_SERVICE_SERVICE_CONF_H
 
 #include "base/codec.h"
+#include "base/error.h"
+#include "cmd/lib/option_list.h"
 
 #include <limits.h>
 
 #define SERVICE_CONF_DIR "/etc/tallyfs"
-#define NODE_OPTIONS_BYTES 16384
 
 struct service_conf {
 	char dir[PATH_MAX];
@@ -18,6 +19,7 @@ struct service_conf {
 	char mountpoint[PATH_MAX];
 	char options[NODE_OPTIONS_BYTES];
 	char backups[PATH_MAX]; /* SNAPSHOTS=, or an empty string. It is never written. */
+	char problem[200]; /* The first line that can't be read, and why, or an empty string. */
 };
 
 #define NODE_FILE_BYTES (PATH_MAX + 80)
@@ -28,13 +30,17 @@ const char *service_conf_path(const struct service_conf *c, const char *suffix,
 /* Derives the NAME of the service tallyfs@NAME from the last component of a mount point. An empty
  * mount point gives "shared". */
 void service_conf_name(struct service_conf *c, const char *mountpoint);
-/* Reads the configuration file that c->dir and c->instance name into the other fields of `c`. */
+/* Reads the configuration file that c->dir and c->instance name into the other fields of `c`.
+ * Paths and options are normalized. A wrong line only sets c->problem. */
 int service_conf_read(struct service_conf *c);
 /* Reads each configuration in c->dir into *c, until `wanted` returns true. Returns false if it
  * never does. */
 bool service_conf_find(struct service_conf *c,
 		       bool (*wanted)(const struct service_conf *c, const void *ctx),
 		       const void *ctx);
+/* Returns -EINVAL if a node's file in `directory` has a problem. A command that stops or changes a
+ * node calls this first, because such a file may be that node's, whatever it seems to say. */
+int service_conf_check(const char *directory, struct error *why);
 /* Two values for `wanted`. They compare the text of a path, and NULL matches any. */
 bool service_conf_has_data(const struct service_conf *c, const void *data);
 bool service_conf_mounts_at(const struct service_conf *c, const void *mountpoint);
@@ -46,16 +52,5 @@ int service_conf_replace(const struct service_conf *c);
 int service_conf_replace_secret(const struct service_conf *c, struct span secret);
 /* Deletes NAME.conf and NAME.key. */
 int service_conf_delete(const struct service_conf *c);
-
-/* Returns true if a list of mount options has this option. Copies its last value into `value`. */
-bool option_list_get(const char *list, const char *name, char value[PATH_MAX]);
-bool option_list_has(const char *list, const char *name);
-/* Removes each option of this name from a list. */
-void option_list_remove(char *list, const char *name);
-/* Appends `size` bytes of options to a list of NODE_OPTIONS_BYTES. */
-void option_list_append(char *list, const char *options, size_t size);
-/* Puts each option of `given` into such a list, in place of another value or of its opposite. A
- * list that has all of them stays as it is. */
-void option_list_merge(char *list, const char *given);
 
 #endif

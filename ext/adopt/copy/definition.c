@@ -216,7 +216,8 @@ bool definition_next_member(const struct definition *d, size_t *at, char out[STO
 	if (!name)
 		return false;
 	name += strlen("\n[");
-	snprintf(out, STORE_NAME_MAX, "%.*s", (int)strcspn(name, "]\n"), name);
+	snprintf(out, STORE_NAME_MAX, "%.*s", (int)strcspn(name, "\n") - 1,
+		 name); /* Without "]". */
 	*at = (size_t)(name - text_of(d));
 	return true;
 }

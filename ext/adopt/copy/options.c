@@ -1,20 +1,25 @@
 /* The options file of a copy (local files that `tallyctl adopt` keeps in sync with the cluster).
- * Each line is "key = value", empty, or a "#" comment. A key of a list may be repeated. A value is
- * taken literally, so that a shell command needs no second level of quoting. A line that begins
- * with a tab continues the value of the line before it, after a newline. OPTIONS_DEFINED masks the
- * keys that the cluster stores too, in the copy's "definition". */
+ * Each line is "key = value", empty, or a "#" comment. A key of a list may be repeated. A value may
+ * have quotes and a comment, but a shell command is taken literally, so that it needs no second
+ * level of quoting. A line that begins with a tab continues the value of the line before it, after
+ * a newline. OPTIONS_DEFINED masks the keys that the cluster stores too, in the copy's
+ * "definition". */
 #include "ext/adopt/copy/options.h"
 
 #include "base/dir_sync.h"
 #include "base/durable_file.h"
 #include "base/duration.h"
 #include "base/path_trust.h"
+#include "cmd/lib/setting.h"
 #include "ext/adopt/copy/names.h"
 #include "cmd/tallyctl/service/service_conf.h"
 #include "store/command/command.h"
+#include "store/command/definitions.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdio.h>
@@ -24,6 +29,8 @@
 #include <unistd.h>
 
 #define FILE_BYTES_MAX (1u << 20)
+#define OPTIONS_SHELL (OPTION_TEST | OPTION_COMMAND | OPTION_VERIFY)
+#define OPTIONS_PATHS (OPTION_PATH | OPTION_NAME | OPTION_MACHINE)
 #define HEADER                                                                                     \
 	"# The options of a copy; see `tallyctl help copies`. Changes apply from the next pass.\n" \
 	"# To change a path or the name, unadopt the copy and adopt it again.\n"
@@ -143,13 +150,34 @@ bool copy_edits_parse(const char *text, enum copy_edits *out)
 		[EDITS_KEEP] = "keep", [EDITS_PUBLISH] = "publish", [EDITS_REVERT] = "revert"};
 
 	for (*out = EDITS_KEEP; *out <= EDITS_REVERT; ++*out)
-		if (strcmp(text, words[*out]) == 0)
+		if (strcasecmp(text, words[*out]) == 0)
 			return true;
 	return false;
 }
 
+/* Refuses a command that the shell would read differently from its author. */
+static bool check_command(struct copy_options *o, const char *command)
+{
+	char word[PATH_MAX];
+
+	if (!command)
+		return true;
+	if (fnmatch("*\nexclude =*", command, FNM_CASEFOLD) == 0)
+		return copy_options_fail(o,
+					 "a tab makes \"exclude =\" part of the command above it: "
+					 "remove the tab");
+	snprintf(word, sizeof(word), "%s", command);
+	if (strchr("'\"", *word) && !setting_unquote(word) && strchr(word, ' ') &&
+	    !strchr(word, '$') && access(word, F_OK) != 0)
+		return copy_options_fail(
+			o, "the quotes make %s the name of one program: leave them out", command);
+	return true;
+}
+
 bool copy_options_check(struct copy_options *o)
 {
+	const char *wrong, *unit;
+
 	if (!o->edits_text)
 		o->edits_text = "keep";
 	if (!o->max_time_text)
@@ -164,9 +192,15 @@ bool copy_options_check(struct copy_options *o)
 		return copy_options_fail(o, "max-time must be a duration such as 30s, not \"%s\"",
 					 o->max_time_text);
 	for (const char *const *pattern = o->excludes; *pattern; pattern++)
-		if (strchr(*pattern, '/'))
-			return copy_options_fail(o, "exclude matches names, not paths such as %s",
-						 *pattern);
+		if ((wrong = setting_check_pattern(*pattern)))
+			return copy_options_fail(o, "exclude = %s: %s", *pattern, wrong);
+	for (size_t i = 0; (unit = copy_options_unit(o, i)); i++)
+		if (strpbrk(unit, "," SETTING_BLANKS))
+			return copy_options_fail(o, "\"%s\" is not one unit: give each separately",
+						 unit);
+	if (!check_command(o, o->test) || !check_command(o, o->command) ||
+	    !check_command(o, o->verify))
+		return false;
 	if (!copy_edits_parse(o->edits_text, &o->edits))
 		return copy_options_fail(o, "edits must be keep, publish or revert, not \"%s\"",
 					 o->edits_text);
@@ -175,19 +209,48 @@ bool copy_options_check(struct copy_options *o)
 
 /* --- reading --- */
 
+static bool is_one_of(const char *word, const char *pattern)
+{
+	return fnmatch(pattern, word, FNM_EXTMATCH | FNM_CASEFOLD) == 0;
+}
+
+/* Returns true if a value has neither quotes nor a comment. A path may be "/srv/disk #1". */
+static bool is_literal(const struct option_key *k, const char *value)
+{
+	return k->bit & OPTIONS_SHELL ||
+	       (k->bit & OPTIONS_PATHS && is_one_of(value, "[!'\"]* #[! ]*"));
+}
+
+/* Removes what does not belong to a value, in place. Returns what is wrong with it, or NULL. */
+static const char *clean_value(const struct option_key *k, char *value)
+{
+	const char *wrong = is_literal(k, value) ? NULL : setting_unquote(value);
+	const char *ignored = k->bit & OPTIONS_PATHS ? "/" : "";
+
+	if (k->bit & OPTIONS_SHELL)
+		ignored = SETTING_BLANKS;
+	for (size_t end = strlen(value);
+	     end-- > 0 && strchr(ignored, value[end]) && (end == 0 || value[end - 1] != '\\');)
+		value[end] = '\0';
+	for (char *at = value; k->bit == OPTION_EDITS && *at; at++)
+		*at = (char)tolower((unsigned char)*at);
+	return wrong;
+}
+
 /* Stores one value. Returns what is wrong with it, or NULL. */
 static const char *store_value(struct copy_options *o, const struct option_key *k, char *value)
 {
+	const char *wrong = clean_value(k, value);
 	void *field = (char *)o + k->offset;
 	size_t count = 0;
 
-	/* Trim trailing whitespace, with which an exclude pattern would match nothing. */
-	for (size_t end = strlen(value);
-	     k->kind != KIND_TEXT && end-- > 0 && strchr(" \t\r", value[end]);)
-		value[end] = '\0';
+	if (wrong)
+		return wrong;
 	if (k->kind == KIND_FLAG) {
-		*(bool *)field = strcmp(value, "yes") == 0;
-		return *(bool *)field || strcmp(value, "no") == 0 ? NULL : "expected yes or no";
+		*(bool *)field = is_one_of(value, "@(yes|true|on|1)");
+		return *(bool *)field || is_one_of(value, "@(no|false|off|0)")
+			       ? NULL
+			       : "expected yes or no";
 	}
 	const char **texts = field;
 	while (count < k->count_max && texts[count])
@@ -198,38 +261,40 @@ static const char *store_value(struct copy_options *o, const struct option_key *
 	return NULL;
 }
 
-/* Parses and stores one "key = value" line, and adds its key to *seen. Returns what is wrong with
- * it, or NULL. */
-static const char *parse_line(struct copy_options *o, const struct option_key *allowed, char *line,
-			      unsigned *seen)
+/* Returns the key of a "key = value" line, or NULL. */
+static const struct option_key *find_key(const struct option_key *allowed, const char *line)
 {
-	const size_t size = strcspn(line, " =");
-	char *equals = line + size + strspn(line + size, " ");
+	const size_t end = strcspn(line, "=\n");
+	const struct span name = setting_trim(line, end);
 
-	if (line[strspn(line, " ")] == '\0')
-		return NULL;
-	if (*equals != '=')
-		return "expected KEY = VALUE";
-	for (const struct option_key *k = allowed; k->name; k++) {
-		if (strlen(k->name) != size || memcmp(k->name, line, size) != 0)
-			continue;
-		*seen |= k->bit;
-		return store_value(o, k, equals + 1 + strspn(equals + 1, " "));
-	}
-	return "unknown key";
+	for (const struct option_key *k = allowed; k->name && line[end] == '='; k++)
+		if (strlen(k->name) == name.size && strncasecmp(k->name, name.data, name.size) == 0)
+			return k;
+	return NULL;
 }
 
-/* Terminates the line at `at`, after joining its continuation lines in place without their leading
- * tabs, and counting them in *number. Returns the next line. */
-static char *split_line(char *at, unsigned *number)
+/* Returns true if the line `next` continues the value of `k`. After any other key than a command,
+ * a setting, a comment or an empty line is merely indented. */
+static bool continues(const struct option_key *k, const char *next)
 {
-	const bool comment = *at == '#';
+	return k && *next == '\t' &&
+	       (k->bit & OPTIONS_SHELL || (next[strcspn(next, "=#\n")] != '=' &&
+					   !strchr("#;\n", next[strspn(next, " \t\r")])));
+}
+
+/* Terminates the line of the key `k` at `at`, after joining its continuation lines in place without
+ * their leading tabs and CRs, and counting them in *number. Returns the next line. */
+static char *split_line(char *at, const struct option_key *k, unsigned *number)
+{
+	const bool indented = *at == '\t'; /* Then a continuation needs a second tab. */
 	char *end = at;
 
-	for (; *at && (*at != '\n' || (at[1] == '\t' && !comment)); at++) {
-		*end++ = *at;
+	for (; *at && (*at != '\n' || (continues(k, at + 1) && (!indented || at[2] == '\t')));
+	     at++) {
+		if (*at != '\r' || at[1] != '\n')
+			*end++ = *at;
 		*number += *at == '\n';
-		at += *at == '\n';
+		at += *at == '\n' ? 1 + indented : 0;
 	}
 	char *next = at + (*at == '\n');
 	*end = '\0';
@@ -242,12 +307,19 @@ static unsigned parse_text(struct copy_options *o, const struct option_key *allo
 {
 	unsigned seen = 0;
 
+	text = setting_skip_mark(text);
 	for (unsigned line_number = 1; *text; line_number++) {
 		const unsigned first = line_number;
-		char *next = split_line(text, &line_number);
-		const char *wrong = *text == '#' ? NULL : parse_line(o, allowed, text, &seen);
+		const struct option_key *k = find_key(allowed, text);
+		char *next = split_line(text, k, &line_number), *equals = strchr(text, '=');
+		const char *wrong = NULL;
+		if (k)
+			wrong = store_value(o, k, equals + 1 + strspn(equals + 1, " \t"));
+		else if (!strchr("#;", text[strspn(text, SETTING_BLANKS)]))
+			wrong = equals ? "unknown key" : "expected KEY = VALUE";
 		if (wrong)
 			copy_options_fail(o, "line %u: %s", first, wrong);
+		seen |= k ? k->bit : 0;
 		text = next;
 	}
 	return seen;
@@ -270,6 +342,16 @@ static int read_text(const char *file, struct writer *out)
 	return error;
 }
 
+/* Returns true if a " #" that is_literal has kept can't be part of the adopted path. */
+static bool has_comment_in_place(const struct copy_options *o)
+{
+	char id[COPY_ID_BYTES];
+
+	if (o->paths[0] && strstr(o->paths[0], " #"))
+		return strcmp(copy_id_of_path(o->paths[0], id), o->id) != 0;
+	return o->name && strstr(o->name, " #");
+}
+
 /* Returns false only if the file is missing. Any error, including that, goes to out->problem. */
 bool copy_options_read(const char *id, struct copy_options *out)
 {
@@ -282,9 +364,15 @@ bool copy_options_read(const char *id, struct copy_options *out)
 	if (error) {
 		copy_options_fail(out, "%s", strerror(-error));
 	} else {
-		if (strlen((char *)out->text.data) + 1 != out->text.size)
-			copy_options_fail(out, "it is not a text file");
+		const char *text = (char *)out->text.data;
+		if (strlen(text) + 1 != out->text.size)
+			copy_options_fail(out, "it is not a text file in UTF-8");
+		if (strchr(text, '\r') && !strchr(text, '\n'))
+			copy_options_fail(out, "its line ends are carriage returns");
 		parse_text(out, file_keys, (char *)out->text.data);
+		if (has_comment_in_place(out))
+			copy_options_fail(
+				out, "a comment after the path or name needs a blank after its #");
 		if (path_trust_content(file, &why) < 0)
 			copy_options_fail(out, "%s", why.text);
 	}
@@ -381,7 +469,7 @@ static bool same_value(const struct copy_options *a, const struct copy_options *
 		return max_time_ns(a) == max_time_ns(b);
 	for (size_t i = 0;; i++) {
 		const char *x = value_of(a, k, i), *y = value_of(b, k, i);
-		if (!x || !y || strcmp(x, y) != 0)
+		if (!x || !y || !span_equal(setting_trim(x, strlen(x)), setting_trim(y, strlen(y))))
 			return x == y;
 	}
 }
@@ -440,19 +528,29 @@ static void append(struct writer *out, const char *text)
 	writer_raw(out, text, strlen(text));
 }
 
+static void encode_line(const struct option_key *k, const char *value, struct writer *out)
+{
+	struct writer text = {0};
+
+	if (is_literal(k, value))
+		append(&text, value + strspn(value, " \t"));
+	else
+		setting_quote(&text, value);
+	append(out, k->name);
+	append(out, " = ");
+	for (size_t i = 0; i < text.size; i++)
+		append(out, text.data[i] == '\n' ? "\n\t" : (char[]){(char)text.data[i], '\0'});
+	append(out, "\n");
+	writer_free(&text);
+}
+
 void copy_options_encode(const struct copy_options *o, unsigned keys, struct writer *out)
 {
 	const char *value;
 
-	for (const struct option_key *k = file_keys; k->name; k++) {
-		for (size_t i = 0; k->bit & keys && (value = value_of(o, k, i)); i++) {
-			append(out, k->name);
-			append(out, " = ");
-			for (value += strspn(value, " "); *value; value++)
-				append(out, *value == '\n' ? "\n\t" : (char[]){*value, '\0'});
-			append(out, "\n");
-		}
-	}
+	for (const struct option_key *k = file_keys; k->name; k++)
+		for (size_t i = 0; k->bit & keys && (value = value_of(o, k, i)); i++)
+			encode_line(k, value, out);
 }
 
 /* Also writes "key =" for a key without a value, so that it overrides the common one. */

@@ -131,8 +131,10 @@ static int choose_name(struct setup *s)
 
 	gethostname(host, sizeof(host) - 1);
 	const char *name = s->given->name ? s->given->name : host;
-	if (!cluster_option_name(name) || strchr(name, '\''))
-		return ctl_misuse("'%s' is not a valid node name: give another --name", name);
+	/* A replacement may keep a name from before the rule. */
+	const bool kept = s->given->replace && strcmp(name, s->given->replace) == 0;
+	if (!(kept ? cluster_option_name : cluster_option_new_name)(name) || strchr(name, '\''))
+		return ctl_misuse(CLUSTER_NAME_RULE ": give another --name", name);
 	memcpy(s->who.name, name, strlen(name) + 1);
 	return CTL_DONE;
 }
@@ -232,9 +234,16 @@ static bool has_port_addresses(const char *list, const char *saved)
 
 int setup_check_options(const struct setup *s, enum setup_role role)
 {
-	char options[NODE_OPTIONS_BYTES];
+	char options[NODE_OPTIONS_BYTES], value[PATH_MAX], note[OPTION_NOTE_BYTES];
 
 	snprintf(options, sizeof(options), "%s", s->given->mount_options);
+	/* A container or a playbook repeats the options that the node has already. */
+	const char *bare = option_list_find_bare_time(options, s->config.options, value);
+	if (bare)
+		return ctl_misuse("-o %s=%s needs a unit: write %ss or %sms", bare, value, value,
+				  value);
+	if (option_list_explain_retain(options, note))
+		ctl_message("%s", note);
 	/* With --foreground, this command runs at each boot, when an address may be late. */
 	if (!setup_in_foreground(s) && !has_port_addresses(options, s->config.options))
 		return CTL_REFUSED;

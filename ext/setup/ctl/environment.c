@@ -1,5 +1,7 @@
 /* Reads the TALLYCTL_* environment variables that can replace arguments of `init` and `join`. */
 #include "base/error.h"
+#include "cmd/lib/option_list.h"
+#include "cmd/lib/setting.h"
 #include "cmd/tallyctl/question.h"
 #include "ext/setup/ctl/setup.h"
 
@@ -11,11 +13,19 @@
 #define LINE_BYTES (TOKEN_TEXT_BYTES + 32)
 
 /* An empty variable counts as missing, because templates often leave one behind. */
-static char *variable(const char *name)
+static char *raw_variable(const char *name)
 {
 	char *value = getenv(name);
 
 	return value && *value ? value : NULL;
+}
+
+/* `docker run --env-file` passes quotes, comments and CRs on. */
+static char *variable(const char *name)
+{
+	if (raw_variable(name))
+		setting_unquote(raw_variable(name));
+	return raw_variable(name);
 }
 
 int setup_read_environment(struct ctl_setup_options *o)
@@ -27,12 +37,14 @@ int setup_read_environment(struct ctl_setup_options *o)
 		o->name = variable("TALLYCTL_NAME");
 	if (!o->address)
 		o->address = variable("TALLYCTL_ADDRESS");
+	option_list_normalize(o->mount_options);
 	if (!options)
 		return CTL_DONE;
 	/* The daemon uses an option's last value, so -o overrides TALLYCTL_OPTIONS. */
 	if ((size_t)snprintf(all, sizeof(all), "%s%s%s", options, o->mount_options[0] ? "," : "",
 			     o->mount_options) >= sizeof(all))
 		return ctl_misuse("TALLYCTL_OPTIONS is too long");
+	option_list_normalize(all);
 	memcpy(o->mount_options, all, sizeof(all));
 	return CTL_DONE;
 }
@@ -40,7 +52,7 @@ int setup_read_environment(struct ctl_setup_options *o)
 /* Reads the token from the argument, TALLYCTL_TOKEN or TALLYCTL_TOKEN_FILE. "-" means stdin. */
 static int read_token_line(const char *argument, char line[LINE_BYTES], struct error *why)
 {
-	const char *text = argument ? argument : variable("TALLYCTL_TOKEN");
+	const char *text = argument ? argument : raw_variable("TALLYCTL_TOKEN");
 	const char *file = variable("TALLYCTL_TOKEN_FILE");
 
 	if (text && strcmp(text, "-") != 0) {
@@ -53,8 +65,12 @@ static int read_token_line(const char *argument, char line[LINE_BYTES], struct e
 	if (!f)
 		return error_fail(why, -EIO, "TALLYCTL_TOKEN_FILE: cannot read the file: %s",
 				  strerror(errno));
-	if (!fgets(line, LINE_BYTES, f))
-		line[0] = '\0';
+	/* Skip empty lines and comments. */
+	for (line[0] = '\0'; fgets(line, LINE_BYTES, f); line[0] = '\0') {
+		const char *start = setting_skip_mark(line);
+		if (!strchr("#", start[strspn(start, SETTING_BLANKS)]))
+			break;
+	}
 	if (text)
 		question_use_terminal();
 	else
@@ -75,7 +91,8 @@ int setup_take_token(char *argument, struct token *out, struct error *why)
 	if (error)
 		return error;
 	/* The text may be the whole line that `tallyctl token` prints. */
-	for (char *at = line; (at = strtok_r(at, " \t\r\n", &rest)); at = NULL)
+	for (char *at = setting_skip_mark(line);
+	     (at = strtok_r(at, "'\"" SETTING_BLANKS, &rest)) && *at != '#'; at = NULL)
 		word = at;
 	error = token_parse(word, out);
 	explicit_bzero(line, sizeof(line));
@@ -92,7 +109,7 @@ void setup_clear_environment(void)
 	static const char *const names[] = {"TALLYCTL_TOKEN", "TALLYCTL_TOKEN_FILE",
 					    "TALLYCTL_NAME", "TALLYCTL_ADDRESS",
 					    "TALLYCTL_OPTIONS"};
-	char *token = variable("TALLYCTL_TOKEN");
+	char *token = raw_variable("TALLYCTL_TOKEN");
 
 	/* /proc/PID/environ shows the original memory, whatever unsetenv(3) does. */
 	if (token)

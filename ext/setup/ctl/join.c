@@ -4,6 +4,7 @@
  * (is_child) finishes the join. A witness is a member without a mount. */
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/shell_word.h"
 #include "cmd/lib/cluster_option.h"
 #include "cmd/tallyctl/cluster/capacity.h"
 #include "cmd/tallyctl/command.h"
@@ -237,7 +238,7 @@ static int enter_cluster(struct joining *j)
 	if (!join_undo(&j->connection))
 		ctl_message("the cluster may still list this machine: run tallyctl member remove "
 			    "%s there",
-			    s->who.name);
+			    shell_word(s->who.name).text);
 	return status;
 }
 
@@ -350,7 +351,7 @@ static void warn_of_dead_voters(struct setup *s)
 			if (late)
 				ctl_message("warning: the voter %s is down; if it is gone for "
 					    "good, run this command again with --replace %s",
-					    m->who.name, m->who.name);
+					    m->who.name, shell_word(m->who.name).text);
 		}
 		ctl_pause(again ? RETRY_MS : 0);
 	}

@@ -2,6 +2,7 @@
 #include "base/error.h"
 #include "base/path_trust.h"
 #include "base/secret.h"
+#include "base/shell_word.h"
 #include "cmd/tallyctl/command.h"
 #include "cmd/tallyctl/service/node_config.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
@@ -142,7 +143,7 @@ static int leave_as_mirror(struct ctl *ctl, const char *data)
 		ctl_print_step(ctl,
 			       "The members will report it as missing until you run `tallyctl "
 			       "mirror forget %s` on one of them",
-			       name);
+			       shell_word(name).text);
 	if (status == CTL_DONE && ctl->options->json)
 		ctl_json_changed("{s:s}", "left", name);
 	return status;
@@ -217,7 +218,7 @@ static int refuse_while_alone(const struct overview *v)
 
 	return ctl_refuse("%s works alone, and has the only current files: let %s catch up first, "
 			  "or give it up with tallyctl member remove %s",
-			  v->node, partner, partner);
+			  v->node, partner, shell_word(partner).text);
 }
 
 static int ctl_leave(struct ctl *ctl)
@@ -238,6 +239,10 @@ static int ctl_leave(struct ctl *ctl)
 	bool local = !error && realpath(ctl->options->endpoints, data);
 	if (local && daemon_check_reachable(data) != CTL_DONE)
 		return CTL_REFUSED;
+	if (local &&
+	    (service_conf_check(SERVICE_CONF_DIR, &why) != 0 ||
+	     (data_noted_config(data, &config) && service_conf_check(config.dir, &why) != 0)))
+		return ctl_refuse("%s", why.text);
 	if (local && mirror_owns_data(data))
 		return leave_as_mirror(ctl, data);
 	int only_member = local ? is_only_member(ctl, data, &why) : 0;

@@ -48,8 +48,8 @@ static int merge_name(struct setup *s)
 		return given && name[0] && strcmp(given, name) != 0
 			       ? refuse_change(s, "the name", name, given)
 			       : CTL_DONE;
-	if (given && (!cluster_option_name(given) || strchr(given, '\'')))
-		return ctl_misuse("'%s' is not a valid node name: give another --name", given);
+	if (given && strcmp(given, name) != 0 && !cluster_option_new_name(given))
+		return ctl_misuse(CLUSTER_NAME_RULE ": give another --name", given);
 	snprintf(option, sizeof(option), "name=%s", given ? given : s->who.name);
 	if (given || (setup_in_foreground(s) && name[0]))
 		option_list_merge(s->config.options, option);

@@ -34,7 +34,7 @@
 #define STALL_TIMEOUTS 4
 #define KEPT_TRIES 1000
 
-/* Runs a check of base/path_trust.h on `path`, unless that is missing, and prints a refusal. */
+/* Runs a check, as of base/path_trust.h, on `path`, unless it is missing, and prints a refusal. */
 static int check_trust(int (*check)(const char *path, struct error *why), const char *path)
 {
 	struct error why;
@@ -87,7 +87,9 @@ int setup_begin(struct setup *s, const struct ctl *ctl)
 	    errno == EACCES)
 		status = ctl_refuse("%s needs root to write to %s", s->options.args[0],
 				    s->config.dir);
-	return status == CTL_DONE ? check_trust(path_trust_content, s->config.dir) : status;
+	if (status == CTL_DONE)
+		status = check_trust(path_trust_content, s->config.dir);
+	return status == CTL_DONE ? check_trust(service_conf_check, s->config.dir) : status;
 }
 
 int setup_end(struct setup *s, int status)

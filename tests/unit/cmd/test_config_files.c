@@ -5,6 +5,7 @@
 #include <stdint.h>
 #include <cmocka.h>
 
+#include "cmd/tallyctl/service/env_file.h"
 #include "ext/setup/ctl/etckeeper.h"
 #include "cmd/tallyctl/service/service_conf.h"
 
@@ -39,7 +40,7 @@ static const char *get(const char *name)
 /* The fields are the directory, the instance, DATA, the mount point and the options. */
 static void a_new_configuration_has_comments_and_reads_back(void **state)
 {
-	static struct service_conf c = {".", "m", "/data", "/a b", "name=n1", ""};
+	static struct service_conf c = {".", "m", "/data", "/a b", "name=n1", "", ""};
 
 	(void)state;
 	assert_int_equal(service_conf_create(&c, (struct span){"key", 3}), 0);
@@ -64,6 +65,89 @@ static void new_options_preserve_the_lines_of_the_operator(void **state)
 	assert_int_equal(service_conf_replace(&c), 0);
 	assert_string_equal(get("m.conf"), "DATA=/data\n# OPTIONS=old\nOPTIONS=b,ro\nKEEP=30\n");
 	assert_int_equal(service_conf_delete(&c), 0);
+}
+
+static void ordinary_forms_mean_the_same_before_and_after_a_rewrite(void **state)
+{
+	static const char *const forms[] = {
+		"  DATA = /no/data \n\tOPTIONS\t=\tro,quota=8G\t\n",
+		"# a comment\r\n\r\nDATA=/no/data\r\nOPTIONS=ro,quota=8G\r\n",
+		"\xef\xbb\xbf# a comment\n; another\nDATA=/no/data/\nOPTIONS=ro,quota=8G",
+		"DATA='//no/./x/../data'\nOPTIONS=\"RO, quota = 8G,\"\n",
+		"DATA=/old\nDATA=\"/no\"'/data'\nOPTIONS=ro,\\\n  quota=8G\n",
+		"DATA=/no/data\nOPTIONS='ro,\n  quota=8G'\nNOTE='\nDATA=/quoted\n'\n"};
+	static struct service_conf c = {.dir = ".", .instance = "m"};
+
+	(void)state;
+	for (size_t i = 0; i < sizeof(forms) / sizeof(*forms); i++) {
+		put("m.conf", forms[i]);
+		for (int rewritten = 0; rewritten < 2; rewritten++) {
+			assert_int_equal(service_conf_read(&c), 0);
+			assert_string_equal(c.problem, "");
+			assert_string_equal(c.data, "/no/data");
+			assert_string_equal(c.options, "ro,quota=8G");
+			assert_int_equal(service_conf_replace(&c), 0);
+		}
+		assert_null(strchr(get("m.conf"), '\r'));
+	}
+	assert_int_equal(service_conf_delete(&c), 0);
+}
+
+static void a_line_that_systemd_would_misread_is_named(void **state)
+{
+	static const char *const forms[][2] = {
+		{"DATA=/d\nexport OPTIONS=ro\n", "line 2: systemd would ignore it"},
+		{"DATA=/d\noptions=ro\n", "line 2: systemd would ignore this name"},
+		{"\xef\xbb\xbf"
+		 "DATA=/d\n",
+		 "line 1: systemd does not skip the byte order mark"},
+		{"DATA=/d # the data\n", "line 1: systemd would take the comment"},
+		{"DATA='/d' # the data\n", "line 1: systemd would take the comment"},
+		{"DATA=/d\r\nOPTIONS=ro,\\\r\nnoexec\r\n", "line 2: a backslash before CRLF"},
+		{"# C:\\\nDATA=/d\n", "line 1: before version 254"},
+		{"DATA=/d\nOPTIONS='ro\n", "line 2: a quote is not closed"},
+		{"DATA=/d\nOPTIONS=ro,\nnoexec\n", "line 3: expected NAME=VALUE"},
+		{"DATA=$HOME/d\n", "line 1: give an absolute path"},
+		{"DATA=/caf\xe9\n", "line 1: systemd needs UTF-8"},
+		{"#DATA=/d\n", "DATA= is missing"}};
+	static struct service_conf c = {.dir = ".", .instance = "m"};
+	static struct error why;
+
+	(void)state;
+	put("other.conf", "the file of another program");
+	assert_int_equal(service_conf_check(dir, &why), 0);
+	put("m.key", "");
+	for (size_t i = 0; i < sizeof(forms) / sizeof(*forms); i++) {
+		put("m.conf", forms[i][0]);
+		assert_int_equal(service_conf_check(dir, &why), -EINVAL);
+		if (!strstr(why.text, forms[i][1]))
+			fail_msg("%s: %s", forms[i][0], why.text);
+	}
+	assert_int_equal(service_conf_delete(&c), 0);
+	assert_int_equal(unlink("other.conf"), 0);
+}
+
+static void any_written_value_reads_back(void **state)
+{
+	static const char alphabet[] = "ab =#;'\"\\$`\t\r\n";
+	unsigned seed = 1;
+
+	(void)state;
+	for (int i = 0; i < 20000; i++) {
+		char value[9] = "";
+		struct env_file f = {0};
+		struct env_line line;
+		for (int j = 0; j < i % 9; j++)
+			value[j] = alphabet[(size_t)rand_r(&seed) % strlen(alphabet)];
+		env_file_write(&f.text, "NAME", value);
+		writer_u8(&f.text, '\0');
+		f.at = (const char *)f.text.data;
+		assert_true(env_file_next(&f, &line));
+		assert_true(!line.problem && !line.has_comment);
+		assert_string_equal(line.value, value);
+		assert_false(env_file_next(&f, &line));
+		env_file_close(&f);
+	}
 }
 
 /* The patterns in `covering` ignore a/shared, and those in `others` do not. An added name is
@@ -96,6 +180,9 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_new_configuration_has_comments_and_reads_back),
 		cmocka_unit_test(new_options_preserve_the_lines_of_the_operator),
+		cmocka_unit_test(ordinary_forms_mean_the_same_before_and_after_a_rewrite),
+		cmocka_unit_test(a_line_that_systemd_would_misread_is_named),
+		cmocka_unit_test(any_written_value_reads_back),
 		cmocka_unit_test(gitignore_is_understood_and_extended_but_never_created),
 	};
 

@@ -143,6 +143,43 @@ static void printed_sizes_and_durations_read_back(void **state)
 	}
 }
 
+static void blanks_and_letter_case_do_not_matter_in_a_list(void **state)
+{
+	static struct options o;
+	char list[] = " RO ,, Consistency = Serial,\n secret=/My Key,context=\"a, B\"\r";
+
+	(void)state;
+	assert_int_equal(parse_list(list, &o), 0);
+	assert_true(o.read_only && o.store.serial);
+	option_list_normalize(list);
+	assert_string_equal(list, "ro,consistency=serial,secret=/My Key,context=\"a, B\"");
+}
+
+static void numbers_without_a_unit_are_found(void **state)
+{
+	char value[PATH_MAX], note[OPTION_NOTE_BYTES];
+
+	(void)state;
+	assert_string_equal(option_list_find_bare_time("ro,election=1000", "", value), "election");
+	assert_null(option_list_find_bare_time("election=1000", "election=1000", value));
+	assert_null(option_list_find_bare_time("keep_mount=0,timeout=5,timeout=5s", "", value));
+	assert_true(option_list_explain_retain("retain=30", note));
+	assert_non_null(strstr(note, "30 revisions"));
+	assert_false(option_list_explain_retain("retain=30d", note));
+	assert_refused("retain=1.5", "retain");
+}
+
+static void only_a_new_name_is_restricted(void **state)
+{
+	static struct options o;
+
+	(void)state;
+	assert_int_equal(parse_list("name=Web-1_a.example.org", &o), 0);
+	assert_refused("name=r&d", "letters, digits and ._-");
+	assert_refused("name=-f", "valid node name");
+	assert_int_equal(parse_list("name=r&d,existing,cluster=r&d=127.0.0.1", &o), 0);
+}
+
 /* Returns the canonical form of an address, or "bad". */
 static const char *parsed(const char *text, uint16_t default_port)
 {
@@ -398,7 +435,7 @@ static void standard_mount_options_are_accepted(void **state)
 	assert_string_equal(o.mount_words, "allow_root");
 	assert_true(o.auto_unmount);
 	assert_int_equal(o.max_read, 131072);
-	assert_refused("max_read=1M", "max_read");
+	assert_refused("max_read=1K", "max_read");
 }
 
 /* A machine inherits max_read when it joins, perhaps from one with smaller pages. */
@@ -527,6 +564,9 @@ int main(void)
 		cmocka_unit_test(port_without_a_host_passes_the_same_checks),
 		cmocka_unit_test(each_form_of_a_size_or_duration_has_one_meaning),
 		cmocka_unit_test(printed_sizes_and_durations_read_back),
+		cmocka_unit_test(blanks_and_letter_case_do_not_matter_in_a_list),
+		cmocka_unit_test(numbers_without_a_unit_are_found),
+		cmocka_unit_test(only_a_new_name_is_restricted),
 		cmocka_unit_test(sizes_count_in_powers_of_1024),
 		cmocka_unit_test(addresses_are_host_and_port),
 		cmocka_unit_test(is_loopback_accepts_only_loopback_addresses),

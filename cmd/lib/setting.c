@@ -1,0 +1,90 @@
+/* Reads and writes single values, for the options of copies, --exclude, tokens and TALLYCTL_*. */
+#include "cmd/lib/setting.h"
+
+#include <fnmatch.h>
+#include <string.h>
+
+#define BYTE_ORDER_MARK "\xef\xbb\xbf"
+
+static bool matches(const char *text, const char *pattern)
+{
+	return fnmatch(pattern, text, FNM_EXTMATCH) == 0;
+}
+
+char *setting_skip_mark(const char *text)
+{
+	const size_t size = strlen(BYTE_ORDER_MARK);
+
+	return (char *)text + (strncmp(text, BYTE_ORDER_MARK, size) == 0 ? size : 0);
+}
+
+struct span setting_trim(const char *text, size_t size)
+{
+	for (; size > 0 && strchr(SETTING_BLANKS, *text); size--)
+		text++;
+	while (size > 0 && strchr(SETTING_BLANKS, text[size - 1]))
+		size--;
+	return (struct span){text, size};
+}
+
+/* Returns an unquoted value without its blanks and comment. Emacs's #*# is no comment. */
+static struct span plain_value(const char *text)
+{
+	const char *value = text + strspn(text, SETTING_BLANKS), *end = value;
+
+	while (*end && !(*end == '#' && strchr(SETTING_BLANKS, end == value ? end[1] : end[-1])))
+		end++;
+	return setting_trim(value, (size_t)(end - value));
+}
+
+const char *setting_unquote(char *text)
+{
+	const struct span plain = plain_value(text);
+	const char *at = plain.data, quote = *at;
+
+	if (quote != '\'' && quote != '"') {
+		memmove(text, plain.data, plain.size);
+		text[plain.size] = '\0';
+		return NULL;
+	}
+	for (at++; *at && (*at != quote || at[1] == quote); at += 1 + (*at == quote))
+		*text++ = *at;
+	*text = '\0';
+	if (!*at)
+		return "a quote is not closed";
+	at += 1 + strspn(at + 1, SETTING_BLANKS);
+	return *at && *at != '#' ? "text follows the closing quote: give one value at a time"
+				 : NULL;
+}
+
+void setting_quote(struct writer *out, const char *value)
+{
+	const bool quoted =
+		*value == '\'' || *value == '"' || plain_value(value).size < strlen(value);
+
+	writer_raw(out, "'", quoted);
+	for (; *value; value++)
+		writer_raw(out, (char[]){*value, *value}, quoted && *value == '\'' ? 2 : 1);
+	writer_raw(out, "'", quoted);
+}
+
+/* A pattern that matches nothing would publish the file that it was meant to keep local. */
+const char *setting_check_pattern(const char *pattern)
+{
+	if (strchr(pattern, '/'))
+		return "a pattern matches names at any depth, not paths: leave out the slash";
+	/* Word processors make quotes in the range U+2018 to U+201F. */
+	if (matches(pattern, "@([\"'`]*|*[\"'`])") || strncmp(pattern, "\xe2\x80", 2) == 0)
+		return "the quotes would be part of the name: leave them out";
+	if (matches(pattern, "?(*[!\\\\]){*}*"))
+		return "braces are not expanded: give each pattern separately, or write \\{ for a "
+		       "brace";
+	/* RCS names its files NAME,v. A single name may have blanks, as in "New Folder". */
+	if ((matches(pattern, "*[!\\\\[][,;|\t\r\n]*") && !matches(pattern, "*([!,]),v")) ||
+	    matches(pattern, "@(*[*.]*[!\\\\]|[*]) *[*.]*") || matches(pattern, "*[!\\\\] [*]*"))
+		return "this looks like a list: give each pattern separately, or put a backslash "
+		       "before the separator";
+	if (matches(pattern, "@(^*|*[!\\\\][$\\\\])"))
+		return "this looks like a regular expression: write a pattern such as *.key";
+	return NULL;
+}
