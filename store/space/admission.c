@@ -371,7 +371,9 @@ bool quota_needs_compaction(struct admission *a, const struct mvcc_stats *stats)
 		return false;
 	const uint64_t disk_size = atomic_load(&a->disks->fullest_size);
 	uint64_t upto = MIN(mvcc_revision(a->mvcc), draft_cache_oldest(apply_drafts(a->apply)));
-	bool tight = kept > retention_tight_bytes(capacity);
+	/* On full disks, the capacity follows the store's size down, but one measurement later. */
+	bool tight = kept > retention_tight_bytes(capacity) ||
+		     (capacity != a->config->quota && atomic_load(&a->disks->left) == 0);
 	/* Either a compaction or a sweep is still deleting, or more history can go. */
 	return tight && (stats->reclaimed < mvcc_whole_revision(a->mvcc) ||
 			 (upto > mvcc_compact_revision(a->mvcc) &&
