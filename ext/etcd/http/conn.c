@@ -115,6 +115,8 @@ static bool conn_detect_protocol(struct conn *c, struct span bytes)
 	bool ok = conn_update_epoll(c, EPOLL_CTL_ADD) &&
 		  c->protocol->receive(c, span_of_writer(&c->greeting));
 	writer_free(&c->greeting);
+	if (ok && c->server->draining_ns)
+		conn_drain(c);
 	return ok;
 }
 
@@ -226,6 +228,13 @@ void conn_flush(struct conn *c)
 		conn_count_memory(c);
 	else
 		conn_close(c);
+}
+
+void conn_drain(struct conn *c)
+{
+	if (c->protocol->drain)
+		c->protocol->drain(c);
+	conn_want_flush(c);
 }
 
 void conn_close(struct conn *c)

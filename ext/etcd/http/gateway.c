@@ -93,10 +93,11 @@ static const char *status_text(unsigned status)
 /* Writes the status line and the headers, without the empty line. writer_line adds the last LF. */
 static void write_head(struct call *call, unsigned status, const char *content_type)
 {
-	const struct gateway *g = call->connection->session;
+	struct gateway *g = call->connection->session;
 	struct writer *out = &call->output.buffer;
 
 	call->responded = true;
+	g->keep_alive &= !call->server->draining_ns;
 	writer_line(out, "HTTP/1.1 %u %s\r\nContent-Type: %s\r\nConnection: %s\r", status,
 		    status_text(status), content_type, g->keep_alive ? "keep-alive" : "close");
 	if (status == HTTP_STATUS_METHOD_NOT_ALLOWED)

@@ -15,6 +15,12 @@
 #define STREAM_WINDOW_BYTES (2 << 20)
 #define CONNECTION_WINDOW_BYTES (16 << 20)
 
+/* Versions of libnghttp2 that lack this function have no such limit. */
+#pragma weak nghttp2_option_set_stream_reset_rate_limit
+// NOLINTNEXTLINE(readability-redundant-declaration)
+void nghttp2_option_set_stream_reset_rate_limit(nghttp2_option *option, uint64_t burst,
+						uint64_t rate);
+
 struct grpc {
 	nghttp2_session *session;
 	/* These fields describe the request headers that are arriving. */
@@ -235,6 +241,10 @@ static nghttp2_session *session_new(struct conn *c)
 	/* Some of etcd's Go clients send an :authority that is no valid host name. */
 	nghttp2_option_set_no_http_messaging(option, 1);
 	nghttp2_option_set_no_closed_streams(option, 1); /* Don't keep them in memory. */
+	/* Clients end each watch with a reset, and by default the 1,001st ends the connection.
+	 * grpc_open_stream limits the work that resets can leave behind. */
+	if (nghttp2_option_set_stream_reset_rate_limit)
+		nghttp2_option_set_stream_reset_rate_limit(option, UINT64_MAX, 0);
 	alloc_check(nghttp2_session_server_new2(&session, callbacks, c, option) == 0);
 	nghttp2_option_del(option);
 	nghttp2_session_callbacks_del(callbacks);
@@ -275,9 +285,20 @@ static bool grpc_produce(struct conn *c, struct writer *out)
 
 	while (out->size < limit && (size = nghttp2_session_mem_send(session, &data)) > 0)
 		writer_raw(out, data, (size_t)size);
-	if (!nghttp2_session_want_read(session) && !nghttp2_session_want_write(session))
+	if (!nghttp2_session_want_read(session) && !nghttp2_session_want_write(session)) {
 		c->closing = true;
+		c->lingers = c->server->draining_ns != 0; /* A reset could lose the last answers. */
+	}
 	return size >= 0;
+}
+
+/* GOAWAY names the last call that will be answered, so the client can safely repeat later ones. */
+static void grpc_drain(struct conn *c)
+{
+	nghttp2_session *session = ((struct grpc *)c->session)->session;
+
+	nghttp2_submit_goaway(session, 0, nghttp2_session_get_last_proc_stream_id(session),
+			      NGHTTP2_NO_ERROR, NULL, 0);
 }
 
 static void grpc_close(struct conn *c)
@@ -291,4 +312,5 @@ const struct protocol grpc_protocol = {.open = grpc_open,
 				       .produce = grpc_produce,
 				       .send = grpc_send,
 				       .finish = grpc_respond,
+				       .drain = grpc_drain,
 				       .close = grpc_close};

@@ -49,6 +49,8 @@ struct protocol {
 	void (*send)(struct call *call, const struct outgoing *response);
 	/* Ends a call with call->status. A unary call that has sent its response needs no end. */
 	void (*finish)(struct call *call);
+	/* Tells the client to send its next calls elsewhere. NULL if the responses say that. */
+	void (*drain)(struct conn *c);
 	void (*close)(struct conn *c); /* Frees c->session. */
 };
 extern const struct protocol grpc_protocol, gateway_protocol;
@@ -204,7 +206,9 @@ struct http_server {
 	struct writer decrypted; /* Scratch buffers for TLS. */
 	struct writer to_encrypt;
 	struct etcd_task stop_task;
-	bool stopping;
+	/* The time at which a stop began, or 0. The port then only answers its remaining calls. */
+	int64_t draining_ns;
+	bool stopping; /* All connections are closed. */
 
 	pthread_mutex_t lock; /* Guards the next three fields, and the private fields of tasks. */
 	struct etcd_task *tasks;
@@ -216,8 +220,8 @@ struct http_server {
 /* loop.c */
 
 void *http_loop_run(void *server);
-/* Makes the loop close all connections, and end when all calls are released. Any thread may call
- * this, once. */
+/* Makes the loop drain and close all connections, and end when all calls are released. Any thread
+ * may call this, once. */
 void http_loop_stop(struct http_server *s);
 
 /* conn.c */
@@ -230,6 +234,8 @@ void conn_handle_event(struct conn *c);
 /* Queues the connection, so that its output is written at the end of this turn of the loop. */
 void conn_want_flush(struct conn *c);
 void conn_flush(struct conn *c);
+/* Tells the client of an established connection that the server stops. */
+void conn_drain(struct conn *c);
 /* Closes the socket and detaches all calls. gRPC and the JSON gateway must not call this. The
  * struct is freed later, by conn_free_closed. */
 void conn_close(struct conn *c);

@@ -9,6 +9,7 @@
 #include <netdb.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
+#include <sys/param.h>
 
 #define TICK_NS (1000 * NS_PER_MS)
 #define EVENTS_MAX 64
@@ -21,6 +22,10 @@
 #define LEADERLESS_ELECTIONS 3
 /* After back-to-back reads, the thread busy-polls for this long before it sleeps. */
 #define BUSY_POLL_NS 100000
+/* During a stop, a connection without calls is closed after this time without traffic. HTTP/1 can
+ * announce the end only in a response, and the client's next request may be on its way. */
+#define DRAIN_IDLE_NS (250 * NS_PER_MS)
+#define DRAIN_TICK_NS (20 * NS_PER_MS)
 
 void etcd_post(struct etcd_service *service, struct etcd_task *task)
 {
@@ -99,8 +104,9 @@ static void loop_refresh_tls(struct http_server *s, enum tls_refresh when)
 	store_set_certificate_expiry(s->service.store, tls_credentials_expiry(s->tls));
 }
 
-/* Accepts one connection. If descriptors or memory run out, pauses accepting to avoid spinning. */
-static void loop_accept(struct http_server *s)
+/* Accepts one connection, or returns false. If descriptors or memory run out, pauses accepting to
+ * avoid spinning. */
+static bool loop_accept(struct http_server *s)
 {
 	struct sockaddr_storage address;
 	socklen_t size = sizeof(address);
@@ -116,6 +122,7 @@ static void loop_accept(struct http_server *s)
 	} else if (errno == EMFILE || errno == ENFILE || errno == ENOMEM || errno == ENOBUFS) {
 		s->newcomers_due_ns = s->now_ns + 100 * NS_PER_MS;
 	}
+	return fd >= 0;
 }
 
 /* Accepts connections and continues handshakes. Anybody can cause this work, so it is rationed:
@@ -178,7 +185,7 @@ static int loop_wait(struct http_server *s, struct epoll_event *events, int64_t 
 static void loop_poll(struct http_server *s)
 {
 	struct epoll_event events[EVENTS_MAX];
-	int64_t due_ns = s->tick_due_ns;
+	int64_t due_ns = s->draining_ns ? s->now_ns + DRAIN_TICK_NS : s->tick_due_ns;
 
 	loop_pause_newcomers(s, s->stopping || s->newcomers_due_ns > s->now_ns);
 	if (s->newcomers_due_ns > s->now_ns && s->newcomers_due_ns < due_ns)
@@ -217,8 +224,9 @@ static bool loop_leader_is_lost(struct http_server *s)
 	return s->now_ns - s->leaderless_ns >= LEADERLESS_ELECTIONS * election_ns;
 }
 
-/* Fails the streams and waiting calls whose clients require a leader, so they try another node. */
-static void loop_end_leaderless_streams(struct http_server *s)
+/* Fails streams and waiting calls, so that their clients try another node. ETCD_NO_LEADER is only
+ * for the clients that require a leader. */
+static void loop_end_streams(struct http_server *s, enum etcd_error error)
 {
 	struct conn *c;
 	struct call *call;
@@ -227,8 +235,8 @@ static void loop_end_leaderless_streams(struct http_server *s)
 	{
 		TAILQ_FOREACH(call, &c->calls, connection_link)
 		{
-			if (call->needs_leader && !call->finished && call->hook.waits)
-				etcd_call_finish(&call->public, ETCD_NO_LEADER);
+			if ((call->needs_leader || error != ETCD_NO_LEADER) && call->hook.waits)
+				etcd_call_finish(&call->public, error);
 		}
 	}
 }
@@ -236,23 +244,68 @@ static void loop_end_leaderless_streams(struct http_server *s)
 static void loop_tick(struct http_server *s)
 {
 	s->tick_due_ns = s->now_ns + TICK_NS;
-	listen_port_tick(&s->port, s->now_ns);
+	if (!s->draining_ns)
+		listen_port_tick(&s->port, s->now_ns);
 	limits_expire(s);
 	loop_refresh_tls(s, TLS_RETRY_UNUSABLE);
 	if (loop_leader_is_lost(s))
-		loop_end_leaderless_streams(s);
+		loop_end_streams(s, ETCD_NO_LEADER);
 	etcd_methods_tick(&s->service, s->now_ns);
 }
 
-/* The task that http_loop_stop posts: closes all newcomers and established connections. */
+/* The task that http_loop_stop posts. Clients in the listen queue may have sent a write already, so
+ * they are accepted. Later ones are refused, and so know that nothing has happened. */
 static void loop_begin_stop(struct etcd_task *task)
 {
 	struct http_server *s = CONTAINER_OF(task, struct http_server, stop_task);
+	struct conn *c;
 
-	s->stopping = true;
+	s->draining_ns = s->now_ns;
+	if (s->listen_fd >= 0) {
+		for (unsigned i = 0; i < s->connections[CONNECTION_NEWCOMER].max && loop_accept(s);
+		     i++)
+			continue;
+		shutdown(s->listen_fd, SHUT_RD);
+		epoll_ctl(s->newcomers_fd, EPOLL_CTL_DEL, s->listen_fd, NULL);
+	}
+	TAILQ_FOREACH(c, &s->connections[CONNECTION_ESTABLISHED].list, state_link)
+	{
+		conn_drain(c);
+	}
+}
+
+/* Returns true while a call waits for the store. One that only waits for its client does not count. */
+static bool conn_owes_answer(const struct conn *c)
+{
+	const struct call *call;
+
+	TAILQ_FOREACH(call, &c->calls, connection_link)
+	{
+		if (!call->finished && call->step != STEP_NONE)
+			return true;
+	}
+	return c->flushing;
+}
+
+/* Continues a stop: ends the calls that could last forever, and closes idle connections. At the time
+ * limit it closes all. The port of metrics= has no writes to answer, so it does not wait. */
+static void loop_drain(struct http_server *s)
+{
+	const bool is_over = s->pages_only || s->now_ns - s->draining_ns >= ETCD_DRAIN_S * NS_PER_S;
+
+	loop_end_streams(s, ETCD_STOPPED);
 	for (unsigned state = 0; state < CONNECTION_CLOSED; state++)
-		while (s->connections[state].count > 0)
-			conn_close(TAILQ_FIRST(&s->connections[state].list));
+		for (struct conn *next = TAILQ_FIRST(&s->connections[state].list), *c;
+		     (c = next);) {
+			next = TAILQ_NEXT(c, state_link);
+			if (is_over ||
+			    (!conn_owes_answer(c) &&
+			     s->now_ns - MAX(c->active_ns, s->draining_ns) >= DRAIN_IDLE_NS))
+				conn_close(c);
+		}
+	s->stopping = s->connections[CONNECTION_NEWCOMER].count +
+			      s->connections[CONNECTION_ESTABLISHED].count ==
+		      0;
 }
 
 void http_loop_stop(struct http_server *s)
@@ -278,6 +331,8 @@ void *http_loop_run(void *server)
 		loop_run_tasks(s);
 		loop_run_calls(s);
 		step_start_barrier(s);
+		if (s->draining_ns)
+			loop_drain(s);
 		loop_flush(s);
 		conn_free_closed(s);
 		if (s->stopping)

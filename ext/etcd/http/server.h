@@ -16,6 +16,7 @@
 #define ETCD_IN_FLIGHT_MAX 16384u    /* The limit on unary calls that are being answered. */
 #define ETCD_MEMORY_MAX (256u << 20) /* The limit on the memory of all calls, in bytes. */
 #define ETCD_HANDSHAKE_S 10          /* A new connection must finish its handshake in this time. */
+#define ETCD_DRAIN_S 5               /* A stop waits this long for the calls in flight. */
 #define PAGES_CONNECTIONS_MAX 256u   /* The limit on connections to the port of metrics=. */
 #define PAGES_IDLE_S 5 /* Such a connection is closed after this time without traffic. */
 
@@ -41,8 +42,9 @@ struct http_server;
  * failure, and the port never listens on another one instead. */
 int http_server_start(struct store *store, const struct http_config *config,
 		      struct http_server **out, struct error *why);
-/* Closes all connections, cancels the operations in flight, and frees the server, which may be
- * NULL. The store must still be running. The call waits at most for the timeout of the store. */
+/* Refuses new connections, answers the calls in flight for up to ETCD_DRAIN_S, cancels the rest,
+ * and frees the server, which may be NULL. The store must still be running. Cancelling takes at most
+ * the timeout of the store. */
 void http_server_stop(struct http_server *server);
 
 #endif

@@ -20,6 +20,9 @@
 #define RECORD_BYTES 16384u
 /* The limit on a client's handshake, which is mostly its certificates. */
 #define HANDSHAKE_BYTES_MAX (32u << 10)
+/* etcd ignores a certificate's keyUsage, and common recipes for it omit digitalSignature. The last
+ * word lets such a server.crt sign the handshake. */
+#define PRIORITIES "-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2:%DEBUG_ALLOW_KEY_USAGE_VIOLATIONS"
 
 static const char *const file_names[] = {"ca.crt", "server.crt", "server.key"};
 #define FILES_COUNT (sizeof(file_names) / sizeof(*file_names))
@@ -51,7 +54,7 @@ static const char *credentials_read(struct tls_credentials *c, const char *ca, c
 				    const char *key)
 {
 	if (gnutls_certificate_allocate_credentials(&c->certificates) < 0 ||
-	    gnutls_priority_init2(&c->priorities, "-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2", NULL,
+	    gnutls_priority_init2(&c->priorities, PRIORITIES, NULL,
 				  GNUTLS_PRIORITY_INIT_DEF_APPEND) < 0)
 		return "GnuTLS cannot be set up for TLS 1.2 and 1.3";
 	if (c->has_ca &&
@@ -224,6 +227,17 @@ static int session_verify(gnutls_session_t session)
 	return 0;
 }
 
+/* Runs before the client's signature is checked, and allows a certificate without digitalSignature.
+ * That mode would also turn off some extensions of TLS 1.2, but they are negotiated by now. */
+static int session_ignore_key_usage(gnutls_session_t session, unsigned type, unsigned when,
+				    unsigned incoming, const gnutls_datum_t *message)
+{
+	(void)type, (void)when, (void)message;
+	if (incoming)
+		gnutls_session_enable_compatibility_mode(session);
+	return 0;
+}
+
 struct tls_session *tls_session_new(struct tls_credentials *credentials, struct writer *wire)
 {
 	/* In ALPN, a client that offers both HTTP/1.1 and h2 gets HTTP/1.1, for the JSON gateway. A
@@ -253,6 +267,8 @@ struct tls_session *tls_session_new(struct tls_credentials *credentials, struct 
 									  ? GNUTLS_CERT_REQUEST
 									  : GNUTLS_CERT_REQUIRE);
 	gnutls_session_set_verify_function(t->session, session_verify);
+	gnutls_handshake_set_hook_function(t->session, GNUTLS_HANDSHAKE_CERTIFICATE_VERIFY,
+					   GNUTLS_HOOK_PRE, session_ignore_key_usage);
 	gnutls_handshake_set_max_packet_length(t->session, HANDSHAKE_BYTES_MAX);
 	/* No timeout, because limits.c closes connections whose handshake takes too long. */
 	gnutls_handshake_set_timeout(t->session, 0);

@@ -74,3 +74,25 @@ assert_suggested_tallyctl_commands_work() {
 	curl -s -d '' $e1/v3/maintenance/transfer-leadership >said
 	remedy '; use ' '"' s/NAME/n1/ >/dev/null
 }
+
+# Waits until every node has 300 more keys.
+await_more_keys() {
+	wanted=$(($(ls $m1/keys | wc -l) + 300))
+	has_enough() { [ $(ls $1/keys | wc -l) -ge $wanted ]; }
+	for mount in $m1 $m2 $m3; do eventually has_enough $mount; done
+}
+
+certificates_without_digital_signature_work() {
+	for name in server client; do
+		openssl req -x509 -noenc -newkey rsa:2048 -CA ca.crt -CAkey ca.key -subj /CN=$name \
+			-keyout $name.key -out $name.crt -addext subjectAltName=IP:127.0.0.1 \
+			-addext basicConstraints=CA:FALSE \
+			-addext keyUsage=keyEncipherment,dataEncipherment 2>openssl.out
+	done
+	set -- --cacert ca.crt --cert client.crt --key client.key
+	expect_output OK etcdctl --endpoints $e1 "$@" put a 1
+	for version in 1.2 1.3; do
+		expect_output '{"health":"true"}' curl -sS "$@" --tls-max $version $e1/health
+	done
+	grep -q 'etcd_tls=.*: reloaded' log1
+}

@@ -201,6 +201,41 @@ static void incomplete_etcd_options_are_refused(void **state)
 			    /*status=*/1, "and etcd_tls=DIR");
 }
 
+static void cancelled_watches_do_not_end_the_connection(void **state)
+{
+	(void)state;
+	skip_unless_mounts_work();
+	struct cluster *c = cluster_new(1, /*options=*/"");
+
+	start_with_etcd(c, PLAIN_HTTP);
+	assert_script_prints(c, "python3 $tests/stopping.py cancels $e1", "");
+}
+
+/* The stored keys must be exactly the acknowledged ones, and no put may have failed. */
+static void a_rolling_restart_leaves_no_write_with_an_unknown_outcome(void **state)
+{
+	(void)state;
+	skip_unless_mounts_work();
+	struct cluster *c = cluster_new(3, "timeout=30s");
+
+	start_with_etcd(c, PLAIN_HTTP);
+	assert_script_prints(c, "python3 $tests/stopping.py writers $e1 $e2 $e3 >writers 2>&1 &",
+			     "");
+	for (int i = 0; i < 2 * c->count; i++) {
+		assert_script_prints(c, "await_more_keys", "");
+		assert_int_equal(node_terminate(c, i % c->count), 0);
+		node_start(c, i % c->count);
+	}
+	assert_script_prints(c, "await_more_keys; touch stop; eventually test -e stored", "");
+	assert_script_prints(c, "cat writers; LC_ALL=C ls $m1/keys | diff - stored", "");
+}
+
+static void certificates_without_digital_signature_work(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(tls_cluster(1));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -219,6 +254,12 @@ int main(void)
 		cmocka_unit_test_teardown(
 			malformed_requests_and_floods_do_not_affect_other_etcd_clients,
 			cluster_teardown),
+		cmocka_unit_test_teardown(cancelled_watches_do_not_end_the_connection,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_rolling_restart_leaves_no_write_with_an_unknown_outcome,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(certificates_without_digital_signature_work,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(the_json_gateway_speaks_http_1, cluster_teardown),
 		cmocka_unit_test_teardown(
 			lock_waiters_block_nobody_and_unsupported_calls_suggest_tallyctl,
