@@ -30,19 +30,30 @@ size_t escape_utf8_size(const unsigned char *p, size_t left)
 	return overlong || surrogate || beyond_unicode ? 0 : size;
 }
 
-/* Returns the size of the character at `p`, or 0 if it is not printable. */
-static size_t escape_printable_size(const unsigned char *p, size_t left)
+unsigned escape_code_point(const unsigned char *p, size_t size)
+{
+	unsigned c = size > 1 ? p[0] & 0x7fu >> size : p[0];
+
+	for (size_t i = 1; i < size; i++)
+		c = c << 6 | (p[i] & 0x3fu);
+	return c;
+}
+
+size_t escape_printable_size(const unsigned char *p, size_t left)
 {
 	size_t size = escape_utf8_size(p, left);
-	bool c1 = size == 2 && p[0] == 0xc2 && p[1] < 0xa0;
+	const unsigned c = escape_code_point(p, size);
+	/* Unicode's bidirectional controls and line separators reorder or split the text around them. */
+	const bool moves_text = c == 0x061c || c == 0x200e || c == 0x200f ||
+				(c >= 0x2028 && c <= 0x202e) || (c >= 0x2066 && c <= 0x2069);
 
-	return p[0] < ' ' || p[0] == 0x7f || c1 ? 0 : size;
+	return c < ' ' || (c >= 0x7f && c < 0xa0) || moves_text ? 0 : size;
 }
 
 static void escape_with_backslash(struct writer *out, unsigned char c)
 {
-	static const char from[] = "\a\b\f\n\r\t\v\\ ";
-	static const char to[] = "abfnrtv\\ ";
+	static const char from[] = "\a\b\f\n\r\t\v\\ \"";
+	static const char to[] = "abfnrtv\\ \"";
 	const char *known = c ? strchr(from, c) : NULL;
 	char text[8];
 
@@ -53,7 +64,7 @@ static void escape_with_backslash(struct writer *out, unsigned char c)
 	writer_raw(out, text, strlen(text));
 }
 
-enum text_kind { TEXT_NAME, TEXT_CONTENT };
+enum text_kind { TEXT_NAME, TEXT_QUOTED, TEXT_CONTENT };
 
 /* Escapes unprintable bytes, and spaces and backslashes in names. Content keeps \t and \n. */
 static void escape_span(struct writer *out, struct span text, enum text_kind kind)
@@ -63,6 +74,8 @@ static void escape_span(struct writer *out, struct span text, enum text_kind kin
 	for (size_t at = 0; at < text.size;) {
 		size_t size = escape_printable_size(p + at, text.size - at);
 		if (kind == TEXT_NAME && (p[at] == ' ' || p[at] == '\\'))
+			size = 0;
+		if (kind == TEXT_QUOTED && (p[at] == '"' || p[at] == '\\'))
 			size = 0;
 		if (kind == TEXT_CONTENT && (p[at] == '\t' || p[at] == '\n'))
 			size = 1;
@@ -77,6 +90,19 @@ static void escape_span(struct writer *out, struct span text, enum text_kind kin
 void escape_name(struct writer *out, struct span name)
 {
 	escape_span(out, name, TEXT_NAME);
+}
+
+void escape_patch_name(struct writer *out, struct span name)
+{
+	const size_t start = out->size;
+
+	escape_span(out, name, TEXT_NAME);
+	if (out->size - start == name.size && !memchr(name.data, '"', name.size))
+		return;
+	out->size = start;
+	writer_u8(out, '"');
+	escape_span(out, name, TEXT_QUOTED);
+	writer_u8(out, '"');
 }
 
 void escape_content(struct writer *out, struct span content)

@@ -81,22 +81,19 @@ void ctl_json_set_bytes(json_t *object, const char *name, struct span bytes)
 	free(base64);
 }
 
-/* Prints a piece of Jansson's output. Jansson escapes only the C0 controls, so this function
- * escapes DEL and the C1 controls. *ctx is true if the previous byte was 0xc2, and is not printed
- * yet: in UTF-8, a C1 control is 0xc2 followed by its code. */
+/* Prints a piece of Jansson's output, which never splits a character. Jansson escapes only the C0
+ * controls, so this function escapes the other unprintable characters. None has four bytes. */
 static int print_escaping_controls(const char *text, size_t size, void *ctx)
 {
-	bool *after_c2 = ctx;
-
-	for (size_t at = 0; at < size; at++) {
-		unsigned char c = (unsigned char)text[at];
-		if (c == 0x7f || (*after_c2 && c < 0xa0))
-			printf("\\u%04x", c);
-		else if (*after_c2)
-			printf("\xc2%c", c);
-		else if (c != 0xc2)
-			putchar(c);
-		*after_c2 = c == 0xc2;
+	(void)ctx;
+	for (size_t at = 0, length; at < size; at += length) {
+		const unsigned char *p = (const unsigned char *)text + at;
+		length = escape_utf8_size(p, size - at);
+		ASSERT(length > 0);
+		if (*p < ' ' || escape_printable_size(p, length))
+			fwrite(p, 1, length, stdout);
+		else
+			printf("\\u%04x", escape_code_point(p, length));
 	}
 	return 0;
 }
@@ -122,14 +119,13 @@ static bool has_type(json_t *value, enum value_type type)
 
 static void print_with_flags(json_t *value, size_t flags)
 {
-	bool after_c2 = false;
 
 	if (!has_type(value, VALUE_UNKNOWN))
 		abort_because("a JSON field does not have the type that fields.c gives it");
 
 	/* With 15 digits, a rounded number such as 0.1 is printed without binary noise. */
 	flags |= JSON_COMPACT | JSON_REAL_PRECISION(15);
-	if (json_dump_callback(value, print_escaping_controls, &after_c2, flags) != 0)
+	if (json_dump_callback(value, print_escaping_controls, NULL, flags) != 0)
 		abort_because("the answer cannot be written as JSON");
 	json_decref(value);
 }

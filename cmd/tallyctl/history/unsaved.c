@@ -173,9 +173,8 @@ static int diff(struct ctl *ctl, const struct unsaved *u, const char *path,
 		return status;
 	if (diff_is_text(&texts[OLD]) && diff_is_text(&texts[NEW]))
 		diff_print_lines(key,
-				 (const char *[]){"\t(shared)", u->is_partial
-									? "\t(unsaved, partial)"
-									: "\t(unsaved)"},
+				 (const char *[]){"(shared)", u->is_partial ? "(unsaved, partial)"
+									    : "(unsaved)"},
 				 texts);
 	else
 		printf("The files differ, and are binary or too large. The unsaved one is %s\n",

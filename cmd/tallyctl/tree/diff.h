@@ -22,7 +22,8 @@ bool diff_is_text(const struct writer *content);
 void diff_print_change(const struct name_change *c, struct span shown);
 /* Prints the changed lines of a change. */
 int diff_print_change_lines(struct ctl *ctl, const struct name_change *c);
-/* Prints a unified diff of two texts. Its two header lines have `name`, followed by a label. */
+/* Prints a unified diff of two texts. Its two header lines have `name`, a tab and a label. A side
+ * without a label does not exist, which patch(1) expects as /dev/null. */
 void diff_print_lines(struct span name, const char *const labels[SIDES],
 		      const struct writer texts[SIDES]);
 /* Returns a change as `tallyctl diff` prints it in JSON. */

@@ -58,6 +58,7 @@ static bool read_old(const struct comparison *d, const struct copy_file *f, stru
 static void print_lines(const struct comparison *d, const struct copy_file *old,
 			const struct copy_file *new)
 {
+	const char *synced = d->copy.origin ? "(last synced)" : "(shared)";
 	struct writer texts[SIDES] = {0};
 	const bool read = read_old(d, old, &texts[OLD]) &&
 			  (!copy_has_content(new->mode) || copy_local_read(new, &texts[NEW]) == 0);
@@ -71,10 +72,9 @@ static void print_lines(const struct comparison *d, const struct copy_file *old,
 	else if (!diff_is_text(&texts[OLD]) || !diff_is_text(&texts[NEW]))
 		printf("\\ binary or large: %zu -> %zu bytes\n", texts[OLD].size, texts[NEW].size);
 	else
-		diff_print_lines(span_of_string(new->path),
-				 (const char *[]){d->copy.origin ? "\t(last synced)" : "\t(shared)",
-						  "\t(local)"},
-				 texts);
+		diff_print_lines(
+			span_of_string(new->path),
+			(const char *[]){old ? synced : NULL, new->mode ? "(local)" : NULL}, texts);
 	writer_free(&texts[OLD]);
 	writer_free(&texts[NEW]);
 }

@@ -124,8 +124,8 @@ static void publish_copies_a_tree_exactly_and_rollback_restores_it(void **state)
 	assert_prints("assert_same_tree b/ $m1/etc/t; ls -i $m1/etc/t/medium | cmp inode", "");
 	assert_prints("ctl1 diff 2 --keys-only", changes);
 	assert_prints("ctl1 diff 2 3 etc/t/conf",
-		      "changed etc/t/conf (content, mode 0644 -> 0600)\n--- etc/t/conf@2\n+++ "
-		      "etc/t/conf@3\n@@ -1,3 +1,3 @@\n 1\n-2\n+two\n 3\n");
+		      "changed etc/t/conf (content, mode 0644 -> 0600)\n--- etc/t/conf\t@2\n+++ "
+		      "etc/t/conf\t@3\n@@ -1,3 +1,3 @@\n 1\n-2\n+two\n 3\n");
 	assert_prints(
 		"ctl1 rollback etc/t/dir/sub/x 2 --dry-run --output json | grep -o '\\[.*]'",
 		"[{\"what\":\"added\",\"key\":\"etc/t/dir/sub/x\",\"differs\":[],\"old\":null,"
