@@ -118,6 +118,42 @@ odd_names_and_large_files_arrive_unchanged() {
 	cmp site/large single/large
 }
 
+# import runs git fsck.
+# TEST: cluster_up 2 allow_other,timeout=30s,writeback_idle=0
+names_that_git_reserves_are_left_out() {
+	mkdir site
+	for name in gitmod~1 GITMOD~4. gi7eba~1 gi7~1234 '~1000000' gitmod~5 '~100000' \
+		"$(printf '.gitmodules\357\273\277')"; do
+		ln -s target "site/$name"
+	done
+	for name in "$(printf '.g\342\200\214it')" "$(printf '.git\377')" .gitmodules \
+		.gitattributes gitatt~2 gi7d29~1 .github; do
+		mkdir "site/$name"
+		echo x >"site/$name/f"
+	done
+	publish site --to app
+	import app repository
+	git -C repository ls-files | output_is .github/f gitmod~5 '~100000'
+}
+
+# TEST: cluster_up 2 allow_other,timeout=30s,writeback_idle=0
+patch_and_git_apply_accept_a_diff() {
+	mkdir site
+	seq 3 | tee site/conf 'site/a "b"' "$(printf 'site/c\td')" >site/gone
+	publish site --to app
+	first=$(revision)
+	cp -a site patched
+	cp -a site applied
+	sed -i s/2/two/ site/*
+	mv site/gone site/new
+	publish site --to app
+	ctl diff $first /app >change
+	patch -s -d patched -p1 <change
+	(cd applied && git init -q && git apply <../change)
+	diff -r site patched
+	diff -r -x .git site applied
+}
+
 # The arguments of commits_are are git's letters for added, modified and deleted. A change through
 # one hard link shows under each name in app.
 # TEST: cluster_up 2 allow_other,timeout=30s,writeback_idle=0
