@@ -11,6 +11,7 @@
 #include "cmd/tallyctl/service/node_config.h"
 #include "cmd/tallyctl/service/service.h"
 #include "ext/adopt/adopt_definition.h"
+#include "ext/reports/copy_report.h"
 
 #include <fcntl.h>
 #include <fnmatch.h>
@@ -172,6 +173,24 @@ static int confirm_machine_specific(const struct ctl *ctl, const char *path)
 	return ctl_refuse("nothing has changed; to share %s anyway, add --yes", path);
 }
 
+/* Refuses a copy for which this machine's status report has no space. */
+static int check_count(const struct copy_options *o, const struct copy_list *all)
+{
+	size_t bytes = strlen(o->name);
+
+	if (bytes > COPY_NAME_BYTES_MAX)
+		return ctl_refuse(
+			"the name of a copy can have at most %u bytes: give a shorter --name",
+			COPY_NAME_BYTES_MAX);
+	for (size_t i = 0; i < all->count; i++)
+		bytes += all->items[i].name ? strlen(all->items[i].name) : 0;
+	if (all->count < COPIES_MAX && bytes <= COPIES_NAME_BYTES_MAX)
+		return CTL_DONE;
+	return ctl_refuse("a machine can have at most %u copies, with names of %u KiB in all: "
+			  "adopt a whole directory, or several paths as one copy",
+			  COPIES_MAX, COPIES_NAME_BYTES_MAX >> 10);
+}
+
 int adopt_check_new(const struct ctl *ctl, const struct copy_options *o)
 {
 	char directory[COPY_FILE_BYTES];
@@ -182,6 +201,8 @@ int adopt_check_new(const struct ctl *ctl, const struct copy_options *o)
 	for (const char *const *path = o->paths; *path && status == CTL_DONE; path++)
 		status = check_path(*path);
 	copy_list_read(&all);
+	if (status == CTL_DONE)
+		status = check_count(o, &all);
 	for (size_t i = 0; i < all.count && status == CTL_DONE; i++)
 		if (refuse_overlapping_copy(o, &all.items[i]))
 			status = CTL_REFUSED;

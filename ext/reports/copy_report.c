@@ -14,12 +14,14 @@
 #include "base/assertion.h"
 #include "base/crc32c.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #define CRC_BYTES 4u
 #define OVERFLOW_BYTES 64u
 #define PLAIN_OUTCOMES 6u
+#define CUT_MARK " ..."
 
 static const enum copy_report_outcome plain_outcomes[PLAIN_OUTCOMES] = {
 	COPY_REPORT_OK,      COPY_REPORT_WAITING,  COPY_REPORT_DRIFT,
@@ -54,20 +56,26 @@ static struct reader text_decode(struct reader *r, char *out, size_t capacity)
 	return reader_over(out + used, text.size > used ? text.size - used : 0);
 }
 
-/* Returns how many bytes of a message to keep, at most `max`. A suggested command is dropped rather
- * than cut, because the rest could name a parent directory. */
-size_t copy_report_message_size(const char *message, size_t max)
+void copy_report_fit_message(char *out, size_t out_size, const char *message)
 {
-	const size_t size = strnlen(message, max);
+	if (strlen(message) < out_size || out_size < sizeof(CUT_MARK)) {
+		snprintf(out, out_size, "%s", strlen(message) < out_size ? message : "");
+		return;
+	}
+	size_t size = out_size - sizeof(CUT_MARK);
 	const char *command = memmem(message, size, " tallyctl ", strlen(" tallyctl "));
-
 	if (!command)
 		command = memmem(message, size, " chmod ", strlen(" chmod "));
-	return message[size] && command ? (size_t)(command - message) : size;
+	if (command)
+		size = (size_t)(command - message);
+	while (size > 0 && (message[size] & 0xc0) == 0x80) /* Don't split a UTF-8 character. */
+		size--;
+	snprintf(out, out_size, "%.*s" CUT_MARK, (int)size, message);
 }
 
 static void copy_report_encode(struct writer *out, const struct copy_report *w, size_t message_max)
 {
+	char message[sizeof(w->message)];
 	struct writer path = {0};
 	uint8_t number = PLAIN_OUTCOMES - 1;
 
@@ -83,7 +91,8 @@ static void copy_report_encode(struct writer *out, const struct copy_report *w, 
 	writer_u8(out, number);
 	writer_varint(out, w->revision);
 	text_encode(out, (const char *)path.data, extended ? path.size : strlen(w->path));
-	text_encode(out, w->message, copy_report_message_size(w->message, message_max));
+	copy_report_fit_message(message, message_max + 1, w->message);
+	text_encode(out, message, strlen(message));
 	writer_free(&path);
 }
 
@@ -114,11 +123,12 @@ static int compare_worst_first(const void *x, const void *y)
 }
 
 /* Encodes the list, worst first. To fit, it shortens messages, and then omits the healthiest. */
-void copy_reports_encode(struct copy_report *list, size_t count, struct copy_reports *out)
+void copy_reports_encode(struct copy_report *list, size_t count, size_t bytes_max,
+			 struct copy_reports *out)
 {
 	static const struct copy_report overflow = {
 		.outcome = COPY_REPORT_STOPPED,
-		.message = "too many on-change commands to list them all"};
+		.message = "too many copies and on-change commands to list them all"};
 	struct writer w = {0};
 	size_t fitting = 0;
 
@@ -130,13 +140,13 @@ void copy_reports_encode(struct copy_report *list, size_t count, struct copy_rep
 		writer_clear(&w);
 		for (size_t i = 0; i < count; i++) {
 			copy_report_encode(&w, &list[i], message_max);
-			if (w.size + OVERFLOW_BYTES <= COPY_REPORTS_BYTES_MAX)
+			if (w.size + OVERFLOW_BYTES <= bytes_max)
 				fitting = w.size;
 		}
-		if (w.size <= COPY_REPORTS_BYTES_MAX || message_max == 0)
+		if (w.size <= bytes_max || message_max == 0)
 			break;
 	}
-	if (w.size > COPY_REPORTS_BYTES_MAX) {
+	if (w.size > bytes_max || count >= COPY_REPORTS_MAX) {
 		w.size = fitting;
 		copy_report_encode(&w, &overflow, COPY_REPORT_MESSAGE_MAX);
 	}

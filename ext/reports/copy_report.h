@@ -12,7 +12,15 @@
 #define COPY_REPORT_ADOPTED_PREFIX "copy-"
 #define COPY_REPORT_MESSAGE_MAX 200u
 #define COPY_REPORT_FILE_BYTES 1024u
-#define COPY_REPORTS_MAX 256u
+/* A machine can adopt this many copies, with names of this total length. Their reports always fit
+ * into COPY_REPORTS_BYTES_MAX, and leave some space for messages and `on-change` commands. */
+#define COPIES_MAX 256u
+#define COPIES_NAME_BYTES_MAX (24u << 10)
+#define COPY_NAME_BYTES_MAX 511u
+#define COPY_REPORTS_MAX 512u
+/* Before this format, some nodes may reject a list above COPY_REPORTS_SHORT_BYTES. */
+#define FORMAT_LONG_COPY_REPORTS MVCC_FORMAT_11
+#define COPY_REPORTS_SHORT_BYTES 1024u
 
 /* The outcomes from COPY_REPORT_DRIFT on are problems, which need an operator. */
 enum copy_report_outcome {
@@ -34,7 +42,7 @@ enum copy_kind {
 };
 
 struct copy_report {
-	char path[512];    /* The watched key, which is empty for the whole tree. */
+	char path[COPY_NAME_BYTES_MAX + 1]; /* The watched key. The whole tree's is empty. */
 	uint64_t revision; /* The outcome covers all changes of the path up to this revision. */
 	enum copy_report_outcome outcome;
 	char message[COPY_REPORT_MESSAGE_MAX + 1];
@@ -54,13 +62,19 @@ static inline bool copy_report_is_running(enum copy_report_outcome outcome)
 }
 
 const char *copy_report_outcome_name(enum copy_report_outcome outcome);
-/* Returns how much of a message to keep in `max` bytes. A suggested command is never cut, because
- * the rest could name a parent directory. */
-size_t copy_report_message_size(const char *message, size_t max);
-/* Sorts and encodes a list. If it is too long, messages are truncated. If that is not enough, the
- * healthiest copies are replaced by one placeholder: a stopped copy of the whole tree, whose
- * message says that some were omitted. */
-void copy_reports_encode(struct copy_report *list, size_t count, struct copy_reports *out);
+/* Returns true for the placeholder of omitted reports. */
+static inline bool copy_report_is_overflow(const struct copy_report *w)
+{
+	return w->kind == COPY_KIND_UNKNOWN && w->outcome == COPY_REPORT_STOPPED && !w->path[0];
+}
+/* Copies a message to `out`, and ends it with "..." if it does not fit. A suggested command is
+ * dropped rather than cut, because the rest could name a parent directory. */
+void copy_report_fit_message(char *out, size_t out_size, const char *message);
+/* Sorts and encodes a list. If it exceeds `bytes_max`, messages are truncated. If that is not enough,
+ * the healthiest copies are replaced by one placeholder: a stopped copy of the whole tree, whose
+ * message says that some were omitted. A list of COPY_REPORTS_MAX gets it too. */
+void copy_reports_encode(struct copy_report *list, size_t count, size_t bytes_max,
+			 struct copy_reports *out);
 /* Decodes the next report. Returns false at the end, or at a malformed one. */
 bool copy_report_next(struct reader *r, struct copy_report *out);
 unsigned copy_reports_count_problems(struct span copies);

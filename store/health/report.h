@@ -17,7 +17,7 @@
 
 #include <pthread.h>
 
-#define COPY_REPORTS_BYTES_MAX 1024u
+#define COPY_REPORTS_BYTES_MAX (32u << 10)
 
 /* The reports of all copies on one machine. The store only carries them, and ext/ encodes them. */
 struct copy_reports {

@@ -14,8 +14,7 @@ bool pass_end(struct pass *p, enum copy_outcome outcome, const char *format, ...
 	va_start(args, format);
 	vsnprintf(text, sizeof(text), format, args);
 	va_end(args);
-	snprintf(r->message, sizeof(r->message), "%.*s",
-		 (int)copy_report_message_size(text, sizeof(r->message) - 1), text);
+	copy_report_fit_message(r->message, sizeof(r->message), text);
 	r->outcome = outcome;
 	if (!r->quiet)
 		ctl_message("revision %" PRIu64 ": %s", r->revision, text);

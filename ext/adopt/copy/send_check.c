@@ -31,8 +31,7 @@ int send_refuse(const struct sending *s, const char *format, ...)
 	va_start(args, format);
 	vsnprintf(text, sizeof(text), format, args);
 	va_end(args);
-	snprintf(s->request->message, sizeof(s->request->message), "%.*s",
-		 (int)copy_report_message_size(text, sizeof(s->request->message) - 1), text);
+	copy_report_fit_message(s->request->message, sizeof(s->request->message), text);
 	fflush(stdout);
 	return ctl_refuse("nothing was published: %s", text);
 }

@@ -86,6 +86,8 @@ static enum verdict classify_copy(struct copy_wait *w, const struct copy_walk *a
 
 	if (needed == NOT_CONCERNED)
 		return IGNORED;
+	if (copy_report_is_overflow(x) && !at->silent) /* An omitted copy may reject the change. */
+		return REFUSED;
 	if (!copy_report_is_running(x->outcome))
 		return LOST;
 	if (x->outcome == COPY_REPORT_WAITING || x->revision < (uint64_t)needed)

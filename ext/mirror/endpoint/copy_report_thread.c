@@ -112,9 +112,9 @@ static int report_if_missing(void *ctx, const struct record *r)
 	if (missing && !definition_value(member_lines, "path", path, sizeof(path)))
 		definition_value(definition_common_lines(text), "path", path, sizeof(path));
 	snprintf(report.message, sizeof(report.message),
-		 "this member should follow %.100s: run tallyctl join there, or adopt or unadopt "
+		 "this member should follow %.100s%s: run tallyctl join there, or adopt or unadopt "
 		 "that path",
-		 path);
+		 path, strlen(path) > 100 ? "..." : "");
 	if (missing)
 		reports_add(all, &report);
 	free(text);
@@ -136,7 +136,9 @@ static bool read_reports(const struct copy_report_thread *t, struct copy_reports
 	if (!store_mirror(t->store) && store_readable(t->store) == 0)
 		tree_each(store_mvcc(t->store), span_of_string(DEFINITIONS_DIR), (struct span){0},
 			  MVCC_NEWEST, report_if_missing, &all);
-	copy_reports_encode(all.list, all.count, out);
+	const bool is_long = mvcc_format(store_mvcc(t->store)) >= FORMAT_LONG_COPY_REPORTS;
+	copy_reports_encode(all.list, all.count,
+			    is_long ? COPY_REPORTS_BYTES_MAX : COPY_REPORTS_SHORT_BYTES, out);
 	free(all.list);
 	return dir && closedir(dir) == 0;
 }

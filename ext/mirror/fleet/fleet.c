@@ -31,6 +31,8 @@ struct progress {
 	size_t references;
 };
 
+#define LONG_COPIES_BYTES_MAX (64u << 20)
+
 struct entry {
 	struct hash_link link;
 	struct share_seat seat;
@@ -71,6 +73,7 @@ struct fleet {
 	 * last. */
 	uint32_t sweep;
 	uint32_t first_unseen; /* fleet_find_unseen has nothing to find below this slot. */
+	size_t copies_bytes;   /* The size of all entries' copies. */
 	struct copy_reports own_copies;
 };
 
@@ -167,6 +170,7 @@ static void entry_drop(struct fleet *f, struct entry *e)
 	hash_table_remove(&f->entries, &e->link);
 	shares_remove(&f->shares, &e->seat);
 	progress_release(f, e->progress);
+	f->copies_bytes -= e->copies.size;
 	free((void *)e->copies.data);
 	free(e);
 }
@@ -260,6 +264,11 @@ static void fleet_merge_copies(struct fleet *f, const struct fleet_row *row, uin
 	if (!e || sequence <= e->copies_sequence)
 		return;
 	e->copies_sequence = sequence;
+	/* Mirrors are not trusted, so long lists share a budget. Beyond it, only the start of a list
+	 * is kept, which has the worst reports. */
+	if (f->copies_bytes - e->copies.size + copies.size > LONG_COPIES_BYTES_MAX)
+		copies.size = MIN(copies.size, COPY_REPORTS_SHORT_BYTES);
+	f->copies_bytes += copies.size - e->copies.size;
 	if (span_equal(copies, e->copies))
 		return;
 	free((void *)e->copies.data);

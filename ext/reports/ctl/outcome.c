@@ -118,23 +118,23 @@ static bool outcome_file_still_linked(const struct outcome_file *f)
 void outcome_report(struct outcome_file *f, uint64_t revision, enum copy_report_outcome outcome,
 		    const char *message)
 {
-	const size_t size = copy_report_message_size(message, COPY_REPORT_MESSAGE_MAX);
+	char text[COPY_REPORT_MESSAGE_MAX + 1];
 	struct copy_report *w = &f->written;
 	uint8_t bytes[COPY_REPORT_FILE_BYTES];
 
 	if (!f->data)
 		return;
+	copy_report_fit_message(text, sizeof(text), message);
 	if (!outcome_file_still_linked(f))
 		outcome_close(f);
 	else if (!f->warned && w->revision == revision && w->outcome == outcome &&
-		 w->only_installed == f->only_installed &&
-		 span_is((struct span){message, size}, w->message))
+		 w->only_installed == f->only_installed && strcmp(text, w->message) == 0)
 		return;
 	w->revision = revision;
 	w->outcome = outcome;
 	w->only_installed = f->only_installed;
 	w->good_revision = outcome == COPY_REPORT_OK ? revision : w->good_revision;
-	snprintf(w->message, sizeof(w->message), "%.*s", (int)size, message);
+	snprintf(w->message, sizeof(w->message), "%s", text);
 	copy_report_file_encode(w, bytes);
 	const bool failed = !(f->is_open || outcome_open(f)) ||
 			    pwrite(f->fd, bytes, sizeof(bytes), 0) != (ssize_t)sizeof(bytes);

@@ -370,3 +370,27 @@ doctor_says_that_the_same_files_work_elsewhere() {
 	follow 2 app
 	eventually eval "on 2 doctor | grep -q 'the same files work on n1'"
 }
+
+# Set COPIES=200 and EDITS=25 for the full size.
+# TEST: cluster_up 3 timeout=30s
+many_copies_are_all_reported_and_no_rejection_is_missed() {
+	mkdir etc1 etc2 etc3
+	for k in $(seq ${COPIES:-25}); do
+		name=a-unit-with-a-rather-long-name-$k.service
+		echo good >etc1/$name
+		for n in 1 2 3; do
+			adopt_on $n $name
+			follow $n $name
+		done
+	done
+	eventually on 1 status >/dev/null
+	expect_equal ${COPIES:-25} $(on 3 status | grep -c '^a-unit.* ok .* n1 n2 n3$')
+	for i in $(seq ${EDITS:-3}); do
+		export VISUAL="sed -i s/.*/bad$i/"
+		expect_failure 4 "n2: $name: failed" on 1 edit $PWD/etc1/$name
+		expect_failure 1 "n2: $name: failed" on 3 status
+		export VISUAL="sed -i s/.*/good$i/"
+		quietly on 1 edit $PWD/etc1/$name
+	done
+	quietly on 3 status
+}

@@ -108,7 +108,7 @@ static void member_report_decode_allows_new_fields_but_not_bad_sizes(void **stat
 	writer_free(&w);
 }
 
-/* The reports of a machine must fit into 1024 bytes. The mark of an overflow is a last report with
+/* For older nodes, the reports must fit into 1024 bytes. The mark of an overflow is a last report with
  * the outcome STOPPED. */
 static void copy_reports_put_failures_first_and_mark_an_overflow(void **state)
 {
@@ -123,7 +123,7 @@ static void copy_reports_put_failures_first_and_mark_an_overflow(void **state)
 			memset(list[i].message, 'x', COPY_REPORT_MESSAGE_MAX);
 		}
 		list[count - 1].outcome = COPY_REPORT_FAILED;
-		copy_reports_encode(list, count, &all);
+		copy_reports_encode(list, count, COPY_REPORTS_SHORT_BYTES, &all);
 		struct reader r = reader_over(all.bytes, all.size);
 		assert_true(copy_report_next(&r, &w));
 		assert_int_equal(w.outcome, COPY_REPORT_FAILED);
@@ -148,7 +148,7 @@ static void each_outcome_travels_under_a_number_that_0_9_0_knows(void **state)
 	(void)state;
 	for (enum copy_report_outcome o = COPY_REPORT_OK; o <= COPY_REPORT_FAILED; o++) {
 		w = (struct copy_report){.path = "a", .outcome = o, .kind = COPY_KIND_ADOPTED};
-		copy_reports_encode(&w, 1, &all);
+		copy_reports_encode(&w, 1, COPY_REPORTS_BYTES_MAX, &all);
 		assert_int_equal(all.bytes[0], numbers[o]);
 		struct reader r = reader_over(all.bytes, all.size);
 		assert_true(copy_report_next(&r, &w));
@@ -176,15 +176,50 @@ static void a_report_without_a_known_refinement_keeps_its_plain_outcome(void **s
 	assert_false(copy_report_next(&r, &w));
 }
 
-/* A truncated command could name another path. The function returns how many bytes to keep. */
-static void a_shortened_message_keeps_no_part_of_a_command(void **state)
+/* A truncated command could name another path. */
+static void a_shortened_message_is_marked_and_keeps_no_part_of_a_command(void **state)
 {
-	(void)state;
-	const char *message = "empty: tallyctl publish /etc/app/f";
+	static const struct {
+		const char *message;
+		size_t size;
+		const char *expected;
+	} rows[] = {
+		{"empty: tallyctl publish /etc/app/f", 35, "empty: tallyctl publish /etc/app/f"},
+		{"empty: tallyctl publish /etc/app/f", 34, "empty: ..."},
+		{"run: chmod o= /etc/app", 19, "run: ..."},
+		{"abcdefghij", 8, "abc ..."},
+		{"ab\u00e4cdefgh", 8, "ab ..."},
+		{"abcdefghij", 4, ""}};
+	char out[64];
 
-	assert_int_equal(copy_report_message_size(message, strlen(message)), strlen(message));
-	assert_int_equal(copy_report_message_size(message, strlen(message) - 2), strlen("empty:"));
-	assert_int_equal(copy_report_message_size("run: chmod o= /etc/app", 18), strlen("run:"));
+	(void)state;
+	for (size_t i = 0; i < sizeof(rows) / sizeof(*rows); i++) {
+		copy_report_fit_message(out, rows[i].size, rows[i].message);
+		assert_string_equal(out, rows[i].expected);
+	}
+}
+
+static void the_most_copies_that_adopt_allows_are_all_reported(void **state)
+{
+	static struct copy_report list[COPIES_MAX];
+	struct copy_reports all;
+	struct copy_report w;
+	unsigned found = 0;
+
+	(void)state;
+	for (unsigned i = 0; i < COPIES_MAX; i++) {
+		list[i] = (struct copy_report){.revision = INT64_MAX,
+					       .good_revision = INT64_MAX,
+					       .outcome = COPY_REPORT_FAILED,
+					       .kind = COPY_KIND_ADOPTED,
+					       .only_installed = true};
+		memset(list[i].path, 'p', COPIES_NAME_BYTES_MAX / COPIES_MAX);
+		memset(list[i].message, 'x', COPY_REPORT_MESSAGE_MAX);
+	}
+	copy_reports_encode(list, COPIES_MAX, COPY_REPORTS_BYTES_MAX, &all);
+	for (struct reader r = reader_over(all.bytes, all.size); copy_report_next(&r, &w);)
+		found += w.outcome == COPY_REPORT_FAILED;
+	assert_int_equal(found, COPIES_MAX);
 }
 
 int main(void)
@@ -192,7 +227,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(each_outcome_travels_under_a_number_that_0_9_0_knows),
 		cmocka_unit_test(a_report_without_a_known_refinement_keeps_its_plain_outcome),
-		cmocka_unit_test(a_shortened_message_keeps_no_part_of_a_command),
+		cmocka_unit_test(a_shortened_message_is_marked_and_keeps_no_part_of_a_command),
+		cmocka_unit_test(the_most_copies_that_adopt_allows_are_all_reported),
 		cmocka_unit_test(a_stale_report_shows_neither_false_lag_nor_a_second_leader),
 		cmocka_unit_test(catch_up_percent_counts_entries_or_snapshot_bytes),
 		cmocka_unit_test(an_overview_that_is_cut_short_is_refused),
