@@ -27,6 +27,10 @@
 /* A stream of publishes causes one run in this time. The command may restart a unit, and systemd
  * allows five starts in ten seconds by default. */
 #define PUBLISH_DELAY_MAX_NS (3 * NS_PER_S)
+/* Ordinary writes postpone a run by at most this time, or by this many quiet periods if that is
+ * longer. Otherwise a file that is touched constantly would hold back all changes. */
+#define WRITES_DELAY_MAX_NS (20 * NS_PER_S)
+#define WRITES_DELAY_SETTLES 5
 /* A stream of ordinary writes causes one lookup in the history in this time. */
 #define LOOKUP_PAUSE_NS (100 * NS_PER_MS)
 /* An idle loop with one endpoint checks for a quorum after this many times --timeout. */
@@ -55,6 +59,22 @@ static void loop_mark_pending(struct change_loop *l, uint64_t revision)
 {
 	l->changed = revision;
 	l->settled_ns = clock_mono_ns() + l->settle_ns;
+	l->limit_ns = 0;
+}
+
+/* Does the same for an ordinary write, but only up to the limit that the first write has set. */
+static void loop_note_write(struct change_loop *l, uint64_t revision, int64_t now_ns)
+{
+	if (!l->limit_ns)
+		l->limit_ns =
+			now_ns + MAX(WRITES_DELAY_MAX_NS, WRITES_DELAY_SETTLES * l->settle_ns);
+	l->changed = revision;
+	if (now_ns + l->settle_ns <= l->limit_ns) {
+		l->settled_ns = now_ns + l->settle_ns;
+	} else if (l->settled_ns < l->limit_ns) {
+		loop_print(l, "the files keep changing, so not waiting for a quiet period");
+		l->settled_ns = l->limit_ns;
+	}
 }
 
 /* Schedules a run. It is no change, so it must not resume a stopped rollout. `missed` makes the
@@ -153,7 +173,7 @@ static void loop_note_change(struct change_loop *l, uint64_t revision)
 		l->latest_ns = now_ns + PUBLISH_DELAY_MAX_NS;
 	l->fresh = true;
 	if (!l->copy_id || !loop_is_publish(l, revision)) {
-		loop_mark_pending(l, revision);
+		loop_note_write(l, revision, now_ns);
 		return;
 	}
 	if (!l->changed && now_ns > MAX(l->calm_ns, l->settled_ns))
@@ -508,9 +528,11 @@ static void loop_step(struct change_loop *l)
 		l->handler->poll(l);
 	if (!loop_continues(l) || !loop_confirm(l))
 		return;
-	const bool has_news = l->changed && l->fresh;
-	if (l->changed)
+	const bool is_due = l->changed, has_news = is_due && l->fresh;
+	if (is_due)
 		(l->rolls ? loop_act_in_turn : l->handler->handle)(l);
+	if (is_due)
+		l->limit_ns = 0;
 	if (has_news)
 		l->calm_ns = clock_mono_ns() + l->settle_ns;
 	loop_report_outcome(l);

@@ -76,6 +76,7 @@ struct change_loop {
 	uint64_t cluster_id; /* The ID of the watched cluster, or 0 while it is unknown. */
 	int64_t settled_ns;
 	int64_t latest_ns; /* Publishes can't postpone the pending run beyond this time. */
+	int64_t limit_ns;  /* The same for ordinary writes, or 0 before the first of them. */
 	int64_t calm_ns;   /* The end of the quiet period that follows the last run for a change. */
 	int64_t lookup_ns; /* Until this time, each change is taken for an ordinary write. */
 	int64_t quorum_check_ns; /* When an idle loop makes its next linearizable read. */

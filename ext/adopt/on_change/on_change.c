@@ -189,6 +189,7 @@ const struct ctl_command on_change_command = {
 	.summary = "run a command whenever files change",
 	.help = "Watches PATH and everything below it until you interrupt it, and runs COMMAND\n"
 		"after each burst of changes. If files change while COMMAND is running, it runs\n"
-		"once more afterwards. Temporary files of editors are ignored.\n",
+		"once more afterwards. Temporary files of editors are ignored. A burst counts as\n"
+		"over after 20 seconds, or five times --settle if that is longer.\n",
 	.example = "  tallyctl on-change nginx --test 'nginx -t' -- systemctl reload nginx\n",
 };
