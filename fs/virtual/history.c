@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "fs/cache/entry.h"
 #include "fs/virtual/history_access.h"
+#include "store/history/change.h"
 #include "store/history/content.h"
 #include "store/mvcc/cut.h"
 #include "store/mvcc/leap.h"
@@ -16,6 +17,7 @@
 #include <unistd.h>
 
 #define VERSIONS_MODE (S_IFDIR | 0555)
+#define SAVE_BYTES_MAX (64u << 20)
 
 static void drop_tombstones(struct mvcc_version *v, size_t *count)
 {
@@ -41,6 +43,59 @@ static bool step_may_read(struct content_walk *w, uint64_t revision)
 	return may;
 }
 
+/* Returns 1 if a save has changed more than times and temporary files, else 0 or an error. The
+ * answer would reveal whether two contents are equal, so `reader` must be allowed to read both. */
+static int save_is_edit(struct save_walk *w, const struct save *s, struct past_reader *reader)
+{
+	for (size_t i = 0; i < s->count; i++) {
+		const struct save_name *n = s->names[i];
+		struct name_change c;
+		int result = change_of(w->m, s, n, &c, &w->work);
+		for (int side = OLD; !result && reader && side < SIDES &&
+				     S_ISREG(c.entry[OLD].mode) && S_ISREG(c.entry[NEW].mode);
+		     side++) {
+			struct record r = {0};
+			result = past_read(reader, n->key, c.revision[side], R_OK, &r);
+			record_done(&r);
+		}
+		if (result ||
+		    (c.aspects && (result = change_is_temporary(w->m, w->path, n, &c)) <= 0))
+			return result < 0 ? result : 1;
+		if (w->work > w->work_max)
+			return -E2BIG;
+	}
+	return 0;
+}
+
+/* Finds the revision before the last `back` edits below a directory, as `tallyctl rollback` does. */
+static int revision_saves_back(const struct request *rq, struct span key, uint64_t back,
+			       uint64_t *rev)
+{
+	struct past_reader reader = past_reader_of(rq);
+	struct save_walk w = {.m = rq->fs->mvcc,
+			      .path = key,
+			      .at = {mvcc_revision(rq->fs->mvcc), 0},
+			      .bytes_max = SAVE_BYTES_MAX,
+			      .work_max = HISTORY_WORK_MAX};
+	int result = 0;
+
+	while (result >= 0 && back > 0) {
+		struct save s;
+		if ((result = save_read(&w, &s)) == 0)
+			result = s.cut          ? -E2BIG
+				 : s.count == 0 ? -ENOENT
+						: save_is_edit(&w, &s, rq->uid ? &reader : NULL);
+		back -= result == 1;
+		*rev = s.first - 1;
+		save_done(&s);
+		w.work += reader.reads;
+		reader.reads = 0;
+	}
+	past_reader_done(&reader);
+	/* Before the end of a cut, edits are missing, so the count would be wrong. */
+	return result < 0 ? result : *rev < mvcc_tree_floor(w.m, key) ? -ENODATA : 0;
+}
+
 /* Finds the revision that is `back` different contents before the present. For a deleted key, one
  * step back is its last content. Only versions that the caller may read are compared. */
 static int revision_contents_back(const struct request *rq, struct span key, uint64_t back,
@@ -53,12 +108,16 @@ static int revision_contents_back(const struct request *rq, struct span key, uin
 				 .ctx = &reader};
 	int error = content_walk_begin(&w, mvcc_revision(w.m));
 
-	for (; !error && back > 0; back--)
+	const bool steps_first = !error && w.record.mode == 0 && back > 0;
+	if (steps_first)
+		error = content_walk_step(&w);
+	const bool is_tree = key.size == 0 || S_ISDIR(w.record.mode);
+	for (uint64_t done = steps_first; !error && !is_tree && done < back; done++)
 		error = content_walk_step(&w);
 	*rev = w.revision;
 	content_walk_done(&w);
 	past_reader_done(&reader);
-	return error;
+	return is_tree && back > 0 ? revision_saves_back(rq, key, back, rev) : error;
 }
 
 /* Reads a key at a revision. Revision 0 gives -ENOENT, because the store would read the present. */

@@ -59,6 +59,23 @@ static void saves_continue_at(struct answer *out, struct rev at)
 	out->head.next_sub = at.sub;
 }
 
+/* A cut keeps the last version of a file, but not the state before it. Turns `c` into the addition
+ * of that version, as in a shallow clone of git. Returns -ENODATA if `c` has not made it. */
+static int saves_first_kept(struct mvcc *m, struct name_change *c)
+{
+	struct record r = {0};
+	const int error = mvcc_get(m, c->key, c->revision[NEW], &r);
+	const bool is_kept =
+		!error && !S_ISDIR(r.mode) && c->revision[OLD] >= mvcc_compact_revision(m);
+
+	c->revision[OLD] = 0;
+	c->aspects = ASPECT_ADDED;
+	c->entry[NEW] = tree_entry_of(&r);
+	c->entry[NEW].key = c->key;
+	record_done(&r);
+	return is_kept ? 0 : -ENODATA;
+}
+
 /* Adds what a save did to one name, unless it had no net effect or the file was only temporary. */
 static int saves_log_name(struct save_walk *w, const struct save *s, const struct save_name *n,
 			  struct answer *out)
@@ -66,8 +83,8 @@ static int saves_log_name(struct save_walk *w, const struct save *s, const struc
 	struct name_change c;
 	int result = change_of(w->m, s, n, &c, &w->work);
 
-	if (result == -ENODATA) /* Other names may still have their history. */
-		return 0;
+	if (result == -ENODATA && (result = saves_first_kept(w->m, &c)))
+		return 0; /* Other names may still have their history. */
 	if (result || change_is_void(&c))
 		return result;
 	if ((result = change_is_temporary(w->m, w->path, n, &c)) == 0)
@@ -111,6 +128,19 @@ static int saves_revision(struct save_walk *w, struct answer *out)
 	return error;
 }
 
+/* Returns the revision that wrote a file's oldest version, which a cut has kept at `floor`. Returns 0
+ * if that revision is compacted, or has changed only attributes. */
+static uint64_t saves_kept_since(struct mvcc *m, struct span key, uint64_t floor)
+{
+	struct record r = {0};
+	const bool known = mvcc_get(m, key, floor, &r) == 0 && !(r.flags & RECORD_ATTRIBUTES) &&
+			   r.stored.main > mvcc_compact_revision(m);
+	const uint64_t revision = known ? r.stored.main : 0;
+
+	record_done(&r);
+	return revision;
+}
+
 /* Adds the content that the walk has just stepped past, which revision w->left_since stored, as a
  * change from the previous content (revision 0 if there is none). If the step hit its work limit
  * (-E2BIG) or compacted history, the change has no known time or author. */
@@ -118,12 +148,14 @@ static int saves_add_content(struct content_walk *w, struct name_change *c, int 
 			     struct answer *out)
 {
 	struct mvcc_commit commit = {0};
-	bool known = step_result != -E2BIG && w->left_since > mvcc_key_floor(w->m, w->key);
-	int error = known ? mvcc_commit_of(w->m, w->left_since, &commit) : 0;
+	const bool is_oldest = w->left_since <= mvcc_key_floor(w->m, w->key);
+	const uint64_t made =
+		is_oldest ? saves_kept_since(w->m, w->key, w->left_since) : w->left_since;
+	int error = made && step_result != -E2BIG ? mvcc_commit_of(w->m, made, &commit) : 0;
 	struct reader author = reader_over(commit.author, commit.author_size);
 
 	c->revision[OLD] = step_result == 0 ? w->revision : 0;
-	c->revision[NEW] = w->left_since;
+	c->revision[NEW] = made ? made : w->left_since;
 	c->time_ns = commit.time_ns;
 	author_decode_all(&author, &c->author);
 	saves_add(out, c);

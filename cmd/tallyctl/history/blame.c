@@ -158,9 +158,9 @@ static int blame_run(struct blame *b)
 					      .author.uid = AUTHOR_NOBODY};
 	if (status == CTL_DONE)
 		blame_print(b, &oldest);
-	if (status == CTL_DONE && b->unattributed > 0 && version->time_ns == 0 &&
-	    !b->ctl->options->json) {
-		changes_note_start(b->ctl);
+	if (status == CTL_DONE && b->unattributed > 0 && !b->ctl->options->json) {
+		if (version->time_ns == 0)
+			changes_note_start(b->ctl);
 		cuts_note(b->ctl, version->key);
 	}
 	return status;

@@ -80,3 +80,20 @@ erasure_takes_the_messages_of_the_saves_that_touched_the_path() {
 	for data in $d1 $d2; do eventually has_erased_notes $data; done
 	expect_words '2 4' cat $m2/app/conf@-2 $m2/app/conf
 }
+
+# TEST: cluster_up 1 allow_other,timeout=30s,writeback_idle=0
+log_and_blame_name_the_save_that_survives_an_erasure() {
+	mkdir site
+	echo hunter2 >site/env
+	publish_site
+	echo vault >site/env
+	publish_site
+	kept=$(revision)
+	echo 1 >$m1/other
+	erase app/env
+	for command in log blame 'log -p'; do
+		quietly ctl $command app/env
+		expect_said "^$kept .* n1 $(id -un) "
+		! grep hunter2 said || wrong "$command shows the secret"
+	done
+}
