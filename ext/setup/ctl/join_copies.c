@@ -446,6 +446,9 @@ int join_adopt_copies(struct setup *s, json_t *list)
 	} else if (asks) {
 		ctl_message(
 			"nothing was adopted, because that needs a yes on a terminal, or --yes");
+		/* A plain `join`, such as for a new option, has not asked for copies. */
+		if (s->given->like || s->given->replace)
+			status = CTL_REFUSED;
 	}
 	if (report_copies(&all, todo, list))
 		ctl_message("the cluster is degraded until this member has these copies: run "

@@ -106,9 +106,8 @@ command_runs_only_after_root_has_agreed() {
 	expect_failure 1 'add --yes' on b adopt $etc/app
 	expect_failure 1 'add --yes' on b adopt $etc/app --json
 	quietly on b adopt $etc/app --dry-run
-	quietly join_again b --like a
+	expect_refusal 'nothing was adopted' join_again b --like a
 	expect_said 'command = cp'
-	expect_said 'nothing was adopted'
 	expect_failure 1 '' answer n b adopt $etc/app
 	[ ! -e b/etc/app.loaded ]
 	expect_output '[]' on b adopt --json
@@ -280,7 +279,7 @@ join_retries_a_copy_whose_test_needs_another() {
 unadopt_needs_no_quorum_and_the_last_one_deletes_the_definition() {
 	members b
 	define app
-	quietly join_again b --like a
+	expect_refusal 'nothing was adopted' join_again b --like a
 	eventually reports app b missing
 	quietly on b unadopt $etc/app
 	expect_failure 1 'not in an adopted copy' on b unadopt $etc/app
