@@ -99,12 +99,25 @@ static int by_text(const void *a, const void *b)
 	return strcmp(a, b);
 }
 
+/* The options of a copy are lines of text, and its path is also the argument of a unit. */
+static bool refuse_line_break(const char *path)
+{
+	const bool breaks = strpbrk(path, "\r\n");
+
+	if (breaks)
+		ctl_message("%s: the path or name of a copy can't contain a newline or carriage "
+			    "return: rename it, or adopt the directory above it",
+			    path);
+	return breaks;
+}
+
 /* Resolves the PATHs, and sorts them, so that their order on the command line does not matter. */
 static int read_paths(struct adoption *a, const char *const *paths)
 {
 	for (a->paths_count = 0; *paths; paths++)
 		if (outside_refuse_dash(*paths) ||
-		    copy_resolve_argument(*paths, a->paths[a->paths_count++]) != CTL_DONE)
+		    copy_resolve_argument(*paths, a->paths[a->paths_count]) != CTL_DONE ||
+		    refuse_line_break(a->paths[a->paths_count++]))
 			return CTL_REFUSED;
 	qsort(a->paths, a->paths_count, sizeof(*a->paths), by_text);
 	return CTL_DONE;
@@ -122,6 +135,8 @@ static int read_name(struct adoption *a)
 	if (ctl_tree_path(!below ? name : *below ? below : "/", &key) != CTL_DONE)
 		return CTL_REFUSED;
 	snprintf(a->name, sizeof(a->name), "%.*s", (int)key.size, (const char *)key.data);
+	if (refuse_line_break(a->name))
+		return CTL_REFUSED;
 	return key.size > 0 ? CTL_DONE
 			    : ctl_refuse("adopt needs a NAME below the top of the mount");
 }
@@ -231,6 +246,8 @@ static int check_options(const struct adoption *a)
 	for (size_t i = 0; (unit = copy_options_unit(o, i)); i++)
 		if (check_unit(a, unit) != CTL_DONE)
 			return CTL_REFUSED;
+	if (copy_service_check(a->ctl, o) != CTL_DONE)
+		return CTL_REFUSED;
 	adopt_describe_units(o);
 	return a->copy.recorded ? CTL_DONE : adopt_check_new(a->ctl, o);
 }

@@ -19,6 +19,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define UNIT_NAME_MAX 255u
 #define START_POLL_MS 20
 #define START_POLLS_MAX 1500
 /* A service reads its definition every two seconds, and its node reports within another. */
@@ -43,6 +44,18 @@ static bool uses_unit(const struct ctl *ctl, const struct copy_options *o)
 
 	return !ctl->options->no_service && copy_service_is_possible() &&
 	       service_conf_find(&node, serves_endpoint, o->node);
+}
+
+int copy_service_check(const struct ctl *ctl, const struct copy_options *o)
+{
+	char unit[COPY_UNIT_BYTES];
+	const size_t size = strlen(copy_service_unit(o->paths[0], unit)) + strlen("-repair");
+
+	if (size <= UNIT_NAME_MAX || !uses_unit(ctl, o) || service_is_enabled(unit))
+		return CTL_DONE;
+	return ctl_refuse("%s is too long for systemd: the name of its unit would have %zu bytes, "
+			  "and the limit is %u; adopt a directory above it, or use --no-service",
+			  o->paths[0], size, UNIT_NAME_MAX);
 }
 
 bool copy_service_is_reporting(const struct copy_options *o)

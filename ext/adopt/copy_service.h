@@ -4,6 +4,8 @@
 
 #include "ext/adopt/copy/options.h"
 
+/* Refuses a copy whose units systemd could not name. Returns an enum ctl_exit. */
+int copy_service_check(const struct ctl *ctl, const struct copy_options *o);
 /* Enables and starts the unit of a recorded copy, or else prints the command to run. The caller
  * must not hold the copy's lock. Returns an enum ctl_exit, and has printed any error. */
 int copy_service_start(struct ctl *ctl, const struct copy_options *o);
