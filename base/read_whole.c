@@ -5,7 +5,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-int read_whole(int dir, const char *name, struct writer *out)
+int read_at_most(int dir, const char *name, size_t bytes_max, struct writer *out)
 {
 	char block[65536];
 	ssize_t got;
@@ -13,9 +13,16 @@ int read_whole(int dir, const char *name, struct writer *out)
 
 	if (fd < 0)
 		return -errno;
-	while ((got = read(fd, block, sizeof(block))) > 0)
+	while ((got = read(fd, block, sizeof(block))) > 0 && (size_t)got <= bytes_max) {
 		writer_raw(out, block, (size_t)got);
-	int error = got < 0 ? -errno : 0;
+		bytes_max -= (size_t)got;
+	}
+	int error = got < 0 ? -errno : got > 0 ? -EFBIG : 0;
 	close(fd);
 	return error;
+}
+
+int read_whole(int dir, const char *name, struct writer *out)
+{
+	return read_at_most(dir, name, SIZE_MAX, out);
 }

@@ -7,5 +7,7 @@
 /* Appends the whole file `name` in the directory `dir` to `out`. It does not follow a symbolic
  * link. Returns 0 or a negative errno. */
 int read_whole(int dir, const char *name, struct writer *out);
+/* Does the same, but returns -EFBIG instead of reading more than `bytes_max`. */
+int read_at_most(int dir, const char *name, size_t bytes_max, struct writer *out);
 
 #endif

@@ -379,6 +379,9 @@ static bool dispatch_request(struct endpoint *e, struct pending_request *incomin
 	if (rc)
 		answer_refuse(&e->answer, rc,
 			      stopping ? "the node is stopping" : "the node is busy: try again");
+	else if (malformed == -ENAMETOOLONG)
+		answer_refuse(&e->answer, malformed, "the key is too long: the limit is %u bytes",
+			      MVCC_KEY_MAX);
 	else if (malformed)
 		answer_refuse(
 			&e->answer, malformed,

@@ -157,8 +157,10 @@ int request_frame_decode(struct span bytes, struct request_frame *out)
 		reader_fail(&in);
 	f.first = reader_u64(&in);
 	f.second = reader_u64(&in);
-	f.key = reader_bytes(&in, PROTOCOL_KEY_MAX);
-	f.from = reader_bytes(&in, PROTOCOL_KEY_MAX);
+	f.key = reader_bytes(&in, bytes.size);
+	f.from = reader_bytes(&in, bytes.size);
+	if (f.key.size > PROTOCOL_KEY_MAX || f.from.size > PROTOCOL_KEY_MAX)
+		return -ENAMETOOLONG;
 	f.value = reader_bytes(&in, PROTOCOL_VALUE_MAX);
 	if (in.failed)
 		return -EBADMSG;
@@ -295,9 +297,10 @@ static void arguments_decode(const struct request_frame *f, struct rpc_request *
 int request_decode(struct span bytes, struct rpc_request *out)
 {
 	struct request_frame f;
+	const int error = request_frame_decode(bytes, &f);
 
-	if (request_frame_decode(bytes, &f) != 0)
-		return -EBADMSG;
+	if (error)
+		return error;
 	*out = (struct rpc_request){.type = f.type, .flags = f.flags, .key = f.key};
 	FIELD(out, request_places, first, rev) = f.first;
 	FIELD(out, request_places, second, limit) = f.second;

@@ -63,7 +63,7 @@ static int ctl_put(struct ctl *ctl)
 	if (strcmp(value, "-") == 0) {
 		int rc = read_stdin(&from_stdin, PROTOCOL_VALUE_MAX);
 		if (rc) {
-			ctl_message("standard input: %s", strerror(-rc));
+			ctl_message("standard input: %s", ctl_read_error(rc));
 			writer_free(&from_stdin);
 			return CTL_REFUSED;
 		}

@@ -18,8 +18,9 @@ int import_open(struct ctl *ctl, const char *directory, struct span key, struct 
 					.excludes = no_excludes}};
 	if (out->tree.fd < 0)
 		return ctl_refuse("%s: %s", directory, strerror(errno));
-	int status = listing_scan(&out->tree, &out->local);
-	return status == CTL_DONE ? listing_fetch_now(ctl, key, &out->shared) : status;
+	const int status = listing_fetch_now(ctl, key, &out->shared);
+	out->tree.ctl = status == CTL_DONE && import_key_is_vacant(out) ? ctl : NULL;
+	return status == CTL_DONE ? listing_scan(&out->tree, &out->local) : status;
 }
 
 void import_close(struct import *i)

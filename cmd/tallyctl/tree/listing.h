@@ -68,6 +68,8 @@ bool listing_same_links(const struct listing_item *a, const struct listing_item 
 
 /* A local directory that `tallyctl publish` copies to `path` in the cluster. */
 struct local_tree {
+	struct ctl
+		*ctl; /* If this is set, the scan refuses a file that is too large for the node. */
 	const char *name;
 	int fd;
 	struct span path;

@@ -2,12 +2,17 @@
 #include "cmd/tallyctl/tree/listing.h"
 
 #include "base/assertion.h"
+#include "cmd/lib/quantity.h"
 #include "cmd/tallyctl/tree/local_walk.h"
+#include "store/health/report.h"
 
 #include <errno.h>
 #include <sodium.h>
 #include <string.h>
 #include <unistd.h>
+
+/* Smaller files are hashed quickly, so the node's own check is early enough for them. */
+#define CHECKED_BYTES_MIN (16u << 20)
 
 _Static_assert(MVCC_KEY_MAX + 1 == PATH_MAX, "a walk refuses exactly the keys that are too long");
 
@@ -64,6 +69,29 @@ static uint64_t local_file_number(const struct stat *st)
 		       : 0;
 }
 
+/* Refuses a file above the node's max_file=, unless the cluster already has one of this size there. */
+static int local_check_size(const struct local_tree *tree, const struct tree_entry *e)
+{
+	struct overview v;
+	struct listing shared = {0};
+	char text[32], why[128];
+	uint64_t limit;
+
+	const char *option = ctl_overview(tree->ctl, &v)
+				     ? strstr(overview_self(&v)->report.options, "max_file=")
+				     : NULL;
+	if (!option || sscanf(option, "max_file=%31[^,]", text) != 1 ||
+	    quantity_size(text, &limit) != 0 || e->size <= limit)
+		return CTL_DONE;
+	int status = listing_fetch_now(tree->ctl, e->key, &shared);
+	snprintf(why, sizeof(why), "larger than max_file=%s: use --exclude, or raise that option",
+		 text);
+	if (status == CTL_DONE && (shared.count == 0 || shared.items[0].entry.size != e->size))
+		status = local_refuse(tree, e->key, why);
+	listing_free(&shared);
+	return status;
+}
+
 /* Adds one file to the listing. Its ACL is not copied, so its mode may be narrowed. */
 static int local_add(void *ctx, const char *key, int fd, const struct stat *st)
 {
@@ -86,6 +114,11 @@ static int local_add(void *ctx, const char *key, int fd, const struct stat *st)
 		return local_refuse(out->tree, e.key,
 				    "a name reserved for revision and control paths: rename it, or "
 				    "use --exclude");
+	const int status = out->tree->ctl && e.size > CHECKED_BYTES_MIN
+				   ? local_check_size(out->tree, &e)
+				   : CTL_DONE;
+	if (status != CTL_DONE)
+		return status;
 	const int error = local_file_digest(fd, e.mode, e.size, digests, NULL, NULL);
 	tree_entry_encode(&out->bytes, &e);
 	return error;

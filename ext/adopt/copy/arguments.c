@@ -198,8 +198,10 @@ static int pull_copy(struct ctl *ctl, const char *id, const char *path,
 		     const struct copy_files *forced)
 {
 	struct copy_pass pass = {.force = forced, .mode = ctl->client ? PASS_UPDATE : PASS_REVERT};
-	const int status = copy_pull(ctl, id, &pass);
+	int status = copy_pull(ctl, id, &pass);
 
+	if (status == CTL_DONE && pass.defies_force)
+		status = ctl_refuse("not all edits were discarded");
 	if (ctl->options->json)
 		copy_print_pass(&pass);
 	else if (status == CTL_DONE && pass.outcome == COPY_DRIFT)

@@ -274,10 +274,10 @@ static int run_editor(struct edit *e)
 			"the editor (%s) failed or was interrupted; look for its swap file in %s",
 			command, e->directory);
 	writer_clear(&e->texts[NEW]);
-	const int error = read_whole(AT_FDCWD, e->file, &e->texts[NEW]);
+	const int error = read_at_most(AT_FDCWD, e->file, PROTOCOL_VALUE_MAX, &e->texts[NEW]);
 	crypto_generichash(e->digests, TREE_DIGEST_BYTES, e->texts[NEW].data, e->texts[NEW].size,
 			   NULL, 0);
-	return error ? ctl_refuse("%s: %s", e->file, strerror(-error)) : CTL_DONE;
+	return error ? ctl_refuse("%s: %s", e->file, ctl_read_error(error)) : CTL_DONE;
 }
 
 static bool is_changed(const struct edit *e)
@@ -341,8 +341,8 @@ static int check_text(struct edit *e)
 static int review(struct edit *e)
 {
 	if (!e->options.json && diff_is_text(&e->texts[OLD]) && diff_is_text(&e->texts[NEW]))
-		diff_print_lines(span_of_string(e->path),
-				 (const char *[]){"\t(shared)", "\t(edited)"}, e->texts);
+		diff_print_lines(span_of_string(e->path), (const char *[]){"(shared)", "(edited)"},
+				 e->texts);
 	fflush(stdout);
 	if (e->options.commit.message.size > 0 || !question_wanted(&e->ctl))
 		return CTL_DONE;

@@ -2,6 +2,7 @@
  * the editor, so nothing is ever merged unseen. */
 #include "ext/adopt/copy/merge.h"
 
+#include "base/alloc.h"
 #include "base/path_trust.h"
 #include "base/read_whole.h"
 #include "base/shell_word.h"
@@ -16,11 +17,18 @@
 #include <libgen.h>
 #include <signal.h>
 #include <spawn.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+#define FIRST_MARKER "<<<<<<< yours"
+#define LAST_MARKER ">>>>>>> shared"
+#define NAME_BYTES 32
+
+enum { YOURS, BASE, SHARED, MERGED, FILES }; /* The inputs and the output of diff3. */
 
 static bool is_edit_of_content(const struct copy_file *base, const struct copy_file *here)
 {
@@ -51,7 +59,7 @@ int merge_read_local(struct merge *m, const char *id, const char *path, struct s
 	if (status == CTL_DONE) {
 		int error = copy_content_get(&c, base, &m->texts[OLD]);
 		if (error || (error = copy_local_read(here, &m->texts[NEW])))
-			status = ctl_refuse("%s: %s", path, strerror(-error));
+			status = ctl_refuse("%s: %s", path, ctl_read_error(error));
 		m->local[OLD] = *base;
 		m->local[NEW] = *here;
 		m->local[OLD].path = m->local[NEW].path = NULL;
@@ -90,8 +98,8 @@ static int read_trusted(const char *file, struct writer *out)
 
 	if (path_trust_content(file, &why) < 0)
 		return ctl_refuse("%s", why.text);
-	const int error = read_whole(AT_FDCWD, file, out);
-	return error ? ctl_refuse("%s: %s", file, strerror(-error)) : CTL_DONE;
+	const int error = read_at_most(AT_FDCWD, file, PROTOCOL_VALUE_MAX, out);
+	return error ? ctl_refuse("%s: %s", file, ctl_read_error(error)) : CTL_DONE;
 }
 
 int merge_read_kept(struct merge *m, const char *file)
@@ -119,54 +127,102 @@ void merge_remove_kept(const char *file)
 }
 
 /* Returns the wait status of diff3, or -1. With -E, a change that both sides made is no overlap. */
-static int run_diff3(char names[3][32], const char *output)
+static int run_diff3(char names[FILES][NAME_BYTES])
 {
-	const char *argv[] = {"diff3",  "-mE",    "-Lyours", "-Lbase", "-Lshared",
-			      names[0], names[1], names[2],  NULL};
+	const char *argv[] = {"diff3",      "-mE",       "-Lyours",     "-Lbase", "-Lshared",
+			      names[YOURS], names[BASE], names[SHARED], NULL};
 	posix_spawn_file_actions_t actions;
 	int status = -1;
 	pid_t pid;
 
 	signal(SIGCHLD, SIG_DFL); /* If it is ignored, the kernel discards the exit status. */
 	posix_spawn_file_actions_init(&actions);
-	if (posix_spawn_file_actions_addopen(&actions, STDOUT_FILENO, output,
-					     O_WRONLY | O_CREAT | O_EXCL, 0600) == 0 &&
+	if (posix_spawn_file_actions_addopen(&actions, STDOUT_FILENO, names[MERGED], O_WRONLY, 0) ==
+		    0 &&
 	    posix_spawnp(&pid, argv[0], &actions, NULL, (char **)argv, environ) == 0)
 		waitpid(pid, &status, 0);
 	posix_spawn_file_actions_destroy(&actions);
 	return status;
 }
 
+static bool lacks_newline(const struct writer *text)
+{
+	return text->size > 0 && text->data[text->size - 1] != '\n';
+}
+
+/* Returns true if the first line ends with CRLF. */
+static bool has_crlf(const struct writer *text)
+{
+	const uint8_t *end = text->size ? memchr(text->data, '\n', text->size) : NULL;
+
+	return end && end > text->data && end[-1] == '\r';
+}
+
+/* Reads the output of diff3 from `fd`, and gives its markers the line end `newline`. Returns true if
+ * the last line is a marker. */
+static bool read_merged(int fd, const char *newline, struct writer *out)
+{
+	FILE *stream = fdopen(dup(fd), "r");
+	bool in_conflict = false, is_marker = false;
+	char *line = NULL;
+
+	alloc_check(stream);
+	for (size_t capacity = 0; getline(&line, &capacity, stream) > 0;) {
+		const bool is_first = strcmp(line, FIRST_MARKER "\n") == 0,
+			   is_last = strcmp(line, LAST_MARKER "\n") == 0;
+		is_marker = is_first || is_last || (in_conflict && strcmp(line, "=======\n") == 0);
+		in_conflict = is_first || (in_conflict && !is_last);
+		writer_raw(out, line, strlen(line) - is_marker);
+		writer_raw(out, newline, is_marker ? strlen(newline) : 0);
+	}
+	free(line);
+	fclose(stream);
+	return is_marker;
+}
+
+/* diff3 would glue a marker to a last line without a newline. So each input gets one, and whether
+ * the result has one is merged separately. */
 int merge_write(const struct merge *m, const struct writer *shared, const char *file)
 {
 	const struct writer *texts[] = {&m->texts[NEW], &m->texts[OLD], shared};
-	char names[3][32];
-	int fds[3];
+	const char *newline = has_crlf(texts[YOURS]) || has_crlf(shared) ? "\r\n" : "\n";
+	const bool yours_decides = lacks_newline(texts[YOURS]) != lacks_newline(texts[BASE]);
+	struct writer merged = {0};
+	char names[FILES][NAME_BYTES];
+	int fds[FILES];
 	bool ready = true;
 
-	for (int i = 0; i < 3; i++)
+	for (int i = YOURS; i <= SHARED; i++)
 		if (!diff_is_text(texts[i]))
 			return ctl_refuse("a binary or very large file can't be merged");
-	/* diff3 inherits its input in memory, so no further copies of a secret reach the disk. */
-	for (int i = 0; i < 3; i++) {
-		fds[i] = memfd_create("merge", 0);
-		ready &= fds[i] >= 0 && copy_write_all(fds[i], texts[i]) == 0;
+	/* diff3 inherits its files in memory, so no further copies of a secret reach the disk. */
+	for (int i = 0; i < FILES; i++) {
+		ready &= (fds[i] = memfd_create("merge", 0)) >= 0;
 		snprintf(names[i], sizeof(names[i]), "/proc/self/fd/%d", fds[i]);
 	}
-	const int status = ready ? run_diff3(names, file) : -1;
-	for (int i = 0; i < 3; i++)
+	for (int i = YOURS; i <= SHARED && ready; i++)
+		ready = copy_write_all(fds[i], texts[i]) == 0 &&
+			(!lacks_newline(texts[i]) || dprintf(fds[i], "%s", newline) > 0);
+	const int status = ready ? run_diff3(names) : -1;
+	const bool worked = WIFEXITED(status) && WEXITSTATUS(status) <= 1; /* 1 means markers. */
+	if (worked && !read_merged(fds[MERGED], newline, &merged) && merged.size > 0 &&
+	    lacks_newline(texts[yours_decides ? YOURS : SHARED]))
+		merged.size -=
+			1 + (newline[1] && merged.size > 1 && merged.data[merged.size - 2] == '\r');
+	for (int i = 0; i < FILES; i++)
 		close(fds[i]);
-	return WIFEXITED(status) && WEXITSTATUS(status) <= 1 /* 1 means that there are markers. */
-		       ? CTL_DONE
-		       : ctl_refuse("diff3 failed: check that the package diffutils is installed");
+	const int error = worked ? copy_write_file(AT_FDCWD, file, &merged, COPY_NO_SYNC) : 0;
+	writer_free(&merged);
+	if (!worked)
+		return ctl_refuse("diff3 failed: check that the package diffutils is installed");
+	return error ? ctl_refuse("%s: %s", file, strerror(-error)) : CTL_DONE;
 }
 
 bool merge_has_markers(const struct writer *text)
 {
-	static const char first[] = "<<<<<<< yours", last[] = ">>>>>>> shared";
-
-	return text->size > 0 && (memmem(text->data, text->size, first, strlen(first)) ||
-				  memmem(text->data, text->size, last, strlen(last)));
+	return text->size > 0 &&
+	       (memmem(text->data, text->size, FIRST_MARKER, strlen(FIRST_MARKER)) ||
+		memmem(text->data, text->size, LAST_MARKER, strlen(LAST_MARKER)));
 }
 
 /* As after a publish, the edit enters `base`, so the next pass replaces the local file with the

@@ -45,8 +45,9 @@ struct copy_pass {
 	bool overwrites;       /* True if the pass has tried to overwrite local edits. */
 	bool has_changes;      /* False if the shared files are known to be the last good ones. */
 	bool has_edits;        /* True if there may be local edits to publish automatically. */
-	size_t installed;      /* The number of local files that have changed. */
-	char message[512];     /* The reason for the outcome, or the failed command's output. */
+	bool defies_force; /* True if a forced edit stays, because it is too large to back up. */
+	size_t installed;  /* The number of local files that have changed. */
+	char message[512]; /* The reason for the outcome, or the failed command's output. */
 };
 
 /* Makes one pass, and saves the state after a success. It begins with copy_recover. Returns an enum

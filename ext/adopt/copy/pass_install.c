@@ -82,10 +82,7 @@ static bool pass_store_contents(struct pass *p)
 		if (!changes && copy_file_same(want, copy_files_find(&c->good, have->path)))
 			continue;
 		if (changes && have->size > PROTOCOL_VALUE_MAX)
-			return pass_end(p, COPY_CONFLICT,
-					"%s is too large to back up before it is replaced: move it "
-					"elsewhere",
-					have->path);
+			return pass_end(p, COPY_CONFLICT, "%s " TOO_LARGE_TO_BACK_UP, have->path);
 		if ((changes || same) &&
 		    !pass_check_state_write(p, copy_content_put_local(c, have)))
 			return false;

@@ -74,4 +74,6 @@ bool pass_fail(struct pass *p);
 /* Records the failure of new shared files, so that it outlasts this process. */
 void pass_note_failure(struct pass *p);
 
+#define TOO_LARGE_TO_BACK_UP "is too large to back up (over 72 MiB), so it stays: move it elsewhere"
+
 #endif

@@ -6,6 +6,7 @@
 #include "ext/adopt/copy/pass_internal.h"
 
 #include "base/shell_word.h"
+#include "cmd/tallyctl/locate/mount_table.h"
 #include "ext/adopt/copy/hold.h"
 #include "ext/adopt/copy/local.h"
 #include "ext/adopt/copy/merge.h"
@@ -243,6 +244,21 @@ bool pass_check_certbot(struct pass *p)
 			p->plan.changes.items[0].path);
 }
 
+/* Reports a forced edit that the plan leaves in place because of its size. */
+static void pass_note_large_edits(struct pass *p)
+{
+	struct copy_pass *r = p->result;
+
+	for (size_t i = 0; r->force && i < p->plan.edits.count && !r->defies_force; i++) {
+		const struct copy_file *f =
+			copy_files_find(&p->plan.have, p->plan.edits.items[i].path);
+		for (size_t j = 0; f && f->size > PROTOCOL_VALUE_MAX && j < r->force->count; j++)
+			r->defies_force |= path_below(r->force->items[j].path, f->path) != NULL;
+		if (r->defies_force)
+			pass_end(p, COPY_DRIFT, "%s " TOO_LARGE_TO_BACK_UP, f->path);
+	}
+}
+
 /* Stops at a conflict, at files that were rejected before, and if the caller only looks for
  * changes. Other local edits are reported as drift. `held` counts those that look like accidents
  * (hold.h). */
@@ -283,5 +299,6 @@ bool pass_should_proceed(struct pass *p)
 		copy_files_report(edits, "edited here, and not published");
 	if (hold.text[0])
 		pass_end(p, COPY_DRIFT, "not published: %s", hold.text);
+	pass_note_large_edits(p);
 	return true;
 }

@@ -248,7 +248,7 @@ static int send_keep_contents(const struct sending *s, const struct copy_files *
 		if (error == -ESTALE || error == -EFBIG)
 			return send_refuse(s, "%s: %s", files->items[i].path,
 					   error == -ESTALE ? "it changed while it was being read"
-							    : strerror(-error));
+							    : ctl_read_error(error));
 		if (error)
 			return send_refuse(s, "%s: %s", s->copy->directory, strerror(-error));
 	}

@@ -409,3 +409,62 @@ discard_edit_offline() {
 	expect_words '1 1 bad' cat etc/app/a loaded etc/app/b
 	expect_output bad find state -path '*/replaced/*' -type f -exec cat {} +
 }
+
+# expect_merge BASE YOURS SHARED RESULT: the arguments are formats of printf.
+expect_merge() {
+	printf "$1" >tmp/kept.orig
+	printf "$2" >tmp/kept
+	printf "$3" | ctl1 put f >/dev/null
+	editor_runs 'cp $1 shown; exit 1'
+	expect_failure 1 'the editor' ctl1 edit $m1/f --resume $PWD/tmp/kept
+	printf "$4" | cmp - shown
+}
+
+# TEST: cluster_up 1 timeout=30s
+a_merge_keeps_line_ends_and_puts_each_marker_on_its_own_line() {
+	expect_merge 'a\nb=1' 'a\nb=2' 'a\nb=3' \
+		'a\n<<<<<<< yours\nb=2\n=======\nb=3\n>>>>>>> shared\n'
+	expect_merge 'a\r\n1' 'a\r\n2' 'a\r\n3' \
+		'a\r\n<<<<<<< yours\r\n2\r\n=======\r\n3\r\n>>>>>>> shared\r\n'
+	expect_merge '1\nb\nc' '2\nb\nc' '3\nb\nc' \
+		'<<<<<<< yours\n2\n=======\n3\n>>>>>>> shared\nb\nc'
+	expect_merge 'a\nb\nc' 'A\nb\nc' 'a\nb\nC' 'A\nb\nC'
+	expect_merge 'a\r\nb\r\nc' 'A\r\nb\r\nc' 'a\r\nb\r\nC' 'A\r\nb\r\nC'
+	expect_merge 'a\nb\nc' 'a\nb\nc\n' 'A\nb\nc' 'A\nb\nc\n'
+	expect_merge 'a\nb\nc\n' 'A\nb\nc\n' 'a\nb\nc' 'A\nb\nc'
+}
+
+# Reading the sparse file would take hours.
+# TEST: cluster_up 1 timeout=30s
+huge_input_is_refused_unread_with_its_limit() {
+	adopt_app
+	mkdir site
+	truncate -s 1T site/f
+	expect_failure 1 'larger than max_file=64M' ctl1 publish site --to big
+	expect_failure 1 'limit is 72 MiB' ctl1 edit etc/app/a --resume $PWD/site/f
+	editor_runs 'truncate -s 1T $1'
+	expect_failure 1 'limit is 72 MiB' ctl1 edit etc/app/a
+	expect_failure 1 'limit is 72 MiB' ctl1 put f <site/f
+	truncate -s 1T etc/app/a
+	echo edited >etc/app/b
+	expect_failure 1 '72 MiB' ctl1 publish etc/app
+	quietly ctl1 pull etc/app/b --force
+	expect_failure 1 'a is too large to back up (over 72 MiB)' ctl1 pull etc/app --force
+	for command in get del watch; do
+		expect_failure 1 '4095 bytes' ctl1 $command $(printf %05000d 0)
+	done
+	expect_failure 1 '4095 bytes' ctl1 put $(printf %05000d 0) x
+}
+
+# TEST: cluster_up 1 timeout=30s
+adopt_refuses_line_breaks_and_too_many_copies() {
+	adopt_app
+	mkdir "$(printf 'x\npath = y')" more
+	expect_failure 1 newline ctl1 adopt "$(printf 'x\npath = y')" --name x
+	expect_failure 1 newline ctl1 adopt ./more --name "$(printf 'x\ny')"
+	expect_failure 1 'at most 511 bytes' ctl1 adopt ./more --name $(seq -s / 200)
+	options=$(cat state/copies/*.conf)
+	for i in $(seq 255); do echo "$options" | sed "s/app\$/app$i/" >state/copies/$i.conf; done
+	expect_failure 1 'at most 256 copies' ctl1 adopt ./more --name more
+	expect_output app ls $m1
+}
