@@ -210,7 +210,7 @@ static int init_or_resume(struct setup *s, const char *mountpoint, bool *creates
 	if (!*creates_cluster && s->given->from && !setup_in_foreground(s))
 		return refuse_restore(s);
 	const int status = setup_repeat(s, NULL);
-	if (status != CTL_DONE)
+	if (status != CTL_DONE || s->in_outage)
 		return status;
 	return *creates_cluster ? setup_continue_init(s) : init_again(s);
 }

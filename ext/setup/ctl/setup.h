@@ -34,6 +34,7 @@ struct setup {
 	bool unsaved;   /* True if `config` is to be written once the daemon has started with it. */
 	bool moves;     /* True until the cluster knows this node's new address. */
 	bool announced; /* True if the running node has told the cluster that address. */
+	bool in_outage; /* True if options were given to a running voter that has no quorum. */
 	/* The remaining fields record what setup_undo must revert. */
 	/* The directory to which the mount point's old files were moved, or an empty string. */
 	char kept[PATH_MAX + 32];
