@@ -6,6 +6,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <netdb.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +14,10 @@
 #include <unistd.h>
 
 #define DIGITS "0123456789"
+/* Of a name's addresses, this many are tried. Each has this head start on the next (RFC 8305). */
+#define CANDIDATES_MAX 16u
+#define HEAD_START_MS 250
+#define RANK_MAX 7
 
 static bool is_ipv6(const char *host)
 {
@@ -101,7 +106,7 @@ int host_port_parse_known(const char *text, uint16_t default_port, char *out, si
 
 	if (host_port_parse(text, default_port, out, out_size))
 		return -EINVAL;
-	return strchr(text, ':') || host_port_resolve(out, numeric) == 0 ? 0 : -EINVAL;
+	return strchr(text, ':') || host_port_resolve_local(out, numeric) == 0 ? 0 : -EINVAL;
 }
 
 int host_port_join(const char *address, const char *port, char *out, size_t out_size)
@@ -172,7 +177,7 @@ static bool is_local(const struct addrinfo *a)
 	return bound;
 }
 
-/* A host name can resolve to several IP addresses, of which the one with the highest rank is used.
+/* A host name can resolve to several IP addresses, of which those with a high rank are preferred.
  * rank_remote ranks an address to connect to, and rank_local an address to listen on. */
 static int rank_remote(const struct addrinfo *a)
 {
@@ -189,31 +194,105 @@ static int rank_local(const struct addrinfo *a)
 	return 4 * is_local(a) + 2 * !is_loopback(numeric) + (a->ai_family == AF_INET);
 }
 
-/* Resolves HOST:PORT, and writes the address that `rank` rates highest. */
-static int resolve_best(const char *text, int (*rank)(const struct addrinfo *),
-			char numeric[HOST_PORT_NUMERIC_BYTES])
+/* Converts a numeric HOST:PORT, or returns NULL. The caller calls freeaddrinfo. */
+static struct addrinfo *numeric_address(const char *numeric)
+{
+	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICHOST};
+	struct addrinfo *a = NULL;
+	char host[HOST_BYTES];
+	uint16_t port;
+
+	return host_port_split(numeric, host, &port) &&
+			       getaddrinfo(host, strrchr(numeric, ':') + 1, &hints, &a) == 0
+		       ? a
+		       : NULL;
+}
+
+struct candidates {
+	char numeric[CANDIDATES_MAX][HOST_PORT_NUMERIC_BYTES];
+	unsigned count;
+};
+
+/* Resolves HOST:PORT, and lists its addresses, beginning with those that `rank` rates highest. */
+static int resolve_ranked(const char *text, int (*rank)(const struct addrinfo *),
+			  struct candidates *out)
 {
 	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
 	struct addrinfo *found = NULL;
 	char host[HOST_BYTES];
 	uint16_t port;
 
+	out->count = 0;
 	if (!host_port_split(text, host, &port))
 		return -EINVAL;
 	if (getaddrinfo(host, NULL, &hints, &found) != 0)
 		return -ENOENT;
-	const struct addrinfo *best = found;
-	for (const struct addrinfo *a = found->ai_next; a; a = a->ai_next)
-		if (rank(a) > rank(best))
-			best = a;
-	format_numeric(best->ai_addr, port, numeric);
+	for (int wanted = RANK_MAX; wanted >= 0; wanted--)
+		for (const struct addrinfo *a = found; a && out->count < CANDIDATES_MAX;
+		     a = a->ai_next)
+			if ((found->ai_next ? rank(a) : 0) == wanted)
+				format_numeric(a->ai_addr, port, out->numeric[out->count++]);
 	freeaddrinfo(found);
 	return 0;
 }
 
+/* Returns a non-blocking socket that has begun to connect to a numeric address, or -1. */
+static int begin_connect(const char *numeric)
+{
+	struct addrinfo *a = numeric_address(numeric);
+	int fd = a ? socket(a->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0) : -1;
+
+	if (fd >= 0 && connect(fd, a->ai_addr, a->ai_addrlen) != 0 && errno != EINPROGRESS) {
+		close(fd);
+		fd = -1;
+	}
+	if (a)
+		freeaddrinfo(a);
+	return fd;
+}
+
+/* Tries the candidates in turn from `first` on, and returns one that accepts a connection. If none
+ * does in time, it returns `first`. */
+static unsigned find_listening(const struct candidates *all, unsigned first)
+{
+	struct pollfd fds[CANDIDATES_MAX];
+	unsigned started = 0, found = all->count;
+
+	while (started < all->count && found == all->count) {
+		const int fd = begin_connect(all->numeric[(first + started) % all->count]);
+		fds[started++] = (struct pollfd){.fd = fd, .events = POLLOUT};
+		poll(fds, started, fd < 0 ? 0 : HEAD_START_MS);
+		for (unsigned i = started; i-- > 0;) {
+			if (fds[i].revents == POLLOUT) {
+				found = i;
+			} else if (fds[i].revents) {
+				close(fds[i].fd);
+				fds[i].fd = -1;
+			}
+		}
+	}
+	for (unsigned i = 0; i < started; i++)
+		if (fds[i].fd >= 0)
+			close(fds[i].fd);
+	return (first + found) % all->count;
+}
+
+int host_port_resolve_next(const char *text, unsigned failures,
+			   char numeric[HOST_PORT_NUMERIC_BYTES])
+{
+	struct candidates all;
+	const int error = resolve_ranked(text, rank_remote, &all);
+
+	if (!error)
+		memcpy(numeric,
+		       all.numeric[all.count > 1 ? find_listening(&all, failures % all.count) : 0],
+		       HOST_PORT_NUMERIC_BYTES);
+	return error;
+}
+
 int host_port_resolve(const char *text, char numeric[HOST_PORT_NUMERIC_BYTES])
 {
-	return resolve_best(text, rank_remote, numeric);
+	return host_port_resolve_next(text, 0, numeric);
 }
 
 /* Returns true if a socket that is bound to [::] accepts both IPv6 and IPv4 on this machine. */
@@ -238,7 +317,11 @@ int host_port_resolve_local(const char *text, char numeric[HOST_PORT_NUMERIC_BYT
 	if (host_port_split(text, host, &port) && strcmp(host, "*") == 0)
 		return host_port_format(has_dual_stack() ? "::" : "0.0.0.0", port, numeric,
 					HOST_PORT_NUMERIC_BYTES);
-	return resolve_best(text, rank_local, numeric);
+	struct candidates all;
+	const int error = resolve_ranked(text, rank_local, &all);
+	if (!error)
+		memcpy(numeric, all.numeric[0], HOST_PORT_NUMERIC_BYTES);
+	return error;
 }
 
 enum bind_mode { BIND_IF_PRESENT, BIND_FREELY };
@@ -247,14 +330,10 @@ enum bind_mode { BIND_IF_PRESENT, BIND_FREELY };
  * BIND_FREELY, the address may be missing or tentative. IP_FREEBIND applies to IPv6 sockets too. */
 static int bind_numeric(const char *numeric, enum bind_mode mode)
 {
-	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICHOST};
-	struct addrinfo *a = NULL;
-	char host[HOST_BYTES];
-	uint16_t port;
+	struct addrinfo *a = numeric_address(numeric);
 	int on = 1;
 
-	if (!host_port_split(numeric, host, &port) ||
-	    getaddrinfo(host, strrchr(numeric, ':') + 1, &hints, &a) != 0)
+	if (!a)
 		return -EINVAL;
 	int fd = socket(a->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (fd >= 0 && mode == BIND_FREELY)

@@ -40,9 +40,14 @@ bool host_is_wildcard(const char *host);
 bool host_port_is_numeric(const char *text);
 
 /* Resolves HOST:PORT to the numeric address to connect to. IPv4 is preferred, unless only the IPv6
- * address has a route. May block on DNS. Returns 0, -EINVAL for a malformed address, or -ENOENT for
- * an unknown name. */
+ * address has a route. If the name has several addresses, it takes the first that accepts a test
+ * connection. May block on DNS and on those tests. Returns 0, -EINVAL for a malformed address, or
+ * -ENOENT for an unknown name. */
 int host_port_resolve(const char *text, char numeric[HOST_PORT_NUMERIC_BYTES]);
+/* Does the same, but begins with the next address after each of the caller's failures, because a
+ * node that hangs still accepts connections. */
+int host_port_resolve_next(const char *text, unsigned failures,
+			   char numeric[HOST_PORT_NUMERIC_BYTES]);
 /* Resolves HOST:PORT to the numeric address to bind. Addresses of this machine are preferred, among
  * them those that are not loopback, and then IPv4. Blocks and fails like host_port_resolve. */
 int host_port_resolve_local(const char *text, char numeric[HOST_PORT_NUMERIC_BYTES]);

@@ -234,6 +234,7 @@ static void try_failed(struct client *c, struct client_call *call, int64_t now, 
 {
 	call_set_error_text(c, call, why);
 	c->endpoints[call->on].failed++;
+	c->endpoints[call->on].address.failures++;
 	balance_failed(&c->balance, call->on, now);
 	if (call->state == CALL_SENT && request_writes(call->type)) {
 		drop_channel(c, call);

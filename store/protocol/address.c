@@ -33,11 +33,11 @@ static bool address_number_parse(const char *text, size_t size, unsigned long ma
 	return n >= 1 && n <= max;
 }
 
-static int address_tcp_url(const char *host_port, char *url)
+static int address_tcp_url(const char *host_port, unsigned failures, char *url)
 {
 	char numeric[HOST_PORT_NUMERIC_BYTES];
 
-	int rc = host_port_resolve(host_port, numeric);
+	int rc = host_port_resolve_next(host_port, failures, numeric);
 	if (rc)
 		return rc == -ENOENT ? -EHOSTUNREACH : rc;
 	snprintf(url, ADDRESS_URL_MAX, "tcp://%s", numeric);
@@ -152,7 +152,7 @@ int address_check_access(const struct address *a)
 int address_url(struct address *a, char *url)
 {
 	if (!a->local)
-		return address_tcp_url(a->text, url);
+		return address_tcp_url(a->text, a->failures, url);
 	if (a->dir_fd < 0)
 		return address_ipc_url(a->text, url, &a->dir_fd);
 	snprintf(url, ADDRESS_URL_MAX, "ipc:///proc/self/fd/%d/ctl", a->dir_fd);

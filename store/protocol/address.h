@@ -24,6 +24,7 @@ struct address {
 	/* The address with its port, and without the weight. The struct owns this string. */
 	char *text;
 	uint32_t weight;
+	unsigned failures; /* The caller counts them, so that a name's next address is tried. */
 	bool local; /* True if the address is the data directory of a node on this machine. */
 	/*
 	 * A descriptor of the data directory if its path is too long for a unix socket, or else -1.

@@ -157,7 +157,7 @@ static int check_wake_up(struct source *s)
 
 static int connect_upstream(struct source *s)
 {
-	int error = host_port_resolve(upstream_name(s), s->address);
+	int error = host_port_resolve_next(upstream_name(s), (unsigned)s->serial, s->address);
 
 	s->serial++;
 	s->upstream.second_secret = s->second_secrets >> s->index & 1;
