@@ -159,7 +159,7 @@ bool history_reached(struct fs *fs, const struct path_name *p)
 {
 	if (p->shape == PATH_REVISION)
 		return p->number <= mvcc_revision(fs->mvcc);
-	return p->shape == PATH_TIME && (p->no_date || time_passed(fs, p->time_ns));
+	return p->shape == PATH_TIME && (p->no_date || time_passed(fs, p->end_ns));
 }
 
 /* Finds the revision that was current at the name's time. An invalid or future time has none. */
@@ -173,7 +173,7 @@ static int find_time(struct fs *fs, const struct path_name *p, uint64_t *rev)
 	}
 	if (!time_passed(fs, p->time_ns) && p->time_ns > clock_wall_ns())
 		return -ENOENT;
-	return mvcc_revision_at(fs->mvcc, p->time_ns, rev);
+	return mvcc_revision_at(fs->mvcc, p->end_ns, rev);
 }
 
 static int find_revision(const struct request *rq, const struct path_name *p, struct span key,
