@@ -65,6 +65,19 @@ init_join_and_adopt_share_a_file_between_two_machines() {
 	expect_file b/app.conf mine
 }
 
+# TEST: empty_machines 2
+init_and_join_read_what_was_pasted_and_refuse_what_is_ambiguous() {
+	expect_failure 2 'election=1000 needs a unit' set_up a init -o election=1000
+	quietly set_up a init -o 'Quota = 1g, retain=3000'
+	expect_said '3000 revisions'
+	printf '\357\273\277# the token\r\n\r\n "%s" # of a\r\n' "$(printed_token)" >token
+	quietly set_up b join - <token
+	eventually members_are 'a voter b voter'
+	expect_failure 2 'letters, digits' on a member add 'r&d' 127.0.0.1:1
+	echo 'export OPTIONS=ro' >>a/conf/shared.conf
+	expect_failure 1 'shared.conf: line' set_up a init -o lock_ttl=20s
+}
+
 # A failed init must leave the directory as it was. A successful one imports f, and keeps the
 # original in shared.local.
 # TEST: empty_machines 2
