@@ -2,6 +2,7 @@
 #include "cmd/lib/setting.h"
 
 #include <fnmatch.h>
+#include <limits.h>
 #include <string.h>
 
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
@@ -71,6 +72,8 @@ void setting_quote(struct writer *out, const char *value)
 /* A pattern that matches nothing would publish the file that it was meant to keep local. */
 const char *setting_check_pattern(const char *pattern)
 {
+	if (strlen(pattern) >= 2 * NAME_MAX)
+		return "it is too long for a name";
 	if (strchr(pattern, '/'))
 		return "a pattern matches names at any depth, not paths: leave out the slash";
 	/* Word processors make quotes in the range U+2018 to U+201F. */

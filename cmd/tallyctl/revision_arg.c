@@ -26,8 +26,10 @@ bool revision_arg_parse(const char *text, struct revision_arg *out)
 	struct timestamp t;
 
 	*out = (struct revision_arg){.revision = p.shape == PATH_REVISION ? p.number : 0};
-	if (p.shape == PATH_REVISION || p.now)
-		return p.now || out->revision > 0;
+	if (p.shape == PATH_REVISION)
+		return out->revision > 0;
+	if (p.now)
+		return true;
 	/* Only the path's reader knows an age that is out of range. */
 	if (!timestamp_parse(bare, now_ns, as_path ? TIMESTAMP_UTC : TIMESTAMP_LOCAL, &t) &&
 	    p.shape == PATH_PLAIN)

@@ -14,7 +14,7 @@ int balance_policy_parse(const char *text, enum balance_policy *out)
 					    "weighted"};
 
 	for (unsigned i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
-		if (strcmp(text, names[i]) == 0) {
+		if (strcasecmp(text, names[i]) == 0) {
 			*out = (enum balance_policy)i;
 			return 0;
 		}

@@ -23,10 +23,9 @@ $(BUILD)/tests/fuzz/fuzz_%: $(BUILD)/tests/fuzz/fuzz_%.o $(FUZZ_LINKED)
 	@echo "  LD   $@"
 	$(Q)$(LINK) $(FUZZ_SAN) -fsanitize=fuzzer -Wl,--wrap=crc32c -o $@ $^ $(LIBS)
 
-# The options of copies are tallyctl's, and need its other objects and libraries.
-$(BUILD)/tests/fuzz/fuzz_typed: $(BUILD)/libcmd.a
-$(BUILD)/tests/fuzz/fuzz_typed: private LIBS += $(BUILD)/libfuzzed.a \
-	$(shell $(PKG_CONFIG) --libs $(CTL_PKGS))
+# The readers of fuzz_typed are tallyctl's, and need its other objects and libraries.
+$(BUILD)/tests/fuzz/fuzz_typed: $(BUILD)/libcmd.a $(BUILD)/libtally.a
+$(BUILD)/tests/fuzz/fuzz_typed: private LIBS += $(shell $(PKG_CONFIG) --libs $(CTL_PKGS))
 
 $(BUILD)/tests/fuzz/seeds: $(BUILD)/tests/fuzz/seeds.o $(FUZZ_LINKED)
 	@echo "  LD   $@"

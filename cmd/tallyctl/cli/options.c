@@ -3,6 +3,7 @@
 
 #include "base/assertion.h"
 #include "base/clock.h"
+#include "cmd/lib/setting.h"
 #include "cmd/tallyctl/cli/advice.h"
 #include "cmd/tallyctl/cli/help.h"
 #include "cmd/tallyctl/option_values.h"
@@ -193,6 +194,22 @@ static void parse_arguments(int argc, char **argv, const struct ctl_command *com
 	o->args[o->args_count] = NULL;
 }
 
+/* Removes the blanks around the items of a list, as in "a, b". The result lives until the exit. */
+static const char *trim_endpoints(const char *list)
+{
+	static struct writer trimmed;
+
+	trimmed.size = 0;
+	do {
+		const size_t size = strcspn(list, ",");
+		const struct span item = setting_trim(list, size);
+		writer_raw(&trimmed, item.data, item.size);
+		list += size;
+		writer_u8(&trimmed, (uint8_t)*list);
+	} while (*list++);
+	return (const char *)trimmed.data;
+}
+
 void command_line_parse(int argc, char **argv, struct command_line *out)
 {
 	const char *endpoints = getenv("TALLYCTL_ENDPOINTS"), *secret = getenv("TALLYCTL_SECRET");
@@ -211,6 +228,6 @@ void command_line_parse(int argc, char **argv, struct command_line *out)
 	if (command)
 		ctl_command_usage(command, o->args_count > 1 ? o->args[1] : NULL, o->usage,
 				  sizeof(o->usage));
-	if (o->endpoints && !*o->endpoints)
+	if (o->endpoints && !*(o->endpoints = trim_endpoints(o->endpoints)))
 		option_error(out, "is empty", "--endpoints");
 }

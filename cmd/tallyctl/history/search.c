@@ -277,7 +277,7 @@ void search_check_node(struct ctl *ctl)
 	char names[(STORE_MEMBERS_MAX + 1) * (STORE_NAME_MAX + 1)] = "", *end = names;
 	struct overview v;
 
-	if (!node || !ctl_overview(ctl, &v))
+	if (!node || ctl->options->json || !ctl_overview(ctl, &v))
 		return;
 	for (unsigned i = 0; i < v.count; i++) {
 		if (strcmp(v.members[i].who.name, node) == 0)

@@ -26,7 +26,7 @@ static inline bool search_requested(const struct ctl_options *o)
 	return o->log.search || o->log.grep;
 }
 
-/* Warns if --node names no member. */
+/* Warns if --node names no member. Like the other notes of a log, JSON omits this. */
 void search_check_node(struct ctl *ctl);
 /* Lowers *revision, where 0 is the newest, to the last one that --until admits. */
 int search_until(struct ctl *ctl, uint64_t *revision);

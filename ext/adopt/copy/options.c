@@ -16,7 +16,6 @@
 #include "store/command/command.h"
 #include "store/command/definitions.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
@@ -144,13 +143,13 @@ static bool check_paths(struct copy_options *o)
 	return true;
 }
 
+static const char *const edits_words[] = {
+	[EDITS_KEEP] = "keep", [EDITS_PUBLISH] = "publish", [EDITS_REVERT] = "revert"};
+
 bool copy_edits_parse(const char *text, enum copy_edits *out)
 {
-	static const char *const words[] = {
-		[EDITS_KEEP] = "keep", [EDITS_PUBLISH] = "publish", [EDITS_REVERT] = "revert"};
-
 	for (*out = EDITS_KEEP; *out <= EDITS_REVERT; ++*out)
-		if (strcasecmp(text, words[*out]) == 0)
+		if (strcasecmp(text, edits_words[*out]) == 0)
 			return true;
 	return false;
 }
@@ -204,6 +203,7 @@ bool copy_options_check(struct copy_options *o)
 	if (!copy_edits_parse(o->edits_text, &o->edits))
 		return copy_options_fail(o, "edits must be keep, publish or revert, not \"%s\"",
 					 o->edits_text);
+	o->edits_text = edits_words[o->edits];
 	return check_paths(o) && !o->problem[0];
 }
 
@@ -232,8 +232,6 @@ static const char *clean_value(const struct option_key *k, char *value)
 	for (size_t end = strlen(value);
 	     end-- > 0 && strchr(ignored, value[end]) && (end == 0 || value[end - 1] != '\\');)
 		value[end] = '\0';
-	for (char *at = value; k->bit == OPTION_EDITS && *at; at++)
-		*at = (char)tolower((unsigned char)*at);
 	return wrong;
 }
 

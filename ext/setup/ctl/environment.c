@@ -1,4 +1,5 @@
 /* Reads the TALLYCTL_* environment variables that can replace arguments of `init` and `join`. */
+#include "base/alloc.h"
 #include "base/error.h"
 #include "cmd/lib/option_list.h"
 #include "cmd/lib/setting.h"
@@ -20,11 +21,15 @@ static char *raw_variable(const char *name)
 	return value && *value ? value : NULL;
 }
 
-/* `docker run --env-file` passes quotes, comments and CRs on. */
+/* `docker run --env-file` passes quotes, comments and CRs on. A value with wrong quotes stays as it
+ * is, so that its reader refuses it by name. */
 static char *variable(const char *name)
 {
-	if (raw_variable(name))
-		setting_unquote(raw_variable(name));
+	char *value = raw_variable(name), *copy = value ? xstrdup(value) : NULL;
+
+	if (copy && !setting_unquote(copy))
+		setting_unquote(value);
+	free(copy);
 	return raw_variable(name);
 }
 
