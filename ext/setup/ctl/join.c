@@ -310,6 +310,8 @@ static int resume(struct joining *j, unsigned *voters)
 		return s->removed ? CTL_REFUSED : status;
 	}
 	int status = setup_repeat(s, j->mountpoint);
+	if (s->in_outage) /* All further steps need a quorum. */
+		return status;
 	if (status == CTL_DONE && setup_in_foreground(s) &&
 	    option_list_has(s->config.options, SETUP_UNFINISHED) &&
 	    identity_read_cluster_id(s->config.data) != 0)
@@ -402,7 +404,7 @@ static int finish_machine(struct joining *j)
 	int status = j->inherited == CTL_DONE ? join_retire_replaced(s) : j->inherited;
 
 	/* Nobody can answer in a container, and a failure of its child would stop the daemon. */
-	if (status == CTL_DONE && (!s->is_child || s->options.yes))
+	if (status == CTL_DONE && !s->in_outage && (!s->is_child || s->options.yes))
 		status = join_adopt_copies(s, copies);
 	if (s->options.json)
 		ctl_json_result(s->changed, "{s:s, s:s, s:o, s:o, s:n, s:O}", "joined", s->who.name,
@@ -441,7 +443,8 @@ static int join_member(struct joining *j)
 			"this node has just been removed from the cluster: run this command again");
 	if (status != CTL_DONE)
 		return status;
-	report_joined(s, !enters, voters);
+	if (!s->in_outage)
+		report_joined(s, !enters, voters);
 	return finish_machine(j);
 }
 

@@ -122,6 +122,22 @@ static bool node_is_alone(struct setup *s)
 	return ctl_overview(&s->ctl, &v) && overview_self(&v)->report.alone;
 }
 
+/* Returns true if the command only sets options of a voter that runs, but has no quorum. */
+static bool sets_options_in_outage(struct setup *s)
+{
+	const struct ctl_setup_options *o = s->given;
+	struct overview v;
+
+	if (!o->mount_options[0] || o->like || o->replace || s->moves || setup_is_mirror(s) ||
+	    option_list_has(s->config.options, SETUP_UNFINISHED) || !daemon_runs(s->config.data) ||
+	    node_works(s) || !ctl_overview(&s->ctl, &v))
+		return false;
+	const enum health_code health = overview_self(&v)->report.health_code;
+	return overview_self(&v)->voter &&
+	       (health == HEALTH_NO_LEADER || health == HEALTH_STALE_READS ||
+		health == HEALTH_COMMITS_STALLED);
+}
+
 /* Waits until the restarted node serves reads and, if it is a mirror, follows the cluster. */
 static int await_working(struct setup *s)
 {
@@ -175,7 +191,7 @@ static int restart(struct setup *s)
 		return ctl_refuse("the daemon of %s runs in the foreground, so this command can't "
 				  "restart it: start that daemon with the new arguments",
 				  data);
-	const bool worked = was_running && node_works(s);
+	const bool worked = was_running && !s->in_outage && node_works(s);
 	if (ctl_interrupted())
 		return CTL_REFUSED;
 	/* A new address is allowed, because the partner may need it to return. */
@@ -215,6 +231,9 @@ int setup_repeat(struct setup *s, const char *mountpoint)
 		status = setup_take_over(s);
 		return status == CTL_DONE && s->moves ? setup_move_stopped(s) : status;
 	}
+	s->in_outage = status == CTL_DONE && sets_options_in_outage(s);
+	if (s->in_outage && !s->unsaved)
+		ctl_print_step(&s->ctl, "The node already uses these options, and has no quorum.");
 	if (status != CTL_DONE || (!s->unsaved && !s->moves))
 		return status;
 	/* A node that has no data yet starts later, with the checks of a first start. */
@@ -222,6 +241,8 @@ int setup_repeat(struct setup *s, const char *mountpoint)
 	const bool exists = daemon_runs(s->config.data) || store_read_name(s->config.data, name);
 	status = exists ? restart(s) : setup_save(s);
 	if (status == CTL_DONE)
-		ctl_print_step(&s->ctl, "The node now uses the new configuration.");
+		ctl_print_step(&s->ctl, "The node now uses the new configuration.%s",
+			       s->in_outage ? " It had no quorum before; see tallyctl status."
+					    : "");
 	return status;
 }

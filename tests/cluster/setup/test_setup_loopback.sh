@@ -265,3 +265,19 @@ bare_mount_point_refuses_writes_until_the_machine_leaves() {
 	quietly on a leave
 	rmdir a/shared
 }
+
+# TEST: empty_machines 2
+setting_an_option_succeeds_without_a_quorum() {
+	quietly set_up a init
+	quietly set_up b join $(printed_token)
+	eventually members_are 'a voter b voter'
+	echo on >b/shared/flag
+	kill $(cut -d' ' -f1 a/data/lock)
+	flock a/data/lock true
+	for words in 'now uses' 'already uses'; do
+		quietly $ctl --timeout 3s join --no-service --data b/data --config b/conf \
+			-o degraded=serial
+		expect_said "$words .* no quorum"
+	done
+	expect_file b/shared/flag on
+}
