@@ -59,8 +59,8 @@ static void saves_continue_at(struct answer *out, struct rev at)
 	out->head.next_sub = at.sub;
 }
 
-/* A cut keeps the last version of a file, but not the state before it. Turns `c` into the addition
- * of that version, as in a shallow clone of git. Returns -ENODATA if `c` has not made it. */
+/* A cut keeps the last version of a file, but not the state before it. Turns `c` into a change
+ * with an unknown old side (change_is_first_kept). Returns -ENODATA if `c` has not made it. */
 static int saves_first_kept(struct mvcc *m, struct name_change *c)
 {
 	struct record r = {0};
@@ -68,8 +68,8 @@ static int saves_first_kept(struct mvcc *m, struct name_change *c)
 	const bool is_kept =
 		!error && !S_ISDIR(r.mode) && c->revision[OLD] >= mvcc_compact_revision(m);
 
-	c->revision[OLD] = 0;
-	c->aspects = ASPECT_ADDED;
+	c->aspects = ASPECT_CONTENT;
+	c->entry[OLD] = (struct tree_entry){.key = c->key};
 	c->entry[NEW] = tree_entry_of(&r);
 	c->entry[NEW].key = c->key;
 	record_done(&r);

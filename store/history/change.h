@@ -82,6 +82,11 @@ static inline bool change_is_void(const struct name_change *c)
 {
 	return c->entry[OLD].mode == 0 && c->entry[NEW].mode == 0;
 }
+/* Returns true for the save of a file's oldest remaining version, whose old side is unknown. */
+static inline bool change_is_first_kept(const struct name_change *c)
+{
+	return c->aspects == ASPECT_CONTENT && c->entry[OLD].mode == 0;
+}
 /* Returns true for the names of the temporary files that vim, nano, emacs, Kate, LibreOffice and
  * visudo keep while a file is being edited. */
 bool change_name_is_temporary(struct span name);

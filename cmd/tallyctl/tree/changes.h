@@ -11,8 +11,9 @@
 struct changes {
 	struct span path;
 	struct change_query query;
-	uint64_t revision; /* The revision to start at, or 0 for the newest. */
-	uint64_t limit;    /* The largest number of changes in the page, or 0. */
+	uint64_t revision;     /* The revision to start at, or 0 for the newest. */
+	uint64_t limit;        /* The largest number of changes in the page, or 0. */
+	bool lists_first_kept; /* True to include the changes of change_is_first_kept. */
 	struct name_change *all;
 	uint32_t count;
 	bool more; /* True if another call of changes_fetch gives the next page. */

@@ -136,7 +136,9 @@ static bool read_reports(const struct copy_report_thread *t, struct copy_reports
 	if (!store_mirror(t->store) && store_readable(t->store) == 0)
 		tree_each(store_mvcc(t->store), span_of_string(DEFINITIONS_DIR), (struct span){0},
 			  MVCC_NEWEST, report_if_missing, &all);
-	const bool is_long = mvcc_format(store_mvcc(t->store)) >= FORMAT_LONG_COPY_REPORTS;
+	/* A mirror is upgraded after its upstreams. */
+	const bool is_long = store_mirror(t->store) ||
+			     mvcc_format(store_mvcc(t->store)) >= FORMAT_LONG_COPY_REPORTS;
 	copy_reports_encode(all.list, all.count,
 			    is_long ? COPY_REPORTS_BYTES_MAX : COPY_REPORTS_SHORT_BYTES, out);
 	free(all.list);

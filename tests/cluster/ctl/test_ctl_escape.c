@@ -76,7 +76,7 @@ static void listings_escape_file_names_only_on_a_terminal(void **state)
 	(void)state;
 	struct cluster *c = cluster_with_file("f\n" CONTROLS, "text\n");
 	assert_terminal_shows(c, "get f --prefix --keys-only", "f\\n" ESCAPED);
-	assert_terminal_shows(c, "diff 1", "+++ f\\n" ESCAPED);
+	assert_terminal_shows(c, "diff 1", "+++ \"f\\n" ESCAPED);
 	assert_terminal_shows(c, "log", "f\\n" ESCAPED);
 	assert_terminal_shows(c, "rollback / 1 --dry-run", "f\\n" ESCAPED);
 	assert_string_equal(piped(c, "get f --prefix --keys-only"), "f\n" CONTROLS "\n");

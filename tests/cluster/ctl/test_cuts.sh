@@ -160,7 +160,7 @@ an_edit_of_a_copy_survives_a_cut_of_its_base() {
 	echo mine >$copy/a
 	erase app
 	# Until the sweep, the log shows both quick writes of a as one save, which pull would name.
-	eventually eval '! ctl log app/a 2>/dev/null | grep -q app/a'
+	eventually eval '! ctl log app/a 2>/dev/null | grep -q "added app/a"'
 	expect_pull_fails
 	expect_said "conflict in $copy/a; see tallyctl diff"
 	expect_failure 1 "$copy/a" ctl publish $copy
