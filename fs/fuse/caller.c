@@ -70,6 +70,8 @@ struct caller_family caller_family(pid_t thread)
 			c.process = (pid_t)strtol(line + 5, NULL, 10);
 		else if (strncmp(line, "PPid:", 5) == 0)
 			c.parent = (pid_t)strtol(line + 5, NULL, 10);
+		else if (strncmp(line, "NStgid:", 7) == 0)
+			c.is_init = strstr(line, "\t1\n") != NULL;
 		else if (strncmp(line, "NSpgid:", 7) == 0)
 			c.group = (pid_t)strtol(line + 7, NULL, 10);
 		else if (strncmp(line, "NSsid:", 6) == 0)

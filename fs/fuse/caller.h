@@ -44,6 +44,7 @@ struct caller_family {
 	char name[CALLER_NAME_SIZE]; /* As in ps(1). The thread can choose it freely. */
 	bool runs;                   /* False for a zombie. */
 	bool has_memory;             /* False for a zombie too. */
+	bool is_init;                /* True if the process has the id 1 in its PID namespace. */
 };
 /* Returns zeros if the thread has ended or can't be seen. It reads /proc/PID/status, because
  * /proc/PID/stat can wait for an execve(2) that waits for this daemon. */

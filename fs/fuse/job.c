@@ -22,6 +22,7 @@ struct ancestry {
 	/* The thread's process, its parent, and so on. */
 	struct ancestor {
 		pid_t process, group, session;
+		bool is_init;
 	} line[ANCESTORS_MAX];
 };
 
@@ -64,8 +65,8 @@ static void ancestry_get(struct job_cache *cache, pid_t thread, struct ancestry 
 	*out = (struct ancestry){.thread = thread, .read_ns = now_ns};
 	for (pid_t at = thread; at > 0 && out->count < ANCESTORS_MAX; out->count++) {
 		const struct caller_family family = caller_family(at);
-		out->line[out->count] =
-			(struct ancestor){family.process, family.group, family.session};
+		out->line[out->count] = (struct ancestor){family.process, family.group,
+							  family.session, family.is_init};
 		at = family.parent;
 	}
 	pthread_mutex_lock(&cache->lock);
@@ -73,45 +74,48 @@ static void ancestry_get(struct job_cache *cache, pid_t thread, struct ancestry 
 	pthread_mutex_unlock(&cache->lock);
 }
 
-static bool ancestry_has(const struct ancestry *a, pid_t process)
+/* Returns whether `process` is `ancestor`, or is known to descend from it. */
+static bool descends(struct job_cache *cache, pid_t process, pid_t ancestor)
 {
-	for (unsigned i = 0; i < a->count; i++)
-		if (a->line[i].process == process)
+	struct ancestry a;
+
+	ancestry_get(cache, process, &a);
+	for (unsigned i = 0; i < a.count; i++)
+		if (a.line[i].process == ancestor)
 			return true;
-	return false;
+	return a.count == ANCESTORS_MAX;
 }
 
 /* A process stays in the session in which it was forked, unless it starts its own. So a parent in
- * another session has adopted it. */
-static bool is_adopted(const struct ancestry *a, unsigned i)
+ * another session has adopted it. The first process of a container may have done so too. But in its
+ * own group, its children can't be told from orphans, and are more common. */
+static bool may_be_orphan(const struct ancestor *p, const struct ancestor *parent)
 {
-	const struct ancestor *p = &a->line[i];
+	return p->session != p->process &&
+	       (parent->session != p->session || (parent->is_init && parent->group != p->group));
+}
 
-	return p->session != p->process && i + 1 < a->count && p[1].session != p->session;
+/* An orphan counts with its process group, unless it has itself started the holder. */
+static bool includes_orphan(struct job_cache *cache, struct job job, const struct ancestor *p)
+{
+	return p->group && p->group == job.group ? !descends(cache, job.holder, p->process)
+						 : descends(cache, p->group, job.holder);
 }
 
 bool job_includes(struct job_cache *cache, struct job job, pid_t thread)
 {
-	struct ancestry caller, holder;
+	struct ancestry caller;
 	bool in_group = false;
 
 	if (job.holder <= 0 || thread <= 0)
 		return false;
-	if (thread == job.holder)
+	if (thread == job.holder || descends(cache, thread, job.holder))
 		return true;
 	ancestry_get(cache, thread, &caller);
-	if (caller.count == ANCESTORS_MAX || ancestry_has(&caller, job.holder))
-		return true;
-	for (unsigned i = 0; i < caller.count; i++) {
-		if (!job.group || caller.line[i].group != job.group)
-			continue;
-		in_group = true;
-		if (!is_adopted(&caller, i))
-			continue;
-		/* An orphan that has started the holder is not its descendant. */
-		ancestry_get(cache, job.holder, &holder);
-		if (!ancestry_has(&holder, caller.line[i].process))
+	for (const struct ancestor *p = caller.line; p + 1 < caller.line + caller.count; p++)
+		if (may_be_orphan(p, p + 1) && includes_orphan(cache, job, p))
 			return true;
-	}
+	for (unsigned i = 0; i < caller.count; i++)
+		in_group |= job.group && caller.line[i].group == job.group;
 	return in_group && !caller_family(job.holder).runs;
 }

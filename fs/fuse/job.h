@@ -1,9 +1,10 @@
 /* job.h: decides whether a calling thread belongs to the job of a lock's holder.
  *
  * A job is the holder's process and its descendants, under any user and in any session. Linux
- * forgets an orphan's descent, so each orphan in the holder's process group counts as a descendant.
- * A holder can exit and leave its descriptor to its children. From then on, all members of that
- * group stand in for it. A caller that the daemon can't see in /proc belongs to no job.
+ * forgets an orphan's descent, so an orphan counts as a descendant if it is in the process group of
+ * the holder, or in one that a descendant leads. A holder can exit and leave its descriptor to its
+ * children. From then on, all members of its group stand in for it. A caller that the daemon can't
+ * see in /proc belongs to no job.
  *
  * Any thread may call these functions. They read /proc, so don't hold the mutex of the fences. */
 #ifndef TALLY_FS_FUSE_JOB_H

@@ -646,7 +646,7 @@ static void a_close_that_releases_a_lock_publishes_no_unfinished_save_elsewhere(
 
 /* A child of the test holds the lock in "d", in a process group of its own. The test talks to that
  * child's child, the worker, through a socket. */
-enum holder { HOLDER_WAITS, HOLDER_EXITS, HOLDER_WAITS_FOR_ORPHAN };
+enum holder { HOLDER_WAITS, HOLDER_EXITS, HOLDER_WAITS_FOR_ORPHAN, HOLDER_WAITS_FOR_GROUP };
 
 static _Noreturn void run_job(int socket, const char *lock, const char *target, enum holder holder)
 {
@@ -658,8 +658,11 @@ static _Noreturn void run_job(int socket, const char *lock, const char *target, 
 	/* The pipe ends with the last descendant. */
 	if (fork() > 0)
 		_exit(holder != HOLDER_EXITS && (close(alive[1]) || read(alive[0], &go, 1)));
+	/* Like timeout(1), this process leads a new group, and the orphan is born in it. */
+	if (holder == HOLDER_WAITS_FOR_GROUP && setpgid(0, 0) == 0 && fork() > 0)
+		_exit(close(alive[1]) || read(alive[0], &go, 1));
 	const pid_t parent = getpid();
-	if (holder == HOLDER_WAITS_FOR_ORPHAN && fork() > 0)
+	if (holder >= HOLDER_WAITS_FOR_ORPHAN && fork() > 0)
 		_exit(0);
 	while (getppid() == parent)
 		sched_yield();
@@ -723,6 +726,12 @@ static void a_lost_lock_fences_an_orphan_of_a_holder_that_still_runs(void **stat
 {
 	(void)state;
 	assert_only_the_job_is_fenced(HOLDER_WAITS_FOR_ORPHAN);
+}
+
+static void a_lost_lock_fences_an_orphan_in_the_group_of_a_descendant(void **state)
+{
+	(void)state;
+	assert_only_the_job_is_fenced(HOLDER_WAITS_FOR_GROUP);
 }
 
 /* A program opens its PID file and forks a daemon, which locks it. The program exits only then. */
@@ -918,6 +927,7 @@ int main(void)
 		OWN(a_lost_lock_fences_the_job_in_another_session_but_no_bystander),
 		OWN(a_lost_lock_fences_the_job_of_a_holder_that_has_exited),
 		OWN(a_lost_lock_fences_an_orphan_of_a_holder_that_still_runs),
+		OWN(a_lost_lock_fences_an_orphan_in_the_group_of_a_descendant),
 		SHARED(a_lost_lock_fences_a_daemon_whose_parent_opened_the_file),
 		SHARED(a_lost_exclusive_lock_fences_its_holder_in_the_whole_mount),
 		SHARED(a_write_stays_fenced_while_its_job_has_another_lock),
