@@ -86,8 +86,9 @@ struct store_config {
 	bool serial;
 	bool witness; /* The node has no mount, so it prefers another member as leader. */
 	bool leased;  /* The node takes a read lease for a burst of reads (store_op.burst_ns). */
-	bool degraded_serial; /* store_await_readable succeeds even without a quorum. */
-	bool handover;        /* In a pair, store_stop gives up the vote of this node. */
+	bool degraded_serial;  /* store_await_readable succeeds even without a quorum. */
+	bool owners_by_number; /* True with owners=numbers. */
+	bool handover;         /* In a pair, store_stop gives up the vote of this node. */
 	/* The store calls this once if this node's disk or machine was rolled back to an earlier
 	 * state, and then stops replicating. The owner closes the store, which moves the data
 	 * aside, and opens it again. The callback runs on a thread of the store and must not block.

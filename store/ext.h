@@ -50,6 +50,9 @@ int64_t ext_node_run(struct ext_node *x, int64_t now_ns);
 /* Adds this machine's copies to its status report. Any thread may call this. */
 void ext_node_report(struct ext_node *x, struct member_report *r);
 
+/* Finds a known mirror that last ran 0.9.0, which can't translate IDs. Any thread may call this. */
+bool ext_find_old_mirror(struct store *s, char name[STORE_NAME_MAX]);
+
 /* --- The endpoint --- */
 
 struct ext_endpoint;

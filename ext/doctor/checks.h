@@ -52,6 +52,7 @@ void check_saves(struct findings *f, struct span status, const char *log);
 /* Warns of each lost lock in a node's status answer to STATUS_LOSSES. */
 void check_locks(struct findings *f, struct span status);
 /* Checks, through a member, that lack of space does not keep the history shorter than retain=. */
+void check_owners(struct findings *f, struct ctl *ctl);
 void check_history(struct findings *f, struct ctl *ctl);
 /* Checks, through a member, that the mount does not show keys that etcd's roles protect. If etcd's
  * authentication is off, checks instead that no member's etcd port is open to everyone. */

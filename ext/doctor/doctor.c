@@ -236,6 +236,7 @@ static void doctor_check_cluster(struct ctl *ctl, struct findings *f,
 		check_definitions(f, ctl);
 	check_etcd_auth(f, ctl, overview, config);
 	check_history(f, ctl);
+	check_owners(f, ctl);
 	doctor_check_losses(ctl, f);
 }
 

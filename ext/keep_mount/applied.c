@@ -9,6 +9,7 @@
 #include "fs/cache/entry.h"
 #include "fs/fuse/own_revisions.h"
 #include "fs/writeback/revalidate.h"
+#include "store/owners/id_map.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -68,8 +69,8 @@ static bool has_attributes(const struct fuse_setattr_in *set, const struct recor
 	int64_t atime_ns = attr_time_ns((struct timespec){(time_t)set->atime, set->atimensec});
 	int64_t mtime_ns = attr_time_ns((struct timespec){(time_t)set->mtime, set->mtimensec});
 	uint32_t differs = ((set->mode ^ r->mode) & 07777 ? FATTR_MODE : 0) |
-			   (set->uid != r->uid ? FATTR_UID : 0) |
-			   (set->gid != r->gid ? FATTR_GID : 0) |
+			   (set->uid != uid_to_local(r->uid) ? FATTR_UID : 0) |
+			   (set->gid != gid_to_local(r->gid) ? FATTR_GID : 0) |
 			   (set->size != r->size ? FATTR_SIZE : 0);
 
 	if (set->valid & FATTR_ATIME_NOW ? r->atime_ns != r->mtime_ns : atime_ns != r->atime_ns)
@@ -146,9 +147,10 @@ static bool is_change(const struct change *c, const struct mvcc_event *e)
 static void change_compare(void *ctx, const struct mvcc_event *e)
 {
 	struct change *c = ctx;
+	const uint32_t uid = uid_to_cluster(c->slot->in.uid);
 
 	if (c->found.main || !is_change(c, e) ||
-	    !own_revisions_is_of_node(c->fs, e->rev.main, &c->slot->in.uid))
+	    !own_revisions_is_of_node(c->fs, e->rev.main, &uid))
 		return;
 	c->found = e->rev;
 	c->ino = e->ino;
@@ -191,8 +193,8 @@ static int reply_made(const struct change *c)
 						       .size = (uint64_t)st.st_size,
 						       .mode = r.mode,
 						       .nlink = r.nlink,
-						       .uid = r.uid,
-						       .gid = r.gid,
+						       .uid = e.attr.st_uid,
+						       .gid = e.attr.st_gid,
 						       .rdev = (uint32_t)r.rdev}};
 	record_done(&r);
 	return write(fuse_session_fd(fs->session), &reply, sizeof(reply)) < 0 ? -EIO : 0;

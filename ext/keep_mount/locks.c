@@ -10,6 +10,7 @@
 #include "fs/locks/lock_lease.h"
 #include "fs/locks/locks.h"
 #include "fs/locks/mirror_locks.h"
+#include "store/owners/id_map.h"
 #include "store/tables/lock.h"
 
 #include <errno.h>
@@ -172,7 +173,7 @@ void kept_unlock_finish(struct fs *fs, const struct request_slot *slot)
 	const struct lock range = {.kind = in->lk_flags & FUSE_LK_FLOCK ? LOCK_KIND_FLOCK
 									: LOCK_KIND_POSIX,
 				   .owner = in->owner,
-				   .uid = slot->in.uid,
+				   .uid = uid_to_cluster(slot->in.uid),
 				   .pid = slot->in.pid,
 				   .start = in->lk.start,
 				   .end = in->lk.end == INT64_MAX ? UINT64_MAX : in->lk.end};

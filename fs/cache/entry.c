@@ -148,7 +148,7 @@ struct fuse_entry_param entry_param(struct fs *fs, struct inode *n, const struct
 	KEEP(fs, looked_up, fs, n);
 	return (struct fuse_entry_param){.ino = inode_id(&fs->inodes, n),
 					 .generation = n->generation,
-					 .attr = *st,
+					 .attr = attr_for_kernel(st),
 					 .entry_timeout = name_seconds,
 					 .attr_timeout = attr_seconds};
 }

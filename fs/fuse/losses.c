@@ -12,6 +12,7 @@
 #include "fs/fuse/internal.h"
 #include "store/command/author.h"
 #include "store/command/tree.h"
+#include "store/owners/id_map.h"
 #include "store/tables/user_share.h"
 
 #include <stdio.h>
@@ -58,9 +59,9 @@ void losses_report(struct fs *fs, const char *path, uint32_t uid, uint64_t bytes
 	/* The daemon has no bytes of a write that was refused, or of a damaged journal. */
 	if (bytes)
 		snprintf(size, sizeof(size), " of %llu bytes", (unsigned long long)bytes);
-	log_error("a save%s by user %u is dropped, because %s (%s); %s: %s/%s", size, uid,
-		  reasons[reason].text, strerror(-error), advice_for(reason), fs->config.mountpoint,
-		  path);
+	log_error("a save%s by user %u is dropped, because %s (%s); %s: %s/%s", size,
+		  uid_to_local(uid), reasons[reason].text, strerror(-error), advice_for(reason),
+		  fs->config.mountpoint, path);
 }
 
 void losses_report_unnamed(struct fs *fs, uint64_t count)

@@ -72,6 +72,7 @@ struct fs {
 	struct servers *servers;
 	struct fs_fuse *fuse;
 	struct fs_cache *cache;
+	struct owners *owners;
 	struct streams *streams; /* The open @watch files (fs/virtual). */
 	struct fs_sync *sync;
 	struct fs_locks *locks;

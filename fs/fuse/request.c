@@ -13,6 +13,7 @@
 #include "fs/fuse/own_revisions.h"
 #include "fs/fuse/thread_bursts.h"
 #include "fs/fuse/workers.h"
+#include "store/owners/id_map.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -303,7 +304,7 @@ bool request_join(struct request *rq, struct request *detached, request_step *ne
 
 uint32_t request_login_uid(const struct request *rq)
 {
-	return rq->uid == 0 ? login_uid_of(rq->pid) : 0;
+	return rq->uid == 0 ? uid_to_cluster(login_uid_of(rq->pid)) : 0;
 }
 
 struct command request_command(const struct request *rq, enum command_type type)
@@ -345,9 +346,11 @@ void request_reply(struct request *rq, int error)
 
 void request_attr(struct request *rq, const struct stat *attr, double timeout)
 {
+	const struct stat local = attr_for_kernel(attr);
+
 	request_record_reply(rq, 0);
 	if (rq->req)
-		fuse_reply_attr(rq->req, attr, timeout);
+		fuse_reply_attr(rq->req, &local, timeout);
 	request_unref(rq);
 }
 

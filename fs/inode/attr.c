@@ -3,6 +3,7 @@
 #include "fs/inode/attr.h"
 
 #include "base/assertion.h"
+#include "store/owners/id_map.h"
 
 #include <fuse_lowlevel.h>
 
@@ -156,4 +157,13 @@ void attr_change_command(const struct attr_change *a, struct command *c)
 	c->set.mtime_ns = a->mtime_ns;
 	if (a->mask & SET_MODE)
 		c->mode = (c->mode & S_IFMT) | (a->mode & 07777);
+}
+
+struct stat attr_for_kernel(const struct stat *st)
+{
+	struct stat local = *st;
+
+	local.st_uid = uid_to_local(st->st_uid);
+	local.st_gid = gid_to_local(st->st_gid);
+	return local;
 }

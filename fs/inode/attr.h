@@ -55,5 +55,7 @@ void attr_change_resolve(struct attr_change *a, int64_t now_ns);
 void attr_change_show(const struct attr_change *a, struct stat *st);
 /* Copies the change into a command: c->set and c->mode, which keeps its file type bits. */
 void attr_change_command(const struct attr_change *a, struct command *c);
+/* Returns the attributes with this machine's IDs instead of the cluster's. */
+struct stat attr_for_kernel(const struct stat *st);
 
 #endif

@@ -890,7 +890,8 @@ bool inodes_hide_changes(struct inodes *t)
 	return n != NULL;
 }
 
-size_t inodes_live(struct inodes *t, struct inode ***out)
+/* Collects the inodes whose kind is at most `last`. */
+static size_t inodes_up_to(struct inodes *t, enum inode_kind last, struct inode ***out)
 {
 	size_t count = 0;
 
@@ -899,11 +900,21 @@ size_t inodes_live(struct inodes *t, struct inode ***out)
 	append_reference(out, &count, &t->root);
 	for (uint32_t i = 0; i < t->ids.count; i++) {
 		struct inode *n = t->ids.slots[i].object;
-		if (n && (n->kind == INODE_DIR || n->kind == INODE_FILE))
+		if (n && n->kind <= last)
 			append_reference(out, &count, n);
 	}
 	pthread_mutex_unlock(&t->lock);
 	return count;
+}
+
+size_t inodes_live(struct inodes *t, struct inode ***out)
+{
+	return inodes_up_to(t, INODE_FILE, out);
+}
+
+size_t inodes_with_owners(struct inodes *t, struct inode ***out)
+{
+	return inodes_up_to(t, INODE_CONTROL, out);
 }
 
 bool inode_has_created(struct inodes *t, const struct inode *dir)

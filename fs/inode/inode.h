@@ -547,6 +547,8 @@ bool inodes_hide_changes(struct inodes *t);
 /* Collects references to the inodes of all directories and files of the current tree, without old
  * revisions and control files. The result is as for inodes_of. */
 size_t inodes_live(struct inodes *t, struct inode ***out);
+/* Works like inodes_live, and adds those of old revisions and control files. */
+size_t inodes_with_owners(struct inodes *t, struct inode ***out);
 /* Returns whether the directory contains a new file that is not in the store yet. */
 bool inode_has_created(struct inodes *t, const struct inode *dir);
 /* If the new file `n` is in `dir`, appends its inode number (8 bytes) and NUL-terminated name to

@@ -8,6 +8,7 @@
 #include "store/apply/apply.h"
 #include "store/apply/commands.h"
 #include "store/ext.h"
+#include "store/owners/legacy.h"
 #include "store/tables/draft.h"
 #include "store/tables/lock.h"
 #include "store/tables/reservation.h"
@@ -70,6 +71,8 @@ static int (*const commands[])(struct plan *p, const struct command *c) = {
 	[COMMAND_LEASE_EXPIRE] = apply_lease_revoke,
 	[COMMAND_COMPACT_EARLY] = apply_compact,
 	[COMMAND_CUT] = apply_cut,
+	[COMMAND_ACCOUNTS] = apply_accounts,
+	[COMMAND_CONVERT_OWNERS] = apply_convert_owners,
 };
 
 static int load_members(struct apply *a)
@@ -378,6 +381,8 @@ static void step_commit(struct step *s)
 		struct draft_step draft;
 		if (s->c->type == COMMAND_DRAFT && draft_step_decode(s->c->value, &draft) == 0)
 			mvcc_set_message(a->m, draft.message);
+		if (s->c->type == COMMAND_CONVERT_OWNERS)
+			mvcc_set_message(a->m, span_of_string(LEGACY_MESSAGE));
 		plan_commit_budget(&a->plan, s->planned);
 		plan_commit(&a->plan);
 		commit_numbers(s);

@@ -35,6 +35,9 @@ int apply_lease_keepalive(struct plan *p, const struct command *c);
 /* Fails if the revision is in the future, already compacted, or past one that a publish needs. */
 int apply_compact(struct plan *p, const struct command *c);
 int apply_cut(struct plan *p, const struct command *c);
+/* Fails with -ENOSPC if the table has no space for the new names. */
+int apply_accounts(struct plan *p, const struct command *c);
+int apply_convert_owners(struct plan *p, const struct command *c);
 /* Decodes one step of a publish, rollback or undo, and calls the function that plans it. */
 int apply_draft(struct plan *p, const struct command *c);
 /* Returns true if the key is reserved for the definitions of copies when `c` is applied. */

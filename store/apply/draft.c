@@ -10,6 +10,7 @@
 #include "store/apply/tree.h"
 #include "store/command/definitions.h"
 #include "store/mvcc/leap.h"
+#include "store/owners/accounts.h"
 #include "store/tables/lock.h"
 
 #include <errno.h>
@@ -249,6 +250,8 @@ static int drafting_swap(struct plan *p, const struct command *c, struct draftin
 	int err = d->by_name ? swap_read_names(s, &g->drafts) : swap_read(s, c);
 	if (err == 0)
 		err = swap_diff(s);
+	if (err == 0 && c->format >= FORMAT_OWNER_NAMES)
+		err = swap_check_owners(s);
 	if (err == 0 && g->step.verb == DRAFT_COMMIT_NEW)
 		err = drafting_check_vacant(p, g);
 	if (err == 0 && g->step.verb == DRAFT_COMMIT_IF_UNCHANGED)

@@ -101,6 +101,8 @@ void plan_reset(struct plan *p)
 	p->done = p->undone = p->left_alone = p->abandoned = p->number = 0;
 	p->compact_rev = 0;
 	p->cuts = (struct span){0};
+	writer_free(&p->accounts);
+	p->switched = NULL;
 	p->early.revision = 0;
 	p->budget = NULL;
 	p->cost = (struct plan_cost){0};
@@ -537,6 +539,7 @@ void plan_commit(struct plan *p)
 	commit_leases(p);
 	plan_commit_locks(p);
 	plan_commit_draft(p);
+	plan_commit_owners(p);
 	ext_plan_commit(p);
 	if (p->compact_rev > 0)
 		mvcc_compact(p->m, p->compact_rev);

@@ -87,6 +87,8 @@ static inline struct stage_id draft_stage(const struct draft *d)
 	return (struct stage_id){.origin = d->lease};
 }
 
+/* Returns DRAFT_HAS_OLD_NUMBERS if an entry could give a file to the wrong account. */
+int swap_check_owners(struct swap *s);
 /* Loads the draft's entries: the old tree for a rollback, or else the uploaded list. */
 int swap_read(struct swap *s, const struct command *c);
 /* Loads the paths that `tallyctl undo` restores, like swap_read. It also checks that none has

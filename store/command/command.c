@@ -69,6 +69,7 @@
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "store/command/acl.h"
+#include "store/owners/accounts.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -178,6 +179,8 @@ static const uint32_t fields_of[] = {
 	[COMMAND_AUTH] = FIELD_KEY | FIELD_VALUE,
 	[COMMAND_COMPACT_EARLY] = FIELD_REVISION | FIELD_ROOM,
 	[COMMAND_CUT] = FIELD_VALUE,
+	[COMMAND_ACCOUNTS] = FIELD_KEY2 | FIELD_MODE | FIELD_VALUE,
+	[COMMAND_CONVERT_OWNERS] = FIELD_VALUE,
 };
 #define TYPES_END (sizeof(fields_of) / sizeof(fields_of[0]))
 
@@ -784,6 +787,9 @@ static bool names_valid(const struct command *c)
 		return c->format >= MVCC_FORMAT_6 && c->compact.revision > 0;
 	case COMMAND_CUT:
 		return c->format >= MVCC_FORMAT_10;
+	case COMMAND_ACCOUNTS:
+	case COMMAND_CONVERT_OWNERS:
+		return c->format >= FORMAT_OWNER_NAMES && without_nul(c->key2);
 	default:
 		return command_key_valid(c->key);
 	}

@@ -69,6 +69,10 @@ static const char *draft_error_text(int error)
 	case -EEXIST:
 		return "a key of etcd's API would get two paths, such as NAME and %NAME=; nothing "
 		       "has changed: handle the other files one by one";
+	case DRAFT_HAS_OLD_NUMBERS:
+		return "that state is from before owners went by name, and its numbers could give "
+		       "files to other accounts; nothing has changed: copy the content from "
+		       "PATH@REV instead";
 	case -EMLINK:
 		return "a file has more than 1000 hard links";
 	case -ENOENT:

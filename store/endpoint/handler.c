@@ -5,6 +5,7 @@
 
 #include "base/assertion.h"
 #include "store/ext.h"
+#include "store/owners/id_map.h"
 
 #include <errno.h>
 #include <string.h>
@@ -23,6 +24,8 @@ static const struct handler handlers[REQUEST_TYPES] = {
 	[REQUEST_HASH] = {.read = handler_hash},
 	[REQUEST_MEMBER_LIST] = {.read = handler_member_list},
 	[REQUEST_CUT_PLAN] = {.read = handler_cut_plan},
+	[REQUEST_ACCOUNTS] = {.read = handler_accounts},
+	[REQUEST_OWNER_SURVEY] = {.read = handler_owner_survey},
 
 	[REQUEST_PUT] = {NULL, handler_put_command, handler_key_done},
 	[REQUEST_DELETE] = {NULL, handler_delete_command, handler_key_done},
@@ -32,6 +35,7 @@ static const struct handler handlers[REQUEST_TYPES] = {
 	[REQUEST_LEASE_KEEPALIVE] = {NULL, handler_lease_command, handler_lease_done},
 	[REQUEST_COMPACT] = {NULL, handler_compact_command, handler_compact_done},
 	[REQUEST_CUT] = {NULL, handler_cut_command, handler_cut_done},
+	[REQUEST_BIND] = {NULL, handler_bind_command, handler_bind_done},
 
 	[REQUEST_MEMBER_ADD] = {.done = handler_member_done},
 	[REQUEST_MEMBER_PROMOTE] = {.done = handler_member_done},
@@ -142,6 +146,8 @@ int handler_command(struct store *s, const struct rpc_request *r, struct command
 		.write.truncate_to = COMMAND_NO_TRUNCATE, .mode = 0644, .author = r->author};
 	if (!c->author.known) /* Otherwise the store would name root. */
 		c->author = (struct author){.known = true, .uid = AUTHOR_NOBODY};
+	c->author.uid = uid_to_cluster(c->author.uid);
+	c->author.login_uid = uid_to_cluster(c->author.login_uid);
 	return handler_of(r)->command(s, r, c, out);
 }
 

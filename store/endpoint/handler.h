@@ -79,13 +79,15 @@ struct handler {
 };
 
 handler_read_fn handler_get, handler_history, handler_lease_list, handler_locks, handler_status,
-	handler_health, handler_hash, handler_member_list, handler_cut_plan;
+	handler_health, handler_hash, handler_member_list, handler_cut_plan, handler_accounts,
+	handler_owner_survey;
 /* The request that starts a snapshot download waits for a disk commit. */
 handler_read_fn handler_snapshot;
 handler_command_fn handler_put_command, handler_delete_command, handler_compact_command,
-	handler_draft_command, handler_grant_command, handler_lease_command, handler_cut_command;
+	handler_draft_command, handler_grant_command, handler_lease_command, handler_cut_command,
+	handler_bind_command;
 handler_done_fn handler_key_done, handler_compact_done, handler_draft_done, handler_lease_done,
-	handler_member_done, handler_cut_done;
+	handler_member_done, handler_cut_done, handler_bind_done;
 
 /* --- what several handlers share --- */
 

@@ -251,13 +251,29 @@ enum request_type {
 	 * `remains` of a struct cut_name. The plan also covers the names in `renamed`. */
 	REQUEST_CUT_PLAN = 41,
 	/* Commits `cuts`, which CUT_PLAN has returned for `key` and `rev`. */
-	REQUEST_CUT = 42
+	REQUEST_CUT = 42,
+	/* Returns in `text` the table of accounts (store/owners/accounts.h), or nothing while the
+	 * node does not translate IDs. `count` is the node's enum owners_mode. */
+	REQUEST_ACCOUNTS = 43,
+	/* Binds the users and groups in the list `value`, and answers like ACCOUNTS. */
+	REQUEST_BIND = 44,
+	/* Checks the owners of a page of files from `key` on, and returns in `next` where to
+	 * continue. `text` has, for each finding: u8 enum owner_finding, bytes key. */
+	REQUEST_OWNER_SURVEY = 45
 };
 /*
  * The size of tables that are indexed by request type. Type 0 stands for malformed requests, and
  * some numbers are unassigned.
  */
-#define REQUEST_TYPES 43
+#define REQUEST_TYPES 46
+
+enum owner_finding {
+	OWNER_FINE,
+	OWNER_STAND_IN,  /* The account is missing on this machine, and another has its number. */
+	OWNER_UNDECIDED, /* The conversion could not tell whose the file is. */
+	OWNER_UNTRACED,  /* The coming conversion will not know which member has set an ID. */
+	OWNER_FINDINGS
+};
 
 enum request_flag {
 	REQUEST_PREFIX = 1,

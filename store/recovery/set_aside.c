@@ -42,6 +42,7 @@ static bool may_change_files(const struct command *c)
 	case COMMAND_COMPACT_EARLY:
 	case COMMAND_KV_COMPACT:
 	case COMMAND_CUT:
+	case COMMAND_ACCOUNTS:
 		return false;
 	default:
 		return true;

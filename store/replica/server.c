@@ -782,7 +782,8 @@ static void stamp_author(struct store *s, struct command *c)
 	memcpy(a->node, s->author_node, sizeof(a->node));
 	a->undoes_unconfirmed = store_undoes_unconfirmed(s, c);
 	/* `tallyctl log` and `undo` never group a publish with the user's adjacent revisions. */
-	a->own_save = c->type == COMMAND_DRAFT || a->undoes_unconfirmed;
+	a->own_save = c->type == COMMAND_DRAFT || c->type == COMMAND_CONVERT_OWNERS ||
+		      a->undoes_unconfirmed;
 	/* The author's login uid is recorded only for root. An unprivileged process that has no
 	 * login uid yet can set any, and so could blame another user. */
 	if (a->uid != 0 || a->undoes_unconfirmed)

@@ -12,6 +12,8 @@
 
 /* This error is part of the wire format. */
 #define DRAFT_NOT_FOUND (-ESRCH)
+/* The error for a tree with IDs from before the cluster went by names (store/owners/legacy.h). */
+#define DRAFT_HAS_OLD_NUMBERS (-EOWNERDEAD)
 
 #define DRAFTS_MAX 64u
 #define DRAFT_TTL_S 30u

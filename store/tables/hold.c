@@ -177,6 +177,7 @@ static bool hold_conflicts(const struct hold_entry *h, const struct command *c,
 	case COMMAND_KV:
 	case COMMAND_DRAFT:
 	case COMMAND_DELETE:
+	case COMMAND_CONVERT_OWNERS:
 	case COMMAND_LEASE_REVOKE:
 	case COMMAND_LEASE_EXPIRE:
 		return true;

@@ -86,6 +86,11 @@ void ext_node_report(struct ext_node *x, struct member_report *r)
 {
 }
 
+bool ext_find_old_mirror(struct store *s, char name[STORE_NAME_MAX])
+{
+	return false;
+}
+
 int ext_endpoint_start(struct store *s, const char *data_dir, struct listener *tcp,
 		       struct ext_endpoint **out)
 {

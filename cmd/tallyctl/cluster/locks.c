@@ -3,6 +3,7 @@
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/table.h"
+#include "cmd/tallyctl/tree/ids.h"
 #include "store/protocol/lock_row.h"
 
 #include <errno.h>
@@ -87,6 +88,7 @@ static int print_rows(const struct response *response, bool current, bool json)
 		puts("No lock is held.");
 	for (bool first = true; reader_left(&rows) > 0 && lock_row_decode(&rows, &row);
 	     first = false) {
+		row.lock.uid = uid_to_local(row.lock.uid);
 		if (json)
 			ctl_json_list_item(row_json(&row), first);
 		else
@@ -119,7 +121,7 @@ static int ctl_locks(struct ctl *ctl)
 	}
 	if (error || call.response.error) {
 		status = ctl_report_failure(ctl, &call);
-	} else {
+	} else if ((status = ids_fetch(ctl)) == CTL_DONE) {
 		if (r.flags & REQUEST_SERIAL)
 			ctl_message("warning: no quorum, so this list may be out of date: see "
 				    "tallyctl status");

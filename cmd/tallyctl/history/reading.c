@@ -5,6 +5,7 @@
 #include "cmd/tallyctl/history/search.h"
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/pager.h"
+#include "cmd/tallyctl/tree/ids.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -37,6 +38,9 @@ int reading_begin(struct ctl *ctl)
 		ctl->serial = true;
 		ctl->serial_endpoint = local.endpoint;
 	}
+	if (status == CTL_DONE &&
+	    !quorum_test.error) /* Otherwise the command reports the failure. */
+		status = ids_fetch(ctl);
 	/* The pager takes over standard error, where a search shows its progress. */
 	if (status == CTL_DONE && !o->log.follow && !search_requested(o))
 		pager_start(o);

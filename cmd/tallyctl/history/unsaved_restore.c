@@ -9,6 +9,7 @@
 #include "cmd/tallyctl/paste.h"
 #include "cmd/tallyctl/question.h"
 #include "cmd/tallyctl/service/node_config.h"
+#include "cmd/tallyctl/tree/ids.h"
 #include "cmd/tallyctl/tree/publish.h"
 
 #include <errno.h>
@@ -135,15 +136,19 @@ static int commit(struct ctl *ctl, const struct unsaved *u, const struct listing
 	return status == CTL_DONE && result->outcome.leased > 0 ? CTL_REFUSED : status;
 }
 
-int unsaved_restore(struct ctl *ctl, const struct unsaved *u, const char *path,
+int unsaved_restore(struct ctl *ctl, const struct unsaved *stored, const char *path,
 		    struct writer *content, uint64_t *revision)
 {
 	struct published result = {0};
 	struct listing now = {0};
 	const char *obstacle = NULL;
-	int status = CTL_DONE;
+	struct unsaved local = *stored, *u = &local;
+	int status = ids_fetch(ctl);
 
-	if (u->is_partial) {
+	local.writer = uid_to_local(stored->writer);
+	local.uid = uid_to_local(stored->uid);
+	local.gid = gid_to_local(stored->gid);
+	if (status == CTL_DONE && u->is_partial) {
 		ctl_message("warning: %.300s may be partial, because its writer had not finished",
 			    u->key);
 		status = question_ask(ctl, "Restore it anyway?");

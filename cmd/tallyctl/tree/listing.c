@@ -4,6 +4,7 @@
 #include "cmd/tallyctl/tree/listing.h"
 
 #include "base/alloc.h"
+#include "cmd/tallyctl/tree/ids.h"
 
 #include <sodium.h>
 #include <stdlib.h>
@@ -41,7 +42,11 @@ int listing_fetch(struct ctl *ctl, struct span path, uint64_t revision, uint64_t
 		span_copy(next, page->next);
 		client_call_done(&call);
 	} while (status == CTL_DONE && r.from.size > 0);
-	return status == CTL_DONE ? listing_index(out) : status;
+	if (status == CTL_DONE)
+		status = listing_index(out);
+	for (size_t i = 0; i < out->count && status == CTL_DONE; i++)
+		status = ids_localize(ctl, &out->items[i].entry);
+	return status;
 }
 
 static int listing_by_key(const void *a, const void *b)

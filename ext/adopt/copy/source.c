@@ -9,6 +9,7 @@
 #include "ext/adopt/copy/local.h"
 #include "cmd/tallyctl/locate/mount_table.h"
 #include "cmd/tallyctl/tree/diff.h"
+#include "cmd/tallyctl/tree/ids.h"
 #include "cmd/tallyctl/tree/publish.h"
 #include "store/command/command.h"
 #include "store/command/paths.h"
@@ -113,7 +114,7 @@ static int source_check_parent(struct ctl *ctl, const struct copy_options *o, st
 	const struct rpc_request r = {
 		.type = REQUEST_TREE, .key = key, .rev = s->revision, .flags = REQUEST_KEYS_ONLY};
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	const int status = ctl_call(ctl, &call, &r);
+	int status = ctl_call(ctl, &call, &r);
 	struct reader page = reader_over(call.response.text.data, call.response.text.size);
 	struct tree_entry e;
 
@@ -121,7 +122,7 @@ static int source_check_parent(struct ctl *ctl, const struct copy_options *o, st
 		tree_entry_decode(&page, &e);
 		if (page.failed || e.key.size != key.size || e.source != TREE_DIGESTS)
 			source_refuse_unsafe(o, s, key, "the node did not list this directory");
-		else
+		else if ((status = ids_localize(ctl, &e)) == CTL_DONE)
 			for (const char *const *top = o->paths; *top; top++)
 				source_check_above(o, s, &e, copy_files_find(&s->files, *top));
 	}

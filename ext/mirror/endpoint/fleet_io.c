@@ -4,11 +4,13 @@
 #include "base/clock.h"
 #include "ext/mirror/endpoint/fleet_io.h"
 #include "ext/mirror/fleet/relay.h"
+#include "ext/mirror/fleet/roster.h"
 #include "store/health/report.h"
 #include "store/replica/ext_io.h"
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
@@ -84,6 +86,28 @@ struct fleet_counts store_fleet_counts(struct store *s)
 		store_ext(s)->fleet, &(struct fleet_view){&labels, clock_mono_ns()}, revision);
 	labels_done(&labels);
 	return counts;
+}
+
+bool ext_find_old_mirror(struct store *s, char name[STORE_NAME_MAX])
+{
+	struct labels labels = {0};
+	struct writer records = {0};
+	struct registry_record record;
+	struct fleet_row row;
+	bool found = false;
+
+	labels_load(store_mvcc(s), &labels);
+	for (unsigned page = REGISTRY_TOKEN_PAGE + 1; labels.birth && page < REGISTRY_PAGES; page++)
+		registry_load(store_mvcc(s), page, &records);
+	for (struct reader r = reader_over(records.data, records.size);
+	     !found && registry_next(&r, &record);)
+		found = record.expires_ns == 0 && roster_runs_0_9_0(&record) &&
+			roster_row(&record, &row) && !labels_revoked(&labels, &row.label);
+	if (found)
+		memcpy(name, row.sender.name, STORE_NAME_MAX);
+	writer_free(&records);
+	labels_done(&labels);
+	return found;
 }
 
 static void relay_cb_send(void *ctx, uint64_t to, struct span payload)

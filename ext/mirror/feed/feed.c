@@ -12,6 +12,7 @@
 #include "store/mvcc/cut.h"
 #include "ext/mirror/feed/page.h"
 #include "store/mvcc/copy.h"
+#include "store/owners/accounts.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -85,6 +86,8 @@ struct feed {
 	struct feed_position head;
 	struct labels labels;
 	uint64_t labels_applied; /* The applied index at which `labels` was read, plus 1. */
+	struct writer accounts;  /* The table of accounts, which is as new as `head`. */
+	uint64_t accounts_stamp;
 
 	char members[FEED_MEMBERS_BYTES];
 	int64_t members_changed_ns;
@@ -165,6 +168,7 @@ void feed_free(struct feed *f)
 	page_free(&f->page);
 	labels_done(&f->labels);
 	writer_free(&f->labels_bytes);
+	writer_free(&f->accounts);
 	writer_free(&f->answer_head);
 	writer_free(&f->message);
 	free(f);
@@ -195,6 +199,9 @@ static void reply(struct feed *f, struct waiter *w, struct feed_answer *a)
 	}
 	if (a->status != FEED_REVOKED && w->request.type != 0 && needs_members(f, &w->request))
 		a->members = span_of_string(f->members);
+	a->has_accounts = a->status == FEED_OK && w->request.wants_accounts &&
+			  w->request.accounts_stamp != f->accounts_stamp;
+	a->accounts = span_of_writer(&f->accounts);
 	writer_clear(&f->answer_head);
 	feed_answer_encode_head(&f->answer_head, a);
 	exchange_seal_answer(&w->exchange, span_of_writer(&f->answer_head), a->items, &f->message);
@@ -665,6 +672,20 @@ static void begin_barrier(struct feed *f)
 
 /* --- one turn --- */
 
+static int refresh_accounts(struct feed *f)
+{
+	struct accounts *table = NULL;
+	uint64_t stamp;
+	int error = accounts_stamp(f->m, &stamp);
+
+	if (error || stamp == f->accounts_stamp || (error = accounts_load(f->m, &table)))
+		return error;
+	writer_set(&f->accounts, table->bytes.data, table->bytes.size);
+	f->accounts_stamp = accounts_stamp_of(span_of_writer(&f->accounts));
+	accounts_free(table);
+	return 0;
+}
+
 /* Reloads this node's status (`source`), newest revision (`head`) and revoked labels, in that
  * order. So the store is at least as new as the status says, and no revocation before `head` is
  * missed. Requests are refused while the labels can't be read. */
@@ -691,7 +712,7 @@ static void refresh(struct feed *f)
 		f->head.cluster_id = mvcc_cluster_id(f->m);
 		f->head.birth = labels.birth;
 	}
-	if (applied != f->labels_applied)
+	if (applied != f->labels_applied || refresh_accounts(f) != 0)
 		f->source.status = FEED_UNAVAILABLE;
 	f->round_wanted |= f->head.revision != before.revision || f->labels.version != version;
 	f->round_wanted &= !TAILQ_EMPTY(&f->polls);

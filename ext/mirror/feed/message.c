@@ -4,10 +4,11 @@
  *
  *   request   u8 format, u8 type, sender, position, u64 labels_version, u32 wait_ms,
  *             u8 wishes (1 everything, 2 deltas, 4 messages, 8 erasures, 16 the flag
- *             RECORD_DATABASE), cursor, bytes report
- *   answer    u8 format, u8 status, u8 flags (1 more, 2 stale, 4 members, 8 erasure), position,
- *             u64 compact_revision, u64 needs, i64 current_ns, cursor, bytes labels,
- *             bytes members and u64 erasure_id if their flags are set, items up to the end
+ *             RECORD_DATABASE, 32 accounts), cursor, bytes report, u64 accounts_stamp if wished
+ *   answer    u8 format, u8 status, u8 flags (1 more, 2 stale, 4 members, 8 erasure,
+ *             16 accounts), position, u64 compact_revision, u64 needs, i64 current_ns, cursor,
+ *             bytes labels; bytes members, u64 erasure_id and bytes accounts if their flags are
+ *             set; items up to the end
  *   sender    u64 id, u64 sequence, u64 revision, text name, text version
  *   position  u64 cluster_id, u64 birth, u64 revision, i64 time_ns
  *   cursor    u64 main, u32 sub, u32 part, bytes key
@@ -25,11 +26,13 @@
 #define FLAG_STALE 2u
 #define FLAG_MEMBERS 4u
 #define FLAG_ERASURE 8u
+#define FLAG_ACCOUNTS 16u
 #define WISH_EVERYTHING 1u
 #define WISH_DELTAS 2u
 #define WISH_MESSAGES 4u
 #define WISH_ERASURES 8u
 #define WISH_DATABASE_FLAG 16u
+#define WISH_ACCOUNTS 32u
 #define WISHES_TO_FOLLOW (WISH_DELTAS | WISH_MESSAGES | WISH_ERASURES)
 
 static uint64_t revision_decode(struct reader *r)
@@ -98,9 +101,12 @@ void feed_request_encode(struct writer *w, const struct feed_request *r)
 	writer_u32(w, r->wait_ms);
 	writer_u8(w, (r->everything ? WISH_EVERYTHING : 0) |
 			     (r->rejects_database_flag ? 0 : WISH_DATABASE_FLAG) |
+			     (r->wants_accounts ? WISH_ACCOUNTS : 0) |
 			     (r->type == FEED_FOLLOW ? WISHES_TO_FOLLOW : WISH_MESSAGES));
 	cursor_encode(w, &r->cursor);
 	writer_bytes(w, r->report.data, r->report.size);
+	if (r->wants_accounts)
+		writer_u64(w, r->accounts_stamp);
 }
 
 int feed_request_decode(struct span bytes, struct feed_request *out)
@@ -124,6 +130,8 @@ int feed_request_decode(struct span bytes, struct feed_request *out)
 	q.rejects_database_flag = !(wishes & WISH_DATABASE_FLAG);
 	cursor_decode(&r, &q.cursor);
 	q.report = reader_bytes(&r, FEED_REPORT_BYTES_MAX);
+	q.wants_accounts = wishes & WISH_ACCOUNTS;
+	q.accounts_stamp = q.wants_accounts ? reader_u64(&r) : 0;
 	if (r.failed || q.type < FEED_FOLLOW || q.type > FEED_REPORT)
 		return -EBADMSG;
 	if (q.type == FEED_FOLLOW && (wishes & WISHES_TO_FOLLOW) != WISHES_TO_FOLLOW)
@@ -138,7 +146,8 @@ void feed_answer_encode_head(struct writer *w, const struct feed_answer *a)
 	writer_u8(w, a->status);
 	writer_u8(w, (a->more ? FLAG_MORE : 0) | (a->stale ? FLAG_STALE : 0) |
 			     (a->members.size > 0 ? FLAG_MEMBERS : 0) |
-			     (a->erasure_id != 0 ? FLAG_ERASURE : 0));
+			     (a->erasure_id != 0 ? FLAG_ERASURE : 0) |
+			     (a->has_accounts ? FLAG_ACCOUNTS : 0));
 	position_encode(w, &a->position);
 	writer_u64(w, a->compact_revision);
 	writer_u64(w, a->needs);
@@ -149,6 +158,8 @@ void feed_answer_encode_head(struct writer *w, const struct feed_answer *a)
 		writer_bytes(w, a->members.data, a->members.size);
 	if (a->erasure_id != 0)
 		writer_u64(w, a->erasure_id);
+	if (a->has_accounts)
+		writer_bytes(w, a->accounts.data, a->accounts.size);
 }
 
 int feed_answer_decode(struct span bytes, struct feed_answer *out)
@@ -173,9 +184,12 @@ int feed_answer_decode(struct span bytes, struct feed_answer *out)
 		reader_fail(&r);
 	if ((flags & FLAG_ERASURE) && (a.erasure_id = reader_u64(&r)) == 0)
 		reader_fail(&r);
+	a.has_accounts = flags & FLAG_ACCOUNTS;
+	if (a.has_accounts)
+		a.accounts = reader_bytes(&r, FEED_ANSWER_BYTES_MAX);
 	a.items = reader_raw(&r, reader_left(&r));
 	if (!reader_done(&r) || a.status >= FEED_STATUSES ||
-	    flags > (FLAG_MORE | FLAG_STALE | FLAG_MEMBERS | FLAG_ERASURE))
+	    flags > (FLAG_MORE | FLAG_STALE | FLAG_MEMBERS | FLAG_ERASURE | FLAG_ACCOUNTS))
 		return -EBADMSG;
 	*out = a;
 	return 0;

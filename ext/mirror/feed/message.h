@@ -15,7 +15,8 @@
 #define FEED_VERSION_BYTES 16u
 /* The soft limit on the items of one answer, which may be slightly exceeded. */
 #define FEED_PAGE_BYTES (256u << 10)
-#define FEED_ANSWER_BYTES_MAX (1u << 20)
+/* Without the table of accounts, which mirrors of 0.9.0 never get, an answer is below 1 MiB. */
+#define FEED_ANSWER_BYTES_MAX (3u << 20)
 #define FEED_MEMBERS_BYTES (STORE_UPSTREAMS_MAX * STORE_ADDRESS_MAX)
 #define FEED_REPORT_BYTES_MAX (48u << 10)
 
@@ -89,6 +90,9 @@ struct feed_request {
 	bool rejects_database_flag; /* True for a mirror of 0.9.0 (RECORD_DATABASE). */
 	struct feed_cursor cursor;
 	struct span report; /* The content of a FEED_REPORT. */
+	/* True if the mirror wants the table of accounts, unless that has this stamp. */
+	bool wants_accounts;
+	uint64_t accounts_stamp;
 };
 
 struct feed_answer {
@@ -117,6 +121,10 @@ struct feed_answer {
 	/* The client= addresses of the members, in the form of mirror=, or nothing. Only a member
 	 * sends them: at the start of a connection, and after they have changed. */
 	struct span members;
+	/* The table of accounts (store/owners/accounts.h), which covers the items, and may be
+	 * empty. */
+	bool has_accounts;
+	struct span accounts;
 	struct span items; /* The records and blocks (item.h). */
 };
 

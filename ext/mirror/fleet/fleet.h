@@ -58,6 +58,7 @@ uint32_t fleet_report(struct fleet *f, const struct fleet_view *view, bool all, 
 bool fleet_find_unseen(struct fleet *f, int64_t now_ns, struct fleet_row *out);
 /* Records that the caller has dealt with this row, so that fleet_find_unseen skips it. */
 void fleet_mark_seen(struct fleet *f, const struct fleet_row *row);
+void fleet_mark_all_unseen(struct fleet *f);
 
 struct fleet_counts {
 	uint64_t mirrors;

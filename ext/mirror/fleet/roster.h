@@ -13,6 +13,7 @@
 struct registry_record roster_record(const struct fleet_row *row, struct writer *bytes);
 /* Decodes a record as a row that is older than any in a table. Returns false if it is malformed. */
 bool roster_row(const struct registry_record *record, struct fleet_row *out);
+bool roster_runs_0_9_0(const struct registry_record *record);
 /* Returns true if a row comes from a record, which means that no member has heard from the mirror
  * recently. */
 static inline bool roster_is_missing(const struct fleet_row *row)

@@ -313,6 +313,7 @@ void *follow_run(void *mirror)
 		subscriber_step(&f);
 	source_close(&f.source);
 	subscriber_drop_jump(&f);
+	writer_free(&f.accounts);
 	if (f.ended)
 		m->events.restart(m->events.ctx);
 	return NULL;

@@ -90,6 +90,7 @@ static int finish_jump(struct subscriber *f)
 
 	if (error)
 		return error;
+	subscriber_store_accounts(f, next);
 	if ((error = mirror_write_meta(next, &note, labels))) {
 		mvcc_close(next);
 		return error;

@@ -8,6 +8,7 @@
 #include "base/random.h"
 #include "ext/mirror/feed/feed.h"
 #include "ext/mirror/follow/room.h"
+#include "store/owners/accounts.h"
 
 #include <errno.h>
 #include <string.h>
@@ -152,6 +153,34 @@ static int take_labels(struct subscriber *f, const struct feed_answer *a)
 	return 0;
 }
 
+void subscriber_store_accounts(struct subscriber *f, struct mvcc *store)
+{
+	mvcc_begin(store, mvcc_applied(store) + 1, 0);
+	accounts_store(store, span_of_writer(&f->accounts));
+	mvcc_end(store, 0);
+}
+
+/* Stores the table of accounts before the records that use it. An upstream answers only if it has
+ * the mirror's revision, so even an older table covers all that the mirror has. */
+static int take_accounts(struct subscriber *f, struct span bytes)
+{
+	struct accounts *table = accounts_decode(bytes);
+	struct mirror *m = f->m;
+
+	if (!table)
+		return -EPROTO;
+	accounts_free(table);
+	writer_set(&f->accounts, bytes.data, bytes.size);
+	f->accounts_stamp = accounts_stamp_of(bytes);
+	if (subscriber_accepts_any(f))
+		return 0;
+	pthread_mutex_lock(&m->writing);
+	subscriber_store_accounts(f, m->mvcc);
+	mvcc_flush(m->mvcc); /* As in take_labels, an error is ignored. */
+	subscriber_end_writing(m);
+	return 0;
+}
+
 /* Sends a request, and adopts the members and revocations in an answer from the right cluster.
  * Returns -EINTR if a reloaded secret has changed the mirror's paths. */
 int subscriber_ask(struct subscriber *f, struct feed_request *r, struct feed_answer *a)
@@ -164,6 +193,8 @@ int subscriber_ask(struct subscriber *f, struct feed_request *r, struct feed_ans
 	r->labels_version = f->source.answers > 0 ? labels->version : 0;
 	if (subscriber_accepts_any(f))
 		r->position = (struct feed_position){0};
+	r->wants_accounts = true;
+	r->accounts_stamp = f->accounts_stamp;
 	int error = source_ask(&f->source, r, patience_ns, a);
 	if (error)
 		return error;
@@ -174,6 +205,8 @@ int subscriber_ask(struct subscriber *f, struct feed_request *r, struct feed_ans
 		(subscriber_accepts_any(f) && !f->jump) || is_same_cluster(&a->position, &expected);
 	if (fits && a->members.size > 0)
 		source_learn(&f->source, a->members);
+	if (fits && a->has_accounts && (error = take_accounts(f, a->accounts)))
+		return error;
 	if (fits)
 		return a->labels.size > 0 && (a->status == FEED_OK || !subscriber_accepts_any(f))
 			       ? take_labels(f, a)

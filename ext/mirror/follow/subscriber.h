@@ -46,6 +46,9 @@ struct subscriber {
 	uint64_t jump_bytes;
 	/* During the initial sync or a reset, the revoked labels of the new cluster. */
 	struct labels jump_labels;
+	/* The last table of accounts that an upstream has sent, for the store of the next jump. */
+	struct writer accounts;
+	uint64_t accounts_stamp;
 
 	bool checks;
 	bool check_is_next;
@@ -61,6 +64,9 @@ void subscriber_set_place(struct place *p, const struct feed_cursor *cursor);
 int64_t subscriber_jittered_time(int64_t around_ns);
 /* Wakes the watchers, releases the mutex `writing`, and completes waiting read barriers. */
 void subscriber_end_writing(struct mirror *m);
+
+/* Writes f->accounts to a store, without a flush. The caller must be that store's writer. */
+void subscriber_store_accounts(struct subscriber *f, struct mvcc *store);
 
 /* Discards a partly received revision. */
 void subscriber_drop_revision(struct subscriber *f);

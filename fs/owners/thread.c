@@ -1,0 +1,171 @@
+/* thread.c: the thread `owners` updates the map. Once a member has bound all its names, other nodes
+ * can't change its map, so the thread then wakes only when the accounts change. */
+#include "base/alloc.h"
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/thread.h"
+#include "fs/owners/internal.h"
+#include "store/owners/passwd.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <sys/inotify.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#define STARTING_MS 20
+#define RETRY_MS 200
+#define TIMER_MS 1000
+
+/* A file that is being rewritten must not make all its accounts nameless. */
+static void read_accounts(struct owners *o)
+{
+	bool whole;
+
+	account_files_watch(o);
+	struct accounts *local = passwd_read(passwd_paths, &whole);
+	if (whole || !o->local) {
+		accounts_free(o->local);
+		o->local = local;
+	} else {
+		accounts_free(local);
+	}
+}
+
+/* The thread's read of a file on this mount could wait for a queued request, which has locked the
+ * file's directory. So nothing is queued meanwhile. */
+static void read_remote_accounts(struct fs *fs)
+{
+	struct owners *o = fs->owners;
+
+	o->refusal = -EAGAIN;
+	owners_enter(fs, o->state, 0);
+	read_accounts(o);
+	o->refusal = 0;
+}
+
+/* Brings the map up to date. Returns 0, or the error for the requests that can't proceed. */
+static int refresh(struct fs *fs)
+{
+	struct owners *o = fs->owners;
+	bool outdated = true;
+
+	if (o->watch == WATCH_TIMER) {
+		read_remote_accounts(fs);
+	} else if (!o->local || account_files_changed(o)) {
+		o->state = MAX(o->state, OWNERS_READING);
+		read_accounts(o);
+	} else {
+		outdated = o->state != OWNERS_CURRENT || owners_table_changed(fs);
+	}
+	const int error = outdated ? owners_install(fs) : 0;
+	return error ? error : owners_update(fs);
+}
+
+static void report(struct owners *o, int error)
+{
+	if (error && error != o->logged_error && error != -ETIMEDOUT && error != -EINTR)
+		log_warn("cannot record this machine's accounts in the cluster, so creating files "
+			 "and "
+			 "changing owners can fail: %s",
+			 strerror(-error));
+	o->logged_error = error;
+}
+
+/* Until the node has caught up, its table may be partial. Requests wait as for a read barrier. */
+static void await_store(struct fs *fs)
+{
+	struct owners *o = fs->owners;
+	int64_t end_ns = clock_mono_ns() + fs->settings->timeout_ns;
+
+	while (!store_complete(fs->store) && !o->stopping) {
+		poll(NULL, 0, STARTING_MS);
+		if (clock_mono_ns() < end_ns && !store_cut_off(fs->store))
+			continue;
+		owners_enter(fs, OWNERS_CLOSED, -ETIMEDOUT);
+		end_ns = clock_mono_ns() + fs->settings->timeout_ns;
+	}
+}
+
+static int sleep_ms(struct fs *fs, int error)
+{
+	const struct owners *o = fs->owners;
+	const bool may_start = !store_mirror(fs->store) && o->table && o->table->count == 0 &&
+			       store_owners_mode(fs->store) == OWNERS_BY_NAME;
+
+	if (error || may_start || o->invalidate_ns)
+		return RETRY_MS;
+	return o->follows_table || o->watch != WATCH_INOTIFY ? TIMER_MS : -1;
+}
+
+static void *run(void *ctx)
+{
+	struct fs *fs = ctx;
+	struct owners *o = fs->owners;
+	struct pollfd fds[] = {{.fd = o->wake_fd, .events = POLLIN}, {.events = POLLIN}};
+
+	o->tid = gettid();
+	await_store(fs);
+	while (!o->stopping) {
+		const int error = refresh(fs);
+		if (o->stopping)
+			break;
+		if (error == -EINTR && !store_cut_off(fs->store))
+			continue;
+		report(o, error);
+		owners_enter(fs,
+			     !error       ? OWNERS_CURRENT
+			     : o->has_map ? OWNERS_BINDING
+					  : OWNERS_CLOSED,
+			     error == 0 || error == -ETIMEDOUT || error == -ENOSPC ? error : -EIO);
+		/* A reply from the old map may have passed the first invalidation. */
+		if (o->invalidate_ns && clock_mono_ns() >= o->invalidate_ns) {
+			owners_invalidate(fs);
+			o->invalidate_ns = 0;
+		}
+		fds[1].fd = o->watch == WATCH_INOTIFY ? o->inotify_fd : -1;
+		if (poll(fds, 2, sleep_ms(fs, error)) > 0 && fds[0].revents)
+			eventfd_read(o->wake_fd, &(eventfd_t){0});
+	}
+	return NULL;
+}
+
+void owners_init(struct fs *fs)
+{
+	struct owners *o = fs->owners = xcalloc(1, sizeof(*o));
+
+	o->state = OWNERS_CLOSED;
+	o->tid = -1;
+	pthread_mutex_init(&o->lock, NULL);
+	STAILQ_INIT(&o->waiters);
+	o->inotify_fd = inotify_init1(IN_CLOEXEC | IN_NONBLOCK);
+	o->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	if (account_files_may_block(fs))
+		return;
+	read_accounts(o);
+	if (store_complete(fs->store))
+		owners_install(fs);
+}
+
+int owners_start(struct fs *fs)
+{
+	struct owners *o = fs->owners;
+	const int error = o->wake_fd < 0 ? -EMFILE : thread_start(&o->thread, "owners", run, fs);
+
+	o->runs = !error;
+	return error;
+}
+
+void owners_stop(struct fs *fs)
+{
+	struct owners *o = fs->owners;
+
+	if (!o->runs)
+		return;
+	o->stopping = true;
+	eventfd_write(o->wake_fd, 1);
+	pthread_join(o->thread, NULL);
+	o->runs = false;
+}

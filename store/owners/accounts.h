@@ -1,0 +1,112 @@
+/* accounts.h: lists of accounts, and the replicated table that binds their names to cluster IDs.
+ *
+ * Records, commands and ACLs hold "cluster IDs" instead of a machine's user and group IDs. The
+ * table gives each name one for good. It is empty until the cluster starts to go by names, and
+ * also records the conversion of the numbers that were stored before (README.md).
+ *
+ * A list is a sequence of: u8 kind, varint number, varint length, the name. */
+#ifndef TALLY_STORE_OWNERS_ACCOUNTS_H
+#define TALLY_STORE_OWNERS_ACCOUNTS_H
+
+#include "store/mvcc/mvcc.h"
+
+#define FORMAT_OWNER_NAMES MVCC_FORMAT_11
+#define ACCOUNTS_BYTES_MAX (1u << 20)
+#define ACCOUNTS_COMMAND_BYTES_MAX (384u << 10) /* A list of this size fits into a log entry. */
+#define ACCOUNT_NAME_MAX 255u
+
+/* Only the IDs from 1 to this one are translated: not root, nobody, or subordinate IDs. */
+#define ID_LAST 65533u
+/* The cluster IDs of names whose number was taken begin here. */
+#define ID_SPARE 2100000000u
+/* Added to a local ID without a name, if its number is the cluster ID of a local account. */
+#define ID_NAMELESS 2101000000u
+/* Added to a cluster ID without a local account, if its number is another account's here. */
+#define ID_STAND_IN 2102000000u
+/* Added to the IDs of a node with owners=numbers, if other members go by names. */
+#define ID_NUMBERED 2103000000u
+/* Added to an old number whose owner the conversion could not determine. */
+#define ID_UNDECIDED 2104000000u
+
+enum account_kind {
+	ACCOUNT_USER,
+	ACCOUNT_GROUP,
+	/* The cluster had the member `name` when it started to go by names. */
+	ACCOUNT_MEMBER,
+	/* The member `name` has completed its search for numbers to convert. */
+	ACCOUNT_CONVERTED,
+	/* Only apply adds the remaining kinds. */
+	ACCOUNT_SWITCHED, /* The member `name` stored local IDs up to the revision `number`. */
+	ACCOUNT_START,    /* The cluster started to go by names after the revision `number`. */
+	ACCOUNT_SETTLED,  /* From the revision `number` on, all files have cluster IDs. */
+	/* The members meant different accounts by the user or group ID `number`, or by all IDs if
+	 * that is 0. */
+	ACCOUNT_DISPUTED_USER,
+	ACCOUNT_DISPUTED_GROUP,
+	ACCOUNT_KINDS
+};
+
+struct account {
+	enum account_kind kind;
+	uint64_t number;
+	struct span name;
+};
+
+/* A set of user and group IDs up to ID_LAST. */
+struct id_set {
+	uint8_t bits[2][ID_LAST / 8 + 1];
+};
+
+static inline bool id_is_translated(uint64_t id)
+{
+	return id >= 1 && id <= ID_LAST;
+}
+
+static inline bool id_set_has(const struct id_set *s, enum account_kind kind, uint64_t id)
+{
+	return id_is_translated(id) && s->bits[kind][id / 8] & 1 << id % 8;
+}
+
+void id_set_add(struct id_set *s, enum account_kind kind, uint64_t id);
+
+/* A decoded list. */
+struct accounts {
+	struct writer bytes;
+	struct account *all; /* Sorted by kind and name. The names point into `bytes`. */
+	size_t count;
+	struct id_set numbers; /* The numbers of the users and groups. */
+	struct id_set disputed;
+};
+
+void accounts_add(struct writer *list, enum account_kind kind, uint64_t number, struct span name);
+/* Decodes a copy of a list. The first entry for a name counts. Returns NULL if it is malformed. */
+struct accounts *accounts_decode(struct span list);
+void accounts_free(struct accounts *a); /* `a` may be NULL. */
+/* Returns the entry for a name, or NULL. */
+struct account *accounts_find(const struct accounts *a, enum account_kind kind, struct span name);
+/* Returns the number of ACCOUNT_START or ACCOUNT_SETTLED, or 0 if the table is empty. */
+uint64_t accounts_revision(const struct accounts *table, enum account_kind kind);
+/* Returns whether each ACCOUNT_MEMBER also has an entry of this kind. */
+bool accounts_all_members_have(const struct accounts *table, enum account_kind kind);
+/* Returns whether a node stores cluster IDs, and not its local ones. */
+bool accounts_translate_on(const struct accounts *table, const char *node);
+/* Appends as many entries of `wanted` whose names `table` lacks as fit into one command. */
+void accounts_missing(const struct accounts *table, const struct accounts *wanted,
+		      struct writer *out);
+
+/* Reads the table of a store. Returns 0, -EBADMSG, or an error of mvcc.h. */
+int accounts_load(struct mvcc *m, struct accounts **out);
+/* Stores an encoded table. Call it between mvcc_begin and mvcc_end. */
+void accounts_store(struct mvcc *m, struct span table);
+/* Returns a value that changes with the table, and is 0 for an empty one. */
+uint64_t accounts_stamp_of(struct span table);
+/* Gets the stamp of a store's table, without reading the table. Returns an error of mvcc.h. */
+int accounts_stamp(struct mvcc *m, uint64_t *out);
+
+/* The metadata value with this prefix and a member's name has what that member's numbers meant
+ * before it switched: u8 1 for owners=numbers or else 0, and the list of its accounts. */
+#define ACCOUNTS_OF_MEMBER "accounts/"
+/* Appends a metadata value to `out`, if it exists. Returns 0 or an error of mvcc.h. */
+int accounts_read_meta(struct mvcc *m, const char *name, struct writer *out);
+
+#endif
