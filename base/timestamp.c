@@ -43,18 +43,22 @@ static bool take_char(const char **at, const char *set)
 	return found;
 }
 
-/* Takes a whole word, or an abbreviation of at least three letters if `may_be_short`. */
-static bool take_word(const char **at, const char *word, bool may_be_short)
+/* Takes a word of at least `fewest` letters with which `name` begins. */
+static bool take_abbreviation(const char **at, const char *name, size_t fewest)
 {
 	size_t size = 0;
 
 	while (isalpha((unsigned char)(*at)[size]))
 		size++;
-	if (size == 0 || strncasecmp(*at, word, size) != 0 ||
-	    (word[size] && (!may_be_short || size < 3)))
+	if (size == 0 || size < fewest || strncasecmp(*at, name, size) != 0)
 		return false;
 	*at += size;
 	return true;
+}
+
+static bool take_word(const char **at, const char *word)
+{
+	return take_abbreviation(at, word, strlen(word));
 }
 
 /* Takes at least `fewest` digits, and leaves those beyond `most`. */
@@ -158,13 +162,13 @@ static bool take_name(const char **at, struct typed_time *t)
 		     {"gmt", ZONE, 0}};
 
 	for (int i = 0; i < 12; i++)
-		if (take_word(at, months[i], /*may_be_short=*/true))
+		if (take_abbreviation(at, months[i], /*fewest=*/3))
 			return strchr(" ,", **at) && set_part(t, MONTH, i);
 	for (int i = 0; i < 7; i++)
-		if (take_word(at, weekdays[i], /*may_be_short=*/true))
+		if (take_abbreviation(at, weekdays[i], /*fewest=*/3))
 			return set_part(t, WEEKDAY, i);
 	for (size_t i = 0; i < sizeof(words) / sizeof(*words); i++)
-		if (take_word(at, words[i].word, /*may_be_short=*/false))
+		if (take_word(at, words[i].word))
 			return set_part(t, words[i].part, words[i].value);
 	return false;
 }
@@ -173,7 +177,7 @@ static bool take_local_name(const char **at, struct typed_time *t)
 {
 	tzset();
 	for (int i = 0; i < 2 && !t->local_name; i++)
-		if (take_word(at, tzname[i], /*may_be_short=*/false))
+		if (take_word(at, tzname[i]))
 			return (t->local_name = tzname[i]) != NULL;
 	return false;
 }
@@ -183,7 +187,7 @@ static bool read_parts(const char *at, enum timestamp_zone zone, struct typed_ti
 {
 	const unsigned *has = t->count;
 
-	t->last = take_word(&at, "last", /*may_be_short=*/false);
+	t->last = take_word(&at, "last");
 	while (*(at += strspn(at, " ,\t\r\n")))
 		if (!take_date(&at, t) && !take_clock(&at, t) && !take_offset(&at, t) &&
 		    !take_lone_number(&at, t) && !take_name(&at, t) &&
@@ -254,8 +258,7 @@ static const char *subtract_local_offset(const struct typed_time *t, int64_t *se
 static bool parse_age(const char *at, int64_t *age_ns)
 {
 	char text[256];
-	const bool one = take_word(&at, "last", false) || take_word(&at, "a", false) ||
-			 take_word(&at, "an", false);
+	const bool one = take_word(&at, "last") || take_word(&at, "a") || take_word(&at, "an");
 
 	take_char(&at, "-");
 	if ((one && fnmatch(" [a-z]*", at, FNM_CASEFOLD) != 0) ||

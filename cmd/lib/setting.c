@@ -6,6 +6,7 @@
 #include <string.h>
 
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
+#define NO_BREAK_SPACE "\xc2\xa0"
 
 static bool matches(const char *text, const char *pattern)
 {
@@ -76,6 +77,8 @@ const char *setting_check_pattern(const char *pattern)
 		return "it is too long for a name";
 	if (strchr(pattern, '/'))
 		return "a pattern matches names at any depth, not paths: leave out the slash";
+	if (strstr(pattern, NO_BREAK_SPACE) || strstr(pattern, BYTE_ORDER_MARK))
+		return "it has an invisible character, as from a web page: type it again";
 	/* Word processors make quotes in the range U+2018 to U+201F. */
 	if (matches(pattern, "@([\"'`]*|*[\"'`])") || strncmp(pattern, "\xe2\x80", 2) == 0)
 		return "the quotes would be part of the name: leave them out";

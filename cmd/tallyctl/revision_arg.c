@@ -28,7 +28,7 @@ bool revision_arg_parse(const char *text, struct revision_arg *out)
 	*out = (struct revision_arg){.revision = p.shape == PATH_REVISION ? p.number : 0};
 	if (p.shape == PATH_REVISION)
 		return out->revision > 0;
-	if (p.now)
+	if (strcasecmp(bare, "now") == 0)
 		return true;
 	/* Only the path's reader knows an age that is out of range. */
 	if (!timestamp_parse(bare, now_ns, as_path ? TIMESTAMP_UTC : TIMESTAMP_LOCAL, &t) &&
@@ -47,6 +47,8 @@ const char *revision_arg_advice(const char *text)
 {
 	if (fnmatch("?([0-9])[0-9][-./]?([0-9])[0-9][-./][0-9][0-9]*", text, FNM_EXTMATCH) == 0)
 		return "the order of day and month is ambiguous: write the date as 2026-11-22";
+	if (fnmatch("*:[0-9][0-9]* [A-Z][A-Z][A-Z]*", text, 0) == 0)
+		return "the only zone names are UTC and your own: give an offset such as +01:00";
 	return "write " REVISION_ARG_EXAMPLES;
 }
 
@@ -95,8 +97,10 @@ int revision_arg_read(struct ctl *ctl, const char *text, struct revision_arg *ou
 			    : CTL_DONE;
 }
 
+enum second_edge { SECOND_START, SECOND_END };
+
 /* Asks for the revision at the start or the end of the argument's second. */
-static int resolve(struct ctl *ctl, const char *text, bool at_end, uint64_t *revision)
+static int resolve(struct ctl *ctl, const char *text, enum second_edge edge, uint64_t *revision)
 {
 	struct revision_arg parsed;
 	const int status = revision_arg_read(ctl, text, &parsed);
@@ -111,20 +115,20 @@ static int resolve(struct ctl *ctl, const char *text, bool at_end, uint64_t *rev
 				 strchr(text, 'Z') ? TIMESTAMP_UTC : TIMESTAMP_LOCAL, now);
 		return ctl_refuse("%s is in the future: it is now %s", text, now);
 	}
-	return ask_revision(ctl, parsed.revision, at_end ? parsed.end_ns : parsed.time_ns,
-			    revision);
+	return ask_revision(ctl, parsed.revision,
+			    edge == SECOND_END ? parsed.end_ns : parsed.time_ns, revision);
 }
 
 int revision_arg_resolve(struct ctl *ctl, const char *text, uint64_t *revision)
 {
-	return resolve(ctl, text, /*at_end=*/true, revision);
+	return resolve(ctl, text, SECOND_END, revision);
 }
 
 int revision_arg_first(struct ctl *ctl, const char *text, uint64_t *revision)
 {
 	if (ctl_number_parse(text + (text[0] == PATH_MARK), revision))
 		return CTL_DONE;
-	const int status = resolve(ctl, text, /*at_end=*/false, revision);
+	const int status = resolve(ctl, text, SECOND_START, revision);
 	++*revision;
 	return status;
 }

@@ -1,5 +1,5 @@
 /* The syntax of EnvironmentFile=. It differs from sh's: blanks may surround the "=", CR ends a
- * line, nothing is expanded, and a quote or "#" inside an unquoted value is an ordinary character. */
+ * line, nothing is expanded, and a quote or "#" inside an unquoted value is not special. */
 #include "cmd/tallyctl/service/env_file.h"
 
 #include "base/escape.h"
@@ -120,7 +120,7 @@ bool env_file_next(struct env_file *f, struct env_line *out)
 	writer_u8(&f->value, '\0');
 	out->value = (const char *)f->value.data;
 	out->text = (struct span){start, (size_t)(end - start)};
-	/* To systemd, the mark begins a name, so a comment after it is harmless only without "=". */
+	/* To systemd, the mark begins a name, so only a line without "=" may follow it. */
 	if (start != f->at && memchr(start, '=', out->text.size))
 		out->problem =
 			"systemd does not skip the byte order mark (BOM): save the file without";

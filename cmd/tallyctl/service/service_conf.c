@@ -41,7 +41,7 @@ static void normalize_path(char path[PATH_MAX])
 
 	mount_table_read(&mounts);
 	if (path[0] && path_walk(&mounts, path, NS_PER_S, LINKS_TRUSTED, real) == 0)
-		strcpy(path, real);
+		memcpy(path, real, strlen(real) + 1);
 	mount_table_free(&mounts);
 }
 

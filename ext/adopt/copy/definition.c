@@ -35,7 +35,7 @@ static void compute_wanted(struct definition *d)
 	if (d->common.problem[0] || d->own.problem[0])
 		copy_options_fail(&d->wanted, "%s",
 				  d->common.problem[0] ? d->common.problem : d->own.problem);
-	copy_options_check(&d->wanted);
+	copy_options_complete(&d->wanted);
 }
 
 void definition_parse(struct definition *d, const char *member)

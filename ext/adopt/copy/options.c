@@ -14,7 +14,6 @@
 #include "ext/adopt/copy/names.h"
 #include "cmd/tallyctl/service/service_conf.h"
 #include "store/command/command.h"
-#include "store/command/definitions.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -173,10 +172,8 @@ static bool check_command(struct copy_options *o, const char *command)
 	return true;
 }
 
-bool copy_options_check(struct copy_options *o)
+bool copy_options_complete(struct copy_options *o)
 {
-	const char *wrong, *unit;
-
 	if (!o->edits_text)
 		o->edits_text = "keep";
 	if (!o->max_time_text)
@@ -190,6 +187,19 @@ bool copy_options_check(struct copy_options *o)
 	    o->max_time_ns > INT64_MAX / 2)
 		return copy_options_fail(o, "max-time must be a duration such as 30s, not \"%s\"",
 					 o->max_time_text);
+	if (!copy_edits_parse(o->edits_text, &o->edits))
+		return copy_options_fail(o, "edits must be keep, publish or revert, not \"%s\"",
+					 o->edits_text);
+	o->edits_text = edits_words[o->edits];
+	return check_paths(o) && !o->problem[0];
+}
+
+bool copy_options_check(struct copy_options *o)
+{
+	const char *wrong, *unit;
+
+	if (!copy_options_complete(o))
+		return false;
 	for (const char *const *pattern = o->excludes; *pattern; pattern++)
 		if ((wrong = setting_check_pattern(*pattern)))
 			return copy_options_fail(o, "exclude = %s: %s", *pattern, wrong);
@@ -197,14 +207,8 @@ bool copy_options_check(struct copy_options *o)
 		if (strpbrk(unit, "," SETTING_BLANKS))
 			return copy_options_fail(o, "\"%s\" is not one unit: give each separately",
 						 unit);
-	if (!check_command(o, o->test) || !check_command(o, o->command) ||
-	    !check_command(o, o->verify))
-		return false;
-	if (!copy_edits_parse(o->edits_text, &o->edits))
-		return copy_options_fail(o, "edits must be keep, publish or revert, not \"%s\"",
-					 o->edits_text);
-	o->edits_text = edits_words[o->edits];
-	return check_paths(o) && !o->problem[0];
+	return check_command(o, o->test) && check_command(o, o->command) &&
+	       check_command(o, o->verify);
 }
 
 /* --- reading --- */
@@ -340,16 +344,6 @@ static int read_text(const char *file, struct writer *out)
 	return error;
 }
 
-/* Returns true if a " #" that is_literal has kept can't be part of the adopted path. */
-static bool has_comment_in_place(const struct copy_options *o)
-{
-	char id[COPY_ID_BYTES];
-
-	if (o->paths[0] && strstr(o->paths[0], " #"))
-		return strcmp(copy_id_of_path(o->paths[0], id), o->id) != 0;
-	return o->name && strstr(o->name, " #");
-}
-
 /* Returns false only if the file is missing. Any error, including that, goes to out->problem. */
 bool copy_options_read(const char *id, struct copy_options *out)
 {
@@ -368,9 +362,6 @@ bool copy_options_read(const char *id, struct copy_options *out)
 		if (strchr(text, '\r') && !strchr(text, '\n'))
 			copy_options_fail(out, "its line ends are carriage returns");
 		parse_text(out, file_keys, (char *)out->text.data);
-		if (has_comment_in_place(out))
-			copy_options_fail(
-				out, "a comment after the path or name needs a blank after its #");
 		if (path_trust_content(file, &why) < 0)
 			copy_options_fail(out, "%s", why.text);
 	}

@@ -97,6 +97,9 @@ void copy_options_free(struct copy_options *o);
 /* Returns false unless `text` is "keep", "publish" or "revert". */
 bool copy_edits_parse(const char *text, enum copy_edits *out);
 /* Fills in the defaults, and returns true if the options are valid. Otherwise sets o->problem. */
+bool copy_options_complete(struct copy_options *o);
+/* Works like copy_options_complete, and also refuses patterns, units and commands that would not
+ * work as meant. A definition is exempt, so that `adopt --all` can still correct it. */
 bool copy_options_check(struct copy_options *o);
 /* Sets o->problem, unless it is set already. Returns false. */
 bool copy_options_fail(struct copy_options *o, const char *format, ...)

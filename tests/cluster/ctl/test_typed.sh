@@ -57,7 +57,7 @@ a_file_whose_name_reads_as_a_time_can_be_undone() {
 a_quoted_pattern_excludes_and_a_list_is_refused() {
 	mkdir app
 	echo one | tee app/conf >app/a.key
-	expect_failure 2 'a list' ctl1 adopt $PWD/app --name app --no-service --exclude '*.key,*.pem'
+	expect_failure 2 'a list' ctl1 adopt $PWD/app --no-service --exclude '*.key,*.pem'
 	quietly ctl1 adopt $PWD/app --name app --no-service --exclude "'*.key'"
 	expect_words conf ls $m1/app
 }

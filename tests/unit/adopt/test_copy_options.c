@@ -59,6 +59,7 @@ static void what_would_not_work_as_meant_is_refused(void **state)
 		{PLACE "exclude = '*.a' '*.b'", "line 4: text follows"},
 		{PLACE "exclude = '*.a", "not closed"},
 		{PLACE "exclude = \xe2\x80\x9c*.a\xe2\x80\x9d", "quotes"},
+		{PLACE "exclude =\xc2\xa0*.a", "invisible"},
 		{PLACE "exclude = *.{a,b}", "braces"},
 		{PLACE "exclude = .*\\.key$", "regular expression"},
 		{PLACE "exclude = ssl/*.key", "not paths"},

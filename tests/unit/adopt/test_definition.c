@@ -295,11 +295,23 @@ static void recipe_is_remembered_until_the_commands_change(void **state)
 	assert_null(d.common.recipes[0]);
 }
 
+/* An older version has accepted this pattern. */
+static void all_corrects_a_pattern_that_is_now_refused(void **state)
+{
+	(void)state;
+	given("exclude = *.a,*.b\n[n2]", "exclude = *.a\nexclude = *.b\n");
+	assert_string_equal(d.wanted.problem, "");
+	assert_int_equal(merge(SCOPE_ALL, /*typed=*/0), 0);
+	assert_true(copy_options_check(&o));
+	assert_false(copy_options_lists(d.common.excludes, "*.a,*.b"));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_teardown(name, clean_up)
 	const struct CMUnitTest tests[] = {
 		TEST(plain_adopt_takes_the_common_options_and_its_own),
+		TEST(all_corrects_a_pattern_that_is_now_refused),
 		TEST(first_adopt_cannot_change_the_definition_by_default),
 		TEST(typed_option_changes_the_definition_and_the_rest_is_taken),
 		TEST(repeating_a_local_option_leaves_it_local),
