@@ -3,6 +3,7 @@
 #include "fs/fuse/caller.h"
 
 #include "base/alloc.h"
+#include "store/owners/id_map.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -104,6 +105,7 @@ static struct caller_status caller_read_status(pid_t thread, uint32_t uid)
 		status.hidden = errno == ENOENT || errno == EPERM || errno == EACCES;
 		return status;
 	}
+	uid = uid_to_local(uid);
 	while (getline(&line, &size, f) > 0) {
 		/* The real uid counts too, because access(2) checks as the real user. */
 		if (strncmp(line, "Groups:", 7) == 0 && (fsuid == uid || real == uid))
@@ -128,7 +130,7 @@ static bool caller_next_group(char **at, uint32_t *gid)
 {
 	char *from = *at;
 
-	*gid = from ? (uint32_t)strtoul(from, at, 10) : 0;
+	*gid = from ? gid_to_cluster((uint32_t)strtoul(from, at, 10)) : 0;
 	return *at != from;
 }
 
@@ -222,6 +224,6 @@ bool caller_is_capable(uint32_t uid, pid_t thread, const struct record *r, unsig
 	if (!(status.capabilities & enough))
 		return false;
 	return caller_shares_user_namespace(thread) ||
-	       (namespace_has_id(thread, "uid_map", r->uid) &&
-		namespace_has_id(thread, "gid_map", r->gid));
+	       (namespace_has_id(thread, "uid_map", uid_to_local(r->uid)) &&
+		namespace_has_id(thread, "gid_map", gid_to_local(r->gid)));
 }

@@ -15,6 +15,7 @@
 #include "store/ext.h"
 #include "store/mvcc/cost.h"
 #include "store/mvcc/cut.h"
+#include "store/owners/id_map.h"
 #include "store/retention/retention.h"
 #include "store/tables/draft.h"
 #include "store/tables/ledger.h"
@@ -66,7 +67,7 @@
  * their writes may force history to be compacted. */
 static bool quota_is_privileged(const struct admission *a, uint32_t uid)
 {
-	return uid == 0 || uid == a->own_uid;
+	return uid == 0 || uid == uid_to_cluster(a->own_uid);
 }
 
 /* --- disk space --- */
@@ -518,6 +519,7 @@ static bool admission_sets_times(const struct command *c)
 	case COMMAND_HOLD_END:
 	case COMMAND_AUTH:
 	case COMMAND_LABEL:
+	case COMMAND_ACCOUNTS:
 	case COMMAND_LEASE_GRANT:
 	case COMMAND_LEASE_REVOKE:
 	case COMMAND_LEASE_EXPIRE:
