@@ -17,13 +17,14 @@ static int changes_decode(struct changes *c)
 	const struct response *page = &c->call.response;
 
 	c->all = xcalloc((size_t)page->kvs_count + 1, sizeof(*c->all));
-	for (; c->count < page->kvs_count; c->count++) {
-		const struct kv *kv = &page->kvs[c->count];
+	for (uint32_t i = 0; i < page->kvs_count; i++) {
+		const struct kv *kv = &page->kvs[i];
 		struct name_change *change = &c->all[c->count];
 		if (change_decode(kv->value, change) != 0 || kv->message.size > MVCC_MESSAGE_MAX)
 			return ctl_refuse("the node sent a malformed list of changes");
 		if (change->author.own_save)
 			change->message = kv->message;
+		c->count += c->lists_first_kept || !change_is_first_kept(change);
 	}
 	c->more = page->flags & PROTOCOL_MORE;
 	c->revision = page->revision;
