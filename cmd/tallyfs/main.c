@@ -113,6 +113,7 @@ static const char usage[] =
 	"                        override the default nosuid and nodev\n"
 	"  history=users|all|off\n"
 	"                        who may open old versions (users, i.e. no services)\n"
+	"  owners=names|numbers  what a file's owner goes by on other machines (names)\n"
 	"  noacl                 ignore POSIX ACLs on this mount\n"
 	"  auto_unmount          unmount automatically if the daemon is killed\n"
 	"  rev_mark=C            the character that marks revisions and control files (@)\n"

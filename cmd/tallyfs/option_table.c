@@ -213,6 +213,15 @@ static int set_history(struct options *o, const struct option_rule *r, const cha
 	return 0;
 }
 
+static int set_owners(struct options *o, const struct option_rule *r, const char *value,
+		      struct error *why)
+{
+	if (!value || (strcmp(value, "names") != 0 && strcmp(value, "numbers") != 0))
+		return option_reject(why, r->name, "must be names or numbers");
+	o->store.owners_by_number = strcmp(value, "numbers") == 0;
+	return 0;
+}
+
 static int set_name(struct options *o, const struct option_rule *r, const char *value,
 		    struct error *why)
 {
@@ -412,6 +421,8 @@ const struct option_rule option_table[] = {
 	{"max_threads", set_max_threads, AT(max_threads), OPTION_INHERITED, "4"},
 	{"max_read", set_max_read, AT(max_read), OPTION_INHERITED},
 	{"history", set_history, .preset = "users", .value = "users|all|off"},
+	{"owners", set_owners, .flags = OPTION_INHERITED, .preset = "names",
+	 .value = "names|numbers"},
 	{"rev_mark", set_rev_mark, AT(rev_mark), OPTION_INHERITED},
 	{0},
 };

@@ -5,6 +5,7 @@
 #include "base/numbers.h"
 #include "base/shell_word.h"
 #include "store/datadir.h"
+#include "store/owners/node.h"
 #include "store/replica/history_io.h"
 #include "store/replica/internal.h"
 #include "store/replica/metrics.h"
@@ -489,6 +490,7 @@ void store_status_text(struct store *s, struct writer *out)
 	if (s->config.leased)
 		writer_line(out, "read_lease: %s",
 			    read_lease_is_valid(&s->read_lease, &(uint64_t){0}) ? "held" : "none");
+	store_owners_status(s, out);
 	if (s->mirror) {
 		mirror_status_text(s->mirror, out);
 		return;

@@ -494,6 +494,17 @@ static void status_print_activity(struct ctl *history, const struct overview *v,
 	       bytes < 1024 ? "" : "iB");
 }
 
+/* Says what keeps an upgraded cluster from giving files to names instead of numbers. */
+static void status_print_owners(struct span status)
+{
+	static const char waits[] = "numbers, until ";
+	char owners[256];
+
+	ctl_status_field(status, "owners", owners, sizeof(owners));
+	if (strncmp(owners, waits, strlen(waits)) == 0)
+		printf("\nThe owners of files go by %s.\n", owners);
+}
+
 static void status_print_text(struct ctl *ctl, struct client_call *call, const struct overview *v,
 			      const struct followers *followers)
 {
@@ -505,6 +516,7 @@ static void status_print_text(struct ctl *ctl, struct client_call *call, const s
 	if (!ctl->options->verbose)
 		status_print_activity(followers->history, v, call->response.text);
 	followers_print(followers, FOLLOWERS_MIRRORS);
+	status_print_owners(call->response.text);
 	status_rollbacks(call, NULL);
 }
 

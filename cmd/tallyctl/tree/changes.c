@@ -4,6 +4,7 @@
 
 #include "base/alloc.h"
 #include "base/timestamp.h"
+#include "cmd/tallyctl/tree/ids.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -12,7 +13,7 @@
 #include <sys/stat.h>
 
 /* Decodes the response into c->all, and records where the next page starts. */
-static int changes_decode(struct changes *c)
+static int changes_decode(struct ctl *ctl, struct changes *c)
 {
 	const struct response *page = &c->call.response;
 
@@ -24,6 +25,12 @@ static int changes_decode(struct changes *c)
 			return ctl_refuse("the node sent a malformed list of changes");
 		if (change->author.own_save)
 			change->message = kv->message;
+		int status =
+			change->author.uid || change->author.login_uid ? ids_fetch(ctl) : CTL_DONE;
+		for (int side = OLD; side < SIDES && status == CTL_DONE; side++)
+			status = ids_localize(ctl, &change->entry[side]);
+		if (status != CTL_DONE)
+			return status;
 		c->count += c->lists_first_kept || !change_is_first_kept(change);
 	}
 	c->more = page->flags & PROTOCOL_MORE;
@@ -43,7 +50,7 @@ int changes_fetch(struct ctl *ctl, struct changes *c)
 							   .limit = c->limit,
 							   .query = c->query});
 	return error || c->call.response.error ? ctl_report_failure(ctl, &c->call)
-					       : changes_decode(c);
+					       : changes_decode(ctl, c);
 }
 
 void changes_done(struct changes *c)
@@ -96,6 +103,8 @@ struct author changes_with_names(const struct author *a)
 {
 	struct author whole = *a;
 
+	whole.uid = uid_to_local(a->uid);
+	whole.login_uid = uid_to_local(a->login_uid);
 	changes_complete_name(whole.uid, whole.user);
 	if (whole.login_uid != 0)
 		changes_complete_name(whole.login_uid, whole.login);
