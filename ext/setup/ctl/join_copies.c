@@ -94,12 +94,13 @@ static int name_orphan(struct ctl *ctl, const struct listing_item *old, struct s
 {
 	const struct span name = old->entry.key;
 	const size_t model = (size_t)(strstr(key, COPY_VARIANT) - key) + strlen(COPY_VARIANT);
+	char text[COPY_KEY_BYTES];
 
 	(void)ctl, (void)owner;
-	ctl_message("warning: the variant %.*s belongs to a former member; if this machine "
-		    "replaces it, run: tallyctl join --replace %.*s",
-		    (int)name.size, (const char *)name.data, (int)(name.size - model),
-		    (const char *)name.data + model);
+	span_copy_string(text, name);
+	ctl_message("warning: the variant %s belongs to a former member; if this machine "
+		    "replaces it, run: tallyctl join --replace %s",
+		    text, shell_word(text + model).text);
 	return CTL_DONE;
 }
 
@@ -256,7 +257,7 @@ int join_retire_replaced(struct setup *s)
 	if (status != CTL_DONE)
 		ctl_message("this machine does not have the copies of %s yet; to finish, run: "
 			    "tallyctl join --replace %s",
-			    h.model, h.model);
+			    h.model, shell_word(h.model).text);
 	return status;
 }
 
