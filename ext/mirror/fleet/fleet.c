@@ -226,6 +226,7 @@ static void fleet_merge(struct fleet *f, const struct fleet_row *row, uint64_t p
 	const struct fleet_row known = entry_row(e, now_ns);
 	if (fleet_row_is_newer(row, &known)) {
 		if (fleet_row_is_silent(&known) ||
+		    strcmp(row->sender.version, known.sender.version) != 0 ||
 		    memcmp(row->label.stamps, known.label.stamps, sizeof(known.label.stamps))) {
 			e->reported = e->seen = false;
 			f->first_unseen = MIN(f->first_unseen, e->slot);
@@ -466,6 +467,16 @@ void fleet_mark_seen(struct fleet *f, const struct fleet_row *row)
 	struct entry *e = entry_find(f, row);
 	if (e)
 		e->seen = true;
+	pthread_mutex_unlock(&f->mutex);
+}
+
+void fleet_mark_all_unseen(struct fleet *f)
+{
+	pthread_mutex_lock(&f->mutex);
+	for (uint32_t i = 0; i < f->slots_count; i++)
+		if (f->slots[i].entry)
+			f->slots[i].entry->seen = false;
+	f->first_unseen = 0;
 	pthread_mutex_unlock(&f->mutex);
 }
 
