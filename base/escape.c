@@ -43,7 +43,8 @@ size_t escape_printable_size(const unsigned char *p, size_t left)
 {
 	size_t size = escape_utf8_size(p, left);
 	const unsigned c = escape_code_point(p, size);
-	/* Unicode's bidirectional controls and line separators reorder or split the text around them. */
+	/* Unicode's bidirectional controls and line separators reorder or split the text around
+	 * them. */
 	const bool moves_text = c == 0x061c || c == 0x200e || c == 0x200f ||
 				(c >= 0x2028 && c <= 0x202e) || (c >= 0x2066 && c <= 0x2069);
 

@@ -2,7 +2,8 @@
  * or a log.
  *
  * A character is printable if it is valid UTF-8 and no control character (C0, DEL, C1, or one of
- * Unicode's for the direction of text). The locale does not matter. Any thread may call these functions. */
+ * Unicode's for the direction of text). The locale does not matter. Any thread may call these
+ * functions. */
 #ifndef TALLY_BASE_ESCAPE_H
 #define TALLY_BASE_ESCAPE_H
 

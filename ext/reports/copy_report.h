@@ -70,9 +70,9 @@ static inline bool copy_report_is_overflow(const struct copy_report *w)
 /* Copies a message to `out`, and ends it with "..." if it does not fit. A suggested command is
  * dropped rather than cut, because the rest could name a parent directory. */
 void copy_report_fit_message(char *out, size_t out_size, const char *message);
-/* Sorts and encodes a list. If it exceeds `bytes_max`, messages are truncated. If that is not enough,
- * the healthiest copies are replaced by one placeholder: a stopped copy of the whole tree, whose
- * message says that some were omitted. A list of COPY_REPORTS_MAX gets it too. */
+/* Sorts and encodes a list. If it exceeds `bytes_max`, messages are truncated. If that is not
+ * enough, the healthiest copies are replaced by one placeholder: a stopped copy of the whole tree,
+ * whose message says that some were omitted. A list of COPY_REPORTS_MAX gets it too. */
 void copy_reports_encode(struct copy_report *list, size_t count, size_t bytes_max,
 			 struct copy_reports *out);
 /* Decodes the next report. Returns false at the end, or at a malformed one. */

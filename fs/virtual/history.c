@@ -67,7 +67,8 @@ static int save_is_edit(struct save_walk *w, const struct save *s, struct past_r
 	return 0;
 }
 
-/* Finds the revision before the last `back` edits below a directory, as `tallyctl rollback` does. */
+/* Finds the revision before the last `back` edits below a directory, as `tallyctl rollback`
+ * does. */
 static int revision_saves_back(const struct request *rq, struct span key, uint64_t back,
 			       uint64_t *rev)
 {

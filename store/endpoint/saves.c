@@ -128,8 +128,8 @@ static int saves_revision(struct save_walk *w, struct answer *out)
 	return error;
 }
 
-/* Returns the revision that wrote a file's oldest version, which a cut has kept at `floor`. Returns 0
- * if that revision is compacted, or has changed only attributes. */
+/* Returns the revision that wrote a file's oldest version, which a cut has kept at `floor`. Returns
+ * 0 if that revision is compacted, or has changed only attributes. */
 static uint64_t saves_kept_since(struct mvcc *m, struct span key, uint64_t floor)
 {
 	struct record r = {0};

@@ -69,7 +69,8 @@ static uint64_t local_file_number(const struct stat *st)
 		       : 0;
 }
 
-/* Refuses a file above the node's max_file=, unless the cluster already has one of this size there. */
+/* Refuses a file above the node's max_file=, unless the cluster already has one of this size
+ * there. */
 static int local_check_size(const struct local_tree *tree, const struct tree_entry *e)
 {
 	struct overview v;

@@ -158,8 +158,8 @@ static bool has_crlf(const struct writer *text)
 	return end && end > text->data && end[-1] == '\r';
 }
 
-/* Reads the output of diff3 from `fd`, and gives its markers the line end `newline`. Returns true if
- * the last line is a marker. */
+/* Reads the output of diff3 from `fd`, and gives its markers the line end `newline`. Returns true
+ * if the last line is a marker. */
 static bool read_merged(int fd, const char *newline, struct writer *out)
 {
 	FILE *stream = fdopen(dup(fd), "r");

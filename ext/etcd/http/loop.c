@@ -274,7 +274,8 @@ static void loop_begin_stop(struct etcd_task *task)
 	}
 }
 
-/* Returns true while a call waits for the store. One that only waits for its client does not count. */
+/* Returns true while a call waits for the store. One that only waits for its client does not
+ * count. */
 static bool conn_owes_answer(const struct conn *c)
 {
 	const struct call *call;
@@ -287,8 +288,8 @@ static bool conn_owes_answer(const struct conn *c)
 	return c->flushing;
 }
 
-/* Continues a stop: ends the calls that could last forever, and closes idle connections. At the time
- * limit it closes all. The port of metrics= has no writes to answer, so it does not wait. */
+/* Continues a stop: ends the calls that could last forever, and closes idle connections. At the
+ * time limit it closes all. The port of metrics= has no writes to answer, so it does not wait. */
 static void loop_drain(struct http_server *s)
 {
 	const bool is_over = s->pages_only || s->now_ns - s->draining_ns >= ETCD_DRAIN_S * NS_PER_S;

@@ -43,8 +43,8 @@ struct http_server;
 int http_server_start(struct store *store, const struct http_config *config,
 		      struct http_server **out, struct error *why);
 /* Refuses new connections, answers the calls in flight for up to ETCD_DRAIN_S, cancels the rest,
- * and frees the server, which may be NULL. The store must still be running. Cancelling takes at most
- * the timeout of the store. */
+ * and frees the server, which may be NULL. The store must still be running. Cancelling takes at
+ * most the timeout of the store. */
 void http_server_stop(struct http_server *server);
 
 #endif

@@ -265,8 +265,8 @@ static void fleet_merge_copies(struct fleet *f, const struct fleet_row *row, uin
 	if (!e || sequence <= e->copies_sequence)
 		return;
 	e->copies_sequence = sequence;
-	/* Mirrors are not trusted, so long lists share a budget. Beyond it, only the start of a list
-	 * is kept, which has the worst reports. */
+	/* Mirrors are not trusted, so long lists share a budget. Beyond it, only the start of a
+	 * list is kept, which has the worst reports. */
 	if (f->copies_bytes - e->copies.size + copies.size > LONG_COPIES_BYTES_MAX)
 		copies.size = MIN(copies.size, COPY_REPORTS_SHORT_BYTES);
 	f->copies_bytes += copies.size - e->copies.size;

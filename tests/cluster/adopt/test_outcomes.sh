@@ -371,11 +371,11 @@ doctor_says_that_the_same_files_work_elsewhere() {
 	eventually eval "on 2 doctor | grep -q 'the same files work on n1'"
 }
 
-# Set COPIES=200 and EDITS=25 for the full size.
+# The reports of these copies take more than 1,024 bytes.
 # TEST: cluster_up 3 timeout=30s
 many_copies_are_all_reported_and_no_rejection_is_missed() {
 	mkdir etc1 etc2 etc3
-	for k in $(seq ${COPIES:-25}); do
+	for k in $(seq 25); do
 		name=a-unit-with-a-rather-long-name-$k.service
 		echo good >etc1/$name
 		for n in 1 2 3; do
@@ -384,8 +384,8 @@ many_copies_are_all_reported_and_no_rejection_is_missed() {
 		done
 	done
 	eventually on 1 status >/dev/null
-	expect_equal ${COPIES:-25} $(on 3 status | grep -c '^a-unit.* ok .* n1 n2 n3$')
-	for i in $(seq ${EDITS:-3}); do
+	expect_equal 25 $(on 3 status | grep -c '^a-unit.* ok .* n1 n2 n3$')
+	for i in 1 2 3; do
 		export VISUAL="sed -i s/.*/bad$i/"
 		expect_failure 4 "n2: $name: failed" on 1 edit $PWD/etc1/$name
 		expect_failure 1 "n2: $name: failed" on 3 status

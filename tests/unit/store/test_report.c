@@ -108,8 +108,8 @@ static void member_report_decode_allows_new_fields_but_not_bad_sizes(void **stat
 	writer_free(&w);
 }
 
-/* For older nodes, the reports must fit into 1024 bytes. The mark of an overflow is a last report with
- * the outcome STOPPED. */
+/* For older nodes, the reports must fit into 1024 bytes. The mark of an overflow is a last report
+ * with the outcome STOPPED. */
 static void copy_reports_put_failures_first_and_mark_an_overflow(void **state)
 {
 	static struct copy_report list[COPY_REPORTS_MAX];
