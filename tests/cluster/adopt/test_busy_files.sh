@@ -5,9 +5,10 @@
 on_change_runs_although_a_file_keeps_being_touched() {
 	mkdir $m1/up
 	(while :; do touch $m1/up/heartbeat; sleep 0.1; done) &
-	pids=$!
+	toucher=$!
 	$ctl --endpoints $d1 on-change up --settle 3s -- sh -c "ls $m1/up >rendered" >said 2>&1 &
-	trap "kill $pids $!; wait" EXIT
+	watcher=$!
+	trap 'kill $toucher $watcher; wait' EXIT
 	eventually grep -q watching said
 	echo 1 >$m1/up/real
 	eventually grep -qsx real rendered

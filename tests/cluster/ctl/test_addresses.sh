@@ -8,7 +8,8 @@ each_address_of_a_name_is_tried() {
 	port=$CLIENT_PORT_a
 	python3 -c "import socket, time
 s = socket.create_server(('127.0.0.3', $port)); open('ready', 'w'); time.sleep(600)" &
-	trap "kill $!; $ctl leave --yes --endpoints $PWD/data >/dev/null 2>&1; wait" EXIT
+	server=$!
+	trap 'kill $server; $ctl leave --yes --endpoints $PWD/data >/dev/null 2>&1; wait' EXIT
 	$ctl --timeout 30s init $PWD/shared --name a --no-service --data data --config conf \
 		--address 127.0.0.1:$RAFT_PORT_a -o client=127.0.0.4:$port >said 2>&1
 	echo v >shared/k
