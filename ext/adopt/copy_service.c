@@ -4,6 +4,7 @@
 #include "ext/adopt/copy_service.h"
 
 #include "base/clock.h"
+#include "base/escape.h"
 #include "base/shell_word.h"
 #include "cmd/tallyctl/command.h"
 #include "ext/adopt/copy/copies.h"
@@ -46,13 +47,26 @@ static bool uses_unit(const struct ctl *ctl, const struct copy_options *o)
 	       service_conf_find(&node, serves_endpoint, o->node);
 }
 
+static bool is_utf8(const char *text)
+{
+	for (size_t size; *text; text += size)
+		if (!(size = escape_utf8_size((const unsigned char *)text, strlen(text))))
+			return false;
+	return true;
+}
+
 int copy_service_check(const struct ctl *ctl, const struct copy_options *o)
 {
 	char unit[COPY_UNIT_BYTES];
 	const size_t size = strlen(copy_service_unit(o->paths[0], unit)) + strlen("-repair");
 
-	if (size <= UNIT_NAME_MAX || !uses_unit(ctl, o) || service_is_enabled(unit))
+	if ((size <= UNIT_NAME_MAX && is_utf8(o->paths[0])) || !uses_unit(ctl, o) ||
+	    service_is_enabled(unit))
 		return CTL_DONE;
+	if (size <= UNIT_NAME_MAX) /* Such a unit would make `systemctl list-units` fail. */
+		return ctl_refuse("%s is not valid UTF-8, which systemd requires: rename it, or "
+				  "adopt a directory above it",
+				  o->paths[0]);
 	return ctl_refuse("%s is too long for systemd: the name of its unit would have %zu bytes, "
 			  "and the limit is %u; adopt a directory above it, or use --no-service",
 			  o->paths[0], size, UNIT_NAME_MAX);
