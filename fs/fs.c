@@ -29,12 +29,14 @@
 #include "fs/ops/ops.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/locks/mirror_locks.h"
+#include "fs/owners/owners.h"
 #include "fs/virtual/servers.h"
 #include "fs/writeback/held_save.h"
 #include "fs/writeback/part.h"
 #include "fs/writeback/revalidate.h"
 #include "fs/writeback/writeback.h"
 #include "fs/virtual/watch_stream.h"
+#include "store/owners/id_map.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -105,8 +107,8 @@ static void claim_root(struct fs *fs)
 	struct command c = request_command(rq, COMMAND_SETATTR);
 	c.ino = MVCC_ROOT_INO;
 	c.set.mask = SET_UID | SET_GID;
-	c.set.uid = geteuid();
-	c.set.gid = getegid();
+	c.set.uid = uid_to_cluster(geteuid());
+	c.set.gid = gid_to_cluster(getegid());
 	request_submit(rq, &c, root_claimed);
 }
 
@@ -386,6 +388,7 @@ static int mount_once(struct store *s, const struct fs_config *config, struct fs
 	directories_init(fs);
 	fs_locks_init(fs);
 	int error = keep_open(fs, why);
+	owners_init(fs);
 	permission_set_followed(fs, mvcc_revision(fs->mvcc));
 	if (!error)
 		error = mount_session(fs, why);
@@ -427,11 +430,17 @@ static int receive_request(void *ctx, struct fuse_buf *request)
 			: fuse_session_receive_buf(fs->session, request);
 }
 
+static void process_without_keeper(struct fs *fs, void *ctx, const struct fuse_buf *request)
+{
+	if (owners_admit(fs, request, process_without_keeper, ctx) == ADMITTED)
+		fuse_session_process_buf(fs->session, request);
+}
+
 static void process_request(void *ctx, const struct fuse_buf *request)
 {
 	struct fs *fs = ctx;
 
-	fs->keep ? keep_process(fs, request) : fuse_session_process_buf(fs->session, request);
+	fs->keep ? keep_process(fs, request) : process_without_keeper(fs, NULL, request);
 }
 
 /* Runs the worker threads until the mount ends, or one of the blocked signals `ends` arrives. */
@@ -447,14 +456,19 @@ int fs_serve(struct fs *fs, const sigset_t *ends)
 	held_save_start(fs);
 	if (keep_inherits(fs))
 		keep_resume_requests(fs);
-	int error = workers_serve(&(struct workers_config){.session = fs->session,
-							   .count = fs->config.max_threads,
-							   .end_fd = end_fd,
-							   .ordered = awaited_releases(fs),
-							   .started = begin_serving,
-							   .receive = receive_request,
-							   .process = process_request,
-							   .ctx = fs});
+	int error = owners_start(fs);
+	if (error) {
+		close(end_fd);
+		return error;
+	}
+	error = workers_serve(&(struct workers_config){.session = fs->session,
+						       .count = fs->config.max_threads,
+						       .end_fd = end_fd,
+						       .ordered = awaited_releases(fs),
+						       .started = begin_serving,
+						       .receive = receive_request,
+						       .process = process_request,
+						       .ctx = fs});
 	if (read(end_fd, &received, sizeof(received)) > 0)
 		log_info("signal %u: shutting down", received.ssi_signo);
 	else
@@ -510,6 +524,7 @@ bool fs_unmount(struct fs *fs)
 {
 	int64_t end_ns = clock_mono_ns() + fs->settings->timeout_ns + 2 * RELEASE_WAIT_NS;
 
+	owners_stop(fs);
 	inotify_stop(fs->inotify);
 	event_thread_stop(revalidate_thread(fs));
 	bool handed_over = fs->keep && !fs->keeps_mountpoint && keep_hand_over(fs, end_ns);
@@ -518,6 +533,7 @@ bool fs_unmount(struct fs *fs)
 	fs->ending = true;
 	if (handed_over)
 		return !connection_has_calls(fs);
+	owners_fail(fs);
 	keep_release(fs);
 	/* Send closed files and appends first, so that a stuck request cannot delay them. */
 	writeback_send_complete(fs);
@@ -539,6 +555,7 @@ void fs_free(struct fs *fs)
 {
 	if (!fs)
 		return;
+	owners_stop(fs);
 	dentry_inval_end_waits(fs);
 	offload_end(fs);
 	/* Repeat this after fs_unmount, as the offload thread may have added a blocked @watch read
@@ -560,6 +577,7 @@ void fs_free(struct fs *fs)
 	inodes_done(&fs->inodes);
 	fs_locks_free(fs);
 	keep_free(fs);
+	owners_free(fs);
 	fs_sync_free(fs);
 	fs_cache_free(fs);
 	fs_fuse_free(fs);

@@ -265,7 +265,7 @@ static int ctl_doctor(struct ctl *ctl)
 			     endpoint.name);
 		doctor_check_cluster(ctl, &f, &overview, &config);
 	}
-	findings_skip(&f, "history saves locks", NEEDS_ANSWER);
+	findings_skip(&f, "history owners saves locks", NEEDS_ANSWER);
 	check_backups(&f, &config, &overview);
 	if (local) {
 		check_machine(&f, &config, answers);

@@ -15,6 +15,7 @@
 #include "fs/fuse/connection.h"
 #include "fs/fuse/subprocess.h"
 #include "fs/ops/directory.h"
+#include "fs/owners/owners.h"
 #include "fs/writeback/held_save.h"
 #include "fs/writeback/writeback.h"
 
@@ -217,6 +218,14 @@ static int refusal_of(struct fs *fs, const struct fuse_in_header *in)
 	return is_old ? -ECANCELED : 0;
 }
 
+static bool slot_process(struct fs *fs, struct request_slot *slot, const struct fuse_buf *request);
+
+static void slot_retry(struct fs *fs, void *slot, const struct fuse_buf *request)
+{
+	if (slot_process(fs, slot, request))
+		slot_free(fs->keep, slot);
+}
+
 /* Runs the handler of a request. Returns true if no struct request needs the slot any more. */
 static bool slot_process(struct fs *fs, struct request_slot *slot, const struct fuse_buf *request)
 {
@@ -228,6 +237,13 @@ static bool slot_process(struct fs *fs, struct request_slot *slot, const struct 
 	if (error) {
 		handover_reply(fuse_session_fd(fs->session), slot->in.unique, error);
 		return true;
+	}
+	/* The slot keeps the local IDs. The next daemon can run a queued request. */
+	const enum admittance admittance = owners_admit(fs, request, slot_retry, slot);
+	if (admittance != ADMITTED) {
+		if (buffer)
+			atomic_store_explicit(&buffer->slot, 0, memory_order_release);
+		return admittance == ADMIT_REFUSED;
 	}
 	if (slot->in.opcode == FUSE_CREATE || slot->in.opcode == FUSE_UNLINK)
 		*reservation_of(slot) = 0;

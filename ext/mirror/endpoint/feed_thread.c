@@ -58,6 +58,7 @@ struct feed_thread {
 	bool revised;      /* The store has a new revision. */
 	bool watching;     /* A new revision must wake the thread. */
 	bool stopping;
+	uint32_t format; /* The format of the cluster when the mirrors were last registered. */
 };
 
 #define THREAD_OF(pointer, field)                                                                  \
@@ -228,6 +229,10 @@ static int64_t register_next_mirror(struct feed_thread *t, int64_t now_ns)
 	pthread_mutex_unlock(&t->lock);
 	if (due_ns > now_ns)
 		return due_ns;
+	/* A member of 0.9.0 may have removed the version from a record. */
+	if (t->format != store_format(t->store))
+		fleet_mark_all_unseen(fleet);
+	t->format = store_format(t->store);
 	while (fleet_find_unseen(fleet, now_ns, &t->recorded)) {
 		if (begin_registration(t))
 			return now_ns + RECORD_PAUSE_NS;

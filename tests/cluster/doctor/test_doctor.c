@@ -110,9 +110,10 @@ static void run_with_doctor_output(const char *script, const char *out)
 /* Requires a line for each check that docs/reference/monitoring.md lists. */
 static void assert_all_checks_are_listed(void)
 {
-	static const char *const checks[] = {"node",   "keys",  "addresses", "majority", "health",
-					     "clocks", "disks", "versions",  "options",  "mount",
-					     "voters", "saves", "locks",     "history",  "inotify"};
+	static const char *const checks[] = {"node",    "keys",    "addresses", "majority",
+					     "health",  "clocks",  "disks",     "versions",
+					     "options", "mount",   "voters",    "saves",
+					     "locks",   "history", "inotify",   "owners"};
 
 	for (size_t i = 0; i < sizeof(checks) / sizeof(*checks); i++)
 		assert_printed(formatted("^(ok|skipped|warning|fault) +%s +[^ ]", checks[i]));
