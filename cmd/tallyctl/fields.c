@@ -26,8 +26,9 @@ static const char *const names[VALUE_TYPES] = {
 		"dropped_reasons edits endpoint error event format hash health health_code history "
 		"history_code id joined "
 		"kept key kind label leader lease left line local login max_time message mode "
-		"mountpoint name node owner path read_lease reason remedy result revoked role "
-		"state test to token type upstream user value verdict verify version warning what",
+		"mountpoint name node owner owners path read_lease reason remedy result revoked "
+		"role state test to token type upstream user value verdict verify version warning "
+		"what",
 	[VALUE_TIME] = "deadline expires mtime time",
 	[VALUE_OBJECT] = "mirror mirrors new old status",
 	[VALUE_NUMBERS] = "unconfirmed",

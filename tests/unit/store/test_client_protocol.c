@@ -212,6 +212,7 @@ static void request_writes_is_true_only_for_modifying_requests(void **state)
 		[REQUEST_MEMBER_DOWN] = true,
 		[REQUEST_COMPACT] = true,
 		[REQUEST_CUT] = true,
+		[REQUEST_BIND] = true,
 		[REQUEST_LEASE_GRANT] = true,
 		[REQUEST_LEASE_REVOKE] = true,
 		[REQUEST_LEASE_KEEPALIVE] = true,
@@ -245,7 +246,7 @@ static void request_type_numbers_are_stable(void **state)
 		"member add,member promote,member remove,move-leader,snapshot,token,log,tree,"
 		"revision,draft,member-update,saves,mirror reset,mirror issue,mirror key,"
 		"mirror revoke,mirror list,register,registry,etcd-auth,etcd-auth disable,locks,"
-		"member down,cut plan,cut,");
+		"member down,cut plan,cut,accounts,bind,owner survey,");
 	writer_free(&names);
 }
 
@@ -254,10 +255,12 @@ static void mirror_serves_only_reads_and_its_own_reset(void **state)
 {
 	(void)state;
 	static const bool served[REQUEST_TYPES] = {
-		[REQUEST_GET] = true,          [REQUEST_LOG] = true,   [REQUEST_SAVES] = true,
-		[REQUEST_TREE] = true,         [REQUEST_WATCH] = true, [REQUEST_STATUS] = true,
-		[REQUEST_REVISION] = true,     [REQUEST_FLEET] = true, [REQUEST_HEALTH] = true,
-		[REQUEST_MIRROR_RESET] = true,
+		[REQUEST_GET] = true,      [REQUEST_LOG] = true,
+		[REQUEST_SAVES] = true,    [REQUEST_TREE] = true,
+		[REQUEST_WATCH] = true,    [REQUEST_STATUS] = true,
+		[REQUEST_REVISION] = true, [REQUEST_FLEET] = true,
+		[REQUEST_HEALTH] = true,   [REQUEST_MIRROR_RESET] = true,
+		[REQUEST_ACCOUNTS] = true, [REQUEST_OWNER_SURVEY] = true,
 	};
 	for (uint8_t type = 1; type < REQUEST_TYPES; type++)
 		if (request_info(type) != request_info(0))
