@@ -43,7 +43,7 @@ SIM_WRAP  := malloc calloc realloc reallocarray free strdup strndup mkdtemp mkos
 	raft_new raft_restore raft_ready raft_read raft_stored raft_status trim_point \
 	mvcc_begin mvcc_end mvcc_put_meta mvcc_put_block mvcc_keep_block mvcc_stage_put \
 	mvcc_replace leases_revoke apply_entry apply_share_leases apply_share_locks \
-	backend_commit backend_rewrite committer_request host_port_resolve \
+	backend_commit backend_rewrite committer_request host_port_resolve_next \
 	mvcc_cut sweep_step pack_unpack mvcc_dump_open
 
 # cmocka 2.0 deprecates assert_in_range, but cmocka 1.1 lacks its successors.

@@ -17,7 +17,7 @@
 /* As in link.c, a new connection gets this time for its first sign of life. */
 #define GREETING_NS (2 * SECOND)
 
-int __wrap_host_port_resolve(const char *text, char *numeric);
+int __wrap_host_port_resolve_next(const char *text, unsigned turn, char *numeric);
 
 /* Identifies a connection, also after its slot has been used again. */
 struct connection_id {
@@ -179,8 +179,9 @@ void feed_links_machine_died(struct machine *m, enum death how)
 
 /* --- link.h, where a link's descriptor is the slot of its connection --- */
 
-int __wrap_host_port_resolve(const char *text, char *numeric)
+int __wrap_host_port_resolve_next(const char *text, unsigned turn, char *numeric)
 {
+	(void)turn;
 	memcpy(numeric, text, strlen(text) + 1);
 	return 0;
 }

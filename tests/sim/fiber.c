@@ -13,7 +13,7 @@
 #include <ucontext.h>
 
 #define FIBERS_MAX 256u
-#define STACK_BYTES ((size_t)512 << 10)
+#define STACK_BYTES ((size_t)2 << 20)
 #define LOCALS_MAX 512u
 #define STRAY_IN 4 /* About one turn in this many skips the thread that has waited longest. */
 
