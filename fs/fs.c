@@ -27,6 +27,7 @@
 #include "fs/locks/part.h"
 #include "fs/ops/directory.h"
 #include "fs/ops/ops.h"
+#include "fs/leased/leased_file.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/locks/mirror_locks.h"
 #include "fs/owners/owners.h"
@@ -324,6 +325,8 @@ static int start_threads(struct fs *fs)
 		error = dentry_inval_start(fs);
 	if (!error)
 		error = offload_start(fs);
+	if (!error)
+		error = leased_files_start(fs);
 	if (!error && keep_inherits(fs))
 		keep_revalidate(fs); /* Correct what the kernel cached under the last daemon. */
 	return error ? error : revalidate_start(fs);
@@ -387,6 +390,7 @@ static int mount_once(struct store *s, const struct fs_config *config, struct fs
 	fs_sync_init(fs);
 	directories_init(fs);
 	fs_locks_init(fs);
+	leased_files_init(fs);
 	int error = keep_open(fs, why);
 	owners_init(fs);
 	permission_set_followed(fs, mvcc_revision(fs->mvcc));
@@ -531,8 +535,10 @@ bool fs_unmount(struct fs *fs)
 	streams_end(fs->streams);
 	fs_locks_stop(fs);
 	fs->ending = true;
-	if (handed_over)
+	if (handed_over) {
+		leased_files_stop(fs);
 		return !connection_has_calls(fs);
+	}
 	owners_fail(fs);
 	keep_release(fs);
 	/* Send closed files and appends first, so that a stuck request cannot delay them. */
@@ -545,6 +551,7 @@ bool fs_unmount(struct fs *fs)
 	writeback_stop(fs);
 	drain_requests(fs, 0, end_ns);
 	held_save_stop(fs);
+	leased_files_revoke(fs, end_ns);
 	const struct timespec until = attr_time(end_ns);
 	lock_lease_end(lock_lease_of(fs), &until);
 	detach_mount(fs);
@@ -571,6 +578,7 @@ void fs_free(struct fs *fs)
 	if (fs->session)
 		connection_free(fs);
 	fuse_set_log_func(NULL);
+	leased_files_free(fs);
 	handles_drop(fs);
 	directories_free(fs);
 	streams_free(fs->streams);

@@ -11,7 +11,9 @@
 #include "fs/inode/path.h"
 
 #include <errno.h>
+#include <grp.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
@@ -196,6 +198,25 @@ static int set_degraded(struct options *o, const struct option_rule *r, const ch
 	if (!value || (strcmp(value, "fail") != 0 && strcmp(value, "serial") != 0))
 		return option_reject(why, r->name, "must be fail or serial");
 	*(bool *)field_of(o, r, sizeof(bool)) = strcmp(value, "serial") == 0;
+	return 0;
+}
+
+/* The daemon follows /etc/group itself. NSS can hang, so it is not asked for the default group. */
+static int set_app_group(struct options *o, const struct option_rule *r, const char *value,
+			 struct error *why)
+{
+	if (set_text(o, r, value, why))
+		return -EINVAL;
+	const bool is_number = value[strspn(value, "0123456789")] == '\0';
+	const struct group *group =
+		is_number || strcmp(value, r->preset) == 0 ? NULL : getgrnam(value);
+	const uint64_t id = is_number ? strtoull(value, NULL, 10) : group ? group->gr_gid : 0;
+	if (((is_number || group) && id == 0) || id >= UINT32_MAX || strpbrk(value, ": \t\n"))
+		return option_reject(why, r->name,
+				     "must be the name or ID of a group other than root");
+	o->app_gid = (uint32_t)id;
+	if (is_number)
+		o->app_group[0] = '\0';
 	return 0;
 }
 
@@ -421,6 +442,7 @@ const struct option_rule option_table[] = {
 	{"max_threads", set_max_threads, AT(max_threads), OPTION_INHERITED, "4"},
 	{"max_read", set_max_read, AT(max_read), OPTION_INHERITED},
 	{"history", set_history, .preset = "users", .value = "users|all|off"},
+	{"app_group", set_app_group, AT(app_group), .preset = "tallyfs-apps", .value = "GROUP"},
 	{"owners", set_owners, .flags = OPTION_INHERITED, .preset = "names",
 	 .value = "names|numbers"},
 	{"rev_mark", set_rev_mark, AT(rev_mark), OPTION_INHERITED},

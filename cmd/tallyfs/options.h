@@ -62,6 +62,8 @@ struct options {
 	uint32_t max_read; /* The size limit for a FUSE read request, or 0 for no limit. */
 	char rev_mark;
 	enum fs_history history;
+	char app_group[256]; /* A group's name, or empty if the option has a number. */
+	uint32_t app_gid;    /* That number, or the ID of a group other than the default, or 0. */
 	bool inotify;
 	char data[PATH_MAX];
 	char mountpoint[PATH_MAX]; /* The mount point. It is empty with the option nomount. */

@@ -24,6 +24,7 @@ struct change {
 	enum { NO_CHANGE, MAKES, REMOVES, RENAMES, SETS } what;
 	struct inode *inode, *new_parent;
 	const char *name, *new_name;
+	char base[NAME_MAX + 1]; /* Holds new_name if the target is NAME@if@REV. */
 	bool exchanges;
 	/* The revision that has made the change, or 0, and the inode number of its file. */
 	struct rev found;
@@ -59,6 +60,11 @@ static void change_parse(struct change *c)
 	}
 	c->inode = kept_inode_find(c->fs, c->slot->in.nodeid);
 	c->new_parent = c->what == RENAMES ? kept_inode_find(c->fs, rename->newdir) : NULL;
+	if (c->new_parent && entry_parse(c->fs, c->new_parent, c->new_name).shape == PATH_IF) {
+		snprintf(c->base, sizeof(c->base), "%s", c->new_name);
+		entry_cut_to_base(c->fs, c->new_parent, c->base);
+		c->new_name = c->base;
+	}
 	c->exchanges = c->slot->in.opcode == FUSE_RENAME2 && rename->flags & RENAME_EXCHANGE;
 }
 

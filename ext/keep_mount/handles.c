@@ -5,6 +5,7 @@
 
 #include "base/alloc.h"
 #include "fs/ops/directory.h"
+#include "fs/leased/leased_file.h"
 #include "fs/locks/fence.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/locks/locks.h"
@@ -173,6 +174,19 @@ static void listing_fields(struct fields *c, struct directory_listing *l)
 	created_fields(c, &l->created);
 }
 
+/* Encodes or decodes an open NAME@lease@TTL. */
+static void leased_fields(struct fs *fs, struct fields *c, struct handle *h)
+{
+	struct writer state = {0};
+
+	if (!c->decodes)
+		leased_file_encode(fs, h, &state);
+	field_writer(c, &state, TEXT_BYTES_MAX);
+	if (c->decodes)
+		fields_check(c, leased_file_adopt(fs, h, span_of_writer(&state)) == 0);
+	writer_free(&state);
+}
+
 /* --- Recording --- */
 
 /* Records a stream, a virtual text file or a regular file. See handle_record for the locking. */
@@ -187,6 +201,8 @@ static void handle_put(struct fs *fs, struct handle *h)
 	if (h->stream) {
 		struct acl_user user = *stream_user(h->stream);
 		stream_fields(&c, &h->kept, &user);
+	} else if (h->leased) {
+		leased_fields(fs, &c, h);
 	} else if (n->kind == INODE_CONTROL) {
 		field_writer(&c, &h->text, TEXT_BYTES_MAX);
 	} else {
@@ -296,7 +312,8 @@ void kept_replying(struct request *rq, int error)
 	}
 	if (d)
 		directory_record(fs, d, opens ? in->unique : 0);
-	else if (opens || rq->ask || in->opcode == FUSE_POLL)
+	else if (opens || rq->ask || in->opcode == FUSE_POLL ||
+		 (in->opcode == FUSE_WRITE && h && h->leased))
 		handle_record(fs, h, opens ? in->unique : 0);
 	if (in->opcode == FUSE_SETATTR || in->opcode == FUSE_SETXATTR || in->opcode == FUSE_OPEN ||
 	    rq->ask)
@@ -432,6 +449,8 @@ static struct handle *control_reopen(struct fs *fs, struct inode *n, const struc
 	h->uid = o->uid;
 	if (n->virt.shape == PATH_WATCH)
 		stream_reopen(fs, h, c);
+	else if (n->virt.shape == PATH_LEASE)
+		leased_fields(fs, c, h);
 	else
 		field_writer(c, &h->text, TEXT_BYTES_MAX);
 	handle_add_reader(fs, h);

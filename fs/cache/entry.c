@@ -35,6 +35,13 @@ int entry_admissible(const struct fs *fs, const struct inode *parent, const char
 	return entry_parse(fs, parent, name).shape == PATH_PLAIN ? 0 : -EINVAL;
 }
 
+int entry_cut_to_base(const struct fs *fs, const struct inode *parent, char *name)
+{
+	name[entry_parse(fs, parent, name).base_len] = '\0';
+	return command_key_valid(span_of_string(name)) ? entry_admissible(fs, parent, name)
+						       : -EINVAL;
+}
+
 /* Returns whether a regular file has this path. The key must be followed by a NUL. */
 static bool is_regular_file(struct fs *fs, struct span key, enum spelling_scope scope)
 {

@@ -20,6 +20,8 @@ struct path_name entry_parse(const struct fs *fs, const struct inode *parent, co
  * @120/. Returns -EINVAL if the name looks like NAME@120 or a control file such as @status. It can
  * also return -ENAMETOOLONG. */
 int entry_admissible(const struct fs *fs, const struct inode *parent, const char *name);
+/* Cuts NAME@if@120 or NAME@lease@10 down to NAME, and returns entry_admissible for that. */
+int entry_cut_to_base(const struct fs *fs, const struct inode *parent, char *name);
 /* The files among which entry_check_spelling searches. */
 enum spelling_scope {
 	/* New files that are not written back yet. This suffices for a caller that submits a

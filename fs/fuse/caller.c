@@ -163,16 +163,22 @@ struct acl_user caller_user(uint32_t uid, uint32_t gid, pid_t thread)
 	return user;
 }
 
-bool caller_in_group(const struct fuse_ctx *caller, uint32_t gid)
+bool caller_has_group(uint32_t uid, pid_t thread, uint32_t gid)
 {
-	bool found = caller->uid == 0 || caller->gid == gid;
-	char *groups = found ? NULL : caller_read_groups(caller->pid, caller->uid), *at = groups;
+	char *groups = caller_read_groups(thread, uid), *at = groups;
+	bool found = false;
 	uint32_t other;
 
 	while (!found && caller_next_group(&at, &other))
 		found = other == gid;
 	free(groups);
 	return found;
+}
+
+bool caller_in_group(const struct fuse_ctx *caller, uint32_t gid)
+{
+	return caller->uid == 0 || caller->gid == gid ||
+	       caller_has_group(caller->uid, caller->pid, gid);
 }
 
 bool caller_is_hidden(uint32_t uid, pid_t thread)

@@ -25,6 +25,8 @@ void caller_complete(struct credentials *c, pid_t thread);
 /* Returns a user with all groups of the thread, however many. The caller frees `groups`. Root needs
  * no checks, and gets only `gid`. */
 struct acl_user caller_user(uint32_t uid, uint32_t gid, pid_t thread);
+/* Returns whether the thread is known to have the supplementary group `gid`. */
+bool caller_has_group(uint32_t uid, pid_t thread, uint32_t gid);
 /* Returns whether the caller is root, or is known to be in the group. It reads /proc only if
  * needed. */
 bool caller_in_group(const struct fuse_ctx *caller, uint32_t gid);

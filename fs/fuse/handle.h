@@ -43,6 +43,7 @@ struct handle {
 	struct stream *stream; /* The event stream of an @watch file, or NULL. */
 	/* The function that handle_close calls to end the event stream of an @watch file. */
 	void (*close_stream)(struct stream *s);
+	struct leased_file *leased; /* The state of an open NAME@lease@TTL, or NULL. */
 
 	/* The handle's charge against handles_budget. */
 	struct budget_part part;

@@ -51,7 +51,7 @@ struct fs {
 	struct fuse_lowlevel_ops plain;
 	struct kernel_features kernel;
 
-	/* These four fields change later. */
+	/* These five fields change later. */
 
 	/* The id of the daemon's own thread that replays remote changes as system calls on this
 	 * mount (fs/inotify), or -1. Its requests never wait for the cluster. */
@@ -63,6 +63,8 @@ struct fs {
 	atomic_bool ending;
 	/* True once the log has explained why history= refused a system account. */
 	atomic_bool history_refusal_logged;
+	/* The local ID of app_group=, or 0 while this machine has no such group (fs/owners). */
+	_Atomic uint32_t app_gid;
 
 	/* All folders share the next three fields. Each of the others is private to the folder that
 	 * creates and frees it. */
@@ -76,7 +78,8 @@ struct fs {
 	struct streams *streams; /* The open @watch files (fs/virtual). */
 	struct fs_sync *sync;
 	struct fs_locks *locks;
-	struct directories *directories; /* The open directories (fs/ops). */
+	struct directories *directories;   /* The open directories (fs/ops). */
+	struct leased_files *leased_files; /* The open NAME@lease@TTL files (fs/leased). */
 	/* The thread that makes system calls on this mount, or NULL if it could not start. */
 	struct inotify *inotify;
 	/* The state of keep_mount=, and its hooks. Both are NULL without the option. */

@@ -108,6 +108,7 @@ struct create_state {
 	uint64_t ino;        /* The new file's number, from ino_alloc_take. */
 	bool reserve_failed; /* True if the cluster could not reserve the name. */
 	bool is_new;         /* True if the request has created the file, and not found one. */
+	uint32_t ttl_s;      /* The TTL in the name NAME@lease@TTL. */
 };
 
 /* MKDIR, MKNOD or SYMLINK of rq->name in the directory rq->inode. */
@@ -152,6 +153,7 @@ struct rename_state {
 	 * second one moves only with RENAME_EXCHANGE. rename_done drops them. */
 	struct inode *moving_dir, *exchanged_dir;
 	uint64_t replaced_ino; /* The inode that had the new name, or 0. */
+	uint64_t since;        /* With rq->as_remote, the revision in the target NAME@if@REV. */
 };
 
 /* SETATTR of rq->inode. rq->handle is set for ftruncate(2). */

@@ -216,11 +216,12 @@ static struct inode *find_new_file(const struct inodes *t, const struct inode *p
 }
 
 static struct inode *past_find(const struct inodes *t, const struct record *r, uint64_t rev,
-			       uint64_t via)
+			       uint64_t via, bool is_now)
 {
 	struct inode *n = table_first(t, hash_past(r->ino, rev));
 
 	while (n && !(n->kind == INODE_PAST && n->virt.rev == rev && n->virt.via == via &&
+		      n->virt.is_now == is_now &&
 		      span_equal((struct span){n->virt.key, n->virt.key_size}, r->key)))
 		n = HASH_NEXT(n, link);
 	return n;
@@ -556,25 +557,38 @@ struct inode *inode_new(struct inodes *t, enum inode_kind kind, mode_t type, str
 	return n;
 }
 
-struct inode *inode_past(struct inodes *t, const struct inode *parent, const struct record *r,
-			 uint64_t rev)
+static struct inode *past_get_or_add(struct inodes *t, const struct inode *parent,
+				     const struct record *r, uint64_t rev, bool is_now)
 {
 	uint64_t via = S_ISDIR(r->mode) ? parent->number : 0; /* One inode per parent. */
 
 	pthread_mutex_lock(&t->lock);
-	struct inode *n = past_find(t, r, rev, via);
+	struct inode *n = past_find(t, r, rev, via, is_now);
 	if (n) {
 		n->lookups++;
 	} else {
 		n = inode_allocate(t, INODE_PAST, r->mode);
 		n->ino = r->ino;
 		n->virt.via = via;
+		n->virt.is_now = is_now;
 		set_key(n, r->key, rev);
 		file_init(&n->file, r, rev);
 		table_add(t, n);
 	}
 	pthread_mutex_unlock(&t->lock);
 	return n;
+}
+
+struct inode *inode_past(struct inodes *t, const struct inode *parent, const struct record *r,
+			 uint64_t rev)
+{
+	return past_get_or_add(t, parent, r, rev, parent->virt.is_now);
+}
+
+struct inode *inode_now(struct inodes *t, const struct inode *parent, const struct record *r,
+			uint64_t rev)
+{
+	return past_get_or_add(t, parent, r, rev, /*is_now=*/true);
 }
 
 struct inode *inode_create(struct inodes *t, struct inode *parent, const char *name,

@@ -141,6 +141,8 @@ struct inode_virtual {
 	/* True for DIR/@watch, which reports changes below a directory. False for NAME@watch, which
 	 * reports changes of one name. */
 	bool below;
+	/* True if the path to the inode has led through DIR/@now, which app_group= may use. */
+	bool is_now;
 	/* The handles of a control file, the newest first. The lock of all handles guards them. */
 	LIST_HEAD(, handle) readers;
 };
@@ -431,6 +433,9 @@ struct inode *inode_file_unhashed(struct inodes *t, const struct record *r);
  * ESTALE while the other parent is locked. */
 struct inode *inode_past(struct inodes *t, const struct inode *parent, const struct record *r,
 			 uint64_t rev);
+/* Works like inode_past for DIR/@now, whose inodes are not those of DIR/@120 (virt.is_now). */
+struct inode *inode_now(struct inodes *t, const struct inode *parent, const struct record *r,
+			uint64_t rev);
 /* Creates the inode of a version list (NAME@) or of a control file such as @status. The caller sets
  * the remaining fields. */
 struct inode *inode_new(struct inodes *t, enum inode_kind kind, mode_t type, struct span key,

@@ -71,6 +71,18 @@ static enum path_shape control_shape(const char *after, size_t base_len, bool in
 	return strcmp(after, "metrics") == 0 ? PATH_METRICS : PATH_PLAIN;
 }
 
+/* If the base of the name ends in the mark and `word`, shortens it by them and returns true. */
+static bool take_word(const char *name, char mark, const char *word, struct path_name *p)
+{
+	const size_t size = strlen(word);
+
+	if (p->base_len < size + 2 || name[p->base_len - size - 1] != mark ||
+	    memcmp(name + p->base_len - size, word, size) != 0)
+		return false;
+	p->base_len -= size + 1;
+	return true;
+}
+
 struct path_name path_parse(const char *name, enum name_parent parent, char mark)
 {
 	struct path_name p = {.shape = PATH_PLAIN, .base_len = strlen(name)};
@@ -94,6 +106,10 @@ struct path_name path_parse(const char *name, enum name_parent parent, char mark
 		read_time(after, &p);
 	if (p.shape != PATH_PLAIN)
 		p.base_len = base_len;
+	if (p.shape == PATH_REVISION && take_word(name, mark, "if", &p))
+		p.shape = PATH_IF;
+	else if (p.shape == PATH_REVISION && take_word(name, mark, "lease", &p))
+		p.shape = PATH_LEASE;
 	return p;
 }
 

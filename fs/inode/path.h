@@ -20,13 +20,15 @@ enum path_shape {
 	PATH_STATUS,   /* The name is @status, in the root directory. */
 	PATH_MEMBERS,  /* The name is @members, in the root directory. */
 	PATH_METRICS,  /* The name is @metrics, in the root directory. */
-	PATH_WATCH     /* The name is @watch or NAME@watch. */
+	PATH_WATCH,    /* The name is @watch or NAME@watch. */
+	PATH_IF,       /* A rename to NAME@if@120 replaces NAME, unless that changed after 120. */
+	PATH_LEASE     /* NAME@lease@10 keeps NAME alive, under a lease of `number` seconds. */
 };
 
 struct path_name {
 	enum path_shape shape;
 	/* The length of the name before its last @ (or the rev_mark= character), or the whole
-	 * length of a plain name. */
+	 * length of a plain name. For PATH_IF and PATH_LEASE, it is the length of NAME. */
 	size_t base_len;
 	/* The number after the @, as in NAME@120 or NAME@-2, clamped to UINT64_MAX. */
 	uint64_t number;

@@ -342,27 +342,27 @@ int fence_attributes(struct fs *fs, const struct inode *n, uint32_t uid, pid_t t
 	return c.error;
 }
 
-static struct check check_name(struct fs *fs, const struct inode *parent, const char *name,
-			       uint32_t uid, pid_t thread)
+int fence_name_in(struct fs *fs, uint64_t dir, const char *name, uint32_t uid, pid_t thread,
+		  uint64_t *lease)
 {
 	struct check c = {.caller = uid, .opener = uid, .thread = thread};
+	uint64_t ino;
 
 	if (!fence_any(fs))
-		return c;
-	check_place(fs, &c, entry_ino(fs, parent, name),
-		    entry_id_of(parent->ino, span_of_string(name)));
+		return 0;
+	if (mvcc_locate_in(fs->mvcc, dir, name, &ino, &(struct rev){0}) != 0)
+		ino = 0;
+	check_place(fs, &c, ino, entry_id_of(dir, span_of_string(name)));
 	check_jobs(fs, &c, /*ino=*/0);
-	return c;
+	*lease = c.lease ? c.lease : *lease;
+	return c.error;
 }
 
 /* Checks a change of a name. If a lock covers it, *lease gets the lease that the command needs. */
 int fence_name(struct fs *fs, const struct inode *parent, const char *name, uint32_t uid,
 	       pid_t thread, uint64_t *lease)
 {
-	const struct check c = check_name(fs, parent, name, uid, thread);
-
-	*lease = c.lease ? c.lease : *lease;
-	return c.error;
+	return fence_name_in(fs, parent->ino, name, uid, thread, lease);
 }
 
 void fence_created(struct fs *fs, struct inode *n, uint32_t uid, pid_t thread, uint64_t lease)

@@ -109,6 +109,9 @@ int fence_attributes(struct fs *fs, const struct inode *n, uint32_t uid, pid_t t
 /* Call this before a user creates, removes or replaces `name` in `parent`. */
 int fence_name(struct fs *fs, const struct inode *parent, const char *name, uint32_t uid,
 	       pid_t thread, uint64_t *lease);
+/* Works like fence_name, for the directory with the inode number `dir`. */
+int fence_name_in(struct fs *fs, uint64_t dir, const char *name, uint32_t uid, pid_t thread,
+		  uint64_t *lease);
 /* Call this for the new file `n` with the lease from fence_name, and with n->file.lock held. */
 void fence_created(struct fs *fs, struct inode *n, uint32_t uid, pid_t thread, uint64_t lease);
 /* Checks a write through the handle without making one. *locked tells whether a fence covers the

@@ -14,6 +14,7 @@
 #include "fs/renamed/retry.h"
 #include "fs/renamed/stale_dir.h"
 #include "fs/ops/directory.h"
+#include "fs/leased/leased_file.h"
 #include "fs/locks/fence.h"
 #include "fs/renamed/stale_name.h"
 #include "fs/writeback/direct_read.h"
@@ -140,6 +141,8 @@ void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	case INODE_CONTROL:
 		if (n->virt.shape == PATH_WATCH)
 			watch_file_getattr(rq);
+		else if (n->virt.shape == PATH_LEASE)
+			leased_file_getattr(rq);
 		else
 			control_getattr(rq, file ? handle_of(fs, file) : NULL);
 		break;

@@ -15,6 +15,7 @@
 #include "fs/writeback/held_save.h"
 #include "fs/writeback/renumber.h"
 #include "fs/writeback/revalidate.h"
+#include "fs/virtual/app_group.h"
 #include "fs/virtual/control.h"
 #include "fs/virtual/history.h"
 #include "fs/virtual/history_access.h"
@@ -130,7 +131,12 @@ static void lookup_as_time_checked(struct request *rq, int error)
  * create that file, which needs ENOENT. No negative dentry is cached, since others may succeed. */
 static void lookup_as_time(struct request *rq)
 {
-	if (history_admits(rq->fs, rq->uid))
+	const bool is_now =
+		rq->name[0] == rq->fs->config.rev_mark && strcmp(rq->name + 1, "now") == 0;
+
+	if (is_now && app_group_admits(rq))
+		lookup_as_time_checked(rq, 0);
+	else if (history_admits(rq->fs, rq->uid))
 		history_check_caller(rq, HISTORY_ENTER, lookup_as_time_checked);
 	else
 		request_reply(rq, -ENOENT);
@@ -273,7 +279,7 @@ static void lookup_watch(struct request *rq, int error)
 static bool shows_history(enum path_shape shape)
 {
 	return shape != PATH_PLAIN && shape != PATH_STATUS && shape != PATH_MEMBERS &&
-	       shape != PATH_METRICS;
+	       shape != PATH_METRICS && shape != PATH_IF && shape != PATH_LEASE;
 }
 
 /* Dispatches a LOOKUP by the syntax of its name, with a read barrier where one is needed. The
@@ -310,6 +316,11 @@ static void lookup_by_shape(struct request *rq, const struct path_name *p)
 	case PATH_WATCH:
 		request_read(rq, lookup_watch);
 		break;
+	case PATH_IF:
+	case PATH_LEASE:
+		/* These names never exist, so the kernel continues with RENAME or CREATE. */
+		request_reply(rq, -ENOENT);
+		break;
 	}
 }
 
@@ -327,7 +338,7 @@ static void lookup_in_live(struct request *rq)
 {
 	const struct path_name p = entry_parse(rq->fs, rq->inode, rq->name);
 
-	if (shows_history(p.shape))
+	if (shows_history(p.shape) && !(p.shape == PATH_WATCH && app_group_admits(rq)))
 		history_check_caller(rq, HISTORY_ENTER, lookup_history_checked);
 	else
 		lookup_by_shape(rq, &p);

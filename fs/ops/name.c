@@ -14,6 +14,7 @@
 #include "fs/renamed/retry.h"
 #include "fs/renamed/stale_dir.h"
 #include "fs/renamed/stale_name.h"
+#include "fs/virtual/app_group.h"
 #include "fs/writeback/held_save.h"
 #include "fs/writeback/revalidate.h"
 #include "fs/writeback/writeback.h"
@@ -566,6 +567,23 @@ static void dentry_moved(struct fs *fs, uint64_t ino, const struct inode *parent
 	free(found);
 }
 
+/* Finishes a rename to NAME@if@REV. The kernel moves its dentry to that name, where it must not
+ * stay cached. The old dentry of NAME expires as after a change by another machine. */
+static void swap_done(struct request *rq, uint64_t moved)
+{
+	struct rename_state *s = &rq->rename;
+	struct fs *fs = rq->fs;
+
+	s->new_name[strlen(s->new_name)] = fs->config.rev_mark; /* Undoes entry_cut_to_base. */
+	dentry_inval_queue(fs, s->new_dir, s->new_name,
+			   &(struct mvcc_event){.type = MVCC_EVENT_DELETE});
+	revalidate_names(fs, moved);
+	if (s->replaced_ino)
+		revalidate_names(fs, s->replaced_ino);
+	note_removing(fs, s->replaced_ino, REMOVAL_ENDS);
+	request_reply(rq, 0);
+}
+
 /* Updates the inode table and the files involved after the cluster's answer, and replies. */
 static void rename_done(struct request *rq, int error)
 {
@@ -583,6 +601,10 @@ static void rename_done(struct request *rq, int error)
 		return;
 	}
 	uint64_t moved = entry_ino(fs, s->new_dir, s->new_name);
+	if (rq->as_remote) {
+		swap_done(rq, moved);
+		return;
+	}
 	dentry_moved(fs, moved, s->new_dir, s->new_name);
 	if (s->flags & RENAME_EXCHANGE)
 		dentry_moved(fs, s->replaced_ino, rq->inode, rq->name);
@@ -664,6 +686,8 @@ static void rename_submit(struct request *rq, int error)
 	c.dir_ino = rq->inode->ino;
 	c.dir2_ino = s->new_dir->ino;
 	c.rename.flags = s->flags;
+	c.checks.conditional = rq->as_remote;
+	c.checks.since = s->since;
 	permission_attach(rq, rq->inode, &c);
 	if (s->new_dir != rq->inode) {
 		permission_attach(rq, s->new_dir, &c);
@@ -785,7 +809,7 @@ static bool rename_has_looked_up(struct request *rq)
 /* Fails if the target is a directory with new files, and otherwise writes back the source. */
 static void rename_begin(struct request *rq, int error)
 {
-	if (!error && !rq->rename.flags && target_has_new_files(rq))
+	if (!error && !rq->rename.flags && !rq->as_remote && target_has_new_files(rq))
 		error = -ENOTEMPTY;
 	if (error) {
 		request_reply(rq, error);
@@ -808,9 +832,29 @@ static void rename_free_state(struct request *rq)
 	free(rq->rename.new_name);
 }
 
-/* Handles rename(2).
+/* Turns a rename to NAME@if@REV into a conditional rename to NAME. */
+static int swap_prepare(struct request *rq, uint64_t since)
+{
+	rq->as_remote = true;
+	rq->rename.since = since;
+	rq->rename.flags &= ~(unsigned)RENAME_NOREPLACE; /* mv(1) tries that first. */
+	return entry_cut_to_base(rq->fs, rq->rename.new_dir, rq->rename.new_name);
+}
+
+static void rename_check_dirs(struct request *rq, int error)
+{
+	if (error) {
+		request_reply(rq, error);
+		return;
+	}
+	rq->rename.source = rq->stale_dir.child = inode_at(&rq->fs->inodes, rq->inode, rq->name);
+	check_dirs(rq, rename_has_looked_up(rq) ? need_after_lookup(rq) : BARRIER_NEEDED,
+		   rename_begin);
+}
+
+/* Handles rename(2). For the target NAME@if@REV, it first checks that the caller is no server.
  *
- * 1. check_dirs checks the paths to both directories.
+ * 1. rename_check_dirs checks the paths to both directories.
  * 2. rename_begin writes back the source.
  * 3. rename_write_back_target writes back the target.
  * 4. rename_submit submits the command.
@@ -827,15 +871,15 @@ void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t n
 	rq->rename.new_dir = rq->stale_dir.new_parent = inode_of(fs, new_parent);
 	rq->rename.new_name = xstrdup(new_name);
 	rq->rename.flags = flags;
+	const struct path_name target = entry_parse(fs, rq->rename.new_dir, new_name);
 	if (!error)
-		error = entry_admissible(fs, rq->rename.new_dir, new_name);
+		error = target.shape == PATH_IF
+				? swap_prepare(rq, target.number)
+				: entry_admissible(fs, rq->rename.new_dir, new_name);
 	if (!error && flags & ~(unsigned)(RENAME_NOREPLACE | RENAME_EXCHANGE))
 		error = -EINVAL;
-	if (error) {
-		request_reply(rq, error);
-		return;
-	}
-	rq->rename.source = rq->stale_dir.child = inode_at(&fs->inodes, rq->inode, name);
-	check_dirs(rq, rename_has_looked_up(rq) ? need_after_lookup(rq) : BARRIER_NEEDED,
-		   rename_begin);
+	if (!error && target.shape == PATH_IF)
+		app_group_check_server(rq, rename_check_dirs);
+	else
+		rename_check_dirs(rq, error);
 }

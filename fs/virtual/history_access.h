@@ -1,6 +1,7 @@
 /* history_access.h: decides who may read old revisions.
  *
  * The option history= decides first who may use old revisions and @watch on this mount at all.
+ * app_group= adds its members, for DIR/@now and @watch only (app_group.h).
  *
  * Such a user may read a key at a revision if the permissions allowed it then, and still allow it
  * now. This applies to the file and to all its ancestors within the mount. "Now" is the newest

@@ -20,6 +20,8 @@
 #define MANY_FILES 512u
 #define LOGGED_MAX 256u
 
+enum server_use { SERVER_READS, SERVER_WRITES };
+
 struct admission {
 	pid_t thread; /* This is 0 after a refusal. */
 	int64_t at_ns;
@@ -109,7 +111,7 @@ static bool is_first_refusal(struct servers *s, const char name[CALLER_NAME_SIZE
 }
 
 static void log_refusal(struct servers *s, pid_t thread, pid_t culprit,
-			enum sockets_verdict verdict)
+			enum sockets_verdict verdict, enum server_use use)
 {
 	static const char *const reasons[] = {
 		[SOCKETS_SERVE] = "listens on a port or has accepted a connection; start a trusted "
@@ -124,12 +126,15 @@ static void log_refusal(struct servers *s, pid_t thread, pid_t culprit,
 	const struct caller_family cause = caller_family(culprit);
 	char program[CALLER_NAME_SIZE];
 
-	snprintf(program, sizeof(program), "%.15s/%.15s", caller.name, cause.name);
+	snprintf(program, sizeof(program), "%.15s%c%.15s", caller.name,
+		 use == SERVER_READS ? '/' : '+', cause.name);
 	if (is_first_refusal(s, program))
-		log_warn("%s (pid %d) was refused an old version or a watch, because %s (pid %d) "
-			 "%s, or set history=all (logged once per program)",
+		log_warn("%s (pid %d) was refused %s, because %s (pid %d) %s, or %s (logged once "
+			 "per program)",
 			 caller.process ? caller.name : "a program", (int)caller.process,
-			 cause.process ? cause.name : "it", (int)cause.process, reasons[verdict]);
+			 use == SERVER_READS ? "an old version or a watch" : "an entry or a swap",
+			 cause.process ? cause.name : "it", (int)cause.process, reasons[verdict],
+			 use == SERVER_READS ? "set history=all" : "add it to app_group=");
 }
 
 static bool find_admission(struct servers *s, pid_t thread, struct admission *out)
@@ -147,7 +152,7 @@ bool servers_just_admitted(struct servers *s, pid_t thread)
 	return find_admission(s, thread, &last);
 }
 
-bool servers_admit(struct servers *s, pid_t thread)
+static bool admit(struct servers *s, pid_t thread, enum server_use use)
 {
 	struct sockets_search search = {.cache = &s->sockets};
 	struct caller_family culprit;
@@ -163,6 +168,16 @@ bool servers_admit(struct servers *s, pid_t thread)
 				   .has_many_files = search.files > MANY_FILES};
 	pthread_mutex_unlock(&s->lock);
 	if (verdict != SOCKETS_IDLE)
-		log_refusal(s, thread, culprit.process, verdict);
+		log_refusal(s, thread, culprit.process, verdict, use);
 	return verdict == SOCKETS_IDLE;
+}
+
+bool servers_admit(struct servers *s, pid_t thread)
+{
+	return admit(s, thread, SERVER_READS);
+}
+
+bool servers_admit_writer(struct servers *s, pid_t thread)
+{
+	return admit(s, thread, SERVER_WRITES);
 }

@@ -18,6 +18,8 @@ void servers_free(struct servers *s);
 /* Returns false if the thread works for a server, or can't be inspected, and logs that once per
  * program. This can take milliseconds, so only the offload thread may call it. */
 bool servers_admit(struct servers *s, pid_t thread);
+/* Works like servers_admit, but the log explains a refusal of NAME@if@REV or NAME@lease@TTL. */
+bool servers_admit_writer(struct servers *s, pid_t thread);
 /* Returns whether servers_admit has admitted the thread within the last 100 ms, and not refused it
  * since. Any thread may call it. */
 bool servers_just_admitted(struct servers *s, pid_t thread);

@@ -5,6 +5,7 @@
 #include "fs/cache/entry.h"
 #include "fs/fuse/handle.h"
 #include "fs/fuse/offload.h"
+#include "fs/virtual/app_group.h"
 #include "fs/virtual/control.h"
 #include "fs/virtual/history.h"
 #include "fs/virtual/history_access.h"
@@ -85,6 +86,7 @@ void watch_file_lookup(struct request *rq, int error)
 				    (struct span){key, (size_t)size}, rq->inode->virt.rev);
 	n->virt.shape = PATH_WATCH;
 	n->virt.below = base_len == 0; /* DIR/@watch covers everything below DIR. */
+	n->virt.is_now = rq->inode->virt.is_now;
 	n->checked = rq->lookup.checked_revision;
 	error = stat_watched(rq, n, 0, &st); /* 0: a LOOKUP needs no access to the target. */
 	if (!error) {
@@ -162,6 +164,8 @@ void watch_file_open(struct request *rq)
 		request_reply(rq, -EROFS);
 	else if (rq->inode->virt.rev)
 		past_dispatch(rq, open_stream);
+	else if (app_group_admits(rq))
+		open_checked(rq, 0);
 	else
 		history_check_caller(rq, HISTORY_CONTINUE, open_checked);
 }
@@ -191,10 +195,21 @@ static void offload_as_opener(struct request *rq, request_step *next)
 	offload(rq, next);
 }
 
+/* Returns whether app_group= covers the open watch. A stream has none of root's groups. */
+static bool group_may_read(const struct request *rq)
+{
+	const struct inode_virtual *virt = &rq->inode->virt;
+
+	return (virt->is_now || !virt->rev) &&
+	       (app_group_has(rq->fs, stream_user(rq->handle->stream)) || app_group_admits(rq));
+}
+
 void watch_file_read(struct request *rq)
 {
 	/* A kept mount can have a watch that was opened before history= refused its user. */
-	int error = history_check_user(rq->fs, rq->handle->uid);
+	int error = history_admits(rq->fs, rq->handle->uid) || group_may_read(rq)
+			    ? 0
+			    : history_check_user(rq->fs, rq->handle->uid);
 
 	if (error)
 		request_reply(rq, error);

@@ -73,6 +73,7 @@ static int (*const commands[])(struct plan *p, const struct command *c) = {
 	[COMMAND_CUT] = apply_cut,
 	[COMMAND_ACCOUNTS] = apply_accounts,
 	[COMMAND_CONVERT_OWNERS] = apply_convert_owners,
+	[COMMAND_LEASED_FILE] = apply_leased_file,
 };
 
 static int load_members(struct apply *a)
@@ -267,6 +268,8 @@ static int plan_command(struct plan *p, const struct command *c)
 		err = ext_check_command(p, c);
 	if (err == 0 && c->checks.fence) /* The caller relies on file locks. */
 		err = plan_check_fence(p, c);
+	if (err == 0 && c->checks.conditional)
+		err = name_check_unchanged(p, c);
 	if (err == 0)
 		err = is_own ? commands[c->type](p, c) : ext_plan_command(p, c);
 	return err != 0 ? err : spelling_check(p, c);

@@ -19,6 +19,7 @@ int apply_setattr(struct plan *p, const struct command *c);
 int apply_setxattr(struct plan *p, const struct command *c);
 int apply_removexattr(struct plan *p, const struct command *c);
 int apply_put(struct plan *p, const struct command *c);
+int apply_leased_file(struct plan *p, const struct command *c);
 /* Plans a client's delete of a file or directory. p->done counts the deleted keys. */
 int apply_delete(struct plan *p, const struct command *c);
 /* Reserves the name c->key. With an empty key, renews or releases the caller's reservation. */
@@ -59,6 +60,8 @@ void name_resolve_dirs(struct mvcc *m, struct command *c, char paths[2][MVCC_KEY
 /* Returns -ESTALE if a parent directory in the command's paths has been replaced since the caller
  * looked it up, which shows in its inode number. This is the first check of every command. */
 int name_check_dirs(struct plan *p, const struct command *c);
+/* Returns -ECANCELED unless the condition in c->checks holds, or -EISDIR for a directory. */
+int name_check_unchanged(struct plan *p, const struct command *c);
 /* Checks the permissions of the user who made the command. Call it after name_check_dirs. Returns
  * 0, -EACCES or -EPERM. The command may carry only some of the user's groups. If the answer depends
  * on the others, returns -ESTALE, or -EAGAIN for a WRITE. */

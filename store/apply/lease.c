@@ -115,21 +115,24 @@ static void move_attached(struct plan *p)
 	writer_free(&attached);
 }
 
-/* Attaches a changed key to its new lease, or detaches a deleted, new or overwritten one. */
-void plan_commit_lease(struct plan *p, const struct change *at)
-{
-	if (at->action == CHANGE_PUT && at->lease != 0)
-		leases_attach(p->leases, p->m, at->lease, at->key);
-	else if (at->action == CHANGE_DELETE ||
-		 (at->action == CHANGE_PUT && (at->created || at->replaced)))
-		leases_detach(p->leases, p->m, at->key);
-}
-
 /* A lease's renewal count starts at the log index of its grant. An expiry command must match that
  * count, so a late expiry of an earlier lease with the same id has no effect. */
 static uint64_t first_renewal_count(const struct plan *p)
 {
 	return p->bare ? 1 : mvcc_applied(p->m) + 1;
+}
+
+/* Attaches a changed key to its new lease, or detaches a deleted, new or overwritten one. */
+void plan_commit_lease(struct plan *p, const struct change *at)
+{
+	const struct command *c = p->lease;
+	if (c && c->type == COMMAND_LEASED_FILE && at == p->target)
+		leases_grant(p->leases, p->m, c->lease.id, c->lease.ttl_s, first_renewal_count(p));
+	if (at->action == CHANGE_PUT && at->lease != 0)
+		leases_attach(p->leases, p->m, at->lease, at->key);
+	else if (at->action == CHANGE_DELETE ||
+		 (at->action == CHANGE_PUT && (at->created || at->replaced)))
+		leases_detach(p->leases, p->m, at->key);
 }
 
 /* Revoking must come last, because it frees key names that the plan still points to. */
@@ -142,7 +145,7 @@ void plan_commit_leases(struct plan *p)
 		leases_grant(p->leases, p->m, c->lease.id, c->lease.ttl_s, first_renewal_count(p));
 	else if (c && c->type == COMMAND_LEASE_KEEPALIVE)
 		leases_renew(p->leases, p->m, c->lease.id);
-	else if (c)
+	else if (c && command_may_revoke(c->type))
 		leases_revoke(p->leases, p->m, c->lease.id);
 	if (c && c->type == COMMAND_LEASE_GRANT && c->lease.scope)
 		leases_set_scope(p->leases, p->m, c->lease.id, c->lease.scope);

@@ -1,6 +1,7 @@
 /* name.c: plans mkdir, mknod, symlink, rmdir, unlink and a client's delete. A `struct change` is
  * the planned state of one key, which is `live` if the key exists. */
 #include "store/apply/commands.h"
+#include "store/mvcc/leap.h"
 
 #include <errno.h>
 #include <string.h>
@@ -46,6 +47,25 @@ int name_check_dirs(struct plan *p, const struct command *c)
 		return 0;
 	int err = check_dir(p, c->key, c->dir_ino);
 	return err < 0 ? err : check_dir(p, c->key2, c->dir2_ino);
+}
+
+int name_check_unchanged(struct plan *p, const struct command *c)
+{
+	const uint64_t since = c->checks.since;
+	const bool renames = c->type == COMMAND_RENAME;
+	struct change *source;
+	struct change *at;
+	int err = plan_at(p, c->key, &source);
+	if (err < 0 || (err = plan_at(p, renames ? c->key2 : c->key, &at)) < 0)
+		return err;
+	if ((source->live && change_is_dir(source)) || (at->live && change_is_dir(at)))
+		return -EISDIR;
+	if (!at->live)
+		return since == 0 && !plan_reserved(p, c, at->key) ? 0 : -ECANCELED;
+	/* What the caller has read at a revision that this store never had says nothing. */
+	if (since > mvcc_revision(p->m) || mvcc_is_lost(p->m, since))
+		return -ECANCELED;
+	return at->record.modified.main <= since ? 0 : -ECANCELED;
 }
 
 int name_check_available(struct plan *p, const struct command *c, struct change **parent,

@@ -161,6 +161,7 @@ int rights_check(struct plan *p, const struct command *c)
 	case COMMAND_MKNOD:
 	case COMMAND_SYMLINK:
 	case COMMAND_RESERVE:
+	case COMMAND_LEASED_FILE:
 	case COMMAND_UNLINK:
 		return rights_check_parent(p, c, c->key);
 	case COMMAND_RMDIR:

@@ -53,8 +53,9 @@
  *           u8 exclusive, u8 flags, u64 request
  *
  *   checks  u64 live_max, shared, revision_max, written_max, capacity, written_free;
- *           rights (rights.h), u8 (1 outsider, 2 shared, 64 scoped, 128 fenced);
+ *           rights (rights.h), u8 (1 outsider, 2 shared, 32 conditional, 64 scoped, 128 fenced);
  *           if fenced: u64 fence, not 0; if scoped: u64 lease.scope, not 0;
+ *           if conditional: u64 since;
  *           with WRITE_NUMBERED: bytes acl;
  *           in a WRITE that sets mode, owner or group: 24 bytes of zeros
  *
@@ -89,6 +90,7 @@
 #define DELETE_RECURSIVE 2u
 #define CHECKS_OUTSIDER 1u
 #define CHECKS_SHARED 2u
+#define CHECKS_CONDITIONAL 32u
 #define CHECKS_SCOPED 64u
 #define CHECKS_FENCED 128u
 
@@ -181,6 +183,7 @@ static const uint32_t fields_of[] = {
 	[COMMAND_CUT] = FIELD_VALUE,
 	[COMMAND_ACCOUNTS] = FIELD_KEY2 | FIELD_MODE | FIELD_VALUE,
 	[COMMAND_CONVERT_OWNERS] = FIELD_VALUE,
+	[COMMAND_LEASED_FILE] = FIELD_KEY | FIELD_MODE | FIELD_VALUE | FIELD_LEASE | FIELD_TTL,
 };
 #define TYPES_END (sizeof(fields_of) / sizeof(fields_of[0]))
 
@@ -368,11 +371,14 @@ static void encode_checks(struct writer *w, const struct command *c)
 	rights_encode(w, &c->checks.rights);
 	writer_u8(w, (uint8_t)(c->checks.outsider | c->write.shared << 1 |
 			       (c->checks.fence ? CHECKS_FENCED : 0) |
+			       (c->checks.conditional ? CHECKS_CONDITIONAL : 0) |
 			       (c->lease.scope ? CHECKS_SCOPED : 0)));
 	if (c->checks.fence)
 		writer_u64(w, c->checks.fence);
 	if (c->lease.scope)
 		writer_u64(w, c->lease.scope);
+	if (c->checks.conditional)
+		writer_u64(w, c->checks.since);
 	if (c->type == COMMAND_WRITE && c->write.flags & WRITE_NUMBERED)
 		writer_bytes(w, c->write.acl.data, c->write.acl.size);
 	if (c->type == COMMAND_WRITE && c->set.mask & SET_PERMISSIONS)
@@ -676,7 +682,10 @@ static void decode_checks(struct reader *r, struct command *c)
 		reader_fail(r);
 	if (flags & CHECKS_SCOPED && (c->lease.scope = reader_u64(r)) == 0)
 		reader_fail(r);
-	flags &= (uint8_t) ~(CHECKS_FENCED | CHECKS_SCOPED);
+	c->checks.conditional = flags & CHECKS_CONDITIONAL;
+	if (c->checks.conditional)
+		c->checks.since = reader_u64(r);
+	flags &= (uint8_t) ~(CHECKS_FENCED | CHECKS_SCOPED | CHECKS_CONDITIONAL);
 	if (flags & ~(CHECKS_OUTSIDER | CHECKS_SHARED))
 		reader_fail(r);
 	c->checks.outsider = flags & CHECKS_OUTSIDER;
@@ -803,6 +812,14 @@ static bool dirs_valid(const struct command *c)
 	       (c->dir2_ino == 0 || c->key2.size == 0 || command_key_valid(c->key2));
 }
 
+static bool condition_valid(const struct command *c)
+{
+	if (c->type == COMMAND_RENAME || c->type == COMMAND_PUT || c->type == COMMAND_DELETE ||
+	    c->type == COMMAND_LEASED_FILE)
+		return !command_needs_conditions(c) || c->format >= FORMAT_CONDITIONS;
+	return !c->checks.conditional;
+}
+
 /* Returns the format that a header's first byte and mask give, or 0 for a bare command. */
 static uint32_t decode_format(struct reader *r, uint8_t first_byte, unsigned present)
 {
@@ -868,7 +885,8 @@ int command_decode(struct span bytes, struct command *out)
 	int err = decode_condition(&r, &c) ? -EPROTONOSUPPORT : 0;
 	if (present & HAS_CLIENT)
 		decode_client(&r, &c.client);
-	if (err == 0 && (!reader_done(&r) || !names_valid(&c) || !dirs_valid(&c)))
+	if (err == 0 &&
+	    (!reader_done(&r) || !names_valid(&c) || !dirs_valid(&c) || !condition_valid(&c)))
 		err = -EBADMSG;
 	if (err < 0)
 		command_done(&c);

@@ -109,7 +109,14 @@ enum command_type {
 	COMMAND_ACCOUNTS = 65,
 	/* Gives the files in `value` cluster IDs (store/owners/convert.h). Needs format 11. */
 	COMMAND_CONVERT_OWNERS = 66,
+	/* Makes `key` a file with the content `value` that belongs to lease.id. It grants that
+	 * lease with lease.ttl_s if need be, so the same command can restore an expired file. Fails
+	 * with -EEXIST if the name exists without that lease. Needs FORMAT_CONDITIONS. */
+	COMMAND_LEASED_FILE = 67,
 };
+
+/* The format that adds checks.conditional and COMMAND_LEASED_FILE. */
+#define FORMAT_CONDITIONS MVCC_FORMAT_11
 
 enum command_label_action {
 	LABEL_BIRTH = 1, /* Sets the cluster's birth number (labels.h), unless it has one. */
@@ -269,6 +276,11 @@ struct command_checks {
 	 * that lease has ended, because the locks are then lost. A WRITE uses WRITE_FENCED
 	 * instead. */
 	uint64_t fence;
+	/* If true, the command fails with -ECANCELED unless its target exists and has not changed
+	 * after the revision `since`. With 0, the target must not exist. The target is `key2` in a
+	 * RENAME, and `key` in a PUT, DELETE or LEASED_FILE. Needs FORMAT_CONDITIONS. */
+	bool conditional;
+	uint64_t since;
 };
 
 /* What a new file or directory needs besides its mode. */
@@ -404,7 +416,7 @@ struct command_lease {
 	/* If nonzero, a LEASE_GRANT gives the lease this scope (store/tables/lease.h). A
 	 * LEASE_REVOKE then fails with -ENOENT for a lease of another scope. */
 	uint64_t scope;
-	uint32_t ttl_s; /* The TTL in a LEASE_GRANT. */
+	uint32_t ttl_s; /* The TTL in a LEASE_GRANT or LEASED_FILE. */
 	/* The renewal count that a LEASE_REVOKE or LEASE_EXPIRE expects, or 0 for no check. */
 	uint64_t renewals;
 };
@@ -503,7 +515,7 @@ struct command {
 	uint32_t mode; /* The mode of a new file or directory, or the mode for SET_MODE. */
 
 	/* --- Parts, each with the types that use it. --- */
-	struct command_create create;   /* WRITE, MKDIR, MKNOD, RESERVE */
+	struct command_create create;   /* WRITE, MKDIR, MKNOD, RESERVE, LEASED_FILE */
 	struct command_attributes set;  /* WRITE, SETATTR */
 	struct command_write write;     /* WRITE. PUT and KV use only `flags`. */
 	struct command_stage stage;     /* STAGE; WRITE, PUT and KV with WRITE_STAGED */
@@ -513,7 +525,7 @@ struct command {
 	struct command_xattr xattr;     /* SETXATTR */
 	struct command_delete delete;   /* DELETE */
 	struct command_compact compact; /* COMPACT, COMPACT_EARLY, KV_COMPACT */
-	/* The LEASE commands, DRAFT; WRITE with WRITE_FENCED; PUT with WRITE_LEASED */
+	/* The LEASE commands, LEASED_FILE, DRAFT; WRITE with WRITE_FENCED; PUT with WRITE_LEASED */
 	struct command_lease lease;
 	struct command_locking locking; /* LOCK, UNLOCK, LOCK_CANCEL */
 	struct command_numbers numbers; /* NUMBERS */
@@ -532,6 +544,12 @@ static inline bool command_holds(const struct command *c)
 static inline bool command_is_before_format_5(const struct command *c)
 {
 	return c->bare || c->format == MVCC_FORMAT_CHECKS;
+}
+
+/* Returns true if only members with FORMAT_CONDITIONS can decode the command. */
+static inline bool command_needs_conditions(const struct command *c)
+{
+	return c->checks.conditional || c->type == COMMAND_LEASED_FILE;
 }
 
 /* Returns true if a command of this type can revoke the lease that it names. */

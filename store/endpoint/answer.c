@@ -83,6 +83,10 @@ const char *handler_error_text(int error)
 		return "a part of its path is a file";
 	case -EISDIR:
 		return "is a directory";
+	case -ECANCELED:
+		return "has changed since that revision, so nothing was done";
+	case -EOPNOTSUPP:
+		return "needs a newer version of tallyfs on all members, so nothing was done";
 	case -EPERM:
 		return DEFINITIONS_DIR " is reserved for the options of copies, so nothing has "
 				       "changed: use tallyctl adopt to change them";

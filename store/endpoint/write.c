@@ -16,6 +16,12 @@ static int refuse_key(struct answer *out, int error, struct span key, const char
 	return error;
 }
 
+static void set_condition(const struct rpc_request *r, struct command *c)
+{
+	c->checks.conditional = r->flags & REQUEST_IF_UNCHANGED;
+	c->checks.since = r->limit;
+}
+
 int handler_put_command(struct store *s, const struct rpc_request *r, struct command *c,
 			struct answer *out)
 {
@@ -35,6 +41,7 @@ int handler_put_command(struct store *s, const struct rpc_request *r, struct com
 	c->type = COMMAND_PUT;
 	c->key = r->key;
 	c->value = r->value;
+	set_condition(r, c);
 	return 0;
 }
 
@@ -51,6 +58,7 @@ int handler_delete_command(struct store *s, const struct rpc_request *r, struct 
 	c->type = COMMAND_DELETE;
 	c->key = r->key;
 	c->delete.recursive = r->flags & REQUEST_RECURSIVE;
+	set_condition(r, c);
 	return 0;
 }
 

@@ -282,7 +282,10 @@ enum request_flag {
 	REQUEST_SERIAL = 2,
 	REQUEST_KEYS_ONLY = 4,
 	REQUEST_COUNT_ONLY = 8,
-	REQUEST_RECURSIVE = 16 /* A delete with this flag also deletes all keys below its key. */
+	REQUEST_RECURSIVE = 16, /* A delete with this flag also deletes all keys below its key. */
+	/* A put or delete fails with -ECANCELED if its file has changed after the revision `limit`
+	 * (struct command_checks). Release 0.9.0 refuses this flag. */
+	REQUEST_IF_UNCHANGED = 32
 };
 
 enum change_question {

@@ -545,6 +545,8 @@ static size_t content_in_one_entry(const struct command *c)
 		return ext_content_bytes(c);
 	if (c->type == COMMAND_SETXATTR && c->uid != 0)
 		return c->xattr_name.size + c->value.size;
+	if (c->type == COMMAND_LEASED_FILE)
+		return c->value.size;
 	return (c->type == COMMAND_WRITE || c->type == COMMAND_PUT) && !admission_needs_chunks(c)
 		       ? admission_content_bytes(c)
 		       : 0;
@@ -606,6 +608,8 @@ int admission_check_save(struct admission *a, const struct store_save *save)
  * needs a check there too. */
 static int admission_check(struct admission *a, const struct command *c)
 {
+	if (command_needs_conditions(c) && c->format < FORMAT_CONDITIONS)
+		return -EOPNOTSUPP;
 	/* A member that can't save refuses deletions too. Otherwise install(1) would delete its
 	 * target on all machines, and then fail to write the new file. */
 	bool changes = admission_sets_times(c) || (c->type == COMMAND_RESERVE && c->key.size > 0);
@@ -621,6 +625,7 @@ static int admission_check(struct admission *a, const struct command *c)
 		return error;
 	switch (c->type) {
 	case COMMAND_PUT:
+	case COMMAND_LEASED_FILE:
 		return c->value.size > a->config->max_file
 			       ? -EFBIG
 			       : admission_check_value(a, c->key, c->value.size, c->uid);
