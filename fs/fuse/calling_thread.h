@@ -41,6 +41,7 @@ struct retry {
 	_Atomic enum retry_state state;
 	_Atomic int64_t refused_ns; /* The time of the last ESTALE, or 0. It stays in RETRY_IDLE. */
 	_Atomic int64_t gave_up_ns; /* The time of the last retry_note_gave_up, or 0. */
+	atomic_bool has_opened;     /* True if the thread has sent an OPEN since that ESTALE. */
 	/* The fields of struct refusal in RETRY_REFUSED_DIR, and later those of retry_note_file. */
 	_Atomic uint64_t name_hash, node_id;
 	/* The serial number of the last refused file. It outlasts the walk, because the request for

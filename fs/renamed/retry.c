@@ -59,6 +59,7 @@ int retry_refuse(struct fs *fs, pid_t thread, struct refusal what)
 	r->node_id = what.node_id;
 	r->deferred.inode = 0;
 	r->dirs_count = 0;
+	r->has_opened = false;
 	r->refused_ns = now_ns;
 	r->state = what.file ? RETRY_REFUSED_FILE : RETRY_REFUSED_DIR;
 	return -ESTALE;
@@ -122,6 +123,14 @@ void retry_end_call(struct fs *fs, pid_t thread)
 	retry_end_walk(fs, thread);
 	if (r && r->file.inode)
 		r->file.inode = 0;
+}
+
+bool retry_note_open(struct fs *fs, pid_t thread)
+{
+	struct retry *r = find_retry(fs, thread);
+
+	/* All callers of other PID namespaces are thread 0, so any of their opens may be a retry. */
+	return r && (thread == 0 || !atomic_exchange(&r->has_opened, true));
 }
 
 int64_t retry_refused_ns(struct fs *fs, pid_t thread)

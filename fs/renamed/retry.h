@@ -38,6 +38,9 @@ void retry_note_file(struct fs *fs, pid_t thread, const struct inode *dir, const
 void retry_end_walk(struct fs *fs, pid_t thread);
 /* Records that the thread's retried system call is over, and forgets the file that got ESTALE. */
 void retry_end_call(struct fs *fs, pid_t thread);
+/* Records an OPEN. Returns false if another has come since the thread's last ESTALE. An OPEN is
+ * the last request of its system call, so this one is then no retry. */
+bool retry_note_open(struct fs *fs, pid_t thread);
 
 /* --- Queries --- */
 
