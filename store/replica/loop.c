@@ -359,6 +359,15 @@ static void publish_status(struct store *s, const struct raft_status *now)
 	}
 }
 
+static void publish_freshness(struct store *s, const struct raft_status *raft, int64_t now_ns)
+{
+	struct freshness *f = replica_freshness(s->replica);
+
+	freshness_update(f, raft, mvcc_applied(s->mvcc), now_ns);
+	atomic_store(&s->status.contact_ns, f->contact_ns);
+	atomic_store(&s->status.current_ns, f->current_ns);
+}
+
 /* Takes this node out of service if its data differs from that of a majority. */
 static void check_hashes(struct store *s)
 {
@@ -742,6 +751,8 @@ static void run_replica_turn(struct store *s, struct turns *t, int64_t now_ns)
 	snapshots_lead(s->snapshots, t->status.role == RAFT_LEADER);
 	publish_status(s, &t->status);
 	publish_counts(s);
+	if (!t->failed)
+		publish_freshness(s, &t->status, now_ns);
 	handle_lost_quorum(s, t);
 	lease_expiry_tick(&s->expiry, &t->status, now_ns);
 	lease_renewal_run(&s->loop.renewal, now_ns);

@@ -45,9 +45,10 @@ struct store_metrics {
 	uint64_t syncs_made;
 	uint64_t live_bytes;
 	uint64_t quota_bytes;
-	int64_t history_ns; /* The age of the oldest readable revision. */
-	bool member_full;   /* A member's disk has no space for new data. */
-	bool history_short; /* Lack of space keeps the history shorter than retain=. */
+	int64_t history_ns;           /* The age of the oldest readable revision. */
+	bool member_full;             /* A member's disk has no space for new data. */
+	bool history_short;           /* Lack of space keeps the history shorter than retain=. */
+	double seconds_since_current; /* This is valid only on a member. */
 	uint64_t watchers;
 	struct histogram_snapshot log_writes; /* The time to write and sync one batch of the log. */
 	struct histogram_snapshot applies;    /* The time to apply one log entry. */

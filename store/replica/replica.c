@@ -73,6 +73,7 @@ struct replica {
 	int64_t probe_search_ns; /* The earliest time of the next search for overdue writes. */
 	struct probe probe;
 	struct forward_clock leader_clock;
+	struct freshness freshness;
 	/* When the disk last finished a write to the Raft log, or was given one while idle. */
 	int64_t disk_ns;
 	int64_t overdue_ns; /* The time at which deadlines were last checked. */
@@ -131,8 +132,10 @@ void replica_frame(struct replica *r, uint64_t from, uint8_t kind, struct span p
 	if (kind != PEER_RAFT || raft_message_decode(payload, r->entries, &m) < 0 ||
 	    m.from != from || !passes_filter(r, &m))
 		return;
-	if (m.term >= r->term)
+	if (m.term >= r->term) {
 		forward_clock_note(&r->leader_clock, &m, r->now_ns);
+		freshness_receive(&r->freshness, &m, r->now_ns);
+	}
 	/* While apply or the disk is behind, drop new entries. The leader will resend them. */
 	if (m.type == RAFT_APPEND && m.entries_count > 0 &&
 	    r->callbacks.is_backlogged(r->callbacks.ctx))
@@ -374,11 +377,17 @@ static void send_messages(struct replica *r, const struct raft_message *messages
 		struct raft_message m = messages[i];
 		ASSERT(!reports_durable_state(&m));
 		forward_clock_stamp(&m, r->now_ns);
+		freshness_stamp(&m, raft_commit(r->raft));
 		writer_clear(&r->message);
 		raft_message_encode(&r->message, &m);
 		r->callbacks.send(r->callbacks.ctx, messages[i].to, PEER_RAFT,
 				  span_of_writer(&r->message));
 	}
+}
+
+struct freshness *replica_freshness(struct replica *r)
+{
+	return &r->freshness;
 }
 
 void replica_free(struct replica *r)

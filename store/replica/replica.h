@@ -11,6 +11,7 @@
 
 #include "raft/raft.h"
 #include "raft/transport/peer.h"
+#include "store/replica/freshness.h"
 #include "store/replica/inflight.h"
 
 struct replica;
@@ -63,6 +64,8 @@ struct replica_callbacks {
 struct replica *replica_new(struct raft *raft, struct inflight *pending,
 			    const struct replica_callbacks *callbacks);
 void replica_free(struct replica *r);
+/* Returns what the leader's messages have shown about the age of this member's state. */
+struct freshness *replica_freshness(struct replica *r);
 
 /* Sets the current time. Call it before the inputs that arrive at that time. */
 void replica_tick(struct replica *r, int64_t now_ns);

@@ -44,6 +44,8 @@ struct status_board {
 	uint64_t frames_forged;
 	/* The transport's count of frames that were not encrypted, at the last update. */
 	uint64_t frames_unsealed;
+	/* Copies from struct freshness, which any thread may read. */
+	_Atomic int64_t contact_ns, current_ns;
 };
 
 /* The faults of this node. Any thread may read and set them. */

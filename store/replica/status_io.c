@@ -384,6 +384,20 @@ struct store_ids store_ids(struct store *s)
 	return ids;
 }
 
+int64_t store_contact_ns(struct store *s)
+{
+	return atomic_load(&s->status.contact_ns);
+}
+
+/* Until a member has been current since its start, only its newest revision shows its age. */
+static double seconds_since_current(struct store *s)
+{
+	const int64_t current_ns = atomic_load(&s->status.current_ns);
+	const int64_t age_ns = current_ns ? clock_mono_ns() - current_ns
+					  : llabs(clock_wall_ns() - mvcc_last_time(s->mvcc));
+	return (double)age_ns / NS_PER_S;
+}
+
 void store_count_refused(struct store *s, enum refused_reason reason)
 {
 	atomic_fetch_add(reason == REFUSED_REPLAY ? &s->counts.requests_replayed
@@ -498,6 +512,7 @@ void store_status_text(struct store *s, struct writer *out)
 	status_unconfirmed(s, out);
 	write_clock_offsets(s, out);
 	writer_line(out, "silent: %s", t.silent);
+	writer_line(out, "seconds_since_current: %.1f", seconds_since_current(s));
 }
 
 bool store_complete(struct store *s)
@@ -740,6 +755,7 @@ void store_metrics(struct store *s, struct store_metrics *out)
 	mvcc_stats(s->mvcc, &mvcc);
 	out->live_bytes = mvcc.live_bytes;
 	out->history_ns = history_age_ns(s->mvcc);
+	out->seconds_since_current = seconds_since_current(s);
 	out->member_full = atomic_load(&s->monitors.disks.full_member) != 0;
 	out->history_short = history_health(s, text) != HEALTH_OK;
 	mvcc_commit_durations(s->mvcc, &out->commits);
