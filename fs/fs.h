@@ -7,6 +7,7 @@
 #ifndef TALLY_FS_FS_H
 #define TALLY_FS_FS_H
 
+#include "base/clock.h"
 #include "base/error.h"
 #include "store/store.h"
 
@@ -32,6 +33,9 @@ struct fs_config {
 	/* True if lookups pass a read barrier. It is also true with consistency=leased, where a
 	 * read lease lets the barrier pass without a round trip. */
 	bool linearizable;
+	/* If a linearizable daemon has taken over a serial mount, the kernel may use cached names
+	 * until this monotonic time. fs_mount sets it. */
+	int64_t names_cached_until_ns;
 	bool read_only;
 	bool allow_other;
 	/* True if the kernel checks POSIX ACLs. Otherwise ACLs can be neither read nor set. */
@@ -114,6 +118,15 @@ bool mountpoint_shows(dev_t device, const char *source);
  * mount flags. The daemon is not involved. `words` lists mount(8) options, separated by commas;
  * options that are not flags are ignored. */
 int mountpoint_remount(const char *path, bool read_only, const char *words, struct error *why);
+
+/* Returns the field of that name in the mount's own struct fs_config. */
+int64_t fs_names_cached_until_ns(const struct fs *fs);
+/* Returns whether the kernel may reach a file through a cached name, without a LOOKUP. */
+static inline bool fs_caches_names(const struct fs_config *c)
+{
+	return !c->linearizable ||
+	       (c->names_cached_until_ns && clock_mono_ns() < c->names_cached_until_ns);
+}
 
 /* On a mirror, a negative dentry (a cached ENOENT) is gone this long after its LOOKUP. */
 #define FS_MISSING_NAME_NS INT64_C(2000000000)

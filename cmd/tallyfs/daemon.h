@@ -42,6 +42,7 @@ struct daemon {
 	/* True if a keeper held the mount at the start. Nothing may then touch the mount point. */
 	bool kept;
 	sigset_t stop_signals;
+	_Atomic int64_t names_cached_until_ns; /* See struct fs_config. */
 	int64_t mount_began_ns; /* When fs_mount began, or 0 once the delay was reported. */
 	/* A descriptor of the mount point directory that the mount hides, or -1. */
 	int hidden_dir_fd;

@@ -37,6 +37,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <malloc.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -47,6 +48,7 @@
 #include <unistd.h>
 
 /* The daemon sends itself this signal to stop, and to start again in the same process. */
+#define CACHED_NAMES_CHECK_MS 100
 #define SIGNAL_RESTART SIGUSR2
 /* A daemon that stops waits this long for the threads of the file system. */
 #define FS_FREE_SECONDS 5
@@ -289,6 +291,31 @@ static void daemon_ready(void *ctx)
 	daemonize_ready(&d->background);
 }
 
+static void *ready_after_cached_names(void *ctx)
+{
+	struct daemon *d = ctx;
+
+	while (clock_mono_ns() < d->names_cached_until_ns)
+		poll(NULL, 0, CACHED_NAMES_CHECK_MS);
+	daemon_ready(d);
+	return NULL;
+}
+
+/* After a change from consistency=serial, the mount serves immediately, so that locks survive. But
+ * the start is complete only when the kernel's cached names have expired. */
+static void mount_ready(void *ctx)
+{
+	struct daemon *d = ctx;
+	pthread_t thread;
+
+	d->names_cached_until_ns = fs_names_cached_until_ns(d->fs);
+	if (clock_mono_ns() < d->names_cached_until_ns &&
+	    thread_start(&thread, "ready", ready_after_cached_names, d) == 0)
+		pthread_detach(thread);
+	else
+		ready_after_cached_names(d);
+}
+
 /* Has mountpoint_check detach the disconnected mount, if any, that an in-process restart left. */
 static int clear_dead_mount(struct daemon *d, struct error *why)
 {
@@ -364,7 +391,7 @@ static int daemon_mount(struct daemon *d)
 		.sync = options_are_synchronous(o),
 		.keep_ns = o->keep_mount_ns,
 		.cancelled = mount_cancelled,
-		.ready = daemon_ready,
+		.ready = mount_ready,
 		.ready_ctx = d,
 	};
 

@@ -270,6 +270,17 @@ void kept_inodes_resume(struct fs *fs)
 	}
 }
 
+int64_t kept_inodes_last_named_ns(struct fs *fs)
+{
+	int64_t last_ns = 0;
+	uint32_t index = 0;
+
+	for (struct inode *n; (n = inode_next(&fs->inodes, &index)); inode_put(&fs->inodes, n))
+		if (n->kind == INODE_FILE)
+			last_ns = MAX(last_ns, n->dentry.named_ns);
+	return last_ns;
+}
+
 void kept_inodes_release(struct fs *fs)
 {
 	uint32_t index = 0;

@@ -97,6 +97,7 @@ struct keep {
 	atomic_uint buffers_taken; /* This daemon's threads have taken this many buffers. */
 	struct writer init;        /* The kernel's INIT request. */
 	struct writer options;     /* The options in which two daemons must agree, as text. */
+	bool consistency_changed;  /* Only one of the two daemons has consistency=serial. */
 	bool inherits;
 	/* True if the cluster has not answered when the stopping daemon withdrew a held save. */
 	atomic_bool withdrawal_failed;
@@ -170,6 +171,8 @@ int kept_inodes_restore(struct fs *fs);
 void kept_inodes_release(struct fs *fs);
 /* Resumes or drops the restored changes of all files. Restore the handles first. */
 void kept_inodes_resume(struct fs *fs);
+/* Returns when the kernel was last allowed to cache the name of a file, or 0. */
+int64_t kept_inodes_last_named_ns(struct fs *fs);
 /* Records all inodes again. `record_file` runs for each file, with its file.lock held. */
 void kept_inodes_record(struct fs *fs, void (*record_file)(struct fs *fs, struct inode *n));
 /* Returns the inode with this node id, or NULL. */

@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "fs/cache/entry.h"
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
 #include "fs/fuse/mountpoint.h"
@@ -73,14 +74,25 @@ bool kept_get(struct fs *fs, enum kept_kind kind, uint32_t index, struct fields 
 }
 
 /* Formats the options that a new daemon must share to take the mount over, because the kernel got
- * them or its caches depend on them. The 0 is an unused field, kept for compatibility. */
-static void describe_options(struct fs *fs, struct writer *out)
+ * them or its caches depend on them. Only `linearizable` may differ. The 0 is an unused field. */
+static void describe_options(struct fs *fs, bool linearizable, struct writer *out)
 {
 	const struct fs_config *c = &fs->config;
 
 	writer_line(out, "%s %s %d 0 %d %d %d %d %d %c %u", c->fsname, c->mount_options,
-		    c->linearizable, c->read_only, c->allow_other, c->acl, c->inotify,
+		    linearizable, c->read_only, c->allow_other, c->acl, c->inotify,
 		    store_mirror(fs->store) != NULL, c->rev_mark, c->max_read);
+}
+
+/* Returns true if the earlier daemon's `options` differ from this one's only in consistency=. */
+static bool only_consistency_differs(struct fs *fs, struct span options)
+{
+	struct writer other = {0};
+
+	describe_options(fs, !fs->config.linearizable, &other);
+	const bool equal = span_equal(options, span_of_writer(&other));
+	writer_free(&other);
+	return equal;
 }
 
 static void mount_fields(struct fields *c, struct keep *k, struct span *options)
@@ -294,7 +306,8 @@ static const char *reason_to_remount(struct fs *fs)
 		return DAMAGED;
 	if (k->state->attempts >= ATTEMPTS_MAX)
 		return "each daemon that took it over has crashed";
-	if (!span_equal(options, span_of_writer(&k->options)))
+	k->consistency_changed = only_consistency_differs(fs, options);
+	if (!k->consistency_changed && !span_equal(options, span_of_writer(&k->options)))
 		return "its options differ";
 	if ((k->state->cluster && k->state->cluster != mvcc_cluster_id(fs->mvcc)) ||
 	    kept_history_went_back(fs->store, k->state))
@@ -350,7 +363,7 @@ int keep_open(struct fs *fs, struct error *why)
 
 	pthread_mutex_init(&k->streams_lock, NULL);
 	pthread_mutex_init(&k->slots_lock, NULL);
-	describe_options(fs, &k->options);
+	describe_options(fs, fs->config.linearizable, &k->options);
 	if (keeper_ask(fs->settings->data, &k->mount)) {
 		const char *obstacle = reason_to_remount(fs);
 		int error = obstacle ? 0 : await_store(fs);
@@ -419,6 +432,19 @@ static void record_mount(struct fs *fs)
 	kept_put(fs, KEPT_MOUNT, 0, &c);
 }
 
+/* Returns when the kernel will have dropped the names that a serial daemon let it cache, or 0. The
+ * inodes show this, so it is also right if another daemon has come and gone in between. */
+static int64_t names_cached_until_ns(struct fs *fs)
+{
+	/* The extra second is for the kernel to process the reply. */
+	const int64_t cached_ns = (int64_t)(ENTRY_NAME_SECONDS + 1) * NS_PER_S;
+	const bool has_missing_names = fs->keep->consistency_changed && store_mirror(fs->store);
+	const int64_t named_ns = kept_inodes_last_named_ns(fs);
+
+	return MAX(named_ns ? named_ns + cached_ns : 0,
+		   has_missing_names ? clock_mono_ns() + FS_MISSING_NAME_NS : 0);
+}
+
 /* Rebuilds the previous daemon's state from shared memory, so that the kernel's node ids and
  * handles stay valid. It runs on the main thread, after the store has caught up and before any
  * request is read. Order matters: handles refer to inodes, and buffered changes can resume only
@@ -440,6 +466,8 @@ static int take_over(struct fs *fs)
 	if (kept_requests_find(fs) != 0 || kept_inodes_restore(fs) != 0 ||
 	    kept_handles_restore(fs) != 0 || kept_marks_restore(fs) != 0)
 		return -EBADMSG;
+	if (fs->config.linearizable)
+		fs->config.names_cached_until_ns = names_cached_until_ns(fs);
 	shared_blocks_sweep(&k->blocks);
 	kept_retries_restore(fs);
 	kept_locks_restore(fs);

@@ -36,7 +36,8 @@ void dentry_inval_dir(struct fs *fs, struct inode *n);
 /* Like dentry_inval_dir, for the directory `ino`. It then blocks until no directory's dentry is
  * queued, or for half a second. */
 void dentry_inval_dir_and_wait(struct fs *fs, uint64_t ino);
-/* Calls `next` on another thread once no directory's dentry is queued, or after half a second. */
+/* Calls `next` on another thread once no directory's dentry is queued, or after half a second. A
+ * request for a control file also waits for all names that are stale by now. */
 void dentry_inval_await(struct request *rq, request_step *next);
 
 #endif

@@ -152,7 +152,7 @@ static void open_answer(struct request *rq, int error)
 	const int flags = rq->open.file.flags;
 	bool reads = (flags & O_ACCMODE) != O_WRONLY && !(flags & O_TRUNC);
 
-	if (rq->inode->kind == INODE_FILE && rq->fs->config.linearizable)
+	if (rq->inode->kind == INODE_FILE && !fs_caches_names(&rq->fs->config))
 		error = stale_name_check_shrunk(rq, rq->open.maybe_by_path && reads);
 	if (error) {
 		handle_close(rq->fs, h);
@@ -258,7 +258,7 @@ static void open_without_lookup(struct request *rq, int error)
  * read barrier. A writer needs a barrier on any mount. */
 static void open_named(struct request *rq)
 {
-	bool linearizable = rq->fs->config.linearizable;
+	bool linearizable = !fs_caches_names(&rq->fs->config);
 	rq->open.maybe_by_path = last_lookup_matches(rq, rq->inode);
 	bool lacks_lookup = linearizable && !last_lookup_take(rq) && rq->inode->file.version;
 	request_step *next = lacks_lookup   ? open_without_lookup

@@ -251,7 +251,7 @@ void stale_name_check_attributes(struct request *rq, request_step *next)
 void stale_name_changed_here(struct fs *fs, uint64_t ino, uint64_t revision)
 {
 	struct inode **found = NULL;
-	size_t count = fs->config.linearizable ? 0 : inodes_of(&fs->inodes, ino, &found);
+	size_t count = fs_caches_names(&fs->config) ? inodes_of(&fs->inodes, ino, &found) : 0;
 
 	for (size_t i = 0; i < count; i++) {
 		found[i]->dentry.named_revision = revision;

@@ -5,6 +5,7 @@
 #include "cmd/lib/cluster_option.h"
 #include "ext/mirror/ctl/mirror_poll.h"
 #include "cmd/tallyctl/service/service.h"
+#include "ext/setup/ctl/new_mount.h"
 #include "ext/setup/ctl/setup.h"
 
 #include <libmount.h>
@@ -153,15 +154,35 @@ static int await_working(struct setup *s)
 	return CTL_REFUSED;
 }
 
+/* Returns `config` with all the options that its daemon gets. */
+static struct service_conf effective_config(const struct service_conf *config, bool by_service)
+{
+	struct service_conf all = *config;
+
+	snprintf(all.options, sizeof(all.options), "%s", by_service ? SERVICE_OPTIONS : "");
+	option_list_append(all.options, config->options, strlen(config->options));
+	return all;
+}
+
+/* Asks first if the restart of the running daemon will replace its mount. */
+static int confirm_new_mount(struct setup *s, bool was_by_service, bool by_service)
+{
+	struct service_conf saved = s->config;
+
+	if (!s->config.mountpoint[0] || service_conf_read(&saved) != 0)
+		return CTL_DONE;
+	return new_mount_confirm(&s->ctl, s->config.mountpoint,
+				 effective_config(&saved, was_by_service).options,
+				 effective_config(&s->config, by_service).options);
+}
+
 /* Starts the daemon with the new configuration, and saves that on success. If the node `worked`
  * before, it must work again. systemd is bypassed, as it would hide an error and retry forever. */
 static int try_config(struct setup *s, bool by_service, bool worked)
 {
-	struct service_conf trial = s->config;
-
-	snprintf(trial.options, sizeof(trial.options), "%s", by_service ? SERVICE_OPTIONS : "");
-	option_list_append(trial.options, s->config.options, strlen(s->config.options));
+	const struct service_conf trial = effective_config(&s->config, by_service);
 	int status = daemon_launch(&trial);
+
 	if (status == CTL_DONE && worked)
 		status = await_working(s);
 	return status == CTL_DONE ? setup_save(s) : status;
@@ -199,6 +220,8 @@ static int restart(struct setup *s)
 		return ctl_refuse("%s works alone, and would wait for its partner after a restart: "
 				  "change its options when both vote",
 				  s->who.name);
+	if (was_running && confirm_new_mount(s, in_foreground, by_service) != CTL_DONE)
+		return CTL_REFUSED;
 	/* Change the address while the node still runs, because the quorum may need its vote. */
 	s->announced = s->moves && worked && setup_move_running(s);
 	/* A signal must not leave the node stopped. Each remaining step has a time limit. */

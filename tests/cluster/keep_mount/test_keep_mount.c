@@ -887,6 +887,37 @@ static int open_root_and_stop_daemon(void)
 	return fd;
 }
 
+static void restart_with_consistency(const char *consistency)
+{
+	stop_daemon_with(SIGTERM);
+	snprintf(c->nodes[kept].options, sizeof(c->nodes[kept].options), "consistency=%s",
+		 consistency);
+	start_daemon();
+}
+
+/* A lock and a watch last through both changes. The kernel has cached the link's name on the serial
+ * mount, and still sends READDIRPLUS afterwards. */
+static void a_change_of_consistency_keeps_the_mount(void **state)
+{
+	(void)state;
+	char text[64] = "";
+	start_cluster(2, ",consistency=serial");
+	int lock = open_ok(here("lock"), O_RDWR | O_CREAT);
+	int watch = open_ok(here("@watch"), O_RDONLY);
+	assert_int_equal(flock(lock, LOCK_EX), 0);
+	assert_int_equal(symlink("0", here("link")), 0);
+	restart_with_consistency("linearizable");
+	assert_script_prints(c, "ls -l $m1 $m2 >listing; grep -c ' link -> 0' listing", "2\n");
+	restart_with_consistency("serial");
+	assert_true(node_status_field(c, kept, "consistency", text, sizeof(text)));
+	assert_string_equal(text, "serial");
+	assert_int_equal(fsync(lock), 0);
+	int rival = open_ok(there("lock"), O_RDWR);
+	assert_int_equal(result_of(flock(rival, LOCK_EX | LOCK_NB)), -EWOULDBLOCK);
+	assert_true(read(watch, text, sizeof(text)) > 0);
+	assert_int_equal(close(rival) | close(lock) | close(watch), 0);
+}
+
 /* Between a stop and the next start, the test changes a mount option, deletes the data directory,
  * or turns keep_mount= off. */
 static void other_options_or_other_data_get_a_new_mount(void **state)
@@ -1266,6 +1297,7 @@ int main(void)
 		TEST(watchers_of_a_mirror_get_changes_made_during_a_restart),
 		TEST(calls_fail_after_keep_mount_expires_until_a_daemon_starts),
 		TEST(umount_or_stopping_the_keeper_leaves_no_mount_or_process),
+		TEST(a_change_of_consistency_keeps_the_mount),
 		TEST(other_options_or_other_data_get_a_new_mount),
 		TEST(five_crashes_in_a_row_get_a_new_mount_but_kills_do_not),
 		TEST(health_and_doctor_report_a_dead_keeper),
