@@ -1,5 +1,5 @@
 /* control.h: the control files @status, @members and @metrics. They are in the root directory, but
- * are not listed there. Reading them never waits for the cluster. */
+ * are not listed there. They also open without a quorum. */
 #ifndef TALLY_FS_VIRTUAL_CONTROL_H
 #define TALLY_FS_VIRTUAL_CONTROL_H
 
