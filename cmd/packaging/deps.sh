@@ -119,6 +119,7 @@ need_tests() {
 		fish; do
 		program $name
 	done
+	program node nodejs
 	program pgrep procps
 	program man man-db
 	program emacs emacs-nox

@@ -118,7 +118,7 @@ def check_command(name, tags):
     words = shlex.split(example.split("\n")[0].split("tallyctl ", 1)[1].split(" | ")[0])
     same(f"the example of {name}", words[0], name)
     # A valid command line gets as far as the malformed endpoint. These can act without one.
-    offline = "init", "join", "recover", "renumber", "pull", "unadopt"
+    offline = "init", "join", "recover", "renumber", "pull", "unadopt", "hold", "lock"
     if name not in offline and words[:2] != ["snapshot", "restore"]:
         same(f"the example of {name}",
              run("tallyctl", *words).stderr[:23], 'tallyctl: endpoint "*0"')
@@ -164,6 +164,9 @@ def check_search():
     same("the best page for a title", found.split(":")[0], "tallyctl help lost-majority")
     same("the best page for setup", run("tallyctl", "help", "setup").stdout.split(":")[0],
          "tallyctl help set-up")
+    for word in "ephemeral", "discovery", "compare-and-swap", "Consul", "confd", "databases":
+        same(f"help {word} finds the page for programs",
+             "tallyctl help programs:" in run("tallyctl", "help", word).stdout, True)
     for word in "quorum", "firewall", "fstab", "worldreadable":
         found = run("tallyctl", "help", word)
         same(f"help {word}", (found.returncode, find(r"^.{81,}", found.stdout)), (0, set()))
@@ -186,6 +189,7 @@ def check_help():
         same(f"help topics has {page}", bool(topics & {page[5:-3], os.path.basename(page)[:-3]}),
              True)
         check_page(page, page[5:-3])
+    check_page("docs/programs.md", "programs")
     for name, text in messages():
         for topic in find(r"tallyctl help ([a-z][a-z/-]*)", text):
             # The exit status would prove nothing, because a search succeeds too.

@@ -22,7 +22,8 @@ parser.add_argument("--cgroup", help="an empty cgroup for these")
 args = parser.parse_args()
 
 DOCS = HERE.parents[1] / "docs"
-PAGES = [DOCS / "tutorial.md", *DOCS.glob("tasks/*.md"), *DOCS.glob("reference/*.md")]
+PAGES = [DOCS / "tutorial.md", DOCS / "programs.md",
+         *DOCS.glob("tasks/*.md"), *DOCS.glob("reference/*.md")]
 
 
 def sections(page):
@@ -268,8 +269,8 @@ def databases():
     n[1].run("tallyctl init /etc/shared")
     n[2].run(n[1].run("tallyctl token | grep '^tallyctl join'"))
     n[4].run(n[1].run("tallyctl token --mirror site | grep '^tallyctl join'"))
-    follow("databases")
-    follow("databases: Fail over")
+    section = "programs: SQLite databases"
+    follow(section, 0, 1)
     n[1].run(f"mkdir /etc/shared/plain; sqlite3 {plain} 'create table visits(host)'")
     mirror_follows()
     n[4].fails(f"sqlite3 {wal} '{count}'", "unable to open database file")
@@ -277,16 +278,16 @@ def databases():
     service = connect(1, wal)
     assert service(count) == "2"
     n[2].fails(f"sqlite3 {wal} '{count}'", "disk I/O error")
-    follow("databases: Hand a database to mirrors", 0)
+    follow(section, 2)
     mirror_follows()
-    assert follow("databases: Hand a database to mirrors", 1) == "n1\nn2"
+    assert follow(section, 3) == "n1\nn2"
     reader = connect(4, "file:/etc/shared/export/app.db?immutable=1")
     assert reader("select 1 from visits where 0;") == ""
     assert service("insert into visits values ('new');") == ""
-    follow("databases: Hand a database to mirrors", 0)
+    follow(section, 2)
     mirror_follows()
     assert reader(count) == "2"
-    assert follow("databases: Hand a database to mirrors", 1) == "n1\nn2\nnew"
+    assert follow(section, 3) == "n1\nn2\nnew"
 
     writer, reader = connect(1, plain), connect(4, plain)
     assert writer(count) == reader(count) == "0"

@@ -11,8 +11,8 @@ MENU = {
     "Start here": "../README tutorial README semantics security",
     "Set up": """tasks/install tasks/set-up tasks/two-machines tasks/adopt tasks/mirrors
         tasks/services tasks/containers etcd etcd-auth""",
-    "Work with files": """tasks/undo tasks/history tasks/publish tasks/reload tasks/locks
-        tasks/databases tasks/speed""",
+    "Work with files": """tasks/undo tasks/history tasks/publish tasks/reload programs
+        tasks/speed""",
     "Keep it running": """tasks/monitor tasks/backup tasks/restart tasks/upgrade
         tasks/change-address tasks/keys tasks/disk-space tasks/uninstall""",
     "When it breaks": """tasks/find-a-fault tasks/replace tasks/lost-majority tasks/restore

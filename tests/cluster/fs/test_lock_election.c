@@ -1,5 +1,5 @@
-/* Tests the election of docs/tasks/locks.md, as it stands there. Each fault hits the machine of the
- * primary. Another machine must take over, and two must never run the command at once. */
+/* Tests a leader election with `tallyctl lock`. Each fault hits the machine of the primary.
+ * Another machine must take over, and two must never run the command at once. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/netns.h"
@@ -21,23 +21,22 @@
 static struct cluster *c;
 static int candidates[3];
 
-/* Starts three nodes in network namespaces, extracts the script from the manual, and runs it with
- * COMMAND on each node's mount. */
+/* Stands for a unit with Restart=always. */
+#define CANDIDATE "while :; do \"$0\" lock \"$1\" -- sh -c \"$2\"; sleep 1; done"
+
+/* Starts three nodes in network namespaces, and a candidate for COMMAND on each node's mount. */
 static void candidates_up(const char *options)
 {
-	struct run_result r;
-
 	c = netns_cluster(3, options);
 	cluster_start(c);
-	run_shell(&r, "sed -n '/^    #!/,/^$/s/^    //p' docs/tasks/locks.md >%s/elect", c->dir);
-	assert_int_equal(r.status, 0);
-	run_result_free(&r);
-	assert_script_prints(c, "test -s elect; chmod +x elect; mkdir $m1/primary; : >terms", "");
+	assert_script_prints(c, "mkdir $m1/primary; : >terms; ln -s $ctl tallyctl", "");
 	for (int i = 0; i < 3; i++) {
-		const char *dir = path("%s/primary", c->nodes[i].mount), *job = path(COMMAND, i);
-		candidates[i] = run_spawn((const char *[]){"setsid", "env", "-C", c->dir, "sh",
-							   "elect", dir, "sh", "-c", job, NULL},
-					  path("%s/candidate%d", c->dir, i));
+		const char *lock = path("%s/primary/lock", c->nodes[i].mount),
+			   *job = path(COMMAND, i);
+		candidates[i] =
+			run_spawn((const char *[]){"setsid", "env", "-C", c->dir, "sh", "-c",
+						   CANDIDATE, "./tallyctl", lock, job, NULL},
+				  path("%s/candidate%d", c->dir, i));
 		assert_true(candidates[i] > 0);
 	}
 }
@@ -75,10 +74,10 @@ static int await_successor_of(int host)
 	return primary();
 }
 
-/* The end of the script must end its command too. */
+/* The end of a candidate must end its command too. */
 static void assert_clean_end(void)
 {
-	assert_script_prints(c, "hostname | cmp - $m1/primary/name", "");
+	assert_script_prints(c, "grep -q \"^$(hostname) [0-9]*$\" $m1/primary/lock", "");
 	candidates_end();
 	assert_script_prints(c, "flock -w 20 running true", "");
 	/* This call fails the test if two commands ever ran at once. */
@@ -87,7 +86,7 @@ static void assert_clean_end(void)
 
 /* Each fault hits the current primary. The wait for its successor fails if none takes over, or if
  * two primaries ever run at the same time. */
-static void election_script_fails_over_on_stop_kill_partition_and_pause(void **state)
+static void lock_fails_over_on_stop_kill_partition_and_pause(void **state)
 {
 	(void)state;
 	candidates_up(OPTIONS ",keep_mount=60s");
@@ -109,7 +108,7 @@ static void election_script_fails_over_on_stop_kill_partition_and_pause(void **s
 }
 
 /* A stop ends the lock at once. After a kill, the path of the lock leads to a new mount. */
-static void election_script_fails_over_without_keep_mount(void **state)
+static void lock_fails_over_without_keep_mount(void **state)
 {
 	(void)state;
 	candidates_up(OPTIONS);
@@ -132,9 +131,9 @@ static int teardown(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(
-			election_script_fails_over_on_stop_kill_partition_and_pause, teardown),
-		cmocka_unit_test_teardown(election_script_fails_over_without_keep_mount, teardown),
+		cmocka_unit_test_teardown(lock_fails_over_on_stop_kill_partition_and_pause,
+					  teardown),
+		cmocka_unit_test_teardown(lock_fails_over_without_keep_mount, teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
