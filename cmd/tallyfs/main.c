@@ -116,6 +116,8 @@ static const char usage[] =
 	"  history=users|all|off\n"
 	"                        who may open old versions (users, i.e. no services)\n"
 	"  owners=names|numbers  what a file's owner goes by on other machines (names)\n"
+	"  app_group=GROUP       who may use @now, @watch, entries and swaps even as a\n"
+	"                        server (tallyfs-apps)\n"
 	"  noacl                 ignore POSIX ACLs on this mount\n"
 	"  auto_unmount          unmount automatically if the daemon is killed\n"
 	"  rev_mark=C            the character that marks revisions and control files (@)\n"
@@ -388,6 +390,8 @@ static int daemon_mount(struct daemon *d)
 		.max_read = o->max_read,
 		.rev_mark = o->rev_mark,
 		.history = o->history,
+		.app_group = o->app_group[0] ? o->app_group : NULL,
+		.app_gid = o->app_gid,
 		.sync = options_are_synchronous(o),
 		.keep_ns = o->keep_mount_ns,
 		.cancelled = mount_cancelled,

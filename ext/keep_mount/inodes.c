@@ -61,6 +61,8 @@ static void virtual_fields(struct fields *c, struct inode *n)
 	FIELD(c, n->virt.shape);
 	FIELD(c, n->virt.below);
 	shown_fields(c, n);
+	if (!c->decodes || reader_left(&c->in)) /* Release 0.9.0 does not record it. */
+		FIELD(c, n->virt.is_now);
 }
 
 static void inode_fields(struct fields *c, struct decoded *d)

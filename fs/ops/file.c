@@ -8,6 +8,7 @@
 #include "fs/cache/mapping.h"
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
+#include "fs/leased/leased_file.h"
 #include "fs/locks/fence.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/locks/locks.h"
@@ -209,6 +210,11 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 	struct fs *fs = fs_of(req);
 	struct handle *h = handle_of(fs, file);
 	struct inode *n = h->inode;
+
+	if (h->leased) {
+		leased_file_write(file_request(req, ino, file), (struct span){data, size}, offset);
+		return;
+	}
 	bool already_applied = fs->keep_hooks && fs->keep_hooks->write_is_done();
 	uint64_t at = (uint64_t)offset;
 
@@ -397,7 +403,9 @@ void op_fsync(fuse_req_t req, fuse_ino_t ino, int data_only, struct fuse_file_in
 	(void)data_only;
 	/* The kernel sends an FSYNC as the last part of each synchronous write(2). */
 	rq->wait.uninterruptible = rq->handle->syncs;
-	if (error || rq->inode->kind != INODE_FILE)
+	if (rq->handle->leased)
+		leased_file_sync(rq);
+	else if (error || rq->inode->kind != INODE_FILE)
 		request_reply(rq, error);
 	else if (locked)
 		lock_lease_confirm(rq, fsync_confirmed);
@@ -503,6 +511,8 @@ void op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 
 	if (n->kind == INODE_FILE)
 		writeback_release(fs, h);
+	if (h->leased)
+		leased_file_release(fs, h);
 	locks_drop_handle(fs, h);
 	inode_hold(&fs->inodes, n);
 	handle_close(fs, h);

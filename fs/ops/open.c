@@ -14,6 +14,7 @@
 #include "fs/cache/prune.h"
 #include "fs/fuse/caller.h"
 #include "fs/fuse/ino_alloc.h"
+#include "fs/leased/leased_file.h"
 #include "fs/locks/expired_lease.h"
 #include "fs/locks/fence.h"
 #include "fs/locks/mapping_claim.h"
@@ -329,7 +330,12 @@ void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	}
 	switch (rq->inode->kind) {
 	case INODE_CONTROL:
-		held_save_await_closed(rq, open_control);
+		/* A later open must be as new as @status, so it must not pass as a retry. */
+		retry_note_open(fs, rq->pid);
+		if (rq->inode->virt.shape == PATH_LEASE) /* The path was /proc/PID/fd/N. */
+			request_reply(rq, -ENXIO);
+		else
+			held_save_await_closed(rq, open_control);
 		break;
 	case INODE_PAST:
 		past_dispatch(rq, open_past);
@@ -635,6 +641,10 @@ void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
 	request_name(rq, inode_of(fs, parent), name);
 	rq->create.file = *file;
 	rq->create.mode = mode;
+	if (entry_parse(fs, rq->inode, name).shape == PATH_LEASE) {
+		leased_file_create(rq);
+		return;
+	}
 	int error = entry_admissible(fs, rq->inode, name);
 	if (!error)
 		error = store_writable(fs->store);

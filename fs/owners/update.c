@@ -104,11 +104,23 @@ static int load_table(struct fs *fs)
 	return 0;
 }
 
+static void follow_app_group(struct fs *fs)
+{
+	const char *name = fs->config.app_group;
+	const struct account *group =
+		name ? accounts_find(fs->owners->local, ACCOUNT_GROUP, span_of_string(name)) : NULL;
+
+	if (group) /* Once it is deleted there, its old number may be another group's. */
+		fs->config.app_gid = 0;
+	fs->app_gid = group ? (uint32_t)group->number : fs->config.app_gid;
+}
+
 int owners_install(struct fs *fs)
 {
 	struct owners *o = fs->owners;
 	const int error = load_table(fs);
 
+	follow_app_group(fs);
 	if (error)
 		return error;
 	struct accounts *none = accounts_decode((struct span){0});

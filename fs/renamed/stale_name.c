@@ -147,6 +147,7 @@ int stale_name_refuse_deleted(const struct request *rq, const struct inode *n)
 int stale_name_check_open(const struct request *rq, enum file_use use)
 {
 	const bool writes = use == FOR_WRITING;
+	const bool may_be_retry = retry_note_open(rq->fs, rq->pid);
 	bool stale =
 		(writes && stale_name_is_lost(rq)) ||
 		!revalidate_newest(rq->fs, rq->inode,
@@ -156,7 +157,7 @@ int stale_name_check_open(const struct request *rq, enum file_use use)
 		revalidate_refresh(rq->fs, rq->inode);
 	/* A reader that is already retrying after ESTALE for a directory accepts the version that
 	 * it found. A writer can't, because no read barrier came before its LOOKUP. */
-	if (stale && !writes && retry_was_for_dir(rq->fs, rq->pid) &&
+	if (stale && !writes && may_be_retry && retry_was_for_dir(rq->fs, rq->pid) &&
 	    stale_name_follows_refusal(rq, rq->inode))
 		stale = false;
 	return stale_name_refuse(rq, stale);
