@@ -269,7 +269,7 @@ int64_t request_age_ns(const struct request *rq)
 
 bool request_lookup_was_fresh(const struct request *rq)
 {
-	return rq->fs->config.linearizable && !store_cut_off(rq->fs->store);
+	return !fs_caches_names(&rq->fs->config) && !store_cut_off(rq->fs->store);
 }
 
 /* Returns whether a change of rq->inode needs its own read barrier, because no LOOKUP may have
