@@ -189,11 +189,14 @@ static int find_revision(const struct request *rq, const struct path_name *p, st
 
 /* Replies with an inode of an old revision. The dentry is not cached, because each caller needs its
  * own check against the current permissions. */
+static void reply_inode(struct request *rq, struct inode *n)
+{
+	entry_reply(rq, n, &n->file.st, 0, ATTR_FOREVER_SECONDS);
+}
+
 static void reply_past(struct request *rq, const struct record *r, uint64_t rev)
 {
-	struct inode *n = inode_past(&rq->fs->inodes, rq->inode, r, rev);
-
-	entry_reply(rq, n, &n->file.st, 0, ATTR_FOREVER_SECONDS);
+	reply_inode(rq, inode_past(&rq->fs->inodes, rq->inode, r, rev));
 }
 
 /* Answers the LOOKUP of a name such as NAME@120, NAME@10m or NAME@ in the current tree. */
@@ -235,7 +238,10 @@ void history_lookup(struct request *rq, int error)
 		request_reply(rq, absent ? -ENOENT : error);
 		return;
 	}
-	reply_past(rq, &r, rev);
+	if (p.now && p.base_len == 0)
+		reply_inode(rq, inode_now(&rq->fs->inodes, rq->inode, &r, rev));
+	else
+		reply_past(rq, &r, rev);
 	record_done(&r);
 }
 

@@ -65,7 +65,7 @@
 
 #define REQUEST_FLAGS_ALL                                                                          \
 	(REQUEST_PREFIX | REQUEST_SERIAL | REQUEST_KEYS_ONLY | REQUEST_COUNT_ONLY |                \
-	 REQUEST_RECURSIVE)
+	 REQUEST_RECURSIVE | REQUEST_IF_UNCHANGED)
 #define KV_BYTES_MIN 49u /* The size of a kv with an empty key and value. */
 #define ERRNO_MAX 4095
 
