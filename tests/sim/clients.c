@@ -2,6 +2,7 @@
  * checker. */
 #include "ext/etcd/keys/txn.h"
 #include "tests/lib/lincheck.h"
+#include "tests/sim/accounts.h"
 #include "tests/sim/admin.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/cuts.h"
@@ -528,7 +529,9 @@ static bool only_reads(const struct client *c)
 static void act(struct client *c)
 {
 	uint64_t key = draw_below(W->habits.keys);
-	if (machine_settings.cuts && !one_in(3))
+	if (machine_settings.accounts && one_in(3))
+		(only_reads(c) ? accounts_check : accounts_bind_any)(c->machine);
+	else if (machine_settings.cuts && !one_in(3))
 		(only_reads(c) ? cuts_read : cuts_change)(c->machine);
 	else if (machine_settings.mirrors && !only_reads(c) && one_in(6))
 		uses_change_sparse(c->machine);

@@ -91,6 +91,8 @@ HAPPENING(tree_published, "publishes version %llu of the tree as revision %llu",
 HAPPENING(tree_rolled_back, "rolls the tree back to version %llu in revision %llu", IN_SUMMARY)
 HAPPENING(tree_confirmed, "confirms revision %llu", IN_SUMMARY)
 HAPPENING(tree_undone, "revision %llu may be the undo of a publish", IN_SUMMARY)
+HAPPENING(accounts_read, "reads a table of %llu accounts", IN_SUMMARY)
+HAPPENING(accounts_mirrored, "reads a mirrored table of %llu accounts", IN_SUMMARY)
 HAPPENING(history_cut, "applies a cut up to revision %llu, for the reason %llu", IN_SUMMARY)
 HAPPENING(cut_refused, "has its cut refused, because a draft is before revision %llu", IN_SUMMARY)
 HAPPENING(cut_compacted, "reads revision %llu of a cut that compaction has reached", IN_SUMMARY)

@@ -88,6 +88,7 @@ struct machine_settings {
 	uint32_t drift_permille;   /* The maximum clock drift in runs with read leases. */
 	bool commits_often;        /* True if small changes do not wait for a lazy commit. */
 	bool mirrors;              /* True if this run has mirrors. */
+	bool accounts;             /* True if clients bind account names (accounts.h). */
 	bool cuts;                 /* True if clients cut the history of some paths (cuts.h). */
 	bool paused_saves;         /* True if writers of held saves pause (paused_saves.h). */
 	bool pair;                 /* True if either of two members may continue alone (pairs.h). */

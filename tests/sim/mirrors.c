@@ -1,6 +1,7 @@
 /* Implements mirrors.h: the configuration of the mirrors, their readers, and their checks. */
 #include "store/mvcc/internal.h"
 #include "ext/mirror/follow/mirror.h"
+#include "tests/sim/accounts.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/mirror_keys.h"
 #include "tests/sim/mirrors.h"
@@ -160,6 +161,8 @@ static void *read_serial(void *arg)
 		const uint64_t newest = note_revision(m);
 		if (newest != 0)
 			compare(m, one_in(2) ? newest : oldest + draw_below(newest - oldest + 1));
+		if (machine_settings.accounts)
+			accounts_check(m);
 		fiber_sleep(draw_between(0, PAUSE_NS_MAX));
 	}
 	return NULL;

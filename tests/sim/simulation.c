@@ -1,5 +1,6 @@
 /* Implements simulation.h: draws a run's settings, and steps through faults, healing and audit. */
 #include "base/delta.h"
+#include "tests/sim/accounts.h"
 #include "tests/sim/admin.h"
 #include "tests/sim/checks.h"
 #include "tests/sim/clients.h"
@@ -110,6 +111,8 @@ static void begin_cluster(void)
 	machine_settings.retain_revisions = one_in(2) ? (uint64_t)draw_between(1, 60) : 0;
 	const uint64_t first_seed = world_seed() - world_seed() % SIMULATION_PAIR_SEEDS;
 	machine_settings.paused_saves = first_seed == SIMULATION_PAUSE_SEEDS;
+	machine_settings.accounts = first_seed == SIMULATION_ACCOUNT_SEEDS;
+	machine_settings.mirrors |= machine_settings.accounts;
 	if (first_seed == SIMULATION_CUT_SEEDS || machine_settings.paused_saves)
 		choose_cuts();
 	if (drift_given || one_in(3))
@@ -146,6 +149,7 @@ static void begin_clients(void)
 	revisions_begin();
 	cut_model_begin();
 	cuts_begin();
+	accounts_begin();
 	paused_saves_begin();
 }
 

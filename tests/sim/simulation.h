@@ -15,6 +15,8 @@
 #define SIMULATION_CUT_SEEDS 3000000u
 /* As many seeds, starting at this one, have cuts and paused writers (paused_saves.h). */
 #define SIMULATION_PAUSE_SEEDS 4000000u
+/* As many seeds, starting at this one, bind account names (accounts.h), and have mirrors. */
+#define SIMULATION_ACCOUNT_SEEDS 5000000u
 
 /* Call this once per process. */
 void simulation_setup(void);

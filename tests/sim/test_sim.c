@@ -20,6 +20,7 @@
 #define PAIRS 40      /* The number of runs with two members. */
 #define PROMOTIONS 30 /* The number of runs that promote a learner. */
 #define CUT_SEEDS_MIN 12
+#define ACCOUNT_SEEDS 6u
 #define PAUSE_SEEDS 12
 #define SEEDS_PER_CUT_SEED 32
 #define JOB_PER_PROCESSOR 0
@@ -139,6 +140,19 @@ static void a_paused_writer_never_repeats_its_held_save(void **state)
 	assert_true(c.counts[HAPPENED_save_still_held] > 0);
 }
 
+/* Members bind names whose numbers clash, amid crashes, snapshots and partitions. */
+static void an_account_keeps_its_cluster_id_on_members_and_mirrors(void **state)
+{
+	struct campaign c;
+	(void)state;
+	campaign_run(&c, SIMULATION_ACCOUNT_SEEDS, ACCOUNT_SEEDS, JOB_PER_PROCESSOR);
+	campaign_print(&c, stdout);
+	assert_int_equal(c.failed, 0);
+	assert_int_equal(c.runs, ACCOUNT_SEEDS);
+	assert_true(c.counts[HAPPENED_accounts_read] > 10 * ACCOUNT_SEEDS);
+	assert_true(c.counts[HAPPENED_accounts_mirrored] > ACCOUNT_SEEDS);
+}
+
 static void a_seed_replays_exactly(void **state)
 {
 	(void)state;
@@ -160,6 +174,7 @@ int main(void)
 		cmocka_unit_test(nothing_is_violated_in_any_schedule),
 		cmocka_unit_test(the_past_is_right_or_hidden_whatever_meets_a_cut),
 		cmocka_unit_test(a_paused_writer_never_repeats_its_held_save),
+		cmocka_unit_test(an_account_keeps_its_cluster_id_on_members_and_mirrors),
 		cmocka_unit_test(a_pair_loses_nothing_when_one_member_continues_alone),
 	};
 	simulation_setup();

@@ -1,0 +1,275 @@
+# Tests owners by name, on machines whose accounts have different numbers. Each machine is a mount
+# namespace with its own /etc. The members are a, b and c, and d is a mirror. OWNERS_SEED and
+# OWNERS_STEPS vary the random test.
+
+at() {
+	holder=$(cat holder.$1)
+	shift
+	nsenter -t $holder -m env -C "$PWD" "$@"
+}
+
+as() {
+	where=$1 who=$2
+	shift 2
+	at $where setpriv --reuid $who --regid $who --init-groups "$@"
+}
+
+ctl_at() {
+	where=$1
+	shift
+	at $where $ctl --timeout 30s --endpoints $PWD/data.$where "$@"
+}
+
+# accounts MACHINE NAME=ID...: replaces the accounts. Each user has a group of that name and ID.
+accounts() {
+	where=$1
+	shift
+	printf '%s\n' root=0 "$@" >list.$where
+	at $where sh -ec "sed 's/=\(.*\)/:x:\1:/' list.$where >/etc/group+; mv /etc/group+ /etc/group
+		sed 's/=\(.*\)/:x:\1:\1:::/' list.$where >/etc/passwd+; mv /etc/passwd+ /etc/passwd"
+}
+
+machine() {
+	mkdir etc.$1 $1
+	unshare -m sh -ec "mount -t tmpfs etc etc.$1; mkdir etc.$1/upper etc.$1/work
+		mount -t overlay -o lowerdir=/etc,upperdir=etc.$1/upper,workdir=etc.$1/work etc /etc
+		echo \$\$ >holder.$1; exec sleep 600" >/dev/null 2>&1 &
+	eventually test -s holder.$1
+	accounts "$@"
+}
+
+start() {
+	eval "raft=\$RAFT_PORT_$1 client=\$CLIENT_PORT_$1"
+	role="secret=$PWD/key,cluster=$members,client=127.0.0.1:$client"
+	[ $1 != d ] || role="secret=$PWD/mirror.key,mirror=127.0.0.1:$CLIENT_PORT_a"
+	nsenter -t $(cat holder.$1) -m ${ctl%ctl}fs -f $PWD/data.$1 $PWD/$1 \
+		-o name=$1,allow_other,timeout=30s,$role${2:+,$2} >>log.$1 2>&1 &
+	echo $! >daemon.$1
+}
+
+serving() {
+	for one; do
+		eventually at $one test -e $one/@status
+		at $one ls $one >/dev/null
+	done
+}
+
+stop() {
+	for one; do kill $(cat daemon.$one); done
+	for one; do
+		wait $(cat daemon.$one)
+		rm daemon.$one
+	done
+}
+
+# ann and bob have swapped numbers on b. On c and d, another user has ann's first number.
+four_machines() {
+	trap 'kill -9 $(cat daemon.* holder.* 2>/dev/null) 2>/dev/null' EXIT
+	chmod 755 .
+	(umask 077 && head -c 32 /dev/urandom | base64 >key)
+	members=a=127.0.0.1:$RAFT_PORT_a/b=127.0.0.1:$RAFT_PORT_b/c=127.0.0.1:$RAFT_PORT_c
+	machine a ann=1000 bob=1001
+	machine b bob=1000 ann=1001
+	machine c eve=1000 bob=1002
+	machine d dan=1000 ann=1003 bob=1004
+}
+
+members_up() {
+	for one in a b c; do start $one $1; done
+	serving a b c
+}
+
+mirror_up() {
+	[ -e mirror.key ] || (umask 077 && ctl_at a mirror key site >mirror.key 2>/dev/null)
+	start d
+	serving d
+}
+
+# private MACHINE USER FILE: writes the user's name into a file that nobody else may read.
+private() { as $1 $2 sh -c "umask 077; echo $2 >$1/$3"; }
+refused() { expect_failure 1 'Permission denied' as $1 $2 cat $1/$3; }
+
+# TEST: accounts_machines 4
+files_follow_names_on_members_and_mirrors() {
+	four_machines
+	members_up
+	mirror_up
+	at a chmod 1777 a
+	private a ann ann
+	private b bob bob
+	for one in a b d; do
+		expect_output ann as $one ann cat $one/ann
+		expect_output bob:bob at $one stat -c %U:%G $one/bob
+		refused $one bob ann
+	done
+	refused c eve ann
+	refused d dan ann
+	accounts c eve=1000 bob=1002 dan=1007
+	private c dan dan
+	expect_output dan as d dan cat d/dan
+	accounts a successor=1000 bob=1001
+	refused a successor ann
+	ctl_at a doctor 2>&1 | grep -q 'stand-in.*: ann$' || wrong 'doctor does not list the file'
+}
+
+# TEST: accounts_machines 4
+members_that_disagree_about_numbers_expose_nothing() {
+	four_machines
+	start a owners=numbers
+	start b owners=numbers
+	start c
+	serving a b c
+	at a chmod 1777 a
+	private a ann shared
+	private c eve eve
+	expect_output ann as b bob cat b/shared
+	refused c eve shared
+	refused a ann eve
+	refused b bob eve
+}
+
+# A cluster with owners=numbers stores what 0.9.0 stores.
+# TEST: accounts_machines 4
+old_numbers_are_converted_and_never_come_back() {
+	four_machines
+	members_up owners=numbers
+	at a chmod 1777 a
+	private a ann ann
+	private b bob bob
+	private b bob deleted
+	old=$(at a sed -n 's/^revision: //p' a/@status)
+	at b rm b/deleted
+	stop a b c
+	members_up
+	for one in a b; do
+		expect_output ann as $one ann cat $one/ann
+		expect_output bob as $one bob cat $one/bob
+		refused $one ann bob
+		refused $one bob ann
+		for name in ann bob; do refused $one $name deleted@$old; done
+	done
+	ctl_at a log a | grep -q 'now go by name' || wrong 'the log lacks the conversion'
+	expect_failure 1 'before owners went by name' ctl_at a rollback a/deleted $old
+	expect_failure 1 'before owners went by name' ctl_at a undo a/deleted
+}
+
+# draw NAME WORD...: sets the variable to one of the words.
+draw() {
+	seed=$(((seed * 1103515245 + 12345) % 2147483648))
+	eval "$1=\${$((seed / 65536 % ($# - 1) + 2))}"
+}
+
+users_of() { sed '1d; s/=.*//' list.$1; }
+
+# Gives a machine two or three of the users, with new numbers.
+shuffle_accounts() {
+	draw order 'ann bob eve' 'bob eve ann' 'eve ann dan' 'dan bob' 'bob ann' 'ann dan bob'
+	draw id 1000 1000 1001
+	list=
+	for name in $order; do list="$list $name=$id" id=$((id + 1)); done
+	accounts $1 $list
+}
+
+# Each file's content is a unique token, and `granted` lists who has ever been given that content.
+grant() { echo "$(at $node cat $node/$file) $user" >>granted; }
+
+# Works like `setfacl --set u::rw,u:USER:r,g::-,o::-`, which the short tests can't rely on.
+set_acl() {
+	at $node python3 -Sc 'import os, struct, sys
+entries = (1, 6, -1), (2, 4, int(sys.argv[2])), (4, 0, -1), (16, 4, -1), (32, 0, -1)
+acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *e) for e in entries)
+os.setxattr(sys.argv[1], "system.posix_acl_access", acl)' $node/$file $(at $node id -u $user)
+}
+
+create_file() {
+	at $node rm -f $node/$file
+	as $node $user sh -c "umask 077; echo token$step >$node/$file"
+	grant
+	expect_output token$step as $node $user cat $node/$file
+}
+
+# A rollback or undo can be refused, for example if there is nothing to restore.
+change_file() {
+	draw action create create chown chgrp acl rm undo rollback
+	[ $action = undo ] || [ $action = rollback ] || at $node test -e $node/$file || action=create
+	case $action in
+	create) create_file ;;
+	chown) grant && at $node chown $user $node/$file ;;
+	chgrp) grant && at $node sh -ec "chgrp $user $node/$file; chmod g+r $node/$file" ;;
+	acl) grant && set_acl ;;
+	rm) at $node rm $node/$file ;;
+	undo) ctl_at $node undo $node/$file >/dev/null 2>&1 || true ;;
+	rollback) ctl_at $node rollback $node/$file $revision >/dev/null 2>&1 || true ;;
+	esac
+}
+
+check_readers() {
+	for one; do
+		for name in $(users_of $one); do
+			paths=
+			for f in $one/f1 $one/f2 $one/f3; do
+				paths="$paths $f $f@-1 $f@$revision"
+			done
+			for token in $(as $one $name cat $paths 2>/dev/null); do
+				echo $token $name >>read
+			done
+		done
+	done
+	! grep -vxFf granted read || wrong "step $step ($action on $node) exposes these files"
+}
+
+restore_backup() {
+	ctl_at a snapshot save backup >/dev/null 2>&1
+	stop a b c d
+	rm -r data.a data.b data.c data.d
+	$ctl snapshot restore backup data.a >/dev/null 2>&1
+	rm backup mirror.key
+	members=a=127.0.0.1:$RAFT_PORT_a
+	start a
+	serving a
+	for new in b=127.0.0.1:$RAFT_PORT_b c=127.0.0.1:$RAFT_PORT_c; do
+		members=$members/$new
+		ctl_at a member add ${new%=*} ${new#*=} >/dev/null 2>&1
+		start ${new%=*}
+		serving ${new%=*}
+	done
+	mirror_up
+}
+
+random_step() {
+	draw node a b c
+	draw user $(users_of $node)
+	draw file f1 f2 f3
+	draw revision $(ctl_at $node log $node 2>/dev/null | grep -oE '^ *[0-9]+')
+	draw action $actions
+	case $action in
+	change) change_file ;;
+	accounts) draw node a b c d && shuffle_accounts $node ;;
+	restart) draw node a b c d && stop $node && start $node && serving $node ;;
+	esac
+}
+
+# The first steps store numbers, so that the later ones meet old versions from before a conversion.
+# TEST: accounts_machines 4
+random_changes_never_expose_a_private_file() {
+	seed=${OWNERS_SEED:-1} steps=${OWNERS_STEPS:-40}
+	four_machines
+	members_up owners=numbers
+	at a chmod 1777 a
+	for step in 1 2 3 4 5 6; do
+		draw node a b c
+		draw user $(users_of $node)
+		file=f$((step % 3 + 1))
+		create_file
+	done
+	stop a b c
+	members_up
+	mirror_up
+	actions='change change change change change change accounts accounts restart'
+	for step in $(seq 7 $steps); do
+		random_step
+		[ $step != $((steps / 2)) ] || restore_backup
+		check_readers a b c d
+	done
+	[ $(sort -u read | wc -l) -gt 5 ] || wrong 'the users could hardly read anything'
+}
