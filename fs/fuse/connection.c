@@ -8,7 +8,7 @@
 #include "base/log.h"
 #include "fs/fuse/internal.h"
 #include "fs/fuse/subprocess.h"
-#include "fs/owners/owners.h"
+#include "store/owners/id_map.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -266,8 +266,11 @@ bool connection_wind_down(struct fs *fs, int wait_ms)
 	connection_wait(fs, wait_ms);
 	bool came = fuse_session_receive_buf(fs->session, &request) > 0;
 	uint32_t opcode = came ? ((const struct fuse_in_header *)request.mem)->opcode : 0;
-	if (came)
-		owners_translate(&request);
+	if (came) {
+		struct fuse_in_header *in = request.mem;
+		in->uid = uid_to_cluster(in->uid);
+		in->gid = gid_to_cluster(in->gid);
+	}
 	if (opcode == FUSE_RELEASE || opcode == FUSE_FLUSH || opcode == FUSE_WRITE ||
 	    opcode == FUSE_INTERRUPT || opcode == FUSE_NOTIFY_REPLY)
 		fuse_session_process_buf(fs->session, &request);

@@ -43,7 +43,7 @@ struct request *request_new(struct fs *fs, fuse_req_t req)
 		rq->pid = caller->pid;
 		rq->uid = caller->uid;
 		rq->gid = caller->gid;
-		users_expect(rq->uid); /* Prefetch the user's name. */
+		users_expect(uid_to_local(rq->uid)); /* Prefetch the user's name. */
 		rq->private.call = metrics_take();
 		rq->arrived_ns = clock_mono_ns();
 		KEEP(fs, request_begun, rq);

@@ -95,7 +95,7 @@ static bool must_wait(struct fs *fs, const struct fuse_in_header *in)
 	       (!retry_error && store_complete(fs->store) && !store_cut_off(fs->store));
 }
 
-void owners_translate(const struct fuse_buf *request)
+static void translate(const struct fuse_buf *request)
 {
 	struct fuse_in_header *in = request->mem;
 	struct fuse_setattr_in *set = (void *)(in + 1);
@@ -126,7 +126,7 @@ enum admittance owners_admit(struct fs *fs, const struct fuse_buf *request, owne
 	struct owners *o = fs->owners;
 
 	if (!must_wait(fs, request->mem)) {
-		owners_translate(request);
+		translate(request);
 		return ADMITTED;
 	}
 	pthread_mutex_lock(&o->lock);

@@ -24,7 +24,5 @@ typedef void owners_retry(struct fs *fs, void *ctx, const struct fuse_buf *reque
 /* Translates the IDs in a request in place, unless the map may be outdated for it. Never waits. */
 enum admittance owners_admit(struct fs *fs, const struct fuse_buf *request, owners_retry *retry,
 			     void *ctx);
-/* Only translates, for a request that finishes a save at shutdown. */
-void owners_translate(const struct fuse_buf *request);
 
 #endif

@@ -66,4 +66,7 @@ bool acl_chmod(struct span xattrs, uint32_t mode, struct writer *out);
  * Otherwise it applies `umask`. *mode includes S_IFMT, and symlinks are left unchanged. */
 void acl_inherit(struct span dir, uint32_t umask, uint32_t *mode, struct writer *out);
 
+/* From this format on, the IDs in records and ACLs can be bound to names (store/owners). */
+#define FORMAT_OWNER_NAMES MVCC_FORMAT_11
+
 #endif

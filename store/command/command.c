@@ -70,7 +70,6 @@
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "store/command/acl.h"
-#include "store/owners/accounts.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -3,7 +3,6 @@
 
 #include "base/clock.h"
 #include "base/thread.h"
-#include "store/owners/id_map.h"
 
 #include <pwd.h>
 #include <stdatomic.h>
@@ -132,7 +131,6 @@ void users_name(uint32_t uid, char name[USERS_NAME_BYTES])
 	if (!started)
 		return;
 	int64_t now_ns = clock_mono_ns();
-	uid = uid_to_local(uid);
 	pthread_mutex_lock(&lock);
 	struct user *u = users_slot(uid);
 	if (u->looked_up_ns == 0 || now_ns - u->looked_up_ns > FRESH_NS) {

@@ -4,6 +4,7 @@
 #include "store/tables/lease.h"
 #include "store/tables/lock.h"
 #include "store/health/report.h"
+#include "store/owners/id_map.h"
 #include "store/protocol/lock_row.h"
 
 #include <errno.h>
@@ -78,7 +79,7 @@ void handler_locks(struct store *s, const struct rpc_request *r, struct answer *
 		row.expired = leases_expired(store_leases(s), row.lock.lease) != 0;
 		snprintf(row.node, sizeof(row.node), "%s",
 			 member_of_lease(&members, row.lock.lease));
-		users_name(row.lock.uid, row.user);
+		users_name(uid_to_local(row.lock.uid), row.user);
 		lock_row_encode(&out->text, &row);
 	}
 	free(all);

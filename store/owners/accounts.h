@@ -8,9 +8,9 @@
 #ifndef TALLY_STORE_OWNERS_ACCOUNTS_H
 #define TALLY_STORE_OWNERS_ACCOUNTS_H
 
+#include "store/command/acl.h"
 #include "store/mvcc/mvcc.h"
 
-#define FORMAT_OWNER_NAMES MVCC_FORMAT_11
 #define ACCOUNTS_BYTES_MAX (1u << 20)
 #define ACCOUNTS_COMMAND_BYTES_MAX (384u << 10) /* A list of this size fits into a log entry. */
 #define ACCOUNT_NAME_MAX 255u

@@ -4,7 +4,8 @@
 #define TALLY_STORE_OWNERS_NODE_H
 
 #include "store/owners/id_map.h"
-#include "store/store.h"
+
+struct store;
 
 #define OWNERS_OBSTACLE_BYTES 160u
 

@@ -15,6 +15,7 @@
 #include "store/replica/internal.h"
 #include "store/tables/lock.h"
 #include "base/thread.h"
+#include "store/owners/id_map.h"
 #include "store/replica/unsaved_writer.h"
 
 #include <errno.h>
@@ -778,7 +779,7 @@ static void stamp_author(struct store *s, struct command *c)
 		a->uid = c->uid;
 	a->known = true;
 	if (!a->user[0] && a->uid != AUTHOR_NOBODY)
-		users_name(a->uid, a->user);
+		users_name(uid_to_local(a->uid), a->user);
 	memcpy(a->node, s->author_node, sizeof(a->node));
 	a->undoes_unconfirmed = store_undoes_unconfirmed(s, c);
 	/* `tallyctl log` and `undo` never group a publish with the user's adjacent revisions. */
@@ -791,7 +792,7 @@ static void stamp_author(struct store *s, struct command *c)
 	if (a->login_uid == 0)
 		a->login[0] = '\0'; /* The encoding reserves such names for codes (author.h). */
 	else if (!a->login[0])
-		users_name(a->login_uid, a->login);
+		users_name(uid_to_local(a->login_uid), a->login);
 }
 
 /* Writes into a command all that depends on this node, and says whether it may be proposed. */

@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # Tests owners by name, on machines whose accounts have different numbers. Each machine is a mount
 # namespace with its own /etc. The members are a, b and c, and d is a mirror. OWNERS_SEED and
 # OWNERS_STEPS vary the random test.
@@ -25,7 +26,8 @@ accounts() {
 	where=$1
 	shift
 	printf '%s\n' root=0 "$@" >list.$where
-	at $where sh -ec "sed 's/=\(.*\)/:x:\1:/' list.$where >/etc/group+; mv /etc/group+ /etc/group
+	at $where sh -ec "sed 's/=\(.*\)/:x:\1:/' list.$where >/etc/group+
+		mv /etc/group+ /etc/group
 		sed 's/=\(.*\)/:x:\1:\1:::/' list.$where >/etc/passwd+; mv /etc/passwd+ /etc/passwd"
 }
 
@@ -191,7 +193,8 @@ create_file() {
 # A rollback or undo can be refused, for example if there is nothing to restore.
 change_file() {
 	draw action create create chown chgrp acl rm undo rollback
-	[ $action = undo ] || [ $action = rollback ] || at $node test -e $node/$file || action=create
+	[ $action = undo ] || [ $action = rollback ] || at $node test -e $node/$file ||
+		action=create
 	case $action in
 	create) create_file ;;
 	chown) grant && at $node chown $user $node/$file ;;
@@ -211,11 +214,11 @@ check_readers() {
 				paths="$paths $f $f@-1 $f@$revision"
 			done
 			for token in $(as $one $name cat $paths 2>/dev/null); do
-				echo $token $name >>read
+				echo $token $name >>seen
 			done
 		done
 	done
-	! grep -vxFf granted read || wrong "step $step ($action on $node) exposes these files"
+	! grep -vxFf granted seen || wrong "step $step ($action on $node) exposes these files"
 }
 
 restore_backup() {
@@ -271,5 +274,5 @@ random_changes_never_expose_a_private_file() {
 		[ $step != $((steps / 2)) ] || restore_backup
 		check_readers a b c d
 	done
-	[ $(sort -u read | wc -l) -gt 5 ] || wrong 'the users could hardly read anything'
+	[ $(sort -u seen | wc -l) -gt 5 ] || wrong 'the users could hardly read anything'
 }
