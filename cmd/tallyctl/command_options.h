@@ -26,6 +26,7 @@ struct ctl_publish_options {
 	struct override override; /* All --chown and --chmod options. */
 	/* Patterns of names that are neither sent nor deleted. */
 	const char *excludes[CTL_EXCLUDES_MAX + 1];
+	const char *if_unchanged; /* A revision or a time, or NULL. */
 	uint32_t confirm_s;
 	bool force; /* Local edits win a conflict. */
 };
@@ -59,6 +60,8 @@ struct ctl_key_options {
 	bool keys_only;  /* get: leave out the contents. */
 	bool count_only; /* get: print only the number of keys. */
 	bool recursive;  /* del: also delete everything below KEY. */
+	/* put, del: a revision or a time, or NULL. */
+	const char *if_unchanged;
 };
 
 #endif

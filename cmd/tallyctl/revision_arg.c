@@ -151,6 +151,13 @@ int revision_arg_number(struct ctl *ctl, const char *text, uint64_t *revision)
 		       : revision_arg_resolve(ctl, text, revision);
 }
 
+int revision_arg_condition(struct ctl *ctl, const char *text, uint64_t *revision)
+{
+	return ctl_number_parse(text + (text[0] == PATH_MARK), revision)
+		       ? CTL_DONE
+		       : revision_arg_resolve(ctl, text, revision);
+}
+
 int ctl_tree_path(const char *text, struct span *out)
 {
 	const char *key = text + (strcmp(text, ".") == 0 || strncmp(text, "./", 2) == 0);

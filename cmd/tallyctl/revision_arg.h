@@ -31,6 +31,8 @@ int revision_arg_resolve(struct ctl *ctl, const char *text, uint64_t *revision);
 int revision_arg_first(struct ctl *ctl, const char *text, uint64_t *revision);
 /* Works like revision_arg_resolve, but does not check a number that can only be a revision. */
 int revision_arg_number(struct ctl *ctl, const char *text, uint64_t *revision);
+/* Reads the value of --if-unchanged. A number is taken as it is, so it may be 0 or compacted. */
+int revision_arg_condition(struct ctl *ctl, const char *text, uint64_t *revision);
 /* Turns a path argument into a key, which points into `text`. A leading "./" and trailing slashes
  * are dropped. "/" and "." give the empty key of the root. */
 int ctl_tree_path(const char *text, struct span *out);

@@ -18,6 +18,7 @@
 
 /* The parts of a path such as conf@-1/app. */
 struct versioned_path {
+	enum path_shape shape;
 	char path[2 * PATH_MAX];    /* The path without the version: conf/app. */
 	size_t base_size;           /* The length of the part that the version belongs to: conf. */
 	size_t name_size;           /* The length up to the end of the version: conf@-1. */
@@ -136,6 +137,7 @@ static bool split(const char *text, struct versioned_path *out)
 			p = path_parse_unreserved(name, PATH_MARK, clock_wall_ns());
 		if (p.shape != PATH_PLAIN && p.shape != PATH_WATCH && size < sizeof(name)) {
 			split_at(text, at, at + p.base_len, out);
+			out->shape = p.shape;
 			/* A date in a path is in UTC, and the @ keeps it so as an argument. */
 			if (path_is_date(out->version))
 				snprintf(out->version, sizeof(out->version), "%s",
@@ -153,6 +155,12 @@ bool version_arg_refuse(const char *command, const char *text)
 
 	if (!split(text, &v))
 		return false;
+	if (v.shape == PATH_IF || v.shape == PATH_LEASE) {
+		ctl_message("%.200s works only in the mount: use `tallyctl %s`", text,
+			    v.shape == PATH_IF ? "put KEY --if-unchanged REV"
+					       : "hold FILE TEXT -- COMMAND");
+		return true;
+	}
 	const char *path = v.path[0] ? v.path : "/";
 	ctl_message("%.200s is a name reserved for an old version, which %s does not take: to "
 		    "restore it, run `tallyctl rollback %s %s%s`",
@@ -254,7 +262,7 @@ int version_arg_take(struct ctl *ctl, enum version_use use, struct ctl_location 
 		status = is_real_name(ctl, text, &v, &real);
 	if (status != CTL_DONE || real)
 		return status;
-	if (use == VERSIONS_REFUSED)
+	if (use == VERSIONS_REFUSED || v.shape == PATH_IF || v.shape == PATH_LEASE)
 		return refuse_unless_new(ctl, text, &v);
 	if ((status = find_revision(ctl, &v, l)) != CTL_DONE)
 		return status;

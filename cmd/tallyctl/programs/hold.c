@@ -3,6 +3,7 @@
 #include "cmd/tallyctl/programs/in_mount.h"
 #include "cmd/tallyctl/programs/supervise.h"
 #include "fs/inode/path.h"
+#include "fs/leased/leased_file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -13,9 +14,6 @@
 #include <unistd.h>
 
 #define RETRY_MS 200
-#define ENTRY_BYTES_MAX 4096
-#define ENTRY_TTL_MIN 5
-#define ENTRY_TTL_MAX 3600
 
 static uint64_t ttl_s = 10;
 
@@ -66,15 +64,15 @@ static int await_turn(const char *path, const char *special, const char *line)
 static int ctl_hold(struct ctl *ctl)
 {
 	const char *path = ctl->args[0];
-	char dir[PATH_MAX], special[PATH_MAX + 32], line[ENTRY_BYTES_MAX + 1];
+	char dir[PATH_MAX], special[PATH_MAX + 32], line[LEASED_CONTENT_MAX + 1];
 
 	if (!ctl->options->child)
 		return ctl_usage(ctl->options);
-	if (ttl_s < ENTRY_TTL_MIN || ttl_s > ENTRY_TTL_MAX)
-		return ctl_misuse("--ttl must be from %d to %d seconds", ENTRY_TTL_MIN,
-				  ENTRY_TTL_MAX);
+	if (ttl_s < LEASED_TTL_S_MIN || ttl_s > LEASED_TTL_S_MAX)
+		return ctl_misuse("--ttl must be from %u to %u seconds", LEASED_TTL_S_MIN,
+				  LEASED_TTL_S_MAX);
 	if ((size_t)snprintf(line, sizeof(line), "%s\n", ctl->args[1]) >= sizeof(line))
-		return ctl_misuse("TEXT must be shorter than %d bytes", ENTRY_BYTES_MAX);
+		return ctl_misuse("TEXT must be shorter than %u bytes", LEASED_CONTENT_MAX);
 	int status = in_mount_check(path, dir);
 	if (status != CTL_DONE)
 		return status;
