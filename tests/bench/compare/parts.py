@@ -18,6 +18,7 @@ from history import packing
 from network import NETWORK_PARTS, save
 from pairs import (AS_FAST, PAIRS, Pairs, counted, expect_less, expect_mean, in_turns, timed,
                    verdict)
+from programs import programs
 from resources import RESOURCE_PARTS
 from runner import scaled
 from scale import SCALE_PARTS, ApiNode, in_txns, put_operation, seconds_of
@@ -365,5 +366,5 @@ def kept(work):
 
 PARTS = {part.__name__.replace("_", "-"): part for part in
          (trees, walks, large, parallel, join, lock, memory, defaults, restart, kept, packing,
-          loopback, loopback_five, busy_crash, *RESOURCE_PARTS, *NETWORK_PARTS,
+          loopback, loopback_five, busy_crash, programs, *RESOURCE_PARTS, *NETWORK_PARTS,
           *SCALE_PARTS, *WAIT_PARTS, *COST_PARTS)}
