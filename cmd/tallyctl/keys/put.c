@@ -2,6 +2,7 @@
 #include "cmd/tallyctl/command.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/question.h"
+#include "cmd/tallyctl/revision_arg.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -38,11 +39,16 @@ static void written_print(const struct ctl *ctl, const char *verb, const struct 
 		print_undo_hint(ctl, "undo %" PRIu64, r->revision);
 }
 
-static int write_and_print(struct ctl *ctl, const struct rpc_request *r, const char *verb)
+static int write_and_print(struct ctl *ctl, struct rpc_request *r, const char *verb)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	int rc = ctl_call(ctl, &call, r);
+	const char *since = ctl->options->key.if_unchanged;
+	int rc = since ? revision_arg_condition(ctl, since, &r->limit) : CTL_DONE;
 
+	if (rc != CTL_DONE)
+		return rc;
+	r->flags |= since ? REQUEST_IF_UNCHANGED : 0;
+	rc = ctl_call(ctl, &call, r);
 	if (rc == CTL_DONE)
 		written_print(ctl, verb, &call.response);
 	client_call_done(&call);
@@ -115,21 +121,29 @@ static int ctl_del(struct ctl *ctl)
 	return status == CTL_DONE ? write_and_print(ctl, &r, "deleted") : status;
 }
 
+static const struct ctl_option put_options[] = {
+	{"if-unchanged", "REV", "refuse unless KEY exists, and is unchanged after REV",
+	 FIELD_AS(key.if_unchanged, revision_or_zero)},
+	{0},
+};
 const struct ctl_command put_command = {
 	.name = "put",
 	.arguments = "KEY [VALUE | -]",
 	.arguments_min = 1,
 	.arguments_max = 2,
+	.options = put_options,
 	.run = ctl_put,
 	.path = MARK_KEY_FIRST,
 	.summary = "write a file",
 	.help = "Writes VALUE to the file KEY, creating missing directories. If VALUE is - or is\n"
-		"omitted, put reads standard input.\n",
+		"omitted, put reads standard input. With --if-unchanged 0, KEY must not exist.\n",
 	.example = "  tallyctl put conf/app colour=green\n",
 };
 
 static const struct ctl_option del_options[] = {
 	{"recursive", NULL, "also delete everything below KEY", FIELD(key.recursive)},
+	{"if-unchanged", "REV", "refuse unless KEY exists, and is unchanged after REV",
+	 FIELD_AS(key.if_unchanged, revision_or_zero)},
 	/* etcdctl has this option. `del` takes it only to advise --recursive. */
 	{"prefix", NULL, NULL, FIELD(key.prefix)},
 	{0},

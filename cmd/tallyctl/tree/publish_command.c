@@ -12,6 +12,8 @@ static int ctl_publish_begin(struct ctl *ctl)
 
 	if (o->to && ctl->args_count != 1)
 		return ctl_misuse("--to needs exactly one local directory");
+	if (!o->to && o->if_unchanged)
+		return ctl_misuse("--if-unchanged needs --to; a copy always detects conflicts");
 	if (o->to && o->force)
 		return ctl_misuse("--force is only for a copy; to publish one, leave out --to");
 	return o->to ? CTL_CONTINUE : copy_publish_begin(ctl);
@@ -31,6 +33,8 @@ static int ctl_publish(struct ctl *ctl)
 
 static const struct ctl_option publish_options[] = {
 	{"to", "PATH", "replace this shared path with the local directory", FIELD(publish.to)},
+	{"if-unchanged", "REV", "refuse if anything in PATH has changed after REV",
+	 FIELD_AS(publish.if_unchanged, revision_or_zero)},
 	{"chown", "USER[:GROUP]", "set the owner of all files to USER, USER:GROUP or :GROUP",
 	 FIELD_AS(publish.override, chown)},
 	{"chmod", "MODES", "change all modes as rsync does: D755,F644 or go-w,a+rX",

@@ -201,7 +201,7 @@ static void a_mistyped_command_or_option_gets_a_suggestion(void **state)
 		      "cut -c1-9; tallyctl version --json | "
 		      "cut -c1-11",
 		      "usage: tallyctl [OPTION...] COMMAND [ARG...]\nusage: tallyctl put KEY "
-		      "[VALUE | -]\n"
+		      "[VALUE | -] [--if-unchanged REV]\n"
 		      "tallyctl \n{\"version\":\n");
 	assert_fails("tallyctl stauts", /*status=*/2, "did you mean status?");
 	assert_fails("tallyctl help rolback", /*status=*/2, "did you mean rollback?");

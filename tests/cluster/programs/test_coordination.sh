@@ -112,7 +112,7 @@ the_next_leader_waits_only_after_an_unclean_end() {
 	expect_output '' cat $m2/primary/lock
 }
 
-# TEST: cluster_up 1 allow_other,timeout=30s,rev_mark=%
+# TEST: cluster_up 1 allow_other,timeout=30s
 hold_waits_its_turn_and_passes_signals_on() {
 	chmod 777 $m1
 	start first tallyctl hold $m1/f 1 -- \
@@ -124,6 +124,14 @@ hold_waits_its_turn_and_passes_signals_on() {
 	kill -USR1 $holder
 	wait $holder || expect_equal 9 $?
 	eventually ends_with 2 $m1/f
+}
+
+# TEST: cluster_new 1
+hold_uses_the_mark_of_the_mount() {
+	mkdir other
+	${ctl%ctl}fs -o rev_mark=% $PWD/other.data $PWD/other
+	trap 'fusermount3 -u other; flock other.data/lock true' EXIT
+	expect_output text tallyctl hold other/f text -- cat other/f
 }
 
 # TEST: cluster_up 1 timeout=30s
