@@ -123,6 +123,34 @@ options_of_a_node_in_fstab_are_not_changed_elsewhere() {
 	expect_failure 1 '' grep history= a/conf/shared.conf
 }
 
+# The kernel caches a name on a serial mount for ten seconds.
+# TEST: empty_machines 2
+a_new_consistency_keeps_the_mount_and_is_in_effect_when_init_returns() {
+	quietly set_up a init -o keep_mount=60s,consistency=serial
+	exec 3>a/shared/lock
+	flock 3
+	echo text >a/shared/f
+	began=$(date +%s)
+	stat a/shared/f >/dev/null
+	quietly set_up a init -o consistency=linearizable 3>&-
+	expect_failure 1 '' grep 'new mount' said
+	[ $(($(date +%s) - began)) -ge 9 ] || wrong "init did not wait for the cached name"
+	sync /dev/fd/3
+	expect_failure 1 '' flock -n a/shared/lock true
+}
+
+# TEST: empty_machines 2
+an_option_that_needs_a_new_mount_says_so_and_asks() {
+	quietly set_up a init -o keep_mount=60s
+	echo n | script -qec "$ctl init $PWD/a/shared --no-service --config a/conf -o inotify" \
+		/dev/null >said || :
+	expect_said 'changing inotify needs a new mount'
+	expect_said 'Replace the mount?'
+	expect_failure 1 '' grep inotify a/conf/shared.conf
+	quietly set_up a init -o noexec
+	expect_said 'changing a mount flag needs a new mount'
+}
+
 # TEST: empty_machines 2
 join_takes_the_options_of_the_cluster_and_keeps_local_files() {
 	mkdir b/shared
