@@ -83,7 +83,7 @@ members_up() {
 
 mirror_up() {
 	[ -e mirror.key ] || (umask 077 && ctl_at a mirror key site >mirror.key 2>/dev/null)
-	start d
+	start d consistency=linearizable
 	serving d
 }
 
