@@ -65,7 +65,8 @@ def actions(command):
 
 
 DOCUMENTS = glob.glob("*.md") + glob.glob("docs/**/*.md", recursive=True)
-MANUAL = "".join(map(read, glob.glob("docs/tasks/*") + glob.glob("docs/reference/*")))
+MANUAL = "".join(map(read, ["docs/programs.md", *glob.glob("docs/tasks/*"),
+                            *glob.glob("docs/reference/*")]))
 HELP = run("tallyctl", "help", "all").stdout
 COMMON = long_options(HELP)
 COMMANDS = {name: run("tallyctl", name, "--help").stdout

@@ -43,7 +43,7 @@ static const struct guess command_guesses[] = {
 	{" rm delete ", "use tallyctl del KEY"},
 	{" tail follow ", "use tallyctl watch KEY"},
 	{" gc prune vacuum defrag compaction ", "see tallyctl help history"},
-	{" elect ", "use tallyctl lock FILE -- COMMAND"},
+	{" elect ", "see tallyctl help lock"},
 	{" unlock lslocks ", "use tallyctl locks, or help programs"},
 	{" uninit deinit unjoin destroy ", "see tallyctl help leave"},
 	{" txn user role auth ", "use etcdctl; see tallyctl help etcd"},
