@@ -29,9 +29,9 @@ echo "$texts" | grep '\.py$' | xargs pyflakes3 || bad=1
 # include anything. Each layer's README.md says what its folders are for.
 below() { top=$1; shift; for name; do printf '%s/%s ' "$top" "$name"; done; }
 order="base $(below raft core wal transport)
-store/mvcc store $(below store command history tables apply watch protocol client members snapshot \
-	recovery health retention space replica endpoint)
-$(below fs inode fuse cache virtual writeback renamed locks leased ops inotify) fs
+store/mvcc store $(below store command owners history tables apply watch protocol client members \
+	snapshot recovery health retention space replica endpoint)
+$(below fs inode fuse cache virtual writeback renamed locks leased owners ops inotify) fs
 cmd/lib cmd/tallyfs cmd/tallyctl
 $(below cmd/tallyctl locate service tree history keys cluster backup cli)
 cmd/packaging
