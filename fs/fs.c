@@ -325,11 +325,11 @@ static int start_threads(struct fs *fs)
 		error = dentry_inval_start(fs);
 	if (!error)
 		error = offload_start(fs);
-	if (!error)
-		error = leased_files_start(fs);
 	if (!error && keep_inherits(fs))
 		keep_revalidate(fs); /* Correct what the kernel cached under the last daemon. */
-	return error ? error : revalidate_start(fs);
+	if (!error)
+		error = revalidate_start(fs);
+	return error ? error : leased_files_start(fs); /* Last, as only fs_unmount stops it. */
 }
 
 /* Answers FUSE_INIT, and starts the background threads. If that fails, detaches the mount. */
@@ -536,7 +536,7 @@ bool fs_unmount(struct fs *fs)
 	fs_locks_stop(fs);
 	fs->ending = true;
 	if (handed_over) {
-		leased_files_stop(fs);
+		leased_files_stop(fs, LEASED_HANDOVER, end_ns);
 		return !connection_has_calls(fs);
 	}
 	owners_fail(fs);
@@ -551,7 +551,7 @@ bool fs_unmount(struct fs *fs)
 	writeback_stop(fs);
 	drain_requests(fs, 0, end_ns);
 	held_save_stop(fs);
-	leased_files_revoke(fs, end_ns);
+	leased_files_stop(fs, LEASED_UNMOUNT, end_ns);
 	const struct timespec until = attr_time(end_ns);
 	lock_lease_end(lock_lease_of(fs), &until);
 	detach_mount(fs);

@@ -14,12 +14,13 @@
 /* --- table.c --- */
 
 void leased_files_init(struct fs *fs);
-/* Starts the thread that renews leases and restores files. Returns 0 or a negative errno. */
+/* Starts the thread that renews leases and restores files. Returns 0 or a negative errno. After
+ * a success, leased_files_stop must follow. */
 int leased_files_start(struct fs *fs);
-/* Stops that thread, if it runs. The leases remain, for the next daemon. */
-void leased_files_stop(struct fs *fs);
-/* Deletes all files at an unmount, waits for that until `end_ns` at most, and stops the thread. */
-void leased_files_revoke(struct fs *fs, int64_t end_ns);
+enum leased_ending { LEASED_UNMOUNT, LEASED_HANDOVER };
+/* Waits until the closed files are deleted, or until `end_ns`, and stops the thread. An unmount
+ * closes all files. At a handover, the open ones remain for the next daemon. */
+void leased_files_stop(struct fs *fs, enum leased_ending ending, int64_t end_ns);
 /* Call this once the store has stopped. */
 void leased_files_free(struct fs *fs);
 

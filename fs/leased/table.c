@@ -7,7 +7,6 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/thread.h"
-#include "fs/fuse/caller.h"
 #include "fs/locks/fence.h"
 #include "store/tables/user_share.h"
 
@@ -289,45 +288,32 @@ int leased_files_start(struct fs *fs)
 	struct leased_files *t = fs->leased_files;
 
 	t->runs = true;
-	const int error = thread_start(&t->thread, "leased", run, t);
-	if (error)
-		t->runs = false;
-	return error;
+	return thread_start(&t->thread, "leased", run, t);
 }
 
-void leased_files_stop(struct fs *fs)
-{
-	struct leased_files *t = fs->leased_files;
-
-	pthread_mutex_lock(&t->lock);
-	const bool ran = t->runs;
-	t->runs = false;
-	pthread_cond_broadcast(&t->changed);
-	pthread_mutex_unlock(&t->lock);
-	if (ran)
-		pthread_join(t->thread, NULL);
-}
-
-static bool has_leases(const struct leased_files *t)
+static bool is_revoking(const struct leased_files *t)
 {
 	const struct leased_file *f = LIST_FIRST(&t->all);
 
-	while (f && !f->may_have_lease)
+	while (f && !(f->give_up_ns && f->may_have_lease))
 		f = LIST_NEXT(f, link);
 	return f != NULL;
 }
 
-void leased_files_revoke(struct fs *fs, int64_t end_ns)
+void leased_files_stop(struct fs *fs, enum leased_ending ending, int64_t end_ns)
 {
 	struct leased_files *t = fs->leased_files;
 
 	pthread_mutex_lock(&t->lock);
 	for (struct leased_file *f = LIST_FIRST(&t->all); f; f = LIST_NEXT(f, link))
-		file_close(t, f);
-	while (has_leases(t) && !store_cut_off(fs->store) && clock_mono_ns() < end_ns)
+		if (ending == LEASED_UNMOUNT)
+			file_close(t, f);
+	while (is_revoking(t) && !store_cut_off(fs->store) && clock_mono_ns() < end_ns)
 		cond_wait_until(&t->changed, &t->lock, clock_mono_ns() + TICK_NS);
+	t->runs = false;
+	pthread_cond_broadcast(&t->changed);
 	pthread_mutex_unlock(&t->lock);
-	leased_files_stop(fs);
+	pthread_join(t->thread, NULL);
 }
 
 void leased_files_free(struct fs *fs)
