@@ -51,6 +51,7 @@ install_files() {
 	sync "$LIST" /usr/local/bin/tallyfs /usr/local/bin/tallyctl
 	echo "$old" | grep -vxF "$new" | remove
 	echo "$new" >$LIST
+	create_app_group
 	replace_snapshot_timers
 	warn_of_changed_keys
 	reload_units

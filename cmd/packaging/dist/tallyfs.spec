@@ -10,6 +10,8 @@ AutoReqProv: no
 Requires: (iproute or iproute2), (procps-ng or procps)
 # tallyctl edit merges with diff3.
 Requires: diffutils
+# The installation creates the group tallyfs-apps.
+Requires(post): /usr/sbin/groupadd
 Recommends: fuse3, e2fsprogs
 
 # Old releases of rpm can read gzip. The files are packed as they are.
@@ -29,6 +31,7 @@ cp -a "%{stage}/." "%{buildroot}"
 
 %post
 %include %{hooks}
+create_app_group
 replace_snapshot_timers
 warn_of_changed_keys
 reload_units

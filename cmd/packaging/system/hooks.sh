@@ -9,6 +9,17 @@ reload_units() {
 	fi
 }
 
+# Call this after an installation or upgrade. The group is the default of app_group=. A removal
+# leaves it, because files and units may name it.
+create_app_group() {
+	root=${DPKG_ROOT:-}
+	! grep -qs '^tallyfs-apps:' "$root/etc/group" || return 0
+	groupadd --system ${root:+--prefix "$root"} tallyfs-apps 2>/dev/null ||
+		{ [ -z "$root" ] && addgroup -S tallyfs-apps 2>/dev/null; } ||
+		echo "warning: cannot add tallyfs-apps to /etc/group; services need that group to" \
+			"use @watch and @now" >&2
+}
+
 # copy_drop_ins NAME TYPE: gives tallyfs-backup@NAME.TYPE the drop-ins of its old name, which may
 # say where the backups go and how many stay. A file that this replaces is kept with a tilde.
 copy_drop_ins() {

@@ -55,3 +55,12 @@ release_two_mount_points() {
 	chattr() { echo "$1 ${2#"$DPKG_ROOT"}"; }
 	release_mount_points
 }
+
+# Installs twice, and prints the groups whose IDs are those of system accounts.
+install_twice() {
+	echo root:x:0: >"$DPKG_ROOT/etc/group"
+	PATH=$PATH:/usr/sbin
+	create_app_group
+	create_app_group
+	awk -F: '$3 < 1000 { print $1 }' "$DPKG_ROOT/etc/group"
+}

@@ -61,6 +61,12 @@ static void an_upgrade_names_the_key_files_whose_key_changes(void **state)
 		      "/etc/tallyfs/comment.key\n/etc/tallyfs/mark.key\n/srv/blank\n/srv/crlf\n");
 }
 
+static void an_installation_creates_the_group_for_programs_once(void **state)
+{
+	(void)state;
+	assert_prints("install_twice", "root\ntallyfs-apps\n");
+}
+
 static void a_purge_makes_each_mount_point_mutable(void **state)
 {
 	(void)state;
@@ -75,6 +81,7 @@ int main(void)
 		cmocka_unit_test(an_upgrade_enables_no_timer_that_was_disabled),
 		cmocka_unit_test(the_new_timer_gets_the_drop_ins_of_the_old_one),
 		cmocka_unit_test(an_upgrade_names_the_key_files_whose_key_changes),
+		cmocka_unit_test(an_installation_creates_the_group_for_programs_once),
 		cmocka_unit_test(a_purge_makes_each_mount_point_mutable),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
