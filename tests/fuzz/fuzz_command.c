@@ -333,6 +333,17 @@ static void draw_rights(struct reader *in, struct command *c)
 	}
 }
 
+/* Adds a condition, and turns some puts into leased files. */
+static void draw_condition(struct reader *in, uint64_t revision, struct command *c)
+{
+	const uint8_t how = reader_u8(in);
+	c->format = FORMAT_CONDITIONS;
+	c->checks.conditional = how & 1;
+	c->checks.since = how & 2 ? revision + 1 - how / 32u : 0;
+	if (c->type == COMMAND_PUT && how & 4)
+		c->type = COMMAND_LEASED_FILE;
+}
+
 /* --- applying --- */
 
 static struct span next_command(struct reader *in, const struct world *w, struct writer *out)
@@ -363,6 +374,9 @@ static struct span next_command(struct reader *in, const struct world *w, struct
 			c.format = MVCC_FORMAT_7;
 		else if (how & 8 || c.type == COMMAND_LEASE_EXPIRE || c.type == COMMAND_AUTH)
 			c.format = MVCC_FORMAT_6;
+		else if (how & 16 && (c.type == COMMAND_PUT || c.type == COMMAND_RENAME ||
+				      c.type == COMMAND_DELETE))
+			draw_condition(in, mvcc_revision(w->m), &c);
 		if (how & 32)
 			c.client = (struct command_client){
 				.known = true,

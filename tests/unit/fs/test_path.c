@@ -22,7 +22,7 @@ static void assert_parses_as(const char *name, enum path_shape shape, size_t bas
 
 	assert_int_equal(p.shape, shape);
 	assert_int_equal(p.base_len, base_len);
-	if (shape == PATH_REVISION || shape == PATH_BACK)
+	if (shape == PATH_REVISION || shape == PATH_BACK || shape == PATH_IF || shape == PATH_LEASE)
 		assert_true(p.number == number);
 }
 
@@ -37,6 +37,19 @@ static void an_at_sign_without_a_valid_suffix_is_a_plain_name(void **state)
 	assert_parses_as("x@-1a", PATH_PLAIN, /* base_len */ 5, 0);
 	assert_parses_as("x@+1", PATH_PLAIN, /* base_len */ 4, 0);
 	assert_parses_as("120", PATH_PLAIN, /* base_len */ 3, 0);
+}
+
+static void if_and_lease_take_a_name_and_a_number(void **state)
+{
+	(void)state;
+	assert_parses_as("n@if@120", PATH_IF, /* base_len */ 1, 120);
+	assert_parses_as("a@b@lease@10", PATH_LEASE, /* base_len */ 3, 10);
+	assert_parses_as("@if@120", PATH_REVISION, /* base_len */ 3, 120);
+	assert_parses_as("motif@120", PATH_REVISION, /* base_len */ 5, 120);
+	assert_parses_as("n@if@-1", PATH_BACK, /* base_len */ 4, 1);
+	assert_parses_as("n@lease@10s", PATH_PLAIN, /* base_len */ 11, 0);
+	assert_int_equal(path_parse("n%if%7", IN_SUBDIR, '%').shape, PATH_IF);
+	assert_int_equal(path_parse("n@if%7", IN_SUBDIR, '%').shape, PATH_REVISION);
 }
 
 static void digits_after_the_last_mark_are_a_revision(void **state)
@@ -229,6 +242,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(an_at_sign_without_a_valid_suffix_is_a_plain_name),
 		cmocka_unit_test(digits_after_the_last_mark_are_a_revision),
+		cmocka_unit_test(if_and_lease_take_a_name_and_a_number),
 		cmocka_unit_test(a_minus_counts_versions_back),
 		cmocka_unit_test(nothing_after_the_mark_lists_versions),
 		cmocka_unit_test(only_complete_utc_timestamps_parse_as_times),

@@ -99,6 +99,16 @@ static const struct command one_of_each[] = {
 	{.type = COMMAND_DELETE, .key = TEXT("a"), .delete.recursive = true},
 	{.type = COMMAND_RMDIR, .key = TEXT("a"), .checks.budget = {1, 2, 3, UINT64_MAX, 5, 6}},
 	{.type = COMMAND_UNLINK, .key = TEXT("a"), .checks.fence = 7},
+	{.type = COMMAND_DELETE,
+	 .key = TEXT("a"),
+	 .format = FORMAT_CONDITIONS,
+	 .checks.conditional = true,
+	 .checks.since = 9},
+	{.type = COMMAND_LEASED_FILE,
+	 .key = TEXT("a"),
+	 .value = TEXT("v"),
+	 .format = FORMAT_CONDITIONS,
+	 .lease = {.id = 3, .ttl_s = 5}},
 	{.type = COMMAND_RESERVE, .key = TEXT("d/lock")},
 	{.type = COMMAND_RESERVE, .reserve.id = 12},
 	{.type = COMMAND_KV, .value = TEXT("a transaction")},
@@ -205,6 +215,8 @@ static void every_command_type_survives_encoding_and_decoding(void **state)
 		assert_same(c.key, all[i].key);
 		assert_same(c.key2, all[i].key2);
 		assert_int_equal(c.checks.fence, all[i].checks.fence);
+		assert_int_equal(c.checks.conditional, all[i].checks.conditional);
+		assert_int_equal(c.checks.since, all[i].checks.since);
 		assert_same(c.value, all[i].value);
 		assert_same(c.client.root, all[i].client.root);
 		assert_same(c.client.name, all[i].client.name);
@@ -278,7 +290,7 @@ static void decoding_a_corrupt_command_stays_within_bounds(void **state)
 			random = random * 1664525u + 1013904223u;
 			*byte = (uint8_t)(random >> 24);
 			if (decode(&w, w.size, &c) == 0) {
-				assert_in_range(c.type, 1, COMMAND_CUT);
+				assert_in_range(c.type, 1, COMMAND_LEASED_FILE);
 				assert_true(c.key.size <= MVCC_KEY_MAX);
 				command_done(&c);
 			}
