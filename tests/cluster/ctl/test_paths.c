@@ -235,7 +235,7 @@ static void a_mistyped_command_or_option_gets_a_suggestion(void **state)
 	assert_fails("tallyctl log --author root", /*status=*/2, "did you mean --user?");
 	assert_fails("tallyctl endpoint health", /*status=*/2,
 		     "use status --health, --hash or --raw");
-	assert_fails("tallyctl lock", /*status=*/2, "use tallyctl locks");
+	assert_fails("tallyctl lslocks", /*status=*/2, "use tallyctl locks");
 	assert_fails("tallyctl uninit", /*status=*/2, "help leave");
 	assert_fails("tallyctl revert", /*status=*/2, "use undo");
 	assert_fails("tallyctl restore app", /*status=*/2, "use undo, rollback");
