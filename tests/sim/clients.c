@@ -6,6 +6,7 @@
 #include "tests/sim/admin.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/cuts.h"
+#include "tests/sim/entries.h"
 #include "tests/sim/heap.h"
 #include "tests/sim/trees.h"
 #include "tests/sim/locks.h"
@@ -23,6 +24,7 @@
 #define PADDED_BYTES 9000u
 #define LARGE_BYTES (470u << 10)
 #define SWAP_IDS_MAX 32u
+#define ENTRIES_GONE_NS (7 * SECOND) /* The last holders finish, and their TTL passes. */
 #define NO_OP UINT32_MAX
 
 struct client {
@@ -430,6 +432,44 @@ static void swap(struct client *c, uint64_t key)
 	writer_free(&w);
 }
 
+/* Imitates a rename to NAME@if@REV, with a revision from before the read of this machine's state. A
+ * refusal tells the checker nothing, because a rename can bring the same content back. */
+static void swap_by_rename(struct client *c, uint64_t key)
+{
+	const uint64_t revision = mvcc_revision(store_mvcc(c->machine->store)), id = ++W->values;
+	char temporary[32], name[16];
+	struct command_result result;
+	uint64_t *seen;
+	uint32_t count;
+	snprintf(temporary, sizeof(temporary), "new%llu", (unsigned long long)id);
+	struct command command = {.type = COMMAND_PUT,
+				  .uid = ENTRIES_UID,
+				  .key = span_of_string(temporary),
+				  .value = {&id, sizeof(id)},
+				  .write.truncate_to = COMMAND_NO_TRUNCATE};
+	if (look(c, key, &seen, &count) != 0 || (count != LIN_ABSENT && count > SWAP_IDS_MAX) ||
+	    clients_submit(c->machine, &command, &result, NULL) != 0 || c->machine->stopping)
+		return;
+	const bool creates = count == LIN_ABSENT;
+	command.type = COMMAND_RENAME;
+	command.key2 = key_text(key, name);
+	command.checks.conditional = true;
+	command.checks.since = creates ? 0 : revision;
+	invoke(c, &(struct lin_op){.kind = creates ? LIN_CREATE : LIN_SWAP,
+				   .key = key,
+				   .value = id,
+				   .seen = seen,
+				   .seen_count = creates ? 0 : count});
+	const int error = clients_submit(c->machine, &command, &result, NULL);
+	answered(c, error == -ECANCELED ? LIN_FAILED : outcome_of(error), error);
+	/* The temporary file is gone only if the rename was applied twice. */
+	if (error == -ENOENT)
+		violated("machine %u has lost the source of a swap", c->machine->number);
+	if (error == 0 || error == -ECANCELED)
+		happened(error ? HAPPENED_swap_cancelled : HAPPENED_swap_done, c->machine->number,
+			 key, revision);
+}
+
 static void answer_holds(void *ctx)
 {
 	struct machine *m = ctx;
@@ -529,7 +569,10 @@ static bool only_reads(const struct client *c)
 static void act(struct client *c)
 {
 	uint64_t key = draw_below(W->habits.keys);
-	if (machine_settings.accounts && one_in(3))
+	if (machine_settings.entries && !only_reads(c) && one_in(2) &&
+	    store_format(c->machine->store) >= FORMAT_CONDITIONS)
+		one_in(3) ? entries_act(c->machine) : swap_by_rename(c, key);
+	else if (machine_settings.accounts && one_in(3))
 		(only_reads(c) ? accounts_check : accounts_bind_any)(c->machine);
 	else if (machine_settings.cuts && !one_in(3))
 		(only_reads(c) ? cuts_read : cuts_change)(c->machine);
@@ -557,6 +600,11 @@ static void finish(struct client *c)
 	read_linearizable(c, draw_below(W->habits.keys));
 	if (W->habits.uses_more)
 		trees_finish(c->machine);
+	if (machine_settings.entries) {
+		fiber_sleep(ENTRIES_GONE_NS);
+		if (!c->machine->stopping && barrier(c) == 0)
+			entries_check_gone(c->machine);
+	}
 }
 
 static void *client_main(void *arg)

@@ -143,6 +143,7 @@ static void describe(struct machine *m, struct store_config *c)
 		.leased = machine_settings.leased >> (m->number - 1) & 1,
 		.handover = machine_settings.handover,
 		.max_file = 64u << 20,
+		.quota = machine_settings.quota,
 		.snapshot_rate = 32u << 20,
 		.retain_revisions = machine_settings.retain_revisions,
 		.retain_ns = machine_settings.retain_ns,

@@ -80,6 +80,7 @@ struct machine_settings {
 	int64_t timeout_ns;
 	uint32_t segment_bytes;
 	uint64_t cache_bytes;
+	uint64_t quota;            /* 0 means no limit. */
 	uint64_t keep_entries;     /* The number of log entries retained for absent members. */
 	uint64_t retain_revisions; /* 0 retains all revisions. */
 	int64_t retain_ns;         /* 0 means no time limit. */
@@ -89,10 +90,11 @@ struct machine_settings {
 	bool commits_often;        /* True if small changes do not wait for a lazy commit. */
 	bool mirrors;              /* True if this run has mirrors. */
 	bool accounts;             /* True if clients bind account names (accounts.h). */
-	bool cuts;                 /* True if clients cut the history of some paths (cuts.h). */
-	bool paused_saves;         /* True if writers of held saves pause (paused_saves.h). */
-	bool pair;                 /* True if either of two members may continue alone (pairs.h). */
-	bool handover;             /* The option of that name. */
+	bool entries;      /* True if clients use leased files and conditions (entries.h). */
+	bool cuts;         /* True if clients cut the history of some paths (cuts.h). */
+	bool paused_saves; /* True if writers of held saves pause (paused_saves.h). */
+	bool pair;         /* True if either of two members may continue alone (pairs.h). */
+	bool handover;     /* The option of that name. */
 };
 extern struct machine_settings machine_settings;
 

@@ -8,6 +8,7 @@
 #include "tests/sim/cut_model.h"
 #include "tests/sim/cuts.h"
 #include "tests/sim/disk.h"
+#include "tests/sim/entries.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/feed_links.h"
 #include "tests/sim/heap.h"
@@ -113,7 +114,11 @@ static void begin_cluster(void)
 	machine_settings.paused_saves = first_seed == SIMULATION_PAUSE_SEEDS;
 	machine_settings.accounts = first_seed == SIMULATION_ACCOUNT_SEEDS;
 	machine_settings.mirrors |= machine_settings.accounts;
-	if (first_seed == SIMULATION_CUT_SEEDS || machine_settings.paused_saves)
+	machine_settings.entries = first_seed == SIMULATION_ENTRY_SEEDS;
+	if (machine_settings.entries && world_seed() % 4 == 1)
+		machine_settings.quota = 1u << 20;
+	if (first_seed == SIMULATION_CUT_SEEDS || machine_settings.paused_saves ||
+	    (machine_settings.entries && world_seed() % 4 == 2))
 		choose_cuts();
 	if (drift_given || one_in(3))
 		begin_leases();
@@ -141,7 +146,13 @@ static void begin_clients(void)
 		.uses_more = one_in(2) || machine_settings.mirrors || machine_settings.cuts,
 		.large_permille = one_in(20) ? 20 : 0,
 	};
+	/* Only one user fills the quota, so that the others can finish. */
+	if (machine_settings.quota) {
+		habits.large_permille = 0;
+		habits.uses_more = machine_settings.mirrors;
+	}
 	clients_begin(&habits);
+	entries_begin();
 	uses_begin();
 	renewals_begin();
 	lockers_begin();

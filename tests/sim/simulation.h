@@ -17,6 +17,8 @@
 #define SIMULATION_PAUSE_SEEDS 4000000u
 /* As many seeds, starting at this one, bind account names (accounts.h), and have mirrors. */
 #define SIMULATION_ACCOUNT_SEEDS 5000000u
+/* As many seeds, starting at this one, have leased files (entries.h) and conditional renames. */
+#define SIMULATION_ENTRY_SEEDS 6000000u
 
 /* Call this once per process. */
 void simulation_setup(void);

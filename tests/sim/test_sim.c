@@ -21,6 +21,7 @@
 #define PROMOTIONS 30 /* The number of runs that promote a learner. */
 #define CUT_SEEDS_MIN 12
 #define ACCOUNT_SEEDS 6u
+#define ENTRY_SEEDS 12u
 #define PAUSE_SEEDS 12
 #define SEEDS_PER_CUT_SEED 32
 #define JOB_PER_PROCESSOR 0
@@ -153,6 +154,23 @@ static void an_account_keeps_its_cluster_id_on_members_and_mirrors(void **state)
 	assert_true(c.counts[HAPPENED_accounts_mirrored] > ACCOUNT_SEEDS);
 }
 
+/* A quarter of these seeds have a full quota, and another quarter have cuts. */
+static void no_swap_is_lost_and_no_entry_takes_over_a_file(void **state)
+{
+	struct campaign c;
+	(void)state;
+	campaign_run(&c, SIMULATION_ENTRY_SEEDS, ENTRY_SEEDS, JOB_PER_PROCESSOR);
+	campaign_print(&c, stdout);
+	assert_int_equal(c.failed, 0);
+	assert_int_equal(c.runs, ENTRY_SEEDS);
+	assert_true(c.counts[HAPPENED_swap_done] > 10 * ENTRY_SEEDS);
+	assert_true(c.counts[HAPPENED_swap_cancelled] > ENTRY_SEEDS);
+	assert_true(c.counts[HAPPENED_entry_written] > ENTRY_SEEDS);
+	assert_true(c.counts[HAPPENED_entry_restored] > 0);
+	assert_true(c.counts[HAPPENED_entry_taken] > 0);
+	assert_true(c.counts[HAPPENED_entry_no_space] > 0);
+}
+
 static void a_seed_replays_exactly(void **state)
 {
 	(void)state;
@@ -175,6 +193,7 @@ int main(void)
 		cmocka_unit_test(the_past_is_right_or_hidden_whatever_meets_a_cut),
 		cmocka_unit_test(a_paused_writer_never_repeats_its_held_save),
 		cmocka_unit_test(an_account_keeps_its_cluster_id_on_members_and_mirrors),
+		cmocka_unit_test(no_swap_is_lost_and_no_entry_takes_over_a_file),
 		cmocka_unit_test(a_pair_loses_nothing_when_one_member_continues_alone),
 	};
 	simulation_setup();
