@@ -72,12 +72,20 @@ struct timed_out {
 	_Atomic uint64_t dir;
 };
 
+/* The thread's last LOOKUP of an old version that gives way to a new file (history_give_way). */
+struct giving_way {
+	_Atomic uint64_t name;    /* A hash of the name. */
+	_Atomic uint64_t number;  /* The serial number of the old version's inode, or 0. */
+	_Atomic int64_t until_ns; /* Until this time, the thread finds the name free. */
+};
+
 struct calling_thread {
 	_Atomic int64_t claimed_ns;   /* The time of the last calling_thread_claim, or 0. */
 	_Atomic int64_t protected_ns; /* The time of the last calling_thread_protect, or 0. */
 	_Atomic uint32_t uid; /* The user of calling_thread_charge, or UINT32_MAX before that. */
 	struct last_lookup last_lookup;
 	struct timed_out timed_out;
+	struct giving_way giving_way;
 	struct retry retry;
 };
 
