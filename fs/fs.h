@@ -45,8 +45,8 @@ struct fs_config {
 	 * (path_mark_valid). */
 	char rev_mark;
 	enum fs_history history;
-	/* The option app_group=: the group's name, and its local ID unless /etc/group has that name.
-	 * They can be NULL and 0. */
+	/* The option app_group=: the group's name, and its local ID unless /etc/group has that
+	 * name. They can be NULL and 0. */
 	const char *app_group;
 	uint32_t app_gid;
 	bool debug; /* True if libfuse prints each request. */

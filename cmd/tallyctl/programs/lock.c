@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/mman.h>
 #include <sysexits.h>
 #include <unistd.h>
 
@@ -26,8 +27,9 @@
 
 static bool no_wait;
 static int lock_fd;
-/* The command may run until this time, on the clock that also counts during a suspend. */
-static _Atomic int64_t confirmed_until_ns;
+/* The command may run until this time, on the clock that also counts during a suspend. The
+ * memory is shared with the process that kills the command if tallyctl can't. */
+static _Atomic int64_t *confirmed_until_ns;
 
 /* fsync(2) fails if the lock is lost. Returns false and sets errno on failure. */
 static bool confirm(void)
@@ -36,13 +38,13 @@ static bool confirm(void)
 
 	if (fsync(lock_fd) < 0)
 		return false;
-	confirmed_until_ns = begun_ns + DOUBT_NS;
+	*confirmed_until_ns = begun_ns + DOUBT_NS;
 	return true;
 }
 
 static bool is_confirmed(void)
 {
-	return clock_boot_ns() < confirmed_until_ns;
+	return clock_boot_ns() < *confirmed_until_ns;
 }
 
 /* This needs its own thread, because fsync(2) hangs while the daemon is frozen. */
@@ -51,7 +53,7 @@ static void *guard_main(void *ctx)
 	do
 		poll(NULL, 0, CONFIRM_MS);
 	while (confirm() || errno == ETIMEDOUT || errno == EINTR);
-	confirmed_until_ns = 0;
+	*confirmed_until_ns = 0;
 	return ctx;
 }
 
@@ -60,14 +62,14 @@ static bool acquire(const char *path)
 {
 	char host[HOST_NAME_MAX + 1] = "";
 
-	/* If the command inherited this, each of its processes would wait for the daemon at exit. */
+	/* If the command inherited it, each of its processes would wait for the mount at exit. */
 	lock_fd = open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0666);
 	if (lock_fd < 0 || flock(lock_fd, LOCK_EX | (no_wait ? LOCK_NB : 0)) < 0)
 		return false;
 	if (pread(lock_fd, &(char){0}, 1, 0) != 0) {
 		ctl_message("the last holder of %s did not finish cleanly: waiting %d seconds",
 			    path, TAKEOVER_S);
-		sleep(TAKEOVER_S);
+		ctl_pause(TAKEOVER_S * NS_PER_S / NS_PER_MS);
 		if (ftruncate(lock_fd, 0) < 0)
 			return false;
 	}
@@ -75,7 +77,7 @@ static bool acquire(const char *path)
 	if (dprintf(lock_fd, "%s %d\n", host, getpid()) < 0 || !confirm())
 		return false;
 	/* That save may have waited for an election, which leaves the command too little time. */
-	return confirmed_until_ns - clock_boot_ns() > DOUBT_NS - CONFIRM_MS * NS_PER_MS ||
+	return *confirmed_until_ns - clock_boot_ns() > DOUBT_NS - CONFIRM_MS * NS_PER_MS ||
 	       confirm();
 }
 
@@ -90,7 +92,9 @@ static int ctl_lock(struct ctl *ctl)
 	int status = in_mount_check(path, dir);
 	if (status != CTL_DONE)
 		return status;
-	if (!acquire(path))
+	confirmed_until_ns = mmap(NULL, sizeof(*confirmed_until_ns), PROT_READ | PROT_WRITE,
+				  MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	if (confirmed_until_ns == MAP_FAILED || !acquire(path))
 		return errno == EWOULDBLOCK
 			       ? EX_TEMPFAIL
 			       : ctl_refuse("cannot lock %s: %s", path, strerror(errno));

@@ -7,6 +7,7 @@
 #include "cmd/tallyctl/ctl.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/prctl.h>
@@ -14,7 +15,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define CHECK_NS (50 * NS_PER_MS)
+#define CHECK_MS 50
 #define NOT_EXECUTABLE 126
 #define BY_SIGNAL 128
 
@@ -32,13 +33,16 @@ static _Noreturn void command_main(char *const argv[], int gate, pid_t parent, c
 }
 
 /* Lets the command start, and kills its group when tallyctl has closed the other end of `gate`. Its
- * own session and name keep it out of a kill that is meant for tallyctl. */
-static _Noreturn void reaper_main(int gate, pid_t group)
+ * own session and name keep it out of a kill that is meant for tallyctl. It asks `may_run` too,
+ * because a killed tallyctl closes nothing while it waits for a frozen daemon. */
+static _Noreturn void reaper_main(int gate, pid_t group, bool (*may_run)(void))
 {
+	struct pollfd closed = {.fd = gate, .events = POLLIN};
+
 	setsid();
 	prctl(PR_SET_NAME, "tally-reaper");
 	if (write(gate, "", 1) == 1)
-		while (read(gate, &(char){0}, 1) < 0 && errno == EINTR)
+		while (poll(&closed, 1, may_run ? CHECK_MS : -1) <= 0 && (!may_run || may_run()))
 			;
 	kill(-group, SIGKILL);
 	_exit(0);
@@ -63,7 +67,7 @@ static int await_status(pid_t command, const sigset_t *signals, bool (*may_run)(
 	int status = SUPERVISE_KILLED;
 
 	while (status == SUPERVISE_KILLED && (!may_run || may_run())) {
-		const struct timespec check = {.tv_nsec = CHECK_NS};
+		const struct timespec check = {.tv_nsec = CHECK_MS * NS_PER_MS};
 		siginfo_t got;
 		/* A terminal sends Ctrl-C to the whole job, but kill(1) names one process. */
 		if (sigtimedwait(signals, &got, may_run ? &check : NULL) > 0 &&
@@ -71,7 +75,8 @@ static int await_status(pid_t command, const sigset_t *signals, bool (*may_run)(
 			kill(got.si_code == SI_KERNEL ? -command : command, got.si_signo);
 		status = poll_status(command);
 	}
-	return status;
+	/* The reaper may have been the first to see that the time is up. */
+	return status == BY_SIGNAL + SIGKILL && may_run && !may_run() ? SUPERVISE_KILLED : status;
 }
 
 int supervise(char *const argv[], bool (*may_run)(void))
@@ -91,7 +96,7 @@ int supervise(char *const argv[], bool (*may_run)(void))
 	const pid_t reaper = command > 0 ? fork() : -1;
 	if (reaper == 0) {
 		close(gate[0]);
-		reaper_main(gate[1], command);
+		reaper_main(gate[1], command, may_run);
 	}
 	const int status = reaper < 0 ? ctl_refuse("cannot start %s: %s", argv[0], strerror(errno))
 				      : await_status(command, &signals, may_run);
@@ -100,6 +105,8 @@ int supervise(char *const argv[], bool (*may_run)(void))
 	kill(command, SIGKILL); /* It may not have its own group yet. */
 	kill(-command, SIGKILL);
 	shutdown(gate[0], SHUT_WR);
+	if (status == SUPERVISE_KILLED)
+		return status; /* The children's exits may have to wait for the mount. */
 	if (reaper > 0)
 		waitpid(reaper, NULL, 0);
 	while (waitpid(-command, NULL, 0) > 0)

@@ -76,8 +76,8 @@ counters_in_all_languages_lose_no_update() {
 	save 0 app/count
 	for language in $(languages); do
 		for mount in $m1 $m2; do
-			start $mount.$language.out \
-				sh -ec "for _ in 1 2 3 4 5; do $(example count.$language $mount); done"
+			count=$(example count.$language $mount)
+			start $mount.$language.out sh -ec "for _ in 1 2 3 4 5; do $count; done"
 		done
 	done
 	for job in $started; do wait $job || wrong "$(cat ./*.out)"; done
@@ -98,7 +98,8 @@ a_job_runs_once_per_hour() {
 the_next_leader_waits_only_after_an_unclean_end() {
 	mkdir -m 777 $m1/primary
 	# The lock on the local disk is held by a grandchild, and shows that it is alive.
-	stand_in run-primary "flock -n $page sh -c 'echo leads; exec sleep 600' & wait"
+	: >running
+	stand_in run-primary "flock -n running sh -c 'echo leads; exec sleep 600' & wait"
 	start first $(example leader.sh $m1)
 	eventually ends_with leads first
 	expect_failure 75 '' tallyctl lock -n $m2/primary/lock -- true
@@ -107,9 +108,21 @@ the_next_leader_waits_only_after_an_unclean_end() {
 	eventually ends_with leads second
 	output_is leads <second
 	kill -9 $(cut -d' ' -f2 $m1/primary/lock)
-	flock -w 30 $page true
+	flock -w 30 running true
 	expect_failure 7 'waiting 4 seconds' tallyctl lock $m1/primary/lock -- sh -c 'exit 7'
 	expect_output '' cat $m2/primary/lock
+}
+
+# TEST: cluster_up 1 timeout=30s
+the_command_ends_if_lock_is_killed_while_the_daemon_is_frozen() {
+	tallyctl lock $m1/f -- sh -c 'flock running sh -c "echo runs; exec sleep 600" & wait' >out &
+	eventually ends_with runs out
+	daemon=$(cut -d' ' -f1 $d1/lock)
+	kill -STOP $daemon
+	kill -9 $!
+	flock -w 30 running touch ended || :
+	kill -CONT $daemon
+	[ -e ended ]
 }
 
 # TEST: cluster_up 1 allow_other,timeout=30s
