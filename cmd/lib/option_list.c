@@ -79,9 +79,8 @@ bool option_list_explain_retain(const char *list, char note[OPTION_NOTE_BYTES])
 	if (!option_list_get(list, "retain", value) || duration_has_unit(value))
 		return false;
 	snprintf(note, OPTION_NOTE_BYTES,
-		 "retain=%.20s keeps only the last %.20s revisions, and deletes older history; for "
-		 "a "
-		 "time, add a unit, as in retain=30d",
+		 "retain=%.20s keeps only the last %.20s revisions, and deletes older history; "
+		 "for a time, add a unit, as in retain=30d",
 		 value, value);
 	return true;
 }

@@ -70,6 +70,16 @@ void setting_quote(struct writer *out, const char *value)
 	writer_raw(out, "'", quoted);
 }
 
+/* RCS names its files NAME,v. A single name may have blanks, as in "New Folder". */
+static bool looks_like_list(const char *pattern)
+{
+	return (matches(pattern, "*[!\\\\[][,;|\t\r\n]*") && !matches(pattern, "*([!,]),v")) ||
+	       matches(pattern, "@(*[*.]*[!\\\\]|[*]) *[*.]*") ||
+	       matches(pattern, "*[!\\\\]@( [*]|:[*].)*") || /* a *b, or *.a:*.b */
+	       matches(pattern, "[*].*[!\\\\] *") ||         /* *.key and more words */
+	       matches(pattern, "[[]?([\"'])[*].*");         /* ["*.key"], as in YAML */
+}
+
 /* A pattern that matches nothing would publish the file that it was meant to keep local. */
 const char *setting_check_pattern(const char *pattern)
 {
@@ -85,9 +95,9 @@ const char *setting_check_pattern(const char *pattern)
 	if (matches(pattern, "?(*[!\\\\]){*}*"))
 		return "braces are not expanded: give each pattern separately, or write \\{ for a "
 		       "brace";
-	/* RCS names its files NAME,v. A single name may have blanks, as in "New Folder". */
-	if ((matches(pattern, "*[!\\\\[][,;|\t\r\n]*") && !matches(pattern, "*([!,]),v")) ||
-	    matches(pattern, "@(*[*.]*[!\\\\]|[*]) *[*.]*") || matches(pattern, "*[!\\\\] [*]*"))
+	if (*pattern == '!')
+		return "a pattern can't be negated: write \\! for a name that begins with it";
+	if (looks_like_list(pattern))
 		return "this looks like a list: give each pattern separately, or put a backslash "
 		       "before the separator";
 	if (matches(pattern, "@(^*|*[!\\\\][$\\\\])"))

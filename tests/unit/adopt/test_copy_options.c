@@ -56,6 +56,12 @@ static void what_would_not_work_as_meant_is_refused(void **state)
 		{PLACE "exclude = a.key b.key", "a list"},
 		{PLACE "exclude = *.a\n\t*.b", "a list"},
 		{PLACE "exclude = *.a ; x", "a list"},
+		{PLACE "exclude = *.key secrets", "a list"},
+		{PLACE "exclude = *.key# stays here", "a list"},
+		{PLACE "exclude = *.a:*.b", "a list"},
+		{PLACE "exclude = [\"*.a\"]", "a list"},
+		{PLACE "exclude = [*.a]", "a list"},
+		{PLACE "exclude = !*.conf", "negated"},
 		{PLACE "exclude = '*.a' '*.b'", "line 4: text follows"},
 		{PLACE "exclude = '*.a", "not closed"},
 		{PLACE "exclude = \xe2\x80\x9c*.a\xe2\x80\x9d", "quotes"},
@@ -83,7 +89,8 @@ static void unusual_names_stay_possible(void **state)
 	(void)state;
 	assert_true(parse("path = /srv/disk #1\nname = app\nnode = /data\nexclude = #*#\n"
 			  "exclude = *,v\nexclude = New Folder\nexclude = a\\,b\nexclude = a[,]b\n"
-			  "exclude = \\{a}\ntest = \"$X\" 'a b' # c\n",
+			  "exclude = \\{a}\nexclude = *:*\nexclude = \\!a\nexclude = [*?]*\n"
+			  "test = \"$X\" 'a b' # c\n",
 			  &o));
 	assert_string_equal(o.paths[0], "/srv/disk #1");
 	assert_string_equal(o.excludes[0], "#*#");
