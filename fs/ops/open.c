@@ -26,6 +26,7 @@
 #include "fs/writeback/writeback.h"
 #include "fs/writeback/writeback_drop.h"
 #include "fs/virtual/control.h"
+#include "fs/virtual/history.h"
 #include "fs/virtual/history_access.h"
 #include "fs/virtual/watch_file.h"
 #include "store/command/acl.h"
@@ -287,7 +288,7 @@ static void open_past(struct request *rq, int error)
 	unsigned want = rq->open.file.flags & OPEN_EXEC ? R_OK | X_OK : R_OK;
 
 	if (opens_for_writing(rq->open.file.flags))
-		error = -EROFS;
+		error = rq->open.file.flags & O_TRUNC && history_give_way(rq) ? -ESTALE : -EROFS;
 	if (!error)
 		error = past_get(rq, (struct span){n->virt.key, n->virt.key_size}, n->virt.rev,
 				 want, &r);

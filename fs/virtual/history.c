@@ -11,6 +11,7 @@
 #include "store/mvcc/leap.h"
 
 #include <errno.h>
+#include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,6 +19,8 @@
 
 #define VERSIONS_MODE (S_IFDIR | 0555)
 #define SAVE_BYTES_MAX (64u << 20)
+/* cp(1) first opens without O_CREAT, so a name must stay free for the thread's next call too. */
+#define GIVE_WAY_NS (10 * NS_PER_S)
 
 static void drop_tombstones(struct mvcc_version *v, size_t *count)
 {
@@ -199,6 +202,32 @@ static void reply_past(struct request *rq, const struct record *r, uint64_t rev)
 	reply_inode(rq, inode_past(&rq->fs->inodes, rq->inode, r, rev));
 }
 
+bool history_give_way(const struct request *rq)
+{
+	struct calling_thread *caller = calling_thread_find(&rq->fs->callers, rq->pid);
+
+	if (!caller || atomic_exchange(&caller->giving_way.number, 0) != rq->inode->number)
+		return false;
+	caller->giving_way.until_ns = clock_mono_ns() + GIVE_WAY_NS;
+	return true;
+}
+
+/* Replies to the lookup of a name that gives way to a new file, as in `cp app app@$(date -Is)`. */
+static void reply_giving_way(struct request *rq, const struct record *r, uint64_t rev)
+{
+	struct giving_way *way = &calling_thread_protect(&rq->fs->callers, rq->pid)->giving_way;
+	const uint64_t name = inode_name_hash(rq->inode, rq->name);
+
+	if (atomic_exchange(&way->name, name) == name && clock_mono_ns() < way->until_ns) {
+		request_reply(rq, -ENOENT);
+		return;
+	}
+	struct inode *n = inode_past(&rq->fs->inodes, rq->inode, r, rev);
+	way->until_ns = 0;
+	way->number = n->number;
+	reply_inode(rq, n);
+}
+
 /* Answers the LOOKUP of a name such as NAME@120, NAME@10m or NAME@ in the current tree. */
 void history_lookup(struct request *rq, int error)
 {
@@ -240,6 +269,8 @@ void history_lookup(struct request *rq, int error)
 	}
 	if (p.now && p.base_len == 0)
 		reply_inode(rq, inode_now(&rq->fs->inodes, rq->inode, &r, rev));
+	else if (may_be_file && fnmatch("?*[:.A-Z]*", rq->name + p.base_len, 0) == 0)
+		reply_giving_way(rq, &r, rev); /* It has an offset, a fraction or a capital unit. */
 	else
 		reply_past(rq, &r, rev);
 	record_done(&r);

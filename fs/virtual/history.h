@@ -12,6 +12,10 @@ void history_lookup(struct request *rq, int error);
 void history_lookup_below(struct request *rq, int error);
 /* Looks up a revision number in a version list (NAME@). */
 void history_lookup_version(struct request *rq, int error);
+/* Call this when an old version is opened to be replaced. If the thread has found it by a name such
+ * as app@2026-11-22T11:00:00+01:00, that name becomes free for the thread, and the result is true.
+ * After ESTALE, the kernel then looks the name up again, and the thread can create the file. */
+bool history_give_way(const struct request *rq);
 /* Writes the key of `name` in `n`, a directory of an old revision, or of `n` itself if `name` is
  * NULL. Returns the key's length, or -ENAMETOOLONG. */
 int revision_key(const struct inode *n, const char *name, char key[INODE_KEY_SIZE]);
