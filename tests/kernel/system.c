@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <poll.h>
 #include <pthread.h>
+#include <sys/eventfd.h>
 #include <sys/random.h>
 #include <unistd.h>
 
@@ -114,6 +115,12 @@ WRAP(ssize_t, write, int fd, const void *data, size_t size)
 {
 	tasks_wake(&descriptors);
 	return __real_write(fd, data, size);
+}
+
+WRAP(int, eventfd_write, int fd, eventfd_t value)
+{
+	tasks_wake(&descriptors);
+	return __real_eventfd_write(fd, value);
 }
 
 WRAP(ssize_t, getrandom, void *data, size_t size, unsigned flags)
