@@ -333,7 +333,7 @@ def find_a_fault():
     # Without systemd, doctor proposes a command line instead.
     if not args.tree:
         n[2].run("rmdir /run/systemd/system")
-        n[2].fails("tallyctl doctor", "/etc/tallyfs/shared.conf; tallyfs")
+        n[2].fails("tallyctl doctor", "run `tallyfs /var/lib/tallyfs /etc/shared -o name=n2,")
         n[2].run("mkdir /run/systemd/system")
     n[2].run(f"rm /etc/shared/stray; chmod 600 {KEY}; systemctl start tallyfs@shared")
 
