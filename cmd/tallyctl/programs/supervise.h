@@ -10,8 +10,8 @@
  * process group is killed. tallyctl's descriptors stay open until then. Returns the exit status as
  * a shell does. Other threads must block all signals, and this one blocks them from now on.
  *
- * `may_run` is called many times per second, unless it is NULL, and also in a child process. It must
- * not block. If it returns false, the command is killed, and the result is SUPERVISE_KILLED. */
+ * `may_run` is called many times per second, unless it is NULL, and also in a child process. It
+ * must not block. If it returns false, the command is killed, and SUPERVISE_KILLED is returned. */
 int supervise(char *const argv[], bool (*may_run)(void));
 
 #endif

@@ -158,7 +158,7 @@ hold_and_lock_explain_bad_arguments() {
 	expect_failure 2 usage tallyctl lock $m1/f
 	expect_failure 2 usage tallyctl hold $m1/f -- true
 	expect_failure 2 'from 5 to 3600 seconds' tallyctl hold --ttl 4 $m1/f text -- true
-	expect_failure 2 'shorter than 4096' tallyctl hold $m1/f "$(printf %4096s)" -- true
+	expect_failure 2 'shorter than 4096' tallyctl hold $m1/f "$(printf %4096s x)" -- true
 	expect_failure 1 'Is a directory' tallyctl hold $m1/d text -- true
 	expect_failure 1 'No such file' tallyctl lock $m1/missing/f -- true
 	expect_failure 127 'no-such-program: No such' tallyctl lock $m1/f -- no-such-program
