@@ -7,6 +7,7 @@
 #include "store/health/report.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 
 static void add_address(struct token *t, const char *address)
@@ -20,19 +21,19 @@ static void add_address(struct token *t, const char *address)
  * first, and then those of the other voters that are up. */
 static void add_members(struct store *s, struct token *t)
 {
-	struct overview v;
+	struct overview *v = store_overview(s);
 
-	store_overview(s, &v);
-	for (const struct overview_member *m = v.members; m < v.members + v.count; m++)
-		if (strcmp(m->who.name, v.node) == 0)
+	for (const struct overview_member *m = v->members; m < v->members + v->count; m++)
+		if (strcmp(m->who.name, v->node) == 0)
 			add_address(t, m->who.address);
 	/* A cluster of one node records its address in the membership only a moment after it
 	 * starts. Until then, the token gets the address from listen=. */
 	if (t->addresses_count == 0 && store_settings(s)->listen)
 		add_address(t, store_settings(s)->listen);
-	for (const struct overview_member *m = v.members; m < v.members + v.count; m++)
-		if (strcmp(m->who.name, v.node) != 0 && m->voter && overview_is_up(m))
+	for (const struct overview_member *m = v->members; m < v->members + v->count; m++)
+		if (strcmp(m->who.name, v->node) != 0 && m->voter && overview_is_up(m))
 			add_address(t, m->who.address);
+	free(v);
 }
 
 /* Puts into a mirror's join token the addresses from which the mirror can fetch its data. */

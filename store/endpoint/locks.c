@@ -57,7 +57,6 @@ void handler_locks(struct store *s, const struct rpc_request *r, struct answer *
 	char key[MVCC_KEY_MAX];
 	struct lock_row row = {.key = {key, 0}};
 	struct listed_lock *all;
-	struct overview members;
 
 	if (r->key.size > 0 &&
 	    mvcc_locate(store_mvcc(s), r->key, &(uint64_t){0}, &(struct rev){0}) != 0) {
@@ -65,7 +64,7 @@ void handler_locks(struct store *s, const struct rpc_request *r, struct answer *
 			      (const char *)r->key.data);
 		return;
 	}
-	store_overview(s, &members);
+	struct overview *members = store_overview(s);
 	size_t count = locks_list(store_locks(s), &all);
 	for (size_t i = 0; i < count && out->text.size <= LIST_BYTES_MAX; i++) {
 		if (all[i].lock.ino & MAPPING_CLAIM_BIT) /* An internal lock for shared mmap. */
@@ -78,11 +77,12 @@ void handler_locks(struct store *s, const struct rpc_request *r, struct answer *
 		row.waits = all[i].waits;
 		row.expired = leases_expired(store_leases(s), row.lock.lease) != 0;
 		snprintf(row.node, sizeof(row.node), "%s",
-			 member_of_lease(&members, row.lock.lease));
+			 member_of_lease(members, row.lock.lease));
 		users_name(uid_to_local(row.lock.uid), row.user);
 		lock_row_encode(&out->text, &row);
 	}
 	free(all);
+	free(members);
 	if (out->text.size > LIST_BYTES_MAX)
 		out->head.flags |= PROTOCOL_MORE;
 }

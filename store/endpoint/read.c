@@ -5,6 +5,7 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
@@ -231,14 +232,13 @@ void handler_status(struct store *s, const struct rpc_request *r, struct answer 
 /* Lists the members as text, or as a binary report if the client asks for one. */
 void handler_member_list(struct store *s, const struct rpc_request *r, struct answer *out)
 {
-	struct overview overview;
-
 	if (!r->wants_report) {
 		store_members_text(s, &out->text);
 		out->head.revision = mvcc_revision(store_mvcc(s));
 		return;
 	}
-	store_overview(s, &overview);
-	overview_encode(&out->text, &overview);
-	out->head.count = overview.count;
+	struct overview *overview = store_overview(s);
+	overview_encode(&out->text, overview);
+	out->head.count = overview->count;
+	free(overview);
 }

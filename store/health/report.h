@@ -92,8 +92,9 @@ struct overview {
 
 struct store;
 
-/* Collects the latest reports of all members, without waiting. Any thread may call it. */
-void store_overview(struct store *s, struct overview *out);
+/* Collects the latest reports of all members, without waiting. Any thread may call it. The result
+ * is too large for a thread's stack, so it is malloc'd. Only its first `count` members are set. */
+struct overview *store_overview(struct store *s);
 /* These functions set and get certificate_expires_s of this node. Any thread may call them. */
 void store_set_certificate_expiry(struct store *s, uint64_t expires_s);
 uint64_t store_certificate_expiry(struct store *s);

@@ -1,5 +1,6 @@
 /* status_io.c: builds the node's status, its one-line health text, its metrics, and the overview of
  * all members. Most describe_* functions write the health text for one kind of problem. */
+#include "base/alloc.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/numbers.h"
@@ -643,16 +644,17 @@ static int overview_compare_names(const void *a, const void *b)
 	return strcmp(x->who.name, y->who.name);
 }
 
-void store_overview(struct store *s, struct overview *out)
+struct overview *store_overview(struct store *s)
 {
+	struct overview *out = xmalloc(sizeof(*out));
 	pthread_mutex_lock(&s->status.mutex);
 	const struct members *members = overview_member_list(s);
 	const struct clocks_now now = {clock_mono_ns(), clock_wall_ns()};
 	const struct member *self = members_find(members, s->status.cluster.id);
 	struct member stranger = {.id = s->status.cluster.id};
-	*out = (struct overview){.cluster_id = s->status.cluster.cluster_id,
-				 .leader = s->status.raft.leader,
-				 .count = 1};
+	out->cluster_id = s->status.cluster.cluster_id;
+	out->leader = s->status.raft.leader;
+	out->count = 1;
 	memcpy(out->node, s->status.cluster.name, sizeof(out->node));
 	memcpy(stranger.who.name, s->status.cluster.name, sizeof(stranger.who.name));
 	/* This node always has a row, even if it is no member (a mirror, or not admitted yet). */
@@ -670,6 +672,7 @@ void store_overview(struct store *s, struct overview *out)
 	out->members[0].heard_ns = 0;
 	build_own_report(s, &out->members[0].report);
 	qsort(out->members, out->count, sizeof(out->members[0]), overview_compare_names);
+	return out;
 }
 
 void loop_send_report(struct store *s, int64_t now_ns)

@@ -9,6 +9,7 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* The etcd version that this server reports, which is the one that tallyfs behaves like. Clients
@@ -74,21 +75,21 @@ static void send_members(struct etcd_call *call)
 	Etcd__ResponseHeader header = etcd_current_header(call->service);
 	struct listed_member members[STORE_MEMBERS_MAX + 1];
 	Etcd__Member *list[STORE_MEMBERS_MAX + 1];
-	struct overview overview;
 	struct auth_rights rights;
 
 	if (!guard_require_user(call, &rights))
 		return;
-	store_overview(call->service->store, &overview);
-	for (unsigned i = 0; i < overview.count; i++) {
-		struct overview_member *m = &overview.members[i];
-		describe_member(call, m, m == overview_self(&overview), &members[i]);
+	struct overview *overview = store_overview(call->service->store);
+	for (unsigned i = 0; i < overview->count; i++) {
+		struct overview_member *m = &overview->members[i];
+		describe_member(call, m, m == overview_self(overview), &members[i]);
 		list[i] = &members[i].message;
 	}
 	response.header = &header;
 	response.members = list;
-	response.n_members = overview.count;
+	response.n_members = overview->count;
 	etcd_call_send(call, &response.base);
+	free(overview);
 }
 
 void etcd_member_list(struct etcd_call *call)

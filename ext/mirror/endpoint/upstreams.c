@@ -6,6 +6,7 @@
 #include "base/loopback.h"
 #include "store/health/report.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 /* The route to this address tells which local address other machines can reach. The address is
@@ -40,19 +41,19 @@ static enum rank member_rank(const struct overview *v, const struct overview_mem
 /* Lists this node first, and members that are down last. If none qualifies, lists this node. */
 void upstreams_collect(struct store *s, struct upstreams *out)
 {
-	struct overview v;
+	struct overview *v = store_overview(s);
 
-	store_overview(s, &v);
 	out->count = 0;
 	for (enum rank rank = RANK_SELF; rank <= RANK_DOWN; rank++) {
-		for (const struct overview_member *m = v.members; m < v.members + v.count; m++) {
+		for (const struct overview_member *m = v->members; m < v->members + v->count; m++) {
 			char *address = out->addresses[out->count];
 			/* A loopback address would lead a mirror to its own machine. */
-			if (member_rank(&v, m) == rank && client_address(m, address) &&
+			if (member_rank(v, m) == rank && client_address(m, address) &&
 			    (!is_loopback(address) || is_loopback(m->who.address)))
 				out->count++;
 		}
 	}
-	if (out->count == 0 && client_address(overview_self(&v), out->addresses[0]))
+	if (out->count == 0 && client_address(overview_self(v), out->addresses[0]))
 		out->count = 1;
+	free(v);
 }

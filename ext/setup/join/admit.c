@@ -14,6 +14,7 @@
 #include <poll.h>
 #include <semaphore.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define CHECK_MS 100
@@ -99,22 +100,28 @@ static const struct overview_member *find_member(const struct overview *v, const
 	return NULL;
 }
 
-/* For `join --replace`, waits briefly for the old member to count as down. If the new machine has
- * its name, it takes that member over, and moves it to its own address. If it has only its address,
- * the old member is moved to an unused port. *done records the changes for admit_undo. */
-static int prepare_replacement(struct store *s, const struct admit_request *q,
-			       struct join_changes *done, char why[JOIN_WHY_BYTES])
+/* Waits briefly for a member to count as down, and returns the last overview. */
+static struct overview *await_down(struct store *s, const char *name)
 {
-	int64_t deadline_ns = clock_mono_ns() + DOWN_WAIT_NS;
-	const struct overview_member *old;
-	struct overview v;
+	const int64_t deadline_ns = clock_mono_ns() + DOWN_WAIT_NS;
 
 	for (;; poll(NULL, 0, CHECK_MS)) {
-		store_overview(s, &v);
-		old = find_member(&v, q->replaces);
-		if (!old || !overview_is_up(old) || clock_mono_ns() >= deadline_ns)
-			break;
+		struct overview *v = store_overview(s);
+		const struct overview_member *m = find_member(v, name);
+		if (!m || !overview_is_up(m) || clock_mono_ns() >= deadline_ns)
+			return v;
+		free(v);
 	}
+}
+
+/* Prepares `join --replace`. If the new machine has the old member's name, it takes that member
+ * over, and moves it to its own address. If it has only its address, the old member is moved to an
+ * unused port. *done records the changes for admit_undo. */
+static int prepare_replacement(struct store *s, const struct overview *v,
+			       const struct admit_request *q, struct join_changes *done,
+			       char why[JOIN_WHY_BYTES])
+{
+	const struct overview_member *old = find_member(v, q->replaces);
 	bool same_name = strcmp(q->replaces, q->who.name) == 0;
 	if (!old && same_name)
 		return 0;
@@ -124,8 +131,8 @@ static int prepare_replacement(struct store *s, const struct admit_request *q,
 			     : "no such member");
 		return old ? -EBUSY : -ENOENT;
 	}
-	for (unsigned i = 0; i < v.count; i++) {
-		const struct store_member *m = &v.members[i].who;
+	for (unsigned i = 0; i < v->count; i++) {
+		const struct store_member *m = &v->members[i].who;
 		/* A third member has the new machine's name or address, so the leader will refuse
 		 * the join. The member to replace is then left unchanged. */
 		if (m != &old->who &&
@@ -142,16 +149,16 @@ static int prepare_replacement(struct store *s, const struct admit_request *q,
 /* Formats the voters as NAME=ADDRESS/..., without the member that is being replaced. */
 static void list_voters(struct store *s, const struct admit_request *q, char *out, size_t size)
 {
-	struct overview v;
+	struct overview *v = store_overview(s);
 	size_t used = 0;
 
-	store_overview(s, &v);
-	for (unsigned i = 0; i < v.count && used < size; i++) {
-		const struct store_member *m = &v.members[i].who;
-		if (v.members[i].voter && strcmp(m->name, q->replaces) != 0)
+	for (unsigned i = 0; i < v->count && used < size; i++) {
+		const struct store_member *m = &v->members[i].who;
+		if (v->members[i].voter && strcmp(m->name, q->replaces) != 0)
 			used += (size_t)snprintf(out + used, size - used, "%s%s=%s",
 						 used ? "/" : "", m->name, m->address);
 	}
+	free(v);
 }
 
 static int explain_token(int error, char why[JOIN_WHY_BYTES])
@@ -190,8 +197,11 @@ int admit_learner(struct store *s, const struct token_terms *terms, const struct
 	int error = run_and_wait(s, NULL, NULL, why); /* A read barrier, to see new tokens. */
 	if (!error)
 		error = explain_token(token_check_record(store_mvcc(s), terms, &once), why);
-	if (!error && q->replaces[0])
-		error = prepare_replacement(s, q, done, why);
+	if (!error && q->replaces[0]) {
+		struct overview *v = await_down(s, q->replaces);
+		error = prepare_replacement(s, v, q, done, why);
+		free(v);
+	}
 	done->added &= !error;
 	if (done->added && (error = run_and_wait(s, &add, NULL, why)) == -EEXIST)
 		snprintf(why + strlen(why), JOIN_WHY_BYTES - strlen(why),
@@ -211,11 +221,12 @@ int admit_learner(struct store *s, const struct token_terms *terms, const struct
 /* Removes the learner of a failed join, unless it has become a voter or has another address. */
 static int remove_learner(struct store *s, const struct admit_request *q, char why[JOIN_WHY_BYTES])
 {
-	struct overview v;
+	struct overview *v = store_overview(s);
+	const struct overview_member *m = find_member(v, q->who.name);
+	const bool stays = m && (m->voter || strcmp(m->who.address, q->who.address) != 0);
 
-	store_overview(s, &v);
-	const struct overview_member *m = find_member(&v, q->who.name);
-	if (m && (m->voter || strcmp(m->who.address, q->who.address) != 0))
+	free(v);
+	if (stays)
 		return -EEXIST;
 	int error = remove_member(s, q->who.name, why);
 	return error == -ENOENT ? 0 : error;
