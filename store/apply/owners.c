@@ -8,6 +8,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 static const struct span no_name = {"", 0};
 
@@ -20,13 +21,14 @@ struct binding {
 
 static int bind_name(struct binding *b, const struct account *a)
 {
+	const uint64_t spare = MAX(accounts_revision(b->table, ACCOUNT_LOST), ID_SPARE);
 	uint64_t id = a->number;
 
 	if (!id_is_translated(id) || a->name.size == 0)
 		return -EINVAL;
 	/* The table only grows, and so never has the same size twice. */
 	if (id_set_has(&b->table->numbers, a->kind, id))
-		id = ID_SPARE + b->p->accounts.size / 4;
+		id = spare + b->p->accounts.size / 4;
 	id_set_add(&b->table->numbers, a->kind, id);
 	accounts_add(&b->p->accounts, a->kind, id, a->name);
 	return 0;
@@ -58,7 +60,9 @@ static int bind_missing(struct binding *b, const struct accounts *wanted)
 
 static void dispute(struct binding *b, enum account_kind kind, uint64_t id)
 {
-	if (id > ID_LAST || id_set_has(&b->table->disputed, kind, id))
+	/* A repeated entry would let plan_settled shrink the table, and so reuse a spare ID. */
+	if (id > ID_LAST || id_set_has(&b->table->disputed, kind, id) ||
+	    accounts_find(b->table, ACCOUNT_DISPUTED_USER + kind, no_name))
 		return;
 	id_set_add(&b->table->disputed, kind, id);
 	accounts_add(&b->p->accounts, ACCOUNT_DISPUTED_USER + kind, id, no_name);

@@ -54,6 +54,8 @@ static void note_number(struct accounts *a, const struct account *one)
 
 	if (one->kind <= ACCOUNT_GROUP)
 		id_set_add(&a->numbers, one->kind, one->number);
+	else if (one->kind == ACCOUNT_LOST)
+		memset(&a->numbers, 0xff, sizeof(a->numbers));
 	else if (one->kind >= ACCOUNT_DISPUTED_USER && one->number == 0)
 		memset(a->disputed.bits[kind], 0xff, sizeof(a->disputed.bits[kind]));
 	else if (one->kind >= ACCOUNT_DISPUTED_USER)

@@ -27,6 +27,9 @@
 #define ID_NUMBERED 2103000000u
 /* Added to an old number whose owner the conversion could not determine. */
 #define ID_UNDECIDED 2104000000u
+/* After the loss of the table, new cluster IDs begin at a random place in this range. */
+#define ID_AFTER_LOSS 2105000000u
+#define ID_AFTER_LOSS_COUNT 40000000u
 
 enum account_kind {
 	ACCOUNT_USER,
@@ -39,6 +42,8 @@ enum account_kind {
 	ACCOUNT_SWITCHED, /* The member `name` stored local IDs up to the revision `number`. */
 	ACCOUNT_START,    /* The cluster started to go by names after the revision `number`. */
 	ACCOUNT_SETTLED,  /* From the revision `number` on, all files have cluster IDs. */
+	/* An earlier table is lost, so any ID may be taken. Spare IDs begin at `number`. */
+	ACCOUNT_LOST,
 	/* The members meant different accounts by the user or group ID `number`, or by all IDs if
 	 * that is 0. */
 	ACCOUNT_DISPUTED_USER,
@@ -84,7 +89,7 @@ struct accounts *accounts_decode(struct span list);
 void accounts_free(struct accounts *a); /* `a` may be NULL. */
 /* Returns the entry for a name, or NULL. */
 struct account *accounts_find(const struct accounts *a, enum account_kind kind, struct span name);
-/* Returns the number of ACCOUNT_START or ACCOUNT_SETTLED, or 0 if the table is empty. */
+/* Returns the number of ACCOUNT_START, ACCOUNT_SETTLED or ACCOUNT_LOST, or 0 if there is none. */
 uint64_t accounts_revision(const struct accounts *table, enum account_kind kind);
 /* Returns whether each ACCOUNT_MEMBER also has an entry of this kind. */
 bool accounts_all_members_have(const struct accounts *table, enum account_kind kind);

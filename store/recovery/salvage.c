@@ -2,6 +2,7 @@
 #include "store/recovery/salvage.h"
 
 #include "base/alloc.h"
+#include "base/random.h"
 #include "raft/wal/wal.h"
 #include "store/members/identity.h"
 #include "store/datadir.h"
@@ -9,6 +10,7 @@
 #include "store/mvcc/cut.h"
 #include "store/mvcc/dump.h"
 #include "store/mvcc/rescue.h"
+#include "store/owners/accounts.h"
 #include "store/tables/draft.h"
 #include "store/recovery/salvage_tables.h"
 #include "store/recovery/startup_check.h"
@@ -28,6 +30,7 @@ struct salvage {
 	uint64_t id;
 	const struct mvcc_salvage_events *events;
 	struct mvcc *store;
+	bool lacks_pages;
 	uint8_t *buffer;
 	struct error *why;
 };
@@ -86,6 +89,7 @@ static int salvage_open_store(struct salvage *s, const struct mvcc_stand_in *clo
 		return rc;
 	const struct mvcc_log_range log = readable_log(s);
 	const int rescued = mvcc_rescue(&config, &log, closed, s->events, s->why);
+	s->lacks_pages = rescued == MVCC_LOST_CUTS;
 	const int salvaged = rescued < 0 || !datadir_has(s->data, DATADIR_STORE)
 				     ? rescued
 				     : mvcc_salvage(&config, closed, s->events, s->why);
@@ -93,6 +97,45 @@ static int salvage_open_store(struct salvage *s, const struct mvcc_stand_in *clo
 	if (rc == 0 && (rescued == MVCC_LOST_CUTS || salvaged == MVCC_LOST_CUTS))
 		salvage_drop_history(s);
 	return rc;
+}
+
+/* Returns whether a table of accounts may have been deleted: its stamp is left, or pages of
+ * metadata are missing, for which mvcc_rescue has stored `closed`. */
+static bool may_have_had_accounts(const struct salvage *s, const struct mvcc_stand_in *closed)
+{
+	uint64_t stamp = 0;
+	void *value = NULL;
+	size_t size;
+	const bool lacks_metas =
+		s->lacks_pages && mvcc_get_meta(s->store, closed->name, &value, &size) == 0;
+	free(value);
+	return lacks_metas || accounts_stamp(s->store, &stamp) != 0 || stamp != 0;
+}
+
+/* Renews the stamp of the table of accounts. A lost table is replaced by one that gives none of the
+ * files' IDs to a name, because a new table would give them to other names than before. */
+static void salvage_accounts(struct salvage *s, const struct mvcc_stand_in *closed)
+{
+	struct mvcc *m = s->store;
+	struct accounts *old = NULL;
+	struct writer table = {0};
+	if (accounts_load(m, &old) == 0 && old->count > 0) {
+		writer_raw(&table, old->bytes.data, old->bytes.size);
+	} else if (!old || may_have_had_accounts(s, closed)) {
+		accounts_add(&table, ACCOUNT_LOST,
+			     ID_AFTER_LOSS + random_nonzero() % ID_AFTER_LOSS_COUNT,
+			     span_of_string(""));
+		s->events->lost(s->events->ctx,
+				"the names of the owners: give files to their accounts again with "
+				"chown and setfacl; `tallyctl doctor` lists them");
+	}
+	if (table.size > 0) {
+		mvcc_begin(m, mvcc_applied(m), mvcc_applied_term(m));
+		accounts_store(m, span_of_writer(&table));
+		mvcc_end(m, 0);
+	}
+	accounts_free(old);
+	writer_free(&table);
 }
 
 /* Makes the store usable. Lost authentication settings are replaced by ones that admit nobody
@@ -105,8 +148,10 @@ static int salvage_store(struct salvage *s)
 		return rc;
 	mvcc_stop_waiting(s->store); /* A full disk must fail the salvage, and not make it wait. */
 	rc = salvage_tables(s->store, closed, s->events);
-	if (rc == 0)
+	if (rc == 0) {
+		salvage_accounts(s, closed);
 		rc = mvcc_flush(s->store);
+	}
 	return rc < 0 ? error_fail(s->why, rc, "%s/store: %s", s->data, strerror(-rc)) : 0;
 }
 

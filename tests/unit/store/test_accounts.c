@@ -408,6 +408,33 @@ static void rollback_refuses_only_ambiguous_numbers(void **state)
 	assert_int_equal(record_of(w, "bob").uid, BOB);
 }
 
+/* The size of the table makes the spare IDs, and a conversion rewrites the table. */
+static void members_with_numbers_add_no_repeated_entries(void **state)
+{
+	struct world *w = *state;
+	struct writer list = {0};
+	struct accounts *table;
+	const char *const members[] = {"n1", "n2"};
+
+	for (int i = 0; i < 2; i++)
+		accounts_add(&list, ACCOUNT_MEMBER, 0, text(members[i]));
+	struct command c = {.type = COMMAND_ACCOUNTS, .value = span_of_writer(&list)};
+	assert_int_equal(submit(w, &c), 0);
+	for (int i = 0; i < 2; i++) {
+		c = (struct command){.type = COMMAND_ACCOUNTS,
+				     .key2 = text(members[i]),
+				     .mode = OWNERS_BY_NUMBER};
+		assert_int_equal(submit(w, &c), 0);
+	}
+	assert_int_equal(accounts_load(w->m, &table), 0);
+	writer_clear(&list);
+	for (const struct account *a = table->all; a < table->all + table->count; a++)
+		accounts_add(&list, a->kind, a->number, a->name);
+	assert_int_equal(list.size, table->bytes.size);
+	accounts_free(table);
+	writer_free(&list);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -415,6 +442,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(binding_makes_no_revision_and_survives_a_restart),
 		TEST(names_with_taken_numbers_get_distinct_spare_ids),
+		TEST(members_with_numbers_add_no_repeated_entries),
 		TEST(invalid_lists_are_refused),
 		TEST(nameless_and_unbound_ids_get_no_named_files),
 		TEST(numbers_are_kept_apart_once_names_are_bound),

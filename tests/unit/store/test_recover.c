@@ -7,6 +7,7 @@
 #include "store/mvcc/backend/backend.h"
 #include "store/mvcc/dump.h"
 #include "store/members/identity.h"
+#include "store/owners/accounts.h"
 #include "store/recovery/force_new_cluster.h"
 #include "store/store.h"
 #include "tests/lib/files.h"
@@ -276,6 +277,77 @@ static void only_the_undecodable_entries_of_other_tables_are_dropped(void **stat
 					      "the metadata entry lease/7\n")));
 }
 
+/* Binds ann's name to the ID 1000 if that is free, and returns her cluster ID. */
+static uint32_t bind_ann(void)
+{
+	struct store *s = start();
+	struct writer lists[2] = {{0}};
+	struct accounts *table;
+
+	accounts_add(&lists[0], ACCOUNT_MEMBER, 0, span_of_string("n1"));
+	accounts_add(&lists[1], ACCOUNT_USER, 1000, span_of_string("ann"));
+	for (int i = 0; i < 2; i++) {
+		struct store_op op = {.done = on_done};
+		store_submit(s,
+			     &(struct command){.type = COMMAND_ACCOUNTS,
+					       .value = span_of_writer(&lists[i]),
+					       .write.truncate_to = COMMAND_NO_TRUNCATE},
+			     &op);
+		sem_wait(&answered);
+		assert_int_equal(op.result.error, 0);
+		writer_free(&lists[i]);
+	}
+	uint64_t stamp = 0;
+	assert_int_equal(accounts_load(store_mvcc(s), &table), 0);
+	assert_int_equal(accounts_stamp(store_mvcc(s), &stamp), 0);
+	assert_int_equal(stamp, accounts_stamp_of(span_of_writer(&table->bytes)));
+	const uint64_t id = accounts_find(table, ACCOUNT_USER, span_of_string("ann"))->number;
+	accounts_free(table);
+	store_close(s);
+	return (uint32_t)id;
+}
+
+static void damage_meta(const char *key)
+{
+	store_file_put(store_dir(), "metas", span_of_string(key), span_of_string("damaged"));
+	assert_int_equal(recover_after_refusal(-EBADMSG), FILES);
+}
+
+/* Nobody knows any more whose files have the ID 1000, so no name may get it. */
+static void no_name_gets_the_ids_of_a_lost_table_of_accounts(void **state)
+{
+	(void)state;
+	assert_int_equal(bind_ann(), 1000);
+	damage_meta("uaccounts");
+	assert_true(has_lost("the names of the owners"));
+	assert_true(bind_ann() >= ID_AFTER_LOSS);
+}
+
+static void lost_page_of_the_table_of_accounts_counts_likewise(void **state)
+{
+	(void)state;
+	assert_int_equal(bind_ann(), 1000);
+	trim_log();
+	destroy_pages_with("uaccounts");
+	recover_after_refusal(-EBADMSG);
+	assert_true(bind_ann() >= ID_AFTER_LOSS);
+}
+
+/* Without its stamp, the table would not reach mirrors. */
+static void lost_stamp_of_the_accounts_is_rebuilt(void **state)
+{
+	uint64_t stamp = 0;
+
+	(void)state;
+	assert_int_equal(bind_ann(), 1000);
+	damage_meta("uaccounts-stamp");
+	struct store *s = start();
+	assert_int_equal(accounts_stamp(store_mvcc(s), &stamp), 0);
+	store_close(s);
+	assert_int_not_equal(stamp, 0);
+	assert_int_equal(bind_ann(), 1000);
+}
+
 static void store_without_its_log_is_recovered(void **state)
 {
 	(void)state;
@@ -297,6 +369,9 @@ int main(void)
 		STORY(record_from_the_future_is_refused_and_then_dropped),
 		STORY(undecodable_table_of_cuts_costs_only_the_history),
 		STORY(only_the_undecodable_entries_of_other_tables_are_dropped),
+		STORY(no_name_gets_the_ids_of_a_lost_table_of_accounts),
+		STORY(lost_page_of_the_table_of_accounts_counts_likewise),
+		STORY(lost_stamp_of_the_accounts_is_rebuilt),
 		STORY(store_without_its_log_is_recovered),
 	};
 	sem_init(&answered, 0, 0);
