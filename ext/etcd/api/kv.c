@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "base/crc32c.h"
 #include "base/escape.h"
+#include "store/owners/id_map.h"
 #include "store/tables/user_share.h"
 #include "ext/etcd/api/methods.h"
 
@@ -222,7 +223,7 @@ uint32_t kv_payer(const struct etcd_call *call)
 		return 0;
 	const uint32_t owner = root.uid;
 	record_done(&root);
-	if ((owner != 0 && owner != geteuid()) ||
+	if ((owner != 0 && owner != uid_to_cluster(geteuid())) ||
 	    (auth_rights_of(guard_view(call->service), &client, &rights) == 0 && rights.all))
 		return owner;
 	return ETCD_UID_FIRST + crc32c(0, client.name.data, client.name.size) % ETCD_UID_COUNT;
