@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/random.h"
 #include "fs/writeback/writeback_internal.h"
+#include "store/owners/id_map.h"
 #include "store/replica/unsaved_writer.h"
 
 #include <stdio.h>
@@ -102,6 +103,9 @@ static uint32_t add_entry(struct fs *fs, struct inode *n, enum loss_reason reaso
 	u->writer = writeback_user(n);
 	u->uid = st.st_uid;
 	u->gid = st.st_gid;
+	u->local_writer = uid_to_local(u->writer);
+	u->local_uid = uid_to_local(u->uid);
+	u->local_gid = gid_to_local(u->gid);
 	/* A new file's ACL is not kept. Its mask would otherwise give rights to the group. */
 	u->mode = st.st_mode & (f->inherited.size ? 07707u : 07777u);
 	u->version = f->version;

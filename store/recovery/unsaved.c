@@ -3,7 +3,7 @@
  *   u8      FORMAT
  *   string  key, reason
  *   u64     time_ns, size, version, applied, floor, kept_mount
- *   u32     writer, uid, gid, mode
+ *   u32     writer, uid, gid, local_writer, local_uid, local_gid, mode
  *   u8      is_partial
  *
  * It is valid if it has exactly these. An entry is built under the name TEMPORARY, and renamed. */
@@ -51,6 +51,9 @@ static void about_encode(struct writer *w, const struct unsaved *u)
 	writer_u32(w, u->writer);
 	writer_u32(w, u->uid);
 	writer_u32(w, u->gid);
+	writer_u32(w, u->local_writer);
+	writer_u32(w, u->local_uid);
+	writer_u32(w, u->local_gid);
 	writer_u32(w, u->mode);
 	writer_u8(w, u->is_partial);
 }
@@ -70,6 +73,9 @@ static bool about_decode(struct reader *r, struct unsaved *u)
 	u->writer = reader_u32(r);
 	u->uid = reader_u32(r);
 	u->gid = reader_u32(r);
+	u->local_writer = reader_u32(r);
+	u->local_uid = reader_u32(r);
+	u->local_gid = reader_u32(r);
 	u->mode = reader_u32(r);
 	u->is_partial = reader_u8(r) != 0;
 	return reader_done(r);

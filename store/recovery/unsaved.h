@@ -19,6 +19,8 @@ struct unsaved {
 	uint64_t size;
 	uint32_t writer; /* This user made the last change, and is charged for the entry. */
 	uint32_t uid, gid, mode;
+	/* The three IDs above are the cluster's. These are the same as this machine showed them. */
+	uint32_t local_writer, local_uid, local_gid;
 	bool is_partial; /* The writer may not have finished, or some of its bytes are missing. */
 	/* The revision of the version that the writer has changed, or 0 for a new file. */
 	uint64_t version;

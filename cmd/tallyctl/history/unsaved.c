@@ -63,11 +63,12 @@ json_t *unsaved_files_json(const struct unsaved_files *f)
 
 	for (int i = 0; i < f->count; i++) {
 		const struct unsaved *u = &f->all[i];
-		json_t *object = json_pack("{s:s, s:o, s:o, s:I, s:I, s:o, s:b}", "id", u->id,
-					   "time", ctl_json_time(u->time_ns), "reason",
-					   ctl_json_string(span_of_string(u->reason)), "uid",
-					   (json_int_t)u->uid, "gid", (json_int_t)u->gid, "size",
-					   ctl_json_u64(u->size), "partial", u->is_partial);
+		json_t *object =
+			json_pack("{s:s, s:o, s:o, s:I, s:I, s:o, s:b}", "id", u->id, "time",
+				  ctl_json_time(u->time_ns), "reason",
+				  ctl_json_string(span_of_string(u->reason)), "uid",
+				  (json_int_t)u->local_uid, "gid", (json_int_t)u->local_gid, "size",
+				  ctl_json_u64(u->size), "partial", u->is_partial);
 		diff_set_mode(object, S_IFREG | u->mode);
 		ctl_json_set_bytes(object, "path", span_of_string(u->key));
 		json_array_append_new(list, object);
@@ -117,7 +118,7 @@ static int list(struct ctl *ctl, const struct unsaved_files *f)
 		terminal_format_time(u->time_ns, when);
 		table_cell(&t, COLOUR_BOLD, "%s", u->id);
 		table_cell(&t, COLOUR_NONE, "%s", when);
-		table_cell(&t, COLOUR_NONE, "%" PRIu32 ":%" PRIu32, u->uid, u->gid);
+		table_cell(&t, COLOUR_NONE, "%" PRIu32 ":%" PRIu32, u->local_uid, u->local_gid);
 		table_cell(&t, COLOUR_NONE, "%04" PRIo32, u->mode);
 		table_cell(&t, COLOUR_NONE, "%" PRIu64, u->size);
 		table_cell(&t, COLOUR_NONE, "%s", u->reason);

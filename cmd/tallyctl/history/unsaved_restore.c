@@ -70,6 +70,13 @@ static int get_key(struct ctl *ctl, const char *key, uint64_t revision, struct k
 	return status;
 }
 
+/* An entry from before the cluster went by names has numbers that may now be other accounts'. */
+static bool ids_mean_the_same(const struct unsaved *u)
+{
+	return uid_to_local(u->writer) == u->local_writer && uid_to_local(u->uid) == u->local_uid &&
+	       gid_to_local(u->gid) == u->local_gid;
+}
+
 /* Sets *obstacle to the reason why the entry can't replace what the listing `now` shows, if any. */
 static int find_obstacle(struct ctl *ctl, const struct unsaved *u, const struct listing *now,
 			 const char **obstacle)
@@ -87,15 +94,17 @@ static int find_obstacle(struct ctl *ctl, const struct unsaved *u, const struct 
 		return status;
 	const struct tree_entry *old = now->count > 0 ? &now->items[0].entry : NULL;
 	/* The owner of a file may be writing it through a descriptor from before a chmod. */
-	const int rights = !old ? W_OK | X_OK : old->uid == u->writer ? F_OK : W_OK;
+	const int rights = !old ? W_OK | X_OK : old->uid == u->local_writer ? F_OK : W_OK;
 	if (file.mod_revision != u->version || (old && !S_ISREG(old->mode)))
 		*obstacle = "it has changed since";
+	else if (!ids_mean_the_same(u))
+		*obstacle = "the IDs of its owner, group or writer have changed since";
 	else if (!S_ISDIR(directory.mode))
 		*obstacle = "its directory is gone: create that, and try again";
 	else if (old && old->file != 0)
 		*obstacle = "it has hard links";
-	else if (u->writer != 0 && u->writer != geteuid() &&
-		 !user_may(ctl, u->writer, old ? u->key : parent, rights))
+	else if (u->local_writer != 0 && u->local_writer != geteuid() &&
+		 !user_may(ctl, u->local_writer, old ? u->key : parent, rights))
 		*obstacle = "the user who wrote it may not write there now";
 	return CTL_DONE;
 }
@@ -106,12 +115,12 @@ static int commit(struct ctl *ctl, const struct unsaved *u, const struct listing
 {
 	uint8_t digests[2 * TREE_DIGEST_BYTES] = {0};
 	struct listing wanted = {0};
-	const bool keeps_set_id = u->writer == 0 && !u->is_partial;
+	const bool keeps_set_id = u->local_writer == 0 && !u->is_partial;
 	const struct tree_entry entry = {.key = span_of_string(u->key),
 					 .mode = S_IFREG |
 						 (u->mode & (keeps_set_id ? 07777u : 01777u)),
-					 .uid = u->uid,
-					 .gid = u->gid,
+					 .uid = u->local_uid,
+					 .gid = u->local_gid,
 					 .source = TREE_DIGESTS,
 					 .size = content->size,
 					 .mtime_ns = clock_wall_ns(),
@@ -136,18 +145,14 @@ static int commit(struct ctl *ctl, const struct unsaved *u, const struct listing
 	return status == CTL_DONE && result->outcome.leased > 0 ? CTL_REFUSED : status;
 }
 
-int unsaved_restore(struct ctl *ctl, const struct unsaved *stored, const char *path,
+int unsaved_restore(struct ctl *ctl, const struct unsaved *u, const char *path,
 		    struct writer *content, uint64_t *revision)
 {
 	struct published result = {0};
 	struct listing now = {0};
 	const char *obstacle = NULL;
-	struct unsaved local = *stored, *u = &local;
 	int status = ids_fetch(ctl);
 
-	local.writer = uid_to_local(stored->writer);
-	local.uid = uid_to_local(stored->uid);
-	local.gid = gid_to_local(stored->gid);
 	if (status == CTL_DONE && u->is_partial) {
 		ctl_message("warning: %.300s may be partial, because its writer had not finished",
 			    u->key);
