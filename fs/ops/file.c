@@ -312,7 +312,8 @@ void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset, off_t 
 	rq->io.fallocate_mode = (unsigned)mode;
 	rq->io.offset = offset;
 	rq->io.size = (size_t)size;
-	if (mode == 0 || mode == (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE))
+	if (!rq->handle->leased &&
+	    (mode == 0 || mode == (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE)))
 		writeback_before_truncation(rq, fallocate_file);
 	else
 		request_reply(rq, -EOPNOTSUPP);

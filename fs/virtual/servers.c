@@ -115,7 +115,7 @@ static void log_refusal(struct servers *s, pid_t thread, pid_t culprit,
 {
 	static const char *const reasons[] = {
 		[SOCKETS_SERVE] = "listens on a port or has accepted a connection; start a trusted "
-				  "reader with setsid",
+				  "program with setsid",
 		[SOCKETS_HIDDEN] =
 			"can't be inspected; run the daemon as root, in a container with "
 			"SYS_PTRACE and the host's PIDs",

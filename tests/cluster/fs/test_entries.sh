@@ -46,6 +46,10 @@ an_entry_exists_while_its_descriptor_is_open() {
 	expect_output off cat $m2/a
 	expect_failure 1 EFBIG on_3 'os.pwrite(3, bytes(4096), 1)'
 	expect_failure 1 EINVAL on_3 'os.pwrite(3, b"hole", 4)'
+	expect_failure 1 EINVAL on_3 'os.posix_fallocate(3, 0, 9)'
+	expect_failure 1 EROFS on_3 'os.ftruncate(3, 0)'
+	expect_failure 1 ENOLCK on_3 'os.lockf(3, os.F_LOCK, 0)'
+	expect_failure 1 ENXIO on_3 'open("/proc/self/fd/3", "w")'
 	rm $m2/a
 	eventually has $m2/a off
 	exec 3>&-
