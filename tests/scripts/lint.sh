@@ -33,7 +33,7 @@ store/mvcc store $(below store command owners history tables apply watch protoco
 	snapshot recovery health retention space replica endpoint)
 $(below fs inode fuse cache virtual writeback renamed locks leased owners ops inotify) fs
 cmd/lib cmd/tallyfs cmd/tallyctl
-$(below cmd/tallyctl locate service tree history keys cluster backup cli)
+$(below cmd/tallyctl locate service tree history keys programs cluster backup cli)
 cmd/packaging
 ext/keep_mount ext/keep_mount/daemon
 $(below ext/etcd keys users bolt apply import login api http) ext/etcd $(below ext/etcd daemon ctl)
