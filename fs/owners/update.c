@@ -76,8 +76,10 @@ static int submit(void *ctx, struct command *c)
 void owners_invalidate(struct fs *fs)
 {
 	struct inode **all;
-	const size_t count = inodes_with_owners(&fs->inodes, &all);
 
+	if (!fs->session) /* A witness has no inodes. */
+		return;
+	const size_t count = inodes_with_owners(&fs->inodes, &all);
 	for (size_t i = 0; i < count; i++) {
 		if (all[i]->kind == INODE_DIR || all[i]->kind == INODE_FILE) {
 			permission_forget(fs, all[i]);
@@ -170,8 +172,7 @@ static int bind_names(struct fs *fs)
 	}
 	if (error == -ENOSPC)
 		log_warn("the cluster's table of accounts is full, so the files of this machine's "
-			 "new "
-			 "accounts are not theirs on other machines");
+			 "new accounts are not theirs on other machines");
 	return error == -ENOSPC ? 0 : error;
 }
 
@@ -247,7 +248,7 @@ static int switch_to_names(struct fs *fs)
 		error = submit_list(fs, "", &list);
 	}
 	if (error || (error = bind_names(fs)) || store_translates(fs->store, o->table) ||
-	    (error = drain(fs)))
+	    (fs->session && (error = drain(fs))))
 		return error;
 	struct accounts *none = accounts_decode((struct span){0});
 	accounts_missing(none, o->local, &list);
