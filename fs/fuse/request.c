@@ -148,7 +148,7 @@ static void request_op_done(struct store_op *op)
 	pthread_mutex_unlock(&rq->wait.lock);
 	if (rq->req)
 		fuse_req_interrupt_func(rq->req, NULL, NULL);
-	if (op->result.changed && !op->result.error && !rq->as_remote) {
+	if (op->result.changed && !op->result.error && !rq->wait.as_remote) {
 		if (rq->inode && rq->fs->config.inotify)
 			inode_note_notified(rq->inode, op->result.revision);
 		own_revisions_add(rq->fs, op->result.revision);

@@ -53,10 +53,6 @@ struct request {
 	struct handle *handle;       /* The open file that the call uses or has opened, or NULL. */
 	struct directory *directory; /* Likewise, the open directory. */
 
-	/* True if the kernel does not know the name that the command changes. The change then
-	 * reaches the kernel's caches and inotify like one from another machine. */
-	bool as_remote;
-
 	/* The waits that any operation can use. */
 	struct store_wait wait;
 	struct queue_wait queue;

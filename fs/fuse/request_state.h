@@ -20,6 +20,9 @@ struct store_wait {
 	bool for_all_saves;
 	/* True if the call names a second path, so that rq->name does not limit what it reads. */
 	bool has_second_path;
+	/* True if the kernel does not know the name that the command changes. The change then
+	 * reaches the kernel's caches and inotify like one from another machine. */
+	bool as_remote;
 	pthread_mutex_t lock; /* This guards the fields below against the signal's callback. */
 	uint32_t finished;    /* The number of waits that have ended. */
 	bool in_store;
@@ -153,7 +156,7 @@ struct rename_state {
 	 * second one moves only with RENAME_EXCHANGE. rename_done drops them. */
 	struct inode *moving_dir, *exchanged_dir;
 	uint64_t replaced_ino; /* The inode that had the new name, or 0. */
-	uint64_t since;        /* With rq->as_remote, the revision in the target NAME@if@REV. */
+	uint64_t since;        /* With wait.as_remote, the revision in NAME@if@REV. */
 };
 
 /* SETATTR of rq->inode. rq->handle is set for ftruncate(2). */

@@ -557,9 +557,12 @@ struct inode *inode_new(struct inodes *t, enum inode_kind kind, mode_t type, str
 	return n;
 }
 
+enum past_path { THROUGH_OLD, THROUGH_NOW };
+
 static struct inode *past_get_or_add(struct inodes *t, const struct inode *parent,
-				     const struct record *r, uint64_t rev, bool is_now)
+				     const struct record *r, uint64_t rev, enum past_path path)
 {
+	const bool is_now = path == THROUGH_NOW;
 	uint64_t via = S_ISDIR(r->mode) ? parent->number : 0; /* One inode per parent. */
 
 	pthread_mutex_lock(&t->lock);
@@ -582,13 +585,13 @@ static struct inode *past_get_or_add(struct inodes *t, const struct inode *paren
 struct inode *inode_past(struct inodes *t, const struct inode *parent, const struct record *r,
 			 uint64_t rev)
 {
-	return past_get_or_add(t, parent, r, rev, parent->virt.is_now);
+	return past_get_or_add(t, parent, r, rev, parent->virt.is_now ? THROUGH_NOW : THROUGH_OLD);
 }
 
 struct inode *inode_now(struct inodes *t, const struct inode *parent, const struct record *r,
 			uint64_t rev)
 {
-	return past_get_or_add(t, parent, r, rev, /*is_now=*/true);
+	return past_get_or_add(t, parent, r, rev, THROUGH_NOW);
 }
 
 struct inode *inode_create(struct inodes *t, struct inode *parent, const char *name,

@@ -9,7 +9,7 @@
 struct leased_file {
 	struct store_op op; /* The thread's command. It is first, so the callback finds the rest. */
 	struct fs *fs;
-	/* The COMMAND_LEASED_FILE of the opener, without key and value. These three are constant. */
+	/* The COMMAND_LEASED_FILE of the opener, without key and value. These are constant. */
 	struct command command;
 	char name[NAME_MAX + 1];
 	pid_t process; /* The opener's process, whose lost locks keep the file from returning. */

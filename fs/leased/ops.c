@@ -29,7 +29,7 @@ static struct command first_command(struct request *rq)
 	c.lease.id = random_nonzero();
 	c.lease.ttl_s = rq->create.ttl_s;
 	permission_attach(rq, rq->inode, &c);
-	/* The command has all groups, as the directory's permissions can change while it is open. */
+	/* All groups go along, as the directory's permissions can change while it is open. */
 	if (rq->uid)
 		caller_complete(&c.checks.rights.caller, rq->pid);
 	return c;
@@ -125,7 +125,7 @@ static void save(struct request *rq, const struct writer *content, request_step 
 				  : leased_file_command(rq->handle->leased, span_of_writer(content),
 							rq->pid, key, &c);
 
-	rq->as_remote = true;
+	rq->wait.as_remote = true;
 	if (error)
 		next(rq, error);
 	else

@@ -129,7 +129,7 @@ bool retry_note_open(struct fs *fs, pid_t thread)
 {
 	struct retry *r = find_retry(fs, thread);
 
-	/* All callers of other PID namespaces are thread 0, so any of their opens may be a retry. */
+	/* All callers of other PID namespaces are thread 0, so each open may be a retry. */
 	return r && (thread == 0 || !atomic_exchange(&r->has_opened, true));
 }
 

@@ -62,7 +62,7 @@ static void check_was_own(struct machine *m, const char *name, const struct comm
 			 (unsigned long long)result->revision, name);
 }
 
-/* Writes the file. With `restores`, it does so only if the name is free, as a mount's thread does. */
+/* Writes the file. With `restores`, the name must be free, as for a mount's thread. */
 static void write_entry(struct machine *m, const char *name, struct content content, bool restores)
 {
 	struct command_result result;
