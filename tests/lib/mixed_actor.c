@@ -1,6 +1,7 @@
 /* mixed_actor.c: implements the functions that mixed_actor.h describes. */
 #include "tests/lib/mixed_actor.h"
 
+#include "base/alloc.h"
 #include "base/burst.h"
 #include "base/clock.h"
 #include "base/error.h"
@@ -15,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/vfs.h>
+#include <sys/xattr.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -227,7 +229,7 @@ static int read_and_remember(struct actor *a, uint64_t key, const char *name, ui
 
 static void name_of(char name[MIXED_NAME_MAX], char kind, uint32_t number, uint64_t generation)
 {
-	if (kind == 'c' || kind == 'u')
+	if (kind == 'c' || kind == 'u' || kind == 't')
 		snprintf(name, MIXED_NAME_MAX, "%c%u-%" PRIu64, kind, number, generation);
 	else
 		snprintf(name, MIXED_NAME_MAX, "%c%u", kind, number);
@@ -346,6 +348,78 @@ static void use_exclusive(struct actor *a)
 		rename_or_delete(a, number);
 }
 
+/* Returns the revision of the file, or 0 if that is unknown. */
+static uint64_t mod_revision(const struct actor *a, const char *name)
+{
+	char text[24] = "";
+	const int fd = openat(a->dir_fd, name, O_RDONLY | O_CLOEXEC);
+
+	if (fd < 0)
+		return 0;
+	fgetxattr(fd, "user.tallyfs.mod_revision", text, sizeof(text) - 1);
+	close(fd);
+	return strtoull(text, NULL, 10);
+}
+
+/* Replaces a shared file if it still has the id that was read. A refusal tells the checker
+ * nothing, because the revision may be older than that id. */
+static void swap(struct actor *a)
+{
+	static _Thread_local uint64_t ids[MIXED_IDS_MAX];
+	char name[MIXED_NAME_MAX], temporary[MIXED_NAME_MAX], target[2 * MIXED_NAME_MAX];
+	const uint32_t number = draw(a, 2);
+	struct lin_op op = {.key = MIXED_KEY('s', number, 0), .value = new_id(a)};
+
+	name_of(name, 's', number, 0);
+	name_of(temporary, 't', (uint32_t)a->number, op.value);
+	const uint64_t revision = mod_revision(a, name);
+	const int count = read_and_remember(a, op.key, name, ids);
+	if (count != (revision ? 1 : -ENOENT) || put(a, temporary, O_CREAT, op.value) != LIN_OK)
+		return;
+	op.kind = revision ? LIN_SWAP : LIN_CREATE;
+	if (revision) {
+		op.seen = memcpy(xmalloc(sizeof(*ids)), ids, sizeof(*ids));
+		op.seen_count = 1;
+	}
+	snprintf(target, sizeof(target), "%s@if@%" PRIu64, name, revision);
+	op.called = clock_mono_ns();
+	const int error = renameat(a->dir_fd, temporary, a->dir_fd, target) == 0 ? 0 : -errno;
+	if (error == -EACCES) {
+		a->stale++;
+		actor_complains(a, "n%d refuses %s: %s", a->node + 1, target, strerror(-error));
+	}
+	/* The last two errors come while a member has the previous release. */
+	const bool failed =
+		error == -ECANCELED || error == -ENOENT || error == -EINVAL || error == -EOPNOTSUPP;
+	op.outcome = failed ? LIN_FAILED : outcome_of(error);
+	remember(a, &op);
+	settle(a, op.outcome);
+}
+
+/* The TTL outlasts every fault. Only a stop of the daemon ends the entry early, and fails fsync. */
+static void hold_entry(struct actor *a)
+{
+	static _Thread_local uint64_t ids[MIXED_IDS_MAX];
+	char name[MIXED_NAME_MAX], special[2 * MIXED_NAME_MAX];
+	const uint64_t id = new_id(a);
+
+	snprintf(name, sizeof(name), "e%" PRIu64, id);
+	snprintf(special, sizeof(special), "%s@lease@3600", name);
+	const int fd = openat(a->dir_fd, special, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+	if (fd < 0)
+		return;
+	if (dprintf(fd, "%012" PRIu64 "\n", id) > 0) {
+		const int count = mixed_read(a->dir_fd, name, ids);
+		if ((count == -ENOENT || (count >= 0 && (count != 1 || ids[0] != id))) &&
+		    fsync(fd) == 0) {
+			a->stale++;
+			actor_complains(a, "the entry %s on n%d is wrong (%d)", name, a->node + 1,
+					count);
+		}
+	}
+	close(fd);
+}
+
 /* A read must show every write that was acknowledged before the read began. On the writer's own
  * node, the file may be empty during a write. */
 static void read_counter(struct actor *a, uint64_t *ids)
@@ -462,6 +536,8 @@ static void act(struct actor *a)
 		dice < 20 ? overwrite(a) : use_exclusive(a);
 	else if (dice < 55)
 		count_up(a);
+	else if (dice < 65)
+		dice < 63 ? swap(a) : hold_entry(a);
 	else
 		create_unique(a);
 	if (draw(a, 3) == 0)

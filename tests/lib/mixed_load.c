@@ -202,7 +202,7 @@ static void check_through(struct check *k, int node)
 		return;
 	}
 	for (int i = 0; i < MIXED_SHARED; i++) {
-		static const char kinds[] = {'w', 'x', 'y'};
+		static const char kinds[] = {'w', 'x', 'y', 's'};
 		check_log(k, i);
 		for (size_t n = 0; n < sizeof(kinds); n++) {
 			snprintf(name, sizeof(name), "%c%d", kinds[n], i);

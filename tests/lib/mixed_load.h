@@ -1,18 +1,20 @@
 /* mixed_load.h: threads that use a cluster through its mounts, as many programs would. The threads
  * record every outcome, and a final check compares the outcomes with the files.
  *
- * Each round has its own directory, with four kinds of files:
+ * Each round has its own directory, with six kinds of files:
  *   c  Counters. One thread writes each counter, and all threads read it. A read is stale if it is
  *      below a value acknowledged before the read began.
  *   u  Exclusively created files with unique names. An acknowledged file that is missing is lost.
  *   a  Logs to which all threads append lines. A line can be lost or duplicated.
  *   w  Files that the nodes overwrite. The nodes also create x files exclusively, rename them to y,
  *      and delete them. Only the linearizability checker judges these files.
+ *   s  Files that all threads replace by a rename to NAME@if@REV, and read.
+ *   e  Entries (NAME@lease@TTL), which must exist from their write until their close.
  *
  * On the writer's machine, other threads may see a file half written or not yet committed. So each
  * shared file has one node that never writes it, and only that node reads it. All nodes read a
  * counter, but only reads on other nodes than the writer's enter the history. All kinds except u
- * also go through lincheck.h.
+ * and e also go through lincheck.h.
  *
  * Counters are also read serially, over each node's local endpoint. A serial read must not go back
  * in time within one run of a node. It must also show every write acknowledged through that node's
