@@ -62,8 +62,8 @@ void store_await_held_saves(struct store *s, struct store_op *op);
 /* Returns whether this node has recently been without a quorum. Operations may then time out. With
  * degraded_serial, a disk that takes no writes has the same effect. */
 bool store_cut_off(struct store *s);
-/* Returns the monotonic time at which this member last heard its leader, or as the leader a quorum.
- * Returns 0 if it never has, and on a mirror. */
+/* Returns the monotonic time at which this member last heard its leader, or as the leader a
+ * follower. Returns 0 if it never has, and on a mirror. */
 int64_t store_contact_ns(struct store *s);
 /* Returns whether this node cannot keep up to date, because it has no quorum, its disk has
  * failed, or a full or hung disk has made it fall behind. */

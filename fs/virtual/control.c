@@ -16,8 +16,8 @@
 #define CONTROL_MODE (S_IFREG | 0444)
 /* Programs know from sysfs not to trust this size. */
 #define UNKNOWN_SIZE 4096
-/* @status stops waiting for a leader that has been silent for this long, plus two heartbeats. */
-#define SILENCE_NS (400 * NS_PER_MS)
+/* @status stops waiting for a cluster that has been silent for this long, plus two heartbeats. */
+#define SILENCE_NS (250 * NS_PER_MS)
 
 /* Sets st_size to the length of the text, or to a placeholder if `size` is 0 (not open yet). */
 void control_show_size(size_t size, struct stat *st)
@@ -95,7 +95,7 @@ static void open_now(struct request *rq)
 
 /* Opens @status after a read barrier, so that its revision includes every completed save. People
  * read this file to learn about an outage, so it opens anyway if the cluster does not answer. The
- * barrier is interrupted after a while, and repeated (-EINTR) if the leader is still heard. */
+ * barrier is interrupted after a while, and repeated (-EINTR) if the cluster is still heard. */
 static void open_when_current(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;

@@ -27,10 +27,9 @@ void freshness_stamp(struct raft_message *m, uint64_t commit)
 
 void freshness_receive(struct freshness *f, const struct raft_message *m, int64_t now_ns)
 {
-	if (!is_from_leader(m))
-		return;
-	f->contact_ns = now_ns;
-	if (!m->reject)
+	if (is_from_leader(m) || m->type == RAFT_HEARTBEAT_REPLY || m->type == RAFT_APPEND_REPLY)
+		f->contact_ns = now_ns;
+	if (is_from_leader(m) && !m->reject)
 		note_commit(f, m->commit, now_ns);
 }
 
@@ -49,10 +48,8 @@ static bool leads_quorum(const struct raft_status *raft)
 void freshness_update(struct freshness *f, const struct raft_status *raft, uint64_t applied,
 		      int64_t now_ns)
 {
-	if (leads_quorum(raft)) {
-		f->contact_ns = now_ns;
+	if (leads_quorum(raft))
 		note_commit(f, raft->commit, now_ns);
-	}
 	if (f->pending_ns && applied >= f->index) {
 		f->current_ns = f->pending_ns;
 		f->pending_ns = 0;

@@ -7,7 +7,7 @@
 
 /* All times are monotonic, and 0 means never. */
 struct freshness {
-	int64_t contact_ns; /* The last message from a leader, or a leader's last quorum. */
+	int64_t contact_ns; /* The last message from a leader, or a follower's last reply. */
 	int64_t current_ns; /* This member has applied all that was committed at this time. */
 	/* The cluster had committed `index` at this time, but this member has not applied it. */
 	int64_t pending_ns;
