@@ -165,7 +165,8 @@ def check_search():
     same("the best page for a title", found.split(":")[0], "tallyctl help lost-majority")
     same("the best page for setup", run("tallyctl", "help", "setup").stdout.split(":")[0],
          "tallyctl help set-up")
-    for word in "ephemeral", "discovery", "compare-and-swap", "Consul", "confd", "databases":
+    for word in ("ephemeral", "discovery", "compare-and-swap", "Consul", "confd", "databases",
+                 "tasks/locks"):
         same(f"help {word} finds the page for programs",
              "tallyctl help programs:" in run("tallyctl", "help", word).stdout, True)
     for word in "quorum", "firewall", "fstab", "worldreadable":
