@@ -28,6 +28,7 @@
 #include "cmd/tallyfs/remount.h"
 #include "cmd/tallyfs/setup_child.h"
 #include "fs/fs.h"
+#include "fs/owners/witness.h"
 #include "store/datadir.h"
 #include "store/recovery/poison.h"
 #include "store/endpoint/endpoint.h"
@@ -574,23 +575,34 @@ static void write_losses(void *ctx, struct writer *out)
 	fs_lost_locks_text(d->fs, out);
 }
 
+static int serve_without_mount(struct daemon *d)
+{
+	struct fs *owners;
+	const int error = owners_witness_start(d->store, &owners);
+	int number;
+
+	if (error) {
+		error_set(&d->why, "cannot start a thread: %s", strerror(-error));
+	} else {
+		daemon_ready(d);
+		while (sigwait(&d->stop_signals, &number) != 0)
+			;
+		log_info("signal %d: shutting down", number);
+	}
+	owners_witness_stop(owners);
+	return error;
+}
+
 /* Serves until a stop signal arrives or the file system is unmounted. */
 static int daemon_serve(struct daemon *d)
 {
-	int number;
-
 	endpoint_show_mount(d->endpoint, mount_present, write_losses, d);
-	if (d->fs) {
-		int error = fs_serve(d->fs, &d->stop_signals);
-		if (error)
-			error_set(&d->why, "the file system stopped: %s", strerror(-error));
-		return error;
-	}
-	daemon_ready(d);
-	while (sigwait(&d->stop_signals, &number) != 0)
-		;
-	log_info("signal %d: shutting down", number);
-	return 0;
+	if (!d->fs)
+		return serve_without_mount(d);
+	const int error = fs_serve(d->fs, &d->stop_signals);
+	if (error)
+		error_set(&d->why, "the file system stopped: %s", strerror(-error));
+	return error;
 }
 
 static void *run_fs_free(void *fs)

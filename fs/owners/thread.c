@@ -5,10 +5,12 @@
 #include "base/log.h"
 #include "base/thread.h"
 #include "fs/owners/internal.h"
+#include "fs/owners/witness.h"
 #include "store/owners/passwd.h"
 
 #include <errno.h>
 #include <poll.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
 #include <sys/inotify.h>
@@ -68,8 +70,7 @@ static void report(struct owners *o, int error)
 {
 	if (error && error != o->logged_error && error != -ETIMEDOUT && error != -EINTR)
 		log_warn("cannot record this machine's accounts in the cluster, so creating files "
-			 "and "
-			 "changing owners can fail: %s",
+			 "and changing owners can fail: %s",
 			 strerror(-error));
 	o->logged_error = error;
 }
@@ -92,7 +93,8 @@ static void await_store(struct fs *fs)
 static int sleep_ms(struct fs *fs, int error)
 {
 	const struct owners *o = fs->owners;
-	const bool may_start = !store_mirror(fs->store) && o->table && o->table->count == 0 &&
+	const bool may_start = fs->session && !store_mirror(fs->store) && o->table &&
+			       o->table->count == 0 &&
 			       store_owners_mode(fs->store) == OWNERS_BY_NAME;
 
 	if (error || may_start || o->invalidate_ns)
@@ -168,4 +170,24 @@ void owners_stop(struct fs *fs)
 	eventfd_write(o->wake_fd, 1);
 	pthread_join(o->thread, NULL);
 	o->runs = false;
+}
+
+/* This struct fs has no session, so it gets no requests and has no inodes. */
+int owners_witness_start(struct store *s, struct fs **out)
+{
+	struct fs *fs = *out = xcalloc(1, sizeof(*fs));
+
+	fs->store = s;
+	fs->mvcc = store_mvcc(s);
+	fs->settings = store_settings(s);
+	fs->config.mountpoint = "";
+	owners_init(fs);
+	return owners_start(fs);
+}
+
+void owners_witness_stop(struct fs *fs)
+{
+	owners_stop(fs);
+	owners_free(fs);
+	free(fs);
 }

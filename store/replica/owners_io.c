@@ -1,12 +1,13 @@
 /* owners_io.c: decides when a cluster may start to go by names (store/owners/node.h). */
 #include "store/apply/apply.h"
 #include "store/ext.h"
+#include "store/health/report.h"
 #include "store/owners/node.h"
 #include "store/replica/internal.h"
 #include "store/tables/draft.h"
 
 #include <stdio.h>
-#include <string.h>
+#include <stdlib.h>
 
 const char *store_node_name(const struct store *s)
 {
@@ -34,21 +35,33 @@ void store_list_members(struct store *s, struct writer *list)
 	pthread_mutex_unlock(&s->status.mutex);
 }
 
+/* A member that this node has not heard since its start does not count as up. */
+static bool all_members_are_up(struct store *s)
+{
+	struct overview *v = store_overview(s);
+	bool up = true;
+
+	for (unsigned i = 0; i < v->count; i++)
+		up &= overview_is_up(&v->members[i]);
+	free(v);
+	return up;
+}
+
 bool store_owners_must_wait(struct store *s, char obstacle[OWNERS_OBSTACLE_BYTES])
 {
-	struct store_status status;
 	char mirror[STORE_NAME_MAX];
 
-	store_status(s, &status);
 	obstacle[0] = '\0';
 	if (store_format(s) < FORMAT_OWNER_NAMES)
 		snprintf(obstacle, OWNERS_OBSTACLE_BYTES, "all members are upgraded");
+	else if (s->config.witness) /* It must not overrule the mounts' owners=numbers. */
+		snprintf(obstacle, OWNERS_OBSTACLE_BYTES, "a member with a mount goes by names");
 	else if (mvcc_revision(s->mvcc) <= 1) /* A new cluster has nothing to convert. */
 		return false;
 	else if (ext_find_old_mirror(s, mirror))
 		snprintf(obstacle, OWNERS_OBSTACLE_BYTES,
 			 "the mirror %s is upgraded from 0.9.0, or forgotten", mirror);
-	else if (status.silent[0] && strcmp(status.silent, "none") != 0)
+	else if (!all_members_are_up(s))
 		snprintf(obstacle, OWNERS_OBSTACLE_BYTES, "all members are up");
 	else if (draft_cache_oldest(apply_drafts(s->apply)) != UINT64_MAX)
 		snprintf(obstacle, OWNERS_OBSTACLE_BYTES, "no publish is running or unconfirmed");
@@ -64,7 +77,8 @@ void store_owners_status(struct store *s, struct writer *out)
 	if (s->config.owners_by_number)
 		writer_line(out, "owners: numbers%s",
 			    stamp ? ", but other members go by names" : "");
-	else if (stamp == 0 && !s->mirror && store_owners_must_wait(s, obstacle))
+	else if (stamp == 0 && !s->mirror && !s->config.witness &&
+		 store_owners_must_wait(s, obstacle))
 		writer_line(out, "owners: numbers, until %s", obstacle);
 	else
 		writer_line(out, "owners: %s", stamp ? "names" : "numbers");

@@ -44,8 +44,10 @@ start() {
 	eval "raft=\$RAFT_PORT_$1 client=\$CLIENT_PORT_$1"
 	role="secret=$PWD/key,cluster=$members,client=127.0.0.1:$client"
 	[ $1 != d ] || role="secret=$PWD/mirror.key,mirror=127.0.0.1:$CLIENT_PORT_a"
-	nsenter -t $(cat holder.$1) -m ${ctl%ctl}fs -f $PWD/data.$1 $PWD/$1 \
-		-o name=$1,allow_other,timeout=30s,$role${2:+,$2} >>log.$1 2>&1 &
+	mount="$PWD/$1 -o allow_other"
+	[ $1 != "$witness" ] || mount='-o nomount'
+	nsenter -t $(cat holder.$1) -m ${ctl%ctl}fs -f $PWD/data.$1 $mount \
+		-o name=$1,timeout=30s,$role${2:+,$2} >>log.$1 2>&1 &
 	echo $! >daemon.$1
 }
 
@@ -68,6 +70,7 @@ stop() {
 four_machines() {
 	trap 'kill -9 $(cat daemon.* holder.* 2>/dev/null) 2>/dev/null' EXIT
 	chmod 755 .
+	witness=
 	(umask 077 && head -c 32 /dev/urandom | base64 >key)
 	members=a=127.0.0.1:$RAFT_PORT_a/b=127.0.0.1:$RAFT_PORT_b/c=127.0.0.1:$RAFT_PORT_c
 	machine a ann=1000 bob=1001
@@ -86,6 +89,8 @@ mirror_up() {
 	start d consistency=linearizable
 	serving d
 }
+
+goes_by_names() { ctl_at $1 status --raw | grep -qx 'owners: names'; }
 
 # private MACHINE USER FILE: writes the user's name into a file that nobody else may read.
 private() { as $1 $2 sh -c "umask 077; echo $2 >$1/$3"; }
@@ -143,6 +148,7 @@ old_numbers_are_converted_and_never_come_back() {
 	at b rm b/deleted
 	stop a b c
 	members_up
+	for one in a b c; do eventually goes_by_names $one; done
 	for one in a b; do
 		expect_output ann as $one ann cat $one/ann
 		expect_output bob as $one bob cat $one/bob
@@ -153,6 +159,85 @@ old_numbers_are_converted_and_never_come_back() {
 	ctl_at a log a | grep -q 'now go by name' || wrong 'the log lacks the conversion'
 	expect_failure 1 'before owners went by name' ctl_at a rollback a/deleted $old
 	expect_failure 1 'before owners went by name' ctl_at a undo a/deleted
+}
+
+# publish_private MACHINE USER DIRECTORY: publishes DIRECTORY/f, which is like a file of `private`.
+publish_private() {
+	mkdir -m 755 $3
+	at $1 sh -ec "umask 077; echo $2 >$3/f; chown $2:$2 $3/f"
+	ctl_at $1 publish $3 --to $3 >/dev/null 2>&1
+}
+
+# TEST: accounts_machines 4
+a_witness_publishes_by_name() {
+	four_machines
+	witness=b
+	for one in a b c; do start $one owners=numbers; done
+	serving a c
+	publish_private b bob before
+	stop a b c
+	for one in a b c; do start $one; done
+	serving a c
+	eventually goes_by_names a
+	at a ls a/before >/dev/null
+	publish_private b bob after
+	for file in before/f after/f; do
+		refused a ann $file
+		expect_output bob as a bob cat a/$file
+	done
+}
+
+# A node that has just started has not missed the absent member for long yet.
+# TEST: accounts_machines 4
+the_conversion_waits_for_a_member_that_stays_down() {
+	four_machines
+	members_up owners=numbers
+	at a chmod 1777 a
+	private c eve eve
+	stop a b c
+	start a
+	start b
+	serving a b
+	expect_output 'numbers, until all members are up' at a sed -n 's/^owners: //p' a/@status
+	start c
+	serving c
+	eventually goes_by_names c
+	expect_output eve as c eve cat c/eve
+	refused a ann eve
+}
+
+has_unsaved() { ctl_at b unsaved list | grep -q " $1$"; }
+
+# lose_file DIRECTORY: bob writes DIRECTORY/f on b, while a removes and recreates the directory.
+lose_file() {
+	at a mkdir -m 1777 a/$1
+	at b python3 -Sc 'import os, sys
+os.setegid(1000)
+os.seteuid(1000)
+os.write(os.open("b/%s/f" % sys.argv[1], os.O_WRONLY | os.O_CREAT, 0o600), b"bob\n")
+os.seteuid(0)
+os.rmdir(sys.argv[2])' $1 /proc/$(cat holder.a)/root$PWD/a/$1
+	eventually has_unsaved $1/f
+	at a mkdir -m 1777 a/$1
+}
+
+# TEST: accounts_machines 4
+unsaved_files_return_only_to_their_owner() {
+	four_machines
+	members_up owners=numbers,writeback_idle=0
+	lose_file before
+	stop a b c
+	start a
+	start c
+	start b writeback_idle=0
+	serving a b c
+	eventually goes_by_names b
+	lose_file after
+	expect_output 2 eval "ctl_at b unsaved list | grep -c ' 1000:1000 '"
+	ctl_at b unsaved restore after/f >/dev/null
+	expect_output bob as a bob cat a/after/f
+	ctl_at b unsaved restore before/f >/dev/null 2>&1 || true
+	! as a ann cat a/before/f 2>/dev/null || wrong "ann reads bob's file"
 }
 
 # draw NAME WORD...: sets the variable to one of the words.
@@ -267,6 +352,7 @@ random_changes_never_expose_a_private_file() {
 	done
 	stop a b c
 	members_up
+	for one in a b c; do eventually goes_by_names $one; done
 	mirror_up
 	actions='change change change change change change accounts accounts restart'
 	for step in $(seq 7 $steps); do
