@@ -1,6 +1,8 @@
 /* admit.c: translates the IDs in a request, or queues it while the map may be outdated for it. */
 #include "base/alloc.h"
+#include "base/clock.h"
 #include "base/log.h"
+#include "fs/fuse/interrupt.h"
 #include "fs/owners/internal.h"
 
 #include <errno.h>
@@ -19,7 +21,13 @@ struct waiter {
 	struct fuse_buf request;
 };
 
-/* The error for a request that owners_enter retries, if it would have to wait again. */
+struct interrupted {
+	uint64_t unique;
+	int64_t at_ns;
+};
+
+/* The error for a request that the thread retries, if it would have to wait again. With -EINTR, it
+ * fails in any case. */
 static _Thread_local int retry_error;
 
 static bool sets_ids(const struct fuse_in_header *in)
@@ -119,13 +127,41 @@ static enum admittance refuse(struct fs *fs, const struct fuse_in_header *in, in
 	return ADMIT_REFUSED;
 }
 
+/* Returns when a request was interrupted, or 0. The caller holds the lock. */
+static int64_t interrupted_ns(const struct owners *o, uint64_t unique)
+{
+	const struct interrupted *all = (const void *)o->interrupts.data;
+
+	for (size_t i = 0; i < o->interrupts.size / sizeof(*all); i++)
+		if (all[i].unique == unique)
+			return all[i].at_ns;
+	return 0;
+}
+
+/* libfuse gets the interrupt too, and applies it if the request is admitted later. */
+static void note_interrupt(struct owners *o, const struct fuse_interrupt_in *in)
+{
+	const struct interrupted one = {in->unique, clock_mono_ns()};
+
+	pthread_mutex_lock(&o->lock);
+	if ((o->state != OWNERS_CURRENT || o->waiters_count > 0) &&
+	    o->interrupts.size < WAITERS_MAX * sizeof(one) && !interrupted_ns(o, one.unique))
+		writer_raw(&o->interrupts, &one, sizeof(one));
+	pthread_mutex_unlock(&o->lock);
+}
+
 /* The thread retries the queue after each wakeup, so a request can't be left behind. */
 enum admittance owners_admit(struct fs *fs, const struct fuse_buf *request, owners_retry *retry,
 			     void *ctx)
 {
 	struct owners *o = fs->owners;
+	const struct fuse_in_header *in = request->mem;
 
-	if (!must_wait(fs, request->mem)) {
+	if (in->opcode == FUSE_INTERRUPT)
+		note_interrupt(o, (const void *)(in + 1));
+	if (retry_error == -EINTR)
+		return refuse(fs, in, -EINTR);
+	if (!must_wait(fs, in)) {
 		translate(request);
 		return ADMITTED;
 	}
@@ -143,10 +179,20 @@ enum admittance owners_admit(struct fs *fs, const struct fuse_buf *request, owne
 	}
 	pthread_mutex_unlock(&o->lock);
 	if (error)
-		return refuse(fs, request->mem, error);
+		return refuse(fs, in, error);
 	if (gettid() != o->tid)
 		eventfd_write(o->wake_fd, 1);
 	return ADMIT_QUEUED;
+}
+
+static void retry_all(struct fs *fs, struct waiters *list, int error)
+{
+	retry_error = error;
+	for (struct waiter *w; (w = STAILQ_FIRST(list)); free(w)) {
+		STAILQ_REMOVE_HEAD(list, link);
+		w->retry(fs, w->ctx, &w->request);
+	}
+	retry_error = 0;
 }
 
 void owners_enter(struct fs *fs, enum owners_state state, int error)
@@ -156,15 +202,40 @@ void owners_enter(struct fs *fs, enum owners_state state, int error)
 
 	pthread_mutex_lock(&o->lock);
 	o->state = state;
+	if (o->waiters_count == 0)
+		writer_clear(&o->interrupts);
 	STAILQ_CONCAT(&all, &o->waiters);
 	o->waiters_count = 0;
 	pthread_mutex_unlock(&o->lock);
-	retry_error = error;
-	for (struct waiter *w; (w = STAILQ_FIRST(&all)); free(w)) {
+	retry_all(fs, &all, error);
+}
+
+/* This follows the rules of fs/fuse/interrupt.h. The caller holds the lock. */
+static bool is_ended_by_signal(const struct owners *o, const struct fuse_in_header *in)
+{
+	const int64_t at_ns = interrupted_ns(o, in->unique);
+	const enum interrupt interrupt = at_ns ? interrupt_of((pid_t)in->pid) : INTERRUPT_IGNORED;
+
+	return interrupt == INTERRUPT_FATAL ||
+	       (interrupt == INTERRUPT_CAUGHT && clock_mono_ns() - at_ns >= INTERRUPT_GRACE_NS);
+}
+
+void owners_end_interrupted(struct fs *fs)
+{
+	struct owners *o = fs->owners;
+	struct waiters all = STAILQ_HEAD_INITIALIZER(all), ended = STAILQ_HEAD_INITIALIZER(ended);
+
+	pthread_mutex_lock(&o->lock);
+	STAILQ_CONCAT(&all, &o->waiters);
+	for (struct waiter *w; (w = STAILQ_FIRST(&all));) {
+		const bool ends = is_ended_by_signal(o, w->request.mem);
+		struct waiters *to = ends ? &ended : &o->waiters;
 		STAILQ_REMOVE_HEAD(&all, link);
-		w->retry(fs, w->ctx, &w->request);
+		STAILQ_INSERT_TAIL(to, w, link);
+		o->waiters_count -= ends;
 	}
-	retry_error = 0;
+	pthread_mutex_unlock(&o->lock);
+	retry_all(fs, &ended, -EINTR);
 }
 
 void owners_fail(struct fs *fs)
@@ -179,6 +250,7 @@ void owners_free(struct fs *fs)
 
 	for (struct waiter *w; (w = STAILQ_FIRST(&o->waiters)); free(w))
 		STAILQ_REMOVE_HEAD(&o->waiters, link);
+	writer_free(&o->interrupts);
 	close(o->inotify_fd);
 	close(o->wake_fd);
 	accounts_free(o->local);

@@ -39,9 +39,12 @@ struct owners {
 	/* If nonzero, requests get this error instead of being queued. */
 	atomic_int refusal;
 
-	pthread_mutex_t lock; /* Guards the queue. */
+	pthread_mutex_t lock; /* Guards the queue and the interrupts. */
 	STAILQ_HEAD(waiters, waiter) waiters;
 	unsigned waiters_count;
+	/* An array of struct interrupted. It is apart from the queue, because a FUSE_INTERRUPT can
+	 * arrive while its request is not in there yet, or is being retried. */
+	struct writer interrupts;
 
 	/* Only the thread uses the rest. */
 	struct accounts *local, *table;
@@ -54,6 +57,8 @@ struct owners {
 
 /* Retries the queued requests in a new state. With `error`, those that can't proceed fail. */
 void owners_enter(struct fs *fs, enum owners_state state, int error);
+/* Fails the queued requests that a signal has interrupted. The thread calls it while it waits. */
+void owners_end_interrupted(struct fs *fs);
 /* Returns whether the store has another table than the one from which the map was made. */
 bool owners_table_changed(struct fs *fs);
 

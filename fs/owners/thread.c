@@ -83,6 +83,7 @@ static void await_store(struct fs *fs)
 
 	while (!store_complete(fs->store) && !o->stopping) {
 		poll(NULL, 0, STARTING_MS);
+		owners_end_interrupted(fs);
 		if (clock_mono_ns() < end_ns && !store_cut_off(fs->store))
 			continue;
 		owners_enter(fs, OWNERS_CLOSED, -ETIMEDOUT);

@@ -64,6 +64,7 @@ static int submit(void *ctx, struct command *c)
 			cond_wait_until(&w.changed, &w.lock, clock_mono_ns() + NS_PER_S / 10);
 		done = w.done;
 		pthread_mutex_unlock(&w.lock);
+		owners_end_interrupted(fs);
 		if (!done && should_give_up(fs))
 			store_interrupt(fs->store, &w.op, clock_mono_ns());
 	}
@@ -215,6 +216,7 @@ static bool await_idle(struct fs *fs, const struct id_map *map)
 
 	do {
 		poll(NULL, 0, POLL_MS);
+		owners_end_interrupted(fs);
 		if (requests_in_flight(fs) <= requests_parked(fs) &&
 		    !has_unstored_ids(fs, map, OPEN_FILES_WAIT))
 			return true;
@@ -266,6 +268,7 @@ static int await_members(struct fs *fs)
 	while (!error && accounts_revision(o->table, ACCOUNT_START) > 1 &&
 	       !accounts_all_members_have(o->table, ACCOUNT_SWITCHED) && clock_mono_ns() < end_ns) {
 		poll(NULL, 0, POLL_MS);
+		owners_end_interrupted(fs);
 		error = should_give_up(fs) ? -EINTR : load_table(fs);
 	}
 	return error;

@@ -206,6 +206,28 @@ the_conversion_waits_for_a_member_that_stays_down() {
 	refused a ann eve
 }
 
+# The chown waits for the binding of a new name, until the node notices that it has no quorum.
+# TEST: accounts_machines 4
+a_signal_ends_a_call_that_waits_for_the_map() {
+	four_machines
+	members_up election=6s
+	at a touch a/file
+	exec 3</proc/$(cat holder.a)/root$PWD/a/file
+	kill -STOP $(cat daemon.b daemon.c)
+	accounts a ann=1000 new=1500
+	begin=$(date +%s)
+	at a python3 -Sc 'import os, signal
+signal.signal(signal.SIGALRM, lambda *_: os._exit(0))
+signal.setitimer(signal.ITIMER_REAL, 0.1)
+os.fchown(3, 1500, -1)
+os._exit(1)'
+	expect_failure 142 '' at a python3 -Sc 'import os, signal
+signal.setitimer(signal.ITIMER_REAL, 0.1)
+os.fchown(3, 1500, -1)'
+	[ $(($(date +%s) - begin)) -lt 5 ] || wrong 'the calls have ignored their signals'
+	kill -CONT $(cat daemon.b daemon.c)
+}
+
 has_unsaved() { ctl_at b unsaved list | grep -q " $1$"; }
 
 # lose_file DIRECTORY: bob writes DIRECTORY/f on b, while a removes and recreates the directory.
