@@ -107,7 +107,8 @@ static void open_when_current(struct request *rq, int error)
 		open_now(rq);
 		return;
 	}
-	rq->wait.interrupt_at_ns = end_ns;
+	/* Each attempt gets longer, or none would outlast the round trip of a slow link. */
+	rq->wait.interrupt_at_ns = MAX(end_ns, rq->arrived_ns + 3 * request_age_ns(rq));
 	request_barrier(rq, open_when_current);
 }
 

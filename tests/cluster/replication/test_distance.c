@@ -19,10 +19,10 @@ static bool n1_is_follower(void *cluster)
 }
 
 /* All frames to n1 take 400 ms. It wins the election, because the others wait much longer. */
-static struct cluster *up_with_a_distant_leader(void)
+static struct cluster *up_with_a_distant_leader(const char *consistency)
 {
 	skip_unless_mounts_work();
-	struct cluster *c = cluster_new(3, "timeout=30s");
+	struct cluster *c = cluster_new(3, formatted("timeout=30s,consistency=%s", consistency));
 	int port = free_port();
 	const char *const argv[] = {"python3", "tests/bench/compare/relay.py", "400",
 				    formatted("%d:%d", c->nodes[N1].port, port), NULL};
@@ -33,18 +33,19 @@ static struct cluster *up_with_a_distant_leader(void)
 	for (int i = 1; i < c->count; i++)
 		snprintf(c->nodes[i].options, sizeof(c->nodes[i].options), "election=30s");
 	cluster_start(c);
-	assert_int_equal(cluster_leader(c), N1);
 	return c;
 }
 
 /* n1 must step aside by itself and log the reason. Status on n2 must show a round trip of at least
- * 400 ms for it. */
+ * 400 ms for it. n1's own @status must not wait for timeout=. */
 static void a_distant_leader_hands_over_and_status_shows_why(void **state)
 {
 	(void)state;
 	struct run_result r;
-	struct cluster *c = up_with_a_distant_leader();
+	struct cluster *c = up_with_a_distant_leader("linearizable");
 	assert_true(wait_until(n1_is_follower, c, CLUSTER_WAIT_MS));
+	const double begin = now_seconds();
+	assert_true(n1_is_follower(c) && now_seconds() - begin < 15);
 	run_shell(
 		&r,
 		"grep -q 'lower latency to a majority' %s && %s --endpoints %s status --verbose | "
@@ -59,7 +60,9 @@ static void move_leader_keeps_a_distant_member_that_leads_already(void **state)
 {
 	(void)state;
 	struct run_result r;
-	struct cluster *c = up_with_a_distant_leader();
+	/* A linearizable @status would take round trips, during which n1 could hand over. */
+	struct cluster *c = up_with_a_distant_leader("serial");
+	assert_int_equal(cluster_leader(c), N1);
 	tallyctl(c, N2, &r, "move-leader", "n1", NULL);
 	assert_int_equal(r.status, 0);
 	run_result_free(&r);
