@@ -144,14 +144,19 @@ static void assert_outputs(const struct cluster *c, const struct expectation *li
 #define ASSERT_OUTPUTS(c, list) assert_outputs(c, list, sizeof(list) / sizeof((list)[0]))
 
 /* Starts the node, checks the fixture's files and hash, changes the files, and checks them again
- * after a crash. */
+ * after a crash. The hash would include this machine's accounts, so it is taken without them. */
 static void assert_readable_and_writable(struct cluster *c, const struct fixture_facts *old)
 {
+	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "owners=numbers");
 	cluster_start(c);
 	ASSERT_OUTPUTS(c, old_state);
 	const char *hash = on_node(c, "ctl status --hash | cut -d' ' -f2,3");
 	assert_string_equal(*old->hash_and_revision == ' ' ? strchr(hash, ' ') : hash,
 			    old->hash_and_revision);
+	node_kill(c, /*node=*/0);
+	c->nodes[0].options[0] = '\0';
+	cluster_start(c);
+	ASSERT_OUTPUTS(c, old_state);
 
 	ASSERT_OUTPUTS(c, changes);
 	on_node(c, formatted("ctl lease revoke %s && ! test -e stored/leased", old->stored_lease));
