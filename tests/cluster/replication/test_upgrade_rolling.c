@@ -494,7 +494,7 @@ static void a_cluster_that_both_versions_found_has_the_old_format(void **state)
 	start_version(c, N2, OLD);
 	node_await_mount(c, N1);
 	start_version(c, N3, NEW);
-	assert_script_prints(c, "expect_format 10 1 2 3", "");
+	assert_script_prints(c, "expect_format 10 1 2 3; expect_no_conditions", "");
 	assert_equal_and_healthy(c);
 }
 

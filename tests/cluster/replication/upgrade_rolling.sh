@@ -106,6 +106,23 @@ expect_format() {
 	done
 }
 
+# n1 has the new version, and n2 the old one. Neither may act without the condition.
+expect_no_conditions() {
+	mkdir $m1/d
+	echo keep >$m1/d/f
+	echo new >$m1/d/new
+	now=$(sed -n 's/^revision: //p' $m1/@status)
+	expect_failure 1 'not supported' mv $m1/d/new $m1/d/f@if@$now
+	expect_failure 1 'not supported' touch $m1/d/a@lease@5
+	expect_failure 1 'all members are upgraded' $ctl hold $m1/d/a text -- true
+	for node in 1 2; do
+		expect_failure 1 '' ctl$node put d/f other --if-unchanged $now
+		expect_failure 1 '' ctl$node del d/f --if-unchanged $now
+	done
+	ls $m2/d | output_is f new
+	expect_output keep cat $m2/d/f
+}
+
 # expect_readable_history TALLYCTL
 expect_readable_history() {
 	for command in log 'log --all' show blame 'undo --dry-run'; do
