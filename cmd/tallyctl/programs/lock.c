@@ -31,7 +31,8 @@ static int lock_fd;
  * memory is shared with the process that kills the command if tallyctl can't. */
 static _Atomic int64_t *confirmed_until_ns;
 
-/* fsync(2) fails if the lock is lost. Returns false and sets errno on failure. */
+/* fsync(2) succeeds only while the mount's lease has time left, which may outlast the quorum.
+ * Returns false and sets errno on failure. */
 static bool confirm(void)
 {
 	const int64_t begun_ns = clock_boot_ns();
@@ -47,12 +48,13 @@ static bool is_confirmed(void)
 	return clock_boot_ns() < *confirmed_until_ns;
 }
 
-/* This needs its own thread, because fsync(2) hangs while the daemon is frozen. */
+/* This needs its own thread, because fsync(2) hangs while the daemon is frozen. A lapse is final:
+ * just after a suspend, the daemon still trusts a lease that may have ended long ago. */
 static void *guard_main(void *ctx)
 {
 	do
 		poll(NULL, 0, CONFIRM_MS);
-	while (confirm() || errno == ETIMEDOUT || errno == EINTR);
+	while (is_confirmed() && (confirm() || errno == ETIMEDOUT || errno == EINTR));
 	*confirmed_until_ns = 0;
 	return ctx;
 }

@@ -125,6 +125,18 @@ the_command_ends_if_lock_is_killed_while_the_daemon_is_frozen() {
 	[ -e ended ]
 }
 
+# TEST: cluster_up 1 timeout=30s
+a_lapse_of_the_confirmation_is_final() {
+	tallyctl lock $m1/f -- flock running sh -c 'echo runs; exec sleep 600' >out 2>said &
+	eventually ends_with runs out
+	kill -STOP $!
+	flock -w 30 running touch ended || :
+	kill -CONT $!
+	wait $! || status=$?
+	[ -e ended ]
+	expect_equal 75 $status
+}
+
 # TEST: cluster_up 1 allow_other,timeout=30s
 hold_waits_its_turn_and_passes_signals_on() {
 	chmod 777 $m1
