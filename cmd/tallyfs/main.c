@@ -44,6 +44,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -761,8 +762,13 @@ static int daemon_run(struct daemon *d, int argc, char **argv)
 static void limit_free_memory(bool is_mirror)
 {
 	const int threshold_bytes = is_mirror ? 512 << 10 : 2 << 20;
+	struct rlimit space;
+
 	mallopt(M_MMAP_THRESHOLD, threshold_bytes);
 	mallopt(M_TRIM_THRESHOLD, threshold_bytes);
+	/* A heap per thread reserves 64 MiB each, which would use up a limited address space. */
+	if (getrlimit(RLIMIT_AS, &space) == 0 && space.rlim_cur != RLIM_INFINITY)
+		mallopt(M_ARENA_MAX, 1);
 }
 
 int main(int argc, char **argv)
