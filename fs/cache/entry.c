@@ -150,6 +150,10 @@ struct fuse_entry_param entry_param(struct fs *fs, struct inode *n, const struct
 	/* stale_dir_found sets named_ns for a directory, which may have moved since then. */
 	if (name_seconds > 0 && n->kind != INODE_DIR)
 		n->dentry.named_ns = now_ns;
+	/* An OPEN that passes as a retry accepts an old version. The retried call may have been a
+	 * stat(2), so each later call must look the name up itself. */
+	if (now_ns < n->dentry.retry_until_ns)
+		name_seconds = 0;
 	if (n->kind == INODE_FILE && st->st_nlink > 1)
 		n->dentry.named_linked = true;
 	KEEP(fs, looked_up, fs, n);

@@ -243,6 +243,8 @@ struct entry_id {
 struct inode_dentry {
 	/* The monotonic time when the kernel last got any dentry for this inode. */
 	_Atomic int64_t looked_up_ns;
+	/* REPEAT_NS after the last LOOKUP by a thread whose next OPEN may be a retry, or 0. */
+	_Atomic int64_t retry_until_ns;
 	/* The thread that has last looked the inode up, or 0 if an open has followed since. */
 	_Atomic pid_t looked_up_by;
 	/* The monotonic times of the first and last LOOKUP by a program, or 0. An open resets the

@@ -156,7 +156,7 @@ static void lookup_temporary(struct request *rq, struct inode *found)
 }
 
 /* Records what the result of a LOOKUP means for the kernel's retry after ESTALE. */
-static void note_walk(struct request *rq, const struct inode *found, int error)
+static void note_walk(struct request *rq, struct inode *found, int error)
 {
 	/* A failed walk ends the call, except that link(2) finds its file and then expects the new
 	 * name to be missing. */
@@ -164,6 +164,9 @@ static void note_walk(struct request *rq, const struct inode *found, int error)
 		retry_end_call(rq->fs, rq->pid);
 	if (!error && found->kind != INODE_DIR)
 		retry_note_file(rq->fs, rq->pid, rq->inode, rq->name, found->id);
+	if (!error && found->kind == INODE_FILE &&
+	    retry_may_open(rq->fs, rq->pid, REPEAT_NS + request_age_ns(rq)))
+		found->dentry.retry_until_ns = clock_mono_ns() + REPEAT_NS;
 	/* The LOOKUP of a path's last name ends the kernel's retry of a call after ESTALE. */
 	if (!error && found->kind != INODE_DIR && found->type != S_IFLNK)
 		retry_end_walk(rq->fs, rq->pid);

@@ -331,8 +331,6 @@ void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	}
 	switch (rq->inode->kind) {
 	case INODE_CONTROL:
-		/* A later open must be as new as @status, so it must not pass as a retry. */
-		retry_note_open(fs, rq->pid);
 		if (rq->inode->virt.shape == PATH_LEASE) /* The path was /proc/PID/fd/N. */
 			request_reply(rq, -ENXIO);
 		else

@@ -125,12 +125,13 @@ void retry_end_call(struct fs *fs, pid_t thread)
 		r->file.inode = 0;
 }
 
-bool retry_note_open(struct fs *fs, pid_t thread)
+void retry_note_open(struct fs *fs, pid_t thread)
 {
 	struct retry *r = find_retry(fs, thread);
 
 	/* All callers of other PID namespaces are thread 0, so each open may be a retry. */
-	return r && (thread == 0 || !atomic_exchange(&r->has_opened, true));
+	if (r && thread != 0)
+		r->has_opened = true;
 }
 
 int64_t retry_refused_ns(struct fs *fs, pid_t thread)
@@ -145,6 +146,14 @@ bool retry_was_for_dir(struct fs *fs, pid_t thread)
 	const struct retry *r = find_retry(fs, thread);
 
 	return r && r->refused_ns > r->file.at_ns;
+}
+
+bool retry_may_open(struct fs *fs, pid_t thread, int64_t limit_ns)
+{
+	const struct retry *r = find_retry(fs, thread);
+
+	return r && r->refused_ns > r->file.at_ns && !r->has_opened &&
+	       is_within(r->refused_ns, limit_ns);
 }
 
 bool retry_is_walking(struct fs *fs, pid_t thread, int64_t limit_ns)

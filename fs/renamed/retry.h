@@ -9,6 +9,10 @@
 
 #include "fs/fuse/mount.h"
 
+/* A request that arrives within this time after its thread got ESTALE may be the kernel's retry of
+ * the same system call. */
+#define REPEAT_NS INT64_C(5000000000)
+
 /* This stands for a file that the kernel has not looked up. No inode has this serial number. */
 #define REFUSAL_UNSEEN_FILE UINT64_MAX
 
@@ -38,9 +42,8 @@ void retry_note_file(struct fs *fs, pid_t thread, const struct inode *dir, const
 void retry_end_walk(struct fs *fs, pid_t thread);
 /* Records that the thread's retried system call is over, and forgets the file that got ESTALE. */
 void retry_end_call(struct fs *fs, pid_t thread);
-/* Records an OPEN. Returns false if another has come since the thread's last ESTALE. An OPEN is
- * the last request of its system call, so this one is then no retry. */
-bool retry_note_open(struct fs *fs, pid_t thread);
+/* Records an OPEN. It is the last request of its system call, so the next one is no retry. */
+void retry_note_open(struct fs *fs, pid_t thread);
 
 /* --- Queries --- */
 
@@ -48,6 +51,8 @@ bool retry_note_open(struct fs *fs, pid_t thread);
 int64_t retry_refused_ns(struct fs *fs, pid_t thread);
 /* Returns whether that ESTALE was for a directory. */
 bool retry_was_for_dir(struct fs *fs, pid_t thread);
+/* Returns whether the thread's next OPEN may be the retry after an ESTALE for a directory. */
+bool retry_may_open(struct fs *fs, pid_t thread, int64_t limit_ns);
 /* Returns whether the thread has got ESTALE, and its second walk is not over. */
 bool retry_is_walking(struct fs *fs, pid_t thread, int64_t limit_ns);
 /* Returns the cause of the thread's ESTALE if no directory request has followed it, or zeros. */

@@ -15,10 +15,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* A request that arrives within this time after its thread got ESTALE may be the kernel's retry of
- * the same system call. */
-#define REPEAT_NS INT64_C(5000000000)
-
 /* Returns whether the kernel may have reached the file through a cached name. */
 static bool stale_name_is_cached(const struct request *rq)
 {
@@ -147,18 +143,19 @@ int stale_name_refuse_deleted(const struct request *rq, const struct inode *n)
 int stale_name_check_open(const struct request *rq, enum file_use use)
 {
 	const bool writes = use == FOR_WRITING;
-	const bool may_be_retry = retry_note_open(rq->fs, rq->pid);
+	const bool may_be_retry = retry_may_open(rq->fs, rq->pid, REPEAT_NS + request_age_ns(rq));
 	bool stale =
 		(writes && stale_name_is_lost(rq)) ||
 		!revalidate_newest(rq->fs, rq->inode,
 				   stale_name_is_pinned(rq) ? SIZE_MAY_CHANGE : SIZE_MUST_STAY);
 
+	retry_note_open(rq->fs, rq->pid);
 	if (stale && stale_name_lacks_lookup(rq) && may_switch(rq))
 		revalidate_refresh(rq->fs, rq->inode);
 	/* A reader that is already retrying after ESTALE for a directory accepts the version that
 	 * it found. A writer can't, because no read barrier came before its LOOKUP. */
-	if (stale && !writes && may_be_retry && retry_was_for_dir(rq->fs, rq->pid) &&
-	    stale_name_follows_refusal(rq, rq->inode))
+	if (stale && !writes && may_be_retry &&
+	    rq->inode->dentry.retry_until_ns - REPEAT_NS > retry_refused_ns(rq->fs, rq->pid))
 		stale = false;
 	return stale_name_refuse(rq, stale);
 }

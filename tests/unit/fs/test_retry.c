@@ -85,9 +85,23 @@ static void an_estale_record_outlasts_the_path_walk_but_not_the_call(void **stat
 	assert_false(retry_was_for_dir(&fs, THREAD));
 }
 
+static void only_the_first_open_after_an_estale_may_be_the_retry(void **state)
+{
+	static struct fs fs;
+
+	(void)state;
+	assert_false(retry_may_open(&fs, THREAD, ANY_AGE));
+	retry_refuse(&fs, THREAD, (struct refusal){.node_id = FILE_ID});
+	assert_true(retry_may_open(&fs, THREAD, ANY_AGE));
+	assert_false(retry_may_open(&fs, THREAD, 0));
+	retry_note_open(&fs, THREAD);
+	assert_false(retry_may_open(&fs, THREAD, ANY_AGE));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(only_the_first_open_after_an_estale_may_be_the_retry),
 		cmocka_unit_test(threads_whose_ids_collide_keep_their_records),
 		cmocka_unit_test(lookups_by_many_threads_evict_no_estale_record),
 		cmocka_unit_test(threads_of_another_user_evict_no_estale_record),

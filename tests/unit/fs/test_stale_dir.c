@@ -1,6 +1,7 @@
 /* Tests when the kernel may cache the name of a directory that another machine has moved. */
 #include "base/clock.h"
 #include "fs/cache/entry.h"
+#include "fs/renamed/retry.h"
 #include "fs/renamed/stale_dir.h"
 
 #include <setjmp.h>
@@ -43,11 +44,28 @@ static void a_reply_does_not_renew_a_name_that_the_directory_has_left(void **sta
 	assert_true(dir.dentry.named_ns <= dir.dir.left_ns);
 }
 
+/* The retried call may have been a stat(2). The thread's next open then passes as that retry, and
+ * would accept an outdated version if it came through a cached name. */
+static void the_name_of_a_file_that_a_retry_has_found_is_not_cached(void **state)
+{
+	static struct fs fs;
+	static struct inode file = {.kind = INODE_FILE};
+	const struct stat st = {0};
+
+	(void)state;
+	file.dentry.retry_until_ns = clock_mono_ns() + REPEAT_NS;
+	assert_true(entry_param(&fs, &file, &st, ENTRY_NAME_SECONDS, 0).entry_timeout == 0);
+	assert_true(file.dentry.named_ns > 0); /* Writers still check it. */
+	file.dentry.retry_until_ns -= REPEAT_NS;
+	assert_true(entry_param(&fs, &file, &st, ENTRY_NAME_SECONDS, 0).entry_timeout > 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_new_name_is_not_cached_while_a_request_may_still_get_estale),
 		cmocka_unit_test(a_reply_does_not_renew_a_name_that_the_directory_has_left),
+		cmocka_unit_test(the_name_of_a_file_that_a_retry_has_found_is_not_cached),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
