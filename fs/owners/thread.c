@@ -118,6 +118,7 @@ static void *run(void *ctx)
 		if (error == -EINTR && !store_cut_off(fs->store))
 			continue;
 		report(o, error);
+		ids_set_follower(o->wake_fd, o->table_stamp);
 		owners_enter(fs,
 			     !error       ? OWNERS_CURRENT
 			     : o->has_map ? OWNERS_BINDING
@@ -132,6 +133,7 @@ static void *run(void *ctx)
 		if (poll(fds, 2, sleep_ms(fs, error)) > 0 && fds[0].revents)
 			eventfd_read(o->wake_fd, &(eventfd_t){0});
 	}
+	ids_set_follower(/*wake_fd=*/-1, /*stamp=*/0);
 	return NULL;
 }
 

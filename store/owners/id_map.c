@@ -4,10 +4,14 @@
 #include "base/alloc.h"
 #include "store/owners/legacy.h"
 
+#include <poll.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/eventfd.h>
+
+#define FOLLOWER_WAIT_MS 1000
 
 enum direction { TO_CLUSTER, TO_LOCAL };
 
@@ -142,6 +146,8 @@ bool id_map_has_name(const struct id_map *m, enum account_kind kind, uint32_t lo
 
 static pthread_rwlock_t lock = PTHREAD_RWLOCK_INITIALIZER;
 static struct id_map *current;
+static int follower_fd = -1;
+static uint64_t follower_stamp;
 static atomic_bool differs; /* While this is false, a translation needs no lock. */
 
 static bool translate_alike(const struct id_map *a, const struct id_map *b)
@@ -160,6 +166,28 @@ bool ids_install(struct id_map *m)
 	pthread_rwlock_unlock(&lock);
 	id_map_free(old);
 	return changed;
+}
+
+void ids_set_follower(int wake_fd, uint64_t stamp)
+{
+	pthread_rwlock_wrlock(&lock);
+	follower_fd = wake_fd;
+	follower_stamp = stamp;
+	pthread_rwlock_unlock(&lock);
+}
+
+void ids_await_follower(uint64_t stamp)
+{
+	for (int ms = 0; ms < FOLLOWER_WAIT_MS; ms++) {
+		pthread_rwlock_rdlock(&lock);
+		const bool lags = follower_fd >= 0 && follower_stamp != stamp;
+		if (lags && ms == 0)
+			eventfd_write(follower_fd, 1);
+		pthread_rwlock_unlock(&lock);
+		if (!lags)
+			return;
+		poll(NULL, 0, 1);
+	}
 }
 
 bool ids_differ(void)

@@ -23,6 +23,11 @@ bool id_map_has_name(const struct id_map *m, enum account_kind kind, uint32_t lo
 
 /* Replaces the map by `m`, which it takes over. Returns whether a translation has changed. */
 bool ids_install(struct id_map *m);
+/* Names the eventfd that makes a mount's thread follow the table, or -1 for none, and the stamp of
+ * the table from which that thread has made the map. */
+void ids_set_follower(int wake_fd, uint64_t stamp);
+/* Wakes that thread, and waits up to a second until it has followed the table with this stamp. */
+void ids_await_follower(uint64_t stamp);
 bool ids_differ(void);
 bool ids_has_user(uint32_t local_uid);
 uint32_t uid_to_cluster(uint32_t uid);

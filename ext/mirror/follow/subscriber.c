@@ -8,7 +8,7 @@
 #include "base/random.h"
 #include "ext/mirror/feed/feed.h"
 #include "ext/mirror/follow/room.h"
-#include "store/owners/accounts.h"
+#include "store/owners/id_map.h"
 
 #include <errno.h>
 #include <string.h>
@@ -178,6 +178,8 @@ static int take_accounts(struct subscriber *f, struct span bytes)
 	subscriber_store_accounts(f, m->mvcc);
 	mvcc_flush(m->mvcc); /* As in take_labels, an error is ignored. */
 	subscriber_end_writing(m);
+	/* A lookup that waits for the records would otherwise show a new account's wrong ID. */
+	ids_await_follower(f->accounts_stamp);
 	return 0;
 }
 
