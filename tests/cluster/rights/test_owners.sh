@@ -99,10 +99,15 @@ refused() { expect_failure 1 'Permission denied' as $1 $2 cat $1/$3; }
 # TEST: accounts_machines 4
 files_follow_names_on_members_and_mirrors() {
 	four_machines
+	# a binds its names first, so that ann's cluster ID is the number of her successor there.
+	accounts b
+	accounts c
 	members_up
 	mirror_up
 	at a chmod 1777 a
 	private a ann ann
+	accounts b bob=1000 ann=1001
+	accounts c eve=1000 bob=1002
 	private b bob bob
 	for one in a b d; do
 		expect_output ann as $one ann cat $one/ann
@@ -116,7 +121,8 @@ files_follow_names_on_members_and_mirrors() {
 	expect_output dan as d dan cat d/dan
 	accounts a successor=1000 bob=1001
 	refused a successor ann
-	ctl_at a doctor 2>&1 | grep -q 'stand-in.*: ann$' || wrong 'doctor does not list the file'
+	ctl_at a doctor >said 2>&1 || :
+	grep -q 'stand-in.*: ann$' said || wrong "doctor does not list the file: $(cat said)"
 }
 
 # TEST: accounts_machines 4
