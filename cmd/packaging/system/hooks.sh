@@ -13,8 +13,8 @@ reload_units() {
 # leaves it, because files and units may name it.
 create_app_group() {
 	root=${DPKG_ROOT:-}
-	! grep -qs '^tallyfs-apps:' "$root/etc/group" || return 0
-	groupadd --system ${root:+--prefix "$root"} tallyfs-apps 2>/dev/null ||
+	[ -z "$root" ] && getent group tallyfs-apps >/dev/null && return
+	groupadd --system --force ${root:+--prefix "$root"} tallyfs-apps 2>/dev/null ||
 		{ [ -z "$root" ] && addgroup -S tallyfs-apps 2>/dev/null; } ||
 		echo "warning: cannot add tallyfs-apps to /etc/group; services need that group to" \
 			"use @watch and @now" >&2
