@@ -100,7 +100,7 @@ struct search {
 	const struct record *later;
 	uint64_t revision;
 	struct record found;
-	int error; /* -ENOENT while the search goes on. */
+	int error; /* -ENOENT until the search has a result. */
 };
 
 static void search_at(struct search *s, struct span key)
