@@ -16,6 +16,7 @@
  *   ctl.reserve    on XFS, space for creating the sockets `ctl` and `keeper` on a full disk
  *   last_backup    an empty file, whose mtime is when the node last served a backup
  *   kept_mount     the id of the mount that has shown this data (ext/keep_mount/history.c)
+ *   lock_jobs      the processes that hold exclusive locks (fs/locks/former_jobs.h)
  *   unsaved        files that the cluster could not store (store/recovery/unsaved.h)
  *
  * A mirror has no log, but the files `mirror`, `upstreams`, `journal` and `reserve`
@@ -55,6 +56,7 @@
 #define DATADIR_SOCKET_RESERVE "ctl.reserve"
 #define DATADIR_LAST_BACKUP "last_backup"
 #define DATADIR_KEPT_MOUNT "kept_mount"
+#define DATADIR_LOCK_JOBS "lock_jobs"
 #define DATADIR_UNSAVED "unsaved"
 /* tallyctl can store the key and configuration here, so that one volume holds the whole node. */
 #define DATADIR_CONFIG "config"

@@ -11,6 +11,7 @@
 #include "fs/cache/entry.h"
 #include "fs/cache/page_inval.h"
 #include "fs/fuse/caller.h"
+#include "fs/locks/former_jobs.h"
 #include "fs/locks/internal.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/writeback/writeback_drop.h"
@@ -244,6 +245,8 @@ static void check_inode(struct fs *fs, struct check *c, const struct inode *n,
 {
 	struct mvcc_list list = {0};
 
+	if (former_jobs_include(fs, fs->locks->fences->callers, c->thread))
+		c->error = -EIO;
 	if (!fence_any(fs))
 		return;
 	check_place(fs, c, n->ino, h ? h->opened_as : inode_entry(n));
@@ -317,7 +320,7 @@ int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid, 
 /* Like fence_write, for a mapped page. Its writer is unknown, so all who may map it count. */
 int fence_page(struct fs *fs, struct inode *n)
 {
-	const struct handle *h = fence_any(fs) ? LIST_FIRST(&n->open.writing) : NULL, *last = NULL;
+	const struct handle *h = LIST_FIRST(&n->open.writing), *last = NULL;
 	struct check c = {0};
 
 	for (; h; h = LIST_NEXT(h, writing)) {
@@ -348,6 +351,8 @@ int fence_name_in(struct fs *fs, uint64_t dir, const char *name, uint32_t uid, p
 	struct check c = {.caller = uid, .opener = uid, .thread = thread};
 	uint64_t ino;
 
+	if (former_jobs_include(fs, fs->locks->fences->callers, thread))
+		return -EIO;
 	if (!fence_any(fs))
 		return 0;
 	if (mvcc_locate_in(fs->mvcc, dir, name, &ino, &(struct rev){0}) != 0)
@@ -587,10 +592,15 @@ void fence_add(struct fs *fs, struct handle *h, const struct lock *lock, uint32_
 
 void fence_set_job(struct fs *fs, struct handle *h, struct job job)
 {
+	pthread_mutex_lock(&h->inode->file.lock);
 	pthread_mutex_lock(&fs->locks->fences->lock);
-	if (h->fence)
+	const bool changes = h->fence && memcmp(&h->fence->job, &job, sizeof(job)) != 0;
+	if (changes)
 		h->fence->job = job;
 	pthread_mutex_unlock(&fs->locks->fences->lock);
+	if (changes)
+		former_jobs_record(fs, h, job);
+	pthread_mutex_unlock(&h->inode->file.lock);
 }
 
 void fence_add_closed(struct fs *fs, const struct lock *lock, uint64_t dir)
@@ -621,12 +631,12 @@ void fence_close(struct fs *fs, struct handle *h)
 	pthread_mutex_unlock(&t->lock);
 	if (copy.handle && is_lost(fs, &copy))
 		handles_each(fs, refuse_mapped_pages, &copy);
+	if (copy.job.holder)
+		fence_set_job(fs, h, (struct job){0});
 	pthread_mutex_lock(&h->inode->file.lock);
 	pthread_mutex_lock(&t->lock);
-	if (h->fence) {
+	if (h->fence)
 		h->fence->handle = NULL;
-		h->fence->job = (struct job){0};
-	}
 	h->fence = NULL;
 	h->lock_number = h->lock_lease = 0;
 	h->locked = false;
@@ -689,11 +699,14 @@ static void end_fence(struct fs *fs, fence_test *ends, const struct fence *copy,
 		f = LIST_NEXT(f, by_ino);
 	bool ended = f && ends(fs, f, &copy->lock);
 	struct handle *h = ended ? f->handle : NULL;
+	const bool had_job = h && f->job.holder;
 	if (h)
 		h->locked = writes == WRITES_KEEP_FAILING;
 	if (ended)
 		fence_delete(t, f);
 	pthread_mutex_unlock(&t->lock);
+	if (had_job)
+		former_jobs_record(fs, h, (struct job){0});
 	if (h)
 		KEEP(fs, handle_changed, fs, h);
 	if (n)

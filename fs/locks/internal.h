@@ -9,6 +9,7 @@ struct fs_locks {
 	struct lock_waits *waits;
 	struct lock_owners *owners;
 	struct fences *fences;
+	struct former_jobs *former;
 	struct delayed_unlocks *unlocks;
 };
 

@@ -734,6 +734,39 @@ static void a_lost_lock_fences_an_orphan_in_the_group_of_a_descendant(void **sta
 	assert_only_the_job_is_fenced(HOLDER_WAITS_FOR_GROUP);
 }
 
+/* The test holds the lock. Its descriptor stays on the first daemon's dead mount. */
+static void a_job_stays_fenced_on_the_mounts_that_replace_its_own(void **state)
+{
+	(void)state;
+	victim_cluster_up(1, LASTING);
+	close(lock_directory("e"));
+	const int lock = hold(lock_directory("d"));
+	victim_kill_and_restart();
+	assert_each_change_gives_eio("e");
+	victim_restart("");
+	assert_int_equal(file_write(victim_path("e/f"), "late"), -EIO);
+	close(lock);
+	assert_int_equal(file_write(victim_path("e/f"), "unlocked"), 0);
+}
+
+static void a_replaced_mount_fences_no_job_that_has_unlocked_or_locks_again(void **state)
+{
+	(void)state;
+	victim_cluster_up(1, LASTING);
+	const int unlocked = hold(lock_directory("d"));
+	assert_int_equal(flock(unlocked, LOCK_UN), 0);
+	victim_restart("");
+	assert_int_equal(file_write(victim_path("d/f"), "first"), 0);
+	const int lost = hold(must_open(victim_path("d/lock"), O_RDONLY));
+	victim_restart("");
+	assert_int_equal(file_write(victim_path("d/f"), "late"), -EIO);
+	const int again = hold(must_open(victim_path("d/lock"), O_RDONLY));
+	assert_int_equal(file_write(victim_path("d/f"), "second"), 0);
+	close(unlocked);
+	close(lost);
+	close(again);
+}
+
 /* A program opens its PID file and forks a daemon, which locks it. The program exits only then. */
 static _Noreturn void run_daemon(int socket, const char *lock, const char *target)
 {
@@ -928,6 +961,8 @@ int main(void)
 		OWN(a_lost_lock_fences_the_job_of_a_holder_that_has_exited),
 		OWN(a_lost_lock_fences_an_orphan_of_a_holder_that_still_runs),
 		OWN(a_lost_lock_fences_an_orphan_in_the_group_of_a_descendant),
+		OWN(a_job_stays_fenced_on_the_mounts_that_replace_its_own),
+		OWN(a_replaced_mount_fences_no_job_that_has_unlocked_or_locks_again),
 		SHARED(a_lost_lock_fences_a_daemon_whose_parent_opened_the_file),
 		SHARED(a_lost_exclusive_lock_fences_its_holder_in_the_whole_mount),
 		SHARED(a_write_stays_fenced_while_its_job_has_another_lock),
