@@ -1,25 +1,42 @@
-/* busy_poll.h: limits how long a thread polls for a request before it sleeps.
+/* busy_poll.h: lets a thread poll briefly before it sleeps, while its work arrives back to back.
  *
- * Waking a thread can take longer than serving its request. But polling wastes CPU if the caller is
- * slow or needs this CPU. So after each failed attempt, the thread backs off and skips the next 1,
- * 3, 7, ... attempts. A zeroed struct is ready for use. The owner serializes all calls. */
+ * On a virtual machine, waking a thread on another processor can cost 30 us, which is more than
+ * most requests need. The thread yields between two polls, because its work comes from threads that
+ * may need its processor. The clock decides only whether a thread sleeps, never what it finds.
+ *
+ *     for (bool again = busy_poll_begin(b, limit); again && !found(); again = busy_poll_again(b));
+ *     if (!found()) sleep();
+ *     busy_poll_end(b);
+ *
+ * A zeroed struct is ready for use. The owner serializes all calls. */
 #ifndef TALLY_BASE_BUSY_POLL_H
 #define TALLY_BASE_BUSY_POLL_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-#define BUSY_POLL_SKIPS_MAX 255
+#define BUSY_POLL_NS_MAX 200000
 
 struct busy_poll {
-	int64_t end_ns; /* The monotonic time at which this attempt ends. */
-	uint32_t backoff;
-	uint32_t skips;
+	int64_t began_ns;  /* When this wait began. */
+	int64_t polled_ns; /* When this wait last polled. */
+	int64_t limit_ns;
+	int64_t mean_ns; /* A moving average of the waits, in which a failed one counts as long. */
 };
 
-/* Begins an attempt of at most `limit_ns`. Returns false if the thread should sleep instead. */
+enum busy_poll_mode {
+	BUSY_POLL_NEVER, /* The default, because a simulated clock would not end the polling. */
+	BUSY_POLL_WHEN_USEFUL,
+	BUSY_POLL_ALWAYS /* For tests. */
+};
+/* Call this before any thread starts. With one processor, polling is never useful. */
+void busy_poll_set_mode(enum busy_poll_mode mode);
+
+/* Begins a wait that polls for at most `limit_ns`. Returns false if the thread should sleep. */
 bool busy_poll_begin(struct busy_poll *b, int64_t limit_ns);
-/* Returns whether to poll again. A timeout doubles the backoff, and `found` halves it. */
-bool busy_poll_again(struct busy_poll *b, bool found);
+/* Yields after a poll that found nothing. Returns false if the thread should sleep now. */
+bool busy_poll_again(struct busy_poll *b);
+/* Ends each wait, whether the thread has polled or slept. */
+void busy_poll_end(struct busy_poll *b);
 
 #endif

@@ -230,7 +230,7 @@ static bool request_start_op(struct request *rq, struct request *detached, const
 	if (launched && rq->wait.finished == finished) {
 		rq->wait.in_store = true;
 		if (rq->req)
-			workers_reply_later();
+			workers_expect(c || detached ? WORKERS_NOTHING : WORKERS_BARRIER);
 		if (rq->wait.interrupt_at_ns)
 			store_interrupt(rq->fs->store, &rq->op, rq->wait.interrupt_at_ns);
 	}

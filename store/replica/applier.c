@@ -16,6 +16,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -35,7 +36,9 @@ struct applier {
 	struct writer queue;
 	size_t in_work; /* The size of the batch that is being applied, in bytes. */
 	uint32_t holds;
-	bool reads;
+	atomic_bool reads;
+	atomic_bool attended; /* A thread polls `reads`, and will call applier_leave. */
+	bool running;         /* A thread is applying a batch, or completing reads. */
 	bool stop;
 	struct mvcc *mvcc;
 	struct apply *apply;
@@ -216,7 +219,7 @@ static void *applier_run(void *arg)
 
 	pthread_mutex_lock(&a->mutex);
 	for (;;) {
-		while (a->queue.size > 0 ? a->holds > 0 : !a->reads && !a->stop)
+		while (a->running || (a->queue.size > 0 ? a->holds > 0 : !a->reads && !a->stop))
 			pthread_cond_wait(&a->work, &a->mutex);
 		if (a->queue.size == 0 && !a->reads)
 			break;
@@ -224,6 +227,7 @@ static void *applier_run(void *arg)
 		a->queue = batch;
 		a->in_work = full.size;
 		a->reads = false;
+		a->running = true;
 		pthread_mutex_unlock(&a->mutex);
 		apply_all(a, &full);
 		if (inflight_awaits_turn(a->pending))
@@ -237,6 +241,7 @@ static void *applier_run(void *arg)
 			writer_free(&batch);
 		pthread_mutex_lock(&a->mutex);
 		a->in_work = 0;
+		a->running = false;
 	}
 	pthread_mutex_unlock(&a->mutex);
 	writer_free(&batch);
@@ -285,8 +290,38 @@ void applier_wake(struct applier *a)
 {
 	pthread_mutex_lock(&a->mutex);
 	a->reads = true;
+	const bool attended = a->attended;
 	pthread_mutex_unlock(&a->mutex);
-	pthread_cond_signal(&a->work);
+	if (!attended)
+		pthread_cond_signal(&a->work);
+}
+
+bool applier_attend(struct applier *a)
+{
+	return !atomic_exchange(&a->attended, true);
+}
+
+bool applier_has_reads(struct applier *a)
+{
+	return a->reads;
+}
+
+void applier_leave(struct applier *a, bool completes)
+{
+	pthread_mutex_lock(&a->mutex);
+	a->attended = false;
+	if (completes && a->reads && !a->running && a->queue.size == 0) {
+		a->reads = false;
+		a->running = true;
+		pthread_mutex_unlock(&a->mutex);
+		a->events.reads(a->events.ctx,
+				inflight_take_reads(a->pending, mvcc_applied(a->mvcc)));
+		pthread_mutex_lock(&a->mutex);
+		a->running = false;
+	}
+	if (a->reads || a->queue.size > 0 || a->stop)
+		pthread_cond_signal(&a->work);
+	pthread_mutex_unlock(&a->mutex);
 }
 
 /* If apply is idle and has reached `index`, pauses it until applier_release, and returns true. */

@@ -22,7 +22,7 @@ struct applier_events {
 	/* A batch of entries has been applied. */
 	void (*applied)(void *ctx);
 	/* These reads have passed their barrier, and the callback must complete them. It runs after
-	 * `applied`. */
+	 * `applied`, or in applier_leave, but never on two threads at once. */
 	void (*reads)(void *ctx, struct store_op *reads);
 	/* Apply has skipped a command of this node, because the command conflicts with a held save
 	 * (store/tables/hold.h). */
@@ -50,6 +50,13 @@ void applier_wake(struct applier *a);
  * returns false. Several threads may pause it at once, and the call never waits. */
 bool applier_hold(struct applier *a, uint64_t index);
 void applier_release(struct applier *a);
+/* Until applier_leave, applier_wake wakes nobody, and the caller polls applier_has_reads instead.
+ * Returns false if another thread does so already. */
+bool applier_attend(struct applier *a);
+bool applier_has_reads(struct applier *a);
+/* With `completes`, completes the confirmed reads on this thread if apply is idle, and keeps it idle
+ * meanwhile. Any work that remains goes to the apply thread. */
+void applier_leave(struct applier *a, bool completes);
 /* Returns whether more than APPLIER_BYTES_MAX bytes are queued. Any thread may call it. */
 bool applier_is_full(struct applier *a);
 /* Applies the queued entries, stops the thread, and frees the applier. */

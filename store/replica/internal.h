@@ -5,6 +5,7 @@
 #ifndef TALLY_STORE_REPLICA_INTERNAL_H
 #define TALLY_STORE_REPLICA_INTERNAL_H
 
+#include "base/busy_poll.h"
 #include "base/error.h"
 #include "raft/wal/wal.h"
 #include "store/members/identity.h"
@@ -70,6 +71,7 @@ struct loop {
 	struct store_op *requests;    /* The membership requests that the loop has not taken yet. */
 	atomic_bool requests_dropped; /* All membership requests must be cancelled. */
 	struct group_commit gather;
+	struct busy_poll polling;
 	struct lease_renewal renewal;
 	struct old_copies old_copies;
 	struct ext_node *ext;

@@ -420,6 +420,20 @@ static int64_t earlier_timer(int64_t due_ns, int64_t timer_ns)
 	return timer_ns != 0 && timer_ns < due_ns ? timer_ns : due_ns;
 }
 
+/* Polls briefly for a wake-up, or for a frame on `net`. Returns true if one has arrived. */
+static bool poll_for_work(struct store *s, struct pollfd *net)
+{
+	bool has_frame = false;
+
+	atomic_store(&s->waker.polled, true);
+	for (bool again = true; again && !atomic_load(&s->waker.woken);) {
+		has_frame = poll(net, 1, 0) > 0;
+		again = !has_frame && busy_poll_again(&s->loop.polling);
+	}
+	atomic_store(&s->waker.polled, false);
+	return atomic_exchange(&s->waker.woken, false) || has_frame;
+}
+
 /* Sleeps until a frame or a wake-up arrives, or until `due_ns` or any module's earlier deadline. */
 static void wait_for_work(struct store *s, int64_t due_ns)
 {
@@ -443,9 +457,12 @@ static void wait_for_work(struct store *s, int64_t due_ns)
 	int64_t left_ns = due_ns - clock_mono_ns();
 	int64_t left_ms = left_ns <= 0 ? 0 : left_ns / NS_PER_MS + 1;
 
-	poll(fds, 2, left_ms > SLEEP_MS_MAX ? SLEEP_MS_MAX : (int)left_ms);
+	if (!busy_poll_begin(&s->loop.polling, BUSY_POLL_NS_MAX) || left_ms == 0 ||
+	    !poll_for_work(s, &fds[1]))
+		poll(fds, 2, left_ms > SLEEP_MS_MAX ? SLEEP_MS_MAX : (int)left_ms);
 	if (fds[0].revents & POLLIN)
 		waker_reset(&s->waker);
+	busy_poll_end(&s->loop.polling);
 }
 
 /* The state that the loop carries from one turn to the next. */

@@ -737,6 +737,26 @@ void store_await_readable(struct store *s, struct store_op *op)
 			   s->config.degraded_serial ? READ_MAY_BE_STALE : READ_NEEDS_QUORUM);
 }
 
+bool store_attend(struct store *s)
+{
+	return atomic_load(&s->is_started) && !s->mirror && applier_attend(s->applier);
+}
+
+bool store_has_ready_reads(struct store *s)
+{
+	return applier_has_reads(s->applier);
+}
+
+void store_leave(struct store *s)
+{
+	applier_leave(s->applier, /*completes=*/false);
+}
+
+void store_complete_reads(struct store *s)
+{
+	applier_leave(s->applier, /*completes=*/true);
+}
+
 bool store_cut_off(struct store *s)
 {
 	return atomic_load(&s->monitors.liveness.cut_off);

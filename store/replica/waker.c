@@ -10,8 +10,8 @@
 void waker_wake(struct waker *w)
 {
 	uint64_t one = 1;
-	if (!atomic_exchange(&w->woken, true) && write(w->fd, &one, sizeof(one)) < 0 &&
-	    errno != EAGAIN)
+	if (!atomic_exchange(&w->woken, true) && !atomic_load(&w->polled) &&
+	    write(w->fd, &one, sizeof(one)) < 0 && errno != EAGAIN)
 		abort_because("an eventfd has failed");
 }
 

@@ -6,8 +6,9 @@
 #include <stdbool.h>
 
 struct waker {
-	int fd;            /* The loop polls this eventfd. */
-	atomic_bool woken; /* The eventfd has been written, so another write is not needed. */
+	int fd;             /* The loop polls this eventfd. */
+	atomic_bool woken;  /* The loop has been told, so another write is not needed. */
+	atomic_bool polled; /* The loop polls `woken`, and checks it again after clearing this. */
 };
 
 /* Tells the loop that work is waiting. Any thread may call it. */

@@ -167,17 +167,19 @@ static bool loop_fall_asleep(struct http_server *s)
  * briefly first, because the next request usually follows immediately. */
 static int loop_wait(struct http_server *s, struct epoll_event *events, int64_t due_ns)
 {
+	const int timeout_ms = (int)((due_ns - s->now_ns) / NS_PER_MS) + 1;
 	int count = 0;
 
-	for (bool again = s->in_burst && busy_poll_begin(&s->polling, BUSY_POLL_NS); again;) {
-		count = epoll_wait(s->epoll_fd, events, EVENTS_MAX, 0);
-		again = busy_poll_again(&s->polling, count != 0);
-	}
+	if (!s->in_burst)
+		return epoll_wait(s->epoll_fd, events, EVENTS_MAX, timeout_ms);
 	s->in_burst = false;
-	if (count != 0)
-		return count;
-	int timeout_ms = (int)((due_ns - s->now_ns) / NS_PER_MS) + 1;
-	return epoll_wait(s->epoll_fd, events, EVENTS_MAX, timeout_ms);
+	for (bool again = busy_poll_begin(&s->polling, BUSY_POLL_NS); again;
+	     again = count == 0 && busy_poll_again(&s->polling))
+		count = epoll_wait(s->epoll_fd, events, EVENTS_MAX, 0);
+	if (count == 0)
+		count = epoll_wait(s->epoll_fd, events, EVENTS_MAX, timeout_ms);
+	busy_poll_end(&s->polling);
+	return count;
 }
 
 /* Handles socket events. Sleeps only if no call, task or output is waiting, and at most until the
