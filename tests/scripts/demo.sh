@@ -46,6 +46,11 @@ expect() {
 	[[ $out == ${3:-*} ]] || die "the output should be: $3"
 }
 run() { expect 0 "$@"; }
+# Shows and starts a command that keeps running. It gets its own session, like those with $prefix.
+background() {
+	printf '$ %s &\n' "$1"
+	LC_ALL=C setsid bash -c "exec $1" &
+}
 
 # Waits up to 20 seconds for a command to succeed.
 await() {
@@ -91,14 +96,15 @@ configure() {
 		port=$((port + 1))
 	done
 	(umask 077; head -c 32 /dev/urandom | base64 >key)
-	export cluster=cluster=n1=${free[0]}/n2=${free[1]}/n3=${free[2]},secret=$work/key,timeout=2s
-	export ETCDCTL_ENDPOINTS=${free[3]} etcd=etcd=${free[3]},etcd_tls=off,etcd_root=config
+	members=n1=${free[0]}/n2=${free[1]}/n3=${free[2]}
+	export ETCDCTL_ENDPOINTS=${free[3]}
 	mkdir n1 n2 n3
 }
 # start N [,OPTION]
 start() {
-	local options=name=n$1,\$cluster${2:-}
-	[ "$1" != 1 ] || options+=,\$etcd
+	local more=$' \\\n    -o ' options=name=n$1,secret=key,timeout=2s${2:-}
+	options+=${more}cluster=$members
+	[ "$1" != 1 ] || options+=${more}etcd=$ETCDCTL_ENDPOINTS,etcd_tls=off,etcd_root=config
 	if [ -z "$no_mount" ]; then run "tallyfs data$1 n$1 -o $options"
 	else run "tallyfs data$1 -o nomount,$options"
 	fi
@@ -130,28 +136,55 @@ files_and_history() {
 	say "Every save is a revision. Read an old one, see who changed it, and undo that."
 	run "$(put 2 red)"
 	# Old versions are refused in the session of a server, such as an IDE or a CI runner.
+	[ -n "$no_mount" ] || prefix="setsid --wait" run "ls n3/config/app@" "$revision"$'\n'"*"
 	prefix="setsid --wait" run "$(get 3 "$revision")" color=green
 	run "tallyctl log --limit 1 config/app" "* n2 * config/app"
 	run "tallyctl undo config/app"
 	run "$(get 3)" color=green
 }
 
+watching() { [[ $(readlink "/proc/$1/fd/3") == *@watch ]]; }
+locked() { [[ $(tallyctl locks) == *job.lock* ]]; }
+
+watch_and_lock() {
+	say "Watch a directory on one node, and change it on another."
+	background "cat n3/config/@watch > changes"
+	await watching $!
+	run "echo workers=4 > n2/config/pool"
+	await test -s changes
+	run "cat changes" $'*\tput\tconfig/pool'
+	kill $! && wait $! 2>/dev/null
+
+	say "Locks cover all nodes, so a job runs on only one of them."
+	run "touch n1/job.lock"
+	background "flock --no-fork n1/job.lock sleep 600"
+	await locked
+	run "flock -n n2/job.lock true || echo taken" taken
+	run "kill $!"
+	wait $! 2>/dev/null
+	run "flock n2/job.lock echo now mine" "now mine"
+}
+
+rejected() { [[ $(tallyctl status 2>&1) == *"failed at revision"* ]]; }
+
 adopted_directory() {
 	mkdir -m 700 web
 	echo port=80 >web/site.conf
-	export test="grep -qx 'port=[0-9]*' $work/web/site.conf"
-	say "Adopt the local directory web. \$test checks that the port is a number, so a" \
+	say "Adopt the local directory web. Its test checks that the port is a number, so a" \
 		"broken change is rejected. (On real machines, a service runs the pull.)"
-	run 'tallyctl adopt web --name web --test "$test" --private --no-service >/dev/null'
+	run "tallyctl adopt web --name web --private --no-service >/dev/null \\
+    --test 'grep -qx \"port=[0-9]*\" $work/web/site.conf'"
+	background "tallyctl pull web --follow &> pull.log"
+	await healthy
 	# The shared files of a copy belong to root, so other users can't write them in the mount.
 	if [ $EUID = 0 ]; then run "echo port=eighty > n2/web/site.conf"
 	else run "echo port=eighty | tallyctl --endpoints data2 put web/site.conf"
 	fi
-	expect 1 "tallyctl pull web" "*test*"
+	await rejected
+	expect 1 "tallyctl status"
 	run "cat web/site.conf" port=80
 	say "Undo the typo, so that the copy is in sync again."
 	run "tallyctl undo n1/web"
-	run "tallyctl pull web"
 }
 
 failures() {
@@ -160,6 +193,7 @@ failures() {
 	say "Kill the leader, n$leader. Two of three nodes are a quorum, so writes continue."
 	crash "$leader"
 	run "$(put $last blue)"
+	run "$(get $last)" color=blue
 
 	say "Kill n$second too. Without a quorum, a linearizable read (the default) fails," \
 		"because it might be stale. A serial read answers from the local replica."
@@ -185,15 +219,13 @@ failures() {
 [ $EUID = 0 ] || try_user_mount
 configure
 [ -z "$no_mount" ] || say "The demo runs without mounts, because $no_mount."
-say 'Start three nodes on this machine. $cluster has their addresses and key, and' \
-	'$etcd opens a port. (Real machines use `tallyctl init` and `tallyctl join`.)'
+say 'Start three nodes on this machine. n1 also opens a port for the clients of etcd.' \
+	'(Real machines use `tallyctl init` and `tallyctl join`.)'
 for i in 1 2 3; do start $i; done
 await find_leader
 files_and_history
-[ -n "$no_mount" ] || adopted_directory
+[ -n "$no_mount" ] || { watch_and_lock; adopted_directory; }
 failures
-# This stands in for the service that keeps an adopted directory in sync.
-[ -n "$no_mount" ] || { tallyctl pull web --follow >pull.log 2>&1 & }
 await healthy
 run "tallyctl status" "Healthy*"
 
