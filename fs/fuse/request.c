@@ -344,6 +344,17 @@ void request_reply(struct request *rq, int error)
 	request_unref(rq);
 }
 
+void request_reply_written(struct request *rq, int error)
+{
+	if (error) {
+		request_reply(rq, error);
+		return;
+	}
+	request_record_reply(rq, 0);
+	fuse_reply_write(rq->req, rq->io.size);
+	request_end(rq);
+}
+
 void request_attr(struct request *rq, const struct stat *attr, double timeout)
 {
 	const struct stat local = attr_for_kernel(attr);

@@ -130,6 +130,8 @@ struct command request_command(const struct request *rq, enum command_type type)
 /* Each of these three functions sends a reply, if there is a caller, and ends the request. `error`
  * is a negative errno, or 0 for success. */
 void request_reply(struct request *rq, int error);
+/* Does the same for a WRITE, which on success has taken rq->io.size bytes. */
+void request_reply_written(struct request *rq, int error);
 void request_attr(struct request *rq, const struct stat *attr, double timeout);
 void request_data(struct request *rq, const void *data, size_t size);
 /* Records the request's metrics. Call it before replying directly through libfuse. */

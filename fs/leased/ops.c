@@ -144,13 +144,7 @@ static void write_done(struct request *rq, int error)
 	}
 	writer_clear(&f->writing);
 	pthread_mutex_unlock(&rq->fs->leased_files->lock);
-	if (error) {
-		request_reply(rq, error);
-		return;
-	}
-	request_record_reply(rq, 0);
-	fuse_reply_write(rq->req, rq->io.size);
-	request_end(rq);
+	request_reply_written(rq, error);
 }
 
 void leased_file_write(struct request *rq, struct span data, off_t offset)

@@ -109,17 +109,6 @@ static int record_write_result(struct fs *fs, struct handle *h, int error, enum 
 	return error;
 }
 
-static void reply_written(struct request *rq, int error)
-{
-	if (error) {
-		request_reply(rq, error);
-		return;
-	}
-	request_record_reply(rq, 0);
-	fuse_reply_write(rq->req, rq->io.size);
-	request_end(rq);
-}
-
 /* Finishes a write through a direct_io handle, for which the kernel leaves O_SYNC and set-ID bits
  * to the daemon. */
 static void write_uncached(struct request *rq, size_t size, int open_flags)
@@ -127,15 +116,15 @@ static void write_uncached(struct request *rq, size_t size, int open_flags)
 	rq->io.size = size;
 	page_inval_attr(rq->fs, rq->inode);
 	if (open_flags & O_DSYNC)
-		writeback_start(rq, reply_written);
+		writeback_start(rq, request_reply_written);
 	else
-		reply_written(rq, 0);
+		request_reply_written(rq, 0);
 }
 
 static void reply_ignoring_error(struct request *rq, int error)
 {
 	(void)error;
-	reply_written(rq, 0);
+	request_reply_written(rq, 0);
 }
 
 /* Finishes the write of a mapped page after close(2), when no FLUSH may follow. The reply waits
