@@ -26,6 +26,10 @@ int diff_print_change_lines(struct ctl *ctl, const struct name_change *c);
  * without a label does not exist, which patch(1) expects as /dev/null. */
 void diff_print_lines(struct span name, const char *const labels[SIDES],
 		      const struct writer texts[SIDES]);
+/* Does the same for any change of a name, so that patch(1) and git apply can repeat it. `modes` has
+ * each side's st_mode, or 0 if it does not exist. The text of a symlink is its target. */
+void diff_print_patch(struct span name, const char *const labels[SIDES],
+		      const uint32_t modes[SIDES], const struct writer texts[SIDES]);
 /* Returns a change as `tallyctl diff` prints it in JSON. */
 json_t *diff_change_json(const struct name_change *c);
 /* Stores a file's st_mode in the fields "type" and "mode" of a JSON object. */

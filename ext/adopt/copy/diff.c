@@ -63,18 +63,13 @@ static void print_lines(const struct comparison *d, const struct copy_file *old,
 	const bool read = read_old(d, old, &texts[OLD]) &&
 			  (!copy_has_content(new->mode) || copy_local_read(new, &texts[NEW]) == 0);
 
-	if (old && S_ISLNK(old->mode))
-		writer_u8(&texts[OLD], '\n');
-	if (S_ISLNK(new->mode))
-		writer_u8(&texts[NEW], '\n');
 	if (!read)
 		puts("\\ the content can't be read, or has just changed");
 	else if (!diff_is_text(&texts[OLD]) || !diff_is_text(&texts[NEW]))
 		printf("\\ binary or large: %zu -> %zu bytes\n", texts[OLD].size, texts[NEW].size);
 	else
-		diff_print_lines(
-			span_of_string(new->path),
-			(const char *[]){old ? synced : NULL, new->mode ? "(local)" : NULL}, texts);
+		diff_print_patch(span_of_string(new->path), (const char *[]){synced, "(local)"},
+				 (uint32_t[]){old ? old->mode : 0, new->mode}, texts);
 	writer_free(&texts[OLD]);
 	writer_free(&texts[NEW]);
 }
