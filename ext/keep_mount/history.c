@@ -51,7 +51,8 @@ void kept_history_begin(struct fs *fs)
 	/* If the last daemon was killed in this function, DATA may already have next_id. */
 	if (state->id)
 		state->id = id_read(fs->settings->data);
-	uint64_t id = state->next_id = random_nonzero();
+	const uint64_t id = random_nonzero();
+	state->next_id = id;
 	if (write(fd, &id, sizeof(id)) == sizeof(id))
 		state->id = id;
 	close(fd);
