@@ -3,6 +3,7 @@
 #include "base/timestamp.h"
 
 #include "base/clock.h"
+#include "base/decimal.h"
 #include "base/duration.h"
 
 #include <ctype.h>
@@ -86,15 +87,16 @@ static bool take_date(const char **text, struct typed_time *t)
 	return set_part(t, YEAR, year) && set_part(t, MONTH, month - 1) && set_part(t, DAY, day);
 }
 
-/* Takes HH:MM[:SS[.FRACTION]]. After a "T", the colons may be missing. */
+/* Takes HH:MM[:SS[.FRACTION]]. After a "T", the colons or the minutes may be missing. */
 static bool take_clock(const char **text, struct typed_time *t)
 {
 	const char *at = *text;
-	const bool packed = t->count[DAY] && take_char(&at, "Tt") && strspn(at, DIGITS) == 6;
-	int hour, minute, digit;
+	const size_t digits = t->count[DAY] && take_char(&at, "Tt") ? strspn(at, DIGITS) : 0;
+	const bool packed = digits == 6;
+	int hour, minute = 0, digit;
 
-	if (!take_number(&at, 1, 2, &hour) || !(packed || take_char(&at, ":")) ||
-	    !take_number(&at, 2, 2, &minute))
+	if (!take_number(&at, 1, 2, &hour) ||
+	    (packed || take_char(&at, ":") ? !take_number(&at, 2, 2, &minute) : digits != 2))
 		return false;
 	const bool seconds = packed || take_char(&at, ":");
 	if (seconds && !take_number(&at, 2, 2, &t->second))
@@ -196,10 +198,10 @@ static bool read_parts(const char *at, enum timestamp_zone zone, struct typed_ti
 	for (enum part part = 0; part < PARTS; part++)
 		if (has[part] > 1)
 			return false;
-	const unsigned days = has[DAY] + has[DAYS_AHEAD] + t->last;
+	const unsigned days = has[DAY] + has[DAYS_AHEAD] + (has[WEEKDAY] && !has[DAY]);
 	return has[MONTH] == has[DAY] && has[YEAR] <= has[DAY] && has[HALF_DAY] <= has[CLOCK] &&
 	       !(has[ZONE] && t->local_name) && days <= 1 && days + has[CLOCK] > 0 &&
-	       (has[WEEKDAY] ? has[DAY] || t->last : !t->last);
+	       (!t->last || (has[WEEKDAY] && !has[DAY]));
 }
 
 /* Sets *wall_s to the day and time as if they were in UTC. Returns what is wrong, or NULL. */
@@ -207,7 +209,9 @@ static const char *find_wall_time(const struct typed_time *t, const struct tm *t
 				  int64_t *wall_s)
 {
 	const int *v = t->value, hour = t->count[HALF_DAY] ? v[CLOCK] % 12 + v[HALF_DAY] : v[CLOCK];
-	const int back = t->last ? (today->tm_wday - v[WEEKDAY] + 6) % 7 + 1 : 0;
+	/* On a Monday, "monday" is today, and "last monday" is a week ago. */
+	const int back =
+		t->count[WEEKDAY] ? (today->tm_wday - v[WEEKDAY] + 7 - t->last) % 7 + t->last : 0;
 	struct tm day = {.tm_year = today->tm_year,
 			 .tm_mon = t->count[DAY] ? v[MONTH] : today->tm_mon,
 			 .tm_mday = t->count[DAY] ? v[DAY] : today->tm_mday + v[DAYS_AHEAD] - back};
@@ -273,6 +277,20 @@ static bool parse_age(const char *at, int64_t *age_ns)
 	return duration_has_unit(text) && duration_parse(text, age_ns) == 0;
 }
 
+/* Parses seconds since 1970. git's offset after them only says where the author was. */
+static bool parse_seconds(const char *at, struct timestamp *out)
+{
+	const bool has_fraction = strchr(at, '.');
+	struct decimal seconds;
+
+	if (strspn(at, DIGITS) != 10 || !decimal_take(&at, &seconds) ||
+	    seconds.whole > UINT32_MAX || (*at && fnmatch(" [+-][0-9][0-9][0-9][0-9]", at, 0) != 0))
+		return false;
+	decimal_scale(seconds, NS_PER_S, &out->ns);
+	out->end_ns = out->ns + (has_fraction ? 0 : NS_PER_S - 1);
+	return true;
+}
+
 bool timestamp_parse(const char *text, int64_t now_ns, enum timestamp_zone zone,
 		     struct timestamp *out)
 {
@@ -286,7 +304,7 @@ bool timestamp_parse(const char *text, int64_t now_ns, enum timestamp_zone zone,
 		return true;
 	}
 	if (!read_parts(text, zone, &t))
-		return false;
+		return parse_seconds(text, out);
 	const bool local = zone == TIMESTAMP_LOCAL && !t.count[ZONE];
 	if (local)
 		tzset();

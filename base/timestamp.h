@@ -15,19 +15,20 @@ struct timestamp {
 	 * prints whole seconds, and such a time must include the change that it was printed for. */
 	int64_t end_ns;
 	bool absolute; /* True if the text has a year and a zone. */
-	const char
-		*problem; /* Why the text names no single moment, or NULL. Both times are then 0. */
+	/* Why the text names no single moment, or NULL. Both times are then 0. */
+	const char *problem;
 };
 
 /*
  * Parses what date(1), git and journalctl commonly take or print, in any letter case. Returns false
  * for other text. A time without a zone is in `zone`. The parts may come in any order:
  *
- *     DAY     2026-11-22, 2026/11/22, Sun Nov 22 2026, 22 November, today, yesterday, last friday
- *     CLOCK   10:00, 10:00:07.5, T100007, 3pm, noon
+ *     DAY     2026-11-22, 2026/11/22, Sun Nov 22 2026, 22 November, today, yesterday, [last] friday
+ *     CLOCK   10:00, 10:00:07.5, T100007, T10, 3pm, noon
  *     ZONE    Z, UTC, GMT, +01, +0100, +01:00, or the local zone's abbreviation
  *
- * An age stands alone: 1h30m, -1h, "2 days ago", 2.days.ago, "last week".
+ * An age stands alone: 1h30m, -1h, "2 days ago", 2.days.ago, "last week". So do ten digits of
+ * seconds since 1970, which may have a fraction or git's offset: "1795341600 +0100".
  */
 bool timestamp_parse(const char *text, int64_t now_ns, enum timestamp_zone zone,
 		     struct timestamp *out);

@@ -126,9 +126,10 @@ struct path_name path_parse_revision(const char *text, int64_t now_ns)
 		p.time_ns = p.end_ns = now_ns - age_ns;
 	else if (strcmp(text, "now") == 0)
 		p.now = true;
-	/* A time needs a zone, because the daemon doesn't know the caller's. Without a colon, as in
-	 * dump@20261122T100000Z, it is most likely meant as a file's name. */
-	else if (!strchr(text, ':') || !read_time(text, &p))
+	/* A time needs a zone, because the daemon doesn't know the caller's. Without a colon or
+	 * minutes, as in dump@20261122T100000Z, it is most likely meant as a file's name. */
+	else if (!strchr(text, ':') || fnmatch("*[Tt][0-9][0-9][!0-9:]*", text, 0) == 0 ||
+		 !read_time(text, &p))
 		return (struct path_name){.shape = PATH_PLAIN};
 	return p;
 }

@@ -126,6 +126,8 @@ static void dates_and_ages_are_times_but_not_reserved(void **state)
 					    "a@2026-11-22x",
 					    "a@10:00Z",
 					    "a@2026-11-22T10:00:00",
+					    "a@2026-11-22T10+01:00",
+					    "a@1795341600 +0100",
 					    "a@20261122T100000Z"};
 	const int64_t now_ns = INT64_C(1000) * 1000000000;
 
