@@ -27,6 +27,7 @@ _Static_assert(SECRET_TAG_BYTES == crypto_aead_xchacha20poly1305_ietf_ABYTES,
 /* The derived encryption keys: one for each key in the secret file and each enum secret_use. */
 struct derived_keys {
 	unsigned count;
+	const char *advice; /* The result of secret_advice. */
 	uint8_t keys[SECRET_KEYS_MAX][SECRET_USES][KEY_BYTES];
 };
 
@@ -67,6 +68,19 @@ static unsigned split_keys(struct span content, struct span keys[SECRET_KEYS_MAX
 	return 2;
 }
 
+/* Such a file stays valid, because it works if all machines have the same one. */
+static const char *describe_odd_form(struct span key)
+{
+	const uint8_t *at = key.data;
+
+	/* In UTF-16, every other byte of ASCII is 0. */
+	if (!(at[2] | at[4] | at[6]) || !(at[3] | at[5] | at[7]))
+		return "the key file is in UTF-16, which makes it another key than in UTF-8";
+	return (*at == '"' || *at == '\'') && at[key.size - 1] == *at
+		       ? "the key file has quotes, which count as part of the key"
+		       : NULL;
+}
+
 /* Derives one key per use from each key in the file, into guarded, read-only memory. */
 static int derive_keys(struct span content, struct derived_keys **out)
 {
@@ -79,6 +93,7 @@ static int derive_keys(struct span content, struct derived_keys **out)
 	struct derived_keys *d = sodium_malloc(sizeof(*d));
 	alloc_check(d);
 	d->count = split_keys(content, keys);
+	d->advice = describe_odd_form(keys[0]);
 	for (unsigned i = 0; i < d->count; i++)
 		for (int use = 0; use < SECRET_USES; use++)
 			crypto_generichash(d->keys[i][use], KEY_BYTES, keys[i].data, keys[i].size,
@@ -270,6 +285,14 @@ int secret_load(const char *file, struct secret **out, struct error *why)
 	if (!error)
 		*out = secret_of(d);
 	return error;
+}
+
+const char *secret_advice(const struct secret *s)
+{
+	pthread_rwlock_rdlock(s->lock);
+	const char *advice = s->current->advice;
+	pthread_rwlock_unlock(s->lock);
+	return advice;
 }
 
 static bool share_a_key(const struct derived_keys *a, const struct derived_keys *b)

@@ -45,6 +45,8 @@ struct secret;
  * each of that length, are two keys. Any other content is one key. These rules apply to what
  * secret_file_read returns. */
 int secret_load(const char *file, struct secret **out, struct error *why);
+/* Returns a likely reason for others to refuse this secret, such as quotes in its file, or NULL. */
+const char *secret_advice(const struct secret *s);
 /* Reads the secret file again and replaces the keys of `s`, which other threads may be using.
  * Returns the number of keys. Only one thread may reload at a time.
  *

@@ -42,6 +42,8 @@ int rekey_start(struct rekey *r, struct secret *secret, const char *file)
 {
 	r->secret = secret;
 	r->file = file;
+	if (secret && secret_advice(secret))
+		log_warn("secret=%s: %s", file, secret_advice(secret));
 	int error = thread_start(&r->thread, "rekey", rekey_run, r);
 
 	r->runs = error == 0;

@@ -23,7 +23,7 @@
 #include <unistd.h>
 
 #define MS INT64_C(1000000)
-#define DENIED "the endpoint did not accept the secret: it has a different one, or none"
+#define DENIED "the endpoint did not accept the secret"
 /* The intervals at which a call checks for a refused or broken connection, while no descriptor
  * would report that (channel_is_armed). */
 #define CHECK_CONNECTING_NS (2 * MS)
@@ -323,7 +323,11 @@ static void call_connecting(struct client *c, struct client_call *call, int64_t 
 		return;
 	call->check_ns = now + CHECK_CONNECTING_NS;
 	if (channel_denied(call->channel)) {
-		try_denied(c, call, now, DENIED);
+		const char *advice = c->secret ? secret_advice(c->secret) : NULL;
+		char why[sizeof(call->why)];
+		snprintf(why, sizeof(why), DENIED ": %s",
+			 advice ? advice : "it has a different one, or none");
+		try_denied(c, call, now, why);
 	} else if (now >= call->try_deadline_ns) {
 		try_failed(c, call, now, "connection timed out");
 	} else if (channel_refused(call->channel)) {

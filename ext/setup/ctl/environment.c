@@ -100,8 +100,11 @@ int setup_take_token(char *argument, struct token *out, struct error *why)
 	     (at = strtok_r(at, "'\"" SETTING_BLANKS, &rest)) && *at != '#'; at = NULL)
 		word = at;
 	error = token_parse(word, out);
+	const bool is_utf16 = strspn(line, "\xfe\xff") > 1; /* That is its byte order mark. */
 	explicit_bzero(line, sizeof(line));
-	if (error == -EBADMSG)
+	if (error && is_utf16)
+		error_set(why, "the token is in UTF-16: save it as UTF-8");
+	else if (error == -EBADMSG)
 		error_set(why, "the token is mistyped or truncated: copy it again");
 	else if (error)
 		error_set(why,

@@ -179,6 +179,17 @@ static void assert_get_of_f(const char *endpoint, const char *secret, int status
 	run_result_free(&r);
 }
 
+static void a_node_logs_that_its_key_has_quotes(void **state)
+{
+	(void)state;
+	struct cluster *c = new_cluster_with_secret(1);
+	write_secret(c, "secret", "'what only one of us knows'\n");
+	cluster_start(c);
+	char *log = file_load(c->nodes[N1].log, &(size_t){0});
+	assert_non_null(strstr(log, "has quotes, which count as part of the key"));
+	free(log);
+}
+
 /* The local socket in the data directory needs no secret. */
 static void tallyctl_needs_the_secret_over_tcp(void **state)
 {
@@ -194,6 +205,11 @@ static void tallyctl_needs_the_secret_over_tcp(void **state)
 	assert_get_of_f(tcp, NO_SECRET, FAILS, "", "--secret");
 	assert_get_of_f(tcp, other, FAILS, "", "did not accept the secret");
 	assert_int_equal(node_status_number(c, N1, "requests_refused"), 2);
+	assert_get_of_f(tcp, write_secret(c, "quoted", "\"what only one of us knows\"\r\n"), FAILS,
+			"", "has quotes");
+	const char *wide = write_secret(c, "wide", "");
+	assert_int_equal(system(formatted("iconv -t UTF-16 %s >%s", ours, wide)), 0);
+	assert_get_of_f(tcp, wide, FAILS, "", "in UTF-16");
 	assert_get_of_f(c->nodes[N1].data, NO_SECRET, SUCCEEDS, "value", "");
 	/* The secret's path can come from the environment. A file that other users can read is
 	 * refused, and the message names it. */
@@ -406,6 +422,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(members_with_the_same_secret_replicate_and_refuse_no_frame),
 		STORY(a_node_with_another_secret_cannot_join),
+		STORY(a_node_logs_that_its_key_has_quotes),
 		STORY(tallyctl_needs_the_secret_over_tcp),
 		STORY(flood_of_idle_connections_does_not_stop_the_cluster),
 		STORY(secret_is_rotated_under_load_without_a_failed_request),
