@@ -5,6 +5,7 @@
 #include "base/decimal.h"
 
 #include <errno.h>
+#include <fnmatch.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -35,6 +36,13 @@ static int64_t unit_ns(const char *name, size_t size)
 		if (strcasestr(units[i].names, word))
 			return units[i].ms * NS_PER_MS;
 	return 0;
+}
+
+const char *duration_advice(const char *text)
+{
+	return fnmatch("*[0-9]*( )M?([ .0-9]*)", text, FNM_EXTMATCH) == 0
+		       ? ": M could be minutes or months, so write min or month"
+		       : "";
 }
 
 bool duration_has_unit(const char *text)

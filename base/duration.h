@@ -9,6 +9,8 @@
  * into nanoseconds. A number alone means seconds. Returns 0, -EINVAL if it is malformed, or -ERANGE
  * past 292 years. */
 int duration_parse(const char *text, int64_t *ns);
+/* Returns why a refused text is ambiguous, after ": ", or else an empty string. */
+const char *duration_advice(const char *text);
 /* Returns false for a number alone, where it could mean something other than seconds. */
 bool duration_has_unit(const char *text);
 

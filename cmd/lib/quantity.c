@@ -16,7 +16,6 @@ int quantity_size(const char *text, uint64_t *bytes)
 	struct decimal number;
 	int64_t size;
 
-	/* GB is refused, because it is a power of 1000 to some programs, and of 1024 to others. */
 	if (!decimal_take(&text, &number) ||
 	    fnmatch("*( )?(b|[kmgtpe]?(i|ib))", text, FNM_EXTMATCH | FNM_CASEFOLD) != 0)
 		return -EINVAL;
@@ -28,6 +27,13 @@ int quantity_size(const char *text, uint64_t *bytes)
 		return -ERANGE;
 	*bytes = (uint64_t)size;
 	return 0;
+}
+
+const char *quantity_size_advice(const char *text)
+{
+	return fnmatch("*[0-9]*( )[kmgtpe]b", text, FNM_EXTMATCH | FNM_CASEFOLD) == 0
+		       ? ": that unit could be a power of 1000 or of 1024, so leave out the B"
+		       : "";
 }
 
 const char *quantity_size_text(uint64_t bytes, char text[QUANTITY_TEXT_BYTES])

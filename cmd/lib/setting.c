@@ -80,6 +80,14 @@ static bool looks_like_list(const char *pattern)
 	       matches(pattern, "[[]?([\"'])[*].*");         /* ["*.key"], as in YAML */
 }
 
+/* Returns true if the first "#" follows a whole pattern, as in *.key#note. It has other uses in
+ * Emacs's names (#*#, .#*, *#), between brackets, and in variants (*##web1). */
+static bool looks_like_comment(const char *pattern)
+{
+	return matches(pattern, "*([!#])[!#\\\\]#!(#+([! #]))") &&
+	       !matches(pattern, "@(.#*|[*]+(#)?([*])|*([!#])[[]*([!]])#*)");
+}
+
 /* A pattern that matches nothing would publish the file that it was meant to keep local. */
 const char *setting_check_pattern(const char *pattern)
 {
@@ -100,6 +108,9 @@ const char *setting_check_pattern(const char *pattern)
 	if (looks_like_list(pattern))
 		return "this looks like a list: give each pattern separately, or put a backslash "
 		       "before the separator";
+	if (looks_like_comment(pattern))
+		return "this looks like a comment: put a blank before the #, or write \\# to match "
+		       "it";
 	if (matches(pattern, "@(^*|*[!\\\\][$\\\\])"))
 		return "this looks like a regular expression: write a pattern such as *.key";
 	return NULL;

@@ -49,6 +49,8 @@ const char *revision_arg_advice(const char *text)
 		return "the order of day and month is ambiguous: write the date as 2026-11-22";
 	if (fnmatch("*:[0-9][0-9]* [A-Z][A-Z][A-Z]*", text, 0) == 0)
 		return "the only zone names are UTC and your own: give an offset such as +01:00";
+	if (*duration_advice(text))
+		return duration_advice(text) + strlen(": ");
 	return "write " REVISION_ARG_EXAMPLES;
 }
 

@@ -3,6 +3,7 @@
 
 #include "base/assertion.h"
 #include "base/clock.h"
+#include "base/duration.h"
 #include "cmd/lib/setting.h"
 #include "cmd/tallyctl/cli/advice.h"
 #include "cmd/tallyctl/cli/help.h"
@@ -88,8 +89,8 @@ static void option_store(struct command_line *line, const struct ctl_option *row
 
 	snprintf(name, sizeof(name), "--%s", row->name);
 	if (!row->parse(&value) && !line->wrong[0])
-		snprintf(line->wrong, sizeof(line->wrong), "%s: malformed value \"%s\"", name,
-			 text);
+		snprintf(line->wrong, sizeof(line->wrong), "%s: malformed value \"%s\"%s", name,
+			 text, text ? duration_advice(text) : "");
 }
 
 /* Returns the index of the row for which getopt_long has returned `code`. */

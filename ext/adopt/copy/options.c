@@ -185,8 +185,8 @@ bool copy_options_complete(struct copy_options *o)
 					 o->name);
 	if (duration_parse(o->max_time_text, &o->max_time_ns) < 0 || o->max_time_ns <= 0 ||
 	    o->max_time_ns > INT64_MAX / 2)
-		return copy_options_fail(o, "max-time must be a duration such as 30s, not \"%s\"",
-					 o->max_time_text);
+		return copy_options_fail(o, "max-time must be a duration such as 30s, not \"%s\"%s",
+					 o->max_time_text, duration_advice(o->max_time_text));
 	if (!copy_edits_parse(o->edits_text, &o->edits))
 		return copy_options_fail(o, "edits must be keep, publish or revert, not \"%s\"",
 					 o->edits_text);

@@ -51,7 +51,8 @@ static int restore(struct move_in *request, const char *root, const char *quota,
 	struct error why;
 
 	if (quantity_size(quota, &request->quota) != 0)
-		return ctl_misuse("%s%s: give a size, such as 16G", request->quota_option, quota);
+		return ctl_misuse("%s%s: give a size, such as 16G%s", request->quota_option, quota,
+				  quantity_size_advice(quota));
 	request->root = span_of_string(root);
 	request->progress = show_step;
 	/* A limit on the size of files must not kill the process before it has cleaned up. */

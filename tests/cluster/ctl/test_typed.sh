@@ -74,3 +74,65 @@ doctor_reports_a_variant_for_no_machine() {
 	expect_said 'hosts##N1 matches no machine'
 	expect_equal 2 "$(grep -c 'matches no machine' said)"
 }
+
+# TEST: cluster_up 1
+the_refusal_of_a_capital_m_names_both_meanings() {
+	expect_failure 2 'minutes or months' ctl1 log --since 1M
+	expect_failure 2 'minutes or months' ctl1 log --since '1M ago'
+	expect_failure 2 'minutes or months' ctl1 status --timeout 1M
+}
+
+# Changes each kind of name in the current directory. Ordinary files follow the special ones.
+change_links_and_empty_files() {
+	rm a-empty e-link g-link i-file k-link
+	touch b-empty 'l empty'
+	echo two | tee c-file m-file >g-link
+	ln -s new d-link
+	ln -sfn new f-link
+	: >h-file
+	ln -s new i-file
+	echo two >j-empty
+}
+make_links_and_empty_files() {
+	touch a-empty j-empty
+	echo one | tee c-file h-file >i-file
+	for link in e f g k; do ln -s old $link-link; done
+}
+# expect_patch STRIP CHANGED: the file "change" turns a copy of "before" into the directory CHANGED.
+expect_patch() {
+	for apply in 'git apply' 'patch --batch'; do
+		cp -a before checkout
+		(cd checkout && GIT_CEILING_DIRECTORIES=$OLDPWD $apply -p$1) <change >said 2>&1 ||
+			wrong "$apply: $(cat said change)"
+		quietly diff -r --no-dereference checkout $2
+		rm -r checkout
+	done
+}
+
+# TEST: cluster_up 1
+a_diff_with_links_and_empty_files_is_a_patch() {
+	mkdir $m1/app
+	(cd $m1/app && make_links_and_empty_files)
+	cp -a $m1/app before
+	from=$(sed -n 's/^revision: *//p' $m1/@status)
+	(cd $m1/app && change_links_and_empty_files)
+	ctl1 diff $from /app >change
+	expect_patch 1 $m1/app
+}
+
+# TEST: cluster_up 1
+the_diff_of_a_copy_is_a_patch_too() {
+	mkdir app
+	(cd app && make_links_and_empty_files)
+	cp -a app before
+	quietly ctl1 adopt $PWD/app --name app --no-service
+	(cd app && change_links_and_empty_files)
+	ctl1 diff $PWD/app >change
+	expect_patch "$(echo $PWD/app/ | tr -cd / | wc -c)" app
+}
+
+# TEST: cluster_up 1
+the_refusal_of_a_token_in_utf16_names_the_encoding() {
+	echo token | iconv -t UTF-16 >wide
+	expect_failure 1 'in UTF-16' $ctl join - --data data --config conf --no-service <wide
+}

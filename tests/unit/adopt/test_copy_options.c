@@ -58,6 +58,13 @@ static void what_would_not_work_as_meant_is_refused(void **state)
 		{PLACE "exclude = *.a ; x", "a list"},
 		{PLACE "exclude = *.key secrets", "a list"},
 		{PLACE "exclude = *.key# stays here", "a list"},
+		{PLACE "exclude = *.key#c", "a comment"},
+		{PLACE "exclude = *.key#", "a comment"},
+		{PLACE "exclude = id_*#keys", "a comment"},
+		{PLACE "exclude = *.[ch]#sources", "a comment"},
+		{PLACE "exclude = secrets# stay here", "a comment"},
+		{PLACE "exclude = secrets## stay here", "a comment"},
+		{PLACE "max-time = 1M", "minutes or months"},
 		{PLACE "exclude = *.a:*.b", "a list"},
 		{PLACE "exclude = [\"*.a\"]", "a list"},
 		{PLACE "exclude = [*.a]", "a list"},
@@ -90,6 +97,8 @@ static void unusual_names_stay_possible(void **state)
 	assert_true(parse("path = /srv/disk #1\nname = app\nnode = /data\nexclude = #*#\n"
 			  "exclude = *,v\nexclude = New Folder\nexclude = a\\,b\nexclude = a[,]b\n"
 			  "exclude = \\{a}\nexclude = *:*\nexclude = \\!a\nexclude = [*?]*\n"
+			  "exclude = *##*\nexclude = *.conf##web1\nexclude = .#*\nexclude = *#\n"
+			  "exclude = *#*\nexclude = a\\#b\nexclude = a[#]b\nexclude = *[~#]\n"
 			  "test = \"$X\" 'a b' # c\n",
 			  &o));
 	assert_string_equal(o.paths[0], "/srv/disk #1");
