@@ -156,7 +156,8 @@ struct rename_state {
 	 * second one moves only with RENAME_EXCHANGE. rename_done drops them. */
 	struct inode *moving_dir, *exchanged_dir;
 	uint64_t replaced_ino; /* The inode that had the new name, or 0. */
-	uint64_t since;        /* With wait.as_remote, the revision in NAME@if@REV. */
+	bool is_swap;          /* The new name is NAME@if@REV. */
+	uint64_t since;        /* That REV. */
 };
 
 /* SETATTR of rq->inode. rq->handle is set for ftruncate(2). */

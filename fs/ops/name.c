@@ -601,7 +601,7 @@ static void rename_done(struct request *rq, int error)
 		return;
 	}
 	uint64_t moved = entry_ino(fs, s->new_dir, s->new_name);
-	if (rq->wait.as_remote) {
+	if (rq->rename.is_swap) {
 		swap_done(rq, moved);
 		return;
 	}
@@ -686,7 +686,7 @@ static void rename_submit(struct request *rq, int error)
 	c.dir_ino = rq->inode->ino;
 	c.dir2_ino = s->new_dir->ino;
 	c.rename.flags = s->flags;
-	c.checks.conditional = rq->wait.as_remote;
+	c.checks.conditional = s->is_swap;
 	c.checks.since = s->since;
 	permission_attach(rq, rq->inode, &c);
 	if (s->new_dir != rq->inode) {
@@ -809,7 +809,7 @@ static bool rename_has_looked_up(struct request *rq)
 /* Fails if the target is a directory with new files, and otherwise writes back the source. */
 static void rename_begin(struct request *rq, int error)
 {
-	if (!error && !rq->rename.flags && !rq->wait.as_remote && target_has_new_files(rq))
+	if (!error && !rq->rename.flags && !rq->rename.is_swap && target_has_new_files(rq))
 		error = -ENOTEMPTY;
 	if (error) {
 		request_reply(rq, error);
@@ -835,7 +835,7 @@ static void rename_free_state(struct request *rq)
 /* Turns a rename to NAME@if@REV into a conditional rename to NAME. */
 static int swap_prepare(struct request *rq, uint64_t since)
 {
-	rq->wait.as_remote = true;
+	rq->rename.is_swap = rq->wait.as_remote = true;
 	rq->rename.since = since;
 	rq->rename.flags &= ~(unsigned)RENAME_NOREPLACE; /* mv(1) tries that first. */
 	return entry_cut_to_base(rq->fs, rq->rename.new_dir, rq->rename.new_name);
