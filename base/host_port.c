@@ -381,13 +381,10 @@ bool host_port_is_own_alias(const char *text, const char *numeric)
 
 bool host_port_source(const char *to, uint16_t port, char numeric[HOST_PORT_NUMERIC_BYTES])
 {
-	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICHOST};
-	struct addrinfo *found = NULL;
+	struct addrinfo *found = numeric_address(to);
 	struct sockaddr_storage source = {0};
-	char host[HOST_BYTES];
-	uint16_t their_port;
 
-	if (!host_port_split(to, host, &their_port) || getaddrinfo(host, NULL, &hints, &found) != 0)
+	if (!found)
 		return false;
 	bool routed = find_source(found, &source);
 	freeaddrinfo(found);

@@ -8,6 +8,7 @@
 
 #include <ctype.h>
 #include <fnmatch.h>
+#include <langinfo.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -114,19 +115,15 @@ static bool take_clock(const char **text, struct typed_time *t)
 
 /* Takes an offset such as +01:00. It needs a time of day before it, because 2026-11-22-01 is more
  * likely a file's name. */
-static bool take_offset(const char **text, struct typed_time *t)
+static bool take_offset(const char **at, struct typed_time *t)
 {
-	const char *at = *text;
-	int hours, minutes = 0;
+	struct tm tm;
+	const char *end = t->count[CLOCK] && strchr("+-", **at) ? strptime(*at, "%z", &tm) : NULL;
 
-	if (!t->count[CLOCK] || !take_char(&at, "+-") || !take_number(&at, 2, 2, &hours) ||
-	    ((take_char(&at, ":") || isdigit((unsigned char)*at)) &&
-	     !take_number(&at, 2, 2, &minutes)) ||
-	    hours > 23 || minutes > 59)
+	if (!end || end[-1] == ':' || labs(tm.tm_gmtoff) >= DAY_S)
 		return false;
-	set_part(t, ZONE, (**text == '-' ? -60 : 60) * (hours * 60 + minutes));
-	*text = at;
-	return true;
+	*at = end;
+	return set_part(t, ZONE, (int)tm.tm_gmtoff);
 }
 
 /* Takes a number that stands alone: a year, a day of the month, or the hour in "3pm". */
@@ -143,11 +140,6 @@ static bool take_lone_number(const char **at, struct typed_time *t)
 
 static bool take_name(const char **at, struct typed_time *t)
 {
-	static const char *const months[] = {"january",   "february", "march",    "april",
-					     "may",       "june",     "july",     "august",
-					     "september", "october",  "november", "december"};
-	static const char *const weekdays[] = {"sunday",   "monday", "tuesday", "wednesday",
-					       "thursday", "friday", "saturday"};
 	static const struct {
 		const char *word;
 		enum part part;
@@ -163,11 +155,12 @@ static bool take_name(const char **at, struct typed_time *t)
 		     {"utc", ZONE, 0},
 		     {"gmt", ZONE, 0}};
 
+	/* Neither program sets a locale, so the names are in English. */
 	for (int i = 0; i < 12; i++)
-		if (take_abbreviation(at, months[i], /*fewest=*/3))
+		if (take_abbreviation(at, nl_langinfo(MON_1 + i), /*fewest=*/3))
 			return strchr(" ,", **at) && set_part(t, MONTH, i);
 	for (int i = 0; i < 7; i++)
-		if (take_abbreviation(at, weekdays[i], /*fewest=*/3))
+		if (take_abbreviation(at, nl_langinfo(DAY_1 + i), /*fewest=*/3))
 			return set_part(t, WEEKDAY, i);
 	for (size_t i = 0; i < sizeof(words) / sizeof(*words); i++)
 		if (take_word(at, words[i].word))

@@ -7,42 +7,26 @@
 
 #include <errno.h>
 #include <fnmatch.h>
+#include <stdlib.h>
 #include <string.h>
+
+#define PAIR "[0-9][0-9]"
+#define DATE PAIR PAIR "-" PAIR "-" PAIR
 
 /* Parses a string that has only decimal digits. A value that overflows becomes UINT64_MAX. */
 static bool parse_number(const char *s, uint64_t *number)
 {
-	if (!*s)
+	if (!*s || s[strspn(s, "0123456789")])
 		return false;
-	uint64_t n = 0;
-	for (; *s; s++) {
-		if (*s < '0' || *s > '9')
-			return false;
-		uint64_t d = (uint64_t)(*s - '0');
-		n = n > (UINT64_MAX - d) / 10 ? UINT64_MAX : n * 10 + d;
-	}
-	*number = n;
+	*number = strtoull(s, NULL, 10);
 	return true;
 }
 
 /* Returns whether `s` is an RFC 3339 time in UTC, with up to nine fractional digits. */
 static bool is_time(const char *s)
 {
-	static const char shape[] = "dddd-dd-ddTdd:dd:dd";
-
-	for (size_t i = 0; i < sizeof(shape) - 1; i++) {
-		bool digit = s[i] >= '0' && s[i] <= '9';
-		if (shape[i] == 'd' ? !digit : s[i] != shape[i])
-			return false;
-	}
-	s += sizeof(shape) - 1;
-	if (*s == '.') {
-		size_t fraction = strspn(s + 1, "0123456789");
-		if (fraction < 1 || fraction > 9)
-			return false;
-		s += 1 + fraction;
-	}
-	return strcmp(s, "Z") == 0;
+	return strlen(s) <= strlen("2026-11-22T10:00:00.123456789Z") &&
+	       fnmatch(DATE "T" PAIR ":" PAIR ":" PAIR "?(.+([0-9]))Z", s, FNM_EXTMATCH) == 0;
 }
 
 /* Fills in the time of `p`, and returns true if the text has a year and a zone. */
@@ -128,7 +112,7 @@ struct path_name path_parse_revision(const char *text, int64_t now_ns)
 		p.now = true;
 	/* A time needs a zone, because the daemon doesn't know the caller's. Without a colon or
 	 * minutes, as in dump@20261122T100000Z, it is most likely meant as a file's name. */
-	else if (!strchr(text, ':') || fnmatch("*[Tt][0-9][0-9][!0-9:]*", text, 0) == 0 ||
+	else if (!strchr(text, ':') || fnmatch("*[Tt]" PAIR "[!0-9:]*", text, 0) == 0 ||
 		 !read_time(text, &p))
 		return (struct path_name){.shape = PATH_PLAIN};
 	return p;
@@ -136,7 +120,7 @@ struct path_name path_parse_revision(const char *text, int64_t now_ns)
 
 bool path_is_date(const char *text)
 {
-	return fnmatch("[0-9][0-9][0-9][0-9]-[0-9][0-9]-[0-9][0-9]", text, 0) == 0;
+	return fnmatch(DATE, text, 0) == 0;
 }
 
 /* Parses a suffix such as @10m, which is not reserved: a real file may have such a name. */

@@ -1,4 +1,5 @@
 /* tallyctl put and del: these commands write and delete a key. */
+#include "base/read_whole.h"
 #include "cmd/tallyctl/command.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/question.h"
@@ -8,22 +9,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-
-#define READ_BYTES 65536u
-
-/* Reads all of stdin into `w`. Returns -EFBIG if the input exceeds `bytes_max`. */
-static int read_stdin(struct writer *w, size_t bytes_max)
-{
-	for (;;) {
-		char *buffer = writer_reserve(w, READ_BYTES);
-		size_t n = fread(buffer, 1, READ_BYTES, stdin);
-		w->size -= READ_BYTES - n;
-		if (w->size > bytes_max)
-			return -EFBIG;
-		if (n < READ_BYTES)
-			return ferror(stdin) ? -EIO : 0;
-	}
-}
+#include <unistd.h>
 
 /* Prints the result of a put or del, and the command to undo it. `verb` is "put" or "deleted". */
 static void written_print(const struct ctl *ctl, const char *verb, const struct response *r)
@@ -67,7 +53,7 @@ static int ctl_put(struct ctl *ctl)
 		return ctl_refuse("%s: this name is reserved for revision and control paths",
 				  ctl->args[0]);
 	if (strcmp(value, "-") == 0) {
-		int rc = read_stdin(&from_stdin, PROTOCOL_VALUE_MAX);
+		int rc = read_descriptor(dup(STDIN_FILENO), PROTOCOL_VALUE_MAX, &from_stdin);
 		if (rc) {
 			ctl_message("standard input: %s", ctl_read_error(rc));
 			writer_free(&from_stdin);

@@ -3,33 +3,20 @@
 #include "cmd/tallyctl/service/env_file.h"
 
 #include "base/escape.h"
+#include "base/read_whole.h"
 #include "cmd/lib/setting.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <fnmatch.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
-#define FILE_BYTES_MAX (1u << 20)
 #define LINE_ENDS "\r\n"
 #define ESCAPED_IN_QUOTES "\"\\`$"
 
 int env_file_open(const char *path, struct env_file *out)
 {
-	char block[4096];
-	ssize_t got;
-	const int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC); /* A FIFO must not hang. */
-
 	*out = (struct env_file){0};
-	if (fd < 0)
-		return -errno;
-	while ((got = read(fd, block, sizeof(block))) > 0 && out->text.size < FILE_BYTES_MAX)
-		writer_raw(&out->text, block, (size_t)got);
-	const int error = got < 0 ? -errno : (got > 0 ? -EFBIG : 0);
-	close(fd);
-	writer_u8(&out->text, '\0');
+	const int error = read_settings(path, &out->text);
 	out->at = (const char *)out->text.data;
 	return error;
 }

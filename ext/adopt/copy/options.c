@@ -10,6 +10,7 @@
 #include "base/durable_file.h"
 #include "base/duration.h"
 #include "base/path_trust.h"
+#include "base/read_whole.h"
 #include "cmd/lib/setting.h"
 #include "ext/adopt/copy/names.h"
 #include "cmd/tallyctl/service/service_conf.h"
@@ -26,7 +27,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define FILE_BYTES_MAX (1u << 20)
 #define OPTIONS_SHELL (OPTION_TEST | OPTION_COMMAND | OPTION_VERIFY)
 #define OPTIONS_PATHS (OPTION_PATH | OPTION_NAME | OPTION_MACHINE)
 #define HEADER                                                                                     \
@@ -327,23 +327,6 @@ static unsigned parse_text(struct copy_options *o, const struct option_key *allo
 	return seen;
 }
 
-/* Reads a file of limited size, and appends a NUL. O_NONBLOCK keeps a FIFO from hanging. */
-static int read_text(const char *file, struct writer *out)
-{
-	char block[4096];
-	ssize_t got;
-	const int fd = open(file, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-
-	if (fd < 0)
-		return -errno;
-	while ((got = read(fd, block, sizeof(block))) > 0 && out->size < FILE_BYTES_MAX)
-		writer_raw(out, block, (size_t)got);
-	const int error = got < 0 ? -errno : got > 0 ? -EFBIG : 0;
-	close(fd);
-	writer_u8(out, '\0');
-	return error;
-}
-
 /* Returns false only if the file is missing. Any error, including that, goes to out->problem. */
 bool copy_options_read(const char *id, struct copy_options *out)
 {
@@ -352,7 +335,7 @@ bool copy_options_read(const char *id, struct copy_options *out)
 
 	*out = (struct copy_options){0};
 	snprintf(out->id, sizeof(out->id), "%s", id);
-	const int error = read_text(copy_options_file(id, file), &out->text);
+	const int error = read_settings(copy_options_file(id, file), &out->text);
 	if (error) {
 		copy_options_fail(out, "%s", strerror(-error));
 	} else {
