@@ -12,17 +12,29 @@
 /* The options whose values are keywords. */
 #define KEYWORDS "@(consistency|degraded|history|etcd_client_certs|owners)=*"
 
+bool option_list_take(const char **at, struct option_item *out)
+{
+	const char *first = *at + strspn(*at, ","), *end = first;
+	const char *equals = first + strcspn(first, ",=");
+
+	for (bool quoted = false; *end && (quoted || *end != ','); end++)
+		quoted ^= *end == '"' && (quoted || strchr(end + 1, '"'));
+	snprintf(out->name, sizeof(out->name), "%.*s", (int)(equals - first), first);
+	equals += *equals == '=';
+	out->text = (struct span){first, (size_t)(end - first)};
+	out->value = (struct span){equals, (size_t)(end - equals)};
+	*at = end + (*end != '\0');
+	return end > first;
+}
+
 char *option_list_next(char **rest)
 {
-	char *first = *rest, *at = first;
+	struct option_item o;
 
-	if (!first)
+	if (!option_list_take((const char **)rest, &o))
 		return NULL;
-	for (bool quoted = false; *at && (quoted || *at != ','); at++)
-		quoted ^= *at == '"' && (quoted || strchr(at + 1, '"'));
-	*rest = *at ? at + 1 : NULL;
-	*at = '\0';
-	return first;
+	((char *)o.text.data)[o.text.size] = '\0';
+	return (char *)o.text.data;
 }
 
 /* Moves a text to `to` without the blanks around it, and returns its new end. */
@@ -87,18 +99,13 @@ bool option_list_explain_retain(const char *list, char note[OPTION_NOTE_BYTES])
 
 bool option_list_get(const char *list, const char *name, char value[PATH_MAX])
 {
-	size_t name_size = strlen(name);
 	bool found = false;
 
-	for (const char *at = list; *at; at += strspn(at, ",")) {
-		size_t size = strcspn(at, ",");
-		if (strcspn(at, ",=") == name_size && strncmp(at, name, name_size) == 0) {
-			size_t skip = name_size + (size > name_size);
-			snprintf(value, PATH_MAX, "%.*s", (int)(size - skip), at + skip);
+	for (struct option_item o; option_list_take(&list, &o);)
+		if (strcmp(o.name, name) == 0) {
+			snprintf(value, PATH_MAX, "%.*s", (int)o.value.size, (char *)o.value.data);
 			found = true;
 		}
-		at += size;
-	}
 	return found;
 }
 
@@ -111,15 +118,17 @@ bool option_list_has(const char *list, const char *name)
 
 void option_list_remove(char *list, const char *name)
 {
-	for (char *at = list; *at;) {
-		char *next = at + strcspn(at, ",");
-		if (strcspn(at, ",=") != strlen(name) || strncmp(at, name, strlen(name)) != 0)
-			at = next + (*next != '\0');
-		else if (*next)
-			memmove(at, next + 1, strlen(next));
-		else
-			*(at -= at > list) = '\0'; /* The last option: cut at its comma. */
+	const char *at = list;
+	char *end = list;
+
+	for (struct option_item o; option_list_take(&at, &o);) {
+		if (strcmp(o.name, name) == 0)
+			continue;
+		if (end > list)
+			*end++ = ',';
+		end = (char *)memmove(end, o.text.data, o.text.size) + o.text.size;
 	}
+	*end = '\0';
 }
 
 void option_list_append(char *list, const char *options, size_t size)
@@ -135,24 +144,21 @@ void option_list_append(char *list, const char *options, size_t size)
  * noX). An option that already has the same value keeps its position. */
 static void merge_in_order(char *list, const char *given)
 {
-	char name[64], opposite[sizeof(name) + 2], current[PATH_MAX];
+	char opposite[80], current[PATH_MAX];
 
-	for (const char *at = given; *(at += strspn(at, ",")); at += strcspn(at, ",")) {
-		const size_t size = strcspn(at, ","), name_size = strcspn(at, ",=");
-		const size_t skip = name_size + (size > name_size);
-		snprintf(name, sizeof(name), "%.*s", (int)name_size, at);
-		if (strcmp(name, "ro") == 0 || strcmp(name, "rw") == 0)
-			snprintf(opposite, sizeof(opposite), "%s", name[1] == 'o' ? "rw" : "ro");
-		else if (strncmp(name, "no", 2) == 0)
-			snprintf(opposite, sizeof(opposite), "%s", name + 2);
+	for (struct option_item o; option_list_take(&given, &o);) {
+		if (strcmp(o.name, "ro") == 0 || strcmp(o.name, "rw") == 0)
+			snprintf(opposite, sizeof(opposite), "%s", o.name[1] == 'o' ? "rw" : "ro");
+		else if (strncmp(o.name, "no", 2) == 0)
+			snprintf(opposite, sizeof(opposite), "%s", o.name + 2);
 		else
-			snprintf(opposite, sizeof(opposite), "no%s", name);
+			snprintf(opposite, sizeof(opposite), "no%s", o.name);
 		option_list_remove(list, opposite);
-		if (option_list_get(list, name, current) &&
-		    span_equal(span_of_string(current), (struct span){at + skip, size - skip}))
+		if (option_list_get(list, o.name, current) &&
+		    span_equal(span_of_string(current), o.value))
 			continue;
-		option_list_remove(list, name);
-		option_list_append(list, at, size);
+		option_list_remove(list, o.name);
+		option_list_append(list, o.text.data, o.text.size);
 	}
 }
 

@@ -2,15 +2,23 @@
 #ifndef TALLY_CMD_LIB_OPTION_LIST_H
 #define TALLY_CMD_LIB_OPTION_LIST_H
 
+#include "base/codec.h"
+
 #include <limits.h>
-#include <stdbool.h>
-#include <stddef.h>
 
 #define NODE_OPTIONS_BYTES 16384
 #define OPTION_NOTE_BYTES 200
 
-/* Splits the first option off a list, like strsep(3) with a comma. As in mount(8), a comma between
- * double quotes belongs to the value. */
+struct option_item {
+	struct span text; /* All of NAME or NAME=VALUE. */
+	struct span value;
+	char name[64];
+};
+
+/* Takes the next option of a list, and advances *at past it. Returns false at the end. As in
+ * mount(8), a comma between double quotes belongs to the value. */
+bool option_list_take(const char **at, struct option_item *out);
+/* Does the same, but terminates the option in place, like strsep(3). Returns NULL at the end. */
 char *option_list_next(char **rest);
 /* Rewrites a typed list in place, without blanks around its names and values, and with names and
  * keywords in lower case. The functions below expect this form. */

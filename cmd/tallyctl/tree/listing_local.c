@@ -2,6 +2,7 @@
 #include "cmd/tallyctl/tree/listing.h"
 
 #include "base/assertion.h"
+#include "cmd/lib/option_list.h"
 #include "cmd/lib/quantity.h"
 #include "cmd/tallyctl/tree/local_walk.h"
 #include "store/health/report.h"
@@ -75,18 +76,16 @@ static int local_check_size(const struct local_tree *tree, const struct tree_ent
 {
 	struct overview v;
 	struct listing shared = {0};
-	char text[32], why[128];
+	char text[PATH_MAX], why[128];
 	uint64_t limit;
 
-	const char *option = ctl_overview(tree->ctl, &v)
-				     ? strstr(overview_self(&v)->report.options, "max_file=")
-				     : NULL;
-	if (!option || sscanf(option, "max_file=%31[^,]", text) != 1 ||
+	if (!ctl_overview(tree->ctl, &v) ||
+	    !option_list_get(overview_self(&v)->report.options, "max_file", text) ||
 	    quantity_size(text, &limit) != 0 || e->size <= limit)
 		return CTL_DONE;
 	int status = listing_fetch_now(tree->ctl, e->key, &shared);
-	snprintf(why, sizeof(why), "larger than max_file=%s: use --exclude, or raise that option",
-		 text);
+	snprintf(why, sizeof(why),
+		 "larger than max_file=%.32s: use --exclude, or raise that option", text);
 	if (status == CTL_DONE && (shared.count == 0 || shared.items[0].entry.size != e->size))
 		status = local_refuse(tree, e->key, why);
 	listing_free(&shared);

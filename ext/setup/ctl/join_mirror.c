@@ -81,20 +81,14 @@ static int fetch_key(struct mirror_join *j, struct error *why)
 /* Copies those of the cluster's options that concern the mount, and not Raft or writing. */
 static void inherit_options(const char *all, char out[JOIN_OPTIONS_BYTES])
 {
-	static const char wanted[] =
-		",timeout,rev_mark,inotify,acl,noacl,allow_other,noallow_other,"
-		"allow_suid,allow_dev,noexec,max_threads,max_read,";
-	char name[64];
+	static const char wanted[] = "timeout,rev_mark,inotify,acl,noacl,allow_other,noallow_other,"
+				     "allow_suid,allow_dev,noexec,max_threads,max_read";
 
 	out[0] = '\0';
-	for (const char *at = all; *at; at += strspn(at, ",")) {
-		const int size = (int)strcspn(at, ",");
-		snprintf(name, sizeof(name), ",%.*s,", (int)strcspn(at, ",="), at);
-		if (strstr(wanted, name))
+	for (struct option_item o; option_list_take(&all, &o);)
+		if (option_list_has(wanted, o.name))
 			snprintf(out + strlen(out), JOIN_OPTIONS_BYTES - strlen(out), "%s%.*s",
-				 out[0] ? "," : "", size, at);
-		at += size;
-	}
+				 out[0] ? "," : "", (int)o.text.size, (const char *)o.text.data);
 }
 
 /* Chooses and checks the mount point (the user's, or else the cluster's) and the service name. */

@@ -168,7 +168,7 @@ static int move_local_files_aside(struct setup *s)
 static void compose_options(struct setup *s, const char *own, const char *inherited)
 {
 	const char *given = s->given->mount_options;
-	char *list = s->config.options, key_file[NODE_FILE_BYTES], name[64];
+	char *list = s->config.options, key_file[NODE_FILE_BYTES];
 
 	snprintf(list, NODE_OPTIONS_BYTES, "name=%s,secret=%s", s->who.name,
 		 service_conf_path(&s->config, "key", key_file));
@@ -178,14 +178,11 @@ static void compose_options(struct setup *s, const char *own, const char *inheri
 	    (option_list_has(own, "mirror") || option_list_has(given, "mirror")))
 		option_list_remove(list, "name");
 	option_list_append(list, own, strlen(own));
-	for (const char *at = inherited; *at; at += strspn(at, ",")) {
-		size_t size = strcspn(at, ",");
-		snprintf(name, sizeof(name), "%.*s", (int)strcspn(at, ",="), at);
+	for (struct option_item o; option_list_take(&inherited, &o);) {
 		/* The daemon refuses etcd_root= without etcd=. */
-		bool applies = strcmp(name, "etcd_root") != 0 || option_list_has(given, "etcd");
-		if (applies && !option_list_has(given, name))
-			option_list_append(list, at, size);
-		at += size;
+		bool applies = strcmp(o.name, "etcd_root") != 0 || option_list_has(given, "etcd");
+		if (applies && !option_list_has(given, o.name))
+			option_list_append(list, o.text.data, o.text.size);
 	}
 	option_list_append(list, given, strlen(given));
 }

@@ -67,6 +67,20 @@ static void new_options_preserve_the_lines_of_the_operator(void **state)
 	assert_int_equal(service_conf_delete(&c), 0);
 }
 
+static void a_quoted_comma_stays_within_its_option(void **state)
+{
+	static char list[NODE_OPTIONS_BYTES] = "context=\"u:r:t:s0:c1,c2\",ro";
+	char value[PATH_MAX];
+
+	(void)state;
+	option_list_merge(list, "context=\"u:r:t:s0:c3,c4\"");
+	assert_string_equal(list, "ro,context=\"u:r:t:s0:c3,c4\"");
+	assert_true(option_list_get(list, "context", value));
+	assert_string_equal(value, "\"u:r:t:s0:c3,c4\"");
+	option_list_remove(list, "context");
+	assert_string_equal(list, "ro");
+}
+
 static void ordinary_forms_mean_the_same_before_and_after_a_rewrite(void **state)
 {
 	static const char *const forms[] = {
@@ -180,6 +194,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_new_configuration_has_comments_and_reads_back),
 		cmocka_unit_test(new_options_preserve_the_lines_of_the_operator),
+		cmocka_unit_test(a_quoted_comma_stays_within_its_option),
 		cmocka_unit_test(ordinary_forms_mean_the_same_before_and_after_a_rewrite),
 		cmocka_unit_test(a_line_that_systemd_would_misread_is_named),
 		cmocka_unit_test(any_written_value_reads_back),
