@@ -12,11 +12,11 @@
 #include "fs/fuse/mountpoint.h"
 #include "fs/fuse/subprocess.h"
 #include "fs/writeback/idle_timer.h"
+#include "store/command/blocking_op.h"
 #include "store/replica/unsaved_writer.h"
 
 #include <errno.h>
 #include <poll.h>
-#include <semaphore.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
@@ -148,34 +148,18 @@ static const struct keep_hooks hooks = {.request_begun = kept_request_begun,
 
 /* --- Waiting for the store --- */
 
-struct submission {
-	struct store_op op; /* This field must be first. */
-	sem_t *done;
-};
-
-static void submission_done(struct store_op *op)
-{
-	sem_post(((struct submission *)op)->done);
-}
-
 int kept_submit(struct fs *fs, const struct command *commands, size_t count)
 {
-	struct submission *all = xcalloc(count + 1, sizeof(*all));
-	sem_t done;
+	struct blocking_op *all = xcalloc(count + 1, sizeof(*all));
 	int error = 0;
 
-	sem_init(&done, 0, 0);
+	for (size_t i = 0; i < count; i++)
+		store_submit(fs->store, &commands[i], blocking_op_init(&all[i]));
 	for (size_t i = 0; i < count; i++) {
-		all[i] = (struct submission){.op.done = submission_done, .done = &done};
-		store_submit(fs->store, &commands[i], &all[i].op);
-	}
-	for (size_t ended = 0; ended < count;)
-		ended += sem_wait(&done) == 0;
-	for (size_t i = 0; i < count; i++) {
+		blocking_op_wait(&all[i], INT64_MAX);
 		error = error ? error : all[i].op.result.error;
 		record_done(&all[i].op.result.attr);
 	}
-	sem_destroy(&done);
 	free(all);
 	return error;
 }
@@ -183,14 +167,10 @@ int kept_submit(struct fs *fs, const struct command *commands, size_t count)
 /* Waits for a read barrier, which also waits until this node's unfinished saves are committed. */
 static int await_barrier(struct fs *fs)
 {
-	sem_t done;
-	struct submission barrier = {.op.done = submission_done, .done = &done};
+	struct blocking_op barrier;
 
-	sem_init(&done, 0, 0);
-	store_barrier(fs->store, &barrier.op);
-	while (sem_wait(&done) != 0)
-		;
-	sem_destroy(&done);
+	store_barrier(fs->store, blocking_op_init(&barrier));
+	blocking_op_wait(&barrier, INT64_MAX);
 	return barrier.op.result.error;
 }
 

@@ -3,22 +3,12 @@
 #include "store/endpoint/readiness.h"
 
 #include "base/clock.h"
+#include "store/command/blocking_op.h"
 
 #include <errno.h>
-#include <semaphore.h>
 #include <stdio.h>
 
 #define PROBE_TIMEOUT_NS NS_PER_S
-
-struct probe {
-	struct store_op op;
-	sem_t done;
-};
-
-static void readiness_read_done(struct store_op *op)
-{
-	sem_post(&((struct probe *)op)->done);
-}
 
 static bool readiness_started(struct readiness *r)
 {
@@ -57,12 +47,9 @@ bool readiness_evaluate(struct readiness *r, int probe_error, char why[STORE_HEA
 
 bool readiness_check(struct readiness *r, char why[STORE_HEALTH_BYTES])
 {
-	struct probe p = {.op.done = readiness_read_done};
+	struct blocking_op p;
 
-	sem_init(&p.done, 0, 0);
-	readiness_probe(r, &p.op);
-	while (sem_wait(&p.done) != 0)
-		;
-	sem_destroy(&p.done);
+	readiness_probe(r, blocking_op_init(&p));
+	blocking_op_wait(&p, INT64_MAX);
 	return readiness_evaluate(r, p.op.result.error, why);
 }

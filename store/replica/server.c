@@ -8,6 +8,7 @@
 #include "base/random.h"
 #include "base/shell_word.h"
 #include "store/mvcc/copy.h"
+#include "store/command/blocking_op.h"
 #include "store/datadir.h"
 #include "store/recovery/set_aside.h"
 #include "store/recovery/startup_check.h"
@@ -542,40 +543,6 @@ int store_open(const struct store_config *config, struct store **out, struct err
 	return rc;
 }
 
-/* An operation for which its caller blocks. */
-struct blocking_op {
-	struct store_op op;
-	pthread_mutex_t mutex;
-	pthread_cond_t over;
-	bool done;
-};
-
-static void on_blocking_op_done(struct store_op *op)
-{
-	struct blocking_op *w =
-		(struct blocking_op *)((char *)op - offsetof(struct blocking_op, op));
-	pthread_mutex_lock(&w->mutex);
-	w->done = true;
-	pthread_cond_signal(&w->over);
-	pthread_mutex_unlock(&w->mutex);
-}
-
-#define BLOCKING_OP_INIT                                                                           \
-	{                                                                                          \
-		.op.done = on_blocking_op_done, .mutex = PTHREAD_MUTEX_INITIALIZER,                \
-		.over = PTHREAD_COND_INITIALIZER                                                   \
-	}
-
-static void await_blocking_op(struct blocking_op *w)
-{
-	pthread_mutex_lock(&w->mutex);
-	while (!w->done)
-		pthread_cond_wait(&w->over, &w->mutex);
-	pthread_mutex_unlock(&w->mutex);
-	pthread_cond_destroy(&w->over);
-	pthread_mutex_destroy(&w->mutex);
-}
-
 /* Waits until the entries that the log records as committed are applied again. */
 static void await_replay(struct store *s)
 {
@@ -589,13 +556,13 @@ static void await_replay(struct store *s)
 /* Waits for the log to be replayed, so that no read after a crash sees files go back in time. */
 void store_settle(struct store *s)
 {
-	struct blocking_op w = BLOCKING_OP_INIT;
+	struct blocking_op w;
 	if (!s->alone) { /* A barrier would need other members. */
 		await_replay(s);
 		return;
 	}
-	store_barrier(s, &w.op);
-	await_blocking_op(&w);
+	store_barrier(s, blocking_op_init(&w));
+	blocking_op_wait(&w, INT64_MAX);
 }
 
 /* A leader that stops transfers its leadership first, to avoid an election. The wait is bounded,
@@ -617,13 +584,13 @@ static void transfer_leadership(struct store *s)
 static void hand_over_vote(struct store *s)
 {
 	struct member_request q = {.type = MEMBER_HAND_OVER};
-	struct blocking_op w = BLOCKING_OP_INIT;
+	struct blocking_op w;
 	if (!s->config.handover || s->mirror || !atomic_load(&s->is_started) ||
 	    store_cannot_follow(s))
 		return;
 	snprintf(q.target, sizeof(q.target), "%s", s->author_node);
-	store_member_request(s, &q, &w.op);
-	await_blocking_op(&w);
+	store_member_request(s, &q, blocking_op_init(&w));
+	blocking_op_wait(&w, INT64_MAX);
 	if (w.op.result.error == 0)
 		log_info("the other member continues alone until this node returns");
 	else if (w.op.result.error != -ENOENT)

@@ -7,12 +7,12 @@
 #include "base/clock.h"
 #include "base/random.h"
 #include "ext/mirror/tables/registry.h"
+#include "store/command/blocking_op.h"
 #include "store/members/member_request.h"
 #include "store/health/report.h"
 
 #include <errno.h>
 #include <poll.h>
-#include <semaphore.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -25,34 +25,22 @@
  * for the old member to count as down. */
 #define DOWN_WAIT_NS (OVERVIEW_DOWN_NS + NS_PER_S)
 
-struct waited_op {
-	struct store_op op;
-	sem_t done;
-};
-
-static void waited_op_done(struct store_op *op)
-{
-	sem_post(&((struct waited_op *)op)->done);
-}
-
 /* Runs the membership change `q`, or the command `c`, or a read barrier if both are NULL, and waits
  * for the result. On failure, `why` gets the reason. */
 static int run_and_wait(struct store *s, const struct member_request *q, const struct command *c,
 			char why[JOIN_WHY_BYTES])
 {
-	struct waited_op w = {.op.done = waited_op_done};
+	struct blocking_op w;
 	const struct writer *reply = &w.op.result.reply;
 
-	sem_init(&w.done, 0, 0);
+	blocking_op_init(&w);
 	if (q)
 		store_member_request(s, q, &w.op);
 	else if (c)
 		store_submit(s, c, &w.op);
 	else
 		store_barrier(s, &w.op);
-	while (sem_wait(&w.done) != 0)
-		;
-	sem_destroy(&w.done);
+	blocking_op_wait(&w, INT64_MAX);
 	if (w.op.result.error && reply->size > 0)
 		snprintf(why, JOIN_WHY_BYTES, "%.*s", (int)reply->size, (const char *)reply->data);
 	else if (w.op.result.error)
