@@ -88,6 +88,7 @@ struct store_config {
 	bool leased;  /* The node takes a read lease for a burst of reads (store_op.burst_ns). */
 	bool degraded_serial;  /* store_await_readable succeeds even without a quorum. */
 	bool owners_by_number; /* True with owners=numbers. */
+	bool owners_now;       /* True with owners=names-now. */
 	bool handover;         /* In a pair, store_stop gives up the vote of this node. */
 	/* The store calls this once if this node's disk or machine was rolled back to an earlier
 	 * state, and then stops replicating. The owner closes the store, which moves the data

@@ -237,9 +237,11 @@ static int set_history(struct options *o, const struct option_rule *r, const cha
 static int set_owners(struct options *o, const struct option_rule *r, const char *value,
 		      struct error *why)
 {
-	if (!value || (strcmp(value, "names") != 0 && strcmp(value, "numbers") != 0))
-		return option_reject(why, r->name, "must be names or numbers");
-	o->store.owners_by_number = strcmp(value, "numbers") == 0;
+	o->store.owners_by_number = value && strcmp(value, "numbers") == 0;
+	o->store.owners_now = value && strcmp(value, "names-now") == 0;
+	if (!value ||
+	    (strcmp(value, "names") != 0 && !o->store.owners_by_number && !o->store.owners_now))
+		return option_reject(why, r->name, "must be names, names-now or numbers");
 	return 0;
 }
 
@@ -444,7 +446,7 @@ const struct option_rule option_table[] = {
 	{"history", set_history, .preset = "users", .value = "users|all|off"},
 	{"app_group", set_app_group, AT(app_group), .preset = "tallyfs-apps", .value = "GROUP"},
 	{"owners", set_owners, .flags = OPTION_INHERITED, .preset = "names",
-	 .value = "names|numbers"},
+	 .value = "names|names-now|numbers"},
 	{"rev_mark", set_rev_mark, AT(rev_mark), OPTION_INHERITED},
 	{0},
 };

@@ -7,23 +7,21 @@
 
 #include <errno.h>
 #include <linux/fuse.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
 #define WAITERS_MAX 4096u
+#define SIGNAL_CHECK_NS (NS_PER_S / 10)
 
 struct waiter {
 	STAILQ_ENTRY(waiter) link;
 	owners_retry *retry;
 	void *ctx;
 	struct fuse_buf request;
-};
-
-struct interrupted {
-	uint64_t unique;
-	int64_t at_ns;
+	int64_t queued_ns, checked_ns;
 };
 
 /* The error for a request that the thread retries, if it would have to wait again. With -EINTR, it
@@ -127,29 +125,6 @@ static enum admittance refuse(struct fs *fs, const struct fuse_in_header *in, in
 	return ADMIT_REFUSED;
 }
 
-/* Returns when a request was interrupted, or 0. The caller holds the lock. */
-static int64_t interrupted_ns(const struct owners *o, uint64_t unique)
-{
-	const struct interrupted *all = (const void *)o->interrupts.data;
-
-	for (size_t i = 0; i < o->interrupts.size / sizeof(*all); i++)
-		if (all[i].unique == unique)
-			return all[i].at_ns;
-	return 0;
-}
-
-/* libfuse gets the interrupt too, and applies it if the request is admitted later. */
-static void note_interrupt(struct owners *o, const struct fuse_interrupt_in *in)
-{
-	const struct interrupted one = {in->unique, clock_mono_ns()};
-
-	pthread_mutex_lock(&o->lock);
-	if ((o->state != OWNERS_CURRENT || o->waiters_count > 0) &&
-	    o->interrupts.size < WAITERS_MAX * sizeof(one) && !interrupted_ns(o, one.unique))
-		writer_raw(&o->interrupts, &one, sizeof(one));
-	pthread_mutex_unlock(&o->lock);
-}
-
 /* The thread retries the queue after each wakeup, so a request can't be left behind. */
 enum admittance owners_admit(struct fs *fs, const struct fuse_buf *request, owners_retry *retry,
 			     void *ctx)
@@ -157,8 +132,6 @@ enum admittance owners_admit(struct fs *fs, const struct fuse_buf *request, owne
 	struct owners *o = fs->owners;
 	const struct fuse_in_header *in = request->mem;
 
-	if (in->opcode == FUSE_INTERRUPT)
-		note_interrupt(o, (const void *)(in + 1));
 	if (retry_error == -EINTR)
 		return refuse(fs, in, -EINTR);
 	if (!must_wait(fs, in)) {
@@ -173,6 +146,7 @@ enum admittance owners_admit(struct fs *fs, const struct fuse_buf *request, owne
 	if (!error) {
 		struct waiter *w = xmalloc(sizeof(*w) + request->size);
 		*w = (struct waiter){.retry = retry, .ctx = ctx, .request.size = request->size};
+		w->queued_ns = w->checked_ns = clock_mono_ns();
 		w->request.mem = memcpy(w + 1, request->mem, request->size);
 		STAILQ_INSERT_TAIL(&o->waiters, w, link);
 		o->waiters_count++;
@@ -202,40 +176,46 @@ void owners_enter(struct fs *fs, enum owners_state state, int error)
 
 	pthread_mutex_lock(&o->lock);
 	o->state = state;
-	if (o->waiters_count == 0)
-		writer_clear(&o->interrupts);
 	STAILQ_CONCAT(&all, &o->waiters);
 	o->waiters_count = 0;
 	pthread_mutex_unlock(&o->lock);
 	retry_all(fs, &all, error);
 }
 
-/* This follows the rules of fs/fuse/interrupt.h. The caller holds the lock. */
-static bool is_ended_by_signal(const struct owners *o, const struct fuse_in_header *in)
+/* libfuse can't pass on a FUSE_INTERRUPT for a request that it has not seen. So this polls for
+ * signals, by the rules of fs/fuse/interrupt.h, if the caller is visible to this daemon. */
+static bool is_ended_by_signal(struct waiter *w, int64_t now_ns)
 {
-	const int64_t at_ns = interrupted_ns(o, in->unique);
-	const enum interrupt interrupt = at_ns ? interrupt_of((pid_t)in->pid) : INTERRUPT_IGNORED;
+	const pid_t pid = (pid_t)((const struct fuse_in_header *)w->request.mem)->pid;
 
+	if (now_ns - w->checked_ns < SIGNAL_CHECK_NS || pid == 0 || kill(pid, 0) != 0)
+		return false;
+	w->checked_ns = now_ns;
+	const enum interrupt interrupt = interrupt_of(pid);
 	return interrupt == INTERRUPT_FATAL ||
-	       (interrupt == INTERRUPT_CAUGHT && clock_mono_ns() - at_ns >= INTERRUPT_GRACE_NS);
+	       (interrupt == INTERRUPT_CAUGHT && now_ns - w->queued_ns >= INTERRUPT_GRACE_NS);
 }
 
-void owners_end_interrupted(struct fs *fs)
+void owners_end_waiting(struct fs *fs, int64_t patience_ns)
 {
 	struct owners *o = fs->owners;
-	struct waiters all = STAILQ_HEAD_INITIALIZER(all), ended = STAILQ_HEAD_INITIALIZER(ended);
+	struct waiters all = STAILQ_HEAD_INITIALIZER(all), late = STAILQ_HEAD_INITIALIZER(late);
+	struct waiters interrupted = STAILQ_HEAD_INITIALIZER(interrupted);
+	const int64_t now_ns = clock_mono_ns();
 
 	pthread_mutex_lock(&o->lock);
 	STAILQ_CONCAT(&all, &o->waiters);
 	for (struct waiter *w; (w = STAILQ_FIRST(&all));) {
-		const bool ends = is_ended_by_signal(o, w->request.mem);
-		struct waiters *to = ends ? &ended : &o->waiters;
+		struct waiters *to = is_ended_by_signal(w, now_ns)          ? &interrupted
+				     : now_ns - w->queued_ns >= patience_ns ? &late
+									    : &o->waiters;
 		STAILQ_REMOVE_HEAD(&all, link);
 		STAILQ_INSERT_TAIL(to, w, link);
-		o->waiters_count -= ends;
+		o->waiters_count -= to != &o->waiters;
 	}
 	pthread_mutex_unlock(&o->lock);
-	retry_all(fs, &ended, -EINTR);
+	retry_all(fs, &interrupted, -EINTR);
+	retry_all(fs, &late, -ETIMEDOUT);
 }
 
 void owners_fail(struct fs *fs)
@@ -250,7 +230,6 @@ void owners_free(struct fs *fs)
 
 	for (struct waiter *w; (w = STAILQ_FIRST(&o->waiters)); free(w))
 		STAILQ_REMOVE_HEAD(&o->waiters, link);
-	writer_free(&o->interrupts);
 	close(o->inotify_fd);
 	close(o->wake_fd);
 	accounts_free(o->local);

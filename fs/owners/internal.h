@@ -2,8 +2,12 @@
 #ifndef TALLY_FS_OWNERS_INTERNAL_H
 #define TALLY_FS_OWNERS_INTERNAL_H
 
+#include "base/clock.h"
 #include "fs/owners/owners.h"
 #include "store/owners/node.h"
+
+/* The conversion waits this long for the other members to switch. */
+#define OWNERS_MEMBERS_NS (2 * NS_PER_S)
 
 /* Each state queues the requests of the previous one, and more. */
 enum owners_state {
@@ -39,16 +43,15 @@ struct owners {
 	/* If nonzero, requests get this error instead of being queued. */
 	atomic_int refusal;
 
-	pthread_mutex_t lock; /* Guards the queue and the interrupts. */
+	pthread_mutex_t lock; /* Guards the queue. */
 	STAILQ_HEAD(waiters, waiter) waiters;
 	unsigned waiters_count;
-	/* An array of struct interrupted. It is apart from the queue, because a FUSE_INTERRUPT can
-	 * arrive while its request is not in there yet, or is being retried. */
-	struct writer interrupts;
 
 	/* Only the thread uses the rest. */
 	struct accounts *local, *table;
-	bool has_map;
+	bool is_recorded;      /* True if the cluster has the accounts `local` as this member's. */
+	int64_t mixed_ns;      /* Since when the table shows a conversion in progress, or 0. */
+	int64_t committed_ns;  /* When the conversion has last committed open files. */
 	int64_t invalidate_ns; /* The time of the second invalidation, or 0. */
 	int logged_error;
 };
@@ -57,8 +60,9 @@ struct owners {
 
 /* Retries the queued requests in a new state. With `error`, those that can't proceed fail. */
 void owners_enter(struct fs *fs, enum owners_state state, int error);
-/* Fails the queued requests that a signal has interrupted. The thread calls it while it waits. */
-void owners_end_interrupted(struct fs *fs);
+/* Fails the queued requests that have a signal, or that have waited for `patience_ns`. The thread
+ * calls it while it waits. */
+void owners_end_waiting(struct fs *fs, int64_t patience_ns);
 /* Returns whether the store has another table than the one from which the map was made. */
 bool owners_table_changed(struct fs *fs);
 
@@ -75,8 +79,11 @@ bool account_files_may_block(const struct fs *fs);
 
 /* Loads the table, and installs the map for it and o->local. Returns 0 or a negative errno. */
 int owners_install(struct fs *fs);
-/* Binds the local names, and takes this member's part in a conversion. */
+/* Binds the local names, and takes this member's part in a conversion. Returns -EINPROGRESS if it
+ * must be called again soon, because the conversion waits for something. */
 int owners_update(struct fs *fs);
+/* Returns whether this node may make the cluster go by names. */
+bool owners_may_start(struct fs *fs);
 /* Treats a new map like a chown of every file by another machine. */
 void owners_invalidate(struct fs *fs);
 

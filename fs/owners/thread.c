@@ -17,7 +17,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#define STARTING_MS 20
+#define WAITING_MS 20
 #define RETRY_MS 200
 #define TIMER_MS 1000
 
@@ -29,6 +29,8 @@ static void read_accounts(struct owners *o)
 	account_files_watch(o);
 	struct accounts *local = passwd_read(passwd_paths, &whole);
 	if (whole || !o->local) {
+		o->is_recorded &= o->local && span_equal(span_of_writer(&local->bytes),
+							 span_of_writer(&o->local->bytes));
 		accounts_free(o->local);
 		o->local = local;
 	} else {
@@ -48,13 +50,16 @@ static void read_remote_accounts(struct fs *fs)
 	o->refusal = 0;
 }
 
-/* Brings the map up to date. Returns 0, or the error for the requests that can't proceed. */
+/* Brings the map up to date. Returns 0, -EINPROGRESS, or the error for the requests that can't
+ * proceed. */
 static int refresh(struct fs *fs)
 {
 	struct owners *o = fs->owners;
 	bool outdated = true;
 
-	if (o->watch == WATCH_TIMER) {
+	if (!o->table && !store_complete(fs->store)) /* Its table may be partial. */
+		return -EINPROGRESS;
+	if (o->watch == WATCH_TIMER && !o->mixed_ns) {
 		read_remote_accounts(fs);
 	} else if (!o->local || account_files_changed(o)) {
 		o->state = MAX(o->state, OWNERS_READING);
@@ -66,39 +71,37 @@ static int refresh(struct fs *fs)
 	return error ? error : owners_update(fs);
 }
 
-static void report(struct owners *o, int error)
+/* Lets the queued requests proceed, wait or fail, according to the result of `refresh`. */
+static void serve_queue(struct fs *fs, int error)
 {
-	if (error && error != o->logged_error && error != -ETIMEDOUT && error != -EINTR)
+	struct owners *o = fs->owners;
+	const bool is_silent = error == -ETIMEDOUT || error == -EINTR;
+
+	if (error == -EINPROGRESS) { /* They wait as for a read barrier, and for the members. */
+		const int64_t patience_ns =
+			fs->settings->timeout_ns + (o->mixed_ns ? OWNERS_MEMBERS_NS : 0);
+		owners_end_waiting(fs, store_cut_off(fs->store) ? 0 : patience_ns);
+		return;
+	}
+	if (error && error != o->logged_error && !is_silent)
 		log_warn("cannot record this machine's accounts in the cluster, so creating files "
 			 "and changing owners can fail: %s",
 			 strerror(-error));
 	o->logged_error = error;
-}
-
-/* Until the node has caught up, its table may be partial. Requests wait as for a read barrier. */
-static void await_store(struct fs *fs)
-{
-	struct owners *o = fs->owners;
-	int64_t end_ns = clock_mono_ns() + fs->settings->timeout_ns;
-
-	while (!store_complete(fs->store) && !o->stopping) {
-		poll(NULL, 0, STARTING_MS);
-		owners_end_interrupted(fs);
-		if (clock_mono_ns() < end_ns && !store_cut_off(fs->store))
-			continue;
-		owners_enter(fs, OWNERS_CLOSED, -ETIMEDOUT);
-		end_ns = clock_mono_ns() + fs->settings->timeout_ns;
-	}
+	if (!error)
+		owners_enter(fs, OWNERS_CURRENT, 0);
+	else
+		owners_enter(fs, o->table && !o->mixed_ns ? OWNERS_BINDING : OWNERS_CLOSED,
+			     error == -ETIMEDOUT ? error : -EIO);
 }
 
 static int sleep_ms(struct fs *fs, int error)
 {
 	const struct owners *o = fs->owners;
-	const bool may_start = fs->session && !store_mirror(fs->store) && o->table &&
-			       o->table->count == 0 &&
-			       store_owners_mode(fs->store) == OWNERS_BY_NAME;
 
-	if (error || may_start || o->invalidate_ns)
+	if (error == -EINPROGRESS)
+		return WAITING_MS;
+	if (error || o->invalidate_ns || (!o->table->start && owners_may_start(fs)))
 		return RETRY_MS;
 	return o->follows_table || o->watch != WATCH_INOTIFY ? TIMER_MS : -1;
 }
@@ -110,26 +113,18 @@ static void *run(void *ctx)
 	struct pollfd fds[] = {{.fd = o->wake_fd, .events = POLLIN}, {.events = POLLIN}};
 
 	o->tid = gettid();
-	await_store(fs);
 	while (!o->stopping) {
 		const int error = refresh(fs);
-		if (o->stopping)
-			break;
-		if (error == -EINTR && !store_cut_off(fs->store))
+		if (o->stopping || (error == -EINTR && !store_cut_off(fs->store)))
 			continue;
-		report(o, error);
-		ids_set_follower(o->wake_fd, o->table_stamp);
-		owners_enter(fs,
-			     !error       ? OWNERS_CURRENT
-			     : o->has_map ? OWNERS_BINDING
-					  : OWNERS_CLOSED,
-			     error == 0 || error == -ETIMEDOUT || error == -ENOSPC ? error : -EIO);
+		ids_set_follower(o->table ? o->wake_fd : -1, o->table_stamp);
+		serve_queue(fs, error);
 		/* A reply from the old map may have passed the first invalidation. */
 		if (o->invalidate_ns && clock_mono_ns() >= o->invalidate_ns) {
 			owners_invalidate(fs);
 			o->invalidate_ns = 0;
 		}
-		fds[1].fd = o->watch == WATCH_INOTIFY ? o->inotify_fd : -1;
+		fds[1].fd = o->table && o->watch == WATCH_INOTIFY ? o->inotify_fd : -1;
 		if (poll(fds, 2, sleep_ms(fs, error)) > 0 && fds[0].revents)
 			eventfd_read(o->wake_fd, &(eventfd_t){0});
 	}

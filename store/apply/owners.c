@@ -3,107 +3,102 @@
 #include "store/apply/commands.h"
 #include "store/apply/tree.h"
 #include "store/owners/convert.h"
-#include "store/owners/id_map.h"
 #include "store/owners/legacy.h"
 
 #include <errno.h>
-#include <string.h>
-#include <sys/param.h>
 
-static const struct span no_name = {"", 0};
-
-/* The table while a command extends it. The new entries go into p->accounts. */
-struct binding {
-	struct plan *p;
-	struct accounts *table;
-	uint64_t revision;
-};
-
-static int bind_name(struct binding *b, const struct account *a)
+/* The new entries of a command are in p->accounts. The old ones go behind them, so that a new entry
+ * replaces one of the same name, and the table only grows. */
+static void plan_table(struct plan *p, const struct accounts *table)
 {
-	const uint64_t spare = MAX(accounts_revision(b->table, ACCOUNT_LOST), ID_SPARE);
+	if (p->accounts.size > 0)
+		writer_raw(&p->accounts, table->bytes.data, table->bytes.size);
+}
+
+/* Returns the cluster ID of a name, or 0 if it has none because the table is full. */
+static uint64_t bind_name(struct plan *p, struct accounts *table, const struct account *a)
+{
+	const struct account *bound = accounts_find(table, a->kind, a->name);
+	const size_t size = table->bytes.size + p->accounts.size;
 	uint64_t id = a->number;
 
-	if (!id_is_translated(id) || a->name.size == 0)
+	if (bound || size >= ACCOUNTS_BYTES_MAX)
+		return bound ? bound->number : 0;
+	if (id_set_has(&table->numbers, a->kind, id))
+		id = table->spare + size / 4; /* The table never has the same size twice. */
+	id_set_add(&table->numbers, a->kind, id);
+	accounts_add(&p->accounts, a->kind, id, a->name);
+	return id;
+}
+
+static void dispute(struct plan *p, const struct accounts *table, enum account_kind kind,
+		    uint64_t id)
+{
+	const struct span name = {(uint8_t[]){(uint8_t)(id >> 8), (uint8_t)id}, 2};
+
+	if (id_is_translated(id) && !accounts_find(table, ACCOUNT_DISPUTED_USER + kind, name))
+		accounts_add(&p->accounts, ACCOUNT_DISPUTED_USER + kind, id, name);
+}
+
+static bool is_valid_name(const struct account *a)
+{
+	return a->kind <= ACCOUNT_GROUP && id_is_translated(a->number) && a->name.size > 0;
+}
+
+/* Records what a member's numbers mean, and which of them change. That is final from the start on,
+ * because any member may then convert files by it. */
+static int record_member(struct plan *p, struct accounts *table, const struct command *c,
+			 const struct accounts *local)
+{
+	const struct account *recorded = accounts_find(table, ACCOUNT_RECORDED, c->key2);
+
+	if (c->mode > OWNERS_BY_NUMBER || c->key2.size > ACCOUNT_NAME_MAX ||
+	    (table->start && !accounts_find(table, ACCOUNT_MEMBER, c->key2)))
 		return -EINVAL;
-	/* The table only grows, and so never has the same size twice. */
-	if (id_set_has(&b->table->numbers, a->kind, id))
-		id = spare + b->p->accounts.size / 4;
-	id_set_add(&b->table->numbers, a->kind, id);
-	accounts_add(&b->p->accounts, a->kind, id, a->name);
+	if (table->start && recorded)
+		return 0;
+	for (const struct account *a = local->all; a < local->all + local->count; a++) {
+		if (!is_valid_name(a))
+			return -EINVAL;
+		const uint64_t id = c->mode == OWNERS_BY_NAME ? bind_name(p, table, a) : a->number;
+		if (id != a->number) {
+			dispute(p, table, a->kind, a->number);
+			dispute(p, table, a->kind, id);
+		}
+	}
+	if (!recorded || recorded->number != c->mode)
+		accounts_add(&p->accounts, ACCOUNT_RECORDED, c->mode, c->key2);
+	p->recording = c;
 	return 0;
 }
 
-static int bind_missing(struct binding *b, const struct accounts *wanted)
+/* Adds a name, or a step of a member. The first list of members starts the table. */
+static int add_entry(struct plan *p, struct accounts *table, const struct account *a)
 {
-	const bool starts = b->table->count == 0;
-	int err = 0;
+	const bool starts = a->kind == ACCOUNT_MEMBER;
 
-	for (const struct account *a = wanted->all; a < wanted->all + wanted->count && !err; a++) {
-		if (a->kind > ACCOUNT_CONVERTED || (starts && a->kind != ACCOUNT_MEMBER))
-			err = -EINVAL;
-		else if (accounts_find(b->table, a->kind, a->name))
-			continue;
-		else if (a->kind <= ACCOUNT_GROUP)
-			err = bind_name(b, a);
-		else if (starts || a->kind == ACCOUNT_CONVERTED)
-			accounts_add(&b->p->accounts, a->kind, 0, a->name);
-	}
-	if (starts) {
-		accounts_add(&b->p->accounts, ACCOUNT_START, b->revision, no_name);
-		accounts_add(&b->p->accounts, ACCOUNT_SETTLED, b->revision, no_name);
-	}
-	/* Only new names are refused, so that a full table does not prevent the conversion. */
-	const bool binds = wanted->count > 0 && wanted->all[0].kind <= ACCOUNT_GROUP;
-	return !err && binds && b->p->accounts.size > ACCOUNTS_BYTES_MAX ? -ENOSPC : err;
-}
-
-static void dispute(struct binding *b, enum account_kind kind, uint64_t id)
-{
-	/* A repeated entry would let plan_settled shrink the table, and so reuse a spare ID. */
-	if (id > ID_LAST || id_set_has(&b->table->disputed, kind, id) ||
-	    accounts_find(b->table, ACCOUNT_DISPUTED_USER + kind, no_name))
-		return;
-	id_set_add(&b->table->disputed, kind, id);
-	accounts_add(&b->p->accounts, ACCOUNT_DISPUTED_USER + kind, id, no_name);
-}
-
-/* Records that a member stores cluster IDs from now on, and which of its numbers change. */
-static int switch_member(struct binding *b, const struct command *c, const struct accounts *local)
-{
-	if (!accounts_find(b->table, ACCOUNT_MEMBER, c->key2) || c->mode > OWNERS_BY_NUMBER ||
-	    (local->count > 0 && local->all[local->count - 1].kind > ACCOUNT_GROUP))
+	if (table->start && is_valid_name(a))
+		return bind_name(p, table, a) ? 0 : -ENOSPC;
+	if (a->kind < ACCOUNT_MEMBER || a->kind > ACCOUNT_CONVERTED || (!table->start && !starts))
 		return -EINVAL;
-	if (accounts_find(b->table, ACCOUNT_SWITCHED, c->key2))
-		return 0;
-	b->p->switched = c;
-	accounts_add(&b->p->accounts, ACCOUNT_SWITCHED, b->revision, c->key2);
-	if (c->mode == OWNERS_BY_NUMBER) {
-		dispute(b, ACCOUNT_USER, 0);
-		dispute(b, ACCOUNT_GROUP, 0);
-		return 0;
-	}
-	for (const struct account *a = local->all; a < local->all + local->count; a++) {
-		const struct account *bound = accounts_find(b->table, a->kind, a->name);
-		if (bound && bound->number != a->number) {
-			dispute(b, a->kind, a->number);
-			dispute(b, a->kind, bound->number);
-		}
-	}
+	if (starts ? !table->start : !accounts_find(table, a->kind, a->name))
+		accounts_add(&p->accounts, a->kind, mvcc_revision(p->m), a->name);
 	return 0;
 }
 
 int apply_accounts(struct plan *p, const struct command *c)
 {
-	struct binding b = {.p = p, .revision = mvcc_revision(p->m)};
-	struct accounts *list = accounts_decode(c->value);
-	int err = list && (list->count > 0 || c->key2.size > 0) ? 0 : -EINVAL;
+	struct accounts *table = NULL, *list = accounts_decode(c->value);
+	int err = list ? plan_check_read(p, accounts_load(p->m, &table)) : -EINVAL;
 
-	if (err == 0 && (err = plan_check_read(p, accounts_load(p->m, &b.table))) == 0) {
-		writer_raw(&p->accounts, b.table->bytes.data, b.table->bytes.size);
-		err = c->key2.size > 0 ? switch_member(&b, c, list) : bind_missing(&b, list);
-	}
-	accounts_free(b.table);
+	if (err == 0 && c->key2.size > 0)
+		err = record_member(p, table, c, list);
+	else
+		for (size_t i = 0; err == 0 && i < list->count; i++)
+			err = add_entry(p, table, &list->all[i]);
+	if (err == 0)
+		plan_table(p, table);
+	accounts_free(table);
 	accounts_free(list);
 	return err;
 }
@@ -114,12 +109,9 @@ static int plan_settled(struct plan *p)
 	struct accounts *table = NULL;
 	const int err = plan_check_read(p, accounts_load(p->m, &table));
 
-	for (size_t i = 0; err == 0 && i < table->count; i++) {
-		const struct account *a = &table->all[i];
-		accounts_add(&p->accounts, a->kind,
-			     a->kind == ACCOUNT_SETTLED ? mvcc_revision(p->m) + 1 : a->number,
-			     a->name);
-	}
+	accounts_add(&p->accounts, ACCOUNT_SETTLED, mvcc_revision(p->m) + 1, span_of_string(""));
+	if (err == 0)
+		plan_table(p, table);
 	accounts_free(table);
 	return err;
 }
@@ -161,25 +153,16 @@ int apply_convert_owners(struct plan *p, const struct command *c)
 
 void plan_commit_owners(struct plan *p)
 {
-	struct writer name = {0}, value = {0};
-
 	if (p->accounts.size > 0)
 		accounts_store(p->m, span_of_writer(&p->accounts));
-	if (!p->switched)
-		return;
-	writer_raw(&name, ACCOUNTS_OF_MEMBER, strlen(ACCOUNTS_OF_MEMBER));
-	writer_raw(&name, p->switched->key2.data, p->switched->key2.size);
-	writer_u8(&value, (uint8_t)p->switched->mode);
-	writer_raw(&value, p->switched->value.data, p->switched->value.size);
-	mvcc_put_meta(p->m, span_of_writer(&name), span_of_writer(&value));
-	writer_free(&name);
-	writer_free(&value);
+	if (p->recording)
+		accounts_store_member(p->m, p->recording->key2, p->recording->value);
 }
 
 /* A publish that began before the conversion has its IDs from that time too. */
 static int check_wanted(struct swap *s, const struct wanted *w, const struct accounts *table)
 {
-	const uint64_t settled = accounts_revision(table, ACCOUNT_SETTLED);
+	const uint64_t settled = table->settled;
 	struct record r = {0};
 
 	if (w->revision >= settled || swap_leaves(s, w))

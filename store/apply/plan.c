@@ -102,7 +102,7 @@ void plan_reset(struct plan *p)
 	p->compact_rev = 0;
 	p->cuts = (struct span){0};
 	writer_free(&p->accounts);
-	p->switched = NULL;
+	p->recording = NULL;
 	p->early.revision = 0;
 	p->budget = NULL;
 	p->cost = (struct plan_cost){0};

@@ -193,9 +193,9 @@ struct plan {
 	bool swap;            /* True for RENAME_EXCHANGE, where keys move in both directions. */
 	uint64_t compact_rev; /* The new compact revision, or 0 if the command does not compact. */
 	struct span cuts;     /* The list of a CUT, or else empty. */
-	struct writer accounts;         /* The new table of accounts, or nothing if it stays. */
-	const struct command *switched; /* The command, if it switches a member to cluster IDs. */
-	struct early_compaction early;  /* early.revision is 0, except in a COMPACT_EARLY. */
+	struct writer accounts;          /* The new table of accounts, or nothing if it stays. */
+	const struct command *recording; /* The command, if it records a member's accounts. */
+	struct early_compaction early;   /* early.revision is 0, except in a COMPACT_EARLY. */
 	/* The command, if it grants, renews or revokes a lease; else NULL. */
 	const struct command *lease;
 	uint64_t expires;           /* The lease that becomes expired and keeps its locks, or 0. */

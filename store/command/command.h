@@ -104,8 +104,8 @@ enum command_type {
 	 * -EALREADY if a draft needs an earlier revision. Needs format 10. */
 	COMMAND_CUT = 64,
 	/* Adds the list `value` to the table of accounts (store/owners/accounts.h), without a
-	 * revision. With `key2`, it records that this member stores cluster IDs from now on,
-	 * with its accounts in `value`, and its owners= in `mode`. Needs format 11. */
+	 * revision. With `key2`, it records that `value` has this member's accounts, and
+	 * `mode` its owners=. Needs format 11. */
 	COMMAND_ACCOUNTS = 65,
 	/* Gives the files in `value` cluster IDs (store/owners/convert.h). Needs format 11. */
 	COMMAND_CONVERT_OWNERS = 66,

@@ -19,7 +19,9 @@ void handler_accounts(struct store *s, const struct rpc_request *r, struct answe
 	out->head.count = store_owners_mode(s);
 	if (error)
 		answer_refuse(out, -EIO, "cannot read the table of accounts: %s", strerror(-error));
-	else if (store_translates(s, table))
+	else if (store_owners_are_mixed(s, table)) /* The client retries after this error. */
+		answer_refuse(out, -EBUSY, "the owners of files are being converted");
+	else if (table->start)
 		writer_raw(&out->text, table->bytes.data, table->bytes.size);
 	accounts_free(table);
 }
@@ -100,10 +102,10 @@ void handler_owner_survey(struct store *s, const struct rpc_request *r, struct a
 {
 	struct survey v = {.m = store_mvcc(s), .out = out};
 	struct writer members = {0};
-	uint64_t stamp = 0;
-	int error = accounts_stamp(v.m, &stamp);
+	struct accounts *table = NULL;
+	int error = accounts_load(v.m, &table);
 
-	if (stamp == 0 && !store_mirror(s) && store_owners_mode(s) == OWNERS_BY_NAME) {
+	if (!error && !table->start && !store_mirror(s) && store_owners_mode(s) == OWNERS_BY_NAME) {
 		store_list_members(s, &members);
 		v.members = accounts_decode(span_of_writer(&members));
 	}
@@ -111,6 +113,7 @@ void handler_owner_survey(struct store *s, const struct rpc_request *r, struct a
 		error = tree_each(v.m, span_of_string(""), r->key, MVCC_NEWEST, survey_record, &v);
 	if (error < 0)
 		answer_refuse(out, -EIO, "cannot read the owners of files: %s", strerror(-error));
+	accounts_free(table);
 	accounts_free(v.members);
 	writer_free(&members);
 }

@@ -6,11 +6,15 @@
 #include "base/crc32c.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #define TABLE_META "accounts"
 #define STAMP_META "accounts-stamp"
+#define EXPECTED_META "accounts-expected"
+#define MEMBER_META "accounts/"
+#define MEMBER_META_BYTES (sizeof(MEMBER_META) + ACCOUNT_NAME_MAX)
 #define ENTRY_BYTES_MIN 3u
 
 void id_set_add(struct id_set *s, enum account_kind kind, uint64_t id)
@@ -33,8 +37,6 @@ static int by_name(const void *a, const void *b)
 
 	if (x->kind != y->kind)
 		return x->kind < y->kind ? -1 : 1;
-	if (x->kind >= ACCOUNT_DISPUTED_USER) /* These have no name. */
-		return (x->number > y->number) - (x->number < y->number);
 	return span_compare(x->name, y->name);
 }
 
@@ -47,19 +49,27 @@ static int by_name_and_position(const void *a, const void *b)
 	return order ? order : (x > y) - (x < y);
 }
 
-static void note_number(struct accounts *a, const struct account *one)
+static void summarize(struct accounts *a, const struct account *one)
 {
-	const enum account_kind kind =
-		one->kind == ACCOUNT_DISPUTED_USER ? ACCOUNT_USER : ACCOUNT_GROUP;
-
-	if (one->kind <= ACCOUNT_GROUP)
+	if (one->kind <= ACCOUNT_GROUP) {
 		id_set_add(&a->numbers, one->kind, one->number);
-	else if (one->kind == ACCOUNT_LOST)
+	} else if (one->kind == ACCOUNT_MEMBER) {
+		a->start = a->settled = one->number;
+	} else if (one->kind == ACCOUNT_CONVERTED) {
+		a->is_converted = true;
+	} else if (one->kind == ACCOUNT_RECORDED && one->number == OWNERS_BY_NUMBER) {
+		memset(&a->disputed, 0xff, sizeof(a->disputed));
+		a->has_disputes = true;
+	} else if (one->kind == ACCOUNT_SETTLED) {
+		a->settled = one->number;
+	} else if (one->kind == ACCOUNT_LOST) {
 		memset(&a->numbers, 0xff, sizeof(a->numbers));
-	else if (one->kind >= ACCOUNT_DISPUTED_USER && one->number == 0)
-		memset(a->disputed.bits[kind], 0xff, sizeof(a->disputed.bits[kind]));
-	else if (one->kind >= ACCOUNT_DISPUTED_USER)
-		id_set_add(&a->disputed, kind, one->number);
+		a->start = 1;
+		a->spare = one->number;
+	} else if (one->kind >= ACCOUNT_DISPUTED_USER) {
+		id_set_add(&a->disputed, one->kind - ACCOUNT_DISPUTED_USER, one->number);
+		a->has_disputes = true;
+	}
 }
 
 struct accounts *accounts_decode(struct span list)
@@ -67,6 +77,7 @@ struct accounts *accounts_decode(struct span list)
 	struct accounts *a = xcalloc(1, sizeof(*a));
 	size_t count = 0;
 
+	a->spare = ID_SPARE;
 	writer_raw(&a->bytes, list.data, list.size);
 	a->all = xcalloc(list.size / ENTRY_BYTES_MIN + 1, sizeof(*a->all));
 	for (struct reader r = reader_over(a->bytes.data, list.size); reader_left(&r) > 0;) {
@@ -83,7 +94,7 @@ struct accounts *accounts_decode(struct span list)
 	for (size_t i = 0; i < count; i++) {
 		if (a->count > 0 && by_name(&a->all[a->count - 1], &a->all[i]) == 0)
 			continue;
-		note_number(a, &a->all[i]);
+		summarize(a, &a->all[i]);
 		a->all[a->count++] = a->all[i];
 	}
 	return a;
@@ -105,13 +116,6 @@ struct account *accounts_find(const struct accounts *a, enum account_kind kind, 
 	return bsearch(&key, a->all, a->count, sizeof(key), by_name);
 }
 
-uint64_t accounts_revision(const struct accounts *table, enum account_kind kind)
-{
-	const struct account *found = accounts_find(table, kind, (struct span){0});
-
-	return found ? found->number : 0;
-}
-
 bool accounts_all_members_have(const struct accounts *table, enum account_kind kind)
 {
 	for (const struct account *a = table->all; a < table->all + table->count; a++)
@@ -120,10 +124,12 @@ bool accounts_all_members_have(const struct accounts *table, enum account_kind k
 	return true;
 }
 
-bool accounts_translate_on(const struct accounts *table, const char *node)
+bool accounts_are_mixed(const struct accounts *table, struct span node, uint64_t revision)
 {
-	return table->count > 0 && (!accounts_find(table, ACCOUNT_MEMBER, span_of_string(node)) ||
-				    accounts_find(table, ACCOUNT_SWITCHED, span_of_string(node)));
+	if (accounts_find(table, ACCOUNT_MEMBER, node))
+		return !accounts_find(table, ACCOUNT_CONVERTED, node);
+	return table->start && table->has_disputes &&
+	       (!table->is_converted || revision < table->settled);
 }
 
 void accounts_missing(const struct accounts *table, const struct accounts *wanted,
@@ -131,32 +137,50 @@ void accounts_missing(const struct accounts *table, const struct accounts *wante
 {
 	for (const struct account *a = wanted->all; a < wanted->all + wanted->count; a++)
 		if (out->size < ACCOUNTS_COMMAND_BYTES_MAX &&
-		    !accounts_find(table, a->kind, a->name))
+		    !(table && accounts_find(table, a->kind, a->name)))
 			accounts_add(out, a->kind, a->number, a->name);
 }
 
-int accounts_read_meta(struct mvcc *m, const char *name, struct writer *out)
+/* Gets the number that a metadata value holds, or 0 if there is none. */
+static int load_number(struct mvcc *m, const char *name, uint64_t *out)
 {
 	void *value = NULL;
 	size_t size = 0;
 	const int error = mvcc_get_meta(m, span_of_string(name), &value, &size);
+	struct reader r = reader_over(value, size);
 
-	writer_raw(out, value, size);
+	*out = reader_u64(&r);
 	free(value);
 	return error == -ENOENT ? 0 : error;
 }
 
+static void store_number(struct mvcc *m, const char *name, uint64_t number)
+{
+	struct writer value = {0};
+
+	writer_u64(&value, number);
+	mvcc_put_meta(m, span_of_string(name), span_of_writer(&value));
+	writer_free(&value);
+}
+
+static int load_list(struct mvcc *m, struct span name, struct accounts **out)
+{
+	void *value = NULL;
+	size_t size = 0;
+	const int error = mvcc_get_meta(m, name, &value, &size);
+
+	if (error && error != -ENOENT)
+		return error;
+	struct accounts *list = accounts_decode((struct span){value, size});
+	free(value);
+	if (list)
+		*out = list;
+	return list ? 0 : -EBADMSG;
+}
+
 int accounts_load(struct mvcc *m, struct accounts **out)
 {
-	struct writer bytes = {0};
-	const int error = accounts_read_meta(m, TABLE_META, &bytes);
-	struct accounts *table = error ? NULL : accounts_decode(span_of_writer(&bytes));
-
-	writer_free(&bytes);
-	if (!table)
-		return error ? error : -EBADMSG;
-	*out = table;
-	return 0;
+	return load_list(m, span_of_string(TABLE_META), out);
 }
 
 uint64_t accounts_stamp_of(struct span table)
@@ -166,22 +190,42 @@ uint64_t accounts_stamp_of(struct span table)
 
 void accounts_store(struct mvcc *m, struct span table)
 {
-	struct writer stamp = {0};
-
-	writer_u64(&stamp, accounts_stamp_of(table));
 	mvcc_put_meta(m, span_of_string(TABLE_META), table);
-	mvcc_put_meta(m, span_of_string(STAMP_META), span_of_writer(&stamp));
-	writer_free(&stamp);
+	store_number(m, STAMP_META, accounts_stamp_of(table));
 }
 
 int accounts_stamp(struct mvcc *m, uint64_t *out)
 {
-	struct writer bytes = {0};
-	const int error = accounts_read_meta(m, STAMP_META, &bytes);
-	struct reader r = reader_over(bytes.data, bytes.size);
+	return load_number(m, STAMP_META, out);
+}
 
-	if (!error)
-		*out = reader_u64(&r);
-	writer_free(&bytes);
-	return error;
+static struct span member_meta(struct span member, char name[MEMBER_META_BYTES])
+{
+	snprintf(name, MEMBER_META_BYTES, MEMBER_META "%.*s", (int)member.size,
+		 (const char *)member.data);
+	return span_of_string(name);
+}
+
+int accounts_load_member(struct mvcc *m, struct span member, struct accounts **out)
+{
+	return load_list(m, member_meta(member, (char[MEMBER_META_BYTES]){0}), out);
+}
+
+void accounts_store_member(struct mvcc *m, struct span member, struct span list)
+{
+	mvcc_put_meta(m, member_meta(member, (char[MEMBER_META_BYTES]){0}), list);
+}
+
+void accounts_expect_members(struct mvcc *m, uint8_t count)
+{
+	if (count > 1 && count > accounts_expected_members(m))
+		store_number(m, EXPECTED_META, count);
+}
+
+uint8_t accounts_expected_members(struct mvcc *m)
+{
+	uint64_t count;
+
+	load_number(m, EXPECTED_META, &count);
+	return (uint8_t)count;
 }

@@ -1,8 +1,8 @@
 /* accounts.h: lists of accounts, and the replicated table that binds their names to cluster IDs.
  *
  * Records, commands and ACLs hold "cluster IDs" instead of a machine's user and group IDs. The
- * table gives each name one for good. It is empty until the cluster starts to go by names, and
- * also records the conversion of the numbers that were stored before (README.md).
+ * table gives each name one for good. It also records the conversion of the numbers that were
+ * stored before the cluster started to go by names (README.md).
  *
  * A list is a sequence of: u8 kind, varint number, varint length, the name. */
 #ifndef TALLY_STORE_OWNERS_ACCOUNTS_H
@@ -31,21 +31,22 @@
 #define ID_AFTER_LOSS 2105000000u
 #define ID_AFTER_LOSS_COUNT 40000000u
 
+enum owners_mode { OWNERS_BY_NAME, OWNERS_BY_NUMBER };
+
 enum account_kind {
 	ACCOUNT_USER,
 	ACCOUNT_GROUP,
-	/* The cluster had the member `name` when it started to go by names. */
-	ACCOUNT_MEMBER,
-	/* The member `name` has completed its search for numbers to convert. */
-	ACCOUNT_CONVERTED,
+	/* The steps of the member `name`. Apply sets `number` to the current revision. */
+	ACCOUNT_MEMBER,    /* It was a member when the cluster started to go by names. */
+	ACCOUNT_SWITCHED,  /* It stores no more local IDs. */
+	ACCOUNT_CONVERTED, /* It has completed its search for numbers to convert. */
 	/* Only apply adds the remaining kinds. */
-	ACCOUNT_SWITCHED, /* The member `name` stored local IDs up to the revision `number`. */
-	ACCOUNT_START,    /* The cluster started to go by names after the revision `number`. */
-	ACCOUNT_SETTLED,  /* From the revision `number` on, all files have cluster IDs. */
+	ACCOUNT_RECORDED, /* The accounts of the member `name` are known. `number` is its mode. */
+	ACCOUNT_SETTLED,  /* The last conversion so far has made the revision `number`. */
 	/* An earlier table is lost, so any ID may be taken. Spare IDs begin at `number`. */
 	ACCOUNT_LOST,
-	/* The members meant different accounts by the user or group ID `number`, or by all IDs if
-	 * that is 0. */
+	/* The members meant different accounts by the user or group ID `number`. The name is
+	 * that number too, in two bytes. */
 	ACCOUNT_DISPUTED_USER,
 	ACCOUNT_DISPUTED_GROUP,
 	ACCOUNT_KINDS
@@ -80,7 +81,13 @@ struct accounts {
 	struct account *all; /* Sorted by kind and name. The names point into `bytes`. */
 	size_t count;
 	struct id_set numbers; /* The numbers of the users and groups. */
+	/* The rest summarizes a table. */
 	struct id_set disputed;
+	bool has_disputes;
+	bool is_converted; /* True once a member has completed a conversion. */
+	uint64_t start;    /* The revision at which the cluster started to go by names, or 0. */
+	uint64_t settled;  /* From this revision on, all files have cluster IDs. */
+	uint64_t spare;    /* The spare IDs begin here. */
 };
 
 void accounts_add(struct writer *list, enum account_kind kind, uint64_t number, struct span name);
@@ -89,13 +96,13 @@ struct accounts *accounts_decode(struct span list);
 void accounts_free(struct accounts *a); /* `a` may be NULL. */
 /* Returns the entry for a name, or NULL. */
 struct account *accounts_find(const struct accounts *a, enum account_kind kind, struct span name);
-/* Returns the number of ACCOUNT_START, ACCOUNT_SETTLED or ACCOUNT_LOST, or 0 if there is none. */
-uint64_t accounts_revision(const struct accounts *table, enum account_kind kind);
 /* Returns whether each ACCOUNT_MEMBER also has an entry of this kind. */
 bool accounts_all_members_have(const struct accounts *table, enum account_kind kind);
-/* Returns whether a node stores cluster IDs, and not its local ones. */
-bool accounts_translate_on(const struct accounts *table, const char *node);
-/* Appends as many entries of `wanted` whose names `table` lacks as fit into one command. */
+/* Returns whether the files of a node at `revision` may still mix old numbers and cluster IDs. The
+ * node must then use neither. */
+bool accounts_are_mixed(const struct accounts *table, struct span node, uint64_t revision);
+/* Appends as many entries of `wanted` as fit into one command, except those that `table` has.
+ * `table` may be NULL. */
 void accounts_missing(const struct accounts *table, const struct accounts *wanted,
 		      struct writer *out);
 
@@ -108,10 +115,14 @@ uint64_t accounts_stamp_of(struct span table);
 /* Gets the stamp of a store's table, without reading the table. Returns an error of mvcc.h. */
 int accounts_stamp(struct mvcc *m, uint64_t *out);
 
-/* The metadata value with this prefix and a member's name has what that member's numbers meant
- * before it switched: u8 1 for owners=numbers or else 0, and the list of its accounts. */
-#define ACCOUNTS_OF_MEMBER "accounts/"
-/* Appends a metadata value to `out`, if it exists. Returns 0 or an error of mvcc.h. */
-int accounts_read_meta(struct mvcc *m, const char *name, struct writer *out);
+/* These read and store the accounts of a member with ACCOUNT_RECORDED, like the table. */
+int accounts_load_member(struct mvcc *m, struct span member, struct accounts **out);
+void accounts_store_member(struct mvcc *m, struct span member, struct span list);
+
+/* Notes that a restore or recovery has left only one of `count` members. The others' numbers mean
+ * nothing without their accounts, so the conversion waits until there are that many again. */
+void accounts_expect_members(struct mvcc *m, uint8_t count);
+/* Returns the highest such count, or 0. */
+uint8_t accounts_expected_members(struct mvcc *m);
 
 #endif

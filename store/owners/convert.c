@@ -1,6 +1,6 @@
-/* convert.c: each member has recorded its accounts when it switched, so any member can tell what a
- * number meant to the one that set it. All IDs of a file change in one step. Otherwise the entries
- * of an ACL that two members have set could not be told apart. */
+/* convert.c: all members have recorded their accounts before the start, so any of them can tell
+ * what a number meant to the one that set it, even if that is down. All IDs of a file change in one
+ * step. Otherwise the entries of an ACL that two members have set could not be told apart. */
 #include "store/owners/convert.h"
 
 #include "base/crc32c.h"
@@ -9,25 +9,22 @@
 #include "store/owners/id_map.h"
 #include "store/owners/legacy.h"
 
-#include <errno.h>
-#include <stdio.h>
-#include <string.h>
 #include <sys/stat.h>
 
 #define BATCH_NAMES_MAX 256u
 #define BATCH_BYTES_MAX (128u << 10)
 
-struct switched {
-	const struct account *entry;
+struct writing_member {
+	struct span name;
+	uint64_t switched; /* Its changes up to this revision have local IDs. */
 	struct id_map *map;
 };
 
 struct conversion {
 	struct mvcc *m;
 	const struct accounts *table;
-	struct switched members[STORE_MEMBERS_MAX];
+	struct writing_member members[STORE_MEMBERS_MAX];
 	size_t members_count;
-	bool repeated; /* True if another member has completed a conversion. */
 	struct writer batch;
 	uint32_t batch_names;
 	struct writer next_key;
@@ -46,22 +43,23 @@ uint32_t convert_checksum(const struct record *r)
 	return sum;
 }
 
-static int load_member(struct conversion *v, const struct account *entry)
+/* Only a new cluster can have a member that has not recorded its accounts yet. */
+static int load_member(struct conversion *v, struct span name)
 {
-	char name[sizeof(ACCOUNTS_OF_MEMBER) + ACCOUNT_NAME_MAX];
-	struct writer value = {0};
+	const struct account *recorded = accounts_find(v->table, ACCOUNT_RECORDED, name);
+	const struct account *switched = accounts_find(v->table, ACCOUNT_SWITCHED, name);
+	struct accounts *local;
 
-	snprintf(name, sizeof(name), ACCOUNTS_OF_MEMBER "%.*s", (int)entry->name.size,
-		 (const char *)entry->name.data);
-	const int error = accounts_read_meta(v->m, name, &value);
-	struct accounts *local =
-		value.size ? accounts_decode(span_suffix(span_of_writer(&value), 1)) : NULL;
-	if (local && v->members_count < STORE_MEMBERS_MAX)
-		v->members[v->members_count++] =
-			(struct switched){entry, id_map_new(v->table, local, value.data[0])};
+	if (!recorded || v->members_count == STORE_MEMBERS_MAX)
+		return 0;
+	const int error = accounts_load_member(v->m, name, &local);
+	if (error)
+		return error;
+	v->members[v->members_count++] =
+		(struct writing_member){name, switched ? switched->number : UINT64_MAX,
+					id_map_new(v->table, local, recorded->number)};
 	accounts_free(local);
-	writer_free(&value);
-	return error;
+	return 0;
 }
 
 /* Without a known writer, a number goes to the only account that the members mean by it. */
@@ -69,7 +67,7 @@ static uint32_t guess_id(struct conversion *v, const struct id_place *at)
 {
 	uint32_t meant = 0;
 
-	for (const struct switched *s = v->members; s < v->members + v->members_count; s++) {
+	for (const struct writing_member *s = v->members; s < v->members + v->members_count; s++) {
 		if (!id_map_has_name(s->map, at->kind, at->id))
 			continue;
 		const uint32_t id = id_map_to_cluster(s->map, at->kind, at->id);
@@ -87,13 +85,13 @@ static uint32_t decide_id(struct conversion *v, const struct id_place *at,
 {
 	if (origin->converted)
 		return at->id;
-	for (const struct switched *s = v->members; s < v->members + v->members_count; s++)
-		if (span_is(s->entry->name, origin->node))
-			return origin->revision <= s->entry->number
+	for (const struct writing_member *s = v->members; s < v->members + v->members_count; s++)
+		if (span_is(s->name, origin->node))
+			return origin->revision <= s->switched
 				       ? id_map_to_cluster(s->map, at->kind, at->id)
 				       : at->id;
 	/* The first conversion may have known a writer that has been compacted since. */
-	if (v->repeated || origin->revision > accounts_revision(v->table, ACCOUNT_START))
+	if (v->table->is_converted || origin->revision > v->table->start)
 		return at->id;
 	return guess_id(v, at);
 }
@@ -187,16 +185,12 @@ int convert_files(struct mvcc *m, const struct accounts *table, convert_submit *
 		  struct convert_counts *out)
 {
 	struct conversion v = {.m = m, .table = table};
-	bool disputes = false;
 	int error = 0;
 
-	for (const struct account *a = table->all; a < table->all + table->count && !error; a++) {
-		v.repeated |= a->kind == ACCOUNT_CONVERTED;
-		disputes |= a->kind >= ACCOUNT_DISPUTED_USER;
-		if (a->kind == ACCOUNT_SWITCHED)
-			error = load_member(&v, a);
-	}
-	if (!error && disputes)
+	for (const struct account *a = table->all; a < table->all + table->count && !error; a++)
+		if (a->kind == ACCOUNT_MEMBER)
+			error = load_member(&v, a->name);
+	if (!error && table->has_disputes)
 		error = convert_batches(&v, submit, ctx);
 	for (size_t i = 0; i < v.members_count; i++)
 		id_map_free(v.members[i].map);

@@ -83,13 +83,13 @@ struct id_map *id_map_new(const struct accounts *table, const struct accounts *l
 {
 	struct id_map *m = xcalloc(1, sizeof(*m));
 
-	m->numbered = mode == OWNERS_BY_NUMBER && table->count > 0;
+	m->numbered = mode == OWNERS_BY_NUMBER && table->start;
 	m->named = local->numbers;
 	m->disputed = table->disputed;
-	m->settled = accounts_revision(table, ACCOUNT_SETTLED);
+	m->settled = table->settled;
 	for (int i = TO_CLUSTER; i <= TO_LOCAL; i++)
 		m->pairs[i] = xcalloc(3 * local->count + 1, sizeof(struct pair));
-	if (mode == OWNERS_BY_NAME)
+	if (mode == OWNERS_BY_NAME && table->start)
 		add_accounts(m, table, local);
 	for (int i = TO_CLUSTER; i <= TO_LOCAL; i++)
 		qsort(m->pairs[i], m->count, sizeof(struct pair), by_from);

@@ -7,11 +7,10 @@
 
 #include "store/owners/accounts.h"
 
-enum owners_mode { OWNERS_BY_NAME, OWNERS_BY_NUMBER };
-
 struct id_map;
 
-/* Makes the map of a machine with the accounts `local`. An empty table translates nothing. */
+/* Makes the map of a machine with the accounts `local`. Before the start of the table, it
+ * translates nothing. */
 struct id_map *id_map_new(const struct accounts *table, const struct accounts *local,
 			  enum owners_mode mode);
 void id_map_free(struct id_map *m); /* `m` may be NULL. */

@@ -12,12 +12,13 @@ struct store;
 /* Returns the name under which the history records this node's changes. */
 const char *store_node_name(const struct store *s);
 enum owners_mode store_owners_mode(const struct store *s);
-/* Returns whether this node translates IDs, given its table. */
-bool store_translates(struct store *s, const struct accounts *table);
+/* Returns accounts_are_mixed for this node and its table. */
+bool store_owners_are_mixed(struct store *s, const struct accounts *table);
 /* Appends an ACCOUNT_MEMBER for each member. */
 void store_list_members(struct store *s, struct writer *list);
 /* Returns true if the cluster can't start to go by names yet, and describes what it waits for. */
-bool store_owners_must_wait(struct store *s, char obstacle[OWNERS_OBSTACLE_BYTES]);
+bool store_owners_must_wait(struct store *s, const struct accounts *table,
+			    char obstacle[OWNERS_OBSTACLE_BYTES]);
 /* Appends the line "owners" of @status. */
 void store_owners_status(struct store *s, struct writer *out);
 

@@ -266,6 +266,7 @@ static int survivor_form_cluster(struct survivor *s)
 		.id = me->id, .added = me->id, .flags = MEMBER_VOTES, .who = me->first[0]};
 	struct raft_members raft = members_raft(&alone, &context);
 	raft_members_encode(&bytes, &raft);
+	store_forget_members(s->store);
 	mvcc_adopt(s->store, me->cluster_id);
 	bool applied = apply_members(s->apply, index, mvcc_applied_term(s->store) + 1,
 				     span_of_writer(&bytes));

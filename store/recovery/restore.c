@@ -8,6 +8,9 @@
 #include "base/random.h"
 #include "store/members/identity.h"
 #include "store/snapshot/backup_file.h"
+#include "store/apply/apply.h"
+#include "store/members/members.h"
+#include "store/owners/accounts.h"
 #include "store/mvcc/leap.h"
 #include "store/tables/early_compaction.h"
 
@@ -16,6 +19,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -45,13 +49,13 @@ static bool meta_has_prefix(struct span name, const char *prefix)
 
 /* Selects the metadata to restore. The records that detect duplicate commands are dropped, because
  * a new node may reuse an old name and number its commands from 1. So is what belongs to the old
- * cluster: its members, its processes' locks, O_EXCL name reservations and writes that wait for a
- * last close (held saves), and the record of its last compaction for lack of space. */
+ * cluster: its processes' locks, O_EXCL name reservations and writes that wait for a last close
+ * (held saves), and the record of its last compaction for lack of space. */
 static bool restores_meta(struct span name)
 {
 	return !meta_has_prefix(name, "session/") && !meta_has_prefix(name, "reserve/") &&
-	       !meta_has_prefix(name, "lock/") && !meta_has_prefix(name, "members") &&
-	       !meta_has_prefix(name, "hold/") && !meta_has_prefix(name, EARLY_COMPACTION_META);
+	       !meta_has_prefix(name, "lock/") && !meta_has_prefix(name, "hold/") &&
+	       !meta_has_prefix(name, EARLY_COMPACTION_META);
 }
 
 /* Removes the temporary directory of a failed or interrupted restore. */
@@ -131,6 +135,25 @@ static int load_file_chunks(struct loading *r)
 	return rc < 0 ? error_fail(r->why, rc, "%s: %s", r->store, strerror(-rc)) : 0;
 }
 
+void store_forget_members(struct mvcc *m)
+{
+	const struct span name = span_of_string(APPLY_MEMBERS);
+	struct raft_members raft;
+	struct members members;
+	void *value;
+	size_t size;
+
+	if (mvcc_get_meta(m, name, &value, &size) != 0)
+		return;
+	mvcc_begin(m, mvcc_applied(m), mvcc_applied_term(m));
+	if (raft_members_decode((struct span){value, size}, &raft) == 0 &&
+	    members_decode(&raft, &members) == 0)
+		accounts_expect_members(m, (uint8_t)members.count);
+	mvcc_put_meta(m, name, (struct span){0});
+	mvcc_end(m, 0);
+	free(value);
+}
+
 /* Raises the restored store's revision by a large step (mvcc_leap), so that it does not reuse
  * revision numbers that the old cluster issued after the snapshot. */
 static int leap_ahead(const char *store, struct restored *out, struct error *why)
@@ -142,6 +165,7 @@ static int leap_ahead(const char *store, struct restored *out, struct error *why
 		return rc;
 	/* A full disk must fail the restore, and not make it wait. */
 	mvcc_stop_waiting(m);
+	store_forget_members(m);
 	if ((rc = mvcc_leap(m, clock_wall_ns())) == 0)
 		rc = mvcc_flush(m);
 	out->revision = mvcc_revision(m);

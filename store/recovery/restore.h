@@ -37,4 +37,9 @@ int store_create(const char *data,
 		 int (*fill)(void *ctx, const char *store, struct restored *out, struct error *why),
 		 void *ctx, struct restored *out, struct error *why);
 
+struct mvcc;
+/* Deletes the list of members from the store of a new cluster, and notes their number for the
+ * conversion of owners. The caller flushes the store. */
+void store_forget_members(struct mvcc *m);
+
 #endif

@@ -1,13 +1,11 @@
 /* owners_io.c: decides when a cluster may start to go by names (store/owners/node.h). */
 #include "store/apply/apply.h"
 #include "store/ext.h"
-#include "store/health/report.h"
 #include "store/owners/node.h"
 #include "store/replica/internal.h"
 #include "store/tables/draft.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 const char *store_node_name(const struct store *s)
 {
@@ -19,9 +17,10 @@ enum owners_mode store_owners_mode(const struct store *s)
 	return s->config.owners_by_number ? OWNERS_BY_NUMBER : OWNERS_BY_NAME;
 }
 
-bool store_translates(struct store *s, const struct accounts *table)
+bool store_owners_are_mixed(struct store *s, const struct accounts *table)
 {
-	return s->mirror ? table->count > 0 : accounts_translate_on(table, s->author_node);
+	return accounts_are_mixed(table, span_of_string(s->mirror ? "" : s->author_node),
+				  mvcc_revision(s->mvcc));
 }
 
 void store_list_members(struct store *s, struct writer *list)
@@ -35,34 +34,42 @@ void store_list_members(struct store *s, struct writer *list)
 	pthread_mutex_unlock(&s->status.mutex);
 }
 
-/* A member that this node has not heard since its start does not count as up. */
-static bool all_members_are_up(struct store *s)
+/* Returns the number of members, or 0 unless all have recorded their accounts. */
+static unsigned count_recorded_members(struct store *s, const struct accounts *table)
 {
-	struct overview *v = store_overview(s);
-	bool up = true;
+	const struct members *members = &s->status.cluster.members;
 
-	for (unsigned i = 0; i < v->count; i++)
-		up &= overview_is_up(&v->members[i]);
-	free(v);
-	return up;
+	pthread_mutex_lock(&s->status.mutex);
+	unsigned count = members->count;
+	for (uint32_t i = 0; i < members->count; i++)
+		if (!accounts_find(table, ACCOUNT_RECORDED,
+				   span_of_string(members->table[i].who.name)))
+			count = 0;
+	pthread_mutex_unlock(&s->status.mutex);
+	return count;
 }
 
-bool store_owners_must_wait(struct store *s, char obstacle[OWNERS_OBSTACLE_BYTES])
+bool store_owners_must_wait(struct store *s, const struct accounts *table,
+			    char obstacle[OWNERS_OBSTACLE_BYTES])
 {
+	const unsigned recorded = count_recorded_members(s, table);
+	const unsigned expected = s->config.owners_now ? 0 : accounts_expected_members(s->mvcc);
 	char mirror[STORE_NAME_MAX];
 
 	obstacle[0] = '\0';
 	if (store_format(s) < FORMAT_OWNER_NAMES)
 		snprintf(obstacle, OWNERS_OBSTACLE_BYTES, "all members are upgraded");
-	else if (s->config.witness) /* It must not overrule the mounts' owners=numbers. */
-		snprintf(obstacle, OWNERS_OBSTACLE_BYTES, "a member with a mount goes by names");
 	else if (mvcc_revision(s->mvcc) <= 1) /* A new cluster has nothing to convert. */
 		return false;
 	else if (ext_find_old_mirror(s, mirror))
 		snprintf(obstacle, OWNERS_OBSTACLE_BYTES,
 			 "the mirror %s is upgraded from 0.9.0, or forgotten", mirror);
-	else if (!all_members_are_up(s))
+	else if (recorded == 0)
 		snprintf(obstacle, OWNERS_OBSTACLE_BYTES, "all members are up");
+	else if (recorded < expected)
+		snprintf(obstacle, OWNERS_OBSTACLE_BYTES,
+			 "the cluster has %u members again, or one starts with owners=names-now",
+			 expected);
 	else if (draft_cache_oldest(apply_drafts(s->apply)) != UINT64_MAX)
 		snprintf(obstacle, OWNERS_OBSTACLE_BYTES, "no publish is running or unconfirmed");
 	return obstacle[0] != '\0';
@@ -71,15 +78,17 @@ bool store_owners_must_wait(struct store *s, char obstacle[OWNERS_OBSTACLE_BYTES
 void store_owners_status(struct store *s, struct writer *out)
 {
 	char obstacle[OWNERS_OBSTACLE_BYTES];
-	uint64_t stamp = 0;
+	struct accounts *table;
 
-	accounts_stamp(s->mvcc, &stamp);
+	if (accounts_load(s->mvcc, &table) != 0)
+		return;
 	if (s->config.owners_by_number)
 		writer_line(out, "owners: numbers%s",
-			    stamp ? ", but other members go by names" : "");
-	else if (stamp == 0 && !s->mirror && !s->config.witness &&
-		 store_owners_must_wait(s, obstacle))
+			    table->start ? ", but other members go by names" : "");
+	else if (!table->start && !s->mirror && !s->config.witness &&
+		 store_owners_must_wait(s, table, obstacle))
 		writer_line(out, "owners: numbers, until %s", obstacle);
 	else
-		writer_line(out, "owners: %s", stamp ? "names" : "numbers");
+		writer_line(out, "owners: %s", table->start ? "names" : "numbers");
+	accounts_free(table);
 }

@@ -182,6 +182,12 @@ static bool needs_members(const struct feed *f, const struct feed_request *r)
 	return r->labels_version == 0 || f->now_ns - f->members_changed_ns < MEMBERS_NEWS_NS;
 }
 
+/* A mirror whose table shows an unfinished conversion serves no user, so it must not wait long. */
+static bool lacks_accounts(const struct feed *f, const struct waiter *w)
+{
+	return w->request.wants_accounts && w->request.accounts_stamp != f->accounts_stamp;
+}
+
 /* Completes an answer with this node's state and any revocations or addresses that the mirror
  * lacks, and sends it. Frees the request, which must be in no queue (type 0 if undecodable). */
 static void reply(struct feed *f, struct waiter *w, struct feed_answer *a)
@@ -199,8 +205,7 @@ static void reply(struct feed *f, struct waiter *w, struct feed_answer *a)
 	}
 	if (a->status != FEED_REVOKED && w->request.type != 0 && needs_members(f, &w->request))
 		a->members = span_of_string(f->members);
-	a->has_accounts = a->status == FEED_OK && w->request.wants_accounts &&
-			  w->request.accounts_stamp != f->accounts_stamp;
+	a->has_accounts = a->status == FEED_OK && lacks_accounts(f, w);
 	a->accounts = span_of_writer(&f->accounts);
 	writer_clear(&f->answer_head);
 	feed_answer_encode_head(&f->answer_head, a);
@@ -369,8 +374,8 @@ static void park_poll(struct feed *f, struct waiter *w)
 
 	w->due_ns = (w->arrived_ns + wait_ns) / POLL_GRID_NS * POLL_GRID_NS;
 	f->polls_due_ns = MIN(f->polls_due_ns, w->due_ns);
-	f->round_wanted |=
-		w->scanned != f->head.revision || w->request.labels_version < f->labels.version;
+	f->round_wanted |= w->scanned != f->head.revision ||
+			   w->request.labels_version < f->labels.version || lacks_accounts(f, w);
 	TAILQ_INSERT_TAIL(&f->polls, w, link);
 }
 
@@ -462,7 +467,7 @@ static void serve_poll(struct feed *f, struct waiter *w)
 	const bool due = f->now_ns >= w->due_ns || w->request.labels_version < f->labels.version;
 	const uint8_t status = check_request(f, w);
 	const struct shared_page *s = status == FEED_OK ? read_shared(f, w) : NULL;
-	const bool quiet = s ? has_no_changes(s) : status == FEED_BEHIND;
+	const bool quiet = s ? has_no_changes(s) && !lacks_accounts(f, w) : status == FEED_BEHIND;
 
 	if (quiet && !due) {
 		w->scanned = s ? f->head.revision : 0;
@@ -682,6 +687,7 @@ static int refresh_accounts(struct feed *f)
 		return error;
 	writer_set(&f->accounts, table->bytes.data, table->bytes.size);
 	f->accounts_stamp = accounts_stamp_of(span_of_writer(&f->accounts));
+	f->round_wanted = true;
 	accounts_free(table);
 	return 0;
 }

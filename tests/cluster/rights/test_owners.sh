@@ -212,6 +212,118 @@ the_conversion_waits_for_a_member_that_stays_down() {
 	refused a ann eve
 }
 
+# Stores ann's, bob's and eve's files as 1000, and holds the conversion back with an unconfirmed
+# publish.
+members_before_the_switch() {
+	members_up owners=numbers
+	at a chmod 1777 a
+	for writer in 'a ann ann' "b $1 $1" 'c eve eve'; do private $writer; done
+	mkdir -m 755 tree && touch tree/file
+	ctl_at a publish tree --to tree --confirm 10m >/dev/null 2>&1
+	stop a b c
+	for one in a b; do start $one; done
+	serving a b
+	start c # It is not the leader, so its death needs no election.
+	serving c
+	eventually eval 'ctl_at a status --raw | grep -q "^owners: numbers, until no publish"'
+}
+
+# The others still count the member as up when they start to convert.
+kill_c_and_switch() {
+	kill -9 $(cat daemon.c) && rm daemon.c
+	ctl_at a confirm >/dev/null
+	eventually eval 'ctl_at a status --raw | grep -q "^owners: names"'
+}
+
+# Only the dead member has another name for 1000.
+# TEST: accounts_machines 4
+files_of_a_member_that_dies_at_the_switch_keep_their_owner() {
+	four_machines
+	accounts b ann=1000 bob=1001
+	members_before_the_switch ann
+	kill_c_and_switch
+	expect_output ann as a ann timeout 7 cat a/ann
+	refused a ann eve
+	refused b ann eve
+	at c umount -l c
+	start c
+	serving c
+	expect_output eve as c eve cat c/eve
+}
+
+# The members wait for the dead one, so the mirror gets the table well before the converted files.
+# TEST: accounts_machines 4
+a_mirror_translates_only_converted_files() {
+	four_machines
+	members_before_the_switch bob
+	mirror_up
+	kill_c_and_switch
+	at d cat d/tree/file
+	refused d ann bob
+	refused d bob ann
+	refused d ann eve
+	refused d bob eve
+	expect_output ann as d ann cat d/ann
+	expect_output bob as d bob cat d/bob
+}
+
+# Replaces the cluster by one that has the contents of a backup, and only the member a.
+restore_on_a() {
+	ctl_at a snapshot save backup >/dev/null 2>&1
+	stop "$@"
+	for one; do rm -r data.$one; done
+	$ctl snapshot restore backup data.a >/dev/null 2>&1
+	rm -f backup mirror.key
+	members=a=127.0.0.1:$RAFT_PORT_a
+	start a
+	serving a
+}
+
+add_b_and_c() {
+	for new in b=127.0.0.1:$RAFT_PORT_b c=127.0.0.1:$RAFT_PORT_c; do
+		members=$members/$new
+		ctl_at a member add ${new%=*} ${new#*=} >/dev/null 2>&1
+		start ${new%=*}
+		serving ${new%=*}
+	done
+}
+
+# TEST: accounts_machines 4
+a_restored_cluster_converts_when_its_members_are_back() {
+	four_machines
+	members_up owners=numbers
+	at a chmod 1777 a
+	for writer in 'a ann ann' 'b bob bob' 'c eve eve'; do private $writer; done
+	restore_on_a a b c
+	restore_on_a a # This backup has one member, but the files of three.
+	add_b_and_c
+	for one in a b c; do eventually goes_by_names $one; done
+	for file in bob eve; do refused a ann $file; done
+	expect_output ann as b ann cat b/ann
+	expect_output bob as a bob cat a/bob
+	expect_output eve as c eve cat c/eve
+}
+
+# TEST: accounts_machines 4
+a_recovered_cluster_converts_alone_only_on_request() {
+	four_machines
+	members_up owners=numbers
+	at a chmod 1777 a
+	private a ann ann
+	stop a b c
+	$ctl recover --yes data.a >/dev/null 2>&1
+	members=a=127.0.0.1:$RAFT_PORT_a
+	start a
+	serving a
+	at a grep -q '^owners: numbers, until .* 3 members again' a/@status ||
+		wrong 'it has not waited'
+	stop a
+	start a owners=names-now
+	serving a
+	eventually goes_by_names a
+	expect_output ann as a ann cat a/ann
+}
+
 # The chown waits for the binding of a new name, until the node notices that it has no quorum.
 # TEST: accounts_machines 4
 a_signal_ends_a_call_that_waits_for_the_map() {
@@ -335,20 +447,8 @@ check_readers() {
 }
 
 restore_backup() {
-	ctl_at a snapshot save backup >/dev/null 2>&1
-	stop a b c d
-	rm -r data.a data.b data.c data.d
-	$ctl snapshot restore backup data.a >/dev/null 2>&1
-	rm backup mirror.key
-	members=a=127.0.0.1:$RAFT_PORT_a
-	start a
-	serving a
-	for new in b=127.0.0.1:$RAFT_PORT_b c=127.0.0.1:$RAFT_PORT_c; do
-		members=$members/$new
-		ctl_at a member add ${new%=*} ${new#*=} >/dev/null 2>&1
-		start ${new%=*}
-		serving ${new%=*}
-	done
+	restore_on_a a b c d
+	add_b_and_c
 	mirror_up
 }
 

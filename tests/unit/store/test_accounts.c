@@ -49,21 +49,30 @@ static int send_list(struct world *w, const char *member, const char *accounts)
 	return error;
 }
 
-/* Starts the table, and switches n1 and n2. */
-static void switch_members(struct world *w)
+/* Submits a step of n1, or of n1 and n2. */
+static int send_steps(struct world *w, enum account_kind step, int members)
 {
 	struct writer list = {0};
 
-	accounts_add(&list, ACCOUNT_MEMBER, 0, text("n1"));
-	accounts_add(&list, ACCOUNT_MEMBER, 0, text("n2"));
-	assert_int_equal(submit(w, &(struct command){.type = COMMAND_ACCOUNTS,
-						     .value = span_of_writer(&list)}),
-			 0);
+	for (int i = 0; i < members; i++)
+		accounts_add(&list, step, 0, text(i ? "n2" : "n1"));
+	const int error = submit(
+		w, &(struct command){.type = COMMAND_ACCOUNTS, .value = span_of_writer(&list)});
 	writer_free(&list);
-	assert_int_equal(send_list(w, "", N1), 0);
-	assert_int_equal(send_list(w, "", N2), 0);
+	return error;
+}
+
+static void record_and_start(struct world *w, const char *n2)
+{
 	assert_int_equal(send_list(w, "n1", N1), 0);
-	assert_int_equal(send_list(w, "n2", N2), 0);
+	assert_int_equal(send_list(w, "n2", n2), 0);
+	assert_int_equal(send_steps(w, ACCOUNT_MEMBER, /*members=*/2), 0);
+}
+
+static void switch_members(struct world *w)
+{
+	record_and_start(w, N2);
+	assert_int_equal(send_steps(w, ACCOUNT_SWITCHED, /*members=*/2), 0);
 }
 
 static struct id_map *map_of(struct world *w, const char *accounts, enum owners_mode mode)
@@ -408,31 +417,85 @@ static void rollback_refuses_only_ambiguous_numbers(void **state)
 	assert_int_equal(record_of(w, "bob").uid, BOB);
 }
 
-/* The size of the table makes the spare IDs, and a conversion rewrites the table. */
-static void members_with_numbers_add_no_repeated_entries(void **state)
+/* The size of the table makes the spare IDs, and a conversion changes an entry. */
+static void spare_ids_stay_distinct_across_a_conversion(void **state)
 {
 	struct world *w = *state;
-	struct writer list = {0};
-	struct accounts *table;
-	const char *const members[] = {"n1", "n2"};
 
-	for (int i = 0; i < 2; i++)
-		accounts_add(&list, ACCOUNT_MEMBER, 0, text(members[i]));
-	struct command c = {.type = COMMAND_ACCOUNTS, .value = span_of_writer(&list)};
-	assert_int_equal(submit(w, &c), 0);
-	for (int i = 0; i < 2; i++) {
-		c = (struct command){.type = COMMAND_ACCOUNTS,
-				     .key2 = text(members[i]),
-				     .mode = OWNERS_BY_NUMBER};
-		assert_int_equal(submit(w, &c), 0);
-	}
+	create_on(w, "n2", "f", 1000);
+	switch_members(w);
+	assert_int_equal(send_list(w, "", "c=1000"), 0);
+	assert_int_equal(convert_with(w, submit), 1);
+	assert_int_equal(send_list(w, "", "d=1001"), 0);
+	struct id_map *map = map_of(w, "c=1000 d=1001", OWNERS_BY_NAME);
+	assert_true(id_map_to_cluster(map, ACCOUNT_USER, 1001) >
+		    id_map_to_cluster(map, ACCOUNT_USER, 1000));
+	id_map_free(map);
+}
+
+static void files_of_a_member_that_has_not_switched_go_by_its_record(void **state)
+{
+	struct world *w = *state;
+
+	create_on(w, "n2", "before", 1000);
+	record_and_start(w, N2);
+	assert_int_equal(send_steps(w, ACCOUNT_SWITCHED, /*members=*/1), 0);
+	create_on(w, "n2", "after", 1000);
+	assert_int_equal(send_list(w, "n2", N1), 0); /* This comes too late to count. */
+	assert_int_equal(convert_with(w, submit), 2);
+	assert_int_equal(record_of(w, "before").uid, BOB);
+	assert_int_equal(record_of(w, "after").uid, BOB);
+}
+
+static void the_last_record_before_the_start_counts(void **state)
+{
+	struct world *w = *state;
+	struct command numbers = {
+		.type = COMMAND_ACCOUNTS, .key2 = text("n2"), .mode = OWNERS_BY_NUMBER};
+
+	create_on(w, "n2", "f", 1000);
+	assert_int_equal(submit(w, &numbers), 0);
+	record_and_start(w, N2);
+	assert_int_equal(convert_with(w, submit), 1);
+	assert_int_equal(record_of(w, "f").uid, BOB);
+}
+
+static bool is_mixed(struct world *w, const char *node, uint64_t revision)
+{
+	struct accounts *table;
+
 	assert_int_equal(accounts_load(w->m, &table), 0);
-	writer_clear(&list);
-	for (const struct account *a = table->all; a < table->all + table->count; a++)
-		accounts_add(&list, a->kind, a->number, a->name);
-	assert_int_equal(list.size, table->bytes.size);
+	const bool mixed = accounts_are_mixed(table, text(node), revision);
 	accounts_free(table);
-	writer_free(&list);
+	return mixed;
+}
+
+static void a_mirror_waits_for_the_last_converted_revision(void **state)
+{
+	struct world *w = *state;
+
+	create_on(w, "n2", "f", 1000);
+	const uint64_t before = mvcc_revision(w->m);
+	assert_false(is_mixed(w, "", before));
+	switch_members(w);
+	assert_true(is_mixed(w, "", before));
+	convert_with(w, submit);
+	assert_true(is_mixed(w, "", before + 1));
+	assert_int_equal(send_steps(w, ACCOUNT_CONVERTED, /*members=*/1), 0);
+	assert_true(is_mixed(w, "", before));
+	assert_false(is_mixed(w, "", before + 1));
+	assert_false(is_mixed(w, "n1", before + 1));
+	assert_true(is_mixed(w, "n2", before + 1));
+}
+
+static void equal_numbers_make_no_revision_and_no_mirror_wait(void **state)
+{
+	struct world *w = *state;
+
+	create_on(w, "n2", "f", 1000);
+	record_and_start(w, N1);
+	assert_false(is_mixed(w, "", 1));
+	assert_int_equal(convert_with(w, submit), 0);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -442,7 +505,11 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(binding_makes_no_revision_and_survives_a_restart),
 		TEST(names_with_taken_numbers_get_distinct_spare_ids),
-		TEST(members_with_numbers_add_no_repeated_entries),
+		TEST(spare_ids_stay_distinct_across_a_conversion),
+		TEST(files_of_a_member_that_has_not_switched_go_by_its_record),
+		TEST(the_last_record_before_the_start_counts),
+		TEST(a_mirror_waits_for_the_last_converted_revision),
+		TEST(equal_numbers_make_no_revision_and_no_mirror_wait),
 		TEST(invalid_lists_are_refused),
 		TEST(nameless_and_unbound_ids_get_no_named_files),
 		TEST(numbers_are_kept_apart_once_names_are_bound),
