@@ -56,8 +56,8 @@ static int parse_duration(int64_t *to, const char *name, const char *value, stru
 		return -EINVAL;
 	if (duration_parse(value, to) || *to <= 0)
 		return error_fail(why, -EINVAL,
-				  "option %s: '%s' is not a time (such as 50ms, 5s, 2m)", name,
-				  value);
+				  "option %s: '%s' is not a time (such as 50ms, 5s, 2m)%s", name,
+				  value, duration_advice(value));
 	return 0;
 }
 
@@ -152,8 +152,8 @@ static int set_size(struct options *o, const struct option_rule *r, const char *
 		return -EINVAL;
 	if (quantity_size(value, to) || *to == 0)
 		return error_fail(why, -EINVAL,
-				  "option %s: '%s' is not a size (such as 64M or 8GiB)", r->name,
-				  value);
+				  "option %s: '%s' is not a size (such as 64M or 8GiB)%s", r->name,
+				  value, quantity_size_advice(value));
 	return 0;
 }
 
@@ -328,8 +328,9 @@ static int set_snapshot_rate(struct options *o, const struct option_rule *r, con
 	if (require_value(value, r->name, why))
 		return -EINVAL;
 	if (quantity_size(value, rate) || (*rate != 0 && *rate < SNAPSHOT_RATE_MIN))
-		return option_reject(why, r->name,
-				     "takes a size of at least 64K, or 0 for no limit");
+		return error_fail(why, -EINVAL,
+				  "option %s: takes a size of at least 64K, or 0 for no limit%s",
+				  r->name, quantity_size_advice(value));
 	return 0;
 }
 
@@ -347,8 +348,8 @@ static int set_retain(struct options *o, const struct option_rule *r, const char
 	if (error || (ns <= 0 && revisions == 0))
 		return error_fail(why, -EINVAL,
 				  "option retain: '%s' is neither a time (such as 7d, 12h) nor a "
-				  "positive number of revisions",
-				  value);
+				  "positive number of revisions%s",
+				  value, duration_advice(value));
 	o->store.retain_ns = ns;
 	o->store.retain_revisions = revisions;
 	o->store.retain_extra = false; /* Only the default keeps older history too. */

@@ -311,6 +311,10 @@ static void unknown_and_malformed_options_are_refused_by_name(void **state)
 	assert_refused("snapshot_rate=fast", "snapshot_rate");
 	assert_refused("snapshot_rate=100", "snapshot_rate");
 	assert_refused("quota=0", "quota");
+	assert_refused("retain=1M", "M could be minutes or months");
+	assert_refused("timeout=1M", "M could be minutes or months");
+	assert_refused("quota=8GB", "could be a power of 1000 or of 1024");
+	assert_refused("snapshot_rate=10 mb", "could be a power of 1000 or of 1024");
 	assert_refused("retain=0", "option retain: '0' is neither a time (such as 7d, 12h) nor a "
 				   "positive number of revisions");
 	assert_refused("retain=0s", "retain");
