@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. They expect the job name "tallyfs": see tasks/monitor.md.
+# Alert rules for Prometheus. They expect the job name "tallyfs": see monitor.md.
 groups:
   - name: tallyfs
     rules:

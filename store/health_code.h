@@ -1,5 +1,5 @@
 /* health_code.h: the codes of a node's health. Programs read the code, and people read the text
- * that comes with it. docs/reference/monitoring.md explains each code. The functions are pure. */
+ * that comes with it. docs/monitor.md explains each code. The functions are pure. */
 #ifndef TALLY_STORE_HEALTH_CODE_H
 #define TALLY_STORE_HEALTH_CODE_H
 

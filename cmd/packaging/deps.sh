@@ -47,7 +47,7 @@ refuse_unfit_system() {
 	! $PKG_CONFIG --atleast-version=1 lmdb 2>/dev/null ||
 		refuse "tallyfs needs LMDB 0.9, because later versions cannot read its files;" \
 			"this system has $($PKG_CONFIG --modversion lmdb), so use the static" \
-			"programs (docs/tasks/install.md)"
+			"programs (docs/install.md)"
 }
 
 # Debian has llhttp from version 13 on. Other systems may use its predecessor instead.

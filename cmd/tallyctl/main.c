@@ -55,10 +55,6 @@ static int search_help(const struct ctl_options *o)
 	}
 	if (search_print(o->args) || command)
 		return CTL_DONE;
-	/* A name such as tasks/locks that is no page may be a heading in one. */
-	char *slash = o->args_count == 1 ? strchr(o->args[0], '/') : NULL;
-	if (slash && slash[1] && search_print((char *[]){slash + 1, NULL}))
-		return CTL_DONE;
 	if (o->args_count > 1)
 		ctl_message("nothing in the manual matches all of these words: try fewer words");
 	else

@@ -1,5 +1,5 @@
 /* options.h: the parsed and checked command line of the daemon. An error names the unknown or
- * malformed option. docs/reference/options.md lists the options. */
+ * malformed option. docs/options.md lists the options. */
 #ifndef TALLY_CMD_TALLYFS_OPTIONS_H
 #define TALLY_CMD_TALLYFS_OPTIONS_H
 

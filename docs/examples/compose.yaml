@@ -8,7 +8,7 @@
 #
 # Only the first start can make a cluster, and its mounts are read-only. Later starts have the
 # option `existing`, so members that have lost their volumes wait for the others.
-# See ../tasks/containers.md.
+# See ../install.md.
 x-member: &member
   image: localhost/tallyfs
   entrypoint: [tallyfs, -f, /var/lib/tallyfs, /mnt/shared, -o, "listen=*:7701", -o,

@@ -5,7 +5,7 @@
 #   kubectl apply -f daemonset.yaml
 #
 # A mirror can't make a cluster. A node that has lost its disk joins again with the token.
-# See ../tasks/containers.md.
+# See ../install.md.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata: {name: tallyfs}

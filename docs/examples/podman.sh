@@ -1,5 +1,5 @@
 #!/bin/sh
-# Three members and an application under podman. Run this as root. See ../tasks/containers.md.
+# Three members and an application under podman. Run this as root. See ../install.md.
 #
 #   podman.sh create            makes the cluster, and starts n1, n2, n3 and app; run it only once
 #   podman.sh start NAME [OPT]  replaces the container of a member, for a new image or new options

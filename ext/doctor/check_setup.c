@@ -70,7 +70,7 @@ void check_backups(struct findings *f, const struct node_config *c, const struct
 		findings_add(f, FINDING_WARNING, "backup", "%s",
 			     uses_timer ? "no backup timer is running on this machine"
 					: "no member reports a backup in the last two days");
-		findings_remedy(f, "%s%s` on a member; see tallyctl help tasks/backup",
+		findings_remedy(f, "%s%s` on a member; see tallyctl help nightly-backups",
 				n.timer[0] ? "run `systemctl enable --now "
 					   : "schedule `tallyctl backup FILE",
 				n.timer);

@@ -12,7 +12,7 @@
  * (caller_is_hidden), and for the directories above the one that a request names.
  *
  * For requests that change the store, the state machine does this check (permission_attach). Root
- * passes every check. Any thread may call these functions. docs/security-details.md describes the
+ * passes every check. Any thread may call these functions. fs/DESIGN.md describes the
  * guarantees. */
 #ifndef TALLY_FS_CACHE_PERMISSION_H
 #define TALLY_FS_CACHE_PERMISSION_H

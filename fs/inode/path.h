@@ -1,5 +1,5 @@
 /* path.h: parses special file names, such as NAME@120 and @watch. The "mark" is the character @.
- * See docs/reference/paths.md. The functions are pure. */
+ * See docs/history.md. The functions are pure. */
 #ifndef TALLY_FS_INODE_PATH_H
 #define TALLY_FS_INODE_PATH_H
 

@@ -7,7 +7,7 @@
  * directory answers by its inode number.
  *
  * This concerns only freshness. Rights never depend on it, because a request reads and changes only
- * the directory that it names. Any thread may call these functions. docs/design/rights.md gives
+ * the directory that it names. Any thread may call these functions. fs/DESIGN.md gives
  * the reasons. */
 #ifndef TALLY_FS_RENAMED_STALE_DIR_H
 #define TALLY_FS_RENAMED_STALE_DIR_H

@@ -1,5 +1,5 @@
 /* early_commit.c: lets a follower commit its own write without waiting to hear of the commit.
- * docs/design/early-commit.md explains why this is safe.
+ * raft/core/DESIGN.md explains why this is safe.
  *
  * 1. A follower forwards a command, and the leader appends and sends it as usual.
  * 2. After its own sync, the leader announces that index, if it and the follower are a majority.

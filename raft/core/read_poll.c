@@ -1,5 +1,5 @@
 /* read_poll.c: lets a follower confirm its reads in one round trip, although it and the leader are
- * no majority. docs/design/follower-reads.md explains why this is safe.
+ * no majority. raft/core/DESIGN.md explains why this is safe.
  *
  * 1. The follower asks the leader for its commit index, and polls other voters at the same time.
  * 2. Each voter that is still in this term echoes the id of the read.

@@ -18,7 +18,7 @@
  *
  * A frame with an unknown seal, kind or format is malformed.
  *
- * A frame is accepted only once (replay_window.h). docs/design/encryption.md has the exceptions.
+ * A frame is accepted only once (replay_window.h). raft/transport/DESIGN.md has the exceptions.
  *
  * Frames for a busy connection wait in a short queue per member. They are dropped if the queue is
  * full or there is no connection. A link reconnects after 2 s of sending without any reply. */

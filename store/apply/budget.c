@@ -3,7 +3,7 @@
  * The ledger counts the bytes ever stored ("written"), and each user's recent history.
  *
  * The decision depends only on the command, the index and the ledger, so all nodes decide alike.
- * docs/design/quota.md has the rules and their reasons. */
+ * store/space/DESIGN.md has the rules and their reasons. */
 #include "store/apply/commands.h"
 #include "store/tables/draft.h"
 #include "store/tables/user_share.h"

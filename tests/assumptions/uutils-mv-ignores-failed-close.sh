@@ -8,7 +8,7 @@
 # target is empty, so after mv the content is nowhere.
 #
 # Why it matters: a network file system may have no earlier call in which to report a lost write.
-# For tallyfs, docs/reference/saves.md says when that is so.
+# For tallyfs, docs/semantics.md says when that is so.
 #
 # Version: rust-coreutils 0.12.0-1, coreutils 9.10-1 and sshfs 3.7.3-1.2 (Debian sid).
 #

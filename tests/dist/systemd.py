@@ -1,6 +1,6 @@
 """Installs, upgrades and removes the archive and the RPM, under the real systemd and rpm.
 
-The commands come from docs/tasks/install.md. run.sh starts this script.
+The commands come from docs/install.md. run.sh starts this script.
 """
 import os
 import re
@@ -19,7 +19,7 @@ FILES = "find /usr /sbin/ /etc/needrestart -path '*tally*' 2>/dev/null | sort"
 
 
 def documented(title):
-    section = (TOP / "docs/tasks/install.md").read_text().split(f"\n## {title}\n")[1]
+    section = (TOP / "docs/install.md").read_text().split(f"\n### {title}\n")[1]
     return textwrap.dedent(re.search(r"(^    .*\n)+", section, re.M)[0])
 
 

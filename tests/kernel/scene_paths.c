@@ -83,7 +83,7 @@ static bool existed(const char *path, const struct version *wanted, uint64_t sin
 	return false;
 }
 
-/* --- The exceptions that docs/reference/consistency.md makes for serial mounts --- */
+/* --- The exceptions that docs/semantics.md makes for serial mounts --- */
 
 /* Returns the oldest revision whose file a change may reach if it has begun at `since`. A file with
  * hard links can be reached by a name that it has just lost. */

@@ -198,7 +198,7 @@ inline core_advance_commit(upto) { d_step {
 	fi
 } }
 
-/* --- Early commit (docs/design/early-commit.md) --- */
+/* --- Early commit (raft/core/DESIGN.md) --- */
 
 #define ANNOUNCEABLE BY_RULE(leader_synced, me.stored, me.last)
 inline early_commit_announce(to) { d_step {
@@ -321,7 +321,7 @@ inline core_read_confirm() { d_step {
 	fi
 } }
 
-/* --- Reads by a follower's poll (docs/design/follower-reads.md) --- */
+/* --- Reads by a follower's poll (raft/core/DESIGN.md) --- */
 
 inline read_poll_answer() { d_step {
 	READS == READS_BY_POLL && read_term != 0 && !me.leads &&

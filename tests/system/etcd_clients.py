@@ -4,7 +4,7 @@
 
 `make check-etcd` starts this script in new network, mount and PID namespaces. So the ports are
 fixed, and no server or mount outlives the script. The certificates come out of docs/etcd.md, and
-Patroni's section `etcd3` out of docs/examples/patroni.md.
+so does Patroni's section `etcd3`.
 """
 import contextlib
 import glob
@@ -89,7 +89,7 @@ def kill_node(node):
 
 
 def start_member(name):
-    page = (TOP / "docs/examples/patroni.md").read_text()
+    page = (TOP / "docs/etcd.md").read_text()
     section = re.search(r"^etcd3:\n( .+\n)+", page, re.M)[0]
     api, database = (f"127.0.0.1:{port + MEMBERS[name]}" for port in (8008, 5432))
     Path(f"{name}.yml").write_text(section.replace("/etc/patroni", os.getcwd()) + yaml.dump({

@@ -1,4 +1,4 @@
-"""Follows each page of docs/examples as it is written, and checks what the page promises.
+"""Follows the examples of the manual as they are written, and checks what they promise.
 
 The machines are fresh Debian systems with systemd. See tests/system/README.md.
 """
@@ -16,12 +16,13 @@ from pathlib import Path
 
 import machines
 from machines import HERE, Machine, isolate, shell
+from pages import section
 
 WORK, TREE, CGROUP = Path(sys.argv[1]), sys.argv[2], sys.argv[3]
 machines.LIMIT_S = 300  # One block installs PostgreSQL.
 BLOCK = r"^```\w+\n# (?:(/\S+) )?on ([^\n]*)\n(.*?)^```"
 n = {}  # the machines that run, by their names
-blocks = []  # the blocks of the current page that have not run yet
+blocks = []  # the blocks of the current example that have not run yet
 
 
 def at_once(action, things):
@@ -30,7 +31,7 @@ def at_once(action, things):
 
 
 def follow(count=1, token=""):
-    """Runs or writes the next blocks of the page. Returns the last output."""
+    """Runs or writes the next blocks of the example. Returns the last output."""
     out = None
     for _ in range(count):
         path, names, text = blocks.pop(0)
@@ -318,19 +319,23 @@ def patroni():
     assert re.findall("added|deleted", history) == ["added", "deleted", "added"], history
 
 
+EXAMPLES = {"nginx": (nginx, "adopt", "nginx with a rolling reload"),
+            "patroni": (patroni, "etcd", "Patroni"),
+            "recipes": (recipes, "adopt", "Recipes by example")}
 isolate(WORK)
 try:
-    for page in sys.argv[4:] or sorted(p.stem for p in HERE.glob("../../docs/examples/*.md")):
+    for name in sys.argv[4:] or EXAMPLES:
         began = time.monotonic()
-        text = (HERE.parents[1] / f"docs/examples/{page}.md").read_text()
+        test, page, heading = EXAMPLES[name]
+        text = section(page, heading)
         blocks[:] = re.findall(BLOCK, text, re.M | re.S)
-        assert 2 * len(blocks) == text.count("```"), f"a block of {page}.md names no machine"
-        assert not any("\n# on " in block[2] for block in blocks), f"split a block of {page}.md"
-        {"nginx": nginx, "patroni": patroni, "recipes": recipes}[page]()
+        assert 2 * len(blocks) == text.count("```"), f"a block of {heading} names no machine"
+        assert not any("\n# on " in block[2] for block in blocks), f"split a block of {heading}"
+        test()
         assert not blocks, f"no test runs these blocks: {blocks}"
         while n:
             n.popitem()[1].power_off()
-        print(f"passed in {time.monotonic() - began:4.1f} s: docs/examples/{page}.md", flush=True)
+        print(f"passed in {time.monotonic() - began:4.1f} s: {page}.md, {heading}", flush=True)
 finally:
     for machine in n.values():
         print(f"--- the log of {machine.name}", machine.attempt("journalctl | tail -n 20")[1],

@@ -200,7 +200,7 @@ def vim_saves_after_a_restart_and_a_crash():
 
 def a_path_unit_does_not_block_systemd():
     """systemd itself looks at the path when the service has ended, and at each daemon-reload."""
-    page = (HERE.parents[1] / "docs/tasks/services.md").read_text()
+    page = (HERE.parents[1] / "docs/publish.md").read_text()
     unit, = re.findall(r"^```ini\n([^`]*PathChanged=[^`]*)```", page, re.M)
     n[1].file("/etc/systemd/system/copy.path").write_text(unit)
     n[1].file("/etc/systemd/system/copy.service").write_text(

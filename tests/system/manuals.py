@@ -16,6 +16,8 @@ import subprocess
 import sys
 import time
 
+from pages import section, sections
+
 ROOT, DATA, MOUNTS = os.getcwd(), sys.argv[2], sys.argv[3:]
 os.environ.update(PATH=os.path.dirname(os.path.abspath(sys.argv[1])) + ":" + os.environ["PATH"],
                   LC_ALL="C.UTF-8", MANWIDTH="80", TERM="dumb", INPUTRC="/dev/null", HISTFILE="")
@@ -65,8 +67,9 @@ def actions(command):
 
 
 DOCUMENTS = glob.glob("*.md") + glob.glob("docs/**/*.md", recursive=True)
-MANUAL = "".join(map(read, ["docs/programs.md", *glob.glob("docs/tasks/*"),
-                            *glob.glob("docs/reference/*")]))
+# The pages that are built into tallyctl.
+PAGES = {name[5:-3] for name in glob.glob("docs/*.md")} - {"architecture", "CONTRIBUTING"}
+MANUAL = "".join(read(f"docs/{page}.md") for page in sorted(PAGES))
 HELP = run("tallyctl", "help", "all").stdout
 COMMON = long_options(HELP)
 COMMANDS = {name: run("tallyctl", name, "--help").stdout
@@ -158,24 +161,70 @@ def check_page(page, name):
     same(f"help {name}", find(r"\w+", shown) & words, words)
 
 
+def first_line(*words):
+    return run("tallyctl", "help", *words).stdout.split("\n")[0]
+
+
 def check_search():
-    """A page's title finds that page, and a word is found whatever its case."""
-    title = find(r"\w+", read("docs/tasks/lost-majority.md").split("\n")[0].upper())
-    found = run("tallyctl", "help", *sorted(title)).stdout
-    same("the best page for a title", found.split(":")[0], "tallyctl help lost-majority")
-    same("the best page for setup", run("tallyctl", "help", "setup").stdout.split(":")[0],
-         "tallyctl help set-up")
-    for word in ("ephemeral", "discovery", "compare-and-swap", "Consul", "confd", "databases",
-                 "tasks/locks"):
-        same(f"help {word} finds the page for programs",
-             "tallyctl help programs:" in run("tallyctl", "help", word).stdout, True)
+    """The words of a heading find that section, whatever their case and order."""
+    same("the best topic for a heading", first_line("MAJORITY", "LOST"),
+         "tallyctl help lost-majority-no-quorum: Lost majority: no quorum")
+    same("the best topic for quorum", "lost-majority" in run("tallyctl", "help", "quorum").stdout,
+         True)
+    same("the best topic for setup", first_line("setup"),
+         "tallyctl help set-up-cluster: Set up a cluster")
+    for word, topic in ("discovery", "ephemeral-files"), ("Consul", "programs"), ("sqlite", "data"):
+        same(f"help {word} finds {topic}",
+             f"tallyctl help {topic}" in run("tallyctl", "help", word).stdout, True)
     for word in "quorum", "firewall", "fstab", "worldreadable":
         found = run("tallyctl", "help", word)
         same(f"help {word}", (found.returncode, find(r"^.{81,}", found.stdout)), (0, set()))
 
 
+def check_topics():
+    """Each heading has a topic of its own, and the topics of 0.9.0 still lead to their text."""
+    listed = run("tallyctl", "help", "topics").stdout
+    names = find(r"^  (\S+):", listed) | set(" ".join(find(r"^      .*", listed)).split())
+    same("the headings that topics lead to", sorted(map(first_line, names - {"recipes"})),
+         sorted(heading for page in PAGES for _, heading, _ in sections(page)))
+    for topic, heading in {
+            "by-hand": "By hand", "change-address": "Change an address",
+            "consistency": "Consistency", "containers": "Containers",
+            "copies": "The rules of copies", "databases": "Databases",
+            "differences": "Differences from a local disk", "disk-space": "Disk space",
+            "docs/etcd-auth": "etcd auth: users and roles", "errors": "Errors",
+            "failures": "Failures and troubleshooting", "find-a-fault": "Find a fault",
+            "keys": "Keys", "lost-majority": "Lost majority: no quorum", "monitoring": "Monitoring",
+            "nginx": "nginx with a rolling reload", "open-files": "Open files",
+            "old-versions": "Old versions and permissions", "paths": "Paths to old versions",
+            "patroni": "Patroni", "poison-entry": "Poison entry: all members crash",
+            "reload": "Reload a service", "examples/recipes": "Recipes by example",
+            "reference/mirrors": "Mirrors: read-only machines", "replace": "Replace a machine",
+            "resources": "Resources", "restart": "Restart a node", "restore": "Restore a backup",
+            "saves": "Saves", "security-details": "Security details",
+            "services": "Services and boot order", "set-up": "Set up a cluster",
+            "speed": "Speed and tuning", "stability": "Stability",
+            "tasks/adopt": "Adopting files in /etc", "tasks/backup": "Backup",
+            "tasks/locks": "Locks", "tasks/undo": "Undo a change", "two-machines": "Two machines",
+            "uninstall": "Uninstall", "docs/tasks/upgrade.md": "Upgrading"}.items():
+        same(f"help {topic}", first_line(topic), heading)
+    shown = run("tallyctl", "help", "two-machines").stdout
+    same("a section has its subsections, and no more",
+         find(r"^(Split brain|Remove a machine)$", shown), {"Split brain"})
+    same("links name their section", find(r"\(help (kept-data|move-data-aside)\)",
+                                          " ".join(shown.split())),
+         {"kept-data", "move-data-aside"})
+    for name, text in messages():
+        for heading, topic in find(r'(?:\\"([\w ]+)\\" in )?tallyctl help ([a-z][a-z/-]*)', text):
+            # The exit status would prove nothing, because a search succeeds too.
+            shown = run("tallyctl", "help", topic).stdout if topic != "recipes/" else "usage: "
+            same(f"{name}: help {topic} exists", bool(re.match(r"usage: |.*\n=+\n", shown)), True)
+            same(f"{name}: help {topic} has {heading}", not heading or f"\n{heading}\n=" in shown,
+                 True)
+
+
 def check_help():
-    """All help fits 80 columns, a topic has the code of its page, and messages name topics."""
+    """All help fits 80 columns, and a topic has the code of its page."""
     listed = run("tallyctl", "help", "topics").stdout
     short = run("tallyctl", "help").stdout
     same("help fits one screen", short.count("\n") < 24, True)
@@ -186,19 +235,8 @@ def check_help():
         texts["usage of " + name] = run("tallyctl", name, *"123456789").stderr
     for name, text in texts.items():
         same(f"wide lines in {name}", find(r"^.{81,}", text), set())
-    topics = find(r"^  (\S+)", listed)
-    for page in glob.glob("docs/tasks/*") + glob.glob("docs/reference/*"):
-        same(f"help topics has {page}", bool(topics & {page[5:-3], os.path.basename(page)[:-3]}),
-             True)
-        check_page(page, page[5:-3])
-    check_page("docs/programs.md", "programs")
-    for name, text in messages():
-        for topic in find(r"tallyctl help ([a-z][a-z/-]*)", text):
-            # The exit status would prove nothing, because a search succeeds too.
-            same(f"{name}: help {topic} exists",
-                 topic in topics | set(COMMANDS) | {"all", "topics", "recipes/"}
-                 or os.path.exists(f"docs/{topic}.md"), True)
-        same(f"{name}: write tallyctl help TOPIC", find(r"docs/tasks/\S+", text), set())
+    for page in PAGES:
+        check_page(f"docs/{page}.md", f"docs/{page}")
 
 
 def check_commands_in_docs():
@@ -230,10 +268,12 @@ def check_links():
             target = os.path.normpath(os.path.join(os.path.dirname(doc), name)) if name else doc
             if not os.path.exists(target) or anchor and anchor not in anchors(target):
                 failures.append(f"{doc}: the link {link} leads nowhere")
-            if doc == "docs/README.md":
+            if "/" in target and not target.startswith("docs/"):
+                failures.append(f"{doc}: the link {link} leads into source that the package lacks")
+            if doc == "README.md":
                 linked.add(target)
-    pages = set(glob.glob("docs/tasks/*") + glob.glob("docs/reference/*"))
-    same("the links of docs/README.md", linked & pages, pages)
+    pages = set(glob.glob("docs/*.md"))
+    same("the links of README.md", linked & pages, pages)
     for name, text in messages():
         for page in find(r"[\w/-]+\.md\b", text):
             same(f"{name}: {page} exists", os.path.exists(page), True)
@@ -268,7 +308,7 @@ def check_commands_in_messages():
 
 def check_mount_options():
     entries = man_entries("tallyfs.8", "MOUNT OPTIONS")
-    rows = find(r"^\| (`.*?) \|(.*?)\|(.*)", read("docs/reference/options.md"))
+    rows = find(r"^\| (`.*?) \|(.*?)\|(.*)", read("docs/options.md"))
     listed = "\n".join(find(r"^  (\S+(?: \S+)*)", MOUNT_HELP.split("\noptions")[1]))
     own = MOUNT_OPTIONS - {"rw", "acl", "remount"}  # known from mount(8)
     same("tallyfs.8", find(r"(?:^|, )(\w+)", "\n".join(entries)), MOUNT_OPTIONS)
@@ -465,8 +505,8 @@ class Fish:
 
 def check_completion(shell):
     shell.offers("tallyctl", "", set(COMMANDS) | {"help"})
-    shell.completes("tallyctl help lost-", "majority")
-    shell.completes("tallyctl help al", "l")
+    shell.completes("tallyctl help lost-m", "ajority-no-quorum")
+    shell.offers("tallyctl help", "al", {"all", "alerts", "all-addresses-at-once"})
     for name in COMMANDS:
         shell.offers(f"tallyctl {name}", "--", COMMON | long_options(USAGE[name]))
         if actions(name):
@@ -511,7 +551,8 @@ def check_shells():
 
 def check_tour():
     """Each function and struct of the tour must be defined in a file that its step names."""
-    steps = re.split(r"\n\n|\n(?=\d+\. |\* )", read("docs/tour.md"))
+    tour = section("architecture", "Tour of a read") + section("architecture", "Tour of a save")
+    steps = re.split(r"\n\n|\n(?=\d+\. |\* )", tour)
     same("the tour names functions", any("()`" in step for step in steps), True)
     for step in steps:
         files = find(r"`([\w/]+\.\w+)`", step)
@@ -523,8 +564,8 @@ def check_tour():
 
 
 for check in (check_tallyctl, check_commands_in_docs, check_links, check_commands_in_messages,
-              check_help, check_search, check_mount_options, check_pages, check_shells,
-              check_promised_commands, check_promised_files, check_promised_health,
+              check_help, check_search, check_topics, check_mount_options, check_pages,
+              check_shells, check_promised_commands, check_promised_files, check_promised_health,
               check_promised_metrics, check_promised_fields, check_tour):
     check()
 sys.exit("\n".join(failures) or 0)

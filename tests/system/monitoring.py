@@ -90,7 +90,7 @@ cases += [case(leader, "TallyfsSaveDropped", CRASH, "_x80 1+0x10", 90),
 promtool("test", "rules", content={"rule_files": [str(RULES)], "tests": cases})
 
 config = metrics.with_name("prometheus.yml")
-config.write_text(re.search(r"```yaml\n(.*?)```", (DOCS / "tasks/monitor.md").read_text(), re.S)[1])
+config.write_text(re.search(r"```yaml\n(.*?)```", (DOCS / "monitor.md").read_text(), re.S)[1])
 metrics.with_name(RULES.name).write_text(rules)
 subprocess.run(["promtool", "check", "config", config], check=True)
 

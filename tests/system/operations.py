@@ -11,6 +11,7 @@ import time
 from pathlib import Path
 
 from machines import HERE, LIMIT_S, Machine, install, isolate
+from pages import DOCS, section, sections
 
 parser = argparse.ArgumentParser()
 parser.add_argument("work", type=Path, help="an empty directory")
@@ -21,23 +22,12 @@ parser.add_argument("--tree",
 parser.add_argument("--cgroup", help="an empty cgroup for these")
 args = parser.parse_args()
 
-DOCS = HERE.parents[1] / "docs"
-PAGES = [DOCS / "tutorial.md", DOCS / "programs.md",
-         *DOCS.glob("tasks/*.md"), *DOCS.glob("reference/*.md")]
-
-
-def sections(page):
-    """Yields the name and the text of each section. The name is "PAGE: HEADING", or only "PAGE"."""
-    top, *others = re.split(r"^## ", page.read_text(), flags=re.M)
-    yield page.stem, top
-    for text in others:
-        yield page.stem + ": " + text.split("\n")[0], text
-
-
-# Each "# on" line begins a block, also in the middle of a listing.
+# examples.py and etcd_move_patroni.py follow the other two pages, which need real services.
+PAGES = {page.stem for page in DOCS.glob("*.md")} - {"adopt", "etcd"}
+# The blocks below each heading. Each "# on" line begins one, also in the middle of a listing.
 BLOCKS = {}
 for page in PAGES:
-    for name, text in sections(page):
+    for _, name, text in sections(page):
         for listing in re.findall(r"^```sh\n(.*?)^```", text, re.M | re.S):
             assert listing.startswith("# on "), f"{name}: no machine is named for {listing}"
             BLOCKS.setdefault(name, []).extend(
@@ -46,6 +36,7 @@ MOUNTED = "grep -q ' /etc/shared fuse.tallyfs ' /proc/mounts"
 KILL = "read pid rest </var/lib/tallyfs/lock; kill -9 $pid"
 PATIENT = "" if args.tree else 'tallyctl() { command tallyctl --timeout 30s "$@"; }\n'
 left_out = {(title, i) for title, blocks in BLOCKS.items() for i in range(len(blocks))}
+POISON = "Poison entry: all members crash"
 KEY = "/etc/tallyfs/shared.key"
 n = {}  # the machines that run, by their numbers
 
@@ -81,7 +72,7 @@ def boot(*numbers, install=True):
         n[i] = Machine(i, PATIENT, args.work, args.tree, args.cgroup)
         n[i].run("mkdir -p /run/systemd/system")  # init and join then use the stand-in systemctl
         if install:
-            n[i].run(take("install", 0)[1])
+            n[i].run(take("Installation", 0)[1])
 
 
 def power_off(*numbers):
@@ -113,16 +104,35 @@ def status(number, field):
 
 def tutorial():
     boot(1, 2, 3, install=False)
-    follow("tutorial: 1. Install")
-    table = follow("tutorial: 2. Make a cluster")
+    table = follow("Your first cluster")
     assert table.count(" up ") == 3 and table.count(" leader ") == 1, table
-    follow("tutorial: 3. Edit a file")
-    log = follow("tutorial: 4. Find out what happened")
-    assert re.fullmatch(r"colour=bleu\n\d+ \S+ n2 .*\n-colour=green\n\+colour=bleu", log, re.S), log
-    assert follow("tutorial: 5. Undo it") == "colour=green\ncolour=bleu"
+    log = follow("Your first undo", 0, 1, 2)
+    assert re.fullmatch(r"color=bleu\n\d+ \S+ n2 .*\n-color=green\n\+color=bleu", log, re.S), log
+    assert follow("Your first undo", 3, 4) == "color=green\ncolor=bleu"
     n[1].run("echo n1 n2 n3 >/etc/shared/hello")
     voters(1, 2, 3)
     share(1, 2, 3)
+
+
+def the_readme():
+    """Types the commands of its transcripts, and compares what they print, except for numbers."""
+    def shape(output):
+        return re.sub(r"\d+", "0", output).split()
+
+    text = (DOCS.parent / "README.md").read_text()
+    boot(1, 2, 3)
+    token, directory = "", {"n1": "", "n2": "", "n3": ""}
+    steps = re.findall(r"^    (n\d)# (.*)\n((?:    (?!n\d# ).*\n)*)", text, re.M)
+    assert len(steps) > 5
+    for name, command, shown in steps:
+        out = n[int(name[1])].run(directory[name] + command.replace("TOKEN", token))
+        assert not shown or shape(out) == shape(shown), out
+        token = token or out.split()[-1]
+        directory[name] += "".join(re.findall(r"^cd \S+;", command))
+    alone = "\n".join(re.findall(r"^    \$ (.*)", text, re.M))
+    n[1].prints(f"mkdir /run/laptop; cd /run/laptop\n{alone}\n"
+                "flock data/lock true; ls m; tallyfs data m; cat m/app", "hello")
+    power_off(*n)
 
 
 def check_the_units():
@@ -138,13 +148,13 @@ def check_the_units():
 
 def set_up_with_a_witness_and_leave():
     boot(1, 2, 3)
-    follow("set-up")
+    follow("Set up a cluster")
     n[1].run("echo n1 n2 n3 >/etc/shared/hello")
-    follow("set-up: How many machines", token=follow("set-up: Tokens").split()[-1])
+    follow("How many machines", token=follow("Tokens").split()[-1])
     voters(1, 2, 3)
     n[3].run("! grep ' /etc/shared ' /proc/mounts")
     share(1, 2)
-    assert "With a third" in follow("set-up: Take a machine out")
+    assert "With a third" in follow("Remove a machine")
     n[2].run(f"! {MOUNTED} && [ ! -e /etc/tallyfs/shared.conf ] && [ ! -e /var/lib/tallyfs ]")
     if args.tree:
         n[2].fails("systemctl is-enabled tallyfs@shared", "disabled")
@@ -155,9 +165,9 @@ def set_up_with_a_witness_and_leave():
 
 def two_machines():
     boot(1, 2)
-    assert "-o handover" in follow("set-up")
+    assert "-o handover" in follow("Set up a cluster")
     n[1].run("echo n1 n2 n3 >/etc/shared/hello")
-    assert "With handover" in follow("two-machines: Reboots")
+    assert "With handover" in follow("Reboots in a pair")
     for stops, stays in (1, 2), (2, 1):
         voters(1, 2)
         n[stops].run("systemctl stop tallyfs@shared")
@@ -165,7 +175,7 @@ def two_machines():
         n[stops].run("systemctl start tallyfs@shared")
     voters(1, 2)
     n[2].run(KILL.replace("-9", "-STOP"))
-    follow("two-machines: Crashes")
+    follow("Crashes in a pair")
     share(1)
     n[1].fails("tallyctl init /etc/shared -o inotify", "n1 works alone")
     n[2].run(KILL.replace("-9", "-CONT"))
@@ -184,15 +194,15 @@ def change_the_key_of_mirrors():
 
     boot(1, 4)
     n[1].run("tallyctl init /etc/shared; mkdir /etc/shared/nginx")
-    follow("keys: Give mirrors new keys", 0, 1)
+    follow("Give mirrors new keys", 0, 1)
     n[4].attempt("systemctl start tallyfs-backup@shared.service")
     n[4].until("journalctl | grep 'is a mirror, so its copy is not a full backup'")
     daemon = n[4].run("cat /var/lib/tallyfs/lock")
     step("head -c 32 /dev/urandom | base64 >>", 1)
     step("sed -i '1{h;d};2G'", 2)
-    n[1].until(take("keys: Give mirrors new keys", 2)[1].strip() + " | grep ' old$'")
-    follow("keys: Give mirrors new keys", 0, 1)
-    n[1].until(take("keys: Give mirrors new keys", 2)[1].strip() + " | grep ' ok$'")
+    n[1].until(take("Give mirrors new keys", 2)[1].strip() + " | grep ' old$'")
+    follow("Give mirrors new keys", 0, 1)
+    n[1].until(take("Give mirrors new keys", 2)[1].strip() + " | grep ' ok$'")
     step("sed -i 2d", 3)
     n[4].prints("cat /var/lib/tallyfs/lock", daemon)
     power_off(*n)
@@ -208,14 +218,14 @@ def a_fleet():
     boot(1, 4, 5, 6)
     n[1].run("tallyctl init /etc/shared; cd /etc/shared; mkdir nginx tls db /run/nginx.new; "
              "echo one >/run/nginx.new/conf")
-    follow("mirrors: Let one mirror feed a site", token=follow("mirrors").split()[-1])
+    follow("Let one mirror feed a site", token=follow("Add a mirror").split()[-1])
     for i, names in (4, "nginx tls"), (5, "nginx"), (6, "nginx"):
         n[i].prints("ls /etc/shared | xargs", names)
-    n[1].until("{ " + take("mirrors: See the fleet", 0)[1] + "} | grep '^3 mirrors: 3 current'")
-    assert "3 mirrors are up to date" in follow("mirrors: Wait for the mirrors")
+    n[1].until("{ " + take("See the fleet", 0)[1] + "} | grep '^3 mirrors: 3 current'")
+    assert "3 mirrors are up to date" in follow("See the fleet", 1)
     n[6].prints("cat /etc/shared/nginx/conf", "one")
-    assert "the mirror follows 10.0.0.4:7800" in follow("mirrors: See the fleet", 1)
-    follow("keys: A mirror was stolen")
+    assert "the mirror follows 10.0.0.4:7800" in follow("A stale mirror")
+    follow("A stolen mirror")
     n[6].until("grep revoked /etc/shared/@status")
     flows("two", 4, 5)
     n[6].prints("cat /etc/shared/nginx/conf", "one")
@@ -226,9 +236,9 @@ def a_fleet():
              "systemctl start tallyfs@shared")
     n[1].until("tallyctl mirror list | grep '^n4 .* refused'")
     n[5].prints("cat /etc/shared/nginx/conf", "lost")
-    follow("restore: Reset the mirrors")
+    follow("Reset the mirrors")
     n[5].prints("cat /etc/shared/nginx/conf", "two")
-    follow("upgrade: Mirrors")
+    follow("Upgrading", 1)
     flows("three", 4, 5)
     power_off(*n)
 
@@ -269,8 +279,7 @@ def databases():
     n[1].run("tallyctl init /etc/shared")
     n[2].run(n[1].run("tallyctl token | grep '^tallyctl join'"))
     n[4].run(n[1].run("tallyctl token --mirror site | grep '^tallyctl join'"))
-    section = "programs: SQLite databases"
-    follow(section, 0, 1)
+    follow("Databases", 0, 1)
     n[1].run(f"mkdir /etc/shared/plain; sqlite3 {plain} 'create table visits(host)'")
     mirror_follows()
     n[4].fails(f"sqlite3 {wal} '{count}'", "unable to open database file")
@@ -278,16 +287,16 @@ def databases():
     service = connect(1, wal)
     assert service(count) == "2"
     n[2].fails(f"sqlite3 {wal} '{count}'", "disk I/O error")
-    follow(section, 2)
+    follow("Databases", 2)
     mirror_follows()
-    assert follow(section, 3) == "n1\nn2"
+    assert follow("Databases", 3) == "n1\nn2"
     reader = connect(4, "file:/etc/shared/export/app.db?immutable=1")
     assert reader("select 1 from visits where 0;") == ""
     assert service("insert into visits values ('new');") == ""
-    follow(section, 2)
+    follow("Databases", 2)
     mirror_follows()
     assert reader(count) == "2"
-    assert follow(section, 3) == "n1\nn2\nnew"
+    assert follow("Databases", 3) == "n1\nn2\nnew"
 
     writer, reader = connect(1, plain), connect(4, plain)
     assert writer(count) == reader(count) == "0"
@@ -308,22 +317,22 @@ def databases():
 
 def set_up_by_hand():
     boot(1, 2, 3)
-    follow("by-hand: The first members")
+    follow("By hand")
     voters(1, 2, 3)
     share(1, 2, 3)
 
 
 def start_and_stop_and_logs():
-    follow("restart")
+    follow("Restart a node")
     share(1, 2, 3)
-    follow("restart: End the mount")
+    follow("Stop and unmount")
     share(1, 2, 3)
     n[2].until("journalctl -t tallyfs | grep -E '(^<6>|]: )n2: signal 15: shutting down'")
-    assert "n1: " in follow("find-a-fault: Logs")
+    assert "n1: " in follow("Find a fault", 1)
 
 
 def find_a_fault():
-    n[1].until(take("find-a-fault", 0)[1])
+    n[1].until(take("Find a fault", 0)[1])
     n[2].run("systemctl stop tallyfs-keeper@shared; chattr -i /etc/shared; "
              f"touch /etc/shared/stray; chmod 644 {KEY}")
     status, out = n[2].attempt("tallyctl doctor")
@@ -365,8 +374,8 @@ def services_follow_the_mount():
     """Only real systemd can show this."""
     if not args.tree:
         return
-    section = (DOCS / "tasks/services.md").read_text()
-    drop_in, path_unit = re.findall(r"^```ini\n(.*?)^```", section, re.M | re.S)
+    drop_in, path_unit = re.findall(r"^```ini\n(.*?)^```",
+                                    section("publish", "Services and boot order"), re.M | re.S)
     sandboxed = ("[Service]\nType=exec\nBindReadOnlyPaths=/etc/shared:/mnt\n"
                  "ReadOnlyPaths=/etc/shared\nExecStart=sleep infinity\n")
     units = {"app.service": sandboxed, "app.service.d/override.conf": drop_in,
@@ -405,8 +414,8 @@ def a_dead_mount_of_another_type_stays():
 
 
 def monitoring():
-    n[1].until(take("monitor", 0)[1] + "grep -x 'health: ok' /etc/shared/@status")
-    assert follow("monitor: Prometheus and Grafana") == "ok"
+    n[1].until(take("Monitoring", 0)[1] + "grep -x 'health: ok' /etc/shared/@status")
+    assert follow("Prometheus and Grafana") == "ok"
     for i in n:
         n[1].until(f"curl -fsS http://10.0.0.{i}:7702/readyz")
         assert f'tallyfs_info{{name="n{i}"' in n[1].run(f"curl -fsS http://10.0.0.{i}:7702/metrics")
@@ -414,9 +423,9 @@ def monitoring():
 
 def change_the_key():
     old = n[1].run("cat " + KEY)
-    follow("keys: Change the cluster's key", 0)
+    follow("Change the key", 0)
     for step in 1, 2, 3:
-        follow("keys: Change the cluster's key", step)
+        follow("Change the key", step)
         for i in n:
             n[i].until(f"[ $(journalctl -t tallyfs | grep -c 'reloaded') = {step} ]")
         share(1, 2, 3)
@@ -427,7 +436,7 @@ def change_the_key():
 
 def grow():
     boot(4)
-    follow("by-hand: Add a member")
+    follow("Add a member by hand")
     voters(*n)
     share(*n)
 
@@ -439,7 +448,7 @@ def upgrade():
              "i=$((i + 1)); echo $i >>/etc/shared/count || :; sleep 0.1; "
              "done; echo $i >/run/count) &")
     n[4].until("[ -s /etc/shared/count ]")
-    follow("upgrade")
+    follow("Upgrading", 0)
     n[4].until("touch /run/enough; [ -s /run/count ]")
     for i, old in daemons.items():
         assert n[i].run("cat /var/lib/tallyfs/lock") != old
@@ -453,9 +462,9 @@ def back_up():
     foreign = ["0-mine.snap", "shared-2-2001-01-01T030000Z.snap",
                "shared-2-2001-01-02T030000Z.snap.tmp"]
     n[1].run(there + "touch shared-2001-01-26T030000Z.snap.tmp " + " ".join(foreign))
-    follow("backup")
-    follow("backup: Test a backup")
-    follow("backup: Each night")
+    follow("Backup")
+    follow("Test a backup")
+    follow("Nightly backups")
     kept = n[1].run(there + "ls").split()
     assert kept[:-1] == foreign + [f"shared-2001-01-{day}T030000Z.snap"
                                    for day in range(13, 26)], kept
@@ -487,27 +496,27 @@ def back_up():
 def delete_history():
     n[1].run("""cd /etc/shared; echo password >oops; echo x >oops
                 mkdir -p web; echo password >web/env; echo x >web/env""")
-    follow("history: Erase a secret")
+    follow("Erase a secret")
     n[2].prints("cat /etc/shared/web/env@/*", "x")
     n[2].prints("cat /etc/shared/oops@-1", "password")
     n[1].run("rm /etc/shared/web/env")
-    follow("history: Delete all history")
+    follow("Delete all history")
     n[2].prints("cat /etc/shared/oops@/*", "x")
     share(1, 2, 3)
 
 
 def restore():
     n[1].run("rm /etc/shared/hello")
-    follow("restore")
+    follow("Restore a backup")
     voters(1, 2, 3)
     share(1, 2, 3)
 
 
 def restore_by_hand():
-    follow("backup")
+    follow("Backup")
     n[1].run("rm /etc/shared/hello")
     old_key = n[1].run(f"cat {KEY}")
-    follow("by-hand: Restore")
+    follow("Manual restore")
     assert n[1].run(f"cat {KEY}") != old_key
     voters(1, 2, 3)
     share(1, 2, 3)
@@ -521,7 +530,7 @@ def lost_disk():
     old = status(2, "id")
     wipe(2)
     n[2].fails("touch /etc/shared/below-the-guard", "Operation not permitted")
-    follow("failures: Lost data")
+    follow("A lost disk", 0)
     share(1, 2, 3)
     voters(1, 2, 3)
     assert status(2, "id") != old
@@ -529,7 +538,7 @@ def lost_disk():
 
 def lost_disk_of_the_first_machine():
     wipe(1)
-    follow("replace: A lost disk")
+    follow("A lost disk", 1, 2)
     voters(1, 2, 3)
     share(1, 2, 3)
 
@@ -538,20 +547,21 @@ def lose_the_majority():
     wipe(2)
     wipe(3)
     n[1].until("grep 'health: no leader' /etc/shared/@status")
-    token = follow("lost-majority", 0, 1).split()[-1]
+    follow("Move the data aside")
+    token = follow("Lost majority: no quorum", 0).split()[-1]
     share(1)
     return token
 
 
 def lost_majority():
-    follow("lost-majority", 2, token=lose_the_majority())
+    follow("Lost majority: no quorum", 1, token=lose_the_majority())
     voters(1, 2, 3)
     share(1, 2, 3)
 
 
 def lost_majority_by_hand():
     lose_the_majority()
-    follow("by-hand: Restore", 2, 3)
+    follow("Manual restore", 2, 3)
     voters(1, 2, 3)
     share(1, 2, 3)
 
@@ -564,14 +574,14 @@ def addresses(*expected):
 
 def change_addresses():
     boot(1, 2, 3)
-    follow("tutorial: 2. Make a cluster")
+    follow("Your first cluster", 1, 2, 3)
     n[1].run("echo n1 n2 n3 >/etc/shared/hello")
     old = status(2, "id")
-    follow("change-address")
+    follow("Change an address")
     addresses("10.0.0.12:7701", "10.0.0.1:7701", "10.0.0.3:7701")
     n[2].until("tallyctl status --health")
     share(1, 2, 3)
-    follow("change-address: All machines at once")
+    follow("All addresses at once")
     for i in n:
         n[i].run("systemctl start tallyfs@shared")
     addresses("10.1.0.1:7701", "10.1.0.2:7701", "10.1.0.3:7701")
@@ -581,7 +591,7 @@ def change_addresses():
 
 
 def mount_from_fstab():
-    follow("by-hand: Mount from fstab")
+    follow("Mount from fstab")
     share(1, 2, 3)
     n[3].run("mount -a; mount -o remount,ro /etc/shared")
     n[3].fails("touch /etc/shared/f", "Read-only file system")
@@ -592,7 +602,7 @@ def mount_from_fstab():
 def replace_a_machine():
     power_off(3)
     boot(4)
-    follow("replace: A dead machine")
+    follow("Replace a machine")
     voters(1, 2, 4)
     share(1, 2, 4)
 
@@ -618,7 +628,7 @@ def uninstall():
         # The stand-in for apt-get does nothing.
         hooks = (HERE.parents[1] / "cmd/packaging/system/hooks.sh").read_text()
         n[1].run(hooks + "systemctl stop tallyfs-keeper@shared; release_mount_points")
-    follow("uninstall")
+    follow("Uninstall")
     if args.tree:
         n[1].run("! grep ^tally /proc/[0-9]*/comm 2>/dev/null | grep .")
         found = ("find / -xdev \\( -name '*tallyfs*' -o -name '*tallyctl*' \\) -prune "
@@ -630,9 +640,9 @@ def uninstall():
 
 def a_witness_by_hand():
     boot(1, 2, 3)
-    follow("by-hand: The first members", 0, 1)
+    follow("By hand", 0, 1)
     n[3].run("sed -i '/^MOUNTPOINT=/d; s/^OPTIONS=/&nomount,/' /etc/tallyfs/shared.conf")
-    follow("by-hand: The first members", 2)
+    follow("By hand", 2)
     voters(1, 2, 3)
     n[1].run("systemctl start tallyfs@shared")
     n[2].run("systemctl start tallyfs@shared; echo n1 n2 n3 >/etc/shared/hello")
@@ -665,12 +675,12 @@ def a_node_alone_with_damaged_data():
     store = n[1].file("/var/lib/tallyfs/store/data.mdb")
     store.write_bytes(store.read_bytes().replace(b"to-be-damaged", b"it-is-damaged"))
     n[1].fails("tallyfs /var/lib/tallyfs /etc/shared", "recover")
-    follow("failures: Damaged data")
+    follow("Damaged data")
     share(1)
 
 
 def from_one_node_to_a_cluster():
-    follow("by-hand: From one node to a cluster")
+    follow("From one node to a cluster")
     grow()
     power_off(*n)
 
@@ -737,24 +747,24 @@ def a_poison_entry():
     if args.tree or b"libc.so.6" not in subprocess.run(["ldd", args.build / "tallyfs"],
                                                        capture_output=True).stdout:
         print("skipped: no bug can be planted in packaged or static programs")
-        left_out.difference_update(("poison-entry", i) for i in range(len(BLOCKS["poison-entry"])))
+        left_out.difference_update((POISON, i) for i in range(len(BLOCKS[POISON])))
         return
     boot(1, 2, 3)
-    follow("tutorial: 2. Make a cluster")
+    follow("Your first cluster", 1, 2, 3)
     n[1].run("echo n1 n2 n3 >/etc/shared/hello")
     plant_a_bug_in_apply(args.build / "tests/cluster/poison.so")
     for i in n:
         n[i].run(f"{MOUNTED}; for i in $(seq {i} 3 30); do echo $i >/etc/shared/save$i; done")
     index = crash_a_majority_twice()
-    assert f"at index {index}; " in follow("poison-entry", 0)
-    follow("poison-entry", 1)
+    assert f"at index {index}; " in follow(POISON, 0)
+    follow("Move the data aside")
     n[1].run("systemctl stop tallyfs-keeper@shared")
     for machine in n.values():
         machine.run("rm -f /run/tallyfs@shared.notify")
     a_failed_recovery_changes_nothing(index)
-    out = follow("poison-entry", 2, index=index)
+    out = follow(POISON, 1, index=index)
     assert out.startswith(f"tallyctl: dropping entry {index}, by uid 0 on n1: poison\n"), out
-    follow("poison-entry", 3, 4)
+    follow(POISON, 2, 3)
     voters(1, 2, 3)
     share(1, 2, 3)
     for machine in n.values():
@@ -767,7 +777,7 @@ isolate(args.work)
 if not args.tree:
     install(args.work, args.build)
 try:
-    for step in (tutorial, check_the_units, start_and_stop_and_logs, find_a_fault,
+    for step in (the_readme, tutorial, check_the_units, start_and_stop_and_logs, find_a_fault,
                  guard_the_mount_point, kill_below_a_process_in_the_mount,
                  services_follow_the_mount, a_dead_mount_of_another_type_stays, monitoring,
                  change_the_key, lost_disk, lost_disk_of_the_first_machine, delete_history, back_up,

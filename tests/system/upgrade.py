@@ -18,7 +18,7 @@ from machines import HERE, Machine, isolate
 
 WORK, TREE, CGROUP = Path(sys.argv[1]), sys.argv[2], sys.argv[3]
 UPGRADE_MEMBER, UPGRADE_MIRROR = re.findall(
-    r"^```sh\n([^`]*)```", (HERE.parents[1] / "docs/tasks/upgrade.md").read_text(), re.M)
+    r"^```sh\n([^`]*)```", (HERE.parents[1] / "docs/upgrade.md").read_text(), re.M)
 OLD_TIMER, NEW_TIMER = "tallyfs-snapshot@shared.timer", "tallyfs-backup@shared.timer"
 PAUSE_S = 0.05  # between two calls of the same kind
 TEST = "test -s /etc/app/conf"

@@ -66,7 +66,7 @@ def mirror_token():
 
 def set_up_nginx(machine):
     """Port 8080 comes from the copy of a directory, and port 8081 from that of a package's file."""
-    adopt = example("tasks/adopt.md", "tallyctl adopt /etc/nginx$")
+    adopt = example("adopt.md", "tallyctl adopt /etc/nginx$")
     rolling = " --rolling" if machine in members.values() else ""
     for path, options in ("conf.d", "nginx" + rolling), ("nginx.conf", "web/nginx.conf"):
         # The first pass reports the package's own files as a conflict.
@@ -242,7 +242,7 @@ def lose_all_members():
 
     members.update(boot(21, 22, 23))
     shutil.copy(WORK / "backup", member().file("/var/backups/tallyfs.snap"))
-    join = member().run(example("tasks/restore.md", "tallyctl init /etc/shared --from"))
+    join = member().run(example("operate.md", "tallyctl init /etc/shared --from"))
     member().run("tallyctl join --like n11 --yes")
     for i in 22, 23:
         members[i].run(join.splitlines()[-1] + " --like n11 --yes")

@@ -98,7 +98,7 @@ static void print_backups(const json_t *list)
 	}
 	table_end(&t);
 	if (json_array_size(list) == 0)
-		ctl_message("no nightly backup was found; see tallyctl help tasks/backup");
+		ctl_message("no nightly backup was found; see tallyctl help nightly-backups");
 }
 
 int ctl_backup_begin(struct ctl *ctl)

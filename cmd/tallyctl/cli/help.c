@@ -13,7 +13,7 @@
 #define MORE_HELP                                                                                  \
 	"tallyctl help all       lists every command and global option\n"                          \
 	"tallyctl help COMMAND   explains a command, with an example\n"                            \
-	"tallyctl help topics    lists the pages of the manual\n"                                  \
+	"tallyctl help topics    lists the pages and sections of the manual\n"                     \
 	"tallyctl help WORD      searches the manual, for example for quorum or firewall\n"
 
 /* Prints a form with its options, before any " -- COMMAND". An option without an action belongs to
@@ -106,7 +106,7 @@ void ctl_command_help(const struct ctl_command *command)
 	}
 	printf("Example:\n%s\n", command->example);
 	if (topic_find(command->name))
-		printf("For the manual's page on this, see tallyctl help %s\n",
+		printf("The manual has more: see tallyctl help %s\n",
 		       topic_name(topic_find(command->name)));
 	printf("For the options that all commands accept, see tallyctl help all\n");
 }

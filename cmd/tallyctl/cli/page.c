@@ -24,12 +24,9 @@ static const char *skip_spaces(const char *text)
 static void append_target(struct writer *out, const struct topic *from, const char *target)
 {
 	const int size = (int)strcspn(target, ")");
+	const struct topic *to = topic_find_link(from, target, (size_t)size);
 	char text[256];
 
-	/* Two folders may have pages with the same name, so try the linking page's folder first. */
-	snprintf(text, sizeof(text), "%.*s%.*s", (int)(basename(from->path) - from->path),
-		 from->path, size, target);
-	const struct topic *to = topic_find(text) ? topic_find(text) : topic_find(target);
 	if (to)
 		snprintf(text, sizeof(text), " (help %s)", topic_name(to));
 	else if (strncmp(target, "http", 4) == 0)
@@ -211,4 +208,6 @@ static void print_block(const struct text_block *b, void *unused)
 void page_show(const struct topic *t)
 {
 	page_walk(t, print_block, NULL);
+	for (const struct topic *below = t + 1; below->level > t->level; below++)
+		page_walk(below, print_block, NULL);
 }

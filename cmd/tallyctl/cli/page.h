@@ -14,10 +14,12 @@ struct text_block {
 	const char *text;
 };
 
-/* Calls `visit` for each block of the page, in order. A block is valid only during the call. */
+/* Calls `visit` for each block of the topic, without its subsections. A block is valid only during
+ * the call. */
 void page_walk(const struct topic *t, void (*visit)(const struct text_block *b, void *ctx),
 	       void *ctx);
-/* Prints a page within 80 columns. Lines of code are not wrapped, so that they can be copied. */
+/* Prints a topic and its subsections within 80 columns. Lines of code are not wrapped, so that they
+ * can be copied. */
 void page_show(const struct topic *t);
 
 #endif

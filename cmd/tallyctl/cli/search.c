@@ -1,4 +1,4 @@
-/* Ranks the pages of the manual by where and how often they mention the user's words. */
+/* Ranks the sections of the manual by where and how often they mention the user's words. */
 #include "cmd/tallyctl/cli/search.h"
 
 #include "base/alloc.h"
@@ -9,21 +9,21 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* This many excerpts of this size usually fit on one screen. Further pages are only named. */
+/* This many excerpts of this size usually fit on one screen. Further topics are only named. */
 #define EXCERPTS_MAX 5
+#define RESULTS_MAX 25
 #define EXCERPT_BYTES 220
 #define STEM_BYTES_MIN 4
 
-/* A word in a title or heading says more about a page than many passing mentions do. */
-enum { SCORE_MENTION = 1, SCORE_ROW_NAME = 6, SCORE_HEADING = 30, SCORE_TITLE = 100 };
+/* A word in a heading says more about a topic than many passing mentions do. */
+enum { SCORE_MENTION = 1, SCORE_ROW_NAME = 6, SCORE_HEADING = 30 };
 
 struct result {
 	const struct topic *topic;
 	char *const *words;
 	int score;
-	char heading[COLUMNS]; /* The heading of the section that is being read. */
 	int excerpt_rank;
-	char excerpt[COLUMNS + EXCERPT_BYTES + 16];
+	char excerpt[EXCERPT_BYTES + 16];
 };
 
 /* Returns the size of a word without its ending, so that "encryption" also finds "encrypted". */
@@ -71,8 +71,8 @@ static bool mentions_all(char *const *words, const char *text, const char *headi
 	return !*words;
 }
 
-/* Sets r->excerpt to the section's heading and the sentence of `text` that contains `match`. A long
- * sentence is trimmed at word boundaries, so that the match stays visible. */
+/* Sets r->excerpt to the sentence of `text` that contains `match`. A long sentence is trimmed at
+ * word boundaries, so that the match stays visible. */
 static void take_excerpt(struct result *r, const char *text, const char *match)
 {
 	const char *start = text + strspn(text, " *"), *end = strstr(match, ". ");
@@ -87,30 +87,26 @@ static void take_excerpt(struct result *r, const char *text, const char *match)
 	if (cut)
 		for (size = EXCERPT_BYTES; size > 0 && start[size] != ' ';)
 			size--;
-	snprintf(r->excerpt, sizeof(r->excerpt), "%s%s%s%.*s%s", r->heading,
-		 r->heading[0] ? ": " : "", late ? "..." : "", size, start, cut ? " ..." : "");
+	snprintf(r->excerpt, sizeof(r->excerpt), "%s%.*s%s", late ? "..." : "", size, start,
+		 cut ? " ..." : "");
 }
 
-/* Adds a heading, paragraph or table row to its page's score, and keeps the best excerpt so far. */
+/* Adds a heading, paragraph or table row to its topic's score, and keeps the best excerpt. */
 static void score_block(const struct text_block *b, void *ctx)
 {
 	struct result *r = ctx;
 
 	if (b->kind == BLOCK_HEADING) {
-		const bool is_title = strcmp(b->text, topic_title(r->topic)) == 0;
-		snprintf(r->heading, sizeof(r->heading), "%s", is_title ? "" : b->text);
-		if (mentions_all(r->words, b->text, ""))
-			r->score += is_title ? SCORE_TITLE : SCORE_HEADING;
+		r->score += mentions_all(r->words, b->text, "") ? SCORE_HEADING : 0;
 		return;
 	}
-	if (!b->text[0] || !mentions_all(r->words, b->text, r->heading))
+	if (!b->text[0] || !mentions_all(r->words, b->text, topic_title(r->topic)))
 		return;
 	const char *match = find_word(b->text, r->words[0]);
 	const bool names_row = /* True if the match is in the first cell of a table row. */
 		b->kind == BLOCK_ROW && match && (size_t)(match - b->text) < strcspn(b->text, "\n");
-	/* The best excerpt is prose that has the word, in a section that is about the word. */
-	const int rank = 1 + (b->kind != BLOCK_CODE) + (match != NULL) + names_row +
-			 2 * mentions_all(r->words, r->heading, "");
+	/* The best excerpt is prose that has the word. */
+	const int rank = 1 + (b->kind != BLOCK_CODE) + (match != NULL) + names_row;
 
 	r->score += names_row ? SCORE_ROW_NAME : match ? SCORE_MENTION : 0;
 	if (rank > r->excerpt_rank) {
@@ -126,7 +122,7 @@ static int compare_results(const void *left, const void *right)
 	return a->score != b->score ? b->score - a->score : (int)(a->topic - b->topic);
 }
 
-/* Prints a page's help command, title and excerpt. The cells of a table row are joined with ";". */
+/* Prints a topic's help command, title and excerpt. A table row's cells are joined with ";". */
 static void print_result(struct result *r)
 {
 	struct paragraph p = {.to = stdout,
@@ -164,10 +160,10 @@ bool search_print(char *const *words)
 		print_result(&results[i]);
 	if (count > EXCERPTS_MAX) {
 		struct paragraph p = {.to = stdout,
-				      .column = printf("\nMore pages:"),
+				      .column = printf("\nMore topics:"),
 				      .indent = 4,
 				      .begun = true};
-		for (size_t i = EXCERPTS_MAX; i < count; i++)
+		for (size_t i = EXCERPTS_MAX; i < count && i < RESULTS_MAX; i++)
 			paragraph_add_words(&p, topic_name(results[i].topic));
 		putchar('\n');
 	}

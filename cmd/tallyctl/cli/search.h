@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-/* Prints the pages in which one passage mentions all `words`, best first, each with an excerpt.
+/* Prints the topics in which one passage mentions all `words`, best first, each with an excerpt.
  * `words` has at least one word, and ends with NULL. Returns false if nothing was printed. */
 bool search_print(char *const *words);
 

@@ -1,4 +1,4 @@
-/* Finds and lists the pages of the built-in manual. */
+/* Finds and lists the pages and sections of the built-in manual. */
 #include "cmd/tallyctl/cli/topics.h"
 
 #include "cmd/tallyctl/cli/commands.h"
@@ -11,32 +11,48 @@ const struct topic topics[] = {
 	{0},
 };
 
-static bool is_named(const char *path, const char *name)
+/* Returns true if `name`, up to any ".md", is `text`, or is followed there by `next`. */
+static bool matches(const char *name, const char *text, char next)
 {
-	return strlen(path) == strcspn(name, ".") && strncmp(path, name, strlen(path)) == 0;
+	const size_t size = strcspn(name, ".");
+
+	return strncmp(text, name, size) == 0 && text[size] == next;
 }
 
 const struct topic *topic_find(const char *name)
 {
-	name += strspn(name, "./");
-	if (strncmp(name, "docs/", 5) == 0)
-		name += 5;
-	for (const struct topic *t = topics; t->path; t++)
-		if (is_named(t->path, name) || is_named(basename(t->path), name))
+	const struct topic *found = NULL;
+	unsigned count = 0;
+
+	name = basename(name);
+	for (const struct topic *t = topics; t->path; t++) {
+		if (matches(name, basename(t->path), '\0') || matches(name, t->words, '\0') ||
+		    matches(name, t->anchor, '\0'))
 			return t;
+		if (matches(name, t->words, '-')) {
+			found = t;
+			count++;
+		}
+	}
+	return count == 1 ? found : NULL;
+}
+
+const struct topic *topic_find_link(const struct topic *from, const char *link, size_t size)
+{
+	char own[COLUMNS];
+
+	for (const struct topic *t = topics; t->path; t++) {
+		snprintf(own, sizeof(own), t->level == 1 ? "%s" : "%s#%s", t->file, t->anchor);
+		const char *relative = strcmp(t->file, from->file) == 0 ? strchr(own, '#') : own;
+		if (relative && strlen(relative) == size && memcmp(relative, link, size) == 0)
+			return t;
+	}
 	return NULL;
 }
 
-/* Returns the shortest name with which `tallyctl help` shows this page, and not a command. */
 const char *topic_name(const struct topic *t)
 {
-	const char *name = basename(t->path);
-
-	if (ctl_command_find(t->path))
-		return t->long_path;
-	if (strcmp(name, "recipes") == 0) /* That word lists the recipes of adopt. */
-		return t->path;
-	return ctl_command_find(name) || topic_find(name) != t ? t->path : name;
+	return ctl_command_find(basename(t->path)) ? t->path : basename(t->path);
 }
 
 const char *topic_title(const struct topic *t)
@@ -44,20 +60,19 @@ const char *topic_title(const struct topic *t)
 	return t->lines[0] + strspn(t->lines[0], "# ");
 }
 
-/* Lists the pages under the name of their folder, such as "tasks", or under "general". */
+/* Lists each page with its title, and below that its sections. */
 void topics_list(void)
 {
-	printf("usage: tallyctl help TOPIC\n");
+	struct paragraph p = {.to = stdout, .indent = 6, .begun = true};
+
+	printf("usage: tallyctl help TOPIC\n\nEach page is followed by its sections.\n");
 	for (const struct topic *t = topics; t->path; t++) {
-		struct paragraph p = {.to = stdout};
-		const int folder = (int)(basename(t->path) - t->path);
-		if (t == topics || (folder && strncmp(t->path, t[-1].path, (size_t)folder) != 0))
-			printf("\n%.*s:\n", folder - 1, t->path);
-		else if (!folder && strchr(t[-1].path, '/'))
-			printf("\ngeneral:\n");
-		p.column = p.indent = printf("  %-20s ", topic_name(t));
-		paragraph_add_words(&p, topic_title(t));
-		putchar('\n');
+		if (t->level > 1) {
+			paragraph_add_words(&p, topic_name(t));
+			continue;
+		}
+		printf("\n  %s: %s", topic_name(t), topic_title(t));
+		p.column = COLUMNS; /* The sections start on a new line. */
 	}
-	printf("  %-20s %s\n", "recipes", "The services that adopt can test and load by itself");
+	printf("\n  recipes: The services that adopt can test and load by itself\n");
 }

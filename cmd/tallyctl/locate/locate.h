@@ -1,6 +1,6 @@
 /*
  * locate.h: finds the node that a command asks, and the key that its path argument names. See
- * "Finding the node, and paths" in docs/reference/tallyctl.md. A function that returns an int
+ * "Finding the node, and paths" in docs/tallyctl.md. A function that returns an int
  * returns an enum ctl_exit, and has printed any error.
  */
 #ifndef TALLY_CMD_TALLYCTL_LOCATE_LOCATE_H

@@ -246,7 +246,7 @@ int join_retire_replaced(struct setup *s)
 		ctl_print_step(
 			&s->ctl,
 			"No member reports a backup in the last day. If %s made them, enable its "
-			"timer again; see tallyctl help tasks/backup",
+			"timer again; see tallyctl help nightly-backups",
 			h.model);
 	/* A member that is up keeps its lines. That includes this one if it reuses the old name,
 	 * unless it is a witness, which runs none of the old machine's services. */

@@ -104,7 +104,7 @@ def gets(_):
 
 
 def etcd(_):
-    """Measures the table in docs/design/speed.md: requests to a follower, against etcd."""
+    """Measures the table in docs/performance.md: requests to a follower, against etcd."""
     for title, operation, clients, consistency, round_trip_ms, aim in (
             ("get, 1 client", "read", 1, "linearizable", 0, ">= 1.3"),
             ("get, 1 client, leased", "read", 1, "leased", 0, ">= 6"),

@@ -205,8 +205,8 @@ static void a_mistyped_command_or_option_gets_a_suggestion(void **state)
 		      "tallyctl \n{\"version\":\n");
 	assert_fails("tallyctl stauts", /*status=*/2, "did you mean status?");
 	assert_fails("tallyctl help rolback", /*status=*/2, "did you mean rollback?");
-	assert_prints("tallyctl help remove | head -1 | cut -d' ' -f1-3; tallyctl help remove | "
-		      "grep -c 'remove NAME'",
+	assert_prints("tallyctl help promote | head -1 | cut -d' ' -f1-3; tallyctl help promote | "
+		      "grep -c 'promote NAME'",
 		      "usage: tallyctl member\n1\n");
 	assert_fails("tallyctl remove n3", /*status=*/2,
 		     "remove: no such command: did you mean member remove?");
@@ -243,7 +243,7 @@ static void a_mistyped_command_or_option_gets_a_suggestion(void **state)
 	assert_fails("tallyctl status -w", /*status=*/2, "did you mean --watch?");
 	assert_fails("tallyctl join --mirror", /*status=*/2, "tallyctl token --mirror LABEL");
 	assert_fails("tallyctl stop", /*status=*/2, "use systemctl stop");
-	assert_fails("tallyctl lost", /*status=*/2, "did you mean help lost-majority?");
+	assert_fails("tallyctl two", /*status=*/2, "did you mean help two-machines?");
 	assert_fails("tallyctl member", /*status=*/2,
 		     "usage: tallyctl member list|add|update|promote|remove|down;");
 	assert_fails("tallyctl snapshot restore", /*status=*/2,

@@ -1,6 +1,6 @@
 /* Tests a program that keeps a directory locked, because it lists it into memory that faults
  * slowly. The daemon's threads that need this lock then block in the kernel
- * (docs/security-details.md).
+ * (fs/DESIGN.md).
  *
  * "here" is the mount of n1, and "there" that of n2. n1 has two such threads. One, named "names",
  * expires the kernel's cached names (dentries). With the option inotify, another replays remote

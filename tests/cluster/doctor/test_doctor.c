@@ -107,7 +107,7 @@ static void run_with_doctor_output(const char *script, const char *out)
 	assert_script_prints(c, formatted("%s%s", SCRIPT_REMEDY, script), out);
 }
 
-/* Requires a line for each check that docs/reference/monitoring.md lists. */
+/* Requires a line for each check that docs/monitor.md lists. */
 static void assert_all_checks_are_listed(void)
 {
 	static const char *const checks[] = {"node",    "keys",    "addresses", "majority",

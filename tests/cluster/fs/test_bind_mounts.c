@@ -87,7 +87,7 @@ static void assert_each_open_reads_latest_save(const char *options, enum mount_l
 	for (int i = 0; i < 40; i++) {
 		/* The LOOKUP of an earlier call must not count for the open, once the follower has
 		 * received the save. Until then it counts for 0.1 s
-		 * (docs/reference/differences.md). */
+		 * (docs/semantics.md). */
 		bool looks_up = i % 3 == 0;
 		if (looks_up)
 			assert_int_equal(stat(here, &st), 0);

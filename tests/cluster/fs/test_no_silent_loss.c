@@ -3,7 +3,7 @@
  * and lets it finish. The scripts are in test_no_silent_loss.sh.
  *
  * No round kills N1: without a keeper, a killed daemon loses what it has only in memory
- * (docs/reference/saves.md). Nor is a stored file deleted, which is exempt too.
+ * (docs/semantics.md). Nor is a stored file deleted, which is exempt too.
  *
  * UNSAVED_SEED repeats a run, and UNSAVED_ROUNDS sets its length. */
 #include "tests/lib/files.h"

@@ -390,7 +390,7 @@ static const char *judge(const struct replacement *r, const struct call *call, c
 			 int status)
 {
 	/* If the old file's deletion reaches the kernel within link(2), the kernel itself refuses
-	 * the call, as on a local disk. docs/reference/consistency.md names this exception. */
+	 * the call, as on a local disk. docs/semantics.md names this exception. */
 	if (call->make == call_link && r->replace == rename_over_file && status == ENOENT)
 		return is_linked(path("%s/%s", dir, r->newer)) ? "refused, but linked" : NULL;
 	if (status != r->error)
@@ -537,7 +537,7 @@ static void a_leased_mount_follows_a_directory_replaced_by_a_symlink(void **stat
 }
 
 /* Reads until the file "end" is there. Both versions are always whole. A failed read reports its
- * duration, because docs/reference/differences.md allows ESTALE for a call that takes over a
+ * duration, because docs/semantics.md allows ESTALE for a call that takes over a
  * second. */
 static int read_during_exchanges(const char *dir)
 {

@@ -24,7 +24,7 @@ static bool is_slow(const struct call *c)
 	       !model_fault_during(OP_KILL, c->machine, c->begin, c->end);
 }
 
-/* The kernel walks a path only twice. docs/reference/differences.md also allows ESTALE for the open
+/* The kernel walks a path only twice. docs/semantics.md also allows ESTALE for the open
  * of a busy file in a directory that has just moved. The daemon may take half a second to expire
  * the old name, and the limit lasts for a second after that. It also allows ESTALE for a slow
  * call. */
@@ -46,7 +46,7 @@ static bool may_time_out(const struct call *c)
 }
 
 /* All members refuse new changes once a write has waited for the leader's timeout=, until the next
- * commit (docs/reference/failures.md, "A disk that hangs"). So the end of an outage can reach
+ * commit (docs/troubleshooting.md, "A disk that hangs"). So the end of an outage can reach
  * PATIENT_MACHINE through a leader with a short timeout=. That costs it no accepted write. */
 static bool may_be_refused(const struct call *c)
 {

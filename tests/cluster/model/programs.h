@@ -1,6 +1,6 @@
 /* programs.h: the random programs that read and write files. Each has closed its file when it
  * returns, though some leave that to their exit or to a signal. The programs stay clear of the ways
- * to save that docs/reference/saves.md calls not whole. */
+ * to save that docs/semantics.md calls not whole. */
 #ifndef TALLY_TESTS_CLUSTER_MODEL_PROGRAMS_H
 #define TALLY_TESTS_CLUSTER_MODEL_PROGRAMS_H
 

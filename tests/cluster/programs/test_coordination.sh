@@ -17,7 +17,7 @@ example() {
 	case $1 in
 	*.sh) echo bash $2.$1 ;;
 	*.py) echo python3 $2.$1 ;;
-	*.js) echo node $2.$1 ;;
+	*.mjs) echo node $2.$1 ;;
 	esac
 }
 # start OUTPUT COMMAND...: starts a service in a process group of its own, which is then $job.
@@ -32,7 +32,7 @@ stand_in() { printf '#!/bin/sh\n%s\n' "$2" >bin/$1 && chmod 755 bin/$1; }
 save() { echo $1 >$m1/new && mv $m1/new $m1/$2; }
 ends_with() { [ "$(tail -n 1 $2 2>/dev/null)" = "$1" ]; }
 revision() { sed -n 's/^revision: //p' $m1/@status; }
-languages() { echo sh py; ! command -v node >/dev/null || echo js; }
+languages() { echo sh py; ! command -v node >/dev/null || echo mjs; }
 
 # TEST: cluster_up 2 allow_other,timeout=30s,app_group=335
 settings_reload_in_each_language() {

@@ -3,7 +3,7 @@
  * turn with a new one. Another machine must then find each record that was accepted, exactly once
  * and in an intact database. Busy logs must reach that machine while they are still open.
  *
- * Each test names its exceptions, and docs/reference/failures.md has the same list. A record may
+ * Each test names its exceptions, and docs/troubleshooting.md has the same list. A record may
  * be missing only if the daemon has logged that it dropped it. NOTES=1 prints the exceptions that a
  * run has used. To add a program, add a row to the table in programs.c. */
 #include "tests/cluster/recovery/service.h"

@@ -1206,7 +1206,7 @@ static void a_moved_directory_shows_no_special_name_of_the_directory_at_its_path
 	exchange_there("d", "e");
 	const char *numbered =
 		path("f@%ld", (long)node_status_number(cluster, /*node=*/0, "revision"));
-	/* "f@-1" is left out, because the past belongs to the path (docs/security-details.md). */
+	/* "f@-1" is left out, because the past belongs to the path (docs/security.md). */
 	const char *names[] = {numbered, "f@0s", "f@now", "f@watch"};
 	for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++)
 		expect_errno(ENOENT, fchmodat(fd, names[i], 0666, 0));

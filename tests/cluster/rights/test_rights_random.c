@@ -334,7 +334,7 @@ static bool may_refuse_at_first(int error)
 }
 
 /* A process that has a moved directory open can change its attributes through its old name, until
- * the notification arrives (docs/reference/consistency.md). An open gets past the cached name. This
+ * the notification arrives (docs/semantics.md). An open gets past the cached name. This
  * function opens the name in that case only. */
 static void renew_name_of_held_dir(const struct call *c)
 {
@@ -359,7 +359,7 @@ static void renew_name_of_held_dir(const struct call *c)
 }
 
 /* The kernel takes set-group-ID out of a user's chmod by the group that it has cached, which may be
- * out of date (docs/security-details.md). This function takes the bit out on both sides then. */
+ * out of date (fs/DESIGN.md). This function takes the bit out on both sides then. */
 static void follow_cached_group(struct call *c)
 {
 	const struct held *h = c->by ? c->by : c->from;

@@ -1,4 +1,4 @@
-/* Tests the rules of docs/design/early-commit.md. Member 1 leads, and member 2 has forwarded the
+/* Tests the rules of raft/core/DESIGN.md. Member 1 leads, and member 2 has forwarded the
  * write.
  *
  * Among three voters, the leader and that follower are a majority. So the leader announces what it

@@ -1,4 +1,4 @@
-/* Tests the rules of docs/design/slow-disk.md. Member 1 leads, and a disk stores nothing until the
+/* Tests the rules of raft/core/DESIGN.md. Member 1 leads, and a disk stores nothing until the
  * test says so.
  *
  * A member may apply an entry that a majority has synced, before its own disk has it. raft_logged
