@@ -53,13 +53,21 @@ static int search_help(const struct ctl_options *o)
 		ctl_command_help(command);
 		putchar('\n');
 	}
-	if (search_print(o->args) || command)
+	if (search_print(o->args, NULL) || command)
 		return CTL_DONE;
 	if (o->args_count > 1)
 		ctl_message("nothing in the manual matches all of these words: try fewer words");
 	else
 		advise_command(o->args[0], "no such command, and not in the manual");
 	return CTL_USAGE;
+}
+
+/* A word such as "stale" finds one heading, but the user may have meant another section. */
+static void show_topic(const struct topic *t, const struct ctl_options *o)
+{
+	page_show(t);
+	if (t->level > 1)
+		search_print(o->args, t);
 }
 
 static int print_requested_help(const struct ctl_options *o)
@@ -82,7 +90,7 @@ static int print_requested_help(const struct ctl_options *o)
 	else if (recipes_print_help(word))
 		return CTL_DONE;
 	else if (o->args_count == 1 && topic_find(word))
-		page_show(topic_find(word));
+		show_topic(topic_find(word), o);
 	else
 		return search_help(o);
 	return CTL_DONE;

@@ -176,6 +176,8 @@ def check_search():
     for word, topic in ("discovery", "ephemeral-files"), ("Consul", "programs"), ("sqlite", "data"):
         same(f"help {word} finds {topic}",
              f"tallyctl help {topic}" in run("tallyctl", "help", word).stdout, True)
+    same("a word that begins a heading also names other topics",
+         "consistency" in run("tallyctl", "help", "stale").stdout.split("More topics:")[-1], True)
     for word in "quorum", "firewall", "fstab", "worldreadable":
         found = run("tallyctl", "help", word)
         same(f"help {word}", (found.returncode, find(r"^.{81,}", found.stdout)), (0, set()))

@@ -328,7 +328,7 @@ def start_and_stop_and_logs():
     follow("Stop and unmount")
     share(1, 2, 3)
     n[2].until("journalctl -t tallyfs | grep -E '(^<6>|]: )n2: signal 15: shutting down'")
-    assert "n1: " in follow("Find a fault", 1)
+    assert "n1: " in follow("Logs")
 
 
 def find_a_fault():

@@ -140,15 +140,16 @@ static void print_result(struct result *r)
 	putchar('\n');
 }
 
-bool search_print(char *const *words)
+bool search_print(char *const *words, const struct topic *shown)
 {
+	const size_t excerpts = shown ? 0 : EXCERPTS_MAX;
 	struct result *results = NULL;
 	size_t count = 0;
 
 	for (const struct topic *t = topics; t->path; t++) {
 		struct result r = {.topic = t, .words = words};
 		page_walk(t, score_block, &r);
-		if (r.score == 0)
+		if (r.score == 0 || t == shown)
 			continue;
 		results = xreallocarray(results, count + 1, sizeof(*results));
 		results[count++] = r;
@@ -156,14 +157,14 @@ bool search_print(char *const *words)
 	if (count == 0)
 		return false;
 	qsort(results, count, sizeof(*results), compare_results);
-	for (size_t i = 0; i < count && i < EXCERPTS_MAX; i++)
+	for (size_t i = 0; i < count && i < excerpts; i++)
 		print_result(&results[i]);
-	if (count > EXCERPTS_MAX) {
+	if (count > excerpts) {
 		struct paragraph p = {.to = stdout,
 				      .column = printf("\nMore topics:"),
 				      .indent = 4,
 				      .begun = true};
-		for (size_t i = EXCERPTS_MAX; i < count && i < RESULTS_MAX; i++)
+		for (size_t i = excerpts; i < count && i < RESULTS_MAX; i++)
 			paragraph_add_words(&p, topic_name(results[i].topic));
 		putchar('\n');
 	}
