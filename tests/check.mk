@@ -139,7 +139,7 @@ lint:
 
 tidy: $(ETCD_PB).h $(BUILD)/topics.inc $(RECIPE_INC)
 	@$(DEPS) tidy
-	@tests/tidy/run.sh $(ALL_CFLAGS) -I$(BUILD) \
+	@tests/tidy/run.sh $(filter-out $(ZERO_INIT),$(ALL_CFLAGS)) -I$(BUILD) \
 		$(if $(filter llhttp,$(HTTP_PARSER)),-DHAVE_LLHTTP)
 
 # .ci/run builds only some of the tests, and the unit tests without warnings. This finds the errors
