@@ -18,7 +18,8 @@
 #define COMMIT_BYTES (4u << 20)
 
 struct rewrite {
-	struct backend *to;
+	struct backend *from, *to;
+	MDB_txn *reading; /* The transaction in `from`. */
 	enum backend_database which;
 	MDB_txn *txn;
 	size_t uncommitted;
@@ -63,6 +64,7 @@ static int rewrite_commit(struct rewrite *w)
 	int error = w->txn ? backend_fill_commit(w->txn) : 0;
 	w->txn = NULL;
 	w->uncommitted = 0;
+	backend_release_pages(w->from, w->reading); /* Otherwise the whole file becomes resident. */
 	return error ? error : w->gives_up(w->ctx) ? -EINTR : 0;
 }
 
@@ -84,6 +86,7 @@ static int rewrite_all(struct backend *from, struct rewrite *w)
 	int error = backend_begin(from, &txn);
 	if (error)
 		return error;
+	w->reading = txn;
 	for (w->which = BACKEND_RECORDS; w->which <= BACKEND_DATABASES && !error; w->which++)
 		error = backend_walk(from, txn, w->which, (struct span){0}, rewrite_entry, w);
 	if (!error)
@@ -99,7 +102,7 @@ static int rewrite_all(struct backend *from, struct rewrite *w)
 int backend_rewrite(struct backend *from, struct backend *to, bool (*gives_up)(void *ctx),
 		    void *ctx, int *sync_error)
 {
-	struct rewrite w = {.to = to, .gives_up = gives_up, .ctx = ctx};
+	struct rewrite w = {.from = from, .to = to, .gives_up = gives_up, .ctx = ctx};
 	char path[32];
 	MDB_envinfo info;
 	int dir = rewrite_open_directory(from);

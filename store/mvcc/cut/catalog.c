@@ -19,6 +19,7 @@
 
 #define BATCH_RECORDS 1024u
 #define BATCH_BLOCKS 4096u
+#define RESIDENT_BYTES_MAX (4u << 20)
 #define LASTING_NS (86400 * NS_PER_S)
 /* An editor renames a file only a few times, on its way to its name and away from it. */
 #define RENAMES_MAX 4u
@@ -36,7 +37,7 @@ static int order_names(const void *a, const void *b)
 			   ((const struct catalog_name *)b)->key);
 }
 
-static struct catalog_name *find_or_add_name(struct catalog *c, struct span key)
+struct catalog_name *catalog_add_name(struct catalog *c, struct span key)
 {
 	struct catalog_name **found =
 		tfind(&(struct catalog_name){.key = key}, &c->tree, order_names);
@@ -89,9 +90,13 @@ static void add_record(void *ctx, const struct mvcc_event *e)
 	const struct record_outline *r = e->outline;
 	const uint64_t main = e->rev.main, cost = cost_of_record(r->inline_bytes);
 	const bool deletion = r->flags & RECORD_TOMBSTONE;
-	if (main > c->horizon)
+	if ((c->resident += cost) >= RESIDENT_BYTES_MAX) {
+		mvcc_release_pages(c->m);
+		c->resident = 0;
+	}
+	if (main > c->horizon || (c->keeps && !c->keeps(c, e)))
 		return;
-	struct catalog_name *n = e->key.size > 0 ? find_or_add_name(c, e->key) : NULL;
+	struct catalog_name *n = e->key.size > 0 ? catalog_add_name(c, e->key) : NULL;
 	if (!n || (e->touch && n->first != UINT64_MAX)) {
 		/* The entry whose change has updated the directory pays for that. */
 		if (c->versions_count > 0 && c->versions[c->versions_count - 1].main == main)
@@ -126,10 +131,17 @@ static void list_name(const void *node, VISIT visit, void *ctx)
 	n->floor = mvcc_key_floor(c->m, n->key);
 	if (n->first == UINT64_MAX) /* It has nothing to lose. */
 		n->until_max = c->horizon;
-	else
+	else if (n->first > 0) /* Otherwise its versions are not listed. */
 		n->exists = !c->versions[n->last].deletion;
 	n->lasted |= n->exists;
 	c->names[c->names_count++] = n;
+}
+
+void catalog_list_names(struct catalog *c)
+{
+	c->names = xreallocarray(c->names, c->names_count + 1, sizeof(struct catalog_name *));
+	c->names_count = 0;
+	twalk_r(c->tree, list_name, c);
 }
 
 int catalog_read(struct catalog *c)
@@ -140,9 +152,7 @@ int catalog_read(struct catalog *c)
 		error = is_cancelled(c)
 				? -ECANCELED
 				: mvcc_stored_records(c->m, &at, BATCH_RECORDS, add_record, c);
-	c->names = xcalloc(c->names_count + 1, sizeof(struct catalog_name *));
-	c->names_count = 0;
-	twalk_r(c->tree, list_name, c);
+	catalog_list_names(c);
 	return error;
 }
 

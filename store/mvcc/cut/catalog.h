@@ -12,7 +12,8 @@
 
 struct catalog_name {
 	struct span key;
-	/* The revision of its oldest record, or UINT64_MAX if it has only hollow ones. */
+	/* The revision of its oldest record, or UINT64_MAX if it has only hollow ones, or 0 if
+	 * its versions are left out. */
 	uint64_t first;
 	uint64_t floor;  /* See mvcc_key_floor. */
 	size_t last;     /* The position of its newest version that is not hollow. */
@@ -56,7 +57,10 @@ struct catalog {
 	uint32_t (*author_of)(const struct mvcc_commit *commit); /* See cut_goal. */
 	/* Unless this is 0, the horizon is lowered once so many versions have been replaced. */
 	size_t replaced_max;
+	/* Unless this is NULL, only the records for which it returns true are listed. */
+	bool (*keeps)(struct catalog *c, const struct mvcc_event *e);
 	size_t replaced;
+	size_t resident; /* The bytes that were read since LMDB's pages were last released. */
 	struct catalog_name **names; /* They are in the order of their keys. */
 	size_t names_count;
 	struct catalog_version *versions; /* They are in the order of their revisions. */
@@ -65,8 +69,11 @@ struct catalog {
 	struct arena memory;
 };
 
-/* Reads the catalog. The caller sets the first five fields, and always calls catalog_free. */
+/* Reads the catalog. The caller sets the first six fields, and always calls catalog_free. */
 int catalog_read(struct catalog *c);
+/* Finds or adds a name. A new one is in c->names only after catalog_list_names. */
+struct catalog_name *catalog_add_name(struct catalog *c, struct span key);
+void catalog_list_names(struct catalog *c);
 /* Adds the blocks to the costs of the versions that read them last, and sums up each name. */
 int catalog_count_costs(struct catalog *c);
 void catalog_free(struct catalog *c);

@@ -12,11 +12,15 @@
 
 #include <errno.h>
 #include <search.h>
+#include <stdlib.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 
 /* If the exact names need a longer list, the cuts also cover the temporary names between them. */
 #define EXACT_BYTES_MAX (16u << 10)
 #define LIST_BYTES_MAX (CUTS_BYTES_MAX / 2)
+/* If so many reads of all records have not completed an excerpt, the whole catalog is used. */
+#define EXCERPT_READS_MAX 6u
 
 static bool is_in_path(struct span path, struct span key)
 {
@@ -174,17 +178,19 @@ static void cut_files(struct catalog *c, struct span path, struct writer *messag
 	tdestroy(inodes, free_nothing);
 }
 
-/* Encodes exact cuts, or wider ones if those are too many. Returns false if even they are. */
-static bool encode_cuts(struct catalog *c, struct writer *list)
+/* Encodes exact cuts, or wider ones if those are too many. Returns -E2BIG if even they are. Wider
+ * ones take versions of other names, so an excerpt gives -EAGAIN instead. */
+static int encode_cuts(struct catalog *c, struct writer *list)
 {
 	struct cut_style style = {CUT_ERASE, BOUND_BYTES_USUAL, EXACT_BYTES_MAX};
-	if (catalog_encode(c, &style, list))
-		return true;
+	const bool fits = catalog_encode(c, &style, list);
+	if (fits || c->keeps)
+		return fits ? 0 : -EAGAIN;
 	for (size_t i = 0; i < c->names_count; i++)
 		c->names[i]->until_max = c->names[i]->lasted ? c->names[i]->until_max : c->horizon;
 	writer_clear(list);
 	style.list_bytes = LIST_BYTES_MAX;
-	return catalog_encode(c, &style, list);
+	return catalog_encode(c, &style, list) ? 0 : -E2BIG;
 }
 
 /* Calls `fn` for the names that lose a version to the list, or that remain. */
@@ -213,14 +219,106 @@ static void encode_empty_cut(struct span path, struct writer *list)
 	cut_encode(list, &(struct cut){path, {end, path.size + 1}, .reason = CUT_ERASE});
 }
 
-int cuts_for_path(struct mvcc *m, const struct cut_target *target, struct writer *out,
-		  void (*fn)(void *ctx, const struct cut_name *n), void *ctx)
+/* The part of the catalog that is linked to the path by shared inodes and editors' copies. It keeps
+ * the memory for erasing one file from growing with the history of all others. */
+struct excerpt {
+	struct catalog c;     /* It comes first, so that excerpt_keeps can find the rest. */
+	struct catalog known; /* The result of the previous read. */
+	struct span path;
+	void *inodes; /* The inodes of all kept files, in a tree of tsearch(3). */
+	/* The lowest and the highest other name before each known name, and after the last one. */
+	struct writer (*gaps)[2];
+	bool grew; /* True if this read has found a name or an inode, so it may have missed some. */
+};
+
+/* Returns true if a name is in the path, or is an editor's copy of the path or a known name. */
+static bool may_be_own(const struct excerpt *x, struct span key)
+{
+	char text[MVCC_KEY_MAX];
+	for (size_t form = 0; form < sizeof copy_names / sizeof *copy_names; form++) {
+		const struct span original = original_of(key, form, text);
+		if (original.size > 0 &&
+		    (span_equal(original, x->path) || find_name(&x->known, original)))
+			return true;
+	}
+	return is_in_path(x->path, key);
+}
+
+static bool excerpt_keeps(struct catalog *c, const struct mvcc_event *e)
+{
+	struct excerpt *x = (struct excerpt *)c;
+	struct catalog_name *const *names = x->known.names;
+	const size_t at = BISECT(i, x->known.names_count, key_compare(names[i]->key, e->key) < 0);
+	const bool is_known = at < x->known.names_count && span_equal(names[at]->key, e->key);
+	const bool has_inode = tfind(&e->ino, &x->inodes, compare_u64);
+	if (e->key.size > 0 && (is_known || has_inode || may_be_own(x, e->key))) {
+		const bool adds = !has_inode && !S_ISDIR(e->outline->mode);
+		if (adds)
+			alloc_check(tsearch(memcpy(xmalloc(sizeof e->ino), &e->ino, sizeof e->ino),
+					    &x->inodes, compare_u64));
+		x->grew |= adds || !is_known;
+		return true;
+	}
+	struct writer *low = x->gaps[at], *high = low + 1;
+	if (e->key.size == 0 || e->outline->flags & RECORD_HOLLOW) /* It has nothing to lose. */
+		return false;
+	if (low->size == 0 || key_compare(e->key, span_of_writer(low)) < 0)
+		writer_set(low, e->key.data, e->key.size);
+	if (key_compare(e->key, span_of_writer(high)) > 0)
+		writer_set(high, e->key.data, e->key.size);
+	return false;
+}
+
+/* Reads x->c. Once that is complete, it also gets the names at the ends of each gap, without their
+ * versions, so that no cut reaches over them. */
+static int excerpt_read_once(struct excerpt *x)
+{
+	const size_t ends = 2 * (x->known.names_count + 1);
+	x->gaps = xcalloc(ends / 2, sizeof *x->gaps);
+	x->grew = false;
+	const int error = catalog_read(&x->c);
+	for (size_t i = 0; i < ends; i++) {
+		struct writer *key = &x->gaps[i / 2][i % 2];
+		if (key->size > 0 && !x->grew)
+			catalog_add_name(&x->c, span_of_writer(key))->first = 0;
+		writer_free(key);
+	}
+	free(x->gaps);
+	catalog_list_names(&x->c);
+	return error;
+}
+
+/* Works like catalog_read, for the excerpt. Returns -EAGAIN if that keeps growing. */
+static int excerpt_read(struct catalog *c, const struct cut_target *target)
+{
+	struct excerpt x = {.c = *c, .path = target->path, .grew = true};
+	struct reader r = reader_over(target->renamed.data, target->renamed.size);
+	int error = 0;
+	for (struct span key; (key = reader_bytes(&r, MVCC_KEY_MAX)).size > 0; reader_u64(&r))
+		catalog_add_name(&x.c, key);
+	catalog_list_names(&x.c);
+	for (unsigned reads = 0; x.grew && !error && reads < EXCERPT_READS_MAX; reads++) {
+		x.known = x.c;
+		x.c = (struct catalog){.m = c->m, .horizon = c->horizon, .keeps = excerpt_keeps};
+		error = excerpt_read_once(&x);
+		catalog_free(&x.known);
+	}
+	tdestroy(x.inodes, free);
+	*c = x.c;
+	return !error && x.grew ? -EAGAIN : error;
+}
+
+enum source { FROM_EXCERPT, FROM_WHOLE_CATALOG };
+
+static int choose_cuts(struct mvcc *m, enum source source, const struct cut_target *target,
+		       struct writer *out, void (*fn)(void *ctx, const struct cut_name *n),
+		       void *ctx)
 {
 	const struct span path = target->path;
 	ASSERT(path.size > 0 && path.size <= MVCC_KEY_MAX);
 	struct catalog c = {.m = m, .horizon = target->revision};
 	struct writer list = {0}, messages = {0};
-	int error = catalog_read(&c);
+	int error = source == FROM_EXCERPT ? excerpt_read(&c, target) : catalog_read(&c);
 	if (!error)
 		error = add_renamed_names(&c, target->renamed);
 	mvcc_cuts_below(m, path, &list);
@@ -229,7 +327,7 @@ int cuts_for_path(struct mvcc *m, const struct cut_target *target, struct writer
 	writer_clear(&list);
 	if (!error) {
 		cut_files(&c, path, &messages);
-		error = encode_cuts(&c, &list) ? 0 : -E2BIG;
+		error = encode_cuts(&c, &list);
 	}
 	if (!error && list.size == 0)
 		encode_empty_cut(path, &list);
@@ -243,4 +341,11 @@ int cuts_for_path(struct mvcc *m, const struct cut_target *target, struct writer
 	writer_free(&messages);
 	catalog_free(&c);
 	return error;
+}
+
+int cuts_for_path(struct mvcc *m, const struct cut_target *target, struct writer *out,
+		  void (*fn)(void *ctx, const struct cut_name *n), void *ctx)
+{
+	const int error = choose_cuts(m, FROM_EXCERPT, target, out, fn, ctx);
+	return error == -EAGAIN ? choose_cuts(m, FROM_WHOLE_CATALOG, target, out, fn, ctx) : error;
 }

@@ -150,6 +150,8 @@ int sweep_step(struct mvcc *m)
 	struct sweep_pass *p = &m->committer.sweep.pass;
 	ASSERT(p->phase != SWEEP_DONE);
 	const int error = phases[p->phase](m, p);
+	if (p->table.erasure != m->committer.sweep.erased) /* An erasure reads every record. */
+		mvcc_release_pages(m);
 	if (p->phase == SWEEP_DONE)
 		end_deleting(m, p);
 	/* Unpacking takes space. Start again later, so that compaction can make some meanwhile. */

@@ -613,6 +613,44 @@ static void compaction_frees_the_blocks_of_a_file_whose_last_name_was_cut(void *
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, leader_setup, leader_teardown)
 
+/* Bounds are shortened, but never so far that they would include the neighbour. */
+static void no_cut_reaches_over_a_name_that_the_plan_has_left_out(void **state)
+{
+	struct leader *l = *state;
+	char keys[5][160];
+	uint64_t revisions[5];
+	for (int i = 0; i < 5; i++) {
+		snprintf(keys[i], sizeof(keys[i]), "%0150d", i);
+		revisions[i] = save_text(l, keys[i], i % 2 ? SECRET : "neighbour");
+		save_text(l, keys[i], "newer");
+	}
+	rename_key(l, keys[1], keys[3]);
+	erase_path(l, keys[3]);
+	for (int i = 0; i < 5; i++)
+		assert_int_equal(error_of_get(l, keys[i], revisions[i]), i % 2 ? -ENODATA : 0);
+}
+
+/* Each name has replaced a file of the next one, so the names are found one after another. */
+static void erasing_follows_a_chain_of_names_of_any_length(void **state)
+{
+	struct leader *l = *state;
+	struct writer cuts = {0};
+	char names[256] = "";
+	for (char name = 'a'; name < 'i'; name++) {
+		const char from[] = {name, 0}, to[] = {(char)(name + 1), 0};
+		save_text(l, from, SECRET);
+		rename_key(l, from, to);
+		save_text(l, "new", "other");
+		rename_key(l, "new", to);
+	}
+	save_text(l, "ee", "neighbour");
+	save_text(l, "ee", "of e and f");
+	const struct cut_target last = {.path = text("i"), .revision = save_text(l, "i", "fixed")};
+	assert_int_equal(cuts_for_path(l->world.m, &last, &cuts, note_name, names), 0);
+	assert_string_equal(names, "a:1 b:3 c:3 d:3 e:3 f:3 g:3 h:3 i:2 new:8 ");
+	writer_free(&cuts);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -630,6 +668,8 @@ int main(void)
 		TEST(erasing_covers_the_saves_and_swap_files_of_an_earlier_name),
 		TEST(erasing_covers_the_swap_file_of_a_name_with_a_dot),
 		TEST(an_earlier_erasure_does_not_link_two_files_with_one_temporary_name),
+		TEST(no_cut_reaches_over_a_name_that_the_plan_has_left_out),
+		TEST(erasing_follows_a_chain_of_names_of_any_length),
 		TEST(one_remaining_record_keeps_few_hollow_ones),
 		TEST(a_file_that_an_exchange_moved_to_a_cut_name_keeps_its_blocks),
 		TEST(an_open_file_delays_the_erasure_but_stays_out_of_snapshots),
