@@ -11,6 +11,8 @@
 
 #define CONTEXT_LINES 3
 #define NO_LINE (-1)
+/* Equal ends are skipped only around so few lines, because each is searched for in those ends. */
+#define MIDDLE_LINES_MAX 8
 /* After this many steps, the parts that are not compared yet count as changed. */
 #define STEPS_MAX 100000000
 
@@ -207,17 +209,51 @@ static void text_slide(struct diff_text *t, const struct diff_text *other)
 	}
 }
 
+/* Returns true if a line of `middle` occurs in the first `head` or last `tail` bytes of `text`. */
+static bool occurs_around(const struct diff_text *middle, struct span text, size_t head,
+			  size_t tail)
+{
+	const struct span *line = middle->lines, *end = line + middle->count;
+
+	while (line < end && !memmem(text.data, head, line->data, line->size) &&
+	       !memmem((const char *)text.data + text.size - tail, tail, line->data, line->size))
+		line++;
+	return line < end;
+}
+
+/* Returns the lines between the equal ends of both texts, and marks those ends as unchanged. If a
+ * line occurs there too, the search might pair it differently, so all lines are returned. */
+static struct line_diff without_equal_ends(const struct line_diff *d, struct span from)
+{
+	struct diff_text a = d->from, b = d->to;
+	size_t head = 0, tail = 0; /* In bytes. */
+
+	for (; a.count > 0 && b.count > 0 && span_equal(*a.lines, *b.lines); a.count--, b.count--)
+		head += a.lines++->size, b.lines++, a.changed++, b.changed++;
+	while (a.count > 0 && b.count > 0 && span_equal(a.lines[a.count - 1], b.lines[b.count - 1]))
+		tail += a.lines[--a.count].size, b.count--;
+	if (head + tail == 0 || a.count + b.count > MIDDLE_LINES_MAX ||
+	    occurs_around(&a, from, head, tail) || occurs_around(&b, from, head, tail))
+		return *d;
+	memset(d->from.changed, false, (size_t)d->from.count);
+	memset(d->to.changed, false, (size_t)d->to.count);
+	memset(a.changed, true, (size_t)a.count);
+	memset(b.changed, true, (size_t)b.count);
+	return (struct line_diff){a, b};
+}
+
 struct line_diff line_diff_compare(struct span from, struct span to)
 {
-	struct line_diff d = {text_split(from), text_split(to)};
+	struct line_diff d = {text_split(from), text_split(to)},
+			 middle = without_equal_ends(&d, from);
 	struct sequence a, b;
 
-	common_lines(&d, &a, &b);
+	common_lines(&middle, &a, &b);
 	/* Each of the two search directions needs the diagonals from -reach to +reach. */
 	const size_t reach = (size_t)(a.count + b.count) / 2 + 3;
 	int *furthest = xcalloc(4 * reach, sizeof(int));
 
-	search_run(&(struct search){&d, {furthest + reach, furthest + 3 * reach}, 0}, a, b);
+	search_run(&(struct search){&middle, {furthest + reach, furthest + 3 * reach}, 0}, a, b);
 	text_slide(&d.from, &d.to);
 	text_slide(&d.to, &d.from);
 	free(furthest);
